@@ -10,7 +10,7 @@ plugins:
   - local: [go, tool, protoc-gen-go]
     out: .
     opt: paths=source_relative
-  - local: [go, tool, protoc-gen-connect-go]
+  - local: [go, run, ./internal/connectgen]
     out: .
     opt:
       - paths=source_relative

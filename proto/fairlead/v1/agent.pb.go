@@ -4892,7 +4892,7 @@ func (x *OrganizationUse) GetReservedBatch() int64 {
 	return 0
 }
 
-// TenantPromise is a tenant's policy (tenancy.TenantPolicy), in micro-units. The message keeps the
+// TenantPromise is a tenant's policy (cell.TenantPolicy), in micro-units. The message keeps the
 // name that it was released with, so that generated code stays compatible.
 type TenantPromise struct {
 	state                  protoimpl.MessageState `protogen:"open.v1"`
@@ -4923,7 +4923,7 @@ type TenantPromise struct {
 	Budgets string `protobuf:"bytes,60,opt,name=budgets,proto3" json:"budgets,omitempty"`
 	// The key of its payloads and results, wrapped by a master key; empty for none.
 	DataKey string `protobuf:"bytes,80,opt,name=data_key,json=dataKey,proto3" json:"data_key,omitempty"`
-	// When its quotas were last reset, as in tenancy.QuotaResets.
+	// When its quotas were last reset, as in cell.QuotaResets.
 	QuotaResets string `protobuf:"bytes,50,opt,name=quota_resets,json=quotaResets,proto3" json:"quota_resets,omitempty"`
 	// The tenant's plan; empty for none, and below feature level 6.
 	Plan string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`

@@ -1963,7 +1963,7 @@ func (x *StoredSchedule) GetRetimed() int64 {
 	return 0
 }
 
-// StoredPlanSchedules is the content of tenancy.PlanSchedules. Times are as in StoredSchedule.
+// StoredPlanSchedules is the content of cell.PlanSchedules. Times are as in StoredSchedule.
 type StoredPlanSchedules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Plan  string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`

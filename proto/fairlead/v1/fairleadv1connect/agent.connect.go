@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -150,25 +151,29 @@ func NewRegistryServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	registryServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("RegistryService").Methods()
 	return &registryServiceClient{
-		join: connect.NewClient[v1.JoinRequest, v1.JoinResponse](
+		join: unary.NewClient(
+			(*v1.JoinResponse)(nil),
 			httpClient,
 			baseURL+RegistryServiceJoinProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("Join")),
 			connect.WithClientOptions(opts...),
 		),
-		bootstrap: connect.NewClient[v1.BootstrapRequest, v1.BootstrapResponse](
+		bootstrap: unary.NewClient(
+			(*v1.BootstrapResponse)(nil),
 			httpClient,
 			baseURL+RegistryServiceBootstrapProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("Bootstrap")),
 			connect.WithClientOptions(opts...),
 		),
-		register: connect.NewClient[v1.RegisterRequest, v1.RegisterResponse](
+		register: unary.NewClient(
+			(*v1.RegisterResponse)(nil),
 			httpClient,
 			baseURL+RegistryServiceRegisterProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("Register")),
 			connect.WithClientOptions(opts...),
 		),
-		renewCertificate: connect.NewClient[v1.RenewCertificateRequest, v1.RenewCertificateResponse](
+		renewCertificate: unary.NewClient(
+			(*v1.RenewCertificateResponse)(nil),
 			httpClient,
 			baseURL+RegistryServiceRenewCertificateProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("RenewCertificate")),
@@ -180,13 +185,15 @@ func NewRegistryServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(registryServiceMethods.ByName("WatchRoutes")),
 			connect.WithClientOptions(opts...),
 		),
-		findTenant: connect.NewClient[v1.FindTenantRequest, v1.FindTenantResponse](
+		findTenant: unary.NewClient(
+			(*v1.FindTenantResponse)(nil),
 			httpClient,
 			baseURL+RegistryServiceFindTenantProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("FindTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		recordAccess: connect.NewClient[v1.RecordAccessRequest, v1.RecordAccessResponse](
+		recordAccess: unary.NewClient(
+			(*v1.RecordAccessResponse)(nil),
 			httpClient,
 			baseURL+RegistryServiceRecordAccessProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("RecordAccess")),
@@ -197,49 +204,33 @@ func NewRegistryServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // registryServiceClient implements RegistryServiceClient.
 type registryServiceClient struct {
-	join             *connect.Client[v1.JoinRequest, v1.JoinResponse]
-	bootstrap        *connect.Client[v1.BootstrapRequest, v1.BootstrapResponse]
-	register         *connect.Client[v1.RegisterRequest, v1.RegisterResponse]
-	renewCertificate *connect.Client[v1.RenewCertificateRequest, v1.RenewCertificateResponse]
+	join             unary.Client
+	bootstrap        unary.Client
+	register         unary.Client
+	renewCertificate unary.Client
 	watchRoutes      *connect.Client[v1.WatchRoutesRequest, v1.WatchRoutesResponse]
-	findTenant       *connect.Client[v1.FindTenantRequest, v1.FindTenantResponse]
-	recordAccess     *connect.Client[v1.RecordAccessRequest, v1.RecordAccessResponse]
+	findTenant       unary.Client
+	recordAccess     unary.Client
 }
 
 // Join calls fairlead.v1.RegistryService.Join.
 func (c *registryServiceClient) Join(ctx context.Context, req *v1.JoinRequest) (*v1.JoinResponse, error) {
-	response, err := c.join.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.JoinResponse](ctx, c.join, req)
 }
 
 // Bootstrap calls fairlead.v1.RegistryService.Bootstrap.
 func (c *registryServiceClient) Bootstrap(ctx context.Context, req *v1.BootstrapRequest) (*v1.BootstrapResponse, error) {
-	response, err := c.bootstrap.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.BootstrapResponse](ctx, c.bootstrap, req)
 }
 
 // Register calls fairlead.v1.RegistryService.Register.
 func (c *registryServiceClient) Register(ctx context.Context, req *v1.RegisterRequest) (*v1.RegisterResponse, error) {
-	response, err := c.register.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RegisterResponse](ctx, c.register, req)
 }
 
 // RenewCertificate calls fairlead.v1.RegistryService.RenewCertificate.
 func (c *registryServiceClient) RenewCertificate(ctx context.Context, req *v1.RenewCertificateRequest) (*v1.RenewCertificateResponse, error) {
-	response, err := c.renewCertificate.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RenewCertificateResponse](ctx, c.renewCertificate, req)
 }
 
 // WatchRoutes calls fairlead.v1.RegistryService.WatchRoutes.
@@ -249,20 +240,12 @@ func (c *registryServiceClient) WatchRoutes(ctx context.Context, req *v1.WatchRo
 
 // FindTenant calls fairlead.v1.RegistryService.FindTenant.
 func (c *registryServiceClient) FindTenant(ctx context.Context, req *v1.FindTenantRequest) (*v1.FindTenantResponse, error) {
-	response, err := c.findTenant.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.FindTenantResponse](ctx, c.findTenant, req)
 }
 
 // RecordAccess calls fairlead.v1.RegistryService.RecordAccess.
 func (c *registryServiceClient) RecordAccess(ctx context.Context, req *v1.RecordAccessRequest) (*v1.RecordAccessResponse, error) {
-	response, err := c.recordAccess.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RecordAccessResponse](ctx, c.recordAccess, req)
 }
 
 // RegistryServiceHandler is an implementation of the fairlead.v1.RegistryService service.
@@ -417,32 +400,37 @@ func NewReplicaServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	replicaServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("ReplicaService").Methods()
 	return &replicaServiceClient{
-		openLog: connect.NewClient[v1.OpenLogRequest, v1.OpenLogResponse](
+		openLog: unary.NewClient(
+			(*v1.OpenLogResponse)(nil),
 			httpClient,
 			baseURL+ReplicaServiceOpenLogProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("OpenLog")),
 			connect.WithClientOptions(opts...),
 		),
-		getLog: connect.NewClient[v1.GetLogRequest, v1.GetLogResponse](
+		getLog: unary.NewClient(
+			(*v1.GetLogResponse)(nil),
 			httpClient,
 			baseURL+ReplicaServiceGetLogProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("GetLog")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		changePeer: connect.NewClient[v1.ChangePeerRequest, v1.ChangePeerResponse](
+		changePeer: unary.NewClient(
+			(*v1.ChangePeerResponse)(nil),
 			httpClient,
 			baseURL+ReplicaServiceChangePeerProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("ChangePeer")),
 			connect.WithClientOptions(opts...),
 		),
-		lead: connect.NewClient[v1.LeadRequest, v1.LeadResponse](
+		lead: unary.NewClient(
+			(*v1.LeadResponse)(nil),
 			httpClient,
 			baseURL+ReplicaServiceLeadProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("Lead")),
 			connect.WithClientOptions(opts...),
 		),
-		recoverLog: connect.NewClient[v1.RecoverLogRequest, v1.RecoverLogResponse](
+		recoverLog: unary.NewClient(
+			(*v1.RecoverLogResponse)(nil),
 			httpClient,
 			baseURL+ReplicaServiceRecoverLogProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("RecoverLog")),
@@ -459,57 +447,37 @@ func NewReplicaServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // replicaServiceClient implements ReplicaServiceClient.
 type replicaServiceClient struct {
-	openLog    *connect.Client[v1.OpenLogRequest, v1.OpenLogResponse]
-	getLog     *connect.Client[v1.GetLogRequest, v1.GetLogResponse]
-	changePeer *connect.Client[v1.ChangePeerRequest, v1.ChangePeerResponse]
-	lead       *connect.Client[v1.LeadRequest, v1.LeadResponse]
-	recoverLog *connect.Client[v1.RecoverLogRequest, v1.RecoverLogResponse]
+	openLog    unary.Client
+	getLog     unary.Client
+	changePeer unary.Client
+	lead       unary.Client
+	recoverLog unary.Client
 	save       *connect.Client[v1.SaveRequest, v1.SaveResponse]
 }
 
 // OpenLog calls fairlead.v1.ReplicaService.OpenLog.
 func (c *replicaServiceClient) OpenLog(ctx context.Context, req *v1.OpenLogRequest) (*v1.OpenLogResponse, error) {
-	response, err := c.openLog.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.OpenLogResponse](ctx, c.openLog, req)
 }
 
 // GetLog calls fairlead.v1.ReplicaService.GetLog.
 func (c *replicaServiceClient) GetLog(ctx context.Context, req *v1.GetLogRequest) (*v1.GetLogResponse, error) {
-	response, err := c.getLog.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetLogResponse](ctx, c.getLog, req)
 }
 
 // ChangePeer calls fairlead.v1.ReplicaService.ChangePeer.
 func (c *replicaServiceClient) ChangePeer(ctx context.Context, req *v1.ChangePeerRequest) (*v1.ChangePeerResponse, error) {
-	response, err := c.changePeer.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ChangePeerResponse](ctx, c.changePeer, req)
 }
 
 // Lead calls fairlead.v1.ReplicaService.Lead.
 func (c *replicaServiceClient) Lead(ctx context.Context, req *v1.LeadRequest) (*v1.LeadResponse, error) {
-	response, err := c.lead.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.LeadResponse](ctx, c.lead, req)
 }
 
 // RecoverLog calls fairlead.v1.ReplicaService.RecoverLog.
 func (c *replicaServiceClient) RecoverLog(ctx context.Context, req *v1.RecoverLogRequest) (*v1.RecoverLogResponse, error) {
-	response, err := c.recoverLog.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RecoverLogResponse](ctx, c.recoverLog, req)
 }
 
 // Save calls fairlead.v1.ReplicaService.Save.
@@ -659,54 +627,62 @@ func NewTenancyServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	tenancyServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("TenancyService").Methods()
 	return &tenancyServiceClient{
-		configure: connect.NewClient[v1.ConfigureRequest, v1.ConfigureResponse](
+		configure: unary.NewClient(
+			(*v1.ConfigureResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceConfigureProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("Configure")),
 			connect.WithClientOptions(opts...),
 		),
-		measureDemand: connect.NewClient[v1.MeasureDemandRequest, v1.MeasureDemandResponse](
+		measureDemand: unary.NewClient(
+			(*v1.MeasureDemandResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceMeasureDemandProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("MeasureDemand")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		explainTenancy: connect.NewClient[v1.ExplainTenancyRequest, v1.ExplainTenancyResponse](
+		explainTenancy: unary.NewClient(
+			(*v1.ExplainTenancyResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceExplainTenancyProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("ExplainTenancy")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listLanes: connect.NewClient[v1.ListLanesRequest, v1.ListLanesResponse](
+		listLanes: unary.NewClient(
+			(*v1.ListLanesResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceListLanesProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("ListLanes")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		checkFirstWork: connect.NewClient[v1.CheckFirstWorkRequest, v1.CheckFirstWorkResponse](
+		checkFirstWork: unary.NewClient(
+			(*v1.CheckFirstWorkResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceCheckFirstWorkProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("CheckFirstWork")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		shareBudgets: connect.NewClient[v1.ShareBudgetsRequest, v1.ShareBudgetsResponse](
+		shareBudgets: unary.NewClient(
+			(*v1.ShareBudgetsResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceShareBudgetsProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("ShareBudgets")),
 			connect.WithClientOptions(opts...),
 		),
-		measureOrganizations: connect.NewClient[v1.MeasureOrganizationsRequest, v1.MeasureOrganizationsResponse](
+		measureOrganizations: unary.NewClient(
+			(*v1.MeasureOrganizationsResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceMeasureOrganizationsProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("MeasureOrganizations")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		countRejections: connect.NewClient[v1.CountRejectionsRequest, v1.CountRejectionsResponse](
+		countRejections: unary.NewClient(
+			(*v1.CountRejectionsResponse)(nil),
 			httpClient,
 			baseURL+TenancyServiceCountRejectionsProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("CountRejections")),
@@ -717,86 +693,54 @@ func NewTenancyServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // tenancyServiceClient implements TenancyServiceClient.
 type tenancyServiceClient struct {
-	configure            *connect.Client[v1.ConfigureRequest, v1.ConfigureResponse]
-	measureDemand        *connect.Client[v1.MeasureDemandRequest, v1.MeasureDemandResponse]
-	explainTenancy       *connect.Client[v1.ExplainTenancyRequest, v1.ExplainTenancyResponse]
-	listLanes            *connect.Client[v1.ListLanesRequest, v1.ListLanesResponse]
-	checkFirstWork       *connect.Client[v1.CheckFirstWorkRequest, v1.CheckFirstWorkResponse]
-	shareBudgets         *connect.Client[v1.ShareBudgetsRequest, v1.ShareBudgetsResponse]
-	measureOrganizations *connect.Client[v1.MeasureOrganizationsRequest, v1.MeasureOrganizationsResponse]
-	countRejections      *connect.Client[v1.CountRejectionsRequest, v1.CountRejectionsResponse]
+	configure            unary.Client
+	measureDemand        unary.Client
+	explainTenancy       unary.Client
+	listLanes            unary.Client
+	checkFirstWork       unary.Client
+	shareBudgets         unary.Client
+	measureOrganizations unary.Client
+	countRejections      unary.Client
 }
 
 // Configure calls fairlead.v1.TenancyService.Configure.
 func (c *tenancyServiceClient) Configure(ctx context.Context, req *v1.ConfigureRequest) (*v1.ConfigureResponse, error) {
-	response, err := c.configure.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ConfigureResponse](ctx, c.configure, req)
 }
 
 // MeasureDemand calls fairlead.v1.TenancyService.MeasureDemand.
 func (c *tenancyServiceClient) MeasureDemand(ctx context.Context, req *v1.MeasureDemandRequest) (*v1.MeasureDemandResponse, error) {
-	response, err := c.measureDemand.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.MeasureDemandResponse](ctx, c.measureDemand, req)
 }
 
 // ExplainTenancy calls fairlead.v1.TenancyService.ExplainTenancy.
 func (c *tenancyServiceClient) ExplainTenancy(ctx context.Context, req *v1.ExplainTenancyRequest) (*v1.ExplainTenancyResponse, error) {
-	response, err := c.explainTenancy.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ExplainTenancyResponse](ctx, c.explainTenancy, req)
 }
 
 // ListLanes calls fairlead.v1.TenancyService.ListLanes.
 func (c *tenancyServiceClient) ListLanes(ctx context.Context, req *v1.ListLanesRequest) (*v1.ListLanesResponse, error) {
-	response, err := c.listLanes.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListLanesResponse](ctx, c.listLanes, req)
 }
 
 // CheckFirstWork calls fairlead.v1.TenancyService.CheckFirstWork.
 func (c *tenancyServiceClient) CheckFirstWork(ctx context.Context, req *v1.CheckFirstWorkRequest) (*v1.CheckFirstWorkResponse, error) {
-	response, err := c.checkFirstWork.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CheckFirstWorkResponse](ctx, c.checkFirstWork, req)
 }
 
 // ShareBudgets calls fairlead.v1.TenancyService.ShareBudgets.
 func (c *tenancyServiceClient) ShareBudgets(ctx context.Context, req *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error) {
-	response, err := c.shareBudgets.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ShareBudgetsResponse](ctx, c.shareBudgets, req)
 }
 
 // MeasureOrganizations calls fairlead.v1.TenancyService.MeasureOrganizations.
 func (c *tenancyServiceClient) MeasureOrganizations(ctx context.Context, req *v1.MeasureOrganizationsRequest) (*v1.MeasureOrganizationsResponse, error) {
-	response, err := c.measureOrganizations.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.MeasureOrganizationsResponse](ctx, c.measureOrganizations, req)
 }
 
 // CountRejections calls fairlead.v1.TenancyService.CountRejections.
 func (c *tenancyServiceClient) CountRejections(ctx context.Context, req *v1.CountRejectionsRequest) (*v1.CountRejectionsResponse, error) {
-	response, err := c.countRejections.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CountRejectionsResponse](ctx, c.countRejections, req)
 }
 
 // TenancyServiceHandler is an implementation of the fairlead.v1.TenancyService service.
@@ -980,58 +924,67 @@ func NewLaneServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	laneServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("LaneService").Methods()
 	return &laneServiceClient{
-		getLanes: connect.NewClient[v1.GetLanesRequest, v1.GetLanesResponse](
+		getLanes: unary.NewClient(
+			(*v1.GetLanesResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceGetLanesProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("GetLanes")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		stageLane: connect.NewClient[v1.StageLaneRequest, v1.StageLaneResponse](
+		stageLane: unary.NewClient(
+			(*v1.StageLaneResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceStageLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("StageLane")),
 			connect.WithClientOptions(opts...),
 		),
-		trackLane: connect.NewClient[v1.TrackLaneRequest, v1.TrackLaneResponse](
+		trackLane: unary.NewClient(
+			(*v1.TrackLaneResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceTrackLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("TrackLane")),
 			connect.WithClientOptions(opts...),
 		),
-		exportLane: connect.NewClient[v1.ExportLaneRequest, v1.ExportLaneResponse](
+		exportLane: unary.NewClient(
+			(*v1.ExportLaneResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceExportLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("ExportLane")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		importLane: connect.NewClient[v1.ImportLaneRequest, v1.ImportLaneResponse](
+		importLane: unary.NewClient(
+			(*v1.ImportLaneResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceImportLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("ImportLane")),
 			connect.WithClientOptions(opts...),
 		),
-		setLaneMode: connect.NewClient[v1.SetLaneModeRequest, v1.SetLaneModeResponse](
+		setLaneMode: unary.NewClient(
+			(*v1.SetLaneModeResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceSetLaneModeProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("SetLaneMode")),
 			connect.WithClientOptions(opts...),
 		),
-		digestLane: connect.NewClient[v1.DigestLaneRequest, v1.DigestLaneResponse](
+		digestLane: unary.NewClient(
+			(*v1.DigestLaneResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceDigestLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("DigestLane")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		wipeLane: connect.NewClient[v1.WipeLaneRequest, v1.WipeLaneResponse](
+		wipeLane: unary.NewClient(
+			(*v1.WipeLaneResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceWipeLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("WipeLane")),
 			connect.WithClientOptions(opts...),
 		),
-		proveLane: connect.NewClient[v1.ProveLaneRequest, v1.ProveLaneResponse](
+		proveLane: unary.NewClient(
+			(*v1.ProveLaneResponse)(nil),
 			httpClient,
 			baseURL+LaneServiceProveLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("ProveLane")),
@@ -1042,96 +995,60 @@ func NewLaneServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // laneServiceClient implements LaneServiceClient.
 type laneServiceClient struct {
-	getLanes    *connect.Client[v1.GetLanesRequest, v1.GetLanesResponse]
-	stageLane   *connect.Client[v1.StageLaneRequest, v1.StageLaneResponse]
-	trackLane   *connect.Client[v1.TrackLaneRequest, v1.TrackLaneResponse]
-	exportLane  *connect.Client[v1.ExportLaneRequest, v1.ExportLaneResponse]
-	importLane  *connect.Client[v1.ImportLaneRequest, v1.ImportLaneResponse]
-	setLaneMode *connect.Client[v1.SetLaneModeRequest, v1.SetLaneModeResponse]
-	digestLane  *connect.Client[v1.DigestLaneRequest, v1.DigestLaneResponse]
-	wipeLane    *connect.Client[v1.WipeLaneRequest, v1.WipeLaneResponse]
-	proveLane   *connect.Client[v1.ProveLaneRequest, v1.ProveLaneResponse]
+	getLanes    unary.Client
+	stageLane   unary.Client
+	trackLane   unary.Client
+	exportLane  unary.Client
+	importLane  unary.Client
+	setLaneMode unary.Client
+	digestLane  unary.Client
+	wipeLane    unary.Client
+	proveLane   unary.Client
 }
 
 // GetLanes calls fairlead.v1.LaneService.GetLanes.
 func (c *laneServiceClient) GetLanes(ctx context.Context, req *v1.GetLanesRequest) (*v1.GetLanesResponse, error) {
-	response, err := c.getLanes.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetLanesResponse](ctx, c.getLanes, req)
 }
 
 // StageLane calls fairlead.v1.LaneService.StageLane.
 func (c *laneServiceClient) StageLane(ctx context.Context, req *v1.StageLaneRequest) (*v1.StageLaneResponse, error) {
-	response, err := c.stageLane.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.StageLaneResponse](ctx, c.stageLane, req)
 }
 
 // TrackLane calls fairlead.v1.LaneService.TrackLane.
 func (c *laneServiceClient) TrackLane(ctx context.Context, req *v1.TrackLaneRequest) (*v1.TrackLaneResponse, error) {
-	response, err := c.trackLane.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.TrackLaneResponse](ctx, c.trackLane, req)
 }
 
 // ExportLane calls fairlead.v1.LaneService.ExportLane.
 func (c *laneServiceClient) ExportLane(ctx context.Context, req *v1.ExportLaneRequest) (*v1.ExportLaneResponse, error) {
-	response, err := c.exportLane.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ExportLaneResponse](ctx, c.exportLane, req)
 }
 
 // ImportLane calls fairlead.v1.LaneService.ImportLane.
 func (c *laneServiceClient) ImportLane(ctx context.Context, req *v1.ImportLaneRequest) (*v1.ImportLaneResponse, error) {
-	response, err := c.importLane.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ImportLaneResponse](ctx, c.importLane, req)
 }
 
 // SetLaneMode calls fairlead.v1.LaneService.SetLaneMode.
 func (c *laneServiceClient) SetLaneMode(ctx context.Context, req *v1.SetLaneModeRequest) (*v1.SetLaneModeResponse, error) {
-	response, err := c.setLaneMode.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.SetLaneModeResponse](ctx, c.setLaneMode, req)
 }
 
 // DigestLane calls fairlead.v1.LaneService.DigestLane.
 func (c *laneServiceClient) DigestLane(ctx context.Context, req *v1.DigestLaneRequest) (*v1.DigestLaneResponse, error) {
-	response, err := c.digestLane.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DigestLaneResponse](ctx, c.digestLane, req)
 }
 
 // WipeLane calls fairlead.v1.LaneService.WipeLane.
 func (c *laneServiceClient) WipeLane(ctx context.Context, req *v1.WipeLaneRequest) (*v1.WipeLaneResponse, error) {
-	response, err := c.wipeLane.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.WipeLaneResponse](ctx, c.wipeLane, req)
 }
 
 // ProveLane calls fairlead.v1.LaneService.ProveLane.
 func (c *laneServiceClient) ProveLane(ctx context.Context, req *v1.ProveLaneRequest) (*v1.ProveLaneResponse, error) {
-	response, err := c.proveLane.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ProveLaneResponse](ctx, c.proveLane, req)
 }
 
 // LaneServiceHandler is an implementation of the fairlead.v1.LaneService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -77,7 +78,8 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(backupServiceMethods.ByName("CreateBackup")),
 			connect.WithClientOptions(opts...),
 		),
-		listBackups: connect.NewClient[v1.ListBackupsRequest, v1.ListBackupsResponse](
+		listBackups: unary.NewClient(
+			(*v1.ListBackupsResponse)(nil),
 			httpClient,
 			baseURL+BackupServiceListBackupsProcedure,
 			connect.WithSchema(backupServiceMethods.ByName("ListBackups")),
@@ -91,7 +93,8 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getBackupStatus: connect.NewClient[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse](
+		getBackupStatus: unary.NewClient(
+			(*v1.GetBackupStatusResponse)(nil),
 			httpClient,
 			baseURL+BackupServiceGetBackupStatusProcedure,
 			connect.WithSchema(backupServiceMethods.ByName("GetBackupStatus")),
@@ -104,9 +107,9 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 // backupServiceClient implements BackupServiceClient.
 type backupServiceClient struct {
 	createBackup    *connect.Client[v1.CreateBackupRequest, v1.CreateBackupResponse]
-	listBackups     *connect.Client[v1.ListBackupsRequest, v1.ListBackupsResponse]
+	listBackups     unary.Client
 	readBackup      *connect.Client[v1.ReadBackupRequest, v1.ReadBackupResponse]
-	getBackupStatus *connect.Client[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse]
+	getBackupStatus unary.Client
 }
 
 // CreateBackup calls fairlead.v1.BackupService.CreateBackup.
@@ -116,11 +119,7 @@ func (c *backupServiceClient) CreateBackup(ctx context.Context, req *v1.CreateBa
 
 // ListBackups calls fairlead.v1.BackupService.ListBackups.
 func (c *backupServiceClient) ListBackups(ctx context.Context, req *v1.ListBackupsRequest) (*v1.ListBackupsResponse, error) {
-	response, err := c.listBackups.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListBackupsResponse](ctx, c.listBackups, req)
 }
 
 // ReadBackup calls fairlead.v1.BackupService.ReadBackup.
@@ -130,11 +129,7 @@ func (c *backupServiceClient) ReadBackup(ctx context.Context, req *v1.ReadBackup
 
 // GetBackupStatus calls fairlead.v1.BackupService.GetBackupStatus.
 func (c *backupServiceClient) GetBackupStatus(ctx context.Context, req *v1.GetBackupStatusRequest) (*v1.GetBackupStatusResponse, error) {
-	response, err := c.getBackupStatus.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetBackupStatusResponse](ctx, c.getBackupStatus, req)
 }
 
 // BackupServiceHandler is an implementation of the fairlead.v1.BackupService service.

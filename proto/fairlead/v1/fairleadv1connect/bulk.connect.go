@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -73,33 +74,38 @@ func NewBulkServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	bulkServiceMethods := v1.File_fairlead_v1_bulk_proto.Services().ByName("BulkService").Methods()
 	return &bulkServiceClient{
-		startBulk: connect.NewClient[v1.StartBulkRequest, v1.StartBulkResponse](
+		startBulk: unary.NewClient(
+			(*v1.StartBulkResponse)(nil),
 			httpClient,
 			baseURL+BulkServiceStartBulkProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("StartBulk")),
 			connect.WithClientOptions(opts...),
 		),
-		getBulk: connect.NewClient[v1.GetBulkRequest, v1.GetBulkResponse](
+		getBulk: unary.NewClient(
+			(*v1.GetBulkResponse)(nil),
 			httpClient,
 			baseURL+BulkServiceGetBulkProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("GetBulk")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listBulks: connect.NewClient[v1.ListBulksRequest, v1.ListBulksResponse](
+		listBulks: unary.NewClient(
+			(*v1.ListBulksResponse)(nil),
 			httpClient,
 			baseURL+BulkServiceListBulksProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("ListBulks")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		stopBulk: connect.NewClient[v1.StopBulkRequest, v1.StopBulkResponse](
+		stopBulk: unary.NewClient(
+			(*v1.StopBulkResponse)(nil),
 			httpClient,
 			baseURL+BulkServiceStopBulkProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("StopBulk")),
 			connect.WithClientOptions(opts...),
 		),
-		groupFailures: connect.NewClient[v1.GroupFailuresRequest, v1.GroupFailuresResponse](
+		groupFailures: unary.NewClient(
+			(*v1.GroupFailuresResponse)(nil),
 			httpClient,
 			baseURL+BulkServiceGroupFailuresProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("GroupFailures")),
@@ -111,56 +117,36 @@ func NewBulkServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // bulkServiceClient implements BulkServiceClient.
 type bulkServiceClient struct {
-	startBulk     *connect.Client[v1.StartBulkRequest, v1.StartBulkResponse]
-	getBulk       *connect.Client[v1.GetBulkRequest, v1.GetBulkResponse]
-	listBulks     *connect.Client[v1.ListBulksRequest, v1.ListBulksResponse]
-	stopBulk      *connect.Client[v1.StopBulkRequest, v1.StopBulkResponse]
-	groupFailures *connect.Client[v1.GroupFailuresRequest, v1.GroupFailuresResponse]
+	startBulk     unary.Client
+	getBulk       unary.Client
+	listBulks     unary.Client
+	stopBulk      unary.Client
+	groupFailures unary.Client
 }
 
 // StartBulk calls fairlead.v1.BulkService.StartBulk.
 func (c *bulkServiceClient) StartBulk(ctx context.Context, req *v1.StartBulkRequest) (*v1.StartBulkResponse, error) {
-	response, err := c.startBulk.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.StartBulkResponse](ctx, c.startBulk, req)
 }
 
 // GetBulk calls fairlead.v1.BulkService.GetBulk.
 func (c *bulkServiceClient) GetBulk(ctx context.Context, req *v1.GetBulkRequest) (*v1.GetBulkResponse, error) {
-	response, err := c.getBulk.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetBulkResponse](ctx, c.getBulk, req)
 }
 
 // ListBulks calls fairlead.v1.BulkService.ListBulks.
 func (c *bulkServiceClient) ListBulks(ctx context.Context, req *v1.ListBulksRequest) (*v1.ListBulksResponse, error) {
-	response, err := c.listBulks.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListBulksResponse](ctx, c.listBulks, req)
 }
 
 // StopBulk calls fairlead.v1.BulkService.StopBulk.
 func (c *bulkServiceClient) StopBulk(ctx context.Context, req *v1.StopBulkRequest) (*v1.StopBulkResponse, error) {
-	response, err := c.stopBulk.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.StopBulkResponse](ctx, c.stopBulk, req)
 }
 
 // GroupFailures calls fairlead.v1.BulkService.GroupFailures.
 func (c *bulkServiceClient) GroupFailures(ctx context.Context, req *v1.GroupFailuresRequest) (*v1.GroupFailuresResponse, error) {
-	response, err := c.groupFailures.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GroupFailuresResponse](ctx, c.groupFailures, req)
 }
 
 // BulkServiceHandler is an implementation of the fairlead.v1.BulkService service.

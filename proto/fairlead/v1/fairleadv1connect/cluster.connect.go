@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -189,59 +190,68 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	clusterServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("ClusterService").Methods()
 	return &clusterServiceClient{
-		getCluster: connect.NewClient[v1.GetClusterRequest, v1.GetClusterResponse](
+		getCluster: unary.NewClient(
+			(*v1.GetClusterResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceGetClusterProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("GetCluster")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getClusterHealth: connect.NewClient[v1.GetClusterHealthRequest, v1.GetClusterHealthResponse](
+		getClusterHealth: unary.NewClient(
+			(*v1.GetClusterHealthResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceGetClusterHealthProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("GetClusterHealth")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		reportOutbox: connect.NewClient[v1.ReportOutboxRequest, v1.ReportOutboxResponse](
+		reportOutbox: unary.NewClient(
+			(*v1.ReportOutboxResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceReportOutboxProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("ReportOutbox")),
 			connect.WithClientOptions(opts...),
 		),
-		listMembers: connect.NewClient[v1.ListMembersRequest, v1.ListMembersResponse](
+		listMembers: unary.NewClient(
+			(*v1.ListMembersResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceListMembersProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("ListMembers")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listPeers: connect.NewClient[v1.ListPeersRequest, v1.ListPeersResponse](
+		listPeers: unary.NewClient(
+			(*v1.ListPeersResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceListPeersProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("ListPeers")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		addPeer: connect.NewClient[v1.AddPeerRequest, v1.AddPeerResponse](
+		addPeer: unary.NewClient(
+			(*v1.AddPeerResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceAddPeerProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("AddPeer")),
 			connect.WithClientOptions(opts...),
 		),
-		removePeer: connect.NewClient[v1.RemovePeerRequest, v1.RemovePeerResponse](
+		removePeer: unary.NewClient(
+			(*v1.RemovePeerResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceRemovePeerProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("RemovePeer")),
 			connect.WithClientOptions(opts...),
 		),
-		transferLeadership: connect.NewClient[v1.TransferLeadershipRequest, v1.TransferLeadershipResponse](
+		transferLeadership: unary.NewClient(
+			(*v1.TransferLeadershipResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceTransferLeadershipProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("TransferLeadership")),
 			connect.WithClientOptions(opts...),
 		),
-		recoverCell: connect.NewClient[v1.RecoverCellRequest, v1.RecoverCellResponse](
+		recoverCell: unary.NewClient(
+			(*v1.RecoverCellResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceRecoverCellProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("RecoverCell")),
@@ -259,32 +269,37 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(clusterServiceMethods.ByName("RestoreSnapshot")),
 			connect.WithClientOptions(opts...),
 		),
-		getRecovery: connect.NewClient[v1.GetRecoveryRequest, v1.GetRecoveryResponse](
+		getRecovery: unary.NewClient(
+			(*v1.GetRecoveryResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceGetRecoveryProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("GetRecovery")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		adoptTenant: connect.NewClient[v1.AdoptTenantRequest, v1.AdoptTenantResponse](
+		adoptTenant: unary.NewClient(
+			(*v1.AdoptTenantResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceAdoptTenantProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("AdoptTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteHeldTenant: connect.NewClient[v1.DeleteHeldTenantRequest, v1.DeleteHeldTenantResponse](
+		deleteHeldTenant: unary.NewClient(
+			(*v1.DeleteHeldTenantResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceDeleteHeldTenantProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("DeleteHeldTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		setFeatureLevel: connect.NewClient[v1.SetFeatureLevelRequest, v1.SetFeatureLevelResponse](
+		setFeatureLevel: unary.NewClient(
+			(*v1.SetFeatureLevelResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceSetFeatureLevelProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("SetFeatureLevel")),
 			connect.WithClientOptions(opts...),
 		),
-		createJoinToken: connect.NewClient[v1.CreateJoinTokenRequest, v1.CreateJoinTokenResponse](
+		createJoinToken: unary.NewClient(
+			(*v1.CreateJoinTokenResponse)(nil),
 			httpClient,
 			baseURL+ClusterServiceCreateJoinTokenProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("CreateJoinToken")),
@@ -295,103 +310,67 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // clusterServiceClient implements ClusterServiceClient.
 type clusterServiceClient struct {
-	getCluster         *connect.Client[v1.GetClusterRequest, v1.GetClusterResponse]
-	getClusterHealth   *connect.Client[v1.GetClusterHealthRequest, v1.GetClusterHealthResponse]
-	reportOutbox       *connect.Client[v1.ReportOutboxRequest, v1.ReportOutboxResponse]
-	listMembers        *connect.Client[v1.ListMembersRequest, v1.ListMembersResponse]
-	listPeers          *connect.Client[v1.ListPeersRequest, v1.ListPeersResponse]
-	addPeer            *connect.Client[v1.AddPeerRequest, v1.AddPeerResponse]
-	removePeer         *connect.Client[v1.RemovePeerRequest, v1.RemovePeerResponse]
-	transferLeadership *connect.Client[v1.TransferLeadershipRequest, v1.TransferLeadershipResponse]
-	recoverCell        *connect.Client[v1.RecoverCellRequest, v1.RecoverCellResponse]
+	getCluster         unary.Client
+	getClusterHealth   unary.Client
+	reportOutbox       unary.Client
+	listMembers        unary.Client
+	listPeers          unary.Client
+	addPeer            unary.Client
+	removePeer         unary.Client
+	transferLeadership unary.Client
+	recoverCell        unary.Client
 	saveSnapshot       *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
 	restoreSnapshot    *connect.Client[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
-	getRecovery        *connect.Client[v1.GetRecoveryRequest, v1.GetRecoveryResponse]
-	adoptTenant        *connect.Client[v1.AdoptTenantRequest, v1.AdoptTenantResponse]
-	deleteHeldTenant   *connect.Client[v1.DeleteHeldTenantRequest, v1.DeleteHeldTenantResponse]
-	setFeatureLevel    *connect.Client[v1.SetFeatureLevelRequest, v1.SetFeatureLevelResponse]
-	createJoinToken    *connect.Client[v1.CreateJoinTokenRequest, v1.CreateJoinTokenResponse]
+	getRecovery        unary.Client
+	adoptTenant        unary.Client
+	deleteHeldTenant   unary.Client
+	setFeatureLevel    unary.Client
+	createJoinToken    unary.Client
 }
 
 // GetCluster calls fairlead.v1.ClusterService.GetCluster.
 func (c *clusterServiceClient) GetCluster(ctx context.Context, req *v1.GetClusterRequest) (*v1.GetClusterResponse, error) {
-	response, err := c.getCluster.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetClusterResponse](ctx, c.getCluster, req)
 }
 
 // GetClusterHealth calls fairlead.v1.ClusterService.GetClusterHealth.
 func (c *clusterServiceClient) GetClusterHealth(ctx context.Context, req *v1.GetClusterHealthRequest) (*v1.GetClusterHealthResponse, error) {
-	response, err := c.getClusterHealth.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetClusterHealthResponse](ctx, c.getClusterHealth, req)
 }
 
 // ReportOutbox calls fairlead.v1.ClusterService.ReportOutbox.
 func (c *clusterServiceClient) ReportOutbox(ctx context.Context, req *v1.ReportOutboxRequest) (*v1.ReportOutboxResponse, error) {
-	response, err := c.reportOutbox.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ReportOutboxResponse](ctx, c.reportOutbox, req)
 }
 
 // ListMembers calls fairlead.v1.ClusterService.ListMembers.
 func (c *clusterServiceClient) ListMembers(ctx context.Context, req *v1.ListMembersRequest) (*v1.ListMembersResponse, error) {
-	response, err := c.listMembers.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListMembersResponse](ctx, c.listMembers, req)
 }
 
 // ListPeers calls fairlead.v1.ClusterService.ListPeers.
 func (c *clusterServiceClient) ListPeers(ctx context.Context, req *v1.ListPeersRequest) (*v1.ListPeersResponse, error) {
-	response, err := c.listPeers.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListPeersResponse](ctx, c.listPeers, req)
 }
 
 // AddPeer calls fairlead.v1.ClusterService.AddPeer.
 func (c *clusterServiceClient) AddPeer(ctx context.Context, req *v1.AddPeerRequest) (*v1.AddPeerResponse, error) {
-	response, err := c.addPeer.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.AddPeerResponse](ctx, c.addPeer, req)
 }
 
 // RemovePeer calls fairlead.v1.ClusterService.RemovePeer.
 func (c *clusterServiceClient) RemovePeer(ctx context.Context, req *v1.RemovePeerRequest) (*v1.RemovePeerResponse, error) {
-	response, err := c.removePeer.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RemovePeerResponse](ctx, c.removePeer, req)
 }
 
 // TransferLeadership calls fairlead.v1.ClusterService.TransferLeadership.
 func (c *clusterServiceClient) TransferLeadership(ctx context.Context, req *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error) {
-	response, err := c.transferLeadership.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.TransferLeadershipResponse](ctx, c.transferLeadership, req)
 }
 
 // RecoverCell calls fairlead.v1.ClusterService.RecoverCell.
 func (c *clusterServiceClient) RecoverCell(ctx context.Context, req *v1.RecoverCellRequest) (*v1.RecoverCellResponse, error) {
-	response, err := c.recoverCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RecoverCellResponse](ctx, c.recoverCell, req)
 }
 
 // SaveSnapshot calls fairlead.v1.ClusterService.SaveSnapshot.
@@ -406,47 +385,27 @@ func (c *clusterServiceClient) RestoreSnapshot(ctx context.Context) (*connect.Cl
 
 // GetRecovery calls fairlead.v1.ClusterService.GetRecovery.
 func (c *clusterServiceClient) GetRecovery(ctx context.Context, req *v1.GetRecoveryRequest) (*v1.GetRecoveryResponse, error) {
-	response, err := c.getRecovery.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetRecoveryResponse](ctx, c.getRecovery, req)
 }
 
 // AdoptTenant calls fairlead.v1.ClusterService.AdoptTenant.
 func (c *clusterServiceClient) AdoptTenant(ctx context.Context, req *v1.AdoptTenantRequest) (*v1.AdoptTenantResponse, error) {
-	response, err := c.adoptTenant.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.AdoptTenantResponse](ctx, c.adoptTenant, req)
 }
 
 // DeleteHeldTenant calls fairlead.v1.ClusterService.DeleteHeldTenant.
 func (c *clusterServiceClient) DeleteHeldTenant(ctx context.Context, req *v1.DeleteHeldTenantRequest) (*v1.DeleteHeldTenantResponse, error) {
-	response, err := c.deleteHeldTenant.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DeleteHeldTenantResponse](ctx, c.deleteHeldTenant, req)
 }
 
 // SetFeatureLevel calls fairlead.v1.ClusterService.SetFeatureLevel.
 func (c *clusterServiceClient) SetFeatureLevel(ctx context.Context, req *v1.SetFeatureLevelRequest) (*v1.SetFeatureLevelResponse, error) {
-	response, err := c.setFeatureLevel.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.SetFeatureLevelResponse](ctx, c.setFeatureLevel, req)
 }
 
 // CreateJoinToken calls fairlead.v1.ClusterService.CreateJoinToken.
 func (c *clusterServiceClient) CreateJoinToken(ctx context.Context, req *v1.CreateJoinTokenRequest) (*v1.CreateJoinTokenResponse, error) {
-	response, err := c.createJoinToken.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CreateJoinTokenResponse](ctx, c.createJoinToken, req)
 }
 
 // ClusterServiceHandler is an implementation of the fairlead.v1.ClusterService service.
@@ -750,57 +709,66 @@ func NewCellServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	cellServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("CellService").Methods()
 	return &cellServiceClient{
-		createCell: connect.NewClient[v1.CreateCellRequest, v1.CreateCellResponse](
+		createCell: unary.NewClient(
+			(*v1.CreateCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceCreateCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("CreateCell")),
 			connect.WithClientOptions(opts...),
 		),
-		updateCell: connect.NewClient[v1.UpdateCellRequest, v1.UpdateCellResponse](
+		updateCell: unary.NewClient(
+			(*v1.UpdateCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceUpdateCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("UpdateCell")),
 			connect.WithClientOptions(opts...),
 		),
-		getCell: connect.NewClient[v1.GetCellRequest, v1.GetCellResponse](
+		getCell: unary.NewClient(
+			(*v1.GetCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceGetCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("GetCell")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listCells: connect.NewClient[v1.ListCellsRequest, v1.ListCellsResponse](
+		listCells: unary.NewClient(
+			(*v1.ListCellsResponse)(nil),
 			httpClient,
 			baseURL+CellServiceListCellsProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("ListCells")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		cordonCell: connect.NewClient[v1.CordonCellRequest, v1.CordonCellResponse](
+		cordonCell: unary.NewClient(
+			(*v1.CordonCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceCordonCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("CordonCell")),
 			connect.WithClientOptions(opts...),
 		),
-		drainCell: connect.NewClient[v1.DrainCellRequest, v1.DrainCellResponse](
+		drainCell: unary.NewClient(
+			(*v1.DrainCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceDrainCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("DrainCell")),
 			connect.WithClientOptions(opts...),
 		),
-		evacuateCell: connect.NewClient[v1.EvacuateCellRequest, v1.EvacuateCellResponse](
+		evacuateCell: unary.NewClient(
+			(*v1.EvacuateCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceEvacuateCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("EvacuateCell")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteCell: connect.NewClient[v1.DeleteCellRequest, v1.DeleteCellResponse](
+		deleteCell: unary.NewClient(
+			(*v1.DeleteCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceDeleteCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("DeleteCell")),
 			connect.WithClientOptions(opts...),
 		),
-		abandonCell: connect.NewClient[v1.AbandonCellRequest, v1.AbandonCellResponse](
+		abandonCell: unary.NewClient(
+			(*v1.AbandonCellResponse)(nil),
 			httpClient,
 			baseURL+CellServiceAbandonCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("AbandonCell")),
@@ -811,96 +779,60 @@ func NewCellServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // cellServiceClient implements CellServiceClient.
 type cellServiceClient struct {
-	createCell   *connect.Client[v1.CreateCellRequest, v1.CreateCellResponse]
-	updateCell   *connect.Client[v1.UpdateCellRequest, v1.UpdateCellResponse]
-	getCell      *connect.Client[v1.GetCellRequest, v1.GetCellResponse]
-	listCells    *connect.Client[v1.ListCellsRequest, v1.ListCellsResponse]
-	cordonCell   *connect.Client[v1.CordonCellRequest, v1.CordonCellResponse]
-	drainCell    *connect.Client[v1.DrainCellRequest, v1.DrainCellResponse]
-	evacuateCell *connect.Client[v1.EvacuateCellRequest, v1.EvacuateCellResponse]
-	deleteCell   *connect.Client[v1.DeleteCellRequest, v1.DeleteCellResponse]
-	abandonCell  *connect.Client[v1.AbandonCellRequest, v1.AbandonCellResponse]
+	createCell   unary.Client
+	updateCell   unary.Client
+	getCell      unary.Client
+	listCells    unary.Client
+	cordonCell   unary.Client
+	drainCell    unary.Client
+	evacuateCell unary.Client
+	deleteCell   unary.Client
+	abandonCell  unary.Client
 }
 
 // CreateCell calls fairlead.v1.CellService.CreateCell.
 func (c *cellServiceClient) CreateCell(ctx context.Context, req *v1.CreateCellRequest) (*v1.CreateCellResponse, error) {
-	response, err := c.createCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CreateCellResponse](ctx, c.createCell, req)
 }
 
 // UpdateCell calls fairlead.v1.CellService.UpdateCell.
 func (c *cellServiceClient) UpdateCell(ctx context.Context, req *v1.UpdateCellRequest) (*v1.UpdateCellResponse, error) {
-	response, err := c.updateCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.UpdateCellResponse](ctx, c.updateCell, req)
 }
 
 // GetCell calls fairlead.v1.CellService.GetCell.
 func (c *cellServiceClient) GetCell(ctx context.Context, req *v1.GetCellRequest) (*v1.GetCellResponse, error) {
-	response, err := c.getCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetCellResponse](ctx, c.getCell, req)
 }
 
 // ListCells calls fairlead.v1.CellService.ListCells.
 func (c *cellServiceClient) ListCells(ctx context.Context, req *v1.ListCellsRequest) (*v1.ListCellsResponse, error) {
-	response, err := c.listCells.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListCellsResponse](ctx, c.listCells, req)
 }
 
 // CordonCell calls fairlead.v1.CellService.CordonCell.
 func (c *cellServiceClient) CordonCell(ctx context.Context, req *v1.CordonCellRequest) (*v1.CordonCellResponse, error) {
-	response, err := c.cordonCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CordonCellResponse](ctx, c.cordonCell, req)
 }
 
 // DrainCell calls fairlead.v1.CellService.DrainCell.
 func (c *cellServiceClient) DrainCell(ctx context.Context, req *v1.DrainCellRequest) (*v1.DrainCellResponse, error) {
-	response, err := c.drainCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DrainCellResponse](ctx, c.drainCell, req)
 }
 
 // EvacuateCell calls fairlead.v1.CellService.EvacuateCell.
 func (c *cellServiceClient) EvacuateCell(ctx context.Context, req *v1.EvacuateCellRequest) (*v1.EvacuateCellResponse, error) {
-	response, err := c.evacuateCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.EvacuateCellResponse](ctx, c.evacuateCell, req)
 }
 
 // DeleteCell calls fairlead.v1.CellService.DeleteCell.
 func (c *cellServiceClient) DeleteCell(ctx context.Context, req *v1.DeleteCellRequest) (*v1.DeleteCellResponse, error) {
-	response, err := c.deleteCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DeleteCellResponse](ctx, c.deleteCell, req)
 }
 
 // AbandonCell calls fairlead.v1.CellService.AbandonCell.
 func (c *cellServiceClient) AbandonCell(ctx context.Context, req *v1.AbandonCellRequest) (*v1.AbandonCellResponse, error) {
-	response, err := c.abandonCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.AbandonCellResponse](ctx, c.abandonCell, req)
 }
 
 // CellServiceHandler is an implementation of the fairlead.v1.CellService service.
@@ -1093,48 +1025,55 @@ func NewPlacementServiceClient(httpClient connect.HTTPClient, baseURL string, op
 	baseURL = strings.TrimRight(baseURL, "/")
 	placementServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("PlacementService").Methods()
 	return &placementServiceClient{
-		showPlacement: connect.NewClient[v1.ShowPlacementRequest, v1.ShowPlacementResponse](
+		showPlacement: unary.NewClient(
+			(*v1.ShowPlacementResponse)(nil),
 			httpClient,
 			baseURL+PlacementServiceShowPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("ShowPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		planPlacement: connect.NewClient[v1.PlanPlacementRequest, v1.PlanPlacementResponse](
+		planPlacement: unary.NewClient(
+			(*v1.PlanPlacementResponse)(nil),
 			httpClient,
 			baseURL+PlacementServicePlanPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("PlanPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		applyPlacement: connect.NewClient[v1.ApplyPlacementRequest, v1.ApplyPlacementResponse](
+		applyPlacement: unary.NewClient(
+			(*v1.ApplyPlacementResponse)(nil),
 			httpClient,
 			baseURL+PlacementServiceApplyPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("ApplyPlacement")),
 			connect.WithClientOptions(opts...),
 		),
-		checkPlacement: connect.NewClient[v1.CheckPlacementRequest, v1.CheckPlacementResponse](
+		checkPlacement: unary.NewClient(
+			(*v1.CheckPlacementResponse)(nil),
 			httpClient,
 			baseURL+PlacementServiceCheckPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("CheckPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		explainPlacement: connect.NewClient[v1.ExplainPlacementRequest, v1.ExplainPlacementResponse](
+		explainPlacement: unary.NewClient(
+			(*v1.ExplainPlacementResponse)(nil),
 			httpClient,
 			baseURL+PlacementServiceExplainPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("ExplainPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getAutopilot: connect.NewClient[v1.GetAutopilotRequest, v1.GetAutopilotResponse](
+		getAutopilot: unary.NewClient(
+			(*v1.GetAutopilotResponse)(nil),
 			httpClient,
 			baseURL+PlacementServiceGetAutopilotProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("GetAutopilot")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		setAutopilot: connect.NewClient[v1.SetAutopilotRequest, v1.SetAutopilotResponse](
+		setAutopilot: unary.NewClient(
+			(*v1.SetAutopilotResponse)(nil),
 			httpClient,
 			baseURL+PlacementServiceSetAutopilotProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("SetAutopilot")),
@@ -1145,76 +1084,48 @@ func NewPlacementServiceClient(httpClient connect.HTTPClient, baseURL string, op
 
 // placementServiceClient implements PlacementServiceClient.
 type placementServiceClient struct {
-	showPlacement    *connect.Client[v1.ShowPlacementRequest, v1.ShowPlacementResponse]
-	planPlacement    *connect.Client[v1.PlanPlacementRequest, v1.PlanPlacementResponse]
-	applyPlacement   *connect.Client[v1.ApplyPlacementRequest, v1.ApplyPlacementResponse]
-	checkPlacement   *connect.Client[v1.CheckPlacementRequest, v1.CheckPlacementResponse]
-	explainPlacement *connect.Client[v1.ExplainPlacementRequest, v1.ExplainPlacementResponse]
-	getAutopilot     *connect.Client[v1.GetAutopilotRequest, v1.GetAutopilotResponse]
-	setAutopilot     *connect.Client[v1.SetAutopilotRequest, v1.SetAutopilotResponse]
+	showPlacement    unary.Client
+	planPlacement    unary.Client
+	applyPlacement   unary.Client
+	checkPlacement   unary.Client
+	explainPlacement unary.Client
+	getAutopilot     unary.Client
+	setAutopilot     unary.Client
 }
 
 // ShowPlacement calls fairlead.v1.PlacementService.ShowPlacement.
 func (c *placementServiceClient) ShowPlacement(ctx context.Context, req *v1.ShowPlacementRequest) (*v1.ShowPlacementResponse, error) {
-	response, err := c.showPlacement.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ShowPlacementResponse](ctx, c.showPlacement, req)
 }
 
 // PlanPlacement calls fairlead.v1.PlacementService.PlanPlacement.
 func (c *placementServiceClient) PlanPlacement(ctx context.Context, req *v1.PlanPlacementRequest) (*v1.PlanPlacementResponse, error) {
-	response, err := c.planPlacement.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.PlanPlacementResponse](ctx, c.planPlacement, req)
 }
 
 // ApplyPlacement calls fairlead.v1.PlacementService.ApplyPlacement.
 func (c *placementServiceClient) ApplyPlacement(ctx context.Context, req *v1.ApplyPlacementRequest) (*v1.ApplyPlacementResponse, error) {
-	response, err := c.applyPlacement.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ApplyPlacementResponse](ctx, c.applyPlacement, req)
 }
 
 // CheckPlacement calls fairlead.v1.PlacementService.CheckPlacement.
 func (c *placementServiceClient) CheckPlacement(ctx context.Context, req *v1.CheckPlacementRequest) (*v1.CheckPlacementResponse, error) {
-	response, err := c.checkPlacement.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CheckPlacementResponse](ctx, c.checkPlacement, req)
 }
 
 // ExplainPlacement calls fairlead.v1.PlacementService.ExplainPlacement.
 func (c *placementServiceClient) ExplainPlacement(ctx context.Context, req *v1.ExplainPlacementRequest) (*v1.ExplainPlacementResponse, error) {
-	response, err := c.explainPlacement.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ExplainPlacementResponse](ctx, c.explainPlacement, req)
 }
 
 // GetAutopilot calls fairlead.v1.PlacementService.GetAutopilot.
 func (c *placementServiceClient) GetAutopilot(ctx context.Context, req *v1.GetAutopilotRequest) (*v1.GetAutopilotResponse, error) {
-	response, err := c.getAutopilot.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetAutopilotResponse](ctx, c.getAutopilot, req)
 }
 
 // SetAutopilot calls fairlead.v1.PlacementService.SetAutopilot.
 func (c *placementServiceClient) SetAutopilot(ctx context.Context, req *v1.SetAutopilotRequest) (*v1.SetAutopilotResponse, error) {
-	response, err := c.setAutopilot.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.SetAutopilotResponse](ctx, c.setAutopilot, req)
 }
 
 // PlacementServiceHandler is an implementation of the fairlead.v1.PlacementService service.
@@ -1365,7 +1276,8 @@ func NewAuditServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	auditServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("AuditService").Methods()
 	return &auditServiceClient{
-		listAudit: connect.NewClient[v1.ListAuditRequest, v1.ListAuditResponse](
+		listAudit: unary.NewClient(
+			(*v1.ListAuditResponse)(nil),
 			httpClient,
 			baseURL+AuditServiceListAuditProcedure,
 			connect.WithSchema(auditServiceMethods.ByName("ListAudit")),
@@ -1377,16 +1289,12 @@ func NewAuditServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // auditServiceClient implements AuditServiceClient.
 type auditServiceClient struct {
-	listAudit *connect.Client[v1.ListAuditRequest, v1.ListAuditResponse]
+	listAudit unary.Client
 }
 
 // ListAudit calls fairlead.v1.AuditService.ListAudit.
 func (c *auditServiceClient) ListAudit(ctx context.Context, req *v1.ListAuditRequest) (*v1.ListAuditResponse, error) {
-	response, err := c.listAudit.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListAuditResponse](ctx, c.listAudit, req)
 }
 
 // AuditServiceHandler is an implementation of the fairlead.v1.AuditService service.

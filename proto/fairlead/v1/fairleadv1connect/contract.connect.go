@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -67,14 +68,16 @@ func NewContractServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	contractServiceMethods := v1.File_fairlead_v1_contract_proto.Services().ByName("ContractService").Methods()
 	return &contractServiceClient{
-		getContract: connect.NewClient[v1.GetContractRequest, v1.GetContractResponse](
+		getContract: unary.NewClient(
+			(*v1.GetContractResponse)(nil),
 			httpClient,
 			baseURL+ContractServiceGetContractProcedure,
 			connect.WithSchema(contractServiceMethods.ByName("GetContract")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		quoteTenant: connect.NewClient[v1.QuoteTenantRequest, v1.QuoteTenantResponse](
+		quoteTenant: unary.NewClient(
+			(*v1.QuoteTenantResponse)(nil),
 			httpClient,
 			baseURL+ContractServiceQuoteTenantProcedure,
 			connect.WithSchema(contractServiceMethods.ByName("QuoteTenant")),
@@ -86,26 +89,18 @@ func NewContractServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // contractServiceClient implements ContractServiceClient.
 type contractServiceClient struct {
-	getContract *connect.Client[v1.GetContractRequest, v1.GetContractResponse]
-	quoteTenant *connect.Client[v1.QuoteTenantRequest, v1.QuoteTenantResponse]
+	getContract unary.Client
+	quoteTenant unary.Client
 }
 
 // GetContract calls fairlead.v1.ContractService.GetContract.
 func (c *contractServiceClient) GetContract(ctx context.Context, req *v1.GetContractRequest) (*v1.GetContractResponse, error) {
-	response, err := c.getContract.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetContractResponse](ctx, c.getContract, req)
 }
 
 // QuoteTenant calls fairlead.v1.ContractService.QuoteTenant.
 func (c *contractServiceClient) QuoteTenant(ctx context.Context, req *v1.QuoteTenantRequest) (*v1.QuoteTenantResponse, error) {
-	response, err := c.quoteTenant.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.QuoteTenantResponse](ctx, c.quoteTenant, req)
 }
 
 // ContractServiceHandler is an implementation of the fairlead.v1.ContractService service.
@@ -180,7 +175,8 @@ func NewLedgerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	ledgerServiceMethods := v1.File_fairlead_v1_contract_proto.Services().ByName("LedgerService").Methods()
 	return &ledgerServiceClient{
-		getLedger: connect.NewClient[v1.GetLedgerRequest, v1.GetLedgerResponse](
+		getLedger: unary.NewClient(
+			(*v1.GetLedgerResponse)(nil),
 			httpClient,
 			baseURL+LedgerServiceGetLedgerProcedure,
 			connect.WithSchema(ledgerServiceMethods.ByName("GetLedger")),
@@ -192,16 +188,12 @@ func NewLedgerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // ledgerServiceClient implements LedgerServiceClient.
 type ledgerServiceClient struct {
-	getLedger *connect.Client[v1.GetLedgerRequest, v1.GetLedgerResponse]
+	getLedger unary.Client
 }
 
 // GetLedger calls fairlead.v1.LedgerService.GetLedger.
 func (c *ledgerServiceClient) GetLedger(ctx context.Context, req *v1.GetLedgerRequest) (*v1.GetLedgerResponse, error) {
-	response, err := c.getLedger.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetLedgerResponse](ctx, c.getLedger, req)
 }
 
 // LedgerServiceHandler is an implementation of the fairlead.v1.LedgerService service.

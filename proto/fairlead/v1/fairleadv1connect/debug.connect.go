@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -62,14 +63,16 @@ func NewDebugServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	debugServiceMethods := v1.File_fairlead_v1_debug_proto.Services().ByName("DebugService").Methods()
 	return &debugServiceClient{
-		listAgents: connect.NewClient[v1.ListAgentsRequest, v1.ListAgentsResponse](
+		listAgents: unary.NewClient(
+			(*v1.ListAgentsResponse)(nil),
 			httpClient,
 			baseURL+DebugServiceListAgentsProcedure,
 			connect.WithSchema(debugServiceMethods.ByName("ListAgents")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getDump: connect.NewClient[v1.GetDumpRequest, v1.GetDumpResponse](
+		getDump: unary.NewClient(
+			(*v1.GetDumpResponse)(nil),
 			httpClient,
 			baseURL+DebugServiceGetDumpProcedure,
 			connect.WithSchema(debugServiceMethods.ByName("GetDump")),
@@ -81,26 +84,18 @@ func NewDebugServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // debugServiceClient implements DebugServiceClient.
 type debugServiceClient struct {
-	listAgents *connect.Client[v1.ListAgentsRequest, v1.ListAgentsResponse]
-	getDump    *connect.Client[v1.GetDumpRequest, v1.GetDumpResponse]
+	listAgents unary.Client
+	getDump    unary.Client
 }
 
 // ListAgents calls fairlead.v1.DebugService.ListAgents.
 func (c *debugServiceClient) ListAgents(ctx context.Context, req *v1.ListAgentsRequest) (*v1.ListAgentsResponse, error) {
-	response, err := c.listAgents.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListAgentsResponse](ctx, c.listAgents, req)
 }
 
 // GetDump calls fairlead.v1.DebugService.GetDump.
 func (c *debugServiceClient) GetDump(ctx context.Context, req *v1.GetDumpRequest) (*v1.GetDumpResponse, error) {
-	response, err := c.getDump.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetDumpResponse](ctx, c.getDump, req)
 }
 
 // DebugServiceHandler is an implementation of the fairlead.v1.DebugService service.
@@ -172,7 +167,8 @@ func NewDumpServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	dumpServiceMethods := v1.File_fairlead_v1_debug_proto.Services().ByName("DumpService").Methods()
 	return &dumpServiceClient{
-		dump: connect.NewClient[v1.DumpRequest, v1.DumpResponse](
+		dump: unary.NewClient(
+			(*v1.DumpResponse)(nil),
 			httpClient,
 			baseURL+DumpServiceDumpProcedure,
 			connect.WithSchema(dumpServiceMethods.ByName("Dump")),
@@ -184,16 +180,12 @@ func NewDumpServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // dumpServiceClient implements DumpServiceClient.
 type dumpServiceClient struct {
-	dump *connect.Client[v1.DumpRequest, v1.DumpResponse]
+	dump unary.Client
 }
 
 // Dump calls fairlead.v1.DumpService.Dump.
 func (c *dumpServiceClient) Dump(ctx context.Context, req *v1.DumpRequest) (*v1.DumpResponse, error) {
-	response, err := c.dump.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DumpResponse](ctx, c.dump, req)
 }
 
 // DumpServiceHandler is an implementation of the fairlead.v1.DumpService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -79,20 +80,23 @@ func NewDeletionServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	deletionServiceMethods := v1.File_fairlead_v1_deletion_proto.Services().ByName("DeletionService").Methods()
 	return &deletionServiceClient{
-		deleteTenant: connect.NewClient[v1.DeleteTenantRequest, v1.DeleteTenantResponse](
+		deleteTenant: unary.NewClient(
+			(*v1.DeleteTenantResponse)(nil),
 			httpClient,
 			baseURL+DeletionServiceDeleteTenantProcedure,
 			connect.WithSchema(deletionServiceMethods.ByName("DeleteTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		getDeletion: connect.NewClient[v1.GetDeletionRequest, v1.GetDeletionResponse](
+		getDeletion: unary.NewClient(
+			(*v1.GetDeletionResponse)(nil),
 			httpClient,
 			baseURL+DeletionServiceGetDeletionProcedure,
 			connect.WithSchema(deletionServiceMethods.ByName("GetDeletion")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listDeletions: connect.NewClient[v1.ListDeletionsRequest, v1.ListDeletionsResponse](
+		listDeletions: unary.NewClient(
+			(*v1.ListDeletionsResponse)(nil),
 			httpClient,
 			baseURL+DeletionServiceListDeletionsProcedure,
 			connect.WithSchema(deletionServiceMethods.ByName("ListDeletions")),
@@ -104,36 +108,24 @@ func NewDeletionServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // deletionServiceClient implements DeletionServiceClient.
 type deletionServiceClient struct {
-	deleteTenant  *connect.Client[v1.DeleteTenantRequest, v1.DeleteTenantResponse]
-	getDeletion   *connect.Client[v1.GetDeletionRequest, v1.GetDeletionResponse]
-	listDeletions *connect.Client[v1.ListDeletionsRequest, v1.ListDeletionsResponse]
+	deleteTenant  unary.Client
+	getDeletion   unary.Client
+	listDeletions unary.Client
 }
 
 // DeleteTenant calls fairlead.v1.DeletionService.DeleteTenant.
 func (c *deletionServiceClient) DeleteTenant(ctx context.Context, req *v1.DeleteTenantRequest) (*v1.DeleteTenantResponse, error) {
-	response, err := c.deleteTenant.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DeleteTenantResponse](ctx, c.deleteTenant, req)
 }
 
 // GetDeletion calls fairlead.v1.DeletionService.GetDeletion.
 func (c *deletionServiceClient) GetDeletion(ctx context.Context, req *v1.GetDeletionRequest) (*v1.GetDeletionResponse, error) {
-	response, err := c.getDeletion.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetDeletionResponse](ctx, c.getDeletion, req)
 }
 
 // ListDeletions calls fairlead.v1.DeletionService.ListDeletions.
 func (c *deletionServiceClient) ListDeletions(ctx context.Context, req *v1.ListDeletionsRequest) (*v1.ListDeletionsResponse, error) {
-	response, err := c.listDeletions.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListDeletionsResponse](ctx, c.listDeletions, req)
 }
 
 // DeletionServiceHandler is an implementation of the fairlead.v1.DeletionService service.
@@ -223,13 +215,15 @@ func NewErasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	erasureServiceMethods := v1.File_fairlead_v1_deletion_proto.Services().ByName("ErasureService").Methods()
 	return &erasureServiceClient{
-		closeTenant: connect.NewClient[v1.CloseTenantRequest, v1.CloseTenantResponse](
+		closeTenant: unary.NewClient(
+			(*v1.CloseTenantResponse)(nil),
 			httpClient,
 			baseURL+ErasureServiceCloseTenantProcedure,
 			connect.WithSchema(erasureServiceMethods.ByName("CloseTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		wipeTenant: connect.NewClient[v1.WipeTenantRequest, v1.WipeTenantResponse](
+		wipeTenant: unary.NewClient(
+			(*v1.WipeTenantResponse)(nil),
 			httpClient,
 			baseURL+ErasureServiceWipeTenantProcedure,
 			connect.WithSchema(erasureServiceMethods.ByName("WipeTenant")),
@@ -240,26 +234,18 @@ func NewErasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // erasureServiceClient implements ErasureServiceClient.
 type erasureServiceClient struct {
-	closeTenant *connect.Client[v1.CloseTenantRequest, v1.CloseTenantResponse]
-	wipeTenant  *connect.Client[v1.WipeTenantRequest, v1.WipeTenantResponse]
+	closeTenant unary.Client
+	wipeTenant  unary.Client
 }
 
 // CloseTenant calls fairlead.v1.ErasureService.CloseTenant.
 func (c *erasureServiceClient) CloseTenant(ctx context.Context, req *v1.CloseTenantRequest) (*v1.CloseTenantResponse, error) {
-	response, err := c.closeTenant.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CloseTenantResponse](ctx, c.closeTenant, req)
 }
 
 // WipeTenant calls fairlead.v1.ErasureService.WipeTenant.
 func (c *erasureServiceClient) WipeTenant(ctx context.Context, req *v1.WipeTenantRequest) (*v1.WipeTenantResponse, error) {
-	response, err := c.wipeTenant.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.WipeTenantResponse](ctx, c.wipeTenant, req)
 }
 
 // ErasureServiceHandler is an implementation of the fairlead.v1.ErasureService service.
@@ -329,7 +315,8 @@ func NewPurgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	purgeServiceMethods := v1.File_fairlead_v1_deletion_proto.Services().ByName("PurgeService").Methods()
 	return &purgeServiceClient{
-		purgeLog: connect.NewClient[v1.PurgeLogRequest, v1.PurgeLogResponse](
+		purgeLog: unary.NewClient(
+			(*v1.PurgeLogResponse)(nil),
 			httpClient,
 			baseURL+PurgeServicePurgeLogProcedure,
 			connect.WithSchema(purgeServiceMethods.ByName("PurgeLog")),
@@ -340,16 +327,12 @@ func NewPurgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // purgeServiceClient implements PurgeServiceClient.
 type purgeServiceClient struct {
-	purgeLog *connect.Client[v1.PurgeLogRequest, v1.PurgeLogResponse]
+	purgeLog unary.Client
 }
 
 // PurgeLog calls fairlead.v1.PurgeService.PurgeLog.
 func (c *purgeServiceClient) PurgeLog(ctx context.Context, req *v1.PurgeLogRequest) (*v1.PurgeLogResponse, error) {
-	response, err := c.purgeLog.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.PurgeLogResponse](ctx, c.purgeLog, req)
 }
 
 // PurgeServiceHandler is an implementation of the fairlead.v1.PurgeService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -57,7 +58,8 @@ func NewFleetServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	fleetServiceMethods := v1.File_fairlead_v1_fleet_proto.Services().ByName("FleetService").Methods()
 	return &fleetServiceClient{
-		assign: connect.NewClient[v1.AssignRequest, v1.AssignResponse](
+		assign: unary.NewClient(
+			(*v1.AssignResponse)(nil),
 			httpClient,
 			baseURL+FleetServiceAssignProcedure,
 			connect.WithSchema(fleetServiceMethods.ByName("Assign")),
@@ -68,16 +70,12 @@ func NewFleetServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // fleetServiceClient implements FleetServiceClient.
 type fleetServiceClient struct {
-	assign *connect.Client[v1.AssignRequest, v1.AssignResponse]
+	assign unary.Client
 }
 
 // Assign calls fairlead.v1.FleetService.Assign.
 func (c *fleetServiceClient) Assign(ctx context.Context, req *v1.AssignRequest) (*v1.AssignResponse, error) {
-	response, err := c.assign.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.AssignResponse](ctx, c.assign, req)
 }
 
 // FleetServiceHandler is an implementation of the fairlead.v1.FleetService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -61,14 +62,16 @@ func NewHistoryServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	historyServiceMethods := v1.File_fairlead_v1_history_proto.Services().ByName("HistoryService").Methods()
 	return &historyServiceClient{
-		readRecorder: connect.NewClient[v1.ReadRecorderRequest, v1.ReadRecorderResponse](
+		readRecorder: unary.NewClient(
+			(*v1.ReadRecorderResponse)(nil),
 			httpClient,
 			baseURL+HistoryServiceReadRecorderProcedure,
 			connect.WithSchema(historyServiceMethods.ByName("ReadRecorder")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getCostReport: connect.NewClient[v1.GetCostReportRequest, v1.GetCostReportResponse](
+		getCostReport: unary.NewClient(
+			(*v1.GetCostReportResponse)(nil),
 			httpClient,
 			baseURL+HistoryServiceGetCostReportProcedure,
 			connect.WithSchema(historyServiceMethods.ByName("GetCostReport")),
@@ -80,26 +83,18 @@ func NewHistoryServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // historyServiceClient implements HistoryServiceClient.
 type historyServiceClient struct {
-	readRecorder  *connect.Client[v1.ReadRecorderRequest, v1.ReadRecorderResponse]
-	getCostReport *connect.Client[v1.GetCostReportRequest, v1.GetCostReportResponse]
+	readRecorder  unary.Client
+	getCostReport unary.Client
 }
 
 // ReadRecorder calls fairlead.v1.HistoryService.ReadRecorder.
 func (c *historyServiceClient) ReadRecorder(ctx context.Context, req *v1.ReadRecorderRequest) (*v1.ReadRecorderResponse, error) {
-	response, err := c.readRecorder.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ReadRecorderResponse](ctx, c.readRecorder, req)
 }
 
 // GetCostReport calls fairlead.v1.HistoryService.GetCostReport.
 func (c *historyServiceClient) GetCostReport(ctx context.Context, req *v1.GetCostReportRequest) (*v1.GetCostReportResponse, error) {
-	response, err := c.getCostReport.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetCostReportResponse](ctx, c.getCostReport, req)
 }
 
 // HistoryServiceHandler is an implementation of the fairlead.v1.HistoryService service.

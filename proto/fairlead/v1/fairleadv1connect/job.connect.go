@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -113,82 +114,95 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 	baseURL = strings.TrimRight(baseURL, "/")
 	jobServiceMethods := v1.File_fairlead_v1_job_proto.Services().ByName("JobService").Methods()
 	return &jobServiceClient{
-		submit: connect.NewClient[v1.SubmitRequest, v1.SubmitResponse](
+		submit: unary.NewClient(
+			(*v1.SubmitResponse)(nil),
 			httpClient,
 			baseURL+JobServiceSubmitProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("Submit")),
 			connect.WithClientOptions(opts...),
 		),
-		submitBatch: connect.NewClient[v1.SubmitBatchRequest, v1.SubmitBatchResponse](
+		submitBatch: unary.NewClient(
+			(*v1.SubmitBatchResponse)(nil),
 			httpClient,
 			baseURL+JobServiceSubmitBatchProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("SubmitBatch")),
 			connect.WithClientOptions(opts...),
 		),
-		getJob: connect.NewClient[v1.GetJobRequest, v1.GetJobResponse](
+		getJob: unary.NewClient(
+			(*v1.GetJobResponse)(nil),
 			httpClient,
 			baseURL+JobServiceGetJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("GetJob")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listJobs: connect.NewClient[v1.ListJobsRequest, v1.ListJobsResponse](
+		listJobs: unary.NewClient(
+			(*v1.ListJobsResponse)(nil),
 			httpClient,
 			baseURL+JobServiceListJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("ListJobs")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		cancelJob: connect.NewClient[v1.CancelJobRequest, v1.CancelJobResponse](
+		cancelJob: unary.NewClient(
+			(*v1.CancelJobResponse)(nil),
 			httpClient,
 			baseURL+JobServiceCancelJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("CancelJob")),
 			connect.WithClientOptions(opts...),
 		),
-		retryJob: connect.NewClient[v1.RetryJobRequest, v1.RetryJobResponse](
+		retryJob: unary.NewClient(
+			(*v1.RetryJobResponse)(nil),
 			httpClient,
 			baseURL+JobServiceRetryJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("RetryJob")),
 			connect.WithClientOptions(opts...),
 		),
-		runJobNow: connect.NewClient[v1.RunJobNowRequest, v1.RunJobNowResponse](
+		runJobNow: unary.NewClient(
+			(*v1.RunJobNowResponse)(nil),
 			httpClient,
 			baseURL+JobServiceRunJobNowProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("RunJobNow")),
 			connect.WithClientOptions(opts...),
 		),
-		countJobs: connect.NewClient[v1.CountJobsRequest, v1.CountJobsResponse](
+		countJobs: unary.NewClient(
+			(*v1.CountJobsResponse)(nil),
 			httpClient,
 			baseURL+JobServiceCountJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("CountJobs")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		cancelJobs: connect.NewClient[v1.CancelJobsRequest, v1.CancelJobsResponse](
+		cancelJobs: unary.NewClient(
+			(*v1.CancelJobsResponse)(nil),
 			httpClient,
 			baseURL+JobServiceCancelJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("CancelJobs")),
 			connect.WithClientOptions(opts...),
 		),
-		retryJobs: connect.NewClient[v1.RetryJobsRequest, v1.RetryJobsResponse](
+		retryJobs: unary.NewClient(
+			(*v1.RetryJobsResponse)(nil),
 			httpClient,
 			baseURL+JobServiceRetryJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("RetryJobs")),
 			connect.WithClientOptions(opts...),
 		),
-		waitJob: connect.NewClient[v1.WaitJobRequest, v1.WaitJobResponse](
+		waitJob: unary.NewClient(
+			(*v1.WaitJobResponse)(nil),
 			httpClient,
 			baseURL+JobServiceWaitJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("WaitJob")),
 			connect.WithClientOptions(opts...),
 		),
-		waitJobs: connect.NewClient[v1.WaitJobsRequest, v1.WaitJobsResponse](
+		waitJobs: unary.NewClient(
+			(*v1.WaitJobsResponse)(nil),
 			httpClient,
 			baseURL+JobServiceWaitJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("WaitJobs")),
 			connect.WithClientOptions(opts...),
 		),
-		explainJob: connect.NewClient[v1.ExplainJobRequest, v1.ExplainJobResponse](
+		explainJob: unary.NewClient(
+			(*v1.ExplainJobResponse)(nil),
 			httpClient,
 			baseURL+JobServiceExplainJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("ExplainJob")),
@@ -200,136 +214,84 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 
 // jobServiceClient implements JobServiceClient.
 type jobServiceClient struct {
-	submit      *connect.Client[v1.SubmitRequest, v1.SubmitResponse]
-	submitBatch *connect.Client[v1.SubmitBatchRequest, v1.SubmitBatchResponse]
-	getJob      *connect.Client[v1.GetJobRequest, v1.GetJobResponse]
-	listJobs    *connect.Client[v1.ListJobsRequest, v1.ListJobsResponse]
-	cancelJob   *connect.Client[v1.CancelJobRequest, v1.CancelJobResponse]
-	retryJob    *connect.Client[v1.RetryJobRequest, v1.RetryJobResponse]
-	runJobNow   *connect.Client[v1.RunJobNowRequest, v1.RunJobNowResponse]
-	countJobs   *connect.Client[v1.CountJobsRequest, v1.CountJobsResponse]
-	cancelJobs  *connect.Client[v1.CancelJobsRequest, v1.CancelJobsResponse]
-	retryJobs   *connect.Client[v1.RetryJobsRequest, v1.RetryJobsResponse]
-	waitJob     *connect.Client[v1.WaitJobRequest, v1.WaitJobResponse]
-	waitJobs    *connect.Client[v1.WaitJobsRequest, v1.WaitJobsResponse]
-	explainJob  *connect.Client[v1.ExplainJobRequest, v1.ExplainJobResponse]
+	submit      unary.Client
+	submitBatch unary.Client
+	getJob      unary.Client
+	listJobs    unary.Client
+	cancelJob   unary.Client
+	retryJob    unary.Client
+	runJobNow   unary.Client
+	countJobs   unary.Client
+	cancelJobs  unary.Client
+	retryJobs   unary.Client
+	waitJob     unary.Client
+	waitJobs    unary.Client
+	explainJob  unary.Client
 }
 
 // Submit calls fairlead.v1.JobService.Submit.
 func (c *jobServiceClient) Submit(ctx context.Context, req *v1.SubmitRequest) (*v1.SubmitResponse, error) {
-	response, err := c.submit.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.SubmitResponse](ctx, c.submit, req)
 }
 
 // SubmitBatch calls fairlead.v1.JobService.SubmitBatch.
 func (c *jobServiceClient) SubmitBatch(ctx context.Context, req *v1.SubmitBatchRequest) (*v1.SubmitBatchResponse, error) {
-	response, err := c.submitBatch.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.SubmitBatchResponse](ctx, c.submitBatch, req)
 }
 
 // GetJob calls fairlead.v1.JobService.GetJob.
 func (c *jobServiceClient) GetJob(ctx context.Context, req *v1.GetJobRequest) (*v1.GetJobResponse, error) {
-	response, err := c.getJob.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetJobResponse](ctx, c.getJob, req)
 }
 
 // ListJobs calls fairlead.v1.JobService.ListJobs.
 func (c *jobServiceClient) ListJobs(ctx context.Context, req *v1.ListJobsRequest) (*v1.ListJobsResponse, error) {
-	response, err := c.listJobs.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListJobsResponse](ctx, c.listJobs, req)
 }
 
 // CancelJob calls fairlead.v1.JobService.CancelJob.
 func (c *jobServiceClient) CancelJob(ctx context.Context, req *v1.CancelJobRequest) (*v1.CancelJobResponse, error) {
-	response, err := c.cancelJob.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CancelJobResponse](ctx, c.cancelJob, req)
 }
 
 // RetryJob calls fairlead.v1.JobService.RetryJob.
 func (c *jobServiceClient) RetryJob(ctx context.Context, req *v1.RetryJobRequest) (*v1.RetryJobResponse, error) {
-	response, err := c.retryJob.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RetryJobResponse](ctx, c.retryJob, req)
 }
 
 // RunJobNow calls fairlead.v1.JobService.RunJobNow.
 func (c *jobServiceClient) RunJobNow(ctx context.Context, req *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error) {
-	response, err := c.runJobNow.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RunJobNowResponse](ctx, c.runJobNow, req)
 }
 
 // CountJobs calls fairlead.v1.JobService.CountJobs.
 func (c *jobServiceClient) CountJobs(ctx context.Context, req *v1.CountJobsRequest) (*v1.CountJobsResponse, error) {
-	response, err := c.countJobs.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CountJobsResponse](ctx, c.countJobs, req)
 }
 
 // CancelJobs calls fairlead.v1.JobService.CancelJobs.
 func (c *jobServiceClient) CancelJobs(ctx context.Context, req *v1.CancelJobsRequest) (*v1.CancelJobsResponse, error) {
-	response, err := c.cancelJobs.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CancelJobsResponse](ctx, c.cancelJobs, req)
 }
 
 // RetryJobs calls fairlead.v1.JobService.RetryJobs.
 func (c *jobServiceClient) RetryJobs(ctx context.Context, req *v1.RetryJobsRequest) (*v1.RetryJobsResponse, error) {
-	response, err := c.retryJobs.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RetryJobsResponse](ctx, c.retryJobs, req)
 }
 
 // WaitJob calls fairlead.v1.JobService.WaitJob.
 func (c *jobServiceClient) WaitJob(ctx context.Context, req *v1.WaitJobRequest) (*v1.WaitJobResponse, error) {
-	response, err := c.waitJob.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.WaitJobResponse](ctx, c.waitJob, req)
 }
 
 // WaitJobs calls fairlead.v1.JobService.WaitJobs.
 func (c *jobServiceClient) WaitJobs(ctx context.Context, req *v1.WaitJobsRequest) (*v1.WaitJobsResponse, error) {
-	response, err := c.waitJobs.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.WaitJobsResponse](ctx, c.waitJobs, req)
 }
 
 // ExplainJob calls fairlead.v1.JobService.ExplainJob.
 func (c *jobServiceClient) ExplainJob(ctx context.Context, req *v1.ExplainJobRequest) (*v1.ExplainJobResponse, error) {
-	response, err := c.explainJob.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ExplainJobResponse](ctx, c.explainJob, req)
 }
 
 // JobServiceHandler is an implementation of the fairlead.v1.JobService service.

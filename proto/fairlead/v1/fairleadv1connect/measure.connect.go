@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -76,28 +77,32 @@ func NewMeasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	measureServiceMethods := v1.File_fairlead_v1_measure_proto.Services().ByName("MeasureService").Methods()
 	return &measureServiceClient{
-		getTenantMeasures: connect.NewClient[v1.GetTenantMeasuresRequest, v1.GetTenantMeasuresResponse](
+		getTenantMeasures: unary.NewClient(
+			(*v1.GetTenantMeasuresResponse)(nil),
 			httpClient,
 			baseURL+MeasureServiceGetTenantMeasuresProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("GetTenantMeasures")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getTenantHealth: connect.NewClient[v1.GetTenantHealthRequest, v1.GetTenantHealthResponse](
+		getTenantHealth: unary.NewClient(
+			(*v1.GetTenantHealthResponse)(nil),
 			httpClient,
 			baseURL+MeasureServiceGetTenantHealthProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("GetTenantHealth")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getCellMeasures: connect.NewClient[v1.GetCellMeasuresRequest, v1.GetCellMeasuresResponse](
+		getCellMeasures: unary.NewClient(
+			(*v1.GetCellMeasuresResponse)(nil),
 			httpClient,
 			baseURL+MeasureServiceGetCellMeasuresProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("GetCellMeasures")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listObjectives: connect.NewClient[v1.ListObjectivesRequest, v1.ListObjectivesResponse](
+		listObjectives: unary.NewClient(
+			(*v1.ListObjectivesResponse)(nil),
 			httpClient,
 			baseURL+MeasureServiceListObjectivesProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("ListObjectives")),
@@ -109,46 +114,30 @@ func NewMeasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // measureServiceClient implements MeasureServiceClient.
 type measureServiceClient struct {
-	getTenantMeasures *connect.Client[v1.GetTenantMeasuresRequest, v1.GetTenantMeasuresResponse]
-	getTenantHealth   *connect.Client[v1.GetTenantHealthRequest, v1.GetTenantHealthResponse]
-	getCellMeasures   *connect.Client[v1.GetCellMeasuresRequest, v1.GetCellMeasuresResponse]
-	listObjectives    *connect.Client[v1.ListObjectivesRequest, v1.ListObjectivesResponse]
+	getTenantMeasures unary.Client
+	getTenantHealth   unary.Client
+	getCellMeasures   unary.Client
+	listObjectives    unary.Client
 }
 
 // GetTenantMeasures calls fairlead.v1.MeasureService.GetTenantMeasures.
 func (c *measureServiceClient) GetTenantMeasures(ctx context.Context, req *v1.GetTenantMeasuresRequest) (*v1.GetTenantMeasuresResponse, error) {
-	response, err := c.getTenantMeasures.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetTenantMeasuresResponse](ctx, c.getTenantMeasures, req)
 }
 
 // GetTenantHealth calls fairlead.v1.MeasureService.GetTenantHealth.
 func (c *measureServiceClient) GetTenantHealth(ctx context.Context, req *v1.GetTenantHealthRequest) (*v1.GetTenantHealthResponse, error) {
-	response, err := c.getTenantHealth.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetTenantHealthResponse](ctx, c.getTenantHealth, req)
 }
 
 // GetCellMeasures calls fairlead.v1.MeasureService.GetCellMeasures.
 func (c *measureServiceClient) GetCellMeasures(ctx context.Context, req *v1.GetCellMeasuresRequest) (*v1.GetCellMeasuresResponse, error) {
-	response, err := c.getCellMeasures.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetCellMeasuresResponse](ctx, c.getCellMeasures, req)
 }
 
 // ListObjectives calls fairlead.v1.MeasureService.ListObjectives.
 func (c *measureServiceClient) ListObjectives(ctx context.Context, req *v1.ListObjectivesRequest) (*v1.ListObjectivesResponse, error) {
-	response, err := c.listObjectives.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListObjectivesResponse](ctx, c.listObjectives, req)
 }
 
 // MeasureServiceHandler is an implementation of the fairlead.v1.MeasureService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -115,33 +116,38 @@ func NewPlanServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	planServiceMethods := v1.File_fairlead_v1_plan_proto.Services().ByName("PlanService").Methods()
 	return &planServiceClient{
-		createPlan: connect.NewClient[v1.CreatePlanRequest, v1.CreatePlanResponse](
+		createPlan: unary.NewClient(
+			(*v1.CreatePlanResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceCreatePlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("CreatePlan")),
 			connect.WithClientOptions(opts...),
 		),
-		getPlan: connect.NewClient[v1.GetPlanRequest, v1.GetPlanResponse](
+		getPlan: unary.NewClient(
+			(*v1.GetPlanResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceGetPlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("GetPlan")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listPlans: connect.NewClient[v1.ListPlansRequest, v1.ListPlansResponse](
+		listPlans: unary.NewClient(
+			(*v1.ListPlansResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceListPlansProcedure,
 			connect.WithSchema(planServiceMethods.ByName("ListPlans")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updatePlan: connect.NewClient[v1.UpdatePlanRequest, v1.UpdatePlanResponse](
+		updatePlan: unary.NewClient(
+			(*v1.UpdatePlanResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceUpdatePlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("UpdatePlan")),
 			connect.WithClientOptions(opts...),
 		),
-		deletePlan: connect.NewClient[v1.DeletePlanRequest, v1.DeletePlanResponse](
+		deletePlan: unary.NewClient(
+			(*v1.DeletePlanResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceDeletePlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("DeletePlan")),
@@ -153,45 +159,52 @@ func NewPlanServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(planServiceMethods.ByName("ApplyManifest")),
 			connect.WithClientOptions(opts...),
 		),
-		createPlanSchedule: connect.NewClient[v1.CreatePlanScheduleRequest, v1.CreatePlanScheduleResponse](
+		createPlanSchedule: unary.NewClient(
+			(*v1.CreatePlanScheduleResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceCreatePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("CreatePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		getPlanSchedule: connect.NewClient[v1.GetPlanScheduleRequest, v1.GetPlanScheduleResponse](
+		getPlanSchedule: unary.NewClient(
+			(*v1.GetPlanScheduleResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceGetPlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("GetPlanSchedule")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listPlanSchedules: connect.NewClient[v1.ListPlanSchedulesRequest, v1.ListPlanSchedulesResponse](
+		listPlanSchedules: unary.NewClient(
+			(*v1.ListPlanSchedulesResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceListPlanSchedulesProcedure,
 			connect.WithSchema(planServiceMethods.ByName("ListPlanSchedules")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updatePlanSchedule: connect.NewClient[v1.UpdatePlanScheduleRequest, v1.UpdatePlanScheduleResponse](
+		updatePlanSchedule: unary.NewClient(
+			(*v1.UpdatePlanScheduleResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceUpdatePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("UpdatePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		pausePlanSchedule: connect.NewClient[v1.PausePlanScheduleRequest, v1.PausePlanScheduleResponse](
+		pausePlanSchedule: unary.NewClient(
+			(*v1.PausePlanScheduleResponse)(nil),
 			httpClient,
 			baseURL+PlanServicePausePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("PausePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		resumePlanSchedule: connect.NewClient[v1.ResumePlanScheduleRequest, v1.ResumePlanScheduleResponse](
+		resumePlanSchedule: unary.NewClient(
+			(*v1.ResumePlanScheduleResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceResumePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("ResumePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		deletePlanSchedule: connect.NewClient[v1.DeletePlanScheduleRequest, v1.DeletePlanScheduleResponse](
+		deletePlanSchedule: unary.NewClient(
+			(*v1.DeletePlanScheduleResponse)(nil),
 			httpClient,
 			baseURL+PlanServiceDeletePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("DeletePlanSchedule")),
@@ -202,64 +215,44 @@ func NewPlanServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // planServiceClient implements PlanServiceClient.
 type planServiceClient struct {
-	createPlan         *connect.Client[v1.CreatePlanRequest, v1.CreatePlanResponse]
-	getPlan            *connect.Client[v1.GetPlanRequest, v1.GetPlanResponse]
-	listPlans          *connect.Client[v1.ListPlansRequest, v1.ListPlansResponse]
-	updatePlan         *connect.Client[v1.UpdatePlanRequest, v1.UpdatePlanResponse]
-	deletePlan         *connect.Client[v1.DeletePlanRequest, v1.DeletePlanResponse]
+	createPlan         unary.Client
+	getPlan            unary.Client
+	listPlans          unary.Client
+	updatePlan         unary.Client
+	deletePlan         unary.Client
 	applyManifest      *connect.Client[v1.ApplyManifestRequest, v1.ApplyManifestResponse]
-	createPlanSchedule *connect.Client[v1.CreatePlanScheduleRequest, v1.CreatePlanScheduleResponse]
-	getPlanSchedule    *connect.Client[v1.GetPlanScheduleRequest, v1.GetPlanScheduleResponse]
-	listPlanSchedules  *connect.Client[v1.ListPlanSchedulesRequest, v1.ListPlanSchedulesResponse]
-	updatePlanSchedule *connect.Client[v1.UpdatePlanScheduleRequest, v1.UpdatePlanScheduleResponse]
-	pausePlanSchedule  *connect.Client[v1.PausePlanScheduleRequest, v1.PausePlanScheduleResponse]
-	resumePlanSchedule *connect.Client[v1.ResumePlanScheduleRequest, v1.ResumePlanScheduleResponse]
-	deletePlanSchedule *connect.Client[v1.DeletePlanScheduleRequest, v1.DeletePlanScheduleResponse]
+	createPlanSchedule unary.Client
+	getPlanSchedule    unary.Client
+	listPlanSchedules  unary.Client
+	updatePlanSchedule unary.Client
+	pausePlanSchedule  unary.Client
+	resumePlanSchedule unary.Client
+	deletePlanSchedule unary.Client
 }
 
 // CreatePlan calls fairlead.v1.PlanService.CreatePlan.
 func (c *planServiceClient) CreatePlan(ctx context.Context, req *v1.CreatePlanRequest) (*v1.CreatePlanResponse, error) {
-	response, err := c.createPlan.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CreatePlanResponse](ctx, c.createPlan, req)
 }
 
 // GetPlan calls fairlead.v1.PlanService.GetPlan.
 func (c *planServiceClient) GetPlan(ctx context.Context, req *v1.GetPlanRequest) (*v1.GetPlanResponse, error) {
-	response, err := c.getPlan.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetPlanResponse](ctx, c.getPlan, req)
 }
 
 // ListPlans calls fairlead.v1.PlanService.ListPlans.
 func (c *planServiceClient) ListPlans(ctx context.Context, req *v1.ListPlansRequest) (*v1.ListPlansResponse, error) {
-	response, err := c.listPlans.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListPlansResponse](ctx, c.listPlans, req)
 }
 
 // UpdatePlan calls fairlead.v1.PlanService.UpdatePlan.
 func (c *planServiceClient) UpdatePlan(ctx context.Context, req *v1.UpdatePlanRequest) (*v1.UpdatePlanResponse, error) {
-	response, err := c.updatePlan.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.UpdatePlanResponse](ctx, c.updatePlan, req)
 }
 
 // DeletePlan calls fairlead.v1.PlanService.DeletePlan.
 func (c *planServiceClient) DeletePlan(ctx context.Context, req *v1.DeletePlanRequest) (*v1.DeletePlanResponse, error) {
-	response, err := c.deletePlan.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DeletePlanResponse](ctx, c.deletePlan, req)
 }
 
 // ApplyManifest calls fairlead.v1.PlanService.ApplyManifest.
@@ -269,65 +262,37 @@ func (c *planServiceClient) ApplyManifest(ctx context.Context) (*connect.ClientS
 
 // CreatePlanSchedule calls fairlead.v1.PlanService.CreatePlanSchedule.
 func (c *planServiceClient) CreatePlanSchedule(ctx context.Context, req *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error) {
-	response, err := c.createPlanSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CreatePlanScheduleResponse](ctx, c.createPlanSchedule, req)
 }
 
 // GetPlanSchedule calls fairlead.v1.PlanService.GetPlanSchedule.
 func (c *planServiceClient) GetPlanSchedule(ctx context.Context, req *v1.GetPlanScheduleRequest) (*v1.GetPlanScheduleResponse, error) {
-	response, err := c.getPlanSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetPlanScheduleResponse](ctx, c.getPlanSchedule, req)
 }
 
 // ListPlanSchedules calls fairlead.v1.PlanService.ListPlanSchedules.
 func (c *planServiceClient) ListPlanSchedules(ctx context.Context, req *v1.ListPlanSchedulesRequest) (*v1.ListPlanSchedulesResponse, error) {
-	response, err := c.listPlanSchedules.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListPlanSchedulesResponse](ctx, c.listPlanSchedules, req)
 }
 
 // UpdatePlanSchedule calls fairlead.v1.PlanService.UpdatePlanSchedule.
 func (c *planServiceClient) UpdatePlanSchedule(ctx context.Context, req *v1.UpdatePlanScheduleRequest) (*v1.UpdatePlanScheduleResponse, error) {
-	response, err := c.updatePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.UpdatePlanScheduleResponse](ctx, c.updatePlanSchedule, req)
 }
 
 // PausePlanSchedule calls fairlead.v1.PlanService.PausePlanSchedule.
 func (c *planServiceClient) PausePlanSchedule(ctx context.Context, req *v1.PausePlanScheduleRequest) (*v1.PausePlanScheduleResponse, error) {
-	response, err := c.pausePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.PausePlanScheduleResponse](ctx, c.pausePlanSchedule, req)
 }
 
 // ResumePlanSchedule calls fairlead.v1.PlanService.ResumePlanSchedule.
 func (c *planServiceClient) ResumePlanSchedule(ctx context.Context, req *v1.ResumePlanScheduleRequest) (*v1.ResumePlanScheduleResponse, error) {
-	response, err := c.resumePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ResumePlanScheduleResponse](ctx, c.resumePlanSchedule, req)
 }
 
 // DeletePlanSchedule calls fairlead.v1.PlanService.DeletePlanSchedule.
 func (c *planServiceClient) DeletePlanSchedule(ctx context.Context, req *v1.DeletePlanScheduleRequest) (*v1.DeletePlanScheduleResponse, error) {
-	response, err := c.deletePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DeletePlanScheduleResponse](ctx, c.deletePlanSchedule, req)
 }
 
 // PlanServiceHandler is an implementation of the fairlead.v1.PlanService service.

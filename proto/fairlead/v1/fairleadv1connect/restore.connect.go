@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -79,31 +80,36 @@ func NewRestoreServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	restoreServiceMethods := v1.File_fairlead_v1_restore_proto.Services().ByName("RestoreService").Methods()
 	return &restoreServiceClient{
-		beginRestore: connect.NewClient[v1.BeginRestoreRequest, v1.BeginRestoreResponse](
+		beginRestore: unary.NewClient(
+			(*v1.BeginRestoreResponse)(nil),
 			httpClient,
 			baseURL+RestoreServiceBeginRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("BeginRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		importRestore: connect.NewClient[v1.ImportRestoreRequest, v1.ImportRestoreResponse](
+		importRestore: unary.NewClient(
+			(*v1.ImportRestoreResponse)(nil),
 			httpClient,
 			baseURL+RestoreServiceImportRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("ImportRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		finishRestore: connect.NewClient[v1.FinishRestoreRequest, v1.FinishRestoreResponse](
+		finishRestore: unary.NewClient(
+			(*v1.FinishRestoreResponse)(nil),
 			httpClient,
 			baseURL+RestoreServiceFinishRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("FinishRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		abortRestore: connect.NewClient[v1.AbortRestoreRequest, v1.AbortRestoreResponse](
+		abortRestore: unary.NewClient(
+			(*v1.AbortRestoreResponse)(nil),
 			httpClient,
 			baseURL+RestoreServiceAbortRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("AbortRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		rebuildCell: connect.NewClient[v1.RebuildCellRequest, v1.RebuildCellResponse](
+		rebuildCell: unary.NewClient(
+			(*v1.RebuildCellResponse)(nil),
 			httpClient,
 			baseURL+RestoreServiceRebuildCellProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("RebuildCell")),
@@ -114,56 +120,36 @@ func NewRestoreServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // restoreServiceClient implements RestoreServiceClient.
 type restoreServiceClient struct {
-	beginRestore  *connect.Client[v1.BeginRestoreRequest, v1.BeginRestoreResponse]
-	importRestore *connect.Client[v1.ImportRestoreRequest, v1.ImportRestoreResponse]
-	finishRestore *connect.Client[v1.FinishRestoreRequest, v1.FinishRestoreResponse]
-	abortRestore  *connect.Client[v1.AbortRestoreRequest, v1.AbortRestoreResponse]
-	rebuildCell   *connect.Client[v1.RebuildCellRequest, v1.RebuildCellResponse]
+	beginRestore  unary.Client
+	importRestore unary.Client
+	finishRestore unary.Client
+	abortRestore  unary.Client
+	rebuildCell   unary.Client
 }
 
 // BeginRestore calls fairlead.v1.RestoreService.BeginRestore.
 func (c *restoreServiceClient) BeginRestore(ctx context.Context, req *v1.BeginRestoreRequest) (*v1.BeginRestoreResponse, error) {
-	response, err := c.beginRestore.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.BeginRestoreResponse](ctx, c.beginRestore, req)
 }
 
 // ImportRestore calls fairlead.v1.RestoreService.ImportRestore.
 func (c *restoreServiceClient) ImportRestore(ctx context.Context, req *v1.ImportRestoreRequest) (*v1.ImportRestoreResponse, error) {
-	response, err := c.importRestore.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ImportRestoreResponse](ctx, c.importRestore, req)
 }
 
 // FinishRestore calls fairlead.v1.RestoreService.FinishRestore.
 func (c *restoreServiceClient) FinishRestore(ctx context.Context, req *v1.FinishRestoreRequest) (*v1.FinishRestoreResponse, error) {
-	response, err := c.finishRestore.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.FinishRestoreResponse](ctx, c.finishRestore, req)
 }
 
 // AbortRestore calls fairlead.v1.RestoreService.AbortRestore.
 func (c *restoreServiceClient) AbortRestore(ctx context.Context, req *v1.AbortRestoreRequest) (*v1.AbortRestoreResponse, error) {
-	response, err := c.abortRestore.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.AbortRestoreResponse](ctx, c.abortRestore, req)
 }
 
 // RebuildCell calls fairlead.v1.RestoreService.RebuildCell.
 func (c *restoreServiceClient) RebuildCell(ctx context.Context, req *v1.RebuildCellRequest) (*v1.RebuildCellResponse, error) {
-	response, err := c.rebuildCell.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RebuildCellResponse](ctx, c.rebuildCell, req)
 }
 
 // RestoreServiceHandler is an implementation of the fairlead.v1.RestoreService service.

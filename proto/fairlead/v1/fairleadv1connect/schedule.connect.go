@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -98,57 +99,66 @@ func NewScheduleServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	scheduleServiceMethods := v1.File_fairlead_v1_schedule_proto.Services().ByName("ScheduleService").Methods()
 	return &scheduleServiceClient{
-		createSchedule: connect.NewClient[v1.CreateScheduleRequest, v1.CreateScheduleResponse](
+		createSchedule: unary.NewClient(
+			(*v1.CreateScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceCreateScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("CreateSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		getSchedule: connect.NewClient[v1.GetScheduleRequest, v1.GetScheduleResponse](
+		getSchedule: unary.NewClient(
+			(*v1.GetScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceGetScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("GetSchedule")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listSchedules: connect.NewClient[v1.ListSchedulesRequest, v1.ListSchedulesResponse](
+		listSchedules: unary.NewClient(
+			(*v1.ListSchedulesResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceListSchedulesProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("ListSchedules")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updateSchedule: connect.NewClient[v1.UpdateScheduleRequest, v1.UpdateScheduleResponse](
+		updateSchedule: unary.NewClient(
+			(*v1.UpdateScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceUpdateScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("UpdateSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteSchedule: connect.NewClient[v1.DeleteScheduleRequest, v1.DeleteScheduleResponse](
+		deleteSchedule: unary.NewClient(
+			(*v1.DeleteScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceDeleteScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("DeleteSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		pauseSchedule: connect.NewClient[v1.PauseScheduleRequest, v1.PauseScheduleResponse](
+		pauseSchedule: unary.NewClient(
+			(*v1.PauseScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServicePauseScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("PauseSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		resumeSchedule: connect.NewClient[v1.ResumeScheduleRequest, v1.ResumeScheduleResponse](
+		resumeSchedule: unary.NewClient(
+			(*v1.ResumeScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceResumeScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("ResumeSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		runSchedule: connect.NewClient[v1.RunScheduleRequest, v1.RunScheduleResponse](
+		runSchedule: unary.NewClient(
+			(*v1.RunScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceRunScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("RunSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		backfillSchedule: connect.NewClient[v1.BackfillScheduleRequest, v1.BackfillScheduleResponse](
+		backfillSchedule: unary.NewClient(
+			(*v1.BackfillScheduleResponse)(nil),
 			httpClient,
 			baseURL+ScheduleServiceBackfillScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("BackfillSchedule")),
@@ -159,96 +169,60 @@ func NewScheduleServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // scheduleServiceClient implements ScheduleServiceClient.
 type scheduleServiceClient struct {
-	createSchedule   *connect.Client[v1.CreateScheduleRequest, v1.CreateScheduleResponse]
-	getSchedule      *connect.Client[v1.GetScheduleRequest, v1.GetScheduleResponse]
-	listSchedules    *connect.Client[v1.ListSchedulesRequest, v1.ListSchedulesResponse]
-	updateSchedule   *connect.Client[v1.UpdateScheduleRequest, v1.UpdateScheduleResponse]
-	deleteSchedule   *connect.Client[v1.DeleteScheduleRequest, v1.DeleteScheduleResponse]
-	pauseSchedule    *connect.Client[v1.PauseScheduleRequest, v1.PauseScheduleResponse]
-	resumeSchedule   *connect.Client[v1.ResumeScheduleRequest, v1.ResumeScheduleResponse]
-	runSchedule      *connect.Client[v1.RunScheduleRequest, v1.RunScheduleResponse]
-	backfillSchedule *connect.Client[v1.BackfillScheduleRequest, v1.BackfillScheduleResponse]
+	createSchedule   unary.Client
+	getSchedule      unary.Client
+	listSchedules    unary.Client
+	updateSchedule   unary.Client
+	deleteSchedule   unary.Client
+	pauseSchedule    unary.Client
+	resumeSchedule   unary.Client
+	runSchedule      unary.Client
+	backfillSchedule unary.Client
 }
 
 // CreateSchedule calls fairlead.v1.ScheduleService.CreateSchedule.
 func (c *scheduleServiceClient) CreateSchedule(ctx context.Context, req *v1.CreateScheduleRequest) (*v1.CreateScheduleResponse, error) {
-	response, err := c.createSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CreateScheduleResponse](ctx, c.createSchedule, req)
 }
 
 // GetSchedule calls fairlead.v1.ScheduleService.GetSchedule.
 func (c *scheduleServiceClient) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
-	response, err := c.getSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetScheduleResponse](ctx, c.getSchedule, req)
 }
 
 // ListSchedules calls fairlead.v1.ScheduleService.ListSchedules.
 func (c *scheduleServiceClient) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
-	response, err := c.listSchedules.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ListSchedulesResponse](ctx, c.listSchedules, req)
 }
 
 // UpdateSchedule calls fairlead.v1.ScheduleService.UpdateSchedule.
 func (c *scheduleServiceClient) UpdateSchedule(ctx context.Context, req *v1.UpdateScheduleRequest) (*v1.UpdateScheduleResponse, error) {
-	response, err := c.updateSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.UpdateScheduleResponse](ctx, c.updateSchedule, req)
 }
 
 // DeleteSchedule calls fairlead.v1.ScheduleService.DeleteSchedule.
 func (c *scheduleServiceClient) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
-	response, err := c.deleteSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.DeleteScheduleResponse](ctx, c.deleteSchedule, req)
 }
 
 // PauseSchedule calls fairlead.v1.ScheduleService.PauseSchedule.
 func (c *scheduleServiceClient) PauseSchedule(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
-	response, err := c.pauseSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.PauseScheduleResponse](ctx, c.pauseSchedule, req)
 }
 
 // ResumeSchedule calls fairlead.v1.ScheduleService.ResumeSchedule.
 func (c *scheduleServiceClient) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
-	response, err := c.resumeSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ResumeScheduleResponse](ctx, c.resumeSchedule, req)
 }
 
 // RunSchedule calls fairlead.v1.ScheduleService.RunSchedule.
 func (c *scheduleServiceClient) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
-	response, err := c.runSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.RunScheduleResponse](ctx, c.runSchedule, req)
 }
 
 // BackfillSchedule calls fairlead.v1.ScheduleService.BackfillSchedule.
 func (c *scheduleServiceClient) BackfillSchedule(ctx context.Context, req *v1.BackfillScheduleRequest) (*v1.BackfillScheduleResponse, error) {
-	response, err := c.backfillSchedule.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.BackfillScheduleResponse](ctx, c.backfillSchedule, req)
 }
 
 // ScheduleServiceHandler is an implementation of the fairlead.v1.ScheduleService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -55,7 +56,8 @@ func NewSessionServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	sessionServiceMethods := v1.File_fairlead_v1_session_proto.Services().ByName("SessionService").Methods()
 	return &sessionServiceClient{
-		shareSignOuts: connect.NewClient[v1.ShareSignOutsRequest, v1.ShareSignOutsResponse](
+		shareSignOuts: unary.NewClient(
+			(*v1.ShareSignOutsResponse)(nil),
 			httpClient,
 			baseURL+SessionServiceShareSignOutsProcedure,
 			connect.WithSchema(sessionServiceMethods.ByName("ShareSignOuts")),
@@ -67,16 +69,12 @@ func NewSessionServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // sessionServiceClient implements SessionServiceClient.
 type sessionServiceClient struct {
-	shareSignOuts *connect.Client[v1.ShareSignOutsRequest, v1.ShareSignOutsResponse]
+	shareSignOuts unary.Client
 }
 
 // ShareSignOuts calls fairlead.v1.SessionService.ShareSignOuts.
 func (c *sessionServiceClient) ShareSignOuts(ctx context.Context, req *v1.ShareSignOutsRequest) (*v1.ShareSignOutsResponse, error) {
-	response, err := c.shareSignOuts.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ShareSignOutsResponse](ctx, c.shareSignOuts, req)
 }
 
 // SessionServiceHandler is an implementation of the fairlead.v1.SessionService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -60,14 +61,16 @@ func NewStatusServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	statusServiceMethods := v1.File_fairlead_v1_status_proto.Services().ByName("StatusService").Methods()
 	return &statusServiceClient{
-		getStatus: connect.NewClient[v1.GetStatusRequest, v1.GetStatusResponse](
+		getStatus: unary.NewClient(
+			(*v1.GetStatusResponse)(nil),
 			httpClient,
 			baseURL+StatusServiceGetStatusProcedure,
 			connect.WithSchema(statusServiceMethods.ByName("GetStatus")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		captureTrace: connect.NewClient[v1.CaptureTraceRequest, v1.CaptureTraceResponse](
+		captureTrace: unary.NewClient(
+			(*v1.CaptureTraceResponse)(nil),
 			httpClient,
 			baseURL+StatusServiceCaptureTraceProcedure,
 			connect.WithSchema(statusServiceMethods.ByName("CaptureTrace")),
@@ -79,26 +82,18 @@ func NewStatusServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // statusServiceClient implements StatusServiceClient.
 type statusServiceClient struct {
-	getStatus    *connect.Client[v1.GetStatusRequest, v1.GetStatusResponse]
-	captureTrace *connect.Client[v1.CaptureTraceRequest, v1.CaptureTraceResponse]
+	getStatus    unary.Client
+	captureTrace unary.Client
 }
 
 // GetStatus calls fairlead.v1.StatusService.GetStatus.
 func (c *statusServiceClient) GetStatus(ctx context.Context, req *v1.GetStatusRequest) (*v1.GetStatusResponse, error) {
-	response, err := c.getStatus.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetStatusResponse](ctx, c.getStatus, req)
 }
 
 // CaptureTrace calls fairlead.v1.StatusService.CaptureTrace.
 func (c *statusServiceClient) CaptureTrace(ctx context.Context, req *v1.CaptureTraceRequest) (*v1.CaptureTraceResponse, error) {
-	response, err := c.captureTrace.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.CaptureTraceResponse](ctx, c.captureTrace, req)
 }
 
 // StatusServiceHandler is an implementation of the fairlead.v1.StatusService service.

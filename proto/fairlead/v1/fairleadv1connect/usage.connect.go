@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -55,7 +56,8 @@ func NewUsageServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	usageServiceMethods := v1.File_fairlead_v1_usage_proto.Services().ByName("UsageService").Methods()
 	return &usageServiceClient{
-		getUsage: connect.NewClient[v1.GetUsageRequest, v1.GetUsageResponse](
+		getUsage: unary.NewClient(
+			(*v1.GetUsageResponse)(nil),
 			httpClient,
 			baseURL+UsageServiceGetUsageProcedure,
 			connect.WithSchema(usageServiceMethods.ByName("GetUsage")),
@@ -67,16 +69,12 @@ func NewUsageServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // usageServiceClient implements UsageServiceClient.
 type usageServiceClient struct {
-	getUsage *connect.Client[v1.GetUsageRequest, v1.GetUsageResponse]
+	getUsage unary.Client
 }
 
 // GetUsage calls fairlead.v1.UsageService.GetUsage.
 func (c *usageServiceClient) GetUsage(ctx context.Context, req *v1.GetUsageRequest) (*v1.GetUsageResponse, error) {
-	response, err := c.getUsage.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.GetUsageResponse](ctx, c.getUsage, req)
 }
 
 // UsageServiceHandler is an implementation of the fairlead.v1.UsageService service.

@@ -9,6 +9,7 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -58,13 +59,15 @@ func NewWorkerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	workerServiceMethods := v1.File_fairlead_v1_worker_proto.Services().ByName("WorkerService").Methods()
 	return &workerServiceClient{
-		lease: connect.NewClient[v1.LeaseRequest, v1.LeaseResponse](
+		lease: unary.NewClient(
+			(*v1.LeaseResponse)(nil),
 			httpClient,
 			baseURL+WorkerServiceLeaseProcedure,
 			connect.WithSchema(workerServiceMethods.ByName("Lease")),
 			connect.WithClientOptions(opts...),
 		),
-		report: connect.NewClient[v1.ReportRequest, v1.ReportResponse](
+		report: unary.NewClient(
+			(*v1.ReportResponse)(nil),
 			httpClient,
 			baseURL+WorkerServiceReportProcedure,
 			connect.WithSchema(workerServiceMethods.ByName("Report")),
@@ -75,26 +78,18 @@ func NewWorkerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // workerServiceClient implements WorkerServiceClient.
 type workerServiceClient struct {
-	lease  *connect.Client[v1.LeaseRequest, v1.LeaseResponse]
-	report *connect.Client[v1.ReportRequest, v1.ReportResponse]
+	lease  unary.Client
+	report unary.Client
 }
 
 // Lease calls fairlead.v1.WorkerService.Lease.
 func (c *workerServiceClient) Lease(ctx context.Context, req *v1.LeaseRequest) (*v1.LeaseResponse, error) {
-	response, err := c.lease.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.LeaseResponse](ctx, c.lease, req)
 }
 
 // Report calls fairlead.v1.WorkerService.Report.
 func (c *workerServiceClient) Report(ctx context.Context, req *v1.ReportRequest) (*v1.ReportResponse, error) {
-	response, err := c.report.CallUnary(ctx, connect.NewRequest(req))
-	if response != nil {
-		return response.Msg, err
-	}
-	return nil, err
+	return unary.Call[*v1.ReportResponse](ctx, c.report, req)
 }
 
 // WorkerServiceHandler is an implementation of the fairlead.v1.WorkerService service.

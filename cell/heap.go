@@ -9,7 +9,10 @@ type HeapOrder[T any] interface {
 
 // Heap is a binary min-heap whose elements store their index, so that any element can be moved or
 // removed in logarithmic time. An element may be in several heaps with different orders.
-type Heap[T comparable, O HeapOrder[T]] []T
+//
+// T must be comparable. The constraint does not say so, because Go would then compile the methods
+// once for each pointer type instead of once for all.
+type Heap[T any, O HeapOrder[T]] []T
 
 // First returns the least element, and the zero value when there is none.
 func (h Heap[T, O]) First() (x T) {
@@ -22,7 +25,7 @@ func (h Heap[T, O]) First() (x T) {
 // Has reports whether x is in the heap.
 func (h Heap[T, O]) Has(x T) bool {
 	i := h.index(x)
-	return i < len(h) && h[i] == x
+	return i < len(h) && any(h[i]) == any(x)
 }
 
 // InOrder reports whether x is in the heap and not before its parent.

@@ -114,11 +114,20 @@ func (o *Object) fields(w *wire) {
 // laneObjects holds a lane's objects. It is nil in most lanes.
 type laneObjects struct {
 	byHash map[keyHash]*Object
-	byID   *btree.BTreeG[*Object]
+	byID   objectTree
 	list   order[Object] // by seq
 	due    [objectKinds]dueQueue
 	counts [objectKinds]int
 	bytes  int64
+}
+
+// objectTree is a [btree.BTreeG]. The interface keeps importers from compiling that type again.
+type objectTree interface {
+	Len() int
+	Has(o *Object) bool
+	ReplaceOrInsert(o *Object) (*Object, bool)
+	Delete(o *Object) (*Object, bool)
+	AscendRange(from, to *Object, yield btree.ItemIteratorG[*Object])
 }
 
 func newLaneObjects() *laneObjects {

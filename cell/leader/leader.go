@@ -17,7 +17,7 @@ import (
 type Leader struct {
 	cfg   Config
 	state *engine.State
-	sched *sched.Scheduler
+	sched scheduler
 
 	measures *measure.Cell // nil when measuring is off
 	shedder  *shed.Shedder

@@ -9,7 +9,7 @@ import (
 
 // pagedHeap is like cell.Heap, for collections that may reach millions of elements. It grows and
 // shrinks by pages, because reallocating a slice would stall the whole cell.
-type pagedHeap[T comparable, O cell.HeapOrder[T]] struct {
+type pagedHeap[T any, O cell.HeapOrder[T]] struct {
 	near []T       // the first page
 	far  *pages[T] // the others; nil for none
 }

@@ -64,7 +64,7 @@ func TestAgentFaults(t *testing.T) {
 		"whales elsewhere": {func(a *agentconfig.Agent) { a.Whales.Auto = true }, []string{"agent.whales.auto is true for the role cell"}},
 		"whales":           {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Whales.Auto = "control", "", true }, nil},
 		"short keys":       {func(a *agentconfig.Agent) { a.KeysStaleMax = time.Second }, []string{"agent.keys-stale-max is 1s, outside 5s to"}},
-		"hasty wiping":     {func(a *agentconfig.Agent) { a.WipeDelay = 0 }, []string{"agent.wipe-delay is 0s, outside 1s to 168h0m0s"}},
+		"hasty wiping":     {func(a *agentconfig.Agent) { a.WipeDelay = 0 }, []string{"agent.wipe-delay is 0s, outside 1s to 7d"}},
 		"hours elsewhere":  {func(a *agentconfig.Agent) { a.DemandHour = time.Minute }, []string{"agent.demand-hour is 1m0s for the role cell"}},
 		"short hours":      {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second }, nil},
 		"hours too short": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second-1 }, []string{
@@ -73,12 +73,12 @@ func TestAgentFaults(t *testing.T) {
 		"hours too long": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1 }, []string{
 			"agent.demand-hour is 1h0m0.000000001s, outside 1s to 1h0m0s",
 		}},
-		"long parking": {func(a *agentconfig.Agent) { a.ParkMax = time.Hour }, []string{"agent.park-max is 1h0m0s, outside 0s to 1m0s"}},
+		"long parking": {func(a *agentconfig.Agent) { a.ParkMax = time.Hour }, []string{"agent.park-max is 1h, outside 0s to 1m"}},
 		"a bad log": {func(a *agentconfig.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{
 			`agent.log-level is "loud"`, `agent.log-format is "xml"`,
 		}},
 		"nothing": {func(a *agentconfig.Agent) {
-			*a = agentconfig.Agent{Limits: agentconfig.DefaultLimits(), Console: a.Console}
+			*a = agentconfig.Agent{Limits: agentconfig.DefaultLimits(), Console: a.Console, Fleet: a.Fleet}
 		}, []string{
 			"agent.backup.interval is 0s", "agent.backup.rate is 0",
 			"agent.name is empty", `agent.role is ""`, `agent.listen "" is`, `agent.raft-listen "" is`, `agent.gossip-listen "" is`, "agent.control is empty",

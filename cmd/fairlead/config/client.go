@@ -34,17 +34,15 @@ type Client struct {
 	// fairlead server prints it. It is an alternative to ca-file.
 	CAFingerprint string `mapstructure:"ca-fingerprint"`
 	// RequestTimeout limits each request, except for waits.
-	RequestTimeout time.Duration `mapstructure:"request-timeout"`
+	RequestTimeout time.Duration `mapstructure:"request-timeout" range:"1ms..1h"`
 	// Output is the output format: table, wide, json, yaml or name.
 	Output string `mapstructure:"output"`
 }
 
-// A client's defaults and limits.
+// A client's defaults.
 const (
 	DefaultAddr           = "http://127.0.0.1:7700"
 	DefaultRequestTimeout = 30 * time.Second
-	requestTimeoutMin     = time.Millisecond
-	requestTimeoutMax     = time.Hour
 )
 
 // DefaultClient returns the defaults.
@@ -71,11 +69,7 @@ func (c Client) Validate() []setting.Fault {
 		faults = append(faults, setting.Faultf("ca-fingerprint", "remove one of them",
 			"cannot be combined with ca-file"))
 	}
-	if c.RequestTimeout < requestTimeoutMin || c.RequestTimeout > requestTimeoutMax {
-		faults = append(faults, setting.Faultf("request-timeout", "give a duration such as 30s",
-			"is %v, outside %v to %v",
-			c.RequestTimeout, requestTimeoutMin, requestTimeoutMax))
-	}
+	faults = append(faults, setting.CheckRanges("", c, DefaultClient())...)
 	if !slices.Contains(output.Formats(), c.Output) {
 		faults = append(faults, setting.EnumFault("output", c.Output, output.Formats()))
 	}

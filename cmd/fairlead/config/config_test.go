@@ -51,7 +51,8 @@ func TestDefaultsAreValid(t *testing.T) {
 	if !reflect.DeepEqual(c, config.Default()) {
 		t.Errorf("nothing set gives %+v, not the defaults", c)
 	}
-	if err := l.Check(c.Client.Validate(), c.Worker.Validate(), c.Dev.Validate()); err != nil {
+	if err := l.Check(c.Client.Validate(), c.Worker.Validate(), c.Dev.Validate(),
+		c.Server.Validate(), c.Outbox.Validate()); err != nil {
 		t.Error(err)
 	}
 }

@@ -28,6 +28,11 @@ var schema = sync.OnceValue(func() map[string]setting.Key {
 	return m
 })
 
+var defaults = sync.OnceValue(func() reflect.Value { return reflect.ValueOf(Default()) })
+
+// DefaultOf returns the default value of a key, such as worker.slots. Callers must not modify it.
+func DefaultOf(key string) any { return defaults().FieldByIndex(schema()[key].Index).Interface() }
+
 // Setting is a key with its value.
 type Setting struct {
 	Key    string

@@ -22,7 +22,7 @@ type Worker struct {
 	// Echo returns each job's payload as its result, without running a program.
 	Echo bool `mapstructure:"echo"`
 	// EchoDelay is how long each echo job takes, up to an hour.
-	EchoDelay time.Duration `mapstructure:"echo-delay"`
+	EchoDelay time.Duration `mapstructure:"echo-delay" range:"0s..1h"`
 	// Slots is the number of jobs to run at once. The default is the number of CPU cores, but at
 	// least 4.
 	Slots int `mapstructure:"slots"`
@@ -51,7 +51,7 @@ type Worker struct {
 	StopAtLeaseEnd bool `mapstructure:"stop-at-lease-end"`
 	// DrainTimeout is how long running jobs may take to finish after SIGTERM before they are
 	// requeued.
-	DrainTimeout time.Duration `mapstructure:"drain-timeout"`
+	DrainTimeout time.Duration `mapstructure:"drain-timeout" range:"0s..1d"`
 	// AllowPlainHTTP allows posting jobs to a URL without TLS.
 	AllowPlainHTTP bool `mapstructure:"allow-plain-http"`
 	// AllowPrivateAddress allows posting jobs to loopback, private and link-local addresses.
@@ -61,12 +61,6 @@ type Worker struct {
 	// LogFormat is the log format: text or json.
 	LogFormat string `mapstructure:"log-format"`
 }
-
-// A worker's limits, in addition to the SDK's.
-const (
-	drainTimeoutMax = 24 * time.Hour
-	echoDelayMax    = time.Hour
-)
 
 // DefaultWorker returns the defaults.
 func DefaultWorker() Worker {
@@ -132,10 +126,7 @@ func (w Worker) Validate() []setting.Fault {
 		add(setting.Faultf("worker.lease", "give a duration such as 30s", "is %v, outside %v to %v",
 			w.Lease, worker.LeaseDurationMin, worker.LeaseDurationMax))
 	}
-	if w.DrainTimeout < 0 || w.DrainTimeout > drainTimeoutMax {
-		add(setting.Faultf("worker.drain-timeout", "give a duration such as 30s",
-			"is %v, outside 0s to %v", w.DrainTimeout, drainTimeoutMax))
-	}
+	faults = append(faults, setting.CheckRanges("worker.", w, DefaultWorker())...)
 	if w.Cell != "" {
 		if _, err := cell.ParseCellID("worker.cell", w.Cell); err != nil {
 			add(setting.FieldFault(err))
@@ -184,10 +175,6 @@ func (w Worker) validateEcho() []setting.Fault {
 	if w.Echo && (w.Exec != "" || w.HTTP != "") {
 		faults = append(faults, setting.Faultf("worker.echo", "give one of them",
 			"and worker.exec or worker.http are both set"))
-	}
-	if w.EchoDelay < 0 || w.EchoDelay > echoDelayMax {
-		faults = append(faults, setting.Faultf("worker.echo-delay", "give a duration such as 100ms",
-			"is %v, outside 0s to %v", w.EchoDelay, echoDelayMax))
 	}
 	if w.EchoDelay > 0 && !w.Echo {
 		faults = append(faults, setting.Faultf("worker.echo-delay", "add --echo", "is set without worker.echo"))

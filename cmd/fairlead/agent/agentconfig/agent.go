@@ -63,9 +63,9 @@ type Agent struct {
 	Policy string `mapstructure:"policy"`
 	// KeysStaleMax is how long a gateway accepts known API keys while it cannot reach the control
 	// plane. After that, it rejects every key.
-	KeysStaleMax time.Duration `mapstructure:"keys-stale-max"`
+	KeysStaleMax time.Duration `mapstructure:"keys-stale-max" range:"5s..7d"`
 	// ParkMax is how long a gateway holds a request for a cell that has no leader.
-	ParkMax time.Duration `mapstructure:"park-max"`
+	ParkMax time.Duration `mapstructure:"park-max" range:"0s..1m"`
 	// Whales configures the control plane's handling of tenants that have outgrown their cell.
 	Whales Whales `mapstructure:"whales"`
 	// Fleet configures the control plane's assignment of floating workers.
@@ -74,16 +74,16 @@ type Agent struct {
 	FirstUse FirstUse `mapstructure:"first-use"`
 	// CellTenantsMax limits the tenants that the control plane places in a cell, including those
 	// that it would take over from a lost cell. Further tenants wait for another cell.
-	CellTenantsMax int `mapstructure:"cell-tenants-max"`
+	CellTenantsMax int `mapstructure:"cell-tenants-max" range:"1..1000000"`
 	// ReplaceAfter is how long a replica may be dead before a standby replaces it. Set it on the
 	// control plane.
-	ReplaceAfter time.Duration `mapstructure:"replace-after"`
+	ReplaceAfter time.Duration `mapstructure:"replace-after" range:"5s..365d"`
 	// WipeDelay is how long a migration's source keeps its copy after completion. Set it on the
 	// control plane.
-	WipeDelay time.Duration `mapstructure:"wipe-delay"`
+	WipeDelay time.Duration `mapstructure:"wipe-delay" range:"1s..7d"`
 	// GateTimeout is how long a migration's gate may fail without progress before the migration is
 	// held. Set it on the control plane.
-	GateTimeout time.Duration `mapstructure:"gate-timeout"`
+	GateTimeout time.Duration `mapstructure:"gate-timeout" range:"1s..1d"`
 	// DemandHour is the length of an hour in placement's demand statistics. Shorten it only for
 	// demos and tests. It must be the same on all control plane agents from their first start.
 	DemandHour time.Duration `mapstructure:"demand-hour"`
@@ -118,24 +118,9 @@ type Whales struct {
 
 // These are an agent's defaults and limits.
 const (
-	DefaultAgentDir     = "./fairlead-agent"
-	DefaultAgentListen  = ":7700"
-	DefaultRaftListen   = ":7701"
-	DefaultGossipListen = ":7702"
-	DefaultKeysStaleMax = time.Hour
-	DefaultParkMax      = 5 * time.Second
-	DefaultReplaceAfter = 10 * time.Minute
-	DefaultWipeDelay    = 10 * time.Minute
-	DefaultDemandHour   = time.Duration(placement.HourMax)
-	// Heartbeats come every second, so a lower value would reject keys after a brief delay.
-	keysStaleMin       = 5 * time.Second
-	keysStaleMax       = 7 * 24 * time.Hour
-	parkMaxMax         = time.Minute
-	DefaultGateTimeout = 5 * time.Minute
-	gateTimeoutMin     = time.Second
-	gateTimeoutMax     = 24 * time.Hour
-	wipeDelayMin       = time.Second
-	wipeDelayMax       = 7 * 24 * time.Hour
+	DefaultAgentDir    = "./fairlead-agent"
+	DefaultAgentListen = ":7700"
+	DefaultDemandHour  = time.Duration(placement.HourMax)
 	controlMax         = 7 // five voters, and two that are joining
 	gossipSeedsMax     = 32
 	agentHostsMax      = 16
@@ -143,8 +128,6 @@ const (
 	roleCell           = "cell"
 	roleGateway        = "gateway"
 	roleStandby        = "standby"
-	replaceAfterMin    = 5 * time.Second
-	replaceAfterMax    = 365 * 24 * time.Hour
 	agentSection       = "agent."
 	tlsDirBelow        = "tls"
 	remedyAddress      = "give an address and a port, such as 10.0.0.7:7700, or :7700 for every address"
@@ -160,12 +143,12 @@ func AgentRoles() []string { return []string{roleControl, roleCell, roleGateway,
 // DefaultAgent returns the defaults.
 func DefaultAgent() Agent {
 	return Agent{
-		Dir: DefaultAgentDir, Listen: DefaultAgentListen, RaftListen: DefaultRaftListen,
-		GossipListen: DefaultGossipListen, Policy: DefaultPolicy,
-		KeysStaleMax: DefaultKeysStaleMax, ParkMax: DefaultParkMax, WipeDelay: DefaultWipeDelay,
+		Dir: DefaultAgentDir, Listen: DefaultAgentListen, RaftListen: ":7701",
+		GossipListen: ":7702", Policy: DefaultPolicy,
+		KeysStaleMax: time.Hour, ParkMax: 5 * time.Second, WipeDelay: 10 * time.Minute,
 		Backup:      DefaultBackup(),
 		DemandHour:  DefaultDemandHour,
-		GateTimeout: DefaultGateTimeout, ReplaceAfter: DefaultReplaceAfter,
+		GateTimeout: 5 * time.Minute, ReplaceAfter: 10 * time.Minute,
 		Fleet:    defaultFleet(),
 		FirstUse: defaultFirstUse(), Limits: DefaultLimits(), LogLevel: setting.DefaultLogLevel,
 		LogFormat:      setting.DefaultLogFormat,
@@ -249,7 +232,7 @@ func (a Agent) ReadPolicy() (policy.File, []setting.Fault) {
 // Validate returns every fault, including those in the policy file.
 func (a Agent) Validate() []setting.Fault {
 	faults := slices.Concat(a.validateIdentity(), a.validateAddresses(), a.validateLists(),
-		a.validateBounds(), a.validateHealing(), a.validateLimits())
+		a.validateBounds(), a.validateLabels(), a.validateLimits())
 	if a.Dir == "" {
 		faults = append(faults,
 			setting.Faultf("agent.dir", "give a directory such as "+DefaultAgentDir, "is empty"))
@@ -273,8 +256,7 @@ func (a Agent) Validate() []setting.Fault {
 	faults = append(faults, a.Console.validate(agentSection, true)...)
 	faults = append(faults, validatePrice(agentSection, a.Price)...)
 	faults = append(faults, a.Backup.validate(agentSection, elsewhere)...)
-	faults = append(faults, a.FirstUse.validate(agentSection)...)
-	faults = append(faults, a.Fleet.validate()...)
+	faults = append(faults, setting.CheckRanges(agentSection, a, DefaultAgent())...)
 	faults = append(faults, a.Encryption.validate(agentSection, a.Role == roleGateway)...)
 	if a.FirstUse != defaultFirstUse() && elsewhere {
 		faults = append(faults, setting.Faultf("agent.first-use",
@@ -283,11 +265,7 @@ func (a Agent) Validate() []setting.Fault {
 	return append(faults, setting.ValidateLog("agent", a.LogLevel, a.LogFormat)...)
 }
 
-func (a Agent) validateHealing() (faults []setting.Fault) {
-	if a.ReplaceAfter < replaceAfterMin || a.ReplaceAfter > replaceAfterMax {
-		faults = append(faults, setting.Faultf("agent.replace-after", "give a duration such as 10m",
-			"is %v, outside %v to %v", a.ReplaceAfter, replaceAfterMin, replaceAfterMax))
-	}
+func (a Agent) validateLabels() (faults []setting.Fault) {
 	if len(a.Labels) > 0 && a.Role != roleStandby {
 		faults = append(faults, setting.Faultf("agent.labels", "leave it out, or use the role standby",
 			"is set for the role %.40s", a.Role))
@@ -472,18 +450,6 @@ func (a Agent) validateLists() []setting.Fault {
 
 func (a Agent) validateBounds() []setting.Fault {
 	var faults []setting.Fault
-	if a.KeysStaleMax < keysStaleMin || a.KeysStaleMax > keysStaleMax {
-		faults = append(faults, setting.Faultf("agent.keys-stale-max", "give a duration such as 1h",
-			"is %v, outside %v to %v", a.KeysStaleMax, keysStaleMin, keysStaleMax))
-	}
-	if a.GateTimeout < gateTimeoutMin || a.GateTimeout > gateTimeoutMax {
-		faults = append(faults, setting.Faultf("agent.gate-timeout", "give a duration such as 5m",
-			"is %v, outside %v to %v", a.GateTimeout, gateTimeoutMin, gateTimeoutMax))
-	}
-	if a.WipeDelay < wipeDelayMin || a.WipeDelay > wipeDelayMax {
-		faults = append(faults, setting.Faultf("agent.wipe-delay", "give a duration such as 10m",
-			"is %v, outside %v to %v", a.WipeDelay, wipeDelayMin, wipeDelayMax))
-	}
 	if least := time.Duration(placement.HourMin); a.DemandHour < least || a.DemandHour > DefaultDemandHour {
 		faults = append(faults, setting.Faultf("agent.demand-hour",
 			"leave it at 1h, except in a demo",
@@ -492,14 +458,6 @@ func (a Agent) validateBounds() []setting.Fault {
 	if a.Whales.ReturnDays < 1 || a.Whales.ReturnDays >= placement.DaysKept {
 		faults = append(faults, setting.Faultf("agent.whales.return-days", "give a number such as 7",
 			"is %d, outside 1 to %d", a.Whales.ReturnDays, placement.DaysKept-1))
-	}
-	if a.CellTenantsMax < 1 || a.CellTenantsMax > firstUseTenantsMax {
-		faults = append(faults, setting.Faultf("agent.cell-tenants-max", "give one such as 10000",
-			"is %d, outside 1 to %d", a.CellTenantsMax, firstUseTenantsMax))
-	}
-	if a.ParkMax < 0 || a.ParkMax > parkMaxMax {
-		faults = append(faults, setting.Faultf("agent.park-max", "give a duration such as 5s",
-			"is %v, outside 0s to %v", a.ParkMax, parkMaxMax))
 	}
 	return faults
 }

@@ -23,18 +23,18 @@ type Console struct {
 	// Connect requires it.
 	URL string `mapstructure:"url"`
 	// SessionLifetime is how long a user stays signed in.
-	SessionLifetime time.Duration `mapstructure:"session-lifetime"`
+	SessionLifetime time.Duration `mapstructure:"session-lifetime" range:"1s..30d"`
 	// Refresh is the minimum time between updates of an open page.
-	Refresh time.Duration `mapstructure:"refresh"`
+	Refresh time.Duration `mapstructure:"refresh" range:"100ms..1m"`
 	// StreamsMax limits the operators' pages that one gateway updates live. All tenants together
 	// get as many again, and one tenant an eighth of that. Further pages load but do not update.
-	StreamsMax int `mapstructure:"streams-max"`
+	StreamsMax int `mapstructure:"streams-max" range:"1..100000"`
 	// TenantPagesMax limits the pages that one gateway renders for a tenant at a time. Further
 	// requests wait, and get 429 after 10 seconds.
-	TenantPagesMax int `mapstructure:"tenant-pages-max"`
+	TenantPagesMax int `mapstructure:"tenant-pages-max" range:"1..1000"`
 	// LooksPerHour limits the payloads and logs per hour that one gateway shows a tenant, so that no
 	// tenant can flood the audit log.
-	LooksPerHour int  `mapstructure:"looks-per-hour"`
+	LooksPerHour int  `mapstructure:"looks-per-hour" range:"1..100000"`
 	OIDC         OIDC `mapstructure:"oidc"`
 }
 
@@ -71,12 +71,6 @@ func defaultConsole() Console {
 // validate returns every fault. needsURL is false if the process knows its own URL.
 func (c Console) validate(section string, needsURL bool) []setting.Fault {
 	check := &limitCheck{section: section + "console."}
-	const duration, number = "give a duration in that range", "give a number in that range"
-	within(check, "session-lifetime", c.SessionLifetime, time.Second, 30*24*time.Hour, duration)
-	within(check, "refresh", c.Refresh, 100*time.Millisecond, time.Minute, duration)
-	within(check, "streams-max", c.StreamsMax, 1, 100_000, number)
-	within(check, "tenant-pages-max", c.TenantPagesMax, 1, 1000, number)
-	within(check, "looks-per-hour", c.LooksPerHour, 1, 100_000, number)
 	u, ok := protectedURL(c.URL)
 	if (c.URL != "" || needsURL && c.OIDC.Issuer != "") && (!ok || len(u.Path) > 1) {
 		check.fault("url",

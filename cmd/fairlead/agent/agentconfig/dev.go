@@ -74,7 +74,7 @@ func (d Dev) Validate() []setting.Fault {
 	faults = append(faults, d.Console.validate("dev.", false)...)
 	faults = append(faults, validatePrice("dev.", d.Price)...)
 	faults = append(faults, d.Backup.validate("dev.", false)...)
-	faults = append(faults, d.FirstUse.validate("dev.")...)
+	faults = append(faults, setting.CheckRanges("dev.", d, DefaultDev())...)
 	faults = append(faults, d.Encryption.validate("dev.", false)...)
 	faults = append(faults, d.Monitoring.validate("dev.")...)
 	_, policyFaults := d.ReadPolicy()

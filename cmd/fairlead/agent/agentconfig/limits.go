@@ -48,13 +48,10 @@ func (l Limits) validate(section string) []setting.Fault {
 	l.Jobs.check(c)
 	l.Links.check(c)
 	l.Capacity.check(c)
-	l.Schedule.check(c)
 	l.Gateway.check(c)
 	l.Bulk.check(c)
-	l.Disk.check(c)
 	l.Measure.check(c)
 	l.Overload.check(c)
-	l.Recorder.check(c)
 	return c.faults
 }
 

@@ -10,14 +10,14 @@ import (
 type BulkLimits struct {
 	// BulkRate limits the jobs per second that all bulk operations in a cell change. Operations
 	// take turns. A lower rate disturbs other tenants less.
-	BulkRate int64 `mapstructure:"bulk-rate" role:"cell"`
+	BulkRate int64 `mapstructure:"bulk-rate" role:"cell" range:"1..1000000"`
 	// BulksRunningMax limits a tenant's running bulk operations. Further ones get 429.
-	BulksRunningMax int `mapstructure:"bulks-running-max" role:"cell"`
+	BulksRunningMax int `mapstructure:"bulks-running-max" role:"cell" range:"1..100"`
 	// BulksKeptMax limits the bulk operations listed for a tenant. The oldest finished one is
 	// dropped.
 	BulksKeptMax int `mapstructure:"bulks-kept-max" role:"cell"`
 	// BulkRetention is how long a finished bulk operation stays listed.
-	BulkRetention time.Duration `mapstructure:"bulk-retention" role:"cell"`
+	BulkRetention time.Duration `mapstructure:"bulk-retention" role:"cell" range:"1m..30d"`
 }
 
 // DefaultBulkLimits returns the defaults.
@@ -36,8 +36,5 @@ func (b BulkLimits) Config() cellserver.BulkLimits {
 }
 
 func (b BulkLimits) check(c *limitCheck) {
-	within(c, "bulk-rate", b.BulkRate, 1, 1e6, "give a number of jobs per second, such as 10000")
-	within(c, "bulks-running-max", b.BulksRunningMax, 1, 100, "give a number such as 4")
 	within(c, "bulks-kept-max", b.BulksKeptMax, b.BulksRunningMax, 500, "give at least bulks-running-max")
-	within(c, "bulk-retention", b.BulkRetention, time.Minute, 30*24*time.Hour, "give a duration such as 24h")
 }

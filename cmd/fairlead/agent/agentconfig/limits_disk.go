@@ -6,15 +6,8 @@ import "github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 type DiskLimits struct {
 	// DiskFreeMin is the free disk space, beyond the log's own reserve, below which a cell rejects
 	// submissions with 503. It still accepts outcomes.
-	DiskFreeMin setting.Size `mapstructure:"disk-free-min" role:"cell"`
+	DiskFreeMin setting.Size `mapstructure:"disk-free-min" role:"cell" range:"0..1024TiB"`
 }
-
-// diskFreeMinMax is far above any realistic setting.
-const diskFreeMinMax = 1 << 50
 
 // DefaultDiskLimits returns the defaults.
 func DefaultDiskLimits() DiskLimits { return DiskLimits{DiskFreeMin: 128 << 20} }
-
-func (d DiskLimits) check(c *limitCheck) {
-	within(c, "disk-free-min", d.DiskFreeMin, 0, diskFreeMinMax, "give a size such as 1GiB")
-}

@@ -31,7 +31,7 @@ type GatewayLimits struct {
 	// LightLatency is the average time that a cell may take for light tenants' submissions. While
 	// they take longer, the requests of tenants above light-rate are paused. Set it above the cell's
 	// usual commit latency.
-	LightLatency time.Duration `mapstructure:"light-latency" role:"cell"`
+	LightLatency time.Duration `mapstructure:"light-latency" role:"cell" range:"100us..1m"`
 	// LightRate is the decoding memory per second above which a tenant's requests can be paused. A
 	// small submission takes about 5 KiB, and a small job in a group 1 KiB. A request that waits
 	// over 10 seconds gets 429. 0 means 2 MiB per CPU core. Any other value pauses such tenants
@@ -39,35 +39,35 @@ type GatewayLimits struct {
 	LightRate setting.Size `mapstructure:"light-rate" role:"cell"`
 	// RequestsPerKeyMax limits the requests in flight for one tenant's API key, including long
 	// polls. Further ones get 429. Each takes about 20 KiB.
-	RequestsPerKeyMax int `mapstructure:"requests-per-key-max" role:"control,gateway"`
+	RequestsPerKeyMax int `mapstructure:"requests-per-key-max" role:"control,gateway" range:"1..1000000"`
 	// RequestsPerPlatformKeyMax limits the requests in flight for one platform key. Further ones
 	// get 429.
-	RequestsPerPlatformKeyMax int `mapstructure:"requests-per-platform-key-max" role:"control,gateway"`
+	RequestsPerPlatformKeyMax int `mapstructure:"requests-per-platform-key-max" role:"control,gateway" range:"1..1000000"`
 	// StreamCallsMax limits the open calls on one SDK stream, up to 10,000. The SDK sends further
 	// ones as plain requests. 0 disables streams.
 	StreamCallsMax int `mapstructure:"stream-calls-max" role:"control,gateway"`
 
 	// ConnectionsMax limits the open connections. Further ones get 503 and are closed.
-	ConnectionsMax int `mapstructure:"connections-max" role:"control,gateway"`
+	ConnectionsMax int `mapstructure:"connections-max" role:"control,gateway" range:"1..1000000"`
 	// ConnectionsPerAddressMax limits the connections from one address, or its requests in flight
 	// behind a trusted proxy. Further ones get 429. The limit drops to a tenth while half of all
 	// connections are in use. Loopback is exempt.
-	ConnectionsPerAddressMax int `mapstructure:"connections-per-address-max" role:"control,gateway"`
+	ConnectionsPerAddressMax int `mapstructure:"connections-per-address-max" role:"control,gateway" range:"1..1000000"`
 	// TrustedProxies lists the networks of load balancers, such as 10.0.0.0/8, whose
 	// X-Forwarded-For and Forwarded headers are trusted.
 	TrustedProxies []string `mapstructure:"trusted-proxies" role:"control,gateway"`
 	// BadKeysPerAddressRate limits the requests per second with an invalid API key from one
 	// address. Further responses are delayed by a second, and far above the limit they are 429.
 	// Valid keys are unaffected.
-	BadKeysPerAddressRate int `mapstructure:"bad-keys-per-address-rate" role:"control,gateway"`
+	BadKeysPerAddressRate int `mapstructure:"bad-keys-per-address-rate" role:"control,gateway" range:"1..1000000"`
 
 	// InFlightPerCellMax limits the requests in flight to one cell. Further ones get 503.
-	InFlightPerCellMax int `mapstructure:"in-flight-per-cell-max" role:"control,gateway"`
+	InFlightPerCellMax int `mapstructure:"in-flight-per-cell-max" role:"control,gateway" range:"1..1000000"`
 	// InFlightPerTenantMax limits the requests in flight for one tenant. Further ones get 429.
-	InFlightPerTenantMax int `mapstructure:"in-flight-per-tenant-max" role:"control,gateway"`
+	InFlightPerTenantMax int `mapstructure:"in-flight-per-tenant-max" role:"control,gateway" range:"1..1000000"`
 	// ParkedPerCellMax limits the requests that wait for a cell to elect a leader. Further ones get
 	// 503.
-	ParkedPerCellMax int `mapstructure:"parked-per-cell-max" role:"control,gateway"`
+	ParkedPerCellMax int `mapstructure:"parked-per-cell-max" role:"control,gateway" range:"1..1000000"`
 	// BufferedBytesPerCellMax limits the request bodies buffered for one cell. Further requests get
 	// 503, or 429 for a tenant that holds a quarter of the limit.
 	BufferedBytesPerCellMax setting.Size `mapstructure:"buffered-bytes-per-cell-max" role:"control,gateway"`
@@ -90,10 +90,10 @@ type GatewayLimits struct {
 
 	// SearchCellTimeout limits one call to a cell during a cross-tenant search or bulk operation.
 	// The response names a cell that takes longer, and has the other cells' results.
-	SearchCellTimeout time.Duration `mapstructure:"search-cell-timeout" role:"control,gateway"`
+	SearchCellTimeout time.Duration `mapstructure:"search-cell-timeout" role:"control,gateway" range:"100ms..1m"`
 	// SearchTimeMax is the same limit for all calls to a cell for one request. Keep it below the
 	// callers' timeout.
-	SearchTimeMax time.Duration `mapstructure:"search-time-max" role:"control,gateway"`
+	SearchTimeMax time.Duration `mapstructure:"search-time-max" role:"control,gateway" range:"1s..10m"`
 }
 
 // These upper limits reflect what one process can have open.
@@ -138,21 +138,11 @@ func (d GatewayLimits) check(c *limitCheck) {
 	within(c, "request-rate", d.RequestRate, 1, gateway.RequestRateMax, remedyCount)
 	within(c, "request-burst", d.RequestBurst, 1, gateway.RequestRateMax, remedyCount)
 	within(c, "refusal-rate", d.RefusalRate, 0, gateway.RequestRateMax, remedyCount)
-	within(c, "light-latency", d.LightLatency, 100*time.Microsecond, time.Minute,
-		"give a duration such as 4ms")
 	if d.LightRate != 0 {
 		within(c, "light-rate", d.LightRate, setting.Size(gateway.LightRateMin), setting.Size(gateway.LightRateMax),
 			"give a size such as 4MiB, or 0 for 2 MiB per CPU core")
 	}
-	within(c, "requests-per-key-max", d.RequestsPerKeyMax, 1, openMax, remedyCount)
-	within(c, "requests-per-platform-key-max", d.RequestsPerPlatformKeyMax, 1, openMax, remedyCount)
 	within(c, "stream-calls-max", d.StreamCallsMax, 0, gateway.StreamCallsMost, remedyCount)
-	within(c, "connections-max", d.ConnectionsMax, 1, openMax, remedyCount)
-	within(c, "connections-per-address-max", d.ConnectionsPerAddressMax, 1, openMax, remedyCount)
-	within(c, "bad-keys-per-address-rate", d.BadKeysPerAddressRate, 1, openMax, remedyCount)
-	within(c, "in-flight-per-cell-max", d.InFlightPerCellMax, 1, openMax, remedyCount)
-	within(c, "in-flight-per-tenant-max", d.InFlightPerTenantMax, 1, openMax, remedyCount)
-	within(c, "parked-per-cell-max", d.ParkedPerCellMax, 1, openMax, remedyCount)
 	within(c, "buffered-bytes-per-cell-max", d.BufferedBytesPerCellMax,
 		setting.Size(2*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
 	if d.CellStreamBytesMax != 0 {
@@ -166,10 +156,6 @@ func (d GatewayLimits) check(c *limitCheck) {
 	within(c, "waiting-requests-max", d.WaitingRequestsMax, waitingPart, openMax, remedyCount)
 	within(c, "waiting-bytes-max", d.WaitingBytesMax,
 		setting.Size(waitingPart*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
-	within(c, "search-cell-timeout", d.SearchCellTimeout, 100*time.Millisecond, time.Minute,
-		"give a duration such as 3s")
-	within(c, "search-time-max", d.SearchTimeMax, time.Second, 10*time.Minute,
-		"give a duration such as 25s")
 	if len(d.TrustedProxies) > proxiesMax {
 		c.fault("trusted-proxies", "name larger networks", "has %d, but the limit is %d",
 			len(d.TrustedProxies), proxiesMax)

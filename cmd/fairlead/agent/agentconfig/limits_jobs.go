@@ -17,7 +17,7 @@ type JobLimits struct {
 	// ResultBytesMax limits a job's result, up to 1 MiB. Larger ones are rejected.
 	ResultBytesMax setting.Size `mapstructure:"result-bytes-max" role:"cell"`
 	// ErrorBytesMax limits a job's error message. Longer ones are truncated.
-	ErrorBytesMax setting.Size `mapstructure:"error-bytes-max" role:"cell"`
+	ErrorBytesMax setting.Size `mapstructure:"error-bytes-max" role:"cell" range:"1..64KiB"`
 	// AttemptsDefault is the number of attempts for a job that sets none, up to 100.
 	AttemptsDefault int `mapstructure:"attempts-default" role:"cell"`
 	// RetryDelayMin is the first retry backoff for a job that sets none.
@@ -35,10 +35,10 @@ type JobLimits struct {
 	FailedRetentionDefault time.Duration `mapstructure:"failed-retention-default" role:"cell"`
 	// TimeoutGrace is how long after its execution timeout the cell fails an attempt whose handler
 	// has not returned, from 5 seconds to 1 hour.
-	TimeoutGrace time.Duration `mapstructure:"timeout-grace" role:"cell"`
+	TimeoutGrace time.Duration `mapstructure:"timeout-grace" role:"cell" range:"5s..1h"`
 	// YieldAfter is how long a tenant waits below its share before the cell asks another tenant's
 	// job to yield at a checkpoint. 0 means never.
-	YieldAfter time.Duration `mapstructure:"yield-after" role:"cell"`
+	YieldAfter time.Duration `mapstructure:"yield-after" role:"cell" range:"0s..1h"`
 	// CheckpointRateMax limits the bytes of checkpoints per second that a tenant stores in one
 	// class. Further ones are rejected, and the SDKs send them again.
 	CheckpointRateMax setting.Size `mapstructure:"checkpoint-rate-max" role:"cell"`
@@ -50,30 +50,22 @@ type JobLimits struct {
 	LogRateMax setting.Size `mapstructure:"log-rate-max" role:"cell"`
 	// CrashesMax is the number of workers that a job may crash while it runs alone, before it is
 	// quarantined. A job runs alone once it has been lost twice.
-	CrashesMax int `mapstructure:"crashes-max" role:"cell"`
+	CrashesMax int `mapstructure:"crashes-max" role:"cell" range:"1..100"`
 	// ThrottleMax is how long after a job's first throttled attempt such attempts stay free, unless
 	// the job has a deadline. After that they count as failures. With 0 they always count.
 	ThrottleMax time.Duration `mapstructure:"throttle-max" role:"cell"`
 	// SessionsMax limits the workers connected to a cell. Further ones are rejected.
-	SessionsMax int `mapstructure:"sessions-max" role:"cell"`
+	SessionsMax int `mapstructure:"sessions-max" role:"cell" range:"1..1000000"`
 	// TenantSessionsMax limits the workers that use one tenant's API keys. Further ones are
 	// rejected.
-	TenantSessionsMax int `mapstructure:"tenant-sessions-max" role:"cell"`
+	TenantSessionsMax int `mapstructure:"tenant-sessions-max" role:"cell" range:"1..1000000"`
 	// EntriesAheadMax limits the consecutive log entries that are prepared while the previous one
 	// is being written, up to 1,000. The cell then waits for both. 0 disables pipelining.
-	EntriesAheadMax int `mapstructure:"entries-ahead-max" role:"cell"`
+	EntriesAheadMax int `mapstructure:"entries-ahead-max" role:"cell" range:"0..1000"`
 	// OperationsMax limits the distinct operations among a lane's unfinished jobs, unless the
 	// tenant has its own limit. A job with a further operation gets 429.
-	OperationsMax int64 `mapstructure:"operations-max" role:"cell"`
+	OperationsMax int64 `mapstructure:"operations-max" role:"cell" range:"1..1000000"`
 }
-
-// These are upper limits for settings whose packages define none.
-const (
-	errorBytesMax = 64 << 10
-	crashesMax    = 100
-	sessionsMax   = 1_000_000
-	aheadMax      = 1000
-)
 
 // DefaultJobLimits returns the defaults of the packages that use the limits.
 func DefaultJobLimits() JobLimits {
@@ -98,7 +90,6 @@ func (j JobLimits) check(c *limitCheck) {
 	const reference = "store larger data elsewhere and pass a reference"
 	within(c, "payload-bytes-max", j.PayloadBytesMax, 1, admit.PayloadBytesHard, reference)
 	within(c, "result-bytes-max", j.ResultBytesMax, 1, admit.PayloadBytesHard, reference)
-	within(c, "error-bytes-max", j.ErrorBytesMax, 1, errorBytesMax, "give a size such as 8KiB")
 	within(c, "attempts-default", j.AttemptsDefault, 1, admit.AttemptsHard, "give a number in that range")
 	within(c, "retry-delay-min", j.RetryDelayMin, 0, max(0, j.RetryDelayMax), "give at most retry-delay-max")
 	within(c, "retry-delay-max", j.RetryDelayMax, 0, admit.DelayMax, "give a duration such as 1h")
@@ -108,16 +99,9 @@ func (j JobLimits) check(c *limitCheck) {
 		"give a duration such as 7d")
 	within(c, "failed-retention-default", j.FailedRetentionDefault, time.Second, admit.RetentionMax,
 		"give a duration such as 14d")
-	within(c, "timeout-grace", j.TimeoutGrace, 5*time.Second, time.Hour, "give a duration such as 10s")
-	within(c, "yield-after", j.YieldAfter, 0, time.Hour, "give a duration such as 500ms")
 	within(c, "checkpoint-rate-max", j.CheckpointRateMax, admit.CheckpointBytesMax, 1<<30,
 		"give a size such as 2MiB")
 	within(c, "log-bytes-max", j.LogBytesMax, 0, admit.LogBytesHard, "give a size such as 8KiB")
 	within(c, "log-rate-max", j.LogRateMax, admit.LogBytesHard, 1<<30, "give a size such as 2MiB")
-	within(c, "crashes-max", j.CrashesMax, 1, crashesMax, "give a small number such as 2")
 	within(c, "throttle-max", j.ThrottleMax, 0, admit.RetentionMax, "give a duration such as 24h")
-	within(c, "sessions-max", j.SessionsMax, 1, sessionsMax, "give a number in that range")
-	within(c, "tenant-sessions-max", j.TenantSessionsMax, 1, sessionsMax, "give a number in that range")
-	within(c, "entries-ahead-max", j.EntriesAheadMax, 0, aheadMax, "give a number in that range")
-	within(c, "operations-max", j.OperationsMax, 1, 1e6, "give a number such as 4096")
 }

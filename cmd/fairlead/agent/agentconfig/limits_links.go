@@ -14,24 +14,24 @@ import (
 type LinkLimits struct {
 	// BatchesMax limits a tenant's batches per class, including finished ones. Further ones get
 	// 429.
-	BatchesMax int64 `mapstructure:"batches-max" role:"cell"`
+	BatchesMax int64 `mapstructure:"batches-max" role:"cell" range:"1..10000000"`
 	// AfterMax limits the dependencies of one job, up to 64. A job with more is rejected.
 	AfterMax int `mapstructure:"after-max" role:"cell"`
 	// CallbacksWaitingMax limits a tenant's undelivered webhooks per class. It is capped at half of
 	// the tenant's backlog limit and a quarter of the cell's. Further jobs and batches with a
 	// webhook get 429.
-	CallbacksWaitingMax int64 `mapstructure:"callbacks-waiting-max" role:"cell"`
+	CallbacksWaitingMax int64 `mapstructure:"callbacks-waiting-max" role:"cell" range:"1..10000000"`
 	// CallbackTimeout limits one webhook request. A slower one counts as failed.
-	CallbackTimeout time.Duration `mapstructure:"callback-timeout" role:"cell"`
+	CallbackTimeout time.Duration `mapstructure:"callback-timeout" role:"cell" range:"100ms..5m"`
 	// CallbackAttemptsMax is the number of delivery attempts before a webhook fails.
 	CallbackAttemptsMax int `mapstructure:"callback-attempts-max" role:"cell"`
 	// CallbackPostsPerReceiverMax limits a tenant's webhook requests in flight to one URL, not
 	// counting its query. One host may have twice as many. Further ones wait.
-	CallbackPostsPerReceiverMax int `mapstructure:"callback-posts-per-receiver-max" role:"cell"`
+	CallbackPostsPerReceiverMax int `mapstructure:"callback-posts-per-receiver-max" role:"cell" range:"1..256"`
 	// CallbackPostsPerTenantMax limits a tenant's webhook requests in flight. Further ones wait.
-	CallbackPostsPerTenantMax int `mapstructure:"callback-posts-per-tenant-max" role:"cell"`
+	CallbackPostsPerTenantMax int `mapstructure:"callback-posts-per-tenant-max" role:"cell" range:"1..1024"`
 	// CallbackPostsMax limits a cell's webhook requests in flight. Further ones wait.
-	CallbackPostsMax int `mapstructure:"callback-posts-max" role:"cell"`
+	CallbackPostsMax int `mapstructure:"callback-posts-max" role:"cell" range:"1..65536"`
 	// CallbackAllowNetworks lists non-public networks to which every tenant may send webhooks. The
 	// development server adds loopback and the private IPv4 networks.
 	CallbackAllowNetworks []string `mapstructure:"callback-allow-networks" role:"cell"`
@@ -53,16 +53,9 @@ func DefaultLinkLimits() LinkLimits {
 
 func (l LinkLimits) check(c *limitCheck) {
 	const inRange = "give a number in that range"
-	within(c, "batches-max", l.BatchesMax, 1, 10_000_000, inRange)
 	within(c, "after-max", l.AfterMax, 1, engine.AfterHard,
 		"make jobs wait for a job batch instead")
-	within(c, "callbacks-waiting-max", l.CallbacksWaitingMax, 1, 10_000_000, inRange)
-	within(c, "callback-timeout", l.CallbackTimeout, 100*time.Millisecond, 5*time.Minute,
-		"give a duration such as 10s")
 	within(c, "callback-attempts-max", l.CallbackAttemptsMax, 1, admit.AttemptsHard, inRange)
-	within(c, "callback-posts-per-receiver-max", l.CallbackPostsPerReceiverMax, 1, 256, inRange)
-	within(c, "callback-posts-per-tenant-max", l.CallbackPostsPerTenantMax, 1, 1024, inRange)
-	within(c, "callback-posts-max", l.CallbackPostsMax, 1, 65_536, inRange)
 	networks := func(key string, list []string) {
 		if _, err := callback.ParseNetworks(list); err != nil {
 			c.fault(key, "give networks such as 10.1.0.0/16, or single addresses", "%v", err)

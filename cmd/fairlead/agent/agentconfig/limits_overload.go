@@ -18,25 +18,25 @@ type OverloadLimits struct {
 	// after each half of this time.
 	ShedAfter time.Duration `mapstructure:"shed-after" role:"cell"`
 	// ShedLogWait is the log write latency that counts as overload. 0 disables this signal.
-	ShedLogWait time.Duration `mapstructure:"shed-log-wait" role:"cell"`
+	ShedLogWait time.Duration `mapstructure:"shed-log-wait" role:"cell" range:"0s..1m"`
 	// ShedDiskMargin is the free space above disk-free-min below which the cell is overloaded. 0
 	// disables this signal.
-	ShedDiskMargin setting.Size `mapstructure:"shed-disk-margin" role:"cell"`
+	ShedDiskMargin setting.Size `mapstructure:"shed-disk-margin" role:"cell" range:"0..1024TiB"`
 	// ShedMemoryPercent is the percentage of the memory or backlog limit that counts as overload. 0
 	// disables this signal.
-	ShedMemoryPercent int64 `mapstructure:"shed-memory-percent" role:"cell"`
+	ShedMemoryPercent int64 `mapstructure:"shed-memory-percent" role:"cell" range:"0..100"`
 	// ShedQueueAge is the wait for slots that counts as overload when most tenants reach it. 0
 	// disables this signal.
-	ShedQueueAge time.Duration `mapstructure:"shed-queue-age" role:"cell"`
+	ShedQueueAge time.Duration `mapstructure:"shed-queue-age" role:"cell" range:"0s..30d"`
 	// CriticalRate limits the jobs per second that a tenant may mark as critical, unless it has its
 	// own limit. The burst is ten seconds' worth. Further jobs get the rank of their class.
-	CriticalRate int64 `mapstructure:"critical-rate" role:"cell"`
+	CriticalRate int64 `mapstructure:"critical-rate" role:"cell" range:"0..1000000000"`
 	// CriticalRoomPercent is the percentage of the backlog limit that is reserved for critical
 	// jobs.
 	CriticalRoomPercent int64 `mapstructure:"critical-room-percent" role:"cell"`
 	// SidelineJobsMax limits a lane's overflow queue, unless the tenant has its own limit. Further
 	// jobs get 429.
-	SidelineJobsMax int64 `mapstructure:"sideline-jobs-max" role:"cell"`
+	SidelineJobsMax int64 `mapstructure:"sideline-jobs-max" role:"cell" range:"1..1000000000"`
 }
 
 // DefaultOverloadLimits returns the defaults.
@@ -64,16 +64,7 @@ func (o OverloadLimits) check(c *limitCheck) {
 	if !slices.Contains(modes, o.Shedding) {
 		c.faults = append(c.faults, setting.EnumFault(c.section+"shedding", o.Shedding, modes))
 	}
-	const off = ", or 0 to turn this signal off"
 	within(c, "shed-after", o.ShedAfter, shed.Interval, time.Hour, "give a duration such as 10s")
-	within(c, "shed-log-wait", o.ShedLogWait, 0, time.Minute, "give a duration such as 1s"+off)
-	within(c, "shed-disk-margin", o.ShedDiskMargin, 0, diskFreeMinMax, "give a size such as 1GiB"+off)
-	within(c, "shed-memory-percent", o.ShedMemoryPercent, 0, 100, "give a number such as 90"+off)
-	within(c, "shed-queue-age", o.ShedQueueAge, 0, 30*24*time.Hour, "give a duration such as 1h"+off)
-	within(c, "critical-rate", o.CriticalRate, 0, 1e9,
-		"give a number of jobs per second, or 0 to allow the critical rank only for tenants with "+
-			"a critical_rate")
 	within(c, "critical-room-percent", o.CriticalRoomPercent, 0, shed.CriticalPercentMax,
 		"give a number such as 1")
-	within(c, "sideline-jobs-max", o.SidelineJobsMax, 1, 1e9, "give a number such as 100000")
 }

@@ -10,16 +10,16 @@ import (
 type RecorderLimits struct {
 	// RecorderBytesMax limits the flight recorder, from 4 MiB to 64 GiB. The oldest events are
 	// deleted. 0 disables the recorder.
-	RecorderBytesMax setting.Size `mapstructure:"recorder-bytes-max" role:"cell"`
+	RecorderBytesMax setting.Size `mapstructure:"recorder-bytes-max" role:"cell" range:"0,4MiB..64GiB"`
 	// RecorderRetention is how long the flight recorder keeps events.
-	RecorderRetention time.Duration `mapstructure:"recorder-retention" role:"cell"`
+	RecorderRetention time.Duration `mapstructure:"recorder-retention" role:"cell" range:"1h..400d"`
 	// CostBytesMax limits the hourly cost records, from 4 MiB to 64 GiB. The oldest hour is
 	// deleted. The default holds the whole retention for about 10,000 continuously active tenants.
 	// 0 disables the records.
-	CostBytesMax setting.Size `mapstructure:"cost-bytes-max" role:"cell"`
+	CostBytesMax setting.Size `mapstructure:"cost-bytes-max" role:"cell" range:"0,4MiB..64GiB"`
 	// CostRetention is how long cost records are kept. The default keeps the previous month until
 	// the current one ends.
-	CostRetention time.Duration `mapstructure:"cost-retention" role:"cell"`
+	CostRetention time.Duration `mapstructure:"cost-retention" role:"cell" range:"1h..400d"`
 }
 
 // DefaultRecorderLimits returns the defaults.
@@ -28,17 +28,4 @@ func DefaultRecorderLimits() RecorderLimits {
 		RecorderBytesMax: 256 << 20, RecorderRetention: 24 * time.Hour,
 		CostBytesMax: 1 << 30, CostRetention: 62 * 24 * time.Hour,
 	}
-}
-
-func (r RecorderLimits) check(c *limitCheck) {
-	size := func(key string, v setting.Size) {
-		if v != 0 {
-			within(c, key, v, 4<<20, 64<<30, "give a size such as 256MiB, or 0 to switch it off")
-		}
-	}
-	size("recorder-bytes-max", r.RecorderBytesMax)
-	size("cost-bytes-max", r.CostBytesMax)
-	const longest, remedy = 400 * 24 * time.Hour, "give a duration such as 7d"
-	within(c, "recorder-retention", r.RecorderRetention, time.Hour, longest, remedy)
-	within(c, "cost-retention", r.CostRetention, time.Hour, longest, remedy)
 }

@@ -18,7 +18,7 @@ type MeasureLimits struct {
 	// MeasureDetailBytes is the memory that busy tenants share for detailed statistics, capped at
 	// 5% of the memory limit. At the limit, the largest histories lose precision first. SLO results
 	// are unaffected.
-	MeasureDetailBytes setting.Size `mapstructure:"measure-detail-bytes" role:"cell"`
+	MeasureDetailBytes setting.Size `mapstructure:"measure-detail-bytes" role:"cell" range:"0..16GiB"`
 	// ObjectivePeriod is the period over which an SLO is met or missed, from 1 second to 24 hours.
 	ObjectivePeriod time.Duration `mapstructure:"objective-period" role:"cell"`
 	// ObjectiveInteractive is the default SLO of the interactive class.
@@ -48,7 +48,6 @@ func (m MeasureLimits) Config() measure.Config {
 }
 
 func (m MeasureLimits) check(c *limitCheck) {
-	within(c, "measure-detail-bytes", m.MeasureDetailBytes, 0, 16<<30, "give a size such as 64MiB")
 	within(c, "objective-period", m.ObjectivePeriod, measure.PeriodMin, measure.PeriodMax,
 		"give a duration such as 1h")
 	for i, text := range []string{m.ObjectiveInteractive, m.ObjectiveBatch} {

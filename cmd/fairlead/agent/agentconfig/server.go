@@ -96,7 +96,7 @@ func (s Server) Validate() []setting.Fault {
 	faults = append(faults, s.Limits.validate(serverSection)...)
 	faults = append(faults, s.Console.validate(serverSection, true)...)
 	faults = append(faults, validatePrice(serverSection, s.Price)...)
-	faults = append(faults, s.FirstUse.validate(serverSection)...)
+	faults = append(faults, setting.CheckRanges(serverSection, s, DefaultServer())...)
 	faults = append(faults, s.Encryption.validate(serverSection, false)...)
 	faults = append(faults, s.Backup.validate(serverSection, false)...)
 	faults = append(faults, s.Monitoring.validate(serverSection)...)

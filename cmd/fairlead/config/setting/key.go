@@ -21,6 +21,7 @@ type Key struct {
 
 	Type  reflect.Type
 	Index []int    // the index of its struct field
+	Range string   // the range tag; see [CheckRanges]
 	Roles []string // for a limit, the agent roles that use it
 }
 
@@ -47,6 +48,7 @@ func appendKeys(keys []Key, t reflect.Type, prefix string, index []int) []Key {
 		default:
 			keys = append(keys, Key{
 				Path: prefix + name, Type: f.Type, Index: at, Roles: strings.Split(f.Tag.Get("role"), ","),
+				Range: f.Tag.Get("range"),
 			})
 		}
 	}

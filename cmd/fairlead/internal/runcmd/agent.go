@@ -90,64 +90,53 @@ func loadAgent(a *cli.App, cmd *cobra.Command) (*config.Loaded, error) {
 }
 
 func addAgentFlags(cmd *cobra.Command) {
-	d, f := agentconfig.DefaultAgent(), cmd.Flags()
-	f.String("name", "", "agent `name`, unique in the cluster (required)")
+	f := cmd.Flags()
+	add := cli.SettingFlags(f, "agent")
+	add("name", "agent `name`, unique in the cluster (required)")
 	f.Var(cli.NewEnum("", agentconfig.AgentRoles()), "role",
 		"agent role: "+strings.Join(agentconfig.AgentRoles(), ", ")+" (required)")
-	f.String("cell", "", "`cell` that the agent is a replica of (required for the cell role)")
-	f.StringSlice("labels", nil,
+	add("cell", "`cell` that the agent is a replica of (required for the cell role)")
+	add("labels",
 		"`name=value` that keeps a standby out of cells with another value; repeatable or comma-separated")
-	f.Var(cli.NewDuration(d.ReplaceAfter), "replace-after",
+	add("replace-after",
 		"how long a replica may be dead before a standby replaces it (control role only)")
-	f.String("dir", d.Dir, "state `directory`")
-	f.String("listen", d.Listen, "listen `address` and port of the API")
-	f.String("advertise", "",
+	add("dir", "state `directory`")
+	add("listen", "listen `address` and port of the API")
+	add("advertise",
 		"`host:port` at which other agents reach the API (default: the agent's name and the port of "+
 			"--listen)")
-	f.String("raft-listen", d.RaftListen, "listen `address` and port for Raft; not used by gateways")
-	f.String("raft-advertise", "",
+	add("raft-listen", "listen `address` and port for Raft; not used by gateways")
+	add("raft-advertise",
 		"`host:port` at which other replicas reach Raft (default: the agent's name and the port of "+
 			"--raft-listen)")
-	f.String("gossip-listen", d.GossipListen, "listen `address` and port for gossip")
-	f.String("gossip-advertise", "",
+	add("gossip-listen", "listen `address` and port for gossip")
+	add("gossip-advertise",
 		"`host:port` at which other agents reach gossip (default: the agent's name and the port of "+
 			"--gossip-listen)")
-	f.StringSlice("control", nil,
-		"`host:port` of a control agent's API; repeatable or comma-separated")
-	f.StringSlice("gossip-seeds", nil,
+	add("control", "`host:port` of a control agent's API; repeatable or comma-separated")
+	add("gossip-seeds",
 		"`host:port` of a gossip seed; repeatable or comma-separated (default: the hosts of --control)")
-	f.String("tls-dir", "",
-		"`directory` that contains the agent's certificate (default: tls in --dir)")
-	f.String("join-token-file", "",
+	add("tls-dir", "`directory` that contains the agent's certificate (default: tls in --dir)")
+	add("join-token-file",
 		"`file` that contains a join token, used to obtain a certificate if the agent has none")
-	f.StringSlice("hosts", nil,
+	add("hosts",
 		"host `name` or address to include in the certificate obtained by joining; repeatable or "+
 			"comma-separated")
-	f.String("policy", d.Policy,
+	add("policy",
 		"scheduling `policy` of a cell: "+strings.Join(agentconfig.Policies(),
 			", ")+", or a policy file; a control agent applies the file's plans, organizations and "+
 			"tenants")
-	f.Var(cli.NewDuration(d.KeysStaleMax), "keys-stale-max",
+	add("keys-stale-max",
 		"how long cached API keys stay valid while the control plane is unreachable")
-	f.Var(cli.NewDuration(d.ParkMax), "park-max", "how long a request waits for a cell to elect a leader")
-	f.Bool("whales-auto", false,
+	add("park-max", "how long a request waits for a cell to elect a leader")
+	add("whales.auto",
 		"automatically migrate a tenant that outgrows a pooled cell to a dedicated cell (control "+
 			"role only)")
-	f.Var(cli.NewDuration(d.DemandHour), "demand-hour",
+	add("demand-hour",
 		"length of one demand measurement period (control role only); shorten it only for demos and "+
 			"tests, and equally on all control agents of a new cluster")
-	cli.AddLogFlags(cmd, "agent")
-	cli.BindSection(f, "agent",
-		"name", "role", "cell", "dir", "listen", "advertise", "raft-listen", "raft-advertise",
-		"gossip-listen", "gossip-advertise", "control", "gossip-seeds", "tls-dir",
-		"join-token-file", "hosts", "policy", "keys-stale-max", "park-max", "demand-hour",
-		"labels", "replace-after",
-	)
-	cli.Bind(f, map[string]string{"whales-auto": "agent.whales.auto"})
-	addBackupFlags(cmd, "agent")
-	addMonitoringFlags(cmd, "agent", d.Monitoring)
-	cli.CompleteFlag(cmd, "policy", cli.CompleteWordsAndFiles(agentconfig.Policies()...))
-	cli.Must(cmd.MarkFlagDirname("dir"))
+	cli.BindSection(f, "agent", "role")
+	addServerFlags(cmd, "agent")
 	cli.Must(cmd.MarkFlagDirname("tls-dir"))
 }
 
@@ -288,28 +277,21 @@ type AgentHooks struct {
 // DefaultHooks returns the hooks that run a real agent.
 func DefaultHooks() AgentHooks { return AgentHooks{ServeAgent: serveAgent, Hangups: hangups} }
 
-// addMonitoringFlags adds the flags for metrics, profiles and traces to agent or dev.
-func addMonitoringFlags(cmd *cobra.Command, section string, d agentconfig.Monitoring) {
-	f := cmd.Flags()
-	f.String("metrics-listen", d.MetricsListen,
-		"listen `address` for Prometheus metrics, such as 127.0.0.1:7703, or off")
-	f.String("profile-listen", d.ProfileListen,
+// addServerFlags adds the flags that agent, server and dev share, and completes --dir and --policy.
+func addServerFlags(cmd *cobra.Command, section string) {
+	cli.Must(cmd.MarkFlagDirname("dir"))
+	cli.CompleteFlag(cmd, "policy", cli.CompleteWordsAndFiles(agentconfig.Policies()...))
+	cli.AddLogFlags(cmd, section)
+	add := cli.SettingFlags(cmd.Flags(), section)
+	add("backup.target",
+		"`directory` or s3:// URL to which the control plane writes scheduled backups")
+	add("backup.interval", "time between backups")
+	add("backup.retention", "how long daily backups are kept")
+	add("metrics-listen", "listen `address` for Prometheus metrics, such as 127.0.0.1:7703, or off")
+	add("profile-listen",
 		"loopback listen `address` for /debug/pprof/, such as 127.0.0.1:6060, or off")
-	f.String("worker-command", d.WorkerCommand,
+	add("worker-command",
 		"your `command` for scaling cell {cell} to {workers} workers, suggested when more workers "+
 			"would help")
-	cli.BindSection(f, section, "metrics-listen", "profile-listen", "worker-command")
 	cli.AddTracingFlag(cmd)
-}
-
-// addBackupFlags adds the flags for scheduled backups to a command that runs a control plane.
-func addBackupFlags(cmd *cobra.Command, section string) {
-	d, f := agentconfig.DefaultBackup(), cmd.Flags()
-	f.String("backup-target", "",
-		"`directory` or s3:// URL to which the control plane writes scheduled backups")
-	f.Var(cli.NewDuration(d.Interval), "backup-interval", "time between backups")
-	f.Var(cli.NewDuration(d.Retention), "backup-retention", "how long daily backups are kept")
-	for _, key := range []string{"target", "interval", "retention"} {
-		cli.Bind(f, map[string]string{"backup-" + key: section + ".backup." + key})
-	}
 }

@@ -26,7 +26,6 @@ import (
 )
 
 func devCommand(a *cli.App) *cobra.Command {
-	d := agentconfig.DefaultDev()
 	cmd := &cobra.Command{
 		Use: "dev", Short: "Run a local development server",
 		Long: `Run the control plane, a cell and the gateway in one process. All state is stored
@@ -59,18 +58,14 @@ share depends on how much of that is free.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return dev(a, cmd) },
 	}
 	f := cmd.Flags()
-	f.String("dir", d.Dir, "state `directory`")
+	add := cli.SettingFlags(f, "dev")
+	add("dir", "state `directory`")
 	f.Bool("ephemeral", false, "use a free port and delete the state on exit, for tests")
-	f.String("listen", d.Listen, "loopback `address` and port of the API; port 0 selects a free port")
-	f.String("policy", d.Policy, "scheduling `policy`: "+strings.Join(agentconfig.Policies(), ", ")+
+	add("listen", "loopback `address` and port of the API; port 0 selects a free port")
+	add("policy", "scheduling `policy`: "+strings.Join(agentconfig.Policies(), ", ")+
 		", or a policy file")
-	f.StringSlice("sample-tenant", d.SampleTenants, "sample `tenant` to create; repeatable")
-	cli.AddLogFlags(cmd, "dev")
-	cli.BindSection(f, "dev", "dir", "listen", "policy", "sample-tenant")
-	cli.CompleteFlag(cmd, "policy", cli.CompleteWordsAndFiles(agentconfig.Policies()...))
-	addBackupFlags(cmd, "dev")
-	addMonitoringFlags(cmd, "dev", d.Monitoring)
-	cli.Must(cmd.MarkFlagDirname("dir"))
+	add("sample-tenant", "sample `tenant` to create; repeatable")
+	addServerFlags(cmd, "dev")
 	return cmd
 }
 

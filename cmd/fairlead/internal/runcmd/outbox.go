@@ -43,28 +43,25 @@ Requires an API key with the submit scope that can act for the rows' tenants.`,
 		Args: outboxArguments,
 		RunE: withOutbox(a, true, relayOutbox),
 	}
-	d, f := config.DefaultOutbox(), cmd.Flags()
-	f.Int("batch-size", d.BatchSize, "maximum number of `rows` per tenant and turn")
-	f.Int("concurrency", d.Concurrency, "maximum number of `tenants` with a submission in flight")
-	f.Var(cli.NewDuration(d.PollInterval), "poll-interval", "how often to poll for rows while idle")
-	f.Var(cli.NewDuration(d.PollIntervalMax), "poll-interval-max",
-		"longest time between polls while they are expensive for the database")
-	f.Var(cli.NewDuration(d.GiveUpAfter), "give-up-after",
+	add := cli.SettingFlags(cmd.Flags(), "outbox")
+	add("batch-size", "maximum number of `rows` per tenant and turn")
+	add("concurrency", "maximum number of `tenants` with a submission in flight")
+	add("poll-interval", "how often to poll for rows while idle")
+	add("poll-interval-max", "longest time between polls while they are expensive for the database")
+	add("give-up-after",
 		"age at which a row fails if its batch or dependency is missing; 0s never gives up")
-	f.String("metrics-listen", d.MetricsListen, "`address` for /metrics and /-/health, or off")
-	f.Var(cli.NewDuration(d.ClaimTimeout), "claim-timeout",
+	add("metrics-listen", "`address` for /metrics and /-/health, or off")
+	add("claim-timeout",
 		"how long rows claimed by a failed relay wait before another relay takes them")
-	f.Var(cli.NewDuration(d.KeyWindow), "key-window",
-		"minimum time for which the server keeps a tenant's idempotency keys")
-	f.Var(cli.NewDuration(d.Retention), "retention",
-		"how long to keep submitted rows; 0s keeps them forever")
+	add("key-window", "minimum time for which the server keeps a tenant's idempotency keys")
+	add("retention", "how long to keep submitted rows; 0s keeps them forever")
 	cli.AddLogFlags(cmd, "outbox")
 	schema, status := outboxSchemaCommand(a), outboxStatusCommand(a)
 	for _, c := range []*cobra.Command{cmd, status} {
 		c.Flags().String("database", "", "database `URL`: postgres://USER@HOST/NAME")
 	}
 	for _, c := range []*cobra.Command{cmd, schema, status} {
-		c.Flags().String("table", d.Table, "table `name`, or SCHEMA.NAME")
+		c.Flags().String("table", config.DefaultOutbox().Table, "table `name`, or SCHEMA.NAME")
 		c.Flags().VisitAll(func(f *pflag.Flag) { config.BindFlag(f, "outbox."+f.Name) })
 	}
 	cmd.AddCommand(schema, status)

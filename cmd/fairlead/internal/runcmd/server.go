@@ -45,27 +45,22 @@ Every flag can also be set in the server section of the configuration file or in
 		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return server(a, cmd) },
 	}
-	d, f := agentconfig.DefaultServer(), cmd.Flags()
-	f.String("dir", d.Dir, "state `directory`")
-	f.String("listen", d.Listen, "listen `address` and port of the API and the console")
-	f.StringSlice("hosts", nil,
+	f := cmd.Flags()
+	add := cli.SettingFlags(f, "server")
+	add("dir", "state `directory`")
+	add("listen", "listen `address` and port of the API and the console")
+	add("hosts",
 		"`name` or address to add to the server's own certificate; repeatable or comma-separated")
-	f.String("tls-cert-file", "", "PEM `file` with a certificate chain to serve; reread when it changes")
-	f.String("tls-key-file", "", "PEM `file` with the private key of --tls-cert-file")
-	f.Bool("plain-http", false, "serve HTTP without TLS, behind a proxy")
+	add("tls-cert-file", "PEM `file` with a certificate chain to serve; reread when it changes")
+	add("tls-key-file", "PEM `file` with the private key of --tls-cert-file")
+	add("plain-http", "serve HTTP without TLS, behind a proxy")
 	f.StringSlice("trusted-proxies", nil,
 		"`network` of proxies whose X-Forwarded-For header is trusted; repeatable or comma-separated")
-	f.String("admin-key-file", "", "`file` with an admin API key to add; created if it is missing")
-	f.String("policy", d.Policy,
+	add("admin-key-file", "`file` with an admin API key to add; created if it is missing")
+	add("policy",
 		"scheduling `policy`: "+strings.Join(agentconfig.Policies(), ", ")+", or a policy file")
-	cli.AddLogFlags(cmd, "server")
-	cli.BindSection(f, "server", "dir", "listen", "hosts", "tls-cert-file", "tls-key-file",
-		"plain-http", "admin-key-file", "policy")
 	cli.Bind(f, map[string]string{"trusted-proxies": "server.limits.trusted-proxies"})
-	cli.CompleteFlag(cmd, "policy", cli.CompleteWordsAndFiles(agentconfig.Policies()...))
-	addBackupFlags(cmd, "server")
-	addMonitoringFlags(cmd, "server", d.Monitoring)
-	cli.Must(cmd.MarkFlagDirname("dir"))
+	addServerFlags(cmd, "server")
 	cmd.AddCommand(serverGrowCommand(a))
 	return cmd
 }

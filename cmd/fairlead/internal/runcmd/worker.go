@@ -94,41 +94,36 @@ tenant's key leases only its own.`,
 }
 
 func addWorkerFlags(cmd *cobra.Command) {
-	d, f := config.DefaultWorker(), cmd.Flags()
+	f := cmd.Flags()
+	add := cli.SettingFlags(f, "worker")
 	f.StringArray("operation", nil, "`operation` to run; repeat for up to 2,000")
-	f.String("exec", "", "shell `command` to run for each job")
-	f.String("http", "", "`URL` to post each job to")
-	f.Bool("echo", false, "return each job's payload as its result, without running a program")
-	f.Var(cli.NewDuration(d.EchoDelay), "echo-delay", "how long each job takes with --echo")
-	f.Int("slots", d.Slots,
-		"number of `jobs` to run at once (default: one per CPU core, and at least 4)")
-	f.Int("prefetch", d.Prefetch,
+	add("exec", "shell `command` to run for each job")
+	add("http", "`URL` to post each job to")
+	add("echo", "return each job's payload as its result, without running a program")
+	add("echo-delay", "how long each job takes with --echo")
+	add("slots", "number of `jobs` to run at once (default: one per CPU core, and at least 4)")
+	add("prefetch",
 		"number of extra `jobs` to lease in advance; fixed if set without --prefetch-time")
-	f.Var(cli.NewDuration(d.PrefetchTime), "prefetch-time",
+	add("prefetch-time",
 		"let --prefetch grow to this much work, for very short jobs; 0 disables growth")
-	f.Bool("plain-calls", false, "send a separate request for each call instead of opening a stream")
+	add("plain-calls", "send a separate request for each call instead of opening a stream")
 	f.Var(cli.NewEnumList(config.ClassNames()), "class",
 		"only jobs of these classes, repeatable or comma-separated: "+strings.Join(config.ClassNames(),
 			", "))
-	f.String("cell", "", "pin the worker to this `cell` (default: the control plane assigns one)")
+	add("cell", "pin the worker to this `cell` (default: the control plane assigns one)")
 	f.StringArray("label", nil,
 		"`key=value` that lets a floating worker serve cells with that label; repeatable")
-	f.Int("group", 0, "worker `group` from 1 to 64, in a cell that uses shuffle sharding; 0 for none")
-	f.String("name", "", "worker `name` shown to operators (default: the host name)")
-	f.Var(cli.NewDuration(d.Lease), "lease",
+	add("group", "worker `group` from 1 to 64, in a cell that uses shuffle sharding; 0 for none")
+	add("name", "worker `name` shown to operators (default: the host name)")
+	add("lease",
 		"how long the cell waits for a heartbeat before giving a job to another worker, from 5s to 1h")
-	f.Bool("stop-at-lease-end", false,
+	add("stop-at-lease-end",
 		"stop a job if its lease cannot be extended in time, instead of letting it continue")
-	f.Var(cli.NewDuration(d.DrainTimeout), "drain-timeout",
-		"how long running jobs may take to finish after SIGTERM")
-	f.Bool("allow-plain-http", false, "allow an --http URL without TLS")
-	f.Bool("allow-private-address", false, "allow --http to reach loopback and private addresses")
+	add("drain-timeout", "how long running jobs may take to finish after SIGTERM")
+	add("allow-plain-http", "allow an --http URL without TLS")
+	add("allow-private-address", "allow --http to reach loopback and private addresses")
 	cli.AddLogFlags(cmd, "worker")
-	cli.BindSection(f, "worker",
-		"operation", "exec", "http", "echo", "echo-delay", "slots", "prefetch", "class", "cell",
-		"group", "name", "lease", "stop-at-lease-end", "drain-timeout", "allow-plain-http",
-		"allow-private-address", "prefetch-time", "plain-calls", "label",
-	)
+	cli.BindSection(f, "worker", "operation", "class", "label")
 	cli.AddTracingFlag(cmd)
 }
 

@@ -11,7 +11,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Full batches use each other's memory again. Each job stays what it was submitted as, whatever is submitted beside it and after it.
+// Full batches reuse each other's memory. Concurrent and later submissions must not change a job.
 func TestBatchesShareMemory(t *testing.T) {
 	w := open(t, nil)
 	var mu sync.Mutex

@@ -47,7 +47,7 @@ func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 	})
 }
 
-// A submission that is made anew is the same when the job does the same: another request's trace and times by another clock reading are no other job.
+// A repeated submission is a duplicate even if its trace context and clock-derived times differ.
 func TestRepeatedIsWhatDoesTheSame(t *testing.T) {
 	same := map[string]func(*fairleadv1.JobSpec){
 		"traceparent":    func(j *fairleadv1.JobSpec) { j.Traceparent = "00-2" },

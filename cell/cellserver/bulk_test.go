@@ -127,7 +127,7 @@ func TestCancelJobs(t *testing.T) {
 	})
 }
 
-// A job that fails again after it was retried is not retried again by the same walk, and where there is no room it says so and goes on there later.
+// One walk retries a job only once. At a backlog limit it reports the limit and resumes from there.
 func TestRetryJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

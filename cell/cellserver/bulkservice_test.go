@@ -194,7 +194,7 @@ func TestBulkMovesWithItsTenant(t *testing.T) {
 	}
 }
 
-// A full backlog can be cancelled, and a retry waits for room.
+// A full backlog can be cancelled, and a retry waits for capacity.
 func TestBulkAtAFullBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, storesBulks)
@@ -379,8 +379,8 @@ func TestFailureGroupsArePaged(t *testing.T) {
 	})
 }
 
-// Steps share entries with grants and outcomes of the same jobs. Each job has one end, and the
-// scheduler stays what the state says.
+// Steps share entries with grants and outcomes of the same jobs. Each job finishes once, and the
+// scheduler stays consistent with the state.
 func TestBulkBesideWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 400

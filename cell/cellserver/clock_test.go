@@ -14,8 +14,8 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// A replica whose clock is an hour behind the log leads at once. What waits for a while does, and
-// what waits for a time of day comes at that time of day.
+// A replica whose clock is an hour behind the log leads at once. Relative delays keep their length,
+// and absolute times follow the wall clock.
 func TestLogAheadOfTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -46,8 +46,8 @@ func TestLogAheadOfTheClock(t *testing.T) {
 	})
 }
 
-// A clock that is set ahead while the cell runs is followed: what waits for a time of day comes
-// then. Leases live on. While the other replicas' clocks do not bear it out it is not followed.
+// The cell follows a forward clock jump only if the other replicas' clocks confirm it. Jobs with an
+// absolute start time then become due, and leases stay valid.
 func TestClockSetWhileLeading(t *testing.T) {
 	for name, doubted := range map[string]bool{"borne out": false, "doubted": true} {
 		t.Run(name, func(t *testing.T) {

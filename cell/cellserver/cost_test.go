@@ -106,8 +106,8 @@ func (d *door) drain() {
 	}
 }
 
-// BenchmarkJob is what one keyed job of a batch costs the server, from the request's bytes to the
-// answer's: its submission, and its whole life. Run it with -benchtime 100000x.
+// BenchmarkJob measures the server's cost of one job with an idempotency key, submitted in a batch:
+// for the submission alone and for its whole life. Run it with -benchtime 100000x.
 func BenchmarkJob(b *testing.B) {
 	for _, name := range []string{"submission", "life"} {
 		b.Run(name, func(b *testing.B) {

@@ -45,7 +45,7 @@ func (w *world) runBusy(seconds int) {
 	}
 }
 
-// wantHealth checks that a lane has done in each of so many windows what runBusy does.
+// wantHealth checks that each of a lane's windows shows the work of runBusy.
 func (w *world) wantHealth(what string, windows int, readyLeast int64) {
 	w.t.Helper()
 	want := &fairleadv1.LaneHealth{Window: durationpb.New(laneservice.HealthWindow)}
@@ -61,8 +61,8 @@ func (w *world) wantHealth(what string, windows int, readyLeast int64) {
 	}
 }
 
-// What a lane does is measured from when it takes part in a move. At the source it stays as it was at the fence; at the target it begins with its opening; a
-// state that came from elsewhere knows nothing of it.
+// A lane's health is measured once it takes part in a migration. The source freezes it at the
+// fence, the target starts when the lane opens, and a restored state has none.
 func TestLaneHealth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)

@@ -162,7 +162,7 @@ type look struct {
 	ask  func() error
 }
 
-// looks returns what can be asked about a crowd without changing anything.
+// looks returns the read-only calls to make on a crowded cell.
 func (c *crowd) looks(last cell.JobID) []look {
 	s, ctx := c.s, c.t.Context()
 	flood := as(ctx, application("flood"))
@@ -209,8 +209,9 @@ func (c *crowd) longest(f func() error) replica.Hold {
 	return c.s.Stats().TakeLongestHold()
 }
 
-// TestHoldsAreShort asks everything that can be asked of a cell with very many jobs. Nobody may hold its lock for longer than a millisecond. A machine that is
-// busy takes a processor away from whoever holds it: so the best of some tries counts.
+// TestHoldsAreShort makes every kind of call on a cell with very many jobs. No call may hold the
+// lock for over a millisecond. The best of several tries counts, because a busy machine preempts
+// the holder.
 func TestHoldsAreShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it makes a large cell")
@@ -254,7 +255,8 @@ func TestHoldsAreShort(t *testing.T) {
 	c.checkRenewal(log)
 }
 
-// checkRenewal has an entry lost: the scheduler is made anew, which takes long, and the lock must be free in between.
+// checkRenewal loses an entry, and checks that the slow rebuild of the scheduler releases the lock
+// between steps.
 func (c *crowd) checkRenewal(log *fakeLog) {
 	c.t.Helper()
 	acme := as(c.t.Context(), application("acme"))
@@ -422,8 +424,9 @@ func holdJobs() int {
 	return 300_000
 }
 
-// BenchmarkNeighbour is how long another tenant's submission takes while 8 callers ask for one thing, each once a millisecond at most as over a network, as a
-// multiple of what it takes without them just before and after. FAIRLEAD_HOLD_JOBS says how many jobs the cell has.
+// BenchmarkNeighbour measures another tenant's submission latency while 8 callers each repeat a
+// call at most once a millisecond, relative to the latency without them. FAIRLEAD_HOLD_JOBS sets
+// the number of jobs in the cell.
 func BenchmarkNeighbour(b *testing.B) {
 	c := newCrowd(b)
 	last := c.fill(holdJobs(), c.now.Add(time.Hour))

@@ -71,7 +71,7 @@ func TestEnumsAreInOrder(t *testing.T) {
 	}
 }
 
-// What was submitted is what is read back, with the defaults filled in.
+// A job is read back as submitted, with the defaults filled in.
 func TestSubmitAndGet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -171,7 +171,7 @@ func TestKeys(t *testing.T) {
 	})
 }
 
-// A batch has an answer for each item: what is at fault is refused alone, with its place in the request.
+// SubmitBatch returns a result for each job. An invalid job is rejected alone, with its index.
 func TestBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -308,7 +308,8 @@ func TestListPages(t *testing.T) {
 	})
 }
 
-// Cancel and retry tell what became of the job; a job of another tenant's is not found by any call, in the words of one that never was.
+// Cancel and retry return the updated job. Every call reports another tenant's job exactly like one
+// that does not exist.
 func TestCancelRetryExplain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -351,7 +352,7 @@ func TestCancelRetryExplain(t *testing.T) {
 	})
 }
 
-// What holds a job's place is named when it is the tenant's own, and counted only when it is another's.
+// An explanation names the blocking jobs of the same tenant, and only counts those of others.
 func TestExplainNamesOwnHoldersOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

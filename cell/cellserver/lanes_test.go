@@ -19,7 +19,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Every call about a lane says which, and of which move; what is wrong in it is named.
+// Every lane call must name its lane and migration. A rejection names the invalid field.
 func TestLaneCallsAreChecked(t *testing.T) {
 	w := open(t, nil)
 	h := w.Lanes()
@@ -94,7 +94,7 @@ func TestLaneCallsAreChecked(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// What is asked twice is done once, and answered twice; what another attempt asks for is refused.
+// A repeated call succeeds but takes effect once. A call from another attempt is rejected.
 func TestLaneCallsAreRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
@@ -215,7 +215,7 @@ func TestLaneRecords(t *testing.T) {
 	})
 }
 
-// A cell whose leader is made anew in the middle of a move goes on with it: with the fence, with the copy, with the digests.
+// A leader that is rebuilt during a migration keeps the fence, the copy and the digests.
 func TestMoveThroughNewLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
@@ -269,7 +269,8 @@ func TestMoveThroughNewLeaders(t *testing.T) {
 	})
 }
 
-// A fence that nothing comes of leaves the lane as it was: whoever waited is served, and the running job's lease goes on.
+// An abandoned fence leaves the lane unchanged: waiting calls are served, and the running job keeps
+// its lease.
 func TestUnfence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
@@ -304,7 +305,8 @@ func TestUnfence(t *testing.T) {
 	})
 }
 
-// An importing cell whose disk is nearly full takes nothing; one that is being drained sends on what is elsewhere, and refuses the rest for its own reason.
+// A cell with a nearly full disk rejects imports. A draining cell redirects calls for lanes that
+// are elsewhere, and rejects the others as draining.
 func TestMoveWithoutRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
@@ -430,8 +432,8 @@ func capturedIn(t *testing.T, w *world, size int32) map[string]bool {
 	}
 }
 
-// What a cell keeps of a lane that is another's counts there, and nowhere else: in what it measures, in its status. What a lane was charged elsewhere is
-// no demand that it has here.
+// A copy of another cell's lane does not count in this cell's statistics or status. Charges from
+// another cell do not count as demand here.
 func TestDemandOfLanesThatMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)

@@ -16,7 +16,8 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// A replica leads, follows and leads again: what was parked is sent on its way, nothing is lost, and a live lease gets a full grace.
+// A replica leads, follows and leads again. Parked calls return, no job is lost, and a live lease
+// gets a full grace period.
 func TestLeadFollowLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

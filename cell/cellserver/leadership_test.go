@@ -24,8 +24,9 @@ func (w *world) foreign(facts ...engine.Fact) {
 	w.Apply(w.log.index, engine.AppendEntry(nil, &engine.Entry{Time: w.Now(), Facts: facts}))
 }
 
-// Another leader's entry arrives before anybody said that there is one, while an entry is in flight and a worker and an application wait. What is in
-// flight is not known to come to anything, and is told so; what only waited was not applied; and nothing is answered until this replica leads again.
+// Another leader's entry arrives before the loss of leadership is reported. The call in flight gets
+// an unknown outcome, the waiting calls get "not applied", and no call succeeds until this replica
+// leads again.
 func TestForeignEntryDeposes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -58,7 +59,7 @@ func TestForeignEntryDeposes(t *testing.T) {
 		refused(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		refused(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
 		refused(t, "one that came after", submit(), connect.CodeUnavailable, "NOT_APPLIED", "")
-		// What was in flight is applied after all, as the log has it.
+		// The entry in flight is in the log, so it is applied after all.
 		w.log.index++
 		entries := w.log.proposed()
 		w.Apply(w.log.index, bytes.Clone(entries[len(entries)-1]))
@@ -80,7 +81,7 @@ func TestForeignEntryDeposes(t *testing.T) {
 	})
 }
 
-// A state that is restored under a leader replaces what it knows.
+// Restoring a snapshot under a leader replaces the leader's state.
 func TestRestoreUnderALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -145,7 +146,7 @@ func TestPartOfABatchIsUnknown(t *testing.T) {
 	})
 }
 
-// What a tenant was charged, and how often it met a limit of its own, is measured over a change of leaders.
+// A tenant's charges and its count of rejected jobs survive a change of leader.
 func TestDemandOverAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 )
 
-// The feature level reaches whoever leads, now and later, and never falls.
+// The feature level reaches the current and every later leader, and never falls.
 func TestLevelReachesTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

@@ -136,8 +136,8 @@ func (w *world) failover() {
 	}
 }
 
-// A batch goes through a failover and a move. What follows it is there once, however often and by
-// how many it is closed.
+// A job batch survives a failover and a migration. Its follow-up job exists once, however often it
+// is closed.
 func TestBatchLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)
@@ -327,7 +327,7 @@ func TestSlowReceiverDelaysOnlyItself(t *testing.T) {
 	})
 }
 
-// A move waits until workers of the target offer what the tenant needs.
+// A migration waits until the target's workers offer the tenant's operations.
 func TestCallbacksNeedNoWorkerForAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)

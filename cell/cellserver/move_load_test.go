@@ -16,7 +16,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// load is what applications and workers do while lanes move. Like a gateway they look elsewhere when a lane has moved, and try again when it is moving.
+// load runs applications and workers during migrations. Like a gateway, they follow a lane that has
+// moved and retry while it is moving.
 type load struct {
 	p    *pair
 	mu   sync.Mutex
@@ -123,8 +124,8 @@ func (l *load) runJob(t *testing.T, at int, session string, lease *fairleadv1.Jo
 	})
 }
 
-// Lanes move, one after the other, there and back and there again, while applications submit to them and workers run their jobs, fences come to nothing
-// and leaders are made anew: every job that was accepted is one job at the lane's owner, and its end was accepted once.
+// Lanes migrate back and forth under load, with abandoned fences and rebuilt leaders. Every
+// accepted job exists once in the lane's cell, and has one accepted outcome.
 func TestMoveUnderLoad(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -173,7 +174,7 @@ func (l *load) runAll(t *testing.T, random *rand.Rand, renew bool) {
 	workers.Wait()
 }
 
-// mover moves the tenant's lanes, and meets what a mover meets.
+// mover migrates the tenant's lanes under injected faults.
 type mover struct {
 	pair   *pair
 	random *rand.Rand
@@ -186,7 +187,7 @@ func (m *mover) classes() []fairleadv1.Class {
 	return classes
 }
 
-// meanwhile lets some time pass, in which something may happen, and copies what has changed.
+// meanwhile advances the time, may inject a fault, and copies the changes.
 func (m *mover) meanwhile(c fairleadv1.Class) {
 	time.Sleep(time.Duration(m.random.IntN(20)) * time.Millisecond)
 	if m.renew && m.random.IntN(2) == 0 {

@@ -25,7 +25,8 @@ const (
 // nowhere is the id of no job.
 const nowhere = "job_00000000-0000-7000-8000-000000000000"
 
-// pair is two cells, the lanes of acme in the first, and whoever moves them: it knows the epoch of each class's lane, as control would.
+// pair is two cells, with acme's lanes in the first. It tracks each lane's epoch, as the control
+// plane would.
 type pair struct {
 	t     *testing.T
 	cells [2]*world
@@ -60,7 +61,7 @@ func at(c fairleadv1.Class) int {
 func (p *pair) owner(c fairleadv1.Class) *world { return p.cells[p.home[at(c)]] }
 func (p *pair) other(c fairleadv1.Class) *world { return p.cells[1-p.home[at(c)]] }
 
-// stage makes the class's lane ready to be filled in the other cell, and its owner follow what changes.
+// stage prepares the class's lane in the other cell, and makes its owner track changes.
 func (p *pair) stage(c fairleadv1.Class) {
 	p.t.Helper()
 	_, err := p.other(c).Lanes().StageLane(p.t.Context(), &fairleadv1.StageLaneRequest{
@@ -94,7 +95,8 @@ func (w *world) laneView(c fairleadv1.Class) *fairleadv1.LaneView {
 	return &fairleadv1.LaneView{Class: c}
 }
 
-// copy copies what there is of the lane from its owner, in chunks of about so many bytes, and returns what the last export said.
+// copy copies the lane from its owner in chunks of about the given size, and returns the last
+// export's response.
 func (p *pair) copy(c fairleadv1.Class, chunk int32) *fairleadv1.ExportLaneResponse {
 	p.t.Helper()
 	from, to := p.owner(c).Lanes(), p.other(c).Lanes()
@@ -206,8 +208,9 @@ func job(c fairleadv1.Class, key string) *fairleadv1.JobSpec {
 	return &fairleadv1.JobSpec{Operation: "op", Class: c, IdempotencyKey: key, Payload: document(`"` + key + `"`)}
 }
 
-// A lane moves: while it is fenced and after it has left, its old cell says so for everything that is asked of it, and does nothing; the new one has
-// everything, the lease of a running job included. The other lane stays what it is. Then it comes back.
+// A lane migrates and returns. Once it is fenced, the source rejects every call for it with its
+// location. The target receives everything, including a running job's lease. The tenant's other
+// lane is unaffected.
 func TestMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
@@ -284,7 +287,7 @@ func (p *pair) check() {
 	}
 }
 
-// errorHeader is what the answer of a refused call says of lanes.
+// errorHeader returns the redirect headers of a rejected call.
 func errorHeader(err error) string {
 	if ce := new(connect.Error); err != nil && connectAs(err, &ce) {
 		return ce.Meta().Get(wire.HeaderLane)

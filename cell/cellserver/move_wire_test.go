@@ -15,13 +15,13 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// told is what an answer's headers say of lanes, whatever the answer is.
+// told holds the redirect headers of a response or an error.
 type told struct {
 	lane, tenants string
 	err           error
 }
 
-// tell makes a call as a gateway that knows epochs, and returns what it is told.
+// tell makes a call with a gateway's epochs, and returns the redirect.
 func tell(ctx context.Context, epochs string, call func(context.Context) error) told {
 	ctx, info := connect.NewClientContext(ctx)
 	if epochs != "" {
@@ -31,7 +31,8 @@ func tell(ctx context.Context, epochs string, call func(context.Context) error) 
 	return told{lane: info.ResponseHeader().Get(wire.HeaderLane), tenants: info.ResponseHeader().Get(wire.HeaderLaneTenants), err: err}
 }
 
-// What a gateway knows of a lane's epoch decides what it is told, in each protocol in the headers of the answer, whether that is an error or not.
+// The redirect depends on the gateway's epoch. Every protocol sends it in the response headers,
+// with or without an error.
 func TestMoveOnTheWire(t *testing.T) {
 	for name, opts := range protocols() {
 		t.Run(name, func(t *testing.T) {
@@ -136,8 +137,8 @@ func TestMoveOnTheWire(t *testing.T) {
 	}
 }
 
-// What a worker holds of a lane that has left goes on after the lane was wiped here; and what was forwarded to a cell that never had it is not taken back
-// by that cell.
+// A worker keeps its lease on a migrated lane's job after the source has wiped the lane. A cell
+// that never had the job does not revoke the lease either.
 func TestLeasesThatStray(t *testing.T) {
 	w := serve(t)
 	p := &pair{t: t, cells: [2]*world{w.world, openEmpty(t, nil)}, epoch: [2]uint64{1, 1}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}

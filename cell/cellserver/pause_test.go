@@ -24,7 +24,8 @@ func paused(t *testing.T, pauses ...tenancy.Pause) tenancy.TenantPolicy {
 	return tenancy.TenantPolicy{Tenant: "acme", Pauses: ps}
 }
 
-// What is paused is granted to nobody from the answer on, also after another leader has taken over, and says why. What runs ends as ever.
+// Once a pause is confirmed, no paused job is granted, even after a failover, and its explanation
+// names the pause. Running jobs finish normally.
 func TestPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -85,7 +86,8 @@ func TestPausedRefuses(t *testing.T) {
 	})
 }
 
-// A worker hears which of its jobs are paused, so that it hands back what it has not started. That is free, and the job waits with the others.
+// A worker learns which of its jobs are paused, and releases the unstarted ones. That costs no
+// attempt.
 func TestPausedIsRecalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

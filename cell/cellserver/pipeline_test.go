@@ -12,8 +12,8 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Whatever becomes of two entries in flight, nobody is told of a job that is not there, or that
-// nothing was done when something was. The cell goes on, and a repeated call makes each job once.
+// For every outcome of two entries in flight, no caller is wrongly told "applied" or "not applied".
+// The cell keeps serving, and a repeated call creates each job once.
 func TestTwoEntriesInFlight(t *testing.T) {
 	fates := map[string]fate{
 		"applied":           {},

@@ -40,7 +40,8 @@ func (w *world) explain(id string) *fairleadv1.ExplainJobResponse {
 	return x
 }
 
-// What a job says of its keys, its resources and being preemptible is read back, and what its worker says that it used is added up.
+// A job's concurrency keys, resources and preemptibility are read back, and its reported usage is
+// summed.
 func TestKeysAndResources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -96,7 +97,7 @@ func TestKeysAndResourcesRefused(t *testing.T) {
 	})
 }
 
-// Each bound that a job waits for is named, with what it stands at.
+// An explanation names each limit that blocks a job, with its current value.
 func TestExplainBounds(t *testing.T) {
 	for name, c := range map[string]struct {
 		policy tenancy.TenantPolicy
@@ -157,7 +158,7 @@ func TestExplainBounds(t *testing.T) {
 	}
 }
 
-// What control promises is taken where it fits; what does not is refused as a fault of a field, with the numbers, and the rest counts.
+// Reservations that fit are stored. One that does not fit gets a field error with the numbers.
 func TestConfigure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, func(c *cellserver.Config) { c.Leader.Sched.Bulkheads[1].Capacity = 4_000_000 })
@@ -225,7 +226,7 @@ func TestExplainTenant(t *testing.T) {
 	})
 }
 
-// What is held back from a class, and lent to it, is told with the class that does it.
+// Slots that are withheld from a class, or lent to it, are reported with the other class.
 func TestStatusOfLending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, func(c *cellserver.Config) {
@@ -283,7 +284,7 @@ func (w *world) capture(req *fairleadv1.CaptureTraceRequest) (records []*fairlea
 	}
 }
 
-// A trace has every tenant's jobs in the order in which they were accepted, whatever the size of its pages; and what became of each.
+// A trace lists every tenant's jobs and their outcomes in order of acceptance, at any page size.
 func TestCaptureTrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -346,7 +347,7 @@ func TestCaptureTrace(t *testing.T) {
 	})
 }
 
-// What is forgotten between two pages is passed by, and what comes meanwhile is there.
+// Jobs removed between two pages are skipped, and new jobs are included.
 func TestCaptureTraceWhileJobsGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -393,7 +394,7 @@ func TestCaptureTraceRefused(t *testing.T) {
 	})
 }
 
-// Whoever explains, looks and captures does so beside those who submit and work.
+// Explanations, status reads and captures run concurrently with submissions and workers.
 func TestReadersBesideWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

@@ -72,7 +72,8 @@ func TestStatusOfTrouble(t *testing.T) {
 	})
 }
 
-// TestEveryRefusalCounts: what is wrong with a job, what there is no room for, and items of batches; and what the doors say of themselves.
+// The counts include invalid jobs, exceeded limits, items of batched calls and the gateways' own
+// rejections.
 func TestEveryRefusalCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
@@ -113,8 +114,8 @@ func TestEveryRefusalCounts(t *testing.T) {
 	})
 }
 
-// TestWhoHoldsTheSlots: an operator is told who they are, a tenant how many slots others hold; and what a tenant gets is the slots that it holds, though its jobs
-// take long and are charged at their end.
+// An operator sees which tenants hold the slots, and a tenant only how many the others hold. A
+// tenant's share counts its held slots, even for long jobs that are charged when they finish.
 func TestWhoHoldsTheSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, func(c *cellserver.Config) {

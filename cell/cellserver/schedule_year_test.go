@@ -111,7 +111,7 @@ func (y *year) accepted(labels map[string]string) {
 	y.jobs[i]++
 }
 
-// crash replaces a cell by one that has only what the first had applied.
+// crash replaces a cell with one that has only the applied entries.
 func (y *year) crash(i int) {
 	old := y.cells[i]
 	old.Close()

@@ -25,7 +25,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// mutations are calls that change something, each on what prepare has left there, and what shows that it happened.
+// mutations are the calls that change the state, each with its setup and a check of its effect.
 func mutations() map[string]func(w *world, l *fairleadv1.JobLease, id string) error {
 	return map[string]func(w *world, l *fairleadv1.JobLease, id string) error{
 		"submit": func(w *world, _ *fairleadv1.JobLease, _ string) error {
@@ -79,7 +79,7 @@ func (w *world) prepare(name string) (*fairleadv1.JobLease, string) {
 	return l, id
 }
 
-// Nothing is answered before its entry is applied, and nobody else sees what is not.
+// No call returns, and no change is visible, before its entry is applied.
 func TestNothingLeavesBeforeTheLog(t *testing.T) {
 	for name, call := range mutations() {
 		synctest.Test(t, func(t *testing.T) {
@@ -113,7 +113,7 @@ func (w *world) hash() [32]byte {
 	})
 }
 
-// What comes in while an entry is in flight shares the next one.
+// Calls that arrive while an entry is in flight share the next one.
 func TestGroupCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -177,7 +177,8 @@ func TestGrantSharesTheEntry(t *testing.T) {
 	})
 }
 
-// An entry that is lost ends its calls with what is known of it; the leader is made anew from the state, and everything goes on.
+// A lost entry fails its calls with the known outcome. The leader is rebuilt from the state and
+// keeps serving.
 func TestLostEntry(t *testing.T) {
 	for kind, c := range map[string]struct {
 		is     fate
@@ -271,8 +272,8 @@ func TestLostEntryEndsPolls(t *testing.T) {
 	})
 }
 
-// When the state refuses what was sealed on it, the calls' outcome is unknown, in no other call's words, and a new leader goes on from the
-// state.
+// If the state rejects a sealed entry, its calls get an unknown outcome that reveals nothing of
+// other calls, and the leader is rebuilt.
 func TestStateThatRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -354,7 +355,7 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// A cell that closes over an entry whose fate nobody knows does not claim that nothing was done.
+// A cell that closes while an entry's outcome is unknown does not report "not applied".
 func TestCloseOverALostEntry(t *testing.T) {
 	for reason, is := range map[string]fate{
 		"OUTCOME_UNKNOWN": {dropped: true, err: errUnclear}, "NOT_APPLIED": {dropped: true, err: errDropped},
@@ -413,8 +414,8 @@ func TestBeforeLead(t *testing.T) {
 	}
 }
 
-// A snapshot is of the moment it was marked, whatever happens while it is written; what is restored from it is that state, and a cell that
-// leads it serves on.
+// A snapshot holds the state at its mark, despite changes while it is written. A cell restored from
+// it keeps serving.
 func TestSnapshotWhileServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -434,7 +435,7 @@ func TestSnapshotWhileServing(t *testing.T) {
 		if _, err := w.Snapshot(); err == nil {
 			t.Error("two snapshots at once")
 		}
-		// Between its pieces the cell goes on, and changes what is not written yet.
+		// Between the pieces, the cell changes jobs that are not written yet.
 		var out bytes.Buffer
 		writes := 0
 		written, err := snapshot.WriteTo(writerFunc(func(p []byte) (int, error) {
@@ -551,7 +552,7 @@ func TestApplyGarbage(t *testing.T) {
 	})
 }
 
-// With the disk nearly full no new work is taken, what lets work end is, and room is noticed when it comes back.
+// A nearly full disk rejects new jobs but accepts outcomes. Submissions resume when space is freed.
 func TestDiskNearlyFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free, missing atomic.Int64
@@ -651,7 +652,7 @@ func TestBacklogLimit(t *testing.T) {
 	})
 }
 
-// What a caller gave up goes on: its outcome is unknown to the caller, and it happens once.
+// An abandoned call still takes effect once, although its caller does not learn the outcome.
 func TestCallerGoneOutcomeUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

@@ -9,8 +9,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// The door refuses on this word alone, so it must never be said of a key that has a job, will have
-// one by the entry in flight, or would get one now.
+// The gateway relies on RefusesKey alone, so it must be false for an idempotency key that has a
+// job, gets one from the entry in flight, or would be accepted now.
 func TestRefusesKeyOnlyWhereTheLeaderWould(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

@@ -24,7 +24,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// wire is a cell behind real connections, with the codecs of the real gateway and a door that believes what a header says.
+// wire is a cell behind real connections, with the gateway's codecs. It takes the caller from a
+// header.
 type httpCell struct {
 	*world
 	server *httptest.Server
@@ -106,8 +107,8 @@ func (w *httpCell) post(ctx context.Context, name, procedure, body string, into 
 	return json.Unmarshal(b, into)
 }
 
-// journey takes a document through the whole life of a job as curl would, standing in the requests as it is, and returns what the worker
-// got as its payload and what the application got as its result.
+// journey sends a JSON document verbatim through a job's whole life, as curl would. It returns the
+// worker's payload and the application's result.
 func (w *httpCell) journey(ctx context.Context, doc string) (payload, result string, err error) {
 	var accepted struct{ JobID string }
 	if err := w.post(ctx, "acme", fairleadv1connect.JobServiceSubmitProcedure, `{"job":{"operation":"op","payload":{"json":`+doc+`}}}`, &accepted); err != nil {
@@ -245,7 +246,7 @@ func TestPayloadExactnessProperty(t *testing.T) {
 	})
 }
 
-// A poll whose connection is cut takes nothing with it: the job is the next worker's, and nobody pays for it.
+// A poll whose connection is cut loses no job: the next worker gets it, at no cost.
 func TestPollWhoseConnectionIsCut(t *testing.T) {
 	w := serve(t)
 	for name, opts := range protocols() {

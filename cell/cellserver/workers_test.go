@@ -297,8 +297,8 @@ func TestPollReplaced(t *testing.T) {
 	})
 }
 
-// A poll whose caller goes away takes nothing: what it would have been given is ready for the next worker, with no attempt lost, whether it
-// was open, or its grant was on its way into the log.
+// An abandoned poll's jobs go to the next worker without a lost attempt, whether the poll was open
+// or its grant was being logged.
 func TestPollAbandoned(t *testing.T) {
 	for name, inFlight := range map[string]bool{"open": false, "granted": true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -343,7 +343,7 @@ func TestPollAbandoned(t *testing.T) {
 	}
 }
 
-// A session that numbers its polls and reports gets what a lost answer carried again, and nothing twice.
+// A session that numbers its calls receives a lost response's leases again, and no lease twice.
 func TestRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -361,7 +361,7 @@ func TestRedelivery(t *testing.T) {
 		if len(a.GetLeases()) != 1 || !proto.Equal(a, b) {
 			t.Fatalf("%v then %v", a, b)
 		}
-		// A poll after it that does not hold what the report carried gives it back.
+		// A later poll that does not list the report's leases releases them.
 		next := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Sequence: 2, ReportSequence: 1})
 		if len(next) != 1 || next[0].GetJobId() != a.GetLeases()[0].GetJobId() || next[0].GetToken() == a.GetLeases()[0].GetToken() {
 			t.Errorf("%v after %v", next, a.GetLeases())
@@ -369,7 +369,8 @@ func TestRedelivery(t *testing.T) {
 	})
 }
 
-// An extension keeps a lease alive; what expires goes to another worker, and its worker is told to stop.
+// An extension keeps a lease alive. An expired job goes to another worker, and the first is told to
+// stop.
 func TestExtensionsAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
@@ -410,7 +411,7 @@ func TestExtensionsAndExpiry(t *testing.T) {
 	})
 }
 
-// What a worker did while nobody heard of it counts, unless another was given the job.
+// A late outcome counts, unless another worker has leased the job.
 func TestLateOutcomes(t *testing.T) {
 	for _, level := range []int{cell.Level2, cell.Level3} {
 		for _, taken := range []bool{false, true} {
@@ -441,7 +442,8 @@ func TestLateOutcomes(t *testing.T) {
 	}
 }
 
-// A tenant's own worker leases that tenant's jobs only, and nobody else's outcome counts for them.
+// A tenant's own worker leases only that tenant's jobs, and no other worker can report their
+// outcomes.
 func TestTenantsOwnWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

@@ -30,13 +30,13 @@ var (
 	errUnclear = errors.New("nobody knows what became of the entry")
 )
 
-// fate is what becomes of an entry.
+// entryOutcome is the scripted result of proposing an entry.
 type fate struct {
 	dropped bool  // it is not applied
 	err     error // what its proposer is told
 }
 
-// fakeLog is a log that applies entries one by one, in a goroutine of its own. It can hold them, and have them fail.
+// fakeLog applies entries one by one in its own goroutine. Tests can delay or fail them.
 type fakeLog struct {
 	apply func(index uint64, data []byte) any
 	in    chan *fakeProposal
@@ -111,14 +111,14 @@ func (f *fakeLog) Propose(data []byte) replica.Proposal {
 
 func (f *fakeLog) Position() (index, snapshot uint64, bytes int64) { return 7, 5, 300 }
 
-// Verify says that it leads, unless deposed was called.
+// Verify confirms leadership, unless loseLeadership was called.
 func (f *fakeLog) Verify(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.deposed
 }
 
-// depose makes the log another replica's.
+// loseLeadership makes Verify return err.
 func (f *fakeLog) depose(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,7 +139,7 @@ func (f *fakeLog) hold() (release func()) {
 	})
 }
 
-// next says what becomes of the next entries.
+// next scripts the outcomes of the next entries.
 func (f *fakeLog) next(fates ...fate) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -160,7 +160,7 @@ func (f *fakeLog) close() {
 
 type callerKey struct{}
 
-// callerFrom is who the tests say makes a request.
+// callerFrom returns the caller that [as] stored in the context.
 func callerFrom(ctx context.Context) (cell.Caller, bool) {
 	c, ok := ctx.Value(callerKey{}).(cell.Caller)
 	return c, ok
@@ -170,7 +170,7 @@ func as(ctx context.Context, c cell.Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// The callers of the tests: the applications of two tenants, the platform's worker, and a worker of a tenant's own.
+// application returns the caller for a tenant's application.
 func application(tenant cell.TenantID) cell.Caller {
 	return cell.Caller{Key: "key_" + string(tenant), Tenant: tenant, Permissions: []cell.Permission{cell.PermissionSubmit, cell.PermissionRead}}
 }
@@ -183,7 +183,7 @@ func tenantWorker(tenant cell.TenantID) cell.Caller {
 	return cell.Caller{Key: "key_own", Tenant: tenant, Permissions: []cell.Permission{cell.PermissionWork}}
 }
 
-// world is a cell that serves on a fake log, with the tenants acme and globex.
+// testCell is a cell that serves on a fake log, with the tenants acme and globex.
 type world struct {
 	*cellnode.Node
 	t   *testing.T
@@ -192,7 +192,7 @@ type world struct {
 	acme, globex, worker context.Context //nolint:containedctx // each is who makes a request, for as long as the test lasts
 }
 
-// open starts a cell. It is closed when the test ends.
+// startCell starts a cell. It is closed when the test ends.
 func open(t *testing.T, change func(*cellserver.Config)) *world {
 	t.Helper()
 	w := openEmpty(t, change)
@@ -205,7 +205,7 @@ func open(t *testing.T, change func(*cellserver.Config)) *world {
 	return w
 }
 
-// openEmpty starts a cell that has no tenants. It is closed when the test ends.
+// startEmptyCell starts a cell that has no tenants. It is closed when the test ends.
 func openEmpty(t *testing.T, change func(*cellserver.Config)) *world {
 	t.Helper()
 	cfg := cellserver.DefaultConfig("cell-1")
@@ -236,7 +236,7 @@ func openEmpty(t *testing.T, change func(*cellserver.Config)) *world {
 	return w
 }
 
-// submit has a job accepted, and returns its id.
+// submit submits a job, which must be accepted, and returns its id.
 func (w *world) submit(ctx context.Context, job *fairleadv1.JobSpec) string {
 	w.t.Helper()
 	resp, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: job})
@@ -264,7 +264,7 @@ func (w *world) wantState(ctx context.Context, id string, want engine.JobState) 
 	return j
 }
 
-// lease returns what a poll is answered.
+// lease polls once and returns the leases.
 func (w *world) lease(ctx context.Context, req *fairleadv1.LeaseRequest) []*fairleadv1.JobLease {
 	w.t.Helper()
 	resp, err := w.Workers().Lease(ctx, req)
@@ -274,7 +274,7 @@ func (w *world) lease(ctx context.Context, req *fairleadv1.LeaseRequest) []*fair
 	return resp.GetLeases()
 }
 
-// leaseOne leases the one job that is there.
+// leaseOne polls once and expects exactly one lease.
 func (w *world) leaseOne(ctx context.Context, session string, ops ...string) *fairleadv1.JobLease {
 	w.t.Helper()
 	got := w.lease(ctx, &fairleadv1.LeaseRequest{Session: session, Operations: ops, Slots: 1})
@@ -312,7 +312,7 @@ func document(json string) *fairleadv1.Payload {
 	return &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: json}}
 }
 
-// refused checks that err is a typed refusal with the code, the reason and the field, and returns it.
+// wantRejection checks that err is a rejection with the code, reason and field, and returns it.
 func refused(t *testing.T, what string, err error, code connect.Code, reason, field string) *fairleadv1.Rejection {
 	t.Helper()
 	r := rejection.From(err)
@@ -322,14 +322,14 @@ func refused(t *testing.T, what string, err error, code connect.Code, reason, fi
 	return r
 }
 
-// later runs call in a goroutine and returns where its error arrives.
+// inBackground runs call in a goroutine and returns a channel for its error.
 func later(call func() error) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- call() }()
 	return done
 }
 
-// idle checks that nothing has arrived.
+// wantBlocked checks that a background call has not returned.
 func idle(t *testing.T, what string, done <-chan error) {
 	t.Helper()
 	select {

@@ -81,7 +81,7 @@ func (c *benchCell) item(tenant int, keyed bool) engine.SubmitFact {
 	return f
 }
 
-// BenchmarkSealApply is what a job costs in the leader, the log's codec and the state together, at 20 tenants.
+// BenchmarkSealApply measures a job's cost in the leader, the codec and the state, with 20 tenants.
 func BenchmarkSealApply(b *testing.B) {
 	perJob := func(b *testing.B, jobs int) {
 		b.Helper()
@@ -122,7 +122,7 @@ func BenchmarkSealApply(b *testing.B) {
 	})
 }
 
-// BenchmarkOpenPolls is what an entry costs that leases one job to one of so many waiting workers.
+// BenchmarkOpenPolls measures an entry that leases one job while many workers wait.
 func BenchmarkOpenPolls(b *testing.B) {
 	for _, polls := range []int{10, 10_000} {
 		b.Run(fmt.Sprintf("polls=%d", polls), func(b *testing.B) {

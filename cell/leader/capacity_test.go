@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// roomCell is a leader with its state, without workers: what is taken stays.
+// roomCell is a leader and its state without workers, so accepted jobs stay in the backlog.
 type roomCell struct {
 	tb    testing.TB
 	state *engine.State
@@ -113,7 +113,7 @@ func (c *roomCell) submission(lane cell.Lane, n int, payload []byte, keyed bool)
 	return s
 }
 
-// checkHoldings compares what the leader takes a lane to hold with what its jobs come to.
+// checkHoldings compares the leader's accounting of a lane with the sum of its jobs.
 func (c *roomCell) checkHoldings(t testing.TB, lane cell.Lane) {
 	t.Helper()
 	l := c.state.Lane(lane)
@@ -145,9 +145,9 @@ func roomLimits() engine.Limits {
 	return limits
 }
 
-// TestNewcomers lets any mix of tenants flood the cell in both classes, alone or from one
-// organization, with jobs, bytes or keys: whoever holds too much is refused as its own fault, and
-// newcomers are taken, those of a flooding organization too.
+// TestNewcomers floods the cell with jobs, bytes or idempotency keys from any mix of tenants. A
+// tenant over its share hits its own limit, and new tenants are admitted, even from a flooding
+// organization.
 func TestNewcomers(t *testing.T) {
 	payloads := [][]byte{nil, make([]byte, 64<<10), make([]byte, 3000)}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -186,8 +186,7 @@ func TestNewcomers(t *testing.T) {
 	})
 }
 
-// TestNewcomersHaveRoomToBegin has floods in a row, and then a tenant that submits what is ordinary in
-// each class at once: all of it is taken.
+// After several floods, a new tenant's ordinary submission in each class is accepted in full.
 func TestNewcomersHaveRoomToBegin(t *testing.T) {
 	limits := roomLimits()
 	limits.LiveJobsMax, limits.KeyRecordsMax = 32_000, 32_000
@@ -323,9 +322,9 @@ func TestFloodOfTenants(t *testing.T) {
 	}
 }
 
-// TestFloorOfNewcomers lets lanes of any weight take all that they may, one after the other, in cells
-// of any size. While half of the reserve is free, the next one gets what is ordinary; and afterwards
-// still something, until there is no room at all.
+// TestFloorOfNewcomers fills lanes of any weight in turn, in cells of any size. The next lane gets
+// an ordinary share while half of the reserve is free, and then a smaller one until the cell is
+// full.
 func TestFloorOfNewcomers(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r := resource{limit: "jobs", capacity: rapid.Int64Range(10_000, 3_000_000).Draw(rt, "capacity"), floor: floorRecords()}

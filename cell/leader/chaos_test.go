@@ -17,9 +17,9 @@ import (
 // worlds is how many random worlds each test runs; a seed is the number of its world.
 var worlds = flag.Uint64("worlds", testenv.Size[uint64](4, 12), "how many random worlds to run")
 
-// TestNothingLost runs worlds in which answers get lost, polls are given up, workers die and drain, entries get lost, and leaders are made
-// anew, and holds them to: every accepted job ends, once; no success is taken twice; and every lease reaches one worker or comes back, so that
-// the cell is empty in the end. The leader and the state are checked at every step.
+// TestNothingLost injects lost responses and entries, abandoned polls, dying and draining workers,
+// and leader restarts. Every accepted job must finish once, no success may count twice, and every
+// lease must reach one worker or return. The leader and the state are checked at every step.
 func TestNothingLost(t *testing.T) {
 	seen := map[Reason]int{}
 	for seed := range *worlds {
@@ -37,8 +37,8 @@ func TestNothingLost(t *testing.T) {
 	t.Log(seen)
 }
 
-// TestLostAnswersCostNothing is TestNothingLost with workers that live and extend what they hold, so that no lease may ever expire: what an
-// answer carried that got lost, in whatever call, through whatever change of leaders, is given again or taken back.
+// TestLostAnswersCostNothing is TestNothingLost with healthy workers, so no lease may expire. The
+// leases of a lost response must be redelivered or released, across any change of leader.
 func TestLostAnswersCostNothing(t *testing.T) {
 	for seed := range *worlds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { chaos(t, seed, true) })
@@ -100,7 +100,7 @@ func chaos(t *testing.T, seed uint64, gentle bool) *world {
 	return w
 }
 
-// chaosRun is a world and what goes wrong in it.
+// chaosRun is a simulation with injected faults.
 type chaosRun struct {
 	*world
 
@@ -163,7 +163,8 @@ func (c *chaosRun) step() {
 	}
 }
 
-// policy makes something that a tenant may be promised. What does not fit beside the other tenants' is refused, which is right too.
+// policy returns a random tenant policy. The leader may reject one that does not fit beside the
+// others.
 func (c *chaosRun) policy(tenant cell.TenantID) tenancy.TenantPolicy {
 	rng := c.rng
 	c.epoch++
@@ -195,7 +196,7 @@ func (c *chaosRun) policy(tenant cell.TenantID) tenancy.TenantPolicy {
 	return p
 }
 
-// promise changes what a tenant or the organization is promised.
+// promise changes the policy of a tenant or the organization.
 func (c *chaosRun) promise() {
 	rng := c.rng
 	if rng.IntN(4) > 0 {
@@ -216,7 +217,7 @@ func (c *chaosRun) promise() {
 func (c *chaosRun) retry(p *plan) {
 	x := &Call{Retry: &Retry{Tenant: p.tenant, JobID: p.id, Overrides: p.overrides()}}
 	c.call(x, nil)
-	// What comes of it is known when it is applied: the plan may end once more if it is.
+	// The outcome is known only once it is applied, and the job may then finish again.
 	x.Owner = func() {
 		if x.Err == nil && x.Retry.Result.Err == nil {
 			p.ended--
@@ -227,7 +228,7 @@ func (c *chaosRun) retry(p *plan) {
 	}
 }
 
-// overrides returns what a retry of the job overrides. It varies with the job's id.
+// overrides returns the overrides for a retry of the job. They vary with the job's id.
 func (p *plan) overrides() engine.RetryOverrides {
 	return engine.RetryOverrides{Now: p.id[15]%3 == 0, DropDeadline: p.id[15]%2 == 0}
 }
@@ -308,7 +309,7 @@ func (c *chaosRun) job() job {
 	return j
 }
 
-// settle brings in healthy workers for everything, waits, and looks at what became of every job.
+// settle starts healthy workers for all operations, waits, and checks every job's outcome.
 func (c *chaosRun) settle() {
 	w := c.world
 	w.loseEntry = 0

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// result is what came of one bulk tenant beside nineteen quiet ones, in milliseconds.
+// result holds the figures of one bulk tenant beside nineteen quiet ones, in milliseconds.
 type result struct {
 	quietP95, quietMax, bulkFinished int64
 	utilisation                      float64 // percent
@@ -139,8 +139,8 @@ func TestQuietWaitsOneRound(t *testing.T) {
 	}
 }
 
-// TestOverrunIsCharged has a job that says it is short and runs long: it is charged while it runs, at most twice what it has run, and in the end
-// exactly what it ran, up or down.
+// A job that overruns its declared cost is charged while it runs, at most twice its run time so
+// far, and exactly its run time in the end.
 func TestOverrunIsCharged(t *testing.T) {
 	for name, c := range map[string]struct {
 		cost cell.Cost
@@ -171,8 +171,8 @@ func TestOverrunIsCharged(t *testing.T) {
 	}
 }
 
-// TestUnderDeclaring has a tenant that says a tenth of what its jobs cost, beside one that says the truth: it gains nothing over time. Both
-// always have jobs waiting; a restart in the middle changes nothing.
+// A tenant that declares a tenth of its jobs' cost gains nothing over an honest one. Both always
+// have a backlog, and the leader restarts halfway.
 func TestUnderDeclaring(t *testing.T) {
 	for name, restarts := range map[string]int{"one leader": 0, "restarts": 5} {
 		t.Run(name, func(t *testing.T) {
@@ -208,8 +208,8 @@ func TestUnderDeclaring(t *testing.T) {
 	}
 }
 
-// TestDebtShrinks has a tenant that overspent half a minute of slot time. What it owes shrinks while others run, in the log too, so
-// that it does not come back with a later leader.
+// A tenant's debt of half a minute of slot time shrinks while others run. The change is logged, so
+// a later leader does not bring the debt back.
 func TestDebtShrinks(t *testing.T) {
 	w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
 	for _, n := range []cell.TenantID{"a", "b"} {

@@ -39,7 +39,7 @@ func waitingState(tb testing.TB, tenants, jobs int) *engine.State {
 	return state
 }
 
-// TestStepsAreSmall counts the bytes that each step allocates, which grow with what it takes in.
+// TestStepsAreSmall uses the bytes that each step allocates as a measure of its work.
 func TestStepsAreSmall(t *testing.T) {
 	const each, records, most = 10_000, 128, 1 << 20
 	state := waitingState(t, each, 5*each)
@@ -67,8 +67,8 @@ func TestStepsAreSmall(t *testing.T) {
 	}
 }
 
-// TestFirstPollOfACrowd asks without waiting, for what more tenants have than enter an offer set
-// under one hold of the lock.
+// TestFirstPollOfACrowd polls without waiting for an operation that has more tenants than one hold
+// of the lock adds to an offer set.
 func TestFirstPollOfACrowd(t *testing.T) {
 	state := waitingState(t, 300, 30_000)
 	now := state.Time()
@@ -94,7 +94,7 @@ func TestFirstPollOfACrowd(t *testing.T) {
 	}
 }
 
-// BenchmarkFill is what it takes to make a leader from a state.
+// BenchmarkFill measures building a leader from a state.
 func BenchmarkFill(b *testing.B) {
 	for _, c := range []struct{ tenants, jobs int }{{20, 1_000_000}, {100_000, 0}} {
 		b.Run(fmt.Sprintf("tenants=%d/jobs=%d", c.tenants, c.jobs), func(b *testing.B) {

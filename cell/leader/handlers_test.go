@@ -63,7 +63,7 @@ func (k *worker) iterate(a *attempt) {
 	k.send(k.freed())
 }
 
-// describe adds what an SDK says about the attempt to its extension.
+// describe adds the handler's state to an extension, as an SDK does.
 func (a *attempt) describe(r *Report) {
 	if r.Handlers == nil {
 		r.Handlers = map[LeaseRef]Handler{}

@@ -11,8 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestFullOfKeys: whoever has as many keys as it may is told when the next one expires, whether the
-// bound is its own or its share of the cell's, and to nobody else is that said.
+// Only a tenant at its limit of idempotency keys is told when the next one expires, whether the
+// limit is its own or its share of the cell's.
 func TestFullOfKeys(t *testing.T) {
 	for name, own := range map[string]bool{"its own bound": true, "its share": false} {
 		t.Run(name, func(t *testing.T) {

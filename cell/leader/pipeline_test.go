@@ -87,8 +87,8 @@ func busyWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-// Beside others, a flood has its part of one of two entries in flight, whatever the size of its
-// jobs: whoever comes next does not wait for two of them.
+// Under contention, a flood fills only its share of one of the two entries in flight, at any job
+// size. The next tenant does not wait for two such entries.
 func TestAFloodNeverHasBothEntries(t *testing.T) {
 	for _, others := range []bool{false, true} {
 		w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
@@ -151,8 +151,8 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 	}
 }
 
-// A job that was sealed ahead may find its room gone when it is applied. Its caller is told so, and
-// the scheduler does not keep it.
+// A job that was sealed ahead may find no capacity when it is applied. It is rejected, and the
+// scheduler drops it.
 func TestAJobSealedAheadMayLoseItsRoom(t *testing.T) {
 	c := newRoomCell(t, roomLimits())
 	c.tenant("a", "", cell.WeightDefault)

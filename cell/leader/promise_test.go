@@ -10,8 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestCapacityLowered starts a cell whose class can do less than it could when tenants were promised more: they keep that, and nobody is promised
-// more.
+// If a class's capacity falls below its reservations, tenants keep them, but none can be raised.
 func TestCapacityLowered(t *testing.T) {
 	cfg := testConfig()
 	cfg.Sched.Bulkheads[0].Capacity = 5 * cell.Unit
@@ -42,7 +41,7 @@ func TestCapacityLowered(t *testing.T) {
 	}
 }
 
-// TestDeclaredResources charges a job of a new operation what its declared resources are worth, where it says no cost.
+// A job of a new operation that declares no cost is charged for its declared resources.
 func TestDeclaredResources(t *testing.T) {
 	cfg := testConfig()
 	cfg.Costing = cell.Costing{Whole: 4 * cell.Unit, Capacity: cell.Resources{cell.ResourceTokens: 1000 * cell.Unit}}
@@ -50,7 +49,7 @@ func TestDeclaredResources(t *testing.T) {
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	w.run(w.now)
 	w.worker("w", 4, 0).start()
-	// A quarter of what the cell has of tokens in a second is a quarter of what a second of it costs.
+	// A quarter of the cell's tokens per second costs a quarter of a second of its capacity.
 	needs := cell.Resources{cell.ResourceTokens: 250 * cell.Unit}
 	plans := w.submit(
 		job{plan: plan{tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond, uses: &needs}, spec: engine.Spec{Operation: "op", Resources: &needs}},
@@ -71,8 +70,7 @@ func TestDeclaredResources(t *testing.T) {
 	}
 }
 
-// TestPlainTenantsLogNoPromises runs work of tenants who were promised nothing: where they stand with promises is not logged, nor are lanes without
-// debt.
+// The log has no accounts for tenants without reservations or limits, or for lanes without debt.
 func TestPlainTenantsLogNoPromises(t *testing.T) {
 	w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
 	w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})

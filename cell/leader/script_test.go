@@ -442,7 +442,7 @@ func (s *script) nameOf(id cell.JobID) string {
 	return "?"
 }
 
-// started says what started, and remembers the tokens of first attempts.
+// started describes the jobs that started, and remembers the tokens of first attempts.
 func (s *script) started(how string, starts []start) string {
 	if s.first == nil {
 		s.first = map[string]engine.Token{}

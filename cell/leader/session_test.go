@@ -79,8 +79,8 @@ func same(a, b []Leased) bool {
 	return true
 }
 
-// TestRedelivery repeats calls whose answers got lost: they carry the same leases, whatever came between, and a later poll gives back what the
-// worker does not name.
+// A call that is repeated after a lost response returns the same leases. A later poll releases
+// those that the worker does not list.
 func TestRedelivery(t *testing.T) {
 	for name, between := range map[string]func(*cellOfOne){
 		"at once":      func(*cellOfOne) {},

@@ -11,9 +11,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestLanesMove moves lanes between two cells that work, in which answers and entries get lost, workers die and leaders are made anew, and holds
-// them to: every accepted job ends, once, where its lane is; no success is taken twice; and what each leader keeps is what its state says, at every
-// step.
+// TestLanesMove migrates lanes between two busy cells, with lost responses and entries, dying
+// workers and leader restarts. Every accepted job must finish once in its lane's cell, no success
+// may count twice, and each leader must match its state at every step.
 func TestLanesMove(t *testing.T) {
 	runTwins(t, false)
 }
@@ -118,7 +118,7 @@ func (x *twin) retry(p *plan) {
 	}
 }
 
-// promise changes what a tenant is promised, in every cell that has to do with it.
+// promise changes a tenant's policy in every cell that knows the tenant.
 func (x *twin) promise() {
 	name := twinTenants()[x.rng.IntN(4)]
 	x.setPolicy(x.policy(name))
@@ -140,7 +140,7 @@ func (x *twin) setPolicy(p tenancy.TenantPolicy) {
 	}
 }
 
-// settle brings in healthy workers for everything, waits for what moves, and looks at what became of every job.
+// settle starts healthy workers, waits for the migrations, and checks every job's outcome.
 func (x *twin) settle() {
 	x.tb.Helper()
 	for _, name := range twinTenants() {

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// worker is a simulated worker process: it polls while it has room, runs what it is given, reports with a wish for more, repeats what was
-// not answered with the same sequence, and extends what it holds.
+// worker simulates a worker process. It polls while it has capacity, runs jobs, asks for more in
+// its reports, repeats unanswered calls with the same sequence number, and extends its leases.
 type worker struct {
 	w        *world
 	id       SessionID
@@ -75,7 +75,7 @@ func (k *worker) start() *worker {
 	return k
 }
 
-// insist says every ten seconds what the worker offers, though it has no room.
+// insist announces the worker's operations every ten seconds, even while it is full.
 func (k *worker) insist() {
 	k.w.after(10*time.Second, rankArrive, func() {
 		if !k.alive {
@@ -92,7 +92,7 @@ func (k *worker) insist() {
 	})
 }
 
-// beat reports what it holds in time to keep it.
+// beat extends the worker's leases before they expire.
 func (k *worker) beat() {
 	k.w.after(cmp.Or(k.every, k.duration/3), rankArrive, func() {
 		if !k.alive {
@@ -209,7 +209,7 @@ func (k *worker) take(leases []Leased) {
 	k.fill()
 }
 
-// fill starts what it has slots for.
+// fill starts jobs until the slots are full.
 func (k *worker) fill() {
 	for _, a := range k.held {
 		if k.running >= k.slots || !k.alive {
@@ -269,7 +269,7 @@ func (k *worker) begin(a *attempt) {
 	})
 }
 
-// freed is how many more it could hold once what it has outcomes of is off its hands.
+// freed returns how many more jobs the worker can hold once its outcomes are reported.
 func (k *worker) freed() int {
 	n := k.freeLeases()
 	for _, a := range k.held {
@@ -360,7 +360,8 @@ func (k *worker) reported(r *Report, c *Call) {
 	k.ask()
 }
 
-// stop gives up what the cell says is over: what has not started is dropped, and what runs goes on to its end, or is stopped by a prompt worker.
+// stop handles revoked leases. Unstarted jobs are dropped. Running jobs finish, unless the worker
+// is prompt and stops them.
 func (k *worker) stop(a *attempt) {
 	a.stopped = true
 	if a.outcome != nil || a.started && !k.prompt {
@@ -386,7 +387,7 @@ func (k *worker) kill() {
 	k.poll, k.report, k.held, k.running = nil, nil, nil, 0
 }
 
-// drain takes nothing more, and hands back what has not started.
+// drain stops polling and releases the unstarted jobs.
 func (k *worker) drain() {
 	if !k.alive {
 		return

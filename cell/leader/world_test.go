@@ -33,7 +33,7 @@ type world struct {
 	lead     *Leader
 	now      cell.Instant
 	index    uint64
-	// commit is how long an entry takes to be durable; loseEntry how likely it is to get lost, applied or not.
+	// commit is an entry's commit latency. loseEntry is the probability that its outcome is lost.
 	commit    func() time.Duration
 	loseEntry float64
 	unchecked bool // invariants are not checked, for speed
@@ -59,12 +59,12 @@ type world struct {
 	watch   func(*engine.Entry)
 	twin    *twin // of which it is a side; nil of a world alone
 	side    int
-	// When each tenant's jobs were granted since its rate of starts last changed, and that rate.
+	// The grant times of each tenant's jobs since its start rate last changed, and that rate.
 	grants map[cell.TenantID][]cell.Instant
 	rated  map[cell.TenantID]tenancy.StartRate
 }
 
-// plan is what the world has in mind with a job.
+// plan is the scripted behavior of a job.
 type plan struct {
 	id       cell.JobID
 	name     string
@@ -132,10 +132,10 @@ func (q *eventQueue) Pop() any {
 	return e
 }
 
-// epoch is when worlds begin.
+// epoch is the start time of every simulation.
 const epoch cell.Instant = 1_800_000_000e9
 
-// testConfig is the default, but that idle room is lent at once: the tests of lending say otherwise.
+// testConfig returns the defaults, except that idle slots are lent at once.
 func testConfig() Config {
 	cfg := DefaultConfig()
 	for i := range cfg.Sched.Bulkheads {
@@ -161,7 +161,7 @@ func newWorld(tb testing.TB, cfg Config, limits engine.Limits, seed uint64) *wor
 	return w
 }
 
-// elect makes a leader anew from the state.
+// elect builds a new leader from the state.
 func (w *world) elect() {
 	lead, err := New(w.cfg, w.state, w.now)
 	if err != nil {
@@ -178,7 +178,7 @@ func (w *world) at(at cell.Instant, rank int, do func()) {
 
 func (w *world) after(d time.Duration, rank int, do func()) { w.at(w.now.Add(d), rank, do) }
 
-// run lets time pass until there is nothing to do before the time.
+// run processes all events up to the given time.
 func (w *world) run(until cell.Instant) {
 	w.pump()
 	for {
@@ -208,7 +208,7 @@ func (w *world) nextEvent() {
 
 func (w *world) runFor(d time.Duration) { w.run(w.now.Add(d)) }
 
-// call hands a call to the leader; its owner is what to do when it is done.
+// call passes a call to the leader, and runs done when it completes.
 func (w *world) call(c *Call, done func()) {
 	c.Owner = done
 	w.lead.Enqueue(c)
@@ -258,7 +258,7 @@ func (w *world) sealAhead() {
 	}
 }
 
-// fly lets an entry take some time to be durable, behind the one that is in flight.
+// fly commits an entry after a delay, behind the entry in flight.
 func (w *world) fly(entry []byte, delay time.Duration) {
 	w.flying = append(w.flying, entry)
 	w.after(delay, rankCommit, func() {
@@ -326,7 +326,8 @@ func (w *world) apply(entry []byte) engine.Applied {
 	return a
 }
 
-// checkBounds holds every grant of an entry to the bounds of its tenant and its keys: nothing starts beyond them, whatever was lowered before.
+// checkBounds checks that no grant exceeds the limits of its tenant or its concurrency keys, even
+// just after they were lowered.
 func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
 	for _, j := range a.Replaced {
 		if w.replaced == nil {
@@ -374,7 +375,8 @@ func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
 	}
 }
 
-// checkOrder holds an entry to where it has what moves lanes: a turn alone, and copies at the end.
+// checkOrder checks the position of migration facts: a mode change is alone in its entry, and
+// imports come last.
 func (w *world) checkOrder(e *engine.Entry) {
 	copies := false
 	for _, f := range e.Facts {
@@ -407,8 +409,8 @@ func (w *world) check() {
 	}
 }
 
-// checkRest holds a leader that wants nothing to its word: no open poll could be given a job that waits, and every job that has not ended has a
-// reason.
+// checkRest checks an idle leader: no open poll could take a waiting job, and every unfinished job
+// has an explanation.
 func (w *world) checkRest() {
 	if w.unchecked || w.idleAllowed || len(w.order) > 300 || w.steps%4 != 0 {
 		return
@@ -447,7 +449,8 @@ func (w *world) checkRest() {
 	})
 }
 
-// free reports whether nothing but a worker keeps the job from running: no bound of its tenant's, and for the cell's own workers no bulkhead.
+// free reports whether the job lacks only a worker: no tenant limit blocks it, and for platform
+// workers no bulkhead.
 func (w *world) free(j *engine.Job, x Explanation, s *session) bool {
 	private := s.private()
 	keeps := w.cfg.Sched.Bulkheads[0].LendAfter+w.cfg.Sched.Bulkheads[1].LendAfter > 0
@@ -496,7 +499,7 @@ func (w *world) finish(done []*Call) {
 	}
 }
 
-// restart gives the leader up, whatever is in flight, and goes on from a snapshot.
+// restart discards the leader and its entries in flight, and continues from a snapshot.
 func (w *world) restart() {
 	walk, err := w.state.BeginSnapshot()
 	if err != nil {
@@ -545,7 +548,7 @@ func (w *world) organization(p tenancy.OrganizationPolicy) *Policy {
 	return w.promise(&Policy{Organizations: []tenancy.OrganizationPolicy{p}})
 }
 
-// promise hands in policies, and again until there is an answer, which is there with the call's results.
+// promise submits policies, retrying until the call has results.
 func (w *world) promise(p *Policy) *Policy {
 	c := &Call{Policy: p}
 	w.call(c, func() {
@@ -557,7 +560,7 @@ func (w *world) promise(p *Policy) *Policy {
 	return p
 }
 
-// job is a submission in the making.
+// job is a job to submit, with its scripted behavior.
 type job struct {
 	plan
 	spec engine.Spec
@@ -570,7 +573,7 @@ func (w *world) newID() cell.JobID {
 	return id
 }
 
-// submit hands jobs in as one call, which is repeated until it has an answer.
+// submit submits jobs in one call, retrying until it gets a response.
 func (w *world) submit(jobs ...job) []*plan {
 	s := &Submit{}
 	var plans []*plan

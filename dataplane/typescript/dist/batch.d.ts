@@ -1,4 +1,4 @@
-import type { CallOptions } from "./client";
+import type { CallOptions } from "./channel";
 import { type JobClass, type JobSpec } from "./job";
 import { type Webhook } from "./webhook";
 export interface BatchOptions {

@@ -1,9 +1,15 @@
 import type { Answers, Procedure } from "./api";
-import type { CallOptions } from "./client";
 import type { Endpoint } from "./endpoint";
 import { Submitter } from "./submit";
 import type { Tracing } from "./tracing";
 import { Waiter } from "./wait";
+/** When to stop waiting for a call. That cancels no job, and the call may still take effect. */
+export interface CallOptions {
+    /** Rejects with the signal's reason. */
+    signal?: AbortSignal;
+    /** Milliseconds. Rejects with an error whose name is TimeoutError. */
+    timeout?: number;
+}
 export declare class Channel {
     #private;
     private readonly retryFor;

@@ -1,4 +1,5 @@
 import { Batch, type BatchOptions } from "./batch";
+import { type CallOptions } from "./channel";
 import { type ConnectionOptions } from "./endpoint";
 import { FairleadError } from "./errors";
 import { type JobInfo, type JobSpec, type JobState } from "./job";
@@ -9,13 +10,6 @@ export interface ClientOptions extends ConnectionOptions {
     tenant?: string;
     /** How long a call is retried: 30,000 ms by default, at most 150,000. */
     retryFor?: number;
-}
-/** When to stop waiting for a call. That cancels no job, and the call may still take effect. */
-export interface CallOptions {
-    /** Rejects with the signal's reason. */
-    signal?: AbortSignal;
-    /** Milliseconds. Rejects with an error whose name is TimeoutError. */
-    timeout?: number;
 }
 /** Overrides conditions that a retried job otherwise keeps. */
 export interface RetryOptions extends CallOptions {

@@ -1,5 +1,10 @@
 import { type Names } from "./errors";
-import type { OpenTelemetry } from "./tracing";
+/** The module @opentelemetry/api. Its own types are not used, because it may not be installed. */
+export interface OpenTelemetry {
+    readonly ROOT_CONTEXT: any;
+    readonly context: any;
+    readonly trace: any;
+}
 export interface ConnectionOptions {
     /** The server's URL; FAIRLEAD_ADDR by default. */
     addr?: string;

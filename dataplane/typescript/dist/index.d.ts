@@ -8,9 +8,10 @@
  */
 export { Batch } from "./batch";
 export type { BatchInfo, BatchOptions, FollowUps } from "./batch";
+export type { CallOptions } from "./channel";
 export { BatchError, Client, Job, JobFailed } from "./client";
-export type { CallOptions, ClientOptions, JobFilter, RetryOptions } from "./client";
-export type { ConnectionOptions } from "./endpoint";
+export type { ClientOptions, JobFilter, RetryOptions } from "./client";
+export type { ConnectionOptions, OpenTelemetry } from "./endpoint";
 export { FairleadError, WorkerStuck } from "./errors";
 export type { ErrorCode } from "./errors";
 export { operation } from "./job";
@@ -25,7 +26,6 @@ export type { StandardSchema } from "./schema";
 export { Fatal, RetryAfter, Snooze, Stopped, Yield } from "./task";
 export type { Failure, FailureHook, Handler, Middleware, Step, StopReason, Task } from "./task";
 export * as testing from "./testing";
-export type { OpenTelemetry } from "./tracing";
 export { InvalidWebhook, verifyWebhook } from "./webhook";
 export type { Webhook, WebhookHeaders } from "./webhook";
 export { Worker } from "./worker";

@@ -1,5 +1,5 @@
+import type { OpenTelemetry } from "./endpoint";
 import { type JobSpec } from "./job";
-import { type OpenTelemetry } from "./tracing";
 export interface OutboxOptions {
     /** NAME or SCHEMA.NAME. By default FAIRLEAD_OUTBOX_TABLE, or fairlead_outbox. */
     table?: string;

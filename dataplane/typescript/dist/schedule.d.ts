@@ -1,5 +1,5 @@
 import type * as api from "./api";
-import type { CallOptions } from "./client";
+import type { CallOptions } from "./channel";
 import { type JobSpec, type JobState } from "./job";
 /** Set one of `cron`, `every`, `everyDays`, `everyWeeks` and `at`. Durations are milliseconds. */
 export interface ScheduleOptions {

@@ -1,11 +1,6 @@
 import type { Outcome } from "./api";
 import type { Attempt } from "./attempt";
-/** The module @opentelemetry/api. Its own types are not used, because it may not be installed. */
-export interface OpenTelemetry {
-    readonly ROOT_CONTEXT: any;
-    readonly context: any;
-    readonly trace: any;
-}
+import type { OpenTelemetry } from "./endpoint";
 export declare function findTracing(given?: OpenTelemetry | false): Tracing | undefined;
 /** The span of one call that submits jobs. */
 export interface Sending {

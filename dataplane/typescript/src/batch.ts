@@ -1,8 +1,7 @@
 // Job batches, which track a group of jobs and run follow-up jobs when those have finished.
 
 import type * as api from "./api";
-import type { Channel } from "./channel";
-import type { CallOptions } from "./client";
+import type { CallOptions, Channel } from "./channel";
 import { checkOptions } from "./errors";
 import { type JobClass, type JobSpec, toMessage } from "./job";
 import { checkedWebhook, type Webhook } from "./webhook";

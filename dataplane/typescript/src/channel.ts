@@ -1,7 +1,6 @@
 // What all tenants of a client share.
 
 import type { Answers, Procedure } from "./api";
-import type { CallOptions } from "./client";
 import type { Endpoint } from "./endpoint";
 import { checkOptions, failedCall, inRange, withOutcome } from "./errors";
 import { Budget } from "./retry";
@@ -14,6 +13,14 @@ import { Waiter } from "./wait";
 
 /** The longest delay that setTimeout takes. */
 const TIMEOUT_MAX = 2 ** 31 - 1;
+
+/** When to stop waiting for a call. That cancels no job, and the call may still take effect. */
+export interface CallOptions {
+  /** Rejects with the signal's reason. */
+  signal?: AbortSignal;
+  /** Milliseconds. Rejects with an error whose name is TimeoutError. */
+  timeout?: number;
+}
 
 export class Channel {
   readonly submitter: Submitter;

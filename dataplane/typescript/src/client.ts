@@ -1,7 +1,7 @@
 import { BATCH_ITEMS_MAX, type Procedure, type SubmitResult } from "./api";
 import { Batch, type BatchOptions, encodeBatch } from "./batch";
 import { brand } from "./brand";
-import { Channel } from "./channel";
+import { type CallOptions, Channel } from "./channel";
 import { CONNECTION_OPTIONS, type ConnectionOptions, resolve } from "./endpoint";
 import { checkOptions, failedCall, FairleadError, inRange, type Names } from "./errors";
 import { checkedSpec, decodeJob, type JobInfo, type JobSpec, type JobState } from "./job";
@@ -21,14 +21,6 @@ export interface ClientOptions extends ConnectionOptions {
 }
 
 const OPTIONS: Names<ClientOptions> = { ...CONNECTION_OPTIONS, tenant: true, retryFor: true };
-
-/** When to stop waiting for a call. That cancels no job, and the call may still take effect. */
-export interface CallOptions {
-  /** Rejects with the signal's reason. */
-  signal?: AbortSignal;
-  /** Milliseconds. Rejects with an error whose name is TimeoutError. */
-  timeout?: number;
-}
 
 /** Overrides conditions that a retried job otherwise keeps. */
 export interface RetryOptions extends CallOptions {

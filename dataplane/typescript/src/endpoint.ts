@@ -5,7 +5,13 @@ import { join } from "node:path";
 import { badField, type Names } from "./errors";
 import { findProxy, isLoopback } from "./proxy";
 import * as settings from "./settings";
-import type { OpenTelemetry } from "./tracing";
+
+/** The module @opentelemetry/api. Its own types are not used, because it may not be installed. */
+export interface OpenTelemetry {
+  readonly ROOT_CONTEXT: any;
+  readonly context: any;
+  readonly trace: any;
+}
 
 export interface ConnectionOptions {
   /** The server's URL; FAIRLEAD_ADDR by default. */

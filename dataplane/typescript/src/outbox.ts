@@ -1,10 +1,11 @@
 // Writes a job to the outbox table, from which `fairlead outbox` submits it after the commit.
 
 import { randomUUID } from "node:crypto";
+import type { OpenTelemetry } from "./endpoint";
 import { badField, checkOptions } from "./errors";
 import { type JobSpec, toMessage } from "./job";
 import * as settings from "./settings";
-import { findTracing, type OpenTelemetry } from "./tracing";
+import { findTracing } from "./tracing";
 import { checkedId } from "./wire";
 
 export interface OutboxOptions {

@@ -2,8 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import type * as api from "./api";
-import type { Channel } from "./channel";
-import type { CallOptions } from "./client";
+import type { CallOptions, Channel } from "./channel";
 import { badField, checkOptions, type Names } from "./errors";
 import { type JobSpec, type JobState, toMessage } from "./job";
 import * as wire from "./wire";

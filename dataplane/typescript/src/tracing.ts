@@ -4,14 +4,8 @@ import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import type { Outcome } from "./api";
 import type { Attempt } from "./attempt";
+import type { OpenTelemetry } from "./endpoint";
 import { badField } from "./errors";
-
-/** The module @opentelemetry/api. Its own types are not used, because it may not be installed. */
-export interface OpenTelemetry {
-  readonly ROOT_CONTEXT: any;
-  readonly context: any;
-  readonly trace: any;
-}
 
 interface SpanContext {
   traceId: string;

@@ -15,7 +15,6 @@ from ._errors import (
     FailedPrecondition,
     FairleadError,
     InvalidArgument,
-    JobFailed,
     NotFound,
     PermissionDenied,
     ResourceExhausted,
@@ -23,7 +22,7 @@ from ._errors import (
     Unavailable,
     WorkerStuck,
 )
-from ._job import AttemptInfo, JobClass, JobInfo, JobSpec, JobState, Operation, Progress
+from ._job import AttemptInfo, JobClass, JobFailed, JobInfo, JobSpec, JobState, Operation, Progress
 from ._schedule import Schedule, ScheduleInfo
 from ._task import Fatal, RetryAfter, Snooze, Stopped, StopReason, Task, Yield
 from ._webhook import InvalidWebhook, Webhook, verify_webhook

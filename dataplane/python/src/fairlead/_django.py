@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Coroutine, Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import Any
 
-from asgiref.sync import ThreadSensitiveContext, async_to_sync, sync_to_async
+from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.core.cache import caches
 from django.db import connections, reset_queries
 from django.utils import timezone, translation
-
-from ._runner import Runner, in_real_time
-from ._task import Task
 
 
 @contextmanager
@@ -80,19 +76,3 @@ def _create_backends() -> dict[str, object]:
         with suppress(Exception):  # Django raises it again for a job that uses this cache
             backends[alias] = caches.create_connection(alias)
     return backends
-
-
-class TestCaseRunner(Runner):
-    """Runs all blocking code in the test's thread, whose connection has the test's transaction."""
-
-    def _add_django_middleware(self) -> None:
-        self._around.insert(0, around_job)
-
-    def wait_for(self, work: Coroutine[Any, Any, Any]) -> Any:
-        return async_to_sync(in_real_time)(work)
-
-    async def run_in_thread(self, task: Task[Any]) -> Any:
-        return await sync_to_async(self.run)(task)
-
-    async def _notify_async(self, task: Task[Any]) -> None:
-        await sync_to_async(self._notify)(task)

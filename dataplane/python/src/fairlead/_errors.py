@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import copy
 import re
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from ._job import JobInfo
+from typing import Any
 
 
 class FairleadError(Exception):
@@ -99,18 +96,6 @@ class DeadlineExceeded(FairleadError, TimeoutError):
     """The call's `timeout` passed. See `outcome_unknown`."""
 
     code = "deadline_exceeded"
-
-
-class JobFailed(Exception):
-    """The job ended without success. `job.state` says how, and `job.error` why."""
-
-    def __init__(self, job: JobInfo[Any]) -> None:
-        super().__init__(job)
-        self.job = job
-
-    def __str__(self) -> str:
-        why = f": {self.job.error}" if self.job.error else ""
-        return f"{self.job.id} ({self.job.operation}) ended as {self.job.state}{why}"
 
 
 class WorkerStuck(Exception):

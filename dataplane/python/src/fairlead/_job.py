@@ -10,7 +10,7 @@ from typing import Any, Generic, Literal, TypeVar, cast, overload
 
 from . import _typed as typed
 from . import _wire as wire
-from ._errors import JobFailed, NotFound, bad_field, checked_id
+from ._errors import NotFound, bad_field, checked_id
 from ._webhook import Callback, encode_callback
 from ._wire import Duration, Message
 
@@ -410,6 +410,18 @@ def decode_job(job: Message, operation: Operation[Any, Any] | None = None) -> Jo
         unique_key=job.get("uniqueKey", ""),
         replaced_by_id=job.get("replacedByJobId", ""),
     )
+
+
+class JobFailed(Exception):
+    """The job ended without success. `job.state` says how, and `job.error` why."""
+
+    def __init__(self, job: JobInfo[Any]) -> None:
+        super().__init__(job)
+        self.job = job
+
+    def __str__(self) -> str:
+        why = f": {self.job.error}" if self.job.error else ""
+        return f"{self.job.id} ({self.job.operation}) ended as {self.job.state}{why}"
 
 
 def result_of(job: JobInfo[R]) -> R:

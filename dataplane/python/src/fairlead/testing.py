@@ -103,7 +103,7 @@ async def run_async(
 def _runner(worker: Worker, loop: asyncio.AbstractEventLoop | None) -> Runner:
     if not uses_django():
         return Runner(worker._registry, loop)
-    from ._django import TestCaseRunner
+    from ._django_testing import TestCaseRunner
 
     return TestCaseRunner(worker._registry, loop)
 

@@ -16,7 +16,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func (w *world) attempts(id string) []*pb.Attempt {
+func (w *testCell) attempts(id string) []*pb.Attempt {
 	w.t.Helper()
 	resp, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: id, IncludeLogs: true})
 	if err != nil {
@@ -26,7 +26,7 @@ func (w *world) attempts(id string) []*pb.Attempt {
 }
 
 // wantAttempts compares the outcome and the log of each of a job's attempts.
-func (w *world) wantAttempts(id string, want ...string) {
+func (w *testCell) wantAttempts(id string, want ...string) {
 	w.t.Helper()
 	var got []string
 	for _, a := range w.attempts(id) {
@@ -37,12 +37,12 @@ func (w *world) wantAttempts(id string, want ...string) {
 	}
 }
 
-func (w *world) endWithLog(o *pb.Outcome, log string) *pb.OutcomeResult {
+func (w *testCell) endWithLog(o *pb.Outcome, log string) *pb.OutcomeResult {
 	o.Log = log
 	return w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{o}}).GetResults()[0]
 }
 
-func (w *world) extendWithLog(l *pb.JobLease, log string) {
+func (w *testCell) extendWithLog(l *pb.JobLease, log string) {
 	w.report(w.worker, &pb.ReportRequest{
 		Session: "s", Extensions: []*pb.Extension{{JobId: l.GetJobId(), Token: l.GetToken(), Log: log}},
 	})
@@ -51,7 +51,7 @@ func (w *world) extendWithLog(l *pb.JobLease, log string) {
 func TestLogIsProtectedLikeAPayload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := open(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level6 })
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level6 })
 		w.mustGiveKey(ring, "")
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", KeepLog: true})
 		l := w.leaseOne(w.worker, "s", "op")
@@ -84,7 +84,7 @@ func TestLogIsProtectedLikeAPayload(t *testing.T) {
 func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 	for _, outcome := range []string{"LOST", "TIMED_OUT", "CANCELLED"} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, atLevel6)
+			w := startCell(t, atLevel6)
 			id := w.submit(w.acme, &pb.JobSpec{Operation: "op", ExecutionTimeout: durationpb.New(90 * time.Second)})
 			l := w.leaseOne(w.worker, "s", "op")
 			w.extendWithLog(l, "step 1")
@@ -126,7 +126,7 @@ func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 
 func TestLongLogKeepsItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.endWithLog(failed(w.leaseOne(w.worker, "s", "op"), &pb.Failure{}), strings.Repeat("€", 5000)+"end")
 		if a := w.attempts(id)[0]; a.GetLog() != strings.Repeat("€", 2729)+"end" || !a.GetLogTruncated() {
@@ -142,7 +142,7 @@ func TestLogsBeyondALimitAreDropped(t *testing.T) {
 		kept          int
 	}{"backlog": {100 << 10, 1 << 30, 126}, "rate": {0, 64 << 10, 8}} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, func(cfg *cellserver.Config) {
+			w := startCell(t, func(cfg *cellserver.Config) {
 				cfg.Leader.Level,
 					cfg.Leader.LogBytesPerSecond = cell.Level6, c.rate
 			})
@@ -182,7 +182,7 @@ func TestLogsBeyondALimitAreDropped(t *testing.T) {
 
 func TestLogsNeedLevel6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		l := w.leaseOne(w.worker, "s", "op")
 		w.endWithLog(failed(l, &pb.Failure{Error: "no", TimedOut: true}), "ignored")

@@ -21,7 +21,7 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
+				w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
 				policy.Tenant = "acme"
 				w.promise(policy)
 				w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
@@ -50,12 +50,12 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 
 func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, job := open(t, atLevel7), &pb.JobSpec{Operation: "op"}
+		w, job := startCell(t, atLevel7), &pb.JobSpec{Operation: "op"}
 		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1})) // a burst of two
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", Then: job, OnSuccess: job, OnFailure: job})
 		_, err := w.offer(w.acme, job)
-		r := refused(t, "a fourth job", err, connect.CodeResourceExhausted, "SUBMIT_RATE", "")
+		r := wantRejection(t, "a fourth job", err, connect.CodeResourceExhausted, "SUBMIT_RATE", "")
 		if got := r.GetRetryAfter().AsDuration(); got != 2*time.Second {
 			t.Errorf("it must wait for %v, want 2s", got)
 		}
@@ -64,7 +64,7 @@ func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 
 func TestAFinishedBatchIsNotReturnedAsNew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
 		nightly := &pb.CreateBatchRequest{BatchId: "nightly", Retention: durationpb.New(24 * time.Minute)}
 		w.createBatch(nightly)
 		w.createBatch(nightly)
@@ -73,7 +73,7 @@ func TestAFinishedBatchIsNotReturnedAsNew(t *testing.T) {
 		w.runOne("op", true)
 		time.Sleep(23 * time.Minute)
 		_, err := w.Batches().CreateBatch(w.acme, nightly)
-		refused(t, "the next night", err, connect.CodeAlreadyExists, "BATCH_FINISHED", "batch_id")
+		wantRejection(t, "the next night", err, connect.CodeAlreadyExists, "BATCH_FINISHED", "batch_id")
 		time.Sleep(2 * time.Minute)
 		resp, err := w.Batches().CreateBatch(w.acme, nightly)
 		if err != nil || resp.GetDuplicate() || resp.GetBatch().GetCounts().GetTotal() != 0 {

@@ -26,13 +26,13 @@ func childOf(l *pb.JobLease, key string) *pb.JobSpec {
 	}
 }
 
-func (w *world) wantRejected(job *pb.JobSpec, code connect.Code, reason, field string) {
+func (w *testCell) wantRejected(job *pb.JobSpec, code connect.Code, reason, field string) {
 	w.t.Helper()
 	_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: job})
-	refused(w.t, job.String(), err, code, reason, field)
+	wantRejection(w.t, job.String(), err, code, reason, field)
 }
 
-func (w *world) wantBatch(id string, state pb.BatchState, total int64) {
+func (w *testCell) wantBatch(id string, state pb.BatchState, total int64) {
 	w.t.Helper()
 	resp, err := w.Batches().GetBatch(w.acme, &pb.GetBatchRequest{BatchId: id})
 	if b := resp.GetBatch(); b.GetState() != state || b.GetCounts().GetTotal() != total {
@@ -95,15 +95,15 @@ func TestRunningJobAddsToItsBatch(t *testing.T) {
 }
 
 // inOneEntry makes the calls reach the leader together and in order, and returns their errors.
-func (w *world) inOneEntry(calls ...func() error) (errs []error) {
+func (w *testCell) inOneEntry(calls ...func() error) (errs []error) {
 	release := w.log.hold()
-	all := []<-chan error{later(func() error {
+	all := []<-chan error{inBackground(func() error {
 		_, err := w.Jobs().Submit(w.globex, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "first"}})
 		return err
 	})}
 	for _, call := range calls {
 		synctest.Wait()
-		all = append(all, later(call))
+		all = append(all, inBackground(call))
 	}
 	synctest.Wait()
 	release()
@@ -117,7 +117,7 @@ func (w *world) inOneEntry(calls ...func() error) (errs []error) {
 func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 	for _, childFirst := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, newFakeReceivers(t).configureLevel6)
+			w := startCell(t, newFakeReceivers(t).configureLevel6)
 			w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 			w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
 			w.closeBatch(&pb.CloseBatchRequest{BatchId: "b"})
@@ -140,7 +140,7 @@ func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 			if added == nil {
 				w.wantBatch("b", pb.BatchState_BATCH_STATE_CLOSED, 2)
 			} else {
-				refused(t, "the child", added, connect.CodeFailedPrecondition, "BATCH_PARENT", "")
+				wantRejection(t, "the child", added, connect.CodeFailedPrecondition, "BATCH_PARENT", "")
 				w.wantBatch("b", pb.BatchState_BATCH_STATE_SUCCEEDED, 1)
 			}
 			w.sound()
@@ -148,7 +148,7 @@ func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 	}
 }
 
-func (w *world) cancelBatch(id string) *pb.CancelBatchResponse {
+func (w *testCell) cancelBatch(id string) *pb.CancelBatchResponse {
 	w.t.Helper()
 	resp, err := w.Batches().CancelBatch(w.acme, &pb.CancelBatchRequest{BatchId: id})
 	if err != nil {
@@ -180,13 +180,13 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 		})
 		a.runOne("row", true)
 		running := a.leaseOne(a.worker, "w", "row")
-		remove := func(w *world, dryRun bool) (*pb.DeleteBatchResponse, error) {
+		remove := func(w *testCell, dryRun bool) (*pb.DeleteBatchResponse, error) {
 			return w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{BatchId: "b", DryRun: dryRun})
 		}
 		_, err := remove(a, true)
-		refused(t, "an unfinished batch", err, precondition, "BATCH_IN_USE", "")
+		wantRejection(t, "an unfinished batch", err, precondition, "BATCH_IN_USE", "")
 		_, err = a.Batches().CancelBatch(a.globex, &pb.CancelBatchRequest{BatchId: "b"})
-		refused(t, "another tenant's batch", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "another tenant's batch", err, connect.CodeNotFound, "NOT_FOUND", "")
 		dry, err := a.Batches().CancelBatch(a.acme, &pb.CancelBatchRequest{BatchId: "b", DryRun: true})
 		if err != nil || dry.GetBulk() != nil || dry.GetBatch().GetCancelTime() != nil {
 			t.Fatalf("a dry run: %v, %v", dry, err)
@@ -215,10 +215,10 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 			t.Errorf("the webhook is %s", body)
 		}
 		_, err = b.Jobs().RetryJob(b.acme, &pb.RetryJobRequest{JobId: running.GetJobId()})
-		refused(t, "a retry", err, precondition, "BATCH_CANCELLED", "")
+		wantRejection(t, "a retry", err, precondition, "BATCH_CANCELLED", "")
 
 		_, err = remove(b, false)
-		refused(t, "before its follow-up jobs", err, precondition, "BATCH_IN_USE", "")
+		wantRejection(t, "before its follow-up jobs", err, precondition, "BATCH_IN_USE", "")
 		b.runOne("bad", true)
 		b.runOne("then", true)
 		deleted, err := remove(b, false)
@@ -226,7 +226,7 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = remove(b, false)
-		refused(t, "a repetition", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "a repetition", err, connect.CodeNotFound, "NOT_FOUND", "")
 		b.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch})
 		fresh := b.submit(b.acme, member)
 		b.runOne("row", true)
@@ -254,7 +254,7 @@ func TestCancelAndDeleteBatchWhileLanesAreApart(t *testing.T) {
 				home.wantBulkDone(bulk, 1)
 				// A gateway tries the tenant's other cell after not_found.
 				_, err := other.Bulks().GetBulk(other.acme, &pb.GetBulkRequest{Id: bulk})
-				refused(t, "the other cell", err, connect.CodeNotFound, "NOT_FOUND", "")
+				wantRejection(t, "the other cell", err, connect.CodeNotFound, "NOT_FOUND", "")
 				deleted, err := home.Batches().DeleteBatch(home.acme, &pb.DeleteBatchRequest{BatchId: "b"})
 				if err != nil {
 					t.Fatal(err)
@@ -269,7 +269,7 @@ func TestCancelAndDeleteBatchWhileLanesAreApart(t *testing.T) {
 // A job that is accepted just before the cancellation is cancelled too, and none is after it.
 func TestCancelBatchRacesWithSubmissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, newFakeReceivers(t).configureLevel6)
+		w := startCell(t, newFakeReceivers(t).configureLevel6)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		submit := func() error {
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "row", BatchId: "b"}})
@@ -295,7 +295,7 @@ func TestCancelBatchRacesWithSubmissions(t *testing.T) {
 func TestBatchAndWebhookFeaturesNeedLevel6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const precondition = connect.CodeFailedPrecondition
-		w := open(t, newFakeReceivers(t).configure)
+		w := startCell(t, newFakeReceivers(t).configure)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
 		w.wantRejected(childOf(w.leaseOne(w.worker, "w", "parent"), ""), precondition, "FEATURE_LEVEL", "")
@@ -303,9 +303,9 @@ func TestBatchAndWebhookFeaturesNeedLevel6(t *testing.T) {
 		hook.Authorization = "Bearer a"
 		w.wantRejected(&pb.JobSpec{Operation: "op", Callback: hook}, precondition, "FEATURE_LEVEL", "")
 		_, err := w.Batches().CancelBatch(w.acme, &pb.CancelBatchRequest{BatchId: "b"})
-		refused(t, "cancel", err, precondition, "FEATURE_LEVEL", "")
+		wantRejection(t, "cancel", err, precondition, "FEATURE_LEVEL", "")
 		_, err = w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{BatchId: "b"})
-		refused(t, "delete", err, precondition, "FEATURE_LEVEL", "")
+		wantRejection(t, "delete", err, precondition, "FEATURE_LEVEL", "")
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 
 // Full batches reuse each other's memory. Concurrent and later submissions must not change a job.
 func TestBatchesShareMemory(t *testing.T) {
-	w := open(t, nil)
+	w := startCell(t, nil)
 	var mu sync.Mutex
 	payloads := map[string]string{} // by job
 	var callers sync.WaitGroup
@@ -22,7 +22,7 @@ func TestBatchesShareMemory(t *testing.T) {
 			for round := range 5 {
 				req := &fairleadv1.SubmitBatchRequest{}
 				for i := range admit.BatchMax - round {
-					job := &fairleadv1.JobSpec{Operation: "op", Payload: document(fmt.Sprintf("[%d,%d,%d]", caller, round, i))}
+					job := &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(fmt.Sprintf("[%d,%d,%d]", caller, round, i))}
 					if i%7 == 3 {
 						job.Cost = -1 // its place is taken by the next one
 					}

@@ -21,7 +21,7 @@ import (
 // as ever.
 func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		spec := func(key string, retry bool) *fairleadv1.JobSpec {
 			return &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: key, RetryKey: retry, Traceparent: "00-1", Delay: durationpb.New(time.Hour)}
 		}
@@ -41,7 +41,7 @@ func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 				other := spec(key, true)
 				other.Operation = "other"
 				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: other})
-				refused(t, key+" for another body", err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+				wantRejection(t, key+" for another body", err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
 			}
 		}
 	})
@@ -59,23 +59,23 @@ func TestRepeatedIsWhatDoesTheSame(t *testing.T) {
 	}
 	changes := maps.Clone(same)
 	maps.Copy(changes, map[string]func(*fairleadv1.JobSpec){
-		"payload":   func(j *fairleadv1.JobSpec) { j.Payload = document("2") },
+		"payload":   func(j *fairleadv1.JobSpec) { j.Payload = jsonPayload("2") },
 		"operation": func(j *fairleadv1.JobSpec) { j.Operation = "other" },
 		"labels":    func(j *fairleadv1.JobSpec) { j.Labels = map[string]string{"a": "b"} },
 		"priority":  func(j *fairleadv1.JobSpec) { j.Priority = 7 },
 		"retry":     func(j *fairleadv1.JobSpec) { j.Retry = &fairleadv1.RetryPolicy{AttemptsMax: 2} },
 	})
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.RaiseLevel(cell.Level3)
-		first := &fairleadv1.JobSpec{Operation: "op", Payload: document("1"), Traceparent: "00-1", IdempotencyKey: "k"}
+		first := &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("1"), Traceparent: "00-1", IdempotencyKey: "k"}
 		id := w.submit(w.acme, first)
 		for name, change := range changes {
 			spec := proto.CloneOf(first)
 			change(spec)
 			resp, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec})
 			if same[name] == nil {
-				refused(t, name, err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+				wantRejection(t, name, err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
 			} else if err != nil || resp.GetJobId() != id || !resp.GetDuplicate() {
 				t.Errorf("with another %s: %v, %v", name, resp, err)
 			}
@@ -86,7 +86,7 @@ func TestRepeatedIsWhatDoesTheSame(t *testing.T) {
 // A relative deadline is the server's, whatever the caller's clock says.
 func TestDeadlineAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for name, wrong := range map[string]*timestamppb.Timestamp{
 			"none": nil, "behind": timestamppb.New(time.Now().Add(-time.Hour)), "ahead": timestamppb.New(time.Now().Add(time.Hour)),
 		} {
@@ -99,6 +99,6 @@ func TestDeadlineAfter(t *testing.T) {
 			}
 		}
 		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(-1)}})
-		refused(t, "negative", err, connect.CodeInvalidArgument, "BAD_FIELD", "job.deadline_after")
+		wantRejection(t, "negative", err, connect.CodeInvalidArgument, "BAD_FIELD", "job.deadline_after")
 	})
 }

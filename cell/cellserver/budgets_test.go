@@ -16,7 +16,7 @@ import (
 )
 
 // shareReserved gives the cell two budgets, of which globex has reserved 3 of the 10 units of db.
-func (w *world) shareReserved() *pb.BudgetUse {
+func (w *testCell) shareReserved() *pb.BudgetUse {
 	w.t.Helper()
 	resp, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{Version: 1, Shares: []*pb.BudgetShare{
 		{Id: "db", Limit: "10", Share: 10, Reservations: map[string]int32{"globex": 3}},
@@ -34,7 +34,7 @@ func naming(budget string, units int32) *pb.JobSpec {
 
 func TestJobsNameOnlyTheirTenantsBudgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.shareReserved()
 		policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, Budgets: "db"}
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
@@ -48,16 +48,16 @@ func TestJobsNameOnlyTheirTenantsBudgets(t *testing.T) {
 			"an unlisted budget": naming("sms", 1), "another tenant's reserved units": naming("db", 8),
 		} {
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: spec})
-			refused(t, what, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "budgets")
+			wantRejection(t, what, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "budgets")
 			err = w.trySchedule(w.acme, "nightly", &pb.ScheduleSpec{Cron: "0 0 * * *", Job: spec})
-			refused(t, what, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "spec.job.budgets")
+			wantRejection(t, what, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "spec.job.budgets")
 		}
 	})
 }
 
 func TestBudgetHoldersAreNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.shareReserved()
 		hog := w.submit(w.acme, naming("db", 7))
 		w.pollOnce(platformWorker(), "s", "op")

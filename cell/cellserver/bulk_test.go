@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-func (w *world) count(who context.Context, f *fairleadv1.JobFilter) (n int64) {
+func (w *testCell) count(who context.Context, f *fairleadv1.JobFilter) (n int64) {
 	w.t.Helper()
 	for token := ""; ; {
 		resp, err := w.Jobs().CountJobs(who, &fairleadv1.CountJobsRequest{Filter: f, PageToken: token})
@@ -33,7 +33,7 @@ func (w *world) count(who context.Context, f *fairleadv1.JobFilter) (n int64) {
 }
 
 // cancelAll cancels call by call, and calls between after each.
-func (w *world) cancelAll(who context.Context, f *fairleadv1.JobFilter, between func()) (n int64) {
+func (w *testCell) cancelAll(who context.Context, f *fairleadv1.JobFilter, between func()) (n int64) {
 	w.t.Helper()
 	for token := ""; ; between() {
 		resp, err := w.Jobs().CancelJobs(who, &fairleadv1.CancelJobsRequest{Filter: f, PageToken: token})
@@ -53,7 +53,7 @@ func TestCountByState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ready = fairleadv1.JobState_JOB_STATE_READY
 		const cancelled = fairleadv1.JobState_JOB_STATE_CANCELLED
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for i := range 11 {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Class: fairleadv1.Class(1 + i%2)})
 			if i == 3 {
@@ -76,7 +76,7 @@ func TestCountByState(t *testing.T) {
 // Every job that matches everything is ended, in both lanes, and nothing else: no other tenant's, and none that came after the first call.
 func TestCancelJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		want := int64(0)
 		for i := range 60 {
 			spec := &fairleadv1.JobSpec{
@@ -130,7 +130,7 @@ func TestCancelJobs(t *testing.T) {
 // One walk retries a job only once. At a backlog limit it reports the limit and resumes from there.
 func TestRetryJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		fail := func(n int) {
 			t.Helper()
 			for range n {
@@ -175,7 +175,7 @@ func TestRetryJobs(t *testing.T) {
 
 func TestBulkRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		labels := map[string]string{}
 		for i := range 17 {
 			labels[fmt.Sprint(i)] = ""
@@ -190,7 +190,7 @@ func TestBulkRefused(t *testing.T) {
 			"page_token":        {PageToken: "x"},
 		} {
 			_, err := w.Jobs().CancelJobs(w.acme, req)
-			refused(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
+			wantRejection(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
 		}
 		if _, err := w.Jobs().CancelJobs(t.Context(), &fairleadv1.CancelJobsRequest{}); connect.CodeOf(err) != connect.CodeUnauthenticated {
 			t.Errorf("nobody: %v", err)

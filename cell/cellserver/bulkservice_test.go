@@ -42,14 +42,14 @@ func inStates(states ...engine.JobState) *pb.JobFilter {
 }
 
 // fillBoth submits n jobs of acme, in both classes by turns.
-func (w *world) fillBoth(n int) {
+func (w *testCell) fillBoth(n int) {
 	w.t.Helper()
 	for i := range n {
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: pb.Class(1 + i%2)})
 	}
 }
 
-func (w *world) beginBulk(spec *pb.BulkSpec) string {
+func (w *testCell) beginBulk(spec *pb.BulkSpec) string {
 	w.t.Helper()
 	resp, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: spec})
 	if err != nil {
@@ -59,7 +59,7 @@ func (w *world) beginBulk(spec *pb.BulkSpec) string {
 }
 
 // bulkAfter returns one of acme's operations after some time.
-func (w *world) bulkAfter(d time.Duration, id string) *pb.Bulk {
+func (w *testCell) bulkAfter(d time.Duration, id string) *pb.Bulk {
 	w.t.Helper()
 	time.Sleep(d)
 	synctest.Wait()
@@ -70,7 +70,7 @@ func (w *world) bulkAfter(d time.Duration, id string) *pb.Bulk {
 	return resp.GetBulk()
 }
 
-func (w *world) wantBulkDone(id string, changed int64) *pb.Bulk {
+func (w *testCell) wantBulkDone(id string, changed int64) *pb.Bulk {
 	w.t.Helper()
 	b := w.bulkAfter(time.Minute, id)
 	if b.GetState() != pb.BulkState_BULK_STATE_DONE || b.GetChanged() != changed {
@@ -81,7 +81,7 @@ func (w *world) wantBulkDone(id string, changed int64) *pb.Bulk {
 }
 
 // failWith submits a job of acme that fails for good.
-func (w *world) failWith(operation, text string) string {
+func (w *testCell) failWith(operation, text string) string {
 	w.t.Helper()
 	id := w.submit(w.acme, &pb.JobSpec{Operation: operation})
 	lease := w.leaseOne(w.worker, id, operation)
@@ -93,7 +93,7 @@ func (w *world) failWith(operation, text string) string {
 
 func TestBulkIsPacedAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Retention = time.Hour })
+		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Retention = time.Hour })
 		w.fillBoth(100)
 		other := w.submit(w.globex, &pb.JobSpec{Operation: "op"})
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 10})
@@ -101,7 +101,7 @@ func TestBulkIsPacedAndStops(t *testing.T) {
 			t.Errorf("after 3 s at 10 a second: %v", b)
 		}
 		_, err := w.Bulks().StopBulk(w.globex, &pb.StopBulkRequest{Id: id})
-		refused(t, "another tenant's stop", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		wantRejection(t, "another tenant's stop", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 		stopped, err := w.Bulks().StopBulk(w.acme, &pb.StopBulkRequest{Id: id})
 		if err != nil {
 			t.Fatal(err)
@@ -117,14 +117,14 @@ func TestBulkIsPacedAndStops(t *testing.T) {
 		w.wantState(w.globex, other, engine.Ready)
 		time.Sleep(w.Config().Bulk.Retention)
 		_, err = w.Bulks().GetBulk(w.acme, &pb.GetBulkRequest{Id: rest})
-		refused(t, "after its retention", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		wantRejection(t, "after its retention", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 	})
 }
 
 // The cell's rate is shared: a small operation does not wait for another tenant's large one.
 func TestBulksTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Rate = 100 })
+		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Rate = 100 })
 		w.fillBoth(300)
 		for range 20 {
 			w.submit(w.globex, &pb.JobSpec{Operation: "op"})
@@ -143,10 +143,10 @@ func TestBulksTakeTurns(t *testing.T) {
 // Counts stay exact through lost entries, new leaders and a restart from a snapshot.
 func TestBulkOutlivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, storesBulks)
+		w := startCell(t, storesBulks)
 		w.fillBoth(200)
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 20})
-		for _, f := range []fate{{dropped: true, err: errDropped}, {err: errUnclear}, {dropped: true, err: errUnclear}} {
+		for _, f := range []entryOutcome{{dropped: true, err: errDropped}, {err: errUnclear}, {dropped: true, err: errUnclear}} {
 			w.log.next(f)
 			time.Sleep(1500 * time.Millisecond)
 			w.Follow()
@@ -189,7 +189,7 @@ func TestBulkMovesWithItsTenant(t *testing.T) {
 			p.cells[1].fillBoth(2)
 			p.cells[1].wantBulkDone(id, 100)
 			_, err := p.cells[0].Bulks().GetBulk(p.cells[0].acme, &pb.GetBulkRequest{Id: id})
-			refused(t, "the old cell", err, connect.CodeFailedPrecondition, "MOVED", "")
+			wantRejection(t, "the old cell", err, connect.CodeFailedPrecondition, "MOVED", "")
 		})
 	}
 }
@@ -197,7 +197,7 @@ func TestBulkMovesWithItsTenant(t *testing.T) {
 // A full backlog can be cancelled, and a retry waits for capacity.
 func TestBulkAtAFullBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, storesBulks)
+		w := startCell(t, storesBulks)
 		w.fillBoth(20)
 		bound := func(jobs, bytes int64, epoch cell.Epoch) {
 			err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{
@@ -223,7 +223,7 @@ func TestBulkAtAFullBacklog(t *testing.T) {
 
 func TestBulkPrioritizeAndDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, storesBulks)
+		w := startCell(t, storesBulks)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		vip := map[string]string{"vip": "1"}
 		spec := &pb.JobSpec{Operation: "op", Labels: vip, IdempotencyKey: "k"}
@@ -241,7 +241,7 @@ func TestBulkPrioritizeAndDelete(t *testing.T) {
 		w.report(w.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{succeeded(lease, "1")}})
 		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkDelete}), 1)
 		_, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: urgent})
-		refused(t, "a deleted job", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		wantRejection(t, "a deleted job", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 		w.wantState(w.acme, first, engine.Ready)
 		if again := w.submit(w.acme, spec); again != urgent {
 			t.Errorf("the key of a deleted job makes %s", again)
@@ -251,7 +251,7 @@ func TestBulkPrioritizeAndDelete(t *testing.T) {
 
 func TestBulkLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.RunningMax, c.Bulk.KeptMax = 2, 3 })
+		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.RunningMax, c.Bulk.KeptMax = 2, 3 })
 		w.fillBoth(50)
 		slow := &pb.BulkSpec{Action: bulkCancel, Rate: 1}
 		start := func(id string, spec *pb.BulkSpec) error {
@@ -263,8 +263,8 @@ func TestBulkLimits(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		refused(t, "a third", start("c", slow), connect.CodeResourceExhausted, "BULKS_RUNNING_MAX", "")
-		refused(t, "another spec", start("a", &pb.BulkSpec{Action: bulkDelete}), connect.CodeAlreadyExists,
+		wantRejection(t, "a third", start("c", slow), connect.CodeResourceExhausted, "BULKS_RUNNING_MAX", "")
+		wantRejection(t, "another spec", start("a", &pb.BulkSpec{Action: bulkDelete}), connect.CodeAlreadyExists,
 			rejection.ReasonAlreadyExists, "id")
 		for _, ids := range [][2]string{{"b", "c"}, {"c", "d"}} {
 			if _, err := w.Bulks().StopBulk(w.acme, &pb.StopBulkRequest{Id: ids[0]}); err != nil {
@@ -287,7 +287,7 @@ func TestBulkLimits(t *testing.T) {
 
 func TestBulkBadInput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
 		now, later := timestamppb.Now(), &pb.JobFilter{}
 		later.ProtoReflect().SetUnknown([]byte{0xf8, 0x07, 1})
 		cancel := func(f *pb.JobFilter) *pb.BulkSpec { return &pb.BulkSpec{Action: bulkCancel, Filter: f} }
@@ -307,16 +307,16 @@ func TestBulkBadInput(t *testing.T) {
 			{"filter.ended_before", cancel(&pb.JobFilter{EndedAfter: now, EndedBefore: now})},
 		} {
 			_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: c.spec})
-			refused(t, c.field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "spec."+c.field)
+			wantRejection(t, c.field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "spec."+c.field)
 		}
 		_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: cancel(nil)})
-		refused(t, "below level 4", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
+		wantRejection(t, "below level 4", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 	})
 }
 
 func TestSearchAndGroupFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, storesBulks)
+		w := startCell(t, storesBulks)
 		for i := range 3 {
 			w.failWith("mail", fmt.Sprintf("Order %d not found", i))
 		}
@@ -356,7 +356,7 @@ func TestSearchAndGroupFailures(t *testing.T) {
 // More kinds of failure than one answer holds come with the next: none is dropped.
 func TestFailureGroupsArePaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		const kinds = bulkservice.FailureGroupsMax + 5
 		for i := range kinds {
 			w.submit(w.acme, &pb.JobSpec{Operation: fmt.Sprint("op", i), DeadlineAfter: durationpb.New(time.Second)})
@@ -384,7 +384,7 @@ func TestFailureGroupsArePaged(t *testing.T) {
 func TestBulkBesideWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 400
-		w := open(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Rate = 1000 })
+		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Rate = 1000 })
 		for i := range jobs {
 			w.submit(w.acme, &pb.JobSpec{
 				Operation: "op", Class: pb.Class(1 + i%2),

@@ -20,7 +20,7 @@ func jsonState(text string) *fairleadv1.Payload {
 }
 
 // checkpoint returns the results of an extension that has a checkpoint.
-func (w *world) checkpoint(l *fairleadv1.JobLease, state *fairleadv1.Payload) []*fairleadv1.CheckpointResult {
+func (w *testCell) checkpoint(l *fairleadv1.JobLease, state *fairleadv1.Payload) []*fairleadv1.CheckpointResult {
 	return w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Extensions: []*fairleadv1.Extension{
 		{JobId: l.GetJobId(), Token: l.GetToken(), Checkpoint: state},
 	}}).GetCheckpoints()
@@ -29,7 +29,7 @@ func (w *world) checkpoint(l *fairleadv1.JobLease, state *fairleadv1.Payload) []
 func TestCheckpointIsProtectedLikeAPayload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := open(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level6 })
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level6 })
 		w.mustGiveKey(ring, "")
 		same := func(what string, got, want *fairleadv1.Payload) {
 			t.Helper()
@@ -74,7 +74,7 @@ func TestCheckpointIsProtectedLikeAPayload(t *testing.T) {
 
 func TestCheckpointsNeedLevel6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		l := w.leaseOne(w.worker, "s", "op")
 		r := w.checkpoint(l, jsonState("1"))

@@ -18,7 +18,7 @@ import (
 // and absolute times follow the wall clock.
 func TestLogAheadOfTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		w.Follow()
 		w.Apply(1000, engine.AppendEntry(nil, &engine.Entry{Time: w.Now().Add(time.Hour)}))
@@ -53,7 +53,7 @@ func TestClockSetWhileLeading(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var off atomic.Int64
-				w := open(t, func(c *cellserver.Config) {
+				w := startCell(t, func(c *cellserver.Config) {
 					c.Wall = func() time.Time { return time.Now().Add(time.Duration(off.Load())) }
 					c.DoubtsClock = func() bool { return doubted }
 				})

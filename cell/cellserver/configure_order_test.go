@@ -14,7 +14,7 @@ import (
 
 func TestDelayedConfigureDoesNotUndoAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for _, step := range []struct {
 			name           string
 			wait           time.Duration

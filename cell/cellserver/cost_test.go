@@ -74,7 +74,7 @@ func (d *door) call(ctx context.Context, procedure string, req, resp proto.Messa
 // submit submits a batch of jobs with 200 bytes of payload.
 func (d *door) submit(keyed bool, changes ...func(*fairleadv1.JobSpec)) {
 	var req fairleadv1.SubmitBatchRequest
-	payload := document(`"` + strings.Repeat("x", 198) + `"`)
+	payload := jsonPayload(`"` + strings.Repeat("x", 198) + `"`)
 	for range costBatch {
 		job := &fairleadv1.JobSpec{Operation: "report.render", Payload: payload, RetryKey: keyed}
 		d.ids++

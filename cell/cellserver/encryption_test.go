@@ -35,7 +35,7 @@ func ringOf(t *testing.T, masters ...byte) *crypt.Ring {
 }
 
 // giveKey tells the cell of acme's key under the ring's first master key; of a new key for none.
-func (w *world) giveKey(ring *crypt.Ring, was tenancy.DataKey) (tenancy.DataKey, error) {
+func (w *testCell) giveKey(ring *crypt.Ring, was tenancy.DataKey) (tenancy.DataKey, error) {
 	w.t.Helper()
 	k, err := ring.Wrap("acme", was)
 	if err != nil {
@@ -45,7 +45,7 @@ func (w *world) giveKey(ring *crypt.Ring, was tenancy.DataKey) (tenancy.DataKey,
 	return k, w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{policy})
 }
 
-func (w *world) mustGiveKey(ring *crypt.Ring, was tenancy.DataKey) tenancy.DataKey {
+func (w *testCell) mustGiveKey(ring *crypt.Ring, was tenancy.DataKey) tenancy.DataKey {
 	w.t.Helper()
 	k, err := w.giveKey(ring, was)
 	if err != nil {
@@ -54,7 +54,7 @@ func (w *world) mustGiveKey(ring *crypt.Ring, was tenancy.DataKey) tenancy.DataK
 	return k
 }
 
-func (w *world) wantNoSecret() {
+func (w *testCell) wantNoSecret() {
 	w.t.Helper()
 	for _, data := range append(w.log.proposed(), w.saved()) {
 		if bytes.Contains(data, []byte(secretText)) {
@@ -74,7 +74,7 @@ func TestEncryptedOnEveryWay(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ring := ringOf(t, 1)
-			w := open(t, func(c *cellserver.Config) { c.MasterKeys = ring })
+			w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ring })
 			w.mustGiveKey(ring, "")
 			same := func(what string, got *fairleadv1.Payload, err error) {
 				if err != nil || !proto.Equal(got, sent) {
@@ -114,9 +114,9 @@ func TestEncryptedOnEveryWay(t *testing.T) {
 func TestIdempotencyAcrossEncryption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := open(t, func(c *cellserver.Config) { c.MasterKeys = ring })
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ring })
 		spec := func(key, body string) *fairleadv1.JobSpec {
-			return &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: key, Payload: document(body)}
+			return &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: key, Payload: jsonPayload(body)}
 		}
 		before := w.submit(w.acme, spec("before", "1"))
 		w.mustGiveKey(ring, "")
@@ -146,13 +146,13 @@ func TestEncryptedTenantMoves(t *testing.T) {
 		source, target := p.cells[0], p.cells[1]
 		k := source.mustGiveKey(ring, "")
 		source.submit(source.acme, &fairleadv1.JobSpec{
-			Operation: "op", Class: batch, Payload: document(`"` + secretText + `"`),
+			Operation: "op", Class: batch, Payload: jsonPayload(`"` + secretText + `"`),
 		})
 		stage := &fairleadv1.StageLaneRequest{
 			Move: p.move, Class: batch, Epoch: 1,
 			Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Weight: 1000, Epoch: 1, DataKey: string(k)},
 		}
-		if _, err := openEmpty(t, nil).Lanes().StageLane(t.Context(), stage); err == nil {
+		if _, err := startEmptyCell(t, nil).Lanes().StageLane(t.Context(), stage); err == nil {
 			t.Error("a cell without the master key is staged")
 		}
 		if _, err := target.Lanes().StageLane(t.Context(), stage); err != nil {
@@ -174,12 +174,12 @@ func TestEncryptedTenantMoves(t *testing.T) {
 
 func TestDataKeyIsGuarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.MasterKeys = ringOf(t, 2, 1) })
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ringOf(t, 2, 1) })
 		if _, err := w.giveKey(ringOf(t, 3), ""); !errors.As(err, new(*cell.FieldError)) {
 			t.Errorf("a key of an unknown master key: %v", err)
 		}
 		k := w.mustGiveKey(ringOf(t, 1), "")
-		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document("1")})
+		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("1")})
 		_, another := w.giveKey(ringOf(t, 1), "")
 		none := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Epoch: 9}})
 		if another == nil || none == nil {

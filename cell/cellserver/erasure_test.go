@@ -23,14 +23,14 @@ const (
 
 func markedJob(c fairleadv1.Class, n int) *fairleadv1.JobSpec {
 	return &fairleadv1.JobSpec{
-		Operation: secretMarker, Class: c, Payload: document(`"` + secretMarker + `"`),
+		Operation: secretMarker, Class: c, Payload: jsonPayload(`"` + secretMarker + `"`),
 		IdempotencyKey: fmt.Sprint(secretMarker, n), Labels: map[string]string{"of": secretMarker},
 		ConcurrencyKeys: []*fairleadv1.ConcurrencyKey{{Key: secretMarker, Max: 9}},
 	}
 }
 
 // erase closes and wipes acme as control does, and returns how many jobs it had.
-func (w *world) erase() int64 {
+func (w *testCell) erase() int64 {
 	w.t.Helper()
 	var jobs [2]int64
 	for i := range jobs {
@@ -56,7 +56,7 @@ func (w *world) erase() int64 {
 	return jobs[0]
 }
 
-func (w *world) saved() []byte {
+func (w *testCell) saved() []byte {
 	w.t.Helper()
 	snapshot, err := w.Snapshot()
 	if err != nil {
@@ -116,19 +116,19 @@ func TestEraseAtEveryStepOfAMove(t *testing.T) {
 }
 
 // wantErased checks that nothing of acme is in the state, and that nothing of it gets into the log.
-func (w *world) wantErased(move *fairleadv1.Move) {
+func (w *testCell) wantErased(move *fairleadv1.Move) {
 	w.t.Helper()
 	ctx, before := w.t.Context(), len(w.log.proposed())
 	_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: markedJob(batch, 99)})
-	refused(w.t, "a submission", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+	wantRejection(w.t, "a submission", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 	_, err = w.Lanes().ImportLane(ctx, &fairleadv1.ImportLaneRequest{
 		Move: move, Tenant: "acme", Class: batch, Records: []byte(secretMarker),
 	})
-	refused(w.t, "an import", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
+	wantRejection(w.t, "an import", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
 	_, err = w.Lanes().StageLane(ctx, &fairleadv1.StageLaneRequest{
 		Move: move, Class: batch, Epoch: 3, Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Epoch: 3},
 	})
-	refused(w.t, "staging", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
+	wantRejection(w.t, "staging", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
 	if w.Configure(ctx, nil, []tenancy.TenantPolicy{{Tenant: "acme", Epoch: 3}}) == nil {
 		w.t.Error("a late policy opened the tenant")
 	}
@@ -142,7 +142,7 @@ func (w *world) wantErased(move *fairleadv1.Move) {
 
 func TestSuccessorOfAnErasedTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		run := func() string {
 			id := w.submit(w.acme, markedJob(batch, 1))
 			l := w.leaseOne(w.worker, "s", secretMarker)
@@ -177,7 +177,7 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 // The successor is in a cell that never had the deleted tenant, and then under a new leader.
 func TestDeletedTenantsKeysDoNotReachItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := openEmpty(t, nil)
+		first := startEmptyCell(t, nil)
 		successor := tenancy.TenantPolicy{
 			Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2, PredecessorEpoch: erasedAt,
 		}
@@ -187,22 +187,22 @@ func TestDeletedTenantsKeysDoNotReachItsSuccessor(t *testing.T) {
 		current, old, oldWorker := application("acme"), application("acme"), tenantWorker("acme")
 		current.Epoch, old.Epoch, oldWorker.Epoch = erasedAt+1, 2, 2
 		id := first.submit(as(t.Context(), current), markedJob(batch, 1))
-		for _, w := range []*world{first, first.restored(bytes.NewReader(first.saved()))} {
+		for _, w := range []*testCell{first, first.restored(bytes.NewReader(first.saved()))} {
 			ctx := as(t.Context(), old)
 			_, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: markedJob(batch, 2)})
-			refused(t, "a submission", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+			wantRejection(t, "a submission", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 			_, err = w.Jobs().GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id})
-			refused(t, "a read", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+			wantRejection(t, "a read", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 			_, err = w.Workers().Lease(as(t.Context(), oldWorker),
 				&fairleadv1.LeaseRequest{Operations: []string{secretMarker}})
-			refused(t, "a lease", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+			wantRejection(t, "a lease", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 		}
 	})
 }
 
 func TestCloseTenantThatWasNeverHere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openEmpty(t, nil)
+		w := startEmptyCell(t, nil)
 		resp, err := w.Erasure().CloseTenant(t.Context(),
 			&fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
 		if err != nil || resp.GetKnown() || bytes.Contains(w.saved(), []byte("acme")) {
@@ -213,9 +213,9 @@ func TestCloseTenantThatWasNeverHere(t *testing.T) {
 
 func TestWholeListEndsItsPagesByBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, payload := open(t, nil), `"`+strings.Repeat("x", 60_000)+`"`
+		w, payload := startCell(t, nil), `"`+strings.Repeat("x", 60_000)+`"`
 		for range 40 {
-			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document(payload)})
+			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(payload)})
 		}
 		seen, pages := map[string]bool{}, 0
 		for req := (&fairleadv1.ListJobsRequest{Whole: true}); pages == 0 ||

@@ -14,7 +14,7 @@ import (
 )
 
 // smallTenants creates tenants and returns their applications.
-func (w *world) smallTenants(n int) (callers []context.Context) {
+func (w *testCell) smallTenants(n int) (callers []context.Context) {
 	for i := range n {
 		id := cell.TenantID(fmt.Sprint("small-", i))
 		w.promise(tenancy.TenantPolicy{Tenant: id})
@@ -26,7 +26,7 @@ func (w *world) smallTenants(n int) (callers []context.Context) {
 func TestAnOperationIsJudgedOverTheCell(t *testing.T) {
 	for _, pause := range []time.Duration{0, 15 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, atLevel6)
+			w := startCell(t, atLevel6)
 			for _, tenant := range w.smallTenants(20) {
 				w.finishJobs(tenant, 1, "no")
 				w.finishJobs(tenant, 1, "")
@@ -42,7 +42,7 @@ func TestAnOperationIsJudgedOverTheCell(t *testing.T) {
 
 func TestAProblemNamesTheTenantsWhoseFailuresItCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		for i, tenant := range w.smallTenants(16) {
 			w.finishJobs(tenant, 2, "no")
 			if i < 10 {
@@ -56,7 +56,7 @@ func TestAProblemNamesTheTenantsWhoseFailuresItCounts(t *testing.T) {
 
 func TestSlowlyAlternatingFailuresAreReportedToTheirTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		for range 10 {
 			w.finishJobs(w.acme, 1, "no")
 			w.finishJobs(w.acme, 1, "")
@@ -71,7 +71,7 @@ func TestSlowlyAlternatingFailuresAreReportedToTheirTenant(t *testing.T) {
 func TestStatusAndFailureGroupsAgree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const trace = "exit status 1: Traceback (most recent call last):\n  File \"a.py\", line %d\n%s"
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		for i := range 5 {
 			w.finishJobs(w.acme, 2, fmt.Sprintf(trace, i, "KeyError: 'email'"))
 			w.finishJobs(w.acme, 1, fmt.Sprintf("order %d not found", i))

@@ -19,7 +19,7 @@ import (
 )
 
 // openOrganization opens n tenants of the organization crowd, and returns their callers.
-func (w *world) openOrganization(n int) (callers []context.Context) {
+func (w *testCell) openOrganization(n int) (callers []context.Context) {
 	w.t.Helper()
 	crowd := tenancy.OrganizationPolicy{Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1}
 	var tenants []tenancy.TenantPolicy
@@ -38,7 +38,7 @@ func (w *world) openOrganization(n int) (callers []context.Context) {
 func TestAnOrganizationsHungReceiverDelaysNobodyElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeReceivers(t)
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			f.configure(c)
 			c.Links.PostsMax = 32
 		})
@@ -59,7 +59,7 @@ func TestAnOrganizationsHungReceiverDelaysNobodyElse(t *testing.T) {
 
 func TestAnOrganizationsSchedulesDelayNobodyElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withSchedules)
+		w := startCell(t, withSchedules)
 		for _, tenant := range w.openOrganization(scheduleservice.FiringLanesMax + 10) {
 			w.newSchedule(tenant, "s", cronSpec("@every 10s", pb.Overlap_OVERLAP_ALLOW))
 		}
@@ -91,7 +91,7 @@ func TestAPausedTenantsSchedulesWriteNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, withSchedules)
+				w := startCell(t, withSchedules)
 				configure := func(p tenancy.TenantPolicy) {
 					if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
 						t.Fatal(err)
@@ -134,7 +134,7 @@ func TestAPausedTenantsSchedulesWriteNothing(t *testing.T) {
 
 func TestEditsKeepARunThatWaitsForItsSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withSchedules)
+		w := startCell(t, withSchedules)
 		spec := cronSpec("*/10 * * * *", pb.Overlap_OVERLAP_ALLOW)
 		spec.Spread = durationpb.New(5 * time.Minute)
 		w.newSchedule(w.acme, "s", spec)

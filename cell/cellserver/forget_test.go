@@ -18,7 +18,7 @@ import (
 )
 
 // leaveTraces makes acme appear in every statistic, and globex fail with its own error.
-func (w *world) leaveTraces() {
+func (w *testCell) leaveTraces() {
 	w.t.Helper()
 	fail := func(tenant cell.TenantID, op, text string) {
 		spec := &pb.JobSpec{Operation: op, Retry: &pb.RetryPolicy{AttemptsMax: 1}}
@@ -39,7 +39,7 @@ func (w *world) leaveTraces() {
 
 func TestDeletionClearsStatistics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		var told []cell.TenantID
 		w.OnErase(func(id cell.TenantID) { told = append(told, id) })
 		w.leaveTraces()
@@ -77,7 +77,7 @@ func TestDeletionClearsStatistics(t *testing.T) {
 func TestDeletionClearsAFollowersStatistics(t *testing.T) {
 	for _, bySnapshot := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, nil)
+			w := startCell(t, nil)
 			w.leaveTraces()
 			follower, err := cellnode.New(w.config())
 			if err != nil {

@@ -16,7 +16,7 @@ import (
 // says so.
 func TestHands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Groups: 1<<63 | 1<<3})
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		ask := func(group int32) []*fairleadv1.JobLease {
@@ -38,7 +38,7 @@ func TestHands(t *testing.T) {
 		}
 		for _, group := range []int32{-1, 65} {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Operations: []string{"op"}, Slots: 1, Group: group})
-			refused(t, "a group that is none", err, connect.CodeInvalidArgument, "BAD_FIELD", "group")
+			wantRejection(t, "a group that is none", err, connect.CodeInvalidArgument, "BAD_FIELD", "group")
 		}
 	})
 }

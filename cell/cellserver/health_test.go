@@ -18,7 +18,7 @@ import (
 
 // runBusy has a cell run for so many seconds: in each of them four batch jobs are submitted, granted after half a second, and one of them fails; another is
 // handed back.
-func (w *world) runBusy(seconds int) {
+func (w *testCell) runBusy(seconds int) {
 	w.t.Helper()
 	for range seconds {
 		for range 5 {
@@ -46,7 +46,7 @@ func (w *world) runBusy(seconds int) {
 }
 
 // wantHealth checks that each of a lane's windows shows the work of runBusy.
-func (w *world) wantHealth(what string, windows int, readyLeast int64) {
+func (w *testCell) wantHealth(what string, windows int, readyLeast int64) {
 	w.t.Helper()
 	want := &fairleadv1.LaneHealth{Window: durationpb.New(laneservice.HealthWindow)}
 	for range windows {
@@ -128,7 +128,7 @@ func TestLaneHealth(t *testing.T) {
 	})
 }
 
-func (w *world) health(class cell.Class) *fairleadv1.LaneHealth {
+func (w *testCell) health(class cell.Class) *fairleadv1.LaneHealth {
 	return replica.Query(w.Replica, func(v replica.View) *fairleadv1.LaneHealth {
 		return w.LaneService.Health(v, cell.Lane{Tenant: "acme", Class: class})
 	})

@@ -18,8 +18,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func openRecorded(t *testing.T, level int) *world {
-	return open(t, func(c *cellserver.Config) {
+func openRecorded(t *testing.T, level int) *testCell {
+	return startCell(t, func(c *cellserver.Config) {
 		bound := recorder.Bound{BytesMax: 1 << 20, Retention: time.Hour}
 		c.Leader.Level, c.ReplicateSlots = level, true
 		c.Recorder = recorder.Open(recorder.Config{
@@ -68,8 +68,8 @@ func TestHistoryRefusesBadRequests(t *testing.T) {
 		"page_token":       {PageToken: "x.1"},
 	} {
 		_, err := h.GetCostReport(t.Context(), req)
-		refused(t, field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, field)
+		wantRejection(t, field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, field)
 	}
 	_, err := h.ReadRecorder(t.Context(), &fairleadv1.ReadRecorderRequest{PageToken: "AAAA"})
-	refused(t, "token", err, connect.CodeInvalidArgument, rejection.ReasonBadField, "page_token")
+	wantRejection(t, "token", err, connect.CodeInvalidArgument, rejection.ReasonBadField, "page_token")
 }

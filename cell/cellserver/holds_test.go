@@ -266,7 +266,7 @@ func (c *crowd) checkRenewal(log *fakeLog) {
 	}
 	// The holder can lose its processor, so the best of several tries counts.
 	for tries := 1; ; tries++ {
-		log.next(fate{dropped: true, err: errDropped})
+		log.next(entryOutcome{dropped: true, err: errDropped})
 		began := time.Now()
 		h := c.longest(func() error {
 			if submit() == nil {

@@ -74,10 +74,10 @@ func TestEnumsAreInOrder(t *testing.T) {
 // A job is read back as submitted, with the defaults filled in.
 func TestSubmitAndGet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		later := time.Now().Add(time.Hour)
 		spec := &fairleadv1.JobSpec{
-			Operation: "a.b", Class: fairleadv1.Class_CLASS_BATCH, Payload: document(`{"n": 1.0}`), IdempotencyKey: "k", Priority: -7,
+			Operation: "a.b", Class: fairleadv1.Class_CLASS_BATCH, Payload: jsonPayload(`{"n": 1.0}`), IdempotencyKey: "k", Priority: -7,
 			NotBefore: timestamppb.New(later), Deadline: timestamppb.New(later.Add(time.Hour)), ExecutionTimeout: durationpb.New(time.Minute),
 			Cost: 12, Retry: &fairleadv1.RetryPolicy{AttemptsMax: 3, DelayMin: durationpb.New(2 * time.Second), DelayMax: durationpb.New(time.Minute)},
 			Labels: map[string]string{"b": "2", "a": "1"}, Retention: durationpb.New(time.Hour), Traceparent: "00-1-2-01",
@@ -125,9 +125,9 @@ func TestSubmitAndGet(t *testing.T) {
 // The same key and body is the same job; another body is refused naming the first; another lane has keys of its own.
 func TestKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		spec := func(n string) *fairleadv1.JobSpec {
-			return &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k", Payload: document(n), Delay: durationpb.New(time.Minute)}
+			return &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k", Payload: jsonPayload(n), Delay: durationpb.New(time.Minute)}
 		}
 		first := w.submit(w.acme, spec("1"))
 		time.Sleep(time.Second) // a delay counts as it was sent
@@ -136,7 +136,7 @@ func TestKeys(t *testing.T) {
 			t.Errorf("%v, %v", again, err)
 		}
 		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec("2")})
-		r := refused(t, "another body", err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+		r := wantRejection(t, "another body", err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
 		if r.GetExistingJobId() != first || !strings.Contains(r.GetMessage(), first) {
 			t.Errorf("%v does not name %s", r, first)
 		}
@@ -174,7 +174,7 @@ func TestKeys(t *testing.T) {
 // SubmitBatch returns a result for each job. An invalid job is rejected alone, with its index.
 func TestBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		taken := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "taken"})
 		resp, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{
 			{Operation: "op.0"},
@@ -211,7 +211,7 @@ func TestBatch(t *testing.T) {
 		}
 		for n, field := range map[int]string{0: "jobs", 501: "jobs"} {
 			_, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: make([]*fairleadv1.JobSpec, n)})
-			if r := refused(t, fmt.Sprint(n), err, connect.CodeInvalidArgument, "BAD_FIELD", field); !strings.Contains(r.GetMessage(), "1 to 500") {
+			if r := wantRejection(t, fmt.Sprint(n), err, connect.CodeInvalidArgument, "BAD_FIELD", field); !strings.Contains(r.GetMessage(), "1 to 500") {
 				t.Errorf("%d: %v", n, r)
 			}
 		}
@@ -221,10 +221,10 @@ func TestBatch(t *testing.T) {
 // Pages cover the list once, newest first, and filters narrow it.
 func TestListPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		var want []string
 		for i := range 25 {
-			spec := &fairleadv1.JobSpec{Operation: fmt.Sprintf("op.%d", i%2), Payload: document("1")}
+			spec := &fairleadv1.JobSpec{Operation: fmt.Sprintf("op.%d", i%2), Payload: jsonPayload("1")}
 			if i%5 == 0 {
 				spec.Class = fairleadv1.Class_CLASS_BATCH
 			}
@@ -301,7 +301,7 @@ func TestListPages(t *testing.T) {
 			"operation":        {&fairleadv1.ListJobsRequest{Operation: "*"}, "operation", "128"},
 		} {
 			_, err := w.Jobs().ListJobs(w.acme, c.req)
-			if r := refused(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
+			if r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
 				t.Errorf("%s: %v", name, r)
 			}
 		}
@@ -312,7 +312,7 @@ func TestListPages(t *testing.T) {
 // that does not exist.
 func TestCancelRetryExplain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		for i, want := range []bool{true, false} { // the second finds it ended
 			resp, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
@@ -326,7 +326,7 @@ func TestCancelRetryExplain(t *testing.T) {
 			t.Errorf("retry: %v, %v", retried, err)
 		}
 		_, err = w.Jobs().RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: id})
-		if r := refused(t, "retry of a ready job", err, connect.CodeFailedPrecondition, "WRONG_STATE", ""); !strings.Contains(r.GetMessage(), "ready") {
+		if r := wantRejection(t, "retry of a ready job", err, connect.CodeFailedPrecondition, "WRONG_STATE", ""); !strings.Contains(r.GetMessage(), "ready") {
 			t.Errorf("%v", r)
 		}
 		x, err := w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
@@ -343,7 +343,7 @@ func TestCancelRetryExplain(t *testing.T) {
 			t.Errorf("explain an ended one: %v, %v", x, err)
 		}
 		_, err = w.Jobs().RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: id})
-		refused(t, "retry of a success", err, connect.CodeFailedPrecondition, "WRONG_STATE", "")
+		wantRejection(t, "retry of a success", err, connect.CodeFailedPrecondition, "WRONG_STATE", "")
 		delayed := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		x, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: delayed})
 		if err != nil || x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_NOT_BEFORE || !x.GetNextTime().AsTime().Equal(time.Now().Add(time.Hour)) {
@@ -355,7 +355,7 @@ func TestCancelRetryExplain(t *testing.T) {
 // An explanation names the blocking jobs of the same tenant, and only counts those of others.
 func TestExplainNamesOwnHoldersOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		other := w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
 		own := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		got := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 2})
@@ -373,7 +373,7 @@ func TestExplainNamesOwnHoldersOnly(t *testing.T) {
 // Another tenant's job is not found, in the very words for one that never was; a malformed id is a fault of the request.
 func TestAnothersJobIsNotFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		theirs := w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
 		const nobodys = "job_01890000-0000-7000-8000-000000000000"
 		jobs := w.Jobs()
@@ -396,13 +396,13 @@ func TestAnothersJobIsNotFound(t *testing.T) {
 				return err
 			},
 		} {
-			a := refused(t, name+" another's", call(theirs), connect.CodeNotFound, "NOT_FOUND", "")
-			b := refused(t, name+" nobody's", call(nobodys), connect.CodeNotFound, "NOT_FOUND", "")
+			a := wantRejection(t, name+" another's", call(theirs), connect.CodeNotFound, "NOT_FOUND", "")
+			b := wantRejection(t, name+" nobody's", call(nobodys), connect.CodeNotFound, "NOT_FOUND", "")
 			if a.GetMessage() != b.GetMessage() {
 				t.Errorf("%s: %q and %q tell them apart", name, a.GetMessage(), b.GetMessage())
 			}
 			for _, id := range []string{"", "*", "job_", theirs[4:], theirs + "0", "job_" + strings.Repeat("z", 36)} {
-				refused(t, name+" "+id, call(id), connect.CodeInvalidArgument, "BAD_FIELD", "job_id")
+				wantRejection(t, name+" "+id, call(id), connect.CodeInvalidArgument, "BAD_FIELD", "job_id")
 			}
 		}
 		w.wantState(w.globex, theirs, engine.Ready)
@@ -412,17 +412,17 @@ func TestAnothersJobIsNotFound(t *testing.T) {
 // A handler without an authenticated caller in front of it refuses, and so does one for a tenant when the caller is the platform.
 func TestNoCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		_, err := w.Jobs().Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		refused(t, "submit", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
+		wantRejection(t, "submit", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
 		_, err = w.Jobs().ListJobs(w.worker, &fairleadv1.ListJobsRequest{})
-		refused(t, "list by the platform", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
+		wantRejection(t, "list by the platform", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
 		_, err = w.Workers().Lease(t.Context(), &fairleadv1.LeaseRequest{Operations: []string{"op"}})
-		refused(t, "lease", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
+		wantRejection(t, "lease", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
 		_, err = w.Workers().Report(t.Context(), &fairleadv1.ReportRequest{})
-		refused(t, "report", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
+		wantRejection(t, "report", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
 		// A tenant that control has not told the cell of has no lane.
 		_, err = w.Jobs().Submit(as(t.Context(), application("stranger")), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		refused(t, "a stranger", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "a stranger", err, connect.CodeNotFound, "NOT_FOUND", "")
 	})
 }

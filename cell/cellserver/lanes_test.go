@@ -21,7 +21,7 @@ import (
 
 // Every lane call must name its lane and migration. A rejection names the invalid field.
 func TestLaneCallsAreChecked(t *testing.T) {
-	w := open(t, nil)
+	w := startCell(t, nil)
 	h := w.Lanes()
 	type laneRequest struct {
 		move   *fairleadv1.Move
@@ -64,9 +64,9 @@ func TestLaneCallsAreChecked(t *testing.T) {
 			"move.migration": {&fairleadv1.Move{Attempt: 1}, "acme", batch},
 			"move.attempt":   {&fairleadv1.Move{Migration: "m1"}, "acme", batch},
 		} {
-			refused(t, name+" without "+field, call(r), connect.CodeInvalidArgument, "BAD_FIELD", field)
+			wantRejection(t, name+" without "+field, call(r), connect.CodeInvalidArgument, "BAD_FIELD", field)
 		}
-		refused(t, name+" of no tenant here", call(laneRequest{good, "nobody", batch}), connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, name+" of no tenant here", call(laneRequest{good, "nobody", batch}), connect.CodeNotFound, "NOT_FOUND", "")
 	}
 	for field, err := range map[string]error{
 		"bytes_max": second(h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Move: good, Tenant: "acme", Class: batch, BytesMax: 1<<20 + 1})),
@@ -81,14 +81,14 @@ func TestLaneCallsAreChecked(t *testing.T) {
 		})),
 		"tenant.tenant": second(h.StageLane(t.Context(), &fairleadv1.StageLaneRequest{Move: good, Class: batch})),
 	} {
-		refused(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
+		wantRejection(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
 	}
 	for reason, err := range map[string]error{
 		"NOT_TRACKED": second(h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Tenant: "acme", Class: batch, Move: good})),
 		"WRONG_MODE":  second(h.WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{Tenant: "acme", Class: batch, Move: good})),
 		"MOVE_STALE":  second(h.DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{Tenant: "acme", Class: batch, Move: good})),
 	} {
-		refused(t, reason, err, connect.CodeFailedPrecondition, reason, "")
+		wantRejection(t, reason, err, connect.CodeFailedPrecondition, reason, "")
 	}
 }
 
@@ -125,7 +125,7 @@ func TestLaneCallsAreRepeated(t *testing.T) {
 		}
 		broken := proto.CloneOf(request)
 		broken.Cursor, broken.Records = x.GetNext(), broken.GetRecords()[:len(broken.GetRecords())-1]
-		refused(t, "a chunk that was cut off", second(b.Lanes().ImportLane(t.Context(), broken)), connect.CodeFailedPrecondition, "BAD_RECORDS", "")
+		wantRejection(t, "a chunk that was cut off", second(b.Lanes().ImportLane(t.Context(), broken)), connect.CodeFailedPrecondition, "BAD_RECORDS", "")
 		late := &fairleadv1.Move{Migration: "m2", Attempt: 1}
 		for name, err := range map[string]error{
 			"export": second(a.Lanes().ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Move: late, Tenant: "acme", Class: batch})),
@@ -135,7 +135,7 @@ func TestLaneCallsAreRepeated(t *testing.T) {
 			"digest": second(b.Lanes().DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{Move: late, Tenant: "acme", Class: batch})),
 			"wipe":   second(b.Lanes().WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{Move: late, Tenant: "acme", Class: batch})),
 		} {
-			refused(t, name+" of another move", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
+			wantRejection(t, name+" of another move", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
 		}
 		prove, err := a.Lanes().ProveLane(t.Context(), &fairleadv1.ProveLaneRequest{Move: p.move, Tenant: "acme", Token: 77})
 		if err != nil || prove.GetToken() != 77 || prove.GetIndex() == 0 {
@@ -244,14 +244,14 @@ func TestMoveThroughNewLeaders(t *testing.T) {
 		anew()
 		p.fence(batch)
 		anew()
-		refused(t, "a submission", second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})), connect.CodeUnavailable, "MOVING", "")
+		wantRejection(t, "a submission", second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})), connect.CodeUnavailable, "MOVING", "")
 		time.Sleep(time.Hour) // no lease ends while it is fenced
 		anew()
 		p.copy(batch, 0)
 		p.wantEqual(batch)
 		p.commit(batch)
 		anew()
-		refused(t, "a submission", second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})), connect.CodeFailedPrecondition, "MOVED", "")
+		wantRejection(t, "a submission", second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})), connect.CodeFailedPrecondition, "MOVED", "")
 		resp := b.report(b.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
 		if r := resp.GetResults()[0].GetRejection(); r != nil {
 			t.Errorf("the lease that moved: %v", r)
@@ -319,7 +319,7 @@ func TestMoveWithoutRoom(t *testing.T) {
 		p.stage(batch)
 		free.Store(0)
 		time.Sleep(2 * shed.Interval)
-		refused(t, "an import", second(b.Lanes().ImportLane(t.Context(), &fairleadv1.ImportLaneRequest{Move: p.move, Tenant: "acme", Class: batch})),
+		wantRejection(t, "an import", second(b.Lanes().ImportLane(t.Context(), &fairleadv1.ImportLaneRequest{Move: p.move, Tenant: "acme", Class: batch})),
 			connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 		free.Store(1 << 40)
 		time.Sleep(2 * shed.Interval)
@@ -328,14 +328,14 @@ func TestMoveWithoutRoom(t *testing.T) {
 		submit := func(c fairleadv1.Class) error {
 			return second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(c, "x")}))
 		}
-		refused(t, "a submission while it drains", submit(batch), connect.CodeUnavailable, "CELL_DRAINING", "")
+		wantRejection(t, "a submission while it drains", submit(batch), connect.CodeUnavailable, "CELL_DRAINING", "")
 		p.fence(batch)
-		refused(t, "one to the fence", submit(batch), connect.CodeUnavailable, "MOVING", "")
+		wantRejection(t, "one to the fence", submit(batch), connect.CodeUnavailable, "MOVING", "")
 		p.copy(batch, 0)
 		p.commit(batch)
-		refused(t, "one to a lane that has left", submit(batch), connect.CodeFailedPrecondition, "MOVED", "")
-		refused(t, "one to the other", submit(interactive), connect.CodeUnavailable, "CELL_DRAINING", "")
-		refused(t, "a retry", second(a.Jobs().RetryJob(a.acme, &fairleadv1.RetryJobRequest{JobId: id})), connect.CodeFailedPrecondition, "MOVED", "")
+		wantRejection(t, "one to a lane that has left", submit(batch), connect.CodeFailedPrecondition, "MOVED", "")
+		wantRejection(t, "one to the other", submit(interactive), connect.CodeUnavailable, "CELL_DRAINING", "")
+		wantRejection(t, "a retry", second(a.Jobs().RetryJob(a.acme, &fairleadv1.RetryJobRequest{JobId: id})), connect.CodeFailedPrecondition, "MOVED", "")
 		resp, err := a.Jobs().SubmitBatch(a.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{job(batch, "x"), job(interactive, "x")}})
 		if err != nil || resp.GetResults()[0].GetRejection().GetReason() != "MOVED" || resp.GetResults()[1].GetRejection().GetReason() != "CELL_DRAINING" {
 			t.Errorf("a batch: %v, %v", resp, err)
@@ -411,7 +411,7 @@ func TestPagesOfLanesThatMet(t *testing.T) {
 }
 
 // capturedIn returns the jobs that a cell's capture has, each of which it has once.
-func capturedIn(t *testing.T, w *world, size int32) map[string]bool {
+func capturedIn(t *testing.T, w *testCell, size int32) map[string]bool {
 	t.Helper()
 	seen := map[string]bool{}
 	for token := ""; ; {
@@ -441,12 +441,12 @@ func TestDemandOfLanesThatMoved(t *testing.T) {
 		for i := range 3 {
 			a.submit(a.acme, job(batch, fmt.Sprint(i)))
 		}
-		run := func(w *world) {
+		run := func(w *testCell) {
 			lease := w.leaseOne(w.worker, "w1", "op")
 			time.Sleep(time.Second)
 			w.report(w.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
 		}
-		use := func(w *world) *fairleadv1.TenantUse {
+		use := func(w *testCell) *fairleadv1.TenantUse {
 			resp, err := w.Tenancy().MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{})
 			if err != nil {
 				t.Fatal(err)
@@ -458,7 +458,7 @@ func TestDemandOfLanesThatMoved(t *testing.T) {
 			}
 			return &fairleadv1.TenantUse{}
 		}
-		want := func(what string, w *world, jobs, charged int64) {
+		want := func(what string, w *testCell, jobs, charged int64) {
 			t.Helper()
 			u := use(w)
 			if u.GetJobs() != jobs || u.GetChargedBatch() < charged || u.GetChargedBatch() > charged+charged/100+1 {

@@ -20,7 +20,7 @@ import (
 // gets a full grace period.
 func TestLeadFollowLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		lease := func() (*fairleadv1.LeaseResponse, error) {
 			return w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
@@ -31,21 +31,21 @@ func TestLeadFollowLead(t *testing.T) {
 		if err != nil || len(held.GetLeases()) != 1 {
 			t.Fatalf("%v, %v", held, err)
 		}
-		wait := later(func() error {
+		wait := inBackground(func() error {
 			_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
 			return err
 		})
-		poll := later(func() error {
+		poll := inBackground(func() error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
 			return err
 		})
 		synctest.Wait()
 		w.Follow()
 		w.Follow() // it does already
-		refused(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
-		refused(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		refused(t, "a submission to a follower", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a submission to a follower", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		var ce *connect.Error
 		if !errors.As(err, &ce) || ce.Meta().Get(wire.HeaderNotLeader) == "" {
 			t.Errorf("a gateway is not told to ask another: %v", ce.Meta())
@@ -75,10 +75,10 @@ func TestLeadFollowLead(t *testing.T) {
 // A leader that has been deposed without knowing it gives no answer that may be old, and no refusal either.
 func TestDeposedLeaderSaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"})
 		const unknown = "job_00000000-0000-7000-8000-000000000000"
-		w.log.depose(errors.New("another leads"))
+		w.log.loseLeadership(errors.New("another leads"))
 		reads := map[string]func() error{
 			"get":         func() error { _, err := w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id}); return err },
 			"get unknown": func() error { _, err := w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: unknown}); return err },
@@ -97,7 +97,7 @@ func TestDeposedLeaderSaysNothing(t *testing.T) {
 			},
 		}
 		for name, read := range reads {
-			refused(t, name, read(), connect.CodeUnavailable, "NOT_APPLIED", "")
+			wantRejection(t, name, read(), connect.CodeUnavailable, "NOT_APPLIED", "")
 		}
 		changes := map[string]func() error{
 			"cancel unknown": func() error {
@@ -114,9 +114,9 @@ func TestDeposedLeaderSaysNothing(t *testing.T) {
 			},
 		}
 		for name, change := range changes {
-			refused(t, name, change(), connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+			wantRejection(t, name, change(), connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 		}
-		w.log.depose(nil)
+		w.log.loseLeadership(nil)
 		w.wantState(w.acme, id, engine.Ready)
 	})
 }
@@ -124,7 +124,7 @@ func TestDeposedLeaderSaysNothing(t *testing.T) {
 // Control configures, drains and measures.
 func TestTenancy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		h := w.Tenancy()
 		if _, err := h.Configure(t.Context(), &fairleadv1.ConfigureRequest{
 			Organizations: []*fairleadv1.OrganizationPromise{{Organization: "org", Weight: 1000, Epoch: 1}},
@@ -167,16 +167,16 @@ func TestTenancy(t *testing.T) {
 			}
 		}
 		drain(true)
-		refused(t, "a submission to a draining cell", submit(), connect.CodeUnavailable, "CELL_DRAINING", "")
+		wantRejection(t, "a submission to a draining cell", submit(), connect.CodeUnavailable, "CELL_DRAINING", "")
 		drain(false)
 		if err := submit(); err != nil {
 			t.Error(err)
 		}
 		_, err = h.Configure(t.Context(), &fairleadv1.ConfigureRequest{Tenants: make([]*fairleadv1.TenantPromise, laneservice.PoliciesMax+1)})
-		refused(t, "too many at once", err, connect.CodeInvalidArgument, "BAD_FIELD", "tenants")
+		wantRejection(t, "too many at once", err, connect.CodeInvalidArgument, "BAD_FIELD", "tenants")
 		_, err = h.MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{PageSize: laneservice.TenantPageMax + 1})
-		refused(t, "a page that is too large", err, connect.CodeInvalidArgument, "BAD_FIELD", "page_size")
+		wantRejection(t, "a page that is too large", err, connect.CodeInvalidArgument, "BAD_FIELD", "page_size")
 		_, err = h.Configure(t.Context(), &fairleadv1.ConfigureRequest{Tenants: []*fairleadv1.TenantPromise{{Tenant: "beta", Organization: "none", Weight: 1000, Epoch: 2}}})
-		refused(t, "a tenant whose organization is not known", err, connect.CodeInvalidArgument, "BAD_FIELD", "organization")
+		wantRejection(t, "a tenant whose organization is not known", err, connect.CodeInvalidArgument, "BAD_FIELD", "organization")
 	})
 }

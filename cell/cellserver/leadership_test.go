@@ -18,7 +18,7 @@ import (
 )
 
 // foreign applies an entry that another leader proposed.
-func (w *world) foreign(facts ...engine.Fact) {
+func (w *testCell) foreign(facts ...engine.Fact) {
 	w.t.Helper()
 	w.log.index++
 	w.Apply(w.log.index, engine.AppendEntry(nil, &engine.Entry{Time: w.Now(), Facts: facts}))
@@ -29,42 +29,42 @@ func (w *world) foreign(facts ...engine.Fact) {
 // leads again.
 func TestForeignEntryDeposes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		poll := later(func() error {
+		poll := inBackground(func() error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
 			return err
 		})
-		wait := later(func() error {
+		wait := inBackground(func() error {
 			_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
 			return err
 		})
 		synctest.Wait()
 		release := w.log.hold()
-		w.log.next(fate{dropped: true, err: errUnclear})
+		w.log.next(entryOutcome{dropped: true, err: errUnclear})
 		submit := func() error {
 			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}})
 			return err
 		}
-		inFlight := later(submit)
+		inFlight := inBackground(submit)
 		synctest.Wait()
-		inbox := later(submit) // comes while the entry is in flight
+		inbox := inBackground(submit) // comes while the entry is in flight
 		synctest.Wait()
 		parsed, err := cell.ParseJobID("id", id)
 		if err != nil {
 			t.Fatal(err)
 		}
 		w.foreign(&engine.CancelFact{Tenant: "acme", ID: parsed})
-		refused(t, "the entry's", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
-		refused(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
-		refused(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
-		refused(t, "one that came after", submit(), connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the entry's", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "one that came after", submit(), connect.CodeUnavailable, "NOT_APPLIED", "")
 		// The entry in flight is in the log, so it is applied after all.
 		w.log.index++
 		entries := w.log.proposed()
 		w.Apply(w.log.index, bytes.Clone(entries[len(entries)-1]))
 		release()
-		refused(t, "one in the inbox", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "one in the inbox", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
 		if w.Leading() {
 			t.Error("it leads still")
 		}
@@ -84,7 +84,7 @@ func TestForeignEntryDeposes(t *testing.T) {
 // Restoring a snapshot under a leader replaces the leader's state.
 func TestRestoreUnderALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		before := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		n, err := w.Snapshot()
 		if err != nil {
@@ -106,14 +106,14 @@ func TestRestoreUnderALeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: before})
-		refused(t, "a read before it leads again", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a read before it leads again", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		w.Follow()
 		if err := w.Lead(w.log); err != nil {
 			t.Fatal(err)
 		}
 		w.wantState(w.acme, before, engine.Ready)
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: after})
-		refused(t, "what came after the copy", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "what came after the copy", err, connect.CodeNotFound, "NOT_FOUND", "")
 		w.sound()
 	})
 }
@@ -121,19 +121,19 @@ func TestRestoreUnderALeader(t *testing.T) {
 // A batch of which a first entry was applied when leadership went is not said to have come to nothing.
 func TestPartOfABatchIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, oneJobAnEntry)
+		w := startCell(t, oneJobAnEntry)
 		release := w.log.hold()
 		jobs := make([]*fairleadv1.JobSpec, 3) // two of them get in flight
 		for i := range jobs {
 			jobs[i] = &fairleadv1.JobSpec{Operation: "op"}
 		}
-		batch := later(func() error {
+		batch := inBackground(func() error {
 			_, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: jobs})
 			return err
 		})
 		synctest.Wait()
 		n := len(w.log.proposed())
-		follow := later(func() error { w.Follow(); return nil })
+		follow := inBackground(func() error { w.Follow(); return nil })
 		synctest.Wait()
 		release()
 		if err := <-follow; err != nil {
@@ -142,14 +142,14 @@ func TestPartOfABatchIsUnknown(t *testing.T) {
 		if len(w.log.proposed()) != n {
 			t.Fatalf("%d entries after Follow began", len(w.log.proposed())-n)
 		}
-		refused(t, "the batch", <-batch, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "the batch", <-batch, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 	})
 }
 
 // A tenant's charges and its count of rejected jobs survive a change of leader.
 func TestDemandOverAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Weight: cell.WeightDefault, BacklogJobsMax: 1, Epoch: 2}}); err != nil {
 			t.Fatal(err)
 		}
@@ -185,7 +185,7 @@ func TestDemandOverAFailover(t *testing.T) {
 // A read that began in one leadership and was confirmed in the next is not confirmed.
 func TestReadAcrossLeaderships(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		leadership := w.Term()
 		err := w.Read(t.Context(), func() error {
 			w.Follow()
@@ -201,7 +201,7 @@ func TestReadAcrossLeaderships(t *testing.T) {
 // another leader's. Below it, entries name no proposer, which older replicas would refuse.
 func TestProposer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
 		last := func() *engine.Entry {
 			all := w.log.proposed()
 			e, err := engine.DecodeEntry(all[len(all)-1])
@@ -217,8 +217,8 @@ func TestProposer(t *testing.T) {
 		job := &fairleadv1.JobSpec{Operation: "op"}
 		w.submit(w.acme, job)
 		defer w.log.hold()()
-		w.log.next(fate{dropped: true, err: errUnclear})
-		inFlight := later(func() error {
+		w.log.next(entryOutcome{dropped: true, err: errUnclear})
+		inFlight := inBackground(func() error {
 			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: job})
 			return err
 		})
@@ -229,6 +229,6 @@ func TestProposer(t *testing.T) {
 		}
 		twin.Proposer++
 		w.Apply(w.log.index+1, engine.AppendEntry(nil, twin))
-		refused(t, "the call in flight", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "the call in flight", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 	})
 }

@@ -83,10 +83,10 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 
 // Replicas of older releases refuse a packed submission, so the log has none below level 4.
 func TestPackedFromLevel4(t *testing.T) {
-	w := open(t, nil)
+	w := startCell(t, nil)
 	for _, level := range []int{cell.Level3, cell.Level4} {
 		w.RaiseLevel(level)
-		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document("17")})
+		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("17")})
 		all := w.log.proposed()
 		content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte("17")}}
 		if packed := bytes.Contains(all[len(all)-1], content.Pack()); packed != (level == cell.Level4) {

@@ -100,7 +100,7 @@ func callbackTo(host string) *pb.Callback {
 }
 
 // runOne leases the one job of an operation that is ready, and ends it.
-func (w *world) runOne(op string, well bool) *pb.JobLease {
+func (w *testCell) runOne(op string, well bool) *pb.JobLease {
 	w.t.Helper()
 	l := w.leaseOne(w.worker, "w", op)
 	outcome := succeeded(l, "1")
@@ -112,14 +112,14 @@ func (w *world) runOne(op string, well bool) *pb.JobLease {
 	return l
 }
 
-func (w *world) createBatch(req *pb.CreateBatchRequest) {
+func (w *testCell) createBatch(req *pb.CreateBatchRequest) {
 	w.t.Helper()
 	if _, err := w.Batches().CreateBatch(w.acme, req); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) closeBatch(req *pb.CloseBatchRequest) *pb.Batch {
+func (w *testCell) closeBatch(req *pb.CloseBatchRequest) *pb.Batch {
 	w.t.Helper()
 	resp, err := w.Batches().CloseBatch(w.acme, req)
 	if err != nil {
@@ -128,7 +128,7 @@ func (w *world) closeBatch(req *pb.CloseBatchRequest) *pb.Batch {
 	return resp.GetBatch()
 }
 
-func (w *world) failover() {
+func (w *testCell) failover() {
 	w.t.Helper()
 	w.Follow()
 	if err := w.Lead(w.log); err != nil {
@@ -173,8 +173,8 @@ func TestBatchLife(t *testing.T) {
 		if x.GetReason() != pb.WaitReason_WAIT_REASON_AFTER || !strings.Contains(x.GetMessage(), "batch b (2 of 4") {
 			t.Errorf("explained as %v", x)
 		}
-		wait := func(w *world) <-chan error {
-			return later(func() error {
+		wait := func(w *testCell) <-chan error {
+			return inBackground(func() error {
 				_, err := w.Batches().WaitBatch(w.acme, &pb.WaitBatchRequest{BatchId: "b"})
 				return err
 			})
@@ -190,7 +190,7 @@ func TestBatchLife(t *testing.T) {
 		waiting = wait(b)
 		b.runOne("row", true)
 		synctest.Wait()
-		idle(t, "the wait", waiting)
+		wantBlocked(t, "the wait", waiting)
 		b.runOne("row", true)
 		synctest.Wait()
 		if len(waiting) == 0 || <-waiting != nil {
@@ -212,7 +212,7 @@ func TestBatchLife(t *testing.T) {
 
 func TestLinksRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			newFakeReceivers(t).configure(c)
 			c.Leader.Links.BatchesMax, c.Links.AfterMax = 2, 2
 		})
@@ -242,16 +242,16 @@ func TestLinksRefused(t *testing.T) {
 		} {
 			c.job.Operation = "op"
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: c.job})
-			refused(t, name, err, c.code, c.reason, c.field)
+			wantRejection(t, name, err, c.code, c.reason, c.field)
 		}
 		_, err := w.Batches().CreateBatch(w.acme, &pb.CreateBatchRequest{BatchId: "open", Class: batch})
-		refused(t, "an id of the other class", err, connect.CodeAlreadyExists, "BATCH_TAKEN", "")
+		wantRejection(t, "an id of the other class", err, connect.CodeAlreadyExists, "BATCH_TAKEN", "")
 		_, err = w.Batches().CloseBatch(w.acme, &pb.CloseBatchRequest{BatchId: "closed", Then: &pb.JobSpec{Operation: "two"}})
-		refused(t, "a second follower", err, connect.CodeAlreadyExists, "BATCH_TAKEN", "")
+		wantRejection(t, "a second follower", err, connect.CodeAlreadyExists, "BATCH_TAKEN", "")
 		_, err = w.Batches().GetBatch(w.globex, &pb.GetBatchRequest{BatchId: "open"})
-		refused(t, "another tenant's batch", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "another tenant's batch", err, connect.CodeNotFound, "NOT_FOUND", "")
 		_, err = w.Batches().CreateBatch(w.acme, &pb.CreateBatchRequest{BatchId: "third"})
-		refused(t, "one batch too many", err, connect.CodeResourceExhausted, "BATCHES_MAX", "")
+		wantRejection(t, "one batch too many", err, connect.CodeResourceExhausted, "BATCHES_MAX", "")
 		page, _ := w.Batches().ListBatches(w.acme, &pb.ListBatchesRequest{PageSize: 1})
 		if len(page.GetBatches()) != 1 || page.GetBatches()[0].GetId() != "closed" || page.GetNextPageToken() != "open" {
 			t.Errorf("the first page is %v", page)
@@ -259,17 +259,17 @@ func TestLinksRefused(t *testing.T) {
 		time.Sleep(25 * time.Hour) // the open one was left alone
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "third"})
 
-		old := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
+		old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
 		_, err = old.Batches().CreateBatch(old.acme, &pb.CreateBatchRequest{BatchId: "b"})
-		refused(t, "a batch at level 3", err, precondition, "FEATURE_LEVEL", "")
+		wantRejection(t, "a batch at level 3", err, precondition, "FEATURE_LEVEL", "")
 		_, err = old.Jobs().Submit(old.acme, &pb.SubmitRequest{Job: member})
-		refused(t, "a job at level 3", err, precondition, "FEATURE_LEVEL", "")
+		wantRejection(t, "a job at level 3", err, precondition, "FEATURE_LEVEL", "")
 	})
 }
 
 func TestFailureCancelsWhatFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, newFakeReceivers(t).configure)
+		w := startCell(t, newFakeReceivers(t).configure)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "first"})
 		second := w.submit(w.acme, &pb.JobSpec{Operation: "second", After: &pb.After{JobIds: []string{first}}})
 		third := w.submit(w.acme, &pb.JobSpec{Operation: "third", After: &pb.After{JobIds: []string{second}}})
@@ -289,11 +289,11 @@ func TestFailureCancelsWhatFollows(t *testing.T) {
 			w.runOne(op, true)
 		}
 		w.runOne("third", true)
-		(&pair{t: t, cells: [2]*world{w, w}}).check()
+		(&pair{t: t, cells: [2]*testCell{w, w}}).check()
 	})
 }
 
-func (w *world) endWithCallback(ctx context.Context, host string) {
+func (w *testCell) endWithCallback(ctx context.Context, host string) {
 	w.t.Helper()
 	id := w.submit(ctx, &pb.JobSpec{Operation: "op", Callback: callbackTo(host)})
 	if _, err := w.Jobs().CancelJob(ctx, &pb.CancelJobRequest{JobId: id}); err != nil {
@@ -304,7 +304,7 @@ func (w *world) endWithCallback(ctx context.Context, host string) {
 func TestSlowReceiverDelaysOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			receivers.configure(c)
 			c.Leader.Links.CallbacksWaitingMax, c.Links.PostsMax = 41, 20
 		})
@@ -320,10 +320,10 @@ func TestSlowReceiverDelaysOnlyItself(t *testing.T) {
 		receivers.wantPosts("slow", 10) // the other half of the cell's places is for tenants with none
 		w.endWithCallback(w.acme, "slow")
 		_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "op", Callback: callbackTo("x")}})
-		refused(t, "one callback too many", err, connect.CodeResourceExhausted, "CALLBACKS_WAITING_MAX", "")
+		wantRejection(t, "one callback too many", err, connect.CodeResourceExhausted, "CALLBACKS_WAITING_MAX", "")
 		w.submit(w.acme, &pb.JobSpec{Operation: "plain"})
 		w.runOne("plain", true)
-		(&pair{t: t, cells: [2]*world{w, w}}).check()
+		(&pair{t: t, cells: [2]*testCell{w, w}}).check()
 	})
 }
 
@@ -331,7 +331,7 @@ func TestSlowReceiverDelaysOnlyItself(t *testing.T) {
 func TestCallbacksNeedNoWorkerForAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)
-		w := open(t, receivers.configure)
+		w := startCell(t, receivers.configure)
 		for _, host := range []string{"app", "down"} { // one has ended, and one waits
 			w.endWithCallback(w.acme, host)
 			receivers.wantPosts(host, 1)
@@ -345,7 +345,7 @@ func TestCallbacksNeedNoWorkerForAMove(t *testing.T) {
 func TestCallbackIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			receivers.configure(c)
 			c.Links.AttemptsMax = 3
 		})
@@ -370,13 +370,13 @@ func TestCallbackIsRetried(t *testing.T) {
 		receivers.wantPosts("slow", 1)
 		w.failover() // cuts the post off
 		receivers.wantPosts("slow", 2)
-		(&pair{t: t, cells: [2]*world{w, w}}).check()
+		(&pair{t: t, cells: [2]*testCell{w, w}}).check()
 	})
 }
 
 func TestCallbacksLeaveHalfOfTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, newFakeReceivers(t).configure)
+		w := startCell(t, newFakeReceivers(t).configure)
 		policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogJobsMax: 10}
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 			t.Fatal(err)
@@ -397,7 +397,7 @@ func TestCallbacksLeaveHalfOfTheBacklog(t *testing.T) {
 func TestHangingPathDoesNotBlockItsHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)
-		w := open(t, receivers.configure)
+		w := startCell(t, receivers.configure)
 		for range 40 {
 			w.endWithCallback(w.acme, "slow")
 		}
@@ -410,7 +410,7 @@ func TestHangingPathDoesNotBlockItsHost(t *testing.T) {
 func TestThrottlingReceiverIsPaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			receivers.configure(c)
 			c.Leader.Level, c.Links.AttemptsMax = cell.Level6, 1
 		})

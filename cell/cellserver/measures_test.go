@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func (w *world) tenantMeasures(who context.Context) *pb.GetTenantMeasuresResponse {
+func (w *testCell) tenantMeasures(who context.Context) *pb.GetTenantMeasuresResponse {
 	w.t.Helper()
 	synctest.Wait()
 	m, err := w.Measures().GetTenantMeasures(who, &pb.GetTenantMeasuresRequest{})
@@ -31,7 +31,7 @@ func (w *world) tenantMeasures(who context.Context) *pb.GetTenantMeasuresRespons
 // A job that cannot start is late while it waits, and only an operator learns who is in its way.
 func TestStarvedTenantIsBroken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Measure.Period = 10 * time.Second })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Measure.Period = 10 * time.Second })
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		first := w.leaseOne(w.worker, "w", "op")
 		w.report(w.worker, &pb.ReportRequest{
@@ -76,7 +76,7 @@ func TestStarvedTenantIsBroken(t *testing.T) {
 func TestJobsThatNeverStartAreMeasured(t *testing.T) {
 	for _, policy := range []sched.Policy{sched.PolicyFairlead, sched.PolicyFIFO} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, func(c *cellserver.Config) { c.Leader.Sched.Policy = policy })
+			w := startCell(t, func(c *cellserver.Config) { c.Leader.Sched.Policy = policy })
 			cancelled := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 			_, err := w.Jobs().SubmitBatch(w.acme, &pb.SubmitBatchRequest{Jobs: []*pb.JobSpec{
 				{Operation: "op"},
@@ -105,7 +105,7 @@ func TestJobsThatNeverStartAreMeasured(t *testing.T) {
 
 func TestNewLeaderStatesItsGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.Follow()
 		if _, ok := w.Summary(); ok {
@@ -127,19 +127,19 @@ func TestNewLeaderStatesItsGap(t *testing.T) {
 
 func TestMeasuresRefuse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Measure.Off = true })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Measure.Off = true })
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.leaseOne(w.worker, "w", "op")
 		h, ctx, odd := w.Measures(), t.Context(), durationpb.New(1)
 		_, err := h.GetTenantMeasures(w.acme, &pb.GetTenantMeasuresRequest{})
-		refused(t, "off", err, connect.CodeFailedPrecondition, "MEASURES_OFF", "")
+		wantRejection(t, "off", err, connect.CodeFailedPrecondition, "MEASURES_OFF", "")
 		for field, err := range map[string]error{
 			"window":     second(h.GetCellMeasures(ctx, &pb.GetCellMeasuresRequest{Window: odd})),
 			"page_size":  second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{PageSize: 501})),
 			"page_token": second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{PageToken: "abcd"})),
 			"class":      second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{Class: 7})),
 		} {
-			refused(t, field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, field)
+			wantRejection(t, field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, field)
 		}
 	})
 }
@@ -153,7 +153,7 @@ func TestMeasuresFollowAMove(t *testing.T) {
 		p.stage(batch)
 		p.track(batch)
 		p.copy(batch, 0)
-		check := func(here, away *world) *pb.Attainment {
+		check := func(here, away *testCell) *pb.Attainment {
 			time.Sleep(2 * time.Minute)
 			a := here.tenantMeasures(here.acme).GetLanes()[1]
 			b := away.tenantMeasures(away.acme).GetLanes()[1]

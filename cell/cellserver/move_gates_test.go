@@ -23,7 +23,7 @@ import (
 func atLevel6(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
 
 // pollOnce returns the leases that a new worker gets within a second.
-func (w *world) pollOnce(who cell.Caller, session string, ops ...string) []*pb.JobLease {
+func (w *testCell) pollOnce(who cell.Caller, session string, ops ...string) []*pb.JobLease {
 	w.t.Helper()
 	return w.lease(as(w.t.Context(), who), &pb.LeaseRequest{
 		Session: session, Worker: session, Operations: ops, Slots: 8, MaxJobs: 8,
@@ -33,7 +33,7 @@ func (w *world) pollOnce(who cell.Caller, session string, ops ...string) []*pb.J
 
 func TestNeededOperationsAreThoseOfPlatformWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.submit(w.acme, &pb.JobSpec{Operation: "private"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "export"})
 		typo := w.submit(w.acme, &pb.JobSpec{Operation: "exprot"})
@@ -139,9 +139,9 @@ func TestUnreadableKeyStopsOnlyItsTenant(t *testing.T) {
 	for name, ring := range map[string]*crypt.Ring{"another master key": ringOf(t, 2), "none": nil} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, func(c *cellserver.Config) { c.MasterKeys = ringOf(t, 1) })
+				w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ringOf(t, 1) })
 				key := w.mustGiveKey(ringOf(t, 1), "")
-				secret := &pb.JobSpec{Operation: "op", Payload: document(`"` + secretText + `"`)}
+				secret := &pb.JobSpec{Operation: "op", Payload: jsonPayload(`"` + secretText + `"`)}
 				stuck := w.submit(w.acme, secret)
 
 				w.Config().MasterKeys = ring
@@ -154,9 +154,9 @@ func TestUnreadableKeyStopsOnlyItsTenant(t *testing.T) {
 					t.Errorf("%d jobs are leased that nobody can read", got)
 				}
 				_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: secret})
-				refused(t, "submit", err, connect.CodeFailedPrecondition, "DATA_KEY", "")
+				wantRejection(t, "submit", err, connect.CodeFailedPrecondition, "DATA_KEY", "")
 				_, err = w.Jobs().ExplainJob(w.acme, &pb.ExplainJobRequest{JobId: stuck})
-				refused(t, "explain", err, connect.CodeFailedPrecondition, "DATA_KEY", "")
+				wantRejection(t, "explain", err, connect.CodeFailedPrecondition, "DATA_KEY", "")
 				w.wantNoSecret()
 				if _, err := w.giveKey(ringOf(t, 1), key); err != nil {
 					t.Errorf("the unchanged policy is rejected: %v", err)

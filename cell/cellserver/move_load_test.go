@@ -30,7 +30,7 @@ type load struct {
 }
 
 // retryElsewhere calls a cell, and the other one as it says, until it is not refused because of a lane. It returns nil when that was the last word.
-func (l *load) retryElsewhere(t *testing.T, what string, first int, call func(*world) *fairleadv1.Rejection) {
+func (l *load) retryElsewhere(t *testing.T, what string, first int, call func(*testCell) *fairleadv1.Rejection) {
 	for i, cell := 0, first; ; i++ {
 		r := call(l.p.cells[cell])
 		l.mu.Lock()
@@ -55,7 +55,7 @@ func (l *load) retryElsewhere(t *testing.T, what string, first int, call func(*w
 }
 
 func (l *load) submitKeyed(t *testing.T, c fairleadv1.Class, key string) {
-	l.retryElsewhere(t, "submit", 0, func(w *world) *fairleadv1.Rejection {
+	l.retryElsewhere(t, "submit", 0, func(w *testCell) *fairleadv1.Rejection {
 		resp, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: job(c, key)})
 		if err != nil {
 			return rejection.From(err)
@@ -109,7 +109,7 @@ func (l *load) runJob(t *testing.T, at int, session string, lease *fairleadv1.Jo
 		t.Errorf("the extension of %v: %v, %v", lease.GetJobId(), resp, err)
 	}
 	time.Sleep(3 * time.Millisecond)
-	l.retryElsewhere(t, "report", at, func(w *world) *fairleadv1.Rejection {
+	l.retryElsewhere(t, "report", at, func(w *testCell) *fairleadv1.Rejection {
 		resp, err := w.Workers().Report(w.worker, &fairleadv1.ReportRequest{Session: session, Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
 		if err != nil {
 			return rejection.From(err)

@@ -29,7 +29,7 @@ const nowhere = "job_00000000-0000-7000-8000-000000000000"
 // plane would.
 type pair struct {
 	t     *testing.T
-	cells [2]*world
+	cells [2]*testCell
 	home  [2]int    // of each class's lane
 	epoch [2]uint64 // of each class's lane
 	move  *fairleadv1.Move
@@ -41,7 +41,7 @@ type pair struct {
 func openPair(t *testing.T, change func(*cellserver.Config)) *pair {
 	t.Helper()
 	p := &pair{
-		t: t, cells: [2]*world{open(t, change), openEmpty(t, func(c *cellserver.Config) {
+		t: t, cells: [2]*testCell{startCell(t, change), startEmptyCell(t, func(c *cellserver.Config) {
 			c.Cell = "cell-2"
 			if change != nil {
 				change(c)
@@ -58,8 +58,8 @@ func at(c fairleadv1.Class) int {
 	return 0
 }
 
-func (p *pair) owner(c fairleadv1.Class) *world { return p.cells[p.home[at(c)]] }
-func (p *pair) other(c fairleadv1.Class) *world { return p.cells[1-p.home[at(c)]] }
+func (p *pair) owner(c fairleadv1.Class) *testCell { return p.cells[p.home[at(c)]] }
+func (p *pair) other(c fairleadv1.Class) *testCell { return p.cells[1-p.home[at(c)]] }
 
 // stage prepares the class's lane in the other cell, and makes its owner track changes.
 func (p *pair) stage(c fairleadv1.Class) {
@@ -81,7 +81,7 @@ func (p *pair) track(c fairleadv1.Class) {
 	}
 }
 
-func (w *world) laneView(c fairleadv1.Class) *fairleadv1.LaneView {
+func (w *testCell) laneView(c fairleadv1.Class) *fairleadv1.LaneView {
 	w.t.Helper()
 	resp, err := w.Lanes().GetLanes(w.t.Context(), &fairleadv1.GetLanesRequest{Tenant: "acme"})
 	if err != nil {
@@ -125,7 +125,7 @@ func (p *pair) copy(c fairleadv1.Class, chunk int32) *fairleadv1.ExportLaneRespo
 }
 
 // set logs a mode at the class's present epoch.
-func (p *pair) set(w *world, c fairleadv1.Class, mode fairleadv1.LaneMode) *fairleadv1.SetLaneModeResponse {
+func (p *pair) set(w *testCell, c fairleadv1.Class, mode fairleadv1.LaneMode) *fairleadv1.SetLaneModeResponse {
 	p.t.Helper()
 	resp, err := w.Lanes().SetLaneMode(p.t.Context(), &fairleadv1.SetLaneModeRequest{
 		Move: p.move, Tenant: "acme", Class: c, Mode: mode, Epoch: p.epoch[at(c)], Share: 500,
@@ -143,7 +143,7 @@ func (p *pair) fence(c fairleadv1.Class) *fairleadv1.SetLaneModeResponse {
 }
 
 // wholeDigest returns a lane's digest and the number of its last change, once it is computed.
-func (p *pair) wholeDigest(w *world, c fairleadv1.Class) ([]byte, uint64) {
+func (p *pair) wholeDigest(w *testCell, c fairleadv1.Class) ([]byte, uint64) {
 	p.t.Helper()
 	for {
 		resp, err := w.Lanes().DigestLane(p.t.Context(), &fairleadv1.DigestLaneRequest{Move: p.move, Tenant: "acme", Class: c})
@@ -205,7 +205,7 @@ func (p *pair) switchOver(c fairleadv1.Class) {
 }
 
 func job(c fairleadv1.Class, key string) *fairleadv1.JobSpec {
-	return &fairleadv1.JobSpec{Operation: "op", Class: c, IdempotencyKey: key, Payload: document(`"` + key + `"`)}
+	return &fairleadv1.JobSpec{Operation: "op", Class: c, IdempotencyKey: key, Payload: jsonPayload(`"` + key + `"`)}
 }
 
 // A lane migrates and returns. Once it is fenced, the source rejects every call for it with its
@@ -226,15 +226,15 @@ func TestMove(t *testing.T) {
 		p.stage(batch)
 		p.copy(batch, 0)
 		second := a.submit(a.acme, job(batch, "second"))
-		waiting := later(func() error {
+		waiting := inBackground(func() error {
 			_, err := a.Jobs().WaitJob(a.acme, &fairleadv1.WaitJobRequest{JobId: first})
 			return err
 		})
 		synctest.Wait()
-		idle(t, "the wait", waiting)
+		wantBlocked(t, "the wait", waiting)
 
 		p.fence(batch)
-		refused(t, "a wait over the fence", <-waiting, connect.CodeUnavailable, "MOVING", "")
+		wantRejection(t, "a wait over the fence", <-waiting, connect.CodeUnavailable, "MOVING", "")
 		p.wantGone(a, first, lease, connect.CodeUnavailable, "MOVING", "moving;batch;2")
 		a.wantState(a.acme, quick, engine.Succeeded)
 		a.submit(a.acme, job(interactive, "meanwhile"))
@@ -302,7 +302,7 @@ func connectAs(err error, ce **connect.Error) bool {
 }
 
 // wantGone checks that a cell refuses everything that is asked of the batch lane, a job of it and a lease of it, and that it changes nothing.
-func (p *pair) wantGone(w *world, id string, lease *fairleadv1.JobLease, code connect.Code, reason, header string) {
+func (p *pair) wantGone(w *testCell, id string, lease *fairleadv1.JobLease, code connect.Code, reason, header string) {
 	p.t.Helper()
 	before := w.laneView(batch)
 	j := w.Jobs()
@@ -323,7 +323,7 @@ func (p *pair) wantGone(w *world, id string, lease *fairleadv1.JobLease, code co
 	}
 	for name, call := range calls {
 		err := call()
-		refused(p.t, name, err, code, reason, "")
+		wantRejection(p.t, name, err, code, reason, "")
 		if got := errorHeader(err); got != header {
 			p.t.Errorf("%s: the header says %q, want %q", name, got, header)
 		}

@@ -37,7 +37,7 @@ func TestMoveOnTheWire(t *testing.T) {
 	for name, opts := range protocols() {
 		t.Run(name, func(t *testing.T) {
 			w := serve(t)
-			p := &pair{t: t, cells: [2]*world{w.world, openEmpty(t, nil)}, epoch: [2]uint64{4, 4}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}
+			p := &pair{t: t, cells: [2]*testCell{w.testCell, startEmptyCell(t, nil)}, epoch: [2]uint64{4, 4}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}
 			jobs, workers := w.jobs("acme", opts...), w.workers("worker", opts...)
 			id := w.submit(w.acme, job(batch, "first"))
 			lease := w.leaseOne(w.worker, "w1", "op")
@@ -141,7 +141,7 @@ func TestMoveOnTheWire(t *testing.T) {
 // that never had the job does not revoke the lease either.
 func TestLeasesThatStray(t *testing.T) {
 	w := serve(t)
-	p := &pair{t: t, cells: [2]*world{w.world, openEmpty(t, nil)}, epoch: [2]uint64{1, 1}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}
+	p := &pair{t: t, cells: [2]*testCell{w.testCell, startEmptyCell(t, nil)}, epoch: [2]uint64{1, 1}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}
 	w.submit(w.acme, job(batch, "first"))
 	lease := w.leaseOne(w.worker, "w1", "op")
 	report := func(forwarded string, lease *fairleadv1.JobLease) (*fairleadv1.ReportResponse, connect.CallInfo) {
@@ -191,7 +191,7 @@ func TestOwnWorkersFollow(t *testing.T) {
 		w := p.cells[0]
 		own := as(t.Context(), tenantWorker("acme"))
 		poll := func() <-chan error {
-			return later(func() error {
+			return inBackground(func() error {
 				resp, err := w.Workers().Lease(own, &fairleadv1.LeaseRequest{Session: "own", Operations: []string{"op"}, Slots: 1})
 				if err == nil && len(resp.GetLeases()) > 0 {
 					err = fmt.Errorf("leases: %v", resp)
@@ -206,21 +206,21 @@ func TestOwnWorkersFollow(t *testing.T) {
 			synctest.Wait()
 			began := time.Now()
 			p.fence(c)
-			idle(t, "a poll of a lane that is fenced", polled)
+			wantBlocked(t, "a poll of a lane that is fenced", polled)
 			p.copy(c, 0)
 			p.commit(c)
 			err := <-polled
 			if c == batch && err != nil {
 				t.Errorf("a poll while a lane leaves: %v", err)
 			} else if c == interactive {
-				refused(t, "a poll while the last lane leaves", err, connect.CodeFailedPrecondition, "MOVED", "")
+				wantRejection(t, "a poll while the last lane leaves", err, connect.CodeFailedPrecondition, "MOVED", "")
 			}
 			if took := time.Since(began); took > time.Second {
 				t.Errorf("%v: the poll was answered after %v", c, took)
 			}
 		}
 		err := <-poll()
-		refused(t, "a poll where no lane is", err, connect.CodeFailedPrecondition, "MOVED", "")
+		wantRejection(t, "a poll where no lane is", err, connect.CodeFailedPrecondition, "MOVED", "")
 		if got := errorHeader(err); got != "moved;any;3" {
 			t.Errorf("told %q", got)
 		}

@@ -25,7 +25,7 @@ func inSequence(name string) *pb.JobSpec {
 	return &pb.JobSpec{Operation: "op", Class: batch, Sequence: name}
 }
 
-func (w *world) submitList(jobs ...*pb.JobSpec) []*pb.SubmitResult {
+func (w *testCell) submitList(jobs ...*pb.JobSpec) []*pb.SubmitResult {
 	w.t.Helper()
 	resp, err := w.Jobs().SubmitBatch(w.acme, &pb.SubmitBatchRequest{Jobs: jobs})
 	if err != nil {
@@ -35,7 +35,7 @@ func (w *world) submitList(jobs ...*pb.JobSpec) []*pb.SubmitResult {
 }
 
 // wantNext expects that only the given job can start.
-func (w *world) wantNext(session, id string) *pb.JobLease {
+func (w *testCell) wantNext(session, id string) *pb.JobLease {
 	w.t.Helper()
 	l := w.wantGranted(session, 1)[0]
 	if l.GetJobId() != id {
@@ -44,7 +44,7 @@ func (w *world) wantNext(session, id string) *pb.JobLease {
 	return l
 }
 
-func (w *world) finish(session string, o *pb.Outcome) {
+func (w *testCell) finish(session string, o *pb.Outcome) {
 	w.t.Helper()
 	w.report(w.worker, &pb.ReportRequest{Session: session, Outcomes: []*pb.Outcome{o}})
 }
@@ -96,7 +96,7 @@ func TestSequenceLife(t *testing.T) {
 
 func TestCancelledHeadHoldsItsSequenceUntilItStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		full := inSequence("s")
 		for i := range cell.ConcurrencyKeysMax {
 			full.ConcurrencyKeys = append(full.ConcurrencyKeys, &pb.ConcurrencyKey{Key: fmt.Sprint(i), Max: 9})
@@ -118,7 +118,7 @@ func TestCancelledHeadHoldsItsSequenceUntilItStops(t *testing.T) {
 // A job's wait, which SLOs count, starts when it becomes the head.
 func TestTimeBehindTheHeadIsNoWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		head := inSequence("s")
 		head.Delay = durationpb.New(time.Hour)
 		r := w.submitList(head, inSequence("s"))
@@ -135,13 +135,13 @@ func TestTimeBehindTheHeadIsNoWait(t *testing.T) {
 
 func TestRejectionStopsTheRestOfTheSequence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		policy := policyWith("acme", nil)
 		policy.BacklogBytesMax = 20_000
 		w.promise(policy)
 		invalid, large, known := inSequence("a"), inSequence("b"), inSequence("b")
 		invalid.Operation, known.IdempotencyKey = "not valid", "k"
-		large.Payload = document(`"` + strings.Repeat("x", 10_000) + `"`)
+		large.Payload = jsonPayload(`"` + strings.Repeat("x", 10_000) + `"`)
 		w.submit(w.acme, known)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch, Payload: large.GetPayload()})
 		otherClass := &pb.JobSpec{Operation: "op", Sequence: "a"}
@@ -181,7 +181,7 @@ func TestMovingLaneRedirectsWholeSequences(t *testing.T) {
 
 func TestUniqueJobIsKeptUntilItStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}))
 		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc"}
 		r := append(w.submitList(job, job, job, job), w.submitList(job, job)...)
@@ -200,10 +200,10 @@ func TestUniqueJobIsKeptUntilItStarts(t *testing.T) {
 // With a worker waiting, only the last of the replacements in one entry may start.
 func TestReplacementsShareAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace}
 		var got []*pb.JobLease
-		polled := later(func() error { got = w.wantGranted("w", 1); return nil })
+		polled := inBackground(func() error { got = w.wantGranted("w", 1); return nil })
 		synctest.Wait()
 		r := w.submitList(job, job, job)
 		if err := <-polled; err != nil {
@@ -222,15 +222,15 @@ func TestReplacementsShareAnEntry(t *testing.T) {
 // A replacement that is already queued when the job becomes ready must not keep it from starting.
 func TestConstantReplacementsStarveNoJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		job := func() *pb.JobSpec { return &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace} }
-		polled := later(func() error { w.wantGranted("w", 1); return nil })
+		polled := inBackground(func() error { w.wantGranted("w", 1); return nil })
 		synctest.Wait()
 		release := w.log.hold()
 		var first, second *pb.SubmitResult
-		one := later(func() error { first = w.submitList(job())[0]; return nil })
+		one := inBackground(func() error { first = w.submitList(job())[0]; return nil })
 		synctest.Wait()
-		two := later(func() error { second = w.submitList(job())[0]; return nil })
+		two := inBackground(func() error { second = w.submitList(job())[0]; return nil })
 		synctest.Wait()
 		release()
 		_, _, _ = <-one, <-two, <-polled
@@ -243,7 +243,7 @@ func TestConstantReplacementsStarveNoJob(t *testing.T) {
 
 func TestDebouncingEndsAtTenDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		job := &pb.JobSpec{
 			Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(3 * time.Second),
 		}
@@ -260,7 +260,7 @@ func TestDebouncingEndsAtTenDelays(t *testing.T) {
 
 func TestOrderingFieldsAreChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, minute := open(t, keepingConditions), durationpb.New(time.Minute)
+		w, minute := startCell(t, keepingConditions), durationpb.New(time.Minute)
 		for _, c := range []struct {
 			field string
 			job   *pb.JobSpec
@@ -281,10 +281,10 @@ func TestOrderingFieldsAreChecked(t *testing.T) {
 		} {
 			c.job.Operation = "op"
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: c.job})
-			refused(t, c.job.String(), err, connect.CodeInvalidArgument, "BAD_FIELD", "job."+c.field)
+			wantRejection(t, c.job.String(), err, connect.CodeInvalidArgument, "BAD_FIELD", "job."+c.field)
 		}
-		old := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
+		old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 		_, err := old.Jobs().Submit(old.acme, &pb.SubmitRequest{Job: inSequence("s")})
-		refused(t, "level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
+		wantRejection(t, "level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 	})
 }

@@ -19,11 +19,11 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func (w *world) offer(who context.Context, job *pb.JobSpec) (*pb.SubmitResponse, error) {
+func (w *testCell) offer(who context.Context, job *pb.JobSpec) (*pb.SubmitResponse, error) {
 	return w.Jobs().Submit(who, &pb.SubmitRequest{Job: job})
 }
 
-func (w *world) pile(who context.Context, jobs int) {
+func (w *testCell) pile(who context.Context, jobs int) {
 	w.t.Helper()
 	for range jobs {
 		w.submit(who, &pb.JobSpec{Operation: "op"})
@@ -31,7 +31,7 @@ func (w *world) pile(who context.Context, jobs int) {
 }
 
 // runJobs runs jobs in one slot, each for a second, and returns their ids.
-func (w *world) runJobs(jobs int) (ids []string) {
+func (w *testCell) runJobs(jobs int) (ids []string) {
 	w.t.Helper()
 	for range jobs {
 		l := w.leaseOne(w.worker, "s", "op")
@@ -54,7 +54,7 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 	for _, signal := range []string{"memory", "disk"} {
 		synctest.Test(t, func(t *testing.T) {
 			var percent atomic.Int64
-			w := open(t, func(c *cellserver.Config) {
+			w := startCell(t, func(c *cellserver.Config) {
 				if signal == "memory" {
 					c.Memory = func() replica.Memory { return replica.Memory{Live: percent.Load() << 30, Budget: 100 << 30} }
 				} else {
@@ -70,7 +70,7 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 
 			index := w.status().GetLog().GetIndex()
 			_, err := w.offer(w.acme, &pb.JobSpec{Operation: "op"})
-			r := refused(t, signal, err, connect.CodeUnavailable, "CELL_OVERLOADED", "")
+			r := wantRejection(t, signal, err, connect.CodeUnavailable, "CELL_OVERLOADED", "")
 			if r.GetScope() != "cell" || r.GetRetryAfter() == nil ||
 				!strings.Contains(r.GetLimit(), signal) {
 				t.Errorf("shed with %v", r)
@@ -95,7 +95,7 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 
 func TestOnlySharedWaitsAreOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Shed.QueueAge = 5 * time.Second })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Shed.QueueAge = 5 * time.Second })
 		want := func(overloaded bool, when string) {
 			t.Helper()
 			if st, _ := w.Overload(); (st.Level > 0) != overloaded {
@@ -120,23 +120,23 @@ func TestOnlySharedWaitsAreOverload(t *testing.T) {
 
 func TestLastRoomIsForCriticalJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 100 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 100 })
 		for i := range 9 {
 			tenant := cell.TenantID(fmt.Sprint("t", i))
 			w.promise(tenancy.TenantPolicy{Tenant: tenant})
 			w.pile(as(t.Context(), application(tenant)), 11)
 		}
 		_, err := w.offer(w.acme, &pb.JobSpec{Operation: "op"})
-		refused(t, "the last place", err, connect.CodeUnavailable, "CELL_OVERLOADED", "")
+		wantRejection(t, "the last place", err, connect.CodeUnavailable, "CELL_OVERLOADED", "")
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Rank: pb.Rank_RANK_CRITICAL})
 		_, err = w.offer(w.acme, &pb.JobSpec{Operation: "op", Rank: 9})
-		refused(t, "no rank", err, connect.CodeInvalidArgument, "BAD_FIELD", "job.rank")
+		wantRejection(t, "no rank", err, connect.CodeInvalidArgument, "BAD_FIELD", "job.rank")
 	})
 }
 
 func TestDeadlineAtTheDoor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		within := func(seconds int64) *pb.JobSpec {
 			return &pb.JobSpec{Operation: "op", DeadlineAfter: &durationpb.Duration{Seconds: seconds}}
 		}
@@ -156,7 +156,7 @@ func TestDeadlineAtTheDoor(t *testing.T) {
 		terms := map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineRefuse}
 		w.promise(policyWith("acme", terms))
 		_, err := w.offer(w.acme, within(80))
-		refused(t, "by policy", err, connect.CodeFailedPrecondition, "DEADLINE_UNREACHABLE", "deadline")
+		wantRejection(t, "by policy", err, connect.CodeFailedPrecondition, "DEADLINE_UNREACHABLE", "deadline")
 		want(w.acme, false, "a repeated key", keyed)
 		want(w.acme, false, "with time enough", within(130))
 		want(w.globex, false, "another tenant", within(5))

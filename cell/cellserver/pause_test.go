@@ -28,7 +28,7 @@ func paused(t *testing.T, pauses ...tenancy.Pause) tenancy.TenantPolicy {
 // names the pause. Running jobs finish normally.
 func TestPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		running := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "export"})
 		l := w.leaseOne(w.worker, "s", "export", "op")
 		waiting := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "export"})
@@ -65,14 +65,14 @@ func TestPaused(t *testing.T) {
 // New jobs are refused for good, so that no client repeats them by itself, and a job that is here already is not called new.
 func TestPausedRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		spec := func(op, key string) *fairleadv1.JobSpec {
 			return &fairleadv1.JobSpec{Operation: op, IdempotencyKey: key, Class: fairleadv1.Class_CLASS_BATCH}
 		}
 		id := w.submit(w.acme, spec("export", "k"))
 		w.promise(paused(t, tenancy.Pause{Class: cell.ClassBatch, Operation: "export", Refuse: true, Since: cell.InstantOf(time.Now())}, tenancy.Pause{Class: cell.ClassInteractive}))
 		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec("export", "other")})
-		r := refused(t, "a new job", err, connect.CodeFailedPrecondition, "PAUSED", "")
+		r := wantRejection(t, "a new job", err, connect.CodeFailedPrecondition, "PAUSED", "")
 		if r.GetScope() != "tenant" || r.GetRetryAfter().AsDuration() != time.Minute || !strings.Contains(r.GetMessage(), "an operator paused export in batch of tenant acme") {
 			t.Errorf("refused with %v", r)
 		}
@@ -90,7 +90,7 @@ func TestPausedRefuses(t *testing.T) {
 // attempt.
 func TestPausedIsRecalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for _, op := range []string{"export", "export", "op"} {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: op})
 		}

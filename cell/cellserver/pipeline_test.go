@@ -15,14 +15,14 @@ import (
 // For every outcome of two entries in flight, no caller is wrongly told "applied" or "not applied".
 // The cell keeps serving, and a repeated call creates each job once.
 func TestTwoEntriesInFlight(t *testing.T) {
-	fates := map[string]fate{
+	outcomes := map[string]entryOutcome{
 		"applied":           {},
 		"refused":           {dropped: true, err: replica.ErrNotLeading},
 		"lost":              {dropped: true, err: errUnclear},
 		"applied unknowing": {err: errUnclear},
 	}
-	for firstName, first := range fates {
-		for secondName, second := range fates {
+	for firstName, first := range outcomes {
+		for secondName, second := range outcomes {
 			t.Run(firstName+"/"+secondName, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { twoInFlight(t, first, second) })
 			})
@@ -30,9 +30,9 @@ func TestTwoEntriesInFlight(t *testing.T) {
 	}
 }
 
-func twoInFlight(t *testing.T, first, second fate) {
+func twoInFlight(t *testing.T, first, second entryOutcome) {
 	t.Helper()
-	w := open(t, oneJobAnEntry)
+	w := startCell(t, oneJobAnEntry)
 	request := &fairleadv1.SubmitBatchRequest{}
 	for i := range 2 { // one job an entry
 		request.Jobs = append(request.Jobs,
@@ -50,7 +50,7 @@ func twoInFlight(t *testing.T, first, second fate) {
 	before := len(w.log.proposed())
 	release := w.log.hold()
 	w.log.next(first, second)
-	answer := later(submit)
+	answer := inBackground(submit)
 	synctest.Wait()
 	if n := len(w.log.proposed()) - before; n != 2 || len(answer) > 0 {
 		t.Fatalf("%d entries are in flight, and %d answers given", n, len(answer))
@@ -64,7 +64,7 @@ func twoInFlight(t *testing.T, first, second fate) {
 	case err != nil && first.err == nil && second.err == nil:
 		t.Error(err)
 	case err != nil && jobs() > 0:
-		refused(t, "the batch", err, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "the batch", err, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 	}
 	if err := submit(); err != nil || jobs() != 2 {
 		t.Errorf("said again: %d jobs, %v", jobs(), err)

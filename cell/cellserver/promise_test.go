@@ -23,7 +23,7 @@ import (
 )
 
 // promise tells the cell of one tenant's policy.
-func (w *world) promise(p tenancy.TenantPolicy) {
+func (w *testCell) promise(p tenancy.TenantPolicy) {
 	w.t.Helper()
 	p.Weight, p.Epoch = cell.WeightDefault, 2
 	if err := w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
@@ -31,7 +31,7 @@ func (w *world) promise(p tenancy.TenantPolicy) {
 	}
 }
 
-func (w *world) explain(id string) *fairleadv1.ExplainJobResponse {
+func (w *testCell) explain(id string) *fairleadv1.ExplainJobResponse {
 	w.t.Helper()
 	x, err := w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 	if err != nil {
@@ -44,7 +44,7 @@ func (w *world) explain(id string) *fairleadv1.ExplainJobResponse {
 // summed.
 func TestKeysAndResources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{
 			Operation: "op", Preemptible: true, Resources: map[string]float64{"cpu_ms": 0.6, "tokens": 12},
 			ConcurrencyKeys: []*fairleadv1.ConcurrencyKey{{Key: "bank", Max: 3}, {Key: "customer-7", Max: 1}},
@@ -74,7 +74,7 @@ func TestKeysAndResources(t *testing.T) {
 
 func TestKeysAndResourcesRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for field, job := range map[string]*fairleadv1.JobSpec{
 			"job.concurrency_keys[0].key": {ConcurrencyKeys: []*fairleadv1.ConcurrencyKey{{Key: " a", Max: 1}}},
 			"job.concurrency_keys[0].max": {ConcurrencyKeys: []*fairleadv1.ConcurrencyKey{{Key: "k"}}},
@@ -83,7 +83,7 @@ func TestKeysAndResourcesRefused(t *testing.T) {
 		} {
 			job.Operation = "op"
 			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: job})
-			refused(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
+			wantRejection(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
 		}
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		l := w.leaseOne(w.worker, "s", "op")
@@ -131,7 +131,7 @@ func TestExplainBounds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, nil)
+				w := startCell(t, nil)
 				c.policy.Tenant = "acme"
 				w.promise(c.policy)
 				job := c.job
@@ -161,7 +161,7 @@ func TestExplainBounds(t *testing.T) {
 // Reservations that fit are stored. One that does not fit gets a field error with the numbers.
 func TestConfigure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Sched.Bulkheads[1].Capacity = 4_000_000 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Sched.Bulkheads[1].Capacity = 4_000_000 })
 		ctx := t.Context()
 		holding := tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 3_000_000}, Epoch: 1}
 		acme := tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 2_000_000}, Epoch: 2}
@@ -186,7 +186,7 @@ func TestConfigure(t *testing.T) {
 
 func TestExplainTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Sched.Bulkheads[1].Capacity = 4_000_000 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Sched.Bulkheads[1].Capacity = 4_000_000 })
 		ctx := t.Context()
 		err := w.Configure(ctx, []tenancy.OrganizationPolicy{{Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 1_000_000}, Epoch: 1}},
 			[]tenancy.TenantPolicy{{
@@ -222,14 +222,14 @@ func TestExplainTenant(t *testing.T) {
 			t.Errorf("the busy lane: %v", batch)
 		}
 		_, err = w.ExplainTenant(ctx, "nobody")
-		refused(t, "a tenant there is not", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "a tenant there is not", err, connect.CodeNotFound, "NOT_FOUND", "")
 	})
 }
 
 // Slots that are withheld from a class, or lent to it, are reported with the other class.
 func TestStatusOfLending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			for i := range c.Leader.Sched.Bulkheads {
 				c.Leader.Sched.Bulkheads[i].NominalParts, c.Leader.Sched.Bulkheads[i].LendAfter = 1, 5*time.Second
 			}
@@ -238,7 +238,7 @@ func TestStatusOfLending(t *testing.T) {
 		for range 9 {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Class: fairleadv1.Class_CLASS_BATCH})
 		}
-		poll := later(func() error {
+		poll := inBackground(func() error {
 			w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 4})
 			return nil
 		})
@@ -268,7 +268,7 @@ func TestStatusOfLending(t *testing.T) {
 }
 
 // capture returns all pages of a trace.
-func (w *world) capture(req *fairleadv1.CaptureTraceRequest) (records []*fairleadv1.TraceRecord, pages int) {
+func (w *testCell) capture(req *fairleadv1.CaptureTraceRequest) (records []*fairleadv1.TraceRecord, pages int) {
 	w.t.Helper()
 	for {
 		resp, err := w.Status().CaptureTrace(w.t.Context(), req)
@@ -287,7 +287,7 @@ func (w *world) capture(req *fairleadv1.CaptureTraceRequest) (records []*fairlea
 // A trace lists every tenant's jobs and their outcomes in order of acceptance, at any page size.
 func TestCaptureTrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		begin := time.Now()
 		var tenants []tenancy.TenantPolicy
 		for i := range 600 { // more than are looked at in one go
@@ -350,7 +350,7 @@ func TestCaptureTrace(t *testing.T) {
 // Jobs removed between two pages are skipped, and new jobs are included.
 func TestCaptureTraceWhileJobsGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		var ids []string
 		for i := range 6 {
 			ids = append(ids, w.submit(w.acme, &fairleadv1.JobSpec{
@@ -376,7 +376,7 @@ func TestCaptureTraceWhileJobsGo(t *testing.T) {
 
 func TestCaptureTraceRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		now := w.Now()
 		for field, req := range map[string]*fairleadv1.CaptureTraceRequest{
 			"page_size":  {PageSize: 501},
@@ -384,20 +384,20 @@ func TestCaptureTraceRefused(t *testing.T) {
 			"to":         {From: wire.Time(now), To: wire.Time(now)},
 		} {
 			_, err := w.Status().CaptureTrace(t.Context(), req)
-			refused(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
+			wantRejection(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
 		}
 		w.Close()
 		_, err := w.Status().CaptureTrace(t.Context(), &fairleadv1.CaptureTraceRequest{})
-		refused(t, "after the end", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "after the end", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.ExplainTenant(t.Context(), "acme")
-		refused(t, "after the end", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "after the end", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 	})
 }
 
 // Explanations, status reads and captures run concurrently with submissions and workers.
 func TestReadersBesideWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", RunningMax: 2, Limit: 3_000_000})
 		first := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		calls := []func() error{
@@ -431,7 +431,7 @@ func TestReadersBesideWriters(t *testing.T) {
 		var done []<-chan error
 		for _, call := range calls {
 			for range 2 {
-				done = append(done, later(func() error {
+				done = append(done, inBackground(func() error {
 					for range 40 {
 						if err := call(); err != nil {
 							return err

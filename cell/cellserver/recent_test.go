@@ -19,7 +19,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func (w *world) status() *fairleadv1.GetStatusResponse {
+func (w *testCell) status() *fairleadv1.GetStatusResponse {
 	w.t.Helper()
 	st, err := w.Status().GetStatus(w.t.Context(), &fairleadv1.GetStatusRequest{})
 	if err != nil {
@@ -31,7 +31,7 @@ func (w *world) status() *fairleadv1.GetStatusResponse {
 // TestStatusOfTrouble has a worker that fails every job: the status says so now, with the error, and no more once it is long over.
 func TestStatusOfTrouble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			c.Memory = func() replica.Memory { return replica.Memory{Used: 1 << 20, Budget: 1 << 30, Source: "the cgroup"} }
 		})
 		time.Sleep(time.Minute)
@@ -77,7 +77,7 @@ func TestStatusOfTrouble(t *testing.T) {
 func TestEveryRefusalCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			c.Disk = func() (replica.Disk, error) {
 				if full.Load() {
 					return replica.Disk{Free: 1}, nil
@@ -118,7 +118,7 @@ func TestEveryRefusalCounts(t *testing.T) {
 // tenant's share counts its held slots, even for long jobs that are charged when they finish.
 func TestWhoHoldsTheSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			c.Leader.Sched.Bulkheads[0].LendAfter, c.Leader.Sched.Bulkheads[1].LendAfter = 0, 0
 		})
 		for range 6 {
@@ -165,9 +165,9 @@ func TestWhoHoldsTheSlots(t *testing.T) {
 // TestWorkerThatEnded is not counted as one that runs jobs, and is named as the last that did.
 func TestWorkerThatEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		ctx, end := context.WithCancel(w.worker)
-		poll := later(func() error {
+		poll := inBackground(func() error {
 			_, err := w.Workers().Lease(ctx, &fairleadv1.LeaseRequest{Session: "s", Worker: "box-1", Operations: []string{"op"}, Slots: 4})
 			return err
 		})

@@ -24,7 +24,7 @@ func smallRetention(c *cellserver.Config) {
 }
 
 // finishLarge submits n jobs, lets each succeed with a result of 4 KiB, and returns their ids.
-func (w *world) finishLarge(n int, job *pb.JobSpec) (ids []string) {
+func (w *testCell) finishLarge(n int, job *pb.JobSpec) (ids []string) {
 	w.t.Helper()
 	for range n {
 		ids = append(ids, w.submit(w.acme, job))
@@ -35,7 +35,7 @@ func (w *world) finishLarge(n int, job *pb.JobSpec) (ids []string) {
 }
 
 // retained counts the jobs that the cell still has with their payloads and results.
-func (w *world) retained(ids ...string) (n int) {
+func (w *testCell) retained(ids ...string) (n int) {
 	for _, id := range ids {
 		if resp, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: id}); err == nil && !resp.GetJob().GetResultExpired() {
 			n++
@@ -46,8 +46,8 @@ func (w *world) retained(ids ...string) (n int) {
 
 func TestSuccessesAreEvictedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, smallRetention)
-		payload := document(`"` + strings.Repeat("p", 1000) + `"`)
+		w := startCell(t, smallRetention)
+		payload := jsonPayload(`"` + strings.Repeat("p", 1000) + `"`)
 		failure := w.submit(w.acme, &pb.JobSpec{Operation: "bad", Payload: payload})
 		w.runOne("bad", false)
 		cancelled := w.submit(w.acme, &pb.JobSpec{Operation: "bad", Payload: payload})
@@ -62,7 +62,7 @@ func TestSuccessesAreEvictedFirst(t *testing.T) {
 
 func TestFailuresAreKeptForTwoWeeksByDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, smallRetention)
+		w := startCell(t, smallRetention)
 		success := w.finishLarge(1, &pb.JobSpec{Operation: "op"})[0]
 		failure := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.runOne("op", false)
@@ -113,7 +113,7 @@ func TestFollowUpJobFindsAllResults(t *testing.T) {
 
 func TestKeptResultsCountAgainstTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, smallRetention)
+		w := startCell(t, smallRetention)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", BacklogBytesMax: 30 << 10})
 		inputs := w.finishLarge(10, &pb.JobSpec{Operation: "op", Retention: durationpb.New(time.Minute)})
 		merge := w.submit(w.acme, &pb.JobSpec{Operation: "merge", After: &pb.After{JobIds: inputs}})
@@ -123,7 +123,7 @@ func TestKeptResultsCountAgainstTheBacklog(t *testing.T) {
 			t.Fatalf("%d of %d results are left for the job that runs after them", n, len(inputs))
 		}
 		_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "op"}})
-		r := refused(t, "a job beyond the backlog", err, connect.CodeResourceExhausted, "BACKLOG_BYTES_MAX", "")
+		r := wantRejection(t, "a job beyond the backlog", err, connect.CodeResourceExhausted, "BACKLOG_BYTES_MAX", "")
 		if !strings.Contains(r.GetMessage(), "results") {
 			t.Errorf("the rejection does not mention the results: %s", r.GetMessage())
 		}

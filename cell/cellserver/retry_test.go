@@ -17,14 +17,14 @@ import (
 
 func keepingConditions(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
 
-func (w *world) mustCancelJob(id string) {
+func (w *testCell) mustCancelJob(id string) {
 	w.t.Helper()
 	if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: id}); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) mustRetryJob(req *pb.RetryJobRequest) *pb.Job {
+func (w *testCell) mustRetryJob(req *pb.RetryJobRequest) *pb.Job {
 	w.t.Helper()
 	resp, err := w.Jobs().RetryJob(w.acme, req)
 	if err != nil {
@@ -33,14 +33,14 @@ func (w *world) mustRetryJob(req *pb.RetryJobRequest) *pb.Job {
 	return resp.GetJob()
 }
 
-func (w *world) wantRetryRejected(req *pb.RetryJobRequest, reason, field string) {
+func (w *testCell) wantRetryRejected(req *pb.RetryJobRequest, reason, field string) {
 	w.t.Helper()
 	_, err := w.Jobs().RetryJob(w.acme, req)
-	refused(w.t, "the retry", err, connect.CodeFailedPrecondition, reason, field)
+	wantRejection(w.t, "the retry", err, connect.CodeFailedPrecondition, reason, field)
 }
 
 // wantGranted polls for a second with ten free slots, and expects n jobs.
-func (w *world) wantGranted(session string, n int) []*pb.JobLease {
+func (w *testCell) wantGranted(session string, n int) []*pb.JobLease {
 	w.t.Helper()
 	got := w.lease(w.worker, &pb.LeaseRequest{
 		Session: session, Operations: []string{"op"}, Slots: 10, Wait: durationpb.New(time.Second),
@@ -51,11 +51,11 @@ func (w *world) wantGranted(session string, n int) []*pb.JobLease {
 	return got
 }
 
-func (w *world) checkInvariants() { (&pair{t: w.t, cells: [2]*world{w, w}}).check() }
+func (w *testCell) checkInvariants() { (&pair{t: w.t, cells: [2]*testCell{w, w}}).check() }
 
 func TestRetryKeepsDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		w.mustCancelJob(id)
 		w.mustRetryJob(&pb.RetryJobRequest{JobId: id})
@@ -76,7 +76,7 @@ func TestRetryKeepsDelay(t *testing.T) {
 
 func TestRetryKeepsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(time.Minute)})
 		w.mustCancelJob(id)
 		if j := w.mustRetryJob(&pb.RetryJobRequest{JobId: id}); j.GetDeadline() == nil {
@@ -98,7 +98,7 @@ func TestRetryKeepsDeadline(t *testing.T) {
 // Older replicas drop the delay, so the leader does not log such a retry unless it was asked to.
 func TestRetryBelowLevel6DropsNothingSilently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 		id := w.submit(w.acme, &pb.JobSpec{
 			Operation: "op", Delay: durationpb.New(time.Hour), DeadlineAfter: durationpb.New(2 * time.Hour),
 		})
@@ -117,7 +117,7 @@ func TestRetryBelowLevel6DropsNothingSilently(t *testing.T) {
 
 func TestRetryKeepsDependencies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "first", Retention: durationpb.New(time.Minute)})
 		after := func(anyEnd bool) *pb.JobSpec {
 			return &pb.JobSpec{Operation: "op", After: &pb.After{JobIds: []string{first}, RunOnFailure: anyEnd}}
@@ -156,7 +156,7 @@ func TestRetryKeepsOverlapPolicy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, keepingConditions)
+				w := startCell(t, keepingConditions)
 				spec := cronSpec("* * * * *", c.overlap)
 				for _, key := range []string{"a", "b", "c", "d"}[:c.keys] {
 					spec.Job.ConcurrencyKeys = append(spec.Job.ConcurrencyKeys, &pb.ConcurrencyKey{Key: key, Max: 9})
@@ -184,15 +184,15 @@ func TestRetryKeepsOverlapPolicy(t *testing.T) {
 }
 
 func TestRetryWaitsForTheOldHandler(t *testing.T) {
-	for name, interfere := range map[string]func(w *world, old *pb.JobLease){
-		"nothing else":    func(*world, *pb.JobLease) {},
-		"a leader change": func(w *world, _ *pb.JobLease) { w.failover() },
-		"a poll that omits the lease": func(w *world, _ *pb.JobLease) { // as the workers of 0.6.0 do
+	for name, interfere := range map[string]func(w *testCell, old *pb.JobLease){
+		"nothing else":    func(*testCell, *pb.JobLease) {},
+		"a leader change": func(w *testCell, _ *pb.JobLease) { w.failover() },
+		"a poll that omits the lease": func(w *testCell, _ *pb.JobLease) { // as the workers of 0.6.0 do
 			w.lease(w.worker, &pb.LeaseRequest{
 				Session: "old", Operations: []string{"other"}, Slots: 2, Sequence: 2, Wait: durationpb.New(time.Second),
 			})
 		},
-		"a handler that is slow to stop": func(w *world, old *pb.JobLease) {
+		"a handler that is slow to stop": func(w *testCell, old *pb.JobLease) {
 			for range 10 {
 				<-time.After(10 * time.Second)
 				w.report(w.worker, &pb.ReportRequest{
@@ -203,7 +203,7 @@ func TestRetryWaitsForTheOldHandler(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, keepingConditions)
+				w := startCell(t, keepingConditions)
 				keyed := func() *pb.JobSpec {
 					return &pb.JobSpec{Operation: "op", ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}}}
 				}
@@ -245,7 +245,7 @@ func TestRetryWaitsForTheOldHandlerAfterAMigration(t *testing.T) {
 func TestRetryRejectsReportsOfEarlierAttempts(t *testing.T) {
 	for _, level := range []int{cell.Level3, cell.Level6} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, func(c *cellserver.Config) { c.Leader.Level = level })
+			w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = level })
 			id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 			old := w.leaseOne(w.worker, "old", "op")
 			time.Sleep(time.Minute) // the lease expires
@@ -263,7 +263,7 @@ func TestRetryRejectsReportsOfEarlierAttempts(t *testing.T) {
 
 func TestBulkRetryOverrides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, keepingConditions)
+		w := startCell(t, keepingConditions)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(time.Second)})
 		time.Sleep(time.Minute)
 		start := func(name string, spec *pb.BulkSpec) (*pb.Bulk, error) {
@@ -283,7 +283,7 @@ func TestBulkRetryOverrides(t *testing.T) {
 		}
 		w.wantState(w.acme, id, engine.Ready)
 		_, err = start("cancel", &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL, Now: true})
-		refused(t, "now in a cancellation", err, connect.CodeInvalidArgument, "BAD_FIELD", "spec.now")
+		wantRejection(t, "now in a cancellation", err, connect.CodeInvalidArgument, "BAD_FIELD", "spec.now")
 	})
 }
 
@@ -292,7 +292,7 @@ func TestBulkRetryOverrides(t *testing.T) {
 func TestRetryBudgetOfABacklog(t *testing.T) {
 	for failEvery, wantHeld := range map[int]bool{6: false, 1: true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, nil)
+			w := startCell(t, nil)
 			job := &pb.JobSpec{Operation: "op", Class: batch, Retry: &pb.RetryPolicy{
 				AttemptsMax: 2, DelayMin: durationpb.New(time.Second), DelayMax: durationpb.New(time.Second),
 			}}

@@ -31,7 +31,7 @@ func TestRetryKeyWindow(t *testing.T) {
 				t.Skip("a server's day takes seconds: set FAIRLEAD_FULL=1")
 			}
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, nil)
+				w := startCell(t, nil)
 				w.RaiseLevel(c.level)
 				spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k", RetryKey: c.retry}
 				id := w.submit(w.acme, spec)
@@ -58,7 +58,7 @@ func TestRetryKeyWindow(t *testing.T) {
 // A submission that is repeated after its deadline is recognised. A new one is refused.
 func TestRepeatedAfterItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		deadline := timestamppb.New(time.Now().Add(time.Minute))
 		submit := func(operation, key string) (*fairleadv1.SubmitResponse, error) {
 			job := &fairleadv1.JobSpec{Operation: operation, IdempotencyKey: key, Deadline: deadline}

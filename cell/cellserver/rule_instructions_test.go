@@ -36,7 +36,7 @@ func oneOf[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values
 func atLevel7(c *cellserver.Config) { c.Leader.Level = cell.Level7 }
 
 // poll returns the jobs of the operation "op" that can start now.
-func (w *world) poll(session string) []*pb.JobLease {
+func (w *testCell) poll(session string) []*pb.JobLease {
 	w.t.Helper()
 	return w.lease(w.worker, &pb.LeaseRequest{
 		Session: session, Operations: []string{"op"}, Slots: 10,
@@ -44,7 +44,7 @@ func (w *world) poll(session string) []*pb.JobLease {
 	})
 }
 
-func (w *world) extend(session string, l *pb.JobLease) *pb.ReportResponse {
+func (w *testCell) extend(session string, l *pb.JobLease) *pb.ReportResponse {
 	w.t.Helper()
 	return w.report(w.worker, &pb.ReportRequest{
 		Session: session, Extensions: []*pb.Extension{{JobId: l.GetJobId(), Token: l.GetToken()}},
@@ -53,7 +53,7 @@ func (w *world) extend(session string, l *pb.JobLease) *pb.ReportResponse {
 
 // submitBlockedGraph fills the batch "b" with jobs that cannot start for a day, because of a delay,
 // a sequence or a dependency. Some were retried, and so wait behind newer jobs.
-func (w *world) submitBlockedGraph(r *rand.Rand, jobs int) {
+func (w *testCell) submitBlockedGraph(r *rand.Rand, jobs int) {
 	w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 	var ids, retried []string
 	for range 6 {
@@ -82,7 +82,7 @@ func (w *world) submitBlockedGraph(r *rand.Rand, jobs int) {
 func TestRuleBulkCancelStartsNoJob(t *testing.T) {
 	for r := range eachSeed(t, 12) {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, func(c *cellserver.Config) {
+			w := startCell(t, func(c *cellserver.Config) {
 				atLevel7(c)
 				c.Bulk.Rate = oneOf[int64](r, 100, 300, 1000)
 			})
@@ -121,7 +121,7 @@ func TestRuleBulkCancelStartsNoJob(t *testing.T) {
 
 func TestRuleBulkCancelStartsNoFollowUpOfLateChildren(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel7)
+		w := startCell(t, atLevel7)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", OnFailure: &pb.JobSpec{Operation: "op"}})
@@ -137,7 +137,7 @@ func TestRuleBulkCancelStartsNoFollowUpOfLateChildren(t *testing.T) {
 
 func TestRuleBulkCancelKeepsWebhooksUnlessNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			newFakeReceivers(t).configure(c)
 			atLevel7(c)
 		})
@@ -206,7 +206,7 @@ func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
 func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
 	for r := range eachSeed(t, 20) {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, atLevel7)
+			w := startCell(t, atLevel7)
 			var last, burst, due time.Time
 			for range 25 {
 				now, delay := time.Now(), time.Duration(oneOf(r, 1, 2, 2, 2, 2, 2, 2, 2, 30))*time.Second

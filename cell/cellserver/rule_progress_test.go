@@ -19,17 +19,17 @@ import (
 // the faults of the cell.
 
 // openWithWallClock returns a cell whose wall clock is wrong by offset nanoseconds.
-func openWithWallClock(t *testing.T) (_ *world, offset *atomic.Int64) {
+func openWithWallClock(t *testing.T) (_ *testCell, offset *atomic.Int64) {
 	t.Helper()
 	offset = &atomic.Int64{}
-	return open(t, func(c *cellserver.Config) {
+	return startCell(t, func(c *cellserver.Config) {
 		atLevel7(c)
 		c.Wall = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
 	}), offset
 }
 
 // leaseNow ends a job's backoff and leases it.
-func (w *world) leaseNow(id string) *pb.JobLease {
+func (w *testCell) leaseNow(id string) *pb.JobLease {
 	w.t.Helper()
 	if _, err := w.Jobs().RunJobNow(w.acme, &pb.RunJobNowRequest{JobId: id}); err != nil {
 		w.t.Fatal(err)
@@ -42,7 +42,7 @@ func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 	for r := range eachSeed(t, 16) {
 		synctest.Test(t, func(t *testing.T) {
 			ring := ringOf(t, 1)
-			w := open(t, func(c *cellserver.Config) {
+			w := startCell(t, func(c *cellserver.Config) {
 				atLevel7(c)
 				c.MasterKeys = ring
 			})
@@ -118,7 +118,7 @@ func TestRuleLeasesIgnoreTheWallClock(t *testing.T) {
 func TestRuleHistoryKeepsFailuresFirst(t *testing.T) {
 	for r := range eachSeed(t, 8) {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, atLevel7)
+			w := startCell(t, atLevel7)
 			id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 			var logs []string
 			for n := range 40 {

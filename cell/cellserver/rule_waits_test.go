@@ -46,7 +46,7 @@ func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 					job := func() *pb.JobSpec {
 						return &pb.JobSpec{
 							Operation: oneOf(r, "a", "b", "c"), Cost: 1,
-							Payload: document(`"` + strings.Repeat("x", oneOf(r, 1, 3000, 5000)) + `"`),
+							Payload: jsonPayload(`"` + strings.Repeat("x", oneOf(r, 1, 3000, 5000)) + `"`),
 						}
 					}
 					w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
@@ -122,7 +122,7 @@ func TestRuleQuotaRenewsAfterAWrongClock(t *testing.T) {
 func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
 	for r := range eachSeed(t, 16) {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, atLevel7)
+			w := startCell(t, atLevel7)
 			spec := cronSpec("@every 10s", oneOf(r, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE))
 			backoff := durationpb.New(24 * time.Hour)
 			spec.Job.Retry = &pb.RetryPolicy{DelayMin: backoff, DelayMax: backoff}
@@ -131,7 +131,7 @@ func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
 			old := w.leaseOne(w.worker, "s", "op")
 			fixed := r.IntN(4) > 0
 			if fixed {
-				spec.Job.Payload = document("2")
+				spec.Job.Payload = jsonPayload("2")
 			} else {
 				spec.CatchUp = pb.CatchUp_CATCH_UP_ALL
 			}
@@ -190,7 +190,7 @@ func TestRuleStalledSequenceIsAProblem(t *testing.T) {
 func TestLeaderLogsSchedulesWhoseDaysChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			atLevel7(c)
 			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		})

@@ -28,12 +28,12 @@ import (
 
 func scansTenants(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
 
-func (w *world) onCall() context.Context {
+func (w *testCell) onCall() context.Context {
 	return as(w.t.Context(), cell.Caller{Key: "key_ops", Permissions: []cell.Permission{cell.PermissionOperate}})
 }
 
 // searchPages pages through a search as a gateway does.
-func (w *world) searchPages(f *pb.JobFilter, size int32) (ids []string) {
+func (w *testCell) searchPages(f *pb.JobFilter, size int32) (ids []string) {
 	w.t.Helper()
 	for req := (&pb.ScanCellRequest{Kind: pb.ScanKind_SCAN_KIND_JOBS, Filter: f, Limit: size}); ; {
 		resp, err := w.Scans().ScanCell(w.onCall(), req)
@@ -58,7 +58,7 @@ func (w *world) searchPages(f *pb.JobFilter, size int32) (ids []string) {
 // The jobs share creation times, and are partly in slabs with holes and partly in the list.
 func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, random := open(t, scansTenants), rand.New(rand.NewPCG(1, 2))
+		w, random := startCell(t, scansTenants), rand.New(rand.NewPCG(1, 2))
 		var all []*pb.Job
 		for round := range 12 {
 			ctx, req := []context.Context{w.acme, w.globex}[random.IntN(2)], &pb.SubmitBatchRequest{}
@@ -122,7 +122,7 @@ func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 
 func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, scansTenants)
+		w := startCell(t, scansTenants)
 		const kinds = 510
 		for i := range kinds {
 			w.failWith("op", "Öl "+strings.Repeat("x", 1+i%30)+" "+strings.Repeat("Y", 1+i/30))
@@ -141,8 +141,8 @@ func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 				groups[g.GetGroup().GetId()] += g.GetGroup().GetJobs()
 			}
 			if pieces == 1 {
-				_, err = open(t, scansTenants).Scans().ScanCell(w.onCall(), req)
-				refused(t, "another replica's position", err, connect.CodeAborted, cellserver.ReasonChanged, "")
+				_, err = startCell(t, scansTenants).Scans().ScanCell(w.onCall(), req)
+				wantRejection(t, "another replica's position", err, connect.CodeAborted, cellserver.ReasonChanged, "")
 			}
 		}
 		if n := slices.Max(slices.Collect(maps.Values(groups))); len(groups) != kinds || n != 1 {
@@ -152,7 +152,7 @@ func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 }
 
 // changeAll makes the calls of a gateway, and returns their sum.
-func (w *world) changeAll(req *pb.ChangeCellBulkRequest) *pb.ClusterBulk {
+func (w *testCell) changeAll(req *pb.ChangeCellBulkRequest) *pb.ClusterBulk {
 	w.t.Helper()
 	var parts []*pb.ClusterBulk
 	for more := true; more; more = req.Resume != nil {
@@ -167,7 +167,7 @@ func (w *world) changeAll(req *pb.ChangeCellBulkRequest) *pb.ClusterBulk {
 
 func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { scansTenants(c); c.Bulk.Rate = 1000 })
+		w := startCell(t, func(c *cellserver.Config) { scansTenants(c); c.Bulk.Rate = 1000 })
 		const small = 300 // more than a piece
 		w.fillBoth(1000)
 		var last context.Context
@@ -206,7 +206,7 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 
 func TestSelectionChangesOnlyItsJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, scansTenants)
+		w := startCell(t, scansTenants)
 		job := &pb.JobSpec{Operation: "op"}
 		a, b, kept := w.submit(w.acme, job), w.submit(w.globex, job), w.submit(w.acme, job)
 		w.changeAll(&pb.ChangeCellBulkRequest{
@@ -222,7 +222,7 @@ func TestSelectionChangesOnlyItsJobs(t *testing.T) {
 
 func TestRunNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, scansTenants)
+		w := startCell(t, scansTenants)
 		run := func(id string, changed bool, want engine.JobState) {
 			t.Helper()
 			resp, err := w.Jobs().RunJobNow(w.acme, &pb.RunJobNowRequest{JobId: id})
@@ -240,7 +240,7 @@ func TestRunNow(t *testing.T) {
 		run(second, true, engine.Delayed)
 		run(second, false, engine.Delayed)
 		_, err := w.Jobs().RunJobNow(w.globex, &pb.RunJobNowRequest{JobId: first})
-		refused(t, "another tenant's job", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		wantRejection(t, "another tenant's job", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 		run(first, true, engine.Ready)
 		run(first, false, engine.Ready)
 		w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{
@@ -261,13 +261,13 @@ func TestRunNow(t *testing.T) {
 		})
 		w.wantState(w.acme, third, engine.Ready)
 		_, err = w.Jobs().RunJobNow(w.acme, &pb.RunJobNowRequest{JobId: other})
-		refused(t, "a finished job", err, connect.CodeFailedPrecondition, cellserver.ReasonWrongState, "")
+		wantRejection(t, "a finished job", err, connect.CodeFailedPrecondition, cellserver.ReasonWrongState, "")
 	})
 }
 
 func TestChangesOfThisReleaseNeedLevel6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		_, one := w.Jobs().RunJobNow(w.acme, &pb.RunJobNowRequest{JobId: id})
 		_, selected := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{
@@ -276,7 +276,7 @@ func TestChangesOfThisReleaseNeedLevel6(t *testing.T) {
 		_, all := w.Scans().ChangeCellBulk(w.onCall(),
 			&pb.ChangeCellBulkRequest{Id: "all", Spec: &pb.BulkSpec{Action: bulkCancel}})
 		for _, err := range []error{one, selected, all} {
-			refused(t, "at level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
+			wantRejection(t, "at level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 		}
 	})
 }
@@ -284,7 +284,7 @@ func TestChangesOfThisReleaseNeedLevel6(t *testing.T) {
 // A job that replaces another has that job's creation time, but is the lane's newest.
 func TestSearchPagesPastReplacingJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, scansTenants)
+		w := startCell(t, scansTenants)
 		debounced := &pb.JobSpec{
 			Operation: "op", Delay: durationpb.New(24 * time.Hour), UniqueKey: "u",
 			UniquePolicy: pb.UniquePolicy_UNIQUE_POLICY_REPLACE,
@@ -307,7 +307,7 @@ func TestSearchPagesPastReplacingJobs(t *testing.T) {
 
 func TestRunNowKeepsTheOrderOfASequence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, scansTenants)
+		w := startCell(t, scansTenants)
 		job := &pb.JobSpec{Operation: "op", Sequence: "s", Delay: durationpb.New(time.Hour)}
 		head, next := w.submit(w.acme, job), w.submit(w.acme, job)
 		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RUN_NOW}), 2)

@@ -32,11 +32,11 @@ func withLevel6(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
 func nowNanos() int64 { return time.Now().UnixNano() }
 
 // openLeaping opens a cell whose clock can leap, because idling through days is slow.
-func openLeaping(t *testing.T) (w *world, leapTo func(day, hour int)) {
+func openLeaping(t *testing.T) (w *testCell, leapTo func(day, hour int)) {
 	t.Helper()
 	var skew atomic.Int64
 	now := func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }
-	w = open(t, func(c *cellserver.Config) { c.Leader.Level, c.Wall = cell.Level6, now })
+	w = startCell(t, func(c *cellserver.Config) { c.Leader.Level, c.Wall = cell.Level6, now })
 	return w, func(day, hour int) {
 		for end := time.Date(2000, 1, day, hour, 0, 0, 0, time.UTC); now().Before(end); {
 			skew.Add(int64(min(time.Hour, end.Sub(now()))))
@@ -73,7 +73,7 @@ func onPlan(t *testing.T, tenant cell.TenantID, all ...*schedulespec.Definition)
 }
 
 // wantFired checks the fire times of all of acme's jobs, given as the day and the time in UTC.
-func (w *world) wantFired(want ...string) {
+func (w *testCell) wantFired(want ...string) {
 	w.t.Helper()
 	resp, err := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{PageSize: 500})
 	var got []string
@@ -152,7 +152,7 @@ func TestPlanScheduleUsesTheTenantsZone(t *testing.T) {
 
 func TestPlanScheduleIsNotTheTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withLevel6)
+		w := startCell(t, withLevel6)
 		p := onPlan(t, "acme", definition("@hourly"))
 		p.Terms.Set(tenancy.TermSchedulesMax, 1)
 		w.promise(p)
@@ -162,9 +162,9 @@ func TestPlanScheduleIsNotTheTenants(t *testing.T) {
 		_, pause := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: id})
 		_, remove := w.Schedules().DeleteSchedule(w.acme, &pb.DeleteScheduleRequest{Id: id})
 		for _, err := range []error{update, pause, remove} {
-			refused(t, "a change", err, connect.CodeFailedPrecondition, cellserver.ReasonWrongState, "")
+			wantRejection(t, "a change", err, connect.CodeFailedPrecondition, cellserver.ReasonWrongState, "")
 		}
-		refused(t, "its id", w.trySchedule(w.acme, "plan/t", cronSpec("@daily", 0)),
+		wantRejection(t, "its id", w.trySchedule(w.acme, "plan/t", cronSpec("@daily", 0)),
 			connect.CodeInvalidArgument, "BAD_FIELD", "id")
 		w.newSchedule(w.acme, "s", cronSpec("@yearly", 0)) // neither the name nor the limit is taken
 		if _, err := w.Schedules().RunSchedule(w.acme, &pb.RunScheduleRequest{Id: id}); err != nil {
@@ -200,7 +200,7 @@ func TestPlanScheduleWaitsForAPausedOrFullTenant(t *testing.T) {
 
 func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withLevel6)
+		w := startCell(t, withLevel6)
 		p := onPlan(t, "acme", definition("*/2 * * * *"))
 		p.Pauses, _ = tenancy.NewPauses("", []tenancy.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
 		w.promise(p)
@@ -223,7 +223,7 @@ func TestPlanScheduleSurvivesAStalePolicy(t *testing.T) {
 		d.Spec.CatchUp, d.Spec.Job.Class = pb.CatchUp_CATCH_UP_ALL, batch
 		policy := onPlan(t, "acme", d)
 		policy.Epoch = 1
-		configure := func(w *world) {
+		configure := func(w *testCell) {
 			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 				t.Fatal(err)
 			}
@@ -280,7 +280,7 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 		for i, dropped := range []bool{true, false} {
 			leapTo(1+i, 9)
 			time.Sleep(time.Minute)
-			w.log.next(fate{dropped: dropped, err: errUnclear})
+			w.log.next(entryOutcome{dropped: dropped, err: errUnclear})
 			time.Sleep(time.Minute)
 			w.failover()
 			time.Sleep(4 * time.Minute)
@@ -313,7 +313,7 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 
 func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withLevel6)
+		w := startCell(t, withLevel6)
 		declare := func(operation string) (created, updated int32) {
 			var calls sync.WaitGroup
 			for range 32 {
@@ -360,9 +360,9 @@ func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 }
 
 func TestLocalIntervalNeedsLevel6(t *testing.T) {
-	w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
+	w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 	spec := cronSpec("@every 2d at 09:00", 0)
-	refused(t, "at level 5", w.trySchedule(w.acme, "s", spec), connect.CodeInvalidArgument, "BAD_FIELD",
+	wantRejection(t, "at level 5", w.trySchedule(w.acme, "s", spec), connect.CodeInvalidArgument, "BAD_FIELD",
 		"spec.cron")
 	w.RaiseLevel(cell.Level6)
 	w.newSchedule(w.acme, "s", spec)

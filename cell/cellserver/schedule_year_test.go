@@ -133,7 +133,7 @@ func (y *year) crash(i int) {
 	}
 	y.own[i] = newFakeLog(y.watch(s))
 	y.own[i].index = stateOf(s).Index()
-	y.cells[i] = &world{Node: s, t: y.t, log: y.own[i], acme: old.acme}
+	y.cells[i] = &testCell{Node: s, t: y.t, log: y.own[i], acme: old.acme}
 	if err := s.Lead(y.own[i]); err != nil {
 		y.t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func (y *year) settle() {
 			due = next != 0 && next <= now
 		}
 		w.log.mu.Lock()
-		w.log.entries, w.log.fates = nil, nil
+		w.log.entries, w.log.outcomes = nil, nil
 		w.log.mu.Unlock()
 	}
 }
@@ -172,12 +172,12 @@ func (y *year) step() {
 	switch y.random.IntN(16) {
 	case 0, 1:
 		fault = "crash"
-		w.log.next(fate{err: errUnclear})
+		w.log.next(entryOutcome{err: errUnclear})
 		y.leap(d)
 		y.crash(y.home[at(class)])
 	case 2, 3:
 		fault = "failover"
-		w.log.next(fate{dropped: y.random.IntN(2) == 0, err: errUnclear})
+		w.log.next(entryOutcome{dropped: y.random.IntN(2) == 0, err: errUnclear})
 		y.leap(d)
 		w.Follow()
 		if w.Lead(w.log) != nil {

@@ -34,19 +34,19 @@ func cronSpec(cron string, overlap pb.Overlap) *pb.ScheduleSpec {
 	return &pb.ScheduleSpec{Cron: cron, Overlap: overlap, Job: &pb.JobSpec{Operation: "op"}}
 }
 
-func (w *world) trySchedule(who context.Context, id string, spec *pb.ScheduleSpec) error {
+func (w *testCell) trySchedule(who context.Context, id string, spec *pb.ScheduleSpec) error {
 	_, err := w.Schedules().CreateSchedule(who, &pb.CreateScheduleRequest{Id: id, Spec: spec})
 	return err
 }
 
-func (w *world) newSchedule(who context.Context, id string, spec *pb.ScheduleSpec) {
+func (w *testCell) newSchedule(who context.Context, id string, spec *pb.ScheduleSpec) {
 	w.t.Helper()
 	if err := w.trySchedule(who, id, spec); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) scheduleStatus(who context.Context, id string) *pb.ScheduleStatus {
+func (w *testCell) scheduleStatus(who context.Context, id string) *pb.ScheduleStatus {
 	w.t.Helper()
 	resp, err := w.Schedules().GetSchedule(who, &pb.GetScheduleRequest{Id: id})
 	if err != nil {
@@ -72,9 +72,9 @@ func TestScheduleNumbersAreTheAPIs(t *testing.T) {
 
 func TestScheduleSubmitsItsJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withSchedules)
+		w := startCell(t, withSchedules)
 		spec := cronSpec("@every 10s", pb.Overlap_OVERLAP_CANCEL)
-		spec.Job.Payload, spec.Job.Retention = document(`{"n":1}`), durationpb.New(2*time.Minute)
+		spec.Job.Payload, spec.Job.Retention = jsonPayload(`{"n":1}`), durationpb.New(2*time.Minute)
 		began := time.Now()
 		w.newSchedule(w.acme, "s", spec)
 		time.Sleep(21 * time.Second)
@@ -98,13 +98,13 @@ func TestScheduleSubmitsItsJob(t *testing.T) {
 			t.Error(status)
 		}
 		_, err := w.Schedules().GetSchedule(w.globex, &pb.GetScheduleRequest{Id: "s"})
-		refused(t, "another tenant's", err, connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, "another tenant's", err, connect.CodeNotFound, "NOT_FOUND", "")
 	})
 }
 
 func TestQueuedFireTimeFollowsItsJobAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withSchedules)
+		w := startCell(t, withSchedules)
 		w.newSchedule(w.acme, "s", cronSpec("@every 1m", pb.Overlap_OVERLAP_QUEUE))
 		time.Sleep(150 * time.Second)
 		before := w.scheduleStatus(w.acme, "s")
@@ -120,10 +120,10 @@ func TestQueuedFireTimeFollowsItsJobAtOnce(t *testing.T) {
 func TestSchedulePayloadIsEncrypted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := open(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level4 })
+		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level4 })
 		w.mustGiveKey(ring, "")
 		spec := cronSpec("@every 1m", 0)
-		spec.Job.Payload = document(`"` + secretText + `"`)
+		spec.Job.Payload = jsonPayload(`"` + secretText + `"`)
 		w.newSchedule(w.acme, "s", spec)
 		time.Sleep(61 * time.Second)
 		w.newSchedule(w.acme, "s", spec) // which is refused unless it reads back the same
@@ -135,7 +135,7 @@ func TestSchedulePayloadIsEncrypted(t *testing.T) {
 }
 
 func TestScheduleRefusals(t *testing.T) {
-	w := open(t, withSchedules)
+	w := startCell(t, withSchedules)
 	for field, change := range map[string]func(*pb.ScheduleSpec){
 		"cron":      func(s *pb.ScheduleSpec) { s.Cron = "0 0 30 2 *" },
 		"at":        func(s *pb.ScheduleSpec) { s.Cron, s.At = "", timestamppb.New(time.Unix(9, 0)) },
@@ -147,7 +147,7 @@ func TestScheduleRefusals(t *testing.T) {
 		"catch_up_window":     func(s *pb.ScheduleSpec) { s.CatchUpWindow = durationpb.New(time.Second) },
 		"job.operation":       func(s *pb.ScheduleSpec) { s.Job = nil },
 		"job.idempotency_key": func(s *pb.ScheduleSpec) { s.Job.IdempotencyKey = "k" },
-		"job.payload.json":    func(s *pb.ScheduleSpec) { s.Job.Payload = document("{") },
+		"job.payload.json":    func(s *pb.ScheduleSpec) { s.Job.Payload = jsonPayload("{") },
 		"job.batch_id":        func(s *pb.ScheduleSpec) { s.Job.BatchId = "b" },
 		"job.unique_key":      func(s *pb.ScheduleSpec) { s.Job.UniqueKey = "k" },
 		"job.after":           func(s *pb.ScheduleSpec) { s.Job.After = &pb.After{} },
@@ -158,28 +158,28 @@ func TestScheduleRefusals(t *testing.T) {
 	} {
 		spec := cronSpec("@yearly", 0)
 		change(spec)
-		refused(t, field, w.trySchedule(w.acme, "s", spec), connect.CodeInvalidArgument, "BAD_FIELD",
+		wantRejection(t, field, w.trySchedule(w.acme, "s", spec), connect.CodeInvalidArgument, "BAD_FIELD",
 			"spec."+field)
 	}
 	w.newSchedule(w.acme, "s", cronSpec("@yearly", 0))
 	w.newSchedule(w.acme, "s", cronSpec("@yearly", 0))
 	other := cronSpec("@yearly", 0)
 	other.Job.Class = batch
-	refused(t, "in the other lane", w.trySchedule(w.acme, "s", other), connect.CodeAlreadyExists,
+	wantRejection(t, "in the other lane", w.trySchedule(w.acme, "s", other), connect.CodeAlreadyExists,
 		"ALREADY_EXISTS", "")
 	_, err := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{Id: "s", Spec: other})
-	refused(t, "another class", err, connect.CodeInvalidArgument, "BAD_FIELD", "spec.job.class")
+	wantRejection(t, "another class", err, connect.CodeInvalidArgument, "BAD_FIELD", "spec.job.class")
 	_, err = w.Schedules().UpdateSchedule(w.acme,
 		&pb.UpdateScheduleRequest{Id: "s", Spec: cronSpec("@daily", 0), Generation: 7})
-	refused(t, "another generation", err, connect.CodeAborted, "CHANGED", "")
+	wantRejection(t, "another generation", err, connect.CodeAborted, "CHANGED", "")
 
-	old := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
-	refused(t, "below the level", old.trySchedule(old.acme, "s", other),
+	old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
+	wantRejection(t, "below the level", old.trySchedule(old.acme, "s", other),
 		connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 }
 
 func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
-	w := open(t, withSchedules)
+	w := startCell(t, withSchedules)
 	w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSchedulesMax: 5}))
 	var calls sync.WaitGroup
 	for i := range 64 {
@@ -210,7 +210,7 @@ func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 	if len(ids) != 5 || len(slices.Compact(slices.Clone(ids))) != 5 {
 		t.Fatalf("created %v, want 5 with different ids", ids)
 	}
-	refused(t, "one more", w.trySchedule(w.acme, "u", cronSpec("@yearly", 0)),
+	wantRejection(t, "one more", w.trySchedule(w.acme, "u", cronSpec("@yearly", 0)),
 		connect.CodeResourceExhausted, "SCHEDULES_MAX", "")
 	if _, err := w.Schedules().DeleteSchedule(w.acme, &pb.DeleteScheduleRequest{Id: ids[0]}); err != nil {
 		t.Fatal(err)
@@ -220,12 +220,12 @@ func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 
 func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withSchedules)
+		w := startCell(t, withSchedules)
 		w.newSchedule(w.acme, "s", cronSpec("@daily", pb.Overlap_OVERLAP_ALLOW))
 		run := &pb.RunScheduleRequest{Id: "s", RequestId: "r"}
-		w.log.next(fate{dropped: true, err: errUnclear})
+		w.log.next(entryOutcome{dropped: true, err: errUnclear})
 		_, lost := w.Schedules().RunSchedule(w.acme, run)
-		refused(t, "a lost answer", lost, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "a lost answer", lost, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 		for range 2 {
 			_, badRun := w.Schedules().RunSchedule(w.acme, run)
 			_, badBackfill := w.Schedules().BackfillSchedule(w.acme, &pb.BackfillScheduleRequest{
@@ -245,7 +245,7 @@ func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 
 func TestRefusedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withSchedules)
+		w := startCell(t, withSchedules)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		for i := range 2 * 4 * scheduleservice.FiringLanesMax {
@@ -271,7 +271,7 @@ func TestRefusedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 
 func TestSpreadAvoidsWhatTheCellHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, withSchedules)
+		w := startCell(t, withSchedules)
 		for i := range scheduleservice.LoadScanStep + 1 {
 			w.newSchedule(w.globex, fmt.Sprint("s", i), cronSpec("* * * * *", 0))
 		}
@@ -297,7 +297,7 @@ func TestSpreadAvoidsWhatTheCellHas(t *testing.T) {
 func TestSchedulesFollowAClockThatIsSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var skew atomic.Int64
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			withSchedules(c)
 			c.Wall = func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }
 		})

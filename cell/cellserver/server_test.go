@@ -26,40 +26,40 @@ import (
 )
 
 // mutations are the calls that change the state, each with its setup and a check of its effect.
-func mutations() map[string]func(w *world, l *fairleadv1.JobLease, id string) error {
-	return map[string]func(w *world, l *fairleadv1.JobLease, id string) error{
-		"submit": func(w *world, _ *fairleadv1.JobLease, _ string) error {
+func mutations() map[string]func(w *testCell, l *fairleadv1.JobLease, id string) error {
+	return map[string]func(w *testCell, l *fairleadv1.JobLease, id string) error{
+		"submit": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
 			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "new", IdempotencyKey: "k"}})
 			return err
 		},
-		"batch": func(w *world, _ *fairleadv1.JobLease, _ string) error {
+		"batch": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
 			_, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{{Operation: "new"}, {Operation: ""}}})
 			return err
 		},
-		"cancel": func(w *world, _ *fairleadv1.JobLease, id string) error {
+		"cancel": func(w *testCell, _ *fairleadv1.JobLease, id string) error {
 			_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
 			return err
 		},
-		"retry": func(w *world, _ *fairleadv1.JobLease, id string) error {
+		"retry": func(w *testCell, _ *fairleadv1.JobLease, id string) error {
 			_, err := w.Jobs().RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: id})
 			return err
 		},
-		"lease": func(w *world, _ *fairleadv1.JobLease, _ string) error {
+		"lease": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "t", Operations: []string{"op"}, Slots: 1})
 			return err
 		},
-		"report": func(w *world, l *fairleadv1.JobLease, _ string) error {
+		"report": func(w *testCell, l *fairleadv1.JobLease, _ string) error {
 			_, err := w.Workers().Report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)}})
 			return err
 		},
-		"configure": func(w *world, _ *fairleadv1.JobLease, _ string) error {
+		"configure": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
 			return w.asCall(w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "new", Weight: 1, Epoch: 1}}))
 		},
 	}
 }
 
 // asCall returns err as a call's.
-func (w *world) asCall(err error) error {
+func (w *testCell) asCall(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (w *world) asCall(err error) error {
 }
 
 // prepare leaves a lease of the session s, a cancelled job, and a ready one, and returns the lease and the job that the mutation is about.
-func (w *world) prepare(name string) (*fairleadv1.JobLease, string) {
+func (w *testCell) prepare(name string) (*fairleadv1.JobLease, string) {
 	w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 	l := w.leaseOne(w.worker, "s", "op")
 	id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
@@ -83,16 +83,16 @@ func (w *world) prepare(name string) (*fairleadv1.JobLease, string) {
 func TestNothingLeavesBeforeTheLog(t *testing.T) {
 	for name, call := range mutations() {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, nil)
+			w := startCell(t, nil)
 			l, id := w.prepare(name)
 			before := w.hash()
 			release := w.log.hold()
 			defer release()
-			done := later(func() error { return call(w, l, id) })
+			done := inBackground(func() error { return call(w, l, id) })
 			synctest.Wait()
 			time.Sleep(time.Second)
 			synctest.Wait()
-			idle(t, name, done)
+			wantBlocked(t, name, done)
 			if w.hash() != before {
 				t.Errorf("%s: the state changed before the log had it", name)
 			}
@@ -107,7 +107,7 @@ func TestNothingLeavesBeforeTheLog(t *testing.T) {
 	}
 }
 
-func (w *world) hash() [32]byte {
+func (w *testCell) hash() [32]byte {
 	return replica.Query(w.Replica, func(v replica.View) [32]byte {
 		return v.State.Hash()
 	})
@@ -116,10 +116,10 @@ func (w *world) hash() [32]byte {
 // Calls that arrive while an entry is in flight share the next one.
 func TestGroupCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		release := w.log.hold()
 		before := len(w.log.proposed())
-		first := later(func() error {
+		first := inBackground(func() error {
 			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 			return err
 		})
@@ -163,8 +163,8 @@ func TestGroupCommit(t *testing.T) {
 // A submission and its grant to a waiting worker share an entry.
 func TestGrantSharesTheEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
-		done := later(func() error {
+		w := startCell(t, nil)
+		done := inBackground(func() error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1})
 			return err
 		})
@@ -181,20 +181,20 @@ func TestGrantSharesTheEntry(t *testing.T) {
 // keeps serving.
 func TestLostEntry(t *testing.T) {
 	for kind, c := range map[string]struct {
-		is     fate
+		is     entryOutcome
 		reason string
 	}{
-		"not applied":         {fate{dropped: true, err: errDropped}, "NOT_APPLIED"},
-		"unknown, not there":  {fate{dropped: true, err: errUnclear}, "OUTCOME_UNKNOWN"},
-		"not applied, folded": {fate{dropped: true, err: fmt.Errorf("the log: %w", errDropped)}, "NOT_APPLIED"},
+		"not applied":         {entryOutcome{dropped: true, err: errDropped}, "NOT_APPLIED"},
+		"unknown, not there":  {entryOutcome{dropped: true, err: errUnclear}, "OUTCOME_UNKNOWN"},
+		"not applied, folded": {entryOutcome{dropped: true, err: fmt.Errorf("the log: %w", errDropped)}, "NOT_APPLIED"},
 	} {
 		for name, call := range mutations() {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, nil)
+				w := startCell(t, nil)
 				l, id := w.prepare(name)
 				before := w.hash()
 				w.log.next(c.is)
-				r := refused(t, kind+" "+name, call(w, l, id), connect.CodeUnavailable, c.reason, "")
+				r := wantRejection(t, kind+" "+name, call(w, l, id), connect.CodeUnavailable, c.reason, "")
 				if r.GetRetryAfter().AsDuration() <= 0 || strings.Contains(r.GetMessage(), "nobody knows") {
 					t.Errorf("%s %s: %v", kind, name, r)
 				}
@@ -218,7 +218,7 @@ func TestLostEntry(t *testing.T) {
 }
 
 // sound checks the invariants of state and leader.
-func (w *world) sound() {
+func (w *testCell) sound() {
 	w.t.Helper()
 	w.Update(func(v replica.View) {
 		if err := errors.Join(v.State.Check(), v.Leader.Check()); err != nil {
@@ -230,8 +230,8 @@ func (w *world) sound() {
 // An entry that was applied although its proposer is told nothing of it: who asked again with the key gets the same job.
 func TestAppliedAndUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
-		w.log.next(fate{err: errUnclear})
+		w := startCell(t, nil)
+		w.log.next(entryOutcome{err: errUnclear})
 		spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}
 		first := w.submit(w.acme, spec) // it was applied: this is the truth
 		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec})
@@ -246,25 +246,25 @@ func TestAppliedAndUnknown(t *testing.T) {
 // A lost entry ends open polls and everything that waits for the next entry too, with a word that makes them come again.
 func TestLostEntryEndsPolls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
-		poll := later(func() error {
+		w := startCell(t, nil)
+		poll := inBackground(func() error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
 			return err
 		})
 		synctest.Wait()
 		release := w.log.hold()
-		w.log.next(fate{dropped: true, err: errDropped})
+		w.log.next(entryOutcome{dropped: true, err: errDropped})
 		submit := func() error {
 			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 			return err
 		}
-		first := later(submit)
+		first := inBackground(submit)
 		synctest.Wait()
-		second := later(submit) // in the inbox: it never was in the entry
+		second := inBackground(submit) // in the inbox: it never was in the entry
 		synctest.Wait()
 		release()
-		refused(t, "the entry's", <-first, connect.CodeUnavailable, "NOT_APPLIED", "")
-		refused(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the entry's", <-first, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		if err := <-second; err != nil {
 			t.Errorf("a call that came after: %v", err)
 		}
@@ -276,7 +276,7 @@ func TestLostEntryEndsPolls(t *testing.T) {
 // other calls, and the leader is rebuilt.
 func TestStateThatRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		parsed, err := cell.ParseJobID("id", id)
 		if err != nil {
@@ -289,7 +289,7 @@ func TestStateThatRefuses(t *testing.T) {
 				Time: cell.InstantOf(time.Now()), Facts: []engine.Fact{&engine.CancelFact{Tenant: "acme", ID: parsed}},
 			})
 		})
-		other := later(func() error {
+		other := inBackground(func() error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "t", Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
 			return err
 		})
@@ -297,7 +297,7 @@ func TestStateThatRefuses(t *testing.T) {
 		if got := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1}); len(got) != 0 {
 			t.Errorf("leased %v", got)
 		}
-		refused(t, "another worker's poll", <-other, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "another worker's poll", <-other, connect.CodeUnavailable, "NOT_APPLIED", "")
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		w.leaseOne(w.worker, "s", "op")
 		w.sound()
@@ -307,13 +307,13 @@ func TestStateThatRefuses(t *testing.T) {
 // Close waits for the entry in flight, answers polls and waits, and refuses the rest; it may be called again.
 func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "waits"})
-		poll := later(func() error {
+		poll := inBackground(func() error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
 			return err
 		})
-		wait := later(func() error {
+		wait := inBackground(func() error {
 			_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
 			return err
 		})
@@ -323,31 +323,31 @@ func TestClose(t *testing.T) {
 			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 			return err
 		}
-		inFlight := later(submit)
+		inFlight := inBackground(submit)
 		synctest.Wait()
-		inbox := later(submit)
+		inbox := inBackground(submit)
 		synctest.Wait()
-		closed := later(func() error { w.Close(); return nil })
+		closed := inBackground(func() error { w.Close(); return nil })
 		synctest.Wait()
-		idle(t, "Close, with an entry in flight", closed)
-		idle(t, "what is in flight", inFlight)
+		wantBlocked(t, "Close, with an entry in flight", closed)
+		wantBlocked(t, "what is in flight", inFlight)
 		release()
 		if err := errors.Join(<-closed, <-inFlight); err != nil {
 			t.Error(err)
 		}
-		refused(t, "what was not in flight", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
-		refused(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
-		refused(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "what was not in flight", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
 		began := time.Now()
-		refused(t, "a submission afterwards", submit(), connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a submission afterwards", submit(), connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
-		refused(t, "a wait afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a wait afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id})
-		refused(t, "a look afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "") // what is here may be old
+		wantRejection(t, "a look afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "") // what is here may be old
 		_, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
-		refused(t, "explain afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "explain afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
-		refused(t, "status afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "status afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		if w.Leading() || time.Since(began) != 0 {
 			t.Errorf("leading %v, after %v", w.Leading(), time.Since(began))
 		}
@@ -357,26 +357,26 @@ func TestClose(t *testing.T) {
 
 // A cell that closes while an entry's outcome is unknown does not report "not applied".
 func TestCloseOverALostEntry(t *testing.T) {
-	for reason, is := range map[string]fate{
+	for reason, is := range map[string]entryOutcome{
 		"OUTCOME_UNKNOWN": {dropped: true, err: errUnclear}, "NOT_APPLIED": {dropped: true, err: errDropped},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, nil)
+			w := startCell(t, nil)
 			release := w.log.hold()
 			w.log.next(is)
 			submit := func() error {
 				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 				return err
 			}
-			inFlight := later(submit)
+			inFlight := inBackground(submit)
 			synctest.Wait()
-			inbox := later(submit)
+			inbox := inBackground(submit)
 			synctest.Wait()
-			closed := later(func() error { w.Close(); return nil })
+			closed := inBackground(func() error { w.Close(); return nil })
 			synctest.Wait()
 			release()
-			refused(t, "in flight", <-inFlight, connect.CodeUnavailable, reason, "")
-			refused(t, "in the inbox", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
+			wantRejection(t, "in flight", <-inFlight, connect.CodeUnavailable, reason, "")
+			wantRejection(t, "in the inbox", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
 			if err := <-closed; err != nil {
 				t.Error(err)
 			}
@@ -393,7 +393,7 @@ func TestBeforeLead(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = s.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
-	refused(t, "status", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+	wantRejection(t, "status", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 	if s.Leading() {
 		t.Error("it leads")
 	}
@@ -418,12 +418,12 @@ func TestBeforeLead(t *testing.T) {
 // it keeps serving.
 func TestSnapshotWhileServing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		const n = 600 // several pieces
 		var ids []string
 		for i := range n {
 			ids = append(ids, w.submit(w.acme, &fairleadv1.JobSpec{
-				Operation: "op", IdempotencyKey: fmt.Sprint("k", i), Payload: document(`"` + strings.Repeat("x", 900) + `"`),
+				Operation: "op", IdempotencyKey: fmt.Sprint("k", i), Payload: jsonPayload(`"` + strings.Repeat("x", 900) + `"`),
 			}))
 		}
 		l := w.leaseOne(w.worker, "s", "op")
@@ -473,7 +473,7 @@ func TestSnapshotWhileServing(t *testing.T) {
 }
 
 // restored is another cell of the same configuration on a snapshot.
-func (w *world) restored(snapshot *bytes.Reader) *world {
+func (w *testCell) restored(snapshot *bytes.Reader) *testCell {
 	w.t.Helper()
 	s, err := cellnode.New(w.config())
 	if err != nil {
@@ -482,7 +482,7 @@ func (w *world) restored(snapshot *bytes.Reader) *world {
 	if err := s.Restore(snapshot); err != nil {
 		w.t.Fatal(err)
 	}
-	again := &world{Node: s, t: w.t, log: newFakeLog(s.Apply), acme: w.acme, globex: w.globex, worker: w.worker}
+	again := &testCell{Node: s, t: w.t, log: newFakeLog(s.Apply), acme: w.acme, globex: w.globex, worker: w.worker}
 	again.log.index = 1_000_000 // past whatever the snapshot holds
 	if err := s.Lead(again.log); err != nil {
 		w.t.Fatal(err)
@@ -501,7 +501,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 // A snapshot whose writer fails says so, one that is given up makes room for the next, and damage is refused.
 func TestSnapshotFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		full := errors.New("no room")
 		for range 2 {
@@ -542,7 +542,7 @@ func TestSnapshotFailures(t *testing.T) {
 // Bytes that this version does not understand stop the process: going on would be another history.
 func TestApplyGarbage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		defer func() {
 			if p := recover(); p == nil || !strings.Contains(fmt.Sprint(p), "entry 99") {
 				t.Errorf("it went on: %v", p)
@@ -558,7 +558,7 @@ func TestDiskNearlyFull(t *testing.T) {
 		var free, missing atomic.Int64
 		var fail atomic.Bool
 		free.Store(1 << 40)
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			c.Disk = func() (replica.Disk, error) {
 				if fail.Load() {
 					return replica.Disk{}, errors.New("no such file system")
@@ -582,7 +582,7 @@ func TestDiskNearlyFull(t *testing.T) {
 		_, single := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 		_, batch := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{{Operation: "op"}}})
 		for name, err := range map[string]error{"submit": single, "batch": batch} {
-			r := refused(t, name, err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
+			r := wantRejection(t, name, err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 			if r.GetLimit() != "disk_free_bytes_min" || r.GetScope() != "cell" || r.GetBound() != replica.DiskFreeMinDefault || r.GetValue() != replica.DiskFreeMinDefault-1 ||
 				r.GetRetryAfter().AsDuration() <= 0 {
 				t.Errorf("%s: %v", name, r)
@@ -592,7 +592,7 @@ func TestDiskNearlyFull(t *testing.T) {
 			t.Errorf("cancel: %v", err)
 		}
 		_, err := w.Jobs().RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: cancelled})
-		refused(t, "retry", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
+		wantRejection(t, "retry", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 		resp := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", MaxJobs: 1, Outcomes: []*fairleadv1.Outcome{success(l)}})
 		if resp.GetResults()[0].GetRejection() != nil || len(resp.GetLeases()) != 1 || resp.GetLeases()[0].GetJobId() != ready {
 			t.Errorf("report: %v", resp)
@@ -614,7 +614,7 @@ func TestDiskNearlyFull(t *testing.T) {
 				free.Add(-payload)
 				continue
 			}
-			refused(t, "flood", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
+			wantRejection(t, "flood", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 			break
 		}
 		free.Store(replica.DiskFreeMinDefault)
@@ -624,7 +624,7 @@ func TestDiskNearlyFull(t *testing.T) {
 		missing.Store(3) // the log could not set aside what it needs
 		look()
 		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		r := refused(t, "submit", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
+		r := wantRejection(t, "submit", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 		status, err := w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
 		if d := status.GetDisk(); err != nil || !d.GetFull() || d.GetFreeBytes() != replica.DiskFreeMinDefault || d.GetFreeBytesMin() != r.GetBound() || d.GetReservedBytes() != 7 {
 			t.Errorf("the status says %v, %v", status.GetDisk(), err)
@@ -635,7 +635,7 @@ func TestDiskNearlyFull(t *testing.T) {
 // A backlog at its bound is the lane's or the cell's limit, by its name, with when to try again.
 func TestBacklogLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Weight: 1000, BacklogJobsMax: 2, Epoch: 1}}); err != nil {
 			t.Fatal(err)
 		}
@@ -655,13 +655,13 @@ func TestBacklogLimit(t *testing.T) {
 // An abandoned call still takes effect once, although its caller does not learn the outcome.
 func TestCallerGoneOutcomeUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		release := w.log.hold()
 		ctx, cancel := context.WithTimeout(w.acme, time.Second)
 		defer cancel()
 		spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}
 		_, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: spec})
-		refused(t, "the caller's deadline", err, connect.CodeDeadlineExceeded, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "the caller's deadline", err, connect.CodeDeadlineExceeded, "OUTCOME_UNKNOWN", "")
 		release()
 		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec})
 		if err != nil || !again.GetDuplicate() {

@@ -23,7 +23,7 @@ func overflowing(tenant cell.TenantID) tenancy.TenantPolicy {
 
 func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.promise(overflowing("acme"))
 		w.pile(w.acme, 1)
 		excess := &pb.JobSpec{Operation: "op", IdempotencyKey: "k", Priority: 1000}
@@ -68,7 +68,7 @@ func TestSidelineIsBounded(t *testing.T) {
 		"half of backlog": func(p *tenancy.TenantPolicy) { p.BacklogJobsMax = 20 },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w, p := open(t, nil), overflowing("acme")
+			w, p := startCell(t, nil), overflowing("acme")
 			bound(&p)
 			w.promise(p)
 			jobs := slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 30)
@@ -77,7 +77,7 @@ func TestSidelineIsBounded(t *testing.T) {
 				t.Errorf("%s: %d are sidelined, %v", name, got, err)
 			}
 			_, err = w.offer(w.acme, jobs[0])
-			refused(t, name, err, connect.CodeResourceExhausted, "SIDELINE_JOBS_MAX", "")
+			wantRejection(t, name, err, connect.CodeResourceExhausted, "SIDELINE_JOBS_MAX", "")
 			time.Sleep(time.Second)
 			w.pile(w.acme, 1)
 		})
@@ -86,7 +86,7 @@ func TestSidelineIsBounded(t *testing.T) {
 
 func TestSidelinedJobsLeaveHalfOfTheRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 1000 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 1000 })
 		flood := &pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 500)}
 		w.promise(overflowing("acme"))
 		w.promise(overflowing("globex"))
@@ -100,7 +100,7 @@ func TestSidelinedJobsLeaveHalfOfTheRoom(t *testing.T) {
 
 func TestUsageKnowsOfAFullShareOfTheRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 500 })
+		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 500 })
 		jobs := slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 500)
 		_, err := w.Jobs().SubmitBatch(w.acme, &pb.SubmitBatchRequest{Jobs: jobs})
 		u := w.usageOfAcme()

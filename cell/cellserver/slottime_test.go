@@ -11,7 +11,7 @@ import (
 // Charges arrive in lumps, so they cannot tell placement how many slots a tenant holds.
 func TestOneHeldSlotIsMeasuredAsOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		slotTime := func() time.Duration {
 			resp, err := w.Tenancy().MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{})
 			if err != nil {

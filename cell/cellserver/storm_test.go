@@ -13,7 +13,7 @@ import (
 // job, gets one from the entry in flight, or would be accepted now.
 func TestRefusesKeyOnlyWhereTheLeaderWould(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		terms := map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}
 		w.promise(policyWith("acme", terms))
 		want := func(refused bool, key, when string) {

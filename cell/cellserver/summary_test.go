@@ -19,7 +19,7 @@ import (
 
 // wantProblem returns the cell's only problem of a kind, whose text must contain want. If want is
 // empty, there must be none.
-func (w *world) wantProblem(kind pb.ProblemKind, want string) *pb.Problem {
+func (w *testCell) wantProblem(kind pb.ProblemKind, want string) *pb.Problem {
 	w.t.Helper()
 	var found []*pb.Problem
 	for _, p := range w.StatusService.Report(w.t.Context()).Health.GetProblems() {
@@ -36,7 +36,7 @@ func (w *world) wantProblem(kind pb.ProblemKind, want string) *pb.Problem {
 	return found[0]
 }
 
-func (w *world) ownHealth(who context.Context) *pb.Health {
+func (w *testCell) ownHealth(who context.Context) *pb.Health {
 	w.t.Helper()
 	resp, err := w.Measures().GetTenantHealth(who, &pb.GetTenantHealthRequest{})
 	if err != nil {
@@ -46,7 +46,7 @@ func (w *world) ownHealth(who context.Context) *pb.Health {
 }
 
 // finishJobs submits and runs jobs of op, which fail with the message unless it is empty.
-func (w *world) finishJobs(who context.Context, n int, message string) (last string) {
+func (w *testCell) finishJobs(who context.Context, n int, message string) (last string) {
 	w.t.Helper()
 	for range n {
 		last = w.submit(who, &pb.JobSpec{Operation: "op", Retry: &pb.RetryPolicy{AttemptsMax: 1}})
@@ -62,7 +62,7 @@ func (w *world) finishJobs(who context.Context, n int, message string) (last str
 
 func TestFailingJobsAreReportedUntilTheyRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		last := w.finishJobs(w.acme, 50, "Traceback (most recent call last):\n  File x\nKeyError: 'to'")
 		w.failover()
 		p := w.wantProblem(problem.FailingJobs, "for acme: 50 of 50 attempts failed.|KeyError: 'to'")
@@ -96,7 +96,7 @@ func TestFailingJobsAreReportedUntilTheyRecover(t *testing.T) {
 
 func TestOneFailingTenantShowsBesideHealthyOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.finishJobs(w.globex, 60, "")
 		w.finishJobs(w.acme, 2, "no")
 		w.wantProblem(problem.FailingJobs, "")
@@ -109,7 +109,7 @@ func TestOneFailingTenantShowsBesideHealthyOnes(t *testing.T) {
 
 func TestALongBackoffHidesNoFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		failure := &pb.Failure{Error: "no", RetryAfter: durationpb.New(time.Hour)}
 		w.report(w.worker, &pb.ReportRequest{
@@ -126,7 +126,7 @@ func TestALongBackoffHidesNoFailure(t *testing.T) {
 
 func TestJobsWithoutAWorkerAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
 		w.wantProblem(problem.NoWorker, "")
@@ -141,23 +141,23 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 	const allow, skip, queue = pb.Overlap_OVERLAP_ALLOW, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE
 	for name, c := range map[string]struct {
 		overlap pb.Overlap
-		stop    func(*world)
+		stop    func(*testCell)
 		want    string
 	}{
-		"quota": {allow, func(w *world) {
+		"quota": {allow, func(w *testCell) {
 			w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		}, "quota"},
-		"deleted budget": {allow, func(w *world) {
+		"deleted budget": {allow, func(w *testCell) {
 			if _, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{Version: 2}); err != nil {
 				w.t.Fatal(err)
 			}
 		}, "does not exist"},
-		"skipping": {skip, func(*world) {}, "has not finished"},
-		"queueing": {queue, func(*world) {}, "waits for its unfinished job"},
+		"skipping": {skip, func(*testCell) {}, "has not finished"},
+		"queueing": {queue, func(*testCell) {}, "waits for its unfinished job"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			t.Log(name)
-			w := open(t, atLevel6)
+			w := startCell(t, atLevel6)
 			w.shareReserved()
 			w.newSchedule(w.acme, "sync", &pb.ScheduleSpec{
 				Cron: "@every 1m", Overlap: c.overlap, Job: naming("db", 1),
@@ -185,7 +185,7 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 
 func TestFailingWebhooksAndOpenBatchesAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, newFakeReceivers(t).configureLevel6)
+		w := startCell(t, newFakeReceivers(t).configureLevel6)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Callback: callbackTo("down")})
 		w.runOne("op", true)
 		for i := range 300 { // more than one step of a survey
@@ -205,7 +205,7 @@ func TestFailingWebhooksAndOpenBatchesAreReported(t *testing.T) {
 
 func TestAnOperatorsPauseIsNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.newSchedule(w.acme, "sync", &pb.ScheduleSpec{
 			Cron: "@every 1m", Job: &pb.JobSpec{Operation: "op"},
 		})
@@ -217,7 +217,7 @@ func TestAnOperatorsPauseIsNotAStall(t *testing.T) {
 
 func TestCancelledWebhooksAreNotSaidToRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, newFakeReceivers(t).configureLevel6)
+		w := startCell(t, newFakeReceivers(t).configureLevel6)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Callback: callbackTo("down")})
 		w.runOne("op", true)
 		<-time.After(5 * time.Minute)
@@ -231,7 +231,7 @@ func TestCancelledWebhooksAreNotSaidToRetry(t *testing.T) {
 
 func TestErrorRowsAddUpToAllFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		for i := range 15 {
 			w.finishJobs(w.acme, 2, strings.Repeat("no ", i+1))
 		}
@@ -247,7 +247,7 @@ func TestErrorRowsAddUpToAllFailures(t *testing.T) {
 
 func TestRejectionsAndPlansAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.finishJobs(w.acme, 2, "")
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=1,per=month"})
 		w.finishJobs(w.acme, 1, "")
@@ -271,7 +271,7 @@ func TestRejectionsAndPlansAreCounted(t *testing.T) {
 
 func TestAnExhaustedBudgetIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		w.shareReserved()
 		w.submit(w.globex, naming("db", 10))
 		w.submit(w.globex, naming("db", 10))

@@ -11,7 +11,7 @@ import (
 
 func TestTenantsAreListedWithTheirLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, atLevel6)
+		w := startCell(t, atLevel6)
 		last := w.smallTenants(150)[149] // beyond the first step of a scan
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=10,per=month"})
 		w.finishJobs(w.acme, 3, "")

@@ -18,7 +18,7 @@ import (
 // Control says terms by their names; the cell keeps every one, and refuses one that it would have to drop.
 func TestTermsReachTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		var want tenancy.Terms
 		for _, info := range tenancy.AllTerms() {
 			want.Set(info.Term, info.Max)
@@ -46,7 +46,7 @@ func TestTermsReachTheState(t *testing.T) {
 // A tenant's own bounds on payloads and results stand in place of the cell's, above and below it, from the moment they are set, and after another replica led.
 func TestPayloadTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(c *cellserver.Config) { c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 100, 100 })
+		w := startCell(t, func(c *cellserver.Config) { c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 100, 100 })
 		epoch := cell.Epoch(1)
 		set := func(payload, result int64) {
 			t.Helper()
@@ -62,10 +62,10 @@ func TestPayloadTerms(t *testing.T) {
 		bounded := func(what string, payload, result int) {
 			t.Helper()
 			spec := func(n int) *fairleadv1.SubmitRequest {
-				return &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", Payload: document(text(n))}}
+				return &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(text(n))}}
 			}
 			_, err := w.Jobs().Submit(w.acme, spec(payload+1))
-			refused(t, what+": a payload above", err, connect.CodeInvalidArgument, rejection.ReasonBadField, "job.payload")
+			wantRejection(t, what+": a payload above", err, connect.CodeInvalidArgument, rejection.ReasonBadField, "job.payload")
 			if _, err := w.Jobs().Submit(w.acme, spec(payload)); err != nil {
 				t.Errorf("%s: a payload at the bound: %v", what, err)
 			}
@@ -99,7 +99,7 @@ func TestLargestJobsMove(t *testing.T) {
 		w, text := p.owner(batch), `"`+strings.Repeat("x", 1<<20-2)+`"`
 		var specs []*fairleadv1.JobSpec
 		for range 3 {
-			specs = append(specs, &fairleadv1.JobSpec{Operation: "op", Class: batch, Payload: document(text)})
+			specs = append(specs, &fairleadv1.JobSpec{Operation: "op", Class: batch, Payload: jsonPayload(text)})
 		}
 		resp, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: specs})
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 func TestTimerTurnsComeWithLevel4(t *testing.T) {
 	for level, want := range map[int]bool{cell.Level3: false, cell.Level4: true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, func(c *cellserver.Config) { c.Leader.Level = level })
+			w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = level })
 			synctest.Wait()
 			w.View(func(v replica.View) {
 				if got := v.State.Limits().TimerTurns; got != want {

@@ -13,14 +13,14 @@ import (
 func TestReadsOmitTrimmedEncryptedResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := open(t, func(c *cellserver.Config) {
+		w := startCell(t, func(c *cellserver.Config) {
 			c.MasterKeys, c.Leader.Limits.FinishedBytesMax = ring, 150_000
 		})
 		w.mustGiveKey(ring, "")
 		result := `"` + strings.Repeat("x", 60_000) + `"`
 		var ids []string
 		for range 4 {
-			ids = append(ids, w.submit(w.acme, &pb.JobSpec{Operation: "op", Payload: document("1")}))
+			ids = append(ids, w.submit(w.acme, &pb.JobSpec{Operation: "op", Payload: jsonPayload("1")}))
 			outcome := succeeded(w.leaseOne(w.worker, "s", "op"), result)
 			w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{outcome}})
 		}

@@ -23,14 +23,14 @@ const floods, floodJobs = 64, 3
 
 // floodWith submits jobs of cost 1 and of 10 bytes from many callers at once, each with a key, and
 // returns how many were accepted. The clock of a synctest bubble stands still meanwhile.
-func (w *world) floodWith(name string, class pb.Class) int64 {
+func (w *testCell) floodWith(name string, class pb.Class) int64 {
 	var accepted atomic.Int64
 	var callers sync.WaitGroup
 	for caller := range floods {
 		callers.Go(func() {
 			for i := range floodJobs {
 				_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{
-					Operation: "op", Class: class, Cost: cell.Unit, Payload: document(`"12345678"`),
+					Operation: "op", Class: class, Cost: cell.Unit, Payload: jsonPayload(`"12345678"`),
 					IdempotencyKey: fmt.Sprintf("%s-%02d-%d", name, caller, i),
 				}})
 				switch code := connect.CodeOf(err); {
@@ -46,14 +46,14 @@ func (w *world) floodWith(name string, class pb.Class) int64 {
 	return accepted.Load()
 }
 
-func (w *world) wantFlood(name string, class pb.Class, want int64) {
+func (w *testCell) wantFlood(name string, class pb.Class, want int64) {
 	w.t.Helper()
 	if got := w.floodWith(name, class); got != want {
 		w.t.Errorf("flood %s: %d jobs were accepted, want %d", name, got, want)
 	}
 }
 
-func (w *world) usageOfAcme() *pb.GetUsageResponse {
+func (w *testCell) usageOfAcme() *pb.GetUsageResponse {
 	w.t.Helper()
 	u, err := w.Usage().GetUsage(w.acme, &pb.GetUsageRequest{})
 	if err != nil {
@@ -62,7 +62,7 @@ func (w *world) usageOfAcme() *pb.GetUsageResponse {
 	return u
 }
 
-func (w *world) wantHits(limit, action string, count int64) {
+func (w *testCell) wantHits(limit, action string, count int64) {
 	w.t.Helper()
 	h := w.usageOfAcme().GetHits()
 	if len(h) != 1 || h[0].GetLimit() != limit || h[0].GetAction() != action ||
@@ -103,7 +103,7 @@ func TestFloodsGetExactlyTheBound(t *testing.T) {
 		c.policy.Tenant = "acme"
 		t.Run(c.limit.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, nil)
+				w := startCell(t, nil)
 				w.promise(c.policy)
 				w.wantFlood("a", batch, c.bound)
 				w.wantHits(c.limit.String(), "refuse", all-c.bound)
@@ -115,7 +115,7 @@ func TestFloodsGetExactlyTheBound(t *testing.T) {
 				w.submit(w.globex, &pb.JobSpec{Operation: "op"})
 			})
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, nil)
+				w := startCell(t, nil)
 				c.policy.Terms.Set(tenancy.TermObserve, 1<<c.limit)
 				w.promise(c.policy)
 				w.wantFlood("a", batch, all)
@@ -132,7 +132,7 @@ func TestFloodsGetExactlyTheBound(t *testing.T) {
 
 func TestUsageCountsOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		p := tenancy.TenantPolicy{Tenant: "acme"}
 		p.Terms.Set(tenancy.TermOperationsMax, 1)
 		w.promise(p)
@@ -149,7 +149,7 @@ func TestUsageCountsOperations(t *testing.T) {
 
 func TestJobsThatAreRefusedSpendNoQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		p := tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=25,per=hour,zone=Asia/Kolkata"}
 		p.Terms.Set(tenancy.TermSubmitRate, 10)
 		w.promise(p)
@@ -169,7 +169,7 @@ func TestJobsThatAreRefusedSpendNoQuota(t *testing.T) {
 
 func TestQuotaCountsRealCost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "cost=10,per=day"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Cost: 1})
 		lease := w.leaseOne(w.worker, "s", "op")
@@ -182,7 +182,7 @@ func TestQuotaCountsRealCost(t *testing.T) {
 
 func TestQuotaSidelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline"})
 		w.wantFlood("a", batch, floods*floodJobs)
 		w.wantHits("quota", "sideline", floods*floodJobs-50)
@@ -193,7 +193,7 @@ func TestQuotaSidelines(t *testing.T) {
 }
 
 // restarted returns a cell that was made from a snapshot of this one.
-func (w *world) restarted() *world {
+func (w *testCell) restarted() *testCell {
 	w.t.Helper()
 	snapshot, err := w.Snapshot()
 	if err != nil {

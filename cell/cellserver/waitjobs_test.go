@@ -17,7 +17,7 @@ import (
 
 func TestWaitJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		var ids []string
 		for range 3*cellserver.WaitPiece + 1 {
 			ids = append(ids, w.submit(w.acme, &pb.JobSpec{Operation: "op"}))
@@ -56,7 +56,7 @@ func TestWaitJobs(t *testing.T) {
 
 func TestProgressIsTheLeaseHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		lease := w.leaseOne(w.worker, "holder", "op")
 		for _, c := range []struct {

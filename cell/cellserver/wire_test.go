@@ -27,7 +27,7 @@ import (
 // wire is a cell behind real connections, with the gateway's codecs. It takes the caller from a
 // header.
 type httpCell struct {
-	*world
+	*testCell
 	server *httptest.Server
 	open   atomic.Int64 // requests that a handler is at
 }
@@ -36,7 +36,7 @@ const callerHeader = "X-Test-Caller"
 
 func serve(t *testing.T) *httpCell {
 	t.Helper()
-	w := &httpCell{world: open(t, nil)}
+	w := &httpCell{testCell: startCell(t, nil)}
 	mux := http.NewServeMux()
 	mux.Handle(fairleadv1connect.NewJobServiceHandler(w.Jobs(), gateway.HandlerOptions()...))
 	mux.Handle(fairleadv1connect.NewWorkerServiceHandler(w.Workers(), gateway.HandlerOptions()...))
@@ -160,7 +160,7 @@ func TestPayloadExactness(t *testing.T) {
 	// Every protocol reads the same text, and sends it.
 	const doc = `{"n": 9007199254740993, "s":"\u00e9" }`
 	for name, opts := range protocols() {
-		sent, err := w.jobs("acme", opts...).Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", Payload: document(doc)}})
+		sent, err := w.jobs("acme", opts...).Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(doc)}})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -251,7 +251,7 @@ func TestPollWhoseConnectionIsCut(t *testing.T) {
 	w := serve(t)
 	for name, opts := range protocols() {
 		ctx, cut := context.WithCancel(t.Context())
-		done := later(func() error {
+		done := inBackground(func() error {
 			_, err := w.workers("worker", opts...).Lease(ctx, &fairleadv1.LeaseRequest{Session: "gone-" + name, Operations: []string{"op"}, Slots: 1})
 			return err
 		})

@@ -25,9 +25,9 @@ import (
 // A lease tells the worker all that it needs, and each outcome ends as the API says.
 func TestLeaseAndReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{
-			Operation: "op", Class: fairleadv1.Class_CLASS_BATCH, Payload: document("[1]"), Labels: map[string]string{"a": "b"}, Traceparent: "00-1",
+			Operation: "op", Class: fairleadv1.Class_CLASS_BATCH, Payload: jsonPayload("[1]"), Labels: map[string]string{"a": "b"}, Traceparent: "00-1",
 			ExecutionTimeout: durationpb.New(time.Minute),
 		})
 		time.Sleep(time.Second)
@@ -81,7 +81,7 @@ func TestOutcomes(t *testing.T) {
 		"failure, put off 1 y": {failure(&fairleadv1.Failure{RetryAfter: durationpb.New(365 * 24 * time.Hour)}), engine.Delayed, 1, "", 365 * 24 * time.Hour},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, nil)
+			w := startCell(t, nil)
 			id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 			l := w.leaseOne(w.worker, "s", "op")
 			resp := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{c.outcome(l)}})
@@ -115,7 +115,7 @@ func release(r *fairleadv1.Release) func(*fairleadv1.JobLease) *fairleadv1.Outco
 // An outcome that is at fault is refused alone, with its place in the report; the rest counts.
 func TestReportAnswersPerOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		const n = 9
 		var leases []*fairleadv1.JobLease
 		for range n {
@@ -182,7 +182,7 @@ func TestReportAnswersPerOutcome(t *testing.T) {
 // Whatever a worker asks beyond a bound is refused with the field and the bound, and nothing is leased.
 func TestWorkersBadInput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		bounded := as(t.Context(), platformWorker("op"))
 		for name, c := range map[string]struct {
@@ -215,7 +215,7 @@ func TestWorkersBadInput(t *testing.T) {
 			req := &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(0)}
 			c.change(req)
 			_, err := w.Workers().Lease(c.ctx, req)
-			if r := refused(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
+			if r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
 				t.Errorf("%s: %v does not say %q", name, r, c.word)
 			}
 		}
@@ -231,7 +231,7 @@ func TestWorkersBadInput(t *testing.T) {
 			"extension id": {&fairleadv1.ReportRequest{Extensions: []*fairleadv1.Extension{{JobId: "x", Token: "1.1.1"}}}, "extensions[0].job_id", "job_"},
 		} {
 			_, err := w.Workers().Report(w.worker, c.req)
-			if r := refused(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
+			if r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
 				t.Errorf("%s: %v does not say %q", name, r, c.word)
 			}
 		}
@@ -242,7 +242,7 @@ func TestWorkersBadInput(t *testing.T) {
 // A poll without jobs is answered when its time is over: at once, when it says, or by default; and as soon as there is one.
 func TestPollWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for wait, want := range map[*durationpb.Duration]time.Duration{nil: 20 * time.Second, durationpb.New(0): 0, durationpb.New(time.Minute): time.Minute} {
 			began := time.Now()
 			got := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Wait: wait})
@@ -251,13 +251,13 @@ func TestPollWaits(t *testing.T) {
 			}
 		}
 		var got []*fairleadv1.JobLease
-		done := later(func() error {
+		done := inBackground(func() error {
 			resp, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1})
 			got = resp.GetLeases()
 			return err
 		})
 		synctest.Wait()
-		idle(t, "a poll without jobs", done)
+		wantBlocked(t, "a poll without jobs", done)
 		began := time.Now()
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		if err := <-done; err != nil || len(got) != 1 || got[0].GetJobId() != id || time.Since(began) != 0 {
@@ -279,17 +279,17 @@ func TestPollWaits(t *testing.T) {
 // A session has one poll: a second ends the first, which says so.
 func TestPollReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		poll := func() error {
 			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(time.Minute)})
 			return err
 		}
-		first := later(poll)
+		first := inBackground(poll)
 		synctest.Wait()
-		second := later(poll)
+		second := inBackground(poll)
 		synctest.Wait()
-		refused(t, "the first poll", <-first, connect.CodeAborted, "POLL_REPLACED", "")
-		idle(t, "the second poll", second)
+		wantRejection(t, "the first poll", <-first, connect.CodeAborted, "POLL_REPLACED", "")
+		wantBlocked(t, "the second poll", second)
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		if err := <-second; err != nil {
 			t.Error(err)
@@ -302,9 +302,9 @@ func TestPollReplaced(t *testing.T) {
 func TestPollAbandoned(t *testing.T) {
 	for name, inFlight := range map[string]bool{"open": false, "granted": true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, nil)
+			w := startCell(t, nil)
 			ctx, leave := context.WithCancel(w.worker)
-			done := later(func() error {
+			done := inBackground(func() error {
 				_, err := w.Workers().Lease(ctx, &fairleadv1.LeaseRequest{Session: "gone", Operations: []string{"op"}, Slots: 3, Wait: durationpb.New(time.Minute)})
 				return err
 			})
@@ -312,7 +312,7 @@ func TestPollAbandoned(t *testing.T) {
 			var id string
 			if inFlight {
 				release := w.log.hold()
-				accepted := later(func() error {
+				accepted := inBackground(func() error {
 					resp, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 					id = resp.GetJobId()
 					return err
@@ -329,7 +329,7 @@ func TestPollAbandoned(t *testing.T) {
 				synctest.Wait()
 				id = w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 			}
-			refused(t, name, <-done, connect.CodeCanceled, "CALLER_GONE", "")
+			wantRejection(t, name, <-done, connect.CodeCanceled, "CALLER_GONE", "")
 			synctest.Wait()
 			began := time.Now()
 			l := w.leaseOne(w.worker, "next", "op")
@@ -346,7 +346,7 @@ func TestPollAbandoned(t *testing.T) {
 // A session that numbers its calls receives a lost response's leases again, and no lease twice.
 func TestRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for range 2 {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		}
@@ -373,7 +373,7 @@ func TestRedelivery(t *testing.T) {
 // stop.
 func TestExtensionsAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		kept := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		a := w.leaseOne(w.worker, "a", "op")
 		extension := &fairleadv1.ReportRequest{Session: "a", Extensions: []*fairleadv1.Extension{{JobId: a.GetJobId(), Token: a.GetToken()}}}
@@ -416,7 +416,7 @@ func TestLateOutcomes(t *testing.T) {
 	for _, level := range []int{cell.Level2, cell.Level3} {
 		for _, taken := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				w := open(t, func(cfg *cellserver.Config) { cfg.Leader.Level = level })
+				w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = level })
 				id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 				l := w.leaseOne(w.worker, "away", "op")
 				time.Sleep(time.Minute) // the worker goes on, and nobody hears of it
@@ -446,7 +446,7 @@ func TestLateOutcomes(t *testing.T) {
 // outcomes.
 func TestTenantsOwnWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		own := as(t.Context(), tenantWorker("acme"))
 		w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
 		if got := w.lease(own, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 9, Wait: durationpb.New(0)}); len(got) != 0 {
@@ -475,7 +475,7 @@ func TestTenantsOwnWorker(t *testing.T) {
 // A wait ends with the job, with its time-out, with its caller, and with the cell; each says which.
 func TestWaitJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		wait := func(ctx context.Context, timeout *durationpb.Duration) (*fairleadv1.WaitJobResponse, error) {
 			return w.Jobs().WaitJob(ctx, &fairleadv1.WaitJobRequest{JobId: id, Timeout: timeout})
@@ -489,13 +489,13 @@ func TestWaitJob(t *testing.T) {
 		}
 		for name, d := range map[string]*durationpb.Duration{"61 s": durationpb.New(61 * time.Second), "negative": durationpb.New(-1)} {
 			_, err := wait(w.acme, d)
-			refused(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", "timeout")
+			wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", "timeout")
 		}
 		ctx, leave := context.WithCancel(w.acme)
-		gone := later(func() error { _, err := wait(ctx, nil); return err })
+		gone := inBackground(func() error { _, err := wait(ctx, nil); return err })
 		late, cancel := context.WithTimeout(w.acme, time.Second)
 		defer cancel()
-		over := later(func() error { _, err := wait(late, nil); return err })
+		over := inBackground(func() error { _, err := wait(late, nil); return err })
 		const n = 5
 		answers := make(chan *fairleadv1.WaitJobResponse, n)
 		for range n {
@@ -509,7 +509,7 @@ func TestWaitJob(t *testing.T) {
 		}
 		synctest.Wait()
 		leave()
-		refused(t, "the caller is gone", <-gone, connect.CodeCanceled, "CALLER_GONE", "")
+		wantRejection(t, "the caller is gone", <-gone, connect.CodeCanceled, "CALLER_GONE", "")
 		if err := <-over; connect.CodeOf(err) != connect.CodeDeadlineExceeded {
 			t.Errorf("the caller's deadline: %v", err)
 		}
@@ -538,11 +538,11 @@ func TestWaitJob(t *testing.T) {
 // Who names the failed attempts that he knows of is told of the next one, and of those that he has missed.
 func TestWaitForFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Retry: &fairleadv1.RetryPolicy{AttemptsMax: 3, DelayMin: durationpb.New(time.Second)}})
 		wait := func(known *int32) func() (*fairleadv1.WaitJobResponse, error) {
 			var got *fairleadv1.WaitJobResponse
-			done := later(func() (err error) {
+			done := inBackground(func() (err error) {
 				got, err = w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id, FailedAttempts: known})
 				return err
 			})
@@ -577,34 +577,34 @@ func TestWaitForFailures(t *testing.T) {
 func TestWaitEndsWithEveryEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		spec *fairleadv1.JobSpec
-		end  func(w *world, id string)
+		end  func(w *testCell, id string)
 		want engine.JobState
 	}{
-		"cancelled": {&fairleadv1.JobSpec{Operation: "op"}, func(w *world, id string) {
+		"cancelled": {&fairleadv1.JobSpec{Operation: "op"}, func(w *testCell, id string) {
 			if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id}); err != nil {
 				w.t.Error(err)
 			}
 		}, engine.Cancelled},
-		"failed": {&fairleadv1.JobSpec{Operation: "op"}, func(w *world, _ string) {
+		"failed": {&fairleadv1.JobSpec{Operation: "op"}, func(w *testCell, _ string) {
 			l := w.leaseOne(w.worker, "s", "op")
 			w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{failed(l, &fairleadv1.Failure{Fatal: true})}})
 		}, engine.Failed},
 		"expired": {&fairleadv1.JobSpec{Operation: "op"}, nil, engine.Expired},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, nil)
+			w := startCell(t, nil)
 			spec := proto.CloneOf(c.spec)
 			if c.want == engine.Expired {
 				spec.Deadline = wire.Time(cell.InstantOf(time.Now().Add(10 * time.Second)))
 			}
 			id := w.submit(w.acme, spec)
 			var got *fairleadv1.WaitJobResponse
-			done := later(func() (err error) {
+			done := inBackground(func() (err error) {
 				got, err = w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
 				return err
 			})
 			synctest.Wait()
-			idle(t, name, done)
+			wantBlocked(t, name, done)
 			if c.end != nil {
 				c.end(w, id)
 			}
@@ -618,9 +618,9 @@ func TestWaitEndsWithEveryEnd(t *testing.T) {
 // Status shows the workers, the lanes that wait longest, and how far the log has come.
 func TestStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, nil)
+		w := startCell(t, nil)
 		for i := range 3 {
-			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document("1")})
+			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("1")})
 			if i == 0 {
 				w.leaseOne(w.worker, "s", "op")
 			}
@@ -653,7 +653,7 @@ func TestStatus(t *testing.T) {
 		}
 		for _, n := range []int32{-1, 501} {
 			_, err := w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{LanesMax: n})
-			refused(t, fmt.Sprint(n), err, connect.CodeInvalidArgument, "BAD_FIELD", "lanes_max")
+			wantRejection(t, fmt.Sprint(n), err, connect.CodeInvalidArgument, "BAD_FIELD", "lanes_max")
 		}
 	})
 }

@@ -11,7 +11,7 @@ import (
 
 func TestFullKeyTableLiftsNoLimit(t *testing.T) {
 	const extra = 50
-	w := meteredWorld(t, "1/m per key")
+	w := meteredSimulation(t, "1/m per key")
 	w.worker("one", 64, 0).start()
 	submit := func(keys int) (last *plan) {
 		jobs := providerCalls(keys, "a", nil)

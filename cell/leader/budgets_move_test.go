@@ -10,9 +10,9 @@ import (
 // Jobs that run in a lane that has left still hold their units in the target cell. A source that
 // restarts must not use those units before the control plane has divided the budget again.
 func TestRestartedSourceCountsUnitsOfMovedJobs(t *testing.T) {
-	w := budgetWorld(t, "2", 1)
+	w := budgetSimulation(t, "2", 1)
 	m := &shunt{
-		world: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch},
+		simulation: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch},
 		move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
 	}
 	w.worker("one", 8, 0).start()

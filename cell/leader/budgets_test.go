@@ -13,11 +13,11 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// budgetWorld has two tenants, and all of a budget on the operation that workers offer.
-func budgetWorld(t *testing.T, limit string, seed uint64) *world {
+// budgetSimulation has two tenants, and all of a budget on the operation that workers offer.
+func budgetSimulation(t *testing.T, limit string, seed uint64) *simulation {
 	cfg := testConfig()
 	cfg.Level = cell.Level4
-	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
 	w.unchecked = true // its checks at rest know no budgets
 	for _, id := range []cell.TenantID{"a", "b"} {
 		w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
@@ -26,7 +26,7 @@ func budgetWorld(t *testing.T, limit string, seed uint64) *world {
 	return w
 }
 
-func (w *world) share(version uint64, limit string) *Budgets {
+func (w *simulation) share(version uint64, limit string) *Budgets {
 	b, err := cell.NewBudget("sms", limit, map[string]int32{"op": 1}, nil)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -38,7 +38,7 @@ func (w *world) share(version uint64, limit string) *Budgets {
 	return x
 }
 
-func (w *world) backlog(n int, tenant cell.TenantID, run time.Duration) []*plan {
+func (w *simulation) backlog(n int, tenant cell.TenantID, run time.Duration) []*plan {
 	one := job{plan: plan{tenant: tenant, class: cell.ClassBatch, run: run}}
 	return w.submit(slices.Repeat([]job{one}, n)...)
 }
@@ -47,7 +47,7 @@ func (w *world) backlog(n int, tenant cell.TenantID, run time.Duration) []*plan 
 // than the budget, and workers that prefetch still get its jobs.
 func TestBudgetHoldsThroughLeaders(t *testing.T) {
 	for seed := range uint64(4) {
-		w := budgetWorld(t, []string{"100/s", "5"}[seed%2], seed)
+		w := budgetSimulation(t, []string{"100/s", "5"}[seed%2], seed)
 		var grants []cell.Instant
 		w.watch = func(e *engine.Entry) {
 			for _, f := range e.Facts {
@@ -83,7 +83,7 @@ func TestBudgetHoldsThroughLeaders(t *testing.T) {
 }
 
 func TestLateSharesAreIgnored(t *testing.T) {
-	w := budgetWorld(t, "1", 1)
+	w := budgetSimulation(t, "1", 1)
 	w.worker("one", 8, 0).start()
 	plans := w.backlog(9, "a", time.Hour)
 	w.share(3, "2")
@@ -101,7 +101,7 @@ func TestLateSharesAreIgnored(t *testing.T) {
 }
 
 func TestDoorRefusesWhatABudgetCannotGive(t *testing.T) {
-	w := budgetWorld(t, "5/s", 1)
+	w := budgetSimulation(t, "5/s", 1)
 	for named, refused := range map[cell.Units]bool{"sms=5": false, "sms=6": true, "mms=1": true} {
 		j := job{plan: plan{tenant: "a", class: cell.ClassBatch}}
 		j.spec.Budgets = named

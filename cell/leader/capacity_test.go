@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// roomCell is a leader and its state without workers, so accepted jobs stay in the backlog.
-type roomCell struct {
+// backlogCell is a leader and its state without workers, so accepted jobs stay in the backlog.
+type backlogCell struct {
 	tb    testing.TB
 	state *engine.State
 	lead  *Leader
@@ -24,7 +24,7 @@ type roomCell struct {
 	now   cell.Instant
 }
 
-func newRoomCell(tb testing.TB, limits engine.Limits) *roomCell {
+func newRoomCell(tb testing.TB, limits engine.Limits) *backlogCell {
 	tb.Helper()
 	state, err := engine.New(limits)
 	if err != nil {
@@ -36,11 +36,11 @@ func newRoomCell(tb testing.TB, limits engine.Limits) *roomCell {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return &roomCell{tb: tb, state: state, lead: lead, now: epoch}
+	return &backlogCell{tb: tb, state: state, lead: lead, now: epoch}
 }
 
 // do carries out a call.
-func (c *roomCell) do(call *Call) {
+func (c *backlogCell) do(call *Call) {
 	c.tb.Helper()
 	c.lead.Enqueue(call)
 	for done := false; !done; {
@@ -49,7 +49,7 @@ func (c *roomCell) do(call *Call) {
 }
 
 // entry seals and applies one entry, if there is something to seal, and returns the calls that are done.
-func (c *roomCell) entry() []*Call {
+func (c *backlogCell) entry() []*Call {
 	c.tb.Helper()
 	c.now++
 	entry, done := c.lead.Seal(c.now, 1)
@@ -64,7 +64,7 @@ func (c *roomCell) entry() []*Call {
 	return append(done, more...)
 }
 
-func (c *roomCell) tenant(id cell.TenantID, organization cell.OrganizationID, weight cell.Weight) {
+func (c *backlogCell) tenant(id cell.TenantID, organization cell.OrganizationID, weight cell.Weight) {
 	c.tb.Helper()
 	p := &Policy{Policies: []tenancy.TenantPolicy{{Tenant: id, Organization: organization, Weight: weight, Epoch: 1}}}
 	if organization != "" {
@@ -79,7 +79,7 @@ func (c *roomCell) tenant(id cell.TenantID, organization cell.OrganizationID, we
 }
 
 // submit submits n jobs and returns how many were taken, and the last refusal.
-func (c *roomCell) submit(lane cell.Lane, n int, payload []byte, keyed bool) (int, error) {
+func (c *backlogCell) submit(lane cell.Lane, n int, payload []byte, keyed bool) (int, error) {
 	c.tb.Helper()
 	s := c.submission(lane, n, payload, keyed)
 	c.do(&Call{Submit: s})
@@ -94,7 +94,7 @@ func (c *roomCell) submit(lane cell.Lane, n int, payload []byte, keyed bool) (in
 	return taken, last
 }
 
-func (c *roomCell) submission(lane cell.Lane, n int, payload []byte, keyed bool) *Submit {
+func (c *backlogCell) submission(lane cell.Lane, n int, payload []byte, keyed bool) *Submit {
 	s := &Submit{Items: make([]engine.SubmitFact, n)}
 	content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadData, Data: payload}}.Pack()
 	for i := range s.Items {
@@ -114,7 +114,7 @@ func (c *roomCell) submission(lane cell.Lane, n int, payload []byte, keyed bool)
 }
 
 // checkHoldings compares the leader's accounting of a lane with the sum of its jobs.
-func (c *roomCell) checkHoldings(t testing.TB, lane cell.Lane) {
+func (c *backlogCell) checkHoldings(t testing.TB, lane cell.Lane) {
 	t.Helper()
 	l := c.state.Lane(lane)
 	var want holdings

@@ -14,22 +14,22 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// worlds is how many random worlds each test runs; a seed is the number of its world.
-var worlds = flag.Uint64("worlds", testenv.Size[uint64](4, 12), "how many random worlds to run")
+// simulations is how many random simulations each test runs; a seed is the number of its simulation.
+var simulations = flag.Uint64("simulations", testenv.Size[uint64](4, 12), "how many random simulations to run")
 
 // TestNothingLost injects lost responses and entries, abandoned polls, dying and draining workers,
 // and leader restarts. Every accepted job must finish once, no success may count twice, and every
 // lease must reach one worker or return. The leader and the state are checked at every step.
 func TestNothingLost(t *testing.T) {
 	seen := map[Reason]int{}
-	for seed := range *worlds {
+	for seed := range *simulations {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			for r, n := range chaos(t, seed, false).reasons {
 				seen[r] += n
 			}
 		})
 	}
-	for r := ReasonRunning; r <= ReasonStopping && *worlds >= 12 && !t.Failed(); r++ {
+	for r := ReasonRunning; r <= ReasonStopping && *simulations >= 12 && !t.Failed(); r++ {
 		if seen[r] == 0 {
 			t.Errorf("no job ever waited because of %v", r)
 		}
@@ -40,12 +40,12 @@ func TestNothingLost(t *testing.T) {
 // TestLostAnswersCostNothing is TestNothingLost with healthy workers, so no lease may expire. The
 // leases of a lost response must be redelivered or released, across any change of leader.
 func TestLostAnswersCostNothing(t *testing.T) {
-	for seed := range *worlds {
+	for seed := range *simulations {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { chaos(t, seed, true) })
 	}
 }
 
-func chaos(t *testing.T, seed uint64, gentle bool) *world {
+func chaos(t *testing.T, seed uint64, gentle bool) *simulation {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 2))
 	cfg := testConfig()
@@ -72,12 +72,12 @@ func chaos(t *testing.T, seed uint64, gentle bool) *world {
 	if rng.IntN(4) == 0 {
 		limits.FinishedJobsMax = 1 + rng.Int64N(30)
 	}
-	w := newWorld(t, cfg, limits, seed)
+	w := newSimulation(t, cfg, limits, seed)
 	if rng.IntN(3) > 0 {
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
 	}
 	c := &chaosRun{
-		world: w, rng: rng, gentle: gentle, unordered: seed%3 != 1, lossy: 0.2 * float64(rng.IntN(3)),
+		simulation: w, rng: rng, gentle: gentle, unordered: seed%3 != 1, lossy: 0.2 * float64(rng.IntN(3)),
 		ops: []cell.Operation{"op", "pdf", "mail"},
 	}
 	if seed%2 == 1 {
@@ -102,7 +102,7 @@ func chaos(t *testing.T, seed uint64, gentle bool) *world {
 
 // chaosRun is a simulation with injected faults.
 type chaosRun struct {
-	*world
+	*simulation
 
 	rng    *rand.Rand
 	deal   *rand.Rand // nil where there are no groups
@@ -122,7 +122,7 @@ func (c *chaosRun) loseEntries(p float64) {
 
 func (c *chaosRun) step() {
 	c.checkReads()
-	w, rng := c.world, c.rng
+	w, rng := c.simulation, c.rng
 	k := w.workers[rng.IntN(len(w.workers))]
 	var p *plan
 	n := 0
@@ -157,7 +157,7 @@ func (c *chaosRun) step() {
 	case n < 35:
 		k.deaf = !k.deaf
 	case n < 36:
-		c.promise()
+		c.configure()
 	case n < 37 && len(k.held) == 0 && k.poll == nil && k.report == nil:
 		k.offer = c.some()
 	}
@@ -196,8 +196,8 @@ func (c *chaosRun) policy(tenant cell.TenantID) tenancy.TenantPolicy {
 	return p
 }
 
-// promise changes the policy of a tenant or the organization.
-func (c *chaosRun) promise() {
+// configure changes the policy of a tenant or the organization.
+func (c *chaosRun) configure() {
 	rng := c.rng
 	if rng.IntN(4) > 0 {
 		c.tenant(c.policy([]cell.TenantID{"a", "b", "c", "d"}[rng.IntN(4)]))
@@ -311,7 +311,7 @@ func (c *chaosRun) job() job {
 
 // settle starts healthy workers for all operations, waits, and checks every job's outcome.
 func (c *chaosRun) settle() {
-	w := c.world
+	w := c.simulation
 	w.loseEntry = 0
 	for _, name := range []cell.TenantID{"a", "b", "c", "d"} { // what starves by its limit, or has no weight, would take long
 		c.epoch++

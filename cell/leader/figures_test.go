@@ -24,7 +24,7 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 	t.Helper()
 	cfg := testConfig()
 	cfg.Sched.Policy = policy
-	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	names := []cell.TenantID{"bulk"}
 	for c := range 19 {
 		names = append(names, cell.TenantID("q"+string(rune('a'+c))))
@@ -112,7 +112,7 @@ func TestBulkBesideQuiet(t *testing.T) {
 // each other tenant.
 func TestQuietWaitsOneRound(t *testing.T) {
 	for _, loud := range []int{1, 5} {
-		w := newWorld(t, testConfig(), engine.DefaultLimits(), 7)
+		w := newSimulation(t, testConfig(), engine.DefaultLimits(), 7)
 		for _, n := range []cell.TenantID{"a", "b", "c", "d", "e", "quiet"} {
 			w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 		}
@@ -147,7 +147,7 @@ func TestOverrunIsCharged(t *testing.T) {
 		run  time.Duration
 	}{"under": {10_000, 100 * time.Second}, "over": {500_000_000, 3 * time.Second}, "unknown": {0, 20 * time.Second}} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, testConfig(), engine.DefaultLimits(), 3)
+			w := newSimulation(t, testConfig(), engine.DefaultLimits(), 3)
 			w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 			w.run(w.now)
 			p := w.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}, spec: engine.Spec{Cost: c.cost}})[0]
@@ -176,7 +176,7 @@ func TestOverrunIsCharged(t *testing.T) {
 func TestUnderDeclaring(t *testing.T) {
 	for name, restarts := range map[string]int{"one leader": 0, "restarts": 5} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
+			w := newSimulation(t, testConfig(), engine.DefaultLimits(), 5)
 			used := map[cell.TenantID]time.Duration{}
 			for _, n := range []cell.TenantID{"liar", "honest"} {
 				w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
@@ -211,7 +211,7 @@ func TestUnderDeclaring(t *testing.T) {
 // A tenant's debt of half a minute of slot time shrinks while others run. The change is logged, so
 // a later leader does not bring the debt back.
 func TestDebtShrinks(t *testing.T) {
-	w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
+	w := newSimulation(t, testConfig(), engine.DefaultLimits(), 5)
 	for _, n := range []cell.TenantID{"a", "b"} {
 		w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 	}
@@ -289,7 +289,7 @@ func TestBackOff(t *testing.T) {
 // while alone they come at once.
 func TestRetryBudget(t *testing.T) {
 	for name, contended := range map[string]bool{"contended": true, "alone": false} {
-		w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
+		w := newSimulation(t, testConfig(), engine.DefaultLimits(), 5)
 		for _, n := range []cell.TenantID{"bad", "good"} {
 			w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 		}
@@ -329,7 +329,7 @@ func TestFullBacklogSaysWhen(t *testing.T) {
 		"stuck":       {0, time.Hour, time.Second, time.Minute},
 		"slow, bytes": {600 * 700, time.Second, 4 * time.Second, 15 * time.Second},
 	} {
-		w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
+		w := newSimulation(t, testConfig(), engine.DefaultLimits(), 5)
 		w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, BacklogJobsMax: 600, BacklogBytesMax: c.bytes})
 		w.run(w.now)
 		w.worker("w", 4, 0).start()
@@ -353,7 +353,7 @@ func TestFullBacklogSaysWhen(t *testing.T) {
 func TestJobsThatTakeNoTime(t *testing.T) {
 	for name, failures := range map[string]int{"succeed": 0, "fail": 2} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
+			w := newSimulation(t, testConfig(), engine.DefaultLimits(), 1)
 			for _, n := range []cell.TenantID{"noisy", "quiet"} {
 				w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 			}

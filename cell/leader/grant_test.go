@@ -13,7 +13,7 @@ import (
 // A grant that fills a reservation releases the slot that other workers held for it. That slot must
 // not wait for another commit.
 func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
-	w := handlersWorld(t, 1, "flood")
+	w := handlersSimulation(t, 1, "flood")
 	w.tenant(tenancy.TenantPolicy{
 		Tenant: "reserved", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{2 * cell.Unit},
 	})
@@ -39,7 +39,7 @@ func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
 // slot runs one job per commit, so a slower disk makes their queue grow without limit.
 func TestInstantJobsKeepUpBesideLongOnes(t *testing.T) {
 	for _, workers := range []int{1, 3} {
-		w := handlersWorld(t, 1, "flood", "quiet", "newcomer")
+		w := handlersSimulation(t, 1, "flood", "quiet", "newcomer")
 		w.unchecked = true
 		w.commit = func() time.Duration { return 5 * time.Millisecond }
 		for i := range workers {

@@ -27,7 +27,7 @@ func (k *worker) crash() {
 }
 
 // sdkWorker starts a supervised worker that calls as often as an SDK does.
-func (w *world) sdkWorker(name string, slots int) *worker {
+func (w *simulation) sdkWorker(name string, slots int) *worker {
 	k := w.worker(name, slots, 2)
 	k.every, k.restarts, k.insists = time.Second, true, true
 	return k.start()
@@ -75,12 +75,12 @@ func (a *attempt) describe(r *Report) {
 	}
 }
 
-// handlersWorld has the default settings and the given tenants.
-func handlersWorld(t *testing.T, seed uint64, tenants ...cell.TenantID) *world {
+// handlersSimulation has the default settings and the given tenants.
+func handlersSimulation(t *testing.T, seed uint64, tenants ...cell.TenantID) *simulation {
 	t.Helper()
 	cfg := DefaultConfig()
 	cfg.Level = cell.Level6
-	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
 	w.commit = func() time.Duration { return 2 * time.Millisecond }
 	w.idleAllowed = true
 	for _, id := range tenants {
@@ -90,7 +90,7 @@ func handlersWorld(t *testing.T, seed uint64, tenants ...cell.TenantID) *world {
 	return w
 }
 
-func (w *world) submitMany(n int, p plan, spec engine.Spec) []*plan {
+func (w *simulation) submitMany(n int, p plan, spec engine.Spec) []*plan {
 	p.class = max(p.class, cell.ClassInteractive)
 	jobs := make([]job, n)
 	for i := range jobs {
@@ -103,7 +103,7 @@ func iterating(tenant cell.TenantID, class cell.Class) plan {
 	return plan{tenant: tenant, class: class, run: 10 * time.Minute, step: time.Second}
 }
 
-func (w *world) runningOf(tenant cell.TenantID) (n int) {
+func (w *simulation) runningOf(tenant cell.TenantID) (n int) {
 	for _, p := range w.order {
 		if tenant == "" || p.tenant == tenant {
 			n += p.running
@@ -125,7 +125,7 @@ func TestNewcomersStartBesideIteratingJobs(t *testing.T) {
 		"two slots":             {1, 2, cell.ClassInteractive, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := handlersWorld(t, 1)
+			w := handlersSimulation(t, 1)
 			w.unchecked = true
 			w.sdkWorker("w1", c.slots/2)
 			w.sdkWorker("w2", c.slots/2)
@@ -191,7 +191,7 @@ func TestYieldsEndAtTheFairShare(t *testing.T) {
 		"organization":  {tenants: []tenancy.TenantPolicy{plain("A"), member, colleague}, keeps: 6},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := handlersWorld(t, 1)
+			w := handlersSimulation(t, 1)
 			w.organization(tenancy.OrganizationPolicy{Organization: "O", Weight: cell.WeightDefault})
 			for _, p := range c.tenants {
 				w.runFor(time.Second)
@@ -217,7 +217,7 @@ func TestYieldsEndAtTheFairShare(t *testing.T) {
 }
 
 func TestJobsWithDeadlinesAreNotAskedToYield(t *testing.T) {
-	w := handlersWorld(t, 1, "A", "B")
+	w := handlersSimulation(t, 1, "A", "B")
 	w.sdkWorker("w", 2)
 	w.submitMany(2, iterating("A", 0), engine.Spec{Deadline: w.now.Add(5 * time.Second)})
 	w.runFor(10 * time.Second)
@@ -229,7 +229,7 @@ func TestJobsWithDeadlinesAreNotAskedToYield(t *testing.T) {
 }
 
 func TestCheckpointsHaveLimits(t *testing.T) {
-	w := handlersWorld(t, 1)
+	w := handlersSimulation(t, 1)
 	w.tenant(tenancy.TenantPolicy{Tenant: "A", Weight: cell.WeightDefault, BacklogBytesMax: 1200})
 	k := w.sdkWorker("w", 1)
 	w.runFor(time.Second)
@@ -272,7 +272,7 @@ func TestCheckpointsHaveLimits(t *testing.T) {
 }
 
 func TestHungHandlersTimeOut(t *testing.T) {
-	w := handlersWorld(t, 1, "A", "B")
+	w := handlersSimulation(t, 1, "A", "B")
 	old := w.sdkWorker("old", 4) // it extends its leases forever, and keeps offering 4 slots
 	spec := engine.Spec{ExecutionTimeout: time.Second, Retry: engine.Retry{AttemptsMax: 1}}
 	hung := w.submitMany(4, plan{tenant: "A", run: 10 * time.Minute}, spec)
@@ -299,7 +299,7 @@ func TestHungHandlersTimeOut(t *testing.T) {
 
 // A new leader knows nothing of a cancelled handler but its worker's extensions.
 func TestCancelledHandlerKeepsItsSlot(t *testing.T) {
-	w := handlersWorld(t, 1, "A", "B")
+	w := handlersSimulation(t, 1, "A", "B")
 	w.sdkWorker("w", 1)
 	stubborn := w.submitMany(1, plan{tenant: "A", run: 10 * time.Minute}, engine.Spec{})[0]
 	w.runFor(time.Second)
@@ -319,7 +319,7 @@ func TestCancelledHandlerKeepsItsSlot(t *testing.T) {
 }
 
 func TestLostWorkerIsNotATimeout(t *testing.T) {
-	w := handlersWorld(t, 1, "A")
+	w := handlersSimulation(t, 1, "A")
 	k := w.sdkWorker("w", 1)
 	p := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{ExecutionTimeout: 2 * time.Second})[0]
 	w.runFor(time.Second)
@@ -333,7 +333,7 @@ func TestLostWorkerIsNotATimeout(t *testing.T) {
 func TestOnlyCrashingJobsAreQuarantined(t *testing.T) {
 	worst := 0
 	for seed := range uint64(24) {
-		w := handlersWorld(t, seed, "A", "B")
+		w := handlersSimulation(t, seed, "A", "B")
 		w.unchecked = seed > 1
 		for i := range 1 + seed%3 {
 			w.sdkWorker(fmt.Sprint("w", i), 8)
@@ -359,7 +359,7 @@ func TestOnlyCrashingJobsAreQuarantined(t *testing.T) {
 }
 
 func TestInnocentSuspectBlocksItsWorkerBriefly(t *testing.T) {
-	w := handlersWorld(t, 1, "A", "B")
+	w := handlersSimulation(t, 1, "A", "B")
 	long := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{})[0]
 	for i := range 2 {
 		k := w.sdkWorker(fmt.Sprint("w", i), 8)

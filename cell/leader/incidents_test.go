@@ -99,10 +99,10 @@ func newIncident(t *testing.T, seed uint64) *incident {
 	for i := range cfg.Measure.Objectives {
 		cfg.Measure.Objectives[i].Within = incidentWithin
 	}
-	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
 	w.unchecked = true
 	x := &incident{shunt: &shunt{
-		world: w, t: t, lane: cell.Lane{Tenant: victim, Class: cell.Classes()[w.rng.IntN(2)]},
+		simulation: w, t: t, lane: cell.Lane{Tenant: victim, Class: cell.Classes()[w.rng.IntN(2)]},
 		move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
 	}}
 	x.load, x.usual, x.lasts = x.between(0.45, 0.75), x.seconds(0.4, 2), x.seconds(60, 150)

@@ -10,11 +10,11 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// meteredWorld is budgetWorld at level 7. Without a limit it has no budget.
-func meteredWorld(t *testing.T, limit string) *world {
+// meteredSimulation is budgetSimulation at level 7. Without a limit it has no budget.
+func meteredSimulation(t *testing.T, limit string) *simulation {
 	cfg := testConfig()
 	cfg.Level, cfg.ThrottleMax = cell.Level7, time.Hour
-	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
 	for _, id := range []cell.TenantID{"a", "b"} {
 		w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
@@ -26,7 +26,7 @@ func meteredWorld(t *testing.T, limit string) *world {
 }
 
 // failOver replaces the leader with one that starts from a snapshot.
-func (w *world) failOver() {
+func (w *simulation) failOver() {
 	w.tb.Helper()
 	hash := w.state.Hash()
 	w.restart()
@@ -39,7 +39,7 @@ func usedTokens(n int64) *cell.Resources { return &cell.Resources{cell.ResourceT
 
 func TestUsageSettlesThroughLeaders(t *testing.T) {
 	const limit = "10000 tokens/h"
-	w := meteredWorld(t, limit)
+	w := meteredSimulation(t, limit)
 	k := w.worker("one", 1, 0).start()
 	p := w.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch, run: 20 * time.Second, uses: usedTokens(250)}})[0]
 	w.runFor(time.Second)
@@ -72,7 +72,7 @@ func TestUsageSettlesThroughLeaders(t *testing.T) {
 }
 
 func TestDebtOutlastsALeader(t *testing.T) {
-	w := meteredWorld(t, "1000 tokens/10s")
+	w := meteredSimulation(t, "1000 tokens/10s")
 	w.worker("one", 1, 0).start()
 	overspent := providerCalls(1, "a", nil)[0]
 	overspent.uses = usedTokens(6500)
@@ -89,7 +89,7 @@ func TestDebtOutlastsALeader(t *testing.T) {
 }
 
 func TestAllowancePerTenantOutlastsALeader(t *testing.T) {
-	w := meteredWorld(t, "10/day per tenant unpaced")
+	w := meteredSimulation(t, "10/day per tenant unpaced")
 	w.worker("one", 4, 0).start()
 	plans := w.backlog(15, "a", time.Millisecond)
 	w.runFor(time.Second)
@@ -105,7 +105,7 @@ func TestAllowancePerTenantOutlastsALeader(t *testing.T) {
 }
 
 func TestRetryNeedsItsBudgets(t *testing.T) {
-	w := meteredWorld(t, "5/s")
+	w := meteredSimulation(t, "5/s")
 	j := job{plan: plan{tenant: "a", class: cell.ClassBatch}}
 	j.spec.Budgets = "sms=1"
 	p := w.submit(j)[0]

@@ -10,9 +10,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// shunt is a world whose lane of tenant a can be moved by hand.
+// shunt is a simulation whose lane of tenant a can be moved by hand.
 type shunt struct {
-	*world
+	*simulation
 
 	t     *testing.T
 	lane  cell.Lane
@@ -22,12 +22,12 @@ type shunt struct {
 
 func newShunt(t *testing.T) *shunt {
 	t.Helper()
-	w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
+	w := newSimulation(t, testConfig(), engine.DefaultLimits(), 1)
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	w.tenant(tenancy.TenantPolicy{Tenant: "b", Weight: 1000})
 	w.run(w.now)
 	return &shunt{
-		world: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch}, move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
+		simulation: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch}, move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
 	}
 }
 
@@ -315,7 +315,7 @@ func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
 // TestEndedElsewhere brings a lane back in which a job has ended meanwhile that a worker of this cell runs still: while the lane is away the worker is
 // not told to stop by this cell, and then it is.
 func TestEndedElsewhere(t *testing.T) {
-	m, n := newShunt(t), &shunt{world: newWorld(t, testConfig(), engine.DefaultLimits(), 2), t: t}
+	m, n := newShunt(t), &shunt{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
 	p := m.one(time.Hour)
 	le := m.hold()
 	n.lane, n.move, n.epoch = m.lane, m.move, 100
@@ -347,7 +347,7 @@ func TestEndedElsewhere(t *testing.T) {
 
 // The target stores a backlog compactly, so the leader sees copies of the imported jobs.
 func TestEveryJobOfAnImportedBacklogRuns(t *testing.T) {
-	m, n := newShunt(t), &shunt{world: newWorld(t, testConfig(), engine.DefaultLimits(), 2), t: t}
+	m, n := newShunt(t), &shunt{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
 	const each = 150
 	var jobs []job
 	for _, notBefore := range []cell.Instant{0, m.now.Add(time.Second)} {

@@ -40,7 +40,7 @@ func TestOperationsOfALane(t *testing.T) {
 
 type operationsTrial struct {
 	rt    *rapid.T
-	cell  *roomCell
+	cell  *backlogCell
 	bound int
 	jobs  []cell.JobID // all that were taken
 	live  map[cell.JobID]cell.Operation

@@ -12,19 +12,19 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestPipeline is TestNothingLost in worlds so busy that entries are full, with keys that repeat,
+// TestPipeline is TestNothingLost in simulations so busy that entries are full, with keys that repeat,
 // backlogs at their bounds, and deadlines and back-offs that end between two entries in flight.
 func TestPipeline(t *testing.T) {
 	var ahead uint64
-	for seed := range *worlds {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { ahead += busyWorld(t, seed).ahead })
+	for seed := range *simulations {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { ahead += busySimulation(t, seed).ahead })
 	}
-	if ahead < 20**worlds && !t.Failed() {
+	if ahead < 20**simulations && !t.Failed() {
 		t.Errorf("only %d entries were sealed ahead", ahead)
 	}
 }
 
-func busyWorld(t *testing.T, seed uint64) *world {
+func busySimulation(t *testing.T, seed uint64) *simulation {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 4))
 	cfg := testConfig()
@@ -32,11 +32,11 @@ func busyWorld(t *testing.T, seed uint64) *world {
 	cfg.EntryBytesMax, cfg.CallBytesPerEntry = 600, 400
 	cfg.EntryBytesAloneMax = 600
 	cfg.GrantsPerEntryMax, cfg.EntriesAheadMax = 1+rng.IntN(6), 1+rng.IntN(15)
-	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
 	millis := func(below int) time.Duration { return time.Duration(rng.IntN(below)) * time.Millisecond }
 	w.commit = func() time.Duration { return time.Millisecond + millis(2) }
 	c := &chaosRun{
-		world: w, rng: rng, gentle: seed%2 == 0, unordered: seed%5 != 4,
+		simulation: w, rng: rng, gentle: seed%2 == 0, unordered: seed%5 != 4,
 		ops: []cell.Operation{"mail", "op", "pdf"},
 	}
 	tenants := []cell.TenantID{"a", "b", "c", "d"}
@@ -91,7 +91,7 @@ func busyWorld(t *testing.T, seed uint64) *world {
 // size. The next tenant does not wait for two such entries.
 func TestAFloodNeverHasBothEntries(t *testing.T) {
 	for _, others := range []bool{false, true} {
-		w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
+		w := newSimulation(t, testConfig(), engine.DefaultLimits(), 1)
 		w.tenant(tenancy.TenantPolicy{Tenant: "flood", Weight: 1000})
 		w.tenant(tenancy.TenantPolicy{Tenant: "quiet", Weight: 1000})
 		w.runFor(time.Second)
@@ -116,7 +116,7 @@ func TestAFloodNeverHasBothEntries(t *testing.T) {
 func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 	cfg := testConfig()
 	cfg.GrantsPerEntryMax = 1
-	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	id := SessionID{Name: "w"}
 	w.call(&Call{Poll: &Poll{
@@ -138,7 +138,7 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 		})
 		if !w.lead.InFlight() {
 			entry, _ := w.lead.Seal(w.now, 1)
-			w.fly(engine.AppendEntry(nil, entry), time.Second)
+			w.commitAfter(engine.AppendEntry(nil, entry), time.Second)
 		}
 	}
 	w.runFor(time.Millisecond)

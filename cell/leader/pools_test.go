@@ -18,9 +18,9 @@ func TestIncidentIgnoresWorkersOfOtherOperations(t *testing.T) {
 			for i := range cfg.Measure.Objectives {
 				cfg.Measure.Objectives[i].Within = incidentWithin
 			}
-			w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+			w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 			w.unchecked = true
-			x := &incident{shunt: &shunt{world: w, t: t, lane: cell.Lane{Tenant: victim, Class: class}}}
+			x := &incident{shunt: &shunt{simulation: w, t: t, lane: cell.Lane{Tenant: victim, Class: class}}}
 			x.usual = time.Second
 			w.worker("export", 8, 0).start()
 			mail := w.worker("mail", 32, 0)

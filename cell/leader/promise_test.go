@@ -14,7 +14,7 @@ import (
 func TestCapacityLowered(t *testing.T) {
 	cfg := testConfig()
 	cfg.Sched.Bulkheads[0].Capacity = 5 * cell.Unit
-	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	reserve := func(tenant cell.TenantID, slots cell.Rate, epoch cell.Epoch) error {
 		p := w.tenant(tenancy.TenantPolicy{Tenant: tenant, Weight: 1000, Reservation: [2]cell.Rate{slots * cell.Unit}, Epoch: epoch})
 		w.run(w.now)
@@ -45,7 +45,7 @@ func TestCapacityLowered(t *testing.T) {
 func TestDeclaredResources(t *testing.T) {
 	cfg := testConfig()
 	cfg.Costing = cell.Costing{Whole: 4 * cell.Unit, Capacity: cell.Resources{cell.ResourceTokens: 1000 * cell.Unit}}
-	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	w.run(w.now)
 	w.worker("w", 4, 0).start()
@@ -72,7 +72,7 @@ func TestDeclaredResources(t *testing.T) {
 
 // The log has no accounts for tenants without reservations or limits, or for lanes without debt.
 func TestPlainTenantsLogNoPromises(t *testing.T) {
-	w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
+	w := newSimulation(t, testConfig(), engine.DefaultLimits(), 1)
 	w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	w.tenant(tenancy.TenantPolicy{Tenant: "b", Weight: 1000, Organization: "holding"})

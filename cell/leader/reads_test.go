@@ -15,7 +15,7 @@ import (
 
 // checkReads calls every read path of the leader on every job, lane and tenant. The server calls
 // them at any moment, so an entry may be in flight.
-func (w *world) checkReads() {
+func (w *simulation) checkReads() {
 	w.tb.Helper()
 	l := w.lead
 	for _, t := range w.state.Tenants() {
@@ -51,7 +51,7 @@ func (w *world) checkReads() {
 	}
 }
 
-func (w *world) readJob(j *engine.Job) {
+func (w *simulation) readJob(j *engine.Job) {
 	w.tb.Helper()
 	x, ok := w.lead.Explain(w.now, j.Lane.ID.Tenant, j.ID)
 	if !ok || x.Message == "" || (x.Reason == ReasonEnded) != j.State.Ended() ||
@@ -63,7 +63,7 @@ func (w *world) readJob(j *engine.Job) {
 }
 
 // shareNamed gives the cell a budget that only the jobs which name it use.
-func (w *world) shareNamed(limit string) {
+func (w *simulation) shareNamed(limit string) {
 	b, err := cell.NewBudget("sms", limit, nil, nil)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -79,7 +79,7 @@ func (w *world) shareNamed(limit string) {
 func TestExplainBehindJobsThatWaitForABudget(t *testing.T) {
 	cfg := testConfig()
 	cfg.Level = cell.Level4
-	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	w.shareNamed("1")
@@ -100,15 +100,15 @@ func TestExplainBehindJobsThatWaitForABudget(t *testing.T) {
 }
 
 // TestReadsWithAllFeatures mixes budgets, dependencies and retries with overrides into the random
-// worlds, whose own checks of work conservation do not know those features.
+// simulations, whose own checks of work conservation do not know those features.
 func TestReadsWithAllFeatures(t *testing.T) {
-	for seed := range (*worlds + 1) / 2 {
+	for seed := range (*simulations + 1) / 2 {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			cfg, limits := testConfig(), engine.DefaultLimits()
 			cfg.Level, limits.FinishedJobsMax = cell.Level6, 2+10*int64(seed%2)
-			w := newWorld(t, cfg, limits, seed)
+			w := newSimulation(t, cfg, limits, seed)
 			w.idleAllowed = true
-			c := &chaosRun{world: w, rng: rand.New(rand.NewPCG(seed, 4)), ops: []cell.Operation{"op", "op", "pdf"}}
+			c := &chaosRun{simulation: w, rng: rand.New(rand.NewPCG(seed, 4)), ops: []cell.Operation{"op", "op", "pdf"}}
 			w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 			for _, name := range twinTenants() {
 				w.tenant(c.policy(name))

@@ -82,7 +82,7 @@ func runScript(t *testing.T, file string) {
 
 type script struct {
 	t     *testing.T
-	w     *world
+	w     *simulation
 	shown int                     // how many starts were told
 	epoch cell.Epoch              // of the policy told last
 	first map[string]engine.Token // tokens of first attempts
@@ -180,7 +180,7 @@ func (s *script) do(a args) string {
 	case "cell":
 		s.cell(a)
 	case "tenant", "organization":
-		return s.promise(a)
+		return s.configure(a)
 	case "worker":
 		s.worker(a)
 	case "submit":
@@ -239,11 +239,11 @@ func (s *script) cell(a args) {
 		cfg.Costing.ByUnit, cfg.Costing.Unit, cfg.Sched.OverrunMin = true, r, 0
 	}
 	s.shown, s.epoch = 0, 0
-	s.w = newWorld(s.t, cfg, engine.DefaultLimits(), 1)
+	s.w = newSimulation(s.t, cfg, engine.DefaultLimits(), 1)
 }
 
-// promise tells the cell of a tenant or an organization, and says why that was refused.
-func (s *script) promise(a args) string {
+// configure tells the cell of a tenant or an organization, and says why that was refused.
+func (s *script) configure(a args) string {
 	s.t.Helper()
 	s.epoch++
 	var p *Policy

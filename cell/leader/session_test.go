@@ -14,7 +14,7 @@ import (
 
 // cellOfOne is a cell with one tenant, for tests that speak to the leader call by call.
 type cellOfOne struct {
-	*world
+	*simulation
 
 	t *testing.T
 }
@@ -25,7 +25,7 @@ func newCellOfOne(t *testing.T, change func(*Config)) *cellOfOne {
 	if change != nil {
 		change(&cfg)
 	}
-	c := &cellOfOne{world: newWorld(t, cfg, engine.DefaultLimits(), 1), t: t}
+	c := &cellOfOne{simulation: newSimulation(t, cfg, engine.DefaultLimits(), 1), t: t}
 	c.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	c.run(c.now)
 	return c
@@ -323,7 +323,7 @@ func TestRetryBesideAnEnd(t *testing.T) {
 	c := newCellOfOne(t, nil)
 	limits := engine.DefaultLimits()
 	limits.FinishedJobsMax = 1
-	c.world = newWorld(t, c.cfg, limits, 1)
+	c.simulation = newSimulation(t, c.cfg, limits, 1)
 	c.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	c.run(c.now)
 	c.jobs(2)

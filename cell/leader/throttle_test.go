@@ -12,11 +12,11 @@ import (
 )
 
 // eachDestination runs a test with every kind of destination, on few and on many slots.
-func eachDestination(t *testing.T, test func(t *testing.T, w *world)) {
+func eachDestination(t *testing.T, test func(t *testing.T, w *simulation)) {
 	for _, limit := range []string{"", "1000/s", "1000/s per tenant", "1000/s per key"} {
 		for _, slots := range []int{1, 4, 16} {
 			t.Run(fmt.Sprintf("budget %q, %d slots", limit, slots), func(t *testing.T) {
-				w := meteredWorld(t, limit)
+				w := meteredSimulation(t, limit)
 				w.worker("one", slots, 0).start()
 				test(t, w)
 			})
@@ -38,7 +38,7 @@ func alwaysRetryAfter(delay time.Duration) func() time.Duration {
 }
 
 // outage returns a provider that rejects everything for a time.
-func (w *world) outage(length, delay time.Duration) func() time.Duration {
+func (w *simulation) outage(length, delay time.Duration) func() time.Duration {
 	end := w.now.Add(length)
 	return func() time.Duration {
 		if w.now < end {
@@ -48,7 +48,7 @@ func (w *world) outage(length, delay time.Duration) func() time.Duration {
 	}
 }
 
-func (w *world) wantSucceeded(jobs int64, within time.Duration) {
+func (w *simulation) wantSucceeded(jobs int64, within time.Duration) {
 	w.tb.Helper()
 	began := w.now
 	for w.state.Count(engine.Succeeded) < jobs && w.now.Sub(began) < within {
@@ -64,7 +64,7 @@ func (w *world) wantSucceeded(jobs int64, within time.Duration) {
 }
 
 func TestRetryAfterOfOneJobDelaysOnlyThatJob(t *testing.T) {
-	eachDestination(t, func(t *testing.T, w *world) {
+	eachDestination(t, func(t *testing.T, w *simulation) {
 		jobs := providerCalls(2, "a", alwaysRetryAfter(10*time.Minute))
 		jobs[1].spec.Retry.AttemptsMax = 1
 		plans := w.submit(jobs...)
@@ -87,7 +87,7 @@ func TestRetryAfterOfSomeJobsDoesNotSlowTheRest(t *testing.T) {
 		delay, headStart time.Duration
 	}{{5, time.Second, 0}, {5, time.Second, 40 * time.Second}, {20, time.Second, 0}, {30, time.Hour, 0}} {
 		t.Run(fmt.Sprint(c.rejected, c.delay, c.headStart), func(t *testing.T) {
-			eachDestination(t, func(_ *testing.T, w *world) {
+			eachDestination(t, func(_ *testing.T, w *simulation) {
 				w.submit(providerCalls(c.rejected, "a", alwaysRetryAfter(c.delay))...)
 				w.runFor(c.headStart)
 				w.submit(providerCalls(300, "a", nil)...)
@@ -98,7 +98,7 @@ func TestRetryAfterOfSomeJobsDoesNotSlowTheRest(t *testing.T) {
 }
 
 func TestRetryAfterOfScatteredJobsDoesNotSlowTheRest(t *testing.T) {
-	eachDestination(t, func(_ *testing.T, w *world) {
+	eachDestination(t, func(_ *testing.T, w *simulation) {
 		jobs := providerCalls(400, "a", nil)
 		for i := 0; i < len(jobs); i += 4 {
 			jobs[i].throttle = alwaysRetryAfter(time.Second)
@@ -110,7 +110,7 @@ func TestRetryAfterOfScatteredJobsDoesNotSlowTheRest(t *testing.T) {
 
 func TestRetryAfterAsPolling(t *testing.T) {
 	for _, tenants := range [][]cell.TenantID{{"a"}, {"a", "b"}} {
-		eachDestination(t, func(_ *testing.T, w *world) {
+		eachDestination(t, func(_ *testing.T, w *simulation) {
 			for i := range 40 {
 				polls := 0
 				w.submit(providerCalls(1, tenants[i%len(tenants)], func() time.Duration {
@@ -127,7 +127,7 @@ func TestRetryAfterAsPolling(t *testing.T) {
 }
 
 func TestRetryAfterOfEveryJobSendsFewProbes(t *testing.T) {
-	eachDestination(t, func(t *testing.T, w *world) {
+	eachDestination(t, func(t *testing.T, w *simulation) {
 		w.submit(providerCalls(200, "a", w.outage(time.Minute, time.Second))...)
 		w.runFor(200 * time.Millisecond)
 		before := len(w.starts)
@@ -141,14 +141,14 @@ func TestRetryAfterOfEveryJobSendsFewProbes(t *testing.T) {
 }
 
 func TestRetryAfterForAMinuteSparesALoneJob(t *testing.T) {
-	w := meteredWorld(t, "")
+	w := meteredSimulation(t, "")
 	w.worker("one", 1, 0).start()
 	w.submit(providerCalls(1, "a", w.outage(time.Minute, time.Second))...)
 	w.wantSucceeded(1, 10*time.Minute)
 }
 
 func TestRetryAfterOfOneTenantSparesASharedBudget(t *testing.T) {
-	w := meteredWorld(t, "1000/s")
+	w := meteredSimulation(t, "1000/s")
 	w.worker("one", 4, 0).start()
 	w.submit(providerCalls(100, "a", alwaysRetryAfter(10*time.Minute))...)
 	w.runFor(30 * time.Second)
@@ -160,7 +160,7 @@ func TestRetryAfterOfOneTenantSparesASharedBudget(t *testing.T) {
 func TestThrottleFindsTheProvidersRate(t *testing.T) {
 	for _, limit := range []string{"", "100/s", "100/s per tenant"} {
 		for _, perSecond := range []int{1, 5, 50} {
-			w := meteredWorld(t, limit)
+			w := meteredSimulation(t, limit)
 			w.worker("one", 16, 4).start()
 			calls, rejected := map[cell.Instant]int{}, 0
 			jobs := providerCalls(50*max(5, perSecond), "a", func() time.Duration {
@@ -185,7 +185,7 @@ func TestThrottleFindsTheProvidersRate(t *testing.T) {
 }
 
 func TestThrottledAttemptsAreFreeUntilThrottleMax(t *testing.T) {
-	w := meteredWorld(t, "")
+	w := meteredSimulation(t, "")
 	w.worker("one", 1, 0).start()
 	jobs := providerCalls(10, "a", alwaysRetryAfter(time.Second))
 	for i := range jobs {
@@ -203,7 +203,7 @@ func TestThrottledAttemptsAreFreeUntilThrottleMax(t *testing.T) {
 }
 
 func TestThrottleOfLongJobsEndsBeforeAProbeFinishes(t *testing.T) {
-	w := meteredWorld(t, "")
+	w := meteredSimulation(t, "")
 	w.worker("one", 32, 0).start()
 	w.submit(providerCalls(5, "a", alwaysRetryAfter(time.Hour))...)
 	w.runFor(time.Second)
@@ -215,7 +215,7 @@ func TestThrottleOfLongJobsEndsBeforeAProbeFinishes(t *testing.T) {
 }
 
 // resumeStops makes the call of budget update or operation resume.
-func (w *world) resumeStops(id cell.BudgetID, op cell.Operation) bool {
+func (w *simulation) resumeStops(id cell.BudgetID, op cell.Operation) bool {
 	x := &Budgets{ResumeBudget: id, ResumeOperation: op}
 	w.call(&Call{Budgets: x}, func() {})
 	w.runFor(time.Millisecond)
@@ -223,7 +223,7 @@ func (w *world) resumeStops(id cell.BudgetID, op cell.Operation) bool {
 }
 
 func TestResumeEndsAPause(t *testing.T) {
-	eachDestination(t, func(t *testing.T, w *world) {
+	eachDestination(t, func(t *testing.T, w *simulation) {
 		provider := w.outage(30*time.Second, time.Hour)
 		w.submit(append(providerCalls(50, "a", provider), providerCalls(50, "b", provider)...)...)
 		w.runFor(30 * time.Second)
@@ -244,7 +244,7 @@ func TestResumeEndsAPause(t *testing.T) {
 func TestResumeEndsADebtForLaterLeadersToo(t *testing.T) {
 	for _, limit := range []string{"1000 tokens/h", "1000 tokens/h per tenant", "1000 tokens/h unpaced"} {
 		for _, failOverFirst := range []bool{false, true} {
-			w := meteredWorld(t, limit)
+			w := meteredSimulation(t, limit)
 			w.worker("one", 1, 0).start()
 			overspent := providerCalls(1, "a", nil)[0]
 			overspent.uses = usedTokens(1e6)
@@ -268,7 +268,7 @@ func TestResumeEndsADebtForLaterLeadersToo(t *testing.T) {
 }
 
 func TestResumeKeepsOrdinaryUsage(t *testing.T) {
-	w := meteredWorld(t, "10/day per tenant unpaced")
+	w := meteredSimulation(t, "10/day per tenant unpaced")
 	w.worker("one", 4, 0).start()
 	w.backlog(15, "a", time.Millisecond)
 	w.runFor(time.Second)
@@ -278,7 +278,7 @@ func TestResumeKeepsOrdinaryUsage(t *testing.T) {
 }
 
 func TestThrottleShowsInTheBudgetsPace(t *testing.T) {
-	w := meteredWorld(t, "100/s")
+	w := meteredSimulation(t, "100/s")
 	w.worker("one", 1, 0).start()
 	w.submit(providerCalls(10, "a", w.outage(time.Second, time.Second))...)
 	for _, want := range []int{1, 100} {

@@ -87,7 +87,7 @@ func (x *twin) step() {
 	case n < 34:
 		x.retry(p)
 	case n < 36:
-		x.promise()
+		x.configure()
 	case n < 37:
 		x.confirm(p.lane())
 	}
@@ -118,8 +118,8 @@ func (x *twin) retry(p *plan) {
 	}
 }
 
-// promise changes a tenant's policy in every cell that knows the tenant.
-func (x *twin) promise() {
+// configure changes a tenant's policy in every cell that knows the tenant.
+func (x *twin) configure() {
 	name := twinTenants()[x.rng.IntN(4)]
 	x.setPolicy(x.policy(name))
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// twins is how many pairs of worlds each test runs; a seed is the number of its pair.
-var twins = flag.Uint64("twins", testenv.Size[uint64](2, 6), "how many pairs of worlds with moving lanes to run")
+// twins is how many pairs of simulations each test runs; a seed is the number of its pair.
+var twins = flag.Uint64("twins", testenv.Size[uint64](2, 6), "how many pairs of simulations with moving lanes to run")
 
 // twin is two cells, between which lanes move while they work: there, back, and there again, given up half-way, and with leaders that change under
-// way. What a gateway, control and a mover do is done here, by the book but in the simplest way. Both worlds have one clock.
+// way. What a gateway, control and a mover do is done here, by the book but in the simplest way. Both simulations have one clock.
 type twin struct {
 	tb     testing.TB
 	rng    *rand.Rand
@@ -74,10 +74,10 @@ func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
 		}
 		limits := engine.DefaultLimits()
 		limits.TimersPerEntryMax = 1 + x.rng.IntN(50)
-		w := newWorld(t, cfg, limits, seed*2+uint64(i))
+		w := newSimulation(t, cfg, limits, seed*2+uint64(i))
 		w.twin, w.side = x, i
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
-		x.sides[i] = &chaosRun{world: w, rng: x.rng, gentle: gentle, ops: []cell.Operation{"op", "pdf", "mail"}}
+		x.sides[i] = &chaosRun{simulation: w, rng: x.rng, gentle: gentle, ops: []cell.Operation{"op", "pdf", "mail"}}
 		if !gentle {
 			x.sides[i].lossy = 0.1 * float64(x.rng.IntN(3))
 			x.sides[i].loseEntries(0.01 * float64(x.rng.IntN(2)))
@@ -114,7 +114,7 @@ func (x *twin) policy(name cell.TenantID) tenancy.TenantPolicy {
 	return p
 }
 
-// run lets time pass in both worlds.
+// run lets time pass in both simulations.
 func (x *twin) run(until cell.Instant) {
 	x.tb.Helper()
 	for {
@@ -148,7 +148,7 @@ func (x *twin) run(until cell.Instant) {
 
 func (x *twin) runFor(d time.Duration) { x.run(x.sides[0].now.Add(d)) }
 
-// side returns the world that a gateway asks for a lane, and what it says that it knows: mostly what is so, sometimes nothing, sometimes what was.
+// side returns the simulation that a gateway asks for a lane, and what it says that it knows: mostly what is so, sometimes nothing, sometimes what was.
 func (x *twin) side(lane cell.Lane) (*chaosRun, Epochs) {
 	h := x.homes[lane]
 	side, epoch := h.side, h.epoch

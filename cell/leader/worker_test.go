@@ -12,7 +12,7 @@ import (
 // worker simulates a worker process. It polls while it has capacity, runs jobs, asks for more in
 // its reports, repeats unanswered calls with the same sequence number, and extends its leases.
 type worker struct {
-	w        *world
+	w        *simulation
 	id       SessionID
 	restarts bool // a new process replaces one that crashes
 	offer    []cell.Operation
@@ -53,7 +53,7 @@ type attempt struct {
 	reported bool          // in the unanswered report
 }
 
-func (w *world) worker(name string, slots, prefetch int) *worker {
+func (w *simulation) worker(name string, slots, prefetch int) *worker {
 	if w.side > 0 {
 		name += "-there" // sessions are one worker's in all cells
 	}

@@ -20,11 +20,11 @@ import (
 
 var errLost = errors.New("the entry was lost")
 
-// world drives a leader and its state in virtual time, with a log that writes and reads each entry. At one instant completions come first,
+// simulation drives a leader and its state in virtual time, with a log that writes and reads each entry. At one instant completions come first,
 // then arrivals, then whatever the leader seals.
 //
 // Its methods run millions of times, so they do not call Helper, which walks the stack.
-type world struct {
+type simulation struct {
 	replaced map[cell.JobID]bool // jobs that are kept only briefly
 	tb       testing.TB
 	cfg      Config
@@ -57,7 +57,7 @@ type world struct {
 	steps   int
 	reasons map[Reason]int // why jobs waited at rest
 	watch   func(*engine.Entry)
-	twin    *twin // of which it is a side; nil of a world alone
+	twin    *twin // of which it is a side; nil of a simulation alone
 	side    int
 	// The grant times of each tenant's jobs since its start rate last changed, and that rate.
 	grants map[cell.TenantID][]cell.Instant
@@ -144,14 +144,14 @@ func testConfig() Config {
 	return cfg
 }
 
-func newWorld(tb testing.TB, cfg Config, limits engine.Limits, seed uint64) *world {
+func newSimulation(tb testing.TB, cfg Config, limits engine.Limits, seed uint64) *simulation {
 	tb.Helper()
 	cfg.Limits = limits
 	state, err := engine.New(limits)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	w := &world{
+	w := &simulation{
 		tb: tb, cfg: cfg, rng: rand.New(rand.NewPCG(seed, 1)), state: state, now: epoch,
 		commit: func() time.Duration { return 0 },
 		plans:  map[cell.JobID]*plan{}, names: map[string]*plan{}, named: map[cell.TenantID]int{},
@@ -162,7 +162,7 @@ func newWorld(tb testing.TB, cfg Config, limits engine.Limits, seed uint64) *wor
 }
 
 // elect builds a new leader from the state.
-func (w *world) elect() {
+func (w *simulation) elect() {
 	lead, err := New(w.cfg, w.state, w.now)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -171,15 +171,15 @@ func (w *world) elect() {
 	w.check()
 }
 
-func (w *world) at(at cell.Instant, rank int, do func()) {
+func (w *simulation) at(at cell.Instant, rank int, do func()) {
 	w.pushed++
 	heap.Push(&w.events, event{at: max(at, w.now), rank: rank, seq: w.pushed, do: do})
 }
 
-func (w *world) after(d time.Duration, rank int, do func()) { w.at(w.now.Add(d), rank, do) }
+func (w *simulation) after(d time.Duration, rank int, do func()) { w.at(w.now.Add(d), rank, do) }
 
 // run processes all events up to the given time.
-func (w *world) run(until cell.Instant) {
+func (w *simulation) run(until cell.Instant) {
 	w.pump()
 	for {
 		next := until + 1
@@ -201,21 +201,21 @@ func (w *world) run(until cell.Instant) {
 	}
 }
 
-func (w *world) nextEvent() {
+func (w *simulation) nextEvent() {
 	e := heap.Pop(&w.events).(event) //nolint:errcheck // only events are pushed
 	e.do()
 }
 
-func (w *world) runFor(d time.Duration) { w.run(w.now.Add(d)) }
+func (w *simulation) runFor(d time.Duration) { w.run(w.now.Add(d)) }
 
 // call passes a call to the leader, and runs done when it completes.
-func (w *world) call(c *Call, done func()) {
+func (w *simulation) call(c *Call, done func()) {
 	c.Owner = done
 	w.lead.Enqueue(c)
 }
 
 // pump seals entries until there is nothing to seal now.
-func (w *world) pump() {
+func (w *simulation) pump() {
 	for range 100_000 {
 		if w.lead.InFlight() {
 			w.sealAhead()
@@ -232,7 +232,7 @@ func (w *world) pump() {
 				continue
 			}
 			w.check()
-			w.checkRest()
+			w.checkIdle()
 			return
 		}
 		bytes := engine.AppendEntry(nil, entry)
@@ -241,12 +241,12 @@ func (w *world) pump() {
 			w.settle(bytes)
 			continue
 		}
-		w.fly(bytes, delay)
+		w.commitAfter(bytes, delay)
 	}
 	w.tb.Fatal("the leader never comes to rest")
 }
 
-func (w *world) sealAhead() {
+func (w *simulation) sealAhead() {
 	if !w.lead.Behind() {
 		return
 	}
@@ -254,12 +254,12 @@ func (w *world) sealAhead() {
 	w.finish(done)
 	if entry != nil {
 		w.ahead++
-		w.fly(engine.AppendEntry(nil, entry), w.commit())
+		w.commitAfter(engine.AppendEntry(nil, entry), w.commit())
 	}
 }
 
-// fly commits an entry after a delay, behind the entry in flight.
-func (w *world) fly(entry []byte, delay time.Duration) {
+// commitAfter commits an entry after a delay, behind the entry in flight.
+func (w *simulation) commitAfter(entry []byte, delay time.Duration) {
 	w.flying = append(w.flying, entry)
 	w.after(delay, rankCommit, func() {
 		if len(w.flying) > 0 { // or it was lost with the one before it
@@ -271,7 +271,7 @@ func (w *world) fly(entry []byte, delay time.Duration) {
 }
 
 // settle commits an entry, or loses it.
-func (w *world) settle(entry []byte) {
+func (w *simulation) settle(entry []byte) {
 	if w.loseEntry > 0 && w.rng.Float64() < w.loseEntry {
 		applied := w.rng.IntN(2) == 0
 		old := w.lead
@@ -297,13 +297,13 @@ func (w *world) settle(entry []byte) {
 
 // applyBehind applies an entry that was sealed behind a lost one. Without that one its grants may
 // exceed bounds, but no worker hears of them.
-func (w *world) applyBehind(entry []byte, checked bool) {
+func (w *simulation) applyBehind(entry []byte, checked bool) {
 	w.unbounded = !checked
 	w.apply(entry)
 	w.unbounded = false
 }
 
-func (w *world) apply(entry []byte) engine.Applied {
+func (w *simulation) apply(entry []byte) engine.Applied {
 	e, err := engine.DecodeEntry(entry)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -328,7 +328,7 @@ func (w *world) apply(entry []byte) engine.Applied {
 
 // checkBounds checks that no grant exceeds the limits of its tenant or its concurrency keys, even
 // just after they were lowered.
-func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
+func (w *simulation) checkBounds(e *engine.Entry, a engine.Applied) {
 	for _, j := range a.Replaced {
 		if w.replaced == nil {
 			w.replaced = map[cell.JobID]bool{}
@@ -377,7 +377,7 @@ func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
 
 // checkOrder checks the position of migration facts: a mode change is alone in its entry, and
 // imports come last.
-func (w *world) checkOrder(e *engine.Entry) {
+func (w *simulation) checkOrder(e *engine.Entry) {
 	copies := false
 	for _, f := range e.Facts {
 		switch f.(type) {
@@ -395,10 +395,10 @@ func (w *world) checkOrder(e *engine.Entry) {
 	}
 }
 
-func (w *world) check() {
+func (w *simulation) check() {
 	w.steps++
 	if w.unchecked || w.lead.InFlight() || len(w.order) > 300 && w.steps%(len(w.order)/10) != 0 {
-		return // a large world is looked at now and then: a look walks all of it
+		return // a large simulation is looked at now and then: a look walks all of it
 	}
 	check := w.lead.check
 	if w.steps%16 == 0 {
@@ -409,9 +409,9 @@ func (w *world) check() {
 	}
 }
 
-// checkRest checks an idle leader: no open poll could take a waiting job, and every unfinished job
+// checkIdle checks an idle leader: no open poll could take a waiting job, and every unfinished job
 // has an explanation.
-func (w *world) checkRest() {
+func (w *simulation) checkIdle() {
 	if w.unchecked || w.idleAllowed || len(w.order) > 300 || w.steps%4 != 0 {
 		return
 	}
@@ -451,7 +451,7 @@ func (w *world) checkRest() {
 
 // free reports whether the job lacks only a worker: no tenant limit blocks it, and for platform
 // workers no bulkhead.
-func (w *world) free(j *engine.Job, x Explanation, s *session) bool {
+func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 	private := s.private()
 	keeps := w.cfg.Sched.Bulkheads[0].LendAfter+w.cfg.Sched.Bulkheads[1].LendAfter > 0
 	if keeps && !private && s.freeLeases(false) <= 0 {
@@ -491,7 +491,7 @@ func (w *world) free(j *engine.Job, x Explanation, s *session) bool {
 	return place.MayTake && st.LimitedUntil <= w.now && st.OrganizationLimitedUntil <= w.now
 }
 
-func (w *world) finish(done []*Call) {
+func (w *simulation) finish(done []*Call) {
 	for _, c := range done {
 		if do, ok := c.Owner.(func()); ok && do != nil {
 			do()
@@ -500,7 +500,7 @@ func (w *world) finish(done []*Call) {
 }
 
 // restart discards the leader and its entries in flight, and continues from a snapshot.
-func (w *world) restart() {
+func (w *simulation) restart() {
 	walk, err := w.state.BeginSnapshot()
 	if err != nil {
 		w.tb.Fatal(err)
@@ -536,25 +536,25 @@ func eventsWithout(q eventQueue, rank int) eventQueue {
 	return kept
 }
 
-func (w *world) since(at cell.Instant) time.Duration { return at.Sub(epoch) }
+func (w *simulation) since(at cell.Instant) time.Duration { return at.Sub(epoch) }
 
-func (w *world) tenant(p tenancy.TenantPolicy) *Policy {
+func (w *simulation) tenant(p tenancy.TenantPolicy) *Policy {
 	p.Epoch = max(p.Epoch, 1)
-	return w.promise(&Policy{Policies: []tenancy.TenantPolicy{p}})
+	return w.configure(&Policy{Policies: []tenancy.TenantPolicy{p}})
 }
 
-func (w *world) organization(p tenancy.OrganizationPolicy) *Policy {
+func (w *simulation) organization(p tenancy.OrganizationPolicy) *Policy {
 	p.Epoch = max(p.Epoch, 1)
-	return w.promise(&Policy{Organizations: []tenancy.OrganizationPolicy{p}})
+	return w.configure(&Policy{Organizations: []tenancy.OrganizationPolicy{p}})
 }
 
-// promise submits policies, retrying until the call has results.
-func (w *world) promise(p *Policy) *Policy {
+// configure submits policies, retrying until the call has results.
+func (w *simulation) configure(p *Policy) *Policy {
 	c := &Call{Policy: p}
 	w.call(c, func() {
 		if c.Err != nil {
 			p.Results, p.next = nil, 0
-			w.promise(p)
+			w.configure(p)
 		}
 	})
 	return p
@@ -566,7 +566,7 @@ type job struct {
 	spec engine.Spec
 }
 
-func (w *world) newID() cell.JobID {
+func (w *simulation) newID() cell.JobID {
 	w.ids++
 	var id cell.JobID
 	binary.BigEndian.PutUint64(id[8:], w.ids)
@@ -574,7 +574,7 @@ func (w *world) newID() cell.JobID {
 }
 
 // submit submits jobs in one call, retrying until it gets a response.
-func (w *world) submit(jobs ...job) []*plan {
+func (w *simulation) submit(jobs ...job) []*plan {
 	s := &Submit{}
 	var plans []*plan
 	for _, j := range jobs {
@@ -608,7 +608,7 @@ func (w *world) submit(jobs ...job) []*plan {
 	return plans
 }
 
-func (w *world) send(s *Submit, plans []*plan) {
+func (w *simulation) send(s *Submit, plans []*plan) {
 	c := &Call{Submit: &Submit{Items: s.Items}}
 	w.call(c, func() {
 		if c.Err != nil { // unknown: safe to repeat with the same ids and keys

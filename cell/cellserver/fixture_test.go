@@ -31,7 +31,7 @@ var (
 )
 
 // entryOutcome is the scripted result of proposing an entry.
-type fate struct {
+type entryOutcome struct {
 	dropped bool  // it is not applied
 	err     error // what its proposer is told
 }
@@ -42,12 +42,12 @@ type fakeLog struct {
 	in    chan *fakeProposal
 	done  chan struct{}
 
-	mu      sync.Mutex
-	held    chan struct{} // closed when entries may go on; nil when nothing holds them
-	fates   []fate        // of the next entries
-	entries [][]byte      // proposed, whatever became of them
-	index   uint64        // of the last one applied
-	deposed error         // what Verify returns
+	mu       sync.Mutex
+	held     chan struct{}  // closed when entries may go on; nil when nothing holds them
+	outcomes []entryOutcome // of the next entries
+	entries  [][]byte       // proposed, whatever became of them
+	index    uint64         // of the last one applied
+	deposed  error          // what Verify returns
 }
 
 type fakeProposal struct {
@@ -83,9 +83,9 @@ func (f *fakeLog) run() {
 			<-held
 		}
 		f.mu.Lock()
-		var is fate
-		if len(f.fates) > 0 {
-			is, f.fates = f.fates[0], f.fates[1:]
+		var is entryOutcome
+		if len(f.outcomes) > 0 {
+			is, f.outcomes = f.outcomes[0], f.outcomes[1:]
 		}
 		f.mu.Unlock()
 		if !is.dropped {
@@ -119,7 +119,7 @@ func (f *fakeLog) Verify(context.Context) error {
 }
 
 // loseLeadership makes Verify return err.
-func (f *fakeLog) depose(err error) {
+func (f *fakeLog) loseLeadership(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.deposed = err
@@ -140,10 +140,10 @@ func (f *fakeLog) hold() (release func()) {
 }
 
 // next scripts the outcomes of the next entries.
-func (f *fakeLog) next(fates ...fate) {
+func (f *fakeLog) next(outcomes ...entryOutcome) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.fates = append(f.fates, fates...)
+	f.outcomes = append(f.outcomes, outcomes...)
 }
 
 // proposed returns the entries so far.
@@ -184,7 +184,7 @@ func tenantWorker(tenant cell.TenantID) cell.Caller {
 }
 
 // testCell is a cell that serves on a fake log, with the tenants acme and globex.
-type world struct {
+type testCell struct {
 	*cellnode.Node
 	t   *testing.T
 	log *fakeLog
@@ -193,9 +193,9 @@ type world struct {
 }
 
 // startCell starts a cell. It is closed when the test ends.
-func open(t *testing.T, change func(*cellserver.Config)) *world {
+func startCell(t *testing.T, change func(*cellserver.Config)) *testCell {
 	t.Helper()
-	w := openEmpty(t, change)
+	w := startEmptyCell(t, change)
 	err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{
 		{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}, {Tenant: "globex", Weight: cell.WeightDefault, Epoch: 1},
 	})
@@ -206,7 +206,7 @@ func open(t *testing.T, change func(*cellserver.Config)) *world {
 }
 
 // startEmptyCell starts a cell that has no tenants. It is closed when the test ends.
-func openEmpty(t *testing.T, change func(*cellserver.Config)) *world {
+func startEmptyCell(t *testing.T, change func(*cellserver.Config)) *testCell {
 	t.Helper()
 	cfg := cellserver.DefaultConfig("cell-1")
 	cfg.Caller = callerFrom
@@ -222,7 +222,7 @@ func openEmpty(t *testing.T, change func(*cellserver.Config)) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{
+	w := &testCell{
 		Node: s, t: t, log: newFakeLog(s.Apply), acme: as(t.Context(), application("acme")), globex: as(t.Context(), application("globex")),
 		worker: as(t.Context(), platformWorker()),
 	}
@@ -237,7 +237,7 @@ func openEmpty(t *testing.T, change func(*cellserver.Config)) *world {
 }
 
 // submit submits a job, which must be accepted, and returns its id.
-func (w *world) submit(ctx context.Context, job *fairleadv1.JobSpec) string {
+func (w *testCell) submit(ctx context.Context, job *fairleadv1.JobSpec) string {
 	w.t.Helper()
 	resp, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: job})
 	if err != nil {
@@ -246,7 +246,7 @@ func (w *world) submit(ctx context.Context, job *fairleadv1.JobSpec) string {
 	return resp.GetJobId()
 }
 
-func (w *world) job(ctx context.Context, id string) *fairleadv1.Job {
+func (w *testCell) job(ctx context.Context, id string) *fairleadv1.Job {
 	w.t.Helper()
 	resp, err := w.Jobs().GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id})
 	if err != nil {
@@ -255,7 +255,7 @@ func (w *world) job(ctx context.Context, id string) *fairleadv1.Job {
 	return resp.GetJob()
 }
 
-func (w *world) wantState(ctx context.Context, id string, want engine.JobState) *fairleadv1.Job {
+func (w *testCell) wantState(ctx context.Context, id string, want engine.JobState) *fairleadv1.Job {
 	w.t.Helper()
 	j := w.job(ctx, id)
 	if got := j.GetState(); got != convert.StateTo(want) {
@@ -265,7 +265,7 @@ func (w *world) wantState(ctx context.Context, id string, want engine.JobState) 
 }
 
 // lease polls once and returns the leases.
-func (w *world) lease(ctx context.Context, req *fairleadv1.LeaseRequest) []*fairleadv1.JobLease {
+func (w *testCell) lease(ctx context.Context, req *fairleadv1.LeaseRequest) []*fairleadv1.JobLease {
 	w.t.Helper()
 	resp, err := w.Workers().Lease(ctx, req)
 	if err != nil {
@@ -275,7 +275,7 @@ func (w *world) lease(ctx context.Context, req *fairleadv1.LeaseRequest) []*fair
 }
 
 // leaseOne polls once and expects exactly one lease.
-func (w *world) leaseOne(ctx context.Context, session string, ops ...string) *fairleadv1.JobLease {
+func (w *testCell) leaseOne(ctx context.Context, session string, ops ...string) *fairleadv1.JobLease {
 	w.t.Helper()
 	got := w.lease(ctx, &fairleadv1.LeaseRequest{Session: session, Operations: ops, Slots: 1})
 	if len(got) != 1 {
@@ -284,7 +284,7 @@ func (w *world) leaseOne(ctx context.Context, session string, ops ...string) *fa
 	return got[0]
 }
 
-func (w *world) report(ctx context.Context, req *fairleadv1.ReportRequest) *fairleadv1.ReportResponse {
+func (w *testCell) report(ctx context.Context, req *fairleadv1.ReportRequest) *fairleadv1.ReportResponse {
 	w.t.Helper()
 	resp, err := w.Workers().Report(ctx, req)
 	if err != nil {
@@ -296,7 +296,7 @@ func (w *world) report(ctx context.Context, req *fairleadv1.ReportRequest) *fair
 // succeeded, failed and released are outcomes of a lease.
 func succeeded(l *fairleadv1.JobLease, json string) *fairleadv1.Outcome {
 	return &fairleadv1.Outcome{
-		JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{Result: document(json)}},
+		JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{Result: jsonPayload(json)}},
 	}
 }
 
@@ -308,12 +308,12 @@ func released(l *fairleadv1.JobLease, r *fairleadv1.Release) *fairleadv1.Outcome
 	return &fairleadv1.Outcome{JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Release{Release: r}}
 }
 
-func document(json string) *fairleadv1.Payload {
+func jsonPayload(json string) *fairleadv1.Payload {
 	return &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: json}}
 }
 
 // wantRejection checks that err is a rejection with the code, reason and field, and returns it.
-func refused(t *testing.T, what string, err error, code connect.Code, reason, field string) *fairleadv1.Rejection {
+func wantRejection(t *testing.T, what string, err error, code connect.Code, reason, field string) *fairleadv1.Rejection {
 	t.Helper()
 	r := rejection.From(err)
 	if err == nil || connect.CodeOf(err) != code || r.GetReason() != reason || r.GetField() != field || r.GetMessage() == "" {
@@ -323,14 +323,14 @@ func refused(t *testing.T, what string, err error, code connect.Code, reason, fi
 }
 
 // inBackground runs call in a goroutine and returns a channel for its error.
-func later(call func() error) <-chan error {
+func inBackground(call func() error) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- call() }()
 	return done
 }
 
 // wantBlocked checks that a background call has not returned.
-func idle(t *testing.T, what string, done <-chan error) {
+func wantBlocked(t *testing.T, what string, done <-chan error) {
 	t.Helper()
 	select {
 	case err := <-done:
@@ -340,7 +340,7 @@ func idle(t *testing.T, what string, done <-chan error) {
 }
 
 // config returns a configuration for another replica of the cell, at the current feature level.
-func (w *world) config() cellserver.Config {
+func (w *testCell) config() cellserver.Config {
 	cfg := *w.Config()
 	cfg.Leader.Level = w.Level()
 	return cfg

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestTree applies every law to the module as it is.
-func TestTree(t *testing.T) {
+func loadModule(t *testing.T) *Tree {
+	t.Helper()
 	root, err := Root(".")
 	if err != nil {
 		t.Fatal(err)
@@ -21,7 +21,13 @@ func TestTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	layers := Layers()
+	return tree
+}
+
+// TestTree applies every rule to the module.
+func TestTree(t *testing.T) {
+	tree := loadModule(t)
+	root, layers := tree.Root, Layers()
 
 	t.Run("layers", func(t *testing.T) { report(t, CheckLayers(layers)) })
 	t.Run("imports", func(t *testing.T) { report(t, tree.CheckImports(layers)) })

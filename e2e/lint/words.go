@@ -48,7 +48,7 @@ func CheckWords(ctx context.Context, root string) ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	laws := wordRules()
+	rules := wordRules()
 	var out []Finding
 	for _, name := range names {
 		text, err := os.ReadFile(filepath.Join(root, name))
@@ -58,13 +58,13 @@ func CheckWords(ctx context.Context, root string) ([]Finding, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, checkText(laws, name, text)...)
+		out = append(out, checkText(rules, name, text)...)
 	}
 	return out, nil
 }
 
 // checkText checks one file. It skips binary files, which contain no prose.
-func checkText(laws []wordRule, name string, text []byte) []Finding {
+func checkText(rules []wordRule, name string, text []byte) []Finding {
 	if bytes.IndexByte(text, 0) >= 0 {
 		return nil
 	}
@@ -72,12 +72,12 @@ func checkText(laws []wordRule, name string, text []byte) []Finding {
 	number := 0
 	for line := range bytes.Lines(text) {
 		number++
-		for _, law := range laws {
-			if law.goOnly && path.Ext(name) != ".go" {
+		for _, rule := range rules {
+			if rule.goOnly && path.Ext(name) != ".go" {
 				continue
 			}
-			if law.pattern.Match(line) {
-				out = append(out, Finding{fmt.Sprintf("%s:%d", name, number), law.text})
+			if rule.pattern.Match(line) {
+				out = append(out, Finding{fmt.Sprintf("%s:%d", name, number), rule.text})
 			}
 		}
 	}

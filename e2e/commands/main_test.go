@@ -9,7 +9,6 @@ package commands
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -23,10 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// These tests mostly wait, so more run at once than there are cores. -parallel overrides it.
-	if err := flag.Set("test.parallel", "4"); err != nil {
-		panic(err)
-	}
+	harness.SetParallel(4)
 	code := harness.Main(m, nil)
 	if err := shared.close(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
 )
@@ -28,7 +27,10 @@ func TestEphemeralEndsWithItsParent(t *testing.T) {
 	}
 	cmd.Stdout = write
 	runner := harness.Start(t, "a test runner", cmd)
-	var ready config.Credentials
+	var ready struct {
+		Addr string
+		Keys []struct{ Tenant, Secret string }
+	}
 	err = errors.Join(write.Close(), json.NewDecoder(read).Decode(&ready), read.Close())
 	if err != nil {
 		t.Fatal(err)

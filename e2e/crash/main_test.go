@@ -15,7 +15,6 @@
 package crash
 
 import (
-	"flag"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -26,10 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// These tests mostly wait, so more run at once than there are cores. -parallel overrides it.
-	if err := flag.Set("test.parallel", "4"); err != nil {
-		panic(err)
-	}
+	harness.SetParallel(4)
 	os.Exit(harness.Main(m, map[string]harness.Role{workerRole: runWorkerRole}))
 }
 

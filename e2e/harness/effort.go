@@ -2,6 +2,7 @@ package harness
 
 import (
 	"flag"
+	"strconv"
 	"testing"
 
 	"github.com/fairlead/fairlead/e2e/testenv"
@@ -16,5 +17,13 @@ func NeedFull(tb testing.TB, why string) {
 	tb.Helper()
 	if !testenv.Full() {
 		tb.Skipf("%s: set %s=1, as .ci/run does", why, testenv.FullVariable)
+	}
+}
+
+// SetParallel lets n tests run at once, however many CPU cores there are. Call it from the
+// TestMain of a package whose tests mostly wait. The flag -parallel overrides it.
+func SetParallel(n int) {
+	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
+		panic(err)
 	}
 }

@@ -3,60 +3,27 @@ package harness
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"runtime/pprof"
 	"runtime/trace"
 	"time"
-
-	"github.com/fairlead/fairlead/cmd/fairlead/agent"
-	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
-// serverRole is the role of a test binary that runs a server, to be profiled.
-const serverRole = "harness-server"
+// ProfiledRole is the role that runs servers under FAIRLEAD_PROFILE. The test's package supplies
+// it, so that other test binaries need not link the server.
+const ProfiledRole = "profiled-server"
 
-type serverArgs struct {
+// ProfiledArgs is the argument of [ProfiledRole].
+type ProfiledArgs struct {
 	Dir, Listen, Policy, Profile string
 	Tenants                      []string
 }
 
 func profileDir() string { return os.Getenv(profileEnv) }
-
-// runServer runs the equivalent of fairlead dev under a profiler.
-func runServer(ctx context.Context, text json.RawMessage) error {
-	var args serverArgs
-	if err := json.Unmarshal(text, &args); err != nil {
-		return err
-	}
-	stop, err := Profile(args.Profile, "server")
-	if err != nil {
-		return err
-	}
-	if err := recordFlight(ctx, args.Profile); err != nil {
-		return errors.Join(err, stop())
-	}
-	cfg := agent.DefaultConfig(args.Dir, args.Listen)
-	cfg.SampleTenants = args.Tenants
-	cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	policy, faults := agentconfig.Dev{Policy: args.Policy}.ReadPolicy()
-	if len(faults) > 0 {
-		return errors.Join(&setting.FaultsError{Faults: faults}, stop())
-	}
-	cfg.Leader.Sched, cfg.Leader.Costing = policy.Sched, policy.Costing
-	cfg.Objects = policy.Objects
-	a, err := agent.Start(ctx, cfg)
-	if err != nil {
-		return errors.Join(err, stop())
-	}
-	return errors.Join(a.Wait(ctx), a.Close(), stop())
-}
 
 // SaveTrace makes a server that runs under FAIRLEAD_PROFILE save the execution trace of its last
 // seconds in that directory, for go tool trace. For any other server it does nothing.
@@ -66,8 +33,8 @@ func (s *Server) SaveTrace() {
 	}
 }
 
-// recordFlight runs Go's flight recorder until ctx ends, and saves its trace at each signalTrace.
-func recordFlight(ctx context.Context, dir string) error {
+// RecordFlight runs Go's flight recorder until ctx ends, and saves its trace at each signalTrace.
+func RecordFlight(ctx context.Context, dir string) error {
 	recorder := trace.NewFlightRecorder(trace.FlightRecorderConfig{MinAge: 3 * time.Second})
 	if err := recorder.Start(); err != nil {
 		return err

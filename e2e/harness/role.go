@@ -34,9 +34,6 @@ func Main(m *testing.M, roles map[string]Role) int {
 		return m.Run()
 	}
 	role := roles[name]
-	if name == serverRole {
-		role = runServer
-	}
 	if role == nil {
 		fmt.Fprintf(os.Stderr, "no role %q in this test binary\n", name)
 		return 2

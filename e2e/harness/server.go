@@ -2,16 +2,17 @@ package harness
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -51,7 +52,7 @@ func NewServer(tb testing.TB, cfg Config) *Server {
 		cfg.Dir = tb.TempDir()
 	}
 	if cfg.Policy == "" {
-		cfg.Policy = agentconfig.DefaultPolicy
+		cfg.Policy = "fairlead"
 	}
 	port, err := launch.FreePort()
 	must(tb, err)
@@ -74,7 +75,7 @@ func (s *Server) Launch() {
 	s.tb.Helper()
 	s.began = time.Now()
 	if dir := profileDir(); dir != "" {
-		s.process = Spawn(s.tb, serverRole, serverArgs{
+		s.process = Spawn(s.tb, ProfiledRole, ProfiledArgs{
 			Dir: s.cfg.Dir, Listen: s.listen, Tenants: s.cfg.Tenants, Policy: s.cfg.Policy, Profile: dir,
 		}, nil)
 		return
@@ -122,8 +123,16 @@ func (s *Server) Ready() (time.Duration, error) {
 
 // probe makes one request that only a server in full working order answers.
 func (s *Server) probe(ctx context.Context) error {
-	creds, err := config.ReadCredentials(s.cfg.Dir)
+	// Package config can read this file, but would link the whole server into every test binary.
+	text, err := os.ReadFile(filepath.Join(s.cfg.Dir, "credentials.json"))
 	if err != nil {
+		return err
+	}
+	var creds struct {
+		Addr string
+		Keys []struct{ Name, Secret string }
+	}
+	if err := json.Unmarshal(text, &creds); err != nil {
 		return err
 	}
 	if creds.Addr != s.Addr() {

@@ -11,7 +11,6 @@ package sdk
 import (
 	"cmp"
 	"encoding/json"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,10 +28,7 @@ import (
 const patience = 90 * time.Second
 
 func TestMain(m *testing.M) {
-	// These tests mostly wait, so more run at once than there are cores. -parallel overrides it.
-	if err := flag.Set("test.parallel", "12"); err != nil {
-		panic(err)
-	}
+	harness.SetParallel(12)
 	os.Exit(harness.Main(m, map[string]harness.Role{"driver": runGoDriver}))
 }
 

@@ -124,7 +124,7 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// That the queries parse is checked with promtool, in e2e/observe.
+// That the queries parse is checked with promtool, in e2e/cluster.
 func TestQueriesNameRealSeries(t *testing.T) {
 	relay := httptest.NewRecorder()
 	OutboxHandler(fakeOutbox).ServeHTTP(relay,

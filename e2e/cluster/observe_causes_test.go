@@ -1,0 +1,164 @@
+package cluster
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// scene is a cluster in which each cause is planted for a tenant named after it. Causes that
+// depend on what the whole cell does have a cell to themselves.
+type scene struct {
+	*harness.Cluster
+
+	t *testing.T
+}
+
+// TestEachCause plants one incident of each cause with real agents and workers.
+func TestEachCause(t *testing.T) {
+	harness.NeedCluster(t)
+	cfg := harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{},
+		Each: func(a *harness.Agent) {
+			if a.Role == "cell" {
+				a.Env = append(a.Env, "FAIRLEAD_AGENT_LIMITS_OBJECTIVE_INTERACTIVE=95%,500ms")
+			}
+		},
+		Placed: map[string]string{
+			"own-volume": "a", "own-limit": "a", "no-worker": "a", "peer0": "a", "move": "a",
+			"unknown-operation": "a",
+			"neighbour":         "b", "hog": "b", "too-few-workers": "c", "peer1": "c", "peer2": "c", "fault": "d",
+		},
+	}
+	for tenant, cell := range cfg.Placed {
+		cfg.Tenants, cfg.Cells[cell] = append(cfg.Tenants, tenant), 1
+	}
+	s := scene{harness.StartCluster(t, cfg), t}
+	s.CLI(nil, "tenant", "update", "own-limit", "--running-max", "1")
+
+	s.work("d", "fault", "op", "300ms")
+	doomed := s.work("d", "fault", "op", "1h")
+	s.work("a", "own-volume", "op", "200ms")
+	s.work("a", "own-limit", "capped", "200ms")
+	s.work("b", "hog", "moved", "1ms")
+	s.CLI(nil, "tenant", "update", "move", "--cell=", "--objective=batch=95%,500ms")
+	s.CLI(nil, "migrate", "start", "move", "--to=b", "--manual", "--canary-time=1s")
+	s.work("b", "hog", "op", "1h")
+	s.work("c", "peer1", "op", "200ms")
+	submitCopies(t, s.Conn("hog"), "op", 2)
+	for _, tenant := range []string{"fault", "own-volume", "too-few-workers", "peer1", "peer2"} {
+		submitCopies(t, s.Conn(tenant), "op", 500)
+	}
+	doomed.Kill()
+	submitCopies(t, s.Conn("own-limit"), "capped", 300)
+	unserved := s.submit("no-worker", "new")
+	s.submit("peer0", "new") // what one tenant alone asks for may be misspelt
+	s.submit("unknown-operation", "typo")
+	behind := s.submit("neighbour", "op")
+
+	if got := s.await("neighbour"); got.GetNeighbour() != "hog" {
+		t.Errorf("the neighbour is %q", got.GetNeighbour())
+	}
+	s.checkNames(behind)
+	for _, tenant := range []string{"own-volume", "own-limit", "no-worker", "too-few-workers"} {
+		s.await(tenant)
+	}
+	s.await("unknown-operation")
+	s.work("a", "no-worker", "new", "1ms")
+	s.stallMove()
+	s.await("fault")
+	for _, verb := range []string{"get", "explain"} {
+		text := s.as("no-worker", "job", verb, unserved)
+		if !strings.Contains(text, "succeeded") || !strings.Contains(text, "no worker for its") {
+			t.Errorf("job %s does not say what a finished job waited for:\n%s", verb, text)
+		}
+	}
+}
+
+// work starts a worker of two slots, and waits until the tenant's cell knows it.
+func (s scene) work(cell, tenant, op, run string) *harness.Process {
+	probe := &pb.ExplainJobRequest{JobId: s.submit(tenant, op, "--delay", "1h")}
+	workers := func() int64 {
+		resp, _ := s.jobs(tenant).ExplainJob(s.t.Context(), probe)
+		return resp.GetWorkers()
+	}
+	before := workers()
+	cmd := exec.CommandContext(s.t.Context(), harness.Binary(s.t), "worker", "--cell", cell,
+		"--operation", op, "--slots=2", "--prefetch=0", "--lease=5s", "--echo", "--echo-delay", run)
+	cmd.Env = append(os.Environ(), "FAIRLEAD_ADDR="+s.Addr(), "FAIRLEAD_CA_FILE="+s.CAFile(),
+		"FAIRLEAD_TOKEN="+string(s.ClientConfig("worker").Token))
+	p := harness.Start(s.t, "worker for "+tenant, cmd)
+	harness.Eventually(s.t, 30*time.Second, "a worker", func() bool { return workers() > before })
+	return p
+}
+
+func (s scene) jobs(tenant string) rpc.JobServiceClient {
+	conn := s.Conn(tenant)
+	return rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+}
+
+func (s scene) submit(tenant, op string, flags ...string) string {
+	args := append([]string{"job", "submit", op, "-o", "name"}, flags...)
+	return strings.TrimSpace(s.as(tenant, args...))
+}
+
+// as runs a command with a tenant's own key.
+func (s scene) as(tenant string, args ...string) string {
+	return s.CLI([]string{"FAIRLEAD_TOKEN=" + string(s.ClientConfig(tenant).Token)}, args...)
+}
+
+// await waits until the tenant's objective is broken by the cause that it is named after.
+func (s scene) await(tenant string) *pb.Attainment {
+	var now *pb.Attainment
+	defer func() { s.t.Logf("%s: %v", tenant, now) }()
+	want := strings.ReplaceAll(tenant, "-", "_")
+	harness.Eventually(s.t, 30*time.Second, "the cause "+want, func() bool {
+		harness.Pause(s.t, 100*time.Millisecond) // each look starts a process
+		var resp pb.GetTenantMeasuresResponse
+		text := s.CLI(nil, "tenant", "measures", tenant, "-o=json")
+		if err := protojson.Unmarshal([]byte(text), &resp); err != nil {
+			s.t.Fatal(err)
+		}
+		for _, lane := range resp.GetLanes() {
+			if x := lane.GetObjective().GetNow(); x.GetLate() > 0 {
+				now = x
+			}
+		}
+		return now.GetBroken() && now.GetCause() == want
+	})
+	return now
+}
+
+// checkNames wants the operator told whom a job waits behind, and its tenant not.
+func (s scene) checkNames(job string) {
+	operator := s.CLI(nil, "job", "explain", job, "--tenant", "neighbour")
+	own := s.as("neighbour", "job", "explain", job)
+	own += s.as("neighbour", "job", "explain", job, "-o=json")
+	s.t.Log(operator)
+	if !strings.Contains(operator, "hog (") {
+		s.t.Error("the operator is not told of hog")
+	}
+	if !strings.Contains(own, "slots used by other tenants") || strings.Contains(own, "hog") {
+		s.t.Error("the tenant is not told of its wait, or is told of hog")
+	}
+}
+
+// stallMove has the workers in the new cell already, and an operator who switches late.
+func (s scene) stallMove() {
+	harness.Eventually(s.t, 30*time.Second, "a migration that is ready", func() bool {
+		return strings.Contains(s.CLI(nil, "migrate", "status", "move", "-o=json"), "STATE_READY")
+	})
+	s.submit("move", "moved", "--class=batch") // the class that is switched first
+	harness.Pause(s.t, 2*time.Second)
+	s.CLI(nil, "migrate", "switch", "move", "--class=batch")
+	s.CLI(nil, "migrate", "switch", "move", "--class=interactive")
+	s.await("move")
+}

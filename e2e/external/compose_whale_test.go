@@ -1,0 +1,72 @@
+package external
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// TestWhaleLoop floods a tenant, as the manual does, and then only watches. The autopilot must move
+// the tenant to the spare, the workers must follow, and the spare must be free again in the end.
+func TestWhaleLoop(t *testing.T) {
+	if os.Getenv("FAIRLEAD_WHALE_LOOP") == "" {
+		t.Skip("the loop takes up to a quarter of an hour: set FAIRLEAD_WHALE_LOOP=1")
+	}
+	const whale, spare, returnTimeout = "initech", "cell-d", 20 * time.Minute
+	c := newCluster(t)
+	c.demandHour = "1s"
+	t.Cleanup(c.down)
+	c.up()
+	c.copyKeys()
+	conn, err := client.Dial(c.config("admin.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	migrations := rpc.NewMigrationServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	cells := rpc.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	placement := rpc.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
+
+	c.flood(whale, 16_000)
+	c.eventually("the whale is in the spare", func() bool {
+		resp, err := migrations.GetMigration(c.ctx, &pb.GetMigrationRequest{Tenant: whale})
+		return err == nil && resp.GetMigration().GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER
+	})
+	cutover := time.Now()
+	c.eventually("the whale has all workers but one for each pooled cell", func() bool {
+		resp, err := cells.ListCells(c.ctx, &pb.ListCellsRequest{})
+		return err == nil && !slices.ContainsFunc(resp.GetCells(), func(x *pb.Cell) bool {
+			return x.GetName() != spare && x.GetWorkers().GetSlotsFloating() > 4
+		})
+	})
+	t.Logf("the workers had followed %v after the cutover", time.Since(cutover).Round(time.Second))
+	harness.Eventually(t, returnTimeout, "the spare is free again", func() bool {
+		resp, err := placement.GetAutopilot(c.ctx, &pb.GetAutopilotRequest{})
+		return err == nil && slices.Contains(resp.GetAutopilot().GetSpares(), spare)
+	})
+	t.Logf("the spare was free %v after the cutover", time.Since(cutover).Round(time.Second))
+	last, err := migrations.GetMigration(c.ctx, &pb.GetMigrationRequest{Tenant: whale})
+	if err != nil || last.GetMigration().GetReason() != "return" {
+		t.Errorf("the last migration is %v with the error %v, want a return", last, err)
+	}
+}
+
+func (c *cluster) flood(tenant string, jobs int) {
+	c.t.Helper()
+	cl, err := client.New(c.config("keys/" + tenant + ".key"))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer cl.Close()
+	for chunk := range slices.Chunk(slices.Repeat([]client.Job{{Operation: "echo"}}, jobs), 500) {
+		if _, err := cl.SubmitBatch(c.ctx, chunk); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/harness"
+)
+
+const (
+	mib    = 1 << 20
+	budget = 512 * mib
+)
+
+func memoryEnv(bytes int) string { return fmt.Sprintf("FAIRLEAD_DEV_LIMITS_MEMORY=%d", bytes) }
+
+// TestFlood fills a cell with large payloads and with tiny jobs, in turn.
+func TestFlood(t *testing.T) {
+	for name, c := range map[string]struct {
+		payload []byte
+		batch   int
+	}{
+		"payloads": {make([]byte, 60<<10), 16},
+		"tiny":     {nil, 500},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.payload == nil {
+				harness.NeedFull(t, "it takes very many jobs to fill the cell")
+			}
+			s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(budget)}})
+			s.Start()
+			taken := fillCell(t, s, c.payload, c.batch)
+			t.Logf("%d jobs were taken, and the process used up to %d MiB", taken, peak(t, s)/mib)
+			serves(t, s)
+			if used := peak(t, s); used > budget*11/10 {
+				t.Errorf("the process used %d MiB of a budget of %d MiB", used/mib, budget/mib)
+			}
+
+			s.Kill()
+			t.Logf("it was back after %v, and used up to %d MiB", s.Start(), peak(t, s)/mib)
+			serves(t, s)
+			status, err := s.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if ready := status.GetJobs().GetReady(); ready != int64(taken)+2*quietJobs {
+				t.Errorf("%d jobs are ready, of %d", ready, taken+2*quietJobs)
+			}
+			if used := peak(t, s); used > budget*11/10 {
+				t.Errorf("after a restart the process used %d MiB of a budget of %d MiB", used/mib, budget/mib)
+			}
+		})
+	}
+}
+
+// TestLessMemory starts a cell with less memory than it needs for what it holds: it starts, takes
+// nothing new, lets workers empty it, and takes jobs again.
+func TestLessMemory(t *testing.T) {
+	harness.NeedFull(t, "it fills and empties a cell of 1 GiB")
+	s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(2 * budget)}})
+	s.Start()
+	taken := fillCell(t, s, make([]byte, 60<<10), 16)
+	s.Kill()
+	s.SetEnv(memoryEnv(budget))
+	s.Start()
+	job := client.Job{Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10))}
+	results, err := s.Client("quiet").SubmitBatch(t.Context(), []client.Job{job})
+	if e := (*client.Error)(nil); err != nil || !errors.As(results[0].Err, &e) || e.Scope != string(cell.ScopeCell) {
+		t.Fatalf("a cell that holds too much answers %v, %v", results, err)
+	}
+
+	ctx, stop := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	work(ctx, t, s, &wg)
+	harness.Eventually(t, time.Minute, "the cell to be empty", func() bool {
+		status, err := s.Status(t.Context())
+		return err == nil && status.GetJobs().GetReady()+status.GetJobs().GetLeased() == 0
+	})
+	stop()
+	wg.Wait()
+	serves(t, s)
+	t.Logf("%d jobs were run, with up to %d MiB", taken, peak(t, s)/mib)
+}
+
+// fillCell submits jobs as one tenant until it is refused, and returns how many were taken.
+func fillCell(t *testing.T, s *harness.Server, payload []byte, batch int) int {
+	t.Helper()
+	c := s.Client("flood")
+	jobs := make([]client.Job, batch)
+	for i := range jobs {
+		jobs[i] = client.Job{Operation: "op", Class: cell.ClassBatch}
+		if payload != nil {
+			jobs[i].Payload = client.Bytes("application/octet-stream", payload)
+		}
+	}
+	for taken := 0; ; {
+		results, err := c.SubmitBatch(t.Context(), jobs)
+		if err != nil {
+			t.Fatalf("after %d jobs: %v", taken, err)
+		}
+		for _, r := range results {
+			if r.Err == nil {
+				taken++
+				continue
+			}
+			e := (*client.Error)(nil)
+			if !errors.As(r.Err, &e) || e.Scope != string(cell.ScopeLane) || e.RetryAfter <= 0 {
+				t.Fatalf("after %d jobs the flood is told %v", taken, r.Err)
+			}
+			t.Logf("after %d jobs: %v", taken, e)
+			return taken
+		}
+	}
+}
+
+const quietJobs = 20
+
+// serves submits jobs as another tenant, which has to be taken at once.
+func serves(t *testing.T, s *harness.Server) {
+	t.Helper()
+	jobs := make([]client.Job, quietJobs)
+	for i := range jobs {
+		jobs[i] = client.Job{Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10))}
+	}
+	results, err := s.Client("quiet").SubmitBatch(t.Context(), jobs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range results {
+		if r.Err != nil {
+			t.Fatalf("another tenant is refused: %v", r.Err)
+		}
+	}
+}
+
+// peak returns the most memory that the process had.
+func peak(t *testing.T, s *harness.Server) int {
+	t.Helper()
+	bytes, known := s.Process().PeakMemory()
+	if !known {
+		t.Skip("the memory of a process is not known here")
+	}
+	return int(bytes)
+}

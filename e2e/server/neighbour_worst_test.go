@@ -1,0 +1,267 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
+)
+
+const (
+	// handsRole is a worker process that runs what quiet tenants submit, and long jobs.
+	handsRole     = "hands"
+	noop          = "neighbour.noop"
+	longOperation = "neighbour.long"
+	longTime      = 15 * time.Second
+	hands         = 4
+	// memory is what the server may use; memoryFull has room for every noise at its full size.
+	memory     = 2 << 30
+	memoryFull = 12 << 30
+)
+
+func runHandsRole(ctx context.Context, text json.RawMessage) error {
+	var args workerArgs
+	if err := json.Unmarshal(text, &args); err != nil {
+		return err
+	}
+	reg := worker.NewRegistry()
+	worker.Handle(reg, noop, func(context.Context, *worker.Job[int]) error { return nil })
+	worker.Handle(reg, longOperation, func(ctx context.Context, _ *worker.Job[int]) error {
+		return client.Pause(ctx, longTime)
+	})
+	w, err := worker.New(worker.Config{
+		Client: client.Config{Addr: args.Addr, Token: client.Token(args.Token)}, Slots: args.Slots,
+	}, reg)
+	if err != nil {
+		return err
+	}
+	return w.Run(ctx)
+}
+
+// trial is the size of one comparison.
+type trial struct {
+	length time.Duration // of the noise
+	jobs   int           // that a noise prepares at most
+	memory int64
+}
+
+// BenchmarkWorst prints what quiet tenants' submissions take, and their jobs until they end, beside
+// a tenant that does its worst and without it. FAIRLEAD_WORST_TIME is how long a noise lasts (6 s),
+// and FAIRLEAD_WORST_JOBS how many jobs it prepares at most (100,000). With FAIRLEAD_FULL they are
+// 2 minutes and 2,000,000, and all noises together last 10 minutes. With FAIRLEAD_PROFILE=DIR, the
+// server saves an execution trace there at every stall.
+func BenchmarkWorst(b *testing.B) {
+	one := trial{length: 6 * time.Second, jobs: 100_000, memory: memory}
+	all := trial{length: one.length, jobs: 20_000, memory: memory}
+	if testenv.Full() {
+		one = trial{length: 2 * time.Minute, jobs: 2_000_000, memory: memoryFull}
+		all = trial{length: 10 * time.Minute, jobs: 300_000, memory: memory}
+	}
+	run := func(title string, t trial, names ...string) {
+		b.Run(title, func(b *testing.B) {
+			for b.Loop() {
+				beside(b, t.asked(b), names...)
+			}
+		})
+	}
+	for _, name := range noiseNames() {
+		run(strings.ReplaceAll(name, " ", "-"), one, name)
+	}
+	run("all-together", all, noiseNames()...)
+}
+
+// asked returns t with what the environment asks for.
+func (t trial) asked(tb testing.TB) trial {
+	tb.Helper()
+	var err error
+	if text := os.Getenv("FAIRLEAD_WORST_TIME"); text != "" {
+		if t.length, err = time.ParseDuration(text); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	if text := os.Getenv("FAIRLEAD_WORST_JOBS"); text != "" {
+		if t.jobs, err = strconv.Atoi(text); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return t
+}
+
+// TestWorstTenantsRefuseNobody lets one tenant for each kind of noise do its worst, all at the same
+// time: another tenant's submissions are all taken, and its jobs run.
+func TestWorstTenantsRefuseNobody(t *testing.T) {
+	size := trial{length: time.Second, jobs: 2_000, memory: memory}
+	if testenv.Full() {
+		size.length = 4 * time.Second
+	}
+	s := startSite(t, size, noiseNames())
+	s.turn(size.length)
+	s.end()
+}
+
+func noiseNames() []string { return slices.Sorted(maps.Keys(noises())) }
+
+// noisyName is the tenant of a noise.
+func noisyName(i int) string { return fmt.Sprintf("noisy-%d", i) }
+
+// beside compares two servers, of which one has the noises. They take turns, so that whatever else
+// the machine does counts for both. The other's processes are stopped meanwhile: what a noise
+// leaves behind, such as a collection or a snapshot, never slows the server without it.
+func beside(b *testing.B, t trial, names ...string) {
+	b.Helper()
+	const (
+		turns   = 12
+		calmMax = 2 * time.Second // of a turn: enough to compare with, however long the noise lasts
+	)
+	calm, noisy := startSite(b, t, nil), startSite(b, t, names)
+	for range turns {
+		calm.turn(min(t.length/turns, calmMax))
+		noisy.turn(t.length / turns)
+	}
+	calm.end()
+	peak := noisy.end()
+	b.Logf("without: %v", calm.quiet)
+	b.Logf("beside:  %v", noisy.quiet)
+	ratio := func(of, to []time.Duration, percent int) float64 {
+		return float64(quantile(of, percent)) / float64(quantile(to, percent))
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(ratio(noisy.quiet.submits, calm.quiet.submits, 50), "submit-p50-ratio")
+	b.ReportMetric(ratio(noisy.quiet.submits, calm.quiet.submits, 99), "submit-p99-ratio")
+	b.ReportMetric(ratio(noisy.quiet.ends, calm.quiet.ends, 50), "end-p50-ratio")
+	b.ReportMetric(ratio(noisy.quiet.ends, calm.quiet.ends, 99), "end-p99-ratio")
+	b.ReportMetric(float64(len(noisy.quiet.refusals)), "refused")
+	b.ReportMetric(float64(peak>>20), "peak-MiB")
+}
+
+// site is a server with its worker and its tenants. Its processes run only during its turns.
+type site struct {
+	tb     testing.TB
+	memory int64
+	server *harness.Server
+	hands  *harness.Process
+	noises []*noisemaker
+	quiet  *quietTenants
+}
+
+func startSite(tb testing.TB, t trial, names []string) *site {
+	tb.Helper()
+	harness.NeedSignals(tb)
+	var tenants []string
+	for i := range quietCount {
+		tenants = append(tenants, quietName(i))
+	}
+	for i := range names {
+		tenants = append(tenants, noisyName(i))
+	}
+	s := &site{tb: tb, memory: t.memory, server: harness.NewServer(tb, harness.Config{
+		Tenants: tenants, Env: []string{fmt.Sprintf("FAIRLEAD_DEV_LIMITS_MEMORY=%d", t.memory)},
+	})}
+	s.server.Start()
+	cfg := s.server.ClientConfig("worker")
+	s.hands = harness.Spawn(tb, handsRole,
+		workerArgs{Addr: cfg.Addr, Token: string(cfg.Token), Slots: hands}, nil)
+	const warm = 200 * time.Millisecond
+	s.quiet = newQuietTenants(tb, s.server)
+	if slices.Contains(names, "long jobs") {
+		// Slots are kept for short jobs once there were any. Other noises prepare before that,
+		// alone, and so without being paced.
+		s.quiet.submit(tb.Context(), warm, 0)
+	}
+	for i, name := range names {
+		s.noises = append(s.noises, startNoise(tb, noiseArgs{
+			Addr: cfg.Addr, Token: string(s.server.ClientConfig(noisyName(i)).Token),
+			WorkerToken: string(cfg.Token), Noise: name, JobsMax: t.jobs,
+		}))
+	}
+	for _, n := range s.noises {
+		n.awaitPrepared(tb)
+	}
+	s.quiet.submit(tb.Context(), warm, 0)
+	s.each((*harness.Process).Pause)
+	return s
+}
+
+func (s *site) each(do func(*harness.Process)) {
+	do(s.server.Process())
+	do(s.hands)
+	for _, n := range s.noises {
+		do(n.process)
+	}
+}
+
+// turn lets the site run, and measures for so long.
+func (s *site) turn(length time.Duration) {
+	const settle = 50 * time.Millisecond // the timers that came due meanwhile all fire at once
+	s.each((*harness.Process).Resume)
+	s.quiet.submit(s.tb.Context(), settle, length)
+	s.each((*harness.Process).Pause)
+}
+
+// end stops the site, checks that it served the quiet tenants within its memory, and returns the
+// most that it used.
+func (s *site) end() (peak int64) {
+	s.tb.Helper()
+	s.each((*harness.Process).Resume)
+	for _, n := range s.noises {
+		n.process.Terminate(30 * time.Second)
+		s.tb.Logf("%s: %+v", n.name, n.made)
+	}
+	peak, _ = s.server.Process().PeakMemory()
+	s.hands.Kill()
+	s.server.Process().Terminate(20 * time.Second) // so that a profile is written
+	if refused := s.quiet.refusals; len(refused) > 0 {
+		s.tb.Errorf("%d submissions of quiet tenants were refused: %v", len(refused), refused[0])
+	}
+	if len(s.quiet.submits) == 0 {
+		s.tb.Fatal("no submission was taken")
+	}
+	if peak > s.memory {
+		s.tb.Errorf("the server used %d bytes, of %d", peak, s.memory)
+	}
+	return peak
+}
+
+// noisemaker is the process of one noise.
+type noisemaker struct {
+	name     string
+	process  *harness.Process
+	prepared chan struct{}
+	made     made // to be read once the process has ended
+}
+
+func startNoise(tb testing.TB, args noiseArgs) *noisemaker {
+	tb.Helper()
+	n := &noisemaker{name: args.Noise, prepared: make(chan struct{})}
+	first := sync.OnceFunc(func() { close(n.prepared) })
+	n.process = harness.Spawn(tb, noiseRole, args, func(line []byte) {
+		if err := json.Unmarshal(line, &n.made); err != nil {
+			tb.Errorf("%s printed %q: %v", n.name, line, err)
+		}
+		first()
+	})
+	return n
+}
+
+func (n *noisemaker) awaitPrepared(tb testing.TB) {
+	tb.Helper()
+	select {
+	case <-n.prepared:
+	case <-n.process.Ended():
+		tb.Fatalf("%s ended", n.name)
+	case <-time.After(10 * time.Minute):
+		tb.Fatalf("%s is not prepared", n.name)
+	}
+}

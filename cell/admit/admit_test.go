@@ -404,7 +404,7 @@ func anySpec(t *rapid.T) admit.Job {
 	return s
 }
 
-// within is the naive list of what a job that entered must be like.
+// within is a naive list of the limits that an admitted job must meet.
 func within(s *admit.Job, payloadMax int) error {
 	short := func(v string, bound int) bool { return len(v) <= bound }
 	checks := map[string]bool{
@@ -429,7 +429,8 @@ func within(s *admit.Job, payloadMax int) error {
 	return nil
 }
 
-// Whatever passes the door has all of its bounds, and passes it again unchanged; what does not is told so by a FieldError.
+// An admitted job meets all limits and is admitted again unchanged. Any other job gets a
+// FieldError.
 func TestWhateverPassesIsBounded(t *testing.T) {
 	l := admit.DefaultLimits()
 	l.PayloadBytesMax = 100

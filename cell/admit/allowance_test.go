@@ -26,8 +26,8 @@ func offer(a *admit.Allowance, d admit.Demand) admit.Hit {
 	return worst
 }
 
-// In no span of time does more get in than burst and rate allow. Whoever waits as told gets in, and
-// not earlier. An observed rate hits the same jobs.
+// No interval admits more than the burst and rate allow. A caller is admitted at its retry time,
+// and not earlier. An observed rate limit flags the same jobs.
 func TestRateIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate, burst := rapid.Int64Range(1, 1000).Draw(t, "rate"), rapid.Int64Range(1, 9).Draw(t, "burst")

@@ -137,8 +137,8 @@ func TestOrganizations(t *testing.T) {
 	equal(t, "short", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Short }), units(0, 0, 0, 0, 2_100, 0)...)
 }
 
-// TestNestedReservationsShrink halves the capacity of what is reserved: organization and tenants shrink by the same factor, whoever's
-// reservation it is, and an organization's own still covers its tenant without one.
+// When the capacity is half of the reservations, those of organizations and tenants shrink by the
+// same factor. An organization's reservation still covers its tenant that has none.
 func TestNestedReservationsShrink(t *testing.T) {
 	claims := []allocate.Claim{
 		{Name: "a", Organization: "acme", Demand: allocate.Unlimited, Weight: 1000, Reservation: 600 * unit},
@@ -160,7 +160,8 @@ func TestSmallDemandKeepsItsShrunkenReservation(t *testing.T) {
 	equal(t, "final", of(p.Claims, final), units(600, 1_500, 900)...)
 }
 
-// TestWeightZero takes only what nobody of positive weight wants, in equal parts; its reservation is as good as any.
+// Claims of weight zero share only the leftover capacity, equally. Their reservations count in
+// full.
 func TestWeightZero(t *testing.T) {
 	claims := func(demand cell.Rate) []allocate.Claim {
 		return []allocate.Claim{

@@ -81,7 +81,7 @@ func (in input) plan(t fataler) allocate.Plan {
 	return mustAllocate(t, in.capacity, in.claims, in.organizations...)
 }
 
-// wants is what a claim can take.
+// wants returns the most that a claim can use.
 func wants(c allocate.Claim) cell.Rate {
 	d := c.Demand
 	if d < 0 {
@@ -103,7 +103,7 @@ func (in input) below(organization string) (members []int) {
 	return members
 }
 
-// organizationWants is what an organization can take.
+// organizationWants returns the most that an organization can use.
 func (in input) organizationWants(i int) cell.Rate {
 	var d cell.Rate
 	for _, m := range in.below(in.organizations[i].Name) {
@@ -115,8 +115,8 @@ func (in input) organizationWants(i int) cell.Rate {
 	return d
 }
 
-// TestPlanIsWhole wants of any plan: nobody beyond its demand or limit, nothing given twice or left idle while somebody wants it, and
-// columns that add up.
+// In every plan, no claim exceeds its demand or limit, no capacity is allocated twice or left idle
+// beside demand, and the columns add up.
 func TestPlanIsWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t, rapid.SampledFrom([]int64{10, 10_000, 12_000_000_000, int64(cell.RateMax) / 8}).Draw(t, "scale"), true)
@@ -165,8 +165,9 @@ func TestPlanIsWhole(t *testing.T) {
 	})
 }
 
-// TestReservationsHold: when all reservations fit, everybody has at least the lesser of its reservation and its demand, organizations too;
-// when they do not, all that is given is by reservation, in proportion, but to those that want less than that.
+// If all reservations fit, every tenant and organization gets at least the lesser of its
+// reservation and its demand. Otherwise capacity is divided in proportion to the reservations, up
+// to each demand.
 func TestReservationsHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t, 1_000_000, true)
@@ -312,8 +313,8 @@ func TestOrderDoesNotMatter(t *testing.T) {
 	})
 }
 
-// TestEqualsGreedy gives the capacity away one micro-unit at a time, each to whoever has least by reservation while that lasts, and by weight
-// afterwards: the plan is the same, up to the units that are under way.
+// TestEqualsGreedy compares the plan with a model that gives each micro-unit to the claim that is
+// furthest behind, first by reservation and then by weight. They agree up to rounding.
 func TestEqualsGreedy(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t, 500, false)

@@ -84,7 +84,7 @@ func (w *world) least(tenants bool) (best, parent *actor) {
 	return best, parent
 }
 
-// step is the time of one unit of cost: everybody's demand arrives, and one unit is granted.
+// step simulates one unit of cost: all demand arrives, and one unit is granted.
 func (w *world) step() {
 	w.now += 1 / w.capacity
 	for _, a := range w.top {
@@ -179,8 +179,8 @@ func (in input) withoutLimits() input {
 	return in
 }
 
-// TestEqualsTheRules runs the scheduler's rules on a capacity, one unit of cost at a time, until the long run is reached: everybody gets what
-// was planned, up to 1 % of the capacity.
+// TestEqualsTheRules runs the scheduler's rules until they reach a steady state. Every claim must
+// get its planned share, to within 1% of the capacity.
 func TestEqualsTheRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		// Rates of 20 and more, so that a burst is more than one unit of any.
@@ -193,8 +193,8 @@ func TestEqualsTheRules(t *testing.T) {
 			in.organizations[i].Weight = min(in.organizations[i].Weight, 5_000)
 		}
 		if in.plan(t).Pool == 0 {
-			// While reservations shrink, whoever has a limit waits longer than a burst now and then, and what its limit would have allowed
-			// meanwhile is lost.
+			// While reservations are scaled down, a limited tenant sometimes waits longer than a
+			// burst, and loses that time's allowance.
 			in = in.withoutLimits()
 		}
 		w, actors := newWorld(in)

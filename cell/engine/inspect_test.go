@@ -27,7 +27,7 @@ func (i *inspector) look(s *engine.State, steps int) error {
 	return err
 }
 
-// BenchmarkInspect is what a running cell's check of itself costs for each job.
+// BenchmarkInspect measures the cost per job of a running cell's self-check.
 func BenchmarkInspect(b *testing.B) {
 	s, err := engine.New(engine.DefaultLimits())
 	if err != nil {

@@ -135,8 +135,8 @@ func TestRestoreRefusesAKeyOfTwoJobs(t *testing.T) {
 	}
 }
 
-// BenchmarkBacklog is what a waiting job costs a start: in the log, and in a snapshot. Run it with
-// -benchtime 1000000x.
+// BenchmarkBacklog measures the startup cost of a waiting job, from the log and from a snapshot.
+// Run it with -benchtime 1000000x.
 func BenchmarkBacklog(b *testing.B) {
 	b.Run("submit", func(b *testing.B) {
 		b.ReportAllocs()

@@ -624,7 +624,7 @@ func (r *modelRun) compareTenants() {
 	}
 }
 
-// view is what a caller sees of a job.
+// view is a job as a caller sees it.
 func view(j *engine.Job) modelJob {
 	return modelJob{
 		ID: j.ID, Seq: j.Seq, Lane: j.Lane.ID, Spec: j.Spec.Whole(), BodyHash: j.BodyHash, State: j.State, Created: j.Created, LeasedAt: j.LeasedAt,

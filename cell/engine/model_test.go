@@ -67,7 +67,7 @@ type modelJob struct {
 	end                                 uint64
 }
 
-// modelKey is what stands under a key; end and expires are 0 while its job has not ended.
+// modelKey is the record of an idempotency key. end and expires are 0 until its job finishes.
 type modelKey struct {
 	lane    cell.Lane
 	key     string

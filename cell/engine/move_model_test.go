@@ -60,7 +60,7 @@ const hashEvery = 5
 // movedTenant is whose lanes move; each cell has a tenant of its own beside it.
 const movedTenant = cell.TenantID("acme")
 
-// creditMax is what its bucket holds. It does not fill, so that nothing of it may come from nowhere.
+// creditMax is the bucket's size. The bucket never refills, so any gain is a bug.
 const creditMax = 1_000_000
 
 func moveLimits() engine.Limits {
@@ -85,7 +85,7 @@ type replicas struct {
 	credit    cell.Cost // what the tenant may have left of it here, at most
 }
 
-// ledgerJob is what was heard of a job of the tenant that moves.
+// ledgerJob records the responses about a job of the migrating tenant.
 type ledgerJob struct {
 	id    cell.JobID
 	lane  int
@@ -489,7 +489,7 @@ func (r *moveRun) account(c, class int, d *dice) {
 	x.credit -= left - a.Credit
 }
 
-// creditOf is what the tenant has of its credit in a cell.
+// creditOf returns the tenant's remaining credit in a cell.
 func (r *moveRun) creditOf(c int) cell.Cost {
 	t := r.cells[c].a.Tenant(movedTenant)
 	if t == nil {
@@ -784,7 +784,7 @@ func (r *moveRun) content(c, class int) laneContent {
 	return out
 }
 
-// compare holds the two lanes against each other when all is copied: by their digests, by all that they have, and by the digests computed anew.
+// compare checks that two fully copied lanes have equal digests, contents and recomputed digests.
 func (r *moveRun) compare(class int) {
 	var digests [2]engine.LaneDigest
 	for c := range r.cells {

@@ -12,7 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// ledgerObject is what was heard of an object of the tenant that moves. Its id names its kind.
+// ledgerObject records the responses about an object of the migrating tenant. Its id names its
+// kind.
 type ledgerObject struct {
 	kind    engine.ObjectKind
 	version uint64

@@ -464,7 +464,8 @@ func TestDroppedCannotRetry(t *testing.T) {
 	}
 }
 
-// TestBacklogBounds counts exactly, and one tenant's full lane is nobody else's (triggerdotdev/trigger.dev#3558).
+// Backlog limits are exact, and one tenant's full lane affects no other
+// (triggerdotdev/trigger.dev#3558).
 func TestBacklogBounds(t *testing.T) {
 	limits := fixtureLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 10_000, 1<<30, 10_000

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// crowd is a state with many jobs, for what has to hold at size.
+// crowd is a state with many jobs, for tests at scale.
 type crowd struct {
 	t     testing.TB
 	s     *engine.State

@@ -188,7 +188,7 @@ func tableRows() map[string]func(*fixture) {
 	return rows
 }
 
-// endedRows are the ends of a job, and what comes after.
+// endedRows are the transitions into and out of the finished states.
 func endedRows() map[string]func(*fixture) {
 	return map[string]func(*fixture){
 		"succeeded": endedBy(engine.OutcomeSuccess),
@@ -365,7 +365,7 @@ func outcomeText(r engine.Result) string {
 	}
 }
 
-// tableView is what can be seen of the job and of what it is counted in.
+// tableView holds the job's visible state and the counters that include it.
 func tableView(x *fixture) string {
 	var b strings.Builder
 	if j := x.s.Job(x.id); j != nil {

@@ -121,7 +121,7 @@ func TestFencedLaneTakesNothing(t *testing.T) {
 	if r := m.report(le, Epochs{}, false); len(r.Cancels)+len(r.Elsewhere) > 0 {
 		t.Errorf("an extension is answered by %+v and %+v", r.Cancels, r.Elsewhere)
 	}
-	// Nobody is granted what waits there, whoever asks.
+	// No worker is granted that lane's waiting jobs.
 	m.worker("other", 4, 0).start()
 	m.worker("own", 4, 0).id.Tenant = "a"
 	m.workers[1].start()

@@ -36,7 +36,7 @@ type twin struct {
 type home struct {
 	side  int
 	epoch cell.Epoch
-	// stale is what a gateway that was cut off believes: it is told better by those it asks.
+	// stale is the routing table of a partitioned gateway. The cells' redirects correct it.
 	staleSide int
 	stale     cell.Epoch
 }
@@ -163,7 +163,8 @@ func (x *twin) side(lane cell.Lane) (*chaosRun, Epochs) {
 	return x.sides[side], known
 }
 
-// owner is side for what a lease's worker says, which goes to the home by the table alone: who never had the lease knows nothing of it.
+// owner is like side, for a worker's report. A report is routed by the table alone, because a cell
+// that never had the lease cannot redirect it.
 func (x *twin) owner(lane cell.Lane) (*chaosRun, Epochs) {
 	h := x.homes[lane]
 	var known Epochs

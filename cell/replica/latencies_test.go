@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// What the ring says is what sorting everything that counts says.
+// The ring's result equals that of sorting all current samples.
 func TestLatencies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var c latencies

@@ -163,7 +163,7 @@ func TestKeyBoundOutlivesARevocation(t *testing.T) {
 	d.check()
 }
 
-// TestFirstAndOldest look at what waits in a lane: the first that may run, and the oldest.
+// TestFirstAndOldest checks a lane's first runnable job and its oldest waiting job.
 func TestFirstAndOldest(t *testing.T) {
 	d := newDesk(t, nil, "op", "other")
 	if _, ok := d.First(laneOf("a")); ok {

@@ -43,7 +43,7 @@ func TestNominal(t *testing.T) {
 	}
 }
 
-// TestMayTake has the cases of who may have another lease: interactive, batch.
+// TestMayTake checks which classes may take another lease: interactive, batch.
 func TestMayTake(t *testing.T) {
 	for name, c := range map[string]struct {
 		lend, used [2]int64
@@ -93,9 +93,9 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestBulkheadsHold takes and gives back at random, and holds the bulkheads to their law at any time: each has at least one slot of its
-// own, they add up, a class takes no more than its own and what is lent, its own is there for it unless all room is held, and no room stays
-// empty beside a class that may borrow it.
+// TestBulkheadsHold takes and releases slots at random. Each class must own at least one slot, and
+// the parts must add up. A class holds only its own and lent slots, gets its own unless all are
+// held, and borrows any idle slot that it may.
 func TestBulkheadsHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string, least, most int64) int64 { return rapid.Int64Range(least, most).Draw(t, name) }

@@ -201,9 +201,8 @@ func tickets(cost func() int64, b, c int64) []*piece {
 	return jobs
 }
 
-// TestNineHundredTickets: whenever B and C file their one ticket, they are dispatched in the first cycle afterwards: at the first slots that
-// are free, before another of A's 900, or after what A may still spend of the cycle's quantum where its tickets cost less than that. And A has
-// every slot that nobody else wants.
+// A files 900 tickets, and B and C one each. Theirs are dispatched in the next cycle, after at most
+// the rest of A's quantum. A gets every other slot.
 func TestNineHundredTickets(t *testing.T) {
 	for name, c := range map[string]struct {
 		cost   func() int64

@@ -15,8 +15,8 @@ func numberedOperations(n int) (names []cell.Operation) {
 	return names
 }
 
-// TestHeadIndexAgreesWithAScan changes a wide lane at random, with keys, lengths and operations
-// that nobody offers.
+// TestHeadIndexAgreesWithAScan changes a wide lane at random, with concurrency keys, job lengths
+// and operations that no worker offers.
 func TestHeadIndexAgreesWithAScan(t *testing.T) {
 	all := numberedOperations(4 * headsScanned)
 	offered := all[:3*headsScanned]

@@ -104,7 +104,7 @@ func (p *pair) private(t *rapid.T) {
 	p.look()
 }
 
-// start moves a job from what waits to what is held.
+// start moves a job from waiting to running.
 func (p *pair) start(t *rapid.T, g Grant, h Held) {
 	i := slices.IndexFunc(p.waiting, func(it Item) bool { return it.ID == g.Item.ID })
 	if i < 0 {

@@ -58,7 +58,7 @@ func (m *model) bind(it Item) {
 	}
 }
 
-// unbind forgets the bounds of keys that nobody carries.
+// unbind forgets the limits of concurrency keys that no job uses.
 func (m *model) unbind() {
 	carried := map[string]bool{}
 	for _, it := range m.waiting {
@@ -117,7 +117,7 @@ func (m *model) reason(it Item, at cell.Instant) Reason {
 	return m.blocked(it, at)
 }
 
-// elsewhere reports whether any worker offers the operation, whoever's jobs it runs.
+// elsewhere reports whether any worker offers the operation, for any tenant.
 func (m *model) elsewhere(op cell.Operation) bool {
 	for offer, ops := range m.offers {
 		if m.workers[offer] > 0 && slices.Contains(ops, op) {
@@ -144,7 +144,7 @@ func (m *model) serves(offer OfferID, it Item) bool {
 	}
 }
 
-// blocked returns what of its own blocks a job, whoever asks; 0 for nothing.
+// blocked returns the reason that blocks a job for every worker, or 0.
 func (m *model) blocked(it Item, at cell.Instant) Reason {
 	p := m.policyOf(it.Lane.Tenant)
 	fifo := m.cfg.Policy == PolicyFIFO
@@ -409,7 +409,7 @@ func (m *model) couldRun(class int) int64 {
 	return n
 }
 
-// nextDue returns when the first lease has run for what it was charged.
+// nextDue returns when the first lease outlasts its charge.
 func (m *model) nextDue() cell.Instant {
 	at := cell.Instant(math.MaxInt64)
 	for _, h := range m.held {

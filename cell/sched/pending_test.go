@@ -7,8 +7,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// TestChainsDoNotHoldUpOthers has thousands of jobs that share two keys and have a third of their own: with every job that ends all of them
-// change the key that they sleep at. No call follows them all, the others' jobs run meanwhile, and nobody is forgotten.
+// Thousands of jobs share two concurrency keys and each have a third, so every finished job moves
+// them all to another key's wait list. No single call moves them all, other tenants' jobs run
+// meanwhile, and no job is forgotten.
 func TestChainsDoNotHoldUpOthers(t *testing.T) {
 	const chain = 3000
 	d := newDesk(t, nil)
@@ -64,8 +65,8 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 	d.check()
 }
 
-// TestManyOperationsShareAKey has a key with room again that thousands of operations wait for: they are woken call by call, whoever is
-// first.
+// Thousands of operations wait for one concurrency key. When it frees up, they are woken over
+// several calls.
 func TestManyOperationsShareAKey(t *testing.T) {
 	const operations = 1000
 	names := []cell.Operation{"op"}

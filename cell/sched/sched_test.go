@@ -31,7 +31,7 @@ type desk struct {
 	names map[cell.JobID]string
 }
 
-// tester is what a desk needs of a test.
+// tester is the part of testing.TB that a desk needs.
 type tester interface {
 	Helper()
 	Fatal(args ...any)
@@ -115,7 +115,7 @@ func (d *desk) ask(offer OfferID) Ask {
 	return Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}}
 }
 
-// rest returns the names of what is granted until nothing is.
+// rest grants jobs until none is left, and returns their names.
 func (d *desk) rest(offer OfferID, most int) string {
 	var names []string
 	for range most {
@@ -172,7 +172,7 @@ func TestLaneOrder(t *testing.T) {
 	}
 }
 
-// TestBlockedHeads has jobs that nobody offers at the heads of their lanes: they hide nothing, and run when somebody comes.
+// Jobs that no worker offers do not block the jobs behind them, and run once a worker arrives.
 func TestBlockedHeads(t *testing.T) {
 	d := newDesk(t, nil)
 	for n := range 1000 {

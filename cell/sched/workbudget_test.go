@@ -36,7 +36,7 @@ func newThrong(t *testing.T) *throng {
 	return x
 }
 
-// openAll opens an offer set and lets everybody enter it.
+// openAll opens an offer set and adds every lane to it.
 func (x *throng) openAll(operations ...cell.Operation) OfferID {
 	offer := x.open(operations...)
 	x.awaitOpening()

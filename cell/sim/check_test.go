@@ -122,7 +122,7 @@ policy:
 	}
 }
 
-// TestUntil cuts a run short: what runs then is charged for what it has run.
+// When a run is cut short, running jobs are charged for their time so far.
 func TestUntil(t *testing.T) {
 	s := load(t, `
 workers: [{slots: 2}]

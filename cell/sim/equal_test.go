@@ -63,7 +63,7 @@ func TestSimulatorEqualsCell(t *testing.T) {
 	})
 }
 
-// listed is what is granted, whose and when.
+// listed records a grant with its tenant and time.
 func listed(s *sim.Scenario, order []int, at func(int) time.Duration) string {
 	var b strings.Builder
 	for _, i := range order {
@@ -231,7 +231,7 @@ func (c *theCell) report() {
 	}
 }
 
-// submit hands in what comes now, and returns what comes next.
+// submit submits the jobs that are due, and returns the next arrival.
 func (c *theCell) submit(next int) int {
 	s := &leader.Submit{}
 	for ; next < len(c.s.Jobs) && began.Add(c.s.Jobs[next].Arrival) <= c.now; next++ {
@@ -253,7 +253,7 @@ func (c *theCell) submit(next int) int {
 	return next
 }
 
-// ask polls for everybody with room, in order; what was asked before is over.
+// ask polls for each worker with free slots, in order, replacing its earlier poll.
 func (c *theCell) ask() {
 	for _, k := range c.sessions {
 		want := 0

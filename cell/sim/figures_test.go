@@ -45,7 +45,7 @@ func load(t testing.TB, text string) *sim.Scenario {
 	return s
 }
 
-// of returns what completed jobs of a cohort gave, sorted; everybody's for an empty cohort.
+// of returns the sorted values of a cohort's completed jobs, or of all jobs if cohort is empty.
 func of(run *sim.Run, cohort string, what func(*sim.Record) time.Duration) []time.Duration {
 	var out []time.Duration
 	for i := range run.Records {

@@ -69,7 +69,7 @@ policy: # the lines of faults in it count from the file's start
     - {id: ash, weight: 3, groups: [2, 64]}
 `
 
-// TestLoad reads everything that there is, and looks at what comes of it.
+// TestLoad loads a scenario that uses every field, and checks the result.
 func TestLoad(t *testing.T) {
 	s := load(t, everything)
 	if s.Name != "everything" || s.Summary != "every word that there is" || s.Seed != 5 || s.Unit != "tokens" || s.BacklogMax != 100 || s.Until != time.Minute {

@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// drawScenario makes a small scenario of everything that there is. Each operation is offered by somebody.
+// drawScenario draws a small scenario that may use every feature. Each operation has a worker.
 func drawScenario(t *rapid.T) *sim.Scenario {
 	s := &sim.Scenario{Name: "drawn", Unit: cell.UnitSlotSeconds}
 	for range rapid.IntRange(0, 2).Draw(t, "groups") {
@@ -64,7 +64,7 @@ func drawScenario(t *rapid.T) *sim.Scenario {
 	return s
 }
 
-// drawPolicy makes a policy with some of what a policy may have.
+// drawPolicy draws a policy with a random subset of the settings.
 func drawPolicy(t *rapid.T) *policy.File {
 	p := policy.Default()
 	p.Sched.Quantum = rapid.SampledFrom([]int64{1000, 10_000, 100_000}).Draw(t, "quantum")
@@ -119,8 +119,8 @@ func offered(s *sim.Scenario, tenant string, op cell.Operation) bool {
 	})
 }
 
-// TestHands runs scenarios of workers in groups: nothing runs outside of its tenant's hand, and what is left waiting in the end is what no
-// worker of the hand offers.
+// No job runs outside its tenant's shuffle shard, and a job remains only if no worker of the shard
+// offers its operation.
 func TestHands(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)
@@ -147,8 +147,7 @@ func TestHands(t *testing.T) {
 	})
 }
 
-// TestAnything runs any scenario under every policy: what comes out passes the check, ends for every job, and is the same when it is run
-// again.
+// Under every policy, a random scenario passes the check, finishes every job and is deterministic.
 func TestAnything(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)

@@ -32,8 +32,8 @@ func replay(t testing.TB, name string, o trace.Options) *sim.Scenario {
 	return s
 }
 
-// TestReplay replays traces of others whole: every job completes once, nothing is rejected, and whoever waits does so because all slots are
-// taken.
+// TestReplay replays external traces. Every job completes once, none is rejected, and jobs wait
+// only while all slots are busy.
 func TestReplay(t *testing.T) {
 	for name, c := range map[string]struct {
 		file          string

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 )
 
-// TestReseed: another seed draws the same work anew, its own seed draws it as it was, and what is not drawn stays.
+// Another seed redraws the workload, the same seed reproduces it, and fixed values stay.
 func TestReseed(t *testing.T) {
 	const text = "workers: {slots: 2}\nseed: 7\ncohorts:\n  - name: a\n    arrivals: {poisson: 20, until: 3s}\n    service: {uniform: [1ms, 2s]}\n"
 	load := func(seed uint64) *sim.Scenario {

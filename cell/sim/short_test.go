@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 )
 
-// beside is short jobs of quiet tenants beside what others do to the cell.
+// beside combines quiet tenants' short jobs with other tenants' load.
 type beside struct {
 	workers   []Workers
 	short     time.Duration

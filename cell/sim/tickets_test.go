@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 )
 
-// TestNineHundredTickets has one tenant file more tickets than can be answered, beside ten that file few: these are answered in the first
-// cycle after they come, and the one still gets every slot that nobody else wants.
+// One tenant files more tickets than the cell can serve, and ten file a few. Those are served in
+// the next cycle, and the first tenant gets every other slot.
 func TestNineHundredTickets(t *testing.T) {
 	run := simulate(t, builtin(t, "nine-hundred-tickets"), "fairlead")
 	count := map[string]int{}
@@ -92,8 +92,8 @@ policy:
 	}
 }
 
-// TestSettlement has a tenant declare a third of what its jobs cost: it gets three times its share where nobody settles, and its share
-// where it is settled.
+// A tenant that declares a third of its costs gets three times its share without settlement, and
+// its share with it.
 func TestSettlement(t *testing.T) {
 	s := load(t, `
 workers: [{slots: 4}]

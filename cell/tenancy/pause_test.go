@@ -76,7 +76,7 @@ func TestPauses(t *testing.T) {
 	})
 }
 
-// TestPausesRefused: a part that is none, more than there may be, and text that nobody wrote.
+// TestPausesRefused covers an invalid part, too many pauses, and malformed text.
 func TestPausesRefused(t *testing.T) {
 	var all Pauses
 	for i := range PausesMax {

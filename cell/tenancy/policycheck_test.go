@@ -100,7 +100,7 @@ func TestOrganizationPolicyCheck(t *testing.T) {
 	}
 }
 
-// What a tenant may reserve is what its organization may then hold, whichever of the two is asked.
+// A tenant's reservation and its organization's are checked consistently, from either side.
 func TestNestingIsOneRule(t *testing.T) {
 	rate := rapid.Map(rapid.IntRange(0, 6), func(n int) cell.Rate { return cell.Rate(n) * 500_000 })
 	rapid.Check(t, func(rt *rapid.T) {

@@ -81,7 +81,7 @@ func TestTermsAreLikeAnArray(t *testing.T) {
 	})
 }
 
-// What a message says of terms is what they are, and changes leave out what is not named.
+// Terms survive conversion to a message, and a change omits the terms that it does not name.
 func TestTermsAsMessages(t *testing.T) {
 	any := rapid.Custom(func(t *rapid.T) tenancy.Terms {
 		var v tenancy.TermValues

@@ -42,7 +42,7 @@ func trackedLane(tenant cell.TenantID) *engine.Lane {
 	return s.Lane(id)
 }
 
-// What the slices say is what counting everything again says.
+// The sums of the slices equal a full recount.
 func TestHealthWindows(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		lane := trackedLane("acme")

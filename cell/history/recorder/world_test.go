@@ -64,7 +64,7 @@ func (w *world) must(err error) {
 	}
 }
 
-// restart opens the recorder anew and replays the whole log.
+// restart reopens the recorder and replays the whole log.
 func (w *world) restart() {
 	w.Close()
 	w.Recorder = Open(w.config)

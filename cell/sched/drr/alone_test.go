@@ -39,8 +39,8 @@ func (h *events) Pop() any {
 	return x
 }
 
-// floor is servers that serve tenants in virtual microseconds. A job that has run for what it was charged is charged
-// as much again if overruns says so; all are settled when they end.
+// floor simulates servers in virtual microseconds. If overruns is set, a job that outlasts its
+// charge is charged as much again. Every job is settled when it finishes.
 type floor struct {
 	tb       testing.TB
 	ring     *drr.Ring[*tenant]
@@ -209,9 +209,9 @@ func TestBurstsBesideAClosedLoop(t *testing.T) {
 	}
 }
 
-// TestClosedLoopThatFillsTheServers is what no order of flows can change, and so no guarantee: a flow has four short jobs for four servers, so that
-// none of it waits when they end, and all servers go to one that always has work and keeps them for longer. It has them by the ratio of
-// their jobs' lengths, whether it declares them honestly or not.
+// This documents a limit of any ordering. A flow with four short jobs for four servers has none
+// waiting when they finish, so a backlogged flow with longer jobs takes every server. The shares
+// follow the ratio of the jobs' lengths, declared honestly or not.
 func TestClosedLoopThatFillsTheServers(t *testing.T) {
 	for _, declared := range []int64{1_000, 10_000} {
 		f := newFloor(t, 1_000, 4, true)
@@ -248,8 +248,8 @@ func TestNewcomerStarvesNobody(t *testing.T) {
 	}
 }
 
-// TestAloneIsNoDebt has a flow that declares a tenth of its cost run alone for ten seconds. That harmed nobody: it has
-// its half as soon as another comes.
+// A flow that declares a tenth of its cost runs alone for ten seconds. It delayed no other flow, so
+// it still gets half when one arrives.
 func TestAloneIsNoDebt(t *testing.T) {
 	for _, jobs := range []int{4, 6, 1_000} {
 		eachFloor(t, func(t *testing.T, f *floor) {

@@ -196,8 +196,8 @@ func TestDebtOutlivesIdling(t *testing.T) {
 	})
 }
 
-// TestFreeTimePaysDebt lets a flow in debt wait alone for nobody: free time of the debt's size clears it, less does
-// not, and none passes while somebody waits.
+// Idle time equal to a flow's debt clears it, and less does not. Time is not idle while any flow
+// waits.
 func TestFreeTimePaysDebt(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const quantum = 1000
@@ -258,8 +258,8 @@ func TestChargesReturn(t *testing.T) {
 	})
 }
 
-// TestSettledSharesAreActual has one of two flows declare a fixed fraction or multiple of what its jobs cost, with
-// several running at once: before settlement it gets as much more or less, with settlement exactly its share.
+// One of two flows misdeclares its costs by a fixed factor, with several jobs running at once. Its
+// share is off by that factor without settlement, and exact with it.
 func TestSettledSharesAreActual(t *testing.T) {
 	const servers, jobs = 8, 40_000
 	for name, c := range map[string]struct {

@@ -39,7 +39,8 @@ func (o offers) ideal() []float64 {
 					servers += float64(n)
 				}
 			}
-			// Of equally scarce groups the largest, so that nobody is left with no set to be served by.
+			// Pick the largest of equally scarce groups, so that every flow keeps a set that serves
+			// it.
 			if x := servers / w; x < least-1e-12 || x < least+1e-12 && bits.OnesCount(g) > bits.OnesCount(group) {
 				least, group, reach = x, g, s
 			}

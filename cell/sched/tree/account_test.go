@@ -9,7 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// again returns a tree with the same promises and accounts, as after a restart: accounts are restored before anything is offered.
+// again returns a tree with the same policies and accounts, as after a restart. Accounts are
+// restored before any offer.
 func (w *world) again() *world {
 	w.tb.Helper()
 	n := newWorldAt(w.tb, float64(w.capacity)/1e6, w.now)
@@ -51,7 +52,7 @@ func (w *world) again() *world {
 	return n
 }
 
-// TestAccountsOutliveTheTree (rule 15): after a restart every second, shares and the credit's end are what they are without one.
+// Rule 15: a restart every second changes neither the shares nor the time when credit runs out.
 func TestAccountsOutliveTheTree(t *testing.T) {
 	w := newWorld(t, 2000)
 	w.organization(organization("m", 1, 500, 900))
@@ -127,7 +128,7 @@ func TestDebtOutlivesTheTree(t *testing.T) {
 	}
 }
 
-// TestRestoreWithoutAMeter: an account of what the policy does not have is no fault.
+// Restoring an account for a meter that the policy lacks is not an error.
 func TestRestoreWithoutAMeter(t *testing.T) {
 	w := newWorld(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, nil)

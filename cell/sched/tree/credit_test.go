@@ -71,7 +71,7 @@ func TestBucketLastsExactly(t *testing.T) {
 	}
 }
 
-// TestCreditLiftsAboveTheShare: while it has credit a tenant gets the extra rate beside its part of what is left, and its part only when it has none.
+// A tenant with credit gets the extra rate plus its share of the rest, and then only its share.
 func TestCreditLiftsAboveTheShare(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, credit(2000, 0, 200))
@@ -91,7 +91,7 @@ func TestCreditDoesNotTouchReservations(t *testing.T) {
 	}
 }
 
-// TestTenantAloneBurnsNoCredit: it would pay for what it gets anyway.
+// A tenant that runs alone spends no credit, since it gets the capacity anyway.
 func TestTenantAloneBurnsNoCredit(t *testing.T) {
 	w := newWorld(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, credit(2000, 0, 200))

@@ -56,7 +56,7 @@ func TestLimitIsMetExactly(t *testing.T) {
 	}
 }
 
-// TestLimitHoldsInAnIdleCell: also when nobody else wants anything.
+// A limit applies even if no other tenant has demand.
 func TestLimitHoldsInAnIdleCell(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, weight: 1}, limit(100))
@@ -91,7 +91,7 @@ func TestBothClassesShareTheLimit(t *testing.T) {
 	}
 }
 
-// TestRefundRearmsTheLimit: what a job did not cost lets the tenant run earlier, and nothing wakes it later for what is settled.
+// A refund lets a limited tenant run earlier, and cancels its later wake-up.
 func TestRefundRearmsTheLimit(t *testing.T) {
 	w := newWorld(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, limit(100))
@@ -140,7 +140,8 @@ func TestEveryTierIsLimited(t *testing.T) {
 	}
 }
 
-// TestOrganizationLimitBlocksAllOfIts and of nobody else's; in both classes; with the same steps for ten lanes and for ten thousand.
+// An organization's limit blocks all of its tenants in both classes, and no others. It takes as
+// many steps for ten thousand lanes as for ten.
 func TestOrganizationLimitBlocksAllOfIts(t *testing.T) {
 	touched := map[int]int{}
 	for _, lanes := range []int{10, 10_000} {
@@ -182,7 +183,8 @@ func TestOrganizationLimitBlocksAllOfIts(t *testing.T) {
 	}
 }
 
-// TestLeavingABlockedOrganization: who leaves while it is blocked is not there when it is let go, and nobody is woken for nobody.
+// A lane that leaves a blocked organization stays inactive when the organization is unblocked, and
+// causes no wake-up.
 func TestLeavingABlockedOrganization(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.organization(organization("m", 1, 200, 300))

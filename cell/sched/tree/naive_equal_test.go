@@ -15,8 +15,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestTreeEqualsNaive runs random commands against the tree and the naive model, and wants the same refusals, the same lane and tier at
-// every turn and the same accounts after it, whatever the promises, costs, offer sets, caps, pauses and settlements.
+// TestTreeEqualsNaive runs random commands against the tree and the naive model. Both must give the
+// same rejections, lane, tier and accounts at every step.
 func TestTreeEqualsNaive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newPair(t)
@@ -226,7 +226,7 @@ func (w *pair) several(t *rapid.T) {
 	}
 }
 
-// describe is where everybody stands in a class and set, as the model sees it and as the tree does.
+// describe prints every node's position in a class and set, in the model and in the tree.
 func (w *pair) describe(class cell.Class, set drr.SetID) string {
 	id := virtualID{class.Index(), set}
 	out := fmt.Sprintf(" at %d, virtual time %d", w.now, w.model.virtual[id].v)

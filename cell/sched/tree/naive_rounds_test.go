@@ -246,7 +246,8 @@ func (r *rounds) back(f *flow, set drr.SetID, s *standing) {
 	}
 }
 
-// idle lets free time pass: in each order that nobody waits in, and in that of weight zero only when nobody waits at all.
+// idle advances idle time in each order without waiters. The order of weight zero advances only if
+// no order has any.
 func (r *rounds) idle(set drr.SetID, time int64) {
 	empty := r.waiting(clockID{set: set}) == 0
 	r.pass(clockID{set: set}, time)

@@ -11,8 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// naive is the tree's rules written down as plainly as possible: every question is answered by looking at everybody. Its sums are exact
-// because the costs, rates and times that the tests draw divide without a remainder.
+// naive implements the tree's rules by scanning every node. Its sums are exact, because the tests'
+// costs, rates and times divide without a remainder.
 type naive struct {
 	quantum  int64
 	burst    [2]time.Duration
@@ -29,7 +29,8 @@ type virtualID struct {
 	set   drr.SetID
 }
 
-// virtual is rule 5's time. It moves on at each poll, and when somebody comes whose tag is told by it.
+// virtual is the virtual time of rule 5. It advances at each poll, and when an arriving node's tag
+// depends on it.
 type virtual struct{ v, polled cell.Instant }
 
 // reserve is a node's R. Virtual time is each set's own, and so is R: what is charged moves it in all of them.
@@ -86,7 +87,7 @@ func newNaive(cfg tree.Config) *naive {
 	}
 }
 
-// never is before every time: the tags of who was never charged.
+// never precedes all times. It is the tag of a node that was never charged.
 const never cell.Instant = -1 << 60
 
 // took is how long a cost lasts at a rate.
@@ -113,7 +114,7 @@ func (m *naive) person(id cell.TenantID) *person {
 	return nil
 }
 
-// top is what stands directly below the cell: the organization's id, or the tenant's own.
+// top returns the id of the top-level node: the organization's, or else the tenant's.
 func (p *person) top() string {
 	if p.org != nil {
 		return string(p.org.policy.Organization)
@@ -241,7 +242,7 @@ func (m *naive) turnBranch(b *branch, id virtualID, joins bool) {
 	b.joined[id] = true
 }
 
-// rise is what becomes of R when its node becomes runnable (rule 4).
+// rise updates R when its node becomes runnable (rule 4).
 func (r *reserve) rise(m *naive, id virtualID) {
 	floor := m.virtual[id].v.Add(-m.burst[id.class])
 	r.tags[id.set] = max(r.enter(m, id), floor)
@@ -297,7 +298,7 @@ func (r *reserve) move(m *naive, id virtualID, by time.Duration) {
 	r.home = r.home.Add(by)
 }
 
-// present is what virtual time has come to by rule 5.
+// present returns the current virtual time (rule 5).
 func (m *naive) present(id virtualID) cell.Instant {
 	v := m.virtual[id].v.Add(m.now.Sub(m.virtual[id].polled))
 	for _, l := range m.leaves(id.class, id.set) {
@@ -316,7 +317,8 @@ func (m *naive) pass(id virtualID) cell.Instant {
 	return m.virtual[id].v
 }
 
-// creditNow is what is in the tenant's bucket: it fills only after the last spending is paid for and a burst has passed.
+// creditNow returns the tenant's credit. The bucket refills only after the last charge is paid off
+// and a burst has passed.
 func (m *naive) creditNow(p *person) cell.Cost {
 	c := p.policy.Credit
 	if p.filling == 0 || m.now <= p.filling {
@@ -372,8 +374,8 @@ func (m *naive) next(class int, set drr.SetID) (choice, bool) {
 
 func same(*leaf) cell.Instant { return 0 }
 
-// first returns the leaf with the least tag among those that have one; at a tie by the ids of what stands directly below the cell, inside
-// an organization by the raw tag, and then by its own id.
+// first returns the leaf with the lowest tag. Ties go by the top-level id, then by the raw tag
+// within an organization, then by the leaf's id.
 func first(leaves []*leaf, tag func(*leaf) (cell.Instant, bool), raw func(*leaf) cell.Instant) *leaf {
 	var best *leaf
 	for _, l := range leaves {
@@ -393,7 +395,7 @@ func first(leaves []*leaf, tag func(*leaf) (cell.Instant, bool), raw func(*leaf)
 	return best
 }
 
-// charge is rules 12 and 14 for a dispatch, settle for what follows it.
+// charge applies rules 12 and 14 to a dispatch, and settle applies them to its settlement.
 func (m *naive) charge(c choice, set drr.SetID, cost cell.Cost) {
 	m.account(c, set, max(cost, 1), true)
 }

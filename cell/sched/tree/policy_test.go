@@ -150,7 +150,7 @@ func TestConfigFaultsAreAllTold(t *testing.T) {
 	}
 }
 
-// TestEditsReachWhatIsActive: each second of a running cell obeys the promises as they are then, for tenants that never stop waiting.
+// Policy changes apply within a second to tenants that always have a backlog.
 func TestEditsReachWhatIsActive(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.organization(organization("m", 1, 0, 0))

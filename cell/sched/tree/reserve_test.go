@@ -29,7 +29,7 @@ func TestBorrowingDoesNotSpendTheReservation(t *testing.T) {
 	w.wants(w.rates(time.Second), 0.005, map[string]float64{"a": 0, "b": 1000})
 }
 
-// TestNewPromiseIsOwedNothing: a tenant that is promised something after an hour does not get an hour's, nor a burst, at once.
+// A reservation that is added after an hour brings no back pay and no burst.
 func TestNewPromiseIsOwedNothing(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, nil)
@@ -38,7 +38,7 @@ func TestNewPromiseIsOwedNothing(t *testing.T) {
 	w.wants(w.rates(time.Second), 0.01, map[string]float64{"a": 300, "b": 700})
 }
 
-// TestIdleCellOwesOneBurst: nobody polls an idle cell, and its virtual time must not jump by two bursts when somebody does.
+// The first poll after an idle period advances virtual time by one burst, not two.
 func TestIdleCellOwesOneBurst(t *testing.T) {
 	w := newWorld(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, nil)
@@ -60,8 +60,8 @@ func TestIdleCellOwesOneBurst(t *testing.T) {
 	}
 }
 
-// TestScarcityEndsWithoutCatchingUp: a minute at half of what is reserved, then enough: what was lost stays lost, and within two bursts everybody has
-// what the planner says.
+// After a minute at half of the reserved capacity, the shortfall is not repaid. Every tenant has
+// its planned share within two bursts.
 func TestScarcityEndsWithoutCatchingUp(t *testing.T) {
 	w := newWorld(t, 500)
 	w.tenant(claim{id: "a", cost: 1, reservation: 600, weight: 1}, nil)
@@ -99,7 +99,7 @@ func TestSetThatFellBehindStillReserves(t *testing.T) {
 	w.wants(w.rates(20*time.Second), 0.01, map[string]float64{"a": 400, "x": 100})
 }
 
-// TestOfferSetsDoNotMultiplyAReservation: whoever is served in two sets has its reservation once.
+// A tenant that is served in two offer sets gets its reservation only once.
 func TestOfferSetsDoNotMultiplyAReservation(t *testing.T) {
 	w := newWorld(t, 1000)
 	if err := w.tree.OpenSet(1); err != nil {
@@ -125,8 +125,8 @@ func TestOfferSetsDoNotMultiplyAReservation(t *testing.T) {
 	}
 }
 
-// TestRefundDoesNotTurnBackVirtualTime: a job of a lagging tenant that was charged ten seconds and cost nothing must not cost everybody else ten
-// seconds of what they have reserved.
+// Refunding ten seconds to a lagging tenant must not cost the others ten seconds of their
+// reservations.
 func TestRefundDoesNotTurnBackVirtualTime(t *testing.T) {
 	w := newWorld(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, nil)

@@ -27,8 +27,8 @@ func TestWeightsLevelByLevel(t *testing.T) {
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 100, "b": 200, "c": 100, "d": 400, "e": 400})
 }
 
-// TestSharesAreInCostAtEachLevel: |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj for tenants of one organization and for what stands below the cell, at
-// every moment, for costs from a tenth of the quantum to fifty of it.
+// |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj holds at all times among an organization's tenants and
+// among the top-level nodes, for costs from 0.1 to 50 quanta.
 func TestSharesAreInCostAtEachLevel(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.organization(organization("m", 2, 0, 0))
@@ -174,7 +174,8 @@ func TestUnderestimatesGainNothing(t *testing.T) {
 	}
 }
 
-// TestWeightZeroRunsLast: only while nobody else of its level waits; inside an organization it has that one's weight.
+// A node of weight zero runs only while no sibling waits. Inside an organization it uses the
+// organization's weight.
 func TestWeightZeroRunsLast(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.organization(organization("m", 1, 0, 0))
@@ -192,7 +193,7 @@ func TestWeightZeroRunsLast(t *testing.T) {
 	_ = c
 }
 
-// TestClosedSetIsLeft: whoever was active in it is not any more, blocked or not, and comes as new when it opens again.
+// Closing an offer set deactivates its members, blocked or not. They enter as new when it reopens.
 func TestClosedSetIsLeft(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.organization(organization("m", 1, 200, 300))

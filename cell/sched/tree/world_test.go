@@ -164,7 +164,7 @@ func (w *world) rates(d time.Duration) map[string]float64 {
 	return out
 }
 
-// wants compares rates with what they should be, to within a part of that.
+// wants compares rates with the expected ones, within a relative tolerance.
 func (w *world) wants(got map[string]float64, part float64, want map[string]float64) {
 	w.tb.Helper()
 	for id, rate := range want { // order-free: each for itself

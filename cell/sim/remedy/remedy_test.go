@@ -202,7 +202,7 @@ func TestAFloodOfShortJobsHarmsNobody(t *testing.T) {
 	}
 }
 
-// On the average number of slots nobody would be late.
+// With the average number of slots, no job would be late.
 func TestAReplayFollowsTheSlots(t *testing.T) {
 	const m = time.Minute
 	events := []flight.Event{slotsAt(0, 40), slotsAt(10*m, 0), slotsAt(20*m, 40)}

@@ -205,7 +205,7 @@ func TestGroups(t *testing.T) {
 	})
 }
 
-// TestAreas: what an area stands for is what a look at every instant sees.
+// Each area agrees with sampling the run at every instant.
 func TestAreas(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		run := anyRun(t)

@@ -205,7 +205,7 @@ func pathInside(d string, width, height float64) error {
 	return nil
 }
 
-// TestBarsOverlapNowhere: on one slot, no two jobs' bars of a timeline cover each other: what is drawn is what ran.
+// The bars of two jobs on one slot never overlap in a timeline.
 func TestBarsOverlapNowhere(t *testing.T) {
 	box := regexp.MustCompile(`M([\d.]+) ([\d.]+)h([\d.]+)v([\d.]+)h-`)
 	for _, run := range threePolicies() {

@@ -59,8 +59,9 @@ func TestMaskedTenant(t *testing.T) {
 	}
 }
 
-// TestTwelveSmallTenants is the other one: twelve tenants with 0.5 % of the requests become twenty times slower, and the p99 of all of them creeps
-// from 250 to 270 ms. The view of tenants, and the comparison with the day before, name all twelve and nobody else.
+// Twelve tenants with 0.5% of the requests become twenty times slower, while the overall p99 only
+// rises from 250 to 270 ms. The tenant view and the comparison with the previous day name exactly
+// those twelve.
 func TestTwelveSmallTenants(t *testing.T) {
 	day := func(small time.Duration) *report.Summary {
 		parts := []of{{"large", 196_980, 240 * ms}, {"large", 20, 250 * ms}, {"large", 1000, 270 * ms}, {"large", 1000, 400 * ms}}

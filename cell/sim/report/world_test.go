@@ -92,7 +92,7 @@ func threePolicies() []*sim.Run {
 	return []*sim.Run{play("fifo", jobs, 8, false, 0), play("rr", jobs, 8, true, 0), play("capped-rr", jobs, 8, true, 2)}
 }
 
-// mixed is a run in which jobs came to every end, and one attempt was taken back; the names are what a stranger may write.
+// mixed is a run with every outcome, one revoked attempt, and untrusted names.
 func mixed() *sim.Run {
 	traits := func(tenant, cohort string, class cell.Class) *sim.Traits {
 		return &sim.Traits{Tenant: tenant, Cohort: cohort, Organization: "org", Class: class, Operation: "work"}

@@ -198,7 +198,7 @@ func TestSuggests(t *testing.T) {
 	}
 }
 
-// TestOtherFiles: what is no trace at all is refused with what it is.
+// A file that is not a trace is rejected with its actual format.
 func TestOtherFiles(t *testing.T) {
 	const head = "arrival_ms,tenant,service_ms,priority\n"
 	for text, want := range map[string]string{

@@ -16,7 +16,7 @@ func sameAsLibrary(t interface{ Errorf(string, ...any) }, text string) {
 	}
 }
 
-// What is JSON is what the standard library takes for it, whatever is between the brackets.
+// JSON validation agrees with the standard library for any content.
 func TestJSONIsTheLibrarys(t *testing.T) {
 	nested := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
 	for _, text := range []string{

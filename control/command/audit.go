@@ -199,11 +199,9 @@ func instant(name string, i cell.Instant) string {
 }
 
 // weight formats any non-nil weight, since 0 is a valid weight.
-func weight(w *cell.Weight) string {
-	return ifSet("weight", w, func(w cell.Weight) string {
-		return strconv.FormatFloat(w.Float(), 'f', -1, 64)
-	})
-}
+func weight(w *cell.Weight) string { return ifSet("weight", w, weightText) }
+
+func weightText(w cell.Weight) string { return strconv.FormatFloat(w.Float(), 'f', -1, 64) }
 
 func ifSet[T any](name string, v *T, say func(T) string) string {
 	if v == nil {

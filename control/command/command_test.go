@@ -30,8 +30,10 @@ func corpus() map[string]Command {
 	maps.Copy(all, declareCorpus())
 	maps.Copy(all, map[string]Command{
 		"create-tenant": CreateTenant{
-			Tenant: "acme", DisplayName: "Acme é", Weight: 2500, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 40,
-			Time: 1_700_000_000_000_000_001,
+			Tenant: "acme", DisplayName: "Acme é", Time: 1_700_000_000_000_000_001,
+			Values: tenancy.TenantPolicy{
+				Weight: 2500, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 40,
+			},
 		},
 		"recover": Recover{
 			Generation: 1, Raise: 2, Finish: true, Answered: []cell.ID{"a", "b"}, Time: 3,
@@ -51,15 +53,23 @@ func corpus() map[string]Command {
 		},
 		"create-tenant-least": CreateTenant{Tenant: "a", Time: 1},
 		"update-tenant": UpdateTenant{
-			Tenant: "acme", DisplayName: new("x"), Weight: new(cell.Weight(1)), BacklogJobsMax: new(int64(2)), BacklogBytesMax: new(int64(3)),
-			Time: 4,
+			Tenant: "acme", DisplayName: new("x"), Time: 4,
+			Set: 1<<tenancy.SettingWeight | 1<<tenancy.SettingBacklogJobsMax |
+				1<<tenancy.SettingBacklogBytesMax,
+			Values: tenancy.TenantPolicy{Weight: 1, BacklogJobsMax: 2, BacklogBytesMax: 3},
 		},
 		"update-tenant-to-zero": UpdateTenant{
-			Tenant: "acme", DisplayName: new(""), Weight: new(cell.Weight(0)), BacklogJobsMax: new(int64(0)), BacklogBytesMax: new(int64(0)),
-			Time: 4,
+			Tenant: "acme", DisplayName: new(""), Time: 4,
+			Set: 1<<tenancy.SettingWeight | 1<<tenancy.SettingBacklogJobsMax |
+				1<<tenancy.SettingBacklogBytesMax,
+			Values: tenancy.TenantPolicy{Weight: 0, BacklogJobsMax: 0, BacklogBytesMax: 0},
 		},
 		"create-tenant-terms": CreateTenant{
-			Tenant: "acme", Weight: 1000, Terms: tenancy.TermValues{tenancy.TermKeysMax - 1: 7, tenancy.TermDecodingBytesMax - 1: 1 << 40}.Terms(), Time: 4,
+			Tenant: "acme", Time: 4,
+			Values: tenancy.TenantPolicy{
+				Weight: 1000,
+				Terms:  tenancy.TermValues{tenancy.TermKeysMax - 1: 7, tenancy.TermDecodingBytesMax - 1: 1 << 40}.Terms(),
+			},
 		},
 		"update-tenant-terms": UpdateTenant{
 			Tenant: "acme", Terms: tenancy.TermChanges{tenancy.TermKeysMax - 1: new(int64(0)), tenancy.TermRequestRate - 1: new(int64(300))}, Time: 4,
@@ -83,21 +93,43 @@ func corpus() map[string]Command {
 		"pause-tenant-least":  PauseTenant{Tenant: "a", Time: 1},
 		"resume-tenant":       ResumeTenant{Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", AcceptOnly: true, All: true, Time: 4},
 		"resume-tenant-least": ResumeTenant{Tenant: "a", Time: 1},
-		"update-tenant-one":   UpdateTenant{Tenant: "acme", Weight: new(cell.Weight(7)), Time: 4},
+		"update-tenant-one": UpdateTenant{
+			Tenant: "acme", Time: 4, Set: 1 << tenancy.SettingWeight,
+			Values: tenancy.TenantPolicy{Weight: 7},
+		},
 		"create-tenant-promises": CreateTenant{
-			Tenant: "acme", Weight: 1000, Organization: "group", Reservation: [2]cell.Rate{1, 3_600_000_000}, Limit: cell.RateMax,
-			Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 2, Extra: 3}, RunningMax: 4, Starts: tenancy.StartRate{Jobs: 5, Per: 2 * time.Minute}, Time: 6,
+			Tenant: "acme", Organization: "group", Time: 6,
+			Values: tenancy.TenantPolicy{
+				Weight: 1000, Reservation: [2]cell.Rate{1, 3_600_000_000}, Limit: cell.RateMax,
+				Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 2, Extra: 3}, RunningMax: 4,
+				Starts: tenancy.StartRate{Jobs: 5, Per: 2 * time.Minute},
+			},
 		},
 		"update-tenant-promises": UpdateTenant{
-			Tenant: "acme", Organization: new(cell.OrganizationID("group")), Reservation: [2]*cell.Rate{new(cell.Rate(1)), new(cell.Rate(2))},
-			Limit: new(cell.Rate(3)), Credit: &tenancy.Credit{Max: 4, Refill: 5, Extra: 6}, RunningMax: new(int64(7)),
-			Starts: &tenancy.StartRate{Jobs: 8, Per: time.Second}, Time: 9,
+			Tenant: "acme", Organization: new(cell.OrganizationID("group")), Time: 9,
+			Set: 1<<tenancy.SettingReservationInteractive | 1<<tenancy.SettingReservationBatch |
+				1<<tenancy.SettingLimit | 1<<tenancy.SettingCredit |
+				1<<tenancy.SettingRunningMax | 1<<tenancy.SettingStarts,
+			Values: tenancy.TenantPolicy{
+				Reservation: [2]cell.Rate{1, 2}, Limit: 3,
+				Credit: tenancy.Credit{Max: 4, Refill: 5, Extra: 6}, RunningMax: 7,
+				Starts: tenancy.StartRate{Jobs: 8, Per: time.Second},
+			},
 		},
 		"update-tenant-promises-to-zero": UpdateTenant{
-			Tenant: "acme", Organization: new(cell.OrganizationID("")), Reservation: [2]*cell.Rate{new(cell.Rate(0)), new(cell.Rate(0))},
-			Limit: new(cell.Rate(0)), Credit: &tenancy.Credit{}, RunningMax: new(int64(0)), Starts: &tenancy.StartRate{}, Time: 9,
+			Tenant: "acme", Organization: new(cell.OrganizationID("")), Time: 9,
+			Set: 1<<tenancy.SettingReservationInteractive | 1<<tenancy.SettingReservationBatch |
+				1<<tenancy.SettingLimit | 1<<tenancy.SettingCredit |
+				1<<tenancy.SettingRunningMax | 1<<tenancy.SettingStarts,
+			Values: tenancy.TenantPolicy{
+				Reservation: [2]cell.Rate{0, 0}, Limit: 0, Credit: tenancy.Credit{}, RunningMax: 0,
+				Starts: tenancy.StartRate{},
+			},
 		},
-		"update-tenant-one-promise": UpdateTenant{Tenant: "acme", Reservation: [2]*cell.Rate{nil, new(cell.Rate(2))}, Time: 9},
+		"update-tenant-one-promise": UpdateTenant{
+			Tenant: "acme", Time: 9, Set: 1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 2}},
+		},
 		"create-organization": CreateOrganization{
 			Organization: "group", DisplayName: "The group", Weight: 2500, Reservation: [2]cell.Rate{1, 2}, Limit: 4, Time: 5,
 		},
@@ -111,8 +143,11 @@ func corpus() map[string]Command {
 			Organization: "group", DisplayName: new(""), Weight: new(cell.Weight(0)), Reservation: [2]*cell.Rate{new(cell.Rate(0)), new(cell.Rate(0))},
 			Limit: new(cell.Rate(0)), Time: 4,
 		},
-		"create-tenant-capacity":       CreateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{2, 3}},
-		"update-tenant-capacity":       UpdateTenant{Tenant: "a", Limit: new(cell.Rate(1)), Time: 1, Capacity: [2]cell.Rate{2, 3}},
+		"create-tenant-capacity": CreateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{2, 3}},
+		"update-tenant-capacity": UpdateTenant{
+			Tenant: "a", Time: 1, Capacity: [2]cell.Rate{2, 3}, Set: 1 << tenancy.SettingLimit,
+			Values: tenancy.TenantPolicy{Limit: 1},
+		},
 		"create-organization-capacity": CreateOrganization{Organization: "g", Time: 1, Capacity: [2]cell.Rate{2, 3}},
 		"update-organization-capacity": UpdateOrganization{Organization: "g", Limit: new(cell.Rate(1)), Time: 1, Capacity: [2]cell.Rate{2, 3}},
 		"create-key": CreateKey{
@@ -197,21 +232,26 @@ func anyCommand(t *rapid.T) Command {
 	switch rapid.IntRange(0, 5).Draw(t, "type") {
 	case 0:
 		return CreateTenant{
-			Tenant: tenant, DisplayName: str.Draw(t, "name"), Weight: cell.Weight(num.Draw(t, "weight")), BacklogJobsMax: num.Draw(t, "jobs"),
-			BacklogBytesMax: num.Draw(t, "bytes"), Time: at, Organization: organization, Reservation: [2]cell.Rate{rate("interactive"), rate("batch")},
-			Limit: rate("limit"), Credit: tenancy.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")},
-			RunningMax: num.Draw(t, "running"), Starts: tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))},
-			Capacity: capacity,
+			Tenant: tenant, DisplayName: str.Draw(t, "name"), Time: at,
+			Organization: organization, Capacity: capacity,
+			Values: tenancy.TenantPolicy{
+				Weight: cell.Weight(num.Draw(t, "weight")), BacklogJobsMax: num.Draw(t, "jobs"),
+				BacklogBytesMax: num.Draw(t, "bytes"),
+				Reservation:     [2]cell.Rate{rate("interactive"), rate("batch")},
+				Limit:           rate("limit"),
+				Credit:          tenancy.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")},
+				RunningMax:      num.Draw(t, "running"),
+				Starts:          tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))},
+			},
 		}
 	case 1:
-		return UpdateTenant{
-			Tenant: tenant, Time: at, DisplayName: maybe(t, str), Weight: maybe(t, rapid.Map(num, func(n int64) cell.Weight { return cell.Weight(n) })),
-			BacklogJobsMax: maybe(t, num), BacklogBytesMax: maybe(t, num), Organization: maybe(t, rapid.Just(organization)),
-			Reservation: [2]*cell.Rate{maybe(t, rapid.Just(rate("interactive"))), maybe(t, rapid.Just(rate("batch")))},
-			Limit:       maybe(t, rapid.Just(rate("limit"))), RunningMax: maybe(t, num),
-			Credit:   maybe(t, rapid.Just(tenancy.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")})),
-			Capacity: capacity, Starts: maybe(t, rapid.Just(tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))})),
+		c := UpdateTenant{
+			Tenant: tenant, Time: at, DisplayName: maybe(t, str), Capacity: capacity,
+			Organization: maybe(t, rapid.Just(organization)),
+			Set:          tenancy.Settings(rapid.Uint16().Draw(t, "set")) & storedSettings(),
 		}
+		c.Values = c.Values.Inherit(new(rapid.Make[tenancy.TenantPolicy]().Draw(t, "values")), ^c.Set)
+		return c
 	case 4:
 		return CreateOrganization{
 			Organization: organization, DisplayName: str.Draw(t, "name"), Weight: cell.Weight(num.Draw(t, "weight")),
@@ -337,47 +377,68 @@ func TestCheck(t *testing.T) {
 		command Command
 		field   string // "" for none
 	}{
-		"tenant":                  {tenant, ""},
-		"tenant without id":       {withTenant(func(c *CreateTenant) { c.Tenant = "" }), "id"},
-		"tenant with a bad id":    {withTenant(func(c *CreateTenant) { c.Tenant = " a" }), "id"},
-		"tenant, long name":       {withTenant(func(c *CreateTenant) { c.DisplayName = long }), "display_name"},
-		"tenant, bad utf-8":       {withTenant(func(c *CreateTenant) { c.DisplayName = "\xff" }), "display_name"},
-		"tenant, control":         {withTenant(func(c *CreateTenant) { c.DisplayName = "a\x1b[2J" }), "display_name"},
-		"tenant, c1 control":      {withTenant(func(c *CreateTenant) { c.DisplayName = "a\u009b" }), "display_name"},
-		"tenant, weight":          {withTenant(func(c *CreateTenant) { c.Weight = -1 }), "weight"},
-		"tenant, huge weight":     {withTenant(func(c *CreateTenant) { c.Weight = cell.WeightMax + 1 }), "weight"},
-		"tenant, weight 0":        {withTenant(func(c *CreateTenant) { c.Weight = 0 }), ""},
-		"tenant, jobs":            {withTenant(func(c *CreateTenant) { c.BacklogJobsMax = -1 }), "backlog_jobs_max"},
-		"tenant, bytes":           {withTenant(func(c *CreateTenant) { c.BacklogBytesMax = -1 }), "backlog_bytes_max"},
-		"tenant, no time":         {withTenant(func(c *CreateTenant) { c.Time = 0 }), "time"},
-		"update":                  {corpus()["update-tenant"], ""},
-		"update to zero":          {corpus()["update-tenant-to-zero"], ""},
-		"pause":                   {corpus()["pause-tenant"], ""},
-		"pause without id":        {PauseTenant{Time: 1}, "id"},
-		"pause, class":            {PauseTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
-		"pause, operation":        {PauseTenant{Tenant: "a", Operation: "a b", Time: 1}, "operation"},
-		"pause, no time":          {PauseTenant{Tenant: "a"}, "time"},
-		"resume":                  {corpus()["resume-tenant"], ""},
-		"resume, class":           {ResumeTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
-		"resume without id":       {ResumeTenant{Time: 1}, "id"},
-		"update of nothing":       {UpdateTenant{Tenant: "a", Time: 1}, "request"},
-		"update without id":       {UpdateTenant{Time: 1}, "id"},
-		"update, weight":          {UpdateTenant{Tenant: "a", Time: 1, Weight: new(cell.Weight(-1))}, "weight"},
-		"update, jobs":            {UpdateTenant{Tenant: "a", Time: 1, BacklogJobsMax: new(int64(-1))}, "backlog_jobs_max"},
-		"update, bytes":           {UpdateTenant{Tenant: "a", Time: 1, BacklogBytesMax: new(int64(-1))}, "backlog_bytes_max"},
-		"update, name":            {UpdateTenant{Tenant: "a", Time: 1, DisplayName: &long}, "display_name"},
-		"tenant, organization":    {withTenant(func(c *CreateTenant) { c.Organization = "a\x00" }), "organization"},
-		"tenant, limit":           {withTenant(func(c *CreateTenant) { c.Reservation, c.Limit = [2]cell.Rate{3, 4}, 6 }), "limit"},
-		"tenant, reservation":     {withTenant(func(c *CreateTenant) { c.Reservation[1] = -1 }), "reservation_batch"},
-		"tenant, credit":          {withTenant(func(c *CreateTenant) { c.Credit.Extra = 1 }), "credit.max"},
-		"tenant, starts":          {withTenant(func(c *CreateTenant) { c.Starts.Jobs = 1 }), "starts.per"},
-		"tenant, all promises":    {corpus()["create-tenant-promises"], ""},
-		"update, organization":    {UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(" a"))}, "organization"},
-		"update, out of it":       {UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(""))}, ""},
-		"update, limit":           {UpdateTenant{Tenant: "a", Time: 1, Limit: new(cell.Rate(-1))}, "limit"},
-		"update, a low limit":     {UpdateTenant{Tenant: "a", Time: 1, Limit: new(cell.Rate(1))}, ""}, // the state knows the reservations
-		"update, credit":          {UpdateTenant{Tenant: "a", Time: 1, Credit: &tenancy.Credit{Max: 1}}, "credit.extra"},
-		"update, no credit":       {UpdateTenant{Tenant: "a", Time: 1, Credit: &tenancy.Credit{}}, ""},
+		"tenant":               {tenant, ""},
+		"tenant without id":    {withTenant(func(c *CreateTenant) { c.Tenant = "" }), "id"},
+		"tenant with a bad id": {withTenant(func(c *CreateTenant) { c.Tenant = " a" }), "id"},
+		"tenant, long name":    {withTenant(func(c *CreateTenant) { c.DisplayName = long }), "display_name"},
+		"tenant, bad utf-8":    {withTenant(func(c *CreateTenant) { c.DisplayName = "\xff" }), "display_name"},
+		"tenant, control":      {withTenant(func(c *CreateTenant) { c.DisplayName = "a\x1b[2J" }), "display_name"},
+		"tenant, c1 control":   {withTenant(func(c *CreateTenant) { c.DisplayName = "a\u009b" }), "display_name"},
+		"tenant, weight":       {withTenant(func(c *CreateTenant) { c.Values.Weight = -1 }), "weight"},
+		"tenant, huge weight":  {withTenant(func(c *CreateTenant) { c.Values.Weight = cell.WeightMax + 1 }), "weight"},
+		"tenant, weight 0":     {withTenant(func(c *CreateTenant) { c.Values.Weight = 0 }), ""},
+		"tenant, jobs":         {withTenant(func(c *CreateTenant) { c.Values.BacklogJobsMax = -1 }), "backlog_jobs_max"},
+		"tenant, bytes":        {withTenant(func(c *CreateTenant) { c.Values.BacklogBytesMax = -1 }), "backlog_bytes_max"},
+		"tenant, no time":      {withTenant(func(c *CreateTenant) { c.Time = 0 }), "time"},
+		"update":               {corpus()["update-tenant"], ""},
+		"update to zero":       {corpus()["update-tenant-to-zero"], ""},
+		"pause":                {corpus()["pause-tenant"], ""},
+		"pause without id":     {PauseTenant{Time: 1}, "id"},
+		"pause, class":         {PauseTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
+		"pause, operation":     {PauseTenant{Tenant: "a", Operation: "a b", Time: 1}, "operation"},
+		"pause, no time":       {PauseTenant{Tenant: "a"}, "time"},
+		"resume":               {corpus()["resume-tenant"], ""},
+		"resume, class":        {ResumeTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
+		"resume without id":    {ResumeTenant{Time: 1}, "id"},
+		"update of nothing":    {UpdateTenant{Tenant: "a", Time: 1}, "request"},
+		"update without id":    {UpdateTenant{Time: 1}, "id"},
+		"update, weight": {UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingWeight,
+			Values: tenancy.TenantPolicy{Weight: -1},
+		}, "weight"},
+		"update, jobs": {UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingBacklogJobsMax,
+			Values: tenancy.TenantPolicy{BacklogJobsMax: -1},
+		}, "backlog_jobs_max"},
+		"update, bytes": {UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingBacklogBytesMax,
+			Values: tenancy.TenantPolicy{BacklogBytesMax: -1},
+		}, "backlog_bytes_max"},
+		"update, name":         {UpdateTenant{Tenant: "a", Time: 1, DisplayName: &long}, "display_name"},
+		"tenant, organization": {withTenant(func(c *CreateTenant) { c.Organization = "a\x00" }), "organization"},
+		"tenant, limit":        {withTenant(func(c *CreateTenant) { c.Values.Reservation, c.Values.Limit = [2]cell.Rate{3, 4}, 6 }), "limit"},
+		"tenant, reservation":  {withTenant(func(c *CreateTenant) { c.Values.Reservation[1] = -1 }), "reservation_batch"},
+		"tenant, credit":       {withTenant(func(c *CreateTenant) { c.Values.Credit.Extra = 1 }), "credit.max"},
+		"tenant, starts":       {withTenant(func(c *CreateTenant) { c.Values.Starts.Jobs = 1 }), "starts.per"},
+		"tenant, all promises": {corpus()["create-tenant-promises"], ""},
+		"update, organization": {UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(" a"))}, "organization"},
+		"update, out of it":    {UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(""))}, ""},
+		"update, limit": {UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingLimit,
+			Values: tenancy.TenantPolicy{Limit: -1},
+		}, "limit"},
+		"update, a low limit": {UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingLimit,
+			Values: tenancy.TenantPolicy{Limit: 1},
+		}, ""}, // the state knows the reservations
+		"update, credit": {UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingCredit,
+			Values: tenancy.TenantPolicy{Credit: tenancy.Credit{Max: 1}},
+		}, "credit.extra"},
+		"update, no credit": {UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingCredit,
+			Values: tenancy.TenantPolicy{Credit: tenancy.Credit{}},
+		}, ""},
 		"update of capacity":      {UpdateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{1, 1}}, "request"},
 		"update, promises to 0":   {corpus()["update-tenant-promises-to-zero"], ""},
 		"organization":            {corpus()["create-organization"], ""},

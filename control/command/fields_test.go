@@ -25,7 +25,12 @@ func appendBytes(b []byte, num protowire.Number, v []byte) []byte {
 
 func encodeEnvelope(e envelope) []byte { return codec.Append(nil, e.fields) }
 
-// fillRandomly sets most of what v holds to small random values.
+// storedSettings returns the settings that need a row in settingFields: all but the terms.
+func storedSettings() tenancy.Settings {
+	return tenancy.AllSettings &^ tenancy.Terms{}.Changes().Settings()
+}
+
+// fillRandomly sets most fields of v to small random values.
 func fillRandomly(r *rand.Rand, v reflect.Value) {
 	switch k := v.Kind(); {
 	case r.IntN(8) == 0:
@@ -47,6 +52,13 @@ func fillRandomly(r *rand.Rand, v reflect.Value) {
 	case k == reflect.Struct:
 		for _, field := range v.Fields() {
 			fillRandomly(r, field)
+		}
+		switch c := v.Addr().Interface().(type) { // these store only the settings of their policy
+		case *CreateTenant:
+			c.Values = tenancy.TenantPolicy{}.Inherit(&c.Values, 0)
+		case *UpdateTenant:
+			c.Set = tenancy.Settings(r.Uint64()) & storedSettings()
+			c.Values = tenancy.TenantPolicy{}.Inherit(&c.Values, ^c.Set)
 		}
 	case k == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))

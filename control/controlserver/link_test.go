@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -153,7 +154,10 @@ func TestConfigureCells(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, told := plain(t)
 		for i := range policiesPerCall + 1 {
-			c := command.CreateTenant{Tenant: cell.TenantID(fmt.Sprintf("t%04d", i)), Weight: 1, Time: 1}
+			c := command.CreateTenant{
+				Tenant: cell.TenantID(fmt.Sprintf("t%04d", i)), Time: 1,
+				Values: tenancy.TenantPolicy{Weight: 1},
+			}
 			if _, err := s.propose(t.Context(), c); err != nil { // committed, and the process ends
 				t.Fatal(err)
 			}

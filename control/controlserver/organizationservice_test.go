@@ -242,7 +242,11 @@ func TestGatheredChangesReachTheCell(t *testing.T) {
 				}
 				commitAll(org("o", 0, 0), org("p", 0, 0))
 				for _, p := range c.tenants {
-					commit(command.UpdateTenant{Tenant: p.Tenant, Organization: &p.Organization, Reservation: [2]*cell.Rate{nil, &p.Reservation[1]}, Time: 1})
+					commit(command.UpdateTenant{
+						Tenant: p.Tenant, Organization: &p.Organization, Time: 1,
+						Set:    1 << tenancy.SettingReservationBatch,
+						Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, p.Reservation[1]}},
+					})
 				}
 				if len(c.organizations) == 0 {
 					commitAll(org("o", 100, 101), org("p", 40, 0))

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
@@ -39,6 +41,49 @@ func (p *parser) organization(field string, to *cell.OrganizationID, s string) {
 	id, err := cell.ParseOrganizationID(field, s)
 	*to = id
 	p.keep(err)
+}
+
+// settingsRequest is a request that creates or updates a tenant.
+type settingsRequest interface {
+	proto.Message
+	GetWeight() float64
+	GetReservationInteractive() float64
+	GetReservationBatch() float64
+	GetLimit() float64
+	GetCredit() *fairleadv1.Credit
+	GetRunningMax() int64
+	GetStarts() *fairleadv1.StartRate
+	GetBacklogJobsMax() int64
+	GetBacklogBytesMax() int64
+	GetBudgets() string
+	GetTimeZone() string
+}
+
+// settings parses the settings that are not terms, and returns which of them r has.
+func (p *parser) settings(
+	r settingsRequest, quotas []string,
+) (v tenancy.TenantPolicy, set tenancy.Settings) {
+	m := r.ProtoReflect()
+	for s := range tenancy.AllSettings.Each() {
+		field := m.Descriptor().Fields().ByTextName(command.FieldName(s))
+		if field != nil && m.Has(field) {
+			set = set.With(s)
+		}
+	}
+	p.weight(&v.Weight, r.GetWeight())
+	p.rate("reservation_interactive", &v.Reservation[0], r.GetReservationInteractive())
+	p.rate("reservation_batch", &v.Reservation[1], r.GetReservationBatch())
+	p.rate("limit", &v.Limit, r.GetLimit())
+	p.credit(&v.Credit, r.GetCredit())
+	p.starts(&v.Starts, r.GetStarts())
+	v.RunningMax = r.GetRunningMax()
+	v.BacklogJobsMax, v.BacklogBytesMax = r.GetBacklogJobsMax(), r.GetBacklogBytesMax()
+	v.Quotas = p.quotas(quotas)
+	if set.Has(tenancy.SettingBudgets) {
+		p.budgets(&v.Budgets, r.GetBudgets())
+	}
+	p.timeZone(&v.TimeZone, r.GetTimeZone())
+	return v, set
 }
 
 func (p *parser) timeZone(to *tenancy.TimeZone, s string) {

@@ -66,7 +66,7 @@ func withPlan(tenants iter.Seq[state.Tenant], id tenancy.PlanID) iter.Seq[state.
 // plan, if there is one.
 func (s *Server) defaultTenant(id cell.TenantID) command.CreateTenant {
 	c := command.CreateTenant{
-		Tenant: id, DisplayName: string(id), Weight: cell.WeightDefault,
+		Tenant: id, DisplayName: string(id), Values: tenancy.BasePolicy(),
 		Time: s.instant(), Capacity: s.cfg.Capacity,
 	}
 	if p, ok := s.machine.View().DefaultPlan(); ok {

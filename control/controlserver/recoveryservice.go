@@ -180,7 +180,9 @@ func (s clusterService) heldPolicy(
 // adoption returns the command that records a tenant as its cell knows it. The tenant keeps its
 // plan if that still exists, and overrides the settings in which they differ.
 func adoption(v state.View, p tenancy.TenantPolicy) command.CreateTenant {
-	c := command.CreateTenantWith(p)
+	c := command.CreateTenant{
+		Tenant: p.Tenant, Organization: p.Organization, Values: tenancy.BasePolicy().Inherit(&p, 0),
+	}
 	if plan, ok := v.Plan(p.Plan); ok {
 		differ := p.Differences(plan.Policy)
 		c.Plan = command.PlanChange{ID: &plan.ID, Override: differ, Inherit: p.Custom() &^ differ}

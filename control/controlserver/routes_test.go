@@ -21,6 +21,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -153,7 +154,10 @@ func anything(r *rand.Rand) command.Command {
 		func() command.Command { return command.CreateCluster{ID: "c", Time: at} },
 		func() command.Command {
 			if r.IntN(20) > 0 {
-				return command.UpdateTenant{Tenant: cell.TenantID(id), RunningMax: new(int64(3)), Time: at}
+				return command.UpdateTenant{
+					Tenant: cell.TenantID(id), Time: at, Set: 1 << tenancy.SettingRunningMax,
+					Values: tenancy.TenantPolicy{RunningMax: 3},
+				}
 			}
 			return command.Restored{Time: at}
 		},

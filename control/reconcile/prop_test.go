@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -344,7 +345,10 @@ func TestSnapshotOf(t *testing.T) {
 			c.do(a)
 		}
 	}
-	c.apply(command.CreateTenant{Tenant: "t", Reservation: [2]cell.Rate{cell.Unit, 2 * cell.Unit}, Time: c.now})
+	c.apply(command.CreateTenant{
+		Tenant: "t", Time: c.now,
+		Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{cell.Unit, 2 * cell.Unit}},
+	})
 	for _, a := range c.step() {
 		c.do(a)
 	}

@@ -95,7 +95,10 @@ func (c *recoveryCluster) policy() tenancy.TenantPolicy {
 // createTenant opens acme in a cell, with one job in each lane.
 func (c *recoveryCluster) createTenant(id cell.ID) {
 	c.t.Helper()
-	c.commit(command.CreateTenant{Tenant: acme, Weight: cell.WeightDefault, Time: c.tick()})
+	c.commit(command.CreateTenant{
+		Tenant: acme, Time: c.tick(),
+		Values: tenancy.TenantPolicy{Weight: cell.WeightDefault},
+	})
 	c.commit(command.Assign{Tenant: acme, Cell: id, Time: c.tick()})
 	c.open(id, c.policy())
 }

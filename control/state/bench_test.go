@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
 )
@@ -35,7 +36,9 @@ func BenchmarkTenants(b *testing.B) {
 		apply(command.SetCellVoters{Cell: "eu", Voters: voters, Generation: 1, Time: 1})
 		for i := range tenants {
 			id := cell.TenantID(fmt.Sprintf("tenant-%d", i))
-			apply(command.CreateTenant{Tenant: id, Weight: cell.WeightDefault, Time: 2})
+			apply(command.CreateTenant{
+				Tenant: id, Time: 2, Values: tenancy.TenantPolicy{Weight: cell.WeightDefault},
+			})
 			apply(command.Assign{Tenant: id, Cell: "eu", Decision: "the only cell", Time: 2})
 		}
 		return s

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/placement"
@@ -595,7 +596,10 @@ func TestAuditIsBounded(t *testing.T) {
 	s.Apply(1, command.CreateTenant{Tenant: "a", Time: 1})
 	var dropped [32]byte
 	for i := range most + 3 {
-		s.Apply(uint64(i)+2, command.Audited{Actor: "k", Command: command.UpdateTenant{Tenant: "a", Weight: new(cell.Weight(i)), Time: 1}})
+		s.Apply(uint64(i)+2, command.Audited{Actor: "k", Command: command.UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingWeight,
+			Values: tenancy.TenantPolicy{Weight: cell.Weight(i)},
+		}})
 		if i == 2 {
 			dropped = s.View().mustAudit(0)[0].Hash
 		}

@@ -146,19 +146,19 @@ func (m *model) apply(index uint64, c command.Command) string {
 		if c.DisplayName != nil {
 			t.DisplayName = *c.DisplayName
 		}
-		if c.Weight != nil {
-			t.Policy.Weight = *c.Weight
+		if c.Set.Has(tenancy.SettingWeight) {
+			t.Policy.Weight = c.Values.Weight
 		}
 		if c.Organization != nil {
 			t.Policy.Organization = *c.Organization
 		}
-		for i, r := range c.Reservation {
-			if r != nil {
-				t.Policy.Reservation[i] = *r
+		for i, r := range c.Values.Reservation {
+			if c.Set.Has(tenancy.SettingReservationInteractive + tenancy.Setting(i)) {
+				t.Policy.Reservation[i] = r
 			}
 		}
-		if c.Limit != nil {
-			t.Policy.Limit = *c.Limit
+		if c.Set.Has(tenancy.SettingLimit) {
+			t.Policy.Limit = c.Values.Limit
 		}
 		if c.Rules != nil {
 			t.Rules = *c.Rules
@@ -325,22 +325,28 @@ func draw(t *rapid.T, m *model) command.Command {
 	case 13, 14, 15, 16, 17, 18:
 		return drawMigration(t, m, tenant, at)
 	case 12:
-		c := command.CreateTenant{Tenant: tenant, Weight: weight.Draw(t, "weight"), Time: at}
+		c := command.CreateTenant{
+			Tenant: tenant, Time: at,
+			Values: tenancy.TenantPolicy{Weight: weight.Draw(t, "weight")},
+		}
 		if rapid.Bool().Draw(t, "promised") {
-			c.Reservation, c.Limit = rates(), rapid.SampledFrom([]cell.Rate{0, 12}).Draw(t, "limit")
+			c.Values.Reservation, c.Values.Limit = rates(), rapid.SampledFrom([]cell.Rate{0, 12}).Draw(t, "limit")
 			c.Organization, c.Rules = rapid.SampledFrom([]cell.OrganizationID{"", organization}).Draw(t, "parent"), rules
 		}
 		return c
 	case 11:
-		c := command.UpdateTenant{Tenant: tenant, Time: at, Weight: rapid.Ptr(weight, true).Draw(t, "weight")}
+		c := command.UpdateTenant{Tenant: tenant, Time: at}
+		values := tenancy.TenantPolicy{Weight: weight.Draw(t, "weight"), Reservation: rates(), Limit: rates()[0]}
+		c.Set = rapid.SampledFrom([]tenancy.Settings{0, 1 << tenancy.SettingWeight}).Draw(t, "weight given")
 		if rapid.Bool().Draw(t, "set") {
 			c.DisplayName = new(rapid.SampledFrom([]string{"", "x", "\xff"}).Draw(t, "name"))
 		}
 		if rapid.Bool().Draw(t, "promised") {
-			c.Reservation, c.Limit = [2]*cell.Rate{given(), given()}, given()
+			c.Set = tenancy.Settings(rapid.Uint8().Draw(t, "given")) & tenancy.OrganizationSettings
 			c.Organization = rapid.Ptr(rapid.SampledFrom([]cell.OrganizationID{"", organization}), true).Draw(t, "parent")
 			c.Rules = rapid.Ptr(rapid.Just(rules), true).Draw(t, "rules")
 		}
+		c.Values = c.Values.Inherit(&values, ^c.Set)
 		return c
 	case 10:
 		return command.CreateOrganization{

@@ -22,10 +22,17 @@ func group(t *testing.T) *State {
 	for i, c := range []command.Command{
 		command.CreateOrganization{Organization: "group", DisplayName: "The group", Weight: 2000, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Time: 1100},
 		command.CreateOrganization{Organization: "alone", Weight: 1000, Time: 1100},
-		command.CreateTenant{Tenant: "a", Organization: "group", Reservation: [2]cell.Rate{0, 100}, Time: 1200},
 		command.CreateTenant{
-			Tenant: "b", Organization: "group", Reservation: [2]cell.Rate{0, 200}, Limit: 500, RunningMax: 3,
-			Credit: tenancy.Credit{Max: 9, Refill: 8, Extra: 7}, Starts: tenancy.StartRate{Jobs: 2, Per: 1e9}, Time: 1200,
+			Tenant: "a", Organization: "group", Time: 1200,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 100}},
+		},
+		command.CreateTenant{
+			Tenant: "b", Organization: "group", Time: 1200,
+			Values: tenancy.TenantPolicy{
+				Reservation: [2]cell.Rate{0, 200}, Limit: 500, RunningMax: 3,
+				Credit: tenancy.Credit{Max: 9, Refill: 8, Extra: 7},
+				Starts: tenancy.StartRate{Jobs: 2, Per: 1e9},
+			},
 		},
 	} {
 		if r := apply(t, s, 50+uint64(i), c); r.Refused != nil {
@@ -51,22 +58,58 @@ func TestNesting(t *testing.T) {
 		"organization's limit above it":  {command.UpdateOrganization{Organization: "group", Reservation: batch(300), Limit: rate(301), Time: 1}, ""},
 		"organization's limit below own": {command.UpdateOrganization{Organization: "group", Limit: rate(399), Time: 1}, "limit"},
 		"organization, a limit first":    {command.UpdateOrganization{Organization: "alone", Limit: rate(1), Time: 1}, ""},
-		"tenant up to it":                {command.UpdateTenant{Tenant: "a", Reservation: batch(200), Time: 1}, ""},
-		"tenant above it":                {command.UpdateTenant{Tenant: "a", Reservation: batch(201), Time: 1}, "reservation_batch"},
-		"tenant, the other class":        {command.UpdateTenant{Tenant: "a", Reservation: [2]*cell.Rate{rate(599), nil}, Time: 1}, ""},
-		"tenant at the limit":            {command.UpdateTenant{Tenant: "a", Reservation: [2]*cell.Rate{rate(600), nil}, Time: 1}, "organization"},
-		"tenant above its own limit":     {command.UpdateTenant{Tenant: "b", Reservation: [2]*cell.Rate{rate(301), nil}, Time: 1}, "limit"},
-		"tenant with a limit too low":    {command.UpdateTenant{Tenant: "b", Limit: rate(199), Time: 1}, "limit"},
-		"tenant into it":                 {command.UpdateTenant{Tenant: "acme", Organization: org("group"), Reservation: batch(100), Time: 1}, ""},
-		"tenant into it, too large":      {command.UpdateTenant{Tenant: "acme", Organization: org("group"), Reservation: batch(101), Time: 1}, "reservation_batch"},
-		"tenant out of it":               {command.UpdateTenant{Tenant: "a", Organization: org(""), Time: 1}, ""},
-		"tenant to another":              {command.UpdateTenant{Tenant: "a", Organization: org("alone"), Reservation: batch(1000), Time: 1}, ""},
-		"tenant to no such":              {command.UpdateTenant{Tenant: "a", Organization: org("none"), Time: 1}, "organization none"},
-		"new tenant in no such":          {command.CreateTenant{Tenant: "c", Organization: "none", Time: 1}, "organization none"},
-		"new tenant, too large":          {command.CreateTenant{Tenant: "c", Organization: "group", Reservation: [2]cell.Rate{0, 101}, Time: 1}, "reservation_batch"},
-		"new tenant that fits":           {command.CreateTenant{Tenant: "c", Organization: "group", Reservation: [2]cell.Rate{0, 100}, Time: 1}, ""},
-		"an organization again":          {command.CreateOrganization{Organization: "group", Time: 1}, "exists"},
-		"no such organization":           {command.UpdateOrganization{Organization: "none", Limit: rate(1), Time: 1}, "organization none"},
+		"tenant up to it": {command.UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 200}},
+		}, ""},
+		"tenant above it": {command.UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 201}},
+		}, "reservation_batch"},
+		"tenant, the other class": {command.UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingReservationInteractive,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{599, 0}},
+		}, ""},
+		"tenant at the limit": {command.UpdateTenant{
+			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingReservationInteractive,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{600, 0}},
+		}, "organization"},
+		"tenant above its own limit": {command.UpdateTenant{
+			Tenant: "b", Time: 1, Set: 1 << tenancy.SettingReservationInteractive,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{301, 0}},
+		}, "limit"},
+		"tenant with a limit too low": {command.UpdateTenant{
+			Tenant: "b", Time: 1, Set: 1 << tenancy.SettingLimit,
+			Values: tenancy.TenantPolicy{Limit: 199},
+		}, "limit"},
+		"tenant into it": {command.UpdateTenant{
+			Tenant: "acme", Organization: org("group"), Time: 1,
+			Set:    1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 100}},
+		}, ""},
+		"tenant into it, too large": {command.UpdateTenant{
+			Tenant: "acme", Organization: org("group"), Time: 1,
+			Set:    1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 101}},
+		}, "reservation_batch"},
+		"tenant out of it": {command.UpdateTenant{Tenant: "a", Organization: org(""), Time: 1}, ""},
+		"tenant to another": {command.UpdateTenant{
+			Tenant: "a", Organization: org("alone"), Time: 1,
+			Set:    1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 1000}},
+		}, ""},
+		"tenant to no such":     {command.UpdateTenant{Tenant: "a", Organization: org("none"), Time: 1}, "organization none"},
+		"new tenant in no such": {command.CreateTenant{Tenant: "c", Organization: "none", Time: 1}, "organization none"},
+		"new tenant, too large": {command.CreateTenant{
+			Tenant: "c", Organization: "group", Time: 1,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 101}},
+		}, "reservation_batch"},
+		"new tenant that fits": {command.CreateTenant{
+			Tenant: "c", Organization: "group", Time: 1,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 100}},
+		}, ""},
+		"an organization again": {command.CreateOrganization{Organization: "group", Time: 1}, "exists"},
+		"no such organization":  {command.UpdateOrganization{Organization: "none", Limit: rate(1), Time: 1}, "organization none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := group(t)
@@ -104,13 +147,32 @@ func TestCapacity(t *testing.T) {
 		command command.Command
 		field   string
 	}{
-		"fits":                      {command.CreateTenant{Tenant: "c", Reservation: [2]cell.Rate{50, 100}, Time: 1, Capacity: capacity}, ""},
-		"too much":                  {command.CreateTenant{Tenant: "c", Reservation: [2]cell.Rate{0, 101}, Time: 1, Capacity: capacity}, "reservation_batch"},
-		"too much of the other":     {command.CreateTenant{Tenant: "c", Reservation: [2]cell.Rate{51, 0}, Time: 1, Capacity: capacity}, "reservation_interactive"},
-		"unchecked":                 {command.CreateTenant{Tenant: "c", Reservation: [2]cell.Rate{51, 101}, Time: 1}, ""},
-		"within its organization":   {command.UpdateTenant{Tenant: "a", Reservation: [2]*cell.Rate{nil, rate(200)}, Time: 1, Capacity: capacity}, ""},
-		"out of its organization":   {command.UpdateTenant{Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1, Capacity: capacity}, ""},
-		"out of it, and more":       {command.UpdateTenant{Tenant: "a", Organization: new(cell.OrganizationID("")), Reservation: [2]*cell.Rate{nil, rate(101)}, Time: 1, Capacity: capacity}, "reservation_batch"},
+		"fits": {command.CreateTenant{
+			Tenant: "c", Time: 1, Capacity: capacity,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{50, 100}},
+		}, ""},
+		"too much": {command.CreateTenant{
+			Tenant: "c", Time: 1, Capacity: capacity,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 101}},
+		}, "reservation_batch"},
+		"too much of the other": {command.CreateTenant{
+			Tenant: "c", Time: 1, Capacity: capacity,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{51, 0}},
+		}, "reservation_interactive"},
+		"unchecked": {command.CreateTenant{
+			Tenant: "c", Time: 1,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{51, 101}},
+		}, ""},
+		"within its organization": {command.UpdateTenant{
+			Tenant: "a", Time: 1, Capacity: capacity, Set: 1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 200}},
+		}, ""},
+		"out of its organization": {command.UpdateTenant{Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1, Capacity: capacity}, ""},
+		"out of it, and more": {command.UpdateTenant{
+			Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1,
+			Capacity: capacity, Set: 1 << tenancy.SettingReservationBatch,
+			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 101}},
+		}, "reservation_batch"},
 		"an organization":           {command.CreateOrganization{Organization: "o", Reservation: [2]cell.Rate{0, 101}, Time: 1, Capacity: capacity}, "reservation_batch"},
 		"an organization that fits": {command.CreateOrganization{Organization: "o", Reservation: [2]cell.Rate{0, 100}, Time: 1, Capacity: capacity}, ""},
 		"more for an organization":  {command.UpdateOrganization{Organization: "group", Reservation: [2]*cell.Rate{nil, rate(501)}, Time: 1, Capacity: capacity}, "reservation_batch"},
@@ -142,7 +204,10 @@ func TestOrganizationEpochs(t *testing.T) {
 	if r.Organization != want {
 		t.Errorf("got %+v, want %+v", r.Organization, want)
 	}
-	apply(t, s, 102, command.UpdateTenant{Tenant: "a", Reservation: [2]*cell.Rate{nil, new(cell.Rate(150))}, Time: 3000})
+	apply(t, s, 102, command.UpdateTenant{
+		Tenant: "a", Time: 3000, Set: 1 << tenancy.SettingReservationBatch,
+		Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 150}},
+	})
 	if o, _ := s.View().Organization("group"); o.Policy.Epoch != 2 || o.Reserved != [2]cell.Rate{0, 350} {
 		t.Errorf("%+v", o)
 	}
@@ -212,7 +277,10 @@ func TestGoldenSnapshotWithOrganizations(t *testing.T) {
 	if wrong := got.check(); len(wrong) > 0 {
 		t.Error(wrong)
 	}
-	if r := apply(t, got, 1000, command.UpdateTenant{Tenant: "a", Reservation: [2]*cell.Rate{nil, new(cell.Rate(201))}, Time: 5000}); r.Refused == nil {
+	if r := apply(t, got, 1000, command.UpdateTenant{
+		Tenant: "a", Time: 5000, Set: 1 << tenancy.SettingReservationBatch,
+		Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 201}},
+	}); r.Refused == nil {
 		t.Error("the restored state has lost what is reserved")
 	}
 }

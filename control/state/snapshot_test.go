@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
@@ -169,7 +170,10 @@ func TestViewStands(t *testing.T) {
 		})
 	}
 	for i := range 500 {
-		s.Apply(uint64(100+i), command.UpdateTenant{Tenant: "acme", Weight: new(cell.Weight(i)), Time: 2000})
+		s.Apply(uint64(100+i), command.UpdateTenant{
+			Tenant: "acme", Time: 2000, Set: 1 << tenancy.SettingWeight,
+			Values: tenancy.TenantPolicy{Weight: cell.Weight(i)},
+		})
 	}
 	s.Apply(1000, command.RevokeKey{Key: "k-live", Time: 2000})
 	wg.Wait()

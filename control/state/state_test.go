@@ -16,8 +16,14 @@ func world(t *testing.T) *State {
 	t.Helper()
 	s := New()
 	for i, c := range []command.Command{
-		command.CreateTenant{Tenant: "acme", DisplayName: "Acme", Weight: 1000, Time: 100},
-		command.CreateTenant{Tenant: "acme-2", Weight: 5, BacklogJobsMax: 7, Time: 200},
+		command.CreateTenant{
+			Tenant: "acme", DisplayName: "Acme", Time: 100,
+			Values: tenancy.TenantPolicy{Weight: 1000},
+		},
+		command.CreateTenant{
+			Tenant: "acme-2", Time: 200,
+			Values: tenancy.TenantPolicy{Weight: 5, BacklogJobsMax: 7},
+		},
 		key("k-live", "acme", cell.PermissionSubmit)(300, 0),
 		key("k-expired", "acme", cell.PermissionRead)(300, 500),
 		key("k-revoked", "acme", cell.PermissionWork)(300, 0),
@@ -87,13 +93,25 @@ func TestStateByCommand(t *testing.T) {
 		command command.Command
 		refused func(error) bool
 	}{
-		"create tenant, absent":        {command.CreateTenant{Tenant: "new", Time: 1000}, none},
-		"create tenant, present":       {command.CreateTenant{Tenant: "acme", Time: 1000}, exists(KindTenant)},
-		"create tenant, same again":    {command.CreateTenant{Tenant: "acme", DisplayName: "Acme", Weight: 1000, Time: 100}, none},
-		"create tenant, same later":    {command.CreateTenant{Tenant: "acme", DisplayName: "Acme", Weight: 1000, Time: 101}, exists(KindTenant)},
-		"create tenant, bad":           {command.CreateTenant{Tenant: " ", Time: 1}, field("id")},
-		"update tenant, absent":        {command.UpdateTenant{Tenant: "new", Weight: new(cell.Weight(1)), Time: 1}, missing(KindTenant)},
-		"update tenant, present":       {command.UpdateTenant{Tenant: "acme", Weight: new(cell.Weight(0)), Time: 1}, none},
+		"create tenant, absent":  {command.CreateTenant{Tenant: "new", Time: 1000}, none},
+		"create tenant, present": {command.CreateTenant{Tenant: "acme", Time: 1000}, exists(KindTenant)},
+		"create tenant, same again": {command.CreateTenant{
+			Tenant: "acme", DisplayName: "Acme", Time: 100,
+			Values: tenancy.TenantPolicy{Weight: 1000},
+		}, none},
+		"create tenant, same later": {command.CreateTenant{
+			Tenant: "acme", DisplayName: "Acme", Time: 101,
+			Values: tenancy.TenantPolicy{Weight: 1000},
+		}, exists(KindTenant)},
+		"create tenant, bad": {command.CreateTenant{Tenant: " ", Time: 1}, field("id")},
+		"update tenant, absent": {command.UpdateTenant{
+			Tenant: "new", Time: 1, Set: 1 << tenancy.SettingWeight,
+			Values: tenancy.TenantPolicy{Weight: 1},
+		}, missing(KindTenant)},
+		"update tenant, present": {command.UpdateTenant{
+			Tenant: "acme", Time: 1, Set: 1 << tenancy.SettingWeight,
+			Values: tenancy.TenantPolicy{Weight: 0},
+		}, none},
 		"update tenant, nothing":       {command.UpdateTenant{Tenant: "acme", Time: 1}, field("request")},
 		"create key, absent":           {key("new", "acme", cell.PermissionSubmit)(1, 0), none},
 		"create key, present":          {key("k-live", "acme", cell.PermissionRead)(1, 0), exists(KindKey)},
@@ -173,7 +191,10 @@ func TestLastAdmin(t *testing.T) {
 func TestUpdateChangesWhatIsSet(t *testing.T) {
 	s := world(t)
 	apply(t, s, 20, command.UpdateTenant{Tenant: "acme-2", DisplayName: new("Two"), Time: 2000})
-	r := apply(t, s, 21, command.UpdateTenant{Tenant: "acme-2", BacklogBytesMax: new(int64(9)), Time: 1500})
+	r := apply(t, s, 21, command.UpdateTenant{
+		Tenant: "acme-2", Time: 1500, Set: 1 << tenancy.SettingBacklogBytesMax,
+		Values: tenancy.TenantPolicy{BacklogBytesMax: 9},
+	})
 	want := Tenant{
 		Policy:      tenancy.TenantPolicy{Tenant: "acme-2", Weight: 5, BacklogJobsMax: 7, BacklogBytesMax: 9, Epoch: 1},
 		DisplayName: "Two", Created: 200,

@@ -123,7 +123,7 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 	if err := s.checkTenantLimit(c.Tenant); err != nil {
 		return Result{Refused: err}
 	}
-	err := cmp.Or(s.checkBudgetList("", c.Budgets),
+	err := cmp.Or(s.checkBudgetList("", c.Values.Budgets),
 		s.fits(tenancy.TenantPolicy{}, t.Policy, c.Capacity))
 	if err != nil {
 		return Result{Refused: err}

@@ -89,7 +89,13 @@ func newWorld(t *testing.T, seed uint64) *world {
 		c, _ := w.control.View().Cell(id)
 		w.must(command.SetCellVoters{Cell: id, Voters: []command.Replica{{Name: "v"}}, Generation: c.Generation, Time: w.now})
 	}
-	w.must(command.CreateTenant{Tenant: tenant, Weight: cell.WeightDefault, Time: w.now, Credit: tenancy.Credit{Max: creditMax, Refill: 1, Extra: 10}})
+	w.must(command.CreateTenant{
+		Tenant: tenant, Time: w.now,
+		Values: tenancy.TenantPolicy{
+			Weight: cell.WeightDefault,
+			Credit: tenancy.Credit{Max: creditMax, Refill: 1, Extra: 10},
+		},
+	})
 	w.must(command.Assign{Tenant: tenant, Cell: "a", Time: w.now})
 	p, _ := w.control.View().Tenant(tenant)
 	w.apply("a", &engine.PolicyFact{Policy: p.Policy})

@@ -37,7 +37,8 @@ func ask(t rapid.TB, wanted cell.Rate, reserved ...cell.Rate) quote.Question {
 		apply(command.CreateCell{Cell: id, Kind: placement.KindPooled, Replicas: 1, Time: now})
 		apply(command.SetCellVoters{Cell: id, Voters: voters, Generation: 1, Time: now})
 		apply(command.CreateTenant{
-			Tenant: tenant, Weight: cell.WeightDefault, Reservation: batch(r), Time: now,
+			Tenant: tenant, Time: now,
+			Values: tenancy.TenantPolicy{Weight: cell.WeightDefault, Reservation: batch(r)},
 		})
 		apply(command.Assign{Tenant: tenant, Cell: id, Time: now})
 		q.Setups[id] = quote.Setup{Slots: 50, Own: [2]int64{30, 20}, Parts: [2]int64{3, 2}}

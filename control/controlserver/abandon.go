@@ -26,11 +26,12 @@ const lostTenantsShown = 500
 // AbandonCell implements CellService.
 func (s cellService) AbandonCell(
 	ctx context.Context, req *fairleadv1.AbandonCellRequest,
-) (*fairleadv1.AbandonCellResponse, error) {
-	return serve(ctx, s.Server, req, s.abandon)
+) (_ *fairleadv1.AbandonCellResponse, err error) {
+	defer s.convertError(ctx, &err)
+	return s.abandon(ctx, req)
 }
 
-func (s cellService) abandon(
+func (s *Server) abandon(
 	ctx context.Context, req *fairleadv1.AbandonCellRequest,
 ) (*fairleadv1.AbandonCellResponse, error) {
 	r, err := s.leading()
@@ -68,7 +69,7 @@ func (s cellService) abandon(
 }
 
 // mayAbandon rejects the request unless there is evidence that the cell cannot serve.
-func (s cellService) mayAbandon(
+func (s *Server) mayAbandon(
 	ctx context.Context, r *leadership, c state.Cell, req *fairleadv1.AbandonCellRequest,
 ) error {
 	if err := s.topology.requireCluster(errOneCell); err != nil {
@@ -112,7 +113,7 @@ func ownsBoth(v state.View, id cell.ID, tenant cell.TenantID) bool {
 
 // migrationOutcomes predicts the outcome of each live migration of the lost cell, by asking the
 // surviving cell which copies it has.
-func (s cellService) migrationOutcomes(
+func (s *Server) migrationOutcomes(
 	ctx context.Context, r *leadership, v state.View, lost cell.ID,
 ) []*fairleadv1.AbandonedMigration {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -176,7 +177,7 @@ func describeLoss(v state.View, lost cell.ID, resp *fairleadv1.AbandonCellRespon
 	}
 }
 
-func (s cellService) commitAbandon(
+func (s *Server) commitAbandon(
 	ctx context.Context, r *leadership, lost state.Cell, c command.AbandonCell,
 ) (state.Cell, error) {
 	if lost.KeepsTenants && !c.KeepTenants {
@@ -201,7 +202,7 @@ func (s cellService) commitAbandon(
 
 // abortRestores removes what interrupted restores of an abandoned cell's tenants left in other
 // cells. A staged lane would not open when its tenant is placed there.
-func (s cellService) abortRestores(ctx context.Context, r *leadership, lost cell.ID) error {
+func (s *Server) abortRestores(ctx context.Context, r *leadership, lost cell.ID) error {
 	view := s.machine.View()
 	waiting, cells := view.TenantsIn(lost), servingCells(view)
 	if len(waiting) == 0 {
@@ -223,7 +224,7 @@ func (s cellService) abortRestores(ctx context.Context, r *leadership, lost cell
 		}
 		for _, tenant := range known {
 			req := &fairleadv1.AbortRestoreRequest{Tenant: tenant, Cell: string(id)}
-			if _, err := (restoreService{s.Server}).abort(ctx, req); err != nil {
+			if _, err := s.abortRestore(ctx, req); err != nil {
 				return err
 			}
 		}
@@ -240,7 +241,7 @@ func (x *restoreCall) abandonLost(ctx context.Context) error {
 		req.DiscardCopies = []string{string(x.id)}
 	}
 	if lost, _ := s.machine.View().Cell(x.Lost); lost.Serves() {
-		if _, err := (cellService{s}).abandon(ctx, req); err != nil {
+		if _, err := s.abandon(ctx, req); err != nil {
 			return err
 		}
 	}

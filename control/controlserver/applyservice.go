@@ -28,8 +28,9 @@ type manifestStream = connect.ClientStream[fairleadv1.ApplyManifestRequest]
 // ApplyManifest implements PlanService.
 func (s planService) ApplyManifest(
 	ctx context.Context, stream *manifestStream,
-) (*fairleadv1.ApplyManifestResponse, error) {
-	return serve(ctx, s.Server, stream, s.applyManifest)
+) (_ *fairleadv1.ApplyManifestResponse, err error) {
+	defer s.convertError(ctx, &err)
+	return s.applyManifest(ctx, stream)
 }
 
 func (s planService) applyManifest(

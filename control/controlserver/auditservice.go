@@ -23,13 +23,8 @@ func (s *Server) Audit() fairleadv1connect.AuditServiceHandler { return auditSer
 // ListAudit implements AuditService.
 func (a auditService) ListAudit(
 	ctx context.Context, req *fairleadv1.ListAuditRequest,
-) (*fairleadv1.ListAuditResponse, error) {
-	return serve(ctx, a.Server, req, a.list)
-}
-
-func (a auditService) list(
-	ctx context.Context, req *fairleadv1.ListAuditRequest,
-) (*fairleadv1.ListAuditResponse, error) {
+) (_ *fairleadv1.ListAuditResponse, err error) {
+	defer a.convertError(ctx, &err)
 	if _, err := a.leading(); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/sleep"
@@ -28,8 +30,8 @@ type autopilot struct {
 	server     *Server
 	leadership *leadership
 
-	// held is a lock of capacity 1 that guards the fields below.
-	held   chan struct{}
+	// held is a lock that guards the fields below.
+	held   *semaphore.Weighted
 	survey reconcile.Survey
 	inputs surveyInputs
 	made   cell.Instant
@@ -45,12 +47,10 @@ type surveyInputs struct {
 
 // current returns a survey of the latest state, or a recent one in a very large cluster.
 func (a *autopilot) current(ctx context.Context) (reconcile.Survey, error) {
-	select {
-	case a.held <- struct{}{}:
-	case <-ctx.Done():
+	if a.held.Acquire(ctx, 1) != nil {
 		return reconcile.Survey{}, context.Cause(ctx)
 	}
-	defer func() { <-a.held }()
+	defer a.held.Release(1)
 	latest, now := a.server.machine.latest.Load(), a.server.instant()
 	observed, cfg := a.leadership.observed(), *a.server.cfg.Reconcile
 	cluster, _ := latest.view.Cluster()
@@ -108,24 +108,17 @@ func isNew(v state.View) bool {
 // GetAutopilot implements PlacementService.
 func (s placementService) GetAutopilot(
 	ctx context.Context, _ *pb.GetAutopilotRequest,
-) (*pb.GetAutopilotResponse, error) {
+) (_ *pb.GetAutopilotResponse, err error) {
+	defer s.convertError(ctx, &err)
 	m, err := s.autopilotMessage(ctx)
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &pb.GetAutopilotResponse{Autopilot: m}, nil
+	return &pb.GetAutopilotResponse{Autopilot: m}, err
 }
 
 // SetAutopilot implements PlacementService.
 func (s placementService) SetAutopilot(
 	ctx context.Context, req *pb.SetAutopilotRequest,
-) (*pb.SetAutopilotResponse, error) {
-	return serve(ctx, s.Server, req, s.setAutopilot)
-}
-
-func (s placementService) setAutopilot(
-	ctx context.Context, req *pb.SetAutopilotRequest,
-) (*pb.SetAutopilotResponse, error) {
+) (_ *pb.SetAutopilotResponse, err error) {
+	defer s.convertError(ctx, &err)
 	if err := s.topology.requireCluster(errNoLanes); err != nil {
 		return nil, err
 	}

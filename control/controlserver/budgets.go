@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/control/command"
@@ -37,9 +39,9 @@ type budgetDivider struct {
 
 	uses atomic.Pointer[budgetUses] // from the last division
 
-	// dividing is a lock of capacity 1, held for a whole division. It is a channel because the
+	// dividing is a lock, held for a whole division. It is a semaphore because the
 	// holder waits for cells, and waiting for a mutex would stop the clock of a synctest bubble.
-	dividing chan struct{}
+	dividing *semaphore.Weighted
 	dividers map[cell.BudgetID]*budget.Divider
 	versions map[cell.ID]budget.Version // the version that each cell has confirmed
 }
@@ -61,8 +63,8 @@ func (x *budgetDivider) run(ctx context.Context) {
 // divide asks every cell for its usage, commits the resulting division, and sends it to the cells.
 // After a failure, every cell keeps its shares until the next division.
 func (x *budgetDivider) divide(ctx context.Context) {
-	x.dividing <- struct{}{}
-	defer func() { <-x.dividing }()
+	_ = x.dividing.Acquire(context.WithoutCancel(ctx), 1) // it cannot fail
+	defer x.dividing.Release(1)
 	view := x.server.machine.View()
 	if !x.hasBudgets(view) {
 		return

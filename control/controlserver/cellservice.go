@@ -28,7 +28,8 @@ func (s *Server) CellService() fairleadv1connect.CellServiceHandler { return cel
 // registered.
 func (s cellService) CreateCell(
 	ctx context.Context, req *fairleadv1.CreateCellRequest,
-) (*fairleadv1.CreateCellResponse, error) {
+) (_ *fairleadv1.CreateCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	var standbys command.AssignStandbys
 	m, err := s.changeCell(ctx, func(ctx context.Context) (command.Command, error) {
 		if err := s.topology.requireCluster(errOneCell); err != nil {
@@ -50,16 +51,14 @@ func (s cellService) CreateCell(
 	if err == nil && req.GetFromStandby() {
 		_, err = s.propose(context.WithoutCancel(ctx), standbys)
 	}
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.CreateCellResponse{Cell: m}, nil
+	return &fairleadv1.CreateCellResponse{Cell: m}, err
 }
 
 // UpdateCell implements CellService.
 func (s cellService) UpdateCell(
 	ctx context.Context, req *fairleadv1.UpdateCellRequest,
-) (*fairleadv1.UpdateCellResponse, error) {
+) (_ *fairleadv1.UpdateCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	m, err := s.changeCell(ctx, func(context.Context) (command.Command, error) {
 		update := command.UpdateCell{Cell: cell.ID(req.GetName()), Time: s.instant()}
 		if req.GetSetLabels() {
@@ -80,30 +79,28 @@ func (s cellService) UpdateCell(
 		}
 		return update, nil
 	})
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.UpdateCellResponse{Cell: m}, nil
+	return &fairleadv1.UpdateCellResponse{Cell: m}, err
 }
 
 // GetCell implements CellService.
 func (s cellService) GetCell(
 	ctx context.Context, req *fairleadv1.GetCellRequest,
-) (*fairleadv1.GetCellResponse, error) {
+) (_ *fairleadv1.GetCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	home, err := s.cellNamed(req.GetName())
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	loads, err := r.placer.loads(ctx)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.GetCellResponse{Cell: s.cellMessage(r, home, loads)}, nil
 }
@@ -111,19 +108,17 @@ func (s cellService) GetCell(
 // ListCells implements CellService.
 func (s cellService) ListCells(
 	ctx context.Context, _ *fairleadv1.ListCellsRequest,
-) (*fairleadv1.ListCellsResponse, error) {
+) (_ *fairleadv1.ListCellsResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	cells, err := s.cellMessages(ctx, r)
-	if err == nil {
-		err = s.verify(ctx)
-	}
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
-	return &fairleadv1.ListCellsResponse{Cells: cells}, nil
+	return &fairleadv1.ListCellsResponse{Cells: cells}, s.verify(ctx)
 }
 
 // cellMessages returns every cell, sorted by name.
@@ -142,7 +137,8 @@ func (s *Server) cellMessages(ctx context.Context, r *leadership) ([]*fairleadv1
 // CordonCell implements CellService. A draining cell already counts as cordoned.
 func (s cellService) CordonCell(
 	ctx context.Context, req *fairleadv1.CordonCellRequest,
-) (*fairleadv1.CordonCellResponse, error) {
+) (_ *fairleadv1.CordonCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	m, err := s.setPhase(ctx, req.GetName(), func(now placement.Phase) placement.Phase {
 		switch {
 		case req.GetUndo():
@@ -153,17 +149,15 @@ func (s cellService) CordonCell(
 			return placement.PhaseCordoned
 		}
 	})
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.CordonCellResponse{Cell: m}, nil
+	return &fairleadv1.CordonCellResponse{Cell: m}, err
 }
 
 // DrainCell implements CellService. By the time it returns, the cell rejects new jobs, or accepts
 // them again after an undo.
 func (s cellService) DrainCell(
 	ctx context.Context, req *fairleadv1.DrainCellRequest,
-) (*fairleadv1.DrainCellResponse, error) {
+) (_ *fairleadv1.DrainCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	m, err := s.setPhase(ctx, req.GetName(), func(now placement.Phase) placement.Phase {
 		switch {
 		case !req.GetUndo():
@@ -174,10 +168,7 @@ func (s cellService) DrainCell(
 			return now
 		}
 	})
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.DrainCellResponse{Cell: m}, nil
+	return &fairleadv1.DrainCellResponse{Cell: m}, err
 }
 
 // setPhase moves a cell to the phase that wanted returns for its current one. If draining starts or
@@ -212,22 +203,13 @@ func (s cellService) setPhase(
 // the others until the cell is empty or is opened again.
 func (s cellService) EvacuateCell(
 	ctx context.Context, req *fairleadv1.EvacuateCellRequest,
-) (*fairleadv1.EvacuateCellResponse, error) {
-	m, err := s.evacuate(ctx, req.GetName(), req.GetDryRun())
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return m, nil
-}
-
-func (s cellService) evacuate(
-	ctx context.Context, name string, dry bool,
-) (*fairleadv1.EvacuateCellResponse, error) {
+) (_ *fairleadv1.EvacuateCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
-	home, err := s.cellNamed(name)
+	home, err := s.cellNamed(req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -237,7 +219,7 @@ func (s cellService) evacuate(
 	if err := s.needCells(ctx, "an evacuation", home.ID); err != nil {
 		return nil, err
 	}
-	if !dry && !home.Evacuating {
+	if !req.GetDryRun() && !home.Evacuating {
 		c := command.SetCellPhase{Cell: home.ID, Phase: home.Phase, Evacuate: true, Time: s.instant()}
 		if c.Phase == placement.PhaseOpen {
 			c.Phase = placement.PhaseCordoned
@@ -252,7 +234,7 @@ func (s cellService) evacuate(
 		return nil, err
 	}
 	m := &fairleadv1.EvacuateCellResponse{Plan: planMessage(plan, view.Index())}
-	if !dry {
+	if !req.GetDryRun() {
 		actor := s.actor(ctx)
 		for _, c := range reconcile.Evacuations(s.machine.View(), r.observed(), s.instant(),
 			*s.cfg.Reconcile, home.ID) {
@@ -264,7 +246,7 @@ func (s cellService) evacuate(
 	if err != nil {
 		return nil, err
 	}
-	if home, err = s.cellNamed(name); err != nil {
+	if home, err = s.cellNamed(req.GetName()); err != nil {
 		return nil, err
 	}
 	m.Cell = s.cellMessage(r, home, loads)
@@ -274,18 +256,16 @@ func (s cellService) evacuate(
 // DeleteCell implements CellService.
 func (s cellService) DeleteCell(
 	ctx context.Context, req *fairleadv1.DeleteCellRequest,
-) (*fairleadv1.DeleteCellResponse, error) {
-	err := s.topology.requireCluster(errOneCell)
+) (_ *fairleadv1.DeleteCellResponse, err error) {
+	defer s.convertError(ctx, &err)
+	err = s.topology.requireCluster(errOneCell)
 	if err == nil {
 		_, err = s.propose(ctx, command.DeleteCell{Cell: cell.ID(req.GetName()), Time: s.instant()})
 	}
 	if _, inUse := errors.AsType[*state.InUseError](err); inUse {
 		err = s.explainInUse(ctx, cell.ID(req.GetName()), err)
 	}
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.DeleteCellResponse{}, nil
+	return &fairleadv1.DeleteCellResponse{}, err
 }
 
 // changeCell commits the command that of returns, wakes the leader's loop, and returns the updated

@@ -35,10 +35,11 @@ func (s *Server) Cluster() fairleadv1connect.ClusterServiceHandler { return clus
 // GetCluster implements ClusterService.
 func (s clusterService) GetCluster(
 	ctx context.Context, _ *fairleadv1.GetClusterRequest,
-) (*fairleadv1.GetClusterResponse, error) {
+) (_ *fairleadv1.GetClusterResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	view := s.machine.View()
 	cluster, _ := view.Cluster()
@@ -63,10 +64,7 @@ func (s clusterService) GetCluster(
 	for range view.Unplaced("") {
 		m.Tenants++
 	}
-	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return m, nil
+	return m, s.verify(ctx)
 }
 
 // commonLevel returns the highest feature level that all recently seen agents support, and the
@@ -89,21 +87,22 @@ func (s clusterService) commonLevel(r *leadership) (level int, least command.Age
 // SetFeatureLevel implements ClusterService.
 func (s clusterService) SetFeatureLevel(
 	ctx context.Context, req *fairleadv1.SetFeatureLevelRequest,
-) (*fairleadv1.SetFeatureLevelResponse, error) {
+) (_ *fairleadv1.SetFeatureLevelResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	if level, least := s.commonLevel(r); int(req.GetLevel()) > level {
-		return nil, s.fail(ctx, cell.Invalidf("level",
+		return nil, cell.Invalidf("level",
 			"upgrade every agent first, or stop that agent and wait until it is forgotten",
-			"is %d, but agent %s supports at most %d", req.GetLevel(), least, level))
+			"is %d, but agent %s supports at most %d", req.GetLevel(), least, level)
 	}
 	c := command.SetFeatureLevel{Level: int(req.GetLevel()), Time: s.instant()}
 	c.Autopilot = c.Level >= cell.Level6 && isNew(s.machine.View())
 	res, err := s.propose(ctx, c)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	if !res.Repeated && c.Level >= cell.Level6 {
 		r.resendAll() // policies now name their plan
@@ -114,13 +113,8 @@ func (s clusterService) SetFeatureLevel(
 // CreateJoinToken implements ClusterService. The token appears only in this response.
 func (s clusterService) CreateJoinToken(
 	ctx context.Context, req *fairleadv1.CreateJoinTokenRequest,
-) (*fairleadv1.CreateJoinTokenResponse, error) {
-	return serve(ctx, s.Server, req, s.createJoinToken)
-}
-
-func (s clusterService) createJoinToken(
-	ctx context.Context, req *fairleadv1.CreateJoinTokenRequest,
-) (*fairleadv1.CreateJoinTokenResponse, error) {
+) (_ *fairleadv1.CreateJoinTokenResponse, err error) {
+	defer s.convertError(ctx, &err)
 	life := joinTokenLifetime
 	if req.GetLifetime() != nil {
 		life = req.GetLifetime().AsDuration()
@@ -140,14 +134,14 @@ func (s clusterService) createJoinToken(
 	token := newJoinToken(s.cfg.Certifier.Fingerprint())
 	now := s.instant()
 	r, err := s.propose(ctx, command.CreateJoinToken{
-		Hash: token.hash(), Role: roleOf(req.GetRole()), Cell: id,
+		Hash: token.Hash(), Role: roleOf(req.GetRole()), Cell: id,
 		Name: command.AgentName(req.GetName()), Expires: now.Add(life), Time: now,
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &fairleadv1.CreateJoinTokenResponse{
-		Token: token.reveal(), ExpireTime: wire.Time(r.JoinToken.Expires),
+		Token: token.Reveal(), ExpireTime: wire.Time(r.JoinToken.Expires),
 	}, nil
 }
 
@@ -166,10 +160,11 @@ func (s clusterService) ListMembers(
 // ListPeers implements ClusterService.
 func (s clusterService) ListPeers(
 	ctx context.Context, req *fairleadv1.ListPeersRequest,
-) (*fairleadv1.ListPeersResponse, error) {
+) (_ *fairleadv1.ListPeersResponse, err error) {
+	defer s.convertError(ctx, &err)
 	m, err := s.listPeers(ctx, cell.ID(req.GetCell()))
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	if r, err := s.leading(); err == nil {
 		m.Healing = r.healer.healthOf(cell.ID(req.GetCell())).Status
@@ -177,7 +172,7 @@ func (s clusterService) ListPeers(
 	return m, nil
 }
 
-func (s clusterService) listPeers(ctx context.Context, id cell.ID) (*fairleadv1.ListPeersResponse, error) {
+func (s *Server) listPeers(ctx context.Context, id cell.ID) (*fairleadv1.ListPeersResponse, error) {
 	if id != "" {
 		leader, err := s.replicaOfLeader(ctx, id)
 		if err != nil {
@@ -232,15 +227,8 @@ func peerMessage(p consensus.PeerStatus) *fairleadv1.Peer {
 // voter.
 func (s clusterService) AddPeer(
 	ctx context.Context, req *fairleadv1.AddPeerRequest,
-) (*fairleadv1.AddPeerResponse, error) {
-	p, err := s.addPeer(ctx, req)
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.AddPeerResponse{Peer: p}, nil
-}
-
-func (s clusterService) addPeer(ctx context.Context, req *fairleadv1.AddPeerRequest) (*fairleadv1.Peer, error) {
+) (_ *fairleadv1.AddPeerResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -268,7 +256,7 @@ func (s clusterService) addPeer(ctx context.Context, req *fairleadv1.AddPeerRequ
 		err = s.addToCell(ctx, id, peer, req.GetNonVoter())
 	}
 	peer.Voter = !req.GetNonVoter()
-	return peer, err
+	return &fairleadv1.AddPeerResponse{Peer: peer}, err
 }
 
 // agentFor returns the named agent if it is eligible for the Raft group of cell id, or for the
@@ -338,11 +326,9 @@ func (s clusterService) addToCell(ctx context.Context, id cell.ID, peer *fairlea
 // RemovePeer implements ClusterService.
 func (s clusterService) RemovePeer(
 	ctx context.Context, req *fairleadv1.RemovePeerRequest,
-) (*fairleadv1.RemovePeerResponse, error) {
-	if err := s.removePeer(ctx, req); err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.RemovePeerResponse{}, nil
+) (_ *fairleadv1.RemovePeerResponse, err error) {
+	defer s.convertError(ctx, &err)
+	return &fairleadv1.RemovePeerResponse{}, s.removePeer(ctx, req)
 }
 
 func (s clusterService) removePeer(ctx context.Context, req *fairleadv1.RemovePeerRequest) error {
@@ -386,12 +372,10 @@ func (s clusterService) removePeer(ctx context.Context, req *fairleadv1.RemovePe
 // TransferLeadership implements ClusterService.
 func (s clusterService) TransferLeadership(
 	ctx context.Context, req *fairleadv1.TransferLeadershipRequest,
-) (*fairleadv1.TransferLeadershipResponse, error) {
+) (_ *fairleadv1.TransferLeadershipResponse, err error) {
+	defer s.convertError(ctx, &err)
 	leader, err := s.transfer(ctx, cell.ID(req.GetCell()), req.GetName())
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.TransferLeadershipResponse{Leader: leader}, nil
+	return &fairleadv1.TransferLeadershipResponse{Leader: leader}, err
 }
 
 // transfer hands leadership over and returns the new leader. If none is known in time, it returns

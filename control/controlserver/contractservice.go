@@ -57,13 +57,8 @@ func (s *Server) Contracts(price costing.Money) rpc.ContractServiceHandler {
 // GetContract implements ContractService.
 func (c *contractService) GetContract(
 	ctx context.Context, req *pb.GetContractRequest,
-) (*pb.GetContractResponse, error) {
-	return serve(ctx, c.Server, req, c.contract)
-}
-
-func (c *contractService) contract(
-	ctx context.Context, req *pb.GetContractRequest,
-) (*pb.GetContractResponse, error) {
+) (_ *pb.GetContractResponse, err error) {
+	defer c.convertError(ctx, &err)
 	days := cmp.Or(req.GetDays(), contractDaysDefault)
 	if days < 1 || days > contractDaysMax {
 		return nil, cell.Invalidf("days", "give the number of days to look back",

@@ -24,10 +24,11 @@ func (s *Server) Deletions() fairleadv1connect.DeletionServiceHandler { return d
 // DeleteTenant implements DeletionService.
 func (s deletionService) DeleteTenant(
 	ctx context.Context, r *fairleadv1.DeleteTenantRequest,
-) (*fairleadv1.DeleteTenantResponse, error) {
+) (_ *fairleadv1.DeleteTenantResponse, err error) {
+	defer s.convertError(ctx, &err)
 	id, err := cell.ParseTenantID("id", r.GetId())
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	c := command.DeleteTenant{Tenant: id, Time: s.instant()}
 	if t := r.GetCreateTime(); t != nil {
@@ -35,7 +36,7 @@ func (s deletionService) DeleteTenant(
 	}
 	res, err := s.propose(ctx, c)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	if !res.Repeated {
 		s.cfg.Log.InfoContext(ctx, "tenant deleted; erasing it in the cells", "tenant", string(id))
@@ -46,17 +47,18 @@ func (s deletionService) DeleteTenant(
 // GetDeletion implements DeletionService.
 func (s deletionService) GetDeletion(
 	ctx context.Context, r *fairleadv1.GetDeletionRequest,
-) (*fairleadv1.GetDeletionResponse, error) {
+) (_ *fairleadv1.GetDeletionResponse, err error) {
+	defer s.convertError(ctx, &err)
 	id, err := cell.ParseTenantID("id", r.GetId())
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	d, ok := s.machine.View().Deletion(id)
 	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	if !ok {
-		return nil, s.fail(ctx, &state.NotFoundError{Kind: state.KindDeletion, ID: string(id)})
+		return nil, &state.NotFoundError{Kind: state.KindDeletion, ID: string(id)}
 	}
 	return &fairleadv1.GetDeletionResponse{Deletion: s.deletionMessage(d)}, nil
 }
@@ -64,16 +66,17 @@ func (s deletionService) GetDeletion(
 // ListDeletions implements DeletionService.
 func (s deletionService) ListDeletions(
 	ctx context.Context, r *fairleadv1.ListDeletionsRequest,
-) (*fairleadv1.ListDeletionsResponse, error) {
+) (_ *fairleadv1.ListDeletionsResponse, err error) {
+	defer s.convertError(ctx, &err)
 	size, after, err := pageOf(listDeletions, r)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	rows := s.machine.View().Deletions(cell.TenantID(after))
 	name := func(d state.Deletion) string { return string(d.Tenant) }
 	deletions, next := page(listDeletions, size, rows, name, s.deletionMessage)
 	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.ListDeletionsResponse{Deletions: deletions, NextPageToken: next}, nil
 }

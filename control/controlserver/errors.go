@@ -102,15 +102,11 @@ func (s *Server) fail(ctx context.Context, err error) error {
 	})
 }
 
-// serve runs a handler that returns plain errors, and converts them to API errors.
-func serve[Req, Res any](
-	ctx context.Context, s *Server, req Req, handle func(context.Context, Req) (*Res, error),
-) (*Res, error) {
-	res, err := handle(ctx, req)
-	if err != nil {
-		return nil, s.fail(ctx, err)
+// convertError converts a handler's error, if it has one, to an API error. Handlers defer it.
+func (s *Server) convertError(ctx context.Context, err *error) {
+	if *err != nil {
+		*err = s.fail(ctx, *err)
 	}
-	return res, nil
 }
 
 // stateRejection converts the state's errors to API errors.
@@ -170,13 +166,16 @@ func groupRejection(err error) (*connect.Error, bool) {
 	}
 }
 
-// migrationRejection converts the errors that block a migration to API errors.
+// migrationRejection converts the errors that block a migration or a restore to API errors.
 func migrationRejection(err error) (*connect.Error, bool) {
 	exists, isExists := errors.AsType[*state.MigrationExistsError](err)
 	action, isAction := errors.AsType[*actionError](err)
 	event, isEvent := errors.AsType[*migrate.TransitionError](err)
 	noTarget, isNoTarget := errors.AsType[*noTargetError](err)
+	restore, isRestore := errors.AsType[*migrate.RestoreError](err)
 	switch {
+	case isRestore:
+		return reject(connect.CodeFailedPrecondition, reasonNotRestorable, "", restore)
 	case isExists:
 		return reject(connect.CodeFailedPrecondition, reasonMoving, "tenant", exists)
 	case isAction && action.action == fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT &&

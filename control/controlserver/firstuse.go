@@ -163,17 +163,8 @@ func (s *Server) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch, bool
 // calls create it once. It returns API errors, with the code not_found for a missing tenant.
 func (s *Server) FindTenant(
 	ctx context.Context, req *fairleadv1.FindTenantRequest,
-) (*fairleadv1.FindTenantResponse, error) {
-	return serve(ctx, s, req, s.lookUp)
-}
-
-func foundResponse(parent cell.OrganizationID, epoch cell.Epoch) *fairleadv1.FindTenantResponse {
-	return &fairleadv1.FindTenantResponse{Organization: string(parent), Epoch: uint64(epoch)}
-}
-
-func (s *Server) lookUp(
-	ctx context.Context, req *fairleadv1.FindTenantRequest,
-) (*fairleadv1.FindTenantResponse, error) {
+) (_ *fairleadv1.FindTenantResponse, err error) {
+	defer s.convertError(ctx, &err)
 	id, err := cell.ParseTenantID("tenant", req.GetTenant())
 	if err = cmp.Or(err, s.needLevel(cell.Level3, "Fairlead-Tenant")); err != nil {
 		return nil, err
@@ -204,6 +195,10 @@ func (s *Server) lookUp(
 			return foundResponse(parent, epoch), nil
 		}
 	}
+}
+
+func foundResponse(parent cell.OrganizationID, epoch cell.Epoch) *fairleadv1.FindTenantResponse {
+	return &fairleadv1.FindTenantResponse{Organization: string(parent), Epoch: uint64(epoch)}
 }
 
 // findTenant performs the lookup for the first of the concurrent callers.
@@ -370,9 +365,10 @@ func (s *Server) RecordAccess(
 // FindTenant implements RegistryService.
 func (s registry) FindTenant(
 	ctx context.Context, req *fairleadv1.FindTenantRequest,
-) (*fairleadv1.FindTenantResponse, error) {
+) (_ *fairleadv1.FindTenantResponse, err error) {
+	defer s.convertError(ctx, &err)
 	if _, err := s.peer(ctx); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return s.Server.FindTenant(ctx, req)
 }
@@ -380,13 +376,14 @@ func (s registry) FindTenant(
 // RecordAccess implements RegistryService.
 func (s registry) RecordAccess(
 	ctx context.Context, req *fairleadv1.RecordAccessRequest,
-) (*fairleadv1.RecordAccessResponse, error) {
+) (_ *fairleadv1.RecordAccessResponse, err error) {
+	defer s.convertError(ctx, &err)
 	if _, err := s.peer(ctx); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	if err := s.Server.RecordAccess(ctx, req.GetKey(),
 		cell.TenantID(req.GetTenant()), req.GetCalls()); err != nil {
-		return nil, s.fail(ctx, fmt.Errorf("record an operator's access: %w", err))
+		return nil, fmt.Errorf("record an operator's access: %w", err)
 	}
 	return &fairleadv1.RecordAccessResponse{}, nil
 }

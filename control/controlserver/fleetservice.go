@@ -38,11 +38,8 @@ func (s *Server) Fleet() fairleadv1connect.FleetServiceHandler { return fleetSer
 
 // Assign implements FleetService. It does not confirm the leadership, because a stale response only
 // sends a worker to a less suitable cell until its next call.
-func (s fleetService) Assign(ctx context.Context, req *pb.AssignRequest) (*pb.AssignResponse, error) {
-	return serve(ctx, s.Server, req, s.assign)
-}
-
-func (s fleetService) assign(ctx context.Context, req *pb.AssignRequest) (*pb.AssignResponse, error) {
+func (s fleetService) Assign(ctx context.Context, req *pb.AssignRequest) (_ *pb.AssignResponse, err error) {
+	defer s.convertError(ctx, &err)
 	var caller cell.Caller
 	if s.cfg.Caller != nil {
 		caller, _ = s.cfg.Caller(ctx)

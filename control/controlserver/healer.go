@@ -140,7 +140,7 @@ type groupHealer struct {
 func (g *groupHealer) step(ctx context.Context) (whole bool, err error) {
 	s := g.server
 	record, _ := s.machine.View().Cell(g.id) // first, so that a concurrent change makes it stale
-	peers, err := clusterService{s}.listPeers(ctx, g.id)
+	peers, err := s.listPeers(ctx, g.id)
 	if err != nil || !slices.ContainsFunc(peers.GetPeers(), (*fairleadv1.Peer).GetLeader) {
 		return false, err
 	}

@@ -34,10 +34,11 @@ const (
 // GetClusterHealth implements ClusterService.
 func (s clusterService) GetClusterHealth(
 	ctx context.Context, _ *pb.GetClusterHealthRequest,
-) (*pb.GetClusterHealthResponse, error) {
+) (_ *pb.GetClusterHealthResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, errNotLeading)
+		return nil, errNotLeading
 	}
 	return &pb.GetClusterHealthResponse{Problems: s.problems(r)}, nil
 }
@@ -116,7 +117,8 @@ func (s *Server) deadAgents(r *leadership, view state.View) (all []*pb.Problem) 
 // ReportOutbox implements ClusterService.
 func (s clusterService) ReportOutbox(
 	ctx context.Context, req *pb.ReportOutboxRequest,
-) (*pb.ReportOutboxResponse, error) {
+) (_ *pb.ReportOutboxResponse, err error) {
+	defer s.convertError(ctx, &err)
 	var caller cell.Caller
 	if s.cfg.Caller != nil {
 		caller, _ = s.cfg.Caller(ctx)
@@ -128,10 +130,7 @@ func (s clusterService) ReportOutbox(
 	if err == nil {
 		err = r.outboxes.report(s.instant(), outboxOwner{caller.Tenant, caller.Organization}, req)
 	}
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &pb.ReportOutboxResponse{}, nil
+	return &pb.ReportOutboxResponse{}, err
 }
 
 // outboxes holds the latest report of each outbox table. Only the leader has it, and relays refill

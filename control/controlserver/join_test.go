@@ -95,7 +95,7 @@ func TestJoin(t *testing.T) {
 			reason, before string
 		}{
 			"used":      {token: token, name: "east-c", code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID"},
-			"unknown":   {token: newJoinToken([32]byte{}).reveal(), name: "x", code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID"},
+			"unknown":   {token: newJoinToken([32]byte{}).Reveal(), name: "x", code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID"},
 			"another's": {token: c.token(command.RoleGateway, "", "g1"), name: "g2", code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID"},
 			"no token":  {token: "flj_x", name: "x", code: connect.CodeInvalidArgument, reason: "BAD_FIELD"},
 			"no name":   {token: c.token(command.RoleGateway, "", ""), code: connect.CodeInvalidArgument, reason: "BAD_FIELD"},
@@ -176,7 +176,7 @@ func TestJoinTokenRefusals(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
-			Token: newJoinToken([32]byte{}).reveal(), Name: "g", Csr: []byte("x"),
+			Token: newJoinToken([32]byte{}).Reveal(), Name: "g", Csr: []byte("x"),
 		}); rejection.From(err).GetReason() != "NO_AUTHORITY" {
 			t.Error(err)
 		}

@@ -34,20 +34,21 @@ func (s *Server) Keys() fairleadv1connect.KeyServiceHandler { return keyService{
 // CreateKey implements KeyService. The secret appears only in this response.
 func (s keyService) CreateKey(
 	ctx context.Context, r *fairleadv1.CreateKeyRequest,
-) (*fairleadv1.CreateKeyResponse, error) {
+) (_ *fairleadv1.CreateKeyResponse, err error) {
+	defer s.convertError(ctx, &err)
 	c, err := createKey(r, s.instant())
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	secret := NewSecret()
 	c.Key, c.Hash = command.KeyID(keyIDPrefix+id.String()), secret.Hash()
 	k, err := s.changeKey(ctx, c)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.CreateKeyResponse{Key: keyMessage(k), Secret: secret.Reveal()}, nil
 }
@@ -100,14 +101,15 @@ func lifetime(m *durationpb.Duration) (time.Duration, error) {
 // RevokeKey implements KeyService. By the time it returns, this replica rejects the key.
 func (s keyService) RevokeKey(
 	ctx context.Context, r *fairleadv1.RevokeKeyRequest,
-) (*fairleadv1.RevokeKeyResponse, error) {
+) (_ *fairleadv1.RevokeKeyResponse, err error) {
+	defer s.convertError(ctx, &err)
 	id, err := s.resolveKeyID(ctx, r.GetId())
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	k, err := s.changeKey(ctx, command.RevokeKey{Key: id, Time: s.instant()})
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.RevokeKeyResponse{Key: keyMessage(k)}, nil
 }
@@ -142,29 +144,27 @@ func (s *Server) changeKey(ctx context.Context, c command.Command) (state.Key, e
 // ListKeys implements KeyService.
 func (s keyService) ListKeys(
 	ctx context.Context, r *fairleadv1.ListKeysRequest,
-) (*fairleadv1.ListKeysResponse, error) {
+) (_ *fairleadv1.ListKeysResponse, err error) {
+	defer s.convertError(ctx, &err)
 	list, tenant := listKeys, cell.TenantID("")
 	if r.GetTenant() != "" {
 		t, err := s.tenant("tenant", r.GetTenant())
 		if err != nil {
-			return nil, s.fail(ctx, err)
+			return nil, err
 		}
 		tenant = t.ID()
 		list += " of " + string(tenant)
 	}
 	size, after, err := pageOf(list, r)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	rows := s.machine.View().Keys(command.KeyID(after))
 	if tenant != "" {
 		rows = s.machine.View().KeysOf(tenant, command.KeyID(after))
 	}
 	keys, next := page(list, size, rows, func(k state.Key) string { return string(k.ID) }, keyMessage)
-	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.ListKeysResponse{Keys: keys, NextPageToken: next}, nil
+	return &fairleadv1.ListKeysResponse{Keys: keys, NextPageToken: next}, s.verify(ctx)
 }
 
 func keyMessage(k state.Key) *fairleadv1.Key {

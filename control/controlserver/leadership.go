@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
@@ -50,12 +52,12 @@ func (s *Server) newLeadership(term uint64) *leadership {
 		term: term, began: s.instant(), machine: s.machine, wake: make(chan struct{}, 1),
 		seen: make(map[command.AgentName]reconcile.Seen), links: make(map[cell.ID]*cellLink),
 	}
-	r.placer = &placer{server: s, leadership: r, held: make(chan struct{}, 1)}
+	r.placer = &placer{server: s, leadership: r, held: semaphore.NewWeighted(1)}
 	r.reconciler = &reconciler{server: s, leadership: r, tried: map[cell.TenantID]reconcile.Tried{}}
 	r.healer = &healer{server: s, leadership: r}
 	r.moves = &Moves{server: s, leadership: r}
-	r.budgets = &budgetDivider{server: s, leadership: r, dividing: make(chan struct{}, 1)}
-	r.autopilot = &autopilot{server: s, leadership: r, held: make(chan struct{}, 1)}
+	r.budgets = &budgetDivider{server: s, leadership: r, dividing: semaphore.NewWeighted(1)}
+	r.autopilot = &autopilot{server: s, leadership: r, held: semaphore.NewWeighted(1)}
 	r.fleet = newFleetManager(s, r)
 	r.dataKeys = &dataKeyIssuer{server: s, leadership: r}
 	r.backups = s.newBackupScheduler()

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/reconcile"
@@ -47,8 +49,8 @@ type cellLink struct {
 	client  cellClient
 	machine *Machine
 	log     *slog.Logger
-	lock    chan struct{} // holds a token while unlocked; serializes the calls
-	wake    chan struct{} // holds a token when something may be pending
+	lock    *semaphore.Weighted // serializes the calls
+	wake    chan struct{}       // holds a token when something may be pending
 	actions chan []reconcile.Action
 	// prepare commits anything that must exist before the cell is sent these policies.
 	prepare func(context.Context, []policyRef) error
@@ -75,11 +77,11 @@ type cellLink struct {
 func newLink(id cell.ID, client cellClient, machine *Machine, log *slog.Logger) *cellLink {
 	l := &cellLink{
 		cell: id, client: client, machine: machine, log: log.With("cell", string(id)),
-		lock: make(chan struct{}, 1), wake: make(chan struct{}, 1), actions: make(chan []reconcile.Action, 1),
+		lock: semaphore.NewWeighted(1),
+		wake: make(chan struct{}, 1), actions: make(chan []reconcile.Action, 1),
 		meters: make(map[cell.TenantID]*placement.Meter), recovery: &recoveryStatus{},
 		sentEpochs: make(map[cell.OrganizationID]cell.Epoch), pending: make(map[policyRef]bool),
 	}
-	l.lock <- struct{}{}
 	return l
 }
 
@@ -112,13 +114,11 @@ func (l *cellLink) configureTogether(ctx context.Context, ids []policyRef) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout) // a hung cell's call may hold the lock
 	defer cancel()
-	select {
-	case <-l.lock:
-	case <-ctx.Done():
+	if l.lock.Acquire(ctx, 1) != nil {
 		l.retry()
 		return &behindError{[]cell.ID{l.cell}, context.Cause(ctx)}
 	}
-	defer func() { l.lock <- struct{}{} }()
+	defer l.lock.Release(1)
 	if !l.isPending(ids) { // another caller has sent them
 		return nil
 	}
@@ -416,12 +416,10 @@ func (l *cellLink) setLeader(leader cellLeader) bool {
 }
 
 func (l *cellLink) lockAndFlush(ctx context.Context) error {
-	select {
-	case <-l.lock:
-	case <-ctx.Done():
+	if l.lock.Acquire(ctx, 1) != nil {
 		return context.Cause(ctx)
 	}
-	defer func() { l.lock <- struct{}{} }()
+	defer l.lock.Release(1)
 	return l.flush(ctx)
 }
 

@@ -173,7 +173,9 @@ func TestConfigureCells(t *testing.T) {
 		if len(told.policies) != policiesPerCall+1 || told.largest > policiesPerCall {
 			t.Errorf("%d told, at most %d at once", len(told.policies), told.largest)
 		}
-		<-s.leadership.Load().link("cell-1").lock // somebody configures
+		if err := s.leadership.Load().link("cell-1").lock.Acquire(t.Context(), 1); err != nil { // somebody configures
+			t.Fatal(err)
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := s.ConfigureCells(ctx); !errors.Is(err, context.Canceled) {

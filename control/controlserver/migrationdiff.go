@@ -43,20 +43,8 @@ var errNoCopy = errors.New(
 // difference is real only if the response has SamePoint set.
 func (s migrationService) DiffMigration(
 	ctx context.Context, req *fairleadv1.DiffMigrationRequest,
-) (*fairleadv1.DiffMigrationResponse, error) {
-	return serve(ctx, s.Server, req, s.diff)
-}
-
-// laneComparison compares the source's and the target's lane for one class of a migration.
-type laneComparison struct {
-	record         migrate.Record
-	class          cell.Class
-	source, target fairleadv1connect.LaneServiceClient
-}
-
-func (s migrationService) diff(
-	ctx context.Context, req *fairleadv1.DiffMigrationRequest,
-) (*fairleadv1.DiffMigrationResponse, error) {
+) (_ *fairleadv1.DiffMigrationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -80,6 +68,13 @@ func (s migrationService) diff(
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return c.diff(ctx, int(req.GetAfterBucket()))
+}
+
+// laneComparison compares the source's and the target's lane for one class of a migration.
+type laneComparison struct {
+	record         migrate.Record
+	class          cell.Class
+	source, target fairleadv1connect.LaneServiceClient
 }
 
 func (c *laneComparison) diff(ctx context.Context, after int) (*fairleadv1.DiffMigrationResponse, error) {

@@ -25,13 +25,8 @@ const planMigrationID cell.MigrationID = "mig_planned"
 // cell.
 func (s migrationService) PlanMigration(
 	ctx context.Context, req *fairleadv1.PlanMigrationRequest,
-) (*fairleadv1.PlanMigrationResponse, error) {
-	return serve(ctx, s.Server, req, s.planMigration)
-}
-
-func (s migrationService) planMigration(
-	ctx context.Context, req *fairleadv1.PlanMigrationRequest,
-) (*fairleadv1.PlanMigrationResponse, error) {
+) (_ *fairleadv1.PlanMigrationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err

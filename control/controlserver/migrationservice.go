@@ -47,10 +47,11 @@ func (s *Server) Migrations() fairleadv1connect.MigrationServiceHandler { return
 // driver then carries it out.
 func (s migrationService) StartMigration(
 	ctx context.Context, req *fairleadv1.StartMigrationRequest,
-) (*fairleadv1.StartMigrationResponse, error) {
+) (_ *fairleadv1.StartMigrationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	of, created, err := s.start(ctx, req)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.StartMigrationResponse{Migration: migrationMessage(of, true), Created: created}, nil
 }
@@ -234,13 +235,14 @@ func optionsOf(m *fairleadv1.MigrationOptions) (migrate.Options, error) {
 // GetMigration implements MigrationService.
 func (s migrationService) GetMigration(
 	ctx context.Context, req *fairleadv1.GetMigrationRequest,
-) (*fairleadv1.GetMigrationResponse, error) {
+) (_ *fairleadv1.GetMigrationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	of, err := s.migration(req.GetId(), req.GetTenant())
 	if err == nil {
 		err = s.verify(ctx)
 	}
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.GetMigrationResponse{Migration: migrationMessage(of.Record, true)}, nil
 }
@@ -273,15 +275,13 @@ func (s migrationService) migration(id, tenant string) (state.Migration, error) 
 // ListMigrations implements MigrationService.
 func (s migrationService) ListMigrations(
 	ctx context.Context, req *fairleadv1.ListMigrationsRequest,
-) (*fairleadv1.ListMigrationsResponse, error) {
+) (_ *fairleadv1.ListMigrationsResponse, err error) {
+	defer s.convertError(ctx, &err)
 	out, err := s.list(req)
-	if err == nil {
-		err = s.verify(ctx)
-	}
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
-	return out, nil
+	return out, s.verify(ctx)
 }
 
 func (s migrationService) list(
@@ -327,10 +327,11 @@ func (s migrationService) list(
 // ControlMigration implements MigrationService.
 func (s migrationService) ControlMigration(
 	ctx context.Context, req *fairleadv1.ControlMigrationRequest,
-) (*fairleadv1.ControlMigrationResponse, error) {
+) (_ *fairleadv1.ControlMigrationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	of, text, err := s.control(ctx, req)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.ControlMigrationResponse{Migration: migrationMessage(of, true), Text: text}, nil
 }

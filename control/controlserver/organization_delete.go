@@ -12,10 +12,11 @@ import (
 // has no effect without tenants.
 func (s organizationService) DeleteOrganization(
 	ctx context.Context, r *fairleadv1.DeleteOrganizationRequest,
-) (*fairleadv1.DeleteOrganizationResponse, error) {
+) (_ *fairleadv1.DeleteOrganizationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	o, err := s.organization("id", r.GetId())
 	if err := cmp.Or(s.verify(ctx), err); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	c := command.DeleteOrganization{Organization: o.ID(), Time: s.instant()}
 	if r.GetDryRun() {
@@ -24,8 +25,5 @@ func (s organizationService) DeleteOrganization(
 	} else {
 		_, err = s.propose(ctx, c)
 	}
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.DeleteOrganizationResponse{}, nil
+	return &fairleadv1.DeleteOrganizationResponse{}, err
 }

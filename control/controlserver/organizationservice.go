@@ -28,7 +28,8 @@ func (s *Server) Organizations() fairleadv1connect.OrganizationServiceHandler {
 // CreateOrganization implements OrganizationService. Tenants may be added as soon as it returns.
 func (s organizationService) CreateOrganization(
 	ctx context.Context, r *fairleadv1.CreateOrganizationRequest,
-) (*fairleadv1.CreateOrganizationResponse, error) {
+) (_ *fairleadv1.CreateOrganizationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	c := command.CreateOrganization{
 		DisplayName: r.GetDisplayName(), Weight: cell.WeightDefault, Time: s.instant(), Capacity: s.cfg.Capacity,
 	}
@@ -43,11 +44,11 @@ func (s organizationService) CreateOrganization(
 	in.tenantPrefix(&c.TenantPrefix, r.GetTenantPrefix())
 	c.Plan = in.newMember(tenancy.OrganizationSettings, r.GetPlan(), r.GetOverrides(), r.Weight, 0)
 	if in.err != nil {
-		return nil, s.fail(ctx, in.err)
+		return nil, in.err
 	}
 	o, err := s.changeOrganization(ctx, c)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.CreateOrganizationResponse{Organization: organizationMessage(o)}, nil
 }
@@ -55,7 +56,8 @@ func (s organizationService) CreateOrganization(
 // UpdateOrganization implements OrganizationService.
 func (s organizationService) UpdateOrganization(
 	ctx context.Context, r *fairleadv1.UpdateOrganizationRequest,
-) (*fairleadv1.UpdateOrganizationResponse, error) {
+) (_ *fairleadv1.UpdateOrganizationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	c := command.UpdateOrganization{
 		DisplayName: r.DisplayName, Time: s.instant(), Capacity: s.cfg.Capacity,
 	}
@@ -71,11 +73,11 @@ func (s organizationService) UpdateOrganization(
 	}
 	c.Plan = in.member(tenancy.OrganizationSettings, r.Plan, r.GetInherit(), c.Given())
 	if in.err != nil {
-		return nil, s.fail(ctx, in.err)
+		return nil, in.err
 	}
 	o, err := s.changeOrganization(ctx, c)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.UpdateOrganizationResponse{Organization: organizationMessage(o)}, nil
 }
@@ -128,35 +130,34 @@ func (s *Server) homesOf(view state.View, id cell.OrganizationID) map[cell.ID]bo
 // GetOrganization implements OrganizationService.
 func (s organizationService) GetOrganization(
 	ctx context.Context, r *fairleadv1.GetOrganizationRequest,
-) (*fairleadv1.GetOrganizationResponse, error) {
+) (_ *fairleadv1.GetOrganizationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	o, err := s.organization("id", r.GetId())
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	resp := &fairleadv1.GetOrganizationResponse{Organization: organizationMessage(o)}
 	// Below level 6, cells may not know the call, and each enforces the whole limit.
 	if r, err := s.leading(); err == nil && s.topology.featureLevel() >= cell.Level6 {
 		resp.Cells, resp.Total = organizationCells(ctx, r, o)
 	}
-	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return resp, nil
+	return resp, s.verify(ctx)
 }
 
 // ListOrganizations implements OrganizationService.
 func (s organizationService) ListOrganizations(
 	ctx context.Context, r *fairleadv1.ListOrganizationsRequest,
-) (*fairleadv1.ListOrganizationsResponse, error) {
+) (_ *fairleadv1.ListOrganizationsResponse, err error) {
+	defer s.convertError(ctx, &err)
 	size, after, err := pageOf(listOrganizations, r)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	organizations, next := page(listOrganizations, size,
 		s.machine.View().Organizations(cell.OrganizationID(after)),
 		func(o state.Organization) string { return string(o.ID()) }, organizationMessage)
 	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}, nil
 }

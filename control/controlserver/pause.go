@@ -15,26 +15,25 @@ import (
 // the paused jobs.
 func (s tenantService) PauseTenant(
 	ctx context.Context, r *fairleadv1.PauseTenantRequest,
-) (*fairleadv1.PauseTenantResponse, error) {
+) (_ *fairleadv1.PauseTenantResponse, err error) {
+	defer s.convertError(ctx, &err)
 	t, changed, err := s.changePauses(ctx, r.GetId(), func(id cell.TenantID) command.Command {
 		return command.PauseTenant{
 			Tenant: id, Class: pausedClass(r.GetClass()), Operation: cell.Operation(r.GetOperation()),
 			Refuse: r.GetRefuse(), Time: s.instant(),
 		}
 	})
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.PauseTenantResponse{Tenant: t, Changed: changed}, nil
+	return &fairleadv1.PauseTenantResponse{Tenant: t, Changed: changed}, err
 }
 
 // ResumeTenant implements TenantService.
 func (s tenantService) ResumeTenant(
 	ctx context.Context, r *fairleadv1.ResumeTenantRequest,
-) (*fairleadv1.ResumeTenantResponse, error) {
+) (_ *fairleadv1.ResumeTenantResponse, err error) {
+	defer s.convertError(ctx, &err)
 	if r.GetAll() && (r.GetClass() != 0 || r.GetOperation() != "") {
-		return nil, s.fail(ctx, &cell.FieldError{Field: "all", Problem: "cannot be combined with a " +
-			"class or an operation", Remedy: "give one or the other"})
+		return nil, &cell.FieldError{Field: "all", Problem: "cannot be combined with a " +
+			"class or an operation", Remedy: "give one or the other"}
 	}
 	t, changed, err := s.changePauses(ctx, r.GetId(), func(id cell.TenantID) command.Command {
 		return command.ResumeTenant{
@@ -43,10 +42,7 @@ func (s tenantService) ResumeTenant(
 			All:        r.GetAll(), Time: s.instant(),
 		}
 	})
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.ResumeTenantResponse{Tenant: t, Changed: changed}, nil
+	return &fairleadv1.ResumeTenantResponse{Tenant: t, Changed: changed}, err
 }
 
 // changePauses commits a change to a tenant's pauses and sends it to the tenant's cells. It sends

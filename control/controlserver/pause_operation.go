@@ -26,12 +26,13 @@ const (
 // PauseOperation implements TenantService.
 func (s tenantService) PauseOperation(
 	ctx context.Context, r *pb.PauseOperationRequest,
-) (*pb.PauseOperationResponse, error) {
+) (_ *pb.PauseOperationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	op := cell.Operation(r.GetOperation())
 	changed, pending, err := s.changeOperation(ctx,
 		command.PauseOperation{Operation: op, Time: s.instant()})
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	resp := &pb.PauseOperationResponse{Changed: changed, PendingCells: pending}
 	if p, ok := s.machine.View().PausedOperations().Of(0, op); ok {
@@ -43,15 +44,16 @@ func (s tenantService) PauseOperation(
 // ResumeOperation implements TenantService.
 func (s tenantService) ResumeOperation(
 	ctx context.Context, r *pb.ResumeOperationRequest,
-) (*pb.ResumeOperationResponse, error) {
+) (_ *pb.ResumeOperationResponse, err error) {
+	defer s.convertError(ctx, &err)
 	changed, pending, err := s.changeOperation(ctx,
 		command.ResumeOperation{Operation: cell.Operation(r.GetOperation()), Time: s.instant()})
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	lead, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	resumed, silent := lead.budgets.endStops(ctx,
 		&pb.ShareBudgetsRequest{ResumeOperation: r.GetOperation()})
@@ -65,12 +67,10 @@ func (s tenantService) ResumeOperation(
 // ListOperationPauses implements TenantService.
 func (s tenantService) ListOperationPauses(
 	ctx context.Context, _ *pb.ListOperationPausesRequest,
-) (*pb.ListOperationPausesResponse, error) {
+) (_ *pb.ListOperationPausesResponse, err error) {
+	defer s.convertError(ctx, &err)
 	pauses := pausesMessage(s.machine.View().PausedOperations())
-	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &pb.ListOperationPausesResponse{Pauses: pauses}, nil
+	return &pb.ListOperationPausesResponse{Pauses: pauses}, s.verify(ctx)
 }
 
 // changeOperation commits a change to the pauses of all tenants and sends every policy again. It
@@ -118,13 +118,11 @@ func (s tenantService) changeOperation(
 // before ctx ends.
 func (l *cellLink) awaitAll(ctx context.Context) bool {
 	for {
-		select {
-		case <-l.lock: // no flush is in progress
-		case <-ctx.Done():
+		if l.lock.Acquire(ctx, 1) != nil { // waits for any flush in progress
 			return false
 		}
 		pending := l.isRefreshing()
-		l.lock <- struct{}{}
+		l.lock.Release(1)
 		if !pending {
 			return true
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -58,9 +59,9 @@ type placer struct {
 	server     *Server
 	leadership *leadership
 
-	// held is a lock of capacity 1. Placements take it so that each sees the result of the last. It
+	// held is a lock. Placements take it so that each sees the result of the last. It
 	// guards the fields below.
-	held      chan struct{}
+	held      *semaphore.Weighted
 	snapshot  *placement.Snapshot
 	version   uint64 // published.placementVersion that the snapshot reflects
 	checked   cell.Instant
@@ -69,15 +70,13 @@ type placer struct {
 }
 
 func (p *placer) lock(ctx context.Context) error {
-	select {
-	case p.held <- struct{}{}:
-		return nil
-	case <-ctx.Done():
+	if p.held.Acquire(ctx, 1) != nil {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
-func (p *placer) unlock() { <-p.held }
+func (p *placer) unlock() { p.held.Release(1) }
 
 // place assigns the tenant to the best cell unless it has one. It returns an *unplacedError if no
 // cell can take it.

@@ -30,13 +30,8 @@ func (s *Server) Placement() fairleadv1connect.PlacementServiceHandler { return 
 // ShowPlacement implements PlacementService.
 func (s placementService) ShowPlacement(
 	ctx context.Context, req *fairleadv1.ShowPlacementRequest,
-) (*fairleadv1.ShowPlacementResponse, error) {
-	return serve(ctx, s.Server, req, s.show)
-}
-
-func (s placementService) show(
-	ctx context.Context, req *fairleadv1.ShowPlacementRequest,
-) (*fairleadv1.ShowPlacementResponse, error) {
+) (_ *fairleadv1.ShowPlacementResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -171,17 +166,15 @@ func handMessage(groups uint64) []int32 {
 // PlanPlacement implements PlacementService.
 func (s placementService) PlanPlacement(
 	ctx context.Context, req *fairleadv1.PlanPlacementRequest,
-) (*fairleadv1.PlanPlacementResponse, error) {
+) (_ *fairleadv1.PlanPlacementResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	plan, index := s.plan(r, req.GetPlaceOnly())
 	m := planMessage(plan, index)
-	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.PlanPlacementResponse{Plan: m}, nil
+	return &fairleadv1.PlanPlacementResponse{Plan: m}, s.verify(ctx)
 }
 
 // plan computes the placements and moves that would be made now, and returns the index of the state
@@ -211,13 +204,8 @@ func (s placementService) plan(r *leadership, placeOnly bool) (placement.Plan, u
 // ApplyPlacement implements PlacementService.
 func (s placementService) ApplyPlacement(
 	ctx context.Context, req *fairleadv1.ApplyPlacementRequest,
-) (*fairleadv1.ApplyPlacementResponse, error) {
-	return serve(ctx, s.Server, req, s.apply)
-}
-
-func (s placementService) apply(
-	ctx context.Context, req *fairleadv1.ApplyPlacementRequest,
-) (*fairleadv1.ApplyPlacementResponse, error) {
+) (_ *fairleadv1.ApplyPlacementResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -243,10 +231,11 @@ func (e *stalePlanError) Error() string {
 // CheckPlacement implements PlacementService.
 func (s placementService) CheckPlacement(
 	ctx context.Context, _ *fairleadv1.CheckPlacementRequest,
-) (*fairleadv1.CheckPlacementResponse, error) {
+) (_ *fairleadv1.CheckPlacementResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	view := s.machine.View()
 	m := &fairleadv1.CheckPlacementResponse{}
@@ -260,22 +249,14 @@ func (s placementService) CheckPlacement(
 			Kind: string(f.Kind), Lost: string(f.Lost), Cell: string(f.Cell), Tenant: string(f.Tenant), Text: f.Text,
 		})
 	}
-	if err := s.verify(ctx); err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return m, nil
+	return m, s.verify(ctx)
 }
 
 // ExplainPlacement implements PlacementService.
 func (s placementService) ExplainPlacement(
 	ctx context.Context, req *fairleadv1.ExplainPlacementRequest,
-) (*fairleadv1.ExplainPlacementResponse, error) {
-	return serve(ctx, s.Server, req, s.explain)
-}
-
-func (s placementService) explain(
-	ctx context.Context, req *fairleadv1.ExplainPlacementRequest,
-) (*fairleadv1.ExplainPlacementResponse, error) {
+) (_ *fairleadv1.ExplainPlacementResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err

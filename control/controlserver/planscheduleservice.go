@@ -27,7 +27,8 @@ const (
 // CreatePlanSchedule implements PlanService.
 func (s planService) CreatePlanSchedule(
 	ctx context.Context, r *pb.CreatePlanScheduleRequest,
-) (*pb.CreatePlanScheduleResponse, error) {
+) (_ *pb.CreatePlanScheduleResponse, err error) {
+	defer s.convertError(ctx, &err)
 	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(),
 		func(e *planScheduleEdit) error {
 			switch {
@@ -43,7 +44,7 @@ func (s planService) CreatePlanSchedule(
 			return err
 		})
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &pb.CreatePlanScheduleResponse{
 		Schedule: e.message(), Duplicate: e.verb == "", Updated: e.verb == "update",
@@ -53,7 +54,8 @@ func (s planService) CreatePlanSchedule(
 // UpdatePlanSchedule implements PlanService.
 func (s planService) UpdatePlanSchedule(
 	ctx context.Context, r *pb.UpdatePlanScheduleRequest,
-) (*pb.UpdatePlanScheduleResponse, error) {
+) (_ *pb.UpdatePlanScheduleResponse, err error) {
+	defer s.convertError(ctx, &err)
 	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(),
 		func(e *planScheduleEdit) error {
 			if err := e.exists(); err != nil || proto.Equal(e.def.GetSpec(), r.GetSpec()) {
@@ -67,7 +69,7 @@ func (s planService) UpdatePlanSchedule(
 			return e.setSpec(ctx, r.GetSpec())
 		})
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &pb.UpdatePlanScheduleResponse{Schedule: e.message()}, nil
 }
@@ -75,11 +77,12 @@ func (s planService) UpdatePlanSchedule(
 // PausePlanSchedule implements PlanService.
 func (s planService) PausePlanSchedule(
 	ctx context.Context, r *pb.PausePlanScheduleRequest,
-) (*pb.PausePlanScheduleResponse, error) {
+) (_ *pb.PausePlanScheduleResponse, err error) {
+	defer s.convertError(ctx, &err)
 	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), false,
 		func(e *planScheduleEdit) error { return e.setPaused(true) })
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &pb.PausePlanScheduleResponse{Schedule: e.message()}, nil
 }
@@ -87,11 +90,12 @@ func (s planService) PausePlanSchedule(
 // ResumePlanSchedule implements PlanService.
 func (s planService) ResumePlanSchedule(
 	ctx context.Context, r *pb.ResumePlanScheduleRequest,
-) (*pb.ResumePlanScheduleResponse, error) {
+) (_ *pb.ResumePlanScheduleResponse, err error) {
+	defer s.convertError(ctx, &err)
 	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), false,
 		func(e *planScheduleEdit) error { return e.setPaused(false) })
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &pb.ResumePlanScheduleResponse{Schedule: e.message()}, nil
 }
@@ -99,25 +103,24 @@ func (s planService) ResumePlanSchedule(
 // DeletePlanSchedule implements PlanService.
 func (s planService) DeletePlanSchedule(
 	ctx context.Context, r *pb.DeletePlanScheduleRequest,
-) (*pb.DeletePlanScheduleResponse, error) {
-	_, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), false, func(e *planScheduleEdit) error {
+) (_ *pb.DeletePlanScheduleResponse, err error) {
+	defer s.convertError(ctx, &err)
+	_, err = s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), false, func(e *planScheduleEdit) error {
 		err := e.exists()
 		e.def, e.verb = nil, "delete"
 		return err
 	})
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &pb.DeletePlanScheduleResponse{}, nil
+	return &pb.DeletePlanScheduleResponse{}, err
 }
 
 // GetPlanSchedule implements PlanService.
 func (s planService) GetPlanSchedule(
 	ctx context.Context, r *pb.GetPlanScheduleRequest,
-) (*pb.GetPlanScheduleResponse, error) {
+) (_ *pb.GetPlanScheduleResponse, err error) {
+	defer s.convertError(ctx, &err)
 	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), true, (*planScheduleEdit).exists)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &pb.GetPlanScheduleResponse{Schedule: e.message()}, nil
 }
@@ -131,7 +134,8 @@ type planScheduleRow struct {
 // ListPlanSchedules implements PlanService.
 func (s planService) ListPlanSchedules(
 	ctx context.Context, r *pb.ListPlanSchedulesRequest,
-) (*pb.ListPlanSchedulesResponse, error) {
+) (_ *pb.ListPlanSchedulesResponse, err error) {
+	defer s.convertError(ctx, &err)
 	size, after, err := pageOf(listPlanSchedules, r)
 	err = cmp.Or(err, s.verify(ctx))
 	view, only := s.machine.View(), tenancy.PlanID(r.GetPlan())
@@ -139,7 +143,7 @@ func (s planService) ListPlanSchedules(
 		_, err = planNamed(view, "plan", r.GetPlan())
 	}
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	lastPlan, lastID, _ := strings.Cut(after, " ")
 	rows := func(yield func(planScheduleRow) bool) {

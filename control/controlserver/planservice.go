@@ -28,12 +28,13 @@ func (s *Server) Plans() fairleadv1connect.PlanServiceHandler { return planServi
 // CreatePlan implements PlanService.
 func (s planService) CreatePlan(
 	ctx context.Context, r *fairleadv1.CreatePlanRequest,
-) (*fairleadv1.CreatePlanResponse, error) {
+) (_ *fairleadv1.CreatePlanResponse, err error) {
+	defer s.convertError(ctx, &err)
 	m, err := s.changePlan(ctx, true, &fairleadv1.UpdatePlanRequest{
 		Id: r.GetId(), DisplayName: &r.DisplayName, Default: &r.Default, Settings: r.GetSettings(),
 	})
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.CreatePlanResponse{Plan: m.GetPlan()}, nil
 }
@@ -41,12 +42,9 @@ func (s planService) CreatePlan(
 // UpdatePlan implements PlanService.
 func (s planService) UpdatePlan(
 	ctx context.Context, r *fairleadv1.UpdatePlanRequest,
-) (*fairleadv1.UpdatePlanResponse, error) {
-	m, err := s.changePlan(ctx, false, r)
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return m, nil
+) (_ *fairleadv1.UpdatePlanResponse, err error) {
+	defer s.convertError(ctx, &err)
+	return s.changePlan(ctx, false, r)
 }
 
 // changePlan applies a manifest of one plan, so that the API and manifests share their validation.
@@ -92,10 +90,11 @@ func (s planService) changePlan(
 // DeletePlan implements PlanService.
 func (s planService) DeletePlan(
 	ctx context.Context, r *fairleadv1.DeletePlanRequest,
-) (*fairleadv1.DeletePlanResponse, error) {
+) (_ *fairleadv1.DeletePlanResponse, err error) {
+	defer s.convertError(ctx, &err)
 	c := command.Declare{DeletePlans: []tenancy.PlanID{tenancy.PlanID(r.GetId())}, Time: s.instant()}
 	if _, err := s.propose(ctx, c); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.DeletePlanResponse{}, nil
 }
@@ -103,11 +102,12 @@ func (s planService) DeletePlan(
 // GetPlan implements PlanService.
 func (s planService) GetPlan(
 	ctx context.Context, r *fairleadv1.GetPlanRequest,
-) (*fairleadv1.GetPlanResponse, error) {
+) (_ *fairleadv1.GetPlanResponse, err error) {
+	defer s.convertError(ctx, &err)
 	view := s.machine.View()
 	p, err := planNamed(view, "id", r.GetId())
 	if err := cmp.Or(s.verify(ctx), err); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	return &fairleadv1.GetPlanResponse{Plan: planRowMessage(p, view.Members())}, nil
 }
@@ -115,10 +115,11 @@ func (s planService) GetPlan(
 // ListPlans implements PlanService.
 func (s planService) ListPlans(
 	ctx context.Context, r *fairleadv1.ListPlansRequest,
-) (*fairleadv1.ListPlansResponse, error) {
+) (_ *fairleadv1.ListPlansResponse, err error) {
+	defer s.convertError(ctx, &err)
 	size, after, err := pageOf(listPlans, r)
 	if err := cmp.Or(err, s.verify(ctx)); err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	view := s.machine.View()
 	members := view.Members()

@@ -28,13 +28,8 @@ const (
 // agents learn of it when they register, so a crash at any point loses nothing.
 func (s clusterService) RecoverCell(
 	ctx context.Context, req *fairleadv1.RecoverCellRequest,
-) (*fairleadv1.RecoverCellResponse, error) {
-	return serve(ctx, s.Server, req, s.recoverCell)
-}
-
-func (s clusterService) recoverCell(
-	ctx context.Context, req *fairleadv1.RecoverCellRequest,
-) (*fairleadv1.RecoverCellResponse, error) {
+) (_ *fairleadv1.RecoverCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err

@@ -16,13 +16,8 @@ import (
 // reset.
 func (s tenantService) ResetQuota(
 	ctx context.Context, req *pb.ResetQuotaRequest,
-) (*pb.ResetQuotaResponse, error) {
-	return serve(ctx, s.Server, req, s.resetQuota)
-}
-
-func (s tenantService) resetQuota(
-	ctx context.Context, req *pb.ResetQuotaRequest,
-) (*pb.ResetQuotaResponse, error) {
+) (_ *pb.ResetQuotaResponse, err error) {
+	defer s.convertError(ctx, &err)
 	if _, err := s.leading(); err != nil {
 		return nil, err
 	}

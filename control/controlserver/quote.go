@@ -24,13 +24,8 @@ const (
 // QuoteTenant implements ContractService.
 func (c *contractService) QuoteTenant(
 	ctx context.Context, req *pb.QuoteTenantRequest,
-) (*pb.QuoteTenantResponse, error) {
-	return serve(ctx, c.Server, req, c.quote)
-}
-
-func (c *contractService) quote(
-	ctx context.Context, req *pb.QuoteTenantRequest,
-) (*pb.QuoteTenantResponse, error) {
+) (_ *pb.QuoteTenantResponse, err error) {
+	defer c.convertError(ctx, &err)
 	v, now := c.machine.View(), c.instant()
 	lead, errLead := c.leading()
 	price, errPrice := c.priceOr(req.GetSlotHourMicros())

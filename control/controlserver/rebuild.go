@@ -12,21 +12,15 @@ import (
 )
 
 // RebuildCell implements RestoreService.
-func (h restoreService) RebuildCell(
+func (s restoreService) RebuildCell(
 	ctx context.Context, req *fairleadv1.RebuildCellRequest,
-) (*fairleadv1.RebuildCellResponse, error) {
-	return serveRestore(ctx, h.server, req, h.rebuild)
-}
-
-func (h restoreService) rebuild(
-	ctx context.Context, req *fairleadv1.RebuildCellRequest,
-) (*fairleadv1.RebuildCellResponse, error) {
-	s := h.server
+) (_ *fairleadv1.RebuildCellResponse, err error) {
+	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
-	c, err := cellService{s}.cellNamed(req.GetName())
+	c, err := s.cellNamed(req.GetName())
 	if err != nil {
 		return nil, err
 	}

@@ -24,35 +24,8 @@ const (
 // GetRecovery implements ClusterService.
 func (s clusterService) GetRecovery(
 	ctx context.Context, req *fairleadv1.GetRecoveryRequest,
-) (*fairleadv1.GetRecoveryResponse, error) {
-	return serve(ctx, s.Server, req, s.getRecovery)
-}
-
-// AdoptTenant implements ClusterService.
-func (s clusterService) AdoptTenant(
-	ctx context.Context, req *fairleadv1.AdoptTenantRequest,
-) (*fairleadv1.AdoptTenantResponse, error) {
-	held, err := s.resolveHold(ctx, req.GetId(), false, req.GetDryRun())
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.AdoptTenantResponse{Tenant: held}, nil
-}
-
-// DeleteHeldTenant implements ClusterService.
-func (s clusterService) DeleteHeldTenant(
-	ctx context.Context, req *fairleadv1.DeleteHeldTenantRequest,
-) (*fairleadv1.DeleteHeldTenantResponse, error) {
-	held, err := s.resolveHold(ctx, req.GetId(), true, req.GetDryRun())
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return &fairleadv1.DeleteHeldTenantResponse{Tenant: held}, nil
-}
-
-func (s clusterService) getRecovery(
-	ctx context.Context, req *fairleadv1.GetRecoveryRequest,
-) (*fairleadv1.GetRecoveryResponse, error) {
+) (_ *fairleadv1.GetRecoveryResponse, err error) {
+	defer s.convertError(ctx, &err)
 	size, after, badPage := pageOf(listHolds, req)
 	r, err := s.leading()
 	if err := cmp.Or(badPage, err); err != nil {
@@ -63,6 +36,24 @@ func (s clusterService) getRecovery(
 	resp.Tenants, resp.NextPageToken = page(listHolds, size, view.Holds(cell.TenantID(after)),
 		func(h state.Hold) string { return string(h.Tenant) }, holdMessage)
 	return resp, s.verify(ctx)
+}
+
+// AdoptTenant implements ClusterService.
+func (s clusterService) AdoptTenant(
+	ctx context.Context, req *fairleadv1.AdoptTenantRequest,
+) (_ *fairleadv1.AdoptTenantResponse, err error) {
+	defer s.convertError(ctx, &err)
+	held, err := s.resolveHold(ctx, req.GetId(), false, req.GetDryRun())
+	return &fairleadv1.AdoptTenantResponse{Tenant: held}, err
+}
+
+// DeleteHeldTenant implements ClusterService.
+func (s clusterService) DeleteHeldTenant(
+	ctx context.Context, req *fairleadv1.DeleteHeldTenantRequest,
+) (_ *fairleadv1.DeleteHeldTenantResponse, err error) {
+	defer s.convertError(ctx, &err)
+	held, err := s.resolveHold(ctx, req.GetId(), true, req.GetDryRun())
+	return &fairleadv1.DeleteHeldTenantResponse{Tenant: held}, err
 }
 
 func recoveryMessage(v state.View, report *recoveryReport) *fairleadv1.Recovery {

@@ -57,24 +57,25 @@ func (s registry) peer(ctx context.Context) (Peer, error) {
 // changes nothing writes no log entry.
 func (s registry) Register(
 	ctx context.Context, req *fairleadv1.RegisterRequest,
-) (*fairleadv1.RegisterResponse, error) {
+) (_ *fairleadv1.RegisterResponse, err error) {
+	defer s.convertError(ctx, &err)
 	p, err := s.peer(ctx)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	leadership, err := s.leading()
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	a := agentOf(req)
 	if a.Name != p.Name || a.Role != p.Role || a.Cell != p.Cell {
-		return nil, s.fail(ctx, &peerError{fmt.Sprintf(
+		return nil, &peerError{fmt.Sprintf(
 			"the certificate belongs to %s %.140q, but the request names %s %.140q: an agent can "+
-				"only register itself", p.Role, p.Name, a.Role, a.Name)})
+				"only register itself", p.Role, p.Name, a.Role, a.Name)}
 	}
 	if a.Role == command.RoleCell { // it may register before its cell is created
 		if err := cell.CheckID("agent.cell", string(a.Cell)); err != nil {
-			return nil, s.fail(ctx, err)
+			return nil, err
 		}
 	}
 	if fenced := s.fenceIncarnation(req); fenced != nil {
@@ -82,7 +83,7 @@ func (s registry) Register(
 	}
 	resp, err := s.register(ctx, leadership, p, req)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	now := s.machine.latest.Load()
 	resp.FeatureLevel, resp.Control = featureLevel(now.view), now.control()
@@ -142,7 +143,8 @@ func agentOf(req *fairleadv1.RegisterRequest) command.Agent {
 // second call changes nothing, and its response says so.
 func (s registry) Bootstrap(
 	ctx context.Context, req *fairleadv1.BootstrapRequest,
-) (*fairleadv1.BootstrapResponse, error) {
+) (_ *fairleadv1.BootstrapResponse, err error) {
+	defer s.convertError(ctx, &err)
 	p, err := s.peer(ctx)
 	if err == nil && p.Role != command.RoleControl {
 		err = &peerError{fmt.Sprintf(
@@ -150,11 +152,11 @@ func (s registry) Bootstrap(
 				"certificate", p.Role)}
 	}
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	hash, err := hashOf("admin_key_hash", req.GetAdminKeyHash())
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	actor := p.actor()
 	created, err := s.bootstrapCluster(ctx, actor, hash)
@@ -165,7 +167,7 @@ func (s registry) Bootstrap(
 		err = s.verify(ctx)
 	}
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	c, _ := s.machine.View().Cluster()
 	return &fairleadv1.BootstrapResponse{ClusterId: c.ID, Created: created}, nil
@@ -243,11 +245,8 @@ func (s registry) addVoters(ctx context.Context, voters []*fairleadv1.Peer) erro
 // Join implements RegistryService by exchanging a join token for a certificate. The certificate is
 // signed before the token is spent, so an invalid request does not use up the token. It is returned
 // only afterward, so only one of two concurrent requests gets a certificate.
-func (s registry) Join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairleadv1.JoinResponse, error) {
-	return serve(ctx, s.Server, req, s.join)
-}
-
-func (s registry) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairleadv1.JoinResponse, error) {
+func (s registry) Join(ctx context.Context, req *fairleadv1.JoinRequest) (_ *fairleadv1.JoinResponse, err error) {
+	defer s.convertError(ctx, &err)
 	token, err := parseJoinToken(req.GetToken())
 	if err != nil {
 		return nil, err
@@ -269,7 +268,7 @@ func (s registry) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairl
 				"other agents connect to",
 			"has %d entries, but the limit is %d", n, joinHostsMax)
 	}
-	t, ok := s.machine.View().JoinToken(token.hash())
+	t, ok := s.machine.View().JoinToken(token.Hash())
 	if !ok { // the log decides whether a known token is still valid
 		return nil, errJoinToken
 	}
@@ -281,7 +280,7 @@ func (s registry) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairl
 		return nil, err
 	}
 	if _, err := s.proposeAs(ctx, Peer{Role: t.Role, Name: name}.actor(), command.UseJoinToken{
-		Hash: token.hash(), Name: name, Time: s.instant(),
+		Hash: token.Hash(), Name: name, Time: s.instant(),
 	}); err != nil {
 		return nil, tokenError(err)
 	}

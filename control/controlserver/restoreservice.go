@@ -4,13 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -34,52 +31,139 @@ const (
 // target's lanes, under a move named after the restore. One entry in the control plane's log
 // assigns the tenant to the target, and only then do the lanes open. Repeating the same calls
 // therefore completes a restore after a crash of any party at any step.
-type restoreService struct{ server *Server }
+type restoreService struct{ *Server }
 
 // Restores returns the handler of RestoreService.
 func (s *Server) Restores() fairleadv1connect.RestoreServiceHandler { return restoreService{s} }
 
-func serveRestore[Req, Res any](
-	ctx context.Context, s *Server, req Req, handle func(context.Context, Req) (*Res, error),
-) (*Res, error) {
-	res, err := handle(ctx, req)
-	if rejected, ok := errors.AsType[*migrate.RestoreError](err); ok {
-		return nil, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
-			Reason: reasonNotRestorable, Message: rejected.Error(),
-		})
-	}
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	return res, nil
-}
-
 // BeginRestore implements RestoreService.
-func (h restoreService) BeginRestore(
+func (s restoreService) BeginRestore(
 	ctx context.Context, req *fairleadv1.BeginRestoreRequest,
-) (*fairleadv1.BeginRestoreResponse, error) {
-	return serveRestore(ctx, h.server, req, h.begin)
+) (_ *fairleadv1.BeginRestoreResponse, err error) {
+	defer s.convertError(ctx, &err)
+	id := migrate.RestoreEmpty
+	if file := req.GetFile(); !req.GetEmpty() {
+		if cell.CheckID("file", file) != nil || len(file) > restoreFileBytesMax ||
+			req.GetSpec().GetSavedTime() == nil {
+			return nil, cell.Invalidf("file",
+				fmt.Sprintf("give 1 to %d letters and digits, and the time", restoreFileBytesMax),
+				"is not a checksum, or saved_time is missing")
+		}
+		id = migrate.RestoreID(file)
+	}
+	x, err := s.prepare(ctx, req, id)
+	if err != nil {
+		return nil, err
+	}
+	x.Overwrite = req.GetOverwrite()
+	classes, err := x.Fill(x.lanes)
+	if err != nil {
+		return nil, err
+	}
+	resp := &fairleadv1.BeginRestoreResponse{}
+	for _, class := range classes {
+		resp.Classes = append(resp.Classes, fairleadv1.Class(class))
+	}
+	switch {
+	case req.GetDryRun() || len(classes) == 0:
+		return resp, nil
+	case req.GetEmpty():
+		return &fairleadv1.BeginRestoreResponse{}, x.openEmpty(ctx, classes)
+	case req.GetResume():
+		if resumed, err := x.resume(ctx, classes, resp); resumed || err != nil {
+			return resp, err
+		}
+	}
+	move, err := x.stage(ctx, classes)
+	resp.Move = restoreMove(move)
+	if rejection.From(err).GetReason() != "WRONG_MODE" {
+		return resp, err
+	}
+	// A job arrived after the lanes were read. Any lane that is already staged must accept jobs
+	// again.
+	undo := &fairleadv1.AbortRestoreRequest{Tenant: string(x.id), Cell: string(x.Target), Move: resp.GetMove()}
+	if _, err := s.abortRestore(ctx, undo); err != nil {
+		return nil, err
+	}
+	return nil, &migrate.RestoreError{
+		Problem: fmt.Sprintf("the tenant has just received a job in %s", x.Target),
+		Remedy:  "a restore neither merges nor overwrites",
+	}
 }
 
 // ImportRestore implements RestoreService.
-func (h restoreService) ImportRestore(
+func (s restoreService) ImportRestore(
 	ctx context.Context, req *fairleadv1.ImportRestoreRequest,
-) (*fairleadv1.ImportRestoreResponse, error) {
-	return serveRestore(ctx, h.server, req, h.load)
+) (_ *fairleadv1.ImportRestoreResponse, err error) {
+	defer s.convertError(ctx, &err)
+	chunk := req.GetChunk()
+	spec := &fairleadv1.RestoreSpec{Tenant: chunk.GetTenant(), Cell: req.GetCell()}
+	x, err := s.newRestoreCall(spec, cell.MigrationID(chunk.GetMove().GetMigration()))
+	if err != nil {
+		return nil, err
+	}
+	if !x.Known {
+		return nil, x.Check()
+	}
+	resp, err := x.client.ImportLane(ctx, chunk)
+	return &fairleadv1.ImportRestoreResponse{Cursor: resp.GetCursor()}, cellError(x.Target, err)
 }
 
 // FinishRestore implements RestoreService.
-func (h restoreService) FinishRestore(
+func (s restoreService) FinishRestore(
 	ctx context.Context, req *fairleadv1.FinishRestoreRequest,
-) (*fairleadv1.FinishRestoreResponse, error) {
-	return serveRestore(ctx, h.server, req, h.finish)
+) (_ *fairleadv1.FinishRestoreResponse, err error) {
+	defer s.convertError(ctx, &err)
+	x, err := s.newRestoreCall(req.GetSpec(), cell.MigrationID(req.GetMove().GetMigration()))
+	if err != nil {
+		return nil, err
+	}
+	if err := x.check(); err != nil { // again, since the import may have taken minutes
+		return nil, err
+	}
+	if err := x.readLanes(ctx); err != nil {
+		return nil, err
+	}
+	var staged []cell.Class
+	for i, want := range [...][]byte{req.GetInteractiveDigest(), req.GetBatchDigest()} {
+		class := cell.Classes()[i]
+		if x.Opened(x.lanes[i]) {
+			if err := x.untrack(ctx, class); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		got, err := x.client.DigestLane(ctx, &fairleadv1.DigestLaneRequest{
+			Move: req.GetMove(), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		})
+		switch {
+		case err != nil:
+			return nil, cellError(x.Target, err)
+		case x.lanes[i].Mode != cell.ModeStaged:
+			return nil, &migrate.RestoreError{Problem: "the restore was aborted", Remedy: "start " +
+				"again"}
+		case len(got.GetDigest()) == 0:
+			return &fairleadv1.FinishRestoreResponse{}, nil
+		case !bytes.Equal(got.GetDigest(), want):
+			return nil, &migrate.RestoreError{
+				Problem: fmt.Sprintf("the %v lane in %s differs from the file", class, x.Target),
+				Remedy:  "restore with the CLI of the cell's release",
+			}
+		}
+		staged = append(staged, class)
+	}
+	if len(staged) > 0 {
+		err = x.open(ctx, staged, "restored from a state saved at "+x.Saved.Time().UTC().Format(time.RFC3339))
+	}
+	return &fairleadv1.FinishRestoreResponse{Done: true}, err
 }
 
 // AbortRestore implements RestoreService.
-func (h restoreService) AbortRestore(
+func (s restoreService) AbortRestore(
 	ctx context.Context, req *fairleadv1.AbortRestoreRequest,
-) (*fairleadv1.AbortRestoreResponse, error) {
-	return serveRestore(ctx, h.server, req, h.abort)
+) (_ *fairleadv1.AbortRestoreResponse, err error) {
+	defer s.convertError(ctx, &err)
+	return s.abortRestore(ctx, req)
 }
 
 // restoreCall is one call's view of a tenant and of the cell that it is restored into.
@@ -209,11 +293,11 @@ func restoreMove(m cell.Move) *fairleadv1.Move {
 }
 
 // prepare checks a restore, abandons the lost cell if necessary, and reads the target's lanes.
-func (h restoreService) prepare(
+func (s restoreService) prepare(
 	ctx context.Context, req *fairleadv1.BeginRestoreRequest, id cell.MigrationID,
 ) (*restoreCall, error) {
 	checked := func() (*restoreCall, error) {
-		x, err := h.server.newRestoreCall(req.GetSpec(), id)
+		x, err := s.newRestoreCall(req.GetSpec(), id)
 		if err != nil {
 			return nil, err
 		}
@@ -226,7 +310,6 @@ func (h restoreService) prepare(
 		}
 	}
 	if err == nil && x.unpins && !req.GetDryRun() {
-		s := h.server
 		if _, err = s.propose(ctx, command.UpdateTenant{
 			Tenant: x.id, Rules: &x.tenant.Rules, Time: s.instant(), Capacity: s.cfg.Capacity,
 		}); err == nil {
@@ -240,59 +323,6 @@ func (h restoreService) prepare(
 		return x, nil // a dry run: abandoning the lost cell would first remove the target's copy
 	}
 	return x, x.readLanes(ctx)
-}
-
-func (h restoreService) begin(
-	ctx context.Context, req *fairleadv1.BeginRestoreRequest,
-) (*fairleadv1.BeginRestoreResponse, error) {
-	id := migrate.RestoreEmpty
-	if file := req.GetFile(); !req.GetEmpty() {
-		if cell.CheckID("file", file) != nil || len(file) > restoreFileBytesMax ||
-			req.GetSpec().GetSavedTime() == nil {
-			return nil, cell.Invalidf("file",
-				fmt.Sprintf("give 1 to %d letters and digits, and the time", restoreFileBytesMax),
-				"is not a checksum, or saved_time is missing")
-		}
-		id = migrate.RestoreID(file)
-	}
-	x, err := h.prepare(ctx, req, id)
-	if err != nil {
-		return nil, err
-	}
-	x.Overwrite = req.GetOverwrite()
-	classes, err := x.Fill(x.lanes)
-	if err != nil {
-		return nil, err
-	}
-	resp := &fairleadv1.BeginRestoreResponse{}
-	for _, class := range classes {
-		resp.Classes = append(resp.Classes, fairleadv1.Class(class))
-	}
-	switch {
-	case req.GetDryRun() || len(classes) == 0:
-		return resp, nil
-	case req.GetEmpty():
-		return &fairleadv1.BeginRestoreResponse{}, x.openEmpty(ctx, classes)
-	case req.GetResume():
-		if resumed, err := x.resume(ctx, classes, resp); resumed || err != nil {
-			return resp, err
-		}
-	}
-	move, err := x.stage(ctx, classes)
-	resp.Move = restoreMove(move)
-	if rejection.From(err).GetReason() != "WRONG_MODE" {
-		return resp, err
-	}
-	// A job arrived after the lanes were read. Any lane that is already staged must accept jobs
-	// again.
-	undo := &fairleadv1.AbortRestoreRequest{Tenant: string(x.id), Cell: string(x.Target), Move: resp.GetMove()}
-	if _, err := h.abort(ctx, undo); err != nil {
-		return nil, err
-	}
-	return nil, &migrate.RestoreError{
-		Problem: fmt.Sprintf("the tenant has just received a job in %s", x.Target),
-		Remedy:  "a restore neither merges nor overwrites",
-	}
 }
 
 // stage empties the lanes and prepares them for the import. The cell rejects a lane that has
@@ -427,74 +457,11 @@ func (x *restoreCall) openEmpty(ctx context.Context, classes []cell.Class) error
 	return x.open(ctx, classes, "opened empty by a restore")
 }
 
-func (h restoreService) load(
-	ctx context.Context, req *fairleadv1.ImportRestoreRequest,
-) (*fairleadv1.ImportRestoreResponse, error) {
-	chunk := req.GetChunk()
-	spec := &fairleadv1.RestoreSpec{Tenant: chunk.GetTenant(), Cell: req.GetCell()}
-	x, err := h.server.newRestoreCall(spec, cell.MigrationID(chunk.GetMove().GetMigration()))
-	if err != nil {
-		return nil, err
-	}
-	if !x.Known {
-		return nil, x.Check()
-	}
-	resp, err := x.client.ImportLane(ctx, chunk)
-	return &fairleadv1.ImportRestoreResponse{Cursor: resp.GetCursor()}, cellError(x.Target, err)
-}
-
-func (h restoreService) finish(
-	ctx context.Context, req *fairleadv1.FinishRestoreRequest,
-) (*fairleadv1.FinishRestoreResponse, error) {
-	x, err := h.server.newRestoreCall(req.GetSpec(), cell.MigrationID(req.GetMove().GetMigration()))
-	if err != nil {
-		return nil, err
-	}
-	if err := x.check(); err != nil { // again, since the import may have taken minutes
-		return nil, err
-	}
-	if err := x.readLanes(ctx); err != nil {
-		return nil, err
-	}
-	var staged []cell.Class
-	for i, want := range [...][]byte{req.GetInteractiveDigest(), req.GetBatchDigest()} {
-		class := cell.Classes()[i]
-		if x.Opened(x.lanes[i]) {
-			if err := x.untrack(ctx, class); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		got, err := x.client.DigestLane(ctx, &fairleadv1.DigestLaneRequest{
-			Move: req.GetMove(), Tenant: string(x.id), Class: fairleadv1.Class(class),
-		})
-		switch {
-		case err != nil:
-			return nil, cellError(x.Target, err)
-		case x.lanes[i].Mode != cell.ModeStaged:
-			return nil, &migrate.RestoreError{Problem: "the restore was aborted", Remedy: "start " +
-				"again"}
-		case len(got.GetDigest()) == 0:
-			return &fairleadv1.FinishRestoreResponse{}, nil
-		case !bytes.Equal(got.GetDigest(), want):
-			return nil, &migrate.RestoreError{
-				Problem: fmt.Sprintf("the %v lane in %s differs from the file", class, x.Target),
-				Remedy:  "restore with the CLI of the cell's release",
-			}
-		}
-		staged = append(staged, class)
-	}
-	if len(staged) > 0 {
-		err = x.open(ctx, staged, "restored from a state saved at "+x.Saved.Time().UTC().Format(time.RFC3339))
-	}
-	return &fairleadv1.FinishRestoreResponse{Done: true}, err
-}
-
-func (h restoreService) abort(
+func (s *Server) abortRestore(
 	ctx context.Context, req *fairleadv1.AbortRestoreRequest,
 ) (*fairleadv1.AbortRestoreResponse, error) {
 	spec := &fairleadv1.RestoreSpec{Tenant: req.GetTenant(), Cell: req.GetCell()}
-	x, err := h.server.newRestoreCall(spec, migrate.RestoreEmpty)
+	x, err := s.newRestoreCall(spec, migrate.RestoreEmpty)
 	if err != nil {
 		return nil, err
 	}

@@ -117,10 +117,11 @@ func (w *chunkWriter) flush() error {
 // it must be repeated, because the restored state is unsafe until every epoch is raised.
 func (s clusterService) RestoreSnapshot(
 	ctx context.Context, stream *connect.ClientStream[fairleadv1.RestoreSnapshotRequest],
-) (*fairleadv1.RestoreSnapshotResponse, error) {
+) (_ *fairleadv1.RestoreSnapshotResponse, err error) {
+	defer s.convertError(ctx, &err)
 	a, err := s.restoreSnapshot(ctx, stream)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, err
 	}
 	a.Recovery = s.awaitRecovery(ctx)
 	return a, nil

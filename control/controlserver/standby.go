@@ -42,13 +42,8 @@ func (s registry) assigned(ctx context.Context, p Peer) (bool, error) {
 // RenewCertificate implements RegistryService.
 func (s registry) RenewCertificate(
 	ctx context.Context, req *fairleadv1.RenewCertificateRequest,
-) (*fairleadv1.RenewCertificateResponse, error) {
-	return serve(ctx, s.Server, req, s.renewCertificate)
-}
-
-func (s registry) renewCertificate(
-	ctx context.Context, req *fairleadv1.RenewCertificateRequest,
-) (*fairleadv1.RenewCertificateResponse, error) {
+) (_ *fairleadv1.RenewCertificateResponse, err error) {
+	defer s.convertError(ctx, &err)
 	p, err := s.peer(ctx)
 	if err != nil {
 		return nil, err

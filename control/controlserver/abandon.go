@@ -23,14 +23,6 @@ import (
 // lostTenantsShown limits the tenant ids in the response of AbandonCell.
 const lostTenantsShown = 500
 
-// AbandonCell implements CellService.
-func (s cellService) AbandonCell(
-	ctx context.Context, req *fairleadv1.AbandonCellRequest,
-) (_ *fairleadv1.AbandonCellResponse, err error) {
-	defer s.convertError(ctx, &err)
-	return s.abandon(ctx, req)
-}
-
 func (s *Server) abandon(
 	ctx context.Context, req *fairleadv1.AbandonCellRequest,
 ) (*fairleadv1.AbandonCellResponse, error) {
@@ -230,45 +222,4 @@ func (s *Server) abortRestores(ctx context.Context, r *leadership, lost cell.ID)
 		}
 	}
 	return nil
-}
-
-// abandonLost abandons the cell that a restore names as lost, keeping its tenants, and waits until
-// the migration of the restored tenant has ended.
-func (x *restoreCall) abandonLost(ctx context.Context) error {
-	s, m := x.server, x.migration
-	req := &fairleadv1.AbandonCellRequest{Name: string(x.Lost), KeepTenants: true}
-	if m != nil && x.ID != migrate.RestoreEmpty && migrate.PreferBackup(x.Saved, m.CopyTime()) {
-		req.DiscardCopies = []string{string(x.id)}
-	}
-	if lost, _ := s.machine.View().Cell(x.Lost); lost.Serves() {
-		if _, err := s.abandon(ctx, req); err != nil {
-			return err
-		}
-	}
-	if m == nil {
-		return nil
-	}
-	wait, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	for wait.Err() == nil {
-		changed := s.machine.changed()
-		if now, ok := s.machine.View().Migration(m.ID); !ok || now.Done() {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-wait.Done():
-		}
-	}
-	survivor := m.Survivor(x.Lost)
-	if len(s.cellsDown(ctx, x.leadership, survivor)) > 0 {
-		return &migrate.RestoreError{
-			Problem: fmt.Sprintf("the tenant's migration needs %s, which does not answer", survivor),
-			Remedy:  downRemedy(survivor),
-		}
-	}
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-		Reason:  reasonMoving,
-		Message: fmt.Sprintf("migration %s is still cleaning up in %s: try again", m.ID, survivor),
-	})
 }

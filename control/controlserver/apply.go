@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -60,16 +59,6 @@ func (s *Server) applyObjects(ctx context.Context, a applyRequest) (manifest.Out
 	}
 	// Even after an error, since some entries may be committed.
 	return outcome, cmp.Or(err, r.configureCells(ctx, updates))
-}
-
-// configureCells sends each cell its changed policies, and waits for all of them.
-func (r *leadership) configureCells(ctx context.Context, updates map[cell.ID][]policyRef) error {
-	var all errgroup.Group
-	all.SetLimit(cellsConfiguredAtOnce)
-	for id, changes := range updates {
-		all.Go(func() error { return r.link(id).configure(ctx, changes...) })
-	}
-	return all.Wait()
 }
 
 func (s *Server) decide(

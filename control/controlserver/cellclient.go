@@ -132,3 +132,10 @@ func organizationPolicyMessage(p tenancy.OrganizationPolicy) *fairleadv1.Organiz
 	}
 	return m
 }
+
+func (c cellClient) checkFirstWork(
+	ctx context.Context, p tenancy.TenantPolicy, work *fairleadv1.FirstWork,
+) (*fairleadv1.CheckFirstWorkResponse, error) {
+	return c.tenancy().CheckFirstWork(ctx,
+		&fairleadv1.CheckFirstWorkRequest{Tenant: wire.PolicyMessage(p), Work: work})
+}

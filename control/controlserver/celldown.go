@@ -12,8 +12,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/control/internal/sleep"
-	"github.com/fairlead/fairlead/control/state"
-	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -87,39 +85,4 @@ func downRemedy(id cell.ID) string {
 func abandonedRemedy(id cell.ID) string {
 	return "restore its tenants from a backup, or start them without their jobs with " +
 		display.Command("cell abandon", id)
-}
-
-// downFindings reports the cells that are down, and abandoned cells that still have tenants.
-func (s placementService) downFindings(ctx context.Context, r *leadership, v state.View) []placement.Finding {
-	var ids []cell.ID
-	for c := range v.Cells("") {
-		ids = append(ids, c.ID)
-	}
-	down := s.cellsDown(ctx, r, ids...)
-	var found []placement.Finding
-	for c := range v.Cells("") {
-		f := placement.Finding{Kind: placement.FindingCellDown, Cell: c.ID}
-		switch {
-		case slices.Contains(down, c.ID):
-			f.Text = fmt.Sprintf("does not answer (tenants affected: %d): %s", c.Tenants, downRemedy(c.ID))
-		case c.Phase == placement.PhaseAbandoned && c.Tenants > 0:
-			f.Text = fmt.Sprintf("is abandoned (tenants affected: %d): %s", c.Tenants, abandonedRemedy(c.ID))
-		default:
-			continue
-		}
-		found = append(found, f)
-	}
-	return found
-}
-
-// explainInUse replaces the advice to evacuate a cell, or to end its migrations, when that cannot
-// work.
-func (s cellService) explainInUse(ctx context.Context, id cell.ID, inUse error) error {
-	if c, _ := s.machine.View().Cell(id); c.KeepsTenants && c.Tenants > 0 {
-		return &state.PhaseError{Cell: id, Phase: c.Phase, Remedy: abandonedRemedy(id)}
-	}
-	if err := s.needCells(ctx, "moving its tenants out", id); err != nil {
-		return err
-	}
-	return inUse
 }

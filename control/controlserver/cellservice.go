@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
+
+	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -15,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -411,4 +415,53 @@ func wholeOf(field string, f float64) (int64, error) {
 			"is %v, not a whole number of 0 to %d", f, int64(placement.AmountMax))
 	}
 	return int64(f), nil
+}
+
+// standbysFor returns the command that gives a new cell one standby for each replica.
+func (s cellService) standbysFor(c command.CreateCell) (command.AssignStandbys, error) {
+	assign := command.AssignStandbys{Cell: c.Cell, Time: c.Time}
+	r, err := s.leading()
+	if err != nil {
+		return assign, err
+	}
+	if err := s.needLevel(command.Level(assign)); err != nil {
+		return assign, err
+	}
+	if err := command.Check(c); err != nil {
+		return assign, err
+	}
+	if s.cfg.Certifier == nil {
+		return assign, errNoAuthority
+	}
+	assign.Names = reconcile.Standbys(s.machine.View(), r.observed(), c.Labels, nil, c.Replicas,
+		c.Time, *s.cfg.Reconcile)
+	if len(assign.Names) < c.Replicas {
+		return assign, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
+			Reason: reasonNoStandby, Field: "from_standby",
+			Message: fmt.Sprintf("cell %s needs %d standbys, but only %d are running with suitable "+
+				"labels: start more with fairlead agent --role standby",
+				c.Cell, c.Replicas, len(assign.Names)),
+		})
+	}
+	return assign, nil
+}
+
+// explainInUse replaces the advice to evacuate a cell, or to end its migrations, when that cannot
+// work.
+func (s cellService) explainInUse(ctx context.Context, id cell.ID, inUse error) error {
+	if c, _ := s.machine.View().Cell(id); c.KeepsTenants && c.Tenants > 0 {
+		return &state.PhaseError{Cell: id, Phase: c.Phase, Remedy: abandonedRemedy(id)}
+	}
+	if err := s.needCells(ctx, "moving its tenants out", id); err != nil {
+		return err
+	}
+	return inUse
+}
+
+// AbandonCell implements CellService.
+func (s cellService) AbandonCell(
+	ctx context.Context, req *fairleadv1.AbandonCellRequest,
+) (_ *fairleadv1.AbandonCellResponse, err error) {
+	defer s.convertError(ctx, &err)
+	return s.abandon(ctx, req)
 }

@@ -361,29 +361,3 @@ func (s *Server) RecordAccess(
 	_, err := s.proposeAs(ctx, key, c)
 	return err
 }
-
-// FindTenant implements RegistryService.
-func (s registry) FindTenant(
-	ctx context.Context, req *fairleadv1.FindTenantRequest,
-) (_ *fairleadv1.FindTenantResponse, err error) {
-	defer s.convertError(ctx, &err)
-	if _, err := s.peer(ctx); err != nil {
-		return nil, err
-	}
-	return s.Server.FindTenant(ctx, req)
-}
-
-// RecordAccess implements RegistryService.
-func (s registry) RecordAccess(
-	ctx context.Context, req *fairleadv1.RecordAccessRequest,
-) (_ *fairleadv1.RecordAccessResponse, err error) {
-	defer s.convertError(ctx, &err)
-	if _, err := s.peer(ctx); err != nil {
-		return nil, err
-	}
-	if err := s.Server.RecordAccess(ctx, req.GetKey(),
-		cell.TenantID(req.GetTenant()), req.GetCalls()); err != nil {
-		return nil, fmt.Errorf("record an operator's access: %w", err)
-	}
-	return &fairleadv1.RecordAccessResponse{}, nil
-}

@@ -4,12 +4,10 @@ import (
 	"context"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // checkFirstWork asks the cell that would hold the tenant whether it accepts the work. Both results
@@ -30,11 +28,4 @@ func (s *Server) checkFirstWork(
 		err = nil // the cell runs an earlier release, which does not know the call
 	}
 	return resp.GetResponse(), cellError(home, err)
-}
-
-func (c cellClient) checkFirstWork(
-	ctx context.Context, p tenancy.TenantPolicy, work *pb.FirstWork,
-) (*pb.CheckFirstWorkResponse, error) {
-	return c.tenancy().CheckFirstWork(ctx,
-		&pb.CheckFirstWorkRequest{Tenant: wire.PolicyMessage(p), Work: work})
 }

@@ -80,28 +80,6 @@ func (s fleetService) Assign(ctx context.Context, req *pb.AssignRequest) (_ *pb.
 	}, nil
 }
 
-// await waits until the cells have been measured once, and reports whether they were.
-func (x *fleetManager) await(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	select {
-	case <-x.measured:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (x *fleetManager) assign(w fleet.Worker, leaving bool) (fleet.Assignment, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if leaving {
-		x.fleet.Leave(w.Session)
-		return fleet.Assignment{}, nil
-	}
-	return x.fleet.Assign(x.server.instant(), w)
-}
-
 // parseWorker validates a request. Operations that the API key may not lease are left out: the
 // cell rejects them, with a message that names them.
 func parseWorker(req *pb.AssignRequest, caller cell.Caller) (fleet.Worker, error) {

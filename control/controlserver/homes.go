@@ -3,7 +3,6 @@ package controlserver
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
-	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // drains reports whether a cell is rejecting new jobs.
@@ -60,28 +58,6 @@ func mayServe(v state.View, tenant cell.TenantID, id cell.ID) bool {
 	return ok && m.Names(id) && (m.State == migrate.Ramping || m.State == migrate.Reversing)
 }
 
-// confirmPolicy makes sure, before a fence, that the cell which is to receive the class has the
-// tenant's current policy. It may have been down during a pause, which raises no epoch. The result
-// is the event to commit: the fence, or a hold if the cell rejects the policy.
-func (m *Moves) confirmPolicy(
-	ctx context.Context, id cell.MigrationID, fence migrate.Event,
-) (migrate.Event, error) {
-	r, ok := m.Record(id)
-	if !ok {
-		return fence, nil // the log rejects it
-	}
-	to := r.Target
-	if fence.Kind == migrate.EventReverseFence {
-		to = r.Source
-	}
-	err := m.leadership.link(to).configure(ctx, policyRef{tenant: r.Tenant})
-	if fieldErr, rejected := errors.AsType[*cell.FieldError](err); rejected {
-		why := fmt.Sprintf("%s%s rejects the tenant's settings: %v", migrate.HeldPolicy, to, fieldErr)
-		return migrate.Event{Kind: migrate.EventHold, Attempt: fence.Attempt, Actor: fence.Actor, Why: why}, nil
-	}
-	return fence, err
-}
-
 // configureTenant sends a tenant's policy to all its cells concurrently. It returns a *behindError
 // that names each cell that may serve the tenant and has not confirmed.
 func (s *Server) configureTenant(ctx context.Context, r *leadership, tenant cell.TenantID) error {
@@ -102,31 +78,4 @@ func (s *Server) configureTenant(ctx context.Context, r *leadership, tenant cell
 		return nil
 	}
 	return all
-}
-
-// explainTenant asks the cell of each of a placed tenant's lanes, and merges the answers.
-func (s tenantService) explainTenant(
-	ctx context.Context, r *leadership, tenant cell.TenantID,
-) (*pb.ExplainTenantResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	homes := s.machine.View().Homes(tenant)
-	first, second := homes[cell.ClassInteractive.Index()].Cell, homes[cell.ClassBatch.Index()].Cell
-	x, err := r.link(first).client.explainTenant(ctx, tenant)
-	if err != nil {
-		return nil, cellError(first, err)
-	}
-	if second == first {
-		return x, nil
-	}
-	batch, err := r.link(second).client.explainTenant(ctx, tenant)
-	if err != nil {
-		return nil, cellError(second, err)
-	}
-	x.Running += batch.GetRunning()
-	x.CreditLeft += batch.GetCreditLeft()
-	if i := cell.ClassBatch.Index(); i < min(len(x.GetLanes()), len(batch.GetLanes())) {
-		x.Lanes[i] = batch.GetLanes()[i]
-	}
-	return x, nil
 }

@@ -7,12 +7,16 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -223,4 +227,70 @@ func (r *leadership) cellSeen(id cell.ID) (latest cell.Instant, ok bool) {
 		}
 	}
 	return latest, ok
+}
+
+// await waits until there may be work. It returns false when the leadership has ended.
+func (r *leadership) await(
+	ctx context.Context, changed <-chan struct{}, tick <-chan time.Time,
+) bool {
+	select {
+	case <-changed:
+		return sleep.For(ctx, coalesceDelay) == nil
+	case <-r.wake:
+		return true
+	case <-tick:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// observed returns the agents' registrations in this term.
+func (r *leadership) observed() reconcile.Observed {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return reconcile.Observed{
+		Since: r.began, Agents: maps.Clone(r.seen),
+		Workers: r.fleet.capacities(), UnassignedWorkers: r.fleet.unassigned(),
+	}
+}
+
+// recoveries returns how often a group has been recovered. A cell's agents know better than a
+// control plane that was restored from an older backup.
+func (r *leadership) recoveries(id cell.ID) uint64 {
+	if id == "" {
+		return consensus.Recoveries(r.term)
+	}
+	view := r.machine.View()
+	home, _ := view.Cell(id)
+	most := home.Recoveries
+	for a := range view.AgentsOf(id) {
+		most = max(most, consensus.Recoveries(r.seenOf(a.Name).Term))
+	}
+	return most
+}
+
+// incarnationOf waits until an agent has settled on its Raft identity, and returns it. In a
+// recovered group, an agent that has not registered may still have a superseded log.
+func (r *leadership) incarnationOf(ctx context.Context, a state.Agent) (string, error) {
+	for {
+		seen := r.seenOf(a.Name)
+		if !seen.Restarting && !seen.Standby && (seen.At != 0 || r.recoveries(a.Cell) == 0) {
+			return seen.Incarnation, nil
+		}
+		if sleep.For(ctx, caughtUpPoll) != nil {
+			return "", cell.Invalidf("name", "start the agent, and check its log for errors",
+				"belongs to an agent that has not registered with its log")
+		}
+	}
+}
+
+// configureCells sends each cell its changed policies, and waits for all of them.
+func (r *leadership) configureCells(ctx context.Context, updates map[cell.ID][]policyRef) error {
+	var all errgroup.Group
+	all.SetLimit(cellsConfiguredAtOnce)
+	for id, changes := range updates {
+		all.Go(func() error { return r.link(id).configure(ctx, changes...) })
+	}
+	return all.Wait()
 }

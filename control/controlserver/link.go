@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // policyRef names an organization or a tenant. At most one of the two is set.
@@ -464,4 +465,60 @@ func (l *cellLink) isPending(ids []policyRef) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.all || slices.ContainsFunc(ids, func(id policyRef) bool { return l.pending[id] })
+}
+
+// awaitAll reports whether the cell has confirmed all policies since the last refresh or reset
+// before ctx ends.
+func (l *cellLink) awaitAll(ctx context.Context) bool {
+	for {
+		if l.lock.Acquire(ctx, 1) != nil { // waits for any flush in progress
+			return false
+		}
+		pending := l.isRefreshing()
+		l.lock.Release(1)
+		if !pending {
+			return true
+		}
+		select {
+		case <-time.After(pauseConfirmPoll):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// sendable returns the changes that may be sent to the cell now.
+func (l *cellLink) sendable(v state.View, ids []policyRef) []policyRef {
+	if !v.Recovery().Active && v.HoldsLen() == 0 {
+		return ids
+	}
+	return slices.DeleteFunc(slices.Clone(ids), func(id policyRef) bool {
+		return l.recovery.withholds(v, l.cell, id.tenant)
+	})
+}
+
+// sendShares sends the cell its shares according to view.
+func (l *cellLink) sendShares(ctx context.Context, view state.View) (*fairleadv1.ShareBudgetsResponse, error) {
+	version := view.BudgetsVersion()
+	req := &fairleadv1.ShareBudgetsRequest{Restores: version.Restores, Version: version.Changes}
+	for b := range view.Budgets("") {
+		req.Shares = append(req.Shares, &fairleadv1.BudgetShare{
+			Id: string(b.ID), Limit: b.Limit.String(), Operations: b.Operations.Map(),
+			Reservations: b.Reservations.Map(), Share: b.Part(l.cell).Share,
+		})
+	}
+	return l.client.tenancy().ShareBudgets(ctx, req)
+}
+
+// sendBudgets must run before a cell is sent its tenants. Otherwise a new cell would run their jobs
+// without limits until the next division.
+func (l *cellLink) sendBudgets(ctx context.Context) error {
+	view := l.machine.View()
+	if view.BudgetsLen() == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := l.sendShares(ctx, view)
+	return err
 }

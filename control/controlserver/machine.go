@@ -264,3 +264,20 @@ type generation struct{ state.View }
 
 // Release implements [consensus.Snapshot]. The garbage collector frees the view.
 func (generation) Release() {}
+
+// recordRecovery records the routes that a recovery command has changed. Gateways are sent all
+// routes if it raised every epoch, or may have dropped API keys with a tenant.
+func (p *published) recordRecovery(index uint64, c command.Command) {
+	resolve, _ := c.(command.ResolveHold)
+	progress, _ := c.(command.Recover)
+	all := progress.Raise > 0 || resolve.Delete && resolve.Reason == command.HoldStranded
+	for _, x := range progress.Corrections {
+		all = all || x.Kind == command.CorrectDelete || x.Kind == command.CorrectForget
+		if !all {
+			p.journal = p.journal.add(index, touchTenant, string(x.Tenant))
+		}
+	}
+	if all {
+		p.journal = journal{floor: index}
+	}
+}

@@ -3,8 +3,10 @@ package controlserver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -231,4 +233,52 @@ func (m *Moves) startOrLog(
 		m.server.cfg.Log.WarnContext(ctx, "cannot start a migration", "tenant", string(c.Tenant),
 			"target", string(c.Target), "error", err)
 	}
+}
+
+// observe returns the current status of both cells of a migration.
+func (m *Moves) observe(ctx context.Context, record *migrate.Record) migrate.Observed {
+	var (
+		o   migrate.Observed
+		all sync.WaitGroup
+	)
+	ctx, cancel := context.WithTimeout(ctx, planObserveTimeout)
+	defer cancel()
+	for _, id := range []cell.ID{record.Source, record.Target} {
+		at := o.Cell(record, id)
+		all.Go(func() {
+			answer, err := m.server.cfg.Dialer.Lanes(id, m.leadership.agentsOf(id)).GetLanes(ctx,
+				&fairleadv1.GetLanesRequest{Tenant: string(record.Tenant)})
+			if now := m.server.instant(); err != nil || m.server.cfg.Seen == nil {
+				at.Since = now
+			} else {
+				*at = m.server.cfg.Seen(answer)
+				at.At, at.Baseline = now, at.AnswerP99
+			}
+		})
+	}
+	o.Gates = m.moveGates(ctx, record)
+	all.Wait()
+	return o
+}
+
+// confirmPolicy makes sure, before a fence, that the cell which is to receive the class has the
+// tenant's current policy. It may have been down during a pause, which raises no epoch. The result
+// is the event to commit: the fence, or a hold if the cell rejects the policy.
+func (m *Moves) confirmPolicy(
+	ctx context.Context, id cell.MigrationID, fence migrate.Event,
+) (migrate.Event, error) {
+	r, ok := m.Record(id)
+	if !ok {
+		return fence, nil // the log rejects it
+	}
+	to := r.Target
+	if fence.Kind == migrate.EventReverseFence {
+		to = r.Source
+	}
+	err := m.leadership.link(to).configure(ctx, policyRef{tenant: r.Tenant})
+	if fieldErr, rejected := errors.AsType[*cell.FieldError](err); rejected {
+		why := fmt.Sprintf("%s%s rejects the tenant's settings: %v", migrate.HeldPolicy, to, fieldErr)
+		return migrate.Event{Kind: migrate.EventHold, Attempt: fence.Attempt, Actor: fence.Actor, Why: why}, nil
+	}
+	return fence, err
 }

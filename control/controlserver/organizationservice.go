@@ -187,12 +187,3 @@ func organizationMessage(o state.Organization) *fairleadv1.Organization {
 		CreateTime: wire.Time(o.Created), UpdateTime: wire.Time(o.Updated),
 	}
 }
-
-// tenantPrefix normalizes a prefix in the same way as the ids that it is compared with.
-func (p *parser) tenantPrefix(to *string, text string) {
-	if text != "" {
-		id, err := cell.ParseTenantID(command.FieldTenantPrefix, text)
-		*to = string(id)
-		p.keep(err)
-	}
-}

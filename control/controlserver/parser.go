@@ -2,6 +2,7 @@ package controlserver
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -163,4 +164,52 @@ func optional[T, F any](from *F, set func(*T, F)) *T {
 	to := new(T)
 	set(to, *from)
 	return to
+}
+
+// newMember parses the plan fields of a request that creates a tenant or an organization. An
+// explicit setting overrides the plan even if it has the base value, such as a weight of 1.
+func (p *parser) newMember(
+	of tenancy.Settings, plan string, overrides []string, weight *float64, given tenancy.Settings,
+) command.PlanChange {
+	named, err := of.Named("overrides", overrides...)
+	p.keep(err)
+	if plan == "" {
+		return command.PlanChange{}
+	}
+	if weight != nil {
+		given = given.With(tenancy.SettingWeight)
+	}
+	return command.PlanChange{ID: new(tenancy.PlanID(plan)), Override: named | given}
+}
+
+// member parses the plan fields of an update request. given holds the settings that the request
+// sets.
+func (p *parser) member(
+	of tenancy.Settings, plan *string, inherit []string, given tenancy.Settings,
+) command.PlanChange {
+	named, err := of.Named("inherit", inherit...)
+	p.keep(err)
+	if both := named & given; both != 0 && named != of {
+		p.keep(&cell.FieldError{
+			Field: "inherit", Remedy: "override it or inherit it",
+			Problem: "has " + strings.Join(both.Names(), ", ") + ", which the request also sets",
+		})
+	}
+	return command.PlanChange{ID: (*tenancy.PlanID)(plan), Inherit: named}
+}
+
+// tenantPrefix normalizes a prefix in the same way as the ids that it is compared with.
+func (p *parser) tenantPrefix(to *string, text string) {
+	if text != "" {
+		id, err := cell.ParseTenantID(command.FieldTenantPrefix, text)
+		*to = string(id)
+		p.keep(err)
+	}
+}
+
+// budgets parses the list of budgets that a tenant's jobs may name.
+func (p *parser) budgets(to *tenancy.BudgetList, text string) {
+	list, err := tenancy.ParseBudgetList("budgets", text)
+	*to = list
+	p.keep(err)
 }

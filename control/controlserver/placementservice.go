@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"math/bits"
+	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
@@ -323,4 +324,27 @@ func decisionMessage(d placement.Decision, migrate bool) *fairleadv1.PlacementDe
 		m.Candidates = append(m.Candidates, candidate)
 	}
 	return m
+}
+
+// downFindings reports the cells that are down, and abandoned cells that still have tenants.
+func (s placementService) downFindings(ctx context.Context, r *leadership, v state.View) []placement.Finding {
+	var ids []cell.ID
+	for c := range v.Cells("") {
+		ids = append(ids, c.ID)
+	}
+	down := s.cellsDown(ctx, r, ids...)
+	var found []placement.Finding
+	for c := range v.Cells("") {
+		f := placement.Finding{Kind: placement.FindingCellDown, Cell: c.ID}
+		switch {
+		case slices.Contains(down, c.ID):
+			f.Text = fmt.Sprintf("does not answer (tenants affected: %d): %s", c.Tenants, downRemedy(c.ID))
+		case c.Phase == placement.PhaseAbandoned && c.Tenants > 0:
+			f.Text = fmt.Sprintf("is abandoned (tenants affected: %d): %s", c.Tenants, abandonedRemedy(c.ID))
+		default:
+			continue
+		}
+		found = append(found, f)
+	}
+	return found
 }

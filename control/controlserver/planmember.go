@@ -2,45 +2,12 @@ package controlserver
 
 import (
 	"iter"
-	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 )
-
-// newMember parses the plan fields of a request that creates a tenant or an organization. An
-// explicit setting overrides the plan even if it has the base value, such as a weight of 1.
-func (p *parser) newMember(
-	of tenancy.Settings, plan string, overrides []string, weight *float64, given tenancy.Settings,
-) command.PlanChange {
-	named, err := of.Named("overrides", overrides...)
-	p.keep(err)
-	if plan == "" {
-		return command.PlanChange{}
-	}
-	if weight != nil {
-		given = given.With(tenancy.SettingWeight)
-	}
-	return command.PlanChange{ID: new(tenancy.PlanID(plan)), Override: named | given}
-}
-
-// member parses the plan fields of an update request. given holds the settings that the request
-// sets.
-func (p *parser) member(
-	of tenancy.Settings, plan *string, inherit []string, given tenancy.Settings,
-) command.PlanChange {
-	named, err := of.Named("inherit", inherit...)
-	p.keep(err)
-	if both := named & given; both != 0 && named != of {
-		p.keep(&cell.FieldError{
-			Field: "inherit", Remedy: "override it or inherit it",
-			Problem: "has " + strings.Join(both.Names(), ", ") + ", which the request also sets",
-		})
-	}
-	return command.PlanChange{ID: (*tenancy.PlanID)(plan), Inherit: named}
-}
 
 // valueSources splits a plan member's values into overridden and inherited ones, as in the API's
 // Tenant.
@@ -73,14 +40,4 @@ func (s *Server) defaultTenant(id cell.TenantID) command.CreateTenant {
 		c.Plan.ID, c.Organization = &p.ID, p.Policy.Organization
 	}
 	return c
-}
-
-// planWarnings returns a warning for a caller who may have expected the default plan to apply.
-func (s tenantService) planWarnings(t state.Tenant) []string {
-	p, ok := s.machine.View().DefaultPlan()
-	if !ok || t.Plan != "" {
-		return nil
-	}
-	return []string{"the tenant has no plan: the default plan, " + string(p.ID) +
-		", only applies to tenants that are created on first use"}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -310,33 +309,6 @@ func controlAgents(v state.View) []*fairleadv1.Agent {
 		}
 	}
 	return out
-}
-
-// WatchRoutes implements RegistryService. It sends all routes unless it can continue from the
-// watcher's index, then deltas, and a heartbeat every second. Any control agent serves it from its
-// applied state, and ends the stream when it cannot be sure that this state is current.
-func (s registry) WatchRoutes(
-	ctx context.Context, req *fairleadv1.WatchRoutesRequest,
-	stream *connect.ServerStream[fairleadv1.WatchRoutesResponse],
-) error {
-	if _, err := s.peer(ctx); err != nil {
-		return s.fail(ctx, err)
-	}
-	if !s.routes.enter() {
-		return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-			Reason: reasonWatchersMax, Limit: "watchers_max", Scope: "agent", Value: WatchersMax + 1,
-			Bound:      WatchersMax,
-			RetryAfter: durationpb.New(retryAfter), Message: "this control agent has reached its " +
-				"limit of watchers: ask another",
-		})
-	}
-	defer s.routes.leave()
-	w := watch{
-		routes: s.routes, current: s.fresh.current, leads: s.fresh.leads, index: req.GetIndex(), send: stream.Send,
-	}
-	// After a recovery, the watcher's index may belong to an entry that was lost.
-	w.needsAll = s.cfg.Group != nil && consensus.Recoveries(s.cfg.Group.Stats().Term) > 0
-	return w.run(ctx)
 }
 
 // watch is one WatchRoutes stream.

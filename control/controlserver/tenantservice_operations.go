@@ -113,23 +113,3 @@ func (s tenantService) changeOperation(
 	waits.Wait()
 	return changed, slices.DeleteFunc(pending, func(name string) bool { return name == "" }), nil
 }
-
-// awaitAll reports whether the cell has confirmed all policies since the last refresh or reset
-// before ctx ends.
-func (l *cellLink) awaitAll(ctx context.Context) bool {
-	for {
-		if l.lock.Acquire(ctx, 1) != nil { // waits for any flush in progress
-			return false
-		}
-		pending := l.isRefreshing()
-		l.lock.Release(1)
-		if !pending {
-			return true
-		}
-		select {
-		case <-time.After(pauseConfirmPoll):
-		case <-ctx.Done():
-			return false
-		}
-	}
-}

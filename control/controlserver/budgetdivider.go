@@ -200,31 +200,5 @@ func (x *budgetDivider) divideLocked(view state.View, uses budgetUses) command.D
 	return c
 }
 
-// sendShares sends the cell its shares according to view.
-func (l *cellLink) sendShares(ctx context.Context, view state.View) (*pb.ShareBudgetsResponse, error) {
-	version := view.BudgetsVersion()
-	req := &pb.ShareBudgetsRequest{Restores: version.Restores, Version: version.Changes}
-	for b := range view.Budgets("") {
-		req.Shares = append(req.Shares, &pb.BudgetShare{
-			Id: string(b.ID), Limit: b.Limit.String(), Operations: b.Operations.Map(),
-			Reservations: b.Reservations.Map(), Share: b.Part(l.cell).Share,
-		})
-	}
-	return l.client.tenancy().ShareBudgets(ctx, req)
-}
-
-// sendBudgets must run before a cell is sent its tenants. Otherwise a new cell would run their jobs
-// without limits until the next division.
-func (l *cellLink) sendBudgets(ctx context.Context) error {
-	view := l.machine.View()
-	if view.BudgetsLen() == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	_, err := l.sendShares(ctx, view)
-	return err
-}
-
 // changesBudgets reports whether a command changes or deletes a budget.
 func changesBudgets(c command.Declare) bool { return len(c.Budgets)+len(c.DeleteBudgets) > 0 }

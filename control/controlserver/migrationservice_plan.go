@@ -2,7 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -81,30 +80,4 @@ func planOf(r *migrate.Record, p migrate.Plan) *fairleadv1.PlanMigrationResponse
 		})
 	}
 	return out
-}
-
-// observe returns the current status of both cells of a migration.
-func (m *Moves) observe(ctx context.Context, record *migrate.Record) migrate.Observed {
-	var (
-		o   migrate.Observed
-		all sync.WaitGroup
-	)
-	ctx, cancel := context.WithTimeout(ctx, planObserveTimeout)
-	defer cancel()
-	for _, id := range []cell.ID{record.Source, record.Target} {
-		at := o.Cell(record, id)
-		all.Go(func() {
-			answer, err := m.server.cfg.Dialer.Lanes(id, m.leadership.agentsOf(id)).GetLanes(ctx,
-				&fairleadv1.GetLanesRequest{Tenant: string(record.Tenant)})
-			if now := m.server.instant(); err != nil || m.server.cfg.Seen == nil {
-				at.Since = now
-			} else {
-				*at = m.server.cfg.Seen(answer)
-				at.At, at.Baseline = now, at.AnswerP99
-			}
-		})
-	}
-	o.Gates = m.moveGates(ctx, record)
-	all.Wait()
-	return o
 }

@@ -177,11 +177,6 @@ func scheduleIDs(p state.Plan) (ids []string) {
 	return ids
 }
 
-func (e *planScheduleEdit) message() *pb.Schedule {
-	return planScheduleRow{e.plan.ID, e.def}.message(
-		e.server.machine.View().Members(), e.now, fireTimesShown)
-}
-
 // message converts the definition for the API, with at most times upcoming fire times.
 func (row planScheduleRow) message(
 	members map[tenancy.PlanID]state.Members, now cell.Instant, times int,

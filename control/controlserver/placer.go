@@ -161,16 +161,6 @@ func (p *placer) freshSnapshot(v state.View) *placement.Snapshot {
 	return reconcile.Snapshot(v, p.leadership.observed(), p.server.instant(), *p.server.cfg.Reconcile)
 }
 
-// observed returns the agents' registrations in this term.
-func (r *leadership) observed() reconcile.Observed {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return reconcile.Observed{
-		Since: r.began, Agents: maps.Clone(r.seen),
-		Workers: r.fleet.capacities(), UnassignedWorkers: r.fleet.unassigned(),
-	}
-}
-
 // likelyHome returns the cell in which a new tenant would be placed now.
 func (p *placer) likelyHome(ctx context.Context, t state.Tenant) (cell.ID, error) {
 	var home cell.ID

@@ -224,3 +224,25 @@ func (s *Server) FleetStatus() (status *fleet.Status, moves int64) {
 	}
 	return r.fleet.status.Load(), r.fleet.moves.Load()
 }
+
+// await waits until the cells have been measured once, and reports whether they were.
+func (x *fleetManager) await(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	select {
+	case <-x.measured:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (x *fleetManager) assign(w fleet.Worker, leaving bool) (fleet.Assignment, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if leaving {
+		x.fleet.Leave(w.Session)
+		return fleet.Assignment{}, nil
+	}
+	return x.fleet.Assign(x.server.instant(), w)
+}

@@ -9,10 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
-	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -139,67 +137,4 @@ func chooseSurvivor(
 			"it instead", best.GetName(), survivor)
 	}
 	return plan, nil
-}
-
-// recoveries returns how often a group has been recovered. A cell's agents know better than a
-// control plane that was restored from an older backup.
-func (r *leadership) recoveries(id cell.ID) uint64 {
-	if id == "" {
-		return consensus.Recoveries(r.term)
-	}
-	view := r.machine.View()
-	home, _ := view.Cell(id)
-	most := home.Recoveries
-	for a := range view.AgentsOf(id) {
-		most = max(most, consensus.Recoveries(r.seenOf(a.Name).Term))
-	}
-	return most
-}
-
-// orderRecovery tells an agent whose log predates its group's last recovery what to do with it.
-func (s registry) orderRecovery(
-	r *leadership, a command.Agent, req *fairleadv1.RegisterRequest, resp *fairleadv1.RegisterResponse,
-) {
-	recoveries := r.recoveries(a.Cell)
-	if !req.GetLogOpen() || consensus.Recoveries(req.GetTerm()) >= recoveries {
-		return
-	}
-	home, _ := s.machine.View().Cell(a.Cell)
-	resp.Order, resp.Recoveries = fairleadv1.AgentOrder_AGENT_ORDER_SUPERSEDED, recoveries
-	if len(home.Voters) == 1 && home.Voters[0].Name == a.Name && home.Recoveries == recoveries {
-		resp.Order = fairleadv1.AgentOrder_AGENT_ORDER_RECOVER
-	}
-}
-
-// orderIncarnation tells an agent without a log which Raft identity to wait under. Only an initial
-// voter that has never had its log goes by its bare name.
-func (s registry) orderIncarnation(
-	r *leadership, a command.Agent, home state.Cell, voters []command.Replica,
-	req *fairleadv1.RegisterRequest,
-) fairleadv1.AgentOrder {
-	votes := hasVoter(voters, a.Name)
-	initial := a.Role == command.RoleCell && !home.Serves() || votes && !a.LogOpen && !home.Reformed
-	switch {
-	case req.Incarnation == nil || !r.healer.heals(a.Cell):
-	case !initial && req.GetIncarnation() == "":
-		return fairleadv1.AgentOrder_AGENT_ORDER_REJOIN
-	case initial && req.GetIncarnation() != "" && a.Role == command.RoleCell:
-		return fairleadv1.AgentOrder_AGENT_ORDER_FORM
-	}
-	return fairleadv1.AgentOrder_AGENT_ORDER_UNSPECIFIED
-}
-
-// incarnationOf waits until an agent has settled on its Raft identity, and returns it. In a
-// recovered group, an agent that has not registered may still have a superseded log.
-func (r *leadership) incarnationOf(ctx context.Context, a state.Agent) (string, error) {
-	for {
-		seen := r.seenOf(a.Name)
-		if !seen.Restarting && !seen.Standby && (seen.At != 0 || r.recoveries(a.Cell) == 0) {
-			return seen.Incarnation, nil
-		}
-		if sleep.For(ctx, caughtUpPoll) != nil {
-			return "", cell.Invalidf("name", "start the agent, and check its log for errors",
-				"belongs to an agent that has not registered with its log")
-		}
-	}
 }

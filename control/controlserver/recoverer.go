@@ -73,33 +73,6 @@ func (x *recoveryStatus) withholds(v state.View, id cell.ID, tenant cell.TenantI
 // errWithheld explains why a committed change has not reached a cell.
 var errWithheld = errors.New("the tenant is being reconciled after a restore of the control plane")
 
-// sendable returns the changes that may be sent to the cell now.
-func (l *cellLink) sendable(v state.View, ids []policyRef) []policyRef {
-	if !v.Recovery().Active && v.HoldsLen() == 0 {
-		return ids
-	}
-	return slices.DeleteFunc(slices.Clone(ids), func(id policyRef) bool {
-		return l.recovery.withholds(v, l.cell, id.tenant)
-	})
-}
-
-// recordRecovery records the routes that a recovery command has changed. Gateways are sent all
-// routes if it raised every epoch, or may have dropped API keys with a tenant.
-func (p *published) recordRecovery(index uint64, c command.Command) {
-	resolve, _ := c.(command.ResolveHold)
-	progress, _ := c.(command.Recover)
-	all := progress.Raise > 0 || resolve.Delete && resolve.Reason == command.HoldStranded
-	for _, x := range progress.Corrections {
-		all = all || x.Kind == command.CorrectDelete || x.Kind == command.CorrectForget
-		if !all {
-			p.journal = p.journal.add(index, touchTenant, string(x.Tenant))
-		}
-	}
-	if all {
-		p.journal = journal{floor: index}
-	}
-}
-
 // recoverer reconciles a restored state with the cells. It stores nothing but its results, so a new
 // leader simply asks the cells again.
 type recoverer struct {

@@ -4,14 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 const (
@@ -90,33 +86,4 @@ func (s registry) checkNotRemoved(ctx context.Context, p Peer) error {
 	}
 	return &peerError{fmt.Sprintf("agent %s was removed from its Raft group, so its certificate "+
 		"is not renewed: stop the agent, or add it again with fairlead cluster join", p.Name)}
-}
-
-// standbysFor returns the command that gives a new cell one standby for each replica.
-func (s cellService) standbysFor(c command.CreateCell) (command.AssignStandbys, error) {
-	assign := command.AssignStandbys{Cell: c.Cell, Time: c.Time}
-	r, err := s.leading()
-	if err != nil {
-		return assign, err
-	}
-	if err := s.needLevel(command.Level(assign)); err != nil {
-		return assign, err
-	}
-	if err := command.Check(c); err != nil {
-		return assign, err
-	}
-	if s.cfg.Certifier == nil {
-		return assign, errNoAuthority
-	}
-	assign.Names = reconcile.Standbys(s.machine.View(), r.observed(), c.Labels, nil, c.Replicas,
-		c.Time, *s.cfg.Reconcile)
-	if len(assign.Names) < c.Replicas {
-		return assign, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
-			Reason: reasonNoStandby, Field: "from_standby",
-			Message: fmt.Sprintf("cell %s needs %d standbys, but only %d are running with suitable "+
-				"labels: start more with fairlead agent --role standby",
-				c.Cell, c.Replicas, len(assign.Names)),
-		})
-	}
-	return assign, nil
 }

@@ -209,3 +209,8 @@ func nextTimes(d *schedulespec.Definition, now cell.Instant, n int) []cell.Insta
 	x.Next = rule.Calendar.Next(now)
 	return x.NextTimes(n)
 }
+
+func (e *planScheduleEdit) message() *pb.Schedule {
+	return planScheduleRow{e.plan.ID, e.def}.message(
+		e.server.machine.View().Members(), e.now, fireTimesShown)
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -44,4 +45,37 @@ func (s registry) votersOf(
 
 func hasVoter(voters []command.Replica, name command.AgentName) bool {
 	return slices.ContainsFunc(voters, func(v command.Replica) bool { return v.Name == name })
+}
+
+// orderRecovery tells an agent whose log predates its group's last recovery what to do with it.
+func (s registry) orderRecovery(
+	r *leadership, a command.Agent, req *fairleadv1.RegisterRequest, resp *fairleadv1.RegisterResponse,
+) {
+	recoveries := r.recoveries(a.Cell)
+	if !req.GetLogOpen() || consensus.Recoveries(req.GetTerm()) >= recoveries {
+		return
+	}
+	home, _ := s.machine.View().Cell(a.Cell)
+	resp.Order, resp.Recoveries = fairleadv1.AgentOrder_AGENT_ORDER_SUPERSEDED, recoveries
+	if len(home.Voters) == 1 && home.Voters[0].Name == a.Name && home.Recoveries == recoveries {
+		resp.Order = fairleadv1.AgentOrder_AGENT_ORDER_RECOVER
+	}
+}
+
+// orderIncarnation tells an agent without a log which Raft identity to wait under. Only an initial
+// voter that has never had its log goes by its bare name.
+func (s registry) orderIncarnation(
+	r *leadership, a command.Agent, home state.Cell, voters []command.Replica,
+	req *fairleadv1.RegisterRequest,
+) fairleadv1.AgentOrder {
+	votes := hasVoter(voters, a.Name)
+	initial := a.Role == command.RoleCell && !home.Serves() || votes && !a.LogOpen && !home.Reformed
+	switch {
+	case req.Incarnation == nil || !r.healer.heals(a.Cell):
+	case !initial && req.GetIncarnation() == "":
+		return fairleadv1.AgentOrder_AGENT_ORDER_REJOIN
+	case initial && req.GetIncarnation() != "" && a.Role == command.RoleCell:
+		return fairleadv1.AgentOrder_AGENT_ORDER_FORM
+	}
+	return fairleadv1.AgentOrder_AGENT_ORDER_UNSPECIFIED
 }

@@ -1,7 +1,6 @@
 package controlserver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,28 +178,6 @@ func promote(ctx context.Context, leader fairleadv1connect.ReplicaServiceClient,
 func caughtUp(p *fairleadv1.Peer, committed uint64) bool {
 	return p.GetLastContact() != nil && p.GetLastContact().AsDuration() <= caughtUpContact &&
 		p.GetLastIndex() > 0 && p.GetLastIndex()+caughtUpEntries >= committed
-}
-
-// recordVoters applies change to the voters in a cell's record.
-func (s clusterService) recordVoters(
-	ctx context.Context, id cell.ID, change func([]command.Replica) []command.Replica,
-) error {
-	var err error
-	for range placeAttempts {
-		c, ok := s.machine.View().Cell(id)
-		if !ok {
-			return &state.NotFoundError{Kind: state.KindCell, ID: string(id)}
-		}
-		voters := change(slices.Clone(c.Voters))
-		slices.SortFunc(voters, func(a, b command.Replica) int { return cmp.Compare(a.Name, b.Name) })
-		_, err = s.propose(ctx, command.SetCellVoters{
-			Cell: id, Voters: voters, Generation: c.Generation, Time: s.instant(),
-		})
-		if _, stale := errors.AsType[*state.StaleError](err); !stale {
-			return err
-		}
-	}
-	return err
 }
 
 // without removes the named voter.

@@ -1,0 +1,320 @@
+package controlserver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/migrate"
+	"github.com/fairlead/fairlead/placement"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+// restoreCall is one call's view of a tenant and of the cell that it is restored into.
+type restoreCall struct {
+	migrate.Restore
+	server     *Server
+	leadership *leadership
+	client     fairleadv1connect.LaneServiceClient
+
+	id     cell.TenantID
+	tenant state.Tenant
+	target state.Cell
+	expect cell.Epoch // the epoch of the assignment that was checked
+	groups uint64
+	// lanes and cursors are set by readLanes.
+	lanes   [2]migrate.RestoreLane
+	cursors [2]*fairleadv1.LaneCursor
+	// abandons is set if the restore needs the lost cell abandoned. migration is then the tenant's
+	// live migration, if it has one.
+	abandons  bool
+	migration *migrate.Record
+	// stranded is a completed migration into the lost cell. Below feature level 6, where no cell
+	// can be abandoned, the restore ends it.
+	stranded *migrate.Record
+	// unpins is set if a rule pins the tenant to the lost cell. The rule could never be met, so
+	// tenant omits it and the restore removes it.
+	unpins bool
+}
+
+// newRestoreCall reads the control plane's records. It contacts no cell.
+func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationID) (*restoreCall, error) {
+	r, err := s.leading()
+	tenant, badTenant := cell.ParseTenantID("tenant", spec.GetTenant())
+	target, badCell := cell.ParseCellID("cell", spec.GetCell())
+	if err := cmp.Or(err, badTenant, badCell, s.needLevel(cell.Level4, "cell")); err != nil {
+		return nil, err
+	}
+	if !migrate.IsRestore(id) {
+		return nil, cell.Invalidf("move",
+			"give the value that "+
+				"BeginRestore returned",
+			"does not identify a restore")
+	}
+	v := s.machine.View()
+	x := &restoreCall{
+		server: s, leadership: r, id: tenant, client: s.cfg.Dialer.Lanes(target, r.agentsOf(target)),
+	}
+	x.Restore = migrate.Restore{
+		ID: id, Target: target, Lost: cell.ID(spec.GetLostCell()), SilenceMin: s.cfg.Reconcile.SeenMax,
+		Saved: cell.InstantOf(spec.GetSavedTime().AsTime()),
+	}
+	var ok bool
+	if x.target, ok = v.Cell(target); !ok {
+		return nil, &state.NotFoundError{Kind: state.KindCell, ID: string(target)}
+	}
+	heard, _ := r.cellSeen(x.Lost)
+	x.Silence = s.instant().Sub(max(heard, r.began)) // silence counts only within this term
+	x.tenant, x.Known = v.Tenant(tenant)
+	plan, _ := v.Plan(x.tenant.Plan)
+	x.tenant.Policy.PlanSchedules = plan.Schedules
+	m, migrated := v.MigrationOf(tenant)
+	homes := v.Homes(tenant)
+	x.Created, x.Home, x.Moving = x.tenant.Created, homes[0].Cell, migrated && !m.Done()
+	lost, exists := v.Cell(x.Lost)
+	switch {
+	case !exists || x.Lost == target:
+	case s.needLevel(cell.Level6, "") == nil:
+		x.Silence = x.SilenceMin
+		if lost.Serves() {
+			x.Silence = s.instant().Sub(r.observed().LastQuorum(lost))
+		}
+		if x.Moving && m.Names(x.Lost) && x.Silence >= x.SilenceMin {
+			x.Moving, x.migration = false, &m.Record
+		}
+		x.abandons = x.migration != nil || x.Home == x.Lost && lost.Serves()
+	case x.Moving && m.State == migrate.Draining && m.Target == x.Lost:
+		x.Moving, x.stranded = false, &m.Record
+	}
+	if x.Moving && m.Names(x.Lost) && x.Silence < x.SilenceMin {
+		x.Moving, x.Home = false, x.Lost // so that the operator is told to wait, not to end the migration
+	}
+	if x.Home == x.Lost && x.Lost != target && x.Lost != "" && x.tenant.Rules.Cell == x.Lost {
+		x.unpins, x.tenant.Rules.Cell = true, ""
+	}
+	x.expect, x.groups = max(homes[0].Epoch, homes[1].Epoch), homes[0].Groups
+	if x.Home != target {
+		x.groups = reconcile.Hand(tenant, x.target)
+	}
+	return x, nil
+}
+
+func restoreMove(m cell.Move) *fairleadv1.Move {
+	return &fairleadv1.Move{Migration: string(m.Migration), Attempt: m.Attempt}
+}
+
+// check returns an error if the control plane's records rule out the restore.
+func (x *restoreCall) check() error {
+	switch err := x.Check(); {
+	case err != nil:
+		return err
+	case x.target.Phase != placement.PhaseOpen:
+		return &state.PhaseError{Cell: x.Target, Phase: x.target.Phase, Remedy: "restore into an open cell"}
+	case !x.target.MayHold(x.tenant, x.groups):
+		return &migrate.RestoreError{
+			Problem: fmt.Sprintf("the tenant's placement rules exclude %s", x.Target),
+			Remedy:  "choose another cell, or change them with fairlead tenant update",
+		}
+	}
+	return nil
+}
+
+// readLanes fetches the status of the tenant's lanes from the target.
+func (x *restoreCall) readLanes(ctx context.Context) error {
+	resp, err := x.client.GetLanes(ctx, &fairleadv1.GetLanesRequest{Tenant: string(x.id)})
+	for _, v := range resp.GetLanes() {
+		// The API numbers classes as package cell does, and modes one higher.
+		x.cursors[cell.Class(v.GetClass()).Index()] = v.GetCursor()
+		x.lanes[cell.Class(v.GetClass()).Index()] = migrate.RestoreLane{
+			Mode: cell.Mode(v.GetMode() - 1), Epoch: cell.Epoch(v.GetEpoch()),
+			Move: cell.Move{
+				Migration: cell.MigrationID(v.GetMove().GetMigration()), Attempt: v.GetMove().GetAttempt(),
+			},
+			Used: v.GetBytes() > 0 || v.GetKeys() > 0 || v.GetCharged() > 0,
+		}
+	}
+	return cellError(x.Target, err)
+}
+
+// stage empties the lanes and prepares them for the import. The cell rejects a lane that has
+// received a job since it was read.
+func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Move, error) {
+	if err := x.closeLanes(ctx, classes); err != nil {
+		return cell.Move{}, err
+	}
+	move := x.nextMove()
+	for _, class := range classes {
+		l := &x.lanes[class.Index()]
+		if l.Mode == cell.ModeOpen && l.Epoch >= x.tenant.Policy.Epoch && x.Home == x.Target {
+			if err := x.assign(ctx, "about to be restored"); err != nil { // only a later epoch closes it
+				return move, err
+			}
+		}
+		if err := x.wipe(ctx, class); err != nil {
+			return move, err
+		}
+		policy := x.tenant.Policy
+		policy.Groups, policy.Pauses = x.groups, x.server.machine.View().PausesOf(x.tenant)
+		req := &fairleadv1.StageLaneRequest{
+			Move: restoreMove(move), Class: fairleadv1.Class(class), Epoch: uint64(policy.Epoch),
+			Tenant: wire.PolicyMessage(policy),
+		}
+		if o, ok := x.server.machine.View().Organization(policy.Organization); ok {
+			req.Organization = organizationPolicyMessage(o.PolicyIn(x.Target))
+		}
+		if _, err := x.client.StageLane(ctx, req); err != nil {
+			return move, cellError(x.Target, err)
+		}
+		*l = migrate.RestoreLane{Mode: cell.ModeStaged, Epoch: policy.Epoch, Move: move}
+	}
+	return move, nil
+}
+
+// wipe empties a lane that a restore has staged or closed.
+func (x *restoreCall) wipe(ctx context.Context, class cell.Class) error {
+	l := x.lanes[class.Index()]
+	for left := l.StagedByRestore() || l.ClosedByRestore(); left; {
+		resp, err := x.client.WipeLane(ctx, &fairleadv1.WipeLaneRequest{
+			Move: restoreMove(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		})
+		if err != nil {
+			return cellError(x.Target, err)
+		}
+		left = resp.GetLeft() > 0
+	}
+	return nil
+}
+
+// assign makes the target the tenant's home at a new epoch, unless its assignment has changed since
+// it was checked.
+func (x *restoreCall) assign(ctx context.Context, why string) error {
+	s := x.server
+	if m := x.stranded; m != nil {
+		end := migrate.Event{
+			Kind: migrate.EventEnd, Attempt: m.Attempt, Why: "its target is lost",
+			Actor: s.actor(ctx), Time: s.instant(),
+		}
+		if _, err := x.leadership.moves.advance(ctx, m.ID, m.Generation, end); err != nil {
+			return err
+		}
+		x.stranded = nil
+	}
+	res, err := s.propose(ctx, command.Assign{
+		Tenant: x.id, Cell: x.Target, Expect: x.expect, Groups: x.groups, Decision: why, Time: s.instant(),
+	})
+	if err != nil {
+		return err
+	}
+	x.tenant, x.expect, x.Home = res.Tenant, res.Assignment.Epoch, x.Target
+	l := x.leadership.link(x.Target)
+	l.add(policyRef{tenant: x.id})
+	l.retry()
+	return nil
+}
+
+// open assigns the tenant to the target, and then opens the imported lanes.
+func (x *restoreCall) open(ctx context.Context, classes []cell.Class, why string) error {
+	// A caller that disconnects now must not leave the tenant in a cell whose lanes are closed.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	if err := x.assign(ctx, why); err != nil {
+		return err
+	}
+	for i, class := range classes {
+		move, tenant, c := restoreMove(x.lanes[class.Index()].Move), string(x.id), fairleadv1.Class(class)
+		req := &fairleadv1.SetLaneModeRequest{
+			Move: move, Tenant: tenant, Class: c, Mode: fairleadv1.LaneMode_LANE_MODE_OPEN, Epoch: uint64(x.expect),
+		}
+		if i == 0 {
+			req.Share = 1000 // the tenant's credit is granted only once
+		}
+		if _, err := x.client.SetLaneMode(ctx, req); err != nil {
+			return cellError(x.Target, err)
+		}
+		if err := x.untrack(ctx, class); err != nil {
+			return err
+		}
+	}
+	x.server.cfg.Log.InfoContext(ctx, "tenant opened after a restore", "tenant", string(x.id),
+		"cell", string(x.Target), "how", why)
+	return nil
+}
+
+// untrack stops the change tracking that a newly opened lane does for reversing a migration.
+func (x *restoreCall) untrack(ctx context.Context, class cell.Class) error {
+	_, err := x.client.TrackLane(ctx, &fairleadv1.TrackLaneRequest{
+		Move: restoreMove(x.lanes[class.Index()].Move), Tenant: string(x.id),
+		Class: fairleadv1.Class(class), Off: true,
+	})
+	return cellError(x.Target, err)
+}
+
+// openEmpty opens lanes without data. It sends an empty import, because a staged lane opens only
+// after an import that reaches the end.
+func (x *restoreCall) openEmpty(ctx context.Context, classes []cell.Class) error {
+	move, err := x.stage(ctx, classes)
+	if err != nil {
+		return err
+	}
+	for _, class := range classes {
+		_, err := x.client.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
+			Move: restoreMove(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+			Next: &fairleadv1.LaneCursor{Seeded: math.MaxUint64},
+		})
+		if err != nil {
+			return cellError(x.Target, err)
+		}
+	}
+	return x.open(ctx, classes, "opened empty by a restore")
+}
+
+// abandonLost abandons the cell that a restore names as lost, keeping its tenants, and waits until
+// the migration of the restored tenant has ended.
+func (x *restoreCall) abandonLost(ctx context.Context) error {
+	s, m := x.server, x.migration
+	req := &fairleadv1.AbandonCellRequest{Name: string(x.Lost), KeepTenants: true}
+	if m != nil && x.ID != migrate.RestoreEmpty && migrate.PreferBackup(x.Saved, m.CopyTime()) {
+		req.DiscardCopies = []string{string(x.id)}
+	}
+	if lost, _ := s.machine.View().Cell(x.Lost); lost.Serves() {
+		if _, err := s.abandon(ctx, req); err != nil {
+			return err
+		}
+	}
+	if m == nil {
+		return nil
+	}
+	wait, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	for wait.Err() == nil {
+		changed := s.machine.changed()
+		if now, ok := s.machine.View().Migration(m.ID); !ok || now.Done() {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-wait.Done():
+		}
+	}
+	survivor := m.Survivor(x.Lost)
+	if len(s.cellsDown(ctx, x.leadership, survivor)) > 0 {
+		return &migrate.RestoreError{
+			Problem: fmt.Sprintf("the tenant's migration needs %s, which does not answer", survivor),
+			Remedy:  downRemedy(survivor),
+		}
+	}
+	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+		Reason:  reasonMoving,
+		Message: fmt.Sprintf("migration %s is still cleaning up in %s: try again", m.ID, survivor),
+	})
+}

@@ -2,16 +2,16 @@ package world
 
 import (
 	"bytes"
-	"fmt"
+	"context"
+	"io"
 	"slices"
 	"sync"
-	"time"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/restore"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // backups are the files that the operator has saved.
@@ -28,22 +28,24 @@ func (b *backups) of(name string) [][]byte {
 
 func (c client) saveBackup(name string) {
 	resp, err := call[*pb.SaveSnapshotResponse](c.quietly(), &pb.SaveSnapshotRequest{Cell: name})
-	if err != nil {
-		return
+	if err == nil {
+		c.keepBackup(name, resp.GetData()) // a run's state fits in one message of the stream
 	}
+}
+
+func (c client) keepBackup(name string, file []byte) {
 	b := &c.backups
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.files == nil {
 		b.files = map[string][][]byte{}
 	}
-	// A run's state fits in one message of the stream.
-	b.files[name] = append(b.files[name], resp.GetData())
+	b.files[name] = append(b.files[name], file)
 	c.history.addf(c.name, "saved backup %d of %q", len(b.files[name]), name)
 }
 
 func backupGenerators() []*generator {
-	restore := func(s *step) { _ = s.restoreTenant(s.cell) } // the operator tries again in the end
+	restoreTenant := func(s *step) { _ = s.restoreTenant(s.cell) } // the operator retries later
 	return []*generator{
 		script[*pb.SaveSnapshotRequest](always, 14, func(s *step) { s.saveBackup(s.logName()) }),
 		script[*pb.RestoreSnapshotRequest](controlRestore, 4, func(s *step) {
@@ -55,8 +57,9 @@ func backupGenerators() []*generator {
 		fixed(controlRestore, &pb.GetRecoveryRequest{}),
 		fixed(always, &pb.CreateBackupRequest{Download: true}),
 		fixed(always, &pb.GetBackupStatusRequest{}),
-		alwaysRejected(fixed(always, &pb.ListBackupsRequest{})), // the cluster has no target
-		alwaysRejected(fixed(always, &pb.ReadBackupRequest{})),
+		fixed(backupTarget, &pb.CreateBackupRequest{}),
+		fixed(backupTarget, &pb.ListBackupsRequest{}),
+		script[*pb.ReadBackupRequest](backupTarget, 8, func(s *step) { _, _ = s.downloadBackup() }),
 		request(cellLoss, 2, func(s *step) *pb.RebuildCellRequest {
 			return &pb.RebuildCellRequest{Name: s.cell} // a lost cell's agent never returns here
 		}),
@@ -73,75 +76,67 @@ func backupGenerators() []*generator {
 				Name: s.cell, DryRun: s.cell != s.model.lost(), KeepTenants: s.chance(50),
 			}
 		}),
-		script[*pb.BeginRestoreRequest](cellLoss, 4, restore),
-		script[*pb.ImportRestoreRequest](cellLoss, 2, restore),
-		script[*pb.FinishRestoreRequest](cellLoss, 2, restore),
+		script[*pb.BeginRestoreRequest](cellLoss, 4, restoreTenant),
+		script[*pb.ImportRestoreRequest](cellLoss, 2, restoreTenant),
+		script[*pb.FinishRestoreRequest](cellLoss, 2, restoreTenant),
 		request(cellLoss, 2, func(s *step) *pb.AbortRestoreRequest {
 			return &pb.AbortRestoreRequest{Tenant: s.tenant, Cell: s.cell}
 		}),
 	}
 }
 
-// restoreTenant restores the client's tenant from the lost cell's latest backup, if that has it. It
-// makes the calls of "fairlead cluster snapshot restore --lost".
+// restoreTenant restores the client's tenant from the lost cell's latest backup, if that has it,
+// like "fairlead cluster snapshot restore --lost". It gives up at the first error.
 func (c client) restoreTenant(target string) error {
 	lost := c.model.lost()
 	files := c.backups.of(lost)
 	if lost == "" || lost == target || len(files) == 0 {
 		return nil
 	}
-	saved, snapshot := parseBackup(files[len(files)-1])
-	backup := must(engine.IndexSnapshot(bytes.NewReader(snapshot)))
-	file := fmt.Sprint("backup", len(files))
-	other := func(l engine.SavedLane) bool { return string(l.ID.Tenant) != c.tenant }
-	const lanesPerTenant = 2
-	if len(slices.DeleteFunc(backup.Lanes(), other)) < lanesPerTenant {
+	file := bytes.NewReader(files[len(files)-1])
+	info := must(consensus.ReadSaved(io.Discard, file))
+	tenants := restore.Tenants{}
+	tenants.Add(must(restore.Index(file, file.Size(), info)), nil)
+	saved := tenants[cell.TenantID(c.tenant)]
+	if !saved.Whole() {
 		return nil
 	}
-
-	spec := &pb.RestoreSpec{
-		Tenant: c.tenant, Cell: target, LostCell: lost, SavedTime: timestamppb.New(saved),
-	}
-	begun, err := call[*pb.BeginRestoreResponse](c,
-		&pb.BeginRestoreRequest{Spec: spec, File: file, Resume: true})
-	if len(begun.GetClasses()) == 0 {
-		return err
-	}
-	var digests [2][]byte
-	for i, class := range begun.GetClasses() {
-		var from engine.Cursor
-		if at := begun.GetCursors(); i < len(at) {
-			from.Seeded = at[i].GetSeeded()
-		}
-		id := cell.Lane{Tenant: cell.TenantID(c.tenant), Class: cell.Class(class)}
-		digests[id.Class.Index()], err = c.importLane(backup, id, target, begun.GetMove(), from)
-		if err != nil {
-			return err
-		}
-	}
-	finish := &pb.FinishRestoreRequest{
-		Spec: spec, Move: begun.GetMove(), InteractiveDigest: digests[0], BatchDigest: digests[1],
-	}
-	for {
-		resp, err := call[*pb.FinishRestoreResponse](c, finish)
-		if err != nil || resp.GetDone() {
-			return err
-		}
-		pause(c.alive, 100*time.Millisecond)
-	}
+	_, err := restore.Client{
+		Service: restoreCalls{client: c}, Progress: func(int64, string) {}, ChunkBytes: 4 << 10,
+		Retry: func(ctx context.Context, _ string, attempt func(context.Context) error) error {
+			return attempt(ctx)
+		},
+		Tenant: c.tenant, Saved: saved, Cell: target, LostCell: lost,
+	}.Run(c.alive)
+	return err
 }
 
-// importLane copies a lane of a backup in small chunks, and returns its digest.
-func (c client) importLane(
-	backup *engine.SnapshotIndex, id cell.Lane, target string, move *pb.Move, from engine.Cursor,
-) (digest []byte, err error) {
-	err = backup.Export(id, from, 4<<10, func(chunk engine.LaneChunk) error {
-		digest = chunk.Digest
-		_, err := c.quietly().call(&pb.ImportRestoreRequest{Cell: target, Chunk: &pb.ImportLaneRequest{
-			Move: move, Tenant: c.tenant, Class: pb.Class(id.Class), Records: chunk.Records,
-			Cursor: &pb.LaneCursor{Seeded: chunk.Begin.Seeded}, Next: &pb.LaneCursor{Seeded: chunk.End.Seeded},
-		}})
-		return err
-	})
-	return digest, err
+// restoreCalls is a client of RestoreService whose calls enter the history and are checked.
+type restoreCalls struct {
+	rpc.UnimplementedRestoreServiceHandler
+	client client
+}
+
+func (r restoreCalls) BeginRestore(
+	_ context.Context, req *pb.BeginRestoreRequest,
+) (*pb.BeginRestoreResponse, error) {
+	return call[*pb.BeginRestoreResponse](r.client, req)
+}
+
+func (r restoreCalls) ImportRestore(
+	_ context.Context, req *pb.ImportRestoreRequest,
+) (*pb.ImportRestoreResponse, error) {
+	return call[*pb.ImportRestoreResponse](r.client.quietly(), req)
+}
+
+func (r restoreCalls) FinishRestore(
+	_ context.Context, req *pb.FinishRestoreRequest,
+) (*pb.FinishRestoreResponse, error) {
+	return call[*pb.FinishRestoreResponse](r.client, req)
+}
+
+func (r restoreCalls) AbortRestore(
+	_ context.Context, req *pb.AbortRestoreRequest,
+) (*pb.AbortRestoreResponse, error) {
+	return call[*pb.AbortRestoreResponse](r.client, req)
 }

@@ -51,6 +51,7 @@ func (m *model) observeFact(in cell.ID, at cell.Instant, f engine.Fact, j *engin
 			m.fail("a paused operation starts nothing", "%s granted %v of %v", in, j.ID, known.lane)
 		}
 		m.checkBudget(in, at, known)
+		m.checkFairness(in, j)
 	}
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -25,50 +27,37 @@ import (
 // bootCell wires a cell as cmd/fairlead/agent does.
 func bootCell(p *process) (http.Handler, error) {
 	w := p.world
-	s, err := cellnode.New(cellConfig(p))
+	shared, machine, err := openLog(p, func() cellMachine {
+		return cellMachine{must(cellnode.New(cellConfig(p)))}
+	})
 	if err != nil {
 		return nil, err
 	}
-	log := &cellLog{memoryLog: &memoryLog{
-		process: p, machine: cellMachine{s},
-		committed: func(index uint64, data []byte) {
-			if !w.defaults {
-				w.model.applyCellEntry(p.peer.Name, index, data)
-			}
-		},
-	}}
-	if err := log.replay(); err != nil {
-		return nil, err
+	s, log := machine.Node, &cellLog{memoryLog: shared}
+	log.committed = func(index uint64, data []byte) {
+		if !w.defaults {
+			w.model.applyCellEntry(p.peer.Name, index, data)
+		}
 	}
 	if err := s.Lead(log); err != nil {
 		return nil, err
 	}
-	p.onExit(s.Close)
+	p.onExit(func() {
+		if !p.demoted.Load() {
+			s.Close()
+		}
+	})
 	p.register(pb.AgentRole_AGENT_ROLE_CELL, s.Close)
 	rates, o := newRates(s.Terms), gateway.HandlerOptions()
 	rates.AskAboutKeys(s.RefusesKey)
 	calls := gateway.NewServices(s.Jobs(), s.Workers(), must(gateway.NewDecoder(gateway.DecoderConfig{})), nil)
-	return p.agentEndpoint(s.Leading, rates, countedCalls{calls},
-		gateway.Mounted(rpc.NewJobServiceHandler(s.Jobs(), o...)),
-		gateway.Mounted(rpc.NewBulkServiceHandler(s.Bulks(), o...)),
-		gateway.Mounted(rpc.NewCellScanServiceHandler(s.Scans(), o...)),
-		gateway.Mounted(rpc.NewBatchServiceHandler(s.Batches(), o...)),
-		gateway.Mounted(rpc.NewScheduleServiceHandler(s.Schedules(), o...)),
-		gateway.Mounted(rpc.NewWorkerServiceHandler(s.Workers(), o...)),
-		gateway.Mounted(rpc.NewStatusServiceHandler(s.Status(), o...)),
-		gateway.Mounted(rpc.NewMeasureServiceHandler(s.Measures(), o...)),
-		gateway.Mounted(rpc.NewUsageServiceHandler(s.Usage(), o...)),
-		gateway.Mounted(rpc.NewSituationServiceHandler(s.Situation(), o...)),
-		gateway.Mounted(rpc.NewHistoryServiceHandler(s.History(), o...)),
-		gateway.Mounted(rpc.NewTenancyServiceHandler(s.Tenancy(), o...)),
-		gateway.Mounted(rpc.NewLedgerServiceHandler(s.Ledger(), o...)),
-		gateway.Mounted(rpc.NewLaneServiceHandler(s.Lanes(), o...)),
-		gateway.Mounted(rpc.NewErasureServiceHandler(s.Erasure(), o...)),
+	services := append(mounts.ClusterCell(s),
 		gateway.Mounted(rpc.NewPurgeServiceHandler(log, o...)),
 		gateway.Mounted(rpc.NewReplicaServiceHandler(&cellReplica{
 			log: log, server: s, electing: make(chan struct{}, 1),
 		}, o...)),
 	)
+	return p.agentEndpoint(s.Leading, rates, countedCalls{calls}, services...)
 }
 
 func cellConfig(p *process) cellserver.Config {
@@ -134,6 +123,11 @@ type cellMachine struct{ *cellnode.Node }
 
 func (m cellMachine) Snapshot() (consensus.Snapshot, error) { return m.Node.Snapshot() }
 
+func (m cellMachine) hash() (sum [32]byte) {
+	m.Node.View(func(v replica.View) { sum = v.State.Hash() })
+	return sum
+}
+
 // cellReplica implements ReplicaService for a cell with a single voter.
 type cellReplica struct {
 	rpc.UnimplementedReplicaServiceHandler
@@ -160,11 +154,19 @@ func (r *cellReplica) ChangePeer(
 	return nil, connect.NewError(connect.CodeFailedPrecondition, consensus.ErrQuorum)
 }
 
-// Lead holds an election that the same server wins. Unlike a restart, it keeps what is in memory.
+// Lead holds an election, which a follower wins if there is one. Unlike a crash, it keeps the old
+// leader's memory.
 func (r *cellReplica) Lead(context.Context, *pb.LeadRequest) (*pb.LeadResponse, error) {
 	r.electing <- struct{}{}
 	defer func() { <-r.electing }()
+	if r.log.alive.Err() != nil {
+		return nil, errNotLeader
+	}
 	r.server.Follow()
+	if r.log.world.has(followers) {
+		r.log.handOver()
+		return &pb.LeadResponse{}, nil
+	}
 	r.log.disk.term.Add(1)
 	if err := r.server.Lead(r.log); err != nil && r.log.alive.Err() == nil {
 		r.log.world.fail("agents start", "%s cannot lead again: %v", r.log.peer.Name, err)

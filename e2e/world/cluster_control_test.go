@@ -13,6 +13,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
+	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/controlserver"
@@ -29,17 +31,18 @@ import (
 
 // bootControl wires the control plane and its mover as cmd/fairlead/agent does.
 func bootControl(p *process) (http.Handler, error) {
-	w, machine := p.world, controlserver.NewMachine()
-	log := &controlLog{control: machine, lost: make(chan struct{}), memoryLog: &memoryLog{
-		process: p, machine: machine,
-		committed: func(_ uint64, data []byte) {
-			if !w.defaults {
-				w.model.applyControlEntry(machine.View(), data)
-			}
-		},
-	}}
-	if err := log.replay(); err != nil {
+	shared, leader, err := openLog(p, func() controlMachine {
+		return controlMachine{controlserver.NewMachine()}
+	})
+	if err != nil {
 		return nil, err
+	}
+	w, machine := p.world, leader.Machine
+	log := &controlLog{memoryLog: shared, control: machine, lost: make(chan struct{})}
+	log.committed = func(_ uint64, data []byte) {
+		if !w.defaults {
+			w.model.applyControlEntry(machine.View(), data)
+		}
 	}
 	cells := &cellDialer{process: p}
 	cfg := controlConfig(p)
@@ -54,27 +57,14 @@ func bootControl(p *process) (http.Handler, error) {
 		}
 	})
 	p.register(pb.AgentRole_AGENT_ROLE_CONTROL, nil)
-	o := gateway.HandlerOptions()
-	return p.agentEndpoint(s.Leads, nil, nil,
-		gateway.Mounted(rpc.NewOrganizationServiceHandler(s.Organizations(), o...)),
-		gateway.Mounted(rpc.NewTenantServiceHandler(s.Tenants(), o...)),
-		gateway.Mounted(rpc.NewDeletionServiceHandler(s.Deletions(), o...)),
-		gateway.Mounted(rpc.NewPlanServiceHandler(s.Plans(), o...)),
-		gateway.Mounted(rpc.NewBudgetServiceHandler(s.Budgets(), o...)),
-		gateway.Mounted(rpc.NewKeyServiceHandler(s.Keys(), o...)),
-		gateway.Mounted(rpc.NewClusterServiceHandler(s.Cluster(), o...)),
-		gateway.Mounted(rpc.NewCellServiceHandler(s.CellService(), o...)),
-		gateway.Mounted(rpc.NewFleetServiceHandler(s.Fleet(), o...)),
-		gateway.Mounted(rpc.NewPlacementServiceHandler(s.Placement(), o...)),
-		gateway.Mounted(rpc.NewBackupServiceHandler(s.Backups(), o...)),
-		gateway.Mounted(rpc.NewRestoreServiceHandler(s.Restores(), o...)),
-		gateway.Mounted(rpc.NewMigrationServiceHandler(s.Migrations(), o...)),
-		gateway.Mounted(rpc.NewAuditServiceHandler(s.Audit(), o...)),
-		gateway.Mounted(rpc.NewRegistryServiceHandler(s.Registry(), o...)),
-		gateway.Mounted(rpc.NewContractServiceHandler(s.Contracts(0), o...)),
-		gateway.Mounted(rpc.NewPurgeServiceHandler(log, o...)),
-	)
+	purge := gateway.Mounted(rpc.NewPurgeServiceHandler(log, gateway.HandlerOptions()...))
+	services := append(mounts.Control(s, s.Registry(), ""), purge)
+	return p.agentEndpoint(s.Leads, nil, nil, services...)
 }
+
+type controlMachine struct{ *controlserver.Machine }
+
+func (m controlMachine) hash() [32]byte { return m.View().Hash() }
 
 // canaryTime is how long a migration observes a busy lane. An idle lane takes ten times as long.
 const canaryTime = 200 * time.Millisecond
@@ -127,6 +117,12 @@ func controlConfig(p *process) controlserver.Config {
 	}
 	if ring := w.masterKeys.forControl(); ring != nil {
 		cfg.MasterKeys = ring
+	}
+	if w.has(backupTarget) {
+		cfg.Backup = backup.Config{
+			Store: &w.target, Target: "memory", Interval: backupInterval,
+			Retention: backup.Retention{All: 2 * backupInterval, Daily: time.Hour},
+		}
 	}
 	if w.has(firstUse) {
 		cfg.FirstUse.TenantsMax = len(tenantIDs)
@@ -217,18 +213,18 @@ func (l *controlLog) Restore(ctx context.Context, r io.Reader) (consensus.SavedI
 	if err != nil {
 		return consensus.SavedInfo{}, errors.Join(consensus.ErrNotApplied, err)
 	}
-	saved, backup := parseBackup(file)
+	saved, snapshot := parseBackup(file)
 	d := &l.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var amended bytes.Buffer
-	err = errors.Join(l.Verify(ctx), l.control.AmendSnapshot(&amended, bytes.NewReader(backup)))
+	err = errors.Join(l.Verify(ctx), l.control.AmendSnapshot(&amended, bytes.NewReader(snapshot)))
 	if err != nil {
 		return consensus.SavedInfo{}, errors.Join(consensus.ErrNotApplied, err)
 	}
 	d.snapshot, d.entries = amended.Bytes(), nil
 	d.index.Add(1)
-	if err := l.control.Restore(bytes.NewReader(d.snapshot)); err != nil {
+	if err := l.leader.catchUpLocked(d); err != nil {
 		return consensus.SavedInfo{}, err
 	}
 	l.world.model.restoreControl(l.control.View())

@@ -3,10 +3,10 @@ package world
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/incident"
@@ -53,35 +53,16 @@ func bootGateway(p *process) (http.Handler, error) {
 	p.run(gc.Accesses.Run)
 	p.register(pb.AgentRole_AGENT_ROLE_GATEWAY, nil)
 
-	services := withCrossTenant(forwarder.Mounts(), watcher)
-	incidents := incident.New(incident.Config{
-		API: gateway.Local{Handler: muxOf(services)},
-		Cells: func() (names []string) {
-			for _, c := range watcher.Table().Cells() {
-				names = append(names, string(c.Name))
-			}
-			return names
-		},
-	})
+	cells := func() (names []string) {
+		for _, c := range watcher.Table().Cells() {
+			names = append(names, string(c.Name))
+		}
+		return names
+	}
+	services, incidents := mounts.Gateway(forwarder.Mounts(), incident.Config{Cells: cells},
+		search.Config{Cells: cells, CellTimeout: searchCellTimeout})
 	p.onExit(incidents.Close)
-	own := gateway.Mounted(rpc.NewIncidentServiceHandler(incidents, gateway.HandlerOptions()...))
-	services = slices.DeleteFunc(services, func(m gateway.Mount) bool { return m.Path == own.Path })
-	return g.Handler(muxOf(append(services, own))), nil
-}
-
-// withCrossTenant replaces the forwarded CrossTenantService with the gateway's own.
-func withCrossTenant(services []gateway.Mount, watcher *forward.Watcher) []gateway.Mount {
-	own := gateway.Mounted(rpc.NewCrossTenantServiceHandler(search.New(search.Config{
-		CellTimeout: searchCellTimeout,
-		API:         gateway.Local{Handler: muxOf(services)}, AsOperator: gateway.AsOperator,
-		Cells: func() (names []string) {
-			for _, c := range watcher.Table().Cells() {
-				names = append(names, string(c.Name))
-			}
-			return names
-		},
-	}), gateway.HandlerOptions()...))
-	return append(slices.DeleteFunc(services, func(m gateway.Mount) bool { return m.Path == own.Path }), own)
+	return g.Handler(mounts.Mux(services)), nil
 }
 
 func newRates(terms func(cell.TenantID) tenancy.Terms) *gateway.Rates {

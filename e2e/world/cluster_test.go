@@ -4,8 +4,10 @@ import (
 	"context"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -25,7 +27,7 @@ const (
 // cellNames are the names of the cells, and also of their only agents.
 var cellNames = []string{"cell-a", "cell-b", "cell-c"}
 
-// node is a machine that runs one agent. Its disk outlives its processes.
+// node is the address of a gateway or of a log's leader. Its disk outlives its processes.
 type node struct {
 	world *world
 	peer  gateway.Peer
@@ -45,6 +47,8 @@ type process struct {
 	alive   context.Context //nolint:containedctx // it is the process's lifetime
 	kill    context.CancelFunc
 	handler http.Handler
+	// demoted is set if the replica outlives the process, as a follower.
+	demoted atomic.Bool
 }
 
 func (w *world) addNode(role, name string, boot func(*process) (http.Handler, error)) {
@@ -59,6 +63,10 @@ func (w *world) addNode(role, name string, boot func(*process) (http.Handler, er
 func (n *node) start() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.startLocked()
+}
+
+func (n *node) startLocked() {
 	if n.running != nil || n.lost {
 		return
 	}
@@ -81,21 +89,33 @@ func (n *node) crash() {
 	if n.running != nil {
 		n.running.kill()
 		n.running = nil
+		n.disk.dropReplicas(1)
 	}
 }
 
-// restart replaces a running process, as after a configuration change.
+// restart replaces all replicas, as after a configuration change. A node that is down stays down.
 func (n *node) restart() {
-	if n.isRunning() {
-		n.crash()
-		n.start()
-	}
-}
-
-func (n *node) isRunning() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.running != nil
+	if n.running != nil {
+		n.running.kill()
+		n.running = nil
+		defer n.startLocked()
+	}
+	n.disk.dropReplicas(n.world.replicasPerLog())
+}
+
+// handOver makes a follower the leader, after p has stepped down. Its connections break.
+func (p *process) handOver() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.running == p {
+		p.demoted.Store(true)
+		p.kill()
+		p.running = nil
+		p.disk.demoteLeader()
+		p.startLocked()
+	}
 }
 
 // isolate cuts the node off from all other agents, or reconnects it.
@@ -176,7 +196,7 @@ func (p *process) register(role pb.AgentRole, fence func()) {
 func (p *process) agentEndpoint(
 	leads func() bool, rates *gateway.Rates, calls gateway.CallHandler, services ...gateway.Mount,
 ) (http.Handler, error) {
-	mux, stream := muxOf(services), 0
+	mux, stream := mounts.Mux(services), 0
 	if calls != nil {
 		stream = cellstream.Version
 	}
@@ -189,12 +209,4 @@ func (p *process) agentEndpoint(
 		Leads: func() (bool, string) { return leads(), "" },
 		Rates: rates, Streams: &cellstream.Server{}, Calls: calls,
 	}, mux)
-}
-
-func muxOf(services []gateway.Mount) *http.ServeMux {
-	mux := http.NewServeMux()
-	for _, s := range services {
-		mux.Handle(s.Path, s.Handler)
-	}
-	return mux
 }

@@ -17,8 +17,10 @@
 // to recover the cluster, evacuates a cell, rotates the master key, and expects every migration,
 // deletion and job to finish.
 //
-// Each log has one voter and lives in memory (log_test.go), so Raft, TLS, gossip and the flight
-// recorder are not covered. Package e2e/cluster tests those with real processes.
+// Each log lives in memory (log_test.go). In most seeds it has two followers (replica_test.go), which
+// lag, install snapshots, must have the leader's state hash, and take over after a crash or a cell's
+// handover. They do not vote, so Raft is not covered, and neither are TLS, gossip and the flight
+// recorder. Package e2e/cluster tests those with real processes.
 //
 // # Running seeds
 //
@@ -58,8 +60,8 @@
 // Use fixed for a constant request and script for several calls. Take all randomness from the step.
 // Errors are expected, but the fixed seeds fail if the procedure never succeeds.
 //
-// Mount a new service in bootCell or bootControl. If the feature makes a guarantee, add an
-// invariant. If it can leave work for an operator, teach the operator the documented action.
+// If the feature makes a guarantee, add an invariant. If it can leave work for an operator,
+// teach the operator the documented action.
 //
 // Checks must hold under any scheduling: assert invariants, never a particular order or outcome.
 // The code under test must not hold a mutex while it waits for a call or a timer, because a

@@ -28,6 +28,7 @@ func faultGenerators() []*generator {
 		action("lossy network", lossyNetwork, 10, func(s *step) {
 			s.during("packet loss", func() { s.net.addLoss(1) }, func() { s.net.addLoss(-1) })
 		}),
+		action("flood", floods, 5, flood),
 		action("lose a cell", cellLoss, 5, loseCell),
 		action("replace a disk", cellLoss, 2, startWithEmptyDisk),
 		action("rotate the master key", encryption, 2, func(s *step) { s.beginKeyRotation() }),

@@ -94,7 +94,7 @@ func (s *step) logName() string { return pick(s, "", s.cell, s.cell) }
 
 func clusterGenerators() []*generator {
 	return []*generator{
-		script[*pb.TransferLeadershipRequest](crashes, 5, func(s *step) {
+		script[*pb.TransferLeadershipRequest](crashes, 10, func(s *step) {
 			s.faults.add(1)
 			defer s.faults.add(-1)
 			s.try(&pb.TransferLeadershipRequest{Cell: s.logName()})

@@ -17,13 +17,31 @@ import (
 
 var errNotLeader = errors.Join(consensus.ErrNotApplied, consensus.ErrNotLeader)
 
-// disk is the durable part of a log. It survives crashes.
+// followerLags has, for each follower, the number of entries after which it catches up.
+var followerLags = []uint64{7, 50}
+
+// disk is the part of a log that survives its leader's crash.
 type disk struct {
 	index, term atomic.Uint64
 
 	mu       sync.Mutex // also serializes the calls of the state machine
 	snapshot []byte
-	entries  [][]byte // after the snapshot
+	entries  [][]byte      // after the snapshot
+	replicas []*logReplica // the leader first
+}
+
+// dropReplicas discards the first n replicas, as if their processes had died.
+func (d *disk) dropReplicas(n int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.replicas = d.replicas[min(n, len(d.replicas)):]
+}
+
+// demoteLeader makes the leader the last follower.
+func (d *disk) demoteLeader() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.replicas = append(d.replicas[1:], d.replicas[0])
 }
 
 // contains reports whether the snapshot or any entry contains text.
@@ -34,31 +52,35 @@ func (d *disk) contains(text string) bool {
 	return has(d.snapshot) || slices.ContainsFunc(d.entries, has)
 }
 
-// memoryLog takes the place of Raft for one process: a log with a single voter.
+// memoryLog takes the place of Raft for one process: the leader commits alone, and its followers
+// apply the entries later.
 type memoryLog struct {
 	*process
-	machine consensus.StateMachine
+	leader *logReplica
 	// committed shows each new entry to the model.
 	committed func(index uint64, data []byte)
 }
 
-// replay restores the state machine from the disk.
-func (l *memoryLog) replay() error {
-	d := &l.disk
+// openLog replaces the replicas that have died, and makes the first one the leader of a new term.
+// It returns the leader's state machine.
+func openLog[M stateMachine](p *process, newMachine func() M) (*memoryLog, M, error) {
+	d := &p.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.snapshot != nil {
-		if err := l.machine.Restore(bytes.NewReader(d.snapshot)); err != nil {
-			return err
-		}
-	}
-	index := d.index.Load() - uint64(len(d.entries))
-	for _, data := range d.entries {
-		index++
-		l.machine.Apply(index, bytes.Clone(data))
+	for len(d.replicas) < p.world.replicasPerLog() {
+		d.replicas = append(d.replicas, newLogReplica(p.node, newMachine()))
 	}
 	d.term.Add(1)
-	return nil
+	leader := d.replicas[0]
+	machine, _ := leader.machine.(M) // a node's role never changes
+	return &memoryLog{process: p, leader: leader}, machine, leader.catchUpLocked(d)
+}
+
+func (s scenario) replicasPerLog() int {
+	if s.has(followers) {
+		return 1 + len(followerLags)
+	}
+	return 1
 }
 
 // commit stores and applies an entry, unless the process has crashed.
@@ -71,9 +93,33 @@ func (l *memoryLog) commit(data []byte) (any, error) {
 	}
 	d.entries = append(d.entries, bytes.Clone(data))
 	index := d.index.Add(1)
-	result := l.machine.Apply(index, bytes.Clone(data))
+	result := l.leader.apply(d.entries[len(d.entries)-1])
 	l.committed(index, bytes.Clone(data))
+	for i, follower := range d.replicas[1:] {
+		if index-follower.applied < followerLags[i] {
+			continue
+		}
+		if err := l.replicateLocked(follower); err != nil {
+			l.world.fail("replicas have the same state", "%s at entry %d: %v", l.peer.Name, index, err)
+		}
+	}
 	return result, nil
+}
+
+// replicateLocked brings a follower up to date and compares it with the leader. Every few times the
+// follower then takes its own snapshot.
+func (l *memoryLog) replicateLocked(follower *logReplica) error {
+	if err := follower.catchUpLocked(&l.disk); err != nil {
+		return err
+	}
+	if follower.machine.hash() != l.leader.machine.hash() {
+		return errors.New("a follower's hash differs from the leader's")
+	}
+	if follower.applied%4 != 0 {
+		return nil
+	}
+	_, err := follower.takeSnapshot()
+	return err
 }
 
 // compact replaces the entries with a snapshot, and returns it.
@@ -84,16 +130,11 @@ func (l *memoryLog) compact() ([]byte, error) {
 	if l.alive.Err() != nil {
 		return nil, errNotLeader
 	}
-	snapshot, err := l.machine.Snapshot()
+	snapshot, err := l.leader.takeSnapshot()
 	if err != nil {
 		return nil, err
 	}
-	defer snapshot.Release()
-	var state bytes.Buffer
-	if _, err := snapshot.WriteTo(&state); err != nil {
-		return nil, err
-	}
-	d.snapshot, d.entries = state.Bytes(), nil
+	d.snapshot, d.entries = snapshot, nil
 	return d.snapshot, nil
 }
 

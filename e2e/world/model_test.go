@@ -57,6 +57,8 @@ type lane struct {
 	keys     map[string]cell.JobID // by idempotency key
 	// ordered has the jobs with a sequence or a unique key, by their last submission or retry.
 	ordered []*job
+	// passedOver counts the consecutive starts of other tenants' jobs while the lane could run one.
+	passedOver int
 }
 
 type job struct {

@@ -34,6 +34,9 @@ const (
 	typos           feature = "typos"
 	webhooks        feature = "webhooks"
 
+	backupTarget       feature = "backup-target"
+	floods             feature = "floods"
+	followers          feature = "followers"
 	organizationLimits feature = "organization-limits"
 	spares             feature = "spares"
 
@@ -59,7 +62,7 @@ var featureOdds = map[feature]uint64{
 	sequences:       60,
 	webhooks:        30, tinyBacklog: 30, tinyCellResults: 30, tinyObjects: 30, tinyResults: 40,
 	cellLoss: 35, controlRestore: 35, crashes: 60, lossyNetwork: 40, partitions: 50, slowDisks: 30,
-	organizationLimits: 50, spares: 40,
+	organizationLimits: 50, spares: 40, backupTarget: 40, floods: 30, followers: 60,
 }
 
 const (

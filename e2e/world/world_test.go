@@ -31,6 +31,7 @@ type world struct {
 	masterKeys masterKeys
 	keys       struct{ admin, application, worker string } // API keys
 	backups    backups
+	target     memoryTarget
 	faults     faults
 	stepsDone  atomic.Bool
 
@@ -62,6 +63,9 @@ func runWorld(ctx context.Context, s scenario) *world {
 		o.maintainCluster()
 		o.verifyService()
 		o.await("a cell that its claimant has left is a spare again", o.checkClaims)
+		if o.has(backupTarget) {
+			o.await("scheduled backups continue", o.checkBackups)
+		}
 	})
 }
 
@@ -69,6 +73,7 @@ func runWorld(ctx context.Context, s scenario) *world {
 func runInstalled(ctx context.Context, s scenario, use func(operator)) *world {
 	w := &world{
 		scenario: s, nodes: map[string]*node{}, commitTime: time.Millisecond,
+		target:  memoryTarget{files: map[string][]byte{}},
 		history: &history{began: time.Now(), succeeded: map[string]int{}},
 	}
 	w.alive, w.end = context.WithCancel(ctx)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -116,12 +117,8 @@ func (h *cellHost) transferLeadership(ctx context.Context) {
 }
 
 func (h *cellHost) handler() http.Handler {
-	mux := muxOf(cellServices(h.server))
+	mux := mounts.Mux(mounts.ClusterCell(h.server))
 	options := gateway.HandlerOptions()
-	mux.Handle(fairleadv1connect.NewTenancyServiceHandler(h.server.Tenancy(), options...))
-	mux.Handle(fairleadv1connect.NewLedgerServiceHandler(h.server.Ledger(), options...))
-	mux.Handle(fairleadv1connect.NewLaneServiceHandler(h.server.Lanes(), options...))
-	mux.Handle(fairleadv1connect.NewErasureServiceHandler(h.server.Erasure(), options...))
 	mux.Handle(fairleadv1connect.NewPurgeServiceHandler(purger{group: h.log.current}, options...))
 	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(
 		&replicaService{

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/controlserver"
@@ -93,7 +94,7 @@ func drive(ctx context.Context, moves *controlserver.Moves, cfg migrate.Config, 
 }
 
 func (h *controlHost) handler() http.Handler {
-	mux := muxOf(controlServices(h.server, bootstrapper{h.server.Registry(), h}, h.node.price))
+	mux := mounts.Mux(mounts.Control(h.server, bootstrapper{h.server.Registry(), h}, h.node.price))
 	options := gateway.HandlerOptions()
 	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(&replicaService{
 		name: h.node.cfg.Agent.Name, log: h.log, logger: h.node.logger, recover: h.recoverControl,

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/fairlead/fairlead/cell/crypt"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/dump"
 	"github.com/fairlead/fairlead/control/command"
@@ -153,8 +154,8 @@ func (a *Agent) startGateway(ctx context.Context, own *dump.Process, signIn sign
 	control := a.control.server
 	a.gateway, err = newGateway(ctx, a.process, gatewayOptions{
 		keys: control, tenants: control, audit: control, health: a.serving,
-		services: append(cellServices(a.cell.server),
-			controlServices(control, control.Registry(), a.price)...),
+		services: append(mounts.Cell(a.cell.server),
+			mounts.Control(control, control.Registry(), a.price)...),
 		calls:   a.admission.services(a.cell.server),
 		cells:   func() []string { return []string{cellName} },
 		dumpers: func() dumpers { return dumpers{a.role: cmp.Or(own, &dump.Process{}).Dump} },

@@ -4,16 +4,15 @@ import (
 	"context"
 	"net/http"
 	"path/filepath"
-	"slices"
 
 	"connectrpc.com/grpchealth"
 
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/incident"
 	"github.com/fairlead/fairlead/dataplane/search"
 	"github.com/fairlead/fairlead/dataplane/signin"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // gatewayRole admits users' requests, and serves the console and the services that belong to no
@@ -56,14 +55,14 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 		return nil, err
 	}
 
-	services := withLocal(o.services, o.dumpers.mount())
-	r.incidents = incident.New(incident.Config{
-		API: gateway.Local{Handler: muxOf(services)}, Cells: o.cells,
-		WorkerCommand: p.monitoring.WorkerCommand, Bounds: replay.Bounds(p.monitoring.Replay),
+	services := mounts.WithLocal(o.services, o.dumpers.mount())
+	services, r.incidents = mounts.Gateway(services, incident.Config{
+		Cells: o.cells, WorkerCommand: p.monitoring.WorkerCommand,
+		Bounds: replay.Bounds(p.monitoring.Replay),
+	}, search.Config{
+		Cells: o.cells, CellTimeout: p.limits.Gateway.SearchCellTimeout,
+		TimeMax: p.limits.Gateway.SearchTimeMax,
 	})
-	services = withLocal(services,
-		gateway.Mounted(rpc.NewIncidentServiceHandler(r.incidents, gateway.HandlerOptions()...)))
-	services = withLocal(services, crossTenantService(p, services, o.cells))
 	if r.api, err = gateway.Mux(o.health, services...); err != nil {
 		return nil, err
 	}
@@ -80,21 +79,6 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 	}
 	r.auditing.start(ctx, gc.Accesses.Run)
 	return r, nil
-}
-
-// crossTenantService returns the service that merges the cells' results for operators.
-func crossTenantService(p *process, services []gateway.Mount, cells func() []string) gateway.Mount {
-	s := search.New(search.Config{
-		API: gateway.Local{Handler: muxOf(services)}, Cells: cells, AsOperator: gateway.AsOperator,
-		CellTimeout: p.limits.Gateway.SearchCellTimeout, TimeMax: p.limits.Gateway.SearchTimeMax,
-	})
-	return gateway.Mounted(rpc.NewCrossTenantServiceHandler(s, gateway.HandlerOptions()...))
-}
-
-// withLocal adds a service that the gateway serves itself, replacing any handler that forwards it.
-func withLocal(services []gateway.Mount, local gateway.Mount) []gateway.Mount {
-	forwarded := func(m gateway.Mount) bool { return m.Path == local.Path }
-	return append(slices.DeleteFunc(services, forwarded), local)
 }
 
 // stop ends the streams and waiting requests that would delay the drain.

@@ -1,17 +1,22 @@
-package agent
+// Package mounts lists the services of each role of an agent. The whole-system test mounts the same
+// lists.
+package mounts
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/dataplane/gateway"
+	"github.com/fairlead/fairlead/dataplane/incident"
+	"github.com/fairlead/fairlead/dataplane/search"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// cellServices lists the services that a cell offers to users.
-func cellServices(s *cellnode.Node) []gateway.Mount {
+// Cell lists the services that a cell offers to users.
+func Cell(s *cellnode.Node) []gateway.Mount {
 	options := gateway.HandlerOptions()
 	return []gateway.Mount{
 		gateway.Mounted(rpc.NewJobServiceHandler(s.Jobs(), options...)),
@@ -28,8 +33,19 @@ func cellServices(s *cellnode.Node) []gateway.Mount {
 	}
 }
 
-// controlServices lists the services that the control plane offers to users.
-func controlServices(
+// ClusterCell adds the services that a cell in a cluster offers to the control plane.
+func ClusterCell(s *cellnode.Node) []gateway.Mount {
+	options := gateway.HandlerOptions()
+	return append(Cell(s),
+		gateway.Mounted(rpc.NewTenancyServiceHandler(s.Tenancy(), options...)),
+		gateway.Mounted(rpc.NewLedgerServiceHandler(s.Ledger(), options...)),
+		gateway.Mounted(rpc.NewLaneServiceHandler(s.Lanes(), options...)),
+		gateway.Mounted(rpc.NewErasureServiceHandler(s.Erasure(), options...)),
+	)
+}
+
+// Control lists the services that the control plane offers to users.
+func Control(
 	s *controlserver.Server, registry rpc.RegistryServiceHandler, price string,
 ) []gateway.Mount {
 	money, _ := costing.ParsePrice("", price) // already validated; 0 means no price
@@ -54,7 +70,27 @@ func controlServices(
 	}
 }
 
-func muxOf(services []gateway.Mount) *http.ServeMux {
+// Gateway adds the services that a gateway builds on top of others, and fills in their access to
+// those. The caller closes the incident service.
+func Gateway(
+	services []gateway.Mount, ic incident.Config, sc search.Config,
+) ([]gateway.Mount, *incident.Service) {
+	api, options := gateway.Local{Handler: Mux(services)}, gateway.HandlerOptions()
+	ic.API, sc.API, sc.AsOperator = api, api, gateway.AsOperator
+	incidents := incident.New(ic)
+	crossTenant := gateway.Mounted(rpc.NewCrossTenantServiceHandler(search.New(sc), options...))
+	services = WithLocal(services, gateway.Mounted(rpc.NewIncidentServiceHandler(incidents, options...)))
+	return WithLocal(services, crossTenant), incidents
+}
+
+// WithLocal adds a service that the gateway serves itself, replacing any handler that forwards it.
+func WithLocal(services []gateway.Mount, local gateway.Mount) []gateway.Mount {
+	forwarded := func(m gateway.Mount) bool { return m.Path == local.Path }
+	return append(slices.DeleteFunc(services, forwarded), local)
+}
+
+// Mux routes requests to the services.
+func Mux(services []gateway.Mount) *http.ServeMux {
 	mux := http.NewServeMux()
 	for _, s := range services {
 		mux.Handle(s.Path, s.Handler)

@@ -79,6 +79,7 @@ func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied 
 	s.release()
 	s.fireTimers(&a)
 	s.acceptPosts(&a)
+	s.reclaim()
 	s.expireKeys()
 	s.flushChanges()
 	s.compactSlabs()
@@ -268,6 +269,7 @@ func (s *State) newTenant(id cell.TenantID, mode cell.Mode) *Tenant {
 		t.lanes[c.Index()] = l
 		s.lanes = append(s.lanes, l)
 		s.keepers.Place(l, l.isOpen())
+		s.byMemory.Place(l, l.isOpen())
 	}
 	s.tenants[id] = t
 	return t
@@ -616,9 +618,6 @@ func (s *State) applyOutcome(f *OutcomeFact, a *Applied) Result {
 		s.learn(j.Lane.Tenant, j.Spec.Operation, f.Charged)
 		s.settleUsage(j, f.Charged)
 	}
-	if len(f.Error) > 0 {
-		j.Error = cutText(f.Error, s.limits.ErrorBytesMax)
-	}
 	s.recordOutcome(j, f)
 	if f.Progressed {
 		j.Failed, j.Crashes = 0, 0
@@ -809,6 +808,9 @@ func (s *State) count(j *Job, n int64) {
 	s.liveBytes += b
 	l.liveJobs += n
 	l.liveBytes += b
+	f := j.Footprint()
+	l.backlog.Add(f, n)
+	s.countFootprint(l, f, n)
 	l.operations.add(j.Spec.Operation, n)
 	if o := l.Tenant.organization; o != nil {
 		o.add(n, b, 0)
@@ -817,19 +819,24 @@ func (s *State) count(j *Job, n int64) {
 
 func (s *State) countFinished(j *Job, n int64) {
 	l := j.Lane
-	b := l.addFinished(j, n)
+	b, f := l.addFinished(j, n)
+	s.indexSpent(j, n)
 	switch {
 	case j.Pinned():
 		s.liveBytes += b
 		s.pinnedBytes += b
+		s.countFootprint(l, f, n)
 		l.indexPin(j, n)
 		if o := l.Tenant.organization; o != nil {
 			o.add(0, b, 0)
 		}
 	case l.isOpen():
 		s.finishedBytes += b
+		s.evictable.Add(f, n)
 		s.keepers.Fix(l)
+		s.byMemory.Fix(l)
 	default:
 		s.inactiveBytes += b
+		s.inactive.Add(f, n)
 	}
 }

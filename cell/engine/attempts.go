@@ -21,6 +21,8 @@ const (
 	// attemptErrorBytes limits an error in the history, and briefErrorBytes one without details.
 	attemptErrorBytes = 2 << 10
 	briefErrorBytes   = 128
+	// briefWorkerBytes limits the worker's name in an attempt for which there is no capacity.
+	briefWorkerBytes = 64
 	// detailParts limits details to 1/detailParts of a lane's finished jobs once those are evicted.
 	// Logs would otherwise displace the payloads that a retry needs.
 	detailParts = 4
@@ -177,6 +179,10 @@ func ErrorBytes(text string) (outline, details int) {
 
 // recordOutcome adds the attempt that f ends to the history of its job, which is still leased.
 func (s *State) recordOutcome(j *Job, f *OutcomeFact) {
+	before := j.attemptBytes()
+	if f.Error != "" {
+		s.setError(j, cutText(f.Error, s.limits.ErrorBytesMax))
+	}
 	if f.Kind == OutcomeSuccess {
 		return
 	}
@@ -194,6 +200,26 @@ func (s *State) recordOutcome(j *Job, f *OutcomeFact) {
 		a.Error = shorten(a.Error, briefErrorBytes)
 	}
 	s.recordAttempt(j, a)
+	if f.Brief && s.limits.HasAllowances() {
+		s.shrinkAttempts(j, before)
+	}
+}
+
+// shrinkAttempts undoes the growth that a job's latest attempt caused beyond its reservation. The
+// last error becomes brief, and the oldest attempts are discarded.
+func (s *State) shrinkAttempts(j *Job, before int64) {
+	s.count(j, -1)
+	defer s.count(j, 1)
+	j.Error = shorten(j.Error, briefErrorBytes)
+	for all := j.history().attempts(); len(all) > 0; all = all[1:] {
+		last := &all[len(all)-1]
+		last.Error = shorten(last.Error, briefErrorBytes)
+		last.Worker = cutText(last.Worker, briefWorkerBytes)
+		j.setHistory(packHistory(all))
+		if j.attemptBytes() <= max(before, attemptReserveBytes) {
+			return
+		}
+	}
 }
 
 // recordPost adds a delivery to the history of a callback. Deliveries have no lease.
@@ -207,7 +233,14 @@ func (s *State) recordPost(j *Job, f *PostFact) {
 	} else if f.Throttled {
 		a.Outcome = AttemptThrottled
 	}
+	before := j.attemptBytes()
+	if f.Error != "" {
+		s.setError(j, a.Error)
+	}
 	s.recordAttempt(j, a)
+	if f.Brief {
+		s.shrinkAttempts(j, before)
+	}
 }
 
 func (s *State) recordAttempt(j *Job, a Attempt) {
@@ -245,14 +278,17 @@ func (h history) withoutDetails() history {
 }
 
 // trimDetails discards the details of the lane's oldest finished job that has any, if details take
-// more than their part. It reports whether it did.
-func (s *State) trimDetails(l *Lane) bool {
-	if l.finishedDetails*detailParts <= l.finishedBytes {
+// more than bytesMax. It reports whether it did.
+func (s *State) trimDetails(l *Lane, bytesMax int64) bool {
+	if l.finishedDetails <= bytesMax {
 		return false
 	}
 	j := l.detailed.first()
 	s.touch(j)
 	s.count(j, -1)
+	if s.limits.HasAllowances() {
+		j.Error = shorten(j.Error, briefErrorBytes)
+	}
 	j.setHistory(j.history().withoutDetails())
 	s.count(j, 1)
 	return true

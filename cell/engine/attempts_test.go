@@ -223,7 +223,7 @@ func TestOldLogsGoBeforePayloads(t *testing.T) {
 // The model tests compare frozen jobs with others. This one has the fields that they leave empty.
 func TestFrozenJobKeepsEveryField(t *testing.T) {
 	if n := reflect.TypeFor[engine.Progress]().NumField() + reflect.TypeFor[engine.Metering]().NumField() +
-		reflect.TypeFor[engine.Lease]().NumField(); n != 33 {
+		reflect.TypeFor[engine.Lease]().NumField(); n != 34 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte

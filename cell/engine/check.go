@@ -40,6 +40,7 @@ func (s *State) Check() error {
 	}
 	c.tenants()
 	c.organizations()
+	c.footprints()
 	if finished != s.finishedBytes || len(s.keepers) != open {
 		c.fault("the cell counts %d bytes of ended jobs in %d open lanes, its %d open lanes %d",
 			s.finishedBytes, len(s.keepers), open, finished)
@@ -69,7 +70,9 @@ type laneSums struct {
 	counts                       [jobStates]int64
 	liveJobs, liveBytes          int64
 	finishedJobs, finishedBytes  int64
-	liveDetails, finishedDetails int64 // the parts of those bytes; see attempts.go
+	liveDetails, finishedDetails int64     // the parts of those bytes; see attempts.go
+	spentBytes                   int64     // see Job.spentBytes
+	backlog, retained            Footprint // of unfinished jobs, and of finished ones that are not pinned
 	sidelined                    sidelined
 	tiers                        [tiers]tierSums
 }

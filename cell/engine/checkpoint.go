@@ -75,6 +75,8 @@ func (s *State) setResult(j *Job, p Payload) {
 	j.Result = p
 	s.liveBytes += growth
 	j.Lane.liveBytes += growth
+	j.Lane.backlog.Add(DataFootprint(growth), 1)
+	s.countFootprint(j.Lane, DataFootprint(growth), 1)
 	if o := j.Lane.Tenant.organization; o != nil {
 		o.add(0, growth, 0)
 	}

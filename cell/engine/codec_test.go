@@ -75,6 +75,8 @@ func goldenFacts() map[string]engine.Fact {
 	level7Limits := historyLimits
 	level7Limits.KeepFailures, level7Limits.Supersede = true, true
 	level7Limits.KeepBudgetKeys = true
+	allowances := level7Limits
+	allowances.MemoryBytesMax, allowances.DiskBytesMax = 12, 13
 	retained := withGoldenLinks(budgeted)
 	retained.Retry.FailedRetentionSeconds = 39
 	lease := engine.Lease{
@@ -151,7 +153,11 @@ func goldenFacts() map[string]engine.Fact {
 			Epoch: 12, Throttled: true, TimedOut: true, Brief: true, Progressed: true,
 		},
 
-		"limits-history-level6": &engine.LimitsFact{Limits: historyLimits},
+		"limits-history-level6":    &engine.LimitsFact{Limits: historyLimits},
+		"limits-allowances-level7": &engine.LimitsFact{Limits: allowances},
+		"post-level7": &engine.PostFact{
+			ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true, Ran: 9, Brief: true,
+		},
 		"post-history-level6": &engine.PostFact{
 			ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true, Ran: 9,
 		},
@@ -306,6 +312,7 @@ func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
 	for _, suffix := range []string{
+		"-allowances-level7",
 		"-level7", "-plan-level6", "-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
 		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole",
 	} {

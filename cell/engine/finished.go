@@ -55,7 +55,10 @@ const (
 type tierLists struct{ dropped, whole jobList }
 
 // tierSums counts the jobs of one tier.
-type tierSums struct{ jobs, bytes int64 }
+type tierSums struct {
+	jobs, bytes int64
+	footprint   Footprint
+}
 
 // tier returns the tier of a finished job.
 func (j *Job) tier() int {
@@ -110,6 +113,8 @@ func (s *State) trimFinished(l *Lane) {
 		switch {
 		case l.finishedJobs-l.tiers[tierPinned].jobs > jobsMax:
 			s.evict(oldestFinished(s.victims(l, func(t tierSums) int64 { return t.jobs })))
+		case bytesMax == Unlimited && s.limits.HasAllowances() && l.spentBytes > s.spentBytesMax():
+			s.dropSpent(l)
 		case l.finishedBytes > bytesMax:
 			s.trim(l)
 		case s.finishedBytes > s.limits.finishedCellBytes():
@@ -145,13 +150,18 @@ func (s *State) victims(l *Lane, size func(tierSums) int64) []tierLists {
 // trim frees bytes of a lane's finished jobs. The oldest victim that has a payload and a result
 // loses them. If that would free less than its record takes, the oldest victim is forgotten.
 func (s *State) trim(l *Lane) {
-	if s.trimDetails(l) {
+	if l.spentBytes > 0 && s.limits.HasAllowances() {
+		s.dropSpent(l)
+		return
+	}
+	if s.trimDetails(l, l.finishedBytes/detailParts) {
 		return
 	}
 	victims := s.victims(l, func(t tierSums) int64 { return t.bytes })
 	if j := oldestIn(victims, false); j == nil || j.droppableBytes() < jobOverheadBytes {
 		s.evict(oldestFinished(victims))
 	} else if !s.tryPin(j) {
+		s.countEviction(j)
 		s.drop(j)
 	}
 }
@@ -159,6 +169,7 @@ func (s *State) trim(l *Lane) {
 // evict forgets a finished job, unless another job needs its result.
 func (s *State) evict(j *Job) {
 	if !s.tryPin(j) {
+		s.countEviction(j)
 		s.forget(j)
 	}
 }

@@ -105,7 +105,7 @@ func (s *State) checkImport(l *Lane, records []portable, restingMax int64) error
 			}
 		}
 	}
-	return nil
+	return s.checkImportAllowances(l, records)
 }
 
 // checkNumbers returns an error if an imported job has the acceptance number or the place of

@@ -161,21 +161,26 @@ func (c *laneSums) add(j *Job, n int64) {
 	} else {
 		c.liveJobs += n
 		c.liveBytes += n * j.Bytes()
+		c.backlog.Add(j.Footprint(), n)
 	}
 }
 
-// addFinished counts a finished job n times, and returns the bytes that it added.
-func (c *laneSums) addFinished(j *Job, n int64) int64 {
-	bytes, tier := n*j.finishedBytes(), &c.tiers[j.tier()]
+// addFinished counts a finished job n times. It returns the bytes that it added, and the job's
+// footprint.
+func (c *laneSums) addFinished(j *Job, n int64) (int64, Footprint) {
+	bytes, f, tier := n*j.finishedBytes(), j.Footprint(), &c.tiers[j.tier()]
 	c.finishedJobs += n
+	c.spentBytes += n * j.spentBytes()
 	tier.jobs += n
 	tier.bytes += bytes
+	tier.footprint.Add(f, n)
 	if j.Pinned() {
 		c.liveBytes += bytes
 	} else {
 		c.finishedBytes += bytes
+		c.retained.Add(f, n)
 	}
-	return bytes
+	return bytes, f
 }
 
 func (c *laneSums) plus(more laneSums) {
@@ -202,7 +207,7 @@ func (c *checker) place(l *Lane) {
 	if fault := l.contradicts(); fault != "" {
 		c.fault("lane %v %s", l.ID, fault)
 	}
-	if !placed(s.keepers, l, l.isOpen()) {
+	if !placed(s.keepers, l, l.isOpen()) || !placed(s.byMemory, l, l.isOpen()) {
 		c.fault("lane %v is out of place among those that keep ended jobs", l.ID)
 	}
 	if !placed(s.timing, l, l.isOpen() && l.timers.first() != nil) {

@@ -169,6 +169,8 @@ type Progress struct {
 	LastOutcome OutcomeKind // how the last lease ended
 	Dropped     bool        // the limit on finished jobs discarded the result
 	pin         pinReason
+	// PayloadDropped is set if a succeeded job has lost its payload, but not necessarily its result.
+	PayloadDropped bool
 
 	Attempt int32 // grants so far
 	Failed  int32 // attempts the handler failed

@@ -79,6 +79,7 @@ func (s *State) countKey(l *Lane, n int64) {
 // pushKey queues a finished job's key for expiry.
 func (s *State) pushKey(l *Lane, r *keyRecord) {
 	r.written = uint32(s.generation) // a snapshot in progress has it as a live key, or not at all
+	s.countFootprint(l, r.footprint(), 1)
 	l.keys.runsOf(r).put(r)
 	s.rekey(l, l.isOpen())
 }
@@ -87,6 +88,7 @@ func (s *State) pushKey(l *Lane, r *keyRecord) {
 func (s *State) pullKey(l *Lane, r *keyRecord) {
 	s.touchKey(l, r)
 	delete(l.keys.changeEntries, r.seq)
+	s.countFootprint(l, r.footprint(), -1)
 	l.keys.runsOf(r).take(r.seq)
 	s.rekey(l, l.isOpen())
 }

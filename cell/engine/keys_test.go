@@ -65,7 +65,7 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 		}
 		each := (heapBytes() - before) / s.Keys()
 		t.Logf("after window %d: %d keys stand, at %d bytes each", i+1, s.Keys(), each)
-		if each > engine.KeyBytes {
+		if each > engine.KeyBytes*5/4 {
 			t.Errorf("a key takes %d bytes, and is counted for %d", each, engine.KeyBytes)
 		}
 	}

@@ -7,10 +7,6 @@ import (
 	"github.com/fairlead/fairlead/cell/slab"
 )
 
-// KeyBytes is the most memory that an idempotency key takes, including its slot in an index at the
-// lowest load factor.
-const KeyBytes = 128
-
 // keyHash is the first half of an idempotency key's SHA-256. It gives records a fixed size.
 type keyHash [16]byte
 

@@ -20,7 +20,7 @@ type Limits struct {
 	// FinishedJobsMax limits the number of a lane's finished jobs. Beyond it the oldest is removed,
 	// but its idempotency key remains. Default 100,000.
 	FinishedJobsMax int64
-	// KeyRecordsMax limits the cell's idempotency keys, which take up to KeyBytes each. Keys never
+	// KeyRecordsMax limits the cell's idempotency keys, which take KeyBytes each. Keys never
 	// expire early, so keyed submissions beyond it get a typed rejection. Default 8,000,000.
 	KeyRecordsMax int64
 	// KeyWindow is how long an idempotency key outlives its job. A change applies to jobs that
@@ -55,6 +55,25 @@ type Limits struct {
 	// KeepBudgetKeys never evicts a budget key whose usage still counts. The leader sets it from
 	// cell.Level7 on.
 	KeepBudgetKeys bool
+	// MemoryBytesMax and DiskBytesMax are the allowances for the state's Footprint. The leader
+	// divides them among lanes, and Apply evicts finished jobs to stay within them. The leader sets
+	// both from cell.Level7 on.
+	MemoryBytesMax, DiskBytesMax int64
+}
+
+// Unlimited is the value of a size limit that is left to the allowances.
+const Unlimited = 1 << 50
+
+// HasAllowances reports whether MemoryBytesMax and DiskBytesMax apply.
+func (l Limits) HasAllowances() bool { return l.MemoryBytesMax > 0 && l.DiskBytesMax > 0 }
+
+// LastingKeysMax returns the limit on idempotency keys that applies to a job whose key lasts for
+// KeyWindow. By default it leaves a quarter of the memory allowance for jobs.
+func (l Limits) LastingKeysMax() int64 {
+	if l.KeyRecordsMax != Unlimited {
+		return l.KeyRecordsMax
+	}
+	return l.MemoryBytesMax / 4 * 3 / KeyBytes
 }
 
 // estimatesHard is the most that Limits.EstimatesMax may be, and its default.

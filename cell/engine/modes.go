@@ -144,12 +144,18 @@ func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Mov
 	s.closeLane(l)
 	s.ownMigration(l)
 	l.Mode, l.Epoch, l.Move, l.opened = mode, epoch, move, s.index
+	if mode == cell.ModeTombstone {
+		l.evictions = Evictions{} // a later tenant may have the same id
+	}
 	if !l.isOpen() {
 		return
 	}
 	s.finishedBytes += l.finishedBytes
 	s.inactiveBytes -= l.finishedBytes
+	s.evictable.Add(l.retained, 1)
+	s.inactive.Add(l.retained, -1)
 	s.keepers.Push(l)
+	s.byMemory.Push(l)
 	s.retime(l)
 	s.rekey(l, true)
 	s.placeDueQueues(l, true)
@@ -164,6 +170,9 @@ func (s *State) closeLane(l *Lane) {
 	s.rekey(l, false)
 	s.placeDueQueues(l, false)
 	s.keepers.Remove(l)
+	s.byMemory.Remove(l)
+	s.evictable.Add(l.retained, -1)
+	s.inactive.Add(l.retained, 1)
 	s.finishedBytes -= l.finishedBytes
 	s.inactiveBytes += l.finishedBytes
 }

@@ -279,8 +279,10 @@ func (s *State) deleteObject(o *Object) {
 // countObject adds n, 1 or -1, to every counter that the object is counted in.
 func (s *State) countObject(o *Object, n int) {
 	l, bytes := o.Lane, int64(n)*ObjectBytes(o.ID, o.Data)
+	s.countFootprint(l, l.objectsFootprint(), -1)
 	l.objects.counts[o.Kind] += n
 	l.objects.bytes += bytes
+	s.countFootprint(l, l.objectsFootprint(), 1)
 	s.ownContents(l)
 	l.liveBytes += bytes
 	s.liveBytes += bytes

@@ -18,6 +18,7 @@ type Organization struct {
 
 	// These are totals over its tenants' lanes.
 	liveJobs, liveBytes, keys int64
+	held                      Footprint
 }
 
 // Live returns the jobs of the organization's tenants that have not ended, and their bytes.
@@ -35,9 +36,11 @@ func (s *State) enroll(t *Tenant) {
 	for _, l := range t.lanes {
 		if was := t.organization; was != nil {
 			was.add(-l.liveJobs, -l.liveBytes, -l.Keys())
+			was.held.Add(l.Held(), -1)
 		}
 		if o != nil {
 			o.add(l.liveJobs, l.liveBytes, l.Keys())
+			o.held.Add(l.Held(), 1)
 		}
 	}
 	t.organization = o

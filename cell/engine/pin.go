@@ -61,7 +61,7 @@ func (s *State) tryPin(j *Job) bool {
 		return false
 	}
 	reason := s.pinReasonOf(j)
-	if reason == unpinned {
+	if reason == unpinned || s.limits.HasAllowances() && !s.allowancesFitPin(j) {
 		return false
 	}
 	l, bytes := j.Lane, j.finishedBytes()
@@ -97,8 +97,10 @@ func (s *State) unpin(j *Job) {
 	case reason != unpinned:
 		s.setPin(j, reason)
 	case j.droppableBytes() < jobOverheadBytes || after(j.Finished, j.Retention()) <= s.time:
+		s.countEviction(j)
 		s.forget(j)
 	default:
+		s.countEviction(j)
 		s.drop(j)
 		s.setPin(j, unpinned)
 	}

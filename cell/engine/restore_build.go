@@ -208,6 +208,7 @@ func (rs *restorer) buildKeys(doubted []*Job) {
 	}
 	for _, l := range s.lanes {
 		s.countKey(l, l.Keys())
+		s.countFootprint(l, l.keysFootprint(), 1)
 		s.rekey(l, l.isOpen())
 	}
 }

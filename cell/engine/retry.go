@@ -73,12 +73,15 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	case f.KeepConditions:
 		s.restoreConditions(j, f.Overrides)
 	case j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time:
+		s.count(j, -1)
 		j.Spec.edit().Deadline = 0
+		s.count(j, 1)
 	}
 	linked := s.retryLinks(j)
 	s.moveDisarmed(j, eventRetry, linked || j.WakeAt > s.time)
 	// The move uncounts the finished job by these fields, so they are cleared after it.
-	j.Error, j.pin = "", unpinned
+	j.pin = unpinned
+	s.setError(j, "")
 	return Result{JobID: j.ID, State: j.State}
 }
 

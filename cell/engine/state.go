@@ -25,6 +25,7 @@ type State struct {
 	lanes        []*Lane // for snapshot walks; replicas may differ in order
 	spareTenants []tenantBlock
 	keepers      cell.Heap[*Lane, lanesByKept]
+	byMemory     cell.Heap[*Lane, lanesByMemory]
 	// Organizations are indexed by id and listed for snapshot walks. concurrency lists every
 	// concurrency key that has a live job.
 	organizations    map[cell.OrganizationID]*Organization
@@ -54,6 +55,10 @@ type State struct {
 	finishedBytes       int64 // of open lanes
 	pinnedBytes         int64 // the part of liveBytes that pinned jobs take
 	inactiveBytes       int64 // finishedBytes of lanes that are not open, which are not trimmed
+	spentBytes          int64 // see Job.spentBytes
+	// held cannot be evicted. The other two are the finished jobs of open lanes and of the rest.
+	held, evictable, inactive Footprint
+	evictions                 Evictions
 
 	// passed and numbered are the amounts that imports added to accepted and ended since the
 	// process started.
@@ -105,6 +110,8 @@ type Lane struct {
 	// wiping is set once a staged lane is partly wiped. It rejects imports until it is staged
 	// again.
 	wiping bool
+	// memoryRank is the lane's index in State.byMemory.
+	memoryRank int32
 
 	keys    *keySet      // nil while it has none
 	objects *laneObjects // nil while it has none
@@ -127,8 +134,10 @@ type contents struct {
 	finished  [tiers]tierLists
 	pins      map[string]*order[Job] // the jobs that each batch pins, by acceptance
 	detailed  order[Job]             // the finished jobs with details that are not pinned, by acceptance
-	timers    *timerHeap             // nil until it has one
-	links     *laneLinks             // nil while no live job has links
+	spent     order[Job]             // the jobs with spent payloads, by acceptance
+	evictions Evictions
+	timers    *timerHeap // nil until it has one
+	links     *laneLinks // nil while no live job has links
 }
 
 // migrationState is the part of a lane that is empty until the lane is tracked or changes mode.

@@ -113,7 +113,7 @@ func (s *State) fireTimer(j *Job, a *Applied) {
 	case j.Spec.Links != nil && j.Spec.Links.RuledOut != "":
 		s.touch(j)
 		s.ownProgress(j)
-		j.Error = j.Spec.Links.RuledOut
+		s.setError(j, j.Spec.Links.RuledOut)
 		s.end(j, eventCancel, a)
 	case deadline:
 		s.end(j, eventExpire, a)

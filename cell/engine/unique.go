@@ -134,9 +134,9 @@ func (s *State) replace(j *Job, by cell.JobID, a *Applied) {
 	k := j.editLinks()
 	k.ReplacedBy, k.Spared = by, false
 	if j.Attempt == 0 {
-		j.Error = fmt.Sprintf("not run: replaced by %v", by)
+		s.setError(j, fmt.Sprintf("not run: replaced by %v", by))
 	} else {
-		j.Error = fmt.Sprintf("not run again: replaced by %v", by)
+		s.setError(j, fmt.Sprintf("not run again: replaced by %v", by))
 	}
 	s.end(j, eventCancel, a)
 	a.Replaced = append(a.Replaced, j)

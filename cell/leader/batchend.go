@@ -30,13 +30,13 @@ func (l *Leader) sealBatchEnd(c *Call, x *Link) sealResult {
 	}
 	if record != nil {
 		d.objects[laneObject{record.Lane, record.Kind, record.ID}] = struct{}{}
-		more := growth{bytes: engine.ObjectBytes(record.ID, record.Data)}
+		more := dataGrowth(engine.ObjectBytes(record.ID, record.Data))
 		d.grow(l.laneState(record.Lane), l.organizationOf(x.Tenant), more)
 		d.add(record, factBytes+len(record.Data), ref{call: c, item: linkItem})
 	}
 	if !done {
 		l.claimBatch(f.Lane, f.ID)
-		d.grow(l.laneState(f.Lane), l.organizationOf(x.Tenant), growth{bytes: cancelledBatchBytes})
+		d.grow(l.laneState(f.Lane), l.organizationOf(x.Tenant), dataGrowth(cancelledBatchBytes))
 		d.add(f, factBytes, ref{call: c, item: linkItem})
 	}
 	return l.finishIdle(c)

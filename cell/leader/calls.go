@@ -296,7 +296,7 @@ func (l *Leader) checkSubmission(
 	s *Submit, b *laneState, f *engine.SubmitFact, extra engine.Extra,
 ) (engine.Result, bool) {
 	l.complete(s, f)
-	more := growthOf(f.Spec.Bytes(), f.Spec.Key != "")
+	more := growthOf(&f.Spec)
 	r, done := l.state.Precheck(f, extra)
 	if r.Duplicate {
 		if err := l.checkBatchDuplicate(b.lane, f.Spec.Links, r.JobID); err != nil {
@@ -411,7 +411,7 @@ func (l *Leader) take(b *laneState, f *engine.SubmitFact) {
 	if f.Spec.Sidelined {
 		b.sidelined++
 	}
-	d.grow(b, l.organizationOf(f.Tenant), growthOf(f.Spec.Bytes(), f.Spec.Key != ""))
+	d.grow(b, l.organizationOf(f.Tenant), growthOf(&f.Spec))
 	d.takeKey(b, f.Spec.Key)
 	l.takeOperation(b, f.Spec.Operation)
 }

@@ -104,21 +104,63 @@ func thousandths(w cell.Weight) int64 {
 }
 
 // growth is the amount that the entry being sealed adds to a lane or an organization.
-type growth struct{ jobs, bytes, keys int64 }
+type growth struct {
+	jobs, bytes, keys int64
+	footprint         engine.Footprint
+	// lastingKey marks a job whose idempotency key has the full window. Sums do not have it.
+	lastingKey bool
+}
 
 func (g *growth) add(more growth) {
 	g.jobs += more.jobs
 	g.bytes += more.bytes
 	g.keys += more.keys
+	g.footprint.Add(more.footprint, 1)
 }
 
-// growthOf returns the growth caused by one job.
-func growthOf(bytes int64, keyed bool) growth {
-	g := growth{jobs: 1, bytes: bytes}
-	if keyed {
-		g.keys = 1
+// setKey adds the idempotency key of a job with the given Spec.KeyWindow.
+func (g *growth) setKey(window time.Duration) { g.keys, g.lastingKey = 1, window == 0 }
+
+// growthOf returns the growth caused by a new job.
+func growthOf(spec *engine.Spec) growth {
+	g := growth{jobs: 1, bytes: spec.Bytes(), footprint: spec.Footprint()}
+	if spec.Key != "" {
+		g.setKey(spec.KeyWindow)
 	}
 	return g
+}
+
+// dataGrowth returns the growth caused by anything but a job.
+func dataGrowth(bytes int64) growth {
+	return growth{bytes: bytes, footprint: engine.DataFootprint(bytes)}
+}
+
+// stateUsage returns the usage of all lanes.
+func (l *Leader) stateUsage() growth {
+	jobs, bytes := l.state.Live()
+	return growth{jobs: jobs, bytes: bytes, keys: l.state.Keys(), footprint: l.state.Held()}
+}
+
+// draftUsage is stateUsage with the entry being sealed.
+func (l *Leader) draftUsage() growth {
+	g, x := l.stateUsage(), &l.draft.cell
+	g.add(growth{jobs: x.CellJobs, bytes: x.CellBytes, keys: x.Keys, footprint: l.draft.footprint})
+	return g
+}
+
+// backlogBytes returns the amount that a usage counts against Limits.LiveBytesMax.
+func (l *Leader) backlogBytes(g growth) int64 {
+	return g.bytes + max(g.jobs*l.cfg.JobOverheadBytes, g.footprint.Reserved)
+}
+
+// overdraftMax limits the bytes by which a lane's logs or checkpoints may exceed its share, so that
+// the overdrafts of all lanes stay out of the reserve.
+func (l *Leader) overdraftMax() int64 {
+	const parts = 4
+	limits := l.state.Limits()
+	shared := 1 - 1.0/reserveParts - l.fill(l.draftUsage())
+	smallest := min(limits.LiveBytesMax, limits.MemoryBytesMax, limits.DiskBytesMax)
+	return int64(max(0, shared) * float64(smallest) / parts)
 }
 
 func (l *Leader) organizationOf(tenant cell.TenantID) cell.OrganizationID {
@@ -144,7 +186,7 @@ func (l *Leader) share(b *laneState, more growth, r *engine.Result, done bool) b
 // CheckCapacity returns a *cell.LimitError if a lane has no capacity for the job. It changes nothing.
 func (l *Leader) CheckCapacity(lane cell.Lane, spec *engine.Spec) error {
 	b := &laneState{lane: lane}
-	err := l.checkShare(b, growthOf(spec.Bytes(), spec.Key != ""))
+	err := l.checkShare(b, growthOf(spec))
 	if err == nil && spec.Operation != "" {
 		err = l.checkOperation(b, spec.Operation)
 	}
@@ -158,7 +200,6 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 	if lane == nil {
 		return nil // the state rejects it
 	}
-	limits := l.state.Limits()
 	policy := &lane.Tenant.Policy
 	parent := cell.Weight(0)
 	var organization *engine.Organization
@@ -179,29 +220,9 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 				"limit; jobs without a key are not affected",
 		}
 	}
-	cellJobs, cellBytes := l.state.Live()
-	cellJobs, cellBytes = cellJobs+l.draft.cell.CellJobs, cellBytes+l.draft.cell.CellBytes
-	overhead := l.cfg.JobOverheadBytes
-	for _, c := range [...]struct {
-		resource
-		more int64
-	}{
-		{resource{"backlog_jobs_max", limits.LiveJobsMax, cellJobs, floorRecords(), held.jobs()}, more.jobs},
-		{
-			resource{
-				"backlog_bytes_max", limits.LiveBytesMax, cellBytes + overhead*cellJobs, floorBytes(),
-				held.memory(overhead),
-			},
-			more.bytes + overhead*more.jobs,
-		},
-		{
-			resource{
-				"key_records_max", limits.KeyRecordsMax, l.state.Keys() + l.draft.cell.Keys, floorRecords(),
-				held.keys(),
-			}, more.keys,
-		},
-	} {
-		if c.more == 0 {
+	var buffer [5]demand
+	for _, c := range l.appendDemands(buffer[:0], &held, more) {
+		if c.more == 0 || c.capacity == engine.Unlimited {
 			continue
 		}
 		bound := c.bound(c.more, policy.Weight, parent)
@@ -211,17 +232,58 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 		if c.used+c.more > c.capacity && c.holding.lane <= c.little() {
 			return fullError(c.limit, c.used+c.more, c.capacity) // this tenant is not the cause
 		}
-		return shareError(c.limit, c.holding.lane+c.more, bound)
+		return shareError(c.limit, c.noun, c.holding.lane+c.more, bound)
 	}
 	return nil
 }
 
+// demand is a lane's request for more of a resource.
+type demand struct {
+	resource
+
+	more int64
+	noun string // the resource's name in messages
+}
+
+// appendDemands appends what a lane's growth asks of each of the cell's resources.
+func (l *Leader) appendDemands(all []demand, held *holdings, more growth) []demand {
+	const bytesLimit = "backlog_bytes_max"
+	limits, used := l.state.Limits(), l.draftUsage()
+	keysMax := limits.KeyRecordsMax
+	if more.lastingKey {
+		keysMax = limits.LastingKeysMax()
+	}
+	jobs := resource{"backlog_jobs_max", limits.LiveJobsMax, used.jobs, floorRecords(), held.jobs()}
+	bytes := resource{
+		bytesLimit, limits.LiveBytesMax, l.backlogBytes(used), floorBytes(), held.of(l.backlogBytes),
+	}
+	keys := resource{"key_records_max", keysMax, used.keys, floorRecords(), held.keys()}
+	all = append(all, demand{jobs, more.jobs, "capacity"},
+		demand{bytes, l.backlogBytes(more), "capacity"}, demand{keys, more.keys, "capacity"})
+	if !limits.HasAllowances() {
+		return all
+	}
+	// Lasting keys take a day to drain, so they count only against jobs that add to them.
+	counted := func(g growth) int64 {
+		if more.lastingKey {
+			return g.footprint.Committed()
+		}
+		return g.footprint.Committed() - g.footprint.Keys
+	}
+	memory := resource{
+		bytesLimit, limits.MemoryBytesMax, used.footprint.Committed(), floorBytes(), held.of(counted),
+	}
+	disk := resource{bytesLimit, limits.DiskBytesMax, used.footprint.Disk, floorBytes(), held.disk()}
+	return append(all, demand{memory, counted(more), "memory"},
+		demand{disk, more.footprint.Disk, "disk space"})
+}
+
 // shareError returns the error for a lane that exceeds its share.
-func shareError(limit string, value, bound int64) error {
+func shareError(limit, noun string, value, bound int64) error {
 	e := &cell.LimitError{
 		Limit: limit, Scope: cell.ScopeLane, Value: value, Bound: bound, RetryAfter: time.Second,
-		Remedy: "this is the tenant's share of the cell's free capacity, and it grows as waiting " +
-			"jobs of any tenant run; add workers, or try again later",
+		Remedy: "this is the tenant's share of the cell's free " + noun + ", and it grows as " +
+			"waiting jobs of any tenant run; add workers, or try again later",
 	}
 	if limit == "key_records_max" {
 		e.RetryAfter = time.Minute
@@ -263,7 +325,7 @@ func (l *Leader) held(lane *engine.Lane, b *laneState, o *engine.Organization) h
 	if o != nil {
 		h.parent = true
 		h.organization.jobs, h.organization.bytes = o.Live()
-		h.organization.keys = o.Keys()
+		h.organization.keys, h.organization.footprint = o.Keys(), o.Held()
 		h.organization.add(l.draft.grown[o.Policy.Organization])
 	}
 	return h
@@ -271,7 +333,7 @@ func (l *Leader) held(lane *engine.Lane, b *laneState, o *engine.Organization) h
 
 func holds(lane *engine.Lane) growth {
 	jobs, bytes := lane.Live()
-	return growth{jobs, bytes, lane.Keys()}
+	return growth{jobs: jobs, bytes: bytes, keys: lane.Keys(), footprint: lane.Held()}
 }
 
 func (h *holdings) of(amount func(growth) int64) holding {
@@ -285,7 +347,4 @@ func (h *holdings) of(amount func(growth) int64) holding {
 func (h *holdings) jobs() holding { return h.of(func(g growth) int64 { return g.jobs }) }
 func (h *holdings) keys() holding { return h.of(func(g growth) int64 { return g.keys }) }
 
-// memory returns the bytes held, including each job's overhead.
-func (h *holdings) memory(overhead int64) holding {
-	return h.of(func(g growth) int64 { return g.bytes + overhead*g.jobs })
-}
+func (h *holdings) disk() holding { return h.of(func(g growth) int64 { return g.footprint.Disk }) }

@@ -120,7 +120,7 @@ func (c *backlogCell) checkHoldings(t testing.TB, lane cell.Lane) {
 	var want holdings
 	organization := l.Tenant.Policy.Organization
 	c.state.Jobs(func(j *engine.Job) bool {
-		g := growthOf(j.Bytes(), j.Spec.Key != "")
+		g := growthOf(new(j.Spec.Whole()))
 		if j.Lane == l {
 			want.lane.add(g)
 		}

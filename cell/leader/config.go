@@ -43,6 +43,8 @@ type Config struct {
 	// Limits are logged if the state's differ, so that every replica enforces the same ones.
 	// Default engine.DefaultLimits.
 	Limits engine.Limits
+	// Capacity replaces the size limits among them.
+	Capacity Capacity
 	// JobOverheadBytes is a waiting job's memory beyond its backlog size: its records and index
 	// entries in the state and the scheduler. It is added when Limits.LiveBytesMax is divided among
 	// lanes, which makes that a limit on memory. Default 1,000.

@@ -32,6 +32,7 @@ type draft struct {
 	grown         map[cell.OrganizationID]growth   // growth by organization
 	parts         map[cell.TenantID]int            // bytes used in this round
 	cell          engine.Extra
+	footprint     engine.Footprint
 	accepted      uint64 // submissions
 	outcomes      int
 
@@ -131,6 +132,7 @@ func (d *draft) grow(b *laneState, o cell.OrganizationID, more growth) {
 	d.cell.CellJobs += more.jobs
 	d.cell.CellBytes += more.bytes
 	d.cell.Keys += more.keys
+	d.footprint.Add(more.footprint, 1)
 	if o != "" {
 		sum := d.grown[o]
 		sum.add(more)

@@ -58,6 +58,8 @@ type Leader struct {
 	massLoss cell.Instant
 	// These count this leader's rejected submissions and preempted leases.
 	rejected, preempted uint64
+
+	diskBytes int64 // see SetDiskSize
 }
 
 // New returns a leader for a cell's state, or an error if cfg is invalid. From then on only the
@@ -149,13 +151,7 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	l.more = false
 	l.sealLateness()
 	l.passTime(now)
-	limits := l.cfg.Limits
-	limits.TimerTurns = l.cfg.Level >= cell.Level4 || l.state.Limits().TimerTurns
-	limits.TieredRetention = l.cfg.Level >= cell.Level6 || l.state.Limits().TieredRetention
-	limits.AttemptHistory = l.cfg.Level >= cell.Level6 || l.state.Limits().AttemptHistory
-	limits.KeepFailures = l.cfg.Level >= cell.Level7 || l.state.Limits().KeepFailures
-	limits.Supersede = l.cfg.Level >= cell.Level7 || l.state.Limits().Supersede
-	limits.KeepBudgetKeys = l.cfg.Level >= cell.Level7 || l.state.Limits().KeepBudgetKeys
+	limits := l.wantedLimits()
 	if l.state.Index() == 0 || l.state.Limits() != limits {
 		// Log the limits alone, so that other facts are checked against the limits that will apply
 		// to them.

@@ -62,10 +62,20 @@ func (l *Leader) addOutcome(j *engine.Job, f *engine.OutcomeFact, log *engine.Lo
 }
 
 // reserveAttempt counts the record of an attempt against the backlog of a job that runs again, and
-// reports whether the whole error fits. The outline is recorded in any case.
+// reports whether the whole error fits. The outline is recorded in any case, but with allowances
+// it may displace earlier attempts.
 func (l *Leader) reserveAttempt(j *engine.Job, failure string) (whole bool) {
 	outline, details := engine.ErrorBytes(failure)
-	l.growHistory(j.Lane, int64(attemptBytesMax+len(j.Lease.Worker)+outline))
+	outline += attemptBytesMax + len(j.Lease.Worker)
+	if limits := l.state.Limits(); limits.HasAllowances() {
+		lastError := min(len(failure), limits.ErrorBytesMax)
+		if l.reserveDetails(j.Lane, int64(outline+details+lastError)) {
+			return true
+		}
+		l.growHistory(j.Lane, int64(outline))
+		return false
+	}
+	l.growHistory(j.Lane, int64(outline))
 	return details == 0 || l.reserveDetails(j.Lane, int64(details))
 }
 
@@ -106,8 +116,12 @@ func (l *Leader) reserveDetails(lane *engine.Lane, more int64) bool {
 	_, used := l.state.Live()
 	// The free part of many lanes must not fill the cell.
 	free := details <= detailBytesFree && used+l.draft.cell.CellBytes+more <= capacity-capacity/10
+	if l.state.Limits().HasAllowances() {
+		details = lane.Held().Details + b.details + more
+		free = details <= min(detailBytesFree, l.overdraftMax())
+	}
 	if !free && (l.state.PrecheckGrowth(lane, more+details, l.draft.extra(b)) != nil ||
-		l.checkShare(b, growth{bytes: more + details}) != nil) {
+		l.checkShare(b, dataGrowth(more+details)) != nil) {
 		return false
 	}
 	l.growHistory(lane, more)
@@ -116,5 +130,5 @@ func (l *Leader) reserveDetails(lane *engine.Lane, more int64) bool {
 }
 
 func (l *Leader) growHistory(lane *engine.Lane, bytes int64) {
-	l.draft.grow(l.laneState(lane.ID), lane.Tenant.Policy.Organization, growth{bytes: bytes})
+	l.draft.grow(l.laneState(lane.ID), lane.Tenant.Policy.Organization, dataGrowth(bytes))
 }

@@ -16,7 +16,8 @@ func (l *Leader) screen(s *Submit, b *laneState, f *engine.SubmitFact) error {
 	if err := l.checkDeadline(s, b, f); err != nil {
 		return err
 	}
-	bytes, full := l.backlog(l.draft.cell)
+	used := l.draftUsage()
+	full := l.fill(used)
 	if l.shedder.Calm(full) {
 		return nil
 	}
@@ -26,7 +27,7 @@ func (l *Leader) screen(s *Submit, b *laneState, f *engine.SubmitFact) error {
 		Tenant: f.Tenant, Weight: p.Weight, Class: f.Class, Rank: s.Ranks[f.ID],
 		Bytes: f.Spec.Bytes(), CriticalRate: p.Terms.Of(tenancy.TermCriticalRate),
 		HeldJobs: held.tenant.jobs, Full: full,
-		HeldPart: float64(held.memory(l.cfg.JobOverheadBytes).tenant) / float64(max(1, bytes)),
+		HeldPart: float64(l.memoryOf(held.tenant)) / float64(max(1, l.memoryOf(used))),
 	}
 	if f.Spec.Sidelined {
 		j.Rank, j.Sidelined = shed.Test, true
@@ -34,25 +35,32 @@ func (l *Leader) screen(s *Submit, b *laneState, f *engine.SubmitFact) error {
 	return l.shedder.Judge(l.draft.now, &j, l.draft.jitter(time.Second).Seconds())
 }
 
-// backlog returns the memory of live jobs and the fraction of the cell's capacity that they use.
-func (l *Leader) backlog(x engine.Extra) (bytes int64, full float64) {
-	jobs, bytes := l.state.Live()
-	return l.fills(jobs+x.CellJobs, bytes+x.CellBytes)
+// memoryOf returns the memory that a usage counts for.
+func (l *Leader) memoryOf(g growth) int64 {
+	if l.state.Limits().HasAllowances() {
+		return g.footprint.Committed()
+	}
+	return l.backlogBytes(g)
 }
 
-// fills is like backlog for the given number and total size of jobs.
-func (l *Leader) fills(jobs, size int64) (bytes int64, full float64) {
-	bytes = size + jobs*l.cfg.JobOverheadBytes
-	limits := &l.cfg.Limits
-	return bytes, max(
-		float64(jobs)/float64(limits.LiveJobsMax), float64(bytes)/float64(limits.LiveBytesMax))
+// fill returns the largest fraction of any of the cell's resources that a usage takes.
+func (l *Leader) fill(g growth) float64 {
+	limits := l.state.Limits()
+	part := max(float64(g.jobs)/float64(limits.LiveJobsMax),
+		float64(l.backlogBytes(g))/float64(limits.LiveBytesMax))
+	if !limits.HasAllowances() {
+		return part
+	}
+	return max(part, float64(g.footprint.Committed())/float64(limits.MemoryBytesMax),
+		float64(g.footprint.Disk)/float64(limits.DiskBytesMax))
 }
 
 // SampleLoad feeds the load shedder a machine sample, together with the backlog's fill and the
 // queue age. Call it once every shed.Interval.
 func (l *Leader) SampleLoad(now cell.Instant, x shed.Sample) {
-	_, full := l.backlog(engine.Extra{})
-	x.Memory, x.QueueAge = max(x.Memory, full), l.queueAge(now)
+	used := l.stateUsage()
+	used.footprint.Disk = 0 // the disk has its own signal
+	x.Memory, x.QueueAge = max(x.Memory, l.fill(used)), l.queueAge(now)
 	l.shedder.Sample(now, x)
 }
 

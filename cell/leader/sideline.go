@@ -37,7 +37,7 @@ func (l *Leader) sideline(b *laneState, f *engine.SubmitFact, why error) error {
 // halfEmpty reports whether a lane would be at most half full with one more job. A tenant's
 // overflow must not displace its jobs that are within the limits.
 func (l *Leader) halfEmpty(lane *engine.Lane, b *laneState, spec *engine.Spec) bool {
-	job := growthOf(spec.Bytes(), spec.Key != "")
+	job := growthOf(spec)
 	all := holds(lane)
 	all.add(b.growth)
 	all.add(job)
@@ -51,6 +51,7 @@ func (l *Leader) halfEmpty(lane *engine.Lane, b *laneState, spec *engine.Spec) b
 	}
 	all.add(job)
 	all.keys *= job.keys
+	all.lastingKey = job.lastingKey
 	return l.checkShare(b, all) == nil
 }
 
@@ -61,8 +62,10 @@ func (l *Leader) crowds(lane *engine.Lane, b *laneState, spec *engine.Spec) bool
 	const little, littleUntil, othersUntil = 0.001, 0.8, 0.5 // fractions of the backlog's capacity
 	own := holds(lane)
 	own.add(b.growth)
-	_, full := l.backlog(l.draft.cell)
-	if _, part := l.fills(own.jobs+1, own.bytes+spec.Bytes()); part <= little {
+	own.add(growthOf(spec))
+	own.footprint.Keys = 0 // they do not make its backlog large
+	full := l.fill(l.draftUsage())
+	if l.fill(own) <= little {
 		return full >= littleUntil
 	}
 	return full >= othersUntil

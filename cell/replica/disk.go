@@ -23,6 +23,7 @@ type Disk struct {
 	Free     int64 // bytes available to any process
 	Reserved int64 // bytes that the log has reserved for its next files
 	Missing  int64 // bytes that the log still needs to reserve
+	Smallest int64 // bytes that the replica with the smallest disk can use in all; 0 if unknown
 }
 
 // DiskState is the result of a disk check.

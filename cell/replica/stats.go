@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/measure"
 )
@@ -13,6 +14,10 @@ type Occupancy struct {
 	Jobs, JobsMax   int64 // unfinished jobs
 	Bytes, BytesMax int64 // of those jobs
 	Keys, KeysMax   int64 // idempotency keys
+	// Held cannot be evicted, and Total includes finished jobs.
+	Held, Total        engine.Footprint
+	MemoryMax, DiskMax int64 // the allowances; 0 below cell.Level7
+	Evictions          engine.Evictions
 }
 
 // Occupancy returns this replica's occupancy in constant time, whether or not it leads.
@@ -21,9 +26,14 @@ func (r *Replica) Occupancy() Occupancy {
 	defer r.mu.RUnlock()
 	jobs, bytes := r.state.Live()
 	limits := r.state.Limits()
+	if limits.LiveBytesMax == engine.Unlimited {
+		limits.LiveBytesMax = limits.DiskBytesMax
+	}
 	return Occupancy{
 		Jobs: jobs, JobsMax: limits.LiveJobsMax, Bytes: bytes, BytesMax: limits.LiveBytesMax,
-		Keys: r.state.Keys(), KeysMax: limits.KeyRecordsMax,
+		Keys: r.state.Keys(), KeysMax: limits.LastingKeysMax(),
+		Held: r.state.Held(), Total: r.state.Footprint(), Evictions: r.state.Evictions(),
+		MemoryMax: limits.MemoryBytesMax, DiskMax: limits.DiskBytesMax,
 	}
 }
 

@@ -29,6 +29,7 @@ type Group struct {
 	network   *network // nil with one voter in one process
 	verifier  verifier
 	clocks    *clocks
+	disks     diskSizes
 	changes   chan struct{} // capacity one: held during a membership change, transfer or restore
 	service   service
 

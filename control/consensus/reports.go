@@ -20,14 +20,16 @@ const (
 // report holds the facts about a replica that Raft's messages cannot carry. Replicas of
 // different releases exchange it as JSON, so its field names must not change.
 type report struct {
-	Hash    logHash
-	Reach   int  // see Config.Reach
-	Stalled bool // it leads without serving
+	Hash      logHash
+	Reach     int   // see Config.Reach
+	Stalled   bool  // it leads without serving
+	DiskBytes int64 // see diskSizes
 }
 
 func (g *Group) ownReport() report {
 	return report{
 		Hash: g.machine.currentHash(), Reach: g.cfg.Reach(), Stalled: g.service.stalled.Load(),
+		DiskBytes: g.disks.measure(g.files.reserve.dir),
 	}
 }
 
@@ -68,6 +70,7 @@ func (g *Group) watchPeers() {
 		reports := clients.exchange(g.network.streams, own)
 		g.checkHash(own.Hash, reports, countVoters(members))
 		g.checkService(reports)
+		g.disks.note(clients, reports)
 	}
 }
 

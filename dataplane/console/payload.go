@@ -23,6 +23,10 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if err := v.RecordView(ctx, cell.TenantID(tenant), "Payload", j.GetId()); err != nil {
 		return nil, err
 	}
+	payload := showPayload("Payload", j.GetPayload())
+	if j.GetPayloadExpired() {
+		payload.About = "The payload was dropped after the job succeeded."
+	}
 	result := showPayload("Result", j.GetResult())
 	if j.GetResultExpired() {
 		result.About = "The result was dropped because the tenant's results exceeded their size " +
@@ -31,7 +35,7 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	p := &page{
 		template: "payload", Title: "Payload of " + shortID(j.GetId()),
 		Command: command("job get", "", j.GetId(), "tenant", v.get("tenant")),
-		Data:    []payloadView{showPayload("Payload", j.GetPayload()), result},
+		Data:    []payloadView{payload, result},
 	}
 	p.Mark = "This view is recorded in the audit log"
 	p.Headline = "Payload and result of job " + shortID(j.GetId()) + "."

@@ -106,6 +106,22 @@ groups:
           summary: 'Sequences in {{ $labels.cell }} are stalled'
           runbook: docs/operate/troubleshooting.md#sequence-stalled
 
+      - alert: FairleadKeysNearLimit
+        expr: max by (cell) (fairlead_health_problem{kind="key_capacity"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Idempotency keys in {{ $labels.cell }} are approaching their limit'
+          runbook: docs/operate/troubleshooting.md#capacity-low
+
+      - alert: FairleadFailedJobsEvicted
+        expr: max by (cell) (fairlead_health_problem{kind="evicted_failures"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Failed jobs in {{ $labels.cell }} were evicted early'
+          runbook: docs/operate/troubleshooting.md#capacity-low
+
       - alert: FairleadJobsThrottled
         expr: max by (cell) (fairlead_health_problem{kind="throttled"})
         for: 15m
@@ -270,6 +286,7 @@ groups:
             fairlead_room_jobs / fairlead_room_jobs_limit > 0.9
             or fairlead_room_bytes / fairlead_room_limit_bytes > 0.9
             or fairlead_room_keys / fairlead_room_keys_limit > 0.9
+            or fairlead_allowance_held_bytes / (fairlead_allowance_limit_bytes > 0) > 0.9
           )
         for: 5m
         labels: {severity: critical}

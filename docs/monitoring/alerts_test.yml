@@ -156,6 +156,34 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="a",kind="evicted_failures",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadFailedJobsEvicted, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadFailedJobsEvicted
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Failed jobs in a were evicted early
+              runbook: docs/operate/troubleshooting.md#capacity-low
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="key_capacity",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadKeysNearLimit, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadKeysNearLimit
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Idempotency keys in a are approaching their limit
+              runbook: docs/operate/troubleshooting.md#capacity-low
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="a",kind="throttled",severity="warning",name="sms"}
         values: _x30 3x60
     alert_rule_test:

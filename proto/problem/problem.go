@@ -36,6 +36,8 @@ const (
 	Deadlocks        = pb.ProblemKind_PROBLEM_KIND_DEADLOCKS
 	StalledSequences = pb.ProblemKind_PROBLEM_KIND_STALLED_SEQUENCES
 	Throttled        = pb.ProblemKind_PROBLEM_KIND_THROTTLED
+	KeyCapacity      = pb.ProblemKind_PROBLEM_KIND_KEY_CAPACITY
+	EvictedFailures  = pb.ProblemKind_PROBLEM_KIND_EVICTED_FAILURES
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

@@ -74,6 +74,13 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 		}
 		return fmt.Sprintf("Budget %s has stopped jobs of %s.", p.Name, whose),
 			display.Command("budget get", p.Name)
+	case KeyCapacity:
+		return fmt.Sprintf("The %s idempotency keys of %s are approaching the limit.",
+			display.Number(p.Count), whose), display.Command("usage", s.Tenant)
+	case EvictedFailures:
+		return fmt.Sprintf("%s of %s %s evicted early and cannot be retried.",
+				display.Count(p.Count, "failed job", "failed jobs"), whose, verb(p.Count, "was", "were")),
+			display.Command("tenant get", s.Tenant)
 	case ExhaustedBudget:
 		return fmt.Sprintf("Budget %s is exhausted; %s waiting for it, and SLOs are missed.", p.Name,
 			display.Count(p.Count, "job is", "jobs are")), display.Command("budget get", p.Name)

@@ -216,6 +216,7 @@ func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
 		if l := t.Lane(class); !cellserver.Elsewhere(l) {
 			here, x.Webhooks = true, x.Webhooks+l.Callbacks()
 			x.unserved(v, l)
+			x.capacity(v, l)
 		}
 	}
 	if here {

@@ -118,6 +118,7 @@ func addClassUsage(resp *pb.GetUsageResponse, l *engine.Lane) {
 	resp.Classes = append(resp.Classes, &pb.ClassUsage{
 		Class: wire.Class(class), Reservation: p.Reservation[class.Index()].Float(),
 		Waiting: jobs - l.Count(engine.Leased), Running: l.Count(engine.Leased),
+		EvictedFailed: evictionsTo(l.Evictions().Failed), Evicted: evictionsTo(l.Evictions().Other),
 	})
 	for _, st := range (admit.Sizes{Jobs: jobs, Bytes: bytes, Keys: l.Keys()}).Standings(p) {
 		if st.Bound != 0 && st.Limit != tenancy.LimitPayloadBytes {

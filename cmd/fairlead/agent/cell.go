@@ -57,6 +57,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	sc.Version, sc.Leader, sc.Tracer = p.version, p.leader, p.tracer
 	sc.Logger, sc.Leader.Level, sc.MasterKeys = p.logger.With("cell", o.name), o.level, o.keys
 	limitCell(&sc, p.limits)
+	sc.Leader.Capacity.MemoryBytes = p.memory.cell()
 	if o.localCallbacks {
 		guard := &sc.Links.Post.Guard
 		guard.Allow = append(guard.Allow, callback.Local()...)
@@ -67,7 +68,10 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	// The cell calls the functions that use r.log only once it leads, and the log is open by then.
 	sc.Disk = func() (replica.Disk, error) {
 		d, err := r.log.current().Disk()
-		return replica.Disk{Free: d.Free, Reserved: d.Reserved, Missing: d.Missing}, err
+		return replica.Disk{
+			Free: d.Free, Reserved: d.Reserved, Missing: d.Missing,
+			Smallest: r.log.current().SmallestDisk(),
+		}, err
 	}
 	if o.log.hasPeers() {
 		sc.ReplicateSlots = true

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
@@ -47,11 +48,12 @@ func limitJobs(sc *cellserver.Config, j agentconfig.JobLimits) {
 }
 
 func limitCapacity(sc *cellserver.Config, r agentconfig.CapacityLimits) {
-	e := &sc.Leader.Limits
-	e.LiveJobsMax, e.LiveBytesMax = r.BacklogJobsMax, int64(r.BacklogBytesMax)
-	e.FinishedJobsMax, e.FinishedBytesMax, e.FinishedCellBytesMax = r.EndedJobsMax,
-		int64(r.EndedBytesMax), int64(r.CellEndedBytesMax)
-	e.KeyRecordsMax, e.KeyWindow = r.KeyRecordsMax, r.KeyWindow
+	sc.Leader.Capacity = leader.Capacity{
+		LiveBytesMax: int64(r.BacklogBytesMax), KeyRecordsMax: r.KeyRecordsMax,
+		FinishedJobsMax: r.EndedJobsMax, FinishedBytesMax: int64(r.EndedBytesMax),
+		FinishedCellBytesMax: int64(r.CellEndedBytesMax),
+	}
+	sc.Leader.Limits.LiveJobsMax, sc.Leader.Limits.KeyWindow = r.BacklogJobsMax, r.KeyWindow
 	sc.Leader.RetryKeyWindow = r.RetryKeyWindow
 }
 

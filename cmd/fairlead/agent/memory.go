@@ -11,7 +11,6 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -105,46 +104,26 @@ func (m memoryBudget) status() replica.Memory {
 	}
 }
 
-// These are a cell's shares, in percent, of the budget that remains after request decoding. The
-// rest is for snapshots and for the garbage collector, which would otherwise run constantly.
 const (
-	backlogPercent  = 40
-	finishedPercent = 10 // by accounted size; small jobs take nearly twice that
-	keysPercent     = 8
-	keyBytes        = engine.KeyBytes
 	// decodingPercent of the whole budget is for requests that are being decoded.
 	decodingPercent = 8
 	// capacityMin is a cell's memory in the smallest process.
 	capacityMin = 32 << 20
 )
 
-// fill derives the limits that the operator left unset from the budget.
-func (m memoryBudget) fill(r agentconfig.CapacityLimits) agentconfig.CapacityLimits {
-	capacity := max(capacityMin, m.bytes-m.decoding())
-	if r.BacklogBytesMax == 0 {
-		r.BacklogBytesMax = setting.Size(capacity / 100 * backlogPercent)
-	}
-	if r.CellEndedBytesMax == 0 {
-		r.CellEndedBytesMax = setting.Size(capacity / 100 * finishedPercent)
-	}
-	if r.KeyRecordsMax == 0 {
-		r.KeyRecordsMax = capacity / 100 * keysPercent / keyBytes
-	}
-	return r
-}
+// cell returns the part of the budget from which a cell derives its limits.
+func (m memoryBudget) cell() int64 { return max(capacityMin, m.bytes-m.decoding()) }
 
 // DerivedLimit is an unset limit whose value is derived from the machine.
 type DerivedLimit struct {
-	Key    string // relative to agent.limits or dev.limits
-	Bytes  int64  // either Bytes or Number is set
-	Number int64
-	From   string
+	Key   string // relative to agent.limits or dev.limits
+	Bytes int64
+	From  string
 }
 
 // DerivedLimits returns the values on this machine of the limits that l leaves unset.
 func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 	m := findMemory(l.Capacity.Memory)
-	r := m.fill(l.Capacity)
 	part := func(percent int64) string { return fmt.Sprintf("%d%% of limits.memory", percent) }
 	var all []DerivedLimit
 	add := func(set setting.Size, d DerivedLimit) {
@@ -153,15 +132,6 @@ func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 		}
 	}
 	add(l.Capacity.Memory, DerivedLimit{Key: "memory", Bytes: m.bytes, From: m.origin()})
-	add(l.Capacity.BacklogBytesMax, DerivedLimit{
-		Key: "backlog-bytes-max", Bytes: int64(r.BacklogBytesMax), From: "about " + part(backlogPercent),
-	})
-	add(l.Capacity.CellEndedBytesMax, DerivedLimit{
-		Key: "cell-ended-bytes-max", Bytes: int64(r.CellEndedBytesMax), From: "about " + part(finishedPercent),
-	})
-	add(setting.Size(l.Capacity.KeyRecordsMax), DerivedLimit{
-		Key: "key-records-max", Number: r.KeyRecordsMax, From: "in about " + part(keysPercent),
-	})
 	add(l.Gateway.DecodingBytesMax, DerivedLimit{
 		Key: "decoding-bytes-max", Bytes: m.decoding(), From: part(decodingPercent),
 	})

@@ -4,8 +4,6 @@ import (
 	"math"
 	"runtime/debug"
 	"testing"
-
-	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 )
 
 // TestMemoryBudget checks who decides: the configuration, then GOMEMLIMIT, then what there is.
@@ -21,21 +19,6 @@ func TestMemoryBudget(t *testing.T) {
 	}
 	if m := findMemory(1 << 30); m != (memoryBudget{1 << 30, "limits.memory"}) {
 		t.Errorf("the configuration gives %+v", m)
-	}
-}
-
-// TestMemoryShares checks that all that a cell may keep leaves room for the garbage collector, and that
-// what the operator set stands.
-func TestMemoryShares(t *testing.T) {
-	m := memoryBudget{bytes: 1 << 30}
-	r := m.fill(agentconfig.DefaultCapacityLimits())
-	kept := int64(r.BacklogBytesMax) + int64(r.CellEndedBytesMax) + r.KeyRecordsMax*keyBytes + m.decoding()
-	if kept < m.bytes/2 || kept > m.bytes*3/4 {
-		t.Errorf("%d of %d bytes are given away", kept, m.bytes)
-	}
-	set := agentconfig.CapacityLimits{BacklogBytesMax: 1, CellEndedBytesMax: 2, KeyRecordsMax: 3}
-	if got := m.fill(set); got != set {
-		t.Errorf("%+v became %+v", set, got)
 	}
 }
 

@@ -107,7 +107,6 @@ func (p *process) start(
 // tune sets up the memory budget and admission control, which every role needs.
 func (p *process) tune(ctx context.Context) (err error) {
 	p.memory = findMemory(p.limits.Capacity.Memory)
-	p.limits.Capacity = p.memory.fill(p.limits.Capacity)
 	p.logger.Info("memory budget", "bytes", p.memory.bytes, "from", p.memory.source)
 	p.logger.Info("time zone rules", "version", timezone.Current().String())
 	p.tuning.start(ctx, p.memory.tune)

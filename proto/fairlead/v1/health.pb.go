@@ -124,6 +124,12 @@ const (
 	// The automatic pauses of one budget or operation; see BudgetStopReason. Subjects: cell, budget_id
 	// or operation, and tenant unless all tenants are affected.
 	ProblemKind_PROBLEM_KIND_THROTTLED ProblemKind = 19
+	// The idempotency keys of tenants that have used two thirds of their capacity for them.
+	// Subjects: cell, tenant and class.
+	ProblemKind_PROBLEM_KIND_KEY_CAPACITY ProblemKind = 20
+	// Failed jobs that were evicted before their retention ended, the latest within an hour.
+	// Subjects: cell, tenant and class.
+	ProblemKind_PROBLEM_KIND_EVICTED_FAILURES ProblemKind = 21
 )
 
 // Enum value maps for ProblemKind.
@@ -149,6 +155,8 @@ var (
 		17: "PROBLEM_KIND_DEADLOCKS",
 		18: "PROBLEM_KIND_STALLED_SEQUENCES",
 		19: "PROBLEM_KIND_THROTTLED",
+		20: "PROBLEM_KIND_KEY_CAPACITY",
+		21: "PROBLEM_KIND_EVICTED_FAILURES",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -171,6 +179,8 @@ var (
 		"PROBLEM_KIND_DEADLOCKS":         17,
 		"PROBLEM_KIND_STALLED_SEQUENCES": 18,
 		"PROBLEM_KIND_THROTTLED":         19,
+		"PROBLEM_KIND_KEY_CAPACITY":      20,
+		"PROBLEM_KIND_EVICTED_FAILURES":  21,
 	}
 )
 
@@ -2134,7 +2144,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xf5\x04\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xb7\x05\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2156,7 +2166,9 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x14PROBLEM_KIND_NO_DATA\x10\x10\x12\x1a\n" +
 	"\x16PROBLEM_KIND_DEADLOCKS\x10\x11\x12\"\n" +
 	"\x1ePROBLEM_KIND_STALLED_SEQUENCES\x10\x12\x12\x1a\n" +
-	"\x16PROBLEM_KIND_THROTTLED\x10\x13B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x16PROBLEM_KIND_THROTTLED\x10\x13\x12\x1d\n" +
+	"\x19PROBLEM_KIND_KEY_CAPACITY\x10\x14\x12!\n" +
+	"\x1dPROBLEM_KIND_EVICTED_FAILURES\x10\x15B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

@@ -1213,6 +1213,8 @@ type Job struct {
 	Result       *Payload `protobuf:"bytes,22,opt,name=result,proto3" json:"result,omitempty"`
 	// The result was dropped because the tenant's results exceeded their size limit.
 	ResultExpired bool `protobuf:"varint,23,opt,name=result_expired,json=resultExpired,proto3" json:"result_expired,omitempty"`
+	// The job succeeded, and its payload was dropped to save space.
+	PayloadExpired bool `protobuf:"varint,33,opt,name=payload_expired,json=payloadExpired,proto3" json:"payload_expired,omitempty"`
 	// The error of the last failed attempt, at most 8 KiB.
 	Error string `protobuf:"bytes,24,opt,name=error,proto3" json:"error,omitempty"`
 	// The name of the worker that holds the job or held it last.
@@ -1444,6 +1446,13 @@ func (x *Job) GetResult() *Payload {
 func (x *Job) GetResultExpired() bool {
 	if x != nil {
 		return x.ResultExpired
+	}
+	return false
+}
+
+func (x *Job) GetPayloadExpired() bool {
+	if x != nil {
+		return x.PayloadExpired
 	}
 	return false
 }
@@ -4311,7 +4320,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xa2\x11\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xcb\x11\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4340,7 +4349,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0ffailed_attempts\x18\x14 \x01(\x05R\x0efailedAttempts\x12#\n" +
 	"\rlost_attempts\x18\x15 \x01(\x05R\flostAttempts\x12,\n" +
 	"\x06result\x18\x16 \x01(\v2\x14.fairlead.v1.PayloadR\x06result\x12%\n" +
-	"\x0eresult_expired\x18\x17 \x01(\bR\rresultExpired\x12\x14\n" +
+	"\x0eresult_expired\x18\x17 \x01(\bR\rresultExpired\x12'\n" +
+	"\x0fpayload_expired\x18! \x01(\bR\x0epayloadExpired\x12\x14\n" +
 	"\x05error\x18\x18 \x01(\tR\x05error\x12\x16\n" +
 	"\x06worker\x18\x19 \x01(\tR\x06worker\x12!\n" +
 	"\fcharged_cost\x18\x1a \x01(\x03R\vchargedCost\x12F\n" +

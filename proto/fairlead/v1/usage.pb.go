@@ -9,6 +9,7 @@ package fairleadv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -248,8 +249,11 @@ type ClassUsage struct {
 	Running int64 `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
 	// Slot seconds in the last hour: its fair share while it had jobs, and the time that its jobs
 	// held.
-	Entitled      float64 `protobuf:"fixed64,5,opt,name=entitled,proto3" json:"entitled,omitempty"`
-	Used          float64 `protobuf:"fixed64,6,opt,name=used,proto3" json:"used,omitempty"`
+	Entitled float64 `protobuf:"fixed64,5,opt,name=entitled,proto3" json:"entitled,omitempty"`
+	Used     float64 `protobuf:"fixed64,6,opt,name=used,proto3" json:"used,omitempty"`
+	// Early evictions of failed and quarantined jobs, and of other finished jobs. Unset for none.
+	EvictedFailed *Evictions `protobuf:"bytes,7,opt,name=evicted_failed,json=evictedFailed,proto3" json:"evicted_failed,omitempty"`
+	Evicted       *Evictions `protobuf:"bytes,8,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +330,83 @@ func (x *ClassUsage) GetUsed() float64 {
 	return 0
 }
 
+func (x *ClassUsage) GetEvictedFailed() *Evictions {
+	if x != nil {
+		return x.EvictedFailed
+	}
+	return nil
+}
+
+func (x *ClassUsage) GetEvicted() *Evictions {
+	if x != nil {
+		return x.Evicted
+	}
+	return nil
+}
+
+// Evictions counts finished jobs that a size limit evicted before their retention ended. The count
+// restarts with the cell's process, and when the tenant migrates.
+type Evictions struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Jobs     int64                  `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	LastTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	// How long the last of them was kept after it finished.
+	Retention     *durationpb.Duration `protobuf:"bytes,3,opt,name=retention,proto3" json:"retention,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Evictions) Reset() {
+	*x = Evictions{}
+	mi := &file_fairlead_v1_usage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Evictions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Evictions) ProtoMessage() {}
+
+func (x *Evictions) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_usage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Evictions.ProtoReflect.Descriptor instead.
+func (*Evictions) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_usage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Evictions) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *Evictions) GetLastTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastTime
+	}
+	return nil
+}
+
+func (x *Evictions) GetRetention() *durationpb.Duration {
+	if x != nil {
+		return x.Retention
+	}
+	return nil
+}
+
 // LimitUsage is the usage of one limit.
 type LimitUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -357,7 +438,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_fairlead_v1_usage_proto_msgTypes[3]
+	mi := &file_fairlead_v1_usage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +450,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_usage_proto_msgTypes[3]
+	mi := &file_fairlead_v1_usage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +463,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_usage_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_usage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LimitUsage) GetLimit() string {
@@ -485,7 +566,7 @@ type LimitHits struct {
 
 func (x *LimitHits) Reset() {
 	*x = LimitHits{}
-	mi := &file_fairlead_v1_usage_proto_msgTypes[4]
+	mi := &file_fairlead_v1_usage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -497,7 +578,7 @@ func (x *LimitHits) String() string {
 func (*LimitHits) ProtoMessage() {}
 
 func (x *LimitHits) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_usage_proto_msgTypes[4]
+	mi := &file_fairlead_v1_usage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -510,7 +591,7 @@ func (x *LimitHits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitHits.ProtoReflect.Descriptor instead.
 func (*LimitHits) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_usage_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_usage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LimitHits) GetLimit() string {
@@ -552,7 +633,7 @@ var File_fairlead_v1_usage_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/usage.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
+	"\x17fairlead/v1/usage.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
 	"\x0fGetUsageRequest\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\"\xce\x04\n" +
 	"\x10GetUsageResponse\x12\x16\n" +
@@ -576,7 +657,7 @@ const file_fairlead_v1_usage_proto_rawDesc = "" +
 	"\x04hits\x18\r \x03(\v2\x16.fairlead.v1.LimitHitsR\x04hits\x129\n" +
 	"\n" +
 	"hits_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\thitsSince\x12\x16\n" +
-	"\x06moving\x18\x0f \x01(\bR\x06moving\"\xbc\x01\n" +
+	"\x06moving\x18\x0f \x01(\bR\x06moving\"\xad\x02\n" +
 	"\n" +
 	"ClassUsage\x12(\n" +
 	"\x05class\x18\x01 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12 \n" +
@@ -584,7 +665,13 @@ const file_fairlead_v1_usage_proto_rawDesc = "" +
 	"\awaiting\x18\x03 \x01(\x03R\awaiting\x12\x18\n" +
 	"\arunning\x18\x04 \x01(\x03R\arunning\x12\x1a\n" +
 	"\bentitled\x18\x05 \x01(\x01R\bentitled\x12\x12\n" +
-	"\x04used\x18\x06 \x01(\x01R\x04used\"\xd8\x02\n" +
+	"\x04used\x18\x06 \x01(\x01R\x04used\x12=\n" +
+	"\x0eevicted_failed\x18\a \x01(\v2\x16.fairlead.v1.EvictionsR\revictedFailed\x120\n" +
+	"\aevicted\x18\b \x01(\v2\x16.fairlead.v1.EvictionsR\aevicted\"\x91\x01\n" +
+	"\tEvictions\x12\x12\n" +
+	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x127\n" +
+	"\tlast_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x127\n" +
+	"\tretention\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\tretention\"\xd8\x02\n" +
 	"\n" +
 	"LimitUsage\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
@@ -622,34 +709,40 @@ func file_fairlead_v1_usage_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_usage_proto_rawDescData
 }
 
-var file_fairlead_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_fairlead_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_fairlead_v1_usage_proto_goTypes = []any{
 	(*GetUsageRequest)(nil),       // 0: fairlead.v1.GetUsageRequest
 	(*GetUsageResponse)(nil),      // 1: fairlead.v1.GetUsageResponse
 	(*ClassUsage)(nil),            // 2: fairlead.v1.ClassUsage
-	(*LimitUsage)(nil),            // 3: fairlead.v1.LimitUsage
-	(*LimitHits)(nil),             // 4: fairlead.v1.LimitHits
-	(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
-	(Class)(0),                    // 6: fairlead.v1.Class
+	(*Evictions)(nil),             // 3: fairlead.v1.Evictions
+	(*LimitUsage)(nil),            // 4: fairlead.v1.LimitUsage
+	(*LimitHits)(nil),             // 5: fairlead.v1.LimitHits
+	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(Class)(0),                    // 7: fairlead.v1.Class
+	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
 }
 var file_fairlead_v1_usage_proto_depIdxs = []int32{
-	5,  // 0: fairlead.v1.GetUsageResponse.time:type_name -> google.protobuf.Timestamp
+	6,  // 0: fairlead.v1.GetUsageResponse.time:type_name -> google.protobuf.Timestamp
 	2,  // 1: fairlead.v1.GetUsageResponse.classes:type_name -> fairlead.v1.ClassUsage
-	3,  // 2: fairlead.v1.GetUsageResponse.limits:type_name -> fairlead.v1.LimitUsage
-	5,  // 3: fairlead.v1.GetUsageResponse.next_accept_time:type_name -> google.protobuf.Timestamp
-	4,  // 4: fairlead.v1.GetUsageResponse.hits:type_name -> fairlead.v1.LimitHits
-	5,  // 5: fairlead.v1.GetUsageResponse.hits_since:type_name -> google.protobuf.Timestamp
-	6,  // 6: fairlead.v1.ClassUsage.class:type_name -> fairlead.v1.Class
-	6,  // 7: fairlead.v1.LimitUsage.class:type_name -> fairlead.v1.Class
-	5,  // 8: fairlead.v1.LimitUsage.reset_time:type_name -> google.protobuf.Timestamp
-	5,  // 9: fairlead.v1.LimitHits.last_time:type_name -> google.protobuf.Timestamp
-	0,  // 10: fairlead.v1.UsageService.GetUsage:input_type -> fairlead.v1.GetUsageRequest
-	1,  // 11: fairlead.v1.UsageService.GetUsage:output_type -> fairlead.v1.GetUsageResponse
-	11, // [11:12] is the sub-list for method output_type
-	10, // [10:11] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	4,  // 2: fairlead.v1.GetUsageResponse.limits:type_name -> fairlead.v1.LimitUsage
+	6,  // 3: fairlead.v1.GetUsageResponse.next_accept_time:type_name -> google.protobuf.Timestamp
+	5,  // 4: fairlead.v1.GetUsageResponse.hits:type_name -> fairlead.v1.LimitHits
+	6,  // 5: fairlead.v1.GetUsageResponse.hits_since:type_name -> google.protobuf.Timestamp
+	7,  // 6: fairlead.v1.ClassUsage.class:type_name -> fairlead.v1.Class
+	3,  // 7: fairlead.v1.ClassUsage.evicted_failed:type_name -> fairlead.v1.Evictions
+	3,  // 8: fairlead.v1.ClassUsage.evicted:type_name -> fairlead.v1.Evictions
+	6,  // 9: fairlead.v1.Evictions.last_time:type_name -> google.protobuf.Timestamp
+	8,  // 10: fairlead.v1.Evictions.retention:type_name -> google.protobuf.Duration
+	7,  // 11: fairlead.v1.LimitUsage.class:type_name -> fairlead.v1.Class
+	6,  // 12: fairlead.v1.LimitUsage.reset_time:type_name -> google.protobuf.Timestamp
+	6,  // 13: fairlead.v1.LimitHits.last_time:type_name -> google.protobuf.Timestamp
+	0,  // 14: fairlead.v1.UsageService.GetUsage:input_type -> fairlead.v1.GetUsageRequest
+	1,  // 15: fairlead.v1.UsageService.GetUsage:output_type -> fairlead.v1.GetUsageResponse
+	15, // [15:16] is the sub-list for method output_type
+	14, // [14:15] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_usage_proto_init() }
@@ -664,7 +757,7 @@ func file_fairlead_v1_usage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_usage_proto_rawDesc), len(file_fairlead_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -17,20 +17,22 @@ type CapacityLimits struct {
 	// BacklogJobsMax limits a cell's unfinished jobs. Each tenant may hold a multiple of the free
 	// capacity, and then gets 429.
 	BacklogJobsMax int64 `mapstructure:"backlog-jobs-max" role:"cell"`
-	// BacklogBytesMax limits the memory of a cell's unfinished jobs, counting payloads and about
-	// 1.5 KiB per job. Tenants share it like backlog-jobs-max. 0 means about 40% of the memory
-	// limit.
+	// BacklogBytesMax limits the size of a cell's unfinished jobs, counting payloads and about
+	// 1.5 KiB per job. Tenants share it like backlog-jobs-max. The memory allowance also applies.
+	// 0 leaves it to the memory and disk allowances.
 	BacklogBytesMax setting.Size `mapstructure:"backlog-bytes-max" role:"cell"`
 	// EndedJobsMax limits the finished jobs kept per lane. Successes are evicted before failures.
+	// 0 leaves it to the memory and disk allowances.
 	EndedJobsMax int64 `mapstructure:"ended-jobs-max" role:"cell"`
 	// EndedBytesMax limits the bytes of finished jobs kept per lane. Successes are evicted before
-	// failures.
+	// failures. 0 leaves it to the memory and disk allowances.
 	EndedBytesMax setting.Size `mapstructure:"ended-bytes-max" role:"cell"`
 	// CellEndedBytesMax limits the bytes of finished jobs in the whole cell. The largest lane loses
-	// jobs first. 0 means about 10% of the memory limit.
+	// jobs first. 0 leaves it to the memory and disk allowances.
 	CellEndedBytesMax setting.Size `mapstructure:"cell-ended-bytes-max" role:"cell"`
-	// KeyRecordsMax limits a cell's idempotency keys, which count 128 bytes each. Tenants share it
-	// like backlog-jobs-max. 0 means as many as fit in about 8% of the memory limit.
+	// KeyRecordsMax limits a cell's idempotency keys, which count 104 bytes each. Tenants share it
+	// like backlog-jobs-max. 0 gives them up to three quarters of the memory allowance, and exempts
+	// the keys that SDKs generate.
 	KeyRecordsMax int64 `mapstructure:"key-records-max" role:"cell"`
 	// KeyWindow is how long an idempotency key lasts after its job finishes.
 	KeyWindow time.Duration `mapstructure:"key-window" role:"cell"`
@@ -50,8 +52,7 @@ const retryKeyWindowMin = 3 * time.Minute
 func DefaultCapacityLimits() CapacityLimits {
 	e := engine.DefaultLimits()
 	return CapacityLimits{
-		BacklogJobsMax: e.LiveJobsMax, EndedJobsMax: e.FinishedJobsMax,
-		EndedBytesMax: setting.Size(e.FinishedBytesMax), KeyWindow: e.KeyWindow,
+		BacklogJobsMax: e.LiveJobsMax, KeyWindow: e.KeyWindow,
 		RetryKeyWindow: retryKeyWindowMin,
 	}
 }
@@ -70,8 +71,8 @@ func (r CapacityLimits) check(c *limitCheck) {
 		within(c, "backlog-bytes-max", r.BacklogBytesMax, bytesMin, bytesMax,
 			"give a size such as 4GiB, or 0 for a fraction of the memory")
 	}
-	within(c, "ended-jobs-max", r.EndedJobsMax, 1, jobsMax, "give a number in that range")
-	within(c, "ended-bytes-max", r.EndedBytesMax, 1, bytesMax, "give a size such as 64MiB")
+	within(c, "ended-jobs-max", r.EndedJobsMax, 0, jobsMax, "give a number in that range")
+	within(c, "ended-bytes-max", r.EndedBytesMax, 0, bytesMax, "give a size such as 64MiB")
 	if r.CellEndedBytesMax != 0 {
 		within(c, "cell-ended-bytes-max", r.CellEndedBytesMax, bytesMin, bytesMax,
 			"give a size such as 2GiB, or 0 for a fraction of the memory")

@@ -60,6 +60,22 @@ func writeOccupancy(w writer, o replica.Occupancy) {
 	w.gauge("fairlead_room_keys", float64(o.Keys), "Idempotency keys that the cell stores.")
 	w.gauge("fairlead_room_keys_limit", float64(o.KeysMax),
 		"The value of the limit key-records-max.")
+	writeAllowance(w.with("resource", "memory"), o.MemoryMax, o.Held.Committed(), o.Total.Resident())
+	writeAllowance(w.with("resource", "disk"), o.DiskMax, o.Held.Disk, o.Total.Disk)
+	const evicted = "Finished jobs that were evicted before their retention ended."
+	w.with("kind", "failed").counter("fairlead_jobs_evicted_total",
+		float64(o.Evictions.Failed.Jobs), evicted)
+	w.with("kind", "other").counter("fairlead_jobs_evicted_total",
+		float64(o.Evictions.Other.Jobs), evicted)
+}
+
+func writeAllowance(w writer, limit, held, used int64) {
+	w.gauge("fairlead_allowance_limit_bytes", float64(limit),
+		"Memory or disk space for jobs and idempotency keys; 0 below feature level 7.")
+	w.gauge("fairlead_allowance_held_bytes", float64(held),
+		"Part of the allowance that unfinished jobs and idempotency keys use or reserve.")
+	w.gauge("fairlead_allowance_used_bytes", float64(used),
+		"Part of the allowance in use, including finished jobs.")
 }
 
 func writeSummary(w writer, s *measure.Summary) {

@@ -103,7 +103,11 @@ func printJob(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
 	if p.Wide() {
 		pairs = append(pairs, jobDetails(j)...)
 	}
-	pairs = append(pairs, output.Pair{Key: "Payload", Value: payloadText(j.GetPayload(), p.Wide())})
+	payload := payloadText(j.GetPayload(), p.Wide())
+	if j.GetPayloadExpired() {
+		payload = "(dropped after the job succeeded)"
+	}
+	pairs = append(pairs, output.Pair{Key: "Payload", Value: payload})
 	if c := j.GetCheckpoint(); c != nil {
 		pairs = append(pairs, output.Pair{Key: "Checkpoint", Value: payloadText(c, p.Wide())})
 	}

@@ -266,7 +266,8 @@ func tenantGetCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printTenant(a, s.Out, resp.GetTenant())
+			retention := retentionPairs(cmd.Context(), a, s, args[0])
+			return printTenant(a, s.Out, resp.GetTenant(), retention...)
 		}),
 	}
 }
@@ -333,7 +334,7 @@ func tenantView(a *cli.App) output.View[*fairleadv1.Tenant] {
 	}
 }
 
-func printTenant(a *cli.App, p *output.Printer, t *fairleadv1.Tenant) error {
+func printTenant(a *cli.App, p *output.Printer, t *fairleadv1.Tenant, more ...output.Pair) error {
 	if !p.Human() {
 		return p.Object(t.GetId(), t)
 	}
@@ -367,6 +368,7 @@ func printTenant(a *cli.App, p *output.Printer, t *fairleadv1.Tenant) error {
 	if budgets := t.GetBudgets(); budgets != "" {
 		pairs = append(pairs, output.Pair{Key: "Budgets", Value: output.Safe(budgets)})
 	}
+	pairs = append(pairs, more...)
 	return describeMember(p, t, append(pairs,
 		[]output.Pair{
 			{Key: "Cell", Value: output.Safe(t.GetCell())},

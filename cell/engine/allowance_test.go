@@ -1,0 +1,101 @@
+package engine_test
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+func allowanceLimits(memory, disk int64) engine.Limits {
+	l := engine.DefaultLimits()
+	l.TieredRetention, l.AttemptHistory, l.FinishedBytesMax = true, true, engine.Unlimited
+	l.MemoryBytesMax, l.DiskBytesMax = memory, disk
+	return l
+}
+
+// attemptRandomJob submits a job and ends its first attempt. Equal numbers give equal jobs.
+func (x *site) attemptRandomJob(n byte) {
+	random, id := rand.New(rand.NewPCG(uint64(n), 1)), cell.JobID{1, n}
+	payload := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, random.IntN(4000))}
+	x.must(&engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, Spec: engine.Spec{
+		Operation: "op", Key: id.String(), Content: engine.Parts{Payload: payload}.Pack(),
+		Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Hour,
+	}})
+	x.must(&engine.GrantFact{ID: id, Lease: engine.Lease{Session: "s"}})
+	f := &engine.OutcomeFact{ID: id, Token: x.s.Job(id).Lease.Token, Kind: engine.OutcomeSuccess}
+	if n%3 == 0 {
+		f.Kind, f.Error = engine.OutcomeFatal, strings.Repeat("e", random.IntN(4000))
+	}
+	if n%15 == 0 {
+		f.Kind, f.Brief = engine.OutcomeFailure, true
+	}
+	x.must(f)
+}
+
+func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
+	for name, limits := range map[string]engine.Limits{
+		"memory": allowanceLimits(64<<10, 1<<30), "disk": allowanceLimits(1<<30, 96<<10),
+	} {
+		t.Run(name, func(t *testing.T) {
+			source, restarted, target := newSite(t, limits), newSite(t, limits), newSite(t, limits)
+			for _, x := range []*site{source, restarted} {
+				x.must(&engine.PolicyFact{Policy: sitePolicy()})
+				x.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+			}
+			target.must(siteStage(2))
+			for n := range byte(120) {
+				source.attemptRandomJob(n)
+				source.copyTo(target)
+				restarted.attemptRandomJob(n)
+				var err error
+				restarted.s, err = engine.Restore(limits, bytes.NewReader(snapshotOf(t, restarted.s)))
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			if source.s.Evictions() == (engine.Evictions{}) || source.s.Hash() != restarted.s.Hash() {
+				t.Errorf("want evictions and equal replicas; evicted %+v", source.s.Evictions())
+			}
+			if got, want := target.s.Footprint(), source.s.Footprint(); got != want {
+				t.Errorf("the copy takes %+v, want %+v", got, want)
+			}
+			for j := range source.s.Jobs {
+				if target.s.Job(j.ID).PayloadDropped != j.PayloadDropped {
+					t.Errorf("the copy of %v differs in whether its payload was dropped", j.ID)
+				}
+			}
+		})
+	}
+}
+
+func TestImportChecksAllowances(t *testing.T) {
+	source := newSite(t, allowanceLimits(1<<30, 1<<30))
+	source.must(&engine.PolicyFact{Policy: sitePolicy()})
+	for n := range byte(30) {
+		source.attemptRandomJob(n)
+	}
+	source.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+	records, _, end, err := source.s.Export(siteLane, engine.Cursor{}, 1<<20, 1000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, size := range []int64{512, 16 << 10} { // too small for the backlog, and for finished jobs
+		for name, limits := range map[string]engine.Limits{
+			"memory": allowanceLimits(size, 1<<30), "disk": allowanceLimits(1<<30, size),
+		} {
+			target := newSite(t, limits)
+			target.must(siteStage(2))
+			r := target.do(&engine.ImportFact{Lane: siteLane, Move: siteMove, End: end, Records: records.Bytes})
+			limit, ok := errors.AsType[*cell.LimitError](r.Err)
+			if !ok || !strings.Contains(limit.Remedy, name) {
+				t.Errorf("%d bytes of %s: got %v", size, name, r.Err)
+			}
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package leader
+
+import (
+	"cmp"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// Capacity is what the leader derives the cell's size limits from.
+type Capacity struct {
+	// MemoryBytes is the process's memory, less that for decoding requests. With 0 nothing is
+	// derived, and Config.Limits applies as it is.
+	MemoryBytes int64
+	// These are the operator's own values for the fields of engine.Limits, or 0.
+	LiveBytesMax, KeyRecordsMax                             int64
+	FinishedJobsMax, FinishedBytesMax, FinishedCellBytesMax int64
+}
+
+const (
+	// memoryPercent of Capacity.MemoryBytes is the memory allowance. The rest is for caches, for
+	// snapshots and for the garbage collector, which would otherwise run constantly.
+	memoryPercent = 58
+	// The disk allowance is 1/diskParts of the disk, because two snapshots, the log between them
+	// and the reserve take up to seven times the state.
+	diskParts = 8
+	// On a disk too small for diskAllowanceMin, the check of its free space applies first.
+	// Restarts and backups take time in proportion to diskAllowanceMax.
+	diskAllowanceMin, diskAllowanceMax = 256 << 20, 16 << 30
+	// A change of the disk allowance by less than 1/diskSlackParts is not logged.
+	diskSlackParts = 16
+)
+
+// SetDiskSize tells the leader how much space the replica with the smallest disk can use.
+func (l *Leader) SetDiskSize(bytes int64) { l.diskBytes = bytes }
+
+// wantedLimits returns the limits that the state should have. A feature that is in the log stays
+// on, even if this leader has not learned its level yet.
+func (l *Leader) wantedLimits() engine.Limits {
+	limits, logged, level := l.cfg.Limits, l.state.Limits(), l.cfg.Level
+	limits.TimerTurns = level >= cell.Level4 || logged.TimerTurns
+	limits.TieredRetention = level >= cell.Level6 || logged.TieredRetention
+	limits.AttemptHistory = level >= cell.Level6 || logged.AttemptHistory
+	limits.KeepFailures = level >= cell.Level7 || logged.KeepFailures
+	limits.Supersede = level >= cell.Level7 || logged.Supersede
+	limits.KeepBudgetKeys = level >= cell.Level7 || logged.KeepBudgetKeys
+	switch c := &l.cfg.Capacity; {
+	case c.MemoryBytes == 0:
+	case level >= cell.Level7 || logged.HasAllowances():
+		c.setAllowances(&limits, l.diskAllowance())
+	default:
+		c.setFixedShares(&limits)
+	}
+	return limits
+}
+
+// diskAllowance returns the allowance for the smallest disk, or 0 if its size was never known.
+func (l *Leader) diskAllowance() int64 {
+	logged := l.state.Limits().DiskBytesMax
+	disk := min(max(l.diskBytes/diskParts, diskAllowanceMin), diskAllowanceMax)
+	// A replica that starts on a full disk must not evict what the cell already stores.
+	stored := l.state.Footprint().Disk
+	disk = max(disk, min(logged, stored+stored/2))
+	if l.diskBytes == 0 || max(disk-logged, logged-disk) < disk/diskSlackParts {
+		return logged
+	}
+	return disk
+}
+
+// setAllowances lets everything share the memory and the disk.
+func (c *Capacity) setAllowances(limits *engine.Limits, disk int64) {
+	limits.LiveBytesMax = cmp.Or(c.LiveBytesMax, engine.Unlimited)
+	limits.KeyRecordsMax = cmp.Or(c.KeyRecordsMax, engine.Unlimited)
+	limits.FinishedJobsMax = cmp.Or(c.FinishedJobsMax, engine.Unlimited)
+	limits.FinishedBytesMax = cmp.Or(c.FinishedBytesMax, engine.Unlimited)
+	limits.FinishedCellBytesMax = cmp.Or(c.FinishedCellBytesMax, engine.Unlimited)
+	limits.MemoryBytesMax = c.MemoryBytes / 100 * memoryPercent
+	disk = cmp.Or(disk, limits.MemoryBytesMax)
+	limits.DiskBytesMax = max(disk, c.LiveBytesMax+c.FinishedCellBytesMax)
+}
+
+// setFixedShares divides the memory as release 0.7.0 does, whose replicas keep payloads in it.
+func (c *Capacity) setFixedShares(limits *engine.Limits) {
+	const backlogPercent, finishedPercent, keysPercent, keyBytes = 40, 10, 8, 128
+	percent := c.MemoryBytes / 100
+	limits.LiveBytesMax = cmp.Or(c.LiveBytesMax, percent*backlogPercent)
+	limits.KeyRecordsMax = cmp.Or(c.KeyRecordsMax, percent*keysPercent/keyBytes)
+	limits.FinishedJobsMax = cmp.Or(c.FinishedJobsMax, limits.FinishedJobsMax)
+	limits.FinishedBytesMax = cmp.Or(c.FinishedBytesMax, limits.FinishedBytesMax)
+	limits.FinishedCellBytesMax = cmp.Or(c.FinishedCellBytesMax, percent*finishedPercent)
+}

@@ -1,0 +1,74 @@
+package consensus
+
+import (
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// diskSizeEvery is the interval at which a replica measures its directory.
+const diskSizeEvery = time.Minute
+
+// diskSizes tracks the space that each voter's log can use: its own files plus the free space.
+type diskSizes struct {
+	mu sync.Mutex
+	// own never falls, so that another process that fills the disk for a while evicts no data.
+	own      int64
+	measured time.Time
+	peers    map[raft.ServerID]int64
+}
+
+// measure returns this replica's size, or 0 if it is unknown.
+func (d *diskSizes) measure(dir string) int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if time.Since(d.measured) < diskSizeEvery {
+		return d.own
+	}
+	d.measured = time.Now()
+	if free, err := freeBytes(dir); err == nil {
+		d.own = max(d.own, free+directoryBytes(dir))
+	}
+	return d.own
+}
+
+// directoryBytes returns the size of the files below dir. It skips those that vanish meanwhile.
+func directoryBytes(dir string) (total int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil {
+			total += info.Size()
+		}
+		return nil
+	})
+	return total
+}
+
+// note records the voters' reports. A voter that did not respond keeps its last size.
+func (d *diskSizes) note(voters reportClients, reports map[raft.ServerID]report) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	peers := map[raft.ServerID]int64{}
+	for voter := range voters {
+		peers[voter.ID] = d.peers[voter.ID]
+		if r, responded := reports[voter.ID]; responded {
+			peers[voter.ID] = r.DiskBytes
+		}
+	}
+	d.peers = peers
+}
+
+// SmallestDisk returns the least space that any voter's log can use, or 0 if it is unknown.
+func (g *Group) SmallestDisk() int64 {
+	smallest := g.disks.measure(g.files.reserve.dir)
+	g.disks.mu.Lock()
+	defer g.disks.mu.Unlock()
+	for _, size := range g.disks.peers {
+		if size > 0 {
+			smallest = min(smallest, size)
+		}
+	}
+	return smallest
+}

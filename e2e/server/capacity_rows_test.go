@@ -31,7 +31,7 @@ func TestRows(t *testing.T) {
 		env     []string
 	}{
 		{"2,000,000 small jobs", 0, 2_000_000, false, []string{"FAIRLEAD_DEV_LIMITS_BACKLOG_JOBS_MAX=200000"}},
-		{"65,000 of 64 KiB", 64 << 10, 65_000, false, []string{memoryEnv(1 << 30)}},
+		{"65,000 of 64 KiB", 64 << 10, 65_000, false, []string{"FAIRLEAD_DEV_LIMITS_BACKLOG_BYTES_MAX=384MiB"}},
 		{"keyed jobs that end", 0, 8_000_000, true, []string{"FAIRLEAD_DEV_LIMITS_KEY_RECORDS_MAX=200000"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

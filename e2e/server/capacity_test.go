@@ -33,7 +33,11 @@ func TestFlood(t *testing.T) {
 			if c.payload == nil {
 				harness.NeedFull(t, "it takes very many jobs to fill the cell")
 			}
-			s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(budget)}})
+			env := []string{memoryEnv(budget)}
+			if c.payload != nil { // the default would take gigabytes of disk
+				env = append(env, "FAIRLEAD_DEV_LIMITS_BACKLOG_BYTES_MAX=192MiB")
+			}
+			s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: env})
 			s.Start()
 			taken := fillCell(t, s, c.payload, c.batch)
 			t.Logf("%d jobs were taken, and the process used up to %d MiB", taken, peak(t, s)/mib)
@@ -62,12 +66,12 @@ func TestFlood(t *testing.T) {
 // TestLessMemory starts a cell with less memory than it needs for what it holds: it starts, takes
 // nothing new, lets workers empty it, and takes jobs again.
 func TestLessMemory(t *testing.T) {
-	harness.NeedFull(t, "it fills and empties a cell of 1 GiB")
-	s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(2 * budget)}})
+	harness.NeedFull(t, "it fills and empties a cell of 512 MiB")
+	s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(budget)}})
 	s.Start()
-	taken := fillCell(t, s, make([]byte, 60<<10), 16)
+	taken := fillCell(t, s, make([]byte, 1000), 500) // larger payloads would stay on disk
 	s.Kill()
-	s.SetEnv(memoryEnv(budget))
+	s.SetEnv(memoryEnv(budget / 2))
 	s.Start()
 	job := client.Job{Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10))}
 	results, err := s.Client("quiet").SubmitBatch(t.Context(), []client.Job{job})

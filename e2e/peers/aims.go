@@ -29,17 +29,28 @@ func clusterRows() []row {
 	}
 	throughput("submit", "cluster-submit", shapeAlone, shapeAlone, ratioAtLeast(1.6))
 	throughput("submit", "cluster-submit", shapeBeside, shapeAlone, ratioAtLeast(0.85))
-	throughput("submit", "cluster-submit", shapeTenants, shapeAlone, ratioAtLeast(0.85))
-	throughput("submit", "cluster-submit", shapeClients, shapeAlone, aim{})
-	throughput("submit", "cluster-submit", shapeJSON, shapeAlone, aim{})
+	throughput("submit", "cluster-submit", shapeTenants, shapeAlone, ratioAtLeast(0.9))
+	throughput("submit", "cluster-submit", shapeClients, shapeClients, aim{})
+	throughput("submit", "cluster-submit", shapeJSON, shapeClients, aim{})
 	throughput("submit", "cluster-submit", shapeCallers, shapeCallers, aim{})
-	throughput("submit and run", "cluster-run", shapeBeside, shapeBeside, ratioAtLeast(1))
-	throughput("submit and run", "cluster-run", shapeTenants, shapeBeside, ratioAtLeast(1.1))
+	run := func(variant, workload string, beside, tenants aim) {
+		throughput("submit and run"+variant, workload, shapeBeside, shapeBeside, beside)
+		throughput("submit and run"+variant, workload, shapeTenants, shapeBeside, tenants)
+	}
+	run("", "cluster-run", ratioAtLeast(1), ratioAtLeast(1.2))
+	run(", 4 KiB", "cluster-4k", ratioAtLeast(1.2), ratioAtLeast(1))
+	run(", 16 KiB", "cluster-16k", ratioAtLeast(0.8), ratioAtLeast(0.7))
+	run(", 16 KiB, compressed", "cluster-remote", aim{}, aim{})
+	run(", 4 KiB, slow syncs", "cluster-slow-sync", aim{}, aim{})
 	add("submit to start, p50", "cluster-run", "p50", "p50", ms, ratioAtMost(1))
 	add("submit to start, p99", "cluster-run", "p99", "p99", ms, ratioAtMost(1))
-	add("light tenant's added p50", "cluster-light", "added p50", "", ms, atMost(2.5e-3))
-	add("light tenant's added p99", "cluster-light", "added p99", "", ms, atMost(10e-3))
-	add("  the busy tenant meanwhile", "cluster-light", "rate", "", rate, aim{})
+	light := func(variant, workload string) {
+		add("light tenant's added p50"+variant, workload, "added p50", "", ms, atMost(2.5e-3))
+		add("light tenant's added p99"+variant, workload, "added p99", "", ms, atMost(10e-3))
+		add("  the busy tenant meanwhile", workload, "rate", "", rate, aim{})
+	}
+	light("", "cluster-light")
+	light(" beside 16 KiB", "cluster-light-16k")
 	for _, system := range []string{sysCells, sysCrowd} {
 		table = append(table, row{
 			name: "growth: CPU per job, " + strings.TrimPrefix(system, sysFairlead+", "), unit: cpu,

@@ -3,13 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
 )
 
-// The shapes of load on a cluster. NATS has no tenants, so only its number of callers varies.
+// The shapes of load on a cluster. NATS has no tenants, so only callers and connections vary.
 const (
 	shapeAlone   = "one tenant alone"
 	shapeBeside  = "one tenant beside another"
@@ -23,7 +24,8 @@ const (
 	growthCells   = 4
 	growthTenants = 10_000
 	// lightEvery separates the light tenant's submissions.
-	lightEvery = 20 * time.Millisecond
+	lightEvery        = 20 * time.Millisecond
+	lightPayloadBytes = 200
 )
 
 // step is one of several measurements on one cluster, which takes too long to start for each.
@@ -64,7 +66,11 @@ func clusterSubmissions(ctx context.Context, o options, q queue) (figures, error
 	manyCallers := step{shapeCallers, submit(q, 4*callers, callers, s)}
 	f, ok := q.(*fairlead)
 	if !ok {
-		return runSteps(alone, manyCallers)
+		apart, err := connectNATS(s, callers)
+		if err != nil {
+			return nil, err
+		}
+		return runSteps(alone, manyCallers, step{shapeClients, submit(apart, callers, callers, s)})
 	}
 	apart := *f
 	plain, err := f.dialJSON()
@@ -85,10 +91,23 @@ func clusterSubmissions(ctx context.Context, o options, q queue) (figures, error
 }
 
 // clusterRuns measures the start latency of an idle cluster, and then jobs that are submitted and
-// run. The first measurement leaves other tenants active for the second.
+// run.
 func clusterRuns(ctx context.Context, o options, q queue) (figures, error) {
 	waits, err := starts(ctx, o, q)
 	if err != nil {
+		return nil, err
+	}
+	got, err := clusterRates(ctx, o, q)
+	maps.Copy(waits, got)
+	return waits, err
+}
+
+// clusterRates measures jobs that are submitted and run.
+func clusterRates(ctx context.Context, o options, q queue) (figures, error) {
+	// This opens the connections, and leaves other tenants active.
+	warmUp := o
+	warmUp.time = 100 * time.Millisecond
+	if _, err := starts(ctx, warmUp, q); err != nil {
 		return nil, err
 	}
 	run := func(tenants int) func() (figures, error) {
@@ -98,9 +117,7 @@ func clusterRuns(ctx context.Context, o options, q queue) (figures, error) {
 	if _, ok := q.(*fairlead); ok {
 		steps = append(steps, step{shapeTenants, run(callers)})
 	}
-	got, err := runSteps(steps...)
-	got["p50"], got["p99"] = waits["p50"], waits["p99"]
-	return got, err
+	return runSteps(steps...)
 }
 
 // lightTenant measures how much longer a light tenant's submissions take while another tenant
@@ -140,6 +157,7 @@ func lightTenant(ctx context.Context, o options, q queue) (figures, error) {
 
 // submitLatencies submits for a light tenant at an even pace for d, and returns seconds.
 func submitLatencies(ctx context.Context, o options, q queue, d time.Duration) ([]float64, error) {
+	o.documents = newDocuments(lightPayloadBytes)
 	submit := func(ctx context.Context) error { return q.submit(ctx, sender{tenant: 1}, o.payload(0)) }
 	if err := submit(ctx); err != nil { // opens the connection
 		return nil, err

@@ -120,7 +120,11 @@ func (f *fairlead) readKeys() error {
 }
 
 func (f *fairlead) config(key string) client.Config {
-	return client.Config{Addr: f.addr, CAFile: f.caFile, Token: f.keys[key]}
+	cfg := client.Config{Addr: f.addr, CAFile: f.caFile, Token: f.keys[key]}
+	if f.options.remote {
+		cfg.CompressBytesMin = 8 << 10 // the default for any address but loopback
+	}
+	return cfg
 }
 
 func (f *fairlead) readyJobs(ctx context.Context) (int, error) {

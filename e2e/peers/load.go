@@ -1,12 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -14,17 +11,6 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/client"
 )
-
-// payload returns a JSON string that begins with a Unix time in nanoseconds, or 0 for none.
-func (o options) payload(sent int64) []byte {
-	return fmt.Appendf(nil, `"%-*d"`, o.payloadBytes-2, sent)
-}
-
-// waited returns how long ago a payload was made, and false if it carries no time.
-func waited(payload []byte) (time.Duration, bool) {
-	sent, err := strconv.ParseInt(string(bytes.Trim(payload, `" `)), 10, 64)
-	return time.Since(time.Unix(0, sent)), err == nil && sent != 0
-}
 
 // parallel calls f n times at once, and returns the first error.
 func parallel(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
@@ -46,10 +32,9 @@ type load struct {
 // submit measures submissions of size jobs at a time, with no worker.
 func (l load) submit(ctx context.Context, o options, q queue, size int) (figures, error) {
 	var accepted atomic.Int64
-	batch := slices.Repeat([][]byte{o.payload(0)}, size)
 	return l.rate(ctx, o.time, &accepted, func(ctx context.Context, from sender) error {
 		defer accepted.Add(int64(size))
-		return q.submit(ctx, from, batch...)
+		return q.submit(ctx, from, o.payloads(size)...)
 	})
 }
 
@@ -57,7 +42,7 @@ func (l load) submit(ctx context.Context, o options, q queue, size int) (figures
 // both in step.
 func (l load) run(ctx context.Context, o options, q queue) (figures, error) {
 	var handled atomic.Int64
-	backlog, payload := make(chan struct{}, 8*l.callers), o.payload(0)
+	backlog := make(chan struct{}, 8*l.callers)
 	ctx, stop := startWorker(ctx, q, workerSlots, func([]byte) {
 		select {
 		case <-backlog:
@@ -69,7 +54,7 @@ func (l load) run(ctx context.Context, o options, q queue) (figures, error) {
 	got, err := l.rate(ctx, o.time, &handled, func(ctx context.Context, from sender) error {
 		select {
 		case backlog <- struct{}{}:
-			return q.submit(ctx, from, payload)
+			return q.submit(ctx, from, o.payload(0))
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -126,10 +111,9 @@ func (l load) rate(ctx context.Context, d time.Duration, count *atomic.Int64,
 // fill submits n jobs for the busy tenant.
 func fill(ctx context.Context, o options, q queue, n int) error {
 	const fillers, size = 4, 500
-	batch := slices.Repeat([][]byte{o.payload(0)}, size)
 	return parallel(ctx, fillers, func(ctx context.Context, i int) (err error) {
 		for at := i * size; at < n && err == nil; at += fillers * size {
-			err = q.submit(ctx, sender{caller: i}, batch[:min(size, n-at)]...)
+			err = q.submit(ctx, sender{caller: i}, o.payloads(min(size, n-at))...)
 		}
 		return err
 	})

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -24,6 +25,10 @@ type options struct {
 	prefetch                                int
 	alone                                   bool
 	env                                     []string
+
+	// These depend on the workload.
+	documents [][]byte
+	remote    bool
 }
 
 func main() {
@@ -75,8 +80,8 @@ func (o options) check() error {
 		return errors.New("-time must be at least 100ms")
 	case o.jobTime < 0 || o.jobTime > 20*time.Millisecond:
 		return errors.New("-job-time must be 0s to 20ms, or the quiet tenants are a flood too")
-	case o.payloadBytes < 32 || o.payloadBytes > 16384:
-		return errors.New("-payload must be 32 to 16384")
+	case o.payloadBytes < 32 || o.payloadBytes > 32768:
+		return errors.New("-payload must be 32 to 32768")
 	}
 	if _, err := exec.LookPath(o.binary); err != nil {
 		return fmt.Errorf("%w: run make build, or set -fairlead", err)
@@ -130,6 +135,9 @@ func measure(ctx context.Context, o options, w workload, system string) (_ figur
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
+	o.documents = newDocuments(cmp.Or(w.payloadBytes, o.payloadBytes))
+	o.remote = w.remote
+	s.syncDelay = w.syncDelay
 	q, err := startSystem(ctx, o, s, system)
 	if err != nil {
 		return nil, err

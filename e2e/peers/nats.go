@@ -15,7 +15,7 @@ import (
 )
 
 type natsQueue struct {
-	js     jetstream.JetStream
+	conns  []jetstream.JetStream // shared by the tenants in turn
 	server *server
 }
 
@@ -72,19 +72,32 @@ func launchNATS(ctx context.Context, s *server, syncInterval, cluster string) er
 	return s.start(ctx, s.command(ctx, strings.TrimSpace(string(program)), "-c", name+".conf"), nil)
 }
 
-func dialNATS(ctx context.Context, s *server, replicas int) (queue, error) {
-	conn, err := nats.Connect(s.addr(), nats.NoReconnect())
-	if err != nil {
-		return nil, err
+// connectNATS opens n connections.
+func connectNATS(s *server, n int) (natsQueue, error) {
+	q := natsQueue{server: s}
+	for range n {
+		conn, err := nats.Connect(s.addr(), nats.NoReconnect())
+		if err != nil {
+			return q, err
+		}
+		s.onClose(conn.Close)
+		js, err := jetstream.New(conn)
+		if err != nil {
+			return q, err
+		}
+		q.conns = append(q.conns, js)
 	}
-	s.onClose(conn.Close)
-	js, err := jetstream.New(conn)
+	return q, nil
+}
+
+func dialNATS(ctx context.Context, s *server, replicas int) (queue, error) {
+	q, err := connectNATS(s, 1)
 	if err != nil {
 		return nil, err
 	}
 	// A cluster does not answer until it has elected a leader.
-	return natsQueue{js, s}, until(ctx, func(ctx context.Context) error {
-		_, err := js.CreateStream(ctx, jetstream.StreamConfig{
+	return q, until(ctx, func(ctx context.Context) error {
+		_, err := q.conns[0].CreateStream(ctx, jetstream.StreamConfig{
 			Name: operation, Storage: jetstream.FileStorage, Retention: jetstream.WorkQueuePolicy,
 			Replicas: replicas,
 		})
@@ -92,10 +105,11 @@ func dialNATS(ctx context.Context, s *server, replicas int) (queue, error) {
 	})
 }
 
-func (q natsQueue) submit(ctx context.Context, _ sender, payloads ...[]byte) (err error) {
+func (q natsQueue) submit(ctx context.Context, from sender, payloads ...[]byte) (err error) {
+	js := q.conns[from.tenant%len(q.conns)]
 	acks := make([]jetstream.PubAckFuture, len(payloads))
 	for i, p := range payloads {
-		if acks[i], err = q.js.PublishAsync(operation, p); err != nil {
+		if acks[i], err = js.PublishAsync(operation, p); err != nil {
 			return err
 		}
 	}
@@ -112,7 +126,7 @@ func (q natsQueue) submit(ctx context.Context, _ sender, payloads ...[]byte) (er
 }
 
 func (q natsQueue) work(ctx context.Context, slots int, handle func([]byte)) error {
-	consumer, err := q.js.CreateConsumer(ctx, operation, jetstream.ConsumerConfig{Durable: "worker"})
+	consumer, err := q.conns[0].CreateConsumer(ctx, operation, jetstream.ConsumerConfig{Durable: "worker"})
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ type server struct {
 	env        []string
 	user       *syscall.Credential // nil for this process's own
 	stopSignal syscall.Signal
+	syncDelay  time.Duration
 	closers    []func()  // of its clients
 	members    []*server // the other processes of a cluster
 
@@ -46,7 +47,7 @@ func newServer() (*server, error) {
 
 // addMember returns a server for another process of s's cluster. It is stopped together with s.
 func (s *server) addMember(port int) *server {
-	m := &server{dir: s.dir, port: strconv.Itoa(port), stopSignal: s.stopSignal}
+	m := &server{dir: s.dir, port: strconv.Itoa(port), stopSignal: s.stopSignal, syncDelay: s.syncDelay}
 	s.members = append(s.members, m)
 	return m
 }
@@ -56,6 +57,15 @@ func (s *server) onClose(f func()) { s.closers = append(s.closers, f) }
 
 // command inherits no environment, so that nothing but its arguments configures a server.
 func (s *server) command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	if s.syncDelay > 0 {
+		// The filter stops the server at no other system call, and -D keeps it this process's child.
+		const syncs = "fsync,fdatasync"
+		args = append([]string{
+			"-D", "-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=" + syncs,
+			"-e", fmt.Sprintf("inject=%s:delay_exit=%d", syncs, s.syncDelay.Microseconds()), program,
+		}, args...)
+		program = "strace"
+	}
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env = s.dir, append([]string{"HOME=" + s.dir}, s.env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.user, Setpgid: true, Pdeathsig: s.stopSignal}

@@ -24,6 +24,10 @@ type workload struct {
 	run     measurement
 	systems []string
 	once    bool // it is slow and compared with no peer
+
+	payloadBytes int           // replaces -payload
+	remote       bool          // Fairlead's clients compress, as they do beyond loopback
+	syncDelay    time.Duration // added to each of the servers' syncs
 }
 
 func workloads() []workload {
@@ -41,6 +45,20 @@ func workloads() []workload {
 		{name: "cluster-submit", run: clusterSubmissions, systems: clusters()},
 		{name: "cluster-run", run: clusterRuns, systems: clusters()},
 		{name: "cluster-light", run: lightTenant, systems: []string{sysCluster}},
+		{name: "cluster-4k", run: clusterRates, systems: clusters(), payloadBytes: 4 << 10},
+		{name: "cluster-16k", run: clusterRates, systems: clusters(), payloadBytes: 16 << 10},
+		{
+			name: "cluster-remote", run: clusterRates, systems: clusters(),
+			payloadBytes: 16 << 10, remote: true,
+		},
+		{
+			name: "cluster-slow-sync", run: clusterRates, systems: clusters(),
+			payloadBytes: 4 << 10, syncDelay: 2 * time.Millisecond,
+		},
+		{
+			name: "cluster-light-16k", run: lightTenant, systems: []string{sysCluster},
+			payloadBytes: 16 << 10,
+		},
 		{name: "growth", run: growth, systems: []string{sysCluster, sysCells, sysCrowd}},
 		{name: "waiting", run: waitingJobs, systems: []string{sysFairlead}, once: true},
 		{name: "idle", run: idleTenants, systems: []string{sysFairlead}, once: true},

@@ -109,7 +109,7 @@ func (l *Leader) partOf(c *Call, round, part int) int {
 func (l *Leader) mustYield(c *Call, round int) bool {
 	const entriesMax = 8
 	s := c.Submit
-	if s == nil || s.next >= len(s.Items) || s.Items[s.next].Spec.Bytes() <= int64(l.cfg.CallBytesPerEntry) {
+	if s == nil || s.next >= len(s.Items) || submitBytes(&s.Items[s.next]) <= l.cfg.CallBytesPerEntry {
 		return false
 	}
 	if s.since == 0 {
@@ -401,7 +401,7 @@ func (l *Leader) accept(s *Submit, b *laneState, f *engine.SubmitFact, to ref) b
 }
 
 func submitBytes(f *engine.SubmitFact) int {
-	return factBytes + len(f.Spec.Content) + len(f.Spec.Key)
+	return factBytes + dataCost(len(f.Spec.Content)) + len(f.Spec.Key)
 }
 
 // take reserves a submission's sequence number, capacity and idempotency key in the draft.

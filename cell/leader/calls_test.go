@@ -92,7 +92,7 @@ func TestLargeJobsGiveWay(t *testing.T) {
 	noisy, quiet := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}, cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
 	c.do(&Call{Submit: c.submission(quiet, 1, nil, false)})
 	const large = 20
-	batch := &Call{Submit: c.submission(noisy, large, make([]byte, 64<<10), false)}
+	batch := &Call{Submit: c.submission(noisy, large, make([]byte, 512<<10), false)}
 	c.lead.Enqueue(batch)
 	entries := 0
 	for done := false; !done; entries++ {

@@ -57,7 +57,7 @@ func (l *Leader) addOutcome(j *engine.Job, f *engine.OutcomeFact, log *engine.Lo
 	} else if !finishes {
 		f.Brief = !l.reserveAttempt(j, f.Error)
 	}
-	l.draft.add(f, factBytes+len(f.Result.Data)+len(f.Error), to)
+	l.draft.add(f, factBytes+dataCost(len(f.Result.Data))+len(f.Error), to)
 	l.addLog(j, f.Token, log, finishes)
 }
 

@@ -283,7 +283,7 @@ func TestCopiesTakeTurns(t *testing.T) {
 		m.submit(job{
 			plan: plan{tenant: "a", class: cell.ClassInteractive},
 			spec: engine.Spec{Operation: "op", Content: engine.Parts{
-				Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 900)},
+				Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 900*bulkDiscount)},
 			}.Pack()},
 		})
 	}

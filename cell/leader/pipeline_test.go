@@ -99,7 +99,7 @@ func TestAFloodNeverHasBothEntries(t *testing.T) {
 		if others {
 			w.submit(job{plan: plan{tenant: "quiet", class: cell.ClassBatch}})
 		}
-		payload := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 40<<10)}
+		payload := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, bulkDiscount*40<<10)}
 		large := job{plan: plan{tenant: "flood", class: cell.ClassBatch}}
 		large.spec.Content = engine.Parts{Payload: payload}.Pack()
 		for range 10 {

@@ -6,8 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// recentEntryBytesMax keeps large entries, such as those of a migration, out of [recentEntries].
-const recentEntryBytesMax = 128 << 10
+// recentEntryBytesMax fits an entry that is full of large payloads, and limits [recentEntries] to
+// 16 MiB.
+const recentEntryBytesMax = 2 << 20
 
 // recentEntries caches the latest durable entries. Raft reads each entry back up to four times on
 // its way to a commit: to send it, to check the next entry against it, and to apply it. Raft's own

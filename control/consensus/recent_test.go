@@ -16,6 +16,7 @@ func TestRecentEntriesChangeNoRead(t *testing.T) {
 	cached := newTestGuard(t, newFakeStore(), time.Minute, func(err error) { t.Error(err) })
 	cached.recent = &recentEntries{}
 	first, next, term := uint64(1), uint64(1), uint64(1)
+	large := make([]byte, recentEntryBytesMax+1)
 	rapid.Check(t, func(t *rapid.T) {
 		at := rapid.Uint64Range(first, next).Draw(t, "index")
 		var change func(*guard) error
@@ -30,7 +31,7 @@ func TestRecentEntriesChangeNoRead(t *testing.T) {
 			e := testEntry(next)
 			e.Term = term
 			if action == 2 {
-				e.Data = make([]byte, recentEntryBytesMax+1)
+				e.Data = large
 			}
 			change, next = func(g *guard) error { return g.StoreLog(e) }, next+1
 		}

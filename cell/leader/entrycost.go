@@ -1,0 +1,16 @@
+package leader
+
+// An entry is limited by the time that it takes, because the next caller waits that long. The unit
+// is a byte of a small fact, which the leader checks and schedules and every replica applies. The
+// bulk of a payload is only copied and written, so it counts for less.
+const (
+	// smallDataBytes is the part of a payload, result or checkpoint that counts in full.
+	smallDataBytes = 256
+	// bulkDiscount is how many further bytes count as one.
+	bulkDiscount = 16
+)
+
+// dataCost returns what n opaque bytes count toward the limits of an entry.
+func dataCost(n int) int {
+	return min(n, smallDataBytes) + max(0, n-smallDataBytes)/bulkDiscount
+}

@@ -1,6 +1,9 @@
 package textfile
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"math/bits"
+)
 
 // jsonDepthMax limits the nesting of arrays and objects, as encoding/json does.
 const jsonDepthMax = 10_000
@@ -9,181 +12,169 @@ const jsonDepthMax = 10_000
 // mostly text. The standard function runs a state machine for every byte, and takes 10 ms per
 // megabyte.
 func ValidJSON(data []byte) bool {
-	s := scanner{in: data}
-	ok := s.value(0)
-	s.space()
-	return ok && s.at == len(data)
+	end := skipValue(data, 0, 0)
+	return skipSpace(data, end) == len(data)
 }
 
-// scanner reads JSON from the offset at. Its methods return false on invalid input.
-type scanner struct {
-	in []byte
-	at int
-}
+// The skip functions take the offset at which something begins in the input, and return the offset
+// after it or else invalid. Given invalid, they return it again. Offsets are passed by value so
+// that they stay in registers.
+const invalid = -1
 
-// peek returns the next byte. At the end it returns 0, which is never valid in JSON.
-func (s *scanner) peek() byte {
-	if s.at < len(s.in) {
-		return s.in[s.at]
+// peek returns the byte at an offset. Outside the input it returns 0, which is never valid in JSON.
+func peek(in []byte, at int) byte {
+	if at >= 0 && at < len(in) {
+		return in[at]
 	}
 	return 0
 }
 
-func (s *scanner) space() {
-	for c := s.peek(); c == ' ' || c == '\n' || c == '\t' || c == '\r'; c = s.peek() {
-		s.at++
+func skipSpace(in []byte, at int) int {
+	for {
+		if c := peek(in, at); c > ' ' || c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+			return at
+		}
+		at++
 	}
 }
 
-func (s *scanner) value(depth int) bool {
-	s.space()
-	switch c := s.peek(); c {
+func skipValue(in []byte, at, depth int) int {
+	at = skipSpace(in, at)
+	switch peek(in, at) {
 	case '{':
-		return s.list('}', depth+1, s.member)
+		return skipList(in, at, depth+1, '}')
 	case '[':
-		return s.list(']', depth+1, s.value)
+		return skipList(in, at, depth+1, ']')
 	case '"':
-		return s.text()
+		return skipString(in, at)
 	case 't':
-		return s.word("true")
+		return skipWord(in, at, "true")
 	case 'f':
-		return s.word("false")
+		return skipWord(in, at, "false")
 	case 'n':
-		return s.word("null")
+		return skipWord(in, at, "null")
 	default:
-		return s.number()
+		return skipNumber(in, at)
 	}
 }
 
-// list reads an array or an object, whose elements item reads.
-func (s *scanner) list(end byte, depth int, item func(int) bool) bool {
+// skipList skips an array or an object, which ends with the given byte.
+func skipList(in []byte, at, depth int, end byte) int {
 	if depth > jsonDepthMax {
-		return false
+		return invalid
 	}
-	s.at++
-	s.space()
-	if s.peek() == end {
-		s.at++
-		return true
+	at = skipSpace(in, at+1)
+	if peek(in, at) == end {
+		return at + 1
 	}
-	for item(depth) {
-		s.space()
-		c := s.peek()
-		s.at++
-		if c != ',' {
-			return c == end
-		}
-	}
-	return false
-}
-
-func (s *scanner) member(depth int) bool {
-	s.space()
-	if s.peek() != '"' || !s.text() {
-		return false
-	}
-	s.space()
-	if s.peek() != ':' {
-		return false
-	}
-	s.at++
-	return s.value(depth)
-}
-
-func (s *scanner) text() bool {
-	for i := s.at + 1; i < len(s.in); i++ {
-		for len(s.in)-i >= 8 && plain(binary.LittleEndian.Uint64(s.in[i:])) {
-			i += 8
-		}
-		if i == len(s.in) {
-			return false
-		}
-		switch c := s.in[i]; {
-		case c == '"':
-			s.at = i + 1
-			return true
-		case c < ' ':
-			return false
-		case c == '\\':
-			s.at = i + 1
-			if !s.escape() {
-				return false
+	for {
+		if end == '}' {
+			at = skipSpace(in, skipString(in, at))
+			if peek(in, at) != ':' {
+				return invalid
 			}
-			i = s.at - 1
+			at++
+		}
+		at = skipSpace(in, skipValue(in, at, depth))
+		switch peek(in, at) {
+		case ',':
+			at = skipSpace(in, at+1)
+		case end:
+			return at + 1
+		default:
+			return invalid
 		}
 	}
-	return false
 }
 
-// plain reports whether eight bytes of a string contain no quote, backslash or control character,
-// using Mycroft's zero-byte test. It may wrongly return false; the caller then checks the bytes one
-// by one.
-func plain(eight uint64) bool {
+func skipString(in []byte, at int) int {
+	if peek(in, at) != '"' {
+		return invalid
+	}
+	for at++; at != invalid; {
+		for ; at+8 <= len(in); at += 8 {
+			if found := special(binary.LittleEndian.Uint64(in[at : at+8])); found != 0 {
+				at += bits.TrailingZeros64(found) / 8
+				break
+			}
+		}
+		switch c := peek(in, at); {
+		case c == '"':
+			return at + 1
+		case c < ' ':
+			return invalid
+		case c == '\\':
+			at = skipEscape(in, at)
+		default:
+			at++
+		}
+	}
+	return invalid
+}
+
+// special looks for a quote, backslash or control character in eight bytes, using Mycroft's
+// zero-byte test. The lowest bit of the result lies in the first such byte.
+func special(eight uint64) uint64 {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	quote, backslash := eight^ones*'"', eight^ones*'\\'
-	return ((quote-ones)&^quote|(backslash-ones)&^backslash|(eight-ones*' ')&^eight)&highs == 0
+	return ((quote - ones) | (backslash - ones) | (eight - ones*' ')) &^ eight & highs
 }
 
-// escape reads what follows a backslash.
-func (s *scanner) escape() bool {
-	c := s.peek()
-	s.at++
-	switch c {
+func skipEscape(in []byte, at int) int {
+	switch peek(in, at+1) {
 	case '"', '\\', '/', 'b', 'f', 'n', 'r', 't':
-		return true
+		return at + 2
 	case 'u':
-		for range 4 {
-			if c := s.peek() | 0x20; !digit(s.peek()) && (c < 'a' || c > 'f') {
-				return false
+		for i := range 4 {
+			if c := peek(in, at+2+i); !digit(c) && (c|0x20 < 'a' || c|0x20 > 'f') {
+				return invalid
 			}
-			s.at++
 		}
-		return true
+		return at + 6
 	default:
-		return false
+		return invalid
 	}
 }
 
-func (s *scanner) word(w string) bool {
-	if len(s.in)-s.at < len(w) || string(s.in[s.at:s.at+len(w)]) != w {
-		return false
+func skipWord(in []byte, at int, word string) int {
+	if end := at + len(word); end <= len(in) && string(in[at:end]) == word {
+		return end
 	}
-	s.at += len(w)
-	return true
+	return invalid
 }
 
-func (s *scanner) number() bool {
-	if s.peek() == '-' {
-		s.at++
+func skipNumber(in []byte, at int) int {
+	if peek(in, at) == '-' {
+		at++
 	}
-	if s.peek() == '0' {
-		s.at++
-	} else if !s.digits() {
-		return false
+	if peek(in, at) == '0' {
+		at++
+	} else {
+		at = skipDigits(in, at)
 	}
-	if s.peek() == '.' {
-		s.at++
-		if !s.digits() {
-			return false
+	if peek(in, at) == '.' {
+		at = skipDigits(in, at+1)
+	}
+	if peek(in, at)|0x20 == 'e' {
+		at++
+		if c := peek(in, at); c == '+' || c == '-' {
+			at++
 		}
+		at = skipDigits(in, at)
 	}
-	if s.peek()|0x20 == 'e' {
-		s.at++
-		if s.peek() == '+' || s.peek() == '-' {
-			s.at++
-		}
-		return s.digits()
-	}
-	return true
+	return at
 }
 
-// digits reads one digit or more.
-func (s *scanner) digits() bool {
-	from := s.at
-	for digit(s.peek()) {
-		s.at++
+// skipDigits skips one digit or more.
+func skipDigits(in []byte, at int) int {
+	end := at
+	for digit(peek(in, end)) {
+		end++
 	}
-	return s.at > from
+	if end == at {
+		return invalid
+	}
+	return end
 }
 
 func digit(c byte) bool { return '0' <= c && c <= '9' }

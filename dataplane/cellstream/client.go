@@ -46,9 +46,9 @@ type Limits struct {
 	BodyBytesMax   int64 // for one request's body
 }
 
-// DefaultLimits returns limits that fit about 350 small calls of a tenant, and 11,000 in all.
+// DefaultLimits returns limits that fit an SDK's largest batches and the largest payload.
 func DefaultLimits() Limits {
-	return Limits{BytesMax: 16 << 20, TenantBytesMax: 512 << 10, BodyBytesMax: 64 << 10}
+	return Limits{BytesMax: 32 << 20, TenantBytesMax: 4 << 20, BodyBytesMax: 2 << 20}
 }
 
 // Client is a gateway's end of a stream. It is safe for concurrent use.
@@ -70,7 +70,8 @@ type call struct {
 	tenant    string
 	bytes     int64
 	abandoned bool
-	response  []byte        // the pieces so far
+	received  assembly
+	response  []byte
 	err       error         // set before done is closed
 	done      chan struct{} // closed when it is no longer open
 }
@@ -159,7 +160,7 @@ func (c *Client) Call(ctx context.Context, r *Request) (Response, error) {
 	}
 	open := &call{tenant: r.Tenant, done: make(chan struct{})}
 	open.rest = encodeRequest(r, timeout)
-	open.bytes = int64(len(open.rest)) + callBytes
+	open.bytes = int64(open.rest.len()) + callBytes
 	if !c.begin(open) {
 		return Response{}, ErrNotSent
 	}
@@ -224,7 +225,7 @@ func (c *Client) abandon(open *call) bool {
 func (c *Client) finishLocked(open *call, err error) {
 	delete(c.calls, open.id)
 	c.bytes.Add(open.tenant, -open.bytes)
-	open.withdrawn, open.rest, open.err = true, nil, err
+	open.withdrawn, open.rest, open.err = true, encoded{}, err
 	close(open.done)
 	if !open.abandoned {
 		c.waiting--
@@ -241,19 +242,17 @@ func (c *Client) receive(f frame) error {
 	defer c.mu.Unlock()
 	open := c.calls[f.id]
 	switch {
-	case open == nil || !open.complete || len(open.response) > responseBytesMax:
+	case open == nil || !open.complete || open.received.bytes > responseBytesMax:
 		return fmt.Errorf("%w: unexpected response to call %d", errProtocol, f.id)
 	case f.kind == kindRefused:
 		c.finishLocked(open, ErrNotSent)
 	case f.kind != kindPiece && f.kind != kindLast:
 		return fmt.Errorf("%w: a cell sent a frame of kind %d", errProtocol, f.kind)
-	default:
-		if !open.abandoned {
-			open.response = join(open.response, f.data)
-		}
-		if f.kind == kindLast {
-			c.finishLocked(open, nil)
-		}
+	case f.kind == kindLast:
+		open.response = open.received.finish(f.data)
+		c.finishLocked(open, nil)
+	case !open.abandoned:
+		open.received.add(f.data)
 	}
 	return nil
 }

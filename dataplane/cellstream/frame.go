@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 )
@@ -42,12 +41,13 @@ type frame struct {
 	data []byte
 }
 
-func appendFrame(b []byte, f frame) []byte {
+func appendFrameHeader(b []byte, k kind, id uint64, length int) []byte {
 	//nolint:gosec // at most pieceBytes
-	b = binary.BigEndian.AppendUint32(append(b, byte(f.kind)), uint32(len(f.data)))
-	return append(binary.BigEndian.AppendUint64(b, f.id), f.data...)
+	b = binary.BigEndian.AppendUint32(append(b, byte(k)), uint32(length))
+	return binary.BigEndian.AppendUint64(b, id)
 }
 
+// readFrame returns the next frame, whose data is valid until the next read from in.
 func readFrame(in *bufio.Reader) (frame, error) {
 	header, err := in.Peek(frameHeaderBytes)
 	if err != nil {
@@ -59,8 +59,8 @@ func readFrame(in *bufio.Reader) (frame, error) {
 		return frame{}, fmt.Errorf("%w: a frame has %d bytes", errProtocol, length)
 	}
 	_, _ = in.Discard(frameHeaderBytes) // they are buffered
-	f.data = make([]byte, length)
-	_, err = io.ReadFull(in, f.data)
+	f.data, err = in.Peek(int(length))
+	_, _ = in.Discard(len(f.data))
 	return f, err
 }
 
@@ -83,8 +83,8 @@ type Response struct {
 // A message starts with a number: a request's timeout in nanoseconds, or a response's status. Then
 // come the length of its text, the text and the body. The text is a list of strings, each preceded
 // by its length: a request's procedure and tenant, and then pairs of header names and values. All
-// these numbers are varints.
-func encodeMessage(number uint64, h http.Header, body []byte, first ...string) []byte {
+// these numbers are varints. The result shares the body.
+func encodeMessage(number uint64, h http.Header, body []byte, first ...string) encoded {
 	text := make([]byte, 0, 512)
 	for _, s := range first {
 		text = appendString(text, s)
@@ -94,9 +94,9 @@ func encodeMessage(number uint64, h http.Header, body []byte, first ...string) [
 			text = appendString(appendString(text, name), value)
 		}
 	}
-	b := make([]byte, 0, 2*binary.MaxVarintLen64+len(text)+len(body))
+	b := make([]byte, 0, 2*binary.MaxVarintLen64+len(text))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, number), uint64(len(text)))
-	return append(append(b, text...), body...)
+	return encoded{head: append(b, text...), body: body}
 }
 
 func appendString(b []byte, s string) []byte {
@@ -157,7 +157,7 @@ func (r *textReader) next() string {
 	return s
 }
 
-func encodeRequest(r *Request, timeout time.Duration) []byte {
+func encodeRequest(r *Request, timeout time.Duration) encoded {
 	return encodeMessage(uint64(max(0, timeout)), r.Header, r.Body, r.Procedure, r.Tenant)
 }
 
@@ -167,7 +167,7 @@ func decodeRequest(data []byte) (r Request, timeout time.Duration, err error) {
 	return r, max(0, time.Duration(number)), err //nolint:gosec // an overflow means no timeout
 }
 
-func encodeResponse(r Response) []byte {
+func encodeResponse(r Response) encoded {
 	return encodeMessage(uint64(max(0, r.Status)), r.Header, r.Body)
 }
 

@@ -21,13 +21,19 @@ const (
 	goldenResponse = "\x03\x00\x00\x00\x09\x00\x00\x00\x00\x00\x00\x00\x01\xc8\x01\x04\x01K\x01vok"
 )
 
+func (e encoded) joined() []byte { return e.take(nil, e.len()) }
+
+func appendFrame(b []byte, f frame) []byte {
+	return append(appendFrameHeader(b, f.kind, f.id, len(f.data)), f.data...)
+}
+
 func TestEncodingIsStable(t *testing.T) {
 	h := http.Header{"K": {"v"}}
-	for want, data := range map[string][]byte{
+	for want, data := range map[string]encoded{
 		goldenRequest:  encodeRequest(&Request{Procedure: "/p", Tenant: "t", Header: h, Body: []byte("body")}, 5),
 		goldenResponse: encodeResponse(Response{Status: http.StatusOK, Header: h, Body: []byte("ok")}),
 	} {
-		if got := appendFrame(nil, frame{kind: kindLast, id: 1, data: data}); string(got) != want {
+		if got := appendFrame(nil, frame{kind: kindLast, id: 1, data: data.joined()}); string(got) != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -56,13 +62,13 @@ func FuzzFrames(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for in := bufio.NewReader(bytes.NewReader(data)); ; {
+		for in := bufio.NewReaderSize(bytes.NewReader(data), readBytes); ; {
 			f, err := readFrame(in)
 			if err != nil {
 				break
 			}
 			if r, timeout, err := decodeRequest(f.data); err == nil {
-				again, same, err := decodeRequest(encodeRequest(&r, timeout))
+				again, same, err := decodeRequest(encodeRequest(&r, timeout).joined())
 				if err != nil || same != timeout || !reflect.DeepEqual(again, r) {
 					t.Errorf("%+v became %+v, %v", r, again, err)
 				}
@@ -77,7 +83,7 @@ func FuzzFrames(f *testing.F) {
 func fuzzSession(t *testing.T, data []byte) {
 	t.Helper()
 	n := &session{
-		pool: limit.NewPool(), partial: map[uint64][]byte{}, open: map[uint64]context.CancelFunc{},
+		pool: limit.NewPool(), partial: map[uint64]assembly{}, open: map[uint64]context.CancelFunc{},
 		handler: func(ctx context.Context, _ *Request) Response {
 			<-ctx.Done()
 			return Response{}

@@ -21,7 +21,7 @@ const (
 	silentTicks = 5
 	// yieldsMax limits how often a writer lets other goroutines add messages before it writes.
 	yieldsMax = 4
-	readBytes = 32 << 10
+	readBytes = 64 << 10
 )
 
 var errSilent = errors.New("cell stream: the peer has stopped responding")
@@ -193,12 +193,4 @@ func (r activityReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	r.heard.Store(true)
 	return n, err
-}
-
-// join returns the pieces so far followed by the next one.
-func join(pieces, next []byte) []byte {
-	if pieces == nil {
-		return next
-	}
-	return append(pieces, next...)
 }

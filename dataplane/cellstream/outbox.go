@@ -7,9 +7,9 @@ const writeBytes = 64 << 10
 // message is a request or response on its way out.
 type message struct {
 	id        uint64
-	rest      []byte // the part that the writer has not taken
-	started   bool   // the writer has taken a part
-	complete  bool   // the writer has taken all of it
+	rest      encoded // the part that the writer has not taken
+	started   bool    // the writer has taken a part
+	complete  bool    // the writer has taken all of it
 	withdrawn bool
 	next      *message
 }
@@ -43,7 +43,7 @@ type outbox struct {
 func (o *outbox) empty() bool { return len(o.control) == 0 && o.head == nil }
 
 func (o *outbox) addControl(k kind, id uint64) {
-	o.control = appendFrame(o.control, frame{kind: k, id: id})
+	o.control = appendFrameHeader(o.control, k, id, 0)
 }
 
 func (o *outbox) add(tenant string, m *message) {
@@ -100,13 +100,13 @@ func (f *flow) takePiece(b []byte) []byte {
 		return b
 	}
 	m.started = true
-	if len(m.rest) > pieceBytes {
-		b = appendFrame(b, frame{kind: kindPiece, id: m.id, data: m.rest[:pieceBytes]})
-		m.rest = m.rest[pieceBytes:]
+	if m.rest.len() > pieceBytes {
 		f.push(m)
-		return b
+		b = appendFrameHeader(b, kindPiece, m.id, pieceBytes)
+		return m.rest.take(b, pieceBytes)
 	}
-	b = appendFrame(b, frame{kind: kindLast, id: m.id, data: m.rest})
-	m.rest, m.complete = nil, true
+	b = appendFrameHeader(b, kindLast, m.id, m.rest.len())
+	b = m.rest.take(b, m.rest.len())
+	m.rest, m.complete = encoded{}, true
 	return b
 }

@@ -15,7 +15,8 @@ import (
 
 var errShutdown = errors.New("cell stream: the agent is stopping")
 
-// Handler serves one call. It runs in a goroutine of its own, may modify r, and must not panic.
+// Handler serves one call. It runs in a goroutine of its own, may modify r, and must not panic. It
+// must not change the response's body after it has returned.
 type Handler func(ctx context.Context, r *Request) Response
 
 // Server is a cell's end of its streams. The zero value is ready to use, and is safe for concurrent
@@ -37,7 +38,7 @@ type session struct {
 	pool    *limit.Pool
 
 	// The link's mutex guards these.
-	partial map[uint64][]byte             // requests that have not arrived completely
+	partial map[uint64]assembly           // requests that have not arrived completely
 	open    map[uint64]context.CancelFunc // calls that are being served
 	bytes   int                           // of both, as the client counts them
 	closing bool
@@ -59,7 +60,7 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, handler Handler) 
 	early, _ := buffered.Peek(buffered.Reader.Buffered()) // cannot fail
 	n := &session{
 		handler: handler, pool: limit.NewPool(),
-		partial: map[uint64][]byte{}, open: map[uint64]context.CancelFunc{},
+		partial: map[uint64]assembly{}, open: map[uint64]context.CancelFunc{},
 	}
 	n.init(conn, io.MultiReader(bytes.NewReader(early), conn), s.Recheck)
 	n.out.control = []byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " +
@@ -147,7 +148,7 @@ func (n *session) receive(ctx context.Context, f frame) error {
 	switch {
 	case f.kind == kindCancel && begun:
 		delete(n.partial, f.id)
-		n.bytes -= len(pieces) + callBytes
+		n.bytes -= pieces.bytes + callBytes
 		return nil
 	case f.kind == kindCancel:
 		if cancel != nil {
@@ -163,13 +164,13 @@ func (n *session) receive(ctx context.Context, f frame) error {
 	if n.bytes > BytesMost {
 		return fmt.Errorf("%w: the open calls exceed %d bytes", errProtocol, BytesMost)
 	}
-	pieces = join(pieces, f.data)
 	if f.kind == kindPiece {
+		pieces.add(f.data)
 		n.partial[f.id] = pieces
 		return nil
 	}
 	delete(n.partial, f.id)
-	return n.startLocked(ctx, f.id, pieces)
+	return n.startLocked(ctx, f.id, pieces.finish(f.data))
 }
 
 func (n *session) startLocked(ctx context.Context, id uint64, data []byte) error {

@@ -224,22 +224,22 @@ func TestOutboxTakesTurns(t *testing.T) {
 		for id := range uint64(rapid.IntRange(0, 20).Draw(t, "messages")) {
 			size := rapid.SampledFrom([]int{1, 300, pieceBytes, pieceBytes + 1, 5 * pieceBytes}).Draw(t, "size")
 			sent[id], tenantOf[id] = bytes.Repeat([]byte{byte(id)}, size), rapid.IntRange(0, 3).Draw(t, "tenant")
-			o.add(fmt.Sprint(tenantOf[id]), &message{id: id, rest: sent[id]})
+			o.add(fmt.Sprint(tenantOf[id]), &message{id: id, rest: encoded{body: sent[id]}})
 		}
 		const light = 100
 		sent[light] = []byte("light")
-		o.add("light", &message{id: light, rest: sent[light]})
+		o.add("light", &message{id: light, rest: encoded{body: sent[light]}})
 		var written []byte
 		for !o.empty() {
 			written = append(written, o.take(nil)...)
 		}
 		got, ahead := map[uint64][]byte{}, map[int]int{}
-		for in := bufio.NewReader(bytes.NewReader(written)); ; {
+		for in := bufio.NewReaderSize(bytes.NewReader(written), readBytes); ; {
 			f, err := readFrame(in)
 			if err != nil {
 				break
 			}
-			got[f.id] = join(got[f.id], f.data)
+			got[f.id] = append(got[f.id], f.data...)
 			if got[light] == nil {
 				ahead[tenantOf[f.id]] += len(f.data)
 				if ahead[tenantOf[f.id]] > 2*pieceBytes {

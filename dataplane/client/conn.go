@@ -19,6 +19,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/textfile"
+	"github.com/fairlead/fairlead/dataplane/internal/compression"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
@@ -206,7 +207,8 @@ func connOptions(compressMin int) []connect.ClientOption {
 	if compressMin == 0 {
 		return append(opts, connect.WithAcceptCompression("gzip", nil, nil))
 	}
-	return append(opts, connect.WithSendGzip(), connect.WithCompressMinBytes(compressMin))
+	return append(opts, connect.WithSendGzip(), connect.WithCompressMinBytes(compressMin),
+		connect.WithAcceptCompression("gzip", compression.NewDecompressor, compression.NewCompressor))
 }
 
 // NewHTTPClient returns an http.Client for addr, which has the form of [Config.Addr]. It uses h2c

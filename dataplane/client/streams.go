@@ -1,12 +1,9 @@
 package client
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math"
 	"net/http"
@@ -18,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/dataplane/internal/compression"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/tracing"
@@ -87,7 +85,7 @@ func (c *Conn) Streaming() bool {
 type streams struct {
 	url         string
 	bearer      *bearer
-	compressMin int // calls this large are unary and compressed; 0 disables
+	compressMin int // calls this large are compressed; 0 disables
 	traces      bool
 	current     atomic.Pointer[stream] // the newest, which may be opening or over
 
@@ -126,7 +124,8 @@ func (ss *streams) call(
 		return nil, nil
 	}
 	size := proto.Size(req)
-	if size > int(terms.GetBodyBytesMax()) || ss.compressMin > 0 && size >= ss.compressMin {
+	compress := ss.compressMin > 0 && size >= ss.compressMin
+	if size > int(terms.GetBodyBytesMax()) || compress && !terms.GetGzip() {
 		return nil, nil
 	}
 	body, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(make([]byte, 0, size), req)
@@ -136,6 +135,11 @@ func (ss *streams) call(
 	m := &fairleadv1.CallRequest{
 		Procedure: procedure, Body: body, Tenant: ss.bearer.partyOf(ctx).tenant(),
 		AcceptGzip: ss.compressMin > 0,
+	}
+	if compress {
+		if smaller := compression.Compress(body); len(smaller) < len(body) {
+			m.Body, m.Gzip = smaller, true
+		}
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		left := max(1, time.Until(deadline).Milliseconds())
@@ -211,7 +215,7 @@ func readAnswer(m *fairleadv1.CallResponse, answer proto.Message) (err error) {
 	}
 	body := m.GetBody()
 	if m.GetGzip() {
-		body, err = unpack(body)
+		body, err = compression.Decompress(body, readBytesMax)
 	}
 	if err == nil {
 		err = proto.Unmarshal(body, answer)
@@ -220,15 +224,4 @@ func readAnswer(m *fairleadv1.CallResponse, answer proto.Message) (err error) {
 		return connect.NewError(connect.CodeInternal, fmt.Errorf("the response cannot be read: %w", err))
 	}
 	return nil
-}
-
-func unpack(body []byte) ([]byte, error) {
-	z, err := gzip.NewReader(bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	if body, err = io.ReadAll(io.LimitReader(z, readBytesMax+1)); len(body) > readBytesMax {
-		return nil, fmt.Errorf("it has more than %d bytes", readBytesMax)
-	}
-	return body, err
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -208,5 +209,5 @@ func (a *bufferedResponse) writeTo(w http.ResponseWriter) {
 	copyHeaders(w, a.header)
 	copyTrailers(w, a.trailer) // first, because HTTP/1.1 must know that there are any
 	w.WriteHeader(a.status)
-	_, _ = w.Write(a.body) // the caller may have disconnected
+	gateway.WriteFinal(w, a.body)
 }

@@ -431,16 +431,18 @@ func (u *upstream) readBody(
 	return data, err
 }
 
-// fill doubles its buffer as needed, and reserves the memory before allocating it.
+// fill grows its buffer as bytes arrive, and reserves the memory before allocating it. A declared
+// length makes it grow faster, but a caller that sends little still holds little.
 func (u *upstream) fill(r *http.Request, tenant cell.TenantID) ([]byte, error) {
 	var data []byte
-	size := bodyChunk
-	if r.ContentLength > 0 && r.ContentLength < bodyChunk {
-		size = int(r.ContentLength) + 1 // the last read, which finds the end, needs space too
-	}
 	for {
 		if len(data) == cap(data) {
-			grown := make([]byte, len(data), max(size, 2*cap(data)))
+			size := int64(max(bodyChunk, 2*len(data)))
+			if r.ContentLength >= int64(max(1, len(data))) {
+				// The last read, which finds the end, needs space too.
+				size = min(int64(max(bodyChunk, 8*len(data))), r.ContentLength+1)
+			}
+			grown := make([]byte, len(data), size)
 			if err := u.reserve(tenant, int64(cap(grown)-cap(data))); err != nil {
 				return data, err
 			}

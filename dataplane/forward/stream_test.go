@@ -96,7 +96,7 @@ func TestLargeBodiesAndOlderCellsGetPlainRequests(t *testing.T) {
 	w := newStreamedReality(t)
 	_, before := w.fwd.Attempts()
 	_, err := w.jobs(t).Submit(t.Context(), &pb.SubmitRequest{
-		Job: &pb.JobSpec{Operation: strings.Repeat("x", 1<<20)},
+		Job: &pb.JobSpec{Operation: strings.Repeat("x", 2<<20)},
 	})
 	if _, plain := w.fwd.Attempts(); err != nil || plain != before+1 {
 		t.Errorf("a large body: %d plain requests, %v", plain-before, err)

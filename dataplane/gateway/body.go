@@ -1,16 +1,14 @@
 package gateway
 
 import (
-	"bytes"
-	"compress/gzip"
 	"encoding/binary"
 	"errors"
 	"io"
 	"net/http"
-	"sync"
 
 	"connectrpc.com/connect"
 
+	"github.com/fairlead/fairlead/dataplane/internal/compression"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -26,9 +24,6 @@ const (
 
 	flagCompressed = 1 // in an envelope's flags
 )
-
-// gzips pools readers, which take about 40 KiB each.
-var gzips = sync.Pool{New: func() any { return new(gzip.Reader) }}
 
 // read returns the whole body as it was sent. It reserves memory before allocating it.
 func (in *incoming) read(w http.ResponseWriter, r *http.Request, f framing) (_ []byte, err error) {
@@ -128,16 +123,12 @@ func (in *incoming) grow(length, room int64) (int64, error) {
 // decompress returns data decompressed, and updates the envelope in its first lead bytes. It stops
 // at the size limit, or as soon as the part read so far shows that the request will be rejected.
 func (in *incoming) decompress(data []byte, lead int) ([]byte, error) {
-	z, ok := gzips.Get().(*gzip.Reader)
-	if !ok {
-		z = new(gzip.Reader)
-	}
-	defer gzips.Put(z)
-	if err := z.Reset(bytes.NewReader(data[lead:])); err != nil {
+	z, err := compression.NewReader(data[lead:])
+	if err != nil {
 		return nil, rejectCompressed(err)
 	}
-	// The gzip trailer ends with the uncompressed size.
-	size := int64(binary.LittleEndian.Uint32(data[len(data)-4:]))
+	defer z.Release()
+	size := z.Size
 	if size > in.bound {
 		return nil, rejectRequestBytes(size, in.bound)
 	}
@@ -145,7 +136,7 @@ func (in *incoming) decompress(data []byte, lead int) ([]byte, error) {
 		return nil, err
 	}
 	plain := append(make([]byte, 0, min(int64(lead)+size, measureStep)), data[:lead]...)
-	err := in.runLimited(size, func() (err error) {
+	err = in.runLimited(size, func() (err error) {
 		plain, err = in.fill(plain, int64(lead)+size, z, func(prefix []byte) error {
 			_, err := measure(prefix[lead:], in.shape, in.json, RequestMemoryMax)
 			return err

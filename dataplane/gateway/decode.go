@@ -233,15 +233,28 @@ func (in *incoming) prepare(w http.ResponseWriter, r *http.Request) (*http.Reque
 	return withBody(r, &bufferedBody{in: in, data: data}, len(data)), nil
 }
 
-// reserveMessage reserves the memory for an uncompressed message that has been read already.
-func (in *incoming) reserveMessage(message []byte) error {
-	if len(message) == 0 {
+// prepareCall is prepare for a call, whose body has been read already.
+func (in *incoming) prepareCall(c *Call) error {
+	sent := int64(len(c.Body))
+	if sent == 0 {
 		return nil
 	}
-	if err := in.reserve(int64(len(message))); err != nil {
+	if err := in.reserve(sent); err != nil {
 		return err
 	}
-	return in.reserveDecoding(message)
+	if first(c.Header, "Content-Encoding") == "gzip" {
+		plain, err := in.decompress(c.Body, 0)
+		if in.d.cfg.Rates != nil {
+			in.d.cfg.Rates.charge(time.Now(), in.tenant, in.seen)
+		}
+		if err != nil {
+			return err
+		}
+		c.Body = plain
+		in.d.bodies.Release(in.tenant, sent)
+		in.body -= sent
+	}
+	return in.reserveDecoding(c.Body)
 }
 
 // reserveDecoding measures a message and reserves the memory for decoding it.

@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/grpchealth"
 	"connectrpc.com/grpcreflect"
 
+	"github.com/fairlead/fairlead/dataplane/internal/compression"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -78,6 +79,7 @@ func Server(handler http.Handler) *http.Server {
 func HandlerOptions() []connect.HandlerOption {
 	return []connect.HandlerOption{
 		connect.WithReadMaxBytes(RequestBytesMax),
+		connect.WithCompression("gzip", compression.NewDecompressor, compression.NewCompressor),
 		connect.WithCompressMinBytes(compressBytesMin),
 		connect.WithRecover(recovered),
 		connect.WithConditionalHandlerOptions(redactionFor),

@@ -1,25 +1,23 @@
 package gateway
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/dataplane/internal/compression"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // Services is the [CallHandler] of a process that has a cell. It does for a call what
 // [Decoder.Handler], [Pacer.Handler] and Connect do for a plain request, with the same limits. It
-// serves the Connect protocol, and leaves gRPC and compressed requests to the HTTP handlers.
+// serves the Connect protocol, and leaves gRPC to the HTTP handlers.
 type Services struct {
 	decoder *Decoder
 	pacer   *Pacer
@@ -56,14 +54,14 @@ func NewServices(
 	}}
 }
 
-// isSimple reports whether the headers are those of a well-formed, uncompressed request in the
-// Connect protocol.
+// isSimple reports whether the headers are those of a well-formed request in the Connect protocol.
 func isSimple(h http.Header) bool {
 	if _, ok := TimeoutOf(h); !ok && h[timeoutHeader] != nil {
 		return false
 	}
 	t, version := first(h, "Content-Type"), first(h, "Connect-Protocol-Version")
-	return (t == protoType || t == jsonType) && h["Content-Encoding"] == nil &&
+	encoding := first(h, "Content-Encoding")
+	return (t == protoType || t == jsonType) && (encoding == "" || encoding == "gzip") &&
 		(version == "" || version == "1")
 }
 
@@ -76,7 +74,7 @@ func (s *Services) ServeCall(ctx context.Context, w http.ResponseWriter, c *Call
 	in := s.decoder.begin(ctx, c.Procedure)
 	defer in.release()
 	in.json = first(c.Header, "Content-Type") == jsonType
-	err := in.reserveMessage(c.Body)
+	err := in.prepareCall(c)
 	if err == nil && s.pacer != nil {
 		var leave func()
 		if ctx, leave, err = s.pacer.admit(ctx, c.Procedure, in.decodeBytes); leave != nil {
@@ -141,7 +139,7 @@ func codedError(err error) error {
 // writeMessage responds with m, encoded as the request's headers ask. It writes nothing if it
 // fails.
 func writeMessage(w http.ResponseWriter, request http.Header, m proto.Message) error {
-	marshal := proto.Marshal
+	marshal := marshalBinary
 	if first(request, "Content-Type") == jsonType {
 		marshal = func(m proto.Message) ([]byte, error) { return jsonCodec{}.Marshal(m) }
 	}
@@ -151,11 +149,22 @@ func writeMessage(w http.ResponseWriter, request http.Header, m proto.Message) e
 	}
 	w.Header()["Content-Type"] = request["Content-Type"][:1:1]
 	if len(body) >= compressBytesMin && acceptsGzip(request) {
-		body = compress(body)
+		body = compression.Compress(body)
 		w.Header().Set("Content-Encoding", "gzip")
 	}
-	_, _ = w.Write(body) // it fails only if the caller's API key has ended
+	WriteFinal(w, body)
 	return nil
+}
+
+// marshalBinary is proto.Marshal for a message that is not used again. A cell encodes leases itself
+// and attaches them as unknown fields. Field order is free, so the other fields are appended to
+// them, which saves a copy of every payload.
+func marshalBinary(m proto.Message) ([]byte, error) {
+	encoded := m.ProtoReflect().GetUnknown()
+	if len(encoded) > 0 {
+		m.ProtoReflect().SetUnknown(nil)
+	}
+	return proto.MarshalOptions{}.MarshalAppend(encoded, m)
 }
 
 func acceptsGzip(h http.Header) bool {
@@ -165,23 +174,6 @@ func acceptsGzip(h http.Header) bool {
 		}
 	}
 	return false
-}
-
-// gzipWriters pools writers, which take about 1 MiB each.
-var gzipWriters sync.Pool
-
-func compress(data []byte) []byte {
-	var out bytes.Buffer
-	z, ok := gzipWriters.Get().(*gzip.Writer)
-	if ok {
-		z.Reset(&out)
-	} else {
-		z, _ = gzip.NewWriterLevel(&out, gzip.BestSpeed) // the level is valid
-	}
-	defer gzipWriters.Put(z)
-	_, _ = z.Write(data) // out is in memory
-	_ = z.Close()
-	return out.Bytes()
 }
 
 // callInfo implements [wire.CallInfo].

@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
+	"github.com/fairlead/fairlead/dataplane/internal/compression"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -75,6 +76,8 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := func(op string) string { return fmt.Sprintf(`{"jobs":[{"operation":%q}]}`, op) }
+	gzipped := func(s string) string { return string(compression.Compress([]byte(s))) }
+	const encoding = "Content-Encoding"
 	submitter, reader := tenantKey(cell.PermissionSubmit), tenantKey(cell.PermissionRead)
 	for name, tt := range map[string]struct {
 		body, header, value string
@@ -95,7 +98,13 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		"a missing scope":     {body: job("ok"), caller: &reader, status: 403},
 		"an invalid caller":   {body: job("ok"), header: wire.HeaderCaller, value: "-", status: 401},
 		"an agent that lost":  {body: job("ok"), follower: true, status: 503},
-		"an unknown encoding": {body: job("ok"), header: "Content-Encoding", value: "br", status: 501},
+		"an unknown encoding": {body: job("ok"), header: encoding, value: "br", status: 501},
+		"compressed":          {body: gzipped(job("ok")), header: encoding, value: "gzip", status: 200},
+		"not gzip":            {body: job("ok"), header: encoding, value: "gzip", status: 400},
+		"too large when decompressed": {
+			body:   gzipped(job(strings.Repeat("x", RequestBytesMax))),
+			header: encoding, value: "gzip", status: 413,
+		},
 	} {
 		leads = !tt.follower
 		if tt.caller == nil {
@@ -190,5 +199,17 @@ func TestCallerCacheIsNeverStale(t *testing.T) {
 		if want, err := wire.EncodeCaller(c); err != nil || header[0] != want {
 			t.Errorf("field %d: got %q, want %q (%v)", i, header, want, err)
 		}
+	}
+}
+
+func TestOnlyFinalWritesAreKeptWithoutACopy(t *testing.T) {
+	body, copied, kept := []byte("leases"), &callWriter{}, &callWriter{}
+	_, _ = copied.Write(body)
+	WriteFinal(&typedWriter{ResponseWriter: kept}, body)
+	if &copied.body[0] == &body[0] {
+		t.Error("Write kept its caller's buffer")
+	}
+	if &kept.body[0] != &body[0] {
+		t.Error("WriteFinal copied the body")
 	}
 }

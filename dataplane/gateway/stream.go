@@ -86,6 +86,7 @@ func (g *Gateway) serveStream(
 	buffered := *r
 	buffered.Body = io.NopCloser(bufio.NewReaderSize(r.Body, streamReadBytes))
 	// Compressed messages are not accepted, because no tenant could be charged for decompression.
+	// A call's body may be compressed instead.
 	options := append(HandlerOptions(), connect.WithReadMaxBytes(streamMessageBytesMax),
 		connect.WithCompression("gzip", nil, nil))
 	connect.NewBidiStreamHandler(r.URL.Path, s.run, options...).ServeHTTP(unflushed{w}, &buffered)

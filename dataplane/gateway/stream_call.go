@@ -41,6 +41,9 @@ func (s *stream) request(m *fairleadv1.CallRequest) *request {
 	if named, ok := s.r.Header[wire.HeaderCell]; ok {
 		h[wire.HeaderCell] = slices.Clip(named)
 	}
+	if m.GetGzip() {
+		h["Content-Encoding"] = gzipValues
+	}
 	if m.GetAcceptGzip() {
 		h["Accept-Encoding"] = gzipValues
 	}
@@ -70,7 +73,26 @@ type callWriter struct {
 	header   http.Header
 	status   int // 0 until the response begins
 	body     []byte
+	final    []byte // see [WriteFinal]
 	reserved int
+}
+
+// WriteFinal writes a response's body, which must never change afterwards. A call on a stream then
+// keeps the bytes instead of copying them.
+func WriteFinal(w http.ResponseWriter, body []byte) {
+	inner := w
+	for {
+		wrapper, ok := inner.(interface{ Unwrap() http.ResponseWriter })
+		if !ok {
+			break
+		}
+		inner = wrapper.Unwrap()
+	}
+	if call, ok := inner.(*callWriter); ok {
+		call.final = body
+	}
+	// The wrappers may still hold back or replace the response.
+	_, _ = w.Write(body) // it fails only if the caller has gone or its API key has ended
 }
 
 // Header implements [http.ResponseWriter].
@@ -87,7 +109,11 @@ func (w *callWriter) Write(p []byte) (int, error) {
 		w.ledger.reserve(len(p))
 		w.reserved = len(p)
 	}
-	w.body = append(w.body, p...)
+	if w.body == nil && len(p) > 0 && len(p) == len(w.final) && &p[0] == &w.final[0] {
+		w.body = slices.Clip(p)
+	} else {
+		w.body = append(w.body, p...)
+	}
 	return len(p), nil
 }
 

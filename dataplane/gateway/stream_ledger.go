@@ -84,7 +84,7 @@ func (l *streamLedger) ping() error {
 	}
 	l.queueLocked(&fairleadv1.CallResponse{Terms: &fairleadv1.StreamTerms{
 		Credit:       uint32(l.credit), //nolint:gosec // validated
-		BodyBytesMax: streamBodyBytesMax, Procedures: streamedProcedures,
+		BodyBytesMax: streamBodyBytesMax, Procedures: streamedProcedures, Gzip: true,
 	}})
 	return nil
 }

@@ -505,7 +505,7 @@ func TestLargeCallsArePlainAndAnswersMayBeCompressed(t *testing.T) {
 	cases := map[string]sized{
 		"within the terms":  {payload: streamBodyBytesMax - 4<<10},
 		"beyond them":       {payload: streamBodyBytesMax, plain: 1},
-		"to be compressed":  {compressMin: 8 << 10, payload: 8 << 10, plain: 1},
+		"to be compressed":  {compressMin: 8 << 10, payload: 8 << 10},
 		"the answer may be": {compressMin: 8 << 10},
 	}
 	inBubbles(t, cases, func(t *testing.T, tt sized) {

@@ -402,6 +402,7 @@ func dataplaneLayers() []Layer {
 			May: []string{
 				"cell", "cell/admit", "cell/text/document", "cell/tally", "dataplane/internal/limit",
 				"dataplane/cellstream", "proto/wire", pb, rpc, rejection, tracing,
+				"dataplane/internal/compression",
 			},
 		},
 		{
@@ -412,6 +413,7 @@ func dataplaneLayers() []Layer {
 			},
 		},
 		{Path: "dataplane/cellstream", Kind: Edge, May: []string{"dataplane/internal/limit"}},
+		{Path: "dataplane/internal/compression", Kind: Edge},
 		{Path: "dataplane/internal/limit", Kind: Edge},
 		{
 			Path: "dataplane/signin", Kind: Edge,
@@ -426,7 +428,10 @@ func dataplaneLayers() []Layer {
 		},
 		{
 			Path: "dataplane/client", Kind: Edge,
-			May: []string{"cell", "cell/text/textfile", pb, "proto/ordering", rpc, rejection, tracing},
+			May: []string{
+				"cell", "cell/text/textfile", "dataplane/internal/compression", pb, "proto/ordering",
+				rpc, rejection, tracing,
+			},
 		},
 		{
 			Path: "dataplane/worker", Kind: Edge,

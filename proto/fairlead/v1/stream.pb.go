@@ -40,7 +40,9 @@ type CallRequest struct {
 	// The call's W3C trace context. A malformed value is ignored.
 	Traceparent string `protobuf:"bytes,7,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// Allows a compressed response.
-	AcceptGzip    bool `protobuf:"varint,8,opt,name=accept_gzip,json=acceptGzip,proto3" json:"accept_gzip,omitempty"`
+	AcceptGzip bool `protobuf:"varint,8,opt,name=accept_gzip,json=acceptGzip,proto3" json:"accept_gzip,omitempty"`
+	// The body is compressed. Set it only if the terms allow it.
+	Gzip          bool `protobuf:"varint,9,opt,name=gzip,proto3" json:"gzip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +129,13 @@ func (x *CallRequest) GetTraceparent() string {
 func (x *CallRequest) GetAcceptGzip() bool {
 	if x != nil {
 		return x.AcceptGzip
+	}
+	return false
+}
+
+func (x *CallRequest) GetGzip() bool {
+	if x != nil {
+		return x.Gzip
 	}
 	return false
 }
@@ -230,7 +239,9 @@ type StreamTerms struct {
 	// The maximum size of a call's body.
 	BodyBytesMax uint32 `protobuf:"varint,2,opt,name=body_bytes_max,json=bodyBytesMax,proto3" json:"body_bytes_max,omitempty"`
 	// The procedures that may be called.
-	Procedures    []string `protobuf:"bytes,3,rep,name=procedures,proto3" json:"procedures,omitempty"`
+	Procedures []string `protobuf:"bytes,3,rep,name=procedures,proto3" json:"procedures,omitempty"`
+	// A call's body may be compressed. The maximum size then applies to the compressed bytes.
+	Gzip          bool `protobuf:"varint,4,opt,name=gzip,proto3" json:"gzip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,6 +297,13 @@ func (x *StreamTerms) GetProcedures() []string {
 	return nil
 }
 
+func (x *StreamTerms) GetGzip() bool {
+	if x != nil {
+		return x.Gzip
+	}
+	return false
+}
+
 // StreamClosing says which calls a closing stream has accepted.
 type StreamClosing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -336,7 +354,7 @@ var File_fairlead_v1_stream_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_stream_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/stream.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\"\xe1\x01\n" +
+	"\x18fairlead/v1/stream.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\"\xf5\x01\n" +
 	"\vCallRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06cancel\x18\x02 \x01(\bR\x06cancel\x12\x1c\n" +
@@ -347,20 +365,22 @@ const file_fairlead_v1_stream_proto_rawDesc = "" +
 	"timeout_ms\x18\x06 \x01(\rR\ttimeoutMs\x12 \n" +
 	"\vtraceparent\x18\a \x01(\tR\vtraceparent\x12\x1f\n" +
 	"\vaccept_gzip\x18\b \x01(\bR\n" +
-	"acceptGzip\"\xe2\x01\n" +
+	"acceptGzip\x12\x12\n" +
+	"\x04gzip\x18\t \x01(\bR\x04gzip\"\xe2\x01\n" +
 	"\fCallResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x12\n" +
 	"\x04gzip\x18\x03 \x01(\bR\x04gzip\x124\n" +
 	"\trejection\x18\x04 \x01(\v2\x16.fairlead.v1.RejectionR\trejection\x12.\n" +
 	"\x05terms\x18\x05 \x01(\v2\x18.fairlead.v1.StreamTermsR\x05terms\x124\n" +
-	"\aclosing\x18\x06 \x01(\v2\x1a.fairlead.v1.StreamClosingR\aclosing\"k\n" +
+	"\aclosing\x18\x06 \x01(\v2\x1a.fairlead.v1.StreamClosingR\aclosing\"\x7f\n" +
 	"\vStreamTerms\x12\x16\n" +
 	"\x06credit\x18\x01 \x01(\rR\x06credit\x12$\n" +
 	"\x0ebody_bytes_max\x18\x02 \x01(\rR\fbodyBytesMax\x12\x1e\n" +
 	"\n" +
 	"procedures\x18\x03 \x03(\tR\n" +
-	"procedures\"(\n" +
+	"procedures\x12\x12\n" +
+	"\x04gzip\x18\x04 \x01(\bR\x04gzip\"(\n" +
 	"\rStreamClosing\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x04R\x06lastId2R\n" +
 	"\rStreamService\x12A\n" +

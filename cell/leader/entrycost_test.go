@@ -13,7 +13,7 @@ func TestLargePayloadsShareAnEntry(t *testing.T) {
 	busy := cell.Lane{Tenant: "busy", Class: cell.ClassBatch}
 	light := cell.Lane{Tenant: "light", Class: cell.ClassBatch}
 	for _, size := range []int64{4 << 10, 16 << 10, 32 << 10} {
-		c := newBacklogCell(t, engine.DefaultLimits())
+		c := newRoomCell(t, engine.DefaultLimits())
 		c.tenant(busy.Tenant, "", cell.WeightDefault)
 		c.tenant(light.Tenant, "", cell.WeightDefault)
 		c.lead.Enqueue(&Call{Submit: c.submission(busy, 200, make([]byte, size), false)})

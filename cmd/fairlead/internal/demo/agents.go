@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -92,23 +93,23 @@ func (r *Report) tokenUse(policy string) *tokenUse {
 		return nil
 	}
 	use := &tokenUse{LimitPerSecond: limit}
-	for n, o := range r.outcomes[policy] {
-		if j := r.workload.jobs[n]; o.succeeded && bulk(j) {
+	for n, o := range r.results[policy].jobs {
+		if j := r.workload.jobs[n]; o.Succeeded && j.tenant == bulkTenant {
 			use.Bulk += j.order.Tokens
-		} else if o.succeeded {
+		} else if o.Succeeded {
 			use.Quiet += j.order.Tokens
 		}
 	}
 	percent := func(tokens float64, in time.Duration) float64 {
 		return math.Round(100 * tokens / float64(limit) / max(in, time.Millisecond).Seconds())
 	}
-	use.MeanPercent = percent(float64(use.Bulk+use.Quiet), r.finished(policy, all))
-	for _, first := range r.outcomes[policy] {
+	use.MeanPercent = percent(float64(use.Bulk+use.Quiet), r.results[policy].finished(traffic.All))
+	for _, first := range r.results[policy].jobs {
 		tokens := 0.0
-		for n, o := range r.outcomes[policy] {
-			from, to := max(0, o.start.Sub(first.start)), min(peakWindow, o.end.Sub(first.start))
-			if first.succeeded && o.succeeded && to > from {
-				part := float64(to-from) / float64(o.end.Sub(o.start))
+		for n, o := range r.results[policy].jobs {
+			from, to := max(0, o.Start.Sub(first.Start)), min(peakWindow, o.End.Sub(first.Start))
+			if first.Succeeded && o.Succeeded && to > from {
+				part := float64(to-from) / float64(o.End.Sub(o.Start))
 				tokens += part * float64(r.workload.jobs[n].order.Tokens)
 			}
 		}

@@ -12,7 +12,7 @@
 // start and end times are in the job's result, which is read back from the cell. A job counts as
 // completed only if the result has the correct checksum of its payload. Nothing else affects the
 // results. The live view uses reports that workers send over a pipe; the results use those only for
-// the start of a failed job, which has no result.
+// a failed or unfinished job, which has no result.
 //
 // The demo never follows a symbolic link out of the given directory, and never holds a file's
 // content in memory.

@@ -2,9 +2,10 @@ package demo
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 )
 
 // Report is the result of a demo.
@@ -14,186 +15,123 @@ type Report struct {
 
 	workload *workload
 	skipped  Skipped
-	outcomes map[string][]outcome // by policy, then by the job's number
+	results  map[string]result // by policy
 }
 
-// Jobs counts the jobs of every run together.
-type Jobs struct {
-	// Accepted jobs were acknowledged as durable.
-	Accepted int `json:"accepted"`
-	// Completed jobs succeeded with a verified result.
-	Completed int `json:"completed"`
-	// Failed jobs finished unsuccessfully because the program failed. The field is omitted for the
-	// synthetic workload, which cannot fail.
-	Failed int `json:"failed"`
-	// Lost jobs were unfinished when the run timed out.
-	Lost int `json:"lost"`
+// Jobs counts the jobs of both runs together.
+func (r *Report) Jobs() traffic.Counts {
+	return slices.Concat(r.results[policyFIFO].jobs, r.results[policyFairlead].jobs).Count()
 }
 
-// Jobs returns the counts.
-func (r *Report) Jobs() Jobs {
-	var n Jobs
-	for _, p := range policies() {
-		for _, o := range r.outcomes[p] {
-			switch {
-			case !o.accepted:
-				continue
-			case o.succeeded:
-				n.Completed++
-			case o.ended:
-				n.Failed++
-			default:
-				n.Lost++
-			}
-			n.Accepted++
+// result is one policy's finished run.
+type result struct {
+	jobs traffic.Jobs // numbered like the workload's jobs
+	end  time.Time
+}
+
+func (r result) waits(tenants traffic.Tenants) traffic.Waits {
+	return r.jobs.Of(tenants).Waits(time.Time{}, r.end, r.end)
+}
+
+// finished returns the time from the run's first submission to the end of some tenants' last job,
+// or to the end of the run if one is unfinished.
+func (r result) finished(tenants traffic.Tenants) (took time.Duration) {
+	for _, j := range r.jobs {
+		if tenants(j.Tenant) && j.ID != "" {
+			took = max(took, cmp.Or(j.End, r.end).Sub(r.jobs[0].Submitted))
 		}
 	}
-	return n
+	return took
 }
 
-// Waits holds quantiles of the time from submission to start.
-type Waits struct {
-	P50, P95, Max time.Duration
-}
-
-// waitsOf returns the quantiles of the jobs that pick chooses. A job that never started counts as
-// waiting until the end of the run.
-func (r *Report) waitsOf(policy string, pick func(job) bool) Waits {
-	var waits []time.Duration
-	for n, o := range r.outcomes[policy] {
-		if start := cmp.Or(o.start, o.abandoned); pick(r.workload.jobs[n]) && !start.IsZero() {
-			waits = append(waits, start.Sub(o.submitted))
-		}
-	}
-	slices.Sort(waits)
-	return Waits{P50: quantile(waits, 0.50), P95: quantile(waits, 0.95), Max: quantile(waits, 1)}
-}
-
-// quantile returns the q-quantile of the sorted values by the nearest-rank method.
-func quantile(sorted []time.Duration, q float64) time.Duration {
-	if len(sorted) == 0 {
-		return 0
-	}
-	rank := int(math.Ceil(q * float64(len(sorted))))
-	return sorted[min(max(rank, 1), len(sorted))-1]
-}
-
-// bulk, rest and all are job filters.
-func bulk(j job) bool { return j.tenant == bulkTenant }
-func rest(j job) bool { return j.tenant != bulkTenant }
-func all(job) bool    { return true }
-
-// finished returns how long it took from the first submission to the end of the last of the jobs
-// that pick chooses, or to the end of the run if one is unfinished.
-func (r *Report) finished(policy string, pick func(job) bool) time.Duration {
-	var first, last time.Time
-	for n, o := range r.outcomes[policy] {
-		if o.accepted && (first.IsZero() || o.submitted.Before(first)) {
-			first = o.submitted
-		}
-		if end := cmp.Or(o.end, o.abandoned); pick(r.workload.jobs[n]) && end.After(last) {
-			last = end
-		}
-	}
-	if last.IsZero() {
-		return 0
-	}
-	return last.Sub(first)
-}
-
-// throughput returns the jobs finished per second, from the first submission to the end of the last
-// job.
-func (r *Report) throughput(policy string) float64 {
-	ended := 0
-	for _, o := range r.outcomes[policy] {
-		if o.ended {
-			ended++
-		}
-	}
-	took := r.finished(policy, all)
+// throughput returns the jobs finished per second, up to the end of the last one.
+func (r result) throughput() float64 {
+	n, took := r.jobs.Count(), r.finished(traffic.All)
 	if took <= 0 {
 		return 0
 	}
-	return float64(ended) / took.Seconds()
+	return traffic.Round(float64(n.Completed+n.Failed) / took.Seconds())
 }
 
-// figures holds the table's values for one policy.
+// figures holds one policy's results for a generated workload.
 type figures struct {
-	quiet        Waits
-	bulkFinished time.Duration
-	throughput   float64
+	Quiet        traffic.Waits  `json:"quiet_wait_ms"`
+	BulkFinished traffic.Millis `json:"bulk_finished_ms"`
+	Throughput   float64        `json:"jobs_per_second"`
+	Tokens       *tokenUse      `json:"tokens,omitempty"`
 	lost         int
 }
 
 func (r *Report) figures(policy string) figures {
-	f := figures{
-		quiet: r.waitsOf(policy, rest), bulkFinished: r.finished(policy, bulk), throughput: r.throughput(policy),
+	run := r.results[policy]
+	return figures{
+		Quiet: run.waits(traffic.Quiet), BulkFinished: traffic.Millis(run.finished(traffic.Noisy)),
+		Throughput: run.throughput(), Tokens: r.tokenUse(policy), lost: run.jobs.Count().Lost,
 	}
-	for _, o := range r.outcomes[policy] {
-		if o.accepted && !o.ended {
-			f.lost++
-		}
+}
+
+// folderFigures holds one policy's results for a folder.
+type folderFigures struct {
+	Tenants    []tenantFigures `json:"tenants"`
+	Finished   traffic.Millis  `json:"finished_ms"`
+	Throughput float64         `json:"jobs_per_second"`
+	Failures   []errorGroup    `json:"failures"`
+}
+
+type tenantFigures struct {
+	Name     string         `json:"tenant"`
+	Files    int            `json:"files"`
+	Bytes    int64          `json:"bytes"`
+	Waits    traffic.Waits  `json:"wait_ms"`
+	Finished traffic.Millis `json:"finished_ms"`
+	Failed   int            `json:"failed"`
+}
+
+func (r *Report) folderFigures(policy string) folderFigures {
+	run := r.results[policy]
+	f := folderFigures{
+		Finished: traffic.Millis(run.finished(traffic.All)), Throughput: run.throughput(),
+		Failures: r.errorGroups(policy),
+	}
+	for i := range r.workload.tenants {
+		f.Tenants = append(f.Tenants, r.tenantFigures(policy, i))
 	}
 	return f
 }
 
-// tenantFigures holds the table's values for one tenant's files.
-type tenantFigures struct {
-	name     string
-	files    int
-	bytes    int64
-	waits    map[string]Waits
-	finished map[string]time.Duration
-	failed   map[string]int
-}
-
-func (r *Report) tenants() []tenantFigures {
-	var out []tenantFigures
-	for i, t := range r.workload.tenants {
-		f := tenantFigures{
-			name: t.name, waits: map[string]Waits{}, finished: map[string]time.Duration{}, failed: map[string]int{},
-		}
-		for _, j := range r.workload.of(i) {
-			f.files++
-			f.bytes += j.bytes
-			for _, p := range policies() {
-				if o := r.outcomes[p][j.order.N]; o.ended && !o.succeeded {
-					f.failed[p]++
-				}
-			}
-		}
-		mine := func(j job) bool { return j.tenant == i }
-		for _, p := range policies() {
-			f.waits[p], f.finished[p] = r.waitsOf(p, mine), r.finished(p, mine)
-		}
-		out = append(out, f)
+func (r *Report) tenantFigures(policy string, tenant int) tenantFigures {
+	run, own := r.results[policy], traffic.Only(tenant)
+	f := tenantFigures{
+		Name: r.workload.tenants[tenant].name, Waits: run.waits(own),
+		Finished: traffic.Millis(run.finished(own)), Failed: run.jobs.Of(own).Count().Failed,
 	}
-	return out
+	for _, j := range r.workload.of(tenant) {
+		f.Files++
+		f.Bytes += j.bytes
+	}
+	return f
 }
 
 // errorGroup counts the jobs that failed with one error message.
 type errorGroup struct {
-	text  string
-	count int
-	path  string // the file of the first such job
+	Text  string `json:"error"`
+	Count int    `json:"count"`
+	Path  string `json:"file"` // of the first such job
 }
 
 // errorGroups returns the errors of a policy's failed jobs, most frequent first.
 func (r *Report) errorGroups(policy string) []errorGroup {
-	at := make(map[string]int)
-	var out []errorGroup
-	for n, o := range r.outcomes[policy] {
-		if !o.ended || o.succeeded {
+	groups, index := []errorGroup{}, map[string]int{}
+	for n, j := range r.results[policy].jobs {
+		if !j.Failed {
 			continue
 		}
-		i, ok := at[o.failure]
-		if !ok {
-			i = len(out)
-			at[o.failure] = i
-			out = append(out, errorGroup{text: o.failure, path: r.workload.jobs[n].order.Path})
+		if _, known := index[j.Output]; !known {
+			index[j.Output] = len(groups)
+			groups = append(groups, errorGroup{Text: j.Output, Path: r.workload.jobs[n].order.Path})
 		}
-		out[i].count++
+		groups[index[j.Output]].Count++
 	}
-	slices.SortStableFunc(out, func(a, b errorGroup) int { return cmp.Compare(b.count, a.count) })
-	return out
+	slices.SortStableFunc(groups, func(a, b errorGroup) int { return cmp.Compare(b.Count, a.Count) })
+	return groups
 }

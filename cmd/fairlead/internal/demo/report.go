@@ -13,112 +13,42 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 )
 
 // The JSON form of a report.
 type (
+	jsonReport struct {
+		Jobs     any          `json:"jobs"`
+		Skipped  *Skipped     `json:"skipped,omitempty"`
+		Policies jsonPolicies `json:"policies"`
+	}
+	jsonPolicies struct {
+		FIFO     any `json:"fifo"`
+		Fairlead any `json:"fairlead"`
+	}
+	// jsonJobs counts generated jobs, which cannot fail.
 	jsonJobs struct {
 		Accepted  int `json:"accepted"`
 		Completed int `json:"completed"`
 		Lost      int `json:"lost"`
 	}
-	jsonWaits struct {
-		P50 float64 `json:"p50"`
-		P95 float64 `json:"p95"`
-		Max float64 `json:"max"`
-	}
-	jsonPolicy struct {
-		QuietWaitMS    jsonWaits `json:"quiet_wait_ms"`
-		BulkFinishedMS float64   `json:"bulk_finished_ms"`
-		JobsPerSecond  float64   `json:"jobs_per_second"`
-		Tokens         *tokenUse `json:"tokens,omitempty"`
-	}
-	jsonPolicies[T any] struct {
-		FIFO     T `json:"fifo"`
-		Fairlead T `json:"fairlead"`
-	}
-	jsonReport struct {
-		Jobs     jsonJobs                 `json:"jobs"`
-		Policies jsonPolicies[jsonPolicy] `json:"policies"`
-	}
-	jsonTenant struct {
-		Tenant     string    `json:"tenant"`
-		Files      int       `json:"files"`
-		Bytes      int64     `json:"bytes"`
-		WaitMS     jsonWaits `json:"wait_ms"`
-		FinishedMS float64   `json:"finished_ms"`
-		Failed     int       `json:"failed"`
-	}
-	jsonFailure struct {
-		Error string `json:"error"`
-		Count int    `json:"count"`
-		File  string `json:"file"` // the first file that failed with this error
-	}
-	jsonFolder struct {
-		Tenants       []jsonTenant  `json:"tenants"`
-		FinishedMS    float64       `json:"finished_ms"`
-		JobsPerSecond float64       `json:"jobs_per_second"`
-		Failures      []jsonFailure `json:"failures"`
-	}
-	jsonFolderReport struct {
-		Jobs     Jobs                     `json:"jobs"`
-		Skipped  Skipped                  `json:"skipped"`
-		Policies jsonPolicies[jsonFolder] `json:"policies"`
-	}
 )
 
 // JSON returns the report as one JSON object. Times are milliseconds.
 func (r *Report) JSON() ([]byte, error) {
+	n := r.Jobs()
 	if r.workload.folder != "" {
-		return json.MarshalIndent(jsonFolderReport{
-			Jobs: r.Jobs(), Skipped: r.skipped,
-			Policies: jsonPolicies[jsonFolder]{
-				FIFO: r.jsonFolder(policyFIFO), Fairlead: r.jsonFolder(policyFairlead),
-			},
+		return json.MarshalIndent(jsonReport{
+			Jobs: n, Skipped: &r.skipped,
+			Policies: jsonPolicies{r.folderFigures(policyFIFO), r.folderFigures(policyFairlead)},
 		}, "", "  ")
 	}
-	n := r.Jobs()
 	return json.MarshalIndent(jsonReport{
-		Jobs:     jsonJobs{Accepted: n.Accepted, Completed: n.Completed, Lost: n.Accepted - n.Completed},
-		Policies: jsonPolicies[jsonPolicy]{FIFO: r.jsonPolicy(policyFIFO), Fairlead: r.jsonPolicy(policyFairlead)},
+		Jobs:     jsonJobs{Accepted: n.Accepted, Completed: n.Completed, Lost: n.Lost + n.Failed},
+		Policies: jsonPolicies{r.figures(policyFIFO), r.figures(policyFairlead)},
 	}, "", "  ")
 }
-
-func (r *Report) jsonPolicy(policy string) jsonPolicy {
-	f := r.figures(policy)
-	return jsonPolicy{
-		QuietWaitMS: jsonOf(f.quiet), BulkFinishedMS: milliseconds(f.bulkFinished),
-		JobsPerSecond: round(f.throughput), Tokens: r.tokenUse(policy),
-	}
-}
-
-func (r *Report) jsonFolder(policy string) jsonFolder {
-	f := jsonFolder{
-		Tenants: []jsonTenant{}, FinishedMS: milliseconds(r.finished(policy, all)),
-		JobsPerSecond: round(r.throughput(policy)),
-		Failures:      []jsonFailure{},
-	}
-	for _, t := range r.tenants() {
-		f.Tenants = append(f.Tenants, jsonTenant{
-			Tenant: t.name, Files: t.files, Bytes: t.bytes, WaitMS: jsonOf(t.waits[policy]),
-			FinishedMS: milliseconds(t.finished[policy]),
-			Failed:     t.failed[policy],
-		})
-	}
-	for _, c := range r.errorGroups(policy) {
-		f.Failures = append(f.Failures, jsonFailure{Error: c.text, Count: c.count, File: c.path})
-	}
-	return f
-}
-
-func jsonOf(w Waits) jsonWaits {
-	return jsonWaits{P50: milliseconds(w.P50), P95: milliseconds(w.P95), Max: milliseconds(w.Max)}
-}
-
-// milliseconds and round keep two decimals, which is all that a measurement on a shared machine is
-// worth.
-func milliseconds(d time.Duration) float64 { return round(float64(d) / float64(time.Millisecond)) }
-func round(v float64) float64              { return math.Round(v*100) / 100 }
 
 // Text formats the report, wrapped at width columns where possible.
 func (r *Report) Text(width int) string {
@@ -140,11 +70,11 @@ func (r *Report) table() string {
 	fifo, fair := r.figures(policyFIFO), r.figures(policyFairlead)
 	return columns(r.withTokenRows([][]string{
 		{"", "FIFO", "Fairlead"},
-		{"Quiet jobs' wait p50", seconds(fifo.quiet.P50), seconds(fair.quiet.P50)},
-		{"                 p95", seconds(fifo.quiet.P95), seconds(fair.quiet.P95)},
-		{"                 max", seconds(fifo.quiet.Max), seconds(fair.quiet.Max)},
-		{"Bulk tenant finished", seconds(fifo.bulkFinished), seconds(fair.bulkFinished)},
-		{"Jobs per second", fmt.Sprintf("%.1f", fifo.throughput), fmt.Sprintf("%.1f", fair.throughput)},
+		{"Quiet jobs' wait p50", seconds(fifo.Quiet.P50), seconds(fair.Quiet.P50)},
+		{"                 p95", seconds(fifo.Quiet.P95), seconds(fair.Quiet.P95)},
+		{"                 max", seconds(fifo.Quiet.Max), seconds(fair.Quiet.Max)},
+		{"Bulk tenant finished", seconds(fifo.BulkFinished), seconds(fair.BulkFinished)},
+		{"Jobs per second", fmt.Sprintf("%.1f", fifo.Throughput), fmt.Sprintf("%.1f", fair.Throughput)},
 		{"Lost jobs", fmt.Sprint(fifo.lost), fmt.Sprint(fair.lost)},
 	}))
 }
@@ -157,14 +87,14 @@ func (r *Report) summary() string {
 	fifo, fair := r.figures(policyFIFO), r.figures(policyFairlead)
 	s := fmt.Sprintf("Beside the bulk tenant, a quiet tenant's job waited at most %s with "+
 		"Fairlead and %s with FIFO (p95: %s against %s",
-		seconds(fair.quiet.Max), seconds(fifo.quiet.Max), seconds(fair.quiet.P95), seconds(fifo.quiet.P95))
-	if fair.quiet.P95 > 0 && fifo.quiet.P95 >= 2*fair.quiet.P95 {
-		s += fmt.Sprintf(", %.0f times less", float64(fifo.quiet.P95)/float64(fair.quiet.P95))
+		seconds(fair.Quiet.Max), seconds(fifo.Quiet.Max), seconds(fair.Quiet.P95), seconds(fifo.Quiet.P95))
+	if fair.Quiet.P95 > 0 && fifo.Quiet.P95 >= 2*fair.Quiet.P95 {
+		s += fmt.Sprintf(", %.0f times less", float64(fifo.Quiet.P95)/float64(fair.Quiet.P95))
 	}
 	s += ")"
-	later := fair.bulkFinished - fifo.bulkFinished
+	later := fair.BulkFinished - fifo.BulkFinished
 	switch {
-	case same(fair.bulkFinished.Seconds(), fifo.bulkFinished.Seconds()):
+	case same(float64(fair.BulkFinished), float64(fifo.BulkFinished)):
 		s += "; the bulk tenant finished at the same time."
 	case later < 0:
 		s += fmt.Sprintf("; the bulk tenant finished %s earlier.", seconds(-later))
@@ -187,35 +117,35 @@ func same(a, b float64) bool { return math.Abs(a-b) <= sameWithin*max(a, b) }
 // folderText compares the policies for each tenant of a folder.
 func (r *Report) folderText(b *strings.Builder, width int) {
 	rows := [][]string{{"Tenant", "files", "size", "policy", "wait p50", "p95", "max", "failed"}}
-	for _, t := range r.tenants() {
-		about := []string{
-			output.Cut(output.Safe(t.name), tenantNameMax), fmt.Sprint(t.files), output.Bytes(t.bytes),
-		}
+	for i := range r.workload.tenants {
 		for _, p := range policies() {
-			w := t.waits[p]
-			rows = append(rows, append(about, p, seconds(w.P50), seconds(w.P95), seconds(w.Max),
-				fmt.Sprint(t.failed[p])))
-			about = []string{"", "", ""}
+			t, about := r.tenantFigures(p, i), []string{"", "", ""}
+			if p == policyFIFO {
+				name := output.Cut(output.Safe(t.Name), tenantNameMax)
+				about = []string{name, fmt.Sprint(t.Files), output.Bytes(t.Bytes)}
+			}
+			rows = append(rows, append(about, p, seconds(t.Waits.P50), seconds(t.Waits.P95),
+				seconds(t.Waits.Max), fmt.Sprint(t.Failed)))
 		}
 	}
 	b.WriteString(columns(rows) + "\n")
 	b.WriteString(live.Wrap(r.folderSummary(), width) + "\n")
-	for n, o := range r.outcomes[policyFairlead] {
-		if o.succeeded && o.output != "" {
+	for n, o := range r.results[policyFairlead].jobs {
+		if o.Succeeded && o.Output != "" {
 			fmt.Fprintf(b, "For example, %s returned: %s\n",
-				output.Safe(r.workload.jobs[n].order.Path), output.Safe(o.output))
+				output.Safe(r.workload.jobs[n].order.Path), output.Safe(o.Output))
 			break
 		}
 	}
-	complaints := r.errorGroups(policyFairlead)
-	for i, c := range complaints {
+	groups := r.errorGroups(policyFairlead)
+	for i, c := range groups {
 		if i == errorGroupsMax {
-			fmt.Fprintf(b, "... and %d other errors: see them all with -o json\n", len(complaints)-i)
+			fmt.Fprintf(b, "... and %d other errors: see them all with -o json\n", len(groups)-i)
 			break
 		}
-		line := fmt.Sprintf("%s failed: %s", output.Safe(c.path), output.SafeText(c.text))
-		if c.count > 1 {
-			line = fmt.Sprintf("%d failed, such as %s: %s", c.count, output.Safe(c.path), output.SafeText(c.text))
+		line := fmt.Sprintf("%s failed: %s", output.Safe(c.Path), output.SafeText(c.Text))
+		if c.Count > 1 {
+			line = fmt.Sprintf("%d failed, such as %s: %s", c.Count, output.Safe(c.Path), output.SafeText(c.Text))
 		}
 		b.WriteString(live.Wrap(line, width) + "\n")
 	}
@@ -233,15 +163,16 @@ const (
 
 // folderSummary describes the directory's table in sentences.
 func (r *Report) folderSummary() string {
-	fifo, fair := r.waitsOf(policyFIFO, rest), r.waitsOf(policyFairlead, rest)
+	fifo, fair := r.results[policyFIFO], r.results[policyFairlead]
 	took := fmt.Sprintf("All files took %s with Fairlead and %s with FIFO.",
-		seconds(r.finished(policyFairlead, all)), seconds(r.finished(policyFIFO, all)))
+		seconds(fair.finished(traffic.All)), seconds(fifo.finished(traffic.All)))
 	if len(r.workload.tenants) == 1 {
 		return "There is only one tenant, so no other tenant can delay it. " + took
 	}
 	return fmt.Sprintf("Beside %s, which has the most files, the other tenants' files waited at "+
 		"most %s with Fairlead and %s with FIFO. %s",
-		output.Safe(r.workload.bulkName()), seconds(fair.Max), seconds(fifo.Max), took)
+		output.Safe(r.workload.bulkName()), seconds(fair.waits(traffic.Quiet).Max),
+		seconds(fifo.waits(traffic.Quiet).Max), took)
 }
 
 // next suggests what to try next.
@@ -283,8 +214,8 @@ func (r *Report) next(width int) string {
 }
 
 // seconds formats a duration with three significant digits.
-func seconds(d time.Duration) string {
-	switch s := d.Seconds(); {
+func seconds[D time.Duration | traffic.Millis](d D) string {
+	switch s := time.Duration(d).Seconds(); {
 	case s < 0.9995:
 		return fmt.Sprintf("%.0f ms", s*1000)
 	case s < 9.995:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -44,11 +45,14 @@ func Run(ctx context.Context, c Config, screen live.Screen) (*Report, error) {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	b := newBoard(title(c, w), w, c.Slots)
-	d := &demo{config: c, workload: w, board: b, abort: cancel}
+	v := &view{title: title(c, w), expected: w.expected}
+	for _, p := range policies() {
+		v.tracks = append(v.tracks, newTrack(p, w, c.Slots))
+	}
+	d := &demo{config: c, workload: w, abort: cancel}
 	r := &Report{workload: w, skipped: skipped}
-	err := screen.Show(&view{board: b}, cancel, func() (err error) {
-		r.outcomes, err = d.run(ctx)
+	err := screen.Show(v, cancel, func() (err error) {
+		r.results, err = d.run(ctx, v.tracks)
 		return cmp.Or(context.Cause(ctx), err) // any other error follows from the cause
 	})
 	if err != nil {
@@ -64,33 +68,34 @@ func Run(ctx context.Context, c Config, screen live.Screen) (*Report, error) {
 type demo struct {
 	config   Config
 	workload *workload
-	board    *board
 	scratch  string
 	abort    context.CancelCauseFunc
 }
 
-// run runs the workload under each policy, and returns each job's outcome by policy.
-func (d *demo) run(ctx context.Context) (map[string][]outcome, error) {
+// run runs the workload under each policy, and returns the results by policy.
+func (d *demo) run(ctx context.Context, tracks []*track) (map[string]result, error) {
 	var err error
 	if d.scratch, err = os.MkdirTemp("", "fairlead-demo-"); err != nil {
 		return nil, fmt.Errorf("the state directory: %w", err)
 	}
-	outcomes := make(map[string][]outcome)
-	for _, p := range policies() {
-		if outcomes[p], err = d.policy(ctx, p); err != nil {
-			d.board.advance(p, phaseStopped, time.Now())
+	results := make(map[string]result)
+	for _, t := range tracks {
+		if err = d.policy(ctx, t); err != nil {
+			t.advance(phaseStopped, time.Now())
 			break
 		}
+		results[t.policy] = result{t.ledger.Of(traffic.All), t.end}
 	}
 	if !d.config.Keep {
 		err = errors.Join(err, os.RemoveAll(d.scratch))
 	}
-	return outcomes, err
+	return results, err
 }
 
 // policy runs the workload under one policy, with its own server and workers.
-func (d *demo) policy(ctx context.Context, policy string) (_ []outcome, err error) {
-	d.board.advance(policy, phaseStarting, time.Now())
+func (d *demo) policy(ctx context.Context, t *track) (err error) {
+	policy := t.policy
+	t.advance(phaseStarting, time.Now())
 	group := &launch.Group{Logs: d.scratch, Abort: d.abort}
 	if !d.config.Keep {
 		group.Scratch = d.scratch
@@ -98,12 +103,12 @@ func (d *demo) policy(ctx context.Context, policy string) (_ []outcome, err erro
 	defer func() { err = cmp.Or(err, group.Stop()) }()
 	s, err := d.startServer(ctx, group, policy)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer s.http.CloseIdleConnections() // a stopping server would wait a second for each connection
 	if limit := d.workload.tokenLimit; limit > 0 && policy == policyFairlead {
 		if err := s.createBudget(ctx, d.config, limit); err != nil {
-			return nil, fmt.Errorf("creating the token budget: %w", err)
+			return fmt.Errorf("creating the token budget: %w", err)
 		}
 	}
 	for i, slots := range d.config.workerSlots() {
@@ -117,23 +122,24 @@ func (d *demo) policy(ctx context.Context, policy string) (_ []outcome, err erro
 			Line: func(line []byte) {
 				var seen jobEvent
 				if json.Unmarshal(line, &seen) == nil {
-					d.board.record(policy, seen)
+					t.record(seen)
 				}
 			},
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := s.awaitSlots(ctx, d.config.Slots); err != nil {
-		return nil, fmt.Errorf("waiting for the workers: %w", err)
+		return fmt.Errorf("waiting for the workers: %w", err)
 	}
-	d.board.advance(policy, phaseRunning, time.Now())
-	outcomes, err := d.drive(ctx, policy, s)
-	if err == nil {
-		d.board.advance(policy, phaseDone, time.Now())
+	t.advance(phaseRunning, time.Now())
+	if err := t.drive(ctx, s); err != nil {
+		return err
 	}
-	return outcomes, err
+
+	t.advance(phaseDone, time.Now())
+	return nil
 }
 
 // server is a running server process.

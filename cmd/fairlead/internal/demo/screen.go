@@ -11,11 +11,21 @@ import (
 // progressInterval is the time between progress lines if there is no terminal.
 const progressInterval = 2 * time.Second
 
-// view shows a board on a live screen.
+// view shows the policies' runs on a live screen.
 type view struct {
-	*board
+	title    string
+	expected time.Duration
+	tracks   []*track
+
 	said map[string]phase // by policy; nil before the title is written
 	last time.Time
+}
+
+func (v *view) states(now time.Time) (states []state) {
+	for _, t := range v.tracks {
+		states = append(states, t.state(now))
+	}
+	return states
 }
 
 // Frame implements live.View.

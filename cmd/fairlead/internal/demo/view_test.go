@@ -7,6 +7,8 @@ import (
 
 	"charm.land/lipgloss/v2"
 	"pgregory.net/rapid"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 )
 
 func anyState(t *rapid.T, policy string) state {
@@ -49,14 +51,14 @@ func TestFrameFits(t *testing.T) {
 	})
 }
 
-// TestBoard follows jobs through the board: the figures of the view are counts of what was told, in whatever order it arrives.
-func TestBoard(t *testing.T) {
+// The view's figures match the workers' reports, in any order.
+func TestTrack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := Config{BulkJobs: 5, QuietTenants: 3, Service: time.Second, Slots: 2, Seed: 1}
 		w := plan(c)
-		b := newBoard("title", w, c.Slots)
+		b := newTrack(policyFIFO, w, c.Slots)
 		zero := time.UnixMicro(1_000_000)
-		b.advance(policyFIFO, phaseRunning, zero)
+		b.advance(phaseRunning, zero)
 		started, ended := map[int]bool{}, map[int]bool{}
 		var worst time.Duration
 		for range rapid.IntRange(0, 60).Draw(t, "steps") {
@@ -64,20 +66,20 @@ func TestBoard(t *testing.T) {
 			at := zero.Add(time.Duration(rapid.Int64Range(0, 1000).Draw(t, "at")) * time.Millisecond)
 			switch {
 			case n < 0 || n == len(w.jobs):
-				b.record(policyFIFO, jobEvent{N: n, StartUS: 1}) // not one of ours
+				b.record(jobEvent{N: n, StartUS: 1}) // not one of ours
 			case !started[n]:
-				b.submitted(policyFIFO, w.jobs[n:n+1], zero)
-				b.record(policyFIFO, jobEvent{N: n, StartUS: at.UnixMicro()})
+				b.ledger.Update(n, func(j *traffic.Job) { j.Submitted = zero })
+				b.record(jobEvent{N: n, StartUS: at.UnixMicro()})
 				started[n] = true
 				if w.jobs[n].tenant != bulkTenant {
 					worst = max(worst, at.Sub(zero))
 				}
 			case !ended[n]:
-				b.record(policyFIFO, jobEvent{N: n, StartUS: at.UnixMicro(), EndUS: at.UnixMicro()})
+				b.record(jobEvent{N: n, StartUS: at.UnixMicro(), EndUS: at.UnixMicro()})
 				ended[n] = true
 			}
 		}
-		s := b.states(zero)[0]
+		s := b.state(zero.Add(time.Minute))
 		if s.busy != len(started)-len(ended) || s.bulkDone+s.restDone != len(ended) || s.waitWorst != worst || s.waitNow != 0 {
 			t.Fatalf("%+v after %d starts, %d ends and a worst wait of %v", s, len(started), len(ended), worst)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
@@ -73,8 +74,8 @@ func (s *demo) killLeaders(ctx context.Context, r *Report) error {
 func (a *application) completed(ctx context.Context) error {
 	jobs, err := a.list(ctx)
 	a.ledger.listed(jobs)
-	if t := a.tally(time.Now()); err == nil && t.completed < t.accepted {
-		err = fmt.Errorf("%d of %d jobs have succeeded", t.completed, t.accepted)
+	if t := a.tally(time.Now()); err == nil && t.Completed < t.Accepted {
+		err = fmt.Errorf("%d of %d jobs have succeeded", t.Completed, t.Accepted)
 	}
 	return err
 }
@@ -96,7 +97,8 @@ func (s *demo) failover(ctx context.Context, log string, r *Report) error {
 	if err != nil {
 		return err
 	}
-	f := Failover{Log: logName(log), Killed: leader, Leader: next, NewLeader: time.Since(moment)}
+	f := Failover{Log: logName(log), Killed: leader, Leader: next}
+	f.NewLeader = traffic.Millis(time.Since(moment))
 	s.board.setLeader(log, next)
 	s.board.logf("%s leads %s, %s after the kill", next, f.Log, seconds(f.NewLeader))
 	if err := s.awaitAccepted(ctx, moment); err != nil {
@@ -119,7 +121,10 @@ func (s *demo) failover(ctx context.Context, log string, r *Report) error {
 	}
 	for _, a := range s.tenants {
 		first, longest, _ := s.ledger.after(a.index, moment)
-		f.Tenants = append(f.Tenants, Impact{Tenant: a.tenant, First: first, Longest: longest})
+		f.Tenants = append(f.Tenants, Impact{
+			Tenant: a.tenant.Name, cell: a.tenant.Cell,
+			First: traffic.Millis(first), Longest: traffic.Millis(longest),
+		})
 	}
 	r.failovers = append(r.failovers, f)
 	return nil

@@ -3,10 +3,12 @@ package localcluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -61,25 +63,18 @@ func (a *application) steadily(ctx, pace context.Context, every time.Duration, c
 func (a *application) submit(ctx context.Context, class cell.Class) {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	n := a.ledger.begin(a.index, 1)
-	done, err := a.client.Submit(ctx, jobOf(n, class))
-	a.ledger.answered(n, done.ID, err)
+	n := a.ledger.Add(traffic.Job{Tenant: a.index})
+	a.ledger.Submit(ctx, a.client, n, jobOf(n, class))
 }
 
 // flood submits jobs in one call.
 func (a *application) flood(ctx context.Context, class cell.Class, jobs int) {
-	batch, first := make([]client.Job, jobs), a.ledger.begin(a.index, jobs)
+	first := a.ledger.Add(slices.Repeat(traffic.Jobs{{Tenant: a.index}}, jobs)...)
+	batch := make([]client.Job, jobs)
 	for i := range batch {
 		batch[i] = jobOf(first+i, class)
 	}
-	results, err := a.client.SubmitBatch(ctx, batch)
-	for i := range batch {
-		if i < len(results) {
-			a.ledger.answered(first+i, results[i].ID, results[i].Err)
-		} else {
-			a.ledger.answered(first+i, "", err)
-		}
-	}
+	_ = a.ledger.SubmitBatch(ctx, a.client, first, batch) // the ledger counts the errors
 }
 
 // keepFlooding maintains a backlog in both classes until pace is done.
@@ -95,12 +90,14 @@ func (a *application) keepFlooding(ctx, pace context.Context) {
 // read periodically gets one of the tenant's jobs until pace is done.
 func (a *application) read(ctx, pace context.Context) {
 	for client.Pause(pace, readPace) == nil {
-		id := a.ledger.someJob(a.index)
-		if id == "" {
+		jobs := a.ledger.Of(traffic.Only(a.index))
+		if len(jobs) == 0 || jobs[len(jobs)/2].ID == "" {
 			continue
 		}
+		id := jobs[len(jobs)/2].ID // it may be waiting, running or finished
 		if _, err := a.client.Get(ctx, id); err != nil && ctx.Err() == nil {
-			a.ledger.fail(a.index, fmt.Errorf("getting the job %s: %w", id, err))
+			// A failed read counts like a failed submission.
+			a.ledger.Add(traffic.Job{Tenant: a.index, Err: fmt.Errorf("getting the job %s: %w", id, err)})
 		}
 	}
 }
@@ -121,13 +118,28 @@ func (a *application) list(ctx context.Context) ([]*fairleadv1.Job, error) {
 // recent is the window of the waits shown in the live view.
 const recent = 5 * time.Second
 
-// tally summarizes what the application has observed up to now.
+// tally summarizes the calls of a tenant's application.
+type tally struct {
+	traffic.Counts
+
+	tenant  Tenant
+	waiting time.Duration // the age of the oldest open submission
+	longest time.Duration // the slowest finished submission
+	note    string        // shown in the view
+}
+
 func (a *application) tally(now time.Time) tally {
-	t := a.ledger.tally(a.index, now)
-	t.tenant = a.tenant
+	jobs := a.ledger.Of(traffic.Only(a.index))
+	t := tally{Counts: jobs.Count(), tenant: a.tenant}
+	for _, j := range jobs {
+		if !j.Answered.IsZero() {
+			t.longest = max(t.longest, j.Answered.Sub(j.Submitted))
+		} else if !j.Submitted.IsZero() {
+			t.waiting = max(t.waiting, now.Sub(j.Submitted))
+		}
+	}
 	if a.timed {
-		own := func(tenant int) bool { return tenant == a.index }
-		t.note = "p95 wait " + seconds(a.ledger.waitOf(own, now.Add(-recent), now, now))
+		t.note = "p95 wait " + seconds(jobs.Waits(now.Add(-recent), now, now).P95)
 	}
 	return t
 }

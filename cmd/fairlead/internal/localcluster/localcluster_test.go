@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -48,15 +49,15 @@ func TestLayout(t *testing.T) {
 // sample is an application that has seen a few things, at times after began.
 func sample(began time.Time, tenant Tenant) *application {
 	at := func(d time.Duration) time.Time { return began.Add(d) }
-	l := newLedger(Tenants())
-	l.entries = []entry{
-		{begun: at(0), answered: at(10 * time.Millisecond), id: "a"},
-		{begun: at(time.Second), answered: at(4 * time.Second), id: "b"},
-		{begun: at(2 * time.Second), answered: at(4500 * time.Millisecond), id: "c"},
-		{begun: at(3 * time.Second), answered: at(3100 * time.Millisecond), err: io.ErrUnexpectedEOF},
-		{begun: at(5 * time.Second)},
-		{tenant: 1, begun: at(3 * time.Second), answered: at(time.Minute), id: "another tenant's"},
-	}
+	l := &ledger{}
+	l.Add(traffic.Jobs{
+		{Submitted: at(0), Answered: at(10 * time.Millisecond), ID: "a"},
+		{Submitted: at(time.Second), Answered: at(4 * time.Second), ID: "b"},
+		{Submitted: at(2 * time.Second), Answered: at(4500 * time.Millisecond), ID: "c"},
+		{Submitted: at(3 * time.Second), Answered: at(3100 * time.Millisecond), Err: io.ErrUnexpectedEOF},
+		{Submitted: at(5 * time.Second)},
+		{Tenant: 1, Submitted: at(3 * time.Second), Answered: at(time.Minute), ID: "another tenant's"},
+	}...)
 	const done = fairleadv1.JobState_JOB_STATE_SUCCEEDED
 	l.listed([]*fairleadv1.Job{
 		{Id: "a", State: done}, {Id: "b", State: done}, {Id: "c"}, {Id: "unknown", State: done},
@@ -69,7 +70,8 @@ func TestTally(t *testing.T) {
 	l := sample(began, Tenants()[0])
 	got := l.tally(began.Add(6 * time.Second))
 	want := tally{
-		tenant: Tenants()[0], accepted: 3, completed: 2, errors: 1, waiting: time.Second, longest: 3 * time.Second, firstError: io.ErrUnexpectedEOF,
+		tenant: Tenants()[0], waiting: time.Second, longest: 3 * time.Second,
+		Counts: traffic.Counts{Accepted: 3, Completed: 2, Lost: 1, Errors: 1, FirstError: io.ErrUnexpectedEOF},
 	}
 	if got != want || l.ledger.missing() != 2 {
 		t.Errorf("%+v", got)
@@ -85,9 +87,10 @@ func TestTally(t *testing.T) {
 
 func TestReport(t *testing.T) {
 	began := time.Unix(1_000, 0)
+	const ms = traffic.Millis(time.Millisecond)
 	r := &Report{formed: 1500 * time.Millisecond, failovers: []Failover{{
-		Log: "control", Killed: "control-2", Leader: "control-3", NewLeader: 1250 * time.Millisecond,
-		Tenants: []Impact{{Tenants()[1], 5 * time.Millisecond, 7 * time.Millisecond}},
+		Log: "control", Killed: "control-2", Leader: "control-3", NewLeader: 1250 * ms,
+		Tenants: []Impact{{"globex", cellB, 5 * ms, 7 * ms}},
 	}}}
 	for _, tenant := range Tenants() {
 		r.tenants = append(r.tenants, sample(began, tenant).tally(began))
@@ -167,7 +170,7 @@ func TestLines(t *testing.T) {
 	v.printUpdates(&out, s)
 	v.printUpdates(&out, s)
 	s.events = append(s.events, event{2 * time.Second, "two"})
-	s.elapsed, s.tenants = 4*time.Second, []tally{{tenant: Tenants()[0], accepted: 3, completed: 2, waiting: 2 * time.Second}}
+	s.elapsed, s.tenants = 4*time.Second, []tally{{tenant: Tenants()[0], Counts: traffic.Counts{Accepted: 3, Completed: 2}, waiting: 2 * time.Second}}
 	v.printUpdates(&out, s)
 	v.printUpdates(&out, s)
 	want := "  1.2 s  one\n  2.0 s  two\n  4.0 s  acme: 3 accepted, 2 completed, 0 errors, waiting for 2.0s\n"

@@ -3,33 +3,35 @@ package localcluster
 import (
 	"encoding/json"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 )
 
 // Failover describes one killed leader and the impact.
 type Failover struct {
 	// Log names the Raft group: "control" or a cell's name.
-	Log string
+	Log string `json:"log"`
 	// Killed and Leader are the agents that led before and after.
-	Killed, Leader string
+	Killed string `json:"killed"`
+	Leader string `json:"leader"`
 	// NewLeader is the time from the kill until the new leader was known.
-	NewLeader time.Duration
-	Tenants   []Impact
+	NewLeader traffic.Millis `json:"new_leader_ms"`
+	Tenants   []Impact       `json:"tenants"`
 }
 
 // Impact describes how a failover affected a tenant's application.
 type Impact struct {
-	Tenant Tenant
+	Tenant string `json:"tenant"`
+	cell   string
 	// First is the time from the kill until a submission that started after it was accepted.
-	First time.Duration
+	First traffic.Millis `json:"first_accepted_ms"`
 	// Longest is the duration of the slowest submission that was open at the kill or started soon
 	// after.
-	Longest time.Duration
+	Longest traffic.Millis `json:"longest_submission_ms"`
 }
 
 // Report is the result of the failover demo.
@@ -55,7 +57,7 @@ type Jobs struct {
 func (r *Report) Jobs() Jobs {
 	var n Jobs
 	for _, t := range r.tenants {
-		n.Accepted, n.Completed, n.Errors = n.Accepted+t.accepted, n.Completed+t.completed, n.Errors+t.errors
+		n.Accepted, n.Completed, n.Errors = n.Accepted+t.Accepted, n.Completed+t.Completed, n.Errors+t.Errors
 	}
 	n.Lost = n.Accepted - n.Completed
 	return n
@@ -66,7 +68,7 @@ func (r *Report) Jobs() Jobs {
 func (r *Report) ElsewhereErrors() (int, error) {
 	for _, t := range r.tenants {
 		if t.tenant.Cell == cellB {
-			return t.errors, t.firstError
+			return t.Errors, t.FirstError
 		}
 	}
 	return 0, nil
@@ -74,53 +76,28 @@ func (r *Report) ElsewhereErrors() (int, error) {
 
 // The JSON form of a report. Times are milliseconds.
 type (
-	jsonImpact struct {
-		Tenant        string  `json:"tenant"`
-		FirstAccepted float64 `json:"first_accepted_ms"`
-		Longest       float64 `json:"longest_submission_ms"`
-	}
-	jsonFailover struct {
-		Log       string       `json:"log"`
-		Killed    string       `json:"killed"`
-		Leader    string       `json:"leader"`
-		NewLeader float64      `json:"new_leader_ms"`
-		Tenants   []jsonImpact `json:"tenants"`
-	}
 	jsonTenant struct {
-		Tenant    string  `json:"tenant"`
-		Cell      string  `json:"cell"`
-		Accepted  int     `json:"accepted"`
-		Completed int     `json:"completed"`
-		Errors    int     `json:"errors"`
-		Longest   float64 `json:"longest_submission_ms"`
+		Tenant    string         `json:"tenant"`
+		Cell      string         `json:"cell"`
+		Accepted  int            `json:"accepted"`
+		Completed int            `json:"completed"`
+		Errors    int            `json:"errors"`
+		Longest   traffic.Millis `json:"longest_submission_ms"`
 	}
 	jsonReport struct {
 		Jobs      Jobs           `json:"jobs"`
-		Formed    float64        `json:"formed_ms"`
-		Failovers []jsonFailover `json:"failovers"`
+		Formed    traffic.Millis `json:"formed_ms"`
+		Failovers []Failover     `json:"failovers"`
 		Tenants   []jsonTenant   `json:"tenants"`
 	}
 )
 
-func milliseconds(d time.Duration) float64 {
-	return math.Round(float64(d)/float64(time.Millisecond)*10) / 10
-}
-
 // JSON returns the report as one JSON object.
 func (r *Report) JSON() ([]byte, error) {
-	j := jsonReport{Jobs: r.Jobs(), Formed: milliseconds(r.formed)}
-	for _, f := range r.failovers {
-		out := jsonFailover{Log: f.Log, Killed: f.Killed, Leader: f.Leader, NewLeader: milliseconds(f.NewLeader)}
-		for _, t := range f.Tenants {
-			out.Tenants = append(out.Tenants, jsonImpact{
-				t.Tenant.Name, milliseconds(t.First), milliseconds(t.Longest),
-			})
-		}
-		j.Failovers = append(j.Failovers, out)
-	}
+	j := jsonReport{Jobs: r.Jobs(), Formed: traffic.Millis(r.formed), Failovers: r.failovers}
 	for _, t := range r.tenants {
 		j.Tenants = append(j.Tenants, jsonTenant{
-			t.tenant.Name, t.tenant.Cell, t.accepted, t.completed, t.errors, milliseconds(t.longest),
+			t.tenant.Name, t.tenant.Cell, t.Accepted, t.Completed, t.Errors, traffic.Millis(t.longest),
 		})
 	}
 	return json.MarshalIndent(j, "", "  ")
@@ -139,12 +116,12 @@ func (r *Report) Text(width int) string {
 			sentences = append(sentences, fmt.Sprintf(
 				"The next submission from %s in %s was accepted %s after the kill, and its "+
 					"slowest submission took %s.",
-				t.Tenant.Name, t.Tenant.Cell, seconds(t.First), seconds(t.Longest)))
+				t.Tenant, t.cell, seconds(t.First), seconds(t.Longest)))
 		}
 		b.WriteString(live.Wrap(strings.Join(sentences, " "), width) + "\n\n")
 	}
 	for _, t := range r.tenants {
-		fmt.Fprintf(&b, "%s in %s saw %d errors.\n", t.tenant.Name, t.tenant.Cell, t.errors)
+		fmt.Fprintf(&b, "%s in %s saw %d errors.\n", t.tenant.Name, t.tenant.Cell, t.Errors)
 	}
 	b.WriteString(r.next())
 	return b.String()

@@ -46,7 +46,7 @@ func runDemo[R any](
 	defer cancel(nil)
 	s := &demo{
 		cluster: &cluster{plan: plan, group: launch.Group{Abort: cancel}},
-		board:   newBoard(plan), ledger: newLedger(plan.tenants),
+		board:   newBoard(plan), ledger: &ledger{},
 	}
 	defer func() { err = errors.Join(err, s.cluster.close()) }()
 	if err := s.cluster.open(c.Dir); err != nil {

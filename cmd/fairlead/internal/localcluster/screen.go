@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
@@ -59,7 +60,7 @@ func eventText(e event) string { return fmt.Sprintf("%5.1f s  %s", e.at.Seconds(
 
 func tenantText(t tally) string {
 	text := fmt.Sprintf("%s: %d accepted, %d completed, %d errors",
-		t.tenant.Name, t.accepted, t.completed, t.errors)
+		t.tenant.Name, t.Accepted, t.Completed, t.Errors)
 	if t.waiting > submitInterval {
 		text += ", waiting for " + seconds(t.waiting)
 	}
@@ -69,7 +70,9 @@ func tenantText(t tally) string {
 	return text
 }
 
-func seconds(d time.Duration) string { return output.Duration(d) }
+func seconds[D time.Duration | traffic.Millis](d D) string {
+	return output.Duration(time.Duration(d))
+}
 
 // eventRows is the number of rows reserved for recent events, so that nothing jumps.
 const eventRows = 8

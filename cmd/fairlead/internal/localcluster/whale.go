@@ -105,7 +105,7 @@ func (w *whaleDemo) run(ctx context.Context, r *WhaleReport) error {
 	if err := w.underLoad(ctx, script); err != nil {
 		return err
 	}
-	r.longest = w.ledger.tally(whaleTenant, time.Now()).longest
+	r.longest = w.tenants[whaleTenant].tally(time.Now()).longest
 	return w.verify(ctx, r)
 }
 
@@ -173,7 +173,7 @@ func call[Req, Resp any](
 // number of runs are known exactly.
 func (w *whaleDemo) work(ctx context.Context, name string) error {
 	reg := worker.NewRegistry()
-	if err := reg.Add(Operation, w.ledger.handler()); err != nil {
+	if err := reg.Add(Operation, w.ledger.handle); err != nil {
 		return err
 	}
 	settings, err := w.cluster.ClientConfig(w.cluster.keyFile("worker"))

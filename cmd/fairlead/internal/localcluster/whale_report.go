@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -28,7 +29,7 @@ type WhaleReport struct {
 	took      time.Duration
 	migration *fairleadv1.Migration
 	longest   time.Duration // the whale's slowest submission
-	waits     struct{ before, during, after time.Duration }
+	waits     jsonWaits
 	periods   periods
 	figures   WhaleFigures
 	first     error
@@ -82,31 +83,27 @@ func (r *WhaleReport) count(l *ledger, listed []*fairleadv1.Job) {
 	}
 	now := time.Now()
 	began := l.marks[markFlood].Add(-quietTime)
-	r.waits.before = l.waitOf(isNeighbor, began, l.marks[markFlood], now)
-	r.waits.during = l.waitOf(isNeighbor, l.marks[markFlood], l.marks[markMoved], now)
-	r.waits.after = l.waitOf(isNeighbor, l.marks[markMoved], l.marks[markEnd], now)
+	all, neighbors := l.Of(traffic.All), l.Of(traffic.Quiet)
+	r.waits.Before = neighbors.Waits(began, l.marks[markFlood], now).P95
+	r.waits.During = neighbors.Waits(l.marks[markFlood], l.marks[markMoved], now).P95
+	r.waits.After = neighbors.Waits(l.marks[markMoved], l.marks[markEnd], now).P95
 	r.periods = l.periods(now)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	r.figures, r.first = WhaleFigures{}, l.first
-	for i := range l.entries {
-		r.figures.add(&l.entries[i], times, jobs)
-	}
-	for _, n := range l.failed {
-		r.figures.Errors += n
+	r.figures, r.first = WhaleFigures{}, all.Count().FirstError
+	for i := range all {
+		r.figures.add(&all[i], times, jobs)
 	}
 }
 
 // add counts one job. times says how often each id is listed.
-func (f *WhaleFigures) add(e *entry, times map[string]int, jobs map[string]*fairleadv1.Job) {
-	if e.err != nil {
+func (f *WhaleFigures) add(e *traffic.Job, times map[string]int, jobs map[string]*fairleadv1.Job) {
+	if e.Err != nil {
 		f.Errors++
 	}
 	ran := make(map[string]int)
-	for _, id := range e.ended {
+	for _, id := range e.Runs {
 		ran[id]++
 	}
-	twice := len(ran) > 1 || times[e.id] > 1
+	twice := len(ran) > 1 || times[e.ID] > 1
 	for id, n := range ran { // order-free: sums
 		lost := int(jobs[id].GetLostAttempts())
 		twice = twice || n > 1+lost
@@ -115,11 +112,11 @@ func (f *WhaleFigures) add(e *entry, times map[string]int, jobs map[string]*fair
 	if twice {
 		f.Twice++
 	}
-	if e.id == "" {
+	if e.ID == "" {
 		return
 	}
 	f.Accepted++
-	if jobs[e.id].GetState() == fairleadv1.JobState_JOB_STATE_SUCCEEDED {
+	if jobs[e.ID].GetState() == fairleadv1.JobState_JOB_STATE_SUCCEEDED {
 		f.Completed++
 	} else {
 		f.Lost++
@@ -135,61 +132,53 @@ func (r *WhaleReport) pauses() []time.Duration {
 	return all
 }
 
-func (r *WhaleReport) pause(q float64) time.Duration { return nearestRank(r.pauses(), q) }
-
 // The JSON form of a report. Times are milliseconds.
 type (
 	jsonPause struct {
-		P50       float64            `json:"p50"`
-		P99       float64            `json:"p99"`
-		Predicted float64            `json:"predicted"`
-		Classes   map[string]float64 `json:"classes"`
+		P50       traffic.Millis            `json:"p50"`
+		P99       traffic.Millis            `json:"p99"`
+		Predicted traffic.Millis            `json:"predicted"`
+		Classes   map[string]traffic.Millis `json:"classes"`
 	}
 	jsonMigration struct {
-		ID          string    `json:"id"`
-		Tenant      string    `json:"tenant"`
-		Source      string    `json:"source"`
-		Target      string    `json:"target"`
-		State       string    `json:"state"`
-		Held        string    `json:"held,omitempty"`
-		Reason      string    `json:"reason"`
-		Actor       string    `json:"actor"`
-		Attempt     uint32    `json:"attempt"`
-		Lost        int       `json:"lost"`
-		Twice       int       `json:"twice"`
-		Errors      int       `json:"client_errors"`
-		Again       int       `json:"runs_again"`
-		Pause       jsonPause `json:"pause_ms"`
-		Took        float64   `json:"took_ms"`
-		JobsCopied  int64     `json:"jobs_copied"`
-		BytesCopied int64     `json:"bytes_copied"`
-		LongestCall float64   `json:"longest_submission_ms"`
+		ID          string         `json:"id"`
+		Tenant      string         `json:"tenant"`
+		Source      string         `json:"source"`
+		Target      string         `json:"target"`
+		State       string         `json:"state"`
+		Held        string         `json:"held,omitempty"`
+		Reason      string         `json:"reason"`
+		Actor       string         `json:"actor"`
+		Attempt     uint32         `json:"attempt"`
+		Lost        int            `json:"lost"`
+		Twice       int            `json:"twice"`
+		Errors      int            `json:"client_errors"`
+		Again       int            `json:"runs_again"`
+		Pause       jsonPause      `json:"pause_ms"`
+		Took        traffic.Millis `json:"took_ms"`
+		JobsCopied  int64          `json:"jobs_copied"`
+		BytesCopied int64          `json:"bytes_copied"`
+		LongestCall traffic.Millis `json:"longest_submission_ms"`
 	}
 	jsonWaits struct {
-		Before float64 `json:"before"`
-		During float64 `json:"during"`
-		After  float64 `json:"after"`
+		Before traffic.Millis `json:"before"`
+		During traffic.Millis `json:"during"`
+		After  traffic.Millis `json:"after"`
 	}
 	jsonWhale struct {
 		Jobs struct {
 			Accepted  int `json:"accepted"`
 			Completed int `json:"completed"`
 		} `json:"jobs"`
-		Formed     float64       `json:"formed_ms"`
-		Detected   string        `json:"detected"`
-		After      float64       `json:"detected_after_ms"`
-		Migration  jsonMigration `json:"migration"`
-		Waits      jsonWaits     `json:"neighbours_wait_ms"`
-		Periods    periods       `json:"periods"`
-		Returned   bool          `json:"returned"`
-		FreedAfter float64       `json:"spare_free_after_ms"`
+		Formed     traffic.Millis `json:"formed_ms"`
+		Detected   string         `json:"detected"`
+		After      traffic.Millis `json:"detected_after_ms"`
+		Migration  jsonMigration  `json:"migration"`
+		Waits      jsonWaits      `json:"neighbours_wait_ms"`
+		Periods    periods        `json:"periods"`
+		Returned   bool           `json:"returned"`
+		FreedAfter traffic.Millis `json:"spare_free_after_ms"`
 	}
-)
-
-// The quantiles of a report's pauses.
-const (
-	quantileHalf = 0.50
-	quantileTail = 0.99
 )
 
 // detectedText describes why a whale was detected.
@@ -201,8 +190,9 @@ func detectedText(m *fairleadv1.Migration, by string) string {
 func (r *WhaleReport) JSON() ([]byte, error) {
 	m, f := r.migration, r.figures
 	j := jsonWhale{
-		Formed: milliseconds(r.formed), Detected: detectedText(m, r.detected), After: milliseconds(r.detectedAfter),
-		Waits: jsonWaits{milliseconds(r.waits.before), milliseconds(r.waits.during), milliseconds(r.waits.after)},
+		Formed: traffic.Millis(r.formed), Detected: detectedText(m, r.detected),
+		After: traffic.Millis(r.detectedAfter),
+		Waits: r.waits,
 		Migration: jsonMigration{
 			ID: m.GetId(), Tenant: m.GetTenant(), Source: m.GetSource(), Target: m.GetTarget(),
 			Held: m.GetHeld(), Attempt: m.GetAttempt(),
@@ -210,19 +200,19 @@ func (r *WhaleReport) JSON() ([]byte, error) {
 			State: strings.ReplaceAll(moveview.State(m.GetState()), "-", "_"), Lost: f.Lost,
 			Twice: f.Twice, Errors: f.Errors, Again: f.Again,
 			Pause: jsonPause{
-				P50: milliseconds(r.pause(quantileHalf)), P99: milliseconds(r.pause(quantileTail)),
-				Predicted: milliseconds(r.predicted), Classes: map[string]float64{},
+				P50: traffic.Quantile(r.pauses(), 0.50), P99: traffic.Quantile(r.pauses(), 0.99),
+				Predicted: traffic.Millis(r.predicted), Classes: map[string]traffic.Millis{},
 			},
-			Took: milliseconds(r.took), JobsCopied: m.GetProgress().GetJobsCopied(),
+			Took: traffic.Millis(r.took), JobsCopied: m.GetProgress().GetJobsCopied(),
 			BytesCopied: m.GetProgress().GetBytesCopied(),
-			LongestCall: milliseconds(r.longest),
+			LongestCall: traffic.Millis(r.longest),
 		},
 	}
 	j.Periods = r.periods
-	j.Returned, j.FreedAfter = r.Returned(), milliseconds(r.freedAfter)
+	j.Returned, j.FreedAfter = r.Returned(), traffic.Millis(r.freedAfter)
 	j.Jobs.Accepted, j.Jobs.Completed = f.Accepted, f.Completed
 	for _, l := range m.GetLanes() {
-		j.Migration.Pause.Classes[moveview.Class(l.GetClass())] = milliseconds(l.GetPause().AsDuration())
+		j.Migration.Pause.Classes[moveview.Class(l.GetClass())] = traffic.Millis(l.GetPause().AsDuration())
 	}
 	return json.MarshalIndent(j, "", "  ")
 }

@@ -5,12 +5,14 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 )
 
 // service describes how the whale or its neighbors fared in one period.
 type service struct {
-	JobsPerSecond float64 `json:"jobs_per_second"`
-	WaitP95MS     float64 `json:"wait_p95_ms"`
+	JobsPerSecond float64        `json:"jobs_per_second"`
+	WaitP95       traffic.Millis `json:"wait_p95_ms"`
 }
 
 // period is one column of the before-and-after table.
@@ -29,11 +31,10 @@ type periods struct {
 func (l *ledger) periods(now time.Time) periods {
 	between := func(first, last int) period {
 		from, to := l.marks[first], l.marks[last]
-		of := func(whose func(int) bool) service {
-			rate := math.Round(10*l.rateOf(whose, from, to)) / 10
-			return service{rate, milliseconds(l.waitOf(whose, from, to, now))}
+		of := func(jobs traffic.Jobs) service {
+			return service{math.Round(10*jobs.Rate(from, to)) / 10, jobs.Waits(from, to, now).P95}
 		}
-		return period{of(isWhale), of(isNeighbor)}
+		return period{of(l.Of(traffic.Noisy)), of(l.Of(traffic.Quiet))}
 	}
 	return periods{
 		Before: between(markFlood, markDetected),
@@ -50,22 +51,18 @@ func (p periods) table() string {
 	}
 	fmt.Fprintf(&b, format, "The migration", "before", "during", "after")
 	row("Whale, jobs per second", func(x period) string { return x.Whale.rate() })
-	row("       p95 wait", func(x period) string { return x.Whale.wait() })
+	row("       p95 wait", func(x period) string { return seconds(x.Whale.WaitP95) })
 	row("Neighbors, jobs per second", func(x period) string { return x.Neighbors.rate() })
-	row("           p95 wait", func(x period) string { return x.Neighbors.wait() })
+	row("           p95 wait", func(x period) string { return seconds(x.Neighbors.WaitP95) })
 	return b.String()
 }
 
 func (s service) rate() string { return fmt.Sprintf("%.1f", s.JobsPerSecond) }
 
-func (s service) wait() string {
-	return seconds(time.Duration(s.WaitP95MS * float64(time.Millisecond)))
-}
-
 // comparison describes the table in sentences.
 func (r *WhaleReport) comparison() string {
 	text := fmt.Sprintf("Waits include every job that waited in a period, however old. Without the "+
-		"flood, the neighbors' p95 wait was %s.", seconds(r.waits.before))
+		"flood, the neighbors' p95 wait was %s.", seconds(r.waits.Before))
 	before, after := r.periods.Before.Whale.JobsPerSecond, r.periods.After.Whale.JobsPerSecond
 	if !r.Moved() || before == 0 {
 		return text

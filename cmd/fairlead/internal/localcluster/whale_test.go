@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -99,7 +100,7 @@ func moved(t *testing.T, f *fakeOperator) (r *WhaleReport, said string, err erro
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &whaleDemo{demo: &demo{board: newBoard(whaleBlueprint())}, placement: f, migrations: f}
-		w.ledger = newLedger(whaleBlueprint().tenants)
+		w.ledger = &ledger{}
 		r = &WhaleReport{}
 		err = w.move(t.Context(), r)
 		var all strings.Builder
@@ -168,23 +169,23 @@ func TestFigures(t *testing.T) {
 	}
 	waiting := &fairleadv1.Job{Id: "a", State: fairleadv1.JobState_JOB_STATE_READY}
 	for name, tc := range map[string]struct {
-		entry  entry
+		entry  traffic.Job
 		listed []*fairleadv1.Job
 		want   WhaleFigures
 	}{
-		"done once":                 {entry{id: "a", ended: []string{"a"}}, []*fairleadv1.Job{done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1}},
-		"not listed":                {entry{id: "a", ended: []string{"a"}}, nil, WhaleFigures{Accepted: 1, Lost: 1}},
-		"listed, and not done":      {entry{id: "a"}, []*fairleadv1.Job{waiting}, WhaleFigures{Accepted: 1, Lost: 1}},
-		"in both cells":             {entry{id: "a", ended: []string{"a"}}, []*fairleadv1.Job{done("a", 0), done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
-		"two jobs of one":           {entry{id: "a", ended: []string{"a", "b"}}, []*fairleadv1.Job{done("a", 0), done("b", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
-		"run twice":                 {entry{id: "a", ended: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
-		"run again, and known to":   {entry{id: "a", ended: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 1)}, WhaleFigures{Accepted: 1, Completed: 1, Again: 1}},
-		"refused":                   {entry{err: io.EOF}, nil, WhaleFigures{Errors: 1}},
-		"refused, and yet accepted": {entry{err: io.EOF, ended: []string{"x"}}, []*fairleadv1.Job{done("x", 0)}, WhaleFigures{Errors: 1}},
+		"done once":                 {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1}},
+		"not listed":                {traffic.Job{ID: "a", Runs: []string{"a"}}, nil, WhaleFigures{Accepted: 1, Lost: 1}},
+		"listed, and not done":      {traffic.Job{ID: "a"}, []*fairleadv1.Job{waiting}, WhaleFigures{Accepted: 1, Lost: 1}},
+		"in both cells":             {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0), done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
+		"two jobs of one":           {traffic.Job{ID: "a", Runs: []string{"a", "b"}}, []*fairleadv1.Job{done("a", 0), done("b", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
+		"run twice":                 {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
+		"run again, and known to":   {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 1)}, WhaleFigures{Accepted: 1, Completed: 1, Again: 1}},
+		"refused":                   {traffic.Job{Err: io.EOF}, nil, WhaleFigures{Errors: 1}},
+		"refused, and yet accepted": {traffic.Job{Err: io.EOF, Runs: []string{"x"}}, []*fairleadv1.Job{done("x", 0)}, WhaleFigures{Errors: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLedger(whaleBlueprint().tenants)
-			l.entries = []entry{tc.entry}
+			l := &ledger{}
+			l.Add(tc.entry)
 			r := &WhaleReport{}
 			r.count(l, tc.listed)
 			if r.Figures() != tc.want {
@@ -194,68 +195,41 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// TestLedger: waits are those of the neighbours, and include jobs that have not started.
-func TestLedger(t *testing.T) {
+func TestHandlerRecordsEveryRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLedger(whaleBlueprint().tenants)
-		began := time.Now()
-		task := func(n int, id string) *worker.Task {
-			return &worker.Task{ID: id, Payload: client.JSON(order{N: n})}
+		l, began := &ledger{}, time.Now()
+		l.Add(traffic.Job{ID: "a"}, traffic.Job{ID: "b"})
+		for _, n := range []int{0, 0, 999} { // the last is from an earlier demo
+			task := &worker.Task{ID: "a", Payload: client.JSON(order{N: n})}
+			if _, err := l.handle(t.Context(), task); err != nil {
+				t.Fatal(err)
+			}
 		}
-		one := l.begin(1, 1)
-		l.answered(one, "a", nil)
-		time.Sleep(30 * time.Millisecond)
-		if _, err := l.handler()(t.Context(), task(one, "a")); err != nil {
-			t.Fatal(err)
+		j := l.Of(traffic.All)[0]
+		if len(j.Runs) != 2 || !j.Start.Equal(began) || j.End.Sub(began) != whaleService {
+			t.Errorf("recorded %+v, want two runs and the times of the first", j)
 		}
-		l.mark(markFlood)
-		flood := l.begin(whaleTenant, 3)
-		l.answered(flood, "b", nil)
-		l.answered(flood+1, "c", nil)
-		l.answered(flood+2, "", io.EOF)
-		second := l.begin(2, 1)
-		l.answered(second, "d", nil)
-		time.Sleep(time.Second)
-		if got := l.waitOf(isNeighbor, began, l.marks[markFlood], time.Now()); got != 30*time.Millisecond {
-			t.Errorf("before the flood they waited %v", got)
+		if n := l.missing(); n != 1 {
+			t.Errorf("%d jobs are missing, want 1", n)
 		}
-		if got := l.waitOf(isNeighbor, l.marks[markFlood], time.Now(), time.Now()); got != time.Second {
-			t.Errorf("in the flood they wait %v", got)
-		}
-		if _, err := l.handler()(t.Context(), task(flood, "b")); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := l.handler()(t.Context(), task(999, "x")); err != nil {
-			t.Fatal(err)
-		}
-		if n := l.missing(); n != 2 {
-			t.Errorf("%d are missing", n)
-		}
-		l.fail(whaleTenant, io.ErrClosedPipe)
-		got := (&application{ledger: l, index: whaleTenant, timed: true}).tally(time.Now())
-		if got.accepted != 2 || got.completed != 1 || got.errors != 2 || !errors.Is(l.first, io.EOF) || !strings.HasPrefix(got.note, "p95 wait ") {
-			t.Errorf("%+v, %v", got, l.first)
-		}
-		if l.someJob(whaleTenant) == "" || l.someJob(3) != "" {
-			t.Error("it looks at jobs that are not its own, or at none")
-		}
-		if _, err := l.handler()(t.Context(), &worker.Task{Payload: client.JSON("x")}); err == nil {
-			t.Error("a payload of another kind is one")
+		if _, err := l.handle(t.Context(), &worker.Task{Payload: client.JSON("x")}); err == nil {
+			t.Error("a malformed payload was accepted")
 		}
 	})
 }
 
 func TestFiguresIncludeAnOldBacklog(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(1000+second, 0) }
-	l := newLedger(whaleBlueprint().tenants)
+	l := &ledger{}
 	l.marks = [marks]time.Time{at(0), at(10), at(15), at(20)}
-	l.entries = []entry{
-		{begun: at(0), start: at(1), finish: at(2)},
-		{begun: at(0)},
-		{begun: at(19)},
-		{tenant: 1, begun: at(16), start: at(17), finish: at(18)},
-	}
-	want := period{Whale: service{0, 20_000}, Neighbors: service{0.2, 1000}}
+	l.Add(traffic.Jobs{
+		{Submitted: at(0), Start: at(1), End: at(2)},
+		{Submitted: at(0)},
+		{Submitted: at(19)},
+		{Tenant: 1, Submitted: at(16), Start: at(17), End: at(18)},
+	}...)
+	const second = traffic.Millis(time.Second)
+	want := period{Whale: service{0, 20 * second}, Neighbors: service{0.2, second}}
 	if got := l.periods(at(20)); got.After != want || got.Before.Whale.JobsPerSecond != 0.1 {
 		t.Errorf("the periods are %+v", got)
 	}
@@ -271,7 +245,8 @@ func TestWhaleReport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.waits.before, r.waits.during, r.waits.after = 20*time.Millisecond, 90*time.Millisecond, 21*time.Millisecond
+	const ms = traffic.Millis(time.Millisecond)
+	r.waits = jsonWaits{20 * ms, 90 * ms, 21 * ms}
 	r.periods.Before.Whale.JobsPerSecond, r.periods.After.Whale.JobsPerSecond = 50, 20
 	r.figures = WhaleFigures{Accepted: 9, Completed: 9}
 	text, err := r.JSON()

@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/localcluster"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
@@ -193,7 +194,7 @@ func printDemo(a *cli.App, p *output.Printer, r demoReport, kept bool) error {
 }
 
 // demoProblem returns an error if a completed demo lost or failed jobs.
-func demoProblem(n demo.Jobs, c demo.Config) error {
+func demoProblem(n traffic.Counts, c demo.Config) error {
 	switch {
 	case n.Lost > 0:
 		return &failure.Problem{

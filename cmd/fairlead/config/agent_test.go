@@ -68,17 +68,17 @@ func TestAgentFaults(t *testing.T) {
 		"hours elsewhere":  {func(a *agentconfig.Agent) { a.DemandHour = time.Minute }, []string{"agent.demand-hour is 1m0s for the role cell"}},
 		"short hours":      {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second }, nil},
 		"hours too short": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second-1 }, []string{
-			"agent.demand-hour is 999.999999ms, outside 1s to 1h0m0s",
+			"agent.demand-hour is 999.999999ms, outside 1s to 1h",
 		}},
 		"hours too long": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1 }, []string{
-			"agent.demand-hour is 1h0m0.000000001s, outside 1s to 1h0m0s",
+			"agent.demand-hour is " + setting.FormatDuration(time.Hour+1) + ", outside 1s to 1h",
 		}},
 		"long parking": {func(a *agentconfig.Agent) { a.ParkMax = time.Hour }, []string{"agent.park-max is 1h, outside 0s to 1m"}},
 		"a bad log": {func(a *agentconfig.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{
 			`agent.log-level is "loud"`, `agent.log-format is "xml"`,
 		}},
 		"nothing": {func(a *agentconfig.Agent) {
-			*a = agentconfig.Agent{Limits: agentconfig.DefaultLimits(), Console: a.Console, Fleet: a.Fleet}
+			*a = agentconfig.Agent{Common: agentconfig.Common{Limits: a.Limits, Console: a.Console}, Fleet: a.Fleet}
 		}, []string{
 			"agent.backup.interval is 0s", "agent.backup.rate is 0",
 			"agent.name is empty", `agent.role is ""`, `agent.listen "" is`, `agent.raft-listen "" is`, `agent.gossip-listen "" is`, "agent.control is empty",

@@ -276,11 +276,11 @@ func TestFaultsAreAllReported(t *testing.T) {
 			"worker.name", "worker.log-level", "worker.log-format",
 		}},
 		"dev": {agentconfig.Dev{
-			Listen: "1.2.3.4:x", SampleTenants: []string{" *"}, Limits: agentconfig.DefaultLimits(),
-			Console: agentconfig.DefaultDev().Console,
+			Listen: "1.2.3.4:x", SampleTenants: []string{" *"},
+			Common: agentconfig.Common{Limits: agentconfig.DefaultLimits(), Console: agentconfig.DefaultDev().Console},
 		}.Validate(), []string{
-			"dev.dir", "dev.listen", "dev.listen", "dev.backup.interval", "dev.backup.rate",
-			"dev.policy", "dev.log-level", "dev.log-format", "dev.sample-tenant",
+			"dev.dir", "dev.listen", "dev.listen", "dev.backup.interval", "dev.policy",
+			"dev.backup.rate", "dev.log-level", "dev.log-format", "dev.sample-tenant",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

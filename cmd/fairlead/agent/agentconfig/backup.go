@@ -14,9 +14,9 @@ type Backup struct {
 	// unset, none are scheduled. All control plane agents need the same one.
 	Target string `mapstructure:"target"`
 	// Interval is the time between backups.
-	Interval time.Duration `mapstructure:"interval"`
+	Interval time.Duration `mapstructure:"interval" range:"1s..3650d"`
 	// KeepAll is how long every backup is kept, up to retention.
-	KeepAll time.Duration `mapstructure:"keep-all"`
+	KeepAll time.Duration `mapstructure:"keep-all" range:"0s..3650d"`
 	// Retention is how long manual backups and the first complete one of each day are kept.
 	Retention time.Duration `mapstructure:"retention"`
 	// Rate limits the bytes per second that a backup reads from the cells.
@@ -25,7 +25,6 @@ type Backup struct {
 
 // These are the limits of the backup settings.
 const (
-	backupIntervalMin  = time.Second
 	backupRetentionMax = 10 * 365 * 24 * time.Hour
 	backupRateMin      = setting.Size(1 << 20)
 )
@@ -40,30 +39,15 @@ func DefaultBackup() Backup {
 
 // validate returns the faults. elsewhere is true for an agent outside the control plane.
 func (b Backup) validate(section string, elsewhere bool) []setting.Fault {
-	var faults []setting.Fault
-	section += "backup."
+	c := &limitCheck{section: section + "backup."}
 	if b.Target != "" && elsewhere {
-		faults = append(faults, setting.Faultf(section+"target",
-			"leave it out, or use the role control", "is set outside the control plane"))
-	} else if _, err := target.Open(section+"target", b.Target, os.Getenv); b.Target != "" && err != nil {
-		faults = append(faults, setting.FieldFault(err))
+		c.fault("target", "leave it out, or use the role control", "is set outside the control plane")
+	} else if _, err := target.Open(c.section+"target", b.Target, os.Getenv); b.Target != "" && err != nil {
+		c.faults = append(c.faults, setting.FieldFault(err))
 	}
-	for _, d := range []struct {
-		key          string
-		value, least time.Duration
-	}{
-		{"interval", b.Interval, backupIntervalMin},
-		{"keep-all", b.KeepAll, 0},
-		{"retention", b.Retention, b.Interval},
-	} {
-		if d.value < d.least || d.value > backupRetentionMax {
-			faults = append(faults, setting.Faultf(section+d.key, "give a duration in that range",
-				"is %v, outside %v to ten years", d.value, d.least))
-		}
-	}
+	within(c, "retention", b.Retention, b.Interval, backupRetentionMax, "give at least the interval")
 	if b.Rate < backupRateMin {
-		faults = append(faults, setting.Faultf(section+"rate", "give a size such as 32MiB",
-			"is %v, below %v", b.Rate, backupRateMin))
+		c.fault("rate", "give a size such as 32MiB", "is %v, below %v", b.Rate, backupRateMin)
 	}
-	return faults
+	return c.faults
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/console"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -127,11 +126,4 @@ func (o OIDC) Read(section string) (_ *signin.OIDC, faults []setting.Fault) {
 		p.Grants = append(p.Grants, g)
 	}
 	return p, faults
-}
-
-func validatePrice(section, price string) []setting.Fault {
-	if _, err := costing.ParsePrice(section+"price", price); err != nil && price != "" {
-		return []setting.Fault{setting.FieldFault(err)}
-	}
-	return nil
 }

@@ -20,24 +20,8 @@ type Dev struct {
 	Policy string `mapstructure:"policy"`
 	// SampleTenants lists the tenants to create, each with an API key, in a new state directory.
 	SampleTenants []string `mapstructure:"sample-tenant"`
-	// FirstUse configures the creation of tenants on first use.
-	FirstUse FirstUse `mapstructure:"first-use"`
-	// Encryption supplies the master keys.
-	Encryption Encryption `mapstructure:"encryption"`
-	// Backup configures scheduled backups.
-	Backup Backup `mapstructure:"backup"`
-	// Limits holds the limits of every role.
-	Limits Limits `mapstructure:"limits"`
-	// Console configures the web console.
-	Console Console `mapstructure:"console"`
-	// Price is the price used in SLO reports and quotes, such as slot_hour=0.04.
-	Price string `mapstructure:"price"`
-	// Monitoring holds the listen addresses for metrics and profiles.
-	Monitoring Monitoring `mapstructure:",squash"`
-	// LogLevel is the minimum log level: debug, info, warn or error.
-	LogLevel string `mapstructure:"log-level"`
-	// LogFormat is the log format: text or json.
-	LogFormat string `mapstructure:"log-format"`
+
+	Common `mapstructure:",squash"`
 }
 
 // These are the defaults and limits of fairlead dev.
@@ -48,18 +32,16 @@ const (
 	sampleTenantsMax = 100
 )
 
+const devSection = "dev."
+
 // Policies lists the built-in scheduling policies.
 func Policies() []string { return []string{"fairlead", "fifo"} }
 
 // DefaultDev returns the defaults.
 func DefaultDev() Dev {
-	first := defaultFirstUse()
-	first.TenantsMax = controlserver.FirstUseTenantsDefault
 	return Dev{
 		Dir: DefaultDir, Listen: DefaultListen, Policy: DefaultPolicy, SampleTenants: []string{"acme", "globex"},
-		FirstUse: first, Limits: DefaultLimits(), LogLevel: setting.DefaultLogLevel,
-		LogFormat:  setting.DefaultLogFormat,
-		Monitoring: defaultMonitoring("127.0.0.1:0"), Console: defaultConsole(), Backup: DefaultBackup(),
+		Common: defaultCommon(controlserver.FirstUseTenantsDefault, "127.0.0.1:0"),
 	}
 }
 
@@ -70,16 +52,10 @@ func (d Dev) Validate() []setting.Fault {
 		faults = append(faults, setting.Faultf("dev.dir", "give a directory such as "+DefaultDir, "is empty"))
 	}
 	faults = append(faults, d.validateListen()...)
-	faults = append(faults, d.Limits.validate("dev.")...)
-	faults = append(faults, d.Console.validate("dev.", false)...)
-	faults = append(faults, validatePrice("dev.", d.Price)...)
-	faults = append(faults, d.Backup.validate("dev.", false)...)
-	faults = append(faults, setting.CheckRanges("dev.", d, DefaultDev())...)
-	faults = append(faults, d.Encryption.validate("dev.", false)...)
-	faults = append(faults, d.Monitoring.validate("dev.")...)
+	faults = append(faults, setting.CheckRanges(devSection, d, DefaultDev())...)
 	_, policyFaults := d.ReadPolicy()
 	faults = append(faults, policyFaults...)
-	faults = append(faults, setting.ValidateLog("dev", d.LogLevel, d.LogFormat)...)
+	faults = append(faults, d.validate(devSection, "")...)
 	for _, t := range d.SampleTenants {
 		if _, err := cell.ParseTenantID("dev.sample-tenant", t); err != nil {
 			faults = append(faults, setting.FieldFault(err))

@@ -1,7 +1,5 @@
 package agentconfig
 
-import "github.com/fairlead/fairlead/control/controlserver"
-
 // FirstUse configures the creation of tenants by their first submission.
 type FirstUse struct {
 	// TenantsMax is the total number of tenants above which none is created on first use; the
@@ -16,6 +14,3 @@ type FirstUse struct {
 	// response is then 429 with a retry time. 0 means 50.
 	Rate int `mapstructure:"rate" range:"0..1000"`
 }
-
-// defaultFirstUse has creation on first use turned off.
-func defaultFirstUse() FirstUse { return FirstUse{Rate: controlserver.FirstUseRateDefault} }

@@ -76,10 +76,8 @@ func (c *limitCheck) fault(key, remedy, format string, args ...any) {
 	c.faults = append(c.faults, setting.Faultf(c.section+key, remedy, format, args...))
 }
 
-// validateLimits returns the faults of the agent's limits, including any limit that is set but
-// unused by its role.
-func (a Agent) validateLimits() []setting.Fault {
-	faults := a.Limits.validate(agentSection)
+// validateLimits returns a fault for each limit that is set but unused by the agent's role.
+func (a Agent) validateLimits() (faults []setting.Fault) {
 	if !slices.Contains(AgentRoles(), a.Role) {
 		return faults
 	}

@@ -33,24 +33,8 @@ type Server struct {
 	AdminKeyFile string `mapstructure:"admin-key-file"`
 	// Policy is the scheduling policy: fairlead, fifo or the path of a policy file.
 	Policy string `mapstructure:"policy"`
-	// FirstUse configures the creation of tenants on first use.
-	FirstUse FirstUse `mapstructure:"first-use"`
-	// Encryption supplies the master keys.
-	Encryption Encryption `mapstructure:"encryption"`
-	// Backup configures scheduled backups.
-	Backup Backup `mapstructure:"backup"`
-	// Limits holds the limits of every role.
-	Limits Limits `mapstructure:"limits"`
-	// Console configures the web console.
-	Console Console `mapstructure:"console"`
-	// Price is the price used in SLO reports and quotes, such as slot_hour=0.04.
-	Price string `mapstructure:"price"`
-	// Monitoring holds the listen addresses for metrics and profiles.
-	Monitoring Monitoring `mapstructure:",squash"`
-	// LogLevel is the minimum log level: debug, info, warn or error.
-	LogLevel string `mapstructure:"log-level"`
-	// LogFormat is the log format: text or json.
-	LogFormat string `mapstructure:"log-format"`
+
+	Common `mapstructure:",squash"`
 }
 
 const (
@@ -65,14 +49,10 @@ const (
 
 // DefaultServer returns the defaults.
 func DefaultServer() Server {
-	first := defaultFirstUse()
-	first.TenantsMax = controlserver.FirstUseTenantsDefault
 	return Server{
 		Dir: DefaultServerDir, Listen: DefaultAgentListen, Policy: DefaultPolicy,
-		CertificateLifetime: identity.LifetimeDefault, FirstUse: first, Limits: DefaultLimits(),
-		Console: defaultConsole(), Monitoring: defaultMonitoring("127.0.0.1:7703"),
-		LogLevel: setting.DefaultLogLevel, LogFormat: setting.DefaultLogFormat,
-		Backup: DefaultBackup(),
+		CertificateLifetime: identity.LifetimeDefault,
+		Common:              defaultCommon(controlserver.FirstUseTenantsDefault, "127.0.0.1:7703"),
 	}
 }
 
@@ -93,14 +73,8 @@ func (s Server) Validate() []setting.Fault {
 	s.checkTLS(c)
 	_, faults := s.ReadPolicy()
 	faults = append(c.faults, faults...)
-	faults = append(faults, s.Limits.validate(serverSection)...)
-	faults = append(faults, s.Console.validate(serverSection, true)...)
-	faults = append(faults, validatePrice(serverSection, s.Price)...)
 	faults = append(faults, setting.CheckRanges(serverSection, s, DefaultServer())...)
-	faults = append(faults, s.Encryption.validate(serverSection, false)...)
-	faults = append(faults, s.Backup.validate(serverSection, false)...)
-	faults = append(faults, s.Monitoring.validate(serverSection)...)
-	return append(faults, setting.ValidateLog("server", s.LogLevel, s.LogFormat)...)
+	return append(faults, s.validate(serverSection, "")...)
 }
 
 func (s Server) checkTLS(c *limitCheck) {

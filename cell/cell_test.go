@@ -14,7 +14,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// fieldError fails unless err is a FieldError of the field, with something to say and to do, and no longer than a log line.
+// fieldError checks that err is a FieldError for the field, with a problem and a remedy that fit on
+// a log line.
 func fieldError(t testing.TB, err error, field string) {
 	t.Helper()
 	var e *cell.FieldError
@@ -62,14 +63,14 @@ func TestCheckID(t *testing.T) {
 			if !c.ok {
 				fieldError(t, err, "job.operation")
 				if err != nil && (strings.ContainsAny(err.Error(), "\n\x00\x1b") || !utf8.ValidString(err.Error())) {
-					t.Errorf("the error repeats what is not printable: %q", err)
+					t.Errorf("the error contains unprintable input: %q", err)
 				}
 			}
 			op, err := cell.ParseOperation("f", c.id)
 			if (err == nil) != c.ok || c.ok && string(op) != c.id {
 				t.Errorf("operation %q, %v", op, err)
 			}
-			// What is an identifier is a tenant's id as it is.
+			// A valid identifier is accepted unchanged as a tenant id.
 			if tenant, err := cell.ParseTenantID("f", c.id); c.ok && (err != nil || string(tenant) != c.id) {
 				t.Errorf("tenant %q, %v", tenant, err)
 			}
@@ -141,7 +142,7 @@ func TestParseJobIDRefuses(t *testing.T) {
 	}
 }
 
-// FuzzParseJobID accepts nothing but what String writes, in either case of its digits.
+// ParseJobID accepts only the output of String, in upper or lower case.
 func FuzzParseJobID(f *testing.F) {
 	f.Add(cell.JobID{0xab, 15: 0xcd}.String())
 	f.Fuzz(func(t *testing.T, s string) {
@@ -293,7 +294,7 @@ func TestCallerDeniesByDefault(t *testing.T) {
 	var nobody cell.Caller
 	for _, p := range cell.Permissions() {
 		if nobody.May(p) {
-			t.Errorf("nobody may %v", p)
+			t.Errorf("no caller has the permission %v", p)
 		}
 	}
 	bound := cell.Caller{Permissions: []cell.Permission{cell.PermissionWork}, Operations: []cell.Operation{"a", "b"}}

@@ -37,7 +37,7 @@ func FuzzValues(f *testing.F) {
 	})
 }
 
-// The API carries amounts as floats, of which any may come.
+// The API carries amounts as floats, so any float may arrive.
 func FuzzAmounts(f *testing.F) {
 	for _, seed := range []float64{0, 1.5, -1, 1e300, math.NaN(), math.Inf(1)} {
 		f.Add("tokens", seed)

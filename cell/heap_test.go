@@ -19,7 +19,7 @@ type byValue struct{}
 func (byValue) Before(a, b *heaped) bool { return a.value < b.value }
 func (byValue) Index(x *heaped) *int32   { return &x.at }
 
-// Whatever is placed, changed and removed, a heap has what it should, and the least first.
+// After any insertions, updates and removals, a heap has the right items, with the smallest first.
 func TestHeap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var h cell.Heap[*heaped, byValue]

@@ -55,7 +55,7 @@ func TestParseTenantID(t *testing.T) {
 			}
 			fieldError(t, err, "id")
 			if err != nil && (strings.ContainsAny(err.Error(), "\n\x00\x1b\u202e\u200f") || !utf8.ValidString(err.Error())) {
-				t.Errorf("the error repeats what is not printable: %q", err)
+				t.Errorf("the error contains unprintable input: %q", err)
 			}
 		})
 	}

@@ -29,7 +29,7 @@ func fault(t *testing.T, name string, err error, field string, words ...string) 
 	}
 	for _, w := range words {
 		if !strings.Contains(fe.Error(), w) {
-			t.Errorf("%s: %q does not say %q", name, fe, w)
+			t.Errorf("%s: %q does not contain %q", name, fe, w)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestSpecAtItsBounds(t *testing.T) {
 	}
 }
 
-// What is no identifier, no UTF-8 or would disturb a terminal is refused wherever a caller chooses text.
+// Every text field rejects invalid identifiers, invalid UTF-8 and terminal control characters.
 func TestSpecText(t *testing.T) {
 	for name, c := range map[string]struct {
 		field string
@@ -243,7 +243,7 @@ func TestSpecText(t *testing.T) {
 	}
 }
 
-// What a submission leaves out is filled in from the limits, and what it says stays.
+// Unset fields get their defaults from the limits, and set fields are kept.
 func TestDefaults(t *testing.T) {
 	l := admit.DefaultLimits()
 	bare := admit.Job{Spec: engine.Spec{Operation: "op"}}
@@ -431,7 +431,7 @@ func within(s *admit.Job, payloadMax int) error {
 
 // An admitted job meets all limits and is admitted again unchanged. Any other job gets a
 // FieldError.
-func TestWhateverPassesIsBounded(t *testing.T) {
+func TestAdmittedJobsMeetAllLimits(t *testing.T) {
 	l := admit.DefaultLimits()
 	l.PayloadBytesMax = 100
 	rapid.Check(t, func(t *rapid.T) {

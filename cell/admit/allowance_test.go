@@ -17,7 +17,7 @@ var newYear = cell.InstantOf(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC))
 
 var oneJob = admit.Demand{Class: cell.ClassBatch, Operation: "op"}
 
-// offer does what a cell does with a job.
+// offer checks and charges a job as a cell does.
 func offer(a *admit.Allowance, d admit.Demand) admit.Hit {
 	worst := admit.Worst(a.Check(nil, d))
 	if worst.Action != admit.Refused {

@@ -63,7 +63,7 @@ func equal(t *testing.T, what string, got []cell.Rate, want ...cell.Rate) {
 	}
 }
 
-// TestReservationBorrow is the published example: what is reserved, what is borrowed by weight, and who carries the shortage.
+// TestReservationBorrow checks the reservations, borrowing and shortfall of the published example.
 func TestReservationBorrow(t *testing.T) {
 	p := mustAllocate(t, 12_000*unit, promised(5_400*unit, 4_050*unit, 2_700*unit))
 	equal(t, "reserved", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Reserved }), units(3_600, 3_000, 1_800)...)
@@ -85,7 +85,8 @@ func TestUnlimitedDemand(t *testing.T) {
 	}
 }
 
-// TestReservationsShrink is a capacity below what is reserved: 6,000 x 3,600 / 8,400 = 2,571.428571 and so on.
+// With less capacity than reservations, each shrinks in proportion: 6,000 x 3,600 / 8,400 =
+// 2,571.43.
 func TestReservationsShrink(t *testing.T) {
 	p := mustAllocate(t, 6_000*unit, promised(allocate.Unlimited, allocate.Unlimited, allocate.Unlimited))
 	equal(t, "final", of(p.Claims, final), 2_571_428_571, 2_142_857_143, 1_285_714_286)
@@ -195,11 +196,11 @@ func TestNobody(t *testing.T) {
 	p = mustAllocate(t, 0, promised(unit, unit, unit), allocate.Organization{Name: "empty", Reservation: unit})
 	equal(t, "final", of(p.Claims, final), 0, 0, 0)
 	if shares, err := allocate.HardSplit(unit, nil); err != nil || len(shares) != 0 {
-		t.Errorf("hard split among nobody: %v, %v", shares, err)
+		t.Errorf("hard split without claims: %v, %v", shares, err)
 	}
 }
 
-// TestRefusals wants every fault told with its field, the bound and a remedy.
+// Every error names its field, the limit and a remedy.
 func TestRefusals(t *testing.T) {
 	one := func(c allocate.Claim) []allocate.Claim { return []allocate.Claim{c} }
 	for name, c := range map[string]struct {
@@ -248,7 +249,7 @@ func TestRefusals(t *testing.T) {
 	}
 	_, err := allocate.Allocate(-1, []allocate.Claim{{Weight: -1}}, nil)
 	if got := strings.Count(err.Error(), "\n"); got != 2 {
-		t.Errorf("three faults are told as %q", err)
+		t.Errorf("got %q, want three errors", err)
 	}
 	if _, err := allocate.HardSplit(-1, nil); err == nil {
 		t.Error("a hard split of a negative capacity")

@@ -233,7 +233,7 @@ func TestBorrowedByWeight(t *testing.T) {
 					if !b.short || a.borrowed == 0 || b.weight == 0 && a.weight > 0 {
 						continue
 					}
-					// What b has by weight, and one micro-unit for rounding, is no less than what a has.
+					// b's weighted share is at least a's, allowing one micro-unit for rounding.
 					wa, wb := float64(max(a.weight, 1)), float64(max(b.weight, 1))
 					if a.weight == 0 && b.weight > 0 || float64(a.borrowed-1)/wa > float64(b.borrowed+1)/wb+1e-9 {
 						t.Fatalf("%s borrows %d by weight %d, %s, which wants more, %d by %d", a.name, a.borrowed, a.weight, b.name, b.borrowed, b.weight)
@@ -276,7 +276,7 @@ func TestScaleDoesNotMatter(t *testing.T) {
 	})
 }
 
-// TestAskingForMoreIsSafe: who demands more never gets less for it, up to rounding.
+// A higher demand never yields a smaller share, up to rounding.
 func TestAskingForMoreIsSafe(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t, 1_000_000, true)

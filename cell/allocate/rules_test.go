@@ -18,20 +18,20 @@ type actor struct {
 	children                   []*actor
 }
 
-// world is a capacity and who wants it.
-type world struct {
+// ruleModel is a capacity and the claims on it.
+type ruleModel struct {
 	capacity, now, virtual float64
 	top                    []*actor
 	order                  map[*actor]float64 // by organization, nil for the top: where its order stands
 }
 
-// burst is short, so that the long run comes soon.
+// burst is short, so that the steady state is reached soon.
 const burst = 0.1
 
 // blocked by its own limit.
-func (w *world) blocked(a *actor) bool { return a.limit > 0 && a.limited > w.now }
+func (w *ruleModel) blocked(a *actor) bool { return a.limit > 0 && a.limited > w.now }
 
-func (w *world) update(a, parent *actor) bool {
+func (w *ruleModel) update(a, parent *actor) bool {
 	ready := a.backlog >= 1
 	if a.children != nil {
 		ready = false
@@ -48,7 +48,7 @@ func (w *world) update(a, parent *actor) bool {
 	return ready
 }
 
-// next is the sibling whose turn it is, by weight; one of weight zero only if there is no other.
+// next returns the next sibling by weight. A sibling of weight zero is chosen last.
 func next(siblings []*actor) *actor {
 	var best *actor
 	for _, a := range siblings {
@@ -59,13 +59,13 @@ func next(siblings []*actor) *actor {
 	return best
 }
 
-func (w *world) serve(parent, a *actor) {
+func (w *ruleModel) serve(parent, a *actor) {
 	w.order[parent] = max(w.order[parent], a.share)
 	a.share += 1 / max(a.weight, 1e-9)
 }
 
 // least is the runnable actor with a reservation and the least tag: of tenants, or of organizations.
-func (w *world) least(tenants bool) (best, parent *actor) {
+func (w *ruleModel) least(tenants bool) (best, parent *actor) {
 	see := func(a, p *actor) {
 		if a.runnable && a.reservation > 0 && (best == nil || a.reserved < best.reserved) {
 			best, parent = a, p
@@ -85,7 +85,7 @@ func (w *world) least(tenants bool) (best, parent *actor) {
 }
 
 // step simulates one unit of cost: all demand arrives, and one unit is granted.
-func (w *world) step() {
+func (w *ruleModel) step() {
 	w.now += 1 / w.capacity
 	for _, a := range w.top {
 		for _, x := range append([]*actor{a}, a.children...) {
@@ -131,7 +131,7 @@ func (w *world) step() {
 	}
 }
 
-func (w *world) grant(a, parent *actor) {
+func (w *ruleModel) grant(a, parent *actor) {
 	a.got++
 	a.backlog--
 	for _, x := range []*actor{a, parent} {
@@ -141,9 +141,9 @@ func (w *world) grant(a, parent *actor) {
 	}
 }
 
-// newWorld has one unit of cost for each micro-unit of the input.
-func newWorld(in input) (*world, []*actor) {
-	w := &world{capacity: float64(in.capacity), order: map[*actor]float64{}}
+// newRuleModel has one unit of cost for each micro-unit of the input.
+func newRuleModel(in input) (*ruleModel, []*actor) {
+	w := &ruleModel{capacity: float64(in.capacity), order: map[*actor]float64{}}
 	parents := map[string]*actor{}
 	for i, o := range in.organizations {
 		if in.below(o.Name) == nil {
@@ -197,7 +197,7 @@ func TestEqualsTheRules(t *testing.T) {
 			// burst, and loses that time's allowance.
 			in = in.withoutLimits()
 		}
-		w, actors := newWorld(in)
+		w, actors := newRuleModel(in)
 		const warm, measured = 60, 40 // seconds
 		for range warm * int(in.capacity) {
 			w.step()

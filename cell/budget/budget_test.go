@@ -141,7 +141,7 @@ func (c *cluster) expect(seconds int, want ...int64) {
 	}
 }
 
-// Whatever is lost, late or forgotten, all cells together stay within the limit.
+// All cells together stay within the limit, despite lost or late messages and lost state.
 func TestNeverAboveTheLimit(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -194,13 +194,13 @@ func TestSharesFollowDemand(t *testing.T) {
 	version := c.version
 	c.seconds(10)
 	if c.version != version {
-		t.Errorf("steady demand was divided anew %d times", c.version-version)
+		t.Errorf("steady demand was redivided %d times", c.version-version)
 	}
 	b.cutOff = true
 	c.expect(10, 250, 750)
 }
 
-func TestCellsTakeTurnsAtWhatCannotBeDivided(t *testing.T) {
+func TestCellsAlternateOnAnIndivisibleBudget(t *testing.T) {
 	c := newCluster(t, "10/s", 3)
 	for _, s := range c.sites {
 		s.waiting, s.units = 1e6, 8

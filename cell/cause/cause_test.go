@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cause"
 )
 
-// divide has lanes of equal weight that used one slot each and wanted so many.
+// divide sets up lanes of equal weight that used one slot each and had the given demands.
 func divide(t *testing.T, lost float64, demands ...float64) *cause.Division {
 	t.Helper()
 	class := cause.Class{Span: time.Second, Lost: lost}

@@ -17,8 +17,8 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// The same submission is the same job whatever the feature level was when it came first, with retry_key or without; another body is refused
-// as ever.
+// A repeated submission is a duplicate across feature levels, with or without retry_key. A
+// different body is still rejected.
 func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -48,7 +48,7 @@ func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 }
 
 // A repeated submission is a duplicate even if its trace context and clock-derived times differ.
-func TestRepeatedIsWhatDoesTheSame(t *testing.T) {
+func TestDuplicatesIgnoreTraceAndClock(t *testing.T) {
 	same := map[string]func(*fairleadv1.JobSpec){
 		"traceparent":    func(j *fairleadv1.JobSpec) { j.Traceparent = "00-2" },
 		"not_before":     func(j *fairleadv1.JobSpec) { j.NotBefore = timestamppb.New(time.Now().Add(2 * time.Hour)) },
@@ -83,7 +83,7 @@ func TestRepeatedIsWhatDoesTheSame(t *testing.T) {
 	})
 }
 
-// A relative deadline is the server's, whatever the caller's clock says.
+// A relative deadline uses the server's clock, not the caller's.
 func TestDeadlineAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

@@ -167,7 +167,7 @@ func TestRetryJobs(t *testing.T) {
 			}
 		}
 		if retried != 10 || refused != 2 || token != "" {
-			t.Errorf("%d were retried, and there was no room %d times", retried, refused)
+			t.Errorf("%d jobs were retried, and the backlog was full %d times", retried, refused)
 		}
 		w.wantState(w.acme, cancelled, engine.Cancelled)
 	})
@@ -193,7 +193,7 @@ func TestBulkRefused(t *testing.T) {
 			wantRejection(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
 		}
 		if _, err := w.Jobs().CancelJobs(t.Context(), &fairleadv1.CancelJobsRequest{}); connect.CodeOf(err) != connect.CodeUnauthenticated {
-			t.Errorf("nobody: %v", err)
+			t.Errorf("without a caller: %v", err)
 		}
 	})
 }

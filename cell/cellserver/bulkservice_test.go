@@ -212,7 +212,7 @@ func TestBulkAtAFullBacklog(t *testing.T) {
 		bound(3, 0, 3)
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkRetryAll, Filter: inStates(engine.Cancelled)})
 		if b := w.bulkAfter(time.Minute, id); b.GetChanged() != 3 || b.GetWaiting().GetLimit() != "backlog_jobs_max" {
-			t.Errorf("without room: %v", b)
+			t.Errorf("with a full backlog: %v", b)
 		}
 		bound(0, 0, 4)
 		if b := w.wantBulkDone(id, 20); b.GetWaiting() != nil {
@@ -353,7 +353,7 @@ func TestSearchAndGroupFailures(t *testing.T) {
 	})
 }
 
-// More kinds of failure than one answer holds come with the next: none is dropped.
+// Failure groups that do not fit into one response appear in the next.
 func TestFailureGroupsArePaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

@@ -18,16 +18,16 @@ import (
 
 const costBatch = 500
 
-// door is a cell behind its Connect handlers, without network or disk.
-type door struct {
+// handlerCell is a cell behind its Connect handlers, without network or disk.
+type handlerCell struct {
 	*crowd
 	mux *http.ServeMux
 	log *fakeLog
 }
 
-func newDoor(tb testing.TB) *door {
+func newHandlerCell(tb testing.TB) *handlerCell {
 	tb.Helper()
-	d := &door{crowd: newCrowd(tb), mux: http.NewServeMux()}
+	d := &handlerCell{crowd: newCrowd(tb), mux: http.NewServeMux()}
 	d.tenant("acme")
 	d.flush()
 	d.s.RaiseLevel(cell.Level4)
@@ -46,7 +46,7 @@ func newDoor(tb testing.TB) *door {
 }
 
 // call makes a call in the binary encoding. A benchmark's timer runs for the server's part only.
-func (d *door) call(ctx context.Context, procedure string, req, resp proto.Message) {
+func (d *handlerCell) call(ctx context.Context, procedure string, req, resp proto.Message) {
 	d.t.Helper()
 	body, err := proto.Marshal(req)
 	if err != nil {
@@ -72,7 +72,7 @@ func (d *door) call(ctx context.Context, procedure string, req, resp proto.Messa
 }
 
 // submit submits a batch of jobs with 200 bytes of payload.
-func (d *door) submit(keyed bool, changes ...func(*fairleadv1.JobSpec)) {
+func (d *handlerCell) submit(keyed bool, changes ...func(*fairleadv1.JobSpec)) {
 	var req fairleadv1.SubmitBatchRequest
 	payload := jsonPayload(`"` + strings.Repeat("x", 198) + `"`)
 	for range costBatch {
@@ -91,7 +91,7 @@ func (d *door) submit(keyed bool, changes ...func(*fairleadv1.JobSpec)) {
 }
 
 // drain leases a batch of jobs and reports their success.
-func (d *door) drain() {
+func (d *handlerCell) drain() {
 	ctx := as(d.t.Context(), platformWorker())
 	poll := &fairleadv1.LeaseRequest{Session: "worker-1", Operations: []string{"report.render"}, Slots: 50}
 	for left := costBatch; left > 0; {
@@ -113,7 +113,7 @@ func BenchmarkJob(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.StopTimer()
 			b.ReportAllocs()
-			d := newDoor(b)
+			d := newHandlerCell(b)
 			for n := 0; n < b.N; n += costBatch {
 				d.submit(true)
 				if name == "life" {

@@ -34,7 +34,8 @@ func ringOf(t *testing.T, masters ...byte) *crypt.Ring {
 	return ring
 }
 
-// giveKey tells the cell of acme's key under the ring's first master key; of a new key for none.
+// giveKey configures acme's data key, wrapped by the ring's first master key. It creates a key if
+// none is given.
 func (w *testCell) giveKey(ring *crypt.Ring, was tenancy.DataKey) (tenancy.DataKey, error) {
 	w.t.Helper()
 	k, err := ring.Wrap("acme", was)

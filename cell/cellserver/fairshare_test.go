@@ -35,7 +35,7 @@ func (w *testCell) openOrganization(n int) (callers []context.Context) {
 	return callers
 }
 
-func TestAnOrganizationsHungReceiverDelaysNobodyElse(t *testing.T) {
+func TestHungReceiverDelaysOnlyItsOrganization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeReceivers(t)
 		w := startCell(t, func(c *cellserver.Config) {
@@ -57,7 +57,7 @@ func TestAnOrganizationsHungReceiverDelaysNobodyElse(t *testing.T) {
 	})
 }
 
-func TestAnOrganizationsSchedulesDelayNobodyElse(t *testing.T) {
+func TestSchedulesDelayOnlyTheirOrganization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, withSchedules)
 		for _, tenant := range w.openOrganization(scheduleservice.FiringLanesMax + 10) {

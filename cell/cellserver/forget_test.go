@@ -55,7 +55,7 @@ func TestDeletionClearsStatistics(t *testing.T) {
 			}
 		}
 		if !strings.Contains(shown(), "error of globex") || !slices.Contains(told, "acme") {
-			t.Errorf("the status shows %s, and the agent was told of %v", shown(), told)
+			t.Errorf("the status shows %s, and OnErase received %v", shown(), told)
 		}
 
 		successor := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}

@@ -16,8 +16,8 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// runBusy has a cell run for so many seconds: in each of them four batch jobs are submitted, granted after half a second, and one of them fails; another is
-// handed back.
+// runBusy runs a cell for the given seconds. Each second, four batch jobs are submitted and granted
+// half a second later. One fails and one is released.
 func (w *testCell) runBusy(seconds int) {
 	w.t.Helper()
 	for range seconds {
@@ -123,7 +123,7 @@ func TestLaneHealth(t *testing.T) {
 		time.Sleep(time.Second)
 		p.switchOver(batch)
 		if h := a.laneView(batch).GetHealth(); h != nil {
-			t.Errorf("of a lane that has come back for good: %v", h)
+			t.Errorf("health of a lane that has returned: %v", h)
 		}
 	})
 }

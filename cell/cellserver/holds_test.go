@@ -26,7 +26,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// crowd fills a cell with jobs before anybody leads it, by entries as its log would have them.
+// crowd fills a cell with jobs by applying log entries before it has a leader.
 type crowd struct {
 	t     testing.TB
 	s     *cellnode.Node
@@ -295,8 +295,8 @@ func (p *pieces) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// BenchmarkHolds tells for how long at once each kind of work holds the cell's lock, as the least of a
-// few tries where it can be tried again. FAIRLEAD_HOLD_JOBS says how many jobs the cell has.
+// BenchmarkHolds reports the longest hold of the cell's lock for each kind of work, as the best of
+// a few tries where possible. FAIRLEAD_HOLD_JOBS sets the number of jobs.
 func BenchmarkHolds(b *testing.B) {
 	c := newCrowd(b)
 	last := c.fill(holdJobs(), c.now.Add(time.Hour))
@@ -374,7 +374,7 @@ func (c *crowd) digest(tenant string) error {
 	})
 }
 
-// lease has workers take so many jobs each, for the shortest time that there is.
+// lease makes each worker lease the given number of jobs, with the shortest lease duration.
 func (c *crowd) lease(workers, slots int32) error {
 	ctx := as(c.t.Context(), platformWorker())
 	for i := range workers {

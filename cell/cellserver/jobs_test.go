@@ -148,7 +148,7 @@ func TestKeys(t *testing.T) {
 		if w.submit(w.acme, batch) == first {
 			t.Error("two lanes share a key")
 		}
-		// Submissions that come at once with one key are one job.
+		// Concurrent submissions with one idempotency key create one job.
 		release := w.log.hold()
 		ids := make(chan string, 8)
 		for range cap(ids) {
@@ -421,7 +421,7 @@ func TestNoCaller(t *testing.T) {
 		wantRejection(t, "lease", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
 		_, err = w.Workers().Report(t.Context(), &fairleadv1.ReportRequest{})
 		wantRejection(t, "report", err, connect.CodeUnauthenticated, "UNAUTHENTICATED", "")
-		// A tenant that control has not told the cell of has no lane.
+		// A tenant has no lane until the control plane configures it.
 		_, err = w.Jobs().Submit(as(t.Context(), application("stranger")), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 		wantRejection(t, "a stranger", err, connect.CodeNotFound, "NOT_FOUND", "")
 	})

@@ -150,8 +150,8 @@ func TestLaneCallsAreRepeated(t *testing.T) {
 	})
 }
 
-// The records of all buckets are the lane's, with digests that are the same in both cells; and the operations that the tenant needs and the workers offer
-// are told.
+// The buckets together hold all of the lane's records, with equal digests in both cells. The
+// response lists the needed and the offered operations.
 func TestLaneRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
@@ -225,7 +225,7 @@ func TestMoveThroughNewLeaders(t *testing.T) {
 			for _, w := range p.cells {
 				w.Follow()
 				if _, err := w.Lanes().GetLanes(t.Context(), &fairleadv1.GetLanesRequest{Tenant: "acme"}); connect.CodeOf(err) != connect.CodeUnavailable {
-					t.Errorf("a cell that does not lead says: %v", err)
+					t.Errorf("a follower returned %v", err)
 				}
 				if err := w.Lead(w.log); err != nil {
 					t.Fatal(err)
@@ -307,7 +307,7 @@ func TestUnfence(t *testing.T) {
 
 // A cell with a nearly full disk rejects imports. A draining cell redirects calls for lanes that
 // are elsewhere, and rejects the others as draining.
-func TestMoveWithoutRoom(t *testing.T) {
+func TestMigrationWithoutCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 40)

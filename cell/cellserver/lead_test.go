@@ -48,7 +48,7 @@ func TestLeadFollowLead(t *testing.T) {
 		wantRejection(t, "a submission to a follower", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		var ce *connect.Error
 		if !errors.As(err, &ce) || ce.Meta().Get(wire.HeaderNotLeader) == "" {
-			t.Errorf("a gateway is not told to ask another: %v", ce.Meta())
+			t.Errorf("the error does not redirect the gateway: %v", ce.Meta())
 		}
 		if w.Leading() {
 			t.Error("it leads still")
@@ -73,7 +73,7 @@ func TestLeadFollowLead(t *testing.T) {
 }
 
 // A leader that has been deposed without knowing it gives no answer that may be old, and no refusal either.
-func TestDeposedLeaderSaysNothing(t *testing.T) {
+func TestFormerLeaderServesNoCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"})

@@ -75,7 +75,7 @@ func TestForeignEntryDeposes(t *testing.T) {
 		w.sound()
 		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}})
 		if err != nil || !again.GetDuplicate() {
-			t.Errorf("said again: %v, %v", again, err)
+			t.Errorf("repeated call: %v, %v", again, err)
 		}
 		w.wantState(w.acme, id, engine.Cancelled)
 	})
@@ -118,7 +118,8 @@ func TestRestoreUnderALeader(t *testing.T) {
 	})
 }
 
-// A batch of which a first entry was applied when leadership went is not said to have come to nothing.
+// A batched call is not reported as "not applied" if its first entry was applied before leadership
+// was lost.
 func TestPartOfABatchIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, oneJobAnEntry)

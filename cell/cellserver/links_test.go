@@ -82,7 +82,7 @@ func (f *fakeReceivers) serve(conn net.Conn) {
 	}
 }
 
-// wantPosts lets a moment pass, and returns the posts that a host has had, which must be so many.
+// wantPosts waits briefly, checks the number of posts that a host has received, and returns them.
 func (f *fakeReceivers) wantPosts(host string, n int) []string {
 	f.t.Helper()
 	time.Sleep(100 * time.Millisecond)
@@ -267,7 +267,7 @@ func TestLinksRefused(t *testing.T) {
 	})
 }
 
-func TestFailureCancelsWhatFollows(t *testing.T) {
+func TestFailureCancelsDependents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, newFakeReceivers(t).configure)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "first"})

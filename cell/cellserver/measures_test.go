@@ -28,7 +28,7 @@ func (w *testCell) tenantMeasures(who context.Context) *pb.GetTenantMeasuresResp
 	return m
 }
 
-// A job that cannot start is late while it waits, and only an operator learns who is in its way.
+// A waiting job already counts as late. Only an operator sees which tenant delays it.
 func TestStarvedTenantIsBroken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Measure.Period = 10 * time.Second })
@@ -48,14 +48,14 @@ func TestStarvedTenantIsBroken(t *testing.T) {
 		own := w.tenantMeasures(w.acme)
 		if l := own.GetLanes()[0]; !l.GetObjective().GetNow().GetBroken() || len(l.GetMissed()) != 1 ||
 			l.GetMissed()[0].GetCause() != "neighbour" || strings.Contains(own.String(), "globex") {
-			t.Errorf("the tenant is told %v", own)
+			t.Errorf("the tenant sees %v", own)
 		}
 		for p, want := range map[cell.Permission]int{cell.PermissionRead: 0, cell.PermissionOperate: 3} {
 			who := as(t.Context(), cell.Caller{
 				Tenant: "acme", Named: true, Permissions: []cell.Permission{p},
 			})
 			if m := w.tenantMeasures(who); strings.Count(m.String(), "globex") != want {
-				t.Errorf("a key with %v is told %v", p, m)
+				t.Errorf("an API key with %v sees %v", p, m)
 			}
 		}
 		s := w.tenantMeasures(w.globex).GetLanes()[0].GetShare()

@@ -18,17 +18,17 @@ import (
 // backlogs are the ways in which a job waits. Each function adds one batch of jobs.
 var backlogs = []struct {
 	name string
-	add  func(*door)
+	add  func(*handlerCell)
 	most uint64 // bytes of live heap
 }{
-	{"unkeyed", func(d *door) { d.submit(false) }, 480},
-	{"waiting", func(d *door) { d.submit(true) }, 540},
+	{"unkeyed", func(d *handlerCell) { d.submit(false) }, 480},
+	{"waiting", func(d *handlerCell) { d.submit(true) }, 540},
 	{
 		"delayed",
-		func(d *door) { d.submit(true, func(j *pb.JobSpec) { j.Delay = durationpb.New(time.Hour) }) },
+		func(d *handlerCell) { d.submit(true, func(j *pb.JobSpec) { j.Delay = durationpb.New(time.Hour) }) },
 		580,
 	},
-	{"retrying", func(d *door) {
+	{"retrying", func(d *handlerCell) {
 		year := durationpb.New(365 * 24 * time.Hour)
 		d.submit(true, func(j *pb.JobSpec) { j.Retry = &pb.RetryPolicy{DelayMin: year, DelayMax: year} })
 		d.fail()
@@ -36,7 +36,7 @@ var backlogs = []struct {
 }
 
 // fail leases a batch of jobs and reports a short error for each.
-func (d *door) fail() {
+func (d *handlerCell) fail() {
 	ctx := as(d.t.Context(), platformWorker())
 	poll := &pb.LeaseRequest{
 		Session: "JBSWY3DPEHPK3PXPJBSWY3DPEH", Worker: "worker-7f9c4-x2k8q-1",
@@ -64,8 +64,8 @@ func heap() (live, scanned uint64) {
 }
 
 // memoryPerJob measures state, scheduler and indexes together.
-func memoryPerJob(tb testing.TB, jobs uint64, add func(*door)) (live, scanned uint64) {
-	d := newDoor(tb)
+func memoryPerJob(tb testing.TB, jobs uint64, add func(*handlerCell)) (live, scanned uint64) {
+	d := newHandlerCell(tb)
 	d.s.RaiseLevel(cell.Level6)
 	add(d)
 	liveBefore, scannedBefore := heap()
@@ -109,9 +109,9 @@ func BenchmarkMemory(b *testing.B) {
 // and logs with that in a cell below their feature level. The two take turns, and the ratio is the
 // median of the pairs.
 func BenchmarkHistoryOfSuccesses(b *testing.B) {
-	var doors [2]*door
+	var doors [2]*handlerCell
 	for i, level := range []int{cell.Level5, cell.Level6} {
-		doors[i] = newDoor(struct{ testing.TB }{b})
+		doors[i] = newHandlerCell(struct{ testing.TB }{b})
 		doors[i].s.RaiseLevel(level)
 	}
 	var ratios []float64

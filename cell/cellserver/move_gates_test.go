@@ -151,7 +151,7 @@ func TestUnreadableKeyStopsOnlyItsTenant(t *testing.T) {
 					t.Errorf("leases are %v, want only the other tenant's job", got)
 				}
 				if got := w.laneView(interactive).GetJobsLeased() + w.laneView(batch).GetJobsLeased(); got != 0 {
-					t.Errorf("%d jobs are leased that nobody can read", got)
+					t.Errorf("%d unreadable jobs were leased", got)
 				}
 				_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: secret})
 				wantRejection(t, "submit", err, connect.CodeFailedPrecondition, "DATA_KEY", "")

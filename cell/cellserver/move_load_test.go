@@ -29,7 +29,7 @@ type load struct {
 	refused map[string]int
 }
 
-// retryElsewhere calls a cell, and the other one as it says, until it is not refused because of a lane. It returns nil when that was the last word.
+// retryElsewhere calls a cell and follows its redirects until the result is not a lane error.
 func (l *load) retryElsewhere(t *testing.T, what string, first int, call func(*testCell) *fairleadv1.Rejection) {
 	for i, cell := 0, first; ; i++ {
 		r := call(l.p.cells[cell])
@@ -254,7 +254,7 @@ func (l *load) check(t *testing.T) {
 	t.Helper()
 	l.p.check()
 	if l.refused["MOVED"] == 0 {
-		t.Errorf("the load did not meet what it is to: %v", l.refused)
+		t.Errorf("the load did not cover every case: %v", l.refused)
 	}
 	if len(l.of) != len(l.ids) {
 		t.Errorf("%d jobs of %d keys", len(l.of), len(l.ids))

@@ -260,7 +260,7 @@ func TestMove(t *testing.T) {
 		p.compared = 0
 		p.copy(batch, 0) // what changes in a lane that was filled is tracked from its opening on
 		if p.compared != 1 {
-			t.Errorf("the digests came %d times with a copy while the lane was served", p.compared)
+			t.Errorf("%d exports included digests while the lane was open", p.compared)
 		}
 		p.switchOver(batch)
 		a.wantState(a.acme, first, engine.Succeeded)
@@ -325,7 +325,7 @@ func (p *pair) wantGone(w *testCell, id string, lease *fairleadv1.JobLease, code
 		err := call()
 		wantRejection(p.t, name, err, code, reason, "")
 		if got := errorHeader(err); got != header {
-			p.t.Errorf("%s: the header says %q, want %q", name, got, header)
+			p.t.Errorf("%s: the header is %q, want %q", name, got, header)
 		}
 	}
 	resp, err := j.SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{job(batch, "later"), job(interactive, "quick")}})

@@ -93,7 +93,7 @@ func TestMoveOnTheWire(t *testing.T) {
 				t.Helper()
 				got := tell(t.Context(), epochs, call)
 				if r := rejection.From(got.err); r.GetReason() != reason || (got.err == nil) != (reason == "") || got.lane != lane || got.tenants != tenants {
-					t.Errorf("%s: %v with %v, told %q of %q; want %s, told %q of %q", what, got.err, r, got.lane, got.tenants, reason, lane, tenants)
+					t.Errorf("%s: %v with %v, redirect %q for %q; want %s, redirect %q for %q", what, got.err, r, got.lane, got.tenants, reason, lane, tenants)
 				}
 			}
 			want("an epoch of a lane that never moved", "9,9", submit(interactive, "never"), "", "", "")
@@ -139,7 +139,7 @@ func TestMoveOnTheWire(t *testing.T) {
 
 // A worker keeps its lease on a migrated lane's job after the source has wiped the lane. A cell
 // that never had the job does not revoke the lease either.
-func TestLeasesThatStray(t *testing.T) {
+func TestOrphanedLeases(t *testing.T) {
 	w := serve(t)
 	p := &pair{t: t, cells: [2]*testCell{w.testCell, startEmptyCell(t, nil)}, epoch: [2]uint64{1, 1}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}
 	w.submit(w.acme, job(batch, "first"))
@@ -170,7 +170,7 @@ func TestLeasesThatStray(t *testing.T) {
 		t.Errorf("of a job that was wiped: %v", resp)
 	}
 	if lane, tenants := info.ResponseHeader().Get(wire.HeaderLane), info.ResponseHeader().Get(wire.HeaderLaneTenants); lane != "moved;batch;3" || tenants != "acme" {
-		t.Errorf("told %q of %q", lane, tenants)
+		t.Errorf("unexpected redirect %q for %q", lane, tenants)
 	}
 	foreign := &fairleadv1.JobLease{JobId: nowhere, Token: lease.GetToken()}
 	for _, forwarded := range []string{"", "1"} {
@@ -222,7 +222,7 @@ func TestOwnWorkersFollow(t *testing.T) {
 		err := <-poll()
 		wantRejection(t, "a poll where no lane is", err, connect.CodeFailedPrecondition, "MOVED", "")
 		if got := errorHeader(err); got != "moved;any;3" {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected redirect %q", got)
 		}
 		if w.OpenPolls() != 0 {
 			t.Errorf("%d polls are left", w.OpenPolls())

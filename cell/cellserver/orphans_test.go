@@ -8,7 +8,7 @@ import (
 )
 
 // No more strays are kept than there may be, and the latest are.
-func TestStraysAreBounded(t *testing.T) {
+func TestOrphanedLeasesAreBounded(t *testing.T) {
 	s := newOrphanedLeases()
 	lane := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}
 	id := func(i int) (id cell.JobID) {

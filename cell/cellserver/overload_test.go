@@ -77,7 +77,7 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 			}
 			st := w.status()
 			if o := st.GetOverload(); o.GetCause() != signal || o.GetShedJobs()["interactive"] != 1 {
-				t.Errorf("the status says %v", o)
+				t.Errorf("unexpected status: %v", o)
 			}
 			if st.GetLog().GetIndex() != index {
 				t.Error("the refusal was logged")
@@ -118,7 +118,7 @@ func TestOnlySharedWaitsAreOverload(t *testing.T) {
 	})
 }
 
-func TestLastRoomIsForCriticalJobs(t *testing.T) {
+func TestLastCapacityIsForCriticalJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 100 })
 		for i := range 9 {
@@ -134,7 +134,7 @@ func TestLastRoomIsForCriticalJobs(t *testing.T) {
 	})
 }
 
-func TestDeadlineAtTheDoor(t *testing.T) {
+func TestDeadlineAtAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		within := func(seconds int64) *pb.JobSpec {

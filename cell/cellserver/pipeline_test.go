@@ -60,14 +60,14 @@ func twoInFlight(t *testing.T, first, second entryOutcome) {
 	synctest.Wait()
 	switch {
 	case err == nil && jobs() != 2:
-		t.Errorf("two jobs were accepted, and %d are there", jobs())
+		t.Errorf("two jobs were accepted, but %d exist", jobs())
 	case err != nil && first.err == nil && second.err == nil:
 		t.Error(err)
 	case err != nil && jobs() > 0:
 		wantRejection(t, "the batch", err, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 	}
 	if err := submit(); err != nil || jobs() != 2 {
-		t.Errorf("said again: %d jobs, %v", jobs(), err)
+		t.Errorf("repeated call: %d jobs, %v", jobs(), err)
 	}
 	w.sound()
 }

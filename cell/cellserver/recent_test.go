@@ -28,8 +28,9 @@ func (w *testCell) status() *fairleadv1.GetStatusResponse {
 	return st
 }
 
-// TestStatusOfTrouble has a worker that fails every job: the status says so now, with the error, and no more once it is long over.
-func TestStatusOfTrouble(t *testing.T) {
+// While a worker fails every job, the status shows the error. It disappears some time after the
+// failures end.
+func TestStatusShowsRecentFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) {
 			c.Memory = func() replica.Memory { return replica.Memory{Used: 1 << 20, Budget: 1 << 30, Source: "the cgroup"} }
@@ -109,14 +110,14 @@ func TestEveryRefusalCounts(t *testing.T) {
 			t.Errorf("a full disk: %v", r)
 		}
 		if r := got["REQUEST_RATE"]; r.GetCount() != 99 || r.GetBy() != "gateway" {
-			t.Errorf("what the door says: %v", r)
+			t.Errorf("the gateway's rejections: %v", r)
 		}
 	})
 }
 
 // An operator sees which tenants hold the slots, and a tenant only how many the others hold. A
 // tenant's share counts its held slots, even for long jobs that are charged when they finish.
-func TestWhoHoldsTheSlots(t *testing.T) {
+func TestSlotHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) {
 			c.Leader.Sched.Bulkheads[0].LendAfter, c.Leader.Sched.Bulkheads[1].LendAfter = 0, 0
@@ -137,14 +138,14 @@ func TestWhoHoldsTheSlots(t *testing.T) {
 		}
 		x := explain(w.globex)
 		if h := x.GetSlotHolders(); x.GetSlots() != 4 || len(h) != 1 || h[0].GetTenant() != "" || h[0].GetOperation() != "" || h[0].GetSlots() != 4 {
-			t.Errorf("the tenant is told %v", x)
+			t.Errorf("the tenant sees %v", x)
 		}
 		if !strings.HasPrefix(x.GetMessage(), "all 4 slots for export are taken") {
 			t.Errorf("it waits since %s", x.GetMessage())
 		}
 		operator := as(t.Context(), cell.Caller{Key: "key_op", Tenant: "globex", Permissions: []cell.Permission{cell.PermissionRead, cell.PermissionOperate}})
 		if h := explain(operator).GetSlotHolders(); len(h) != 1 || h[0].GetTenant() != "acme" || h[0].GetOperation() != "export" || h[0].GetSlots() != 4 {
-			t.Errorf("an operator is told %v", h)
+			t.Errorf("an operator sees %v", h)
 		}
 		look := func() *fairleadv1.LaneStanding {
 			x, err := w.ExplainTenant(t.Context(), "acme")

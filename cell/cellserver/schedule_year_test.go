@@ -25,7 +25,7 @@ import (
 	"github.com/fairlead/fairlead/proto/timezone"
 )
 
-// yearEnv says how many schedules the simulated year has.
+// yearEnv sets the number of schedules in the simulated year.
 const yearEnv = "FAIRLEAD_YEAR_SCHEDULES"
 
 // yearKind is a calendar with its fire times in 2027, which are computed without package schedule.

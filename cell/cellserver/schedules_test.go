@@ -269,7 +269,7 @@ func TestRefusedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 	})
 }
 
-func TestSpreadAvoidsWhatTheCellHas(t *testing.T) {
+func TestSpreadAvoidsExistingSchedules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, withSchedules)
 		for i := range scheduleservice.LoadScanStep + 1 {

@@ -201,7 +201,7 @@ func TestLostEntry(t *testing.T) {
 				if w.hash() != before {
 					t.Errorf("%s %s: it was applied", kind, name)
 				}
-				// Said again it is done, and work goes on: with the same leases, and the same jobs ready.
+				// The repeated call succeeds, with the same leases and ready jobs as before.
 				if err := call(w, l, id); err != nil {
 					t.Errorf("%s %s again: %v", kind, name, err)
 				}
@@ -227,7 +227,8 @@ func (w *testCell) sound() {
 	})
 }
 
-// An entry that was applied although its proposer is told nothing of it: who asked again with the key gets the same job.
+// If an entry is applied but its outcome is unknown, a retry with the idempotency key returns the
+// same job.
 func TestAppliedAndUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -243,7 +244,7 @@ func TestAppliedAndUnknown(t *testing.T) {
 	})
 }
 
-// A lost entry ends open polls and everything that waits for the next entry too, with a word that makes them come again.
+// A lost entry also fails open polls and queued calls, with a retryable error.
 func TestLostEntryEndsPolls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -266,7 +267,7 @@ func TestLostEntryEndsPolls(t *testing.T) {
 		wantRejection(t, "the entry's", <-first, connect.CodeUnavailable, "NOT_APPLIED", "")
 		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		if err := <-second; err != nil {
-			t.Errorf("a call that came after: %v", err)
+			t.Errorf("a later call: %v", err)
 		}
 		w.leaseOne(w.worker, "s", "op")
 	})
@@ -465,7 +466,7 @@ func TestSnapshotWhileServing(t *testing.T) {
 		}
 		again.sound()
 
-		// A snapshot that is cut off, or was given up, is none.
+		// A truncated or abandoned snapshot cannot be restored.
 		if _, err := w.Snapshot(); err != nil {
 			t.Errorf("after one was written: %v", err)
 		}
@@ -498,7 +499,8 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// A snapshot whose writer fails says so, one that is given up makes room for the next, and damage is refused.
+// A snapshot reports its writer's error, an abandoned one allows the next, and a damaged one is
+// rejected.
 func TestSnapshotFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -627,7 +629,7 @@ func TestDiskNearlyFull(t *testing.T) {
 		r := wantRejection(t, "submit", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 		status, err := w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
 		if d := status.GetDisk(); err != nil || !d.GetFull() || d.GetFreeBytes() != replica.DiskFreeMinDefault || d.GetFreeBytesMin() != r.GetBound() || d.GetReservedBytes() != 7 {
-			t.Errorf("the status says %v, %v", status.GetDisk(), err)
+			t.Errorf("unexpected status: %v, %v", status.GetDisk(), err)
 		}
 	})
 }

@@ -48,7 +48,7 @@ func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 			t.Errorf("explained as %v", x)
 		}
 		if !w.job(w.acme, id).GetSidelined() || w.status().GetJobs().GetSidelined() != 1 {
-			t.Error("the job or the status does not say that it is sidelined")
+			t.Error("the job or the status does not show the overflow queue")
 		}
 		w.sound()
 		order = append(order, w.runJobs(2)...)
@@ -84,7 +84,7 @@ func TestSidelineIsBounded(t *testing.T) {
 	}
 }
 
-func TestSidelinedJobsLeaveHalfOfTheRoom(t *testing.T) {
+func TestOverflowLeavesHalfOfTheCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 1000 })
 		flood := &pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 500)}
@@ -98,7 +98,7 @@ func TestSidelinedJobsLeaveHalfOfTheRoom(t *testing.T) {
 	})
 }
 
-func TestUsageKnowsOfAFullShareOfTheRoom(t *testing.T) {
+func TestUsageReportsAFullBacklogShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 500 })
 		jobs := slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 500)

@@ -314,7 +314,7 @@ func TestProblemsMoveWithTheirLane(t *testing.T) {
 
 // BenchmarkHealthSurvey examines 10,000 tenants that each have a schedule and a waiting job.
 func BenchmarkHealthSurvey(b *testing.B) {
-	d := newDoor(b)
+	d := newHandlerCell(b)
 	var policies []tenancy.TenantPolicy
 	for i := range 10_000 {
 		policies = append(policies, tenancy.TenantPolicy{

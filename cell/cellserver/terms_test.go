@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// Control says terms by their names; the cell keeps every one, and refuses one that it would have to drop.
+// The control plane sends terms by name. The cell stores all known ones and rejects unknown ones.
 func TestTermsReachTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -38,7 +38,7 @@ func TestTermsReachTheState(t *testing.T) {
 		})
 		promise.Epoch, promise.Terms["of_later"] = 3, 1
 		if err := configure(); rejection.From(err).GetField() != "tenants[0].terms" {
-			t.Errorf("a term that nobody knows: %v", err)
+			t.Errorf("an unknown term: %v", err)
 		}
 	})
 }
@@ -117,7 +117,7 @@ func TestLargestJobsMove(t *testing.T) {
 		p.switchOver(batch)
 		for _, r := range resp.GetResults() {
 			if j := p.owner(batch).job(w.acme, r.GetJobId()); j.GetPayload().GetJson() != text || j.GetResult().GetJson() != text {
-				t.Errorf("%s came with other bytes, in state %v", r.GetJobId(), j.GetState())
+				t.Errorf("%s has a different payload, in state %v", r.GetJobId(), j.GetState())
 			}
 		}
 	})

@@ -123,7 +123,7 @@ func TestFloodsGetExactlyTheBound(t *testing.T) {
 				o := w.status().GetObserved()
 				if len(o) != 1 || o[0].GetTenant() != "acme" || o[0].GetCount() != all-c.bound ||
 					!strings.EqualFold(o[0].GetReason(), c.limit.String()) {
-					t.Errorf("status says %v", o)
+					t.Errorf("unexpected status: %v", o)
 				}
 			})
 		})

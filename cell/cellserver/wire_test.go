@@ -144,7 +144,8 @@ func (w *httpCell) journey(ctx context.Context, doc string) (payload, result str
 	return l.Payload.JSON, got.Job.Result.JSON, err
 }
 
-// A JSON payload comes out as the very bytes that went in: numbers that no float holds, white space, escapes, repeated names.
+// A JSON payload keeps its exact bytes, including large numbers, white space, escapes and repeated
+// names.
 func TestPayloadExactness(t *testing.T) {
 	w := serve(t)
 	for _, doc := range []string{
@@ -154,7 +155,7 @@ func TestPayloadExactness(t *testing.T) {
 	} {
 		payload, result, err := w.journey(t.Context(), doc)
 		if err != nil || payload != doc || result != doc {
-			t.Errorf("%.80s came as %.80s and %.80s, %v", doc, payload, result, err)
+			t.Errorf("%.80s arrived as %.80s and %.80s, %v", doc, payload, result, err)
 		}
 	}
 	// Every protocol reads the same text, and sends it.
@@ -241,7 +242,7 @@ func TestPayloadExactnessProperty(t *testing.T) {
 		}
 		payload, result, err := w.journey(ctx, doc)
 		if err != nil || payload != want || result != want {
-			t.Fatalf("%s came as %s and %s, %v", want, payload, result, err)
+			t.Fatalf("%s arrived as %s and %s, %v", want, payload, result, err)
 		}
 	})
 }
@@ -274,7 +275,7 @@ func TestPollWhoseConnectionIsCut(t *testing.T) {
 	}
 }
 
-// knows reports whether the cell has heard of a worker session.
+// knows reports whether the cell has a worker's session.
 func (w *httpCell) knows(session string) bool {
 	st, err := w.Status().GetStatus(w.t.Context(), &fairleadv1.GetStatusRequest{})
 	if err != nil {

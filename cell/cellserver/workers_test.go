@@ -22,7 +22,7 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// A lease tells the worker all that it needs, and each outcome ends as the API says.
+// A lease carries all of the job's fields, and each outcome leads to the documented state.
 func TestLeaseAndReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -54,7 +54,8 @@ func TestLeaseAndReport(t *testing.T) {
 		if j.GetResult().GetJson() != `{"done": true}` || j.GetChargedCost() != 1_000_000 || !j.GetFinishTime().AsTime().Equal(time.Now()) {
 			t.Errorf("%v", j)
 		}
-		// Said again it is the same answer; another outcome of the same lease comes too late.
+		// Repeating the outcome gives the same response. A different outcome for the lease is
+		// stale.
 		again := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{o, failed(l, &fairleadv1.Failure{Error: "no"})}})
 		if r := again.GetResults(); r[0].GetRejection() != nil || r[0].GetState() != convert.StateTo(engine.Succeeded) || r[1].GetRejection().GetCode() != "aborted" ||
 			r[1].GetRejection().GetReason() != "LEASE_STALE" {
@@ -179,7 +180,7 @@ func TestReportAnswersPerOutcome(t *testing.T) {
 	})
 }
 
-// Whatever a worker asks beyond a bound is refused with the field and the bound, and nothing is leased.
+// A request beyond a limit is rejected with the field and the limit, and leases nothing.
 func TestWorkersBadInput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -216,7 +217,7 @@ func TestWorkersBadInput(t *testing.T) {
 			c.change(req)
 			_, err := w.Workers().Lease(c.ctx, req)
 			if r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
-				t.Errorf("%s: %v does not say %q", name, r, c.word)
+				t.Errorf("%s: %v does not contain %q", name, r, c.word)
 			}
 		}
 		for name, c := range map[string]struct {
@@ -232,14 +233,14 @@ func TestWorkersBadInput(t *testing.T) {
 		} {
 			_, err := w.Workers().Report(w.worker, c.req)
 			if r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
-				t.Errorf("%s: %v does not say %q", name, r, c.word)
+				t.Errorf("%s: %v does not contain %q", name, r, c.word)
 			}
 		}
 		w.wantState(w.acme, id, engine.Ready)
 	})
 }
 
-// A poll without jobs is answered when its time is over: at once, when it says, or by default; and as soon as there is one.
+// A poll returns as soon as there is a job, or else at its timeout: zero, explicit or the default.
 func TestPollWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -276,7 +277,7 @@ func TestPollWaits(t *testing.T) {
 	})
 }
 
-// A session has one poll: a second ends the first, which says so.
+// A session's second poll replaces its first, which returns that reason.
 func TestPollReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -401,7 +402,7 @@ func TestExtensionsAndExpiry(t *testing.T) {
 		if b.GetJobId() != kept || b.GetAttempt() != 2 {
 			t.Errorf("%v", b)
 		}
-		// Cancelled while it runs: the worker hears of it with its next report.
+		// The worker learns of a running job's cancellation from its next report.
 		if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: kept}); err != nil {
 			t.Fatal(err)
 		}
@@ -461,7 +462,7 @@ func TestTenantsOwnWorker(t *testing.T) {
 		if r := w.report(w.worker, report).GetResults()[0]; r.GetRejection().GetReason() != "LEASE_STALE" {
 			t.Errorf("the platform's outcome: %v", r)
 		}
-		// To another tenant's worker it is no job at all: neither its state nor that there is one is told.
+		// Another tenant's worker learns neither the job's state nor that it exists.
 		theirs := w.report(as(t.Context(), tenantWorker("globex")), report).GetResults()[0]
 		report.Outcomes[0].JobId = "job_01890000-0000-7000-8000-000000000000"
 		nobodys := w.report(as(t.Context(), tenantWorker("globex")), report).GetResults()[0]
@@ -472,7 +473,8 @@ func TestTenantsOwnWorker(t *testing.T) {
 	})
 }
 
-// A wait ends with the job, with its time-out, with its caller, and with the cell; each says which.
+// A wait ends when the job finishes, the timeout expires, the caller leaves or the cell stops, and
+// reports which.
 func TestWaitJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -535,7 +537,8 @@ func TestWaitJob(t *testing.T) {
 	})
 }
 
-// Who names the failed attempts that he knows of is told of the next one, and of those that he has missed.
+// A caller that passes its count of failed attempts is woken by the next failure, or at once if it
+// missed one.
 func TestWaitForFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -564,7 +567,7 @@ func TestWaitForFailures(t *testing.T) {
 				t.Errorf("attempt %d: %v, %v after %v", n+1, got, err, time.Since(began))
 			}
 			if got, err := wait(&n)(); err != nil || got.GetJob().GetFailedAttempts() != n+1 {
-				t.Errorf("attempt %d, told late: %v, %v", n+1, got, err)
+				t.Errorf("late report of attempt %d: %v, %v", n+1, got, err)
 			}
 			if got, err := end(); err != nil || got.GetDone() != (n == 2) {
 				t.Errorf("the end: %v, %v", got, err)
@@ -573,7 +576,7 @@ func TestWaitForFailures(t *testing.T) {
 	})
 }
 
-// A job is ended for its waiters by whatever ends it.
+// Every way of finishing a job wakes its waiters.
 func TestWaitEndsWithEveryEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		spec *fairleadv1.JobSpec
@@ -615,7 +618,7 @@ func TestWaitEndsWithEveryEnd(t *testing.T) {
 	}
 }
 
-// Status shows the workers, the lanes that wait longest, and how far the log has come.
+// Status shows the workers, the lanes that wait longest, and the log's position.
 func TestStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

@@ -16,8 +16,8 @@ func read(seconds int, off time.Duration) Reading {
 	return Reading{Wall: start.Add(steady + off), Steady: steady}
 }
 
-// A clock that was an hour ahead and is set right: the time goes on, slower, until it is caught up
-// with; and a time of day that people give comes at that time of day.
+// After a clock that was an hour ahead is corrected, the log's time runs slower until the clock
+// catches up. Absolute times from users still follow the wall clock.
 func TestClockAheadIsCaughtUpWith(t *testing.T) {
 	var c Clock
 	c.Now(read(0, time.Hour))
@@ -34,7 +34,7 @@ func TestClockAheadIsCaughtUpWith(t *testing.T) {
 			t.Fatalf("second %d lasted %v", s, step)
 		}
 		if s == 2*3600 && now.Sub(comes).Abs() > time.Second {
-			t.Fatalf("an appointment comes %v late", now.Sub(comes))
+			t.Fatalf("an absolute time is reached %v late", now.Sub(comes))
 		}
 		last = now
 	}
@@ -43,7 +43,7 @@ func TestClockAheadIsCaughtUpWith(t *testing.T) {
 	}
 }
 
-// A clock that is behind its log goes on from the log's time at once.
+// A clock that is behind its log continues from the log's time.
 func TestClockBehindTheLog(t *testing.T) {
 	var c Clock
 	c.Now(read(0, 0))
@@ -116,9 +116,9 @@ func (m *member) read(at time.Duration) Reading {
 	return r
 }
 
-// Replicas with clocks that are set wrong, step and drift lead one log in turn, each for as long as
-// the others bear its clock out. Whatever happens the log's time goes on, at least at nine tenths of
-// its pace; and while most clocks are right it is right too.
+// Replicas with wrong, stepping and drifting clocks lead in turn, while the others confirm their
+// clock. The log's time always advances at 90% of real time or more, and is correct while most
+// clocks are.
 func TestLogOfManyClocks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		count := rapid.SampledFrom([]int{1, 3, 5}).Draw(t, "replicas")
@@ -196,7 +196,7 @@ func elect(t *rapid.T, members []member) int {
 		}
 	}
 	if len(may) == 0 {
-		t.Fatal("nobody may lead")
+		t.Fatal("no replica may lead")
 	}
 	return rapid.SampledFrom(may).Draw(t, "leader")
 }

@@ -83,7 +83,7 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 	}
 }
 
-// What this release has stored must open for ever.
+// Data encrypted by this release must stay readable.
 func TestStoredFormat(t *testing.T) {
 	const wrapped = "1ad9a5c8fb0d.cc6qqo78hbTXWe8qFOsj5dLK1G38JPq3KZ5f0O7W6h0C3DoZUALdOvm4AXk3wmWEIvVVSFOziVy3GZLV"
 	k, err := ringOf(master(1)).Unwrap("acme", wrapped)

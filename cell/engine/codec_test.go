@@ -272,7 +272,8 @@ func goldenFacts() map[string]engine.Fact {
 	return facts
 }
 
-// goldenTerms are those of the release that began with terms. One that comes later needs no golden bytes of its own: its form is theirs.
+// goldenTerms are the first released terms. Later terms share their encoding and need no golden
+// bytes.
 func goldenTerms() (terms tenancy.Terms) {
 	for _, t := range []tenancy.Term{
 		tenancy.TermKeysMax, tenancy.TermEndedJobsMax, tenancy.TermEndedBytesMax, tenancy.TermPayloadBytesMax, tenancy.TermResultBytesMax, tenancy.TermRequestRate,
@@ -408,8 +409,8 @@ func golden(t *testing.T, name string, now []byte) []byte {
 	return b
 }
 
-// TestGoldenEntries holds the log's format: bytes once written decode to the same facts for ever, and as long as no field was added the same
-// facts encode to the same bytes.
+// TestGoldenEntries pins the log's format. Old bytes always decode to the same facts, and facts
+// encode to the same bytes unless a field was added.
 func TestGoldenEntries(t *testing.T) {
 	for name, e := range goldenEntries() {
 		t.Run(name, func(t *testing.T) {
@@ -426,7 +427,7 @@ func TestGoldenEntries(t *testing.T) {
 	}
 }
 
-// TestGoldenIsWhole tells a kind of fact that has no golden bytes.
+// Every kind of fact must have golden bytes.
 func TestGoldenIsWhole(t *testing.T) {
 	seen := map[byte]bool{}
 	for _, f := range goldenFacts() {
@@ -552,8 +553,8 @@ func snapshotOf(t testing.TB, s *engine.State) []byte {
 	return b
 }
 
-// TestGoldenSnapshot holds the snapshot's format as TestGoldenEntries holds the log's: of a state of today, of one from before a cell learned
-// what operations cost, and of one in which a tenant has a hand of worker groups.
+// TestGoldenSnapshot pins the snapshot format for a current state, one without cost estimates, and
+// one with a shuffle shard.
 func TestGoldenSnapshot(t *testing.T) {
 	first := goldenState(t)
 	first.Unlearn()
@@ -798,7 +799,7 @@ func TestEntryRoundTrip(t *testing.T) {
 			b[i] = 0xee
 		}
 		if !bytes.Equal(engine.AppendEntry(nil, got), whole) {
-			t.Fatal("the entry changes with the bytes it came from")
+			t.Fatal("the decoded entry aliases its input")
 		}
 	})
 }
@@ -1002,7 +1003,7 @@ func FuzzDecodeEntry(f *testing.F) {
 			}
 			return
 		}
-		// What was read can be written, read again, and applied.
+		// A decoded entry can be encoded, decoded again and applied.
 		again, err := engine.DecodeEntry(engine.AppendEntry(nil, e))
 		if err != nil || !reflect.DeepEqual(again, e) {
 			t.Fatalf("got %+v, %v\nwant %+v", again, err, e)

@@ -24,7 +24,7 @@ func setPayloadBytes(s *engine.Spec, n int64) {
 	s.Content = p.Pack()
 }
 
-// Packed parts come back as they were. Cut short within a field, they are refused.
+// Packed parts round-trip, and a truncated field is rejected.
 func TestContent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringN(0, 100, 200)
@@ -42,7 +42,7 @@ func TestContent(t *testing.T) {
 		}
 		for _, l := range want.Labels {
 			if !c.HasLabel(l) || c.HasLabel(engine.Label{Name: l.Name, Value: l.Value + "x"}) {
-				t.Fatalf("the label %v is not told from another", l)
+				t.Fatalf("the label %v is confused with another", l)
 			}
 		}
 		f := &engine.SubmitFact{Class: cell.ClassBatch, Packed: true}

@@ -42,9 +42,9 @@ func (x *ends) end(tenant cell.TenantID, n int) {
 	}
 }
 
-// TestModestKeepsItsEnds has many tenants end far more jobs than the cell keeps: who has few keeps them all,
-// whole, and the cell stays within its bound.
-func TestModestKeepsItsEnds(t *testing.T) {
+// Many tenants finish far more jobs than the cell keeps. A tenant with few keeps them all, and the
+// cell stays within its limit.
+func TestSmallTenantKeepsItsFinishedJobs(t *testing.T) {
 	limits := engine.DefaultLimits()
 	limits.FinishedCellBytesMax = 1 << 20
 	s, err := engine.New(limits)

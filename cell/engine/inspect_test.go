@@ -11,10 +11,10 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// inspector inspects a state beside whatever happens to it, over and over.
+// inspector repeatedly inspects a state while it changes.
 type inspector struct{ under *engine.Inspection }
 
-// look takes some steps, and returns what a whole inspection has found at its end.
+// look advances the inspection, and returns its result once it is complete.
 func (i *inspector) look(s *engine.State, steps int) error {
 	if i.under == nil {
 		i.under = s.Inspect()

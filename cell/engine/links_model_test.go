@@ -57,7 +57,7 @@ func (m *naiveLinks) end(j *naiveJob, state engine.JobState) {
 	}
 }
 
-// verdict says whether a dependency lets a job go, or rules it out.
+// verdict reports whether a dependency releases a job or rules it out.
 func (m *naiveLinks) verdict(d engine.Dependency, when engine.When) (goes, never bool) {
 	var over, bad bool
 	if b := m.batches[d.Batch]; b != nil {
@@ -105,8 +105,8 @@ func (m *naiveLinks) settle() {
 	}
 }
 
-// linkRun drives a lane at random. Between any two entries, and so also while waiters are half
-// told, the lane may be restored from a snapshot or moved to a cell whose clock is behind.
+// linkRun drives a lane at random. Between any two entries, even with waiters partly released, the
+// lane may be restored or migrated to a cell whose clock is behind.
 type linkRun struct {
 	*site
 
@@ -438,8 +438,8 @@ func TestLinksAgainstModel(t *testing.T) {
 	}
 }
 
-// Calls come while waiters are half told, which the model has no order for. Whatever happens, no
-// job waits for ever and the batches' counts add up.
+// Calls arrive while waiters are partly released, which the model cannot order. No job may wait
+// forever, and the batches' counts must add up.
 func TestLinksNeverStick(t *testing.T) {
 	t.Parallel()
 	for seed := range linkSeeds() {

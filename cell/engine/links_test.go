@@ -54,7 +54,7 @@ func afterJob(id cell.JobID) *engine.Links {
 	return &engine.Links{After: []engine.Dependency{{Job: id}}}
 }
 
-// One end lets thousands go. No entry does more than its bound, and one that comes later is not
+// One finished job releases thousands. No entry exceeds its work limit, and a later release is not
 // served last.
 func TestReleaseIsBounded(t *testing.T) {
 	const waiters = 3000

@@ -21,7 +21,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// modelCommandsDefault is how many commands the model test runs unless FAIRLEAD_MODEL_COMMANDS says otherwise.
+// modelCommandsDefault is the number of commands to run. FAIRLEAD_MODEL_COMMANDS overrides it.
 const modelCommandsDefault = 1_000_000
 
 // modelCases is how many cases rapid makes of them: its own default.
@@ -67,7 +67,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// modelCoverage lists what the random commands must lead to, or the test proves less than it says.
+// modelCoverage lists the cases that the random commands must reach.
 func modelCoverage() []string {
 	return []string{
 		"trimmed for the cell", "woken", "expired", "forgotten", "dropped", "key expired", "key lost on retry", "key retaken on retry", "snapshot restored",
@@ -414,7 +414,7 @@ func (r *modelRun) seal() {
 	}
 }
 
-// precheck holds the answers that need no log against what Apply comes to, for an entry of one fact.
+// precheck compares the prechecks with Apply's result, for an entry with one fact.
 func (r *modelRun) precheck(e *engine.Entry) {
 	if len(e.Facts) != 1 || e.Time > r.a.Time() {
 		return
@@ -451,7 +451,7 @@ func (r *modelRun) precheck(e *engine.Entry) {
 	twin.concurrency = map[modelConcurrency]int64{}
 	want := twin.fact(e.Facts[0])
 	if early.JobID != want.JobID || early.Duplicate != want.Duplicate || errorText(early.Err) != errorText(want.Err) {
-		r.t.Fatalf("%T: the precheck says %+v, applying it %+v", e.Facts[0], early, want)
+		r.t.Fatalf("%T: Precheck returned %+v, but Apply %+v", e.Facts[0], early, want)
 	}
 }
 
@@ -484,7 +484,7 @@ func ids(jobs []*engine.Job) []cell.JobID {
 	return out
 }
 
-// notice counts what a fact was refused for.
+// notice counts the reason why a fact was rejected.
 func (r *modelRun) notice(g engine.Result) {
 	var limit *cell.LimitError
 	var taken *engine.KeyTakenError
@@ -581,7 +581,7 @@ func (r *modelRun) compareLanes() {
 	}
 }
 
-// compareTenants compares what tenants and organizations have beside their lanes.
+// compareTenants compares the state of tenants and organizations outside their lanes.
 func (r *modelRun) compareTenants() {
 	m := r.model
 	for _, t := range r.a.Tenants() {
@@ -633,7 +633,7 @@ func view(j *engine.Job) modelJob {
 	}
 }
 
-// snap takes a snapshot of replica b piece by piece, and in the end puts what it restores to in b's place.
+// snap snapshots replica b piece by piece, and then replaces b with the restored state.
 func (r *modelRun) snap(d *dice) {
 	switch {
 	case r.snapshot == nil:

@@ -29,7 +29,7 @@ type model struct {
 	concurrency     map[modelConcurrency]int64        // bounds
 	jobs            []*modelJob
 	keys            []*modelKey
-	// What the entry under way has done.
+	// The effects of the current entry.
 	woken, expired, finished []cell.JobID
 	seen                     map[string]int // how often what happened
 }
@@ -155,7 +155,7 @@ func (m *model) carry(j *modelJob, accepted bool) {
 	}
 }
 
-// observe learns what a job of the operation cost.
+// observe records the cost of one of the operation's jobs.
 func (m *model) observe(tenant cell.TenantID, op cell.Operation, cost cell.Cost) {
 	list := m.estimates[tenant]
 	e := modelEstimate{operation: op}
@@ -588,7 +588,8 @@ func (m *model) kept(lane cell.Lane) (ended []*modelJob, bytes int64) {
 	return ended, bytes
 }
 
-// largest returns the lane that keeps most, the first of them by name, and what all keep together.
+// largest returns the lane that retains the most, with ties broken by name, and the total of all
+// lanes.
 func (m *model) largest() (largest cell.Lane, total int64) {
 	most := int64(-1)
 	for _, tenant := range sortedKeys(m.policies) {

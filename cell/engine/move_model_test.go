@@ -294,7 +294,8 @@ func (r *moveRun) traffic(d *dice) {
 	}
 }
 
-// heard notes a refusal, and reports whether the fact was refused for the lane. Nothing may be taken where the lane is not open.
+// heard records a rejection and reports whether it is a lane error. A lane that is not open must
+// reject every fact.
 func (r *moveRun) heard(c, class int, epoch cell.Epoch, res engine.Result) bool {
 	r.t.Helper()
 	l := r.cells[c].a.Lane(laneOf(class))
@@ -354,7 +355,7 @@ func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 	pre, done := r.cells[c].a.Precheck(f, engine.Extra{})
 	res := r.do(c, f)
 	if done && !errors.Is(pre.Err, res.Err) && errorText(pre.Err) != errorText(res.Err) {
-		r.t.Fatalf("said to come to %+v, came to %+v", pre, res)
+		r.t.Fatalf("predicted %+v, got %+v", pre, res)
 	}
 	if r.heard(c, class, epoch, res) || res.Err != nil || res.Duplicate {
 		return
@@ -406,7 +407,7 @@ func (r *moveRun) grant(c, class int, d *dice) {
 	r.byID[j.ID].token = j.Lease.Token
 }
 
-// outcome reports by the token that was heard last, wherever that was.
+// outcome reports an outcome with the latest token from either cell.
 func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *dice) {
 	var known []*ledgerJob
 	for i := len(r.jobs) - 1; i >= 0 && len(known) < 12; i-- {
@@ -459,7 +460,7 @@ func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
 		pre := r.cells[c].a.PrecheckRetry(f, engine.Extra{})
 		res := r.do(c, f)
 		if errorText(pre.Err) != errorText(res.Err) {
-			r.t.Fatalf("a retry that was said to come to %v came to %v", pre.Err, res.Err)
+			r.t.Fatalf("retry: predicted %v, got %v", pre.Err, res.Err)
 		}
 		if !r.heard(c, class, epoch, res) && res.Err == nil {
 			r.byID[j.ID].live = true
@@ -736,7 +737,7 @@ func (r *moveRun) giveBack(class int, d *dice) {
 	v.phase = driveWipe
 }
 
-// wipe empties what was left in the other cell.
+// wipe deletes the copy left in the other cell.
 func (r *moveRun) wipe(class int, d *dice) {
 	v := r.lanes[class]
 	res := r.do(1-v.home, &engine.WipeFact{Lane: laneOf(class), Move: v.move(), Max: 1 + int(d.n(6))})
@@ -753,7 +754,7 @@ func (r *moveRun) wipe(class int, d *dice) {
 	v.phase = driveIdle
 }
 
-// digest computes some more of a lane's digest in one replica of a cell: the other must come to the same state all the same.
+// digest advances a lane's digest in only one replica, which must not make the replicas diverge.
 func (r *moveRun) digest(c, class int, d *dice) {
 	if l := r.cells[c].a.Lane(laneOf(class)); l != nil {
 		r.cells[c].a.AdvanceDigest(l.ID, 1+int(d.n(20)))
@@ -884,7 +885,7 @@ func (r *moveRun) check() {
 	}
 }
 
-// snap takes a snapshot of a second replica piece by piece, and lets what it restores to take its place.
+// snap snapshots a second replica piece by piece, and then replaces it with the restored state.
 func (r *moveRun) snap(d *dice) {
 	x := r.cells[d.n(2)]
 	if x.snapshot == nil {

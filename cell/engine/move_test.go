@@ -337,7 +337,7 @@ func TestPolicyOpensAgain(t *testing.T) {
 	}
 }
 
-// TestLaneErrors asks lanes of every mode what they say to callers of every epoch.
+// TestLaneErrors checks the error for every lane mode and caller epoch.
 func TestLaneErrors(t *testing.T) {
 	for m, want := range map[cell.Mode][4]error{ // of epochs 0, 4, 5 and 6
 		cell.ModeOpen:      {nil, engine.ErrLaneMoved, nil, nil},
@@ -352,7 +352,7 @@ func TestLaneErrors(t *testing.T) {
 			r, _ := x.s.Precheck(f, engine.Extra{})
 			got := x.do(f)
 			if !errors.Is(got.Err, want[i]) || errorText(got.Err) != errorText(r.Err) {
-				t.Errorf("%v, epoch %d: %v, said before %v", m, epoch, got.Err, r.Err)
+				t.Errorf("%v, epoch %d: got %v, but predicted %v", m, epoch, got.Err, r.Err)
 			}
 			var lane *engine.LaneError
 			if want[i] != nil && (!errors.As(got.Err, &lane) || lane.Epoch != 5 || lane.Mode != m || lane.Lane != siteLane) {
@@ -395,7 +395,7 @@ func TestInheritance(t *testing.T) {
 	})
 	from, to := a.s.Tenant("acme"), b.s.Tenant("acme")
 	if to.Account.Credit != 600 || from.Account.Credit != 0 || to.Account.LimitTag != 5 || to.Account.CreditTag != 6 {
-		t.Errorf("all of its credit went: %+v is left, %+v came", from.Account, to.Account)
+		t.Errorf("moving all credit: %+v remains, %+v arrived", from.Account, to.Account)
 	}
 	if got := to.Starts(); !slices.Equal(got, []cell.Instant{start, start + second}) {
 		t.Errorf("starts %v", got)
@@ -416,7 +416,7 @@ func TestInheritance(t *testing.T) {
 	}
 }
 
-// TestSpentWhileFenced takes what the source's other lane spends in between off what the source keeps.
+// Credit that the source's other lane spends during the fence is deducted from the source's part.
 func TestSpentWhileFenced(t *testing.T) {
 	a, b := newSite(t, fixtureLimits()), newSite(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
@@ -464,7 +464,8 @@ func TestTrackedDeletions(t *testing.T) {
 	}
 }
 
-// A copy whose last change ends just where the room does has the account all the same: nothing would bring it later.
+// An export whose last change exactly fills it still includes the account, since no later export
+// would.
 func TestCopyEndsWithTheAccount(t *testing.T) {
 	a, b := newSite(t, fixtureLimits()), newSite(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
@@ -489,7 +490,7 @@ func TestCopyEndsWithTheAccount(t *testing.T) {
 	}
 }
 
-// TestImportRefused imports what must not be, none of which may change anything.
+// An invalid import is rejected and changes nothing.
 func TestImportRefused(t *testing.T) {
 	a := newSite(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
@@ -554,8 +555,8 @@ func TestImportRefused(t *testing.T) {
 	}
 }
 
-// TestDigestTells flips what a copy has, one thing at a time: the digests differ each time, and the bucket names the record.
-func TestDigestTells(t *testing.T) {
+// Any single change to a copy changes its digest, and the bucket identifies the record.
+func TestDigestDetectsEveryChange(t *testing.T) {
 	a, b := moved(t, func(x *site) {
 		x.submit("k")
 		x.run(x.submit("l"))
@@ -620,7 +621,7 @@ func TestModeCost(t *testing.T) {
 	}
 }
 
-// filledLane is a lane with so many jobs.
+// filledLane returns a lane with the given number of jobs.
 func filledLane(t testing.TB, limits engine.Limits, jobs int) *engine.State {
 	s := newState(t, limits)
 	p := sitePolicy()
@@ -758,7 +759,7 @@ func TestProve(t *testing.T) {
 	}
 }
 
-// TestTotals counts what happened in a cell, not what came to it.
+// Totals count a cell's own events, not imported jobs.
 func TestTotals(t *testing.T) {
 	_, b := moved(t, func(x *site) {
 		for range 5 {

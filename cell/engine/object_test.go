@@ -66,8 +66,8 @@ func objectsOf(l *engine.Lane) map[string]ledgerObject {
 	return all
 }
 
-// checkObjects holds the owners' objects against the ledger. Only open lanes' are due, and each
-// lane's first comes before any second.
+// checkObjects compares the owners' objects with the ledger. Only open lanes have due objects, and
+// lanes take turns.
 func (r *moveRun) checkObjects() {
 	const until = 3
 	var want [2][]string

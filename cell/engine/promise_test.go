@@ -29,8 +29,8 @@ func (x *fixture) restored() *engine.State {
 	return s
 }
 
-// TestPreemptKeepsPlaceAndAttempt takes a job's lease back that has but one attempt (armadaproject/armada#4340): it is where it was, and what its
-// old worker says is stale.
+// A preempted job with a single attempt keeps its position, and its old worker's report is stale
+// (armadaproject/armada#4340).
 func TestPreemptKeepsPlaceAndAttempt(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	f := x.submission()
@@ -77,8 +77,8 @@ func (x *fixture) wantBound(key string, bound, held int64) {
 	}
 }
 
-// TestConcurrencyBound has jobs of one key that give different bounds: that of the one accepted last holds, whatever becomes of it, until the last
-// of them has ended.
+// If jobs give different limits for one concurrency key, the last accepted limit applies until all
+// of them have finished.
 func TestConcurrencyBound(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	x.wantBound("k", 0, 0)
@@ -167,8 +167,8 @@ func TestStarts(t *testing.T) {
 	want()
 }
 
-// TestEstimates learns what operations cost from jobs whose handler came to an end, and from nothing else, and forgets the operation that was not
-// heard of for longest.
+// Cost estimates learn only from handlers that finished. The least recently seen operation is
+// evicted.
 func TestEstimates(t *testing.T) {
 	limits := fixtureLimits()
 	limits.EstimatesMax = 2
@@ -218,7 +218,7 @@ func TestEstimates(t *testing.T) {
 	}
 }
 
-// TestResourcesAddUp adds up what the attempts of a job used.
+// A job's resource usage is the sum over its attempts.
 func TestResourcesAddUp(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	x.waiting(0, 0)
@@ -261,7 +261,8 @@ func TestOrganization(t *testing.T) {
 	}
 }
 
-// TestSnapshotWithoutItsParts restores snapshots that lack, or have twice, what other records name.
+// TestSnapshotWithoutItsParts restores snapshots in which a referenced record is missing or
+// repeated.
 func TestSnapshotWithoutItsParts(t *testing.T) {
 	base := splitSnapshot(snapshotOf(t, goldenWhole(t)))
 	for kind, want := range map[byte]error{6: nil, 7: engine.ErrSnapshot, 8: engine.ErrSnapshot} {

@@ -171,12 +171,12 @@ func TestCancelRacesCompletion(t *testing.T) {
 		if cancelFirst {
 			x.want(engine.Cancelled)
 			if r := a.Results[1]; !errors.Is(r.Err, engine.ErrLeaseStale) || r.State != engine.Cancelled {
-				t.Errorf("the completion is told %+v", r)
+				t.Errorf("the completion returned %+v", r)
 			}
 		} else {
 			x.want(engine.Succeeded)
 			if r := a.Results[1]; r.Err != nil || r.State != engine.Succeeded {
-				t.Errorf("the canceller is told %+v", r)
+				t.Errorf("the cancellation returned %+v", r)
 			}
 		}
 	}
@@ -307,7 +307,7 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// TestRetentionFreesMemory runs many jobs through one lane and looks at what is left of them.
+// TestRetentionFreesMemory runs many jobs through one lane and checks the remaining memory.
 func TestRetentionFreesMemory(t *testing.T) {
 	limits := engine.DefaultLimits()
 	limits.KeyWindow = time.Second
@@ -367,7 +367,8 @@ func newState(t testing.TB, limits engine.Limits) *engine.State {
 	return s
 }
 
-// TestDropped fills a lane with results: the oldest lose theirs and say so, and what is too small to be worth it is forgotten.
+// In a lane full of results, the oldest jobs lose theirs and are marked. Jobs with small results
+// are evicted instead.
 func TestDropped(t *testing.T) {
 	limits := fixtureLimits()
 	limits.FinishedBytesMax, limits.FinishedJobsMax = 10_000, 1000
@@ -531,7 +532,7 @@ func TestByteAndCellBounds(t *testing.T) {
 	}
 }
 
-// TestPrecheckExtra counts what an entry being sealed holds already.
+// Precheck counts the jobs that are already in the entry being sealed.
 func TestPrecheckExtra(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	f := x.submission()
@@ -684,7 +685,7 @@ func TestChargesAddUp(t *testing.T) {
 	x.pass(start + 3600*second)
 	x.want(0)
 	if lane.Charged != 40 {
-		t.Error("the lane forgot what its job was charged")
+		t.Error("the lane lost its job's charge")
 	}
 }
 
@@ -740,7 +741,7 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	}
 }
 
-// TestOtherTenantsJob is not there for anybody but its tenant.
+// A job is visible only to its own tenant.
 func TestOtherTenantsJob(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	x.waiting(0, 0)

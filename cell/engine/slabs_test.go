@@ -126,9 +126,9 @@ func (b *backlog) compare() {
 	}
 }
 
-// TestShelvesChangeNothing lets a backlog rise and fall during snapshots and inspections. Each
-// round goes on from the state that was restored in the one before.
-func TestShelvesChangeNothing(t *testing.T) {
+// TestSlabsDoNotChangeBehavior grows and shrinks a backlog during snapshots and inspections. Each round
+// continues from the previous round's restored state.
+func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	b := &backlog{
 		t: t, d: rand.New(rand.NewPCG(1, 2)), with: newCrowd(t, 0).s, without: newCrowd(t, 0).s,
 	}

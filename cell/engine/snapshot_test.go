@@ -166,7 +166,8 @@ func TestSnapshotWhileApplying(t *testing.T) {
 	}
 }
 
-// TestSnapshotSetAside changes every job before the snapshot's first piece is taken: all is set aside, and still comes in bounded pieces.
+// If every job changes before a snapshot's first piece, the saved copies are still written in
+// bounded pieces.
 func TestSnapshotSetAside(t *testing.T) {
 	c := newCrowd(t, 20_000)
 	mark := c.s.Hash()

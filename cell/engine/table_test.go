@@ -70,7 +70,7 @@ func (x *fixture) entry(facts ...engine.Fact) engine.Applied {
 	for i, g := range got.Results {
 		w := want[i]
 		if g.JobID != w.JobID || g.State != w.State || g.Duplicate != w.Duplicate || errorText(g.Err) != errorText(w.Err) {
-			x.t.Fatalf("%T: got %+v, the model says %+v", facts[i], g, w)
+			x.t.Fatalf("%T: got %+v, want the model's %+v", facts[i], g, w)
 		}
 	}
 	return got
@@ -239,7 +239,7 @@ func endedRows() map[string]func(*fixture) {
 	}
 }
 
-// tableStates says which states some row has to be in, so that a new one cannot be left out.
+// tableStates lists the states that the table must cover, so that a new one is not forgotten.
 func tableStates() []engine.JobState {
 	var all []engine.JobState
 	for st := range engine.JobState(255) {

@@ -41,7 +41,7 @@ func TestLanesTakeTurnsAtTimers(t *testing.T) {
 		}
 		restored.Apply(x.s.Index(), &engine.Entry{Time: start + 2*second})
 		if restored.Hash() != x.s.Hash() {
-			t.Errorf("with turns %v, a restored replica comes to another state", turns)
+			t.Errorf("with turns %v, a restored replica diverges", turns)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestLateSharesAreIgnored(t *testing.T) {
 	}
 }
 
-func TestDoorRefusesWhatABudgetCannotGive(t *testing.T) {
+func TestAdmissionRejectsJobsBeyondABudget(t *testing.T) {
 	w := budgetSimulation(t, "5/s", 1)
 	for named, refused := range map[cell.Units]bool{"sms=5": false, "sms=6": true, "mms=1": true} {
 		j := job{plan: plan{tenant: "a", class: cell.ClassBatch}}

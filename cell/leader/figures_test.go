@@ -230,7 +230,7 @@ func TestDebtShrinks(t *testing.T) {
 	w.runFor(time.Second)
 	owed := rounds()
 	if owed < 1000 {
-		t.Fatalf("after 30 s that nobody had announced a owes %d rounds", owed)
+		t.Fatalf("after 30 undeclared seconds, tenant a owes %d rounds", owed)
 	}
 	w.runFor(5 * time.Second)
 	if n := len(w.starts); w.starts[n-1].plan.tenant != "b" {
@@ -246,8 +246,8 @@ func TestDebtShrinks(t *testing.T) {
 	}
 }
 
-// TestBackOff holds the waits of failed jobs to their bounds: below the exponential ceiling, spread over all of it, and at least the hold once
-// the lane has no retries left and others wait.
+// Retry delays are spread over the range below the exponential ceiling. Once the lane's retry
+// budget is spent and others wait, they are at least the hold time.
 func TestBackOff(t *testing.T) {
 	cfg := testConfig()
 	state, err := engine.New(engine.DefaultLimits())
@@ -285,8 +285,8 @@ func TestBackOff(t *testing.T) {
 	}
 }
 
-// TestRetryBudget has a tenant whose jobs all fail, beside one that waits: its retries soon come no more than a fifth as often as its fresh jobs,
-// while alone they come at once.
+// While another tenant waits, a failing tenant's retries drop to a fifth of its new jobs. Without
+// competition they run at once.
 func TestRetryBudget(t *testing.T) {
 	for name, contended := range map[string]bool{"contended": true, "alone": false} {
 		w := newSimulation(t, testConfig(), engine.DefaultLimits(), 5)
@@ -316,8 +316,8 @@ func TestRetryBudget(t *testing.T) {
 	}
 }
 
-// TestFullBacklogSaysWhen holds the advice of a refused submission to about the time in which a twentieth of the backlog ends.
-func TestFullBacklogSaysWhen(t *testing.T) {
+// A full backlog's retry delay is about the time to finish a twentieth of it.
+func TestFullBacklogGivesARetryDelay(t *testing.T) {
 	for name, c := range map[string]struct {
 		bytes int64
 		run   time.Duration

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// waitingState returns a state in which so many jobs wait, spread over so many tenants.
+// waitingState returns a state with waiting jobs spread over the given number of tenants.
 func waitingState(tb testing.TB, tenants, jobs int) *engine.State {
 	tb.Helper()
 	state, err := engine.New(engine.DefaultLimits())
@@ -67,9 +67,9 @@ func TestStepsAreSmall(t *testing.T) {
 	}
 }
 
-// TestFirstPollOfACrowd polls without waiting for an operation that has more tenants than one hold
+// TestFirstPollWithManyTenants polls without waiting for an operation that has more tenants than one hold
 // of the lock adds to an offer set.
-func TestFirstPollOfACrowd(t *testing.T) {
+func TestFirstPollWithManyTenants(t *testing.T) {
 	state := waitingState(t, 300, 30_000)
 	now := state.Time()
 	l, err := New(DefaultConfig(), state, now)

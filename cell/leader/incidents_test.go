@@ -233,7 +233,7 @@ func (x *incident) newOperation() {
 func (x *incident) scaleDown()   { x.without((*worker).drain) }
 func (x *incident) deadWorkers() { x.without((*worker).kill) }
 
-// without ends so many workers that the rest cannot keep up, and replaces them later.
+// without stops enough workers to overload the rest, and replaces them later.
 func (x *incident) without(end func(*worker)) {
 	gone := x.workers[max(1, int(0.7*x.load*float64(len(x.workers)))):]
 	for _, k := range gone {

@@ -32,7 +32,7 @@ func TestFullOfKeys(t *testing.T) {
 			refused := func(want string) {
 				t.Helper()
 				if _, err := c.submit(lane, 100, nil, true); !strings.Contains(fmt.Sprint(err), want) {
-					t.Errorf("%v does not say %q", err, want)
+					t.Errorf("%v does not contain %q", err, want)
 				}
 			}
 			refused("no idempotency key expires before its job has finished")

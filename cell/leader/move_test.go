@@ -31,7 +31,7 @@ func newShunt(t *testing.T) *shunt {
 	}
 }
 
-// do makes a call and lets its answer come, at once.
+// do makes a call and completes it immediately.
 func (m *shunt) do(c *Call) *Call {
 	m.t.Helper()
 	done := false
@@ -59,7 +59,7 @@ func (m *shunt) one(run time.Duration) *plan {
 	return p
 }
 
-// hold grants the lane's next job to a worker that says nothing more of it.
+// hold grants the lane's next job to a worker that never reports.
 func (m *shunt) hold() Leased {
 	m.t.Helper()
 	c := m.do(&Call{Poll: &Poll{
@@ -106,7 +106,7 @@ func TestFencedLaneTakesNothing(t *testing.T) {
 		}
 	}
 	if m.lead.Rejected() != rejected {
-		t.Error("who comes to a lane that moves counts as refused")
+		t.Error("a call to a migrating lane was counted as a rejection")
 	}
 	refusals := map[string]error{
 		"outcome": m.report(le, Epochs{}, true).Results[0].Err,
@@ -166,7 +166,7 @@ func TestFenceStopsTheTime(t *testing.T) {
 	}
 }
 
-// TestEpochs tells callers who know an open lane at an earlier epoch than its own that it has moved, and serves those who know it at its own or a later one.
+// An open lane redirects callers with an older epoch, and serves those with its own or a newer one.
 func TestEpochs(t *testing.T) {
 	for ahead, want := range map[int]error{-1: engine.ErrLaneMoved, 0: nil, 1: nil} {
 		m := newShunt(t)
@@ -189,8 +189,8 @@ func TestEpochs(t *testing.T) {
 	}
 }
 
-// TestLeaseLeaves lets a lease go with its lane: its worker is told neither to stop nor that it goes on here, and its slot is not free until it
-// has stopped.
+// A lease migrates with its lane. The source neither revokes nor extends it, and counts its slot as
+// busy until the worker stops.
 func TestLeaseLeaves(t *testing.T) {
 	m := newShunt(t)
 	p := m.one(time.Hour)
@@ -213,7 +213,7 @@ func TestLeaseLeaves(t *testing.T) {
 	if used() != 0 || m.state.Job(p.id).State != engine.Leased {
 		t.Errorf("%d slots are used, and the job is %v", used(), m.state.Job(p.id).State)
 	}
-	// It comes back: the lease is live again, with a full grace, and ends here.
+	// The lane returns. The lease gets a full grace period and finishes here.
 	m.mode(cell.ModeOpen)
 	m.runFor(9 * time.Second)
 	if r := m.report(le, Epochs{}, true); r.Results[0].Err != nil || m.state.Job(p.id).State != engine.Succeeded {
@@ -221,8 +221,9 @@ func TestLeaseLeaves(t *testing.T) {
 	}
 }
 
-// TestTurnsGoFirst seals what changes a lane alone, before what was asked earlier; what was asked of the lane meanwhile is refused.
-func TestTurnsGoFirst(t *testing.T) {
+// A lane's mode change is sealed alone, ahead of earlier calls. Their requests for that lane are
+// then rejected.
+func TestModeChangesAreSealedFirst(t *testing.T) {
 	m := newShunt(t)
 	var sizes []int
 	m.watch = func(e *engine.Entry) { sizes = append(sizes, len(e.Facts)) }
@@ -236,7 +237,7 @@ func TestTurnsGoFirst(t *testing.T) {
 	}
 }
 
-// TestPredict tells about how long a job waits that comes behind what a lane has, whether or not the lane is open.
+// Predict estimates the wait behind a lane's backlog, whether or not the lane is open.
 func TestPredict(t *testing.T) {
 	m := newShunt(t)
 	if d := m.lead.Predict(m.lane); d != 0 {
@@ -261,7 +262,7 @@ func TestPredict(t *testing.T) {
 	check()
 }
 
-// TestCopiesTakeTurns lets copies of which each fills an entry come with other calls: neither holds up the other.
+// Imports that each fill an entry alternate with other calls, so that neither starves.
 func TestCopiesTakeTurns(t *testing.T) {
 	m := newShunt(t)
 	m.lead.cfg.EntryBytesMax, m.lead.cfg.CallBytesPerEntry = 1000, 500
@@ -293,7 +294,7 @@ func TestCopiesTakeTurns(t *testing.T) {
 	}
 }
 
-// copyTo copies what the other does not have of the lane yet.
+// copyTo copies the lane's remaining changes to the other cell.
 func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
 	m.t.Helper()
 	for {
@@ -312,8 +313,8 @@ func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
 	}
 }
 
-// TestEndedElsewhere brings a lane back in which a job has ended meanwhile that a worker of this cell runs still: while the lane is away the worker is
-// not told to stop by this cell, and then it is.
+// A job finishes in another cell while a local worker still runs it. The worker is told to stop
+// only once the lane returns.
 func TestEndedElsewhere(t *testing.T) {
 	m, n := newShunt(t), &shunt{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
 	p := m.one(time.Hour)
@@ -341,7 +342,7 @@ func TestEndedElsewhere(t *testing.T) {
 	m.epoch = 200
 	m.mode(cell.ModeOpen)
 	if r := m.report(le, Epochs{}, false); len(r.Cancels) != 1 || len(r.Elsewhere) != 0 {
-		t.Errorf("an extension is answered by %+v and %+v after it came back", r.Cancels, r.Elsewhere)
+		t.Errorf("after the lane returned, an extension got %+v and %+v", r.Cancels, r.Elsewhere)
 	}
 }
 

@@ -153,7 +153,7 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 
 // A job that was sealed ahead may find no capacity when it is applied. It is rejected, and the
 // scheduler drops it.
-func TestAJobSealedAheadMayLoseItsRoom(t *testing.T) {
+func TestAJobSealedAheadMayBeRejected(t *testing.T) {
 	c := newRoomCell(t, roomLimits())
 	c.tenant("a", "", cell.WeightDefault)
 	c.lead.cfg.EntryBytesMax, c.lead.cfg.CallBytesPerEntry = 1, 1

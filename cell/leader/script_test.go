@@ -242,7 +242,7 @@ func (s *script) cell(a args) {
 	s.w = newSimulation(s.t, cfg, engine.DefaultLimits(), 1)
 }
 
-// configure tells the cell of a tenant or an organization, and says why that was refused.
+// configure stores a tenant's or an organization's policy, and describes any rejection.
 func (s *script) configure(a args) string {
 	s.t.Helper()
 	s.epoch++
@@ -300,7 +300,7 @@ func (a args) rates(name string) (rates [2]cell.Rate) {
 	return [2]cell.Rate{a.rate(i), a.rate(b)}
 }
 
-// standing says where a tenant stands.
+// standing describes a tenant's accounts.
 func (s *script) standing(a args) string {
 	s.t.Helper()
 	w, id := s.w, cell.TenantID(a.word(1))

@@ -111,7 +111,7 @@ func TestRedelivery(t *testing.T) {
 			between(c)
 			c.poll(2, 1, 1, had[1]) // the report's answer was seen, and what it carried is not held
 			if j := c.state.Job(r.Report.Leases[0].JobID); j.Lost != 0 || j.State == engine.Leased && j.Lease.Sequence != 2 {
-				t.Errorf("what the worker does not have is %v by call %d", j.State, j.Lease.Sequence)
+				t.Errorf("a lease that the worker does not hold is %v after call %d", j.State, j.Lease.Sequence)
 			}
 			if n := len(c.lead.sessions[SessionID{Name: "s"}].held); n != 2 {
 				t.Errorf("the session holds %d", n)
@@ -162,7 +162,7 @@ func TestReportsInFlight(t *testing.T) {
 }
 
 // A backlog drains in few entries, unless other tenants would wait for them.
-func TestReportGetsBackTheRoomThatItFrees(t *testing.T) {
+func TestReportRefillsTheSlotsThatItFrees(t *testing.T) {
 	for name, tt := range map[string]struct {
 		beside         bool
 		outcomes, want int
@@ -275,11 +275,11 @@ func TestSessionsBounded(t *testing.T) {
 		t.Errorf("the sixth session: %v", err)
 	}
 	if got, most := c.lead.room, 3*c.cfg.SessionLeasesMax; got != most {
-		t.Errorf("three sessions have room for %d, not %d", got, most)
+		t.Errorf("three sessions have a capacity of %d, want %d", got, most)
 	}
 	c.runFor(30 * time.Second)
 	if n := len(c.lead.sessions); n != 0 {
-		t.Errorf("%d sessions are kept that nobody hears of", n)
+		t.Errorf("%d silent sessions are still kept", n)
 	}
 	if err := open("a", "later"); err != nil {
 		t.Error(err)
@@ -308,7 +308,7 @@ func TestPolicies(t *testing.T) {
 	if r := set(policy(7, -1)); r[0].Err == nil {
 		t.Error("a negative weight was taken")
 	}
-	// A new tenant's first job may come with its policy.
+	// A new tenant's first job may arrive together with its policy.
 	c.lead.Enqueue(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{{Tenant: "new", Weight: 1000, Epoch: 1}}}})
 	p := c.submit(job{plan: plan{tenant: "new", class: cell.ClassBatch}})[0]
 	c.run(c.now)
@@ -343,7 +343,7 @@ func TestRetryBesideAnEnd(t *testing.T) {
 	}
 }
 
-// TestWake says when to seal next without being asked: at once while something is left to give or to seal.
+// Wake returns the time of the next seal, which is now while there is work to grant or seal.
 func TestWake(t *testing.T) {
 	c := newCellOfOne(t, func(cfg *Config) {
 		cfg.GrantsPerEntryMax, cfg.CallBytesPerEntry = 1, 1

@@ -243,7 +243,7 @@ func (w *simulation) pump() {
 		}
 		w.commitAfter(bytes, delay)
 	}
-	w.tb.Fatal("the leader never comes to rest")
+	w.tb.Fatal("the leader never becomes idle")
 }
 
 func (w *simulation) sealAhead() {
@@ -295,8 +295,8 @@ func (w *simulation) settle(entry []byte) {
 	w.finish(done)
 }
 
-// applyBehind applies an entry that was sealed behind a lost one. Without that one its grants may
-// exceed bounds, but no worker hears of them.
+// applyBehind applies an entry that was sealed behind a lost one. Its grants may then exceed
+// limits, but they reach no worker.
 func (w *simulation) applyBehind(entry []byte, checked bool) {
 	w.unbounded = !checked
 	w.apply(entry)
@@ -383,7 +383,7 @@ func (w *simulation) checkOrder(e *engine.Entry) {
 		switch f.(type) {
 		case *engine.StageFact, *engine.ModeFact:
 			if len(e.Facts) > 1 {
-				w.tb.Fatalf("%T is one of %d facts", f, len(e.Facts))
+				w.tb.Fatalf("%T is not alone in its entry of %d facts", f, len(e.Facts))
 			}
 		case *engine.ImportFact, *engine.WipeFact, *engine.TrackFact, *engine.ProveFact:
 			copies = true
@@ -442,7 +442,7 @@ func (w *simulation) checkIdle() {
 				continue
 			}
 			if w.free(j, x, s) {
-				w.tb.Fatalf("at %v: %v waits though %q has room for it: %s", w.since(w.now), j.ID, s.id.Name, x.Message)
+				w.tb.Fatalf("at %v: %v waits although %q could take it: %s", w.since(w.now), j.ID, s.id.Name, x.Message)
 			}
 		}
 		return true

@@ -43,7 +43,7 @@ func runTwins(t *testing.T, gentle bool) {
 	t.Logf("%d lanes moved with %d leases, %d did not, %d came back, %d were let go; %d calls were sent on; %d jobs waited for it",
 		opened, inherited, unfenced, reversed, released, redirected, moving)
 	if seeds >= 6 && !t.Failed() && min(opened, unfenced, reversed, released, redirected, inherited, moving) == 0 {
-		t.Error("not everything came to pass")
+		t.Error("the run did not cover every case")
 	}
 }
 
@@ -93,7 +93,8 @@ func (x *twin) step() {
 	}
 }
 
-// confirm opens a lane that is open at a later epoch, as after a fence that was given up before its cell heard of it.
+// confirm raises an open lane's epoch, as after a fence that was abandoned before it reached the
+// cell.
 func (x *twin) confirm(lane cell.Lane) {
 	h := x.homes[lane]
 	if x.moves[lane] != nil {

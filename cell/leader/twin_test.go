@@ -18,8 +18,8 @@ import (
 // twins is how many pairs of simulations each test runs; a seed is the number of its pair.
 var twins = flag.Uint64("twins", testenv.Size[uint64](2, 6), "how many pairs of simulations with moving lanes to run")
 
-// twin is two cells, between which lanes move while they work: there, back, and there again, given up half-way, and with leaders that change under
-// way. What a gateway, control and a mover do is done here, by the book but in the simplest way. Both simulations have one clock.
+// twin is two simulated cells on one clock. Lanes migrate between them under load, with rollbacks
+// and changes of leader. It plays minimal versions of the gateway, the control plane and the mover.
 type twin struct {
 	tb     testing.TB
 	rng    *rand.Rand
@@ -148,7 +148,8 @@ func (x *twin) run(until cell.Instant) {
 
 func (x *twin) runFor(d time.Duration) { x.run(x.sides[0].now.Add(d)) }
 
-// side returns the simulation that a gateway asks for a lane, and what it says that it knows: mostly what is so, sometimes nothing, sometimes what was.
+// side returns the cell that a gateway calls for a lane, and the epochs that it sends: usually
+// current, sometimes missing or stale.
 func (x *twin) side(lane cell.Lane) (*chaosRun, Epochs) {
 	h := x.homes[lane]
 	side, epoch := h.side, h.epoch
@@ -174,7 +175,7 @@ func (x *twin) owner(lane cell.Lane) (*chaosRun, Epochs) {
 	return x.sides[h.side], known
 }
 
-// told lets a gateway learn where the lane is, after it was told that it is not where it thought.
+// told updates a gateway's route after a redirect.
 func (x *twin) told(lane cell.Lane) {
 	h := x.homes[lane]
 	h.staleSide, h.stale = h.side, h.epoch
@@ -238,7 +239,7 @@ func (x *twin) soon() time.Duration { return time.Duration(1+x.rng.IntN(20)) * t
 // laneOf returns the lane of a plan's job.
 func (p *plan) lane() cell.Lane { return cell.Lane{Tenant: p.tenant, Class: p.class} }
 
-// reported takes what a cell does not have of a report to where it is, and the answer to the worker once it is whole.
+// reported forwards a report's redirected items, and gives the worker the merged response.
 func (x *twin) reported(k *worker, r *Report, c *Call) {
 	if c.Err != nil {
 		k.reported(r, c)
@@ -300,7 +301,7 @@ func (x *twin) extend(k *worker, r *Report, answer *Call, ref LeaseRef, done fun
 	})
 }
 
-// ask makes a call at a side until its leader answers, and then goes on.
+// ask repeats a call until the cell's leader responds, and then continues.
 func (x *twin) ask(side int, make func() *Call, then func(*engine.Result)) {
 	c := make()
 	s := x.sides[side]
@@ -356,7 +357,7 @@ func (m *move) track(side int, off bool, then func()) {
 	})
 }
 
-// copy takes one chunk from one side to the other, and says whether that has everything then.
+// copy copies one chunk to the other cell, and reports whether the copy is complete.
 func (m *move) copy(from, to int, then func(all bool)) {
 	src := m.t.sides[from].state
 	size := 200 + m.t.rng.IntN(4000)
@@ -417,7 +418,7 @@ func (m *move) seed() {
 	})
 }
 
-// fence fences one side, and goes on when the other has everything of it, and the same.
+// fence fences the source, and continues once the target has an identical copy.
 func (m *move) fence(from, to int, then func()) {
 	m.mode(from, cell.ModeFenced, m.t.next(), func() {
 		m.copyAll(from, to, func() {
@@ -444,7 +445,7 @@ func (m *move) compare(from, to int) {
 	}
 }
 
-// decide is control's: the lane moves, or nothing comes of it.
+// decide commits or abandons the switch, as the control plane does.
 func (m *move) decide() {
 	x := m.t
 	h := x.homes[m.lane]
@@ -505,7 +506,7 @@ func (m *move) release() {
 	})
 }
 
-// drained goes on once a side has no leases any more that it inherited.
+// drained continues once a cell has no inherited leases.
 func (m *move) drained(side int, then func()) {
 	x := m.t
 	left := false

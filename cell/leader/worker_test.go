@@ -112,7 +112,7 @@ func (k *worker) freeLeases() int {
 	return k.slots + k.prefetch - len(k.held)
 }
 
-// ask polls, if there is room and no poll is out.
+// ask polls if the worker has capacity and no open poll.
 func (k *worker) ask() {
 	if !k.alive || k.poll != nil || k.freeLeases() <= 0 || k.noPolls && k.seq > 0 {
 		return
@@ -204,7 +204,7 @@ func (k *worker) take(leases []Leased) {
 	}
 	// A new leader does not know of the leases that have left with their lanes: until they end, its sessions' rooms are larger than their workers' own.
 	if live > k.slots+k.prefetch && (k.w.twin == nil || k.w.twin.gentle) {
-		k.w.tb.Fatalf("%s holds %d with room for %d", k.id.Name, live, k.slots+k.prefetch)
+		k.w.tb.Fatalf("%s holds %d jobs with a capacity of %d", k.id.Name, live, k.slots+k.prefetch)
 	}
 	k.fill()
 }

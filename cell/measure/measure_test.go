@@ -75,8 +75,7 @@ func near(got, want time.Duration, relative float64) bool {
 	return math.Abs(float64(got-want)) <= relative*float64(want)+float64(resolution)
 }
 
-// Whatever memory there is, a window equals a log of every job over the time that it claims to
-// cover, within the error that it states.
+// At any memory limit, a window matches a full log of its period, within its stated error.
 func TestWindowsEqualALog(t *testing.T) {
 	type event struct {
 		at   cell.Instant
@@ -362,7 +361,7 @@ func TestATenantTakesLessThan1KiB(t *testing.T) {
 	}
 }
 
-func TestInventedNamesCrowdNobodyOut(t *testing.T) {
+func TestInventedNamesEvictNoOthers(t *testing.T) {
 	f := newLeader(nil)
 	const names = 1_000_000
 	for i := range names {

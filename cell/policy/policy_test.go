@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// The example in the documentation is a policy, and says what its comments say.
+// The documentation's example is a valid policy that matches its comments.
 func TestExample(t *testing.T) {
 	const path = "../../docs/policy.yaml"
 	text, err := os.ReadFile(path)
@@ -68,7 +68,7 @@ func TestExample(t *testing.T) {
 	}
 }
 
-// What a text leaves out has its default.
+// Omitted fields get their defaults.
 func TestDefaults(t *testing.T) {
 	for name, text := range map[string]string{
 		"nothing": "", "a comment": "# nothing\n", "a document": "---\n", "empty sections": "cost:\nclasses:\n  batch:\norganizations:\ntenants: []\ndefault: {}\n",
@@ -81,7 +81,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// Everything that is wrong with a text is told at once, in its order. What testdata expects was read before it was believed.
+// All errors in a file are reported together, in order.
 func TestFaults(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -107,7 +107,7 @@ func TestFaults(t *testing.T) {
 			}
 			want, err := os.ReadFile(golden)
 			if err != nil || said != string(want) {
-				t.Errorf("said\n%s\nwant\n%s%v", said, want, err)
+				t.Errorf("got\n%s\nwant\n%s%v", said, want, err)
 			}
 			for _, e := range faults.Unwrap() {
 				if f, ok := errors.AsType[*Fault](e); !ok || f.Problem == "" {
@@ -141,13 +141,12 @@ func TestParseUnits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.Int64Range(-1e15, 1e15).Draw(t, "n")
 		if got, err := cell.ParseUnits(cell.FormatUnits(n)); err != nil || got != n {
-			t.Fatalf("%d comes back as %d, %v", n, got, err)
+			t.Fatalf("%d round-trips as %d, %v", n, got, err)
 		}
 	})
 }
 
-// Whatever it is given, Parse returns, and what it takes is valid as a whole: the scheduler's configuration, and each promise beside the
-// others.
+// Parse terminates on any input, and any policy that it accepts is valid as a whole.
 func FuzzParse(f *testing.F) {
 	for _, pattern := range []string{"testdata/*.yaml", "../../docs/policy.yaml"} {
 		files, _ := filepath.Glob(pattern)
@@ -191,7 +190,7 @@ func FuzzParse(f *testing.F) {
 }
 
 // A tenant's hand is a list of groups, as is the default's, which a tenant that is named does not have.
-func TestHands(t *testing.T) {
+func TestShuffleShards(t *testing.T) {
 	got, err := Parse("p", []byte(`
 tenants:
   - {id: alder, groups: [4, 1, 64]}

@@ -47,7 +47,7 @@ func TestOvertakenWhileBeginningToLead(t *testing.T) {
 	}
 }
 
-// crowd fills a cell with jobs before anybody leads it, by entries as its log would have them.
+// crowd fills a cell with jobs by applying log entries before it has a leader.
 type crowd struct {
 	t     testing.TB
 	s     *Replica

@@ -63,7 +63,7 @@ func TestAccountsOutliveARestart(t *testing.T) {
 	old.rest(old.offer, 1)
 	d := newDesk(t, nil)
 	if d.RestoreTenant("a", cell.TenantAccount{}) || d.RestoreOrganization("o", cell.OrganizationAccount{}) {
-		t.Error("accounts of nobody were restored")
+		t.Error("accounts of an unknown tenant were restored")
 	}
 	set(d)
 	o, ok := old.OrganizationAccount("o")
@@ -83,11 +83,11 @@ func TestAccountsOutliveARestart(t *testing.T) {
 		t.Errorf("%+v, not %+v", got, o)
 	}
 	if d.TenantAccount("nobody") != (cell.TenantAccount{}) || d.LaneAccount(laneOf("nobody")) != (cell.LaneAccount{}) {
-		t.Error("somebody who is not known has an account")
+		t.Error("an unknown tenant has an account")
 	}
 }
 
-// TestEstimates learns, and forgets what was observed the longest ago.
+// Estimates follow observations, and the least recently observed one is evicted.
 func TestEstimates(t *testing.T) {
 	d := newDesk(t, nil)
 	if d.Observe("a", "op", 5) || d.SetEstimate("a", "op", cell.Estimate{}) || d.Estimate("a", "op") != (cell.Estimate{}) {
@@ -106,7 +106,7 @@ func TestEstimates(t *testing.T) {
 		t.Error("not the one that was observed the longest ago is forgotten")
 	}
 	if d.Estimate("a", "another") != (cell.Estimate{Mean: 7, Samples: 1}) || d.Estimate("a", "op0").Samples != 2 {
-		t.Error("what was observed last is forgotten")
+		t.Error("the latest observation was evicted")
 	}
 	d.add(Item{Lane: laneOf("a"), Cost: 1})
 	d.Observe("a", "op", 12_345)
@@ -196,7 +196,7 @@ func TestFirstAndOldest(t *testing.T) {
 	}
 	d.Remove(id(3))
 	if first, ok := d.First(laneOf("a")); !ok || first != id(2) {
-		t.Errorf("%v is first of what is blocked", first)
+		t.Errorf("%v is first although it is blocked", first)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestRefusals(t *testing.T) {
 	d := newDesk(t, nil)
 	var field *cell.FieldError
 	if added, err := d.Add(Item{ID: id(1), Lane: laneOf("nobody")}); added || !errors.As(err, &field) || field.Field != "tenant" {
-		t.Errorf("a job of nobody's: %v %v", added, err)
+		t.Errorf("a job of an unknown tenant: %v %v", added, err)
 	}
 	d.add(Item{Lane: laneOf("a")})
 	d.rest(d.offer, 1)
@@ -236,7 +236,7 @@ func TestCapacityAfterwards(t *testing.T) {
 	var field *cell.FieldError
 	p.Reservation[1] = 11 * cell.Unit
 	if err := d.SetTenant(p); !errors.As(err, &field) || field.Field != "reservation_batch" {
-		t.Errorf("more of what is too much: %v", err)
+		t.Errorf("a further job beyond the limit: %v", err)
 	}
 	p.Reservation[1] = 4 * cell.Unit
 	d.policy(p)
@@ -283,7 +283,7 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestCheckFinds breaks what Check holds together, one thing at a time.
+// TestCheckFinds breaks each of Check's invariants in turn.
 func TestCheckFinds(t *testing.T) {
 	for name, damage := range map[string]func(*desk){
 		"is both queued and held":            func(d *desk) { d.jobs.get(id(3)).lease = d.jobs.get(id(1)).lease },
@@ -317,7 +317,7 @@ func TestCheckFinds(t *testing.T) {
 			d.check()
 			damage(d)
 			if err := d.Check(); err == nil || !strings.Contains(err.Error(), name) {
-				t.Errorf("%q is not among what was found: %v", name, err)
+				t.Errorf("%q is missing from the findings: %v", name, err)
 			}
 		})
 	}
@@ -327,7 +327,7 @@ func (d *desk) queueTop(tenant cell.TenantID) *keyGroup {
 	return d.tenantOf(tenant).lanes[1].queues[0].top
 }
 
-// TestLeaseRecords reads back what was granted and what was found.
+// TestLeaseRecords reads back granted and restored leases.
 func TestLeaseRecords(t *testing.T) {
 	d := newDesk(t, nil)
 	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Scheduling: cell.Scheduling{Preemptible: true}})
@@ -350,7 +350,7 @@ func TestLeaseRecords(t *testing.T) {
 		t.Errorf("%+v", h)
 	}
 	if _, ok := d.Held(id(8)); ok || d.HeldBy("a") != 2 || d.HeldBy("nobody") != 0 {
-		t.Error("nobody holds something")
+		t.Error("an unknown tenant holds a lease")
 	}
 	d.check()
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// mill is a cell in a steady state: each turn grants a job, settles it, drops it and adds it again.
-type mill struct {
+// benchScheduler is a cell in a steady state: each turn grants a job, settles it, drops it and adds it again.
+type benchScheduler struct {
 	*Scheduler
 
 	t   testing.TB
@@ -19,9 +19,9 @@ type mill struct {
 	seq uint64
 }
 
-// newMill has so many tenants with a job each: every fourth with a reservation, every fourth with a limit that is never reached, every
-// fourth in one of so many organizations.
-func newMill(t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKey) *mill {
+// newBenchScheduler creates tenants with one job each. A quarter have a reservation, a quarter a limit that
+// is never reached, and a quarter an organization.
+func newBenchScheduler(t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKey) *benchScheduler {
 	t.Helper()
 	s, err := New(DefaultConfig(), 1000*second)
 	if err != nil {
@@ -33,7 +33,7 @@ func newMill(t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKe
 	}
 	s.Resize(1000, 1000)
 	s.Staff(offer, [2]bool{true, true}, 1000, 1000)
-	m := &mill{Scheduler: s, t: t, ask: Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}}}
+	m := &benchScheduler{Scheduler: s, t: t, ask: Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}}}
 	for n := range organizations {
 		p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: cell.Weight(1000 + n)}
 		if err := s.SetOrganization(p); err != nil {
@@ -66,13 +66,13 @@ func newMill(t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKe
 	return m
 }
 
-func (m *mill) add(it Item) {
+func (m *benchScheduler) add(it Item) {
 	if added, err := m.Add(it); !added || err != nil {
 		m.t.Fatal(added, err)
 	}
 }
 
-func (m *mill) turn() {
+func (m *benchScheduler) turn() {
 	m.ask.Now += cell.Instant(time.Millisecond)
 	g, ok := m.Next(m.ask)
 	if !ok {
@@ -89,13 +89,13 @@ func (m *mill) turn() {
 	m.add(g.Item)
 }
 
-// TestSteadyStateAllocatesNothing has jobs come, run and end, with keys and without.
+// TestSteadyStateAllocatesNothing cycles jobs with and without concurrency keys.
 func TestSteadyStateAllocatesNothing(t *testing.T) {
 	for name, keys := range map[string][]cell.ConcurrencyKey{
 		"without keys": nil, "with keys": {{Key: "k", Max: 3}, {Key: "a", Max: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newMill(t, 500, 10, keys)
+			m := newBenchScheduler(t, 500, 10, keys)
 			for range 20_000 {
 				m.turn()
 			}
@@ -106,9 +106,9 @@ func TestSteadyStateAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestHandsAllocateNothing is the steady state of tenants with hands of two, whose workers in eight groups ask in turn.
-func TestHandsAllocateNothing(t *testing.T) {
-	m := newMill(t, 500, 10, nil)
+// TestShuffleShardsAllocateNothing is the steady state of tenants with hands of two, whose workers in eight groups ask in turn.
+func TestShuffleShardsAllocateNothing(t *testing.T) {
+	m := newBenchScheduler(t, 500, 10, nil)
 	var offers []OfferID
 	for g := cell.WorkerGroup(1); g <= 8; g++ {
 		offer, err := m.Open([]cell.Operation{"a", "b", "c"}, g)
@@ -142,7 +142,7 @@ func TestHandsAllocateNothing(t *testing.T) {
 	}
 }
 
-// TestIdleTenantsAreSmall measures what a tenant costs that has no job: one that never had any, and one that had.
+// TestIdleTenantsAreSmall measures the memory of an idle tenant, with and without earlier jobs.
 func TestIdleTenantsAreSmall(t *testing.T) {
 	const tenants = 100_000 // with few, what they share counts
 	if testing.Short() {
@@ -152,7 +152,7 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 	for name, had := range map[string]bool{"never had a job": false, "had one": true} {
 		t.Run(name, func(t *testing.T) {
 			before := heapBytes()
-			m := newMill(t, 0, 0, nil)
+			m := newBenchScheduler(t, 0, 0, nil)
 			for n := range 100 {
 				p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: 1000}
 				if err := m.SetOrganization(p); err != nil {
@@ -198,7 +198,7 @@ func heapBytes() float64 {
 func BenchmarkNext(b *testing.B) {
 	for _, tenants := range []int{10, 10_000, 1_000_000} {
 		b.Run(fmt.Sprintf("tenants=%d", tenants), func(b *testing.B) {
-			m := newMill(b, tenants, min(tenants/10, 1000), nil)
+			m := newBenchScheduler(b, tenants, min(tenants/10, 1000), nil)
 			b.ReportAllocs()
 			for b.Loop() {
 				m.turn()
@@ -207,12 +207,12 @@ func BenchmarkNext(b *testing.B) {
 	}
 }
 
-// BenchmarkBlocked grants and ends jobs of a key of one, beside so many strands that are blocked by keys of their own, and with as many
-// jobs waiting for the key.
+// BenchmarkBlocked cycles jobs of a concurrency key with limit 1, beside many blocked key groups
+// and as many jobs waiting for that key.
 func BenchmarkBlocked(b *testing.B) {
 	for _, blocked := range []int{10, 100_000} {
 		b.Run(fmt.Sprintf("blocked=%d", blocked), func(b *testing.B) {
-			m := newMill(b, 0, 0, nil)
+			m := newBenchScheduler(b, 0, 0, nil)
 			if err := m.SetTenant(tenancy.TenantPolicy{Tenant: "p", Weight: cell.WeightDefault}); err != nil {
 				b.Fatal(err)
 			}
@@ -243,7 +243,7 @@ func BenchmarkBlocked(b *testing.B) {
 func BenchmarkSuspend(b *testing.B) {
 	for _, n := range []int{1000, 100_000} {
 		b.Run(fmt.Sprint("jobs=", n), func(b *testing.B) {
-			m := newMill(b, 100, 0, nil)
+			m := newBenchScheduler(b, 100, 0, nil)
 			lane := cell.Lane{Tenant: "tenant1", Class: cell.ClassBatch}
 			for range n {
 				m.seq++
@@ -262,7 +262,7 @@ func BenchmarkSuspend(b *testing.B) {
 func BenchmarkKept(b *testing.B) {
 	for _, tenants := range []int{10, 10_000} {
 		b.Run(fmt.Sprintf("tenants=%d", tenants), func(b *testing.B) {
-			m := newMill(b, tenants, min(tenants/10, 1000), nil)
+			m := newBenchScheduler(b, tenants, min(tenants/10, 1000), nil)
 			for range 3 * tenants {
 				m.turn()
 			}

@@ -19,8 +19,8 @@ import (
 
 const ms = time.Millisecond
 
-// plant is a scheduler with workers on a virtual clock. Like a leader it asks only where Takeable
-// says so, and sleeps until Wake or the end of a job: a missing wake-up shows as a job that is stuck.
+// plant is a scheduler with workers on a virtual clock. Like a leader, it relies on Takeable and
+// Wake, so a missing wake-up shows as a stuck job.
 type plant struct {
 	*desk
 	tb      testing.TB
@@ -212,7 +212,7 @@ func (p *plant) count(of string) (n int) {
 	return n
 }
 
-// expect fails unless about so many jobs have started, within a tenth.
+// expect checks the number of started jobs, to within 10%.
 func (p *plant) expect(want map[string]int) {
 	p.tb.Helper()
 	for of, n := range want {
@@ -371,8 +371,8 @@ func TestCodesPassGreetings(t *testing.T) {
 	}
 }
 
-// TestBudgetWaitIsNobodysFault has a backlog wait for a budget while a neighbour fills the slots.
-func TestBudgetWaitIsNobodysFault(t *testing.T) {
+// TestBudgetWaitBlamesNoTenant has a backlog wait for a budget while a neighbour fills the slots.
+func TestBudgetWaitBlamesNoTenant(t *testing.T) {
 	p := newPlant(t, nil)
 	p.hire(20, "sms", "x")
 	p.fund("sms", "20/s", ops("sms"))
@@ -396,7 +396,7 @@ func TestBudgetWaitIsNobodysFault(t *testing.T) {
 	last = p.submit(1, work("a", "sms"), 20*ms)
 	p.pass(2 * time.Second)
 	if w, _ := p.Waited(last); w.Parts[cell.WaitBudget] > 0 {
-		t.Errorf("the budget has room, and the wait is %v", w.Parts)
+		t.Errorf("the budget has capacity, but the wait is %v", w.Parts)
 	}
 }
 
@@ -423,7 +423,7 @@ func TestBudgetChangesLive(t *testing.T) {
 	p.expect(map[string]int{"b": 1})
 }
 
-func TestAJobWiderThanTheShareStopsNobody(t *testing.T) {
+func TestAJobWiderThanTheShareBlocksNoOthers(t *testing.T) {
 	p := newPlant(t, nil)
 	p.hire(20, "sms")
 	p.fund("sms", "100/s", ops("sms"))
@@ -435,7 +435,7 @@ func TestAJobWiderThanTheShareStopsNobody(t *testing.T) {
 	p.expect(map[string]int{"a": 0, "b": 250})
 	p.BudgetUse(p.now, "sms")
 	if use := p.BudgetUse(p.now, "sms"); use.NextUnits != 80 {
-		t.Errorf("control is told %+v", use)
+		t.Errorf("the control plane receives %+v", use)
 	}
 	p.shares[0].Units = 80
 	p.SetBudgets(p.shares)
@@ -443,7 +443,7 @@ func TestAJobWiderThanTheShareStopsNobody(t *testing.T) {
 	p.expect(map[string]int{"a": 1})
 }
 
-// TestNoSlotIsTakenBackForAJobWithoutUnits: preemption follows what could start.
+// Only a job that could start causes a preemption.
 func TestNoSlotIsTakenBackForAJobWithoutUnits(t *testing.T) {
 	p := newPlant(t, func(c *Config) { c.Bulkheads[0].PreemptAfter = 100 * ms })
 	p.hire(3, "sms", "x")
@@ -458,7 +458,7 @@ func TestNoSlotIsTakenBackForAJobWithoutUnits(t *testing.T) {
 	}
 	p.Advance(p.now.Add(time.Second))
 	if ids := p.Preempt(p.now.Add(time.Second), 9); len(ids) != 1 {
-		t.Errorf("%d are taken back for the one job that has room", len(ids))
+		t.Errorf("%d jobs were preempted for one that can start", len(ids))
 	}
 }
 
@@ -478,7 +478,7 @@ func TestJobsOfBudgetsAreNotPrefetched(t *testing.T) {
 	p.pass(10 * ms)
 	p.submit(2, work("b", "x"), ms)
 	if op := beyond(); op != "x" {
-		t.Fatalf("%q is prefetched while the budget has no room", op)
+		t.Fatalf("%q is prefetched while the budget is exhausted", op)
 	}
 	p.Advance(p.now.Add(time.Second))
 	if op := beyond(); op != "" {
@@ -486,7 +486,7 @@ func TestJobsOfBudgetsAreNotPrefetched(t *testing.T) {
 	}
 }
 
-// TestOutageDoesNotTakeAllSlots has 200 tenants stand in a line when its budget comes back.
+// In this test, 200 tenants wait for a budget when it becomes available again.
 func TestOutageDoesNotTakeAllSlots(t *testing.T) {
 	p := newPlant(t, nil)
 	p.hire(20, "sms", "x")

@@ -31,7 +31,7 @@ func reservedPlant(t *testing.T, limit string) *plant {
 	return p
 }
 
-func TestNobodyTakesAnotherTenantsReservedUnits(t *testing.T) {
+func TestReservedUnitsStayWithTheirTenant(t *testing.T) {
 	for name, c := range map[string]struct {
 		limit   string
 		jobs    int

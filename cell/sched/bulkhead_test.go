@@ -116,13 +116,13 @@ func TestBulkheadsHold(t *testing.T) {
 			free := b.used[0]+b.used[1] < b.capacity
 			switch {
 			case may && !free:
-				t.Fatal("took without room")
+				t.Fatal("took a slot although none is free")
 			case free && b.used[i] < b.nominal[i] && !may:
 				t.Fatalf("class %d may not take its own: %+v", i, b)
 			case free && kept == 0 && !may:
-				t.Fatalf("class %d may not take what is idle and lent: %+v", i, b)
+				t.Fatalf("class %d may not take an idle, lent slot: %+v", i, b)
 			case may && kept > 0 && b.used[i] >= slots-kept:
-				t.Fatalf("class %d takes what is not lent: %+v", i, b)
+				t.Fatalf("class %d takes a slot that is not lent: %+v", i, b)
 			case may:
 				b.used[i]++
 			}

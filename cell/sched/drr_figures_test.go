@@ -29,8 +29,8 @@ func figureDesk(t *testing.T, quantum int64) *desk {
 	})
 }
 
-// serveAll runs the jobs, which are in order of arrival, on the servers. At equal times ends come first, then
-// arrivals, then starts. It returns the time of the last end.
+// serveAll runs jobs, sorted by arrival, and returns when the last one finishes. Simultaneous
+// events are ordered as completions, arrivals, starts.
 func serveAll(t *testing.T, d *desk, jobs []*piece, servers int) int64 {
 	t.Helper()
 	d.Resize(int64(servers), int64(servers))
@@ -72,7 +72,7 @@ func serveAll(t *testing.T, d *desk, jobs []*piece, servers int) int64 {
 	}
 }
 
-// latencies returns the sorted times from arrival to what is asked for of a tenant's jobs.
+// latencies returns the sorted times from arrival to the selected event, for a tenant's jobs.
 func latencies(jobs []*piece, of func(*piece) int64, tenants func(string) bool) []int64 {
 	var l []int64
 	for _, p := range jobs {
@@ -86,9 +86,8 @@ func latencies(jobs []*piece, of func(*piece) int64, tenants func(string) bool) 
 
 func only(name string) func(string) bool { return func(t string) bool { return t == name } }
 
-// TestNoisyNeighbour is one bulk tenant with 400 jobs at once and nineteen quiet ones with one job each at four times,
-// on eight servers. With unit costs it gives what round robin gives; with true costs the quiet tenants wait a little less
-// and the bulk a little more.
+// One bulk tenant submits 400 jobs, and nineteen quiet ones four each, on eight servers. Unit costs
+// match round robin. With true costs, quiet tenants wait slightly less.
 func TestNoisyNeighbour(t *testing.T) {
 	const unit = 1_000_000
 	for name, c := range map[string]struct {
@@ -130,8 +129,8 @@ func TestNoisyNeighbour(t *testing.T) {
 	}
 }
 
-// TestThreeHundredJobs is 265, 21 and 14 jobs of three tenants, all there at once, on four workers: with equal weights
-// exactly what round robin gives.
+// Three tenants of equal weight submit 265, 21 and 14 jobs to four workers. The result equals round
+// robin.
 func TestThreeHundredJobs(t *testing.T) {
 	d := figureDesk(t, 1_000_000)
 	var jobs []*piece

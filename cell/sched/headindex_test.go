@@ -81,7 +81,7 @@ func TestHeadIndexAgreesWithAScan(t *testing.T) {
 	}
 }
 
-// BenchmarkWideOffer measures a job's cycle for one tenant with jobs of so many operations.
+// BenchmarkWideOffer measures a job's cycle for one tenant with many operations.
 func BenchmarkWideOffer(b *testing.B) {
 	sizes := [][2]int{{3, 3}, {OperationsMax, 3}, {64, 64}, {OperationsMax, OperationsMax}}
 	for _, size := range sizes {
@@ -91,7 +91,7 @@ func BenchmarkWideOffer(b *testing.B) {
 			for i := range 2 * size[1] {
 				d.add(Item{Lane: laneOf("p"), Operation: names[i%size[1]]})
 			}
-			m := &mill{Scheduler: d.Scheduler, t: b, ask: d.ask(d.offer), seq: d.seq}
+			m := &benchScheduler{Scheduler: d.Scheduler, t: b, ask: d.ask(d.offer), seq: d.seq}
 			for b.Loop() {
 				m.turn()
 			}

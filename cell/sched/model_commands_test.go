@@ -79,7 +79,7 @@ func (p *pair) next(t *rapid.T, offer OfferID, classes [2]bool) {
 		t.Fatalf("a worker of group %d is granted %+v, whose tenant holds %b", p.groups[offer], g.Item, p.policyOf(g.Item.Lane.Tenant).Groups)
 	}
 	if best, found := p.best(g.Item.Lane, p.offers[offer]); !found || best.ID != g.Item.ID {
-		t.Fatalf("granted %+v, before which comes %+v", g.Item, best)
+		t.Fatalf("granted %+v ahead of %+v", g.Item, best)
 	}
 	p.start(t, g, Held{Offer: offer, Offered: true, Tier: g.Tier, Charged: g.Cost})
 	p.look()
@@ -167,7 +167,7 @@ func (p *pair) remove(t *rapid.T) {
 	p.unbind()
 }
 
-// anyHeld draws one of the leases, nil when there is none.
+// anyHeld draws a lease, or returns nil if there is none.
 func (p *pair) anyHeld(t *rapid.T) *Held {
 	if len(p.held) == 0 {
 		return nil
@@ -261,7 +261,7 @@ func (p *pair) suspend(t *rapid.T) {
 	p.look()
 }
 
-// rebound gives a key another bound, whatever job brought it.
+// rebound changes a concurrency key's limit.
 func (p *pair) rebound(t *rapid.T) {
 	p.unbind()
 	tenant, key := p.anyTenant(t), rapid.SampledFrom([]string{"k", "l", "m", "n"}).Draw(t, "key")
@@ -402,7 +402,7 @@ func (p *pair) open(t *rapid.T) {
 	p.workers[offer]++
 }
 
-// hand draws what a tenant is dealt.
+// hand draws a tenant's shuffle shard.
 func (p *pair) hand(t *rapid.T) uint64 {
 	if len(p.hands) == 0 {
 		return 0
@@ -454,7 +454,7 @@ func (p *pair) set(t *rapid.T, tenant tenancy.TenantPolicy) {
 	p.starts[tenant.Tenant] = at[max(0, len(at)-int(tenant.Starts.Jobs)):]
 }
 
-// restart fills a new scheduler from what the model knows.
+// restart builds a new scheduler from the model's state.
 func (p *pair) restart(t *rapid.T) {
 	s, err := New(p.cfg, p.now)
 	if err != nil {

@@ -11,13 +11,13 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// pair is a scheduler and its model, which are told the same.
+// pair is a scheduler and its model, which receive the same commands.
 type pair struct {
 	*model
 
 	s   *Scheduler
 	seq uint64
-	// What is drawn from: little of it, so that jobs meet.
+	// The value pools are small, so that jobs collide.
 	names      []cell.TenantID
 	operations []cell.Operation
 	kinds      []cell.Class

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// model is a scheduler that looks at everything, always, with linear scans. It does not know whose turn it is among tenants: that is the
-// tree's model to know. It knows what may run, which class is served, and which job of a tenant.
+// model is a scheduler made of linear scans. It decides which jobs may run, the class to serve, and
+// a tenant's next job. The order among tenants is left to the tree's model.
 type model struct {
 	cfg     Config
 	now     cell.Instant
@@ -105,7 +105,7 @@ func (m *model) holds(id cell.JobID) bool {
 	return slices.ContainsFunc(m.held, func(h Held) bool { return h.Job == id })
 }
 
-// reason returns what keeps a job waiting that is not its class's or others' doing; 0 for nothing.
+// reason returns the job's own reason to wait, ignoring its class and other tenants, or 0.
 func (m *model) reason(it Item, at cell.Instant) Reason {
 	offered := false
 	for offer := range m.offers {
@@ -243,14 +243,15 @@ func (m *model) mayTake(i int, offer OfferID, at cell.Instant) bool {
 	return kept == 0 || used[i] < max(n[i], m.slots-kept)
 }
 
-// anyReady reports whether a class has something to run for an offer, late or not: the late are thrown out when their turn comes.
+// anyReady reports whether a class has a job for an offer. Late jobs count, since they expire only
+// at their turn.
 func (m *model) anyReady(class int, offer OfferID, at cell.Instant) bool {
 	return slices.ContainsFunc(m.waiting, func(it Item) bool {
 		return it.Lane.Class.Index() == class && m.runs(it, offer, at)
 	})
 }
 
-// look notes what is ready now.
+// look records which jobs are ready.
 func (m *model) look() {
 	n, used := m.nominals(), m.used()
 	for class := range 2 {
@@ -294,7 +295,7 @@ func (m *model) best(lane cell.Lane, operations []cell.Operation) (Item, bool) {
 	return best, found
 }
 
-// front returns what of a lane could run at once, in its order, one after another until its keys are full.
+// front returns the lane's jobs that could run together within their concurrency limits, in order.
 func (m *model) front(lane cell.Lane) []cell.JobID {
 	waiting := slices.DeleteFunc(slices.Clone(m.waiting), func(it Item) bool {
 		elsewhere := m.cfg.Policy == PolicyFIFO && !m.suspended[lane] && !m.paused(it)
@@ -386,8 +387,7 @@ func (m *model) claims(owner int) (int64, []cell.JobID) {
 	return max(0, need), ids
 }
 
-// couldRun returns how many jobs of the class could run at once if there were room: it starts one after another until caps and keys are
-// full.
+// couldRun returns how many of the class's jobs could run together with unlimited slots.
 func (m *model) couldRun(class int) int64 {
 	trial := *m
 	trial.held = slices.Clone(m.held)

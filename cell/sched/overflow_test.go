@@ -11,17 +11,17 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// siding is a scheduler with one worker that has a slot for whatever may run.
-type siding struct {
+// overflowScheduler is a scheduler with one worker that has enough slots for every runnable job.
+type overflowScheduler struct {
 	*Scheduler
 	t   rapid.TB
 	ask Ask
 	seq uint64
 }
 
-func newSiding(t rapid.TB, tenants ...tenancy.TenantPolicy) *siding {
+func newOverflowScheduler(t rapid.TB, tenants ...tenancy.TenantPolicy) *overflowScheduler {
 	s, err := New(DefaultConfig(), 1)
-	x := &siding{Scheduler: s, t: t, ask: Ask{Now: 1, Classes: [2]bool{true, true}}}
+	x := &overflowScheduler{Scheduler: s, t: t, ask: Ask{Now: 1, Classes: [2]bool{true, true}}}
 	x.must(err)
 	for _, p := range tenants {
 		x.must(s.SetTenant(p))
@@ -32,14 +32,14 @@ func newSiding(t rapid.TB, tenants ...tenancy.TenantPolicy) *siding {
 	return x
 }
 
-func (x *siding) must(err error) {
+func (x *overflowScheduler) must(err error) {
 	x.t.Helper()
 	if err != nil {
 		x.t.Fatal(err)
 	}
 }
 
-func (x *siding) add(tenant cell.TenantID, op cell.Operation, how cell.Scheduling) Item {
+func (x *overflowScheduler) add(tenant cell.TenantID, op cell.Operation, how cell.Scheduling) Item {
 	x.seq++
 	it := Item{
 		ID: cell.JobID{byte(x.seq), byte(x.seq >> 8)}, Seq: x.seq, Operation: op, Scheduling: how,
@@ -54,7 +54,7 @@ func (x *siding) add(tenant cell.TenantID, op cell.Operation, how cell.Schedulin
 func TestSidelineAgainstAModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		free := tenancy.TenantPolicy{Tenant: "free", Weight: cell.WeightDefault}
-		x := newSiding(t, free, tenancy.TenantPolicy{Tenant: "capped", RunningMax: 2})
+		x := newOverflowScheduler(t, free, tenancy.TenantPolicy{Tenant: "capped", RunningMax: 2})
 		waiting, suspended := map[cell.JobID]Item{}, false
 		var held []cell.JobID
 		may := func(it Item) bool {
@@ -106,7 +106,7 @@ func TestSidelineAgainstAModel(t *testing.T) {
 }
 
 func TestSidelinedJobsShareByWeightAndOweNothing(t *testing.T) {
-	x := newSiding(t, tenancy.TenantPolicy{Tenant: "a", Weight: 1000},
+	x := newOverflowScheduler(t, tenancy.TenantPolicy{Tenant: "a", Weight: 1000},
 		tenancy.TenantPolicy{Tenant: "b", Weight: 3000})
 	var last Item
 	for i := range 80 {
@@ -129,7 +129,7 @@ func TestSidelinedJobsShareByWeightAndOweNothing(t *testing.T) {
 
 // Wake alone leads to a job behind many that cannot run, at the pace of its tenant's limit.
 func TestSidelinedJobsAreWoken(t *testing.T) {
-	x := newSiding(t, tenancy.TenantPolicy{Tenant: "limited", Limit: slotRate})
+	x := newOverflowScheduler(t, tenancy.TenantPolicy{Tenant: "limited", Limit: slotRate})
 	for i := range 3 * overflowSeen {
 		id := cell.TenantID(fmt.Sprint(i))
 		x.must(x.SetTenant(tenancy.TenantPolicy{Tenant: id}))
@@ -152,7 +152,7 @@ func TestSidelinedJobsAreWoken(t *testing.T) {
 
 func TestSidelinedJobsLeaveASlot(t *testing.T) {
 	for slots, want := range map[int64]int{1: 1, 3: 3, 4: 3, 16: 15} {
-		x := newSiding(t, tenancy.TenantPolicy{Tenant: "flood"})
+		x := newOverflowScheduler(t, tenancy.TenantPolicy{Tenant: "flood"})
 		x.Staff(x.ask.Offer, x.ask.Classes, slots, slots)
 		started := 0
 		for range slots {

@@ -56,7 +56,7 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 		t.Errorf("%d sleep at the other key after %d calls", n, calls)
 	}
 	if at := d.Wake(d.now); at != 1001*second {
-		t.Errorf("to wake at %d, and only an overrun is to come", at)
+		t.Errorf("wakes at %d, but only an overrun is pending", at)
 	}
 	d.Drop(id(2))
 	if got := d.rest(d.offer, 2); got != "p3" {

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestPositions compares where jobs of long lanes are said to stand with a count of all that come before them.
+// TestPositions compares the reported queue positions in long lanes with an exact count.
 func TestPositions(t *testing.T) {
 	t.Parallel()
 	const jobs, off = 20_000, 0.06 // how far an estimate may be off, of the lane
@@ -79,7 +79,7 @@ func TestPositions(t *testing.T) {
 				p, ok := s.Place(id)
 				near := float64(want-p.Position) <= off*jobs && float64(p.Position-want) <= off*jobs
 				if !ok || !p.Estimated && p.Position != want || p.Estimated && (!near || want < samplesMax/10) {
-					t.Errorf("%v stands at %d, and is said to at %d, estimated %v", id, want, p.Position, p.Estimated)
+					t.Errorf("%v is at position %d, but reported at %d (estimated: %v)", id, want, p.Position, p.Estimated)
 				}
 				if p.Estimated {
 					estimated++

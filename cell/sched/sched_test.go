@@ -220,11 +220,11 @@ func TestFIFO(t *testing.T) {
 		t.Error(got)
 	}
 	if _, ok := d.NextPrivate(0, "a", []cell.Operation{"op"}, [2]bool{true, true}); ok {
-		t.Error("a private worker was granted a job of everybody's queue")
+		t.Error("a private worker was granted a job from the shared queue")
 	}
 }
 
-// TestOffers has offer sets come and go.
+// TestOffers opens and closes offer sets.
 func TestOffers(t *testing.T) {
 	d := newDesk(t, nil)
 	d.add(Item{Lane: laneOf("a"), Operation: "x"})
@@ -245,7 +245,7 @@ func TestOffers(t *testing.T) {
 	d.Leave(xy)
 	d.Leave(xy)
 	if d.Starved() {
-		t.Error("nobody offers y any more")
+		t.Error("y is no longer offered")
 	}
 	if again := d.open("x", "y"); again != xy {
 		t.Error("an offer without workers was forgotten though nothing wanted its place")
@@ -255,8 +255,8 @@ func TestOffers(t *testing.T) {
 	}
 }
 
-// TestOffersEvicted fills the places of offers: the least recently opened without workers makes room, and where all have workers the next
-// is refused, saying so.
+// At the limit of offer sets, the oldest one without workers is evicted. If all have workers, the
+// new one is rejected.
 func TestOffersEvicted(t *testing.T) {
 	d := newDesk(t, nil)
 	offers := []OfferID{d.offer}

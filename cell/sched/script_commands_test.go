@@ -256,7 +256,7 @@ func (s *script) standing(words) string {
 	return strings.Join(out, "\n")
 }
 
-// work lets the cell run by itself: at every moment what has run for its time ends, and slots are filled again.
+// work advances the time, finishing jobs and refilling their slots.
 func (s *script) work(w words) string {
 	end := s.now.Add(duration(w.at(0)))
 	times := map[string]time.Duration{}

@@ -33,9 +33,9 @@ func backlogItem(n int) Item {
 	return it
 }
 
-// TestShelvesChangeNothing runs a scheduler beside one that has no shelves, with a backlog that
+// TestSlabsDoNotChangeBehavior runs a scheduler beside one that has no shelves, with a backlog that
 // rises and falls.
-func TestShelvesChangeNothing(t *testing.T) {
+func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	d := rand.New(rand.NewPCG(1, 2))
 	with, without := backlogScheduler(t), backlogScheduler(t)
 	without.slabIndex.heapJobs = 1 << 30

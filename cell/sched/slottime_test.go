@@ -77,7 +77,7 @@ func BenchmarkWaits(b *testing.B) {
 				for n := range 4 * tenants {
 					d.add(Item{Lane: laneOf(tenantNumbered(n % tenants))})
 				}
-				m := &mill{Scheduler: d.Scheduler, t: b, ask: d.ask(d.offer)}
+				m := &benchScheduler{Scheduler: d.Scheduler, t: b, ask: d.ask(d.offer)}
 				var running []Item
 				for b.Loop() {
 					for g, ok := d.Next(m.ask); ok; g, ok = d.Next(m.ask) {

@@ -69,7 +69,7 @@ func TestWaitsEqualTheLog(t *testing.T) {
 			d.finish()
 		})
 	}
-	seen[cell.WaitBudget]++ // see TestBudgetWaitIsNobodysFault
+	seen[cell.WaitBudget]++ // see TestBudgetWaitBlamesNoTenant
 	if p := slices.Index(seen[:], 0); p >= 0 {
 		t.Errorf("no wait had the part %v", cell.WaitPart(p))
 	}
@@ -267,7 +267,7 @@ func (d *diary) workersOf(it *Item) (all, free []*diaryWorker) {
 	return all, free
 }
 
-// reasonFor goes by what Explain looks at, and by no gate.
+// reasonFor derives a reason from Explain's inputs, without the wait accumulators.
 func (d *diary) reasonFor(it *Item) cell.WaitPart {
 	j := d.job(it.ID)
 	if j.parked {
@@ -344,7 +344,7 @@ func (d *diary) compare(job cell.JobID, got *cell.Wait) {
 	}
 }
 
-// finish compares what still waits, and wants nothing left behind.
+// finish compares the jobs that still wait, and checks for leaked state.
 func (d *diary) finish() {
 	d.must(d.Check())
 	for job := range d.pages {

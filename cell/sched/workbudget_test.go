@@ -179,9 +179,9 @@ func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
 	}
 }
 
-// TestOpeningMissesNobody has jobs come and go, hands change and places be taken over, while offer
-// sets open a few queues at a time.
-func TestOpeningMissesNobody(t *testing.T) {
+// Jobs, shuffle shards and queue positions change while offer sets open a few queues at a time. No
+// queue may be missed.
+func TestOpeningMissesNoQueue(t *testing.T) {
 	for seed := range uint64(10) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		x := &throng{desk: newDesk(t, nil)}
@@ -222,8 +222,8 @@ func TestOpeningMissesNobody(t *testing.T) {
 	}
 }
 
-// TestBacklogGrowsInSmallSteps counts the bytes that each few jobs of a flood allocate, which is
-// also what is copied for them, and what a waiting job takes in the end.
+// TestBacklogGrowsInSmallSteps measures the bytes allocated for each few jobs of a flood, and the
+// final memory per waiting job.
 func TestBacklogGrowsInSmallSteps(t *testing.T) {
 	const jobs, step, stepMax = 200_000, 100, 900 << 10 // a list of all would take more
 	for name, c := range map[string]struct {
@@ -231,7 +231,7 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 		jobMax float64 // bytes
 	}{"plain": {false, 155}, "a key each": {true, 720}} {
 		t.Run(name, func(t *testing.T) {
-			m := newMill(t, 1, 0, nil)
+			m := newBenchScheduler(t, 1, 0, nil)
 			before := heapBytes()
 			var stats runtime.MemStats
 			for n := range uint64(jobs) {

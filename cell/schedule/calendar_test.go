@@ -112,7 +112,7 @@ func TestFireTimes(t *testing.T) {
 	}
 }
 
-// The model walks a year in steps of 15 minutes, and knows only what the local clock shows.
+// The model walks a year in steps of 15 minutes, using only the local time.
 func TestAYearAgreesWithTheLocalClock(t *testing.T) {
 	const step = 15 * time.Minute
 	for _, zone := range []string{
@@ -170,7 +170,7 @@ func TestBadTimes(t *testing.T) {
 		}
 	}
 	if err := (Rule{Calendar: calendar(t, "0 0 30 2 *", "UTC")}).Upcoming(origin); err == nil {
-		t.Error("30 February is to come")
+		t.Error("30 February has a next fire time")
 	}
 }
 

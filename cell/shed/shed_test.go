@@ -13,15 +13,15 @@ import (
 
 var slowLog = Sample{LogWait: time.Minute}
 
-// door is a Shedder with a clock.
-type door struct {
+// testShedder is a Shedder with a clock.
+type testShedder struct {
 	*Shedder
 	now cell.Instant
 }
 
-func newDoor(cfg Config) *door { return &door{New(cfg), 1} }
+func newTestShedder(cfg Config) *testShedder { return &testShedder{New(cfg), 1} }
 
-func (d *door) pass(seconds int, x Sample) {
+func (d *testShedder) pass(seconds int, x Sample) {
 	for range seconds {
 		d.now = d.now.Add(Interval)
 		d.Sample(d.now, x)
@@ -29,7 +29,7 @@ func (d *door) pass(seconds int, x Sample) {
 }
 
 // submit returns how many of n jobs are shed.
-func (d *door) submit(n int, j Job) (shed int) {
+func (d *testShedder) submit(n int, j Job) (shed int) {
 	for i := range n {
 		if !d.Calm(j.Full) && d.Judge(d.now, &j, float64(i)/float64(n)) != nil {
 			shed++
@@ -45,7 +45,7 @@ func job(tenant cell.TenantID, rank Rank) Job {
 }
 
 func TestOrderOfShedding(t *testing.T) {
-	d := newDoor(DefaultConfig())
+	d := newTestShedder(DefaultConfig())
 	var got string
 	seen := map[Job]bool{}
 	for second := 1; second <= 120; second++ {
@@ -75,7 +75,7 @@ func TestOrderOfShedding(t *testing.T) {
 // Whatever the signals do, shedding begins only after unbroken overload, changes slowly, and ends.
 func TestLevel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		d, unbroken := newDoor(DefaultConfig()), 0
+		d, unbroken := newTestShedder(DefaultConfig()), 0
 		for range rapid.IntRange(1, 30).Draw(t, "phases") {
 			ms := rapid.SampledFrom([]int{0, 950, 1000, 60_000}).Draw(t, "ms")
 			wait := time.Duration(ms) * time.Millisecond
@@ -104,7 +104,7 @@ func TestLevel(t *testing.T) {
 }
 
 func TestCriticalIsAnAllowance(t *testing.T) {
-	d := newDoor(DefaultConfig())
+	d := newTestShedder(DefaultConfig())
 	d.pass(60, slowLog)
 	for rate, want := range map[int64]int{0: 10 + 29, 20: 200 + 29*20} {
 		j, accepted := job(cell.TenantID(fmt.Sprint(rate)), Critical), 0
@@ -123,7 +123,7 @@ func TestCriticalIsAnAllowance(t *testing.T) {
 func TestNoRankLiftsABatchJob(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.CriticalRate = 0
-	d := newDoor(cfg)
+	d := newTestShedder(cfg)
 	d.pass(35, Sample{Memory: 0.95})
 	for rank := range Test {
 		j := job("flood", rank)
@@ -138,7 +138,7 @@ func TestModes(t *testing.T) {
 	for mode, want := range map[Mode][2]int{Enforce: {5, 5}, Observe: {0, 5}, Off: {0, 0}} {
 		cfg := DefaultConfig()
 		cfg.Mode = mode
-		d := newDoor(cfg)
+		d := newTestShedder(cfg)
 		d.pass(60, slowLog)
 		refused := d.submit(5, job("a", Test))
 		if got := [2]int{refused, int(d.Status().Shed[Test])}; got != want {

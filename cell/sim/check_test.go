@@ -87,8 +87,8 @@ policy:
 	}
 }
 
-// TestPreemption has a class get its slots back from preemptible jobs after a while: they run again from the start, and what they ran is
-// charged.
+// A class reclaims its slots from preemptible jobs after a delay. They restart, and their partial
+// runs are charged.
 func TestPreemption(t *testing.T) {
 	s := load(t, `
 workers: [{slots: 4}]

@@ -91,8 +91,8 @@ func dispatched(run *sim.Run) []int {
 	return out
 }
 
-// theCell is a leader and its state, and workers that do what they are granted.
-type theCell struct {
+// leaderCell is a leader and its state, with workers that run the granted jobs.
+type leaderCell struct {
 	t        *rapid.T
 	s        *sim.Scenario
 	state    *engine.State
@@ -121,7 +121,7 @@ type running struct {
 // began is when cells begin.
 const began cell.Instant = 1_800_000_000e9
 
-func newCell(t *rapid.T, s *sim.Scenario) *theCell {
+func newCell(t *rapid.T, s *sim.Scenario) *leaderCell {
 	cfg := leader.DefaultConfig()
 	cfg.Sched, cfg.Costing = s.Policy.Sched, s.Policy.Costing
 	state, err := engine.New(cfg.Limits)
@@ -132,7 +132,7 @@ func newCell(t *rapid.T, s *sim.Scenario) *theCell {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &theCell{t: t, s: s, state: state, lead: lead, now: began, got: grants{at: map[int]time.Duration{}}}
+	c := &leaderCell{t: t, s: s, state: state, lead: lead, now: began, got: grants{at: map[int]time.Duration{}}}
 	scenarioPolicies := &leader.Policy{Organizations: slices.Clone(s.Policy.Organizations), Policies: slices.Clone(s.Policy.Tenants)}
 	for i := range s.Jobs {
 		id := cell.TenantID(s.Jobs[i].Tenant)
@@ -166,7 +166,7 @@ func newCell(t *rapid.T, s *sim.Scenario) *theCell {
 }
 
 // play lets time pass until nothing is left to happen.
-func (c *theCell) play() grants {
+func (c *leaderCell) play() grants {
 	next := 0
 	for {
 		c.report()
@@ -200,18 +200,18 @@ func (c *theCell) play() grants {
 		}
 		sooner(c.lead.Wake())
 		if at == 0 || at > began.Add(time.Hour) {
-			c.t.Fatalf("the cell never comes to an end after %v: %v", c.now.Sub(began), c.got.at)
+			c.t.Fatalf("the cell has not finished after %v: %v", c.now.Sub(began), c.got.at)
 		}
 		c.now = at
 	}
 }
 
-func (c *theCell) end(place int) cell.Instant {
+func (c *leaderCell) end(place int) cell.Instant {
 	return began.Add(c.got.at[place] + c.s.Jobs[place].Service)
 }
 
-// report hands in what is done.
-func (c *theCell) report() {
+// report reports the finished jobs.
+func (c *leaderCell) report() {
 	for _, k := range c.sessions {
 		r := &leader.Report{Session: k.id, Sequence: k.seq}
 		for slot, x := range k.runs {
@@ -232,7 +232,7 @@ func (c *theCell) report() {
 }
 
 // submit submits the jobs that are due, and returns the next arrival.
-func (c *theCell) submit(next int) int {
+func (c *leaderCell) submit(next int) int {
 	s := &leader.Submit{}
 	for ; next < len(c.s.Jobs) && began.Add(c.s.Jobs[next].Arrival) <= c.now; next++ {
 		j := &c.s.Jobs[next]
@@ -254,7 +254,7 @@ func (c *theCell) submit(next int) int {
 }
 
 // ask polls for each worker with free slots, in order, replacing its earlier poll.
-func (c *theCell) ask() {
+func (c *leaderCell) ask() {
 	for _, k := range c.sessions {
 		want := 0
 		var held []leader.LeaseRef
@@ -279,7 +279,7 @@ func (c *theCell) ask() {
 }
 
 // rest seals and applies until the leader wants nothing more at this time.
-func (c *theCell) rest() {
+func (c *leaderCell) rest() {
 	for range 10_000 {
 		entry, done := c.lead.Seal(c.now, 1)
 		c.finish(done)
@@ -296,11 +296,11 @@ func (c *theCell) rest() {
 		}
 		c.finish(done)
 	}
-	c.t.Fatal("the leader never comes to rest")
+	c.t.Fatal("the leader never becomes idle")
 }
 
 // finish takes the answers of calls.
-func (c *theCell) finish(done []*leader.Call) {
+func (c *leaderCell) finish(done []*leader.Call) {
 	for _, x := range done {
 		switch {
 		case x.Err != nil && !errors.Is(x.Err, leader.ErrPollReplaced):
@@ -320,7 +320,7 @@ func (c *theCell) finish(done []*leader.Call) {
 		case x.Poll != nil:
 			k, ok := x.Owner.(*session)
 			if !ok {
-				c.t.Fatal("a poll of nobody")
+				c.t.Fatal("a poll has no worker")
 			}
 			for _, le := range x.Poll.Leases {
 				place := int(binary.BigEndian.Uint32(le.JobID[12:])) - 1
@@ -332,8 +332,8 @@ func (c *theCell) finish(done []*leader.Call) {
 	}
 }
 
-// TestOneWeight has a change of one weight change what the tenants that compete with it wait, in the direction that it says, and nothing
-// for a tenant of a class of its own.
+// Changing one weight shifts the waits of competing tenants in the expected direction, and does not
+// affect another class.
 func TestOneWeight(t *testing.T) {
 	s := load(t, `
 seed: 3

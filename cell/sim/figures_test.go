@@ -72,7 +72,7 @@ func last(sorted []time.Duration) time.Duration { return sorted[len(sorted)-1] }
 
 func end(r *sim.Record) time.Duration { return r.End }
 
-// utilisation is the service done over what the slots could have done until the last completion, in hundredths of a percent, rounded.
+// utilisation returns the slots' utilization up to the last completion, in hundredths of a percent.
 func utilisation(run *sim.Run) int {
 	var service time.Duration
 	for i := range run.Records {
@@ -143,7 +143,7 @@ func TestThreeHundred(t *testing.T) {
 		"fifo": {"acme": {104 * ms, 300 * ms}, "globex": {168 * ms, 280 * ms}, "bulk": {152 * ms, 300 * ms}},
 		"rr":   {"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms}},
 		"drr":  {"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms}},
-		// The scheduler of production does what round robin does, since all jobs are the same.
+		// The production scheduler equals round robin, since all jobs are the same.
 		"fairlead": {"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms}},
 	} {
 		run := simulate(t, builtin(t, "three-hundred"), policy)
@@ -159,7 +159,7 @@ func TestThreeHundred(t *testing.T) {
 	}
 }
 
-// TestBacklogBound has 239 jobs of one tenant and 61 of another against bounds on what may wait: who is over is refused, the other never.
+// Two tenants submit 239 and 61 jobs. Only the one above the backlog limit is rejected.
 func TestBacklogBound(t *testing.T) {
 	s := builtin(t, "three-hundred-weighted")
 	for policy, want := range map[string][2]time.Duration{"drr": {30 * ms, 123 * ms}, "fairlead": {30 * ms, 123 * ms}} {
@@ -230,7 +230,8 @@ func TestExport(t *testing.T) {
 	}
 }
 
-// TestExportProtected has the scheduler of production do to the export, at a twentieth of the scale, what deficit round robin does.
+// The production scheduler protects the export as deficit round robin does, at a twentieth of the
+// scale.
 func TestExportProtected(t *testing.T) {
 	s := load(t, `
 workers: [{slots: 10}]
@@ -246,7 +247,7 @@ cohorts:
 	}
 }
 
-// TestDrain has ten times as much come as can be done, for thirty minutes: the last of it is done after three hundred.
+// Thirty minutes at ten times the capacity take three hundred minutes to drain.
 func TestDrain(t *testing.T) {
 	s := load(t, `
 workers: [{slots: 1}]

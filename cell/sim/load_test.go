@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
-// files opens what a map has.
+// files opens files from a map.
 func files(texts map[string]string) sim.Opener {
 	return func(file string) (io.ReadCloser, error) {
 		text, ok := texts[file]
@@ -102,7 +102,7 @@ func TestLoad(t *testing.T) {
 		t.Errorf("the last named job is %+v of %+v", j, *j.Traits)
 	}
 	if a, b := named[1], named[2]; a.Tenant != "ash" || b.Tenant != "elm" || a.Arrival != 0 || b.Arrival != 0 {
-		t.Errorf("at the same time jobs come by tenant: %+v, %+v", a, b)
+		t.Errorf("simultaneous jobs are not ordered by tenant: %+v, %+v", a, b)
 	}
 	counted := cohorts["counted"]
 	count := map[time.Duration]int{}
@@ -120,7 +120,7 @@ func TestLoad(t *testing.T) {
 	if early < 900 || early > 1100 || len(alone)-early != 100 {
 		t.Errorf("%d jobs at random at 100 a second, then %d of a ramp", early, len(alone)-early)
 	}
-	// Half of a ramp's jobs have come when 1/sqrt(2) of its time is over.
+	// Half of a ramp's jobs arrive within 1/sqrt(2) of its duration.
 	if mid := alone[early+50].Arrival; mid < 17*time.Second || mid > 17200*ms {
 		t.Errorf("the middle of the ramp is at %v", mid)
 	}
@@ -140,7 +140,7 @@ func TestLoad(t *testing.T) {
 func TestSeeds(t *testing.T) {
 	one, again, other := load(t, everything), load(t, everything), load(t, strings.Replace(everything, "seed: 5", "seed: 6", 1))
 	if !reflect.DeepEqual(one, again) || reflect.DeepEqual(one.Jobs, other.Jobs) {
-		t.Error("the seed does not decide what is drawn")
+		t.Error("the seed does not determine the workload")
 	}
 	alone := func(s *sim.Scenario) (out []time.Duration) {
 		for _, j := range s.Jobs {
@@ -151,11 +151,11 @@ func TestSeeds(t *testing.T) {
 		return out
 	}
 	if more := load(t, strings.Replace(everything, "rate: 2,", "rate: 3,", 1)); !slices.Equal(alone(one), alone(more)) {
-		t.Error("what one cohort draws depends on another")
+		t.Error("one cohort's jobs depend on another cohort")
 	}
 }
 
-// TestLoadRefuses has what is wrong with a scenario, and where.
+// An invalid scenario is rejected with the problem and its position.
 func TestLoadRefuses(t *testing.T) {
 	const cohort = "workers: [{slots: 1}]\ncohorts:\n  - "
 	for name, c := range map[string]struct {
@@ -223,7 +223,7 @@ func TestLoadRefuses(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if _, err := sim.LoadScenario("s.yaml", []byte("trace: {file: day.csv}\n"), nil); err == nil {
-		t.Error("a file was opened by nobody")
+		t.Error("a file was opened without an opener")
 	}
 }
 
@@ -265,11 +265,11 @@ func TestTraceSeed(t *testing.T) {
 	}
 }
 
-// TestBuiltins reads every scenario that comes with the simulator.
+// TestBuiltins loads every built-in scenario.
 func TestBuiltins(t *testing.T) {
 	for _, name := range sim.Builtins() {
 		if sim.BuiltinSummary(name) == "" {
-			t.Errorf("%s does not say what it is", name)
+			t.Errorf("%s has no description", name)
 		}
 		if name == "two-million-export" || name == "masked-percentile" {
 			continue // millions of jobs, which other tests read
@@ -333,8 +333,8 @@ func TestSimulateRefuses(t *testing.T) {
 	}
 }
 
-// TestPolicyForNobody: a policy that names a tenant in another letter case than its jobs do is of no use, and that is said.
-func TestPolicyForNobody(t *testing.T) {
+// A policy whose tenant differs from the jobs' only in letter case is reported.
+func TestPolicyForUnknownTenant(t *testing.T) {
 	s := load(t, "workers: [{slots: 1}]\ncohorts: [{name: acme, arrivals: {at: 0s}, service: 1ms}]\n"+
 		"policy: {tenants: [{id: Acme, weight: 2}, {id: globex}]}\n")
 	for policy, want := range map[string]int{sim.PolicyFairlead: 1, sim.PolicyFIFO: 0} {

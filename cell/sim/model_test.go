@@ -121,7 +121,7 @@ func offered(s *sim.Scenario, tenant string, op cell.Operation) bool {
 
 // No job runs outside its tenant's shuffle shard, and a job remains only if no worker of the shard
 // offers its operation.
-func TestHands(t *testing.T) {
+func TestShuffleShards(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)
 		s.Policy = drawPolicy(t)
@@ -148,7 +148,7 @@ func TestHands(t *testing.T) {
 }
 
 // Under every policy, a random scenario passes the check, finishes every job and is deterministic.
-func TestAnything(t *testing.T) {
+func TestRandomScenarios(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)
 		s.Policy = drawPolicy(t)
@@ -184,7 +184,7 @@ func TestAnything(t *testing.T) {
 	})
 }
 
-// TestWorkConserving has no slot idle while a job waits that it offers and no key blocks, under policies that promise so.
+// Under work-conserving policies, no slot is idle while it could run a waiting job.
 func TestWorkConserving(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)

@@ -60,7 +60,7 @@ func TestReplay(t *testing.T) {
 				worst = append(worst, rank(waits, 0.95))
 			}
 			if worst[0] == 0 {
-				t.Error("nobody ever waits: the trace shows nothing")
+				t.Error("no job waits, so the trace tests nothing")
 			}
 		})
 	}

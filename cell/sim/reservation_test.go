@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 )
 
-// rates returns what each cohort was charged per second between two times, in units of cost, counting each attempt by the part that lies
-// between.
+// rates returns each cohort's cost per second between two times, prorating attempts that cross
+// them.
 func rates(run *sim.Run, from, to time.Duration) map[string]float64 {
 	out := map[string]float64{}
 	for i := range run.Records {
@@ -30,8 +30,8 @@ func rates(run *sim.Run, from, to time.Duration) map[string]float64 {
 	return out
 }
 
-// TestReservationAndBorrow has three tenants with reservations and weights get what the planner says, in the running scheduler: where they
-// want a little more than there is, where they want all there is, and where there is less than what is reserved.
+// The scheduler gives three tenants the planner's shares under slight overload, under full demand,
+// and with less capacity than reservations.
 func TestReservationAndBorrow(t *testing.T) {
 	scenario := func(slots int, offered [3]int) *sim.Scenario {
 		text := fmt.Sprintf(`

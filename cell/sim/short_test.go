@@ -54,7 +54,7 @@ func (b *beside) scenario() *Scenario {
 	return s
 }
 
-// outcome is how long the short jobs waited, and what the others had.
+// outcome holds the short jobs' waits and the other tenants' service.
 type outcome struct {
 	p50, p95, most, done time.Duration
 	used                 float64 // of the slots' time until the others were done
@@ -94,7 +94,7 @@ func (b *beside) outcome(t *testing.T, file policy.File) outcome {
 	return o
 }
 
-// flood is one tenant's jobs, so many for each slot.
+// flood returns one tenant's jobs, with the given number per slot.
 func flood(slots, each int, run time.Duration) func(func(string, time.Duration)) {
 	return func(job func(string, time.Duration)) {
 		for range slots * each {
@@ -105,9 +105,8 @@ func flood(slots, each int, run time.Duration) func(func(string, time.Duration))
 
 func group(slots int) []Workers { return []Workers{{Slots: slots}} }
 
-// TestShortJobsStartSoon has others fill the cell with long jobs while short ones come. Each case
-// is one in which a simpler rule lets them wait; without any they wait for as long as the long ones
-// run.
+// Short jobs arrive while long ones fill the cell. Each case defeats a simpler rule. Without any
+// rule, short jobs wait as long as long ones run.
 func TestShortJobsStartSoon(t *testing.T) {
 	thumbnails := beside{
 		short: 100 * time.Millisecond, tenants: 10, every: 10 * time.Second, lasts: 300 * time.Second, begins: 10 * time.Second,

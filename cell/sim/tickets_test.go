@@ -26,7 +26,7 @@ func TestNineHundredTickets(t *testing.T) {
 		// Nothing of A starts between a ticket of another tenant and its answer.
 		for k := range run.Records {
 			if a := &run.Records[k]; a.Job.Tenant == "A" && a.Start >= r.Job.Arrival && a.Start < r.Start {
-				t.Errorf("ticket %d of %s comes at %v and is taken at %v; A has one taken at %v", r.Job.ID, r.Job.Tenant, r.Job.Arrival, r.Start, a.Start)
+				t.Errorf("ticket %d of %s arrives at %v and starts at %v; one of A's starts at %v", r.Job.ID, r.Job.Tenant, r.Job.Arrival, r.Start, a.Start)
 				break
 			}
 		}
@@ -42,7 +42,8 @@ func TestNineHundredTickets(t *testing.T) {
 	}
 }
 
-// idle returns a time at which a slot was free and a job waited, if there is one, in a run without bounds on what may run.
+// idle returns a time at which a slot was free while a job waited, if any. The run must have no
+// concurrency limits.
 func idle(run *sim.Run) (time.Duration, bool) {
 	type change struct {
 		at            time.Duration
@@ -64,8 +65,7 @@ func idle(run *sim.Run) (time.Duration, bool) {
 	return 0, false
 }
 
-// TestSharesOfTokens has tenants of different weights with costs that vary fifty-fold: their shares are shares of tokens, whatever the
-// number of jobs.
+// With costs that vary fifty-fold, weights divide the tokens and not the number of jobs.
 func TestSharesOfTokens(t *testing.T) {
 	s := load(t, `
 unit: tokens
@@ -107,7 +107,7 @@ policy:
 	for policy, want := range map[string]float64{"drr": 3, "fairlead": 1} {
 		got := rates(simulate(t, s, policy), 0, s.Until)
 		if ratio := got["under"] / got["honest"]; math.Abs(ratio/want-1) > 0.005 {
-			t.Errorf("under %s who under-declares gets %.4f times as much, not %.0f", policy, ratio, want)
+			t.Errorf("under %s, underdeclaring yields %.4f times the share, want %.0f", policy, ratio, want)
 		}
 	}
 }

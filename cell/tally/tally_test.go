@@ -44,8 +44,8 @@ func TestCountEqualsEvents(t *testing.T) {
 
 const start = cell.Instant(1_700_000_000 * time.Second)
 
-// TestNobodyFloodsOthersAway has one owner fail in ever new ways, while others fail now and then.
-func TestNobodyFloodsOthersAway(t *testing.T) {
+// TestAFloodEvictsNoOtherTenant has one owner fail in ever new ways, while others fail now and then.
+func TestAFloodEvictsNoOtherTenant(t *testing.T) {
 	const most = 50
 	table, now := tally.NewTable(10*time.Minute, most), start
 	for i := range 20_000 {
@@ -75,8 +75,8 @@ func TestNobodyFloodsOthersAway(t *testing.T) {
 	}
 }
 
-// TestSameTrouble says which errors count as one.
-func TestSameTrouble(t *testing.T) {
+// TestErrorGrouping checks which errors are grouped together.
+func TestErrorGrouping(t *testing.T) {
 	trace := "exit status 1: Traceback (most recent call last):\n" + strings.Repeat("  frame\n", 1000)
 	for name, c := range map[string]struct {
 		a, b string
@@ -102,7 +102,7 @@ func TestSameTrouble(t *testing.T) {
 	}
 }
 
-// TestShorten keeps what failed and why, in one line.
+// Shorten keeps the failed action and its cause, in one line.
 func TestShorten(t *testing.T) {
 	long := "exit status 1: " + strings.Repeat("  File \"größe.py\"\n", 400) + "KeyError: 'name'"
 	short := tally.Shorten(long)

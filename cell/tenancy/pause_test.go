@@ -56,7 +56,7 @@ func TestPauses(t *testing.T) {
 					}
 				}
 				if again, err := NewPauses("pauses", slices.Collect(ps.All())); again != ps || err != nil {
-					t.Fatalf("%q comes back as %q, %v", ps, again, err)
+					t.Fatalf("%q round-trips as %q, %v", ps, again, err)
 				}
 				for _, c := range cell.Classes() {
 					for _, op := range operations[1:] {
@@ -86,7 +86,7 @@ func TestPausesRefused(t *testing.T) {
 		}
 	}
 	if same, err := all.With("pauses", Pause{Operation: "op"}); same != all || err != nil {
-		t.Errorf("one that is there already: %v", err)
+		t.Errorf("an existing pause: %v", err)
 	}
 	for name, p := range map[string]Pause{"one too many": {Operation: "y"}, "a class": {Class: 3}, "an operation": {Operation: "a b"}} {
 		ps := all

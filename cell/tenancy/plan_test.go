@@ -27,7 +27,7 @@ func TestPlansCarryTheWholePolicy(t *testing.T) {
 	})
 }
 
-// Whatever a setting reads, it changes nothing else and prints a text that reads the same.
+// Parsing a setting changes no other, and its printed form parses to the same value.
 func FuzzSetting(f *testing.F) {
 	for _, text := range []string{
 		"", "0", "none", "7", "-1", "2.5", "1.5KiB", "1d12h", "2/120s", "max=6,extra=1", "99.9%,1m",

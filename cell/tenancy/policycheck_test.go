@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// fieldsOf returns the fields that err finds fault with, and fails for one that says nothing.
+// fieldsOf returns the invalid fields in err, and fails if one has no message.
 func fieldsOf(t testing.TB, err error) []string {
 	t.Helper()
 	if err == nil {
@@ -114,7 +114,7 @@ func TestNestingIsOneRule(t *testing.T) {
 		sum := [2]cell.Rate{others[0] + p.Reservation[0], others[1] + p.Reservation[1]}
 		within, reserved := p.CheckWithin(o, others), o.CheckReserved(sum)
 		if (within == nil) != (reserved == nil) {
-			rt.Fatalf("%+v beside %v in %+v: the tenant is told %v, the organization %v", p, others, o, within, reserved)
+			rt.Fatalf("%+v beside %v in %+v: the tenant's check returns %v, the organization's %v", p, others, o, within, reserved)
 		}
 		fieldsOf(t, within)
 	})
@@ -151,7 +151,7 @@ func TestParseRate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := cell.Rate(rapid.Int64Range(0, int64(cell.RateMax)).Draw(t, "rate"))
 		if back, err := cell.ParseRate("r", r.Float()); err != nil || back != r {
-			t.Fatalf("%d comes back as %d, %v", r, back, err)
+			t.Fatalf("%d round-trips as %d, %v", r, back, err)
 		}
 	})
 }

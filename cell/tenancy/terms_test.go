@@ -108,7 +108,7 @@ func TestTermsAsMessages(t *testing.T) {
 	})
 	c, err := tenancy.ParseTerms("terms", map[string]int64{"keys_max": 0, "key_max": 1})
 	if fe, ok := errors.AsType[*cell.FieldError](err); !ok || fe.Field != "terms" || !strings.Contains(fe.Error(), "decoding_bytes_max") {
-		t.Errorf("a name that is none: %v", err)
+		t.Errorf("an unknown name: %v", err)
 	}
 	if !reflect.DeepEqual(c, tenancy.TermChanges{new(int64)}) {
 		t.Errorf("a term that is taken away: %v", c)

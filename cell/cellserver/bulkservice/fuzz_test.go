@@ -30,7 +30,7 @@ func FuzzPageTokens(f *testing.F) {
 	})
 }
 
-// Whatever a record holds, it is refused or has a place that a walk can begin at.
+// Any record is either rejected or has a valid walk position.
 func FuzzBulkRecord(f *testing.F) {
 	whole := &storedBulk{BulkRecord: &pb.BulkRecord{
 		Class: pb.Class_CLASS_BATCH, Bulk: &pb.Bulk{StartTime: wire.Time(1), Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL}},

@@ -122,7 +122,7 @@ func checkWindows(t *rapid.T, got *pb.LaneHealth, all []happening, began, now ce
 	}
 }
 
-// However many lanes move, and however much they do, what is kept of it is bounded; of the lanes the latest are measured.
+// The health records stay bounded for any number of migrating lanes. The latest lanes are kept.
 func TestHealthIsBounded(t *testing.T) {
 	h := health{}
 	for i := range 2 * healthLanesMax {

@@ -17,7 +17,7 @@ import (
 const second, day = time.Second, 24 * time.Hour
 
 func TestEveryKindOfAttempt(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		retried, preempted, resumed := w.job("acme"), w.job("acme"), w.job("acme")
 		cancelled, expired, private := w.job("globex"), w.job("globex"), w.job("globex")
 		expired.Spec.Deadline = midnight.Add(9 * second)
@@ -48,7 +48,7 @@ func TestEveryKindOfAttempt(t *testing.T) {
 }
 
 func TestWindowWithItsBacklog(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		w.work("acme", 1, 4*second)
 		running, waiting, inside := w.job("acme"), w.job("acme"), w.job("globex")
 		w.apply(0, running, waiting, grant(running))
@@ -65,7 +65,7 @@ func TestWindowWithItsBacklog(t *testing.T) {
 }
 
 func TestHoursHaveTheirOwnPart(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		long := w.job("acme")
 		w.apply(30*time.Minute, policy("globex", 2), long, grant(long))
 		leave := func(m cell.Mode) engine.Fact {
@@ -90,7 +90,7 @@ func TestHoursHaveTheirOwnPart(t *testing.T) {
 }
 
 func TestCrashesNeitherLoseNorDouble(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		r := rand.New(rand.NewPCG(1, 2))
 		for range 40 {
 			w.apply(second, policy("globex", cell.Rate(r.IntN(3))))
@@ -117,7 +117,7 @@ func TestCrashesNeitherLoseNorDouble(t *testing.T) {
 }
 
 func TestSnapshots(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		w.apply(0, policy("globex", 1))
 		for missed := range 2 {
 			w.Close()
@@ -136,7 +136,7 @@ func TestSnapshots(t *testing.T) {
 }
 
 func TestDamageIsAGap(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		for range 3 {
 			w.work("acme", 1, second)
 			w.Sync()
@@ -158,7 +158,7 @@ func TestDamageIsAGap(t *testing.T) {
 }
 
 func TestFloodOverwritesEventsButNotCost(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		w.config.Events.BytesMax = 16 << 10
 		w.restart()
 		w.work("globex", 1, second)
@@ -176,7 +176,7 @@ func TestFloodOverwritesEventsButNotCost(t *testing.T) {
 }
 
 func TestRetention(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		w.config.Events.Retention, w.config.Sums.Retention = time.Hour, 2*time.Hour
 		w.restart()
 		for range 6 {
@@ -188,7 +188,7 @@ func TestRetention(t *testing.T) {
 }
 
 func TestGivesWayOnAFullDisk(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		w.work("acme", 1, second)
 		w.Sync()
 		w.room.Store(w.config.FreeMin) // the cell still takes jobs
@@ -207,7 +207,7 @@ func TestGivesWayOnAFullDisk(t *testing.T) {
 }
 
 func TestHungDiskStopsNothing(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		back := make(chan struct{})
 		w.config.Free = func() (int64, error) { <-back; return 1 << 40, nil }
 		w.restart()
@@ -231,7 +231,7 @@ func TestHungDiskStopsNothing(t *testing.T) {
 }
 
 func TestUnusableDirectory(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		w.config.Dir = filepath.Join(t.TempDir(), "gone", "recorder")
 		w.restart()
 		w.work("acme", 1, second)
@@ -254,7 +254,7 @@ func BenchmarkJob(b *testing.B) {
 }
 
 func benchmarkJobs(b *testing.B, tenants int, on bool) {
-	w, r := newWorld(b), rand.New(rand.NewPCG(1, 2))
+	w, r := newRecordedCell(b), rand.New(rand.NewPCG(1, 2))
 	names := make([]cell.TenantID, tenants)
 	for i := range names {
 		names[i] = cell.TenantID(fmt.Sprintf("tenant-%05d", i))
@@ -287,7 +287,7 @@ func benchmarkJobs(b *testing.B, tenants int, on bool) {
 }
 
 func TestClockJumpDuringAnAttemptKeepsHistory(t *testing.T) {
-	run(t, func(t *testing.T, w *world) {
+	run(t, func(t *testing.T, w *recordedCell) {
 		w.work("globex", 1, 4*second)
 		j := w.job("acme")
 		w.apply(time.Hour, j, grant(j))

@@ -14,7 +14,7 @@ import (
 )
 
 // report logs that two of acme's jobs are overdue.
-func (w *world) report(c cause.Cause, neighbour cell.TenantID, weight int64) {
+func (w *recordedCell) report(c cause.Cause, neighbour cell.TenantID, weight int64) {
 	e, err := engine.DecodeEntry(engine.AppendEntry(nil, &engine.Entry{
 		Time: w.now, Lateness: []engine.Lateness{{
 			Lane: cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, Overdue: 2, PPM: 950_000,
@@ -26,7 +26,7 @@ func (w *world) report(c cause.Cause, neighbour cell.TenantID, weight int64) {
 	w.Apply(w.state, uint64(2*len(w.log)), e)
 }
 
-func (w *world) waits(tenant cell.TenantID) (all []string) {
+func (w *recordedCell) waits(tenant cell.TenantID) (all []string) {
 	records, err := w.Tenant(w.t.Context(), tenant, midnight)
 	w.must(err)
 	for _, r := range records {
@@ -40,7 +40,7 @@ func (w *world) waits(tenant cell.TenantID) (all []string) {
 
 func TestWaitsAreCountedOnceWhereverACrashComes(t *testing.T) {
 	for crashAt := range 7 {
-		run(t, func(t *testing.T, w *world) {
+		run(t, func(t *testing.T, w *recordedCell) {
 			long, late, cancelled := w.job("acme"), w.job("acme"), w.job("acme")
 			for i, step := range []func(){
 				func() { w.apply(0, long, grant(long), late, cancelled) },

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// tenant is a flow whose jobs come and go.
+// tenant is a flow with an intermittent backlog.
 type tenant struct {
 	declared, actual int64
 	waiting          int
@@ -164,7 +164,8 @@ func TestDebtToAnAbsentRival(t *testing.T) {
 			f.runUntil(10 * second)
 			got := float64(liar.used) / (10 * second)
 			t.Logf("short jobs of %d: %.2f servers", short, got)
-			// A quantum of ten of the honest one's jobs favours who always has work, whatever it declares.
+			// A quantum of ten honest jobs favors a backlogged flow, regardless of its declared
+			// costs.
 			if got > 2.4 {
 				t.Errorf("jobs of %d us: the flow that under-declares has %.2f of 4 servers", short, got)
 			}
@@ -178,11 +179,11 @@ func (f *floor) bursts(t *tenant, jobs int, every int64) {
 	f.after(every, func() { f.bursts(t, jobs, every) })
 }
 
-// TestBurstsBesideAClosedLoop has a flow whose jobs come two at a time, three servers' worth of them, beside one with four short jobs that are
-// submitted again 20 microseconds after they end. Declaring what they cost it has exactly half of the four servers. Declaring a tenth it has
-// half, or a little more where a job's true cost is not charged before its end; if the round jumped when it waits alone, it would have from 2.2
-// to 3.0, and if it jumped by no more than the grant's own cost, from 2.2 to 2.9. What is left does not come from forgiven debt: it is the same
-// if none is ever forgiven.
+// One flow submits three servers' worth of jobs in pairs. Another resubmits four short jobs 20
+// microseconds after they finish. With honest costs, the first gets exactly two of the four
+// servers. Declaring a tenth, it gets at most slightly more, because true costs are charged late
+// and not because debt is forgiven. If the round advanced while it waits alone, it would get 2.2 to
+// 3.0.
 func TestBurstsBesideAClosedLoop(t *testing.T) {
 	for _, short := range []int64{500, 1_000, 2_000} {
 		for _, quantum := range []int64{1_000, 5_000, 10_000} {
@@ -224,9 +225,9 @@ func TestClosedLoopThatFillsTheServers(t *testing.T) {
 	}
 }
 
-// TestNewcomerStarvesNobody has two flows that both declare a tenth of their cost, with any number of jobs each, and
+// TestNewcomerCausesNoStarvation has two flows that both declare a tenth of their cost, with any number of jobs each, and
 // after ten seconds an honest third: all three have a third from then on, and none waits long.
-func TestNewcomerStarvesNobody(t *testing.T) {
+func TestNewcomerCausesNoStarvation(t *testing.T) {
 	for _, jobs := range []int{3, 4, 5, 6, 8, 1_000} {
 		eachFloor(t, func(t *testing.T, f *floor) {
 			a := f.add(&tenant{declared: 1_000, actual: 10_000, waiting: jobs, think: 20})
@@ -269,9 +270,8 @@ func TestAloneIsNoDebt(t *testing.T) {
 	}
 }
 
-// TestDebtStaysBounded runs random closed loops, most of which declare too little, on random numbers of servers: no
-// flow is ever further behind than LoneDebtMax of its largest charges and what may be running, whatever they take
-// turns to do.
+// In random closed loops that mostly underdeclare, no flow's debt exceeds LoneDebtMax of its
+// largest charges plus its running jobs.
 func TestDebtStaysBounded(t *testing.T) {
 	pick := func(rng *rand.Rand, of ...int64) int64 { return of[rng.IntN(len(of))] }
 	for seed := range uint64(100) {

@@ -58,7 +58,7 @@ func BenchmarkDispatch(b *testing.B) {
 			for b.Loop() {
 				f, ok := r.Next(0)
 				if !ok {
-					b.Fatal("nobody waits")
+					b.Fatal("no flow is waiting")
 				}
 				r.Charge(f, 0, cost())
 			}

@@ -22,9 +22,8 @@ func (s *spread) see(d float64) {
 	s.least, s.great = min(s.least, d), max(s.great, d)
 }
 
-// TestBound holds every pair of backlogged flows to |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj over every interval in
-// which both are, while they and other flows come and go. A flow that arrives with a debt of more than its Max, kept
-// from when it was alone, has that in place of Max.
+// Any two flows meet |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj while both are backlogged. If a flow
+// arrives with a debt above its Max, the debt replaces Max.
 func TestBound(t *testing.T) {
 	worst := 0.0
 	rapid.Check(t, func(t *rapid.T) {
@@ -230,8 +229,8 @@ func TestFreeTimePaysDebt(t *testing.T) {
 	})
 }
 
-// TestChargesReturn charges estimates, overruns and refunds in any order: the total is exactly what was used, and
-// when two flows have used the same they stand the same (charges leak nowhere).
+// Estimates, overruns and refunds in any order add up to the actual usage. Flows with equal usage
+// have equal accounts.
 func TestChargesReturn(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := ring(t, 1000, 1)

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// TestSharedClockEqualsModel runs random commands against several rings that share a clock, and a model of each that is told of free time
-// when it passes. Most steps look at nothing, so that rings fall behind the clock by any number of calls.
+// TestSharedClockEqualsModel compares rings that share a clock with models that apply idle time
+// eagerly. Most steps read nothing, so the rings lag the clock by any number of calls.
 func TestSharedClockEqualsModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		clock := new(drr.IdleClock)
@@ -57,7 +57,7 @@ func TestSharedClockEqualsModel(t *testing.T) {
 	})
 }
 
-// reopen closes a set and opens it again: nothing is left of it but what its flows were charged.
+// reopen closes and reopens a set, which keeps only its flows' charges.
 func (w *twins) reopen(t *rapid.T) {
 	set := w.set(t)
 	w.ring.CloseSet(set)

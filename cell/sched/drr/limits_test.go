@@ -99,7 +99,7 @@ func TestNothingIsAllocated(t *testing.T) {
 	}
 }
 
-// TestIdleFlowIsSmall measures what a flow takes that has been active in one set and is idle.
+// TestIdleFlowIsSmall measures the memory of an idle flow that was active in one set.
 func TestIdleFlowIsSmall(t *testing.T) {
 	const n, most = 100_000, 192
 	r := ring(t, 1000, 1)
@@ -228,7 +228,7 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	if err := (drr.Config{}).Validate(); strings.Count(err.Error(), "\n") != 1 {
-		t.Errorf("two faults are told as %q", err)
+		t.Errorf("got %q, want two errors", err)
 	}
 	if err := drr.DefaultConfig().Validate(); err != nil {
 		t.Errorf("the defaults: %v", err)
@@ -296,7 +296,7 @@ func TestRemovedAndClosed(t *testing.T) {
 	}
 	r.Activate(a, 1)
 	if got := a.Account(1); got.Behind != 0 || got.Deficit != 1000 || got.Unseen != 0 {
-		t.Errorf("in a set that was opened anew: %+v", got)
+		t.Errorf("in a reopened set: %+v", got)
 	}
 	r.Remove(a)
 	r.Remove(a)

@@ -274,8 +274,8 @@ func (m *model) setWeight(f *modelFlow, w drr.Weight, sets drr.SetID) {
 	f.weight = w
 }
 
-// TestRingEqualsModel runs random commands against the ring and the model, and wants the same flow in the same order,
-// the same accounts and the same rounds, whatever the costs, weights, sets, idle times and the wheel's size.
+// Under random commands, the ring and the model agree on the order of flows, the accounts and the
+// rounds.
 func TestRingEqualsModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newTwins(t, nil, rapid.IntRange(1, 4).Draw(t, "sets"))

@@ -72,7 +72,7 @@ func randomOffers(rng *rand.Rand) offers {
 	return o
 }
 
-// TestOverlappingSets runs random arrangements and holds every flow to its weighted max-min share within 0.5 %.
+// In random arrangements of sets, every flow gets its weighted max-min share to within 0.5%.
 func TestOverlappingSets(t *testing.T) {
 	const runs = 40
 	flows, outside := 0, 0
@@ -117,8 +117,7 @@ func TestOverlappingSets(t *testing.T) {
 	t.Logf("%d of %d flows outside", outside, flows)
 }
 
-// TestSpreadingOverSetsGainsNothing gives one flow work in every one of many sets and another in all or in one of
-// them: neither has more than its weight says, wherever its work lies.
+// A flow gets only its weighted share, whether its work is in one set or in many.
 func TestSpreadingOverSetsGainsNothing(t *testing.T) {
 	for _, sets := range []int{1, 2, 8, drr.MaxSets} {
 		for _, other := range []string{"in all", "in one"} {

@@ -79,7 +79,7 @@ type pushed struct {
 	cost int64
 }
 
-// run carries out one command and returns what it prints.
+// run executes one command and returns its output.
 func (s *script) run(command string) string {
 	words := strings.Fields(command)
 	name, args, options := words[0], []string{}, map[string]string{}
@@ -199,7 +199,7 @@ func (s *script) steps(n, serve int, flows map[string]string) string {
 		}
 		lines = append(lines, strings.Join(line, ", "))
 	}
-	// Equal lines in a row are told once.
+	// Consecutive equal lines are printed once.
 	var out []string
 	for i := 0; i < len(lines); {
 		j := i

@@ -11,7 +11,7 @@ import (
 
 // again returns a tree with the same policies and accounts, as after a restart. Accounts are
 // restored before any offer.
-func (w *world) again() *world {
+func (w *simulation) again() *simulation {
 	w.tb.Helper()
 	n := newWorldAt(w.tb, float64(w.capacity)/1e6, w.now)
 	seen := map[string]bool{}
@@ -54,7 +54,7 @@ func (w *world) again() *world {
 
 // Rule 15: a restart every second changes neither the shares nor the time when credit runs out.
 func TestAccountsOutliveTheTree(t *testing.T) {
-	w := newWorld(t, 2000)
+	w := newSimulation(t, 2000)
 	w.organization(organization("m", 1, 500, 900))
 	w.tenant(claim{id: "a", cost: 1, reservation: 200, weight: 1, organization: "m"}, nil)
 	w.tenant(claim{id: "b", cost: 1, weight: 1, organization: "m"}, credit(1000, 0, 50))
@@ -81,26 +81,26 @@ func TestAccountsOutliveTheTree(t *testing.T) {
 	}
 }
 
-// TestDebtOutlivesTheTree: a tenant that cost a hundred times what it said owes that after a restart too, also in the sets that open later, also
-// when it has moved to another organization.
+// A tenant's debt survives a restart, applies in sets that open later, and follows it to another
+// organization.
 func TestDebtOutlivesTheTree(t *testing.T) {
-	for name, change := range map[string]func(w *world) *world{
-		"in the same tree": func(w *world) *world { return w },
-		"after a restart":  func(w *world) *world { return w.again() },
-		"twice":            func(w *world) *world { return w.again().again() },
-		"moved": func(w *world) *world {
+	for name, change := range map[string]func(w *simulation) *simulation{
+		"in the same tree": func(w *simulation) *simulation { return w },
+		"after a restart":  func(w *simulation) *simulation { return w.again() },
+		"twice":            func(w *simulation) *simulation { return w.again().again() },
+		"moved": func(w *simulation) *simulation {
 			w.move("a", "n")
 			w.move("b", "n")
 			return w
 		},
-		"moved and back": func(w *world) *world {
+		"moved and back": func(w *simulation) *simulation {
 			w.move("a", "")
 			w.move("a", "m")
 			return w
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 1000)
+			w := newSimulation(t, 1000)
 			w.organization(organization("m", 1, 0, 0))
 			w.organization(organization("n", 1, 0, 0))
 			a := w.tenant(claim{id: "a", cost: 1, weight: 1, organization: "m"}, nil)
@@ -130,7 +130,7 @@ func TestDebtOutlivesTheTree(t *testing.T) {
 
 // Restoring an account for a meter that the policy lacks is not an error.
 func TestRestoreWithoutAMeter(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, nil)
 	w.tree.RestoreTenant(w.tree.Tenant("a"), cell.TenantAccount{LimitTag: w.now + 1e12, Credit: 5, CreditAt: 7})
 	w.tree.RestoreLane(w.lane(a), cell.LaneAccount{Ahead: time.Hour})

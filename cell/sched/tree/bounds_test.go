@@ -42,7 +42,7 @@ func TestWorkDoesNotGrowWithTenants(t *testing.T) {
 	}
 }
 
-// TestExtremesAreDefined: nothing wraps around, panics or breaks an invariant at the ends of every range, whatever the order.
+// Extreme values in any order cause no overflow, panic or broken invariant.
 func TestExtremesAreDefined(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := tree.DefaultConfig()
@@ -143,7 +143,7 @@ func (s *stress) next(t *rapid.T) {
 	class, i := classes.Draw(t, "class"), s.anySet(t)
 	p, ok := s.t.Next(s.now, class, i)
 	if ok != (s.t.Waiting(class, i) > 0) {
-		t.Fatalf("%d wait, and next says %t", s.t.Waiting(class, i), ok)
+		t.Fatalf("%d are waiting, but next returns %t", s.t.Waiting(class, i), ok)
 	}
 	if ok {
 		s.t.Charge(p, i, cell.Cost(end(t, "cost")))

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestCheckNoticesWhatIsBroken breaks one thing at a time in a tree of everything.
-func TestCheckNoticesWhatIsBroken(t *testing.T) {
+// TestCheckDetectsBrokenInvariants breaks one thing at a time in a tree of everything.
+func TestCheckDetectsBrokenInvariants(t *testing.T) {
 	cases := map[string]struct {
 		breaks func(t *Tree[int])
 		says   string
@@ -94,7 +94,7 @@ func everything(tb testing.TB) *Tree[int] {
 		tr.Advance(tr.now.Add(time.Second))
 		p, ok := tr.Next(tr.now, cell.ClassBatch, 0)
 		if !ok {
-			tb.Fatal("nobody waits")
+			tb.Fatal("no lane is waiting")
 		}
 		tr.Charge(p, 0, 1e6)
 	}

@@ -30,7 +30,7 @@ func TestBucketLastsExactly(t *testing.T) {
 		"18,000 by thirds of a second": {18_000, 200, time.Minute, 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 12_000)
+			w := newSimulation(t, 12_000)
 			a := w.tenant(claim{id: "a", cost: c.cost, weight: 0.001}, credit(c.bucket, 100, 600))
 			b := w.tenant(claim{id: "b", cost: 1, weight: 1000}, nil)
 			w.advance(c.idle)
@@ -58,7 +58,7 @@ func TestBucketLastsExactly(t *testing.T) {
 				t.Errorf("at the end: %+v", got)
 			}
 			if at := w.tree.Wake(); at != w.now+10 {
-				t.Errorf("wakes %v after, want 10ns: when the first micro-unit is there", at.Sub(w.now))
+				t.Errorf("wakes after %v, want 10ns, the time of the first micro-unit", at.Sub(w.now))
 			}
 			w.advance(time.Second)
 			if got := w.tree.Standing(w.lane(a)); got.Credit != cell.Cost(units(100)) || !got.Spendable {
@@ -73,7 +73,7 @@ func TestBucketLastsExactly(t *testing.T) {
 
 // A tenant with credit gets the extra rate plus its share of the rest, and then only its share.
 func TestCreditLiftsAboveTheShare(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, credit(2000, 0, 200))
 	w.tenant(claim{id: "b", cost: 1, weight: 1}, nil)
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 100 + 200 + 350, "b": 350})
@@ -82,7 +82,7 @@ func TestCreditLiftsAboveTheShare(t *testing.T) {
 
 // TestCreditDoesNotTouchReservations: where all is reserved there is nothing to spend credit on, and none is spent.
 func TestCreditDoesNotTouchReservations(t *testing.T) {
-	w := newWorld(t, 990)
+	w := newSimulation(t, 990)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, credit(2000, 0, 200))
 	w.tenant(claim{id: "b", cost: 1, reservation: 1000, weight: 1}, nil)
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 0, "b": 990})
@@ -93,7 +93,7 @@ func TestCreditDoesNotTouchReservations(t *testing.T) {
 
 // A tenant that runs alone spends no credit, since it gets the capacity anyway.
 func TestTenantAloneBurnsNoCredit(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, credit(2000, 0, 200))
 	b := w.tenant(claim{id: "b", cost: 1, weight: 1, ops: -1}, nil)
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 1000})
@@ -104,8 +104,8 @@ func TestTenantAloneBurnsNoCredit(t *testing.T) {
 	w.wants(w.rates(10*time.Second), 0.01, map[string]float64{"a": 600, "b": 400})
 }
 
-// TestWhoSpendsCatchesUpWithinABurst: a tenant that is kept from its turns for less than a burst does not lose them; for longer, it starts afresh.
-func TestWhoSpendsCatchesUpWithinABurst(t *testing.T) {
+// TestSpenderCatchesUpWithinABurst: a tenant that is kept from its turns for less than a burst does not lose them; for longer, it starts afresh.
+func TestSpenderCatchesUpWithinABurst(t *testing.T) {
 	for name, c := range map[string]struct {
 		pause time.Duration
 		want  int
@@ -114,7 +114,7 @@ func TestWhoSpendsCatchesUpWithinABurst(t *testing.T) {
 		"more than one":   {1100 * time.Millisecond, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 1000)
+			w := newSimulation(t, 1000)
 			a := w.tenant(claim{id: "a", cost: 1, weight: 1}, credit(2000, 0, 100))
 			b := w.tenant(claim{id: "b", cost: 1, weight: 1}, nil)
 			w.tree.Activate(w.lane(a), 0)
@@ -137,9 +137,10 @@ func TestWhoSpendsCatchesUpWithinABurst(t *testing.T) {
 	}
 }
 
-// TestCreditSettlementHitsTheBucket (rule 13): what a job cost more is paid from the bucket and by waiting; what it cost less is there again.
+// Rule 13: an overrun is paid from the credit bucket and by waiting, and a refund returns to the
+// bucket.
 func TestCreditSettlementHitsTheBucket(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, credit(100, 0, 10))
 	b := w.tenant(claim{id: "b", cost: 1, weight: 1}, nil)
 	w.tree.Activate(w.lane(a), 0)
@@ -167,19 +168,19 @@ func TestCreditSettlementHitsTheBucket(t *testing.T) {
 	}
 }
 
-// TestRefillReachesWhoAlwaysWants: with a pause of a burst after each job, a tenant that always wants would have one job of credit per burst, whatever
-// its refill.
-func TestRefillReachesWhoAlwaysWants(t *testing.T) {
-	w := newWorld(t, 1000)
+// A backlogged tenant gets its full refill rate. Pausing the refill for a burst after each job
+// would limit it to one job per burst.
+func TestBackloggedTenantGetsItsRefill(t *testing.T) {
+	w := newSimulation(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, weight: 0.001}, credit(100, 50, 100))
 	w.tenant(claim{id: "b", cost: 1, weight: 1000}, nil)
 	w.wants(w.rates(time.Second), 0.01, map[string]float64{"a": 100})
 	w.wants(w.rates(20*time.Second), 0.03, map[string]float64{"a": 50})
 }
 
-// TestBucketRefillsWhileItIsNotSpent: from a burst after the last spending on, to what it holds.
+// The bucket refills up to its size, starting one burst after the last charge.
 func TestBucketRefillsWhileItIsNotSpent(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, credit(1000, 10, 100))
 	w.tree.Activate(w.lane(w.tenant(claim{id: "b", cost: 1, weight: 1}, nil)), 0)
 	w.tree.Activate(w.lane(a), 0)

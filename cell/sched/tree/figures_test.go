@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestFigureD wants what each tenant is served to be within half a percent of the planner's, in the running order, four seconds after the start:
-// with the tenants directly below the cell, in one organization, and each in one of its own.
+// After four seconds, each tenant's service is within 0.5% of the planner's: without organizations,
+// in one, and in one each.
 func TestFigureD(t *testing.T) {
 	rows := map[string]struct {
 		capacity float64
@@ -32,19 +32,19 @@ func TestFigureD(t *testing.T) {
 			{id: "cedar", cost: 0.6, reservation: 1800, weight: 1, want: 6000 * 18. / 84},
 		}},
 	}
-	parents := map[string]func(w *world, c *claim){
-		"directly": func(*world, *claim) {},
-		"one organization": func(w *world, c *claim) {
+	parents := map[string]func(w *simulation, c *claim){
+		"directly": func(*simulation, *claim) {},
+		"one organization": func(w *simulation, c *claim) {
 			c.organization = "grove"
 			w.organization(tenancy.OrganizationPolicy{Organization: "grove", Weight: 1000, Epoch: 1})
 		},
-		"one organization that reserves the sum": func(w *world, c *claim) {
+		"one organization that reserves the sum": func(w *simulation, c *claim) {
 			c.organization = "grove"
 			p := tenancy.OrganizationPolicy{Organization: "grove", Weight: 1000, Epoch: 1}
 			p.Reservation[testClass.Index()] = cell.Rate(units(8400))
 			w.organization(p)
 		},
-		"one organization each": func(w *world, c *claim) {
+		"one organization each": func(w *simulation, c *claim) {
 			c.organization = "grove-" + c.id
 			w.organization(tenancy.OrganizationPolicy{Organization: cell.OrganizationID(c.organization), Weight: cell.Weight(c.weight * 1000), Epoch: 1})
 		},
@@ -52,7 +52,7 @@ func TestFigureD(t *testing.T) {
 	for name, row := range rows {
 		for of, parent := range parents {
 			t.Run(name+", "+of, func(t *testing.T) {
-				w := newWorld(t, row.capacity)
+				w := newSimulation(t, row.capacity)
 				for _, c := range row.claims {
 					parent(w, &c)
 					w.tenant(c, nil)

@@ -14,7 +14,8 @@ func limit(rate float64) func(*tenancy.TenantPolicy) {
 	return func(p *tenancy.TenantPolicy) { p.Limit = cell.Rate(units(rate)) }
 }
 
-// TestLimitIsMetExactly: beside its burst a tenant gets its limit and not a micro-unit more, and is woken at the nanosecond, whatever its jobs cost.
+// Beyond its burst, a tenant gets exactly its limit and is woken at the exact nanosecond, at any
+// job cost.
 func TestLimitIsMetExactly(t *testing.T) {
 	for name, c := range map[string]struct{ limit, cost, reservation float64 }{
 		"large jobs":                  {300, 70, 0},
@@ -25,7 +26,7 @@ func TestLimitIsMetExactly(t *testing.T) {
 		"a million slots, tiny jobs":  {1_000_000, 0.001, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 1000)
+			w := newSimulation(t, 1000)
 			a := w.tenant(claim{id: "a", cost: c.cost, reservation: c.reservation, weight: 1}, limit(c.limit))
 			w.tree.Activate(w.lane(a), 0)
 			p, _ := w.tree.Next(w.now, testClass, 0)
@@ -47,7 +48,7 @@ func TestLimitIsMetExactly(t *testing.T) {
 				}
 				w.now = at
 			}
-			// To the job, what the limit allows.
+			// Exactly as many jobs as the limit allows.
 			allowed := c.limit * w.now.Sub(start).Seconds()
 			if off := (served - allowed) / c.cost; math.Abs(off) > 0.01 && c.cost/c.limit > 1e-7 || math.Abs(served/allowed-1) > 0.001 {
 				t.Errorf("served %v in %v, %.4f jobs beside the %v that are allowed", served, w.now.Sub(start), off, allowed)
@@ -58,7 +59,7 @@ func TestLimitIsMetExactly(t *testing.T) {
 
 // A limit applies even if no other tenant has demand.
 func TestLimitHoldsInAnIdleCell(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, weight: 1}, limit(100))
 	w.run(time.Second)
 	w.wants(w.rates(10*time.Second), 0.001, map[string]float64{"a": 100})
@@ -66,13 +67,13 @@ func TestLimitHoldsInAnIdleCell(t *testing.T) {
 
 // TestBothClassesShareTheLimit: it is the tenant's.
 func TestBothClassesShareTheLimit(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, limit(100))
 	w.tree.Activate(w.lane(a), 0)
 	w.tree.Activate(w.tree.Tenant("a").Lane(cell.ClassBatch), 0)
 	p, ok := w.tree.Next(w.now, cell.ClassBatch, 0)
 	if !ok {
-		t.Fatal("nobody waits")
+		t.Fatal("no lane is waiting")
 	}
 	w.tree.Charge(p, 0, cell.Cost(units(1100))) // ten seconds of the limit and the class's burst of ten, and a second more
 	for _, class := range cell.Classes() {
@@ -93,11 +94,11 @@ func TestBothClassesShareTheLimit(t *testing.T) {
 
 // A refund lets a limited tenant run earlier, and cancels its later wake-up.
 func TestRefundRearmsTheLimit(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, limit(100))
 	w.tree.Activate(w.lane(a), 0)
 	if id, _ := w.one(600); id != "a" {
-		t.Fatal("nobody waits")
+		t.Fatal("no lane is waiting")
 	}
 	for _, step := range []struct {
 		delta float64
@@ -117,10 +118,10 @@ func TestRefundRearmsTheLimit(t *testing.T) {
 	}
 }
 
-// TestEveryTierIsLimited (rule 12): the limit is charged whatever the tier.
+// Rule 12: every tier counts against the limit.
 func TestEveryTierIsLimited(t *testing.T) {
 	for _, tier := range []tree.Tier{tree.TierReserved, tree.TierOrganization, tree.TierCredit, tree.TierShared} {
-		w := newWorld(t, 1000)
+		w := newSimulation(t, 1000)
 		w.organization(organization("m", 1, 200, 400))
 		a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *tenancy.TenantPolicy) {
 			limit(200)(p)
@@ -132,20 +133,20 @@ func TestEveryTierIsLimited(t *testing.T) {
 			t.Errorf("%v: %+v at %d", tier, s, w.now)
 		}
 	}
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, limit(200))
 	w.tree.Charge(tree.Pick[*line]{Lane: w.lane(a), Tier: tree.TierNone}, 0, cell.Cost(units(800)))
 	if s := w.tree.Standing(w.lane(a)); s.LimitedUntil != 0 || w.tree.Charged(w.lane(a)) != 0 {
-		t.Errorf("what ran on the tenant's own worker was charged: %+v", s)
+		t.Errorf("work on the tenant's own worker was charged: %+v", s)
 	}
 }
 
 // An organization's limit blocks all of its tenants in both classes, and no others. It takes as
 // many steps for ten thousand lanes as for ten.
-func TestOrganizationLimitBlocksAllOfIts(t *testing.T) {
+func TestOrganizationLimitBlocksAllItsTenants(t *testing.T) {
 	touched := map[int]int{}
 	for _, lanes := range []int{10, 10_000} {
-		w := newWorld(t, 1000)
+		w := newSimulation(t, 1000)
 		w.organization(organization("m", 1, 0, 100))
 		b := w.tenant(claim{id: "other", weight: 0.001}, nil)
 		w.tree.Activate(w.lane(b), 0)
@@ -186,7 +187,7 @@ func TestOrganizationLimitBlocksAllOfIts(t *testing.T) {
 // A lane that leaves a blocked organization stays inactive when the organization is unblocked, and
 // causes no wake-up.
 func TestLeavingABlockedOrganization(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 200, 300))
 	a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, nil)
 	b := w.tenant(claim{id: "b", weight: 1, organization: "m"}, nil)
@@ -224,7 +225,7 @@ func TestLeavingABlockedOrganization(t *testing.T) {
 
 // TestHoldsAreCounted: two caps in the way, one goes.
 func TestHoldsAreCounted(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, limit(100))
 	n := w.tree.Tenant("a")
 	w.tree.Hold(n)

@@ -125,7 +125,7 @@ func (w *pair) tenant(t *rapid.T) {
 			Extra: max(1e6, rate(t, "extra", 8)),
 		}
 	}
-	// A tenant stays where it was put first: what moves between organizations is another test's.
+	// Tenants keep their organization here. Another test covers changes.
 	if old := w.model.person(p.Tenant); old != nil {
 		p.Organization = old.policy.Organization
 	} else {
@@ -252,7 +252,7 @@ func (c choice) shown(ok bool) string {
 	return fmt.Sprintf("%s by %v", c.lane.policy.Tenant, c.tier)
 }
 
-// settle charges more for a job that was granted, or gives back what it did not cost.
+// settle charges a granted job's overrun or refunds its surplus.
 func (w *pair) settle(t *rapid.T) {
 	if len(w.granted) == 0 {
 		t.Skip("nothing was granted")
@@ -294,7 +294,7 @@ func (w *pair) idle(t *rapid.T) {
 	w.model.idle(class.Index(), c)
 }
 
-// compare holds the tree to its invariants and to the model's accounts.
+// compare checks the tree's invariants and compares its accounts with the model's.
 func (w *pair) compare(t *rapid.T) {
 	if err := w.tree.Check(); err != nil {
 		t.Fatal(err)

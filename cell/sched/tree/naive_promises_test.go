@@ -55,7 +55,7 @@ func (m *naive) promisedBelow(b *branch, changed *tenancy.TenantPolicy) []tenanc
 	return out
 }
 
-// breaks reports whether an organization's promise cannot be kept with these tenants below it.
+// breaks reports whether these tenants' policies conflict with their organization's.
 func (m *naive) breaks(p tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) bool {
 	var sum [2]cell.Rate
 	for _, t := range tenants {
@@ -123,7 +123,7 @@ func (m *naive) setTenant(p tenancy.TenantPolicy, now cell.Instant) bool {
 	return false
 }
 
-// rescaled is a limit's tag after a change of its rate: what is left to pay is paid at the new one.
+// rescaled returns a limit's tag after a rate change. The remaining debt is paid at the new rate.
 func (m *naive) rescaled(at cell.Instant, from, to cell.Rate) cell.Instant {
 	switch {
 	case from == to:
@@ -135,7 +135,7 @@ func (m *naive) rescaled(at cell.Instant, from, to cell.Rate) cell.Instant {
 	}
 }
 
-// later is a tag after a change of its rate: what is ahead of now takes as much longer or shorter.
+// later returns a tag after a rate change, which scales the part ahead of now.
 func later(now, at cell.Instant, from, to cell.Rate) cell.Instant {
 	if at <= now {
 		return at
@@ -186,7 +186,7 @@ func (m *naive) setCredit(p *person, c tenancy.Credit) {
 	}
 }
 
-// wake is when the next lane that a limit blocks may run, and 0 when there is none.
+// wake returns when the next limited lane may run, or 0 if there is none.
 func (m *naive) wake() cell.Instant {
 	var best cell.Instant
 	sooner := func(at cell.Instant) {

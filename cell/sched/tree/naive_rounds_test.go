@@ -20,7 +20,7 @@ type clockID struct {
 	zero bool
 }
 
-// clock is how far an order of flows has come.
+// clock is the position of a rotation of flows.
 type clock struct {
 	now  int64 // the round
 	idle int64 // free time that has not made a round yet
@@ -85,7 +85,7 @@ func (r *rounds) file(s *standing) {
 	s.filed = r.filings
 }
 
-// forward gives a flow that has spent what it had a quantum for each round further on; beyond the limit, for none.
+// forward gives an exhausted flow one quantum for each further round, up to the limit.
 func (r *rounds) forward(f *flow, s *standing, limit int64) {
 	for s.deficit <= 0 {
 		s.deficit += r.share(f.weight)
@@ -196,7 +196,7 @@ func (r *rounds) turn(id clockID, f *flow, s *standing) {
 	c.due = 0
 }
 
-// charge takes a cost from the flow; granted says that it is a dispatch's and not a settlement's.
+// charge deducts a cost from the flow. granted distinguishes a dispatch from a settlement.
 func (r *rounds) charge(f *flow, set drr.SetID, cost int64, granted bool) {
 	s, c := r.standing(f, set), r.clock(f, set)
 	id := clockID{set: set, zero: f.weight == 0}
@@ -268,7 +268,7 @@ func (r *rounds) pass(id clockID, time int64) {
 	}
 }
 
-// reweigh gives a flow another weight: what it has spent since the present round began is kept, and paid at the new one.
+// reweigh changes a flow's weight. Its charges in the current round are paid at the new weight.
 func (r *rounds) reweigh(f *flow, w cell.Weight) {
 	if w == f.weight {
 		return

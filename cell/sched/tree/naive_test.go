@@ -33,7 +33,7 @@ type virtualID struct {
 // depends on it.
 type virtual struct{ v, polled cell.Instant }
 
-// reserve is a node's R. Virtual time is each set's own, and so is R: what is charged moves it in all of them.
+// reserve is a node's R. Each set has its own virtual time and R, and a charge moves R in all sets.
 type reserve struct {
 	tags map[drr.SetID]cell.Instant
 	// from is the set that it was charged in last, and home is R there while it has no tag in it.
@@ -53,7 +53,7 @@ type branch struct {
 	flows    [2]*flow
 	inner    [2]*rounds
 	joined   map[virtualID]bool // it waits for its turn: nothing of its own is in the way
-	// floors are below what no tag inside it counts, since the organization became runnable.
+	// floors are the lower bounds of the tags inside the organization, since it became runnable.
 	floors map[virtualID]cell.Instant
 }
 
@@ -159,7 +159,7 @@ func (m *naive) below(b *branch) []*person {
 	return out
 }
 
-// refresh brings the rotations and the tags up to who may run now. Whose time came at the same moment come by their ids.
+// refresh updates the rotations and tags for the nodes that may run now. Ties go by id.
 func (m *naive) refresh() {
 	for _, p := range m.people {
 		m.refreshPerson(p)
@@ -213,7 +213,8 @@ func (m *naive) seat(p *person) {
 	}
 }
 
-// refreshBranch has an organization leave its parent's rotation when its limit blocks it; its own goes on as it is.
+// refreshBranch removes a limited organization from its parent's rotation, and keeps its own
+// rotation.
 func (m *naive) refreshBranch(b *branch) {
 	for class := range 2 {
 		for _, set := range m.sets {
@@ -258,8 +259,8 @@ func (r *reserve) enter(m *naive, id virtualID) cell.Instant {
 	return at
 }
 
-// ahead is how far R is ahead of the virtual time of the set that it was charged in last; who does not wait is not behind by more than a
-// burst.
+// ahead returns R's lead over the virtual time of the set that last charged it. An idle node lags
+// by at most a burst.
 func (r *reserve) ahead(m *naive, class int) time.Duration {
 	id := virtualID{class, r.from}
 	at, ok := r.tags[r.from]
@@ -439,8 +440,8 @@ func (m *naive) account(c choice, set drr.SetID, cost cell.Cost, granted bool) {
 		l.spend = l.spend.Add(took(cost, extra))
 		l.filling = max(m.now, l.spend)
 		if l.credit > 0 {
-			// Rule 7 has it fill from K + burst on. An empty bucket fills from K on instead: who always wants would otherwise have one job of
-			// credit per burst, whatever the refill.
+			// Rule 7 refills from K + burst. An empty bucket refills from K, or a backlogged tenant
+			// would get only one job per burst.
 			l.filling = l.spend
 			if l.credit > 0 {
 				l.filling = l.filling.Add(m.burst[class])
@@ -470,7 +471,7 @@ func (m *naive) tag(at cell.Instant, cost cell.Cost, rate cell.Rate, class int) 
 	return at.Add(took(cost, rate))
 }
 
-// idle is rule 10: what of the class's rotations is empty moves on.
+// idle advances the class's empty rotations (rule 10).
 func (m *naive) idle(class int, time int64) {
 	for _, set := range m.sets {
 		m.roots[class].idle(set, time)

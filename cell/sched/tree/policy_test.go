@@ -11,69 +11,71 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestPromisesThatCannotBeKeptAreRefused (rule 3), with the numbers, and nothing is changed.
-func TestPromisesThatCannotBeKeptAreRefused(t *testing.T) {
+// TestInfeasiblePoliciesAreRejected (rule 3), with the numbers, and nothing is changed.
+func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 	both := func(a, b float64) [2]cell.Rate { return [2]cell.Rate{cell.Rate(units(a)), cell.Rate(units(b))} }
 	cases := map[string]struct {
-		set   func(w *world) error
+		set   func(w *simulation) error
 		field string
 		says  []string
 	}{
 		"an organization that is not known": {
-			func(w *world) error {
+			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "nobody", Weight: 1})
 			},
 			"organization",
 			[]string{"nobody"},
 		},
-		"an id that is none":    {func(w *world) error { return w.set(tenancy.TenantPolicy{Tenant: "", Weight: 1}) }, "tenant.id", nil},
-		"an organization's too": {func(w *world) error { return w.tree.SetOrganization(tenancy.OrganizationPolicy{Weight: 1}) }, "organization.id", nil},
-		"a weight below 0":      {func(w *world) error { return w.set(tenancy.TenantPolicy{Tenant: "a", Weight: -1}) }, "weight", []string{"-1"}},
-		"a reservation too high": {func(w *world) error {
+		"an id that is none":    {func(w *simulation) error { return w.set(tenancy.TenantPolicy{Tenant: "", Weight: 1}) }, "tenant.id", nil},
+		"an organization's too": {func(w *simulation) error { return w.tree.SetOrganization(tenancy.OrganizationPolicy{Weight: 1}) }, "organization.id", nil},
+		"a weight below 0":      {func(w *simulation) error { return w.set(tenancy.TenantPolicy{Tenant: "a", Weight: -1}) }, "weight", []string{"-1"}},
+		"a reservation too high": {func(w *simulation) error {
 			return w.set(tenancy.TenantPolicy{Tenant: "a", Reservation: [2]cell.Rate{0, cell.RateMax + 1}})
 		}, "reservation_batch", nil},
 		"a limit below the reservations of both classes": {
-			func(w *world) error {
+			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{Tenant: "a", Reservation: both(60, 50), Limit: cell.Rate(units(100))})
 			},
 			"limit",
 			[]string{"100", "60", "50", "110"},
 		},
 		"credit that cannot be spent": {
-			func(w *world) error { return w.set(tenancy.TenantPolicy{Tenant: "a", Credit: tenancy.Credit{Max: 5}}) }, "credit.extra", nil,
+			func(w *simulation) error {
+				return w.set(tenancy.TenantPolicy{Tenant: "a", Credit: tenancy.Credit{Max: 5}})
+			}, "credit.extra", nil,
 		},
 		"a new tenant beyond what its organization reserves": {
-			func(w *world) error {
+			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "m", Reservation: both(101, 0)})
 			},
 			"reservation_interactive",
 			[]string{"101", "100", "200"},
 		},
 		"a tenant whose reservation is raised beyond it": {
-			func(w *world) error {
+			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{Tenant: "a", Organization: "m", Reservation: both(201, 0)})
 			},
 			"reservation_interactive",
 			[]string{"201", "200"},
 		},
 		"a tenant that moves in with more than there is": {
-			func(w *world) error {
+			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{Tenant: "b", Organization: "m", Reservation: both(150, 0)})
 			},
 			"reservation_interactive",
 			[]string{"150", "100", "200"},
 		},
 		"an organization that reserves less than its tenants": {
-			func(w *world) error { return w.tree.SetOrganization(organization("m", 1, 99, 0)) }, "reservation_interactive", []string{"99", "100"},
+			func(w *simulation) error { return w.tree.SetOrganization(organization("m", 1, 99, 0)) }, "reservation_interactive", []string{"99", "100"},
 		},
 		"an organization's limit at its tenants' reservations": {
-			func(w *world) error {
+			func(w *simulation) error {
 				p := organization("m", 1, 0, 100)
 				return w.tree.SetOrganization(p)
 			}, "limit", []string{"100"},
 		},
 		"a tenant's reservation that reaches its organization's limit": {
-			func(w *world) error {
+			func(w *simulation) error {
 				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "l", Reservation: both(30, 20)})
 			},
 			"organization",
@@ -82,7 +84,7 @@ func TestPromisesThatCannotBeKeptAreRefused(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 1000)
+			w := newSimulation(t, 1000)
 			w.organization(organization("m", 1, 200, 0))
 			w.organization(organization("l", 1, 0, 50))
 			w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, nil)
@@ -95,7 +97,7 @@ func TestPromisesThatCannotBeKeptAreRefused(t *testing.T) {
 			}
 			for _, number := range c.says {
 				if !strings.Contains(err.Error(), number) {
-					t.Errorf("%q does not say %s", err, number)
+					t.Errorf("%q does not contain %s", err, number)
 				}
 			}
 			m, _ := w.tree.Organization("m")
@@ -109,7 +111,7 @@ func TestPromisesThatCannotBeKeptAreRefused(t *testing.T) {
 	}
 }
 
-func (w *world) set(p tenancy.TenantPolicy) error {
+func (w *simulation) set(p tenancy.TenantPolicy) error {
 	_, err := w.tree.SetTenant(p, func(cell.Class) *line { return &line{} })
 	return err
 }
@@ -137,8 +139,8 @@ func TestFullTreeRefuses(t *testing.T) {
 	}
 }
 
-// TestConfigFaultsAreAllTold in one error.
-func TestConfigFaultsAreAllTold(t *testing.T) {
+// TestAllConfigErrorsAreReported in one error.
+func TestAllConfigErrorsAreReported(t *testing.T) {
 	_, err := tree.New[int](tree.Config{Quantum: 1001, LanesMax: 1, Burst: [2]time.Duration{0, 2 * time.Hour}})
 	if err == nil {
 		t.Fatal("accepted")
@@ -151,8 +153,8 @@ func TestConfigFaultsAreAllTold(t *testing.T) {
 }
 
 // Policy changes apply within a second to tenants that always have a backlog.
-func TestEditsReachWhatIsActive(t *testing.T) {
-	w := newWorld(t, 1000)
+func TestPolicyChangesReachActiveTenants(t *testing.T) {
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 0))
 	w.tenant(claim{id: "a", cost: 1, weight: 1, organization: "m"}, nil)
 	w.tenant(claim{id: "b", cost: 1, weight: 1, organization: "m"}, nil)
@@ -218,9 +220,9 @@ func TestEditsReachWhatIsActive(t *testing.T) {
 	}
 }
 
-// TestRaisedLimitFreesWhoIsBlocked: what is left to pay takes as much shorter, at once.
-func TestRaisedLimitFreesWhoIsBlocked(t *testing.T) {
-	w := newWorld(t, 1000)
+// Raising a limit immediately shortens a blocked tenant's wait in proportion.
+func TestRaisedLimitUnblocksTenant(t *testing.T) {
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, limit(10))
 	w.tree.Activate(w.lane(a), 0)
 	w.one(1010)

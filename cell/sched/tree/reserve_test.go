@@ -10,16 +10,16 @@ import (
 
 // TestShareIsReservationAndPartOfSpare: with plain weights the three would get 6,000, 4,000 and 2,000.
 func TestShareIsReservationAndPartOfSpare(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, reservation: 500, weight: 1}, nil)
 	w.tenant(claim{id: "b", cost: 1, weight: 1}, nil)
 	w.tenant(claim{id: "c", cost: 1, weight: 3}, nil)
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 600, "b": 100, "c": 300})
 }
 
-// TestBorrowingDoesNotSpendTheReservation: a tenant alone takes everything; when others come it has its reservation at once and in full.
+// A tenant that has borrowed the whole cell still gets its full reservation when others arrive.
 func TestBorrowingDoesNotSpendTheReservation(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 300, weight: 1}, nil)
 	b := w.tenant(claim{id: "b", cost: 1, weight: 1000, ops: -1}, nil)
 	w.wants(w.rates(5*time.Second), 0.005, map[string]float64{"a": 1000})
@@ -30,8 +30,8 @@ func TestBorrowingDoesNotSpendTheReservation(t *testing.T) {
 }
 
 // A reservation that is added after an hour brings no back pay and no burst.
-func TestNewPromiseIsOwedNothing(t *testing.T) {
-	w := newWorld(t, 1000)
+func TestNewReservationIsNotRetroactive(t *testing.T) {
+	w := newSimulation(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, nil)
 	w.run(100 * time.Second)
 	w.tenant(claim{id: "b", cost: 1, reservation: 500, weight: 1}, nil)
@@ -40,7 +40,7 @@ func TestNewPromiseIsOwedNothing(t *testing.T) {
 
 // The first poll after an idle period advances virtual time by one burst, not two.
 func TestIdleCellOwesOneBurst(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, nil)
 	w.tenant(claim{id: "b", cost: 1, weight: 1}, nil)
 	w.run(time.Second)
@@ -63,7 +63,7 @@ func TestIdleCellOwesOneBurst(t *testing.T) {
 // After a minute at half of the reserved capacity, the shortfall is not repaid. Every tenant has
 // its planned share within two bursts.
 func TestScarcityEndsWithoutCatchingUp(t *testing.T) {
-	w := newWorld(t, 500)
+	w := newSimulation(t, 500)
 	w.tenant(claim{id: "a", cost: 1, reservation: 600, weight: 1}, nil)
 	w.tenant(claim{id: "b", cost: 1, reservation: 400, weight: 1}, nil)
 	w.tenant(claim{id: "c", cost: 1, weight: 2}, nil)
@@ -76,7 +76,7 @@ func TestScarcityEndsWithoutCatchingUp(t *testing.T) {
 // TestSetThatFellBehindStillReserves: with one R in all sets, a tenant that was served in a set with servers enough would have no reservation in one
 // that was short of them for an hour, until an hour later.
 func TestSetThatFellBehindStillReserves(t *testing.T) {
-	w := newWorld(t, 500)
+	w := newSimulation(t, 500)
 	if err := w.tree.OpenSet(1); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestSetThatFellBehindStillReserves(t *testing.T) {
 
 // A tenant that is served in two offer sets gets its reservation only once.
 func TestOfferSetsDoNotMultiplyAReservation(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	if err := w.tree.OpenSet(1); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestOfferSetsDoNotMultiplyAReservation(t *testing.T) {
 // Refunding ten seconds to a lagging tenant must not cost the others ten seconds of their
 // reservations.
 func TestRefundDoesNotTurnBackVirtualTime(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, nil)
 	w.tenant(claim{id: "b", cost: 1, reservation: 300, weight: 1}, nil)
 	w.tenant(claim{id: "c", cost: 1, weight: 1000}, nil)
@@ -148,9 +148,9 @@ func TestRefundDoesNotTurnBackVirtualTime(t *testing.T) {
 	}
 }
 
-// TestRefundOfReservationIsServedAgain: what a job did not use of its reservation is there for the next.
+// The unused part of a job's reservation is available to the next job.
 func TestRefundOfReservationIsServedAgain(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1}, nil)
 	b := w.tenant(claim{id: "b", cost: 1, weight: 1000}, nil)
 	w.tree.Activate(w.lane(b), 0)
@@ -166,13 +166,13 @@ func TestRefundOfReservationIsServedAgain(t *testing.T) {
 		t.Fatalf("%s by %v", id, tier)
 	}
 	if a := w.tree.LaneAccount(w.lane(a)); a.Ahead != 10*time.Millisecond {
-		t.Errorf("ahead %v, want what one unit is of 100 a second", a.Ahead)
+		t.Errorf("ahead by %v, want the time of one unit at 100 per second", a.Ahead)
 	}
 }
 
 // TestOverrunOfReservationIsPaidByIt: jobs that cost three times their estimate do not make the reservation three times as large.
 func TestOverrunOfReservationIsPaidByIt(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 300, weight: 0.001}, nil)
 	b := w.tenant(claim{id: "b", cost: 1, weight: 1000}, nil)
 	w.tree.Activate(w.lane(a), 0)
@@ -195,9 +195,9 @@ func TestOverrunOfReservationIsPaidByIt(t *testing.T) {
 	}
 }
 
-// TestTiesAreBrokenByID: equal tags, whatever the order of arrival: by what stands directly below the cell, then by the tenant.
+// Equal tags are ordered by the top-level id and then the tenant's, regardless of arrival.
 func TestTiesAreBrokenByID(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 0))
 	for _, c := range []claim{
 		{id: "z", reservation: 100, weight: 1, organization: "m"},
@@ -216,7 +216,7 @@ func TestTiesAreBrokenByID(t *testing.T) {
 
 // TestOrganizationAndTenantOfTheSameID: the tie between them is broken by the tenants' ids.
 func TestOrganizationAndTenantOfTheSameID(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 0))
 	for _, c := range []claim{
 		{id: "z", reservation: 100, weight: 1, organization: "m"},
@@ -232,9 +232,9 @@ func TestOrganizationAndTenantOfTheSameID(t *testing.T) {
 	}
 }
 
-// TestOrganizationReservesForAllOfIts (rule 6): what an organization reserves beyond its tenants' goes to any of them, in turns by weight.
-func TestOrganizationReservesForAllOfIts(t *testing.T) {
-	w := newWorld(t, 1000)
+// Rule 6: an organization's reservation beyond its tenants' own is shared among them by weight.
+func TestOrganizationReservesForAllItsTenants(t *testing.T) {
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 0.001, 500, 0))
 	w.tenant(claim{id: "a", cost: 1, reservation: 200, weight: 1, organization: "m"}, nil)
 	w.tenant(claim{id: "b", cost: 1, weight: 2, organization: "m"}, nil)
@@ -245,7 +245,7 @@ func TestOrganizationReservesForAllOfIts(t *testing.T) {
 // TestOrganizationGrantSpendsNeitherTagNorTurn (rule 12): by the organization's reservation a tenant is charged in the rotation inside only: its own
 // tag and the organization's place below the cell stay.
 func TestOrganizationGrantSpendsNeitherTagNorTurn(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 200, 0))
 	a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, nil)
 	w.tenant(claim{id: "b", weight: 1}, nil)
@@ -275,7 +275,7 @@ func TestOrganizationGrantSpendsNeitherTagNorTurn(t *testing.T) {
 // TestBlockedOrganizationIsNotOwedTheTime: its reserved lanes keep their tags while it is blocked, and must neither turn back virtual time when it is
 // let go nor make up for more than a burst.
 func TestBlockedOrganizationIsNotOwedTheTime(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 400))
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 100, weight: 1, organization: "m"}, nil)
 	w.tenant(claim{id: "b", cost: 1, reservation: 300, weight: 0.001}, nil)

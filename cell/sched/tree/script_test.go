@@ -43,7 +43,7 @@ func runScript(t *testing.T, file string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	var out []string
 	for block := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
 		head, want, _ := strings.Cut(block+"\n", "----\n")
@@ -80,8 +80,8 @@ func runScript(t *testing.T, file string) {
 	}
 }
 
-// command carries out one line and returns what it prints.
-func (w *world) command(line string) string {
+// command executes one line and returns its output.
+func (w *simulation) command(line string) string {
 	words := strings.Fields(line)
 	args, options := []string{}, map[string]string{}
 	for _, word := range words[1:] {
@@ -137,7 +137,7 @@ func (w *world) command(line string) string {
 	}
 }
 
-func (w *world) setTenant(id string, options map[string]string) string {
+func (w *simulation) setTenant(id string, options map[string]string) string {
 	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(id), Organization: cell.OrganizationID(options["of"]), Weight: cell.Weight(1000 * option(options, "weight", 1)),
 		Limit: cell.Rate(units(option(options, "limit", 0))), Epoch: 1,
@@ -153,7 +153,7 @@ func (w *world) setTenant(id string, options map[string]string) string {
 }
 
 // turns prints whose turns are next, equal ones counted.
-func (w *world) turns(n int, cost float64, every time.Duration) string {
+func (w *simulation) turns(n int, cost float64, every time.Duration) string {
 	var out []string
 	last, count := "", 0
 	flush := func() {
@@ -177,8 +177,8 @@ func (w *world) turns(n int, cost float64, every time.Duration) string {
 	return strings.Join(out, ", ")
 }
 
-// serve prints what is served per second by tenant and tier.
-func (w *world) serve(d time.Duration, cost float64) string {
+// serve prints the service rate by tenant and tier.
+func (w *simulation) serve(d time.Duration, cost float64) string {
 	got := map[string]map[tree.Tier]float64{}
 	var order []string
 	for end := w.now.Add(d); w.now < end; w.now = w.now.Add(time.Duration(cost * 1e6)) {
@@ -203,7 +203,7 @@ func (w *world) serve(d time.Duration, cost float64) string {
 	return strings.Join(out, "\n")
 }
 
-func (w *world) standing(id string) string {
+func (w *simulation) standing(id string) string {
 	w.tree.Advance(w.now)
 	s := w.tree.Standing(w.tree.Tenant(cell.TenantID(id)).Lane(testClass))
 	show := func(name string, p tree.Shares) string {

@@ -13,7 +13,7 @@ import (
 
 // TestWeightsLevelByLevel: an organization has its weight however many tenants it has.
 func TestWeightsLevelByLevel(t *testing.T) {
-	w := newWorld(t, 1200)
+	w := newSimulation(t, 1200)
 	w.organization(organization("m", 1, 0, 0))
 	for _, c := range []claim{
 		{id: "a", cost: 1, weight: 1, organization: "m"},
@@ -30,7 +30,7 @@ func TestWeightsLevelByLevel(t *testing.T) {
 // |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj holds at all times among an organization's tenants and
 // among the top-level nodes, for costs from 0.1 to 50 quanta.
 func TestSharesAreInCostAtEachLevel(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 2, 0, 0))
 	a := w.tenant(claim{id: "a", cost: 50, weight: 1, organization: "m"}, nil)
 	b := w.tenant(claim{id: "b", cost: 0.1, weight: 3, organization: "m"}, nil)
@@ -57,7 +57,7 @@ func TestSharesAreInCostAtEachLevel(t *testing.T) {
 func TestOfferSetsDoNotMultiplyAShare(t *testing.T) {
 	for name, of := range map[string]string{"directly": "", "in an organization": "m"} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 1000)
+			w := newSimulation(t, 1000)
 			w.organization(organization("m", 1, 0, 0))
 			a := w.tenant(claim{id: "a", weight: 1, organization: of}, nil)
 			b := w.tenant(claim{id: "b", weight: 1}, nil)
@@ -87,9 +87,9 @@ func TestOfferSetsDoNotMultiplyAShare(t *testing.T) {
 	}
 }
 
-// TestIdleForgivesAtEachLevel (rule 10): free time forgives what is owed below the cell and inside organizations.
+// Rule 10: idle time forgives debt at the top level and inside organizations.
 func TestIdleForgivesAtEachLevel(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 0))
 	a := w.tenant(claim{id: "a", weight: 1, organization: "m"}, nil)
 	w.tree.Activate(w.lane(a), 0)
@@ -109,13 +109,13 @@ func TestIdleForgivesAtEachLevel(t *testing.T) {
 	}
 }
 
-// TestSettlementHitsTheSameAccounts (rule 13): for every tier, what is charged on top and given back leaves everything as it was, and a cost that was
-// settled is as good as one that was known.
+// Rule 13: in every tier, a refund undoes an extra charge, and a settled cost equals one that was
+// known in advance.
 func TestSettlementHitsTheSameAccounts(t *testing.T) {
 	for _, tier := range []tree.Tier{tree.TierReserved, tree.TierOrganization, tree.TierCredit, tree.TierShared} {
 		t.Run(tier.String(), func(t *testing.T) {
 			make3 := func(costs ...float64) (tree.Standing, cell.LaneAccount, cell.TenantAccount, cell.OrganizationAccount, cell.Cost) {
-				w := newWorld(t, 1000)
+				w := newSimulation(t, 1000)
 				w.organization(organization("m", 1, 200, 100_000))
 				a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *tenancy.TenantPolicy) {
 					limit(50_000)(p)
@@ -148,7 +148,7 @@ func TestSettlementHitsTheSameAccounts(t *testing.T) {
 // exactly its share after.
 func TestUnderestimatesGainNothing(t *testing.T) {
 	for settled, want := range map[bool]float64{false: 0.75, true: 0.5} {
-		w := newWorld(t, 1000)
+		w := newSimulation(t, 1000)
 		a := w.tenant(claim{id: "a", weight: 1}, nil)
 		w.tenant(claim{id: "b", weight: 1}, nil)
 		for _, l := range w.lines {
@@ -177,7 +177,7 @@ func TestUnderestimatesGainNothing(t *testing.T) {
 // A node of weight zero runs only while no sibling waits. Inside an organization it uses the
 // organization's weight.
 func TestWeightZeroRunsLast(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 0))
 	w.organization(organization("zero", 0, 0, 0))
 	a := w.tenant(claim{id: "a", cost: 1, organization: "m"}, nil)
@@ -195,7 +195,7 @@ func TestWeightZeroRunsLast(t *testing.T) {
 
 // Closing an offer set deactivates its members, blocked or not. They enter as new when it reopens.
 func TestClosedSetIsLeft(t *testing.T) {
-	w := newWorld(t, 1000)
+	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 200, 300))
 	a := w.tenant(claim{id: "a", weight: 1, reservation: 100, organization: "m"}, limit(500))
 	b := w.tenant(claim{id: "b", weight: 1, reservation: 100}, credit(10, 1, 1))
@@ -212,7 +212,7 @@ func TestClosedSetIsLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, ok := w.tree.Next(w.now, testClass, 0); ok || w.tree.Waiting(testClass, 0) != 0 {
-			t.Error("somebody waits in a closed set")
+			t.Error("a lane waits in a closed set")
 		}
 		for _, l := range w.lines {
 			if w.lane(l).Active(0) {

@@ -31,7 +31,7 @@ func TestCatchingUpIsNotOnesOwnDoing(t *testing.T) {
 	}
 }
 
-func TestOneDeadlineIsNotEverybodys(t *testing.T) {
+func TestOneDeadlineDoesNotApplyToAllJobs(t *testing.T) {
 	r := newTape(t, sceneAt(time.Minute, 4))
 	for i, tenant := range []string{"mixed", "mixed", "all", "all"} {
 		e := life(tenant, i, time.Duration(i)*time.Second, 0, 0)[0]

@@ -164,7 +164,7 @@ func compare(tb testing.TB, c *Case) (*Comparison, map[Kind]*Remedy) {
 	return x, byKind
 }
 
-func TestEachRemedyDoesWhatWasPredicted(t *testing.T) {
+func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 	for seed := range uint64(3) {
 		jobs := night(seed, 6, 140, 50*time.Minute)
 		c, late := caseOf(t, jobs)
@@ -178,7 +178,8 @@ func TestEachRemedyDoesWhatWasPredicted(t *testing.T) {
 		}
 		for _, r := range x.Remedies {
 			_, want := simulate(t, jobs, r)
-			// Which tenant is idle when a slot comes free is chance, and decides for an hour.
+			// Chance decides which tenant is idle when a slot frees up, and the effect lasts an
+			// hour.
 			if r.Kind != Move && math.Abs(float64(r.Late-want)) > 0.2*float64(late) {
 				t.Errorf("seed %d, %v: %d late jobs predicted, and %d are", seed, r.Kind, r.Late, want)
 			}
@@ -195,7 +196,7 @@ func TestOnlyWorkersHelpAgainstTooFew(t *testing.T) {
 	}
 }
 
-func TestAFloodOfShortJobsHarmsNobody(t *testing.T) {
+func TestAFloodOfShortJobsAffectsNoOthers(t *testing.T) {
 	c, _ := caseOf(t, night(1, 2, 5000, 20*time.Second))
 	if len(c.Affected) > 0 || !c.Own[batch("hooli")] {
 		t.Errorf("%+v", c.Diagnosis)

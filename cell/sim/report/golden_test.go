@@ -31,7 +31,7 @@ func same(t *testing.T, file string, got []byte) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Errorf("%s is not what is made now: look at the difference, and write it with -rewrite if it is meant\n%s", file, firstDifference(got, want))
+		t.Errorf("%s is out of date; if the change is intended, run with -rewrite\n%s", file, firstDifference(got, want))
 	}
 }
 
@@ -52,8 +52,8 @@ func firstDifference(got, want []byte) string {
 	return ""
 }
 
-// TestForms holds every form to its golden file, and the figures in them are those published for this workload. Twice the same runs give twice the
-// same bytes.
+// TestForms compares every format with its golden file, which has the published figures. The output
+// is deterministic.
 func TestForms(t *testing.T) {
 	for range 2 {
 		runs := threePolicies()

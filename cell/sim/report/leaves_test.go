@@ -175,7 +175,7 @@ func anyRun(t *rapid.T) *sim.Run {
 	return run
 }
 
-// TestGroups: every job is in one group and in one state, and what is charged adds up.
+// Every job is in one group and one state, and the charges add up.
 func TestGroups(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		run := anyRun(t)

@@ -14,7 +14,7 @@ import (
 // picturesFolder holds the pictures of the documentation, and the scenarios that were drawn for them alone.
 const picturesFolder = "../../../docs/pictures"
 
-// TestPictures holds the documentation's pictures to what the simulator draws now. With -rewrite it draws them: make pictures.
+// The documentation's pictures match the simulator's output. Run make pictures to redraw them.
 func TestPictures(t *testing.T) {
 	for name, p := range map[string]struct {
 		scenario string // one that comes with the simulator, or a file beside the pictures

@@ -20,8 +20,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/report"
 )
 
-// TestPicturesAreSound: whatever the names and the times, every picture is XML of known elements only, has nothing that runs or that is fetched, and
-// draws nothing outside of itself.
+// For any names and times, a picture is XML with known elements only, has no scripts or external
+// references, and stays within its bounds.
 func TestPicturesAreSound(t *testing.T) {
 	check := func(t rapidOrTesting, runs []*sim.Run, w report.Window) {
 		for name, drawing := range map[string][]byte{
@@ -71,7 +71,7 @@ func anyNamedRun(t *rapid.T) *sim.Run {
 	return run
 }
 
-// sound returns what is wrong with a picture.
+// sound returns a picture's defects.
 func sound(drawing []byte) error {
 	d := xml.NewDecoder(bytes.NewReader(drawing))
 	var width, height float64

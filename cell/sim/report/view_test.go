@@ -13,14 +13,14 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/report"
 )
 
-// of are jobs of a tenant that are done within a time, so many of them.
+// of describes a number of a tenant's jobs with one latency.
 type of struct {
 	tenant string
 	jobs   int
 	within time.Duration
 }
 
-// done is a run in which jobs were done within given times. Jobs share what is the same, so that a million of them is little.
+// done returns a run with the given latencies. Jobs share their data, so that a million are cheap.
 func done(parts ...of) *sim.Run {
 	run := &sim.Run{Scenario: "done", Policy: "given", Slots: 1}
 	for _, p := range parts {
@@ -34,7 +34,8 @@ func done(parts ...of) *sim.Run {
 
 const ms = time.Millisecond
 
-// TestMaskedTenant is the published example: of a million operations 99 % are done within 196 ms, and so is no 99 % of one tenant's.
+// In the published example, the p99 of a million operations is 196 ms, which hides one tenant's
+// worse p99.
 func TestMaskedTenant(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a million records: not with -short")
@@ -92,8 +93,8 @@ func TestTwelveSmallTenants(t *testing.T) {
 	}
 }
 
-// TestViewCountsWhatIsNotDone: a tenant whose jobs do not end misses any objective, and one whose jobs were refused does not.
-func TestViewCountsWhatIsNotDone(t *testing.T) {
+// TestViewCountsUnfinishedJobs: a tenant whose jobs do not end misses any objective, and one whose jobs were refused does not.
+func TestViewCountsUnfinishedJobs(t *testing.T) {
 	run := done(of{"served", 100, ms}, of{"starved", 100, ms}, of{"refused", 100, ms})
 	for i := range run.Records {
 		switch r := &run.Records[i]; {
@@ -109,7 +110,8 @@ func TestViewCountsWhatIsNotDone(t *testing.T) {
 	}
 }
 
-// TestCompare: going there and back exchanges gains and losses, going nowhere changes nothing, and who loses comes first, by how much.
+// Reversing a comparison swaps gains and losses, a run equals itself, and the largest losses are
+// listed first.
 func TestCompare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var a, b []of

@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/trace"
 )
 
-// told writes jobs as when they came, whose they were, and how long they ran.
+// told formats each job's arrival, tenant and duration.
 func told(tr *trace.Trace) string {
 	var out []string
 	for _, j := range tr.Jobs {
@@ -31,8 +31,8 @@ func columns(t *testing.T, said ...string) []trace.Column {
 	return out
 }
 
-// TestSavedByPeople: the same two jobs, as spreadsheets, databases and people write them. What is
-// assumed or left out is said.
+// TestSavedByPeople reads the same two jobs as spreadsheets, databases and people write them.
+// Assumptions and omissions are reported.
 func TestSavedByPeople(t *testing.T) {
 	const want = "0s acme 1.5s, 250ms globex 120.5ms"
 	for name, c := range map[string]struct {
@@ -89,8 +89,7 @@ func TestSavedByPeople(t *testing.T) {
 	}
 }
 
-// TestSacct reads what Slurm's accounting writes: jobs without their steps, and without those that
-// did not run.
+// TestSacct reads Slurm's accounting output, skipping job steps and jobs that never ran.
 func TestSacct(t *testing.T) {
 	const text = `JobID|JobName|User|Account|Submit|Start|End|Elapsed|State|AllocCPUS|
 41|align|ada|bio|2026-11-03T08:00:01|2026-11-03T08:00:09|2026-11-04T10:03:13|1-02:03:04|COMPLETED|8|
@@ -109,7 +108,7 @@ func TestSacct(t *testing.T) {
 	notes := strings.Join(tr.Notes, "\n")
 	for _, want := range []string{"job steps skipped: 1", "unfinished jobs skipped: 2", "ran for 0 seconds, counted as 1: 1"} {
 		if !strings.Contains(notes, want) {
-			t.Errorf("%q does not say %q", notes, want)
+			t.Errorf("%q does not contain %q", notes, want)
 		}
 	}
 	if got := told(read(t, text, trace.Options{Columns: columns(t, "tenant=Account")})); !strings.Contains(got, "0s bio") {
@@ -117,7 +116,7 @@ func TestSacct(t *testing.T) {
 	}
 }
 
-// TestTwoReadings: what could be one thing or another is refused with both, and an option decides.
+// Ambiguous input is rejected with both readings, and an option selects one.
 func TestTwoReadings(t *testing.T) {
 	const head = "arrival_ms;tenant;service_ms\n"
 	for name, c := range map[string]struct {
@@ -152,7 +151,7 @@ func TestTwoReadings(t *testing.T) {
 			_, err := trace.Read(strings.NewReader(c.text), trace.Options{Columns: columns(t, c.columns...)})
 			for _, want := range c.says {
 				if err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("%v\ndoes not say %q", err, want)
+					t.Errorf("%v\ndoes not contain %q", err, want)
 				}
 			}
 			if c.want != "" {
@@ -182,7 +181,7 @@ func TestSuggests(t *testing.T) {
 		if want == "" {
 			continue
 		}
-		// What it suggests gets further: at most a value is left to be understood.
+		// Following the suggestion leaves at most an invalid value.
 		if _, err := trace.Read(strings.NewReader(text), trace.Options{Columns: columns(t, e.Columns...)}); err != nil && !strings.Contains(err.Error(), "--column") {
 			t.Errorf("%q with %s: %v", text, want, err)
 		}

@@ -60,7 +60,7 @@ func plainly(jobs []trace.Job) []plain {
 	return out
 }
 
-// TestForms reads one small trace of each form, and says what became of it.
+// TestForms reads a small trace in each format and checks the result.
 func TestForms(t *testing.T) {
 	work := func(tenant string) trace.Traits {
 		return trace.Traits{Tenant: tenant, Class: cell.ClassBatch, Operation: "work", Cohort: tenant}
@@ -137,7 +137,7 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// TestRefused has what is wrong with a trace, and where.
+// An invalid trace is rejected with the problem and its position.
 func TestRefused(t *testing.T) {
 	const head = "arrival_ms,tenant,service_ms,class,cost,keys,deadline_ms,job\n"
 	swf := func(fields string) string { return "; comment\n" + fields + "\n" }
@@ -204,8 +204,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// startMax is up to when times count from a trace's start, and fromStart says that they do: 20 days in milliseconds are a time since 1970 in
-// seconds.
+// startMax limits times relative to a trace's start, which fromStart selects. 20 days in
+// milliseconds would look like a Unix time in seconds.
 const startMax = 30 * 365 * 24 * time.Hour
 
 var fromStart = trace.Options{Columns: []trace.Column{{What: "arrival", Name: "arrival_ms", Unit: time.Millisecond}}}
@@ -278,7 +278,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// FuzzRead has no text break the readers: they refuse it, or what they read is in order and writes to what reads the same.
+// Any input is either rejected, or yields ordered jobs that survive writing and reading again.
 func FuzzRead(f *testing.F) {
 	for _, seed := range []string{
 		"arrival_ms,tenant,job,service_ms\n5,acme,1,4\n0,bulk,0,2.5\n",
@@ -307,7 +307,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// TestZipf deals requests out as the rule says: to tenant k with a chance proportional to 1/k, and the same from the same seed.
+// Tenant k gets requests with a probability proportional to 1/k, reproducibly for a seed.
 func TestZipf(t *testing.T) {
 	const n = 20_000
 	text := "TIMESTAMP,ContextTokens,GeneratedTokens\n" + strings.Repeat("2023-11-16 18:15:46,1,1\n", n)
@@ -325,7 +325,7 @@ func TestZipf(t *testing.T) {
 		}
 	}
 	if !reflect.DeepEqual(one, count(1)) || reflect.DeepEqual(one, count(2)) {
-		t.Error("the seed does not decide who is dealt what")
+		t.Error("the seed does not determine the assignment")
 	}
 }
 
@@ -361,7 +361,7 @@ func TestNASA(t *testing.T) {
 		t.Errorf("%s: %d jobs by %d users of %d groups", tr.Form, len(tr.Jobs), len(users), len(groups))
 	}
 	if at := tr.Jobs[len(tr.Jobs)-1].Arrival; at != 7_948_936*time.Second {
-		t.Errorf("the last job comes at %v", at)
+		t.Errorf("the last job arrives at %v", at)
 	}
 	t.Logf("%d interactive jobs, %d slots, %q", short, tr.Slots, tr.Notes)
 }

@@ -30,7 +30,7 @@ func TestLine(t *testing.T) {
 	}
 }
 
-// anyText has whatever could do harm, more often than chance would.
+// anyText draws text that is rich in dangerous characters.
 func anyText() *rapid.Generator[string] {
 	part := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{
 		"\u202e", "\u2066", "\x7f", "\u009b", "\U000e0041", "=", "+", "-", "@", "\t", "\r", "'", "1", "1.5", "\"", "\\",
@@ -38,7 +38,7 @@ func anyText() *rapid.Generator[string] {
 	return rapid.Custom(func(t *rapid.T) string { return strings.Join(rapid.SliceOfN(part, 0, 4).Draw(t, "parts"), "") })
 }
 
-// TestJSON: the text has nothing hidden, and means what it did.
+// Escaped JSON has no invisible characters and keeps its meaning.
 func TestJSON(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := map[string]string{anyText().Draw(t, "key"): anyText().Draw(t, "value")}
@@ -71,7 +71,7 @@ func TestYAML(t *testing.T) {
 	}
 }
 
-// TestSpreadsheet: no cell is run, numbers stay numbers, and every text comes back.
+// No spreadsheet cell becomes a formula, numbers stay numbers, and all text is recoverable.
 func TestSpreadsheet(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "", "acme": "acme", "-5": "-5", "+4.25": "+4.25", "a=b": "a=b", "'quoted'": "'quoted'",

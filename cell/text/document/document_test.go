@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
-// read reads a file with a name, a mapping of sizes and a list, and returns what it has in a line.
+// read parses a file with a name, a mapping of sizes and a list, and summarizes it in a line.
 func read(text string) (string, error) {
 	var out []string
 	add := func(n *yaml.Node, at string) { out = append(out, at+"="+document.Resolved(n).Value) }
@@ -46,7 +46,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestFaults: everything is told at once, in its order, with its line and what to do.
+// All errors are reported together and in order, each with its line and remedy.
 func TestFaults(t *testing.T) {
 	for name, c := range map[string]struct{ text, says string }{
 		"all": {

@@ -12,7 +12,7 @@ import (
 
 func sameAsLibrary(t interface{ Errorf(string, ...any) }, text string) {
 	if got, want := textfile.ValidJSON([]byte(text)), json.Valid([]byte(text)); got != want {
-		t.Errorf("JSON(%.200q) = %v, and the library says %v", text, got, want)
+		t.Errorf("JSON(%.200q) = %v, but the standard library returns %v", text, got, want)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/textfile"
 )
 
-// saved returns a text as programs save it, by what the form is called.
+// saved returns a text in each common encoding, by name.
 func saved(text string) map[string][]byte {
 	out := map[string][]byte{}
 	for name, mark := range map[string]string{"": "", " with mark": "\ufeff"} {
@@ -43,7 +43,7 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// TestDecodeKeeps: whatever is neither UTF-8 nor UTF-16 stays, byte for byte.
+// Input that is neither UTF-8 nor UTF-16 is left unchanged.
 func TestDecodeKeeps(t *testing.T) {
 	for _, text := range []string{"gr\xf6\xdfe", "\x1f\x8b\x08\x00", "a", "\x00", "ab\x00\x00"} {
 		if got := textfile.Decode([]byte(text)); string(got) != text {
@@ -52,7 +52,7 @@ func TestDecodeKeeps(t *testing.T) {
 	}
 }
 
-// TestLines: the lines are the same whatever ends them, and however the text arrives.
+// Lines do not depend on the line endings or on how the input is chunked.
 func TestLines(t *testing.T) {
 	line := rapid.StringMatching(`[ab"]{0,3}`)
 	end := rapid.SampledFrom([]string{"\n", "\r\n", "\r"})

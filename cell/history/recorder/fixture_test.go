@@ -25,8 +25,8 @@ import (
 // midnight is when the tests' logs begin.
 const midnight = cell.Instant(20_000 * 24 * time.Hour)
 
-// world is a state machine with its log and a recorder.
-type world struct {
+// recordedCell is a state machine with its log and a recorder.
+type recordedCell struct {
 	*Recorder
 	t      testing.TB
 	config Config
@@ -38,12 +38,12 @@ type world struct {
 }
 
 // run runs a test on virtual time, so that neither pacing nor patience depends on the machine.
-func run(t *testing.T, test func(*testing.T, *world)) {
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t)) })
+func run(t *testing.T, test func(*testing.T, *recordedCell)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newRecordedCell(t)) })
 }
 
-func newWorld(t testing.TB) *world {
-	w := &world{t: t, now: midnight}
+func newRecordedCell(t testing.TB) *recordedCell {
+	w := &recordedCell{t: t, now: midnight}
 	w.room.Store(1 << 40)
 	w.config = Config{
 		Dir:    filepath.Join(t.TempDir(), "recorder"),
@@ -57,7 +57,7 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-func (w *world) must(err error) {
+func (w *recordedCell) must(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
@@ -65,7 +65,7 @@ func (w *world) must(err error) {
 }
 
 // restart reopens the recorder and replays the whole log.
-func (w *world) restart() {
+func (w *recordedCell) restart() {
 	w.Close()
 	w.Recorder = Open(w.config)
 	var err error
@@ -76,8 +76,8 @@ func (w *world) restart() {
 	}
 }
 
-// crash loses what is not on disk, and so many bytes at the ring's end. The next restart finds that.
-func (w *world) crash(torn int64) {
+// crash discards unsynced data and the given number of bytes at the ring's end.
+func (w *recordedCell) crash(torn int64) {
 	synctest.Wait()
 	dir := w.t.TempDir()
 	w.must(unless(os.CopyFS(dir, os.DirFS(w.config.Dir)), fs.ErrNotExist))
@@ -88,14 +88,14 @@ func (w *world) crash(torn int64) {
 	}
 }
 
-func (w *world) files(suffix string) []file {
+func (w *recordedCell) files(suffix string) []file {
 	files, err := list(w.config.Dir, suffix)
 	w.must(err)
 	return files
 }
 
 // apply logs facts after a time, in which the cell has 10 slots. Indexes have holes, as raft's do.
-func (w *world) apply(after time.Duration, facts ...engine.Fact) {
+func (w *recordedCell) apply(after time.Duration, facts ...engine.Fact) {
 	w.t.Helper()
 	for ; after > time.Minute; after -= time.Minute {
 		w.apply(time.Minute)
@@ -116,7 +116,7 @@ func policy(tenant cell.TenantID, slots cell.Rate) engine.Fact {
 	}}
 }
 
-func (w *world) job(tenant cell.TenantID) *engine.SubmitFact {
+func (w *recordedCell) job(tenant cell.TenantID) *engine.SubmitFact {
 	f := &engine.SubmitFact{Tenant: tenant, Class: cell.ClassBatch, Spec: engine.Spec{
 		Operation: "invoice.export", Retry: engine.Retry{AttemptsMax: 5},
 		Content: engine.Parts{
@@ -140,7 +140,7 @@ func outcome(j *engine.SubmitFact, attempt int32, k engine.OutcomeKind, d time.D
 }
 
 // work runs n jobs side by side.
-func (w *world) work(tenant cell.TenantID, n int, d time.Duration) {
+func (w *recordedCell) work(tenant cell.TenantID, n int, d time.Duration) {
 	var starts, ends []engine.Fact
 	for range n {
 		j := w.job(tenant)
@@ -151,7 +151,7 @@ func (w *world) work(tenant cell.TenantID, n int, d time.Duration) {
 }
 
 // capture returns a window's jobs as "tenant arrival+service", in the order of arrival.
-func (w *world) capture(window replay.Window) (string, replay.Summary) {
+func (w *recordedCell) capture(window replay.Window) (string, replay.Summary) {
 	var jobs []trace.Job
 	x := replay.New(window, func(j *trace.Job, _ int64) { jobs = append(jobs, *j) })
 	var page Page
@@ -177,7 +177,7 @@ func (w *world) capture(window replay.Window) (string, replay.Summary) {
 
 // cost returns the recorded time, and for each tenant direct/retried/reserved slot seconds and jobs
 // on time.
-func (w *world) cost(from, to time.Duration) string {
+func (w *recordedCell) cost(from, to time.Duration) string {
 	p, _, err := w.Usage(w.t.Context(), midnight.Add(from), midnight.Add(to))
 	w.must(err)
 	all := []string{p.Recorded.String()}

@@ -71,7 +71,7 @@ func TestDeclaredResources(t *testing.T) {
 }
 
 // The log has no accounts for tenants without reservations or limits, or for lanes without debt.
-func TestPlainTenantsLogNoPromises(t *testing.T) {
+func TestPlainTenantsLogNoAccounts(t *testing.T) {
 	w := newSimulation(t, testConfig(), engine.DefaultLimits(), 1)
 	w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})

@@ -22,7 +22,7 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// promise tells the cell of one tenant's policy.
+// promise stores one tenant's policy in the cell.
 func (w *testCell) promise(p tenancy.TenantPolicy) {
 	w.t.Helper()
 	p.Weight, p.Epoch = cell.WeightDefault, 2
@@ -67,7 +67,7 @@ func TestKeysAndResources(t *testing.T) {
 		}
 		bare := w.job(w.acme, w.submit(w.acme, &fairleadv1.JobSpec{Operation: "bare"}))
 		if bare.GetConcurrencyKeys() != nil || bare.GetResources() != nil || bare.GetUsedResources() != nil || bare.GetPreemptible() {
-			t.Errorf("a job that says nothing: %v", bare)
+			t.Errorf("a job without options: %v", bare)
 		}
 	})
 }
@@ -178,7 +178,7 @@ func TestConfigure(t *testing.T) {
 		w.Update(func(v replica.View) {
 			if v.State.Organization("holding").Policy != holding || v.State.Tenant("acme").Policy != acme || v.State.Tenant("new") == nil ||
 				v.State.Tenant("globex").Policy.Reservation != [2]cell.Rate{} {
-				t.Error("what was taken is not what fits")
+				t.Error("the stored policies differ from those that fit")
 			}
 		})
 	})

@@ -12,9 +12,9 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// A worker is given jobs of tenants that hold its group, and one without a group those of tenants without a hand; a job that waits for its hand
-// says so.
-func TestHands(t *testing.T) {
+// A worker gets the jobs of tenants whose shuffle shard has its group. A worker without a group
+// serves tenants without a shard. A job that waits for its shard is explained that way.
+func TestShuffleShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Groups: 1<<63 | 1<<3})

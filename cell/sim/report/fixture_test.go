@@ -28,9 +28,8 @@ func quietAndBulk(bulk time.Duration) []sim.Job {
 	return jobs
 }
 
-// play runs jobs on slots in a simple way that shares nothing with the simulator: every millisecond it looks who is done, who has come and who may run.
-// In turn rotates over tenants in the order of their names, passing over those with as many jobs running as the cap; otherwise the first to come is
-// the first to run.
+// play runs jobs in steps of a millisecond, independently of the simulator. It either rotates over
+// the tenants by name, skipping those at the cap, or runs jobs in arrival order.
 func play(policy string, jobs []sim.Job, slots int, inTurn bool, limit int) *sim.Run {
 	run := &sim.Run{Scenario: "quiet-and-bulk", Policy: policy, Seed: 1, Unit: "slot_us", Slots: slots, Records: make([]sim.Record, len(jobs))}
 	for i := range jobs {

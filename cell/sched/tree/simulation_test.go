@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// claim is a tenant of figure D: what it offers and what it should get, in units of cost per second.
+// claim is a tenant of figure D, with its demand and expected share in cost per second.
 type claim struct {
 	id           string
 	ops, cost    float64 // offered per second, and units each; ops 0 for always something, below 0 for nothing
@@ -33,8 +33,8 @@ type line struct {
 	served  int64
 }
 
-// world is a tree on a virtual clock: a server that takes as long for a job as its cost is of the capacity.
-type world struct {
+// simulation is a tree on a virtual clock: a server that takes as long for a job as its cost is of the capacity.
+type simulation struct {
 	tb       testing.TB
 	tree     *tree.Tree[*line]
 	now      cell.Instant
@@ -45,7 +45,7 @@ type world struct {
 
 const testClass = cell.ClassInteractive
 
-func newWorld(tb testing.TB, capacity float64) *world {
+func newSimulation(tb testing.TB, capacity float64) *simulation {
 	tb.Helper()
 	w := newWorldAt(tb, capacity, 1_700_000_000e9)
 	if err := w.tree.OpenSet(0); err != nil {
@@ -55,7 +55,7 @@ func newWorld(tb testing.TB, capacity float64) *world {
 }
 
 // newWorldAt is a world in which nothing is offered yet.
-func newWorldAt(tb testing.TB, capacity float64, now cell.Instant) *world {
+func newWorldAt(tb testing.TB, capacity float64, now cell.Instant) *simulation {
 	tb.Helper()
 	cfg := tree.DefaultConfig()
 	cfg.Quantum = 1_000_000
@@ -64,17 +64,17 @@ func newWorldAt(tb testing.TB, capacity float64, now cell.Instant) *world {
 		tb.Fatal(err)
 	}
 	t.Advance(now)
-	return &world{tb: tb, tree: t, capacity: units(capacity), now: now}
+	return &simulation{tb: tb, tree: t, capacity: units(capacity), now: now}
 }
 
-func (w *world) organization(p tenancy.OrganizationPolicy) {
+func (w *simulation) organization(p tenancy.OrganizationPolicy) {
 	w.tb.Helper()
 	if err := w.tree.SetOrganization(p); err != nil {
 		w.tb.Fatal(err)
 	}
 }
 
-func (w *world) tenant(c claim, change func(*tenancy.TenantPolicy)) *line {
+func (w *simulation) tenant(c claim, change func(*tenancy.TenantPolicy)) *line {
 	w.tb.Helper()
 	l := &line{claim: c}
 	p := tenancy.TenantPolicy{
@@ -91,12 +91,12 @@ func (w *world) tenant(c claim, change func(*tenancy.TenantPolicy)) *line {
 	return l
 }
 
-func (w *world) lane(l *line) *tree.Lane[*line] {
+func (w *simulation) lane(l *line) *tree.Lane[*line] {
 	return w.tree.Tenant(cell.TenantID(l.id)).Lane(testClass)
 }
 
 // run serves for a time.
-func (w *world) run(d time.Duration) {
+func (w *simulation) run(d time.Duration) {
 	w.tb.Helper()
 	start := w.now
 	arrivedBefore := make([]int64, len(w.lines))
@@ -142,15 +142,15 @@ func (w *world) run(d time.Duration) {
 }
 
 // stop takes a lane's jobs away, and go gives it as many as can be served.
-func (w *world) stop(l *line) {
+func (w *simulation) stop(l *line) {
 	l.ops, l.jobs = -1, 0
 	w.tree.Deactivate(w.lane(l), 0)
 }
 
 func (l *line) start() { l.ops = 0 }
 
-// rates runs for a time, and returns what each line was served in it, in units per second.
-func (w *world) rates(d time.Duration) map[string]float64 {
+// rates runs for a duration and returns each line's service in units per second.
+func (w *simulation) rates(d time.Duration) map[string]float64 {
 	w.tb.Helper()
 	before := map[string]int64{}
 	for _, l := range w.lines {
@@ -165,7 +165,7 @@ func (w *world) rates(d time.Duration) map[string]float64 {
 }
 
 // wants compares rates with the expected ones, within a relative tolerance.
-func (w *world) wants(got map[string]float64, part float64, want map[string]float64) {
+func (w *simulation) wants(got map[string]float64, part float64, want map[string]float64) {
 	w.tb.Helper()
 	for id, rate := range want { // order-free: each for itself
 		if math.Abs(got[id]-rate) > part*rate {
@@ -175,7 +175,7 @@ func (w *world) wants(got map[string]float64, part float64, want map[string]floa
 }
 
 // one charges one job of a cost to the lane whose turn it is, checks the tree, and returns whose and by which tier.
-func (w *world) one(cost float64) (string, tree.Tier) {
+func (w *simulation) one(cost float64) (string, tree.Tier) {
 	w.tb.Helper()
 	id, tier := w.take(cost)
 	if err := w.tree.Check(); err != nil {
@@ -185,7 +185,7 @@ func (w *world) one(cost float64) (string, tree.Tier) {
 }
 
 // take is one without the check, for many.
-func (w *world) take(cost float64) (string, tree.Tier) {
+func (w *simulation) take(cost float64) (string, tree.Tier) {
 	p, ok := w.tree.Next(w.now, testClass, 0)
 	if !ok {
 		return "nobody", 0
@@ -195,7 +195,7 @@ func (w *world) take(cost float64) (string, tree.Tier) {
 }
 
 // advance lets time pass without polls.
-func (w *world) advance(d time.Duration) {
+func (w *simulation) advance(d time.Duration) {
 	w.now = w.now.Add(d)
 	w.tree.Advance(w.now)
 }
@@ -213,7 +213,7 @@ func set(i int) drr.SetID { return drr.SetID(i) }
 func tenantName(i int) string { return fmt.Sprintf("t%05d", i) }
 
 // move gives a tenant another organization, or none.
-func (w *world) move(id, to string) {
+func (w *simulation) move(id, to string) {
 	w.tb.Helper()
 	p := w.tree.Tenant(cell.TenantID(id)).Policy()
 	p.Organization = cell.OrganizationID(to)

@@ -2,8 +2,8 @@ package sim
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -12,21 +12,20 @@ import (
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/sim/driver"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // epoch is the instant of time 0, since the scheduler treats instant 0 as unset.
 const epoch cell.Instant = 946_684_800e9
 
-// fairlead drives the production scheduler in the order that a cell's leader does: time,
-// completions, arrivals, expiries, overruns and preemptions, and then grants.
+// fairlead is the Dispatcher that runs the production scheduler.
 type fairlead struct {
-	sched   *sched.Scheduler
+	sched   *driver.Driver
 	offers  []sched.OfferID
 	rules   Rules
 	records []*Record // indexed by position, which is also the scheduler's job id
 	expired []*Record // at this instant
-	last    time.Duration
 	notes   []string
 	// unit is the resource that costs are counted in, or nil. budgeted is set if there are budgets.
 	unit     *cell.Resource
@@ -39,16 +38,11 @@ func newFairlead(s *Scenario, p *policy.File) (*fairlead, error) {
 	cfg := p.Sched
 	tenants, organizations := scenarioPolicies(s, p)
 	cfg.LanesMax = max(cfg.LanesMax, 2*len(tenants))
-	if p.Costing.ByUnit || s.Unit != cell.UnitSlotSeconds {
+	if s.Unit != cell.UnitSlotSeconds {
 		cfg.OverrunMin = 0 // as in a leader: run time does not predict cost
 	}
 	cfg.CostByUnit = p.Costing.ByUnit
-	cfg.WaitsOff = true // reports have their own figures
-	began := epoch
-	if s.Slice {
-		began = epoch.Add(-sched.WaitMax) // so that no class holds room back that it has not asked for
-	}
-	core, err := sched.New(cfg, began)
+	core, err := driver.New(cfg, epoch, s.Slice)
 	if err != nil {
 		return nil, err
 	}
@@ -110,8 +104,11 @@ func (f *fairlead) setBudgets(s *Scenario, budgets []cell.Budget) {
 	}
 }
 
-// used returns the usage that a job's worker reports when it finishes.
+// used returns the usage that a job's worker reports when it finishes, or nil without budgets.
 func (f *fairlead) used(j *Job) *cell.Resources {
+	if !f.budgeted {
+		return nil
+	}
 	var used cell.Resources
 	for r := range used {
 		used[r] = j.Used * cell.Unit
@@ -201,12 +198,7 @@ func (f *fairlead) Rules() Rules { return f.rules }
 
 // Advance implements Timed.
 func (f *fairlead) Advance(now time.Duration, free int) {
-	f.sched.Advance(epoch.Add(now))
-	elapsed := now - f.last
-	f.last = now
-	if elapsed > 0 && free > 0 && !f.sched.Starved() {
-		f.sched.Idle(int64(free) * elapsed.Microseconds())
-	}
+	f.sched.Pass(epoch.Add(now), int64(free))
 }
 
 // Arrive implements Dispatcher.
@@ -240,20 +232,14 @@ func (r *Record) id() cell.JobID {
 func (f *fairlead) record(id cell.JobID) *Record { return f.records[binary.BigEndian.Uint32(id[12:])] }
 
 // Review implements Timed.
-func (f *fairlead) Review(now time.Duration) ([]*Record, error) {
-	at := epoch.Add(now)
-	f.sched.Overruns(at, math.MaxInt)
-	var back []*Record
-	for _, id := range f.sched.Preempt(at, math.MaxInt) {
+func (f *fairlead) Review(now time.Duration) (preempted []*Record, err error) {
+	f.sched.Reclaim(epoch.Add(now), func(id cell.JobID) cell.Cost {
 		r := f.record(id)
-		f.sched.Settle(id, proratedCost(r.Job, now-r.Start))
-		if _, err := f.sched.Add(item(r)); err != nil {
-			return nil, err
-		}
-		f.sched.Drop(id)
-		back = append(back, r)
-	}
-	return back, nil
+		preempted = append(preempted, r)
+		err = errors.Join(err, f.Arrive(now, r))
+		return proratedCost(r.Job, now-r.Start)
+	})
+	return preempted, err
 }
 
 // nextTries limits how often Next retries when the scheduler has deferred work, which it does after
@@ -277,17 +263,7 @@ func (f *fairlead) Next(now time.Duration, workers int) (*Record, bool) {
 
 // Complete implements Dispatcher.
 func (f *fairlead) Complete(_ time.Duration, r *Record) {
-	id := r.id()
-	cost := f.sched.AttemptCost(r.Job.Charge())
-	f.sched.Settle(id, cost)
-	if f.budgeted {
-		f.sched.Spend(id, f.used(r.Job), sched.StageFinished)
-	}
-	f.sched.Observe(cell.TenantID(r.Job.Tenant), r.Job.Operation, cost)
-	f.sched.Ran(id, r.Job.Service)
-	if !f.sched.Drop(id) {
-		panic(fmt.Sprintf("sim: job %d completes and is not held", r.Job.ID))
-	}
+	f.sched.Complete(item(r), f.sched.AttemptCost(r.Job.Charge()), r.Job.Service, f.used(r.Job))
 }
 
 // Remove implements Dispatcher. In a cell, jobs expire after the grants of the same entry. Until

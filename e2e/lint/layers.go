@@ -473,11 +473,12 @@ func simulatorLayers() []Layer {
 				"cell", "cell/text/display", "cell/text/textfile",
 			},
 		},
+		{Path: "cell/sim/driver", Kind: Simulation, May: []string{"cell", "cell/sched"}},
 		{
 			Path: "cell/sim", Kind: Simulation,
 			May: []string{
 				"cell", "cell/arith", "cell/policy", "cell/sched", "cell/sched/drr", "cell/sim/trace",
-				"cell/text/document", "cell/budget",
+				"cell/text/document", "cell/budget", "cell/sim/driver",
 			},
 		},
 		{
@@ -494,7 +495,7 @@ func simulatorLayers() []Layer {
 			Path: "cell/sim/remedy", Kind: Simulation,
 			May: []string{
 				"cell", "cell/cause", "cell/history/scene", "cell/sched", "cell/sim/replay",
-				"cell/budget",
+				"cell/budget", "cell/sim/driver",
 			},
 		},
 		{

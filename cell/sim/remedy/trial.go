@@ -3,11 +3,11 @@ package remedy
 import (
 	"cmp"
 	"encoding/binary"
-	"math"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/sim/driver"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -24,7 +24,7 @@ type trial struct {
 	*comparer
 
 	remedy      *Remedy
-	sched       *sched.Scheduler
+	sched       *driver.Driver
 	now         cell.Instant
 	fleetStates []fleetState // by fleet
 	queues      []*queue
@@ -91,12 +91,9 @@ func (x *comparer) try(r *Remedy) error {
 
 func (t *trial) setUp() (err error) {
 	cfg := t.Scene.Sched
-	cfg.WaitsOff = true
-	if t.Scene.ByUnit {
-		cfg.OverrunMin, cfg.CostByUnit = 0, true
-	}
-	// Start in the past, so that no class holds back slots that it has not asked for.
-	if t.sched, err = sched.New(cfg, t.now.Add(-sched.WaitMax)); err != nil {
+	cfg.CostByUnit = t.Scene.ByUnit
+	t.sched, err = driver.New(cfg, t.now, true)
+	if err != nil {
 		return err
 	}
 	t.sched.Advance(t.now)
@@ -208,22 +205,19 @@ func (t *trial) occupy(j *job, c *fleetState, since cell.Instant) {
 	t.ends.Push(j)
 }
 
-func (t *trial) vacate(j *job, cost cell.Cost) {
-	t.sched.Settle(j.ID, cost)
-	t.sched.Drop(j.ID)
+func (t *trial) vacate(j *job) {
 	t.ends.Remove(j)
 	j.fleetState.busy--
 	j.fleetState = nil
 }
 
 func (t *trial) complete(j *job) {
-	t.sched.Observe(j.Lane.Tenant, j.Operation, t.cost(j))
-	t.sched.Ran(j.ID, j.run)
+	var used *cell.Resources
 	if tokens := int64(j.queue.stream.Tokens.Mean); tokens > 0 {
-		used := cell.Resources{cell.ResourceTokens: tokens * cell.Unit}
-		t.sched.Spend(j.ID, &used, sched.StageFinished)
+		used = &cell.Resources{cell.ResourceTokens: tokens * cell.Unit}
 	}
-	t.vacate(j, t.cost(j))
+	t.sched.Complete(j.Item, t.cost(j), j.run, used)
+	t.vacate(j)
 	delete(t.jobs, j.ID)
 }
 
@@ -236,12 +230,13 @@ func (t *trial) step() {
 	for t.arrivals.next() <= t.now {
 		t.feed(t.arrivals.First())
 	}
-	t.sched.Overruns(t.now, math.MaxInt)
-	for _, id := range t.sched.Preempt(t.now, math.MaxInt) {
+	t.sched.Reclaim(t.now, func(id cell.JobID) cell.Cost {
 		j := t.jobs[id]
-		t.vacate(j, cell.Cost(float64(t.cost(j))*(1-float64(j.at-t.now)/float64(j.run))))
+		done := 1 - float64(j.at-t.now)/float64(j.run)
+		t.vacate(j)
 		t.enqueue(j)
-	}
+		return cell.Cost(float64(t.cost(j)) * done)
+	})
 	for granted := true; granted; {
 		granted = false
 		for i := range t.fleetStates {
@@ -264,7 +259,9 @@ func (t *trial) grant(fleet int) bool {
 	}
 	j.counted = true
 	if expired(&j.batch, t.now) > 0 {
-		t.vacate(j, 0)
+		t.sched.Settle(j.ID, 0)
+		t.sched.Drop(j.ID)
+		t.vacate(j)
 		delete(t.jobs, j.ID)
 	}
 	j.queue.fed--
@@ -277,9 +274,6 @@ func (t *trial) advance(to cell.Instant) {
 	for _, c := range t.fleetStates {
 		free += max(0, c.slots-c.busy)
 	}
-	t.sched.Advance(to)
-	if free > 0 && !t.sched.Starved() {
-		t.sched.Idle(free * to.Sub(t.now).Microseconds())
-	}
+	t.sched.Pass(to, free)
 	t.now = to
 }

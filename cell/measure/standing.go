@@ -1,7 +1,6 @@
 package measure
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -11,6 +10,11 @@ import (
 )
 
 // Standing is a lane's SLO status.
+//
+// An SLO requires a fraction of jobs to start within a target wait. A job counts as on time or late
+// when its wait ends. A job that is still waiting beyond the target is overdue, and counts as late
+// already, so that a lane that starts nothing cannot meet its SLO. The same test is applied to a
+// sliding window, which shows current trouble, and to fixed periods, which make up the SLO report.
 type Standing struct {
 	Lane      cell.Lane
 	Objective tenancy.Objective
@@ -19,14 +23,14 @@ type Standing struct {
 	// period so far.
 	Now, Period                Attainment
 	PeriodsKept, PeriodsMissed int64
-	// Longest is the longest wait in the time of Now, ended or not.
+	// Longest is the longest wait in the window of Now, including jobs that are still waiting.
 	Longest time.Duration
 
-	// As of the last round.
-	Ready, Overdue  int64
-	Oldest          time.Duration
+	// The remaining fields are from the last statistics round.
+	Ready, Overdue  int64         // waiting jobs, and those among them that are beyond the target
+	Oldest          time.Duration // the wait of the oldest ready job
 	Noisy           bool
-	Slots, Entitled float64
+	Slots, Entitled float64 // slots in use, and the lane's fair share
 }
 
 // Attainment is an SLO's result over a time range.
@@ -53,136 +57,84 @@ func (v *Views) add(a *Attainment) {
 	}
 }
 
+// standing returns a lane's current status.
 func (c *Cell) standing(l *lane, id cell.Lane) Standing {
 	s := Standing{Lane: id, PeriodsKept: int64(l.kept)}
-	slice, start := c.sliceLength(), cell.Instant(l.period)*cell.Instant(c.cfg.Period)
-	s.Now = Attainment{From: max(c.summary.Since, (c.now/slice-recentSlices+1)*slice), To: c.now}
-	if l.activity != nil {
+	if a := l.activity; a != nil {
 		c.slide(l)
-		c.describeActivity(l, &s)
+		s.Objective, s.Noisy = a.objective, a.noisy
+		s.Ready, s.Overdue = a.ready, a.overdue
+		s.Oldest, s.Longest = a.oldest, a.longestRecentWait()
+		s.Slots, s.Entitled = float64(a.slots), float64(a.entitled)
 	} else {
 		s.Objective = c.source.Objective(id)
 	}
-	s.Period = Attainment{
-		From: max(c.summary.Since, start), To: start.Add(c.cfg.Period),
-		OnTime: l.onTime, Late: l.late + s.Overdue,
-	}
+	s.Now = c.recentAttainment(l)
 	s.Now.Broken = !s.Objective.Kept(s.Now.OnTime, s.Now.Late)
+	s.Period = c.periodAttainment(l, s.Overdue, &s.Now)
 	s.Period.Broken = !s.Objective.Kept(s.Period.OnTime, s.Period.Late)
-	if x := l.lateness; x != nil {
-		s.PeriodsMissed = int64(x.periodsMissed)
-		if most := slices.Max(x.conditions[:]); most > 0 {
-			s.Period.Diagnosis = x.period.Diagnosis()
-			s.Period.Condition = Condition(slices.Index(x.conditions[:], most))
-		} else { // no round has judged this period yet
-			s.Period.Diagnosis, s.Period.Condition = s.Now.Diagnosis, s.Now.Condition
-		}
+	if l.lateness != nil {
+		s.PeriodsMissed = int64(l.lateness.periodsMissed)
 	}
 	return s
 }
 
-func (c *Cell) describeActivity(l *lane, s *Standing) {
+func (a *activity) longestRecentWait() time.Duration {
+	longest := a.oldest
+	for _, part := range a.recent {
+		longest = max(longest, time.Duration(float64(part.longest)*float64(time.Second)))
+	}
+	return longest
+}
+
+// recentAttainment sums the slices of the sliding window. While jobs are overdue it reports the
+// current cause, and otherwise the cause of the slice with the most late jobs.
+func (c *Cell) recentAttainment(l *lane) Attainment {
+	firstSlice := c.now/c.sliceLength() - recentSlices + 1
+	result := Attainment{From: max(c.summary.Since, firstSlice*c.sliceLength()), To: c.now}
 	a := l.activity
-	s.Objective, s.Ready, s.Overdue, s.Oldest = a.objective, a.ready, a.overdue, a.oldest
-	s.Noisy, s.Slots, s.Entitled = a.noisy, float64(a.slots), float64(a.entitled)
-	s.Now.Late, s.Longest = a.overdue, a.oldest
+	if a == nil {
+		return result
+	}
+	result.Late = a.overdue
 	var worst slice
-	for _, x := range a.recent {
-		s.Now.OnTime += int64(x.onTime)
-		s.Now.Late += int64(x.late)
-		s.Longest = max(s.Longest, time.Duration(float64(x.longest)*float64(time.Second)))
-		if x.late > worst.late {
-			worst = x
+	for _, part := range a.recent {
+		result.OnTime += int64(part.onTime)
+		result.Late += int64(part.late)
+		if part.late > worst.late {
+			worst = part
 		}
 	}
-	if s.Now.Late == 0 {
-		return
+	if result.Late == 0 {
+		return result
 	}
 	latest := l.troubled().latest
-	s.Now.Cause, s.Now.Condition = worst.cause, worst.condition
-	if a.overdue > 0 { // the lateness continues, so report the current cause
-		s.Now.Cause, s.Now.Condition = latest.Cause, c.conditionOf(a)
+	result.Cause, result.Condition = worst.cause, worst.condition
+	if a.overdue > 0 {
+		result.Cause, result.Condition = latest.Cause, c.conditionOf(a)
 	}
-	if s.Now.Cause == cause.Neighbour {
-		s.Now.Neighbour = latest.Neighbour
+	if result.Cause == cause.Neighbour {
+		result.Neighbour = latest.Neighbour
 	}
+	return result
 }
 
-// Rank is the sort key that orders lanes from worst to best.
-type Rank struct {
-	// Badness is compared in order: broken now, late jobs now, late jobs in the period, and the
-	// longest wait in percent of the objective.
-	Badness [4]int64
-	Lane    cell.Lane
-}
-
-// Rank returns the lane's sort key.
-func (s *Standing) Rank() Rank {
-	nearness := int64(s.Longest / max(1, s.Objective.Within/100))
-	r := Rank{Badness: [...]int64{0, s.Now.Late, s.Period.Late, nearness}, Lane: s.Lane}
-	if s.Now.Broken {
-		r.Badness[0] = 1
+// periodAttainment returns the counts of the current period. Until a round has diagnosed its late
+// jobs, it reports the cause of the recent ones.
+func (c *Cell) periodAttainment(l *lane, overdue int64, recent *Attainment) Attainment {
+	start := cell.Instant(l.period) * cell.Instant(c.cfg.Period)
+	result := Attainment{
+		From: max(c.summary.Since, start), To: start.Add(c.cfg.Period),
+		OnTime: l.onTime, Late: l.late + overdue,
 	}
-	return r
-}
-
-// Compare orders ranks, the worst first.
-func (r Rank) Compare(o Rank) int {
-	return cmp.Or(slices.Compare(o.Badness[:], r.Badness[:]),
-		cmp.Compare(r.Lane.Tenant, o.Lane.Tenant), cmp.Compare(r.Lane.Class, o.Lane.Class))
-}
-
-// Search looks for one page of the worst lanes.
-type Search struct {
-	Class  cell.Class // 0 for both
-	Broken bool       // only lanes whose SLO is breached now
-	After  *Rank      // the last of the page before
-	Size   int
-
-	Found []*Standing // the worst first
-	Total int64       // that match, on all pages
-	More  bool        // there is another page
-
-	next int
-}
-
-// Step looks at a few more tenants, and reports whether there are more.
-func (x *Search) Step(c *Cell) bool {
-	for end := min(len(c.tenants), x.next+pieceTenants); x.next < end; x.next++ {
-		t := c.tenants[x.next]
-		for i, class := range cell.Classes() {
-			if l := &t.lanes[i]; l.hadJobs() && (x.Class == 0 || x.Class == class) {
-				s := c.standing(l, cell.Lane{Tenant: t.id, Class: class})
-				s.Plan = c.source.Plan(t.id)
-				x.consider(s)
-			}
-		}
+	if l.lateness == nil {
+		return result
 	}
-	return x.next < len(c.tenants)
-}
-
-func (l *lane) hadJobs() bool {
-	return l.onTime > 0 || l.kept > 0 || l.lateness != nil || l.activity != nil && l.activity.ready > 0
-}
-
-func (x *Search) consider(s Standing) {
-	if x.Broken && !s.Now.Broken {
-		return
+	result.Diagnosis, result.Condition = recent.Diagnosis, recent.Condition
+	conditions := l.lateness.conditions[:]
+	if most := slices.Max(conditions); most > 0 {
+		result.Diagnosis = l.lateness.period.Diagnosis()
+		result.Condition = Condition(slices.Index(conditions, most))
 	}
-	x.Total++
-	rank := s.Rank()
-	if x.After != nil && rank.Compare(*x.After) <= 0 {
-		return
-	}
-	if last := x.Size - 1; len(x.Found) > last {
-		x.More = true
-		if rank.Compare(x.Found[last].Rank()) > 0 {
-			return
-		}
-		x.Found = x.Found[:last]
-	}
-	i, _ := slices.BinarySearchFunc(x.Found, rank, func(s *Standing, r Rank) int {
-		return s.Rank().Compare(r)
-	})
-	x.Found = slices.Insert(x.Found, i, new(s))
+	return result
 }

@@ -1,0 +1,88 @@
+package measure
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Rank is the sort key that orders lanes from worst to best.
+type Rank struct {
+	// Badness is compared in order: broken now, late jobs now, late jobs in the period, and the
+	// longest wait in percent of the objective.
+	Badness [4]int64
+	Lane    cell.Lane
+}
+
+// Rank returns the lane's sort key.
+func (s *Standing) Rank() Rank {
+	waitPercent := int64(s.Longest / max(1, s.Objective.Within/100))
+	r := Rank{Badness: [...]int64{0, s.Now.Late, s.Period.Late, waitPercent}, Lane: s.Lane}
+	if s.Now.Broken {
+		r.Badness[0] = 1
+	}
+	return r
+}
+
+// Compare orders ranks, the worst first.
+func (r Rank) Compare(o Rank) int {
+	return cmp.Or(slices.Compare(o.Badness[:], r.Badness[:]),
+		cmp.Compare(r.Lane.Tenant, o.Lane.Tenant), cmp.Compare(r.Lane.Class, o.Lane.Class))
+}
+
+// Search looks for one page of the worst lanes.
+type Search struct {
+	Class  cell.Class // 0 for both
+	Broken bool       // only lanes whose SLO is breached now
+	After  *Rank      // the last of the page before
+	Size   int
+
+	Found []*Standing // the worst first
+	Total int64       // that match, on all pages
+	More  bool        // there is another page
+
+	next int
+}
+
+// Step looks at a few more tenants, and reports whether there are more.
+func (x *Search) Step(c *Cell) bool {
+	for end := min(len(c.tenants), x.next+pieceTenants); x.next < end; x.next++ {
+		t := c.tenants[x.next]
+		for i, class := range cell.Classes() {
+			if l := &t.lanes[i]; l.hadJobs() && (x.Class == 0 || x.Class == class) {
+				s := c.standing(l, cell.Lane{Tenant: t.id, Class: class})
+				s.Plan = c.source.Plan(t.id)
+				x.consider(s)
+			}
+		}
+	}
+	return x.next < len(c.tenants)
+}
+
+func (l *lane) hadJobs() bool {
+	return l.onTime > 0 || l.kept > 0 || l.lateness != nil || l.activity != nil && l.activity.ready > 0
+}
+
+// consider inserts a matching lane into the sorted page, and drops the best lane of a full page.
+func (x *Search) consider(s Standing) {
+	if x.Broken && !s.Now.Broken {
+		return
+	}
+	x.Total++
+	rank := s.Rank()
+	if x.After != nil && rank.Compare(*x.After) <= 0 {
+		return
+	}
+	if last := x.Size - 1; len(x.Found) > last {
+		x.More = true
+		if rank.Compare(x.Found[last].Rank()) > 0 {
+			return
+		}
+		x.Found = x.Found[:last]
+	}
+	i, _ := slices.BinarySearchFunc(x.Found, rank, func(s *Standing, r Rank) int {
+		return s.Rank().Compare(r)
+	})
+	x.Found = slices.Insert(x.Found, i, new(s))
+}

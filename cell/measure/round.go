@@ -244,7 +244,7 @@ func (r *Round) collectLane(t *tenant, id cell.Lane) int {
 	x.used, x.claim = a.used, class.claim(id, &s)
 	// A job with no known run time counts as one second.
 	run := cmp.Or(max(a.run, s.RunningFor.Seconds()), c.runs[id.Class.Index()].seconds, 1)
-	x.estimate(&s, run, a.objective.Within, class.slotCost, r.cell.Slots)
+	x.estimate(&s, id.Class, run, a.objective.Within, class.slotCost, r.cell.Slots)
 	x.run = time.Duration(run * float64(time.Second))
 	if len(s.Operations) > 0 {
 		a.operations, a.offers = append(a.operations[:0], s.Operations...), s.Offers

@@ -26,16 +26,31 @@ func (x *classRound) claim(id cell.Lane, s *LaneSample) allocate.Claim {
 	return claim
 }
 
+// paused reports whether an operator has paused all of the lane's jobs. The oldest job's wait would
+// show that only once the pause had lasted as long as the wait before it.
+func (s *LaneSample) paused(class cell.Class) bool {
+	for _, o := range s.Operations {
+		if _, ok := s.Policy.Pauses.Of(class, o.Operation); !ok {
+			return false
+		}
+	}
+	return len(s.Operations) > 0
+}
+
 // estimate computes a lane's backlog and its need: the slots that it uses, plus those that would
 // start its backlog within the SLO. run is the run time of one job, in seconds.
 func (x *laneData) estimate(
-	s *LaneSample, run float64, within time.Duration, slotCost float64, cellSlots int64,
+	s *LaneSample, class cell.Class, run float64, within time.Duration, slotCost float64,
+	cellSlots int64,
 ) {
-	p := &s.Oldest.Parts
+	p := s.Oldest.Parts
+	if s.Policy.Pauses.Len() == 0 {
+		p[cell.WaitPaused] = 0 // a pause that has ended no longer limits the lane
+	}
 	own := p[cell.WaitPaused] + p[cell.WaitKey] + p[cell.WaitRunningCap] + p[cell.WaitStartRate] +
 		p[cell.WaitLimit] + p[cell.WaitOrganizationLimit] + p[cell.WaitBudget]
 	half := (p.Total() - p[cell.WaitUnknown]) / 2
-	x.limited = own > half || s.OwnWorkers
+	x.limited = own > half || s.OwnWorkers || s.paused(class)
 	// A wait's breakdown includes its past, so a lane that is now running must not count as
 	// unserved.
 	x.unserved = p[cell.WaitNoWorker] > half && x.slots == 0

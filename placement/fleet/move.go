@@ -111,8 +111,10 @@ func (f *Fleet) move(now cell.Instant, w *worker) (*share, string) {
 	missing := 0.0
 	follows := func(s *share) bool { return within(now, s.cell.gained, f.cfg.window()) }
 	to := p.best(func(s *share) bool {
+		// Patience protects running work from brief shortages. An idle worker has none to lose.
+		spare := w.busy == 0 && !from.limited && s.limited
 		ok := s != from && !s.overdue && f.admits(now, s, from.limited) &&
-			(rescues(w, s) || (follows(s) || s.short(now, f.cfg)) && improves(w, s))
+			(rescues(w, s) || (spare || follows(s) || s.short(now, f.cfg)) && improves(w, s))
 		if ok {
 			missing -= s.surplus()
 		}

@@ -171,6 +171,7 @@ func (l *Leader) hold(le *lease) {
 	s := le.session
 	le.at = len(s.held)
 	s.held = append(s.held, le)
+	l.countAbsent(s)
 	if s.polled && s.running() > s.slots {
 		s.waiting = append(s.waiting, le)
 	} else {
@@ -204,6 +205,7 @@ func (l *Leader) end(le *lease) {
 		l.resizeOffered(s)
 	}
 	s.start(l.draft.now)
+	l.setAsking(s, !s.stoppedAsking && l.draft.now.Sub(s.seen) <= goneAfter)
 	if !l.sched.Drop(le.job) {
 		panic("leader: a lease of " + le.job.String() + " that the scheduler does not know")
 	}

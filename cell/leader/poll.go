@@ -110,6 +110,7 @@ func (l *Leader) openPoll(c *Call, p *Poll) {
 		return
 	}
 	s.poll = c
+	l.setAsking(s, true)
 	l.pollsOf(s).push(c)
 }
 
@@ -117,6 +118,7 @@ func (l *Leader) openPoll(c *Call, p *Poll) {
 func (l *Leader) closePoll(c *Call) {
 	l.pollsOf(c.session).remove(c)
 	c.session.poll = nil
+	l.setAsking(c.session, false)
 	l.finish(c)
 }
 

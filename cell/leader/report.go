@@ -50,6 +50,7 @@ func (l *Leader) requestJobs(c *Call, r *Report) bool {
 	if s == nil {
 		return true
 	}
+	l.setAsking(s, r.Want > 0)
 	if s.leaving {
 		l.shrink(s)
 		return true

@@ -15,6 +15,7 @@ import (
 // even through a private field.
 type scheduler interface {
 	Add(it sched.Item) (bool, error)
+	AddAbsent(id sched.OfferID, classes [2]bool, slots int64)
 	Adopt(id cell.JobID, offer sched.OfferID, classes [2]bool)
 	Advance(now cell.Instant)
 	AttemptCost(cost cell.Cost) cell.Cost

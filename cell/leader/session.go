@@ -39,6 +39,9 @@ type session struct {
 	offeredSlots, offeredPrefetch int64
 	hung                          []hungHandler
 	lingering                     int64 // number of lingering leases in held
+	// stoppedAsking and absent are explained in absence.go.
+	stoppedAsking bool
+	absent        int64
 }
 
 func (s *session) private() bool { return s.id.Tenant != "" }
@@ -80,6 +83,7 @@ func (l *Leader) session(p *Poll) (*session, error) {
 		}
 		s = &session{id: p.Session}
 	}
+	l.setAsking(s, true) // first, because absent slots are counted under the old offer
 	if err := l.offer(s, p); err != nil {
 		return nil, err
 	}
@@ -194,6 +198,7 @@ func (l *Leader) resize(s *session, slots, prefetch int64) {
 	}
 	s.slots, s.prefetch = slots, prefetch
 	s.start(l.draft.now)
+	l.countAbsent(s)
 }
 
 // sweepSessions removes silent sessions that have no leases.

@@ -60,6 +60,8 @@ type demand struct {
 	by    cell.TenantID
 	other cell.Instant
 	held  Headroom // the result of the last review, without names
+
+	sharing bool // see updateSharing
 }
 
 // last returns the time of the last job.
@@ -257,11 +259,11 @@ func (s *Scheduler) review() {
 // reviewDemand applies a demand's headroom to its worker pools.
 func (s *Scheduler) reviewDemand(d *demand) {
 	var slots, busy, quietHeld int64
-	flooded := s.headroom.flooded
+	flooding := false
 	s.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) {
-		slots += c.slots
+		slots += c.slots - c.absent
 		// A flood that arrives one job at a time has no waiting jobs until it holds every slot.
-		flooded = flooded || c.flooding > 0 && s.headroom.several
+		flooding = flooding || c.flooding > 0 && s.headroom.several
 		quietHeld += c.longs[quick] - c.longs[quiet]
 		if s.cfg.Isolation == IsolationStrict {
 			busy += c.longs[quick]
@@ -269,9 +271,10 @@ func (s *Scheduler) reviewDemand(d *demand) {
 			busy += max(0, c.longs[quick]-c.yieldable)
 		}
 	})
-	s.sizeHeadroom(d, slots, quietHeld, flooded)
+	s.sizeHeadroom(d, slots, quietHeld, flooding)
+	d.updateSharing(slots-busy, flooding)
 	kept, admits := [tiers]int64{d.held.Short, d.held.Total()}, long
-	for tier, n := range kept {
+	for tier, n := range [tiers]int64{d.closedToQuiet(), d.held.Total()} {
 		if n > 0 && slots-busy <= n {
 			admits = min(admits, length(tier))
 		}
@@ -285,8 +288,9 @@ func (s *Scheduler) reviewDemand(d *demand) {
 	})
 }
 
-// sizeHeadroom decides how many of their slots a demand's workers hold back.
-func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooded bool) {
+// sizeHeadroom decides how many of their slots a demand's workers hold back. flooding is set if
+// they run a backlog of long or unknown jobs in a cell with several tenants.
+func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding bool) {
 	k, h := &s.headroom, &d.held
 	*h = Headroom{Slots: slots}
 	whole := s.inFleet(slots)
@@ -332,9 +336,35 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooded bool
 	h.Short = min(short, most)
 	h.Quiet = min(others, most-h.Short)
 	h.Reserved = min(k.reservations.slots(), half-h.Total())
-	if flooded && forLong && h.Total() == 0 && half > 0 {
-		h.Quiet = 1
+	// A newcomer has no recent load, so beside a flood a slot is held for it without any.
+	needed := (flooding || k.flooded) && h.Total() == 0 || flooding && slots >= separateSlotsMin
+	if needed && forLong && h.Total() < half {
+		h.Quiet = max(h.Quiet, 1)
 	}
+}
+
+// separateSlotsMin is the number of slots from which the slot for newcomers is held in addition to
+// those for short jobs and reservations.
+const separateSlotsMin = 16
+
+// updateSharing decides whether short and quiet jobs share the last slot. If a flood began before
+// the first short job, it has left only one slot, which stays open to both until a second is free.
+func (d *demand) updateSharing(free int64, flooding bool) {
+	h := &d.held
+	stillOne := d.sharing && h.Short == 1 && free-h.Reserved <= 1
+	d.sharing = flooding && h.Slots >= separateSlotsMin && (h.Short == 0 || stillOne)
+}
+
+// closedToQuiet returns the number of free slots that quiet jobs must leave. They may borrow
+// reserved slots only if none is held for them.
+func (d *demand) closedToQuiet() (slots int64) {
+	if !d.sharing {
+		slots += d.held.Short
+	}
+	if d.held.Quiet > 0 {
+		slots += d.held.Reserved
+	}
+	return slots
 }
 
 // crowded returns a class whose nominal share is filled by long jobs while it has short jobs

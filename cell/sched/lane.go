@@ -20,6 +20,7 @@ type lane struct {
 	// backlogged, deep and quiet are explained in quiet.go. longWeight is its part of
 	// headroom.longWeight.
 	backlogged, deep, quiet bool
+	belowReservation        bool
 	longWeight              cell.Weight
 	// offered counts, by offer set, the queues with a top that the set can run. It grows on demand.
 	// active has a bit for each nonzero count: the sets in which the lane is active.

@@ -111,6 +111,8 @@ func (s *Scheduler) classifyLength(q *queue) length {
 		return quick
 	case !q.operation.tried && s.headroom.fleet.arriving > 0:
 		return quick // a migrated lane's short jobs would otherwise wait for its whole backlog
+	case q.lane.belowReservation:
+		return quick // other quiet jobs may not take reserved slots
 	case !q.lane.quiet:
 		return long
 	case !q.operation.tried:

@@ -46,11 +46,16 @@ func (s *Scheduler) isQuiet(l *lane) bool {
 		s.unheld(l.owner.node, class) > 0
 }
 
-// updateQuiet reclassifies the queues of a tenant's lanes that became or ceased to be quiet.
+// updateQuiet reclassifies the queues of a tenant's lanes that became or ceased to be quiet, or
+// below their reservations.
 func (s *Scheduler) updateQuiet(t *tenant) {
 	for _, l := range t.lanes {
-		if l != nil && l.quiet != s.isQuiet(l) {
-			l.quiet = !l.quiet
+		if l == nil {
+			continue
+		}
+		isQuiet, below := s.isQuiet(l), s.unheld(t.node, l.class.Index()) > 0
+		if l.quiet != isQuiet || l.belowReservation != below {
+			l.quiet, l.belowReservation = isQuiet, below
 			for _, q := range l.queues {
 				s.setLength(q, s.classifyLength(q))
 			}

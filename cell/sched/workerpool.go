@@ -26,6 +26,7 @@ type workerPool struct {
 	classes         uint8 // one bit per cell.Class.Index
 	slots, capacity int64 // live slots, and live slots plus prefetch
 	held            int64 // leases
+	absent          int64 // see [Scheduler.AddAbsent]
 	// longs counts the slots occupied by leases longer than each tier, and longsBy counts those
 	// leases by worker. Prefetched leases occupy no other worker's slots. If they counted, a worker
 	// that died with a full window would stop the operation on all others until its leases expired.
@@ -82,6 +83,15 @@ func (s *Scheduler) Staff(id OfferID, classes [2]bool, slots, room int64) {
 	if c := s.workerPoolOf(id, classes); c != nil {
 		c.slots += slots
 		c.capacity += room
+		s.headroom.stale = true
+	}
+}
+
+// AddAbsent adds to the free slots whose workers have stopped asking for jobs. They do not count as
+// headroom. A negative value subtracts.
+func (s *Scheduler) AddAbsent(id OfferID, classes [2]bool, slots int64) {
+	if c := s.workerPoolOf(id, classes); c != nil {
+		c.absent += slots
 		s.headroom.stale = true
 	}
 }

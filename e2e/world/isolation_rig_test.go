@@ -29,6 +29,8 @@ type isolationRig struct {
 	fleet []workerSpec
 	stops []context.CancelFunc // by worker
 
+	payload *pb.Payload // of every job
+
 	mu   sync.Mutex
 	jobs []*timedJob
 }
@@ -165,7 +167,9 @@ func (r *isolationRig) enqueue(random *rand.Rand, group, tenant string, k jobKin
 	r.mu.Lock()
 	for range n {
 		labels := map[string]string{"n": strconv.Itoa(len(r.jobs))}
-		req.Jobs = append(req.Jobs, &pb.JobSpec{Operation: k.operation, Class: k.class, Labels: labels})
+		req.Jobs = append(req.Jobs, &pb.JobSpec{
+			Operation: k.operation, Class: k.class, Labels: labels, Payload: r.payload,
+		})
 		run := k.low * math.Pow(k.high/k.low, random.Float64())
 		r.jobs = append(r.jobs, &timedJob{group, run, r.now(), math.Inf(1)})
 	}

@@ -53,6 +53,7 @@ var isolationScenes = []struct {
 	{"agents", "12x4 3x4 100x1", steadyScene(60, longJobs(5, 60), 0.07, 600)},
 	{"steady", "12x4", steadyScene(2, shortJobs, 0.15, 180)},
 	{"mixed", "12x4", mixedScene},
+	{"payloads", "12x4", payloadScene},
 }
 
 const sampleScenes, fullScenes = 2, 8
@@ -209,6 +210,12 @@ func steadyScene(tenants int, k jobKind, part, end float64) func(*isolationRig) 
 		r.sleepUntil(end)
 		return r.resultSince(100)
 	}
+}
+
+// payloadScene has many small tenants, and 16 KiB in every job.
+func payloadScene(r *isolationRig) sceneResult {
+	r.payload = &pb.Payload{Body: &pb.Payload_Data{Data: make([]byte, 16<<10)}}
+	return steadyScene(200, shortJobs, 0.1, 150)(r)
 }
 
 // mixedScene makes a cell with both a flood and small tenants give up workers to another flood.

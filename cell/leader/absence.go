@@ -1,0 +1,23 @@
+package leader
+
+// A free slot is headroom only if its worker would accept a job in it. An SDK with a free slot
+// always asks for jobs, so one that has stopped asking is draining or dead. Its free slots are
+// absent until it asks again. Other workers may poll at intervals, and are never absent.
+
+// setAsking records whether a session's worker is asking for jobs.
+func (l *Leader) setAsking(s *session, asking bool) {
+	s.stoppedAsking = !asking && s.poll == nil && s.pollSeq > 0
+	l.countAbsent(s)
+}
+
+// countAbsent must be called after a session's slots or leases have changed.
+func (l *Leader) countAbsent(s *session) {
+	absent := int64(0)
+	if s.offered && s.stoppedAsking {
+		absent = max(0, s.freeLeases(false))
+	}
+	if absent != s.absent {
+		l.sched.AddAbsent(s.offer, s.classes, absent-s.absent)
+		s.absent = absent
+	}
+}

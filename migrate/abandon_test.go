@@ -16,7 +16,7 @@ type loss struct {
 }
 
 // lose applies a loss. It returns what the survivor must hold in the end, by Class.Index.
-func (w *world) lose(l loss) (want [2]jobs) {
+func (w *protocolState) lose(l loss) (want [2]jobs) {
 	survivor := w.r.other(l.cell)
 	for _, c := range cell.Classes() {
 		lane := w.at(survivor, c)
@@ -34,7 +34,7 @@ func (w *world) lose(l loss) (want [2]jobs) {
 
 // endsAfterLoss returns why the migration does not end correctly after a loss, or "". The calls
 // that were in flight arrive after the given number of the driver's rounds.
-func endsAfterLoss(w world, l loss, lateAfter int) string {
+func endsAfterLoss(w protocolState, l loss, lateAfter int) string {
 	before, survivor := w.r, w.r.other(l.cell)
 	want := w.lose(l)
 	if err := w.r.Check(); err != nil {
@@ -109,7 +109,7 @@ func calledCell(e Effect) cell.ID {
 }
 
 // checkLosses loses each cell in a world and returns the first thing that goes wrong, or "".
-func checkLosses(w world) string {
+func checkLosses(w protocolState) string {
 	if w.r.Done() {
 		return ""
 	}
@@ -167,12 +167,14 @@ func TestCopyIsKeptWhileItsOwnerIsSilent(t *testing.T) {
 		"abort":                    {Ready, EventAbort},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(limits{})
+			w := newProtocolState(limits{})
 			w.driveTo(c.state)
 			r, o := w.r, w.observed()
 			if c.action != 0 {
 				var err error
-				if r, err = r.Apply(Event{Kind: c.action, Attempt: r.Attempt, Time: soon + 1}); err != nil {
+				if r, err = r.Apply(Event{
+					Kind: c.action, Attempt: r.Attempt, Time: soon + 1,
+				}); err != nil {
 					t.Fatal(err)
 				}
 			}

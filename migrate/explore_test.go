@@ -9,13 +9,14 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// explorer searches all worlds that can be reached within limits, breadth first, so that what it finds is as short as it can be.
+// explorer searches all worlds that can be reached within limits, breadth first, so that what it
+// finds is as short as it can be.
 type explorer struct {
 	limits   limits
 	mutation mutation
 	seen     map[[16]byte]int32 // to nodes
 	nodes    []node
-	queue    []*world
+	queue    []*protocolState
 	most     int
 }
 
@@ -34,7 +35,7 @@ func (f *finding) String() string { return f.what + "\n  " + strings.Join(f.path
 // explore searches from where a migration begins a state, when nothing went wrong until then.
 func explore(begin State, l limits, x mutation, most int) (*explorer, *finding) {
 	e := &explorer{limits: l, mutation: x, seen: map[[16]byte]int32{}, most: most}
-	w := newWorld(l)
+	w := newProtocolState(l)
 	w.blind = x == noDigest
 	w.driveTo(begin)
 	e.seen[w.key()] = 0
@@ -51,7 +52,7 @@ func explore(begin State, l limits, x mutation, most int) (*explorer, *finding) 
 // expand adds every world that is one step from another.
 func (e *explorer) expand(at int32) (found *finding) {
 	w := *e.queue[at]
-	add := func(next world, step string) {
+	add := func(next protocolState, step string) {
 		if found != nil {
 			return
 		}
@@ -88,14 +89,16 @@ func (e *explorer) path(at int32) []string {
 	return steps
 }
 
-func (w *world) String() string {
-	return fmt.Sprintf("[%s %s/%s a%d e%d,%d held=%q | a: %v, %v | b: %v, %v]", w.r.State, w.r.Lanes[0].Phase, w.r.Lanes[1].Phase, w.r.Attempt,
+func (w *protocolState) String() string {
+	return fmt.Sprintf("[%s %s/%s a%d e%d,%d held=%q | a: %v, %v | b: %v, %v]",
+		w.r.State, w.r.Lanes[0].Phase, w.r.Lanes[1].Phase, w.r.Attempt,
 		w.r.Lanes[0].Epoch, w.r.Lanes[1].Epoch, w.r.Held, &w.cells[0][0], &w.cells[0][1], &w.cells[1][0], &w.cells[1][1])
 }
 
-// driver does what is to be done, one thing after the other in the order that Next gives it; what goes wrong is that a call is not answered, or late. Other orders
-// are those in which some are late. That time passes is tried where nothing else is to be done, and where it decides something.
-func (e *explorer) driver(w world, add func(world, string)) {
+// driver does what is to be done, one thing after the other in the order that Next gives it; what
+// goes wrong is that a call is not answered, or late. Other orders are those in which some are
+// late. That time passes is tried where nothing else is to be done, and where it decides something.
+func (e *explorer) driver(w protocolState, add func(protocolState, string)) {
 	due := e.drive(w, soon, add)
 	switch _, switching := w.r.switching(); {
 	case switching && w.faults > 0: // it takes too long: somebody was slow
@@ -113,7 +116,7 @@ func (e *explorer) driver(w world, add func(world, string)) {
 }
 
 // drive reports whether there was anything to be done.
-func (e *explorer) drive(w world, now cell.Instant, add func(world, string)) bool {
+func (e *explorer) drive(w protocolState, now cell.Instant, add func(protocolState, string)) bool {
 	base := w
 	before := w.key()
 	done := false
@@ -159,13 +162,14 @@ func (e *explorer) drive(w world, now cell.Instant, add func(world, string)) boo
 // describe is an effect as a finding shows it.
 func describe(e Effect) string {
 	if p, ok := e.(Propose); ok {
-		return fmt.Sprintf("propose %s %s at %d, change %d", p.Event.Kind, p.Event.Class, p.Event.Position, p.Event.Change)
+		return fmt.Sprintf("propose %s %s at %d, change %d",
+			p.Event.Kind, p.Event.Class, p.Event.Position, p.Event.Change)
 	}
 	return fmt.Sprintf("%T%+v", e, e)
 }
 
 // network has a late call arrive, and perhaps arrive again.
-func (e *explorer) network(w world, add func(world, string)) {
+func (e *explorer) network(w protocolState, add func(protocolState, string)) {
 	for i, m := range w.late {
 		n := w
 		n.late = append(append([]message(nil), w.late[:i]...), w.late[i+1:]...)
@@ -180,7 +184,7 @@ func (e *explorer) network(w world, add func(world, string)) {
 	}
 }
 
-func (e *explorer) callers(w world, add func(world, string)) {
+func (e *explorer) callers(w protocolState, add func(protocolState, string)) {
 	for i, c := range w.r.Order {
 		if i >= e.limits.classes {
 			break
@@ -198,11 +202,17 @@ func (e *explorer) callers(w world, add func(world, string)) {
 	}
 }
 
-func (e *explorer) operator(w world, add func(world, string)) {
+func (e *explorer) operator(w protocolState, add func(protocolState, string)) {
 	if w.operators == 0 {
 		return
 	}
-	kinds := []Event{{Kind: EventResume}, {Kind: EventAbort}, {Kind: EventReverse}, {Kind: EventHold, Why: "operator"}, {Kind: EventComplete}}
+	kinds := []Event{
+		{Kind: EventResume},
+		{Kind: EventAbort},
+		{Kind: EventReverse},
+		{Kind: EventHold, Why: "operator"},
+		{Kind: EventComplete},
+	}
 	for _, o := range kinds {
 		n := w
 		o.Attempt = w.r.Attempt
@@ -215,8 +225,9 @@ func (e *explorer) operator(w world, add func(world, string)) {
 	}
 }
 
-// crashes: the driver forgets what it saw, a cell what it keeps in memory, or what follows a cursor.
-func (e *explorer) crashes(w world, add func(world, string)) {
+// crashes: the driver forgets what it saw, a cell what it keeps in memory, or what follows a
+// cursor.
+func (e *explorer) crashes(w protocolState, add func(protocolState, string)) {
 	if w.faults == 0 {
 		return
 	}
@@ -250,7 +261,7 @@ func (e *explorer) crashes(w world, add func(world, string)) {
 }
 
 // mutate has happen what a mutation makes possible at any time.
-func (e *explorer) mutate(w world, add func(world, string)) {
+func (e *explorer) mutate(w protocolState, add func(protocolState, string)) {
 	for s := range w.cells {
 		for _, c := range cell.Classes() {
 			i := c.Index()
@@ -260,7 +271,8 @@ func (e *explorer) mutate(w world, add func(world, string)) {
 				n.cells[s][i].mode = cell.ModeOpen
 				add(n, fmt.Sprintf("cell %d un-fences by itself", s))
 			}
-			if e.mutation == activateFirst && s == 1 && w.r.Lanes[i].Phase == Fencing && l.mode == cell.ModeStaged && l.cursor.Seeded == SeededAll {
+			if e.mutation == activateFirst && s == 1 && w.r.Lanes[i].Phase == Fencing &&
+				l.mode == cell.ModeStaged && l.cursor.Seeded == SeededAll {
 				n := w
 				n.cells[s][i].setMode(cell.ModeOpen, w.r.Lanes[i].Epoch+1, w.r.Attempt, false)
 				add(n, "the target is opened")
@@ -269,8 +281,9 @@ func (e *explorer) mutate(w world, add func(world, string)) {
 	}
 }
 
-// settles returns why a world does not come to an end when nothing else goes wrong, or nothing. Worlds that are known to do so are in good.
-func settles(w world, x mutation, good map[[16]byte]bool) string {
+// settles returns why a world does not come to an end when nothing else goes wrong, or nothing.
+// Worlds that are known to do so are in good.
+func settles(w protocolState, x mutation, good map[[16]byte]bool) string {
 	w.late, w.faults, w.operators = nil, 0, 0
 	var path [][16]byte
 	now := soon
@@ -306,14 +319,15 @@ func settles(w world, x mutation, good map[[16]byte]bool) string {
 		case w.r.State == Ramping && w.r.committed(): // held for good: an operator reverses it
 			w.propose(w.r.Generation, Event{Kind: EventReverse, Attempt: w.r.Attempt}, x)
 		default:
-			return fmt.Sprintf("nothing happens any more in %s: %v", w.String(), Next(w.r, w.observed(), late, explorerConfig()))
+			return fmt.Sprintf("nothing happens any more in %s: %v",
+				w.String(), Next(w.r, w.observed(), late, explorerConfig()))
 		}
 	}
 	return "it does not end: " + w.String()
 }
 
 // driveTo does what is to be done, one thing after the other, until a state begins.
-func (w *world) driveTo(s State) {
+func (w *protocolState) driveTo(s State) {
 	for now := soon; w.r.State != s; {
 		before := w.key()
 		for _, m := range w.next(now, correct) {
@@ -337,15 +351,27 @@ func TestExplore(t *testing.T) {
 		limits limits
 		slow   bool // not with -short
 	}{
-		"from the beginning, a fault":           {Declared, limits{faults: 1, late: 1}, false},
-		"from the beginning, with a job":        {Declared, limits{classes: 1, jobs: 1, faults: 1, late: 1}, true},
-		"two attempts, a fault and an operator": {Provisioned, limits{faults: 1, operators: 1, late: 1}, true},
-		"the switch, with a job":                {Ramping, limits{classes: 1, jobs: 1, faults: 1, late: 1}, false},
-		"the switch, two faults":                {Ramping, limits{faults: 2, late: 1}, true},
-		"the switch, a fault and an operator":   {Ramping, limits{faults: 1, operators: 1, late: 1}, false},
-		"the way back":                          {CutOver, limits{classes: 1, jobs: 1, faults: 1, operators: 1, late: 1}, false},
-		"a job in each class, and an operator":  {Ramping, limits{classes: 2, jobs: 1, operators: 1}, true},
-		"two jobs":                              {Ramping, limits{classes: 1, jobs: 2}, true},
+		"from the beginning, a fault": {Declared, limits{faults: 1, late: 1}, false},
+		"from the beginning, with a job": {
+			Declared, limits{classes: 1, jobs: 1, faults: 1, late: 1}, true,
+		},
+		"two attempts, a fault and an operator": {
+			Provisioned, limits{faults: 1, operators: 1, late: 1}, true,
+		},
+		"the switch, with a job": {
+			Ramping, limits{classes: 1, jobs: 1, faults: 1, late: 1}, false,
+		},
+		"the switch, two faults": {Ramping, limits{faults: 2, late: 1}, true},
+		"the switch, a fault and an operator": {
+			Ramping, limits{faults: 1, operators: 1, late: 1}, false,
+		},
+		"the way back": {
+			CutOver, limits{classes: 1, jobs: 1, faults: 1, operators: 1, late: 1}, false,
+		},
+		"a job in each class, and an operator": {
+			Ramping, limits{classes: 2, jobs: 1, operators: 1}, true,
+		},
+		"two jobs": {Ramping, limits{classes: 1, jobs: 2}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -381,13 +407,17 @@ func TestExploreFindsEveryMutation(t *testing.T) {
 		mutation mutation
 		limits   limits
 	}{
-		"a timer un-fences":                      {unfenceByTimer, limits{classes: 1, jobs: 1}},
-		"the fence is only in memory":            {fenceInMemory, limits{classes: 1, jobs: 1, faults: 1}},
+		"a timer un-fences": {unfenceByTimer, limits{classes: 1, jobs: 1}},
+		"the fence is only in memory": {
+			fenceInMemory, limits{classes: 1, jobs: 1, faults: 1},
+		},
 		"the position is taken before the fence": {positionFirst, limits{classes: 1, jobs: 1}},
-		"an attempt leaves the epoch":            {noEpochBump, limits{classes: 1, jobs: 1, faults: 2, late: 1}},
-		"the target opens before the commit":     {activateFirst, limits{}},
-		"control looks at no generation":         {noGeneration, limits{faults: 3, late: 1}},
-		"the commit does not compare":            {noDigest, limits{classes: 1, jobs: 1, faults: 1}},
+		"an attempt leaves the epoch": {
+			noEpochBump, limits{classes: 1, jobs: 1, faults: 2, late: 1},
+		},
+		"the target opens before the commit": {activateFirst, limits{}},
+		"control looks at no generation":     {noGeneration, limits{faults: 3, late: 1}},
+		"the commit does not compare":        {noDigest, limits{classes: 1, jobs: 1, faults: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e, f := explore(Ramping, c.limits, c.mutation, worldsMax)

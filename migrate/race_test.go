@@ -9,7 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// racer is a driver of its own: with the record and with the cells as it saw them last, which another may have changed since.
+// racer is a driver of its own: with the record and with the cells as it saw them last, which
+// another may have changed since.
 type racer struct {
 	r     Record
 	view  [2][2]modelLane
@@ -17,9 +18,10 @@ type racer struct {
 	prove [2]uint32
 }
 
-// race is one run: two drivers that both believe to lead, an operator, callers, and calls that get lost, come late and come twice.
+// race is one run: two drivers that both believe to lead, an operator, callers, and calls that get
+// lost, come late and come twice.
 type race struct {
-	world
+	protocolState
 	rng     *rand.Rand
 	drivers [2]racer
 	log     []string
@@ -113,10 +115,15 @@ func (g *race) step() {
 	}
 }
 
-// operate has the operator do something, as of the record now or one before: what comes too late is refused by its generation.
+// operate has the operator do something, as of the record now or one before: what comes too late is
+// refused by its generation.
 func (g *race) operate() {
 	kinds := []Event{
-		{Kind: EventAbort}, {Kind: EventReverse}, {Kind: EventHold, Why: "operator"}, {Kind: EventResume}, {Kind: EventComplete},
+		{Kind: EventAbort},
+		{Kind: EventReverse},
+		{Kind: EventHold, Why: "operator"},
+		{Kind: EventResume},
+		{Kind: EventComplete},
 	}
 	e := kinds[g.rng.IntN(len(kinds))]
 	e.Attempt = g.r.Attempt
@@ -129,7 +136,8 @@ func (g *race) operate() {
 	g.arrive(m, false)
 }
 
-// TestRace: whatever two drivers, an operator and the network do, one of abort and commit wins, nothing is lost or done twice, and it comes to an end.
+// TestRace: whatever two drivers, an operator and the network do, one of abort and commit wins,
+// nothing is lost or done twice, and it comes to an end.
 func TestRace(t *testing.T) {
 	seeds := uint64(1500)
 	if testing.Short() {
@@ -137,7 +145,7 @@ func TestRace(t *testing.T) {
 	}
 	ends := map[State]int{}
 	for seed := range seeds {
-		g := &race{world: newWorld(limits{}), rng: rand.New(rand.NewPCG(seed, 4))}
+		g := &race{protocolState: newProtocolState(limits{}), rng: rand.New(rand.NewPCG(seed, 4))}
 		if seed%3 == 0 { // the way back, with what each driver saw on the way there
 			g.driveTo(Ready)
 			g.drivers[1] = racer{view: g.view, seen: g.seen, prove: g.prove}
@@ -162,10 +170,11 @@ func TestRace(t *testing.T) {
 			}
 		}
 		if g.bad == "" {
-			g.bad = settles(g.world, correct, map[[16]byte]bool{})
+			g.bad = settles(g.protocolState, correct, map[[16]byte]bool{})
 		}
 		if g.bad != "" {
-			t.Fatalf("seed %d: %s\n%s\n  %s", seed, g.bad, g.String(), strings.Join(g.log[max(0, len(g.log)-60):], "\n  "))
+			t.Fatalf("seed %d: %s\n%s\n  %s",
+				seed, g.bad, g.String(), strings.Join(g.log[max(0, len(g.log)-60):], "\n  "))
 		}
 		ends[g.r.State]++
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// imbalance is the largest share of a cell over the average.
+// imbalance returns the highest cell load divided by the average.
 func imbalance(loads []placement.CellLoad) float64 {
 	most, total := 0.0, 0.0
 	for _, l := range loads {
@@ -22,27 +22,29 @@ func imbalance(loads []placement.CellLoad) float64 {
 	return most * float64(len(loads)) / total
 }
 
-// TestBalanceOfSkewedDemand: hashing gives each cell about as many tenants, and one of them over twice the average load; placing by demand stays
-// within 1.3 when all come at once. When they come one after the other, a large one may come when no cell has room below the average: that is
-// still better than hashing. (Levelling makes the average less too, when tenants come to cells that peak at other hours.)
+// With skewed demand, hashing gives one cell over twice the average load. Placing all tenants at
+// once by demand stays within 1.3 times. Placing them one by one is worse, because a large tenant
+// may arrive last, but still beats hashing. Mixing peak hours also lowers the average.
 func TestBalanceOfSkewedDemand(t *testing.T) {
 	hashing := 0.0
 	for seed := range uint64(4) {
 		random := rand.New(rand.NewPCG(seed, 12))
-		w := &world{cfg: placement.DefaultConfig(), cells: pooled(40, placement.Load{Compute: 100 * cell.Unit})}
-		w.cfg.MovesMax, w.cfg.MoveBytesMax = 100, 1<<40
-		w.tenants = mandelbrot(random, 2000, 15, 1.2, 2200*cell.Unit)
-		for i := range w.tenants {
+		spec := &clusterSpec{
+			cfg: placement.DefaultConfig(), cells: pooled(40, placement.Load{Compute: 100 * cell.Unit}),
+		}
+		spec.cfg.MovesMax, spec.cfg.MoveBytesMax = 100, 1<<40
+		spec.tenants = mandelbrot(random, 2000, 15, 1.2, 2200*cell.Unit)
+		for i := range spec.tenants {
 			h := fnv.New64a()
-			h.Write([]byte(w.tenants[i].ID))
-			w.tenants[i].Home = w.cells[h.Sum64()%40].ID
+			h.Write([]byte(spec.tenants[i].ID))
+			spec.tenants[i].Home = spec.cells[h.Sum64()%40].ID
 		}
-		hashed := imbalance(w.snapshot().Loads())
+		hashed := imbalance(spec.snapshot().Loads())
 
-		for i := range w.tenants {
-			w.tenants[i].Home, w.tenants[i].Bytes = "", 1<<20
+		for i := range spec.tenants {
+			spec.tenants[i].Home, spec.tenants[i].Bytes = "", 1<<20
 		}
-		s := w.snapshot()
+		s := spec.snapshot()
 		plan := s.PlaceAll()
 		for _, d := range plan.Decisions {
 			if d.Target == "" {
@@ -52,17 +54,21 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 		}
 		atOnce := imbalance(s.Loads())
 
-		s = w.snapshot()
-		for _, tenant := range w.tenants {
+		s = spec.snapshot()
+		for _, tenant := range spec.tenants {
 			s.Assume(s.Place(tenant))
 		}
 		inTurn := s.Rebalance()
 		hashing += hashed / 4
-		if atOnce > 1.3 || math.Abs(plan.ImbalanceAfter-atOnce) > 1e-9 || inTurn.ImbalanceBefore > hashed || inTurn.ImbalanceAfter > inTurn.ImbalanceBefore*1.02 {
+		if atOnce > 1.3 || math.Abs(plan.ImbalanceAfter-atOnce) > 1e-9 ||
+			inTurn.ImbalanceBefore > hashed || inTurn.ImbalanceAfter > inTurn.ImbalanceBefore*1.02 {
 			t.Errorf("seed %d: hashed %.2f, at once %.2f (%.2f), in turn %.2f, levelled %.2f by %d moves", seed,
 				hashed, atOnce, plan.ImbalanceAfter, inTurn.ImbalanceBefore, inTurn.ImbalanceAfter, len(inTurn.Decisions))
 		}
-		if found := slices.DeleteFunc(s.Check(), func(f placement.Finding) bool { return f.Kind == placement.FindingUnplaced }); len(found) > 0 {
+		if found := slices.DeleteFunc(s.Check(),
+			func(f placement.Finding) bool {
+				return f.Kind == placement.FindingUnplaced
+			}); len(found) > 0 {
 			t.Errorf("seed %d: %s", seed, findings(found))
 		}
 	}
@@ -71,10 +77,10 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 	}
 }
 
-// TestTenThousandInTwoHundred bounds the time generously: what is measured is that the work for each tenant does not grow with all that there is.
-func TestTenThousandInTwoHundred(t *testing.T) {
+// The time limit is generous. It only detects work per tenant that grows with the cluster.
+func TestTenThousandTenantsInTwoHundredCells(t *testing.T) {
 	t.Parallel()
-	cells, tenants := large(false)
+	cells, tenants := largeCluster(false)
 	var plan placement.Plan
 	took := testing.Benchmark(func(b *testing.B) {
 		for range b.N {
@@ -94,21 +100,23 @@ func TestTenThousandInTwoHundred(t *testing.T) {
 	}
 }
 
-// TestTogetherIsNotPackedTogether: of tenants with the same average and the same peak, at different hours, each cell gets some of all hours.
-func TestTogetherIsNotPackedTogether(t *testing.T) {
-	w := &world{cfg: placement.DefaultConfig(), cells: pooled(3, placement.Load{Compute: 40 * cell.Unit})}
+// Tenants that differ only in their peak hour are mixed in every cell.
+func TestPeakHoursAreSpread(t *testing.T) {
+	spec := &clusterSpec{
+		cfg: placement.DefaultConfig(), cells: pooled(3, placement.Load{Compute: 40 * cell.Unit}),
+	}
 	for i := range 24 {
-		w.tenants = append(w.tenants, placement.Tenant{
+		spec.tenants = append(spec.tenants, placement.Tenant{
 			ID: cell.TenantID(fmt.Sprintf("t%02d", i)), Profile: used(4, 0, 0, i%3*8, i%3*8+8, 0, 1),
 		})
 	}
-	s := w.snapshot()
+	s := spec.snapshot()
 	in := map[cell.ID]map[int]int{}
 	for _, d := range s.PlaceAll().Decisions {
 		if in[d.Target] == nil {
 			in[d.Target] = map[int]int{}
 		}
-		i := slices.IndexFunc(w.tenants, func(o placement.Tenant) bool { return o.ID == d.Tenant })
+		i := slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool { return o.ID == d.Tenant })
 		in[d.Target][i%3]++
 	}
 	for id, shifts := range in {
@@ -123,9 +131,9 @@ func TestTogetherIsNotPackedTogether(t *testing.T) {
 	}
 }
 
-// month simulates hours of a cluster whose tenants change.
-type month struct {
-	*world
+// monthSimulation simulates hours of a cluster whose tenants change.
+type monthSimulation struct {
+	*clusterSpec
 
 	t      *testing.T
 	random *rand.Rand
@@ -137,17 +145,22 @@ type month struct {
 	moved  int
 }
 
-// TestMonthOfRebalancing runs the planner for thirty days, hour by hour, with moves that take hours and tenants that grow, shrink and shift: every move
-// gains what it must, nobody moves twice within the cool-down, the budget holds in any period, and the cells stay level.
+// The planner runs hourly for thirty days, with slow moves and changing demand. Every move has the
+// minimum gain, the cooldown and the budget hold, and the cells stay balanced.
 func TestMonthOfRebalancing(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 13))
-	m := &month{t: t, random: random, at: now, cool: map[cell.TenantID]cell.Instant{}}
-	m.world = &world{cfg: placement.DefaultConfig(), cells: pooled(10, placement.Load{Compute: 40 * cell.Unit, Bytes: 100 << 30})}
+	m := &monthSimulation{t: t, random: random, at: now, cool: map[cell.TenantID]cell.Instant{}}
+	m.clusterSpec = &clusterSpec{
+		cfg:   placement.DefaultConfig(),
+		cells: pooled(10, placement.Load{Compute: 40 * cell.Unit, Bytes: 100 << 30}),
+	}
 	m.cfg.MovesMax, m.cfg.MoveBytesMax, m.cfg.MovePeriod = 6, 8<<30, 2*time.Hour
 	m.tenants = zipf(random, 200, 0.6, 150*cell.Unit)
 	for i := range m.tenants {
-		m.use, m.peak = append(m.use, float64(m.tenants[i].Profile.Demand(placement.Load{}, 0).Compute)), append(m.peak, random.IntN(24))
+		m.use, m.peak = append(m.use,
+			float64(m.tenants[i].Profile.Demand(placement.Load{}, 0).Compute)), append(m.peak,
+			random.IntN(24))
 		m.tenants[i].Bytes = random.Int64N(2 << 30)
 		m.tenants[i].Profile = placement.Profile{}
 	}
@@ -166,13 +179,13 @@ func TestMonthOfRebalancing(t *testing.T) {
 		t.Errorf("after a month the imbalance is %.2f", got)
 	}
 	if m.moved < 20 {
-		t.Errorf("only %d moves: the month was too quiet to say much", m.moved)
+		t.Errorf("only %d moves, too few for a meaningful test", m.moved)
 	}
 	t.Logf("%d moves, imbalance %.2f", m.moved, s.Imbalance())
 }
 
-// drift lets an hour pass: each tenant is measured, and some change what they do.
-func (m *month) drift() {
+// drift advances one hour. It measures every tenant, and changes the demand of some.
+func (m *monthSimulation) drift() {
 	m.at = m.at.Add(time.Hour)
 	hour := placement.HourMax.Of(m.at) - 1
 	for i := range m.tenants {
@@ -195,7 +208,7 @@ func (m *month) drift() {
 }
 
 // finish ends moves that have taken long enough, and now and then aborts one.
-func (m *month) finish() {
+func (m *monthSimulation) finish() {
 	for i := range m.moves {
 		v := &m.moves[i]
 		if v.Ended != 0 || m.at.Sub(v.Since) < time.Duration(1+m.random.IntN(4))*time.Hour {
@@ -210,11 +223,11 @@ func (m *month) finish() {
 	}
 }
 
-func (m *month) tenant(id cell.TenantID) *placement.Tenant {
+func (m *monthSimulation) tenant(id cell.TenantID) *placement.Tenant {
 	return &m.tenants[slices.IndexFunc(m.tenants, func(t placement.Tenant) bool { return t.ID == id })]
 }
 
-func (m *month) place() {
+func (m *monthSimulation) place() {
 	s := placement.NewSnapshot(m.cfg, m.at, m.cells, m.tenants, m.moves)
 	for _, d := range s.PlaceAll().Decisions {
 		if t := m.tenant(d.Tenant); d.Target != "" {
@@ -223,7 +236,7 @@ func (m *month) place() {
 	}
 }
 
-func (m *month) rebalance() {
+func (m *monthSimulation) rebalance() {
 	s := placement.NewSnapshot(m.cfg, m.at, m.cells, m.tenants, m.moves)
 	plan := s.Rebalance()
 	before := s.Imbalance()
@@ -241,12 +254,13 @@ func (m *month) rebalance() {
 			m.t.Fatalf("%v gains %v", d, gain)
 		}
 		if diff := gain/weight - d.GainPerByte; diff > 1e-15 || diff < -1e-15 {
-			m.t.Fatalf("%v gains %v for each byte, and says %v", d, gain/weight, d.GainPerByte)
+			m.t.Fatalf("%v gains %v per byte, but reports %v", d, gain/weight, d.GainPerByte)
 		}
 		if last, ok := m.cool[t.ID]; ok && m.at.Sub(last) < m.cfg.CoolDown {
 			m.t.Fatalf("%v moves again after %v", d, m.at.Sub(last))
 		}
-		if slices.ContainsFunc(m.moves, func(v placement.Move) bool { return v.Tenant == t.ID && v.Ended == 0 }) {
+		if slices.ContainsFunc(m.moves,
+			func(v placement.Move) bool { return v.Tenant == t.ID && v.Ended == 0 }) {
 			m.t.Fatalf("%v is on its way already", d)
 		}
 		v := placement.Move{Tenant: t.ID, Source: t.Home, Target: d.Target, Bytes: d.Bytes, Since: m.at}

@@ -12,11 +12,13 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// TestNumbersStay: logs hold them.
-func TestNumbersStay(t *testing.T) {
+// These numbers are stored in logs, so they must not change.
+func TestStoredNumbersAreStable(t *testing.T) {
 	for want, got := range map[string]uint8{
-		"pooled 1": uint8(placement.KindPooled), "dedicated 2": uint8(placement.KindDedicated), "forming 1": uint8(placement.PhaseForming),
-		"open 2": uint8(placement.PhaseOpen), "cordoned 3": uint8(placement.PhaseCordoned), "draining 4": uint8(placement.PhaseDraining),
+		"pooled 1": uint8(placement.KindPooled), "dedicated 2": uint8(placement.KindDedicated),
+		"forming 1": uint8(placement.PhaseForming),
+		"open 2":    uint8(placement.PhaseOpen), "cordoned 3": uint8(placement.PhaseCordoned),
+		"draining 4": uint8(placement.PhaseDraining),
 	} {
 		if !strings.HasSuffix(want, string('0'+rune(got))) {
 			t.Errorf("%s is %d", want, got)
@@ -60,21 +62,51 @@ func TestRules(t *testing.T) {
 		rules placement.Rules
 		field string
 	}{
-		"none":                    {},
-		"all":                     {rules: placement.Rules{Require: many[1:], Apart: "g", ComputeMin: cell.RateMax, Cell: "c"}},
-		"too many":                {rules: placement.Rules{Require: many}, field: "rules.require"},
-		"out of order":            {rules: placement.Rules{Require: []placement.Label{{Key: "b", Value: "v"}, {Key: "a", Value: "v"}}}, field: "rules.require"},
-		"twice":                   {rules: placement.Rules{Require: []placement.Label{{Key: "b", Value: "v"}, {Key: "b", Value: "v"}}}, field: "rules.require"},
-		"no key":                  {rules: placement.Rules{Require: []placement.Label{{Value: "v"}}}, field: "rules.require"},
-		"a key of many bytes":     {rules: placement.Rules{Require: []placement.Label{{Key: strings.Repeat("k", 65), Value: "v"}}}, field: "rules.require"},
-		"no value":                {rules: placement.Rules{Require: []placement.Label{{Key: "k"}}}, field: "rules.require.k"},
-		"a value of many bytes":   {rules: placement.Rules{Require: []placement.Label{{Key: "k", Value: strings.Repeat("v", 257)}}}, field: "rules.require.k"},
-		"a value of two lines":    {rules: placement.Rules{Require: []placement.Label{{Key: "k", Value: "a\nb"}}}, field: "rules.require.k"},
-		"a value that is no text": {rules: placement.Rules{Require: []placement.Label{{Key: "k", Value: "\xff"}}}, field: "rules.require.k"},
-		"a group of two words":    {rules: placement.Rules{Apart: "a b"}, field: "rules.apart"},
-		"a cell of two words":     {rules: placement.Rules{Cell: "a b"}, field: "rules.cell"},
-		"less than nothing":       {rules: placement.Rules{ComputeMin: -1}, field: "rules.compute_min"},
-		"more than there is":      {rules: placement.Rules{ComputeMin: cell.RateMax + 1}, field: "rules.compute_min"},
+		"none": {},
+		"all": {
+			rules: placement.Rules{Require: many[1:], Apart: "g", ComputeMin: cell.RateMax, Cell: "c"},
+		},
+		"too many": {rules: placement.Rules{Require: many}, field: "rules.require"},
+		"out of order": {
+			rules: placement.Rules{
+				Require: []placement.Label{{Key: "b", Value: "v"}, {Key: "a", Value: "v"}},
+			}, field: "rules.require",
+		},
+		"twice": {
+			rules: placement.Rules{
+				Require: []placement.Label{{Key: "b", Value: "v"}, {Key: "b", Value: "v"}},
+			}, field: "rules.require",
+		},
+		"no key": {
+			rules: placement.Rules{Require: []placement.Label{{Value: "v"}}}, field: "rules.require",
+		},
+		"a key of many bytes": {
+			rules: placement.Rules{
+				Require: []placement.Label{{Key: strings.Repeat("k", 65), Value: "v"}},
+			}, field: "rules.require",
+		},
+		"no value": {
+			rules: placement.Rules{Require: []placement.Label{{Key: "k"}}}, field: "rules.require.k",
+		},
+		"a value of many bytes": {
+			rules: placement.Rules{
+				Require: []placement.Label{{Key: "k", Value: strings.Repeat("v", 257)}},
+			}, field: "rules.require.k",
+		},
+		"a value of two lines": {
+			rules: placement.Rules{Require: []placement.Label{{Key: "k", Value: "a\nb"}}},
+			field: "rules.require.k",
+		},
+		"a value that is no text": {
+			rules: placement.Rules{Require: []placement.Label{{Key: "k", Value: "\xff"}}},
+			field: "rules.require.k",
+		},
+		"a group of two words": {rules: placement.Rules{Apart: "a b"}, field: "rules.apart"},
+		"a cell of two words":  {rules: placement.Rules{Cell: "a b"}, field: "rules.cell"},
+		"less than nothing":    {rules: placement.Rules{ComputeMin: -1}, field: "rules.compute_min"},
+		"more than there is": {
+			rules: placement.Rules{ComputeMin: cell.RateMax + 1}, field: "rules.compute_min",
+		},
 	} {
 		err := c.rules.Check("rules")
 		if c.field == "" && err != nil {
@@ -122,7 +154,10 @@ func TestConfig(t *testing.T) {
 		change(&c)
 		fieldError(t, field, c.Validate(), field)
 	}
-	for length, good := range map[placement.HourLength]bool{-1: false, 0: true, placement.HourMin: true, placement.HourMax: true, placement.HourMax + 1: false} {
+	for length, good := range map[placement.HourLength]bool{
+		-1: false, 0: true, placement.HourMin: true, placement.HourMax: true,
+		placement.HourMax + 1: false,
+	} {
 		c := placement.DefaultConfig()
 		c.Hour = length
 		if err := c.Validate(); (err == nil) != good {
@@ -138,7 +173,8 @@ func TestConfig(t *testing.T) {
 			}
 		}
 	}
-	if len(fields) < 10 || !slices.Contains(fields, "fill_max") || !slices.Contains(fields, "return_days") {
+	if len(fields) < 10 || !slices.Contains(fields, "fill_max") ||
+		!slices.Contains(fields, "return_days") {
 		t.Errorf("of a configuration of zeros only %v are faults", fields)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// TestDealIsForEver has hands that are kept: who is dealt another one leaves workers that were its own.
-func TestDealIsForEver(t *testing.T) {
+// Shuffle shards must not change between releases, or tenants would move to other workers.
+func TestDealIsStable(t *testing.T) {
 	for _, c := range []struct {
 		tenant cell.TenantID
 		in     cell.ID
@@ -31,7 +31,7 @@ func TestDealIsForEver(t *testing.T) {
 	}
 }
 
-func TestDealOfOddNumbers(t *testing.T) {
+func TestDealEdgeCases(t *testing.T) {
 	for name, c := range map[string]struct {
 		groups, hand int
 		want         uint64
@@ -52,12 +52,14 @@ func TestDealOfOddNumbers(t *testing.T) {
 	}
 }
 
-// chiSquared bounds: the mean and six standard deviations.
-func chiSquaredMost(freedom int) float64 { return float64(freedom) + 6*math.Sqrt(2*float64(freedom)) }
+// chiSquaredMax returns the mean plus six standard deviations.
+func chiSquaredMax(freedom int) float64 { return float64(freedom) + 6*math.Sqrt(2*float64(freedom)) }
 
-// TestDealIsUniform: of 8 groups in pairs there are 28 hands; all are dealt, and about as often.
+// All 28 shards of 2 groups out of 8 are about equally likely.
 func TestDealIsUniform(t *testing.T) {
-	for _, c := range []struct{ groups, hand, hands int }{{8, 2, 28}, {6, 3, 20}, {10, 4, 210}, {64, 1, 64}} {
+	for _, c := range []struct{ groups, hand, hands int }{
+		{8, 2, 28}, {6, 3, 20}, {10, 4, 210}, {64, 1, 64},
+	} {
 		seen := map[uint64]int{}
 		const deals = 40_000
 		for i := range deals {
@@ -72,14 +74,15 @@ func TestDealIsUniform(t *testing.T) {
 		for _, n := range seen {
 			sum += (float64(n) - want) * (float64(n) - want) / want
 		}
-		if len(seen) != c.hands || sum > chiSquaredMost(c.hands-1) {
-			t.Errorf("%d of %d: %d hands of %d, chi squared %.1f, of at most %.1f", c.hand, c.groups, len(seen), c.hands, sum, chiSquaredMost(c.hands-1))
+		if len(seen) != c.hands || sum > chiSquaredMax(c.hands-1) {
+			t.Errorf("%d of %d: %d hands of %d, chi squared %.1f, of at most %.1f",
+				c.hand, c.groups, len(seen), c.hands, sum, chiSquaredMax(c.hands-1))
 		}
 	}
 }
 
-// TestOverlapOfHands: two tenants share none, one, and so on of their groups as often as the arithmetic says.
-func TestOverlapOfHands(t *testing.T) {
+// The overlap of two tenants' shards follows the expected distribution.
+func TestShardOverlap(t *testing.T) {
 	for _, c := range []struct{ groups, hand int }{{8, 2}, {64, 8}, {50, 5}} {
 		chances, err := placement.Overlap(c.groups, c.hand)
 		if err != nil {
@@ -96,14 +99,16 @@ func TestOverlapOfHands(t *testing.T) {
 			// Six standard deviations of the count, and one for rare ones.
 			most := 6*math.Sqrt(pairs*p*(1-p)) + 1
 			if got, want := float64(counts[shared]), pairs*p; math.Abs(got-want) > most {
-				t.Errorf("%d of %d: %d shared %.0f times, want %.0f give or take %.0f", c.hand, c.groups, shared, got, want, most)
+				t.Errorf("%d of %d: %d shared %.0f times, want %.0f give or take %.0f",
+					c.hand, c.groups, shared, got, want, most)
 			}
 		}
 	}
 }
 
-// TestStuckBehindHands: a hand of 8 of 64, with 4 heavy tenants, has none left about once in 2,000.
-func TestStuckBehindHands(t *testing.T) {
+// With shards of 8 groups out of 64, 4 heavy tenants cover another tenant's shard about once in
+// 2,000 times.
+func TestShardCoveredByHeavyTenants(t *testing.T) {
 	want, err := placement.Stuck(64, 8, 4)
 	if err != nil {
 		t.Fatal(err)

@@ -13,10 +13,11 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// A shorter hour changes nothing but how fast the time goes: whatever is measured, it gives what the same readings give on a time axis that is stretched
-// to real hours.
+// A shorter demand hour only speeds up time. Results must equal those of the same readings
+// stretched to real hours.
 
-// stretches are lengths of hours of which a real hour is a whole multiple and whose windows are whole numbers of nanoseconds: there it holds exactly.
+// stretches lists hour lengths for which stretching is exact: they divide a real hour, and their
+// windows are whole nanoseconds.
 func stretches() map[int64]placement.HourLength {
 	all := make(map[int64]placement.HourLength)
 	for times := int64(1); placement.HourMax/placement.HourLength(times) >= placement.HourMin; times++ {
@@ -40,18 +41,23 @@ func drawStretch(t *rapid.T) (times int64, hour placement.HourLength) {
 
 const someHour = 500_000
 
-// readings draws a tenant's readings over some hours: of every density, with gaps, and with totals that fall.
-func readings(t *rapid.T, hour placement.HourLength, hours int) (at []cell.Instant, of []placement.Reading) {
+// readings draws several hours of readings, with varying intervals, gaps and counter resets.
+func readings(
+	t *rapid.T, hour placement.HourLength, hours int,
+) (at []cell.Instant, of []placement.Reading) {
 	length := int64(hour.Length())
-	now := cell.Instant(someHour * length).Add(time.Duration(rapid.Int64Range(0, length-1).Draw(t, "offset")))
+	now := cell.Instant(someHour * length).Add(time.Duration(rapid.Int64Range(0, length-1).Draw(t,
+		"offset")))
 	r := placement.Reading{Charged: 5}
 	for end := cell.Instant((someHour + int64(hours)) * length); now < end && len(at) < 300; {
 		at, of = append(at, now), append(of, r)
-		step := rapid.OneOf(rapid.Int64Range(1, length/60), rapid.Int64Range(1, length/3), rapid.Int64Range(1, 2*length)).Draw(t, "step")
+		step := rapid.OneOf(rapid.Int64Range(1, length/60), rapid.Int64Range(1, length/3),
+			rapid.Int64Range(1, 2*length)).Draw(t, "step")
 		now = now.Add(time.Duration(step))
 		r.Charged += rapid.Int64Range(0, 1e9).Draw(t, "charged")
 		r.Limited += rapid.Int64Range(0, 3).Draw(t, "limited")
-		r.Jobs, r.Bytes = rapid.Int64Range(0, 1e6).Draw(t, "jobs"), rapid.Int64Range(0, 1e9).Draw(t, "bytes")
+		r.Jobs, r.Bytes = rapid.Int64Range(0, 1e6).Draw(t, "jobs"), rapid.Int64Range(0, 1e9).Draw(t,
+			"bytes")
 		if rapid.IntRange(0, 30).Draw(t, "anew") == 0 {
 			r.Charged, r.Limited = 0, 0
 		}
@@ -59,7 +65,9 @@ func readings(t *rapid.T, hour placement.HourLength, hours int) (at []cell.Insta
 	return at, of
 }
 
-func observe(hour placement.HourLength, times int64, at []cell.Instant, of []placement.Reading) (samples []placement.HourSample) {
+func observe(
+	hour placement.HourLength, times int64, at []cell.Instant, of []placement.Reading,
+) (samples []placement.HourSample) {
 	m := placement.Meter{Hour: hour}
 	for i := range at {
 		samples = append(samples, m.Observe(at[i]*cell.Instant(times), of[i])...)
@@ -72,7 +80,7 @@ func TestMeterOfShorterHours(t *testing.T) {
 		times, hour := drawStretch(t)
 		at, of := readings(t, hour, 12)
 		short, long := observe(hour, 1, at, of), observe(0, times, at, of)
-		for i := range short { // the same charge in so many times the time
+		for i := range short { // the same charge over the stretched time
 			short[i].Average.Compute /= cell.Rate(times)
 			short[i].P95.Compute /= cell.Rate(times)
 		}
@@ -82,10 +90,12 @@ func TestMeterOfShorterHours(t *testing.T) {
 	})
 }
 
-// Of hours of any length nothing is lost: where readings are close, and one is at the end of each hour, an hour's average is what was charged in it.
+// For any hour length, an hour's average equals its charge, if readings are frequent and one ends
+// each hour.
 func TestMeterOfOddHours(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		hour := placement.HourLength(rapid.Int64Range(int64(placement.HourMin), int64(placement.HourMax)).Draw(t, "hour"))
+		hour := placement.HourLength(rapid.Int64Range(int64(placement.HourMin),
+			int64(placement.HourMax)).Draw(t, "hour"))
 		length := int64(hour.Length())
 		m, r := placement.Meter{Hour: hour}, placement.Reading{}
 		m.Observe(cell.Instant(someHour*length), r)
@@ -93,12 +103,16 @@ func TestMeterOfOddHours(t *testing.T) {
 			begin := r.Charged
 			var got []placement.HourSample
 			for at := n * length; at < (n+1)*length; {
-				at = min((n+1)*length, at+rapid.Int64Range(length/50, length/placement.MeterGaps).Draw(t, "step"))
+				at = min((n+1)*length,
+					at+rapid.Int64Range(length/50, length/placement.MeterGaps).Draw(t, "step"))
 				r.Charged += rapid.Int64Range(0, 1e9).Draw(t, "charged")
 				got = append(got, m.Observe(cell.Instant(at), r)...)
 			}
-			want := (r.Charged - begin) * 1000 / (length / int64(time.Millisecond)) // within the rounding of the length
-			if len(got) != 1 || got[0].Hour != n || max(int64(got[0].Average.Compute)-want, want-int64(got[0].Average.Compute)) > 1+want/500 {
+			// within the rounding of the length
+			want := (r.Charged - begin) * 1000 / (length / int64(time.Millisecond))
+			if len(got) != 1 || got[0].Hour != n ||
+				max(int64(got[0].Average.Compute)-want,
+					want-int64(got[0].Average.Compute)) > 1+want/500 {
 				t.Fatalf("the hour %d of %v is %+v, want compute %d", n, hour.Length(), got, want)
 			}
 		}
@@ -106,9 +120,13 @@ func TestMeterOfOddHours(t *testing.T) {
 }
 
 func TestHourLengthAtTheEnds(t *testing.T) {
-	for _, hour := range []placement.HourLength{-1, 0, placement.HourMin, placement.HourMin + 1, placement.HourMax} {
+	for _, hour := range []placement.HourLength{
+		-1, 0, placement.HourMin, placement.HourMin + 1, placement.HourMax,
+	} {
 		length := cell.Instant(hour.Length())
-		for at, want := range map[cell.Instant]int64{0: 0, length - 1: 0, length: 1, -1: -1, -length: -1, -length - 1: -2} {
+		for at, want := range map[cell.Instant]int64{
+			0: 0, length - 1: 0, length: 1, -1: -1, -length: -1, -length - 1: -2,
+		} {
 			if got := hour.Of(at); got != want {
 				t.Errorf("hours of %v: %d is in %d, want %d", hour.Length(), at, got, want)
 			}
@@ -121,20 +139,23 @@ func TestHourLengthAtTheEnds(t *testing.T) {
 	}
 }
 
-// TestWhalesOfShorterHours: of the same profiles the same whales, since the same time of the other axis.
+// The same profiles give the same whales, with scaled start times.
 func TestWhalesOfShorterHours(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		times, hour := drawStretch(t)
 		last := int64(someHour + rapid.IntRange(0, 23).Draw(t, "last"))
 		cells := append(pooled(2, compute(20)), placement.Cell{
-			ID: "own", Kind: placement.KindDedicated, Phase: placement.PhaseOpen, Capacity: compute(20), Generation: 1,
+			ID: "own", Kind: placement.KindDedicated, Phase: placement.PhaseOpen,
+			Capacity: compute(20), Generation: 1,
 			Labels: []placement.Label{{Key: placement.LabelTenant, Value: "t0"}},
 		})
 		var short, long []placement.Tenant
 		for i := range 3 {
 			one := placement.Tenant{
-				ID: cell.TenantID(fmt.Sprint("t", i)), Home: cells[rapid.SampledFrom([]int{0, 0, 2}).Draw(t, "home")].ID,
-				Since: cell.Instant((last - rapid.Int64Range(1, 400).Draw(t, "since")) * int64(hour.Length())), Profile: someProfile(t, last),
+				ID:   cell.TenantID(fmt.Sprint("t", i)),
+				Home: cells[rapid.SampledFrom([]int{0, 0, 2}).Draw(t, "home")].ID,
+				Since: cell.Instant((last - rapid.Int64Range(1, 400).Draw(t,
+					"since")) * int64(hour.Length())), Profile: someProfile(t, last),
 			}
 			if one.Home == "own" {
 				one.ID = "t0"
@@ -146,16 +167,19 @@ func TestWhalesOfShorterHours(t *testing.T) {
 			one.Since *= cell.Instant(times)
 			long = append(long, one)
 		}
-		now := cell.Instant(last * int64(hour.Length())).Add(time.Duration(rapid.Int64Range(0, int64(hour.Length())-1).Draw(t, "into")))
+		now := cell.Instant(last * int64(hour.Length())).Add(time.Duration(rapid.Int64Range(0,
+			int64(hour.Length())-1).Draw(t, "into")))
 		cfg := placement.DefaultConfig()
 		want := placement.NewSnapshot(cfg, now*cell.Instant(times), cells, long, nil).Whales()
 		cfg.Hour = hour
 		got := placement.NewSnapshot(cfg, now, cells, short, nil).Whales()
 		for i := range got {
-			if noted := strings.Contains(got[i].Text, fmt.Sprintf("(hours of %v each)", hour.Length())); noted != (times > 1) {
-				t.Errorf("hours of %v are said to be so: %v: %s", hour.Length(), noted, got[i].Text)
+			if noted := strings.Contains(got[i].Text,
+				fmt.Sprintf("(hours of %v each)", hour.Length())); noted != (times > 1) {
+				t.Errorf("hours of %v are mentioned: %v: %s", hour.Length(), noted, got[i].Text)
 			}
-			got[i].Text = strings.Replace(got[i].Text, fmt.Sprintf(" (hours of %v each)", hour.Length()), "", 1)
+			got[i].Text = strings.Replace(got[i].Text,
+				fmt.Sprintf(" (hours of %v each)", hour.Length()), "", 1)
 			got[i].Since *= cell.Instant(times)
 		}
 		if !slices.Equal(got, want) {
@@ -164,15 +188,17 @@ func TestWhalesOfShorterHours(t *testing.T) {
 	})
 }
 
-// TestReturnAfterShorterHours: a tenant that is small goes back after so many days of short hours, and no sooner.
+// A tenant that has shrunk returns to the pool after the configured days of short hours, and no
+// sooner.
 func TestReturnAfterShorterHours(t *testing.T) {
 	const hour = placement.HourLength(3 * time.Second)
 	const last = someHour + 23
 	cfg := placement.DefaultConfig()
 	cfg.Hour = hour
 	cells := append(pooled(2, compute(20)), placement.Cell{
-		ID: "own", Kind: placement.KindDedicated, Phase: placement.PhaseOpen, Capacity: compute(20), Generation: 1,
-		Labels: []placement.Label{{Key: placement.LabelTenant, Value: "t0"}},
+		ID: "own", Kind: placement.KindDedicated, Phase: placement.PhaseOpen, Capacity: compute(20),
+		Generation: 1,
+		Labels:     []placement.Label{{Key: placement.LabelTenant, Value: "t0"}},
 	})
 	var p placement.Profile
 	for h := int64(last - 10*placement.HoursPerDay); h < last; h++ {
@@ -181,7 +207,9 @@ func TestReturnAfterShorterHours(t *testing.T) {
 	now := cell.Instant(last * int64(hour.Length()))
 	for _, days := range []int{cfg.ReturnDays - 1, cfg.ReturnDays, cfg.ReturnDays + 1} {
 		since := now.Add(-time.Duration(days*placement.HoursPerDay) * hour.Length())
-		whales := placement.NewSnapshot(cfg, now, cells, []placement.Tenant{{ID: "t0", Home: "own", Since: since, Profile: p}}, nil).Whales()
+		whales := placement.NewSnapshot(cfg, now, cells, []placement.Tenant{
+			{ID: "t0", Home: "own", Since: since, Profile: p},
+		}, nil).Whales()
 		returns := len(whales) == 1 && whales[0].Verdict == placement.VerdictReturn
 		if returns != (days >= cfg.ReturnDays) {
 			t.Errorf("there for %d days: %+v", days, whales)
@@ -189,7 +217,7 @@ func TestReturnAfterShorterHours(t *testing.T) {
 	}
 }
 
-// someProfile is of days and hours of which some are quiet, some are not known and some met limits.
+// someProfile draws a profile with quiet hours, missing hours and days at a limit.
 func someProfile(t *rapid.T, last int64) placement.Profile {
 	var p placement.Profile
 	level := 0.0
@@ -201,7 +229,10 @@ func someProfile(t *rapid.T, last int64) placement.Profile {
 			continue
 		}
 		l := compute(level)
-		p = p.Record(h, placement.Sample{Average: l.Scale(0.5), P95: l, Limited: rapid.SampledFrom([]int64{0, 0, 0, 0, 0, 1}).Draw(t, "limited")})
+		p = p.Record(h, placement.Sample{
+			Average: l.Scale(0.5), P95: l,
+			Limited: rapid.SampledFrom([]int64{0, 0, 0, 0, 0, 1}).Draw(t, "limited"),
+		})
 	}
 	return p
 }

@@ -36,14 +36,15 @@ func TestShards(t *testing.T) {
 		}
 	}
 	if _, exact, err := placement.Shards(68, 34); exact || err != nil {
-		t.Errorf("68 choose 34 is said to fit in 64 bits: %v", err)
+		t.Errorf("68 choose 34 did not overflow 64 bits: %v", err)
 	}
 }
 
-// TestShardsAreBinomials compares with arithmetic of any size, and the approximation too.
+// The exact and approximate counts are compared with arbitrary-precision arithmetic.
 func TestShardsAreBinomials(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		n := rapid.OneOf(rapid.IntRange(1, 100), rapid.IntRange(1, placement.WorkersMax)).Draw(t, "workers")
+		n := rapid.OneOf(rapid.IntRange(1, 100), rapid.IntRange(1, placement.WorkersMax)).Draw(t,
+			"workers")
 		k := rapid.IntRange(1, min(n, placement.HandMax)).Draw(t, "hand")
 		want := new(big.Int).Binomial(int64(n), int64(k))
 		got, exact, err := placement.Shards(n, k)
@@ -58,10 +59,10 @@ func TestShardsAreBinomials(t *testing.T) {
 	})
 }
 
-// near is equality to twelve digits.
+// near reports whether two numbers agree to twelve digits.
 func near(a, b float64) bool { return a == b || math.Abs(a-b) <= 1e-12*math.Abs(b) }
 
-// choose is n choose k, and 0 where there is none.
+// choose returns n choose k, or 0 if k is out of range.
 func choose(n, k int) *big.Rat {
 	if k < 0 || k > n {
 		return new(big.Rat)
@@ -69,7 +70,8 @@ func choose(n, k int) *big.Rat {
 	return new(big.Rat).SetInt(new(big.Int).Binomial(int64(n), int64(k)))
 }
 
-// TestOverlapOfFiveInAHundred: two tenants share none with 77 %, one with 21 %, two or more with under 2 %.
+// TestOverlapOfFiveInAHundred: two tenants share none with 77 %, one with 21 %, two or more with
+// under 2 %.
 func TestOverlapOfFiveInAHundred(t *testing.T) {
 	p, err := placement.Overlap(100, 5)
 	if err != nil {
@@ -81,7 +83,8 @@ func TestOverlapOfFiveInAHundred(t *testing.T) {
 			t.Errorf("%d shared: %g, want %g", j, p[j], want)
 		}
 	}
-	if more := p[2] + p[3] + p[4] + p[5]; math.Round(p[0]*100) != 77 || math.Round(p[1]*100) != 21 || more >= 0.02 {
+	if more := p[2] + p[3] + p[4] + p[5]; math.Round(p[0]*100) != 77 ||
+		math.Round(p[1]*100) != 21 || more >= 0.02 {
 		t.Errorf("none %g, one %g, two or more %g", p[0], p[1], more)
 	}
 }
@@ -109,23 +112,25 @@ func TestOverlapIsHypergeometric(t *testing.T) {
 	})
 }
 
-// TestStuckBehindFour is a hand of 8 from 64 queues with 4 heavy flows: about 1 in 2,000.
+// With shards of 8 queues out of 64, 4 heavy flows cover another flow's shard about once in 2,000
+// times.
 func TestStuckBehindFour(t *testing.T) {
 	p, err := placement.Stuck(64, 8, 4)
 	if err != nil || math.Round(1/p/100) != 20 {
 		t.Errorf("stuck with %g, one in %.0f, %v", p, 1/p, err)
 	}
-	if want := stuck(64, 8, 4); !near(p, want) {
+	if want := coverProbability(64, 8, 4); !near(p, want) {
 		t.Errorf("stuck with %g, want %g", p, want)
 	}
-	// One heavy flow has all of the hand only if it has the same hand.
+	// One heavy flow covers a shard only if it has the same shard.
 	if p, err := placement.Stuck(64, 8, 1); err != nil || !near(p, 1/4_426_165_368.0) {
 		t.Errorf("behind one: %g, %v", p, err)
 	}
 }
 
-// stuck is the same by inclusion and exclusion: a set of i cards is missed by all heavy hands with (n-i choose k / n choose k) ^ heavy.
-func stuck(n, k, heavy int) float64 {
+// coverProbability computes the probability by inclusion and exclusion. All heavy shards miss a set
+// of i queues with probability (n-i choose k / n choose k) ^ heavy.
+func coverProbability(n, k, heavy int) float64 {
 	sum := new(big.Rat)
 	for i := range k + 1 {
 		miss := choose(n-i, k)
@@ -149,7 +154,7 @@ func TestStuckIsInclusionAndExclusion(t *testing.T) {
 		k := rapid.IntRange(1, min(n, 12)).Draw(t, "hand")
 		heavy := rapid.IntRange(0, 20).Draw(t, "heavy")
 		p, err := placement.Stuck(n, k, heavy)
-		if want := stuck(n, k, heavy); err != nil || !near(p, want) && want > 1e-290 {
+		if want := coverProbability(n, k, heavy); err != nil || !near(p, want) && want > 1e-290 {
 			t.Fatalf("%d heavy, hands of %d in %d: %g, %v, want %g", heavy, k, n, p, err, want)
 		}
 		if more, err := placement.Stuck(n, k, heavy+1); err != nil || more < p*(1-1e-12) {
@@ -158,18 +163,20 @@ func TestStuckIsInclusionAndExclusion(t *testing.T) {
 	})
 }
 
-// TestLargestAreQuick: the bounds are small enough to compute at them, and what comes out is a chance.
+// The largest allowed inputs are computed quickly and give a valid probability.
 func TestLargestAreQuick(t *testing.T) {
 	p, err := placement.Stuck(placement.WorkersMax, placement.HandMax, placement.HeavyMax)
 	if err != nil || !(p >= 0 && p <= 1) {
 		t.Errorf("got %g, %v", p, err)
 	}
-	if p, err := placement.Stuck(300, placement.HandMax, placement.HeavyMax); err != nil || !(p > 0.999 && p <= 1+1e-12) {
+	if p, err := placement.Stuck(300, placement.HandMax, placement.HeavyMax); err != nil ||
+		!(p > 0.999 && p <= 1+1e-12) {
 		t.Errorf("got %g, %v", p, err)
 	}
 }
 
-// TestInFlight: 100 a second at 50 ms are 5 under way, at 5 s 500; a cap of 10 holds in both.
+// At 100 requests per second, 5 are in flight at 50 ms and 500 at 5 s. A cap of 10 holds in both
+// cases.
 func TestInFlight(t *testing.T) {
 	const million = cell.Unit
 	for _, c := range []struct {
@@ -207,14 +214,15 @@ func TestInFlight(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		running := rapid.Int64Range(0, 1_000_000).Draw(t, "running")
-		each := time.Duration(rapid.Int64Range(int64(time.Millisecond), int64(time.Hour)).Draw(t, "each"))
+		each := time.Duration(rapid.Int64Range(int64(time.Millisecond), int64(time.Hour)).Draw(t,
+			"each"))
 		if got := placement.InFlight(placement.Ceiling(running, each), each); got > running*million {
-			t.Fatalf("the most that a cap of %d lets through has %d millionths under way", running, got)
+			t.Fatalf("the highest rate under a cap of %d has %d millionths in flight", running, got)
 		}
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestRejections(t *testing.T) {
 	for name, c := range map[string]struct {
 		workers, hand, heavy int
 		field                string
@@ -228,7 +236,8 @@ func TestRefusals(t *testing.T) {
 		"too many to count": {5, 2, placement.HeavyMax + 1, "heavy"},
 	} {
 		_, err := placement.Stuck(c.workers, c.hand, c.heavy)
-		if bad, ok := errors.AsType[*cell.FieldError](err); !ok || bad.Field != c.field || bad.Remedy == "" {
+		if bad, ok := errors.AsType[*cell.FieldError](err); !ok || bad.Field != c.field ||
+			bad.Remedy == "" {
 			t.Errorf("%s: got %v", name, err)
 		}
 		if c.field == "heavy" {

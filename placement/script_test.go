@@ -14,8 +14,9 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that start with # are prose, others are
-// commands, one on each line, and what they print follows a line of four dashes.
+// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that
+// start with # are prose, others are commands, one on each line, and what they print follows a line
+// of four dashes.
 //
 //	cell C compute[/jobs[/bytes]] [dedicated] [forming|cordoned|draining] [groups=N hand=N] [key:value ...]      a cell, or another state of one
 //	tenant T[*N] [of=O] [use=C[@FROM-TO]] [jobs=N] [bytes=N] [limited=DAYS] [days=N] [require=key:value,...] [apart=G] [min=C] [cell=C]
@@ -29,7 +30,8 @@ func TestScripts(t *testing.T) {
 		t.Fatalf("no scripts: %v", err)
 	}
 	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) { runScript(t, file) })
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"),
+			func(t *testing.T) { runScript(t, file) })
 	}
 }
 
@@ -104,7 +106,8 @@ func (s *script) run(f []string) string {
 	case "loads":
 		var b strings.Builder
 		for _, l := range s.snapshot().Loads() {
-			fmt.Fprintf(&b, "%s: %d tenants, %.4f of its capacity, peak %v\n", l.Cell, l.Tenants, l.Share, l.Settled.Peak())
+			fmt.Fprintf(&b, "%s: %d tenants, %.4f of its capacity, peak %v\n", l.Cell, l.Tenants,
+				l.Share, l.Settled.Peak())
 		}
 		return b.String()
 	case "settle":
@@ -145,7 +148,9 @@ func findings(found []placement.Finding) string {
 	var b strings.Builder
 	for _, f := range found {
 		fmt.Fprintf(&b, "%s", f.Kind)
-		for _, of := range [][2]string{{"lost", string(f.Lost)}, {"cell", string(f.Cell)}, {"tenant", string(f.Tenant)}} {
+		for _, of := range [][2]string{
+			{"lost", string(f.Lost)}, {"cell", string(f.Cell)}, {"tenant", string(f.Tenant)},
+		} {
 			if of[1] != "" {
 				b.WriteString(" " + of[0] + "=" + of[1])
 			}
@@ -162,7 +167,8 @@ func whales(found []placement.Whale) string {
 		if w.Since != 0 {
 			since = w.Since.Time().Format(time.RFC3339)
 		}
-		fmt.Fprintf(&b, "whale %s in %q: %s by %s since %s, share %.2f: %s\n", w.Tenant, w.Cell, w.Verdict, w.Signal, since, w.Share, w.Text)
+		fmt.Fprintf(&b, "whale %s in %q: %s by %s since %s, share %.2f: %s\n", w.Tenant, w.Cell,
+			w.Verdict, w.Signal, since, w.Share, w.Text)
 	}
 	return b.String()
 }
@@ -178,7 +184,10 @@ func (s *script) find(id string) *placement.Tenant {
 }
 
 func (s *script) cell(f []string) {
-	c := placement.Cell{ID: cell.ID(f[0]), Kind: placement.KindPooled, Phase: placement.PhaseOpen, Generation: 3, Replicas: 1}
+	c := placement.Cell{
+		ID: cell.ID(f[0]), Kind: placement.KindPooled, Phase: placement.PhaseOpen, Generation: 3,
+		Replicas: 1,
+	}
 	for i, amount := range strings.Split(f[1], "/") {
 		switch n := s.number(amount); i {
 		case 0:
@@ -285,7 +294,7 @@ func (s *script) tenant(f []string) {
 	}
 }
 
-// used is a profile of some days with an amount from an hour to another, and a tenth of it otherwise.
+// used returns a profile with an amount in a range of hours, and a tenth of it otherwise.
 func used(use, jobs, bytes float64, from, to, limited, days int) placement.Profile {
 	var p placement.Profile
 	last := placement.HourMax.Of(now)
@@ -294,7 +303,10 @@ func used(use, jobs, bytes float64, from, to, limited, days int) placement.Profi
 		if of := int(h % 24); of >= from && of < to {
 			part = 1
 		}
-		l := placement.Load{Compute: cell.Rate(use * part * cell.Unit), Jobs: int64(jobs * part), Bytes: int64(bytes * part)}
+		l := placement.Load{
+			Compute: cell.Rate(use * part * cell.Unit), Jobs: int64(jobs * part),
+			Bytes: int64(bytes * part),
+		}
 		sample := placement.Sample{Average: l.Scale(0.5), P95: l}
 		if h/24 > last/24-1-int64(limited) && h%24 == 12 && h/24 < last/24 {
 			sample.Limited = 5

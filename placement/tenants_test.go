@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// Tenants that are added one by one go where they would in a snapshot that is made anew for each.
+// Adding tenants to a snapshot gives the same placements as building a new snapshot for each.
 func TestAddedTenantsCount(t *testing.T) {
 	cells := make([]Cell, 3)
 	for i := range cells {
@@ -44,8 +44,8 @@ func TestAddedTenantsCount(t *testing.T) {
 	}
 }
 
-// A meter that keeps no windows while its tenant is idle gives the samples of one that always has
-// them, through bursts, gaps and cells that begin anew.
+// Dropping an idle tenant's windows does not change its samples, even with bursts, gaps and counter
+// resets.
 func TestIdleMeterGivesTheSameSamples(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	var lazy, eager Meter

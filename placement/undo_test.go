@@ -10,12 +10,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// traces is everything that a snapshot holds and a step changes, in an order of its own.
-func traces(s *Snapshot) string {
+// mutableState returns a snapshot's mutable state in a canonical order.
+func mutableState(s *Snapshot) string {
 	var b strings.Builder
 	for i := range s.cells {
 		c := &s.cells[i]
-		fmt.Fprintln(&b, c.ID, c.tenants, c.load, c.settled, c.worst, c.worstTenants, c.share, c.space, c.room)
+		fmt.Fprintln(&b, c.ID, c.tenants, c.load, c.settled, c.worst, c.worstTenants, c.share,
+			c.space, c.room)
 		for x, with := range c.backing {
 			if with != nil {
 				groups := map[int32]int{}
@@ -46,11 +47,14 @@ func small(random *rand.Rand) *Snapshot {
 	cells := make([]Cell, 2+random.IntN(5))
 	for i := range cells {
 		cells[i] = Cell{
-			ID: cell.ID(fmt.Sprintf("cell-%d", i)), Kind: KindPooled, Phase: PhaseOpen, Capacity: Load{Compute: 10 * cell.Unit, Jobs: 100},
-			Labels: []Label{{Key: "zone", Value: fmt.Sprint(i % 2)}},
+			ID: cell.ID(fmt.Sprintf("cell-%d", i)), Kind: KindPooled, Phase: PhaseOpen,
+			Capacity: Load{Compute: 10 * cell.Unit, Jobs: 100},
+			Labels:   []Label{{Key: "zone", Value: fmt.Sprint(i % 2)}},
 		}
 		if random.IntN(8) == 0 {
-			cells[i].Kind, cells[i].Labels = KindDedicated, []Label{{Key: LabelOrganization, Value: "o1"}}
+			cells[i].Kind, cells[i].Labels = KindDedicated, []Label{
+				{Key: LabelOrganization, Value: "o1"},
+			}
 		}
 	}
 	tenants := make([]Tenant, 1+random.IntN(30))
@@ -77,7 +81,7 @@ func small(random *rand.Rand) *Snapshot {
 	return NewSnapshot(cfg, HourMax.instantOf(1024), cells, tenants, pending)
 }
 
-// TestUndoLeavesNoTrace takes steps and takes them back, and asks for every plan in between, which may not leave one either.
+// Undoing steps restores the snapshot exactly, and computing plans in between does not change it.
 func TestUndoLeavesNoTrace(t *testing.T) {
 	for seed := range uint64(50) {
 		random := rand.New(rand.NewPCG(seed, 6))
@@ -85,7 +89,7 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 		var before []string
 		var undo []func()
 		for range 1 + random.IntN(8) {
-			was := traces(s)
+			was := mutableState(s)
 			before = append(before, was)
 			tenant, target := &s.tenants[random.IntN(len(s.tenants))], s.cells[random.IntN(len(s.cells))].ID
 			s.PlaceAll()
@@ -93,14 +97,18 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 			s.Check()
 			s.Whales()
 			s.Place(Tenant{
-				ID: tenant.ID, Organization: tenant.Organization, Rules: *tenant.Rules, Home: tenant.Home,
+				ID: tenant.ID, Organization: tenant.Organization, Rules: *tenant.Rules,
+				Home:    tenant.Home,
 				Profile: *s.profile(tenant.ID), Bytes: tenant.Bytes,
 			})
-			s.Place(Tenant{ID: "new", Organization: "o2", Rules: Rules{Apart: "g1", Require: []Label{{Key: "zone", Value: "9"}}}})
+			s.Place(Tenant{
+				ID: "new", Organization: "o2",
+				Rules: Rules{Apart: "g1", Require: []Label{{Key: "zone", Value: "9"}}},
+			})
 			if _, err := s.Evacuate(target); err != nil {
 				t.Fatal(err)
 			}
-			if now := traces(s); now != was {
+			if now := mutableState(s); now != was {
 				t.Fatalf("seed %d: plans left\n%s\nof\n%s", seed, now, was)
 			}
 			undo = append(undo, s.Assume(Decision{Tenant: tenant.ID, Target: target}))
@@ -108,7 +116,7 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 		for len(undo) > 0 {
 			last := len(undo) - 1
 			undo[last]()
-			if now := traces(s); now != before[last] {
+			if now := mutableState(s); now != before[last] {
 				t.Fatalf("seed %d: undone to\n%s\nfrom\n%s", seed, now, before[last])
 			}
 			undo = undo[:last]
@@ -116,13 +124,16 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// TestReserveIsKept: after any steps, a cell keeps room for the most that any one loss brings, by sums from scratch.
+// After any steps, each cell reserves capacity for the worst loss of one other cell.
 func TestReserveIsKept(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 7))
 		s := small(random)
 		for range random.IntN(8) {
-			s.Assume(Decision{Tenant: s.tenants[random.IntN(len(s.tenants))].ID, Target: s.cells[random.IntN(len(s.cells))].ID})
+			s.Assume(Decision{
+				Tenant: s.tenants[random.IntN(len(s.tenants))].ID,
+				Target: s.cells[random.IntN(len(s.cells))].ID,
+			})
 		}
 		for b := range s.cells {
 			var worst Day
@@ -142,39 +153,43 @@ func TestReserveIsKept(t *testing.T) {
 				}
 			}
 			if c := &s.cells[b]; c.worst != worst || c.worstTenants != most {
-				t.Fatalf("seed %d: %s keeps %v for %d, want %v for %d", seed, c.ID, c.worst, c.worstTenants, worst, most)
+				t.Fatalf("seed %d: %s keeps %v for %d, want %v for %d",
+					seed, c.ID, c.worst, c.worstTenants, worst, most)
 			}
 		}
 	}
 }
 
-// TestBoundIsABound: what a score is bounded by, before it is worked out, is not below it.
-func TestBoundIsABound(t *testing.T) {
+// A score never exceeds the upper bound that is used for pruning.
+func TestScoreStaysBelowItsBound(t *testing.T) {
 	for seed := range uint64(200) {
 		s := small(rand.New(rand.NewPCG(seed, 8)))
 		for i := range s.tenants {
 			tenant := &s.tenants[i]
 			of := s.poolOf(tenant, none)
 			for c := range s.cells {
-				bound, score := s.score(tenant, c, s.cells[c].atLeast(tenant), of), s.score(tenant, c, s.cells[c].after(tenant), of)
+				bound, score := s.score(tenant, c, s.cells[c].atLeast(tenant), of), s.score(tenant,
+					c, s.cells[c].after(tenant), of)
 				if bound < score-noise {
-					t.Fatalf("seed %d: %s in %s is bounded by %v and has %v", seed, tenant.ID, s.cells[c].ID, bound, score)
+					t.Fatalf("seed %d: %s in %s is bounded by %v and has %v",
+						seed, tenant.ID, s.cells[c].ID, bound, score)
 				}
 			}
 		}
 	}
 }
 
-// TestMoveIsUndone is for what is not reached above: a move decided for a tenant that is on its way already.
+// This covers undoing a move of a tenant that is already migrating.
 func TestMoveIsUndone(t *testing.T) {
 	s := small(rand.New(rand.NewPCG(1, 9)))
-	was := traces(s)
+	was := mutableState(s)
 	d, undo := s.move(0, ReasonRebalance, constraints{except: none, reserve: true, keep: 4, stay: none})
 	undo()
-	if now := traces(s); now != was {
+	if now := mutableState(s); now != was {
 		t.Errorf("%v left\n%s\nof\n%s", d, now, was)
 	}
-	if formatDuration(90*time.Minute) != "1h30m" || formatDuration(24*time.Hour) != "24h" || formatDuration(time.Minute) != "1m" ||
+	if formatDuration(90*time.Minute) != "1h30m" || formatDuration(24*time.Hour) != "24h" ||
+		formatDuration(time.Minute) != "1m" ||
 		formatDuration(10*time.Second) != "10s" {
 		t.Error("durations are not written as people write them")
 	}

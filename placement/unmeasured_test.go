@@ -19,25 +19,29 @@ func TestNewTenantsAreSpread(t *testing.T) {
 		"a few stored bytes": {[2]cell.Rate{100, 100}, placement.Tenant{Bytes: 1 << 20}, 95, 105},
 		"one slot in use":    {[2]cell.Rate{}, placement.Tenant{Reserved: cell.Unit}, 95, 105},
 		"a larger cell":      {[2]cell.Rate{300, 100}, placement.Tenant{}, 145, 155},
-		"a busy cell":        {[2]cell.Rate{100, 100}, placement.Tenant{Reserved: 70 * cell.Unit}, 0, 0},
+		"a busy cell": {
+			[2]cell.Rate{100, 100}, placement.Tenant{Reserved: 70 * cell.Unit}, 0, 0,
+		},
 	} {
-		w := &world{cfg: placement.DefaultConfig(), cells: pooled(2, placement.Load{})}
+		spec := &clusterSpec{cfg: placement.DefaultConfig(), cells: pooled(2, placement.Load{})}
 		for i, slots := range c.slots {
-			w.cells[i].Capacity.Compute = slots * cell.Unit
+			spec.cells[i].Capacity.Compute = slots * cell.Unit
 		}
-		c.resident.ID, c.resident.Home = "resident", w.cells[0].ID
+		c.resident.ID, c.resident.Home = "resident", spec.cells[0].ID
 		for i := range 200 {
-			w.tenants = append(w.tenants, placement.Tenant{ID: cell.TenantID(fmt.Sprintf("new-%03d", i))})
+			spec.tenants = append(spec.tenants, placement.Tenant{
+				ID: cell.TenantID(fmt.Sprintf("new-%03d", i)),
+			})
 		}
-		w.tenants = append(w.tenants, c.resident)
-		s := w.snapshot()
+		spec.tenants = append(spec.tenants, c.resident)
+		s := spec.snapshot()
 		var atOnce, inTurn int
 		for _, d := range s.PlaceAll().Decisions {
 			if d.Target == c.resident.Home {
 				atOnce++
 			}
 		}
-		for _, tenant := range w.tenants[:200] {
+		for _, tenant := range spec.tenants[:200] {
 			d := s.Place(tenant)
 			s.Assume(d)
 			if d.Target == c.resident.Home {

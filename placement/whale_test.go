@@ -10,20 +10,28 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// TestWhaleComesAndGoesOnce lets a tenant grow and shrink over two months, with its use going up and down every hour around each threshold: it moves to
-// its dedicated cell once, and back once, long after.
-func TestWhaleComesAndGoesOnce(t *testing.T) {
+// A tenant grows and shrinks over two months, and oscillates hourly around each threshold. It moves
+// to its dedicated cell once, and returns once, much later.
+func TestWhaleDoesNotFlap(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 16))
-	w := &world{cfg: placement.DefaultConfig(), cells: pooled(4, placement.Load{Compute: 20 * cell.Unit})}
-	w.cells = append(w.cells, placement.Cell{
-		ID: "own", Kind: placement.KindDedicated, Phase: placement.PhaseOpen, Capacity: placement.Load{Compute: 20 * cell.Unit},
-		Labels: []placement.Label{{Key: placement.LabelTenant, Value: "whale"}},
+	spec := &clusterSpec{
+		cfg: placement.DefaultConfig(), cells: pooled(4, placement.Load{Compute: 20 * cell.Unit}),
+	}
+	spec.cells = append(spec.cells, placement.Cell{
+		ID: "own", Kind: placement.KindDedicated, Phase: placement.PhaseOpen,
+		Capacity: placement.Load{Compute: 20 * cell.Unit},
+		Labels:   []placement.Label{{Key: placement.LabelTenant, Value: "whale"}},
 	})
 	for i := range 40 {
-		w.tenants = append(w.tenants, placement.Tenant{ID: cell.TenantID("t" + string('a'+rune(i/26)) + string('a'+rune(i%26))), Home: w.cells[i%4].ID})
+		spec.tenants = append(spec.tenants, placement.Tenant{
+			ID:   cell.TenantID("t" + string('a'+rune(i/26)) + string('a'+rune(i%26))),
+			Home: spec.cells[i%4].ID,
+		})
 	}
-	w.tenants = append(w.tenants, placement.Tenant{ID: "whale", Home: w.cells[0].ID, Bytes: 1 << 20})
-	whale := len(w.tenants) - 1
+	spec.tenants = append(spec.tenants, placement.Tenant{
+		ID: "whale", Home: spec.cells[0].ID, Bytes: 1 << 20,
+	})
+	whale := len(spec.tenants) - 1
 	type change struct {
 		day    int
 		reason placement.Reason
@@ -36,36 +44,38 @@ func TestWhaleComesAndGoesOnce(t *testing.T) {
 		if day := hour / 24; day >= 10 && day < 20 {
 			use = 4
 		} else if day >= 20 && day < 35 {
-			use = 1.0 + 2.5*random.Float64() // around what lets it return
+			use = 1.0 + 2.5*random.Float64() // around the threshold for returning
 		} else if day >= 35 {
 			use = 0.5
 		}
-		for i := range w.tenants {
+		for i := range spec.tenants {
 			mine := compute(0.7)
 			if i == whale {
 				mine = compute(use)
 			}
-			w.tenants[i].Profile = w.tenants[i].Profile.Record(placement.HourMax.Of(at)-1, placement.Sample{Average: mine.Scale(0.5), P95: mine})
+			spec.tenants[i].Profile = spec.tenants[i].Profile.Record(placement.HourMax.Of(at)-1,
+				placement.Sample{Average: mine.Scale(0.5), P95: mine})
 		}
-		s := placement.NewSnapshot(w.cfg, at, w.cells, w.tenants, nil)
+		s := placement.NewSnapshot(spec.cfg, at, spec.cells, spec.tenants, nil)
 		if hour/24 < 2 {
-			continue // until it is known for some time
+			continue // until it has enough history
 		}
 		for _, d := range s.Rebalance().Decisions {
-			tenant := &w.tenants[slices.IndexFunc(w.tenants, func(o placement.Tenant) bool { return o.ID == d.Tenant })]
+			tenant := &spec.tenants[slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool { return o.ID == d.Tenant })]
 			tenant.Home, tenant.Since = d.Target, at
 			if tenant.ID == "whale" && d.Reason != placement.ReasonRebalance {
 				changes = append(changes, change{hour / 24, d.Reason})
 			}
 		}
 	}
-	if len(changes) != 2 || changes[0].reason != placement.ReasonWhale || changes[1].reason != placement.ReasonReturn || changes[1].day < 35+w.cfg.ReturnDays {
+	if len(changes) != 2 || changes[0].reason != placement.ReasonWhale ||
+		changes[1].reason != placement.ReasonReturn || changes[1].day < 35+spec.cfg.ReturnDays {
 		t.Errorf("changes %v", changes)
 	}
 }
 
-// TestWhaleIsNoneBySmallness: it takes a fifth of the load and a tenth of the capacity, for so many hours in a row.
-func TestWhaleIsNoneBySmallness(t *testing.T) {
+// A whale needs a fifth of the load and a tenth of the capacity, for several consecutive hours.
+func TestSmallTenantIsNoWhale(t *testing.T) {
 	for name, c := range map[string]struct {
 		use  float64
 		from int
@@ -80,17 +90,19 @@ func TestWhaleIsNoneBySmallness(t *testing.T) {
 		"less of the capacity":     {use: 1.9, from: 0, to: 24},
 		"over midnight and longer": {use: 3, from: 20, to: 24, want: placement.VerdictWatch},
 	} {
-		w := &world{cfg: placement.DefaultConfig(), cells: pooled(2, placement.Load{Compute: 20 * cell.Unit})}
+		spec := &clusterSpec{
+			cfg: placement.DefaultConfig(), cells: pooled(2, placement.Load{Compute: 20 * cell.Unit}),
+		}
 		others := 8.0
 		if c.use < 3 && c.use > 1.5 {
 			others = 4
 		}
-		w.tenants = []placement.Tenant{
-			{ID: "other", Home: w.cells[0].ID, Profile: used(others, 0, 0, 0, 24, 0, 1)},
-			{ID: "whale", Home: w.cells[0].ID, Profile: used(c.use, 0, 0, c.from, c.to, 0, 1)},
+		spec.tenants = []placement.Tenant{
+			{ID: "other", Home: spec.cells[0].ID, Profile: used(others, 0, 0, 0, 24, 0, 1)},
+			{ID: "whale", Home: spec.cells[0].ID, Profile: used(c.use, 0, 0, c.from, c.to, 0, 1)},
 		}
 		verdict := placement.Verdict("")
-		for _, found := range w.snapshot().Whales() {
+		for _, found := range spec.snapshot().Whales() {
 			if found.Tenant == "whale" {
 				verdict = found.Verdict
 			}

@@ -23,7 +23,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// corpus has one command of each form that was ever written. A form that is no longer written stays.
+// corpus has an example of every command format that a release has written. Never remove one.
 func corpus() map[string]Command {
 	all := clusterCorpus()
 	maps.Copy(all, migrationCorpus())
@@ -40,11 +40,14 @@ func corpus() map[string]Command {
 			Corrections: []Correction{
 				{
 					Tenant: "acme", Homes: [2]cell.ID{"a", "b"}, Groups: [2]uint64{4, 5}, Epoch: 6,
-					DataKey: "m.k", Move: cell.Move{Migration: "mig-1", Attempt: 7}, Moved: cell.ClassBatch,
+					DataKey: "m.k", Move: cell.Move{Migration: "mig-1", Attempt: 7},
+					Moved: cell.ClassBatch,
 				},
 				{
 					Tenant: "late", Kind: CorrectHold,
-					Hold: Hold{Reason: HoldUnknown, Cells: []cell.ID{"a"}, Jobs: 8, Organization: "org"},
+					Hold: Hold{
+						Reason: HoldUnknown, Cells: []cell.ID{"a"}, Jobs: 8, Organization: "org",
+					},
 				},
 			},
 		},
@@ -68,30 +71,51 @@ func corpus() map[string]Command {
 			Tenant: "acme", Time: 4,
 			Values: tenancy.TenantPolicy{
 				Weight: 1000,
-				Terms:  tenancy.TermValues{tenancy.TermKeysMax - 1: 7, tenancy.TermDecodingBytesMax - 1: 1 << 40}.Terms(),
+				Terms: tenancy.TermValues{
+					tenancy.TermKeysMax - 1: 7, tenancy.TermDecodingBytesMax - 1: 1 << 40,
+				}.Terms(),
 			},
 		},
 		"update-tenant-terms": UpdateTenant{
-			Tenant: "acme", Terms: tenancy.TermChanges{tenancy.TermKeysMax - 1: new(int64(0)), tenancy.TermRequestRate - 1: new(int64(300))}, Time: 4,
+			Tenant: "acme", Terms: tenancy.TermChanges{
+				tenancy.TermKeysMax - 1: new(int64(0)), tenancy.TermRequestRate - 1: new(int64(300)),
+			}, Time: 4,
 		},
-		"create-tenant-first-use":    CreateTenant{Tenant: "a", FirstUse: FirstUse{Key: "key_1", TenantsMax: 2}, Time: 1},
-		"create-organization-prefix": CreateOrganization{Organization: "a", TenantPrefix: "a-", Time: 1},
-		"update-organization-prefix": UpdateOrganization{Organization: "a", TenantPrefix: new(""), Time: 1},
-		"set-autopilot":              SetAutopilot{Mode: AutopilotOn, Time: 5},
-		"release-spare":              ReleaseSpare{Cell: "spare", Tenant: "acme", Why: "it has left", Time: 5},
+		"create-tenant-first-use": CreateTenant{
+			Tenant: "a", FirstUse: FirstUse{Key: "key_1", TenantsMax: 2}, Time: 1,
+		},
+		"create-organization-prefix": CreateOrganization{
+			Organization: "a", TenantPrefix: "a-", Time: 1,
+		},
+		"update-organization-prefix": UpdateOrganization{
+			Organization: "a", TenantPrefix: new(""), Time: 1,
+		},
+		"set-autopilot": SetAutopilot{Mode: AutopilotOn, Time: 5},
+		"release-spare": ReleaseSpare{
+			Cell: "spare", Tenant: "acme", Why: "it has left", Time: 5,
+		},
 		"divide-organizations": DivideOrganizations{Time: 5, Divisions: []OrganizationDivision{
 			{Organization: "group", Expect: 3, Division: orgshare.First(
-				tenancy.OrganizationPolicy{Limit: 8, Reservation: [2]cell.Rate{2, 4}}, []cell.ID{"a", "b"})},
+				tenancy.OrganizationPolicy{Limit: 8, Reservation: [2]cell.Rate{2, 4}},
+				[]cell.ID{"a", "b"})},
 		}},
 		"reset-quota": ResetQuota{
 			Tenant: "acme", Time: 4,
-			Filter: tenancy.QuotaFilter{Unit: tenancy.QuotaJobs, Per: tenancy.PeriodDay, Operation: new(cell.Operation("export"))},
+			Filter: tenancy.QuotaFilter{
+				Unit: tenancy.QuotaJobs, Per: tenancy.PeriodDay,
+				Operation: new(cell.Operation("export")),
+			},
 		},
-		"pause-tenant":        PauseTenant{Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", Refuse: true, Time: 4},
-		"pause-operation":     PauseOperation{Operation: "invoice.export", Time: 4},
-		"resume-operation":    ResumeOperation{Operation: "invoice.export", Time: 4},
-		"pause-tenant-least":  PauseTenant{Tenant: "a", Time: 1},
-		"resume-tenant":       ResumeTenant{Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", AcceptOnly: true, All: true, Time: 4},
+		"pause-tenant": PauseTenant{
+			Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", Refuse: true, Time: 4,
+		},
+		"pause-operation":    PauseOperation{Operation: "invoice.export", Time: 4},
+		"resume-operation":   ResumeOperation{Operation: "invoice.export", Time: 4},
+		"pause-tenant-least": PauseTenant{Tenant: "a", Time: 1},
+		"resume-tenant": ResumeTenant{
+			Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", AcceptOnly: true,
+			All: true, Time: 4,
+		},
 		"resume-tenant-least": ResumeTenant{Tenant: "a", Time: 1},
 		"update-tenant-one": UpdateTenant{
 			Tenant: "acme", Time: 4, Set: 1 << tenancy.SettingWeight,
@@ -131,28 +155,36 @@ func corpus() map[string]Command {
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 2}},
 		},
 		"create-organization": CreateOrganization{
-			Organization: "group", DisplayName: "The group", Weight: 2500, Reservation: [2]cell.Rate{1, 2}, Limit: 4, Time: 5,
+			Organization: "group", DisplayName: "The group", Weight: 2500,
+			Reservation: [2]cell.Rate{1, 2}, Limit: 4, Time: 5,
 		},
 		"delete-organization":       DeleteOrganization{Organization: "group", Time: 5},
 		"create-organization-least": CreateOrganization{Organization: "g", Time: 1},
 		"update-organization": UpdateOrganization{
-			Organization: "group", DisplayName: new("x"), Weight: new(cell.Weight(1)), Reservation: [2]*cell.Rate{new(cell.Rate(0)), new(cell.Rate(2))},
-			Limit: new(cell.Rate(3)), Time: 4,
+			Organization: "group", DisplayName: new("x"), Weight: new(cell.Weight(1)),
+			Reservation: [2]*cell.Rate{new(cell.Rate(0)), new(cell.Rate(2))},
+			Limit:       new(cell.Rate(3)), Time: 4,
 		},
 		"update-organization-to-zero": UpdateOrganization{
-			Organization: "group", DisplayName: new(""), Weight: new(cell.Weight(0)), Reservation: [2]*cell.Rate{new(cell.Rate(0)), new(cell.Rate(0))},
-			Limit: new(cell.Rate(0)), Time: 4,
+			Organization: "group", DisplayName: new(""), Weight: new(cell.Weight(0)),
+			Reservation: [2]*cell.Rate{new(cell.Rate(0)), new(cell.Rate(0))},
+			Limit:       new(cell.Rate(0)), Time: 4,
 		},
 		"create-tenant-capacity": CreateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{2, 3}},
 		"update-tenant-capacity": UpdateTenant{
 			Tenant: "a", Time: 1, Capacity: [2]cell.Rate{2, 3}, Set: 1 << tenancy.SettingLimit,
 			Values: tenancy.TenantPolicy{Limit: 1},
 		},
-		"create-organization-capacity": CreateOrganization{Organization: "g", Time: 1, Capacity: [2]cell.Rate{2, 3}},
-		"update-organization-capacity": UpdateOrganization{Organization: "g", Limit: new(cell.Rate(1)), Time: 1, Capacity: [2]cell.Rate{2, 3}},
+		"create-organization-capacity": CreateOrganization{
+			Organization: "g", Time: 1, Capacity: [2]cell.Rate{2, 3},
+		},
+		"update-organization-capacity": UpdateOrganization{
+			Organization: "g", Limit: new(cell.Rate(1)), Time: 1, Capacity: [2]cell.Rate{2, 3},
+		},
 		"create-key": CreateKey{
 			Key: "key_1", Tenant: "acme", Permissions: []cell.Permission{1, 2, 3}, Description: "ci",
-			Operations: []cell.Operation{"a.b", "c"}, Hash: [32]byte{0: 1, 31: 255}, Time: 5, Expires: 6,
+			Operations: []cell.Operation{"a.b", "c"}, Hash: [32]byte{0: 1, 31: 255}, Time: 5,
+			Expires: 6,
 		},
 		"create-key-platform": CreateKey{Key: "key_2", Permissions: []cell.Permission{5}, Time: 5},
 		"create-key-organization": CreateKey{
@@ -161,16 +193,20 @@ func corpus() map[string]Command {
 		"set-data-keys": SetDataKeys{Keys: []DataKeyChange{{"acme", 3, "a.b", "c.d"}}, Time: 7},
 		"delete-tenant": DeleteTenant{Tenant: "acme", Created: 3, Time: 7},
 		"advance-deletion": AdvanceDeletion{Tenant: "acme", Epoch: 18, Time: 9, Erasure: Erasure{
-			Cell: "eu", Stage: StagePurged, Expected: true, Jobs: 1, Keys: 2, Objects: 3, Bytes: 4, Index: 5,
+			Cell: "eu", Stage: StagePurged, Expected: true, Jobs: 1, Keys: 2, Objects: 3, Bytes: 4,
+			Index:  5,
 			Closed: 7, Purged: 8, Replicas: []AgentName{"eu-1"}, Former: []AgentName{"eu-0"},
 		}},
-		"record-access": RecordAccess{Tenant: "auth0|5f7c", Calls: []Calls{{"CancelJob", 1}, {"GetJob", 30}}, Time: 7},
-		"revoke-key":    RevokeKey{Key: "key_1", Time: 9},
+		"record-access": RecordAccess{
+			Tenant: "auth0|5f7c", Calls: []Calls{{"CancelJob", 1}, {"GetJob", 30}}, Time: 7,
+		},
+		"revoke-key": RevokeKey{Key: "key_1", Time: 9},
 	})
 	return all
 }
 
-// The bytes in testdata are in somebody's log: they decode to the same command for ever, and the present form is written the same.
+// Existing logs contain the bytes in testdata. They must always decode to the same command, and the
+// current format must encode to the same bytes.
 func TestGolden(t *testing.T) {
 	path := filepath.Join("testdata", "golden.txt")
 	golden := map[string]string{}
@@ -220,7 +256,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// anyCommand draws any command, also those that Check refuses.
+// anyCommand draws a command, which may be invalid.
 func anyCommand(t *rapid.T) Command {
 	str := rapid.OneOf(rapid.String(), rapid.StringMatching(`[a-z][a-z0-9._:-]{0,10}`))
 	num := rapid.OneOf(rapid.Int64(), rapid.Int64Range(0, 10))
@@ -239,9 +275,13 @@ func anyCommand(t *rapid.T) Command {
 				BacklogBytesMax: num.Draw(t, "bytes"),
 				Reservation:     [2]cell.Rate{rate("interactive"), rate("batch")},
 				Limit:           rate("limit"),
-				Credit:          tenancy.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")},
-				RunningMax:      num.Draw(t, "running"),
-				Starts:          tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))},
+				Credit: tenancy.Credit{
+					Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra"),
+				},
+				RunningMax: num.Draw(t, "running"),
+				Starts: tenancy.StartRate{
+					Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per")),
+				},
 			},
 		}
 	case 1:
@@ -254,14 +294,19 @@ func anyCommand(t *rapid.T) Command {
 		return c
 	case 4:
 		return CreateOrganization{
-			Organization: organization, DisplayName: str.Draw(t, "name"), Weight: cell.Weight(num.Draw(t, "weight")),
-			Reservation: [2]cell.Rate{rate("interactive"), rate("batch")}, Limit: rate("limit"), Time: at, Capacity: capacity,
+			Organization: organization, DisplayName: str.Draw(t, "name"),
+			Weight:      cell.Weight(num.Draw(t, "weight")),
+			Reservation: [2]cell.Rate{rate("interactive"), rate("batch")}, Limit: rate("limit"),
+			Time: at, Capacity: capacity,
 		}
 	case 5:
 		return UpdateOrganization{
-			Organization: organization, Time: at, DisplayName: maybe(t, str), Weight: maybe(t, rapid.Just(cell.Weight(num.Draw(t, "weight")))),
-			Reservation: [2]*cell.Rate{maybe(t, rapid.Just(rate("interactive"))), maybe(t, rapid.Just(rate("batch")))},
-			Limit:       maybe(t, rapid.Just(rate("limit"))), Capacity: capacity,
+			Organization: organization, Time: at, DisplayName: maybe(t, str),
+			Weight: maybe(t, rapid.Just(cell.Weight(num.Draw(t, "weight")))),
+			Reservation: [2]*cell.Rate{
+				maybe(t, rapid.Just(rate("interactive"))), maybe(t, rapid.Just(rate("batch"))),
+			},
+			Limit: maybe(t, rapid.Just(rate("limit"))), Capacity: capacity,
 		}
 	case 2:
 		c := CreateKey{
@@ -292,18 +337,19 @@ func TestRoundTrip(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, c) {
 			t.Fatalf("%+v becomes %+v, %v", c, got, err)
 		}
-		for i := range data { // nothing of the bytes is kept
+		for i := range data { // the command must not alias the input
 			data[i] = 0xff
 		}
 		if !reflect.DeepEqual(got, c) || got.Type() != c.Type() || got.At() != c.At() {
 			t.Fatal("the command changed with the bytes")
 		}
-		_ = Check(c) // whatever it says, it does not panic
+		_ = Check(c) // it may fail, but must not panic
 	})
 }
 
-// What this release does not know is told from what no release wrote, with the ignorable bit.
-func TestDecodeRefuses(t *testing.T) {
+// Decode distinguishes a later release's command from malformed bytes, and reports whether it may
+// be skipped.
+func TestDecodeRejects(t *testing.T) {
 	body := bodyOf[CreateKey, *CreateKey]{}.encode(corpus()["create-key"])
 	later := appendVarint(slices.Clone(body), 99, 1)
 	wrongType := protowire.AppendFixed64(protowire.AppendTag(nil, 6, protowire.Fixed64Type), 1)
@@ -312,14 +358,36 @@ func TestDecodeRefuses(t *testing.T) {
 		data []byte
 		want error
 	}{
-		"later type":              {encode(envelope{typ: 999, version: 1, body: body}), &UnknownError{Type: 999, Version: 1}},
-		"later type, ignorable":   {encode(envelope{typ: 999, version: 1, ignore: true}), &UnknownError{Type: 999, Version: 1, Ignore: true}},
-		"later version":           {encode(envelope{typ: 3, version: 2, body: body}), &UnknownError{Type: 3, Version: 2}},
-		"later field":             {encode(envelope{typ: 3, version: 1, body: later}), &UnknownError{Type: 3, Version: 1, Field: 99}},
-		"later field, ignorable":  {encode(envelope{typ: 3, version: 1, ignore: true, body: later}), &UnknownError{Type: 3, Version: 1, Field: 99, Ignore: true}},
-		"later field of envelope": {appendVarint(encode(envelope{typ: 3, version: 1, body: body}), 7, 1), &UnknownError{Type: 3, Version: 1, Field: 7}},
-		"field of another type":   {encode(envelope{typ: 3, version: 1, body: wrongType}), &UnknownError{Type: 3, Version: 1, Field: 6}},
-		"short hash":              {encode(envelope{typ: 3, version: 1, body: appendBytes(nil, 6, []byte{1})}), &UnknownError{Type: 3, Version: 1, Field: 6}},
+		"later type": {
+			encode(envelope{typ: 999, version: 1, body: body}), &UnknownError{Type: 999, Version: 1},
+		},
+		"later type, ignorable": {
+			encode(envelope{typ: 999, version: 1, ignore: true}),
+			&UnknownError{Type: 999, Version: 1, Ignore: true},
+		},
+		"later version": {
+			encode(envelope{typ: 3, version: 2, body: body}), &UnknownError{Type: 3, Version: 2},
+		},
+		"later field": {
+			encode(envelope{typ: 3, version: 1, body: later}),
+			&UnknownError{Type: 3, Version: 1, Field: 99},
+		},
+		"later field, ignorable": {
+			encode(envelope{typ: 3, version: 1, ignore: true, body: later}),
+			&UnknownError{Type: 3, Version: 1, Field: 99, Ignore: true},
+		},
+		"later field of envelope": {
+			appendVarint(encode(envelope{typ: 3, version: 1, body: body}), 7, 1),
+			&UnknownError{Type: 3, Version: 1, Field: 7},
+		},
+		"field of another type": {
+			encode(envelope{typ: 3, version: 1, body: wrongType}),
+			&UnknownError{Type: 3, Version: 1, Field: 6},
+		},
+		"short hash": {
+			encode(envelope{typ: 3, version: 1, body: appendBytes(nil, 6, []byte{1})}),
+			&UnknownError{Type: 3, Version: 1, Field: 6},
+		},
 	}
 	for name, c := range cases {
 		_, err := Decode(c.data)
@@ -380,28 +448,42 @@ func TestCheck(t *testing.T) {
 		"tenant":               {tenant, ""},
 		"tenant without id":    {withTenant(func(c *CreateTenant) { c.Tenant = "" }), "id"},
 		"tenant with a bad id": {withTenant(func(c *CreateTenant) { c.Tenant = " a" }), "id"},
-		"tenant, long name":    {withTenant(func(c *CreateTenant) { c.DisplayName = long }), "display_name"},
-		"tenant, bad utf-8":    {withTenant(func(c *CreateTenant) { c.DisplayName = "\xff" }), "display_name"},
-		"tenant, control":      {withTenant(func(c *CreateTenant) { c.DisplayName = "a\x1b[2J" }), "display_name"},
-		"tenant, c1 control":   {withTenant(func(c *CreateTenant) { c.DisplayName = "a\u009b" }), "display_name"},
-		"tenant, weight":       {withTenant(func(c *CreateTenant) { c.Values.Weight = -1 }), "weight"},
-		"tenant, huge weight":  {withTenant(func(c *CreateTenant) { c.Values.Weight = cell.WeightMax + 1 }), "weight"},
-		"tenant, weight 0":     {withTenant(func(c *CreateTenant) { c.Values.Weight = 0 }), ""},
-		"tenant, jobs":         {withTenant(func(c *CreateTenant) { c.Values.BacklogJobsMax = -1 }), "backlog_jobs_max"},
-		"tenant, bytes":        {withTenant(func(c *CreateTenant) { c.Values.BacklogBytesMax = -1 }), "backlog_bytes_max"},
-		"tenant, no time":      {withTenant(func(c *CreateTenant) { c.Time = 0 }), "time"},
-		"update":               {corpus()["update-tenant"], ""},
-		"update to zero":       {corpus()["update-tenant-to-zero"], ""},
-		"pause":                {corpus()["pause-tenant"], ""},
-		"pause without id":     {PauseTenant{Time: 1}, "id"},
-		"pause, class":         {PauseTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
-		"pause, operation":     {PauseTenant{Tenant: "a", Operation: "a b", Time: 1}, "operation"},
-		"pause, no time":       {PauseTenant{Tenant: "a"}, "time"},
-		"resume":               {corpus()["resume-tenant"], ""},
-		"resume, class":        {ResumeTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
-		"resume without id":    {ResumeTenant{Time: 1}, "id"},
-		"update of nothing":    {UpdateTenant{Tenant: "a", Time: 1}, "request"},
-		"update without id":    {UpdateTenant{Time: 1}, "id"},
+		"tenant, long name": {
+			withTenant(func(c *CreateTenant) { c.DisplayName = long }), "display_name",
+		},
+		"tenant, bad utf-8": {
+			withTenant(func(c *CreateTenant) { c.DisplayName = "\xff" }), "display_name",
+		},
+		"tenant, control": {
+			withTenant(func(c *CreateTenant) { c.DisplayName = "a\x1b[2J" }), "display_name",
+		},
+		"tenant, c1 control": {
+			withTenant(func(c *CreateTenant) { c.DisplayName = "a\u009b" }), "display_name",
+		},
+		"tenant, weight": {withTenant(func(c *CreateTenant) { c.Values.Weight = -1 }), "weight"},
+		"tenant, huge weight": {
+			withTenant(func(c *CreateTenant) { c.Values.Weight = cell.WeightMax + 1 }), "weight",
+		},
+		"tenant, weight 0": {withTenant(func(c *CreateTenant) { c.Values.Weight = 0 }), ""},
+		"tenant, jobs": {
+			withTenant(func(c *CreateTenant) { c.Values.BacklogJobsMax = -1 }), "backlog_jobs_max",
+		},
+		"tenant, bytes": {
+			withTenant(func(c *CreateTenant) { c.Values.BacklogBytesMax = -1 }), "backlog_bytes_max",
+		},
+		"tenant, no time":   {withTenant(func(c *CreateTenant) { c.Time = 0 }), "time"},
+		"update":            {corpus()["update-tenant"], ""},
+		"update to zero":    {corpus()["update-tenant-to-zero"], ""},
+		"pause":             {corpus()["pause-tenant"], ""},
+		"pause without id":  {PauseTenant{Time: 1}, "id"},
+		"pause, class":      {PauseTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
+		"pause, operation":  {PauseTenant{Tenant: "a", Operation: "a b", Time: 1}, "operation"},
+		"pause, no time":    {PauseTenant{Tenant: "a"}, "time"},
+		"resume":            {corpus()["resume-tenant"], ""},
+		"resume, class":     {ResumeTenant{Tenant: "a", Class: 3, Time: 1}, "pauses"},
+		"resume without id": {ResumeTenant{Time: 1}, "id"},
+		"update of nothing": {UpdateTenant{Tenant: "a", Time: 1}, "request"},
+		"update without id": {UpdateTenant{Time: 1}, "id"},
 		"update, weight": {UpdateTenant{
 			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingWeight,
 			Values: tenancy.TenantPolicy{Weight: -1},
@@ -414,15 +496,34 @@ func TestCheck(t *testing.T) {
 			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingBacklogBytesMax,
 			Values: tenancy.TenantPolicy{BacklogBytesMax: -1},
 		}, "backlog_bytes_max"},
-		"update, name":         {UpdateTenant{Tenant: "a", Time: 1, DisplayName: &long}, "display_name"},
-		"tenant, organization": {withTenant(func(c *CreateTenant) { c.Organization = "a\x00" }), "organization"},
-		"tenant, limit":        {withTenant(func(c *CreateTenant) { c.Values.Reservation, c.Values.Limit = [2]cell.Rate{3, 4}, 6 }), "limit"},
-		"tenant, reservation":  {withTenant(func(c *CreateTenant) { c.Values.Reservation[1] = -1 }), "reservation_batch"},
-		"tenant, credit":       {withTenant(func(c *CreateTenant) { c.Values.Credit.Extra = 1 }), "credit.max"},
-		"tenant, starts":       {withTenant(func(c *CreateTenant) { c.Values.Starts.Jobs = 1 }), "starts.per"},
+		"update, name": {
+			UpdateTenant{Tenant: "a", Time: 1, DisplayName: &long}, "display_name",
+		},
+		"tenant, organization": {
+			withTenant(func(c *CreateTenant) { c.Organization = "a\x00" }), "organization",
+		},
+		"tenant, limit": {
+			withTenant(func(c *CreateTenant) {
+				c.Values.Reservation, c.Values.Limit = [2]cell.Rate{3, 4}, 6
+			}), "limit",
+		},
+		"tenant, reservation": {
+			withTenant(func(c *CreateTenant) { c.Values.Reservation[1] = -1 }), "reservation_batch",
+		},
+		"tenant, credit": {
+			withTenant(func(c *CreateTenant) { c.Values.Credit.Extra = 1 }), "credit.max",
+		},
+		"tenant, starts": {
+			withTenant(func(c *CreateTenant) { c.Values.Starts.Jobs = 1 }), "starts.per",
+		},
 		"tenant, all promises": {corpus()["create-tenant-promises"], ""},
-		"update, organization": {UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(" a"))}, "organization"},
-		"update, out of it":    {UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(""))}, ""},
+		"update, organization": {
+			UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(" a"))},
+			"organization",
+		},
+		"update, out of it": {
+			UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(""))}, "",
+		},
 		"update, limit": {UpdateTenant{
 			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingLimit,
 			Values: tenancy.TenantPolicy{Limit: -1},
@@ -439,52 +540,105 @@ func TestCheck(t *testing.T) {
 			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingCredit,
 			Values: tenancy.TenantPolicy{Credit: tenancy.Credit{}},
 		}, ""},
-		"update of capacity":      {UpdateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{1, 1}}, "request"},
+		"update of capacity": {
+			UpdateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{1, 1}}, "request",
+		},
 		"update, promises to 0":   {corpus()["update-tenant-promises-to-zero"], ""},
 		"organization":            {corpus()["create-organization"], ""},
 		"organization without id": {CreateOrganization{Time: 1}, "id"},
-		"organization, name":      {CreateOrganization{Organization: "o", DisplayName: long, Time: 1}, "display_name"},
-		"organization, limit":     {CreateOrganization{Organization: "o", Reservation: [2]cell.Rate{2, 2}, Limit: 3, Time: 1}, "limit"},
+		"organization, name": {
+			CreateOrganization{Organization: "o", DisplayName: long, Time: 1}, "display_name",
+		},
+		"organization, limit": {
+			CreateOrganization{
+				Organization: "o", Reservation: [2]cell.Rate{2, 2}, Limit: 3, Time: 1,
+			}, "limit",
+		},
 		"organization, no time":   {CreateOrganization{Organization: "o"}, "time"},
 		"update organization":     {corpus()["update-organization"], ""},
 		"update organization, 0":  {corpus()["update-organization-to-zero"], ""},
 		"organization, no change": {UpdateOrganization{Organization: "o", Time: 1}, "request"},
-		"organization, weight":    {UpdateOrganization{Organization: "o", Weight: new(cell.Weight(-1)), Time: 1}, "weight"},
-		"organization, new name":  {UpdateOrganization{Organization: "o", DisplayName: &long, Time: 1}, "display_name"},
-		"key":                     {key, ""},
-		"key of the platform":     {corpus()["create-key-platform"], ""},
-		"key without id":          {withKey(func(c *CreateKey) { c.Key = "" }), "id"},
-		"key, star tenant":        {withKey(func(c *CreateKey) { c.Tenant = "a " }), "tenant"},
-		"key without scopes":      {withKey(func(c *CreateKey) { c.Permissions = nil }), "scopes"},
-		"key, unknown scope":      {withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{9} }), "scopes"},
-		"key, scope 0":            {withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{0} }), "scopes"},
-		"key, scope twice":        {withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{1, 1} }), "scopes"},
-		"key, scopes unsorted":    {withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{3, 1} }), "scopes"},
-		"tenant's admin key":      {withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{5} }), "scopes"},
-		"tenant's operate key":    {withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{4} }), "scopes"},
-		"platform's submit key":   {CreateKey{Key: "k", Permissions: []cell.Permission{1}, Time: 1}, ""},
-		"organization's key":      {CreateKey{Key: "k", Organization: "o|1", Permissions: []cell.Permission{1, 2}, Time: 1}, ""},
-		"organization's worker":   {CreateKey{Key: "k", Organization: "o", Permissions: []cell.Permission{3}, Time: 1}, "scopes"},
-		"key of two":              {CreateKey{Key: "k", Organization: "o", Tenant: "t", Permissions: []cell.Permission{1}, Time: 1}, "organization"},
-		"access":                  {RecordAccess{Tenant: "größe", Calls: []Calls{{"GetJob", 3}, {"ListJobs", 1}}, Time: 1}, ""},
-		"access, nothing":         {RecordAccess{Tenant: "t", Time: 1}, "calls"},
-		"access, out of order":    {RecordAccess{Tenant: "t", Calls: []Calls{{"ListJobs", 1}, {"GetJob", 3}}, Time: 1}, "calls"},
-		"platform's work key":     {CreateKey{Key: "k", Permissions: []cell.Permission{3}, Time: 1}, ""},
-		"key, star operation":     {withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "*"} }), "operations[1]"},
-		"key, operation twice":    {withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "a"} }), "operations[1]"},
-		"key, many operations":    {withKey(func(c *CreateKey) { c.Operations = make([]cell.Operation, OperationsMax+1) }), "operations"},
-		"operations without work": {withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{1} }), "operations"},
-		"key, description":        {withKey(func(c *CreateKey) { c.Description = long }), "description"},
-		"key, expired at birth":   {withKey(func(c *CreateKey) { c.Expires = c.Time }), "lifetime"},
-		"key, for ever":           {withKey(func(c *CreateKey) { c.Expires = 0 }), ""},
-		"revoke":                  {corpus()["revoke-key"], ""},
-		"revoke nothing":          {RevokeKey{Time: 1}, "id"},
-		"nil":                     {nil, "command"},
+		"organization, weight": {
+			UpdateOrganization{Organization: "o", Weight: new(cell.Weight(-1)), Time: 1}, "weight",
+		},
+		"organization, new name": {
+			UpdateOrganization{Organization: "o", DisplayName: &long, Time: 1}, "display_name",
+		},
+		"key":                 {key, ""},
+		"key of the platform": {corpus()["create-key-platform"], ""},
+		"key without id":      {withKey(func(c *CreateKey) { c.Key = "" }), "id"},
+		"key, star tenant":    {withKey(func(c *CreateKey) { c.Tenant = "a " }), "tenant"},
+		"key without scopes":  {withKey(func(c *CreateKey) { c.Permissions = nil }), "scopes"},
+		"key, unknown scope": {
+			withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{9} }), "scopes",
+		},
+		"key, scope 0": {
+			withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{0} }), "scopes",
+		},
+		"key, scope twice": {
+			withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{1, 1} }), "scopes",
+		},
+		"key, scopes unsorted": {
+			withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{3, 1} }), "scopes",
+		},
+		"tenant's admin key": {
+			withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{5} }), "scopes",
+		},
+		"tenant's operate key": {
+			withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{4} }), "scopes",
+		},
+		"platform's submit key": {
+			CreateKey{Key: "k", Permissions: []cell.Permission{1}, Time: 1}, "",
+		},
+		"organization's key": {
+			CreateKey{Key: "k", Organization: "o|1", Permissions: []cell.Permission{1, 2}, Time: 1}, "",
+		},
+		"organization's worker": {
+			CreateKey{Key: "k", Organization: "o", Permissions: []cell.Permission{3}, Time: 1},
+			"scopes",
+		},
+		"key of two": {
+			CreateKey{
+				Key: "k", Organization: "o", Tenant: "t", Permissions: []cell.Permission{1}, Time: 1,
+			}, "organization",
+		},
+		"access": {
+			RecordAccess{Tenant: "größe", Calls: []Calls{{"GetJob", 3}, {"ListJobs", 1}}, Time: 1}, "",
+		},
+		"access, nothing": {RecordAccess{Tenant: "t", Time: 1}, "calls"},
+		"access, out of order": {
+			RecordAccess{Tenant: "t", Calls: []Calls{{"ListJobs", 1}, {"GetJob", 3}}, Time: 1}, "calls",
+		},
+		"platform's work key": {
+			CreateKey{Key: "k", Permissions: []cell.Permission{3}, Time: 1}, "",
+		},
+		"key, star operation": {
+			withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "*"} }), "operations[1]",
+		},
+		"key, operation twice": {
+			withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "a"} }), "operations[1]",
+		},
+		"key, many operations": {
+			withKey(func(c *CreateKey) { c.Operations = make([]cell.Operation, OperationsMax+1) }),
+			"operations",
+		},
+		"operations without work": {
+			withKey(func(c *CreateKey) { c.Permissions = []cell.Permission{1} }), "operations",
+		},
+		"key, description": {
+			withKey(func(c *CreateKey) { c.Description = long }), "description",
+		},
+		"key, expired at birth": {withKey(func(c *CreateKey) { c.Expires = c.Time }), "lifetime"},
+		"key, for ever":         {withKey(func(c *CreateKey) { c.Expires = 0 }), ""},
+		"revoke":                {corpus()["revoke-key"], ""},
+		"revoke nothing":        {RevokeKey{Time: 1}, "id"},
+		"nil":                   {nil, "command"},
 	}
 	for name, c := range cases {
 		err := Check(c.command)
 		fe, ok := errors.AsType[*cell.FieldError](err)
-		if c.field == "" && err != nil || c.field != "" && (!ok || fe.Field != c.field || fe.Remedy == "") {
+		if c.field == "" && err != nil ||
+			c.field != "" && (!ok || fe.Field != c.field || fe.Remedy == "") {
 			t.Errorf("%s: %v, want a fault in %q", name, err, c.field)
 		}
 	}

@@ -38,7 +38,7 @@ func declareCorpus() map[string]Command {
 	}
 }
 
-// These words are part of the audit's chain, so every release has to write the same.
+// The audit log's hash chain covers this text, so it must never change.
 func TestDeclareRecords(t *testing.T) {
 	const want = `[{set-plan p default=true organization=o weight=2 quotas="jobs=1,per=day" ` +
 		`retention=1h display_name="P"} {update-cell c hand=0} {delete-plan q } {delete-cell d } ` +

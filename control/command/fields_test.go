@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
-// These build bytes that no description would write.
+// These helpers build encodings that the codec would never write.
 
 func appendVarint(b []byte, num protowire.Number, n uint64) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.VarintType), n)
@@ -70,7 +70,7 @@ func fillRandomly(r *rand.Rand, v reflect.Value) {
 	}
 }
 
-// A new command or field needs no test of its own to be found missing from the log.
+// This test uses reflection, so it also covers commands and fields that are added later.
 func TestEveryFieldIsStored(t *testing.T) {
 	golden := map[Type]bool{}
 	for _, c := range corpus() {

@@ -7,7 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// The last release refuses a log entry that names an objective's term, even to take it away.
+// A release below level 4 rejects an entry that names an SLO term, even to clear it.
 func TestObjectivesNeedLevel4(t *testing.T) {
 	create := CreateTenant{Tenant: "an id that needs level 3"}
 	create.Values.Terms.Set(tenancy.TermBatchObjectivePPM, 1)

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// recordBytes is one small command, such as a submission.
+// recordBytes is the size of a small command, such as a submission.
 const recordBytes = 256
 
-// BenchmarkFsync is the yardstick: one write of 4 KiB into a file whose blocks exist, and its fsync.
+// BenchmarkFsync is the baseline: it writes and syncs 4 KiB in a preallocated file.
 func BenchmarkFsync(b *testing.B) {
 	file, err := os.Create(filepath.Join(b.TempDir(), "file"))
 	if err != nil {
@@ -63,7 +63,8 @@ func BenchmarkPropose(b *testing.B) {
 	}
 }
 
-// BenchmarkGroupCommit has the same callers share entries: one entry in flight while the next one fills, up to 256 KiB.
+// BenchmarkGroupCommit has the same callers share entries: one entry in flight while the next one
+// fills, up to 256 KiB.
 func BenchmarkGroupCommit(b *testing.B) {
 	for _, callers := range []int{64, 1024} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {

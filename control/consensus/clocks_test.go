@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/clock"
 )
 
-// setClocks gives each replica a clock of its own, wrong by what is stored.
+// setClocks gives each replica its own clock with an adjustable offset.
 func setClocks(ids ...string) (off map[string]*atomic.Int64, change func(*Config)) {
 	off = make(map[string]*atomic.Int64)
 	for _, id := range ids {
@@ -20,14 +20,14 @@ func setClocks(ids ...string) (off map[string]*atomic.Int64, change func(*Config
 	}
 }
 
-// TestWrongClockDoesNotLead makes the replica whose clock is an hour ahead the leader, again and
-// again: it never serves, another takes over, and it says why. Set right, it serves.
+// A replica whose clock is an hour ahead never serves, however often it is elected. It reports the
+// reason and another replica takes over. It serves once its clock is corrected.
 func TestWrongClockDoesNotLead(t *testing.T) {
 	t.Parallel()
 	off, change := setClocks("a", "b", "c")
 	off["a"].Store(int64(time.Hour))
 	c := newCluster(t, change, "a", "b", "c")
-	// Until the third was there nobody could know, and it may have led.
+	// It may have led before the third replica started, when no majority could detect the skew.
 	c.await("the wrong clock is known", func() bool { return c.replicas["a"].group.Clocks().Wrong })
 	c.leader("a")
 	for range 3 {
@@ -45,10 +45,12 @@ func TestWrongClockDoesNotLead(t *testing.T) {
 	odd := c.replicas["a"].group
 	s := odd.Clocks()
 	if !s.Wrong || (s.Ahead-time.Hour).Abs() > time.Minute || len(s.Peers) != 2 || !odd.DoubtsClock() {
-		t.Errorf("it says of itself %+v", s)
+		t.Errorf("the replica's own status is %+v", s)
 	}
 	off["a"].Store(0)
-	c.await("the clock is correct again", func() bool { return !odd.Clocks().Wrong && !odd.DoubtsClock() })
+	c.await("the clock is correct again", func() bool {
+		return !odd.Clocks().Wrong && !odd.DoubtsClock()
+	})
 	c.await("a serves", func() bool {
 		leader := c.leader()
 		_ = leader.group.Transfer(testContext(t), "a") // on a busy machine another replica may win
@@ -56,17 +58,19 @@ func TestWrongClockDoesNotLead(t *testing.T) {
 	})
 }
 
-// TestClockSetWhileLeading sets the clock of a leader ahead: it is doubted at once, before the next
-// entry, and another replica leads soon. When all clocks are set together nobody is wrong.
+// A leader whose clock jumps ahead distrusts it before the next entry, and is soon replaced. If all
+// clocks jump together, none counts as wrong.
 func TestClockSetWhileLeading(t *testing.T) {
 	t.Parallel()
 	off, change := setClocks("a", "b", "c")
 	c := newCluster(t, change, "a", "b", "c")
 	old := c.leader()
-	c.await("its clock was compared", func() bool { return !old.group.Clocks().Wrong && len(old.group.Clocks().Peers) == 2 })
+	c.await("its clock was compared", func() bool {
+		return !old.group.Clocks().Wrong && len(old.group.Clocks().Peers) == 2
+	})
 	off[old.id].Store(int64(time.Minute))
 	if !old.group.DoubtsClock() {
-		t.Error("a clock that was set is not doubted")
+		t.Error("a clock that jumped is still trusted")
 	}
 	if next := c.leader(old.id); next.group.DoubtsClock() {
 		t.Error("the new leader's clock is doubted")
@@ -84,12 +88,15 @@ func TestClockSetWhileLeading(t *testing.T) {
 	})
 }
 
-// TestTwoClocksThatDisagree: with one of three away nobody knows who is right, and somebody leads.
+// With one of three replicas down, neither clock has a majority, so either replica may lead.
 func TestTwoClocksThatDisagree(t *testing.T) {
 	t.Parallel()
 	off, change := setClocks("a", "b", "c")
 	off["a"].Store(int64(time.Hour))
-	c := &cluster{t: t, net: newFakeNet(), dir: t.TempDir(), change: change, size: 100, replicas: make(map[string]*replica)}
+	c := &cluster{
+		t: t, net: newFakeNet(), dir: t.TempDir(), change: change, size: 100,
+		replicas: make(map[string]*replica),
+	}
 	for _, id := range []string{"a", "b", "c"} {
 		c.voters = append(c.voters, Peer{ID: id, Address: id, Voter: true})
 	}

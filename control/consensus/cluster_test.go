@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cluster is the replicas of one group in one process.
+// cluster runs all replicas of a Raft group in one process.
 type cluster struct {
 	t      *testing.T
 	net    *fakeNet
@@ -30,7 +30,7 @@ type cluster struct {
 	replicas map[string]*replica
 }
 
-// replica is one of them while it runs.
+// replica is a running member of a cluster.
 type replica struct {
 	id     string
 	group  *Group
@@ -39,12 +39,12 @@ type replica struct {
 	fatal  chan error
 }
 
-// fakeDisk stands between the guard and the log.
+// fakeDisk injects faults between the guard and the log.
 type fakeDisk struct {
 	*segmentLog
 	mu   sync.Mutex
-	err  error         // what writes return that were made
-	hang chan struct{} // what writes wait for
+	err  error         // returned after a write has been made
+	hang chan struct{} // blocks writes
 }
 
 func (d *fakeDisk) StoreLogs(entries []*raft.Log) error {
@@ -65,7 +65,10 @@ func (d *fakeDisk) set(err error, hang chan struct{}) {
 
 func newCluster(t *testing.T, change func(*Config), ids ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, net: newFakeNet(), dir: t.TempDir(), change: change, size: 100, replicas: make(map[string]*replica)}
+	c := &cluster{
+		t: t, net: newFakeNet(), dir: t.TempDir(), change: change, size: 100,
+		replicas: make(map[string]*replica),
+	}
 	for _, id := range ids {
 		c.voters = append(c.voters, Peer{ID: id, Address: id, Voter: true})
 	}
@@ -82,8 +85,10 @@ func newCluster(t *testing.T, change func(*Config), ids ...string) *cluster {
 
 func (c *cluster) config(id string, voters []Peer) Config {
 	cfg := Config{
-		Dir: filepath.Join(c.dir, id), ID: id, Transport: c.net.listen(id), Advertise: id, Voters: voters,
-		ElectionTimeout: 250 * time.Millisecond, SegmentBytes: 64 << 10, TrailingLogs: 8, Logger: slog.New(slog.DiscardHandler),
+		Dir: filepath.Join(c.dir, id), ID: id, Transport: c.net.listen(id), Advertise: id,
+		Voters:          voters,
+		ElectionTimeout: 250 * time.Millisecond, SegmentBytes: 64 << 10, TrailingLogs: 8,
+		Logger:        slog.New(slog.DiscardHandler),
 		WriteDeadline: time.Minute, // a sync can exceed the default on a loaded machine
 	}
 	if c.change != nil {
@@ -92,7 +97,7 @@ func (c *cluster) config(id string, voters []Peer) Config {
 	return cfg
 }
 
-// open starts a replica, again or for the first time.
+// open starts or restarts a replica.
 func (c *cluster) open(id string, voters []Peer) *replica {
 	c.t.Helper()
 	r := &replica{id: id, ledger: newLedger(), fatal: make(chan error, 1)}
@@ -117,7 +122,8 @@ func (c *cluster) open(id string, voters []Peer) *replica {
 	return r
 }
 
-// stop closes a replica. One that failed is left by Close as it is, which only a process that ends can afford.
+// stop closes a replica. Close does not clean up a failed replica, because a real process would
+// exit.
 func (c *cluster) stop(r *replica) {
 	c.t.Helper()
 	c.mu.Lock()
@@ -136,7 +142,7 @@ func (c *cluster) stop(r *replica) {
 	}
 }
 
-// kill takes a replica off the network in the middle of what it does, and stops it.
+// kill abruptly disconnects a replica and stops it.
 func (c *cluster) kill(r *replica) {
 	c.t.Helper()
 	c.net.isolate(r.id)
@@ -159,7 +165,7 @@ func (c *cluster) running() []*replica {
 	return all
 }
 
-// await polls until something holds.
+// await polls until a condition holds.
 func (c *cluster) await(what string, holds func() bool) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute)
@@ -179,7 +185,7 @@ func (c *cluster) await(what string, holds func() bool) {
 	}
 }
 
-// leader returns a replica that leads and is ready, other than those.
+// leader waits for a ready leader other than the given replicas.
 func (c *cluster) leader(except ...string) (leader *replica) {
 	c.t.Helper()
 	c.await("a leader", func() bool {
@@ -207,7 +213,7 @@ func (c *cluster) followers() (all []*replica) {
 	return all
 }
 
-// propose proposes new numbers at whoever leads until count of them were applied, and returns those.
+// propose proposes new numbers to the current leader until count are applied, and returns them.
 func (c *cluster) propose(count int, except ...string) (acked []uint64) {
 	c.t.Helper()
 	for len(acked) < count {
@@ -222,7 +228,7 @@ func (c *cluster) propose(count int, except ...string) (acked []uint64) {
 	return acked
 }
 
-// proposeNumber proposes a number until it is not refused any more: it is applied, or nobody knows.
+// proposeNumber retries a proposal until it is applied or its outcome is unknown.
 func (c *cluster) proposeNumber(number uint64, except ...string) error {
 	for {
 		leader := c.leader(except...)
@@ -233,7 +239,8 @@ func (c *cluster) proposeNumber(number uint64, except ...string) error {
 	}
 }
 
-// converge waits until every replica has applied the same, everything that was acknowledged among it, and nothing twice.
+// converge waits until all replicas have applied the same entries, including every acknowledged
+// one, and none twice.
 func (c *cluster) converge(acked []uint64) {
 	c.t.Helper()
 	acked = append(acked, c.propose(1)...)
@@ -278,8 +285,8 @@ func (l *ledger) has(number uint64) bool {
 	return ok
 }
 
-// TestKilledLeadersLoseNothing kills the leader twenty times while proposals are in flight. What was acknowledged is there in
-// the end, what was refused was not applied (it is proposed again, and would be there twice), and all replicas are equal.
+// The leader is killed repeatedly with proposals in flight. Acknowledged proposals survive, and all
+// replicas agree. Rejected ones are retried, so applying one would show as a duplicate.
 func TestKilledLeadersLoseNothing(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, func(cfg *Config) { cfg.SnapshotBytes = 16 << 10 }, "a", "b", "c")
@@ -338,12 +345,14 @@ func TestKilledLeadersLoseNothing(t *testing.T) {
 	c.converge(acked)
 }
 
-// TestFailingLeaderIsReplaced lets the leader's disk fail, and hang, in the middle of a write. It acknowledges nothing more and
-// tells its process; another replica leads; and what was written in spite of the error does no harm when it comes back.
+// The leader's disk fails or hangs during a write. The leader stops acknowledging, calls OnFatal
+// and is replaced. An entry that reached the disk despite the error is harmless after a restart.
 func TestFailingLeaderIsReplaced(t *testing.T) {
 	for name, hang := range map[string]bool{"error": false, "hang": true} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, func(cfg *Config) { cfg.WriteDeadline = 300 * time.Millisecond }, "a", "b", "c")
+			c := newCluster(t, func(cfg *Config) {
+				cfg.WriteDeadline = 300 * time.Millisecond
+			}, "a", "b", "c")
 			acked := c.propose(20)
 			old, lost := c.lead()
 			var release chan struct{}
@@ -356,7 +365,7 @@ func TestFailingLeaderIsReplaced(t *testing.T) {
 			}
 			inFlight := old.group.Propose(ledgerEntry(c.number.Add(1), c.size))
 			if err := <-old.fatal; !errors.Is(err, cause) || !errors.Is(err, ErrStore) {
-				t.Errorf("OnFatal was told %v", err)
+				t.Errorf("OnFatal got %v", err)
 			}
 			<-lost
 			if _, _, err := inFlight.Wait(t.Context()); err == nil {
@@ -371,7 +380,7 @@ func TestFailingLeaderIsReplaced(t *testing.T) {
 			}
 			c.stop(old)
 			if old.ledger.has(acked[20]) {
-				t.Error("the failed replica went on")
+				t.Error("the failed replica kept running")
 			}
 			c.restart(old.id)
 			c.converge(acked)
@@ -379,9 +388,9 @@ func TestFailingLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-// TestVerifyIgnoresEarlierAnswers keeps back the answers to what a leader sent before the question, cuts it off, asks, and lets them
-// through: they say nothing of the time after the question.
-func TestVerifyIgnoresEarlierAnswers(t *testing.T) {
+// Responses to messages sent before Verify do not prove leadership. The test delays such responses,
+// isolates the leader, calls Verify and then delivers them.
+func TestVerifyIgnoresEarlierResponses(t *testing.T) {
 	t.Parallel()
 	for rounds := 0; rounds < 5; {
 		c := newCluster(t, nil, "a", "b", "c")
@@ -398,7 +407,7 @@ func TestVerifyIgnoresEarlierAnswers(t *testing.T) {
 		for old.group.network.rounds.Load() == heard && len(asked) == 0 {
 			runtime.Gosched()
 		}
-		if old.group.network.rounds.Load() != heard { // else it stepped down before it could ask
+		if old.group.network.rounds.Load() != heard { // otherwise it stepped down before Verify began
 			rounds++
 		}
 		release()
@@ -412,8 +421,8 @@ func TestVerifyIgnoresEarlierAnswers(t *testing.T) {
 	}
 }
 
-// TestPartitionedLeaderStepsDown cuts the leader off with proposals on it. It notices, and what it alone has stored gives way to what the others
-// agreed on, before and after a restart.
+// An isolated leader steps down. The majority's entries replace its uncommitted ones, and still do
+// after a restart.
 func TestPartitionedLeaderStepsDown(t *testing.T) {
 	c := newCluster(t, nil, "a", "b", "c")
 	acked := c.propose(10)
@@ -436,19 +445,19 @@ func TestPartitionedLeaderStepsDown(t *testing.T) {
 	c.net.heal(old.id)
 	c.converge(acked)
 	if old.group.Stats().InstallsWithoutProgress != 0 {
-		t.Error("a follower whose log was cut back was sent a snapshot")
+		t.Error("a follower whose log was truncated was sent a snapshot")
 	}
 	c.stop(old)
 	c.restart(old.id)
 	c.converge(acked)
 }
 
-// TestSnapshotOverAGap stops a replica until the others have compacted what it lacks. It goes on behind the gap, and after a
-// restart too.
+// A replica is stopped until the others have compacted the entries that it lacks. It catches up
+// from a snapshot, and can restart afterwards.
 func TestSnapshotOverAGap(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
-	c.size = 4 << 10 // some entries a file: what is compacted within the last file stays readable
+	c.size = 4 << 10 // few entries per segment, because compacted entries in the last one stay readable
 	acked := c.propose(20)
 	behind := c.followers()[0]
 	c.kill(behind)
@@ -479,8 +488,8 @@ func TestSnapshotOverAGap(t *testing.T) {
 	}
 }
 
-// TestReplacedReplica wipes a replica, which comes back under another ID: added without a vote, caught up, promoted, and the
-// old one removed.
+// A wiped replica rejoins under a new ID. It is added as a non-voter, catches up and is promoted,
+// and the old ID is removed.
 func TestReplacedReplica(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
@@ -495,17 +504,23 @@ func TestReplacedReplica(t *testing.T) {
 	}
 	c.open("d", nil)
 	for range 2 { // idempotent
-		c.try("add", func() error { return c.leader().group.AddPeer(t.Context(), Peer{ID: "d", Address: "d"}) })
+		c.try("add", func() error {
+			return c.leader().group.AddPeer(t.Context(), Peer{ID: "d", Address: "d"})
+		})
 	}
 	c.await("d has caught up", func() bool {
 		ok, err := c.leader().group.CaughtUp(t.Context(), "d")
 		return ok && err == nil
 	})
-	if err := c.ask(func(g *Group) error { return g.RemovePeer(t.Context(), lost.id, 3) }); !errors.Is(err, ErrQuorum) || !errors.Is(err, ErrNotApplied) {
+	if err := c.queryLeader(func(g *Group) error {
+		return g.RemovePeer(t.Context(), lost.id, 3)
+	}); !errors.Is(err, ErrQuorum) || !errors.Is(err, ErrNotApplied) {
 		t.Errorf("removed below the configured count: %v", err)
 	}
 	for range 2 {
-		c.try("promote", func() error { return c.leader().group.AddPeer(t.Context(), Peer{ID: "d", Address: "d", Voter: true}) })
+		c.try("promote", func() error {
+			return c.leader().group.AddPeer(t.Context(), Peer{ID: "d", Address: "d", Voter: true})
+		})
 	}
 	for range 2 {
 		c.try("remove", func() error { return c.leader().group.RemovePeer(t.Context(), lost.id, 3) })
@@ -526,7 +541,7 @@ func TestReplacedReplica(t *testing.T) {
 	c.converge(acked)
 }
 
-// try repeats what a leader refuses because it is none, or not any more.
+// try retries an operation that fails because leadership has moved.
 func (c *cluster) try(what string, do func() error) {
 	c.t.Helper()
 	for {
@@ -541,8 +556,8 @@ func (c *cluster) try(what string, do func() error) {
 	}
 }
 
-// ask returns what a leader says.
-func (c *cluster) ask(do func(*Group) error) error {
+// queryLeader runs a query on the leader.
+func (c *cluster) queryLeader(do func(*Group) error) error {
 	for {
 		if err := do(c.leader().group); !errors.Is(err, ErrNotLeader) {
 			return err
@@ -550,7 +565,7 @@ func (c *cluster) ask(do func(*Group) error) error {
 	}
 }
 
-// lead returns a leader, and what tells when it is none any more.
+// lead returns the leader and a channel that is closed when it steps down.
 func (c *cluster) lead() (*replica, <-chan struct{}) {
 	c.t.Helper()
 	for {
@@ -561,10 +576,12 @@ func (c *cluster) lead() (*replica, <-chan struct{}) {
 	}
 }
 
-// checkVoters checks that the voters are all of the first names but the last.
+// checkVoters checks that the voters are the given names except the last.
 func (c *cluster) checkVoters(ids ...string) {
 	c.t.Helper()
-	want := slices.DeleteFunc(ids[:len(ids)-1:len(ids)-1], func(id string) bool { return id == ids[len(ids)-1] })
+	want := slices.DeleteFunc(ids[:len(ids)-1:len(ids)-1], func(id string) bool {
+		return id == ids[len(ids)-1]
+	})
 	var got []string
 	c.await("a leader that knows itself", func() bool {
 		peers, err := c.leader().group.Peers(c.t.Context())
@@ -588,26 +605,31 @@ func (c *cluster) checkVoters(ids ...string) {
 	}
 }
 
-// TestMembershipIsChangedByTheLeader covers what is refused, transfers, and a leader that removes itself.
+// This covers rejected changes, leadership transfers, and a leader that removes itself.
 func TestMembershipIsChangedByTheLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
 	acked := c.propose(5)
 	follower := c.followers()[0]
 	for name, do := range map[string]func(*Group) error{
-		// Nothing that would change something: it may lead by now.
-		"AddPeer":    func(g *Group) error { return g.AddPeer(t.Context(), Peer{ID: "a", Address: "a", Voter: true}) },
+		// Use only harmless requests, because the replica may have become the leader.
+		"AddPeer": func(g *Group) error {
+			return g.AddPeer(t.Context(), Peer{ID: "a", Address: "a", Voter: true})
+		},
 		"RemovePeer": func(g *Group) error { return g.RemovePeer(t.Context(), "x", 1) },
 		"Transfer":   func(g *Group) error { return g.Transfer(t.Context(), follower.id) },
 		"CaughtUp":   func(g *Group) error { _, err := g.CaughtUp(t.Context(), "a"); return err },
 		"Verify":     func(g *Group) error { return g.Verify(t.Context()) },
 	} {
 		term := follower.group.Stats().Term
-		if err := do(follower.group); !errors.Is(err, ErrNotLeader) && (err != nil || follower.group.Stats().Term == term) {
+		if err := do(follower.group); !errors.Is(err, ErrNotLeader) &&
+			(err != nil || follower.group.Stats().Term == term) {
 			t.Errorf("%s on a follower: %v", name, err)
 		}
 	}
-	if err := c.ask(func(g *Group) error { return g.AddPeer(t.Context(), Peer{ID: "x", Address: "a"}) }); !errors.Is(err, ErrAddressTaken) {
+	if err := c.queryLeader(func(g *Group) error {
+		return g.AddPeer(t.Context(), Peer{ID: "x", Address: "a"})
+	}); !errors.Is(err, ErrAddressTaken) {
 		t.Errorf("an address twice: %v", err)
 	}
 	if err := c.leader().group.AddPeer(t.Context(), Peer{ID: "x"}); !errors.Is(err, ErrNotApplied) {
@@ -630,14 +652,18 @@ func TestMembershipIsChangedByTheLeader(t *testing.T) {
 		return leader.group.Transfer(t.Context(), "") == nil && c.leader() != leader
 	})
 	leader := c.leader()
-	c.try("remove the leader", func() error { return c.leader().group.RemovePeer(t.Context(), leader.id, 2) })
+	c.try("remove the leader", func() error {
+		return c.leader().group.RemovePeer(t.Context(), leader.id, 2)
+	})
 	acked = append(acked, c.propose(5, leader.id)...)
 	c.checkVoters("a", "b", "c", leader.id)
-	// Who was removed opens its directory still, and may be added again.
+	// A removed replica can still open its directory and be added again.
 	c.stop(leader)
 	c.restart(leader.id)
 	c.try("add again", func() error {
-		return c.leader(leader.id).group.AddPeer(t.Context(), Peer{ID: leader.id, Address: leader.id, Voter: true})
+		return c.leader(leader.id).group.AddPeer(t.Context(), Peer{
+			ID: leader.id, Address: leader.id, Voter: true,
+		})
 	})
 	c.converge(acked)
 }
@@ -652,7 +678,7 @@ func TestOverruledTailIsReplaced(t *testing.T) {
 	old := c.followers()[0]
 	c.stop(old)
 	c.diverge(old.id, 500)
-	// The others come to a later term than that of the tail, or it would win.
+	// The others must reach a later term than the divergent tail's, or that replica would win.
 	term := old.group.raft.CurrentTerm() + 2
 	c.await("a later term", func() bool {
 		leader := c.leader()
@@ -676,7 +702,7 @@ func TestOverruledTailIsReplaced(t *testing.T) {
 	}
 }
 
-// diverge stores entries in the log of a replica that is stopped, as if it had led for a term in which nobody heard it.
+// diverge appends entries to a stopped replica's log, as if it had been an isolated leader.
 func (c *cluster) diverge(id string, entries int) {
 	c.t.Helper()
 	var f files
@@ -691,7 +717,9 @@ func (c *cluster) diverge(id string, entries int) {
 	}
 	var tail []*raft.Log
 	for i := range uint64(entries) {
-		entry := &raft.Log{Index: last + 1 + i, Term: term + 1, Type: raft.LogCommand, Data: ledgerEntry(1<<40+i, 10)}
+		entry := &raft.Log{
+			Index: last + 1 + i, Term: term + 1, Type: raft.LogCommand, Data: ledgerEntry(1<<40+i, 10),
+		}
 		tail = append(tail, entry)
 	}
 	if err := errors.Join(f.guard.StoreLogs(tail), f.close()); err != nil {

@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// writeSample fills a directory with several segments, two snapshots, a log that continues the newer one, and the votes of
-// two terms. It returns the machine that applied it all.
+// writeSample fills a directory with several segments, two snapshots, a log that continues the
+// newer one, and the votes of two terms. It returns the machine that applied it all.
 func writeSample(t testing.TB, dir string) *ledger {
 	t.Helper()
 	cfg := crashConfig(dir)
@@ -37,8 +37,8 @@ func writeSample(t testing.TB, dir string) *ledger {
 	return l
 }
 
-// openOutcome opens a directory and says what happened: nil when it opened with exactly what want holds, ErrCorrupt when it was
-// refused so, and anything else for anything else.
+// openOutcome opens a directory. It returns nil if the state equals want, ErrCorrupt if Open
+// detects damage, and another error otherwise.
 func openOutcome(t testing.TB, dir string, want *ledger) error {
 	got := newLedger()
 	g, err := Open(crashConfig(dir), got)
@@ -124,11 +124,12 @@ func sameFiles(t testing.TB, got, want string) (differ []string) {
 	return differ
 }
 
-// TestDamageIsRefusedOrHarmless flips bits, zeroes ranges, cuts and removes files. A directory then opens with exactly what was
-// written, or is refused as corrupt, with the damage and every other file of the log as they were. It never opens with less.
-func TestDamageIsRefusedOrHarmless(t *testing.T) {
+// The test flips bits, zeroes ranges, and truncates and removes files. The directory must either
+// open with all of its data, or be rejected as corrupt with the log's files unchanged.
+func TestDamageIsRejectedOrHarmless(t *testing.T) {
 	t.Parallel()
-	sample, work, damaged := t.TempDir(), filepath.Join(t.TempDir(), "copy"), filepath.Join(t.TempDir(), "damaged")
+	sample, work, damaged := t.TempDir(), filepath.Join(t.TempDir(),
+		"copy"), filepath.Join(t.TempDir(), "damaged")
 	want := writeSample(t, sample)
 	names := listFiles(t, sample)
 	outcomes := make(map[string]int)
@@ -138,7 +139,9 @@ func TestDamageIsRefusedOrHarmless(t *testing.T) {
 		path := filepath.Join(work, name)
 		data := readFile(t, path)
 		used := len(strings.TrimRight(string(data), "\x00"))
-		kind := rapid.SampledFrom([]string{"flip", "flip", "flip", "flip", "zero", "cut", "remove"}).Draw(rt, "damage")
+		kind := rapid.SampledFrom([]string{
+			"flip", "flip", "flip", "flip", "zero", "cut", "remove",
+		}).Draw(rt, "damage")
 		at := rapid.IntRange(0, max(used-1, 0)).Draw(rt, "offset")
 		switch kind {
 		case "flip":
@@ -164,7 +167,7 @@ func TestDamageIsRefusedOrHarmless(t *testing.T) {
 		default:
 			outcomes[kind+" refused"]++
 			differ := slices.DeleteFunc(sameFiles(t, work, damaged), func(changed string) bool {
-				// Opening the undamaged store of votes counts up its transactions.
+				// Opening the vote store increments its transaction counter.
 				return changed == votesName && name != votesName
 			})
 			if len(differ) > 0 {
@@ -175,8 +178,8 @@ func TestDamageIsRefusedOrHarmless(t *testing.T) {
 	t.Log(outcomes)
 }
 
-// TestTornTailIsRepaired cuts off the last write of a log. When the mark was not moved yet, nobody was told that it was stored,
-// and the log ends before it. When the mark was moved, the same bytes are damage.
+// The log's last write is truncated. If the mark does not cover it, it was never acknowledged and
+// is discarded. If the mark covers it, the log is corrupt.
 func TestTornTailIsRepaired(t *testing.T) {
 	before, after := t.TempDir(), t.TempDir()
 	want := writeSample(t, before)
@@ -196,7 +199,9 @@ func TestTornTailIsRepaired(t *testing.T) {
 	tail := logs[len(logs)-1]
 	whole := readFile(t, tail)
 	end := len(strings.TrimRight(string(whole), "\x00"))
-	for name, torn := range map[string]int{"commit frame": 4, "half": 1000, "all but the header": 2000} {
+	for name, torn := range map[string]int{
+		"commit frame": 4, "half": 1000, "all but the header": 2000,
+	} {
 		t.Run(name, func(t *testing.T) {
 			cut := append([]byte{}, whole...)
 			clear(cut[end-torn:])
@@ -204,7 +209,7 @@ func TestTornTailIsRepaired(t *testing.T) {
 			copyDir(t, dir, after)
 			writeFile(t, filepath.Join(dir, segmentsDirName, filepath.Base(tail)), cut)
 			if err := openOutcome(t, dir, want); !errors.Is(err, ErrCorrupt) {
-				t.Fatalf("with the mark at the entry: %v, want it refused", err)
+				t.Fatalf("with the mark at the entry: %v, want it rejected", err)
 			}
 			writeFile(t, filepath.Join(dir, markName), unmarked)
 			l := newLedger()

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestFullDiskEndsTheProcess fills a small file system. What was acknowledged is there when there is room again.
+// The test fills a small file system. Acknowledged entries are intact once space is freed.
 func TestFullDiskEndsTheProcess(t *testing.T) {
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
@@ -20,7 +20,7 @@ func TestFullDiskEndsTheProcess(t *testing.T) {
 		}
 	}()
 	acked := make(map[uint64]bool)
-	// A large file eats most of the room, so that the log meets the end in whatever it is doing.
+	// A large file takes most of the space, so the log runs out at an arbitrary step.
 	if err := os.WriteFile(dir+"/ballast", make([]byte, 600<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 const (
 	childEnv = "FAIRLEAD_CONSENSUS_CHILD" // set by a test: the directory to work in
 	startEnv = "FAIRLEAD_CONSENSUS_START" // set by a test: the first number to propose
-	killsEnv = "FAIRLEAD_CONSENSUS_KILLS" // set by a person: how many kills, instead of a few
+	killsEnv = "FAIRLEAD_CONSENSUS_KILLS" // optional: the number of kills
 )
 
 // ledger remembers the numbers that were applied.
@@ -30,7 +30,7 @@ type ledger struct {
 	last    uint64
 	fault   error
 
-	restoring func() // called when the state is about to be replaced; nil for nobody
+	restoring func() // if not nil, called before the state is replaced
 }
 
 func newLedger() *ledger { return &ledger{numbers: make(map[uint64]uint64)} }
@@ -105,7 +105,8 @@ func crashConfig(dir string) Config {
 
 func childDir() string { return os.Getenv(childEnv) }
 
-// runChild proposes numbers from several goroutines until it is killed or its disk fails, and prints each that was applied.
+// runChild proposes numbers from several goroutines until it is killed or its disk fails, and
+// prints each that was applied.
 func runChild(dir string) {
 	start, err := strconv.ParseUint(os.Getenv(startEnv), 10, 64)
 	if err != nil {
@@ -138,9 +139,12 @@ func runChild(dir string) {
 	proposers.Wait()
 }
 
-// startChild runs runChild in a process of its own. Its acknowledged numbers are added to acked as they arrive; first is
-// closed at the first. The returned function waits for the end of the output and of the process.
-func startChild(t *testing.T, dir string, start uint64, acked map[uint64]bool) (child *exec.Cmd, first chan struct{}, wait func() error) {
+// startChild runs runChild in a process of its own. Its acknowledged numbers are added to acked as
+// they arrive; first is closed at the first. The returned function waits for the end of the output
+// and of the process.
+func startChild(
+	t *testing.T, dir string, start uint64, acked map[uint64]bool,
+) (child *exec.Cmd, first chan struct{}, wait func() error) {
 	t.Helper()
 	child = exec.CommandContext(t.Context(), os.Args[0], "-test.run=^$")
 	child.Env = append(os.Environ(), childEnv+"="+dir, startEnv+"="+strconv.FormatUint(start, 10))
@@ -161,7 +165,7 @@ func startChild(t *testing.T, dir string, start uint64, acked map[uint64]bool) (
 		for {
 			line, err := lines.ReadString('\n')
 			if err != nil {
-				return // a last line without its end was not acknowledged to anybody
+				return // an incomplete last line is not an acknowledgment
 			}
 			if number, err := strconv.ParseUint(strings.TrimSpace(line), 10, 64); err == nil {
 				acked[number] = true
@@ -175,7 +179,7 @@ func startChild(t *testing.T, dir string, start uint64, acked map[uint64]bool) (
 	}
 }
 
-// checkLedger opens the directory and looks for what was acknowledged.
+// checkLedger opens the directory and checks that it has every acknowledged number.
 func checkLedger(t *testing.T, dir string, acked map[uint64]bool, proposedMax uint64) (applied int) {
 	t.Helper()
 	l := newLedger()
@@ -188,7 +192,8 @@ func checkLedger(t *testing.T, dir string, acked map[uint64]bool, proposedMax ui
 	}
 	for number := range acked {
 		if _, ok := l.numbers[number]; !ok {
-			t.Fatalf("number %d was acknowledged and is lost; %d others are there", number, len(l.numbers))
+			t.Fatalf("number %d was acknowledged and is lost; %d others are there",
+				number, len(l.numbers))
 		}
 	}
 	for number := range l.numbers {
@@ -199,7 +204,7 @@ func checkLedger(t *testing.T, dir string, acked map[uint64]bool, proposedMax ui
 	return len(l.numbers)
 }
 
-// TestKilledProcessLosesNothing kills a process in the middle of its work, again and again in the same directory.
+// A busy process is killed and restarted repeatedly in the same directory.
 func TestKilledProcessLosesNothing(t *testing.T) {
 	kills := 4
 	if text := os.Getenv(killsEnv); text != "" {
@@ -222,7 +227,7 @@ func TestKilledProcessLosesNothing(t *testing.T) {
 		}
 		var exit *exec.ExitError
 		if err := wait(); !errors.As(err, &exit) || exit.ExitCode() != -1 {
-			t.Fatalf("round %d: the child ended by itself: %v", round, err)
+			t.Fatalf("round %d: the child exited before it was killed: %v", round, err)
 		}
 		applied = checkLedger(t, dir, acked, uint64(round+1)*stride)
 	}

@@ -10,18 +10,22 @@ import (
 
 var errUnreachable = errors.New("unreachable")
 
-// fakeNet connects transports in memory. An address can be cut off: its connections break and no new ones are made.
+// fakeNet connects transports in memory. An address can be cut off: its connections break and no
+// new ones are made.
 type fakeNet struct {
 	mu    sync.Mutex
 	at    map[string]*fakeTransport
 	cut   map[string]bool
 	conns map[net.Conn][2]string
-	slow  map[string]*sync.RWMutex // what reads of the answers to an address wait for
-	late  atomic.Int32             // how many waited
+	slow  map[string]*sync.RWMutex // blocks the reads of responses, by address
+	late  atomic.Int32             // the number of blocked reads
 }
 
 func newFakeNet() *fakeNet {
-	return &fakeNet{at: make(map[string]*fakeTransport), cut: make(map[string]bool), conns: make(map[net.Conn][2]string), slow: make(map[string]*sync.RWMutex)}
+	return &fakeNet{
+		at: make(map[string]*fakeTransport), cut: make(map[string]bool),
+		conns: make(map[net.Conn][2]string), slow: make(map[string]*sync.RWMutex),
+	}
 }
 
 // listen returns the transport at an address, which may have been used before.
@@ -32,7 +36,10 @@ func (n *fakeNet) listenAs(name, address string) *fakeTransport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.slow[address] = new(sync.RWMutex)
-	t := &fakeTransport{net: n, name: name, address: address, incoming: make(chan net.Conn), closed: make(chan struct{})}
+	t := &fakeTransport{
+		net: n, name: name, address: address, incoming: make(chan net.Conn),
+		closed: make(chan struct{}),
+	}
 	n.at[address] = t
 	return t
 }
@@ -49,7 +56,8 @@ func (n *fakeNet) isolate(address string) {
 	}
 }
 
-// hold keeps back every answer to an address that arrives from now on, also past the end of its connection, until release is called.
+// hold delays all further responses to an address until release is called, even if the connection
+// closes.
 func (n *fakeNet) hold(address string) (release func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -76,7 +84,7 @@ func (n *fakeNet) connect(from, to string) (near, far net.Conn, listener *fakeTr
 	return heldConn{Conn: near, gate: n.slow[from], late: &n.late}, far, listener, nil
 }
 
-// heldConn is a connection whose answers may be late.
+// heldConn is a connection whose responses can be delayed.
 type heldConn struct {
 	net.Conn
 	gate *sync.RWMutex
@@ -93,7 +101,7 @@ func (c heldConn) Read(b []byte) (int, error) {
 	return read, err
 }
 
-// fakeTransport is one replica's end.
+// fakeTransport is one replica's endpoint in a fakeNet.
 type fakeTransport struct {
 	net      *fakeNet
 	name     string // what its certificate would say

@@ -35,8 +35,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// fakeMachine keeps a count and a running checksum of what was applied, so that two machines that applied the same entries
-// are equal and any others are not, in a state of constant size.
+// fakeMachine keeps a count and a running checksum of its entries. Its state has a constant size,
+// and two machines are equal only if they applied the same entries.
 type fakeMachine struct {
 	mu    sync.Mutex
 	count uint64
@@ -76,7 +76,9 @@ func (m *fakeMachine) Snapshot() (Snapshot, error) {
 	state := binary.BigEndian.AppendUint64(nil, m.count)
 	state = binary.BigEndian.AppendUint32(state, m.sum)
 	state = binary.BigEndian.AppendUint64(state, m.last)
-	return &fakeSnapshot{state: append(state, make([]byte, m.padding)...), writing: m.writing, proceed: m.proceed}, nil
+	return &fakeSnapshot{
+		state: append(state, make([]byte, m.padding)...), writing: m.writing, proceed: m.proceed,
+	}, nil
 }
 
 func (m *fakeMachine) Restore(r io.Reader) error {
@@ -124,7 +126,7 @@ func quietConfig(dir string) Config {
 	return cfg
 }
 
-// testContext bounds a test that waits.
+// testContext returns a context with the test's timeout.
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	t.Cleanup(cancel)
@@ -168,7 +170,8 @@ func TestRestartReplays(t *testing.T) {
 		g := openGroup(t, cfg, got)
 		gotCount, gotSum := got.state()
 		if wantCount, wantSum := want.state(); gotCount != wantCount || gotSum != wantSum {
-			t.Fatalf("round %d: replayed %d entries with sum %x, want %d with %x", round, gotCount, gotSum, wantCount, wantSum)
+			t.Fatalf("round %d: replayed %d entries with sum %x, want %d with %x",
+				round, gotCount, gotSum, wantCount, wantSum)
 		}
 		for i := range 20 {
 			data := fmt.Appendf(nil, "round %d entry %d", round, i)
@@ -205,17 +208,19 @@ func TestProposalsKeepTheirOrder(t *testing.T) {
 	}
 }
 
-func TestProposalsAreRefused(t *testing.T) {
+func TestProposalsAreRejected(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	cfg.EntryBytesMax = 100
 	m := &fakeMachine{}
 	g := openGroup(t, cfg, m)
 	propose(t, g, make([]byte, 100))
-	if _, _, err := g.Propose(make([]byte, 101)).Wait(testContext(t)); !errors.Is(err, ErrNotApplied) || !errors.Is(err, ErrTooLarge) {
+	if _, _, err := g.Propose(make([]byte, 101)).Wait(testContext(t)); !errors.Is(err,
+		ErrNotApplied) || !errors.Is(err, ErrTooLarge) {
 		t.Fatalf("too large: %v", err)
 	}
 	closeGroup(t, g)
-	if _, _, err := g.Propose(nil).Wait(testContext(t)); !errors.Is(err, ErrNotApplied) || !errors.Is(err, ErrClosed) {
+	if _, _, err := g.Propose(nil).Wait(testContext(t)); !errors.Is(err, ErrNotApplied) ||
+		!errors.Is(err, ErrClosed) {
 		t.Fatalf("closed: %v", err)
 	}
 	if err := g.Ready(testContext(t)); !errors.Is(err, ErrClosed) {
@@ -230,7 +235,7 @@ func TestProposalsAreRefused(t *testing.T) {
 	}
 }
 
-// TestWaitGivesUp and the proposal goes on.
+// Canceling a wait does not cancel the proposal.
 func TestWaitGivesUp(t *testing.T) {
 	m := &fakeMachine{applying: make(chan struct{})}
 	g := openGroup(t, quietConfig(t.TempDir()), m)
@@ -246,14 +251,14 @@ func TestWaitGivesUp(t *testing.T) {
 	if result, _, err := p.Wait(testContext(t)); result != uint64(1) || err != nil {
 		t.Fatal(result, err)
 	}
-	// A proposal that has ended has its result whatever the context.
+	// A finished proposal returns its result even with a canceled context.
 	if result, _, err := p.Wait(ctx); result != uint64(1) || err != nil {
 		t.Fatal(result, err)
 	}
 }
 
-// TestProposeWaitsForRoom holds Apply until more callers than ProposalsMax have come.
-func TestProposeWaitsForRoom(t *testing.T) {
+// Apply is blocked until more than ProposalsMax callers are waiting.
+func TestProposeWaitsForCapacity(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	cfg.ProposalsMax = 4
 	m := &fakeMachine{applying: make(chan struct{})}
@@ -278,9 +283,9 @@ func TestProposeWaitsForRoom(t *testing.T) {
 	}
 }
 
-// TestCloseWaitsForWhatIsInFlight closes a group under callers: each proposal ends, and the state machine has applied exactly those
-// that ended as applied.
-func TestCloseWaitsForWhatIsInFlight(t *testing.T) {
+// The group is closed under load. Every proposal finishes, and the state machine has exactly those
+// that were reported as applied.
+func TestCloseWaitsForProposalsInFlight(t *testing.T) {
 	m := &fakeMachine{}
 	g := openGroup(t, quietConfig(t.TempDir()), m)
 	var callers sync.WaitGroup
@@ -321,7 +326,8 @@ func TestDirectoryIsLocked(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	g := openGroup(t, cfg, &fakeMachine{})
 	start := time.Now()
-	if _, err := Open(cfg, &fakeMachine{}); !errors.Is(err, ErrLocked) || time.Since(start) > 2*time.Second {
+	if _, err := Open(cfg, &fakeMachine{}); !errors.Is(err, ErrLocked) ||
+		time.Since(start) > 2*time.Second {
 		t.Fatalf("after %s: %v", time.Since(start), err)
 	}
 	propose(t, g, []byte("undisturbed"))
@@ -340,11 +346,13 @@ func TestForeignDirectory(t *testing.T) {
 	closeGroup(t, openGroup(t, cfg, &fakeMachine{}))
 }
 
-// TestFirstStartCanBeCutOff opens from each state that a crash can leave a new directory in.
-func TestFirstStartCanBeCutOff(t *testing.T) {
+// A new directory opens from every state in which a crash can leave it.
+func TestFirstStartCanBeInterrupted(t *testing.T) {
 	for name, leave := range map[string]func(t *testing.T, dir string){
-		"nothing":        func(*testing.T, string) {},
-		"half the votes": func(t *testing.T, dir string) { writeFile(t, filepath.Join(dir, votesName+tmpSuffix), []byte("half")) },
+		"nothing": func(*testing.T, string) {},
+		"half the votes": func(t *testing.T, dir string) {
+			writeFile(t, filepath.Join(dir, votesName+tmpSuffix), []byte("half"))
+		},
 		"votes": func(t *testing.T, dir string) {
 			if err := createVotes(dir); err != nil {
 				t.Fatal(err)
@@ -357,7 +365,8 @@ func TestFirstStartCanBeCutOff(t *testing.T) {
 		},
 		"everything but the first entry": func(t *testing.T, dir string) {
 			var f files
-			if err := f.open(quietConfig(dir).withDefaults(), func(err error) { t.Error(err) }); err != nil {
+			if err := f.open(quietConfig(dir).withDefaults(),
+				func(err error) { t.Error(err) }); err != nil {
 				t.Fatal(err)
 			}
 			if err := errors.Join(f.guard.SetUint64([]byte(keyCurrentTerm), 1), f.close()); err != nil {
@@ -390,7 +399,8 @@ func TestReadyHonoursItsContext(t *testing.T) {
 	if err := g.Ready(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatalf("Ready returned %v", err)
 	}
-	if _, _, err := g.Propose(nil).Wait(testContext(t)); !errors.Is(err, ErrNotApplied) || !errors.Is(err, ErrNotLeader) {
+	if _, _, err := g.Propose(nil).Wait(testContext(t)); !errors.Is(err, ErrNotApplied) ||
+		!errors.Is(err, ErrNotLeader) {
 		t.Fatalf("a proposal without a leader ended with %v", err)
 	}
 }
@@ -420,7 +430,10 @@ func TestConfigValidate(t *testing.T) {
 		})
 	}
 	several := func(change func(*Config)) error {
-		c := Config{Dir: "dir", ID: "a", Transport: newFakeNet().listen("a"), Advertise: "a", Voters: []Peer{{"a", "a", true, ""}, {"b", "b", true, ""}}}
+		c := Config{
+			Dir: "dir", ID: "a", Transport: newFakeNet().listen("a"), Advertise: "a",
+			Voters: []Peer{{"a", "a", true, ""}, {"b", "b", true, ""}},
+		}
 		change(&c)
 		return c.Validate()
 	}
@@ -439,7 +452,9 @@ func TestConfigValidate(t *testing.T) {
 			t.Errorf("%s: Validate returned %v", name, err)
 		}
 	}
-	if c := (Config{Transport: newFakeNet().listen("a")}).withDefaults(); c.ElectionTimeout != time.Second || c.WriteDeadline != 3*time.Second {
+	if c := (Config{
+		Transport: newFakeNet().listen("a"),
+	}).withDefaults(); c.ElectionTimeout != time.Second || c.WriteDeadline != 3*time.Second {
 		t.Errorf("the defaults with a transport are %+v", c)
 	}
 	if err := (Config{}).Validate(); err == nil || strings.Count(err.Error(), "\n") != 1 {
@@ -455,18 +470,21 @@ func TestRaftLogger(t *testing.T) {
 	l.Warn("loud", "servers", hclog.Fmt("%d+%d", 1, 2))
 	l.StandardLogger(nil).Print("a line")
 	got := out.String()
-	for _, want := range []string{"level=WARN", "msg=loud", "servers=1+2", "term=7", "component=raft.sub"} {
+	for _, want := range []string{
+		"level=WARN", "msg=loud", "servers=1+2", "term=7", "component=raft.sub",
+	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)
 		}
 	}
-	if strings.Contains(got, "quiet") || strings.Contains(got, "a line") || l.IsInfo() || !l.IsError() || l.GetLevel() != hclog.Warn {
+	if strings.Contains(got, "quiet") || strings.Contains(got, "a line") || l.IsInfo() ||
+		!l.IsError() || l.GetLevel() != hclog.Warn {
 		t.Errorf("level: %q", got)
 	}
 }
 
-// A warning that raft repeats is logged now and then, and says how often it was not.
-func TestRaftRepeatsItself(t *testing.T) {
+// A repeated Raft warning is logged periodically, with the number of suppressed lines.
+func TestRepeatedRaftWarningsAreSuppressed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		l := newRaftLogger(slog.New(slog.NewTextHandler(&out, nil)), "raft")
@@ -476,7 +494,8 @@ func TestRaftRepeatsItself(t *testing.T) {
 		l.Named("sub").Warn("another")
 		time.Sleep(repeatEvery)
 		l.Error("failed to heartbeat to", "peer", "a")
-		if lines := strings.Count(out.String(), "\n"); lines != 3 || !strings.Contains(out.String(), "peer=a not_logged=99") {
+		if lines := strings.Count(out.String(), "\n"); lines != 3 ||
+			!strings.Contains(out.String(), "peer=a not_logged=99") {
 			t.Errorf("%d lines:\n%s", lines, out.String())
 		}
 	})

@@ -14,10 +14,10 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// fakeStore keeps entries and values in memory and fails or hangs when told.
+// fakeStore is an in-memory store that can be made to fail or hang.
 type fakeStore struct {
 	*raft.InmemStore
-	err  error         // what the next writes return
+	err  error         // returned by later writes
 	hang chan struct{} // writes wait for it
 }
 
@@ -80,8 +80,8 @@ func testEntry(index uint64) *raft.Log {
 	}
 }
 
-// TestStoreErrorIsFatal lets each kind of write fail once. The first failure reaches OnFatal, once; nothing works afterwards,
-// although the store would.
+// Each kind of write fails once. OnFatal is called once, and every later call fails although the
+// store has recovered.
 func TestStoreErrorIsFatal(t *testing.T) {
 	for name, write := range map[string]func(*guard) error{
 		"store entries":  func(g *guard) error { return g.StoreLogs([]*raft.Log{testEntry(2)}) },
@@ -109,7 +109,7 @@ func TestStoreErrorIsFatal(t *testing.T) {
 				}
 			}
 			if len(fatal) != 1 || !errors.Is(fatal[0], ErrStore) {
-				t.Fatalf("OnFatal was told %v", fatal)
+				t.Fatalf("OnFatal got %v", fatal)
 			}
 		})
 	}
@@ -129,8 +129,8 @@ func everyCall(g *guard) map[string]func() error {
 	}
 }
 
-// TestHangingWriteIsFatal lets a write hang. OnFatal is told at the deadline, while the write still hangs, and the write's late
-// success is not believed.
+// OnFatal is called at the deadline while the write still hangs. The write's late success is
+// ignored.
 func TestHangingWriteIsFatal(t *testing.T) {
 	s := newFakeStore()
 	told := make(chan error, 1)
@@ -141,7 +141,7 @@ func TestHangingWriteIsFatal(t *testing.T) {
 	select {
 	case err := <-told:
 		if !errors.Is(err, ErrWriteDeadline) || !errors.Is(err, ErrStore) {
-			t.Fatalf("OnFatal was told %v", err)
+			t.Fatalf("OnFatal got %v", err)
 		}
 	case <-testContext(t).Done():
 		t.Fatal("nobody noticed")
@@ -157,9 +157,11 @@ func TestHangingWriteIsFatal(t *testing.T) {
 	}
 }
 
-// TestClosedStoreIsNotFatal covers raft's stragglers.
+// Raft may still call the store after Close.
 func TestClosedStoreIsNotFatal(t *testing.T) {
-	g := newTestGuard(t, newFakeStore(), time.Minute, func(err error) { t.Errorf("OnFatal was told %v", err) })
+	g := newTestGuard(t, newFakeStore(), time.Minute, func(err error) {
+		t.Errorf("OnFatal got %v", err)
+	})
 	g.close()
 	for name, call := range everyCall(g) {
 		if err := call(); !errors.Is(err, errStoreClosed) {
@@ -168,8 +170,8 @@ func TestClosedStoreIsNotFatal(t *testing.T) {
 	}
 }
 
-// TestEntriesAreSealed damages each field of a stored entry in turn.
-func TestEntriesAreSealed(t *testing.T) {
+// TestEntriesHaveChecksums damages each field of a stored entry in turn.
+func TestEntriesHaveChecksums(t *testing.T) {
 	for name, damage := range map[string]func(*raft.Log){
 		"index":     func(l *raft.Log) { l.Index++ },
 		"term":      func(l *raft.Log) { l.Term++ },
@@ -190,7 +192,8 @@ func TestEntriesAreSealed(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got raft.Log
-			if err := g.GetLog(1, &got); err != nil || string(got.Data) != "entry 1" || got.Term != 3 || got.Extensions != nil || !got.AppendedAt.IsZero() {
+			if err := g.GetLog(1, &got); err != nil || string(got.Data) != "entry 1" ||
+				got.Term != 3 || got.Extensions != nil || !got.AppendedAt.IsZero() {
 				t.Fatalf("read %+v, %v", got, err)
 			}
 			if _, ok := decodeProposalID(entry.Extensions); !ok {
@@ -209,13 +212,13 @@ func TestEntriesAreSealed(t *testing.T) {
 			}
 			stored.Index = at
 			if err := g.GetLog(1, &got); !errors.Is(err, ErrCorrupt) || fatal != 1 {
-				t.Fatalf("read %v, OnFatal told %d times", err, fatal)
+				t.Fatalf("read %v, with %d calls of OnFatal", err, fatal)
 			}
 		})
 	}
 }
 
-func TestHoleIsToldFromEnd(t *testing.T) {
+func TestMissingEntryDiffersFromEndOfLog(t *testing.T) {
 	s := newFakeStore()
 	fatal := 0
 	g := newTestGuard(t, s, time.Minute, func(error) { fatal++ })
@@ -235,7 +238,7 @@ func TestHoleIsToldFromEnd(t *testing.T) {
 	}
 }
 
-func TestVotesAreSealed(t *testing.T) {
+func TestVotesHaveChecksums(t *testing.T) {
 	s := newFakeStore()
 	var fatal error
 	g := newTestGuard(t, s, time.Minute, func(err error) { fatal = err })
@@ -252,17 +255,20 @@ func TestVotesAreSealed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The value of one key under another is as wrong as a flipped bit.
+	// A value that is stored under the wrong key is corrupt too.
 	if err := s.InmemStore.Set([]byte(keyLastVoteTerm), sealed); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := g.GetUint64([]byte(keyLastVoteTerm)); !errors.Is(err, ErrCorrupt) || !errors.Is(fatal, ErrCorrupt) {
-		t.Fatalf("read %v, OnFatal was told %v", err, fatal)
+	if _, err := g.GetUint64([]byte(keyLastVoteTerm)); !errors.Is(err, ErrCorrupt) ||
+		!errors.Is(fatal, ErrCorrupt) {
+		t.Fatalf("read %v, OnFatal got %v", err, fatal)
 	}
 }
 
 func TestMarkFollowsTheLog(t *testing.T) {
-	g := newTestGuard(t, newFakeStore(), time.Minute, func(err error) { t.Errorf("OnFatal was told %v", err) })
+	g := newTestGuard(t, newFakeStore(), time.Minute, func(err error) {
+		t.Errorf("OnFatal got %v", err)
+	})
 	dir := g.mu.mark.file.Name()
 	dir = dir[:len(dir)-len(markName)]
 	check := func(want progress) {
@@ -276,7 +282,11 @@ func TestMarkFollowsTheLog(t *testing.T) {
 		want progress
 	}{
 		{func() error { return nil }, progress{}},
-		{func() error { return g.StoreLogs([]*raft.Log{testEntry(1), testEntry(2), testEntry(3)}) }, progress{3, 0, 0}},
+		{
+			func() error {
+				return g.StoreLogs([]*raft.Log{testEntry(1), testEntry(2), testEntry(3)})
+			}, progress{3, 0, 0},
+		},
 		{func() error { return g.SetUint64([]byte(keyCurrentTerm), 5) }, progress{3, 5, 0}},
 		{func() error { return g.SetUint64([]byte(keyLastVoteTerm), 4) }, progress{3, 5, 4}},
 		{func() error { return g.DeleteRange(1, 1) }, progress{3, 5, 4}},
@@ -291,8 +301,8 @@ func TestMarkFollowsTheLog(t *testing.T) {
 	}
 }
 
-// TestFailingGroup lets the store of a running group fail: the proposal in flight is unknown, later ones are not applied, OnFatal is
-// told and Ready and Close return the failure.
+// When a running group's store fails, the proposal in flight has an unknown outcome and later ones
+// are not applied. OnFatal is called, and Ready and Close return the failure.
 func TestFailingGroup(t *testing.T) {
 	for name, set := range map[string]func(*failingLog){
 		"error": func(l *failingLog) { l.err = errors.New("no space left on device") },
@@ -312,13 +322,15 @@ func TestFailingGroup(t *testing.T) {
 			set(failing)
 			g.files.guard.log = failing
 			g.files.guard.deadline = 20 * time.Millisecond
-			if _, _, err := g.Propose([]byte("in flight")).Wait(testContext(t)); !errors.Is(err, ErrUnknown) || !errors.Is(err, ErrStore) {
+			if _, _, err := g.Propose([]byte("in flight")).Wait(testContext(t)); !errors.Is(err,
+				ErrUnknown) || !errors.Is(err, ErrStore) {
 				t.Errorf("the proposal in flight ended with %v", err)
 			}
 			if err := <-told; !errors.Is(err, ErrStore) {
-				t.Errorf("OnFatal was told %v", err)
+				t.Errorf("OnFatal got %v", err)
 			}
-			if _, _, err := g.Propose([]byte("later")).Wait(testContext(t)); !errors.Is(err, ErrNotApplied) || !errors.Is(err, ErrStore) {
+			if _, _, err := g.Propose([]byte("later")).Wait(testContext(t)); !errors.Is(err,
+				ErrNotApplied) || !errors.Is(err, ErrStore) {
 				t.Errorf("a later proposal ended with %v", err)
 			}
 			if err := g.Close(); !errors.Is(err, ErrStore) {
@@ -330,7 +342,7 @@ func TestFailingGroup(t *testing.T) {
 			if count, _ := m.state(); count != 1 {
 				t.Errorf("%d applied, want 1", count)
 			}
-			// What Close must leave alone in a process that ends, a test cleans up.
+			// Close leaves these open because a real process would exit.
 			close(ended)
 			if failing.hang != nil {
 				close(failing.hang)
@@ -357,25 +369,27 @@ func (l *failingLog) StoreLogs(entries []*raft.Log) error {
 	return l.err
 }
 
-// TestProposalErrors covers every error of raft's that a proposal can meet, and any other.
+// This covers every Raft error that a proposal can get, and an unknown error.
 func TestProposalErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		from error
 		want []error
 	}{
-		"not leader":     {raft.ErrNotLeader, []error{ErrNotApplied, ErrNotLeader}},
-		"transfer":       {raft.ErrLeadershipTransferInProgress, []error{ErrNotApplied, ErrNotLeader}},
-		"enqueue":        {raft.ErrEnqueueTimeout, []error{ErrNotApplied}},
-		"restore":        {raft.ErrAbortedByRestore, []error{ErrUnknown}},
-		"lost":           {raft.ErrLeadershipLost, []error{ErrUnknown}},
-		"not a voter":    {raft.ErrNotVoter, []error{ErrUnknown}},
-		"transport":      {raft.ErrTransportShutdown, []error{ErrUnknown}},
-		"missing entry":  {raft.ErrLogNotFound, []error{ErrUnknown}},
-		"shutdown":       {raft.ErrRaftShutdown, []error{ErrUnknown}},
-		"store":          {fmt.Errorf("%w: disk", ErrStore), []error{ErrUnknown, ErrStore}},
-		"anything":       {errors.New("anything"), []error{ErrUnknown}},
-		"context":        {context.Canceled, []error{ErrUnknown, context.Canceled}},
-		"wrapped":        {fmt.Errorf("by others: %w", raft.ErrNotLeader), []error{ErrNotApplied, ErrNotLeader}},
+		"not leader":    {raft.ErrNotLeader, []error{ErrNotApplied, ErrNotLeader}},
+		"transfer":      {raft.ErrLeadershipTransferInProgress, []error{ErrNotApplied, ErrNotLeader}},
+		"enqueue":       {raft.ErrEnqueueTimeout, []error{ErrNotApplied}},
+		"restore":       {raft.ErrAbortedByRestore, []error{ErrUnknown}},
+		"lost":          {raft.ErrLeadershipLost, []error{ErrUnknown}},
+		"not a voter":   {raft.ErrNotVoter, []error{ErrUnknown}},
+		"transport":     {raft.ErrTransportShutdown, []error{ErrUnknown}},
+		"missing entry": {raft.ErrLogNotFound, []error{ErrUnknown}},
+		"shutdown":      {raft.ErrRaftShutdown, []error{ErrUnknown}},
+		"store":         {fmt.Errorf("%w: disk", ErrStore), []error{ErrUnknown, ErrStore}},
+		"anything":      {errors.New("anything"), []error{ErrUnknown}},
+		"context":       {context.Canceled, []error{ErrUnknown, context.Canceled}},
+		"wrapped": {
+			fmt.Errorf("by others: %w", raft.ErrNotLeader), []error{ErrNotApplied, ErrNotLeader},
+		},
 		"nothing at all": {nil, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -383,7 +397,9 @@ func TestProposalErrors(t *testing.T) {
 			if (got == nil) != (c.from == nil) {
 				t.Fatalf("got %v", got)
 			}
-			for _, sentinel := range []error{ErrNotApplied, ErrUnknown, ErrNotLeader, ErrStore, context.Canceled} {
+			for _, sentinel := range []error{
+				ErrNotApplied, ErrUnknown, ErrNotLeader, ErrStore, context.Canceled,
+			} {
 				if errors.Is(got, sentinel) != slices.Contains(c.want, sentinel) {
 					t.Errorf("%v: errors.Is %v is %v", got, sentinel, errors.Is(got, sentinel))
 				}
@@ -392,8 +408,8 @@ func TestProposalErrors(t *testing.T) {
 	}
 }
 
-// TestRegisterEndsEachOnce hammers a register from all the sides that end proposals.
-func TestRegisterEndsEachOnce(t *testing.T) {
+// All the ways to finish a proposal race with each other.
+func TestRegisterFinishesEachProposalOnce(t *testing.T) {
 	r := newProposalSet(16)
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -428,6 +444,6 @@ func TestRegisterEndsEachOnce(t *testing.T) {
 		}
 	}
 	if err := r.add(&Proposal{}); !errors.Is(err, ErrClosed) {
-		t.Fatalf("a drained register said %v", err)
+		t.Fatalf("a drained register returned %v", err)
 	}
 }

@@ -7,15 +7,19 @@ import (
 	"testing"
 )
 
-// TestDirectoryGone takes the directory away in every way that leaves the open files working. The
-// next proposal is not acknowledged, and the process is told why it has to end.
+// The directory is removed in every way that leaves open files usable. The next proposal is not
+// acknowledged, and OnFatal gets the reason.
 func TestDirectoryGone(t *testing.T) {
 	t.Parallel()
 	for name, take := range map[string]func(dir string) error{
-		"deleted":        os.RemoveAll,
-		"entries alone":  func(dir string) error { return os.RemoveAll(filepath.Join(dir, segmentsDirName)) },
-		"moved":          func(dir string) error { return os.Rename(dir, dir+".old") },
-		"replaced empty": func(dir string) error { return errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)) },
+		"deleted": os.RemoveAll,
+		"entries alone": func(dir string) error {
+			return os.RemoveAll(filepath.Join(dir, segmentsDirName))
+		},
+		"moved": func(dir string) error { return os.Rename(dir, dir+".old") },
+		"replaced empty": func(dir string) error {
+			return errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700))
+		},
 		"replaced by a copy": func(dir string) error {
 			return errors.Join(os.Rename(dir, dir+".old"), os.CopyFS(dir, os.DirFS(dir+".old")))
 		},
@@ -40,12 +44,12 @@ func TestDirectoryGone(t *testing.T) {
 				t.Errorf("a proposal ended with %v, and has to fail", err)
 			}
 			if err := <-fatal; !errors.Is(err, ErrStore) || !errors.Is(err, ErrGone) {
-				t.Errorf("the process was told %v, want %v", err, ErrGone)
+				t.Errorf("OnFatal got %v, want %v", err, ErrGone)
 			}
 			if err := g.Close(); !errors.Is(err, ErrGone) {
 				t.Errorf("closing returned %v, want %v", err, ErrGone)
 			}
-			g.running.Wait() // what Close leaves to the end of the process
+			g.running.Wait() // Close leaves this to the process's exit
 			_ = errors.Join(g.shutdown(), g.files.close())
 		})
 	}
@@ -54,7 +58,8 @@ func TestDirectoryGone(t *testing.T) {
 func BenchmarkPresence(b *testing.B) {
 	dir := b.TempDir()
 	p := &presence{}
-	if err := errors.Join(createMark(dir), p.watch(dir), p.follow(filepath.Join(dir, markName))); err != nil {
+	if err := errors.Join(createMark(dir), p.watch(dir),
+		p.follow(filepath.Join(dir, markName))); err != nil {
 		b.Fatal(err)
 	}
 	for b.Loop() {

@@ -27,13 +27,12 @@ func filesWith(t *testing.T, dir string, marker []byte) (found []string) {
 	return found
 }
 
-// A log that nobody writes to is purged on every replica, also on one that was away, and all of
-// them go on from their files.
+// An idle log is purged on every replica, including one that was down. All can restart afterwards.
 func TestPurgeLeavesNoFileWithTheEntry(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
 	acked := c.propose(5)
-	c.size = 64 // of filling, which the state does not keep
+	c.size = 64 // padding, which the state does not keep
 	acked = append(acked, c.propose(1)...)
 	marker := ledgerEntry(acked[5], c.size)
 	c.converge(acked)

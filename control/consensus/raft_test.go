@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// What hashicorp/raft does that its callers would not expect, each with what this package makes of it.
+// These tests cover surprising behavior of hashicorp/raft that this package must handle.
 
-// TestRestoreWithoutMajorityIsUnknown cuts the leader off while its own state is being replaced: it is, and nobody else's. Whoever restores must
-// not be told that nothing was done. When the leader is back, all replicas agree.
+// The leader is isolated during a restore, so only its own state is replaced. The outcome must be
+// reported as unknown, and all replicas agree once the leader is reconnected.
 func TestRestoreWithoutMajorityIsUnknown(t *testing.T) {
 	c := newCluster(t, nil, "a", "b", "c")
 	acked := c.propose(20)
@@ -19,7 +19,7 @@ func TestRestoreWithoutMajorityIsUnknown(t *testing.T) {
 	if err := c.leader().group.Save(t.Context(), &saved); err != nil {
 		t.Fatal(err)
 	}
-	for range 4 { // raft answers one or another error, by chance
+	for range 4 { // raft returns either of two errors
 		acked = append(acked, c.propose(5)...)
 		old, _ := c.lead()
 		old.ledger.mu.Lock()
@@ -38,12 +38,14 @@ func TestRestoreWithoutMajorityIsUnknown(t *testing.T) {
 	}
 }
 
-// TestSaveAfterMembershipChange saves when a change of the membership is the last thing in the log, of which a state machine does not hear.
+// Save works when the last entry is a membership change, which the state machine never sees.
 func TestSaveAfterMembershipChange(t *testing.T) {
 	c := newCluster(t, nil, "a", "b", "c")
 	c.propose(5)
 	c.open("d", nil)
-	c.try("add", func() error { return c.leader().group.AddPeer(t.Context(), Peer{ID: "d", Address: "d"}) })
+	c.try("add", func() error {
+		return c.leader().group.AddPeer(t.Context(), Peer{ID: "d", Address: "d"})
+	})
 	if err := c.leader().group.Save(t.Context(), io.Discard); err != nil {
 		t.Errorf("save after a member was added: %v", err)
 	}
@@ -53,9 +55,9 @@ func TestSaveAfterMembershipChange(t *testing.T) {
 	}
 }
 
-// TestTransferToWhoIsGone names a replica as the next leader that went away just now, and one that did long ago, with entries that it lacks.
-// Proposals go on soon, and it says why nothing came of it.
-func TestTransferToWhoIsGone(t *testing.T) {
+// Leadership is transferred to a lagging replica that has just stopped, or stopped long ago. The
+// transfer fails with a reason, and proposals soon resume.
+func TestTransferToStoppedReplica(t *testing.T) {
 	c := newCluster(t, nil, "a", "b", "c")
 	c.propose(5)
 	gone := c.followers()[0]
@@ -70,20 +72,21 @@ func TestTransferToWhoIsGone(t *testing.T) {
 		}
 		c.propose(3)
 		if took := time.Since(begin); took > 20*timeout {
-			t.Errorf("proposals were not taken for %v after a transfer to nobody", took)
+			t.Errorf("proposals were rejected for %v after a failed transfer", took)
 		}
 	}
 	c.await("the replica counts as gone", func() bool {
 		return leader.group.checkSuccessor(gone.group.files.owner) != nil
 	})
 	term := leader.group.Stats().Term
-	if err := leader.group.Transfer(t.Context(), gone.id); !errors.Is(err, ErrSuccessor) || !errors.Is(err, ErrNotApplied) {
+	if err := leader.group.Transfer(t.Context(), gone.id); !errors.Is(err, ErrSuccessor) ||
+		!errors.Is(err, ErrNotApplied) {
 		t.Errorf("a transfer to a replica that is known to be gone: %v", err)
 	}
 	if err := leader.group.Transfer(t.Context(), "nobody"); !errors.Is(err, ErrSuccessor) {
-		t.Errorf("a transfer to who is no member: %v", err)
+		t.Errorf("a transfer to a non-member: %v", err)
 	}
 	if now := leader.group.Stats(); now.Term != term || !now.Leader {
-		t.Error("a refused transfer changed who leads")
+		t.Error("a rejected transfer changed the leader")
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A replaced snapshot's room is given back in steps, but never under a reader or a backup's link.
+// A replaced snapshot's space is freed gradually, unless a reader or a backup's hard link still
+// needs it.
 func TestReplacedSnapshotIsReleased(t *testing.T) {
 	state := bytes.Repeat([]byte("snapshot"), 3*releaseStep/2/8)
 	for _, user := range []string{"nobody", "a reader", "a link"} {

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// smallDisk mounts a file system of that many bytes.
+// smallDisk mounts a file system of the given size.
 func smallDisk(t *testing.T, size int) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -32,8 +32,7 @@ func smallDisk(t *testing.T, size int) string {
 	return dir
 }
 
-// store is a state machine whose state has the size of what it holds: an entry adds its data, and an
-// empty one drops the oldest.
+// store is a state machine that keeps each entry's data. An empty entry drops the oldest.
 type store struct {
 	mu   sync.Mutex
 	held [][]byte
@@ -87,8 +86,8 @@ func missing(t *testing.T, g *Group) int64 {
 	return room.Missing
 }
 
-// brim writes a file that takes all that is free.
-func brim(t *testing.T, dir string) string {
+// takeFreeSpace writes a file that takes all free space.
+func takeFreeSpace(t *testing.T, dir string) string {
 	t.Helper()
 	path := filepath.Join(dir, "somebody else's")
 	file, err := os.Create(path)
@@ -145,7 +144,7 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 			t.Errorf("round %d: %d jobs of 16 KiB were taken by a disk of 48 MiB", round, accepted)
 		}
 		closeGroup(t, g)
-		other := brim(t, disk)
+		other := takeFreeSpace(t, disk)
 		s = &store{}
 		g = openGroup(t, cfg, s)
 		if s.count() != accepted {
@@ -170,8 +169,8 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 	}
 }
 
-// TestRoomIsGivenBack: after a backlog that has ended the directory is small again by itself.
-func TestRoomIsGivenBack(t *testing.T) {
+// The directory shrinks automatically once a backlog has finished.
+func TestDiskSpaceIsReclaimed(t *testing.T) {
 	t.Parallel()
 	cfg := quietConfig(t.TempDir())
 	cfg.SegmentBytes, cfg.SnapshotBytes, cfg.SnapshotPause = 1<<20, 16<<20, 20*time.Millisecond
@@ -188,7 +187,7 @@ func TestRoomIsGivenBack(t *testing.T) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		size := onDisk(t, cfg.Dir)
+		size := diskUsage(t, cfg.Dir)
 		if size <= 5<<20 {
 			return
 		}
@@ -200,8 +199,8 @@ func TestRoomIsGivenBack(t *testing.T) {
 	}
 }
 
-// onDisk returns how much the files in dir take.
-func onDisk(t *testing.T, dir string) (size int64) {
+// diskUsage returns the disk usage of the files in dir.
+func diskUsage(t *testing.T, dir string) (size int64) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
 		var s syscall.Stat_t

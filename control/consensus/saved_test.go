@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkedLedger is a ledger that looks at a state before it is taken over.
+// checkedLedger is a ledger that validates a snapshot before a restore.
 type checkedLedger struct {
 	*ledger
 	err error
@@ -25,7 +25,7 @@ func (l checkedLedger) CheckSnapshot(r io.Reader) error {
 	return l.err
 }
 
-// TestRestoreReplacesTheStateEverywhere saves a state, goes on, and restores it under proposals.
+// An earlier state is restored while proposals continue.
 func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
 	c := newCluster(t, nil, "a", "b", "c")
 	before := c.propose(20)
@@ -35,7 +35,8 @@ func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
 	}
 	after := c.propose(20)
 	follower := c.followers()[0]
-	if _, err := follower.group.Restore(t.Context(), bytes.NewReader(saved.Bytes())); err != nil && !errors.Is(err, ErrNotLeader) {
+	if _, err := follower.group.Restore(t.Context(), bytes.NewReader(saved.Bytes())); err != nil &&
+		!errors.Is(err, ErrNotLeader) {
 		t.Errorf("a follower restored: %v", err)
 	}
 	leader, lost := c.lead()
@@ -58,7 +59,7 @@ func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
 	c.converge(before)
 	for _, r := range c.running() {
 		if slices.ContainsFunc(after, r.ledger.has) {
-			t.Errorf("%s has what came after the save", r.id)
+			t.Errorf("%s still has entries from after the save", r.id)
 		}
 	}
 	for _, r := range c.running() {
@@ -70,8 +71,8 @@ func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
 	c.converge(before)
 }
 
-// TestRestoreRefusesWhatIsDamaged changes, cuts and lengthens a saved state. Nothing of the group's changes.
-func TestRestoreRefusesWhatIsDamaged(t *testing.T) {
+// A modified, truncated or extended file is rejected and leaves the group unchanged.
+func TestRestoreRejectsDamagedFile(t *testing.T) {
 	l := checkedLedger{ledger: newLedger()}
 	cfg := quietConfig(t.TempDir())
 	g := openGroup(t, cfg, &l)
@@ -86,7 +87,8 @@ func TestRestoreRefusesWhatIsDamaged(t *testing.T) {
 	propose(t, g, ledgerEntry(10, 50))
 	ctx := t.Context()
 	refused := func(t rapid.TB, state []byte) {
-		if _, err := g.Restore(ctx, bytes.NewReader(state)); !errors.Is(err, ErrCorrupt) || !errors.Is(err, ErrNotApplied) {
+		if _, err := g.Restore(ctx, bytes.NewReader(state)); !errors.Is(err, ErrCorrupt) ||
+			!errors.Is(err, ErrNotApplied) {
 			t.Fatalf("Restore returned %v", err)
 		}
 		if len(l.numbers) != 11 {
@@ -123,7 +125,7 @@ func TestRestoreRefusesWhatIsDamaged(t *testing.T) {
 	}
 }
 
-// TestRestoreIntoAnotherGroup takes a state over into a new directory, and opens that again.
+// A state is restored into a new directory, and survives a restart.
 func TestRestoreIntoAnotherGroup(t *testing.T) {
 	from := openGroup(t, quietConfig(t.TempDir()), newLedger())
 	for number := range uint64(10) {
@@ -149,7 +151,8 @@ func TestRestoreIntoAnotherGroup(t *testing.T) {
 	for range 2 {
 		again := newLedger()
 		closeGroup(t, openGroup(t, cfg, again))
-		if len(again.numbers) != 11 || again.has(100) || !again.has(101) || !again.has(9) || again.fault != nil {
+		if len(again.numbers) != 11 || again.has(100) || !again.has(101) || !again.has(9) ||
+			again.fault != nil {
 			t.Fatalf("after a restart: %v, %v", again.numbers, again.fault)
 		}
 	}

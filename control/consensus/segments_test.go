@@ -25,7 +25,9 @@ func openTestSegments(t testing.TB, dir string, at progress) (*segmentLog, func(
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, err := openSegments(dir, 64<<10, votes, at, &presence{}, openReserve(dir, 64<<10, quietConfig(dir).Logger), newRaftLogger(quietConfig(dir).Logger, "log"))
+	log, err := openSegments(dir, 64<<10, votes, at, &presence{},
+		openReserve(dir, 64<<10, quietConfig(dir).Logger), newRaftLogger(quietConfig(dir).Logger,
+			"log"))
 	closeBoth := func() {
 		if log != nil {
 			err = errors.Join(err, log.Close())
@@ -60,11 +62,11 @@ func mustOpenSegments(t testing.TB, dir string) (*segmentLog, func()) {
 func TestLogAgainstModel(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		dir := t.TempDir()                       // another one at each call
+		dir := t.TempDir()                       // different at each call
 		defer func() { _ = os.RemoveAll(dir) }() // or they would pile up until the test ends
 		log, closeBoth := mustOpenSegments(t, dir)
 		defer func() { closeBoth() }()
-		var model []*raft.Log // what is in the log
+		var model []*raft.Log // the log's expected entries
 		next := uint64(1)
 		step := func(name string, err error) {
 			if err != nil {
@@ -72,7 +74,9 @@ func TestLogAgainstModel(t *testing.T) {
 			}
 		}
 		for range rapid.IntRange(1, 12).Draw(rt, "steps") {
-			switch rapid.SampledFrom([]string{"append", "append", "append", "cut head", "cut tail", "restart"}).Draw(rt, "step") {
+			switch rapid.SampledFrom([]string{
+				"append", "append", "append", "cut head", "cut tail", "restart",
+			}).Draw(rt, "step") {
 			case "append":
 				var batch []*raft.Log
 				size := rapid.IntRange(0, 20_000).Draw(rt, "bytes")
@@ -117,11 +121,13 @@ func checkLog(rt *rapid.T, log *segmentLog, model []*raft.Log) {
 		return
 	}
 	if first != model[0].Index || last != model[len(model)-1].Index {
-		rt.Fatalf("the log has %d to %d, want %d to %d", first, last, model[0].Index, model[len(model)-1].Index)
+		rt.Fatalf("the log has %d to %d, want %d to %d",
+			first, last, model[0].Index, model[len(model)-1].Index)
 	}
 	for _, want := range model {
 		var got raft.Log
-		if err := log.GetLog(want.Index, &got); err != nil || got.Index != want.Index || string(got.Data) != string(want.Data) {
+		if err := log.GetLog(want.Index, &got); err != nil || got.Index != want.Index ||
+			string(got.Data) != string(want.Data) {
 			rt.Fatalf("entry %d: %v", want.Index, err)
 		}
 		data, err := log.readers.openEntry(want.Index, func(error) {})
@@ -150,7 +156,7 @@ func (v interruptedVotes) Set(key, value []byte) error {
 	return v.StableStore.Set(key, value)
 }
 
-// TestInterruptedRotation restarts from what the disk held between the write that filled a segment and the record of the next.
+// The log restarts after a crash between filling a segment and recording the next one.
 func TestInterruptedRotation(t *testing.T) {
 	dir, crashed := t.TempDir(), filepath.Join(t.TempDir(), "crashed")
 	log, closeBoth := mustOpenSegments(t, dir)
@@ -184,7 +190,7 @@ func TestInterruptedRotation(t *testing.T) {
 	}
 }
 
-// TestFailedRotationFailsTheWrite: the library would log it and fail the next write with another error.
+// The library alone would only log the failure, and fail the next write with a different error.
 func TestFailedRotationFailsTheWrite(t *testing.T) {
 	log, closeBoth := mustOpenSegments(t, t.TempDir())
 	defer closeBoth()
@@ -203,7 +209,7 @@ func TestFailedRotationFailsTheWrite(t *testing.T) {
 	}
 }
 
-// TestSegmentFilesAreAccountedFor: the library would delete the one and make the other anew.
+// The library alone would delete an unknown segment file and recreate a missing one.
 func TestSegmentFilesAreAccountedFor(t *testing.T) {
 	dir := t.TempDir()
 	log, closeBoth := mustOpenSegments(t, dir)
@@ -251,8 +257,8 @@ func TestSegmentFilesAreAccountedFor(t *testing.T) {
 	})
 }
 
-// TestTornFillOfASegment cuts and zeroes the end of the write that was to fill a segment: its entries, the segment's index, or the
-// frame that commits them. What was stored before is there, and the log goes on.
+// The write that fills a segment is truncated or zeroed in its entries, its index or its commit
+// frame. Earlier entries survive, and the log accepts new ones.
 func TestTornFillOfASegment(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]int{"many entries": 5000, "one entry": 70_000} {
@@ -290,7 +296,8 @@ func TestTornFillOfASegment(t *testing.T) {
 					}
 					for i := uint64(1); i <= end+20; i++ {
 						var got raft.Log
-						if err := log.GetLog(i, &got); err != nil || string(got.Data) != string(sizedEntry(i, size).Data) {
+						if err := log.GetLog(i, &got); err != nil ||
+							string(got.Data) != string(sizedEntry(i, size).Data) {
 							t.Fatalf("entry %d: %v", i, err)
 						}
 					}
@@ -300,7 +307,7 @@ func TestTornFillOfASegment(t *testing.T) {
 	}
 }
 
-// tearTail takes the last bytes of what was written to the newest segment.
+// tearTail damages the last bytes written to the newest segment.
 func tearTail(t *testing.T, dir string, torn int, cut bool) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(dir, segmentsDirName, "*.wal"))

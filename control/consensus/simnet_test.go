@@ -12,9 +12,10 @@ type route struct{ from, to string }
 // link is the condition of a route.
 type link struct {
 	delay time.Duration
-	// stalled withholds all bytes. They arrive when the link heals, even if the sender has given up.
+	// stalled withholds all bytes. They arrive when the link heals, even if the sender has given
+	// up.
 	stalled bool
-	// refused breaks the connections that were dialed in this direction, and rejects new ones.
+	// rejected breaks the connections that were dialed in this direction, and rejects new ones.
 	refused bool
 }
 

@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestApplyGoesOnWhileASnapshotIsWritten holds a snapshot in its WriteTo and proposes meanwhile.
-func TestApplyGoesOnWhileASnapshotIsWritten(t *testing.T) {
+// Proposals are applied while a snapshot is blocked in WriteTo.
+func TestApplyContinuesDuringSnapshot(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	m := &fakeMachine{writing: make(chan struct{}), proceed: make(chan struct{})}
 	g := openGroup(t, cfg, m)
@@ -65,7 +65,8 @@ func awaitStats(t *testing.T, g *Group, what string, holds func(Stats) bool) Sta
 	}
 }
 
-// TestSnapshotsFollowBytes proposes below and above the threshold, and above the size of a large snapshot.
+// TestSnapshotsFollowBytes proposes below and above the threshold, and above the size of a large
+// snapshot.
 func TestSnapshotsFollowBytes(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	cfg.SnapshotBytes = 64 << 10
@@ -96,7 +97,7 @@ func TestSnapshotsFollowBytes(t *testing.T) {
 	awaitStats(t, g, "a second snapshot", func(s Stats) bool { return s.Snapshots == 2 })
 }
 
-// TestBytesAreCountedAcrossRestarts: a process that restarts often must not keep its log for ever.
+// A process that restarts often must still compact its log.
 func TestBytesAreCountedAcrossRestarts(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	cfg.SnapshotBytes = 64 << 10
@@ -104,7 +105,8 @@ func TestBytesAreCountedAcrossRestarts(t *testing.T) {
 		g := openGroup(t, cfg, &fakeMachine{})
 		propose(t, g, make([]byte, 15<<10))
 		if i == 4 {
-			awaitStats(t, g, "a snapshot in the fifth process", func(s Stats) bool { return s.Snapshots == 1 })
+			awaitStats(t, g, "a snapshot in the fifth process",
+				func(s Stats) bool { return s.Snapshots == 1 })
 		} else if got := g.Stats(); got.Snapshots != 0 {
 			t.Fatalf("process %d: %+v", i, got)
 		}
@@ -112,7 +114,7 @@ func TestBytesAreCountedAcrossRestarts(t *testing.T) {
 	}
 }
 
-// TestCompactionKeepsTrailingEntries looks at what is left of the log.
+// Compaction leaves the configured number of entries before the snapshot.
 func TestCompactionKeepsTrailingEntries(t *testing.T) {
 	cfg := crashConfig(t.TempDir())
 	cfg.SnapshotBytes = 1 << 30
@@ -134,7 +136,7 @@ func TestCompactionKeepsTrailingEntries(t *testing.T) {
 	}
 }
 
-// TestFailedSnapshotIsRetried lets the state machine refuse once.
+// The state machine fails one snapshot.
 func TestFailedSnapshotHarmsNothing(t *testing.T) {
 	m := &failingMachine{err: errors.New("out of memory")}
 	g := openGroup(t, quietConfig(t.TempDir()), m)
@@ -153,7 +155,7 @@ func TestFailedSnapshotHarmsNothing(t *testing.T) {
 	}
 }
 
-// failingMachine refuses snapshots while err is set; it is set between proposals only.
+// failingMachine rejects snapshots while err is set; it is set between proposals only.
 type failingMachine struct {
 	fakeMachine
 	err error
@@ -166,8 +168,8 @@ func (m *failingMachine) Snapshot() (Snapshot, error) {
 	return m.fakeMachine.Snapshot()
 }
 
-// TestRefusedRestore: the state machine's reason reaches the caller of Open.
-func TestRefusedRestore(t *testing.T) {
+// Open returns the state machine's error.
+func TestRejectedRestore(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	g := openGroup(t, cfg, &fakeMachine{})
 	propose(t, g, []byte("entry"))
@@ -176,20 +178,21 @@ func TestRefusedRestore(t *testing.T) {
 	}
 	closeGroup(t, g)
 	cause := errors.New("written by a newer version")
-	if _, err := Open(cfg, refusingMachine{&fakeMachine{}, cause}); !errors.Is(err, cause) || errors.Is(err, ErrCorrupt) {
+	if _, err := Open(cfg, rejectingMachine{&fakeMachine{}, cause}); !errors.Is(err, cause) ||
+		errors.Is(err, ErrCorrupt) {
 		t.Fatalf("Open returned %v", err)
 	}
 	closeGroup(t, openGroup(t, cfg, &fakeMachine{}))
 }
 
-type refusingMachine struct {
+type rejectingMachine struct {
 	*fakeMachine
 	err error
 }
 
-func (m refusingMachine) Restore(io.Reader) error { return m.err }
+func (m rejectingMachine) Restore(io.Reader) error { return m.err }
 
-// TestUnfinishedSnapshotsAreRemoved and only they.
+// Finished snapshots must stay.
 func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
 	closeGroup(t, openGroup(t, cfg, &fakeMachine{}))
@@ -204,7 +207,7 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	}
 }
 
-// TestCloseStopsASnapshot that is being written.
+// Close interrupts a snapshot that is being written.
 func TestCloseStopsASnapshot(t *testing.T) {
 	m := &fakeMachine{writing: make(chan struct{}), proceed: make(chan struct{}), padding: 1 << 20}
 	g := openGroup(t, quietConfig(t.TempDir()), m)
@@ -228,7 +231,9 @@ func TestSnapshotHeader(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		header := snapshotHeader{
 			Index: rapid.Uint64().Draw(rt, "index"), Term: rapid.Uint64().Draw(rt, "term"),
-			Configuration:      raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(rapid.String().Draw(rt, "id"))}}},
+			Configuration: raft.Configuration{
+				Servers: []raft.Server{{ID: raft.ServerID(rapid.String().Draw(rt, "id"))}},
+			},
 			ConfigurationIndex: rapid.Uint64().Draw(rt, "configuration index"),
 		}
 		raw, err := encodeHeader(header)
@@ -238,7 +243,8 @@ func TestSnapshotHeader(t *testing.T) {
 		rest := []byte("the state")
 		from := bytes.NewReader(append(raw, rest...))
 		meta := &raft.SnapshotMeta{
-			Index: header.Index, Term: header.Term, Configuration: header.Configuration, ConfigurationIndex: header.ConfigurationIndex,
+			Index: header.Index, Term: header.Term, Configuration: header.Configuration,
+			ConfigurationIndex: header.ConfigurationIndex,
 		}
 		got, _, err := decodeHeader(from)
 		if err != nil || got.matches(meta) != nil || from.Len() != len(rest) {
@@ -248,7 +254,8 @@ func TestSnapshotHeader(t *testing.T) {
 		if got.matches(meta) == nil {
 			rt.Fatal("another index matches")
 		}
-		raw[rapid.IntRange(0, len(raw)-1).Draw(rt, "offset")] ^= 1 << rapid.IntRange(0, 7).Draw(rt, "bit")
+		raw[rapid.IntRange(0, len(raw)-1).Draw(rt, "offset")] ^= 1 << rapid.IntRange(0, 7).Draw(rt,
+			"bit")
 		if _, _, err := decodeHeader(bytes.NewReader(raw)); err == nil {
 			rt.Fatal("a flipped bit was not noticed")
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestWatchdogCountsRunningTime: it barks once the time is over in which the process ran, and not for
-// a step that ended late because the process stood still.
+// The watchdog counts only time in which the process ran, so a suspended process does not trigger
+// it.
 func TestWatchdogCountsRunningTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const deadline = 3 * time.Second
@@ -18,10 +18,10 @@ func TestWatchdogCountsRunningTime(t *testing.T) {
 		w.due = w.due.Add(-30 * time.Second) // as after a pause: the first step ends long after its time
 		w.mu.Unlock()
 		if after := <-barked; after != deadline+deadline/watchdogSteps {
-			t.Errorf("it barked after %v, want a step more than %v", after, deadline)
+			t.Errorf("the watchdog fired after %v, want a step more than %v", after, deadline)
 		}
 
-		quiet := watch(deadline, func() { t.Error("it barked though it was stopped") })
+		quiet := watch(deadline, func() { t.Error("a stopped watchdog fired") })
 		time.Sleep(deadline - 1)
 		quiet.stop()
 		time.Sleep(deadline)

@@ -19,7 +19,7 @@ func (c *cluster) kill(id cell.ID) {
 	f.set(func() { f.fail, f.voters = errors.New("connection refused"), nil })
 }
 
-// registerCell registers an agent of a cell with the given state, and returns the answer.
+// registerCell registers an agent of a cell with the given state, and returns the response.
 func (c *cluster) registerCell(
 	name command.AgentName, id cell.ID, address string, req *fairleadv1.RegisterRequest,
 ) *fairleadv1.RegisterResponse {
@@ -53,7 +53,7 @@ func TestOperationsThatNeedADeadCellAdviseAbandoningIt(t *testing.T) {
 		inCluster(t, func(t *testing.T, c *cluster) {
 			m := c.moves()
 			id := c.startMove("ash", "west").GetId()
-			before := c.drive(m, id, toRamping()...)
+			before := c.drive(m, id, eventsUntilRamping()...)
 			c.kill(dead)
 			errs := map[string]error{}
 			for _, action := range []fairleadv1.MigrationAction{
@@ -64,8 +64,10 @@ func TestOperationsThatNeedADeadCellAdviseAbandoningIt(t *testing.T) {
 				_, errs[action.String()] = c.Migrations().ControlMigration(c.ctx,
 					&fairleadv1.ControlMigrationRequest{Id: id, Action: action})
 			}
-			_, errs["evacuate"] = c.CellService().EvacuateCell(c.ctx, &fairleadv1.EvacuateCellRequest{Name: string(dead)})
-			_, errs["delete"] = c.CellService().DeleteCell(c.ctx, &fairleadv1.DeleteCellRequest{Name: string(dead)})
+			_, errs["evacuate"] = c.CellService().EvacuateCell(c.ctx,
+				&fairleadv1.EvacuateCellRequest{Name: string(dead)})
+			_, errs["delete"] = c.CellService().DeleteCell(c.ctx,
+				&fairleadv1.DeleteCellRequest{Name: string(dead)})
 			for name, err := range errs {
 				if r := rejection.From(err); r.GetReason() != "CELL_DOWN" ||
 					!strings.Contains(r.GetMessage(), "fairlead cell abandon "+string(dead)) {
@@ -84,23 +86,28 @@ func TestAbandonCell(t *testing.T) {
 		m := c.moves()
 		c.tenantIn("oak", &fairleadv1.PlacementRules{Cell: "east"})
 		id := c.startMove("ash", "west").GetId()
-		c.drive(m, id, toRamping()...)
-		if _, err := c.Cluster().SetFeatureLevel(c.ctx, &fairleadv1.SetFeatureLevelRequest{Level: cell.Level6}); err != nil {
+		c.drive(m, id, eventsUntilRamping()...)
+		_, err := c.Cluster().SetFeatureLevel(c.ctx,
+			&fairleadv1.SetFeatureLevelRequest{Level: cell.Level6})
+		if err != nil {
 			t.Fatal(err)
 		}
 		abandon := func(dryRun bool) (*fairleadv1.AbandonCellResponse, error) {
-			return c.CellService().AbandonCell(c.ctx, &fairleadv1.AbandonCellRequest{Name: "east", DryRun: dryRun})
+			return c.CellService().AbandonCell(c.ctx,
+				&fairleadv1.AbandonCellRequest{Name: "east", DryRun: dryRun})
 		}
 		if _, err := abandon(false); rejection.From(err).GetReason() != "CELL_ALIVE" {
 			t.Fatalf("abandoning a live cell: %v", err)
 		}
 
 		c.kill("east")
-		c.after(15 * time.Second)
+		c.advance(15 * time.Second)
 		index := c.machine.View().Index()
 		plan, err := abandon(true)
-		if err != nil || c.machine.View().Index() != index || strings.Join(plan.GetTenants(), " ") != "oak" ||
-			len(plan.GetMigrations()) != 1 || plan.GetMigrations()[0].GetOutcome() != string(migrate.OutcomeCopy) {
+		if err != nil || c.machine.View().Index() != index ||
+			strings.Join(plan.GetTenants(), " ") != "oak" ||
+			len(plan.GetMigrations()) != 1 ||
+			plan.GetMigrations()[0].GetOutcome() != string(migrate.OutcomeCopy) {
 			t.Fatalf("dry run: %v, %v", plan, err)
 		}
 		for range 2 {
@@ -108,9 +115,10 @@ func TestAbandonCell(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.after(5 * time.Second)
+		c.advance(5 * time.Second)
 		for _, tenant := range []cell.TenantID{"ash", "oak"} {
-			if home, _ := homeOf(c.machine.View(), tenant); home != "west" || c.dialer.cell("west").tenant(tenant) == nil {
+			if home, _ := homeOf(c.machine.View(), tenant); home != "west" ||
+				c.dialer.cell("west").tenant(tenant) == nil {
 				t.Errorf("%s is in %q, or west was not told", tenant, home)
 			}
 		}
@@ -135,24 +143,31 @@ func (c *cluster) checkFenced(id cell.ID) {
 		}
 	}
 	returns("after the abandonment")
-	if _, err := c.CellService().DeleteCell(c.ctx, &fairleadv1.DeleteCellRequest{Name: string(id)}); err != nil {
+	_, err := c.CellService().DeleteCell(c.ctx,
+		&fairleadv1.DeleteCellRequest{Name: string(id)})
+	if err != nil {
 		c.t.Fatal(err)
 	}
-	if _, err := c.CellService().CreateCell(c.ctx, &fairleadv1.CreateCellRequest{Name: string(id)}); err != nil {
+	_, err = c.CellService().CreateCell(c.ctx,
+		&fairleadv1.CreateCellRequest{Name: string(id)})
+	if err != nil {
 		c.t.Fatal(err)
 	}
 	returns("in a new cell of the same name")
-	told := c.registerCell(name, id, "new", &fairleadv1.RegisterRequest{})
-	again := c.registerCell(name, id, "new", &fairleadv1.RegisterRequest{CellIncarnation: told.GetCellIncarnation()})
-	if _, ok := c.machine.View().Agent(name); !ok || told.GetAbandoned() || again.GetRaftBarred() != "" {
-		c.t.Errorf("an empty agent was told %v, then %v", told, again)
+	received := c.registerCell(name, id, "new", &fairleadv1.RegisterRequest{})
+	again := c.registerCell(name, id, "new", &fairleadv1.RegisterRequest{
+		CellIncarnation: received.GetCellIncarnation(),
+	})
+	if _, ok := c.machine.View().Agent(name); !ok || received.GetAbandoned() ||
+		again.GetRaftBarred() != "" {
+		c.t.Errorf("an empty agent was told %v, then %v", received, again)
 	}
 	returns("beside a new agent of the same name")
 }
 
 func TestAgentWithoutAVotersLogIsBarred(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		for name, agent := range map[command.AgentName]struct{ address, want string }{
 			"east-a": {"east-a", "voter east-a has lost its log"},
 			"east-b": {"east-a", "the Raft address east-a:444 belongs to voter east-a"},

@@ -32,7 +32,7 @@ func (writeOnlyStore) Delete(context.Context, string) error           { return n
 func TestSlowBackupsDoNotOverlap(t *testing.T) {
 	const interval, duration = 20 * time.Second, 30 * time.Second
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		starts := make(chan time.Time, 100)
 		s := c.replica(c.group)
 		s.cfg.OnlyCell = "east"

@@ -6,8 +6,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// ShareBudgets takes whatever it is given, and uses nothing.
-func (*fakeCell) ShareBudgets(
+// ShareBudgets accepts any shares and reports no usage.
+func (*fakeAgents) ShareBudgets(
 	_ context.Context, req *pb.ShareBudgetsRequest,
 ) (*pb.ShareBudgetsResponse, error) {
 	resp := &pb.ShareBudgetsResponse{Restores: req.GetRestores(), Version: req.GetVersion()}

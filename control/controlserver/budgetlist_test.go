@@ -12,10 +12,12 @@ import (
 
 func TestBudgetListNeedsLevel6AndReachesTheCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
 		raise := func(level int) {
-			if _, err := c.propose(c.ctx, command.SetFeatureLevel{Level: level, Time: c.instant()}); err != nil {
+			_, err := c.propose(c.ctx,
+				command.SetFeatureLevel{Level: level, Time: c.instant()})
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -26,14 +28,18 @@ func TestBudgetListNeedsLevel6AndReachesTheCell(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), id+", which is not a budget") {
 				t.Errorf("a list before the budget %s exists: %v", id, err)
 			}
-			if _, err := c.Budgets().CreateBudget(c.ctx, &pb.CreateBudgetRequest{Id: id, Limit: "5"}); err != nil {
+			_, err = c.Budgets().CreateBudget(c.ctx,
+				&pb.CreateBudgetRequest{Id: id, Limit: "5"})
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
 		if _, err := c.Plans().CreatePlan(c.ctx, plan); rejection.From(err).GetField() != "budgets" {
 			t.Errorf("a list at level 5: %v", err)
 		}
-		if _, err := c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{Id: "ash", Inherit: []string{"all"}}); err != nil {
+		_, err := c.Tenants().UpdateTenant(c.ctx,
+			&pb.UpdateTenantRequest{Id: "ash", Inherit: []string{"all"}})
+		if err != nil {
 			t.Errorf("inheriting all settings at level 5: %v", err)
 		}
 		raise(cell.Level6)
@@ -51,7 +57,8 @@ func TestBudgetListNeedsLevel6AndReachesTheCell(t *testing.T) {
 		} {
 			step.req.Id = "ash"
 			a, err := c.Tenants().UpdateTenant(c.ctx, step.req)
-			if got := east.tenant("ash").GetBudgets(); got != step.want || a.GetTenant().GetBudgets() != step.want {
+			if got := east.tenant("ash").GetBudgets(); got != step.want ||
+				a.GetTenant().GetBudgets() != step.want {
 				t.Errorf("after %v the cell has %q: %v, %v", step.req, got, a, err)
 			}
 		}

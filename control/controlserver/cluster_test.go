@@ -28,7 +28,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeGroup is one replica of control's log: it leads when told to.
+// fakeGroup is a replica of the control plane's log whose leadership the test controls.
 type fakeGroup struct {
 	machine *Machine
 
@@ -38,17 +38,18 @@ type fakeGroup struct {
 	leader  string
 	contact time.Duration
 	lost    chan struct{} // closed when it stops leading
-	won     chan struct{} // closed when it begins to
+	won     chan struct{} // closed when it starts leading
 	peers   map[string]consensus.PeerStatus
 	behind  map[string]bool // peers that do not catch up
-	broken  error           // what Verify, Save and changes of peers return
+	broken  error           // returned by Verify, Save and membership changes
 }
 
 func newFakeGroup(m *Machine) *fakeGroup {
 	return &fakeGroup{
 		machine: m, won: make(chan struct{}), leader: "control-1", behind: map[string]bool{},
 		peers: map[string]consensus.PeerStatus{"control-1": {
-			Peer: consensus.Peer{ID: "control-1", Address: "c1:1", Voter: true}, Leader: true, Known: true,
+			Peer: consensus.Peer{ID: "control-1", Address: "c1:1", Voter: true}, Leader: true,
+			Known: true,
 		}},
 	}
 }
@@ -62,7 +63,7 @@ func (g *fakeGroup) lead() {
 	close(g.won)
 }
 
-// follow makes it stop.
+// follow ends the leadership.
 func (g *fakeGroup) follow() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -70,7 +71,7 @@ func (g *fakeGroup) follow() {
 	close(g.lost)
 }
 
-func (g *fakeGroup) breakWith(err error) {
+func (g *fakeGroup) failWith(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.broken = err
@@ -83,7 +84,7 @@ func (g *fakeGroup) members() map[string]consensus.PeerStatus {
 	return maps.Clone(g.peers)
 }
 
-func (g *fakeGroup) hear(leader string, contact time.Duration) {
+func (g *fakeGroup) setLeaderContact(leader string, contact time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.leader, g.contact = leader, contact
@@ -123,13 +124,18 @@ func (g *fakeGroup) Verify(context.Context) error {
 func (g *fakeGroup) Stats() consensus.Stats {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return consensus.Stats{ID: "control-1", Leader: g.leads, Term: g.term, LastContact: g.contact, LastIndex: 9, CommitIndex: 8, SnapshotIndex: 7}
+	return consensus.Stats{
+		ID: "control-1", Leader: g.leads, Term: g.term, LastContact: g.contact, LastIndex: 9,
+		CommitIndex: 8, SnapshotIndex: 7,
+	}
 }
 
 func (g *fakeGroup) Peers(context.Context) ([]consensus.PeerStatus, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.SortedFunc(maps.Values(g.peers), func(a, b consensus.PeerStatus) int { return cmp.Compare(a.ID, b.ID) }), g.broken
+	return slices.SortedFunc(maps.Values(g.peers), func(a, b consensus.PeerStatus) int {
+		return cmp.Compare(a.ID, b.ID)
+	}), g.broken
 }
 
 func (g *fakeGroup) AddPeer(_ context.Context, p consensus.Peer) error {
@@ -191,35 +197,36 @@ func (g *fakeGroup) Restore(_ context.Context, r io.Reader) (consensus.SavedInfo
 	return consensus.SavedInfo{Index: 42, Saved: time.Unix(1000, 0)}, err
 }
 
-// fakeCell is the agents of one cell: a log with a leader, and the tenants that were configured.
-type fakeCell struct {
+// fakeAgents stands in for all agents of a cell. It records their voters and the policies that they
+// receive.
+type fakeAgents struct {
 	fairleadv1connect.ReplicaServiceClient // for the calls that no test makes
 	fairleadv1connect.UnimplementedTenancyServiceHandler
 	fairleadv1connect.UnimplementedLaneServiceHandler
 
 	name cell.ID
 
-	mu        sync.Mutex
-	held      heldRecords
-	voters    []*fairleadv1.Peer
-	tenants   map[cell.TenantID]*fairleadv1.TenantPromise
-	promises  map[cell.OrganizationID]*fairleadv1.OrganizationPromise
-	draining  bool
-	calls     int
-	drains    int
-	use       map[cell.TenantID]*fairleadv1.TenantUse
-	hang      bool  // calls end only with their contexts
-	fail      error // what calls return
-	onMeasure func()
-	latency   time.Duration
-	lagging   bool // a new replica does not catch up
-	asked     []string
+	mu            sync.Mutex
+	held          heldRecords
+	voters        []*fairleadv1.Peer
+	tenants       map[cell.TenantID]*fairleadv1.TenantPromise
+	organizations map[cell.OrganizationID]*fairleadv1.OrganizationPromise
+	draining      bool
+	calls         int
+	drains        int
+	use           map[cell.TenantID]*fairleadv1.TenantUse
+	hang          bool  // calls end only with their contexts
+	fail          error // returned by every call
+	onMeasure     func()
+	latency       time.Duration
+	lagging       bool // a new replica does not catch up
+	requests      []string
 }
 
-func (f *fakeCell) enter(ctx context.Context, what string) error {
+func (f *fakeAgents) enter(ctx context.Context, what string) error {
 	f.mu.Lock()
 	hang, fail, latency := f.hang, f.fail, f.latency
-	f.asked = append(f.asked, what)
+	f.requests = append(f.requests, what)
 	f.mu.Unlock()
 	if what == "configure" && latency > 0 {
 		<-time.After(latency)
@@ -231,13 +238,15 @@ func (f *fakeCell) enter(ctx context.Context, what string) error {
 	return fail
 }
 
-func (f *fakeCell) set(change func()) {
+func (f *fakeAgents) set(change func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change()
 }
 
-func (f *fakeCell) Configure(ctx context.Context, r *fairleadv1.ConfigureRequest) (*fairleadv1.ConfigureResponse, error) {
+func (f *fakeAgents) Configure(
+	ctx context.Context, r *fairleadv1.ConfigureRequest,
+) (*fairleadv1.ConfigureResponse, error) {
 	if err := f.enter(ctx, "configure"); err != nil {
 		return nil, err
 	}
@@ -248,23 +257,27 @@ func (f *fakeCell) Configure(ctx context.Context, r *fairleadv1.ConfigureRequest
 		f.draining, f.drains = r.GetDraining(), f.drains+1
 	}
 	for _, o := range r.GetOrganizations() {
-		f.promises[cell.OrganizationID(o.GetOrganization())] = o
+		f.organizations[cell.OrganizationID(o.GetOrganization())] = o
 	}
 	for _, t := range r.GetTenants() {
 		if t.GetReservationBatch() > 1e15 {
 			return nil, rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
-				Reason: rejection.ReasonBadField, Field: "reservation_batch", Message: "reservation_batch is too much: lower it",
+				Reason: rejection.ReasonBadField, Field: "reservation_batch",
+				Message: "reservation_batch is too much: lower it",
 			})
 		}
-		if o := cell.OrganizationID(t.GetOrganization()); o != "" && f.promises[o] == nil {
-			return nil, connect.NewError(connect.CodeInternal, errors.New("a tenant before its organization"))
+		if o := cell.OrganizationID(t.GetOrganization()); o != "" && f.organizations[o] == nil {
+			return nil, connect.NewError(connect.CodeInternal,
+				errors.New("a tenant before its organization"))
 		}
 		f.tenants[cell.TenantID(t.GetTenant())] = t
 	}
 	return &fairleadv1.ConfigureResponse{}, nil
 }
 
-func (f *fakeCell) MeasureDemand(ctx context.Context, r *fairleadv1.MeasureDemandRequest) (*fairleadv1.MeasureDemandResponse, error) {
+func (f *fakeAgents) MeasureDemand(
+	ctx context.Context, r *fairleadv1.MeasureDemandRequest,
+) (*fairleadv1.MeasureDemandResponse, error) {
 	f.mu.Lock()
 	then := f.onMeasure
 	f.mu.Unlock()
@@ -294,7 +307,9 @@ func (f *fakeCell) MeasureDemand(ctx context.Context, r *fairleadv1.MeasureDeman
 	return m, nil
 }
 
-func (f *fakeCell) ExplainTenancy(ctx context.Context, r *fairleadv1.ExplainTenancyRequest) (*fairleadv1.ExplainTenancyResponse, error) {
+func (f *fakeAgents) ExplainTenancy(
+	ctx context.Context, r *fairleadv1.ExplainTenancyRequest,
+) (*fairleadv1.ExplainTenancyResponse, error) {
 	if err := f.enter(ctx, "explain"); err != nil {
 		return nil, err
 	}
@@ -302,7 +317,9 @@ func (f *fakeCell) ExplainTenancy(ctx context.Context, r *fairleadv1.ExplainTena
 	return &fairleadv1.ExplainTenancyResponse{Explanation: b}, err
 }
 
-func (f *fakeCell) OpenLog(ctx context.Context, r *fairleadv1.OpenLogRequest) (*fairleadv1.OpenLogResponse, error) {
+func (f *fakeAgents) OpenLog(
+	ctx context.Context, r *fairleadv1.OpenLogRequest,
+) (*fairleadv1.OpenLogResponse, error) {
 	if err := f.enter(ctx, "open"); err != nil {
 		return nil, err
 	}
@@ -312,13 +329,17 @@ func (f *fakeCell) OpenLog(ctx context.Context, r *fairleadv1.OpenLogRequest) (*
 	return &fairleadv1.OpenLogResponse{}, nil
 }
 
-func (f *fakeCell) GetLog(ctx context.Context, _ *fairleadv1.GetLogRequest) (*fairleadv1.GetLogResponse, error) {
+func (f *fakeAgents) GetLog(
+	ctx context.Context, _ *fairleadv1.GetLogRequest,
+) (*fairleadv1.GetLogResponse, error) {
 	if err := f.enter(ctx, "log"); err != nil {
 		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	m := &fairleadv1.GetLogResponse{Open: len(f.voters) > 0, CommitIndex: 1000, LastIndex: 1001, Term: 4}
+	m := &fairleadv1.GetLogResponse{
+		Open: len(f.voters) > 0, CommitIndex: 1000, LastIndex: 1001, Term: 4,
+	}
 	for _, v := range f.voters {
 		v = proto.CloneOf(v)
 		v.LastIndex, v.LastContact = 1000, durationpb.New(0)
@@ -330,15 +351,22 @@ func (f *fakeCell) GetLog(ctx context.Context, _ *fairleadv1.GetLogRequest) (*fa
 	return m, nil
 }
 
-func (f *fakeCell) ChangePeer(ctx context.Context, r *fairleadv1.ChangePeerRequest) (*fairleadv1.ChangePeerResponse, error) {
+func (f *fakeAgents) ChangePeer(
+	ctx context.Context, r *fairleadv1.ChangePeerRequest,
+) (*fairleadv1.ChangePeerResponse, error) {
 	if err := f.enter(ctx, "change"); err != nil {
 		return nil, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	at := slices.IndexFunc(f.voters, func(p *fairleadv1.Peer) bool { return p.GetName() == r.GetPeer().GetName() })
-	if r.GetChange() == fairleadv1.PeerChange_PEER_CHANGE_REMOVE && len(f.voters)-1 < int(r.GetVotersMin()) {
-		return nil, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{Reason: "QUORUM", Message: "too few: add one first"})
+	at := slices.IndexFunc(f.voters, func(p *fairleadv1.Peer) bool {
+		return p.GetName() == r.GetPeer().GetName()
+	})
+	if r.GetChange() == fairleadv1.PeerChange_PEER_CHANGE_REMOVE &&
+		len(f.voters)-1 < int(r.GetVotersMin()) {
+		return nil, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
+			Reason: "QUORUM", Message: "too few: add one first",
+		})
 	}
 	if at >= 0 {
 		f.voters = slices.Delete(slices.Clone(f.voters), at, at+1)
@@ -351,45 +379,51 @@ func (f *fakeCell) ChangePeer(ctx context.Context, r *fairleadv1.ChangePeerReque
 	return &fairleadv1.ChangePeerResponse{}, nil
 }
 
-func (f *fakeCell) Lead(ctx context.Context, _ *fairleadv1.LeadRequest) (*fairleadv1.LeadResponse, error) {
+func (f *fakeAgents) Lead(
+	ctx context.Context, _ *fairleadv1.LeadRequest,
+) (*fairleadv1.LeadResponse, error) {
 	return &fairleadv1.LeadResponse{}, f.enter(ctx, "lead")
 }
 
-func (f *fakeCell) Save(context.Context, *fairleadv1.SaveRequest) (*connect.ServerStreamForClient[fairleadv1.SaveResponse], error) {
+func (f *fakeAgents) Save(
+	context.Context, *fairleadv1.SaveRequest,
+) (*connect.ServerStreamForClient[fairleadv1.SaveResponse], error) {
 	return nil, connect.NewError(connect.CodeUnavailable, errors.New("not here"))
 }
 
-// now returns a copy.
-func (f *fakeCell) now() *fakeCell {
+// now returns a copy of the current state.
+func (f *fakeAgents) now() *fakeAgents {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return &fakeCell{
-		name: f.name, voters: slices.Clone(f.voters), tenants: maps.Clone(f.tenants), promises: maps.Clone(f.promises), draining: f.draining, calls: f.calls,
+	return &fakeAgents{
+		name: f.name, voters: slices.Clone(f.voters), tenants: maps.Clone(f.tenants),
+		organizations: maps.Clone(f.organizations), draining: f.draining, calls: f.calls,
 	}
 }
 
-func (f *fakeCell) tenant(id cell.TenantID) *fairleadv1.TenantPromise {
+func (f *fakeAgents) tenant(id cell.TenantID) *fairleadv1.TenantPromise {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.tenants[id]
 }
 
-// fakeCells are the cells of a cluster.
+// fakeDialer implements Dialer with fake agents.
 type fakeDialer struct {
 	Dialer // for the clients that no test needs
 
 	mu    sync.Mutex
-	cells map[cell.ID]*fakeCell
+	cells map[cell.ID]*fakeAgents
 }
 
-func (d *fakeDialer) cell(id cell.ID) *fakeCell {
+func (d *fakeDialer) cell(id cell.ID) *fakeAgents {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f, ok := d.cells[id]
 	if !ok {
-		f = &fakeCell{
-			name: id, tenants: map[cell.TenantID]*fairleadv1.TenantPromise{}, use: map[cell.TenantID]*fairleadv1.TenantUse{},
-			promises: map[cell.OrganizationID]*fairleadv1.OrganizationPromise{},
+		f = &fakeAgents{
+			name: id, tenants: map[cell.TenantID]*fairleadv1.TenantPromise{},
+			use:           map[cell.TenantID]*fairleadv1.TenantUse{},
+			organizations: map[cell.OrganizationID]*fairleadv1.OrganizationPromise{},
 		}
 		d.cells[id] = f
 	}
@@ -408,10 +442,12 @@ func (d *fakeDialer) Lanes(id cell.ID, _ []state.Agent) fairleadv1connect.LaneSe
 	return d.cell(id)
 }
 
-// fakeCertifier signs whatever is not empty.
+// fakeCertifier signs any request that is not empty.
 type fakeCertifier struct{}
 
-func (f *fakeCertifier) Sign(csr []byte, role command.Role, name command.AgentName, id cell.ID, _ []string) (cert, authority []byte, err error) {
+func (f *fakeCertifier) Sign(
+	csr []byte, role command.Role, name command.AgentName, id cell.ID, _ []string,
+) (cert, authority []byte, err error) {
 	if len(csr) == 0 {
 		return nil, nil, &cell.FieldError{Field: "csr", Problem: "is empty", Remedy: "give one"}
 	}
@@ -420,17 +456,19 @@ func (f *fakeCertifier) Sign(csr []byte, role command.Role, name command.AgentNa
 
 func (f *fakeCertifier) Fingerprint() [32]byte { return [32]byte{1, 2, 3} }
 
-// callerKey and peerKey hold who asks.
+// callerKey and peerKey are the context keys of a request's API key and agent.
 type (
 	callerKey struct{}
 	peerKey   struct{}
 )
 
-func asPeer(ctx context.Context, role command.Role, name command.AgentName, id cell.ID) context.Context {
+func asPeer(
+	ctx context.Context, role command.Role, name command.AgentName, id cell.ID,
+) context.Context {
 	return context.WithValue(ctx, peerKey{}, Peer{Role: role, Name: name, Cell: id})
 }
 
-// cluster is a control server with cells that are fake, in a synctest bubble.
+// cluster is a control server with fake cells. It runs in a synctest bubble.
 type cluster struct {
 	*Server
 	t      *testing.T
@@ -445,8 +483,10 @@ func startCluster(t *testing.T) *cluster {
 	t.Helper()
 	m := NewMachine()
 	c := &cluster{
-		t: t, group: newFakeGroup(m), log: &fakeLog{machine: m}, dialer: &fakeDialer{cells: map[cell.ID]*fakeCell{}},
-		terms: map[command.AgentName]uint64{}, ctx: context.WithValue(t.Context(), callerKey{}, cell.Caller{Key: "key_ops"}),
+		t: t, group: newFakeGroup(m), log: &fakeLog{machine: m},
+		dialer: &fakeDialer{cells: map[cell.ID]*fakeAgents{}},
+		terms:  map[command.AgentName]uint64{},
+		ctx:    context.WithValue(t.Context(), callerKey{}, cell.Caller{Key: "key_ops"}),
 	}
 	c.Server = c.replica(c.group)
 	return c
@@ -456,14 +496,18 @@ func startCluster(t *testing.T) *cluster {
 func (c *cluster) replica(g *fakeGroup) *Server {
 	c.t.Helper()
 	s, err := New(Config{
-		Log: slog.New(slog.DiscardHandler), Name: "control-1", ClusterID: "cluster-x", Group: g, Replicas: 1, Dialer: c.dialer,
+		Log: slog.New(slog.DiscardHandler), Name: "control-1", ClusterID: "cluster-x", Group: g,
+		Replicas: 1, Dialer: c.dialer,
 		Certifier: &fakeCertifier{}, GossipKeys: func() [][]byte { return [][]byte{{9}} },
 		Members: func() []*fairleadv1.Member { return []*fairleadv1.Member{{Name: "m"}} },
 		Caller: func(ctx context.Context) (cell.Caller, bool) {
 			caller, ok := ctx.Value(callerKey{}).(cell.Caller)
 			return caller, ok
 		},
-		Peer: func(ctx context.Context) (Peer, bool) { p, ok := ctx.Value(peerKey{}).(Peer); return p, ok },
+		Peer: func(ctx context.Context) (Peer, bool) {
+			p, ok := ctx.Value(peerKey{}).(Peer)
+			return p, ok
+		},
 	}, c.log, c.log.machine)
 	if err != nil {
 		c.t.Fatal(err)
@@ -471,7 +515,7 @@ func (c *cluster) replica(g *fakeGroup) *Server {
 	return s
 }
 
-// run leads, and returns what ends it.
+// run starts the server as the leader, and returns a function that stops it.
 func (c *cluster) run() (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	done := make(chan struct{})
@@ -486,8 +530,8 @@ func (c *cluster) run() (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// after lets time pass, agents registering meanwhile.
-func (c *cluster) after(d time.Duration) {
+// advance advances the time while the agents keep registering.
+func (c *cluster) advance(d time.Duration) {
 	c.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		c.registerAll()
@@ -496,7 +540,7 @@ func (c *cluster) after(d time.Duration) {
 	synctest.Wait()
 }
 
-// registerAll has every agent say that it is there.
+// registerAll registers every agent.
 func (c *cluster) registerAll() {
 	c.t.Helper()
 	for a := range c.machine.View().Agents("") {
@@ -504,17 +548,20 @@ func (c *cluster) registerAll() {
 	}
 }
 
-// register has an agent say that it is there; the agent of a cell has its log open once it was told the voters.
+// register registers an agent. A cell's agent reports an open log once it has received its voters.
 func (c *cluster) register(role command.Role, name command.AgentName, id cell.ID) {
 	c.t.Helper()
 	req := &fairleadv1.RegisterRequest{Agent: &fairleadv1.Agent{
-		Name: string(name), Role: roleMessage(role), Cell: string(id), ApiAddress: string(name) + ":443", RaftAddress: string(name) + ":444",
+		Name: string(name), Role: roleMessage(role), Cell: string(id),
+		ApiAddress: string(name) + ":443", RaftAddress: string(name) + ":444",
 		Version: "v1", FeatureLevelMax: int32(command.FeatureLevelMax()),
 	}}
 	if role == command.RoleCell {
 		f := c.dialer.cell(id)
 		f.set(func() {
-			req.LogOpen = slices.ContainsFunc(f.voters, func(p *fairleadv1.Peer) bool { return p.GetName() == string(name) })
+			req.LogOpen = slices.ContainsFunc(f.voters, func(p *fairleadv1.Peer) bool {
+				return p.GetName() == string(name)
+			})
 			req.Leader = req.GetLogOpen() && f.voters[0].GetName() == string(name)
 		})
 		req.Term = c.terms[name]
@@ -524,16 +571,17 @@ func (c *cluster) register(role command.Role, name command.AgentName, id cell.ID
 	}
 }
 
-// cellWith makes a cell with one agent and waits until it is open.
-func (c *cluster) cellWith(id cell.ID, capacity float64, labels map[string]string) *fakeCell {
+// openCell makes a cell with one agent and waits until it is open.
+func (c *cluster) openCell(id cell.ID, capacity float64, labels map[string]string) *fakeAgents {
 	c.t.Helper()
-	if _, err := c.CellService().CreateCell(c.ctx, &fairleadv1.CreateCellRequest{
+	_, err := c.CellService().CreateCell(c.ctx, &fairleadv1.CreateCellRequest{
 		Name: string(id), Labels: labels, Capacity: &fairleadv1.Load{Compute: capacity},
-	}); err != nil {
+	})
+	if err != nil {
 		c.t.Fatal(err)
 	}
 	c.register(command.RoleCell, command.AgentName(id+"-a"), id)
-	c.after(5 * time.Second)
+	c.advance(5 * time.Second)
 	home, _ := c.machine.View().Cell(id)
 	if home.Phase.String() != "open" {
 		c.t.Fatalf("cell %s is %v with voters %v", id, home.Phase, home.Voters)
@@ -553,14 +601,15 @@ func (c *cluster) tenantIn(id string, rules *fairleadv1.PlacementRules) *fairlea
 
 func (c *cluster) bootstrap() {
 	c.t.Helper()
-	if _, err := c.Registry().Bootstrap(asPeer(c.t.Context(), command.RoleControl, "control-1", ""), &fairleadv1.BootstrapRequest{
+	_, err := c.Registry().Bootstrap(asPeer(c.t.Context(), command.RoleControl, "control-1", ""), &fairleadv1.BootstrapRequest{
 		AdminKeyHash: bytes.Repeat([]byte{7}, 32),
-	}); err != nil {
+	})
+	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-// inCluster runs a test of a cluster that leads, in a bubble.
+// inCluster runs a test in a synctest bubble, with a control server that leads.
 func inCluster(t *testing.T, test func(*testing.T, *cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -572,44 +621,50 @@ func inCluster(t *testing.T, test func(*testing.T, *cluster)) {
 	})
 }
 
-// A cell forms when its agents are there, takes tenants, and is told of its own only.
-func TestCellsFormAndTake(t *testing.T) {
+// A cell forms once its agents have registered, and receives only its own tenants' policies.
+func TestCellsFormAndAcceptTenants(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, map[string]string{"zone": "east"})
-		west := c.cellWith("west", 100, map[string]string{"zone": "west"})
+		east := c.openCell("east", 100, map[string]string{"zone": "east"})
+		west := c.openCell("west", 100, map[string]string{"zone": "west"})
 		for id, zone := range map[string]string{"ash": "east", "elm": "west"} {
 			got := c.tenantIn(id, &fairleadv1.PlacementRules{Require: map[string]string{"zone": zone}})
 			if got.GetCell() != zone || got.GetEpoch() == 0 {
 				t.Errorf("%v", got)
 			}
 		}
-		if east.tenant("ash") == nil || east.tenant("elm") != nil || west.tenant("elm") == nil || west.tenant("ash") != nil {
+		if east.tenant("ash") == nil || east.tenant("elm") != nil || west.tenant("elm") == nil ||
+			west.tenant("ash") != nil {
 			t.Errorf("east has %v, west %v", east.now().tenants, west.now().tenants)
 		}
 		calls := west.now().calls
-		if _, err := c.Tenants().UpdateTenant(c.ctx, &fairleadv1.UpdateTenantRequest{Id: "ash", Weight: new(5.0)}); err != nil {
+		_, err := c.Tenants().UpdateTenant(c.ctx,
+			&fairleadv1.UpdateTenantRequest{Id: "ash", Weight: new(5.0)})
+		if err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		if east.tenant("ash").GetWeight() != 5000 || west.now().calls != calls {
-			t.Errorf("east has %v, west was called %d times", east.tenant("ash"), west.now().calls-calls)
+			t.Errorf("east has %v, west was called %d times",
+				east.tenant("ash"), west.now().calls-calls)
 		}
 		x, err := c.Tenants().ExplainTenant(c.ctx, &fairleadv1.ExplainTenantRequest{Id: "elm"})
-		if err != nil || x.GetCell() != "west" || x.GetTenant().GetId() != "elm" || x.GetRunning() != 3 {
+		if err != nil || x.GetCell() != "west" || x.GetTenant().GetId() != "elm" ||
+			x.GetRunning() != 3 {
 			t.Errorf("%v, %v", x, err)
 		}
 		l, err := c.CellService().ListCells(c.ctx, &fairleadv1.ListCellsRequest{})
-		if err != nil || len(l.GetCells()) != 2 || l.GetCells()[0].GetLeader() != "east-a" || l.GetCells()[0].GetTenants() != 1 ||
+		if err != nil || len(l.GetCells()) != 2 || l.GetCells()[0].GetLeader() != "east-a" ||
+			l.GetCells()[0].GetTenants() != 1 ||
 			l.GetCells()[0].GetLastSeen() == nil {
 			t.Errorf("%v, %v", l, err)
 		}
 	})
 }
 
-// A cell whose agents have gone silent has no leader any more, whatever the last of them said.
+// A cell whose agents are silent is shown without a leader, regardless of their last reports.
 func TestSilentCellHasNoLeader(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		look := func() *fairleadv1.Cell {
 			l, err := c.CellService().GetCell(c.ctx, &fairleadv1.GetCellRequest{Name: "east"})
 			if err != nil {
@@ -618,55 +673,63 @@ func TestSilentCellHasNoLeader(t *testing.T) {
 			return l.GetCell()
 		}
 		if got := look(); got.GetLeader() != "east-a" || len(got.GetSilentVoters()) != 0 {
-			t.Errorf("while it is there: %v", got)
+			t.Errorf("while the agent is up: %v", got)
 		}
-		<-time.After(11 * time.Second) // nobody registers meanwhile
-		if got := look(); got.GetLeader() != "" || !slices.Equal(got.GetSilentVoters(), []string{"east-a"}) {
-			t.Errorf("after it went: %v", got)
+		<-time.After(11 * time.Second) // no agent registers meanwhile
+		if got := look(); got.GetLeader() != "" ||
+			!slices.Equal(got.GetSilentVoters(), []string{"east-a"}) {
+			t.Errorf("after the agent stopped: %v", got)
 		}
-		c.after(3 * time.Second)
+		c.advance(3 * time.Second)
 		if got := look(); got.GetLeader() != "east-a" || len(got.GetSilentVoters()) != 0 {
-			t.Errorf("when it is back: %v", got)
+			t.Errorf("after the agent returned: %v", got)
 		}
 	})
 }
 
-// An organization's tenants may be in several cells: each is told of it before its first tenant, and of its changes.
-func TestOrganizationOfSeveralCells(t *testing.T) {
+// A cell receives an organization's policy before its first tenant of that organization, and after
+// every change.
+func TestOrganizationSpansCells(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, map[string]string{"zone": "east"})
-		west := c.cellWith("west", 100, map[string]string{"zone": "west"})
-		if _, err := c.Organizations().CreateOrganization(c.ctx, &fairleadv1.CreateOrganizationRequest{Id: "group", Weight: new(2.0)}); err != nil {
+		east := c.openCell("east", 100, map[string]string{"zone": "east"})
+		west := c.openCell("west", 100, map[string]string{"zone": "west"})
+		_, err := c.Organizations().CreateOrganization(c.ctx,
+			&fairleadv1.CreateOrganizationRequest{Id: "group", Weight: new(2.0)})
+		if err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if len(east.now().promises)+len(west.now().promises) != 0 {
-			t.Error("told of an organization without a tenant there")
+		if len(east.now().organizations)+len(west.now().organizations) != 0 {
+			t.Error("the cell received an organization that has no tenant in it")
 		}
 		for _, zone := range []string{"east", "west"} {
-			if _, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{
-				Id: "in-" + zone, Organization: "group", Placement: &fairleadv1.PlacementRules{Require: map[string]string{"zone": zone}},
-			}); err != nil {
+			_, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{
+				Id: "in-" + zone, Organization: "group",
+				Placement: &fairleadv1.PlacementRules{Require: map[string]string{"zone": zone}},
+			})
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, err := c.Organizations().UpdateOrganization(c.ctx, &fairleadv1.UpdateOrganizationRequest{Id: "group", Weight: new(3.0)}); err != nil {
+		_, err = c.Organizations().UpdateOrganization(c.ctx,
+			&fairleadv1.UpdateOrganizationRequest{Id: "group", Weight: new(3.0)})
+		if err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		for _, f := range []*fakeCell{east, west} {
-			if f.now().promises["group"].GetWeight() != 3000 {
-				t.Errorf("%s has %v", f.name, f.now().promises["group"])
+		for _, f := range []*fakeAgents{east, west} {
+			if f.now().organizations["group"].GetWeight() != 3000 {
+				t.Errorf("%s has %v", f.name, f.now().organizations["group"])
 			}
 		}
 	})
 }
 
-// A cell that hangs keeps nobody waiting but those who change its own tenants, and they get an answer too.
-func TestHungCellStallsNobodyElse(t *testing.T) {
+// A hung cell delays only changes to its own tenants, and those requests still return.
+func TestHungCellDoesNotStallOthers(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, map[string]string{"zone": "east"})
-		west := c.cellWith("west", 100, map[string]string{"zone": "west"})
+		east := c.openCell("east", 100, map[string]string{"zone": "east"})
+		west := c.openCell("west", 100, map[string]string{"zone": "west"})
 		rules := func(zone string) *fairleadv1.PlacementRules {
 			return &fairleadv1.PlacementRules{Require: map[string]string{"zone": zone}}
 		}
@@ -674,7 +737,8 @@ func TestHungCellStallsNobodyElse(t *testing.T) {
 		west.set(func() { west.hang = true })
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			_, err := c.Tenants().UpdateTenant(c.ctx, &fairleadv1.UpdateTenantRequest{Id: "elm", Weight: new(5.0)})
+			_, err := c.Tenants().UpdateTenant(c.ctx,
+				&fairleadv1.UpdateTenantRequest{Id: "elm", Weight: new(5.0)})
 			if rejection.From(err).GetReason() != "CELL_BEHIND" {
 				t.Error(err)
 			}
@@ -685,25 +749,26 @@ func TestHungCellStallsNobodyElse(t *testing.T) {
 			if d := time.Since(began); d > time.Second {
 				t.Errorf("another cell's tenant took %v", d)
 			}
-			c.after(7 * time.Second)
+			c.advance(7 * time.Second)
 		}
-		c.cellWith("north", 100, nil) // the loop goes on
+		c.openCell("north", 100, nil) // the leader's loop keeps running
 		wg.Wait()
 		if len(east.now().tenants) != 5 || west.tenant("elm").GetWeight() == 5000 {
 			t.Errorf("%v, %v", east.now().tenants, west.now().tenants)
 		}
 		west.set(func() { west.hang = false })
-		c.after(30 * time.Second)
+		c.advance(30 * time.Second)
 		if west.tenant("elm").GetWeight() != 5000 {
-			t.Errorf("never told: %v", west.tenant("elm"))
+			t.Errorf("the change never reached the cell: %v", west.tenant("elm"))
 		}
 	})
 }
 
-// A new leader tells every cell everything, whatever the one before did; a new leader of a cell is told everything, that it drains among that.
-func TestConfiguredAnew(t *testing.T) {
+// A new leader of the control plane resends all policies. A cell's new leader also receives all of
+// them, and the drain state.
+func TestNewLeaderResendsPolicies(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
 		_, err := c.CellService().DrainCell(c.ctx, &fairleadv1.DrainCellRequest{Name: "east"})
 		synctest.Wait()
@@ -719,54 +784,67 @@ func TestConfiguredAnew(t *testing.T) {
 		if c.Leads() {
 			t.Error("leads after the term")
 		}
-		if _, err := c.Tenants().GetTenant(c.ctx, &fairleadv1.GetTenantRequest{Id: "ash"}); rejection.From(err).GetReason() != "NOT_APPLIED" {
+		_, err = c.Tenants().GetTenant(c.ctx,
+			&fairleadv1.GetTenantRequest{Id: "ash"})
+		if rejection.From(err).GetReason() != "NOT_APPLIED" {
 			t.Error(err)
 		}
-		if _, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{Id: "late"}); rejection.From(err).GetReason() != "NOT_APPLIED" {
+		_, err = c.Tenants().CreateTenant(c.ctx,
+			&fairleadv1.CreateTenantRequest{Id: "late"})
+		if rejection.From(err).GetReason() != "NOT_APPLIED" {
 			t.Error(err)
 		}
 		c.group.lead()
 		synctest.Wait()
-		c.after(4 * time.Second)
+		c.advance(4 * time.Second)
 		if east.tenant("ash") == nil || !east.now().draining {
-			t.Errorf("a new leader left the cell with %v, draining %v", east.now().tenants, east.now().draining)
+			t.Errorf("a new leader left the cell with %v, draining %v",
+				east.now().tenants, east.now().draining)
 		}
 		forget()
-		c.after(6 * time.Second)
+		c.advance(6 * time.Second)
 		if east.tenant("ash") != nil {
-			t.Fatal("told again for nothing") // else what follows shows nothing
+			t.Fatal("policies were resent needlessly") // otherwise the next check is vacuous
 		}
 		c.terms["east-a"] = 9
-		c.after(4 * time.Second)
+		c.advance(4 * time.Second)
 		if east.tenant("ash") == nil || !east.now().draining {
-			t.Errorf("the cell's new leader has %v, draining %v", east.now().tenants, east.now().draining)
+			t.Errorf("the cell's new leader has %v, draining %v",
+				east.now().tenants, east.now().draining)
 		}
 		forget()
-		c.after(resendAfter)
+		c.advance(resendAfter)
 		if east.tenant("ash") == nil {
-			t.Error("not told once more when the calls of a former leader have ended")
+			t.Error("policies were not resent after the former leader's calls had ended")
 		}
 	})
 }
 
-// A tenant that no cell can take exists, is said to be in none and why, and is placed as soon as one can.
-func TestUnplacedUntilThereIsRoom(t *testing.T) {
+// A tenant that fits no cell is created, reported as unplaced with the reason, and placed once a
+// cell has capacity.
+func TestUnplacedUntilThereIsCapacity(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, map[string]string{"zone": "east"})
+		c.openCell("east", 100, map[string]string{"zone": "east"})
 		rules := &fairleadv1.PlacementRules{Require: map[string]string{"zone": "west"}}
-		_, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{Id: "elm", Placement: rules})
-		if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable || r.GetReason() != "UNPLACED" ||
+		_, err := c.Tenants().CreateTenant(c.ctx,
+			&fairleadv1.CreateTenantRequest{Id: "elm", Placement: rules})
+		if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable ||
+			r.GetReason() != "UNPLACED" ||
 			!bytes.Contains([]byte(r.GetMessage()), []byte("east")) {
 			t.Errorf("%v, %v", err, r)
 		}
 		g, err := c.Tenants().GetTenant(c.ctx, &fairleadv1.GetTenantRequest{Id: "elm"})
-		if err != nil || g.GetTenant().GetCell() != "" || g.GetTenant().GetPlacement().GetRequire()["zone"] != "west" {
+		if err != nil || g.GetTenant().GetCell() != "" ||
+			g.GetTenant().GetPlacement().GetRequire()["zone"] != "west" {
 			t.Errorf("%v, %v", g, err)
 		}
-		if _, err := c.Tenants().ExplainTenant(c.ctx, &fairleadv1.ExplainTenantRequest{Id: "elm"}); rejection.From(err).GetReason() != "UNPLACED" {
+		_, err = c.Tenants().ExplainTenant(c.ctx,
+			&fairleadv1.ExplainTenantRequest{Id: "elm"})
+		if rejection.From(err).GetReason() != "UNPLACED" {
 			t.Error(err)
 		}
-		u, err := c.Tenants().UpdateTenant(c.ctx, &fairleadv1.UpdateTenantRequest{Id: "elm", Weight: new(2.0)})
+		u, err := c.Tenants().UpdateTenant(c.ctx,
+			&fairleadv1.UpdateTenantRequest{Id: "elm", Weight: new(2.0)})
 		if err != nil || u.GetTenant().GetWeight() != 2 || u.GetTenant().GetCell() != "" {
 			t.Errorf("%v, %v", u, err)
 		}
@@ -774,8 +852,8 @@ func TestUnplacedUntilThereIsRoom(t *testing.T) {
 		if err != nil || !slices.Equal(show.GetUnplaced(), []string{"elm"}) {
 			t.Errorf("%v, %v", show, err)
 		}
-		west := c.cellWith("west", 100, map[string]string{"zone": "west"})
-		c.after(5 * time.Second)
+		west := c.openCell("west", 100, map[string]string{"zone": "west"})
+		c.advance(5 * time.Second)
 		if west.tenant("elm").GetWeight() != 2000 {
 			t.Errorf("west has %v", west.now().tenants)
 		}

@@ -18,7 +18,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// heldRecords is what a fake cell holds of every lane, as DigestLane shows it: the record's id is its bucket, from 1 on.
+// heldRecords are the records that a fake cell reports for every lane in DigestLane. A record's id
+// is its bucket number, starting at 1.
 type heldRecords struct {
 	records map[int]string
 	change  uint64
@@ -27,7 +28,9 @@ type heldRecords struct {
 
 const fakeBuckets = 40
 
-func (f *fakeCell) GetLanes(ctx context.Context, _ *fairleadv1.GetLanesRequest) (*fairleadv1.GetLanesResponse, error) {
+func (f *fakeAgents) GetLanes(
+	ctx context.Context, _ *fairleadv1.GetLanesRequest,
+) (*fairleadv1.GetLanesResponse, error) {
 	err := f.enter(ctx, "lanes")
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -35,14 +38,18 @@ func (f *fakeCell) GetLanes(ctx context.Context, _ *fairleadv1.GetLanesRequest) 
 	for _, class := range cell.Classes() {
 		v := &fairleadv1.LaneView{Class: fairleadv1.Class(class), Change: f.held.change}
 		if f.held.filled {
-			v.Change, v.Cursor = 0, &fairleadv1.LaneCursor{Seeded: math.MaxUint64, Change: f.held.change}
+			v.Change, v.Cursor = 0, &fairleadv1.LaneCursor{
+				Seeded: math.MaxUint64, Change: f.held.change,
+			}
 		}
 		m.Lanes = append(m.Lanes, v)
 	}
 	return m, err
 }
 
-func (f *fakeCell) DigestLane(ctx context.Context, r *fairleadv1.DigestLaneRequest) (*fairleadv1.DigestLaneResponse, error) {
+func (f *fakeAgents) DigestLane(
+	ctx context.Context, r *fairleadv1.DigestLaneRequest,
+) (*fairleadv1.DigestLaneResponse, error) {
 	err := f.enter(ctx, "digest")
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -50,7 +57,9 @@ func (f *fakeCell) DigestLane(ctx context.Context, r *fairleadv1.DigestLaneReque
 	of := func(value string) []byte { sum := sha256.Sum256([]byte(value)); return sum[:] }
 	if b := int(r.GetBucket()); b > 0 {
 		if v, ok := f.held.records[b]; ok {
-			m.Records = append(m.Records, &fairleadv1.LaneRecord{Kind: "job", Id: fmt.Sprint(b), Digest: of(v)})
+			m.Records = append(m.Records, &fairleadv1.LaneRecord{
+				Kind: "job", Id: fmt.Sprint(b), Digest: of(v),
+			})
 		}
 		return m, err
 	}
@@ -63,16 +72,19 @@ func (f *fakeCell) DigestLane(ctx context.Context, r *fairleadv1.DigestLaneReque
 	return m, err
 }
 
-// A diff names what differs, bucket after bucket, and says whether both lanes were as of one change.
+// A diff lists the differing records by bucket, and reports whether both lanes were at the same
+// change.
 func TestDiffMigration(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		m := c.moves()
 		east, west := c.dialer.cell("east"), c.dialer.cell("west")
 		id := c.startMove("ash", "west").GetId()
-		if _, err := c.Migrations().DiffMigration(c.ctx, &fairleadv1.DiffMigrationRequest{Id: id}); rejection.From(err).GetReason() != "MIGRATION_STATE" {
+		_, err := c.Migrations().DiffMigration(c.ctx,
+			&fairleadv1.DiffMigrationRequest{Id: id})
+		if rejection.From(err).GetReason() != "MIGRATION_STATE" {
 			t.Error(err)
 		}
-		c.drive(m, id, toRamping()...)
+		c.drive(m, id, eventsUntilRamping()...)
 		records := map[int]string{}
 		for i := range fakeBuckets {
 			records[i+1] = fmt.Sprint("value ", i)
@@ -86,7 +98,9 @@ func TestDiffMigration(t *testing.T) {
 		diff := func() (found []string, last *fairleadv1.DiffMigrationResponse) {
 			t.Helper()
 			for after := int32(0); ; {
-				d, err := c.Migrations().DiffMigration(c.ctx, &fairleadv1.DiffMigrationRequest{Tenant: "ash", Class: fairleadv1.Class_CLASS_BATCH, AfterBucket: after})
+				d, err := c.Migrations().DiffMigration(c.ctx, &fairleadv1.DiffMigrationRequest{
+					Tenant: "ash", Class: fairleadv1.Class_CLASS_BATCH, AfterBucket: after,
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -100,7 +114,8 @@ func TestDiffMigration(t *testing.T) {
 			}
 		}
 		set(7, func(map[int]string) {})
-		if found, d := diff(); len(found) != 0 || !d.GetEqual() || !d.GetSamePoint() || d.GetBuckets() != fakeBuckets {
+		if found, d := diff(); len(found) != 0 || !d.GetEqual() || !d.GetSamePoint() ||
+			d.GetBuckets() != fakeBuckets {
 			t.Errorf("%v, %v", found, d)
 		}
 		set(6, func(map[int]string) {})
@@ -109,17 +124,19 @@ func TestDiffMigration(t *testing.T) {
 		}
 		set(7, func(r map[int]string) { delete(r, 3); r[5] = "another" })
 		found, d := diff()
-		if want := []string{"3 missing at target", "5 differs"}; !slices.Equal(found, want) || d.GetEqual() || d.GetBucketsDiffer() != 2 {
+		if want := []string{"3 missing at target", "5 differs"}; !slices.Equal(found, want) ||
+			d.GetEqual() || d.GetBucketsDiffer() != 2 {
 			t.Errorf("%v, %v", found, d)
 		}
 		set(7, func(r map[int]string) { clear(r) })
-		if found, d := diff(); len(found) != fakeBuckets || d.GetBucketsDiffer() != fakeBuckets { // over several calls
+		// over several calls
+		if found, d := diff(); len(found) != fakeBuckets || d.GetBucketsDiffer() != fakeBuckets {
 			t.Errorf("%v, %v", found, d)
 		}
 	})
 }
 
-// A plan says what is in the way, and changes nothing.
+// A plan lists the blockers and changes nothing.
 func TestPlanMigration(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.moves()
@@ -128,17 +145,22 @@ func TestPlanMigration(t *testing.T) {
 		}
 		index := c.machine.View().Index()
 		p, err := c.Migrations().PlanMigration(c.ctx, &fairleadv1.PlanMigrationRequest{Tenant: "ash"})
-		if err != nil || p.GetSource() != "east" || p.GetTarget() != "west" || len(p.GetGates()) == 0 || c.machine.View().Index() != index {
+		if err != nil || p.GetSource() != "east" || p.GetTarget() != "west" ||
+			len(p.GetGates()) == 0 || c.machine.View().Index() != index {
 			t.Errorf("%v, %v", p, err)
 		}
 		west := c.dialer.cell("west")
 		west.set(func() { west.hang = true })
 		began := time.Now()
-		p, err = c.Migrations().PlanMigration(c.ctx, &fairleadv1.PlanMigrationRequest{Tenant: "ash", Target: "west"})
-		if took := time.Since(began); err != nil || len(p.GetBlockers()) == 0 || took > 2*planObserveTimeout {
+		p, err = c.Migrations().PlanMigration(c.ctx,
+			&fairleadv1.PlanMigrationRequest{Tenant: "ash", Target: "west"})
+		if took := time.Since(began); err != nil || len(p.GetBlockers()) == 0 ||
+			took > 2*planObserveTimeout {
 			t.Errorf("%v, %v after %v", p, err, took)
 		}
-		if _, err := c.Migrations().PlanMigration(c.ctx, &fairleadv1.PlanMigrationRequest{Tenant: "elm"}); rejection.From(err).GetReason() != "NOT_FOUND" {
+		_, err = c.Migrations().PlanMigration(c.ctx,
+			&fairleadv1.PlanMigrationRequest{Tenant: "elm"})
+		if rejection.From(err).GetReason() != "NOT_FOUND" {
 			t.Error(err)
 		}
 	})

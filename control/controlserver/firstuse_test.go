@@ -15,7 +15,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func (*fakeCell) CheckFirstWork(
+func (*fakeAgents) CheckFirstWork(
 	context.Context, *pb.CheckFirstWorkRequest,
 ) (*pb.CheckFirstWorkResponse, error) {
 	return &pb.CheckFirstWorkResponse{}, nil
@@ -53,12 +53,14 @@ func floodWithTenants(t *testing.T, organization string, cells int) {
 	defer c.run()()
 	c.bootstrap()
 	for i := range cells {
-		c.cellWith(cell.ID(fmt.Sprint("cell-", i)), 1000, nil)
+		c.openCell(cell.ID(fmt.Sprint("cell-", i)), 1000, nil)
 	}
 	submit := []cell.Permission{cell.PermissionSubmit}
 	for _, setup := range []command.Command{
 		command.SetFeatureLevel{Level: command.FeatureLevelMax(), Time: c.instant()},
-		command.CreateOrganization{Organization: "reseller", TenantPrefix: "reseller-", Time: c.instant()},
+		command.CreateOrganization{
+			Organization: "reseller", TenantPrefix: "reseller-", Time: c.instant(),
+		},
 		command.CreateKey{Key: "key_other", Hash: [32]byte{1}, Permissions: submit, Time: c.instant()},
 		command.CreateKey{
 			Key: "key_flood", Hash: [32]byte{2}, Permissions: submit, Time: c.instant(),

@@ -39,7 +39,7 @@ func withHistory(t *testing.T, m *Machine) *Server {
 	now := time.Unix(1000, 0)
 	s, err := newSingle(Config{
 		Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler), ClusterID: "x",
-	}, &fakeLog{machine: m}, newFakeCells(), m)
+	}, &fakeLog{machine: m}, newFakePolicyStore(), m)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,8 +58,8 @@ func withHistory(t *testing.T, m *Machine) *Server {
 	return s
 }
 
-// A replica with its history on disk, one whose disk takes nothing, and one that caught up by a
-// snapshot all have the state of one that keeps it in memory. None leaves a file behind.
+// The state is the same whether the history is in memory, on disk, on a failing disk or restored
+// from a snapshot. No replica leaves a file behind.
 func TestHistoryOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	memory, disk, late := NewMachine(), machineIn(t, dir), machineIn(t, dir)
@@ -81,7 +81,8 @@ func TestHistoryOnDisk(t *testing.T) {
 			t.Errorf("%s has %d bytes on disk, of a snapshot of %d", name, m.history.end, size)
 		}
 	}
-	x, err := s.Placement().ExplainPlacement(t.Context(), &fairleadv1.ExplainPlacementRequest{Tenant: "t7"})
+	x, err := s.Placement().ExplainPlacement(t.Context(),
+		&fairleadv1.ExplainPlacementRequest{Tenant: "t7"})
 	if err != nil || x.GetText() != longDecision("t7") {
 		t.Errorf("%v, %v", x, err)
 	}
@@ -90,15 +91,16 @@ func TestHistoryOnDisk(t *testing.T) {
 	}
 }
 
-// Damage to the file reaches no answer and no snapshot, and does not stop the log.
-func TestDamagedHistoryIsRefused(t *testing.T) {
+// Damaged history appears in no response or snapshot, and does not stop the log.
+func TestDamagedHistoryIsRejected(t *testing.T) {
 	m := machineIn(t, t.TempDir())
 	s, ctx := withHistory(t, m), t.Context()
 	if _, err := m.history.file.WriteAt(make([]byte, m.history.end), 0); err != nil {
 		t.Fatal(err)
 	}
 	_, errList := s.Audit().ListAudit(ctx, &fairleadv1.ListAuditRequest{PageSize: pageSizeMax})
-	_, errExplain := s.Placement().ExplainPlacement(ctx, &fairleadv1.ExplainPlacementRequest{Tenant: "t7"})
+	_, errExplain := s.Placement().ExplainPlacement(ctx,
+		&fairleadv1.ExplainPlacementRequest{Tenant: "t7"})
 	for _, err := range []error{errList, errExplain} {
 		if rejection.From(err).GetReason() != reasonHistory {
 			t.Error(err)
@@ -107,12 +109,14 @@ func TestDamagedHistoryIsRefused(t *testing.T) {
 	if _, err := m.View().WriteTo(io.Discard); !errors.Is(err, errHistory) {
 		t.Error(err)
 	}
-	if _, err := s.Tenants().CreateTenant(ctx, &fairleadv1.CreateTenantRequest{Id: "next"}); err != nil {
+	_, err := s.Tenants().CreateTenant(ctx,
+		&fairleadv1.CreateTenantRequest{Id: "next"})
+	if err != nil {
 		t.Error(err)
 	}
 }
 
-// The slots of texts that are gone are used again, and those of texts that are kept are not.
+// Only the slots of discarded texts are reused.
 func TestHistoryReusesSlots(t *testing.T) {
 	h := machineIn(t, t.TempDir()).history
 	kept := map[string]state.Text{}
@@ -144,10 +148,10 @@ func TestHistoryReusesSlots(t *testing.T) {
 	}
 }
 
-// The audit gives terms as people write them once every replica does; before, as the release does.
-func TestAuditWordsTerms(t *testing.T) {
+// Audit records show terms in words from the feature level that allows it, and as numbers before.
+func TestAuditShowsTermsInWords(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
 		for _, step := range []struct {
 			level int

@@ -19,7 +19,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func (f *fakeCell) setDown(down bool) {
+func (f *fakeAgents) setDown(down bool) {
 	f.set(func() {
 		f.fail = nil
 		if down {
@@ -30,7 +30,9 @@ func (f *fakeCell) setDown(down bool) {
 
 func (c *cluster) allowPauses() {
 	c.t.Helper()
-	if _, err := c.propose(c.ctx, command.SetFeatureLevel{Level: cell.Level3, Time: c.instant()}); err != nil {
+	_, err := c.propose(c.ctx,
+		command.SetFeatureLevel{Level: cell.Level3, Time: c.instant()})
+	if err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -40,8 +42,9 @@ func (c *cluster) halfMoved() {
 	c.t.Helper()
 	c.allowPauses()
 	m := c.moves()
-	c.drive(m, c.startMove("ash", "west").GetId(), append(toRamping(), switched(cell.ClassBatch)...)...)
-	c.after(2 * time.Second)
+	c.drive(m, c.startMove("ash", "west").GetId(),
+		append(eventsUntilRamping(), switchEvents(cell.ClassBatch)...)...)
+	c.advance(2 * time.Second)
 }
 
 func TestChangeOfHalfMovedTenantNeedsBothCells(t *testing.T) {
@@ -51,7 +54,8 @@ func TestChangeOfHalfMovedTenantNeedsBothCells(t *testing.T) {
 			wantUnconfirmed := func(what string, err error) {
 				t.Helper()
 				r := rejection.From(err)
-				if r.GetReason() != reasonCellBehind || !strings.Contains(r.GetMessage(), string(down)) ||
+				if r.GetReason() != reasonCellBehind ||
+					!strings.Contains(r.GetMessage(), string(down)) ||
 					strings.Contains(r.GetMessage(), string(up)) {
 					t.Errorf("%s while %s is down: %v", what, down, err)
 				}
@@ -62,11 +66,13 @@ func TestChangeOfHalfMovedTenantNeedsBothCells(t *testing.T) {
 			if len(c.dialer.cell(up).tenant("ash").GetPauses()) != 1 {
 				t.Errorf("%s was not paused while %s is down", up, down)
 			}
-			_, err = c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{Id: "ash", RunningMax: new(int64(8))})
+			_, err = c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{
+				Id: "ash", RunningMax: new(int64(8)),
+			})
 			wantUnconfirmed("update", err)
 
 			c.dialer.cell(down).setDown(false)
-			c.after(3 * time.Second)
+			c.advance(3 * time.Second)
 			if len(c.dialer.cell(down).tenant("ash").GetPauses()) != 1 {
 				t.Errorf("%s was not paused after it returned", down)
 			}
@@ -82,15 +88,17 @@ func TestPauseDoesNotNeedATargetThatOnlyCopies(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.allowPauses()
 		m, id := c.moves(), c.startMove("ash", "west").GetId()
-		c.drive(m, id, toRamping()[:3]...)
+		c.drive(m, id, eventsUntilRamping()[:3]...)
 		c.dialer.cell("west").setDown(true)
 		if _, err := c.Tenants().PauseTenant(c.ctx, &pb.PauseTenantRequest{Id: "ash"}); err != nil {
 			t.Error(err)
 		}
 
 		// No class may move there until it has the pause.
-		r := c.drive(m, id, toRamping()[3:]...)
-		fence := migrate.Event{Kind: migrate.EventFence, Class: cell.ClassBatch, Attempt: 1, Gates: passed()}
+		r := c.drive(m, id, eventsUntilRamping()[3:]...)
+		fence := migrate.Event{
+			Kind: migrate.EventFence, Class: cell.ClassBatch, Attempt: 1, Gates: passed(),
+		}
 		if _, err := m.Propose(c.ctx, r.ID, r.Generation, fence); err == nil {
 			t.Fatal("a class is switched to a cell that has missed the pause")
 		}
@@ -119,7 +127,7 @@ func (d rejectingDialer) Tenancy(id cell.ID, _ []state.Agent) rpc.TenancyService
 	return rejectingCell{d.cell(id)}
 }
 
-type rejectingCell struct{ *fakeCell }
+type rejectingCell struct{ *fakeAgents }
 
 func (c rejectingCell) Configure(
 	ctx context.Context, r *pb.ConfigureRequest,
@@ -127,11 +135,12 @@ func (c rejectingCell) Configure(
 	for _, t := range r.GetTenants() {
 		if t.GetTenant() == "ash" && len(t.GetPauses()) > 0 {
 			return nil, rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
-				Reason: rejection.ReasonBadField, Field: "data_key", Message: "data_key is unknown: add it",
+				Reason: rejection.ReasonBadField, Field: "data_key",
+				Message: "data_key is unknown: add it",
 			})
 		}
 	}
-	return c.fakeCell.Configure(ctx, r)
+	return c.fakeAgents.Configure(ctx, r)
 }
 
 // A cell that rejects one tenant's policy still confirms the changes of its other tenants.
@@ -140,7 +149,7 @@ func TestRejectedPolicyBlocksOnlyItsTenant(t *testing.T) {
 		c.allowPauses()
 		synctest.Wait()
 		c.cfg.Dialer = rejectingDialer{c.dialer}
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
 		c.tenantIn("elm", nil)
 		_, err := c.Tenants().PauseTenant(c.ctx, &pb.PauseTenantRequest{Id: "ash"})

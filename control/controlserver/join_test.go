@@ -17,11 +17,13 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// The first key is made once, by a control agent's certificate; whoever asked and did not hear may ask again.
+// Bootstrapping needs a control agent's certificate, creates the first API key once, and is safe to
+// retry.
 func TestBootstrapOnce(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) { // which has bootstrapped
 		ask := func(role command.Role, b byte) (*fairleadv1.BootstrapResponse, error) {
-			return c.Registry().Bootstrap(asPeer(t.Context(), role, "control-1", ""), &fairleadv1.BootstrapRequest{AdminKeyHash: bytes.Repeat([]byte{b}, 32)})
+			return c.Registry().Bootstrap(asPeer(t.Context(), role, "control-1", ""),
+				&fairleadv1.BootstrapRequest{AdminKeyHash: bytes.Repeat([]byte{b}, 32)})
 		}
 		again, err := ask(command.RoleControl, 7)
 		if err != nil || !again.GetCreated() || again.GetClusterId() != "cluster-x" {
@@ -35,11 +37,13 @@ func TestBootstrapOnce(t *testing.T) {
 		if _, err := ask(command.RoleCell, 7); connect.CodeOf(err) != connect.CodePermissionDenied {
 			t.Error(err)
 		}
-		if caller, ok := c.Lookup([32]byte(bytes.Repeat([]byte{7}, 32))); !ok || !caller.May(cell.PermissionAdmin) || !caller.May(cell.PermissionOperate) {
+		if caller, ok := c.Lookup([32]byte(bytes.Repeat([]byte{7}, 32))); !ok ||
+			!caller.May(cell.PermissionAdmin) || !caller.May(cell.PermissionOperate) {
 			t.Errorf("%+v, %v", caller, ok)
 		}
 		g, err := c.Cluster().GetCluster(c.ctx, &fairleadv1.GetClusterRequest{})
-		if err != nil || g.GetClusterId() != "cluster-x" || g.GetFeatureLevel() != 1 || int(g.GetFeatureLevelMax()) != command.FeatureLevelMax() || g.GetLeader() != "control-1" {
+		if err != nil || g.GetClusterId() != "cluster-x" || g.GetFeatureLevel() != 1 ||
+			int(g.GetFeatureLevelMax()) != command.FeatureLevelMax() || g.GetLeader() != "control-1" {
 			t.Errorf("%v, %v", g, err)
 		}
 	})
@@ -53,7 +57,8 @@ func TestBootstrapAddsVoters(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if p := c.group.members()["control-2"]; !p.Voter || p.Address != "c2:1" || len(c.group.members()) != 2 {
+		if p := c.group.members()["control-2"]; !p.Voter || p.Address != "c2:1" ||
+			len(c.group.members()) != 2 {
 			t.Errorf("%v", c.group.members())
 		}
 	})
@@ -61,7 +66,9 @@ func TestBootstrapAddsVoters(t *testing.T) {
 
 func (c *cluster) token(role command.Role, id, name string) string {
 	c.t.Helper()
-	a, err := c.Cluster().CreateJoinToken(c.ctx, &fairleadv1.CreateJoinTokenRequest{Role: roleMessage(role), Cell: id, Name: name})
+	a, err := c.Cluster().CreateJoinToken(c.ctx, &fairleadv1.CreateJoinTokenRequest{
+		Role: roleMessage(role), Cell: id, Name: name,
+	})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -71,22 +78,28 @@ func (c *cluster) token(role command.Role, id, name string) string {
 	return a.GetToken()
 }
 
-// A token gives one certificate, of the role and cell that it is bound to, and nothing shows it.
+// A token yields one certificate, for its role and cell, and is never revealed.
 func TestJoin(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		token := c.token(command.RoleCell, "east", "")
-		if p, err := parseJoinToken(token); err != nil || fmt.Sprintf("%v %+v %s", p, p, p) != "[secret] [secret] [secret]" || p.LogValue().String() != "[secret]" {
+		if p, err := parseJoinToken(token); err != nil ||
+			fmt.Sprintf("%v %+v %s", p, p, p) != "[secret] [secret] [secret]" ||
+			p.LogValue().String() != "[secret]" {
 			t.Errorf("%v", err)
 		}
 		join := func(token, name string, csr string) (*fairleadv1.JoinResponse, error) {
-			return c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{Token: token, Name: name, Csr: []byte(csr)})
+			return c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
+				Token: token, Name: name, Csr: []byte(csr),
+			})
 		}
-		if _, err := join(token, "east-b", ""); rejection.From(err).GetField() != "csr" { // costs no token
+		// does not consume the token
+		if _, err := join(token, "east-b", ""); rejection.From(err).GetField() != "csr" {
 			t.Error(err)
 		}
 		a, err := join(token, "east-b", "csr")
-		if err != nil || string(a.GetCertificate()) != "certificate of cell east-b east" || a.GetClusterId() != "cluster-x" || len(a.GetGossipKeys()) != 1 {
+		if err != nil || string(a.GetCertificate()) != "certificate of cell east-b east" ||
+			a.GetClusterId() != "cluster-x" || len(a.GetGossipKeys()) != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
 		for name, c2 := range map[string]struct {
@@ -94,20 +107,37 @@ func TestJoin(t *testing.T) {
 			code           connect.Code
 			reason, before string
 		}{
-			"used":      {token: token, name: "east-c", code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID"},
-			"unknown":   {token: newJoinToken([32]byte{}).Reveal(), name: "x", code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID"},
-			"another's": {token: c.token(command.RoleGateway, "", "g1"), name: "g2", code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID"},
-			"no token":  {token: "flj_x", name: "x", code: connect.CodeInvalidArgument, reason: "BAD_FIELD"},
-			"no name":   {token: c.token(command.RoleGateway, "", ""), code: connect.CodeInvalidArgument, reason: "BAD_FIELD"},
+			"used": {
+				token: token, name: "east-c", code: connect.CodePermissionDenied,
+				reason: "JOIN_TOKEN_INVALID",
+			},
+			"unknown": {
+				token: newJoinToken([32]byte{}).Reveal(), name: "x",
+				code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID",
+			},
+			"another's": {
+				token: c.token(command.RoleGateway, "", "g1"), name: "g2",
+				code: connect.CodePermissionDenied, reason: "JOIN_TOKEN_INVALID",
+			},
+			"no token": {
+				token: "flj_x", name: "x", code: connect.CodeInvalidArgument, reason: "BAD_FIELD",
+			},
+			"no name": {
+				token: c.token(command.RoleGateway, "", ""), code: connect.CodeInvalidArgument,
+				reason: "BAD_FIELD",
+			},
 			"of one that runs": {
-				token: c.token(command.RoleCell, "east", ""), name: "east-a", code: connect.CodeFailedPrecondition, reason: "AGENT_ALIVE",
+				token: c.token(command.RoleCell, "east", ""), name: "east-a",
+				code: connect.CodeFailedPrecondition, reason: "AGENT_ALIVE",
 			},
 			"of something else": {
-				token: c.token(command.RoleGateway, "", ""), name: "east-a", code: connect.CodeAlreadyExists, reason: "ALREADY_EXISTS",
+				token: c.token(command.RoleGateway, "", ""), name: "east-a",
+				code: connect.CodeAlreadyExists, reason: "ALREADY_EXISTS",
 			},
 		} {
 			_, err := join(c2.token, c2.name, "csr")
-			if connect.CodeOf(err) != c2.code || rejection.From(err).GetReason() != c2.reason || strings.Contains(err.Error(), c2.token) && c2.token != "" {
+			if connect.CodeOf(err) != c2.code || rejection.From(err).GetReason() != c2.reason ||
+				strings.Contains(err.Error(), c2.token) && c2.token != "" {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -116,14 +146,14 @@ func TestJoin(t *testing.T) {
 		if _, err := join(late, "g3", "csr"); rejection.From(err).GetReason() != "JOIN_TOKEN_INVALID" {
 			t.Error(err)
 		}
-		// The agent that runs has not been heard of for an hour: another may take its place.
+		// An agent that has been silent for an hour may be replaced.
 		if _, err := join(c.token(command.RoleCell, "east", ""), "east-a", "csr"); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// Of two that use a token at once one gets a certificate.
+// Only one of two concurrent uses of a token succeeds.
 func TestJoinRace(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		token := c.token(command.RoleGateway, "", "")
@@ -134,7 +164,9 @@ func TestJoinRace(t *testing.T) {
 		)
 		for i := range 10 {
 			wg.Go(func() {
-				_, err := c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{Token: token, Name: fmt.Sprint("g", i), Csr: []byte("csr")})
+				_, err := c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
+					Token: token, Name: fmt.Sprint("g", i), Csr: []byte("csr"),
+				})
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil {
@@ -151,7 +183,7 @@ func TestJoinRace(t *testing.T) {
 	})
 }
 
-func TestJoinTokenRefusals(t *testing.T) {
+func TestJoinTokenRejections(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		gateway := fairleadv1.AgentRole_AGENT_ROLE_GATEWAY
 		for name, x := range map[string]struct {
@@ -159,12 +191,29 @@ func TestJoinTokenRefusals(t *testing.T) {
 			field  string
 			reason string
 		}{
-			"short":        {&fairleadv1.CreateJoinTokenRequest{Role: gateway, Lifetime: durationpb.New(time.Second)}, "lifetime", "BAD_FIELD"},
-			"long":         {&fairleadv1.CreateJoinTokenRequest{Role: gateway, Lifetime: durationpb.New(25 * time.Hour)}, "lifetime", "BAD_FIELD"},
-			"no role":      {&fairleadv1.CreateJoinTokenRequest{}, "role", "BAD_FIELD"},
-			"no cell":      {&fairleadv1.CreateJoinTokenRequest{Role: fairleadv1.AgentRole_AGENT_ROLE_CELL}, "cell", "BAD_FIELD"},
-			"unknown cell": {&fairleadv1.CreateJoinTokenRequest{Role: fairleadv1.AgentRole_AGENT_ROLE_CELL, Cell: "x"}, "cell", "NOT_FOUND"},
-			"cell":         {&fairleadv1.CreateJoinTokenRequest{Role: gateway, Cell: "x"}, "cell", "NOT_FOUND"},
+			"short": {
+				&fairleadv1.CreateJoinTokenRequest{
+					Role: gateway, Lifetime: durationpb.New(time.Second),
+				}, "lifetime", "BAD_FIELD",
+			},
+			"long": {
+				&fairleadv1.CreateJoinTokenRequest{
+					Role: gateway, Lifetime: durationpb.New(25 * time.Hour),
+				}, "lifetime", "BAD_FIELD",
+			},
+			"no role": {&fairleadv1.CreateJoinTokenRequest{}, "role", "BAD_FIELD"},
+			"no cell": {
+				&fairleadv1.CreateJoinTokenRequest{Role: fairleadv1.AgentRole_AGENT_ROLE_CELL},
+				"cell", "BAD_FIELD",
+			},
+			"unknown cell": {
+				&fairleadv1.CreateJoinTokenRequest{
+					Role: fairleadv1.AgentRole_AGENT_ROLE_CELL, Cell: "x",
+				}, "cell", "NOT_FOUND",
+			},
+			"cell": {
+				&fairleadv1.CreateJoinTokenRequest{Role: gateway, Cell: "x"}, "cell", "NOT_FOUND",
+			},
 		} {
 			_, err := c.Cluster().CreateJoinToken(c.ctx, x.req)
 			if r := rejection.From(err); r.GetReason() != x.reason || r.GetField() != x.field {
@@ -172,22 +221,29 @@ func TestJoinTokenRefusals(t *testing.T) {
 			}
 		}
 		c.cfg.Certifier = nil
-		if _, err := c.Cluster().CreateJoinToken(c.ctx, &fairleadv1.CreateJoinTokenRequest{Role: gateway}); rejection.From(err).GetReason() != "NO_AUTHORITY" {
+		_, err := c.Cluster().CreateJoinToken(c.ctx,
+			&fairleadv1.CreateJoinTokenRequest{Role: gateway})
+		if rejection.From(err).GetReason() != "NO_AUTHORITY" {
 			t.Error(err)
 		}
-		if _, err := c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
+		_, err = c.Registry().Join(t.Context(), &fairleadv1.JoinRequest{
 			Token: newJoinToken([32]byte{}).Reveal(), Name: "g", Csr: []byte("x"),
-		}); rejection.From(err).GetReason() != "NO_AUTHORITY" {
+		})
+		if rejection.From(err).GetReason() != "NO_AUTHORITY" {
 			t.Error(err)
 		}
 	})
 }
 
-// An agent registers itself only, and again only costs an entry when something has changed.
+// An agent can register only itself. A repeated registration adds a log entry only if something
+// changed.
 func TestRegister(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		agent := func(change func(*fairleadv1.Agent)) *fairleadv1.RegisterRequest {
-			a := &fairleadv1.Agent{Name: "g", Role: fairleadv1.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "g:1", Version: "v1", FeatureLevelMax: 1}
+			a := &fairleadv1.Agent{
+				Name: "g", Role: fairleadv1.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "g:1",
+				Version: "v1", FeatureLevelMax: 1,
+			}
 			change(a)
 			return &fairleadv1.RegisterRequest{Agent: a}
 		}
@@ -205,7 +261,9 @@ func TestRegister(t *testing.T) {
 		if got := c.machine.View().Index(); got != index {
 			t.Errorf("%d entries for nothing", got-index)
 		}
-		if _, err := c.Registry().Register(ctx, agent(func(a *fairleadv1.Agent) { a.ApiAddress = "g:2" })); err != nil {
+		_, err = c.Registry().Register(ctx,
+			agent(func(a *fairleadv1.Agent) { a.ApiAddress = "g:2" }))
+		if err != nil {
 			t.Error(err)
 		}
 		if got, _ := c.machine.View().Agent("g"); got.APIAddress != "g:2" {
@@ -216,22 +274,27 @@ func TestRegister(t *testing.T) {
 			"role": func(a *fairleadv1.Agent) { a.Role = fairleadv1.AgentRole_AGENT_ROLE_CONTROL },
 			"cell": func(a *fairleadv1.Agent) { a.Cell = "east" },
 		} {
-			if _, err := c.Registry().Register(ctx, agent(change)); connect.CodeOf(err) != connect.CodePermissionDenied {
+			_, err := c.Registry().Register(ctx,
+				agent(change))
+			if connect.CodeOf(err) != connect.CodePermissionDenied {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		if _, err := c.Registry().Register(t.Context(), agent(func(*fairleadv1.Agent) {})); connect.CodeOf(err) != connect.CodePermissionDenied {
+		_, err = c.Registry().Register(t.Context(),
+			agent(func(*fairleadv1.Agent) {}))
+		if connect.CodeOf(err) != connect.CodePermissionDenied {
 			t.Error(err)
 		}
 		c.register(command.RoleControl, "control-1", "")
 		a, err = c.Registry().Register(ctx, agent(func(*fairleadv1.Agent) {}))
-		if err != nil || len(a.GetControl()) != 1 || a.GetControl()[0].GetApiAddress() != "control-1:443" {
+		if err != nil || len(a.GetControl()) != 1 ||
+			a.GetControl()[0].GetApiAddress() != "control-1:443" {
 			t.Errorf("%v, %v", a, err)
 		}
 	})
 }
 
-// The level rises only as far as everybody understands that was heard of lately.
+// The feature level cannot exceed that of any recently seen agent.
 func TestFeatureLevel(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.register(command.RoleControl, "control-1", "")
@@ -242,32 +305,44 @@ func TestFeatureLevel(t *testing.T) {
 		if level, least := (clusterService{c.Server}).commonLevel(r); level != command.FeatureLevelMax() || least != "control-1" {
 			t.Errorf("%d of %s", level, least)
 		}
-		if a, err := c.Cluster().SetFeatureLevel(c.ctx, &fairleadv1.SetFeatureLevelRequest{Level: 1}); err != nil || a.GetLevel() != 1 {
+		if a, err := c.Cluster().SetFeatureLevel(c.ctx,
+			&fairleadv1.SetFeatureLevelRequest{Level: 1}); err != nil || a.GetLevel() != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
 		above := int32(command.FeatureLevelMax()) + 1
 		for _, level := range []int32{0, -1, above, 100} {
-			if _, err := c.Cluster().SetFeatureLevel(c.ctx, &fairleadv1.SetFeatureLevelRequest{Level: level}); rejection.From(err).GetField() != "level" {
+			_, err := c.Cluster().SetFeatureLevel(c.ctx,
+				&fairleadv1.SetFeatureLevelRequest{Level: level})
+			if rejection.From(err).GetField() != "level" {
 				t.Errorf("%d: %v", level, err)
 			}
 		}
 		ctx := asPeer(t.Context(), command.RoleGateway, "old", "")
-		old := &fairleadv1.Agent{Name: "old", Role: fairleadv1.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "old:1", Version: "v1", FeatureLevelMax: 1}
-		if a, err := c.Registry().Register(ctx, &fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
+		old := &fairleadv1.Agent{
+			Name: "old", Role: fairleadv1.AgentRole_AGENT_ROLE_GATEWAY, ApiAddress: "old:1",
+			Version: "v1", FeatureLevelMax: 1,
+		}
+		if a, err := c.Registry().Register(ctx,
+			&fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
-		if _, err := c.Cluster().SetFeatureLevel(c.ctx, &fairleadv1.SetFeatureLevelRequest{Level: 2}); rejection.From(err).GetField() != "level" {
+		_, err = c.Cluster().SetFeatureLevel(c.ctx,
+			&fairleadv1.SetFeatureLevelRequest{Level: 2})
+		if rejection.From(err).GetField() != "level" {
 			t.Errorf("an agent does not understand it: %v", err)
 		}
 		old.FeatureLevelMax = 2
-		if a, err := c.Registry().Register(ctx, &fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
+		if a, err := c.Registry().Register(ctx,
+			&fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 1 {
 			t.Errorf("%v, %v", a, err)
 		}
-		if a, err := c.Cluster().SetFeatureLevel(c.ctx, &fairleadv1.SetFeatureLevelRequest{Level: 2}); err != nil || a.GetLevel() != 2 {
+		if a, err := c.Cluster().SetFeatureLevel(c.ctx,
+			&fairleadv1.SetFeatureLevelRequest{Level: 2}); err != nil || a.GetLevel() != 2 {
 			t.Errorf("%v, %v", a, err)
 		}
-		if a, err := c.Registry().Register(ctx, &fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 2 {
-			t.Errorf("agents are told %v, %v", a, err)
+		if a, err := c.Registry().Register(ctx,
+			&fairleadv1.RegisterRequest{Agent: old}); err != nil || a.GetFeatureLevel() != 2 {
+			t.Errorf("agents received %v, %v", a, err)
 		}
 	})
 }

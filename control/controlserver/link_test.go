@@ -19,33 +19,35 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// plain is a server without HTTP, for a synctest bubble.
-func plain(t *testing.T) (*Server, *fakeCells) {
+// newDirectServer returns a server without HTTP, for a synctest bubble.
+func newDirectServer(t *testing.T) (*Server, *fakePolicyStore) {
 	t.Helper()
 	m := NewMachine()
-	told := newFakeCells()
-	s, err := newSingle(Config{Log: slog.New(slog.DiscardHandler)}, &fakeLog{machine: m}, told, m)
+	received := newFakePolicyStore()
+	s, err := newSingle(Config{Log: slog.New(slog.DiscardHandler)}, &fakeLog{machine: m}, received, m)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, told
+	return s, received
 }
 
 func request(id string, weight float64) *fairleadv1.CreateTenantRequest {
 	return &fairleadv1.CreateTenantRequest{Id: id, Weight: &weight}
 }
 
-// While a call is under way, changes gather, and go out together: as many callers as there are cost two calls.
+// Changes that arrive during a call are sent together, so any number of callers cost two calls.
 func TestChangesShareCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, told := plain(t)
+		s, received := newDirectServer(t)
 		release := make(chan struct{})
-		told.before = func() { <-release }
+		received.before = func() { <-release }
 		var wg sync.WaitGroup
 		const callers = 2*policiesPerCall + 1
 		for i := range callers {
 			wg.Go(func() {
-				if _, err := s.Tenants().CreateTenant(t.Context(), request(fmt.Sprintf("t%04d", i), 1)); err != nil {
+				_, err := s.Tenants().CreateTenant(t.Context(),
+					request(fmt.Sprintf("t%04d", i), 1))
+				if err != nil {
 					t.Error(err)
 				}
 			})
@@ -53,16 +55,18 @@ func TestChangesShareCalls(t *testing.T) {
 		synctest.Wait() // all are committed; one is in its call, the others wait
 		close(release)
 		wg.Wait()
-		if len(told.policies) != callers || told.calls > 4 || told.largest > policiesPerCall {
-			t.Errorf("%d tenants in %d calls of at most %d", len(told.policies), told.calls, told.largest)
+		if len(received.policies) != callers || received.calls > 4 ||
+			received.largest > policiesPerCall {
+			t.Errorf("%d tenants in %d calls of at most %d",
+				len(received.policies), received.calls, received.largest)
 		}
 	})
 }
 
-// However commits and calls interleave, a cell ends with what was committed last.
-func TestCellEndsWithTheLatest(t *testing.T) {
+// A cell ends up with the last committed policy, however commits and calls interleave.
+func TestCellEndsWithTheLatestPolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, told := plain(t)
+		s, received := newDirectServer(t)
 		if _, err := s.Tenants().CreateTenant(t.Context(), request("acme", 1)); err != nil {
 			t.Fatal(err)
 		}
@@ -70,39 +74,45 @@ func TestCellEndsWithTheLatest(t *testing.T) {
 		for i := range 200 {
 			wg.Go(func() {
 				w := float64(i)
-				if _, err := s.Tenants().UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "acme", Weight: &w}); err != nil {
+				_, err := s.Tenants().UpdateTenant(t.Context(),
+					&fairleadv1.UpdateTenantRequest{Id: "acme", Weight: &w})
+				if err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		wg.Wait()
 		want, _ := s.machine.View().Tenant("acme")
-		if got := told.policies["acme"]; got != want.Policy {
+		if got := received.policies["acme"]; got != want.Policy {
 			t.Errorf("the cell has %+v, control %+v", got, want.Policy)
 		}
 	})
 }
 
-// A change that a cell could not be told of is saved, said to be, and told until it is known.
+// A change that does not reach its cell is reported as saved, and is retried until the cell
+// confirms it.
 func TestCellBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, told := plain(t)
+		s, received := newDirectServer(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- s.Run(ctx) }()
-		told.set(errors.New("no leader"))
+		received.set(errors.New("no leader"))
 		_, err := s.Tenants().CreateTenant(t.Context(), request("acme", 2))
-		if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable || r.GetReason() != "CELL_BEHIND" {
+		if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable ||
+			r.GetReason() != "CELL_BEHIND" {
 			t.Errorf("%v, %v", err, r)
 		}
-		if _, err := s.Tenants().GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "acme"}); err != nil {
+		_, err = s.Tenants().GetTenant(t.Context(),
+			&fairleadv1.GetTenantRequest{Id: "acme"})
+		if err != nil {
 			t.Errorf("not saved: %v", err)
 		}
 		<-time.After(10 * configureRetryDelay)
-		told.set(nil)
+		received.set(nil)
 		<-time.After(2 * configureRetryDelay)
-		if p, ok := told.policy("acme"); !ok || p.Weight != 2000 {
-			t.Errorf("never told: %+v", p)
+		if p, ok := received.policy("acme"); !ok || p.Weight != 2000 {
+			t.Errorf("the change never reached the cell: %+v", p)
 		}
 		cancel()
 		if err := <-ended; !errors.Is(err, context.Canceled) {
@@ -111,12 +121,12 @@ func TestCellBehind(t *testing.T) {
 	})
 }
 
-// Whoever waits and goes away takes nobody's change along.
-func TestCallerGoesAway(t *testing.T) {
+// A caller's cancellation loses no change.
+func TestCanceledCallerLosesNoChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, told := plain(t)
+		s, received := newDirectServer(t)
 		release := make(chan struct{})
-		told.before = func() { <-release }
+		received.before = func() { <-release }
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { // its call is under way when its context ends
@@ -142,17 +152,17 @@ func TestCallerGoesAway(t *testing.T) {
 			t.Error(err)
 		}
 		for _, id := range []cell.TenantID{"first", "second"} {
-			if _, ok := told.policy(id); !ok {
-				t.Errorf("%s was never told", id)
+			if _, ok := received.policy(id); !ok {
+				t.Errorf("%s never reached the cell", id)
 			}
 		}
 	})
 }
 
-// After a restart the cells are told of everybody.
+// After a restart the cells receive every policy.
 func TestConfigureCells(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, told := plain(t)
+		s, received := newDirectServer(t)
 		for i := range policiesPerCall + 1 {
 			c := command.CreateTenant{
 				Tenant: cell.TenantID(fmt.Sprintf("t%04d", i)), Time: 1,
@@ -162,18 +172,20 @@ func TestConfigureCells(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		told.set(errors.New("no leader"))
+		received.set(errors.New("no leader"))
 		if err := s.ConfigureCells(t.Context()); err == nil {
 			t.Error("no error")
 		}
-		told.set(nil)
+		received.set(nil)
 		if err := s.ConfigureCells(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if len(told.policies) != policiesPerCall+1 || told.largest > policiesPerCall {
-			t.Errorf("%d told, at most %d at once", len(told.policies), told.largest)
+		if len(received.policies) != policiesPerCall+1 || received.largest > policiesPerCall {
+			t.Errorf("%d policies sent, at most %d in one call",
+				len(received.policies), received.largest)
 		}
-		if err := s.leadership.Load().link("cell-1").lock.Acquire(t.Context(), 1); err != nil { // somebody configures
+		// somebody configures
+		if err := s.leadership.Load().link("cell-1").lock.Acquire(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -186,7 +198,7 @@ func TestConfigureCells(t *testing.T) {
 
 func TestNewTenantDoesNotWaitForManyChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, told := plain(t)
+		s, received := newDirectServer(t)
 		var ids []policyRef
 		for i := range 5 * policiesPerCall {
 			id := cell.TenantID(fmt.Sprintf("t%04d", i))
@@ -195,8 +207,8 @@ func TestNewTenantDoesNotWaitForManyChanges(t *testing.T) {
 			}
 			ids = append(ids, policyRef{tenant: id})
 		}
-		clear(told.policies)
-		told.before = func() { <-time.After(time.Second) }
+		clear(received.policies)
+		received.before = func() { <-time.After(time.Second) }
 		l, ended := s.leadership.Load().link("cell-1"), make(chan error)
 		go func() { ended <- l.configure(t.Context(), ids...) }()
 		synctest.Wait()
@@ -206,13 +218,13 @@ func TestNewTenantDoesNotWaitForManyChanges(t *testing.T) {
 			t.Errorf("the new tenant took %v: %v", took, err)
 		}
 
-		told.set(errors.New("no leader")) // the rest of the many must not get lost
+		received.set(errors.New("no leader")) // the remaining changes must not be lost
 		if err := <-ended; !errors.Is(err, errCellBehind) {
 			t.Errorf("ended with %v", err)
 		}
-		told.set(nil)
-		if err := l.lockAndFlush(t.Context()); err != nil || len(told.policies) != len(ids)+1 {
-			t.Errorf("%d tenants were told: %v", len(told.policies), err)
+		received.set(nil)
+		if err := l.lockAndFlush(t.Context()); err != nil || len(received.policies) != len(ids)+1 {
+			t.Errorf("%d policies were sent: %v", len(received.policies), err)
 		}
 	})
 }

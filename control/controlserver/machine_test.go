@@ -16,8 +16,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// later returns a command of a release that does not exist yet.
-func later(ignorable bool) []byte {
+// futureCommand returns a command of a release that does not exist yet.
+func futureCommand(ignorable bool) []byte {
 	b := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), 999)
 	b = protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), 1)
 	if ignorable {
@@ -26,16 +26,19 @@ func later(ignorable bool) []byte {
 	return b
 }
 
-// A command of a later release is passed over if its proposer allowed that; otherwise, and for damage, the replica stops.
-func TestApplyOfTheUnknown(t *testing.T) {
+// A later release's command is skipped if its proposer allowed that. Any other undecodable entry
+// stops the replica.
+func TestApplyUnknownCommand(t *testing.T) {
 	m := NewMachine()
-	if got := m.Apply(7, later(true)); got != nil {
+	if got := m.Apply(7, futureCommand(true)); got != nil {
 		t.Errorf("%v", got)
 	}
 	if got := m.View().Index(); got != 7 {
-		t.Errorf("index %d after a command that was passed over", got)
+		t.Errorf("index %d after a skipped command", got)
 	}
-	for name, data := range map[string][]byte{"later": later(false), "damaged": []byte("x"), "empty": nil} {
+	for name, data := range map[string][]byte{
+		"later": futureCommand(false), "damaged": []byte("x"), "empty": nil,
+	} {
 		func() {
 			defer func() {
 				if recover() == nil {
@@ -47,10 +50,11 @@ func TestApplyOfTheUnknown(t *testing.T) {
 	}
 }
 
-func TestSnapshotStandsAndRestores(t *testing.T) {
+func TestSnapshotIsStableAndRestores(t *testing.T) {
 	m := NewMachine()
 	apply := func(m *Machine, index uint64, id cell.TenantID) {
-		r, ok := m.Apply(index, command.Encode(command.CreateTenant{Tenant: id, Time: 1})).(state.Result)
+		r, ok := m.Apply(index,
+			command.Encode(command.CreateTenant{Tenant: id, Time: 1})).(state.Result)
 		if !ok || r.Refused != nil {
 			t.Fatal(r)
 		}
@@ -72,7 +76,8 @@ func TestSnapshotStandsAndRestores(t *testing.T) {
 	if err := other.Restore(bytes.NewReader(b.Bytes())); err != nil || other.View().Hash() != want {
 		t.Errorf("restored another state, or %v", err)
 	}
-	if err := other.Restore(bytes.NewReader(b.Bytes()[:b.Len()-1])); !errors.Is(err, state.ErrSnapshot) || other.View().Hash() != want {
+	if err := other.Restore(bytes.NewReader(b.Bytes()[:b.Len()-1])); !errors.Is(err,
+		state.ErrSnapshot) || other.View().Hash() != want {
 		t.Errorf("a cut snapshot: %v", err)
 	}
 	apply(other, 2, "after")
@@ -81,10 +86,10 @@ func TestSnapshotStandsAndRestores(t *testing.T) {
 	}
 }
 
-// The whole over a real log: what was answered is there after a restart, from the log and from a snapshot.
+// With a real log, acknowledged changes survive a restart from the log and from a snapshot.
 func TestOverRaft(t *testing.T) {
 	dir := t.TempDir()
-	told := newFakeCells()
+	received := newFakePolicyStore()
 	open := func() (*Server, *consensus.Group) {
 		m := NewMachine()
 		cfg := consensus.DefaultConfig(dir, "control")
@@ -98,7 +103,7 @@ func TestOverRaft(t *testing.T) {
 		if err := g.Ready(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		s, err := newSingle(Config{Log: slog.New(slog.DiscardHandler)}, GroupLog(g), told, m)
+		s, err := newSingle(Config{Log: slog.New(slog.DiscardHandler)}, GroupLog(g), received, m)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +142,9 @@ func TestOverRaft(t *testing.T) {
 		if err := g.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Tenants().CreateTenant(t.Context(), request("late", 1)); rejection.From(err).GetReason() != rejection.ReasonNotApplied {
+		_, err = s.Tenants().CreateTenant(t.Context(),
+			request("late", 1))
+		if rejection.From(err).GetReason() != rejection.ReasonNotApplied {
 			t.Errorf("after close: %v", err)
 		}
 	}

@@ -27,11 +27,13 @@ import (
 // idempotency keys, used quotas and an encryption key in the cell.
 func TestEvacuate(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		c.tenantIn("busy", nil)
 		c.tenantIn("idle", nil)
-		c.cellWith("west", 100, nil)
-		east.set(func() { east.use["busy"] = &fairleadv1.TenantUse{Tenant: "busy", Jobs: 1, Bytes: 10} })
+		c.openCell("west", 100, nil)
+		east.set(func() {
+			east.use["busy"] = &fairleadv1.TenantUse{Tenant: "busy", Jobs: 1, Bytes: 10}
+		})
 		c.wantEvacuation(true, 0)
 		c.wantEvacuation(false, 2)
 		_, err := c.CellService().DeleteCell(c.ctx, &fairleadv1.DeleteCellRequest{Name: "east"})
@@ -43,7 +45,8 @@ func TestEvacuate(t *testing.T) {
 
 func (c *cluster) wantEvacuation(dry bool, migrations int) {
 	c.t.Helper()
-	a, err := c.CellService().EvacuateCell(c.ctx, &fairleadv1.EvacuateCellRequest{Name: "east", DryRun: dry})
+	a, err := c.CellService().EvacuateCell(c.ctx,
+		&fairleadv1.EvacuateCellRequest{Name: "east", DryRun: dry})
 	if err != nil || a.GetCell().GetTenants() != 2 || len(a.GetPlan().GetDecisions()) != 2 {
 		c.t.Fatalf("dry run %v: %v, %v", dry, a, err)
 	}
@@ -60,27 +63,30 @@ func (c *cluster) wantEvacuation(dry bool, migrations int) {
 // A source that does not answer keeps its tenants.
 func TestMoveFromHungCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		c.tenantIn("idle", nil)
-		c.cellWith("west", 100, nil)
+		c.openCell("west", 100, nil)
 		east.set(func() { east.fail = connect.NewError(connect.CodeUnavailable, errors.New("no")) })
 		a, err := c.CellService().EvacuateCell(c.ctx, &fairleadv1.EvacuateCellRequest{Name: "east"})
-		if rejection.From(err).GetReason() != "CELL_DOWN" || c.machine.View().LiveMigrationsCount() != 0 {
+		if rejection.From(err).GetReason() != "CELL_DOWN" ||
+			c.machine.View().LiveMigrationsCount() != 0 {
 			t.Errorf("%v, %v", a, err)
 		}
 	})
 }
 
-// Cordon and drain change what they say, in any order; a drain reaches the cell before it is answered.
+// Cordon and drain work in any order. A drain reaches the cell before the call returns.
 func TestPhases(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		cordon := func(undo bool) (*fairleadv1.Cell, error) {
-			a, err := c.CellService().CordonCell(c.ctx, &fairleadv1.CordonCellRequest{Name: "east", Undo: undo})
+			a, err := c.CellService().CordonCell(c.ctx,
+				&fairleadv1.CordonCellRequest{Name: "east", Undo: undo})
 			return a.GetCell(), err
 		}
 		drain := func(undo bool) (*fairleadv1.Cell, error) {
-			a, err := c.CellService().DrainCell(c.ctx, &fairleadv1.DrainCellRequest{Name: "east", Undo: undo})
+			a, err := c.CellService().DrainCell(c.ctx,
+				&fairleadv1.DrainCellRequest{Name: "east", Undo: undo})
 			return a.GetCell(), err
 		}
 		for i, step := range []struct {
@@ -102,7 +108,8 @@ func TestPhases(t *testing.T) {
 		} {
 			got, err := step.do(step.undo)
 			synctest.Wait()
-			if got.GetPhase() != step.phase || rejection.From(err).GetReason() != step.reason || east.now().draining != step.draining {
+			if got.GetPhase() != step.phase || rejection.From(err).GetReason() != step.reason ||
+				east.now().draining != step.draining {
 				t.Errorf("step %d: %v, %v, draining %v", i, got.GetPhase(), err, east.now().draining)
 			}
 		}
@@ -111,41 +118,54 @@ func TestPhases(t *testing.T) {
 			t.Error(err)
 		}
 		east.set(func() { east.fail = nil })
-		c.after(5 * time.Second)
+		c.advance(5 * time.Second)
 		if !east.now().draining {
 			t.Error("never told")
 		}
 	})
 }
 
-// A plan is carried out only while what it depends on is as it was; what does not matter to it does not.
+// A plan is applied only if its inputs are unchanged. Unrelated changes do not invalidate it.
 func TestPlanAndApply(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, map[string]string{"zone": "east"})
+		c.openCell("east", 100, map[string]string{"zone": "east"})
 		c.tenantIn("ash", nil)
 		plan, err := c.Placement().PlanPlacement(c.ctx, &fairleadv1.PlanPlacementRequest{})
 		if err != nil || plan.GetPlan().GetIndex() == 0 {
 			t.Fatalf("%v, %v", plan, err)
 		}
-		if _, err := c.Keys().CreateKey(c.ctx, &fairleadv1.CreateKeyRequest{Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_WORK}}); err != nil {
+		_, err = c.Keys().CreateKey(c.ctx, &fairleadv1.CreateKeyRequest{
+			Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_WORK},
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
-		a, err := c.Placement().ApplyPlacement(c.ctx, &fairleadv1.ApplyPlacementRequest{Index: plan.GetPlan().GetIndex()})
+		a, err := c.Placement().ApplyPlacement(c.ctx, &fairleadv1.ApplyPlacementRequest{
+			Index: plan.GetPlan().GetIndex(),
+		})
 		if err != nil || a.GetApplied() != 0 || a.GetNeedMigration() != 0 {
 			t.Errorf("%v, %v", a, err)
 		}
-		if _, err := c.CellService().CordonCell(c.ctx, &fairleadv1.CordonCellRequest{Name: "east"}); err != nil {
+		_, err = c.CellService().CordonCell(c.ctx,
+			&fairleadv1.CordonCellRequest{Name: "east"})
+		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = c.Placement().ApplyPlacement(c.ctx, &fairleadv1.ApplyPlacementRequest{Index: plan.GetPlan().GetIndex()})
+		_, err = c.Placement().ApplyPlacement(c.ctx, &fairleadv1.ApplyPlacementRequest{
+			Index: plan.GetPlan().GetIndex(),
+		})
 		if connect.CodeOf(err) != connect.CodeAborted || rejection.From(err).GetReason() != "STALE" {
 			t.Error(err)
 		}
-		// Nothing takes the tenant: the loop does not place it either, so that the plan is what does.
-		if _, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{Id: "elm"}); rejection.From(err).GetReason() != "UNPLACED" {
+		// No cell fits the tenant, so the leader's loop cannot place it before the plan does.
+		_, err = c.Tenants().CreateTenant(c.ctx,
+			&fairleadv1.CreateTenantRequest{Id: "elm"})
+		if rejection.From(err).GetReason() != "UNPLACED" {
 			t.Error(err)
 		}
-		if _, err := c.CellService().CordonCell(c.ctx, &fairleadv1.CordonCellRequest{Name: "east", Undo: true}); err != nil {
+		_, err = c.CellService().CordonCell(c.ctx,
+			&fairleadv1.CordonCellRequest{Name: "east", Undo: true})
+		if err != nil {
 			t.Fatal(err)
 		}
 		a, err = c.Placement().ApplyPlacement(c.ctx, &fairleadv1.ApplyPlacementRequest{PlaceOnly: true})
@@ -159,25 +179,30 @@ func TestPlanAndApply(t *testing.T) {
 	})
 }
 
-// The decision that was made is kept, and what would be decided now can be asked for; placements are listed page by page.
+// Explain returns the recorded decision or a fresh one. Show lists placements in pages.
 func TestShowAndExplain(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		for i := range 5 {
 			c.tenantIn(fmt.Sprint("t", i), &fairleadv1.PlacementRules{ComputeMin: 2})
 		}
-		made, err := c.Placement().ExplainPlacement(c.ctx, &fairleadv1.ExplainPlacementRequest{Tenant: "t1"})
-		if err != nil || !strings.Contains(made.GetText(), "t1") || made.GetDecision().GetTarget() != "east" || made.GetAssignment().GetCell() != "east" ||
+		made, err := c.Placement().ExplainPlacement(c.ctx,
+			&fairleadv1.ExplainPlacementRequest{Tenant: "t1"})
+		if err != nil || !strings.Contains(made.GetText(), "t1") ||
+			made.GetDecision().GetTarget() != "east" || made.GetAssignment().GetCell() != "east" ||
 			made.GetTime() == nil {
 			t.Errorf("%v, %v", made, err)
 		}
-		now, err := c.Placement().ExplainPlacement(c.ctx, &fairleadv1.ExplainPlacementRequest{Tenant: "t1", Now: true})
+		now, err := c.Placement().ExplainPlacement(c.ctx,
+			&fairleadv1.ExplainPlacementRequest{Tenant: "t1", Now: true})
 		if err != nil || len(now.GetDecision().GetCandidates()) != 1 || now.GetText() == "" {
 			t.Errorf("%v, %v", now, err)
 		}
 		var seen []string
 		for token := ""; ; {
-			p, err := c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{Cell: "east", PageSize: 2, PageToken: token})
+			p, err := c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{
+				Cell: "east", PageSize: 2, PageToken: token,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -192,11 +217,13 @@ func TestShowAndExplain(t *testing.T) {
 				break
 			}
 		}
-		if len(seen) != 10 || seen[0] != "t0 CLASS_INTERACTIVE" || seen[1] != "t0 CLASS_BATCH" || seen[9] != "t4 CLASS_BATCH" {
+		if len(seen) != 10 || seen[0] != "t0 CLASS_INTERACTIVE" || seen[1] != "t0 CLASS_BATCH" ||
+			seen[9] != "t4 CLASS_BATCH" {
 			t.Errorf("%v", seen)
 		}
 		one, err := c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{Tenant: "t3"})
-		if err != nil || len(one.GetAssignments()) != 2 || len(one.GetCells()) != 1 || one.GetCells()[0].GetTenants() != 5 {
+		if err != nil || len(one.GetAssignments()) != 2 || len(one.GetCells()) != 1 ||
+			one.GetCells()[0].GetTenants() != 5 {
 			t.Errorf("%v, %v", one, err)
 		}
 		for prefix, tenants := range map[string]int{"t": 5, "t3": 1, "t30": 0, "s": 0, "u": 0} {
@@ -209,22 +236,26 @@ func TestShowAndExplain(t *testing.T) {
 	})
 }
 
-// Each change says who asked for it, what control did by itself too; refusals are not in it.
+// The audit log names the actor of every change, including the control plane. It omits rejected
+// requests.
 func TestAudit(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
-		_, _ = c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{Id: "ash", Weight: new(9.0)})
+		_, _ = c.Tenants().CreateTenant(c.ctx,
+			&fairleadv1.CreateTenantRequest{Id: "ash", Weight: new(9.0)})
 		var got []string
 		var sequence uint64
 		for token := ""; ; {
-			l, err := c.Audit().ListAudit(c.ctx, &fairleadv1.ListAuditRequest{PageSize: 3, PageToken: token})
+			l, err := c.Audit().ListAudit(c.ctx,
+				&fairleadv1.ListAuditRequest{PageSize: 3, PageToken: token})
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, r := range l.GetRecords() {
 				got = append(got, r.GetActor()+" "+r.GetAction()+" "+r.GetSubject())
-				if sequence != 0 && r.GetSequence() != sequence-1 || len(r.GetHash()) != 32 || r.GetTime() == nil || r.GetIndex() == 0 {
+				if sequence != 0 && r.GetSequence() != sequence-1 || len(r.GetHash()) != 32 ||
+					r.GetTime() == nil || r.GetIndex() == 0 {
 					t.Errorf("%v after %d", r, sequence)
 				}
 				sequence = r.GetSequence()
@@ -239,27 +270,35 @@ func TestAudit(t *testing.T) {
 		}
 		slices.Reverse(got)
 		want := []string{
-			"control:control-1 create-cluster cluster-x", "control:control-1 create-key key_bootstrap", "key_ops create-cell east",
-			"cell:east-a register-agent east-a", "control set-cell-voters east", "cell:east-a register-agent east-a", "key_ops create-tenant ash",
+			"control:control-1 create-cluster cluster-x",
+			"control:control-1 create-key key_bootstrap", "key_ops create-cell east",
+			"cell:east-a register-agent east-a", "control set-cell-voters east",
+			"cell:east-a register-agent east-a", "key_ops create-tenant ash",
 			"control assign ash",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%q, not %q", got, want)
 		}
-		if _, err := c.Audit().ListAudit(c.ctx, &fairleadv1.ListAuditRequest{PageToken: pageToken(listAudit, "x")}); rejection.From(err).GetField() != "page_token" {
+		_, err := c.Audit().ListAudit(c.ctx, &fairleadv1.ListAuditRequest{
+			PageToken: pageToken(listAudit, "x"),
+		})
+		if rejection.From(err).GetField() != "page_token" {
 			t.Error(err)
 		}
 	})
 }
 
-// What cells measure is recorded by the hour, for tenants that are at home there, however long an hour is.
+// The demand that a tenant's own cell measures is recorded hourly, for any length of the demand
+// hour.
 func TestDemandIsRecorded(t *testing.T) {
-	for _, hour := range []placement.HourLength{placement.HourMin, placement.HourLength(time.Minute), placement.HourMax} {
+	for _, hour := range []placement.HourLength{
+		placement.HourMin, placement.HourLength(time.Minute), placement.HourMax,
+	} {
 		t.Run(hour.Length().String(), func(t *testing.T) { demandIsRecorded(t, hour) })
 	}
 }
 
-// A profile of shorter hours than those that are counted now is known for it: it takes nothing.
+// A profile that was recorded with shorter hours is detected, and accepts no samples.
 func TestHoursOfAnotherLength(t *testing.T) {
 	const now = cell.Instant(1_800_000_000 * int64(time.Second))
 	sample := placement.Sample{Average: placement.Load{Compute: 1}}
@@ -288,7 +327,7 @@ func demandIsRecorded(t *testing.T, hour placement.HourLength) {
 	t.Helper()
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.cfg.Reconcile.Placement.Hour = hour
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		for i := range 5 {
 			c.tenantIn(fmt.Sprint("t", i), nil)
 		}
@@ -303,7 +342,7 @@ func demandIsRecorded(t *testing.T, hour placement.HourLength) {
 				})
 			}
 		})
-		c.after(3 * hour.Length())
+		c.advance(3 * hour.Length())
 		p := c.machine.View().Profile("t3")
 		found := false
 		for _, h := range p.Hours {
@@ -322,19 +361,22 @@ func demandIsRecorded(t *testing.T, hour placement.HourLength) {
 	})
 }
 
-// Control's own group of replicas.
+// This covers the membership of the control plane's Raft group.
 func TestPeersOfControl(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.register(command.RoleControl, "control-2", "")
 		c.register(command.RoleGateway, "gate", "")
 		add := func(name string, nonVoter bool) error {
-			_, err := c.Cluster().AddPeer(c.ctx, &fairleadv1.AddPeerRequest{Name: name, NonVoter: nonVoter})
+			_, err := c.Cluster().AddPeer(c.ctx, &fairleadv1.AddPeerRequest{
+				Name: name, NonVoter: nonVoter,
+			})
 			return err
 		}
 		if err := add("control-2", true); err != nil || c.group.members()["control-2"].Voter {
 			t.Errorf("%v, %v", err, c.group.members())
 		}
-		if err := add("control-2", false); err != nil || !c.group.members()["control-2"].Voter || c.group.members()["control-2"].Address != "control-2:444" {
+		if err := add("control-2", false); err != nil || !c.group.members()["control-2"].Voter ||
+			c.group.members()["control-2"].Address != "control-2:444" {
 			t.Errorf("%v, %v", err, c.group.members())
 		}
 		if r := rejection.From(add("gate", false)); r.GetField() != "name" {
@@ -344,16 +386,19 @@ func TestPeersOfControl(t *testing.T) {
 			t.Error(r)
 		}
 		l, err := c.Cluster().ListPeers(c.ctx, &fairleadv1.ListPeersRequest{})
-		if err != nil || len(l.GetPeers()) != 2 || !l.GetPeers()[0].GetLeader() || l.GetVotersWanted() != 1 || l.GetTerm() != 1 || l.GetCommitIndex() != 8 ||
+		if err != nil || len(l.GetPeers()) != 2 || !l.GetPeers()[0].GetLeader() ||
+			l.GetVotersWanted() != 1 || l.GetTerm() != 1 || l.GetCommitIndex() != 8 ||
 			l.GetPeers()[0].GetLastContact() == nil || l.GetPeers()[1].GetLastContact() != nil {
 			t.Errorf("%v, %v", l, err)
 		}
-		tr, err := c.Cluster().TransferLeadership(c.ctx, &fairleadv1.TransferLeadershipRequest{Name: "control-2"})
+		tr, err := c.Cluster().TransferLeadership(c.ctx,
+			&fairleadv1.TransferLeadershipRequest{Name: "control-2"})
 		if err != nil || tr.GetLeader() != "control-2" {
 			t.Errorf("%v, %v", tr, err)
 		}
 		remove := func(name string, force bool) error {
-			_, err := c.Cluster().RemovePeer(c.ctx, &fairleadv1.RemovePeerRequest{Name: name, Force: force})
+			_, err := c.Cluster().RemovePeer(c.ctx,
+				&fairleadv1.RemovePeerRequest{Name: name, Force: force})
 			return err
 		}
 		if err := remove("control-2", false); err != nil || len(c.group.members()) != 1 {
@@ -370,7 +415,8 @@ func TestPeersOfControl(t *testing.T) {
 		c.group.behind["control-3"] = true
 		c.group.mu.Unlock()
 		began := time.Now()
-		if r := rejection.From(add("control-3", false)); r.GetReason() != "NOT_CAUGHT_UP" || time.Since(began) != promoteTimeout {
+		if r := rejection.From(add("control-3", false)); r.GetReason() != "NOT_CAUGHT_UP" ||
+			time.Since(began) != promoteTimeout {
 			t.Errorf("%v after %v", r, time.Since(began))
 		}
 		m, err := c.Cluster().ListMembers(c.ctx, &fairleadv1.ListMembersRequest{})
@@ -380,12 +426,14 @@ func TestPeersOfControl(t *testing.T) {
 	})
 }
 
-// A cell's replicas, through whichever of its agents leads.
+// A cell's membership is changed through its current leader.
 func TestPeersOfCell(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		c.register(command.RoleCell, "east-b", "east")
-		if _, err := c.Cluster().AddPeer(c.ctx, &fairleadv1.AddPeerRequest{Cell: "east", Name: "east-b"}); err != nil {
+		_, err := c.Cluster().AddPeer(c.ctx,
+			&fairleadv1.AddPeerRequest{Cell: "east", Name: "east-b"})
+		if err != nil {
 			t.Fatal(err)
 		}
 		voters := func() (names []command.AgentName) {
@@ -396,55 +444,74 @@ func TestPeersOfCell(t *testing.T) {
 			}
 			return names
 		}
-		if got := voters(); !slices.Equal(got, []command.AgentName{"east-a", "east-b"}) || len(east.now().voters) != 2 || !east.now().voters[1].GetVoter() {
+		if got := voters(); !slices.Equal(got, []command.AgentName{"east-a", "east-b"}) ||
+			len(east.now().voters) != 2 || !east.now().voters[1].GetVoter() {
 			t.Errorf("%v, %v", got, east.now().voters)
 		}
 		l, err := c.Cluster().ListPeers(c.ctx, &fairleadv1.ListPeersRequest{Cell: "east"})
 		if err != nil || len(l.GetPeers()) != 2 || l.GetTerm() != 4 || l.GetVotersWanted() != 1 {
 			t.Errorf("%v, %v", l, err)
 		}
-		if _, err := c.Cluster().TransferLeadership(c.ctx, &fairleadv1.TransferLeadershipRequest{Cell: "east", Name: "x"}); rejection.From(err).GetField() != "name" {
+		_, err = c.Cluster().TransferLeadership(c.ctx,
+			&fairleadv1.TransferLeadershipRequest{Cell: "east", Name: "x"})
+		if rejection.From(err).GetField() != "name" {
 			t.Error(err)
 		}
-		if a, err := c.Cluster().TransferLeadership(c.ctx, &fairleadv1.TransferLeadershipRequest{Cell: "east", Name: "east-b"}); err != nil || a.GetLeader() != "east-b" {
+		if a, err := c.Cluster().TransferLeadership(c.ctx,
+			&fairleadv1.TransferLeadershipRequest{Cell: "east", Name: "east-b"}); err != nil ||
+			a.GetLeader() != "east-b" {
 			t.Errorf("%v, %v", a, err)
 		}
-		if _, err := c.Cluster().RemovePeer(c.ctx, &fairleadv1.RemovePeerRequest{Cell: "east", Name: "east-b"}); err != nil || len(voters()) != 1 {
+		_, err = c.Cluster().RemovePeer(c.ctx,
+			&fairleadv1.RemovePeerRequest{Cell: "east", Name: "east-b"})
+		if err != nil ||
+			len(voters()) != 1 {
 			t.Errorf("%v, %v", err, voters())
 		}
-		if _, err := c.Cluster().RemovePeer(c.ctx, &fairleadv1.RemovePeerRequest{Cell: "east", Name: "east-a"}); rejection.From(err).GetReason() != "QUORUM" {
+		_, err = c.Cluster().RemovePeer(c.ctx,
+			&fairleadv1.RemovePeerRequest{Cell: "east", Name: "east-a"})
+		if rejection.From(err).GetReason() != "QUORUM" {
 			t.Error(err)
 		}
-		east.set(func() { east.fail = connect.NewError(connect.CodeUnavailable, errors.New("inner words")) })
+		east.set(func() {
+			east.fail = connect.NewError(connect.CodeUnavailable, errors.New("inner words"))
+		})
 		_, err = c.Cluster().ListPeers(c.ctx, &fairleadv1.ListPeersRequest{Cell: "east"})
-		if rejection.From(err).GetReason() != "CELL_UNREACHABLE" || strings.Contains(err.Error(), "inner words") {
+		if rejection.From(err).GetReason() != "CELL_UNREACHABLE" ||
+			strings.Contains(err.Error(), "inner words") {
 			t.Error(err)
 		}
-		if _, err := c.Cluster().ListPeers(c.ctx, &fairleadv1.ListPeersRequest{Cell: "none"}); rejection.From(err).GetReason() != "NOT_FOUND" {
+		_, err = c.Cluster().ListPeers(c.ctx,
+			&fairleadv1.ListPeersRequest{Cell: "none"})
+		if rejection.From(err).GetReason() != "NOT_FOUND" {
 			t.Error(err)
 		}
 	})
 }
 
-// A cell whose voter is missing from the record gets another of its agents, without a vote until it has caught up.
+// A cell that lacks a voter gets another of its agents, as a non-voter until it has caught up.
 func TestReplicaIsRepaired(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		if _, err := c.CellService().CreateCell(c.ctx, &fairleadv1.CreateCellRequest{Name: "east", Replicas: 3}); err != nil {
+		_, err := c.CellService().CreateCell(c.ctx,
+			&fairleadv1.CreateCellRequest{Name: "east", Replicas: 3})
+		if err != nil {
 			t.Fatal(err)
 		}
 		for _, a := range []command.AgentName{"east-a", "east-b", "east-c"} {
 			c.register(command.RoleCell, a, "east")
 		}
-		c.after(10 * time.Second)
+		c.advance(10 * time.Second)
 		east := c.dialer.cell("east")
 		if len(east.now().voters) != 3 {
 			t.Fatalf("%v", east.now().voters)
 		}
-		if _, err := c.Cluster().RemovePeer(c.ctx, &fairleadv1.RemovePeerRequest{Cell: "east", Name: "east-c", Force: true}); err != nil {
+		_, err = c.Cluster().RemovePeer(c.ctx,
+			&fairleadv1.RemovePeerRequest{Cell: "east", Name: "east-c", Force: true})
+		if err != nil {
 			t.Fatal(err)
 		}
 		c.register(command.RoleCell, "east-d", "east")
-		c.after(20 * time.Second)
+		c.advance(20 * time.Second)
 		home, _ := c.machine.View().Cell("east")
 		if len(home.Voters) != 3 {
 			t.Errorf("%v", home.Voters)
@@ -452,17 +519,19 @@ func TestReplicaIsRepaired(t *testing.T) {
 	})
 }
 
-// What was saved is restored with raised epochs, and every cell is told of everything; what is damaged changes nothing.
+// A restore raises the epochs and resends all policies. A damaged file changes nothing.
 func TestSaveAndRestore(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		east := c.cellWith("east", 100, nil)
+		east := c.openCell("east", 100, nil)
 		kept := c.tenantIn("kept", nil)
 		var file []byte
 		if err := saveInto(c, &file); err != nil || len(file) == 0 {
 			t.Fatal(err)
 		}
 		c.tenantIn("lost", nil)
-		leaked, err := c.Keys().CreateKey(c.ctx, &fairleadv1.CreateKeyRequest{Tenant: "kept", Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_SUBMIT}})
+		leaked, err := c.Keys().CreateKey(c.ctx, &fairleadv1.CreateKeyRequest{
+			Tenant: "kept", Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_SUBMIT},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -470,13 +539,16 @@ func TestSaveAndRestore(t *testing.T) {
 		if err := saveInto(c, &later); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Keys().RevokeKey(c.ctx, &fairleadv1.RevokeKeyRequest{Id: leaked.GetKey().GetId()}); err != nil {
+		_, err = c.Keys().RevokeKey(c.ctx,
+			&fairleadv1.RevokeKeyRequest{Id: leaked.GetKey().GetId()})
+		if err != nil {
 			t.Fatal(err)
 		}
 		restore := func(id string, data []byte) (*fairleadv1.RestoreSnapshotResponse, error) {
 			s := &fakeStream{}
 			for chunk := range slices.Chunk(data, 100) {
-				s.messages = append(s.messages, &fairleadv1.RestoreSnapshotRequest{Cell: id, Data: chunk})
+				s.messages = append(s.messages,
+					&fairleadv1.RestoreSnapshotRequest{Cell: id, Data: chunk})
 			}
 			a, err := (clusterService{c.Server}).restoreSnapshot(c.ctx, s)
 			if err != nil {
@@ -493,24 +565,30 @@ func TestSaveAndRestore(t *testing.T) {
 			"empty": {"", "BAD_FIELD", nil},
 			"cell":  {"east", "BAD_FIELD", file},
 		} {
-			if _, err := restore(x.id, x.data); rejection.From(err).GetReason() != x.reason || c.machine.View().Hash() != hash {
+			if _, err := restore(x.id, x.data); rejection.From(err).GetReason() != x.reason ||
+				c.machine.View().Hash() != hash {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
 		a, err := restore("", file)
-		if err != nil || a.GetRestores() != 1 || a.GetIndex() != 42 || a.GetSavedTime().GetSeconds() != 1000 {
+		if err != nil || a.GetRestores() != 1 || a.GetIndex() != 42 ||
+			a.GetSavedTime().GetSeconds() != 1000 {
 			t.Fatalf("%v, %v", a, err)
 		}
 		synctest.Wait() // it leads again
-		c.after(5 * time.Second)
+		c.advance(5 * time.Second)
 		if got := east.tenant("kept"); got.GetEpoch() != kept.GetEpoch()+1<<32 {
 			t.Errorf("the cell has %v, before %v", got, kept)
 		}
-		if _, err := c.Tenants().GetTenant(c.ctx, &fairleadv1.GetTenantRequest{Id: "lost"}); rejection.From(err).GetReason() != "NOT_FOUND" {
+		_, err = c.Tenants().GetTenant(c.ctx,
+			&fairleadv1.GetTenantRequest{Id: "lost"})
+		if rejection.From(err).GetReason() != "NOT_FOUND" {
 			t.Error(err)
 		}
-		// The later state has a key that was revoked after it: that stays dead, though the state restored just now has never had it.
-		if a, err = restore("", later); err != nil || a.GetRestores() != 2 || a.GetKeysKeptRevoked() != 1 || a.GetKeysUnknown() != 0 {
+		// A key that was revoked after the later backup stays revoked, although the state restored
+		// in between never had it.
+		if a, err = restore("", later); err != nil || a.GetRestores() != 2 ||
+			a.GetKeysKeptRevoked() != 1 || a.GetKeysUnknown() != 0 {
 			t.Errorf("%v, %v", a, err)
 		}
 		synctest.Wait()
@@ -520,7 +598,7 @@ func TestSaveAndRestore(t *testing.T) {
 	})
 }
 
-// fakeStream is a stream of pieces.
+// fakeStream is a stream of chunks.
 type fakeStream struct {
 	messages []*fairleadv1.RestoreSnapshotRequest
 	now      *fairleadv1.RestoreSnapshotRequest
@@ -541,8 +619,8 @@ func saveInto(c *cluster, file *[]byte) error {
 	return errors.Join(c.saveLog(c.ctx, "", w), w.flush())
 }
 
-// Pieces are of one size however they are written.
-func TestPieces(t *testing.T) {
+// Chunks have a fixed size, regardless of the size of the writes.
+func TestChunkSizes(t *testing.T) {
 	var got []int
 	w := chunkWriter{send: func(data []byte) error { got = append(got, len(data)); return nil }}
 	for range 3 {
@@ -550,7 +628,8 @@ func TestPieces(t *testing.T) {
 			t.Fatal(n, err)
 		}
 	}
-	if err := w.flush(); err != nil || !slices.Equal(got, []int{chunkBytes, chunkBytes, chunkBytes - 3}) {
+	if err := w.flush(); err != nil ||
+		!slices.Equal(got, []int{chunkBytes, chunkBytes, chunkBytes - 3}) {
 		t.Errorf("%v, %v", got, err)
 	}
 	stop := errors.New("gone")
@@ -560,7 +639,7 @@ func TestPieces(t *testing.T) {
 	}
 }
 
-// The services over HTTP, streams among them.
+// This covers the streaming calls over real HTTP.
 func TestSnapshotsOverHTTP(t *testing.T) {
 	c := startCluster(t)
 	c.group.lead()
@@ -592,7 +671,7 @@ func TestSnapshotsOverHTTP(t *testing.T) {
 	if a, err := up.CloseAndReceive(); err != nil || a.GetRestores() != 1 {
 		t.Errorf("%v, %v", a, err)
 	}
-	c.group.breakWith(errors.New("inner words"))
+	c.group.failWith(errors.New("inner words"))
 	saved, err = client.SaveSnapshot(t.Context(), &fairleadv1.SaveSnapshotRequest{})
 	if err == nil && saved.Receive() {
 		t.Error("saved")
@@ -604,7 +683,7 @@ func TestSnapshotsOverHTTP(t *testing.T) {
 	}
 }
 
-// Who does not lead answers nothing but what every replica knows, and says that nothing was done.
+// A follower serves only local reads, and rejects other calls as not applied.
 func TestNotLeading(t *testing.T) {
 	c := startCluster(t)
 	follower := c.Server
@@ -626,11 +705,13 @@ func TestNotLeading(t *testing.T) {
 			return err
 		},
 		"TransferLeadership": func(ctx context.Context) error {
-			_, err := follower.Cluster().TransferLeadership(ctx, &fairleadv1.TransferLeadershipRequest{})
+			_, err := follower.Cluster().TransferLeadership(ctx,
+				&fairleadv1.TransferLeadershipRequest{})
 			return err
 		},
 		"SetFeatureLevel": func(ctx context.Context) error {
-			_, err := follower.Cluster().SetFeatureLevel(ctx, &fairleadv1.SetFeatureLevelRequest{Level: 1})
+			_, err := follower.Cluster().SetFeatureLevel(ctx,
+				&fairleadv1.SetFeatureLevelRequest{Level: 1})
 			return err
 		},
 		"Restore": func(ctx context.Context) error {
@@ -658,7 +739,8 @@ func TestNotLeading(t *testing.T) {
 			return err
 		},
 		"Register": func(ctx context.Context) error {
-			_, err := follower.Registry().Register(asPeer(ctx, command.RoleGateway, "g", ""), &fairleadv1.RegisterRequest{})
+			_, err := follower.Registry().Register(asPeer(ctx, command.RoleGateway, "g", ""),
+				&fairleadv1.RegisterRequest{})
 			return err
 		},
 		"CreateTenant": func(ctx context.Context) error {
@@ -670,7 +752,8 @@ func TestNotLeading(t *testing.T) {
 			return err
 		},
 		"ListOrganizations": func(ctx context.Context) error {
-			_, err := follower.Organizations().ListOrganizations(ctx, &fairleadv1.ListOrganizationsRequest{})
+			_, err := follower.Organizations().ListOrganizations(ctx,
+				&fairleadv1.ListOrganizationsRequest{})
 			return err
 		},
 	}
@@ -679,7 +762,8 @@ func TestNotLeading(t *testing.T) {
 		if name == "Restore" {
 			err = follower.fail(t.Context(), err)
 		}
-		if connect.CodeOf(err) != connect.CodeUnavailable || rejection.From(err).GetReason() != "NOT_APPLIED" {
+		if connect.CodeOf(err) != connect.CodeUnavailable ||
+			rejection.From(err).GetReason() != "NOT_APPLIED" {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -688,11 +772,14 @@ func TestNotLeading(t *testing.T) {
 	}
 }
 
-// A process with a cell of its own has that cell, cannot drain it and knows no others; tenants of before there were homes get one.
+// A single server has one cell, which cannot be drained. Tenants that predate placement are
+// assigned to it.
 func TestSharedCell(t *testing.T) {
 	r := start(t)
 	for i := range 3 {
-		if _, err := r.proposeUnaudited(t.Context(), command.CreateTenant{Tenant: cell.TenantID(fmt.Sprint("old", i)), Time: 1}); err != nil {
+		_, err := r.proposeUnaudited(t.Context(),
+			command.CreateTenant{Tenant: cell.TenantID(fmt.Sprint("old", i)), Time: 1})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -713,23 +800,28 @@ func TestSharedCell(t *testing.T) {
 		t.Errorf("%v, %v", l, err)
 	}
 	for name, err := range map[string]error{
-		"drain":  second(r.CellService().DrainCell(t.Context(), &fairleadv1.DrainCellRequest{Name: "cell-1"})),
-		"create": second(r.CellService().CreateCell(t.Context(), &fairleadv1.CreateCellRequest{Name: "two"})),
-		"delete": second(r.CellService().DeleteCell(t.Context(), &fairleadv1.DeleteCellRequest{Name: "cell-1"})),
+		"drain": second(r.CellService().DrainCell(t.Context(),
+			&fairleadv1.DrainCellRequest{Name: "cell-1"})),
+		"create": second(r.CellService().CreateCell(t.Context(),
+			&fairleadv1.CreateCellRequest{Name: "two"})),
+		"delete": second(r.CellService().DeleteCell(t.Context(),
+			&fairleadv1.DeleteCellRequest{Name: "cell-1"})),
 	} {
 		if rejection.From(err).GetReason() != "ONE_CELL" {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := r.Cluster().ListPeers(t.Context(), &fairleadv1.ListPeersRequest{}); rejection.From(err).GetReason() != "NO_GROUP" {
+	_, err = r.Cluster().ListPeers(t.Context(),
+		&fairleadv1.ListPeersRequest{})
+	if rejection.From(err).GetReason() != "NO_GROUP" {
 		t.Error(err)
 	}
 }
 
-// What is wrong with a request is said by its field.
-func TestCellRefusals(t *testing.T) {
+// The error for an invalid request names the field.
+func TestCellRejections(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		create := func(change func(*fairleadv1.CreateCellRequest)) error {
 			r := &fairleadv1.CreateCellRequest{Name: "new"}
 			change(r)
@@ -744,49 +836,129 @@ func TestCellRefusals(t *testing.T) {
 			err           error
 			field, reason string
 		}{
-			"name":        {create(func(r *fairleadv1.CreateCellRequest) { r.Name = "*" }), "name", "BAD_FIELD"},
-			"there":       {create(func(r *fairleadv1.CreateCellRequest) { r.Name = "east" }), "id", "ALREADY_EXISTS"},
-			"replicas":    {create(func(r *fairleadv1.CreateCellRequest) { r.Replicas = 2 }), "replicas", "BAD_FIELD"},
-			"kind":        {create(func(r *fairleadv1.CreateCellRequest) { r.Kind = 9 }), "kind", "BAD_FIELD"},
-			"hand":        {create(func(r *fairleadv1.CreateCellRequest) { r.WorkerGroups, r.Hand = 2, 3 }), "hand", "BAD_FIELD"},
-			"compute":     {create(func(r *fairleadv1.CreateCellRequest) { r.Capacity = &fairleadv1.Load{Compute: -1} }), "capacity.compute", "BAD_FIELD"},
-			"jobs":        {create(func(r *fairleadv1.CreateCellRequest) { r.Capacity = &fairleadv1.Load{Jobs: 0.5} }), "capacity.jobs", "BAD_FIELD"},
-			"bytes":       {create(func(r *fairleadv1.CreateCellRequest) { r.Capacity = &fairleadv1.Load{Bytes: 1e30} }), "capacity.bytes", "BAD_FIELD"},
-			"nothing":     {update(func(*fairleadv1.UpdateCellRequest) {}), "request", "BAD_FIELD"},
-			"unknown":     {update(func(r *fairleadv1.UpdateCellRequest) { r.Name, r.SetLabels = "none", true }), "cell", "NOT_FOUND"},
-			"get":         {second(c.CellService().GetCell(c.ctx, &fairleadv1.GetCellRequest{Name: "none"})), "cell", "NOT_FOUND"},
-			"cordon":      {second(c.CellService().CordonCell(c.ctx, &fairleadv1.CordonCellRequest{Name: ""})), "name", "BAD_FIELD"},
-			"evacuate":    {second(c.CellService().EvacuateCell(c.ctx, &fairleadv1.EvacuateCellRequest{Name: "none"})), "cell", "NOT_FOUND"},
-			"delete":      {second(c.CellService().DeleteCell(c.ctx, &fairleadv1.DeleteCellRequest{Name: "none"})), "cell", "NOT_FOUND"},
-			"page":        {second(c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{PageSize: -1})), "page_size", "BAD_FIELD"},
-			"token":       {second(c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{PageToken: "x"})), "page_token", "BAD_FIELD"},
-			"tenant":      {second(c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{Tenant: "none"})), "tenant", "NOT_FOUND"},
-			"placed in":   {second(c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{Cell: "none"})), "cell", "NOT_FOUND"},
-			"explain":     {second(c.Placement().ExplainPlacement(c.ctx, &fairleadv1.ExplainPlacementRequest{Tenant: "none"})), "tenant", "NOT_FOUND"},
-			"compute_min": {second(c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{Id: "t", Placement: &fairleadv1.PlacementRules{ComputeMin: -1}})), "placement.compute_min", "BAD_FIELD"},
-			"apart":       {second(c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{Id: "t", Placement: &fairleadv1.PlacementRules{Apart: "*"}})), "placement.apart", "BAD_FIELD"},
-			"peers of":    {second(c.Cluster().ListPeers(c.ctx, &fairleadv1.ListPeersRequest{Cell: "none"})), "cell", "NOT_FOUND"},
-			"remove":      {second(c.Cluster().RemovePeer(c.ctx, &fairleadv1.RemovePeerRequest{Name: ""})), "name", "BAD_FIELD"},
-			"save":        {c.fail(c.ctx, c.saveLog(c.ctx, "none", nil)), "cell", "NOT_FOUND"},
-			"key's hash":  {second(c.Registry().Bootstrap(asPeer(c.ctx, command.RoleControl, "control-1", ""), &fairleadv1.BootstrapRequest{})), "admin_key_hash", "BAD_FIELD"},
+			"name": {
+				create(func(r *fairleadv1.CreateCellRequest) { r.Name = "*" }), "name", "BAD_FIELD",
+			},
+			"there": {
+				create(func(r *fairleadv1.CreateCellRequest) { r.Name = "east" }), "id",
+				"ALREADY_EXISTS",
+			},
+			"replicas": {
+				create(func(r *fairleadv1.CreateCellRequest) { r.Replicas = 2 }), "replicas",
+				"BAD_FIELD",
+			},
+			"kind": {
+				create(func(r *fairleadv1.CreateCellRequest) { r.Kind = 9 }), "kind", "BAD_FIELD",
+			},
+			"hand": {
+				create(func(r *fairleadv1.CreateCellRequest) { r.WorkerGroups, r.Hand = 2, 3 }),
+				"hand", "BAD_FIELD",
+			},
+			"compute": {
+				create(func(r *fairleadv1.CreateCellRequest) {
+					r.Capacity = &fairleadv1.Load{Compute: -1}
+				}), "capacity.compute", "BAD_FIELD",
+			},
+			"jobs": {
+				create(func(r *fairleadv1.CreateCellRequest) {
+					r.Capacity = &fairleadv1.Load{Jobs: 0.5}
+				}), "capacity.jobs", "BAD_FIELD",
+			},
+			"bytes": {
+				create(func(r *fairleadv1.CreateCellRequest) {
+					r.Capacity = &fairleadv1.Load{Bytes: 1e30}
+				}), "capacity.bytes", "BAD_FIELD",
+			},
+			"nothing": {update(func(*fairleadv1.UpdateCellRequest) {}), "request", "BAD_FIELD"},
+			"unknown": {
+				update(func(r *fairleadv1.UpdateCellRequest) {
+					r.Name, r.SetLabels = "none", true
+				}), "cell", "NOT_FOUND",
+			},
+			"get": {
+				second(c.CellService().GetCell(c.ctx, &fairleadv1.GetCellRequest{Name: "none"})),
+				"cell", "NOT_FOUND",
+			},
+			"cordon": {
+				second(c.CellService().CordonCell(c.ctx, &fairleadv1.CordonCellRequest{Name: ""})),
+				"name", "BAD_FIELD",
+			},
+			"evacuate": {
+				second(c.CellService().EvacuateCell(c.ctx,
+					&fairleadv1.EvacuateCellRequest{Name: "none"})), "cell", "NOT_FOUND",
+			},
+			"delete": {
+				second(c.CellService().DeleteCell(c.ctx,
+					&fairleadv1.DeleteCellRequest{Name: "none"})), "cell", "NOT_FOUND",
+			},
+			"page": {
+				second(c.Placement().ShowPlacement(c.ctx,
+					&fairleadv1.ShowPlacementRequest{PageSize: -1})), "page_size", "BAD_FIELD",
+			},
+			"token": {
+				second(c.Placement().ShowPlacement(c.ctx,
+					&fairleadv1.ShowPlacementRequest{PageToken: "x"})), "page_token", "BAD_FIELD",
+			},
+			"tenant": {
+				second(c.Placement().ShowPlacement(c.ctx,
+					&fairleadv1.ShowPlacementRequest{Tenant: "none"})), "tenant", "NOT_FOUND",
+			},
+			"placed in": {
+				second(c.Placement().ShowPlacement(c.ctx,
+					&fairleadv1.ShowPlacementRequest{Cell: "none"})), "cell", "NOT_FOUND",
+			},
+			"explain": {
+				second(c.Placement().ExplainPlacement(c.ctx,
+					&fairleadv1.ExplainPlacementRequest{Tenant: "none"})), "tenant", "NOT_FOUND",
+			},
+			"compute_min": {
+				second(c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{
+					Id: "t", Placement: &fairleadv1.PlacementRules{ComputeMin: -1},
+				})), "placement.compute_min", "BAD_FIELD",
+			},
+			"apart": {
+				second(c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{
+					Id: "t", Placement: &fairleadv1.PlacementRules{Apart: "*"},
+				})), "placement.apart", "BAD_FIELD",
+			},
+			"peers of": {
+				second(c.Cluster().ListPeers(c.ctx, &fairleadv1.ListPeersRequest{Cell: "none"})),
+				"cell", "NOT_FOUND",
+			},
+			"remove": {
+				second(c.Cluster().RemovePeer(c.ctx, &fairleadv1.RemovePeerRequest{Name: ""})),
+				"name", "BAD_FIELD",
+			},
+			"save": {c.fail(c.ctx, c.saveLog(c.ctx, "none", nil)), "cell", "NOT_FOUND"},
+			"key's hash": {
+				second(c.Registry().Bootstrap(asPeer(c.ctx, command.RoleControl, "control-1", ""),
+					&fairleadv1.BootstrapRequest{})), "admin_key_hash", "BAD_FIELD",
+			},
 		} {
-			if r := rejection.From(x.err); r.GetField() != x.field || r.GetReason() != x.reason || !strings.Contains(r.GetMessage(), ": ") {
+			if r := rejection.From(x.err); r.GetField() != x.field || r.GetReason() != x.reason ||
+				!strings.Contains(r.GetMessage(), ": ") {
 				t.Errorf("%s: %v, field %s", name, x.err, r.GetField())
 			}
 		}
 		got := second(c.CellService().UpdateCell(c.ctx, &fairleadv1.UpdateCellRequest{
-			Name: "east", SetLabels: true, Labels: map[string]string{"a": "b"}, Capacity: &fairleadv1.Load{Compute: 7}, WorkerGroups: new(int32(4)), Hand: new(int32(2)),
+			Name: "east", SetLabels: true, Labels: map[string]string{"a": "b"},
+			Capacity: &fairleadv1.Load{Compute: 7}, WorkerGroups: new(int32(4)), Hand: new(int32(2)),
 		}))
 		a, err := c.CellService().GetCell(c.ctx, &fairleadv1.GetCellRequest{Name: "east"})
-		if got != nil || err != nil || a.GetCell().GetLabels()["a"] != "b" || a.GetCell().GetCapacity().GetCompute() != 7 || a.GetCell().GetHand() != 2 {
+		if got != nil || err != nil || a.GetCell().GetLabels()["a"] != "b" ||
+			a.GetCell().GetCapacity().GetCompute() != 7 || a.GetCell().GetHand() != 2 {
 			t.Errorf("%v, %v, %v", got, a, err)
 		}
 		c.tenantIn("dealt", nil)
-		show, err := c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{Tenant: "dealt"})
-		if err != nil || len(show.GetAssignments()[0].GetHand()) != 2 || c.dialer.cell("east").tenant("dealt").GetGroups() == 0 {
+		show, err := c.Placement().ShowPlacement(c.ctx,
+			&fairleadv1.ShowPlacementRequest{Tenant: "dealt"})
+		if err != nil || len(show.GetAssignments()[0].GetHand()) != 2 ||
+			c.dialer.cell("east").tenant("dealt").GetGroups() == 0 {
 			t.Errorf("%v, %v", show, err)
 		}
-		if _, err := c.CellService().DeleteCell(c.ctx, &fairleadv1.DeleteCellRequest{Name: "east"}); rejection.From(err).GetReason() != "IN_USE" {
+		_, err = c.CellService().DeleteCell(c.ctx,
+			&fairleadv1.DeleteCellRequest{Name: "east"})
+		if rejection.From(err).GetReason() != "IN_USE" {
 			t.Error(err)
 		}
 	})

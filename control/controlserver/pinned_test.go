@@ -46,7 +46,7 @@ func TestRestoreRemovesAPinToTheLostCell(t *testing.T) {
 		}
 		prepare(false, false, "east") // the cell is alive
 		c.kill("east")
-		c.after(15 * time.Second)
+		c.advance(15 * time.Second)
 		prepare(true, true, "east")
 		prepare(false, true, "")
 	})

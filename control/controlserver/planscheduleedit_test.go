@@ -26,8 +26,8 @@ func (c *cluster) check(_ any, err error) {
 }
 
 // planAtLevel creates a cell and the plan pro.
-func (c *cluster) planAtLevel(level int) *fakeCell {
-	east := c.cellWith("east", 100, nil)
+func (c *cluster) planAtLevel(level int) *fakeAgents {
+	east := c.openCell("east", 100, nil)
 	c.check(c.propose(c.ctx, command.SetFeatureLevel{Level: level, Time: c.instant()}))
 	c.check(c.Plans().CreatePlan(c.ctx, &pb.CreatePlanRequest{Id: "pro"}))
 	return east
@@ -40,7 +40,7 @@ func newPlanSchedule(id string, payloadBytes int) *pb.CreatePlanScheduleRequest 
 	}}
 }
 
-func (f *fakeCell) planSchedules(id cell.TenantID) []*schedulespec.Definition {
+func (f *fakeAgents) planSchedules(id cell.TenantID) []*schedulespec.Definition {
 	all, _ := schedulespec.DecodePlan(tenancy.PlanSchedules(f.tenant(id).GetPlanSchedules()))
 	return all.GetSchedules()
 }
@@ -50,7 +50,9 @@ func TestPlanScheduleIsStoredOnce(t *testing.T) {
 		east := c.planAtLevel(cell.Level6)
 		const tenants, payloadBytes = 100, 4000
 		for i := range tenants {
-			c.check(c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{Id: fmt.Sprint("t", i), Plan: "pro"}))
+			c.check(c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{
+				Id: fmt.Sprint("t", i), Plan: "pro",
+			}))
 		}
 		before, _ := c.machine.View().WriteTo(io.Discard)
 		c.check(c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", payloadBytes)))
@@ -71,14 +73,17 @@ func TestPlanScheduleFollowsMembership(t *testing.T) {
 		east := c.planAtLevel(cell.Level6)
 		c.tenantIn("ash", nil)
 		c.check(c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", 0)))
-		c.after(time.Second)
+		c.advance(time.Second)
 		joined := time.Now().UnixNano()
-		for _, req := range []*pb.UpdateTenantRequest{{Plan: new("pro")}, {TimeZone: new("Asia/Tokyo")}} {
+		for _, req := range []*pb.UpdateTenantRequest{
+			{Plan: new("pro")}, {TimeZone: new("Asia/Tokyo")},
+		} {
 			req.Id = "ash"
 			c.check(c.Tenants().UpdateTenant(c.ctx, req))
-			c.after(time.Second)
+			c.advance(time.Second)
 		}
-		if p := east.tenant("ash"); len(east.planSchedules("ash")) != 1 || p.GetPlanJoined() != joined ||
+		if p := east.tenant("ash"); len(east.planSchedules("ash")) != 1 ||
+			p.GetPlanJoined() != joined ||
 			p.GetTimeZone() != "Asia/Tokyo" {
 			t.Errorf("after joining at %d: %v", joined, p)
 		}
@@ -95,7 +100,8 @@ func TestPlanScheduleFollowsMembership(t *testing.T) {
 			t.Errorf("after leaving: %v", p)
 		}
 		c.check(c.Plans().DeletePlan(c.ctx, &pb.DeletePlanRequest{Id: "pro"}))
-		if list, err := c.Plans().ListPlanSchedules(c.ctx, &pb.ListPlanSchedulesRequest{}); err != nil ||
+		if list, err := c.Plans().ListPlanSchedules(c.ctx,
+			&pb.ListPlanSchedulesRequest{}); err != nil ||
 			len(list.GetSchedules()) > 0 {
 			t.Errorf("after the plan's deletion: %v, %v", list, err)
 		}
@@ -105,7 +111,8 @@ func TestPlanScheduleFollowsMembership(t *testing.T) {
 func TestPlanSchedulesAreLimitedUnderConcurrency(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.planAtLevel(cell.Level6)
-		_, err := c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", tenancy.PlanSchedulesBytesMax))
+		_, err := c.Plans().CreatePlanSchedule(c.ctx,
+			newPlanSchedule("s", tenancy.PlanSchedulesBytesMax))
 		if rejection.From(err).GetField() != "spec" {
 			t.Errorf("a large payload: %v", err)
 		}
@@ -140,8 +147,11 @@ func TestPlanSchedulesAndTimeZonesNeedLevel6(t *testing.T) {
 		c.planAtLevel(cell.Level5)
 		c.tenantIn("ash", nil)
 		_, schedule := c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", 0))
-		_, create := c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{Id: "elm", TimeZone: "UTC"})
-		_, update := c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{Id: "ash", TimeZone: new("UTC")})
+		_, create := c.Tenants().CreateTenant(c.ctx,
+			&pb.CreateTenantRequest{Id: "elm", TimeZone: "UTC"})
+		_, update := c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{
+			Id: "ash", TimeZone: new("UTC"),
+		})
 		_, plan := c.Plans().UpdatePlan(c.ctx,
 			&pb.UpdatePlanRequest{Id: "pro", Settings: map[string]string{"time_zone": "UTC"}})
 		for i, err := range []error{schedule, create, update, plan} {
@@ -158,7 +168,8 @@ func TestTenantNamedAsteriskIsNotCreatedButRemainsUsable(t *testing.T) {
 		_, create := c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{Id: "*"})
 		_, firstUse := c.FindTenant(c.ctx, &pb.FindTenantRequest{Tenant: "*", Create: true})
 		for _, err := range []error{create, firstUse} {
-			if connect.CodeOf(err) != connect.CodeInvalidArgument || !strings.Contains(err.Error(), "--plan") {
+			if connect.CodeOf(err) != connect.CodeInvalidArgument ||
+				!strings.Contains(err.Error(), "--plan") {
 				t.Error(err)
 			}
 		}

@@ -17,7 +17,8 @@ func TestRemovedAgentCannotRenewItsCertificate(t *testing.T) {
 			t.Helper()
 			ctx := asPeer(t.Context(), command.RoleCell, name, id)
 			_, err := c.Registry().RenewCertificate(ctx, &pb.RenewCertificateRequest{})
-			if allowed && err != nil || !allowed && connect.CodeOf(err) != connect.CodePermissionDenied {
+			if allowed && err != nil ||
+				!allowed && connect.CodeOf(err) != connect.CodePermissionDenied {
 				t.Errorf("%s: renewal returned %v, but allowed is %t", when, err, allowed)
 			}
 		}
@@ -27,7 +28,7 @@ func TestRemovedAgentCannotRenewItsCertificate(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.cellWith("east", 10, nil)
+		c.openCell("east", 10, nil)
 		c.register(command.RoleCell, "east-b", "east")
 		check("a voter", "east-a", "east", true)
 		check("before joining", "east-b", "east", true)
@@ -35,7 +36,8 @@ func TestRemovedAgentCannotRenewItsCertificate(t *testing.T) {
 		join := &pb.AddPeerRequest{Cell: "east", Name: "east-b"}
 		ok(clusterService{c.Server}.AddPeer(c.ctx, join))
 		c.registerAll()
-		ok(clusterService{c.Server}.RemovePeer(c.ctx, &pb.RemovePeerRequest{Cell: "east", Name: "east-b"}))
+		ok(clusterService{c.Server}.RemovePeer(c.ctx,
+			&pb.RemovePeerRequest{Cell: "east", Name: "east-b"}))
 		check("after leaving", "east-b", "east", false)
 		c.registerAll()
 		check("after registering again", "east-b", "east", false)

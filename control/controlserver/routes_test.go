@@ -31,7 +31,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// table is what a gateway makes of the messages.
+// table is the routing table that a gateway builds from the messages.
 type table struct {
 	index   uint64
 	keys    map[string]string
@@ -94,12 +94,13 @@ func (t *table) take(m *fairleadv1.WatchRoutesResponse) error {
 }
 
 func (t *table) same(o *table) bool {
-	return t.index == o.index && maps.Equal(t.keys, o.keys) && maps.Equal(t.lanes, o.lanes) && maps.Equal(t.cells, o.cells) && t.control == o.control &&
+	return t.index == o.index && maps.Equal(t.keys, o.keys) && maps.Equal(t.lanes, o.lanes) &&
+		maps.Equal(t.cells, o.cells) && t.control == o.control &&
 		t.level == o.level
 }
 
-// all returns the table of everything in the machine.
-func all(t *testing.T, m *Machine) *table {
+// fullTable returns the machine's complete routing table.
+func fullTable(t *testing.T, m *Machine) *table {
 	t.Helper()
 	to := newTable()
 	if err := sendAllRoutes(m.View(), cell.InstantOf(time.Unix(100, 0)), 5, to.take); err != nil {
@@ -108,8 +109,8 @@ func all(t *testing.T, m *Machine) *table {
 	return to
 }
 
-// anything returns a random command about few things, so that they are met again.
-func anything(r *rand.Rand) command.Command {
+// drawCommand draws a command. It uses few names, so that commands collide.
+func drawCommand(r *rand.Rand) command.Command {
 	id := fmt.Sprint("x", r.IntN(6))
 	home := cell.ID(fmt.Sprint("cell", r.IntN(3)))
 	at := cell.Instant(1 + r.IntN(1000))
@@ -126,7 +127,9 @@ func anything(r *rand.Rand) command.Command {
 		func() command.Command { return command.CreateTenant{Tenant: cell.TenantID(id), Time: at} },
 		func() command.Command {
 			return command.CreateKey{
-				Key: command.KeyID(fmt.Sprint("k", r.IntN(9))), Permissions: []cell.Permission{cell.PermissionOperate, cell.PermissionAdmin}, Hash: hash, Time: at,
+				Key:         command.KeyID(fmt.Sprint("k", r.IntN(9))),
+				Permissions: []cell.Permission{cell.PermissionOperate, cell.PermissionAdmin},
+				Hash:        hash, Time: at,
 			}
 		},
 		func() command.Command {
@@ -136,16 +139,21 @@ func anything(r *rand.Rand) command.Command {
 			return command.CreateCell{Cell: home, Kind: placement.KindPooled, Replicas: 1, Time: at}
 		},
 		func() command.Command {
-			return command.SetCellVoters{Cell: home, Voters: []command.Replica{{Name: "v"}}, Generation: 1, Time: at}
+			return command.SetCellVoters{
+				Cell: home, Voters: []command.Replica{{Name: "v"}}, Generation: 1, Time: at,
+			}
 		},
 		func() command.Command {
 			return command.SetCellPhase{Cell: home, Phase: placement.Phase(2 + r.IntN(3)), Time: at}
 		},
 		func() command.Command { return command.DeleteCell{Cell: home, Time: at} },
-		func() command.Command { return command.Assign{Tenant: cell.TenantID(id), Cell: home, Time: at} },
+		func() command.Command {
+			return command.Assign{Tenant: cell.TenantID(id), Cell: home, Time: at}
+		},
 		func() command.Command {
 			return command.RegisterAgent{Time: at, Agent: command.Agent{
-				Name: command.AgentName(fmt.Sprint("a", r.IntN(5))), Role: role, Cell: of, APIAddress: fmt.Sprint("h:", r.IntN(3)), FeatureLevelMax: 1,
+				Name: command.AgentName(fmt.Sprint("a", r.IntN(5))), Role: role, Cell: of,
+				APIAddress: fmt.Sprint("h:", r.IntN(3)), FeatureLevelMax: 1,
 			}}
 		},
 		func() command.Command {
@@ -166,13 +174,15 @@ func anything(r *rand.Rand) command.Command {
 
 func passed() []migrate.Gate { return []migrate.Gate{{Name: "all", Verdict: migrate.Pass}} }
 
-// moving returns a random command that begins a migration, or takes one a step on.
-func moving(r *rand.Rand, v state.View) command.Command {
+// drawMigrationStep draws a command that starts or advances a migration.
+func drawMigrationStep(r *rand.Rand, v state.View) command.Command {
 	live := slices.Collect(v.LiveMigrations())
 	if len(live) == 0 || r.IntN(10) == 0 {
 		c := command.StartMigration{
-			ID: cell.MigrationID(fmt.Sprint("m", v.Index())), Tenant: cell.TenantID(fmt.Sprint("x", r.IntN(6))), Source: "none",
-			Target: cell.ID(fmt.Sprint("cell", r.IntN(3))), Reason: "operator", Options: migrate.DefaultOptions(), Order: migrate.DefaultOrder(), Time: 1,
+			ID:     cell.MigrationID(fmt.Sprint("m", v.Index())),
+			Tenant: cell.TenantID(fmt.Sprint("x", r.IntN(6))), Source: "none",
+			Target: cell.ID(fmt.Sprint("cell", r.IntN(3))), Reason: "operator",
+			Options: migrate.DefaultOptions(), Order: migrate.DefaultOrder(), Time: 1,
 		}
 		for i, a := range v.Homes(c.Tenant) {
 			c.Source, c.Expect[i] = cmp.Or(a.Cell, c.Source), a.Epoch
@@ -183,8 +193,13 @@ func moving(r *rand.Rand, v state.View) command.Command {
 		return c
 	}
 	m := live[r.IntN(len(live))]
-	e := migrate.Event{Attempt: m.Attempt, Time: 1, Position: 1, Change: 1, Digest: [32]byte{1}, Gates: passed()}
-	forward := []migrate.Kind{migrate.EventPass, migrate.EventFence, migrate.EventCommit, migrate.EventActivate, migrate.EventObserved}
+	e := migrate.Event{
+		Attempt: m.Attempt, Time: 1, Position: 1, Change: 1, Digest: [32]byte{1}, Gates: passed(),
+	}
+	forward := []migrate.Kind{
+		migrate.EventPass, migrate.EventFence, migrate.EventCommit, migrate.EventActivate,
+		migrate.EventObserved,
+	}
 	for range 50 {
 		e.Kind, e.Class = migrate.Kind(1+r.IntN(20)), 0
 		if r.IntN(10) > 0 {
@@ -200,8 +215,9 @@ func moving(r *rand.Rand, v state.View) command.Command {
 	return command.AdvanceMigration{ID: m.ID, Expect: m.Generation, Event: e}
 }
 
-// Whatever happens, and however far behind a watcher is, what it is sent makes the same table as everything there is, and never goes back.
-func TestRoutesAddUp(t *testing.T) {
+// However far a watcher lags, its updates add up to the complete table, and its index never
+// decreases.
+func TestRouteUpdatesAddUpToTheTable(t *testing.T) {
 	apart := 0
 	defer func() {
 		if apart == 0 {
@@ -211,19 +227,25 @@ func TestRoutesAddUp(t *testing.T) {
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		m := NewMachine()
-		hub := &routeLog{machine: m, now: func() time.Time { return time.Unix(100, 0) }, bounds: defaultRouteBounds()}
+		hub := &routeLog{
+			machine: m, now: func() time.Time { return time.Unix(100, 0) },
+			bounds: defaultRouteBounds(),
+		}
 		tables := make([]*table, 4)
 		watches := make([]*watch, len(tables))
 		for i := range tables {
 			tables[i] = newTable()
 			watches[i] = &watch{routes: hub, send: tables[i].take, needsAll: true}
 		}
-		// One that is never forgotten: that there is none cannot be said, and is never so.
-		m.Apply(1, command.Encode(command.RegisterAgent{Agent: command.Agent{Name: "always", Role: command.RoleControl, FeatureLevelMax: 1}, Time: 1}))
+		// One always remains, because an update cannot express an empty list.
+		m.Apply(1, command.Encode(command.RegisterAgent{
+			Agent: command.Agent{Name: "always", Role: command.RoleControl, FeatureLevelMax: 1},
+			Time:  1,
+		}))
 		for index := uint64(2); index <= 300; index++ {
-			next := anything(r)
+			next := drawCommand(r)
 			if r.IntN(3) == 0 {
-				next = moving(r, m.View())
+				next = drawMigrationStep(r, m.View())
 			}
 			m.Apply(index, command.Encode(next))
 			for _, a := range tables[0].lanes {
@@ -232,19 +254,23 @@ func TestRoutesAddUp(t *testing.T) {
 				}
 			}
 			for i, w := range watches {
-				if r.IntN(1<<(2*i)) > 0 { // the first always looks, the last rarely
+				if r.IntN(1<<(2*i)) > 0 { // the first watcher always polls, the last rarely
 					continue
 				}
 				if err := w.catchUp(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				if want := all(t, m); !tables[i].same(want) {
-					t.Fatalf("seed %d, entry %d, watcher %d: %+v, not %+v", seed, index, i, tables[i], want)
+				if want := fullTable(t, m); !tables[i].same(want) {
+					t.Fatalf("seed %d, entry %d, watcher %d: %+v, not %+v",
+						seed, index, i, tables[i], want)
 				}
 			}
-			if r.IntN(50) == 0 { // somebody comes back with what they have
+			if r.IntN(50) == 0 { // a watcher reconnects with its last index
 				i := r.IntN(len(watches))
-				watches[i] = &watch{routes: hub, send: tables[i].take, index: watches[i].index, needsAll: watches[i].index == 0}
+				watches[i] = &watch{
+					routes: hub, send: tables[i].take, index: watches[i].index,
+					needsAll: watches[i].index == 0,
+				}
 			}
 		}
 		if len(hub.steps) == 0 || tables[0].resets > 20 {
@@ -253,10 +279,14 @@ func TestRoutesAddUp(t *testing.T) {
 	}
 }
 
-// One delta is computed for everybody, and who is slower than what is kept is sent everything; nothing grows.
+// All watchers share one delta. A watcher that lags beyond the retained deltas gets the whole
+// table, so memory stays limited.
 func TestSlowWatcherIsReset(t *testing.T) {
 	m := NewMachine()
-	hub := &routeLog{machine: m, now: time.Now, bounds: routeBounds{perMessage: 100, stepRows: 100, steps: 16, rows: 100}}
+	hub := &routeLog{
+		machine: m, now: time.Now,
+		bounds: routeBounds{perMessage: 100, stepRows: 100, steps: 16, rows: 100},
+	}
 	fast, slow := newTable(), newTable()
 	first := &watch{routes: hub, send: fast.take, needsAll: true}
 	last := &watch{routes: hub, send: slow.take, needsAll: true}
@@ -280,7 +310,8 @@ func TestSlowWatcherIsReset(t *testing.T) {
 		look(first)
 	}
 	if len(hub.steps) != hub.bounds.steps || fast.resets != 1 {
-		t.Errorf("%d steps are kept; the fast one was sent everything %d times", len(hub.steps), fast.resets)
+		t.Errorf("%d steps are kept; the fast one was sent everything %d times",
+			len(hub.steps), fast.resets)
 	}
 	one, ok := hub.next(index - 1)
 	two, _ := hub.next(index - 1)
@@ -288,20 +319,20 @@ func TestSlowWatcherIsReset(t *testing.T) {
 		t.Error("computed twice")
 	}
 	look(last)
-	if slow.resets != 1 || !slow.same(fast) { // the journal still tells what changed: once
+	if slow.resets != 1 || !slow.same(fast) { // the journal still has the changes
 		t.Errorf("the slow one was sent everything %d times: %+v", slow.resets, slow)
 	}
 	apply(command.UpdateCell{Cell: "c", Groups: new(1), Hand: new(1), Time: 1})
-	m.publish(&published{journal: journal{floor: index}}) // as if much had happened
+	m.publish(&published{journal: journal{floor: index}}) // simulate many changes
 	hub.steps = nil
 	look(last)
 	if slow.resets != 2 {
-		t.Errorf("what nobody remembers was made up: %d", slow.resets)
+		t.Errorf("got a delta for changes that are no longer retained: %d", slow.resets)
 	}
 }
 
-// Everything is sent in messages of a bounded size.
-func TestEverythingInParts(t *testing.T) {
+// The whole table is sent in messages of limited size.
+func TestFullTableIsSentInParts(t *testing.T) {
 	m := NewMachine()
 	index := uint64(0)
 	apply := func(c command.Command) {
@@ -309,7 +340,9 @@ func TestEverythingInParts(t *testing.T) {
 		m.Apply(index, command.Encode(c))
 	}
 	apply(command.CreateCell{Cell: "c", Kind: placement.KindPooled, Replicas: 1, Time: 1})
-	apply(command.SetCellVoters{Cell: "c", Voters: []command.Replica{{Name: "v"}}, Generation: 1, Time: 1})
+	apply(command.SetCellVoters{
+		Cell: "c", Voters: []command.Replica{{Name: "v"}}, Generation: 1, Time: 1,
+	})
 	const most, n = 100, 210
 	for i := range n {
 		apply(command.CreateTenant{Tenant: cell.TenantID(fmt.Sprintf("t%05d", i)), Time: 1})
@@ -326,17 +359,21 @@ func TestEverythingInParts(t *testing.T) {
 		t.Errorf("%d messages, %d lanes, %v", messages, len(to.lanes), err)
 	}
 	stop := errors.New("gone")
-	if err := sendAllRoutes(m.View(), 1, most, func(*fairleadv1.WatchRoutesResponse) error { return stop }); !errors.Is(err, stop) {
+	if err := sendAllRoutes(m.View(), 1, most,
+		func(*fairleadv1.WatchRoutesResponse) error { return stop }); !errors.Is(err, stop) {
 		t.Error(err)
 	}
-	// A delta that is too large is no delta.
-	hub := &routeLog{machine: m, now: time.Now, bounds: routeBounds{stepRows: n - 1, steps: 1, rows: 1000}}
+	// An oversized delta is replaced with the whole table.
+	hub := &routeLog{
+		machine: m, now: time.Now, bounds: routeBounds{stepRows: n - 1, steps: 1, rows: 1000},
+	}
 	if s, ok := hub.next(1); ok {
 		t.Errorf("a step of %d rows", s.rows)
 	}
 }
 
-// A follower serves what it has applied, with heartbeats, for as long as it hears of a leader; then it says so and ends the stream.
+// A follower serves routes and heartbeats while it has contact with a leader. Then it ends the
+// stream with an error.
 func TestWatchAtFollower(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		group := newFakeGroup(c.machine)
@@ -356,15 +393,17 @@ func TestWatchAtFollower(t *testing.T) {
 		}}
 		ended := make(chan error, 1)
 		go func() { ended <- w.run(t.Context()) }()
-		c.cellWith("east", 100, nil)
+		c.openCell("east", 100, nil)
 		c.tenantIn("ash", nil)
-		c.after(5 * time.Second)
+		c.advance(5 * time.Second)
 		mu.Lock()
 		if got.lanes["ash"] == "" || got.resets != 1 || beats < 5 {
 			t.Errorf("%+v after %d heartbeats", got, beats)
 		}
 		mu.Unlock()
-		k, err := c.Keys().CreateKey(c.ctx, &fairleadv1.CreateKeyRequest{Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_OPERATE}})
+		k, err := c.Keys().CreateKey(c.ctx, &fairleadv1.CreateKeyRequest{
+			Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_OPERATE},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -378,40 +417,46 @@ func TestWatchAtFollower(t *testing.T) {
 		if !knows() {
 			t.Error("a new key is not there")
 		}
-		if _, err := c.Keys().RevokeKey(c.ctx, &fairleadv1.RevokeKeyRequest{Id: k.GetKey().GetId()}); err != nil {
+		_, err = c.Keys().RevokeKey(c.ctx,
+			&fairleadv1.RevokeKeyRequest{Id: k.GetKey().GetId()})
+		if err != nil {
 			t.Fatal(err)
 		}
 		if knows() {
 			t.Error("a revoked key lives on")
 		}
-		group.hear("control-1", contactMax+1)
+		group.setLeaderContact("control-1", contactMax+1)
 		if err := <-ended; rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
 			t.Error(err)
 		}
-		group.hear("", 0)
+		group.setLeaderContact("", 0)
 		if err := follower.fresh.current(t.Context()); rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
 			t.Error(err)
 		}
 		group.lead()
-		group.breakWith(errors.New("partitioned"))
+		group.failWith(errors.New("partitioned"))
 		if err := follower.fresh.current(t.Context()); rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
 			t.Error(err)
 		}
-		group.breakWith(nil)
+		group.failWith(nil)
 		if err := follower.fresh.current(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// Who asks a follower that is behind is sent elsewhere, unless it catches up; who asks the leader has something of another log, and begins anew.
+// A follower that stays behind a watcher rejects it. A watcher that is ahead of the leader has
+// another log's index, and is reset.
 func TestWatchAhead(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		run := func(s *Server, index uint64) (*table, error) {
 			got := newTable()
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			w := &watch{routes: s.routes, current: s.fresh.current, leads: s.fresh.leads, index: index, send: got.take}
+			w := &watch{
+				routes: s.routes, current: s.fresh.current, leads: s.fresh.leads, index: index,
+				send: got.take,
+			}
 			return got, w.run(ctx)
 		}
 		ahead := c.machine.View().Index() + 1000
@@ -419,23 +464,27 @@ func TestWatchAhead(t *testing.T) {
 		if _, err := run(follower, ahead); rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
 			t.Error(err)
 		}
-		if got, err := run(c.Server, ahead); !errors.Is(err, context.DeadlineExceeded) || got.resets != 1 {
+		if got, err := run(c.Server, ahead); !errors.Is(err, context.DeadlineExceeded) ||
+			got.resets != 1 {
 			t.Errorf("%v: %+v", err, got)
 		}
 		go func() {
 			<-time.After(aheadMax / 2)
-			if _, err := c.proposeUnaudited(t.Context(), command.CreateTenant{Tenant: "soon", Time: c.instant()}); err != nil {
+			_, err := c.proposeUnaudited(t.Context(),
+				command.CreateTenant{Tenant: "soon", Time: c.instant()})
+			if err != nil {
 				t.Error(err)
 			}
 		}()
 		next := c.machine.View().Index() + 1
-		if got, err := run(follower, next); !errors.Is(err, context.DeadlineExceeded) || got.resets != 0 || got.index < next {
+		if got, err := run(follower, next); !errors.Is(err, context.DeadlineExceeded) ||
+			got.resets != 0 || got.index < next {
 			t.Errorf("%v: %+v", err, got)
 		}
 	})
 }
 
-// Over HTTP: an agent's certificate is asked for, and no more watch than may.
+// Watching needs an agent's certificate, and the number of watchers is limited.
 func TestWatchRoutesOverHTTP(t *testing.T) {
 	c := startCluster(t)
 	c.group.lead()
@@ -470,7 +519,8 @@ func TestWatchRoutesOverHTTP(t *testing.T) {
 	c.routes.mu.Lock()
 	c.routes.watchers += WatchersMax
 	c.routes.mu.Unlock()
-	if _, err := watch(); connect.CodeOf(err) != connect.CodeUnavailable || rejection.From(err).GetReason() != "WATCHERS_MAX" {
+	if _, err := watch(); connect.CodeOf(err) != connect.CodeUnavailable ||
+		rejection.From(err).GetReason() != "WATCHERS_MAX" {
 		t.Error(err)
 	}
 	peer = false
@@ -479,7 +529,7 @@ func TestWatchRoutesOverHTTP(t *testing.T) {
 	}
 }
 
-// What is remembered is bounded, whole entries at a time, and what was published before is not written over.
+// The journal drops whole entries to stay within its limit, and never modifies a published version.
 func TestJournalIsBounded(t *testing.T) {
 	j := journal{entries: make([]journalEntry, 2*journalMax)}
 	for i := range j.entries {
@@ -495,11 +545,12 @@ func TestJournalIsBounded(t *testing.T) {
 	if len(j.entries) > journalMax+6 {
 		t.Fatalf("%d entries", len(j.entries))
 	}
-	if names, ok := j.since(j.floor); !ok || len(names) != len(j.entries) || names[0].index != j.floor+1 || names[1].index != names[0].index {
+	if names, ok := j.since(j.floor); !ok || len(names) != len(j.entries) ||
+		names[0].index != j.floor+1 || names[1].index != names[0].index {
 		t.Errorf("%d of %d, %v", len(names), len(j.entries), ok)
 	}
 	if _, ok := j.since(j.floor - 1); ok {
-		t.Error("what is forgotten is remembered")
+		t.Error("the journal claims to have dropped entries")
 	}
 	held, _ := j.since(last - 1)
 	j.add(last+1, touchKey, "other").add(last+2, touchKey, "another")
@@ -508,14 +559,17 @@ func TestJournalIsBounded(t *testing.T) {
 	}
 }
 
-// A restored state is another: nobody goes on from what they had.
+// No watcher can resume across a restore.
 func TestJournalAfterRestore(t *testing.T) {
 	m := NewMachine()
 	for i := range uint64(9) {
-		m.Apply(i+1, command.Encode(command.CreateCell{Cell: cell.ID(fmt.Sprint("c", i)), Kind: placement.KindPooled, Replicas: 1, Time: 1}))
+		m.Apply(i+1, command.Encode(command.CreateCell{
+			Cell: cell.ID(fmt.Sprint("c", i)), Kind: placement.KindPooled, Replicas: 1, Time: 1,
+		}))
 	}
 	p := m.latest.Load()
-	if names, ok := p.journal.since(4); !ok || len(names) != 5 || names[0] != (journalEntry{5, touchCell, "c4"}) || p.planIndex != 9 || p.placementVersion != 9 {
+	if names, ok := p.journal.since(4); !ok || len(names) != 5 ||
+		names[0] != (journalEntry{5, touchCell, "c4"}) || p.planIndex != 9 || p.placementVersion != 9 {
 		t.Errorf("%v, %v, %+v", names, ok, p)
 	}
 	if names, ok := p.journal.since(9); !ok || len(names) != 0 {
@@ -528,14 +582,15 @@ func TestJournalAfterRestore(t *testing.T) {
 	if err := m.CheckSnapshot(bytes.NewReader(b.Bytes())); err != nil {
 		t.Error(err)
 	}
-	if err := m.CheckSnapshot(bytes.NewReader(b.Bytes()[:b.Len()-1])); !errors.Is(err, state.ErrSnapshot) {
+	if err := m.CheckSnapshot(bytes.NewReader(b.Bytes()[:b.Len()-1])); !errors.Is(err,
+		state.ErrSnapshot) {
 		t.Error(err)
 	}
 	if err := m.Restore(&b); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := m.latest.Load().journal.since(8); ok {
-		t.Error("goes on over a restore")
+		t.Error("the journal continues across a restore")
 	}
 	if !reflect.DeepEqual(slices.Collect(p.view.Cells("")), slices.Collect(m.View().Cells(""))) {
 		t.Error("restored another state")

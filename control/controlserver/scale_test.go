@@ -32,9 +32,9 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// BenchmarkMillionTenants runs control's leader and a gateway's routes with a million tenants in a
-// thousand cells, under a memory limit of 2 GiB. It takes minutes, and -v shows each step.
-// FAIRLEAD_TENANTS sets another number of tenants.
+// BenchmarkMillionTenants runs the control plane's leader and a gateway's routes with a million
+// tenants in a thousand cells, under a memory limit of 2 GiB. It takes minutes, and -v shows each
+// step. FAIRLEAD_TENANTS sets another number of tenants.
 func BenchmarkMillionTenants(b *testing.B) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
 	tenants, err := strconv.Atoi(cmp.Or(os.Getenv("FAIRLEAD_TENANTS"), "1000000"))
@@ -51,7 +51,7 @@ func BenchmarkMillionTenants(b *testing.B) {
 	b.ReportMetric(float64(peak.Load()>>20), "peak-MiB")
 }
 
-// watchMemory keeps the most that the runtime has held and not given back, until ctx ends.
+// watchMemory tracks the runtime's peak memory until ctx ends.
 func watchMemory(ctx context.Context) *atomic.Uint64 {
 	peak := new(atomic.Uint64)
 	held := []metrics.Sample{
@@ -66,7 +66,7 @@ func watchMemory(ctx context.Context) *atomic.Uint64 {
 	return peak
 }
 
-// TestManyTenants is BenchmarkMillionTenants in small, with the same bound for each tenant.
+// TestManyTenants is a small BenchmarkMillionTenants, with the same memory limit per tenant.
 func TestManyTenants(t *testing.T) {
 	const tenants, cells, bytesMax = 6000, 6, 2000
 	before := liveHeap()
@@ -89,7 +89,8 @@ const (
 	newcomers = 100
 )
 
-// platform is control and a gateway's routes. Only the log, the network and the cells are fake.
+// platform is a control plane and a gateway's routes. Only the log, the network and the cells are
+// fake.
 type platform struct {
 	*Server
 	Dialer // of which only Tenancy is called
@@ -113,8 +114,12 @@ func runPlatform(tb testing.TB, tenants, cells int, done func(step string, took 
 		})
 	}
 	var err, errWatcher error
-	p.Server, err = New(Config{Now: p.now, Log: quiet, ClusterID: "x", Dialer: p}, &fakeLog{machine: m}, m)
-	p.watcher, errWatcher = forward.NewWatcher(forward.WatchConfig{Source: p, Control: []string{"c"}, Log: quiet})
+	p.Server, err = New(Config{
+		Now: p.now, Log: quiet, ClusterID: "x", Dialer: p,
+	}, &fakeLog{machine: m}, m)
+	p.watcher, errWatcher = forward.NewWatcher(forward.WatchConfig{
+		Source: p, Control: []string{"c"}, Log: quiet,
+	})
 	if err := errors.Join(err, errWatcher); err != nil {
 		tb.Fatal(err)
 	}
@@ -137,7 +142,7 @@ func runPlatform(tb testing.TB, tenants, cells int, done func(step string, took 
 	}{
 		{"create", p.create},
 		{"configure", p.configure},
-		{"routes", func(ctx context.Context) error { close(created); return p.routed(ctx, 100) }},
+		{"routes", func(ctx context.Context) error { close(created); return p.checkRoutes(ctx, 100) }},
 		{"day", p.recordDay},
 		{"measure", p.measureHour},
 		{"place-first", func(ctx context.Context) error { return p.place(ctx, 0, 1) }},
@@ -174,13 +179,17 @@ func (p *platform) create(ctx context.Context) error {
 			Cell: c.name, Kind: placement.KindPooled, Replicas: 1, Time: now,
 			Capacity: placement.Load{Compute: 200 * cell.Unit},
 		})
-		commit(command.SetCellVoters{Cell: c.name, Voters: []command.Replica{{Name: "a"}}, Generation: 1, Time: now})
+		commit(command.SetCellVoters{
+			Cell: c.name, Voters: []command.Replica{{Name: "a"}}, Generation: 1, Time: now,
+		})
 	}
 	for first := 0; first < p.tenants; first += 2000 {
 		d := command.Declare{Time: now}
 		for i := first; i < min(first+2000, p.tenants); i++ {
 			id, home := tenantNumber(i), p.cells[i%len(p.cells)].name
-			d.Tenants = append(d.Tenants, command.MemberSpec{ID: string(id), Plan: plan.ID, Policy: tenancy.BasePolicy()})
+			d.Tenants = append(d.Tenants, command.MemberSpec{
+				ID: string(id), Plan: plan.ID, Policy: tenancy.BasePolicy(),
+			})
 			d.Homes = append(d.Homes, command.Assign{Tenant: id, Cell: home, Time: now})
 		}
 		commit(d)
@@ -188,30 +197,31 @@ func (p *platform) create(ctx context.Context) error {
 	return err
 }
 
-// configure tells every cell of all its tenants, as a new leader does.
+// configure sends every cell all of its policies, as a new leader does.
 func (p *platform) configure(ctx context.Context) error {
 	for _, l := range p.lead.syncLinks() {
 		if err := l.configureAll(ctx); err != nil {
 			return err
 		}
 	}
-	return p.told(100)
+	return p.checkPolicies(100)
 }
 
-// told checks that the cells were told of every tenant once with this bound.
-func (p *platform) told(payloadBytesMax int64) error {
+// checkPolicies checks that the cells received every tenant once, with the given limit.
+func (p *platform) checkPolicies(payloadBytesMax int64) error {
 	told := 0
 	for _, c := range p.cells {
 		told += c.told[payloadBytesMax]
 	}
 	if told != p.tenants {
-		return fmt.Errorf("cells know the bound %d of %d tenants, of %d", payloadBytesMax, told, p.tenants)
+		return fmt.Errorf("the cells have the limit %d for %d of %d tenants",
+			payloadBytesMax, told, p.tenants)
 	}
 	return nil
 }
 
-// routed waits until the gateway has caught up, and checks every tenant's route.
-func (p *platform) routed(ctx context.Context, payloadBytesMax int64) error {
+// checkRoutes waits until the gateway has caught up, and checks every tenant's route.
+func (p *platform) checkRoutes(ctx context.Context, payloadBytesMax int64) error {
 	for changed := p.watcher.Changed(); p.watcher.Table().Index() < p.machine.View().Index(); {
 		select {
 		case <-changed:
@@ -223,14 +233,15 @@ func (p *platform) routed(ctx context.Context, payloadBytesMax int64) error {
 	table := p.watcher.Table()
 	for i := range p.tenants {
 		l, _ := table.Lane(tenantNumber(i))
-		if l.Cell != p.cells[i%len(p.cells)].name || l.Terms.Of(tenancy.TermPayloadBytesMax) != payloadBytesMax {
+		if l.Cell != p.cells[i%len(p.cells)].name ||
+			l.Terms.Of(tenancy.TermPayloadBytesMax) != payloadBytesMax {
 			return fmt.Errorf("the route of tenant %d is %+v", i, l)
 		}
 	}
 	return nil
 }
 
-// rate returns what a tenant uses in an hour: busy ones all differ, and so do their hours.
+// rate returns a tenant's usage in an hour. It varies between busy tenants and between hours.
 func (p *platform) rate(i int, hour int64) int64 {
 	if i/len(p.cells)%busyOneIn != 0 {
 		return 0
@@ -279,7 +290,9 @@ func (p *platform) place(ctx context.Context, from, to int) error {
 	before := p.lead.placer.snapshot
 	for i := from; i < to; i++ {
 		p.clock.Add(int64(time.Minute))
-		if _, err := p.Tenants().CreateTenant(ctx, &pb.CreateTenantRequest{Id: fmt.Sprint("new-", i)}); err != nil {
+		_, err := p.Tenants().CreateTenant(ctx,
+			&pb.CreateTenantRequest{Id: fmt.Sprint("new-", i)})
+		if err != nil {
 			return err
 		}
 	}
@@ -302,7 +315,7 @@ func (p *platform) planAndCheck(ctx context.Context) error {
 	return errors.Join(errPlan, errCheck)
 }
 
-// edit changes the plan of all tenants, and returns once cells and gateway go by it.
+// edit changes the plan of all tenants, and waits until the cells and the gateway have the change.
 func (p *platform) edit(ctx context.Context) error {
 	_, err := p.Plans().UpdatePlan(ctx, &pb.UpdatePlanRequest{
 		Id: "standard", Settings: map[string]string{"payload_bytes_max": "200"},
@@ -310,10 +323,10 @@ func (p *platform) edit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(p.told(200), p.routed(ctx, 200))
+	return errors.Join(p.checkPolicies(200), p.checkRoutes(ctx, 200))
 }
 
-// Watch implements forward.Source with control's own stream, through the wire format.
+// Watch implements forward.Source with the control plane's own stream, through the wire format.
 func (p *platform) Watch(
 	ctx context.Context, _ route.Replica, index uint64,
 ) iter.Seq2[*pb.WatchRoutesResponse, error] {
@@ -327,7 +340,7 @@ func (p *platform) Watch(
 			}
 			return nil
 		}
-		_ = w.run(ctx) // the watcher asks again
+		_ = w.run(ctx) // the watcher reconnects
 	}
 }
 
@@ -349,14 +362,18 @@ type countingCell struct {
 	told     map[int64]int // tenants, by their payload_bytes_max
 }
 
-func (c *countingCell) Configure(_ context.Context, r *pb.ConfigureRequest) (*pb.ConfigureResponse, error) {
+func (c *countingCell) Configure(
+	_ context.Context, r *pb.ConfigureRequest,
+) (*pb.ConfigureResponse, error) {
 	for _, t := range r.GetTenants() {
 		c.told[t.GetTerms()["payload_bytes_max"]]++
 	}
 	return &pb.ConfigureResponse{}, nil
 }
 
-func (c *countingCell) MeasureDemand(context.Context, *pb.MeasureDemandRequest) (*pb.MeasureDemandResponse, error) {
+func (c *countingCell) MeasureDemand(
+	context.Context, *pb.MeasureDemandRequest,
+) (*pb.MeasureDemandResponse, error) {
 	p := c.platform
 	m := &pb.MeasureDemandResponse{Time: timestamppb.New(p.now())}
 	for i := c.number; i < p.tenants; i += len(p.cells) {

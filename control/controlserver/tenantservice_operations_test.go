@@ -11,7 +11,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func (f *fakeCell) pausedTenants() (n int) {
+func (f *fakeAgents) pausedTenants() (n int) {
 	f.set(func() {
 		for _, t := range f.tenants {
 			n += min(1, len(t.GetPauses()))
@@ -42,7 +42,8 @@ func TestOperationPauseIsSentInPieces(t *testing.T) {
 		synctest.Wait()
 		c.check(c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{Id: "t0", Weight: new(2.0)}))
 		if n := east.pausedTenants(); n == tenants || len(east.tenant(busy).GetPauses()) == 0 {
-			t.Errorf("another change waited for %d tenants, and the busy one has %v", n, east.tenant(busy))
+			t.Errorf("another change waited for %d tenants, and the busy one has %v",
+				n, east.tenant(busy))
 		}
 		if cells := <-pending; len(cells) > 0 || east.pausedTenants() != tenants {
 			t.Errorf("%d tenants are paused, and %v are pending", east.pausedTenants(), cells)

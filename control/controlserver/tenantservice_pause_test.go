@@ -13,7 +13,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// A pause reaches the cell before it is answered, is there for whoever looks at the tenant, and ends part by part. Repeated it changes nothing.
+// A pause reaches the cell before the call returns, and appears in the tenant's record. Pausing is
+// idempotent, and each pause is resumed separately.
 func TestPauseTenant(t *testing.T) {
 	r := start(t)
 	r.create(t, "acme")
@@ -40,25 +41,32 @@ func TestPauseTenant(t *testing.T) {
 	pause(&fairleadv1.PauseTenantRequest{Class: batch}, false)
 	pause(&fairleadv1.PauseTenantRequest{Operation: "export"}, true)
 	p, _ := r.told.policy("acme")
-	want := []tenancy.Pause{{Operation: "export", Since: cell.InstantOf(r.clock.now())}, {Class: cell.ClassBatch, Refuse: true, Since: cell.InstantOf(since)}}
+	want := []tenancy.Pause{
+		{Operation: "export", Since: cell.InstantOf(r.clock.now())},
+		{Class: cell.ClassBatch, Refuse: true, Since: cell.InstantOf(since)},
+	}
 	if got := slices.Collect(p.Pauses.All()); !slices.Equal(got, want) {
 		t.Errorf("the cell knows %+v, want %+v", got, want)
 	}
-	if _, err := r.tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "acme", Weight: new(3.0)}); err != nil {
+	_, err := r.tenants.UpdateTenant(t.Context(),
+		&fairleadv1.UpdateTenantRequest{Id: "acme", Weight: new(3.0)})
+	if err != nil {
 		t.Fatal(err)
 	}
 	g, err := r.tenants.GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "acme"})
-	if err != nil || len(g.GetTenant().GetPauses()) != 2 || !g.GetTenant().GetPauses()[1].GetRefuse() || !g.GetTenant().GetPauses()[1].GetPauseTime().AsTime().Equal(since) {
+	if err != nil || len(g.GetTenant().GetPauses()) != 2 ||
+		!g.GetTenant().GetPauses()[1].GetRefuse() ||
+		!g.GetTenant().GetPauses()[1].GetPauseTime().AsTime().Equal(since) {
 		t.Errorf("after another change it has %v, %v", g, err)
 	}
-	resume(&fairleadv1.ResumeTenantRequest{}, false, 2) // all of it was never paused
+	resume(&fairleadv1.ResumeTenantRequest{}, false, 2) // the whole tenant was never paused
 	resume(&fairleadv1.ResumeTenantRequest{Class: batch, AcceptOnly: true}, true, 2)
 	p, _ = r.told.policy("acme")
 	if p.Pauses.Len() != 2 {
 		t.Errorf("the cell knows %q", p.Pauses)
 	}
 	if _, refused := p.Pauses.Refusing(cell.ClassBatch, "x"); refused {
-		t.Error("new jobs are still refused")
+		t.Error("new jobs are still rejected")
 	}
 	resume(&fairleadv1.ResumeTenantRequest{Class: batch}, true, 1)
 	resume(&fairleadv1.ResumeTenantRequest{All: true}, true, 0)
@@ -69,14 +77,23 @@ func TestPauseTenant(t *testing.T) {
 	for field, req := range map[string]*fairleadv1.PauseTenantRequest{
 		"pauses": {Id: "acme", Class: 258}, "operation": {Id: "acme", Operation: "a b"}, "id": {Id: ""},
 	} {
-		if _, err := r.tenants.PauseTenant(t.Context(), req); connect.CodeOf(err) != connect.CodeInvalidArgument || rejection.From(err).GetField() != field {
+		_, err := r.tenants.PauseTenant(t.Context(),
+			req)
+		if connect.CodeOf(err) != connect.CodeInvalidArgument ||
+			rejection.From(err).GetField() != field {
 			t.Errorf("%v: %v", req, err)
 		}
 	}
-	if _, err := r.tenants.PauseTenant(t.Context(), &fairleadv1.PauseTenantRequest{Id: "nobody"}); connect.CodeOf(err) != connect.CodeNotFound {
+	_, err = r.tenants.PauseTenant(t.Context(),
+		&fairleadv1.PauseTenantRequest{Id: "nobody"})
+	if connect.CodeOf(err) != connect.CodeNotFound {
 		t.Errorf("an unknown tenant: %v", err)
 	}
-	if _, err := r.tenants.ResumeTenant(t.Context(), &fairleadv1.ResumeTenantRequest{Id: "acme", All: true, Class: batch}); rejection.From(err).GetField() != "all" {
+	_, err = r.tenants.ResumeTenant(t.Context(),
+		&fairleadv1.ResumeTenantRequest{
+			Id: "acme", All: true, Class: batch,
+		})
+	if rejection.From(err).GetField() != "all" {
 		t.Errorf("all of a class: %v", err)
 	}
 }

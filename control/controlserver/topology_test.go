@@ -19,17 +19,17 @@ import (
 const onlyCell cell.ID = "cell-1"
 
 // newSingle returns a server whose only cell is cells.
-func newSingle(cfg Config, log Log, cells *fakeCells, m *Machine) (*Server, error) {
+func newSingle(cfg Config, log Log, cells *fakePolicyStore, m *Machine) (*Server, error) {
 	cfg.OnlyCell, cfg.Dialer = onlyCell, localDialer{cells: cells}
 	return New(cfg, log, m)
 }
 
-// localDialer serves TenancyService from a fakeCells.
+// localDialer serves TenancyService from a fakePolicyStore.
 type localDialer struct {
 	Dialer
 	rpc.UnimplementedTenancyServiceHandler
 
-	cells *fakeCells
+	cells *fakePolicyStore
 }
 
 func (d localDialer) Tenancy(cell.ID, []state.Agent) rpc.TenancyServiceClient { return d }

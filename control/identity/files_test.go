@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// TestLoad: what is wrong with a directory is said with the file's name and what to do.
+// The error for an invalid directory names the file and a remedy.
 func TestLoad(t *testing.T) {
 	ca := newCA(t, "fl-one")
 	r := Request{Identity: Identity{Role: RoleControl, Name: "control-1"}}
@@ -41,25 +41,61 @@ func TestLoad(t *testing.T) {
 		now    time.Time
 		want   string
 	}{
-		"as it was made":          {func(string) error { return nil }, start, ""},
-		"no authority":            {func(dir string) error { return os.Remove(filepath.Join(dir, CAFile)) }, start, CAFile + " cannot be read: no such file"},
-		"no certificate":          {func(dir string) error { return os.Remove(filepath.Join(dir, CertFile)) }, start, CertFile + " cannot be read: no such file"},
-		"no key":                  {func(dir string) error { return os.Remove(filepath.Join(dir, KeyFile)) }, start, KeyFile + " cannot be read: no such file"},
-		"a key for the group":     {func(dir string) error { return os.Chmod(filepath.Join(dir, KeyFile), 0o640) }, start, "(mode 0640): run chmod 600"},
-		"a key for everybody":     {func(dir string) error { return os.Chmod(filepath.Join(dir, KeyFile), 0o604) }, start, "(mode 0604): run chmod 600"},
-		"another key":             {put(KeyFile, other.Key), start, KeyFile + " is not the key of"},
-		"another authority":       {put(CertFile, other.Certificate), start, "is not the key of"},
-		"a certificate as key":    {put(KeyFile, other.Certificate), start, "has no private key in PEM"},
-		"a key as certificate":    {put(CertFile, other.Key), start, `has a "PRIVATE KEY" among its certificates`},
-		"an authority's":          {put(CertFile, ca.Certificate()), start, "is not an agent certificate"},
-		"an agent's as authority": {put(CAFile, other.Certificate), start, "not a cluster's certificate authority"},
-		"expired":                 {func(string) error { return nil }, start.Add(LifetimeDefault + time.Second), CertFile + " expired at 2031-01-02T03:04:05Z: create a new one"},
-		"not yet":                 {func(string) error { return nil }, start.Add(-time.Hour), "is not valid before 2030-01-02T02:59:05Z"},
-		"no gossip keys":          {put(GossipFile, []byte("# none\n")), start, GossipFile + " has 0 keys, outside 1 to 8"},
-		"a bad gossip key":        {put(GossipFile, []byte("\nabc\n")), start, "in line 2"},
-		"an authority's key":      {put(CAKeyFile, key(ca)), start, ""},
-		"another authority's key": {put(CAKeyFile, key(newCA(t, "fl-one"))), start, "the key matches none of the certificates"},
-		"a large file":            {put(CAFile, bytes.Repeat([]byte("a"), fileBytesMax+1)), start, "has more than 1048576 bytes"},
+		"as it was made": {func(string) error { return nil }, start, ""},
+		"no authority": {
+			func(dir string) error { return os.Remove(filepath.Join(dir, CAFile)) }, start,
+			CAFile + " cannot be read: no such file",
+		},
+		"no certificate": {
+			func(dir string) error { return os.Remove(filepath.Join(dir, CertFile)) }, start,
+			CertFile + " cannot be read: no such file",
+		},
+		"no key": {
+			func(dir string) error { return os.Remove(filepath.Join(dir, KeyFile)) }, start,
+			KeyFile + " cannot be read: no such file",
+		},
+		"a key for the group": {
+			func(dir string) error { return os.Chmod(filepath.Join(dir, KeyFile), 0o640) }, start,
+			"(mode 0640): run chmod 600",
+		},
+		"a key for everybody": {
+			func(dir string) error { return os.Chmod(filepath.Join(dir, KeyFile), 0o604) }, start,
+			"(mode 0604): run chmod 600",
+		},
+		"another key":       {put(KeyFile, other.Key), start, KeyFile + " is not the key of"},
+		"another authority": {put(CertFile, other.Certificate), start, "is not the key of"},
+		"a certificate as key": {
+			put(KeyFile, other.Certificate), start, "has no private key in PEM",
+		},
+		"a key as certificate": {
+			put(CertFile, other.Key), start, `has a "PRIVATE KEY" among its certificates`,
+		},
+		"an authority's": {
+			put(CertFile, ca.Certificate()), start, "is not an agent certificate",
+		},
+		"an agent's as authority": {
+			put(CAFile, other.Certificate), start, "not a cluster's certificate authority",
+		},
+		"expired": {
+			func(string) error { return nil }, start.Add(LifetimeDefault + time.Second),
+			CertFile + " expired at 2031-01-02T03:04:05Z: create a new one",
+		},
+		"not yet": {
+			func(string) error { return nil }, start.Add(-time.Hour),
+			"is not valid before 2030-01-02T02:59:05Z",
+		},
+		"no gossip keys": {
+			put(GossipFile, []byte("# none\n")), start, GossipFile + " has 0 keys, outside 1 to 8",
+		},
+		"a bad gossip key":   {put(GossipFile, []byte("\nabc\n")), start, "in line 2"},
+		"an authority's key": {put(CAKeyFile, key(ca)), start, ""},
+		"another authority's key": {
+			put(CAKeyFile, key(newCA(t, "fl-one"))), start, "the key matches none of the certificates",
+		},
+		"a large file": {
+			put(CAFile, bytes.Repeat([]byte("a"), fileBytesMax+1)), start,
+			"has more than 1048576 bytes",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if runtime.GOOS == "windows" && strings.Contains(name, "a key for") {
@@ -83,7 +119,8 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestWrite: secrets are their owner's alone, whatever was there before, and nothing is left beside them.
+// Secret files are readable only by their owner, even if they existed before. No temporary file
+// remains.
 func TestWrite(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "agent")
 	path := filepath.Join(dir, KeyFile)
@@ -102,14 +139,15 @@ func TestWrite(t *testing.T) {
 	if err != nil || len(entries) != 1 {
 		t.Errorf("the directory has %v, %v", entries, err)
 	}
-	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != dirMode && runtime.GOOS != "windows" {
+	if info, err := os.Stat(dir); err != nil ||
+		info.Mode().Perm() != dirMode && runtime.GOOS != "windows" {
 		t.Errorf("the directory's mode is %v, %v", info.Mode(), err)
 	}
 	if there, err := Exists(dir); there || err != nil {
 		t.Errorf("a key alone is an agent: %v", err)
 	}
 	if _, err := LoadCA(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("an authority that is not there: %v", err)
+		t.Errorf("a missing CA: %v", err)
 	}
 }
 
@@ -124,7 +162,7 @@ func TestGossipKeys(t *testing.T) {
 	}
 }
 
-// TestRequest: an authority signs for its own cluster what is within the bounds, and nothing else.
+// A CA signs only valid requests for its own cluster.
 func TestRequest(t *testing.T) {
 	ca := newCA(t, "fl-one")
 	ok := Identity{Role: RoleCell, Name: "cell-a-1", Cell: "cell-a"}
@@ -132,21 +170,31 @@ func TestRequest(t *testing.T) {
 		r    Request
 		want string
 	}{
-		"good":           {Request{Identity: ok, Hosts: []string{"cell-a-1", "10.0.0.7", "::1", "*.example.com"}}, ""},
-		"no role":        {Request{Identity: Identity{Name: "a"}}, "role"},
-		"no name":        {Request{Identity: Identity{Role: RoleControl}}, "name"},
-		"no cell":        {Request{Identity: Identity{Role: RoleCell, Name: "a"}}, "cell"},
-		"a cell too":     {Request{Identity: Identity{Role: RoleGateway, Name: "a", Cell: "cell-a"}}, "cell"},
-		"a slash":        {Request{Identity: Identity{Role: RoleGateway, Name: "a/b"}}, "name"},
-		"another's":      {Request{Identity: Identity{ClusterID: "fl-two", Role: RoleControl, Name: "a"}}, "cluster"},
-		"an odd cluster": {Request{Identity: Identity{ClusterID: "FL", Role: RoleControl, Name: "a"}}, "cluster"},
-		"too short":      {Request{Identity: ok, Lifetime: time.Second}, "lifetime"},
-		"too long":       {Request{Identity: ok, Lifetime: CALifetime + 1}, "lifetime"},
-		"a bad host":     {Request{Identity: ok, Hosts: []string{"a b"}}, "hosts"},
-		"an empty host":  {Request{Identity: ok, Hosts: []string{""}}, "hosts"},
-		"a bare star":    {Request{Identity: ok, Hosts: []string{"*"}}, "hosts"},
-		"a hyphen":       {Request{Identity: ok, Hosts: []string{"-a"}}, "hosts"},
-		"many hosts":     {Request{Identity: ok, Hosts: strings.Fields(strings.Repeat("a ", HostsMax+1))}, "hosts"},
+		"good": {
+			Request{Identity: ok, Hosts: []string{"cell-a-1", "10.0.0.7", "::1", "*.example.com"}}, "",
+		},
+		"no role": {Request{Identity: Identity{Name: "a"}}, "role"},
+		"no name": {Request{Identity: Identity{Role: RoleControl}}, "name"},
+		"no cell": {Request{Identity: Identity{Role: RoleCell, Name: "a"}}, "cell"},
+		"a cell too": {
+			Request{Identity: Identity{Role: RoleGateway, Name: "a", Cell: "cell-a"}}, "cell",
+		},
+		"a slash": {Request{Identity: Identity{Role: RoleGateway, Name: "a/b"}}, "name"},
+		"another's": {
+			Request{Identity: Identity{ClusterID: "fl-two", Role: RoleControl, Name: "a"}}, "cluster",
+		},
+		"an odd cluster": {
+			Request{Identity: Identity{ClusterID: "FL", Role: RoleControl, Name: "a"}}, "cluster",
+		},
+		"too short":     {Request{Identity: ok, Lifetime: time.Second}, "lifetime"},
+		"too long":      {Request{Identity: ok, Lifetime: CALifetime + 1}, "lifetime"},
+		"a bad host":    {Request{Identity: ok, Hosts: []string{"a b"}}, "hosts"},
+		"an empty host": {Request{Identity: ok, Hosts: []string{""}}, "hosts"},
+		"a bare star":   {Request{Identity: ok, Hosts: []string{"*"}}, "hosts"},
+		"a hyphen":      {Request{Identity: ok, Hosts: []string{"-a"}}, "hosts"},
+		"many hosts": {
+			Request{Identity: ok, Hosts: strings.Fields(strings.Repeat("a ", HostsMax+1))}, "hosts",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			issued, err := ca.Issue(c.r, start)
@@ -171,7 +219,7 @@ func TestRequest(t *testing.T) {
 	}
 }
 
-// TestParseCA: what was written is read back, and it is the same authority.
+// A CA survives being written and parsed.
 func TestParseCA(t *testing.T) {
 	ca := newCA(t, "fl-one")
 	key, err := ca.Key()
@@ -193,7 +241,7 @@ func TestParseCA(t *testing.T) {
 	}
 }
 
-// newToken returns a token as control makes them.
+// newToken returns a token in the control plane's format.
 func newToken(t *testing.T, fingerprint [sha256.Size]byte) Token {
 	t.Helper()
 	b := append(fingerprint[:], make([]byte, tokenSecretBytes)...)
@@ -205,7 +253,7 @@ func newToken(t *testing.T, fingerprint [sha256.Size]byte) Token {
 	return token
 }
 
-// TestToken: a token has one text, says which authority it pins, and never prints itself.
+// A token has one canonical text, pins its CA, and is masked when printed.
 func TestToken(t *testing.T) {
 	fingerprint := newCA(t, "fl-one").Fingerprint()
 	token := newToken(t, fingerprint)
@@ -218,7 +266,10 @@ func TestToken(t *testing.T) {
 			t.Errorf("%s prints %s", verb, got)
 		}
 	}
-	for _, bad := range []string{"", "flj_", "flk_" + token.Reveal()[4:], token.Reveal() + "a", token.Reveal()[:80], token.Reveal() + "\n"} {
+	for _, bad := range []string{
+		"", "flj_", "flk_" + token.Reveal()[4:], token.Reveal() + "a", token.Reveal()[:80],
+		token.Reveal() + "\n",
+	} {
 		_, err := ParseToken("token", bad)
 		if err == nil || bad != "" && len(bad) > 4 && strings.Contains(err.Error(), bad[4:]) {
 			t.Errorf("%q: %v", bad, err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A credential that is refused is not repeated in the error, which ends in a log.
+// An error must not quote a rejected credential, because errors are logged.
 func FuzzCredentials(f *testing.F) {
 	secret := strings.Repeat("A", 43)
 	f.Add(TokenPrefix + secret + secret)

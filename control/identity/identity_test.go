@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// start is when the tests' certificates are made; every store's clock stands there unless a test moves it.
+// start is when the tests' certificates are issued, and the initial time of every store's clock.
 var start = time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 
 func newCA(t *testing.T, cluster string) *CA {
@@ -66,10 +66,13 @@ func storeAt(t *testing.T, dir string, now time.Time) *Store {
 // agent makes a store of an agent of ca's cluster.
 func agent(t *testing.T, ca *CA, role Role, name, cellName string) *Store {
 	t.Helper()
-	return storeAt(t, agentDir(t, ca, Request{Identity: Identity{Role: role, Name: name, Cell: cell.ID(cellName)}, Hosts: []string{"127.0.0.1"}}), start)
+	return storeAt(t, agentDir(t, ca, Request{
+		Identity: Identity{Role: role, Name: name, Cell: cell.ID(cellName)},
+		Hosts:    []string{"127.0.0.1"},
+	}), start)
 }
 
-// forge makes a store whose certificate says what no authority of this package would sign.
+// forge returns a store with a certificate that this package's CA would not issue.
 func forge(t *testing.T, s *Store, ca *CA, change func(*x509.Certificate)) *Store {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -103,8 +106,9 @@ func uri(text string) func(*x509.Certificate) {
 
 const patience = 60 * time.Second
 
-// meet lets two ends shake hands over loopback and say one byte each way: in TLS 1.3 a client learns only then that it was refused.
-func meet(t *testing.T, server, client *tls.Config) (serverErr, clientErr error) {
+// connectTLS runs a handshake over loopback and sends one byte each way, because a TLS 1.3 client
+// learns of a rejection only when it reads.
+func connectTLS(t *testing.T, server, client *tls.Config) (serverErr, clientErr error) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // loopback, and closed below
 	if err != nil {
@@ -144,10 +148,10 @@ func exchange(conn *tls.Conn) error {
 	return err
 }
 
-// TestServerRefuses: a port for gateways and control agents takes nobody else, whatever is wrong with the certificate.
-func TestServerRefuses(t *testing.T) {
+// A port for gateways and control agents rejects every other or invalid certificate.
+func TestServerRejects(t *testing.T) {
 	ca, other := newCA(t, "fl-one"), newCA(t, "fl-two")
-	same := newCA(t, "fl-one") // another authority that says it is of the same cluster
+	same := newCA(t, "fl-one") // another CA that claims the same cluster
 	server := agent(t, ca, RoleCell, "cell-a-1", "cell-a")
 	port := server.ServerTLS(Expect{Role: RoleGateway}, Expect{Role: RoleControl, Name: "control-1"})
 	gateway := agent(t, ca, RoleGateway, "gateway-1", "")
@@ -158,50 +162,88 @@ func TestServerRefuses(t *testing.T) {
 		return c
 	}
 	show := func(s *Store) *tls.Config {
-		return insecure(func(c *tls.Config) { c.GetClientCertificate = s.ClientTLS(Expect{}).GetClientCertificate })
+		return insecure(func(c *tls.Config) {
+			c.GetClientCertificate = s.ClientTLS(Expect{}).GetClientCertificate
+		})
 	}
 	for name, c := range map[string]struct {
 		client *tls.Config
-		want   string // in the server's error; empty when it is let in
+		want   string // part of the server's error; empty if the client is accepted
 	}{
 		"a gateway":         {good, ""},
 		"the control agent": {agent(t, ca, RoleControl, "control-1", "").ClientTLS(Expect{}), ""},
-		"another name":      {show(agent(t, ca, RoleControl, "control-2", "")), "the role control, not gateway"},
-		"another role":      {show(agent(t, ca, RoleCell, "cell-a-2", "cell-a")), "the role cell, not gateway"},
+		"another name": {
+			show(agent(t, ca, RoleControl, "control-2", "")), "the role control, not gateway",
+		},
+		"another role": {
+			show(agent(t, ca, RoleCell, "cell-a-2", "cell-a")), "the role cell, not gateway",
+		},
 		"another authority": {show(agent(t, same, RoleGateway, "gateway-1", "")), "authority"},
 		"another cluster":   {show(agent(t, other, RoleGateway, "gateway-1", "")), "authority"},
 		"no certificate":    {insecure(func(*tls.Config) {}), "didn't provide a certificate"},
-		"TLS 1.2":           {insecure(func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }), "unsupported versions"},
-		"a forged cluster":  {show(forge(t, gateway, ca, uri("fairlead://fl-two/gateway/gateway-1"))), "the cluster fl-two, not fl-one"},
-		"no identity":       {show(forge(t, gateway, ca, func(c *x509.Certificate) { c.URIs = nil })), "0 URIs"},
-		"another scheme":    {show(forge(t, gateway, ca, uri("spiffe://fl-one/gateway/gateway-1"))), "the identity"},
-		"a part too many":   {show(forge(t, gateway, ca, uri("fairlead://fl-one/gateway/gateway-1/cell-a"))), "the identity"},
-		"a role of nobody":  {show(forge(t, gateway, ca, uri("fairlead://fl-one/admin/gateway-1"))), "the identity"},
-		"a query":           {show(forge(t, gateway, ca, uri("fairlead://fl-one/gateway/gateway-1?a=b"))), "the identity"},
-		"expired":           {show(forge(t, gateway, ca, func(c *x509.Certificate) { c.NotAfter = start.Add(-time.Second) })), "expired"},
-		"not yet":           {show(forge(t, gateway, ca, func(c *x509.Certificate) { c.NotBefore = start.Add(time.Hour) })), "not yet valid"},
-		"a server's only":   {show(forge(t, gateway, ca, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })), "key usage"},
-		"two identities":    {show(forge(t, gateway, ca, func(c *x509.Certificate) { c.URIs = append(c.URIs, c.URIs[0]) })), "2 URIs"},
+		"TLS 1.2": {
+			insecure(func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }), "unsupported versions",
+		},
+		"a forged cluster": {
+			show(forge(t, gateway, ca, uri("fairlead://fl-two/gateway/gateway-1"))),
+			"the cluster fl-two, not fl-one",
+		},
+		"no identity": {
+			show(forge(t, gateway, ca, func(c *x509.Certificate) { c.URIs = nil })), "0 URIs",
+		},
+		"another scheme": {
+			show(forge(t, gateway, ca, uri("spiffe://fl-one/gateway/gateway-1"))), "the identity",
+		},
+		"a part too many": {
+			show(forge(t, gateway, ca, uri("fairlead://fl-one/gateway/gateway-1/cell-a"))),
+			"the identity",
+		},
+		"a role of nobody": {
+			show(forge(t, gateway, ca, uri("fairlead://fl-one/admin/gateway-1"))), "the identity",
+		},
+		"a query": {
+			show(forge(t, gateway, ca, uri("fairlead://fl-one/gateway/gateway-1?a=b"))), "the identity",
+		},
+		"expired": {
+			show(forge(t, gateway, ca, func(c *x509.Certificate) {
+				c.NotAfter = start.Add(-time.Second)
+			})), "expired",
+		},
+		"not yet": {
+			show(forge(t, gateway, ca, func(c *x509.Certificate) {
+				c.NotBefore = start.Add(time.Hour)
+			})), "not yet valid",
+		},
+		"a server's only": {
+			show(forge(t, gateway, ca, func(c *x509.Certificate) {
+				c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+			})), "key usage",
+		},
+		"two identities": {
+			show(forge(t, gateway, ca, func(c *x509.Certificate) {
+				c.URIs = append(c.URIs, c.URIs[0])
+			})), "2 URIs",
+		},
 		"the authority itself": {insecure(func(c *tls.Config) {
 			c.Certificates = []tls.Certificate{{Certificate: [][]byte{ca.cert.Raw}, PrivateKey: ca.key}}
 		}), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			serverErr, clientErr := meet(t, port, c.client)
-			if name == "the authority itself" { // its key can sign anything: it is refused all the same
+			serverErr, clientErr := connectTLS(t, port, c.client)
+			if name == "the authority itself" { // rejected although its key could sign any certificate
 				if serverErr == nil {
-					t.Error("it is let in")
+					t.Error("the client was accepted")
 				}
 				return
 			}
 			if c.want == "" {
 				if serverErr != nil || clientErr != nil {
-					t.Errorf("it is refused: %v, %v", serverErr, clientErr)
+					t.Errorf("the client was rejected: %v, %v", serverErr, clientErr)
 				}
 				return
 			}
 			if serverErr == nil || !strings.Contains(serverErr.Error(), c.want) {
-				t.Errorf("the server says %v, not %s", serverErr, c.want)
+				t.Errorf("the server's error is %v, want %s", serverErr, c.want)
 			}
 			if clientErr == nil {
 				t.Error("the client was let in")
@@ -210,13 +252,13 @@ func TestServerRefuses(t *testing.T) {
 	}
 }
 
-// TestClientRefuses: whoever connects to an agent talks to that agent or to nobody.
-func TestClientRefuses(t *testing.T) {
+// A client accepts only the agent that it meant to reach.
+func TestClientRejects(t *testing.T) {
 	ca, other, same := newCA(t, "fl-one"), newCA(t, "fl-two"), newCA(t, "fl-one")
 	gateway := agent(t, ca, RoleGateway, "gateway-1", "")
 	wanted := Expect{Role: RoleCell, Cell: "cell-a", Name: "cell-a-1"}
 	server := agent(t, ca, RoleCell, "cell-a-1", "cell-a")
-	anybody := func(s *Store) *tls.Config { // takes every client, so that it is the client who refuses
+	anybody := func(s *Store) *tls.Config { // accepts every client, so that only the client can reject
 		c := &tls.Config{MinVersion: tls.VersionTLS12, ClientAuth: tls.RequestClientCert}
 		c.Certificates = []tls.Certificate{s.current.Load().cert}
 		return c
@@ -225,14 +267,27 @@ func TestClientRefuses(t *testing.T) {
 		server *tls.Config
 		want   string
 	}{
-		"the one meant":     {server.ServerTLS(), ""},
-		"another name":      {anybody(agent(t, ca, RoleCell, "cell-a-2", "cell-a")), "the name cell-a-2, not cell-a-1"},
-		"another cell":      {anybody(agent(t, ca, RoleCell, "cell-a-1", "cell-b")), "the cell cell-b, not cell-a"},
-		"another role":      {anybody(agent(t, ca, RoleControl, "cell-a-1", "")), "the role control, not cell"},
+		"the one meant": {server.ServerTLS(), ""},
+		"another name": {
+			anybody(agent(t, ca, RoleCell, "cell-a-2", "cell-a")), "the name cell-a-2, not cell-a-1",
+		},
+		"another cell": {
+			anybody(agent(t, ca, RoleCell, "cell-a-1", "cell-b")), "the cell cell-b, not cell-a",
+		},
+		"another role": {
+			anybody(agent(t, ca, RoleControl, "cell-a-1", "")), "the role control, not cell",
+		},
 		"another authority": {anybody(agent(t, same, RoleCell, "cell-a-1", "cell-a")), "authority"},
 		"another cluster":   {anybody(agent(t, other, RoleCell, "cell-a-1", "cell-a")), "authority"},
-		"a forged cluster":  {anybody(forge(t, server, ca, uri("fairlead://fl-two/cell/cell-a-1/cell-a"))), "the cluster fl-two"},
-		"expired":           {anybody(forge(t, server, ca, func(c *x509.Certificate) { c.NotAfter = start.Add(-time.Second) })), "expired"},
+		"a forged cluster": {
+			anybody(forge(t, server, ca, uri("fairlead://fl-two/cell/cell-a-1/cell-a"))),
+			"the cluster fl-two",
+		},
+		"expired": {
+			anybody(forge(t, server, ca, func(c *x509.Certificate) {
+				c.NotAfter = start.Add(-time.Second)
+			})), "expired",
+		},
 		"a client's only": {anybody(forge(t, server, ca, func(c *x509.Certificate) {
 			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 		})), "key usage"},
@@ -243,55 +298,66 @@ func TestClientRefuses(t *testing.T) {
 		}(), "protocol version"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := meet(t, c.server, gateway.ClientTLS(wanted))
-			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
-				t.Errorf("the client says %v, want %q", err, c.want)
+			_, err := connectTLS(t, c.server, gateway.ClientTLS(wanted))
+			if c.want == "" && err != nil ||
+				c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+				t.Errorf("the client's error is %v, want %q", err, c.want)
 			}
 		})
 	}
 }
 
-// TestDoor: a port for everybody takes whoever shows nothing, and no certificate that is not of the cluster.
-func TestDoor(t *testing.T) {
+// The public port accepts clients without a certificate, but no certificate of another cluster.
+func TestPublicPort(t *testing.T) {
 	ca, other := newCA(t, "fl-one"), newCA(t, "fl-two")
 	door := agent(t, ca, RoleGateway, "gateway-1", "").GatewayTLS()
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.cert)
 	user := &tls.Config{RootCAs: roots, ServerName: "127.0.0.1", Time: func() time.Time { return start }} //nolint:gosec // any version
-	if s, c := meet(t, door, user); s != nil || c != nil {
-		t.Errorf("a user without a certificate is refused: %v, %v", s, c)
+	if s, c := connectTLS(t, door, user); s != nil || c != nil {
+		t.Errorf("a user without a certificate is rejected: %v, %v", s, c)
 	}
-	if s, c := meet(t, door, agent(t, ca, RoleCell, "cell-a-1", "cell-a").ClientTLS(Expect{Role: RoleGateway})); s != nil || c != nil {
-		t.Errorf("an agent is refused: %v, %v", s, c)
+	if s, c := connectTLS(t, door,
+		agent(t, ca, RoleCell, "cell-a-1",
+			"cell-a").ClientTLS(Expect{Role: RoleGateway})); s != nil || c != nil {
+		t.Errorf("an agent is rejected: %v, %v", s, c)
 	}
 	stranger := user.Clone()
-	stranger.Certificates = []tls.Certificate{agent(t, other, RoleCell, "cell-a-1", "cell-a").current.Load().cert}
+	stranger.Certificates = []tls.Certificate{
+		agent(t, other, RoleCell, "cell-a-1", "cell-a").current.Load().cert,
+	}
 	// crypto/tls would not show a certificate that none of the server's authorities signed.
-	stranger.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &stranger.Certificates[0], nil }
-	if s, _ := meet(t, door, stranger); s == nil {
+	stranger.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return &stranger.Certificates[0], nil
+	}
+	if s, _ := connectTLS(t, door, stranger); s == nil {
 		t.Error("a stranger's certificate passes")
 	}
 	user.ServerName = "elsewhere.example.com"
-	if _, c := meet(t, door, user); c == nil {
-		t.Error("the certificate is good for a host that nobody named")
+	if _, c := connectTLS(t, door, user); c == nil {
+		t.Error("the certificate is valid for an unlisted host")
 	}
 }
 
-// TestExpiredClient: an agent whose own certificate has ended does not begin to speak, and says so: the other side would refuse it only after it
-// has sent a request.
+// An agent with an expired certificate fails before it connects. The server would reject it only
+// after it had sent a request.
 func TestExpiredClient(t *testing.T) {
 	ca := newCA(t, "fl-one")
-	dir := agentDir(t, ca, Request{Identity: Identity{Role: RoleGateway, Name: "gateway-1"}, Lifetime: 48 * time.Hour})
+	dir := agentDir(t, ca, Request{
+		Identity: Identity{Role: RoleGateway, Name: "gateway-1"}, Lifetime: 48 * time.Hour,
+	})
 	s := storeAt(t, dir, start)
 	s.now = func() time.Time { return start.Add(72 * time.Hour) }
-	_, err := meet(t, agent(t, ca, RoleCell, "cell-a-1", "cell-a").ServerTLS(), s.ClientTLS(Expect{Role: RoleCell}))
+	_, err := connectTLS(t, agent(t, ca, RoleCell, "cell-a-1", "cell-a").ServerTLS(),
+		s.ClientTLS(Expect{Role: RoleCell}))
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
-	if _, shown := errors.AsType[*tls.CertificateVerificationError](err); !ok || shown || invalid.Reason != x509.Expired {
+	if _, shown := errors.AsType[*tls.CertificateVerificationError](err); !ok || shown ||
+		invalid.Reason != x509.Expired {
 		t.Errorf("%v", err)
 	}
 }
 
-// TestReload: the next handshake uses what the directory has, and a directory that cannot be used changes nothing.
+// After a reload, handshakes use the new files. An invalid directory changes nothing.
 func TestReload(t *testing.T) {
 	ca := newCA(t, "fl-one")
 	id := Identity{Role: RoleCell, Name: "cell-a-1", Cell: "cell-a"}
@@ -306,7 +372,7 @@ func TestReload(t *testing.T) {
 			got = cs.PeerCertificates[0].SerialNumber.String()
 			return check(cs)
 		}
-		if s, c := meet(t, port, c); s != nil || c != nil {
+		if s, c := connectTLS(t, port, c); s != nil || c != nil {
 			t.Fatal(s, c)
 		}
 		return got
@@ -318,7 +384,7 @@ func TestReload(t *testing.T) {
 	}
 	putAgent(t, dir, ca, again)
 	if serials() != first {
-		t.Error("it changes before it is read again")
+		t.Error("the certificate changed before the reload")
 	}
 	if err := s.Reload(); err != nil {
 		t.Fatal(err)
@@ -335,7 +401,8 @@ func TestReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		putAgent(t, dir, ca, wrong)
-		if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "restart the agent to change its identity") {
+		if err := s.Reload(); err == nil ||
+			!strings.Contains(err.Error(), "restart the agent to change its identity") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -348,28 +415,31 @@ func TestReload(t *testing.T) {
 	serials()
 }
 
-// TestReloadAuthority: while one authority follows another, a bundle of both lets agents of either talk.
+// During a CA rotation, a bundle of both CAs lets agents of either connect.
 func TestReloadAuthority(t *testing.T) {
 	before, after := newCA(t, "fl-one"), newCA(t, "fl-one")
 	dir := agentDir(t, before, Request{Identity: Identity{Role: RoleControl, Name: "control-1"}})
 	s := storeAt(t, dir, start)
 	newerDir := agentDir(t, after, Request{Identity: Identity{Role: RoleGateway, Name: "gateway-1"}})
 	newer := storeAt(t, newerDir, start)
-	if server, _ := meet(t, s.ServerTLS(), newer.ClientTLS(Expect{})); server == nil {
+	if server, _ := connectTLS(t, s.ServerTLS(), newer.ClientTLS(Expect{})); server == nil {
 		t.Fatal("another authority's agent is let in")
 	}
 	for at, store := range map[string]*Store{dir: s, newerDir: newer} {
-		if err := WritePublic(filepath.Join(at, CAFile), append(after.Certificate(), before.Certificate()...)); err != nil {
+		if err := WritePublic(filepath.Join(at, CAFile),
+			append(after.Certificate(), before.Certificate()...)); err != nil {
 			t.Fatal(err)
 		}
 		if err := store.Reload(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if server, client := meet(t, s.ServerTLS(), newer.ClientTLS(Expect{Role: RoleControl})); server != nil || client != nil {
-		t.Errorf("an agent of the new authority is refused: %v, %v", server, client)
+	if server, client := connectTLS(t, s.ServerTLS(),
+		newer.ClientTLS(Expect{Role: RoleControl})); server != nil || client != nil {
+		t.Errorf("an agent of the new authority is rejected: %v, %v", server, client)
 	}
-	if err := WritePublic(filepath.Join(dir, CAFile), append(before.Certificate(), newCA(t, "fl-two").Certificate()...)); err != nil {
+	if err := WritePublic(filepath.Join(dir, CAFile),
+		append(before.Certificate(), newCA(t, "fl-two").Certificate()...)); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "CAs of two clusters") {

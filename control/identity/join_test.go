@@ -23,45 +23,56 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeRegistry signs whatever is asked for with a token that it knows.
+// fakeRegistry signs any request with a known token.
 type fakeRegistry struct {
 	fairleadv1connect.UnimplementedRegistryServiceHandler
 
 	ca     *CA
 	token  Token
 	change func(*fairleadv1.JoinResponse)
-	busy   atomic.Int32 // refuses so often first, as one without a leader
+	busy   atomic.Int32 // the number of initial calls that fail, as if there were no leader
 	gossip [][]byte
 }
 
-func (f *fakeRegistry) Join(_ context.Context, req *fairleadv1.JoinRequest) (*fairleadv1.JoinResponse, error) {
+func (f *fakeRegistry) Join(
+	_ context.Context, req *fairleadv1.JoinRequest,
+) (*fairleadv1.JoinResponse, error) {
 	if f.busy.Add(-1) >= 0 {
-		return nil, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied, Message: "no leader"})
+		return nil, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+			Reason: rejection.ReasonNotApplied, Message: "no leader",
+		})
 	}
 	if req.GetToken() != f.token.Reveal() {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("no such token"))
 	}
-	cert, authority, err := f.ca.Certifier(time.Now, time.Hour).Sign(req.GetCsr(), "cell", req.GetName(), "cell-a", req.GetHosts())
+	cert, authority, err := f.ca.Certifier(time.Now, time.Hour).Sign(req.GetCsr(), "cell",
+		req.GetName(), "cell-a", req.GetHosts())
 	if err != nil {
 		return nil, err
 	}
-	resp := &fairleadv1.JoinResponse{Certificate: cert, Authority: authority, ClusterId: f.ca.ClusterID(), GossipKeys: f.gossip}
+	resp := &fairleadv1.JoinResponse{
+		Certificate: cert, Authority: authority, ClusterId: f.ca.ClusterID(), GossipKeys: f.gossip,
+	}
 	if f.change != nil {
 		f.change(resp)
 	}
 	return resp, nil
 }
 
-// joining is a registry behind a control agent's door, and an agent that wants to join. Its certificates are of today: HTTP has the real clock.
-func joining(t *testing.T) (*fakeRegistry, JoinConfig) {
+// joinFixture is a registry and an agent that joins it. Certificates use the current time, because
+// HTTP uses the real clock.
+func joinFixture(t *testing.T) (*fakeRegistry, JoinConfig) {
 	t.Helper()
 	ca, err := CreateCA("fl-one", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fakeRegistry{ca: ca, token: newToken(t, ca.Fingerprint()), gossip: [][]byte{NewGossipKey(), NewGossipKey()}}
+	f := &fakeRegistry{
+		ca: ca, token: newToken(t, ca.Fingerprint()), gossip: [][]byte{NewGossipKey(), NewGossipKey()},
+	}
 	return f, JoinConfig{
-		Dir: t.TempDir(), Control: []string{serveJoins(t, f, ca, RoleControl)}, Token: f.token, Name: "cell-a-1", Role: RoleCell, Cell: "cell-a",
+		Dir: t.TempDir(), Control: []string{serveJoins(t, f, ca, RoleControl)}, Token: f.token,
+		Name: "cell-a-1", Role: RoleCell, Cell: "cell-a",
 		Hosts: []string{"cell-a-1.example.com"}, Logger: quiet(),
 	}
 }
@@ -93,11 +104,12 @@ func serveJoins(t *testing.T, f *fakeRegistry, ca *CA, role Role) string {
 	return strings.TrimPrefix(server.URL, "https://")
 }
 
-// TestJoin: an agent with a token and nothing else gets its certificate, once control can be reached and leads.
+// An agent with only a token gets its certificate once the control plane is reachable and has a
+// leader.
 func TestJoin(t *testing.T) {
-	f, cfg := joining(t)
+	f, cfg := joinFixture(t)
 	f.busy.Store(2)
-	cfg.Control = append([]string{"127.0.0.1:1"}, cfg.Control...) // nobody is there
+	cfg.Control = append([]string{"127.0.0.1:1"}, cfg.Control...) // nothing listens there
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	s, err := Join(ctx, cfg)
@@ -110,7 +122,7 @@ func TestJoin(t *testing.T) {
 	}
 	again, err := Load(cfg.Dir)
 	if err != nil || again.Identity() != want {
-		t.Errorf("it is not kept: %v", err)
+		t.Errorf("the certificate was not stored: %v", err)
 	}
 	if err := again.current.Load().leaf.VerifyHostname("cell-a-1.example.com"); err != nil {
 		t.Error(err)
@@ -120,13 +132,15 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// TestJoinRefused: no answer is taken that is not what the token pins and the agent is, and nothing is kept of it.
-func TestJoinRefused(t *testing.T) {
+// A response that does not match the token's CA or the agent's identity is rejected and not stored.
+func TestJoinRejected(t *testing.T) {
 	other, err := CreateCA("fl-one", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	foreign, err := other.Issue(Request{Identity: Identity{Role: RoleCell, Name: "cell-a-1", Cell: "cell-a"}}, time.Now())
+	foreign, err := other.Issue(Request{
+		Identity: Identity{Role: RoleCell, Name: "cell-a-1", Cell: "cell-a"},
+	}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,22 +154,52 @@ func TestJoinRefused(t *testing.T) {
 		"a cell's agent as server": {func(t *testing.T, f *fakeRegistry, cfg *JoinConfig) {
 			cfg.Control = []string{serveJoins(t, f, f.ca, RoleCell)}
 		}, "the role cell, not control"},
-		"an unknown token": {func(t *testing.T, f *fakeRegistry, cfg *JoinConfig) { cfg.Token = newToken(t, f.ca.Fingerprint()) }, "no such token"},
-		"another name":     {func(_ *testing.T, _ *fakeRegistry, cfg *JoinConfig) { cfg.Role = RoleGateway }, "its certificate belongs to"},
-		"another cell":     {func(_ *testing.T, _ *fakeRegistry, cfg *JoinConfig) { cfg.Cell = "cell-b" }, "its certificate belongs to"},
-		"another cluster":  {answer(func(r *fairleadv1.JoinResponse) { r.ClusterId = "fl-two" }), "its certificate belongs to"},
+		"an unknown token": {
+			func(t *testing.T, f *fakeRegistry, cfg *JoinConfig) {
+				cfg.Token = newToken(t, f.ca.Fingerprint())
+			}, "no such token",
+		},
+		"another name": {
+			func(_ *testing.T, _ *fakeRegistry, cfg *JoinConfig) { cfg.Role = RoleGateway },
+			"its certificate belongs to",
+		},
+		"another cell": {
+			func(_ *testing.T, _ *fakeRegistry, cfg *JoinConfig) { cfg.Cell = "cell-b" },
+			"its certificate belongs to",
+		},
+		"another cluster": {
+			answer(func(r *fairleadv1.JoinResponse) { r.ClusterId = "fl-two" }),
+			"its certificate belongs to",
+		},
 		"a foreign answer": {answer(func(r *fairleadv1.JoinResponse) {
 			r.Authority, r.Certificate = other.Certificate(), foreign.Certificate
 		}), "not the one that the token pins"},
-		"a foreign key":     {answer(func(r *fairleadv1.JoinResponse) { r.Certificate = foreign.Certificate }), "unknown authority"},
-		"no certificate":    {answer(func(r *fairleadv1.JoinResponse) { r.Certificate = nil }), "no certificate in PEM"},
-		"odd keys":          {answer(func(r *fairleadv1.JoinResponse) { r.GossipKeys = [][]byte{{1}} }), "its gossip keys"},
-		"many keys":         {answer(func(r *fairleadv1.JoinResponse) { r.GossipKeys = make([][]byte, 100) }), "has 100 gossip keys"},
-		"a readable secret": {func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { plant(t, cfg.Dir, "x", 0o644) }, "other users can read"},
-		"a broken secret":   {func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { plant(t, cfg.Dir, "x", 0o600) }, "delete it and join again"},
+		"a foreign key": {
+			answer(func(r *fairleadv1.JoinResponse) { r.Certificate = foreign.Certificate }),
+			"unknown authority",
+		},
+		"no certificate": {
+			answer(func(r *fairleadv1.JoinResponse) { r.Certificate = nil }), "no certificate in PEM",
+		},
+		"odd keys": {
+			answer(func(r *fairleadv1.JoinResponse) { r.GossipKeys = [][]byte{{1}} }),
+			"its gossip keys",
+		},
+		"many keys": {
+			answer(func(r *fairleadv1.JoinResponse) { r.GossipKeys = make([][]byte, 100) }),
+			"has 100 gossip keys",
+		},
+		"a readable secret": {
+			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { plant(t, cfg.Dir, "x", 0o644) },
+			"other users can read",
+		},
+		"a broken secret": {
+			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { plant(t, cfg.Dir, "x", 0o600) },
+			"delete it and join again",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, cfg := joining(t)
+			f, cfg := joinFixture(t)
 			c.change(t, f, &cfg)
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
@@ -181,9 +225,9 @@ func plant(t *testing.T, dir, text string, mode os.FileMode) {
 	}
 }
 
-// TestJoinEnds: without anybody to join it goes on until the context ends.
+// Without a reachable registry, Join retries until its context ends.
 func TestJoinEnds(t *testing.T) {
-	_, cfg := joining(t)
+	_, cfg := joinFixture(t)
 	cfg.Control = []string{"127.0.0.1:1"}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cause := errors.New("enough")
@@ -193,7 +237,7 @@ func TestJoinEnds(t *testing.T) {
 	}
 }
 
-// TestSign: an authority signs no request that is not signed by the key it names, and takes nothing from it but the key.
+// A CA requires a request to be signed by its own key, and copies only that key from it.
 func TestSign(t *testing.T) {
 	ca := newCA(t, "fl-one")
 	c := ca.Certifier(func() time.Time { return start }, 0)
@@ -202,7 +246,8 @@ func TestSign(t *testing.T) {
 		t.Fatal(err)
 	}
 	cert, authority, err := c.Sign(csr, "cell", "cell-a-1", "cell-a", []string{"10.0.0.7"})
-	if err != nil || string(authority) != string(ca.Certificate()) || c.Fingerprint() != ca.Fingerprint() {
+	if err != nil || string(authority) != string(ca.Certificate()) ||
+		c.Fingerprint() != ca.Fingerprint() {
 		t.Fatal(err)
 	}
 	certs, err := parseCertificates(cert)
@@ -211,20 +256,22 @@ func TestSign(t *testing.T) {
 	}
 	broken := append([]byte(nil), csr...)
 	broken[len(broken)-1] ^= 1
-	for name, bad := range map[string][]byte{"nothing": nil, "nonsense": []byte("x"), "a broken signature": broken} {
+	for name, bad := range map[string][]byte{
+		"nothing": nil, "nonsense": []byte("x"), "a broken signature": broken,
+	} {
 		_, _, err := c.Sign(bad, "cell", "cell-a-1", "cell-a", nil)
 		if fe, ok := errors.AsType[*cell.FieldError](err); !ok || fe.Field != "csr" {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	if _, _, err := c.Sign(csr, "admin", "a", "", nil); err == nil {
-		t.Error("a role that there is not is signed")
+		t.Error("a certificate was issued for an unknown role")
 	}
 }
 
-// TestPeerOf: a request says which agent sent it, and nothing of what it says itself counts.
+// Only the certificate identifies the agent that sent a request.
 func TestPeerOf(t *testing.T) {
-	_, cfg := joining(t)
+	_, cfg := joinFixture(t)
 	s, err := Join(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -250,10 +297,12 @@ func TestPeerOf(t *testing.T) {
 		resp.Body.Close()
 		return resp.StatusCode
 	}
-	if code := get(&http.Transport{TLSClientConfig: s.ClientTLS(Expect{Role: RoleCell})}); code != http.StatusOK || (<-got).Name != "cell-a-1" {
-		t.Errorf("an agent is answered %d", code)
+	if code := get(&http.Transport{
+		TLSClientConfig: s.ClientTLS(Expect{Role: RoleCell}),
+	}); code != http.StatusOK || (<-got).Name != "cell-a-1" {
+		t.Errorf("an agent got status %d", code)
 	}
 	if code := get(&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}); code != http.StatusTeapot { //nolint:gosec // the test's own
-		t.Error("nobody is taken for an agent")
+		t.Error("an anonymous caller was identified as an agent")
 	}
 }

@@ -24,7 +24,7 @@ func transport(t *testing.T, s *Store) *RaftTransport {
 	return r
 }
 
-// echo answers every connection with what it sends, until the transport is closed, and returns what ended each.
+// echo echoes every connection until the transport is closed, and returns each connection's error.
 func echo(t *testing.T, r *RaftTransport) <-chan error {
 	t.Helper()
 	ended := make(chan error, 16)
@@ -60,18 +60,22 @@ func TestRaftTransportChecksThePeersName(t *testing.T) {
 	}
 }
 
-// TestRaftTransport: the replicas of one log reach each other, and nobody else reaches them.
+// Only the replicas of the same log can connect to each other.
 func TestRaftTransport(t *testing.T) {
 	ca, same := newCA(t, "fl-one"), newCA(t, "fl-one")
 	first := transport(t, agent(t, ca, RoleCell, "cell-a-1", "cell-a"))
 	ended := echo(t, first)
 	for name, c := range map[string]struct {
 		from *Store
-		want string // in the error of Dial; empty when it gets through
+		want string // part of Dial's error; empty for success
 	}{
-		"another replica":     {agent(t, ca, RoleCell, "cell-a-2", "cell-a"), ""},
-		"another cell's":      {agent(t, ca, RoleCell, "cell-b-1", "cell-b"), "the cell cell-a, not cell-b"},
-		"a control agent":     {agent(t, ca, RoleControl, "control-1", ""), "the role cell, not control"},
+		"another replica": {agent(t, ca, RoleCell, "cell-a-2", "cell-a"), ""},
+		"another cell's": {
+			agent(t, ca, RoleCell, "cell-b-1", "cell-b"), "the cell cell-a, not cell-b",
+		},
+		"a control agent": {
+			agent(t, ca, RoleControl, "control-1", ""), "the role cell, not control",
+		},
 		"another authority's": {agent(t, same, RoleCell, "cell-a-2", "cell-a"), "authority"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,7 +85,7 @@ func TestRaftTransport(t *testing.T) {
 					t.Errorf("%v, want %s", err, c.want)
 				}
 				if err := <-ended; err == nil {
-					t.Error("the replica let it in")
+					t.Error("the replica accepted the connection")
 				}
 				return
 			}
@@ -104,12 +108,13 @@ func TestRaftTransport(t *testing.T) {
 	}
 }
 
-// TestRaftTransportRefuses: what does not ask who answers, as an attacker does not, is refused by the replica.
-func TestRaftTransportRefuses(t *testing.T) {
+// The replica rejects an unauthorized client, even one that skips verifying the server.
+func TestRaftTransportRejects(t *testing.T) {
 	ca := newCA(t, "fl-one")
 	replica := transport(t, agent(t, ca, RoleCell, "cell-a-1", "cell-a"))
 	ended := echo(t, replica)
-	good, other := agent(t, ca, RoleCell, "cell-a-2", "cell-a"), agent(t, ca, RoleGateway, "gateway-1", "")
+	good, other := agent(t, ca, RoleCell, "cell-a-2", "cell-a"), agent(t, ca, RoleGateway,
+		"gateway-1", "")
 	for name, c := range map[string]struct {
 		show      *Store
 		protocols []string
@@ -134,14 +139,14 @@ func TestRaftTransportRefuses(t *testing.T) {
 			_ = exchange(tls.Client(conn, cfg))
 			conn.Close()
 			if err := <-ended; err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("the replica says %v, not %s", err, c.want)
+				t.Errorf("the replica's error is %v, want %s", err, c.want)
 			}
 		})
 	}
 }
 
-// TestRaftTransportBounds: connections that never prove anything are bounded in number, and closing one gives its place back.
-func TestRaftTransportBounds(t *testing.T) {
+// The number of unauthenticated connections is limited, and closing one frees its slot.
+func TestRaftTransportLimitsHandshakes(t *testing.T) {
 	replica := transport(t, agent(t, newCA(t, "fl-one"), RoleCell, "cell-a-1", "cell-a"))
 	dial := func() net.Conn {
 		conn, err := net.Dial("tcp", replica.Addr().String()) //nolint:noctx // loopback
@@ -178,7 +183,7 @@ func TestRaftTransportBounds(t *testing.T) {
 	<-done
 	for _, c := range accepted {
 		_ = c.Close()
-		_ = c.Close() // twice is as once
+		_ = c.Close() // Close is idempotent
 	}
 	if n := replica.pending.Load(); n != 0 {
 		t.Errorf("%d places are not given back", n)

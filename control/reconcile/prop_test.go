@@ -21,14 +21,16 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// event changes the cluster in one of the ways that an operator, a machine or a network can.
+// event makes a random change, as an operator or a failure would.
 func event(t *rapid.T, c *cluster) {
 	id := rapid.SampledFrom([]cell.ID{"w", "x", "y"}).Draw(t, "cell")
-	name := command.AgentName(string(id) + rapid.SampledFrom([]string{"1", "2", "3", "4"}).Draw(t, "agent"))
+	name := command.AgentName(string(id) + rapid.SampledFrom([]string{"1", "2", "3", "4"}).Draw(t,
+		"agent"))
 	switch rapid.IntRange(0, 11).Draw(t, "event") {
 	case 0:
 		_ = c.try(command.CreateCell{
-			Cell: id, Kind: placement.KindPooled, Replicas: rapid.SampledFrom([]int{3, 1}).Draw(t, "replicas"),
+			Cell: id, Kind: placement.KindPooled,
+			Replicas: rapid.SampledFrom([]int{3, 1}).Draw(t, "replicas"),
 			Capacity: placement.Load{Compute: 50 * cell.Unit}, Time: c.now,
 		})
 	case 1:
@@ -36,21 +38,30 @@ func event(t *rapid.T, c *cluster) {
 			c.agent(name, id)
 		}
 	case 2:
-		c.pass(rapid.SampledFrom([]time.Duration{time.Second, 3 * time.Second, 20 * time.Second, 2 * time.Minute}).Draw(t, "time"))
+		c.advanceTime(rapid.SampledFrom([]time.Duration{
+			time.Second, 3 * time.Second, 20 * time.Second, 2 * time.Minute,
+		}).Draw(t, "time"))
 	case 3:
 		delete(c.up, name)
 	case 4:
 		if row, ok := c.view().Agent(name); ok { // with its log, or without
 			open := row.LogOpen && rapid.IntRange(0, 3).Draw(t, "disk") > 0
-			c.up[name] = Seen{LogOpen: open, Leader: open && rapid.Bool().Draw(t, "leads"), Term: uint64(rapid.IntRange(1, 5).Draw(t, "term"))}
-			c.hear(name)
+			c.up[name] = Seen{
+				LogOpen: open, Leader: open && rapid.Bool().Draw(t, "leads"),
+				Term: uint64(rapid.IntRange(1, 5).Draw(t, "term")),
+			}
+			c.register(name)
 		}
 	case 5:
 		id := cell.TenantID(fmt.Sprintf("t%d", rapid.IntRange(0, 8).Draw(t, "tenant")))
-		rules := placement.Rules{Cell: cell.ID(rapid.SampledFrom([]string{"", "", "x"}).Draw(t, "only"))}
+		rules := placement.Rules{
+			Cell: cell.ID(rapid.SampledFrom([]string{"", "", "x"}).Draw(t, "only")),
+		}
 		_ = c.try(command.CreateTenant{Tenant: id, Rules: rules, Time: c.now})
 	case 6:
-		_ = c.try(command.SetCellPhase{Cell: id, Phase: rapid.SampledFrom(placement.Phases()).Draw(t, "phase"), Time: c.now})
+		_ = c.try(command.SetCellPhase{
+			Cell: id, Phase: rapid.SampledFrom(placement.Phases()).Draw(t, "phase"), Time: c.now,
+		})
 	case 7:
 		if row, ok := c.view().Cell(id); ok && len(row.Voters) > 1 {
 			var names []string
@@ -62,11 +73,13 @@ func event(t *rapid.T, c *cluster) {
 	case 8:
 		c.lead()
 	case 10:
-		_ = c.try(command.SetCellPhase{Cell: id, Phase: placement.PhaseCordoned, Evacuate: true, Time: c.now})
+		_ = c.try(command.SetCellPhase{
+			Cell: id, Phase: placement.PhaseCordoned, Evacuate: true, Time: c.now,
+		})
 	case 11:
 		for m := range c.view().LiveMigrations() {
 			if to := rapid.SampledFrom([]string{"", "released", "aborted"}).Draw(t, "to"); to != "" {
-				if e, ok := onward(m.Record, to, c.now); ok {
+				if e, ok := nextEvent(m.Record, to, c.now); ok {
 					_ = c.try(command.AdvanceMigration{ID: m.ID, Expect: m.Generation, Event: e})
 				}
 			}
@@ -78,13 +91,13 @@ func event(t *rapid.T, c *cluster) {
 		}
 		if rapid.Bool().Draw(t, "gone") {
 			delete(c.up, gateway)
-			c.pass(25 * time.Hour)
+			c.advanceTime(25 * time.Hour)
 		}
 	}
 }
 
-// Over random histories: the same arguments give the same actions; each is allowed, is asked of somebody who is there, and takes effect; what was done
-// is not asked for again; and soon there is nothing left to do.
+// In any history, the reconciler is deterministic, and each action is valid, goes to a live agent
+// and takes effect. No finished action is repeated, and the cluster converges.
 func TestProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(t)
@@ -120,7 +133,7 @@ func sameAgain(t *rapid.T, c *cluster, actions []Action) {
 	}
 }
 
-// allowed is what holds of every action, whatever happened.
+// allowed checks the invariants of every action.
 func allowed(t *rapid.T, c *cluster, a Action) {
 	switch a := a.(type) {
 	case Propose:
@@ -128,27 +141,31 @@ func allowed(t *rapid.T, c *cluster, a Action) {
 			t.Fatal(err)
 		}
 		if as, ok := a.Command.(command.Assign); ok && as.Expect != 0 {
-			t.Fatalf("a tenant that has a home is moved: %+v", as)
+			t.Fatalf("a placed tenant is moved: %+v", as)
 		}
 		if start, ok := a.Command.(command.StartMigration); ok {
 			source, _ := c.view().Cell(start.Source)
 			target, _ := c.view().Cell(start.Target)
-			if !source.Evacuating || target.Phase != placement.PhaseOpen || c.seen.silent(c.view(), target.ID, c.now, c.cfg) {
+			if !source.Evacuating || target.Phase != placement.PhaseOpen ||
+				c.seen.silent(c.view(), target.ID, c.now, c.cfg) {
 				t.Fatalf("%+v, from %+v to %+v", start, source, target)
 			}
-			if m, ok := c.view().MigrationOf(start.Tenant); ok && (!m.Done() || m.State != migrate.Released && c.now.Sub(m.Ended) < retryAfter) {
+			if m, ok := c.view().MigrationOf(start.Tenant); ok &&
+				(!m.Done() || m.State != migrate.Released && c.now.Sub(m.Ended) < retryAfter) {
 				t.Fatalf("%+v, after %+v", start, m)
 			}
 		}
 	case OpenLog:
 		row, _ := c.view().Cell(a.Cell)
-		if says := c.up[a.Agent.Name]; a.Agent.LogOpen || says.LogOpen || row.Reformed || len(a.Voters) != row.Replicas {
-			t.Fatalf("%+v gets first voters although it says %+v, of cell %+v", a.Agent, says, row)
+		if says := c.up[a.Agent.Name]; a.Agent.LogOpen || says.LogOpen || row.Reformed ||
+			len(a.Voters) != row.Replicas {
+			t.Fatalf("%+v gets initial voters although it reports %+v, in cell %+v", a.Agent, says, row)
 		}
 		there(t, c, a.Agent)
 	case AddPeer:
 		there(t, c, a.Agent)
-		if row, _ := c.view().Cell(a.Cell); len(a.Record.Voters) > max(row.Replicas, len(row.Voters)) || len(a.Record.Voters) < len(row.Voters) {
+		if row, _ := c.view().Cell(a.Cell); len(a.Record.Voters) > max(row.Replicas,
+			len(row.Voters)) || len(a.Record.Voters) < len(row.Voters) {
 			t.Fatalf("%+v of cell %+v", a, row)
 		}
 	}
@@ -156,11 +173,11 @@ func allowed(t *rapid.T, c *cluster, a Action) {
 
 func there(t *rapid.T, c *cluster, a state.Agent) {
 	if seen, ok := c.seen.Agents[a.Name]; !ok || c.now.Sub(seen.At) > c.cfg.SeenMax {
-		t.Fatalf("%s is asked for something, and was heard of at %d, now at %d", a.Name, seen.At, c.now)
+		t.Fatalf("%s gets an action, but was last seen at %d and it is now %d", a.Name, seen.At, c.now)
 	}
 }
 
-// settles does what is to be done until nothing is, and demands that nothing that could be done is asked for twice.
+// settles runs actions until none is left, and checks that no feasible action is repeated.
 func settles(t *rapid.T, c *cluster) {
 	before := map[string]bool{}
 	for range 6 {
@@ -169,7 +186,7 @@ func settles(t *rapid.T, c *cluster) {
 		for _, a := range actions {
 			what := say(a)
 			if u, ok := a.(Unplaceable); ok {
-				what += fmt.Sprint(u.Tried.Cells) // with other cells it is worth a try
+				what += fmt.Sprint(u.Tried.Cells) // another cell may fit
 			}
 			_, up := c.up[agentOf(a)]
 			if before[what] && (agentOf(a) == "" || up) {
@@ -177,7 +194,7 @@ func settles(t *rapid.T, c *cluster) {
 			}
 			before[what] = true
 			if agentOf(a) != "" && !up {
-				pending++ // it went down a moment ago: it is asked in vain until it is missed
+				pending++ // the agent has just stopped, and gets actions until it counts as silent
 			}
 			c.do(a)
 		}
@@ -188,12 +205,15 @@ func settles(t *rapid.T, c *cluster) {
 	t.Fatalf("after six rounds there is still %+v to be done", c.step())
 }
 
-// What a cell's own agents do or do not do changes nothing of what is asked of another cell's: one that is not reachable never blocks others.
-func TestCellsDoNotWait(t *testing.T) {
+// The actions for one cell do not depend on another cell's agents, so an unreachable cell blocks no
+// other.
+func TestCellsAreIndependent(t *testing.T) {
 	about := func(actions []Action, id cell.ID) (said []string) {
 		for _, a := range actions {
 			what := say(a)
-			if strings.Contains(what, "-log "+string(id)+" ") || strings.Contains(what, "-peer "+string(id)+" ") || strings.Contains(what, "voters "+string(id)+" ") {
+			if strings.Contains(what, "-log "+string(id)+" ") ||
+				strings.Contains(what, "-peer "+string(id)+" ") ||
+				strings.Contains(what, "voters "+string(id)+" ") {
 				said = append(said, what)
 			}
 		}
@@ -209,17 +229,20 @@ func TestCellsDoNotWait(t *testing.T) {
 		}
 		silent := c.seen
 		silent.Agents = maps.Clone(c.seen.Agents)
-		maps.DeleteFunc(silent.Agents, func(name command.AgentName, _ Seen) bool { return strings.HasPrefix(string(name), "x") })
+		maps.DeleteFunc(silent.Agents, func(name command.AgentName, _ Seen) bool {
+			return strings.HasPrefix(string(name), "x")
+		})
 		for _, id := range []cell.ID{"w", "y"} {
-			if got, want := about(Step(c.view(), silent, c.now, c.cfg), id), about(c.step(), id); !slices.Equal(got, want) {
-				t.Fatalf("with x silent cell %s is asked for %v, and else for %v", id, got, want)
+			if got, want := about(Step(c.view(), silent, c.now, c.cfg), id), about(c.step(),
+				id); !slices.Equal(got, want) {
+				t.Fatalf("cell %s gets %v while x is silent, and %v otherwise", id, got, want)
 			}
 		}
 	})
 }
 
-// With far more to do than a step holds, and most of it asked for in vain, everybody has a turn.
-func TestEverybodyHasATurn(t *testing.T) {
+// No agent starves, even if there is far more work than fits in a step and most of it fails.
+func TestNoAgentStarves(t *testing.T) {
 	c := newCluster(t)
 	const cells = 400
 	for i := range cells {
@@ -233,7 +256,7 @@ func TestEverybodyHasATurn(t *testing.T) {
 				c.do(p)
 			}
 		}
-		c.pass(time.Second)
+		c.advanceTime(time.Second)
 	}
 	asked := map[command.AgentName]bool{}
 	for range 2 * cells / logsMax {
@@ -244,14 +267,15 @@ func TestEverybodyHasATurn(t *testing.T) {
 		for _, a := range actions {
 			asked[agentOf(a)] = true
 		}
-		c.pass(time.Second)
+		c.advanceTime(time.Second)
 	}
 	if len(asked) != cells {
 		t.Errorf("%d of %d agents were asked", len(asked), cells)
 	}
 }
 
-// Many tenants are placed in a bounded number of steps, and those that no cell can take do not keep the others from it.
+// Many tenants are placed in a limited number of steps, and unplaceable ones do not block the
+// others.
 func TestManyTenants(t *testing.T) {
 	c := newCluster(t)
 	c.cfg.Placement.FailureReserve = false
@@ -264,14 +288,17 @@ func TestManyTenants(t *testing.T) {
 	}
 	const many = 3 * placesMax
 	for i := range many {
-		c.apply(command.CreateTenant{Tenant: cell.TenantID(fmt.Sprintf("lost%03d", i)), Rules: placement.Rules{Cell: "nowhere"}, Time: c.now})
+		c.apply(command.CreateTenant{
+			Tenant: cell.TenantID(fmt.Sprintf("lost%03d", i)),
+			Rules:  placement.Rules{Cell: "nowhere"}, Time: c.now,
+		})
 		c.apply(command.CreateTenant{Tenant: cell.TenantID(fmt.Sprintf("t%03d", i)), Time: c.now})
 	}
 	for step := range 20 {
 		for _, a := range c.step() {
 			c.do(a)
 		}
-		c.pass(time.Second)
+		c.advanceTime(time.Second)
 		if home, _ := c.view().Cell("x"); home.Tenants == many {
 			return
 		}
@@ -303,13 +330,15 @@ func TestConfig(t *testing.T) {
 	} {
 		cfg := DefaultConfig()
 		change(&cfg)
-		if fe, ok := errors.AsType[*cell.FieldError](cfg.Validate()); !ok || !strings.Contains(cfg.Validate().Error(), name) || fe.Remedy == "" {
+		if fe, ok := errors.AsType[*cell.FieldError](cfg.Validate()); !ok ||
+			!strings.Contains(cfg.Validate().Error(), name) || fe.Remedy == "" {
 			t.Errorf("%s: %v", name, cfg.Validate())
 		}
 	}
 }
 
-// Hours of the usual length change nothing; shorter ones what would take real ones.
+// The default hour changes no setting. A shorter one scales the settings that are measured in
+// hours.
 func TestConfigWithHour(t *testing.T) {
 	if got := DefaultConfig().WithHour(placement.HourMax); !reflect.DeepEqual(got, DefaultConfig()) {
 		t.Errorf("%+v", got)
@@ -323,22 +352,27 @@ func TestConfigWithHour(t *testing.T) {
 	}
 }
 
-// A decision's text is cut where a command has no more room, between characters.
+// A decision's text is truncated to the command's limit, at a character boundary.
 func TestDecisionText(t *testing.T) {
 	d := placement.Decision{Tenant: "t", Text: strings.Repeat("é", command.DecisionBytesMax)}
 	text := DecisionText(d)
 	if len(text) > command.DecisionBytesMax || !strings.HasSuffix(text, "\n...") {
 		t.Errorf("%d bytes", len(text))
 	}
-	if err := command.Check(command.Assign{Tenant: "t", Cell: "c", Decision: text, Time: 1}); err != nil {
+	if err := command.Check(command.Assign{
+		Tenant: "t", Cell: "c", Decision: text, Time: 1,
+	}); err != nil {
 		t.Error(err)
 	}
 }
 
-// What placement sees of the state is all of it, and nothing else.
+// The placement snapshot reflects the state exactly.
 func TestSnapshotOf(t *testing.T) {
 	c := newCluster(t)
-	c.apply(command.CreateCell{Cell: "x", Kind: placement.KindPooled, Replicas: 1, Capacity: placement.Load{Compute: 9 * cell.Unit}, Time: c.now})
+	c.apply(command.CreateCell{
+		Cell: "x", Kind: placement.KindPooled, Replicas: 1,
+		Capacity: placement.Load{Compute: 9 * cell.Unit}, Time: c.now,
+	})
 	c.agent("x1", "x")
 	for range 2 {
 		for _, a := range c.step() {
@@ -352,34 +386,46 @@ func TestSnapshotOf(t *testing.T) {
 	for _, a := range c.step() {
 		c.do(a)
 	}
-	sample := placement.Sample{P95: placement.Load{Compute: 4 * cell.Unit, Bytes: 5}, Average: placement.Load{Bytes: 7}}
-	c.apply(command.RecordDemand{Cell: "x", Hour: 400_000, Samples: []command.TenantSample{{Tenant: "t", Sample: sample}}, Time: c.now})
+	sample := placement.Sample{
+		P95: placement.Load{Compute: 4 * cell.Unit, Bytes: 5}, Average: placement.Load{Bytes: 7},
+	}
+	c.apply(command.RecordDemand{
+		Cell: "x", Hour: 400_000, Samples: []command.TenantSample{{Tenant: "t", Sample: sample}},
+		Time: c.now,
+	})
 	row, _ := c.view().Tenant("t")
 	got := TenantOf(c.view(), row)
 	want := placement.Tenant{
-		ID: "t", Reserved: 3 * cell.Unit, Profile: placement.Profile{}.Record(400_000, sample), Home: "x", Since: c.now, Bytes: 7,
+		ID: "t", Reserved: 3 * cell.Unit, Profile: placement.Profile{}.Record(400_000, sample),
+		Home: "x", Since: c.now, Bytes: 7,
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	for name, s := range map[string]*placement.Snapshot{
-		"all": SnapshotOf(c.view(), c.cfg.Placement, c.now), "heard": Snapshot(c.view(), c.seen, c.now, c.cfg),
+		"all":   SnapshotOf(c.view(), c.cfg.Placement, c.now),
+		"heard": Snapshot(c.view(), c.seen, c.now, c.cfg),
 	} {
 		if loads := s.Loads(); len(loads) != 1 || loads[0].Tenants != 1 || loads[0].Share < 0.4 {
 			t.Errorf("%s: %+v", name, loads)
 		}
 	}
 	d := SnapshotOf(c.view(), c.cfg.Placement, c.now).Place(got)
-	if a := Assign(c.view(), d, c.now); a.Expect != 2 || a.Cell != "x" || a.CellGeneration != 2 || a.Decision == "" {
+	if a := Assign(c.view(), d, c.now); a.Expect != 2 || a.Cell != "x" || a.CellGeneration != 2 ||
+		a.Decision == "" {
 		t.Errorf("%+v", a)
 	}
 }
 
-// A tenant that moves counts at the target as much as one that is there, and at the source for as long as it could come back.
+// A migrating tenant counts fully against the target, and against the source while it can still be
+// rolled back.
 func TestMovingCountsAtBothEnds(t *testing.T) {
 	c := newCluster(t)
 	for _, id := range []cell.ID{"x", "y"} {
-		c.apply(command.CreateCell{Cell: id, Kind: placement.KindPooled, Replicas: 1, Capacity: placement.Load{Compute: 10 * cell.Unit}, Time: c.now})
+		c.apply(command.CreateCell{
+			Cell: id, Kind: placement.KindPooled, Replicas: 1,
+			Capacity: placement.Load{Compute: 10 * cell.Unit}, Time: c.now,
+		})
 		c.agent(command.AgentName(id)+"1", id)
 	}
 	for range 2 {
@@ -387,7 +433,9 @@ func TestMovingCountsAtBothEnds(t *testing.T) {
 			c.do(a)
 		}
 	}
-	c.apply(command.CreateTenant{Tenant: "t", Rules: placement.Rules{ComputeMin: 4 * cell.Unit}, Time: c.now})
+	c.apply(command.CreateTenant{
+		Tenant: "t", Rules: placement.Rules{ComputeMin: 4 * cell.Unit}, Time: c.now,
+	})
 	for _, a := range c.step() {
 		c.do(a)
 	}
@@ -397,9 +445,13 @@ func TestMovingCountsAtBothEnds(t *testing.T) {
 		target = "y"
 	}
 	row, _ := c.view().Cell(target)
-	d := placement.Decision{Tenant: "t", Source: home, Target: target, Reason: placement.ReasonRebalance, Text: "two\nlines", Generation: row.Generation}
+	d := placement.Decision{
+		Tenant: "t", Source: home, Target: target, Reason: placement.ReasonRebalance,
+		Text: "two\nlines", Generation: row.Generation,
+	}
 	start := StartMigration(c.view(), d, c.now)
-	if start.Why != "two lines" || start.Reason != "rebalance" || start.Expect != [2]cell.Epoch{2, 2} || start.Groups != Hand("t", row) {
+	if start.Why != "two lines" || start.Reason != "rebalance" ||
+		start.Expect != [2]cell.Epoch{2, 2} || start.Groups != Hand("t", row) {
 		t.Errorf("%+v", start)
 	}
 	c.apply(start)
@@ -410,7 +462,8 @@ func TestMovingCountsAtBothEnds(t *testing.T) {
 			want[home] = 0
 		}
 		for name, s := range map[string]*placement.Snapshot{
-			"all": SnapshotOf(c.view(), c.cfg.Placement, c.now), "heard": Snapshot(c.view(), c.seen, c.now, c.cfg),
+			"all":   SnapshotOf(c.view(), c.cfg.Placement, c.now),
+			"heard": Snapshot(c.view(), c.seen, c.now, c.cfg),
 		} {
 			for _, l := range s.Loads() {
 				if got := l.Hours.Peak().Compute; got != want[l.Cell] {
@@ -421,12 +474,14 @@ func TestMovingCountsAtBothEnds(t *testing.T) {
 	}
 }
 
-// Whatever placement says, it is a line that a migration can hold.
+// Every placement decision yields a valid note for a migration.
 func TestLine(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		text := strings.Repeat(rapid.StringMatching(`[a-zé \n\t]{0,9}`).Draw(t, "text"), rapid.IntRange(0, 200).Draw(t, "times"))
+		text := strings.Repeat(rapid.StringMatching(`[a-zé \n\t]{0,9}`).Draw(t, "text"),
+			rapid.IntRange(0, 200).Draw(t, "times"))
 		c := command.StartMigration{
-			ID: "m", Tenant: "t", Source: "a", Target: "b", Reason: "whale", Options: migrate.DefaultOptions(), Order: migrate.DefaultOrder(),
+			ID: "m", Tenant: "t", Source: "a", Target: "b", Reason: "whale",
+			Options: migrate.DefaultOptions(), Order: migrate.DefaultOrder(),
 			Why: line(text), Time: 1,
 		}
 		if err := command.Check(c); err != nil {
@@ -435,7 +490,7 @@ func TestLine(t *testing.T) {
 	})
 }
 
-// A cell with more tenants than there may be migrations is emptied all the same, and never has more under way than it may.
+// An evacuation empties a cell without exceeding the limit on concurrent migrations.
 func TestEvacuationIsBounded(t *testing.T) {
 	c := newCluster(t)
 	c.cfg.Placement.FailureReserve = false
@@ -457,9 +512,11 @@ func TestEvacuationIsBounded(t *testing.T) {
 			c.do(a)
 		}
 	}
-	c.apply(command.SetCellPhase{Cell: "x", Phase: placement.PhaseCordoned, Evacuate: true, Time: c.now})
+	c.apply(command.SetCellPhase{
+		Cell: "x", Phase: placement.PhaseCordoned, Evacuate: true, Time: c.now,
+	})
 	for range 3 * many / EvacuationsMax {
-		c.pass(evacuationsEvery)
+		c.advanceTime(evacuationsEvery)
 		for _, a := range c.step() {
 			c.do(a)
 		}

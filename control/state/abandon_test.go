@@ -34,15 +34,19 @@ func TestAbandonCellEndsMigrations(t *testing.T) {
 	}{
 		"source, before any copy": {state: migrate.Declared, lost: []cell.ID{"eu"}},
 		"source, with a copy":     {state: migrate.Ready, lost: []cell.ID{"eu"}, home: "us"},
-		"source, copy discarded":  {state: migrate.Ready, lost: []cell.ID{"eu"}, discard: []cell.MigrationID{"m1"}},
+		"source, copy discarded": {
+			state: migrate.Ready, lost: []cell.ID{"eu"}, discard: []cell.MigrationID{"m1"},
+		},
 		"source, after cutover":   {state: migrate.CutOver, lost: []cell.ID{"eu"}, home: "us"},
 		"target, before cutover":  {state: migrate.Seeding, lost: []cell.ID{"us"}, home: "eu"},
 		"target, rollback window": {state: migrate.CutOver, lost: []cell.ID{"us"}, home: "eu"},
-		"target, copy discarded":  {state: migrate.Draining, lost: []cell.ID{"us"}, discard: []cell.MigrationID{"m1"}},
-		"both":                    {state: migrate.CutOver, lost: []cell.ID{"us", "eu"}},
+		"target, copy discarded": {
+			state: migrate.Draining, lost: []cell.ID{"us"}, discard: []cell.MigrationID{"m1"},
+		},
+		"both": {state: migrate.CutOver, lost: []cell.ID{"us", "eu"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := moving(t)
+			s := migratingState(t)
 			run(t, s, "m1", c.state)
 			for _, id := range c.lost {
 				commit(t, s, command.AbandonCell{Cell: id, DiscardCopies: c.discard, Time: 9000})
@@ -61,7 +65,7 @@ func TestAbandonCellEndsMigrations(t *testing.T) {
 }
 
 func TestAbandonCellKeepsTenantsUntilRepeated(t *testing.T) {
-	s := platform(t)
+	s := clusterState(t)
 	before := snapshotOf(t, s.View())
 	keep := command.AbandonCell{Cell: "eu", KeepTenants: true, Time: 9000}
 	if r := commit(t, s, keep); r.Cell.Tenants != 2 || r.Cell.Serves() || !commit(t, s, keep).Repeated {
@@ -88,13 +92,15 @@ func TestAbandonCellKeepsTenantsUntilRepeated(t *testing.T) {
 }
 
 func TestAbandonCellFinishesDeletions(t *testing.T) {
-	s := platform(t)
+	s := clusterState(t)
 	purgeOthers := func(tenant cell.TenantID) {
 		d := commit(t, s, command.DeleteTenant{Tenant: tenant, Time: 9000}).Deletion
 		for _, e := range d.Erasures {
 			e.Stage = command.StagePurged
 			if e.Cell != "us" {
-				commit(t, s, command.AdvanceDeletion{Tenant: tenant, Epoch: d.Epoch, Erasure: e, Time: 9000})
+				commit(t, s, command.AdvanceDeletion{
+					Tenant: tenant, Epoch: d.Epoch, Erasure: e, Time: 9000,
+				})
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func (v View) mustDecision(id cell.TenantID) (string, cell.Instant) {
 	return text, at
 }
 
-// fakeArchive takes texts unless it is full, and fails to read them while it has an error.
+// fakeArchive is an archive that can be made full or unreadable.
 type fakeArchive struct {
 	full bool
 	err  error
@@ -68,7 +68,9 @@ func placeAudited(t *testing.T, s *State, i int) {
 	id := cell.TenantID(fmt.Sprint("t", i))
 	for _, c := range []command.Command{
 		command.CreateTenant{Tenant: id, DisplayName: strings.Repeat("n", i%100), Time: 3000},
-		command.Assign{Tenant: id, Cell: "eu", Groups: 1, Decision: strings.Repeat(string(id), 99), Time: 3000},
+		command.Assign{
+			Tenant: id, Cell: "eu", Groups: 1, Decision: strings.Repeat(string(id), 99), Time: 3000,
+		},
 	} {
 		if r := s.Apply(s.Index()+1, command.Audited{Actor: "k", Command: c}); r.Refused != nil {
 			t.Fatal(r.Refused)
@@ -76,11 +78,11 @@ func placeAudited(t *testing.T, s *State, i int) {
 	}
 }
 
-// Whatever the archive does, replicas have the same state: one keeps history in memory, and the
-// other's archive is full at times, cannot be read while entries are applied, and is replaced.
+// The archive does not affect the state. One replica keeps its history in memory, while the other's
+// archive is at times full, unreadable or replaced.
 func TestArchiveChangesNoState(t *testing.T) {
 	const most = 301 // the first record that is kept passes through every position of a block
-	plain, archived, archive := platform(t), platform(t), &fakeArchive{}
+	plain, archived, archive := clusterState(t), clusterState(t), &fakeArchive{}
 	plain.auditMax, archived.auditMax, archived.archive = most, most, archive
 	all := plain.View().mustAudit(0)
 	for i := range 400 {
@@ -118,7 +120,7 @@ func TestArchiveChangesNoState(t *testing.T) {
 // History that cannot be read is an error, and never a shorter list or snapshot.
 func TestArchiveErrorsAreReturned(t *testing.T) {
 	for name, tenants := range map[string]int{"decisions": 1, "audit": 200} {
-		s, archive := platform(t), &fakeArchive{err: io.ErrClosedPipe}
+		s, archive := clusterState(t), &fakeArchive{err: io.ErrClosedPipe}
 		s.archive, s.auditMax = archive, 301
 		for i := range tenants {
 			placeAudited(t, s, i)

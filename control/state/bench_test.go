@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// BenchmarkTenants replays the log of 100,000 placed tenants and restores their snapshot, which
-// are the two ways in which control starts.
+// BenchmarkTenants measures both ways to start with 100,000 placed tenants: replaying the log and
+// restoring a snapshot.
 func BenchmarkTenants(b *testing.B) {
 	const tenants = 100_000
 	heap := func() float64 {

@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// check returns what is wrong with the state, or nothing. It runs after every step of every test.
+// check verifies the state's invariants. It runs after every step of every test.
 func (s *State) check() []string {
 	var wrong []string
 	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
@@ -45,7 +45,8 @@ func (s *State) check() []string {
 		if _, ok := v.Tenant(k.Tenant); !ok && k.Tenant != "" {
 			say("key %s of missing tenant %s", k.ID, k.Tenant)
 		}
-		if k.Created > v.Clock() || k.Revoked > v.Clock() || !slices.IsSorted(k.Permissions) || len(k.Permissions) == 0 {
+		if k.Created > v.Clock() || k.Revoked > v.Clock() || !slices.IsSorted(k.Permissions) ||
+			len(k.Permissions) == 0 {
 			say("key %+v at clock %d", k, v.Clock())
 		}
 	}
@@ -64,18 +65,19 @@ func (s *State) check() []string {
 		if owner == "" {
 			bound = KeysPlatformMax
 		}
-		// What ends by expiry alone is forgotten with the next change of a key.
+		// Expired keys are removed only at the next change of a key.
 		if live > bound || ended > KeysEndedMax+bound {
 			say("tenant %q has %d live and %d ended keys", owner, live, ended)
 		}
 	}
 	if tenants != s.tenants.Len() || keys != s.keys.Len() || byOwner != keys {
-		say("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner, s.tenants.Len(), s.keys.Len())
+		say("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner,
+			s.tenants.Len(), s.keys.Len())
 	}
 	return wrong
 }
 
-// checkOrganizations sums what the tenants of each organization reserve from nothing.
+// checkOrganizations recomputes each organization's reservations.
 func (s *State) checkOrganizations() []string {
 	var wrong []string
 	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
@@ -106,7 +108,8 @@ func (s *State) checkOrganizations() []string {
 		}
 		last = o.ID()
 		if o.Reserved != sums[o.ID()] {
-			say("organization %s has %v reserved, and its tenants reserve %v", o.ID(), o.Reserved, sums[o.ID()])
+			say("organization %s has %v reserved, and its tenants reserve %v", o.ID(), o.Reserved,
+				sums[o.ID()])
 		}
 		if err := errors.Join(o.Policy.Check(), o.Policy.CheckReserved(sums[o.ID()])); err != nil {
 			say("organization %s: %v", o.ID(), err)
@@ -140,7 +143,7 @@ func (s *State) checkOrganizations() []string {
 	return wrong
 }
 
-// checkHomes goes through where every lane is at home, by tenant, by cell and by those that are nowhere.
+// checkHomes compares the assignments by tenant and by cell, and the unplaced tenants.
 func (s *State) checkHomes() []string {
 	var wrong []string
 	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
@@ -165,7 +168,9 @@ func (s *State) checkHomes() []string {
 				say("%+v of %+v at clock %d", a, t.Policy, v.Clock())
 			}
 		}
-		if of != v.Homes(t.ID()) || of[0].Cell != "" && (t.Policy.Epoch != max(of[0].Epoch, of[1].Epoch) || t.Policy.Groups != of[0].Groups) {
+		if of != v.Homes(t.ID()) ||
+			of[0].Cell != "" &&
+				(t.Policy.Epoch != max(of[0].Epoch, of[1].Epoch) || t.Policy.Groups != of[0].Groups) {
 			say("%+v of %+v", of, t.Policy)
 		}
 		_, moving := v.liveOf(t.ID())
@@ -199,8 +204,10 @@ func (s *State) checkHomes() []string {
 	if !slices.Equal(listed, nowhere) {
 		say("%v are listed as unplaced, of %v", listed, nowhere)
 	}
-	if assignments != s.head.assignments || profiles > s.profiles.Len() || decisions != s.decisions.Len() || bytes != s.head.decisionBytes {
-		say("%d assignments, %d profiles, %d decisions of %d bytes, counted as %d, %d, %d, %d", assignments, profiles, decisions, bytes,
+	if assignments != s.head.assignments || profiles > s.profiles.Len() ||
+		decisions != s.decisions.Len() || bytes != s.head.decisionBytes {
+		say("%d assignments, %d profiles, %d decisions of %d bytes, counted as %d, %d, %d, %d",
+			assignments, profiles, decisions, bytes,
 			s.head.assignments, s.profiles.Len(), s.decisions.Len(), s.head.decisionBytes)
 	}
 	for c := range v.Cells("") {
@@ -208,19 +215,21 @@ func (s *State) checkHomes() []string {
 		var last cell.Lane
 		for a := range v.AssignmentsIn(c.ID, "") {
 			n++
-			if a.Cell != c.ID || a.Lane.Tenant < last.Tenant || a.Lane.Tenant == last.Tenant && a.Lane.Class <= last.Class {
+			if a.Cell != c.ID || a.Lane.Tenant < last.Tenant ||
+				a.Lane.Tenant == last.Tenant && a.Lane.Class <= last.Class {
 				say("cell %s lists %+v after %v", c.ID, a, last)
 			}
 			last = a.Lane
 		}
 		if n != lanes[c.ID] || c.Tenants != tenants[c.ID] {
-			say("cell %s lists %d lanes and counts %d tenants, of %d and %d", c.ID, n, c.Tenants, lanes[c.ID], tenants[c.ID])
+			say("cell %s lists %d lanes and counts %d tenants, of %d and %d", c.ID, n, c.Tenants,
+				lanes[c.ID], tenants[c.ID])
 		}
 	}
 	return wrong
 }
 
-// checkCluster goes through cells, agents, tokens and the audit's chain.
+// checkCluster checks cells, agents, tokens and the audit log's hash chain.
 func (s *State) checkCluster() []string {
 	var wrong []string
 	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
@@ -229,7 +238,8 @@ func (s *State) checkCluster() []string {
 	for c := range v.Cells("") {
 		cells++
 		forming := c.Phase == placement.PhaseForming
-		if forming != (len(c.Voters) == 0) || forming && c.Tenants > 0 || c.Generation < 1 || c.Created <= 0 || c.Updated < c.Created || c.Updated > v.Clock() {
+		if forming != (len(c.Voters) == 0) || forming && c.Tenants > 0 || c.Generation < 1 ||
+			c.Created <= 0 || c.Updated < c.Created || c.Updated > v.Clock() {
 			say("cell %+v at clock %d", c, v.Clock())
 		}
 		for range v.AgentsOf(c.ID) {
@@ -252,7 +262,8 @@ func (s *State) checkCluster() []string {
 		}
 	}
 	if cells != s.cells.Len() || agents != s.agents.Len() || tokens != s.tokens.Len() {
-		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens, s.cells.Len(), s.agents.Len(), s.tokens.Len())
+		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens,
+			s.cells.Len(), s.agents.Len(), s.tokens.Len())
 	}
 	b := v.mustAuditBounds()
 	hash, next := b.Before, b.First
@@ -263,13 +274,14 @@ func (s *State) checkCluster() []string {
 		}
 		hash, next = r.Hash, next+1
 	}
-	if len(records) > AuditMax || len(records) > 0 && next != b.Last+1 || len(records) == 0 && b.Last != 0 {
+	if len(records) > AuditMax || len(records) > 0 && next != b.Last+1 ||
+		len(records) == 0 && b.Last != 0 {
 		say("%d records of the audit within %+v", len(records), b)
 	}
 	return wrong
 }
 
-// checkMigrations goes through migrations in each of their orders.
+// checkMigrations checks every index of migrations.
 func (s *State) checkMigrations() []string {
 	var wrong []string
 	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
@@ -279,7 +291,8 @@ func (s *State) checkMigrations() []string {
 	before := uint64(0)
 	for m := range v.Migrations(0) {
 		all++
-		if row, ok := v.Migration(m.ID); !ok || row.Number != m.Number || m.Number == 0 || m.Number > v.Index() || before != 0 && m.Number >= before {
+		if row, ok := v.Migration(m.ID); !ok || row.Number != m.Number || m.Number == 0 ||
+			m.Number > v.Index() || before != 0 && m.Number >= before {
 			say("migration %s has number %d after %d", m.ID, m.Number, before)
 		}
 		before = m.Number
@@ -289,7 +302,8 @@ func (s *State) checkMigrations() []string {
 		if err := m.Check(); err != nil {
 			say("%v", err)
 		}
-		if m.Created <= 0 || m.Created > v.Clock() || m.Ended > v.Clock() || m.Done() != (m.EndNumber != 0) || m.EndNumber > v.Index() {
+		if m.Created <= 0 || m.Created > v.Clock() || m.Ended > v.Clock() ||
+			m.Done() != (m.EndNumber != 0) || m.EndNumber > v.Index() {
 			say("migration %+v at clock %d", m, v.Clock())
 		}
 		if m.Done() {
@@ -301,7 +315,8 @@ func (s *State) checkMigrations() []string {
 			say("migration %s of %s is not its latest", m.ID, m.Tenant)
 		}
 		for i, a := range v.Homes(m.Tenant) {
-			if l := m.Lanes[i]; a.Cell != l.Owner || a.Epoch != l.Epoch || !m.Names(a.Cell) || a.Groups != m.Groups[m.side(a.Cell)] {
+			if l := m.Lanes[i]; a.Cell != l.Owner || a.Epoch != l.Epoch || !m.Names(a.Cell) ||
+				a.Groups != m.Groups[m.side(a.Cell)] {
 				say("migration %s has the lane %+v, which is %+v", m.ID, l, a)
 			}
 		}
@@ -314,7 +329,7 @@ func (s *State) checkMigrations() []string {
 			}
 		}
 	}
-	for tenant, m := range latest { // order-free: each by itself
+	for tenant, m := range latest { // order-free: the checks are independent
 		if row, ok := v.MigrationOf(tenant); !ok || row.ID != m.ID {
 			say("the latest migration of %s is %s, want %s", tenant, row.ID, m.ID)
 		}
@@ -328,8 +343,10 @@ func (s *State) checkMigrations() []string {
 		}
 		number = m.Number
 	}
-	if all != s.migrations.Len() || live != s.migrations.By(byLive).Len() || listed != live || ended > s.endedMax || v.LiveMigrationsCount() != live {
-		say("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live, listed, ended, s.migrations.Len(), s.migrations.By(byLive).Len())
+	if all != s.migrations.Len() || live != s.migrations.By(byLive).Len() || listed != live ||
+		ended > s.endedMax || v.LiveMigrationsCount() != live {
+		say("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live,
+			listed, ended, s.migrations.Len(), s.migrations.By(byLive).Len())
 	}
 	return wrong
 }

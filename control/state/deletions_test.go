@@ -10,13 +10,15 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 )
 
-// A tenant that is moving leaves no row, and its id is free again only once every log is purged.
+// Deleting a migrating tenant leaves no row. Its id is free once every log is purged.
 func TestDeleteTenant(t *testing.T) {
-	s := moving(t)
+	s := migratingState(t)
 	do := func(c command.Command) Result { return apply(t, s, s.Index()+1, c) }
 	do(key("k-a", "a", cell.PermissionSubmit)(9000, 0))
 	was, _ := s.View().Tenant("a")
-	if r := do(command.DeleteTenant{Tenant: "a", Created: was.Created + 1, Time: 9001}); r.Refused == nil {
+	if r := do(command.DeleteTenant{
+		Tenant: "a", Created: was.Created + 1, Time: 9001,
+	}); r.Refused == nil {
 		t.Fatal("a tenant of another creation time was deleted")
 	}
 	r := do(command.DeleteTenant{Tenant: "a", Created: was.Created, Time: 9001})
@@ -46,7 +48,9 @@ func TestDeleteTenant(t *testing.T) {
 		e.Stage = command.StagePurged
 		do(command.AdvanceDeletion{Tenant: "a", Epoch: d.Epoch, Erasure: e, Time: 9100})
 		e.Stage = command.StageClosed // of a deposed leader
-		if late := do(command.AdvanceDeletion{Tenant: "a", Epoch: d.Epoch, Erasure: e, Time: 9100}); !late.Repeated {
+		if late := do(command.AdvanceDeletion{
+			Tenant: "a", Epoch: d.Epoch, Erasure: e, Time: 9100,
+		}); !late.Repeated {
 			t.Errorf("a stage was taken back: %+v", late)
 		}
 	}
@@ -60,9 +64,10 @@ func TestDeleteTenant(t *testing.T) {
 	}
 }
 
-// Whichever tenant goes, the sums of organizations, cells and reservations hold: apply checks them.
+// Deleting any tenant keeps the sums of organizations, cells and reservations valid, which apply
+// checks.
 func TestDeleteEveryTenant(t *testing.T) {
-	s := moving(t)
+	s := migratingState(t)
 	for tenant := range s.View().Tenants("") {
 		if r := apply(t, s, s.Index()+1,
 			command.DeleteTenant{Tenant: tenant.ID(), Time: 9000}); r.Refused != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 )
 
-// Ids in lower case are in no index of folded ids, and are found all the same.
+// Lowercase ids are found although the index of folded ids omits them.
 func TestTenantsAlikeInAnyCase(t *testing.T) {
 	ids := []cell.TenantID{"ASK", "Ask", "ask", "aſk", "b", "i", "É", "é", "İ"}
 	s := New()

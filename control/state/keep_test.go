@@ -12,8 +12,9 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 )
 
-// bringBack restores what was saved as a leader does: with what the running state knows of keys, and then with raised epochs.
-func bringBack(t interface {
+// restoreBackup restores a backup as a leader does: it keeps the current key revocations and raises
+// the epochs.
+func restoreBackup(t interface {
 	Helper()
 	Fatalf(string, ...any)
 }, saved []byte, running *State, at cell.Instant,
@@ -32,7 +33,7 @@ func bringBack(t interface {
 		t.Fatalf("%v", err)
 	}
 	if s, err = Restore(&b); err != nil {
-		t.Fatalf("what is kept cannot be restored: %v", err)
+		t.Fatalf("the amended snapshot cannot be restored: %v", err)
 	}
 	apply(t, s, max(running.Index(), s.Index())+2, command.Restored{Time: at})
 	return s, kept
@@ -51,8 +52,8 @@ func save(t interface {
 	return b.Bytes()
 }
 
-// TestRevokedKeysStayRevoked goes through histories of keys, backups, and restores of any backup in any order: a key that was ever revoked is
-// never live again, and there is always somebody who can manage keys.
+// Backups are taken and restored in random order. A revoked key never becomes valid again, and an
+// admin key always remains.
 func TestRevokedKeysStayRevoked(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
@@ -66,17 +67,24 @@ func TestRevokedKeysStayRevoked(t *testing.T) {
 			now += cell.Instant(rapid.IntRange(0, 5).Draw(t, "passes"))
 			index := s.Index() + 1
 			keys := slices.Collect(s.View().Keys(""))
-			switch rapid.SampledFrom([]string{"tenant", "key", "key", "revoke", "revoke", "save", "restore"}).Draw(t, "step") {
+			switch rapid.SampledFrom([]string{
+				"tenant", "key", "key", "revoke", "revoke", "save", "restore",
+			}).Draw(t, "step") {
 			case "tenant":
 				names++
-				apply(t, s, index, command.CreateTenant{Tenant: cell.TenantID(fmt.Sprintf("t%d", names)), Time: now})
+				apply(t, s, index, command.CreateTenant{
+					Tenant: cell.TenantID(fmt.Sprintf("t%d", names)), Time: now,
+				})
 			case "key":
 				names++
 				tenant, permission := cell.TenantID(""), cell.PermissionAdmin
-				if all := slices.Collect(s.View().Tenants("")); len(all) > 0 && rapid.Bool().Draw(t, "of a tenant") {
-					tenant, permission = rapid.SampledFrom(all).Draw(t, "tenant").ID(), cell.PermissionSubmit
+				if all := slices.Collect(s.View().Tenants("")); len(all) > 0 &&
+					rapid.Bool().Draw(t, "of a tenant") {
+					tenant, permission = rapid.SampledFrom(all).Draw(t,
+						"tenant").ID(), cell.PermissionSubmit
 				}
-				apply(t, s, index, key(command.KeyID(fmt.Sprintf("k%d", names)), tenant, permission)(now, 0))
+				apply(t, s, index,
+					key(command.KeyID(fmt.Sprintf("k%d", names)), tenant, permission)(now, 0))
 			case "revoke":
 				k := rapid.SampledFrom(keys).Draw(t, "key")
 				if r := apply(t, s, index, command.RevokeKey{Key: k.ID, Time: now}); r.Refused == nil {
@@ -85,7 +93,7 @@ func TestRevokedKeysStayRevoked(t *testing.T) {
 			case "save":
 				backups = append(backups, save(t, s))
 			case "restore":
-				s, _ = bringBack(t, rapid.SampledFrom(backups).Draw(t, "backup"), s, now)
+				s, _ = restoreBackup(t, rapid.SampledFrom(backups).Draw(t, "backup"), s, now)
 			}
 			admins := 0
 			for k := range s.View().Keys("") {
@@ -100,7 +108,7 @@ func TestRevokedKeysStayRevoked(t *testing.T) {
 				}
 			}
 			if admins == 0 {
-				t.Fatalf("nobody can manage keys")
+				t.Fatalf("no admin key is left")
 			}
 		}
 	})
@@ -108,26 +116,29 @@ func TestRevokedKeysStayRevoked(t *testing.T) {
 
 // TestForgottenKeysStayRevoked revokes more keys than are remembered after a backup.
 func TestForgottenKeysStayRevoked(t *testing.T) {
-	s := world(t)
+	s := sampleState(t)
 	apply(t, s, 100, command.CreateCluster{ID: "c", Time: 1000})
 	index := uint64(101)
 	for round := range 3 {
 		for i := range KeysPerTenantMax - 1 {
-			apply(t, s, index, key(command.KeyID(fmt.Sprintf("k-%d-%d", round, i)), "acme", cell.PermissionSubmit)(1000, 0))
+			apply(t, s, index, key(command.KeyID(fmt.Sprintf("k-%d-%d", round, i)), "acme",
+				cell.PermissionSubmit)(1000, 0))
 			index++
 		}
 		backup := save(t, s)
 		for i := range KeysPerTenantMax - 1 {
-			apply(t, s, index, command.RevokeKey{Key: command.KeyID(fmt.Sprintf("k-%d-%d", round, i)), Time: 1001})
+			apply(t, s, index, command.RevokeKey{
+				Key: command.KeyID(fmt.Sprintf("k-%d-%d", round, i)), Time: 1001,
+			})
 			index++
 		}
-		for i := range KeysEndedMax { // which pushes those out
+		for i := range KeysEndedMax { // this evicts the earlier revocations
 			id := command.KeyID(fmt.Sprintf("later-%d-%d", round, i))
 			apply(t, s, index, key(id, "acme", cell.PermissionSubmit)(1002, 0))
 			apply(t, s, index+1, command.RevokeKey{Key: id, Time: 1003})
 			index += 2
 		}
-		again, kept := bringBack(t, backup, s, 1004)
+		again, kept := restoreBackup(t, backup, s, 1004)
 		if kept.Revoked != KeysPerTenantMax-1 || kept.Unknown != 0 {
 			t.Errorf("kept %+v", kept)
 		}
@@ -140,20 +151,22 @@ func TestForgottenKeysStayRevoked(t *testing.T) {
 	}
 }
 
-// A new cluster has heard of no key of the saved one, and says so; its own admin can go on. A key that had expired has still.
+// A new cluster reports that it does not know the backup's keys, and keeps its own admin key. An
+// expired key stays expired.
 func TestRestoreIntoANewCluster(t *testing.T) {
-	old := world(t)
+	old := sampleState(t)
 	apply(t, old, 100, command.CreateCluster{ID: "c", Time: 1000})
 	fresh := New()
 	apply(t, fresh, 1, command.CreateCluster{ID: "c", Time: 5000})
 	apply(t, fresh, 2, key("k-new-admin", "", cell.PermissionAdmin)(5000, 0))
-	apply(t, fresh, 300, key("k-new-ops", "", cell.PermissionOperate)(5000, 0)) // further than the old one came
-	s, kept := bringBack(t, save(t, old), fresh, 5001)
+	apply(t, fresh, 300, key("k-new-ops", "", cell.PermissionOperate)(5000, 0)) // later than the old cluster's
+	s, kept := restoreBackup(t, save(t, old), fresh, 5001)
 	if want := (Kept{Admins: 1, Unknown: 3}); kept != want {
 		t.Errorf("kept %+v, want %+v", kept, want)
 	}
 	for id, live := range map[command.KeyID]bool{
-		"k-live": true, "k-admin": true, "k-ops": true, "k-new-admin": true, "k-new-ops": false, "k-expired": false, "k-revoked": false,
+		"k-live": true, "k-admin": true, "k-ops": true, "k-new-admin": true, "k-new-ops": false,
+		"k-expired": false, "k-revoked": false,
 	} {
 		if k, ok := s.View().Key(id); (ok && k.LiveAt(s.View().Clock())) != live {
 			t.Errorf("key %s: %+v, want live %v", id, k, live)
@@ -165,7 +178,7 @@ func TestRestoreIntoANewCluster(t *testing.T) {
 // rebuild, those agents must still not form the cell again: it would serve without its jobs.
 func TestRebuildDoesNotFormACellWithTenantsAgain(t *testing.T) {
 	for _, rebuilt := range []bool{false, true} {
-		saved, running := platform(t), platform(t)
+		saved, running := clusterState(t), clusterState(t)
 		saved.head.cluster.FeatureLevel = cell.Level6
 		if rebuilt {
 			running = New()

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// clusterModel is the part of the naive state that came with clusters.
+// clusterModel is the model's part for cells, agents and assignments.
 type clusterModel struct {
 	cluster  Cluster
 	cells    map[cell.ID]Cell // without counts
@@ -26,7 +26,8 @@ type clusterModel struct {
 
 func newClusterModel() clusterModel {
 	return clusterModel{
-		cells: map[cell.ID]Cell{}, homes: map[cell.Lane]Assignment{}, agents: map[command.AgentName]Agent{}, tokens: map[[32]byte]JoinToken{},
+		cells: map[cell.ID]Cell{}, homes: map[cell.Lane]Assignment{},
+		agents: map[command.AgentName]Agent{}, tokens: map[[32]byte]JoinToken{},
 		profiles: map[cell.TenantID]placement.Profile{}, texts: map[cell.TenantID]string{},
 	}
 }
@@ -37,7 +38,8 @@ func (m *model) applyCluster(index uint64, c command.Command) string {
 		answer := m.apply(index, c.Command)
 		if answer == "ok" && command.Audits(c) {
 			m.audit = append(m.audit, AuditRecord{
-				Sequence: uint64(len(m.audit)) + 1, Time: m.clock, Actor: c.Actor, Action: c.Type().String(), Subject: command.Subject(c.Command),
+				Sequence: uint64(len(m.audit)) + 1, Time: m.clock, Actor: c.Actor,
+				Action: c.Type().String(), Subject: command.Subject(c.Command),
 				Detail: command.Detail(c.Command), Index: index,
 			})
 		}
@@ -55,7 +57,7 @@ func (m *model) applyCluster(index uint64, c command.Command) string {
 		if m.cluster.ID == "" {
 			return "missing"
 		}
-		return "same" // there is but one level
+		return "same" // the model has only one level
 	case command.Restored:
 		if m.cluster.ID == "" {
 			return "missing"
@@ -125,7 +127,8 @@ func (m *model) applyCell(c command.Command) string {
 	row, ok := m.cells[id]
 	if create, is := c.(command.CreateCell); is {
 		fresh := Cell{
-			ID: id, Kind: create.Kind, Phase: placement.PhaseForming, Replicas: create.Replicas, Labels: create.Labels, Capacity: create.Capacity,
+			ID: id, Kind: create.Kind, Phase: placement.PhaseForming, Replicas: create.Replicas,
+			Labels: create.Labels, Capacity: create.Capacity,
 			Groups: create.Groups, Hand: create.Hand, Generation: 1, Created: m.clock, Updated: m.clock,
 		}
 		if ok && row.same(fresh) && row.Created == create.Time {
@@ -155,14 +158,16 @@ func (m *model) applyCell(c command.Command) string {
 		if c.Hand != nil {
 			row.Hand = *c.Hand
 		}
-		if (row.Groups == 0) != (row.Hand == 0) || row.Hand > row.Groups || row.Groups < before && (m.tenantsIn(id) > 0 || m.moves(id)) {
+		if (row.Groups == 0) != (row.Hand == 0) || row.Hand > row.Groups ||
+			row.Groups < before && (m.tenantsIn(id) > 0 || m.moves(id)) {
 			return "bad"
 		}
 	case command.SetCellPhase:
 		switch {
 		case row.Phase == c.Phase && (!c.Evacuate || row.Evacuating):
 			return "same"
-		case row.Phase == placement.PhaseForming || row.Phase == placement.PhaseDraining && c.Phase == placement.PhaseOpen:
+		case row.Phase == placement.PhaseForming ||
+			row.Phase == placement.PhaseDraining && c.Phase == placement.PhaseOpen:
 			return "phase"
 		}
 		row.Phase = c.Phase
@@ -216,7 +221,9 @@ func (m *model) assign(c command.Assign) string {
 	home, has := m.cells[c.Cell]
 	old, other := m.homes[interactive(c.Tenant)], m.homes[batch(c.Tenant)]
 	epoch := max(old.Epoch, other.Epoch)
-	same := func(a Assignment) bool { return a.Cell == c.Cell && a.Groups == c.Groups && a.Since == c.Time }
+	same := func(a Assignment) bool {
+		return a.Cell == c.Cell && a.Groups == c.Groups && a.Since == c.Time
+	}
 	switch {
 	case !ok || !has:
 		return "missing"
@@ -236,7 +243,8 @@ func (m *model) assign(c command.Assign) string {
 			return "bad"
 		}
 	}
-	if home.Groups == 0 && c.Groups != 0 || home.Groups != 0 && (c.Groups == 0 || bits.Len64(c.Groups) > home.Groups) {
+	if home.Groups == 0 && c.Groups != 0 ||
+		home.Groups != 0 && (c.Groups == 0 || bits.Len64(c.Groups) > home.Groups) {
 		return "bad"
 	}
 	t.Policy.Epoch++
@@ -280,7 +288,9 @@ func (m *model) applyAgent(c command.Command) string {
 	case command.CreateJoinToken:
 		if old, ok := m.tokens[c.Hash]; ok {
 			old.Created, old.Used, old.UsedBy = 0, 0, ""
-			if old == (JoinToken{Hash: c.Hash, Role: c.Role, Cell: c.Cell, Name: c.Name, Expires: c.Expires}) {
+			if old == (JoinToken{
+				Hash: c.Hash, Role: c.Role, Cell: c.Cell, Name: c.Name, Expires: c.Expires,
+			}) {
 				return "same"
 			}
 			return "exists"
@@ -290,16 +300,20 @@ func (m *model) applyAgent(c command.Command) string {
 				delete(m.tokens, h)
 			}
 		}
-		m.tokens[c.Hash] = JoinToken{Hash: c.Hash, Role: c.Role, Cell: c.Cell, Name: c.Name, Created: m.clock, Expires: c.Expires}
+		m.tokens[c.Hash] = JoinToken{
+			Hash: c.Hash, Role: c.Role, Cell: c.Cell, Name: c.Name, Created: m.clock,
+			Expires: c.Expires,
+		}
 	case command.UseJoinToken:
 		t, ok := m.tokens[c.Hash]
 		switch {
 		case !ok:
 			return "missing"
-		case t.Expires <= m.clock || t.Name != "" && t.Name != c.Name || t.UsedBy != "" && t.UsedBy != c.Name:
+		case t.Expires <= m.clock || t.Name != "" && t.Name != c.Name ||
+			t.UsedBy != "" && t.UsedBy != c.Name:
 			return "token"
 		case t.UsedBy == c.Name:
-			return "same" // the model's clock is never so far on that it is refused
+			return "same" // the model's clock never advances far enough for a rejection
 		}
 		t.UsedBy, t.Used = c.Name, m.clock
 		m.tokens[c.Hash] = t
@@ -307,25 +321,38 @@ func (m *model) applyAgent(c command.Command) string {
 	return "ok"
 }
 
-// prelude makes what most of the commands are about.
+// prelude creates the objects that most commands need.
 func prelude() []command.Command {
 	open := func(id cell.ID) []command.Command {
 		return []command.Command{
-			command.CreateCell{Cell: id, Kind: placement.KindPooled, Replicas: 1, Labels: []placement.Label{{Key: "zone", Value: "1"}}, Time: 1},
-			command.SetCellVoters{Cell: id, Voters: []command.Replica{{Name: "a"}}, Generation: 1, Time: 1},
+			command.CreateCell{
+				Cell: id, Kind: placement.KindPooled, Replicas: 1,
+				Labels: []placement.Label{{Key: "zone", Value: "1"}}, Time: 1,
+			},
+			command.SetCellVoters{
+				Cell: id, Voters: []command.Replica{{Name: "a"}}, Generation: 1, Time: 1,
+			},
 		}
 	}
 	return slices.Concat(
-		[]command.Command{command.CreateCluster{ID: "one", Time: 1}, command.CreateTenant{Tenant: "a", Time: 1}, command.CreateTenant{Tenant: "ab", Time: 1}},
+		[]command.Command{
+			command.CreateCluster{ID: "one", Time: 1},
+			command.CreateTenant{Tenant: "a", Time: 1},
+			command.CreateTenant{Tenant: "ab", Time: 1},
+		},
 		open("x"), open("x-y"),
 		[]command.Command{
-			command.RegisterAgent{Agent: command.Agent{Name: "a", Role: command.RoleCell, Cell: "x", FeatureLevelMax: 1}, Time: 1},
+			command.RegisterAgent{
+				Agent: command.Agent{
+					Name: "a", Role: command.RoleCell, Cell: "x", FeatureLevelMax: 1,
+				}, Time: 1,
+			},
 			command.Assign{Tenant: "a", Cell: "x", Decision: "first", Time: 1},
 		},
 	)
 }
 
-// drawCluster returns a command that came with clusters, over few names. What it expects is often what is.
+// drawCluster draws a cluster command. It uses few names, and its preconditions often hold.
 func drawCluster(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) command.Command {
 	id := rapid.SampledFrom([]cell.ID{"x", "x-y", "y"}).Draw(t, "cell")
 	name := rapid.SampledFrom([]command.AgentName{"a", "a-b", "b", "c"}).Draw(t, "agent")
@@ -334,17 +361,30 @@ func drawCluster(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) co
 	likely := func(n uint64) uint64 {
 		return rapid.SampledFrom([]uint64{n, n, n, n + 1, 0}).Draw(t, "expected")
 	}
-	labels := [][]placement.Label{nil, {{Key: "zone", Value: "1"}}, {{Key: "zone", Value: "2"}}, {{Key: "a", Value: "b"}, {Key: "zone", Value: "1"}}}
-	load := placement.Load{Compute: cell.Rate(small.Draw(t, "compute")), Jobs: int64(small.Draw(t, "jobs")), Bytes: int64(small.Draw(t, "bytes"))}
-	// What is drawn is rather small: the frequent ones are those that others need.
+	labels := [][]placement.Label{
+		nil,
+		{{Key: "zone", Value: "1"}},
+		{{Key: "zone", Value: "2"}},
+		{{Key: "a", Value: "b"}, {Key: "zone", Value: "1"}},
+	}
+	load := placement.Load{
+		Compute: cell.Rate(small.Draw(t, "compute")), Jobs: int64(small.Draw(t, "jobs")),
+		Bytes: int64(small.Draw(t, "bytes")),
+	}
+	// rapid favors small numbers, so those select the commands that others depend on.
 	switch rapid.IntRange(0, 17).Draw(t, "type") {
 	case 16:
-		return command.CreateCluster{ID: rapid.SampledFrom([]string{"one", "one", "two"}).Draw(t, "id"), Time: at}
+		return command.CreateCluster{
+			ID: rapid.SampledFrom([]string{"one", "one", "two"}).Draw(t, "id"), Time: at,
+		}
 	case 17:
-		return rapid.SampledFrom([]command.Command{command.SetFeatureLevel{Level: 1, Time: at}, command.Restored{Time: at}}).Draw(t, "cluster")
+		return rapid.SampledFrom([]command.Command{
+			command.SetFeatureLevel{Level: 1, Time: at}, command.Restored{Time: at},
+		}).Draw(t, "cluster")
 	case 5, 6:
 		c := command.CreateCell{
-			Cell: id, Kind: placement.KindPooled, Replicas: rapid.SampledFrom([]int{1, 1, 3}).Draw(t, "replicas"), Capacity: load,
+			Cell: id, Kind: placement.KindPooled,
+			Replicas: rapid.SampledFrom([]int{1, 1, 3}).Draw(t, "replicas"), Capacity: load,
 			Labels: rapid.SampledFrom(labels).Draw(t, "labels"), Time: at,
 		}
 		if rapid.Bool().Draw(t, "dealt") {
@@ -352,27 +392,38 @@ func drawCluster(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) co
 		}
 		return c
 	case 9, 10:
-		c := command.UpdateCell{Cell: id, Time: at, Capacity: rapid.Ptr(rapid.Just(load), true).Draw(t, "capacity")}
-		c.Groups, c.Hand = rapid.Ptr(small, true).Draw(t, "groups"), rapid.Ptr(small, true).Draw(t, "hand")
+		c := command.UpdateCell{
+			Cell: id, Time: at, Capacity: rapid.Ptr(rapid.Just(load), true).Draw(t, "capacity"),
+		}
+		c.Groups, c.Hand = rapid.Ptr(small, true).Draw(t, "groups"), rapid.Ptr(small, true).Draw(t,
+			"hand")
 		if rapid.Bool().Draw(t, "labelled") {
 			c.Labels = new(rapid.SampledFrom(labels).Draw(t, "labels"))
 		}
 		return c
 	case 7:
 		evacuate := rapid.IntRange(0, 3).Draw(t, "evacuate") == 0
-		return command.SetCellPhase{Cell: id, Phase: rapid.SampledFrom(placement.Phases()).Draw(t, "phase"), Evacuate: evacuate, Time: at}
+		return command.SetCellPhase{
+			Cell: id, Phase: rapid.SampledFrom(placement.Phases()).Draw(t, "phase"),
+			Evacuate: evacuate, Time: at,
+		}
 	case 2, 3:
 		c := command.SetCellVoters{Cell: id, Generation: likely(m.cells[id].Generation), Time: at}
 		for _, n := range []command.AgentName{"a", "b", "c"}[:max(1, m.cells[id].Replicas-rapid.IntRange(0, 3).Draw(t, "fewer")/3)] {
-			c.Voters = append(c.Voters, command.Replica{Name: n, RaftAddress: rapid.SampledFrom([]string{"", "h:1"}).Draw(t, "address")})
+			c.Voters = append(c.Voters, command.Replica{
+				Name: n, RaftAddress: rapid.SampledFrom([]string{"", "h:1"}).Draw(t, "address"),
+			})
 		}
 		return c
 	case 15:
 		return command.DeleteCell{Cell: id, Time: at}
 	case 0, 1:
 		c := command.Assign{
-			Tenant: tenant, Cell: id, Expect: cell.Epoch(likely(uint64(max(m.homes[interactive(tenant)].Epoch, m.homes[batch(tenant)].Epoch)))), CellGeneration: likely(m.cells[id].Generation),
-			Decision: rapid.SampledFrom([]string{"", "why", "because\nof that"}).Draw(t, "decision"), Time: at,
+			Tenant: tenant, Cell: id,
+			Expect: cell.Epoch(likely(uint64(max(m.homes[interactive(tenant)].Epoch,
+				m.homes[batch(tenant)].Epoch)))), CellGeneration: likely(m.cells[id].Generation),
+			Decision: rapid.SampledFrom([]string{"", "why", "because\nof that"}).Draw(t,
+				"decision"), Time: at,
 		}
 		if m.cells[id].Groups > 0 {
 			c.Groups = uint64(rapid.IntRange(0, 4).Draw(t, "groups"))
@@ -380,22 +431,32 @@ func drawCluster(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) co
 		return c
 	case 11:
 		return command.CreateJoinToken{
-			Hash: hash, Role: command.RoleGateway, Name: rapid.SampledFrom([]command.AgentName{"", name}).Draw(t, "for"), Time: at,
+			Hash: hash, Role: command.RoleGateway,
+			Name: rapid.SampledFrom([]command.AgentName{"", name}).Draw(t, "for"), Time: at,
 			Expires: at.Add(rapid.SampledFrom([]time.Duration{1, 5, 30}).Draw(t, "lifetime")),
 		}
 	case 12:
 		return command.UseJoinToken{Hash: hash, Name: name, Time: at}
 	case 8:
-		a := command.Agent{Name: name, Role: command.RoleCell, Cell: id, FeatureLevelMax: 1, LogOpen: rapid.Bool().Draw(t, "open")}
+		a := command.Agent{
+			Name: name, Role: command.RoleCell, Cell: id, FeatureLevelMax: 1,
+			LogOpen: rapid.Bool().Draw(t, "open"),
+		}
 		a.Version = rapid.SampledFrom([]string{"", "v2"}).Draw(t, "version")
 		return command.RegisterAgent{Agent: a, Time: at}
 	case 14:
 		return command.ForgetAgent{Name: name, Time: at}
 	default: // 4 and 13
-		c := command.RecordDemand{Cell: id, Hour: int64(rapid.IntRange(0, 60).Draw(t, "hour")), Time: at}
+		c := command.RecordDemand{
+			Cell: id, Hour: int64(rapid.IntRange(0, 60).Draw(t, "hour")), Time: at,
+		}
 		for _, id := range slices.Sorted(slices.Values(rapid.SliceOfNDistinct(
 			rapid.SampledFrom([]cell.TenantID{"a", "ab", "none"}), 1, 2, func(id cell.TenantID) cell.TenantID { return id }).Draw(t, "of"))) {
-			c.Samples = append(c.Samples, command.TenantSample{Tenant: id, Sample: placement.Sample{Average: load, P95: load, Limited: int64(small.Draw(t, "limited"))}})
+			c.Samples = append(c.Samples, command.TenantSample{
+				Tenant: id, Sample: placement.Sample{
+					Average: load, P95: load, Limited: int64(small.Draw(t, "limited")),
+				},
+			})
 		}
 		return c
 	}
@@ -408,7 +469,8 @@ func compareCluster(t *rapid.T, v View, m *model) {
 	n := 0
 	for row := range v.Cells("") {
 		n++
-		if want := m.cells[row.ID]; !row.same(want) || row.Created != want.Created || row.Updated != want.Updated || row.Reformed != want.Reformed ||
+		if want := m.cells[row.ID]; !row.same(want) || row.Created != want.Created ||
+			row.Updated != want.Updated || row.Reformed != want.Reformed ||
 			row.Evacuating != want.Evacuating || row.Tenants != m.tenantsIn(row.ID) {
 			t.Fatalf("cell %+v, want %+v with %d tenants", row, want, m.tenantsIn(row.ID))
 		}
@@ -434,13 +496,17 @@ func compareCluster(t *rapid.T, v View, m *model) {
 			t.Fatalf("token %+v, want %+v", row, m.tokens[row.Hash])
 		}
 	}
-	if n != len(m.cells) || homes != len(m.homes) || agents != len(m.agents) || tokens != len(m.tokens) {
-		t.Fatalf("%d cells, %d assignments, %d agents, %d tokens; want %d, %d, %d, %d", n, homes, agents, tokens,
+	if n != len(m.cells) || homes != len(m.homes) || agents != len(m.agents) ||
+		tokens != len(m.tokens) {
+		t.Fatalf("%d cells, %d assignments, %d agents, %d tokens; want %d, %d, %d, %d",
+			n, homes, agents, tokens,
 			len(m.cells), len(m.homes), len(m.agents), len(m.tokens))
 	}
 	for id := range m.tenants {
-		if text, at := v.mustDecision(id); v.Profile(id) != m.profiles[id] || text != m.texts[id] || (at != 0) != (text != "") {
-			t.Fatalf("tenant %s has the profile %+v and the decision %q; want %+v and %q", id, v.Profile(id), text, m.profiles[id], m.texts[id])
+		if text, at := v.mustDecision(id); v.Profile(id) != m.profiles[id] || text != m.texts[id] ||
+			(at != 0) != (text != "") {
+			t.Fatalf("tenant %s has the profile %+v and the decision %q; want %+v and %q",
+				id, v.Profile(id), text, m.profiles[id], m.texts[id])
 		}
 	}
 	records := v.mustAudit(0)

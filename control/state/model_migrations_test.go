@@ -14,13 +14,13 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// migrationModel is the part of the naive state that came with migrations. What an event does to a record is package migrate's.
+// migrationModel is the model's part for migrations. It uses package migrate to apply events.
 type migrationModel struct {
 	rows     map[cell.MigrationID]Migration
 	endedMax int
 }
 
-// moving returns the tenant's live migration, or nothing.
+// moving returns the tenant's live migration, if it has one.
 func (m *migrationModel) moving(tenant cell.TenantID) cell.MigrationID {
 	for id, row := range m.rows {
 		if row.Tenant == tenant && !row.Done() {
@@ -40,11 +40,12 @@ func (m *migrationModel) moves(id cell.ID) bool {
 	return false
 }
 
-// used returns what a tenant used in an hour in all of its cells, and whether the cell is one of them.
+// used returns a tenant's total usage in an hour, and whether the cell is one of its cells.
 func (m *model) used(c command.RecordDemand, s command.TenantSample) (placement.Sample, bool) {
 	row, moving := m.rows[m.moving(s.Tenant)]
 	if !moving || row.Source != c.Cell && row.Target != c.Cell {
-		return s.Sample, m.homes[interactive(s.Tenant)].Cell == c.Cell || m.homes[batch(s.Tenant)].Cell == c.Cell
+		return s.Sample, m.homes[interactive(s.Tenant)].Cell == c.Cell ||
+			m.homes[batch(s.Tenant)].Cell == c.Cell
 	}
 	here, there := &row.used[0], &row.used[1]
 	if row.Target == c.Cell {
@@ -83,7 +84,7 @@ func (m *model) applyMigration(index uint64, c command.Command) string {
 	event.Time = m.clock
 	next, err := row.Apply(event)
 	if err != nil {
-		return word(Result{Refused: err})
+		return outcomeName(Result{Refused: err})
 	}
 	row.Record = next
 	if next.Done() {
@@ -98,12 +99,14 @@ func (m *model) applyMigration(index uint64, c command.Command) string {
 		}
 	}
 	if len(ended) > m.endedMax {
-		delete(m.rows, slices.MinFunc(ended, func(a, b Migration) int { return int(a.EndNumber) - int(b.EndNumber) }).ID)
+		delete(m.rows, slices.MinFunc(ended, func(a, b Migration) int {
+			return int(a.EndNumber) - int(b.EndNumber)
+		}).ID)
 	}
 	return "ok"
 }
 
-// settle makes homes what a record says.
+// settle updates the assignments from a migration's record.
 func (m *model) settle(row Migration) {
 	t := m.tenants[row.Tenant]
 	moved := false
@@ -132,7 +135,8 @@ func (m *model) settle(row Migration) {
 
 func (m *model) start(index uint64, c command.StartMigration) string {
 	if old, ok := m.rows[c.ID]; ok {
-		if old.Tenant == c.Tenant && old.Source == c.Source && old.Target == c.Target && old.Groups[1] == c.Groups && old.Created == c.Time {
+		if old.Tenant == c.Tenant && old.Source == c.Source && old.Target == c.Target &&
+			old.Groups[1] == c.Groups && old.Created == c.Time {
 			return "same"
 		}
 		return "exists"
@@ -164,7 +168,8 @@ func (m *model) start(index uint64, c command.StartMigration) string {
 		return "stale"
 	case t.Rules.Cell != "" && t.Rules.Cell != c.Target:
 		return "bad"
-	case target.Groups == 0 && c.Groups != 0 || target.Groups != 0 && (c.Groups == 0 || bits.Len64(c.Groups) > target.Groups):
+	case target.Groups == 0 && c.Groups != 0 ||
+		target.Groups != 0 && (c.Groups == 0 || bits.Len64(c.Groups) > target.Groups):
 		return "bad"
 	}
 	for _, l := range t.Rules.Require {
@@ -173,7 +178,8 @@ func (m *model) start(index uint64, c command.StartMigration) string {
 		}
 	}
 	record, err := migrate.New(migrate.Declaration{
-		ID: c.ID, Tenant: c.Tenant, Source: c.Source, Target: c.Target, Reason: c.Reason, Actor: c.Actor, Why: c.Why, Options: c.Options,
+		ID: c.ID, Tenant: c.Tenant, Source: c.Source, Target: c.Target, Reason: c.Reason,
+		Actor: c.Actor, Why: c.Why, Options: c.Options,
 		Order: c.Order, Epochs: c.Expect, Now: m.clock,
 	})
 	if err != nil {
@@ -189,8 +195,10 @@ func possible(r migrate.Record, at cell.Instant) []migrate.Event {
 	for k := migrate.EventPass; k <= migrate.EventEnd; k++ {
 		for _, class := range []cell.Class{0, cell.ClassInteractive, cell.ClassBatch} {
 			e := migrate.Event{
-				Kind: k, Class: class, Attempt: r.Attempt, Time: at, Actor: command.ActorControl, Why: "why", Position: 7, Change: 8, Digest: [32]byte{9},
-				Gates: []migrate.Gate{{Name: "lag", Verdict: migrate.Pass, Evidence: "none"}}, Progress: &migrate.Progress{JobsCopied: 1, At: at},
+				Kind: k, Class: class, Attempt: r.Attempt, Time: at, Actor: command.ActorControl,
+				Why: "why", Position: 7, Change: 8, Digest: [32]byte{9},
+				Gates:          []migrate.Gate{{Name: "lag", Verdict: migrate.Pass, Evidence: "none"}},
+				Progress:       &migrate.Progress{JobsCopied: 1, At: at},
 				BytesPerSecond: migrate.BytesPerSecondMin, Floor: [2]cell.Epoch{3, 0},
 			}
 			if _, err := r.Apply(e); err == nil {
@@ -201,13 +209,15 @@ func possible(r migrate.Record, at cell.Instant) []migrate.Event {
 	return events
 }
 
-// forward reports whether a kind of event brings a migration nearer to its end, one way or the other.
+// forward reports whether an event brings a migration closer to completion or rollback.
 func forward(k migrate.Kind) bool {
 	switch k {
-	case migrate.EventPass, migrate.EventFence, migrate.EventCommit, migrate.EventActivate, migrate.EventObserved, migrate.EventReverseFence,
+	case migrate.EventPass, migrate.EventFence, migrate.EventCommit, migrate.EventActivate,
+		migrate.EventObserved, migrate.EventReverseFence,
 		migrate.EventReverseCommit, migrate.EventReverseActivate, migrate.EventComplete, migrate.EventEnd, migrate.EventResume:
 		return true
-	case migrate.EventHold, migrate.EventProgress, migrate.EventGates, migrate.EventUnfence, migrate.EventAllow, migrate.EventThrottle,
+	case migrate.EventHold, migrate.EventProgress, migrate.EventGates, migrate.EventUnfence,
+		migrate.EventAllow, migrate.EventThrottle,
 		migrate.EventRestart, migrate.EventAbort, migrate.EventReverse:
 		return false
 	default:
@@ -215,7 +225,7 @@ func forward(k migrate.Kind) bool {
 	}
 }
 
-// drawMigration returns a command that came with migrations, mostly one that a migration under way can go on with.
+// drawMigration draws a migration command, usually one that is valid for a live migration.
 func drawMigration(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) command.Command {
 	ids := []cell.MigrationID{"m1", "m2", "m3", "m4", "m5"}
 	id := rapid.SampledFrom(ids).Draw(t, "migration")
@@ -225,16 +235,21 @@ func drawMigration(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) 
 			live = append(live, id)
 		}
 	}
-	likely := func(n uint64) uint64 { return rapid.SampledFrom([]uint64{n, n, n, n, n, n + 1}).Draw(t, "expected") }
+	likely := func(n uint64) uint64 {
+		return rapid.SampledFrom([]uint64{n, n, n, n, n, n + 1}).Draw(t, "expected")
+	}
 	kind := rapid.IntRange(0, 9).Draw(t, "kind")
 	switch {
 	case kind == 0:
 		return command.ForgetMigration{ID: id, Time: at}
 	case kind <= 6 && len(live) > 0:
 		row := m.rows[rapid.SampledFrom(live).Draw(t, "live")]
-		event := migrate.Event{Kind: migrate.Kind(rapid.IntRange(1, 20).Draw(t, "event")), Attempt: uint32(kind), Time: at}
+		event := migrate.Event{
+			Kind: migrate.Kind(rapid.IntRange(1, 20).Draw(t, "event")), Attempt: uint32(kind), Time: at,
+		}
 		if all := possible(row.Record, at); len(all) > 0 && kind <= 5 {
-			if onward := slices.DeleteFunc(slices.Clone(all), func(e migrate.Event) bool { return !forward(e.Kind) }); len(onward) > 0 && kind > 1 {
+			if onward := slices.DeleteFunc(slices.Clone(all),
+				func(e migrate.Event) bool { return !forward(e.Kind) }); len(onward) > 0 && kind > 1 {
 				all = onward
 			}
 			event = rapid.SampledFrom(all).Draw(t, "possible")
@@ -249,11 +264,18 @@ func drawMigration(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) 
 		if source == "" || rapid.IntRange(0, 9).Draw(t, "elsewhere") == 0 {
 			source = rapid.SampledFrom(cells).Draw(t, "source")
 		}
-		target := rapid.SampledFrom(slices.DeleteFunc(slices.Clone(cells), func(id cell.ID) bool { return id == source })).Draw(t, "target")
+		target := rapid.SampledFrom(slices.DeleteFunc(slices.Clone(cells),
+			func(id cell.ID) bool { return id == source })).Draw(t, "target")
 		c := command.StartMigration{
-			ID: id, Tenant: tenant, Source: source, Target: target, Reason: "operator", Actor: "key_1", Options: migrate.DefaultOptions(),
-			Order: migrate.DefaultOrder(), TargetGeneration: rapid.SampledFrom([]uint64{0, m.cells[target].Generation}).Draw(t, "generation"),
-			Expect: [2]cell.Epoch{cell.Epoch(likely(uint64(m.homes[interactive(tenant)].Epoch))), m.homes[batch(tenant)].Epoch}, Time: at,
+			ID: id, Tenant: tenant, Source: source, Target: target, Reason: "operator",
+			Actor: "key_1", Options: migrate.DefaultOptions(),
+			Order: migrate.DefaultOrder(),
+			TargetGeneration: rapid.SampledFrom([]uint64{0, m.cells[target].Generation}).Draw(t,
+				"generation"),
+			Expect: [2]cell.Epoch{
+				cell.Epoch(likely(uint64(m.homes[interactive(tenant)].Epoch))),
+				m.homes[batch(tenant)].Epoch,
+			}, Time: at,
 		}
 		if m.cells[target].Groups > 0 {
 			c.Groups = uint64(rapid.IntRange(0, 4).Draw(t, "groups"))

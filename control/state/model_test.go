@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// model is the naive state: maps, and rules written out as one reads them.
+// model is a naive implementation of the state, with maps and no indexes.
 type model struct {
 	clock         cell.Instant
 	organizations map[cell.OrganizationID]Organization // without sums
@@ -29,12 +29,16 @@ type model struct {
 
 func newModel() *model {
 	return &model{
-		organizations: map[cell.OrganizationID]Organization{}, tenants: map[cell.TenantID]Tenant{}, keys: map[command.KeyID]Key{},
-		clusterModel: newClusterModel(), migrationModel: migrationModel{rows: map[cell.MigrationID]Migration{}, endedMax: MigrationsEndedMax},
+		organizations: map[cell.OrganizationID]Organization{}, tenants: map[cell.TenantID]Tenant{},
+		keys:         map[command.KeyID]Key{},
+		clusterModel: newClusterModel(),
+		migrationModel: migrationModel{
+			rows: map[cell.MigrationID]Migration{}, endedMax: MigrationsEndedMax,
+		},
 	}
 }
 
-// fit reports whether all promises fit in one another, with everything summed anew.
+// fit recomputes all sums, and reports whether every reservation fits within its limits.
 func (m *model) fit() bool {
 	sums := map[cell.OrganizationID][2]cell.Rate{}
 	for _, t := range m.tenants {
@@ -58,7 +62,7 @@ func (m *model) fit() bool {
 	return true
 }
 
-// put makes t the tenant, unless its organization is missing or something would not fit.
+// put stores a tenant, unless its organization is missing or a reservation would not fit.
 func (m *model) put(t Tenant) string {
 	if _, ok := m.organizations[t.Policy.Organization]; !ok && t.Policy.Organization != "" {
 		return "missing"
@@ -75,8 +79,8 @@ func (m *model) put(t Tenant) string {
 	return "bad"
 }
 
-// repause adds a pause to the tenant's, or takes the one of its part away.
-func (m *model) repause(t Tenant, p tenancy.Pause, add bool) string {
+// changePause adds or removes one of the tenant's pauses.
+func (m *model) changePause(t Tenant, p tenancy.Pause, add bool) string {
 	var left []tenancy.Pause
 	changed := add
 	for old := range t.Policy.Pauses.All() {
@@ -105,7 +109,7 @@ func (m *model) repause(t Tenant, p tenancy.Pause, add bool) string {
 	return "ok"
 }
 
-// putOrganization makes o the organization, unless something would not fit.
+// putOrganization stores an organization, unless a reservation would not fit.
 func (m *model) putOrganization(o Organization) string {
 	old, had := m.organizations[o.ID()]
 	m.organizations[o.ID()] = o
@@ -119,7 +123,7 @@ func (m *model) putOrganization(o Organization) string {
 	return "bad"
 }
 
-// apply returns the word for the answer and changes the model: same for what had taken effect before.
+// apply applies a command and returns the name of its outcome, which is "same" for a repeat.
 func (m *model) apply(index uint64, c command.Command) string {
 	if command.Check(c) != nil {
 		return "bad"
@@ -127,7 +131,10 @@ func (m *model) apply(index uint64, c command.Command) string {
 	m.clock = max(m.clock, c.At())
 	switch c := c.(type) {
 	case command.CreateTenant:
-		t := Tenant{Policy: c.Policy(), DisplayName: c.DisplayName, Created: m.clock, Updated: m.clock, Rules: c.Rules}
+		t := Tenant{
+			Policy: c.Policy(), DisplayName: c.DisplayName, Created: m.clock, Updated: m.clock,
+			Rules: c.Rules,
+		}
 		t.Policy.Epoch = 1
 		if old, ok := m.tenants[c.Tenant]; ok {
 			t.Created, t.Updated, t.Policy.Epoch, t.Policy.Groups = old.Created, old.Updated, old.Policy.Epoch, old.Policy.Groups
@@ -164,7 +171,8 @@ func (m *model) apply(index uint64, c command.Command) string {
 			t.Rules = *c.Rules
 		}
 		t.Updated = m.clock
-		if l, r := t.Policy.Limit, t.Policy.Reservation; l != 0 && l < r[0]+r[1] { // its own fault before another's
+		// an invalid command is reported before a conflict
+		if l, r := t.Policy.Limit, t.Policy.Reservation; l != 0 && l < r[0]+r[1] {
 			return "bad"
 		}
 		return m.put(t)
@@ -173,15 +181,19 @@ func (m *model) apply(index uint64, c command.Command) string {
 		if !ok {
 			return "missing"
 		}
-		return m.repause(t, tenancy.Pause{Class: c.Class, Operation: c.Operation, Refuse: c.Refuse, Since: m.clock}, true)
+		return m.changePause(t, tenancy.Pause{
+			Class: c.Class, Operation: c.Operation, Refuse: c.Refuse, Since: m.clock,
+		}, true)
 	case command.ResumeTenant:
 		t, ok := m.tenants[c.Tenant]
 		if !ok {
 			return "missing"
 		}
-		return m.repause(t, tenancy.Pause{Class: c.Class, Operation: c.Operation}, false)
+		return m.changePause(t, tenancy.Pause{Class: c.Class, Operation: c.Operation}, false)
 	case command.CreateOrganization:
-		o := Organization{Policy: c.Policy(), DisplayName: c.DisplayName, Created: m.clock, Updated: m.clock}
+		o := Organization{
+			Policy: c.Policy(), DisplayName: c.DisplayName, Created: m.clock, Updated: m.clock,
+		}
 		o.Policy.Epoch = 1
 		if old, ok := m.organizations[c.Organization]; ok {
 			o.Created, o.Updated = old.Created, old.Updated
@@ -211,7 +223,10 @@ func (m *model) apply(index uint64, c command.Command) string {
 		o.Updated = m.clock
 		return m.putOrganization(o)
 	case command.CreateKey:
-		k := Key{c.Key, c.Tenant, c.Permissions, c.Description, c.Operations, c.Hash, m.clock, c.Expires, 0, c.Organization, 0}
+		k := Key{
+			c.Key, c.Tenant, c.Permissions, c.Description, c.Operations, c.Hash, m.clock, c.Expires,
+			0, c.Organization, 0,
+		}
 		if old, ok := m.keys[c.Key]; ok {
 			k.Created, k.Revoked = old.Created, old.Revoked
 			if reflect.DeepEqual(k, old) {
@@ -240,7 +255,9 @@ func (m *model) apply(index uint64, c command.Command) string {
 		if k.Revoked != 0 {
 			return "same"
 		}
-		admin := func(k Key) bool { return slices.Contains(k.Permissions, cell.PermissionAdmin) && k.LiveAt(m.clock) }
+		admin := func(k Key) bool {
+			return slices.Contains(k.Permissions, cell.PermissionAdmin) && k.LiveAt(m.clock)
+		}
 		others := 0
 		for _, other := range m.keys {
 			if other.ID != k.ID && admin(other) {
@@ -258,7 +275,7 @@ func (m *model) apply(index uint64, c command.Command) string {
 	}
 }
 
-func word(r Result) string {
+func outcomeName(r Result) string {
 	err := r.Refused
 	_, bad := errors.AsType[*cell.FieldError](err)
 	_, exists := errors.AsType[*ExistsError](err)
@@ -302,14 +319,17 @@ func word(r Result) string {
 	}
 }
 
-// draw returns a command over few names, so that they meet.
+// draw draws a command. It uses few names, so that commands collide.
 func draw(t *rapid.T, m *model) command.Command {
 	tenant := rapid.SampledFrom([]cell.TenantID{"a", "b", "a-b", "ab", " *"}).Draw(t, "tenant")
 	at := cell.Instant(rapid.IntRange(0, 20).Draw(t, "time"))
 	id := command.KeyID(rapid.SampledFrom([]string{"k1", "k2", "k3", "k4", ""}).Draw(t, "key"))
-	organization := cell.OrganizationID(rapid.SampledFrom([]string{"o", "p", "o-p"}).Draw(t, "organization"))
+	organization := cell.OrganizationID(rapid.SampledFrom([]string{"o", "p", "o-p"}).Draw(t,
+		"organization"))
 	rate := rapid.Map(rapid.IntRange(0, 6), func(n int) cell.Rate { return cell.Rate(n) })
-	rates := func() [2]cell.Rate { return [2]cell.Rate{rate.Draw(t, "interactive"), rate.Draw(t, "batch")} }
+	rates := func() [2]cell.Rate {
+		return [2]cell.Rate{rate.Draw(t, "interactive"), rate.Draw(t, "batch")}
+	}
 	given := func() *cell.Rate { return rapid.Ptr(rate, true).Draw(t, "rate") }
 	weight := rapid.Map(rapid.IntRange(-1, 2), func(n int) cell.Weight { return cell.Weight(n) })
 	rules := placement.Rules{Cell: rapid.SampledFrom([]cell.ID{"", "", "x"}).Draw(t, "only")}
@@ -319,9 +339,15 @@ func draw(t *rapid.T, m *model) command.Command {
 	part := rapid.SampledFrom([]cell.Operation{"", "", "x", "a b"}).Draw(t, "operation")
 	switch rapid.IntRange(0, 20).Draw(t, "type") {
 	case 20:
-		return command.PauseTenant{Tenant: tenant, Class: cell.Class(rapid.IntRange(0, 2).Draw(t, "class")), Operation: part, Refuse: rapid.Bool().Draw(t, "refuse"), Time: at}
+		return command.PauseTenant{
+			Tenant: tenant, Class: cell.Class(rapid.IntRange(0, 2).Draw(t, "class")),
+			Operation: part, Refuse: rapid.Bool().Draw(t, "refuse"), Time: at,
+		}
 	case 19:
-		return command.ResumeTenant{Tenant: tenant, Class: cell.Class(rapid.IntRange(0, 2).Draw(t, "class")), Operation: part, Time: at}
+		return command.ResumeTenant{
+			Tenant: tenant, Class: cell.Class(rapid.IntRange(0, 2).Draw(t, "class")),
+			Operation: part, Time: at,
+		}
 	case 13, 14, 15, 16, 17, 18:
 		return drawMigration(t, m, tenant, at)
 	case 12:
@@ -336,25 +362,31 @@ func draw(t *rapid.T, m *model) command.Command {
 		return c
 	case 11:
 		c := command.UpdateTenant{Tenant: tenant, Time: at}
-		values := tenancy.TenantPolicy{Weight: weight.Draw(t, "weight"), Reservation: rates(), Limit: rates()[0]}
-		c.Set = rapid.SampledFrom([]tenancy.Settings{0, 1 << tenancy.SettingWeight}).Draw(t, "weight given")
+		values := tenancy.TenantPolicy{
+			Weight: weight.Draw(t, "weight"), Reservation: rates(), Limit: rates()[0],
+		}
+		c.Set = rapid.SampledFrom([]tenancy.Settings{0, 1 << tenancy.SettingWeight}).Draw(t,
+			"weight given")
 		if rapid.Bool().Draw(t, "set") {
 			c.DisplayName = new(rapid.SampledFrom([]string{"", "x", "\xff"}).Draw(t, "name"))
 		}
 		if rapid.Bool().Draw(t, "promised") {
 			c.Set = tenancy.Settings(rapid.Uint8().Draw(t, "given")) & tenancy.OrganizationSettings
-			c.Organization = rapid.Ptr(rapid.SampledFrom([]cell.OrganizationID{"", organization}), true).Draw(t, "parent")
+			c.Organization = rapid.Ptr(rapid.SampledFrom([]cell.OrganizationID{"", organization}),
+				true).Draw(t, "parent")
 			c.Rules = rapid.Ptr(rapid.Just(rules), true).Draw(t, "rules")
 		}
 		c.Values = c.Values.Inherit(&values, ^c.Set)
 		return c
 	case 10:
 		return command.CreateOrganization{
-			Organization: organization, Reservation: rates(), Limit: rapid.SampledFrom([]cell.Rate{0, 12, 20}).Draw(t, "limit"), Time: at,
+			Organization: organization, Reservation: rates(),
+			Limit: rapid.SampledFrom([]cell.Rate{0, 12, 20}).Draw(t, "limit"), Time: at,
 		}
 	case 9:
 		return command.UpdateOrganization{
-			Organization: organization, Weight: rapid.Ptr(weight, true).Draw(t, "weight"), Reservation: [2]*cell.Rate{given(), given()}, Limit: given(),
+			Organization: organization, Weight: rapid.Ptr(weight, true).Draw(t, "weight"),
+			Reservation: [2]*cell.Rate{given(), given()}, Limit: given(),
 			Time: at,
 		}
 	case 8:
@@ -378,21 +410,21 @@ func draw(t *rapid.T, m *model) command.Command {
 	}
 }
 
-// The state answers and stands as the model does, whatever comes; see agree.
+// The state matches the model for any sequence of commands.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var before []command.Command
 		if rapid.Bool().Draw(t, "prelude") {
 			before = prelude()
 		}
-		agree(t, before, rapid.IntRange(20, 80).Draw(t, "commands"), draw)
+		checkAgainstModel(t, before, rapid.IntRange(20, 80).Draw(t, "commands"), draw)
 	})
 }
 
 // Most of the commands move tenants, between cells that come and go.
 func TestModelOfMigrations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		agree(t, prelude(), rapid.IntRange(30, 80).Draw(t, "commands"), func(t *rapid.T, m *model) command.Command {
+		checkAgainstModel(t, prelude(), rapid.IntRange(30, 80).Draw(t, "commands"), func(t *rapid.T, m *model) command.Command {
 			at := cell.Instant(rapid.IntRange(0, 20).Draw(t, "time"))
 			if rapid.IntRange(0, 9).Draw(t, "other") > 0 {
 				return drawMigration(t, m, "a", at)
@@ -402,9 +434,12 @@ func TestModelOfMigrations(t *testing.T) {
 	})
 }
 
-// agree demands that the state answers and stands as the model does; a replica fed the same log, through its bytes and with a snapshot and a restore in the
-// middle, has the same hash at every index.
-func agree(t *rapid.T, before []command.Command, commands int, draw func(*rapid.T, *model) command.Command) {
+// checkAgainstModel checks that the state's results and contents match the model's. A second
+// replica, which decodes the log and restores a snapshot midway, must have the same hash at every
+// index.
+func checkAgainstModel(
+	t *rapid.T, before []command.Command, commands int, draw func(*rapid.T, *model) command.Command,
+) {
 	s, replica := New(), New()
 	m := newModel()
 	if rapid.Bool().Draw(t, "forgetful") {
@@ -418,11 +453,13 @@ func agree(t *rapid.T, before []command.Command, commands int, draw func(*rapid.
 			c = draw(t, m)
 		}
 		if rapid.Bool().Draw(t, "audited") {
-			c = command.Audited{Actor: []string{"key_0", "key_1", command.ActorControl}[i%3], Command: c}
+			c = command.Audited{
+				Actor: []string{"key_0", "key_1", command.ActorControl}[i%3], Command: c,
+			}
 		}
 		index := uint64(i) + 1
 		r := apply(t, s, index, c)
-		if got, want := word(r), m.apply(index, c); got != want {
+		if got, want := outcomeName(r), m.apply(index, c); got != want {
 			t.Fatalf("%+v: %s (%v), want %s", c, got, r.Refused, want)
 		}
 		decoded, err := command.Decode(command.Encode(c))
@@ -471,6 +508,7 @@ func compare(t *rapid.T, v View, m *model) {
 		}
 	}
 	if tenants != len(m.tenants) || keys != len(m.keys) || v.Clock() != m.clock {
-		t.Fatalf("%d tenants, %d keys at %d; want %d, %d at %d", tenants, keys, v.Clock(), len(m.tenants), len(m.keys), m.clock)
+		t.Fatalf("%d tenants, %d keys at %d; want %d, %d at %d",
+			tenants, keys, v.Clock(), len(m.tenants), len(m.keys), m.clock)
 	}
 }

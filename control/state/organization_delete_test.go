@@ -10,7 +10,7 @@ import (
 )
 
 func TestDeleteOrganization(t *testing.T) {
-	s, index := group(t), uint64(100)
+	s, index := organizationState(t), uint64(100)
 	try := func(c command.Command) Result {
 		t.Helper()
 		index++

@@ -1,26 +1,25 @@
 package state
 
 import (
-	"bytes"
-	"encoding/hex"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// group is world with an organization of two tenants that reserve 300 of its 400 batch, and nothing of the other class.
-func group(t *testing.T) *State {
+// organizationState adds an organization to sampleState. Its two tenants reserve 300 of its 400
+// batch units.
+func organizationState(t *testing.T) *State {
 	t.Helper()
-	s := world(t)
+	s := sampleState(t)
 	for i, c := range []command.Command{
-		command.CreateOrganization{Organization: "group", DisplayName: "The group", Weight: 2000, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Time: 1100},
+		command.CreateOrganization{
+			Organization: "group", DisplayName: "The group", Weight: 2000,
+			Reservation: [2]cell.Rate{0, 400}, Limit: 900, Time: 1100,
+		},
 		command.CreateOrganization{Organization: "alone", Weight: 1000, Time: 1100},
 		command.CreateTenant{
 			Tenant: "a", Organization: "group", Time: 1200,
@@ -42,7 +41,8 @@ func group(t *testing.T) *State {
 	return s
 }
 
-// Every way in which promises may not fit is refused, by the field and with the numbers, and changes nothing.
+// A reservation or limit that does not fit is rejected with its field and amounts, and changes
+// nothing.
 func TestNesting(t *testing.T) {
 	rate := func(n int) *cell.Rate { return new(cell.Rate(n)) }
 	batch := func(n int) [2]*cell.Rate { return [2]*cell.Rate{nil, rate(n)} }
@@ -51,13 +51,32 @@ func TestNesting(t *testing.T) {
 		command command.Command
 		field   string // "" when it takes effect
 	}{
-		"organization above its tenants": {command.UpdateOrganization{Organization: "group", Reservation: batch(300), Time: 1}, ""},
-		"organization below its tenants": {command.UpdateOrganization{Organization: "group", Reservation: batch(299), Time: 1}, "reservation_batch"},
-		"organization without one":       {command.UpdateOrganization{Organization: "group", Reservation: batch(0), Time: 1}, ""},
-		"organization's limit at it":     {command.UpdateOrganization{Organization: "group", Reservation: batch(300), Limit: rate(300), Time: 1}, "limit"},
-		"organization's limit above it":  {command.UpdateOrganization{Organization: "group", Reservation: batch(300), Limit: rate(301), Time: 1}, ""},
-		"organization's limit below own": {command.UpdateOrganization{Organization: "group", Limit: rate(399), Time: 1}, "limit"},
-		"organization, a limit first":    {command.UpdateOrganization{Organization: "alone", Limit: rate(1), Time: 1}, ""},
+		"organization above its tenants": {
+			command.UpdateOrganization{Organization: "group", Reservation: batch(300), Time: 1}, "",
+		},
+		"organization below its tenants": {
+			command.UpdateOrganization{Organization: "group", Reservation: batch(299), Time: 1},
+			"reservation_batch",
+		},
+		"organization without one": {
+			command.UpdateOrganization{Organization: "group", Reservation: batch(0), Time: 1}, "",
+		},
+		"organization's limit at it": {
+			command.UpdateOrganization{
+				Organization: "group", Reservation: batch(300), Limit: rate(300), Time: 1,
+			}, "limit",
+		},
+		"organization's limit above it": {
+			command.UpdateOrganization{
+				Organization: "group", Reservation: batch(300), Limit: rate(301), Time: 1,
+			}, "",
+		},
+		"organization's limit below own": {
+			command.UpdateOrganization{Organization: "group", Limit: rate(399), Time: 1}, "limit",
+		},
+		"organization, a limit first": {
+			command.UpdateOrganization{Organization: "alone", Limit: rate(1), Time: 1}, "",
+		},
 		"tenant up to it": {command.UpdateTenant{
 			Tenant: "a", Time: 1, Set: 1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 200}},
@@ -98,8 +117,12 @@ func TestNesting(t *testing.T) {
 			Set:    1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 1000}},
 		}, ""},
-		"tenant to no such":     {command.UpdateTenant{Tenant: "a", Organization: org("none"), Time: 1}, "organization none"},
-		"new tenant in no such": {command.CreateTenant{Tenant: "c", Organization: "none", Time: 1}, "organization none"},
+		"tenant to no such": {
+			command.UpdateTenant{Tenant: "a", Organization: org("none"), Time: 1}, "organization none",
+		},
+		"new tenant in no such": {
+			command.CreateTenant{Tenant: "c", Organization: "none", Time: 1}, "organization none",
+		},
 		"new tenant, too large": {command.CreateTenant{
 			Tenant: "c", Organization: "group", Time: 1,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 101}},
@@ -109,10 +132,13 @@ func TestNesting(t *testing.T) {
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 100}},
 		}, ""},
 		"an organization again": {command.CreateOrganization{Organization: "group", Time: 1}, "exists"},
-		"no such organization":  {command.UpdateOrganization{Organization: "none", Limit: rate(1), Time: 1}, "organization none"},
+		"no such organization": {
+			command.UpdateOrganization{Organization: "none", Limit: rate(1), Time: 1},
+			"organization none",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := group(t)
+			s := organizationState(t)
 			before := s.View()
 			r := apply(t, s, 100, c.command)
 			field := ""
@@ -126,20 +152,23 @@ func TestNesting(t *testing.T) {
 				field = "exists"
 			}
 			if field != c.field {
-				t.Fatalf("refused in %q: %v", field, r.Refused)
+				t.Fatalf("rejected in %q: %v", field, r.Refused)
 			}
 			if r.Refused == nil {
 				return
 			}
-			if after := s.View(); !slices.EqualFunc(slices.Collect(after.Tenants("")), slices.Collect(before.Tenants("")), Tenant.Equal) ||
-				!slices.Equal(slices.Collect(after.Organizations("")), slices.Collect(before.Organizations(""))) {
-				t.Error("a refused command changed the state")
+			if after := s.View(); !slices.EqualFunc(slices.Collect(after.Tenants("")),
+				slices.Collect(before.Tenants("")), Tenant.Equal) ||
+				!slices.Equal(slices.Collect(after.Organizations("")),
+					slices.Collect(before.Organizations(""))) {
+				t.Error("a rejected command changed the state")
 			}
 		})
 	}
 }
 
-// What is reserved in a class fits in the capacity that the proposer knows of; one that is reserved beyond it already may only shrink.
+// A class's reservations must fit the proposer's capacity. If they already exceed it, they may only
+// shrink.
 func TestCapacity(t *testing.T) {
 	rate := func(n int) *cell.Rate { return new(cell.Rate(n)) }
 	capacity := [2]cell.Rate{50, 500} // of which group's 400 are reserved
@@ -167,38 +196,74 @@ func TestCapacity(t *testing.T) {
 			Tenant: "a", Time: 1, Capacity: capacity, Set: 1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 200}},
 		}, ""},
-		"out of its organization": {command.UpdateTenant{Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1, Capacity: capacity}, ""},
+		"out of its organization": {
+			command.UpdateTenant{
+				Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1, Capacity: capacity,
+			}, "",
+		},
 		"out of it, and more": {command.UpdateTenant{
 			Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1,
 			Capacity: capacity, Set: 1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 101}},
 		}, "reservation_batch"},
-		"an organization":           {command.CreateOrganization{Organization: "o", Reservation: [2]cell.Rate{0, 101}, Time: 1, Capacity: capacity}, "reservation_batch"},
-		"an organization that fits": {command.CreateOrganization{Organization: "o", Reservation: [2]cell.Rate{0, 100}, Time: 1, Capacity: capacity}, ""},
-		"more for an organization":  {command.UpdateOrganization{Organization: "group", Reservation: [2]*cell.Rate{nil, rate(501)}, Time: 1, Capacity: capacity}, "reservation_batch"},
-		"less than too much":        {command.UpdateOrganization{Organization: "group", Reservation: [2]*cell.Rate{nil, rate(350)}, Time: 1, Capacity: [2]cell.Rate{1, 1}}, ""},
-		"none is its tenants'":      {command.UpdateOrganization{Organization: "group", Reservation: [2]*cell.Rate{nil, rate(0)}, Time: 1, Capacity: [2]cell.Rate{1, 300}}, ""},
+		"an organization": {
+			command.CreateOrganization{
+				Organization: "o", Reservation: [2]cell.Rate{0, 101}, Time: 1, Capacity: capacity,
+			}, "reservation_batch",
+		},
+		"an organization that fits": {
+			command.CreateOrganization{
+				Organization: "o", Reservation: [2]cell.Rate{0, 100}, Time: 1, Capacity: capacity,
+			}, "",
+		},
+		"more for an organization": {
+			command.UpdateOrganization{
+				Organization: "group", Reservation: [2]*cell.Rate{nil, rate(501)}, Time: 1,
+				Capacity: capacity,
+			}, "reservation_batch",
+		},
+		"less than too much": {
+			command.UpdateOrganization{
+				Organization: "group", Reservation: [2]*cell.Rate{nil, rate(350)}, Time: 1,
+				Capacity: [2]cell.Rate{1, 1},
+			}, "",
+		},
+		"none is its tenants'": {
+			command.UpdateOrganization{
+				Organization: "group", Reservation: [2]*cell.Rate{nil, rate(0)}, Time: 1,
+				Capacity: [2]cell.Rate{1, 300},
+			}, "",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := apply(t, group(t), 100, c.command)
+			r := apply(t, organizationState(t), 100, c.command)
 			fe, _ := errors.AsType[*cell.FieldError](r.Refused)
-			if c.field == "" && r.Refused != nil || c.field != "" && (fe == nil || fe.Field != c.field) {
-				t.Errorf("refused: %v", r.Refused)
+			if c.field == "" && r.Refused != nil ||
+				c.field != "" && (fe == nil || fe.Field != c.field) {
+				t.Errorf("rejected: %v", r.Refused)
 			}
 		})
 	}
 }
 
-// An organization that is made again by its proposer is answered as it is, and its epoch rises with each change of it alone.
+// A retried creation returns the existing organization. Only its own changes raise its epoch.
 func TestOrganizationEpochs(t *testing.T) {
-	s := group(t)
-	again := command.CreateOrganization{Organization: "group", DisplayName: "The group", Weight: 2000, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Time: 1100}
-	if r := apply(t, s, 100, again); r.Refused != nil || r.Organization.Policy.Epoch != 1 || r.Organization.Reserved != [2]cell.Rate{0, 300} {
+	s := organizationState(t)
+	again := command.CreateOrganization{
+		Organization: "group", DisplayName: "The group", Weight: 2000,
+		Reservation: [2]cell.Rate{0, 400}, Limit: 900, Time: 1100,
+	}
+	if r := apply(t, s, 100, again); r.Refused != nil || r.Organization.Policy.Epoch != 1 ||
+		r.Organization.Reserved != [2]cell.Rate{0, 300} {
 		t.Errorf("%+v", r)
 	}
-	r := apply(t, s, 101, command.UpdateOrganization{Organization: "group", Weight: new(cell.Weight(1)), DisplayName: new("G"), Time: 3000})
+	r := apply(t, s, 101, command.UpdateOrganization{
+		Organization: "group", Weight: new(cell.Weight(1)), DisplayName: new("G"), Time: 3000,
+	})
 	want := Organization{
-		Policy:      tenancy.OrganizationPolicy{Organization: "group", Weight: 1, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Epoch: 2},
+		Policy: tenancy.OrganizationPolicy{
+			Organization: "group", Weight: 1, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Epoch: 2,
+		},
 		DisplayName: "G", Created: 1100, Updated: 3000, Reserved: [2]cell.Rate{0, 300},
 	}
 	if r.Organization != want {
@@ -208,7 +273,8 @@ func TestOrganizationEpochs(t *testing.T) {
 		Tenant: "a", Time: 3000, Set: 1 << tenancy.SettingReservationBatch,
 		Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 150}},
 	})
-	if o, _ := s.View().Organization("group"); o.Policy.Epoch != 2 || o.Reserved != [2]cell.Rate{0, 350} {
+	if o, _ := s.View().Organization("group"); o.Policy.Epoch != 2 ||
+		o.Reserved != [2]cell.Rate{0, 350} {
 		t.Errorf("%+v", o)
 	}
 	if r := apply(t, s, 103, again); r.Refused == nil {
@@ -217,7 +283,7 @@ func TestOrganizationEpochs(t *testing.T) {
 }
 
 func TestOrganizationOrder(t *testing.T) {
-	v := group(t).View()
+	v := organizationState(t).View()
 	ids := func(after cell.OrganizationID) (ids []cell.OrganizationID) {
 		for o := range v.Organizations(after) {
 			ids = append(ids, o.ID())
@@ -246,41 +312,17 @@ func TestOrganizationOrder(t *testing.T) {
 		t.Error(got)
 	}
 	for range v.TenantsOf("group", "") {
-		break // an iterator may be left
+		break // an iteration may stop early
 	}
 }
 
-// The snapshot in testdata, of a release with organizations, is on somebody's disk too.
+// The snapshot in testdata, which has organizations, must stay readable.
 func TestGoldenSnapshotWithOrganizations(t *testing.T) {
-	path := filepath.Join("testdata", "snapshot-v1-organizations.hex")
-	want := group(t)
-	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) && testenv.Rewrite() {
-		if err := os.WriteFile(path, []byte(hex.EncodeToString(snapshotOf(t, want.View()))+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := hex.DecodeString(string(bytes.TrimSpace(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := Restore(bytes.NewReader(data))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(snapshotOf(t, got.View()), data) || got.View().Hash() != want.View().Hash() {
-		t.Error("the restored state is another")
-	}
-	if wrong := got.check(); len(wrong) > 0 {
-		t.Error(wrong)
-	}
+	got := restoreGolden(t, "snapshot-v1-organizations.hex", organizationState(t))
 	if r := apply(t, got, 1000, command.UpdateTenant{
 		Tenant: "a", Time: 5000, Set: 1 << tenancy.SettingReservationBatch,
 		Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 201}},
 	}); r.Refused == nil {
-		t.Error("the restored state has lost what is reserved")
+		t.Error("the restored state has lost the reservations")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 )
 
-// naivePlans keeps plans and overrides as texts, and merges them whenever it is asked.
+// naivePlans is a model that stores plans and overrides as text, and merges them on every read.
 type naivePlans struct {
 	values map[string]map[string]string // of plans, organizations and tenants, by id
 	plan   map[string]tenancy.PlanID    // of organizations and tenants
@@ -27,7 +27,7 @@ func (n naivePlans) policy(id string) tenancy.TenantPolicy {
 	return p
 }
 
-// draw returns a command, and makes n what it would lead to.
+// draw draws a command and applies it to n.
 func (n naivePlans) draw(t *rapid.T) command.Declare {
 	pick := func(from ...string) string { return rapid.SampledFrom(from).Draw(t, "pick") }
 	values := rapid.MapOf(
@@ -60,8 +60,8 @@ func (n naivePlans) draw(t *rapid.T) command.Declare {
 	return c
 }
 
-// A member has its plan's values and its own whatever was declared in which order, and cells are
-// told of each that changed. A refusal or a try changes nothing, and a snapshot loses nothing.
+// A member has its plan's values and its overrides, in any order of declarations, and cells receive
+// every change. Rejections and dry runs change nothing, and a snapshot loses nothing.
 func TestPlansAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, model := New(), naivePlans{map[string]map[string]string{}, map[string]tenancy.PlanID{}}
@@ -81,7 +81,7 @@ func TestPlansAgainstModel(t *testing.T) {
 				row, _ := s.View().Tenant(cell.TenantID(id))
 				old, _ := before.Tenant(row.ID())
 				if row.Policy != old.Policy && !slices.Contains(r.Declared.Tenants, row.ID()) {
-					t.Fatalf("the cell of %s is not told", id)
+					t.Fatalf("the cell of %s is not notified", id)
 				}
 				if o, ok := s.View().Organization(cell.OrganizationID(id)); ok {
 					row.Policy = o.Policy.Values()

@@ -29,42 +29,21 @@ func snapshotOf(t interface{ Fatal(...any) }, v View) []byte {
 	return b.Bytes()
 }
 
-// The snapshot in testdata is on somebody's disk: it is restored for ever. While its version is the present one, it is also written the same.
+// The snapshot in testdata must stay readable. While its version is current, writing it gives the
+// same bytes.
 func TestGoldenSnapshot(t *testing.T) {
-	path := filepath.Join("testdata", "snapshot-v1.hex")
-	want := world(t)
-	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) && testenv.Rewrite() {
-		if err := os.WriteFile(path, []byte(hex.EncodeToString(snapshotOf(t, want.View()))+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := hex.DecodeString(string(bytes.TrimSpace(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := Restore(bytes.NewReader(data))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got.View().Hash() != want.View().Hash() || !bytes.Equal(snapshotOf(t, got.View()), data) {
-		t.Error("the restored state is another")
-	}
-	if wrong := got.check(); len(wrong) > 0 {
-		t.Error(wrong)
-	}
+	restoreGolden(t, "snapshot-v1.hex", sampleState(t))
 }
 
-// Whatever way a reader hands it over, a snapshot is restored whole; every cut and every flipped bit is refused or seen in the hash.
-func TestRestoreRefuses(t *testing.T) {
-	v := world(t).View()
+// A snapshot is restored with any size of reads. Every truncation or flipped bit is rejected or
+// changes the hash.
+func TestRestoreRejects(t *testing.T) {
+	v := sampleState(t).View()
 	data := snapshotOf(t, v)
 	for name, r := range map[string]io.Reader{
 		"whole": bytes.NewReader(data), "bytes": iotest.OneByteReader(bytes.NewReader(data)),
-		"halves": iotest.HalfReader(bytes.NewReader(data)), "with its end": iotest.DataErrReader(bytes.NewReader(data)),
+		"halves":       iotest.HalfReader(bytes.NewReader(data)),
+		"with its end": iotest.DataErrReader(bytes.NewReader(data)),
 	} {
 		if s, err := Restore(r); err != nil || s.View().Hash() != v.Hash() {
 			t.Errorf("%s: %v", name, err)
@@ -101,15 +80,19 @@ func TestRestoreRefuses(t *testing.T) {
 		"later in head":  record(recordHead, number(number(nil, 1, 1), 99, 1)),
 		"later in key":   slices.Concat(head, record(recordKey, number(nil, 99, 1))),
 		"later in group": slices.Concat(head, record(recordOrganization, number(nil, 99, 1))),
-		"group twice":    slices.Concat(head, record(recordOrganization, text(nil, 1, "o")), record(recordOrganization, text(nil, 1, "o"))),
+		"group twice": slices.Concat(head, record(recordOrganization, text(nil, 1, "o")),
+			record(recordOrganization, text(nil, 1, "o"))),
 		"no such group":  slices.Concat(head, record(recordTenant, text(text(nil, 1, "a"), 9, "o"))),
 		"groups counted": slices.Concat(head, record(recordEnd, number(nil, 3, 1))),
 		"later in end":   slices.Concat(head, record(recordEnd, number(nil, 99, 1))),
-		"another type":   slices.Concat(head, record(recordTenant, protowire.AppendFixed32(protowire.AppendTag(nil, 1, protowire.Fixed32Type), 1))),
-		"tenant twice":   slices.Concat(head, tenant, tenant),
-		"wrong counts":   slices.Concat(head, tenant, record(recordEnd, number(nil, 1, 2))),
-		"orphaned key":   slices.Concat(head, record(recordKey, text(text(nil, 1, "k"), 2, "a"))),
-		"huge":           protowire.AppendVarint(slices.Concat(head, []byte{recordTenant<<3 | 2}), recordBytesMax+1),
+		"another type": slices.Concat(head,
+			record(recordTenant,
+				protowire.AppendFixed32(protowire.AppendTag(nil, 1, protowire.Fixed32Type), 1))),
+		"tenant twice": slices.Concat(head, tenant, tenant),
+		"wrong counts": slices.Concat(head, tenant, record(recordEnd, number(nil, 1, 2))),
+		"orphaned key": slices.Concat(head, record(recordKey, text(text(nil, 1, "k"), 2, "a"))),
+		"huge": protowire.AppendVarint(slices.Concat(head, []byte{recordTenant<<3 | 2}),
+			recordBytesMax+1),
 		"number at top":  slices.Concat(head, number(nil, 3, 7)),
 		"something else": []byte("PK\x03\x04 this is a zip"),
 	} {
@@ -117,15 +100,16 @@ func TestRestoreRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := Restore(iotest.ErrReader(io.ErrClosedPipe)); !errors.Is(err, io.ErrClosedPipe) || errors.Is(err, ErrSnapshot) {
+	if _, err := Restore(iotest.ErrReader(io.ErrClosedPipe)); !errors.Is(err, io.ErrClosedPipe) ||
+		errors.Is(err, ErrSnapshot) {
 		t.Errorf("a reader's error: %v", err)
 	}
 }
 
-// failing takes n bytes and no more.
-type failing struct{ n int }
+// failingWriter is a writer that fails after n bytes.
+type failingWriter struct{ n int }
 
-func (f *failing) Write(p []byte) (int, error) {
+func (f *failingWriter) Write(p []byte) (int, error) {
 	if len(p) > f.n {
 		return f.n, io.ErrShortWrite
 	}
@@ -137,11 +121,13 @@ func TestWriteToStops(t *testing.T) {
 	s := New()
 	for i := range 3000 {
 		id := cell.TenantID("tenant-" + hex.EncodeToString([]byte{byte(i >> 8), byte(i)}))
-		s.Apply(uint64(i)+1, command.CreateTenant{Tenant: id, DisplayName: "some name of a usual length", Time: 1})
+		s.Apply(uint64(i)+1, command.CreateTenant{
+			Tenant: id, DisplayName: "some name of a usual length", Time: 1,
+		})
 	}
 	size := len(snapshotOf(t, s.View()))
 	for _, n := range []int{0, writeBytes - 1, size - 1} {
-		if _, err := s.View().WriteTo(&failing{n}); !errors.Is(err, io.ErrShortWrite) {
+		if _, err := s.View().WriteTo(&failingWriter{n}); !errors.Is(err, io.ErrShortWrite) {
 			t.Errorf("after %d of %d bytes: %v", n, size, err)
 		}
 	}
@@ -151,9 +137,9 @@ func TestWriteToStops(t *testing.T) {
 	}
 }
 
-// A generation is the same while and after commands are applied, and may be walked meanwhile.
-func TestViewStands(t *testing.T) {
-	s := world(t)
+// A view never changes, and may be read while commands are applied.
+func TestViewIsImmutable(t *testing.T) {
+	s := sampleState(t)
 	v := s.View()
 	want := snapshotOf(t, v)
 	var wg sync.WaitGroup
@@ -206,4 +192,35 @@ func part(b []byte, num protowire.Number, body []byte) []byte {
 		return b
 	}
 	return protowire.AppendBytes(protowire.AppendTag(b, num, protowire.BytesType), body)
+}
+
+// restoreGolden restores a snapshot in testdata, and checks that it equals want.
+func restoreGolden(t *testing.T, name string, want *State) *State {
+	t.Helper()
+	path := filepath.Join("testdata", name)
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) && testenv.Rewrite() {
+		if err := os.WriteFile(path, []byte(hex.EncodeToString(snapshotOf(t, want.View()))+"\n"),
+			0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := hex.DecodeString(string(bytes.TrimSpace(text)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := Restore(bytes.NewReader(data))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got.View().Hash() != want.View().Hash() || !bytes.Equal(snapshotOf(t, got.View()), data) {
+		t.Error("the restored state differs")
+	}
+	if wrong := got.check(); len(wrong) > 0 {
+		t.Error(wrong)
+	}
+	return got
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 )
 
-// world is a state with one of each kind of row, at clock 1000.
-func world(t *testing.T) *State {
+// sampleState returns a state with one row of each kind, at clock 1000.
+func sampleState(t *testing.T) *State {
 	t.Helper()
 	s := New()
 	for i, c := range []command.Command{
@@ -38,9 +38,14 @@ func world(t *testing.T) *State {
 	return s
 }
 
-func key(id command.KeyID, tenant cell.TenantID, ps ...cell.Permission) func(at, expires cell.Instant) command.Command {
+func key(
+	id command.KeyID, tenant cell.TenantID, ps ...cell.Permission,
+) func(at, expires cell.Instant) command.Command {
 	return func(at, expires cell.Instant) command.Command {
-		return command.CreateKey{Key: id, Tenant: tenant, Permissions: ps, Hash: hashOf(string(id)), Time: at, Expires: expires}
+		return command.CreateKey{
+			Key: id, Tenant: tenant, Permissions: ps, Hash: hashOf(string(id)), Time: at,
+			Expires: expires,
+		}
 	}
 }
 
@@ -63,7 +68,7 @@ func apply(t interface {
 	return r
 }
 
-// Every command against every state of what it is about.
+// Each command is applied to each state of its object.
 func TestStateByCommand(t *testing.T) {
 	field := func(name string) func(error) bool {
 		return func(err error) bool {
@@ -93,8 +98,10 @@ func TestStateByCommand(t *testing.T) {
 		command command.Command
 		refused func(error) bool
 	}{
-		"create tenant, absent":  {command.CreateTenant{Tenant: "new", Time: 1000}, none},
-		"create tenant, present": {command.CreateTenant{Tenant: "acme", Time: 1000}, exists(KindTenant)},
+		"create tenant, absent": {command.CreateTenant{Tenant: "new", Time: 1000}, none},
+		"create tenant, present": {
+			command.CreateTenant{Tenant: "acme", Time: 1000}, exists(KindTenant),
+		},
 		"create tenant, same again": {command.CreateTenant{
 			Tenant: "acme", DisplayName: "Acme", Time: 100,
 			Values: tenancy.TenantPolicy{Weight: 1000},
@@ -112,57 +119,77 @@ func TestStateByCommand(t *testing.T) {
 			Tenant: "acme", Time: 1, Set: 1 << tenancy.SettingWeight,
 			Values: tenancy.TenantPolicy{Weight: 0},
 		}, none},
-		"update tenant, nothing":       {command.UpdateTenant{Tenant: "acme", Time: 1}, field("request")},
-		"create key, absent":           {key("new", "acme", cell.PermissionSubmit)(1, 0), none},
-		"create key, present":          {key("k-live", "acme", cell.PermissionRead)(1, 0), exists(KindKey)},
-		"create key, same again":       {retry, none},
-		"create key, revoked again":    {key("k-revoked", "acme", cell.PermissionWork)(300, 0), none},
-		"create key, secret of a live": {command.CreateKey{Key: "n", Permissions: []cell.Permission{5}, Hash: hashOf("k-live"), Time: 1}, exists(KindSecret)},
-		"create key, secret of a dead": {command.CreateKey{Key: "n", Permissions: []cell.Permission{5}, Hash: hashOf("k-revoked"), Time: 1}, exists(KindSecret)},
-		"create key, no tenant":        {key("new", "nobody", cell.PermissionSubmit)(1, 0), missing(KindTenant)},
-		"create key, prefix of tenant": {key("new", "acm", cell.PermissionSubmit)(1, 0), missing(KindTenant)},
-		"create key, admin of tenant":  {key("new", "acme", cell.PermissionAdmin)(1, 0), field("scopes")},
-		"create key, platform":         {key("new", "", cell.PermissionOperate, cell.PermissionAdmin)(1, 0), none},
-		"revoke key, absent":           {command.RevokeKey{Key: "new", Time: 1}, missing(KindKey)},
-		"revoke key, live":             {command.RevokeKey{Key: "k-live", Time: 1}, none},
-		"revoke key, expired":          {command.RevokeKey{Key: "k-expired", Time: 1}, none},
-		"revoke key, revoked":          {command.RevokeKey{Key: "k-revoked", Time: 1}, none},
-		"revoke key, last admin":       {command.RevokeKey{Key: "k-admin", Time: 1}, last},
-		"revoke key, not an admin":     {command.RevokeKey{Key: "k-ops", Time: 1}, none},
-		"revoke key, bad":              {command.RevokeKey{Key: "", Time: 1}, field("id")},
+		"update tenant, nothing": {
+			command.UpdateTenant{Tenant: "acme", Time: 1}, field("request"),
+		},
+		"create key, absent": {key("new", "acme", cell.PermissionSubmit)(1, 0), none},
+		"create key, present": {
+			key("k-live", "acme", cell.PermissionRead)(1, 0), exists(KindKey),
+		},
+		"create key, same again":    {retry, none},
+		"create key, revoked again": {key("k-revoked", "acme", cell.PermissionWork)(300, 0), none},
+		"create key, secret of a live": {
+			command.CreateKey{
+				Key: "n", Permissions: []cell.Permission{5}, Hash: hashOf("k-live"), Time: 1,
+			}, exists(KindSecret),
+		},
+		"create key, secret of a dead": {
+			command.CreateKey{
+				Key: "n", Permissions: []cell.Permission{5}, Hash: hashOf("k-revoked"), Time: 1,
+			}, exists(KindSecret),
+		},
+		"create key, no tenant": {
+			key("new", "nobody", cell.PermissionSubmit)(1, 0), missing(KindTenant),
+		},
+		"create key, prefix of tenant": {
+			key("new", "acm", cell.PermissionSubmit)(1, 0), missing(KindTenant),
+		},
+		"create key, admin of tenant": {
+			key("new", "acme", cell.PermissionAdmin)(1, 0), field("scopes"),
+		},
+		"create key, platform": {
+			key("new", "", cell.PermissionOperate, cell.PermissionAdmin)(1, 0), none,
+		},
+		"revoke key, absent":       {command.RevokeKey{Key: "new", Time: 1}, missing(KindKey)},
+		"revoke key, live":         {command.RevokeKey{Key: "k-live", Time: 1}, none},
+		"revoke key, expired":      {command.RevokeKey{Key: "k-expired", Time: 1}, none},
+		"revoke key, revoked":      {command.RevokeKey{Key: "k-revoked", Time: 1}, none},
+		"revoke key, last admin":   {command.RevokeKey{Key: "k-admin", Time: 1}, last},
+		"revoke key, not an admin": {command.RevokeKey{Key: "k-ops", Time: 1}, none},
+		"revoke key, bad":          {command.RevokeKey{Key: "", Time: 1}, field("id")},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			s := world(t)
+			s := sampleState(t)
 			before := s.View()
 			r := apply(t, s, 100, c.command)
 			if !c.refused(r.Refused) {
-				t.Fatalf("refused: %v", r.Refused)
+				t.Fatalf("rejected: %v", r.Refused)
 			}
 			after := s.View()
 			if r.Refused != nil {
 				before.head.clock, before.head.index = after.head.clock, 100
 				if before.Hash() != after.Hash() {
-					t.Error("a refused command changed the state")
+					t.Error("a rejected command changed the state")
 				}
 				return
 			}
 			switch c.command.(type) {
 			case command.CreateOrganization, command.UpdateOrganization:
 				if got, ok := after.Organization(r.Organization.ID()); !ok || got != r.Organization {
-					t.Errorf("the answer is %+v, the table has %+v", r.Organization, got)
+					t.Errorf("the response is %+v, the table has %+v", r.Organization, got)
 				}
 			case command.CreateTenant, command.UpdateTenant:
 				if got, ok := after.Tenant(r.Tenant.ID()); !ok || !got.Equal(r.Tenant) {
-					t.Errorf("the answer is %+v, the table has %+v", r.Tenant, got)
+					t.Errorf("the response is %+v, the table has %+v", r.Tenant, got)
 				}
 			case command.CreateKey, command.RevokeKey:
 				got, ok := after.Key(r.Key.ID)
 				if !ok || got.Revoked != r.Key.Revoked || got.Hash != r.Key.Hash {
-					t.Errorf("the answer is %+v, the table has %+v", r.Key, got)
+					t.Errorf("the response is %+v, the table has %+v", r.Key, got)
 				}
 				if c.command.Type() == command.TypeRevokeKey && got.LiveAt(s.head.clock) {
-					t.Error("it lives on")
+					t.Error("the revoked key is still live")
 				}
 			default: // TestClusterByCommand has the others
 				t.Errorf("a %s command is not looked at", c.command.Type())
@@ -171,9 +198,9 @@ func TestStateByCommand(t *testing.T) {
 	}
 }
 
-// The last admin may go once there is another, and an expired one is no other.
+// An admin key can be revoked only if another unexpired one exists.
 func TestLastAdmin(t *testing.T) {
-	s := world(t)
+	s := sampleState(t)
 	apply(t, s, 20, key("k-admin-2", "", cell.PermissionAdmin)(1000, 2000))
 	apply(t, s, 21, command.CreateTenant{Tenant: "x", Time: 3000})
 	if r := apply(t, s, 22, command.RevokeKey{Key: "k-admin", Time: 3000}); r.Refused == nil {
@@ -188,24 +215,27 @@ func TestLastAdmin(t *testing.T) {
 	}
 }
 
-func TestUpdateChangesWhatIsSet(t *testing.T) {
-	s := world(t)
+func TestUpdateChangesOnlyGivenFields(t *testing.T) {
+	s := sampleState(t)
 	apply(t, s, 20, command.UpdateTenant{Tenant: "acme-2", DisplayName: new("Two"), Time: 2000})
 	r := apply(t, s, 21, command.UpdateTenant{
 		Tenant: "acme-2", Time: 1500, Set: 1 << tenancy.SettingBacklogBytesMax,
 		Values: tenancy.TenantPolicy{BacklogBytesMax: 9},
 	})
 	want := Tenant{
-		Policy:      tenancy.TenantPolicy{Tenant: "acme-2", Weight: 5, BacklogJobsMax: 7, BacklogBytesMax: 9, Epoch: 1},
+		Policy: tenancy.TenantPolicy{
+			Tenant: "acme-2", Weight: 5, BacklogJobsMax: 7, BacklogBytesMax: 9, Epoch: 1,
+		},
 		DisplayName: "Two", Created: 200,
-		Updated: 2000, // the log's time does not fall
+		Updated: 2000, // the log's time never decreases
 	}
 	if !r.Tenant.Equal(want) {
 		t.Errorf("got %+v, want %+v", r.Tenant, want)
 	}
 }
 
-// A tenant has so many live keys and no more; ended ones make room, and the one that ended first is forgotten.
+// A tenant's live keys are limited. Revoked and expired keys do not count, and the oldest of them
+// are removed.
 func TestKeysAreBounded(t *testing.T) {
 	for name, c := range map[string]struct {
 		tenant cell.TenantID
@@ -233,13 +263,14 @@ func TestKeysAreBounded(t *testing.T) {
 			}
 			r := next(key("more", c.tenant, c.p)(11, 0))
 			le, ok := errors.AsType[*cell.LimitError](r.Refused)
-			if !ok || le.Limit != c.limit || le.Value != int64(c.bound)+1 || le.Bound != int64(c.bound) {
+			if !ok || le.Limit != c.limit || le.Value != int64(c.bound)+1 ||
+				le.Bound != int64(c.bound) {
 				t.Fatalf("one too many: %v", r.Refused)
 			}
 			if r := next(key("other", "other", cell.PermissionRead)(11, 0)); r.Refused != nil {
 				t.Errorf("another tenant: %v", r.Refused)
 			}
-			// Rotate for long: what is remembered stays bounded.
+			// The number of stored keys stays limited over many rotations.
 			for i := range c.bound + KeysEndedMax {
 				at := cell.Instant(100 + i)
 				if r := next(command.RevokeKey{Key: id(i), Time: at}); r.Refused != nil {
@@ -269,7 +300,7 @@ func TestKeysAreBounded(t *testing.T) {
 }
 
 func TestOrderAndPages(t *testing.T) {
-	s := world(t)
+	s := sampleState(t)
 	v := s.View()
 	var tenants []cell.TenantID
 	for row := range v.Tenants("") {
@@ -290,11 +321,17 @@ func TestOrderAndPages(t *testing.T) {
 		return ids
 	}
 	for name, c := range map[string]struct{ got, want []command.KeyID }{
-		"all":               {ids(v.Keys("")), []command.KeyID{"k-admin", "k-expired", "k-live", "k-ops", "k-revoked"}},
-		"all after":         {ids(v.Keys("k-live")), []command.KeyID{"k-ops", "k-revoked"}},
-		"all after a gap":   {ids(v.Keys("k-f")), []command.KeyID{"k-live", "k-ops", "k-revoked"}},
-		"tenant":            {ids(v.KeysOf("acme", "")), []command.KeyID{"k-expired", "k-live", "k-revoked"}},
-		"tenant after":      {ids(v.KeysOf("acme", "k-expired")), []command.KeyID{"k-live", "k-revoked"}},
+		"all": {
+			ids(v.Keys("")), []command.KeyID{"k-admin", "k-expired", "k-live", "k-ops", "k-revoked"},
+		},
+		"all after":       {ids(v.Keys("k-live")), []command.KeyID{"k-ops", "k-revoked"}},
+		"all after a gap": {ids(v.Keys("k-f")), []command.KeyID{"k-live", "k-ops", "k-revoked"}},
+		"tenant": {
+			ids(v.KeysOf("acme", "")), []command.KeyID{"k-expired", "k-live", "k-revoked"},
+		},
+		"tenant after": {
+			ids(v.KeysOf("acme", "k-expired")), []command.KeyID{"k-live", "k-revoked"},
+		},
 		"tenant after last": {ids(v.KeysOf("acme", "k-revoked")), nil},
 		"platform":          {ids(v.KeysOf("", "")), []command.KeyID{"k-admin", "k-ops"}},
 		"platform after":    {ids(v.KeysOf("", "k-admin")), []command.KeyID{"k-ops"}},
@@ -305,7 +342,7 @@ func TestOrderAndPages(t *testing.T) {
 		}
 	}
 	for range v.Keys("") {
-		break // an iterator may be left
+		break // an iteration may stop early
 	}
 }
 
@@ -314,9 +351,10 @@ func TestLiveAt(t *testing.T) {
 		key  Key
 		live []bool // at 1, 2, 3
 	}{
-		"for ever":             {Key{}, []bool{true, true, true}},
-		"expires at 2":         {Key{Expires: 2}, []bool{true, false, false}},
-		"revoked":              {Key{Revoked: 2}, []bool{false, false, false}}, // whatever the clock that asks says
+		"for ever":     {Key{}, []bool{true, true, true}},
+		"expires at 2": {Key{Expires: 2}, []bool{true, false, false}},
+		// regardless of the caller's clock
+		"revoked":              {Key{Revoked: 2}, []bool{false, false, false}},
 		"revoked, then expiry": {Key{Revoked: 1, Expires: 3}, []bool{false, false, false}},
 	} {
 		for i, want := range c.live {
@@ -332,13 +370,14 @@ func TestLiveAt(t *testing.T) {
 }
 
 func TestIndexMustRise(t *testing.T) {
-	s := world(t)
+	s := sampleState(t)
 	s.Pass(50)
 	if s.Index() != 50 || s.View().Index() != 50 {
 		t.Errorf("index %d", s.Index())
 	}
 	for name, f := range map[string]func(){
-		"again": func() { s.Apply(50, command.RevokeKey{Key: "k", Time: 1}) }, "lower": func() { s.Pass(49) },
+		"again": func() { s.Apply(50, command.RevokeKey{Key: "k", Time: 1}) },
+		"lower": func() { s.Pass(49) },
 	} {
 		func() {
 			defer func() {

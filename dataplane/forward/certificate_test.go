@@ -13,11 +13,13 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Whoever finds nobody that leads because a certificate has ended is told that, and whose it is.
+// If no leader is reachable because a certificate has expired, the error names that certificate.
 func TestExpiredCertificateIsNamed(t *testing.T) {
 	t.Parallel()
-	submit := func(w *reality) string {
-		_, err := w.jobs(t).Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+	submit := func(w *tlsCluster) string {
+		_, err := w.jobs(t).Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		if err == nil {
 			t.Fatal("a request went over an expired certificate")
 		}
@@ -26,13 +28,16 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 	brief := func(c *Config) { c.ParkMax, c.ProbeSilence = 2*time.Second, 4*time.Second }
 	t.Run("gateway", func(t *testing.T) {
 		t.Parallel()
-		w := newReality(t, brief)
+		w := newTLSCluster(t, brief)
 		cert := w.ca.issueUntil("gateway/g-1", time.Now().Add(-time.Minute))
 		w.fwd.cfg.Transport = func(gateway.Peer) http.RoundTripper {
 			rt := w.transport(t, nil)
-			rt.TLSClientConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // as agents do
+			// as agents do
+			rt.TLSClientConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 				leaf, err := x509.ParseCertificate(cert.Certificate[0])
-				return nil, errors.Join(err, x509.CertificateInvalidError{Cert: leaf, Reason: x509.Expired})
+				return nil, errors.Join(err, x509.CertificateInvalidError{
+					Cert: leaf, Reason: x509.Expired,
+				})
 			}
 			return rt
 		}
@@ -42,11 +47,13 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 	})
 	t.Run("cell", func(t *testing.T) {
 		t.Parallel()
-		w := newReality(t, brief)
+		w := newTLSCluster(t, brief)
 		for _, name := range []string{"a-1", "a-2"} {
 			s := w.servers[name]
 			s.TLS.GetCertificate = nil
-			s.TLS.Certificates = []tls.Certificate{w.ca.issueUntil("cell/"+name, time.Now().Add(-time.Minute))}
+			s.TLS.Certificates = []tls.Certificate{
+				w.ca.issueUntil("cell/"+name, time.Now().Add(-time.Minute)),
+			}
 		}
 		if text := submit(w); !strings.Contains(text, "the certificate of a-") {
 			t.Error(text)

@@ -34,8 +34,9 @@ const (
 	batchClass  = fairleadv1.Class_CLASS_BATCH
 )
 
-// A tenant's clients and workers go on while its lanes move to and fro, are given back, and the gateway hears of it late: nobody sees an error,
-// each job that was accepted is at its lane's owner once, answers belong to what was asked, and each completion is taken once.
+// A tenant's lanes move back and forth under load, with aborts and delayed routes. Callers see no
+// error, each accepted job exists once at its lane's owner, responses match their requests, and
+// each completion counts once.
 func TestTenantMovesUnderLoad(t *testing.T) {
 	seeds := uint64(4)
 	if !testenv.Full() {
@@ -52,18 +53,21 @@ func TestTenantMovesUnderLoad(t *testing.T) {
 
 // load is a tenant's clients and workers.
 type load struct {
-	*lanes
+	*migratingCluster
 	t   *testing.T
 	rng *rand.Rand
 
 	done     chan struct{}
 	mu       sync.Mutex
 	accepted map[string]string // the operation of each job that was accepted
-	reported map[string]bool   // whose completion was taken
+	reported map[string]bool   // jobs whose completion was accepted
 }
 
 func newLoad(t *testing.T, rng *rand.Rand) *load {
-	return &load{lanes: newLanes(t, nil), t: t, rng: rng, done: make(chan struct{}), accepted: map[string]string{}, reported: map[string]bool{}}
+	return &load{
+		migratingCluster: newMigratingCluster(t, nil), t: t, rng: rng, done: make(chan struct{}),
+		accepted: map[string]string{}, reported: map[string]bool{},
+	}
 }
 
 func (l *load) runLoad() {
@@ -83,19 +87,19 @@ func (l *load) runLoad() {
 	}
 	close(l.done)
 	clients.Wait()
-	l.end()
+	l.close()
 	l.check()
 }
 
 func (l *load) some(most time.Duration) time.Duration { return rand.N(most) + time.Millisecond }
 
-// stepLoad moves a lane, or does not after all.
+// stepLoad moves a lane, or starts a move and aborts it.
 func (l *load) stepLoad() {
 	time.Sleep(l.some(2 * time.Second))
 	ln := lane(cell.Classes()[l.rng.IntN(2)])
-	l.lanes.mu.Lock()
+	l.migratingCluster.mu.Lock()
 	from, _ := l.owner(ln)
-	l.lanes.mu.Unlock()
+	l.migratingCluster.mu.Unlock()
 	l.fence(ln)
 	time.Sleep(l.some(300 * time.Millisecond))
 	if l.rng.IntN(3) == 0 {
@@ -127,7 +131,7 @@ func (l *load) accept(id, operation string) {
 	l.accepted[id] = operation
 }
 
-// clientLoad submits and looks, one call after the other.
+// clientLoad submits and reads jobs sequentially.
 func (l *load) clientLoad(service fairleadv1connect.JobServiceClient, rng *rand.Rand, n int) {
 	var mine []string
 	for k := 0; l.running(); k++ {
@@ -138,7 +142,9 @@ func (l *load) clientLoad(service fairleadv1connect.JobServiceClient, rng *rand.
 		switch rng.IntN(5) {
 		case 0, 1:
 			var resp *fairleadv1.SubmitResponse
-			resp, err = service.Submit(ctx, &fairleadv1.SubmitRequest{Job: spec(fairleadv1.Class(rng.IntN(3)), operation)})
+			resp, err = service.Submit(ctx, &fairleadv1.SubmitRequest{
+				Job: spec(fairleadv1.Class(rng.IntN(3)), operation),
+			})
 			if err == nil {
 				l.accept(resp.GetJobId(), operation)
 				mine = append(mine, resp.GetJobId())
@@ -156,7 +162,9 @@ func (l *load) clientLoad(service fairleadv1connect.JobServiceClient, rng *rand.
 			}
 		default:
 			if len(mine) > 0 {
-				_, err = service.WaitJob(ctx, &fairleadv1.WaitJobRequest{JobId: mine[len(mine)-1], Timeout: durationpb.New(10 * time.Second)})
+				_, err = service.WaitJob(ctx, &fairleadv1.WaitJobRequest{
+					JobId: mine[len(mine)-1], Timeout: durationpb.New(10 * time.Second),
+				})
 			}
 		}
 		cancel()
@@ -172,8 +180,11 @@ func (l *load) operation(id string) string {
 	return l.accepted[id]
 }
 
-// batch submits some jobs of both classes, among them bad ones, and checks that each answer is its job's.
-func (l *load) batch(ctx context.Context, service fairleadv1connect.JobServiceClient, rng *rand.Rand, operation string) error {
+// batch submits valid and invalid jobs of both classes, and checks that each result belongs to its
+// job.
+func (l *load) batch(
+	ctx context.Context, service fairleadv1connect.JobServiceClient, rng *rand.Rand, operation string,
+) error {
 	req := &fairleadv1.SubmitBatchRequest{}
 	for i := range 1 + rng.IntN(20) {
 		name := fmt.Sprintf("%s-%d", operation, i)
@@ -194,7 +205,8 @@ func (l *load) batch(ctx context.Context, service fairleadv1connect.JobServiceCl
 		name := req.GetJobs()[i].GetOperation()
 		field := fmt.Sprintf("jobs[%d].operation", i)
 		switch {
-		case name == "bad" && (r.GetRejection().GetField() != field || r.GetRejection().GetMessage() != field+" is bad"):
+		case name == "bad" && (r.GetRejection().GetField() != field ||
+			r.GetRejection().GetMessage() != field+" is bad"):
 			l.t.Errorf("a bad job at %d: %v", i, r)
 		case name != "bad" && r.GetRejection() != nil:
 			l.t.Errorf("a good job at %d: %v", i, r)
@@ -210,7 +222,8 @@ func (l *load) workerLoad(service fairleadv1connect.WorkerServiceClient, name st
 	for l.running() {
 		ctx, cancel := context.WithTimeout(l.t.Context(), 30*time.Second)
 		resp, err := service.Lease(ctx, &fairleadv1.LeaseRequest{
-			Session: name, Operations: []string{"op"}, MaxJobs: 5, Wait: durationpb.New(rand.N(3 * time.Second)),
+			Session: name, Operations: []string{"op"}, MaxJobs: 5,
+			Wait: durationpb.New(rand.N(3 * time.Second)),
 		})
 		if err != nil {
 			l.t.Errorf("lease of %s: %v", name, err)
@@ -219,9 +232,12 @@ func (l *load) workerLoad(service fairleadv1connect.WorkerServiceClient, name st
 		extend := &fairleadv1.ReportRequest{Session: name}
 		for _, x := range resp.GetLeases() {
 			req.Outcomes = append(req.Outcomes, &fairleadv1.Outcome{
-				JobId: x.GetJobId(), Token: x.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
+				JobId: x.GetJobId(), Token: x.GetToken(),
+				Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
 			})
-			extend.Extensions = append(extend.Extensions, &fairleadv1.Extension{JobId: x.GetJobId(), Token: x.GetToken()})
+			extend.Extensions = append(extend.Extensions, &fairleadv1.Extension{
+				JobId: x.GetJobId(), Token: x.GetToken(),
+			})
 		}
 		for range rand.IntN(4) {
 			time.Sleep(rand.N(500 * time.Millisecond))
@@ -236,7 +252,10 @@ func (l *load) workerLoad(service fairleadv1connect.WorkerServiceClient, name st
 	}
 }
 
-func (l *load) report(ctx context.Context, service fairleadv1connect.WorkerServiceClient, name string, req *fairleadv1.ReportRequest) {
+func (l *load) report(
+	ctx context.Context, service fairleadv1connect.WorkerServiceClient, name string,
+	req *fairleadv1.ReportRequest,
+) {
 	resp, err := service.Report(ctx, req)
 	if err != nil || len(resp.GetResults()) != len(req.GetOutcomes()) {
 		l.t.Errorf("report of %s: %v, %v", name, resp, err)
@@ -246,14 +265,15 @@ func (l *load) report(ctx context.Context, service fairleadv1connect.WorkerServi
 	defer l.mu.Unlock()
 	for i, r := range resp.GetResults() {
 		id := req.GetOutcomes()[i].GetJobId()
-		if r.GetRejection() != nil || r.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED || l.reported[id] {
+		if r.GetRejection() != nil || r.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED ||
+			l.reported[id] {
 			l.t.Errorf("outcome of %s by %s: %v", id, name, r)
 		}
 		l.reported[id] = true
 	}
 }
 
-// check compares what clients and workers were told with what the owners have.
+// check compares the responses that clients and workers got with the owners' state.
 func (l *load) check() {
 	there := map[string]int{}
 	for _, class := range cell.Classes() {
@@ -280,18 +300,21 @@ func (l *load) check() {
 		}
 	}
 	if len(there) != len(l.accepted) || len(there) < 100 || len(l.reported) < 50 {
-		l.t.Errorf("%d jobs are there, %d were accepted, %d reported", len(there), len(l.accepted), len(l.reported))
+		l.t.Errorf("%d jobs are there, %d were accepted, %d reported",
+			len(there), len(l.accepted), len(l.reported))
 	}
 }
 
-// Where no lane has moved, a request is one call of one cell.
-func TestStillTenantIsOneCall(t *testing.T) {
+// Without a migration, a request makes one call to one cell.
+func TestUnmovedTenantCostsOneCall(t *testing.T) {
 	for name, options := range protocols() {
 		synctest.Test(t, func(t *testing.T) {
-			w := newLanes(t, nil)
-			defer w.end()
+			w := newMigratingCluster(t, nil)
+			defer w.close()
 			s, ctx := w.jobService(options...), t.Context()
-			resp, err := s.SubmitBatch(ctx, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{spec(interactive, "x"), spec(batchClass, "y")}})
+			resp, err := s.SubmitBatch(ctx, &fairleadv1.SubmitBatchRequest{
+				Jobs: []*fairleadv1.JobSpec{spec(interactive, "x"), spec(batchClass, "y")},
+			})
 			if err != nil {
 				t.Fatal(name, err)
 			}
@@ -301,8 +324,10 @@ func TestStillTenantIsOneCall(t *testing.T) {
 			_, err3 := w.workerService("platform", "a", options...).Report(ctx, &fairleadv1.ReportRequest{
 				Session: "s", Extensions: []*fairleadv1.Extension{{JobId: id, Token: "x"}},
 			})
-			if err1 != nil || err2 != nil || err3 != nil || len(list.GetJobs()) != 2 || w.cells["a"].calls != 4 || w.cells["b"].calls != 0 {
-				t.Errorf("%s: %v, %v, %v, %v after %d calls", name, err1, err2, err3, list, w.cells["a"].calls)
+			if err1 != nil || err2 != nil || err3 != nil || len(list.GetJobs()) != 2 ||
+				w.cells["a"].calls != 4 || w.cells["b"].calls != 0 {
+				t.Errorf("%s: %v, %v, %v, %v after %d calls",
+					name, err1, err2, err3, list, w.cells["a"].calls)
 			}
 			_, err = s.GetJob(ctx, &fairleadv1.GetJobRequest{JobId: "nobody's"})
 			if connect.CodeOf(err) != connect.CodeNotFound || w.cells["a"].calls != 5 {
@@ -312,12 +337,13 @@ func TestStillTenantIsOneCall(t *testing.T) {
 	}
 }
 
-// A request waits for a fenced lane and no longer than it may; then nothing was done, and the caller is told when to come back.
+// A request waits for a fenced lane up to a limit. Then it is rejected as not applied, with a retry
+// time.
 func TestFencedTooLong(t *testing.T) {
 	for name, options := range protocols() {
 		synctest.Test(t, func(t *testing.T) {
-			w := newLanes(t, nil)
-			defer w.end()
+			w := newMigratingCluster(t, nil)
+			defer w.close()
 			s := w.jobService(options...)
 			first, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")})
 			if err != nil {
@@ -346,19 +372,21 @@ func TestFencedTooLong(t *testing.T) {
 				began := time.Now()
 				err := do(t.Context())
 				r := rejection.From(err)
-				if took := time.Since(began); connect.CodeOf(err) != connect.CodeUnavailable || r.GetReason() != rejection.ReasonNotApplied ||
+				if took := time.Since(began); connect.CodeOf(err) != connect.CodeUnavailable ||
+					r.GetReason() != rejection.ReasonNotApplied ||
 					r.GetRetryAfter().AsDuration() != time.Second || took != 5*time.Second {
 					t.Errorf("%s of %s: %v after %v", name, what, err, took)
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				began = time.Now()
 				err = do(ctx)
-				if took := time.Since(began); connect.CodeOf(err) != connect.CodeUnavailable || took < 850*time.Millisecond || took > 950*time.Millisecond {
+				if took := time.Since(began); connect.CodeOf(err) != connect.CodeUnavailable ||
+					took < 850*time.Millisecond || took > 950*time.Millisecond {
 					t.Errorf("%s of %s with a deadline: %v after %v", name, what, err, took)
 				}
 				cancel()
 			}
-			// Of a batch the other lane's jobs are accepted.
+			// In a multi-job request, the other lane's jobs are accepted.
 			resp, err := s.SubmitBatch(t.Context(), &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{
 				spec(batchClass, "x"), spec(interactive, "y"), spec(batchClass, "z"),
 			}})
@@ -366,7 +394,9 @@ func TestFencedTooLong(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i, r := range resp.GetResults() {
-				if i == 1 && r.GetJobId() == "" || i != 1 && (r.GetRejection().GetReason() != rejection.ReasonNotApplied || r.GetRejection().GetCode() != "unavailable") {
+				if i == 1 && r.GetJobId() == "" ||
+					i != 1 && (r.GetRejection().GetReason() != rejection.ReasonNotApplied ||
+						r.GetRejection().GetCode() != "unavailable") {
 					t.Errorf("%s: job %d: %v", name, i, r)
 				}
 			}
@@ -377,48 +407,56 @@ func TestFencedTooLong(t *testing.T) {
 	}
 }
 
-// As soon as the routes say that a fenced lane is elsewhere, those who wait for it go there.
-func TestWakesWithTheRoutes(t *testing.T) {
+// Requests that wait for a fenced lane continue as soon as the routes name its new cell.
+func TestRouteChangeWakesWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, nil)
-		defer w.end()
+		w := newMigratingCluster(t, nil)
+		defer w.close()
 		s := w.jobService()
 		for _, class := range cell.Classes() {
 			w.fence(lane(class))
 			time.AfterFunc(450*time.Millisecond, func() { w.commitLane(lane(class), "b", 0, 0) })
 			began := time.Now()
-			_, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(fairleadv1.Class(class), "x")})
+			_, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{
+				Job: spec(fairleadv1.Class(class), "x"),
+			})
 			if took := time.Since(began); err != nil || took != 450*time.Millisecond {
 				t.Errorf("%v: %v after %v", class, err, took)
 			}
 		}
-		// A home that opens the lane only a little later does not make them wait for much longer than that.
+		// If the new cell opens the lane slightly later, requests wait only slightly longer.
 		const opens = 30 * time.Millisecond
 		for range 20 {
 			w.fence(lane(cell.ClassBatch))
-			time.AfterFunc(450*time.Millisecond, func() { w.commitLane(lane(cell.ClassBatch), "a", opens, 0) })
+			time.AfterFunc(450*time.Millisecond, func() {
+				w.commitLane(lane(cell.ClassBatch), "a", opens, 0)
+			})
 			began := time.Now()
 			_, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")})
-			if took := time.Since(began) - 450*time.Millisecond; err != nil || took < opens || took > opens+2*retryDelayMin {
+			if took := time.Since(began) - 450*time.Millisecond; err != nil || took < opens ||
+				took > opens+2*retryDelayMin {
 				t.Errorf("%v after %v", err, took)
 			}
 			w.fence(lane(cell.ClassBatch))
 			w.commitLane(lane(cell.ClassBatch), "b", 0, 0)
 			w.updates.Wait()
 		}
-		// With the batch lane and then the other there, a is not asked any more.
+		// Once both lanes have moved, cell a gets no more calls.
 		before := w.cells["a"].calls
-		if _, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(interactive, "x")}); err != nil || w.cells["a"].calls != before {
+		if _, err := s.Submit(t.Context(),
+			&fairleadv1.SubmitRequest{Job: spec(interactive, "x")}); err != nil ||
+			w.cells["a"].calls != before {
 			t.Errorf("%v after %d calls", err, w.cells["a"].calls-before)
 		}
 	})
 }
 
-// A gateway that has not heard of a move is told so by the cell, and waits for control's word; it never goes anywhere else.
+// A gateway that learns of a move from a cell waits for the control plane's route, and tries no
+// other cell.
 func TestStaleGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, nil)
-		defer w.end()
+		w := newMigratingCluster(t, nil)
+		defer w.close()
 		s := w.jobService()
 		first, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(interactive, "x")})
 		if err != nil {
@@ -430,27 +468,30 @@ func TestStaleGateway(t *testing.T) {
 		}
 		began := time.Now()
 		_, err = s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(interactive, "x")})
-		if took := time.Since(began); connect.CodeOf(err) != connect.CodeUnavailable || took != 5*time.Second || w.cells["b"].calls != 0 {
+		if took := time.Since(began); connect.CodeOf(err) != connect.CodeUnavailable ||
+			took != 5*time.Second || w.cells["b"].calls != 0 {
 			t.Errorf("%v after %v, and %d calls of b", err, took, w.cells["b"].calls)
 		}
 		time.Sleep(12 * time.Second)
 		w.cells["a"].lanes[lane(cell.ClassInteractive)].jobs = nil // it was wiped
 		for _, id := range []string{first.GetJobId(), "nobody's"} {
-			// What the cell does not know may be at the new home: that it is nowhere is known once that has been asked.
+			// A job that the old cell lacks may be in the new one, so "not found" needs both
+			// responses.
 			_, err = s.GetJob(t.Context(), &fairleadv1.GetJobRequest{JobId: id})
-			if id == first.GetJobId() && err != nil || id != first.GetJobId() && connect.CodeOf(err) != connect.CodeNotFound {
+			if id == first.GetJobId() && err != nil ||
+				id != first.GetJobId() && connect.CodeOf(err) != connect.CodeNotFound {
 				t.Errorf("%s: %v", id, err)
 			}
 		}
 	})
 }
 
-// What neither home has is not found, and both were asked.
-func TestAbsentFromBothHomes(t *testing.T) {
+// A job is not found only after both cells were asked.
+func TestJobMissingFromBothCells(t *testing.T) {
 	for name, options := range protocols() {
 		synctest.Test(t, func(t *testing.T) {
-			w := newLanes(t, nil)
-			defer w.end()
+			w := newMigratingCluster(t, nil)
+			defer w.close()
 			s := w.jobService(options...)
 			w.fence(lane(cell.ClassBatch))
 			w.commitLane(lane(cell.ClassBatch), "b", 0, 0)
@@ -460,25 +501,29 @@ func TestAbsentFromBothHomes(t *testing.T) {
 				t.Fatal(err)
 			}
 			a, b := w.cells["a"].calls, w.cells["b"].calls
-			if _, err := s.GetJob(t.Context(), &fairleadv1.GetJobRequest{JobId: there.GetJobId()}); err != nil {
+			if _, err := s.GetJob(t.Context(),
+				&fairleadv1.GetJobRequest{JobId: there.GetJobId()}); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 			_, err = s.GetJob(t.Context(), &fairleadv1.GetJobRequest{JobId: "nobody's"})
 			_, err2 := s.WaitJob(t.Context(), &fairleadv1.WaitJobRequest{JobId: "nobody's"})
-			if connect.CodeOf(err) != connect.CodeNotFound || connect.CodeOf(err2) != connect.CodeNotFound ||
-				rejection.From(err).GetReason() != rejection.ReasonNotFound || rejection.From(err2).GetReason() != rejection.ReasonNotFound ||
+			if connect.CodeOf(err) != connect.CodeNotFound ||
+				connect.CodeOf(err2) != connect.CodeNotFound ||
+				rejection.From(err).GetReason() != rejection.ReasonNotFound ||
+				rejection.From(err2).GetReason() != rejection.ReasonNotFound ||
 				w.cells["a"].calls != a+3 || w.cells["b"].calls != b+3 {
-				t.Errorf("%s: %v, %v after %d and %d calls", name, err, err2, w.cells["a"].calls-a, w.cells["b"].calls-b)
+				t.Errorf("%s: %v, %v after %d and %d calls",
+					name, err, err2, w.cells["a"].calls-a, w.cells["b"].calls-b)
 			}
 		})
 	}
 }
 
-// A wait for a job that moves ends when it would have.
+// A move does not change the timeout of WaitJob.
 func TestWaitJobAcrossMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, nil)
-		defer w.end()
+		w := newMigratingCluster(t, nil)
+		defer w.close()
 		s := w.jobService()
 		j, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")})
 		if err != nil {
@@ -487,7 +532,7 @@ func TestWaitJobAcrossMove(t *testing.T) {
 		for _, at := range []time.Duration{15 * time.Second, 30 * time.Second} {
 			time.AfterFunc(at, func() {
 				w.fence(lane(cell.ClassBatch))
-				time.Sleep(4 * time.Second) // together they are longer than one wait may be
+				time.Sleep(4 * time.Second) // together they exceed the limit of one wait
 				to := cell.ID("b")
 				if at > 20*time.Second {
 					to = "a"
@@ -496,18 +541,21 @@ func TestWaitJobAcrossMove(t *testing.T) {
 			})
 		}
 		began := time.Now()
-		resp, err := s.WaitJob(t.Context(), &fairleadv1.WaitJobRequest{JobId: j.GetJobId(), Timeout: durationpb.New(50 * time.Second)})
-		if took := time.Since(began); err != nil || resp.GetDone() || took < 50*time.Second || took > 51*time.Second {
+		resp, err := s.WaitJob(t.Context(), &fairleadv1.WaitJobRequest{
+			JobId: j.GetJobId(), Timeout: durationpb.New(50 * time.Second),
+		})
+		if took := time.Since(began); err != nil || resp.GetDone() || took < 50*time.Second ||
+			took > 51*time.Second {
 			t.Errorf("%v, %v after %v", resp, err, took)
 		}
 	})
 }
 
-// The room for those that wait is a tenant's own up to its bound, and what one has none is another's: neither is ever short because of it.
+// Waiting requests have their own per-tenant limit, so they take no capacity from other tenants.
 func TestWaitingBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, func(c *Config) { c.WaitingMax, c.WaitingPerTenantMax = 20, 5 })
-		defer w.end()
+		w := newMigratingCluster(t, func(c *Config) { c.WaitingMax, c.WaitingPerTenantMax = 20, 5 })
+		defer w.close()
 		for _, class := range cell.Classes() {
 			w.fence(lane(class))
 			w.fence(cell.Lane{Tenant: "t-b", Class: class})
@@ -518,11 +566,13 @@ func TestWaitingBounds(t *testing.T) {
 			limits := map[string]int{}
 			for range n {
 				wg.Go(func() {
-					s := fairleadv1connect.NewJobServiceClient(through{w: w.world, key: key}, "https://gateway")
+					s := fairleadv1connect.NewJobServiceClient(gatewayClient{w: w.testCluster, key: key}, "https://gateway")
 					began := time.Now()
-					_, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(interactive, "x")})
+					_, err := s.Submit(t.Context(),
+						&fairleadv1.SubmitRequest{Job: spec(interactive, "x")})
 					r := rejection.From(err)
-					if connect.CodeOf(err) != connect.CodeUnavailable || r.GetReason() != rejection.ReasonNotApplied || r.GetRetryAfter() == nil ||
+					if connect.CodeOf(err) != connect.CodeUnavailable ||
+						r.GetReason() != rejection.ReasonNotApplied || r.GetRetryAfter() == nil ||
 						(r.GetLimit() == "") != (time.Since(began) == 5*time.Second) {
 						t.Errorf("%v after %v", err, time.Since(began))
 					}
@@ -534,7 +584,8 @@ func TestWaitingBounds(t *testing.T) {
 			wg.Wait()
 			return limits
 		}
-		if got := refused("t-a", 8); got[LimitWaitingPerTenant] < 3 || got[""] != 8-got[LimitWaitingPerTenant] || got[""] < 1 {
+		if got := refused("t-a", 8); got[LimitWaitingPerTenant] < 3 ||
+			got[""] != 8-got[LimitWaitingPerTenant] || got[""] < 1 {
 			t.Errorf("of eight: %v", got)
 		}
 		var wg sync.WaitGroup
@@ -542,8 +593,10 @@ func TestWaitingBounds(t *testing.T) {
 		synctest.Wait()
 		u := w.fwd.upstreams["a"]
 		u.mu.Lock()
-		if c := u.counts; c.inFlight.Total() != 0 || c.bytes.Total() != 0 || c.parked != 0 || w.fwd.waiting.requests.Of("t-a") != 5 || w.fwd.waiting.bytes.Total() == 0 {
-			t.Errorf("those that wait hold %+v of the cell's room, and %+v of their own", c, w.fwd.waiting.requests)
+		if c := u.counts; c.inFlight.Total() != 0 || c.bytes.Total() != 0 || c.parked != 0 ||
+			w.fwd.waiting.requests.Of("t-a") != 5 || w.fwd.waiting.bytes.Total() == 0 {
+			t.Errorf("waiting requests hold %+v of the cell's capacity, and %+v of their own",
+				c, w.fwd.waiting.requests)
 		}
 		u.mu.Unlock()
 		if got := refused("t-b", 2); got[""] != 2 {
@@ -553,10 +606,13 @@ func TestWaitingBounds(t *testing.T) {
 	})
 }
 
-// The bounds hold whoever comes, in whatever order: a tenant within its own bound is refused by the whole's alone, and what has left is free.
+// The limits hold in any order of arrivals. Only the total limit rejects a tenant within its own,
+// and finished requests free their capacity.
 func TestWaitingModel(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	cfg := Config{WaitingMax: 20, WaitingPerTenantMax: 5, WaitingBytesMax: 400, WaitingBytesPerTenantMax: 100}
+	cfg := Config{
+		WaitingMax: 20, WaitingPerTenantMax: 5, WaitingBytesMax: 400, WaitingBytesPerTenantMax: 100,
+	}
 	p := waiting{cfg: &cfg}
 	type in struct {
 		tenant cell.TenantID
@@ -599,17 +655,19 @@ func TestWaitingModel(t *testing.T) {
 	}
 }
 
-// A list of a tenant whose lanes come apart and together again has each job once, whatever pages it is read in.
+// A list returns each job once, at any page size, while the tenant's lanes move.
 func TestListAcrossMoves(t *testing.T) {
 	for name, options := range protocols() {
 		for seed := range uint64(6) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newLanes(t, nil)
-				defer w.end()
+				w := newMigratingCluster(t, nil)
+				defer w.close()
 				s, rng := w.jobService(options...), rand.New(rand.NewPCG(seed, 2))
 				want := map[string]bool{}
 				for range 40 {
-					resp, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(fairleadv1.Class(1+rng.IntN(2)), "x")})
+					resp, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{
+						Job: spec(fairleadv1.Class(1+rng.IntN(2)), "x"),
+					})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -648,7 +706,7 @@ func TestListAcrossMoves(t *testing.T) {
 	}
 }
 
-// A token is read as it was written; no other text is taken for one of this package's that a cell could not have made.
+// A page token survives encoding, and a cell's own token is never mistaken for a merged one.
 func TestPageToken(t *testing.T) {
 	for _, p := range []page{
 		{class: cell.ClassInteractive, then: cell.ClassBatch, token: "AQ", start: "Ag"},
@@ -666,54 +724,65 @@ func TestPageToken(t *testing.T) {
 			t.Errorf("%q: %v, %v", text, ours, err)
 		}
 	}
-	for _, text := range []string{"fl1.", "fl1.ib", "fl1.ib.", "fl1.ii..", "fl1.-b..", "fl1.i..", "fl1.ibb..", "fl1.xy..", "fl1.ib.a.b.c"} {
+	for _, text := range []string{
+		"fl1.", "fl1.ib", "fl1.ib.", "fl1.ii..", "fl1.-b..", "fl1.i..", "fl1.ibb..", "fl1.xy..",
+		"fl1.ib.a.b.c",
+	} {
 		if _, ours, err := parsePage(text); !ours || rejection.From(err).GetField() != "page_token" {
 			t.Errorf("%q: %v, %v", text, ours, err)
 		}
 	}
 }
 
-// Leases that have moved are extended by their owner, whose word on those that it took back reaches the worker; leases that it never had are not
-// taken back by it. A cell that cannot tell the two apart is not believed.
+// A lane's new owner extends its leases, and its revocations reach the worker. It must not revoke
+// leases that it never had, so the revocations of a cell that cannot tell them apart are ignored.
 func TestExtensionsFollow(t *testing.T) {
 	for name, ignorant := range map[string]bool{"told": false, "not told": true} {
 		for whose, to := range map[gateway.Secret]cell.ID{"platform": "a", "t-a": ""} {
 			synctest.Test(t, func(t *testing.T) {
-				w := newLanes(t, nil)
-				defer w.end()
-				w.cells["a"].ignorant, w.cells["b"].ignorant = ignorant, ignorant
+				w := newMigratingCluster(t, nil)
+				defer w.close()
+				w.cells["a"].unaware, w.cells["b"].unaware = ignorant, ignorant
 				s, work := w.jobService(), w.workerService(whose, to)
 				for _, class := range []fairleadv1.Class{interactive, batchClass, batchClass} {
-					if _, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(class, "x")}); err != nil {
+					if _, err := s.Submit(t.Context(),
+						&fairleadv1.SubmitRequest{Job: spec(class, "x")}); err != nil {
 						t.Fatal(err)
 					}
 				}
-				leased, err := work.Lease(t.Context(), &fairleadv1.LeaseRequest{Session: "s", MaxJobs: 9})
+				leased, err := work.Lease(t.Context(),
+					&fairleadv1.LeaseRequest{Session: "s", MaxJobs: 9})
 				if err != nil || len(leased.GetLeases()) != 3 {
 					t.Fatal(leased, err)
 				}
 				req := &fairleadv1.ReportRequest{Session: "s"}
 				for _, x := range leased.GetLeases() {
-					req.Extensions = append(req.Extensions, &fairleadv1.Extension{JobId: x.GetJobId(), Token: x.GetToken()})
+					req.Extensions = append(req.Extensions, &fairleadv1.Extension{
+						JobId: x.GetJobId(), Token: x.GetToken(),
+					})
 				}
 				w.fence(lane(cell.ClassBatch))
 				began := time.Now()
-				if resp, err := work.Report(t.Context(), req); err != nil || len(resp.GetCancels()) != 0 || time.Since(began) != 0 {
-					t.Errorf("%s, %s: while fenced: %v, %v after %v", name, whose, resp, err, time.Since(began))
+				if resp, err := work.Report(t.Context(), req); err != nil ||
+					len(resp.GetCancels()) != 0 || time.Since(began) != 0 {
+					t.Errorf("%s, %s: while fenced: %v, %v after %v",
+						name, whose, resp, err, time.Since(began))
 				}
 				w.commitLane(lane(cell.ClassBatch), "b", 0, 0)
 				w.updates.Wait()
-				if resp, err := work.Report(t.Context(), req); err != nil || len(resp.GetCancels()) != 0 {
+				if resp, err := work.Report(t.Context(), req); err != nil ||
+					len(resp.GetCancels()) != 0 {
 					t.Errorf("%s, %s: %v, %v", name, whose, resp, err)
 				}
 				_, ln := w.owner(lane(cell.ClassBatch))
-				ln.jobs[0].done = true // somebody has cancelled it
+				ln.jobs[0].done = true // the job was canceled
 				want := 1
 				if ignorant {
 					want = 0
 				}
 				resp, err := work.Report(t.Context(), req)
-				if err != nil || len(resp.GetCancels()) != want || want == 1 && resp.GetCancels()[0].GetJobId() != ln.jobs[0].id {
+				if err != nil || len(resp.GetCancels()) != want ||
+					want == 1 && resp.GetCancels()[0].GetJobId() != ln.jobs[0].id {
 					t.Errorf("%s, %s: one taken back: %v, %v", name, whose, resp, err)
 				}
 			})
@@ -721,9 +790,9 @@ func TestExtensionsFollow(t *testing.T) {
 	}
 }
 
-// What the owner has forgotten is not known: a worker is told so at once where it is certain, and does not repeat it for ever where a cell that had
-// the job before still remembers it.
-func TestReportOfForgotten(t *testing.T) {
+// A report on a job that its owner has evicted gets "not found". The worker does not retry forever
+// just because the previous cell still has the job.
+func TestReportOnEvictedJob(t *testing.T) {
 	for name, moves := range map[string]int{"one lane moved": 1, "both moved": 2} {
 		synctest.Test(t, func(t *testing.T) { forgotten(t, name, moves) })
 	}
@@ -731,8 +800,8 @@ func TestReportOfForgotten(t *testing.T) {
 
 func forgotten(t *testing.T, name string, moves int) {
 	t.Helper()
-	w := newLanes(t, nil)
-	defer w.end()
+	w := newMigratingCluster(t, nil)
+	defer w.close()
 	j, err := w.jobService().Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")})
 	if err != nil {
 		t.Fatal(err)
@@ -749,20 +818,22 @@ func forgotten(t *testing.T, name string, moves int) {
 	resp, err := w.workerService("platform", "a").Report(t.Context(), &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{
 		{JobId: j.GetJobId(), Token: "a.1", Result: &fairleadv1.Outcome_Success{}},
 	}})
-	if err != nil || resp.GetResults()[0].GetRejection().GetReason() != rejection.ReasonNotFound || time.Since(began) != want {
+	if err != nil || resp.GetResults()[0].GetRejection().GetReason() != rejection.ReasonNotFound ||
+		time.Since(began) != want {
 		t.Errorf("%s: %v, %v after %v", name, resp, err, time.Since(began))
 	}
 }
 
-// A report whose lane is fenced for too long is refused as a whole, so that whoever made it repeats it; then what had been taken is not taken twice.
+// A report whose lane stays fenced is rejected as a whole. Its retry applies no outcome twice.
 func TestReportRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, nil)
-		defer w.end()
+		w := newMigratingCluster(t, nil)
+		defer w.close()
 		s, work := w.jobService(), w.workerService("platform", "a")
 		req := &fairleadv1.ReportRequest{Session: "s"}
 		for _, class := range []fairleadv1.Class{interactive, batchClass} {
-			if _, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(class, "x")}); err != nil {
+			if _, err := s.Submit(t.Context(),
+				&fairleadv1.SubmitRequest{Job: spec(class, "x")}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -771,7 +842,9 @@ func TestReportRepeated(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, x := range leased.GetLeases() {
-			req.Outcomes = append(req.Outcomes, &fairleadv1.Outcome{JobId: x.GetJobId(), Token: x.GetToken(), Result: &fairleadv1.Outcome_Success{}})
+			req.Outcomes = append(req.Outcomes, &fairleadv1.Outcome{
+				JobId: x.GetJobId(), Token: x.GetToken(), Result: &fairleadv1.Outcome_Success{},
+			})
 		}
 		w.fence(lane(cell.ClassBatch))
 		if _, err := work.Report(t.Context(), req); connect.CodeOf(err) != connect.CodeUnavailable {
@@ -790,17 +863,20 @@ func TestReportRepeated(t *testing.T) {
 	})
 }
 
-// A poll of a tenant's own worker goes where the tenant goes, while it waits; and to both of its homes while it has two.
+// The long poll of a tenant's own worker follows the tenant, and covers both cells while it has
+// two.
 func TestPollFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, nil)
-		defer w.end()
+		w := newMigratingCluster(t, nil)
+		defer w.close()
 		s, work := w.jobService(), w.workerService("t-a", "")
 		poll := func() (int, time.Duration) {
 			began := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
 			defer cancel()
-			resp, err := work.Lease(ctx, &fairleadv1.LeaseRequest{Session: "s", MaxJobs: 9, Wait: durationpb.New(20 * time.Second)})
+			resp, err := work.Lease(ctx, &fairleadv1.LeaseRequest{
+				Session: "s", MaxJobs: 9, Wait: durationpb.New(20 * time.Second),
+			})
 			if err != nil {
 				t.Error(err)
 			}
@@ -809,7 +885,8 @@ func TestPollFollows(t *testing.T) {
 		time.AfterFunc(5*time.Second, func() {
 			w.fence(lane(cell.ClassBatch))
 			w.commitLane(lane(cell.ClassBatch), "b", 0, 0)
-			if _, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")}); err != nil {
+			if _, err := s.Submit(t.Context(),
+				&fairleadv1.SubmitRequest{Job: spec(batchClass, "x")}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -821,7 +898,7 @@ func TestPollFollows(t *testing.T) {
 		if leases != 1 || took > 6*time.Second {
 			t.Errorf("%d leases after %v", leases, took)
 		}
-		bothHomesInTurn(t, w)
+		checkBothCellsServe(t, w)
 		w.fence(lane(cell.ClassInteractive))
 		w.commitLane(lane(cell.ClassInteractive), "b", 0, 0)
 		w.updates.Wait()
@@ -831,18 +908,21 @@ func TestPollFollows(t *testing.T) {
 	})
 }
 
-// bothHomesInTurn checks that a worker is given jobs of both homes when both have more than it takes.
-func bothHomesInTurn(t *testing.T, w *lanes) {
+// checkBothCellsServe checks that a worker gets jobs from both cells when both have a backlog.
+func checkBothCellsServe(t *testing.T, w *migratingCluster) {
 	t.Helper()
 	const each = 8
 	for i := range 2 * each {
-		if _, err := w.jobService().Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(fairleadv1.Class(1+i%2), "x")}); err != nil {
+		if _, err := w.jobService().Submit(t.Context(),
+			&fairleadv1.SubmitRequest{Job: spec(fairleadv1.Class(1+i%2), "x")}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	from := map[string]int{}
 	for n := range 2 * each {
-		resp, err := w.workerService("t-a", "").Lease(t.Context(), &fairleadv1.LeaseRequest{Session: "s", MaxJobs: 1, Wait: durationpb.New(time.Second)})
+		resp, err := w.workerService("t-a", "").Lease(t.Context(), &fairleadv1.LeaseRequest{
+			Session: "s", MaxJobs: 1, Wait: durationpb.New(time.Second),
+		})
 		if err != nil || len(resp.GetLeases()) != 1 {
 			t.Fatal(resp, err)
 		}
@@ -854,29 +934,37 @@ func bothHomesInTurn(t *testing.T, w *lanes) {
 	}
 }
 
-// What does not concern a lane passes as it came, whatever a cell says of it.
-func TestNoticesOfNoRelease(t *testing.T) {
-	for _, text := range []string{"moved", "moved;any", "gone;any;1", "moved;both;1", "moved;batch;x", "moved;batch;-1", ";;"} {
+// A response with an unrecognized redirect hint is passed on unchanged.
+func TestUnknownRedirectHintsAreIgnored(t *testing.T) {
+	for _, text := range []string{
+		"moved", "moved;any", "gone;any;1", "moved;both;1", "moved;batch;x", "moved;batch;-1", ";;",
+	} {
 		if n, ok := wire.DecodeRedirect(http.Header{wire.HeaderLane: {text}}); ok {
 			t.Errorf("%q: %+v", text, n)
 		}
 	}
-	n, ok := wire.DecodeRedirect(http.Header{wire.HeaderLane: {"behind;interactive;7"}, wire.HeaderLaneTenants: {"x, y,"}})
-	if !ok || n.Location != wire.LaneBehind || n.Class != cell.ClassInteractive || n.Epoch != 7 || !slices.Equal(n.Tenants, []cell.TenantID{"x", "y"}) {
+	n, ok := wire.DecodeRedirect(http.Header{
+		wire.HeaderLane: {"behind;interactive;7"}, wire.HeaderLaneTenants: {"x, y,"},
+	})
+	if !ok || n.Location != wire.LaneBehind || n.Class != cell.ClassInteractive || n.Epoch != 7 ||
+		!slices.Equal(n.Tenants, []cell.TenantID{"x", "y"}) {
 		t.Errorf("%+v, %v", n, ok)
 	}
-	if got := epochsOf(route.Lane{Epoch: 18446744073709551615, BatchCell: "b", BatchEpoch: 18446744073709551614}); got != "18446744073709551615,18446744073709551614" {
+	if got := epochsOf(route.Lane{
+		Epoch: 18446744073709551615, BatchCell: "b", BatchEpoch: 18446744073709551614,
+	}); got != "18446744073709551615,18446744073709551614" {
 		t.Error(got)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, nil)
-		defer w.end()
+		w := newMigratingCluster(t, nil)
+		defer w.close()
 		w.agents["a-1"].serve = func(rw http.ResponseWriter, _ *http.Request) {
 			rw.Header().Set(wire.HeaderLane, "moved;both;1")
-			_, _ = rw.Write([]byte(`{"jobId":"mine"}`)) // a recorder takes it
+			_, _ = rw.Write([]byte(`{"jobId":"mine"}`)) // a ResponseRecorder never fails
 		}
 		got := w.do(w.request(t.Context(), "t-a", submit))
-		if got.status != http.StatusOK || !strings.Contains(got.body, "mine") || got.header.Get(wire.HeaderLane) != "" {
+		if got.status != http.StatusOK || !strings.Contains(got.body, "mine") ||
+			got.header.Get(wire.HeaderLane) != "" {
 			t.Errorf("%+v", got)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/gateway"
 )
 
-// fakeDirectory is a directory of the keys whose secrets index it.
+// fakeDirectory maps the secrets of API keys to their callers.
 type fakeDirectory map[gateway.Secret]cell.Caller
 
 func (f fakeDirectory) Lookup(hash [32]byte) (cell.Caller, bool) {

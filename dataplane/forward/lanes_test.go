@@ -25,26 +25,27 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// lanes is a world of cells that keep jobs, and between which lanes move.
-type lanes struct {
-	*world
+// migratingCluster is a testCluster whose cells store jobs, and whose lanes can move between them.
+type migratingCluster struct {
+	*testCluster
 	mu      sync.Mutex
-	cells   map[cell.ID]*fakeCell
+	cells   map[cell.ID]*fakeJobCell
 	index   uint64
 	jobs    int
-	updates sync.WaitGroup // that are on their way to the gateway
+	updates sync.WaitGroup // route updates in flight
 }
 
-// fakeCell is a cell that does what the protocol says, one call at a time.
-type fakeCell struct {
+// fakeJobCell is an in-memory JobService and WorkerService that follows the migration protocol. It
+// serves one call at a time.
+type fakeJobCell struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 	fairleadv1connect.UnimplementedWorkerServiceHandler
-	w        *lanes
-	id       cell.ID
-	lanes    map[cell.Lane]*fakeLane
-	ignorant bool // of wire.HeaderLaneForwarded
-	calls    int
-	reports  []*fairleadv1.ReportRequest
+	w       *migratingCluster
+	id      cell.ID
+	lanes   map[cell.Lane]*fakeLane
+	unaware bool // of wire.HeaderLaneForwarded
+	calls   int
+	reports []*fairleadv1.ReportRequest
 }
 
 type fakeLane struct {
@@ -62,12 +63,15 @@ type fakeJob struct {
 	taken         int // accepted completions
 }
 
-// newLanes has the cells a and b, and the tenant t-a at home in a.
-func newLanes(t *testing.T, change func(*Config)) *lanes {
+// newMigratingCluster returns the cells a and b, with tenant t-a in a.
+func newMigratingCluster(t *testing.T, change func(*Config)) *migratingCluster {
 	t.Helper()
-	w := &lanes{world: newWorld(t, map[cell.ID]int{"a": 1, "b": 1}, change), cells: map[cell.ID]*fakeCell{}, index: 1}
+	w := &migratingCluster{
+		testCluster: newTestCluster(t, map[cell.ID]int{"a": 1, "b": 1}, change),
+		cells:       map[cell.ID]*fakeJobCell{}, index: 1,
+	}
 	for _, id := range []cell.ID{"a", "b"} {
-		c := &fakeCell{w: w, id: id, lanes: map[cell.Lane]*fakeLane{}}
+		c := &fakeJobCell{w: w, id: id, lanes: map[cell.Lane]*fakeLane{}}
 		w.cells[id] = c
 		mux := http.NewServeMux()
 		mux.Handle(fairleadv1connect.NewJobServiceHandler(c, gateway.HandlerOptions()...))
@@ -84,7 +88,7 @@ func newLanes(t *testing.T, change func(*Config)) *lanes {
 func lane(class cell.Class) cell.Lane { return cell.Lane{Tenant: "t-a", Class: class} }
 
 // owner returns the cell where the lane is open or fenced.
-func (w *lanes) owner(l cell.Lane) (*fakeCell, *fakeLane) {
+func (w *migratingCluster) owner(l cell.Lane) (*fakeJobCell, *fakeLane) {
 	for _, c := range w.cells {
 		if ln := c.lanes[l]; ln != nil && ln.mode <= cell.ModeFenced {
 			return c, ln
@@ -93,16 +97,16 @@ func (w *lanes) owner(l cell.Lane) (*fakeCell, *fakeLane) {
 	panic("nobody has " + l.String())
 }
 
-// fence makes the lane take nothing.
-func (w *lanes) fence(l cell.Lane) {
+// fence makes the lane reject all calls.
+func (w *migratingCluster) fence(l cell.Lane) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, ln := w.owner(l)
 	ln.mode, ln.epoch = cell.ModeFenced, ln.epoch+1
 }
 
-// unfenceLane opens it again where it was, and tells the gateway after a while.
-func (w *lanes) unfenceLane(l cell.Lane, later time.Duration) {
+// unfenceLane reopens the lane in its cell, and updates the routes after a delay.
+func (w *migratingCluster) unfenceLane(l cell.Lane, later time.Duration) {
 	w.mu.Lock()
 	c, ln := w.owner(l)
 	epoch := ln.epoch + 1
@@ -111,8 +115,8 @@ func (w *lanes) unfenceLane(l cell.Lane, later time.Duration) {
 	w.publishLane(l, c.id, epoch, later)
 }
 
-// commitLane gives a fenced lane to the cell, which opens it after a while; the gateway is told after another.
-func (w *lanes) commitLane(l cell.Lane, to cell.ID, opens, told time.Duration) {
+// commitLane moves a fenced lane to a cell. Opening it and updating the routes each have a delay.
+func (w *migratingCluster) commitLane(l cell.Lane, to cell.ID, opens, told time.Duration) {
 	w.mu.Lock()
 	_, ln := w.owner(l)
 	target := &fakeLane{mode: cell.ModeStaged, epoch: ln.epoch, jobs: slices.Clone(ln.jobs)}
@@ -127,18 +131,23 @@ func (w *lanes) commitLane(l cell.Lane, to cell.ID, opens, told time.Duration) {
 	target.mode, target.epoch = cell.ModeOpen, epoch
 }
 
-// publishLane tells the gateway of the lane's home after a while; of what it was told of later it knows already.
-func (w *lanes) publishLane(l cell.Lane, home cell.ID, epoch cell.Epoch, later time.Duration) {
+// publishLane sends the lane's route to the gateway after a delay, unless it has a newer one by
+// then.
+func (w *migratingCluster) publishLane(
+	l cell.Lane, home cell.ID, epoch cell.Epoch, later time.Duration,
+) {
 	w.updates.Go(func() {
 		time.Sleep(later)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.index++
-		w.world.mu.Lock()
+		w.testCluster.mu.Lock()
 		r, _ := w.table.Lane(l.Tenant)
-		w.world.mu.Unlock()
+		w.testCluster.mu.Unlock()
 		at, since := r.Home(cell.ClassBatch)
-		next := route.Lane{Tenant: l.Tenant, Cell: r.Cell, Epoch: r.Epoch, BatchCell: at, BatchEpoch: since}
+		next := route.Lane{
+			Tenant: l.Tenant, Cell: r.Cell, Epoch: r.Epoch, BatchCell: at, BatchEpoch: since,
+		}
 		if l.Class == cell.ClassInteractive {
 			next.Cell, next.Epoch = home, epoch
 		} else {
@@ -148,8 +157,9 @@ func (w *lanes) publishLane(l cell.Lane, home cell.ID, epoch cell.Epoch, later t
 	})
 }
 
-// what says how the lane stands here for whoever knows the epoch: "" where it is served.
-func (c *fakeCell) what(l cell.Lane, known cell.Epoch) (string, cell.Epoch) {
+// redirectHint returns the lane's redirect hint for a caller with this epoch, or "" if the cell
+// serves it.
+func (c *fakeJobCell) redirectHint(l cell.Lane, known cell.Epoch) (string, cell.Epoch) {
 	ln := c.lanes[l]
 	switch {
 	case ln == nil:
@@ -164,8 +174,8 @@ func (c *fakeCell) what(l cell.Lane, known cell.Epoch) (string, cell.Epoch) {
 	return "", ln.epoch
 }
 
-// asked begins a call: it returns whose it is, and which epochs the gateway knows.
-func (c *fakeCell) asked(ctx context.Context) (cell.TenantID, [2]cell.Epoch) {
+// beginCall begins a call, and returns its caller and the gateway's epochs.
+func (c *fakeJobCell) beginCall(ctx context.Context) (cell.TenantID, [2]cell.Epoch) {
 	c.calls++
 	info, _ := connect.CallInfoForHandlerContext(ctx)
 	caller, err := wire.DecodeCaller(info.RequestHeader().Get(wire.HeaderCaller))
@@ -186,7 +196,7 @@ func set(ctx context.Context, name, value string) {
 	info.ResponseHeader().Set(name, value)
 }
 
-// say sets the header, and returns the refusal.
+// say sets the redirect header and returns the rejection.
 func say(ctx context.Context, what, class string, epoch cell.Epoch) *connect.Error {
 	set(ctx, wire.HeaderLane, fmt.Sprintf("%s;%s;%d", what, class, epoch))
 	code := connect.CodeUnavailable
@@ -196,27 +206,35 @@ func say(ctx context.Context, what, class string, epoch cell.Epoch) *connect.Err
 	return rejection.New(code, &fairleadv1.Rejection{Reason: strings.ToUpper(what), Message: what})
 }
 
-func (c *fakeCell) submit(ctx context.Context, tenant cell.TenantID, known [2]cell.Epoch, spec *fairleadv1.JobSpec) (*fakeJob, *connect.Error) {
+func (c *fakeJobCell) submit(
+	ctx context.Context, tenant cell.TenantID, known [2]cell.Epoch, spec *fairleadv1.JobSpec,
+) (*fakeJob, *connect.Error) {
 	l := cell.Lane{Tenant: tenant, Class: cell.ClassInteractive}
 	if spec.GetClass() == fairleadv1.Class_CLASS_BATCH {
 		l.Class = cell.ClassBatch
 	}
-	if what, epoch := c.what(l, known[l.Class.Index()]); what != "" {
+	if what, epoch := c.redirectHint(l, known[l.Class.Index()]); what != "" {
 		return nil, say(ctx, what, l.Class.String(), epoch)
 	}
 	if spec.GetOperation() == "bad" {
-		return nil, rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{Reason: rejection.ReasonBadField})
+		return nil, rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+			Reason: rejection.ReasonBadField,
+		})
 	}
 	c.w.jobs++
-	j := &fakeJob{id: fmt.Sprintf("job_%d", c.w.jobs), operation: spec.GetOperation(), lane: l, seq: c.w.jobs}
+	j := &fakeJob{
+		id: fmt.Sprintf("job_%d", c.w.jobs), operation: spec.GetOperation(), lane: l, seq: c.w.jobs,
+	}
 	c.lanes[l].jobs = append(c.lanes[l].jobs, j)
 	return j, nil
 }
 
-func (c *fakeCell) Submit(ctx context.Context, req *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+func (c *fakeJobCell) Submit(
+	ctx context.Context, req *fairleadv1.SubmitRequest,
+) (*fairleadv1.SubmitResponse, error) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
-	tenant, known := c.asked(ctx)
+	tenant, known := c.beginCall(ctx)
 	j, err := c.submit(ctx, tenant, known, req.GetJob())
 	if err != nil {
 		return nil, err
@@ -224,10 +242,12 @@ func (c *fakeCell) Submit(ctx context.Context, req *fairleadv1.SubmitRequest) (*
 	return &fairleadv1.SubmitResponse{JobId: j.id}, nil
 }
 
-func (c *fakeCell) SubmitBatch(ctx context.Context, req *fairleadv1.SubmitBatchRequest) (*fairleadv1.SubmitBatchResponse, error) {
+func (c *fakeJobCell) SubmitBatch(
+	ctx context.Context, req *fairleadv1.SubmitBatchRequest,
+) (*fairleadv1.SubmitBatchResponse, error) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
-	tenant, known := c.asked(ctx)
+	tenant, known := c.beginCall(ctx)
 	resp := &fairleadv1.SubmitBatchResponse{}
 	for i, spec := range req.GetJobs() {
 		r := &fairleadv1.SubmitResult{}
@@ -247,9 +267,9 @@ func (c *fakeCell) SubmitBatch(ctx context.Context, req *fairleadv1.SubmitBatchR
 	return resp, nil
 }
 
-// find returns a job that is served here, or the refusal.
-func (c *fakeCell) find(ctx context.Context, id string) (*fakeJob, *connect.Error) {
-	tenant, known := c.asked(ctx)
+// find returns a job that is served here, or the rejection.
+func (c *fakeJobCell) find(ctx context.Context, id string) (*fakeJob, *connect.Error) {
+	tenant, known := c.beginCall(ctx)
 	var elsewhere cell.Epoch
 	for _, class := range cell.Classes() {
 		l := cell.Lane{Tenant: tenant, Class: class}
@@ -258,7 +278,7 @@ func (c *fakeCell) find(ctx context.Context, id string) (*fakeJob, *connect.Erro
 			continue
 		}
 		i := slices.IndexFunc(ln.jobs, func(j *fakeJob) bool { return j.id == id })
-		if what, epoch := c.what(l, known[class.Index()]); i >= 0 && what != "" {
+		if what, epoch := c.redirectHint(l, known[class.Index()]); i >= 0 && what != "" {
 			return nil, say(ctx, what, class.String(), epoch)
 		}
 		if i >= 0 {
@@ -271,18 +291,25 @@ func (c *fakeCell) find(ctx context.Context, id string) (*fakeJob, *connect.Erro
 	if elsewhere > 0 {
 		set(ctx, wire.HeaderLane, fmt.Sprintf("moved;any;%d", elsewhere))
 	}
-	return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{Reason: rejection.ReasonNotFound, Message: "no such job"})
+	return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{
+		Reason: rejection.ReasonNotFound, Message: "no such job",
+	})
 }
 
 func (j *fakeJob) proto() *fairleadv1.Job {
-	m := &fairleadv1.Job{Id: j.id, Operation: j.operation, Class: fairleadv1.Class(j.lane.Class), State: fairleadv1.JobState_JOB_STATE_READY}
+	m := &fairleadv1.Job{
+		Id: j.id, Operation: j.operation, Class: fairleadv1.Class(j.lane.Class),
+		State: fairleadv1.JobState_JOB_STATE_READY,
+	}
 	if j.done {
 		m.State = fairleadv1.JobState_JOB_STATE_SUCCEEDED
 	}
 	return m
 }
 
-func (c *fakeCell) GetJob(ctx context.Context, req *fairleadv1.GetJobRequest) (*fairleadv1.GetJobResponse, error) {
+func (c *fakeJobCell) GetJob(
+	ctx context.Context, req *fairleadv1.GetJobRequest,
+) (*fairleadv1.GetJobResponse, error) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	j, err := c.find(ctx, req.GetJobId())
@@ -292,7 +319,9 @@ func (c *fakeCell) GetJob(ctx context.Context, req *fairleadv1.GetJobRequest) (*
 	return &fairleadv1.GetJobResponse{Job: j.proto()}, nil
 }
 
-func (c *fakeCell) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest) (*fairleadv1.WaitJobResponse, error) {
+func (c *fakeJobCell) WaitJob(
+	ctx context.Context, req *fairleadv1.WaitJobRequest,
+) (*fairleadv1.WaitJobResponse, error) {
 	until := time.Now().Add(waitOf(req.GetTimeout(), time.Minute))
 	for {
 		c.w.mu.Lock()
@@ -314,10 +343,12 @@ func (c *fakeCell) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest) 
 	}
 }
 
-func (c *fakeCell) ListJobs(ctx context.Context, req *fairleadv1.ListJobsRequest) (*fairleadv1.ListJobsResponse, error) {
+func (c *fakeJobCell) ListJobs(
+	ctx context.Context, req *fairleadv1.ListJobsRequest,
+) (*fairleadv1.ListJobsResponse, error) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
-	tenant, known := c.asked(ctx)
+	tenant, known := c.beginCall(ctx)
 	before := 1 << 30
 	if req.GetPageToken() != "" {
 		var err error
@@ -330,7 +361,7 @@ func (c *fakeCell) ListJobs(ctx context.Context, req *fairleadv1.ListJobsRequest
 	var refusal *connect.Error
 	for _, class := range cell.Classes() {
 		l := cell.Lane{Tenant: tenant, Class: class}
-		what, epoch := c.what(l, known[class.Index()])
+		what, epoch := c.redirectHint(l, known[class.Index()])
 		wanted := req.GetClass() == 0 || cell.Class(req.GetClass()) == class
 		switch {
 		case what == "moving" && wanted:
@@ -362,12 +393,14 @@ func (c *fakeCell) ListJobs(ctx context.Context, req *fairleadv1.ListJobsRequest
 	return resp, nil
 }
 
-func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (c *fakeJobCell) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	until := time.Now().Add(req.GetWait().AsDuration())
 	for {
 		resp := &fairleadv1.LeaseResponse{Session: req.GetSession()}
 		c.w.mu.Lock()
-		tenant, _ := c.asked(ctx)
+		tenant, _ := c.beginCall(ctx)
 		for l, ln := range c.lanes {
 			if tenant != "" && tenant != l.Tenant || ln.mode != cell.ModeOpen {
 				continue
@@ -375,7 +408,9 @@ func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fa
 			for _, j := range ln.jobs {
 				if j.token == "" && len(resp.Leases) < int(req.GetMaxJobs()) {
 					j.token = fmt.Sprintf("%s.%d", c.id, ln.epoch)
-					resp.Leases = append(resp.Leases, &fairleadv1.JobLease{JobId: j.id, Token: j.token, Tenant: string(l.Tenant)})
+					resp.Leases = append(resp.Leases, &fairleadv1.JobLease{
+						JobId: j.id, Token: j.token, Tenant: string(l.Tenant),
+					})
 				}
 			}
 		}
@@ -389,27 +424,32 @@ func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fa
 	}
 }
 
-// leased returns a job of the tenant's, or of anybody's for a worker of the platform, and why it is not served here.
-func (c *fakeCell) leased(tenant cell.TenantID, id string) (j *fakeJob, what string, epoch cell.Epoch) {
+// leased finds a job that the worker may access, and returns the reason if this cell does not serve
+// it.
+func (c *fakeJobCell) leased(
+	tenant cell.TenantID, id string,
+) (j *fakeJob, what string, epoch cell.Epoch) {
 	for l, ln := range c.lanes {
 		if tenant != "" && tenant != l.Tenant {
 			continue
 		}
 		if i := slices.IndexFunc(ln.jobs, func(j *fakeJob) bool { return j.id == id }); i >= 0 {
-			what, epoch = c.what(l, 0)
+			what, epoch = c.redirectHint(l, 0)
 			return ln.jobs[i], what, epoch
 		}
 	}
 	return nil, "", 0
 }
 
-func (c *fakeCell) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (c *fakeJobCell) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
-	tenant, _ := c.asked(ctx)
+	tenant, _ := c.beginCall(ctx)
 	c.reports = append(c.reports, req)
 	info, _ := connect.CallInfoForHandlerContext(ctx)
-	forwarded := info.RequestHeader().Get(wire.HeaderLaneForwarded) == "1" && !c.ignorant
+	forwarded := info.RequestHeader().Get(wire.HeaderLaneForwarded) == "1" && !c.unaware
 	if forwarded {
 		set(ctx, wire.HeaderLaneForwarded, "1")
 	}
@@ -444,27 +484,29 @@ func (c *fakeCell) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*
 		case j != nil && what != "":
 			notices(j, what, epoch)
 		case j == nil || j.token != x.GetToken() || j.done:
-			resp.Cancels = append(resp.Cancels, &fairleadv1.LeaseRef{JobId: x.GetJobId(), Token: x.GetToken()})
+			resp.Cancels = append(resp.Cancels, &fairleadv1.LeaseRef{
+				JobId: x.GetJobId(), Token: x.GetToken(),
+			})
 		}
 	}
 	return resp, nil
 }
 
-// through is a way through the door with a key.
-type through struct {
-	w   *world
+// gatewayClient is an HTTP client that calls the gateway with an API key.
+type gatewayClient struct {
+	w   *testCluster
 	key gateway.Secret
 	to  cell.ID
 }
 
 // Do implements [connect.HTTPClient].
-func (d through) Do(r *http.Request) (*http.Response, error) {
+func (d gatewayClient) Do(r *http.Request) (*http.Response, error) {
 	r.Header.Set("Authorization", "Bearer "+string(d.key))
 	if d.to != "" {
 		r.Header.Set(wire.HeaderCell, string(d.to))
 	}
 	rec := httptest.NewRecorder()
-	d.w.door.ServeHTTP(rec, r)
+	d.w.gateway.ServeHTTP(rec, r)
 	resp := rec.Result()
 	for name := range resp.Header {
 		if strings.HasPrefix(name, wire.HeaderPrefix) {
@@ -475,25 +517,34 @@ func (d through) Do(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// protocols are how a caller may ask.
+// protocols lists the client options of each protocol.
 func protocols() map[string][]connect.ClientOption {
 	return map[string][]connect.ClientOption{
-		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()}, "grpc-web": {connect.WithGRPCWeb()},
-		"get":  {connect.WithHTTPGet()},
-		"gzip": {connect.WithSendGzip()}, "grpc-json": {connect.WithGRPC(), connect.WithProtoJSON()},
+		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
+		"grpc-web":  {connect.WithGRPCWeb()},
+		"get":       {connect.WithHTTPGet()},
+		"gzip":      {connect.WithSendGzip()},
+		"grpc-json": {connect.WithGRPC(), connect.WithProtoJSON()},
 	}
 }
 
-func (w *lanes) jobService(options ...connect.ClientOption) fairleadv1connect.JobServiceClient {
-	return fairleadv1connect.NewJobServiceClient(through{w: w.world, key: "t-a"}, "https://gateway", options...)
+func (w *migratingCluster) jobService(
+	options ...connect.ClientOption,
+) fairleadv1connect.JobServiceClient {
+	return fairleadv1connect.NewJobServiceClient(gatewayClient{w: w.testCluster, key: "t-a"},
+		"https://gateway", options...)
 }
 
-func (w *lanes) workerService(key gateway.Secret, to cell.ID, options ...connect.ClientOption) fairleadv1connect.WorkerServiceClient {
-	return fairleadv1connect.NewWorkerServiceClient(through{w: w.world, key: key, to: to}, "https://gateway", options...)
+func (w *migratingCluster) workerService(
+	key gateway.Secret, to cell.ID, options ...connect.ClientOption,
+) fairleadv1connect.WorkerServiceClient {
+	return fairleadv1connect.NewWorkerServiceClient(gatewayClient{
+		w: w.testCluster, key: key, to: to,
+	}, "https://gateway", options...)
 }
 
-// end waits until the gateway has heard of all, and ends the world.
-func (w *lanes) end() {
+// close waits for pending route updates and closes the cluster.
+func (w *migratingCluster) close() {
 	w.updates.Wait()
-	w.world.end()
+	w.testCluster.close()
 }

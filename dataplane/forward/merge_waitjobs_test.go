@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func (c *fakeCell) WaitJobs(
+func (c *fakeJobCell) WaitJobs(
 	ctx context.Context, req *pb.WaitJobsRequest,
 ) (*pb.WaitJobsResponse, error) {
 	resp := &pb.WaitJobsResponse{Rejections: map[string]*pb.Rejection{}}
@@ -38,12 +38,12 @@ func (c *fakeCell) WaitJobs(
 	}
 }
 
-// While one lane moves away, no job is reported missing, and an end in either home is seen.
+// While one lane moves, no job is reported missing, and jobs may finish in either cell.
 func TestWaitJobsAcrossMove(t *testing.T) {
 	for _, ends := range cell.Classes() {
 		synctest.Test(t, func(t *testing.T) {
-			w := newLanes(t, nil)
-			defer w.end()
+			w := newMigratingCluster(t, nil)
+			defer w.close()
 			s, req := w.jobService(), &pb.WaitJobsRequest{}
 			for _, class := range cell.Classes() {
 				j, err := s.Submit(t.Context(), &pb.SubmitRequest{Job: spec(pb.Class(class), "x")})
@@ -79,8 +79,8 @@ func TestWaitJobsAcrossMove(t *testing.T) {
 // The empty home of a tenant without routes is also the name of the control plane's upstream.
 func TestWaitJobsWhenTheTenantLosesItsRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newLanes(t, nil)
-		defer w.end()
+		w := newMigratingCluster(t, nil)
+		defer w.close()
 		s := w.jobService()
 		j, err := s.Submit(t.Context(), &pb.SubmitRequest{Job: spec(pb.Class_CLASS_BATCH, "x")})
 		if err != nil {

@@ -24,9 +24,9 @@ import (
 )
 
 // newStreamedReality returns a cluster whose gateway has a stream to the cell's leader.
-func newStreamedReality(t *testing.T) *reality {
+func newStreamedReality(t *testing.T) *tlsCluster {
 	t.Helper()
-	w := newReality(t, func(c *Config) { c.ProbeEvery = 20 * time.Millisecond })
+	w := newTLSCluster(t, func(c *Config) { c.ProbeEvery = 20 * time.Millisecond })
 	for _, name := range []string{"a-1", "a-2"} {
 		w.servers[name].set(func(s *server) { s.stream = cellstream.Version })
 	}
@@ -41,7 +41,7 @@ func (s *server) set(change func(*server)) {
 }
 
 // awaitStream submits jobs, none of which may fail, until one reaches the agent on a stream.
-func (w *reality) awaitStream(t *testing.T, agent string) {
+func (w *tlsCluster) awaitStream(t *testing.T, agent string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
 	defer cancel()
@@ -83,7 +83,8 @@ func TestStreamsCarryEveryProtocol(t *testing.T) {
 			t.Errorf("%s: %d bytes with %v, %v", name, len(got.GetJobId()), info.ResponseHeader(), err)
 		}
 		_, err = w.jobs(t, opts...).Submit(t.Context(), &pb.SubmitRequest{})
-		if r := rejection.From(err); r.GetReason() != rejection.ReasonNotApplied || r.GetRetryAfter() == nil {
+		if r := rejection.From(err); r.GetReason() != rejection.ReasonNotApplied ||
+			r.GetRetryAfter() == nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -102,15 +103,15 @@ func TestLargeBodiesAndOlderCellsGetPlainRequests(t *testing.T) {
 		t.Errorf("a large body: %d plain requests, %v", plain-before, err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, map[cell.ID]int{"a": 1}, func(c *Config) {
+		tc := newTestCluster(t, map[cell.ID]int{"a": 1}, func(c *Config) {
 			c.Dial = func(context.Context, gateway.Peer, string) (net.Conn, error) {
 				t.Error("a cell that offers no stream was asked for one")
 				return nil, net.ErrClosed
 			}
 		})
-		defer w.end()
+		defer tc.close()
 		for range 3 {
-			if a := w.do(w.request(t.Context(), "t-a", submit)); a.status != http.StatusOK {
+			if a := tc.do(tc.request(t.Context(), "t-a", submit)); a.status != http.StatusOK {
 				t.Errorf("%+v", a)
 			}
 			time.Sleep(time.Second)
@@ -130,7 +131,9 @@ func TestTheStreamFollowsTheLeader(t *testing.T) {
 }
 
 // hold makes the leader hold one submission until release is closed, and returns when it has it.
-func (w *reality) hold(t *testing.T, release <-chan struct{}) (done <-chan error, served *atomic.Int64) {
+func (w *tlsCluster) hold(
+	t *testing.T, release <-chan struct{},
+) (done <-chan error, served *atomic.Int64) {
 	t.Helper()
 	in, result, jobs := make(chan struct{}, 1), make(chan error, 1), w.jobs(t)
 	served = &atomic.Int64{}
@@ -157,7 +160,8 @@ func TestACallOnABrokenStreamIsUnknownAndNotRepeated(t *testing.T) {
 	w := newStreamedReality(t)
 	done, served := w.hold(t, nil)
 	(*w.dialed.Load()).Close()
-	if err := <-done; rejection.From(err).GetReason() != rejection.ReasonOutcomeUnknown || served.Load() != 1 {
+	if err := <-done; rejection.From(err).GetReason() != rejection.ReasonOutcomeUnknown ||
+		served.Load() != 1 {
 		t.Errorf("served %d times: %v", served.Load(), err)
 	}
 	w.servers["a-1"].set(func(s *server) { s.submit = nil })
@@ -189,7 +193,7 @@ func (h hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 func TestAStoppedCellsStreamDelaysNoOtherCell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
-		w := newWorld(t, map[cell.ID]int{"a": 1, "b": 1}, func(c *Config) {
+		tc := newTestCluster(t, map[cell.ID]int{"a": 1, "b": 1}, func(c *Config) {
 			c.Dial = func(_ context.Context, to gateway.Peer, _ string) (net.Conn, error) {
 				near, far := net.Pipe()
 				go func() {
@@ -209,18 +213,18 @@ func TestAStoppedCellsStreamDelaysNoOtherCell(t *testing.T) {
 				return near, nil
 			}
 		})
-		defer w.end()
+		defer tc.close()
 		for _, id := range []string{"a", "b"} {
-			w.agents[id+"-1"].set(func(a *fakeAgent) { a.stream = cellstream.Version })
-			w.do(w.request(t.Context(), gateway.Secret("t-"+id), submit))
+			tc.agents[id+"-1"].set(func(a *fakeAgent) { a.stream = cellstream.Version })
+			tc.do(tc.request(t.Context(), gateway.Secret("t-"+id), submit))
 		}
 		synctest.Wait()
-		answers := make(chan answer, 20)
+		answers := make(chan testResponse, 20)
 		for range cap(answers) {
-			go func() { answers <- w.do(w.request(t.Context(), "t-a", submit)) }()
+			go func() { answers <- tc.do(tc.request(t.Context(), "t-a", submit)) }()
 			synctest.Wait()
 		}
-		if a := w.do(w.request(t.Context(), "t-b", submit)); a.body != "streamed" || a.took != 0 {
+		if a := tc.do(tc.request(t.Context(), "t-b", submit)); a.body != "streamed" || a.took != 0 {
 			t.Errorf("the other cell's tenant: %+v", a)
 		}
 		// Only the first call was written. The others are sent as plain requests in the end.

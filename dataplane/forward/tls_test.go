@@ -35,7 +35,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// waitMax bounds what waits for something that will come.
+// waitMax limits the wait for an expected event.
 const waitMax = time.Minute
 
 // authority makes certificates whose common name is role and agent.
@@ -50,7 +50,8 @@ func newAuthority(t *testing.T) *authority {
 	t.Helper()
 	a := &authority{t: t, pool: x509.NewCertPool()}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true,
+		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	var err error
 	if a.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
@@ -79,7 +80,8 @@ func (a *authority) issueUntil(name string, end time.Time) tls.Certificate {
 		a.t.Fatal(err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name}, NotAfter: end, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name}, NotAfter: end,
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, &key.PublicKey, a.key)
@@ -114,7 +116,7 @@ type server struct {
 	submit func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error)
 	lease  func(context.Context, *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error)
 	told   []*fairleadv1.Outcome
-	pieces chan string // what SaveSnapshot sends next
+	pieces chan string // the next message of SaveSnapshot
 }
 
 func (s *server) lead(leads bool, leader string, term uint64) {
@@ -123,7 +125,9 @@ func (s *server) lead(leads bool, leader string, term uint64) {
 	s.leads, s.leader, s.term = leads, leader, term
 }
 
-func (s *server) Submit(ctx context.Context, r *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+func (s *server) Submit(
+	ctx context.Context, r *fairleadv1.SubmitRequest,
+) (*fairleadv1.SubmitResponse, error) {
 	s.mu.Lock()
 	submit := s.submit
 	s.mu.Unlock()
@@ -131,26 +135,35 @@ func (s *server) Submit(ctx context.Context, r *fairleadv1.SubmitRequest) (*fair
 		return submit(ctx, r)
 	}
 	c, _ := gateway.CallerFrom(ctx)
-	return &fairleadv1.SubmitResponse{JobId: s.name + " " + string(c.Tenant) + " " + r.GetJob().GetOperation()}, nil
+	return &fairleadv1.SubmitResponse{
+		JobId: s.name + " " + string(c.Tenant) + " " + r.GetJob().GetOperation(),
+	}, nil
 }
 
-func (s *server) Lease(ctx context.Context, r *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (s *server) Lease(
+	ctx context.Context, r *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	return s.lease(ctx, r)
 }
 
-func (s *server) Report(_ context.Context, r *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (s *server) Report(
+	_ context.Context, r *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := &fairleadv1.ReportResponse{}
 	for _, o := range r.GetOutcomes() {
 		s.told = append(s.told, o)
-		out.Results = append(out.Results, &fairleadv1.OutcomeResult{State: fairleadv1.JobState_JOB_STATE_SUCCEEDED})
+		out.Results = append(out.Results, &fairleadv1.OutcomeResult{
+			State: fairleadv1.JobState_JOB_STATE_SUCCEEDED,
+		})
 	}
 	return out, nil
 }
 
 func (s *server) SaveSnapshot(
-	ctx context.Context, _ *fairleadv1.SaveSnapshotRequest, out *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
+	ctx context.Context, _ *fairleadv1.SaveSnapshotRequest,
+	out *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
 ) error {
 	for {
 		select {
@@ -177,19 +190,23 @@ func (s *server) RestoreSnapshot(
 	return &fairleadv1.RestoreSnapshotResponse{Index: uint64(n)}, in.Err()
 }
 
-// reality is a cluster over TLS: control is c-1 and c-2, the cell a is a-1 and a-2, and the first of each leads.
-type reality struct {
+// tlsCluster is a cluster with real TLS connections. The control plane has agents c-1 and c-2, and
+// cell a has a-1 and a-2. The first of each leads.
+type tlsCluster struct {
 	servers map[string]*server
-	door    *httptest.Server
+	gateway *httptest.Server
 	fwd     *Forwarder
 	ca      *authority
 	dialed  atomic.Pointer[net.Conn] // the last stream
 }
 
-func newReality(t *testing.T, change ...func(*Config)) *reality {
+func newTLSCluster(t *testing.T, change ...func(*Config)) *tlsCluster {
 	t.Helper()
-	w := &reality{servers: map[string]*server{}, ca: newAuthority(t)}
-	u := route.Update{Index: 1, Reset: true, Complete: true, Lanes: []route.Lane{{Tenant: "acme", Cell: "a", Epoch: 1}}}
+	w := &tlsCluster{servers: map[string]*server{}, ca: newAuthority(t)}
+	u := route.Update{
+		Index: 1, Reset: true, Complete: true,
+		Lanes: []route.Lane{{Tenant: "acme", Cell: "a", Epoch: 1}},
+	}
 	home := route.Cell{Name: "a", Phase: route.PhaseOpen}
 	for _, name := range []string{"a-1", "a-2", "c-1", "c-2"} {
 		s := w.start(t, name)
@@ -210,7 +227,9 @@ func newReality(t *testing.T, change ...func(*Config)) *reality {
 	cert := w.ca.issue("gateway/g-1")
 	cfg.Transport = func(gateway.Peer) http.RoundTripper { return w.transport(t, &cert) }
 	cfg.Dial = func(ctx context.Context, _ gateway.Peer, address string) (net.Conn, error) {
-		dialer := tls.Dialer{Config: &tls.Config{RootCAs: w.ca.pool, Certificates: []tls.Certificate{cert}}}
+		dialer := tls.Dialer{
+			Config: &tls.Config{RootCAs: w.ca.pool, Certificates: []tls.Certificate{cert}},
+		}
 		conn, err := dialer.DialContext(ctx, "tcp", address)
 		w.dialed.Store(&conn)
 		return conn, err
@@ -226,37 +245,47 @@ func newReality(t *testing.T, change ...func(*Config)) *reality {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := fakeDirectory{"s": tenantKey(cell.PermissionSubmit, cell.PermissionRead), "platform": platformKey(cell.Permissions()...)}
-	w.door = httptest.NewUnstartedServer(nil)
-	w.door.Config = gateway.Server(open(t, dir, func(c *gateway.Config) { c.Calls = w.fwd }).Handler(mux))
-	w.door.EnableHTTP2 = true
-	w.door.TLS = &tls.Config{Certificates: []tls.Certificate{w.ca.issue("gateway/g-1")}}
-	w.door.StartTLS()
+	dir := fakeDirectory{
+		"s":        tenantKey(cell.PermissionSubmit, cell.PermissionRead),
+		"platform": platformKey(cell.Permissions()...),
+	}
+	w.gateway = httptest.NewUnstartedServer(nil)
+	w.gateway.Config = gateway.Server(open(t, dir,
+		func(c *gateway.Config) { c.Calls = w.fwd }).Handler(mux))
+	w.gateway.EnableHTTP2 = true
+	w.gateway.TLS = &tls.Config{Certificates: []tls.Certificate{w.ca.issue("gateway/g-1")}}
+	w.gateway.StartTLS()
 	t.Cleanup(func() {
-		w.door.CloseClientConnections()
-		w.door.Close()
+		w.gateway.CloseClientConnections()
+		w.gateway.Close()
 		w.fwd.Close()
 		w.fwd.Wait()
 	})
 	return w
 }
 
-// transport is a way over TLS, with a certificate or without.
-func (w *reality) transport(t *testing.T, cert *tls.Certificate) *http.Transport {
+// transport returns a TLS transport with an optional client certificate.
+func (w *tlsCluster) transport(t *testing.T, cert *tls.Certificate) *http.Transport {
 	t.Helper()
 	config := &tls.Config{RootCAs: w.ca.pool, MinVersion: tls.VersionTLS13}
 	if cert != nil {
 		config.Certificates = []tls.Certificate{*cert}
 	}
-	rt := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DisableCompression: true, ExpectContinueTimeout: waitMax}
+	rt := &http.Transport{
+		TLSClientConfig: config, ForceAttemptHTTP2: true, DisableCompression: true,
+		ExpectContinueTimeout: waitMax,
+	}
 	t.Cleanup(rt.CloseIdleConnections)
 	return rt
 }
 
-func (w *reality) start(t *testing.T, name string) *server {
+func (w *tlsCluster) start(t *testing.T, name string) *server {
 	t.Helper()
 	prefix := name[:1]
-	s := &server{name: name, leads: name == prefix+"-1", leader: prefix + "-1", term: 1, pieces: make(chan string, 10)}
+	s := &server{
+		name: name, leads: name == prefix+"-1", leader: prefix + "-1", term: 1,
+		pieces: make(chan string, 10),
+	}
 	mux := http.NewServeMux()
 	mux.Handle(fairleadv1connect.NewJobServiceHandler(s, gateway.HandlerOptions()...))
 	mux.Handle(fairleadv1connect.NewWorkerServiceHandler(s, gateway.HandlerOptions()...))
@@ -265,7 +294,8 @@ func (w *reality) start(t *testing.T, name string) *server {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return gateway.LeaderStatus{
-			Name: name, Open: true, Leader: s.leads, LeaderName: s.leader, Term: s.term, Stream: s.stream,
+			Name: name, Open: true, Leader: s.leads, LeaderName: s.leader, Term: s.term,
+			Stream: s.stream,
 		}
 	}))
 	decoder, err := gateway.NewDecoder(gateway.DecoderConfig{})
@@ -283,7 +313,8 @@ func (w *reality) start(t *testing.T, name string) *server {
 	s.Server = httptest.NewUnstartedServer(h)
 	s.EnableHTTP2 = true
 	s.TLS = &tls.Config{
-		Certificates: []tls.Certificate{w.ca.issue("cell/" + name)}, ClientCAs: w.ca.pool, ClientAuth: tls.VerifyClientCertIfGiven, MinVersion: tls.VersionTLS13,
+		Certificates: []tls.Certificate{w.ca.issue("cell/" + name)}, ClientCAs: w.ca.pool,
+		ClientAuth: tls.VerifyClientCertIfGiven, MinVersion: tls.VersionTLS13,
 	}
 	s.Config.ErrorLog = log.New(io.Discard, "", 0) // connections are broken on purpose
 	s.StartTLS()
@@ -295,17 +326,19 @@ func (w *reality) start(t *testing.T, name string) *server {
 	return s
 }
 
-func (w *reality) jobs(t *testing.T, opts ...connect.ClientOption) fairleadv1connect.JobServiceClient {
+func (w *tlsCluster) jobs(
+	t *testing.T, opts ...connect.ClientOption,
+) fairleadv1connect.JobServiceClient {
 	t.Helper()
 	hc := &http.Client{Transport: w.transport(t, nil)}
-	return fairleadv1connect.NewJobServiceClient(hc, w.door.URL, append(opts, withKey("s"))...)
+	return fairleadv1connect.NewJobServiceClient(hc, w.gateway.URL, append(opts, withKey("s"))...)
 }
 
-func (w *reality) cluster(t *testing.T) fairleadv1connect.ClusterServiceClient {
+func (w *tlsCluster) cluster(t *testing.T) fairleadv1connect.ClusterServiceClient {
 	t.Helper()
 	hc := &http.Client{Transport: w.transport(t, nil)}
 	auth := connect.WithInterceptors(bearerStream{})
-	return fairleadv1connect.NewClusterServiceClient(hc, w.door.URL, auth)
+	return fairleadv1connect.NewClusterServiceClient(hc, w.gateway.URL, auth)
 }
 
 // bearerStream adds the platform's key to streams.
@@ -321,19 +354,24 @@ func (bearerStream) WrapStreamingClient(next connect.StreamingClientFunc) connec
 	}
 }
 
-func (bearerStream) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (bearerStream) WrapStreamingHandler(
+	next connect.StreamingHandlerFunc,
+) connect.StreamingHandlerFunc {
 	return next
 }
 
-// A request goes through whole in every protocol, and so does a refusal of the cell's.
+// Requests and a cell's rejections are forwarded intact in every protocol.
 func TestThroughTLS(t *testing.T) {
-	w := newReality(t)
+	w := newTLSCluster(t)
 	for name, opts := range map[string][]connect.ClientOption{
-		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()}, "grpc-web": {connect.WithGRPCWeb()},
-		"gzip": {connect.WithSendGzip()}, "grpc gzip": {connect.WithGRPC(), connect.WithSendGzip()},
+		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
+		"grpc-web": {connect.WithGRPCWeb()},
+		"gzip":     {connect.WithSendGzip()}, "grpc gzip": {connect.WithGRPC(), connect.WithSendGzip()},
 	} {
 		big := strings.Repeat("x", 1<<20)
-		got, err := w.jobs(t, opts...).Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: big}})
+		got, err := w.jobs(t, opts...).Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: big},
+		})
 		if err != nil || got.GetJobId() != "a-1 acme "+big {
 			t.Errorf("%s: %d bytes, %v", name, len(got.GetJobId()), err)
 		}
@@ -342,36 +380,42 @@ func TestThroughTLS(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	// The same agent refuses whoever has no certificate, whatever the key and the headers.
+	// The agent rejects a client without a certificate, regardless of its API key and headers.
 	hc := &http.Client{Transport: w.transport(t, nil)}
 	c := fairleadv1connect.NewJobServiceClient(hc, w.servers["a-1"].URL, withKey("s"))
-	if _, err := c.Submit(t.Context(), &fairleadv1.SubmitRequest{}); connect.CodeOf(err) != connect.CodeUnauthenticated {
+	if _, err := c.Submit(t.Context(),
+		&fairleadv1.SubmitRequest{}); connect.CodeOf(err) != connect.CodeUnauthenticated {
 		t.Errorf("without a certificate: %v", err)
 	}
 }
 
-// Refusals of the forwarder's own are read in every protocol.
-func TestRefusalsInEveryProtocol(t *testing.T) {
-	w := newReality(t, func(c *Config) { c.ParkMax = 10 * time.Millisecond })
+// Clients can decode the forwarder's own rejections in every protocol.
+func TestRejectionsInEveryProtocol(t *testing.T) {
+	w := newTLSCluster(t, func(c *Config) { c.ParkMax = 10 * time.Millisecond })
 	for _, name := range []string{"a-1", "a-2"} {
 		w.servers[name].lead(false, "", 1)
 	}
-	for name, opts := range map[string][]connect.ClientOption{"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()}} {
+	for name, opts := range map[string][]connect.ClientOption{
+		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
+	} {
 		ctx, cancel := context.WithTimeout(t.Context(), waitMax)
 		_, err := w.jobs(t, opts...).Submit(ctx, &fairleadv1.SubmitRequest{})
 		cancel()
-		if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable || r.GetReason() != rejection.ReasonNotApplied || r.GetRetryAfter() == nil {
+		if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable ||
+			r.GetReason() != rejection.ReasonNotApplied || r.GetRetryAfter() == nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// An agent that is gone and one that does not lead have done nothing: the request goes on to the next.
-func TestNotDoneOverTLS(t *testing.T) {
-	w := newReality(t)
+// A request that reaches a stopped agent or a follower is retried at the next agent.
+func TestUnappliedCallIsRetriedOverTLS(t *testing.T) {
+	w := newTLSCluster(t)
 	submit := func(want string) {
 		t.Helper()
-		got, err := w.jobs(t).Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+		got, err := w.jobs(t).Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		if err != nil || got.GetJobId() != want {
 			t.Errorf("%v, %v", got, err)
 		}
@@ -380,16 +424,18 @@ func TestNotDoneOverTLS(t *testing.T) {
 	w.servers["a-1"].lead(false, "a-2", 2)
 	w.servers["a-2"].lead(true, "a-2", 2)
 	submit("a-2 acme op")
-	// One that is gone from the start: a connection that breaks under a request would be another thing.
-	w = newReality(t)
+	// The agent stops before the request, because a broken connection would leave the outcome
+	// unknown.
+	w = newTLSCluster(t)
 	w.servers["a-1"].Close()
 	w.servers["a-2"].lead(true, "a-2", 2)
 	submit("a-2 acme op")
 }
 
-// A connection that breaks once the agent has the request leaves its outcome unknown, and nobody is asked again.
+// If the connection breaks after the request was sent, the outcome is unknown and there is no
+// retry.
 func TestLostOverTLS(t *testing.T) {
-	w := newReality(t)
+	w := newTLSCluster(t)
 	other := 0
 	w.servers["a-2"].submit = func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 		other++
@@ -404,14 +450,17 @@ func TestLostOverTLS(t *testing.T) {
 	done := make(chan error, 1)
 	jobs := w.jobs(t)
 	go func() {
-		_, err := jobs.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+		_, err := jobs.Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		done <- err
 	}()
 	<-in
 	w.servers["a-2"].lead(true, "a-2", 2)
 	w.servers["a-1"].CloseClientConnections()
 	err := <-done
-	if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable || r.GetReason() != rejection.ReasonOutcomeUnknown {
+	if r := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable ||
+		r.GetReason() != rejection.ReasonOutcomeUnknown {
 		t.Errorf("%v", err)
 	}
 	if other != 0 {
@@ -419,10 +468,10 @@ func TestLostOverTLS(t *testing.T) {
 	}
 }
 
-// A leader that answers neither requests nor probes while another leads is given up, over real connections too.
+// Over real connections too, a hung leader is abandoned once another agent leads.
 func TestDeposedAndHungOverTLS(t *testing.T) {
 	t.Parallel()
-	w := newReality(t)
+	w := newTLSCluster(t)
 	in := make(chan struct{})
 	w.servers["a-1"].submit = func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 		close(in)
@@ -432,7 +481,9 @@ func TestDeposedAndHungOverTLS(t *testing.T) {
 	done := make(chan error, 1)
 	jobs := w.jobs(t)
 	go func() {
-		_, err := jobs.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+		_, err := jobs.Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		done <- err
 	}()
 	<-in
@@ -443,18 +494,20 @@ func TestDeposedAndHungOverTLS(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	case <-time.After(waitMax):
-		t.Fatal("it is held for ever")
+		t.Fatal("the request never returned")
 	}
-	got, err := jobs.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+	got, err := jobs.Submit(t.Context(), &fairleadv1.SubmitRequest{
+		Job: &fairleadv1.JobSpec{Operation: "op"},
+	})
 	if err != nil || got.GetJobId() != "a-2 acme op" {
 		t.Errorf("%v, %v", got, err)
 	}
 }
 
-// What a stream brings is passed on as it comes, and one that breaks off does not end as if it were whole.
+// A response stream is forwarded without buffering, and a broken one ends with an error.
 func TestServerStream(t *testing.T) {
-	w := newReality(t)
-	w.servers["c-1"].pieces <- "one" // the answer begins with it
+	w := newTLSCluster(t)
+	w.servers["c-1"].pieces <- "one" // the response begins with it
 	stream, err := w.cluster(t).SaveSnapshot(t.Context(), &fairleadv1.SaveSnapshotRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -474,7 +527,8 @@ func TestServerStream(t *testing.T) {
 	w.servers["c-1"].lead(false, "c-2", 2)
 	w.servers["c-2"].lead(true, "c-2", 2)
 	w.servers["c-2"].pieces <- "half"
-	if stream, err = w.cluster(t).SaveSnapshot(t.Context(), &fairleadv1.SaveSnapshotRequest{}); err != nil {
+	if stream, err = w.cluster(t).SaveSnapshot(t.Context(),
+		&fairleadv1.SaveSnapshotRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if !stream.Receive() {
@@ -482,13 +536,13 @@ func TestServerStream(t *testing.T) {
 	}
 	w.servers["c-2"].CloseClientConnections()
 	if stream.Receive() || stream.Err() == nil {
-		t.Error("a stream that broke off ended well")
+		t.Error("a broken stream ended without an error")
 	}
 }
 
-// A stream of the caller's is not held: it goes to whoever leads for certain, whole.
+// A request stream is not buffered, so it is sent only to a confirmed leader.
 func TestClientStream(t *testing.T) {
-	w := newReality(t)
+	w := newTLSCluster(t)
 	w.servers["c-1"].lead(false, "c-2", 2)
 	w.servers["c-2"].lead(true, "c-2", 2)
 	stream, err := w.cluster(t).RestoreSnapshot(t.Context())
@@ -506,12 +560,15 @@ func TestClientStream(t *testing.T) {
 	}
 }
 
-// A worker behind the gateway goes on when the leader that holds its Lease is deposed, whether that says so or just breaks off.
+// A worker survives a failover during its long poll, whether the old leader responds or
+// disconnects.
 func TestWorkerSurvivesFailover(t *testing.T) {
 	t.Parallel()
 	for name, fall := range map[string]func(ctx context.Context, s *server) error{
 		"it says so": func(context.Context, *server) error {
-			return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied, Message: "deposed"})
+			return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+				Reason: rejection.ReasonNotApplied, Message: "deposed",
+			})
 		},
 		"it breaks off": func(ctx context.Context, s *server) error {
 			go s.CloseClientConnections()
@@ -525,7 +582,7 @@ func TestWorkerSurvivesFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := newReality(t)
+			w := newTLSCluster(t)
 			first, second := w.servers["a-1"], w.servers["a-2"]
 			group := make(chan int32, 100)
 			first.lease = func(ctx context.Context, r *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
@@ -554,7 +611,8 @@ func TestWorkerSurvivesFailover(t *testing.T) {
 				return nil
 			})
 			wk, err := worker.New(worker.Config{
-				Client: client.Config{Addr: w.door.URL, Token: "platform", RootCAs: w.ca.pool}, Cell: "a", Group: 3, Slots: 1, Prefetch: -1, Logger: quiet(),
+				Client: client.Config{Addr: w.gateway.URL, Token: "platform", RootCAs: w.ca.pool},
+				Cell:   "a", Group: 3, Slots: 1, Prefetch: -1, Logger: quiet(),
 			}, reg)
 			if err != nil {
 				t.Fatal(err)
@@ -578,8 +636,9 @@ func TestWorkerSurvivesFailover(t *testing.T) {
 			if g := <-group; g != 3 {
 				t.Errorf("group %d", g)
 			}
-			if !slices.ContainsFunc(second.told, func(o *fairleadv1.Outcome) bool { return o.GetJobId() == "j1" }) {
-				t.Errorf("its outcome was not told: %v", second.told)
+			if !slices.ContainsFunc(second.told,
+				func(o *fairleadv1.Outcome) bool { return o.GetJobId() == "j1" }) {
+				t.Errorf("the outcome was not reported: %v", second.told)
 			}
 		})
 	}

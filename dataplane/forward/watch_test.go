@@ -24,15 +24,16 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// fakeControl is control agents by their addresses.
+// fakeControl holds fake control agents by address.
 type fakeControl struct {
 	mu     sync.Mutex
 	agents map[string]*fakeStream
 	asked  []string // addresses, in order
-	index  uint64   // what the last asker had
+	index  uint64   // the index in the last request
 }
 
-// fakeStream is what one agent says: what is sent to it, and a heartbeat each second, unless it is silent.
+// fakeStream is one agent's route stream. It sends the test's messages and, unless it is silent, a
+// heartbeat every second.
 type fakeStream struct {
 	down, silent bool
 	first        []*fairleadv1.WatchRoutesResponse
@@ -40,7 +41,9 @@ type fakeStream struct {
 	index        uint64
 }
 
-func (f *fakeControl) Watch(ctx context.Context, agent route.Replica, index uint64) iter.Seq2[*fairleadv1.WatchRoutesResponse, error] {
+func (f *fakeControl) Watch(
+	ctx context.Context, agent route.Replica, index uint64,
+) iter.Seq2[*fairleadv1.WatchRoutesResponse, error] {
 	f.mu.Lock()
 	f.asked = append(f.asked, agent.Address)
 	f.index = index
@@ -92,20 +95,29 @@ func (f *fakeControl) set(address string, change func(*fakeStream)) {
 
 func keyRoute(secret gateway.Secret, id string) *fairleadv1.KeyRoute {
 	h := secret.Hash()
-	return &fairleadv1.KeyRoute{Id: id, Hash: h[:], Tenant: "acme", Permissions: []uint32{1, 2, 1000}, Operations: []string{"op"}}
+	return &fairleadv1.KeyRoute{
+		Id: id, Hash: h[:], Tenant: "acme", Permissions: []uint32{1, 2, 1000},
+		Operations: []string{"op"},
+	}
 }
 
-// everything is all that there is at an index, in two parts.
-func everything(index uint64) []*fairleadv1.WatchRoutesResponse {
+// fullTable returns the whole routing table at an index, in two messages.
+func fullTable(index uint64) []*fairleadv1.WatchRoutesResponse {
 	return []*fairleadv1.WatchRoutesResponse{
-		{Index: index, Reset_: true, Keys: []*fairleadv1.KeyRoute{keyRoute("s1", "key_1"), {Id: "odd", Hash: []byte("short")}}},
+		{
+			Index: index, Reset_: true,
+			Keys: []*fairleadv1.KeyRoute{keyRoute("s1", "key_1"), {Id: "odd", Hash: []byte("short")}},
+		},
 		{
 			Index: index, Complete: true, Keys: []*fairleadv1.KeyRoute{keyRoute("s2", "key_2")},
 			Lanes: []*fairleadv1.LaneRoute{{Tenant: "acme", Cell: "a", Epoch: 3}},
 			Cells: []*fairleadv1.CellRoute{{
-				Name: "a", Phase: fairleadv1.CellPhase_CELL_PHASE_OPEN, Replicas: []*fairleadv1.Agent{{Name: "a-1", ApiAddress: "h:1"}},
+				Name: "a", Phase: fairleadv1.CellPhase_CELL_PHASE_OPEN,
+				Replicas: []*fairleadv1.Agent{{Name: "a-1", ApiAddress: "h:1"}},
 			}},
-			Control: []*fairleadv1.Agent{{Name: "c-1", ApiAddress: "one"}, {Name: "c-2", ApiAddress: "two"}}, FeatureLevel: 1,
+			Control: []*fairleadv1.Agent{
+				{Name: "c-1", ApiAddress: "one"}, {Name: "c-2", ApiAddress: "two"},
+			}, FeatureLevel: 1,
 		},
 	}
 }
@@ -113,7 +125,9 @@ func everything(index uint64) []*fairleadv1.WatchRoutesResponse {
 func newControl() *fakeControl {
 	f := &fakeControl{agents: map[string]*fakeStream{}}
 	for _, address := range []string{"one", "two"} {
-		f.agents[address] = &fakeStream{first: everything(10), index: 10, send: make(chan *fairleadv1.WatchRoutesResponse)}
+		f.agents[address] = &fakeStream{
+			first: fullTable(10), index: 10, send: make(chan *fairleadv1.WatchRoutesResponse),
+		}
 	}
 	return f
 }
@@ -153,33 +167,38 @@ func knows(w *Watcher, secrets ...gateway.Secret) bool {
 	})
 }
 
-// Routes come from control as a whole, and then as they change: a revoked key dies with the update.
+// The watcher receives the whole table and then updates. A revoked key stops working with its
+// update.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newControl()
 		w := newWatcher(t, f, "", nil)
 		if knows(w, "s1") || !w.Heard().IsZero() {
-			t.Error("something is known before control was heard of")
+			t.Error("the watcher has routes before the first message")
 		}
 		changed := w.Changed()
 		stop := running(t, w)
 		<-changed
 		synctest.Wait()
 		c, ok := w.Lookup(gateway.Secret("s1").Hash())
-		if !ok || c.Key != "key_1" || c.Tenant != "acme" || !slices.Equal(c.Permissions, []cell.Permission{1, 2}) || len(c.Operations) != 1 {
+		if !ok || c.Key != "key_1" || c.Tenant != "acme" ||
+			!slices.Equal(c.Permissions, []cell.Permission{1, 2}) || len(c.Operations) != 1 {
 			t.Errorf("%v %v", c, ok)
 		}
 		tab := w.Table()
-		if l, _ := tab.Lane("acme"); l.Cell != "a" || l.Epoch != 3 || tab.Cells()[0].Replicas[0].Address != "h:1" || tab.FeatureLevel() != 1 {
+		if l, _ := tab.Lane("acme"); l.Cell != "a" || l.Epoch != 3 ||
+			tab.Cells()[0].Replicas[0].Address != "h:1" || tab.FeatureLevel() != 1 {
 			t.Errorf("%v %v", l, tab.Cells())
 		}
 		k := keyRoute("s3", "key_3")
 		k.ExpireTime = timestamppb.New(time.Now().Add(time.Hour))
 		f.agents["one"].send <- &fairleadv1.WatchRoutesResponse{
-			Index: 11, KeysRemoved: []string{"key_1"}, Keys: []*fairleadv1.KeyRoute{k}, TenantsRemoved: []string{"acme"}, CellsRemoved: []string{"a"},
+			Index: 11, KeysRemoved: []string{"key_1"}, Keys: []*fairleadv1.KeyRoute{k},
+			TenantsRemoved: []string{"acme"}, CellsRemoved: []string{"a"},
 		}
 		synctest.Wait()
-		if knows(w, "s1") || !knows(w, "s2", "s3") || w.Table().Tenants() != 0 || len(w.Table().Cells()) != 0 {
+		if knows(w, "s1") || !knows(w, "s2", "s3") || w.Table().Tenants() != 0 ||
+			len(w.Table().Cells()) != 0 {
 			t.Error("the update had no effect")
 		}
 		f.set("one", func(s *fakeStream) { s.index = 11 })
@@ -191,10 +210,11 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// When its agent dies, falls silent or ends, another is asked, for what is new.
+// If its agent fails, goes silent or ends the stream, the watcher resumes at another agent.
 func TestWatchFailsOver(t *testing.T) {
 	for name, fail := range map[string]func(*fakeStream){
-		"dead": func(s *fakeStream) { s.down = true }, "silent": func(s *fakeStream) { s.silent = true },
+		"dead":   func(s *fakeStream) { s.down = true },
+		"silent": func(s *fakeStream) { s.silent = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -204,7 +224,9 @@ func TestWatchFailsOver(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				f.set("one", fail)
 				f.set("two", func(s *fakeStream) {
-					s.index, s.first = 12, []*fairleadv1.WatchRoutesResponse{{Index: 12, KeysRemoved: []string{"key_2"}}}
+					s.index, s.first = 12, []*fairleadv1.WatchRoutesResponse{
+						{Index: 12, KeysRemoved: []string{"key_2"}},
+					}
 				})
 				time.Sleep(20 * time.Second)
 				f.mu.Lock()
@@ -213,7 +235,7 @@ func TestWatchFailsOver(t *testing.T) {
 				}
 				f.mu.Unlock()
 				if knows(w, "s2") || !knows(w, "s1") || time.Since(w.Heard()) > 10*time.Second {
-					t.Errorf("heard %v ago", time.Since(w.Heard()))
+					t.Errorf("the last message was %v ago", time.Since(w.Heard()))
 				}
 				stop()
 			})
@@ -221,14 +243,14 @@ func TestWatchFailsOver(t *testing.T) {
 	}
 }
 
-// With control gone, keys are good for an hour and no longer, in this process and over a restart.
+// Without the control plane, cached API keys are valid for one hour, even across a restart.
 func TestStaleKeys(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "routes")
 	synctest.Test(t, func(t *testing.T) {
 		f := newControl()
 		w := newWatcher(t, f, path, nil)
 		if w.Current() {
-			t.Error("what control has not told yet passes for all there is")
+			t.Error("the table counts as current before the control plane has confirmed it")
 		}
 		stop := running(t, w)
 		time.Sleep(10 * time.Minute)
@@ -242,7 +264,8 @@ func TestStaleKeys(t *testing.T) {
 		stop()
 
 		w = newWatcher(t, f, path, nil)
-		if l, ok := w.Table().Lane("acme"); !knows(w, "s1", "s2") || !ok || l.Cell != "a" || w.Table().Index() != 10 {
+		if l, ok := w.Table().Lane("acme"); !knows(w, "s1", "s2") || !ok || l.Cell != "a" ||
+			w.Table().Index() != 10 {
 			t.Error("the next process does not know the routes")
 		}
 		stop = running(t, w)
@@ -268,40 +291,42 @@ func TestStaleKeys(t *testing.T) {
 		f.set("two", func(s *fakeStream) { s.down = false })
 		time.Sleep(5 * time.Second)
 		if !knows(w, "s1", "s2") {
-			t.Error("keys are not good again within 5 s of control's return")
+			t.Error("keys are still invalid 5 s after the control plane returned")
 		}
 		stop()
 	})
 }
 
-// An agent that knows less than this gateway is not believed, so that it does not bring a revoked key back; when all of control does for long,
-// it was restored.
-func TestBehind(t *testing.T) {
+// A lagging agent is ignored, so that it cannot revive a revoked key. If all agents lag for long,
+// the watcher assumes a restore and accepts their table.
+func TestLaggingAgentIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newControl()
 		w := newWatcher(t, f, "", nil)
 		stop := running(t, w)
 		time.Sleep(2 * time.Second)
-		f.agents["one"].send <- &fairleadv1.WatchRoutesResponse{Index: 20, KeysRemoved: []string{"key_1"}}
+		f.agents["one"].send <- &fairleadv1.WatchRoutesResponse{
+			Index: 20, KeysRemoved: []string{"key_1"},
+		}
 		synctest.Wait()
 		f.set("one", func(s *fakeStream) { s.down = true })
 		time.Sleep(20 * time.Second)
 		if knows(w, "s1") || !knows(w, "s2") || w.Table().Index() != 20 {
-			t.Errorf("an agent that lags was believed: %d", w.Table().Index())
+			t.Errorf("a lagging agent's table was accepted: %d", w.Table().Index())
 		}
 		time.Sleep(time.Minute)
 		if !knows(w, "s1", "s2") || w.Table().Index() != 10 {
-			t.Errorf("control was restored, and is not believed: %d", w.Table().Index())
+			t.Errorf("a restored control plane's table was not accepted: %d", w.Table().Index())
 		}
 		stop()
 	})
 }
 
-// Half of a beginning is nothing.
-func TestHalfBeginning(t *testing.T) {
+// A partly received table is discarded.
+func TestPartialTableIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newControl()
-		f.agents["one"].first = everything(10)[:1]
+		f.agents["one"].first = fullTable(10)[:1]
 		w := newWatcher(t, f, "", nil)
 		stop := running(t, w)
 		time.Sleep(2 * time.Second)
@@ -310,16 +335,17 @@ func TestHalfBeginning(t *testing.T) {
 		if knows(w, "s1") || w.Table().Known() || w.Table().Beginning() {
 			t.Error("half a beginning was taken for all")
 		}
-		f.set("one", func(s *fakeStream) { s.down, s.first = false, everything(10) })
+		f.set("one", func(s *fakeStream) { s.down, s.first = false, fullTable(10) })
 		time.Sleep(10 * time.Second)
 		if !knows(w, "s1", "s2") {
-			t.Error("the whole was not taken")
+			t.Error("the complete table was not applied")
 		}
 		stop()
 	})
 }
 
-// A file that is damaged, of another cluster or from the future is not trusted, and what is wrong with it is said.
+// A routes file that is damaged, from another cluster or from the future is ignored, and the reason
+// is logged.
 func TestBadFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "routes")
@@ -341,7 +367,7 @@ func TestBadFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Heard = cell.InstantOf(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)) // when bubbles begin
+	s.Heard = cell.InstantOf(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)) // the start time of a synctest bubble
 	encode := func(change func(*route.Saved)) []byte {
 		s := s
 		change(&s)
@@ -351,16 +377,22 @@ func TestBadFile(t *testing.T) {
 		data        []byte
 		keys, aside bool
 	}{
-		"as it was":       {good, true, false},
-		"a flipped bit":   {append(append(slices.Clone(good[:60]), good[60]^4), good[61:]...), false, true},
+		"as it was": {good, true, false},
+		"a flipped bit": {
+			append(append(slices.Clone(good[:60]), good[60]^4), good[61:]...), false, true,
+		},
 		"cut short":       {good[:len(good)/2], false, true},
 		"empty":           {nil, false, true},
 		"another cluster": {encode(func(s *route.Saved) { s.Cluster = "c2" }), false, true},
-		"a little late":   {encode(func(s *route.Saved) { s.Heard = s.Heard.Add(3 * time.Second) }), true, false},
-		"from the future": {encode(func(s *route.Saved) { s.Heard = s.Heard.Add(time.Hour) }), false, false},
+		"a little late": {
+			encode(func(s *route.Saved) { s.Heard = s.Heard.Add(3 * time.Second) }), true, false,
+		},
+		"from the future": {
+			encode(func(s *route.Saved) { s.Heard = s.Heard.Add(time.Hour) }), false, false,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			_ = os.Remove(path + asideSuffix) // of the case before
+			_ = os.Remove(path + asideSuffix) // left by the previous case
 			if err := os.WriteFile(path, c.data, 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -374,10 +406,11 @@ func TestBadFile(t *testing.T) {
 			stop := running(t, w)
 			time.Sleep(3 * time.Second)
 			if !knows(w, "s1", "s2") {
-				t.Errorf("%s: nothing is known with control there", name)
+				t.Errorf("%s: no routes although the control plane is up", name)
 			}
 			stop()
-			if data, err := os.ReadFile(path); err != nil || !strings.HasPrefix(string(data), "fairlead-routes") {
+			if data, err := os.ReadFile(path); err != nil ||
+				!strings.HasPrefix(string(data), "fairlead-routes") {
 				t.Errorf("%s: the file after it: %v", name, err)
 			}
 		})
@@ -390,7 +423,8 @@ func TestBadFile(t *testing.T) {
 
 func TestWatchConfig(t *testing.T) {
 	for name, cfg := range map[string]WatchConfig{
-		"Source": {}, "KeysStaleMax": {Source: newControl(), KeysStaleMax: -1}, "file": {Source: newControl(), Path: t.TempDir()},
+		"Source": {}, "KeysStaleMax": {Source: newControl(), KeysStaleMax: -1},
+		"file": {Source: newControl(), Path: t.TempDir()},
 	} {
 		if _, err := NewWatcher(cfg); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
@@ -398,13 +432,14 @@ func TestWatchConfig(t *testing.T) {
 	}
 }
 
-// A gateway that control has told nothing yet calls no key unknown: whoever has one is to try again.
+// A gateway that has no routes yet returns a retryable error instead of calling a key invalid.
 func TestKeysThatAreNotKnownYet(t *testing.T) {
-	g, err := gateway.New(gateway.DefaultConfig(), notCurrent{})
+	g, err := gateway.New(gateway.DefaultConfig(), unloadedDirectory{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/fairlead.v1.JobService/GetJob", strings.NewReader("{}"))
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+		"/fairlead.v1.JobService/GetJob", strings.NewReader("{}"))
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Authorization", "Bearer flk_"+strings.Repeat("A", 43))
 	w := httptest.NewRecorder()
@@ -414,8 +449,8 @@ func TestKeysThatAreNotKnownYet(t *testing.T) {
 	}
 }
 
-// notCurrent is a directory that has heard of nothing yet.
-type notCurrent struct{}
+// unloadedDirectory is a directory that has not been loaded yet.
+type unloadedDirectory struct{}
 
-func (notCurrent) Lookup([sha256.Size]byte) (cell.Caller, bool) { return cell.Caller{}, false }
-func (notCurrent) Current() bool                                { return false }
+func (unloadedDirectory) Lookup([sha256.Size]byte) (cell.Caller, bool) { return cell.Caller{}, false }
+func (unloadedDirectory) Current() bool                                { return false }

@@ -27,8 +27,10 @@ func fakePeer(r *http.Request) (Peer, bool) {
 	return p, ok
 }
 
-// from is a request of an agent of the role, with the caller that it passes on.
-func from(t *testing.T, role, procedure string, caller *cell.Caller, body io.Reader) *http.Request {
+// agentRequest returns a request that an agent with this role forwards for a caller.
+func agentRequest(
+	t *testing.T, role, procedure string, caller *cell.Caller, body io.Reader,
+) *http.Request {
 	t.Helper()
 	ctx := t.Context()
 	if role != "" {
@@ -46,26 +48,35 @@ func from(t *testing.T, role, procedure string, caller *cell.Caller, body io.Rea
 	return r
 }
 
-// Every procedure with every role, with and without a caller: only doors pass callers on, and each service between agents has its roles.
+// Every procedure is called by every role, with and without a caller. Only gateways may forward
+// callers, and each internal service allows specific roles.
 func TestAgentEndpointMatrix(t *testing.T) {
 	all := platformKey(cell.Permissions()...)
 	tenant := tenantKey(cell.Permissions()...)
-	roles := map[string][]string{ // apart from the code under test: which roles may call what on their own behalf
-		"Join": {"control", "gateway"}, "Bootstrap": {"control"}, "Register": {"control", "cell", "gateway"}, "WatchRoutes": {"control", "gateway"},
+	// the roles that may call each service, listed independently of the code under test
+	roles := map[string][]string{
+		"Join": {"control", "gateway"}, "Bootstrap": {"control"},
+		"Register": {"control", "cell", "gateway"}, "WatchRoutes": {"control", "gateway"},
 		"FindTenant": {"control", "gateway"}, "RecordAccess": {"control", "gateway"},
-		"ShareSignOuts": {"control", "gateway"}, "Dump": {"control", "gateway"}, "GetLedger": {"control"},
-		"OpenLog": {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"}, "Lead": {"control"}, "Save": {"control"},
+		"ShareSignOuts": {"control", "gateway"}, "Dump": {"control", "gateway"},
+		"GetLedger": {"control"},
+		"OpenLog":   {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"},
+		"Lead": {"control"}, "Save": {"control"},
 		"ListLanes": {"control"}, "RecoverLog": {"control"}, "MeasureOrganizations": {"control"},
 		"RenewCertificate": {"control", "cell", "gateway"},
 		"CountRejections":  {"control", "gateway"},
-		"Configure":        {"control"}, "MeasureDemand": {"control"}, "ExplainTenancy": {"control"}, "CheckFirstWork": {"control"},
+		"Configure":        {"control"}, "MeasureDemand": {"control"},
+		"ExplainTenancy": {"control"}, "CheckFirstWork": {"control"},
 		"ShareBudgets": {"control"}, "leader": {"control", "cell", "gateway"},
-		"GetLanes": {"control"}, "StageLane": {"control"}, "TrackLane": {"control"}, "ExportLane": {"control"}, "ImportLane": {"control"},
-		"SetLaneMode": {"control"}, "DigestLane": {"control"}, "WipeLane": {"control"}, "ProveLane": {"control"},
+		"GetLanes": {"control"}, "StageLane": {"control"}, "TrackLane": {"control"},
+		"ExportLane": {"control"}, "ImportLane": {"control"},
+		"SetLaneMode": {"control"}, "DigestLane": {"control"}, "WipeLane": {"control"},
+		"ProveLane":   {"control"},
 		"CloseTenant": {"control"}, "WipeTenant": {"control"}, "PurgeLog": {"control"},
 	}
 	var reached *http.Request
-	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { reached = r }))
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer},
+		http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { reached = r }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,29 +85,36 @@ func TestAgentEndpointMatrix(t *testing.T) {
 		method := procedure[strings.LastIndexByte(procedure, '/')+1:]
 		own, internal := roles[method]
 		for _, role := range []string{"", "control", "cell", "gateway", "stranger"} {
-			for name, caller := range map[string]*cell.Caller{"nobody": nil, "platform": &all, "tenant": &tenant} {
-				door := role == "control" || role == "gateway"
+			for name, caller := range map[string]*cell.Caller{
+				"nobody": nil, "platform": &all, "tenant": &tenant,
+			} {
+				gw := role == "control" || role == "gateway"
 				want := internal && slices.Contains(own, role)
-				if _, ok := permissions[procedure]; ok && !internal && strings.HasPrefix(procedure, "/fairlead.") {
-					want = door && caller != nil && rules[procedure].Answer(caller, "", nil) == 0
+				if _, ok := permissions[procedure]; ok && !internal &&
+					strings.HasPrefix(procedure, "/fairlead.") {
+					want = gw && caller != nil && rules[procedure].Answer(caller, "", nil) == 0
 				}
 				reached = nil
 				var body io.Reader = strings.NewReader("{}")
 				if !want {
-					body = untouched{t}
+					body = unreadableBody{t}
 				}
 				w := httptest.NewRecorder()
-				h.ServeHTTP(w, from(t, role, procedure, caller, body))
+				h.ServeHTTP(w, agentRequest(t, role, procedure, caller, body))
 				if (reached != nil) != want {
-					t.Errorf("%s by role %q for %s: reached %v, want %v: %s", procedure, role, name, reached != nil, want, w.Body)
+					t.Errorf("%s by role %q for %s: reached %v, want %v: %s",
+						procedure, role, name, reached != nil, want, w.Body)
 					continue
 				}
 				if reached == nil {
 					continue
 				}
 				c, ok := CallerFrom(reached.Context())
-				if ok == internal || ok && (c.Key != caller.Key || c.Tenant != caller.Tenant || !slices.Equal(c.Permissions, caller.Permissions)) {
-					t.Errorf("%s by role %q for %s: the handler saw %v, %v", procedure, role, name, c, ok)
+				if ok == internal ||
+					ok && (c.Key != caller.Key || c.Tenant != caller.Tenant ||
+						!slices.Equal(c.Permissions, caller.Permissions)) {
+					t.Errorf("%s by role %q for %s: the handler saw %v, %v",
+						procedure, role, name, c, ok)
 				}
 				if reached.Header.Get(wire.HeaderCaller) != "" {
 					t.Errorf("%s: the header is still there", procedure)
@@ -106,14 +124,15 @@ func TestAgentEndpointMatrix(t *testing.T) {
 	}
 }
 
-// A header that is no caller is refused, whoever sends it.
+// A malformed caller header is rejected for every role.
 func TestAgentEndpointBadCaller(t *testing.T) {
-	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("let through") }))
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer},
+		http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("let through") }))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"", "x", "e30", "bnVsbA", "!!", strings.Repeat("A", 1000)} {
-		r := from(t, wire.RoleGateway, submit, nil, untouched{t})
+		r := agentRequest(t, wire.RoleGateway, submit, nil, unreadableBody{t})
 		r.Header.Set(wire.HeaderCaller, text)
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
@@ -126,12 +145,15 @@ func TestAgentEndpointBadCaller(t *testing.T) {
 	}
 }
 
-// Whoever does not lead says so before the body is read, names who does, and goes on answering what any replica answers.
+// A follower rejects a call before reading its body, and names the leader. It still serves calls
+// that need no leader.
 func TestNotLeader(t *testing.T) {
 	all := tenantKey(cell.Permissions()...)
 	leads, leader := false, ""
 	reached := false
-	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer, Leads: func() (bool, string) { return leads, leader }},
+	h, err := AgentEndpoint(AgentEndpointConfig{
+		Peer: fakePeer, Leads: func() (bool, string) { return leads, leader },
+	},
 		http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached = true }))
 	if err != nil {
 		t.Fatal(err)
@@ -139,35 +161,43 @@ func TestNotLeader(t *testing.T) {
 	for _, name := range []string{"", "a-2"} {
 		leader = name
 		for procedure, caller := range map[string]*cell.Caller{
-			submit: &all, get: &all, fairleadv1connect.TenancyServiceConfigureProcedure: nil, fairleadv1connect.RegistryServiceRegisterProcedure: nil,
+			submit: &all, get: &all, fairleadv1connect.TenancyServiceConfigureProcedure: nil,
+			fairleadv1connect.RegistryServiceRegisterProcedure:  nil,
 			fairleadv1connect.ReplicaServiceChangePeerProcedure: nil,
 		} {
 			w := httptest.NewRecorder()
-			h.ServeHTTP(w, from(t, wire.RoleControl, procedure, caller, untouched{t}))
-			if w.Code != http.StatusServiceUnavailable || w.Header().Get(wire.HeaderNotLeader) != "1" || w.Header().Get(wire.HeaderLeader) != name ||
-				codeIn(t, w.Body.Bytes()) != connect.CodeUnavailable.String() || !strings.Contains(w.Body.String(), "NOT_APPLIED") {
+			h.ServeHTTP(w, agentRequest(t, wire.RoleControl, procedure, caller, unreadableBody{t}))
+			if w.Code != http.StatusServiceUnavailable ||
+				w.Header().Get(wire.HeaderNotLeader) != "1" ||
+				w.Header().Get(wire.HeaderLeader) != name ||
+				codeIn(t, w.Body.Bytes()) != connect.CodeUnavailable.String() ||
+				!strings.Contains(w.Body.String(), "NOT_APPLIED") {
 				t.Errorf("%s: %d %v %s", procedure, w.Code, w.Header(), w.Body)
 			}
 		}
 	}
 	for _, procedure := range []string{
-		fairleadv1connect.RegistryServiceWatchRoutesProcedure, fairleadv1connect.ReplicaServiceGetLogProcedure,
-		fairleadv1connect.ReplicaServiceOpenLogProcedure, fairleadv1connect.RegistryServiceBootstrapProcedure, PathLeader,
+		fairleadv1connect.RegistryServiceWatchRoutesProcedure,
+		fairleadv1connect.ReplicaServiceGetLogProcedure,
+		fairleadv1connect.ReplicaServiceOpenLogProcedure,
+		fairleadv1connect.RegistryServiceBootstrapProcedure, PathLeader,
 	} {
 		reached = false
-		h.ServeHTTP(httptest.NewRecorder(), from(t, wire.RoleControl, procedure, nil, strings.NewReader("{}")))
+		h.ServeHTTP(httptest.NewRecorder(),
+			agentRequest(t, wire.RoleControl, procedure, nil, strings.NewReader("{}")))
 		if !reached {
 			t.Errorf("%s: a follower does not answer", procedure)
 		}
 	}
 	leads, reached = true, false
-	h.ServeHTTP(httptest.NewRecorder(), from(t, wire.RoleGateway, submit, &all, strings.NewReader("{}")))
+	h.ServeHTTP(httptest.NewRecorder(),
+		agentRequest(t, wire.RoleGateway, submit, &all, strings.NewReader("{}")))
 	if !reached {
 		t.Error("a leader does not answer")
 	}
 }
 
-// A body is bounded inside as well.
+// The body size limit also applies between agents.
 func TestAgentEndpointBody(t *testing.T) {
 	all := tenantKey(cell.Permissions()...)
 	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -178,19 +208,22 @@ func TestAgentEndpointBody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.ServeHTTP(httptest.NewRecorder(), from(t, wire.RoleGateway, submit, &all, io.LimitReader(zeros{}, RequestBytesMax+1)))
+	h.ServeHTTP(httptest.NewRecorder(),
+		agentRequest(t, wire.RoleGateway, submit, &all, io.LimitReader(zeros{}, RequestBytesMax+1)))
 }
 
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { return len(p), nil }
 
-// Health is for anybody, and leadership for agents.
+// The health endpoint is public. The leader endpoint is only for agents.
 func TestOwnPaths(t *testing.T) {
 	ready := true
 	mux := http.NewServeMux()
 	mux.Handle(PathHealth, HealthHandler(func() bool { return ready }))
-	status := LeaderStatus{Name: "a-1", Open: true, Leader: true, LeaderName: "a-1", Term: 7, LoadPercent: 50}
+	status := LeaderStatus{
+		Name: "a-1", Open: true, Leader: true, LeaderName: "a-1", Term: 7, LoadPercent: 50,
+	}
 	mux.Handle(PathLeader, LeaderHandler(func() LeaderStatus { return status }))
 	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, mux)
 	if err != nil {
@@ -199,19 +232,19 @@ func TestOwnPaths(t *testing.T) {
 	for want, is := range map[int]bool{http.StatusOK: true, http.StatusServiceUnavailable: false} {
 		ready = is
 		w := httptest.NewRecorder()
-		h.ServeHTTP(w, from(t, "", PathHealth, nil, http.NoBody))
+		h.ServeHTTP(w, agentRequest(t, "", PathHealth, nil, http.NoBody))
 		if w.Code != want {
 			t.Errorf("ready %v: %d", is, w.Code)
 		}
 	}
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, from(t, wire.RoleCell, PathLeader, nil, http.NoBody))
+	h.ServeHTTP(w, agentRequest(t, wire.RoleCell, PathLeader, nil, http.NoBody))
 	var got LeaderStatus
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || got != status {
 		t.Errorf("%s", w.Body)
 	}
 	if w := httptest.NewRecorder(); true {
-		h.ServeHTTP(w, from(t, "", PathLeader, nil, http.NoBody))
+		h.ServeHTTP(w, agentRequest(t, "", PathLeader, nil, http.NoBody))
 		if w.Code != http.StatusUnauthorized {
 			t.Errorf("a stranger: %d", w.Code)
 		}

@@ -41,7 +41,9 @@ type batches struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 }
 
-func (batches) SubmitBatch(_ context.Context, r *fairleadv1.SubmitBatchRequest) (*fairleadv1.SubmitBatchResponse, error) {
+func (batches) SubmitBatch(
+	_ context.Context, r *fairleadv1.SubmitBatchRequest,
+) (*fairleadv1.SubmitBatchResponse, error) {
 	resp := &fairleadv1.SubmitBatchResponse{}
 	for _, j := range r.GetJobs() {
 		resp.Results = append(resp.Results, &fairleadv1.SubmitResult{JobId: j.GetOperation()})
@@ -49,14 +51,17 @@ func (batches) SubmitBatch(_ context.Context, r *fairleadv1.SubmitBatchRequest) 
 	return resp, nil
 }
 
-func (batches) ListJobs(_ context.Context, r *fairleadv1.ListJobsRequest) (*fairleadv1.ListJobsResponse, error) {
+func (batches) ListJobs(
+	_ context.Context, r *fairleadv1.ListJobsRequest,
+) (*fairleadv1.ListJobsResponse, error) {
 	return &fairleadv1.ListJobsResponse{NextPageToken: r.GetOperation()}, nil
 }
 
 // serveBatches starts a server like the real one.
 func serveBatches(t *testing.T) *httptest.Server {
 	t.Helper()
-	mux, err := Mux(nil, Mounted(fairleadv1connect.NewJobServiceHandler(batches{}, HandlerOptions()...)))
+	mux, err := Mux(nil, Mounted(fairleadv1connect.NewJobServiceHandler(batches{},
+		HandlerOptions()...)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +74,7 @@ func serveBatches(t *testing.T) *httptest.Server {
 	return s
 }
 
-// wireForm is a way in which a message is sent.
+// wireForm is a combination of protocol and encoding.
 type wireForm struct {
 	name, contentType string
 	json, enveloped   bool
@@ -86,8 +91,10 @@ func wireForms() []wireForm {
 	}
 }
 
-// post sends a message in a form. It returns the code of the answer, "" for none, and its text.
-func post(t testing.TB, s *httptest.Server, procedure string, f wireForm, packed bool, message []byte) (code, text string) {
+// post sends a message. It returns the response's error code, or "" for success, and its text.
+func post(
+	t testing.TB, s *httptest.Server, procedure string, f wireForm, packed bool, message []byte,
+) (code, text string) {
 	t.Helper()
 	body := message
 	if packed {
@@ -123,7 +130,8 @@ func post(t testing.TB, s *httptest.Server, procedure string, f wireForm, packed
 		t.Fatal(err)
 	}
 	status := resp.Header.Get("Grpc-Status") + resp.Trailer.Get("Grpc-Status")
-	if _, trailer, ok := strings.Cut(string(data), "grpc-status: "); ok { // gRPC-Web has its trailers in the body
+	// gRPC-Web has its trailers in the body
+	if _, trailer, ok := strings.Cut(string(data), "grpc-status: "); ok {
 		status, _, _ = strings.Cut(trailer, "\r")
 	}
 	switch {
@@ -135,7 +143,7 @@ func post(t testing.TB, s *httptest.Server, procedure string, f wireForm, packed
 	return "", string(unwrap(t, f, data))
 }
 
-// unwrap returns the message of an answer.
+// unwrap returns the message of a response.
 func unwrap(t testing.TB, f wireForm, data []byte) []byte {
 	t.Helper()
 	if !f.enveloped {
@@ -189,17 +197,18 @@ func jobs(n int) *fairleadv1.SubmitBatchRequest {
 	return r
 }
 
-// A batch of as many jobs as may be passes in every protocol, packed or not, and one more is
-// refused.
+// The limit on jobs per request is exact in every protocol, with and without compression.
 func TestBatchesAreCountedInEveryProtocol(t *testing.T) {
 	s := serveBatches(t)
 	for _, f := range wireForms() {
 		for _, packed := range []bool{false, true} {
 			name := fmt.Sprintf("%s, packed %v", f.name, packed)
-			if code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed, marshal(t, f, jobs(500))); code != "" || strings.Count(text, "op-7") != 500 {
+			if code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed,
+				marshal(t, f, jobs(500))); code != "" || strings.Count(text, "op-7") != 500 {
 				t.Errorf("%s: 500 jobs: %q, %.200q", name, code, text)
 			}
-			code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed, marshal(t, f, jobs(501)))
+			code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed,
+				marshal(t, f, jobs(501)))
 			if code != "3" && code != "400 Bad Request" || !strings.Contains(text, "more than 500") {
 				t.Errorf("%s: 501 jobs: %q, %.200q", name, code, text)
 			}
@@ -207,15 +216,19 @@ func TestBatchesAreCountedInEveryProtocol(t *testing.T) {
 	}
 }
 
-// A body at the bound passes, and one above it is refused, packed or not.
-func TestBodiesAreBoundedUnpacked(t *testing.T) {
+// The body size limit is exact, with and without compression.
+func TestBodyLimitAppliesAfterDecompression(t *testing.T) {
 	s := serveBatches(t)
 	request := func(f wireForm, size int) []byte {
 		before, after := `{"jobs":[{"payload":{"json":"`, `"}}]}`
 		if !f.json {
-			job := protowire.AppendVarint([]byte{0x0a}, uint64(size-5))                                                // jobs
-			payload := protowire.AppendVarint([]byte{0x1a}, uint64(size-10))                                           // payload
-			before = string(append(append(job, payload...), protowire.AppendVarint([]byte{0x0a}, uint64(size-15))...)) // json
+			// jobs
+			job := protowire.AppendVarint([]byte{0x0a}, uint64(size-5))
+			// payload
+			payload := protowire.AppendVarint([]byte{0x1a}, uint64(size-10))
+			// json
+			before = string(append(append(job, payload...),
+				protowire.AppendVarint([]byte{0x0a}, uint64(size-15))...))
 			after = ""
 		}
 		return []byte(before + strings.Repeat("a", size-len(before)-len(after)) + after)
@@ -227,11 +240,14 @@ func TestBodiesAreBoundedUnpacked(t *testing.T) {
 			if f.enveloped && !packed {
 				most -= envelopeSize // the envelope counts
 			}
-			if code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed, request(f, most)); code != "" {
+			if code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed,
+				request(f, most)); code != "" {
 				t.Errorf("%s: %d bytes: %q, %.200q", name, most, code, text)
 			}
-			code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed, request(f, most+1))
-			if code != "8" && code != "413 Request Entity Too Large" || !strings.Contains(text, "request") {
+			code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed,
+				request(f, most+1))
+			if code != "8" && code != "413 Request Entity Too Large" ||
+				!strings.Contains(text, "request") {
 				t.Errorf("%s: %d bytes: %q, %.200q", name, most+1, code, text)
 			}
 		}
@@ -246,7 +262,8 @@ func TestURLsAreMeasured(t *testing.T) {
 			"connect": {"v1"}, "encoding": {"proto"}, "base64": {"1"}, "compression": {"gzip"},
 			"message": {base64.RawURLEncoding.EncodeToString(pack(message))},
 		}
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL+fairleadv1connect.JobServiceListJobsProcedure+"?"+q.Encode(), nil)
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet,
+			s.URL+fairleadv1connect.JobServiceListJobsProcedure+"?"+q.Encode(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -262,7 +279,9 @@ func TestURLsAreMeasured(t *testing.T) {
 		}
 		return resp.StatusCode, string(data)
 	}
-	if status, text := get(marshal(t, wireForm{}, &fairleadv1.ListJobsRequest{Operation: "op-7"})); status != http.StatusOK || !strings.Contains(text, "op-7") {
+	if status, text := get(marshal(t, wireForm{},
+		&fairleadv1.ListJobsRequest{Operation: "op-7"})); status != http.StatusOK ||
+		!strings.Contains(text, "op-7") {
 		t.Errorf("a list by GET: %d, %q", status, text)
 	}
 	if status, text := get(make([]byte, 4<<20)); status != http.StatusRequestEntityTooLarge {
@@ -270,8 +289,8 @@ func TestURLsAreMeasured(t *testing.T) {
 	}
 }
 
-// What one tenant sends to fill the memory costs little of it: 24 batches of 2,000,000 empty jobs
-// at a time, 4,100 bytes each, and the same in other forms.
+// Decompression bombs cost little memory. The test sends 24 concurrent requests of 4,100 bytes that
+// each hold 2,000,000 empty jobs, in several encodings.
 func TestFloodsCostLittleMemory(t *testing.T) {
 	s := serveBatches(t)
 	const jobsInFlood = 2_000_000
@@ -280,26 +299,28 @@ func TestFloodsCostLittleMemory(t *testing.T) {
 		if f.json {
 			flood = []byte(`{"jobs":[` + strings.Repeat(`{},`, 1_300_000) + `{}]}`)
 		}
-		_, _ = post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, true, flood) // connections and pools are there
+		// warm up connections and pools
+		_, _ = post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, true, flood)
 		got := allocated(func() {
 			var all sync.WaitGroup
 			for range 24 {
 				all.Go(func() {
-					if code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, true, flood); !strings.Contains(text, "more than 500") {
+					if code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f,
+						true, flood); !strings.Contains(text, "more than 500") {
 						t.Errorf("%s: %q, %.200q", f.name, code, text)
 					}
 				})
 			}
 			all.Wait()
 		})
-		// The client's own packing is most of it, some 1 MiB each.
+		// The client's own compression accounts for most of this, about 1 MiB per request.
 		if bound := int64(24 * 8 << 20); got > bound {
 			t.Errorf("%s: 24 floods allocated %d bytes, of at most %d", f.name, got, bound)
 		}
 	}
 }
 
-// A tenant that has its share of the memory is refused for itself, and another is served.
+// A tenant that has used its share of the decoding memory is rejected, while another is served.
 func TestDecodingIsSharedByTenants(t *testing.T) {
 	d := newDecoder(t)
 	for d.memory.Acquire(t.Context(), "greedy", 8<<20, 0) == nil {
@@ -308,7 +329,7 @@ func TestDecodingIsSharedByTenants(t *testing.T) {
 		t.Errorf("one tenant holds %d bytes of %d", held, d.memory.Capacity())
 	}
 	if why := d.memory.Acquire(t.Context(), "modest", 8<<20, 0); why != nil {
-		t.Errorf("the other is refused: %+v", *why)
+		t.Errorf("the other tenant was rejected: %+v", *why)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -317,9 +338,10 @@ func TestDecodingIsSharedByTenants(t *testing.T) {
 		t.Fatalf("the greedy one: %+v", why)
 	}
 	if err := rejectDecoding("greedy", why); connect.CodeOf(err) != connect.CodeResourceExhausted {
-		t.Errorf("its refusal: %v", err)
+		t.Errorf("its rejection: %v", err)
 	}
-	if !errors.As(rejectDecoding("modest", &limit.Denial{}), new(*connect.Error)) || connect.CodeOf(rejectDecoding("modest", &limit.Denial{})) != connect.CodeUnavailable {
-		t.Error("a refusal because of others is not unavailable")
+	if !errors.As(rejectDecoding("modest", &limit.Denial{}), new(*connect.Error)) ||
+		connect.CodeOf(rejectDecoding("modest", &limit.Denial{})) != connect.CodeUnavailable {
+		t.Error("a rejection caused by other tenants does not have the code unavailable")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 )
 
-// brokenWriter is the connection of a caller that has gone.
+// brokenWriter simulates a caller that has disconnected.
 type brokenWriter struct {
 	*httptest.ResponseRecorder
 	writes int

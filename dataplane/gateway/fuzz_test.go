@@ -37,7 +37,7 @@ func FuzzHeaders(f *testing.F) {
 	})
 }
 
-// Whatever is framed, packed and measured at the door, the handler gets a bounded body or none.
+// For any framing and compression, the handler gets a body within the limit or is not called.
 func FuzzBodies(f *testing.F) {
 	types := []string{
 		"application/json", "application/proto", "application/grpc", "application/grpc+json",

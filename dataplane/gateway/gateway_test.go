@@ -34,7 +34,7 @@ import (
 
 var permissions = maps.Collect(wire.Procedures())
 
-// fakeDirectory is a directory of the keys whose secrets index it.
+// fakeDirectory maps the secrets of API keys to their callers.
 type fakeDirectory map[Secret]cell.Caller
 
 func (f fakeDirectory) Lookup(hash [32]byte) (cell.Caller, bool) {
@@ -46,13 +46,15 @@ func (f fakeDirectory) Lookup(hash [32]byte) (cell.Caller, bool) {
 	return cell.Caller{}, false
 }
 
-// fakeJobs answers submissions by what submit says.
+// fakeJobs is a JobService that passes submissions to a function.
 type fakeJobs struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 	submit func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error)
 }
 
-func (f fakeJobs) Submit(ctx context.Context, r *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+func (f fakeJobs) Submit(
+	ctx context.Context, r *fairleadv1.SubmitRequest,
+) (*fairleadv1.SubmitResponse, error) {
 	return f.submit(ctx, r)
 }
 
@@ -85,7 +87,8 @@ func serveJobs(
 	t *testing.T, g *Gateway, submit func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error),
 ) *httptest.Server {
 	t.Helper()
-	mux, err := Mux(nil, Mounted(fairleadv1connect.NewJobServiceHandler(fakeJobs{submit: submit}, HandlerOptions()...)))
+	mux, err := Mux(nil, Mounted(fairleadv1connect.NewJobServiceHandler(fakeJobs{submit: submit},
+		HandlerOptions()...)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,11 +126,11 @@ func TestPermissionsCoverTheAPI(t *testing.T) {
 		case n.Anonymous != join:
 			t.Errorf("%s is open: %v", procedure, n.Anonymous)
 		case n.Anonymous && (n.InFlightMax == 0 || n.BytesMax == 0):
-			t.Errorf("%s is open and has no bounds", procedure)
+			t.Errorf("%s needs no API key and has no limits", procedure)
 		case n.Internal() != (rule.For == access.Agents):
 			t.Errorf("%s is internal: %v", procedure, n.Internal())
 		case !n.Anonymous && !n.Internal() && n.Scope == 0:
-			t.Errorf("%s asks for no permission", procedure)
+			t.Errorf("%s requires no permission", procedure)
 		}
 	}
 	for procedure := range permissions {
@@ -140,7 +143,7 @@ func TestPermissionsCoverTheAPI(t *testing.T) {
 // identity is one kind of caller of the matrix.
 type identity struct {
 	header string
-	caller *cell.Caller // nil for nobody known
+	caller *cell.Caller // nil for an unknown key
 }
 
 func identities() (map[string]identity, fakeDirectory) {
@@ -160,7 +163,8 @@ func identities() (map[string]identity, fakeDirectory) {
 		ids[name] = identity{header: "Bearer " + string(s), caller: &c}
 	}
 	for name, owner := range map[string]cell.Caller{
-		"platform": {Key: "key"}, "acme": {Key: "key", Tenant: "acme"}, "organization": {Key: "key", Organization: "group"},
+		"platform": {Key: "key"}, "acme": {Key: "key", Tenant: "acme"},
+		"organization": {Key: "key", Organization: "group"},
 	} {
 		with := func(ps ...cell.Permission) cell.Caller {
 			owner.Permissions = ps
@@ -179,7 +183,7 @@ func identities() (map[string]identity, fakeDirectory) {
 	return ids, dir
 }
 
-// fakeTenants are the organizations of tenants.
+// fakeTenants maps tenants to their organizations.
 type fakeTenants map[cell.TenantID]cell.OrganizationID
 
 func (f fakeTenants) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch, bool) {
@@ -216,17 +220,17 @@ func answered(rule access.Rule, procedure string, c *cell.Caller, named string) 
 	return rule.Answer(c, cell.TenantID(named), tenants)
 }
 
-// untouched is a body that must not be read.
-type untouched struct{ t *testing.T }
+// unreadableBody is a body that must not be read.
+type unreadableBody struct{ t *testing.T }
 
-func (u untouched) Read([]byte) (int, error) {
+func (u unreadableBody) Read([]byte) (int, error) {
 	u.t.Error("the body was read before the caller was known")
 	return 0, io.EOF
 }
 
-// Every procedure with every kind of caller: the answer is as stated, and a refused request's body is not read.
+// Every procedure is called by every kind of caller. A rejected request's body must not be read.
 func TestMatrix(t *testing.T) {
-	synctest.Test(t, checkMatrix) // answers to many bad keys are held back, for a second each
+	synctest.Test(t, checkMatrix) // after many invalid keys, each response is delayed by a second
 }
 
 func checkMatrix(t *testing.T) {
@@ -248,7 +252,7 @@ func checkMatrix(t *testing.T) {
 			reached = nil
 			var body io.Reader = strings.NewReader("{}")
 			if want != 0 {
-				body = untouched{t}
+				body = unreadableBody{t}
 			}
 			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, procedure, body)
 			r.Header.Set("Content-Type", "application/json")
@@ -263,12 +267,13 @@ func checkMatrix(t *testing.T) {
 			g.Handler(next).ServeHTTP(w, r)
 			tried++
 			if want == 0 && procedure == fairleadv1connect.StreamServiceCallProcedure {
-				want = connect.CodeUnimplemented // the door serves it, and not by HTTP/1.1
+				want = connect.CodeUnimplemented // the gateway serves it itself, and not over HTTP/1.1
 			}
 			if want == 0 {
 				if reached == nil {
-					t.Errorf("%s by %s: refused: %s", procedure, name, w.Body)
-				} else if n := permissions[procedure]; !n.Anonymous && (reached.Key != "key" || reached.Tenant != tenantOf(id.caller, n, named)) {
+					t.Errorf("%s by %s: rejected: %s", procedure, name, w.Body)
+				} else if n := permissions[procedure]; !n.Anonymous &&
+					(reached.Key != "key" || reached.Tenant != tenantOf(id.caller, n, named)) {
 					t.Errorf("%s by %s: the handler saw %v", procedure, name, *reached)
 				}
 				continue
@@ -289,7 +294,7 @@ func checkMatrix(t *testing.T) {
 	}
 }
 
-// tenantOf returns whom a request that is let through acts for.
+// tenantOf returns the tenant that an admitted request acts for.
 func tenantOf(c *cell.Caller, n wire.Procedure, named string) cell.TenantID {
 	if n.ForTenant && c.Tenant == "" {
 		return cell.TenantID(named)
@@ -320,16 +325,18 @@ func codeIn(t *testing.T, body []byte) string {
 	return e.Code
 }
 
-// What has no row is refused, however powerful the key, and whatever its path looks like.
+// A path without a row in the procedure table is rejected for every API key.
 func TestDenyByDefault(t *testing.T) {
 	g := open(t, fakeDirectory{"s": platformKey(cell.Permissions()...)}, nil)
 	next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("let through") })
 	for _, path := range []string{
-		"/", "/fairlead.v1.JobService/Sumbit", "/fairlead.v1.JobService/Submit/", "//fairlead.v1.JobService/Submit",
-		"/fairlead.v1.JobService/submit", "/fairlead.v1.Other/Submit", "/x/../fairlead.v1.JobService/Submit", "/" + strings.Repeat("x", 5000),
+		"/", "/fairlead.v1.JobService/Sumbit", "/fairlead.v1.JobService/Submit/",
+		"//fairlead.v1.JobService/Submit",
+		"/fairlead.v1.JobService/submit", "/fairlead.v1.Other/Submit",
+		"/x/../fairlead.v1.JobService/Submit", "/" + strings.Repeat("x", 5000),
 		"/fairlead.v1.JobService/Submit%00",
 	} {
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, untouched{t})
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, unreadableBody{t})
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Authorization", "Bearer s")
 		w := httptest.NewRecorder()
@@ -338,15 +345,16 @@ func TestDenyByDefault(t *testing.T) {
 			t.Errorf("%.60s: %s", path, got)
 		}
 		if w.Body.Len() > 2000 {
-			t.Errorf("%.60s: an answer of %d bytes", path, w.Body.Len())
+			t.Errorf("%.60s: a response of %d bytes", path, w.Body.Len())
 		}
 	}
 }
 
-// A refusal says in each protocol what is needed and what the key has.
-func TestRefusalsSayWhatToDo(t *testing.T) {
+// In every protocol, a rejection names the required scope and the key's scopes.
+func TestRejectionsHaveARemedy(t *testing.T) {
 	g := open(t, fakeDirectory{
-		"reader": tenantKey(cell.PermissionRead, cell.PermissionWork), "platform": platformKey(cell.PermissionSubmit),
+		"reader":   tenantKey(cell.PermissionRead, cell.PermissionWork),
+		"platform": platformKey(cell.PermissionSubmit),
 	}, nil)
 	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 		t.Error("let through")
@@ -358,16 +366,27 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 		reason string
 		words  []string
 	}{
-		"unknown":     {"nobody", connect.CodeUnauthenticated, "UNAUTHENTICATED", []string{"unknown, revoked or expired"}},
-		"wrong scope": {"reader", connect.CodePermissionDenied, "SCOPE_MISSING", []string{"JobService/Submit", "submit", "read, work", "key_t"}},
-		"no tenant":   {"platform", connect.CodePermissionDenied, "TENANT_MISSING", []string{"tenant", "key_p", "platform"}},
+		"unknown": {
+			"nobody", connect.CodeUnauthenticated, "UNAUTHENTICATED",
+			[]string{"unknown, revoked or expired"},
+		},
+		"wrong scope": {
+			"reader", connect.CodePermissionDenied, "SCOPE_MISSING",
+			[]string{"JobService/Submit", "submit", "read, work", "key_t"},
+		},
+		"no tenant": {
+			"platform", connect.CodePermissionDenied, "TENANT_MISSING",
+			[]string{"tenant", "key_p", "platform"},
+		},
 	}
 	protocols := map[string][]connect.ClientOption{
-		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()}, "grpc-web": {connect.WithGRPCWeb()},
+		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
+		"grpc-web": {connect.WithGRPCWeb()},
 	}
 	for name, c := range cases {
 		for protocol, opts := range protocols {
-			client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, append(opts, withKey(c.key))...)
+			client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL,
+				append(opts, withKey(c.key))...)
 			_, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{})
 			if connect.CodeOf(err) != c.code {
 				t.Errorf("%s by %s: %v", name, protocol, err)
@@ -385,7 +404,7 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 	}
 }
 
-// A request that is let through arrives whole, with its caller, in every protocol.
+// An admitted request reaches the handler intact, with its caller, in every protocol.
 func TestCallerReachesTheHandler(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
 	s := serveJobs(t, g, func(ctx context.Context, r *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
@@ -393,24 +412,31 @@ func TestCallerReachesTheHandler(t *testing.T) {
 		if !ok {
 			return nil, errors.New("no caller")
 		}
-		return &fairleadv1.SubmitResponse{JobId: string(c.Tenant) + " " + r.GetJob().GetOperation()}, nil
+		return &fairleadv1.SubmitResponse{
+			JobId: string(c.Tenant) + " " + r.GetJob().GetOperation(),
+		}, nil
 	})
 	for name, opts := range map[string][]connect.ClientOption{
-		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()}, "grpc-web": {connect.WithGRPCWeb()},
-		"gzip": {connect.WithSendGzip()},
+		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
+		"grpc-web": {connect.WithGRPCWeb()},
+		"gzip":     {connect.WithSendGzip()},
 	} {
-		client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, append(opts, withKey("s"))...)
-		got, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+		client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL,
+			append(opts, withKey("s"))...)
+		got, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		if err != nil || got.GetJobId() != "acme op" {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
 	if _, ok := CallerFrom(t.Context()); ok {
-		t.Error("a context of nobody's has a caller")
+		t.Error("an empty context has a caller")
 	}
 }
 
-// A key has so many requests in flight and no more; another key is not held up; what ends makes room.
+// Requests in flight are limited per API key. Other keys are unaffected, and a finished request
+// frees its slot.
 func TestRequestsPerKey(t *testing.T) {
 	const bound = 3
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit), "other": {
@@ -437,7 +463,8 @@ func TestRequestsPerKey(t *testing.T) {
 	}
 	_, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{})
 	r := rejection.From(err)
-	if connect.CodeOf(err) != connect.CodeResourceExhausted || r.GetLimit() != LimitRequestsPerKey || r.GetBound() != bound ||
+	if connect.CodeOf(err) != connect.CodeResourceExhausted ||
+		r.GetLimit() != LimitRequestsPerKey || r.GetBound() != bound ||
 		r.GetValue() != bound+1 || r.GetRetryAfter() == nil {
 		t.Errorf("one too many: %v, %v", err, r)
 	}
@@ -459,7 +486,7 @@ func TestRequestsPerKey(t *testing.T) {
 	}
 }
 
-// Join is open and bounded: so many at a time, each so large, whoever asks.
+// Join needs no API key, so its concurrency and body size are limited.
 func TestJoinIsBounded(t *testing.T) {
 	g := open(t, fakeDirectory{}, nil)
 	entered, release := make(chan struct{}), make(chan struct{})
@@ -471,13 +498,15 @@ func TestJoinIsBounded(t *testing.T) {
 		<-release
 	}))
 	join := func(body string) *httptest.ResponseRecorder {
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, fairleadv1connect.RegistryServiceJoinProcedure, strings.NewReader(body))
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+			fairleadv1connect.RegistryServiceJoinProcedure, strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		return w
 	}
-	if w := join(strings.Repeat(" ", int(permissions[fairleadv1connect.RegistryServiceJoinProcedure].BytesMax)+1)); w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), "65536") {
+	if w := join(strings.Repeat(" ",
+		int(permissions[fairleadv1connect.RegistryServiceJoinProcedure].BytesMax)+1)); w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), "65536") {
 		t.Errorf("too large: %d %s", w.Code, w.Body)
 	}
 	var wg sync.WaitGroup
@@ -485,7 +514,8 @@ func TestJoinIsBounded(t *testing.T) {
 		wg.Go(func() { join("{}") })
 		<-entered
 	}
-	if w := join("{}"); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), LimitJoins) || w.Header().Get("Retry-After") == "" {
+	if w := join("{}"); w.Code != http.StatusServiceUnavailable ||
+		!strings.Contains(w.Body.String(), LimitJoins) || w.Header().Get("Retry-After") == "" {
 		t.Errorf("one too many: %d %s", w.Code, w.Body)
 	}
 	close(release)
@@ -497,14 +527,15 @@ func TestJoinIsBounded(t *testing.T) {
 	}
 }
 
-// A body that is too long gets the typed answer, whether its length is told first or it just goes on.
+// An oversized body gets a typed error, with or without a Content-Length.
 func TestRequestBytes(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
 	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 		return &fairleadv1.SubmitResponse{}, nil
 	})
 	send := func(body io.Reader) (status int, answer []byte) {
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL+fairleadv1connect.JobServiceSubmitProcedure, body)
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+			s.URL+fairleadv1connect.JobServiceSubmitProcedure, body)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -521,14 +552,17 @@ func TestRequestBytes(t *testing.T) {
 		}
 		return resp.StatusCode, b
 	}
-	fill := func(n int) []byte { return fmt.Appendf(nil, `{"job":{"operation":"%s"}}`, strings.Repeat("x", n)) }
+	fill := func(n int) []byte {
+		return fmt.Appendf(nil, `{"job":{"operation":"%s"}}`, strings.Repeat("x", n))
+	}
 	for name, body := range map[string]io.Reader{
 		"told":       bytes.NewReader(fill(RequestBytesMax)),
 		"goes on":    io.MultiReader(bytes.NewReader(fill(RequestBytesMax))),
 		"goes on 2x": io.MultiReader(bytes.NewReader(fill(2 * RequestBytesMax))),
 	} {
 		status, b := send(body)
-		if status != http.StatusRequestEntityTooLarge || !bytes.Contains(b, []byte("the limit is 4194304")) ||
+		if status != http.StatusRequestEntityTooLarge ||
+			!bytes.Contains(b, []byte("the limit is 4194304")) ||
 			!bytes.Contains(b, []byte("fairlead.v1.Rejection")) {
 			t.Errorf("%s: %d %s", name, status, b)
 		}
@@ -537,8 +571,11 @@ func TestRequestBytes(t *testing.T) {
 		t.Errorf("just below: %d %s", status, b)
 	}
 	// Small on the wire, large in memory.
-	client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, withKey("s"), connect.WithSendGzip())
-	_, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: strings.Repeat("x", 2*RequestBytesMax)}})
+	client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, withKey("s"),
+		connect.WithSendGzip())
+	_, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{
+		Job: &fairleadv1.JobSpec{Operation: strings.Repeat("x", 2*RequestBytesMax)},
+	})
 	if connect.CodeOf(err) != connect.CodeResourceExhausted {
 		t.Errorf("compressed: %v", err)
 	}
@@ -552,12 +589,13 @@ func TestContentType(t *testing.T) {
 	for contentType, want := range map[string]int{
 		"application/json":                  http.StatusOK,
 		"application/json; charset=UTF-8":   http.StatusOK,
-		"application/x-www-form-urlencoded": http.StatusBadRequest, // what curl -d sends unless told
+		"application/x-www-form-urlencoded": http.StatusBadRequest, // the default of curl -d
 		"text/plain":                        http.StatusBadRequest,
 		"":                                  http.StatusBadRequest,
 		"application/json; charset":         http.StatusBadRequest,
 	} {
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL+fairleadv1connect.JobServiceSubmitProcedure,
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+			s.URL+fairleadv1connect.JobServiceSubmitProcedure,
 			strings.NewReader(`{}`))
 		if err != nil {
 			t.Fatal(err)
@@ -572,17 +610,19 @@ func TestContentType(t *testing.T) {
 		if err := errors.Join(err, resp.Body.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if resp.StatusCode != want || want != http.StatusOK && !bytes.Contains(b, []byte("application/json")) {
+		if resp.StatusCode != want ||
+			want != http.StatusOK && !bytes.Contains(b, []byte("application/json")) {
 			t.Errorf("%q: %d %s", contentType, resp.StatusCode, b)
 		}
 	}
 }
 
-// Health answers a stranger, with what the process has set.
+// The health check needs no API key, and reports the process's status.
 func TestHealth(t *testing.T) {
 	g := open(t, fakeDirectory{}, nil)
 	checker := grpchealth.NewStaticChecker("fairlead.v1.JobService")
-	mux, err := Mux(checker, Mounted(fairleadv1connect.NewJobServiceHandler(fakeJobs{}, HandlerOptions()...)))
+	mux, err := Mux(checker, Mounted(fairleadv1connect.NewJobServiceHandler(fakeJobs{},
+		HandlerOptions()...)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -590,7 +630,8 @@ func TestHealth(t *testing.T) {
 		grpchealth.StatusServing: "STATUS_SERVING", grpchealth.StatusNotServing: "STATUS_NOT_SERVING",
 	} {
 		checker.SetStatus("fairlead.v1.JobService", status)
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/grpc.health.v1.Health/Check",
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+			"/grpc.health.v1.Health/Check",
 			strings.NewReader(`{"service":"fairlead.v1.JobService"}`))
 		r.Header.Set("Content-Type", "application/json")
 		w := httptest.NewRecorder()
@@ -601,13 +642,14 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// Reflection answers any key, and lists what is served.
+// Reflection accepts any API key, and lists the mounted services.
 func TestReflection(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey()}, nil)
 	s := serveJobs(t, g, nil)
 	for header, ok := range map[string]bool{"Bearer s": true, "Bearer t": false, "": false} {
 		client := grpcreflect.NewClient(s.Client(), s.URL, connect.WithGRPC())
-		stream := client.NewStream(t.Context(), grpcreflect.WithRequestHeaders(http.Header{"Authorization": {header}}))
+		stream := client.NewStream(t.Context(),
+			grpcreflect.WithRequestHeaders(http.Header{"Authorization": {header}}))
 		names, err := stream.ListServices()
 		if ok && (err != nil || !slices.Contains(names, "fairlead.v1.JobService")) {
 			t.Errorf("%q: %v, %v", header, names, err)
@@ -621,7 +663,7 @@ func TestReflection(t *testing.T) {
 	}
 }
 
-// A panic is the caller's internal error, without what it said, and the process lives.
+// A handler's panic becomes an internal error that hides the panic's value.
 func TestPanic(t *testing.T) {
 	before := slog.Default()
 	defer slog.SetDefault(before)
@@ -642,13 +684,15 @@ func TestPanic(t *testing.T) {
 	}
 }
 
-// No log line and no way of printing shows a secret.
+// A secret is masked in every format and log.
 func TestSecretIsMasked(t *testing.T) {
 	const secret = Secret("flk_canary")
 	var log bytes.Buffer
 	logger := slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	logger.Info("x", "secret", secret, "in", struct{ S Secret }{secret})
-	g := open(t, fakeDirectory{secret: tenantKey(cell.PermissionSubmit)}, func(c *Config) { c.Log = logger })
+	g := open(t, fakeDirectory{
+		secret: tenantKey(cell.PermissionSubmit),
+	}, func(c *Config) { c.Log = logger })
 	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 		return &fairleadv1.SubmitResponse{}, nil
 	})
@@ -668,7 +712,9 @@ func TestSecretIsMasked(t *testing.T) {
 			t.Errorf("%s in %s", leak, log.String())
 		}
 	}
-	for _, want := range []string{`"tenant":"acme"`, `"key":"key_t"`, `"status":401`, `JobService/Submit`} {
+	for _, want := range []string{
+		`"tenant":"acme"`, `"key":"key_t"`, `"status":401`, `JobService/Submit`,
+	} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("no %s in %s", want, log.String())
 		}
@@ -676,10 +722,11 @@ func TestSecretIsMasked(t *testing.T) {
 }
 
 // A service that has a procedure without a row is not mounted.
-func TestMuxRefuses(t *testing.T) {
+func TestMuxRejects(t *testing.T) {
 	h := http.NotFoundHandler()
 	for name, path := range map[string]string{
-		"no service": "/fairlead.v1.Nothing/", "a message": "/fairlead.v1.Job/", "no row": "/connectext.grpc.reflection.v1.ServerReflection/",
+		"no service": "/fairlead.v1.Nothing/", "a message": "/fairlead.v1.Job/",
+		"no row":     "/connectext.grpc.reflection.v1.ServerReflection/",
 		"everything": "/",
 	} {
 		if _, err := Mux(nil, Mounted(path, h)); err == nil {
@@ -687,15 +734,20 @@ func TestMuxRefuses(t *testing.T) {
 		}
 	}
 	mount := Mounted(fairleadv1connect.NewJobServiceHandler(fakeJobs{}))
-	withoutSubmit := func(path string) (wire.Procedure, bool) { return permissions[path], path != submit }
-	if err := checkService(mount.Path, withoutSubmit); err == nil || !strings.Contains(err.Error(), fairleadv1connect.JobServiceSubmitProcedure) {
+	withoutSubmit := func(path string) (wire.Procedure, bool) {
+		return permissions[path], path != submit
+	}
+	if err := checkService(mount.Path, withoutSubmit); err == nil ||
+		!strings.Contains(err.Error(), fairleadv1connect.JobServiceSubmitProcedure) {
 		t.Errorf("without a row: %v", err)
 	}
 }
 
 func TestConfigNamesEveryFault(t *testing.T) {
 	err := Config{}.Validate()
-	for _, field := range []string{"RequestsPerKeyMax", "RequestsPerPlatformKeyMax", "ConnectionsMax", "ConnectionsPerIPMax"} {
+	for _, field := range []string{
+		"RequestsPerKeyMax", "RequestsPerPlatformKeyMax", "ConnectionsMax", "ConnectionsPerIPMax",
+	} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("%v does not name %s", err, field)
 		}
@@ -711,7 +763,7 @@ func TestConfigNamesEveryFault(t *testing.T) {
 	}
 }
 
-// A result that carries JSON survives the way out too.
+// A JSON result is also encoded unchanged.
 func TestCodecOut(t *testing.T) {
 	want := &fairleadv1.GetJobResponse{Job: &fairleadv1.Job{Payload: &fairleadv1.Payload{
 		Body: &fairleadv1.Payload_Json{Json: ` {"n": 9007199254740993} `},
@@ -728,23 +780,26 @@ func TestCodecOut(t *testing.T) {
 		}
 	}
 	if _, err := (jsonCodec{}).Marshal("text"); err == nil {
-		t.Error("marshalled what is no message")
+		t.Error("marshaled a value that is not a message")
 	}
 	if err := (jsonCodec{}).Unmarshal([]byte("{}"), 1); err == nil {
-		t.Error("unmarshalled into what is no message")
+		t.Error("unmarshaled into a value that is not a message")
 	}
 }
 
-// BenchmarkHandler is what the door adds to a request.
+// BenchmarkHandler measures the gateway's overhead per request.
 func BenchmarkHandler(b *testing.B) {
 	cfg := DefaultConfig()
 	cfg.Log = quiet()
-	g, err := New(cfg, fakeDirectory{"flk_0123456789012345678901234567890123456789012": tenantKey(cell.PermissionSubmit)})
+	g, err := New(cfg, fakeDirectory{
+		"flk_0123456789012345678901234567890123456789012": tenantKey(cell.PermissionSubmit),
+	})
 	if err != nil {
 		b.Fatal(err)
 	}
 	h := g.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, fairleadv1connect.JobServiceSubmitProcedure, http.NoBody)
+	r := httptest.NewRequestWithContext(b.Context(), http.MethodPost,
+		fairleadv1connect.JobServiceSubmitProcedure, http.NoBody)
 	r.Header.Set("Content-Type", "application/proto")
 	r.Header.Set("Authorization", "Bearer flk_0123456789012345678901234567890123456789012")
 	w := httptest.NewRecorder()
@@ -761,10 +816,13 @@ const (
 
 func TestTimeoutOf(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"Connect-Timeout-Ms: 1500": 1500 * time.Millisecond, "Grpc-Timeout: 2S": 2 * time.Second, "Grpc-Timeout: 3H": 3 * time.Hour,
-		"Grpc-Timeout: 5u": 5 * time.Microsecond, "Grpc-Timeout: 7n": 7, "Grpc-Timeout: 1M": time.Minute,
-		"Grpc-Timeout: 5": 0, "Grpc-Timeout: x": 0, "Connect-Timeout-Ms: -1": 0, "Connect-Timeout-Ms: 99999999999": 0,
-		"Grpc-Timeout: 99999999H": 0, "Connect-Timeout-Ms: ": 0,
+		"Connect-Timeout-Ms: 1500": 1500 * time.Millisecond, "Grpc-Timeout: 2S": 2 * time.Second,
+		"Grpc-Timeout: 3H": 3 * time.Hour,
+		"Grpc-Timeout: 5u": 5 * time.Microsecond, "Grpc-Timeout: 7n": 7,
+		"Grpc-Timeout: 1M": time.Minute,
+		"Grpc-Timeout: 5":  0, "Grpc-Timeout: x": 0, "Connect-Timeout-Ms: -1": 0,
+		"Connect-Timeout-Ms: 99999999999": 0,
+		"Grpc-Timeout: 99999999H":         0, "Connect-Timeout-Ms: ": 0,
 	} {
 		name, value, _ := strings.Cut(text, ": ")
 		got, ok := TimeoutOf(http.Header{name: {value}})

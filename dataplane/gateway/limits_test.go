@@ -17,9 +17,9 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// A connection too many is told why, whatever it speaks, and a place that is given back is
-// another's.
-func TestConnectionsTooManyAreAnswered(t *testing.T) {
+// A connection above the limit gets an error in its own protocol. A closed connection frees its
+// slot.
+func TestExcessConnectionsGetAnError(t *testing.T) {
 	for name, tt := range map[string]struct {
 		tls       bool
 		protocols func(*http.Protocols)
@@ -30,7 +30,9 @@ func TestConnectionsTooManyAreAnswered(t *testing.T) {
 		"h2":                {tls: true, protocols: func(p *http.Protocols) { p.SetHTTP2(true) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := open(t, fakeDirectory{"a": tenantKey(cell.PermissionRead)}, func(c *Config) { c.ConnectionsMax = 1 })
+			g := open(t, fakeDirectory{
+				"a": tenantKey(cell.PermissionRead),
+			}, func(c *Config) { c.ConnectionsMax = 1 })
 			s := httptest.NewUnstartedServer(nil)
 			s.Config = Server(g.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "served") })))
 			s.Listener = g.Listener(s.Listener)
@@ -42,9 +44,13 @@ func TestConnectionsTooManyAreAnswered(t *testing.T) {
 			}
 			t.Cleanup(s.Close)
 			call := func() (*http.Transport, int, string, string) {
-				tr := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, Protocols: new(http.Protocols)}
+				tr := &http.Transport{
+					TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+					Protocols:       new(http.Protocols),
+				}
 				tt.protocols(tr.Protocols)
-				r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL+fairleadv1connect.JobServiceGetJobProcedure, strings.NewReader("{}"))
+				r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+					s.URL+fairleadv1connect.JobServiceGetJobProcedure, strings.NewReader("{}"))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -65,7 +71,8 @@ func TestConnectionsTooManyAreAnswered(t *testing.T) {
 			if status != http.StatusOK {
 				t.Fatalf("the first: %d %s", status, text)
 			}
-			if _, status, text, after := call(); status != http.StatusServiceUnavailable || !strings.Contains(text, LimitConnections) || after == "" {
+			if _, status, text, after := call(); status != http.StatusServiceUnavailable ||
+				!strings.Contains(text, LimitConnections) || after == "" {
 				t.Errorf("one too many: %d, Retry-After %q, %s", status, after, text)
 			}
 			first.CloseIdleConnections()
@@ -83,8 +90,7 @@ func TestConnectionsTooManyAreAnswered(t *testing.T) {
 	}
 }
 
-// Who asks is the last address that no trusted proxy has added; what anybody can make up is not
-// believed.
+// The client is the last address that is not a trusted proxy. Earlier addresses could be forged.
 func TestClientsBehindProxies(t *testing.T) {
 	p, err := ParseProxies([]string{"10.0.0.0/8", "2001:db8:1::/48", "192.0.2.9"})
 	if err != nil {
@@ -95,17 +101,40 @@ func TestClientsBehindProxies(t *testing.T) {
 		want                    string
 		forwarded               bool
 	}{
-		"no proxy":                  {remote: "198.51.100.1:9", plain: "203.0.113.1", want: "198.51.100.1"},
-		"a proxy":                   {remote: "10.1.1.1:9", plain: "203.0.113.1", want: "203.0.113.1", forwarded: true},
+		"no proxy": {
+			remote: "198.51.100.1:9", plain: "203.0.113.1", want: "198.51.100.1",
+		},
+		"a proxy": {
+			remote: "10.1.1.1:9", plain: "203.0.113.1", want: "203.0.113.1", forwarded: true,
+		},
 		"a proxy that says nothing": {remote: "10.1.1.1:9", want: "10.1.1.1"},
-		"two proxies":               {remote: "10.1.1.1:9", plain: "203.0.113.1, 10.2.2.2", want: "203.0.113.1", forwarded: true},
-		"made up":                   {remote: "10.1.1.1:9", plain: "1.2.3.4, 203.0.113.1", want: "203.0.113.1", forwarded: true},
-		"no address":                {remote: "10.1.1.1:9", plain: "203.0.113.1, unknown", want: "10.1.1.1"},
-		"with a port":               {remote: "192.0.2.9:9", plain: "203.0.113.1:4711", want: "203.0.113.1", forwarded: true},
-		"the standard's":            {remote: "10.1.1.1:9", standard: `for=1.2.3.4;by=x, For="[2001:db8:7::9]:80";proto=https`, want: "2001:db8:7::", forwarded: true},
-		"both agree":                {remote: "10.1.1.1:9", plain: "203.0.113.1", standard: "for=203.0.113.1", want: "203.0.113.1", forwarded: true},
-		"both disagree":             {remote: "10.1.1.1:9", plain: "203.0.113.1", standard: "for=203.0.113.2", want: "10.1.1.1"},
-		"all are trusted":           {remote: "10.1.1.1:9", plain: "10.7.7.7, 10.2.2.2", want: "10.7.7.7", forwarded: true},
+		"two proxies": {
+			remote: "10.1.1.1:9", plain: "203.0.113.1, 10.2.2.2", want: "203.0.113.1", forwarded: true,
+		},
+		"made up": {
+			remote: "10.1.1.1:9", plain: "1.2.3.4, 203.0.113.1", want: "203.0.113.1", forwarded: true,
+		},
+		"no address": {
+			remote: "10.1.1.1:9", plain: "203.0.113.1, unknown", want: "10.1.1.1",
+		},
+		"with a port": {
+			remote: "192.0.2.9:9", plain: "203.0.113.1:4711", want: "203.0.113.1", forwarded: true,
+		},
+		"the standard's": {
+			remote:   "10.1.1.1:9",
+			standard: `for=1.2.3.4;by=x, For="[2001:db8:7::9]:80";proto=https`,
+			want:     "2001:db8:7::", forwarded: true,
+		},
+		"both agree": {
+			remote: "10.1.1.1:9", plain: "203.0.113.1", standard: "for=203.0.113.1",
+			want: "203.0.113.1", forwarded: true,
+		},
+		"both disagree": {
+			remote: "10.1.1.1:9", plain: "203.0.113.1", standard: "for=203.0.113.2", want: "10.1.1.1",
+		},
+		"all are trusted": {
+			remote: "10.1.1.1:9", plain: "10.7.7.7, 10.2.2.2", want: "10.7.7.7", forwarded: true,
+		},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
 		r.RemoteAddr = tt.remote
@@ -120,11 +149,11 @@ func TestClientsBehindProxies(t *testing.T) {
 		}
 	}
 	if _, err := ParseProxies([]string{"10.0.0.0/33"}); err == nil {
-		t.Error("a network that is none is taken")
+		t.Error("an invalid network was accepted")
 	}
 }
 
-// A trusted proxy is no user: each address that it names has places of its own.
+// Behind a trusted proxy, each forwarded address has its own limit.
 func TestForwardedAddressesAreCounted(t *testing.T) {
 	proxies, err := ParseProxies([]string{"10.0.0.1"})
 	if err != nil {
@@ -145,7 +174,8 @@ func TestForwardedAddressesAreCounted(t *testing.T) {
 	if _, err := enter("203.0.113.1"); err != nil {
 		t.Error(err)
 	}
-	if _, err := enter("203.0.113.1"); err == nil || !strings.Contains(err.Error(), LimitConnectionsPerIP) {
+	if _, err := enter("203.0.113.1"); err == nil ||
+		!strings.Contains(err.Error(), LimitConnectionsPerIP) {
 		t.Errorf("a third: %v", err)
 	}
 	if _, err := enter("203.0.113.2"); err != nil {
@@ -155,24 +185,26 @@ func TestForwardedAddressesAreCounted(t *testing.T) {
 	if _, err := enter("203.0.113.1"); err != nil {
 		t.Errorf("after one has left: %v", err)
 	}
-	if g.origin(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}).IsValid() || !g.origin(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 2)}).IsValid() {
+	if g.origin(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}).IsValid() ||
+		!g.origin(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 2)}).IsValid() {
 		t.Error("a connection of the proxy counts as a user's, or one of another as the proxy's")
 	}
 }
 
-// Guessing keys becomes slow and then is refused. Whoever has a good key is served from the same
-// address.
-func TestBadKeysSlowDownNobodyElse(t *testing.T) {
+// Invalid API keys are first delayed and then rejected. A valid key from the same address is still
+// served.
+func TestInvalidKeysDoNotSlowValidOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := open(t, fakeDirectory{"good": tenantKey(cell.PermissionRead)}, nil)
-		door := g.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		gw := g.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		call := func(key string) (int, time.Duration) {
-			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, fairleadv1connect.JobServiceGetJobProcedure, strings.NewReader("{}"))
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+				fairleadv1connect.JobServiceGetJobProcedure, strings.NewReader("{}"))
 			r.RemoteAddr = "192.0.2.7:1"
 			r.Header.Set("Authorization", "Bearer "+key)
 			r.Header.Set("Content-Type", "application/json")
 			w, began := httptest.NewRecorder(), time.Now()
-			door.ServeHTTP(w, r)
+			gw.ServeHTTP(w, r)
 			return w.Code, time.Since(began)
 		}
 		answers := map[int]int{}
@@ -194,7 +226,7 @@ func TestBadKeysSlowDownNobodyElse(t *testing.T) {
 		}
 		synctest.Wait()
 		if status, took := call("bad"); status != http.StatusTooManyRequests || took != 0 {
-			t.Errorf("beyond those that are held: %d after %v", status, took)
+			t.Errorf("above the limit of delayed requests: %d after %v", status, took)
 		}
 		if status, took := call("good"); status != http.StatusOK || took != 0 {
 			t.Errorf("a good key of the same address: %d after %v", status, took)
@@ -216,8 +248,8 @@ func TestBadKeysSlowDownNobodyElse(t *testing.T) {
 	})
 }
 
-// A tenant has one rate for all of its keys, each call costs what it does, and another tenant has
-// its own.
+// All of a tenant's API keys share one rate limit, and calls are charged by their work. Other
+// tenants are unaffected.
 func TestRates(t *testing.T) {
 	terms := func(tenant cell.TenantID) (own tenancy.Terms) {
 		if tenant == "small" {
@@ -259,7 +291,7 @@ func TestRates(t *testing.T) {
 	}
 	r.charge(now, "late", 300*unitBytes)
 	if got := taken("late", wire.Procedure{}, 0); got != 0 {
-		t.Errorf("%d requests after one that had unpacked a lot", got)
+		t.Errorf("%d requests passed after a highly compressed one", got)
 	}
 	if _, err := NewRates(0, 1, nil); err == nil {
 		t.Error("a rate of 0 is taken")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// fakeListener hands out connections that come from the addresses put into it.
+// fakeListener returns connections from the addresses that the test supplies.
 type fakeListener struct {
 	net.Listener
 	from chan string
@@ -45,16 +45,37 @@ func TestConnectionLimits(t *testing.T) {
 		total, perIP int
 		steps        []step
 	}{
-		"per address":          {10, 2, []step{{"192.0.2.1:1", true}, {"192.0.2.1:2", true}, {"192.0.2.1:3", false}, {"192.0.2.2:1", true}}},
-		"loopback is exempt":   {10, 1, []step{{"127.0.0.1:1", true}, {"127.0.0.1:2", true}, {"[::1]:1", true}, {"[::1]:2", true}}},
-		"a site of ipv6":       {10, 1, []step{{"[2001:db8::1]:1", true}, {"[2001:db8::2]:1", false}, {"[2001:db8:0:1::1]:1", true}}},
-		"ipv4 in ipv6":         {10, 1, []step{{"[::ffff:192.0.2.1]:1", true}, {"192.0.2.1:2", false}}},
-		"in all":               {2, 2, []step{{"192.0.2.1:1", true}, {"192.0.2.2:1", true}, {"192.0.2.3:1", false}}},
-		"in all with loopback": {2, 2, []step{{"127.0.0.1:1", true}, {"127.0.0.1:2", true}, {"127.0.0.1:3", false}}},
+		"per address": {
+			10, 2, []step{
+				{"192.0.2.1:1", true},
+				{"192.0.2.1:2", true},
+				{"192.0.2.1:3", false},
+				{"192.0.2.2:1", true},
+			},
+		},
+		"loopback is exempt": {
+			10, 1, []step{
+				{"127.0.0.1:1", true}, {"127.0.0.1:2", true}, {"[::1]:1", true}, {"[::1]:2", true},
+			},
+		},
+		"a site of ipv6": {
+			10, 1, []step{
+				{"[2001:db8::1]:1", true}, {"[2001:db8::2]:1", false}, {"[2001:db8:0:1::1]:1", true},
+			},
+		},
+		"ipv4 in ipv6": {10, 1, []step{{"[::ffff:192.0.2.1]:1", true}, {"192.0.2.1:2", false}}},
+		"in all": {
+			2, 2, []step{{"192.0.2.1:1", true}, {"192.0.2.2:1", true}, {"192.0.2.3:1", false}},
+		},
+		"in all with loopback": {
+			2, 2, []step{{"127.0.0.1:1", true}, {"127.0.0.1:2", true}, {"127.0.0.1:3", false}},
+		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			g := open(t, fakeDirectory{}, func(cfg *Config) { cfg.ConnectionsMax, cfg.ConnectionsPerIPMax = c.total, c.perIP })
+			g := open(t, fakeDirectory{}, func(cfg *Config) {
+				cfg.ConnectionsMax, cfg.ConnectionsPerIPMax = c.total, c.perIP
+			})
 			inner := &fakeListener{from: make(chan string, len(c.steps)+1)}
 			l, ok := g.Listener(inner).(*listener)
 			if !ok {
@@ -84,7 +105,7 @@ func TestConnectionLimits(t *testing.T) {
 					t.Errorf("%s breaks %q, accepted: %v", s.from, got[i].limit, s.accepted)
 				}
 			}
-			// Closing, however often and from wherever, gives each place back once.
+			// Repeated or concurrent calls of Close free a connection's slot once.
 			var wg sync.WaitGroup
 			for _, conn := range got {
 				for range 3 {
@@ -93,7 +114,7 @@ func TestConnectionLimits(t *testing.T) {
 			}
 			wg.Wait()
 			if l.open != 0 || l.rejected != 0 || l.perIP.Len() != 0 {
-				t.Errorf("%d open, %d refused, %v by address at the end", l.open, l.rejected, l.perIP)
+				t.Errorf("%d open, %d rejected, %v by address at the end", l.open, l.rejected, l.perIP)
 			}
 		})
 	}

@@ -44,22 +44,23 @@ func requests(t *testing.T) map[string]*shape {
 	return out
 }
 
-// flood returns a message of the shape whose fields are as small and as many as they can be, or
-// random.
+// flood returns a message with as many minimal fields as possible, or with random ones.
 func flood(r *rand.Rand, s *shape, n, depth int) []byte {
 	var data []byte
 	for range n {
-		number := protowire.Number(1 + r.IntN(len(s.fields)+1)) // one beyond is unknown
+		number := protowire.Number(1 + r.IntN(len(s.fields)+1)) // the last number is an unknown field
 		p := s.field(number)
 		var value []byte
 		switch {
 		case p != nil && p.message != nil && depth < 4 && r.IntN(2) == 0:
 			value = flood(r, p.message, r.IntN(4), depth+1)
 		case p != nil && p.isMap && r.IntN(2) == 0:
-			value = protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), fmt.Appendf(nil, "%d", r.IntN(1000)))
+			value = protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType),
+				fmt.Appendf(nil, "%d", r.IntN(1000)))
 		case p != nil && p.isList && p.field.IsPacked():
 			value = bytes.Repeat([]byte{1}, r.IntN(9))
-		case p != nil && !p.isMap && p.message == nil && p.field.Kind() != protoreflect.StringKind && p.field.Kind() != protoreflect.BytesKind:
+		case p != nil && !p.isMap && p.message == nil &&
+			p.field.Kind() != protoreflect.StringKind && p.field.Kind() != protoreflect.BytesKind:
 			data = protowire.AppendVarint(protowire.AppendTag(data, number, protowire.VarintType), 1)
 			continue
 		}
@@ -68,23 +69,25 @@ func flood(r *rand.Rand, s *shape, n, depth int) []byte {
 	return data
 }
 
-// Whatever a request of any procedure holds, decoding it allocates no more than it was measured
-// for.
+// Decoding any request allocates no more than the meter predicted.
 func TestMeasureCoversDecoding(t *testing.T) {
 	for name, s := range requests(t) {
 		r := rand.New(rand.NewPCG(1, uint64(len(name))))
 		bodies := map[string][]byte{"random": flood(r, s, 20_000, 0)}
-		for _, p := range s.fields { // each field alone, as small as it goes
+		for _, p := range s.fields { // each field alone, at its smallest
 			if p == nil {
 				continue
 			}
-			one := protowire.AppendBytes(protowire.AppendTag(nil, p.field.Number(), protowire.BytesType), nil)
+			one := protowire.AppendBytes(protowire.AppendTag(nil, p.field.Number(),
+				protowire.BytesType), nil)
 			bodies[string(p.field.Name())] = bytes.Repeat(one, 20_000)
 			if p.message != nil {
 				for _, q := range p.message.fields { // and each field of its messages
 					if q != nil {
-						inner := protowire.AppendBytes(protowire.AppendTag(nil, q.field.Number(), protowire.BytesType), nil)
-						one := protowire.AppendBytes(protowire.AppendTag(nil, p.field.Number(), protowire.BytesType), inner)
+						inner := protowire.AppendBytes(protowire.AppendTag(nil, q.field.Number(),
+							protowire.BytesType), nil)
+						one := protowire.AppendBytes(protowire.AppendTag(nil, p.field.Number(),
+							protowire.BytesType), inner)
 						bodies[string(p.field.Name()+"."+q.field.Name())] = bytes.Repeat(one, 20_000)
 					}
 				}
@@ -95,7 +98,8 @@ func TestMeasureCoversDecoding(t *testing.T) {
 			cost, _ := measureAll(body, s, false)
 			m := dynamicNew(t, s)
 			if got := allocated(func() { _ = proto.Unmarshal(body, m) }); got > cost+64<<10 {
-				t.Errorf("%s, %s: %d bytes allocated %d and were measured as %d", name, field, len(body), got, cost)
+				t.Errorf("%s, %s: %d bytes allocated %d and were measured as %d",
+					name, field, len(body), got, cost)
 			}
 		}
 	}

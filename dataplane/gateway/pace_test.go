@@ -16,8 +16,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// paced is a pacer before a handler that takes its time, with the time that it spent on each tenant.
-type paced struct {
+// pacedServer is a pacer in front of a slow handler. It records the handler's time per tenant.
+type pacedServer struct {
 	handler http.Handler
 	takes   time.Duration
 
@@ -27,17 +27,22 @@ type paced struct {
 	now   map[cell.TenantID]int
 }
 
-// newPaced returns a pacer with a light rate, which always pauses heavy tenants beside others.
-func newPaced(takes time.Duration) *paced {
+// newPacedServer returns a pacer with a light rate, which always pauses heavy tenants beside
+// others.
+func newPacedServer(takes time.Duration) *pacedServer {
 	return newPacedWith(PacerConfig{LightRate: 4 << 20}, takes)
 }
 
-func newPacedWith(cfg PacerConfig, takes time.Duration) *paced {
-	p := &paced{takes: takes, spent: map[cell.TenantID]time.Duration{}, most: map[cell.TenantID]int{}, now: map[cell.TenantID]int{}}
+func newPacedWith(cfg PacerConfig, takes time.Duration) *pacedServer {
+	p := &pacedServer{
+		takes: takes, spent: map[cell.TenantID]time.Duration{}, most: map[cell.TenantID]int{},
+		now: map[cell.TenantID]int{},
+	}
 	cfg.Log = slog.New(slog.DiscardHandler)
 	pacer := NewPacer(cfg)
 	pacer.rate, pacer.burst = 4<<20, 4<<20/8
-	pacer.heavy, pacer.large = newTenantQueue(128<<10, paceWaitMax), newTenantQueue(1, paceWaitMax) // of two processors
+	// with two CPU cores
+	pacer.heavy, pacer.large = newTenantQueue(128<<10, paceWaitMax), newTenantQueue(1, paceWaitMax)
 	p.handler = pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		c, _ := CallerFrom(r.Context())
 		p.mu.Lock()
@@ -53,10 +58,12 @@ func newPacedWith(cfg PacerConfig, takes time.Duration) *paced {
 	return p
 }
 
-// ask makes a request whose body takes so many bytes to decode, and returns how long it took and what
-// was answered.
-func (p *paced) ask(ctx context.Context, tenant cell.TenantID, procedure string, decoded int64) (time.Duration, *httptest.ResponseRecorder) {
-	r := httptest.NewRequestWithContext(context.WithValue(ctx, callerKey{}, &cell.Caller{Tenant: tenant}), http.MethodPost, procedure, nil)
+// send sends a request with the given decoded size, and returns its duration and response.
+func (p *pacedServer) send(
+	ctx context.Context, tenant cell.TenantID, procedure string, decoded int64,
+) (time.Duration, *httptest.ResponseRecorder) {
+	r := httptest.NewRequestWithContext(context.WithValue(ctx, callerKey{},
+		&cell.Caller{Tenant: tenant}), http.MethodPost, procedure, nil)
 	r.Header.Set("Content-Type", "application/json")
 	r.Body = &bufferedBody{in: &incoming{decodeBytes: decoded}}
 	w, began := httptest.NewRecorder(), time.Now()
@@ -64,25 +71,27 @@ func (p *paced) ask(ctx context.Context, tenant cell.TenantID, procedure string,
 	return time.Since(began), w
 }
 
-// flood asks without a pause from so many callers until ctx ends.
-func (p *paced) flood(ctx context.Context, wg *sync.WaitGroup, tenant cell.TenantID, callers int, decoded int64) {
+// flood sends requests continuously from several callers until ctx ends.
+func (p *pacedServer) flood(
+	ctx context.Context, wg *sync.WaitGroup, tenant cell.TenantID, callers int, decoded int64,
+) {
 	for range callers {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				p.ask(ctx, tenant, fairleadv1connect.JobServiceSubmitBatchProcedure, decoded)
+				p.send(ctx, tenant, fairleadv1connect.JobServiceSubmitBatchProcedure, decoded)
 			}
 		})
 	}
 }
 
-// A request whose handler takes next to no time has still to be read and answered, and is paced by that.
+// A request with a fast handler is still charged for reading and responding.
 func TestCheapRequestsArePacedToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const explain = fairleadv1connect.JobServiceExplainJobProcedure
-		p, calls := newPaced(10*time.Microsecond), 0
-		p.ask(t.Context(), "quiet", explain, 0)
+		p, calls := newPacedServer(10*time.Microsecond), 0
+		p.send(t.Context(), "quiet", explain, 0)
 		for began := time.Now(); time.Since(began) < time.Second; calls++ {
-			p.ask(t.Context(), "flood", explain, 0)
+			p.send(t.Context(), "flood", explain, 0)
 		}
 		if calls < 1000 || calls > 2000 {
 			t.Errorf("%d calls in a second beside another tenant", calls)
@@ -91,8 +100,8 @@ func TestCheapRequestsArePacedToo(t *testing.T) {
 	})
 }
 
-// However a tenant floods, with large requests or many small ones, it has the server for a
-// quarter of the time while another is there, which itself never waits. Alone it has it always.
+// A flooding tenant gets a quarter of the server's time while another tenant is active, and all of
+// it otherwise. The other tenant never waits. This holds for large and small requests.
 func TestFloodsLeaveTimeToOthers(t *testing.T) {
 	const length = 8 * time.Second
 	for name, c := range map[string]struct {
@@ -106,7 +115,7 @@ func TestFloodsLeaveTimeToOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const takes = 5 * time.Millisecond
-				p := newPaced(takes)
+				p := newPacedServer(takes)
 				var wg sync.WaitGroup
 				ctx, cancel := context.WithTimeout(t.Context(), length)
 				defer cancel()
@@ -118,17 +127,19 @@ func TestFloodsLeaveTimeToOthers(t *testing.T) {
 				if want := time.Duration(c.callers) * (length / 2) * 9 / 10; alone < want {
 					t.Errorf("alone it was served for %v of %v", alone, want)
 				}
-				if took, _ := p.ask(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1<<10); took != takes {
+				if took, _ := p.send(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure,
+					1<<10); took != takes {
 					t.Errorf("the first request of another took %v", took)
 				}
-				time.Sleep(time.Second) // until those end that were let in before
+				time.Sleep(time.Second) // until the requests admitted earlier finish
 				p.mu.Lock()
 				p.most["flood"], alone = 0, p.spent["flood"]
 				p.mu.Unlock()
 				began := time.Now()
 				for time.Since(began) < length/4 {
 					time.Sleep(20 * time.Millisecond)
-					if took, _ := p.ask(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1<<10); took != takes {
+					if took, _ := p.send(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure,
+						1<<10); took != takes {
 						t.Errorf("another's request took %v, of %v", took, takes)
 					}
 				}
@@ -136,9 +147,10 @@ func TestFloodsLeaveTimeToOthers(t *testing.T) {
 				beside := p.spent["flood"] - alone
 				p.mu.Unlock()
 				length := time.Since(began)
-				// Or for what the light rate allows, if that is more.
+				// The light rate may allow more.
 				light := length * time.Duration(4<<20/(c.decoded+paceUnit)) / 200 // of 5 ms each
-				if want := max(light, time.Duration(c.parallel)*length/4); beside > want*11/10 || beside < want/2 {
+				if want := max(light, time.Duration(c.parallel)*length/4); beside > want*11/10 ||
+					beside < want/2 {
 					t.Errorf("beside another it was served for %v, want about %v", beside, want)
 				}
 				wg.Wait()
@@ -147,14 +159,14 @@ func TestFloodsLeaveTimeToOthers(t *testing.T) {
 	}
 }
 
-// Paced requests come in bursts, however their times differ: in between the server is free.
+// Paced requests run in bursts even if their durations differ, so the server is idle in between.
 func TestFloodsPauseAsAWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPaced(time.Millisecond)
+		p := newPacedServer(time.Millisecond)
 		var wg sync.WaitGroup
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		p.ask(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1)
+		p.send(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1)
 		for range 64 {
 			p.flood(ctx, &wg, "flood", 1, 1<<10)
 			time.Sleep(370 * time.Microsecond)
@@ -192,7 +204,9 @@ func TestPausesFollowLightTenantsLatency(t *testing.T) {
 				p.mu.Unlock()
 				for range 40 {
 					if light {
-						wg.Go(func() { p.ask(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1) })
+						wg.Go(func() {
+							p.send(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1)
+						})
 					}
 					time.Sleep(time.Second / 40)
 				}
@@ -202,11 +216,13 @@ func TestPausesFollowLightTenantsLatency(t *testing.T) {
 			}
 			share(true)
 			if got := share(true); got < 0.25 != paused || !paused && got < 0.98 {
-				t.Errorf("budget %v: beside a light tenant, the flood was served %.2f of the time", budget, got)
+				t.Errorf("budget %v: beside a light tenant, the flood was served %.2f of the time",
+					budget, got)
 			}
 			time.Sleep(feedbackExpiry + pacePauseMax)
 			if got := share(false); got < 0.98 {
-				t.Errorf("budget %v: after the light tenant, the flood was served %.2f of the time", budget, got)
+				t.Errorf("budget %v: after the light tenant, the flood was served %.2f of the time",
+					budget, got)
 			}
 			cancel()
 			wg.Wait()
@@ -215,15 +231,15 @@ func TestPausesFollowLightTenantsLatency(t *testing.T) {
 	}
 }
 
-// unread is the connection of a caller that does not read its answer.
-type unread struct {
+// blockedWriter is the connection of a caller that does not read its response.
+type blockedWriter struct {
 	http.ResponseWriter
 	gone <-chan struct{}
 }
 
-func (w unread) Write(p []byte) (int, error) { <-w.gone; return len(p), nil }
+func (w blockedWriter) Write(p []byte) (int, error) { <-w.gone; return len(p), nil }
 
-func TestUnreadAnswerKeepsNobodyWaiting(t *testing.T) {
+func TestUnreadResponseBlocksNoOtherRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pacer := NewPacer(PacerConfig{Log: slog.New(slog.DiscardHandler)})
 		pacer.large = newTenantQueue(1, decodeWaitMax)
@@ -238,7 +254,7 @@ func TestUnreadAnswerKeepsNobodyWaiting(t *testing.T) {
 			h.ServeHTTP(w, r)
 		}
 		list(httptest.NewRecorder(), "quiet")
-		go list(unread{httptest.NewRecorder(), t.Context().Done()}, "deaf")
+		go list(blockedWriter{httptest.NewRecorder(), t.Context().Done()}, "deaf")
 		synctest.Wait()
 		w, began := httptest.NewRecorder(), time.Now()
 		list(w, "quiet")
@@ -248,12 +264,11 @@ func TestUnreadAnswerKeepsNobodyWaiting(t *testing.T) {
 	})
 }
 
-// A batch now and then does not wait for the pauses of a flood, only for the request that is being
-// served.
-func TestBatchesNowAndThenDoNotWait(t *testing.T) {
+// An occasional large request waits only for the request in progress, not for a flood's pauses.
+func TestOccasionalBatchesDoNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const takes = 5 * time.Millisecond
-		p := newPaced(takes)
+		p := newPacedServer(takes)
 		var wg sync.WaitGroup
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -261,22 +276,22 @@ func TestBatchesNowAndThenDoNotWait(t *testing.T) {
 		time.Sleep(time.Second)
 		var all []time.Duration
 		for range 20 {
-			took, _ := p.ask(ctx, "modest", fairleadv1connect.JobServiceSubmitBatchProcedure, 100<<10)
+			took, _ := p.send(ctx, "modest", fairleadv1connect.JobServiceSubmitBatchProcedure, 100<<10)
 			all = append(all, took)
 			time.Sleep(200 * time.Millisecond)
 		}
 		slices.Sort(all[1:])
-		if all[len(all)-1] > 3*takes { // at the first the flood was alone
+		if all[len(all)-1] > 3*takes { // the flood was alone until the first one
 			t.Errorf("batches took %v", all)
 		}
 		wg.Wait()
 	})
 }
 
-// What waits by itself, outcomes and the platform's calls are not held up, and whoever waits for too long
-// is told why.
-func TestPacerHoldsUpOnlyWhatIsAsked(t *testing.T) {
-	const takes = 40 * time.Second // longer than anybody waits
+// Long polls, outcomes and the platform's calls are not paced. A request that waits too long gets
+// an error with the reason.
+func TestPacerExemptionsAndTimeout(t *testing.T) {
+	const takes = 40 * time.Second // above the wait limit
 	for procedure, held := range map[string]bool{
 		fairleadv1connect.JobServiceSubmitBatchProcedure: true,
 		fairleadv1connect.JobServiceListJobsProcedure:    true,
@@ -285,10 +300,10 @@ func TestPacerHoldsUpOnlyWhatIsAsked(t *testing.T) {
 		fairleadv1connect.WorkerServiceLeaseProcedure:    false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPaced(takes)
+			p := newPacedServer(takes)
 			var wg sync.WaitGroup
 			ask := func(tenant cell.TenantID, procedure string, decoded int64) {
-				wg.Go(func() { p.ask(t.Context(), tenant, procedure, decoded) })
+				wg.Go(func() { p.send(t.Context(), tenant, procedure, decoded) })
 				synctest.Wait()
 			}
 			for range 3 {
@@ -296,15 +311,17 @@ func TestPacerHoldsUpOnlyWhatIsAsked(t *testing.T) {
 			}
 			ask("quiet", fairleadv1connect.JobServiceSubmitProcedure, 1)
 			ask("", fairleadv1connect.JobServiceSubmitProcedure, 1)
-			ask("flood", fairleadv1connect.JobServiceSubmitBatchProcedure, 2<<20) // has the only place
-			took, w := p.ask(t.Context(), "flood", procedure, 2<<20)
-			switch refused := w.Code == http.StatusTooManyRequests && strings.Contains(w.Body.String(), LimitLightRate); {
+			ask("flood", fairleadv1connect.JobServiceSubmitBatchProcedure, 2<<20) // takes the only slot
+			took, w := p.send(t.Context(), "flood", procedure, 2<<20)
+			switch refused := w.Code == http.StatusTooManyRequests &&
+				strings.Contains(w.Body.String(), LimitLightRate); {
 			case held && (took != paceWaitMax || !refused):
 				t.Errorf("%s: after %v: %d %s", procedure, took, w.Code, w.Body)
 			case !held && took != takes:
 				t.Errorf("%s took %v", procedure, took)
 			}
-			if took, _ := p.ask(t.Context(), "", fairleadv1connect.JobServiceSubmitBatchProcedure, 2<<20); took != takes {
+			if took, _ := p.send(t.Context(), "", fairleadv1connect.JobServiceSubmitBatchProcedure,
+				2<<20); took != takes {
 				t.Errorf("the platform's call took %v", took)
 			}
 			wg.Wait()

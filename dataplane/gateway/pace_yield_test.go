@@ -21,28 +21,31 @@ func TestLongCallsYieldBetweenPieces(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				pacer := NewPacer(PacerConfig{LightRate: 4 << 20, Log: slog.New(slog.DiscardHandler)})
-				pacer.heavy, pacer.large = newTenantQueue(128<<10, paceWaitMax), newTenantQueue(1, paceWaitMax) // as on two cores
-				p := &paced{handler: pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				// as on two cores
+				pacer.heavy, pacer.large = newTenantQueue(128<<10, paceWaitMax), newTenantQueue(1,
+					paceWaitMax)
+				p := &pacedServer{handler: pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 					caller, _ := CallerFrom(r.Context())
-					for i := 0; caller.Tenant == "searcher" && i < pieces && r.Context().Err() == nil; i++ {
+					for i := 0; caller.Tenant == "searcher" && i < pieces &&
+						r.Context().Err() == nil; i++ {
 						time.Sleep(piece)
 						Yield(r.Context(), c.rest)
 					}
 				}))}
-				p.ask(t.Context(), "quiet", list, 0)
+				p.send(t.Context(), "quiet", list, 0)
 				ctx, stop := context.WithCancel(t.Context())
 				var searchers sync.WaitGroup
 				for range c.callers {
 					searchers.Go(func() {
 						for ctx.Err() == nil {
-							p.ask(ctx, "searcher", list, 0)
+							p.send(ctx, "searcher", list, 0)
 						}
 					})
 				}
 				var longest time.Duration
 				for range 20 {
 					time.Sleep(103 * time.Millisecond)
-					took, _ := p.ask(t.Context(), "quiet", list, 0)
+					took, _ := p.send(t.Context(), "quiet", list, 0)
 					longest = max(longest, took)
 				}
 				stop()

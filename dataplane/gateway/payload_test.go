@@ -18,8 +18,8 @@ func decode(text string, m proto.Message) error {
 	return jsonCodec{name: "json"}.Unmarshal([]byte(text), m)
 }
 
-// Whatever JSON stands in a payload's place arrives as its exact text.
-func TestPayloadAsItIs(t *testing.T) {
+// Any JSON value in a payload arrives as its exact text.
+func TestPayloadKeepsItsText(t *testing.T) {
 	for name, raw := range map[string]string{
 		"object":          `{"a":1}`,
 		"spaces":          "{ \"a\" :\t[1 ,\r\n 2 ] }",
@@ -50,7 +50,8 @@ func TestPayloadAsItIs(t *testing.T) {
 				if err := decode(fmt.Sprintf(form, raw), &m); err != nil {
 					t.Fatalf("%s: %v", form, err)
 				}
-				if got := m.GetJob().GetPayload().GetJson(); got != raw || m.GetJob().GetOperation() != "o" {
+				if got := m.GetJob().GetPayload().GetJson(); got != raw ||
+					m.GetJob().GetOperation() != "o" {
 					t.Errorf("%s:\n got %q\nwant %q", form, got, raw)
 				}
 			}
@@ -59,12 +60,14 @@ func TestPayloadAsItIs(t *testing.T) {
 				&batch); err != nil {
 				t.Fatal(err)
 			}
-			if j := batch.GetJobs(); len(j) != 4 || j[0].GetPayload().GetJson() != raw || j[2].GetPayload().GetJson() != "1" ||
+			if j := batch.GetJobs(); len(j) != 4 || j[0].GetPayload().GetJson() != raw ||
+				j[2].GetPayload().GetJson() != "1" ||
 				j[3].GetPayload().GetJson() != raw {
 				t.Errorf("batch: %v", &batch)
 			}
 			var report fairleadv1.ReportRequest
-			if err := decode(fmt.Sprintf(`{"outcomes":[{"success":{"result":{"json":%s}}}]}`, raw), &report); err != nil {
+			if err := decode(fmt.Sprintf(`{"outcomes":[{"success":{"result":{"json":%s}}}]}`, raw),
+				&report); err != nil {
 				t.Fatal(err)
 			}
 			if got := report.GetOutcomes()[0].GetSuccess().GetResult().GetJson(); got != raw {
@@ -74,7 +77,8 @@ func TestPayloadAsItIs(t *testing.T) {
 	}
 }
 
-// A string is the text of the document, as protojson has it; a label or a part of the data named json is nobody's payload.
+// As in protojson, a string holds the document's text. A label or a nested key named json is not a
+// payload.
 func TestPayloadLeftAlone(t *testing.T) {
 	for name, text := range map[string]string{
 		"string":      `{"job":{"payload":{"json":"{\"a\":1}"}}}`,
@@ -105,24 +109,33 @@ func TestBadJSONIsNamed(t *testing.T) {
 		"misspelt field":   {`{"job":{"operatoin":"x"}}`, `did you mean "operation"?`},
 		"misspelt payload": {`{"job":{"payload":{"jsn":{}}}}`, `job.payload has no field "jsn"`},
 		"not an object":    {`[]`, "fairlead.v1.SubmitRequest"},
-		"cut off":          {`{"job":{"payload":{"json":{"a":`, "job.payload.json is not JSON: the request ends"},
-		"no value":         {`{"job":{"payload":{"json":}}}`, "job.payload.json is not JSON: there is no value"},
+		"cut off": {
+			`{"job":{"payload":{"json":{"a":`, "job.payload.json is not JSON: the request ends",
+		},
+		"no value": {
+			`{"job":{"payload":{"json":}}}`, "job.payload.json is not JSON: there is no value",
+		},
 		"cut off outside":  {`{"job":{"payload":{"json":[]`, "the body is not JSON"},
 		"bad number":       {`{"job":{"payload":{"json":01}}}`, "job.payload.json is not JSON"},
 		"bad word":         {`{"job":{"payload":{"json":[NaN]}}}`, "job.payload.json is not JSON"},
 		"single quotes":    {`{"job":{"payload":{"json":{'a':1}}}}`, "job.payload.json is not JSON"},
 		"comma":            {`{"job":{"payload":{"json":[1,]}}}`, "job.payload.json is not JSON"},
 		"crossed brackets": {`{"job":{"payload":{"json":[1}}}`, "job.payload.json is not JSON"},
-		"not utf-8":        {"{\"job\":{\"payload\":{\"json\":[\"\xff\"]}}}", "job.payload.json is not valid UTF-8"},
+		"not utf-8": {
+			"{\"job\":{\"payload\":{\"json\":[\"\xff\"]}}}", "job.payload.json is not valid UTF-8",
+		},
 		"not utf-8 string": {"{\"job\":{\"payload\":{\"json\":\"\xff\"}}}", "UTF-8"},
-		"too deep":         {`{"job":{"payload":{"json":` + deep + `}}}`, "job.payload.json nests deeper than 1000"},
-		"twice":            {`{"job":{"payload":{"json":1,"json":2}}}`, "duplicate"},
-		"both":             {`{"job":{"payload":{"json":1,"data":"AA=="}}}`, "oneof"},
-		"trailing":         {`{"job":{"payload":{"json":1}}} x`, "the body is not JSON"},
-		"NaN weight":       {`{"job":{"priority":NaN}}`, "the body is not JSON"},
+		"too deep": {
+			`{"job":{"payload":{"json":` + deep + `}}}`, "job.payload.json nests deeper than 1000",
+		},
+		"twice":      {`{"job":{"payload":{"json":1,"json":2}}}`, "duplicate"},
+		"both":       {`{"job":{"payload":{"json":1,"data":"AA=="}}}`, "oneof"},
+		"trailing":   {`{"job":{"payload":{"json":1}}} x`, "the body is not JSON"},
+		"NaN weight": {`{"job":{"priority":NaN}}`, "the body is not JSON"},
 	} {
 		err := decode(c.text, &fairleadv1.SubmitRequest{})
-		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "proto:") {
+		if err == nil || !strings.Contains(err.Error(), c.want) ||
+			strings.Contains(err.Error(), "proto:") {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
@@ -132,7 +145,7 @@ func TestBadJSONIsNamed(t *testing.T) {
 	}
 }
 
-// docOf draws the text of any JSON document, spaces and all.
+// docOf draws the text of a JSON document, including whitespace.
 func docOf(t *rapid.T, depth int) string {
 	space := rapid.SampledFrom([]string{"", "", "", " ", "\n", "\t \r\n"})
 	s := func() string { return space.Draw(t, "space") }
@@ -198,19 +211,22 @@ func TestAnyDocumentSurvives(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := j.GetPayload().GetJson(); got != want || j.GetOperation() != "o" || j.GetLabels()["json"] != "l" {
+			if got := j.GetPayload().GetJson(); got != want || j.GetOperation() != "o" ||
+				j.GetLabels()["json"] != "l" {
 				t.Fatalf("got %q, want %q", got, want)
 			}
 		}
 	})
 }
 
-// FuzzCodec holds for any bytes: no panic; what protojson takes comes out the same; and whatever else is taken is a message whose payloads
-// are JSON text.
+// FuzzCodec checks that the codec never panics and agrees with protojson on input that protojson
+// accepts. Any other accepted input must have valid JSON payloads.
 func FuzzCodec(f *testing.F) {
 	for _, seed := range []string{
-		``, `{}`, `{"job":{"payload":{"json":{"a":[1,"x"]}}}}`, `{"job":{"payload":{"json":`, `{"job":{"payload":{"json":"a\`, `{"\u`,
-		`{"job":{"payload":{"json":]}}`, `{"job":[{}]}`, `{"job":{"payload":{"json":1}}}}`, `{"json":1,,}`, "\x00", `{"job":{"payload":{"json":-}}}`,
+		``, `{}`, `{"job":{"payload":{"json":{"a":[1,"x"]}}}}`, `{"job":{"payload":{"json":`,
+		`{"job":{"payload":{"json":"a\`, `{"\u`,
+		`{"job":{"payload":{"json":]}}`, `{"job":[{}]}`, `{"job":{"payload":{"json":1}}}}`,
+		`{"json":1,,}`, "\x00", `{"job":{"payload":{"json":-}}}`,
 	} {
 		f.Add([]byte(seed))
 	}
@@ -224,13 +240,15 @@ func FuzzCodec(f *testing.F) {
 		wantErr := protojson.Unmarshal(data, &want)
 		switch {
 		case wantErr == nil && gotErr != nil:
-			t.Fatalf("refused: %v", gotErr)
+			t.Fatalf("rejected: %v", gotErr)
 		case wantErr == nil && !proto.Equal(&got, &want):
-			// protojson takes null for a string that is not there; in a payload it is the document null.
-			if got.GetJob().GetPayload().GetJson() != "null" || want.GetJob().GetPayload().GetJson() != "" {
+			// protojson reads null as an absent string, but in a payload it is the document null.
+			if got.GetJob().GetPayload().GetJson() != "null" ||
+				want.GetJob().GetPayload().GetJson() != "" {
 				t.Fatalf("got %v, want %v", &got, &want)
 			}
-		case wantErr != nil && gotErr == nil && !json.Valid([]byte(got.GetJob().GetPayload().GetJson())):
+		case wantErr != nil && gotErr == nil &&
+			!json.Valid([]byte(got.GetJob().GetPayload().GetJson())):
 			t.Fatalf("made %q of %q", got.GetJob().GetPayload().GetJson(), data)
 		}
 	})

@@ -8,15 +8,19 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// TestRefusalsReachTheStatus: what an outer and an inner door refuse is with a call for the status, and what a stranger says in the header is not.
-func TestRefusalsReachTheStatus(t *testing.T) {
+// A status call carries the rejection counts of the gateway and of the cell's endpoint. Counts in a
+// client's own header are ignored.
+func TestRejectionsReachTheStatus(t *testing.T) {
 	outer, inner := NewRefusals("gateway"), NewRefusals("cell")
-	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, fairleadv1connect.StatusServiceGetStatusProcedure, http.NoBody)
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+		fairleadv1connect.StatusServiceGetStatusProcedure, http.NoBody)
 	outer.record(r, rejectKey(badKey))
 	outer.record(r, rejectKey(badKey))
 	inner.record(r, rejectRate("größe", 5, 6, 1))
 	forged := http.Header{}
-	outer.attach(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { setRefusedHeader(r.Context(), forged) }), false).ServeHTTP(httptest.NewRecorder(), r)
+	outer.attach(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		setRefusedHeader(r.Context(), forged)
+	}), false).ServeHTTP(httptest.NewRecorder(), r)
 	r.Header = forged
 
 	got := map[string]int64{}
@@ -26,11 +30,12 @@ func TestRefusalsReachTheStatus(t *testing.T) {
 		}
 	})
 	outer.attach(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		inside := httptest.NewRequestWithContext(t.Context(), http.MethodPost, fairleadv1connect.StatusServiceGetStatusProcedure, http.NoBody)
+		inside := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+			fairleadv1connect.StatusServiceGetStatusProcedure, http.NoBody)
 		inside.Header = ForwardHeader(r)
 		inner.attach(see, true).ServeHTTP(w, inside)
 	}), false).ServeHTTP(httptest.NewRecorder(), r)
 	if len(got) != 2 || got["gateway UNAUTHENTICATED"] != 2 || got["cell REQUEST_RATE"] != 1 {
-		t.Errorf("the status is told %v", got)
+		t.Errorf("the status call got %v", got)
 	}
 }

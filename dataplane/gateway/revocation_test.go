@@ -19,51 +19,56 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// revocable is a directory whose keys can be taken out.
-type revocable struct {
+// revocableDirectory is a directory whose keys can be revoked.
+type revocableDirectory struct {
 	mu   sync.Mutex
 	keys fakeDirectory
 }
 
-func (r *revocable) Lookup(hash [32]byte) (cell.Caller, bool) {
+func (r *revocableDirectory) Lookup(hash [32]byte) (cell.Caller, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.keys.Lookup(hash)
 }
 
-func (r *revocable) revoke(s Secret) {
+func (r *revocableDirectory) revoke(s Secret) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.keys, s)
 }
 
-// lasting is a cell whose calls last until their callers are gone, and a backup that never ends.
-type lasting struct {
+// blockingServices serves calls that block until they are canceled, and an endless backup.
+type blockingServices struct {
 	fairleadv1connect.UnimplementedWorkerServiceHandler
 	fairleadv1connect.UnimplementedClusterServiceHandler
 	fakeJobs
 	begun, gone chan string
 }
 
-func (l lasting) last(ctx context.Context, name string) error {
+func (l blockingServices) last(ctx context.Context, name string) error {
 	l.begun <- name
 	<-ctx.Done()
 	l.gone <- name
 	return ctx.Err()
 }
 
-func (l lasting) Lease(ctx context.Context, _ *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
-	// What is granted too late goes nowhere.
+func (l blockingServices) Lease(
+	ctx context.Context, _ *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
+	// A lease that is granted after the revocation must not reach the caller.
 	_ = l.last(ctx, "lease")
 	return &fairleadv1.LeaseResponse{Leases: []*fairleadv1.JobLease{{JobId: "late"}}}, nil
 }
 
-func (l lasting) WaitJob(ctx context.Context, _ *fairleadv1.WaitJobRequest) (*fairleadv1.WaitJobResponse, error) {
+func (l blockingServices) WaitJob(
+	ctx context.Context, _ *fairleadv1.WaitJobRequest,
+) (*fairleadv1.WaitJobResponse, error) {
 	return nil, l.last(ctx, "wait")
 }
 
-func (l lasting) SaveSnapshot(
-	ctx context.Context, _ *fairleadv1.SaveSnapshotRequest, out *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
+func (l blockingServices) SaveSnapshot(
+	ctx context.Context, _ *fairleadv1.SaveSnapshotRequest,
+	out *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
 ) error {
 	if err := out.Send(&fairleadv1.SaveSnapshotResponse{Data: []byte("piece")}); err != nil {
 		return err
@@ -71,9 +76,9 @@ func (l lasting) SaveSnapshot(
 	return l.last(ctx, "save")
 }
 
-func serveLasting(t *testing.T, dir Directory) (*httptest.Server, lasting) {
+func serveBlocking(t *testing.T, dir Directory) (*httptest.Server, blockingServices) {
 	t.Helper()
-	l := lasting{begun: make(chan string, 10), gone: make(chan string, 10)}
+	l := blockingServices{begun: make(chan string, 10), gone: make(chan string, 10)}
 	mux, err := Mux(nil,
 		Mounted(fairleadv1connect.NewJobServiceHandler(l, HandlerOptions()...)),
 		Mounted(fairleadv1connect.NewWorkerServiceHandler(l, HandlerOptions()...)),
@@ -89,15 +94,18 @@ func serveLasting(t *testing.T, dir Directory) (*httptest.Server, lasting) {
 	return s, l
 }
 
-// A revoked key ends what it holds open within 5 s, in each protocol, and the caller is told why. A key that lives holds it on.
+// In every protocol, revoking a key ends its open calls within 5 s, with the reason. Other keys'
+// calls continue.
 func TestRevocationEndsOpenCalls(t *testing.T) {
 	t.Parallel()
-	dir := &revocable{keys: fakeDirectory{
-		"gone": tenantKey(cell.PermissionWork, cell.PermissionRead), "kept": tenantKey(cell.PermissionWork), "admin": platformKey(cell.PermissionAdmin),
+	dir := &revocableDirectory{keys: fakeDirectory{
+		"gone": tenantKey(cell.PermissionWork, cell.PermissionRead),
+		"kept": tenantKey(cell.PermissionWork), "admin": platformKey(cell.PermissionAdmin),
 	}}
-	s, l := serveLasting(t, dir)
+	s, l := serveBlocking(t, dir)
 	protocols := map[string]connect.ClientOption{
-		"connect": connect.WithProtoJSON(), "grpc": connect.WithGRPC(), "grpc-web": connect.WithGRPCWeb(),
+		"connect": connect.WithProtoJSON(), "grpc": connect.WithGRPC(),
+		"grpc-web": connect.WithGRPCWeb(),
 	}
 	type end struct {
 		name string
@@ -127,7 +135,8 @@ func TestRevocationEndsOpenCalls(t *testing.T) {
 	staying, leave := context.WithCancel(t.Context())
 	stayed := make(chan error, 1)
 	go func() {
-		_, err := fairleadv1connect.NewWorkerServiceClient(s.Client(), s.URL, withKey("kept")).Lease(staying, &fairleadv1.LeaseRequest{})
+		_, err := fairleadv1connect.NewWorkerServiceClient(s.Client(), s.URL,
+			withKey("kept")).Lease(staying, &fairleadv1.LeaseRequest{})
 		stayed <- err
 	}()
 	for range calls + 1 {
@@ -137,7 +146,8 @@ func TestRevocationEndsOpenCalls(t *testing.T) {
 	revoked := time.Now()
 	for range calls {
 		e := <-ends
-		if connect.CodeOf(e.err) != connect.CodeUnauthenticated || !strings.Contains(e.err.Error(), "revoked") {
+		if connect.CodeOf(e.err) != connect.CodeUnauthenticated ||
+			!strings.Contains(e.err.Error(), "revoked") {
 			t.Errorf("%s ended with %v", e.name, e.err)
 		}
 	}
@@ -146,18 +156,18 @@ func TestRevocationEndsOpenCalls(t *testing.T) {
 	}
 	select {
 	case err := <-stayed:
-		t.Errorf("a call whose key lives ended: %v", err)
+		t.Errorf("a call with a valid key ended: %v", err)
 	default:
 	}
 	leave()
 	t.Logf("ended here: %v", <-stayed)
 }
 
-// An answer that streams ends with its key, and so does a request that streams without end.
+// Revoking a key ends its response streams and request streams.
 func TestRevocationEndsStreams(t *testing.T) {
 	t.Parallel()
-	dir := &revocable{keys: fakeDirectory{"gone": platformKey(cell.PermissionAdmin)}}
-	s, l := serveLasting(t, dir)
+	dir := &revocableDirectory{keys: fakeDirectory{"gone": platformKey(cell.PermissionAdmin)}}
+	s, l := serveBlocking(t, dir)
 	client := fairleadv1connect.NewClusterServiceClient(s.Client(), s.URL)
 	ctx, info := connect.NewClientContext(t.Context())
 	info.RequestHeader().Set("Authorization", "Bearer gone")
@@ -167,14 +177,16 @@ func TestRevocationEndsStreams(t *testing.T) {
 	}
 	<-l.begun
 	asker := grpcreflect.NewClient(s.Client(), s.URL, connect.WithGRPC())
-	asking := asker.NewStream(t.Context(), grpcreflect.WithRequestHeaders(http.Header{"Authorization": {"Bearer gone"}}))
+	asking := asker.NewStream(t.Context(), grpcreflect.WithRequestHeaders(http.Header{
+		"Authorization": {"Bearer gone"},
+	}))
 	if _, err := asking.ListServices(); err != nil {
 		t.Fatal(err)
 	}
 	dir.revoke("gone")
 	revoked := time.Now()
 	if stream.Receive() || stream.Err() == nil {
-		t.Errorf("the backup went on: %v", stream.Err())
+		t.Errorf("the backup continued: %v", stream.Err())
 	}
 	<-l.gone
 	for time.Since(revoked) < 5*time.Second {
@@ -187,16 +199,17 @@ func TestRevocationEndsStreams(t *testing.T) {
 	}
 }
 
-// A request whose body is still coming when its key is revoked is not done.
+// A request is not executed if its key is revoked while its body is still arriving.
 func TestRevocationEndsSlowBodies(t *testing.T) {
 	t.Parallel()
-	dir := &revocable{keys: fakeDirectory{"gone": tenantKey(cell.PermissionSubmit)}}
+	dir := &revocableDirectory{keys: fakeDirectory{"gone": tenantKey(cell.PermissionSubmit)}}
 	s := serveJobs(t, open(t, dir, nil), func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 		t.Error("a job was submitted with a revoked key")
 		return nil, errors.New("no")
 	})
 	body, rest := io.Pipe()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL+fairleadv1connect.JobServiceSubmitProcedure, body)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+		s.URL+fairleadv1connect.JobServiceSubmitProcedure, body)
 	if err != nil {
 		t.Fatal(err)
 	}

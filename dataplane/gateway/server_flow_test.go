@@ -12,19 +12,6 @@ import (
 	"time"
 )
 
-// pipeListener accepts the connections that are sent to it.
-type pipeListener chan net.Conn
-
-func (l pipeListener) Accept() (net.Conn, error) {
-	if c, ok := <-l; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (l pipeListener) Close() error { close(l); return nil }
-func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
-
 // Tenants share an application's connection, and a gateway's connection to a cell. Requests that
 // wait with their bodies unread must leave it usable.
 func TestUnreadBodiesDoNotBlockTheConnection(t *testing.T) {
@@ -38,10 +25,10 @@ func TestUnreadBodiesDoNotBlockTheConnection(t *testing.T) {
 		var running sync.WaitGroup
 		defer running.Wait()
 		near, far := net.Pipe()
-		listener := make(pipeListener)
+		listener := newMemoryListener()
 		running.Go(func() { _ = server.Serve(listener) })
 		defer func() { _ = server.Close() }()
-		listener <- far
+		listener.conns <- far
 
 		transport := &http.Transport{
 			Protocols:   new(http.Protocols),
@@ -71,7 +58,7 @@ func TestUnreadBodiesDoNotBlockTheConnection(t *testing.T) {
 			synctest.Wait()
 		}
 		if err := post("http://pipe/quiet"); err != nil {
-			t.Errorf("a request beside those that wait: %v", err)
+			t.Errorf("a request on the same connection: %v", err)
 		}
 	})
 }

@@ -85,16 +85,18 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		follower            bool
 		status              int
 	}{
-		"accepted":            {body: job("ok"), status: 200},
-		"binary":              {header: "Content-Type", value: protoType, status: 200},
-		"rejected":            {body: job("reject"), status: 503},
-		"failed":              {body: job("fail"), status: 500},
-		"canceled":            {body: job("cancel"), status: 499},
-		"an unknown field":    {body: `{"job":{}}`, status: 400},
-		"too many jobs":       {body: `{"jobs":[{}` + strings.Repeat(",{}", 1000) + `]}`, status: 400},
-		"too much memory":     {body: job(strings.Repeat("x", 1<<19)), status: 429},
-		"a bad timeout":       {body: job("ok"), header: timeoutHeader, value: "soon", status: 400},
-		"a bad content type":  {body: job("ok"), header: "Content-Type", value: "text/plain", status: 400},
+		"accepted":         {body: job("ok"), status: 200},
+		"binary":           {header: "Content-Type", value: protoType, status: 200},
+		"rejected":         {body: job("reject"), status: 503},
+		"failed":           {body: job("fail"), status: 500},
+		"canceled":         {body: job("cancel"), status: 499},
+		"an unknown field": {body: `{"job":{}}`, status: 400},
+		"too many jobs":    {body: `{"jobs":[{}` + strings.Repeat(",{}", 1000) + `]}`, status: 400},
+		"too much memory":  {body: job(strings.Repeat("x", 1<<19)), status: 429},
+		"a bad timeout":    {body: job("ok"), header: timeoutHeader, value: "soon", status: 400},
+		"a bad content type": {
+			body: job("ok"), header: "Content-Type", value: "text/plain", status: 400,
+		},
 		"a missing scope":     {body: job("ok"), caller: &reader, status: 403},
 		"an invalid caller":   {body: job("ok"), header: wire.HeaderCaller, value: "-", status: 401},
 		"an agent that lost":  {body: job("ok"), follower: true, status: 503},
@@ -110,7 +112,7 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		if tt.caller == nil {
 			tt.caller = &submitter
 		}
-		r := from(t, wire.RoleGateway, submitBatch, tt.caller, strings.NewReader(tt.body))
+		r := agentRequest(t, wire.RoleGateway, submitBatch, tt.caller, strings.NewReader(tt.body))
 		r.Header.Set(wire.HeaderEpochs, "3,4")
 		if tt.header != "" {
 			r.Header.Set(tt.header, tt.value)
@@ -137,16 +139,19 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 
 func TestOnlyGatewaysOpenStreamsAndOnlyForStreamedProcedures(t *testing.T) {
 	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer, Streams: &cellstream.Server{}},
-		http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("%s was served", r.URL.Path) }))
+		http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			t.Errorf("%s was served", r.URL.Path)
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for role, want := range map[string]int{
-		"": http.StatusUnauthorized, wire.RoleCell: http.StatusForbidden, wire.RoleStandby: http.StatusForbidden,
+		"": http.StatusUnauthorized, wire.RoleCell: http.StatusForbidden,
+		wire.RoleStandby: http.StatusForbidden,
 		wire.RoleGateway: http.StatusUpgradeRequired, wire.RoleControl: http.StatusUpgradeRequired,
 	} {
 		w := httptest.NewRecorder()
-		h.ServeHTTP(w, from(t, role, cellstream.Path, nil, io.Reader(http.NoBody)))
+		h.ServeHTTP(w, agentRequest(t, role, cellstream.Path, nil, io.Reader(http.NoBody)))
 		if w.Code != want {
 			t.Errorf("%q got %d, want %d", role, w.Code, want)
 		}

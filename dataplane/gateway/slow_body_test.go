@@ -13,14 +13,15 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// A body that trickles in loses its place.
-func TestSlowBodiesLoseTheirPlace(t *testing.T) {
+// A request whose body arrives too slowly is rejected.
+func TestSlowBodiesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDecoder(t)
 		served := make(chan string)
 		go func() { served <- trickle(t, d) }()
 		began := time.Now()
-		if answer := <-served; answer != "400 Bad Request" || time.Since(began) > bodyReadMax+headerTimeout+time.Second {
+		if answer := <-served; answer != "400 Bad Request" ||
+			time.Since(began) > bodyReadMax+headerTimeout+time.Second {
 			t.Errorf("%q after %v", answer, time.Since(began))
 		}
 		if d.bodies.Used() != 0 || d.memory.Used() != 0 {
@@ -29,33 +30,21 @@ func TestSlowBodiesLoseTheirPlace(t *testing.T) {
 	})
 }
 
-// pipes is a listener of connections within this process, whose time is a bubble's.
-type pipes chan net.Conn
-
-func (p pipes) Accept() (net.Conn, error) {
-	c, ok := <-p
-	if !ok {
-		return nil, net.ErrClosed
-	}
-	return c, nil
-}
-func (p pipes) Close() error   { return nil }
-func (p pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }
-
-// trickle sends a byte of a batch every second, and returns the status of the answer.
+// trickle sends a byte of a batch every second, and returns the status of the response.
 func trickle(t *testing.T, d *Decoder) string {
 	t.Helper()
 	g := open(t, fakeDirectory{"a": tenantKey(cell.PermissionSubmit)}, nil)
-	s, l := Server(g.Handler(d.Handler(http.NotFoundHandler()))), make(pipes, 1)
+	s, l := Server(g.Handler(d.Handler(http.NotFoundHandler()))), newMemoryListener()
 	near, far := net.Pipe()
-	l <- far
 	ended := make(chan struct{})
 	go func() { _ = s.Serve(l); close(ended) }()
+	l.conns <- far
 	wrote := make(chan struct{})
-	defer func() { close(l); _ = near.Close(); _ = s.Close(); <-ended; <-wrote }()
+	defer func() { _ = near.Close(); _ = s.Close(); <-ended; <-wrote }()
 	go func() {
 		defer close(wrote)
-		_, err := fmt.Fprintf(near, "POST %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer a\r\nContent-Type: application/json\r\nContent-Length: 1000\r\n\r\n",
+		_, err := fmt.Fprintf(near,
+			"POST %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer a\r\nContent-Type: application/json\r\nContent-Length: 1000\r\n\r\n",
 			fairleadv1connect.JobServiceSubmitBatchProcedure)
 		for err == nil {
 			time.Sleep(time.Second)
@@ -66,6 +55,6 @@ func trickle(t *testing.T, d *Decoder) string {
 	if err != nil {
 		return err.Error()
 	}
-	_ = resp.Body.Close() // the status is all that is asked
+	_ = resp.Body.Close() // only the status matters
 	return resp.Status
 }

@@ -15,18 +15,23 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// BenchmarkDecoder says what the decoder adds to a request, and what a refused flood costs.
+// BenchmarkDecoder measures the decoder's overhead, and the cost of rejecting a flood.
 func BenchmarkDecoder(b *testing.B) {
 	batch := jobs(500)
 	for _, j := range batch.GetJobs() {
-		j.IdempotencyKey, j.Payload = "0123456789abcdef", &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: strings.Repeat("1", 100)}}
+		j.IdempotencyKey, j.Payload = "0123456789abcdef", &fairleadv1.Payload{
+			Body: &fairleadv1.Payload_Json{Json: strings.Repeat("1", 100)},
+		}
 	}
 	for _, tt := range []struct {
 		name    string
 		message []byte
 		packed  bool
 	}{
-		{"a job", marshal(b, wireForm{}, &fairleadv1.SubmitBatchRequest{Jobs: batch.GetJobs()[:1]}), false},
+		{
+			"a job", marshal(b, wireForm{},
+				&fairleadv1.SubmitBatchRequest{Jobs: batch.GetJobs()[:1]}), false,
+		},
 		{"500 jobs", marshal(b, wireForm{}, batch), false},
 		{"500 jobs packed", pack(marshal(b, wireForm{}, batch)), true},
 		{"flood", pack(bytes.Repeat([]byte{0x0a, 0}, 2_000_000)), true},
@@ -40,7 +45,8 @@ func BenchmarkDecoder(b *testing.B) {
 			h := g.Handler(newDecoder(b).Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })))
 			b.ReportAllocs()
 			for b.Loop() {
-				r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, fairleadv1connect.JobServiceSubmitBatchProcedure, bytes.NewReader(tt.message))
+				r := httptest.NewRequestWithContext(b.Context(), http.MethodPost,
+					fairleadv1connect.JobServiceSubmitBatchProcedure, bytes.NewReader(tt.message))
 				r.Header.Set("Content-Type", "application/proto")
 				r.Header.Set("Authorization", "Bearer a")
 				if tt.packed {

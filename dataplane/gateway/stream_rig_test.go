@@ -15,7 +15,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// streamRig is the real SDK before a real door, over HTTP/2 in memory. It runs in a bubble.
+// streamRig connects the real SDK to a real gateway over in-memory HTTP/2. It runs in a synctest
+// bubble.
 type streamRig struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 	t      *testing.T
@@ -23,20 +24,20 @@ type streamRig struct {
 	pipes  *memoryListener
 
 	revoked atomic.Bool
-	plain   atomic.Int64 // requests that were no stream
+	plain   atomic.Int64 // requests outside a stream
 	opened  atomic.Int64 // streams so far
 	open    atomic.Int64 // and now
 
 	mu     sync.Mutex
-	proxy  func(w http.ResponseWriter, r *http.Request, door http.Handler) // before streams
-	before func(ctx context.Context, tenant cell.TenantID) error           // each batch
-	served map[string]int                                                  // batches, by first key
+	proxy  func(w http.ResponseWriter, r *http.Request, gw http.Handler) // before streams
+	before func(ctx context.Context, tenant cell.TenantID) error         // each batch
+	served map[string]int                                                // batches, by first key
 }
 
 func newStreamRig(t *testing.T, change func(*Config)) *streamRig {
 	t.Helper()
 	r := &streamRig{t: t, served: map[string]int{}}
-	r.pipes = &memoryListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	r.pipes = newMemoryListener()
 	g := open(t, r, func(c *Config) {
 		c.Tenants = fakeTenants{"acme": "group", "globex": "", "größe, 1%": ""}
 		if change != nil {
@@ -52,9 +53,9 @@ func newStreamRig(t *testing.T, change func(*Config)) *streamRig {
 		t.Fatal(err)
 	}
 	g.cfg.Calls = NewServices(r, fairleadv1connect.UnimplementedWorkerServiceHandler{}, decoder, nil)
-	door := g.Handler(decoder.Handler(mux))
+	gw := g.Handler(decoder.Handler(mux))
 	r.server = Server(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		r.serve(w, req, door)
+		r.serve(w, req, gw)
 	}))
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = r.server.Serve(r.pipes) })
@@ -65,10 +66,10 @@ func newStreamRig(t *testing.T, change func(*Config)) *streamRig {
 	return r
 }
 
-func (r *streamRig) serve(w http.ResponseWriter, req *http.Request, door http.Handler) {
+func (r *streamRig) serve(w http.ResponseWriter, req *http.Request, gw http.Handler) {
 	if req.URL.Path != fairleadv1connect.StreamServiceCallProcedure {
 		r.plain.Add(1)
-		door.ServeHTTP(w, req)
+		gw.ServeHTTP(w, req)
 		return
 	}
 	r.opened.Add(1)
@@ -78,9 +79,9 @@ func (r *streamRig) serve(w http.ResponseWriter, req *http.Request, door http.Ha
 	proxy := r.proxy
 	r.mu.Unlock()
 	if proxy == nil {
-		door.ServeHTTP(w, req)
+		gw.ServeHTTP(w, req)
 	} else {
-		proxy(w, req, door)
+		proxy(w, req, gw)
 	}
 }
 
@@ -98,7 +99,7 @@ func (r *streamRig) Lookup(hash [32]byte) (cell.Caller, bool) {
 	return c, ok && !r.revoked.Load()
 }
 
-// SubmitBatch makes each job's id of its tenant and its key.
+// SubmitBatch derives each job's id from its tenant and idempotency key.
 func (r *streamRig) SubmitBatch(
 	ctx context.Context, req *fairleadv1.SubmitBatchRequest,
 ) (*fairleadv1.SubmitBatchResponse, error) {
@@ -140,7 +141,7 @@ func (r *streamRig) http(http2 bool) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// client returns one that repeats nothing, and has submitted enough for acme to open a stream.
+// client returns a client without retries that has already opened a stream.
 func (r *streamRig) client(key client.Token, change func(*client.Config)) *client.Client {
 	r.t.Helper()
 	cfg := client.Config{Addr: "localhost:1", Token: key, HTTPClient: r.http(true), AttemptsMax: 1}
@@ -197,6 +198,10 @@ type memoryListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
+}
+
+func newMemoryListener() *memoryListener {
+	return &memoryListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
 func (l *memoryListener) Addr() net.Addr { return &net.UnixAddr{} }

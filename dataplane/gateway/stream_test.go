@@ -54,14 +54,14 @@ func TestOneStreamCarriesAllTenantsAndEndsWhenIdle(t *testing.T) {
 	})
 }
 
-// Streams are replaced as they age, and no call is lost or made twice by that.
+// Replacing an old stream neither loses nor duplicates a call.
 func TestStreamsAreReplacedUnnoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStreamRig(t, nil)
 		c := r.client("platform", nil)
 		r.set(func() {
 			r.before = func(context.Context, cell.TenantID) error {
-				time.Sleep(4 * time.Second) // longer than silence may last
+				time.Sleep(4 * time.Second) // longer than the silence timeout
 				return nil
 			}
 		})
@@ -82,7 +82,7 @@ func TestStreamsAreReplacedUnnoticed(t *testing.T) {
 	})
 }
 
-func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
+func TestStreamedCallsAreRejectedAsPlainOnes(t *testing.T) {
 	type refused struct {
 		key      client.Token
 		tenant   string
@@ -140,7 +140,8 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 			first.Wait()
 			e := client.AsError(err)
 			if e == nil || e.Reason != tt.want || !plain && r.plain.Load() != 2 {
-				t.Fatalf("plain %v: %#v after %d plain calls, want %s", plain, e, r.plain.Load(), tt.want)
+				t.Fatalf("plain %v: %#v after %d plain calls, want %s",
+					plain, e, r.plain.Load(), tt.want)
 			}
 			said[i] = fmt.Sprint(e, e.Field, e.Limit, e.Scope, e.Value, e.Bound, e.Unknown,
 				client.Transient(e))
@@ -196,7 +197,7 @@ func TestAWaitingTenantHoldsUpNoOtherOnItsStream(t *testing.T) {
 	})
 }
 
-// valve is a proxy's side of a stream. While it is shut, nothing passes.
+// valve is a proxy that can block a stream.
 type valve struct {
 	http.ResponseWriter
 	io.ReadCloser
@@ -220,13 +221,13 @@ func (v valve) Write(p []byte) (int, error) {
 
 func (v valve) Unwrap() http.ResponseWriter { return v.ResponseWriter }
 
-type proxyFunc = func(w http.ResponseWriter, r *http.Request, door http.Handler)
+type proxyFunc = func(w http.ResponseWriter, r *http.Request, gw http.Handler)
 
 func valved(up, down *atomic.Bool) proxyFunc {
-	return func(w http.ResponseWriter, r *http.Request, door http.Handler) {
+	return func(w http.ResponseWriter, r *http.Request, gw http.Handler) {
 		v := valve{w, r.Body, up, down}
 		r.Body = v
-		door.ServeHTTP(v, r)
+		gw.ServeHTTP(v, r)
 	}
 }
 
@@ -234,9 +235,9 @@ type passing struct{ http.RoundTripper }
 
 func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 	type obstacle struct {
-		proxy  proxyFunc
-		door   func(*Config)
-		client func(*streamRig, *client.Config)
+		proxy   proxyFunc
+		gateway func(*Config)
+		client  func(*streamRig, *client.Config)
 	}
 	var shut, free atomic.Bool
 	shut.Store(true)
@@ -248,19 +249,19 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 		"a time-out": {client: func(_ *streamRig, c *client.Config) {
 			c.HTTPClient.Timeout = time.Second
 		}},
-		"refused":       {door: func(c *Config) { c.StreamCallsMax = 0 }},
+		"refused":       {gateway: func(c *Config) { c.StreamCallsMax = 0 }},
 		"held requests": {proxy: valved(&shut, &free)},
 		"held answers":  {proxy: valved(&free, &shut)},
 		"middleware": {client: func(_ *streamRig, c *client.Config) {
 			c.HTTPClient.Transport = passing{c.HTTPClient.Transport}
 		}},
-		"an older server": {proxy: func(w http.ResponseWriter, r *http.Request, door http.Handler) {
+		"an older server": {proxy: func(w http.ResponseWriter, r *http.Request, gw http.Handler) {
 			r.URL.Path += "NotKnown"
-			door.ServeHTTP(w, r)
+			gw.ServeHTTP(w, r)
 		}},
-		"HTTP/1.1 inside": {proxy: func(w http.ResponseWriter, r *http.Request, door http.Handler) {
+		"HTTP/1.1 inside": {proxy: func(w http.ResponseWriter, r *http.Request, gw http.Handler) {
 			r.ProtoMajor = 1
-			door.ServeHTTP(w, r)
+			gw.ServeHTTP(w, r)
 		}},
 		"a page": {proxy: func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 			_, _ = io.WriteString(w, "<html>sign in</html>")
@@ -269,7 +270,7 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 	for name, tt := range cases {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newStreamRig(t, tt.door)
+				r := newStreamRig(t, tt.gateway)
 				r.set(func() { r.proxy = tt.proxy })
 				began := time.Now()
 				c := r.client("platform", func(c *client.Config) {
@@ -293,13 +294,13 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 	}
 }
 
-// cutter resets its stream in place of an answer, once it is armed.
-type cutter struct {
+// resettingWriter resets its stream instead of responding, once it is armed.
+type resettingWriter struct {
 	http.ResponseWriter
 	armed *atomic.Bool
 }
 
-func (c cutter) Write(p []byte) (int, error) {
+func (c resettingWriter) Write(p []byte) (int, error) {
 	if c.armed.Load() {
 		_ = http.NewResponseController(c.ResponseWriter).SetWriteDeadline(time.Now().Add(-1))
 		return 0, io.ErrClosedPipe
@@ -307,9 +308,9 @@ func (c cutter) Write(p []byte) (int, error) {
 	return c.ResponseWriter.Write(p)
 }
 
-func (c cutter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+func (c resettingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
-// A call whose stream fails is made again with its key, also by a client that repeats nothing.
+// A call whose stream fails is resent with its idempotency key, even by a client without retries.
 func TestCallsOutliveTheirStream(t *testing.T) {
 	type failure struct {
 		proxy  func(failed *atomic.Bool) proxyFunc
@@ -320,8 +321,8 @@ func TestCallsOutliveTheirStream(t *testing.T) {
 	var free atomic.Bool
 	cases := map[string]failure{
 		"cut": {times: 2, proxy: func(failed *atomic.Bool) proxyFunc {
-			return func(w http.ResponseWriter, r *http.Request, door http.Handler) {
-				door.ServeHTTP(cutter{w, failed}, r)
+			return func(w http.ResponseWriter, r *http.Request, gw http.Handler) {
+				gw.ServeHTTP(resettingWriter{w, failed}, r)
 			}
 		}},
 		"requests stall": {times: 1, within: notice, proxy: func(failed *atomic.Bool) proxyFunc {
@@ -359,7 +360,7 @@ func TestCallsOutliveTheirStream(t *testing.T) {
 	}
 }
 
-// Callers who give up before a stream's silence would be noticed do not keep it in use.
+// A stalled stream is abandoned even if every caller times out before the silence timeout.
 func TestImpatientCallersGetPastAStalledStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stalled atomic.Bool
@@ -401,14 +402,14 @@ func TestAStreamedCallCarriesItsTrace(t *testing.T) {
 	})
 }
 
-// The first try may have been applied, whatever the second is told.
-func TestARefusalAfterABrokenStreamIsUnknown(t *testing.T) {
+// The first attempt may have been applied, regardless of the second one's result.
+func TestARejectionAfterABrokenStreamIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var failed atomic.Bool
 		r := newStreamRig(t, nil)
 		r.set(func() {
-			r.proxy = func(w http.ResponseWriter, req *http.Request, door http.Handler) {
-				door.ServeHTTP(cutter{w, &failed}, req)
+			r.proxy = func(w http.ResponseWriter, req *http.Request, gw http.Handler) {
+				gw.ServeHTTP(resettingWriter{w, &failed}, req)
 			}
 		})
 		c := r.client("acme", nil)
@@ -487,7 +488,7 @@ func TestGivingUpCancelsAStreamedCall(t *testing.T) {
 			synctest.Wait()
 		}
 		if r.plain.Load() != 2 {
-			t.Errorf("%d plain calls: the credit did not come back", r.plain.Load())
+			t.Errorf("%d plain calls: the credit was not returned", r.plain.Load())
 		}
 		c.Close()
 		synctest.Wait()

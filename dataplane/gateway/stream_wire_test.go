@@ -47,7 +47,7 @@ func streamOf(ctx context.Context, key string, body []byte) *http.Request {
 	return r
 }
 
-// answersIn returns the answers to calls in a stream's response, by id.
+// answersIn returns the responses to calls in a stream's response, by id.
 func answersIn(t *testing.T, data []byte) map[uint64]*fairleadv1.CallResponse {
 	t.Helper()
 	answers := map[uint64]*fairleadv1.CallResponse{}
@@ -71,7 +71,7 @@ func answerWith(size int) http.HandlerFunc {
 	}
 }
 
-func TestAStreamThatBreaksItsTermsIsEnded(t *testing.T) {
+func TestProtocolViolationEndsTheStream(t *testing.T) {
 	type messages = []*fairleadv1.CallRequest
 	type breach struct {
 		sent messages
@@ -111,13 +111,13 @@ func TestAStreamThatBreaksItsTermsIsEnded(t *testing.T) {
 			_, err = s.Receive()
 		}
 		if why := rejection.From(err); why.GetField()+why.GetLimit() != tt.want {
-			t.Errorf("%v, want a refusal for %s", err, tt.want)
+			t.Errorf("%v, want a rejection for %s", err, tt.want)
 		}
 		_, _ = s.CloseRequest(), s.CloseResponse()
 	})
 }
 
-// What a call says, or its stream, reaches handlers and other agents only where it is meant to.
+// Only the intended headers of a call or its stream reach handlers and other agents.
 func TestHeadersOfAStreamedCall(t *testing.T) {
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	for sent, want := range map[string]string{
@@ -139,8 +139,8 @@ func TestHeadersOfAStreamedCall(t *testing.T) {
 	}
 }
 
-// A handler that breaks off must not look as if it had succeeded, nor take the process with it.
-func TestAStreamedCallThatBreaksOffIsUnknown(t *testing.T) {
+// An aborted handler must neither appear to succeed nor crash the process.
+func TestAbortedStreamedCallHasUnknownOutcome(t *testing.T) {
 	for name, next := range map[string]http.HandlerFunc{
 		"nothing":  func(http.ResponseWriter, *http.Request) {},
 		"no route": http.NotFound,
@@ -151,8 +151,8 @@ func TestAStreamedCallThatBreaksOffIsUnknown(t *testing.T) {
 		},
 	} {
 		w, call := httptest.NewRecorder(), &fairleadv1.CallRequest{Id: 1, Procedure: submitBatch}
-		door := open(t, streamKeys, nil).Handler(next)
-		door.ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, call)))
+		gw := open(t, streamKeys, nil).Handler(next)
+		gw.ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, call)))
 		got := answersIn(t, w.Body.Bytes())[1]
 		if got.GetRejection().GetReason() != rejection.ReasonOutcomeUnknown {
 			t.Errorf("%s: %v", name, got)
@@ -171,9 +171,9 @@ func (w stuckWriter) Write(p []byte) (int, error) {
 	return w.ResponseRecorder.Write(p)
 }
 
-// Calls whose answers nobody reads keep their places, which bound the memory of all of a key's
+// A call keeps its slot until its response is read, which limits the memory of an API key's
 // streams.
-func TestUnreadAnswersKeepTheirPlaces(t *testing.T) {
+func TestUnreadResponsesKeepTheirSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const calls = 20
 		var sent []*fairleadv1.CallRequest
@@ -182,7 +182,7 @@ func TestUnreadAnswersKeepTheirPlaces(t *testing.T) {
 		}
 		var left atomic.Int64
 		g := open(t, streamKeys, nil)
-		door := g.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		gw := g.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			answerWith(streamUnsentBytesMax/2)(w, r)
 			left.Add(1)
 		}))
@@ -191,18 +191,18 @@ func TestUnreadAnswersKeepTheirPlaces(t *testing.T) {
 			defer close(w.reads)
 			synctest.Wait()
 			if left.Load() != 2 {
-				t.Errorf("%d calls have left their answers behind", left.Load())
+				t.Errorf("%d calls finished with unread responses", left.Load())
 			}
 		}()
-		door.ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, sent...)))
+		gw.ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, sent...)))
 		if got := answersIn(t, w.Body.Bytes()); len(got) != calls {
 			t.Errorf("%d answers", len(got))
 		}
 	})
 }
 
-// FuzzStream sends any bytes with a tenant's key. The stream ends, only the tenant's submissions
-// pass the door, and each that does is answered once.
+// FuzzStream sends arbitrary bytes with a tenant's key. The stream must end, admit only that
+// tenant's submissions, and respond to each once.
 func FuzzStream(f *testing.F) {
 	f.Add(enveloped(f, &fairleadv1.CallRequest{},
 		&fairleadv1.CallRequest{Id: 1, Procedure: submitBatch},
@@ -235,7 +235,7 @@ func FuzzStream(f *testing.F) {
 			}
 		}
 		if passed.Load() != 0 {
-			t.Errorf("%d calls have no answer", passed.Load())
+			t.Errorf("%d calls have no response", passed.Load())
 		}
 	})
 }

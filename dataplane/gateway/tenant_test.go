@@ -15,10 +15,14 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// A key that many tenants share is not one tenant's to fill: whoever takes all it can leaves room.
+// One tenant cannot use up the request limit of an API key that many tenants share.
 func TestTenantsShareAKey(t *testing.T) {
-	g := open(t, fakeDirectory{}, func(c *Config) { c.RequestsPerKeyMax, c.RequestsPerPlatformKeyMax = 50, 80 })
-	caller := func(tenant cell.TenantID) cell.Caller { return cell.Caller{Key: "app", Tenant: tenant, Named: true} }
+	g := open(t, fakeDirectory{}, func(c *Config) {
+		c.RequestsPerKeyMax, c.RequestsPerPlatformKeyMax = 50, 80
+	})
+	caller := func(tenant cell.TenantID) cell.Caller {
+		return cell.Caller{Key: "app", Tenant: tenant, Named: true}
+	}
 	fill := func(tenant cell.TenantID) (n int) {
 		for {
 			if _, ok := g.enter(caller(tenant)); !ok {
@@ -44,14 +48,16 @@ func TestTenantsShareAKey(t *testing.T) {
 	}
 }
 
-// fakeAudit keeps records, or refuses them.
+// fakeAudit stores audit records, or fails.
 type fakeAudit struct {
 	mu      sync.Mutex
 	away    bool
 	records []map[string]int64
 }
 
-func (f *fakeAudit) RecordAccess(_ context.Context, _ string, _ cell.TenantID, calls map[string]int64) error {
+func (f *fakeAudit) RecordAccess(
+	_ context.Context, _ string, _ cell.TenantID, calls map[string]int64,
+) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.away {
@@ -86,15 +92,21 @@ func TestAccesses(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { a.Run(ctx) })
-		operator := cell.Caller{Key: "op", Tenant: "acme", Named: true, Permissions: []cell.Permission{cell.PermissionOperate}}
-		read := func() error { return a.add(t.Context(), operator, fairleadv1connect.JobServiceGetJobProcedure, false) }
+		operator := cell.Caller{
+			Key: "op", Tenant: "acme", Named: true,
+			Permissions: []cell.Permission{cell.PermissionOperate},
+		}
+		read := func() error {
+			return a.add(t.Context(), operator, fairleadv1connect.JobServiceGetJobProcedure, false)
+		}
 		cancel := func() error {
 			return a.add(t.Context(), operator, fairleadv1connect.JobServiceCancelJobProcedure, true)
 		}
 		expect := func(when string, records int, gets, cancels int64) {
 			t.Helper()
 			synctest.Wait()
-			if n, calls := audit.taken(); n != records || calls["GetJob"] != gets || calls["CancelJob"] != cancels {
+			if n, calls := audit.taken(); n != records || calls["GetJob"] != gets ||
+				calls["CancelJob"] != cancels {
 				t.Errorf("%s: %d records of %v", when, n, calls)
 			}
 		}

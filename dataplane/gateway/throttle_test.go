@@ -25,9 +25,9 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// stormDoor is a gateway before a cell that accepts the key "old", and says of any other job that
-// the rate is used up for half a second.
-type stormDoor struct {
+// throttledGateway is a gateway in front of a cell that accepts only the idempotency key "old". It
+// rejects other jobs as rate limited, with a retry time of half a second.
+type throttledGateway struct {
 	t       *testing.T
 	handler http.Handler
 	cell    http.HandlerFunc
@@ -36,8 +36,8 @@ type stormDoor struct {
 	asked   atomic.Int64
 }
 
-func newStormDoor(t *testing.T) *stormDoor {
-	d := &stormDoor{t: t}
+func newThrottledGateway(t *testing.T) *throttledGateway {
+	d := &throttledGateway{t: t}
 	d.rates, _ = NewRates(RequestRateMax, RequestRateMax, func(cell.TenantID) tenancy.Terms {
 		return d.terms
 	})
@@ -58,8 +58,8 @@ func newStormDoor(t *testing.T) *stormDoor {
 	return d
 }
 
-// submit returns the status of the answer, and how long it took.
-func (d *stormDoor) submit(tenant, job string, header ...string) (int, time.Duration) {
+// submit returns the status of the response, and how long it took.
+func (d *throttledGateway) submit(tenant, job string, header ...string) (int, time.Duration) {
 	r := httptest.NewRequestWithContext(d.t.Context(), http.MethodPost,
 		fairleadv1connect.JobServiceSubmitProcedure, strings.NewReader(`{"job":{`+job+`}}`))
 	r.Header.Set("Content-Type", "application/json")
@@ -75,8 +75,8 @@ func (d *stormDoor) submit(tenant, job string, header ...string) (int, time.Dura
 	return w.Code, time.Since(began)
 }
 
-// hits returns what the tenant's cell learns from the next call.
-func (d *stormDoor) hits() map[string]int64 {
+// hits returns the rejection counts that the next call carries to the cell.
+func (d *throttledGateway) hits() map[string]int64 {
 	h, got, inCell := http.Header{}, map[string]int64{}, &Rates{}
 	inCell.CountHits(func(_ cell.TenantID, limit string, _ bool, n int64) { got[limit] += n })
 	d.rates.SendHits("acme", h)
@@ -86,7 +86,7 @@ func (d *stormDoor) hits() map[string]int64 {
 
 func TestStormIsPaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, end := newStormDoor(t), time.Now().Add(4*time.Second)
+		d, end := newThrottledGateway(t), time.Now().Add(4*time.Second)
 		var refusals atomic.Int64
 		var callers sync.WaitGroup
 		for range 64 {
@@ -98,24 +98,24 @@ func TestStormIsPaced(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		if code, took := d.submit("acme", `"idempotencyKey":"old"`); code != 200 || took > 0 {
-			t.Errorf("what is accepted: %d after %v", code, took)
+			t.Errorf("an accepted job: status %d after %v", code, took)
 		}
 		if _, took := d.submit("globex", ""); took > 0 {
-			t.Errorf("another tenant's refusal took %v", took)
+			t.Errorf("another tenant's rejection took %v", took)
 		}
 		if _, took := d.submit("acme", "", "Connect-Timeout-Ms", "100"); took != 50*time.Millisecond {
 			t.Errorf("a caller that waits for 100 ms was held for %v", took)
 		}
 		callers.Wait()
 		if n, due := refusals.Load(), (4+rejectionBurst)*RefusalRateDefault; n < due || n > due+64 {
-			t.Errorf("%d refusals, want %d and one for each caller", n, due)
+			t.Errorf("%d rejections, want %d and one for each caller", n, due)
 		}
 	})
 }
 
-func TestEarlyRefusalOnlyRepeatsTheLeader(t *testing.T) {
+func TestEarlyRejectionOnlyRepeatsTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newStormDoor(t)
+		d := newThrottledGateway(t)
 		want := func(early bool, tenant, job string) {
 			t.Helper()
 			before := d.asked.Load()
@@ -141,18 +141,18 @@ func TestEarlyRefusalOnlyRepeatsTheLeader(t *testing.T) {
 		d.terms.Set(tenancy.TermSubmitRate, 1000)
 		want(false, "acme", "")
 		if got := d.hits(); !maps.Equal(got, map[string]int64{"submit_rate": 3}) || len(d.hits()) > 0 {
-			t.Errorf("the cell hears of %v", got)
+			t.Errorf("the cell received %v", got)
 		}
 	})
 }
 
-// The door in a cell's process asks the cell about a key, and tells the gateway for how much longer
-// its answer holds.
-func TestCellsDoorRefusesNewKeysEarly(t *testing.T) {
+// The cell's endpoint looks up the idempotency key, and tells the gateway how long the rejection
+// stays valid.
+func TestCellEndpointRejectsNewKeysEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newStormDoor(t)
+		d := newThrottledGateway(t)
 		d.rates.AskAboutKeys(func(_ cell.TenantID, key string) bool { return key != "old" })
-		door, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer, Rates: d.rates}, d.cell)
+		gw, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer, Rates: d.rates}, d.cell)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -160,7 +160,8 @@ func TestCellsDoorRefusesNewKeysEarly(t *testing.T) {
 			t.Helper()
 			body := strings.NewReader(`{"job":{"idempotencyKey":"` + key + `"}}`)
 			w := httptest.NewRecorder()
-			door.ServeHTTP(w, from(t, wire.RoleGateway, submit, new(tenantKey(cell.PermissionSubmit)), body))
+			gw.ServeHTTP(w, agentRequest(t, wire.RoleGateway, submit,
+				new(tenantKey(cell.PermissionSubmit)), body))
 			got, n := w.Result().Header.Get(wire.HeaderRefusal), d.asked.Swap(0)
 			if w.Code != status || n != asked || got != refusal {
 				t.Fatalf("key %s: %d with %q, after %d calls of the cell", key, w.Code, got, n)
@@ -172,7 +173,7 @@ func TestCellsDoorRefusesNewKeysEarly(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 		want("another", 429, 0, "1;300000000")
 		want("old", 200, 1, "")
-		want(`\u006fld`, 429, 1, "1;500000000") // the fake cell reads no JSON, but it was asked
+		want(`\u006fld`, 429, 1, "1;500000000") // the fake cell cannot decode JSON, but the call reached it
 		time.Sleep(300 * time.Millisecond)
 		want("later", 429, 1, "1;500000000")
 	})
@@ -180,7 +181,7 @@ func TestCellsDoorRefusesNewKeysEarly(t *testing.T) {
 
 func TestCallsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newStormDoor(t)
+		d := newThrottledGateway(t)
 		d.terms.Set(tenancy.TermCallsInFlightMax, 5)
 		var observed atomic.Int64
 		d.rates.CountHits(func(_ cell.TenantID, _ string, only bool, n int64) {
@@ -207,8 +208,8 @@ func TestCallsInFlight(t *testing.T) {
 	})
 }
 
-// A refusal that was kept back is whole in every protocol, with gRPC's trailers.
-func TestHeldRefusalInEveryProtocol(t *testing.T) {
+// A delayed rejection is complete in every protocol, including gRPC's trailers.
+func TestHeldRejectionInEveryProtocol(t *testing.T) {
 	g := open(t, fakeDirectory{"k": tenantKey(cell.PermissionSubmit)}, nil)
 	s := serveJobs(t, g,
 		func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {

@@ -19,7 +19,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// rejectionIn returns the rejection in an answer of Connect's own protocol, nil for none.
+// rejectionIn returns the rejection in a Connect response, or nil.
 func rejectionIn(t *testing.T, body []byte) *fairleadv1.Rejection {
 	t.Helper()
 	var said struct {
@@ -42,15 +42,17 @@ func rejectionIn(t *testing.T, body []byte) *fairleadv1.Rejection {
 	return nil
 }
 
-// Every refusal has a reason, whoever of the server's parts makes it: clients tell it from a proxy's by that.
-func TestRefusalsAreTyped(t *testing.T) {
+// Every rejection has a reason, which is how clients distinguish it from a proxy's error.
+func TestRejectionsAreTyped(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
 	s := serveJobs(t, g, func(_ context.Context, r *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 		switch r.GetJob().GetOperation() {
 		case "ok":
 			return &fairleadv1.SubmitResponse{JobId: "job_1"}, nil
 		case "typed":
-			return nil, rejection.New(connect.CodeAlreadyExists, &fairleadv1.Rejection{Reason: "KEY_TAKEN", ExistingJobId: "job_7"})
+			return nil, rejection.New(connect.CodeAlreadyExists, &fairleadv1.Rejection{
+				Reason: "KEY_TAKEN", ExistingJobId: "job_7",
+			})
 		case "panic":
 			panic("x")
 		default:
@@ -59,18 +61,26 @@ func TestRefusalsAreTyped(t *testing.T) {
 	})
 	const asJSON = "application/json"
 	for name, tt := range map[string]struct{ contentType, body, code, reason, message string }{
-		"accepted":        {asJSON, `{"job": {"operation": "ok"}}`, "", "", ""},
-		"typed":           {asJSON, `{"job": {"operation": "typed"}}`, "already_exists", "KEY_TAKEN", ""},
-		"no JSON":         {asJSON, `{"job"`, "invalid_argument", "BAD_REQUEST", ""},
-		"unknown field":   {asJSON, `{"job": {"opration": "x"}}`, "invalid_argument", "BAD_REQUEST", "opration"},
-		"wrong type":      {asJSON, `{"job": {"cost": {}}}`, "invalid_argument", "BAD_REQUEST", "cost"},
-		"nothing":         {asJSON, ``, "invalid_argument", "BAD_REQUEST", "empty"},
-		"no protobuf":     {"application/proto", "\xff\xff", "invalid_argument", "BAD_REQUEST", ""},
-		"a failure":       {asJSON, `{}`, "unknown", rejection.ReasonOutcomeUnknown, "no code"},
-		"a handler's end": {asJSON, `{"job": {"operation": "panic"}}`, "internal", rejection.ReasonOutcomeUnknown, "log"},
+		"accepted": {asJSON, `{"job": {"operation": "ok"}}`, "", "", ""},
+		"typed": {
+			asJSON, `{"job": {"operation": "typed"}}`, "already_exists", "KEY_TAKEN", "",
+		},
+		"no JSON": {asJSON, `{"job"`, "invalid_argument", "BAD_REQUEST", ""},
+		"unknown field": {
+			asJSON, `{"job": {"opration": "x"}}`, "invalid_argument", "BAD_REQUEST", "opration",
+		},
+		"wrong type":  {asJSON, `{"job": {"cost": {}}}`, "invalid_argument", "BAD_REQUEST", "cost"},
+		"nothing":     {asJSON, ``, "invalid_argument", "BAD_REQUEST", "empty"},
+		"no protobuf": {"application/proto", "\xff\xff", "invalid_argument", "BAD_REQUEST", ""},
+		"a failure":   {asJSON, `{}`, "unknown", rejection.ReasonOutcomeUnknown, "no code"},
+		"a handler's end": {
+			asJSON, `{"job": {"operation": "panic"}}`, "internal", rejection.ReasonOutcomeUnknown,
+			"log",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL+fairleadv1connect.JobServiceSubmitProcedure, strings.NewReader(tt.body))
+			r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+				s.URL+fairleadv1connect.JobServiceSubmitProcedure, strings.NewReader(tt.body))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -91,7 +101,8 @@ func TestRefusalsAreTyped(t *testing.T) {
 				return
 			}
 			got := rejectionIn(t, body)
-			if got.GetReason() != tt.reason || got.GetCode() != tt.code || !strings.Contains(got.GetMessage(), tt.message) || resp.StatusCode < 400 {
+			if got.GetReason() != tt.reason || got.GetCode() != tt.code ||
+				!strings.Contains(got.GetMessage(), tt.message) || resp.StatusCode < 400 {
 				t.Errorf("%d %s: %v", resp.StatusCode, body, got)
 			}
 		})

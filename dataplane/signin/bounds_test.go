@@ -11,7 +11,7 @@ import (
 )
 
 func TestBodiesAreBounded(t *testing.T) {
-	s := newWorld(t, nil).servers[0]
+	s := newTestSite(t, nil).servers[0]
 	upload := "--b\r\nContent-Disposition: form-data; name=f; filename=f\r\n\r\n" +
 		strings.Repeat("x", 4*formBytesMax)
 	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut} {
@@ -33,21 +33,22 @@ func TestBodiesAreBounded(t *testing.T) {
 
 func TestPagesInFlightAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nil)
-		w.signIn("acme")
+		ts := newTestSite(t, nil)
+		ts.signIn("acme")
 		hold := func() {
-			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, site+"/console/events", nil)
-			r.AddCookie(w.cookies[0])
-			go w.servers[0].ServeHTTP(httptest.NewRecorder(), r)
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet,
+				site+"/console/events", nil)
+			r.AddCookie(ts.cookies[0])
+			go ts.servers[0].ServeHTTP(httptest.NewRecorder(), r)
 			synctest.Wait()
 		}
 		for range gateway.DefaultConfig().RequestsPerKeyMax - 1 {
 			hold()
 		}
-		w.want(w.visit("/console/", nil), "200")
-		w.want(w.visit("/console/", nil), "200") // the last place was given back
+		ts.want(ts.visit("/console/", nil), "200")
+		ts.want(ts.visit("/console/", nil), "200") // the last place was given back
 		hold()
-		w.want(w.visit("/console/", nil), "429")
-		w.want(w.signIn("operator"), "200")
+		ts.want(ts.visit("/console/", nil), "429")
+		ts.want(ts.signIn("operator"), "200")
 	})
 }

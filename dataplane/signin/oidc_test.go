@@ -102,7 +102,7 @@ func (p *fakeProvider) wasAsked(scope string) bool {
 	return slices.Contains(strings.Fields(p.asked.Get("scope")), scope)
 }
 
-func (p *fakeProvider) start(t *testing.T) *world {
+func (p *fakeProvider) start(t *testing.T) *testSite {
 	server := httptest.NewServer(p)
 	t.Cleanup(server.Close)
 	o := &OIDC{
@@ -113,7 +113,7 @@ func (p *fakeProvider) start(t *testing.T) *world {
 	for text := range strings.FieldsSeq(grants) {
 		o.Grants = append(o.Grants, must(ParseGrant("groups", text)))
 	}
-	return newWorld(t, o)
+	return newTestSite(t, o)
 }
 
 func TestOpenIDConnect(t *testing.T) {
@@ -145,27 +145,29 @@ func TestOpenIDConnect(t *testing.T) {
 		"expired":           {with("exp", 1), refused},
 		"another state":     {answers("state"), refused},
 		"another code":      {answers("code"), refused},
-		"denied":            {answers("error"), refused + "the identity provider rejected the sign-in: x"},
+		"denied": {
+			answers("error"), refused + "the identity provider rejected the sign-in: x",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := c.provider.start(t)
-			w.want(w.visit(pathOIDC+"?next=/console/cells", nil), c.want)
+			ts := c.provider.start(t)
+			ts.want(ts.visit(pathOIDC+"?next=/console/cells", nil), c.want)
 			if !strings.HasPrefix(c.want, "200") {
-				w.want(w.visit("/", nil), asNobody)
+				ts.want(ts.visit("/", nil), asNobody)
 			}
 		})
 	}
 }
 
 func TestTheProviderComesBackAndGrantsChange(t *testing.T) {
-	w := (&fakeProvider{outages: 1}).start(t)
-	w.want(w.visit(pathOIDC, nil), "503 form")
-	w.want(w.signIn("acme"), asAcme)
-	w.want(w.visit(pathOIDC, nil), "200 /console/ as oncall")
-	for _, s := range w.servers {
+	ts := (&fakeProvider{outages: 1}).start(t)
+	ts.want(ts.visit(pathOIDC, nil), "503 form")
+	ts.want(ts.signIn("acme"), asAcme)
+	ts.want(ts.visit(pathOIDC, nil), "200 /console/ as oncall")
+	for _, s := range ts.servers {
 		s.provider.Grants = nil
 	}
-	w.want(w.visit("/", nil), "403 form")
+	ts.want(ts.visit("/", nil), "403 form")
 }
 
 func TestClaimsByNameAndByPath(t *testing.T) {

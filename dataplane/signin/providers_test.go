@@ -72,16 +72,18 @@ func TestProviders(t *testing.T) {
 		"keycloak unverified":         {"email", "", object{"email_verified": false}, nil, unverified},
 		"entra":                       {want: in},
 		"entra overage":               {claims: tooMany, want: overage},
-		"entra overage as a flag":     {claims: object{"groups": nil, "hasgroups": true}, want: overage},
-		"entra overage with roles":    {groupsClaim: "roles", claims: tooMany, want: in},
-		"entra by email":              {groupsClaim: "email", want: unverified},
-		"entra by verified email":     {"email", "", object{"xms_edov": true}, nil, in},
-		"okta":                        {want: in},
-		"okta with listed scopes":     {scopes: "email groups", want: in},
-		"okta without the scope":      {scopes: "email", want: "is not in a group"},
-		"okta by email":               {groupsClaim: "email", want: in},
-		"google by email":             {groupsClaim: "email", want: in},
-		"auth0":                       {groupsClaim: "https://example.com/roles", want: in},
+		"entra overage as a flag": {
+			claims: object{"groups": nil, "hasgroups": true}, want: overage,
+		},
+		"entra overage with roles": {groupsClaim: "roles", claims: tooMany, want: in},
+		"entra by email":           {groupsClaim: "email", want: unverified},
+		"entra by verified email":  {"email", "", object{"xms_edov": true}, nil, in},
+		"okta":                     {want: in},
+		"okta with listed scopes":  {scopes: "email groups", want: in},
+		"okta without the scope":   {scopes: "email", want: "is not in a group"},
+		"okta by email":            {groupsClaim: "email", want: in},
+		"google by email":          {groupsClaim: "email", want: in},
+		"auth0":                    {groupsClaim: "https://example.com/roles", want: in},
 		"auth0 with a flag alone": {
 			"email", "", object{"email_verified": nil}, object{"email_verified": true}, unverified,
 		},
@@ -104,19 +106,19 @@ func TestProviders(t *testing.T) {
 			if c.userInfo != nil {
 				p.userInfo = c.userInfo
 			}
-			w := p.start(t)
-			if got := w.visit(pathOIDC, nil); !strings.Contains(got, c.want) {
+			ts := p.start(t)
+			if got := ts.visit(pathOIDC, nil); !strings.Contains(got, c.want) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 			if c.want != in {
-				w.want(w.visit("/", nil), asNobody)
+				ts.want(ts.visit("/", nil), asNobody)
 			}
 		})
 	}
 }
 
 func TestInvalidScopeIsRetriedOnce(t *testing.T) {
-	w := (&fakeProvider{accepted: "openid"}).start(t)
-	w.want(w.visit(pathOIDC+"?next=/console/cells", nil),
+	ts := (&fakeProvider{accepted: "openid"}).start(t)
+	ts.want(ts.visit(pathOIDC+"?next=/console/cells", nil),
 		"401 form for /console/cells: the identity provider rejected the sign-in: invalid_scope: ask")
 }

@@ -23,15 +23,15 @@ const (
 
 func TestASessionHasItsKeysPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nil)
-		w.want(w.visit("/console/jobs?state=ready", nil), "200 form for /console/jobs?state=ready: ")
-		w.want(w.signIn("wrong"), "401 form")
-		w.want(w.signIn("worker"), "403 form for /console/: this API key cannot use the console")
-		w.want(w.signIn(strings.Repeat("x", formBytesMax)), "400")
-		w.want(w.visit("/", nil), asNobody)
-		w.want(w.signIn("acme"), asAcme)
-		w.want(w.signIn("operator"), asOperator)
-		for _, c := range w.cookies {
+		ts := newTestSite(t, nil)
+		ts.want(ts.visit("/console/jobs?state=ready", nil), "200 form for /console/jobs?state=ready: ")
+		ts.want(ts.signIn("wrong"), "401 form")
+		ts.want(ts.signIn("worker"), "403 form for /console/: this API key cannot use the console")
+		ts.want(ts.signIn(strings.Repeat("x", formBytesMax)), "400")
+		ts.want(ts.visit("/", nil), asNobody)
+		ts.want(ts.signIn("acme"), asAcme)
+		ts.want(ts.signIn("operator"), asOperator)
+		for _, c := range ts.cookies {
 			if !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteLaxMode {
 				t.Errorf("cookie %v", c)
 			}
@@ -41,69 +41,69 @@ func TestASessionHasItsKeysPermissions(t *testing.T) {
 
 func TestAPostNeedsItsOriginAndItsToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nil)
+		ts := newTestSite(t, nil)
 		key := url.Values{"key": {"flk_acme"}}
-		w.want(w.visit(pathSignIn, key, "Sec-Fetch-Site", "cross-site"), "403")
-		w.want(w.visit("/console/", url.Values{}), "401")
-		w.signIn("operator")
-		earlier := w.token()
-		w.signIn("operator")
+		ts.want(ts.visit(pathSignIn, key, "Sec-Fetch-Site", "cross-site"), "403")
+		ts.want(ts.visit("/console/", url.Values{}), "401")
+		ts.signIn("operator")
+		earlier := ts.token()
+		ts.signIn("operator")
 		for _, path := range []string{"/console/", pathSignOut} {
-			w.want(w.visit(path, url.Values{}), "403")
-			w.want(w.visit(path, earlier), "403")
-			w.want(w.visit(path, w.token(), "Sec-Fetch-Site", "same-site"), "403")
-			w.want(w.visit(path, w.token(), "Origin", "https://other.example.com"), "403")
+			ts.want(ts.visit(path, url.Values{}), "403")
+			ts.want(ts.visit(path, earlier), "403")
+			ts.want(ts.visit(path, ts.token(), "Sec-Fetch-Site", "same-site"), "403")
+			ts.want(ts.visit(path, ts.token(), "Origin", "https://other.example.com"), "403")
 		}
-		w.want(w.visit("/console/", w.token(), "Origin", site), asOperator)
+		ts.want(ts.visit("/console/", ts.token(), "Origin", site), asOperator)
 	})
 }
 
 func TestSessionsAndOpenPagesEnd(t *testing.T) {
 	for _, after := range []time.Duration{time.Minute, LifetimeDefault} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, nil)
-			w.signIn("operator")
+			ts := newTestSite(t, nil)
+			ts.signIn("operator")
 			if after < LifetimeDefault {
-				time.AfterFunc(after, func() { w.keys.Delete(hashOf("operator")) })
+				time.AfterFunc(after, func() { ts.keys.Delete(hashOf("operator")) })
 			}
 			began := time.Now()
-			w.visit("/console/events", nil)
+			ts.visit("/console/events", nil)
 			if open := time.Since(began); open < after || open > after+checkInterval {
 				t.Errorf("the page stayed open for %v, want %v", open, after)
 			}
-			w.browser.Jar.SetCookies(must(url.Parse(site)), w.cookies)
-			w.want(w.visit("/", nil), asNobody)
+			ts.browser.Jar.SetCookies(must(url.Parse(site)), ts.cookies)
+			ts.want(ts.visit("/", nil), asNobody)
 		})
 	}
 }
 
 func TestSecretsRotate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nil)
-		w.signIn("operator")
-		w.secrets = [][]byte{[]byte("second"), w.secrets[0]}
-		w.want(w.visit("/", nil), asOperator)
-		w.secrets = w.secrets[:1]
-		w.want(w.visit("/", nil), asNobody)
+		ts := newTestSite(t, nil)
+		ts.signIn("operator")
+		ts.secrets = [][]byte{[]byte("second"), ts.secrets[0]}
+		ts.want(ts.visit("/", nil), asOperator)
+		ts.secrets = ts.secrets[:1]
+		ts.want(ts.visit("/", nil), asNobody)
 	})
 }
 
 func TestSigningOutEndsOneSessionEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nil)
-		go w.servers[0].Share(w.t.Context(), w.servers[1], func() bool { return true })
-		w.signIn("operator")
+		ts := newTestSite(t, nil)
+		go ts.servers[0].Share(ts.t.Context(), ts.servers[1], func() bool { return true })
+		ts.signIn("operator")
 		time.Sleep(time.Second)
-		w.signIn("operator")
-		w.want(w.visit(pathSignOut, w.token()), asNobody)
+		ts.signIn("operator")
+		ts.want(ts.visit(pathSignOut, ts.token()), asNobody)
 		time.Sleep(2 * shareInterval)
-		for i, s := range w.servers {
-			w.servers[i] = must(New(s.cfg)) // a restart
+		for i, s := range ts.servers {
+			ts.servers[i] = must(New(s.cfg)) // a restart
 		}
 		for session, want := range []string{asOperator, asNobody} {
-			w.browser.Jar.SetCookies(must(url.Parse(site)), w.cookies[session:session+1])
-			for w.turn = range 2 {
-				w.want(w.visit("/console/", nil), want)
+			ts.browser.Jar.SetCookies(must(url.Parse(site)), ts.cookies[session:session+1])
+			for ts.turn = range 2 {
+				ts.want(ts.visit("/console/", nil), want)
 			}
 		}
 	})
@@ -129,36 +129,36 @@ func TestForgettingSignOutsRevivesNone(t *testing.T) {
 
 func TestLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nil)
-		link := w.servers[0].Link(hashOf("acme"), LinkLifetime)
-		w.signIn("operator")
-		w.want(w.visit(PathLink+"?t="+w.cookies[0].Value, nil), "401") // or it would never expire
-		w.want(w.visit(PathLink, w.token()), "401")
-		w.want(w.visit(link, nil, "Sec-Fetch-Site", "cross-site"), asOperator)
-		w.want(w.visit(link[:len(link)-3], nil), "401")
-		w.want(w.visit(link, nil), asAcme)
+		ts := newTestSite(t, nil)
+		link := ts.servers[0].Link(hashOf("acme"), LinkLifetime)
+		ts.signIn("operator")
+		ts.want(ts.visit(PathLink+"?t="+ts.cookies[0].Value, nil), "401") // or it would never expire
+		ts.want(ts.visit(PathLink, ts.token()), "401")
+		ts.want(ts.visit(link, nil, "Sec-Fetch-Site", "cross-site"), asOperator)
+		ts.want(ts.visit(link[:len(link)-3], nil), "401")
+		ts.want(ts.visit(link, nil), asAcme)
 		time.Sleep(LinkLifetime)
-		w.want(w.visit(link, nil), "401 form for /console/: the link has expired")
-		w.want(w.visit("/", nil), asAcme)
+		ts.want(ts.visit(link, nil), "401 form for /console/: the link has expired")
+		ts.want(ts.visit("/", nil), asAcme)
 	})
 }
 
 func TestEachLookIsAuditedOrRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nil)
+		ts := newTestSite(t, nil)
 		look := func() string {
-			w.turn = 0
-			return w.visit("/console/payload", nil)
+			ts.turn = 0
+			return ts.visit("/console/payload", nil)
 		}
-		w.signIn("acme")
-		w.want(look()+look()+look(), "200 <nil>200 <nil>200 resource_exhausted")
+		ts.signIn("acme")
+		ts.want(look()+look()+look(), "200 <nil>200 <nil>200 resource_exhausted")
 		time.Sleep(time.Hour)
-		w.want(look(), "200 <nil>")
-		w.signIn("operator")
-		w.want(look()+look()+look(), strings.Repeat("200 <nil>", 3))
-		w.auditAway = true
-		w.want(look(), "200 unavailable")
-		w.want(fmt.Sprint(len(w.audit), w.audit[2:4]),
+		ts.want(look(), "200 <nil>")
+		ts.signIn("operator")
+		ts.want(look()+look()+look(), strings.Repeat("200 <nil>", 3))
+		ts.auditAway = true
+		ts.want(look(), "200 unavailable")
+		ts.want(fmt.Sprint(len(ts.audit), ts.audit[2:4]),
 			"6 [acme acme map[ViewPayload:job_1:1] operator globex map[ViewPayload:job_1:1]]")
 	})
 }
@@ -170,7 +170,7 @@ func FuzzWhatABrowserSends(f *testing.F) {
 	} {
 		f.Add(text)
 	}
-	s := newWorld(f, nil).servers[0]
+	s := newTestSite(f, nil).servers[0]
 	f.Fuzz(func(t *testing.T, text string) {
 		if _, _, ok := s.open(forKey, text); ok {
 			t.Errorf("%q passes for a session", text)

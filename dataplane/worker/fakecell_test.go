@@ -15,8 +15,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeCell is a cell for one operation and one session at a time, kept naive: everything under one lock, every rule of worker.proto spelled
-// out. What a worker must never do, it notes as a violation.
+// fakeCell is a naive implementation of worker.proto for one operation and one session at a time.
+// It records any protocol violation by the worker.
 type fakeCell struct {
 	// fault, if set, decides what goes wrong with the n-th call, counted from 1 over all calls.
 	fault func(call string, n int) fault

@@ -10,8 +10,9 @@ import (
 	"github.com/fairlead/fairlead/migrate"
 )
 
-// However they come, no more are under way than may be, in all and by cell; and when all that are ready have asked, one that fits has its turn.
-func TestTurnsAreBounded(t *testing.T) {
+// Concurrent migrations never exceed the total or per-cell limit. Once all ready ones have asked,
+// one that fits is admitted.
+func TestConcurrencyIsLimited(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		most, byCell := rapid.IntRange(1, 4).Draw(t, "most"), rapid.IntRange(1, 2).Draw(t, "by cell")
 		turns := newConcurrencyLimit(most, byCell)
@@ -20,8 +21,10 @@ func TestTurnsAreBounded(t *testing.T) {
 			from := rapid.IntRange(0, 3).Draw(t, "source")
 			to := (from + rapid.IntRange(1, 3).Draw(t, "target")) % 4
 			live = append(live, migrate.Record{
-				ID: cell.MigrationID(fmt.Sprint("m", i)), Source: cell.ID(fmt.Sprint("c", from)), Target: cell.ID(fmt.Sprint("c", to)),
-				State: migrate.Declared, Created: cell.Instant(i), Options: migrate.Options{Priority: int32(rapid.IntRange(0, 2).Draw(t, "priority"))},
+				ID: cell.MigrationID(fmt.Sprint("m", i)), Source: cell.ID(fmt.Sprint("c", from)),
+				Target: cell.ID(fmt.Sprint("c", to)),
+				State:  migrate.Declared, Created: cell.Instant(i),
+				Options: migrate.Options{Priority: int32(rapid.IntRange(0, 2).Draw(t, "priority"))},
 			})
 		}
 		let := map[cell.MigrationID]bool{} // and the record does not say so yet
@@ -60,7 +63,7 @@ func TestTurnsAreBounded(t *testing.T) {
 			}
 			check()
 		}
-		for i := range live { // everybody asks, and the first of those that wait has nobody before it
+		for i := range live { // all migrations ask, so the first in the queue must be admitted
 			if live[i].State != migrate.CutOver {
 				live[i].State = migrate.Declared
 			}
@@ -78,7 +81,7 @@ func TestTurnsAreBounded(t *testing.T) {
 			}
 		}
 		if waiting > 0 && passed == 0 {
-			t.Fatal("nobody has a turn")
+			t.Fatal("no migration was admitted")
 		}
 	})
 }

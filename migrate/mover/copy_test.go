@@ -16,12 +16,15 @@ import (
 
 const batch = fairleadv1.Class_CLASS_BATCH
 
-// pair is a source with jobs and a target that is staged.
-func pair(ctx context.Context, t interface{ Fatal(...any) }, jobs int) (source, target *fakeCell, r *round) {
-	source, target = newFakeCell("east"), newFakeCell("west")
+// sourceAndTarget returns a source with jobs and a staged target.
+func sourceAndTarget(
+	ctx context.Context, t interface{ Fatal(...any) }, jobs int,
+) (source, target *fakeLaneService, r *round) {
+	source, target = newFakeLaneService("east"), newFakeLaneService("west")
 	source.open("ash", 1, jobs)
 	move := &fairleadv1.Move{Migration: "m", Attempt: 1}
-	if _, err := source.TrackLane(ctx, &fairleadv1.TrackLaneRequest{Move: move, Tenant: "ash", Class: batch}); err != nil {
+	if _, err := source.TrackLane(ctx,
+		&fairleadv1.TrackLaneRequest{Move: move, Tenant: "ash", Class: batch}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := target.StageLane(ctx, &fairleadv1.StageLaneRequest{
@@ -30,19 +33,23 @@ func pair(ctx context.Context, t interface{ Fatal(...any) }, jobs int) (source, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return source, target, &round{move: move, tenant: "ash", class: batch, from: source, to: target, callMax: time.Second, cursor: &fairleadv1.LaneCursor{}}
+	return source, target, &round{
+		move: move, tenant: "ash", class: batch, from: source, to: target, callMax: time.Second,
+		cursor: &fairleadv1.LaneCursor{},
+	}
 }
 
-// Whatever changes, whatever is refused and whatever answer is lost on the way: once a copy has come to an end with nothing changing, both have the same.
+// Despite concurrent changes, rejected calls and lost responses, both lanes are equal after a quiet
+// round of copying.
 func TestCopyConverges(t *testing.T) {
 	ctx := t.Context()
 	rapid.Check(t, func(t *rapid.T) {
-		source, target, r := pair(ctx, t, rapid.IntRange(0, 60).Draw(t, "jobs"))
-		source.most = rapid.IntRange(1, 20).Draw(t, "records in a chunk")
+		source, target, r := sourceAndTarget(ctx, t, rapid.IntRange(0, 60).Draw(t, "jobs"))
+		source.chunkRecords = rapid.IntRange(1, 20).Draw(t, "records in a chunk")
 		steps := rapid.SliceOfN(rapid.IntRange(0, 5), 0, 30).Draw(t, "steps")
 		n := 0
 		lose := false
-		target.refuse = func(method string, m proto.Message) error {
+		target.reject = func(method string, m proto.Message) error {
 			if len(steps) == 0 || method != "ImportLane" {
 				return nil
 			}
@@ -56,7 +63,7 @@ func TestCopyConverges(t *testing.T) {
 				_ = source.finish("ash", batch, "ash-CLASS_BATCH-0")
 			case 2:
 				return errors.New("refused")
-			case 3: // it was done, and nobody knows
+			case 3: // applied, but the response is lost
 				if lose {
 					return nil
 				}
@@ -74,7 +81,7 @@ func TestCopyConverges(t *testing.T) {
 		for done := false; !done; {
 			quiet, asked := len(steps) == 0, target.calls["ImportLane"]
 			_, err := r.copy(ctx)
-			if err != nil { // the driver looks again
+			if err != nil { // the driver observes the cells again
 				r.cursor = &fairleadv1.LaneCursor{}
 				if l := target.lanes[laneKey{"ash", batch}]; l != nil {
 					r.cursor = proto.CloneOf(l.cursor)
@@ -83,17 +90,18 @@ func TestCopyConverges(t *testing.T) {
 			done = err == nil && (quiet || asked == target.calls["ImportLane"])
 		}
 		from, to := source.lanes[laneKey{"ash", batch}], target.lanes[laneKey{"ash", batch}]
-		if string(from.digest()) != string(to.digest()) || to.cursor.GetSeeded() != math.MaxUint64 || to.cursor.GetChange() != from.change {
+		if string(from.digest()) != string(to.digest()) ||
+			to.cursor.GetSeeded() != math.MaxUint64 || to.cursor.GetChange() != from.change {
 			t.Errorf("%v at %v, not %v at %d", to.jobs, to.cursor, from.jobs, from.change)
 		}
 	})
 }
 
-// A target that is elsewhere each time is not asked for ever.
+// The copy gives up if the target's cursor never matches.
 func TestCopyGivesUp(t *testing.T) {
 	ctx := t.Context()
-	_, target, r := pair(ctx, t, 5)
-	target.refuse = func(method string, _ proto.Message) error {
+	_, target, r := sourceAndTarget(ctx, t, 5)
+	target.reject = func(method string, _ proto.Message) error {
 		if method == "ImportLane" {
 			target.set(func() { target.lanes[laneKey{"ash", batch}].cursor.Change++ })
 		}
@@ -104,11 +112,11 @@ func TestCopyGivesUp(t *testing.T) {
 	}
 }
 
-// A call that hangs ends with its bound, and what was read ahead with it.
+// A hung call times out, and stops the read-ahead too.
 func TestCopyFromHungCell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		source, target, r := pair(ctx, t, 100)
+		source, target, r := sourceAndTarget(ctx, t, 100)
 		target.hangs = true
 		began := time.Now()
 		if _, err := r.copy(t.Context()); err == nil || time.Since(began) != r.callMax {
@@ -117,17 +125,17 @@ func TestCopyFromHungCell(t *testing.T) {
 		target.set(func() { target.hangs = false })
 		source.set(func() { source.hangs = true })
 		if _, err := r.copy(t.Context()); err == nil {
-			t.Error("from a cell that hangs")
+			t.Error("copying from a hung cell succeeded")
 		}
 	})
 }
 
-// What a round owes is waited for by the next one: rounds that end before it is paid copy nothing, however many there are.
+// The throttle's debt carries over between rounds, so many short rounds cannot exceed the rate.
 func TestThrottleHoldsOverRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		source, _, r := pair(t.Context(), t, 60_000)
-		source.most = 8000     // some seconds' worth
-		const most = 300 << 10 // below what is copied of a source that suffers
+		source, _, r := sourceAndTarget(t.Context(), t, 60_000)
+		source.chunkRecords = 8000 // some seconds' worth
+		const most = 300 << 10     // below the rate that is used for an overloaded source
 		r.throttle = newThrottle(most, 0, time.Now())
 		taken, largest := 0, 0
 		r.chunked = func(c chunk, _ *fairleadv1.LaneCursor) {

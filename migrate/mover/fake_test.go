@@ -24,7 +24,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeJob is a job as far as copying it matters.
+// fakeJob has the parts of a job that a copy needs.
 type fakeJob struct {
 	ID     string
 	Seq    uint64
@@ -33,7 +33,7 @@ type fakeJob struct {
 	Gone   bool
 }
 
-// fakeLane is one lane of a fakeCell.
+// fakeLane is one lane of a fakeLaneService.
 type fakeLane struct {
 	mode    fairleadv1.LaneMode
 	epoch   uint64
@@ -45,7 +45,7 @@ type fakeLane struct {
 	jobs    map[string]fakeJob
 	seq     uint64
 	granted int64
-	sum     [sha256.Size]byte // the jobs' digests, added bit by bit
+	sum     [sha256.Size]byte // the XOR of the jobs' digests
 }
 
 type laneKey struct {
@@ -53,36 +53,44 @@ type laneKey struct {
 	class  fairleadv1.Class
 }
 
-// fakeCell is a cell as LaneService shows it: its lanes lie in a map instead of a log.
-type fakeCell struct {
+// fakeLaneService is an in-memory LaneService with fault injection.
+type fakeLaneService struct {
 	fairleadv1connect.UnimplementedLaneServiceHandler
 
 	name string
 
-	mu     sync.Mutex
-	index  uint64
-	lanes  map[laneKey]*fakeLane
-	p99    time.Duration
-	hangs  bool
-	slow   time.Duration                              // each call takes it
-	refuse func(method string, m proto.Message) error // nil for nobody
-	calls  map[string]int
-	most   int                    // records in a chunk
-	health *fairleadv1.LaneHealth // of every lane
+	mu           sync.Mutex
+	index        uint64
+	lanes        map[laneKey]*fakeLane
+	p99          time.Duration
+	hangs        bool
+	latency      time.Duration                              // the latency of each call
+	reject       func(method string, m proto.Message) error // nil rejects nothing
+	calls        map[string]int
+	chunkRecords int                    // records in a chunk
+	health       *fairleadv1.LaneHealth // of every lane
 }
 
-var _ fairleadv1connect.LaneServiceClient = (*fakeCell)(nil)
+var _ fairleadv1connect.LaneServiceClient = (*fakeLaneService)(nil)
 
-func newFakeCell(name string) *fakeCell {
-	return &fakeCell{name: name, lanes: map[laneKey]*fakeLane{}, calls: map[string]int{}, p99: time.Millisecond, index: 1, most: 16}
+func newFakeLaneService(name string) *fakeLaneService {
+	return &fakeLaneService{
+		name: name, lanes: map[laneKey]*fakeLane{}, calls: map[string]int{}, p99: time.Millisecond,
+		index: 1, chunkRecords: 16,
+	}
 }
 
-// open gives a tenant both lanes, with so many jobs each.
-func (c *fakeCell) open(tenant string, epoch uint64, jobs int) {
+// open opens both lanes of a tenant, each with the given number of jobs.
+func (c *fakeLaneService) open(tenant string, epoch uint64, jobs int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, class := range []fairleadv1.Class{fairleadv1.Class_CLASS_INTERACTIVE, fairleadv1.Class_CLASS_BATCH} {
-		l := &fakeLane{mode: fairleadv1.LaneMode_LANE_MODE_OPEN, jobs: map[string]fakeJob{}, cursor: &fairleadv1.LaneCursor{}}
+	for _, class := range []fairleadv1.Class{
+		fairleadv1.Class_CLASS_INTERACTIVE, fairleadv1.Class_CLASS_BATCH,
+	} {
+		l := &fakeLane{
+			mode: fairleadv1.LaneMode_LANE_MODE_OPEN, jobs: map[string]fakeJob{},
+			cursor: &fairleadv1.LaneCursor{},
+		}
 		c.lanes[laneKey{tenant, class}] = l
 		for i := range jobs {
 			l.seq++
@@ -93,8 +101,8 @@ func (c *fakeCell) open(tenant string, epoch uint64, jobs int) {
 	_ = epoch
 }
 
-// submit accepts a job, or says why not.
-func (c *fakeCell) submit(tenant string, class fairleadv1.Class, id string) error {
+// submit adds a job, or returns the lane's rejection.
+func (c *fakeLaneService) submit(tenant string, class fairleadv1.Class, id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.lanes[laneKey{tenant, class}]
@@ -107,7 +115,7 @@ func (c *fakeCell) submit(tenant string, class fairleadv1.Class, id string) erro
 }
 
 // finish changes a job.
-func (c *fakeCell) finish(tenant string, class fairleadv1.Class, id string) error {
+func (c *fakeLaneService) finish(tenant string, class fairleadv1.Class, id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.lanes[laneKey{tenant, class}]
@@ -135,8 +143,10 @@ func (l *fakeLane) put(j fakeJob) {
 	l.store(j)
 }
 
-// jobs returns what a lane holds, by id.
-func (c *fakeCell) held(tenant string, class fairleadv1.Class) (mode fairleadv1.LaneMode, jobs map[string]string) {
+// jobsOf returns a lane's jobs by id.
+func (c *fakeLaneService) jobsOf(
+	tenant string, class fairleadv1.Class,
+) (mode fairleadv1.LaneMode, jobs map[string]string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.lanes[laneKey{tenant, class}]
@@ -150,17 +160,17 @@ func (c *fakeCell) held(tenant string, class fairleadv1.Class) (mode fairleadv1.
 	return l.mode, jobs
 }
 
-func (c *fakeCell) set(f func()) {
+func (c *fakeLaneService) set(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
 }
 
-// enter counts a call, and hangs or refuses as told. It leaves with the lock held.
-func (c *fakeCell) enter(ctx context.Context, method string, m proto.Message) error {
+// enter counts a call and injects the configured faults. It returns with the lock held.
+func (c *fakeLaneService) enter(ctx context.Context, method string, m proto.Message) error {
 	c.mu.Lock()
 	c.calls[method]++
-	hangs, slow, refuse := c.hangs, c.slow, c.refuse
+	hangs, slow, refuse := c.hangs, c.latency, c.reject
 	c.mu.Unlock()
 	if refuse != nil {
 		if err := refuse(method, m); err != nil {
@@ -181,18 +191,25 @@ func (c *fakeCell) enter(ctx context.Context, method string, m proto.Message) er
 	return nil
 }
 
-func (c *fakeCell) lane(tenant string, class fairleadv1.Class, m *fairleadv1.Move) (*fakeLane, error) {
+func (c *fakeLaneService) lane(
+	tenant string, class fairleadv1.Class, m *fairleadv1.Move,
+) (*fakeLane, error) {
 	l := c.lanes[laneKey{tenant, class}]
 	if l == nil {
-		return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{Reason: "NOT_FOUND", Message: "no such lane"})
+		return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{
+			Reason: "NOT_FOUND", Message: "no such lane",
+		})
 	}
-	if l.move != nil && (l.move.GetMigration() == m.GetMigration() && m.GetAttempt() < l.move.GetAttempt()) {
-		return nil, rejection.New(connect.CodeAborted, &fairleadv1.Rejection{Reason: "MOVE_STALE", Message: "of another attempt"})
+	if l.move != nil && (l.move.GetMigration() == m.GetMigration() &&
+		m.GetAttempt() < l.move.GetAttempt()) {
+		return nil, rejection.New(connect.CodeAborted, &fairleadv1.Rejection{
+			Reason: "MOVE_STALE", Message: "of another attempt",
+		})
 	}
 	return l, nil
 }
 
-// store and drop keep the digest as they go: a long move asks for it often.
+// store and drop update the digest incrementally, because a long migration reads it often.
 func (l *fakeLane) store(j fakeJob) {
 	l.drop(j.ID)
 	l.jobs[j.ID] = j
@@ -206,7 +223,7 @@ func (l *fakeLane) drop(id string) {
 	}
 }
 
-// flip adds a job's digest, or takes it off.
+// flip adds a job to the digest, or removes it.
 func (l *fakeLane) flip(j fakeJob) {
 	d := sha256.Sum256([]byte(fmt.Sprint(j.ID, " ", j.Seq, " ", j.Value)))
 	for i := range d {
@@ -218,22 +235,29 @@ func (l *fakeLane) digest() []byte { return slices.Clone(l.sum[:]) }
 
 func (l *fakeLane) view(class fairleadv1.Class) *fairleadv1.LaneView {
 	v := &fairleadv1.LaneView{
-		Class: class, Mode: l.mode, Epoch: l.epoch, Move: l.move, FenceIndex: l.fence, Tracked: l.tracked, Change: l.change,
-		Cursor: proto.CloneOf(l.cursor), Digest: l.digest(), Granted: l.granted, JobsReady: int64(len(l.jobs)), Bytes: int64(len(l.jobs) * 10),
+		Class: class, Mode: l.mode, Epoch: l.epoch, Move: l.move, FenceIndex: l.fence,
+		Tracked: l.tracked, Change: l.change,
+		Cursor: proto.CloneOf(l.cursor), Digest: l.digest(), Granted: l.granted,
+		JobsReady: int64(len(l.jobs)), Bytes: int64(len(l.jobs) * 10),
 	}
 	return v
 }
 
-func (c *fakeCell) GetLanes(ctx context.Context, r *fairleadv1.GetLanesRequest) (*fairleadv1.GetLanesResponse, error) {
+func (c *fakeLaneService) GetLanes(
+	ctx context.Context, r *fairleadv1.GetLanesRequest,
+) (*fairleadv1.GetLanesResponse, error) {
 	err := c.enter(ctx, "GetLanes", r)
 	defer c.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	m := &fairleadv1.GetLanesResponse{
-		Index: c.index, Time: timestamppb.Now(), CommitP50: durationpb.New(c.p99 / 2), CommitP99: durationpb.New(c.p99), Slots: 10, PolicyEpoch: 1,
+		Index: c.index, Time: timestamppb.Now(), CommitP50: durationpb.New(c.p99 / 2),
+		CommitP99: durationpb.New(c.p99), Slots: 10, PolicyEpoch: 1,
 	}
-	for _, class := range []fairleadv1.Class{fairleadv1.Class_CLASS_INTERACTIVE, fairleadv1.Class_CLASS_BATCH} {
+	for _, class := range []fairleadv1.Class{
+		fairleadv1.Class_CLASS_INTERACTIVE, fairleadv1.Class_CLASS_BATCH,
+	} {
 		if l := c.lanes[laneKey{r.GetTenant(), class}]; l != nil {
 			v := l.view(class)
 			v.Health = c.health
@@ -245,7 +269,9 @@ func (c *fakeCell) GetLanes(ctx context.Context, r *fairleadv1.GetLanesRequest) 
 	return m, nil
 }
 
-func (c *fakeCell) StageLane(ctx context.Context, r *fairleadv1.StageLaneRequest) (*fairleadv1.StageLaneResponse, error) {
+func (c *fakeLaneService) StageLane(
+	ctx context.Context, r *fairleadv1.StageLaneRequest,
+) (*fairleadv1.StageLaneResponse, error) {
 	err := c.enter(ctx, "StageLane", r)
 	defer c.mu.Unlock()
 	if err != nil {
@@ -257,17 +283,22 @@ func (c *fakeCell) StageLane(ctx context.Context, r *fairleadv1.StageLaneRequest
 			return &fairleadv1.StageLaneResponse{Index: c.index}, nil
 		}
 		if len(l.jobs) > 0 {
-			return nil, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{Reason: "LANE_FILLED", Message: "wipe it first"})
+			return nil, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
+				Reason: "LANE_FILLED", Message: "wipe it first",
+			})
 		}
 	}
 	c.index++
 	c.lanes[key] = &fakeLane{
-		mode: fairleadv1.LaneMode_LANE_MODE_STAGED, epoch: r.GetEpoch(), move: r.GetMove(), jobs: map[string]fakeJob{}, cursor: &fairleadv1.LaneCursor{},
+		mode: fairleadv1.LaneMode_LANE_MODE_STAGED, epoch: r.GetEpoch(), move: r.GetMove(),
+		jobs: map[string]fakeJob{}, cursor: &fairleadv1.LaneCursor{},
 	}
 	return &fairleadv1.StageLaneResponse{Index: c.index}, nil
 }
 
-func (c *fakeCell) TrackLane(ctx context.Context, r *fairleadv1.TrackLaneRequest) (*fairleadv1.TrackLaneResponse, error) {
+func (c *fakeLaneService) TrackLane(
+	ctx context.Context, r *fairleadv1.TrackLaneRequest,
+) (*fairleadv1.TrackLaneResponse, error) {
 	err := c.enter(ctx, "TrackLane", r)
 	defer c.mu.Unlock()
 	if err != nil {
@@ -282,7 +313,9 @@ func (c *fakeCell) TrackLane(ctx context.Context, r *fairleadv1.TrackLaneRequest
 	return &fairleadv1.TrackLaneResponse{Index: c.index}, nil
 }
 
-func (c *fakeCell) ExportLane(ctx context.Context, r *fairleadv1.ExportLaneRequest) (*fairleadv1.ExportLaneResponse, error) {
+func (c *fakeLaneService) ExportLane(
+	ctx context.Context, r *fairleadv1.ExportLaneRequest,
+) (*fairleadv1.ExportLaneResponse, error) {
 	err := c.enter(ctx, "ExportLane", r)
 	defer c.mu.Unlock()
 	if err != nil {
@@ -310,8 +343,8 @@ func (c *fakeCell) ExportLane(ctx context.Context, r *fairleadv1.ExportLaneReque
 	m := &fairleadv1.ExportLaneResponse{Next: next, Change: l.change, Index: c.index}
 	var out []fakeJob
 	switch {
-	case len(seeds) > c.most:
-		out = seeds[:c.most]
+	case len(seeds) > c.chunkRecords:
+		out = seeds[:c.chunkRecords]
 		next.Seeded = out[len(out)-1].Seq
 		m.SeedLeft, m.ChangesLeft = int64(len(seeds)-len(out)), int64(len(changes))
 	case next.GetSeeded() != math.MaxUint64:
@@ -319,7 +352,7 @@ func (c *fakeCell) ExportLane(ctx context.Context, r *fairleadv1.ExportLaneReque
 		next.Seeded = math.MaxUint64
 		m.ChangesLeft = int64(len(changes))
 	default:
-		out = changes[:min(len(changes), c.most)]
+		out = changes[:min(len(changes), c.chunkRecords)]
 		m.ChangesLeft = int64(len(changes) - len(out))
 		next.Change = l.change
 		if m.ChangesLeft > 0 {
@@ -330,7 +363,7 @@ func (c *fakeCell) ExportLane(ctx context.Context, r *fairleadv1.ExportLaneReque
 		next.Change = l.change
 	}
 	m.Count = int64(len(out))
-	var records bytes.Buffer // one after the other, as they are: chunks are joined
+	var records bytes.Buffer // records are concatenated, so that chunks can be joined
 	for _, j := range out {
 		err = errors.Join(err, json.NewEncoder(&records).Encode(j))
 	}
@@ -341,7 +374,9 @@ func (c *fakeCell) ExportLane(ctx context.Context, r *fairleadv1.ExportLaneReque
 	return m, err
 }
 
-func (c *fakeCell) ImportLane(ctx context.Context, r *fairleadv1.ImportLaneRequest) (*fairleadv1.ImportLaneResponse, error) {
+func (c *fakeLaneService) ImportLane(
+	ctx context.Context, r *fairleadv1.ImportLaneRequest,
+) (*fairleadv1.ImportLaneResponse, error) {
 	err := c.enter(ctx, "ImportLane", r)
 	defer c.mu.Unlock()
 	if err != nil {
@@ -351,8 +386,10 @@ func (c *fakeCell) ImportLane(ctx context.Context, r *fairleadv1.ImportLaneReque
 	if err != nil {
 		return nil, err
 	}
-	if l.mode != fairleadv1.LaneMode_LANE_MODE_STAGED && l.mode != fairleadv1.LaneMode_LANE_MODE_STANDBY {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("%v takes no import", l.mode))
+	if l.mode != fairleadv1.LaneMode_LANE_MODE_STAGED &&
+		l.mode != fairleadv1.LaneMode_LANE_MODE_STANDBY {
+		return nil, connect.NewError(connect.CodeFailedPrecondition,
+			fmt.Errorf("%v takes no import", l.mode))
 	}
 	begin := r.GetCursor()
 	if begin == nil {
@@ -376,10 +413,14 @@ func (c *fakeCell) ImportLane(ctx context.Context, r *fairleadv1.ImportLaneReque
 		l.seq = max(l.seq, j.Seq)
 	}
 	l.cursor = proto.CloneOf(r.GetNext())
-	return &fairleadv1.ImportLaneResponse{Cursor: proto.CloneOf(l.cursor), Index: c.index, Applied: true, Digest: l.digest()}, nil
+	return &fairleadv1.ImportLaneResponse{
+		Cursor: proto.CloneOf(l.cursor), Index: c.index, Applied: true, Digest: l.digest(),
+	}, nil
 }
 
-func (c *fakeCell) SetLaneMode(ctx context.Context, r *fairleadv1.SetLaneModeRequest) (*fairleadv1.SetLaneModeResponse, error) {
+func (c *fakeLaneService) SetLaneMode(
+	ctx context.Context, r *fairleadv1.SetLaneModeRequest,
+) (*fairleadv1.SetLaneModeResponse, error) {
 	err := c.enter(ctx, "SetLaneMode", r)
 	defer c.mu.Unlock()
 	if err != nil {
@@ -393,7 +434,9 @@ func (c *fakeCell) SetLaneMode(ctx context.Context, r *fairleadv1.SetLaneModeReq
 		return &fairleadv1.SetLaneModeResponse{Index: c.index, Lane: l.view(r.GetClass())}, nil
 	}
 	if r.GetEpoch() < l.epoch {
-		return nil, rejection.New(connect.CodeAborted, &fairleadv1.Rejection{Reason: "MOVE_STALE", Message: "an older epoch"})
+		return nil, rejection.New(connect.CodeAborted, &fairleadv1.Rejection{
+			Reason: "MOVE_STALE", Message: "an older epoch",
+		})
 	}
 	c.index++
 	switch r.GetMode() {
@@ -415,7 +458,9 @@ func (c *fakeCell) SetLaneMode(ctx context.Context, r *fairleadv1.SetLaneModeReq
 	return &fairleadv1.SetLaneModeResponse{Index: c.index, Lane: l.view(r.GetClass())}, nil
 }
 
-func (c *fakeCell) DigestLane(ctx context.Context, r *fairleadv1.DigestLaneRequest) (*fairleadv1.DigestLaneResponse, error) {
+func (c *fakeLaneService) DigestLane(
+	ctx context.Context, r *fairleadv1.DigestLaneRequest,
+) (*fairleadv1.DigestLaneResponse, error) {
 	err := c.enter(ctx, "DigestLane", r)
 	defer c.mu.Unlock()
 	if err != nil {
@@ -425,10 +470,14 @@ func (c *fakeCell) DigestLane(ctx context.Context, r *fairleadv1.DigestLaneReque
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.DigestLaneResponse{Digest: l.digest(), Index: c.index, Change: l.change, Done: 1000}, nil
+	return &fairleadv1.DigestLaneResponse{
+		Digest: l.digest(), Index: c.index, Change: l.change, Done: 1000,
+	}, nil
 }
 
-func (c *fakeCell) WipeLane(ctx context.Context, r *fairleadv1.WipeLaneRequest) (*fairleadv1.WipeLaneResponse, error) {
+func (c *fakeLaneService) WipeLane(
+	ctx context.Context, r *fairleadv1.WipeLaneRequest,
+) (*fairleadv1.WipeLaneResponse, error) {
 	err := c.enter(ctx, "WipeLane", r)
 	defer c.mu.Unlock()
 	if err != nil {
@@ -438,14 +487,16 @@ func (c *fakeCell) WipeLane(ctx context.Context, r *fairleadv1.WipeLaneRequest) 
 	if l == nil {
 		return &fairleadv1.WipeLaneResponse{}, nil
 	}
-	if l.mode != fairleadv1.LaneMode_LANE_MODE_STAGED && l.mode != fairleadv1.LaneMode_LANE_MODE_TOMBSTONE {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("%v is not wiped", l.mode))
+	if l.mode != fairleadv1.LaneMode_LANE_MODE_STAGED &&
+		l.mode != fairleadv1.LaneMode_LANE_MODE_TOMBSTONE {
+		return nil, connect.NewError(connect.CodeFailedPrecondition,
+			fmt.Errorf("%v is not wiped", l.mode))
 	}
 	c.index++
 	n := 0
 	for _, id := range slices.Sorted(maps.Keys(l.jobs)) {
 		n++
-		if n > c.most {
+		if n > c.chunkRecords {
 			break
 		}
 		l.drop(id)
@@ -453,7 +504,9 @@ func (c *fakeCell) WipeLane(ctx context.Context, r *fairleadv1.WipeLaneRequest) 
 	return &fairleadv1.WipeLaneResponse{Left: int64(len(l.jobs))}, nil
 }
 
-func (c *fakeCell) ProveLane(ctx context.Context, r *fairleadv1.ProveLaneRequest) (*fairleadv1.ProveLaneResponse, error) {
+func (c *fakeLaneService) ProveLane(
+	ctx context.Context, r *fairleadv1.ProveLaneRequest,
+) (*fairleadv1.ProveLaneResponse, error) {
 	err := c.enter(ctx, "ProveLane", r)
 	defer c.mu.Unlock()
 	if err != nil {

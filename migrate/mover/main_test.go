@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// seed makes the usual cases the same on every machine, so that nobody is stopped by one that nobody has met before. -rapid.seed has new ones.
+// seed makes property tests reproducible. Use -rapid.seed to try other cases.
 const seed = "20261130"
 
 func TestMain(m *testing.M) {

@@ -22,12 +22,12 @@ func (c *fakeControl) wantState(t *testing.T, id cell.MigrationID, prefix string
 }
 
 // stuckBeforeCopy declares m1, which the target does not stage, and then m2 between the same cells.
-func stuckBeforeCopy(t *testing.T, second func(*migrate.Options)) (*fakeControl, *fakeCell) {
+func stuckBeforeCopy(t *testing.T, second func(*migrate.Options)) (*fakeControl, *fakeLaneService) {
 	t.Helper()
-	a, b := newFakeCell("a"), newFakeCell("b")
+	a, b := newFakeLaneService("a"), newFakeLaneService("b")
 	a.open("stuck", 1, 3)
 	a.open("next", 1, 3)
-	b.refuse = func(_ string, m proto.Message) error {
+	b.reject = func(_ string, m proto.Message) error {
 		if r, ok := m.(*pb.StageLaneRequest); ok && r.GetTenant().GetTenant() == "stuck" {
 			return errors.New("the policy does not fit")
 		}
@@ -52,7 +52,7 @@ func TestFailingGateHoldsAndFreesTheTurn(t *testing.T) {
 		c.wantState(t, "m1", "provisioned, held: gate: staged")
 		c.wantState(t, "m2", migrate.CutOver.String())
 
-		target.set(func() { target.refuse = nil })
+		target.set(func() { target.reject = nil })
 		time.Sleep(time.Minute)
 		c.wantState(t, "m1", migrate.CutOver.String())
 	})
@@ -63,12 +63,12 @@ func TestResumedMigrationWaitsForItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, target := stuckBeforeCopy(t, func(o *migrate.Options) { o.Manual = true })
 		time.Sleep(6 * time.Minute)
-		target.set(func() { target.refuse = nil })
+		target.set(func() { target.reject = nil })
 		time.Sleep(6 * time.Minute)
 		if c.state("m1") != "provisioned" || c.state("m2") != "ready" {
 			t.Fatalf("while m2 has the turn: %s and %s", c.state("m1"), c.state("m2"))
 		}
-		c.ask(t, "m2", migrate.Event{Kind: migrate.EventAbort})
+		c.operatorAction(t, "m2", migrate.Event{Kind: migrate.EventAbort})
 		time.Sleep(time.Minute)
 		c.wantState(t, "m1", migrate.CutOver.String())
 	})
@@ -77,9 +77,9 @@ func TestResumedMigrationWaitsForItsTurn(t *testing.T) {
 // The seed gate fails for as long as the copy takes. Only a copy that stands still is held.
 func TestOnlyAStalledCopyIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := newFakeCell("a"), newFakeCell("b")
+		a, b := newFakeLaneService("a"), newFakeLaneService("b")
 		a.open("acme", 1, 1000)
-		a.most, a.slow = 1, 500*time.Millisecond
+		a.chunkRecords, a.latency = 1, 500*time.Millisecond
 		c := newFakeControl(a, b)
 		c.declare(t, "m1", "acme", "a", "b", nil)
 		defer start(t, c.mover(t, nil))()
@@ -88,7 +88,7 @@ func TestOnlyAStalledCopyIsHeld(t *testing.T) {
 			t.Fatalf("a slow copy is %s", got)
 		}
 		b.set(func() {
-			b.refuse = func(method string, _ proto.Message) error {
+			b.reject = func(method string, _ proto.Message) error {
 				if method == "ImportLane" {
 					return errors.New("the cell is full")
 				}
@@ -98,7 +98,7 @@ func TestOnlyAStalledCopyIsHeld(t *testing.T) {
 		time.Sleep(6 * time.Minute)
 		c.wantState(t, "m1", "seeding, held: gate: seed")
 
-		b.set(func() { b.refuse = nil })
+		b.set(func() { b.reject = nil })
 		time.Sleep(30 * time.Second)
 		if got := c.state("m1"); got != "seeding" {
 			t.Errorf("a copy that advances again is %s", got)

@@ -52,7 +52,7 @@ func TestBytes(t *testing.T) {
 }
 
 // Each input ends with field 1, which has to be read although it is out of order.
-func TestReadRefuses(t *testing.T) {
+func TestReadRejects(t *testing.T) {
 	for name, c := range map[string]struct {
 		digits string
 		field  int
@@ -69,7 +69,7 @@ func TestReadRefuses(t *testing.T) {
 	} {
 		got, err := read(t, c.digits+"0809")
 		if !reflect.DeepEqual(err, &UnknownError{c.field}) || got.small != 9 {
-			t.Errorf("%s: %+v, %v; want field %d refused", name, got, err, c.field)
+			t.Errorf("%s: %+v, %v; want field %d rejected", name, got, err, c.field)
 		}
 	}
 	_, err := read(t, "300108")

@@ -68,7 +68,7 @@ func TestOnlyOperatorsSeeOthersNames(t *testing.T) {
 			t.Errorf("operator: %v, and reads %v", f.Operator, c)
 		}
 		if strings.Contains(strings.Join(c.Notes, " "), "do not pass it on") != f.Operator {
-			t.Errorf("operator: %v, and is told %q", f.Operator, c.Notes)
+			t.Errorf("operator: %v, got %q", f.Operator, c.Notes)
 		}
 		for _, m := range c.Missed {
 			if m.Text == "" {
@@ -92,15 +92,17 @@ func TestItAdmits(t *testing.T) {
 		"residency=eu, which takes effect once you are migrated": func(f *contract.Facts) {
 			f.Tenant.Rules.Require = []placement.Label{{Key: "residency", Value: "eu"}}
 		},
-		"have no effect":                func(f *contract.Facts) { f.Setup.Fifo = true },
-		"tokens has no price":           func(f *contract.Facts) { f.Setup.CostUnit = "tokens" },
-		"not been placed in a cell yet": func(f *contract.Facts) { f.Setup, f.Cell = nil, state.Cell{} },
+		"have no effect":      func(f *contract.Facts) { f.Setup.Fifo = true },
+		"tokens has no price": func(f *contract.Facts) { f.Setup.CostUnit = "tokens" },
+		"not been placed in a cell yet": func(f *contract.Facts) {
+			f.Setup, f.Cell = nil, state.Cell{}
+		},
 	} {
 		f := month()
 		before := contract.Write(f).String()
 		change(f)
 		if strings.Contains(before, text) || !strings.Contains(contract.Write(f).String(), text) {
-			t.Errorf("%q is said always or never", text)
+			t.Errorf("%q does not depend on the input", text)
 		}
 	}
 }

@@ -38,10 +38,14 @@ func TestDecideBudgets(t *testing.T) {
 			"{kind: budget, id: sms, limit: 5/s, cells: [{cell: a}], createTime: x}", "",
 			"{limit 100/s 5/s} {operations a=1\nb=1 }",
 		},
-		"pruned":              {"budgets: []", "budget", "[{delete budget sms []}]"},
-		"no limit":            {"budgets: [{id: db}]", "", "m:1: budget db: limit"},
-		"too wide":            {"budgets: [{id: db, limit: 2, operations: {a: 3}}]", "", "outside 1 to 2"},
-		"no number":           {"budgets: [{id: db, limit: 2, operations: {a: x}}]", "", "not a whole number"},
+		"pruned":   {"budgets: []", "budget", "[{delete budget sms []}]"},
+		"no limit": {"budgets: [{id: db}]", "", "m:1: budget db: limit"},
+		"too wide": {
+			"budgets: [{id: db, limit: 2, operations: {a: 3}}]", "", "outside 1 to 2",
+		},
+		"no number": {
+			"budgets: [{id: db, limit: 2, operations: {a: x}}]", "", "not a whole number",
+		},
 		"unknown field":       {"budgets: [{id: db, limit: 2, weight: 1}]", "", "weight"},
 		"four on one":         {budgetsOf(3, "limit: 1, operations: [a]"), "", "<nil>"},
 		"five on one":         {budgetsOf(4, "limit: 1, operations: [a]"), "", "in 5 budgets"},
@@ -66,7 +70,7 @@ func TestSharesStayWithinTheLimit(t *testing.T) {
 	}
 	first := s.View().BudgetsVersion()
 	if divide(first, 90, 11) == nil || divide(first, 90, 10) != nil {
-		t.Fatal("shares above the limit are taken, or those within it are not")
+		t.Fatal("shares above the limit were accepted, or shares within it rejected")
 	}
 	if err := divide(first, 10, 90); !errors.Is(err, state.ErrBudgetsChanged) {
 		t.Errorf("a division of an earlier version: %v", err)

@@ -35,8 +35,8 @@ tenants:
 	return s
 }
 
-// apply checks what holds for every manifest: its commands fit in entries and are not refused, and
-// afterwards it has no difference.
+// apply applies a manifest. It checks that the commands fit in log entries and are accepted, and
+// that no difference remains.
 func apply(t testing.TB, s *state.State, text string, prune ...string) (Outcome, error) {
 	m, err := policy.ParseManifest("m", []byte(text))
 	if err != nil {
@@ -66,7 +66,8 @@ func apply(t testing.TB, s *state.State, text string, prune ...string) (Outcome,
 var cases = map[string]struct{ text, prune, want string }{
 	"up to the failure reserve": {"organizations: [{id: n, reservation.batch: 16}]", "", "create"},
 	"into the failure reserve": {
-		"organizations: [{id: n, reservation.batch: 16.5}]", "", "20.5 in the pooled cells, above the 20",
+		"organizations: [{id: n, reservation.batch: 16.5}]", "",
+		"20.5 in the pooled cells, above the 20",
 	},
 	"with a new cell": {
 		"organizations: [{id: n, reservation.batch: 26}]\n" +
@@ -104,7 +105,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// The reservation that y gives up is needed by the first entry, although y stands last.
+// The first entry needs the reservation that y gives up, although y is listed last.
 func TestSeveralEntries(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("plans: [{id: p, reservation.batch: 4}]\ntenants:\n")

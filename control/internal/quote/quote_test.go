@@ -15,9 +15,9 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// ask is about a new tenant. Each cell c0, c1... has 50 slots, 20 of them for batch, and one tenant
-// t0, t1... that reserves some of these.
-func ask(t rapid.TB, wanted cell.Rate, reserved ...cell.Rate) quote.Question {
+// quoteFor requests a quote for a new tenant. Each cell c0, c1... has 50 slots, 20 of them for
+// batch, and one tenant t0, t1... with a reservation.
+func quoteFor(t rapid.TB, wanted cell.Rate, reserved ...cell.Rate) quote.Question {
 	const now = 1e18
 	s := state.New()
 	apply := func(c command.Command) {
@@ -53,7 +53,7 @@ func TestTwoCellsByArithmetic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string) cell.Rate { return cell.Rate(rapid.IntRange(1, 20).Draw(t, name)) }
 		wanted, a, b := draw("wanted"), draw("a"), draw("b")
-		q, err := quote.Make(ask(t, wanted, a, b))
+		q, err := quote.Make(quoteFor(t, wanted, a, b))
 		beside, fits := map[cell.ID]cell.Rate{"c0": a, "c1": b}[q.Cell]
 		switch {
 		case err != nil || fits != (min(a, b)+wanted <= 20) || beside+wanted > 20:
@@ -85,9 +85,11 @@ func TestReasons(t *testing.T) {
 		"12 of its 11 tokens per second": setUp(quote.Setup{Unit: "tokens", Capacity: batch(11)}),
 		"c1 false does not respond":      func(q *quote.Question) { delete(q.Setups, "c1") },
 		"new is pinned to c0":            func(q *quote.Question) { q.Tenant.Rules.Cell = "c0" },
-		`"x" does not exist`:             func(q *quote.Question) { q.Tenant.Policy.Organization = "x" },
+		`"x" does not exist`: func(q *quote.Question) {
+			q.Tenant.Policy.Organization = "x"
+		},
 	} {
-		q := ask(t, 2, 10, 0)
+		q := quoteFor(t, 2, 10, 0)
 		change(&q)
 		if got := fmt.Sprint(quote.Make(q)); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)

@@ -13,7 +13,7 @@ import (
 type testRow struct{ id, group string }
 
 // A table grows to three levels and shrinks to nothing, by single changes and in batches. Every
-// copy that was taken on the way still equals the map of its time.
+// copy keeps the rows that it had when it was taken.
 func TestTableIsAPersistentMap(t *testing.T) {
 	const ids, rounds, changes = 4000, 40, 400
 	random := rand.New(rand.NewPCG(1, 2))
@@ -32,7 +32,7 @@ func TestTableIsAPersistentMap(t *testing.T) {
 				model[row.id] = row
 				continue
 			}
-			if next, ok := firstOf(rows.After(row.id[:1])); ok { // runs of neighbours empty nodes
+			if next, ok := firstOf(rows.After(row.id[:1])); ok { // deleting adjacent rows empties nodes
 				row = next
 			} else if next, ok := firstOf(rows.All()); ok {
 				row = next

@@ -15,13 +15,13 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// tester is what a testing.T and a rapid.T have in common.
+// tester is implemented by testing.T and rapid.T.
 type tester interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }
 
-// cluster is a state, agents that are up or not, and a leader that listens to those that are.
+// cluster simulates the control plane's state, the agents, and the leader's observations of them.
 type cluster struct {
 	t       tester
 	state   *state.State
@@ -29,13 +29,16 @@ type cluster struct {
 	now     cell.Instant
 	cfg     Config
 	seen    Observed
-	up      map[command.AgentName]Seen // what each that is up says
-	hung    map[command.AgentName]bool // who does nothing that it is asked for
+	up      map[command.AgentName]Seen // the report of each running agent
+	hung    map[command.AgentName]bool // agents that ignore requests
 	piloted bool                       // steps include the autopilot's decision
 }
 
 func newCluster(t tester) *cluster {
-	c := &cluster{t: t, state: state.New(), now: cell.InstantOf(time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)), cfg: DefaultConfig(), up: map[command.AgentName]Seen{}}
+	c := &cluster{
+		t: t, state: state.New(), now: cell.InstantOf(time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)),
+		cfg: DefaultConfig(), up: map[command.AgentName]Seen{},
+	}
 	c.hung = map[command.AgentName]bool{}
 	c.lead()
 	c.apply(command.CreateCluster{ID: "test", Time: c.now})
@@ -44,7 +47,7 @@ func newCluster(t tester) *cluster {
 
 func (c *cluster) view() state.View { return c.state.View() }
 
-// try applies a command; apply also demands that it takes effect.
+// try applies a command that may be rejected.
 func (c *cluster) try(cmd command.Command) error {
 	c.index++
 	return c.state.Apply(c.index, cmd).Refused
@@ -57,20 +60,22 @@ func (c *cluster) apply(cmd command.Command) {
 	}
 }
 
-// lead is a change of control's leader: the new one has heard of nobody.
+// lead elects a new control plane leader, which has seen no agent yet.
 func (c *cluster) lead() {
-	c.seen = Observed{Since: c.now, Agents: map[command.AgentName]Seen{}, Tried: map[cell.TenantID]Tried{}}
-}
-
-// pass lets a time go by, in which all that are up are heard of.
-func (c *cluster) pass(d time.Duration) {
-	c.now = c.now.Add(d)
-	for _, name := range c.names() {
-		c.hear(name)
+	c.seen = Observed{
+		Since: c.now, Agents: map[command.AgentName]Seen{}, Tried: map[cell.TenantID]Tried{},
 	}
 }
 
-// names returns who is up, in order.
+// advanceTime advances the time while the running agents register.
+func (c *cluster) advanceTime(d time.Duration) {
+	c.now = c.now.Add(d)
+	for _, name := range c.names() {
+		c.register(name)
+	}
+}
+
+// names returns the running agents, sorted.
 func (c *cluster) names() []command.AgentName {
 	var names []command.AgentName
 	for name := range c.up {
@@ -80,8 +85,8 @@ func (c *cluster) names() []command.AgentName {
 	return names
 }
 
-// hear has an agent register: what changed of it goes into the log.
-func (c *cluster) hear(name command.AgentName) {
+// register registers an agent, and logs any change to its record.
+func (c *cluster) register(name command.AgentName) {
 	says := c.up[name]
 	says.At = c.now
 	c.seen.Agents[name] = says
@@ -91,15 +96,18 @@ func (c *cluster) hear(name command.AgentName) {
 	}
 }
 
-// agent registers an agent of a cell, or a gateway, and lets it be up.
+// agent starts and registers a cell's agent or a gateway.
 func (c *cluster) agent(name command.AgentName, of cell.ID) {
-	a := command.Agent{Name: name, Role: command.RoleCell, Cell: of, APIAddress: string(name) + ":1", RaftAddress: string(name) + ":2", FeatureLevelMax: 1}
+	a := command.Agent{
+		Name: name, Role: command.RoleCell, Cell: of, APIAddress: string(name) + ":1",
+		RaftAddress: string(name) + ":2", FeatureLevelMax: 1,
+	}
 	if of == "" {
 		a.Role, a.RaftAddress = command.RoleGateway, ""
 	}
 	c.apply(command.RegisterAgent{Agent: a, Time: c.now})
 	c.up[name] = Seen{}
-	c.hear(name)
+	c.register(name)
 }
 
 func (c *cluster) step() []Action {
@@ -119,15 +127,17 @@ func (c *cluster) survey() string {
 	lines := []string{fmt.Sprintf("%v, spares %v", s.Mode, s.Spares)}
 	for _, w := range s.Whales {
 		text, _, _ := strings.Cut(w.Text, "has had")
-		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s in %s is %s %s", w.Tenant, w.Cell, w.State, text)))
+		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s in %s is %s %s",
+			w.Tenant, w.Cell, w.State, text)))
 	}
 	for _, p := range s.Proposals {
-		lines = append(lines, fmt.Sprintf("%s %s to %s, waits: %q", p.Reason, p.Tenant, p.Target, p.Wait))
+		lines = append(lines, fmt.Sprintf("%s %s to %s, waits: %q",
+			p.Reason, p.Tenant, p.Target, p.Wait))
 	}
 	return strings.Join(lines, "\n")
 }
 
-// do carries an action out, as far as its agent is up. An agent that does not answer changes nothing.
+// do carries out an action, unless its agent is down or hung.
 func (c *cluster) do(a Action) {
 	c.t.Helper()
 	if c.hung[agentOf(a)] {
@@ -141,14 +151,14 @@ func (c *cluster) do(a Action) {
 			says.LogOpen = true
 			says.Leader, says.Term = a.Agent.Name == a.Voters[0].Name, 1
 			c.up[a.Agent.Name] = says
-			c.hear(a.Agent.Name)
+			c.register(a.Agent.Name)
 		}
 	case AddPeer:
 		if says, ok := c.up[a.Agent.Name]; ok {
 			says.LogOpen = true
 			c.up[a.Agent.Name] = says
 			c.apply(a.Record)
-			c.hear(a.Agent.Name)
+			c.register(a.Agent.Name)
 		}
 	case Unplaceable:
 		c.seen.Tried[a.Tenant] = a.Tried
@@ -168,13 +178,16 @@ func say(a Action) string {
 	switch a := a.(type) {
 	case Propose:
 		if v, ok := a.Command.(command.SetCellVoters); ok {
-			return fmt.Sprintf("propose set-cell-voters %s generation=%d %s", v.Cell, v.Generation, voters(v.Voters))
+			return fmt.Sprintf("propose set-cell-voters %s generation=%d %s",
+				v.Cell, v.Generation, voters(v.Voters))
 		}
-		return strings.TrimSpace(fmt.Sprintf("propose %s %s %s", a.Command.Type(), command.Subject(a.Command), command.Detail(a.Command)))
+		return strings.TrimSpace(fmt.Sprintf("propose %s %s %s",
+			a.Command.Type(), command.Subject(a.Command), command.Detail(a.Command)))
 	case OpenLog:
 		return fmt.Sprintf("open-log %s %s %s", a.Cell, a.Agent.Name, voters(a.Voters))
 	case AddPeer:
-		return fmt.Sprintf("add-peer %s %s@%s then %s", a.Cell, a.Agent.Name, a.Agent.RaftAddress, voters(a.Record.Voters))
+		return fmt.Sprintf("add-peer %s %s@%s then %s",
+			a.Cell, a.Agent.Name, a.Agent.RaftAddress, voters(a.Record.Voters))
 	case Unplaceable:
 		return "unplaceable " + string(a.Tenant)
 	default:
@@ -212,11 +225,17 @@ func (c *cluster) command(t *testing.T, line string) string {
 			kind = placement.KindDedicated
 		}
 		c.apply(command.CreateCell{
-			Cell: cell.ID(names[0]), Kind: kind, Replicas: number("replicas", 1), Groups: number("groups", 0), Hand: number("hand", 0),
-			Capacity: placement.Load{Compute: cell.Rate(number("compute", 100) * cell.Unit)}, Labels: labels(given["label"]), Time: c.now,
+			Cell: cell.ID(names[0]), Kind: kind, Replicas: number("replicas", 1),
+			Groups: number("groups", 0), Hand: number("hand", 0),
+			Capacity: placement.Load{Compute: cell.Rate(number("compute", 100) * cell.Unit)},
+			Labels:   labels(given["label"]), Time: c.now,
 		})
 	case "update":
-		c.apply(command.UpdateCell{Cell: cell.ID(names[0]), Capacity: &placement.Load{Compute: cell.Rate(number("compute", 100) * cell.Unit)}, Time: c.now})
+		c.apply(command.UpdateCell{
+			Cell:     cell.ID(names[0]),
+			Capacity: &placement.Load{Compute: cell.Rate(number("compute", 100) * cell.Unit)},
+			Time:     c.now,
+		})
 	case "delete":
 		c.apply(command.DeleteCell{Cell: cell.ID(names[0]), Time: c.now})
 	case "phase":
@@ -226,7 +245,9 @@ func (c *cluster) command(t *testing.T, line string) string {
 		}
 		c.apply(command.SetCellPhase{Cell: cell.ID(names[0]), Phase: p, Time: c.now})
 	case "evacuate":
-		c.apply(command.SetCellPhase{Cell: cell.ID(names[0]), Phase: placement.PhaseCordoned, Evacuate: true, Time: c.now})
+		c.apply(command.SetCellPhase{
+			Cell: cell.ID(names[0]), Phase: placement.PhaseCordoned, Evacuate: true, Time: c.now,
+		})
 	case "whales":
 		c.cfg.Whales.Auto, c.piloted = names[0] == "auto", true
 	case "autopilot":
@@ -250,7 +271,10 @@ func (c *cluster) command(t *testing.T, line string) string {
 	case "survey":
 		return c.survey()
 	case "migrate":
-		d := placement.Decision{Tenant: cell.TenantID(names[0]), Target: cell.ID(given["to"]), Reason: migrate.ReasonOperator}
+		d := placement.Decision{
+			Tenant: cell.TenantID(names[0]), Target: cell.ID(given["to"]),
+			Reason: migrate.ReasonOperator,
+		}
 		d.Source = c.view().Homes(d.Tenant)[0].Cell
 		c.apply(StartMigration(c.view(), d, c.now))
 	case "hour":
@@ -277,8 +301,11 @@ func (c *cluster) command(t *testing.T, line string) string {
 		c.apply(command.RegisterAgent{Agent: row.Agent, Time: c.now})
 	case "up":
 		for _, n := range names {
-			c.up[command.AgentName(n)] = Seen{LogOpen: given["log"] == "open", Leader: given["leads"] != "", Term: uint64(number("leads", 0))}
-			c.hear(command.AgentName(n))
+			c.up[command.AgentName(n)] = Seen{
+				LogOpen: given["log"] == "open", Leader: given["leads"] != "",
+				Term: uint64(number("leads", 0)),
+			}
+			c.register(command.AgentName(n))
 		}
 	case "down":
 		for _, n := range names {
@@ -291,7 +318,8 @@ func (c *cluster) command(t *testing.T, line string) string {
 	case "tenant":
 		for _, n := range names {
 			c.apply(command.CreateTenant{Tenant: cell.TenantID(n), Time: c.now, Rules: placement.Rules{
-				Require: labels(given["require"]), Cell: cell.ID(given["only"]), ComputeMin: cell.Rate(number("compute", 1) * cell.Unit),
+				Require: labels(given["require"]), Cell: cell.ID(given["only"]),
+				ComputeMin: cell.Rate(number("compute", 1) * cell.Unit),
 			}})
 		}
 	case "time":
@@ -299,7 +327,7 @@ func (c *cluster) command(t *testing.T, line string) string {
 		if err != nil {
 			t.Fatal(line, err)
 		}
-		c.pass(d)
+		c.advanceTime(d)
 	case "leader":
 		c.lead()
 	case "step", "do":
@@ -312,7 +340,7 @@ func (c *cluster) command(t *testing.T, line string) string {
 	return ""
 }
 
-// demand records that tenants, each given as NAME:SLOTS, used so much in each of the last hours.
+// demand records the usage of tenants, each given as NAME:SLOTS, in each of the last hours.
 func (c *cluster) demand(id cell.ID, hours int, of []string) {
 	var samples []command.TenantSample
 	for _, one := range of {
@@ -322,7 +350,9 @@ func (c *cluster) demand(id cell.ID, hours int, of []string) {
 			c.t.Fatalf("%s: %v", one, err)
 		}
 		load := placement.Load{Compute: cell.Rate(n) * cell.Rate(cell.Unit)}
-		samples = append(samples, command.TenantSample{Tenant: cell.TenantID(name), Sample: placement.Sample{Average: load, P95: load}})
+		samples = append(samples, command.TenantSample{
+			Tenant: cell.TenantID(name), Sample: placement.Sample{Average: load, P95: load},
+		})
 	}
 	last := c.cfg.Placement.Hour.Of(c.now)
 	for hour := last - int64(hours); hour < last; hour++ {
@@ -330,7 +360,7 @@ func (c *cluster) demand(id cell.ID, hours int, of []string) {
 	}
 }
 
-// advance takes the tenant's migration the straight way to a state.
+// advance moves the tenant's migration to a state by the shortest path.
 func (c *cluster) advance(tenant cell.TenantID, to string) {
 	c.t.Helper()
 	for range 40 {
@@ -338,20 +368,22 @@ func (c *cluster) advance(tenant cell.TenantID, to string) {
 		if m.State.String() == to {
 			return
 		}
-		e, ok := onward(m.Record, to, c.now)
+		e, ok := nextEvent(m.Record, to, c.now)
 		if !ok {
 			break
 		}
 		c.apply(command.AdvanceMigration{ID: m.ID, Expect: m.Generation, Event: e})
 	}
-	c.t.Fatalf("%s does not come to %s", tenant, to)
+	c.t.Fatalf("%s does not reach %s", tenant, to)
 }
 
-// onward returns an event that brings a migration nearer to a state.
-func onward(r migrate.Record, to string, now cell.Instant) (migrate.Event, bool) {
+// nextEvent returns an event that brings a migration nearer to a state.
+func nextEvent(r migrate.Record, to string, now cell.Instant) (migrate.Event, bool) {
 	kinds := []migrate.Kind{
-		migrate.EventPass, migrate.EventFence, migrate.EventCommit, migrate.EventActivate, migrate.EventObserved, migrate.EventReverseFence,
-		migrate.EventReverseCommit, migrate.EventReverseActivate, migrate.EventComplete, migrate.EventEnd,
+		migrate.EventPass, migrate.EventFence, migrate.EventCommit, migrate.EventActivate,
+		migrate.EventObserved, migrate.EventReverseFence,
+		migrate.EventReverseCommit, migrate.EventReverseActivate, migrate.EventComplete,
+		migrate.EventEnd,
 	}
 	if to == "aborted" {
 		kinds = []migrate.Kind{migrate.EventAbort, migrate.EventEnd}
@@ -370,7 +402,7 @@ func onward(r migrate.Record, to string, now cell.Instant) (migrate.Event, bool)
 	return migrate.Event{}, false
 }
 
-// moves says what placement is told of moves.
+// moves prints the migrations as placement sees them.
 func (c *cluster) moves() string {
 	var said []string
 	for _, m := range Pending(c.view(), c.now, c.cfg) {
@@ -379,7 +411,8 @@ func (c *cluster) moves() string {
 		if m.Ended != 0 {
 			ended = " ended"
 		}
-		said = append(said, fmt.Sprintf("%s %s -> %s%s, at home in %s", m.Tenant, m.Source, m.Target, ended, TenantOf(c.view(), row).Home))
+		said = append(said, fmt.Sprintf("%s %s -> %s%s, at home in %s",
+			m.Tenant, m.Source, m.Target, ended, TenantOf(c.view(), row).Home))
 	}
 	if len(said) == 0 {
 		return "none"
@@ -395,7 +428,7 @@ func labels(text string) []placement.Label {
 	return []placement.Label{{Key: key, Value: value}}
 }
 
-// voters records what an operator's command has made of a cell's log.
+// voters records a cell's voters after an operator has changed them.
 func (c *cluster) voters(id cell.ID, names []string) {
 	row, _ := c.view().Cell(id)
 	var voters []command.Replica
@@ -432,7 +465,7 @@ func (c *cluster) standing(id cell.ID) string {
 	return "no such cell"
 }
 
-// agentOf returns who is asked; nobody for what is proposed.
+// agentOf returns an action's agent. A proposal has none.
 func agentOf(a Action) command.AgentName {
 	switch a := a.(type) {
 	case OpenLog:

@@ -23,31 +23,32 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// world is a cluster in a bubble: agents that answer as they are told, and a door before them. Time is the bubble's.
-type world struct {
+// testCluster is a real gateway and forwarder in front of fake agents. It runs in a synctest
+// bubble.
+type testCluster struct {
 	t       *testing.T
 	fwd     *Forwarder
-	door    http.Handler
+	gateway http.Handler
 	dir     fakeDirectory
 	mu      sync.Mutex
 	table   *route.Table
-	changed chan struct{} // closed when the table is another
+	changed chan struct{} // closed when the table is replaced
 	agents  map[string]*fakeAgent
 }
 
-// fakeAgent is one agent as its transport shows it.
+// fakeAgent is an http.RoundTripper that simulates an agent and its failures.
 type fakeAgent struct {
 	name string
 
 	mu     sync.Mutex
 	leads  bool
-	leader string // whom it names
+	leader string // the leader that it reports
 	term   uint64
 	dead   bool            // cannot be reached
-	hung   bool            // takes everything and answers nothing
+	hung   bool            // accepts probes and requests, but never responds
 	slow   bool            // answers probes and holds requests
-	lose   bool            // takes requests and breaks the connection
-	seen   []*http.Request // that it has answered
+	lose   bool            // reads a request and breaks the connection
+	seen   []*http.Request // the requests that it has served
 	probes int
 	stream int // the version that it offers
 	serve  http.HandlerFunc
@@ -65,7 +66,7 @@ func (a *fakeAgent) count() int {
 	return len(a.seen)
 }
 
-// RoundTrip is what a transport to the agent does.
+// RoundTrip implements http.RoundTripper.
 func (a *fakeAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 	a.mu.Lock()
 	probe := r.URL.Path == gateway.PathLeader
@@ -124,69 +125,78 @@ func (a *fakeAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// newWorld has the cells of the map with so many agents each, named such as a-1, of which the first leads in term 1; control is c-1 and c-2.
-// Tenant "t-a" is at home in cell a, and its key is the secret "t-a"; "platform" is a key of the platform with everything.
-func newWorld(t *testing.T, cells map[cell.ID]int, change func(*Config)) *world {
+// newTestCluster creates each cell with the given number of agents, named a-1, a-2 and so on, and a
+// control plane of c-1 and c-2. Each first agent leads in term 1. Cell a has the tenant t-a, whose
+// API key is "t-a". The API key "platform" has every permission.
+func newTestCluster(t *testing.T, cells map[cell.ID]int, change func(*Config)) *testCluster {
 	t.Helper()
-	w := &world{t: t, agents: map[string]*fakeAgent{}, dir: fakeDirectory{"platform": platformKey(cell.Permissions()...)}}
-	u := route.Update{Index: 1, Reset: true, Complete: true, Control: w.add("c", 2)}
+	tc := &testCluster{
+		t: t, agents: map[string]*fakeAgent{},
+		dir: fakeDirectory{"platform": platformKey(cell.Permissions()...)},
+	}
+	u := route.Update{Index: 1, Reset: true, Complete: true, Control: tc.add("c", 2)}
 	for id, n := range cells {
-		u.Cells = append(u.Cells, route.Cell{Name: id, Phase: route.PhaseOpen, Replicas: w.add(string(id), n)})
+		u.Cells = append(u.Cells, route.Cell{
+			Name: id, Phase: route.PhaseOpen, Replicas: tc.add(string(id), n),
+		})
 		tenant := cell.TenantID("t-" + id)
 		u.Lanes = append(u.Lanes, route.Lane{Tenant: tenant, Cell: id, Epoch: 1})
-		w.dir[gateway.Secret(tenant)] = cell.Caller{Key: "key-" + string(id), Tenant: tenant, Permissions: []cell.Permission{
+		tc.dir[gateway.Secret(tenant)] = cell.Caller{Key: "key-" + string(id), Tenant: tenant, Permissions: []cell.Permission{
 			cell.PermissionSubmit, cell.PermissionRead, cell.PermissionWork,
 		}}
 	}
-	w.table, w.changed = route.NewTable().Apply(u), make(chan struct{})
+	tc.table, tc.changed = route.NewTable().Apply(u), make(chan struct{})
 	cfg := DefaultConfig()
 	cfg.Log = quiet()
 	cfg.Routes = func() *route.Table {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.table
+		tc.mu.Lock()
+		defer tc.mu.Unlock()
+		return tc.table
 	}
 	cfg.Changed = func() <-chan struct{} {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.changed
+		tc.mu.Lock()
+		defer tc.mu.Unlock()
+		return tc.changed
 	}
 	cfg.Transport = func(p gateway.Peer) http.RoundTripper {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.agents[p.Name]
+		tc.mu.Lock()
+		defer tc.mu.Unlock()
+		return tc.agents[p.Name]
 	}
 	if change != nil {
 		change(&cfg)
 	}
 	var err error
-	if w.fwd, err = New(cfg); err != nil {
+	if tc.fwd, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
-	mux, err := gateway.Mux(nil, w.fwd.Mounts()...)
+	mux, err := gateway.Mux(nil, tc.fwd.Mounts()...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.door = open(t, w.dir, func(c *gateway.Config) { c.RequestsPerKeyMax = 100_000 }).Handler(mux)
-	return w
+	tc.gateway = open(t, tc.dir, func(c *gateway.Config) { c.RequestsPerKeyMax = 100_000 }).Handler(mux)
+	return tc
 }
 
-func (w *world) add(prefix string, n int) []route.Replica {
+func (tc *testCluster) add(prefix string, n int) []route.Replica {
 	var out []route.Replica
 	for i := 1; i <= n; i++ {
 		name := fmt.Sprintf("%s-%d", prefix, i)
-		w.agents[name] = &fakeAgent{
+		tc.agents[name] = &fakeAgent{
 			name: name, leads: i == 1, leader: prefix + "-1", term: 1,
-			serve: func(rw http.ResponseWriter, _ *http.Request) { _, _ = rw.Write([]byte(`{"jobId":"` + name + `"}`)) }, // a recorder takes it
+			// a ResponseRecorder never fails
+			serve: func(rw http.ResponseWriter, _ *http.Request) {
+				_, _ = rw.Write([]byte(`{"jobId":"` + name + `"}`))
+			},
 		}
 		out = append(out, route.Replica{Name: name, Address: name + ":1"})
 	}
 	return out
 }
 
-// lead makes an agent lead in a later term; those of the others that are well know it.
-func (w *world) lead(name string, term uint64) {
-	for _, a := range w.agents {
+// lead makes an agent the leader of a later term, and informs its healthy peers.
+func (tc *testCluster) lead(name string, term uint64) {
+	for _, a := range tc.agents {
 		if prefix, _, _ := strings.Cut(a.name, "-"); strings.HasPrefix(name, prefix+"-") {
 			a.set(func(a *fakeAgent) {
 				if !a.hung && !a.slow || a.name == name {
@@ -197,24 +207,26 @@ func (w *world) lead(name string, term uint64) {
 	}
 }
 
-func (w *world) update(u route.Update) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.table = w.table.Apply(u)
-	close(w.changed)
-	w.changed = make(chan struct{})
+func (tc *testCluster) update(u route.Update) {
+	tc.mu.Lock()
+	defer tc.mu.Unlock()
+	tc.table = tc.table.Apply(u)
+	close(tc.changed)
+	tc.changed = make(chan struct{})
 }
 
-// request is one of key, with {} for a body.
-func (w *world) request(ctx context.Context, key gateway.Secret, procedure string) *http.Request {
+// request returns a request with an API key and an empty JSON body.
+func (tc *testCluster) request(
+	ctx context.Context, key gateway.Secret, procedure string,
+) *http.Request {
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, procedure, strings.NewReader(`{}`))
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Authorization", "Bearer "+string(key))
 	return r
 }
 
-// answer is what a caller sees.
-type answer struct {
+// testResponse is a decoded response.
+type testResponse struct {
 	status  int
 	code    string
 	reason  string
@@ -225,11 +237,13 @@ type answer struct {
 	took    time.Duration
 }
 
-func (w *world) do(r *http.Request) answer {
+func (tc *testCluster) do(r *http.Request) testResponse {
 	began := time.Now()
 	rec := httptest.NewRecorder()
-	w.door.ServeHTTP(rec, r)
-	a := answer{status: rec.Code, body: rec.Body.String(), header: rec.Header(), took: time.Since(began)}
+	tc.gateway.ServeHTTP(rec, r)
+	a := testResponse{
+		status: rec.Code, body: rec.Body.String(), header: rec.Header(), took: time.Since(began),
+	}
 	if rec.Code == http.StatusOK {
 		return a
 	}
@@ -241,7 +255,7 @@ func (w *world) do(r *http.Request) answer {
 		}
 	}
 	if err := json.Unmarshal(rec.Body.Bytes(), &e); err != nil {
-		w.t.Errorf("%v in %q", err, a.body)
+		tc.t.Errorf("%v in %q", err, a.body)
 	}
 	a.code, a.message = e.Code, e.Message
 	for _, d := range e.Details {
@@ -257,21 +271,21 @@ const (
 	get    = fairleadv1connect.JobServiceGetJobProcedure
 )
 
-// end closes the forwarder and checks that nothing is left of any request.
-func (w *world) end() {
-	w.fwd.Close()
+// close closes the forwarder and checks that no request has leaked.
+func (tc *testCluster) close() {
+	tc.fwd.Close()
 	synctest.Wait()
-	if p := &w.fwd.waiting; p.requests.Len() != 0 || p.bytes.Len() != 0 {
-		w.t.Errorf("the requests %v with the bytes %v wait at the end", p.requests, p.bytes)
+	if p := &tc.fwd.waiting; p.requests.Len() != 0 || p.bytes.Len() != 0 {
+		tc.t.Errorf("the requests %v with the bytes %v wait at the end", p.requests, p.bytes)
 	}
-	for id, u := range w.fwd.upstreams {
+	for id, u := range tc.fwd.upstreams {
 		u.mu.Lock()
 		if c := u.counts; c.inFlight.Len() != 0 || c.parked != 0 || c.bytes.Len() != 0 {
-			w.t.Errorf("%q counts %+v at the end", id, c)
+			tc.t.Errorf("%q counts %+v at the end", id, c)
 		}
 		for _, r := range u.replicas {
 			if len(r.inFlight) != 0 {
-				w.t.Errorf("%s has %d requests at the end", r.Name, len(r.inFlight))
+				tc.t.Errorf("%s has %d requests at the end", r.Name, len(r.inFlight))
 			}
 		}
 		u.mu.Unlock()

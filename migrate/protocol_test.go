@@ -11,7 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// mutation is a way in which the protocol could have been built wrongly. The explorer has to find what each of them breaks.
+// mutation is a way in which the protocol could have been built wrongly. The explorer has to find
+// what each of them breaks.
 type mutation uint8
 
 const (
@@ -19,10 +20,11 @@ const (
 	unfenceByTimer          // a cell opens a fenced lane by itself after a while
 	fenceInMemory           // a crash makes a cell forget a fence
 	positionFirst           // the position is taken before the fence
-	noEpochBump             // an un-fence, a restart and an abort leave the epoch as it is, and cells take an equal one
-	activateFirst           // the target opens the lane before the commit
-	noGeneration            // control applies an event whatever generation it was decided on
-	noDigest                // digests are not compared, and a chunk that was late is applied
+	// an un-fence, a restart and an abort leave the epoch as it is, and cells take an equal one
+	noEpochBump
+	activateFirst // the target opens the lane before the commit
+	noGeneration  // control applies an event whatever generation it was decided on
+	noDigest      // digests are not compared, and a chunk that was late is applied
 )
 
 // limits bounds an exploration.
@@ -48,8 +50,9 @@ type message struct {
 	chunk      chunk
 }
 
-// world is control's record, two cells, one driver and what is on its way between them. It is a value: a step makes another.
-type world struct {
+// protocolState holds the control plane's record, two cells, one driver and the messages in flight.
+// It is immutable: each step returns a new value.
+type protocolState struct {
 	r     Record
 	cells [2][2]modelLane // source and target, by Class.Index
 	view  [2][2]modelLane // what the driver saw last
@@ -63,26 +66,28 @@ type world struct {
 	bad               string // what is wrong with it
 }
 
-func newWorld(l limits) world {
+func newProtocolState(l limits) protocolState {
 	options := DefaultOptions()
 	options.CanaryJobs, options.CanaryTime = 0, 0
 	r, err := New(Declaration{
-		ID: "m", Tenant: "t", Source: modelSource, Target: modelTarget, Reason: "operator", Options: options,
-		Epochs: [2]cell.Epoch{3, 3}, Now: soon,
+		ID: "m", Tenant: "t", Source: modelSource, Target: modelTarget, Reason: "operator",
+		Options: options,
+		Epochs:  [2]cell.Epoch{3, 3}, Now: soon,
 	})
 	if err != nil {
 		panic(err)
 	}
-	w := world{faults: l.faults, operators: l.operators}
+	w := protocolState{faults: l.faults, operators: l.operators}
 	for i := range w.cells[0] {
-		w.cells[0][i] = modelLane{known: true, epoch: cell.Epoch(3 * i)} // one that was never moved, and one that was
+		// one that was never moved, and one that was
+		w.cells[0][i] = modelLane{known: true, epoch: cell.Epoch(3 * i)}
 	}
 	w.take(r)
 	return w
 }
 
 // take makes r the record, without what is only for people and without differences of time.
-func (w *world) take(r Record) {
+func (w *protocolState) take(r Record) {
 	r.Notes, r.Gates, r.GatesAt, r.Progress = nil, nil, 0, Progress{}
 	for i := range r.Lanes {
 		r.Lanes[i].Pause = 0
@@ -97,9 +102,9 @@ func side(id cell.ID) int {
 	return 0
 }
 
-func (w *world) at(id cell.ID, c cell.Class) *modelLane { return &w.cells[side(id)][c.Index()] }
+func (w *protocolState) at(id cell.ID, c cell.Class) *modelLane { return &w.cells[side(id)][c.Index()] }
 
-func (w *world) observed() Observed {
+func (w *protocolState) observed() Observed {
 	var o Observed
 	for i, s := range []*CellSeen{&o.Source, &o.Target} {
 		if !w.seen[i] {
@@ -118,13 +123,13 @@ func (w *world) observed() Observed {
 	return o
 }
 
-func (w *world) look(id cell.ID) {
+func (w *protocolState) look(id cell.ID) {
 	w.seen[side(id)] = true
 	w.view[side(id)] = w.cells[side(id)]
 }
 
 // deliver carries out a call. answered says that the driver gets the answer.
-func (w *world) deliver(m message, x mutation, answered bool) {
+func (w *protocolState) deliver(m message, x mutation, answered bool) {
 	switch e := m.effect.(type) {
 	case Propose:
 		w.propose(m.generation, e.Event, x)
@@ -173,7 +178,7 @@ func (w *world) deliver(m message, x mutation, answered bool) {
 	}
 }
 
-func (w *world) setMode(m message, e SetMode, x mutation, answered bool) {
+func (w *protocolState) setMode(m message, e SetMode, x mutation, answered bool) {
 	l := w.at(e.Cell, e.Class)
 	before := w.view[side(e.Cell)][e.Class.Index()]
 	l.setMode(e.Mode, e.Epoch, m.attempt, x == noEpochBump)
@@ -181,13 +186,14 @@ func (w *world) setMode(m message, e SetMode, x mutation, answered bool) {
 		return
 	}
 	w.look(e.Cell)
-	if x == positionFirst && e.Mode == cell.ModeFenced && l.mode == cell.ModeFenced && before.mode == cell.ModeOpen {
+	if x == positionFirst && e.Mode == cell.ModeFenced && l.mode == cell.ModeFenced &&
+		before.mode == cell.ModeOpen {
 		v := &w.view[side(e.Cell)][e.Class.Index()]
 		v.change, v.content = before.change, before.content
 	}
 }
 
-func (w *world) propose(generation uint64, e Event, x mutation) {
+func (w *protocolState) propose(generation uint64, e Event, x mutation) {
 	if generation != w.r.Generation && x != noGeneration {
 		return
 	}
@@ -199,7 +205,8 @@ func (w *world) propose(generation uint64, e Event, x mutation) {
 	}
 	if x == noEpochBump {
 		for i := range r.Lanes {
-			if a, b := r.Lanes[i].Phase, before.Lanes[i].Phase; a == AtSource && b == Fencing || a == Fencing && b == AtSource && before.Lanes[i].FencedAt != 0 {
+			if a, b := r.Lanes[i].Phase, before.Lanes[i].Phase; a == AtSource && b == Fencing ||
+				a == Fencing && b == AtSource && before.Lanes[i].FencedAt != 0 {
 				r.Lanes[i].Epoch = before.Lanes[i].Epoch
 			}
 		}
@@ -209,7 +216,7 @@ func (w *world) propose(generation uint64, e Event, x mutation) {
 }
 
 // checkRecord looks for what a change of the record breaks.
-func (w *world) checkRecord(before *Record, e Event, x mutation) {
+func (w *protocolState) checkRecord(before *Record, e Event, x mutation) {
 	if err := w.r.Check(); err != nil {
 		w.fail("%v", err)
 	}
@@ -231,14 +238,14 @@ func (w *world) checkRecord(before *Record, e Event, x mutation) {
 	}
 }
 
-func (w *world) fail(format string, args ...any) {
+func (w *protocolState) fail(format string, args ...any) {
 	if w.bad == "" {
 		w.bad = fmt.Sprintf(format, args...)
 	}
 }
 
 // check looks for what must never be so, whoever did what.
-func (w *world) check() {
+func (w *protocolState) check() {
 	for _, c := range cell.Classes() {
 		i := c.Index()
 		a, b := &w.cells[0][i], &w.cells[1][i]
@@ -247,19 +254,21 @@ func (w *world) check() {
 		}
 		owner := w.at(w.r.Owner(c), c)
 		if owner.content != w.truth[i] {
-			w.fail("%s is %v at its owner %s, and %v was accepted", c, owner.content, w.r.Owner(c), w.truth[i])
+			w.fail("%s is %v at its owner %s, and %v was accepted", c, owner.content, w.r.Owner(c),
+				w.truth[i])
 		}
 		if w.r.Done() && (owner.mode != cell.ModeOpen || !owner.known) {
 			w.fail("it has ended, and %s is %s at its owner", c, owner.mode)
 		}
-		if other := w.at(w.r.other(w.r.Owner(c)), c); w.r.Done() && other.known && other.content != (jobs{}) {
+		if other := w.at(w.r.other(w.r.Owner(c)), c); w.r.Done() && other.known &&
+			other.content != (jobs{}) {
 			w.fail("it has ended, and %s is still at %s", c, w.r.other(w.r.Owner(c)))
 		}
 	}
 }
 
 // next returns what the driver would do now, without what only people look at.
-func (w *world) next(now cell.Instant, x mutation) []message {
+func (w *protocolState) next(now cell.Instant, x mutation) []message {
 	var out []message
 	for _, e := range append(Next(w.r, w.observed(), now, explorerConfig()), w.wrong(x)...) {
 		if p, ok := e.(Propose); ok && (p.Event.Kind == EventGates || p.Event.Kind == EventProgress) {
@@ -285,9 +294,10 @@ func (w *world) next(now cell.Instant, x mutation) []message {
 }
 
 // wrong is what a driver of a protocol without new epochs would do beside: open what was un-fenced.
-func (w *world) wrong(x mutation) []Effect {
+func (w *protocolState) wrong(x mutation) []Effect {
 	c := w.r.Order[0]
-	if l := &w.r.Lanes[c.Index()]; x == noEpochBump && l.Phase == AtSource && l.FencedAt != 0 && w.view[0][c.Index()].mode == cell.ModeFenced {
+	if l := &w.r.Lanes[c.Index()]; x == noEpochBump && l.Phase == AtSource && l.FencedAt != 0 &&
+		w.view[0][c.Index()].mode == cell.ModeFenced {
 		return []Effect{SetMode{Cell: modelSource, Class: c, Mode: cell.ModeOpen, Epoch: l.Epoch}}
 	}
 	return nil
@@ -300,7 +310,7 @@ func explorerConfig() Config {
 }
 
 // write has whoever submits and completes jobs do so, wherever it is accepted.
-func (w *world) write(id cell.ID, c cell.Class, job int, to uint8) bool {
+func (w *protocolState) write(id cell.ID, c cell.Class, job int, to uint8) bool {
 	if !w.at(id, c).write(job, to) {
 		return false
 	}
@@ -315,7 +325,7 @@ func (w *world) write(id cell.ID, c cell.Class, job int, to uint8) bool {
 }
 
 // key returns what tells a world from others.
-func (w *world) key() [16]byte {
+func (w *protocolState) key() [16]byte {
 	b := make([]byte, 0, 512)
 	num := func(ns ...uint64) {
 		for _, n := range ns {
@@ -328,18 +338,21 @@ func (w *world) key() [16]byte {
 		}
 		return 0
 	}
-	num(uint64(w.r.State), uint64(len(w.r.Held)), uint64(w.r.Attempt), uint64(w.r.Retries), uint64(w.faults), uint64(w.operators))
+	num(uint64(w.r.State), uint64(len(w.r.Held)), uint64(w.r.Attempt), uint64(w.r.Retries),
+		uint64(w.faults), uint64(w.operators))
 	b = append(b, w.r.Held...)
 	for i := range w.r.Lanes {
 		l := &w.r.Lanes[i]
-		num(uint64(l.Phase), uint64(l.Epoch), uint64(l.Staged), uint64(l.Fences), bit(l.FencedAt != 0), bit(l.UnfencedAt != 0))
+		num(uint64(l.Phase), uint64(l.Epoch), uint64(l.Staged), uint64(l.Fences),
+			bit(l.FencedAt != 0), bit(l.UnfencedAt != 0))
 		b = append(b, w.truth[i][:]...)
 	}
 	for s := range w.cells {
 		num(bit(w.seen[s]), uint64(w.prove[s]))
 		for i := range w.cells[s] {
 			for _, l := range []*modelLane{&w.cells[s][i], &w.view[s][i]} {
-				num(bit(l.known), uint64(l.mode), uint64(l.epoch), uint64(l.attempt), l.fence, uint64(l.tracker), l.change, l.cursor.Seeded, l.cursor.Change, bit(l.wiping))
+				num(bit(l.known), uint64(l.mode), uint64(l.epoch), uint64(l.attempt), l.fence,
+					uint64(l.tracker), l.change, l.cursor.Seeded, l.cursor.Change, bit(l.wiping))
 				b = append(b, l.content[:]...)
 				num(l.changed[:]...)
 			}
@@ -360,7 +373,8 @@ func (w *world) key() [16]byte {
 func (m message) text(generation uint64) string {
 	if p, ok := m.effect.(Propose); ok {
 		e := p.Event
-		return fmt.Sprintf("%d %d %d %d %x %t;", e.Kind, e.Class, e.Position, e.Change, e.Digest, m.generation == generation)
+		return fmt.Sprintf("%d %d %d %d %x %t;",
+			e.Kind, e.Class, e.Position, e.Change, e.Digest, m.generation == generation)
 	}
 	return fmt.Sprintf("%T%+v %d %v;", m.effect, m.effect, m.attempt, m.chunk)
 }

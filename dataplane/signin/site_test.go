@@ -27,8 +27,8 @@ import (
 
 const site = "https://jobs.example.com"
 
-// world is a browser, and two gateways behind a load balancer that takes them in turn.
-type world struct {
+// testSite is a browser and two gateways behind a round-robin load balancer.
+type testSite struct {
 	t         testing.TB
 	keys      sync.Map // from hash to cell.Caller
 	secrets   [][]byte
@@ -40,28 +40,29 @@ type world struct {
 	auditAway bool
 }
 
-func newWorld(t testing.TB, provider *OIDC) *world {
-	w := &world{t: t, secrets: [][]byte{[]byte("first")}}
+func newTestSite(t testing.TB, provider *OIDC) *testSite {
+	ts := &testSite{t: t, secrets: [][]byte{[]byte("first")}}
 	for _, c := range []cell.Caller{
 		{Key: "operator", Permissions: []cell.Permission{cell.PermissionOperate}},
 		{Key: "worker", Permissions: []cell.Permission{cell.PermissionWork}},
 		{Key: "acme", Tenant: "acme", Permissions: []cell.Permission{cell.PermissionRead}},
 	} {
-		w.keys.Store(hashOf(c.Key), c)
+		ts.keys.Store(hashOf(c.Key), c)
 	}
-	door := must(gateway.New(gateway.DefaultConfig(), w))
+	door := must(gateway.New(gateway.DefaultConfig(), ts))
 	empty := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/proto")
 	})
-	for i := range w.servers {
-		w.servers[i] = must(New(Config{
-			Pages: fakePages{}, Gateway: door, API: door.Handler(empty), Audit: w, URL: site,
-			Secrets: func() [][]byte { return w.secrets }, File: filepath.Join(t.TempDir(), "sign-outs"),
-			OIDC: provider, LooksPerHour: 2, Logger: slog.New(slog.DiscardHandler),
+	for i := range ts.servers {
+		ts.servers[i] = must(New(Config{
+			Pages: fakePages{}, Gateway: door, API: door.Handler(empty), Audit: ts, URL: site,
+			Secrets: func() [][]byte { return ts.secrets },
+			File:    filepath.Join(t.TempDir(), "sign-outs"),
+			OIDC:    provider, LooksPerHour: 2, Logger: slog.New(slog.DiscardHandler),
 		}))
 	}
-	w.browser = &http.Client{Transport: w, Jar: must(cookiejar.New(nil))}
-	return w
+	ts.browser = &http.Client{Transport: ts, Jar: must(cookiejar.New(nil))}
+	return ts
 }
 
 func must[T any](v T, err error) T {
@@ -73,67 +74,67 @@ func must[T any](v T, err error) T {
 
 func hashOf(key string) [sha256.Size]byte { return gateway.Secret("flk_" + key).Hash() }
 
-func (w *world) Lookup(hash [sha256.Size]byte) (cell.Caller, bool) {
-	v, _ := w.keys.Load(hash)
+func (ts *testSite) Lookup(hash [sha256.Size]byte) (cell.Caller, bool) {
+	v, _ := ts.keys.Load(hash)
 	c, ok := v.(cell.Caller)
 	return c, ok
 }
 
-func (w *world) RecordAccess(
+func (ts *testSite) RecordAccess(
 	_ context.Context, key string, tenant cell.TenantID, calls map[string]int64,
 ) error {
-	if w.auditAway {
+	if ts.auditAway {
 		return errors.New("no leader")
 	}
-	w.audit = append(w.audit, fmt.Sprintf("%s %s %v", key, tenant, calls))
+	ts.audit = append(ts.audit, fmt.Sprintf("%s %s %v", key, tenant, calls))
 	return nil
 }
 
 // RoundTrip reaches the gateways and the fake provider, and nothing else.
-func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
-	if p := w.servers[0].provider; p != nil && "http://"+r.URL.Host == p.Issuer {
+func (ts *testSite) RoundTrip(r *http.Request) (*http.Response, error) {
+	if p := ts.servers[0].provider; p != nil && "http://"+r.URL.Host == p.Issuer {
 		return http.DefaultTransport.RoundTrip(r)
 	}
 	if "https://"+r.URL.Host != site {
 		return nil, fmt.Errorf("the browser was sent to %s", r.URL)
 	}
-	w.turn++
+	ts.turn++
 	recorder := httptest.NewRecorder()
-	w.servers[w.turn%2].ServeHTTP(recorder, r.Clone(r.Context()))
+	ts.servers[ts.turn%2].ServeHTTP(recorder, r.Clone(r.Context()))
 	resp := recorder.Result()
-	w.cookies = append(w.cookies, resp.Cookies()...)
+	ts.cookies = append(ts.cookies, resp.Cookies()...)
 	return resp, nil
 }
 
 // visit gets a path, or posts a form to it, and returns the last answer's status and text.
-func (w *world) visit(path string, form url.Values, header ...string) string {
+func (ts *testSite) visit(path string, form url.Values, header ...string) string {
 	method := map[bool]string{true: http.MethodGet, false: http.MethodPost}[form == nil]
-	r := must(http.NewRequestWithContext(w.t.Context(), method, site+strings.TrimPrefix(path, site),
+	r := must(http.NewRequestWithContext(ts.t.Context(), method, site+strings.TrimPrefix(path, site),
 		strings.NewReader(form.Encode())))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if header != nil {
 		r.Header.Set(header[0], header[1])
 	}
-	resp, err := w.browser.Do(r)
+	resp, err := ts.browser.Do(r)
 	if err != nil {
-		w.t.Fatal(err)
+		ts.t.Fatal(err)
 	}
 	defer resp.Body.Close()
 	return fmt.Sprintf("%d %s", resp.StatusCode, must(io.ReadAll(resp.Body)))
 }
 
-func (w *world) signIn(key string) string {
-	return w.visit(pathSignIn, url.Values{"key": {"\ufeffflk_" + key + "\r\n"}})
+func (ts *testSite) signIn(key string) string {
+	return ts.visit(pathSignIn, url.Values{"key": {"\ufeffflk_" + key + "\r\n"}})
 }
 
-func (w *world) token() url.Values {
-	return url.Values{"token": {strings.TrimPrefix(w.visit("/console/token", nil), "200 ")}}
+func (ts *testSite) token() url.Values {
+	return url.Values{"token": {strings.TrimPrefix(ts.visit("/console/token", nil), "200 ")}}
 }
 
-func (w *world) want(got, prefix string) {
-	w.t.Helper()
+func (ts *testSite) want(got, prefix string) {
+	ts.t.Helper()
 	if !strings.HasPrefix(got, prefix) {
-		w.t.Errorf("got %q, want %q...", got, prefix)
+		ts.t.Errorf("got %q, want %q...", got, prefix)
 	}
 }
 

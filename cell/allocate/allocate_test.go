@@ -114,9 +114,11 @@ func TestWeightedMaxMin(t *testing.T) {
 	equal(t, "first pass", of(p.Claims, func(s allocate.Share) cell.Rate { return s.First }), units(50, 125, 200, 500)...)
 }
 
-// TestOrganizations has two organizations and a tenant without one. By hand: 10,000 of capacity; birch alone has a reservation, of 1,000;
-// acme has 4,000 as a whole. The pool of 6,000 goes 1:2:3 to acme, globex and lone: 1,000, 2,000, 3,000. Lone wants 500 of it and globex is limited to 3,000,
-// so acme has the rest, 6,500 in all: birch 1,000, and the 5,500 beyond it go 1:1:2 to aspen, birch and cedar.
+// TestOrganizations has two organizations and a tenant without one. By hand: 10,000 of capacity;
+// birch alone has a reservation, of 1,000; acme has 4,000 as a whole. The pool of 6,000 goes 1:2:3
+// to acme, globex and lone: 1,000, 2,000, 3,000. Lone wants 500 of it and globex is limited to
+// 3,000, so acme has the rest, 6,500 in all: birch 1,000, and the 5,500 beyond it go 1:1:2 to
+// aspen, birch and cedar.
 func TestOrganizations(t *testing.T) {
 	claims := []allocate.Claim{
 		{Name: "aspen", Organization: "acme", Demand: allocate.Unlimited, Weight: 1000},
@@ -155,7 +157,7 @@ func TestNestedReservationsShrink(t *testing.T) {
 	equal(t, "reserved", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Reserved }), units(300, 0, 200, 300, 0)...)
 }
 
-// TestSmallDemandKeepsItsShrunkenReservation: a tenant that wants less than its shrunken reservation has all of it, and the others shrink less.
+// A tenant that wants less than its shrunken reservation has all of it, and the others shrink less.
 func TestSmallDemandKeepsItsShrunkenReservation(t *testing.T) {
 	p := mustAllocate(t, 3_000*unit, promised(600*unit, allocate.Unlimited, allocate.Unlimited))
 	equal(t, "final", of(p.Claims, final), units(600, 1_500, 900)...)

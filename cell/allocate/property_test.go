@@ -215,8 +215,8 @@ func TestReservationsHold(t *testing.T) {
 	})
 }
 
-// TestBorrowedByWeight: of two siblings that both want more, neither has borrowed more by weight than the other, up to rounding; and one of
-// weight zero that has borrowed has no sibling of positive weight that wants more.
+// Two siblings with unmet demand borrow in proportion to their weights, up to rounding. A sibling
+// of weight zero borrows only if the others are satisfied.
 func TestBorrowedByWeight(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t, 1_000_000, true)
@@ -296,7 +296,7 @@ func TestAskingForMoreIsSafe(t *testing.T) {
 	})
 }
 
-// TestOrderDoesNotMatter: claims in another order get the same, up to the micro-unit that a tie gives to the first.
+// The order of claims does not change their shares, except for the micro-unit of a tie.
 func TestOrderDoesNotMatter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t, 1_000_000, true)

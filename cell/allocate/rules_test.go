@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// actor is a tenant or an organization under the scheduler's rules, as plainly as they can be written: time tags in seconds, one unit of cost
-// a grant, and a share's tag in place of a deficit.
+// actor is a naive model of a tenant or organization: tags are in seconds, each grant costs one
+// unit, and a share tag replaces the deficit.
 type actor struct {
 	weight, reservation, limit float64
 	demand                     float64 // units a second; infinite for all it can get

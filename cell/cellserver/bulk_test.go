@@ -73,7 +73,8 @@ func TestCountByState(t *testing.T) {
 	})
 }
 
-// Every job that matches everything is ended, in both lanes, and nothing else: no other tenant's, and none that came after the first call.
+// Every matching job in both lanes is cancelled, but no job of another tenant and none submitted
+// after the first call.
 func TestCancelJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

@@ -86,8 +86,8 @@ func (c *crowd) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
 	return f.ID
 }
 
-// fill gives the cell n jobs: most ready in one lane, others delayed, ended, each with a concurrency key of its own, and spread over many tenants. It returns
-// the last of the lane.
+// fill adds n jobs. Most are ready in one lane, and the rest are delayed, finished, limited by
+// their own concurrency key, or spread over many tenants. It returns the lane's last job.
 func (c *crowd) fill(n int, soon cell.Instant) cell.JobID {
 	for _, id := range []cell.TenantID{"flood", "keyed", "late", "deadlines", "acme"} {
 		c.tenant(id)
@@ -199,7 +199,7 @@ func (c *crowd) looks(last cell.JobID) []look {
 	return all
 }
 
-// longest returns for how long the cell's lock was held at once while f ran, at most, and by whom where that was long.
+// longest returns the longest hold of the cell's lock while f ran, and the holder if it was long.
 func (c *crowd) longest(f func() error) replica.Hold {
 	c.t.Helper()
 	c.s.Stats().TakeLongestHold()

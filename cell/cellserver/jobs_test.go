@@ -20,7 +20,8 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// The API's states, classes and reasons are the engine's and the leader's, by number: none is missing, none has another name.
+// The API's states, classes and reasons have the same numbers and names as the engine's and the
+// leader's.
 func TestEnumsAreInOrder(t *testing.T) {
 	for n := engine.JobState(1); n.Valid(); n++ {
 		if got, want := convert.StateTo(n).String(), "JOB_STATE_"+strings.ToUpper(n.String()); got != want {
@@ -122,7 +123,8 @@ func TestSubmitAndGet(t *testing.T) {
 	})
 }
 
-// The same key and body is the same job; another body is refused naming the first; another lane has keys of its own.
+// The same idempotency key and body return the same job. A different body is rejected with the
+// first job's id. Each lane has its own idempotency keys.
 func TestKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -370,7 +372,7 @@ func TestExplainNamesOwnHoldersOnly(t *testing.T) {
 	})
 }
 
-// Another tenant's job is not found, in the very words for one that never was; a malformed id is a fault of the request.
+// Another tenant's job gets the same error as a missing one. A malformed id is an invalid argument.
 func TestAnothersJobIsNotFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -409,7 +411,7 @@ func TestAnothersJobIsNotFound(t *testing.T) {
 	})
 }
 
-// A handler without an authenticated caller in front of it refuses, and so does one for a tenant when the caller is the platform.
+// Handlers reject unauthenticated calls, and a tenant's handlers reject a platform caller.
 func TestNoCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

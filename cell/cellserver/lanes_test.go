@@ -343,7 +343,8 @@ func TestMigrationWithoutCapacity(t *testing.T) {
 	})
 }
 
-// apart is a tenant whose lanes are in two cells and have jobs of the same numbers, and then in one again: all of them, the newest first.
+// apart splits a tenant's lanes over two cells, gives them jobs with equal sequence numbers, and
+// reunites them. It returns the jobs, newest first.
 func (p *pair) apart() []string {
 	var ids []string
 	for i := range 7 {

@@ -301,7 +301,8 @@ func connectAs(err error, ce **connect.Error) bool {
 	return ok
 }
 
-// wantGone checks that a cell refuses everything that is asked of the batch lane, a job of it and a lease of it, and that it changes nothing.
+// wantGone checks that a cell rejects every call for the batch lane, its job and its lease, and
+// changes nothing.
 func (p *pair) wantGone(w *testCell, id string, lease *fairleadv1.JobLease, code connect.Code, reason, header string) {
 	p.t.Helper()
 	before := w.laneView(batch)

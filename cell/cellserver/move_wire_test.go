@@ -184,7 +184,8 @@ func TestOrphanedLeases(t *testing.T) {
 	}
 }
 
-// A tenant's own worker is sent on when the last lane of its tenant leaves, and answered when one does, both at once.
+// A tenant's own worker gets a response as soon as one lane leaves, and a redirect when the last
+// one does.
 func TestOwnWorkersFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)

@@ -62,7 +62,7 @@ func TestPaused(t *testing.T) {
 	})
 }
 
-// New jobs are refused for good, so that no client repeats them by itself, and a job that is here already is not called new.
+// New jobs get an error that clients do not retry. A duplicate of an existing job still succeeds.
 func TestPausedRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

@@ -66,7 +66,8 @@ func (w *testCell) asCall(err error) error {
 	return w.Fail(w.t.Context(), err)
 }
 
-// prepare leaves a lease of the session s, a cancelled job, and a ready one, and returns the lease and the job that the mutation is about.
+// prepare leaves a lease of the session s, a cancelled job, and a ready one, and returns the lease
+// and the job that the mutation is about.
 func (w *testCell) prepare(name string) (*fairleadv1.JobLease, string) {
 	w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 	l := w.leaseOne(w.worker, "s", "op")

@@ -43,7 +43,8 @@ func TestTermsReachTheState(t *testing.T) {
 	})
 }
 
-// A tenant's own bounds on payloads and results stand in place of the cell's, above and below it, from the moment they are set, and after another replica led.
+// A tenant's payload and result limits override the cell's in both directions, immediately and
+// after a failover.
 func TestPayloadTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 100, 100 })
@@ -92,7 +93,7 @@ func TestPayloadTerms(t *testing.T) {
 	})
 }
 
-// Jobs with the largest payloads and results there are fit in entries of the log, one beside the other, and when their lane moves to another cell.
+// Jobs with the largest payloads and results fit into log entries, also during a migration.
 func TestLargestJobsMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, func(c *cellserver.Config) { c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 1<<20, 1<<20 })

@@ -28,8 +28,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// goldenFacts are facts with every field set, each to another value. There is at least one of each kind: see TestGoldenIsWhole. Where fields were
-// added since a kind was first written, the one called whole has them, and the one without has the bytes of before.
+// goldenFacts has at least one fact of each kind, with a distinct value in every field. If a kind
+// has gained fields, the variant called whole has them, and the other keeps the original bytes.
 func goldenFacts() map[string]engine.Fact {
 	id := cell.JobID{0x01, 0x93, 14: 0xaa, 15: 0xbb}
 	token := engine.Token{Epoch: 7, Attempt: 3, Nonce: 0xdeadbeefcafe}
@@ -309,7 +309,7 @@ func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 	}
 }
 
-// goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
+// goldenWholeOf returns the name of a kind's golden fact that has all current fields.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
 	for _, suffix := range []string{
@@ -387,7 +387,8 @@ func goldenAtFirst(name string) bool {
 		!strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)
 }
 
-// golden returns the bytes in the file, in hexadecimal there; missing ones are added when asked for, and existing ones never changed.
+// golden reads a file of hexadecimal golden bytes. It adds missing ones on request, and never
+// changes existing ones.
 func golden(t *testing.T, name string, now []byte) []byte {
 	t.Helper()
 	file := filepath.Join("testdata", "golden", name+".hex")

@@ -27,8 +27,9 @@ const modelCommandsDefault = 1_000_000
 // modelCases is how many cases rapid makes of them: its own default.
 const modelCases = 100
 
-// TestModel applies the same random commands to the model and to two replicas, one of which is replaced by its restored snapshot now and then,
-// while commands went on. Results are compared after every entry, everything else now and then.
+// TestModel applies random commands to the model and two replicas, one of which is periodically
+// restored from a concurrent snapshot. Results are compared after every entry, and the whole state
+// periodically.
 func TestModel(t *testing.T) {
 	commands := modelCommandsDefault
 	if testing.Short() || sampled() {

@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// model is the state machine written down as plainly as possible: slices in the order of acceptance, every sum and every order
-// recomputed by looking at everything.
+// model is a naive state machine. It keeps slices in order of acceptance, and recomputes every sum
+// and order.
 type model struct {
 	limits          engine.Limits
 	time            cell.Instant
@@ -605,7 +605,8 @@ func (m *model) largest() (largest cell.Lane, total int64) {
 	return largest, total
 }
 
-// trim keeps ended jobs within the bounds, of their number and bytes in the lane, and then of their bytes in the cell.
+// trim evicts finished jobs beyond the lane's count and byte limits, and then beyond the cell's
+// byte limit.
 func (m *model) trim(lane cell.Lane) {
 	for {
 		ended, bytes := m.kept(lane)

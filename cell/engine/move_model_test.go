@@ -18,8 +18,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestMoves lets the lanes of a tenant go back and forth between two cells by random steps of a driver that loses, repeats and gives up, while jobs
-// are submitted, run and end. Each cell has a second replica, which is replaced by its restored snapshot now and then.
+// TestMoves migrates a tenant's lanes back and forth under load, with lost, repeated and abandoned
+// steps. Each cell has a second replica that is periodically restored from its snapshot.
 func TestMoves(t *testing.T) {
 	commands := 1000
 	if testing.Short() || sampled() {
@@ -549,7 +549,8 @@ func (r *moveRun) stage(class int) {
 	v.phase, v.chunks = driveCopy, nil
 }
 
-// copyChunk copies the next records from the lane's home to the other cell, and reports whether there was nothing left.
+// copyChunk copies the next records from the lane's home to the other cell, and reports whether
+// there was nothing left.
 func (r *moveRun) copyChunk(class int, d *dice) bool {
 	v := r.lanes[class]
 	source, target := r.cells[v.home], r.cells[1-v.home]

@@ -167,8 +167,8 @@ func laneIn(t testing.TB, m cell.Mode) *site {
 	return x
 }
 
-// TestModeTable asks a lane of every mode to become every other, at every epoch that makes a difference and by this move and another, and holds
-// the answers against testdata/modes.txt.
+// TestModeTable tries every mode transition, at every relevant epoch and from this and another
+// migration, and compares the results with testdata/modes.txt.
 func TestModeTable(t *testing.T) {
 	var b strings.Builder
 	other := cell.Move{Migration: "n", Attempt: 1}
@@ -304,7 +304,8 @@ func TestOpensWhole(t *testing.T) {
 	}
 }
 
-// TestPolicyOpensAgain opens the lanes of a tenant that is assigned to the cell again without a move, and no lane of one whose lanes are moving.
+// A policy reopens the lanes of a tenant that is reassigned without a migration, but no migrating
+// lane.
 func TestPolicyOpensAgain(t *testing.T) {
 	x := newSite(t, fixtureLimits())
 	x.must(siteStage(5))
@@ -595,7 +596,7 @@ func TestDigestDetectsEveryChange(t *testing.T) {
 	}
 }
 
-// TestModeCost fences and opens lanes of a thousand and of a hundred thousand jobs, with timers, keys and ended ones: it must not take longer.
+// Fencing and opening a lane costs the same with a hundred thousand jobs as with a thousand.
 func TestModeCost(t *testing.T) {
 	if sampled() {
 		t.Skip("it takes seconds: set FAIRLEAD_FULL=1")

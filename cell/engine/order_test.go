@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestOrder holds an order against a sorted list, while it grows at its end and anywhere, and shrinks from its begin, anywhere, and all but some.
+// TestOrder compares an order with a sorted list under appends, insertions and several patterns of
+// removal.
 func TestOrder(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 4))

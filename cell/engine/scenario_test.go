@@ -69,7 +69,8 @@ func (x *fixture) number(i int) {
 	x.key = fmt.Sprintf("key-%d", i)
 }
 
-// TestLateResult refuses the result of a worker whose job was given to another meanwhile (contribsys/faktory_worker_node#163).
+// TestLateResult refuses the result of a worker whose job was given to another meanwhile
+// (contribsys/faktory_worker_node#163).
 func TestLateResult(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	x.waiting(0, 0)
@@ -182,7 +183,8 @@ func TestCancelRacesCompletion(t *testing.T) {
 	}
 }
 
-// TestKeyAfterWindow frees the key of a job that is still kept for its result (hibiken/asynq#407, hibiken/asynq#842).
+// TestKeyAfterWindow frees the key of a job that is still kept for its result (hibiken/asynq#407,
+// hibiken/asynq#842).
 func TestKeyAfterWindow(t *testing.T) {
 	for name, end := range map[string]func(*fixture){
 		"succeeded": func(x *fixture) { x.must(x.lease()); x.must(x.outcome(engine.OutcomeSuccess)) },
@@ -419,7 +421,7 @@ func TestDropped(t *testing.T) {
 	}
 }
 
-// TestFinishedOfCell fills the cell with the results of two tenants: the one that keeps more loses, and the other nothing.
+// When two tenants' results fill the cell, only the tenant that retains more loses any.
 func TestFinishedOfCell(t *testing.T) {
 	limits := fixtureLimits()
 	limits.FinishedBytesMax, limits.FinishedJobsMax, limits.FinishedCellBytesMax = 50_000, 1000, 60_000

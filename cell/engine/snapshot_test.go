@@ -27,7 +27,8 @@ func crowdID(i uint64) (id cell.JobID) {
 	return id
 }
 
-// newCrowd has n jobs of four tenants: of ten, one has ended, one is leased, one is delayed for a second, one expires in a second.
+// newCrowd creates n jobs of four tenants. Of every ten, one is finished, one running, one delayed
+// for a second, and one expires in a second.
 func newCrowd(t testing.TB, n uint64) *crowd {
 	t.Helper()
 	s, err := engine.New(engine.DefaultLimits())
@@ -116,8 +117,8 @@ func (c *crowd) churn(round uint64) int {
 	)
 }
 
-// TestSnapshotWhileApplying takes a snapshot of many jobs piece by piece, with entries of all kinds in between: it is the state at its mark, and
-// no piece is larger than it may be.
+// A snapshot holds the state at its mark although entries are applied between its pieces, and no
+// piece exceeds the size limit.
 func TestSnapshotWhileApplying(t *testing.T) {
 	size := uint64(200_000)
 	if sampled() {

@@ -54,7 +54,8 @@ func newFixture(t testing.TB, limits engine.Limits, tenants ...cell.TenantID) *f
 	return x
 }
 
-// entry applies facts as one entry through the log's bytes, checks the state, and holds the results against the model's.
+// entry encodes and applies facts as one entry, checks the state, and compares the results with the
+// model's.
 func (x *fixture) entry(facts ...engine.Fact) engine.Applied {
 	x.t.Helper()
 	e, err := engine.DecodeEntry(engine.AppendEntry(nil, &engine.Entry{Time: x.now, Facts: facts}))
@@ -392,8 +393,8 @@ func tableView(x *fixture) string {
 	return b.String()
 }
 
-// TestTable does everything that can be done to a job in every state that it can be in. The expected table is in testdata/table.txt; a cell
-// that is missing there fails. Where nothing stands behind the result, nothing that can be seen has changed.
+// TestTable applies every operation to a job in every state, and compares the results with
+// testdata/table.txt. A result without details there means that nothing visible changed.
 func TestTable(t *testing.T) {
 	const file = "testdata/table.txt"
 	old, err := os.ReadFile(file)

@@ -220,7 +220,7 @@ func (d *drain) run() {
 	}
 }
 
-// BenchmarkFence fences a lane, gives it away and opens it again, by how much waits in it, which must not matter.
+// BenchmarkFence fences, releases and reopens a lane. The cost must not depend on its backlog.
 func BenchmarkFence(b *testing.B) {
 	for _, n := range []int{1000, 100_000} {
 		b.Run(fmt.Sprint("jobs=", n), func(b *testing.B) {

@@ -18,8 +18,8 @@ type result struct {
 	utilisation                      float64 // percent
 }
 
-// bulkBesideQuiet is one bulk tenant with 400 jobs at once and nineteen quiet ones with a job of 100 ms at 200, 600, 1000 and 1400 ms each,
-// on eight slots.
+// bulkBesideQuiet is one bulk tenant with 400 jobs at once and nineteen quiet ones with a job of
+// 100 ms at 200, 600, 1000 and 1400 ms each, on eight slots.
 func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) result {
 	t.Helper()
 	cfg := testConfig()
@@ -75,9 +75,9 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 	}
 }
 
-// TestBulkBesideQuiet has the figures of one bulk tenant beside nineteen quiet ones: exactly those of first in, first out, and waits no longer
-// than round robin's at the same use of the slots. Where bulk jobs run five times as long, time is shared, not turns: the quiet tenants wait less
-// than in round robin, and the bulk's last jobs end a little later.
+// With one bulk tenant beside nineteen quiet ones, FIFO matches its reference figures, and fair
+// waits are no longer than round robin's at equal utilization. With bulk jobs five times as long,
+// quiet tenants wait less than in round robin, because slot time is shared.
 func TestBulkBesideQuiet(t *testing.T) {
 	cases := map[string]struct {
 		policy sched.Policy
@@ -108,8 +108,8 @@ func TestBulkBesideQuiet(t *testing.T) {
 	}
 }
 
-// TestQuietWaitsOneRound floods a cell and lets quiet tenants submit now and then: none waits longer than the job that runs and one job of
-// each other tenant.
+// During a flood, a quiet tenant waits at most for the running job and one job of each other
+// tenant.
 func TestQuietWaitsOneRound(t *testing.T) {
 	for _, loud := range []int{1, 5} {
 		w := newSimulation(t, testConfig(), engine.DefaultLimits(), 7)

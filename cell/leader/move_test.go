@@ -83,7 +83,7 @@ func (m *shunt) report(le Leased, epochs Epochs, outcome bool) *Report {
 	return m.do(&Call{Report: r}).Report
 }
 
-// TestFencedLaneTakesNothing asks everything of a lane that is fenced: each is refused, item by item, and nothing else is.
+// A fenced lane rejects every kind of request, item by item, and other lanes are unaffected.
 func TestFencedLaneTakesNothing(t *testing.T) {
 	m := newShunt(t)
 	p := m.one(time.Second)
@@ -139,8 +139,8 @@ func TestFencedLaneTakesNothing(t *testing.T) {
 	}
 }
 
-// TestFenceStopsTheTime holds a lease through a fence that takes longer than it lasts, under the same leader and under a new one: it ends a full
-// duration after the lane is open again, and not before.
+// A lease survives a fence that outlasts it, even across a change of leader. It expires a full
+// duration after the lane reopens.
 func TestFenceStopsTheTime(t *testing.T) {
 	for name, elect := range map[string]bool{"same leader": false, "new leader": true} {
 		t.Run(name, func(t *testing.T) {

@@ -120,8 +120,8 @@ func TestRedelivery(t *testing.T) {
 	}
 }
 
-// TestRepeatedInOneEntry hands a report in twice before anything is sealed, as a worker does whose connection broke: one is granted jobs, and
-// the other carries the same.
+// A report that arrives twice before the next seal, as after a broken connection, gets the same
+// leases both times.
 func TestRepeatedInOneEntry(t *testing.T) {
 	for name, outcomes := range map[string]int{"outcomes": 1, "no outcomes": 0} {
 		t.Run(name, func(t *testing.T) {
@@ -196,8 +196,8 @@ func TestReportRefillsTheSlotsThatItFrees(t *testing.T) {
 	}
 }
 
-// TestOvertaken hands in calls of a session in the wrong order: an older poll does not take the place of the newer, and a much older report is
-// given no jobs.
+// When a session's calls arrive out of order, an older poll does not replace a newer one, and a
+// much older report gets no jobs.
 func TestOvertaken(t *testing.T) {
 	c := newCellOfOne(t, nil)
 	newer := c.poll(5, 0, 1)
@@ -220,8 +220,8 @@ func TestOvertaken(t *testing.T) {
 	}
 }
 
-// TestAbandoned gives polls up: one without a sequence can never be repeated, and its job goes back at once; another's goes back when the poll
-// is not repeated soon. Neither costs the job anything.
+// An abandoned poll without a sequence number releases its job at once. One with a number does so
+// unless it is repeated soon. Neither costs an attempt.
 func TestAbandoned(t *testing.T) {
 	for name, c := range map[string]struct {
 		sequence int64
@@ -244,7 +244,8 @@ func TestAbandoned(t *testing.T) {
 	}
 }
 
-// TestSessionsBounded fills the places for sessions: the next is refused, saying whose bound it is; a tenant's own workers fill only theirs.
+// A session beyond the limit is rejected with the limit's scope. A tenant's own workers count only
+// against its limit.
 func TestSessionsBounded(t *testing.T) {
 	c := newCellOfOne(t, func(cfg *Config) { cfg.SessionsMax, cfg.TenantSessionsMax = 5, 2 })
 	open := func(tenant cell.TenantID, name string) *cell.LimitError {
@@ -317,8 +318,8 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
-// TestRetryBesideAnEnd retries the oldest finished job in the very entry in which another's end takes it out of its lane's bounds: it is refused,
-// and nothing is left of it.
+// A retry is rejected cleanly if the same entry evicts the job to make space for another finished
+// one.
 func TestRetryBesideAnEnd(t *testing.T) {
 	c := newCellOfOne(t, nil)
 	limits := engine.DefaultLimits()

@@ -18,7 +18,7 @@ func TestLanesMove(t *testing.T) {
 	runTwins(t, false)
 }
 
-// TestLeasesSurviveMoves is TestLanesMove where nothing goes wrong but that lanes move: no lease may ever run out.
+// TestLeasesSurviveMoves is TestLanesMove without faults, so no lease may expire.
 func TestLeasesSurviveMoves(t *testing.T) {
 	runTwins(t, true)
 }

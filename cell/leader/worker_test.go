@@ -202,7 +202,8 @@ func (k *worker) take(leases []Leased) {
 			live++
 		}
 	}
-	// A new leader does not know of the leases that have left with their lanes: until they end, its sessions' rooms are larger than their workers' own.
+	// A new leader does not know the leases that migrated away, so it overestimates its sessions'
+	// free slots until they finish.
 	if live > k.slots+k.prefetch && (k.w.twin == nil || k.w.twin.gentle) {
 		k.w.tb.Fatalf("%s holds %d jobs with a capacity of %d", k.id.Name, live, k.slots+k.prefetch)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestDebtOutlivesARestart carries a debt into a new scheduler: it holds there, shrinks with the rounds even while its owner wants nothing,
-// and is over in time.
+// A debt carries over to a new scheduler, and shrinks to zero with the rounds even while its tenant
+// is idle.
 func TestDebtOutlivesARestart(t *testing.T) {
 	old := newDesk(t, nil)
 	for range 3 {
@@ -139,7 +139,7 @@ func TestKeyBounds(t *testing.T) {
 	d.check()
 }
 
-// TestKeyBoundOutlivesARevocation has a job that was revoked carry on, from its lease to its turn, the bound that a later job had set and left.
+// A revoked job keeps the concurrency limit that a later job had set, until it runs again.
 func TestKeyBoundOutlivesARevocation(t *testing.T) {
 	d := newDesk(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey { return []cell.ConcurrencyKey{{Key: "k", Max: most}} }

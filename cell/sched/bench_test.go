@@ -106,7 +106,8 @@ func TestSteadyStateAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestShuffleShardsAllocateNothing is the steady state of tenants with hands of two, whose workers in eight groups ask in turn.
+// In this steady state, each tenant's shuffle shard has two of eight worker groups, which poll in
+// turn.
 func TestShuffleShardsAllocateNothing(t *testing.T) {
 	m := newBenchScheduler(t, 500, 10, nil)
 	var offers []OfferID

@@ -177,8 +177,9 @@ const (
 	quantumTickets = 1_000 * token
 )
 
-// tickets is one tenant's 900 jobs in twenty minutes, one job each of two others at their times, and eight tenants without any. Times are
-// milliseconds; a job takes eight seconds, so that four servers fall behind. Costs are in tokens.
+// tickets is one tenant's 900 jobs in twenty minutes, one job each of two others at their times,
+// and eight tenants without any. Times are milliseconds; a job takes eight seconds, so that four
+// servers fall behind. Costs are in tokens.
 func tickets(cost func() int64, b, c int64) []*piece {
 	var jobs []*piece
 	const all, each = 1_200_000, 8_000

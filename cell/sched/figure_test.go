@@ -90,8 +90,8 @@ func serve(t *testing.T, s *Scheduler, jobs []*burst) {
 	}
 }
 
-// TestBursts has the quiet tenants interactive and the bulk batch, with seven and one of eight slots: lend_after trades the bulk's time for
-// the quiet's waits, and without it nothing idles.
+// Quiet tenants have seven interactive slots, and the bulk tenant one batch slot. lend_after trades
+// bulk throughput for shorter waits, and without it no slot is idle.
 func TestBursts(t *testing.T) {
 	for name, c := range map[string]struct {
 		after          time.Duration

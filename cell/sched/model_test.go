@@ -127,8 +127,8 @@ func (m *model) elsewhere(op cell.Operation) bool {
 	return false
 }
 
-// serves reports whether workers of an offer run a job once nothing is in its way: they offer its operation, and its tenant holds their group, or
-// has no hand where they have none. FIFO knows no hands.
+// serves reports whether an offer's workers can run a job: they offer its operation, and their
+// group matches its tenant's shuffle shard. FIFO ignores shards.
 func (m *model) serves(offer OfferID, it Item) bool {
 	if !slices.Contains(m.offers[offer], it.Operation) {
 		return false
@@ -282,7 +282,8 @@ func (m *model) classes() [2]int {
 	return [2]int{0, 1}
 }
 
-// best returns the first of a lane's jobs that may run, and whether there is any. Under FIFO every lane of the class is one.
+// best returns the first of a lane's jobs that may run, and whether there is any. Under FIFO every
+// lane of the class is one.
 func (m *model) best(lane cell.Lane, operations []cell.Operation) (Item, bool) {
 	var best Item
 	found := false
@@ -351,7 +352,7 @@ func (m *model) grantable(at cell.Instant) bool {
 	return false
 }
 
-// claims returns how many leases Preempt may name for a class, 0 when it has no claim, and which those are in the order in which they go.
+// claims returns how many leases Preempt may take for a class, and the candidates in order.
 func (m *model) claims(owner int) (int64, []cell.JobID) {
 	n, used := m.nominals(), m.used()
 	after := m.cfg.Bulkheads[owner].PreemptAfter

@@ -130,7 +130,8 @@ func (d *desk) rest(offer OfferID, most int) string {
 
 func laneOf(tenant cell.TenantID) cell.Lane { return cell.Lane{Tenant: tenant, Class: cell.ClassBatch} }
 
-// TestLaneOrder has the order inside a lane: priority as seconds of head start, then the deadline, then the order of acceptance.
+// TestLaneOrder has the order inside a lane: priority as seconds of head start, then the deadline,
+// then the order of acceptance.
 func TestLaneOrder(t *testing.T) {
 	at := func(s int64, priority int32, deadline cell.Instant) Item {
 		return Item{
@@ -292,7 +293,7 @@ func TestOffersEvicted(t *testing.T) {
 	d.check()
 }
 
-// TestOffersOfGroups has workers of every group there can be offer the same: each group is a set, so that another set has no place until a
+// Each worker group needs its own offer set. With all groups present, another set fits only after a
 // group's last worker leaves.
 func TestOffersOfGroups(t *testing.T) {
 	d := newDesk(t, nil)

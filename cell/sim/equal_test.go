@@ -26,9 +26,8 @@ type grants struct {
 	order []int
 }
 
-// TestSimulatorEqualsCell runs the same work through the simulator and through a real cell's leader and state on a virtual clock, with a
-// log that commits at once and a worker session for each group that holds no more than it has slots: every job is granted at the same time,
-// in the same order.
+// The simulator and a real leader grant every job at the same time and in the same order, given
+// instant commits and no prefetch.
 func TestSimulatorEqualsCell(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)
@@ -72,8 +71,8 @@ func listed(s *sim.Scenario, order []int, at func(int) time.Duration) string {
 	return b.String()
 }
 
-// dispatched returns the places of jobs in the order in which they were granted, on one group of workers that takes its slots from the
-// lowest.
+// dispatched returns the jobs' indexes in grant order, for one worker group that fills its lowest
+// slot first.
 func dispatched(run *sim.Run) []int {
 	var out []int
 	for i := range run.Records {
@@ -363,8 +362,8 @@ policy:
 	}
 	for _, c := range []struct {
 		cohort string
-		// Of 2 slots for batch a job of 50 ms: with equal weights the median of 200 is the 200th of all 400, with weights of 3 to 1 ash's is
-		// the 133rd and elm's the 267th.
+		// Of 2 slots for batch a job of 50 ms: with equal weights the median of 200 is the 200th of
+		// all 400, with weights of 3 to 1 ash's is the 133rd and elm's the 267th.
 		before, after time.Duration
 	}{
 		{"ash", 4975 * ms, 3325 * ms},

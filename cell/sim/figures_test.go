@@ -86,8 +86,8 @@ func utilisation(run *sim.Run) int {
 
 const ms = time.Millisecond
 
-// TestQuietIsProtected has the real scheduler protect quiet tenants at least as well as a hard cap, at nearly the throughput of round
-// robin.
+// TestQuietIsProtected has the real scheduler protect quiet tenants at least as well as a hard cap,
+// at nearly the throughput of round robin.
 func TestQuietIsProtected(t *testing.T) {
 	s := builtin(t, "quiet-and-bulk-500ms")
 	run := simulate(t, s, "fairlead")
@@ -200,8 +200,9 @@ func TestMaskedPercentile(t *testing.T) {
 	}
 }
 
-// TestExport is two million jobs at once beside 1,500 others a second, on slots for 4,000 a second: behind it in first in, first out, and
-// beside it in deficit round robin. Twice the workers halve the wait and do not end it.
+// An export of two million jobs competes with 1,500 jobs/s on a capacity of 4,000 jobs/s. The
+// others wait behind it with FIFO, but not with deficit round robin. Doubling the workers only
+// halves the wait.
 func TestExport(t *testing.T) {
 	if !testenv.Full() {
 		t.Skip("ten million jobs: set FAIRLEAD_FULL=1")

@@ -136,7 +136,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestSeeds has the same seed draw the same, and another another; a change of one cohort leaves the others as they were.
+// The seed determines the workload, and changing one cohort does not affect the others.
 func TestSeeds(t *testing.T) {
 	one, again, other := load(t, everything), load(t, everything), load(t, strings.Replace(everything, "seed: 5", "seed: 6", 1))
 	if !reflect.DeepEqual(one, again) || reflect.DeepEqual(one.Jobs, other.Jobs) {
@@ -245,7 +245,8 @@ func TestReferences(t *testing.T) {
 	}
 }
 
-// TestTraceSeed deals a trace without tenants out by the trace's seed, or else the scenario's, wherever that stands.
+// A trace without tenants gets them from its own seed, or else from the scenario's, in any order of
+// fields.
 func TestTraceSeed(t *testing.T) {
 	open := files(map[string]string{"t.csv": "TIMESTAMP,ContextTokens,GeneratedTokens\n" + strings.Repeat("2023-11-16 18:15:46,1,1\n", 100)})
 	tenants := func(text string) (out []string) {

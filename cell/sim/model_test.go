@@ -249,7 +249,8 @@ func couldRun(run *sim.Run, at time.Duration) *sim.Record {
 	return nil
 }
 
-// TestReferencesEqualModels compares first in first out and the rotations with models that look at every job at every millisecond.
+// TestReferencesEqualModels compares first in first out and the rotations with models that look at
+// every job at every millisecond.
 func TestReferencesEqualModels(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)
@@ -276,8 +277,8 @@ func TestReferencesEqualModels(t *testing.T) {
 	})
 }
 
-// naive returns when each job starts, by a scan of all of them at every millisecond: in the order of arrival where limit is negative, else
-// by a rotation over the tenants that passes over those with as many running.
+// naive returns each job's start time by scanning all jobs every millisecond. A negative limit
+// means FIFO. Otherwise tenants take turns, skipping those at the limit.
 func naive(s *sim.Scenario, limit int) map[int]time.Duration {
 	starts := map[int]time.Duration{}
 	gone := map[int]bool{} // rejected or expired

@@ -93,7 +93,8 @@ cohorts:
 `)
 }
 
-// TestMillionJobs simulates a million jobs in seconds under every policy. The bound is generous: a machine may be busy with something else.
+// TestMillionJobs simulates a million jobs in seconds under every policy. The bound is generous: a
+// machine may be busy with something else.
 func TestMillionJobs(t *testing.T) {
 	if !testenv.Full() {
 		t.Skip("five million jobs: set FAIRLEAD_FULL=1")

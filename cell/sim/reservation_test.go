@@ -71,7 +71,8 @@ cohorts:
 	}
 }
 
-// TestCreditLasts has a tenant spend a bucket of 180,000 cpu_ms at 600 a second beside one that always wants more: it lasts 300 s.
+// TestCreditLasts has a tenant spend a bucket of 180,000 cpu_ms at 600 a second beside one that
+// always wants more: it lasts 300 s.
 func TestCreditLasts(t *testing.T) {
 	s := load(t, `
 unit: cpu_ms

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// The numbers of terms are in logs, and their names in the audit's chain. A new one is added at the end; these stay.
+// Logs store the terms' numbers and the audit chain their names, so existing terms never change.
 func TestTermsKeepTheirNumbersAndNames(t *testing.T) {
 	const first = "1 keys_max 2 ended_jobs_max 3 ended_bytes_max 4 payload_bytes_max 5 result_bytes_max 6 request_rate 7 request_burst 8 decoding_bytes_max"
 	var all []string

@@ -140,7 +140,8 @@ func (f *floor) runUntil(end int64) {
 
 const second = 1_000_000
 
-// each runs a test for quanta below, at and above the costs in it, with and without overruns charged while they happen.
+// each runs a test for quanta below, at and above the costs in it, with and without overruns
+// charged while they happen.
 func eachFloor(t *testing.T, test func(t *testing.T, f *floor)) {
 	t.Helper()
 	for _, quantum := range []int64{1_000, 2_000, 5_000, 10_000} {
@@ -153,9 +154,9 @@ func eachFloor(t *testing.T, test func(t *testing.T, f *floor)) {
 	}
 }
 
-// TestDebtToAnAbsentRival has a flow that declares a tenth of its cost beside an honest one that has only six short
-// jobs, and so sometimes none waiting for 20 microseconds. The honest one must keep its half; if the round jumped
-// when the other waits alone, that would get from 2.4 to 3.6 of the four servers.
+// One flow declares a tenth of its cost. An honest one with six short jobs is sometimes idle for 20
+// microseconds, and must keep its half. If the round advanced in those gaps, the first would get
+// 2.4 to 3.6 of four servers.
 func TestDebtToAnAbsentRival(t *testing.T) {
 	for _, short := range []int64{500, 1_000, 3_000} {
 		eachFloor(t, func(t *testing.T, f *floor) {
@@ -225,8 +226,8 @@ func TestClosedLoopThatFillsTheServers(t *testing.T) {
 	}
 }
 
-// TestNewcomerCausesNoStarvation has two flows that both declare a tenth of their cost, with any number of jobs each, and
-// after ten seconds an honest third: all three have a third from then on, and none waits long.
+// An honest flow joins two that have underdeclared for ten seconds. Each then gets a third, and
+// none waits long.
 func TestNewcomerCausesNoStarvation(t *testing.T) {
 	for _, jobs := range []int{3, 4, 5, 6, 8, 1_000} {
 		eachFloor(t, func(t *testing.T, f *floor) {

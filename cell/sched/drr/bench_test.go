@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// fill makes a ring of n active flows, activated in random order, that have each been served a few times already, so
-// that their places in memory and in the ring have nothing to do with each other.
+// fill returns a ring of n active flows, shuffled and served a few times, so that the ring's order
+// is unrelated to the memory layout.
 func fill(tb testing.TB, n int, cost func() int64) *drr.Ring[int] {
 	tb.Helper()
 	r, err := drr.New[int](drr.DefaultConfig())

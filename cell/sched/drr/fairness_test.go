@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// spread watches S/w of one flow less that of another while both are backlogged, and keeps its least and greatest
-// value: their difference is the worst unfairness over any interval.
+// spread tracks the range of the difference in S/w between two backlogged flows, which is the worst
+// unfairness over any interval.
 type spread struct {
 	on           bool
 	least, great float64
@@ -90,8 +90,7 @@ func TestBound(t *testing.T) {
 	t.Logf("worst: %.3f of the bound", worst)
 }
 
-// TestSharesFollowWeights wants, for any weights and costs, each of several backlogged flows to have its share of
-// the cost, up to the bound, and so exactly in the long run.
+// For any weights and costs, each backlogged flow gets its share to within the fairness bound.
 func TestSharesFollowWeights(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const quantum = 10_000
@@ -130,8 +129,7 @@ func TestSharesFollowWeights(t *testing.T) {
 	})
 }
 
-// TestIdleForfeitsDeficit lets a flow leave in mid-round with any deficit and return later: it may have no more than
-// a flow that was never there.
+// A flow that leaves in mid-round and returns has no more deficit than a new flow.
 func TestIdleForfeitsDeficit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := ring(t, 1000, 1)
@@ -153,8 +151,8 @@ func TestIdleForfeitsDeficit(t *testing.T) {
 	})
 }
 
-// TestDebtOutlivesIdling lets a flow overrun by any debt and pause for any number of rounds: the debt is less by exactly a
-// quantum for each round that passed, and the flow is served when it is paid, not before.
+// An idle flow's debt shrinks by one quantum per round. The flow is served only once it is paid
+// off.
 func TestDebtOutlivesIdling(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const quantum = 1000

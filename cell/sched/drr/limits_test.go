@@ -12,12 +12,13 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// touchedMax is the bound on flows inspected or moved per dispatch: five heads, each of which may leave the heap of
-// far flows and enter it again by a path of at most eleven entries (4^11 is FlowsMax), and the charge's own filing.
+// touchedMax is the bound on flows inspected or moved per dispatch: five heads, each of which may
+// leave the heap of far flows and enter it again by a path of at most eleven entries (4^11 is
+// FlowsMax), and the charge's own filing.
 const touchedMax = 5 + 6*(1+2*12)
 
-// TestTouchedIsBounded dispatches from rings of any size at costs from 1 to 10^9. While costs are within the wheel no
-// more than two flows are touched; far ones add a path in the heap.
+// TestTouchedIsBounded dispatches from rings of any size at costs from 1 to 10^9. While costs are
+// within the wheel no more than two flows are touched; far ones add a path in the heap.
 func TestTouchedIsBounded(t *testing.T) {
 	for name, c := range map[string]struct {
 		lo, hi float64
@@ -48,7 +49,7 @@ func TestTouchedIsBounded(t *testing.T) {
 	}
 }
 
-// TestTouchedIsBoundedOverSets is the same for flows active in many sets, where a poll may have to file heads further on.
+// The same limit holds for flows in many sets, where a poll may have to move heads to later rounds.
 func TestTouchedIsBoundedOverSets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sets := rapid.IntRange(1, drr.MaxSets).Draw(t, "sets")
@@ -123,8 +124,8 @@ func TestIdleFlowIsSmall(t *testing.T) {
 	runtime.KeepAlive(flows)
 }
 
-// TestSmallRingIsSmall measures rings of few rounds, of which a cell has one per organization and class: without sets, with an open one, and
-// with two flows in it.
+// TestSmallRingIsSmall measures rings of few rounds, of which a cell has one per organization and
+// class: without sets, with an open one, and with two flows in it.
 func TestSmallRingIsSmall(t *testing.T) {
 	const n = 5_000
 	idle := new(drr.IdleClock)
@@ -161,8 +162,8 @@ func TestSmallRingIsSmall(t *testing.T) {
 	runtime.KeepAlive(flows)
 }
 
-// TestExtremesAreDefined charges, refunds and settles the largest amounts there are, at the largest and smallest
-// quanta: the ring stays whole, every flow is served again, and totals stop at the ends of their range.
+// With extreme charges, refunds and quanta, the ring stays consistent, every flow is served again,
+// and totals saturate.
 func TestExtremesAreDefined(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		quantum := rapid.SampledFrom([]int64{drr.QuantumMin, 10_000, drr.QuantumMax}).Draw(t, "quantum")
@@ -267,8 +268,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestRemovedAndClosed wants late charges for removed flows and closed sets to do nothing, and an account not to
-// survive its set.
+// Late charges for removed flows and closed sets are ignored, and an account ends with its set.
 func TestRemovedAndClosed(t *testing.T) {
 	r := ring(t, 1000, 2)
 	a, b := must(r.NewFlow(0, 1000))(t), must(r.NewFlow(1, 1000))(t)
@@ -316,8 +316,7 @@ func TestRemovedAndClosed(t *testing.T) {
 	r.Activate(a, 0)
 }
 
-// TestRestore takes a ring through random work, moves all its facts to another, and wants both to go on alike: the
-// same accounts and clocks, and every flow served the same amount.
+// A restored ring behaves like the original, with the same accounts, clocks and service.
 func TestRestore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sets := rapid.IntRange(1, 4).Draw(t, "sets")
@@ -376,8 +375,7 @@ func TestRestore(t *testing.T) {
 	})
 }
 
-// TestRestoreUnderASmallerWeight restores an account that was read when the flow had a larger weight: in a later round it has a quantum at
-// most, as every account has.
+// An account saved under a larger weight has at most one quantum in a later round.
 func TestRestoreUnderASmallerWeight(t *testing.T) {
 	r := ring(t, 1000, 1)
 	f := must(r.NewFlow(0, drr.WeightUnit))(t)

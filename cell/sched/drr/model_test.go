@@ -10,8 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// model is the discipline written down as plainly as possible: rounds are turned one by one, quanta are added one by
-// one, and the next flow is found by looking at all of them.
+// model is a naive deficit round robin. It advances rounds one by one and scans all flows.
 type model struct {
 	quantum int64
 	flows   []*modelFlow
@@ -200,8 +199,8 @@ func (m *model) waiting(r modelRing) int {
 	return n
 }
 
-// turn moves the round on: to the head's if others wait too, else as far as was charged while none did, and to where
-// the head's debt is eight of its largest charges.
+// turn advances the round to the head's if other flows wait. Otherwise it advances by the
+// uncontended charges, and until the head's debt is eight of its largest charges.
 func (m *model) turn(r modelRing, f *modelFlow, head *modelEntry) {
 	alone := m.waiting(r) == 1
 	if alone {

@@ -17,8 +17,8 @@ type offers struct {
 	uses    []uint // by flow, a bit per set
 }
 
-// ideal is the weighted max-min share of each flow: the group of flows for which the servers within their reach are
-// scarcest by weight has them all, in proportion to weight; the rest is shared by the others in the same way.
+// ideal returns each flow's weighted max-min share. The group with the fewest reachable servers per
+// weight divides them by weight, and the rest is divided likewise.
 func (o offers) ideal() []float64 {
 	share := make([]float64, len(o.uses))
 	flows, sets := uint(1)<<len(o.uses)-1, uint(1)<<len(o.servers)-1
@@ -151,8 +151,8 @@ func TestSpreadingOverSetsGainsNothing(t *testing.T) {
 	}
 }
 
-// TestLeavingASetErasesNothing has a flow that is always served in one set look into another for one dispatch in
-// several: it gets no more there than if it stayed, which is nothing, since the first set is its half of all.
+// A flow that already gets its half from one set gains nothing by repeatedly entering and leaving
+// another.
 func TestLeavingASetErasesNothing(t *testing.T) {
 	for _, period := range []int{1, 2, 5, 20, 100} {
 		r := ring(t, 10_000, 2)

@@ -62,8 +62,9 @@ func (h *byEnd) Pop() any {
 	return x
 }
 
-// runServers serves jobs on as many servers per set as given, in virtual time, and returns the time that each flow
-// has used. A job's actual cost is the time it runs. Flows whose jobs never end are active all the time.
+// runServers serves jobs on as many servers per set as given, in virtual time, and returns the time
+// that each flow has used. A job's actual cost is the time it runs. Flows whose jobs never end are
+// active all the time.
 func runServers(r *drr.Ring[int], perSet []int, jobs int, job func(*drr.Flow[int]) (declared, actual int64),
 	settle bool,
 ) map[int]int64 {

@@ -20,8 +20,8 @@ func tokenCosts(seed uint64, least, most float64) func() int64 {
 	return func() int64 { return int64(math.Round(least * math.Pow(most/least, rng.Float64()))) }
 }
 
-// TestTokensNotTickets has costs that vary fifty-fold within a tenant and between tenants: shares in tokens match the weights, and shares in
-// tickets do not.
+// TestTokensNotTickets has costs that vary fifty-fold within a tenant and between tenants: shares
+// in tokens match the weights, and shares in tickets do not.
 func TestTokensNotTickets(t *testing.T) {
 	tenants := []struct {
 		weight drr.Weight
@@ -59,8 +59,8 @@ func TestTokensNotTickets(t *testing.T) {
 	}
 }
 
-// TestThreeTimesTheEstimate is a tenant whose tickets cost three times their estimate: it has three times its share until they are settled,
-// and exactly its share from then on.
+// TestThreeTimesTheEstimate is a tenant whose tickets cost three times their estimate: it has three
+// times its share until they are settled, and exactly its share from then on.
 func TestThreeTimesTheEstimate(t *testing.T) {
 	for settle, want := range map[bool]float64{false: 3, true: 1} {
 		r := ring(t, quantumTickets, 1)

@@ -12,9 +12,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// forest makes a tree of depth 3 with n tenants that all have something to do: ten in an organization, half of them with a reservation, a quarter
-// with a limit, an eighth with credit; in random order, and run for a while, so that their places in memory and in the tree have nothing to do
-// with each other.
+// forest builds a tree of depth 3 with n backlogged tenants, ten per organization. Half have a
+// reservation, a quarter a limit, and an eighth credit. They are shuffled and run, so that the
+// tree's order is unrelated to the memory layout.
 func forest(tb testing.TB, n int) (*tree.Tree[int], *clockwork) {
 	tb.Helper()
 	tr := seedlings(tb, n)
@@ -122,7 +122,8 @@ func BenchmarkDispatch(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle reports the memory of a tenant: one that never had a job, and one that has had some in both classes.
+// BenchmarkIdle reports the memory of a tenant: one that never had a job, and one that has had some
+// in both classes.
 func BenchmarkIdle(b *testing.B) {
 	const n = 100_000
 	for b.Loop() {

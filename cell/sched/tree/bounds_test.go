@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestWorkDoesNotGrowWithTenants: the nodes that a dispatch touches are bounded by a constant and the heaps' paths, and nothing is allocated, in a
-// tree of depth 3 with reservations, limits and credit.
+// The nodes that a dispatch touches are bounded by a constant and the heaps' paths, and nothing is
+// allocated, in a tree of depth 3 with reservations, limits and credit.
 func TestWorkDoesNotGrowWithTenants(t *testing.T) {
 	counts := []int{1, 10, 1_000, 30_000}
 	if testing.Short() {

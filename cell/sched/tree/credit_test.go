@@ -15,8 +15,8 @@ func credit(most, refill, extra float64) func(*tenancy.TenantPolicy) {
 	}
 }
 
-// TestBucketLastsExactly: a full bucket that is spent at the extra rate lasts bucket / extra to the nanosecond, whenever it begins, and refills only
-// then.
+// A full bucket that is spent at the extra rate lasts bucket / extra to the nanosecond, whenever it
+// begins, and refills only then.
 func TestBucketLastsExactly(t *testing.T) {
 	for name, c := range map[string]struct {
 		bucket, cost float64
@@ -80,7 +80,7 @@ func TestCreditLiftsAboveTheShare(t *testing.T) {
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 100 + 450, "b": 450})
 }
 
-// TestCreditDoesNotTouchReservations: where all is reserved there is nothing to spend credit on, and none is spent.
+// No credit is spent while all capacity is reserved.
 func TestCreditDoesNotTouchReservations(t *testing.T) {
 	w := newSimulation(t, 990)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, credit(2000, 0, 200))
@@ -104,7 +104,8 @@ func TestTenantAloneBurnsNoCredit(t *testing.T) {
 	w.wants(w.rates(10*time.Second), 0.01, map[string]float64{"a": 600, "b": 400})
 }
 
-// TestSpenderCatchesUpWithinABurst: a tenant that is kept from its turns for less than a burst does not lose them; for longer, it starts afresh.
+// A tenant that is kept from its turns for less than a burst does not lose them; for longer, it
+// starts afresh.
 func TestSpenderCatchesUpWithinABurst(t *testing.T) {
 	for name, c := range map[string]struct {
 		pause time.Duration

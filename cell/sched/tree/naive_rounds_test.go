@@ -5,8 +5,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// rounds is one parent's rotation in one class, in every offer set: rules 8 to 11 as plainly as possible. Rounds are turned one by one,
-// quanta are added one by one, and the first flow is found by looking at all of them.
+// rounds is a naive model of one parent's rotation in one class and all offer sets (rules 8 to 11).
+// It advances rounds one by one and scans all flows.
 type rounds struct {
 	quantum int64
 	flows   []*flow
@@ -178,8 +178,8 @@ func (r *rounds) next(set drr.SetID) *flow {
 	}
 }
 
-// turn moves the round on: to the head's when others wait too, else as far as was charged while none did, and to where the head's debt is
-// eight of its largest charges.
+// turn advances the round to the head's if other flows wait. Otherwise it advances by the
+// uncontended charges, and until the head's debt is eight of its largest charges.
 func (r *rounds) turn(id clockID, f *flow, s *standing) {
 	c := r.clockOf(id)
 	alone := r.waiting(id) == 1
@@ -217,7 +217,7 @@ func (r *rounds) charge(f *flow, set drr.SetID, cost int64, granted bool) {
 	if s.deficit <= 0 {
 		r.yield(f, s, 1<<62)
 		r.file(s)
-		// A charge that empties the deficit can leave the flow alone or not as before: whether it waits does not change.
+		// A charge that empties the deficit does not change whether the flow waits.
 	}
 	if granted && f.weight == 0 {
 		r.pass(clockID{set: set}, cost)

@@ -201,8 +201,8 @@ func (m *naive) turnLeaf(l *leaf, id virtualID, joins bool) {
 	m.seat(l.person)
 }
 
-// seat gives a tenant that has credit a tag in the sets in which it waits, as if it had a reservation there: that is when one that it is
-// given later counts from.
+// seat gives a tenant with credit a tag in each set where it waits. A reservation that is added
+// later counts from that tag.
 func (m *naive) seat(p *person) {
 	for class, l := range p.lanes {
 		for _, set := range m.sets {

@@ -73,8 +73,8 @@ func TestScarcityEndsWithoutCatchingUp(t *testing.T) {
 	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 850, "b": 650, "c": 500})
 }
 
-// TestSetThatFellBehindStillReserves: with one R in all sets, a tenant that was served in a set with servers enough would have no reservation in one
-// that was short of them for an hour, until an hour later.
+// Each set has its own R. Otherwise a tenant served in one set would lose its reservation for an
+// hour in a set that was short of servers for an hour.
 func TestSetThatFellBehindStillReserves(t *testing.T) {
 	w := newSimulation(t, 500)
 	if err := w.tree.OpenSet(1); err != nil {
@@ -170,7 +170,7 @@ func TestRefundOfReservationIsServedAgain(t *testing.T) {
 	}
 }
 
-// TestOverrunOfReservationIsPaidByIt: jobs that cost three times their estimate do not make the reservation three times as large.
+// Jobs that cost three times their estimate do not make the reservation three times as large.
 func TestOverrunOfReservationIsPaidByIt(t *testing.T) {
 	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, reservation: 300, weight: 0.001}, nil)
@@ -242,8 +242,8 @@ func TestOrganizationReservesForAllItsTenants(t *testing.T) {
 	w.wants(w.rates(10*time.Second), 0.01, map[string]float64{"a": 300, "b": 200, "c": 500})
 }
 
-// TestOrganizationGrantSpendsNeitherTagNorTurn (rule 12): by the organization's reservation a tenant is charged in the rotation inside only: its own
-// tag and the organization's place below the cell stay.
+// Rule 12: a grant from the organization's reservation is charged only in the inner rotation, not
+// to the tenant's tag or the top-level rotation.
 func TestOrganizationGrantSpendsNeitherTagNorTurn(t *testing.T) {
 	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 200, 0))
@@ -272,8 +272,8 @@ func TestOrganizationGrantSpendsNeitherTagNorTurn(t *testing.T) {
 	}
 }
 
-// TestBlockedOrganizationIsNotOwedTheTime: its reserved lanes keep their tags while it is blocked, and must neither turn back virtual time when it is
-// let go nor make up for more than a burst.
+// When an organization is unblocked, its reserved lanes neither turn back virtual time nor catch up
+// by more than a burst.
 func TestBlockedOrganizationIsNotOwedTheTime(t *testing.T) {
 	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 400))

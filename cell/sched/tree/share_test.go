@@ -53,7 +53,8 @@ func TestSharesAreInCostAtEachLevel(t *testing.T) {
 	}
 }
 
-// TestOfferSetsDoNotMultiplyAShare (rule 11): a tenant that can be served in three sets has one share, and so has its organization.
+// TestOfferSetsDoNotMultiplyAShare (rule 11): a tenant that can be served in three sets has one
+// share, and so has its organization.
 func TestOfferSetsDoNotMultiplyAShare(t *testing.T) {
 	for name, of := range map[string]string{"directly": "", "in an organization": "m"} {
 		t.Run(name, func(t *testing.T) {
@@ -144,8 +145,8 @@ func TestSettlementHitsTheSameAccounts(t *testing.T) {
 	}
 }
 
-// TestUnderestimatesGainNothing (figure C): a tenant whose jobs cost three times their estimate has three times its share before they are settled, and
-// exactly its share after.
+// TestUnderestimatesGainNothing (figure C): a tenant whose jobs cost three times their estimate has
+// three times its share before they are settled, and exactly its share after.
 func TestUnderestimatesGainNothing(t *testing.T) {
 	for settled, want := range map[bool]float64{false: 0.75, true: 0.5} {
 		w := newSimulation(t, 1000)

@@ -33,7 +33,8 @@ type line struct {
 	served  int64
 }
 
-// simulation is a tree on a virtual clock: a server that takes as long for a job as its cost is of the capacity.
+// simulation is a tree on a virtual clock, with one server whose service time is cost divided by
+// capacity.
 type simulation struct {
 	tb       testing.TB
 	tree     *tree.Tree[*line]
@@ -174,7 +175,7 @@ func (w *simulation) wants(got map[string]float64, part float64, want map[string
 	}
 }
 
-// one charges one job of a cost to the lane whose turn it is, checks the tree, and returns whose and by which tier.
+// one dispatches one job of the given cost, checks the tree, and returns the tenant and tier.
 func (w *simulation) one(cost float64) (string, tree.Tier) {
 	w.tb.Helper()
 	id, tier := w.take(cost)

@@ -8,7 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 )
 
-// quietAndBulk is one tenant with 400 jobs at once and nineteen with four jobs each now and then, which run 100 ms.
+// quietAndBulk is one tenant with 400 jobs at once and nineteen with four jobs each now and then,
+// which run 100 ms.
 func quietAndBulk(bulk time.Duration) []sim.Job {
 	var jobs []sim.Job
 	add := func(tenant, cohort string, class cell.Class, arrival, service time.Duration) {

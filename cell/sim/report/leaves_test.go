@@ -95,7 +95,8 @@ func TestPixels(t *testing.T) {
 	}
 }
 
-// TestTicks: marks are round, inside, in order and not too many, for a window of any length from a millisecond to years.
+// Marks are round, inside, in order and not too many, for a window of any length from a millisecond
+// to years.
 func TestTicks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		from := time.Duration(rapid.Int64Range(0, int64(100*24*time.Hour)).Draw(t, "from"))

@@ -126,6 +126,7 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	if r.GetMessage() != "" {
 		p.Why = r.GetMessage()
 	}
+	p.Why = strings.ReplaceAll(p.Why, "the header "+wire.HeaderTenant, tenantSource(call))
 	switch ce.Code() {
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
 		p.Code, p.Remedy = Usage, fieldRemedy(r)
@@ -146,8 +147,9 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	case connect.CodeDeadlineExceeded:
 		p.Code, p.Why, p.Remedy = Unreachable, "timed out waiting for a response from "+
 			call.Addr, unknownRemedy(call)
-	case connect.CodeCanceled:
-		p.Code, p.Why = Interrupted, "interrupted"
+	case connect.CodeCanceled: // Explain has ruled out a signal, so the peer reset the call
+		p.Code, p.Remedy = Unreachable, unknownRemedy(call)
+		p.Why = "the connection to " + call.Addr + " was reset: " + p.Why
 	case connect.CodeUnimplemented:
 		p.Why = "the server at " + call.Addr + " does not support this call: " + p.Why
 		p.Remedy = "check the address, and compare the versions with: fairlead version, fairlead status"
@@ -156,6 +158,14 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	default:
 		p.Remedy = "check the server's log"
 	}
+}
+
+// tenantSource says where the user named the tenant, which the server sees only as a header.
+func tenantSource(call *Call) string {
+	if strings.Contains(display.Command("", call.Flags), " --tenant") {
+		return "--tenant"
+	}
+	return "the command"
 }
 
 // explainUnavailable distinguishes the sources of an unavailable error: a failed connection,

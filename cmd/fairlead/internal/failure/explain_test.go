@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -43,7 +44,7 @@ func TestExplain(t *testing.T) {
 	}{
 		"usage":                {failure.Usagef("do this", "--x is bad"), failure.Usage, []string{"--x is bad", "do this"}},
 		"wrapped problem":      {fmt.Errorf("at: %w", failure.Usagef("do this", "--x is bad")), failure.Usage, []string{"--x is bad"}},
-		"configuration":        {&setting.FaultsError{Faults: []setting.Fault{{Key: "addr", Problem: "is bad", Remedy: "mend it"}}}, failure.Usage, []string{"addr is bad", "mend it"}},
+		"configuration":        {&setting.FaultsError{Faults: []setting.Fault{{Key: "addr", Problem: "is bad", Remedy: "fix it"}}}, failure.Usage, []string{"addr is bad", "fix it"}},
 		"configurations":       {&setting.FaultsError{Faults: make([]setting.Fault, 2)}, failure.Usage, []string{"configuration"}},
 		"field":                {&cell.FieldError{Field: "--cost", Problem: "is -1", Remedy: "give more"}, failure.Usage, []string{"--cost is -1", "give more"}},
 		"fields":               {errors.Join(&cell.FieldError{Field: "a", Problem: "x"}, nil, &cell.FieldError{Field: "b", Problem: "y"}), failure.Usage, []string{"2 errors", "a x", "b y"}},
@@ -137,6 +138,36 @@ func TestWrongSchemeSuggestsTheOther(t *testing.T) {
 		p := failure.Explain(&failure.Call{Addr: addr, Err: err})
 		if !strings.HasSuffix(p.Remedy, server.URL) {
 			t.Errorf("%s: the remedy for %v is %q, want %s", addr, err, p.Remedy, server.URL)
+		}
+	}
+}
+
+func TestResetIsNotAnInterrupt(t *testing.T) {
+	for _, err := range []error{
+		connect.NewError(connect.CodeCanceled, errors.New("stream error: CANCEL")),
+		wire(connect.CodeCanceled),
+		&client.Error{Code: connect.CodeCanceled, Message: "stream error: CANCEL"},
+	} {
+		p := failure.Explain(call(err))
+		if p.Code != failure.Unreachable || !strings.Contains(p.Why, "was reset") {
+			t.Errorf("%v: got code %d and %q, want a reset connection", err, p.Code, p)
+		}
+	}
+}
+
+func TestUnknownTenantNamesTheFlag(t *testing.T) {
+	for _, message := range []string{
+		"%s names tenant acne, which does not exist", "first use is off (%s names it)",
+	} {
+		err := rejected(connect.CodeNotFound,
+			&fairleadv1.Rejection{Message: fmt.Sprintf(message, "the header Fairlead-Tenant")})
+		for source, flags := range map[string][]display.Option{
+			"--tenant": {display.Flag("tenant", "acne")}, "the command": nil,
+		} {
+			p := failure.Explain(&failure.Call{Doing: "list jobs", Flags: flags, Err: err})
+			if want := fmt.Sprintf(message, source); p.Code != failure.NotFound || p.Why != want {
+				t.Errorf("got code %d and %q, want %q", p.Code, p.Why, want)
+			}
 		}
 	}
 }

@@ -34,6 +34,32 @@ func (p *Problem) Error() string {
 // Unwrap returns the underlying error.
 func (p *Problem) Unwrap() error { return p.Err }
 
+// New returns a problem with an exit code and a statement of what happened.
+func New(code Code, what string) *Problem { return &Problem{Code: code, What: what} }
+
+// Newf is like [New], but formats the statement.
+func Newf(code Code, format string, args ...any) *Problem {
+	return New(code, fmt.Sprintf(format, args...))
+}
+
+// Because sets the cause and returns p.
+func (p *Problem) Because(why string) *Problem {
+	p.Why = why
+	return p
+}
+
+// Wrap makes err the cause and returns p.
+func (p *Problem) Wrap(err error) *Problem {
+	p.Err = err
+	return p.Because(err.Error())
+}
+
+// Fix sets the remedy and returns p.
+func (p *Problem) Fix(remedy string) *Problem {
+	p.Remedy = remedy
+	return p
+}
+
 // Usagef returns a usage error. format and args describe the mistake, and remedy says how to fix
 // it.
 func Usagef(remedy, format string, args ...any) *Problem {

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/mounts"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
+	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -64,7 +65,7 @@ func (h *cellHost) lead(ctx context.Context) {
 			if ctx.Err() == nil && !errors.Is(err, consensus.ErrClosed) {
 				h.node.logger.Warn("cannot take leadership of the cell; retrying", "error", err)
 			}
-			_ = pause(ctx, leadPause) // the loop checks ctx
+			_ = client.Pause(ctx, leadPause) // the loop checks ctx
 			continue
 		}
 		if time.Since(yielded) >= keyYieldEvery && h.lacksKeys(ctx) {
@@ -113,7 +114,7 @@ func (h *cellHost) transferLeadership(ctx context.Context) {
 	if err := h.log.Transfer(transfer, ""); err != nil {
 		h.node.logger.Warn("could not transfer leadership", "error", err)
 	}
-	_ = pause(ctx, leadPause) // the caller checks ctx
+	_ = client.Pause(ctx, leadPause) // the caller checks ctx
 }
 
 func (h *cellHost) handler() http.Handler {

@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 	"github.com/fairlead/fairlead/migrate"
@@ -230,7 +231,7 @@ func (b bootstrapper) Bootstrap(
 				return h.node.registryOf(route.Replica{Name: leader, Address: address}).Bootstrap(ctx, req)
 			}
 		}
-		_ = pause(ctx, leaderRoundPause) // the loop checks ctx
+		_ = client.Pause(ctx, leaderRoundPause) // the loop checks ctx
 	}
 	return nil, reject(connect.CodeUnavailable, "NO_LEADER",
 		"the control plane's log was formed but has no leader yet: start a majority of its "+

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -69,7 +70,7 @@ func (n *node) withReach(next http.Handler) http.Handler {
 // enough, so that a failed cell or control plane never takes all gateways out of service.
 func (n *node) watchUpstreams(ctx context.Context) {
 	r, reached := n.gateway.router, time.Now()
-	for pause(ctx, upstreamCheckEvery) == nil {
+	for client.Pause(ctx, upstreamCheckEvery) == nil {
 		if n.registrar.known.Load() || n.reachesCellLeader(ctx, r.watcher.Table()) {
 			reached = time.Now()
 		}

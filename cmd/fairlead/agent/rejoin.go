@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/controlserver"
+	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -95,7 +96,7 @@ func (h *controlHost) watchRecoveries(ctx context.Context) {
 			})
 		}
 		asking.Wait()
-		if pause(ctx, supersededCheckEvery) != nil {
+		if client.Pause(ctx, supersededCheckEvery) != nil {
 			return
 		}
 	}

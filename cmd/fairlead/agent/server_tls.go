@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/identity"
+	"github.com/fairlead/fairlead/dataplane/client"
 )
 
 // certificateRefreshEvery is how often a server checks whether its certificate must be replaced.
@@ -86,7 +87,7 @@ func (c *serverCertificate) tlsConfig() *tls.Config {
 // run replaces the certificate when its source has another, until ctx ends.
 func (c *serverCertificate) run(ctx context.Context) {
 	failures := 0
-	for pause(ctx, certificateRefreshEvery) == nil {
+	for client.Pause(ctx, certificateRefreshEvery) == nil {
 		current := c.current.Load()
 		next, err := c.source(current)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
+	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -56,7 +57,7 @@ func (n *node) renewCertificates(ctx context.Context) {
 				watch.check(ctx, n.logger.With("renewal_error", err), time.Now(), n.store.Expires())
 			}
 		}
-		if pause(ctx, min(max(wait, renewRetryMin), renewRetryMax)) != nil {
+		if client.Pause(ctx, min(max(wait, renewRetryMin), renewRetryMax)) != nil {
 			return
 		}
 	}

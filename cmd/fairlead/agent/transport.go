@@ -17,6 +17,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/identity"
+	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -125,7 +126,7 @@ func (s *leaderTransport) send(r *http.Request, agents []agentAddress) (*http.Re
 	err = errNoAgents
 	for round := range leaderRoundsMax {
 		if round > 0 {
-			if cause := pause(r.Context(), leaderRoundPause); cause != nil {
+			if cause := client.Pause(r.Context(), leaderRoundPause); cause != nil {
 				return nil, errors.Join(err, cause)
 			}
 		}
@@ -222,16 +223,4 @@ func readBody(r *http.Request) ([]byte, error) {
 			peerRequestMax))
 	}
 	return body, err
-}
-
-// pause waits for d. It returns ctx's cause if ctx ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // App holds the state of one invocation: its streams, its clock and its global flags.
@@ -43,7 +43,7 @@ type App struct {
 	TargetFlags []display.Option
 	// CellStatus returns the status of one of the server's cells, or nil if that fails. It is nil
 	// until Connect is called.
-	CellStatus func(cell string) *fairleadv1.GetStatusResponse
+	CellStatus func(cell string) *pb.GetStatusResponse
 	// ExplainAfter is how long a wait stays silent before it explains why a job has not started.
 	ExplainAfter time.Duration
 
@@ -51,6 +51,14 @@ type App struct {
 	Traces trace.TracerProvider
 
 	ConfigFile string
+
+	// Cmd and Args are the command and the arguments of the running [Action].
+	Cmd  *cobra.Command
+	Args []string
+	Arg  string // the first argument, or ""
+	// DryRun, Yes and Limit are the values of the flags that a [Spec] adds.
+	DryRun, Yes bool
+	Limit       int
 }
 
 // New returns an App that uses the streams of this process.
@@ -103,6 +111,11 @@ func (a *App) Hintf(format string, args ...any) {
 	if a.Interactive {
 		a.Notef("Next: "+format, args...)
 	}
+}
+
+// HintCommand suggests a command as the next step. The arguments are those of [display.Command].
+func (a *App) HintCommand(subcommand string, arguments ...any) {
+	a.Hintf("%s", display.Command(subcommand, arguments...))
 }
 
 // Load reads the configuration for cmd and validates the client settings, which every command uses.

@@ -28,13 +28,11 @@ func (v *UnitsValue) String() string { return UnitsText(v.Units) }
 func (v *UnitsValue) Set(s string) error {
 	name, units, err := cell.ParseUnit("", s)
 	if err != nil || name == "" || units < v.Least {
-		return &ValueError{
-			Problem: fmt.Sprintf("expected a name with 1 to %d units", cell.BudgetUnitsMax),
-			Remedy:  "use NAME for 1 unit, or NAME=UNITS",
-		}
+		return BadValue(fmt.Sprintf("expected a name with 1 to %d units", cell.BudgetUnitsMax),
+			"use NAME for 1 unit, or NAME=UNITS")
 	}
 	if _, twice := v.Units[name]; twice {
-		return &ValueError{Problem: "the name is repeated", Remedy: "specify each name once"}
+		return BadValue("the name is repeated", "specify each name once")
 	}
 	if v.Units == nil {
 		v.Units = map[string]int32{}
@@ -52,24 +50,14 @@ func UnitsText(units map[string]int32) string {
 	return strings.Join(all, " ")
 }
 
-// BudgetHolderColumns returns the columns of a table of budget holders, followed by more.
-func BudgetHolderColumns(more ...string) []output.Column {
-	return output.Columns(append([]string{"HELD BY", "UNITS", "JOBS", "KEPT FREE", "OLDEST JOB"}, more...)...)
+// BudgetHolderTable adds a table for the rows of [BudgetHolderRow], with more columns.
+func BudgetHolderTable(f *output.Fields, more ...string) *output.Table {
+	columns := []string{"HELD BY", "UNITS", "JOBS", "KEPT FREE", "OLDEST JOB"}
+	return f.Table(append(columns, more...)...)
 }
 
 // BudgetHolderRow returns the row of one budget holder.
-func BudgetHolderRow(h *pb.BudgetHolder) []string {
-	return []string{
-		output.Safe(cmp.Or(h.GetTenant(), "(others)")), Decimal(h.GetUnits()), Decimal(h.GetJobs()),
-		Decimal(h.GetUnitsKept()), output.Safe(h.GetOldestJobId()),
-	}
-}
-
-// PrintBudgetHolders prints the holders of the budget units that a job waits for.
-func PrintBudgetHolders(p *output.Printer, holders []*pb.BudgetHolder) error {
-	var rows [][]string
-	for _, h := range holders {
-		rows = append(rows, BudgetHolderRow(h))
-	}
-	return Section(p, BudgetHolderColumns(), rows)
+func BudgetHolderRow(h *pb.BudgetHolder) []any {
+	tenant := cmp.Or(h.GetTenant(), "(others)")
+	return []any{tenant, h.GetUnits(), h.GetJobs(), h.GetUnitsKept(), h.GetOldestJobId()}
 }

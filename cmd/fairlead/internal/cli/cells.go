@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -26,7 +26,7 @@ func ForTenant(ctx context.Context, tenant cell.TenantID) context.Context {
 }
 
 // PhaseText formats a cell's phase.
-func PhaseText(c *fairleadv1.Cell) string { return output.Enum(c.GetPhase(), "CELL_PHASE_") }
+func PhaseText(c *pb.Cell) string { return output.Enum(c.GetPhase(), "CELL_PHASE_") }
 
 // CheckResponseCell returns an error if the response came from a cell other than --cell. The
 // development server responds to any cell name.
@@ -34,10 +34,8 @@ func CheckResponseCell(s *Session, answered string) error {
 	if s.Target.Cell == "" || s.Target.Cell == answered {
 		return nil
 	}
-	return &failure.Problem{
-		Code: failure.NotFound, What: "there is no cell " + s.Target.Cell + " at " + s.Target.Addr,
-		Why: "the server's only cell is " + answered, Remedy: "omit --cell",
-	}
+	return failure.New(failure.NotFound, "there is no cell "+s.Target.Cell+" at "+s.Target.Addr).
+		Because("the server's only cell is " + answered).Fix("omit --cell")
 }
 
 // ActiveCells returns the named cell or, if named is empty, all cells that have formed and are not
@@ -46,17 +44,15 @@ func ActiveCells(ctx context.Context, s *Session, named string) ([]string, error
 	if named != "" { // do not ask the control plane, which may be down
 		return []string{named}, cell.CheckID("cell", named)
 	}
-	list, err := Call(ctx, s, "list cells", s.Cells.ListCells, &fairleadv1.ListCellsRequest{})
+	list, err := Call(ctx, s, "list cells", s.Cells.ListCells, &pb.ListCellsRequest{})
 	var names []string
 	for _, c := range list.GetCells() {
-		if c.GetPhase() != fairleadv1.CellPhase_CELL_PHASE_FORMING && c.GetAbandonTime() == nil {
+		if c.GetPhase() != pb.CellPhase_CELL_PHASE_FORMING && c.GetAbandonTime() == nil {
 			names = append(names, c.GetName())
 		}
 	}
 	if err == nil && names == nil {
-		err = &failure.Problem{
-			Code: failure.NotFound, What: "no cell is running", Remedy: "see fairlead cell list",
-		}
+		err = failure.New(failure.NotFound, "no cell is running").Fix("see fairlead cell list")
 	}
 	return names, err
 }
@@ -127,16 +123,16 @@ func NeedsCell(err error) bool {
 
 // CellStatus holds a cell's status, or the error from requesting it.
 type CellStatus struct {
-	Cell   *fairleadv1.Cell
-	Status *fairleadv1.GetStatusResponse
+	Cell   *pb.Cell
+	Status *pb.GetStatusResponse
 	Err    error
 	// Problems are the kinds of the cell's problems, if the caller has the health summary.
-	Problems []fairleadv1.ProblemKind
+	Problems []pb.ProblemKind
 }
 
 // CellStatuses requests the status of all cells concurrently.
 func (a *App) CellStatuses(ctx context.Context, s *Session) ([]CellStatus, error) {
-	list, err := Call(ctx, s, "list cells", s.Cells.ListCells, &fairleadv1.ListCellsRequest{})
+	list, err := Call(ctx, s, "list cells", s.Cells.ListCells, &pb.ListCellsRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +141,7 @@ func (a *App) CellStatuses(ctx context.Context, s *Session) ([]CellStatus, error
 	var calls sync.WaitGroup
 	for i, c := range list.GetCells() {
 		statuses[i].Cell = c
-		if c.GetPhase() == fairleadv1.CellPhase_CELL_PHASE_FORMING || c.GetAbandonTime() != nil {
+		if c.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING || c.GetAbandonTime() != nil {
 			continue // the cell has no leader to ask
 		}
 		calls.Go(func() {
@@ -154,7 +150,7 @@ func (a *App) CellStatuses(ctx context.Context, s *Session) ([]CellStatus, error
 			ctx, cancel := context.WithTimeout(ctx, CellTimeout)
 			defer cancel()
 			ctx = WithHeader(ctx, wire.HeaderCell, c.GetName())
-			statuses[i].Status, statuses[i].Err = s.Status.GetStatus(ctx, &fairleadv1.GetStatusRequest{LanesMax: 1})
+			statuses[i].Status, statuses[i].Err = s.Status.GetStatus(ctx, &pb.GetStatusRequest{LanesMax: 1})
 		})
 	}
 	calls.Wait()
@@ -202,7 +198,7 @@ func (l *CellStatus) state() string {
 		few = fmt.Sprintf("%d of %d replicas are up", reachable, l.Cell.GetReplicas())
 	}
 	switch why := rejection.From(l.Err).GetMessage(); {
-	case l.Cell.GetPhase() == fairleadv1.CellPhase_CELL_PHASE_FORMING:
+	case l.Cell.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING:
 		return "forming"
 	case l.Cell.GetAbandonTime() != nil:
 		return "abandoned"

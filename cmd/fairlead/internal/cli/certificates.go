@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -19,13 +19,13 @@ const (
 func (a *App) CheckCertificates(ctx context.Context, s *Session) {
 	ctx, cancel := context.WithTimeout(ctx, certificateTimeout)
 	defer cancel()
-	if resp, err := s.Cluster.ListMembers(ctx, &fairleadv1.ListMembersRequest{}); err == nil {
+	if resp, err := s.Cluster.ListMembers(ctx, &pb.ListMembersRequest{}); err == nil {
 		a.WarnExpiring(resp.GetMembers())
 	}
 }
 
 // WarnExpiring lists the agents whose certificates expire soon, and explains how to renew them.
-func (a *App) WarnExpiring(members []*fairleadv1.Member) {
+func (a *App) WarnExpiring(members []*pb.Member) {
 	warned := false
 	for _, m := range members {
 		at := m.GetCertificateExpireTime()

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // completeTimeout limits how long shell completion waits for the server.
@@ -88,32 +88,32 @@ func (a *App) CompleteOne(ask nameLister) cobra.CompletionFunc {
 
 // TenantNames lists the first page of tenant ids.
 func TenantNames(ctx context.Context, s *Session) ([]string, error) {
-	resp, err := s.Tenants.ListTenants(ctx, &fairleadv1.ListTenantsRequest{PageSize: PageSizeMax})
-	return TextsOf(resp.GetTenants(), (*fairleadv1.Tenant).GetId), err
+	resp, err := s.Tenants.ListTenants(ctx, &pb.ListTenantsRequest{PageSize: PageSizeMax})
+	return TextsOf(resp.GetTenants(), (*pb.Tenant).GetId), err
 }
 
 // CellNames lists the names of all cells.
 func CellNames(ctx context.Context, s *Session) ([]string, error) {
-	resp, err := s.Cells.ListCells(ctx, &fairleadv1.ListCellsRequest{})
-	return TextsOf(resp.GetCells(), (*fairleadv1.Cell).GetName), err
+	resp, err := s.Cells.ListCells(ctx, &pb.ListCellsRequest{})
+	return TextsOf(resp.GetCells(), (*pb.Cell).GetName), err
 }
 
 // MovingTenants lists the tenants of all known migrations, without duplicates.
 func MovingTenants(ctx context.Context, s *Session) ([]string, error) {
-	resp, err := s.Migrations.ListMigrations(ctx, &fairleadv1.ListMigrationsRequest{PageSize: PageSizeMax})
-	all := TextsOf(resp.GetMigrations(), (*fairleadv1.Migration).GetTenant)
+	resp, err := s.Migrations.ListMigrations(ctx, &pb.ListMigrationsRequest{PageSize: PageSizeMax})
+	all := TextsOf(resp.GetMigrations(), (*pb.Migration).GetTenant)
 	slices.Sort(all)
 	return slices.Compact(all), err
 }
 
 // BulkNames lists the ids of the tenant's bulk operations.
 func BulkNames(ctx context.Context, s *Session) ([]string, error) {
-	resp, err := s.Bulks.ListBulks(ctx, &fairleadv1.ListBulksRequest{})
-	return TextsOf(resp.GetBulks(), (*fairleadv1.Bulk).GetId), err
+	resp, err := s.Bulks.ListBulks(ctx, &pb.ListBulksRequest{})
+	return TextsOf(resp.GetBulks(), (*pb.Bulk).GetId), err
 }
 
 // ScheduleNames lists the first page of the tenant's schedule ids.
 func ScheduleNames(ctx context.Context, s *Session) ([]string, error) {
-	resp, err := s.Schedules.ListSchedules(ctx, &fairleadv1.ListSchedulesRequest{PageSize: PageSizeMax})
-	return TextsOf(resp.GetSchedules(), (*fairleadv1.Schedule).GetId), err
+	resp, err := s.Schedules.ListSchedules(ctx, &pb.ListSchedulesRequest{PageSize: PageSizeMax})
+	return TextsOf(resp.GetSchedules(), (*pb.Schedule).GetId), err
 }

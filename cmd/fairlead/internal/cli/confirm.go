@@ -34,8 +34,6 @@ func (a *App) Confirm(ctx context.Context, yes bool, question string) error {
 	if ctx.Err() != nil {
 		return err
 	}
-	return &failure.Problem{
-		Code: failure.Refused, What: "nothing was changed",
-		Why: "the action was not confirmed",
-	}
+	return failure.New(failure.Refused, "nothing was changed").
+		Because("the action was not confirmed")
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -63,16 +63,16 @@ func (u CostUnit) Reservation(interactive, batch float64) string {
 
 // cellStatuses returns a function that looks up the status of a cell, once per cell. The empty name
 // means the only cell. If the lookup fails, the function returns nil.
-func (s *Session) cellStatuses(ctx context.Context) func(string) *fairleadv1.GetStatusResponse {
-	known := map[string]*fairleadv1.GetStatusResponse{}
-	return func(name string) *fairleadv1.GetStatusResponse {
+func (s *Session) cellStatuses(ctx context.Context) func(string) *pb.GetStatusResponse {
+	known := map[string]*pb.GetStatusResponse{}
+	return func(name string) *pb.GetStatusResponse {
 		if _, ok := known[name]; !ok {
 			ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 			defer cancel()
 			if name != "" {
 				ctx = WithHeader(ctx, wire.HeaderCell, name)
 			}
-			known[name], _ = s.Status.GetStatus(ctx, &fairleadv1.GetStatusRequest{LanesMax: 1})
+			known[name], _ = s.Status.GetStatus(ctx, &pb.GetStatusRequest{LanesMax: 1})
 		}
 		return known[name]
 	}

@@ -20,10 +20,8 @@ func CheckNewFile(path string, force bool) error {
 	_, err := os.Lstat(path)
 	switch {
 	case err == nil && !force:
-		return &failure.Problem{
-			Code: failure.Refused, What: path + " already exists",
-			Remedy: "specify another file, or overwrite it with --force",
-		}
+		return failure.New(failure.Refused, path+" already exists").
+			Fix("specify another file, or overwrite it with --force")
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return failure.Usagef("specify another file", "cannot access %s: %v", path, err)
 	}
@@ -57,10 +55,8 @@ func (a *App) SaveFile(path, what string, write func(io.Writer) error) error {
 
 // WriteError returns the error for an output file that cannot be written.
 func WriteError(path string, err error) error {
-	return &failure.Problem{
-		Code: failure.Failed, What: "cannot write " + path, Why: err.Error(),
-		Remedy: "specify another path with --out", Err: err,
-	}
+	return failure.New(failure.Failed, "cannot write "+path).Wrap(err).
+		Fix("specify another path with --out")
 }
 
 // WriteFileAtomic writes a file that replaces an existing one only if write succeeds.

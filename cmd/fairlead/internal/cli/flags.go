@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
@@ -23,13 +24,16 @@ type ValueError struct{ Problem, Remedy string }
 
 func (e *ValueError) Error() string { return e.Problem + ": " + e.Remedy }
 
+// BadValue returns a [*ValueError].
+func BadValue(problem, remedy string) error { return &ValueError{problem, remedy} }
+
 // NotOneOf returns the error for a value that is not one of the valid words.
 func NotOneOf(s string, valid []string) error {
 	remedy := "use " + strings.Join(valid, ", ")
 	if near, ok := document.Nearest(s, valid); ok {
 		remedy = "did you mean " + near + "? Use " + strings.Join(valid, ", ")
 	}
-	return &ValueError{Problem: "unknown value", Remedy: remedy}
+	return BadValue("unknown value", remedy)
 }
 
 // EnumValue is a flag that takes one of several words.
@@ -133,13 +137,18 @@ func (v *DurationValue) Type() string { return "duration" }
 func (v *DurationValue) Set(s string) error {
 	d, err := setting.ParseDuration(s)
 	if err != nil {
-		return &ValueError{
-			Problem: "expected a duration",
-			Remedy:  "use a duration such as 90s, 1h30m or 7d",
-		}
+		return BadValue("expected a duration", "use a duration such as 90s, 1h30m or 7d")
 	}
 	v.Value = d
 	return nil
+}
+
+// IfSet returns the duration if its flag was given, and nil otherwise.
+func (v *DurationValue) IfSet(cmd *cobra.Command, flag string) *durationpb.Duration {
+	if !cmd.Flags().Changed(flag) {
+		return nil
+	}
+	return durationpb.New(v.Value)
 }
 
 // TimeValue is a flag that takes a point in time, or a duration from now.
@@ -172,11 +181,8 @@ func (v *TimeValue) Set(s string) error {
 	}
 	d, err := setting.ParseDuration(s)
 	if err != nil {
-		return &ValueError{
-			Problem: "expected a time or a duration",
-			Remedy: "use a time such as 2030-01-31T15:04:05Z, or a duration from now such as 90s, " +
-				"1h30m or 7d",
-		}
+		return BadValue("expected a time or a duration", "use a time such as "+
+			"2030-01-31T15:04:05Z, or a duration from now such as 90s, 1h30m or 7d")
 	}
 	*v = TimeValue{Offset: d, Given: true}
 	return nil
@@ -195,10 +201,7 @@ func (v *SizeValue) Type() string { return "bytes" }
 func (v *SizeValue) Set(s string) error {
 	n, err := setting.ParseSize(s)
 	if err != nil {
-		return &ValueError{
-			Problem: "expected a size",
-			Remedy:  "use a size such as 1048576, 64KiB, 16MiB or 1GB",
-		}
+		return BadValue("expected a size", "use a size such as 1048576, 64KiB, 16MiB or 1GB")
 	}
 	v.Bytes = int64(n)
 	return nil
@@ -227,19 +230,14 @@ func (v *LabelsValue) String() string {
 func (v *LabelsValue) Set(s string) error {
 	name, value, ok := strings.Cut(s, "=")
 	if !ok || name == "" {
-		return &ValueError{
-			Problem: "expected NAME=VALUE",
-			Remedy:  "use the form " + cmp.Or(v.Example, "--label color=red"),
-		}
+		return BadValue("expected NAME=VALUE",
+			"use the form "+cmp.Or(v.Example, "--label color=red"))
 	}
 	if !utf8.ValidString(s) {
-		return &ValueError{Problem: "the text is not valid UTF-8", Remedy: "write the label in UTF-8"}
+		return BadValue("the text is not valid UTF-8", "write the label in UTF-8")
 	}
 	if _, twice := v.Labels[name]; twice {
-		return &ValueError{
-			Problem: "the label " + name + " is repeated",
-			Remedy:  "specify each label once",
-		}
+		return BadValue("the label "+name+" is repeated", "specify each label once")
 	}
 	if v.Labels == nil {
 		v.Labels = make(map[string]string)

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // AmountsValue is a flag of the form NAME=NUMBER, repeated or comma-separated, with a fixed set of
@@ -40,20 +40,17 @@ func (v *AmountsValue) Set(s string) error {
 	for pair := range strings.SplitSeq(s, ",") {
 		name, text, ok := strings.Cut(pair, "=")
 		if !ok {
-			return &ValueError{Problem: "expected NAME=NUMBER", Remedy: "use the form " + v.example}
+			return BadValue("expected NAME=NUMBER", "use the form "+v.example)
 		}
 		if !slices.Contains(v.known, name) {
 			return NotOneOf(name, v.known)
 		}
 		if _, twice := v.Amounts[name]; twice {
-			return &ValueError{Problem: name + " is repeated", Remedy: "specify each name once"}
+			return BadValue(name+" is repeated", "specify each name once")
 		}
 		n, err := strconv.ParseFloat(text, 64)
 		if err != nil {
-			return &ValueError{
-				Problem: fmt.Sprintf("%.40q is not a number", text),
-				Remedy:  "use the form " + v.example,
-			}
+			return BadValue(fmt.Sprintf("%.40q is not a number", text), "use the form "+v.example)
 		}
 		if v.Amounts == nil {
 			v.Amounts = make(map[string]float64)
@@ -73,7 +70,7 @@ func (v *AmountsValue) Get(name string) *float64 {
 }
 
 // ConcurrencyValue is a repeated flag of the form KEY=MAX.
-type ConcurrencyValue struct{ Keys []*fairleadv1.ConcurrencyKey }
+type ConcurrencyValue struct{ Keys []*pb.ConcurrencyKey }
 
 // Type implements [pflag.Value].
 func (v *ConcurrencyValue) Type() string { return "key=max" }
@@ -91,18 +88,13 @@ func (v *ConcurrencyValue) String() string {
 func (v *ConcurrencyValue) Set(s string) error {
 	key, text, ok := strings.Cut(s, "=")
 	if !ok || key == "" {
-		return &ValueError{
-			Problem: "expected KEY=MAX",
-			Remedy:  "use the form --concurrency-key account-17=1",
-		}
+		return BadValue("expected KEY=MAX", "use the form --concurrency-key account-17=1")
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return &ValueError{
-			Problem: fmt.Sprintf("%.40q is not a whole number", text),
-			Remedy:  "use the form --concurrency-key account-17=1",
-		}
+		return BadValue(fmt.Sprintf("%.40q is not a whole number", text),
+			"use the form --concurrency-key account-17=1")
 	}
-	v.Keys = append(v.Keys, &fairleadv1.ConcurrencyKey{Key: key, Max: n})
+	v.Keys = append(v.Keys, &pb.ConcurrencyKey{Key: key, Max: n})
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // CapacityFlags are the flags that set a cell's tested capacity.
@@ -46,18 +46,16 @@ func (f *CapacityFlags) Check() error {
 	errs := []error{err}
 	for name, n := range map[string]int64{"--capacity-jobs": f.jobs, "--capacity-bytes": f.bytes.Bytes} {
 		if n < 0 {
-			errs = append(errs, &cell.FieldError{
-				Field: name, Problem: "is " + Decimal(n) + ", below 0",
-				Remedy: "specify the cell's tested capacity",
-			})
+			errs = append(errs,
+				cell.Invalidf(name, "specify the cell's tested capacity", "is %d, below 0", n))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // Apply returns a copy of the capacity was, overridden by the flags that were given.
-func (f *CapacityFlags) Apply(cmd *cobra.Command, was *fairleadv1.Load) *fairleadv1.Load {
-	l := &fairleadv1.Load{Compute: was.GetCompute(), Jobs: was.GetJobs(), Bytes: was.GetBytes()}
+func (f *CapacityFlags) Apply(cmd *cobra.Command, was *pb.Load) *pb.Load {
+	l := &pb.Load{Compute: was.GetCompute(), Jobs: was.GetJobs(), Bytes: was.GetBytes()}
 	if cmd.Flags().Changed("capacity-compute") {
 		l.Compute = f.compute
 	}
@@ -71,7 +69,7 @@ func (f *CapacityFlags) Apply(cmd *cobra.Command, was *fairleadv1.Load) *fairlea
 }
 
 // LoadText formats a load and omits the dimensions that are zero.
-func LoadText(l *fairleadv1.Load) string {
+func LoadText(l *pb.Load) string {
 	var parts []string
 	if n := l.GetCompute(); n != 0 {
 		parts = append(parts, RoundedText(n)+"/s")

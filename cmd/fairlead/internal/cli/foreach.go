@@ -18,12 +18,13 @@ func EndsCommand(err error) bool {
 		errors.Is(err, context.Canceled)
 }
 
-// ForEach calls do for each id and prints the results as a single object or a list. It reports a
-// failure and continues, unless the server is unreachable, permission is denied or the user
-// interrupts. It returns the last error.
+// ForEach calls do for each argument and prints the results as a single object or a list. It
+// reports a failure and continues, unless the server is unreachable, permission is denied or the
+// user interrupts. It returns the last error.
 func ForEach[T proto.Message](
-	a *App, p *output.Printer, view output.View[T], ids []string, do func(id string) (T, error),
+	s *Session, view output.View[T], do func(id string) (T, error),
 ) error {
+	p, ids := s.Out, s.Args
 	if len(ids) == 1 && !p.Human() {
 		item, err := do(ids[0])
 		if err != nil {
@@ -40,7 +41,7 @@ func ForEach[T proto.Message](
 			continue
 		}
 		if last != nil {
-			a.PrintProblem(failure.Explain(last))
+			s.PrintProblem(failure.Explain(last))
 		}
 		last = err
 		if EndsCommand(err) {

@@ -17,13 +17,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // ParseSpec parses a job in the API's JSON form, with three extensions: payload.json may be the
 // document itself, whose text is preserved; a class, a rank or a unique policy may use its short
 // name; and durations may use the command line's syntax.
-func ParseSpec(line []byte) (*fairleadv1.JobSpec, error) {
+func ParseSpec(line []byte) (*pb.JobSpec, error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New("the text is not valid UTF-8")
 	}
@@ -58,7 +58,7 @@ func ParseSpec(line []byte) (*fairleadv1.JobSpec, error) {
 	if err != nil {
 		return nil, fmt.Errorf("not a valid job: %w", err)
 	}
-	spec := &fairleadv1.JobSpec{}
+	spec := &pb.JobSpec{}
 	if err := protojson.Unmarshal(rest, spec); err != nil {
 		return nil, specError(fields, err)
 	}
@@ -70,8 +70,8 @@ func ParseSpec(line []byte) (*fairleadv1.JobSpec, error) {
 func UniquePolicyNames() []string { return []string{"keep", "replace"} }
 
 // UniquePolicyOf returns the policy with the given name, or 0 for an unknown name.
-func UniquePolicyOf(name string) fairleadv1.UniquePolicy {
-	return fairleadv1.UniquePolicy(slices.Index(UniquePolicyNames(), name) + 1)
+func UniquePolicyOf(name string) pb.UniquePolicy {
+	return pb.UniquePolicy(slices.Index(UniquePolicyNames(), name) + 1)
 }
 
 // ParseObject splits a JSON object into its fields.
@@ -105,7 +105,7 @@ func normalizeDurations(fields map[string]json.RawMessage) {
 
 // specField looks up a job field by its JSON or protobuf name. It returns nil for an unknown name.
 func specField(name string) protoreflect.FieldDescriptor {
-	fields := (&fairleadv1.JobSpec{}).ProtoReflect().Descriptor().Fields()
+	fields := (&pb.JobSpec{}).ProtoReflect().Descriptor().Fields()
 	if d := fields.ByJSONName(name); d != nil {
 		return d
 	}
@@ -135,7 +135,7 @@ func specError(fields map[string]json.RawMessage, err error) error {
 			return fmt.Errorf("unknown field %.40q: %s", name, unknownFieldHint(name))
 		}
 		one, marshalErr := json.Marshal(map[string]json.RawMessage{name: fields[name]})
-		if marshalErr == nil && protojson.Unmarshal(one, &fairleadv1.JobSpec{}) != nil {
+		if marshalErr == nil && protojson.Unmarshal(one, &pb.JobSpec{}) != nil {
 			return cell.Invalidf(name, "specify "+expectedValue(d), "is %.60s", fields[name])
 		}
 	}
@@ -157,7 +157,7 @@ func unknownFieldHint(name string) string {
 		return `use the form {"retry": {"attempts_max": 3}}`
 	}
 	var known []string
-	fields := (&fairleadv1.JobSpec{}).ProtoReflect().Descriptor().Fields()
+	fields := (&pb.JobSpec{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		known = append(known, fields.Get(i).JSONName(), string(fields.Get(i).Name()))
 	}
@@ -196,7 +196,7 @@ func expectedValue(d protoreflect.FieldDescriptor) string {
 }
 
 // takePayload removes the payload from fields and returns it.
-func takePayload(fields map[string]json.RawMessage) (*fairleadv1.Payload, error) {
+func takePayload(fields map[string]json.RawMessage) (*pb.Payload, error) {
 	raw, ok := fields["payload"]
 	delete(fields, "payload")
 	if !ok || string(raw) == "null" {
@@ -219,7 +219,7 @@ func takePayload(fields map[string]json.RawMessage) (*fairleadv1.Payload, error)
 	if err != nil {
 		return nil, fmt.Errorf("payload: %w", err)
 	}
-	p := &fairleadv1.Payload{}
+	p := &pb.Payload{}
 	if err := protojson.Unmarshal(rest, p); err != nil {
 		return nil, errors.New("payload.data is not base64, or payload.contentType is not a string")
 	}
@@ -237,6 +237,6 @@ func takePayload(fields map[string]json.RawMessage) (*fairleadv1.Payload, error)
 		}
 		text = inner
 	}
-	p.Body = &fairleadv1.Payload_Json{Json: text}
+	p.Body = &pb.Payload_Json{Json: text}
 	return p, nil
 }

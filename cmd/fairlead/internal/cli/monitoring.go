@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/otlp"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
@@ -36,13 +36,13 @@ func (a *App) StartTracing(
 
 // StartSubmission starts the spans of jobs. Their parent is TRACEPARENT, so a job that a job's
 // program submits joins that job's trace.
-func (a *App) StartSubmission(ctx context.Context, jobs ...*fairleadv1.JobSpec) tracing.Submission {
+func (a *App) StartSubmission(ctx context.Context, jobs ...*pb.JobSpec) tracing.Submission {
 	ctx = tracing.WithParent(ctx, os.Getenv("TRACEPARENT"))
 	return tracing.StartSubmission(ctx, tracing.Tracer(a.Traces), a.Tenant.ID, jobs...)
 }
 
 // EndBatchSpans ends each span with its job's result, or with the error of the whole call.
-func EndBatchSpans(spans tracing.Submission, results []*fairleadv1.SubmitResult, err error) {
+func EndBatchSpans(spans tracing.Submission, results []*pb.SubmitResult, err error) {
 	for i := range spans {
 		switch {
 		case i >= len(results):

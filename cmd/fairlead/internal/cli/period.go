@@ -76,10 +76,8 @@ func (v *AgoValue) Set(s string) error {
 		}
 	}
 	if err := v.TimeValue.Set(s); err != nil {
-		return &ValueError{
-			Problem: "expected a time or a duration",
-			Remedy:  "use a time such as 2030-01-31T15:04:05Z, or a duration ago such as 90s, 24h or 7d",
-		}
+		return BadValue("expected a time or a duration",
+			"use a time such as 2030-01-31T15:04:05Z, or a duration ago such as 90s, 24h or 7d")
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"os"
 
 	"golang.org/x/term"
@@ -11,13 +10,10 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
-// PrintDone prints the result of a change: the message m in a machine-readable format, or else the
-// formatted sentence.
-func (a *App) PrintDone(p *output.Printer, name string, m proto.Message, format string, args ...any) error {
-	if !p.Human() {
-		return p.Object(name, m)
-	}
-	return p.Text(fmt.Sprintf(format, args...))
+// Deleted reports the deletion of the command's argument, which is an object of the given kind.
+func (s *Session) Deleted(kind string, resp proto.Message) error {
+	s.Notef("Deleted %s %s.", kind, s.Arg)
+	return s.Out.Result(s.Arg, resp, output.Fields{})
 }
 
 // LiveScreen returns the screen for a live view. It draws only on a terminal and in a
@@ -39,15 +35,4 @@ func (a *App) Width() int {
 		return w
 	}
 	return 0
-}
-
-// Section prints a blank line and a table, unless the table is empty.
-func Section(p *output.Printer, columns []output.Column, rows [][]string) error {
-	if len(rows) == 0 {
-		return nil
-	}
-	if err := p.Text(""); err != nil {
-		return err
-	}
-	return p.Section(columns, rows)
 }

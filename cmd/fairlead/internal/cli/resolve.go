@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -15,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -27,7 +26,6 @@ const (
 
 // jobLookup is a session's state for finding jobs of any tenant.
 type jobLookup struct {
-	app *App
 	// own is the session as the user configured it, and operator the one that searches. Both are nil
 	// until a search is needed.
 	own, operator *Session
@@ -102,14 +100,14 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 		}
 		ctx, cancel := context.WithTimeout(ctx, min(s.Timeout, CellTimeout))
 		defer cancel()
-		if _, err := s.Jobs.GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id.String()}); err != nil {
+		if _, err := s.Jobs.GetJob(ctx, &pb.GetJobRequest{JobId: id.String()}); err != nil {
 			return id.String(), s.CallError("look up the job "+arg, err)
 		}
 		return id.String(), nil
 	}
 	var found []string
 	prefix := cell.JobIDPrefix + strings.TrimPrefix(strings.ToLower(arg), cell.JobIDPrefix)
-	req := &fairleadv1.ListJobsRequest{PageSize: PageSizeMax, IdPart: arg}
+	req := &pb.ListJobsRequest{PageSize: PageSizeMax, IdPart: arg}
 	for range resolvePagesMax {
 		resp, err := Call(ctx, s, "look up the job "+arg, s.Jobs.ListJobs, req)
 		if err != nil {
@@ -126,26 +124,21 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 		passed := before > 0 && len(found) == before && strings.HasPrefix(found[0], prefix)
 		req.PageToken = resp.GetNextPageToken()
 		if req.GetPageToken() == "" || passed || len(found) > 1 {
-			return pickOne(arg, found, &failure.Problem{
-				Code: failure.NotFound, What: fmt.Sprintf(
-					"this tenant has no job whose id starts or ends with %q", arg),
-				Remedy: "list its jobs with: " + display.Command("job list", s.targetFlags),
-			})
+			return pickOne(arg, found,
+				failure.Newf(failure.NotFound,
+					"this tenant has no job whose id starts or ends with %q", arg).
+					Fix("list its jobs with: "+display.Command("job list", s.targetFlags)))
 		}
 	}
-	return "", &failure.Problem{
-		Code:   failure.NotFound,
-		What:   fmt.Sprintf("%.40q does not identify exactly one of the tenant's newest jobs", arg),
-		Remedy: "use the full id that was returned on submission",
-	}
+	return "", failure.Newf(failure.NotFound,
+		"%.40q does not identify exactly one of the tenant's newest jobs", arg).
+		Fix("use the full id that was returned on submission")
 }
 
 // findAnyJob searches all tenants for a job, and remembers its tenant.
 func (s *Session) findAnyJob(ctx context.Context, operator *Session, arg string) (string, error) {
 	resp, err := Call(ctx, operator, "look up the job "+arg, operator.CrossTenant.SearchJobs,
-		&fairleadv1.SearchJobsRequest{
-			Filter: &fairleadv1.JobFilter{IdPart: arg}, PageSize: candidatesMax + 1,
-		})
+		&pb.SearchJobsRequest{Filter: &pb.JobFilter{IdPart: arg}, PageSize: candidatesMax + 1})
 	if err != nil {
 		return "", err
 	}
@@ -164,17 +157,16 @@ func (s *Session) findAnyJob(ctx context.Context, operator *Session, arg string)
 		}
 		return "", p
 	}
-	if _, err := pickOne(arg, found, &failure.Problem{
-		Code: failure.NotFound, What: fmt.Sprintf("no tenant has a job whose id starts or ends with %q",
-			arg),
-		Remedy: "list the jobs with: " +
-			display.Command("job list", display.Switch("all-tenants"), s.targetFlags),
-	}); err != nil {
+	none := failure.Newf(failure.NotFound, "no tenant has a job whose id starts or ends with %q",
+		arg).
+		Fix("list the jobs with: " +
+			display.Command("job list", display.Switch("all-tenants"), s.targetFlags))
+	if _, err := pickOne(arg, found, none); err != nil {
 		return "", err
 	}
 	id, tenant := resp.GetJobs()[0].GetJob().GetId(), resp.GetJobs()[0].GetTenant()
 	s.lookup.tenants[id] = tenant
-	s.lookup.app.Notef("Job %s belongs to tenant %s.", output.Safe(id), output.Safe(tenant))
+	s.Notef("Job %s belongs to tenant %s.", output.Safe(id), output.Safe(tenant))
 	return id, nil
 }
 
@@ -198,7 +190,7 @@ func (s *Session) operator() (_ *Session, err error) {
 		target.KeyName = "the API key " + key.Name + " from " + s.Config.Config.Dev.Dir
 	}
 	k.own, k.tenants = new(*s), map[string]string{}
-	k.operator, err = k.app.DialTarget(s.Config, target)
+	k.operator, err = s.DialTarget(s.Config, target)
 	return k.operator, err
 }
 
@@ -214,7 +206,7 @@ func (s *Session) ActForJob(id string) error {
 		target := k.operator.Target
 		target.Tenant = tenant
 		var err error
-		if next, err = k.app.DialTarget(s.Config, target); err != nil {
+		if next, err = s.DialTarget(s.Config, target); err != nil {
 			return err
 		}
 		next.lookup, next.Out = k, s.Out
@@ -239,7 +231,7 @@ func pickOne(arg string, found []string, none error) (string, error) {
 }
 
 // GapProblem returns the error for a result that does not cover the whole cluster.
-func GapProblem(what string, gaps []*fairleadv1.SearchGap) *failure.Problem {
+func GapProblem(what string, gaps []*pb.SearchGap) *failure.Problem {
 	lines := make([]string, len(gaps))
 	for i, g := range gaps {
 		where := "cell " + g.GetCell()
@@ -248,8 +240,6 @@ func GapProblem(what string, gaps []*fairleadv1.SearchGap) *failure.Problem {
 		}
 		lines[i] = output.Safe(where + ": " + g.GetProblem())
 	}
-	return &failure.Problem{
-		Code: failure.Unreachable, What: what, Why: strings.Join(lines, "\n"),
-		Remedy: "run the command again, and check the cells with: fairlead cell list",
-	}
+	return failure.New(failure.Unreachable, what).Because(strings.Join(lines, "\n")).
+		Fix("run the command again, and check the cells with: fairlead cell list")
 }

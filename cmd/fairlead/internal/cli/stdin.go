@@ -46,10 +46,8 @@ func (a *App) ReadUpTo(ctx context.Context, name, what string, most int64) ([]by
 	if name != "-" {
 		file, err := os.Open(name)
 		if err != nil {
-			return nil, &failure.Problem{
-				Code: failure.Usage, What: "cannot read " + what, Why: err.Error(),
-				Remedy: "specify another file", Err: err,
-			}
+			return nil, failure.New(failure.Usage, "cannot read "+what).Wrap(err).
+				Fix("specify another file")
 		}
 		defer file.Close() //nolint:errcheck // only read
 		from = file

@@ -5,8 +5,10 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // CellOrControl returns the name of a cell, or "control" for the empty name.
@@ -18,8 +20,8 @@ func CellOrControl(cellName string) string {
 }
 
 // ClassOf converts a validated class name. The empty name is the unspecified class.
-func ClassOf(name string) fairleadv1.Class {
-	return fairleadv1.Class(fairleadv1.Class_value["CLASS_"+strings.ToUpper(name)])
+func ClassOf(name string) pb.Class {
+	return pb.Class(pb.Class_value["CLASS_"+strings.ToUpper(name)])
 }
 
 // CommaList joins words with commas.
@@ -27,7 +29,7 @@ func CommaList(words []string) string { return strings.Join(words, ", ") }
 
 // RunningJobs returns the number of jobs that a worker is running. Earlier releases report only the
 // jobs that it holds.
-func RunningJobs(st *fairleadv1.GetStatusResponse, w *fairleadv1.WorkerStatus) int64 {
+func RunningJobs(st *pb.GetStatusResponse, w *pb.WorkerStatus) int64 {
 	if st.GetActivity() == nil {
 		return min(w.GetHeld(), w.GetSlots())
 	}
@@ -74,7 +76,7 @@ func LimitOrNone(n int64, form func(int64) string) string {
 
 // PausedText summarizes a tenant's pauses in one word. It names the class or operation if only one
 // is paused.
-func PausedText(ps []*fairleadv1.TenantPause) string {
+func PausedText(ps []*pb.TenantPause) string {
 	if len(ps) == 0 {
 		return output.None
 	}
@@ -102,7 +104,7 @@ func RateText(f float64) string {
 }
 
 // ClassText returns the short name of a class.
-func ClassText(c fairleadv1.Class) string { return output.Enum(c, "CLASS_") }
+func ClassText(c pb.Class) string { return output.Enum(c, "CLASS_") }
 
 // LabelsText formats labels as sorted and escaped NAME=VALUE pairs.
 func LabelsText(labels map[string]string) string {
@@ -111,3 +113,39 @@ func LabelsText(labels map[string]string) string {
 
 // GapsShown limits how many gaps in a recording are listed individually.
 const GapsShown = 10
+
+// FailureText returns an error pattern with one of the messages that it stands for. A server of an
+// earlier release sends only one of the two.
+func FailureText(pattern, example string) string {
+	switch {
+	case pattern == "":
+		return example
+	case example == "" || example == pattern:
+		return pattern
+	}
+	return pattern + " (e.g. " + example + ")"
+}
+
+// TimeWithAge formats a time followed by its age.
+func (a *App) TimeWithAge(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return output.None
+	}
+	age := output.Age(a.Now(), t)
+	if t.AsTime().Before(a.Now()) {
+		age += " ago"
+	}
+	return UTCText(t.AsTime()) + " (" + age + ")"
+}
+
+// TextsOf maps items to strings.
+func TextsOf[T any](items []T, text func(T) string) []string {
+	var texts []string
+	for _, item := range items {
+		texts = append(texts, text(item))
+	}
+	return texts
+}
+
+// Age formats how long ago t was, as [output.Age] does.
+func (a *App) Age(t *timestamppb.Timestamp) string { return output.Age(a.Now(), t) }

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/backup"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func backupCommand(a *cli.App) *cobra.Command {
@@ -39,113 +39,102 @@ func targetFlag(cmd *cobra.Command, location *string) {
 	cli.Must(cmd.MarkFlagDirname("target"))
 }
 
-func backupView(a *cli.App) output.View[*fairleadv1.Backup] {
-	return output.View[*fairleadv1.Backup]{
-		Columns: output.Columns("ID", "AGE", "CLUSTER", "CELLS", "SIZE", "EXPIRES", "STATUS", "[HISTORY]"),
-		Row: func(b *fairleadv1.Backup) []string {
-			var cells, size int64
-			for _, f := range b.GetFiles() {
-				size += f.GetBytes()
-				if f.GetCell() != "" {
-					cells++
-				}
+func backupView(a *cli.App) output.View[*pb.Backup] {
+	return output.NewView((*pb.Backup).GetId, func(b *pb.Backup, f *output.Fields) {
+		var cells, size int64
+		for _, f := range b.GetFiles() {
+			size += f.GetBytes()
+			if f.GetCell() != "" {
+				cells++
 			}
-			status := "complete"
-			if b.GetDamage() != "" {
-				status = "damaged: " + b.GetDamage()
-			} else if !backup.Complete(b) {
-				status = "partial: " + backup.DescribeGaps(b)
-			}
-			return []string{
-				output.Safe(b.GetId()), output.Age(a.Now(), b.GetStartTime()),
-				output.Safe(cmp.Or(b.GetClusterId(), output.None)), cli.Decimal(cells),
-				output.Bytes(size), cli.StampText(b.GetExpireTime()), output.Safe(status), historyText(b),
-			}
-		},
-		Name: (*fairleadv1.Backup).GetId,
-	}
+		}
+		status := "complete"
+		if b.GetDamage() != "" {
+			status = "damaged: " + b.GetDamage()
+		} else if !backup.Complete(b) {
+			status = "partial: " + backup.DescribeGaps(b)
+		}
+		f.Column("ID", b.GetId())
+		f.Column("AGE", a.Age(b.GetStartTime()))
+		f.Column("CLUSTER", b.GetClusterId())
+		f.Column("CELLS", cells)
+		f.Column("SIZE", output.Bytes(size))
+		f.Column("EXPIRES", cli.StampText(b.GetExpireTime()))
+		f.Column("STATUS", status)
+		f.Column("[HISTORY]", historyText(b))
+	})
 }
 
-func printBackup(a *cli.App, p *output.Printer, b *fairleadv1.Backup) error {
-	if !p.Human() {
-		return p.Object(b.GetId(), b)
-	}
-	var rows [][]string
+func printBackup(a *cli.App, p *output.Printer, b *pb.Backup) error {
+	var desc output.Fields
+	desc.Line("Backup", b.GetId())
+	desc.Line("Cluster", b.GetClusterId())
+	desc.Line("History", historyText(b))
+	desc.Line("Taken", a.TimeWithAge(b.GetStartTime()))
+	desc.Line("Expires", cli.StampText(b.GetExpireTime()))
+	files := desc.Table("FILE", "SIZE", "LOG INDEX")
+	files.ShowEmpty = true
 	for _, f := range b.GetFiles() {
 		index := output.None
 		if f.GetLogIndex() > 0 {
 			index = strconv.FormatUint(f.GetLogIndex(), 10)
 		}
-		rows = append(rows, []string{output.Safe(f.GetName()), output.Bytes(f.GetBytes()), index})
+		files.Add(f.GetName(), output.Bytes(f.GetBytes()), index)
 	}
-	pairs := []output.Pair{
-		{Key: "Backup", Value: output.Safe(b.GetId())},
-		{Key: "Cluster", Value: output.Safe(b.GetClusterId())},
-		{Key: "History", Value: historyText(b)},
-		{Key: "Taken", Value: a.TimeWithAge(b.GetStartTime())},
-	}
-	if b.GetExpireTime() != nil {
-		pairs = append(pairs, output.Pair{Key: "Expires", Value: cli.StampText(b.GetExpireTime())})
-	}
-	return cmp.Or(p.Describe(pairs), p.Text(""),
-		p.Section(output.Columns("FILE", "SIZE", "LOG INDEX"), rows))
+	return p.Result(b.GetId(), b, desc)
 }
 
 // partialProblem returns an error if a backup lacks some of a cell's data.
-func partialProblem(b *fairleadv1.Backup) error {
+func partialProblem(b *pb.Backup) error {
 	if backup.Complete(b) {
 		return nil
 	}
-	return &failure.Problem{
-		Code: failure.Failed, What: "backup " + output.Safe(b.GetId()) + " is partial",
-		Why:    output.Safe(backup.DescribeGaps(b)),
-		Remedy: "its other cells can be restored; check the cells with: fairlead cell list",
-	}
+	return failure.New(failure.Failed, "backup "+output.Safe(b.GetId())+" is partial").
+		Because(output.Safe(backup.DescribeGaps(b))).
+		Fix("its other cells can be restored; check the cells with: fairlead cell list")
 }
 
 func backupListCommand(a *cli.App) *cobra.Command {
 	var location string
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "list", Short: "List backups",
 		Long: `List the backups in a target, newest first. With --target no server is needed, and
 expiry times are not shown.`,
 		Example: "  fairlead backup list\n  fairlead backup list --target /mnt/backups -o json",
-		Args:    cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			source, err := openBackups(a, cmd, location)
 			if err != nil {
 				return err
 			}
 			if s := source.session; s != nil {
-				noteBackupError(cmd.Context(), a, s)
+				noteBackupError(cmd.Context(), s)
 			} else if len(source.all) == 0 {
 				a.Notef("The target has no backups: %s.", emptyTargetRemedy)
 			}
 			return output.WriteList(source.out, backupView(a), source.all)
 		},
-	}
+	})
 	targetFlag(cmd, &location)
 	return cmd
 }
 
-func noteBackupError(ctx context.Context, a *cli.App, s *cli.Session) {
+func noteBackupError(ctx context.Context, s *cli.Session) {
 	status, err := cli.Call(ctx, s, "get the backup status", s.Backups.GetBackupStatus,
-		&fairleadv1.GetBackupStatusRequest{})
+		&pb.GetBackupStatusRequest{})
 	if err == nil && status.GetLastError() != "" {
-		a.Notef("Warning: the latest attempt failed at %s: %s",
-			a.TimeWithAge(status.GetLastErrorTime()), output.Safe(status.GetLastError()))
+		s.Notef("Warning: the latest attempt failed at %s: %s",
+			s.TimeWithAge(status.GetLastErrorTime()), output.Safe(status.GetLastError()))
 	}
 }
 
 func backupVerifyCommand(a *cli.App) *cobra.Command {
 	var location string
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "verify [BACKUP]", Short: "Check that a backup can be restored",
 		Long: `Read every file of a backup, compare it with the manifest, and decode its records. The
 default is the newest backup. The exit code is 4 if the backup is damaged, and 1 if it lacks a cell.
 With --target no server is needed.`,
 		Example: "  fairlead backup verify\n  fairlead backup verify --target /mnt/backups",
-		Args:    cli.OptionalArgument("BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			source, err := openBackups(a, cmd, location)
 			if err != nil {
@@ -177,7 +166,7 @@ With --target no server is needed.`,
 			a.Notef("Verified %s.", display.Count(int64(len(b.GetFiles())), "file", "files"))
 			return cmp.Or(printBackup(a, source.out, b), partialProblem(b))
 		},
-	}
+	})
 	targetFlag(cmd, &location)
 	return cmd
 }

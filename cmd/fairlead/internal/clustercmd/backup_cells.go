@@ -14,8 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/backup"
-	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -35,19 +34,18 @@ func (x *clusterRestore) await(
 ) error {
 	shown := x.app.NewProgress()
 	defer shown.End()
-	for deadline := time.Now().Add(most); ; {
+	deadline := time.Now().Add(most)
+	return cli.Poll{Interval: rebuildPoll}.Until(ctx, func() (bool, error) {
 		why, err := pending()
 		if why == "" || err != nil {
-			return err
+			return true, err
 		}
 		if time.Now().After(deadline) {
-			return &failure.Problem{Code: failure.TimedOut, What: what, Why: output.Safe(why), Remedy: remedy}
+			return true, failure.New(failure.TimedOut, what).Because(output.Safe(why)).Fix(remedy)
 		}
 		shown.Updatef("%s: %s", what, why)
-		if err := client.Pause(ctx, rebuildPoll); err != nil {
-			return err
-		}
-	}
+		return false, nil
+	})
 }
 
 // restoreCells restores the cell of --cell, or every lost cell, onto its own agents.
@@ -92,19 +90,17 @@ func (x *clusterRestore) restoreCells(ctx context.Context) error {
 func (x *clusterRestore) findLost(ctx context.Context) (lost, serving []string, err error) {
 	r := x.newRestore()
 	list, err := restoreCall(ctx, r, "list the cells", x.session.Cells.ListCells,
-		&fairleadv1.ListCellsRequest{})
+		&pb.ListCellsRequest{})
 	if err != nil {
 		return nil, nil, err
 	}
-	cells := slices.DeleteFunc(list.GetCells(), func(c *fairleadv1.Cell) bool {
-		idle := c.GetPhase() == fairleadv1.CellPhase_CELL_PHASE_FORMING || c.GetAbandonTime() != nil
+	cells := slices.DeleteFunc(list.GetCells(), func(c *pb.Cell) bool {
+		idle := c.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING || c.GetAbandonTime() != nil
 		return x.all && idle && c.GetTenants() == 0 || !x.all && c.GetName() != x.cell
 	})
 	if len(cells) == 0 && !x.all {
-		return nil, nil, &failure.Problem{
-			Code: failure.NotFound, What: "cell " + x.cell + " does not exist",
-			Remedy: "check the name; to restore the tenants of a deleted cell, add --into CELL",
-		}
+		return nil, nil, failure.New(failure.NotFound, "cell "+x.cell+" does not exist").
+			Fix("check the name; to restore the tenants of a deleted cell, add --into CELL")
 	}
 	alive := make([]bool, len(cells))
 	probes, probing := errgroup.WithContext(ctx)
@@ -128,11 +124,9 @@ func (x *clusterRestore) findLost(ctx context.Context) (lost, serving []string, 
 			x.overwrite && !x.all:
 			serving = append(serving, name) // it was rebuilt, by an interrupted restore for example
 		case !x.all:
-			return nil, nil, &failure.Problem{
-				Code:   failure.Refused,
-				What:   "cell " + name + " is serving, and its data is newer than the backup",
-				Remedy: "to replace the jobs of all its tenants anyway, add --overwrite",
-			}
+			return nil, nil, failure.New(failure.Refused,
+				"cell "+name+" is serving, and its data is newer than the backup").
+				Fix("to replace the jobs of all its tenants anyway, add --overwrite")
 		}
 	}
 	return lost, serving, nil
@@ -145,7 +139,7 @@ func (x *clusterRestore) probe(ctx context.Context, name string) (serving bool, 
 	problem := "cell " + name + " is not ready to be rebuilt"
 	err = x.await(ctx, agentsWait, problem, remedy, func() (string, error) {
 		resp, err := restoreCall(ctx, x.newRestore(), "check the cell "+name, x.session.Restores.RebuildCell,
-			&fairleadv1.RebuildCellRequest{Name: name, DryRun: true})
+			&pb.RebuildCellRequest{Name: name, DryRun: true})
 		serving = resp.GetServing()
 		return resp.GetWaiting(), err
 	})
@@ -200,7 +194,7 @@ func (x *clusterRestore) rebuild(ctx context.Context, lost []string) error {
 	return x.await(ctx, rebuildWait, "the cells are not rebuilt yet", remedy, func() (why string, err error) {
 		for _, name := range lost {
 			resp, err := restoreCall(ctx, x.newRestore(), "rebuild the cell "+name,
-				x.session.Restores.RebuildCell, &fairleadv1.RebuildCellRequest{Name: name})
+				x.session.Restores.RebuildCell, &pb.RebuildCellRequest{Name: name})
 			if err != nil {
 				return "", err
 			}
@@ -218,7 +212,7 @@ func (x *clusterRestore) awaitMissed(ctx context.Context, r *cellRestore) error 
 	problem := "cell " + r.lost + " is not known to be lost"
 	return x.await(ctx, agentsWait, problem, remedy, func() (string, error) {
 		_, err := restoreCall(ctx, r, "abandon the cell "+r.lost, x.session.Cells.AbandonCell,
-			&fairleadv1.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true})
+			&pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true})
 		if why := cli.RejectionOf(err); why.GetReason() == "CELL_ALIVE" {
 			return "the control plane has heard from it recently", nil
 		}
@@ -230,16 +224,16 @@ func (x *clusterRestore) awaitMissed(ctx context.Context, r *cellRestore) error 
 // tenants that no backup has.
 func (x *clusterRestore) awaitRecovery(ctx context.Context) error {
 	const remedy = "run fairlead cluster recovery status, then repeat the command"
-	var resp *fairleadv1.GetRecoveryResponse
+	var resp *pb.GetRecoveryResponse
 	err := x.await(ctx, rebuildWait, "the recovery has not finished", remedy, func() (why string, err error) {
 		resp, err = restoreCall(ctx, x.newRestore(), "get the recovery", x.session.Cluster.GetRecovery,
-			&fairleadv1.GetRecoveryRequest{PageSize: cli.PageSizeMax})
+			&pb.GetRecoveryRequest{PageSize: cli.PageSizeMax})
 		if resp.GetRecovery().GetActive() {
 			why = recoveryProblem(resp.GetRecovery()).Why
 		}
 		return why, err
 	})
-	held := func(h *fairleadv1.HeldTenant) bool { return len(h.GetCells()) > 0 }
+	held := func(h *pb.HeldTenant) bool { return len(h.GetCells()) > 0 }
 	if slices.ContainsFunc(resp.GetTenants(), held) {
 		x.app.Notef("Warning: some tenants are held for your decision: see fairlead cluster recovery status.")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/restore"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // clusterRestore restores parts of a running cluster from backups. Each step is decided from the
@@ -24,7 +24,7 @@ type clusterRestore struct {
 	app     *cli.App
 	session *cli.Session
 	source  *backupSource
-	newest  *fairleadv1.Backup
+	newest  *pb.Backup
 }
 
 func (x *clusterRestore) run(ctx context.Context) error {
@@ -59,17 +59,16 @@ func (x *clusterRestore) run(ctx context.Context) error {
 // chooseBackups drops the backups of other clusters and histories from the source.
 func (x *clusterRestore) chooseBackups(running backup.History) error {
 	b := x.source.all[0]
-	x.source.all = slices.DeleteFunc(x.source.all, func(b *fairleadv1.Backup) bool {
+	x.source.all = slices.DeleteFunc(x.source.all, func(b *pb.Backup) bool {
 		return !x.foreign && !backup.BelongsTo(b.GetId(), running.Cluster)
 	})
 	if len(x.source.all) == 0 {
-		return &failure.Problem{
-			Code: failure.Refused,
-			What: "backup " + b.GetId() + " is of another cluster; nothing was changed",
-			Why: output.Safe(fmt.Sprintf("it is of %s, and this is %s",
-				cmp.Or(b.GetClusterId(), "an unknown cluster"), running.Cluster)),
-			Remedy: "check the target and --addr; to replace this cluster with it, use --all --allow-foreign",
-		}
+		return failure.New(failure.Refused,
+			"backup "+b.GetId()+" is of another cluster; nothing was changed").
+			Because(output.Safe(fmt.Sprintf("it is of %s, and this is %s",
+				cmp.Or(b.GetClusterId(), "an unknown cluster"), running.Cluster))).
+			Fix("check the target and --addr; to replace this cluster with it, use --all " +
+				"--allow-foreign")
 	}
 	var own, others bool
 	for _, b := range backup.Candidates(x.source.all) {
@@ -87,10 +86,8 @@ func (x *clusterRestore) chooseBackups(running backup.History) error {
 func (x *clusterRestore) restoreControl(ctx context.Context) error {
 	a, b := x.app, x.newest
 	if b.GetSingleServer() {
-		return &failure.Problem{
-			Code: failure.Refused, What: "backup " + b.GetId() + " is of a single server",
-			Remedy: "restore it into an empty directory with --target and --dir",
-		}
+		return failure.New(failure.Refused, "backup "+b.GetId()+" is of a single server").
+			Fix("restore it into an empty directory with --target and --dir")
 	}
 	f, err := x.source.load(ctx, b, backup.ControlFile)
 	if err != nil {
@@ -116,7 +113,7 @@ func (x *clusterRestore) restoreControl(ctx context.Context) error {
 		return err
 	}
 	size := f.snapshot.size
-	resp, err := sendSnapshot(ctx, a, x.session, "", io.NewSectionReader(f.snapshot, 0, size), size)
+	resp, err := sendSnapshot(ctx, x.session, "", io.NewSectionReader(f.snapshot, 0, size), size)
 	if err != nil {
 		return err
 	}
@@ -132,11 +129,11 @@ func tenantText(id cell.TenantID) string { return string(id) }
 
 // backupOf returns the newest backup that has all of a cell's data. Without one, it returns the
 // newest that has some, or else the newest.
-func (x *clusterRestore) backupOf(name string) *fairleadv1.Backup {
-	some := func(b *fairleadv1.Backup, name string) bool {
+func (x *clusterRestore) backupOf(name string) *pb.Backup {
+	some := func(b *pb.Backup, name string) bool {
 		return backup.File(b, backup.CellFile(name)) != nil
 	}
-	for _, has := range []func(*fairleadv1.Backup, string) bool{backup.Covers, some} {
+	for _, has := range []func(*pb.Backup, string) bool{backup.Covers, some} {
 		for _, b := range x.source.all {
 			if has(b, name) {
 				return b
@@ -199,15 +196,13 @@ func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 	r := x.newRestore()
 	for _, tenant := range slices.Compact(slices.Sorted(slices.Values(x.tenants))) {
 		placed, err := restoreCall(ctx, r, "find the tenant "+tenant, x.session.Placement.ShowPlacement,
-			&fairleadv1.ShowPlacementRequest{Tenant: tenant})
+			&pb.ShowPlacementRequest{Tenant: tenant})
 		if err != nil {
 			return err
 		}
 		if len(placed.GetAssignments()) == 0 {
-			return &failure.Problem{
-				Code: failure.Refused, What: "tenant " + output.Safe(tenant) + " has no cell",
-				Remedy: "see why with: " + display.Command("placement explain", tenant),
-			}
+			return failure.New(failure.Refused, "tenant "+output.Safe(tenant)+" has no cell").
+				Fix("see why with: " + display.Command("placement explain", tenant))
 		}
 		home := placed.GetAssignments()[0].GetCell()
 		found, err := x.gather(ctx, home, []string{tenant})
@@ -217,11 +212,9 @@ func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 		row := planRow(found, tenant)
 		row.Cell = home
 		if row.Outcome == restoreToEmpty {
-			return &failure.Problem{
-				Code: failure.NotFound, Remedy: "name another backup; fairlead backup list shows them",
-				What: "backup " + x.backupOf(home).GetId() + " does not contain tenant " +
-					output.Safe(tenant),
-			}
+			return failure.New(failure.NotFound,
+				"backup "+x.backupOf(home).GetId()+" does not contain tenant "+
+					output.Safe(tenant)).Fix("name another backup; fairlead backup list shows them")
 		}
 		r.addRows(row)
 	}
@@ -262,9 +255,7 @@ func (x *clusterRestore) checkSaved(name string, found restore.Tenants) error {
 	if len(found) > 0 || backup.File(x.backupOf(name), backup.CellFile(name)) != nil {
 		return nil
 	}
-	return &failure.Problem{
-		Code: failure.NotFound, What: "no backup contains the cell " + name,
-		Remedy: "check the name and the target, or give up its jobs with: " +
-			display.Command("cell abandon", name),
-	}
+	return failure.New(failure.NotFound, "no backup contains the cell "+name).
+		Fix("check the name and the target, or give up its jobs with: " +
+			display.Command("cell abandon", name))
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/backup/target"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func backupCreateCommand(a *cli.App) *cobra.Command {
 	var location string
 	var into backup.Catalog
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "create", Short: "Take a backup now",
 		Long: `Back up the control plane and every cell. The server writes the backup to its own target.
 With --target, this command receives the backup and stores it instead.
@@ -28,33 +28,31 @@ The backup starts once any running one has finished. A server keeps it as long a
 
 If a cell does not respond, the others are still saved, and the exit code is 1.`,
 		Example: "  fairlead backup create\n  fairlead backup create --target ./backups",
-		Args:    cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) (err error) {
+		Check: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("target") {
 				into.Store, err = target.Open("--target", location, os.Getenv)
 			}
 			return err
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			ctx := cmd.Context()
+		Run: func(ctx context.Context, s *cli.Session) error {
 			stream, err := s.Backups.CreateBackup(ctx,
-				&fairleadv1.CreateBackupRequest{Download: into.Store != nil})
+				&pb.CreateBackupRequest{Download: into.Store != nil})
 			if err != nil {
 				return s.CallError("take a backup", cli.InterruptOr(ctx, err))
 			}
 			defer stream.Close() //nolint:errcheck // what matters was received
-			r := &backupReceiver{session: s, stream: stream, shown: a.NewProgress()}
+			r := &backupReceiver{session: s, stream: stream, shown: s.NewProgress()}
 			b, err := r.receive(ctx, into)
 			r.shown.End()
 			if err != nil {
 				return err
 			}
 			if into.Store != nil {
-				a.Notef("The backup does not expire unless the server uses the same target.")
+				s.Notef("The backup does not expire unless the server uses the same target.")
 			}
 			return cmp.Or(printBackup(a, s.Out, b), partialProblem(b))
-		}),
-	}
+		},
+	})
 	targetFlag(cmd, &location)
 	return cmd
 }
@@ -62,10 +60,10 @@ If a cell does not respond, the others are still saved, and the exit code is 1.`
 // backupReceiver reads the stream of CreateBackup.
 type backupReceiver struct {
 	session *cli.Session
-	stream  *connect.ServerStreamForClient[fairleadv1.CreateBackupResponse]
+	stream  *connect.ServerStreamForClient[pb.CreateBackupResponse]
 	shown   *cli.Progress
-	message *fairleadv1.CreateBackupResponse // the latest
-	err     error                            // why the stream ended
+	message *pb.CreateBackupResponse // the latest
+	err     error                    // why the stream ended
 }
 
 func (r *backupReceiver) next(ctx context.Context) bool {
@@ -82,7 +80,7 @@ func (r *backupReceiver) next(ctx context.Context) bool {
 }
 
 // receive returns the manifest, after storing the backup if into has a store.
-func (r *backupReceiver) receive(ctx context.Context, into backup.Catalog) (*fairleadv1.Backup, error) {
+func (r *backupReceiver) receive(ctx context.Context, into backup.Catalog) (*pb.Backup, error) {
 	for r.next(ctx) && into.Store == nil && r.message.GetBackup() == nil {
 		// next prints the progress.
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/backup"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // runningHistory returns the history to which the server adds its backups.
 func runningHistory(ctx context.Context, s *cli.Session) (backup.History, error) {
-	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &fairleadv1.GetClusterRequest{})
-	return backup.HistoryOf(&fairleadv1.Backup{
+	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &pb.GetClusterRequest{})
+	return backup.HistoryOf(&pb.Backup{
 		ClusterId: c.GetClusterId(), ClusterCreateTime: c.GetCreateTime(), RestoreTime: c.GetRestoreTime(),
 	}), err
 }
@@ -35,12 +35,10 @@ func (x *backupSource) keepLatestHistory() error {
 	}
 	h := backup.HistoryOf(newest)
 	if b := h.Doubtful(x.all); b != nil {
-		return &failure.Problem{
-			Code: failure.Usage, What: "the newest backup may be of a rehearsal",
-			Why: output.Safe(fmt.Sprintf("%s follows a restore, and the damaged backup %s may "+
-				"belong to another history", newest.GetId(), b.GetId())),
-			Remedy: "name the backup to use, as in: fairlead backup restore BACKUP",
-		}
+		return failure.New(failure.Usage, "the newest backup may be of a rehearsal").
+			Because(output.Safe(fmt.Sprintf("%s follows a restore, and the damaged backup %s may "+
+				"belong to another history", newest.GetId(), b.GetId()))).
+			Fix("name the backup to use, as in: fairlead backup restore BACKUP")
 	}
 	return x.keepHistory(h)
 }
@@ -55,16 +53,15 @@ func (x *backupSource) keepHistory(h backup.History) error {
 		return ambiguousProblem(ambiguous)
 	}
 	if len(lineage) == 0 {
-		return &failure.Problem{
-			Code: failure.NotFound, What: "the target has no backups of this installation's history",
-			Remedy: "check the target, or name a backup; fairlead backup list shows them",
-		}
+		return failure.New(failure.NotFound,
+			"the target has no backups of this installation's history").
+			Fix("check the target, or name a backup; fairlead backup list shows them")
 	}
 	x.all = lineage
 	return nil
 }
 
-func ambiguousProblem(candidates []*fairleadv1.Backup) error {
+func ambiguousProblem(candidates []*pb.Backup) error {
 	what, first := "overlapping histories", backup.HistoryOf(candidates[0])
 	var newest []string
 	for _, b := range candidates {
@@ -73,15 +70,13 @@ func ambiguousProblem(candidates []*fairleadv1.Backup) error {
 		}
 		newest = append(newest, fmt.Sprintf("%s (cluster %s, %s)", b.GetId(), b.GetClusterId(), historyText(b)))
 	}
-	return &failure.Problem{
-		Code: failure.Usage, What: "the target has backups of " + what,
-		Why:    "the newest of each: " + output.Safe(strings.Join(newest, ", ")),
-		Remedy: "name the backup to use, as in: fairlead backup restore BACKUP",
-	}
+	return failure.New(failure.Usage, "the target has backups of "+what).
+		Because("the newest of each: " + output.Safe(strings.Join(newest, ", "))).
+		Fix("name the backup to use, as in: fairlead backup restore BACKUP")
 }
 
 // historyText names a backup's history by the event that began it.
-func historyText(b *fairleadv1.Backup) string {
+func historyText(b *pb.Backup) string {
 	switch {
 	case b.GetDamage() != "":
 		return output.None

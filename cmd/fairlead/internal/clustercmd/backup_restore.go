@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // backupRestoreFlags are the flags of fairlead backup restore.
@@ -30,7 +30,7 @@ type backupRestoreFlags struct {
 
 func backupRestoreCommand(a *cli.App) *cobra.Command {
 	var f backupRestoreFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "restore [BACKUP]", Short: "Restore a server, a cluster, a cell or a tenant",
 		Long: `Restore from a backup, by default the newest one that has the data. Choose what to restore:
 
@@ -54,8 +54,7 @@ If a restore is interrupted, repeat the command to resume it.`,
   fairlead backup restore --cell cell-a --dry-run
   fairlead backup restore --cell cell-a --into cell-b
   fairlead backup restore 20260301T120000.000Z-5d41402abc4b --tenant acme --overwrite`,
-		Args:    cli.OptionalArgument("BACKUP"),
-		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
+		Check: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			source, err := openBackups(a, cmd, f.location)
 			if err != nil {
@@ -76,7 +75,7 @@ If a restore is interrupted, repeat the command to resume it.`,
 			}
 			return x.run(cmd.Context())
 		},
-	}
+	})
 	f.add(cmd)
 	return cmd
 }
@@ -136,10 +135,9 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	}
 	b := source.all[0]
 	if !b.GetSingleServer() {
-		return &failure.Problem{
-			Code: failure.Refused, What: "backup " + b.GetId() + " is of a cluster, not of a single server",
-			Remedy: "start and bootstrap its agents, then run: fairlead backup restore --all",
-		}
+		return failure.New(failure.Refused,
+			"backup "+b.GetId()+" is of a cluster, not of a single server").
+			Fix("start and bootstrap its agents, then run: fairlead backup restore --all")
 	}
 	if err := partialProblem(b); err != nil {
 		return damagedProblem(b, err)
@@ -168,21 +166,20 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	err = agent.Restore(f.dir, content)
 	shown.End()
 	if err != nil {
-		return cmp.Or[error](context.Cause(ctx), &failure.Problem{
-			Code: failure.Failed, What: "the restore into " + f.dir + " did not finish", Why: err.Error(),
-			Remedy: "fix the cause, and repeat the command",
-		})
+		return cmp.Or[error](context.Cause(ctx),
+			failure.New(failure.Failed, "the restore into "+f.dir+" did not finish").
+				Because(err.Error()).Fix("fix the cause, and repeat the command"))
 	}
 	a.Notef("Restored %s into %s. Changes made after the backup are lost.",
 		display.Count(int64(content.Control.View().TenantsLen()), "tenant", "tenants"), f.dir)
 	a.Notef("A backup holds no flags. Start the server with its usual ones, such as --hosts.")
 	a.Notef("For a rehearsal, leave out --backup-target.")
-	defer a.Hintf("%s", display.Command("server", display.Flag("dir", f.dir),
-		display.Flag("backup-target", f.location)))
+	defer a.HintCommand("server", display.Flag("dir", f.dir),
+		display.Flag("backup-target", f.location))
 	return printBackup(a, source.out, b)
 }
 
-func loadServer(ctx context.Context, source *backupSource, b *fairleadv1.Backup) (agent.Backup, error) {
+func loadServer(ctx context.Context, source *backupSource, b *pb.Backup) (agent.Backup, error) {
 	content := agent.Backup{Started: b.GetStartTime().AsTime(), Files: map[string][]byte{}}
 	for _, entry := range b.GetFiles() {
 		switch f, err := source.load(ctx, b, entry.GetName()); {

@@ -24,7 +24,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/restore"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -41,10 +41,10 @@ type backupSource struct {
 	app     *cli.App
 	out     *output.Printer
 	catalog backup.Catalog
-	session *cli.Session         // nil if the target is read directly
-	all     []*fairleadv1.Backup // newest first
-	named   bool                 // all has only the backup that the operator named
-	tempDir string               // for downloads; empty for the system's
+	session *cli.Session // nil if the target is read directly
+	all     []*pb.Backup // newest first
+	named   bool         // all has only the backup that the operator named
+	tempDir string       // for downloads; empty for the system's
 	loaded  map[string]*loadedFile
 }
 
@@ -64,7 +64,7 @@ func openBackups(a *cli.App, cmd *cobra.Command, location string) (*backupSource
 			return nil, err
 		}
 		resp, err := cli.Call(ctx, s, "list the backups", s.Backups.ListBackups,
-			&fairleadv1.ListBackupsRequest{})
+			&pb.ListBackupsRequest{})
 		x.session, x.out, x.all = s, s.Out, resp.GetBackups()
 		return x, err
 	}
@@ -88,10 +88,9 @@ func targetProblem(ctx context.Context, verb string, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return &failure.Problem{
-		Code: failure.Failed, What: "cannot " + verb + " the backup target", Why: output.Safe(err.Error()),
-		Remedy: "check its name, its credentials and the free space, then repeat the command",
-	}
+	return failure.New(failure.Failed, "cannot "+verb+" the backup target").
+		Because(output.Safe(err.Error())).
+		Fix("check its name, its credentials and the free space, then repeat the command")
 }
 
 // emptyTargetRemedy names the usual reasons why a target looks empty.
@@ -102,26 +101,22 @@ const emptyTargetRemedy = "check that the target exists, is mounted, and is the 
 // path of the backup's directory, as a shell completes it.
 func (x *backupSource) narrow(id string) error {
 	if len(x.all) == 0 {
-		return &failure.Problem{
-			Code: failure.NotFound, What: "the target has no backups", Remedy: emptyTargetRemedy,
-		}
+		return failure.New(failure.NotFound, "the target has no backups").Fix(emptyTargetRemedy)
 	}
 	if id != "" {
 		id, x.named = filepath.Base(id), true
 	}
-	other := func(b *fairleadv1.Backup) bool { return id != "" && b.GetId() != id }
+	other := func(b *pb.Backup) bool { return id != "" && b.GetId() != id }
 	x.all = slices.DeleteFunc(x.all, other)
 	if len(x.all) > 0 {
 		return nil
 	}
-	return &failure.Problem{
-		Code: failure.NotFound, What: "the target has no backup " + output.Safe(id),
-		Remedy: "check the target, and see its backups with: fairlead backup list",
-	}
+	return failure.New(failure.NotFound, "the target has no backup "+output.Safe(id)).
+		Fix("check the target, and see its backups with: fairlead backup list")
 }
 
 // newest returns the newest backup. It never falls back to an older one unasked.
-func (x *backupSource) newest() (*fairleadv1.Backup, error) {
+func (x *backupSource) newest() (*pb.Backup, error) {
 	b := x.all[0]
 	if b.GetDamage() != "" {
 		return nil, damagedProblem(b, errors.New(b.GetDamage()))
@@ -129,16 +124,15 @@ func (x *backupSource) newest() (*fairleadv1.Backup, error) {
 	return b, nil
 }
 
-func damagedProblem(b *fairleadv1.Backup, err error) error {
-	return &failure.Problem{
-		Code: failure.Refused, Why: output.Safe(err.Error()),
-		What:   "backup " + output.Safe(b.GetId()) + " is damaged and cannot be restored",
-		Remedy: "name another backup; fairlead backup list shows them",
-	}
+func damagedProblem(b *pb.Backup, err error) error {
+	return failure.New(failure.Refused,
+		"backup "+output.Safe(b.GetId())+" is damaged and cannot be restored").
+		Because(output.Safe(err.Error())).
+		Fix("name another backup; fairlead backup list shows them")
 }
 
 // load downloads, verifies and decodes a file, once. It stays usable until close.
-func (x *backupSource) load(ctx context.Context, b *fairleadv1.Backup, name string) (*loadedFile, error) {
+func (x *backupSource) load(ctx context.Context, b *pb.Backup, name string) (*loadedFile, error) {
 	key, entry := b.GetId()+"/"+name, backup.File(b, name)
 	if f := x.loaded[key]; f != nil {
 		return f, nil
@@ -182,7 +176,7 @@ func (x *backupSource) load(ctx context.Context, b *fairleadv1.Backup, name stri
 
 // download copies a file to w, and compares it with the manifest.
 func (x *backupSource) download(
-	ctx context.Context, b *fairleadv1.Backup, f *fairleadv1.BackupFile, w io.Writer,
+	ctx context.Context, b *pb.Backup, f *pb.BackupFile, w io.Writer,
 ) error {
 	call, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -217,13 +211,13 @@ func (x *backupSource) open(ctx context.Context, id, name string) (io.ReadCloser
 	if x.session == nil {
 		return x.catalog.Open(ctx, id, name)
 	}
-	stream, err := x.session.Backups.ReadBackup(ctx, &fairleadv1.ReadBackupRequest{Id: id, File: name})
+	stream, err := x.session.Backups.ReadBackup(ctx, &pb.ReadBackupRequest{Id: id, File: name})
 	return &backupReader{ServerStreamForClient: stream}, err
 }
 
 // backupReader reads the stream of ReadBackup as a file.
 type backupReader struct {
-	*connect.ServerStreamForClient[fairleadv1.ReadBackupResponse]
+	*connect.ServerStreamForClient[pb.ReadBackupResponse]
 
 	rest []byte
 }

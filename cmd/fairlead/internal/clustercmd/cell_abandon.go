@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +15,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const cellAbandonHelp = "Abandon a cell that is permanently lost. The command shows what will be " +
@@ -38,56 +38,57 @@ const (
 )
 
 func cellAbandonCommand(a *cli.App) *cobra.Command {
-	var dryRun, yes, keep bool
+	var keep bool
 	timeout := cli.NewDuration(abandonWait)
-	cmd := &cobra.Command{
-		Use: "abandon CELL", Short: "Give up a cell that is permanently lost", Long: cellAbandonHelp,
+	cmd := a.AdminCommand(cli.Spec{
+		Use: "abandon CELL", Short: "Give up a cell that is permanently lost",
+		Long: cellAbandonHelp,
 		Example: `  fairlead cell abandon cell-a --dry-run
   fairlead cell abandon cell-a --yes
   fairlead cell abandon cell-a --keep-tenants`,
-		Args: cli.Arguments(false, "CELL"), ValidArgsFunction: a.CompleteOne(cli.CellNames),
-		PreRunE: func(_ *cobra.Command, args []string) error { return checkCells(args) },
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			ctx, name := cmd.Context(), args[0]
-			req := &fairleadv1.AbandonCellRequest{Name: name, KeepTenants: keep, DryRun: true}
-			resp, err := cli.Call(ctx, s, "abandon the cell "+name, s.Cells.AbandonCell, req)
+		Complete: a.CompleteOne(cli.CellNames),
+		DryRun:   "show what would be lost, and change nothing", Yes: true,
+		Check: cellArguments,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			name := s.Arg
+			req := &pb.AbandonCellRequest{Name: name, KeepTenants: keep, DryRun: true}
+			resp, err := cli.Do(ctx, s, s.Cells.AbandonCell, req)
 			if err != nil {
 				return err
 			}
 			noteLoss(a, resp, keep)
-			if dryRun {
-				return a.PrintDone(s.Out, name, resp, "Dry run: nothing was changed.")
+			if s.DryRun {
+				return s.Out.Resultf(name, resp, "Dry run: nothing was changed.")
 			}
-			if err := a.Confirm(ctx, yes, "Abandon the cell "+name+"? This cannot be undone."); err != nil {
+			question := "Abandon the cell " + name + "? This cannot be undone."
+			if err := s.Confirm(ctx, s.Yes, question); err != nil {
 				return err
 			}
 			req.DryRun = false
-			if resp, err = cli.Call(ctx, s, "abandon the cell "+name, s.Cells.AbandonCell, req); err != nil {
+			if resp, err = cli.Do(ctx, s, s.Cells.AbandonCell, req); err != nil {
 				return err
 			}
-			if err := awaitAbandoned(ctx, a, s, resp, timeout.Value); err != nil {
+			if err := awaitAbandoned(ctx, s, resp, timeout.Value); err != nil {
 				return err
 			}
 			if keep {
-				a.Hintf("%s", display.Command("cluster snapshot restore", "FILE",
-					display.Flag("cell", "CELL"), display.Flag("lost", name)))
+				s.HintCommand("cluster snapshot restore", "FILE", display.Flag("cell", "CELL"),
+					display.Flag("lost", name))
 			} else {
-				a.Hintf("%s", display.Command("cell delete", name))
+				s.HintCommand("cell delete", name)
 			}
-			return a.PrintDone(s.Out, name, resp, "The cell %s is abandoned.", name)
-		}),
-	}
+			return s.Out.Resultf(name, resp, "The cell %s is abandoned.", name)
+		},
+	})
 	flags := cmd.Flags()
-	flags.BoolVar(&dryRun, "dry-run", false, "show what would be lost, and change nothing")
 	flags.BoolVar(&keep, "keep-tenants", false,
 		"leave the tenants unavailable until they are restored from a backup")
 	flags.Var(timeout, "wait-timeout", "how long to wait for the tenants to be placed")
-	cli.YesFlag(cmd, &yes)
 	return cmd
 }
 
 // noteLoss describes the effects of abandoning a cell.
-func noteLoss(a *cli.App, resp *fairleadv1.AbandonCellResponse, keep bool) {
+func noteLoss(a *cli.App, resp *pb.AbandonCellResponse, keep bool) {
 	if n := resp.GetTenantsLost(); n == 0 {
 		a.Notef("No tenant has its only jobs in %s.", output.Safe(resp.GetCell().GetName()))
 	} else {
@@ -107,7 +108,7 @@ func noteLoss(a *cli.App, resp *fairleadv1.AbandonCellResponse, keep bool) {
 }
 
 // noteEndedWaits describes the migrations and deletions that stop waiting for an abandoned cell.
-func noteEndedWaits(a *cli.App, resp *fairleadv1.AbandonCellResponse) {
+func noteEndedWaits(a *cli.App, resp *pb.AbandonCellResponse) {
 	for _, m := range resp.GetMigrations() {
 		survivor := output.Safe(m.GetSurvivor())
 		result := "no copy is kept in " + survivor
@@ -138,35 +139,36 @@ func someNames(names []string, total int64) string {
 
 // awaitAbandoned waits until the abandoned cell's migrations have ended and its tenants are placed.
 func awaitAbandoned(
-	ctx context.Context, a *cli.App, s *cli.Session, resp *fairleadv1.AbandonCellResponse, timeout time.Duration,
+	ctx context.Context, s *cli.Session, resp *pb.AbandonCellResponse, timeout time.Duration,
 ) error {
-	shown := a.NewProgress()
+	shown := s.NewProgress()
 	defer shown.End()
-	waiting, cancel := context.WithTimeoutCause(ctx, timeout, errWaitTimeout)
+	waiting, cancel := context.WithTimeoutCause(ctx, timeout, cli.ErrWaitTimeout)
 	defer cancel()
-	for {
-		pending, err := abandonPending(ctx, s, resp)
-		if err != nil || pending == nil {
-			return err
+	var pending *failure.Problem
+	var failed error
+	err := cli.Poll{Interval: abandonPoll}.Until(waiting, func() (bool, error) {
+		pending, failed = abandonPending(ctx, s, resp)
+		if pending != nil {
+			shown.Updatef("%s", pending.Why)
 		}
-		shown.Updatef("%s", pending.Why)
-		if err := client.Pause(waiting, abandonPoll); errors.Is(context.Cause(waiting), errWaitTimeout) {
-			pending.Code = failure.TimedOut
-			pending.What = "the cell is abandoned, but not all of its tenants are served yet"
-			return pending
-		} else if err != nil {
-			return err
-		}
+		return pending == nil, nil
+	})
+	if errors.Is(err, cli.ErrWaitTimeout) {
+		pending.Code = failure.TimedOut
+		pending.What = "the cell is abandoned, but not all of its tenants are served yet"
+		return pending
 	}
+	return cmp.Or(err, failed)
 }
 
 // abandonPending returns the first step that an abandonment is still waiting for, or nil.
 func abandonPending(
-	ctx context.Context, s *cli.Session, resp *fairleadv1.AbandonCellResponse,
+	ctx context.Context, s *cli.Session, resp *pb.AbandonCellResponse,
 ) (*failure.Problem, error) {
 	for _, m := range resp.GetMigrations() {
 		now, err := cli.Call(ctx, s, "get the migration "+m.GetId(), s.Migrations.GetMigration,
-			&fairleadv1.GetMigrationRequest{Id: m.GetId()})
+			&pb.GetMigrationRequest{Id: m.GetId()})
 		if ignoreNotFound(err) != nil {
 			return nil, err
 		}
@@ -179,7 +181,7 @@ func abandonPending(
 		}
 	}
 	placed, err := cli.Call(ctx, s, "show the placement", s.Placement.ShowPlacement,
-		&fairleadv1.ShowPlacementRequest{PageSize: 1})
+		&pb.ShowPlacementRequest{PageSize: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // evacuation tracks the migrations out of a cell. The zero value tracks nothing.
@@ -16,7 +16,7 @@ type evacuation struct {
 	app     *cli.App
 	session *cli.Session
 	cell    string
-	seen    []*fairleadv1.Migration // from the last refresh
+	seen    []*pb.Migration // from the last refresh
 }
 
 // refresh fetches the active migrations. On error it keeps the previous ones, because the wait for
@@ -25,7 +25,7 @@ func (e *evacuation) refresh(ctx context.Context) {
 	if e.session == nil {
 		return
 	}
-	req := &fairleadv1.ListMigrationsRequest{Live: true, Cell: e.cell, PageSize: cli.PageSizeMax}
+	req := &pb.ListMigrationsRequest{Live: true, Cell: e.cell, PageSize: cli.PageSizeMax}
 	resp, err := cli.Call(ctx, e.session, "list the migrations of "+e.cell,
 		e.session.Migrations.ListMigrations, req)
 	if err != nil {

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -17,7 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // changeTimeout limits a Raft membership change. A new replica must first receive the whole state.
@@ -52,27 +54,24 @@ func logOf(cellName string) string {
 }
 
 func clusterGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use: "get", Aliases: []string{"status"}, Short: "Show the cluster and its agents",
+	return a.AdminCommand(cli.Spec{
+		Use: "get", Aliases: []string{"status"},
+		Short: "Show the cluster and its agents",
 		Long: `Show the cluster and every registered agent, with the time of the agent's last
 contact with the control plane.`,
 		Example: "  fairlead cluster get\n  fairlead cluster get -o wide\n  fairlead cluster get -o json",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "get the cluster",
-				s.Cluster.GetCluster, &fairleadv1.GetClusterRequest{})
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Call(ctx, s, "get the cluster",
+				s.Cluster.GetCluster, &pb.GetClusterRequest{})
 			if err != nil {
 				return err
 			}
-			return printCluster(a, s.Out, resp)
-		}),
-	}
+			return printCluster(s, resp)
+		},
+	})
 }
 
-func printCluster(a *cli.App, p *output.Printer, c *fairleadv1.GetClusterResponse) error {
-	if !p.Human() {
-		return p.Object(c.GetClusterId(), c)
-	}
+func printCluster(s *cli.Session, c *pb.GetClusterResponse) error {
 	level := cli.Decimal(int64(c.GetFeatureLevel()))
 	if c.GetFeatureLevelMax() > c.GetFeatureLevel() {
 		level += fmt.Sprintf("; all agents support %d, so you can run: fairlead cluster upgrade",
@@ -82,96 +81,88 @@ func printCluster(a *cli.App, p *output.Printer, c *fairleadv1.GetClusterRespons
 	if c.GetRestores() > 0 {
 		restores = cli.Decimal(c.GetRestores())
 	}
-	err := p.Describe([]output.Pair{
-		{Key: "Cluster", Value: output.Safe(c.GetClusterId())},
-		{Key: "Created", Value: a.TimeWithAge(c.GetCreateTime())},
-		{Key: "Leader", Value: output.Safe(c.GetLeader())},
-		{Key: "Feature level", Value: level},
-		{Key: "Restored", Value: restores},
-		{Key: "Tenants", Value: cli.Decimal(c.GetTenants())},
-		{Key: "Cells", Value: cli.Decimal(c.GetCells())},
-	})
-	if err != nil {
-		return err
-	}
-	var rows [][]string
+	var desc output.Fields
+	desc.Line("Cluster", c.GetClusterId())
+	desc.Line("Created", s.TimeWithAge(c.GetCreateTime()))
+	desc.Line("Leader", c.GetLeader())
+	desc.Line("Feature level", level)
+	desc.Line("Restored", restores)
+	desc.Line("Tenants", c.GetTenants())
+	desc.Line("Cells", c.GetCells())
+	table := desc.Table("AGENT", "ROLE", "CELL", "ADDRESS", "[LOG]", "VERSION", "[LEVEL]", "SEEN")
 	for _, g := range c.GetAgents() {
-		rows = append(rows, []string{
-			output.Safe(g.GetName()), roleText(g.GetRole()), output.Safe(g.GetCell()),
-			output.Safe(g.GetApiAddress()), output.Safe(g.GetRaftAddress()),
-			output.Safe(g.GetVersion()), cli.Decimal(int64(g.GetFeatureLevelMax())),
-			output.Age(a.Now(), g.GetLastSeen()),
-		})
+		table.Add(g.GetName(), roleText(g.GetRole()), g.GetCell(), g.GetApiAddress(),
+			g.GetRaftAddress(), g.GetVersion(), g.GetFeatureLevelMax(), s.Age(g.GetLastSeen()))
 	}
-	return cli.Section(p, output.Columns(
-		"AGENT", "ROLE", "CELL", "ADDRESS", "[LOG]", "VERSION", "[LEVEL]", "SEEN",
-	), rows)
+	return s.Out.Result(c.GetClusterId(), c, desc)
 }
 
-func roleText(r fairleadv1.AgentRole) string { return output.Enum(r, "AGENT_ROLE_") }
+func roleText(r pb.AgentRole) string { return output.Enum(r, "AGENT_ROLE_") }
 
 func clusterMembersCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "members", Short: "List agents as seen by gossip",
 		Long: `List every agent as one agent sees it through gossip: its state (alive, suspect,
 dead or left), its load and its certificate's expiry. Gossip is only a hint, and never decides
 leadership or ownership.`,
 		Example: "  fairlead cluster members\n  fairlead cluster members -o json",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "list the members",
-				s.Cluster.ListMembers, &fairleadv1.ListMembersRequest{})
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Call(ctx, s, "list the members",
+				s.Cluster.ListMembers, &pb.ListMembersRequest{})
 			if err != nil {
 				return err
 			}
-			a.Notef("As seen by %s.", output.Safe(resp.GetSeenBy()))
-			a.WarnExpiring(resp.GetMembers())
+			s.Notef("As seen by %s.", output.Safe(resp.GetSeenBy()))
+			s.WarnExpiring(resp.GetMembers())
 			return output.WriteList(s.Out, memberView(a), resp.GetMembers())
-		}),
-	}
+		},
+	})
 }
 
-func memberView(a *cli.App) output.View[*fairleadv1.Member] {
-	return output.View[*fairleadv1.Member]{
-		Columns: output.Columns(
-			"MEMBER", "ROLE", "CELL", "STATE", "BUSY", "CERTIFICATE", "[ADDRESS]", "[GOSSIP]",
-		),
-		Row: func(m *fairleadv1.Member) []string {
-			return []string{
-				output.Safe(m.GetName()), roleText(m.GetRole()), output.Safe(m.GetCell()), output.Safe(m.GetState()),
-				strconv.Itoa(int(m.GetLoadPercent())) + " %", certificateText(a, m.GetCertificateExpireTime()),
-				output.Safe(m.GetApiAddress()), output.Safe(m.GetGossipAddress()),
-			}
-		},
-		Name: (*fairleadv1.Member).GetName,
+func memberView(a *cli.App) output.View[*pb.Member] {
+	return output.NewView((*pb.Member).GetName, func(m *pb.Member, f *output.Fields) {
+		f.Column("MEMBER", m.GetName())
+		f.Column("ROLE", roleText(m.GetRole()))
+		f.Column("CELL", m.GetCell())
+		f.Column("STATE", m.GetState())
+		f.Column("BUSY", strconv.Itoa(int(m.GetLoadPercent()))+" %")
+		f.Column("CERTIFICATE", certificateText(a, m.GetCertificateExpireTime()))
+		f.Column("[ADDRESS]", m.GetApiAddress())
+		f.Column("[GOSSIP]", m.GetGossipAddress())
+	})
+}
+
+func certificateText(a *cli.App, at *timestamppb.Timestamp) string {
+	if at != nil && !at.AsTime().After(a.Now()) {
+		return "expired " + a.Age(at) + " ago"
 	}
+	return a.Age(at)
 }
 
 func clusterPeersCommand(a *cli.App) *cobra.Command {
 	var cellName string
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "peers", Short: "List the Raft replicas of the control plane or a cell",
 		Long: `List the Raft replicas of the control plane or of a cell. The table shows the
 leader, the voters, each replica's position in the log and its last contact with the leader.`,
 		Example: "  fairlead cluster peers\n  fairlead cluster peers --cell cell-a -o json",
-		Args:    cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) error { return cli.CheckCell(cmd, cellName) },
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "list the replicas of "+logOf(cellName),
-				s.Cluster.ListPeers, &fairleadv1.ListPeersRequest{Cell: cellName})
+		Check:   func(cmd *cobra.Command, _ []string) error { return cli.CheckCell(cmd, cellName) },
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Call(ctx, s, "list the replicas of "+logOf(cellName),
+				s.Cluster.ListPeers, &pb.ListPeersRequest{Cell: cellName})
 			if err != nil {
 				return err
 			}
 			return printPeers(s.Out, resp)
-		}),
-	}
+		},
+	})
 	cli.CellFlag(cmd, &cellName, logOfCell)
 	return cmd
 }
 
-func printPeers(p *output.Printer, resp *fairleadv1.ListPeersResponse) error {
+func printPeers(p *output.Printer, resp *pb.ListPeersResponse) error {
 	if !p.Human() {
-		names := cli.TextsOf(resp.GetPeers(), (*fairleadv1.Peer).GetName)
+		names := cli.TextsOf(resp.GetPeers(), (*pb.Peer).GetName)
 		return p.Object(strings.Join(names, "\n"), resp)
 	}
 	voters := 0
@@ -180,30 +171,18 @@ func printPeers(p *output.Printer, resp *fairleadv1.ListPeersResponse) error {
 			voters++
 		}
 	}
-	unsigned := func(n uint64) string { return strconv.FormatUint(n, 10) }
-	err := p.Describe([]output.Pair{
-		{Key: "Term", Value: unsigned(resp.GetTerm())},
-		{
-			Key: "Last entry",
-			Value: unsigned(resp.GetLastIndex()) + ", committed " + unsigned(resp.GetCommitIndex()) +
-				", snapshot at " + unsigned(resp.GetSnapshotIndex()),
-		},
-		{Key: "Voters", Value: fmt.Sprintf("%d (configured: %d)", voters, resp.GetVotersWanted())},
-		{Key: "Healing", Value: output.SafeText(resp.GetHealing())},
-	})
-	if err != nil {
-		return err
-	}
-	return cli.Section(p, peerColumns(), peerRows(resp.GetPeers(), resp.GetLastIndex()))
+	var desc output.Fields
+	desc.Line("Term", resp.GetTerm())
+	desc.Linef("Last entry", "%d, committed %d, snapshot at %d", resp.GetLastIndex(),
+		resp.GetCommitIndex(), resp.GetSnapshotIndex())
+	desc.Linef("Voters", "%d (configured: %d)", voters, resp.GetVotersWanted())
+	desc.Line("Healing", output.Text(resp.GetHealing()))
+	return cmp.Or(p.Print(desc), p.Append(peerTable(resp.GetPeers(), resp.GetLastIndex())))
 }
 
-func peerColumns() []output.Column {
-	return output.Columns("PEER", "STATE", "ADDRESS", "BEHIND", "LAST CONTACT")
-}
-
-// peerRows returns a row for each replica. last is the index of the leader's last entry.
-func peerRows(peers []*fairleadv1.Peer, last uint64) [][]string {
-	rows := make([][]string, 0, len(peers))
+// peerTable returns a row for each replica. last is the index of the leader's last entry.
+func peerTable(peers []*pb.Peer, last uint64) *output.Table {
+	table := output.NewTable("PEER", "STATE", "ADDRESS", "BEHIND", "LAST CONTACT")
 	for _, peer := range peers {
 		state := "non-voter"
 		switch {
@@ -222,45 +201,41 @@ func peerRows(peers []*fairleadv1.Peer, last uint64) [][]string {
 		} else if peer.GetLastContact() != nil {
 			contact += " ago"
 		}
-		rows = append(rows, []string{
-			output.Safe(peer.GetName()), state, output.Safe(peer.GetRaftAddress()), behind, contact,
-		})
+		table.Add(peer.GetName(), state, peer.GetRaftAddress(), behind, contact)
 	}
-	return rows
+	return table
 }
 
 func clusterJoinCommand(a *cli.App) *cobra.Command {
 	var cellName string
 	var nonVoter bool
-	cmd := &cobra.Command{
-		Use: "join NAME", Aliases: []string{"add-peer"}, Short: "Add an agent as a Raft replica",
+	cmd := a.AdminCommand(cli.Spec{
+		Use: "join NAME", Aliases: []string{"add-peer"},
+		Short: "Add an agent as a Raft replica",
 		Long: `Add a registered agent as a replica of the control plane or of its cell, and wait
 until it has caught up. It then becomes a voter, unless you pass --non-voter. The command is safe
 to repeat.`,
 		Example: "  fairlead cluster join control-4\n" +
 			"  fairlead cluster join cell-a-4 --cell cell-a\n" +
 			"  fairlead cluster join control-4 --non-voter",
-		Args: cli.Arguments(false, "NAME"),
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		Check: func(cmd *cobra.Command, args []string) error {
 			return errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, cellName))
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			a.Notef("Adding %s to %s and waiting for it to catch up.", args[0], logOf(cellName))
-			resp, err := cli.CallWithTimeout(cmd.Context(), s, max(changeTimeout, s.Timeout),
-				"add "+args[0]+" to "+logOf(cellName), s.Cluster.AddPeer,
-				&fairleadv1.AddPeerRequest{Cell: cellName, Name: args[0], NonVoter: nonVoter})
+		Run: func(ctx context.Context, s *cli.Session) error {
+			s.Notef("Adding %s to %s and waiting for it to catch up.", s.Arg, logOf(cellName))
+			resp, err := cli.CallWithTimeout(ctx, s, max(changeTimeout, s.Timeout),
+				"add "+s.Arg+" to "+logOf(cellName), s.Cluster.AddPeer,
+				&pb.AddPeerRequest{Cell: cellName, Name: s.Arg, NonVoter: nonVoter})
 			if err != nil {
 				return err
 			}
-			a.Hintf("%s", display.Command("cluster peers", display.Flag("cell", cellName)))
-			p := s.Out
-			if !p.Human() {
-				return p.Object(resp.GetPeer().GetName(), resp.GetPeer())
+			s.HintCommand("cluster peers", display.Flag("cell", cellName))
+			if !s.Out.Human() {
+				return s.Out.Object(resp.GetPeer().GetName(), resp.GetPeer())
 			}
-			return p.Section(peerColumns(),
-				peerRows([]*fairleadv1.Peer{resp.GetPeer()}, resp.GetPeer().GetLastIndex()))
-		}),
-	}
+			return s.Out.Table(peerTable([]*pb.Peer{resp.GetPeer()}, resp.GetPeer().GetLastIndex()))
+		},
+	})
 	cli.CellFlag(cmd, &cellName, logOfCell)
 	cmd.Flags().BoolVar(&nonVoter, "non-voter", false, "do not promote the replica to a voter")
 	return cmd
@@ -268,79 +243,69 @@ to repeat.`,
 
 func clusterLeaveCommand(a *cli.App) *cobra.Command {
 	var cellName string
-	var force, yes bool
-	cmd := &cobra.Command{
-		Use: "leave NAME", Aliases: []string{"remove-peer"}, Short: "Remove a Raft replica",
+	var force bool
+	cmd := a.AdminCommand(cli.Spec{
+		Use: "leave NAME", Aliases: []string{"remove-peer"},
+		Short: "Remove a Raft replica",
 		Long: `Remove a replica from the control plane or from a cell. The request is rejected if
 fewer voters than configured would remain. Add another replica first, or pass --force, which asks
 for confirmation.`,
 		Example: "  fairlead cluster leave control-2\n" +
 			"  fairlead cluster leave cell-a-2 --cell cell-a --force --yes",
-		Args: cli.Arguments(false, "NAME"),
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		Yes: true,
+		Check: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, cellName)); err != nil {
 				return err
 			}
-			if force {
-				question := fmt.Sprintf("Remove %s from %s, even if it then cannot survive another "+
-					"failure?", args[0], logOf(cellName))
-				if err := a.Confirm(cmd.Context(), yes, question); err != nil {
-					return err
-				}
-			}
-			return nil
+			question := fmt.Sprintf("Remove %s from %s, even if it then cannot survive another "+
+				"failure?", args[0], logOf(cellName))
+			return a.Confirm(cmd.Context(), a.Yes || !force, question)
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "remove "+args[0]+" from "+logOf(cellName), s.Cluster.RemovePeer,
-				&fairleadv1.RemovePeerRequest{Cell: cellName, Name: args[0], Force: force})
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Call(ctx, s, "remove "+s.Arg+" from "+logOf(cellName),
+				s.Cluster.RemovePeer,
+				&pb.RemovePeerRequest{Cell: cellName, Name: s.Arg, Force: force})
 			if err != nil {
 				return err
 			}
-			a.Hintf("%s", display.Command("cluster peers", display.Flag("cell", cellName)))
-			return a.PrintDone(s.Out, args[0], resp, "%s is no longer a replica of %s.", args[0],
+			s.HintCommand("cluster peers", display.Flag("cell", cellName))
+			return s.Out.Resultf(s.Arg, resp, "%s is no longer a replica of %s.", s.Arg,
 				logOf(cellName))
-		}),
-	}
+		},
+	})
 	cli.CellFlag(cmd, &cellName, logOfCell)
 	cmd.Flags().BoolVar(&force, "force", false, "remove the replica even if too few voters remain")
-	cli.YesFlag(cmd, &yes)
 	return cmd
 }
 
 func clusterTransferCommand(a *cli.App) *cobra.Command {
 	var cellName string
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "transfer [NAME]", Short: "Transfer Raft leadership",
 		Long: `Transfer leadership of the control plane or of a cell to the named voter, or to any
 voter that is up to date. Requests in flight are briefly held or retried.`,
 		Example: "  fairlead cluster transfer\n  fairlead cluster transfer cell-a-2 --cell cell-a",
-		Args:    cli.OptionalArgument("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req := &fairleadv1.TransferLeadershipRequest{Cell: cellName}
-			errs := []error{cli.CheckCell(cmd, cellName)}
+		Check: func(cmd *cobra.Command, args []string) error {
+			err := cli.CheckCell(cmd, cellName)
 			if len(args) == 1 {
-				req.Name = args[0]
-				errs = append(errs, cell.CheckID("NAME", args[0]))
+				err = errors.Join(err, cell.CheckID("NAME", args[0]))
 			}
-			if err := errors.Join(errs...); err != nil {
-				return err
-			}
-			s, err := a.Connect(cmd, cli.RoleAdmin)
-			if err != nil {
-				return err
-			}
-			resp, err := cli.Call(cmd.Context(), s, "transfer leadership of "+logOf(cellName),
+			return err
+		},
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.TransferLeadershipRequest{Cell: cellName, Name: s.Arg}
+			resp, err := cli.Call(ctx, s, "transfer leadership of "+logOf(cellName),
 				s.Cluster.TransferLeadership, req)
 			if err != nil {
 				return err
 			}
 			if resp.GetLeader() == "" { // the new leader is not known yet
-				return a.PrintDone(s.Out, "", resp, "Transferred leadership of %s.", logOf(cellName))
+				return s.Out.Resultf("", resp, "Transferred leadership of %s.", logOf(cellName))
 			}
-			return a.PrintDone(s.Out, resp.GetLeader(), resp, "%s is the leader of %s.",
+			return s.Out.Resultf(resp.GetLeader(), resp, "%s is the leader of %s.",
 				output.Safe(resp.GetLeader()), logOf(cellName))
 		},
-	}
+	})
 	cli.CellFlag(cmd, &cellName, logOfCell)
 	return cmd
 }
@@ -348,7 +313,7 @@ voter that is up to date. Requests in flight are briefly held or retried.`,
 func clusterTokenCommand(a *cli.App) *cobra.Command {
 	role, lifetime := cli.NewEnum("", agentconfig.AgentRoles()), cli.NewDuration(time.Hour)
 	var cellName, name string
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "token --role ROLE", Short: "Create a single-use join token for an agent",
 		Long: `Create and print a join token. An agent that starts with the token in
 --join-token-file gets its certificate from the control plane.
@@ -357,29 +322,28 @@ The token is valid for one agent of the given role, for a limited time. It ident
 cluster's certificate authority, so the agent cannot be tricked into joining another cluster.`,
 		Example: "  fairlead cluster token --role gateway\n" +
 			"  fairlead cluster token --role cell --cell cell-a --name cell-a-4 --lifetime 10m -o json",
-		Args: cli.Arguments(false),
-		PreRunE: func(_ *cobra.Command, _ []string) error {
+		Check: func(_ *cobra.Command, _ []string) error {
 			return checkToken(role.Value, cellName, name, lifetime.Value)
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "create the token", s.Cluster.CreateJoinToken,
-				&fairleadv1.CreateJoinTokenRequest{
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Call(ctx, s, "create the token", s.Cluster.CreateJoinToken,
+				&pb.CreateJoinTokenRequest{
 					Role: agentRole(role.Value), Cell: cellName, Name: name, Lifetime: durationpb.New(lifetime.Value),
 				})
 			if err != nil {
 				return err
 			}
-			p := s.Out
-			if !p.Human() {
-				return p.Object(resp.GetToken(), resp)
+			if !s.Out.Human() {
+				return s.Out.Object(resp.GetToken(), resp)
 			}
-			a.Notef("The token cannot be shown again. It is valid until %s.", a.TimeWithAge(resp.GetExpireTime()))
-			a.Hintf("save the token in a file with mode 0600, and run: %s",
+			s.Notef("The token cannot be shown again. It is valid until %s.",
+				s.TimeWithAge(resp.GetExpireTime()))
+			s.Hintf("save the token in a file with mode 0600, and run: %s",
 				display.Command("agent --name NAME --join-token-file FILE --control HOST:PORT",
 					display.Flag("role", role.Value)))
-			return p.Text(resp.GetToken())
-		}),
-	}
+			return s.Out.Text(resp.GetToken())
+		},
+	})
 	cmd.Flags().Var(role, "role",
 		"role of the agent: "+strings.Join(agentconfig.AgentRoles(), ", ")+" (required)")
 	cli.CellFlag(cmd, &cellName, "`cell` that the agent will belong to (required for the cell role)")
@@ -399,9 +363,8 @@ const (
 func checkRole(role, cellName string) error {
 	var errs []error
 	if role == "" {
-		errs = append(errs, &cell.FieldError{
-			Field: "--role", Problem: "is missing", Remedy: "use " + cli.CommaList(agentconfig.AgentRoles()),
-		})
+		errs = append(errs, cell.Invalidf("--role", "use "+cli.CommaList(agentconfig.AgentRoles()),
+			"is missing"))
 	}
 	if role == "cell" {
 		_, err := cell.ParseCellID("--cell", cellName)
@@ -426,14 +389,13 @@ func checkToken(role, cellName, name string, lifetime time.Duration) error {
 	return errors.Join(errs...)
 }
 
-func agentRole(name string) fairleadv1.AgentRole {
-	return fairleadv1.AgentRole(fairleadv1.AgentRole_value["AGENT_ROLE_"+strings.ToUpper(name)])
+func agentRole(name string) pb.AgentRole {
+	return pb.AgentRole(pb.AgentRole_value["AGENT_ROLE_"+strings.ToUpper(name)])
 }
 
 func clusterUpgradeCommand(a *cli.App) *cobra.Command {
 	var level int
-	var dryRun, yes bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "upgrade", Short: "Raise the cluster's feature level",
 		Long: `Raise the cluster's feature level after all agents run the new release. By default
 the command selects the highest level that all recently seen agents support.
@@ -441,54 +403,50 @@ the command selects the highest level that all recently seen agents support.
 Agents of older releases can no longer run in the cluster afterwards. The change cannot be undone,
 so the command asks for confirmation.`,
 		Example: "  fairlead cluster upgrade --dry-run\n  fairlead cluster upgrade --level 2 --yes",
-		Args:    cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
+		DryRun:  "show what would happen without changing anything", Yes: true,
+		Check: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("level") && level < 1 {
 				return failure.Usagef("use a level that fairlead cluster get shows",
 					"--level is %d, below 1", level)
 			}
 			return nil
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return upgrade(cmd.Context(), a, s, s.Out, int32(min(level, 1<<20)), dryRun, yes)
-		}),
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return upgrade(ctx, s, int32(min(level, 1<<20)))
+		},
+	})
 	cmd.Flags().IntVar(&level, "level", 0,
 		"feature `level` (default: the highest that all agents support)")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would happen without changing anything")
-	cli.YesFlag(cmd, &yes)
 	return cmd
 }
 
-func upgrade(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, level int32, dryRun, yes bool,
-) error {
-	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &fairleadv1.GetClusterRequest{})
+func upgrade(ctx context.Context, s *cli.Session, level int32) error {
+	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &pb.GetClusterRequest{})
 	if err != nil {
 		return err
 	}
 	if level == 0 {
 		level = max(c.GetFeatureLevelMax(), c.GetFeatureLevel())
 	}
-	done := &fairleadv1.SetFeatureLevelResponse{Level: level}
+	done := &pb.SetFeatureLevelResponse{Level: level}
 	name := strconv.Itoa(int(level))
 	if level == c.GetFeatureLevel() {
-		return a.PrintDone(p, name, done, "The feature level is already %d.", level)
+		return s.Out.Resultf(name, done, "The feature level is already %d.", level)
 	}
-	if dryRun {
-		return a.PrintDone(p, name, done,
+	if s.DryRun {
+		return s.Out.Resultf(name, done,
 			"Dry run: the feature level would rise from %d to %d. Nothing was changed.",
 			c.GetFeatureLevel(), level)
 	}
 	question := fmt.Sprintf("Raise the feature level of %s from %d to %d? This cannot be undone.",
 		output.Safe(c.GetClusterId()), c.GetFeatureLevel(), level)
-	if err := a.Confirm(ctx, yes, question); err != nil {
+	if err := s.Confirm(ctx, s.Yes, question); err != nil {
 		return err
 	}
 	resp, err := cli.Call(ctx, s, "raise the feature level", s.Cluster.SetFeatureLevel,
-		&fairleadv1.SetFeatureLevelRequest{Level: level})
+		&pb.SetFeatureLevelRequest{Level: level})
 	if err != nil {
 		return err
 	}
-	return a.PrintDone(p, name, resp, "The feature level is %d.", resp.GetLevel())
+	return s.Out.Resultf(name, resp, "The feature level is %d.", resp.GetLevel())
 }

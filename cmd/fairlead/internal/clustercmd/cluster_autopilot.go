@@ -9,14 +9,14 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // autopilotModes lists the modes in the order of the API's enum.
 func autopilotModes() []string { return []string{"off", "propose", "on"} }
 
 func clusterAutopilotCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "autopilot [off|propose|on]", Short: "Show or set how tenants are moved automatically",
 		Long: `Show the autopilot's mode, the whales, the spare cells and the proposed migrations.
 With an argument, set the mode first:
@@ -31,41 +31,39 @@ tenant or organization label. Migrations that have started continue in every mod
 Requires an API key with the operate scope.`,
 		Example: "  fairlead cluster autopilot\n  fairlead cluster autopilot on\n" +
 			"  fairlead cluster autopilot -o json",
-		Args:              cli.OptionalArgument("MODE"),
-		ValidArgsFunction: cli.FirstArguments(1, cli.CompleteWords(autopilotModes()...)),
-		PreRunE: func(_ *cobra.Command, args []string) error {
+		Args:     cli.OptionalArgument("MODE"),
+		Complete: cli.FirstArguments(1, cli.CompleteWords(autopilotModes()...)),
+		Check: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 && !slices.Contains(autopilotModes(), args[0]) {
 				return failure.Usagef("use off, propose or on", "%.40q is not an autopilot mode", args[0])
 			}
 			return nil
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			m, err := callAutopilot(cmd.Context(), s, args)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			m, err := callAutopilot(ctx, s, s.Args)
 			if err != nil {
 				return err
 			}
 			if !s.Out.Human() {
 				return s.Out.Object(cli.AutopilotMode(m), m)
 			}
-			if len(m.GetProposals()) > 0 && m.GetMode() != fairleadv1.AutopilotMode_AUTOPILOT_MODE_ON {
-				a.Hintf("fairlead placement apply")
+			if len(m.GetProposals()) > 0 && m.GetMode() != pb.AutopilotMode_AUTOPILOT_MODE_ON {
+				s.Hintf("fairlead placement apply")
 			}
 			return cli.PrintAutopilot(s.Out, m, math.MaxInt)
-		}),
-	}
+		},
+	})
 }
 
 // callAutopilot returns the autopilot's status, after setting the mode if args has one.
-func callAutopilot(
-	ctx context.Context, s *cli.Session, args []string,
-) (*fairleadv1.Autopilot, error) {
+func callAutopilot(ctx context.Context, s *cli.Session, args []string) (*pb.Autopilot, error) {
 	if len(args) == 0 {
 		resp, err := cli.Call(ctx, s, "get the autopilot's status", s.Placement.GetAutopilot,
-			&fairleadv1.GetAutopilotRequest{})
+			&pb.GetAutopilotRequest{})
 		return resp.GetAutopilot(), err
 	}
-	mode := fairleadv1.AutopilotMode(1 + slices.Index(autopilotModes(), args[0]))
+	mode := pb.AutopilotMode(1 + slices.Index(autopilotModes(), args[0]))
 	resp, err := cli.Call(ctx, s, "set the autopilot's mode", s.Placement.SetAutopilot,
-		&fairleadv1.SetAutopilotRequest{Mode: mode})
+		&pb.SetAutopilotRequest{Mode: mode})
 	return resp.GetAutopilot(), err
 }

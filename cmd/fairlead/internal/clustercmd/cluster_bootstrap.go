@@ -1,9 +1,9 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"strconv"
@@ -21,7 +21,7 @@ import (
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -38,7 +38,7 @@ const (
 )
 
 // votersValue is a repeated flag of the form NAME=HOST:PORT.
-type votersValue struct{ peers []*fairleadv1.Peer }
+type votersValue struct{ peers []*pb.Peer }
 
 func (v *votersValue) Type() string { return "NAME=HOST:PORT" }
 
@@ -53,20 +53,15 @@ func (v *votersValue) String() string {
 func (v *votersValue) Set(s string) error {
 	name, address, ok := strings.Cut(s, "=")
 	if !ok || cell.CheckID("", name) != nil || checkHostPort(address) != "" {
-		return &cli.ValueError{
-			Problem: "expected an agent's name and its Raft address",
-			Remedy:  "use the form control-1=10.0.0.1:7701",
-		}
+		return cli.BadValue("expected an agent's name and its Raft address",
+			"use the form control-1=10.0.0.1:7701")
 	}
 	for _, p := range v.peers {
 		if p.GetName() == name || p.GetRaftAddress() == address {
-			return &cli.ValueError{
-				Problem: "the name or the address is repeated",
-				Remedy:  "specify each voter once",
-			}
+			return cli.BadValue("the name or the address is repeated", "specify each voter once")
 		}
 	}
-	v.peers = append(v.peers, &fairleadv1.Peer{Name: name, RaftAddress: address, Voter: true})
+	v.peers = append(v.peers, &pb.Peer{Name: name, RaftAddress: address, Voter: true})
 	return nil
 }
 
@@ -92,7 +87,7 @@ type bootstrapFlags struct {
 
 func clusterBootstrapCommand(a *cli.App) *cobra.Command {
 	f := bootstrapFlags{timeout: cli.NewDuration(bootstrapWait)}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "bootstrap --control HOST:PORT --voter NAME=HOST:PORT --tls-dir DIR --admin-key-file " +
 			"FILE",
 		Short: "Initialize a new cluster from running control agents",
@@ -107,9 +102,8 @@ With --wait, the command waits until the control plane is reachable and ready, s
 together with the agents.`,
 		Example: `  fairlead cluster bootstrap --control control-1:7700 --voter control-1=control-1:7701 --tls-dir ./cluster/control-1 --admin-key-file ./cluster/admin.key
   fairlead cluster bootstrap --control 10.0.0.1:7700 --voter control-1=10.0.0.1:7701 --voter control-2=10.0.0.2:7701 --voter control-3=10.0.0.3:7701 --tls-dir /data/tls --admin-key-file /data/admin.key --wait`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return bootstrap(a, cmd, &f) },
-	}
+	})
 	flags := cmd.Flags()
 	flags.StringVar(&f.control, "control", "",
 		"API `host:port` of one of the voting control agents (required)")
@@ -191,7 +185,7 @@ func bootstrap(a *cli.App, cmd *cobra.Command, f *bootstrapFlags) error {
 	}
 	defer b.http.CloseIdleConnections()
 	resp, err := b.run(cmd.Context(), l.Config.Client.RequestTimeout,
-		&fairleadv1.BootstrapRequest{AdminKeyHash: hash[:], Voters: f.voters.peers})
+		&pb.BootstrapRequest{AdminKeyHash: hash[:], Voters: f.voters.peers})
 	if err != nil {
 		return err
 	}
@@ -201,15 +195,14 @@ func bootstrap(a *cli.App, cmd *cobra.Command, f *bootstrapFlags) error {
 		a.Notef("Warning: the feature level was not raised: %s. Run: fairlead cluster upgrade",
 			output.SafeText(err.Error()))
 	}
-	a.Hintf("%s", display.Command("cluster get", display.Flag("addr", "https://"+f.control),
-		display.Flag("ca-file", f.tlsDir+"/"+identity.CAFile), display.Flag("token-file", f.keyFile)))
+	a.HintCommand("cluster get", display.Flag("addr", "https://"+f.control),
+		display.Flag("ca-file", f.tlsDir+"/"+identity.CAFile),
+		display.Flag("token-file", f.keyFile))
 	p := a.Printer(l)
-	if !p.Human() {
-		return p.Object(resp.GetClusterId(), resp)
-	}
-	return p.Describe([]output.Pair{
-		{Key: "Cluster", Value: output.Safe(resp.GetClusterId())}, {Key: "Voters", Value: f.voters.String()},
-	})
+	var desc output.Fields
+	desc.Line("Cluster", resp.GetClusterId())
+	desc.Line("Voters", f.voters.String())
+	return p.Result(resp.GetClusterId(), resp, desc)
 }
 
 // bootstrapper bootstraps a cluster through one control agent.
@@ -229,15 +222,16 @@ func newBootstrapper(a *cli.App, f *bootstrapFlags, store *identity.Store) (*boo
 		return nil, &failure.Call{Doing: "use the address " + url, Addr: url, Err: err}
 	}
 	return &bootstrapper{
-		app: a, flags: f, http: hc, url: url, registry: fairleadv1connect.NewRegistryServiceClient(hc, url),
+		app: a, flags: f, http: hc, url: url,
+		registry: fairleadv1connect.NewRegistryServiceClient(hc, url),
 	}, nil
 }
 
 // run sends the request once or, with --wait, until the control plane has responded and is serving.
 func (b *bootstrapper) run(
-	ctx context.Context, timeout time.Duration, req *fairleadv1.BootstrapRequest,
-) (*fairleadv1.BootstrapResponse, error) {
-	var resp *fairleadv1.BootstrapResponse
+	ctx context.Context, timeout time.Duration, req *pb.BootstrapRequest,
+) (*pb.BootstrapResponse, error) {
+	var resp *pb.BootstrapResponse
 	ask := func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
@@ -249,7 +243,7 @@ func (b *bootstrapper) run(
 		err := ask(ctx)
 		return resp, b.failed(err)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, b.flags.timeout.Value, errWaitTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, b.flags.timeout.Value, cli.ErrWaitTimeout)
 	defer cancel()
 	if err := b.retry(ctx, ask); err != nil {
 		return nil, b.failed(err)
@@ -275,12 +269,12 @@ func (b *bootstrapper) raiseLevel(ctx context.Context, store *identity.Store, ke
 	}
 	defer hc.CloseIdleConnections()
 	cluster := fairleadv1connect.NewClusterServiceClient(hc, b.url)
-	ctx, cancel := context.WithTimeoutCause(ctx, b.flags.timeout.Value, errWaitTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, b.flags.timeout.Value, cli.ErrWaitTimeout)
 	defer cancel()
 	began := b.app.Now()
 	return b.retry(ctx, func(ctx context.Context) error {
 		withKey := func() context.Context { return cli.WithHeader(ctx, "Authorization", "Bearer "+key) }
-		c, err := cluster.GetCluster(withKey(), &fairleadv1.GetClusterRequest{})
+		c, err := cluster.GetCluster(withKey(), &pb.GetClusterRequest{})
 		early := b.app.Now().Sub(began) < keyPropagationTime
 		if early && connect.CodeOf(err) == connect.CodeUnauthenticated {
 			return &notYetError{"the server does not know the API key yet"}
@@ -289,37 +283,30 @@ func (b *bootstrapper) raiseLevel(ctx context.Context, store *identity.Store, ke
 		if err != nil || c.GetCells() > 0 || c.GetTenants() > 0 || c.GetFeatureLevel() >= level {
 			return err
 		}
-		_, err = cluster.SetFeatureLevel(withKey(), &fairleadv1.SetFeatureLevelRequest{Level: level})
+		_, err = cluster.SetFeatureLevel(withKey(), &pb.SetFeatureLevelRequest{Level: level})
 		return err
 	})
 }
 
-// errWaitTimeout is the cancellation cause of a wait that timed out.
-var errWaitTimeout = errors.New("the wait timed out")
-
 // retry repeats do while it fails with a transient error.
 func (b *bootstrapper) retry(ctx context.Context, do func(context.Context) error) error {
-	backoff := client.Backoff{Min: bootstrapDelayMin, Max: bootstrapDelayMax}
-	for n := 1; ; n++ {
-		err := do(ctx)
-		if err == nil || !transient(err) {
-			return err
+	var last error
+	poll := cli.Poll{Interval: bootstrapDelayMin, IntervalMax: bootstrapDelayMax}
+	err := poll.Until(ctx, func() (bool, error) {
+		first := last == nil
+		last = do(ctx)
+		again := last != nil && transient(last)
+		if again && first {
+			b.app.Notef("Waiting for the control plane at %s: %v", b.flags.control, last)
 		}
-		if n == 1 {
-			b.app.Notef("Waiting for the control plane at %s: %s", b.flags.control,
-				output.SafeText(err.Error()))
-		}
-		if cause := client.Pause(ctx, backoff.Next(n, 0)); cause != nil {
-			if errors.Is(cause, errWaitTimeout) {
-				return &failure.Problem{
-					Code: failure.TimedOut, What: fmt.Sprintf("the control plane at %s is not ready after %v",
-						b.flags.control, b.flags.timeout), Why: err.Error(), Err: err,
-					Remedy: "check the agent's log; the command is safe to repeat",
-				}
-			}
-			return cause
-		}
+		return !again, nil
+	})
+	if errors.Is(err, cli.ErrWaitTimeout) {
+		return failure.Newf(failure.TimedOut, "the control plane at %s is not ready after %v",
+			b.flags.control, b.flags.timeout).
+			Wrap(last).Fix("check the agent's log; the command is safe to repeat")
 	}
+	return cmp.Or(err, last)
 }
 
 // transient reports whether a failed call may succeed shortly, because the agent is not up yet or

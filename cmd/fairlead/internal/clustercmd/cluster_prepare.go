@@ -45,10 +45,8 @@ func (v *agentsValue) Set(s string) error {
 	name, what, ok := strings.Cut(rest, "=")
 	role, cellName, hasCell := strings.Cut(what, "/")
 	if !ok || name == "" || hasHosts && hosts == "" || hasCell && cellName == "" {
-		return &cli.ValueError{
-			Problem: "expected the form " + agentForm,
-			Remedy:  "use the form control-1=control or cell-a-1=cell/cell-a@10.0.0.7",
-		}
+		return cli.BadValue("expected the form "+agentForm,
+			"use the form control-1=control or cell-a-1=cell/cell-a@10.0.0.7")
 	}
 	if !slices.Contains(agentconfig.AgentRoles(), role) {
 		return cli.NotOneOf(role, agentconfig.AgentRoles())
@@ -127,7 +125,7 @@ type prepareFlags struct {
 
 func clusterPrepareCommand(a *cli.App) *cobra.Command {
 	f := prepareFlags{lifetime: cli.NewDuration(identity.LifetimeDefault)}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use:   "prepare --dir DIR --agent " + agentForm,
 		Short: "Generate the keys, certificates and manifests of a cluster",
 		Long: `Create a directory with the cluster's certificate authority, its id, the first
@@ -152,9 +150,8 @@ configuration file for each agent. Both formats require you to list every agent 
   fairlead cluster prepare --dir ./cluster --file agents.yaml -o kubernetes | kubectl apply -f -
   fairlead cluster prepare --dir ./cluster --file agents.yaml -o systemd
   fairlead cluster prepare --dir ./cluster --agent gateway-1=gateway@api.example.com --renew`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return prepareCluster(a, cmd, &f) },
-	}
+	})
 	flags := cmd.Flags()
 	flags.StringVar(&f.dir, "dir", "", "output `directory` (required)")
 	flags.Var(&f.agents, "agent", "agent to prepare, as `"+agentForm+"`; repeatable")
@@ -327,15 +324,15 @@ func printMade(p *output.Printer, made []identity.Made) error {
 		}
 		return p.Value(strings.Join(names, "\n"), files)
 	}
-	rows := make([][]string, 0, len(made))
+	table := output.NewTable("FILE", "STATE", "EXPIRES")
 	for _, m := range made {
 		until := output.None
 		if !m.Expires.IsZero() {
 			until = m.Expires.UTC().Format(time.DateOnly)
 		}
-		rows = append(rows, []string{m.Path, state(m), until})
+		table.Add(m.Path, state(m), until)
 	}
-	return p.Section(output.Columns("FILE", "STATE", "EXPIRES"), rows)
+	return p.Table(table)
 }
 
 // hintBootstrap explains how to start the prepared cluster.

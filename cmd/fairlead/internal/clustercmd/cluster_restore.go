@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/restore"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const cellRestoreHelp = `With --cell, the file is a cell's snapshot, and its tenants (all, or those
@@ -130,7 +130,7 @@ type cellRestore struct {
 
 	// loss is the effect of abandoning the lost cell, or nil if it cannot be abandoned. discard
 	// lists the tenants whose migration copies are older than the file.
-	loss    *fairleadv1.AbandonCellResponse
+	loss    *pb.AbandonCellResponse
 	discard []string
 
 	mu     sync.Mutex // guards the progress
@@ -197,10 +197,9 @@ func (r *cellRestore) choose(ctx context.Context, file *restore.Snapshot) error 
 	r.saved, r.rows = file.Saved, planRows(found)
 	for _, name := range r.tenants {
 		if _, ok := found[cell.TenantID(name)]; !ok {
-			return &failure.Problem{
-				Code: failure.NotFound, What: "the snapshot does not contain tenant " + output.Safe(name),
-				Remedy: "list its tenants by running the command with --dry-run and without --tenant",
-			}
+			return failure.New(failure.NotFound,
+				"the snapshot does not contain tenant "+output.Safe(name)).
+				Fix("list its tenants by running the command with --dry-run and without --tenant")
 		}
 	}
 	if !r.restEmpty {
@@ -227,19 +226,20 @@ func (r *cellRestore) addRows(rows ...*restoreRow) {
 // tenantsIn returns the tenants that are placed in a cell, or none if it was deleted.
 func (r *cellRestore) tenantsIn(ctx context.Context, name string) ([]string, error) {
 	var all []string
-	for req := (&fairleadv1.ShowPlacementRequest{Cell: name, PageSize: cli.PageSizeMax}); ; {
-		resp, err := restoreCall(ctx, r, "list the tenants of "+name, r.session.Placement.ShowPlacement, req)
+	req := &pb.ShowPlacementRequest{Cell: name, PageSize: cli.PageSizeMax}
+	fetch := func() (*pb.ShowPlacementResponse, error) {
+		return restoreCall(ctx, r, "list the tenants of "+name, r.session.Placement.ShowPlacement,
+			req)
+	}
+	for resp, err := range cli.Pages(req, fetch) {
 		if err != nil {
 			return nil, ignoreNotFound(err)
 		}
 		for _, a := range resp.GetAssignments() {
 			all = append(all, a.GetTenant())
 		}
-		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" {
-			return slices.Compact(all), nil
-		}
 	}
+	return slices.Compact(all), nil
 }
 
 func ignoreNotFound(err error) error {
@@ -253,7 +253,7 @@ func restoreCall[Req, Resp any](
 	ctx context.Context, r *cellRestore, doing string,
 	method func(context.Context, *Req) (*Resp, error), req *Req,
 ) (*Resp, error) {
-	return cli.CallWithRetry(ctx, r.app, r.session, restoreOutageMax, false, doing, method, req)
+	return cli.CallWithRetry(ctx, r.session, restoreOutageMax, false, doing, method, req)
 }
 
 // each calls do for the tenants that have one of the outcomes, a few at a time. A rejected tenant
@@ -430,7 +430,7 @@ func (r *cellRestore) dropLost(ctx context.Context) error {
 		return nil
 	}
 	if r.loss != nil {
-		if err := awaitAbandoned(ctx, r.app, r.session, r.loss, abandonWait); err != nil {
+		if err := awaitAbandoned(ctx, r.session, r.loss, abandonWait); err != nil {
 			return err
 		}
 	}
@@ -451,7 +451,7 @@ func (r *cellRestore) dropLost(ctx context.Context) error {
 		return nil
 	}
 	_, err = restoreCall(ctx, r, "delete the cell "+r.lost, r.session.Cells.DeleteCell,
-		&fairleadv1.DeleteCellRequest{Name: r.lost})
+		&pb.DeleteCellRequest{Name: r.lost})
 	if err == nil {
 		r.app.Notef("Deleted %s, which has no tenants left.", r.lost)
 	}
@@ -484,9 +484,7 @@ func (r *cellRestore) report() error {
 	if err != nil || first < 0 {
 		return err
 	}
-	return &failure.Problem{
-		Code: failure.Refused,
-		What: fmt.Sprintf("%d of %d tenants were rejected", r.count(restoreRejected), len(r.rows)),
-		Why:  output.Safe(r.rows[first].Tenant + ": " + r.rows[first].Why),
-	}
+	return failure.Newf(failure.Refused, "%d of %d tenants were rejected", r.count(restoreRejected),
+		len(r.rows)).
+		Because(output.Safe(r.rows[first].Tenant + ": " + r.rows[first].Why))
 }

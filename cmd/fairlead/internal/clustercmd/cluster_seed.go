@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -45,7 +46,7 @@ const (
 
 // seedCells is a repeated flag of the form CELL=REPLICAS[/KIND].
 type seedCells struct {
-	cells []*fairleadv1.CreateCellRequest
+	cells []*pb.CreateCellRequest
 }
 
 func (v *seedCells) Type() string { return seedCellForm }
@@ -63,16 +64,12 @@ func (v *seedCells) Set(s string) error {
 	replicas, kind, hasKind := strings.Cut(rest, "/")
 	n, err := strconv.Atoi(replicas)
 	if _, bad := cell.ParseCellID("", name); !ok || bad != nil || err != nil || n != 1 && n != 3 {
-		return &cli.ValueError{
-			Problem: "expected a cell name and 1 or 3 replicas",
-			Remedy:  "use the form cell-a=3 or whale-1=1/dedicated",
-		}
+		return cli.BadValue("expected a cell name and 1 or 3 replicas",
+			"use the form cell-a=3 or whale-1=1/dedicated")
 	}
-	req := &fairleadv1.CreateCellRequest{
-		Name: name, Replicas: int32(n), Kind: fairleadv1.CellKind_CELL_KIND_POOLED,
-	}
+	req := &pb.CreateCellRequest{Name: name, Replicas: int32(n), Kind: pb.CellKind_CELL_KIND_POOLED}
 	if hasKind {
-		req.Kind = fairleadv1.CellKind(fairleadv1.CellKind_value["CELL_KIND_"+
+		req.Kind = pb.CellKind(pb.CellKind_value["CELL_KIND_"+
 			strings.ToUpper(kind)])
 		if req.GetKind() == 0 {
 			return cli.NotOneOf(kind, cellKinds())
@@ -80,7 +77,7 @@ func (v *seedCells) Set(s string) error {
 	}
 	for _, c := range v.cells {
 		if c.GetName() == name {
-			return &cli.ValueError{Problem: "the cell is repeated", Remedy: "specify each cell once"}
+			return cli.BadValue("the cell is repeated", "specify each cell once")
 		}
 	}
 	v.cells = append(v.cells, req)
@@ -89,37 +86,31 @@ func (v *seedCells) Set(s string) error {
 
 // seedTenants is a repeated flag of the form TENANT[=CELL].
 type seedTenants struct {
-	tenants []*fairleadv1.CreateTenantRequest
+	tenants []*pb.CreateTenantRequest
 }
 
 func (v *seedTenants) Type() string { return seedTenantForm }
 
 func (v *seedTenants) String() string {
-	return strings.Join(cli.TextsOf(v.tenants, (*fairleadv1.CreateTenantRequest).GetId), ",")
+	return strings.Join(cli.TextsOf(v.tenants, (*pb.CreateTenantRequest).GetId), ",")
 }
 
 func (v *seedTenants) Set(s string) error {
 	id, cellName, hasCell := strings.Cut(s, "=")
 	if cli.CheckTenant("", id) != nil || id == workerKeyName {
-		return &cli.ValueError{
-			Problem: "expected a tenant id",
-			Remedy: "use the form acme or acme=cell-a; the name " + workerKeyName + " is reserved for " +
-				"the workers' API key",
-		}
+		return cli.BadValue("expected a tenant id", "use the form acme or acme=cell-a; the name "+
+			""+workerKeyName+" is reserved for the workers' API key")
 	}
-	req := &fairleadv1.CreateTenantRequest{Id: id}
+	req := &pb.CreateTenantRequest{Id: id}
 	if hasCell {
 		if _, err := cell.ParseCellID("", cellName); err != nil {
-			return &cli.ValueError{
-				Problem: "expected a cell name after =",
-				Remedy:  "use the form acme=cell-a",
-			}
+			return cli.BadValue("expected a cell name after =", "use the form acme=cell-a")
 		}
-		req.Placement = &fairleadv1.PlacementRules{Cell: cellName}
+		req.Placement = &pb.PlacementRules{Cell: cellName}
 	}
 	for _, t := range v.tenants {
 		if t.GetId() == id {
-			return &cli.ValueError{Problem: "the tenant is repeated", Remedy: "specify each tenant once"}
+			return cli.BadValue("the tenant is repeated", "specify each tenant once")
 		}
 	}
 	v.tenants = append(v.tenants, req)
@@ -135,7 +126,7 @@ type seedFlags struct {
 
 func clusterSeedCommand(a *cli.App) *cobra.Command {
 	f := seedFlags{wait: cli.NewDuration(seedWait)}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use:   "seed --cell " + seedCellForm + " --tenant " + seedTenantForm + " --keys-dir DIR",
 		Short: "Create sample cells, tenants and API keys for demos and tests",
 		Long: `Create any missing cells, tenants and API keys, and wait until all of them are
@@ -153,9 +144,8 @@ Requires an API key with the admin scope.`,
 		Example: "  fairlead cluster seed --cell cell-a=3 --cell cell-b=1 --tenant acme --tenant " +
 			"globex=cell-b --keys-dir ./keys\n" +
 			"  fairlead cluster seed --cell whale-1=1/dedicated --wait-timeout 2m",
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return seed(a, cmd, &f) },
-	}
+	})
 	flags := cmd.Flags()
 	flags.Var(&f.cells, "cell",
 		"cell with 1 or 3 replicas, pooled by default, as `"+seedCellForm+"`; repeatable")
@@ -180,7 +170,7 @@ func seed(a *cli.App, cmd *cobra.Command, f *seedFlags) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(cmd.Context(), f.wait.Value, errWaitTimeout)
+	ctx, cancel := context.WithTimeoutCause(cmd.Context(), f.wait.Value, cli.ErrWaitTimeout)
 	defer cancel()
 	d := &seeder{app: a, session: s, flags: f}
 	if err := d.run(ctx); err != nil {
@@ -221,7 +211,7 @@ const keyPropagationTime = 5 * time.Second
 func (d *seeder) awaitAdminKey(ctx context.Context) error {
 	began := d.app.Now()
 	return d.retry(ctx, "list the cluster's cells", func(ctx context.Context) error {
-		_, err := d.session.Cells.ListCells(ctx, &fairleadv1.ListCellsRequest{})
+		_, err := d.session.Cells.ListCells(ctx, &pb.ListCellsRequest{})
 		if connect.CodeOf(err) == connect.CodeUnauthenticated && d.app.Now().Sub(began) < keyPropagationTime {
 			return &notYetError{"the server does not know the API key yet"}
 		}
@@ -258,12 +248,12 @@ func (d *seeder) run(ctx context.Context) error {
 		return nil
 	}
 	for _, t := range d.flags.tenants.tenants {
-		if err := d.ensureKey(ctx, url.PathEscape(t.GetId()), t.GetId(), fairleadv1.Scope_SCOPE_SUBMIT,
-			fairleadv1.Scope_SCOPE_READ); err != nil {
+		if err := d.ensureKey(ctx, url.PathEscape(t.GetId()), t.GetId(), pb.Scope_SCOPE_SUBMIT,
+			pb.Scope_SCOPE_READ); err != nil {
 			return err
 		}
 	}
-	return d.ensureKey(ctx, workerKeyName, "", fairleadv1.Scope_SCOPE_WORK)
+	return d.ensureKey(ctx, workerKeyName, "", pb.Scope_SCOPE_WORK)
 }
 
 // notYetError describes a condition that is still being waited for.
@@ -273,30 +263,25 @@ func (e *notYetError) Error() string { return e.what }
 
 // retry repeats do while it fails with a transient error. Each attempt has the session's timeout.
 func (d *seeder) retry(ctx context.Context, doing string, do func(context.Context) error) error {
-	backoff := client.Backoff{Min: cli.RetryDelayMin, Max: cli.RetryDelayMax}
+	var last error
 	var why error // the last error that is more informative than a timeout
-	for n := 1; ; n++ {
-		callCtx, cancel := context.WithTimeout(ctx, d.session.Timeout)
-		err := do(callCtx)
-		cancel()
-		if why == nil || connect.CodeOf(err) != connect.CodeDeadlineExceeded {
-			why = err
+	poll := cli.Poll{Interval: cli.RetryDelayMin, IntervalMax: cli.RetryDelayMax}
+	err := poll.Until(ctx, func() (bool, error) {
+		call, cancel := context.WithTimeout(ctx, d.session.Timeout)
+		defer cancel()
+		last = do(call)
+		if why == nil || connect.CodeOf(last) != connect.CodeDeadlineExceeded {
+			why = last
 		}
-		if err == nil || !transient(err) && connect.CodeOf(err) != connect.CodeCanceled {
-			return d.failed(doing, err)
-		}
-		if cause := client.Pause(ctx, backoff.Next(min(n, 5), 0)); cause != nil {
-			if !errors.Is(cause, errWaitTimeout) {
-				return cause
-			}
-			return &failure.Problem{
-				Code: failure.TimedOut, What: fmt.Sprintf("could not %s within %v", doing, d.flags.wait),
-				Why: why.Error(), Err: err,
-				Remedy: "check that the agents are running with fairlead cluster get; the command is " +
-					"safe to repeat",
-			}
-		}
+		return last == nil || !transient(last) && connect.CodeOf(last) != connect.CodeCanceled, nil
+	})
+	if errors.Is(err, cli.ErrWaitTimeout) {
+		return failure.Newf(failure.TimedOut, "could not %s within %v", doing, d.flags.wait).
+			Wrap(why).
+			Fix("check that the agents are running with fairlead cluster get; the command is " +
+				"safe to repeat")
 	}
+	return cmp.Or(err, d.failed(doing, last))
 }
 
 func (d *seeder) failed(doing string, err error) error {
@@ -310,9 +295,9 @@ func (d *seeder) failed(doing string, err error) error {
 }
 
 // ensureCell creates a cell unless it exists.
-func (d *seeder) ensureCell(ctx context.Context, req *fairleadv1.CreateCellRequest) error {
+func (d *seeder) ensureCell(ctx context.Context, req *pb.CreateCellRequest) error {
 	return d.retry(ctx, "create the cell "+req.GetName(), func(ctx context.Context) error {
-		_, err := d.session.Cells.GetCell(ctx, &fairleadv1.GetCellRequest{Name: req.GetName()})
+		_, err := d.session.Cells.GetCell(ctx, &pb.GetCellRequest{Name: req.GetName()})
 		isNew := connect.CodeOf(err) == connect.CodeNotFound
 		if isNew {
 			_, err = d.session.Cells.CreateCell(ctx, req)
@@ -334,13 +319,13 @@ func (d *seeder) awaitFormed(ctx context.Context, name string) error {
 	p := d.app.NewProgress()
 	defer p.End()
 	return d.retry(ctx, "wait for the cell "+name, func(ctx context.Context) error {
-		resp, err := d.session.Cells.GetCell(ctx, &fairleadv1.GetCellRequest{Name: name})
+		resp, err := d.session.Cells.GetCell(ctx, &pb.GetCellRequest{Name: name})
 		if err != nil {
 			return err
 		}
 		c := resp.GetCell()
 		switch {
-		case c.GetPhase() == fairleadv1.CellPhase_CELL_PHASE_FORMING:
+		case c.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING:
 			err = &notYetError{fmt.Sprintf("%s is forming: waiting for %d of its agents to register",
 				name, c.GetReplicas())}
 		case c.GetLeader() == "":
@@ -358,27 +343,27 @@ func (d *seeder) awaitFormed(ctx context.Context, name string) error {
 // for several tenants.
 func (d *seeder) raiseLevel(ctx context.Context) error {
 	return d.retry(ctx, "raise the feature level", func(ctx context.Context) error {
-		c, err := d.session.Cluster.GetCluster(ctx, &fairleadv1.GetClusterRequest{})
+		c, err := d.session.Cluster.GetCluster(ctx, &pb.GetClusterRequest{})
 		if err != nil || c.GetFeatureLevel() >= c.GetFeatureLevelMax() {
 			return err
 		}
 		_, err = d.session.Cluster.SetFeatureLevel(ctx,
-			&fairleadv1.SetFeatureLevelRequest{Level: c.GetFeatureLevelMax()})
+			&pb.SetFeatureLevelRequest{Level: c.GetFeatureLevelMax()})
 		return err
 	})
 }
 
 // ensureTenant creates a tenant unless it exists, and waits until it has a cell.
-func (d *seeder) ensureTenant(ctx context.Context, req *fairleadv1.CreateTenantRequest) error {
+func (d *seeder) ensureTenant(ctx context.Context, req *pb.CreateTenantRequest) error {
 	isNew := false
 	err := d.retry(ctx, "create the tenant "+req.GetId(), func(ctx context.Context) error {
-		resp, err := d.session.Tenants.GetTenant(ctx, &fairleadv1.GetTenantRequest{Id: req.GetId()})
+		resp, err := d.session.Tenants.GetTenant(ctx, &pb.GetTenantRequest{Id: req.GetId()})
 		if connect.CodeOf(err) == connect.CodeNotFound {
 			isNew = true
 			// The tenant is saved even if no cell can take it yet.
 			_, err = d.session.Tenants.CreateTenant(ctx, req)
 			if err == nil || connect.CodeOf(err) == connect.CodeAlreadyExists {
-				resp, err = d.session.Tenants.GetTenant(ctx, &fairleadv1.GetTenantRequest{Id: req.GetId()})
+				resp, err = d.session.Tenants.GetTenant(ctx, &pb.GetTenantRequest{Id: req.GetId()})
 			}
 		}
 		if err == nil && resp.GetTenant().GetCell() == "" {
@@ -394,7 +379,7 @@ func (d *seeder) ensureTenant(ctx context.Context, req *fairleadv1.CreateTenantR
 }
 
 // ensureKey creates an API key unless its file exists, and waits until the gateway accepts it.
-func (d *seeder) ensureKey(ctx context.Context, name, tenant string, scopes ...fairleadv1.Scope) error {
+func (d *seeder) ensureKey(ctx context.Context, name, tenant string, scopes ...pb.Scope) error {
 	path := filepath.Join(d.flags.keysDir, name+keyFileSuffix)
 	_, err := os.Lstat(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -405,17 +390,15 @@ func (d *seeder) ensureKey(ctx context.Context, name, tenant string, scopes ...f
 		if err := os.MkdirAll(d.flags.keysDir, 0o700); err != nil {
 			return fmt.Errorf("creating the key directory: %w", err)
 		}
-		req := &fairleadv1.CreateKeyRequest{Tenant: tenant, Scopes: scopes, Description: "seed: " + name}
+		req := &pb.CreateKeyRequest{Tenant: tenant, Scopes: scopes, Description: "seed: " + name}
 		err := d.retry(ctx, "create the key "+name, func(ctx context.Context) error {
 			resp, err := d.session.Keys.CreateKey(ctx, req)
 			if err != nil {
 				return err // an attempt whose response was lost leaves an unused key
 			}
 			if err := identity.WriteSecret(path, []byte(resp.GetSecret()+"\n")); err != nil {
-				return &failure.Problem{
-					Code: failure.Failed, What: "cannot save the API key " + name, Why: err.Error(), Err: err,
-					Remedy: "make " + d.flags.keysDir + " writable, revoke " + resp.GetKey().GetId() + ", and seed again",
-				}
+				return failure.New(failure.Failed, "cannot save the API key "+name).Wrap(err).
+					Fix("make " + d.flags.keysDir + " writable, revoke " + resp.GetKey().GetId() + ", and seed again")
 			}
 			return nil
 		})
@@ -445,10 +428,11 @@ func (d *seeder) awaitKey(ctx context.Context, name, path string, ofTenant bool)
 		var err error
 		if ofTenant {
 			_, err = fairleadv1connect.NewJobServiceClient(conn.HTTP,
-				conn.URL, conn.Options...).ListJobs(ctx, &fairleadv1.ListJobsRequest{PageSize: 1})
-		} else if _, err = fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...).
+				conn.URL, conn.Options...).ListJobs(ctx, &pb.ListJobsRequest{PageSize: 1})
+		} else if _, err = fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL,
+			conn.Options...).
 			ListTenants(ctx,
-				&fairleadv1.ListTenantsRequest{PageSize: 1}); connect.CodeOf(err) == connect.CodePermissionDenied {
+				&pb.ListTenantsRequest{PageSize: 1}); connect.CodeOf(err) == connect.CodePermissionDenied {
 			err = nil // the key is known, but lacks this permission
 		}
 		// Gateways learn of a new key after a short delay.
@@ -471,9 +455,9 @@ func (d *seeder) print(p *output.Printer) error {
 			Items []seeded `json:"items"`
 		}{d.done})
 	}
-	rows := make([][]string, 0, len(d.done))
+	table := output.NewTable("KIND", "NAME", "STATE", "FILE")
 	for _, s := range d.done {
-		rows = append(rows, []string{s.Kind, output.Safe(s.Name), s.State, output.Safe(s.File)})
+		table.Add(s.Kind, s.Name, s.State, s.File)
 	}
-	return p.Section(output.Columns("KIND", "NAME", "STATE", "FILE"), rows)
+	return p.Table(table)
 }

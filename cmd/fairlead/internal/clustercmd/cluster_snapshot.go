@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // snapshotTimeout limits a save or a restore, which transfers the whole state.
@@ -38,7 +38,7 @@ To back up everything at once, on a schedule, use "fairlead backup".`,
 func snapshotSaveCommand(a *cli.App) *cobra.Command {
 	var cellName string
 	var force bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "save FILE", Short: "Save a snapshot to a file",
 		Long: `Save the current state of the control plane or of a cell to a file. The file
 appears only when it is complete, and only its owner can read it. Use - as FILE for standard
@@ -46,33 +46,33 @@ output.`,
 		Example: "  fairlead cluster snapshot save control.snap\n" +
 			"  fairlead cluster snapshot save cell-a.snap --cell cell-a\n" +
 			"  fairlead cluster snapshot save - > control.snap",
-		Args: cli.Arguments(false, "FILE"), ValidArgsFunction: cli.CompleteWordsAndFiles(),
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		Complete: cli.CompleteWordsAndFiles(),
+		Check: func(cmd *cobra.Command, args []string) error {
 			if err := cli.CheckCell(cmd, cellName); err != nil {
 				return err
 			}
 			return cli.CheckNewFile(args[0], force)
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), snapshotTimeout)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 			defer cancel()
 			var n int64
-			err := a.SaveFile(args[0], "the snapshot", func(to io.Writer) (err error) {
-				n, err = receiveSnapshot(ctx, a, s, cellName, to)
+			err := s.SaveFile(s.Arg, "the snapshot", func(to io.Writer) (err error) {
+				n, err = receiveSnapshot(ctx, s, cellName, to)
 				return err
 			})
 			if err != nil {
 				return err
 			}
-			if args[0] == "-" {
-				a.Notef("Saved %s.", output.Bytes(n))
+			if s.Arg == "-" {
+				s.Notef("Saved %s.", output.Bytes(n))
 				return nil
 			}
-			a.Hintf("to restore it, run: %s",
-				display.Command("cluster snapshot restore", args[0], display.Flag("cell", cellName)))
-			return printSaved(s.Out, args[0], cellName, n)
-		}),
-	}
+			s.Hintf("to restore it, run: %s",
+				display.Command("cluster snapshot restore", s.Arg, display.Flag("cell", cellName)))
+			return printSaved(s.Out, s.Arg, cellName, n)
+		},
+	})
 	cli.CellFlag(cmd, &cellName, "`cell` to back up (default: the control plane)")
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite an existing file")
 	return cmd
@@ -90,15 +90,15 @@ func printSaved(p *output.Printer, file, cellName string, n int64) error {
 }
 
 func receiveSnapshot(
-	ctx context.Context, a *cli.App, s *cli.Session, cellName string, to io.Writer,
+	ctx context.Context, s *cli.Session, cellName string, to io.Writer,
 ) (int64, error) {
 	doing := "save the state of " + cli.CellOrControl(cellName)
-	stream, err := s.Cluster.SaveSnapshot(ctx, &fairleadv1.SaveSnapshotRequest{Cell: cellName})
+	stream, err := s.Cluster.SaveSnapshot(ctx, &pb.SaveSnapshotRequest{Cell: cellName})
 	if err != nil {
 		return 0, s.CallError(doing, cli.InterruptOr(ctx, err))
 	}
 	defer stream.Close() //nolint:errcheck // what matters was received
-	bar := a.NewProgress()
+	bar := s.NewProgress()
 	defer bar.End()
 	var n int64
 	for stream.Receive() {
@@ -119,9 +119,8 @@ func receiveSnapshot(
 
 func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 	var cellName string
-	var dryRun, yes bool
 	var into cellRestoreFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "restore FILE", Short: "Restore from a snapshot",
 		Long: "Replace the control plane's state with a snapshot. All changes made after the " +
 			"snapshot are lost. Every epoch is raised, so nothing issued since then is treated as " +
@@ -134,7 +133,8 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 		Example: "  fairlead cluster snapshot restore control.snap\n" +
 			"  fairlead cluster snapshot restore control.snap --dry-run\n" +
 			"  fairlead cluster snapshot restore control.snap --yes -o json" + cellRestoreExamples,
-		Args: cli.Arguments(false, "FILE"), ValidArgsFunction: cli.CompleteWordsAndFiles(),
+		Complete: cli.CompleteWordsAndFiles(),
+		DryRun:   "check the snapshot and the target without changing anything", Yes: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.CheckCell(cmd, cellName); err != nil {
 				return err
@@ -143,17 +143,14 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if cellName != "" {
-				return restoreCell(a, cmd, &into, cellName, args[0], dryRun, yes)
+				return restoreCell(a, cmd, &into, cellName, args[0], a.DryRun, a.Yes)
 			}
-			return restoreSnapshot(a, cmd, cellName, args[0], dryRun, yes)
+			return restoreSnapshot(a, cmd, cellName, args[0], a.DryRun, a.Yes)
 		},
-	}
+	})
 	cli.CellFlag(cmd, &cellName,
 		"`cell` to restore a cell's snapshot into (default: restore the control plane)")
 	into.add(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false,
-		"check the snapshot and the target without changing anything")
-	cli.YesFlag(cmd, &yes)
 	return cmd
 }
 
@@ -184,7 +181,7 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, cellName, path string, dryR
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), snapshotTimeout)
 	defer cancel()
-	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &fairleadv1.GetClusterRequest{})
+	c, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &pb.GetClusterRequest{})
 	if err != nil {
 		return err
 	}
@@ -202,7 +199,7 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, cellName, path string, dryR
 		"Replace "+what+"? All changes made after the snapshot will be lost."); err != nil {
 		return err
 	}
-	resp, err := sendSnapshot(ctx, a, s, cellName, f, size)
+	resp, err := sendSnapshot(ctx, s, cellName, f, size)
 	if err != nil {
 		return err
 	}
@@ -210,7 +207,7 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, cellName, path string, dryR
 }
 
 // noteUnknownKeys warns about API keys that may have been revoked, and reports whether any exist.
-func noteUnknownKeys(a *cli.App, resp *fairleadv1.RestoreSnapshotResponse) bool {
+func noteUnknownKeys(a *cli.App, resp *pb.RestoreSnapshotResponse) bool {
 	n := resp.GetKeysUnknown()
 	if n > 0 {
 		a.Notef("The restore activated %d API keys that this cluster did not know. They may have been "+
@@ -221,34 +218,34 @@ func noteUnknownKeys(a *cli.App, resp *fairleadv1.RestoreSnapshotResponse) bool 
 	return n > 0
 }
 
-func reportControlRestore(a *cli.App, p *output.Printer, resp *fairleadv1.RestoreSnapshotResponse) error {
+func reportControlRestore(a *cli.App, p *output.Printer, resp *pb.RestoreSnapshotResponse) error {
 	if !p.Human() {
 		return p.Object(cli.CellOrControl(""), resp)
 	}
 	if unfinished := reportRecovery(a, resp.GetRecovery()); !noteUnknownKeys(a, resp) && !unfinished {
 		a.Hintf("fairlead placement check")
 	}
-	return p.Describe([]output.Pair{
-		{Key: "Restored", Value: cli.CellOrControl("")},
-		{Key: "Saved", Value: a.TimeWithAge(resp.GetSavedTime())},
-		{Key: "Entry", Value: fmt.Sprint(resp.GetIndex())},
-		{Key: "Total restores", Value: cli.Decimal(resp.GetRestores())},
-		{Key: "Keys kept revoked", Value: cli.Decimal(resp.GetKeysKeptRevoked())},
-		{Key: "Admin keys kept", Value: cli.Decimal(resp.GetAdminKeysKept())},
-	})
+	var desc output.Fields
+	desc.Line("Restored", cli.CellOrControl(""))
+	desc.Line("Saved", a.TimeWithAge(resp.GetSavedTime()))
+	desc.Line("Entry", resp.GetIndex())
+	desc.Line("Total restores", resp.GetRestores())
+	desc.Line("Keys kept revoked", resp.GetKeysKeptRevoked())
+	desc.Line("Admin keys kept", resp.GetAdminKeysKept())
+	return p.Print(desc)
 }
 
 // sendSnapshot streams a file to the server. An interrupted stream changes nothing, because the
 // server verifies the whole file before using it.
 func sendSnapshot(
-	ctx context.Context, a *cli.App, s *cli.Session, cellName string, from io.Reader, size int64,
-) (*fairleadv1.RestoreSnapshotResponse, error) {
+	ctx context.Context, s *cli.Session, cellName string, from io.Reader, size int64,
+) (*pb.RestoreSnapshotResponse, error) {
 	doing := "restore the state of " + cli.CellOrControl(cellName)
 	stream, err := s.Cluster.RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
 	}
-	bar := a.NewProgress()
+	bar := s.NewProgress()
 	defer bar.End()
 	buf := make([]byte, snapshotChunkBytes)
 	var sent int64
@@ -256,7 +253,7 @@ func sendSnapshot(
 		n, readErr := io.ReadFull(from, buf)
 		if n > 0 {
 			// Send encodes the message before it returns, so the buffer can be reused.
-			if err := stream.Send(&fairleadv1.RestoreSnapshotRequest{Cell: cellName, Data: buf[:n]}); err != nil {
+			if err := stream.Send(&pb.RestoreSnapshotRequest{Cell: cellName, Data: buf[:n]}); err != nil {
 				// The server responded early; CloseAndReceive has the reason.
 				if errors.Is(err, io.EOF) {
 					break

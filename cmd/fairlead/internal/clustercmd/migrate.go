@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -16,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func migrateCommand(a *cli.App) *cobra.Command {
@@ -124,34 +123,24 @@ func (f *migrationOptions) check(cmd *cobra.Command) error {
 		}
 	}
 	if f.canaryJobs < 0 {
-		errs = append(errs, &cell.FieldError{
-			Field:   "--canary-jobs",
-			Problem: "is " + cli.Decimal(f.canaryJobs) + ", below 0", Remedy: "use a number of jobs",
-		})
+		errs = append(errs, cell.Invalidf("--canary-jobs", "use a number of jobs", "is %d, below 0",
+			f.canaryJobs))
 	}
 	if cmd.Flags().Changed("bytes-per-second") && f.rate.Bytes <= 0 {
 		errs = append(errs,
-			&cell.FieldError{
-				Field:   "--bytes-per-second",
-				Problem: "is " + cli.Decimal(f.rate.Bytes) + ", but must be greater than 0",
-				Remedy:  "use a size such as 8MiB",
-			})
+			cell.Invalidf("--bytes-per-second", "use a size such as 8MiB",
+				"is %d, but must be greater than 0", f.rate.Bytes))
 	}
 	return errors.Join(errs...)
 }
 
-func (f *migrationOptions) message(cmd *cobra.Command) *fairleadv1.MigrationOptions {
-	duration := func(flag string, v *cli.DurationValue) *durationpb.Duration {
-		if !cmd.Flags().Changed(flag) {
-			return nil
-		}
-		return durationpb.New(v.Value)
-	}
-	return &fairleadv1.MigrationOptions{
-		Manual: f.manual, PauseMax: duration("pause-max", f.pauseMax),
-		CanaryTime:     duration("canary-time", f.canaryTime),
-		RollbackWindow: duration("rollback-window", f.window), CanaryJobs: cli.IfSet(cmd,
-			"canary-jobs", f.canaryJobs), BytesPerSecond: f.rate.Bytes, Priority: f.priority,
+func (f *migrationOptions) message(cmd *cobra.Command) *pb.MigrationOptions {
+	return &pb.MigrationOptions{
+		Manual: f.manual, BytesPerSecond: f.rate.Bytes, Priority: f.priority,
+		PauseMax:       f.pauseMax.IfSet(cmd, "pause-max"),
+		CanaryTime:     f.canaryTime.IfSet(cmd, "canary-time"),
+		CanaryJobs:     cli.IfSet(cmd, "canary-jobs", f.canaryJobs),
+		RollbackWindow: f.window.IfSet(cmd, "rollback-window"),
 	}
 }
 
@@ -200,27 +189,27 @@ func (f *migrationFlags) check(cmd *cobra.Command, args []string) error {
 
 // withMigration returns a RunE function that looks up the migration and then calls run.
 func withMigration(
-	a *cli.App, f *migrationFlags, run func(context.Context, *cli.Session, *fairleadv1.Migration) error,
-) func(*cobra.Command, []string) error {
-	return a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-		m, err := f.find(cmd.Context(), s)
+	a *cli.App, f *migrationFlags, run func(context.Context, *cli.Session, *pb.Migration) error,
+) cli.Handler {
+	return a.WithSession(cli.RoleAdmin, func(ctx context.Context, s *cli.Session) error {
+		m, err := f.find(ctx, s)
 		if err != nil {
 			return err
 		}
-		return run(cmd.Context(), s, m)
+		return run(ctx, s, m)
 	})
 }
 
 // find returns the migration. It tries an argument first as a tenant and then as a migration id.
-func (f *migrationFlags) find(ctx context.Context, s *cli.Session) (*fairleadv1.Migration, error) {
+func (f *migrationFlags) find(ctx context.Context, s *cli.Session) (*pb.Migration, error) {
 	name := f.tenant + f.id + f.given
 	doing := "look up the migration of " + name
 	resp, err := cli.Call(ctx, s, doing, s.Migrations.GetMigration,
-		&fairleadv1.GetMigrationRequest{Tenant: f.tenant + f.given, Id: f.id})
+		&pb.GetMigrationRequest{Tenant: f.tenant + f.given, Id: f.id})
 	if f.given != "" && connect.CodeOf(err) == connect.CodeNotFound {
-		var byID *fairleadv1.GetMigrationResponse
+		var byID *pb.GetMigrationResponse
 		if byID, err = cli.Call(ctx, s, doing, s.Migrations.GetMigration,
-			&fairleadv1.GetMigrationRequest{Id: f.given}); err == nil {
+			&pb.GetMigrationRequest{Id: f.given}); err == nil {
 			return byID.GetMigration(), nil
 		}
 	}
@@ -238,8 +227,7 @@ func migrateStartCommand(a *cli.App) *cobra.Command {
 	var f moveFlags
 	var o migrationOptions
 	var w waitFlags
-	var dryRun bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "start --tenant TENANT --to-cell CELL", Short: "Start moving a tenant",
 		Long: `Start a tenant's migration and return. The control plane carries it out, even
 across leader changes. Repeating the command returns the migration that is in progress. --dry-run
@@ -251,23 +239,23 @@ the migration.`,
 		Example: `  fairlead migrate start --tenant acme --to-cell cell-b --dry-run
   fairlead migrate start --tenant acme --to-cell cell-b --wait
   fairlead migrate start acme --to-cell cell-b --manual --bytes-per-second 4MiB`,
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		DryRun: "show the plan without changing anything",
+		Check: func(cmd *cobra.Command, args []string) error {
 			return errors.Join(f.check(cmd, args), o.check(cmd), w.check(), cli.Exclusive(cmd, "dry-run", "wait"))
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			if dryRun {
-				return planMigration(cmd.Context(), a, s, s.Out, &fairleadv1.PlanMigrationRequest{
-					Tenant: f.tenant, Target: f.to, Options: o.message(cmd),
+		Run: func(ctx context.Context, s *cli.Session) error {
+			if s.DryRun {
+				return planMigration(ctx, s, &pb.PlanMigrationRequest{
+					Tenant: f.tenant, Target: f.to, Options: o.message(s.Cmd),
 				})
 			}
-			return startMigration(cmd.Context(), a, s, &w, &fairleadv1.StartMigrationRequest{
-				Tenant: f.tenant, Target: f.to, Options: o.message(cmd),
+			return startMigration(ctx, s, &w, &pb.StartMigrationRequest{
+				Tenant: f.tenant, Target: f.to, Options: o.message(s.Cmd),
 			})
-		}),
-	}
+		},
+	})
 	f.add(a, cmd, "target `cell` (default: chosen by placement)")
 	o.add(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the plan without changing anything")
 	w.addWith(cmd, "the target cell serves the tenant", migrationWaitDefault, migrationInterval)
 	return cmd
 }
@@ -279,29 +267,29 @@ const (
 )
 
 func startMigration(
-	ctx context.Context, a *cli.App, s *cli.Session, w *waitFlags, req *fairleadv1.StartMigrationRequest,
+	ctx context.Context, s *cli.Session, w *waitFlags, req *pb.StartMigrationRequest,
 ) error {
 	resp, err := cli.Call(ctx, s, "start the migration of "+req.GetTenant(), s.Migrations.StartMigration, req)
 	if err != nil {
 		return err
 	}
-	m, p := resp.GetMigration(), s.Out
+	m := resp.GetMigration()
 	if resp.GetCreated() {
-		a.Notef("Migration %s is moving %s from %s to %s.", output.Safe(m.GetId()),
+		s.Notef("Migration %s is moving %s from %s to %s.", output.Safe(m.GetId()),
 			output.Safe(m.GetTenant()), output.Safe(m.GetSource()), output.Safe(m.GetTarget()))
 	} else {
-		a.Notef("Migration %s is already in progress. Nothing was changed.", output.Safe(m.GetId()))
+		s.Notef("Migration %s is already in progress. Nothing was changed.", output.Safe(m.GetId()))
 	}
 	if w.wait {
-		return waitMigration(ctx, a, s, p, w, m, served())
+		return waitMigration(ctx, s, w, m, served())
 	}
-	a.Hintf("%s", suggestMigrate("status", m, display.Switch("watch")))
-	return printMigration(a, p, m)
+	s.Hintf("%s", suggestMigrate("status", m, display.Switch("watch")))
+	return printMigration(s, m)
 }
 
 // goal is the condition that a wait for a migration waits for.
 type goal struct {
-	reached func(*fairleadv1.Migration) bool
+	reached func(*pb.Migration) bool
 	// lost describes the outcome if the migration ends without reaching the goal.
 	lost string
 }
@@ -313,37 +301,34 @@ func served() goal {
 
 // waitMigration waits until a migration has reached its goal, and prints it.
 func waitMigration(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, w *waitFlags,
-	m *fairleadv1.Migration, g goal,
+	ctx context.Context, s *cli.Session, w *waitFlags, m *pb.Migration, g goal,
 ) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, w.timeout.Value, errWaitTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, w.timeout.Value, cli.ErrWaitTimeout)
 	defer cancel()
-	m, err := followMigration(ctx, a, s, w.interval.Value, m, func(m *fairleadv1.Migration) bool {
+	m, err := followMigration(ctx, s, w.interval.Value, m, func(m *pb.Migration) bool {
 		return g.reached(m) || moveview.Ended(m)
 	}, nil)
 	if err != nil {
-		return stoppedWaiting(ctx, a, err, m, w.timeout)
+		return stoppedWaiting(ctx, s.App, err, m, w.timeout)
 	}
-	if err := printMigration(a, p, m); err != nil {
+	if err := printMigration(s, m); err != nil {
 		return err
 	}
-	hintNextStep(a, m)
+	hintNextStep(s.App, m)
 	return g.problem(m)
 }
 
 // stoppedWaiting returns the error for a wait that ended before the migration did, and explains how
 // to resume the wait.
 func stoppedWaiting(
-	ctx context.Context, a *cli.App, err error, m *fairleadv1.Migration, timeout *cli.DurationValue,
+	ctx context.Context, a *cli.App, err error, m *pb.Migration, timeout *cli.DurationValue,
 ) error {
 	resume := suggestMigrate("status", m, display.Switch("watch"))
 	switch {
-	case errors.Is(context.Cause(ctx), errWaitTimeout):
-		return &failure.Problem{
-			Code: failure.TimedOut, What: fmt.Sprintf("timed out after %v; the migration continues", timeout),
-			Why:    moveview.Waiting(m),
-			Remedy: "keep waiting with: " + resume,
-		}
+	case errors.Is(context.Cause(ctx), cli.ErrWaitTimeout):
+		return failure.Newf(failure.TimedOut, "timed out after %v; the migration continues",
+			timeout).
+			Because(moveview.Waiting(m)).Fix("keep waiting with: " + resume)
 	case errors.Is(context.Cause(ctx), failure.ErrInterrupted):
 		a.Notef("The migration continues. Keep waiting with: %s", resume)
 	}
@@ -351,15 +336,13 @@ func stoppedWaiting(
 }
 
 // problem explains why a finished migration did not reach its goal, or returns nil if it did.
-func (g goal) problem(m *fairleadv1.Migration) error {
+func (g goal) problem(m *pb.Migration) error {
 	if g.reached(m) {
 		return nil
 	}
-	p := &failure.Problem{
-		Code: failure.Failed, What: fmt.Sprintf("migration %s ended as %s: %s", m.GetId(),
-			moveview.State(m.GetState()), g.lost),
-		Remedy: "for details, run: " + display.Command("migrate events", display.Flag("id", m.GetId())),
-	}
+	p := failure.Newf(failure.Failed, "migration %s ended as %s: %s", m.GetId(),
+		moveview.State(m.GetState()), g.lost).
+		Fix("for details, run: " + display.Command("migrate events", display.Flag("id", m.GetId())))
 	if n := len(m.GetEvents()); n > 0 {
 		p.Why = m.GetEvents()[n-1].GetWhy()
 	}
@@ -367,21 +350,21 @@ func (g goal) problem(m *fairleadv1.Migration) error {
 }
 
 // hintNextStep suggests what to do with a migration that has settled.
-func hintNextStep(a *cli.App, m *fairleadv1.Migration) {
+func hintNextStep(a *cli.App, m *pb.Migration) {
 	switch m.GetState() { //nolint:exhaustive // in every other state control goes on by itself, or nothing is left to do
-	case fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER:
+	case pb.MigrationState_MIGRATION_STATE_CUT_OVER:
 		a.Hintf("%s, or %s", suggestMigrate("complete", m, display.Switch("dry-run")),
 			suggestMigrate("reverse", m))
-	case fairleadv1.MigrationState_MIGRATION_STATE_READY:
+	case pb.MigrationState_MIGRATION_STATE_READY:
 		if m.GetOptions().GetManual() {
 			a.Hintf("%s", suggestMigrate("switch", m))
 		}
-	case fairleadv1.MigrationState_MIGRATION_STATE_RELEASED:
-		a.Hintf("%s", display.Command("placement show", display.Flag("tenant", m.GetTenant())))
+	case pb.MigrationState_MIGRATION_STATE_RELEASED:
+		a.HintCommand("placement show", display.Flag("tenant", m.GetTenant()))
 	}
 }
 
 // suggestMigrate returns a suggested command for the migration of m's tenant.
-func suggestMigrate(verb string, m *fairleadv1.Migration, options ...display.Option) string {
+func suggestMigrate(verb string, m *pb.Migration, options ...display.Option) string {
 	return display.Command("migrate "+verb, display.Flag("tenant", m.GetTenant()), options)
 }

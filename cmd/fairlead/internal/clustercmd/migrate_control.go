@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
@@ -14,38 +15,34 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // control defines a command that acts on a migration.
 type control struct {
-	action fairleadv1.MigrationAction
+	action pb.MigrationAction
 	doing  string // a phrase such as "pause"
 	// question is the confirmation prompt, with %s for the tenant. It is empty for a command that
 	// is not destructive.
 	question string
 	// goal returns the condition for --wait, given the migration's previous state. It is nil for a
 	// command that takes effect immediately.
-	goal  func(*fairleadv1.ControlMigrationRequest, *fairleadv1.Migration) goal
+	goal  func(*pb.ControlMigrationRequest, *pb.Migration) goal
 	until string // describes the goal in the help of --wait
 	check func() error
-	fill  func(*fairleadv1.ControlMigrationRequest)
+	fill  func(*pb.ControlMigrationRequest)
 }
 
-// controlCommand adds the flags and behavior that c defines to cmd. The caller supplies the help
-// texts.
-func controlCommand(a *cli.App, cmd *cobra.Command, c *control) *cobra.Command {
+// controlCommand returns the command that c defines. spec supplies the help texts.
+func controlCommand(a *cli.App, spec cli.Spec, c *control) *cobra.Command {
 	var f migrationFlags
 	var w waitFlags
 	var why string
-	var dryRun, yes bool
+	spec.DryRun = "show what would happen without changing anything"
+	spec.Yes = c.question != ""
+	cmd := a.Command(spec)
 	f.add(a, cmd)
-	flags := cmd.Flags()
-	flags.StringVar(&why, "why", "", "`reason` to record in the migration's events")
-	flags.BoolVar(&dryRun, "dry-run", false, "show what would happen without changing anything")
-	if c.question != "" {
-		cli.YesFlag(cmd, &yes)
-	}
+	cmd.Flags().StringVar(&why, "why", "", "`reason` to record in the migration's events")
 	if c.goal != nil {
 		w.addWith(cmd, c.until, migrationWaitDefault, migrationInterval)
 	}
@@ -59,17 +56,19 @@ func controlCommand(a *cli.App, cmd *cobra.Command, c *control) *cobra.Command {
 		}
 		return errors.Join(errs...)
 	}
-	cmd.RunE = withMigration(a, &f, func(ctx context.Context, s *cli.Session, m *fairleadv1.Migration) error {
-		req := &fairleadv1.ControlMigrationRequest{Id: m.GetId(), Action: c.action, Why: why, DryRun: dryRun}
+	cmd.RunE = withMigration(a, &f, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
+		req := &pb.ControlMigrationRequest{
+			Id: m.GetId(), Action: c.action, Why: why, DryRun: s.DryRun,
+		}
 		if c.fill != nil {
 			c.fill(req)
 		}
-		if c.question != "" && !yes && !dryRun {
-			if err := confirmControl(ctx, a, s, c, m, req); err != nil {
+		if c.question != "" && !s.Yes && !s.DryRun {
+			if err := confirmControl(ctx, s, c, m, req); err != nil {
 				return err
 			}
 		}
-		return runControl(ctx, a, s, &w, c, m, req)
+		return runControl(ctx, s, &w, c, m, req)
 	})
 	return cmd
 }
@@ -77,57 +76,54 @@ func controlCommand(a *cli.App, cmd *cobra.Command, c *control) *cobra.Command {
 // confirmControl prints the effects of the action, including what would be lost, and asks for
 // confirmation.
 func confirmControl(
-	ctx context.Context, a *cli.App, s *cli.Session, c *control, m *fairleadv1.Migration,
-	req *fairleadv1.ControlMigrationRequest,
+	ctx context.Context, s *cli.Session, c *control, m *pb.Migration,
+	req *pb.ControlMigrationRequest,
 ) error {
-	dry := &fairleadv1.ControlMigrationRequest{
-		Id: req.GetId(), Action: req.GetAction(), Class: req.GetClass(),
-		BytesPerSecond: req.GetBytesPerSecond(), Why: req.GetWhy(), DryRun: true,
-	}
+	dry := proto.CloneOf(req)
+	dry.DryRun = true
 	resp, err := cli.Call(ctx, s, c.doing+" the migration "+m.GetId(), s.Migrations.ControlMigration, dry)
 	if err != nil {
 		return controlProblem(err, c, m)
 	}
-	a.Notef("%s", output.SafeText(resp.GetText()))
-	return a.Confirm(ctx, false, fmt.Sprintf(c.question, output.Safe(m.GetTenant())))
+	s.Notef("%s", output.SafeText(resp.GetText()))
+	return s.Confirm(ctx, false, fmt.Sprintf(c.question, output.Safe(m.GetTenant())))
 }
 
 // runControl applies the action, waits for it if requested, and prints the migration.
 func runControl(
-	ctx context.Context, a *cli.App, s *cli.Session, w *waitFlags, c *control,
-	m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest,
+	ctx context.Context, s *cli.Session, w *waitFlags, c *control, m *pb.Migration,
+	req *pb.ControlMigrationRequest,
 ) error {
-	p := s.Out
 	resp, err := cli.Call(ctx, s, c.doing+" the migration "+m.GetId(), s.Migrations.ControlMigration, req)
 	if err != nil {
 		return controlProblem(err, c, m)
 	}
-	a.Notef("%s", output.SafeText(resp.GetText()))
+	s.Notef("%s", output.SafeText(resp.GetText()))
 	if req.GetDryRun() {
-		a.Notef("Dry run: nothing was changed.")
+		s.Notef("Dry run: nothing was changed.")
 	}
 	if w.wait {
-		return waitMigration(ctx, a, s, p, w, resp.GetMigration(), c.goal(req, m))
+		return waitMigration(ctx, s, w, resp.GetMigration(), c.goal(req, m))
 	}
 	if !req.GetDryRun() {
-		a.Hintf("%s", suggestMigrate("status", m, display.Switch("watch")))
+		s.Hintf("%s", suggestMigrate("status", m, display.Switch("watch")))
 	}
-	return printMigration(a, p, resp.GetMigration())
+	return printMigration(s, resp.GetMigration())
 }
 
 // controlProblem suggests the command that fits the migration's state, if the given one came too
 // early or too late.
-func controlProblem(err error, c *control, m *fairleadv1.Migration) error {
+func controlProblem(err error, c *control, m *pb.Migration) error {
 	p := failure.Explain(err)
 	if p.Code != failure.Refused || p.Remedy != "" || moveview.Ended(m) {
 		return err
 	}
 	switch {
-	case c.action == fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT && Committed(m):
+	case c.action == pb.MigrationAction_MIGRATION_ACTION_ABORT && Committed(m):
 		p.Remedy = "undo it with: " + suggestMigrate("reverse", m)
-	case c.action == fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE && !Committed(m):
+	case c.action == pb.MigrationAction_MIGRATION_ACTION_REVERSE && !Committed(m):
 		p.Remedy = "stop it with: " + suggestMigrate("abort", m)
-	case c.action == fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE:
+	case c.action == pb.MigrationAction_MIGRATION_ACTION_COMPLETE:
 		p.Remedy = "check its status with: " + suggestMigrate("status", m)
 	default:
 		return err
@@ -136,11 +132,11 @@ func controlProblem(err error, c *control, m *fairleadv1.Migration) error {
 }
 
 // Committed reports whether any class of the migration has been committed to the target cell.
-func Committed(m *fairleadv1.Migration) bool {
-	return slices.ContainsFunc(m.GetLanes(), func(l *fairleadv1.MigrationLane) bool {
+func Committed(m *pb.Migration) bool {
+	return slices.ContainsFunc(m.GetLanes(), func(l *pb.MigrationLane) bool {
 		switch l.GetPhase() { //nolint:exhaustive // every other phase is at the source
-		case fairleadv1.LanePhase_LANE_PHASE_COMMITTED, fairleadv1.LanePhase_LANE_PHASE_OBSERVING,
-			fairleadv1.LanePhase_LANE_PHASE_MOVED:
+		case pb.LanePhase_LANE_PHASE_COMMITTED, pb.LanePhase_LANE_PHASE_OBSERVING,
+			pb.LanePhase_LANE_PHASE_MOVED:
 			return true
 		default:
 			return false
@@ -149,28 +145,28 @@ func Committed(m *fairleadv1.Migration) bool {
 }
 
 func migratePauseCommand(a *cli.App) *cobra.Command {
-	return controlCommand(a, &cobra.Command{
+	return controlCommand(a, cli.Spec{
 		Use: "pause --tenant TENANT", Short: "Pause a migration",
 		Long: `Pause a migration, so that no class is switched and nothing is rolled back. Copying
 continues, which lets the migration resume without delay. A switch that is already in progress
 first completes or is rolled back.`,
 		Example: "  fairlead migrate pause --tenant acme --why 'release at noon'",
-	}, &control{action: fairleadv1.MigrationAction_MIGRATION_ACTION_PAUSE, doing: "pause"})
+	}, &control{action: pb.MigrationAction_MIGRATION_ACTION_PAUSE, doing: "pause"})
 }
 
 func migrateResumeCommand(a *cli.App) *cobra.Command {
-	return controlCommand(a, &cobra.Command{
+	return controlCommand(a, cli.Spec{
 		Use: "resume --tenant TENANT", Short: "Resume a paused or held migration",
 		Long: `Resume a migration that was paused or is held for another reason. If the cause
 has not been fixed, the migration is held again.`,
 		Example: "  fairlead migrate resume --tenant acme",
-	}, &control{action: fairleadv1.MigrationAction_MIGRATION_ACTION_RESUME, doing: "resume"})
+	}, &control{action: pb.MigrationAction_MIGRATION_ACTION_RESUME, doing: "resume"})
 }
 
 func migrateThrottleCommand(a *cli.App) *cobra.Command {
 	var rate cli.SizeValue
 	c := &control{
-		action: fairleadv1.MigrationAction_MIGRATION_ACTION_THROTTLE, doing: "throttle",
+		action: pb.MigrationAction_MIGRATION_ACTION_THROTTLE, doing: "throttle",
 		check: func() error {
 			if rate.Bytes <= 0 {
 				return failure.Usagef("use a size such as 8MiB",
@@ -178,9 +174,9 @@ func migrateThrottleCommand(a *cli.App) *cobra.Command {
 			}
 			return nil
 		},
-		fill: func(req *fairleadv1.ControlMigrationRequest) { req.BytesPerSecond = rate.Bytes },
+		fill: func(req *pb.ControlMigrationRequest) { req.BytesPerSecond = rate.Bytes },
 	}
-	cmd := controlCommand(a, &cobra.Command{
+	cmd := controlCommand(a, cli.Spec{
 		Use:   "throttle --tenant TENANT --bytes-per-second SIZE",
 		Short: "Change a migration's copy rate",
 		Long: `Set a migration's maximum copy rate. The migration also slows down automatically
@@ -194,18 +190,13 @@ its switch.`,
 	return cmd
 }
 
-// classFlag adds --class to a command about one class of a tenant.
-func classFlag(cmd *cobra.Command, class *cli.EnumValue, usage string) {
-	cmd.Flags().Var(class, "class", usage)
-}
-
 // switched returns the goal of a switch: the target cell serves the named class, or one more class
 // than before.
-func switched(req *fairleadv1.ControlMigrationRequest, before *fairleadv1.Migration) goal {
-	moved := func(m *fairleadv1.Migration) (n int) {
+func switched(req *pb.ControlMigrationRequest, before *pb.Migration) goal {
+	moved := func(m *pb.Migration) (n int) {
 		for _, l := range m.GetLanes() {
-			if l.GetPhase() == fairleadv1.LanePhase_LANE_PHASE_MOVED &&
-				(req.GetClass() == fairleadv1.Class_CLASS_UNSPECIFIED || l.GetClass() == req.GetClass()) {
+			if l.GetPhase() == pb.LanePhase_LANE_PHASE_MOVED &&
+				(req.GetClass() == pb.Class_CLASS_UNSPECIFIED || l.GetClass() == req.GetClass()) {
 				n++
 			}
 		}
@@ -214,53 +205,53 @@ func switched(req *fairleadv1.ControlMigrationRequest, before *fairleadv1.Migrat
 	had := moved(before)
 	g := served()
 	all := g.reached
-	g.reached = func(m *fairleadv1.Migration) bool { return moved(m) > had || all(m) }
+	g.reached = func(m *pb.Migration) bool { return moved(m) > had || all(m) }
 	return g
 }
 
 // endsAs returns the goal of a command that ends a migration.
 func endsAs(
-	state fairleadv1.MigrationState, lost string,
-) func(*fairleadv1.ControlMigrationRequest, *fairleadv1.Migration) goal {
-	return func(*fairleadv1.ControlMigrationRequest, *fairleadv1.Migration) goal {
-		return goal{reached: func(m *fairleadv1.Migration) bool { return m.GetState() == state }, lost: lost}
+	state pb.MigrationState, lost string,
+) func(*pb.ControlMigrationRequest, *pb.Migration) goal {
+	return func(*pb.ControlMigrationRequest, *pb.Migration) goal {
+		return goal{reached: func(m *pb.Migration) bool { return m.GetState() == state }, lost: lost}
 	}
 }
 
 func migrateSwitchCommand(a *cli.App) *cobra.Command {
 	class := cli.NewEnum("", config.ClassNames())
-	cmd := controlCommand(a, &cobra.Command{
+	cmd := controlCommand(a, cli.Spec{
 		Use: "switch --tenant TENANT", Short: "Switch the next class of a manual migration",
 		Long: `Allow a migration that was started with --manual to switch its next class. Once all
 gates pass, the class is paused briefly and then served by the target cell.`,
 		Example: "  fairlead migrate switch --tenant acme\n" +
 			"  fairlead migrate switch --tenant acme --class batch --wait",
 	}, &control{
-		action: fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH, doing: "switch a class of",
+		action: pb.MigrationAction_MIGRATION_ACTION_SWITCH, doing: "switch a class of",
 		goal: switched, until: "the target cell serves the class",
-		fill: func(req *fairleadv1.ControlMigrationRequest) { req.Class = cli.ClassOf(class.Value) },
+		fill: func(req *pb.ControlMigrationRequest) { req.Class = cli.ClassOf(class.Value) },
 	})
-	classFlag(cmd, class, "class to switch (default: the next one)")
+	cmd.Flags().Var(class, "class", "class to switch (default: the next one)")
 	return cmd
 }
 
 func migrateAbortCommand(a *cli.App) *cobra.Command {
-	return controlCommand(a, &cobra.Command{
+	return controlCommand(a, cli.Spec{
 		Use: "abort --tenant TENANT", Short: "Abort a migration before its first switch",
 		Long: `Abort a migration. The tenant stays in its source cell without losing data, and the
 copy is deleted. If the target cell already serves a class, the request is rejected: use "fairlead
 migrate reverse" instead.`,
 		Example: "  fairlead migrate abort --tenant acme\n  fairlead migrate abort --tenant acme --dry-run",
 	}, &control{
-		action: fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT, doing: "abort",
+		action: pb.MigrationAction_MIGRATION_ACTION_ABORT, doing: "abort",
 		until: "the copy in the target cell is deleted",
-		goal: endsAs(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED,
+		goal: endsAs(pb.MigrationState_MIGRATION_STATE_ABORTED,
 			"the migration could not be aborted"),
 	})
 }
 
 func migrateReverseCommand(a *cli.App) *cobra.Command {
-	return controlCommand(a, &cobra.Command{
+	return controlCommand(a, cli.Spec{
 		Use: "reverse --tenant TENANT", Short: "Move a switched tenant back to its source cell",
 		Long: `Move each switched class back: pause it briefly, copy its changes back, and serve
 it from the source cell again. Nothing that the target cell accepted is lost. You can reverse a
@@ -269,15 +260,15 @@ asks for confirmation.`,
 		Example: "  fairlead migrate reverse --tenant acme --dry-run\n" +
 			"  fairlead migrate reverse --tenant acme --yes --wait",
 	}, &control{
-		action: fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE, doing: "reverse",
+		action: pb.MigrationAction_MIGRATION_ACTION_REVERSE, doing: "reverse",
 		question: "Move %s back?", until: "the source cell serves the tenant again",
-		goal: endsAs(fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK,
+		goal: endsAs(pb.MigrationState_MIGRATION_STATE_ROLLED_BACK,
 			"the migration could not be reversed"),
 	})
 }
 
 func migrateCompleteCommand(a *cli.App) *cobra.Command {
-	return controlCommand(a, &cobra.Command{
+	return controlCommand(a, cli.Spec{
 		Use: "complete --tenant TENANT", Short: "End a migration's rollback window",
 		Long: `Complete a migration before its rollback window ends. The source cell stops
 receiving the tenant's changes, and about ten minutes later it starts deleting its copy. After
@@ -286,10 +277,10 @@ for confirmation.`,
 		Example: "  fairlead migrate complete --tenant acme --dry-run\n" +
 			"  fairlead migrate complete --tenant acme --yes",
 	}, &control{
-		action: fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE, doing: "complete",
+		action: pb.MigrationAction_MIGRATION_ACTION_COMPLETE, doing: "complete",
 		question: "Complete the migration of %s? It can then no longer be reversed.",
 		until:    "the copy in the source cell is deleted",
-		goal: endsAs(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED,
+		goal: endsAs(pb.MigrationState_MIGRATION_STATE_RELEASED,
 			"the migration could not be completed"),
 	})
 }

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // differencesDefault is how many differences are listed per class. More of the same kind add no
@@ -23,7 +24,7 @@ func migrateDiffCommand(a *cli.App) *cobra.Command {
 	var f migrationFlags
 	class := cli.NewEnum("", config.ClassNames())
 	limit := differencesDefault
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "diff --tenant TENANT", Short: "Compare a migrating tenant's data in both cells",
 		Long: `Compare digests of a tenant's jobs and idempotency keys in the source and target
 cells, and list the differences. Recent changes of an active tenant may still be in transit, so a
@@ -32,7 +33,7 @@ difference is conclusive only if both cells were compared at the same change.
 The exit code is 1 if there is a difference.`,
 		Example: "  fairlead migrate diff --tenant acme\n" +
 			"  fairlead migrate diff --tenant acme --class batch -o json",
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		Check: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(cmd, args); err != nil {
 				return err
 			}
@@ -41,12 +42,12 @@ The exit code is 1 if there is a difference.`,
 			}
 			return nil
 		},
-		RunE: withMigration(a, &f, func(ctx context.Context, s *cli.Session, m *fairleadv1.Migration) error {
-			return diffMigration(ctx, s, s.Out, m, cli.ClassOf(class.Value), limit)
+		RunE: withMigration(a, &f, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
+			return diffMigration(ctx, s, m, cli.ClassOf(class.Value), limit)
 		}),
-	}
+	})
 	f.add(a, cmd)
-	classFlag(cmd, class, "class to compare (default: both)")
+	cmd.Flags().Var(class, "class", "class to compare (default: both)")
 	cmd.Flags().IntVar(&limit, "limit", limit, "list at most this many `differences` per class")
 	return cmd
 }
@@ -71,17 +72,16 @@ type (
 )
 
 func diffMigration(
-	ctx context.Context, s *cli.Session, p *output.Printer, m *fairleadv1.Migration,
-	class fairleadv1.Class, limit int,
+	ctx context.Context, s *cli.Session, m *pb.Migration, class pb.Class, limit int,
 ) error {
 	var views []diffView
 	differ := 0
 	for _, c := range cell.Classes() {
-		pb := fairleadv1.Class(1 + c.Index())
-		if class != fairleadv1.Class_CLASS_UNSPECIFIED && class != pb {
+		each := pb.Class(1 + c.Index())
+		if class != pb.Class_CLASS_UNSPECIFIED && class != each {
 			continue
 		}
-		v, err := diffClass(ctx, s, m, pb, limit)
+		v, err := diffClass(ctx, s, m, each, limit)
 		if err != nil {
 			return err
 		}
@@ -90,17 +90,14 @@ func diffMigration(
 		}
 		views = append(views, v)
 	}
-	if err := printDiff(p, views); err != nil {
+	if err := printDiff(s.Out, views); err != nil {
 		return err
 	}
 	if differ == 0 {
 		return nil
 	}
-	problem := &failure.Problem{
-		Code: failure.Failed,
-		What: fmt.Sprintf("%s and %s have different data for %s", m.GetSource(), m.GetTarget(),
-			m.GetTenant()),
-	}
+	problem := failure.Newf(failure.Failed, "%s and %s have different data for %s", m.GetSource(),
+		m.GetTarget(), m.GetTenant())
 	for _, v := range views {
 		if !v.Equal && !v.SamePoint {
 			problem.Why = "the cells were compared at different changes, so the difference may still " +
@@ -113,12 +110,12 @@ func diffMigration(
 
 // diffClass compares a class completely, or until it has found limit differences.
 func diffClass(
-	ctx context.Context, s *cli.Session, m *fairleadv1.Migration, class fairleadv1.Class, limit int,
+	ctx context.Context, s *cli.Session, m *pb.Migration, class pb.Class, limit int,
 ) (diffView, error) {
 	v := diffView{Class: cli.ClassText(class), SamePoint: true, Equal: true, Differences: []differenceView{}}
 	for after := int32(0); ; {
 		resp, err := cli.Call(ctx, s, "compare the cells of the migration "+m.GetId(), s.Migrations.DiffMigration,
-			&fairleadv1.DiffMigrationRequest{Id: m.GetId(), Class: class, AfterBucket: after})
+			&pb.DiffMigrationRequest{Id: m.GetId(), Class: class, AfterBucket: after})
 		if err != nil {
 			return v, err
 		}
@@ -153,7 +150,8 @@ func printDiff(p *output.Printer, views []diffView) error {
 			Items []diffView `json:"items"`
 		}{views})
 	}
-	rows, found := make([][]string, 0, len(views)), [][]string(nil)
+	results := output.NewTable("CLASS", "RESULT", "DIGESTS", "AS OF")
+	found := output.NewTable("CLASS", "KIND", "ID", "PROBLEM")
 	for _, v := range views {
 		result, point := "equal", "the same change"
 		if !v.Equal {
@@ -162,18 +160,14 @@ func printDiff(p *output.Printer, views []diffView) error {
 		if !v.SamePoint {
 			point = "different changes"
 		}
-		rows = append(rows, []string{
-			v.Class, result, fmt.Sprintf("%d of %d buckets differ", v.BucketsDiffer, v.Buckets), point,
-		})
+		digests := fmt.Sprintf("%d of %d buckets differ", v.BucketsDiffer, v.Buckets)
+		results.Add(v.Class, result, digests, point)
 		for _, d := range v.Differences {
-			found = append(found, []string{v.Class, output.Safe(d.Kind), output.Safe(d.ID), output.Safe(d.Problem)})
+			found.Add(v.Class, d.Kind, d.ID, d.Problem)
 		}
 		if v.More {
-			found = append(found, []string{v.Class, "", "", "and more"})
+			found.Add(v.Class, output.Text(""), output.Text(""), "and more")
 		}
 	}
-	if err := p.Section(output.Columns("CLASS", "RESULT", "DIGESTS", "AS OF"), rows); err != nil {
-		return err
-	}
-	return cli.Section(p, output.Columns("CLASS", "KIND", "ID", "PROBLEM"), found)
+	return cmp.Or(p.Table(results), p.Append(found))
 }

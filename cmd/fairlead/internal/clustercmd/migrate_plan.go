@@ -15,13 +15,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func migratePlanCommand(a *cli.App) *cobra.Command {
 	var f moveFlags
 	var o migrationOptions
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use:   "plan --tenant TENANT [--to-cell CELL]",
 		Short: "Show a migration's steps and check whether it can start",
 		Long: `Plan a migration without changing anything. The plan shows each gate (a
@@ -33,15 +33,15 @@ with its blockers, and shows its steps only with -o wide.`,
 		Example: `  fairlead migrate plan --tenant acme --to-cell cell-b
   fairlead migrate plan acme
   fairlead migrate plan acme --to-cell cell-b -o json`,
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		Check: func(cmd *cobra.Command, args []string) error {
 			return cmp.Or(f.check(cmd, args), o.check(cmd))
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return planMigration(cmd.Context(), a, s, s.Out, &fairleadv1.PlanMigrationRequest{
-				Tenant: f.tenant, Target: f.to, Options: o.message(cmd),
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return planMigration(ctx, s, &pb.PlanMigrationRequest{
+				Tenant: f.tenant, Target: f.to, Options: o.message(s.Cmd),
 			})
-		}),
-	}
+		},
+	})
 	f.add(a, cmd, "target `cell` (default: chosen by placement)")
 	o.add(cmd)
 	return cmd
@@ -49,32 +49,28 @@ with its blockers, and shows its steps only with -o wide.`,
 
 // planMigration prints a migration's plan. If it has a blocker, the error has the exit code of a
 // blocked gate.
-func planMigration(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, req *fairleadv1.PlanMigrationRequest,
-) error {
+func planMigration(ctx context.Context, s *cli.Session, req *pb.PlanMigrationRequest) error {
 	plan, err := cli.Call(ctx, s, "plan the migration of "+req.GetTenant(), s.Migrations.PlanMigration, req)
 	if err != nil {
 		return err
 	}
-	if p.Human() {
-		err = printMigrationPlan(p, plan, req.GetOptions())
+	if s.Out.Human() {
+		err = printMigrationPlan(s.Out, plan, req.GetOptions())
 	} else {
-		err = p.Object(plan.GetTarget(), plan)
+		err = s.Out.Object(plan.GetTarget(), plan)
 	}
 	if err != nil {
 		return err
 	}
 	if n := len(plan.GetBlockers()); n > 0 {
-		return &failure.Problem{
-			Code: failure.Unreachable, What: fmt.Sprintf("%s cannot be moved now: %s",
-				plan.GetTenant(), display.Plural(n, "blocker")),
-			Why:    strings.Join(plan.GetBlockers(), "\n"),
-			Remedy: "nothing was changed; fix the cause and plan again",
-		}
+		return failure.Newf(failure.Unreachable, "%s cannot be moved now: %s", plan.GetTenant(),
+			display.Plural(n, "blocker")).
+			Because(strings.Join(plan.GetBlockers(), "\n")).
+			Fix("nothing was changed; fix the cause and plan again")
 	}
-	a.Notef("This is only a plan. Nothing was changed.")
-	a.Hintf("%s", display.Command("migrate start", display.Flag("tenant", plan.GetTenant()),
-		display.Flag("to-cell", plan.GetTarget()), display.Switch("wait")))
+	s.Notef("This is only a plan. Nothing was changed.")
+	s.HintCommand("migrate start", display.Flag("tenant", plan.GetTenant()),
+		display.Flag("to-cell", plan.GetTarget()), display.Switch("wait"))
 	return nil
 }
 
@@ -82,7 +78,7 @@ func planMigration(
 const pauseMaxDefault = "2s"
 
 func printMigrationPlan(
-	p *output.Printer, plan *fairleadv1.PlanMigrationResponse, o *fairleadv1.MigrationOptions,
+	p *output.Printer, plan *pb.PlanMigrationResponse, o *pb.MigrationOptions,
 ) error {
 	if err := printBlockers(p, plan.GetBlockers()); err != nil {
 		return err
@@ -91,32 +87,20 @@ func printMigrationPlan(
 	if o.GetPauseMax() != nil {
 		pauseMax = output.ProtoDuration(o.GetPauseMax())
 	}
-	pairs := []output.Pair{
-		{Key: "Tenant", Value: output.Safe(plan.GetTenant())},
-		{Key: "From", Value: output.Safe(plan.GetSource())},
-		{Key: "To", Value: output.Safe(plan.GetTarget())},
-	}
+	var desc output.Fields
+	desc.Line("Tenant", plan.GetTenant())
+	desc.Line("From", plan.GetSource())
+	desc.Line("To", plan.GetTarget())
 	if len(plan.GetSteps()) > 0 { // otherwise the plan was blocked before any estimate was made
-		pairs = append(pairs,
-			output.Pair{
-				Key: "To copy", Value: fmt.Sprintf("%s, %s", display.Plural(plan.GetJobs(), "job"),
-					output.Bytes(plan.GetBytes())),
-			},
-			output.Pair{
-				Key: "Copy time",
-				Value: about(output.ProtoDuration(plan.GetCopyTime())) + " or longer, depending on the " +
-					"source cell's load; the tenant is served throughout",
-			},
-			output.Pair{
-				Key: "Pause",
-				Value: fmt.Sprintf("%s for each class in turn; a switch is rolled back after %s",
-					about(output.ProtoDuration(plan.GetPause())), pauseMax),
-			})
+		desc.Linef("To copy", "%s, %s", display.Plural(plan.GetJobs(), "job"),
+			output.Bytes(plan.GetBytes()))
+		desc.Line("Copy time", about(output.ProtoDuration(plan.GetCopyTime()))+" or longer, "+
+			"depending on the source cell's load; the tenant is served throughout")
+		desc.Linef("Pause", "%s for each class in turn; a switch is rolled back after %s",
+			about(output.ProtoDuration(plan.GetPause())), pauseMax)
 	}
-	if err := p.Describe(pairs); err != nil {
-		return err
-	}
-	if err := cli.Section(p, gateColumns(), gateRows(plan.GetGates())); err != nil {
+	addGates(&desc, plan.GetGates())
+	if err := p.Print(desc); err != nil {
 		return err
 	}
 	if len(plan.GetBlockers()) > 0 && !p.Wide() {
@@ -139,14 +123,14 @@ func printBlockers(p *output.Printer, blockers []string) error {
 	return p.Text(strings.Join(lines, "\n") + "\n")
 }
 
-func printSteps(p *output.Printer, plan *fairleadv1.PlanMigrationResponse) error {
+func printSteps(p *output.Printer, plan *pb.PlanMigrationResponse) error {
 	if len(plan.GetSteps()) == 0 {
 		return nil
 	}
 	if err := p.Text("\nSteps:"); err != nil {
 		return err
 	}
-	switched := make(map[fairleadv1.Class]bool)
+	switched := make(map[pb.Class]bool)
 	undo, since := "", 0 // the current undo text, and the first step that it applies to
 	for i, step := range plan.GetSteps() {
 		notices := "nothing"
@@ -178,14 +162,14 @@ func printSteps(p *output.Printer, plan *fairleadv1.PlanMigrationResponse) error
 
 // isSwitchStep reports whether a step is part of a class's switch. The first such step pauses the
 // class.
-func isSwitchStep(step *fairleadv1.PlannedStep) bool {
-	return step.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_RAMPING &&
-		step.GetClass() != fairleadv1.Class_CLASS_UNSPECIFIED
+func isSwitchStep(step *pb.PlannedStep) bool {
+	return step.GetState() == pb.MigrationState_MIGRATION_STATE_RAMPING &&
+		step.GetClass() != pb.Class_CLASS_UNSPECIFIED
 }
 
-func stepTitle(n int, step *fairleadv1.PlannedStep) string {
+func stepTitle(n int, step *pb.PlannedStep) string {
 	what := moveview.State(step.GetState())
-	if c := step.GetClass(); c != fairleadv1.Class_CLASS_UNSPECIFIED {
+	if c := step.GetClass(); c != pb.Class_CLASS_UNSPECIFIED {
 		what += " " + cli.ClassText(c)
 	}
 	if step.GetTime().AsDuration() > 0 {
@@ -202,10 +186,10 @@ func sentence(s string) string {
 }
 
 // planSummary returns the last line of a plan.
-func planSummary(plan *fairleadv1.PlanMigrationResponse) string {
+func planSummary(plan *pb.PlanMigrationResponse) string {
 	warnings := 0
 	for _, g := range plan.GetGates() {
-		if g.GetVerdict() == fairleadv1.GateVerdict_GATE_VERDICT_WARN {
+		if g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_WARN {
 			warnings++
 		}
 	}
@@ -225,7 +209,7 @@ func planSummary(plan *fairleadv1.PlanMigrationResponse) string {
 
 // lastAbort returns the number of the last step that an abort undoes, or 0 if there is none. Later
 // steps need a reverse.
-func lastAbort(plan *fairleadv1.PlanMigrationResponse) int {
+func lastAbort(plan *pb.PlanMigrationResponse) int {
 	for i, step := range plan.GetSteps() {
 		if i > 0 && strings.HasPrefix(step.GetUndo(), "reverse") {
 			return i
@@ -234,19 +218,12 @@ func lastAbort(plan *fairleadv1.PlanMigrationResponse) int {
 	return 0
 }
 
-func gateColumns() []output.Column {
-	return output.Columns("GATE", "RESULT", "EVIDENCE")
-}
-
-func gateRows(gates []*fairleadv1.Gate) [][]string {
-	rows := make([][]string, 0, len(gates))
+func addGates(f *output.Fields, gates []*pb.Gate) {
+	table := f.Table("GATE", "RESULT", "EVIDENCE")
 	for _, g := range gates {
-		rows = append(rows, []string{
-			output.Safe(g.GetName()), strings.ToUpper(output.Enum(g.GetVerdict(), "GATE_VERDICT_")),
-			output.Safe(g.GetEvidence()),
-		})
+		result := strings.ToUpper(output.Enum(g.GetVerdict(), "GATE_VERDICT_"))
+		table.Add(g.GetName(), result, g.GetEvidence())
 	}
-	return rows
 }
 
 // about marks a value as an estimate.

@@ -14,8 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // FollowOutageMax is how long polls may fail before a wait for a migration gives up. The control
@@ -25,48 +24,54 @@ const FollowOutageMax = time.Minute
 // followMigration polls a migration until done returns true. It returns the last known state, even
 // on error. It passes each new state to onChange or, if that is nil, shows it on standard error.
 func followMigration(
-	ctx context.Context, a *cli.App, s *cli.Session, every time.Duration, m *fairleadv1.Migration,
-	done func(*fairleadv1.Migration) bool, onChange func(*fairleadv1.Migration) error,
-) (*fairleadv1.Migration, error) {
-	b := newStatusArea(a)
+	ctx context.Context, s *cli.Session, every time.Duration, m *pb.Migration,
+	done func(*pb.Migration) bool, onChange func(*pb.Migration) error,
+) (*pb.Migration, error) {
+	b := newStatusArea(s.App)
 	if onChange == nil {
-		onChange = func(m *fairleadv1.Migration) error {
+		onChange = func(m *pb.Migration) error {
 			_, failing := moveview.Blocked(m)
 			b.show(moveview.Change(m)+failing, output.Safe(m.GetTenant())+": "+moveview.Waiting(m),
-				moveview.Lines(a.Now(), m))
+				moveview.Lines(s.Now(), m))
 			return nil
 		}
 	}
-	good, generation, blocked := a.Now(), uint64(0), ""
-	for first := true; ; first = false {
-		_, failing := moveview.Blocked(m)
-		if first || m.GetGeneration() != generation || failing != blocked {
-			generation, blocked = m.GetGeneration(), failing
-			if err := onChange(m); err != nil {
-				return m, err
-			}
-		}
-		if done(m) {
-			return m, nil
-		}
-		if err := client.Pause(ctx, every); err != nil {
-			return m, err
-		}
+	good, generation, blocked := s.Now(), uint64(0), ""
+	refresh := func() error {
 		resp, err := cli.Call(ctx, s, "get the migration "+m.GetId(), s.Migrations.GetMigration,
-			&fairleadv1.GetMigrationRequest{Id: m.GetId()})
+			&pb.GetMigrationRequest{Id: m.GetId()})
 		switch {
 		case err == nil:
-			m, good = resp.GetMigration(), a.Now()
+			m, good = resp.GetMigration(), s.Now()
 		case context.Cause(ctx) != nil:
-			return m, context.Cause(ctx)
-		case !transient(errors.Unwrap(err)) || a.Now().Sub(good) > FollowOutageMax:
-			return m, err
+			return context.Cause(ctx)
+		case !transient(errors.Unwrap(err)) || s.Now().Sub(good) > FollowOutageMax:
+			return err
 		default:
 			b.note("unanswered",
 				output.Safe(m.GetTenant())+": the control plane is not responding; retrying: "+
 					failure.Explain(err).Why)
 		}
+		return nil
 	}
+	first := true
+	err := cli.Poll{Interval: every}.Until(ctx, func() (bool, error) {
+		if !first {
+			if err := refresh(); err != nil {
+				return false, err
+			}
+		}
+		_, failing := moveview.Blocked(m)
+		if first || m.GetGeneration() != generation || failing != blocked {
+			generation, blocked = m.GetGeneration(), failing
+			if err := onChange(m); err != nil {
+				return false, err
+			}
+		}
+		first = false
+		return done(m), nil
+	})
+	return m, err
 }
 
 // drawnWidth is the width to use if the terminal does not report one.

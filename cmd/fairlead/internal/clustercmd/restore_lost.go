@@ -6,7 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // planAbandon finds out what abandoning the --lost cell would do, and adjusts the rows accordingly.
@@ -16,7 +16,7 @@ func (r *cellRestore) planAbandon(ctx context.Context) error {
 	if r.lost == "" {
 		return nil
 	}
-	req := &fairleadv1.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true}
+	req := &pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true}
 	plan := func() (err error) {
 		r.loss, err = restoreCall(ctx, r, "abandon the cell "+r.lost, r.session.Cells.AbandonCell, req)
 		return err
@@ -66,7 +66,7 @@ func (r *cellRestore) followReleased(ctx context.Context) error {
 	}
 	return r.each(ctx, "located", func(ctx context.Context, row *restoreRow) error {
 		resp, err := restoreCall(ctx, r, "find "+row.Tenant, r.session.Placement.ShowPlacement,
-			&fairleadv1.ShowPlacementRequest{Tenant: row.Tenant})
+			&pb.ShowPlacementRequest{Tenant: row.Tenant})
 		for _, a := range resp.GetAssignments() {
 			if a.GetCell() != r.lost && a.GetCell() != r.target &&
 				!a.GetSince().AsTime().Before(abandoned.AsTime()) {
@@ -90,6 +90,6 @@ func (r *cellRestore) abandonLost(ctx context.Context) error {
 		return nil
 	}
 	_, err := restoreCall(ctx, r, "abandon the cell "+r.lost, r.session.Cells.AbandonCell,
-		&fairleadv1.AbandonCellRequest{Name: r.lost, KeepTenants: true, DiscardCopies: r.discard})
+		&pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DiscardCopies: r.discard})
 	return err
 }

@@ -36,13 +36,12 @@ to the certificate authority's key, use "fairlead cluster token".`,
 
 func tlsCACommand(a *cli.App) *cobra.Command {
 	var dir, cluster string
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "ca --dir DIR", Short: "Create a cluster's certificate authority",
 		Long: `Create ca.crt and ca.key, valid for ten years, and the cluster's id. Anyone who has
 ca.key can add agents, so allow only control agents and operators to read it. An existing
 certificate authority is shown and left unchanged.`,
 		Example: "  fairlead tls ca --dir ./pki\n  fairlead tls ca --dir ./pki --cluster-id fl-production -o json",
-		Args:    cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
 				return cli.MissingFlag("dir", "specify the directory for the certificate authority")
@@ -61,14 +60,14 @@ certificate authority is shown and left unchanged.`,
 				return err
 			}
 			if made {
-				a.Hintf("%s", display.Command("tls cert control-1 --role control",
-					display.Flag("ca-dir", dir), display.Flag("dir", "./control-1")))
+				a.HintCommand("tls cert control-1 --role control", display.Flag("ca-dir", dir),
+					display.Flag("dir", "./control-1"))
 			} else {
 				a.Notef("The certificate authority already exists. Nothing was changed.")
 			}
 			return printCA(p, dir, ca)
 		},
-	}
+	})
 	cmd.Flags().StringVar(&dir, "dir", "", "`directory` for ca.crt and ca.key (required)")
 	cmd.Flags().StringVar(&cluster, "cluster-id", "",
 		"cluster `id`: lowercase letters, digits and hyphens (default: generated)")
@@ -131,12 +130,12 @@ func printCA(p *output.Printer, dir string, ca *identity.CA) error {
 			ExpireTime  string `json:"expireTime"`
 		}{ca.ClusterID(), dir, fingerprintText(print), cli.UTCText(ca.Expires())})
 	}
-	return p.Describe([]output.Pair{
-		{Key: "Cluster", Value: output.Safe(ca.ClusterID())},
-		{Key: "Authority", Value: filepath.Join(dir, identity.CAFile)},
-		{Key: "Fingerprint", Value: fingerprintText(print)},
-		{Key: "Expires", Value: cli.UTCText(ca.Expires())},
-	})
+	var desc output.Fields
+	desc.Line("Cluster", ca.ClusterID())
+	desc.Line("Authority", filepath.Join(dir, identity.CAFile))
+	desc.Line("Fingerprint", fingerprintText(print))
+	desc.Line("Expires", cli.UTCText(ca.Expires()))
+	return p.Print(desc)
 }
 
 func fingerprintText(f [sha256.Size]byte) string { return "sha256:" + hex.EncodeToString(f[:]) }
@@ -155,7 +154,7 @@ func tlsCertCommand(a *cli.App) *cobra.Command {
 	f := certFlags{
 		role: cli.NewEnum("", agentconfig.AgentRoles()), lifetime: cli.NewDuration(identity.LifetimeDefault),
 	}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use:   "cert NAME --role ROLE --ca-dir DIR --dir DIR",
 		Short: "Create an agent's key and certificate",
 		Long: `Create a private key and a certificate for one agent. The command also copies the
@@ -167,7 +166,6 @@ on SIGHUP.`,
 		Example: `  fairlead tls cert control-1 --role control --ca-dir ./pki --dir ./control-1 --host control-1.example.com --with-ca-key
   fairlead tls cert cell-a-1 --role cell --cell cell-a --ca-dir ./pki --dir ./cell-a-1
   fairlead tls cert gateway-1 --role gateway --ca-dir ./pki --dir ./gateway-1 --host api.example.com --lifetime 90d --renew`,
-		Args: cli.Arguments(false, "NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(args[0]); err != nil {
 				return err
@@ -183,11 +181,11 @@ on SIGHUP.`,
 			if err != nil {
 				return err
 			}
-			a.Hintf("%s", display.Command("agent", display.Flag("name", args[0]),
-				display.Flag("role", f.role.Value), display.Flag("tls-dir", f.dir)))
+			a.HintCommand("agent", display.Flag("name", args[0]),
+				display.Flag("role", f.role.Value), display.Flag("tls-dir", f.dir))
 			return printIdentity(p, f.dir, s)
 		},
-	}
+	})
 	f.add(cmd)
 	return cmd
 }
@@ -247,10 +245,8 @@ func (f *certFlags) make(name string, now time.Time) error {
 		return err
 	}
 	if there && !f.renew {
-		return &failure.Problem{
-			Code: failure.Refused, What: f.dir + " already contains an agent's certificate",
-			Remedy: "use another --dir, or --renew to replace the certificate",
-		}
+		return failure.New(failure.Refused, f.dir+" already contains an agent's certificate").
+			Fix("use another --dir, or --renew to replace the certificate")
 	}
 	ca, err := identity.LoadCA(f.caDir)
 	if err != nil {
@@ -315,12 +311,12 @@ func printIdentity(p *output.Printer, dir string, s *identity.Store) error {
 			ExpireTime string `json:"expireTime"`
 		}{id.ClusterID, string(id.Role), id.Name, string(id.Cell), dir, cli.UTCText(s.Expires())})
 	}
-	return p.Describe([]output.Pair{
-		{Key: "Agent", Value: output.Safe(id.Name)},
-		{Key: "Role", Value: string(id.Role)},
-		{Key: "Cell", Value: output.Safe(string(id.Cell))},
-		{Key: "Cluster", Value: output.Safe(id.ClusterID)},
-		{Key: "Directory", Value: dir},
-		{Key: "Expires", Value: cli.UTCText(s.Expires())},
-	})
+	var desc output.Fields
+	desc.Line("Agent", id.Name)
+	desc.Line("Role", string(id.Role))
+	desc.Line("Cell", string(id.Cell))
+	desc.Line("Cluster", id.ClusterID)
+	desc.Line("Directory", dir)
+	desc.Line("Expires", cli.UTCText(s.Expires()))
+	return p.Print(desc)
 }

@@ -26,9 +26,18 @@ func (t *tenantScope) add(cmd *cobra.Command, usage string) *cobra.Command {
 
 // run is [cli.App.WithSession] for one tenant or for all. For all tenants, the session's bulk
 // operations are cross-tenant ones.
-func (t *tenantScope) run(
-	a *cli.App, run func(*cobra.Command, []string, *cli.Session) error,
-) func(*cobra.Command, []string) error {
+func (t *tenantScope) run(a *cli.App, run cli.Action) cli.Handler {
+	forAll := func(ctx context.Context, s *cli.Session) error {
+		bulks := &clusterBulks{BulkServiceClient: s.Bulks, session: s}
+		s.Bulks = bulks
+		err := run(ctx, s)
+		if gap := bulks.problem(a); err == nil {
+			return gap
+		} else if gap != nil {
+			a.PrintProblem(failure.Explain(gap))
+		}
+		return err
+	}
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case !t.allTenants:
@@ -37,19 +46,7 @@ func (t *tenantScope) run(
 			return failure.Usagef("specify only one of them",
 				"--all-tenants cannot be combined with --tenant")
 		}
-		s, err := a.Connect(cmd, cli.RoleAdmin)
-		if err != nil {
-			return err
-		}
-		bulks := &clusterBulks{BulkServiceClient: s.Bulks, session: s}
-		s.Bulks = bulks
-		err = run(cmd, args, s)
-		if gap := bulks.problem(a); err == nil {
-			return gap
-		} else if gap != nil {
-			a.PrintProblem(failure.Explain(gap))
-		}
-		return err
+		return a.WithSession(cli.RoleAdmin, forAll)(cmd, args)
 	}
 }
 
@@ -62,40 +59,36 @@ func incomplete(gaps []*pb.SearchGap) error {
 }
 
 // searchJobs prints the matching jobs of all tenants.
-func searchJobs(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilter, limit int) error {
-	jobs := jobView(a)
-	view := output.View[*pb.TenantJob]{
-		Columns: slices.Concat(output.Columns("TENANT"), jobs.Columns, output.Columns("[CELL]")),
-		Row: func(j *pb.TenantJob) []string {
-			return slices.Concat([]string{output.Safe(j.GetTenant())}, jobs.Row(j.GetJob()),
-				[]string{output.Safe(j.GetCell())})
-		},
-		Name: func(j *pb.TenantJob) string { return j.GetJob().GetId() },
-	}
+func searchJobs(ctx context.Context, s *cli.Session, f *pb.JobFilter) error {
+	name := func(j *pb.TenantJob) string { return j.GetJob().GetId() }
+	view := output.NewView(name, func(j *pb.TenantJob, f *output.Fields) {
+		f.Column("TENANT", j.GetTenant())
+		jobView(s.App).Fields(j.GetJob(), f)
+		f.Column("[CELL]", j.GetCell())
+	})
 	var gaps []*pb.SearchGap
-	err := cli.WritePages(s.Out, view, limit,
-		func(size int32, token string) ([]*pb.TenantJob, string, error) {
-			resp, err := cli.Call(ctx, s, "search the jobs", s.CrossTenant.SearchJobs,
-				&pb.SearchJobsRequest{Filter: f, PageSize: size, PageToken: token})
-			for _, g := range resp.GetGaps() {
-				if !slices.ContainsFunc(gaps, func(known *pb.SearchGap) bool { return proto.Equal(known, g) }) {
-					gaps = append(gaps, g)
-				}
+	jobs := func(resp *pb.SearchJobsResponse) []*pb.TenantJob {
+		for _, g := range resp.GetGaps() {
+			if !slices.ContainsFunc(gaps, func(known *pb.SearchGap) bool { return proto.Equal(known, g) }) {
+				gaps = append(gaps, g)
 			}
-			return resp.GetJobs(), resp.GetNextPageToken(), err
-		})
+		}
+		return resp.GetJobs()
+	}
+	req := &pb.SearchJobsRequest{Filter: f}
+	err := cli.List(ctx, s, "search the jobs", s.CrossTenant.SearchJobs, req, jobs, view)
 	return cmp.Or(err, incomplete(gaps))
 }
 
 // countMatches prints the number of matching jobs of all tenants.
-func countMatches(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilter) error {
+func countMatches(ctx context.Context, s *cli.Session, f *pb.JobFilter) error {
 	resp, err := cli.Call(ctx, s, "count the jobs", s.CrossTenant.CountMatches,
 		&pb.CountMatchesRequest{Filter: f})
 	switch {
 	case err != nil:
 	case s.Out.Human():
 		err = s.Out.Text(cli.Decimal(resp.GetJobs()))
-		a.Notef("Tenants: %s", display.Number(resp.GetTenants()))
+		s.Notef("Tenants: %s", display.Number(resp.GetTenants()))
 	default:
 		err = s.Out.Object(cli.Decimal(resp.GetJobs()), resp)
 	}
@@ -103,58 +96,40 @@ func countMatches(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilt
 }
 
 // searchFailures prints the failure groups of all tenants.
-func searchFailures(
-	ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilter, limit int,
-) error {
-	view := output.View[*pb.FailureGroup]{
-		Columns: output.Columns(
-			"GROUP", "JOBS", "TENANTS", "OPERATION", "FIRST", "LAST", "EXAMPLE", "[EXAMPLE TENANT]", "ERROR",
-		),
-		Row: func(g *pb.FailureGroup) []string {
-			return []string{
-				output.Safe(g.GetId()), display.Number(g.GetJobs()), display.Number(g.GetTenants()),
-				output.Safe(g.GetOperation()), output.Age(a.Now(), g.GetFirstTime()),
-				output.Age(a.Now(), g.GetLastTime()), output.Safe(g.GetExampleJobId()),
-				output.Safe(g.GetExampleTenant()),
-				output.Safe(cli.FailureText(g.GetPattern(), g.GetExampleError())),
-			}
-		},
-		Name: (*pb.FailureGroup).GetId,
-	}
+func searchFailures(ctx context.Context, s *cli.Session, f *pb.JobFilter) error {
 	var resp *pb.SearchFailuresResponse
-	err := cli.WritePages(s.Out, view, limit,
+	err := cli.WritePages(s, failureView(s.App, true),
 		func(size int32, _ string) (_ []*pb.FailureGroup, _ string, err error) {
 			resp, err = cli.Call(ctx, s, "group the failures", s.CrossTenant.SearchFailures,
 				&pb.SearchFailuresRequest{Filter: f, Limit: size})
 			return resp.GetGroups(), "", err
 		})
 	if n := resp.GetOtherJobs(); n > 0 {
-		a.Notef("%s in smaller groups.", display.Count(n, "more job is", "more jobs are"))
+		s.Notef("%s in smaller groups.", display.Count(n, "more job is", "more jobs are"))
 	}
 	if groups := resp.GetGroups(); err == nil && len(groups) > 0 {
-		a.Hintf("%s", a.Suggest("job logs", groups[0].GetExampleJobId()))
+		s.Hintf("%s", s.Suggest("job logs", groups[0].GetExampleJobId()))
 	}
 	return cmp.Or(err, incomplete(resp.GetGaps()))
 }
 
 // searchBulks prints the bulk operations of all tenants.
-func searchBulks(ctx context.Context, a *cli.App, s *cli.Session) error {
+func searchBulks(ctx context.Context, s *cli.Session) error {
 	resp, err := cli.Call(ctx, s, "list bulk operations", s.CrossTenant.SearchBulks,
 		&pb.SearchBulksRequest{Limit: cli.PageSizeMax})
 	if err != nil {
 		return err
 	}
-	bulks := bulkView(a)
-	err = output.WriteList(s.Out, output.View[*pb.ClusterBulk]{
-		Columns: slices.Concat(output.Columns("TENANT"), bulks.Columns),
-		Row: func(b *pb.ClusterBulk) []string {
-			tenant := cmp.Or(b.GetTenant(), "("+display.Count(b.GetTenants(), "tenant", "tenants")+")")
-			return append([]string{output.Safe(tenant)}, bulks.Row(b.GetBulk())...)
-		},
-		Name: func(b *pb.ClusterBulk) string { return b.GetBulk().GetId() },
-	}, resp.GetBulks())
+	name := func(b *pb.ClusterBulk) string { return b.GetBulk().GetId() }
+	view := output.NewView(name, func(b *pb.ClusterBulk, f *output.Fields) {
+		tenants := display.Count(b.GetTenants(), "tenant", "tenants")
+		f.Column("TENANT", cmp.Or(b.GetTenant(), "("+tenants+")"))
+		bulkView(s.App).Fields(b.GetBulk(), f)
+	})
+	err = output.WriteList(s.Out, view, resp.GetBulks())
 	if resp.GetMore() {
-		a.Notef("Only the newest %d are listed. Use --tenant for all of one tenant's.", cli.PageSizeMax)
+		s.Notef("Only the newest %d are listed. Use --tenant for all of one tenant's.",
+			cli.PageSizeMax)
 	}
 	return cmp.Or(err, incomplete(resp.GetGaps()))
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -15,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func batchCommand(a *cli.App) *cobra.Command {
@@ -43,15 +42,10 @@ func batchArgument(cmd *cobra.Command, args []string) error {
 	return cell.CheckID("BATCH", args[0])
 }
 
-// suggestBatch returns a batch command for the user to paste.
-func suggestBatch(a *cli.App, verb, id string) string {
-	return a.Suggest("batch "+verb, id)
-}
-
 func batchCreateCommand(a *cli.App) *cobra.Command {
 	class, retention := cli.NewEnum("", config.ClassNames()), cli.NewDuration(0)
 	var callback callbackFlags
-	cmd := &cobra.Command{
+	cmd := a.TenantCommand(cli.Spec{
 		Use: "create BATCH", Short: "Create a job batch",
 		Long: `Create an open batch with an id of your choice. Repeating the command changes
 nothing. With --callback, that holds only if you also pass --callback-secret-file.
@@ -61,33 +55,33 @@ recurring batch its own id, such as nightly-2027-01-31.`,
 		Example: "  fairlead batch create import-7\n" +
 			"  fairlead batch create nightly-2027-01-31 --class batch --callback https://example.com/hooks/jobs",
 		Args: batchArgument,
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) (err error) {
-			req := &fairleadv1.CreateBatchRequest{BatchId: args[0], Class: cli.ClassOf(class.Value)}
-			if cmd.Flags().Changed("retention") {
-				req.Retention = durationpb.New(retention.Value)
-			}
-			if req.Callback, err = readCallback(a, cmd, &callback, false); err != nil {
+		Run: func(ctx context.Context, s *cli.Session) (err error) {
+			req := &pb.CreateBatchRequest{BatchId: s.Arg, Class: cli.ClassOf(class.Value)}
+			req.Retention = retention.IfSet(s.Cmd, "retention")
+			if req.Callback, err = readCallback(a, s.Cmd, &callback, false); err != nil {
 				return err
 			}
-			resp, err := cli.CallWithRetry(cmd.Context(), a, s, s.Timeout, false, "create the batch "+args[0],
+			resp, err := cli.CallWithRetry(ctx, s, s.Timeout, false, "create the batch "+s.Arg,
 				s.Batches.CreateBatch, req)
 			if err != nil {
 				return err
 			}
 			b := resp.GetBatch()
-			if err := printBatch(a, s.Out, b); err != nil {
+			if err := batchView(a).Print(s.Out, b); err != nil {
 				return err
 			}
 			if resp.GetDuplicate() {
-				a.Notef("This batch already exists.")
+				s.Notef("This batch already exists.")
 			}
-			if b.GetState() == fairleadv1.BatchState_BATCH_STATE_OPEN {
-				a.Hintf("%s, then: %s", a.Suggest("job submit", "OPERATION", display.Flag("batch", args[0]),
-					display.Flag("class", cli.ClassText(b.GetClass()))), suggestBatch(a, "close", args[0]))
+			if b.GetState() == pb.BatchState_BATCH_STATE_OPEN {
+				s.Hintf("%s, then: %s",
+					s.Suggest("job submit", "OPERATION", display.Flag("batch", s.Arg),
+						display.Flag("class", cli.ClassText(b.GetClass()))),
+					s.Suggest("batch close", s.Arg))
 			}
 			return nil
-		}),
-	}
+		},
+	})
 	cmd.Flags().Var(class, "class", "class of all jobs in the batch: interactive (default) or batch")
 	cmd.Flags().Var(retention, "retention",
 		"how long to keep the batch after its last job finishes, from 1m to 30d (default 24h)")
@@ -97,7 +91,7 @@ recurring batch its own id, such as nightly-2027-01-31.`,
 
 func batchCloseCommand(a *cli.App) *cobra.Command {
 	var then, onSuccess, onFailure, payload string
-	cmd := &cobra.Command{
+	cmd := a.TenantCommand(cli.Spec{
 		Use: "close BATCH", Short: "Close a batch and set its follow-up jobs",
 		Long: `Close a batch to further jobs and submit its follow-up jobs, which wait for the
 batch. If a quota or another limit rejects one of them, none is submitted and the batch stays
@@ -106,22 +100,22 @@ duplicate jobs.`,
 		Example: "  fairlead batch close import-7\n" +
 			"  fairlead batch close import-7 --on-success import.publish --on-failure import.alert",
 		Args: batchArgument,
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			var body *fairleadv1.Payload
+		Run: func(ctx context.Context, s *cli.Session) error {
+			var body *pb.Payload
 			var errs []error
-			if cmd.Flags().Changed("payload") {
-				body = &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: payload}}
+			if s.Given("payload") {
+				body = &pb.Payload{Body: &pb.Payload_Json{Json: payload}}
 				errs = append(errs, checkPayload(body, flagFields))
 			}
-			follower := func(flag, operation string) *fairleadv1.JobSpec {
-				if !cmd.Flags().Changed(flag) {
+			follower := func(flag, operation string) *pb.JobSpec {
+				if !s.Given(flag) {
 					return nil
 				}
 				errs = append(errs, cell.CheckID("--"+flag, operation))
-				return &fairleadv1.JobSpec{Operation: operation, Payload: body}
+				return &pb.JobSpec{Operation: operation, Payload: body}
 			}
-			req := &fairleadv1.CloseBatchRequest{
-				BatchId: args[0], Then: follower("then", then),
+			req := &pb.CloseBatchRequest{
+				BatchId: s.Arg, Then: follower("then", then),
 				OnSuccess: follower("on-success", onSuccess), OnFailure: follower("on-failure", onFailure),
 			}
 			if err := errors.Join(errs...); err != nil {
@@ -131,15 +125,15 @@ duplicate jobs.`,
 				return failure.Usagef("add --then, --on-success or --on-failure",
 					"--payload requires a follow-up job")
 			}
-			resp, err := cli.CallWithRetry(cmd.Context(), a, s, s.Timeout, false, "close the batch "+args[0],
+			resp, err := cli.CallWithRetry(ctx, s, s.Timeout, false, "close the batch "+s.Arg,
 				s.Batches.CloseBatch, req)
 			if err != nil {
 				return err
 			}
-			defer a.Hintf("%s", suggestBatch(a, "wait", args[0]))
-			return printBatch(a, s.Out, resp.GetBatch())
-		}),
-	}
+			defer s.Hintf("%s", s.Suggest("batch wait", s.Arg))
+			return batchView(a).Print(s.Out, resp.GetBatch())
+		},
+	})
 	flags := cmd.Flags()
 	flags.StringVar(&then, "then", "",
 		"`operation` to run when all jobs have finished, with any outcome")
@@ -152,107 +146,92 @@ duplicate jobs.`,
 }
 
 func batchGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.TenantCommand(cli.Spec{
 		Use: "get BATCH", Short: "Show a batch's progress",
 		Long:    "Show a batch's job counts and an estimate of the remaining time.",
 		Example: "  fairlead batch get import-7",
 		Args:    batchArgument,
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "get the batch "+args[0], s.Batches.GetBatch,
-				&fairleadv1.GetBatchRequest{BatchId: args[0]})
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Do(ctx, s, s.Batches.GetBatch, &pb.GetBatchRequest{BatchId: s.Arg})
 			if err != nil {
 				return err
 			}
-			return printBatch(a, s.Out, resp.GetBatch())
-		}),
-	}
+			return batchView(a).Print(s.Out, resp.GetBatch())
+		},
+	})
 }
 
 func batchListCommand(a *cli.App) *cobra.Command {
-	var limit int
-	cmd := &cobra.Command{
+	return a.TenantCommand(cli.Spec{
 		Use: "list", Short: "List job batches",
 		Long: `List the tenant's batches by class and id. Finished batches are listed until
 their retention ends.`,
-		Example: "  fairlead batch list", Args: cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return cli.WritePages(s.Out, batchView(a), limit, batchPages(cmd.Context(), s))
-		}),
-	}
-	cli.LimitFlag(cmd, &limit)
-	return cmd
+		Example: "  fairlead batch list",
+		Limit:   true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return cli.WritePages(s, batchView(a), batchPages(ctx, s))
+		},
+	})
 }
 
 // batchPages returns a pager that lists the interactive class and then the batch class, which may
 // be in another cell.
 func batchPages(
 	ctx context.Context, s *cli.Session,
-) func(int32, string) ([]*fairleadv1.Batch, string, error) {
-	req := &fairleadv1.ListBatchesRequest{Class: fairleadv1.Class_CLASS_INTERACTIVE}
-	return func(size int32, _ string) ([]*fairleadv1.Batch, string, error) {
+) func(int32, string) ([]*pb.Batch, string, error) {
+	req := &pb.ListBatchesRequest{Class: pb.Class_CLASS_INTERACTIVE}
+	return func(size int32, _ string) ([]*pb.Batch, string, error) {
 		req.PageSize = size
 		resp, err := cli.Call(ctx, s, "list batches", s.Batches.ListBatches, req)
 		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" && req.GetClass() == fairleadv1.Class_CLASS_INTERACTIVE {
-			req.Class = fairleadv1.Class_CLASS_BATCH
+		if req.GetPageToken() == "" && req.GetClass() == pb.Class_CLASS_INTERACTIVE {
+			req.Class = pb.Class_CLASS_BATCH
 			return resp.GetBatches(), "more", err
 		}
 		return resp.GetBatches(), req.GetPageToken(), err
 	}
 }
 
-func batchView(a *cli.App) output.View[*fairleadv1.Batch] {
-	return output.View[*fairleadv1.Batch]{
-		Columns: output.Columns("BATCH", "CLASS", "STATE", "JOBS", "WAITING", "RUNNING", "SUCCEEDED",
-			"UNSUCCESSFUL", "AGE"),
-		Row: func(b *fairleadv1.Batch) []string {
-			c := b.GetCounts()
-			return []string{
-				output.Safe(b.GetId()), cli.ClassText(b.GetClass()), batchStateText(b), cli.Decimal(c.GetTotal()),
-				cli.Decimal(c.GetWaiting()), cli.Decimal(c.GetRunning()), cli.Decimal(c.GetSucceeded()),
-				cli.Decimal(unsuccessful(c)), output.Age(a.Now(), b.GetCreateTime()),
-			}
-		},
-		Name: (*fairleadv1.Batch).GetId,
-	}
+func batchView(a *cli.App) output.View[*pb.Batch] {
+	return output.NewView((*pb.Batch).GetId, func(b *pb.Batch, f *output.Fields) {
+		c := b.GetCounts()
+		f.Add("Batch", b.GetId())
+		f.Add("Class", cli.ClassText(b.GetClass()))
+		f.Add("State", batchStateText(b))
+		f.Column("JOBS", c.GetTotal())
+		f.Column("WAITING", c.GetWaiting())
+		f.Column("RUNNING", c.GetRunning())
+		f.Column("SUCCEEDED", c.GetSucceeded())
+		f.Column("UNSUCCESSFUL", unsuccessful(c))
+		f.Column("AGE", a.Age(b.GetCreateTime()))
+		f.Line("Progress", batchBar(c))
+		f.Line("Jobs", batchCountsText(c))
+		f.Line("Forecast", batchForecast(b))
+		f.Line("Created", a.TimeWithAge(b.GetCreateTime()))
+		f.Line("Closed", a.TimeWithAge(b.GetCloseTime()))
+		f.Line("Cancelled", a.TimeWithAge(b.GetCancelTime()))
+		f.Line("Finished", a.TimeWithAge(b.GetFinishTime()))
+		f.Line("Then", b.GetThenJobId())
+		f.Line("On success", b.GetOnSuccessJobId())
+		f.Line("On failure", b.GetOnFailureJobId())
+		f.Line("Callback", b.GetCallbackUrl())
+	})
 }
 
-func batchStateText(b *fairleadv1.Batch) string {
+func batchStateText(b *pb.Batch) string {
 	if b.GetCancelTime() != nil && b.GetFinishTime() == nil {
 		return "cancelling"
 	}
 	return output.Enum(b.GetState(), "BATCH_STATE_")
 }
 
-func unsuccessful(c *fairleadv1.BatchCounts) int64 {
+func unsuccessful(c *pb.BatchCounts) int64 {
 	return c.GetFailed() + c.GetCancelled() + c.GetExpired() + c.GetQuarantined()
-}
-
-func printBatch(a *cli.App, p *output.Printer, b *fairleadv1.Batch) error {
-	if !p.Human() {
-		return p.Object(b.GetId(), b)
-	}
-	return p.Describe(presentPairs(
-		output.Pair{Key: "Batch", Value: b.GetId()},
-		output.Pair{Key: "Class", Value: cli.ClassText(b.GetClass())},
-		output.Pair{Key: "State", Value: batchStateText(b)},
-		output.Pair{Key: "Progress", Value: batchBar(b.GetCounts())},
-		output.Pair{Key: "Jobs", Value: batchCountsText(b.GetCounts())},
-		output.Pair{Key: "Forecast", Value: batchForecast(b)},
-		output.Pair{Key: "Created", Value: a.TimeWithAge(b.GetCreateTime())},
-		output.Pair{Key: "Closed", Value: a.TimeWithAge(b.GetCloseTime())},
-		output.Pair{Key: "Cancelled", Value: a.TimeWithAge(b.GetCancelTime())},
-		output.Pair{Key: "Finished", Value: a.TimeWithAge(b.GetFinishTime())},
-		output.Pair{Key: "Then", Value: b.GetThenJobId()},
-		output.Pair{Key: "On success", Value: b.GetOnSuccessJobId()},
-		output.Pair{Key: "On failure", Value: b.GetOnFailureJobId()},
-		output.Pair{Key: "Callback", Value: b.GetCallbackUrl()},
-	))
 }
 
 // batchForecast formats the estimated time until the batch finishes, or returns "" if it is
 // unknown.
-func batchForecast(b *fairleadv1.Batch) string {
+func batchForecast(b *pb.Batch) string {
 	if b.GetTimeLeft() == nil {
 		return ""
 	}

@@ -13,12 +13,12 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func batchWaitCommand(a *cli.App) *cobra.Command {
 	timeout := cli.NewDuration(0)
-	cmd := &cobra.Command{
+	cmd := a.TenantCommand(cli.Spec{
 		Use: "wait BATCH", Short: "Wait until a batch is done",
 		Long: `Show a progress bar until the batch is closed and all of its jobs have finished.
 The wait continues across server restarts. Interrupting it does not affect the jobs.
@@ -27,30 +27,30 @@ The exit code is 0 if all jobs succeeded, 1 if any did not or the batch was canc
 the wait timed out.`,
 		Example: "  fairlead batch wait import-7 --wait-timeout 1h",
 		Args:    batchArgument,
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
+		Check: func(cmd *cobra.Command, _ []string) error {
 			return checkTimeout(cmd, "wait-timeout", timeout.Value)
 		},
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			c, err := waitClient(a, s)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			c, err := waitClient(s)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			ctx, cancel := withTimeout(cmd.Context(), timeout.Value)
+			ctx, cancel := cli.WithWaitTimeout(ctx, timeout.Value)
 			defer cancel()
-			b, err := followBatch(ctx, a, s, c, args[0])
+			b, err := followBatch(ctx, s, c, s.Arg)
 			if err != nil {
 				if ctx.Err() != nil {
-					return batchWaitEnded(ctx, a, args[0], b)
+					return batchWaitEnded(ctx, a, s.Arg, b)
 				}
 				return err
 			}
-			if err := printBatch(a, s.Out, b); err != nil {
+			if err := batchView(a).Print(s.Out, b); err != nil {
 				return err
 			}
 			return batchFinalState(a, b)
-		}),
-	}
+		},
+	})
 	cmd.Flags().Var(timeout, "wait-timeout",
 		"maximum time to wait before exiting with code 5 (default: no limit)")
 	return cmd
@@ -58,21 +58,21 @@ the wait timed out.`,
 
 // followBatch returns the batch once it is done. On error, it returns the last known state or nil.
 func followBatch(
-	ctx context.Context, a *cli.App, s *cli.Session, c *client.Client, id string,
-) (*fairleadv1.Batch, error) {
+	ctx context.Context, s *cli.Session, c *client.Client, id string,
+) (*pb.Batch, error) {
 	doing := "wait for the batch " + id
 	// Fail quickly if the server never responded, but keep waiting if it goes away later.
-	first, err := cli.CallWithRetry(ctx, a, s, s.Timeout, false, doing, s.Batches.GetBatch,
-		&fairleadv1.GetBatchRequest{BatchId: id})
+	first, err := cli.CallWithRetry(ctx, s, s.Timeout, false, doing, s.Batches.GetBatch,
+		&pb.GetBatchRequest{BatchId: id})
 	last := first.GetBatch()
 	if err != nil || last.GetFinishTime() != nil {
 		return last, err
 	}
 	if last.GetCloseTime() == nil {
-		a.Notef("The batch is still open, and cannot finish until you close it: %s",
-			suggestBatch(a, "close", id))
+		s.Notef("The batch is still open, and cannot finish until you close it: %s",
+			s.Suggest("batch close", id))
 	}
-	progress := a.NewProgress()
+	progress := s.NewProgress()
 	defer progress.End()
 	for b, err := range c.WatchBatch(ctx, id, time.Second) {
 		if err != nil {
@@ -87,7 +87,7 @@ func followBatch(
 }
 
 // batchProgressLine formats the progress to fit one terminal line, which is overwritten.
-func batchProgressLine(b *fairleadv1.Batch) string {
+func batchProgressLine(b *pb.Batch) string {
 	c := b.GetCounts()
 	parts := []string{batchBar(c)}
 	if n := unsuccessful(c); n > 0 {
@@ -104,7 +104,7 @@ func batchProgressLine(b *fairleadv1.Batch) string {
 	return strings.Join(parts, ", ")
 }
 
-func batchBar(c *fairleadv1.BatchCounts) string {
+func batchBar(c *pb.BatchCounts) string {
 	const width = 20
 	total := max(1, c.GetTotal())
 	ended := min(max(0, c.GetSucceeded()+unsuccessful(c)), total)
@@ -114,7 +114,7 @@ func batchBar(c *fairleadv1.BatchCounts) string {
 }
 
 // batchCountsText lists the states that have jobs.
-func batchCountsText(c *fairleadv1.BatchCounts) string {
+func batchCountsText(c *pb.BatchCounts) string {
 	var parts []string
 	for _, x := range []struct {
 		n     int64
@@ -136,36 +136,31 @@ func batchCountsText(c *fairleadv1.BatchCounts) string {
 }
 
 // batchFinalState returns the error that determines the exit code, or nil if every job succeeded.
-func batchFinalState(a *cli.App, b *fairleadv1.Batch) error {
+func batchFinalState(a *cli.App, b *pb.Batch) error {
 	if b.GetCancelTime() != nil {
-		return &failure.Problem{
-			Code: failure.Failed, What: "batch " + b.GetId() + " was cancelled",
-			Why: batchCountsText(b.GetCounts()),
-		}
+		return failure.New(failure.Failed, "batch "+b.GetId()+" was cancelled").
+			Because(batchCountsText(b.GetCounts()))
 	}
 	n := unsuccessful(b.GetCounts())
 	if n == 0 {
 		return nil
 	}
-	return &failure.Problem{
-		Code: failure.Failed,
-		What: fmt.Sprintf("%d of the %d jobs in batch %s did not succeed", n,
-			b.GetCounts().GetTotal(), b.GetId()),
-		Remedy: "list them with: " + a.Suggest("job list",
+	return failure.Newf(failure.Failed, "%d of the %d jobs in batch %s did not succeed", n,
+		b.GetCounts().GetTotal(), b.GetId()).
+		Fix("list them with: " + a.Suggest("job list",
 			display.Flag("label", "fairlead.batch="+b.GetId()),
-			display.Flag("state", "failed,cancelled,expired,quarantined")),
-	}
+			display.Flag("state", "failed,cancelled,expired,quarantined")))
 }
 
 // batchWaitEnded returns the error for a wait that ended before the batch was done. last may be
 // nil.
-func batchWaitEnded(ctx context.Context, a *cli.App, id string, last *fairleadv1.Batch) error {
+func batchWaitEnded(ctx context.Context, a *cli.App, id string, last *pb.Batch) error {
 	p := &failure.Problem{
 		Code: failure.TimedOut, What: "timed out waiting for batch " + id,
 		Why: batchCountsText(last.GetCounts()), Err: context.Cause(ctx),
-		Remedy: "the jobs continue; wait again with: " + suggestBatch(a, "wait", id),
+		Remedy: "the jobs continue; wait again with: " + a.Suggest("batch wait", id),
 	}
-	if !errors.Is(context.Cause(ctx), errWaitOver) {
+	if !errors.Is(context.Cause(ctx), cli.ErrWaitTimeout) {
 		p.Code, p.What = failure.Interrupted, "interrupted"
 	}
 	return p

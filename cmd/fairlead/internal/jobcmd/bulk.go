@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -43,126 +43,123 @@ An operation that was started with --all-tenants has a part for each tenant with
 
 func bulkListCommand(a *cli.App) *cobra.Command {
 	var scope tenantScope
-	return scope.add(&cobra.Command{
+	return scope.add(a.Command(cli.Spec{
 		Use: "list", Short: "List bulk operations, newest first",
 		Long:    "List the tenant's running and recently finished bulk operations.",
 		Example: "  fairlead bulk list\n  fairlead bulk list -o wide\n  fairlead bulk list --all-tenants",
-		Args:    cli.Arguments(false),
-		RunE: scope.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		RunE: scope.run(a, func(ctx context.Context, s *cli.Session) error {
 			if scope.allTenants {
-				return searchBulks(cmd.Context(), a, s)
+				return searchBulks(ctx, s)
 			}
-			resp, err := cli.Call(cmd.Context(), s, "list bulk operations", s.Bulks.ListBulks,
-				&fairleadv1.ListBulksRequest{})
+			resp, err := cli.Call(ctx, s, "list bulk operations", s.Bulks.ListBulks,
+				&pb.ListBulksRequest{})
 			if err != nil {
 				return err
 			}
 			return output.WriteList(s.Out, bulkView(a), resp.GetBulks())
 		}),
-	}, "list cross-tenant operations and those of every tenant (operators only)")
+	}), "list cross-tenant operations and those of every tenant (operators only)")
 }
 
 // withBulkArgument sets up a command whose argument is one bulk operation.
-func withBulkArgument(
-	a *cli.App, cmd *cobra.Command, run func(context.Context, *cli.Session, string) error,
-) *cobra.Command {
-	cmd.Args = cli.Arguments(false, "BULK")
-	cmd.ValidArgsFunction = cli.FirstArguments(1, a.Complete(cli.RoleTenant, cli.BulkNames))
+func withBulkArgument(a *cli.App, spec cli.Spec) *cobra.Command {
 	var scope tenantScope
-	cmd.RunE = scope.run(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-		return run(cmd.Context(), s, args[0])
-	})
-	return scope.add(cmd, "the operation was started with --all-tenants (operators only)")
+	spec.Complete = cli.FirstArguments(1, a.Complete(cli.RoleTenant, cli.BulkNames))
+	spec.RunE = scope.run(a, spec.Run)
+	return scope.add(a.Command(spec),
+		"the operation was started with --all-tenants (operators only)")
 }
 
-func getBulk(ctx context.Context, s *cli.Session, id string) (*fairleadv1.Bulk, error) {
+func getBulk(ctx context.Context, s *cli.Session, id string) (*pb.Bulk, error) {
 	resp, err := cli.Call(ctx, s, "get the bulk operation "+id, s.Bulks.GetBulk,
-		&fairleadv1.GetBulkRequest{Id: id})
+		&pb.GetBulkRequest{Id: id})
 	return resp.GetBulk(), err
 }
 
 func bulkGetCommand(a *cli.App) *cobra.Command {
-	return withBulkArgument(a, &cobra.Command{
+	return withBulkArgument(a, cli.Spec{
 		Use: "get BULK", Short: "Show a bulk operation",
 		Long:    "Show a bulk operation's action, its progress and the API key that started it.",
 		Example: "  fairlead bulk get bulk_3f9c2a71d0e4\n  fairlead bulk get bulk_3f9c2a71d0e4 -o json",
-	}, func(ctx context.Context, s *cli.Session, id string) error {
-		b, err := getBulk(ctx, s, id)
-		if err != nil {
-			return err
-		}
-		return describeBulk(a, s.Out, b)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			b, err := getBulk(ctx, s, s.Arg)
+			if err != nil {
+				return err
+			}
+			return bulkView(a).Print(s.Out, b)
+		},
 	})
 }
 
 func bulkWaitCommand(a *cli.App) *cobra.Command {
-	return withBulkArgument(a, &cobra.Command{
+	return withBulkArgument(a, cli.Spec{
 		Use: "wait BULK", Short: "Wait for a bulk operation to finish",
 		Long: `Show a bulk operation's progress until it finishes. The wait continues across
 server restarts.
 
 The exit code is 1 if the operation was stopped, and 4 if any jobs were rejected.`,
 		Example: "  fairlead bulk wait bulk_3f9c2a71d0e4",
-	}, func(ctx context.Context, s *cli.Session, id string) error {
-		b, err := getBulk(ctx, s, id)
-		if err == nil {
-			b, err = watchBulk(ctx, a, s, b, func(*fairleadv1.Bulk) bool { return false })
-		}
-		if err == nil {
-			err = describeBulk(a, s.Out, b)
-		}
-		if err != nil {
-			return err
-		}
-		return bulkProblem(a, b)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			b, err := getBulk(ctx, s, s.Arg)
+			if err == nil {
+				b, err = watchBulk(ctx, s, b, func(*pb.Bulk) bool { return false })
+			}
+			if err == nil {
+				err = bulkView(a).Print(s.Out, b)
+			}
+			if err != nil {
+				return err
+			}
+			return bulkProblem(a, b)
+		},
 	})
 }
 
 func bulkStopCommand(a *cli.App) *cobra.Command {
-	return withBulkArgument(a, &cobra.Command{
+	return withBulkArgument(a, cli.Spec{
 		Use: "stop BULK", Short: "Stop a bulk operation",
 		Long:    "Stop a bulk operation. Changes that it has already made are not undone.",
 		Example: "  fairlead bulk stop bulk_3f9c2a71d0e4",
-	}, func(ctx context.Context, s *cli.Session, id string) error {
-		resp, err := cli.CallWithRetry(ctx, a, s, cli.RetryWindow, false, "stop the bulk operation "+id,
-			s.Bulks.StopBulk, &fairleadv1.StopBulkRequest{Id: id})
-		if err != nil {
-			return err
-		}
-		if resp.GetBulk().GetState() == fairleadv1.BulkState_BULK_STATE_DONE {
-			a.Notef("%s finished before it could be stopped.", id)
-		}
-		return describeBulk(a, s.Out, resp.GetBulk())
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.CallWithRetry(ctx, s, cli.RetryWindow, false,
+				"stop the bulk operation "+s.Arg,
+				s.Bulks.StopBulk, &pb.StopBulkRequest{Id: s.Arg})
+			if err != nil {
+				return err
+			}
+			if resp.GetBulk().GetState() == pb.BulkState_BULK_STATE_DONE {
+				a.Notef("%s finished before it could be stopped.", s.Arg)
+			}
+			return bulkView(a).Print(s.Out, resp.GetBulk())
+		},
 	})
 }
 
 // suggestBulk returns a bulk command for the user to paste.
-func suggestBulk(a *cli.App, verb string, b *fairleadv1.Bulk) string {
+func suggestBulk(a *cli.App, verb string, b *pb.Bulk) string {
 	if b.GetAllTenants() && a.Tenant.ID == "" {
 		return a.Suggest("bulk "+verb, b.GetId(), display.Switch("all-tenants"))
 	}
 	return a.Suggest("bulk "+verb, b.GetId())
 }
 
-func startBulk(
-	ctx context.Context, a *cli.App, s *cli.Session, req *fairleadv1.StartBulkRequest,
-) (*fairleadv1.Bulk, error) {
-	start := func(ctx context.Context, req *fairleadv1.StartBulkRequest) (*fairleadv1.StartBulkResponse, error) {
+func startBulk(ctx context.Context, s *cli.Session, req *pb.StartBulkRequest) (*pb.Bulk, error) {
+	start := func(ctx context.Context, req *pb.StartBulkRequest) (*pb.StartBulkResponse, error) {
 		resp, err := s.Bulks.StartBulk(ctx, req)
 		// The address just served the count of the jobs, so a 404 means that the cell runs an
 		// earlier release.
 		if e, ok := errors.AsType[*client.ForeignError](err); ok && e.Status == http.StatusNotFound {
 			// Add a reason, because an error without one would be retried as if it came from a
 			// proxy.
-			err = rejection.New(connect.CodeUnimplemented, &fairleadv1.Rejection{
+			err = rejection.New(connect.CodeUnimplemented, &pb.Rejection{
 				Reason:  rejection.ReasonNotAllowed,
 				Message: "the server does not support stored bulk operations",
 			})
 		}
 		return resp, err
 	}
-	resp, err := retryRateLimited(ctx, func() (*fairleadv1.StartBulkResponse, error) {
-		return cli.CallWithRetry(ctx, a, s, cli.RetryWindow, true,
+	resp, err := retryRateLimited(ctx, func() (*pb.StartBulkResponse, error) {
+		return cli.CallWithRetry(ctx, s, cli.RetryWindow, true,
 			"start the bulk operation "+req.GetId(), start, req)
 	})
 	return resp.GetBulk(), err
@@ -170,49 +167,55 @@ func startBulk(
 
 // followBulk waits for an operation that this command started. Like changeByCalls, it does not wait
 // for capacity in the backlog, which may take hours.
-func followBulk(ctx context.Context, a *cli.App, s *cli.Session, b *fairleadv1.Bulk) error {
-	b, err := watchBulk(ctx, a, s, b, func(b *fairleadv1.Bulk) bool { return atCapacity(b.GetWaiting()) })
+func followBulk(ctx context.Context, s *cli.Session, b *pb.Bulk) error {
+	b, err := watchBulk(ctx, s, b, func(b *pb.Bulk) bool { return atCapacity(b.GetWaiting()) })
 	if err == nil {
 		err = printOutcome(s, b)
 	}
 	if err != nil {
 		return err
 	}
-	return bulkProblem(a, b)
+	return bulkProblem(s.App, b)
 }
 
 // watchBulk shows an operation's progress until it finishes or enough returns true.
 func watchBulk(
-	ctx context.Context, a *cli.App, s *cli.Session, b *fairleadv1.Bulk, enough func(*fairleadv1.Bulk) bool,
-) (*fairleadv1.Bulk, error) {
-	shown, first, since := a.NewProgress(), b, a.Now()
+	ctx context.Context, s *cli.Session, b *pb.Bulk, enough func(*pb.Bulk) bool,
+) (*pb.Bulk, error) {
+	shown, first, since := s.NewProgress(), b, s.Now()
 	defer shown.End()
-	req := &fairleadv1.GetBulkRequest{Id: b.GetId()}
-	for pause := bulkPollMin; b.GetEndTime() == nil && !enough(b); pause = min(2*pause, bulkPollMax) {
-		resp, err := retryRateLimited(ctx, func() (*fairleadv1.GetBulkResponse, error) {
-			if cause := client.Pause(ctx, pause); cause != nil {
-				return nil, cause
-			}
-			return cli.CallWithRetry(ctx, a, s, bulkOutageMax, true,
+	req := &pb.GetBulkRequest{Id: b.GetId()}
+	finished := func() bool { return b.GetEndTime() != nil || enough(b) }
+	if finished() {
+		return b, nil
+	}
+	poll := cli.Poll{Interval: bulkPollMin, IntervalMax: bulkPollMax}
+	err := poll.Until(ctx, func() (bool, error) {
+		resp, err := retryRateLimited(ctx, func() (*pb.GetBulkResponse, error) {
+			return cli.CallWithRetry(ctx, s, bulkOutageMax, true,
 				"get the bulk operation "+b.GetId(), s.Bulks.GetBulk, req)
 		})
 		if err != nil {
-			p := *failure.Explain(err)
-			if ctx.Err() != nil {
-				p.Code, p.Why = failure.Interrupted, "interrupted"
-			}
-			p.What = fmt.Sprintf("%s continues on the server, from %s", b.GetId(), bulkProgress(b))
-			p.Remedy = suggestBulk(a, "stop", b) + ", or " + suggestBulk(a, "wait", b)
-			return nil, &p
+			return false, err
 		}
 		b = resp.GetBulk()
-		shown.Updatef("%s%s", bulkProgress(b), bulkOutlook(first, b, a.Now().Sub(since)))
+		shown.Updatef("%s%s", bulkProgress(b), bulkOutlook(first, b, s.Now().Sub(since)))
+		return finished(), nil
+	})
+	if err != nil {
+		p := *failure.Explain(err)
+		if ctx.Err() != nil {
+			p.Code, p.Why = failure.Interrupted, "interrupted"
+		}
+		p.What = fmt.Sprintf("%s continues on the server, from %s", b.GetId(), bulkProgress(b))
+		p.Remedy = suggestBulk(s.App, "stop", b) + ", or " + suggestBulk(s.App, "wait", b)
+		return nil, &p
 	}
 	return b, nil
 }
 
-func bulkProgress(b *fairleadv1.Bulk) string {
-	if b.GetState() == fairleadv1.BulkState_BULK_STATE_COUNTING {
+func bulkProgress(b *pb.Bulk) string {
+	if b.GetState() == pb.BulkState_BULK_STATE_COUNTING {
 		return display.Number(b.GetMatched()) + " counted"
 	}
 	done := bulkWorkOf(b.GetSpec().GetAction()).done
@@ -221,8 +224,8 @@ func bulkProgress(b *fairleadv1.Bulk) string {
 
 // bulkOutlook explains why an operation is waiting, or estimates the time left from its rate since
 // an earlier poll.
-func bulkOutlook(earlier, b *fairleadv1.Bulk, took time.Duration) string {
-	handled := func(b *fairleadv1.Bulk) int64 { return b.GetChanged() + b.GetPassed() + b.GetRefused() }
+func bulkOutlook(earlier, b *pb.Bulk, took time.Duration) string {
+	handled := func(b *pb.Bulk) int64 { return b.GetChanged() + b.GetPassed() + b.GetRefused() }
 	since, left := handled(b)-handled(earlier), b.GetMatched()-handled(b)
 	switch {
 	case b.GetWaiting() != nil:
@@ -235,13 +238,13 @@ func bulkOutlook(earlier, b *fairleadv1.Bulk, took time.Duration) string {
 }
 
 // printOutcome prints the result of a bulk operation.
-func printOutcome(s *cli.Session, b *fairleadv1.Bulk) error {
+func printOutcome(s *cli.Session, b *pb.Bulk) error {
 	w := bulkWorkOf(b.GetSpec().GetAction())
 	sum := bulkPart{
 		changed: b.GetChanged(), passed: b.GetPassed(), refused: b.GetRefused(), rejection: b.GetWaiting(),
 	}
 	if sum.rejection == nil && sum.refused > 0 {
-		sum.rejection = &fairleadv1.Rejection{Message: b.GetRefusal()}
+		sum.rejection = &pb.Rejection{Message: b.GetRefusal()}
 	}
 	var m proto.Message = b
 	if w.sum != nil {
@@ -251,82 +254,65 @@ func printOutcome(s *cli.Session, b *fairleadv1.Bulk) error {
 }
 
 // bulkProblem returns an error if an operation did not change all the matching jobs.
-func bulkProblem(a *cli.App, b *fairleadv1.Bulk) error {
+func bulkProblem(a *cli.App, b *pb.Bulk) error {
 	switch {
 	case b.GetEndTime() == nil:
-		return &failure.Problem{
-			Code: failure.Refused,
-			What: fmt.Sprintf("the backlog has capacity for only %s of %s jobs",
-				display.Number(b.GetChanged()), display.Number(b.GetMatched())),
-			Why: output.Safe(b.GetWaiting().GetMessage()),
-			Remedy: "the operation continues as capacity frees up; run " + suggestBulk(a, "wait",
-				b) + " or " + suggestBulk(a, "stop", b),
-		}
-	case b.GetState() == fairleadv1.BulkState_BULK_STATE_STOPPED:
-		return &failure.Problem{
-			Code: failure.Failed, What: fmt.Sprintf("%s was stopped at %s", b.GetId(), bulkProgress(b)),
-			Why: "stopped by API key " + output.Safe(b.GetStoppedBy()),
-		}
+		return failure.Newf(failure.Refused, "the backlog has capacity for only %s of %s jobs",
+			display.Number(b.GetChanged()), display.Number(b.GetMatched())).
+			Because(output.Safe(b.GetWaiting().GetMessage())).
+			Fix("the operation continues as capacity frees up; run " + suggestBulk(a, "wait",
+				b) + " or " + suggestBulk(a, "stop", b))
+	case b.GetState() == pb.BulkState_BULK_STATE_STOPPED:
+		return failure.Newf(failure.Failed, "%s was stopped at %s", b.GetId(), bulkProgress(b)).
+			Because("stopped by API key " + output.Safe(b.GetStoppedBy()))
 	case b.GetRefused() > 0:
-		return &failure.Problem{
-			Code: failure.Refused,
-			What: display.Count(b.GetRefused(), "job was", "jobs were") + " rejected",
-			Why:  output.Safe(b.GetRefusal()),
-		}
+		return failure.New(failure.Refused,
+			display.Count(b.GetRefused(), "job was", "jobs were")+" rejected").
+			Because(output.Safe(b.GetRefusal()))
 	}
 	return nil
 }
 
-func bulkStateText(b *fairleadv1.Bulk) string {
+func bulkStateText(b *pb.Bulk) string {
 	if b.GetWaiting() != nil {
 		return "waiting"
 	}
 	return output.Enum(b.GetState(), "BULK_STATE_")
 }
 
-func bulkView(a *cli.App) output.View[*fairleadv1.Bulk] {
-	return output.View[*fairleadv1.Bulk]{
-		Columns: output.Columns(
-			"BULK", "ACTION", "STATE", "CHANGED", "MATCHED", "AGE", "[KEY]", "JOBS",
-		),
-		Row: func(b *fairleadv1.Bulk) []string {
-			w := bulkWorkOf(b.GetSpec().GetAction())
-			return []string{
-				output.Safe(b.GetId()), w.verb, bulkStateText(b), display.Number(b.GetChanged()),
-				display.Number(b.GetMatched()),
-				output.Age(a.Now(), b.GetStartTime()), output.Safe(b.GetStartedBy()),
-				filterText(b.GetSpec().GetFilter(), w.usual),
-			}
-		},
-		Name: (*fairleadv1.Bulk).GetId,
-	}
-}
-
-func describeBulk(a *cli.App, p *output.Printer, b *fairleadv1.Bulk) error {
-	if !p.Human() {
-		return p.Object(b.GetId(), b)
-	}
-	spec, w := b.GetSpec(), bulkWorkOf(b.GetSpec().GetAction())
-	var pairs []output.Pair
-	add := func(set bool, key, value string) {
-		if set {
-			pairs = append(pairs, output.Pair{Key: key, Value: output.Safe(value)})
+func bulkView(a *cli.App) output.View[*pb.Bulk] {
+	return output.NewView((*pb.Bulk).GetId, func(b *pb.Bulk, f *output.Fields) {
+		spec, w := b.GetSpec(), bulkWorkOf(b.GetSpec().GetAction())
+		jobs := output.Text(filterText(spec.GetFilter(), w.usual))
+		f.Add("Bulk", b.GetId())
+		f.Add("Action", w.verb)
+		if w.action == pb.BulkAction_BULK_ACTION_PRIORITIZE {
+			f.Line("Priority", spec.GetPriority())
 		}
-	}
-	add(true, "Bulk", b.GetId())
-	add(true, "Action", w.verb)
-	add(w.action == fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE, "Priority", fmt.Sprint(spec.GetPriority()))
-	add(true, "Jobs", filterText(spec.GetFilter(), w.usual))
-	add(b.GetAllTenants(), "Scope", "all tenants")
-	add(spec.GetRate() > 0, "Rate", display.Number(spec.GetRate())+" per second")
-	add(true, "State", bulkStateText(b))
-	add(b.GetWaiting() != nil, "Waiting", b.GetWaiting().GetMessage())
-	add(true, "Progress", bulkProgress(b))
-	add(b.GetPassed() > 0, "Already changed", display.Number(b.GetPassed()))
-	add(b.GetRefused() > 0, "Rejected", display.Number(b.GetRefused())+" (last reason: "+b.GetRefusal()+")")
-	add(true, "Started", a.TimeWithAge(b.GetStartTime()))
-	add(true, "Started by", b.GetStartedBy())
-	add(b.GetEndTime() != nil, "Finished", a.TimeWithAge(b.GetEndTime()))
-	add(b.GetStoppedBy() != "", "Stopped by", b.GetStoppedBy())
-	return p.Describe(pairs)
+		f.Line("Jobs", jobs)
+		if b.GetAllTenants() {
+			f.Line("Scope", "all tenants")
+		}
+		if spec.GetRate() > 0 {
+			f.Line("Rate", display.Number(spec.GetRate())+" per second")
+		}
+		f.Add("State", bulkStateText(b))
+		f.Line("Waiting", b.GetWaiting().GetMessage())
+		f.Line("Progress", bulkProgress(b))
+		if b.GetPassed() > 0 {
+			f.Line("Already changed", display.Number(b.GetPassed()))
+		}
+		if n := b.GetRefused(); n > 0 {
+			f.Linef("Rejected", "%s (last reason: %s)", display.Number(n), b.GetRefusal())
+		}
+		f.Line("Started", a.TimeWithAge(b.GetStartTime()))
+		f.Line("Started by", b.GetStartedBy())
+		f.Line("Finished", a.TimeWithAge(b.GetEndTime()))
+		f.Line("Stopped by", b.GetStoppedBy())
+		f.Column("CHANGED", display.Number(b.GetChanged()))
+		f.Column("MATCHED", display.Number(b.GetMatched()))
+		f.Column("AGE", a.Age(b.GetStartTime()))
+		f.Column("[KEY]", b.GetStartedBy())
+		f.Column("JOBS", jobs)
+	})
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/ordering"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -41,9 +41,9 @@ const (
 // fileSubmitter submits the lines of a bulk file in batches of up to 500 jobs.
 type fileSubmitter struct {
 	a        *cli.App
-	template *fairleadv1.JobSpec
+	template *pb.JobSpec
 	session  *cli.Session // nil for a dry run
-	list     *output.List[*fairleadv1.SubmitResult]
+	list     *output.List[*pb.SubmitResult]
 	printer  *output.Printer
 	run      fileRun
 	progress *cli.Progress
@@ -65,13 +65,13 @@ type fileSubmitter struct {
 
 // queued is a job and its line number.
 type queued struct {
-	spec *fairleadv1.JobSpec
+	spec *pb.JobSpec
 	line int
 }
 
 // submitBulkFile submits every line of f's file. template supplies the fields that a line omits.
 func submitBulkFile(
-	ctx context.Context, a *cli.App, l *config.Loaded, f *submitFlags, template *fairleadv1.JobSpec,
+	ctx context.Context, a *cli.App, l *config.Loaded, f *submitFlags, template *pb.JobSpec,
 ) error {
 	from, file, err := openBulkFile(a, f.batchFile)
 	if err != nil {
@@ -120,12 +120,10 @@ func (b *fileSubmitter) summarize(dryRun bool) error {
 	if b.rejected == 0 {
 		return nil
 	}
-	return &failure.Problem{
-		Code: b.code,
-		What: fmt.Sprintf("%d of %d lines were rejected", b.rejected, b.rejected+b.accepted),
-		Remedy: "correct the lines listed above, and submit the whole file again with " +
-			"--idempotency-key " + display.ShellWord(b.run.key) + ", which creates no duplicate jobs",
-	}
+	return failure.Newf(b.code, "%d of %d lines were rejected", b.rejected, b.rejected+b.accepted).
+		Fix("correct the lines listed above, and submit the whole file again with " +
+			"--idempotency-key " + display.ShellWord(b.run.key) + ", which creates no " +
+			"duplicate jobs")
 }
 
 // submitAll submits lines as they arrive, and flushes whenever the input pauses.
@@ -147,10 +145,9 @@ func (b *fileSubmitter) submitAll(ctx context.Context, from io.Reader) error {
 		case line, more := <-lines:
 			if !more {
 				if end != nil {
-					return b.stopped(ctx, &failure.Problem{
-						Code: failure.Usage,
-						What: "cannot read the rest of the bulk file", Why: end.Error(), Err: end,
-					})
+					return b.stopped(ctx,
+						failure.New(failure.Usage, "cannot read the rest of the bulk file").
+							Wrap(end))
 				}
 				return b.send(ctx)
 			}
@@ -224,7 +221,7 @@ func (b *fileSubmitter) enqueue(ctx context.Context, line fileLine) error {
 }
 
 // overtaken returns the rejected line that a job might overtake, or 0.
-func (b *fileSubmitter) overtaken(spec *fairleadv1.JobSpec) int {
+func (b *fileSubmitter) overtaken(spec *pb.JobSpec) int {
 	if _, ordered := ordering.KeyOf(spec); !ordered {
 		return 0
 	}
@@ -247,7 +244,7 @@ func checkLayout(line fileLine) error {
 }
 
 // spec returns the job of one line, merged over the template.
-func (b *fileSubmitter) spec(line fileLine) (*fairleadv1.JobSpec, error) {
+func (b *fileSubmitter) spec(line fileLine) (*pb.JobSpec, error) {
 	own, err := cli.ParseSpec(line.text)
 	if err != nil {
 		return nil, err
@@ -291,11 +288,10 @@ func (b *fileSubmitter) send(ctx context.Context) error {
 		}
 		if time.Since(moved) >= b.session.Timeout {
 			if len(b.pending) > 1 {
-				return b.stopped(ctx, &failure.Problem{
-					Code: failure.OfRejection(why),
-					What: fmt.Sprintf("no capacity for line %d and the lines after it", b.pending[0].line),
-					Why:  why.GetMessage(),
-				})
+				return b.stopped(ctx,
+					failure.Newf(failure.OfRejection(why),
+						"no capacity for line %d and the lines after it", b.pending[0].line).
+						Because(why.GetMessage()))
 			}
 			b.reject(b.pending[0].line, failure.OfRejection(why), why.GetMessage())
 			b.failed.Add(b.pending[0].spec, b.pending[0].line)
@@ -315,8 +311,8 @@ func (b *fileSubmitter) send(ctx context.Context) error {
 
 // sendOnce makes one call. Jobs that may be accepted later stay pending, and it returns the
 // rejection of the first.
-func (b *fileSubmitter) sendOnce(ctx context.Context) (why *fairleadv1.Rejection, err error) {
-	req := &fairleadv1.SubmitBatchRequest{Jobs: make([]*fairleadv1.JobSpec, len(b.pending))}
+func (b *fileSubmitter) sendOnce(ctx context.Context) (why *pb.Rejection, err error) {
+	req := &pb.SubmitBatchRequest{Jobs: make([]*pb.JobSpec, len(b.pending))}
 	for i, q := range b.pending {
 		req.Jobs[i] = q.spec
 	}
@@ -326,7 +322,7 @@ func (b *fileSubmitter) sendOnce(ctx context.Context) (why *fairleadv1.Rejection
 	}
 	doing := fmt.Sprintf("submit lines %d to %d", b.pending[0].line, b.pending[len(b.pending)-1].line)
 	spans := b.a.StartSubmission(ctx, req.GetJobs()...)
-	resp, err := cli.CallWithRetry(ctx, b.a, b.session, outageMax, b.responded, doing,
+	resp, err := cli.CallWithRetry(ctx, b.session, outageMax, b.responded, doing,
 		b.session.Jobs.SubmitBatch, req)
 	cli.EndBatchSpans(spans, resp.GetResults(), err)
 	if r := rejection.From(err); r != nil && retryable(r) {
@@ -342,7 +338,7 @@ func (b *fileSubmitter) sendOnce(ctx context.Context) (why *fairleadv1.Rejection
 	}
 	b.responded = true
 	left := b.pending[:0]
-	var accepted []*fairleadv1.SubmitResult
+	var accepted []*pb.SubmitResult
 	for i, r := range resp.GetResults() {
 		q := b.pending[i]
 		switch rejected := r.GetRejection(); {
@@ -374,7 +370,7 @@ func (b *fileSubmitter) sendOnce(ctx context.Context) (why *fairleadv1.Rejection
 }
 
 // retryable reports whether a rejected job may be accepted later without a change.
-func retryable(r *fairleadv1.Rejection) bool {
+func retryable(r *pb.Rejection) bool {
 	if r.GetLimit() == tenancy.LimitQuota.String() {
 		return false // a quota may take hours to reset
 	}
@@ -434,12 +430,10 @@ func (b *fileSubmitter) reject(line int, code failure.Code, why string) {
 	}
 }
 
-func resultView() output.View[*fairleadv1.SubmitResult] {
-	return output.View[*fairleadv1.SubmitResult]{
-		Columns: output.Columns("JOB", "STATE", "DUPLICATE"),
-		Row: func(r *fairleadv1.SubmitResult) []string {
-			return []string{output.Safe(r.GetJobId()), stateText(r.GetState()), yesNo(r.GetDuplicate())}
-		},
-		Name: (*fairleadv1.SubmitResult).GetJobId,
-	}
+func resultView() output.View[*pb.SubmitResult] {
+	return output.NewView((*pb.SubmitResult).GetJobId, func(r *pb.SubmitResult, f *output.Fields) {
+		f.Column("JOB", r.GetJobId())
+		f.Column("STATE", stateText(r.GetState()))
+		f.Column("DUPLICATE", yesNo(r.GetDuplicate()))
+	})
 }

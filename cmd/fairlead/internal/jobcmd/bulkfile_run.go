@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // runKeyBytesMax leaves space for a line number in an idempotency key.
@@ -37,10 +37,8 @@ func openBulkFile(a *cli.App, name string) (from io.Reader, file *os.File, err e
 	}
 	file, err = os.Open(name)
 	if err != nil {
-		return nil, nil, &failure.Problem{
-			Code: failure.Usage, What: "cannot read the bulk file",
-			Why: err.Error(), Remedy: "specify another file", Err: err,
-		}
+		return nil, nil, failure.New(failure.Usage, "cannot read the bulk file").Wrap(err).
+			Fix("specify another file")
 	}
 	return file, file, nil
 }
@@ -57,7 +55,7 @@ func rereadable(file *os.File) bool {
 // runOf identifies the run by the user's key, or else by a hash of the file, or randomly if the
 // input can be read only once. The hash includes the flags, because they are part of each job.
 func runOf(
-	ctx context.Context, a *cli.App, key string, file *os.File, template *fairleadv1.JobSpec,
+	ctx context.Context, a *cli.App, key string, file *os.File, template *pb.JobSpec,
 ) (fileRun, error) {
 	const same = "run the same command again; it creates no duplicate jobs"
 	if key != "" {

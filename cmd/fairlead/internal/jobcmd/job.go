@@ -1,13 +1,14 @@
 package jobcmd
 
 import (
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func jobCommand(a *cli.App) *cobra.Command {
@@ -32,36 +33,34 @@ long as only one job matches.`,
 }
 
 func jobGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.TenantCommand(cli.Spec{
 		Use: "get JOB", Short: "Show a job with its payload, result and attempts",
 		Long: `Show one job. With -o json or -o yaml, a JSON payload or result is embedded as a
 document, not as a string.`,
 		Example: `  fairlead job list
   fairlead job get $(fairlead job list --limit 1 -o name)
   fairlead job get $(fairlead job list --limit 1 -o name) -o json`,
-		Args: cli.Arguments(false, "JOB"),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			id, err := s.ResolveJobID(cmd.Context(), args[0])
+		Run: func(ctx context.Context, s *cli.Session) error {
+			id, err := s.ResolveJobID(ctx, s.Arg)
 			if err != nil {
 				return err
 			}
-			resp, err := cli.Call(cmd.Context(), s, "get the job "+id, s.Jobs.GetJob,
-				&fairleadv1.GetJobRequest{JobId: id})
+			resp, err := cli.Call(ctx, s, "get the job "+id, s.Jobs.GetJob,
+				&pb.GetJobRequest{JobId: id})
 			if err != nil {
 				return err
 			}
 			if hasLog(resp.GetJob()) {
-				defer a.Hintf("%s", a.Suggest("job logs", id))
+				defer s.Hintf("%s", s.Suggest("job logs", id))
 			}
-			return printJob(a, s.Out, resp.GetJob())
-		}),
-	}
+			return printJob(s, resp.GetJob())
+		},
+	})
 }
 
 func jobListCommand(a *cli.App) *cobra.Command {
-	var limit int
 	var chosen filterFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "list", Short: "List jobs, newest first",
 		Long: `List one tenant's jobs, newest first, without payloads or results.
 
@@ -71,14 +70,14 @@ the other cells' jobs, names that cell and exits with code 3.`,
 			"  fairlead job list --state failed,quarantined --operation invoice.export -o wide\n" +
 			"  fairlead job list --error 'connection refused' --ended-after 2h\n" +
 			"  fairlead job list --all-tenants --idempotency-key order-4711",
-		Args:    cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) error { return chosen.check(cmd) },
-		RunE: chosen.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			f := chosen.filter(a.Now())
+		Limit: true,
+		Check: func(cmd *cobra.Command, _ []string) error { return chosen.check(cmd) },
+		RunE: chosen.run(a, func(ctx context.Context, s *cli.Session) error {
+			f := chosen.filter(s.Now())
 			if chosen.allTenants {
-				return searchJobs(cmd.Context(), a, s, f, limit)
+				return searchJobs(ctx, s, f)
 			}
-			filter := &fairleadv1.ListJobsRequest{
+			req := &pb.ListJobsRequest{
 				States: f.GetStates(), Operation: f.GetOperation(), Class: f.GetClass(),
 				Labels: f.GetLabels(), OlderThan: f.GetOlderThan(), NewerThan: f.GetNewerThan(),
 				ErrorContains: f.GetErrorContains(), ErrorGroup: f.GetErrorGroup(),
@@ -86,29 +85,24 @@ the other cells' jobs, names that cell and exits with code 3.`,
 				EndedAfter: f.GetEndedAfter(), EndedBefore: f.GetEndedBefore(),
 				IdPart: f.GetIdPart(), IdempotencyKey: f.GetIdempotencyKey(),
 			}
-			return cli.WritePages(s.Out, jobView(a), limit,
-				func(size int32, token string) ([]*fairleadv1.Job, string, error) {
-					filter.PageSize, filter.PageToken = size, token
-					resp, err := cli.Call(cmd.Context(), s, "list jobs", s.Jobs.ListJobs, filter)
-					return resp.GetJobs(), resp.GetNextPageToken(), err
-				})
+			return cli.List(ctx, s, "list jobs", s.Jobs.ListJobs, req,
+				(*pb.ListJobsResponse).GetJobs, jobView(a))
 		}),
-	}
+	})
 	chosen.add(cmd, stateNames())
-	cli.LimitFlag(cmd, &limit)
 	return cmd
 }
 
-func stateOf(name string) fairleadv1.JobState {
+func stateOf(name string) pb.JobState {
 	if name == stateRunning {
-		return fairleadv1.JobState_JOB_STATE_LEASED
+		return pb.JobState_JOB_STATE_LEASED
 	}
-	return fairleadv1.JobState(fairleadv1.JobState_value["JOB_STATE_"+strings.ToUpper(name)])
+	return pb.JobState(pb.JobState_value["JOB_STATE_"+strings.ToUpper(name)])
 }
 
 func jobCancelCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "cancel JOB... | --all", Short: "Cancel unfinished jobs",
 		Long: `Cancel jobs. If a job is running, its worker is told to stop. A job that has
 already finished is reported and left unchanged, which is not an error.
@@ -120,41 +114,33 @@ stops the operation. With --detach, it continues in the background. An operator 
 		Example: `  fairlead job cancel 0190a1b2
   fairlead job cancel --all --state ready --operation invoice.export --label batch=7 --dry-run
   fairlead job cancel --all --state ready,delayed --older-than 2h --yes`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if many.all {
-				return changeAll(a, cmd, &many, fairleadv1.BulkAction_BULK_ACTION_CANCEL)
-			}
-			s, err := a.Connect(cmd, cli.RoleTenant)
-			if err != nil {
-				return err
-			}
-			view := output.View[*fairleadv1.CancelJobResponse]{
-				Columns: output.Columns("JOB", "STATE", "CANCELLED"),
-				Row: func(r *fairleadv1.CancelJobResponse) []string {
-					return []string{
-						output.Safe(r.GetJob().GetId()), stateText(r.GetJob().GetState()), yesNo(r.GetCancelled()),
-					}
-				},
-				Name: func(r *fairleadv1.CancelJobResponse) string { return r.GetJob().GetId() },
-			}
-			results := cancelJobs(cmd.Context(), s, args)
-			return cli.ForEach(a, s.Out, view, args, func(arg string) (*fairleadv1.CancelJobResponse, error) {
-				c := results[arg]
-				if c.err == nil && !c.response.GetCancelled() {
-					a.Notef("Job %s had already finished: %s.", c.id,
-						stateText(c.response.GetJob().GetState()))
-				}
-				return c.response, c.err
-			})
-		},
-	}
+		RunE: many.change(a, pb.BulkAction_BULK_ACTION_CANCEL, cancelNamedJobs),
+	})
 	many.add(cmd, liveStates())
 	return cmd
 }
 
+func cancelNamedJobs(ctx context.Context, s *cli.Session) error {
+	name := func(r *pb.CancelJobResponse) string { return r.GetJob().GetId() }
+	view := output.NewView(name, func(r *pb.CancelJobResponse, f *output.Fields) {
+		f.Column("JOB", r.GetJob().GetId())
+		f.Column("STATE", stateText(r.GetJob().GetState()))
+		f.Column("CANCELLED", yesNo(r.GetCancelled()))
+	})
+	results := cancelJobs(ctx, s, s.Args)
+	return cli.ForEach(s, view, func(arg string) (*pb.CancelJobResponse, error) {
+		c := results[arg]
+		if c.err == nil && !c.response.GetCancelled() {
+			s.Notef("Job %s had already finished: %s.", c.id,
+				stateText(c.response.GetJob().GetState()))
+		}
+		return c.response, c.err
+	})
+}
+
 func jobRetryCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "retry JOB... | --all", Short: "Retry failed, expired, quarantined or cancelled jobs",
 		Long: `Retry jobs that finished unsuccessfully, with a fresh set of attempts.
 
@@ -171,40 +157,33 @@ operator retries the matching jobs of every tenant, and the tenants take turns.`
   fairlead job retry --all --operation invoice.export --newer-than 6h --dry-run
   fairlead job retry --all --state failed --label batch=7 --yes
   fairlead job retry --all-tenants --operation invoice.export --ended-after 2h --dry-run`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if many.all {
-				return changeAll(a, cmd, &many, fairleadv1.BulkAction_BULK_ACTION_RETRY)
-			}
-			s, err := a.Connect(cmd, cli.RoleTenant)
-			if err != nil {
-				return err
-			}
-			err = cli.ForEach(a, s.Out, jobView(a), args, func(arg string) (*fairleadv1.Job, error) {
-				id, err := s.ResolveJobID(cmd.Context(), arg)
-				if err != nil {
-					return nil, err
-				}
-				resp, err := cli.Call(cmd.Context(), s, "retry the job "+id, s.Jobs.RetryJob,
-					&fairleadv1.RetryJobRequest{
-						JobId: id, Now: many.now, DropDeadline: many.dropDeadline,
-					})
-				if resp.GetJob().GetState() == fairleadv1.JobState_JOB_STATE_CANCELLED {
-					a.Notef("Warning: %s was cancelled again because of its dependencies. Retry "+
-						"those first, or add --now.", id)
-				}
-				return resp.GetJob(), err
-			})
-			if err == nil {
-				a.Hintf("%s", a.Suggest("job wait", args))
-			}
-			return err
-		},
-	}
+		RunE: many.change(a, pb.BulkAction_BULK_ACTION_RETRY, many.retryNamedJobs),
+	})
 	many.add(cmd, retryableStates())
 	cmd.Flags().BoolVar(&many.now, "now", false,
 		"do not wait for the job's delay, its dependencies or other jobs of its schedule")
 	cmd.Flags().BoolVar(&many.dropDeadline, "drop-deadline", false, "remove the job's deadline")
 	return cmd
+}
+
+func (f *bulkFlags) retryNamedJobs(ctx context.Context, s *cli.Session) error {
+	err := cli.ForEach(s, jobView(s.App), func(arg string) (*pb.Job, error) {
+		id, err := s.ResolveJobID(ctx, arg)
+		if err != nil {
+			return nil, err
+		}
+		resp, err := cli.Call(ctx, s, "retry the job "+id, s.Jobs.RetryJob,
+			&pb.RetryJobRequest{JobId: id, Now: f.now, DropDeadline: f.dropDeadline})
+		if resp.GetJob().GetState() == pb.JobState_JOB_STATE_CANCELLED {
+			s.Notef("Warning: %s was cancelled again because of its dependencies. Retry "+
+				"those first, or add --now.", id)
+		}
+		return resp.GetJob(), err
+	})
+	if err == nil {
+		s.Hintf("%s", s.Suggest("job wait", s.Args))
+	}
+	return err
 }
 
 func yesNo(b bool) string {

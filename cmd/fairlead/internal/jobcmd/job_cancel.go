@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // cancellation is a job that the command line names, and the result of cancelling it.
 type cancellation struct {
 	id       string
 	position int64 // in its sequence; 0 if it waits for none or that does not matter
-	response *fairleadv1.CancelJobResponse
+	response *pb.CancelJobResponse
 	err      error
 }
 
@@ -78,8 +78,8 @@ func (c *cancellation) locate(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	why, err := cli.Call(ctx, s, "explain the job "+c.id, s.Jobs.ExplainJob,
-		&fairleadv1.ExplainJobRequest{JobId: c.id})
-	if why.GetReason() == fairleadv1.WaitReason_WAIT_REASON_SEQUENCE {
+		&pb.ExplainJobRequest{JobId: c.id})
+	if why.GetReason() == pb.WaitReason_WAIT_REASON_SEQUENCE {
 		c.position = why.GetPosition()
 	}
 	return err
@@ -90,6 +90,6 @@ func (c *cancellation) cancel(ctx context.Context, s *cli.Session) (err error) {
 		return err
 	}
 	c.response, err = cli.Call(ctx, s, "cancel the job "+c.id, s.Jobs.CancelJob,
-		&fairleadv1.CancelJobRequest{JobId: c.id})
+		&pb.CancelJobRequest{JobId: c.id})
 	return err
 }

@@ -1,6 +1,8 @@
 package jobcmd
 
 import (
+	"cmp"
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -9,11 +11,11 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func jobExplainCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.TenantCommand(cli.Spec{
 		Use: "explain JOB", Short: "Explain why a job is waiting",
 		Long: `Show why a job is not running, its position in the queue, who holds the resource
 that it needs, and when it can run. The output also breaks down the job's wait time by cause,
@@ -22,94 +24,65 @@ including for a job that has started.
 An operator sees which tenants hold the slots. A tenant sees only its own jobs and the total
 number of slots that others hold.`,
 		Example: "  fairlead job explain $(fairlead job list --state ready --limit 1 -o name)",
-		Args:    cli.Arguments(false, "JOB"),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			id, err := s.ResolveJobID(cmd.Context(), args[0])
+		Run: func(ctx context.Context, s *cli.Session) error {
+			id, err := s.ResolveJobID(ctx, s.Arg)
 			if err != nil {
 				return err
 			}
-			resp, err := cli.Call(cmd.Context(), s, "explain the job "+id, s.Jobs.ExplainJob,
-				&fairleadv1.ExplainJobRequest{JobId: id})
+			resp, err := cli.Call(ctx, s, "explain the job "+id, s.Jobs.ExplainJob,
+				&pb.ExplainJobRequest{JobId: id})
 			if err != nil {
 				return err
 			}
-			return printExplanation(a, s.Out, resp)
-		}),
-	}
+			return printExplanation(s, resp)
+		},
+	})
 }
 
-func printExplanation(a *cli.App, p *output.Printer, e *fairleadv1.ExplainJobResponse) error {
-	if !p.Human() {
-		return p.Object(e.GetJobId(), e)
-	}
-	pairs := []output.Pair{
-		{Key: "Job", Value: output.Safe(e.GetJobId())},
-		{Key: "State", Value: stateText(e.GetState())},
-		{Key: "Reason", Value: output.Enum(e.GetReason(), "WAIT_REASON_")},
-		{Key: "Because", Value: output.Safe(e.GetMessage())},
-		{Key: "Waited", Value: jobWaitText(e.GetWait())},
-		{Key: "Behind", Value: waitedBehindText(e.GetWait())},
-	}
-	if limit := limitText(e); limit != "" {
-		pairs = append(pairs, output.Pair{Key: "Limit", Value: limit})
-	}
+func printExplanation(s *cli.Session, e *pb.ExplainJobResponse) error {
+	var desc output.Fields
+	desc.Line("Job", e.GetJobId())
+	desc.Line("State", stateText(e.GetState()))
+	desc.Line("Reason", output.Enum(e.GetReason(), "WAIT_REASON_"))
+	desc.Line("Because", e.GetMessage())
+	desc.Line("Waited", output.Text(jobWaitText(e.GetWait())))
+	desc.Line("Behind", waitedBehindText(e.GetWait()))
+	desc.Line("Limit", limitText(e))
 	if e.GetPosition() > 0 {
-		pairs = append(pairs, output.Pair{Key: "Position", Value: positionText(e)})
+		desc.Line("Position", positionText(e))
 	}
 	if !client.Ended(e.GetState()) {
 		workers := cli.Decimal(e.GetWorkers()) + " for the operation"
 		if e.GetSlots() > 0 {
 			workers += ", with " + display.Plural(e.GetSlots(), "slot")
 		}
-		pairs = append(
-			pairs,
-			output.Pair{
-				Key:   "Queue",
-				Value: cli.CountsText("running", e.GetLaneLeased(), "ready", e.GetLaneReady()),
-			},
-			output.Pair{Key: "Workers", Value: workers},
-		)
-		if p.Wide() {
-			pairs = append(
-				pairs,
-				output.Pair{Key: "Class usage", Value: cli.CountsText("held", e.GetClassUsed(), "allowed",
-					max(e.GetClassSlots(), e.GetClassUsed()))},
-				output.Pair{Key: "Tenants waiting", Value: cli.Decimal(e.GetTenantsWaiting())},
-			)
+		desc.Line("Queue", cli.CountsText("running", e.GetLaneLeased(), "ready", e.GetLaneReady()))
+		desc.Line("Workers", workers)
+		if s.Out.Wide() {
+			desc.Line("Class usage", cli.CountsText("held", e.GetClassUsed(), "allowed",
+				max(e.GetClassSlots(), e.GetClassUsed())))
+			desc.Line("Tenants waiting", e.GetTenantsWaiting())
 		}
 	}
-	pairs = append(pairs, output.Pair{Key: "Can run", Value: a.TimeWithAge(e.GetNextTime())})
+	desc.Line("Can run", s.TimeWithAge(e.GetNextTime()))
 	// A limit has few holders; otherwise the slot table is more useful.
-	if p.Wide() || e.GetLimit() != "" {
-		pairs = append(pairs, output.Pair{Key: "Held by", Value: output.Safe(strings.Join(e.GetHolders(), " "))})
+	if s.Out.Wide() || e.GetLimit() != "" {
+		desc.Line("Held by", strings.Join(e.GetHolders(), " "))
 	}
-	if err := p.Describe(pairs); err != nil {
-		return err
+	budgets := cli.BudgetHolderTable(&desc)
+	for _, h := range e.GetBudgetHolders() {
+		budgets.Add(cli.BudgetHolderRow(h)...)
 	}
-	if err := cli.PrintBudgetHolders(p, e.GetBudgetHolders()); err != nil {
-		return err
+	slots := desc.Table("SLOTS HELD", "BY", "CLASS", "OPERATION")
+	for _, h := range e.GetSlotHolders() {
+		tenant := cmp.Or(h.GetTenant(), "(others)")
+		slots.Add(h.GetSlots(), tenant, cli.ClassText(h.GetClass()), h.GetOperation())
 	}
-	return printSlotHolders(p, e.GetSlotHolders())
-}
-
-// printSlotHolders prints the holders of the slots that a job waits for.
-func printSlotHolders(p *output.Printer, holders []*fairleadv1.SlotHolder) error {
-	var rows [][]string
-	for _, h := range holders {
-		tenant, class := "(others)", output.None
-		if h.GetTenant() != "" {
-			tenant = output.Safe(h.GetTenant())
-		}
-		if h.GetClass() != fairleadv1.Class_CLASS_UNSPECIFIED {
-			class = cli.ClassText(h.GetClass())
-		}
-		rows = append(rows, []string{cli.Decimal(h.GetSlots()), tenant, class, output.Safe(h.GetOperation())})
-	}
-	return cli.Section(p, output.Columns("SLOTS HELD", "BY", "CLASS", "OPERATION"), rows)
+	return s.Out.Result(e.GetJobId(), e, desc)
 }
 
 // limitText describes the limit that a job waits for, with its maximum and its current value.
-func limitText(e *fairleadv1.ExplainJobResponse) string {
+func limitText(e *pb.ExplainJobResponse) string {
 	if e.GetLimit() == "" {
 		return ""
 	}
@@ -126,9 +99,9 @@ func limitText(e *fairleadv1.ExplainJobResponse) string {
 	return text
 }
 
-func positionText(e *fairleadv1.ExplainJobResponse) string {
+func positionText(e *pb.ExplainJobResponse) string {
 	position := cli.Decimal(e.GetPosition())
-	if e.GetReason() == fairleadv1.WaitReason_WAIT_REASON_SEQUENCE {
+	if e.GetReason() == pb.WaitReason_WAIT_REASON_SEQUENCE {
 		return position + " in its sequence"
 	}
 	if e.GetPositionEstimated() {

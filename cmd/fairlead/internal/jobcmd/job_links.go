@@ -1,7 +1,6 @@
 package jobcmd
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -16,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/webhook"
 )
 
@@ -43,7 +42,7 @@ func (f *linkFlags) add(cmd *cobra.Command) {
 	f.callback.add(cmd, "the job finishes")
 }
 
-func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *fairleadv1.JobSpec) error {
+func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *pb.JobSpec) error {
 	given := cmd.Flags().Changed
 	var errs []error
 	spec.BatchId = f.batch
@@ -67,7 +66,7 @@ func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *fairleadv1.Jo
 		errs = append(errs, cell.CheckID("--after-batch", id))
 	}
 	if len(f.jobs)+len(f.batches) > 0 {
-		spec.After = &fairleadv1.After{JobIds: f.jobs, BatchIds: f.batches, RunOnFailure: f.runOnFailure}
+		spec.After = &pb.After{JobIds: f.jobs, BatchIds: f.batches, RunOnFailure: f.runOnFailure}
 	} else if f.runOnFailure {
 		return failure.Usagef("add --after or --after-batch", "--run-on-failure requires a dependency")
 	}
@@ -106,8 +105,8 @@ func (f *callbackFlags) add(cmd *cobra.Command, when string) {
 // secret, because a repetition would then be a different job.
 func readCallback(
 	a *cli.App, cmd *cobra.Command, f *callbackFlags, repeatable bool,
-) (*fairleadv1.Callback, error) {
-	given, c := cmd.Flags().Changed, &fairleadv1.Callback{Url: f.url}
+) (*pb.Callback, error) {
+	given, c := cmd.Flags().Changed, &pb.Callback{Url: f.url}
 	files := slices.DeleteFunc([]credentialFile{
 		{"callback-secret-file", f.secretFile, "secret", &c.Secret},
 		{"callback-second-secret-file", f.secondSecretFile, "secret", &c.SecondSecret},
@@ -146,10 +145,8 @@ type credentialFile struct {
 func (f credentialFile) read() error {
 	text, err := os.ReadFile(f.path)
 	if err != nil {
-		return &failure.Problem{
-			Code: failure.Usage, What: "cannot read the webhook " + f.kind, Why: err.Error(),
-			Remedy: "check --" + f.flag, Err: err,
-		}
+		return failure.New(failure.Usage, "cannot read the webhook "+f.kind).Wrap(err).
+			Fix("check --" + f.flag)
 	}
 	value := strings.TrimSpace(string(textfile.Decode(text)))
 	remedy := "create one with: " + webhook.SecretCommand
@@ -168,26 +165,13 @@ func (f credentialFile) read() error {
 	return nil
 }
 
-// linkPairs returns the rows of job get for a job's batch, dependencies and webhook.
-func linkPairs(j *fairleadv1.Job) []output.Pair {
+// addLinks adds the lines of job get for a job's batch, dependencies and webhook.
+func addLinks(desc *output.Fields, j *pb.Job) {
 	after := append([]string{}, j.GetAfter().GetJobIds()...)
 	for _, id := range j.GetAfter().GetBatchIds() {
 		after = append(after, fmt.Sprintf("batch %s", id))
 	}
-	return presentPairs(
-		output.Pair{Key: "Batch", Value: j.GetBatchId()},
-		output.Pair{Key: "After", Value: strings.Join(after, ", ")},
-		output.Pair{Key: "Callback", Value: j.GetCallbackUrl()},
-	)
-}
-
-// presentPairs returns the pairs that have a value, escaped.
-func presentPairs(pairs ...output.Pair) []output.Pair {
-	var present []output.Pair
-	for _, p := range pairs {
-		if cmp.Or(p.Value, output.None) != output.None {
-			present = append(present, output.Pair{Key: p.Key, Value: output.Safe(p.Value)})
-		}
-	}
-	return present
+	desc.Line("Batch", j.GetBatchId())
+	desc.Line("After", strings.Join(after, ", "))
+	desc.Line("Callback", j.GetCallbackUrl())
 }

@@ -2,6 +2,7 @@ package jobcmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,13 +14,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func jobLogsCommand(a *cli.App) *cobra.Command {
 	var number int32
 	var all bool
-	cmd := &cobra.Command{
+	cmd := a.TenantCommand(cli.Spec{
 		Use: "logs JOB", Short: "Show what a job's attempts logged",
 		Long: `Show the end of what a job's handler logged: standard output and error of a program, the
 task logger of an SDK, or the response of an HTTP endpoint. By default the command shows the latest
@@ -33,39 +34,37 @@ escaped; -o json has the exact text.`,
 		Example: `  fairlead job logs 0190a1b2
   fairlead job logs 0190a1b2 --attempt 1
   fairlead job logs 0190a1b2 --all -o json`,
-		Args: cli.Arguments(false, "JOB"),
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
+		Check: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("attempt") && number < 1 {
 				return cell.Invalidf("--attempt", "attempts are numbered from 1",
 					"is %d, below 1", number)
 			}
 			return cli.Exclusive(cmd, "attempt", "all")
 		},
-		RunE: a.WithSession(cli.RoleTenant,
-			func(cmd *cobra.Command, args []string, s *cli.Session) error {
-				id, err := s.ResolveJobID(cmd.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				resp, err := cli.Call(cmd.Context(), s, "get the job "+id, s.Jobs.GetJob,
-					&fairleadv1.GetJobRequest{JobId: id, IncludeLogs: true})
-				if err != nil {
-					return err
-				}
-				if all {
-					return printLogs(a, s.Out, resp.GetJob())
-				}
-				x, err := chooseAttempt(a, resp.GetJob(), number)
-				if err != nil {
-					return err
-				}
-				if !s.Out.Human() {
-					return s.Out.Object(attemptName(x), x)
-				}
-				a.Notef("%s", attemptHeading(a, x))
-				return printLog(a, s.Out, x)
-			}),
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			id, err := s.ResolveJobID(ctx, s.Arg)
+			if err != nil {
+				return err
+			}
+			resp, err := cli.Call(ctx, s, "get the job "+id, s.Jobs.GetJob,
+				&pb.GetJobRequest{JobId: id, IncludeLogs: true})
+			if err != nil {
+				return err
+			}
+			if all {
+				return printLogs(s, resp.GetJob())
+			}
+			x, err := chooseAttempt(a, resp.GetJob(), number)
+			if err != nil {
+				return err
+			}
+			if !s.Out.Human() {
+				return s.Out.Object(attemptName(x), x)
+			}
+			s.Notef("%s", attemptHeading(a, x))
+			return printLog(s, x)
+		},
+	})
 	cmd.Flags().Int32Var(&number, "attempt", 0, "show the attempt with this `number`")
 	cmd.Flags().BoolVar(&all, "all", false, "show every attempt that the job keeps, oldest first")
 	return cmd
@@ -73,7 +72,7 @@ escaped; -o json has the exact text.`,
 
 // chooseAttempt returns the attempt with a number. For 0, it returns the latest that has a log, or
 // else the latest.
-func chooseAttempt(a *cli.App, j *fairleadv1.Job, number int32) (*fairleadv1.Attempt, error) {
+func chooseAttempt(a *cli.App, j *pb.Job, number int32) (*pb.Attempt, error) {
 	all := j.GetAttempts()
 	var kept []string
 	for _, x := range slices.Backward(all) {
@@ -100,16 +99,16 @@ func chooseAttempt(a *cli.App, j *fairleadv1.Job, number int32) (*fairleadv1.Att
 	return nil, p
 }
 
-func printLogs(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
-	if !p.Human() {
-		return output.WriteList(p, attemptView(a), j.GetAttempts())
+func printLogs(s *cli.Session, j *pb.Job) error {
+	if !s.Out.Human() {
+		return output.WriteList(s.Out, attemptView(s.App), j.GetAttempts())
 	}
-	if _, err := chooseAttempt(a, j, 0); err != nil {
+	if _, err := chooseAttempt(s.App, j, 0); err != nil {
 		return err
 	}
 	gap := ""
 	for _, x := range j.GetAttempts() {
-		if err := cmp.Or(p.Text(gap+"==> "+attemptHeading(a, x)), printLog(a, p, x)); err != nil {
+		if err := cmp.Or(s.Out.Text(gap+"==> "+attemptHeading(s.App, x)), printLog(s, x)); err != nil {
 			return err
 		}
 		gap = "\n"
@@ -118,21 +117,21 @@ func printLogs(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
 }
 
 // printLog prints an attempt's log and its error, and notes what is missing from the log.
-func printLog(a *cli.App, p *output.Printer, x *fairleadv1.Attempt) error {
+func printLog(s *cli.Session, x *pb.Attempt) error {
 	failed := strings.TrimSpace(x.GetError())
 	var lines []string
 	switch {
 	case x.GetLog() != "":
 		if x.GetLogTruncated() {
-			a.Notef("Only the last %s of the log is kept.", output.Bytes(int64(x.GetLogBytes())))
+			s.Notef("Only the last %s of the log is kept.", output.Bytes(int64(x.GetLogBytes())))
 		}
 		lines = append(lines, plainLog(x.GetLog()))
 	case x.GetLogDropped():
-		a.Notef("The log was dropped, because the tenant was over its limits for logs.")
-	case x.GetOutcome() == fairleadv1.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED:
-		a.Notef("There is no log. To keep the log of a success, submit the job with --keep-log.")
+		s.Notef("The log was dropped, because the tenant was over its limits for logs.")
+	case x.GetOutcome() == pb.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED:
+		s.Notef("There is no log. To keep the log of a success, submit the job with --keep-log.")
 	default:
-		a.Notef("There is no log: the handler logged nothing, or its worker sent none.")
+		s.Notef("There is no log: the handler logged nothing, or its worker sent none.")
 	}
 	if failed != "" {
 		lines = append(lines, "Error: "+plainLog(failed))
@@ -140,7 +139,7 @@ func printLog(a *cli.App, p *output.Printer, x *fairleadv1.Attempt) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	return p.Text(strings.Join(lines, "\n"))
+	return s.Out.Text(strings.Join(lines, "\n"))
 }
 
 // styles matches the terminal sequences that set colors and erase a line.
@@ -153,18 +152,18 @@ func plainLog(text string) string {
 	return strings.TrimSuffix(text, "\n")
 }
 
-func hasLog(j *fairleadv1.Job) bool {
+func hasLog(j *pb.Job) bool {
 	return slices.ContainsFunc(j.GetAttempts(),
-		func(x *fairleadv1.Attempt) bool { return x.GetLogBytes() > 0 })
+		func(x *pb.Attempt) bool { return x.GetLogBytes() > 0 })
 }
 
-func attemptName(x *fairleadv1.Attempt) string { return cli.Decimal(int64(x.GetNumber())) }
+func attemptName(x *pb.Attempt) string { return cli.Decimal(int64(x.GetNumber())) }
 
-func outcomeText(x *fairleadv1.Attempt) string {
+func outcomeText(x *pb.Attempt) string {
 	return output.Enum(x.GetOutcome(), "ATTEMPT_OUTCOME_")
 }
 
-func attemptHeading(a *cli.App, x *fairleadv1.Attempt) string {
+func attemptHeading(a *cli.App, x *pb.Attempt) string {
 	text := fmt.Sprintf("Attempt %d: %s after %s", x.GetNumber(), outcomeText(x),
 		output.ProtoDuration(x.GetDuration()))
 	if x.GetWorker() != "" {
@@ -176,37 +175,35 @@ func attemptHeading(a *cli.App, x *fairleadv1.Attempt) string {
 	return text
 }
 
-func attemptView(a *cli.App) output.View[*fairleadv1.Attempt] {
-	return output.View[*fairleadv1.Attempt]{
-		Columns: output.Columns("ATTEMPT", "OUTCOME", "STARTED", "DURATION", "WORKER", "LOG", "ERROR"),
-		Row: func(x *fairleadv1.Attempt) []string {
-			log := output.None
-			if x.GetLogBytes() > 0 {
-				log = output.Bytes(int64(x.GetLogBytes()))
-			} else if x.GetLogDropped() {
-				log = "dropped"
-			}
-			failed, _, _ := strings.Cut(plainLog(strings.TrimSpace(x.GetError())), "\n")
-			return []string{
-				attemptName(x), outcomeText(x), output.Age(a.Now(), x.GetStartTime()),
-				output.ProtoDuration(x.GetDuration()), output.Safe(x.GetWorker()), log,
-				output.Cut(output.Safe(failed), 60),
-			}
-		},
-		Name: attemptName,
-	}
+func attemptView(a *cli.App) output.View[*pb.Attempt] {
+	return output.NewView(attemptName, func(x *pb.Attempt, f *output.Fields) {
+		log := output.None
+		if x.GetLogBytes() > 0 {
+			log = output.Bytes(int64(x.GetLogBytes()))
+		} else if x.GetLogDropped() {
+			log = "dropped"
+		}
+		failed, _, _ := strings.Cut(plainLog(strings.TrimSpace(x.GetError())), "\n")
+		f.Column("ATTEMPT", attemptName(x))
+		f.Column("OUTCOME", outcomeText(x))
+		f.Column("STARTED", a.Age(x.GetStartTime()))
+		f.Column("DURATION", output.ProtoDuration(x.GetDuration()))
+		f.Column("WORKER", x.GetWorker())
+		f.Column("LOG", log)
+		f.Column("ERROR", output.Cut(output.Safe(failed), 60))
+	})
 }
 
 // printAttempts ends job get with a table of the attempts. The lines above it already describe a
 // single attempt that succeeded or is running.
-func printAttempts(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
+func printAttempts(s *cli.Session, j *pb.Job) error {
 	all := j.GetAttempts()
-	plain := len(all) == 1 && all[0].GetOutcome() <= fairleadv1.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED
-	if len(all) == 0 || plain && !p.Wide() {
+	plain := len(all) == 1 && all[0].GetOutcome() <= pb.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED
+	if len(all) == 0 || plain && !s.Out.Wide() {
 		return nil
 	}
-	if err := p.Text(""); err != nil {
+	if err := s.Out.Text(""); err != nil {
 		return err
 	}
-	return output.WriteList(p, attemptView(a), all)
+	return output.WriteList(s.Out, attemptView(s.App), all)
 }

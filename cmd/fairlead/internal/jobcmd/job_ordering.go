@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // orderingFlags are the flags of job submit for sequences and unique jobs.
@@ -37,7 +37,7 @@ func (f *orderingFlags) add(cmd *cobra.Command) {
 
 // fill sets the job's fields. A bulk file's lines may supply the unique key, so the server checks
 // how the fields combine.
-func (f *orderingFlags) fill(cmd *cobra.Command, spec *fairleadv1.JobSpec) error {
+func (f *orderingFlags) fill(cmd *cobra.Command, spec *pb.JobSpec) error {
 	given := cmd.Flags().Changed
 	spec.Sequence, spec.UniqueKey = f.sequence, f.uniqueKey
 	spec.UniquePolicy = cli.UniquePolicyOf(f.policy.Value)
@@ -59,8 +59,8 @@ func (f *orderingFlags) fill(cmd *cobra.Command, spec *fairleadv1.JobSpec) error
 	return errors.Join(badSequence, badKey)
 }
 
-// orderingPairs returns the rows of job get for a job's sequence and unique key.
-func orderingPairs(j *fairleadv1.Job) []output.Pair {
+// addOrdering adds the lines of job get for a job's sequence and unique key.
+func addOrdering(desc *output.Fields, j *pb.Job) {
 	unique := j.GetUniqueKey()
 	if unique != "" {
 		unique += " (" + output.Enum(j.GetUniquePolicy(), "UNIQUE_POLICY_")
@@ -69,17 +69,15 @@ func orderingPairs(j *fairleadv1.Job) []output.Pair {
 		}
 		unique += ")"
 	}
-	return presentPairs(
-		output.Pair{Key: "Sequence", Value: j.GetSequence()},
-		output.Pair{Key: "Unique key", Value: unique},
-		output.Pair{Key: "Replaced by", Value: j.GetReplacedByJobId()},
-	)
+	desc.Line("Sequence", j.GetSequence())
+	desc.Line("Unique key", unique)
+	desc.Line("Replaced by", j.GetReplacedByJobId())
 }
 
 // noteExisting explains a submission that returned or replaced an existing job.
-func noteExisting(a *cli.App, spec *fairleadv1.JobSpec, resp *fairleadv1.SubmitResponse) {
+func noteExisting(a *cli.App, spec *pb.JobSpec, resp *pb.SubmitResponse) {
 	keeps := spec.GetUniqueKey() != "" &&
-		spec.GetUniquePolicy() != fairleadv1.UniquePolicy_UNIQUE_POLICY_REPLACE
+		spec.GetUniquePolicy() != pb.UniquePolicy_UNIQUE_POLICY_REPLACE
 	switch {
 	case resp.GetReplacedJobId() != "":
 		a.Notef("It replaced the waiting job %s.", output.Safe(resp.GetReplacedJobId()))

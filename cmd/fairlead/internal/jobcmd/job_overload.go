@@ -5,11 +5,11 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // noteCaveats prints the warnings about an accepted job.
-func noteCaveats(a *cli.App, r *fairleadv1.SubmitResponse) {
+func noteCaveats(a *cli.App, r *pb.SubmitResponse) {
 	if r.GetSidelined() {
 		a.Notef("The job is in the overflow queue: %s.", cli.OverflowExplanation)
 	}
@@ -29,7 +29,7 @@ type caveats struct {
 	deadline, quota string // the last warnings
 }
 
-func (c *caveats) add(r *fairleadv1.SubmitResult) {
+func (c *caveats) add(r *pb.SubmitResult) {
 	c.quota = cmp.Or(r.GetQuotaWarning(), c.quota)
 	if r.GetSidelined() {
 		c.sidelined++
@@ -50,7 +50,7 @@ func (c *caveats) print(a *cli.App) {
 	}
 }
 
-func overflowText(j *fairleadv1.Job) string {
+func overflowText(j *pb.Job) string {
 	if !j.GetSidelined() {
 		return ""
 	}

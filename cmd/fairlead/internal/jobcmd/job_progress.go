@@ -14,17 +14,17 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // jobWaitText formats a job's total wait, followed by a line for each part, largest first.
-func jobWaitText(w *fairleadv1.JobWait) string {
+func jobWaitText(w *pb.JobWait) string {
 	total := w.GetTotal().AsDuration()
 	if total <= 0 {
 		return ""
 	}
 	parts := slices.Clone(w.GetParts())
-	slices.SortStableFunc(parts, func(a, b *fairleadv1.JobWaitPart) int {
+	slices.SortStableFunc(parts, func(a, b *pb.JobWaitPart) int {
 		return cmp.Compare(b.GetTime().AsDuration(), a.GetTime().AsDuration())
 	})
 	lines := []string{output.Duration(total)}
@@ -38,7 +38,7 @@ func jobWaitText(w *fairleadv1.JobWait) string {
 }
 
 // progressText formats the progress that a handler reported, or returns "" if there is none.
-func progressText(p *fairleadv1.Progress) string {
+func progressText(p *pb.Progress) string {
 	if p == nil {
 		return ""
 	}
@@ -46,7 +46,7 @@ func progressText(p *fairleadv1.Progress) string {
 }
 
 // waitedBehindText lists the tenants that held the slots during a wait.
-func waitedBehindText(w *fairleadv1.JobWait) string {
+func waitedBehindText(w *pb.JobWait) string {
 	names := make([]string, 0, len(w.GetNeighbours()))
 	for _, n := range w.GetNeighbours() {
 		names = append(names, output.Safe(n.GetName())+" ("+output.ProtoDuration(n.GetTime())+")")
@@ -88,19 +88,19 @@ const (
 
 // reportProgress prints changes in the job's progress until stop is called. It must poll, because
 // progress is not written to the log and so does not wake a wait.
-func reportProgress(ctx context.Context, a *cli.App, s *cli.Session, id string) (stop func()) {
+func reportProgress(ctx context.Context, s *cli.Session, id string) (stop func()) {
 	every := reportElsewhere
-	if a.Interactive {
+	if s.Interactive {
 		every = reportOnTerminal
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	stderr := a.Err
-	a.Err = &syncWriter{to: stderr} // the wait also writes to it
+	stderr := s.Err
+	s.Err = &syncWriter{to: stderr} // the wait also writes to it
 	var poller sync.WaitGroup
 	poller.Go(func() {
 		last := ""
 		for pause := every; client.Pause(ctx, pause) == nil; {
-			resp, err := cli.Call(ctx, s, "get the job", s.Jobs.GetJob, &fairleadv1.GetJobRequest{JobId: id})
+			resp, err := cli.Call(ctx, s, "get the job", s.Jobs.GetJob, &pb.GetJobRequest{JobId: id})
 			text := progressText(resp.GetJob().GetProgress())
 			if err != nil || text == "" { // the wait itself reports errors
 				pause = min(pause+every/4, 5*every) // most handlers never report progress
@@ -109,14 +109,14 @@ func reportProgress(ctx context.Context, a *cli.App, s *cli.Session, id string) 
 			pause = every
 			if text != last {
 				last = text
-				a.Notef("%s: %s", id, text)
+				s.Notef("%s: %s", id, text)
 			}
 		}
 	})
 	return func() {
 		cancel()
 		poller.Wait()
-		a.Err = stderr
+		s.Err = stderr
 	}
 }
 

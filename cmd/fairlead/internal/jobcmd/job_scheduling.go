@@ -8,7 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const schedulingExample = "--preemptible --concurrency-key account-17=1"
@@ -41,7 +41,7 @@ func (f *schedulingFlags) add(cmd *cobra.Command) {
 			"first (default: the job's class)")
 }
 
-func (f *schedulingFlags) fill(spec *fairleadv1.JobSpec) {
+func (f *schedulingFlags) fill(spec *pb.JobSpec) {
 	spec.Priority, spec.Preemptible, spec.ConcurrencyKeys = f.priority, f.preemptible, f.keys.Keys
 	spec.Rank, spec.Budgets = cli.RankOf(f.rank.Value), f.budgets.Units
 }
@@ -54,11 +54,9 @@ func schedulingFields() map[string]protoreflect.Name {
 	}
 }
 
-// schedulingDetails returns the scheduling rows of job get -o wide.
-func schedulingDetails(j *fairleadv1.Job) []output.Pair {
-	return []output.Pair{
-		{Key: "Priority", Value: strconv.Itoa(int(j.GetPriority())) + " s"},
-		{Key: "Preemptible", Value: yesNo(j.GetPreemptible())},
-		{Key: "Budgets", Value: cli.UnitsText(j.GetBudgets())},
-	}
+// addScheduling adds the scheduling lines of job get -o wide.
+func addScheduling(desc *output.Fields, j *pb.Job) {
+	desc.Line("Priority", strconv.Itoa(int(j.GetPriority()))+" s")
+	desc.Line("Preemptible", yesNo(j.GetPreemptible()))
+	desc.Line("Budgets", cli.UnitsText(j.GetBudgets()))
 }

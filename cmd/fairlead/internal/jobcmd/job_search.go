@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // withFilter gives cmd the filter flags and makes it reject arguments.
@@ -25,32 +25,28 @@ func (f *filterFlags) withFilter(cmd *cobra.Command) *cobra.Command {
 
 func jobCountCommand(a *cli.App) *cobra.Command {
 	var chosen filterFlags
-	return chosen.withFilter(&cobra.Command{
+	return chosen.withFilter(a.Command(cli.Spec{
 		Use: "count", Short: "Count matching jobs",
 		Long: `Count the tenant's jobs that match the filters, which are the same as for "fairlead
 job list".`,
 		Example: `  fairlead job count --state ready,delayed
   fairlead job count --error timeout --ended-after 1h`,
-		RunE: chosen.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		RunE: chosen.run(a, func(ctx context.Context, s *cli.Session) error {
 			if chosen.allTenants {
-				return countMatches(cmd.Context(), a, s, chosen.filter(a.Now()))
+				return countMatches(ctx, s, chosen.filter(s.Now()))
 			}
-			n, err := countJobs(cmd.Context(), s, chosen.filter(a.Now()), nil)
+			n, err := countJobs(ctx, s, chosen.filter(s.Now()), nil)
 			if err != nil {
 				return err
 			}
-			if s.Out.Human() {
-				return s.Out.Text(cli.Decimal(n))
-			}
-			return s.Out.Object(cli.Decimal(n), &fairleadv1.CountJobsResponse{Jobs: n})
+			return s.Out.Resultf(cli.Decimal(n), &pb.CountJobsResponse{Jobs: n}, "%d", n)
 		}),
-	})
+	}))
 }
 
 func jobFailuresCommand(a *cli.App) *cobra.Command {
 	var chosen filterFlags
-	var limit int
-	cmd := chosen.withFilter(&cobra.Command{
+	return chosen.withFilter(a.Command(cli.Spec{
 		Use: "failures", Short: "Group failed jobs by error",
 		Long: `Count failed, expired and quarantined jobs by operation and error, largest group
 first. Errors that differ only in numbers, ids, addresses or quoted text form one group. Use
@@ -64,72 +60,72 @@ groups then shows how many tenants it affects, and an example job.`,
   fairlead job failures --operation invoice.export --ended-after 6h -o wide
   fairlead job failures --state delayed,ready
   fairlead job failures --all-tenants --ended-after 1h`,
-		RunE: chosen.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		Limit: true,
+		RunE: chosen.run(a, func(ctx context.Context, s *cli.Session) error {
 			if chosen.allTenants {
-				return searchFailures(cmd.Context(), a, s, chosen.filter(a.Now()), limit)
+				return searchFailures(ctx, s, chosen.filter(s.Now()))
 			}
-			var groups []*fairleadv1.FailureGroup
-			err := cli.WritePages(s.Out, failureView(a), limit,
-				func(int32, string) (_ []*fairleadv1.FailureGroup, _ string, err error) {
-					groups, err = groupFailures(cmd.Context(), a, s, chosen.filter(a.Now()))
+			var groups []*pb.FailureGroup
+			err := cli.WritePages(s, failureView(a, false),
+				func(int32, string) (_ []*pb.FailureGroup, _ string, err error) {
+					groups, err = groupFailures(ctx, s, chosen.filter(s.Now()))
 					return groups, "", err
 				})
 			if err == nil && len(groups) > 0 && len(chosen.states.Values) == 0 {
-				a.Hintf("%s", a.Suggest("job retry", display.Switch("all"),
+				s.Hintf("%s", s.Suggest("job retry", display.Switch("all"),
 					display.Flag("error-group", groups[0].GetId())))
 			}
 			return err
 		}),
-	})
-	cli.LimitFlag(cmd, &limit)
-	return cmd
+	}))
 }
 
 func groupFailures(
-	ctx context.Context, a *cli.App, s *cli.Session, f *fairleadv1.JobFilter,
-) ([]*fairleadv1.FailureGroup, error) {
-	var parts []*fairleadv1.FailureGroup
+	ctx context.Context, s *cli.Session, f *pb.JobFilter,
+) ([]*pb.FailureGroup, error) {
+	var parts []*pb.FailureGroup
 	var jobs int64
-	shown := a.NewProgress()
+	shown := s.NewProgress()
 	defer shown.End()
-	for req := (&fairleadv1.GroupFailuresRequest{Filter: f}); ; {
-		resp, err := retryRateLimited(ctx, func() (*fairleadv1.GroupFailuresResponse, error) {
-			return cli.Call(ctx, s, "group the failures", s.Bulks.GroupFailures, req)
-		})
+	req := &pb.GroupFailuresRequest{Filter: f}
+	fetch := withRateLimitRetry(ctx, func() (*pb.GroupFailuresResponse, error) {
+		return cli.Call(ctx, s, "group the failures", s.Bulks.GroupFailures, req)
+	})
+	for resp, err := range cli.Pages(req, fetch) {
 		if err != nil {
 			return nil, err
 		}
 		for _, g := range resp.GetGroups() {
 			parts, jobs = append(parts, g), jobs+g.GetJobs()
 		}
-		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" {
-			return client.MergeFailures(parts), nil
-		}
 		shown.Updatef("%s failures so far", display.Number(jobs))
 	}
+	return client.MergeFailures(parts), nil
 }
 
-func failureView(a *cli.App) output.View[*fairleadv1.FailureGroup] {
-	return output.View[*fairleadv1.FailureGroup]{
-		Columns: output.Columns(
-			"GROUP", "JOBS", "OPERATION", "FIRST", "LAST", "[EXAMPLE]", "ERROR",
-		),
-		Row: func(g *fairleadv1.FailureGroup) []string {
-			return []string{
-				output.Safe(g.GetId()), display.Number(g.GetJobs()), output.Safe(g.GetOperation()),
-				output.Age(a.Now(), g.GetFirstTime()), output.Age(a.Now(), g.GetLastTime()),
-				output.Safe(g.GetExampleJobId()),
-				output.Safe(cli.FailureText(g.GetPattern(), g.GetExampleError())),
-			}
-		},
-		Name: (*fairleadv1.FailureGroup).GetId,
-	}
+func failureView(a *cli.App, allTenants bool) output.View[*pb.FailureGroup] {
+	return output.NewView((*pb.FailureGroup).GetId, func(g *pb.FailureGroup, f *output.Fields) {
+		f.Column("GROUP", g.GetId())
+		f.Column("JOBS", display.Number(g.GetJobs()))
+		if allTenants {
+			f.Column("TENANTS", display.Number(g.GetTenants()))
+		}
+		f.Column("OPERATION", g.GetOperation())
+		f.Column("FIRST", a.Age(g.GetFirstTime()))
+		f.Column("LAST", a.Age(g.GetLastTime()))
+		if allTenants {
+			f.Column("EXAMPLE", g.GetExampleJobId())
+			f.Column("[EXAMPLE TENANT]", g.GetExampleTenant())
+		} else {
+			f.Column("[EXAMPLE]", g.GetExampleJobId())
+		}
+		f.Column("ERROR", cli.FailureText(g.GetPattern(), g.GetExampleError()))
+	})
 }
 
 func jobDeleteCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "delete --all", Short: "Delete finished jobs",
 		Long: `Delete every finished job that matches the filters, with its payload and result,
 before its retention ends. Cancel unfinished jobs first. The jobs' idempotency keys stay in effect
@@ -139,17 +135,15 @@ Like "fairlead job cancel --all", the command counts the jobs, asks for confirma
 the server.`,
 		Example: `  fairlead job delete --all --state succeeded --ended-before 1h --dry-run
   fairlead job delete --all --label customer=42 --yes`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return changeAll(a, cmd, &many, fairleadv1.BulkAction_BULK_ACTION_DELETE)
-		},
-	}
+		RunE: many.change(a, pb.BulkAction_BULK_ACTION_DELETE, nil),
+	})
 	many.addFilterOnly(cmd, deletableStates())
 	return cmd
 }
 
 func jobPrioritizeCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "prioritize --all --priority SECONDS", Short: "Change the priority of waiting jobs",
 		Long: `Set the priority of every delayed or ready job that matches the filters. A priority
 is a head start, in seconds, within the tenant's own queue. A negative priority moves a job back.
@@ -158,7 +152,7 @@ Like "fairlead job cancel --all", the command counts the jobs, asks for confirma
 the server.`,
 		Example: `  fairlead job prioritize --all --label customer=42 --priority 3600 --yes
   fairlead job prioritize --all --operation report.build --priority -600 --dry-run`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Check: func(cmd *cobra.Command, _ []string) error {
 			const remedy = "specify a head start in seconds, such as --priority 600"
 			if !cmd.Flags().Changed("priority") {
 				return failure.Usagef(remedy, "--priority is missing")
@@ -166,9 +160,10 @@ the server.`,
 			if p := many.priority; p < -cell.PriorityMax || p > cell.PriorityMax {
 				return failure.Usagef(remedy, "--priority is %d, outside -%d to %[2]d", p, cell.PriorityMax)
 			}
-			return changeAll(a, cmd, &many, fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE)
+			return nil
 		},
-	}
+		RunE: many.change(a, pb.BulkAction_BULK_ACTION_PRIORITIZE, nil),
+	})
 	many.addFilterOnly(cmd, waitingStates())
 	cmd.Flags().Int32Var(&many.priority, "priority", 0, "new priority, as a head start in `seconds`")
 	return cmd

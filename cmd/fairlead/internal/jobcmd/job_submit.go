@@ -1,6 +1,7 @@
 package jobcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -20,7 +21,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // delayMax is the API's limit on a job's delay.
@@ -54,7 +55,7 @@ func newSubmitFlags() *submitFlags {
 
 func jobSubmitCommand(a *cli.App) *cobra.Command {
 	f := newSubmitFlags()
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "submit OPERATION [-]", Short: "Submit a job, or many jobs from a file",
 		Long: `Submit a job and print its id once it is stored durably. The payload is a JSON
 document, which is preserved byte for byte, or arbitrary bytes with a content type. Pass - to read
@@ -84,7 +85,7 @@ repeat piped input.`,
   seq 1000 | sed 's/.*/{"payload":{"json":{"n":&}}}/' | fairlead job submit count --batch-file -`,
 		Args: cobra.MatchAll(cobra.MaximumNArgs(2), cli.UTF8Arguments),
 		RunE: func(cmd *cobra.Command, args []string) error { return submit(a, cmd, args, f) },
-	}
+	})
 	f.add(cmd)
 	cli.AddTracingFlag(cmd)
 	return cmd
@@ -160,7 +161,7 @@ func submit(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) error
 		return err
 	}
 	p := a.Printer(l)
-	req := &fairleadv1.SubmitRequest{Job: spec}
+	req := &pb.SubmitRequest{Job: spec}
 	if f.dryRun {
 		return printRequest(a, p, req)
 	}
@@ -170,7 +171,8 @@ func submit(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) error
 		return err
 	}
 	spans := a.StartSubmission(cmd.Context(), spec)
-	resp, err := cli.CallWithRetry(cmd.Context(), a, s, s.Timeout, false, "submit the job", s.Jobs.Submit, req)
+	resp, err := cli.CallWithRetry(cmd.Context(), s, s.Timeout, false, "submit the job",
+		s.Jobs.Submit, req)
 	spans.End(0, resp.GetJobId(), err)
 	if err != nil {
 		return withRetryHint(err, spec.GetIdempotencyKey(), ownKey)
@@ -182,9 +184,9 @@ func submit(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) error
 	noteCaveats(a, resp)
 	if f.wait {
 		a.Notef("Accepted job %s.", resp.GetJobId())
-		ctx, cancel := withTimeout(cmd.Context(), f.waitTimeout.Value)
+		ctx, cancel := cli.WithWaitTimeout(cmd.Context(), f.waitTimeout.Value)
 		defer cancel()
-		return waitAll(ctx, a, s, []string{resp.GetJobId()})
+		return waitAll(ctx, s, []string{resp.GetJobId()})
 	}
 	return printSubmitted(a, p, spec, resp)
 }
@@ -218,7 +220,7 @@ func mayBeDone(c *failure.Call) bool { return client.AsError(c.Err).Unknown }
 
 // printRequest prints the request that would be sent. Human-readable formats use JSON too, since it
 // shows a request best.
-func printRequest(a *cli.App, p *output.Printer, req *fairleadv1.SubmitRequest) error {
+func printRequest(a *cli.App, p *output.Printer, req *pb.SubmitRequest) error {
 	if p.Format != output.FormatYAML {
 		p.Format = output.FormatJSON
 	}
@@ -227,15 +229,17 @@ func printRequest(a *cli.App, p *output.Printer, req *fairleadv1.SubmitRequest) 
 }
 
 func printSubmitted(
-	a *cli.App, p *output.Printer, spec *fairleadv1.JobSpec, resp *fairleadv1.SubmitResponse,
+	a *cli.App, p *output.Printer, spec *pb.JobSpec, resp *pb.SubmitResponse,
 ) error {
+	var err error
 	if p.Human() {
-		columns := output.Columns("JOB", "STATE", "DUPLICATE")
-		row := []string{output.Safe(resp.GetJobId()), stateText(resp.GetState()), yesNo(resp.GetDuplicate())}
-		if err := p.Section(columns, [][]string{row}); err != nil {
-			return err
-		}
-	} else if err := p.Object(resp.GetJobId(), resp); err != nil {
+		table := output.NewTable("JOB", "STATE", "DUPLICATE")
+		table.Add(resp.GetJobId(), stateText(resp.GetState()), yesNo(resp.GetDuplicate()))
+		err = p.Table(table)
+	} else {
+		err = p.Object(resp.GetJobId(), resp)
+	}
+	if err != nil {
 		return err
 	}
 	noteExisting(a, spec, resp)
@@ -245,11 +249,11 @@ func printSubmitted(
 
 // readSpec builds a job from the command line. For a bulk file, the job is the template for its
 // lines.
-func readSpec(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) (*fairleadv1.JobSpec, error) {
+func readSpec(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) (*pb.JobSpec, error) {
 	if err := f.check(cmd, args); err != nil {
 		return nil, err
 	}
-	spec := &fairleadv1.JobSpec{
+	spec := &pb.JobSpec{
 		Class: cli.ClassOf(f.class.Value), IdempotencyKey: f.key, Cost: f.cost, Labels: f.labels.Labels,
 		Resources: f.resources.Amounts, KeepLog: f.keepLog,
 	}
@@ -277,19 +281,11 @@ func readSpec(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) (*f
 		spec.DeadlineAfter = durationpb.New(f.deadline.Offset)
 		setAbsoluteDeadline(spec, a.Now())
 	}
-	for flag, field := range map[string]struct {
-		to   **durationpb.Duration
-		from *cli.DurationValue
-	}{"delay": {&spec.Delay, f.delay}, "attempt-timeout": {
-		&spec.ExecutionTimeout,
-		f.timeout,
-	}, "retention": {&spec.Retention, f.retention}} {
-		if cmd.Flags().Changed(flag) {
-			*field.to = durationpb.New(field.from.Value)
-		}
-	}
+	spec.Delay = cmp.Or(f.delay.IfSet(cmd, "delay"), spec.Delay)
+	spec.ExecutionTimeout = f.timeout.IfSet(cmd, "attempt-timeout")
+	spec.Retention = f.retention.IfSet(cmd, "retention")
 	if f.maxAttempts != 0 {
-		spec.Retry = &fairleadv1.RetryPolicy{AttemptsMax: f.maxAttempts}
+		spec.Retry = &pb.RetryPolicy{AttemptsMax: f.maxAttempts}
 	}
 	var err error
 	spec.Payload, err = readPayload(a, cmd, args, f)
@@ -351,14 +347,14 @@ func (f *submitFlags) check(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-func readPayload(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) (*fairleadv1.Payload, error) {
+func readPayload(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) (*pb.Payload, error) {
 	given := cmd.Flags().Changed
 	switch {
 	case given("payload"):
-		return &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: f.payload}}, nil
+		return &pb.Payload{Body: &pb.Payload_Json{Json: f.payload}}, nil
 	case given("data-file"):
 		data, err := ReadInput(cmd.Context(), a, f.dataFile)
-		return &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: data}, ContentType: f.contentType}, err
+		return &pb.Payload{Body: &pb.Payload_Data{Data: data}, ContentType: f.contentType}, err
 	case given("payload-file") || len(args) == 2:
 		name := f.payloadFile
 		if len(args) == 2 {
@@ -366,8 +362,8 @@ func readPayload(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) 
 		}
 		text, err := ReadInput(cmd.Context(), a, name)
 		// The encoding and the final newline belong to the file, not to the document.
-		return &fairleadv1.Payload{
-			Body: &fairleadv1.Payload_Json{Json: strings.TrimRight(string(textfile.Decode(text)), "\r\n")},
+		return &pb.Payload{
+			Body: &pb.Payload_Json{Json: strings.TrimRight(string(textfile.Decode(text)), "\r\n")},
 		}, err
 	default:
 		return nil, nil // a job without a payload

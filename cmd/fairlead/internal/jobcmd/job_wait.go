@@ -16,15 +16,12 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
-
-// errWaitOver is the cancellation cause of a wait that timed out.
-var errWaitOver = errors.New("the wait timed out")
 
 func jobWaitCommand(a *cli.App) *cobra.Command {
 	timeout := cli.NewDuration(0)
-	cmd := &cobra.Command{
+	cmd := a.TenantCommand(cli.Spec{
 		Use: "wait JOB...", Short: "Wait for jobs to finish",
 		Long: `Wait until all of the named jobs have finished. Progress and failed attempts are
 reported on standard error. Interrupting the wait does not affect the jobs.
@@ -35,33 +32,32 @@ server is unreachable for 5 minutes.
 The exit code is 0 if all jobs succeeded, 1 if any did not, and 5 if the wait timed out.`,
 		Example: "  fairlead job wait $(fairlead job list --state ready,running -o name) " +
 			"--wait-timeout 10m",
-		Args: cli.Arguments(true, "JOB"),
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
+		Check: func(cmd *cobra.Command, _ []string) error {
 			return checkTimeout(cmd, "wait-timeout", timeout.Value)
 		},
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			ctx, cancel := withTimeout(cmd.Context(), timeout.Value)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			ctx, cancel := cli.WithWaitTimeout(ctx, timeout.Value)
 			defer cancel()
 			var ids []string
-			for _, arg := range args {
+			for _, arg := range s.Args {
 				id, err := s.ResolveJobID(ctx, arg)
 				if err != nil {
 					return err
 				}
 				ids = append(ids, id)
 			}
-			return waitAll(ctx, a, s, ids)
-		}),
-	}
+			return waitAll(ctx, s, ids)
+		},
+	})
 	cmd.Flags().Var(timeout, "wait-timeout",
 		"maximum time to wait before exiting with code 5 (default: no limit)")
 	return cmd
 }
 
 // waitClient returns a client that tells the user why it retries a call.
-func waitClient(a *cli.App, s *cli.Session) (*client.Client, error) {
+func waitClient(s *cli.Session) (*client.Client, error) {
 	cfg := cli.ClientConfig(s.Config, s.Target)
-	cfg.Log = slog.New(&retryLogHandler{app: a, addr: s.Target.Addr})
+	cfg.Log = slog.New(&retryLogHandler{app: s.App, addr: s.Target.Addr})
 	return client.New(cfg)
 }
 
@@ -73,48 +69,40 @@ func checkTimeout(cmd *cobra.Command, flag string, d time.Duration) error {
 	return nil
 }
 
-// withTimeout cancels ctx with the cause errWaitOver after d. 0 means no timeout.
-func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	if d == 0 {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeoutCause(ctx, d, errWaitOver)
-}
-
 // waitAll waits for the jobs in sequence, which takes no longer than the slowest job, and prints
 // them. The error reflects their final states.
-func waitAll(ctx context.Context, a *cli.App, s *cli.Session, ids []string) error {
+func waitAll(ctx context.Context, s *cli.Session, ids []string) error {
 	clients := map[cli.Target]*client.Client{} // an operator's jobs may belong to several tenants
-	var jobs []*fairleadv1.Job
+	var jobs []*pb.Job
 	for _, id := range ids {
 		if err := s.ActForJob(id); err != nil {
 			return err
 		}
 		if clients[s.Target] == nil {
-			c, err := waitClient(a, s)
+			c, err := waitClient(s)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
 			clients[s.Target] = c
 		}
-		j, err := waitOne(ctx, a, s, clients[s.Target], id)
+		j, err := waitOne(ctx, s, clients[s.Target], id)
 		if err != nil {
 			return err
 		}
 		jobs = append(jobs, j)
 	}
 	if len(jobs) == 1 {
-		return cmp.Or(printJob(a, s.Out, jobs[0]), finalState(a, jobs))
+		return cmp.Or(printJob(s, jobs[0]), finalState(s.App, jobs))
 	}
-	return cmp.Or(output.WriteList(s.Out, jobView(a), jobs), finalState(a, jobs))
+	return cmp.Or(output.WriteList(s.Out, jobView(s.App), jobs), finalState(s.App, jobs))
 }
 
 // finalState returns the error that determines the exit code, or nil if every job succeeded.
-func finalState(a *cli.App, jobs []*fairleadv1.Job) error {
+func finalState(a *cli.App, jobs []*pb.Job) error {
 	var bad []string
 	for _, j := range jobs {
-		if j.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED {
+		if j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
 			bad = append(bad, fmt.Sprintf("%s %s", j.GetId(), stateText(j.GetState())))
 		}
 	}
@@ -123,49 +111,42 @@ func finalState(a *cli.App, jobs []*fairleadv1.Job) error {
 		return nil
 	case len(jobs) == 1:
 		j := jobs[0]
-		p := &failure.Problem{
-			Code: failure.Failed,
-			What: "job " + j.GetId() + " finished as " + stateText(j.GetState()),
-			Why:  strings.TrimSpace(j.GetError()),
-		}
+		p := failure.New(failure.Failed, "job "+j.GetId()+" finished as "+stateText(j.GetState())).
+			Because(strings.TrimSpace(j.GetError()))
 		p.Remedy = "retry it with: " + a.Suggest("job retry", j.GetId())
 		if hasLog(j) {
 			p.Remedy = "see its log with: " + a.Suggest("job logs", j.GetId()) + "\n" + p.Remedy
 		}
 		return p
 	default:
-		return &failure.Problem{
-			Code: failure.Failed, What: fmt.Sprintf("%d of %d jobs did not succeed", len(bad), len(jobs)),
-			Why:    strings.Join(bad, "\n"),
-			Remedy: "retry them with: " + a.Suggest("job retry", "JOB..."),
-		}
+		return failure.Newf(failure.Failed, "%d of %d jobs did not succeed", len(bad), len(jobs)).
+			Because(strings.Join(bad, "\n")).
+			Fix("retry them with: " + a.Suggest("job retry", "JOB..."))
 	}
 }
 
 // waitOne waits until the job finishes or ctx is done.
-func waitOne(
-	ctx context.Context, a *cli.App, s *cli.Session, c *client.Client, id string,
-) (*fairleadv1.Job, error) {
+func waitOne(ctx context.Context, s *cli.Session, c *client.Client, id string) (*pb.Job, error) {
 	doing := "wait for the job " + id
 	// Fail quickly if the server never responded, but keep waiting if it goes away later.
-	first, err := cli.CallWithRetry(ctx, a, s, s.Timeout, false, doing, s.Jobs.WaitJob,
-		&fairleadv1.WaitJobRequest{JobId: id, Timeout: durationpb.New(time.Millisecond)})
+	first, err := cli.CallWithRetry(ctx, s, s.Timeout, false, doing, s.Jobs.WaitJob,
+		&pb.WaitJobRequest{JobId: id, Timeout: durationpb.New(time.Millisecond)})
 	if err == nil && first.GetDone() {
 		return first.GetJob(), nil
 	}
-	attempts := &attemptReporter{app: a}
+	attempts := &attemptReporter{app: s.App}
 	if err == nil {
 		attempts.report(first.GetJob())
-		first.Job, err = follow(ctx, a, s, c, attempts, id)
+		first.Job, err = follow(ctx, s, c, attempts, id)
 	}
 	switch {
 	case err == nil:
 		return first.GetJob(), nil
 	case ctx.Err() != nil:
-		return nil, waitEnded(ctx, a, s, id)
+		return nil, waitEnded(ctx, s, id)
 	default:
 		call := s.CallError(doing, err)
-		call.Remedy = "the job is not affected; wait again with: " + a.Suggest("job wait", id)
+		call.Remedy = "the job is not affected; wait again with: " + s.Suggest("job wait", id)
 		p := failure.Explain(call)
 		if e, ok := errors.AsType[*client.Error](err); ok && p.Code == failure.Unreachable {
 			// The message says how long the server has been unreachable.
@@ -178,11 +159,11 @@ func waitOne(
 // follow returns the job once it finishes. Meanwhile it reports what happens to the job and why it
 // is not running, so that a misspelled operation does not cause an endless silent wait.
 func follow(
-	ctx context.Context, a *cli.App, s *cli.Session, c *client.Client, attempts *attemptReporter, id string,
-) (*fairleadv1.Job, error) {
-	defer reportProgress(ctx, a, s, id)()
-	reasons := &reasonReporter{app: a, session: s, id: id, began: time.Now()}
-	soon, cancel := context.WithTimeout(ctx, a.ExplainAfter)
+	ctx context.Context, s *cli.Session, c *client.Client, attempts *attemptReporter, id string,
+) (*pb.Job, error) {
+	defer reportProgress(ctx, s, id)()
+	reasons := &reasonReporter{app: s.App, session: s, id: id, began: time.Now()}
+	soon, cancel := context.WithTimeout(ctx, s.ExplainAfter)
 	defer cancel()
 	last, err := reasons.watch(soon, c, attempts)
 	if err != nil && soon.Err() != nil && ctx.Err() == nil {
@@ -198,14 +179,14 @@ type reasonReporter struct {
 	session *cli.Session
 	id      string
 	began   time.Time
-	last    fairleadv1.WaitReason
+	last    pb.WaitReason
 }
 
 // watch follows the job until it finishes or ctx is done.
 func (r *reasonReporter) watch(
 	ctx context.Context, c *client.Client, attempts *attemptReporter,
-) (*fairleadv1.Job, error) {
-	var last *fairleadv1.Job
+) (*pb.Job, error) {
+	var last *pb.Job
 	for job, err := range c.Watch(ctx, r.id) {
 		if err != nil {
 			return nil, err
@@ -224,7 +205,7 @@ func (r *reasonReporter) report(ctx context.Context) {
 	if err != nil || client.Ended(x.GetState()) {
 		return // the wait itself reports errors
 	}
-	runs := x.GetState() == fairleadv1.JobState_JOB_STATE_LEASED
+	runs := x.GetState() == pb.JobState_JOB_STATE_LEASED
 	if !r.app.Interactive && (runs || x.GetReason() == r.last) {
 		return
 	}
@@ -240,10 +221,10 @@ func (r *reasonReporter) report(ctx context.Context) {
 const explainMax = 2 * time.Second
 
 // explain asks once why a job is not running.
-func explain(ctx context.Context, s *cli.Session, id string) (*fairleadv1.ExplainJobResponse, error) {
+func explain(ctx context.Context, s *cli.Session, id string) (*pb.ExplainJobResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, explainMax)
 	defer cancel()
-	return s.Jobs.ExplainJob(ctx, &fairleadv1.ExplainJobRequest{JobId: id})
+	return s.Jobs.ExplainJob(ctx, &pb.ExplainJobRequest{JobId: id})
 }
 
 // attemptReporter reports each failed attempt of one job once.
@@ -253,7 +234,7 @@ type attemptReporter struct {
 }
 
 // report prints the attempts that failed since its last call, and reports whether there were any.
-func (t *attemptReporter) report(j *fairleadv1.Job) bool {
+func (t *attemptReporter) report(j *pb.Job) bool {
 	n := j.GetFailedAttempts()
 	if n <= t.failed {
 		return false
@@ -271,9 +252,9 @@ func (t *attemptReporter) report(j *fairleadv1.Job) bool {
 	switch {
 	case client.Ended(j.GetState()):
 		next = "no attempts are left"
-	case j.GetState() == fairleadv1.JobState_JOB_STATE_LEASED:
+	case j.GetState() == pb.JobState_JOB_STATE_LEASED:
 		next = "the next attempt is running"
-	case j.GetState() == fairleadv1.JobState_JOB_STATE_DELAYED && in > 0:
+	case j.GetState() == pb.JobState_JOB_STATE_DELAYED && in > 0:
 		next = "the next attempt is due in " + output.Duration(in)
 	}
 	t.app.Notef("%s: %s failed: %s; %s", output.Safe(j.GetId()), which,
@@ -316,13 +297,13 @@ func (h *retryLogHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h *retryLogHandler) WithGroup(string) slog.Handler { return h }
 
 // waitEnded returns the error for a wait that ended before the job finished.
-func waitEnded(ctx context.Context, a *cli.App, s *cli.Session, id string) error {
+func waitEnded(ctx context.Context, s *cli.Session, id string) error {
 	p := &failure.Problem{
 		Code: failure.TimedOut, What: "timed out waiting for job " + id,
-		Remedy: "the job continues; wait again with: " + a.Suggest("job wait", id),
+		Remedy: "the job continues; wait again with: " + s.Suggest("job wait", id),
 		Err:    context.Cause(ctx),
 	}
-	if !errors.Is(context.Cause(ctx), errWaitOver) {
+	if !errors.Is(context.Cause(ctx), cli.ErrWaitTimeout) {
 		p.Code, p.What = failure.Interrupted, "interrupted"
 		return p
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // payloadBytesMax is the API's hard limit on a payload, so a larger one is not worth sending. A
@@ -35,7 +35,7 @@ var (
 )
 
 // checkSpec returns all errors that can be found without a server.
-func checkSpec(spec *fairleadv1.JobSpec, f fieldNames) error {
+func checkSpec(spec *pb.JobSpec, f fieldNames) error {
 	errs := []error{
 		cell.CheckID(f.operation, spec.GetOperation()), cell.CheckCost(f.cost, spec.GetCost()),
 		checkPayload(spec.GetPayload(), f),
@@ -54,7 +54,7 @@ func checkSpec(spec *fairleadv1.JobSpec, f fieldNames) error {
 	return errors.Join(append(errs, checkConcurrency(spec.GetConcurrencyKeys(), f))...)
 }
 
-func checkConcurrency(keys []*fairleadv1.ConcurrencyKey, f fieldNames) error {
+func checkConcurrency(keys []*pb.ConcurrencyKey, f fieldNames) error {
 	var errs []error
 	if len(keys) > cell.ConcurrencyKeysMax {
 		errs = append(errs, cell.Invalidf(f.concurrencyKey, "remove some of them",
@@ -67,7 +67,7 @@ func checkConcurrency(keys []*fairleadv1.ConcurrencyKey, f fieldNames) error {
 				"specify how many jobs may run at once",
 				"%.40q allows %d jobs, outside 1 to %d", k.GetKey(), n, cell.ConcurrencyMax))
 		}
-		if slices.ContainsFunc(keys[:i], func(o *fairleadv1.ConcurrencyKey) bool {
+		if slices.ContainsFunc(keys[:i], func(o *pb.ConcurrencyKey) bool {
 			return o.GetKey() == k.GetKey()
 		}) {
 			errs = append(errs, cell.Invalidf(f.concurrencyKey, "specify each key once",
@@ -77,7 +77,7 @@ func checkConcurrency(keys []*fairleadv1.ConcurrencyKey, f fieldNames) error {
 	return errors.Join(errs...)
 }
 
-func checkPayload(p *fairleadv1.Payload, f fieldNames) error {
+func checkPayload(p *pb.Payload, f fieldNames) error {
 	if n := len(p.GetJson()) + len(p.GetData()); n > payloadBytesMax {
 		return cell.Invalidf(f.payload, "store the data elsewhere and submit a reference to it",
 			"is %d bytes long, but the limit is %d", n, payloadBytesMax)
@@ -85,7 +85,7 @@ func checkPayload(p *fairleadv1.Payload, f fieldNames) error {
 	if !utf8.ValidString(p.GetContentType()) {
 		return cell.Invalidf("--content-type", "use a media type such as text/csv", "is not UTF-8")
 	}
-	if _, isJSON := p.GetBody().(*fairleadv1.Payload_Json); isJSON {
+	if _, isJSON := p.GetBody().(*pb.Payload_Json); isJSON {
 		return checkJSON(p.GetJson(), f.payload)
 	}
 	return nil
@@ -114,7 +114,7 @@ func checkJSON(s, field string) error {
 
 // setAbsoluteDeadline also expresses a relative deadline as a time on the local clock, because
 // earlier releases support only absolute deadlines.
-func setAbsoluteDeadline(spec *fairleadv1.JobSpec, now time.Time) {
+func setAbsoluteDeadline(spec *pb.JobSpec, now time.Time) {
 	if after := spec.GetDeadlineAfter(); after != nil && spec.GetDeadline() == nil {
 		spec.Deadline = timestamppb.New(now.Add(after.AsDuration()))
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
@@ -45,11 +45,6 @@ With --plan, the commands manage a plan's schedules, which run once for each ten
 		}
 	}
 	return a.AddTenantFlag(cmd)
-}
-
-// suggestSchedule returns a schedule command for the user to paste.
-func suggestSchedule(a *cli.App, verb, id string) string {
-	return a.Suggest("schedule "+verb, id)
 }
 
 // completeSchedule offers the ids on the first page of the tenant's schedules.
@@ -137,7 +132,7 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 
 // applyScheduleFlags updates the fields of a spec whose flags were given.
 func applyScheduleFlags(
-	a *cli.App, cmd *cobra.Command, f *scheduleFlags, spec *fairleadv1.ScheduleSpec,
+	a *cli.App, cmd *cobra.Command, f *scheduleFlags, spec *pb.ScheduleSpec,
 ) error {
 	if err := cmp.Or(cli.Exclusive(cmd, "cron", "every"),
 		cli.Exclusive(cmd, "cron", "at"), cli.Exclusive(cmd, "cron", "on")); err != nil {
@@ -202,7 +197,7 @@ func asScheduleFlag(cmd *cobra.Command, err error) error {
 func scheduleCreateCommand(a *cli.App) *cobra.Command {
 	var f scheduleFlags
 	var paused, update bool
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "create SCHEDULE OPERATION", Short: "Create a schedule",
 		Long: `Create a schedule that submits jobs for OPERATION. Specify one of --cron, --every
 and --at. The job flags are those of "fairlead job submit". Each job gets the labels
@@ -223,11 +218,10 @@ repeats fires once. Use --dry-run, which needs no server, to test an expression.
 			"  fairlead schedule create digest mail.digest --plan standard --cron '0 8 * * *'\n" +
 			"  fairlead schedule create reminder mail.send --at 2h\n" +
 			"  fairlead schedule create last-friday payroll --cron '0 9 * * fri#L' --dry-run",
-		Args: cli.Arguments(false, "SCHEDULE", "OPERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := &fairleadv1.CreateScheduleRequest{
+			req := &pb.CreateScheduleRequest{
 				Id: args[0], Paused: paused, UpdateExisting: update,
-				Spec: &fairleadv1.ScheduleSpec{Job: &fairleadv1.JobSpec{Operation: args[1]}},
+				Spec: &pb.ScheduleSpec{Job: &pb.JobSpec{Operation: args[1]}},
 			}
 			err := cmp.Or(cell.CheckNewTenantID("--tenant", cell.TenantID(a.Tenant.ID)), checkPlanFlag(cmd),
 				cell.CheckID("SCHEDULE", args[0]), applyScheduleFlags(a, cmd, &f, req.Spec))
@@ -240,7 +234,7 @@ repeats fires once. Use --dry-run, which needs no server, to test an expression.
 			}
 			return createSchedule(a, cmd, req, f.dryRun)
 		},
-	}
+	})
 	f.add(cmd)
 	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
 	cmd.Flags().BoolVar(&update, "update", false,
@@ -249,7 +243,7 @@ repeats fires once. Use --dry-run, which needs no server, to test an expression.
 }
 
 func createSchedule(
-	a *cli.App, cmd *cobra.Command, req *fairleadv1.CreateScheduleRequest, dryRun bool,
+	a *cli.App, cmd *cobra.Command, req *pb.CreateScheduleRequest, dryRun bool,
 ) error {
 	times, err := schedulespec.FirstTimes(req.GetSpec(), a.Now(), dryRunTimes)
 	if req.GetUpdateExisting() && !dryRun { // an unchanged schedule may have no fire time left
@@ -263,9 +257,9 @@ func createSchedule(
 		return err
 	}
 	if dryRun {
-		x := &fairleadv1.Schedule{
+		x := &pb.Schedule{
 			Kind: "Schedule", Tenant: a.Tenant.ID, Id: req.GetId(), Spec: req.GetSpec(),
-			Plan: planFlag(cmd), Paused: req.GetPaused(), Status: &fairleadv1.ScheduleStatus{},
+			Plan: planFlag(cmd), Paused: req.GetPaused(), Status: &pb.ScheduleStatus{},
 		}
 		for _, t := range times {
 			x.Status.NextTimes = append(x.Status.NextTimes, timestamppb.New(t))
@@ -284,7 +278,8 @@ func createSchedule(
 	if plan := planFlag(cmd); plan != "" {
 		s, a.TargetFlags = ForPlan(s, plan), append(a.TargetFlags, display.Flag("plan", plan))
 	}
-	resp, err := cli.CallWithRetry(cmd.Context(), a, s, s.Timeout, false, "create the schedule "+req.GetId(),
+	resp, err := cli.CallWithRetry(cmd.Context(), s, s.Timeout, false,
+		"create the schedule "+req.GetId(),
 		s.Schedules.CreateSchedule, req)
 	if err != nil {
 		return err
@@ -294,14 +289,14 @@ func createSchedule(
 	} else if resp.GetUpdated() {
 		a.Notef("Updated the existing schedule.")
 	}
-	defer a.Hintf("%s", suggestSchedule(a, "get", req.GetId()))
+	defer a.Hintf("%s", a.Suggest("schedule get", req.GetId()))
 	return describeSchedule(a, s.Out, resp.GetSchedule())
 }
 
 func scheduleUpdateCommand(a *cli.App) *cobra.Command {
 	var f scheduleFlags
 	var operation string
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "update SCHEDULE", Short: "Update a schedule",
 		Long: `Change the specified settings of a schedule. The value "none" removes --start,
 --end or --spread, and an interval's --on or --at. --label, --resource, --budget and
@@ -309,50 +304,51 @@ func scheduleUpdateCommand(a *cli.App) *cobra.Command {
 already submitted are not affected.`,
 		Example: `  fairlead schedule update nightly --cron '30 4 * * mon-fri' --dry-run
   fairlead schedule update nightly --payload '{"format": "pdf"}' --spread none`,
-		Args: cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			x, err := getSchedule(cmd.Context(), s, args[0])
+		Complete: completeSchedule(a),
+		RunE: withSchedules(a, func(ctx context.Context, s *cli.Session) error {
+			x, err := getSchedule(ctx, s, s.Arg)
 			if err != nil {
 				return err
 			}
-			spec := proto.CloneOf(cmp.Or(x.GetSpec(), &fairleadv1.ScheduleSpec{}))
-			spec.Job = cmp.Or(spec.GetJob(), &fairleadv1.JobSpec{})
-			if cmd.Flags().Changed("operation") {
+			spec := proto.CloneOf(cmp.Or(x.GetSpec(), &pb.ScheduleSpec{}))
+			spec.Job = cmp.Or(spec.GetJob(), &pb.JobSpec{})
+			if s.Given("operation") {
 				spec.Job.Operation = operation
 			}
-			if err := applyScheduleFlags(a, cmd, &f, spec); err != nil {
+			if err := applyScheduleFlags(a, s.Cmd, &f, spec); err != nil {
 				return err
 			}
 			if proto.Equal(spec, x.GetSpec()) {
-				a.Notef("Nothing was changed.")
+				s.Notef("Nothing was changed.")
 				return describeSchedule(a, s.Out, x)
 			}
-			resp, err := cli.Call(cmd.Context(), s, "update the schedule "+args[0], s.Schedules.UpdateSchedule,
-				&fairleadv1.UpdateScheduleRequest{
-					Id: args[0], Spec: spec, Generation: x.GetStatus().GetGeneration(), DryRun: f.dryRun,
+			resp, err := cli.Do(ctx, s, s.Schedules.UpdateSchedule,
+				&pb.UpdateScheduleRequest{
+					Id: s.Arg, Spec: spec, Generation: x.GetStatus().GetGeneration(),
+					DryRun: f.dryRun,
 				})
 			if err != nil {
 				return err
 			}
 			if f.dryRun {
-				a.Notef("Dry run: nothing was changed.")
+				s.Notef("Dry run: nothing was changed.")
 			}
 			return describeSchedule(a, s.Out, resp.GetSchedule())
 		}),
-	}
+	})
 	f.add(cmd)
 	cmd.Flags().StringVar(&operation, "operation", "", "`name` of the job's operation")
 	return cmd
 }
 
-func getSchedule(ctx context.Context, s *cli.Session, id string) (*fairleadv1.Schedule, error) {
+func getSchedule(ctx context.Context, s *cli.Session, id string) (*pb.Schedule, error) {
 	resp, err := cli.Call(ctx, s, "get the schedule "+id, s.Schedules.GetSchedule,
-		&fairleadv1.GetScheduleRequest{Id: id})
+		&pb.GetScheduleRequest{Id: id})
 	return resp.GetSchedule(), err
 }
 
 func scheduleGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "get SCHEDULE", Short: "Show a schedule, its next fire times and its recent runs",
 		Long: `Show a schedule, with times in the schedule's time zone. "fairlead apply"
 accepts the output of -o yaml.`,
@@ -360,99 +356,89 @@ accepts the output of -o yaml.`,
   fairlead schedule get nightly -o yaml
   fairlead schedule get digest --plan standard
   fairlead schedule get plan/digest --tenant acme`,
-		Args: cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			x, err := getSchedule(cmd.Context(), s, args[0])
+		Complete: completeSchedule(a),
+		RunE: withSchedules(a, func(ctx context.Context, s *cli.Session) error {
+			x, err := getSchedule(ctx, s, s.Arg)
 			if err != nil {
 				return err
 			}
 			return describeSchedule(a, s.Out, x)
 		}),
-	}
+	})
 }
 
 func scheduleListCommand(a *cli.App) *cobra.Command {
-	var limit int
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "list", Short: "List schedules with their next fire time and last outcome",
 		Long: `List the tenant's schedules by id, first for the interactive class and then for
 the batch class. The ids of those that come from its plan start with plan/.`,
 		Example: `  fairlead schedule list
   fairlead schedule list --tenant acme -o wide
   fairlead schedule list --all-plans`,
-		Args: cli.Arguments(false),
-		RunE: withSchedules(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			page := func(size int32, token string) ([]*fairleadv1.Schedule, string, error) {
-				resp, err := cli.Call(cmd.Context(), s, "list schedules", s.Schedules.ListSchedules,
-					&fairleadv1.ListSchedulesRequest{PageSize: size, PageToken: token})
-				return resp.GetSchedules(), resp.GetNextPageToken(), err
-			}
-			return cli.WritePages(s.Out, schedulesView(a, cmd), limit, page)
+		Limit: true,
+		RunE: withSchedules(a, func(ctx context.Context, s *cli.Session) error {
+			return cli.List(ctx, s, "list schedules", s.Schedules.ListSchedules,
+				&pb.ListSchedulesRequest{},
+				(*pb.ListSchedulesResponse).GetSchedules, schedulesView(a, s.Cmd))
 		}),
-	}
+	})
 	cmd.Flags().Bool("all-plans", false, "list the schedules of all plans")
-	cli.LimitFlag(cmd, &limit)
 	return cmd
 }
 
 func scheduleDeleteCommand(a *cli.App) *cobra.Command {
-	var yes bool
-	cmd := &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "delete SCHEDULE", Short: "Delete a schedule",
-		Long:    "Delete a schedule. Jobs that it has already submitted still run.",
-		Example: "  fairlead schedule delete nightly --yes",
-		Args:    cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			question := "Delete the schedule " + args[0] + "?"
-			if plan := planFlag(cmd); plan != "" {
-				question = "Delete the schedule " + args[0] + " for all tenants of plan " + plan + "?"
+		Long:     "Delete a schedule. Jobs that it has already submitted still run.",
+		Example:  "  fairlead schedule delete nightly --yes",
+		Complete: completeSchedule(a),
+		Yes:      true,
+		RunE: withSchedules(a, func(ctx context.Context, s *cli.Session) error {
+			question := "Delete the schedule " + s.Arg + "?"
+			if plan := planFlag(s.Cmd); plan != "" {
+				question = "Delete the schedule " + s.Arg + " for all tenants of plan " + plan + "?"
 			}
-			if err := a.Confirm(cmd.Context(), yes, question); err != nil {
+			if err := s.Confirm(ctx, s.Yes, question); err != nil {
 				return err
 			}
-			resp, err := cli.Call(cmd.Context(), s, "delete the schedule "+args[0],
-				s.Schedules.DeleteSchedule, &fairleadv1.DeleteScheduleRequest{Id: args[0]})
+			resp, err := cli.Do(ctx, s, s.Schedules.DeleteSchedule,
+				&pb.DeleteScheduleRequest{Id: s.Arg})
 			if err != nil {
 				return err
 			}
-			a.Notef("Deleted schedule %s.", args[0])
-			if s.Out.Human() {
-				return nil
-			}
-			return s.Out.Object(args[0], resp)
+			return s.Deleted("schedule", resp)
 		}),
-	}
-	cli.YesFlag(cmd, &yes)
-	return cmd
+	})
 }
 
 func schedulePauseCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "pause SCHEDULE...", Short: "Pause schedules",
 		Long: `Stop schedules from firing until they are resumed. Submitted jobs and a backfill
 in progress continue.`,
-		Example: "  fairlead schedule pause nightly\n  fairlead schedule pause digest --plan standard",
-		Args:    cli.Arguments(true, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: pauseSchedules(a, true),
-	}
+		Example: "  fairlead schedule pause nightly\n" +
+			"  fairlead schedule pause digest --plan standard",
+		Complete: completeSchedule(a),
+		RunE:     pauseSchedules(a, true),
+	})
 }
 
 func scheduleResumeCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "resume SCHEDULE...", Short: "Resume paused schedules",
 		Long: `Resume schedules at their next fire time. Fire times during the pause get no job
 unless you backfill them.`,
-		Example: "  fairlead schedule resume nightly",
-		Args:    cli.Arguments(true, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: pauseSchedules(a, false),
-	}
+		Example:  "  fairlead schedule resume nightly",
+		Complete: completeSchedule(a),
+		RunE:     pauseSchedules(a, false),
+	})
 }
 
-func pauseSchedules(a *cli.App, paused bool) func(*cobra.Command, []string) error {
-	return withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-		return cli.ForEach(a, s.Out, schedulesView(a, cmd), args,
-			func(id string) (*fairleadv1.Schedule, error) {
-				return PauseSchedule(cmd.Context(), s, id, paused)
+func pauseSchedules(a *cli.App, paused bool) cli.Handler {
+	return withSchedules(a, func(ctx context.Context, s *cli.Session) error {
+		return cli.ForEach(s, schedulesView(a, s.Cmd),
+			func(id string) (*pb.Schedule, error) {
+				return PauseSchedule(ctx, s, id, paused)
 			})
 	})
 }
@@ -460,45 +446,42 @@ func pauseSchedules(a *cli.App, paused bool) func(*cobra.Command, []string) erro
 // PauseSchedule pauses or resumes one schedule.
 func PauseSchedule(
 	ctx context.Context, s *cli.Session, id string, paused bool,
-) (*fairleadv1.Schedule, error) {
+) (*pb.Schedule, error) {
 	if paused {
 		resp, err := cli.Call(ctx, s, "pause the schedule "+id, s.Schedules.PauseSchedule,
-			&fairleadv1.PauseScheduleRequest{Id: id})
+			&pb.PauseScheduleRequest{Id: id})
 		return resp.GetSchedule(), err
 	}
 	resp, err := cli.Call(ctx, s, "resume the schedule "+id, s.Schedules.ResumeSchedule,
-		&fairleadv1.ResumeScheduleRequest{Id: id})
+		&pb.ResumeScheduleRequest{Id: id})
 	return resp.GetSchedule(), err
 }
 
 func scheduleRunCommand(a *cli.App) *cobra.Command {
 	var force, wait bool
-	cmd := &cobra.Command{
+	cmd := a.TenantCommand(cli.Spec{
 		Use: "run SCHEDULE", Short: "Submit a schedule's job now",
 		Long: `Submit a schedule's job now, even if the schedule is paused. Its fire times do not
 change. If the overlap policy is skip or queue, the request is rejected while an earlier job is
 unfinished.`,
-		Example: "  fairlead schedule run nightly --wait\n  fairlead schedule run nightly --force",
-		Args:    cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			resp, err := cli.CallWithRetry(cmd.Context(), a, s, s.Timeout, false, "run the schedule "+args[0],
+		Example:  "  fairlead schedule run nightly --wait\n  fairlead schedule run nightly --force",
+		Complete: completeSchedule(a),
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.CallWithRetry(ctx, s, s.Timeout, false, "run the schedule "+s.Arg,
 				s.Schedules.RunSchedule,
-				&fairleadv1.RunScheduleRequest{Id: args[0], Force: force, RequestId: newKey()})
+				&pb.RunScheduleRequest{Id: s.Arg, Force: force, RequestId: newKey()})
 			if err != nil {
 				return err
 			}
 			job := resp.GetJobId()
 			if wait {
-				a.Notef("Accepted job %s.", job)
-				return waitAll(cmd.Context(), a, s, []string{job})
+				s.Notef("Accepted job %s.", job)
+				return waitAll(ctx, s, []string{job})
 			}
-			defer a.Hintf("%s", a.Suggest("job wait", job))
-			if s.Out.Human() {
-				return s.Out.Text(output.Safe(job))
-			}
-			return s.Out.Object(job, resp)
-		}),
-	}
+			defer s.Hintf("%s", s.Suggest("job wait", job))
+			return s.Out.Resultf(job, resp, "%s", output.Safe(job))
+		},
+	})
 	cmd.Flags().BoolVar(&force, "force", false, "submit the job even if an earlier job is unfinished")
 	cmd.Flags().BoolVar(&wait, "wait", false,
 		"wait until the job finishes; the exit code reflects its final state")
@@ -512,7 +495,7 @@ type backfillFlags struct {
 
 func scheduleBackfillCommand(a *cli.App) *cobra.Command {
 	var f backfillFlags
-	cmd := &cobra.Command{
+	cmd := a.TenantCommand(cli.Spec{
 		Use: "backfill SCHEDULE --from TIME", Short: "Submit jobs for past fire times",
 		Long: `Submit a job for each past fire time that did not get one, oldest first. This
 covers times that were missed or skipped, and times during a pause or before the schedule existed.
@@ -523,10 +506,10 @@ Times without an offset are in the schedule's time zone. Both ends of the range 
 		Example: `  fairlead schedule backfill nightly --from -7d --dry-run
   fairlead schedule backfill nightly --from 2026-03-01 --to 2026-03-31 --again --wait
   fairlead schedule backfill nightly --stop`,
-		Args: cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		Complete: completeSchedule(a),
+		Run: func(ctx context.Context, s *cli.Session) error {
 			for _, flag := range []string{"from", "to", "again", "dry-run", "wait"} {
-				if err := cli.Exclusive(cmd, "stop", flag); err != nil {
+				if err := cli.Exclusive(s.Cmd, "stop", flag); err != nil {
 					return err
 				}
 			}
@@ -534,9 +517,9 @@ Times without an offset are in the schedule's time zone. Both ends of the range 
 				return failure.Usagef("specify --from 2026-03-01 or --from -7d",
 					"the backfill requires a start time")
 			}
-			return backfill(cmd.Context(), a, s, args[0], f)
-		}),
-	}
+			return backfill(ctx, s, s.Arg, f)
+		},
+	})
 	flags := cmd.Flags()
 	flags.StringVar(&f.from, "from", "",
 		"start of the range: a `time` such as 2026-03-01, or -7d from now")
@@ -548,19 +531,19 @@ Times without an offset are in the schedule's time zone. Both ends of the range 
 	return cmd
 }
 
-func backfill(ctx context.Context, a *cli.App, s *cli.Session, id string, f backfillFlags) error {
+func backfill(ctx context.Context, s *cli.Session, id string, f backfillFlags) error {
 	x, err := getSchedule(ctx, s, id)
 	if err != nil {
 		return err
 	}
 	zone := zoneOf(x.GetSpec())
-	start, badStart := parseScheduleTime("--from", cmp.Or(f.from, tenancy.None), zone, a.Now())
-	end, badEnd := parseScheduleEnd("--to", cmp.Or(f.to, tenancy.None), zone, a.Now())
+	start, badStart := parseScheduleTime("--from", cmp.Or(f.from, tenancy.None), zone, s.Now())
+	end, badEnd := parseScheduleEnd("--to", cmp.Or(f.to, tenancy.None), zone, s.Now())
 	if err := errors.Join(badStart, badEnd); err != nil {
 		return err
 	}
-	resp, err := cli.CallWithRetry(ctx, a, s, s.Timeout, true, "backfill the schedule "+id,
-		s.Schedules.BackfillSchedule, &fairleadv1.BackfillScheduleRequest{
+	resp, err := cli.CallWithRetry(ctx, s, s.Timeout, true, "backfill the schedule "+id,
+		s.Schedules.BackfillSchedule, &pb.BackfillScheduleRequest{
 			Id: id, StartTime: start, EndTime: end, Again: f.again, Stop: f.stop, DryRun: f.dryRun,
 			RequestId: newKey(),
 		})
@@ -569,45 +552,42 @@ func backfill(ctx context.Context, a *cli.App, s *cli.Session, id string, f back
 	}
 	switch b := resp.GetBackfill(); {
 	case f.stop:
-		a.Notef("No backfill of %s is in progress.", id)
+		s.Notef("No backfill of %s is in progress.", id)
 	case b.GetTotal() == 0 && !f.again:
-		a.Notef("Every fire time in that range already had a job. Use --again to repeat them.")
+		s.Notef("Every fire time in that range already had a job. Use --again to repeat them.")
 	case f.dryRun:
-		a.Notef("Dry run: nothing was changed.")
+		s.Notef("Dry run: nothing was changed.")
 	case f.wait:
-		if resp.Backfill, err = followBackfill(ctx, a, s, id, b); err != nil {
-			a.Notef("The backfill continues. Check it with: %s", suggestSchedule(a, "get", id))
+		if resp.Backfill, err = followBackfill(ctx, s, id, b); err != nil {
+			s.Notef("The backfill continues. Check it with: %s", s.Suggest("schedule get", id))
 			return err
 		}
 	default:
-		defer a.Hintf("%s", suggestSchedule(a, "get", id))
+		defer s.Hintf("%s", s.Suggest("schedule get", id))
 	}
-	if s.Out.Human() {
-		return s.Out.Text(backfillText(resp.GetBackfill(), zone))
-	}
-	return s.Out.Object(id, resp)
+	return s.Out.Resultf(id, resp, "%s", backfillText(resp.GetBackfill(), zone))
 }
 
 func followBackfill(
-	ctx context.Context, a *cli.App, s *cli.Session, id string, b *fairleadv1.ScheduleBackfill,
-) (*fairleadv1.ScheduleBackfill, error) {
+	ctx context.Context, s *cli.Session, id string, b *pb.ScheduleBackfill,
+) (*pb.ScheduleBackfill, error) {
 	const interval = 250 * time.Millisecond
-	bar := a.NewProgress()
+	bar := s.NewProgress()
 	defer bar.End()
-	for tick := time.Tick(interval); b.GetNextTime() != nil; {
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		resp, err := cli.CallWithRetry(ctx, a, s, s.Timeout, true, "get the schedule "+id, s.Schedules.GetSchedule,
-			&fairleadv1.GetScheduleRequest{Id: id})
+	if b.GetNextTime() == nil {
+		return b, nil
+	}
+	err := cli.Poll{Interval: interval}.Until(ctx, func() (bool, error) {
+		resp, err := cli.CallWithRetry(ctx, s, s.Timeout, true, "get the schedule "+id,
+			s.Schedules.GetSchedule,
+			&pb.GetScheduleRequest{Id: id})
 		if err != nil {
-			return nil, err
+			return false, err
 		}
 		x := resp.GetSchedule()
 		b = x.GetStatus().GetBackfill()
 		bar.Updatef("Backfill: %s. %s", backfillText(b, zoneOf(x.GetSpec())), waitingText(x.GetStatus()))
-	}
-	return b, nil
+		return b.GetNextTime() == nil, nil
+	})
+	return b, err
 }

@@ -33,11 +33,9 @@ func checkPlanFlag(cmd *cobra.Command) error {
 }
 
 // withSchedules is [cli.App.WithSession] for a command that also accepts --plan.
-func withSchedules(
-	a *cli.App, run func(*cobra.Command, []string, *cli.Session) error,
-) func(*cobra.Command, []string) error {
-	forPlan := func(cmd *cobra.Command, args []string, s *cli.Session) error {
-		return run(cmd, args, ForPlan(s, planFlag(cmd)))
+func withSchedules(a *cli.App, run cli.Action) cli.Handler {
+	forPlan := func(ctx context.Context, s *cli.Session) error {
+		return run(ctx, ForPlan(s, planFlag(s.Cmd)))
 	}
 	return func(cmd *cobra.Command, args []string) error {
 		if err := checkPlanFlag(cmd); err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
 )
 
@@ -34,7 +34,7 @@ func catchUpNames() []string { return []string{"none", "one", "all"} }
 
 // setScheduleFields parses the scalar fields of a spec from texts, which is keyed by their API
 // names. A time may be relative, unless now is zero.
-func setScheduleFields(spec *fairleadv1.ScheduleSpec, texts map[string]string, now time.Time) error {
+func setScheduleFields(spec *pb.ScheduleSpec, texts map[string]string, now time.Time) error {
 	if zone, ok := texts["time_zone"]; ok {
 		spec.TimeZone = zone
 	}
@@ -61,10 +61,10 @@ func setScheduleFields(spec *fairleadv1.ScheduleSpec, texts map[string]string, n
 			spec.Spread, err = parseScheduleDuration(name, text)
 		case "overlap":
 			n, err = parsePolicyName(name, text, overlapNames())
-			spec.Overlap = fairleadv1.Overlap(n)
+			spec.Overlap = pb.Overlap(n)
 		case "catch_up":
 			n, err = parsePolicyName(name, text, catchUpNames())
-			spec.CatchUp = fairleadv1.CatchUp(n)
+			spec.CatchUp = pb.CatchUp(n)
 		}
 		if err != nil {
 			return err
@@ -73,7 +73,7 @@ func setScheduleFields(spec *fairleadv1.ScheduleSpec, texts map[string]string, n
 	return nil
 }
 
-func zoneOf(spec *fairleadv1.ScheduleSpec) *time.Location {
+func zoneOf(spec *pb.ScheduleSpec) *time.Location {
 	return cmp.Or(timezone.FindStored(spec.GetTimeZone()), time.UTC)
 }
 
@@ -138,7 +138,7 @@ func parseScheduleEnd(
 
 // ScheduleFields returns the fields of a spec as text, in a fixed order. Equivalent specs have
 // equal texts.
-func ScheduleFields(spec *fairleadv1.ScheduleSpec) []output.Pair {
+func ScheduleFields(spec *pb.ScheduleSpec) []output.Pair {
 	at := func(t *timestamppb.Timestamp) string {
 		if t == nil {
 			return ""
@@ -164,21 +164,21 @@ func ScheduleFields(spec *fairleadv1.ScheduleSpec) []output.Pair {
 	return append(pairs, jobFields(spec.GetJob())...)
 }
 
-func overlapText(spec *fairleadv1.ScheduleSpec) string {
-	return output.Enum(cmp.Or(spec.GetOverlap(), fairleadv1.Overlap_OVERLAP_SKIP), "OVERLAP_")
+func overlapText(spec *pb.ScheduleSpec) string {
+	return output.Enum(cmp.Or(spec.GetOverlap(), pb.Overlap_OVERLAP_SKIP), "OVERLAP_")
 }
 
-func catchUpText(spec *fairleadv1.ScheduleSpec) string {
-	return output.Enum(cmp.Or(spec.GetCatchUp(), fairleadv1.CatchUp_CATCH_UP_ONE), "CATCH_UP_")
+func catchUpText(spec *pb.ScheduleSpec) string {
+	return output.Enum(cmp.Or(spec.GetCatchUp(), pb.CatchUp_CATCH_UP_ONE), "CATCH_UP_")
 }
 
-func scheduleClass(job *fairleadv1.JobSpec) string {
-	return cli.ClassText(cmp.Or(job.GetClass(), fairleadv1.Class_CLASS_INTERACTIVE))
+func scheduleClass(job *pb.JobSpec) string {
+	return cli.ClassText(cmp.Or(job.GetClass(), pb.Class_CLASS_INTERACTIVE))
 }
 
 // jobFields returns every field of a job as compact JSON, so that a new field needs no change here.
-func jobFields(job *fairleadv1.JobSpec) (pairs []output.Pair) {
-	job = proto.CloneOf(cmp.Or(job, &fairleadv1.JobSpec{}))
+func jobFields(job *pb.JobSpec) (pairs []output.Pair) {
+	job = proto.CloneOf(cmp.Or(job, &pb.JobSpec{}))
 	if job.GetPayload().GetJson() != "" {
 		job.Payload.ContentType = ""
 	}
@@ -201,8 +201,8 @@ func jobFields(job *fairleadv1.JobSpec) (pairs []output.Pair) {
 }
 
 // ManifestSchedule returns the spec of a schedule in a manifest.
-func ManifestSchedule(s policy.Schedule) (*fairleadv1.ScheduleSpec, error) {
-	spec := &fairleadv1.ScheduleSpec{}
+func ManifestSchedule(s policy.Schedule) (*pb.ScheduleSpec, error) {
+	spec := &pb.ScheduleSpec{}
 	if err := setScheduleFields(spec, s.Fields, time.Time{}); err != nil {
 		return spec, err
 	}

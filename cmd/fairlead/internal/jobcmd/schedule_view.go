@@ -14,63 +14,62 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
-func schedulesView(a *cli.App, cmd *cobra.Command) output.View[*fairleadv1.Schedule] {
+func schedulesView(a *cli.App, cmd *cobra.Command) output.View[*pb.Schedule] {
 	if ofPlans(cmd) {
 		return planSchedulesView(a)
 	}
-	return output.View[*fairleadv1.Schedule]{
-		Columns: output.Columns(
-			"SCHEDULE", "OPERATION", "WHEN", "ZONE", "STATE", "NEXT", "LAST", "OUTCOME", "[CLASS]",
-			"[OVERLAP]", "[CATCH-UP]", "[SUBMITTED]", "[SKIPPED]", "[MISSED]",
-		),
-		Row: func(x *fairleadv1.Schedule) []string {
-			spec, status := x.GetSpec(), x.GetStatus()
-			next, last, outcome := output.None, output.None, output.None
-			if times := status.GetNextTimes(); len(times) > 0 {
-				next = untilFiring(a, times[0], status)
-			}
-			if runs := status.GetRuns(); len(runs) > 0 {
-				last, outcome = output.Age(a.Now(), runs[0].GetFireTime()), runOutcome(runs[0])
-			}
-			return []string{
-				output.Safe(x.GetId()), output.Safe(spec.GetJob().GetOperation()),
-				output.Cut(whenText(spec), 40), output.Safe(cmp.Or(spec.GetTimeZone(), "UTC")),
-				scheduleState(x), next, last, outcome, scheduleClass(spec.GetJob()), overlapText(spec),
-				catchUpText(spec), cli.Decimal(status.GetSubmitted()), cli.Decimal(status.GetSkipped()),
-				cli.Decimal(status.GetMissed()),
-			}
-		},
-		Name: (*fairleadv1.Schedule).GetId,
-	}
+	return output.NewView((*pb.Schedule).GetId, func(x *pb.Schedule, f *output.Fields) {
+		spec, status := x.GetSpec(), x.GetStatus()
+		next, last, outcome := output.None, output.None, output.None
+		if times := status.GetNextTimes(); len(times) > 0 {
+			next = untilFiring(a, times[0], status)
+		}
+		if runs := status.GetRuns(); len(runs) > 0 {
+			last, outcome = a.Age(runs[0].GetFireTime()), runOutcome(runs[0])
+		}
+		f.Column("SCHEDULE", x.GetId())
+		f.Column("OPERATION", spec.GetJob().GetOperation())
+		f.Column("WHEN", output.Cut(whenText(spec), 40))
+		f.Column("ZONE", cmp.Or(spec.GetTimeZone(), "UTC"))
+		f.Column("STATE", scheduleState(x))
+		f.Column("NEXT", next)
+		f.Column("LAST", last)
+		f.Column("OUTCOME", outcome)
+		f.Column("[CLASS]", scheduleClass(spec.GetJob()))
+		f.Column("[OVERLAP]", overlapText(spec))
+		f.Column("[CATCH-UP]", catchUpText(spec))
+		f.Column("[SUBMITTED]", status.GetSubmitted())
+		f.Column("[SKIPPED]", status.GetSkipped())
+		f.Column("[MISSED]", status.GetMissed())
+	})
 }
 
-func planSchedulesView(a *cli.App) output.View[*fairleadv1.Schedule] {
-	return output.View[*fairleadv1.Schedule]{
-		Columns: output.Columns(
-			"PLAN", "SCHEDULE", "OPERATION", "WHEN", "ZONE", "SPREAD", "STATE", "NEXT", "TENANTS",
-			"[CLASS]", "[OVERLAP]", "[CATCH-UP]",
-		),
-		Row: func(x *fairleadv1.Schedule) []string {
-			spec, status, next := x.GetSpec(), x.GetStatus(), output.None
-			if times := status.GetNextTimes(); len(times) > 0 {
-				next = untilFiring(a, times[0], status)
-			}
-			return []string{
-				output.Safe(x.GetPlan()), output.Safe(x.GetId()), output.Safe(spec.GetJob().GetOperation()),
-				output.Cut(whenText(spec), 40), output.Safe(cmp.Or(spec.GetTimeZone(), "UTC")),
-				cell.FormatDuration(spreadOf(x)), scheduleState(x), next, cli.Decimal(status.GetTenants()),
-				scheduleClass(spec.GetJob()), overlapText(spec), catchUpText(spec),
-			}
-		},
-		Name: (*fairleadv1.Schedule).GetId,
-	}
+func planSchedulesView(a *cli.App) output.View[*pb.Schedule] {
+	return output.NewView((*pb.Schedule).GetId, func(x *pb.Schedule, f *output.Fields) {
+		spec, status, next := x.GetSpec(), x.GetStatus(), output.None
+		if times := status.GetNextTimes(); len(times) > 0 {
+			next = untilFiring(a, times[0], status)
+		}
+		f.Column("PLAN", x.GetPlan())
+		f.Column("SCHEDULE", x.GetId())
+		f.Column("OPERATION", spec.GetJob().GetOperation())
+		f.Column("WHEN", output.Cut(whenText(spec), 40))
+		f.Column("ZONE", cmp.Or(spec.GetTimeZone(), "UTC"))
+		f.Column("SPREAD", cell.FormatDuration(spreadOf(x)))
+		f.Column("STATE", scheduleState(x))
+		f.Column("NEXT", next)
+		f.Column("TENANTS", status.GetTenants())
+		f.Column("[CLASS]", scheduleClass(spec.GetJob()))
+		f.Column("[OVERLAP]", overlapText(spec))
+		f.Column("[CATCH-UP]", catchUpText(spec))
+	})
 }
 
-func spreadOf(x *fairleadv1.Schedule) time.Duration {
+func spreadOf(x *pb.Schedule) time.Duration {
 	if d := x.GetSpec().GetSpread().AsDuration(); d != 0 || x.GetPlan() == "" {
 		return d
 	}
@@ -78,7 +77,7 @@ func spreadOf(x *fairleadv1.Schedule) time.Duration {
 }
 
 // zoneText describes the time zone of a schedule.
-func zoneText(x *fairleadv1.Schedule) string {
+func zoneText(x *pb.Schedule) string {
 	zone := output.Safe(cmp.Or(x.GetSpec().GetTimeZone(), "UTC"))
 	if x.GetPlan() != "" && x.GetTenant() == "" && x.GetSpec().GetAt() == nil {
 		return "in each tenant's time zone, or else " + zone
@@ -86,7 +85,7 @@ func zoneText(x *fairleadv1.Schedule) string {
 	return zone
 }
 
-func planText(x *fairleadv1.Schedule) string {
+func planText(x *pb.Schedule) string {
 	plan := output.Safe(x.GetPlan())
 	if plan == "" || x.GetTenant() != "" || x.GetStatus().GetGeneration() == 0 {
 		return plan
@@ -95,7 +94,7 @@ func planText(x *fairleadv1.Schedule) string {
 }
 
 // untilFiring formats the time until the job for a fire time is submitted.
-func untilFiring(a *cli.App, t *timestamppb.Timestamp, status *fairleadv1.ScheduleStatus) string {
+func untilFiring(a *cli.App, t *timestamppb.Timestamp, status *pb.ScheduleStatus) string {
 	left := t.AsTime().Add(status.GetOffset().AsDuration()).Sub(a.Now())
 	if left < 0 {
 		return output.Duration(-left) + " late"
@@ -103,7 +102,7 @@ func untilFiring(a *cli.App, t *timestamppb.Timestamp, status *fairleadv1.Schedu
 	return "in " + output.Duration(left)
 }
 
-func whenText(spec *fairleadv1.ScheduleSpec) string {
+func whenText(spec *pb.ScheduleSpec) string {
 	if spec.GetAt() != nil {
 		return spec.GetAt().AsTime().In(zoneOf(spec)).Format(time.DateTime)
 	}
@@ -117,7 +116,7 @@ func fireTimeText(t *timestamppb.Timestamp, zone *time.Location) string {
 	return t.AsTime().In(zone).Format("Mon 2006-01-02 15:04:05 MST")
 }
 
-func scheduleState(x *fairleadv1.Schedule) string {
+func scheduleState(x *pb.Schedule) string {
 	switch status := x.GetStatus(); {
 	case status.GetRefusal() != "":
 		return "refused"
@@ -136,7 +135,7 @@ func scheduleState(x *fairleadv1.Schedule) string {
 	}
 }
 
-func waitingText(status *fairleadv1.ScheduleStatus) string {
+func waitingText(status *pb.ScheduleStatus) string {
 	switch {
 	case status.GetRefusal() != "":
 		return "The job was rejected: " + output.Safe(status.GetRefusal())
@@ -147,20 +146,20 @@ func waitingText(status *fairleadv1.ScheduleStatus) string {
 	}
 }
 
-func runOutcome(r *fairleadv1.ScheduleRun) string {
+func runOutcome(r *pb.ScheduleRun) string {
 	switch kind := output.Enum(r.GetKind(), "RUN_KIND_"); {
 	case r.GetCount() > 1:
 		return fmt.Sprintf("%s %d times", kind, r.GetCount())
 	case r.GetJobId() == "":
 		return kind
-	case r.GetState() == fairleadv1.JobState_JOB_STATE_UNSPECIFIED:
+	case r.GetState() == pb.JobState_JOB_STATE_UNSPECIFIED:
 		return "ended"
 	default:
 		return stateText(r.GetState())
 	}
 }
 
-func backfillText(b *fairleadv1.ScheduleBackfill, zone *time.Location) string {
+func backfillText(b *pb.ScheduleBackfill, zone *time.Location) string {
 	text := fmt.Sprintf("%d of %s submitted", b.GetSubmitted(), display.Plural(b.GetTotal(), "job"))
 	if b.GetNextTime() != nil {
 		text += "; the next is for " + fireTimeText(b.GetNextTime(), zone)
@@ -168,39 +167,14 @@ func backfillText(b *fairleadv1.ScheduleBackfill, zone *time.Location) string {
 	return text
 }
 
-func describeSchedule(a *cli.App, out *output.Printer, x *fairleadv1.Schedule) error {
-	if !out.Human() {
-		return out.Object(x.GetId(), x)
-	}
-	if err := out.Describe(schedulePairs(a, x, out.Wide())); err != nil {
-		return err
-	}
-	var rows [][]string
-	for _, r := range x.GetStatus().GetRuns() {
-		by := output.None
-		if r.GetJobId() != "" {
-			by = output.Enum(r.GetKind(), "RUN_KIND_")
-		}
-		rows = append(rows, []string{
-			fireTimeText(r.GetFireTime(), zoneOf(x.GetSpec())), runOutcome(r), by,
-			output.Safe(cmp.Or(r.GetJobId(), output.None)),
-		})
-	}
-	if len(rows) == 0 {
-		return nil
-	}
-	columns := output.Columns("FIRE TIME", "OUTCOME", "KIND", "JOB")
-	return cmp.Or(out.Text(""), out.Section(columns, rows))
-}
-
-func schedulePairs(a *cli.App, x *fairleadv1.Schedule, wide bool) []output.Pair {
+func describeSchedule(a *cli.App, p *output.Printer, x *pb.Schedule) error {
 	spec, status, zone := x.GetSpec(), x.GetStatus(), zoneOf(x.GetSpec())
 	var next []string
 	for _, t := range status.GetNextTimes() {
 		next = append(next, fireTimeText(t, zone)+" ("+untilFiring(a, t, status)+")")
 	}
 	catchUp, spread, backfill, counts := catchUpText(spec), "", "", ""
-	if spec.GetCatchUp() != fairleadv1.CatchUp_CATCH_UP_NONE {
+	if spec.GetCatchUp() != pb.CatchUp_CATCH_UP_NONE {
 		window := cmp.Or(spec.GetCatchUpWindow().AsDuration(), schedule.WindowDefault)
 		catchUp += " within " + cell.FormatDuration(window)
 	}
@@ -217,32 +191,38 @@ func schedulePairs(a *cli.App, x *fairleadv1.Schedule, wide bool) []output.Pair 
 		counts = fmt.Sprintf("%d submitted, %d skipped, %d missed",
 			status.GetSubmitted(), status.GetSkipped(), status.GetMissed())
 	}
-	pairs := []output.Pair{
-		{Key: "Schedule", Value: output.Safe(x.GetId())},
-		{Key: "Plan", Value: planText(x)},
-		{Key: "State", Value: scheduleState(x)},
-		{Key: "Reason", Value: waitingText(status)},
-		{Key: "Since", Value: a.TimeWithAge(status.GetWaitTime())},
-		{Key: "When", Value: whenText(spec) + " (" + zoneText(x) + ")"},
-		{Key: "Start", Value: fireTimeText(spec.GetStartTime(), zone)},
-		{Key: "End", Value: fireTimeText(spec.GetEndTime(), zone)},
-		{Key: "Spread", Value: spread},
-		{Key: "Overlap", Value: overlapText(spec)},
-		{Key: "Catch-up", Value: catchUp},
-		{Key: "Operation", Value: output.Safe(spec.GetJob().GetOperation())},
-		{Key: "Class", Value: scheduleClass(spec.GetJob())},
-		{Key: "Payload", Value: payloadText(spec.GetJob().GetPayload(), wide)},
-	}
+	var desc output.Fields
+	desc.Line("Schedule", x.GetId())
+	desc.Line("Plan", planText(x))
+	desc.Line("State", scheduleState(x))
+	desc.Line("Reason", waitingText(status))
+	desc.Line("Since", a.TimeWithAge(status.GetWaitTime()))
+	desc.Line("When", whenText(spec)+" ("+zoneText(x)+")")
+	desc.Line("Start", fireTimeText(spec.GetStartTime(), zone))
+	desc.Line("End", fireTimeText(spec.GetEndTime(), zone))
+	desc.Line("Spread", spread)
+	desc.Line("Overlap", overlapText(spec))
+	desc.Line("Catch-up", catchUp)
+	desc.Line("Operation", spec.GetJob().GetOperation())
+	desc.Line("Class", scheduleClass(spec.GetJob()))
+	desc.Line("Payload", output.Text(payloadText(spec.GetJob().GetPayload(), p.Wide())))
 	for _, f := range jobFields(spec.GetJob()) {
 		name := strings.ReplaceAll(strings.TrimPrefix(f.Key, "job."), "_", " ")
 		if name != "operation" && name != "class" && name != "payload" {
-			pairs = append(pairs, output.Pair{Key: strings.ToUpper(name[:1]) + name[1:], Value: f.Value})
+			desc.Line(strings.ToUpper(name[:1])+name[1:], f.Value)
 		}
 	}
-	return append(pairs,
-		output.Pair{Key: "Next", Value: strings.Join(next, "\n")},
-		output.Pair{Key: "Backfill", Value: backfill},
-		output.Pair{Key: "Totals", Value: counts},
-		output.Pair{Key: "Updated", Value: a.TimeWithAge(status.GetUpdateTime())},
-	)
+	desc.Line("Next", output.Text(strings.Join(next, "\n")))
+	desc.Line("Backfill", backfill)
+	desc.Line("Totals", counts)
+	desc.Line("Updated", a.TimeWithAge(status.GetUpdateTime()))
+	runs := desc.Table("FIRE TIME", "OUTCOME", "KIND", "JOB")
+	for _, r := range status.GetRuns() {
+		kind := ""
+		if r.GetJobId() != "" {
+			kind = output.Enum(r.GetKind(), "RUN_KIND_")
+		}
+		runs.Add(fireTimeText(r.GetFireTime(), zone), runOutcome(r), kind, r.GetJobId())
+	}
+	return p.Result(x.GetId(), x, desc)
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func usageCommand(a *cli.App) *cobra.Command {
 	var operation, named, organization string
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "usage [TENANT]", Short: "Show a tenant's usage of its rate limits and quotas",
 		Long: `Show a tenant's entitlements, what remains of its rate limits, quotas and credit,
 which requests were rejected and why, and when its next job will be accepted. TENANT defaults to
@@ -30,8 +30,8 @@ organization's tenants in all cells.
 Requires an API key with the read, submit, operate or admin scope; --organization requires admin.`,
 		Example: "  fairlead usage\n  fairlead usage --operation invoice.export\n" +
 			"  fairlead usage acme -o json\n  fairlead usage --organization globex",
-		Args: cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
-	}
+		Complete: a.CompleteOne(cli.TenantNames),
+	})
 	cmd.Flags().StringVar(&operation, "operation", "",
 		"show when the next job of the operation with this `name` will be accepted")
 	cmd.Flags().StringVar(&named, "tenant", "", "tenant `id`, as an alternative to the argument")
@@ -45,13 +45,12 @@ Requires an API key with the read, submit, operate or admin scope; --organizatio
 			}
 			return showOrganizationUsage(a, cmd, organization)
 		}
-		ask := func(ctx context.Context, s *cli.Session) (*fairleadv1.GetUsageResponse, error) {
+		ask := func(ctx context.Context, s *cli.Session) (*pb.GetUsageResponse, error) {
 			return cli.Call(ctx, s, "get the usage", s.Usage.GetUsage,
-				&fairleadv1.GetUsageRequest{Operation: operation})
+				&pb.GetUsageRequest{Operation: operation})
 		}
-		show := func(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
-			return cmp.Or(p.Describe(usagePairs(u, operation)), printLimitUsage(p, u),
-				printClassUsage(p, u), printLimitHits(p, u))
+		show := func(p *output.Printer, u *pb.GetUsageResponse) error {
+			return p.Print(describeUsage(p, u, operation))
 		}
 		tenants := slices.DeleteFunc(append(args, named), func(id string) bool { return id == "" })
 		return cli.QueryTenant(a, cmd, tenants, ask, show)
@@ -59,36 +58,37 @@ Requires an API key with the read, submit, operate or admin scope; --organizatio
 	return cmd
 }
 
-func usagePairs(u *fairleadv1.GetUsageResponse, operation string) []output.Pair {
+func describeUsage(p *output.Printer, u *pb.GetUsageResponse, operation string) output.Fields {
 	unit, credit := cli.UnitOf(u.GetCostUnit()), "none"
 	if u.GetCreditMax() > 0 {
 		credit = unit.Text(int64(u.GetCreditLeft()*cell.Unit)) + " left of " +
 			unit.Text(int64(u.GetCreditMax()*cell.Unit))
 	}
-	pairs := []output.Pair{
-		{Key: "Tenant", Value: output.Safe(u.GetTenant())},
-		{Key: "Next job", Value: nextAcceptText(u, operation)},
-		{Key: "Weight", Value: cli.WeightText(u.GetWeight())},
-		{Key: "Limit", Value: unit.Rate(u.GetLimit())},
-		{Key: "Running max", Value: cli.LimitOrNone(u.GetRunningMax(), cli.Decimal)},
-		{Key: "Credit", Value: credit},
-	}
+	var desc output.Fields
+	desc.Line("Tenant", u.GetTenant())
+	desc.Line("Next job", nextAcceptText(u, operation))
+	desc.Line("Weight", cli.WeightText(u.GetWeight()))
+	desc.Line("Limit", unit.Rate(u.GetLimit()))
+	desc.Line("Running max", cli.LimitOrNone(u.GetRunningMax(), cli.Decimal))
+	desc.Line("Credit", credit)
 	if u.GetMoving() {
-		pairs = append(pairs,
-			output.Pair{Key: "Moving", Value: "the latest usage of one class is missing"})
+		desc.Line("Moving", "the latest usage of one class is missing")
 	}
-	return pairs
+	addLimitUsage(&desc, u)
+	addClassUsage(&desc, u)
+	addLimitHits(p, &desc, u)
+	return desc
 }
 
-func overflows(l *fairleadv1.LimitUsage) bool {
+func overflows(l *pb.LimitUsage) bool {
 	return l.GetLeft() == 0 && l.GetAction() == tenancy.FormOverflow.Format(tenancy.OverflowSideline)
 }
 
-func quotaExhausted(l *fairleadv1.LimitUsage) bool {
+func quotaExhausted(l *pb.LimitUsage) bool {
 	return l.GetLeft() == 0 && l.GetQuota() != "" && l.GetAction() == "refuse"
 }
 
-func nextAcceptText(u *fairleadv1.GetUsageResponse, operation string) string {
+func nextAcceptText(u *pb.GetUsageResponse, operation string) string {
 	by, at := output.Safe(u.GetLimitedBy()), u.GetNextAcceptTime()
 	switch {
 	// Without an operation, the response ignores per-operation quotas.
@@ -105,8 +105,8 @@ func nextAcceptText(u *fairleadv1.GetUsageResponse, operation string) string {
 		output.Duration(at.AsTime().Sub(u.GetTime().AsTime())), cli.UTCText(at.AsTime()), by)
 }
 
-func printLimitUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
-	var rows [][]string
+func addLimitUsage(desc *output.Fields, u *pb.GetUsageResponse) {
+	table := desc.Table("LIMIT", "USED", "OF", "LEFT", "RESETS IN", "ON EXCESS", "NOTE")
 	for _, l := range u.GetLimits() {
 		amount := cli.Decimal
 		switch l.GetUnit() {
@@ -127,41 +127,30 @@ func printLimitUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
 		} else if l.GetWarning() {
 			note = "warning"
 		}
-		rows = append(rows, []string{
-			output.Safe(l.GetLimit() + " " + cmp.Or(detail, cli.ClassText(l.GetClass()))),
-			amount(l.GetUsed()), amount(l.GetBound()), amount(l.GetLeft()), resets,
-			output.Safe(l.GetAction()), note,
-		})
+		table.Add(l.GetLimit()+" "+cmp.Or(detail, cli.ClassText(l.GetClass())), amount(l.GetUsed()),
+			amount(l.GetBound()), amount(l.GetLeft()), output.Text(resets), l.GetAction(),
+			output.Text(note))
 	}
-	return cli.Section(p, output.Columns("LIMIT", "USED", "OF", "LEFT", "RESETS IN", "ON EXCESS", "NOTE"),
-		rows)
 }
 
-func printClassUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
+func addClassUsage(desc *output.Fields, u *pb.GetUsageResponse) {
 	slotTime := func(s float64) string {
 		return output.Duration(time.Duration(s * float64(time.Second)))
 	}
-	var rows [][]string
+	table := desc.Table("CLASS", "WAITING", "RUNNING", "RESERVED", "ENTITLED IN 1H", "USED IN 1H")
 	for _, c := range u.GetClasses() {
-		rows = append(rows, []string{
-			cli.ClassText(c.GetClass()), cli.Decimal(c.GetWaiting()), cli.Decimal(c.GetRunning()),
+		table.Add(cli.ClassText(c.GetClass()), c.GetWaiting(), c.GetRunning(),
 			cli.UnitOf(u.GetCostUnit()).Rate(c.GetReservation()), slotTime(c.GetEntitled()),
-			slotTime(c.GetUsed()),
-		})
+			slotTime(c.GetUsed()))
 	}
-	return cli.Section(p,
-		output.Columns("CLASS", "WAITING", "RUNNING", "RESERVED", "ENTITLED IN 1H", "USED IN 1H"), rows)
 }
 
-func printLimitHits(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
+func addLimitHits(p *output.Printer, desc *output.Fields, u *pb.GetUsageResponse) {
 	now := u.GetTime().AsTime()
-	var rows [][]string
-	for _, h := range u.GetHits() {
-		rows = append(rows, []string{
-			cli.Decimal(h.GetCount()), output.Safe(h.GetLimit()), output.Safe(h.GetAction()),
-			output.Age(now, h.GetLastTime()), cli.FitText(p, h.GetMessage()),
-		})
-	}
 	first := "HITS IN " + strings.ToUpper(output.Age(now, u.GetHitsSince()))
-	return cli.Section(p, output.Columns(first, "LIMIT", "ACTION", "LAST", "MESSAGE"), rows)
+	table := desc.Table(first, "LIMIT", "ACTION", "LAST", "MESSAGE")
+	for _, h := range u.GetHits() {
+		table.Add(h.GetCount(), h.GetLimit(), h.GetAction(), output.Age(now, h.GetLastTime()),
+			cli.FitText(p, h.GetMessage()))
+	}
 }

@@ -22,13 +22,13 @@ import (
 
 // Tenant prints a tenant's metrics.
 func Tenant(p *output.Printer, m *pb.GetTenantMeasuresResponse) error {
-	var head lines
-	head.add("Tenant", m.GetTenant())
-	head.coverage(m.GetCoverage())
+	var head output.Fields
+	head.Line("Tenant", m.GetTenant())
+	addCoverage(&head, m.GetCoverage())
 	if m.Credit != nil {
-		head.add("Credit", units(m.GetCredit())+" "+m.GetCoverage().GetCostUnit())
+		head.Line("Credit", units(m.GetCredit())+" "+m.GetCoverage().GetCostUnit())
 	}
-	blocks := []lines{head}
+	blocks := []output.Fields{head}
 	var rows [][]string
 	for _, l := range m.GetLanes() {
 		blocks = append(blocks, laneLines(l))
@@ -39,40 +39,40 @@ func Tenant(p *output.Printer, m *pb.GetTenantMeasuresResponse) error {
 	return write(p, blocks, rows)
 }
 
-func laneLines(l *pb.LaneMeasures) (b lines) {
+func laneLines(l *pb.LaneMeasures) (b output.Fields) {
 	o := l.GetObjective()
-	b.add("Class", cell.Class(l.GetClass()).String())
-	b.add("SLO", objective(o))
+	b.Line("Class", cell.Class(l.GetClass()).String())
+	b.Line("SLO", objective(o))
 	if l.GetElsewhere() {
-		b.add("Moving", "another cell serves this class now, so its statistics are not shown")
+		b.Line("Moving", "another cell serves this class now, so its statistics are not shown")
 	}
-	b.add("Now", attainment(o.GetNow()))
-	b.add("This period", attainment(o.GetPeriod()))
+	b.Line("Now", attainment(o.GetNow()))
+	b.Line("This period", attainment(o.GetPeriod()))
 	if ended := o.GetPeriodsKept() + o.GetPeriodsMissed(); ended > 0 {
-		b.addf("Periods met", "%d of %d", o.GetPeriodsKept(), ended)
+		b.Linef("Periods met", "%d of %d", o.GetPeriodsKept(), ended)
 	}
 	for _, a := range l.GetMissed() {
-		b.add("Missed", a.GetStartTime().AsTime().Format(time.RFC3339)+" "+attainment(a))
+		b.Line("Missed", a.GetStartTime().AsTime().Format(time.RFC3339)+" "+attainment(a))
 	}
 	if o.GetReady() > 0 {
-		b.addf("Waiting", "%d, %d of them late, the oldest for %s",
+		b.Linef("Waiting", "%d, %d of them late, the oldest for %s",
 			o.GetReady(), o.GetOverdue(), output.ProtoDuration(o.GetOldestWait()))
 	}
-	b.work(l.GetTotal(), l.GetShare())
+	addWork(&b, l.GetTotal(), l.GetShare())
 	return b
 }
 
 // Cell prints a cell's metrics.
 func Cell(p *output.Printer, m *pb.GetCellMeasuresResponse) error {
-	var head lines
-	head.add("Cell", m.GetCell())
-	head.add("Condition", m.GetCondition())
-	head.addf("Slots", "%d", m.GetSlots())
-	head.coverage(m.GetCoverage())
+	var head output.Fields
+	head.Line("Cell", m.GetCell())
+	head.Line("Condition", m.GetCondition())
+	head.Linef("Slots", "%d", m.GetSlots())
+	addCoverage(&head, m.GetCoverage())
 	if p.Wide() {
-		head.addf("Memory", "%s for %d tenants", output.Bytes(m.GetMemoryBytes()), m.GetTenants())
+		head.Linef("Memory", "%s for %d tenants", output.Bytes(m.GetMemoryBytes()), m.GetTenants())
 	}
-	blocks := []lines{head}
+	blocks := []output.Fields{head}
 	var rows [][]string
 	for _, c := range m.GetClasses() {
 		blocks = append(blocks, classLines(c))
@@ -81,47 +81,47 @@ func Cell(p *output.Printer, m *pb.GetCellMeasuresResponse) error {
 	return write(p, blocks, rows)
 }
 
-func classLines(c *pb.ClassMeasures) (b lines) {
-	b.add("Class", cell.Class(c.GetClass()).String())
-	b.add("Now", views(c.GetNow()))
-	b.add("This period", views(c.GetPeriod()))
-	b.add("Breach causes", largestFirst(c.GetTenantsBroken(), number))
+func classLines(c *pb.ClassMeasures) (b output.Fields) {
+	b.Line("Class", cell.Class(c.GetClass()).String())
+	b.Line("Now", views(c.GetNow()))
+	b.Line("This period", views(c.GetPeriod()))
+	b.Line("Breach causes", largestFirst(c.GetTenantsBroken(), number))
 	if c.GetReady() > 0 {
-		b.addf("Waiting", "%d, %d of them late", c.GetReady(), c.GetOverdue())
-		b.addf("Oldest wait", "%s; excluding noisy tenants, %s",
+		b.Linef("Waiting", "%d, %d of them late", c.GetReady(), c.GetOverdue())
+		b.Linef("Oldest wait", "%s; excluding noisy tenants, %s",
 			output.ProtoDuration(c.GetOldestWait()), output.ProtoDuration(c.GetOldestQuietWait()))
 	}
-	b.addf("Slots", "%d nominal, %d used, %d lent, %d borrowed, %d wanted", c.GetSlotsNominal(),
+	b.Linef("Slots", "%d nominal, %d used, %d lent, %d borrowed, %d wanted", c.GetSlotsNominal(),
 		c.GetSlotsUsed(), c.GetSlotsLent(), c.GetSlotsBorrowed(), c.GetSlotsWanted())
 	if r := c.GetReclaim(); r.GetCount() > 0 {
-		b.addf("Reclaimed", "%d times, within %s", r.GetCount(), output.ProtoDuration(r.GetMax()))
+		b.Linef("Reclaimed", "%d times, within %s", r.GetCount(), output.ProtoDuration(r.GetMax()))
 	}
-	b.work(c.GetTotal(), c.GetShare())
+	addWork(&b, c.GetTotal(), c.GetShare())
 	return b
 }
 
 // Objectives returns the table view of SLOs.
 func Objectives() output.View[*pb.ObjectiveStatus] {
-	return output.View[*pb.ObjectiveStatus]{
-		Columns: output.Columns(
-			"TENANT", "CLASS", "SLO", "NOW", "PERIOD", "LATE", "LONGEST WAIT", "CAUSE", "PROBLEM",
-			"[CELL]", "[WAITING]", "[SLOTS]", "[SHARE]", "[NOISY]", "[PERIODS MET]",
-			"[PERIODS MISSED]", "[PLAN]",
-		),
-		Name: (*pb.ObjectiveStatus).GetTenant,
-		Row: func(o *pb.ObjectiveStatus) []string {
-			return []string{
-				o.GetTenant(), cell.Class(o.GetClass()).String(), objective(o),
-				complianceText(o.GetNow()), complianceText(o.GetPeriod()), number(o.GetNow().GetLate()),
-				output.ProtoDuration(o.GetLongestWait()),
-				cmp.Or(cause(o.GetNow()), cause(o.GetPeriod()), output.None),
-				output.Safe(problem.Title(o.GetProblem())),
-				o.GetCell(), number(o.GetReady()), fmt.Sprintf("%.1f", o.GetSlotsUsed()),
-				fmt.Sprintf("%.1f", o.GetSlotsEntitled()), strconv.FormatBool(o.GetNoisy()),
-				number(o.GetPeriodsKept()), number(o.GetPeriodsMissed()), output.Safe(o.GetPlan()),
-			}
-		},
-	}
+	name := (*pb.ObjectiveStatus).GetTenant
+	return output.NewView(name, func(o *pb.ObjectiveStatus, f *output.Fields) {
+		f.Column("TENANT", o.GetTenant())
+		f.Column("CLASS", cell.Class(o.GetClass()).String())
+		f.Column("SLO", objective(o))
+		f.Column("NOW", complianceText(o.GetNow()))
+		f.Column("PERIOD", complianceText(o.GetPeriod()))
+		f.Column("LATE", o.GetNow().GetLate())
+		f.Column("LONGEST WAIT", output.ProtoDuration(o.GetLongestWait()))
+		f.Column("CAUSE", cmp.Or(cause(o.GetNow()), cause(o.GetPeriod()), output.None))
+		f.Column("PROBLEM", problem.Title(o.GetProblem()))
+		f.Column("[CELL]", o.GetCell())
+		f.Column("[WAITING]", o.GetReady())
+		f.Column("[SLOTS]", fmt.Sprintf("%.1f", o.GetSlotsUsed()))
+		f.Column("[SHARE]", fmt.Sprintf("%.1f", o.GetSlotsEntitled()))
+		f.Column("[NOISY]", strconv.FormatBool(o.GetNoisy()))
+		f.Column("[PERIODS MET]", o.GetPeriodsKept())
+		f.Column("[PERIODS MISSED]", o.GetPeriodsMissed())
+		f.Column("[PLAN]", o.GetPlan())
+	})
 }
 
 // WorstFirst orders the lanes of several cells as each cell orders its own.
@@ -151,37 +151,30 @@ func Gap(c *pb.MeasureCoverage) string {
 	return text
 }
 
-// lines is a description. Pairs without a value are not shown.
-type lines []output.Pair
-
-func (b *lines) add(key, value string) { *b = append(*b, output.Pair{Key: key, Value: value}) }
-
-func (b *lines) addf(key, format string, args ...any) { b.add(key, fmt.Sprintf(format, args...)) }
-
-func (b *lines) coverage(c *pb.MeasureCoverage) {
-	b.addf("Covers", "the last %s; quantiles are accurate to %.0f%%",
+func addCoverage(b *output.Fields, c *pb.MeasureCoverage) {
+	b.Linef("Covers", "the last %s; quantiles are accurate to %.0f%%",
 		output.Duration(c.GetEndTime().AsTime().Sub(c.GetStartTime().AsTime())),
 		100*c.GetRelativeError())
-	b.add("Gap", Gap(c))
+	b.Line("Gap", Gap(c))
 }
 
-func (b *lines) work(w *pb.WorkMeasures, s *pb.ShareMeasures) {
-	b.add("Wait causes", largestFirst(w.GetWaitSeconds(), seconds))
-	b.add("Late causes", largestFirst(w.GetLate(), number))
-	b.add("Rejected", largestFirst(w.GetRefused(), number))
+func addWork(b *output.Fields, w *pb.WorkMeasures, s *pb.ShareMeasures) {
+	b.Line("Wait causes", largestFirst(w.GetWaitSeconds(), seconds))
+	b.Line("Late causes", largestFirst(w.GetLate(), number))
+	b.Line("Rejected", largestFirst(w.GetRefused(), number))
 	if s.GetDelivered()+s.GetEntitled() > 0 {
-		b.addf("Slot time", "%s delivered, %s entitled",
+		b.Linef("Slot time", "%s delivered, %s entitled",
 			seconds(s.GetDelivered()), seconds(s.GetEntitled()))
 	}
 	if s.GetReservationDue() > 0 {
-		b.addf("Reservation", "%s delivered, %s due",
+		b.Linef("Reservation", "%s delivered, %s due",
 			seconds(s.GetReservationDelivered()), seconds(s.GetReservationDue()))
 	}
 }
 
-func write(p *output.Printer, blocks []lines, rows [][]string) error {
+func write(p *output.Printer, blocks []output.Fields, rows [][]string) error {
 	for _, b := range blocks {
-		if err := cmp.Or(p.Describe(b), p.Text("")); err != nil {
+		if err := cmp.Or(p.Print(b), p.Text("")); err != nil {
 			return err
 		}
 	}

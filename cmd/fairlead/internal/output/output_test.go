@@ -201,11 +201,11 @@ func TestBytes(t *testing.T) {
 
 // TestList: a list is one object however it arrives, and aligned for people.
 func TestList(t *testing.T) {
-	view := output.View[*fairleadv1.Tenant]{
-		Columns: []output.Column{{Name: "TENANT"}, {Name: "NAME", Wide: true}, {Name: "W"}},
-		Row:     func(x *fairleadv1.Tenant) []string { return []string{x.GetId(), output.Safe(x.GetDisplayName()), "1"} },
-		Name:    (*fairleadv1.Tenant).GetId,
-	}
+	view := output.NewView((*fairleadv1.Tenant).GetId, func(x *fairleadv1.Tenant, f *output.Fields) {
+		f.Column("TENANT", x.GetId())
+		f.Column("[NAME]", x.GetDisplayName())
+		f.Column("W", 1)
+	})
 	parts := [][]*fairleadv1.Tenant{{{Id: "a"}, {Id: "long-name"}}, {{Id: "c", DisplayName: "C"}}}
 	for format, want := range map[output.Format]string{
 		output.FormatTable: "TENANT     W\na          1\nlong-name  1\nc  1\n",
@@ -241,11 +241,10 @@ func TestList(t *testing.T) {
 // TestStrangersWriteText: what strangers wrote drives no terminal and breaks no column, in whatever format.
 func TestStrangersWriteText(t *testing.T) {
 	const evil = "日本\x1b]0;x\a\u202e\u009b\n\tq"
-	view := output.View[*fairleadv1.Tenant]{
-		Columns: []output.Column{{Name: "NAME"}, {Name: "W"}},
-		Row:     func(x *fairleadv1.Tenant) []string { return []string{x.GetDisplayName(), "1"} },
-		Name:    (*fairleadv1.Tenant).GetId,
-	}
+	view := output.NewView((*fairleadv1.Tenant).GetId, func(x *fairleadv1.Tenant, f *output.Fields) {
+		f.Column("NAME", x.GetDisplayName())
+		f.Column("W", 1)
+	})
 	for _, format := range []output.Format{output.FormatTable, output.FormatJSON, output.FormatYAML} {
 		var b bytes.Buffer
 		p := output.Printer{Out: &b, Format: format}
@@ -283,5 +282,21 @@ func TestStrangersWriteText(t *testing.T) {
 	}
 	if want := "A:     x\n           y\\x0d\nLong:  z\n"; b.String() != want {
 		t.Errorf("got\n%swant\n%s", b.String(), want)
+	}
+}
+
+func TestDescription(t *testing.T) {
+	var f output.Fields
+	f.Add("[Name]", "a\nForged: b")
+	f.Column("AGE", "1s")
+	f.Line("Empty", "")
+	f.Line("Error", output.Text("one\ntwo\a"))
+	f.Table("OMITTED")
+	f.Table("A", "[WIDE]", "B", "C").Add("", 1, output.Text(""), 0)
+	var b bytes.Buffer
+	err := (&output.Printer{Out: &b, Format: output.FormatTable}).Print(f)
+	const want = "Name:   a\\x0aForged: b\nError:  one\n        two\\x07\n\nA  B  C\n-     0\n"
+	if err != nil || b.String() != want {
+		t.Errorf("got %q, %v; want %q", b.String(), err, want)
 	}
 }

@@ -26,14 +26,6 @@ func Columns(names ...string) []Column {
 	return columns
 }
 
-// View describes how to print one kind of object: its columns, the row of one object, and its name
-// for -o name.
-type View[T proto.Message] struct {
-	Columns []Column
-	Row     func(T) []string
-	Name    func(T) string
-}
-
 // Printer prints results to Out. It is not safe for concurrent use.
 type Printer struct {
 	Out    io.Writer
@@ -139,101 +131,6 @@ func (p *Printer) Describe(pairs []Pair) error {
 		}
 	}
 	return align(p.Out, rows)
-}
-
-// List prints a list that arrives in pages. Machine-readable formats get a single object with all
-// items. The caller must close it.
-type List[T proto.Message] struct {
-	p       *Printer
-	view    View[T]
-	pick    []int
-	started bool
-	yaml    []byte // buffered, because YAML needs the whole list
-}
-
-// NewList returns a list that p prints according to view.
-func NewList[T proto.Message](p *Printer, view View[T]) *List[T] {
-	return &List[T]{p: p, view: view, pick: pick(view.Columns, p.Wide())}
-}
-
-// WriteList prints a complete list.
-func WriteList[T proto.Message](p *Printer, view View[T], items []T) error {
-	list := NewList(p, view)
-	if err := list.Add(items...); err != nil {
-		return err
-	}
-	return list.Close()
-}
-
-// Add writes items. Each call's rows are aligned among themselves.
-func (l *List[T]) Add(items ...T) error {
-	if len(items) == 0 {
-		return nil
-	}
-	switch l.p.Format {
-	case FormatName:
-		var b strings.Builder
-		for _, item := range items {
-			b.WriteString(l.view.Name(item) + "\n")
-		}
-		return l.p.write([]byte(b.String()))
-	case FormatJSON, FormatYAML:
-		return l.addJSON(items)
-	case FormatTable, FormatWide:
-		rows := make([][]string, len(items))
-		for i, item := range items {
-			rows[i] = l.view.Row(item)
-		}
-		first := !l.started
-		l.started = true
-		return writeTable(l.p.Out, picked{l.view.Columns, l.pick}, rows, first)
-	default:
-		panic("output: no format " + string(l.p.Format))
-	}
-}
-
-func (l *List[T]) addJSON(items []T) error {
-	var b []byte
-	for _, item := range items {
-		if l.started {
-			b = append(b, ',')
-		} else {
-			b = append(b, "{\n  \"items\": ["...)
-		}
-		l.started = true
-		b = append(b, "\n    "...)
-		var err error
-		if b, err = AppendMessage(b, item, "    ", false); err != nil {
-			return err
-		}
-	}
-	if l.p.Format == FormatYAML {
-		l.yaml = append(l.yaml, b...)
-		return nil
-	}
-	return l.p.write(display.JSON(b))
-}
-
-// Close ends the list. It must be called once, after the last Add, when nothing failed.
-func (l *List[T]) Close() error {
-	switch l.p.Format {
-	case FormatJSON:
-		if !l.started {
-			return l.p.write([]byte("{\n  \"items\": []\n}\n"))
-		}
-		return l.p.write([]byte("\n  ]\n}\n"))
-	case FormatYAML:
-		if !l.started {
-			return l.p.Document([]byte(`{"items": []}`))
-		}
-		return l.p.Document(append(l.yaml, "]}"...))
-	case FormatTable, FormatWide:
-		if !l.started {
-			return writeTable(l.p.Out, picked{l.view.Columns, l.pick}, nil, true)
-		}
-	case FormatName:
-	}
-	return nil
 }
 
 // Text prints one or more lines. In human-readable formats it escapes invisible characters.

@@ -108,3 +108,6 @@ func Enum(name fmt.Stringer, prefix string) string {
 	}
 	return strings.ReplaceAll(s, "_", "-")
 }
+
+// Share formats a fraction from 0 to 1 as a percentage.
+func Share(fraction float64) string { return fmt.Sprintf("%.1f%%", 100*fraction) }

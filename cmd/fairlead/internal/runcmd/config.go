@@ -24,12 +24,11 @@ and API keys are stored on the server, not in the configuration.
 
 Flags take precedence over FAIRLEAD_* environment variables, which take precedence over the
 configuration file.`,
-		"  fairlead config validate -o wide",
-		configValidateCommand(a))
+		"  fairlead config validate -o wide", configValidateCommand(a))
 }
 
 func configValidateCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "validate [FILE]", Short: "Validate and print the configuration",
 		Long: `Load the configuration as the other commands do, and report every error with its
 key and source. Then print the effective values, with secrets masked. -o wide adds the source of
@@ -43,8 +42,8 @@ If any agent setting is present, the agent's configuration must be complete. Pas
 normally give as flags through the environment, such as FAIRLEAD_AGENT_NAME for --name.`,
 		Example: "  fairlead config validate\n  fairlead config validate ./fairlead.yaml -o wide\n" +
 			"  FAIRLEAD_AGENT_NAME=cell-a-1 fairlead config validate /etc/fairlead/agent.yaml",
-		Args:              cobra.MatchAll(cobra.MaximumNArgs(1), cli.UTF8Arguments),
-		ValidArgsFunction: cli.CompleteWordsAndFiles(),
+		Args:     cobra.MatchAll(cobra.MaximumNArgs(1), cli.UTF8Arguments),
+		Complete: cli.CompleteWordsAndFiles(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := a.ConfigFile
 			if len(args) > 0 {
@@ -76,7 +75,7 @@ normally give as flags through the environment, such as FAIRLEAD_AGENT_NAME for 
 			}
 			return printSettings(a, a.Printer(l), l)
 		},
-	}
+	})
 }
 
 // agentFaults returns the errors that fairlead agent would report, if any agent key is set.
@@ -149,16 +148,14 @@ func printSettings(a *cli.App, p *output.Printer, l *config.Loaded) error {
 		views = append(views, v)
 	}
 	var keys []string
-	var rows [][]string
+	table := output.NewTable("KEY", "VALUE", "[SOURCE]")
 	for _, v := range views {
 		keys = append(keys, v.Key)
-		rows = append(rows, []string{
-			v.Key, output.Safe(cmp.Or(v.Effective, v.Value)), output.Safe(v.Source),
-		})
+		table.Add(v.Key, cmp.Or(v.Effective, v.Value), v.Source)
 	}
 	var err error
 	if p.Human() {
-		err = p.Section(output.Columns("KEY", "VALUE", "[SOURCE]"), rows)
+		err = p.Table(table)
 	} else {
 		err = p.Value(strings.Join(keys, "\n"), map[string]any{"items": views})
 	}

@@ -26,7 +26,7 @@ import (
 )
 
 func devCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "dev", Short: "Run a local development server",
 		Long: `Run the control plane, a cell and the gateway in one process. All state is stored
 in a directory and survives restarts. The server is for development only: it has no TLS and
@@ -54,9 +54,8 @@ share depends on how much of that is free.`,
   fairlead dev --dir /var/tmp/fairlead --listen 127.0.0.1:8800
   fairlead dev --sample-tenant north --sample-tenant south
   fairlead dev --policy ./policy.yaml --sample-tenant alder`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return dev(a, cmd) },
-	}
+	})
 	f := cmd.Flags()
 	add := cli.SettingFlags(f, "dev")
 	add("dir", "state `directory`")
@@ -140,7 +139,7 @@ func agentConfig(a *cli.App, d agentconfig.Dev) (agent.Config, error) {
 
 // startProblem adds a suggested fix to the startup error of a process that has every role.
 func startProblem(what, dir string, err error) error {
-	p := &failure.Problem{Code: failure.Failed, What: what, Why: err.Error()}
+	p := failure.New(failure.Failed, what).Because(err.Error())
 	fe, unfit := errors.AsType[*cell.FieldError](err)
 	switch {
 	case unfit:

@@ -23,7 +23,7 @@ import (
 )
 
 func outboxCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "outbox --database URL", Short: "Relay jobs from a PostgreSQL outbox table",
 		Long: `Submit a job for each row that an application inserts into the outbox table, and
 write the job's id back to the row. Each committed row gets exactly one job, even if either side
@@ -42,7 +42,7 @@ Requires an API key with the submit scope that can act for the rows' tenants.`,
   fairlead outbox status --database postgres://app@localhost/shop`,
 		Args: outboxArguments,
 		RunE: withOutbox(a, true, relayOutbox),
-	}
+	})
 	add := cli.SettingFlags(cmd.Flags(), "outbox")
 	add("batch-size", "maximum number of `rows` per tenant and turn")
 	add("concurrency", "maximum number of `tenants` with a submission in flight")
@@ -88,7 +88,7 @@ func outboxArguments(cmd *cobra.Command, args []string) error {
 }
 
 func outboxSchemaCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "schema", Short: "Print the SQL that creates the outbox table",
 		Long: `Print the SQL for the outbox table and its indexes, for PostgreSQL 13 or later. Add
 it to your application's migrations. It is safe to run more than once.`,
@@ -106,18 +106,18 @@ it to your application's migrations. It is safe to run more than once.`,
 			_, err = io.WriteString(a.Out, outbox.Schema(table))
 			return err
 		},
-	}
+	})
 }
 
 func outboxStatusCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "status --database URL", Short: "Count unsubmitted rows and show why they are waiting",
 		Long: `Count outbox rows by tenant and state. Pending rows are retried automatically.
 Failed rows have no job, and unknown rows may have one; both need an operator's attention.`,
 		Example: "  fairlead outbox status --database postgres://app@localhost/shop",
 		Args:    outboxArguments,
 		RunE:    withOutbox(a, false, printOutbox),
-	}
+	})
 }
 
 func loadOutbox(a *cli.App, cmd *cobra.Command) (*config.Loaded, error) {
@@ -132,7 +132,7 @@ func loadOutbox(a *cli.App, cmd *cobra.Command) (*config.Loaded, error) {
 func withOutbox(
 	a *cli.App, writes bool,
 	run func(context.Context, *cli.App, *config.Loaded, *outbox.Table) error,
-) func(*cobra.Command, []string) error {
+) cli.Handler {
 	return func(cmd *cobra.Command, _ []string) error {
 		l, err := loadOutbox(a, cmd)
 		if err != nil {
@@ -222,10 +222,8 @@ func printOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 }
 
 func outboxProblem(l *config.Loaded, table *outbox.Table, err error) error {
-	p := &failure.Problem{
-		Code: failure.Unreachable, What: "cannot use " + table.String(), Why: err.Error(), Err: err,
-		Remedy: "check that PostgreSQL is running there, has this database, and is the primary",
-	}
+	p := failure.New(failure.Unreachable, "cannot use "+table.String()).Wrap(err).
+		Fix("check that PostgreSQL is running there, has this database, and is the primary")
 	switch {
 	case errors.Is(err, outbox.ErrSchema):
 		p.Code = failure.Usage

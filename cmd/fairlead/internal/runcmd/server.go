@@ -21,7 +21,7 @@ import (
 )
 
 func serverCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "server", Short: "Run a production server on one machine",
 		Long: `Run the control plane, one cell and a gateway in one process, with all state in
 --dir. The server needs no preparation.
@@ -42,9 +42,8 @@ Every flag can also be set in the server section of the configuration file or in
   fairlead server --dir /var/lib/fairlead/server --hosts jobs.example.com
   fairlead server --tls-cert-file fullchain.pem --tls-key-file privkey.pem
   fairlead server --plain-http --listen 127.0.0.1:7700 --trusted-proxies 127.0.0.1/32`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return server(a, cmd) },
-	}
+	})
 	f := cmd.Flags()
 	add := cli.SettingFlags(f, "server")
 	add("dir", "state `directory`")

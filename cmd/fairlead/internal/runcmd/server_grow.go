@@ -23,7 +23,7 @@ type growFlags struct {
 
 func serverGrowCommand(a *cli.App) *cobra.Command {
 	var f growFlags
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "grow", Short: "Turn a stopped server into the start of a cluster",
 		Long: `Move a stopped server's logs into the state directories of two agents: control-1,
 and cell-1-1 of the cell cell-1. Tenants, API keys, jobs and the certificate authority are kept.
@@ -37,9 +37,8 @@ Run the command as the server's user and with the server's configuration, includ
 keys.`,
 		Example: `  fairlead server grow --dry-run
   fairlead server grow --dir /var/lib/fairlead/server --to /var/lib/fairlead --yes`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return growServer(a, cmd, &f) },
-	}
+	})
 	flags := cmd.Flags()
 	flags.String("dir", agentconfig.DefaultServerDir, "state `directory` of the server")
 	flags.StringVar(&f.to, "to", "",

@@ -25,7 +25,7 @@ import (
 )
 
 func workerCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use:   "worker --operation OPERATION [-- COMMAND [ARG]...]",
 		Short: "Run a worker, or list connected workers",
 		Long: `Lease jobs of the named operations and run a program for each one. The program
@@ -87,7 +87,7 @@ tenant's key leases only its own.`,
 			return cli.UTF8Arguments(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return work(a, cmd, args) },
-	}
+	})
 	addWorkerFlags(cmd)
 	cmd.AddCommand(workerListCommand(a))
 	return cmd
@@ -260,10 +260,9 @@ func workerHandler(c config.Worker, argv []string) (worker.HandlerFunc, error) {
 	})
 	// All other causes have already been validated.
 	if fe, ok := errors.AsType[*cell.FieldError](err); ok && !c.AllowPrivateAddress {
-		return nil, &cell.FieldError{
-			Field: "--http", Problem: fe.Problem,
-			Remedy: fe.Remedy + ", or pass --allow-private-address for loopback and private addresses",
-		}
+		return nil, cell.Invalidf("--http",
+			fe.Remedy+", or pass --allow-private-address for loopback and private addresses", "%s",
+			fe.Problem)
 	}
 	return h, err
 }
@@ -296,17 +295,12 @@ func workerEnded(a *cli.App, w *worker.Worker, id cli.Target, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, worker.ErrStuck):
-		return &failure.Problem{
-			Code: failure.Failed, What: "the worker stopped because its jobs did not", Why: err.Error(),
-			Err: err, Remedy: "restart the worker; its log names the jobs that were stuck",
-		}
+		return failure.New(failure.Failed, "the worker stopped because its jobs did not").
+			Wrap(err).Fix("restart the worker; its log names the jobs that were stuck")
 	case !refused && (errors.Is(err, worker.ErrAbandoned) || errors.Is(err, worker.ErrUnreported)):
-		return &failure.Problem{
-			Code: failure.Failed, What: "the worker could not shut down cleanly", Why: err.Error(),
-			Err: err,
-			Remedy: "nothing is lost, because those jobs will run again on another worker; allow more " +
-				"time with --drain-timeout",
-		}
+		return failure.New(failure.Failed, "the worker could not shut down cleanly").Wrap(err).
+			Fix("nothing is lost, because those jobs will run again on another worker; allow " +
+				"more time with --drain-timeout")
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("worker: %w", err)
 	default:

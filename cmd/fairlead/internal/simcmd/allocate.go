@@ -26,7 +26,7 @@ type planAllocateFlags struct {
 
 func planAllocateCommand(a *cli.App) *cobra.Command {
 	var f planAllocateFlags
-	c := &cobra.Command{
+	c := a.Command(cli.Spec{
 		Use: "allocate", Short: "Calculate each tenant's fair share of a capacity",
 		Long: `Calculate the long-run shares that the scheduler gives to tenants. Each tenant
 first gets its reservation, up to its demand. The spare capacity is divided by weight, which gives
@@ -57,8 +57,7 @@ demand is unlimited.`,
   fairlead sim allocate -f tenants.yaml --capacity 6000 -o json
   fairlead sim allocate -f tenants.yaml --compare --equal-requests 4000
   fairlead sim allocate --policy policy.yaml --class batch --capacity 12000`,
-		Args: cli.Arguments(false),
-	}
+	})
 	c.Flags().StringVarP(&f.file, "file", "f", "",
 		"`file` with the tenants and the capacity, or - for standard input")
 	c.Flags().StringVar(&f.policy, "policy", "",

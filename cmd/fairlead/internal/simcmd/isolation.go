@@ -12,7 +12,7 @@ import (
 
 func planIsolationCommand(a *cli.App) *cobra.Command {
 	var s plan.Sharding
-	c := &cobra.Command{
+	c := a.Command(cli.Spec{
 		Use: "isolation", Short: "Calculate how well shuffle sharding isolates tenants",
 		Long: `Calculate the overlap between shuffle shards. In shuffle sharding, each tenant is
 assigned a small random subset of the workers or queues. A tenant that overloads or crashes its
@@ -22,7 +22,6 @@ With --heavy, the command also calculates the probability that a tenant is block
 of its workers is in the shard of at least one heavy tenant. No server is needed.`,
 		Example: `  fairlead sim isolation --workers 100 --hand 5 --tenants 1000
   fairlead sim isolation --workers 64 --hand 8 --heavy 4 -o json`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.Load(cmd)
 			if err != nil {
@@ -38,7 +37,7 @@ of its workers is in the shard of at least one heavy tenant. No server is needed
 			}
 			return printPlan(a.Printer(l), isolation)
 		},
-	}
+	})
 	c.Flags().IntVar(&s.Workers, "workers", 0, "total `number` of workers or queues")
 	c.Flags().IntVar(&s.Hand, "hand", 0, "shard size: the `number` of workers per tenant")
 	c.Flags().IntVar(&s.Tenants, "tenants", 0,
@@ -56,14 +55,13 @@ type planFlightFlags struct {
 
 func planFlightCommand(a *cli.App) *cobra.Command {
 	var f planFlightFlags
-	c := &cobra.Command{
+	c := a.Command(cli.Spec{
 		Use: "in-flight", Short: "Calculate the number of jobs in flight at a given rate",
 		Long: `Calculate the number of jobs in flight with Little's law: jobs started per second
 times seconds per job. When a downstream service slows down, this number grows in proportion. A
 concurrency cap (a tenant's --running-max or a concurrency key) limits it for any job duration,
 and a rate limit does not. No server is needed.`,
 		Example: "  fairlead sim in-flight --arrival-rate 100 --time 50ms --time 5s --cap 10",
-		Args:    cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.Load(cmd)
 			if err != nil {
@@ -83,7 +81,7 @@ and a rate limit does not. No server is needed.`,
 			}
 			return printPlan(a.Printer(l), flights)
 		},
-	}
+	})
 	c.Flags().StringVar(&f.rate, "arrival-rate", "", "number of `jobs` that start per second")
 	c.Flags().DurationSliceVar(&f.times, "time", nil,
 		"`duration` of a job; repeat to compare several")

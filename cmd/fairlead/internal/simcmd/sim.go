@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell/sim"
-	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
@@ -28,11 +27,10 @@ output.
 }
 
 func simListCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "list", Short: "List the built-in scenarios",
 		Long:    "List the built-in scenarios, which are published workloads with known results.",
 		Example: "  fairlead sim list\n  fairlead sim list -o name",
-		Args:    cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.Load(cmd)
 			if err != nil {
@@ -41,10 +39,10 @@ func simListCommand(a *cli.App) *cobra.Command {
 			if err := printScenarios(a.Printer(l)); err != nil {
 				return err
 			}
-			a.Hintf("%s", display.Command("sim run", sim.Builtins()[1]))
+			a.HintCommand("sim run", sim.Builtins()[1])
 			return nil
 		},
-	}
+	})
 }
 
 // scenarioView is a scenario in the machine-readable formats.
@@ -61,21 +59,22 @@ func printScenarios(p *output.Printer) error {
 	if !p.Human() {
 		return p.Value(strings.Join(sim.Builtins(), "\n"), map[string]any{"items": views})
 	}
-	var rows [][]string
+	table := output.NewTable("SCENARIO", "DESCRIPTION")
 	for _, v := range views {
-		rows = append(rows, []string{v.Name, v.Summary})
+		table.Add(v.Name, v.Summary)
 	}
-	return p.Section(output.Columns("SCENARIO", "DESCRIPTION"), rows)
+	return p.Table(table)
 }
 
 func simShowCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "show SCENARIO", Short: "Print a built-in scenario as YAML",
 		Long: `Print a built-in scenario as a starting point for your own. A scenario defines the
 workers, the cohorts of tenants, their jobs' arrival and run times, and the settings of the
 fairlead policy.`,
-		Example: "  fairlead sim show quiet-and-bulk-500ms > mine.yaml\n  fairlead sim run mine.yaml",
-		Args:    cli.Arguments(false, "SCENARIO"), ValidArgsFunction: cli.CompleteWords(sim.Builtins()...),
+		Example: "  fairlead sim show quiet-and-bulk-500ms > mine.yaml\n" +
+			"  fairlead sim run mine.yaml",
+		Complete: cli.CompleteWords(sim.Builtins()...),
 		RunE: func(_ *cobra.Command, args []string) error {
 			text, err := sim.BuiltinText(args[0])
 			if err != nil {
@@ -86,7 +85,7 @@ fairlead policy.`,
 			}
 			return nil
 		},
-	}
+	})
 }
 
 // The charts of a simulation.

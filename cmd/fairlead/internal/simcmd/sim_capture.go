@@ -13,10 +13,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/sim/trace"
-	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // captureFlags are the flags of sim capture.
@@ -31,7 +30,7 @@ func simCaptureCommand(a *cli.App) *cobra.Command {
 	c := captureFlags{
 		form: cli.NewEnum(string(trace.FormCSV), []string{string(trace.FormCSV), string(trace.FormJSONL)}),
 	}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "capture", Short: "Export a cell's recent workload as a trace",
 		Long: `Write a trace from a cell's flight recorder, which covers about the last day. The
 trace has the cell's slots and, for each attempt, the tenant, arrival time, run time, cost, class,
@@ -47,9 +46,8 @@ Requires an API key with the operate scope.`,
 		Example: `  fairlead sim capture --since 24h --out yesterday.csv
   fairlead sim capture --from 3h --until 2h --cell cell-a --out incident.csv
   fairlead sim capture | fairlead sim run - --policy fifo --policy fairlead`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runCapture(a, cmd, &c) },
-	}
+	})
 	f := cmd.Flags()
 	f.VarP(c.form, "output", "o", "output `format`: "+cli.CommaList(c.form.Valid))
 	f.StringVar(&c.out, "out", "", "`file` or directory to write to (default: standard output)")
@@ -76,8 +74,8 @@ func runCapture(a *cli.App, cmd *cobra.Command, c *captureFlags) error {
 		return err
 	}
 	write := func(w io.Writer) error {
-		req := &fairleadv1.CaptureTraceRequest{From: from, To: to, PageSize: cli.PageSizeMax}
-		return writeTrace(cmd.Context(), a, s, c, req, w)
+		req := &pb.CaptureTraceRequest{From: from, To: to, PageSize: cli.PageSizeMax}
+		return writeTrace(cmd.Context(), s, c, req, w)
 	}
 	path := c.out
 	if path == "" {
@@ -89,26 +87,25 @@ func runCapture(a *cli.App, cmd *cobra.Command, c *captureFlags) error {
 		}
 		path = filepath.Join(path, "trace."+c.form.Value)
 	}
-	if err := writeFile(path, write); err != nil {
+	if err := cli.WriteFileAtomic(path, 0o644, write); err != nil {
 		return err
 	}
 	a.Notef("Wrote %s.", path)
-	a.Hintf("%s", display.Command("sim run", path))
+	a.HintCommand("sim run", path)
 	return nil
 }
 
 // writeTrace writes a trace from the flight recorder, or else from the jobs that the cell retains.
 func writeTrace(
-	ctx context.Context, a *cli.App, s *cli.Session, c *captureFlags,
-	req *fairleadv1.CaptureTraceRequest, w io.Writer,
+	ctx context.Context, s *cli.Session, c *captureFlags, req *pb.CaptureTraceRequest, w io.Writer,
 ) error {
 	form := trace.Form(c.form.Value)
 	if !c.retained {
 		out := trace.NewWriter(w, form, true)
-		summary, err := readRecording(ctx, a, s, replay.Window{
+		summary, err := readRecording(ctx, s, replay.Window{
 			From: cli.InstantOrZero(req.From), To: cli.InstantOrZero(req.To), Backlog: c.period.From.Given,
 		}, out)
-		noteRecording(a, &summary)
+		noteRecording(s.App, &summary)
 		switch {
 		case errors.Is(err, errNoRecorder):
 		case err != nil:
@@ -119,13 +116,13 @@ func writeTrace(
 			return out.Flush()
 		}
 	}
-	jobs, err := capture(ctx, a, s, req)
+	jobs, err := capture(ctx, s, req)
 	if err != nil {
 		return err
 	}
 	if !c.retained {
-		a.Notef("The cell has no flight recorder, so the trace has only the finished jobs that it " +
-			"retains.")
+		s.Notef("The cell has no flight recorder, so the trace has only the finished jobs that " +
+			"it retains.")
 	}
 	if form == trace.FormJSONL {
 		return trace.WriteJSONL(w, jobs)
@@ -134,21 +131,18 @@ func writeTrace(
 }
 
 func nothingToCapture() error {
-	return &failure.Problem{
-		Code: failure.NotFound, What: "no jobs to capture",
-		Why:    "the cell has no record of jobs in that period",
-		Remedy: "use an earlier --since, or check the cell with: fairlead status",
-	}
+	return failure.New(failure.NotFound, "no jobs to capture").
+		Because("the cell has no record of jobs in that period").
+		Fix("use an earlier --since, or check the cell with: fairlead status")
 }
 
 // capture returns the finished jobs that a cell retains, with times relative to the first arrival.
 func capture(
-	ctx context.Context, a *cli.App, s *cli.Session, req *fairleadv1.CaptureTraceRequest,
+	ctx context.Context, s *cli.Session, req *pb.CaptureTraceRequest,
 ) ([]trace.Job, error) {
 	c := captured{}
-	shown := a.Now()
-	for {
-		resp, err := cli.Call(ctx, s, "capture the trace", s.Status.CaptureTrace, req)
+	shown := s.Now()
+	for resp, err := range cli.CallPages(ctx, s, "capture the trace", s.Status.CaptureTrace, req) {
 		if err != nil {
 			return nil, err
 		}
@@ -157,17 +151,14 @@ func capture(
 				return nil, err
 			}
 		}
-		if now := a.Now(); a.Interactive && now.Sub(shown) >= cli.ProgressDelay {
+		if now := s.Now(); s.Interactive && now.Sub(shown) >= cli.ProgressDelay {
 			shown = now
-			a.Notef("%d jobs so far", len(c.jobs))
-		}
-		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" {
-			break
+			s.Notef("%d jobs so far", len(c.jobs))
 		}
 	}
 	if c.omitted > 0 {
-		a.Notef("Omitted %d of %d jobs, which have not finished running.", c.omitted, c.omitted+len(c.jobs))
+		s.Notef("Omitted %d of %d jobs, which have not finished running.", c.omitted,
+			c.omitted+len(c.jobs))
 	}
 	if len(c.jobs) == 0 {
 		return nil, nothingToCapture()
@@ -186,7 +177,7 @@ type captured struct {
 
 // add adds a record, or omits it if it has no run to replay. Pages arrive in the order in which
 // jobs were accepted.
-func (c *captured) add(r *fairleadv1.TraceRecord) error {
+func (c *captured) add(r *pb.TraceRecord) error {
 	if r.GetFinish() == nil || r.GetRun().AsDuration() <= 0 {
 		c.omitted++
 		return nil
@@ -215,19 +206,19 @@ func (c *captured) add(r *fairleadv1.TraceRecord) error {
 	return nil
 }
 
-func traceClass(c fairleadv1.Class) (cell.Class, error) {
+func traceClass(c pb.Class) (cell.Class, error) {
 	switch c {
-	case fairleadv1.Class_CLASS_INTERACTIVE:
+	case pb.Class_CLASS_INTERACTIVE:
 		return cell.ClassInteractive, nil
-	case fairleadv1.Class_CLASS_BATCH:
+	case pb.Class_CLASS_BATCH:
 		return cell.ClassBatch, nil
-	case fairleadv1.Class_CLASS_UNSPECIFIED:
+	case pb.Class_CLASS_UNSPECIFIED:
 	}
 	return 0, errors.New("the cell has jobs of a class that this version does not know: " + c.String())
 }
 
 // capturedScheduling returns a captured job's scheduling fields.
-func capturedScheduling(r *fairleadv1.TraceRecord) cell.Scheduling {
+func capturedScheduling(r *pb.TraceRecord) cell.Scheduling {
 	s := cell.Scheduling{
 		Priority: r.GetPriority(), Preemptible: r.GetPreemptible(), Sidelined: r.GetSidelined(),
 	}

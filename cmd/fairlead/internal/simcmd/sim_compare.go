@@ -14,7 +14,7 @@ func simCompareCommand(a *cli.App) *cobra.Command {
 	var input SimInput
 	var scenario, out string
 	format := cli.NewFormatFlag(cli.FormatCSV)
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use:   "compare BEFORE AFTER --scenario SCENARIO|FILE",
 		Short: "Compare two policies tenant by tenant",
 		Long: `Replay the same workload under two policies, and show how each tenant's p50 wait,
@@ -25,8 +25,7 @@ scenario or a trace. Whether a tenant gains is decided by the first of these tha
 completed jobs, p95 wait, p50 wait, completion time.`,
 		Example: `  fairlead sim compare fifo fairlead --scenario quiet-and-bulk-500ms
   fairlead sim compare today.yaml proposed.yaml --scenario yesterday.csv -o csv`,
-		Args:              cli.Arguments(false, "BEFORE", "AFTER"),
-		ValidArgsFunction: cli.FirstArguments(2, cli.CompleteWordsAndFiles(sim.Policies()...)),
+		Complete: cli.FirstArguments(2, cli.CompleteWordsAndFiles(sim.Policies()...)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l, err := a.Load(cmd)
 			if err != nil {
@@ -61,7 +60,7 @@ completed jobs, p95 wait, p50 wait, completion time.`,
 			file.name = s.Name + "-compared." + extension(form)
 			return writeOutput(a, out, []simFile{file})
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringVar(&scenario, "scenario", "",
 		"`workload` to replay: a built-in scenario, a scenario file or a trace")

@@ -301,10 +301,7 @@ func unreadable(file string, err error) error {
 
 // unusable returns a usage error that lists all errors in a file's content, one per line.
 func unusable(what string, err error) error {
-	return &failure.Problem{
-		Code: failure.Usage, What: "cannot use " + what, Why: err.Error(),
-		Err: err,
-	}
+	return failure.New(failure.Usage, "cannot use "+what).Wrap(err)
 }
 
 // simPolicy returns the built-in policy or the policy file that a word names.

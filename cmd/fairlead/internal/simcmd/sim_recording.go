@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"time"
 
@@ -19,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // errNoRecorder reports that the cell's flight recorder is off, or that its release has none.
@@ -27,22 +26,22 @@ var errNoRecorder = errors.New("no flight recorder")
 
 // readRecording writes a window of the flight recorder to out, page by page.
 func readRecording(
-	ctx context.Context, a *cli.App, s *cli.Session, w replay.Window, out *trace.Writer,
+	ctx context.Context, s *cli.Session, w replay.Window, out *trace.Writer,
 ) (replay.Summary, error) {
-	progress := a.NewProgress()
+	progress := s.NewProgress()
 	defer progress.End()
 	jobs, read := 0, int64(0)
 	joiner := replay.New(w, func(j *trace.Job, slots int64) {
 		out.Add(j, slots)
 		jobs++
 	})
-	req := &fairleadv1.ReadRecorderRequest{}
+	req := &pb.ReadRecorderRequest{}
 	if !w.Backlog && w.From != 0 { // jobs in the backlog may have arrived at any earlier time
 		// Start early enough to include a record of the slots.
 		req.Since = timestamppb.New(w.From.Time().Add(-2 * flight.SlotsInterval))
 	}
-	for {
-		page, err := cli.Call(ctx, s, "capture the trace", s.History.ReadRecorder, req)
+	var end flight.Position
+	for page, err := range cli.CallPages(ctx, s, "capture the trace", s.History.ReadRecorder, req) {
 		if err == nil {
 			err = cli.CheckResponseCell(s, page.GetCell())
 		}
@@ -67,12 +66,12 @@ func readRecording(
 			progress.Updatef("%d jobs so far; read %s, up to %s",
 				jobs, output.Bytes(read), cli.UTCText(b.To.At.Time()))
 		}
-		req.PageToken = page.GetNextPageToken()
-		if req.PageToken == "" || joiner.Done() {
-			end := flight.Position{Index: page.GetEndIndex(), At: cli.InstantOrZero(page.GetEndTime())}
-			return joiner.Finish(end), nil
+		end = flight.Position{Index: page.GetEndIndex(), At: cli.InstantOrZero(page.GetEndTime())}
+		if joiner.Done() {
+			break
 		}
 	}
+	return joiner.Finish(end), nil
 }
 
 // unknownProcedure reports whether err may come from an older release, whose gateways deny unknown
@@ -124,9 +123,4 @@ func noteRecording(a *cli.App, s *replay.Summary) {
 		a.Notef("Warning: the simulator supports at most %d jobs; capture a shorter period.",
 			trace.JobsMax)
 	}
-}
-
-// writeFile writes the file at path, and replaces an existing file only if write succeeds.
-func writeFile(path string, write func(io.Writer) error) error {
-	return cli.WriteFileAtomic(path, 0o644, write)
 }

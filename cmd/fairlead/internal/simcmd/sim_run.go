@@ -37,7 +37,7 @@ func SimRunCommand(a *cli.App) *cobra.Command {
 		picture: cli.NewEnum(pictureTimeline, pictures()),
 		from:    cli.NewDuration(0), to: cli.NewDuration(0),
 	}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "run SCENARIO|FILE", Short: "Replay a workload under one or more policies",
 		Long: `Replay a scenario under each policy, and compare wait times, the bulk tenant's
 completion time and slot utilization in one table.
@@ -68,12 +68,12 @@ tenant, and by tenant.`,
 			"  fairlead sim run export.csv --column arrival=created_at --column run=duration:ms " +
 			"--column tenant=customer\n" +
 			"  fairlead sim run two-million-export --policy fairlead -o json",
-		Args:              cli.Arguments(false, "SCENARIO"),
-		ValidArgsFunction: cli.FirstArguments(1, cli.CompleteWordsAndFiles(sim.Builtins()...)),
+		Args:     cli.Arguments(false, "SCENARIO"),
+		Complete: cli.FirstArguments(1, cli.CompleteWordsAndFiles(sim.Builtins()...)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runSimulation(a, cmd, args[0], r)
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&r.policies, "policy", []string{sim.PolicyFIFO, sim.PolicyFairlead},
 		"`policy` to simulate; repeat to compare several")
@@ -82,8 +82,7 @@ tenant, and by tenant.`,
 	f.StringVar(&r.out, "out", "", "`file` or directory to write to (default: standard output)")
 	f.BoolVar(&r.tenants, "per-tenant", false, "also show each tenant")
 	f.BoolVar(&r.jobs, "jobs", false, "with -o csv, print one line per job")
-	f.Var(r.objective, "slo",
-		"SLO: the time from arrival within which 99% of jobs should finish")
+	f.Var(r.objective, "slo", "SLO: the time from arrival within which 99% of jobs should finish")
 	f.Var(r.picture, "picture", "with -o svg, the chart to draw: "+cli.CommaList(pictures()))
 	f.Var(r.from, "picture-start", "with -o svg, the start of the chart")
 	f.Var(r.to, "picture-end", "with -o svg, the end of the chart (default: the end of the run)")

@@ -137,15 +137,15 @@ func (b *bundle) planCluster(s *cli.Session) {
 }
 
 func (b *bundle) list(to io.Writer) error {
-	var rows [][]string
+	table := output.NewTable("PATH", "HOLDS")
 	for _, p := range b.Parts {
 		holds := p.Holds
 		if p.Problem != "" {
 			holds = "MISSING: " + output.Safe(p.Problem)
 		}
-		rows = append(rows, []string{output.Safe(p.Path), holds})
+		table.Add(p.Path, holds)
 	}
-	return (&output.Printer{Out: to}).Section(output.Columns("PATH", "HOLDS"), rows)
+	return (&output.Printer{Out: to}).Table(table)
 }
 
 func (b *bundle) collect(ctx context.Context) error {

@@ -17,7 +17,7 @@ import (
 )
 
 func consoleCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "console", Short: "Print a sign-in link for the web console",
 		Long: `Print a link that opens the web console, signed in with this command's API key. The
 link does not contain the key, but anyone who has it can use it for five minutes.
@@ -25,9 +25,8 @@ link does not contain the key, but anyone who has it can use it for five minutes
 An API key with the operate or admin scope sees the whole cluster. A tenant's key with the read
 scope sees only that tenant.`,
 		Example: "  fairlead console\n  fairlead console --as acme",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			link, err := consoleLink(cmd.Context(), s)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			link, err := consoleLink(ctx, s)
 			if err != nil {
 				return err
 			}
@@ -36,11 +35,11 @@ scope sees only that tenant.`,
 					Fields: map[string]*structpb.Value{"url": structpb.NewStringValue(link)},
 				})
 			}
-			a.Notef("Open this link within %.0f minutes:", signin.LinkLifetime.Minutes())
+			s.Notef("Open this link within %.0f minutes:", signin.LinkLifetime.Minutes())
 			_, err = fmt.Fprintln(a.Out, link)
 			return err
-		}),
-	}
+		},
+	})
 }
 
 func consoleLink(ctx context.Context, s *cli.Session) (string, error) {
@@ -50,10 +49,8 @@ func consoleLink(ctx context.Context, s *cli.Session) (string, error) {
 		connect.NewRequest(&emptypb.Empty{}))
 	switch {
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		return "", &failure.Problem{
-			Code: failure.Failed, What: s.Target.Addr + " does not serve the console",
-			Why: "the server has console.off set or runs an older release",
-		}
+		return "", failure.New(failure.Failed, s.Target.Addr+" does not serve the console").
+			Because("the server has console.off set or runs an older release")
 	case err != nil:
 		return "", err
 	case strings.HasPrefix(answer.Msg.GetValue(), "/"):

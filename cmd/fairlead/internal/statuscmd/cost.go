@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/proto/costline"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -46,7 +46,7 @@ func costReportCommand(a *cli.App) *cobra.Command {
 		by:     cli.NewEnum("tenant", []string{"tenant", "organization", "plan"}),
 		format: cli.NewFormatFlag(cli.FormatCSV),
 	}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "report", Short: "Allocate the cost of worker slots to tenants",
 		Long: `Price the slots that workers offered in all cells, and allocate that cost in four
 parts:
@@ -66,9 +66,8 @@ Requires an API key with the operate scope.`,
   fairlead cost report --price slot_hour=0.04 --rule reservation --by organization --since 7d
   fairlead cost report --price slot_hour=0.04 --by plan
   fairlead cost report --price slot_hour=0.04 --since 2026-11-01 --until 2026-12-01 -o csv`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runCostReport(a, cmd, &c) },
-	}
+	})
 	f := cmd.Flags()
 	f.StringVar(&c.price, "price", "",
 		"`price` of a slot in any currency, such as slot_hour=0.04 (required)")
@@ -80,21 +79,20 @@ Requires an API key with the operate scope.`,
 	return cmd
 }
 
-func (c *costFlags) request(now time.Time) (*fairleadv1.GetCostReportRequest, error) {
+func (c *costFlags) request(now time.Time) (*pb.GetCostReportRequest, error) {
 	if c.price == "" {
 		return nil, failure.Usagef("specify the cost of one slot per hour, such as --price "+
-			"slot_hour=0.04",
-			"--price is missing")
+			"slot_hour=0.04", "--price is missing")
 	}
 	price, err := costing.ParsePrice("--price", c.price)
 	if err != nil {
 		return nil, err
 	}
 	from, to, err := c.period.Bounds(now)
-	rule := fairleadv1.CostRule_value[costRulePrefix+strings.ToUpper(c.rule.Value)]
-	return &fairleadv1.GetCostReportRequest{
+	rule := pb.CostRule_value[costRulePrefix+strings.ToUpper(c.rule.Value)]
+	return &pb.GetCostReportRequest{
 		From: from, To: cmp.Or(to, timestamppb.New(now)), // the same period for all cells
-		Rule: fairleadv1.CostRule(rule), SlotHourMicros: int64(price),
+		Rule: pb.CostRule(rule), SlotHourMicros: int64(price),
 		ByOrganization: c.by.Value == "organization", ByPlan: c.by.Value == "plan",
 	}, err
 }
@@ -114,7 +112,7 @@ func runCostReport(a *cli.App, cmd *cobra.Command, c *costFlags) error {
 	}
 	report, err := costOfCell(cmd.Context(), s, req)
 	if c.cell == "" && cli.NeedsCell(err) {
-		report, err = costOfCells(cmd.Context(), a, s, req)
+		report, err = costOfCells(cmd.Context(), s, req)
 	}
 	if err != nil {
 		return err
@@ -131,44 +129,41 @@ func runCostReport(a *cli.App, cmd *cobra.Command, c *costFlags) error {
 	if err := printCost(a, format, req.GetByPlan(), report); err != nil || len(missing) == 0 {
 		return err
 	}
-	return &failure.Problem{
-		Code: failure.Unreachable, What: "the report is missing " + strings.Join(missing, ", "),
-		Remedy: "fix the cause that the report names, and run it again",
-	}
+	return failure.New(failure.Unreachable, "the report is missing "+strings.Join(missing, ", ")).
+		Fix("fix the cause that the report names, and run it again")
 }
 
 // costOfCell merges all pages of one cell's report.
 func costOfCell(
-	ctx context.Context, s *cli.Session, req *fairleadv1.GetCostReportRequest,
-) (*fairleadv1.GetCostReportResponse, error) {
+	ctx context.Context, s *cli.Session, req *pb.GetCostReportRequest,
+) (*pb.GetCostReportResponse, error) {
 	req = proto.CloneOf(req)
-	var lines []*fairleadv1.CostLine
-	for {
-		page, err := cli.CallWithTimeout(ctx, s, max(s.Timeout, costTimeout), "get the cost report",
+	fetch := func() (*pb.GetCostReportResponse, error) {
+		return cli.CallWithTimeout(ctx, s, max(s.Timeout, costTimeout), "get the cost report",
 			s.History.GetCostReport, req)
+	}
+	var report *pb.GetCostReportResponse
+	for page, err := range cli.Pages(req, fetch) {
 		if err != nil {
 			return nil, err
 		}
-		lines = append(lines, page.GetLines()...)
-		req.PageToken = page.GetNextPageToken()
-		if req.PageToken == "" {
-			page.Lines = lines
-			return page, nil
-		}
+		page.Lines = append(report.GetLines(), page.GetLines()...)
+		report = page
 	}
+	return report, nil
 }
 
 // costOfCells adds up the reports of all cells, and lists the cells that do not respond.
 func costOfCells(
-	ctx context.Context, a *cli.App, s *cli.Session, req *fairleadv1.GetCostReportRequest,
-) (*fairleadv1.GetCostReportResponse, error) {
-	statuses, err := a.CellStatuses(ctx, s) // finds unavailable cells quickly
+	ctx context.Context, s *cli.Session, req *pb.GetCostReportRequest,
+) (*pb.GetCostReportResponse, error) {
+	statuses, err := s.CellStatuses(ctx, s) // finds unavailable cells quickly
 	if err != nil {
 		return nil, err
 	}
-	progress := a.NewProgress()
+	progress := s.NewProgress()
 	defer progress.End()
-	sum := &fairleadv1.GetCostReportResponse{Rule: req.Rule, SlotHourMicros: req.SlotHourMicros}
+	sum := &pb.GetCostReportResponse{Rule: req.Rule, SlotHourMicros: req.SlotHourMicros}
 	failed := errors.New("no cell is running")
 	for i, status := range statuses {
 		if status.Status == nil && status.Err == nil {
@@ -176,7 +171,7 @@ func costOfCells(
 		}
 		name := status.Cell.GetName()
 		progress.Updatef("querying %s, cell %d of %d", name, i+1, len(statuses))
-		var part *fairleadv1.GetCostReportResponse
+		var part *pb.GetCostReportResponse
 		if status.Err == nil {
 			part, status.Err = costOfCell(cli.WithHeader(ctx, wire.HeaderCell, name), s, req)
 		} else {
@@ -184,7 +179,7 @@ func costOfCells(
 		}
 		if status.Err != nil {
 			failed = status.Err
-			sum.Cells = append(sum.Cells, &fairleadv1.CostCoverage{Cell: name, Problem: failed.Error()})
+			sum.Cells = append(sum.Cells, &pb.CostCoverage{Cell: name, Problem: failed.Error()})
 			continue
 		}
 		sum.From, sum.To = part.GetFrom(), part.GetTo()

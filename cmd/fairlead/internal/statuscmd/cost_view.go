@@ -11,10 +11,10 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func printCost(a *cli.App, format string, byPlan bool, r *fairleadv1.GetCostReportResponse) error {
+func printCost(a *cli.App, format string, byPlan bool, r *pb.GetCostReportResponse) error {
 	if format == cli.FormatCSV {
 		for _, note := range costNotes(r) {
 			a.Notef("%s", note)
@@ -48,7 +48,7 @@ func printCost(a *cli.App, format string, byPlan bool, r *fairleadv1.GetCostRepo
 			rows[i] = slices.Delete(row, from, to)
 		}
 	}
-	switch planned := func(l *fairleadv1.CostLine) bool { return l.GetPlan() != "" }; {
+	switch planned := func(l *pb.CostLine) bool { return l.GetPlan() != "" }; {
 	case !slices.ContainsFunc(r.GetLines(), planned):
 		drop(2, 3)
 	case byPlan:
@@ -65,7 +65,7 @@ func printCost(a *cli.App, format string, byPlan bool, r *fairleadv1.GetCostRepo
 	return p.Text("\n" + strings.Join(costNotes(r), "\n"))
 }
 
-func costRow(name string, l *fairleadv1.CostLine, decimals int) []string {
+func costRow(name string, l *pb.CostLine, decimals int) []string {
 	money := func(micros int64) string { return currency(float64(micros), decimals) }
 	totals := []int64{
 		l.GetTotalByUsageMicros(), l.GetTotalByReservationMicros(), l.GetTotalByEqualMicros(),
@@ -91,7 +91,7 @@ func currency(micros float64, decimals int) string {
 }
 
 // costNotes describes the period, the rule and any missing data.
-func costNotes(r *fairleadv1.GetCostReportResponse) []string {
+func costNotes(r *pb.GetCostReportResponse) []string {
 	from, rule := r.GetFrom().AsTime(), output.Enum(r.GetRule(), costRulePrefix)
 	var notes []string
 	var hours float64
@@ -125,7 +125,7 @@ func costNotes(r *fairleadv1.GetCostReportResponse) []string {
 
 // costRecords returns CSV records without a total, so that columns can be summed. Each record
 // repeats the report's parameters, because the file is shared without the notes.
-func costRecords(r *fairleadv1.GetCostReportResponse) [][]string {
+func costRecords(r *pb.GetCostReportResponse) [][]string {
 	from, to := r.GetFrom().AsTime(), r.GetTo().AsTime()
 	var recorded float64
 	for _, c := range r.GetCells() {

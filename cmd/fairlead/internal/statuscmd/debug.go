@@ -2,6 +2,7 @@ package statuscmd
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"time"
 
@@ -20,9 +21,8 @@ func debugCommand(a *cli.App) *cobra.Command {
 
 func debugBundleCommand(a *cli.App) *cobra.Command {
 	var path string
-	var dryRun bool
 	cpu := cli.NewDuration(5 * time.Second)
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "bundle", Short: "Write a support bundle with state, logs and profiles",
 		Long: `Write a .tar.gz file with the state of the control plane and of each cell, recent
 events, and each agent's configuration, recent log lines and profiles. The command first lists
@@ -35,51 +35,50 @@ Anything that is unavailable, such as data from an agent that is down, is report
 
 Requires an API key with the admin and operate scopes.`,
 		Example: "  fairlead debug bundle --dry-run\n  fairlead debug bundle --out night.tar.gz",
-		Args:    cli.Arguments(false),
-	}
-	cmd.RunE = a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-		if err := dump.CheckCPU("--cpu", cpu.Value); err != nil {
-			return err
-		}
-		name := "fairlead-debug-" + a.Now().UTC().Format("20060102-150405")
-		b := &bundle{name: name, made: a.Now(), cpu: cpu.Value}
-		if err := b.plan(cmd.Context(), s); err != nil {
-			return err
-		}
-		if s.Out.Human() {
-			if err := b.list(s.Out.Out); err != nil {
+		DryRun:  "list the contents without collecting them",
+		Run: func(ctx context.Context, s *cli.Session) error {
+			if err := dump.CheckCPU("--cpu", cpu.Value); err != nil {
 				return err
 			}
-		}
-		if !dryRun {
-			b.File = cmp.Or(path, name+".tar.gz")
-			if cpu.Value > 0 {
-				a.Notef("Collecting. The profiles take %v.", cpu.Value)
-			}
-			write := func(w io.Writer) error { return b.write(cmd.Context(), w) }
-			if err := cli.WriteFileAtomic(b.File, 0o600, write); err != nil {
+			name := "fairlead-debug-" + s.Now().UTC().Format("20060102-150405")
+			b := &bundle{name: name, made: s.Now(), cpu: cpu.Value}
+			if err := b.plan(ctx, s); err != nil {
 				return err
 			}
-		}
-		return reportBundle(a, s.Out, b)
+			if s.Out.Human() {
+				if err := b.list(s.Out.Out); err != nil {
+					return err
+				}
+			}
+			if !s.DryRun {
+				b.File = cmp.Or(path, name+".tar.gz")
+				if cpu.Value > 0 {
+					s.Notef("Collecting. The profiles take %v.", cpu.Value)
+				}
+				write := func(w io.Writer) error { return b.write(ctx, w) }
+				if err := cli.WriteFileAtomic(b.File, 0o600, write); err != nil {
+					return err
+				}
+			}
+			return reportBundle(s, b)
+		},
 	})
 	cmd.Flags().StringVar(&path, "out", "", "`file` to write (default fairlead-debug-TIME.tar.gz)")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the contents without collecting them")
 	cmd.Flags().Var(cpu, "cpu", "duration of each agent's CPU profile; 0 disables it")
 	return cmd
 }
 
-func reportBundle(a *cli.App, p *output.Printer, b *bundle) error {
+func reportBundle(s *cli.Session, b *bundle) error {
 	for _, part := range b.Parts {
 		if part.Problem != "" {
-			a.Notef("Warning: %s is missing: %s", output.Safe(part.Path), output.Safe(part.Problem))
+			s.Notef("Warning: %s is missing: %s", output.Safe(part.Path), output.Safe(part.Problem))
 		}
 	}
 	switch {
-	case !p.Human():
-		return p.Value(b.File, b)
+	case !s.Out.Human():
+		return s.Out.Value(b.File, b)
 	case b.File != "":
-		a.Notef("Wrote %s.", output.Safe(b.File))
+		s.Notef("Wrote %s.", output.Safe(b.File))
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/incident"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -16,7 +15,7 @@ import (
 func incidentCommand(a *cli.App) *cobra.Command {
 	var period cli.PeriodFlags
 	req := &pb.GetIncidentRequest{}
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "incident", Short: "Analyze an incident and compare mitigations",
 		Long: `Show which tenants missed their SLOs, what caused it and what would help. The
 command replays the cell's recorded work through the scheduler once per mitigation: more workers,
@@ -33,22 +32,22 @@ Requires an API key with the operate scope.`,
 		Example: `  fairlead incident
   fairlead incident --since 02:10 --until 03:30 --cell cell-a
   fairlead incident --since 2h -o json`,
-		Args: cli.Arguments(false),
-	}
-	cmd.RunE = a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) (err error) {
-		if req.From, req.To, err = period.Bounds(a.Now()); err != nil {
-			return err
-		}
-		progress := a.NewProgress()
-		if a.Interactive {
-			progress.UpdateBeforef(incident.TimeMax, "Replaying the recorded work with each mitigation…")
-		}
-		resp, err := getIncident(cmd.Context(), s, req)
-		progress.End()
-		if err != nil {
-			return err
-		}
-		return printIncident(a, s.Out, resp)
+		Run: func(ctx context.Context, s *cli.Session) (err error) {
+			if req.From, req.To, err = period.Bounds(s.Now()); err != nil {
+				return err
+			}
+			progress := s.NewProgress()
+			if s.Interactive {
+				progress.UpdateBeforef(incident.TimeMax,
+					"Replaying the recorded work with each mitigation…")
+			}
+			resp, err := getIncident(ctx, s, req)
+			progress.End()
+			if err != nil {
+				return err
+			}
+			return printIncident(s, resp)
+		},
 	})
 	period.Add(cmd, "start of the period: a `time`, a date or a duration ago")
 	cli.CellFlag(cmd, &req.Cell, "analyze only this `cell`")
@@ -62,13 +61,13 @@ func getIncident(
 	return cli.CallWithTimeout(ctx, s, timeout, "analyze the incident", s.Incidents.GetIncident, req)
 }
 
-func printIncident(a *cli.App, p *output.Printer, m *pb.GetIncidentResponse) error {
-	if !p.Human() {
-		return p.Object(m.GetIncident().GetCause(), m)
+func printIncident(s *cli.Session, m *pb.GetIncidentResponse) error {
+	if !s.Out.Human() {
+		return s.Out.Object(m.GetIncident().GetCause(), m)
 	}
-	_, err := io.WriteString(p.Out, incidentStyle(a).Incident(a.Now(), m))
+	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Incident(s.Now(), m))
 	if all := m.GetRemedies(); m.GetForecast() && len(all) > 0 && len(all[0].GetCommands()) > 0 {
-		a.Hintf("%s", strings.Join(incidentStyle(a).Commands(all[0]), " && "))
+		s.Hintf("%s", strings.Join(incidentStyle(s.App).Commands(all[0]), " && "))
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/measureview"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -28,7 +28,7 @@ func windowFlag(cmd *cobra.Command, usual time.Duration) func() (*durationpb.Dur
 }
 
 func tenantMeasuresCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "metrics [TENANT]", Short: "Show a tenant's wait times and SLO metrics",
 		Long: `Show whether a tenant meets its SLOs, how long its jobs waited and ran, why they
 waited, and how much of its share it received. TENANT defaults to the API key's own tenant. The
@@ -38,17 +38,17 @@ Requires an API key with the read, operate or admin scope. Only the last two rev
 tenant caused a wait.`,
 		Example: "  fairlead tenant metrics acme\n" +
 			"  fairlead tenant metrics acme --window 24h -o wide",
-		Args: cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
-	}
+		Complete: a.CompleteOne(cli.TenantNames),
+	})
 	checkedWindow := windowFlag(cmd, 5*time.Minute)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		window, err := checkedWindow()
 		if err != nil {
 			return err
 		}
-		ask := func(ctx context.Context, s *cli.Session) (*fairleadv1.GetTenantMeasuresResponse, error) {
+		ask := func(ctx context.Context, s *cli.Session) (*pb.GetTenantMeasuresResponse, error) {
 			return cli.Call(ctx, s, "get the tenant's metrics", s.Measures.GetTenantMeasures,
-				&fairleadv1.GetTenantMeasuresRequest{Window: window})
+				&pb.GetTenantMeasuresRequest{Window: window})
 		}
 		return cli.QueryTenant(a, cmd, args, ask, measureview.Tenant)
 	}
@@ -56,7 +56,7 @@ tenant caused a wait.`,
 }
 
 func cellMeasuresCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "metrics [CELL]", Short: "Show a cell's wait times, SLO metrics and slot demand",
 		Long: `Show, for each class, the fraction of jobs that started on time and the fraction of
 tenants that met their SLO. The first can look healthy while a small tenant is affected. The
@@ -64,9 +64,9 @@ output also includes wait times, lent and borrowed slots, and the number of slot
 every SLO. CELL is optional if there is only one cell.
 
 Requires an API key with the operate or admin scope.`,
-		Example: "  fairlead cell metrics\n  fairlead cell metrics cell-a --window 1h -o json",
-		Args:    cli.OptionalArgument("CELL"), ValidArgsFunction: a.CompleteOne(cli.CellNames),
-	}
+		Example:  "  fairlead cell metrics\n  fairlead cell metrics cell-a --window 1h -o json",
+		Complete: a.CompleteOne(cli.CellNames),
+	})
 	var named string
 	cli.CellFlag(cmd, &named, "`cell` to show, as an alternative to the argument")
 	checkedWindow := windowFlag(cmd, 5*time.Minute)
@@ -88,7 +88,7 @@ Requires an API key with the operate or admin scope.`,
 				"the cluster has several cells")
 		}
 		m, err := cli.Call(cli.WithHeader(cmd.Context(), wire.HeaderCell, cells[0]), s, "get the cell's metrics",
-			s.Measures.GetCellMeasures, &fairleadv1.GetCellMeasuresRequest{Window: window})
+			s.Measures.GetCellMeasures, &pb.GetCellMeasuresRequest{Window: window})
 		switch {
 		case err != nil:
 			return err

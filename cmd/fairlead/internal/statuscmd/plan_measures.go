@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 
 func planMeasuresCommand(a *cli.App) *cobra.Command {
 	req := &pb.ListPlanMeasuresRequest{}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "metrics", Short: "Compare waits, work, rejections and cost by plan",
 		Long: `Show, for the tenants of each plan in all cells, how long their jobs waited, their
 share of the completed jobs and of the cost, and how many of their jobs the cells rejected. A cell's
@@ -25,57 +26,54 @@ For cost in money, use fairlead cost report --by plan.
 
 Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead plan metrics\n  fairlead plan metrics --window 24h -o wide",
-		Args:    cli.Arguments(false),
-	}
+	})
 	checkedWindow := windowFlag(cmd, time.Hour)
 	cli.CellFlag(cmd, &req.Cell, "show only this `cell`")
 	cmd.RunE = a.WithSession(cli.RoleAdmin,
-		func(cmd *cobra.Command, _ []string, s *cli.Session) (err error) {
+		func(ctx context.Context, s *cli.Session) (err error) {
 			if req.Window, err = checkedWindow(); err != nil {
 				return err
 			}
-			m, err := cli.Call(cmd.Context(), s, "get the plans' metrics", s.Incidents.ListPlanMeasures, req)
+			m, err := cli.Call(ctx, s, "get the plans' metrics", s.Incidents.ListPlanMeasures, req)
 			if err != nil {
 				return err
 			}
-			if err := printPlanMeasures(a, s.Out, m); err != nil || len(m.GetMissingCells()) == 0 {
+			if err := printPlanMeasures(s, m); err != nil || len(m.GetMissingCells()) == 0 {
 				return err
 			}
-			return &failure.Problem{
-				Code:   failure.Unreachable,
-				What:   "the figures are missing " + strings.Join(m.GetMissingCells(), ", "),
-				Remedy: "see why with: " + display.Command("status"),
-			}
+			return failure.New(failure.Unreachable,
+				"the figures are missing "+strings.Join(m.GetMissingCells(), ", ")).
+				Fix("see why with: " + display.Command("status"))
 		})
 	return cmd
 }
 
-func printPlanMeasures(a *cli.App, p *output.Printer, m *pb.ListPlanMeasuresResponse) error {
-	if !p.Human() && p.Format != output.FormatName {
-		return p.Object("", m)
+func printPlanMeasures(s *cli.Session, m *pb.ListPlanMeasuresResponse) error {
+	if !s.Out.Human() && s.Out.Format != output.FormatName {
+		return s.Out.Object("", m)
 	}
-	list := output.NewList(p, output.View[*pb.PlanMeasures]{
-		Name: (*pb.PlanMeasures).GetPlan,
-		Columns: output.Columns(
-			"PLAN", "[SUBMITTED]", "REJECTED", "WAIT P50", "WAIT P95", "[WAIT P99]", "LATE", "SUCCEEDED",
-			"SHARE", "FAILED", "COST", "COST SHARE",
-		),
-		Row: func(x *pb.PlanMeasures) []string {
-			return []string{
-				output.Safe(x.GetPlan()), cli.Decimal(x.GetSubmitted()), cli.Decimal(x.GetRejected()),
-				output.ProtoDuration(x.GetWaitP50()), output.ProtoDuration(x.GetWaitP95()),
-				output.ProtoDuration(x.GetWaitP99()), cli.Decimal(x.GetLate()), cli.Decimal(x.GetSucceeded()),
-				output.Share(x.GetCompletedShare()), cli.Decimal(x.GetFailed()),
-				cli.UnitOf(m.GetCostUnit()).Text(x.GetCost()), output.Share(x.GetCostShare()),
-			}
-		},
+	name := (*pb.PlanMeasures).GetPlan
+	view := output.NewView(name, func(x *pb.PlanMeasures, f *output.Fields) {
+		f.Column("PLAN", x.GetPlan())
+		f.Column("[SUBMITTED]", x.GetSubmitted())
+		f.Column("REJECTED", x.GetRejected())
+		f.Column("WAIT P50", output.ProtoDuration(x.GetWaitP50()))
+		f.Column("WAIT P95", output.ProtoDuration(x.GetWaitP95()))
+		f.Column("[WAIT P99]", output.ProtoDuration(x.GetWaitP99()))
+		f.Column("LATE", x.GetLate())
+		f.Column("SUCCEEDED", x.GetSucceeded())
+		f.Column("SHARE", output.Share(x.GetCompletedShare()))
+		f.Column("FAILED", x.GetFailed())
+		f.Column("COST", cli.UnitOf(m.GetCostUnit()).Text(x.GetCost()))
+		f.Column("COST SHARE", output.Share(x.GetCostShare()))
 	})
-	if err := list.Add(m.GetPlans()...); err != nil {
+	if err := output.WriteList(s.Out, view, m.GetPlans()); err != nil {
 		return err
 	}
-	if m.GetStartTime() != nil && p.Human() {
-		a.Notef("Since %s. WAIT and LATE omit jobs that are still waiting; fairlead status has those.",
+	if m.GetStartTime() != nil && s.Out.Human() {
+		s.Notef("Since %s. WAIT and LATE omit jobs that are still waiting; fairlead status "+
+			"has those.",
 			cli.UTCText(m.GetStartTime().AsTime()))
 	}
-	return list.Close()
+	return nil
 }

@@ -25,9 +25,8 @@ names only the worst affected objects. The list of problems has all of them.`,
 
 func problemListCommand(a *cli.App) *cobra.Command {
 	var kind string
-	var limit int
 	req := &pb.ListProblemsRequest{}
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List each tenant, schedule or other object that has a problem",
 		Long: `List the current problems of all cells and of the control plane, with one row for each
 affected object, ordered by kind, name and tenant. An incident is one row; to list its tenants, use
@@ -41,8 +40,8 @@ Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead problem list\n" +
 			"  fairlead problem list --kind failing_jobs --name send-email -o wide\n" +
 			"  fairlead problem list --kind stalled_schedules -o json",
-		Args: cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
+		Limit: true,
+		Check: func(cmd *cobra.Command, _ []string) error {
 			req.Kind = problem.ParseKind(kind)
 			if req.GetKind() == 0 && kind != "" {
 				return failure.Usagef("use one of "+strings.Join(problem.Labels(), ", "),
@@ -50,38 +49,32 @@ Requires an API key with the operate or admin scope.`,
 			}
 			return cli.CheckCell(cmd, req.GetCell())
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return listProblems(cmd.Context(), a, s, req, limit)
-		}),
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return listProblems(ctx, s, req)
+		},
+	})
 	cmd.Flags().StringVar(&kind, "kind", "", "only this `kind`, such as failing_jobs or no_worker")
 	cli.CompleteFlag(cmd, "kind", cli.CompleteWords(problem.Labels()...))
 	cmd.Flags().StringVar(&req.Name, "name", "", "only problems with this `name`, such as an operation")
 	cli.CellFlag(cmd, &req.Cell, "only this `cell`")
-	cli.LimitFlag(cmd, &limit)
 	return cmd
 }
 
-func listProblems(
-	ctx context.Context, a *cli.App, s *cli.Session, req *pb.ListProblemsRequest, limit int,
-) error {
+func listProblems(ctx context.Context, s *cli.Session, req *pb.ListProblemsRequest) error {
 	var missing []string
-	err := cli.WritePages(s.Out, problemView(a), limit,
-		func(size int32, token string) ([]*pb.Problem, string, error) {
-			req.PageSize, req.PageToken = size, token
-			page, err := cli.Call(ctx, s, "list the problems", s.Incidents.ListProblems, req)
-			missing = append(missing, page.GetMissingCells()...)
-			return page.GetProblems(), page.GetNextPageToken(), err
-		})
+	problems := func(page *pb.ListProblemsResponse) []*pb.Problem {
+		missing = append(missing, page.GetMissingCells()...)
+		return page.GetProblems()
+	}
+	err := cli.List(ctx, s, "list the problems", s.Incidents.ListProblems, req,
+		problems, problemView(s.App))
 	if err != nil || len(missing) == 0 {
 		return err
 	}
 	slices.Sort(missing)
-	return &failure.Problem{
-		Code:   failure.Unreachable,
-		What:   "the list is missing the problems of " + strings.Join(slices.Compact(missing), ", "),
-		Remedy: "see why with: " + display.Command("status"),
-	}
+	return failure.New(failure.Unreachable,
+		"the list is missing the problems of "+strings.Join(slices.Compact(missing), ", ")).
+		Fix("see why with: " + display.Command("status"))
 }
 
 // objectOf returns the object of a row. An incident affects several tenants, so its object is the
@@ -94,26 +87,25 @@ func objectOf(p *pb.Problem) *pb.ProblemSubject {
 }
 
 func problemView(a *cli.App) output.View[*pb.Problem] {
-	return output.View[*pb.Problem]{
-		Columns: output.Columns(
-			"KIND", "[NAME]", "SEVERITY", "TENANT", "CELL", "AGE", "SUMMARY", "[DETAIL]", "[NEXT]",
-		),
-		Name: func(p *pb.Problem) string {
-			s := objectOf(p)
-			if p.GetKind() == problem.Deadlocks || p.GetKind() == problem.StalledSequences {
-				return s.GetJobId()
-			}
-			return cmp.Or(s.GetScheduleId(), s.GetBatchId(), s.GetBudgetId(), s.GetAgent(),
-				s.GetMigrationId(), s.GetOutbox(), s.GetTenant(), s.GetCell(), problem.Label(p.GetKind()))
-		},
-		Row: func(p *pb.Problem) []string {
-			s := objectOf(p)
-			return []string{
-				problem.Label(p.GetKind()), output.Safe(p.GetName()),
-				output.Enum(p.GetSeverity(), "SEVERITY_"), output.Safe(s.GetTenant()),
-				output.Safe(s.GetCell()), output.Age(a.Now(), p.GetStartTime()),
-				output.Safe(p.GetSummary()), output.Safe(p.GetDetail()), output.Safe(p.GetCommand()),
-			}
-		},
+	name := func(p *pb.Problem) string {
+		s := objectOf(p)
+		if p.GetKind() == problem.Deadlocks || p.GetKind() == problem.StalledSequences {
+			return s.GetJobId()
+		}
+		return cmp.Or(s.GetScheduleId(), s.GetBatchId(), s.GetBudgetId(), s.GetAgent(),
+			s.GetMigrationId(), s.GetOutbox(), s.GetTenant(), s.GetCell(),
+			problem.Label(p.GetKind()))
 	}
+	return output.NewView(name, func(p *pb.Problem, f *output.Fields) {
+		s := objectOf(p)
+		f.Column("KIND", problem.Label(p.GetKind()))
+		f.Column("[NAME]", p.GetName())
+		f.Column("SEVERITY", output.Enum(p.GetSeverity(), "SEVERITY_"))
+		f.Column("TENANT", s.GetTenant())
+		f.Column("CELL", s.GetCell())
+		f.Column("AGE", a.Age(p.GetStartTime()))
+		f.Column("SUMMARY", p.GetSummary())
+		f.Column("[DETAIL]", p.GetDetail())
+		f.Column("[NEXT]", p.GetCommand())
+	})
 }

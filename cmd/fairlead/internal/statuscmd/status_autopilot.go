@@ -5,8 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -17,19 +16,19 @@ const (
 
 // printAutopilot ends a status with the whales, spare cells and proposals, if the control plane
 // responds and there are any.
-func printAutopilot(ctx context.Context, s *cli.Session, p *output.Printer) error {
-	if !p.Human() {
+func printAutopilot(ctx context.Context, s *cli.Session) error {
+	if !s.Out.Human() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, autopilotTimeout)
 	defer cancel()
-	resp, _ := s.Placement.GetAutopilot(ctx, &fairleadv1.GetAutopilotRequest{}) // nil has none
+	resp, _ := s.Placement.GetAutopilot(ctx, &pb.GetAutopilotRequest{}) // nil has none
 	m := resp.GetAutopilot()
 	if len(m.GetWhales())+len(m.GetSpares())+len(m.GetProposals()) == 0 {
 		return nil
 	}
-	if err := p.Text(""); err != nil {
+	if err := s.Out.Text(""); err != nil {
 		return err
 	}
-	return cli.PrintAutopilot(p, m, autopilotRowsMax)
+	return cli.PrintAutopilot(s.Out, m, autopilotRowsMax)
 }

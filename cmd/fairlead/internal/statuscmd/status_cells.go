@@ -10,43 +10,34 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // statusOfCells prints a row for each cell, repeatedly if every is positive. It returns an error if
 // a cell does not respond.
-func statusOfCells(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, every time.Duration,
-) error {
-	for {
-		statuses, err := a.CellStatuses(ctx, s)
+func statusOfCells(ctx context.Context, s *cli.Session, every time.Duration) error {
+	return cli.Poll{Interval: every}.Until(ctx, func() (bool, error) {
+		statuses, err := s.CellStatuses(ctx, s)
 		if err != nil {
-			return err
+			return false, err
 		}
 		if every > 0 {
-			err = printRefreshHeader(a, p)
+			err = printRefreshHeader(s)
 		}
 		if err == nil {
-			addProblems(statuses, printSummary(ctx, a, s, p))
-			err = cmp.Or(printCellStatuses(p, statuses, every > 0), printAutopilot(ctx, s, p))
+			addProblems(statuses, printSummary(ctx, s))
+			err = cmp.Or(printCellStatuses(s.Out, statuses, every > 0), printAutopilot(ctx, s))
 		}
-		if err != nil {
-			return err
+		if err != nil || every > 0 {
+			return false, err
 		}
-		if every == 0 {
-			a.Hintf("%s", display.Command("status", display.Flag("cell", busiest(statuses))))
-			return unreachableCells(statuses)
-		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(every):
-		}
-	}
+		s.HintCommand("status", display.Flag("cell", busiest(statuses)))
+		return true, unreachableCells(statuses)
+	})
 }
 
 // addProblems copies each cell's problems from the overview, which may be nil.
-func addProblems(statuses []cli.CellStatus, o *fairleadv1.GetOverviewResponse) {
+func addProblems(statuses []cli.CellStatus, o *pb.GetOverviewResponse) {
 	for _, c := range o.GetCells() {
 		for i := range statuses {
 			if statuses[i].Cell.GetName() == c.GetCell() {
@@ -67,8 +58,8 @@ func printCellStatuses(p *output.Printer, statuses []cli.CellStatus, repeating b
 			"REJECTED IN 10M", "STATE",
 		), rows)
 	}
-	list := output.NewList(p, output.View[*fairleadv1.GetStatusResponse]{
-		Name: (*fairleadv1.GetStatusResponse).GetCell,
+	list := output.NewList(p, output.View[*pb.GetStatusResponse]{
+		Name: (*pb.GetStatusResponse).GetCell,
 	})
 	for _, l := range statuses {
 		if l.Status == nil {
@@ -118,8 +109,6 @@ func unreachableCells(statuses []cli.CellStatus) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return &failure.Problem{
-		Code: failure.Unreachable, What: "no status from " + strings.Join(names, ", "),
-		Remedy: "check the replicas with: " + display.Command("cell get", names[0]),
-	}
+	return failure.New(failure.Unreachable, "no status from "+strings.Join(names, ", ")).
+		Fix("check the replicas with: " + display.Command("cell get", names[0]))
 }

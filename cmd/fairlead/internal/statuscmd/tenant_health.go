@@ -12,7 +12,7 @@ import (
 )
 
 func tenantHealthCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.Command(cli.Spec{
 		Use: "health [TENANT]", Short: "Show a tenant's current problems",
 		Long: `Show one tenant's health summary, worst problem first: late or failing jobs, jobs
 without a worker, stalled schedules, failing webhooks, rejections and job batches that were left
@@ -20,8 +20,8 @@ open. Each problem comes with the command to run next. TENANT defaults to the AP
 For the whole cluster, use fairlead status.
 
 Requires an API key with the read, operate or admin scope.`,
-		Example: "  fairlead tenant health acme\n  fairlead tenant health acme -o json",
-		Args:    cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
+		Example:  "  fairlead tenant health acme\n  fairlead tenant health acme -o json",
+		Complete: a.CompleteOne(cli.TenantNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ask := func(ctx context.Context, s *cli.Session) (*pb.GetTenantHealthResponse, error) {
 				return cli.Call(ctx, s, "get the tenant's health", s.Measures.GetTenantHealth,
@@ -33,5 +33,5 @@ Requires an API key with the read, operate or admin scope.`,
 			}
 			return cli.QueryTenant(a, cmd, args, ask, show)
 		},
-	}
+	})
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/incidentview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/measureview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -25,7 +24,7 @@ func topCommand(a *cli.App) *cobra.Command {
 	var cellName string
 	var once, watch bool
 	interval := cli.NewDuration(time.Second)
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "top", Short: "Watch health, SLOs and noisy neighbors live",
 		Long: `Show the health summary of all cells live, worst problem first. If SLOs are breached,
 the view shows the affected tenants and who holds the slots. Otherwise it shows the tenants that
@@ -40,31 +39,25 @@ it.
 
 Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead top\n  fairlead top --cell cell-a --once\n  fairlead top --watch -o json",
-		Args:    cli.Arguments(false),
-	}
-	cmd.RunE = a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-		switch {
-		case once && watch:
-			return cli.Exclusive(cmd, "once", "watch")
-		case interval.Value < cli.WatchMin:
-			return failure.Usagef("use a duration such as 2s",
-				"--interval is %v, below %v", interval.Value, cli.WatchMin)
-		}
-		for ctx := cmd.Context(); ; {
-			o, err := getOverview(ctx, s, cellName)
-			if err != nil {
-				return err
+		Run: func(ctx context.Context, s *cli.Session) error {
+			switch {
+			case once && watch:
+				return cli.Exclusive(s.Cmd, "once", "watch")
+			case interval.Value < cli.WatchMin:
+				return failure.Usagef("use a duration such as 2s",
+					"--interval is %v, below %v", interval.Value, cli.WatchMin)
 			}
-			if !once && !watch && a.LiveScreen(s.Out).In != nil {
-				return top(ctx, a, s, cellName, interval.Value, o)
-			}
-			if err := printOverview(a, s.Out, o, watch); err != nil || !watch {
-				return err
-			}
-			if err := client.Pause(ctx, interval.Value); err != nil {
-				return err
-			}
-		}
+			return cli.Poll{Interval: interval.Value}.Until(ctx, func() (bool, error) {
+				o, err := getOverview(ctx, s, cellName)
+				if err != nil {
+					return false, err
+				}
+				if !once && !watch && s.LiveScreen(s.Out).In != nil {
+					return true, top(ctx, s, cellName, interval.Value, o)
+				}
+				return !watch, printOverview(s, o, watch)
+			})
+		},
 	})
 	cmd.Flags().BoolVar(&once, "once", false, "print the overview once, even on a terminal")
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the overview repeatedly until interrupted")
@@ -109,31 +102,29 @@ func incidentStyle(a *cli.App) incidentview.Style {
 	return style
 }
 
-func printOverview(a *cli.App, p *output.Printer, o *pb.GetOverviewResponse, repeating bool) error {
+func printOverview(s *cli.Session, o *pb.GetOverviewResponse, repeating bool) error {
 	switch {
-	case p.Format == output.FormatName, !p.Human() && !repeating:
-		return p.Object(output.Enum(o.GetVerdict().GetState(), "VERDICT_STATE_"), o)
-	case !p.Human():
-		return p.Line(o)
+	case s.Out.Format == output.FormatName, !s.Out.Human() && !repeating:
+		return s.Out.Object(output.Enum(o.GetVerdict().GetState(), "VERDICT_STATE_"), o)
+	case !s.Out.Human():
+		return s.Out.Line(o)
 	case repeating:
-		if err := printRefreshHeader(a, p); err != nil {
+		if err := printRefreshHeader(s); err != nil {
 			return err
 		}
 	}
-	_, err := io.WriteString(p.Out, incidentStyle(a).Overview(o))
+	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Overview(o))
 	if next := o.GetVerdict().GetNext(); next != "" && len(o.GetHealth().GetProblems()) == 0 {
 		// The flags go first, because the command may end with "--" and its arguments.
-		a.Hintf("%s", strings.Replace(next, "fairlead", "fairlead"+a.TargetText(), 1))
+		s.Hintf("%s", strings.Replace(next, "fairlead", "fairlead"+s.TargetText(), 1))
 	}
 	return err
 }
 
 // printSummary prints the health summary above a status. The status is useful without it, as with
 // an earlier release, so an error is only mentioned.
-func printSummary(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer,
-) *pb.GetOverviewResponse {
-	if !p.Human() {
+func printSummary(ctx context.Context, s *cli.Session) *pb.GetOverviewResponse {
+	if !s.Out.Human() {
 		return nil
 	}
 	o, err := getOverview(ctx, s, s.Target.Cell)
@@ -143,12 +134,12 @@ func printSummary(
 		}}
 	}
 	// If this write fails, writing the status fails too and reports the error.
-	_, _ = io.WriteString(p.Out, incidentStyle(a).Health(o)+"\n")
+	_, _ = io.WriteString(s.Out.Out, incidentStyle(s.App).Health(o)+"\n")
 	return o
 }
 
 func top(
-	ctx context.Context, a *cli.App, s *cli.Session, only string, every time.Duration,
+	ctx context.Context, s *cli.Session, only string, every time.Duration,
 	first *pb.GetOverviewResponse,
 ) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -176,9 +167,9 @@ func top(
 			return text.String(), err
 		},
 	}
-	shown, err := incidentStyle(a).Top(ctx, a.LiveScreen(s.Out), source, first)
+	shown, err := incidentStyle(s.App).Top(ctx, s.LiveScreen(s.Out), source, first)
 	if err != nil || shown == nil {
 		return err
 	}
-	return printIncident(a, s.Out, shown) // so that its commands can be copied
+	return printIncident(s, shown) // so that its commands can be copied
 }

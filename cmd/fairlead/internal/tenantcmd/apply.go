@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -30,16 +30,11 @@ const (
 	changesListed = 50
 )
 
-type applyFlags struct {
-	paths              []string
-	dryRun, prune, yes bool
-}
-
 func applyCommand(a *cli.App) *cobra.Command {
-	var f applyFlags
-	cmd := &cobra.Command{
-		Use:   "apply -f FILE",
-		Short: "Apply plans, tenants and other objects from YAML files",
+	var paths []string
+	var prune bool
+	cmd := a.AdminCommand(cli.Spec{
+		Use: "apply -f FILE", Short: "Apply plans, tenants and other objects from YAML files",
 		Long: `Validate the files, show how they differ from the current state, and make the
 changes. Applying the same files again changes nothing.
 
@@ -63,43 +58,40 @@ It names the schedules that it leaves running.`,
 		Example: `  fairlead apply -f docs/plans.yaml --dry-run
   fairlead apply -f manifests/ --prune
   fairlead tenant get acme -o yaml | fairlead apply -f -`,
-		Args: cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return applyManifest(cmd.Context(), a, s, f)
-		}),
-	}
-	cmd.Flags().StringArrayVarP(&f.paths, "file", "f", nil,
+		DryRun: "validate and show the changes without applying them", Yes: true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return applyManifest(ctx, s, paths, prune)
+		},
+	})
+	cmd.Flags().StringArrayVarP(&paths, "file", "f", nil,
 		"`path` of a file or directory, or - for standard input; repeatable")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false,
-		"validate and show the changes without applying them")
-	cmd.Flags().BoolVar(&f.prune, "prune", false,
+	cmd.Flags().BoolVar(&prune, "prune", false,
 		"delete the plans, cells, budgets and schedules that the files omit")
-	cli.YesFlag(cmd, &f.yes)
 	return cmd
 }
 
-func applyManifest(ctx context.Context, a *cli.App, s *cli.Session, f applyFlags) error {
-	if len(f.paths) == 0 {
+func applyManifest(ctx context.Context, s *cli.Session, paths []string, prune bool) error {
+	if len(paths) == 0 {
 		return failure.Usagef("specify -f FILE or -f DIRECTORY", "there is nothing to apply")
 	}
-	m, err := readManifests(ctx, a, f.paths)
+	m, err := readManifests(ctx, s.App, paths)
 	if err != nil {
 		return err
 	}
-	options := &fairleadv1.ApplyManifestRequest{DryRun: true}
-	if f.prune {
+	options := &pb.ApplyManifestRequest{DryRun: true}
+	if prune {
 		options.PruneKinds = m.Kinds
 	}
-	resp, err := sendManifest(ctx, a, s, m.Objects, options)
+	resp, err := sendManifest(ctx, s, m.Objects, options)
 	if err != nil {
 		return err
 	}
-	schedules, err := compareSchedules(ctx, a, s, m, f.prune)
+	schedules, err := compareSchedules(ctx, s, m, prune)
 	if err != nil {
 		return err
 	}
 	schedules.addTo(resp)
-	if f.prune {
+	if prune {
 		resp.Warnings = append(resp.Warnings, unprunedSchedules(ctx, s, m)...)
 	}
 	if s.Out.Human() {
@@ -107,33 +99,30 @@ func applyManifest(ctx context.Context, a *cli.App, s *cli.Session, f applyFlags
 			return err
 		}
 	}
-	noteWarnings(a, resp.GetWarnings())
-	if f.dryRun {
-		a.Notef("Dry run: nothing was changed.")
+	noteWarnings(s.App, resp.GetWarnings())
+	if s.DryRun {
+		s.Notef("Dry run: nothing was changed.")
 	} else if len(resp.GetChanges()) > 0 {
 		question := "Delete " + display.Plural(resp.GetDeleted(), "object") + "?"
-		if err := a.Confirm(ctx, f.yes || resp.GetDeleted() == 0, question); err != nil {
+		if err := s.Confirm(ctx, s.Yes || resp.GetDeleted() == 0, question); err != nil {
 			return err
 		}
 		options.DryRun, options.Digest = false, resp.GetDigest()
-		if resp, err = sendManifest(ctx, a, s, m.Objects, options); err == nil {
-			err = applySchedules(ctx, a, s, schedules, resp)
+		if resp, err = sendManifest(ctx, s, m.Objects, options); err == nil {
+			err = applySchedules(ctx, s, schedules, resp)
 		}
 		if err != nil {
-			a.Notef("It is safe to run the same command again to apply the remaining changes.")
+			s.Notef("It is safe to run the same command again to apply the remaining changes.")
 			return err
 		}
-		a.Notef("Applied: %d created, %d updated, %d deleted.",
+		s.Notef("Applied: %d created, %d updated, %d deleted.",
 			resp.GetCreated(), resp.GetUpdated(), resp.GetDeleted())
-	}
-	if s.Out.Human() {
-		return nil
 	}
 	var names []string
 	for _, c := range resp.GetChanges() {
 		names = append(names, c.GetKind()+"/"+c.GetId())
 	}
-	return s.Out.Object(strings.Join(names, "\n"), resp)
+	return s.Out.Result(strings.Join(names, "\n"), resp, output.Fields{})
 }
 
 func noteWarnings(a *cli.App, warnings []string) {
@@ -143,21 +132,20 @@ func noteWarnings(a *cli.App, warnings []string) {
 }
 
 func sendManifest(
-	ctx context.Context, a *cli.App, s *cli.Session, objects []policy.Object,
-	options *fairleadv1.ApplyManifestRequest,
-) (*fairleadv1.ApplyManifestResponse, error) {
+	ctx context.Context, s *cli.Session, objects []policy.Object, options *pb.ApplyManifestRequest,
+) (*pb.ApplyManifestResponse, error) {
 	if len(objects)+len(options.GetPruneKinds()) == 0 && !options.GetShowPolicies() {
 		// A manifest with only schedules needs no admin API key.
-		return &fairleadv1.ApplyManifestResponse{}, nil
+		return &pb.ApplyManifestResponse{}, nil
 	}
 	doing := "Applying "
 	if options.GetDryRun() {
 		doing = "Checking "
 	}
-	defer showElapsed(a, doing+display.Plural(len(objects), "object"))()
+	defer showElapsed(s.App, doing+display.Plural(len(objects), "object"))()
 	send := func(
-		ctx context.Context, last *fairleadv1.ApplyManifestRequest,
-	) (*fairleadv1.ApplyManifestResponse, error) {
+		ctx context.Context, last *pb.ApplyManifestRequest,
+	) (*pb.ApplyManifestResponse, error) {
 		stream, err := s.Plans.ApplyManifest(ctx)
 		if err != nil {
 			return nil, cli.InterruptOr(ctx, err)
@@ -173,18 +161,18 @@ func sendManifest(
 }
 
 func sendChunks(
-	send func(*fairleadv1.ApplyManifestRequest) error, objects []policy.Object,
-	last *fairleadv1.ApplyManifestRequest,
+	send func(*pb.ApplyManifestRequest) error, objects []policy.Object,
+	last *pb.ApplyManifestRequest,
 ) error {
-	var piece []*fairleadv1.ManifestObject
+	var piece []*pb.ManifestObject
 	size := 0
 	for _, o := range objects {
-		m := &fairleadv1.ManifestObject{
+		m := &pb.ManifestObject{
 			Kind: o.Kind, Id: o.ID, Fields: o.Fields, File: o.File, Line: int32(o.Line),
 		}
 		piece, size = append(piece, m), size+proto.Size(m)
 		if size >= manifestChunkBytes {
-			if err := send(&fairleadv1.ApplyManifestRequest{Objects: piece}); err != nil {
+			if err := send(&pb.ApplyManifestRequest{Objects: piece}); err != nil {
 				return err
 			}
 			piece, size = nil, 0
@@ -213,7 +201,7 @@ func showElapsed(a *cli.App, doing string) (end func()) {
 	}
 }
 
-func differenceText(r *fairleadv1.ApplyManifestResponse, all bool) string {
+func differenceText(r *pb.ApplyManifestResponse, all bool) string {
 	var b strings.Builder
 	value := func(text string) string {
 		return cmp.Or(output.Safe(strings.ReplaceAll(text, "\n", ", ")), "(not set)")

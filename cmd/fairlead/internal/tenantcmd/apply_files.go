@@ -46,8 +46,7 @@ func readManifests(ctx context.Context, a *cli.App, paths []string) (all policy.
 	}
 	if len(all.Objects)+len(all.Kinds) == 0 && !all.ListsSchedules {
 		return all, failure.Usagef("specify YAML files that contain plans, organizations, tenants or "+
-			"cells",
-			"%s contains nothing to apply", strings.Join(paths, ", "))
+			"cells", "%s contains nothing to apply", strings.Join(paths, ", "))
 	}
 	return all, nil
 }

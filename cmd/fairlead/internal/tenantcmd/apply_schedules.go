@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/jobcmd"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 )
@@ -34,8 +34,8 @@ const (
 // missing.
 type scheduleChange struct {
 	source  policy.Schedule
-	spec    *fairleadv1.ScheduleSpec
-	current *fairleadv1.Schedule
+	spec    *pb.ScheduleSpec
+	current *pb.Schedule
 }
 
 func (c *scheduleChange) name() string {
@@ -68,8 +68,8 @@ func (c *scheduleChange) specChanges() bool {
 }
 
 // difference returns the change to make, or nil if the schedule is up to date.
-func (c *scheduleChange) difference() *fairleadv1.ManifestChange {
-	m := &fairleadv1.ManifestChange{Action: "update", Kind: policy.KindSchedule, Id: c.name()}
+func (c *scheduleChange) difference() *pb.ManifestChange {
+	m := &pb.ManifestChange{Action: "update", Kind: policy.KindSchedule, Id: c.name()}
 	if c.spec == nil {
 		m.Action = "delete"
 		return m
@@ -83,7 +83,7 @@ func (c *scheduleChange) difference() *fairleadv1.ManifestChange {
 		if after == before[i] {
 			continue
 		}
-		f := &fairleadv1.FieldChange{Name: after.Key, After: output.Cut(after.Value, differenceWidthMax)}
+		f := &pb.FieldChange{Name: after.Key, After: output.Cut(after.Value, differenceWidthMax)}
 		if c.current != nil {
 			f.Before = output.Cut(before[i].Value, differenceWidthMax)
 		}
@@ -109,7 +109,7 @@ func (c *scheduleChange) locate(err error) error {
 type scheduleChanges []*scheduleChange
 
 // addTo adds the schedule changes to the control plane's diff.
-func (changes scheduleChanges) addTo(r *fairleadv1.ApplyManifestResponse) {
+func (changes scheduleChanges) addTo(r *pb.ApplyManifestResponse) {
 	for _, c := range changes {
 		m := c.difference()
 		switch {
@@ -131,7 +131,7 @@ func (changes scheduleChanges) addTo(r *fairleadv1.ApplyManifestResponse) {
 // With prune, it also includes the other schedules of the tenants and plans that the manifest
 // names.
 func compareSchedules(
-	ctx context.Context, a *cli.App, s *cli.Session, m policy.Manifest, prune bool,
+	ctx context.Context, s *cli.Session, m policy.Manifest, prune bool,
 ) (scheduleChanges, error) {
 	prune = prune && m.ListsSchedules
 	wanted, err := readSchedules(m.Schedules)
@@ -146,7 +146,7 @@ func compareSchedules(
 	}
 	owners := slices.SortedFunc(maps.Keys(wanted), compareOwners)
 	absent := make([]bool, len(owners))
-	err = inParallel(ctx, a, "Reading schedules", len(owners), func(i int) error {
+	err = inParallel(ctx, s.App, "Reading schedules", len(owners), func(i int) error {
 		err := matchSchedules(ctx, s, owners[i], wanted[owners[i]], prune)
 		absent[i] = connect.CodeOf(err) == connect.CodeNotFound
 		if !absent[i] {
@@ -166,10 +166,10 @@ func compareSchedules(
 		}
 	}
 	faults := make([]error, len(changes))
-	err = inParallel(ctx, a, "Checking schedules", len(changes), func(i int) error {
+	err = inParallel(ctx, s.App, "Checking schedules", len(changes), func(i int) error {
 		c := changes[i]
 		at, _ := slices.BinarySearchFunc(owners, c.source.ScheduleOwner, compareOwners)
-		err := checkSchedule(ctx, s, c, absent[at], a.Now())
+		err := checkSchedule(ctx, s, c, absent[at], s.Now())
 		if errors.As(err, new(*cell.FieldError)) || connect.CodeOf(err) == connect.CodeInvalidArgument {
 			faults[i], err = c.locate(err), nil
 		}
@@ -210,9 +210,9 @@ func matchSchedules(
 	prune bool,
 ) error {
 	ctx, s = schedulesOf(ctx, s, owner)
-	for req := (&fairleadv1.ListSchedulesRequest{PageSize: cli.PageSizeMax}); ; {
-		resp, err := cli.Call(ctx, s, "list the schedules of "+owner.String(), s.Schedules.ListSchedules,
-			req)
+	req := &pb.ListSchedulesRequest{PageSize: cli.PageSizeMax}
+	doing := "list the schedules of " + owner.String()
+	for resp, err := range cli.CallPages(ctx, s, doing, s.Schedules.ListSchedules, req) {
 		if err != nil {
 			return err
 		}
@@ -225,11 +225,8 @@ func matchSchedules(
 				wanted[id].current = current
 			}
 		}
-		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" {
-			return nil
-		}
 	}
+	return nil
 }
 
 // checkSchedule has the server validate a new or changed spec. If the owner does not exist yet, it
@@ -257,11 +254,11 @@ func writeSchedule(ctx context.Context, s *cli.Session, c *scheduleChange, dryRu
 	id := c.source.ID
 	if c.current == nil {
 		_, err = cli.Call(ctx, s, "create the schedule "+c.name(), s.Schedules.CreateSchedule,
-			&fairleadv1.CreateScheduleRequest{Id: id, Spec: c.spec, Paused: c.paused(), DryRun: dryRun})
+			&pb.CreateScheduleRequest{Id: id, Spec: c.spec, Paused: c.paused(), DryRun: dryRun})
 		return err
 	}
 	_, err = cli.Call(ctx, s, "update the schedule "+c.name(), s.Schedules.UpdateSchedule,
-		&fairleadv1.UpdateScheduleRequest{
+		&pb.UpdateScheduleRequest{
 			Id: id, Spec: c.spec, Generation: c.current.GetStatus().GetGeneration(), DryRun: dryRun,
 		})
 	return err
@@ -270,17 +267,16 @@ func writeSchedule(ctx context.Context, s *cli.Session, c *scheduleChange, dryRu
 // applySchedules makes the changes and adds them to the control plane's result. Deletions come
 // first, to free capacity.
 func applySchedules(
-	ctx context.Context, a *cli.App, s *cli.Session, changes scheduleChanges,
-	r *fairleadv1.ApplyManifestResponse,
+	ctx context.Context, s *cli.Session, changes scheduleChanges, r *pb.ApplyManifestResponse,
 ) error {
 	before := len(r.GetChanges())
 	changes.addTo(r)
 	r.Applied = r.GetApplied() || len(r.GetChanges()) > before
-	err := inParallel(ctx, a, "Deleting schedules", len(changes), func(i int) (err error) {
+	err := inParallel(ctx, s.App, "Deleting schedules", len(changes), func(i int) (err error) {
 		if c := changes[i]; c.spec == nil {
 			ctx, s := schedulesOf(ctx, s, c.source.ScheduleOwner)
 			_, err = cli.Call(ctx, s, "delete the schedule "+c.name(),
-				s.Schedules.DeleteSchedule, &fairleadv1.DeleteScheduleRequest{Id: c.source.ID})
+				s.Schedules.DeleteSchedule, &pb.DeleteScheduleRequest{Id: c.source.ID})
 		}
 		if connect.CodeOf(err) == connect.CodeNotFound {
 			return nil
@@ -290,7 +286,7 @@ func applySchedules(
 	if err != nil {
 		return err
 	}
-	return inParallel(ctx, a, "Applying schedules", len(changes), func(i int) (err error) {
+	return inParallel(ctx, s.App, "Applying schedules", len(changes), func(i int) (err error) {
 		c := changes[i]
 		if c.spec != nil && c.specChanges() {
 			err = writeSchedule(ctx, s, c, false)
@@ -307,28 +303,16 @@ func applySchedules(
 func inParallel(ctx context.Context, a *cli.App, doing string, n int, do func(int) error) error {
 	bar := a.NewProgress()
 	defer bar.End()
-	var mu sync.Mutex
-	var first error
-	begun := 0
-	next := func(err error) (int, bool) {
-		mu.Lock()
-		defer mu.Unlock()
-		first = cmp.Or(first, err, context.Cause(ctx))
-		if first != nil || begun == n {
-			return 0, false
-		}
-		bar.Updatef("%s: %d of %d", doing, begun, n)
-		begun++
-		return begun - 1, true
-	}
-	var calls sync.WaitGroup
-	for range min(n, scheduleCallsMax) {
-		calls.Go(func() {
-			for i, ok := next(nil); ok; {
-				i, ok = next(do(i))
+	calls, failed := errgroup.WithContext(ctx)
+	calls.SetLimit(scheduleCallsMax)
+	for i := 0; i < n && failed.Err() == nil; i++ {
+		bar.Updatef("%s: %d of %d", doing, i, n)
+		calls.Go(func() error {
+			if failed.Err() != nil {
+				return context.Cause(failed)
 			}
+			return do(i)
 		})
 	}
-	calls.Wait()
-	return first
+	return cmp.Or(calls.Wait(), context.Cause(ctx))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // proposal holds the settings that would be in effect if a manifest were applied.
@@ -20,20 +20,20 @@ type proposal struct {
 }
 
 // proposed asks the control plane for a dry run of the files.
-func proposed(ctx context.Context, a *cli.App, s *cli.Session, paths ...string) (proposal, error) {
+func proposed(ctx context.Context, s *cli.Session, paths ...string) (proposal, error) {
 	p := proposal{
 		tenants: map[cell.TenantID]tenancy.TenantPolicy{}, plans: map[tenancy.PlanID]tenancy.TenantPolicy{},
 	}
 	var m policy.Manifest
 	var err error
 	if len(paths) > 0 {
-		m, err = readManifests(ctx, a, paths)
+		m, err = readManifests(ctx, s.App, paths)
 	}
 	if err != nil {
 		return p, err
 	}
-	options := &fairleadv1.ApplyManifestRequest{DryRun: true, ShowPolicies: true}
-	resp, err := sendManifest(ctx, a, s, m.Objects, options)
+	options := &pb.ApplyManifestRequest{DryRun: true, ShowPolicies: true}
+	resp, err := sendManifest(ctx, s, m.Objects, options)
 	if err != nil {
 		return p, err
 	}
@@ -65,9 +65,8 @@ func proposed(ctx context.Context, a *cli.App, s *cli.Session, paths ...string) 
 }
 
 func (p proposal) addExistingPlans(ctx context.Context, s *cli.Session) error {
-	req := &fairleadv1.ListPlansRequest{}
-	for {
-		resp, err := cli.Call(ctx, s, "list plans", s.Plans.ListPlans, req)
+	req := &pb.ListPlansRequest{}
+	for resp, err := range cli.CallPages(ctx, s, "list plans", s.Plans.ListPlans, req) {
 		if err != nil {
 			return err
 		}
@@ -77,17 +76,14 @@ func (p proposal) addExistingPlans(ctx context.Context, s *cli.Session) error {
 				return err
 			}
 		}
-		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" {
-			return nil
-		}
 	}
+	return nil
 }
 
 // budgets returns the manifest's budgets and the existing ones that it does not replace.
 func (p proposal) budgets(ctx context.Context, s *cli.Session) (all []cell.Budget, err error) {
 	resp, err := cli.Call(ctx, s, "list budgets", s.Budgets.ListBudgets,
-		&fairleadv1.ListBudgetsRequest{PageSize: cell.BudgetsMax})
+		&pb.ListBudgetsRequest{PageSize: cell.BudgetsMax})
 	if err != nil {
 		return nil, err
 	}

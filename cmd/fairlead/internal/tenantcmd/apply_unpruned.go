@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -73,9 +73,9 @@ func searchSchedules(
 ) (ids map[policy.ScheduleOwner][]string, warnings []string) {
 	const incomplete = "some schedules that the files omit could not be listed: "
 	ids = map[policy.ScheduleOwner][]string{}
-	req := &fairleadv1.SearchSchedulesRequest{PageSize: searchTenantsMax}
-	for more := true; more; more = req.GetPageToken() != "" {
-		resp, err := cli.Call(ctx, s, "search the schedules", s.CrossTenant.SearchSchedules, req)
+	req := &pb.SearchSchedulesRequest{PageSize: searchTenantsMax}
+	pages := cli.CallPages(ctx, s, "search the schedules", s.CrossTenant.SearchSchedules, req)
+	for resp, err := range pages {
 		if err != nil {
 			return ids, []string{incomplete + output.Safe(err.Error())}
 		}
@@ -85,12 +85,11 @@ func searchSchedules(
 		for _, t := range resp.GetTenants() {
 			addActiveSchedules(ids, t)
 		}
-		req.PageToken = resp.GetNextPageToken()
 	}
 	return ids, warnings
 }
 
-func addActiveSchedules(ids map[policy.ScheduleOwner][]string, t *fairleadv1.TenantSchedules) {
+func addActiveSchedules(ids map[policy.ScheduleOwner][]string, t *pb.TenantSchedules) {
 	tenant := policy.ScheduleOwner{Tenant: cell.TenantID(t.GetTenant())}
 	for _, x := range t.GetSchedules() {
 		owner, id := tenant, strings.TrimPrefix(x.GetId(), cell.PlanSchedulePrefix)

@@ -2,6 +2,7 @@ package tenantcmd
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -15,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func auditCommand(a *cli.App) *cobra.Command {
@@ -30,40 +31,30 @@ These commands require an API key with the operate scope.`,
 }
 
 func auditListCommand(a *cli.App) *cobra.Command {
-	var limit int
-	cmd := &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List audit records, newest first",
 		Long:    "List who changed what and when, newest first.",
 		Example: "  fairlead audit list --limit 20\n  fairlead audit list -o json",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return cli.WritePages(s.Out, auditView(), limit,
-				func(size int32, token string) ([]*fairleadv1.AuditRecord, string, error) {
-					resp, err := cli.Call(cmd.Context(), s, "list the audit", s.Audit.ListAudit,
-						&fairleadv1.ListAuditRequest{PageSize: size, PageToken: token, IncludeRetained: true})
-					return resp.GetRecords(), resp.GetNextPageToken(), err
-				})
-		}),
-	}
-	cli.LimitFlag(cmd, &limit)
-	return cmd
+		Limit:   true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.ListAuditRequest{IncludeRetained: true}
+			return cli.List(ctx, s, "list the audit", s.Audit.ListAudit, req,
+				(*pb.ListAuditResponse).GetRecords, auditView())
+		},
+	})
 }
 
-func auditView() output.View[*fairleadv1.AuditRecord] {
-	return output.View[*fairleadv1.AuditRecord]{
-		Columns: output.Columns(
-			"RECORD", "TIME", "ACTOR", "ACTION", "SUBJECT", "[DETAIL]", "[HASH]",
-		),
-		Row: func(r *fairleadv1.AuditRecord) []string {
-			return []string{
-				strconv.FormatUint(r.GetSequence(), 10), cli.UTCText(r.GetTime().AsTime()),
-				output.Safe(r.GetActor()), output.Safe(r.GetAction()),
-				output.Safe(r.GetSubject()), output.Cut(output.Safe(r.GetDetail()), 100),
-				output.Safe(hex.EncodeToString(r.GetHash())),
-			}
-		},
-		Name: func(r *fairleadv1.AuditRecord) string { return strconv.FormatUint(r.GetSequence(), 10) },
-	}
+func auditView() output.View[*pb.AuditRecord] {
+	name := func(r *pb.AuditRecord) string { return strconv.FormatUint(r.GetSequence(), 10) }
+	return output.NewView(name, func(r *pb.AuditRecord, f *output.Fields) {
+		f.Column("RECORD", r.GetSequence())
+		f.Column("TIME", cli.UTCText(r.GetTime().AsTime()))
+		f.Column("ACTOR", r.GetActor())
+		f.Column("ACTION", r.GetAction())
+		f.Column("SUBJECT", r.GetSubject())
+		f.Column("[DETAIL]", output.Cut(output.Safe(r.GetDetail()), 100))
+		f.Column("[HASH]", hex.EncodeToString(r.GetHash()))
+	})
 }
 
 // headValue is a flag that takes an audit record's sequence number and hash.
@@ -86,10 +77,8 @@ func (v *headValue) Set(s string) error {
 	n, errNumber := strconv.ParseUint(number, 10, 64)
 	hash, errHash := hex.DecodeString(text)
 	if !ok || errNumber != nil || errHash != nil || n == 0 || len(hash) != sha256.Size {
-		return &cli.ValueError{
-			Problem: "expected a record number and a hash",
-			Remedy:  "use the value that fairlead audit verify printed",
-		}
+		return cli.BadValue("expected a record number and a hash",
+			"use the value that fairlead audit verify printed")
 	}
 	*v = headValue{sequence: n, hash: hash}
 	return nil
@@ -97,7 +86,7 @@ func (v *headValue) Set(s string) error {
 
 func auditVerifyCommand(a *cli.App) *cobra.Command {
 	var since headValue
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "verify", Short: "Verify the audit log's hash chain",
 		Long: `Recompute the hash of every retained audit record, and print the number and hash of
 the newest one. Store that checkpoint elsewhere and pass it to --checkpoint next time, which also
@@ -108,32 +97,29 @@ The exit code is 1 if the chain is broken.`,
 			"  fairlead audit verify -o name > head.txt\n" +
 			"  fairlead audit verify --checkpoint " +
 			"17:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
-		Args: cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		Run: func(ctx context.Context, s *cli.Session) error {
 			c := chain{since: since}
-			bar := a.NewProgress()
+			bar := s.NewProgress()
 			defer bar.End()
-			for token := ""; ; {
-				resp, err := cli.Call(cmd.Context(), s, "read the audit log", s.Audit.ListAudit,
-					&fairleadv1.ListAuditRequest{PageSize: cli.PageSizeMax, PageToken: token, IncludeRetained: true})
+			req := &pb.ListAuditRequest{PageSize: cli.PageSizeMax, IncludeRetained: true}
+			var last *pb.ListAuditResponse
+			pages := cli.CallPages(ctx, s, "read the audit log", s.Audit.ListAudit, req)
+			for page, err := range pages {
 				if err != nil {
 					return err
 				}
-				if err := c.add(resp.GetRecords()...); err != nil {
+				if err := c.add(page.GetRecords()...); err != nil {
 					return err
 				}
 				bar.Updatef("read %d audit records", c.count)
-				token = resp.GetNextPageToken()
-				if token == "" {
-					if err := c.end(resp); err != nil {
-						return err
-					}
-					break
-				}
+				last = page
+			}
+			if err := c.end(last); err != nil {
+				return err
 			}
 			return c.print(s.Out)
-		}),
-	}
+		},
+	})
 	cmd.Flags().Var(&since, "checkpoint",
 		"`RECORD:HASH` from an earlier verification, which the chain must contain")
 	return cmd
@@ -142,8 +128,8 @@ The exit code is 1 if the chain is broken.`,
 // chain verifies the hash chain of audit records, which arrive newest first.
 type chain struct {
 	since  headValue
-	head   *fairleadv1.AuditRecord // the newest record
-	oldest *fairleadv1.AuditRecord // the last one received; verifying it requires its predecessor
+	head   *pb.AuditRecord // the newest record
+	oldest *pb.AuditRecord // the last one received; verifying it requires its predecessor
 	count  int
 	found  bool // whether since was among the records
 	// retained counts the records of operators' actions that are older than the chain.
@@ -152,15 +138,13 @@ type chain struct {
 
 // brokenChain returns the error for a record at which verification failed.
 func brokenChain(sequence uint64, format string, args ...any) error {
-	return &failure.Problem{
-		Code: failure.Failed, What: fmt.Sprintf("the audit log is broken at record %d", sequence),
-		Why: fmt.Sprintf(format, args...),
-		Remedy: "the control plane's state was changed outside its log: save a snapshot and compare " +
-			"the replicas",
-	}
+	return failure.Newf(failure.Failed, "the audit log is broken at record %d", sequence).
+		Because(fmt.Sprintf(format, args...)).
+		Fix("the control plane's state was changed outside its log: save a snapshot and compare " +
+			"the replicas")
 }
 
-func (c *chain) add(records ...*fairleadv1.AuditRecord) error {
+func (c *chain) add(records ...*pb.AuditRecord) error {
 	for _, r := range records {
 		if previous := r.GetPreviousHash(); len(previous) > 0 {
 			// A retained record's neighbors may be gone, so it can only be checked against its own
@@ -195,7 +179,7 @@ func (c *chain) add(records ...*fairleadv1.AuditRecord) error {
 }
 
 // verifyLink checks a record's hash, given the hash of the previous record.
-func verifyLink(r *fairleadv1.AuditRecord, before []byte) error {
+func verifyLink(r *pb.AuditRecord, before []byte) error {
 	if len(before) != sha256.Size && len(before) != 0 {
 		return brokenChain(r.GetSequence(), "the previous hash is %d bytes long", len(before))
 	}
@@ -214,7 +198,7 @@ func verifyLink(r *fairleadv1.AuditRecord, before []byte) error {
 }
 
 // end verifies the oldest record in the chain and checks that the checkpoint was found.
-func (c *chain) end(last *fairleadv1.ListAuditResponse) error {
+func (c *chain) end(last *pb.ListAuditResponse) error {
 	if c.oldest != nil {
 		if last.GetFirstSequence() > c.oldest.GetSequence() {
 			// The oldest records were dropped during the read, so the server no longer has their
@@ -228,11 +212,10 @@ func (c *chain) end(last *fairleadv1.ListAuditResponse) error {
 	case c.since.sequence == 0 || c.found:
 		return nil
 	case c.oldest != nil && c.since.sequence < c.oldest.GetSequence():
-		return &failure.Problem{
-			Code: failure.Failed, What: fmt.Sprintf("record %d is no longer retained", c.since.sequence),
-			Why: fmt.Sprintf("the oldest retained record is %d, so it cannot be linked to the checkpoint",
-				c.oldest.GetSequence()), Remedy: "verify more often",
-		}
+		return failure.Newf(failure.Failed, "record %d is no longer retained", c.since.sequence).
+			Because(fmt.Sprintf("the oldest retained record is %d, so it cannot be linked to "+
+				"the checkpoint",
+				c.oldest.GetSequence())).Fix("verify more often")
 	default:
 		return brokenChain(c.since.sequence, "the checkpoint's record is missing")
 	}
@@ -252,18 +235,13 @@ func (c *chain) print(p *output.Printer) error {
 	if c.count == 0 {
 		return p.Text("The audit log is empty.")
 	}
-	pairs := []output.Pair{
-		{
-			Key: "Records", Value: fmt.Sprintf("%d, from %d to %d",
-				c.count, c.oldest.GetSequence(), c.head.GetSequence()),
-		},
-		{Key: "Chain", Value: "holds"},
-		{Key: "Head", Value: head.String()},
-	}
+	var desc output.Fields
+	desc.Linef("Records", "%d, from %d to %d", c.count, c.oldest.GetSequence(),
+		c.head.GetSequence())
+	desc.Line("Chain", "holds")
+	desc.Line("Head", head.String())
 	if c.retained > 0 {
-		pairs = append(pairs, output.Pair{
-			Key: "Older records", Value: fmt.Sprintf("%d, each matching its own hash", c.retained),
-		})
+		desc.Linef("Older records", "%d, each matching its own hash", c.retained)
 	}
-	return p.Describe(pairs)
+	return p.Print(desc)
 }

@@ -2,6 +2,7 @@ package tenantcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -48,7 +49,7 @@ func (f *budgetFlags) add(cmd *cobra.Command) {
 
 func budgetCreateCommand(a *cli.App) *cobra.Command {
 	f := budgetFlags{operations: cli.UnitsValue{Least: 1}, reservations: cli.UnitsValue{Least: 1}}
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "create BUDGET --shared-limit LIMIT", Short: "Create a budget",
 		Long: `Create a budget that limits how much of a downstream resource the jobs of all
 tenants use, across all cells. A job uses the budget if its operation is listed or if it was
@@ -64,40 +65,38 @@ jobs name with --budget BUDGET/KEY. Add "unpaced" to let the limit be spent at o
   fairlead budget create llm --shared-limit '100000 tokens/m' --operation agent.run=5000
   fairlead budget create shops --shared-limit '2/s per key'
   fairlead budget create mail --shared-limit '1000/day per tenant unpaced' --operation mail.send`,
-		Args: cli.Arguments(false, "BUDGET"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		Run: func(ctx context.Context, s *cli.Session) error {
 			if f.limit == "" {
 				return failure.Usagef(`specify --shared-limit 100/s or --shared-limit "100 connections"`,
 					"a budget requires a limit")
 			}
 			_, err := cell.ParseBudgetLimit("--shared-limit", f.limit)
-			if err := errors.Join(cell.CheckID("BUDGET", args[0]), err); err != nil {
+			if err := errors.Join(cell.CheckID("BUDGET", s.Arg), err); err != nil {
 				return err
 			}
 			req := &pb.CreateBudgetRequest{
-				Id: args[0], Limit: f.limit,
+				Id: s.Arg, Limit: f.limit,
 				Operations: f.operations.Units, Reservations: f.reservations.Units,
 			}
-			resp, err := cli.Call(cmd.Context(), s, "create the budget "+args[0], s.Budgets.CreateBudget, req)
+			resp, err := cli.Do(ctx, s, s.Budgets.CreateBudget, req)
 			if err != nil {
 				return err
 			}
 			if len(req.Operations) == 0 {
-				defer a.Hintf("%s", display.Command("job submit OPERATION", display.Flag("budget", args[0])))
+				defer s.HintCommand("job submit OPERATION", display.Flag("budget", s.Arg))
 			} else {
-				defer a.Hintf("%s", display.Command("budget get", args[0]))
+				defer s.HintCommand("budget get", s.Arg)
 			}
-			return describeBudget(a, s.Out, resp.GetBudget())
-		}),
-	}
+			return describeBudget(s, resp.GetBudget())
+		},
+	})
 	f.add(cmd)
 	return cmd
 }
 
 func budgetUpdateCommand(a *cli.App) *cobra.Command {
 	var f budgetFlags
-	var dryRun bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "update BUDGET", Short: "Update a budget",
 		Long: `Change the specified settings of a budget. The change also applies to waiting jobs.
 Set an operation or a reservation to 0 units to remove it.
@@ -107,165 +106,134 @@ Past usage still counts: after you lower the limit, no job starts until usage is
 Every update, even to the same limit, ends the budget's automatic pauses and forgives its debts.`,
 		Example: `  fairlead budget update sms --shared-limit 200/s --reservation acme=20
   fairlead budget update sms --operation sms.send=0 --operation sms.long=3 --dry-run`,
-		Args: cli.Arguments(false, "BUDGET"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		DryRun: "validate and show the changes without applying them",
+		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.UpdateBudgetRequest{
-				Id: args[0], Limit: cli.IfSet(cmd, "shared-limit", f.limit), DryRun: dryRun,
+				Id: s.Arg, Limit: cli.IfSet(s.Cmd, "shared-limit", f.limit), DryRun: s.DryRun,
 				Operations: f.operations.Units, Reservations: f.reservations.Units,
 			}
 			if req.Limit == nil && len(req.Operations)+len(req.Reservations) == 0 {
 				return failure.Usagef("specify a flag such as --shared-limit", "no changes specified")
 			}
-			resp, err := cli.Call(cmd.Context(), s, "update the budget "+args[0], s.Budgets.UpdateBudget, req)
+			resp, err := cli.Do(ctx, s, s.Budgets.UpdateBudget, req)
 			if err != nil {
 				return err
 			}
-			if dryRun {
-				a.Notef("Dry run: nothing was changed.")
+			if s.DryRun {
+				s.Notef("Dry run: nothing was changed.")
 			}
-			return describeBudget(a, s.Out, resp.GetBudget())
-		}),
-	}
+			return describeBudget(s, resp.GetBudget())
+		},
+	})
 	f.add(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false,
-		"validate and show the changes without applying them")
 	return cmd
 }
 
 func budgetGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "get BUDGET", Short: "Show a budget and its usage",
 		Long: `Show a budget with each cell's share, usage and waiting jobs, and the tenants that
 hold its units, as of about one second ago. "fairlead apply" accepts the output of -o yaml.`,
 		Example: "  fairlead budget get sms\n  fairlead budget get sms -o yaml",
-		Args:    cli.Arguments(false, "BUDGET"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			req := &pb.GetBudgetRequest{Id: args[0]}
-			resp, err := cli.Call(cmd.Context(), s, "get the budget "+args[0], s.Budgets.GetBudget, req)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.GetBudgetRequest{Id: s.Arg}
+			resp, err := cli.Do(ctx, s, s.Budgets.GetBudget, req)
 			if err != nil {
 				return err
 			}
-			return describeBudget(a, s.Out, resp.GetBudget())
-		}),
-	}
+			return describeBudget(s, resp.GetBudget())
+		},
+	})
 }
 
 func budgetListCommand(a *cli.App) *cobra.Command {
-	var limit int
-	cmd := &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List budgets",
 		Long:    "List budgets by id, with their total usage across all cells.",
 		Example: "  fairlead budget list\n  fairlead budget list -o wide",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			page := func(size int32, token string) ([]*pb.Budget, string, error) {
-				req := &pb.ListBudgetsRequest{PageSize: size, PageToken: token}
-				resp, err := cli.Call(cmd.Context(), s, "list budgets", s.Budgets.ListBudgets, req)
-				return resp.GetBudgets(), resp.GetNextPageToken(), err
-			}
-			return cli.WritePages(s.Out, budgetsView(a), limit, page)
-		}),
-	}
-	cli.LimitFlag(cmd, &limit)
-	return cmd
+		Limit:   true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return cli.List(ctx, s, "list budgets", s.Budgets.ListBudgets, &pb.ListBudgetsRequest{},
+				(*pb.ListBudgetsResponse).GetBudgets, budgetView(a))
+		},
+	})
 }
 
 func budgetDeleteCommand(a *cli.App) *cobra.Command {
-	var yes bool
-	cmd := &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "delete BUDGET", Short: "Delete a budget",
 		Long: `Delete a budget. Jobs that were waiting for it start as soon as slots are free, and
 new jobs that name it are rejected.`,
 		Example: "  fairlead budget delete sms --yes",
-		Args:    cli.Arguments(false, "BUDGET"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			question := "Delete the budget " + args[0] + "? Its jobs will run without this limit."
-			if err := a.Confirm(cmd.Context(), yes, question); err != nil {
+		Yes:     true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			question := "Delete the budget " + s.Arg + "? Its jobs will run without this limit."
+			if err := s.Confirm(ctx, s.Yes, question); err != nil {
 				return err
 			}
-			req := &pb.DeleteBudgetRequest{Id: args[0]}
-			resp, err := cli.Call(cmd.Context(), s, "delete the budget "+args[0], s.Budgets.DeleteBudget, req)
+			req := &pb.DeleteBudgetRequest{Id: s.Arg}
+			resp, err := cli.Do(ctx, s, s.Budgets.DeleteBudget, req)
 			if err != nil {
 				return err
 			}
-			a.Notef("Deleted budget %s.", args[0])
-			if s.Out.Human() {
-				return nil
-			}
-			return s.Out.Object(args[0], resp)
-		}),
-	}
-	cli.YesFlag(cmd, &yes)
-	return cmd
-}
-
-func budgetsView(a *cli.App) output.View[*pb.Budget] {
-	return output.View[*pb.Budget]{
-		Columns: output.Columns(
-			"BUDGET", "LIMIT", "USED", "JOBS WAITING", "OPERATIONS", "UPDATED", "[RESERVATIONS]",
-		),
-		Row: func(b *pb.Budget) []string {
-			var used, waiting int64
-			for _, c := range b.GetCells() {
-				used, waiting = used+c.GetUsed(), waiting+c.GetJobsWaiting()
-			}
-			return []string{
-				output.Safe(b.GetId()), output.Safe(b.GetLimit()), cli.Decimal(used), cli.Decimal(waiting),
-				output.Cut(cli.UnitsText(b.GetOperations()), 60), output.Age(a.Now(), b.GetUpdateTime()),
-				cli.UnitsText(b.GetReservations()),
-			}
+			return s.Deleted("budget", resp)
 		},
-		Name: (*pb.Budget).GetId,
+	})
+}
+
+func budgetView(a *cli.App) output.View[*pb.Budget] {
+	return output.NewView((*pb.Budget).GetId, func(b *pb.Budget, f *output.Fields) {
+		var used, waiting int64
+		for _, c := range b.GetCells() {
+			used, waiting = used+c.GetUsed(), waiting+c.GetJobsWaiting()
+		}
+		f.Add("Budget", b.GetId())
+		f.Add("Limit", b.GetLimit())
+		f.Column("USED", used)
+		f.Column("JOBS WAITING", waiting)
+		f.Column("OPERATIONS", output.Text(output.Cut(cli.UnitsText(b.GetOperations()), 60)))
+		f.Line("Operations", cli.UnitsText(b.GetOperations()))
+		f.Column("UPDATED", a.Age(b.GetUpdateTime()))
+		f.Add("[Reservations]", output.Text(cli.UnitsText(b.GetReservations())))
+		f.Line("Created", a.TimeWithAge(b.GetCreateTime()))
+		f.Line("Updated", a.TimeWithAge(b.GetUpdateTime()))
+		addBudgetStops(a, f, b)
+		addBudgetCells(f, b)
+	})
+}
+
+func addBudgetCells(f *output.Fields, b *pb.Budget) {
+	cells := f.Table("CELL", "SHARE", "USED", "JOBS WAITING", "TENANTS", "PACE")
+	holders := cli.BudgetHolderTable(f, "CELL")
+	for _, c := range b.GetCells() {
+		if c.GetSilent() {
+			cells.Add(c.GetCell(), c.GetShare(), "", "", "", "")
+		} else {
+			cells.Add(c.GetCell(), c.GetShare(), c.GetUsed(), c.GetJobsWaiting(),
+				c.GetTenantsWaiting(), fmt.Sprintf("%d%%", c.GetPacePercent()))
+		}
+		for _, h := range c.GetHolders() {
+			holders.Add(append(cli.BudgetHolderRow(h), c.GetCell())...)
+		}
 	}
 }
 
-func describeBudget(a *cli.App, out *output.Printer, b *pb.Budget) error {
+func describeBudget(s *cli.Session, b *pb.Budget) error {
 	if meant := misspelledResource(b.GetLimit()); meant != "" {
-		defer a.Notef("Warning: reported usage does not count against this budget. To count it, "+
+		defer s.Notef("Warning: reported usage does not count against this budget. To count it, "+
 			"write %q in the limit.", meant)
 	}
-	var rows [][]string
 	for _, c := range b.GetCells() {
-		row := []string{
-			output.Safe(c.GetCell()), cli.Decimal(c.GetShare()), cli.Decimal(c.GetUsed()),
-			cli.Decimal(c.GetJobsWaiting()), cli.Decimal(c.GetTenantsWaiting()),
-			fmt.Sprintf("%d%%", c.GetPacePercent()),
-		}
 		if c.GetSilent() {
-			row = append(row[:2], output.None, output.None, output.None, output.None)
-			defer a.Notef("Warning: cell %s is not responding. It keeps using the shares that it last "+
-				"received.",
-				row[0])
-		}
-		rows = append(rows, row)
-	}
-	if !out.Human() {
-		return out.Object(b.GetId(), b)
-	}
-	pairs := []output.Pair{
-		{Key: "Budget", Value: output.Safe(b.GetId())},
-		{Key: "Limit", Value: output.Safe(b.GetLimit())},
-		{Key: "Operations", Value: cli.UnitsText(b.GetOperations())},
-		{Key: "Reservations", Value: cli.UnitsText(b.GetReservations())},
-		{Key: "Created", Value: a.TimeWithAge(b.GetCreateTime())},
-		{Key: "Updated", Value: a.TimeWithAge(b.GetUpdateTime())},
-	}
-	columns := output.Columns("CELL", "SHARE", "USED", "JOBS WAITING", "TENANTS", "PACE")
-	var holders [][]string
-	for _, c := range b.GetCells() {
-		for _, h := range c.GetHolders() {
-			holders = append(holders, append(cli.BudgetHolderRow(h), output.Safe(c.GetCell())))
+			defer s.Notef("Warning: cell %s is not responding. It keeps using the shares that it "+
+				"last received.", output.Safe(c.GetCell()))
 		}
 	}
-	pairs = append(pairs, budgetStops(a, b)...)
-	return errors.Join(
-		out.Describe(pairs), cli.Section(out, columns, rows), cli.Section(out,
-			cli.BudgetHolderColumns("CELL"), holders),
-	)
+	return budgetView(s.App).Print(s.Out, b)
 }
 
-// budgetStops returns a line for each automatic pause of a budget, and the command that ends them.
-func budgetStops(a *cli.App, b *pb.Budget) (pairs []output.Pair) {
+// addBudgetStops adds a line for each automatic pause of a budget, and the command that ends them.
+func addBudgetStops(a *cli.App, desc *output.Fields, b *pb.Budget) {
 	resumable := false
 	for _, c := range b.GetCells() {
 		for _, s := range c.GetStops() {
@@ -276,14 +244,13 @@ func budgetStops(a *cli.App, b *pb.Budget) (pairs []output.Pair) {
 			resumable = resumable || reason != budget.StopKeysFull
 			text := fmt.Sprintf("%s in %s: %v; next try %s",
 				who, c.GetCell(), reason, a.TimeWithAge(s.GetNextTime()))
-			pairs = append(pairs, output.Pair{Key: "Stopped", Value: output.Safe(text)})
+			desc.Line("Stopped", text)
 		}
 	}
 	if resumable {
 		command := display.Command("budget update", b.GetId(), display.Flag("shared-limit", b.GetLimit()))
-		pairs = append(pairs, output.Pair{Key: "Resume with", Value: command})
+		desc.Line("Resume with", command)
 	}
-	return pairs
 }
 
 // misspelledResource returns the resource whose name a rate misses only by case or number, as in

@@ -39,9 +39,7 @@ func (f *objectiveFlag) terms() (map[string]int64, error) {
 		}
 		ppm, millis := objectiveTermNames(class)
 		if _, twice := terms[ppm]; twice {
-			return nil, &cell.FieldError{
-				Field: flag, Problem: "names " + name + " twice", Remedy: "specify one SLO per class",
-			}
+			return nil, cell.Invalidf(flag, "specify one SLO per class", "names %s twice", name)
 		}
 		if terms == nil {
 			terms = map[string]int64{}
@@ -56,8 +54,8 @@ func objectiveTermNames(c cell.Class) (ppm, millis string) {
 	return tenancy.AllTerms()[p-1].Name, tenancy.AllTerms()[m-1].Name
 }
 
-// objectivePairs describes the SLOs that a tenant has set, or those of all classes.
-func objectivePairs(named map[string]int64, all bool) []output.Pair {
+// addObjectives describes the SLOs that a tenant has set, or those of all classes.
+func addObjectives(f *output.Fields, named map[string]int64, all bool) {
 	changes, _ := tenancy.ParseTerms("terms", named) // ignore terms from a later release
 	terms := changes.Onto(tenancy.Terms{})
 	var parts []string
@@ -66,8 +64,5 @@ func objectivePairs(named map[string]int64, all bool) []output.Pair {
 			parts = append(parts, fmt.Sprintf("%v=%v", c, o))
 		}
 	}
-	if parts == nil {
-		return nil
-	}
-	return []output.Pair{{Key: "SLO", Value: strings.Join(parts, " ")}}
+	f.Line("SLO", strings.Join(parts, " "))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // placementFlags set a tenant's placement rules.
@@ -68,11 +68,11 @@ func (f *placementFlags) check() error {
 
 // apply returns the rules in was, overridden by the flags that were given. The API replaces all
 // rules at once.
-func (f *placementFlags) apply(cmd *cobra.Command, was *fairleadv1.PlacementRules) *fairleadv1.PlacementRules {
+func (f *placementFlags) apply(cmd *cobra.Command, was *pb.PlacementRules) *pb.PlacementRules {
 	if f.anywhere {
 		was = nil
 	}
-	r := &fairleadv1.PlacementRules{
+	r := &pb.PlacementRules{
 		Require: was.GetRequire(), Apart: was.GetApart(), ComputeMin: was.GetComputeMin(), Cell: was.GetCell(),
 	}
 	if cmd.Flags().Changed("require") {
@@ -91,7 +91,7 @@ func (f *placementFlags) apply(cmd *cobra.Command, was *fairleadv1.PlacementRule
 }
 
 // rulesText formats placement rules.
-func rulesText(r *fairleadv1.PlacementRules) string {
+func rulesText(r *pb.PlacementRules) string {
 	var parts []string
 	if len(r.GetRequire()) > 0 {
 		parts = append(parts, "requires "+output.Cut(cli.LabelsText(r.GetRequire()), cli.LabelsWidth))

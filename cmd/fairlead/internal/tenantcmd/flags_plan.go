@@ -131,26 +131,23 @@ type planMember interface {
 	GetInherited() map[string]string
 }
 
-// describeMember prints a description and, for a member of a plan, the source of each value.
-func describeMember(p *output.Printer, m planMember, pairs []output.Pair) error {
+// addSettingSources adds a table with the source of each value, if m has a plan.
+func addSettingSources(f *output.Fields, m planMember) {
 	if m.GetPlan() == "" {
-		return p.Describe(pairs)
+		return
 	}
-	plan := output.Safe(m.GetPlan())
-	pairs = slices.Insert(pairs, 2, output.Pair{Key: "Plan", Value: plan})
 	values := make(map[string]string)
 	maps.Copy(values, m.GetInherited())
 	maps.Copy(values, m.GetOverrides())
-	rows := settingRows(values)
-	for i, row := range rows {
-		from := "plan " + plan
+	table := f.Table("SETTING", "FROM", "VALUE")
+	table.ShowEmpty = true
+	for _, row := range settingRows(values) {
+		from := "plan " + m.GetPlan()
 		if m.GetOverrides()[row[0]] != "" {
 			from = "override"
 		}
-		rows[i] = []string{row[0], from, row[1]}
+		table.Add(row[0], from, row[1])
 	}
-	columns := output.Columns("SETTING", "FROM", "VALUE")
-	return errors.Join(p.Describe(pairs), p.Text(""), p.Section(columns, rows))
 }
 
 // settingRows returns a name and a value for each setting and each quota.

@@ -6,8 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
 )
 
@@ -27,21 +26,13 @@ func (f *quotaFlag) check() error {
 }
 
 // given returns the quotas, or nil if the flag was not given.
-func (f *quotaFlag) given() *fairleadv1.QuotaList {
+func (f *quotaFlag) given() *pb.QuotaList {
 	switch texts := *f; {
 	case len(texts) == 0:
 		return nil
 	case len(texts) == 1 && (texts[0] == "none" || texts[0] == "0"):
-		return &fairleadv1.QuotaList{}
+		return &pb.QuotaList{}
 	default:
-		return &fairleadv1.QuotaList{Quotas: texts}
+		return &pb.QuotaList{Quotas: texts}
 	}
-}
-
-func quotaPairs(quotas []string) []output.Pair {
-	var pairs []output.Pair
-	for _, text := range quotas {
-		pairs = append(pairs, output.Pair{Key: "Quota", Value: output.Safe(text)})
-	}
-	return pairs
 }

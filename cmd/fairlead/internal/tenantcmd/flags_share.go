@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // creditValue is a flag that takes a burst credit, or 0 for none.
@@ -38,8 +38,8 @@ func (v *creditValue) Set(s string) error {
 }
 
 // credit returns the flag's value. All zeros remove the credit.
-func (v *creditValue) credit() *fairleadv1.Credit {
-	return &fairleadv1.Credit{
+func (v *creditValue) credit() *pb.Credit {
+	return &pb.Credit{
 		Max: v.amounts.Amounts["max"], Refill: v.amounts.Amounts["refill"], Extra: v.amounts.Amounts["extra"],
 	}
 }
@@ -68,18 +68,15 @@ func (v *startsValue) Set(s string) error {
 	n, errJobs := strconv.ParseInt(jobs, 10, 64)
 	d, errPer := setting.ParseDuration(per)
 	if !ok || errJobs != nil || errPer != nil {
-		return &cli.ValueError{
-			Problem: "expected JOBS/PERIOD",
-			Remedy:  "use the form 2/120s, or 0 for no limit",
-		}
+		return cli.BadValue("expected JOBS/PERIOD", "use the form 2/120s, or 0 for no limit")
 	}
 	*v = startsValue{jobs: n, per: d}
 	return nil
 }
 
 // starts returns the flag's value. Zeros remove the limit.
-func (v *startsValue) starts() *fairleadv1.StartRate {
-	r := &fairleadv1.StartRate{Jobs: v.jobs}
+func (v *startsValue) starts() *pb.StartRate {
+	r := &pb.StartRate{Jobs: v.jobs}
 	if v.per != 0 {
 		r.Per = durationpb.New(v.per)
 	}

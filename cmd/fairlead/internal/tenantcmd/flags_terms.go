@@ -102,9 +102,9 @@ func termNames() string {
 	return strings.Join(names, ", ")
 }
 
-// termPairs describes the terms that a tenant has set, or all terms.
-func termPairs(terms map[string]int64, all bool) []output.Pair {
-	pairs := objectivePairs(terms, all)
+// addTerms describes the terms that a tenant has set, or all terms.
+func addTerms(desc *output.Fields, terms map[string]int64, all bool) {
+	addObjectives(desc, terms, all)
 	for _, info := range flagTerms() {
 		n := terms[info.Name]
 		if n == 0 && !all {
@@ -117,9 +117,8 @@ func termPairs(terms map[string]int64, all bool) []output.Pair {
 			value = output.Bytes(n)
 		}
 		name := strings.ReplaceAll(info.Name, "_", " ")
-		pairs = append(pairs, output.Pair{Key: strings.ToUpper(name[:1]) + name[1:], Value: value})
+		desc.Line(strings.ToUpper(name[:1])+name[1:], value)
 	}
-	return pairs
 }
 
 // termsText formats a tenant's terms for one table column.

@@ -1,6 +1,7 @@
 package tenantcmd
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -14,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/controlserver"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func keyCommand(a *cli.App) *cobra.Command {
@@ -38,8 +39,8 @@ type keyFlags struct {
 }
 
 // request returns the request, or all errors that can be found without a server.
-func (f *keyFlags) request(cmd *cobra.Command) (*fairleadv1.CreateKeyRequest, error) {
-	req := &fairleadv1.CreateKeyRequest{
+func (f *keyFlags) request(cmd *cobra.Command) (*pb.CreateKeyRequest, error) {
+	req := &pb.CreateKeyRequest{
 		Tenant: f.tenant, Organization: f.organization, Description: f.description, Operations: f.operations,
 	}
 	var errs []error
@@ -57,26 +58,20 @@ func (f *keyFlags) request(cmd *cobra.Command) (*fairleadv1.CreateKeyRequest, er
 	}
 	if len(f.scopes.Values) == 0 {
 		errs = append(errs, cell.Invalidf("--scope",
-			"specify one or more of "+strings.Join(scopeNames(), ", "),
-			"is missing"))
+			"specify one or more of "+strings.Join(scopeNames(), ", "), "is missing"))
 	}
 	for _, name := range f.scopes.Values {
 		p, err := cell.ParsePermission("--scope", name)
 		if err == nil && p.OfPlatformOnly() && f.tenant != "" {
-			err = &cell.FieldError{
-				Field:   "--scope",
-				Problem: name + " is only for platform keys, and --tenant creates a tenant's key",
-				Remedy:  "omit --tenant, or use the scopes submit, read or work",
-			}
+			err = cell.Invalidf("--scope", "omit --tenant, or use the scopes submit, read or work",
+				"%s is only for platform keys, and --tenant creates a tenant's key", name)
 		}
 		if err == nil && f.organization != "" && p != cell.PermissionSubmit && p != cell.PermissionRead {
-			err = &cell.FieldError{
-				Field: "--scope", Problem: name + " is not allowed for an organization's key",
-				Remedy: "use submit and read, or omit --organization",
-			}
+			err = cell.Invalidf("--scope", "use submit and read, or omit --organization",
+				"%s is not allowed for an organization's key", name)
 		}
 		errs = append(errs, err)
-		req.Scopes = append(req.Scopes, fairleadv1.Scope(p))
+		req.Scopes = append(req.Scopes, pb.Scope(p))
 	}
 	for _, op := range f.operations {
 		errs = append(errs, cell.CheckID("--operation", op))
@@ -93,11 +88,8 @@ func (f *keyFlags) request(cmd *cobra.Command) (*fairleadv1.CreateKeyRequest, er
 	if cmd.Flags().Changed("lifetime") {
 		if f.lifetime.Value <= 0 {
 			errs = append(errs,
-				&cell.FieldError{
-					Field:   "--lifetime",
-					Problem: "is " + f.lifetime.String() + ", but must be greater than 0",
-					Remedy:  "use a duration such as 90d",
-				})
+				cell.Invalidf("--lifetime", "use a duration such as 90d",
+					"is %s, but must be greater than 0", f.lifetime.String()))
 		}
 		req.Lifetime = durationpb.New(f.lifetime.Value)
 	}
@@ -106,7 +98,8 @@ func (f *keyFlags) request(cmd *cobra.Command) (*fairleadv1.CreateKeyRequest, er
 
 func keyCreateCommand(a *cli.App) *cobra.Command {
 	f := keyFlags{scopes: cli.NewEnumList(scopeNames()), lifetime: cli.NewDuration(0)}
-	cmd := &cobra.Command{
+	var req *pb.CreateKeyRequest
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "create", Short: "Create an API key",
 		Long: `Create an API key and print its secret. The secret is shown only once, because the
 server stores only its hash.
@@ -123,23 +116,18 @@ tenants.`,
   fairlead key create --tenant acme --scope submit,read --description 'web shop'
   fairlead key create --scope work --operation invoice.export --lifetime 90d
   fairlead key create --tenant acme --scope read -o json`,
-		Args: cli.Arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			req, err := f.request(cmd)
-			if err != nil {
-				return err
-			}
-			s, err := a.Connect(cmd, cli.RoleAdmin)
-			if err != nil {
-				return err
-			}
-			resp, err := cli.Call(cmd.Context(), s, "create the key", s.Keys.CreateKey, req)
+		Check: func(cmd *cobra.Command, _ []string) (err error) {
+			req, err = f.request(cmd)
+			return err
+		},
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Call(ctx, s, "create the key", s.Keys.CreateKey, req)
 			if err != nil {
 				return err
 			}
 			return printNewKey(a, s.Out, resp)
 		},
-	}
+	})
 	cmd.Flags().StringVar(&f.tenant, "tenant", "",
 		"`tenant` that owns the key (default: a platform key)")
 	cmd.Flags().StringVar(&f.organization, "organization", "",
@@ -153,39 +141,26 @@ tenants.`,
 	return cmd
 }
 
-func printNewKey(a *cli.App, p *output.Printer, resp *fairleadv1.CreateKeyResponse) error {
+func printNewKey(a *cli.App, p *output.Printer, resp *pb.CreateKeyResponse) error {
 	key := resp.GetKey()
-	if !p.Human() {
-		return p.Object(key.GetId(), resp)
-	}
-	if err := p.Describe(append(keyPairs(a, key), output.Pair{
-		Key: "Secret", Value: resp.GetSecret(),
-	})); err != nil {
+	var f output.Fields
+	keyView(a).Fields(key, &f)
+	f.Line("Secret", resp.GetSecret())
+	if err := p.Result(key.GetId(), resp, f); err != nil || !p.Human() {
 		return err
 	}
 	a.Notef("The secret is not stored and cannot be shown again.")
-	may := func(s fairleadv1.Scope) bool { return slices.Contains(key.GetScopes(), s) }
+	may := func(s pb.Scope) bool { return slices.Contains(key.GetScopes(), s) }
 	switch {
 	case key.GetTenant() != "":
 		a.Hintf("FAIRLEAD_TOKEN=%s fairlead job list", resp.GetSecret())
-	case may(fairleadv1.Scope_SCOPE_SUBMIT) || may(fairleadv1.Scope_SCOPE_READ):
+	case may(pb.Scope_SCOPE_SUBMIT) || may(pb.Scope_SCOPE_READ):
 		a.Hintf("FAIRLEAD_TOKEN=%s fairlead job list --tenant TENANT", resp.GetSecret())
 	}
 	return nil
 }
 
-func keyPairs(a *cli.App, k *fairleadv1.Key) []output.Pair {
-	return []output.Pair{
-		{Key: "Key", Value: output.Safe(k.GetId())},
-		{Key: "Tenant", Value: ownerText(k)},
-		{Key: "Scopes", Value: scopesText(k)},
-		{Key: "Operations", Value: output.Safe(strings.Join(k.GetOperations(), ","))},
-		{Key: "Description", Value: output.Safe(k.GetDescription())},
-		{Key: "Expires", Value: a.TimeWithAge(k.GetExpireTime())},
-	}
-}
-
-func ownerText(k *fairleadv1.Key) string {
+func ownerText(k *pb.Key) string {
 	if k.GetOrganization() != "" {
 		return "(tenants of " + output.Safe(k.GetOrganization()) + ")"
 	}
@@ -195,7 +170,7 @@ func ownerText(k *fairleadv1.Key) string {
 	return output.Safe(k.GetTenant())
 }
 
-func scopesText(k *fairleadv1.Key) string {
+func scopesText(k *pb.Key) string {
 	names := make([]string, len(k.GetScopes()))
 	for i, s := range k.GetScopes() {
 		names[i] = output.Enum(s, "SCOPE_")
@@ -205,53 +180,44 @@ func scopesText(k *fairleadv1.Key) string {
 
 func keyListCommand(a *cli.App) *cobra.Command {
 	var tenant string
-	var limit int
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List API keys",
 		Long:    "List API keys, including revoked ones. Secrets are never shown.",
 		Example: "  fairlead key list\n  fairlead key list --tenant acme -o wide",
-		Args:    cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
+		Limit:   true,
+		Check: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("tenant") {
-				if err := cli.CheckTenant("--tenant", tenant); err != nil {
-					return err
-				}
+				return cli.CheckTenant("--tenant", tenant)
 			}
 			return nil
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return cli.WritePages(s.Out, keyView(a), limit,
-				func(size int32, token string) ([]*fairleadv1.Key, string, error) {
-					req := &fairleadv1.ListKeysRequest{Tenant: tenant, PageSize: size, PageToken: token}
-					resp, err := cli.Call(cmd.Context(), s, "list keys", s.Keys.ListKeys, req)
-					return resp.GetKeys(), resp.GetNextPageToken(), err
-				})
-		}),
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.ListKeysRequest{Tenant: tenant}
+			return cli.List(ctx, s, "list keys", s.Keys.ListKeys, req,
+				(*pb.ListKeysResponse).GetKeys, keyView(a))
+		},
+	})
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only the keys of this `tenant`")
-	cli.LimitFlag(cmd, &limit)
 	return cmd
 }
 
-func keyView(a *cli.App) output.View[*fairleadv1.Key] {
-	return output.View[*fairleadv1.Key]{
-		Columns: output.Columns(
-			"KEY", "TENANT", "SCOPES", "STATE", "AGE", "DESCRIPTION", "[OPERATIONS]", "[EXPIRES]",
-			"[REVOKED]",
-		),
-		Row: func(k *fairleadv1.Key) []string {
-			return []string{
-				output.Safe(k.GetId()), ownerText(k), scopesText(k), keyState(k, a.Now()),
-				output.Age(a.Now(), k.GetCreateTime()),
-				output.Cut(output.Safe(k.GetDescription()), 40), output.Safe(strings.Join(k.GetOperations(), ",")),
-				output.Age(a.Now(), k.GetExpireTime()), output.Age(a.Now(), k.GetRevokeTime()),
-			}
-		},
-		Name: (*fairleadv1.Key).GetId,
-	}
+func keyView(a *cli.App) output.View[*pb.Key] {
+	return output.NewView((*pb.Key).GetId, func(k *pb.Key, f *output.Fields) {
+		f.Add("Key", k.GetId())
+		f.Add("Tenant", ownerText(k))
+		f.Add("Scopes", scopesText(k))
+		f.Column("STATE", keyState(k, a.Now()))
+		f.Column("AGE", a.Age(k.GetCreateTime()))
+		f.Column("DESCRIPTION", output.Cut(output.Safe(k.GetDescription()), 40))
+		f.Add("[Operations]", strings.Join(k.GetOperations(), ","))
+		f.Column("[EXPIRES]", a.Age(k.GetExpireTime()))
+		f.Column("[REVOKED]", a.Age(k.GetRevokeTime()))
+		f.Line("Description", k.GetDescription())
+		f.Line("Expires", a.TimeWithAge(k.GetExpireTime()))
+	})
 }
 
-func keyState(k *fairleadv1.Key, now time.Time) string {
+func keyState(k *pb.Key, now time.Time) string {
 	switch {
 	case k.GetRevokeTime() != nil:
 		return "revoked"
@@ -263,7 +229,7 @@ func keyState(k *fairleadv1.Key, now time.Time) string {
 }
 
 func keyRevokeCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "revoke KEY...", Short: "Revoke API keys",
 		Long: `Revoke API keys permanently. Requests that use them are rejected within seconds.
 Revoked keys remain in the list.
@@ -272,17 +238,16 @@ KEY is a key's id or its secret, so you can revoke a leaked key without looking 
 		Example: `  fairlead key list --tenant acme
   fairlead key revoke $(fairlead key list --tenant acme -o name)
   fairlead key revoke "$LEAKED"`,
-		Args: cli.Arguments(true, "KEY"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			return cli.ForEach(a, s.Out, keyView(a), args, func(id string) (*fairleadv1.Key, error) {
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return cli.ForEach(s, keyView(a), func(id string) (*pb.Key, error) {
 				name := "the API key " + id
 				if _, err := controlserver.ParseSecret("", id); err == nil {
 					name = "the API key with that secret" // never print the secret
 				}
-				resp, err := cli.Call(cmd.Context(), s, "revoke "+name, s.Keys.RevokeKey,
-					&fairleadv1.RevokeKeyRequest{Id: id})
+				resp, err := cli.Call(ctx, s, "revoke "+name, s.Keys.RevokeKey,
+					&pb.RevokeKeyRequest{Id: id})
 				return resp.GetKey(), err
 			})
-		}),
-	}
+		},
+	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/measureview"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -29,9 +29,8 @@ enough workers and set reservations.`,
 
 func objectiveListCommand(a *cli.App) *cobra.Command {
 	var cellName, class string
-	var limit int
-	req := &fairleadv1.ListObjectivesRequest{}
-	cmd := &cobra.Command{
+	req := &pb.ListObjectivesRequest{}
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List tenants by SLO compliance, worst first",
 		Long: `List each tenant and class that had jobs in the last day, across all cells, worst
 first. NOW is the fraction of jobs that started on time in the last five minutes, and PERIOD is
@@ -43,53 +42,52 @@ lists the other cells and then fails.
 
 Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead slo list\n  fairlead slo list --broken --class batch -o wide",
-		Args:    cli.Arguments(false),
-		PreRunE: func(_ *cobra.Command, _ []string) error {
-			if limit < 0 {
-				return failure.Usagef("use a number, or 0 for all", "--limit is %d, below 0", limit)
+		Limit:   true,
+		Check: func(_ *cobra.Command, _ []string) error {
+			if a.Limit < 0 {
+				return failure.Usagef("use a number, or 0 for all", "--limit is %d, below 0",
+					a.Limit)
 			}
 			if class != "" {
 				c, err := cell.ParseClass("--class", class)
 				if err != nil {
 					return err
 				}
-				req.Class = fairleadv1.Class(c)
+				req.Class = pb.Class(c)
 			}
 			return nil
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			cells, err := cli.ActiveCells(cmd.Context(), s, cellName)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			cells, err := cli.ActiveCells(ctx, s, cellName)
 			if err != nil {
 				return err
 			}
-			return listObjectives(cmd.Context(), a, s, cells, req, limit)
-		}),
-	}
+			return listObjectives(ctx, s, cells, req)
+		},
+	})
 	cmd.Flags().BoolVar(&req.Broken, "broken", false, "only SLOs that are currently breached")
 	cmd.Flags().StringVar(&class, "class", "", "only this `class`: interactive or batch")
 	cli.CompleteFlag(cmd, "class", cli.CompleteWords(config.ClassNames()...))
 	cli.CellFlag(cmd, &cellName, "only this `cell`")
-	cli.LimitFlag(cmd, &limit)
 	return cmd
 }
 
 // listObjectives queries the cells concurrently and merges their responses.
 func listObjectives(
-	ctx context.Context, a *cli.App, s *cli.Session, cells []string,
-	req *fairleadv1.ListObjectivesRequest, limit int,
+	ctx context.Context, s *cli.Session, cells []string, req *pb.ListObjectivesRequest,
 ) error {
-	responses := make([]*fairleadv1.ListObjectivesResponse, len(cells))
+	responses := make([]*pb.ListObjectivesResponse, len(cells))
 	errs := make([]error, len(cells))
 	var calls sync.WaitGroup
 	for i, name := range cells {
-		calls.Go(func() { responses[i], errs[i] = objectivesOf(ctx, s, name, proto.CloneOf(req), limit) })
+		calls.Go(func() { responses[i], errs[i] = objectivesOf(ctx, s, name, proto.CloneOf(req)) })
 	}
 	calls.Wait()
-	var all []*fairleadv1.ObjectiveStatus
+	var all []*pb.ObjectiveStatus
 	for i, resp := range responses {
 		all = append(all, resp.GetObjectives()...)
 		if gap := measureview.Gap(resp.GetCoverage()); gap != "" {
-			a.Notef("Cell %s: %s", cells[i], gap)
+			s.Notef("Cell %s: %s", cells[i], gap)
 		}
 	}
 	failed := cmp.Or(errs...)
@@ -97,26 +95,26 @@ func listObjectives(
 		return failed
 	}
 	slices.SortStableFunc(all, measureview.WorstFirst)
-	page := func(int32, string) ([]*fairleadv1.ObjectiveStatus, string, error) { return all, "", nil }
-	return cmp.Or(cli.WritePages(s.Out, measureview.Objectives(), limit, page), failed)
+	page := func(int32, string) ([]*pb.ObjectiveStatus, string, error) { return all, "", nil }
+	return cmp.Or(cli.WritePages(s, measureview.Objectives(), page), failed)
 }
 
-// objectivesOf merges one cell's pages until they hold limit lanes. A limit of 0 means all.
+// objectivesOf merges one cell's pages until they hold --limit lanes.
 func objectivesOf(
-	ctx context.Context, s *cli.Session, name string, req *fairleadv1.ListObjectivesRequest, limit int,
-) (*fairleadv1.ListObjectivesResponse, error) {
-	var all []*fairleadv1.ObjectiveStatus
-	req.PageSize = int32(min(cmp.Or(limit, cli.PageSizeMax), cli.PageSizeMax))
-	for {
-		page, err := cli.Call(cli.WithHeader(ctx, wire.HeaderCell, name), s, "list the SLOs of cell "+name,
-			s.Measures.ListObjectives, req)
+	ctx context.Context, s *cli.Session, name string, req *pb.ListObjectivesRequest,
+) (*pb.ListObjectivesResponse, error) {
+	all := &pb.ListObjectivesResponse{}
+	req.PageSize = int32(min(cmp.Or(s.Limit, cli.PageSizeMax), cli.PageSizeMax))
+	ctx, doing := cli.WithHeader(ctx, wire.HeaderCell, name), "list the SLOs of cell "+name
+	for page, err := range cli.CallPages(ctx, s, doing, s.Measures.ListObjectives, req) {
 		if err != nil {
 			return nil, err
 		}
-		all, req.PageToken = append(all, page.GetObjectives()...), page.GetNextPageToken()
-		if req.GetPageToken() == "" || limit > 0 && len(all) >= limit {
-			page.Objectives = all
-			return page, nil
+		all.Objectives = append(all.Objectives, page.GetObjectives()...)
+		all.Coverage = page.GetCoverage()
+		if s.Limit > 0 && len(all.Objectives) >= s.Limit {
+			break
 		}
 	}
+	return all, nil
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -33,7 +32,7 @@ func checkOperation(_ *cobra.Command, args []string) error {
 }
 
 func operationPauseCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "pause OPERATION", Short: "Pause an operation for all tenants",
 		Long: `Stop starting an operation's jobs for all tenants, including tenants that are created
 later. Running jobs continue. New jobs are accepted, and waiting jobs keep their position and
@@ -43,45 +42,38 @@ The pause lasts until "fairlead operation resume", even across restarts and migr
 independent of tenants' own pauses. If a cell has not confirmed the pause, the command names that
 cell and exits with code 3. The cell applies the pause as soon as it can be reached.`,
 		Example: "  fairlead operation pause invoice.export",
-		Args:    cli.Arguments(false, "OPERATION"), PreRunE: checkOperation,
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			op := args[0]
-			resp, err := cli.Call(cmd.Context(), s, "pause the operation "+op, s.Tenants.PauseOperation,
+		Check:   checkOperation,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			op := s.Arg
+			resp, err := cli.Do(ctx, s, s.Tenants.PauseOperation,
 				&pb.PauseOperationRequest{Operation: op})
 			if err != nil {
 				return err
 			}
 			if !resp.GetChanged() {
-				a.Notef("This pause was already in effect.")
+				s.Notef("This pause was already in effect.")
 			}
-			if err := printChange(s, op, op+" is paused for all tenants.", resp); err != nil {
+			if err := s.Out.Resultf(op, resp, "%s is paused for all tenants.", op); err != nil {
 				return err
 			}
 			if len(resp.GetPendingCells()) == 0 {
-				warnIfUnused(cmd.Context(), a, s, op)
+				warnIfUnused(ctx, s, op)
 			}
-			a.Hintf("%s", a.Suggest("operation resume", op))
+			s.Hintf("%s", s.Suggest("operation resume", op))
 			return unconfirmed("pause", resp.GetPendingCells())
-		}),
-	}
-}
-
-func printChange(s *cli.Session, op, text string, resp proto.Message) error {
-	if s.Out.Human() {
-		return s.Out.Text(text)
-	}
-	return s.Out.Object(op, resp)
+		},
+	})
 }
 
 // warnIfUnused warns if no tenant has a job of the operation, because a misspelled name would leave
 // the real operation running. It ignores errors.
-func warnIfUnused(ctx context.Context, a *cli.App, s *cli.Session, op string) {
+func warnIfUnused(ctx context.Context, s *cli.Session, op string) {
 	ctx, cancel := context.WithTimeout(ctx, cli.CellTimeout)
 	defer cancel()
 	resp, err := s.CrossTenant.SearchJobs(ctx,
 		&pb.SearchJobsRequest{Filter: &pb.JobFilter{Operation: op}, PageSize: 1})
 	if err == nil && len(resp.GetJobs()) == 0 && len(resp.GetGaps()) == 0 {
-		a.Notef("No tenant currently has a job of %s: check the operation's name.", op)
+		s.Notef("No tenant currently has a job of %s: check the operation's name.", op)
 	}
 }
 
@@ -90,19 +82,16 @@ func unconfirmed(change string, cells []string) error {
 	if len(cells) == 0 {
 		return nil
 	}
-	return &failure.Problem{
-		Code: failure.Unreachable,
-		What: "the " + change + " is stored, but not confirmed by " +
-			output.Safe(strings.Join(cells, ", ")),
-		Why: display.Count(int64(len(cells)), "cell is", "cells are") +
-			" unreachable or still applying it",
-		Remedy: "the control plane keeps trying; run the command again to check, or see the cells with: " +
-			"fairlead cell list",
-	}
+	return failure.New(failure.Unreachable, "the "+change+" is stored, but not confirmed by "+
+		output.Safe(strings.Join(cells, ", "))).
+		Because(display.Count(int64(len(cells)), "cell is", "cells are") +
+			" unreachable or still applying it").
+		Fix("the control plane keeps trying; run the command again to check, or see the cells " +
+			"with: fairlead cell list")
 }
 
 func operationResumeCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "resume OPERATION", Short: "Resume an operation for all tenants",
 		Long: `End the pause of "fairlead operation pause". Waiting jobs start in order, at each
 tenant's usual share. Pauses of single tenants stay in effect.
@@ -110,10 +99,10 @@ tenant's usual share. Pauses of single tenants stay in effect.
 The command also ends the automatic pauses and the debts of the operation and its budgets. A job
 that was told to wait still waits for its own delay.`,
 		Example: "  fairlead operation resume invoice.export",
-		Args:    cli.Arguments(false, "OPERATION"), PreRunE: checkOperation,
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			op := args[0]
-			resp, err := cli.Call(cmd.Context(), s, "resume the operation "+op, s.Tenants.ResumeOperation,
+		Check:   checkOperation,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			op := s.Arg
+			resp, err := cli.Do(ctx, s, s.Tenants.ResumeOperation,
 				&pb.ResumeOperationRequest{Operation: op})
 			if err != nil {
 				return err
@@ -122,37 +111,34 @@ that was told to wait still waits for its own delay.`,
 			if !resp.GetChanged() {
 				text = op + " was not paused for all tenants."
 			}
-			if err := printChange(s, op, text, resp); err != nil {
+			if err := s.Out.Resultf(op, resp, "%s", text); err != nil {
 				return err
 			}
-			a.Hintf("%s", a.Suggest("job failures", display.Switch("all-tenants"),
+			s.Hintf("%s", s.Suggest("job failures", display.Switch("all-tenants"),
 				display.Flag("operation", op)))
 			return unconfirmed("end of the pause", resp.GetPendingCells())
-		}),
-	}
+		},
+	})
 }
 
 func operationListCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List the operations that are paused for all tenants",
 		Long: `List the operations that are paused for all tenants. "fairlead tenant list" also
 shows the pauses of single tenants.`,
 		Example: "  fairlead operation list",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "list the paused operations",
-				s.Tenants.ListOperationPauses,
-				&pb.ListOperationPausesRequest{})
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Call(ctx, s, "list the paused operations",
+				s.Tenants.ListOperationPauses, &pb.ListOperationPausesRequest{})
 			if err != nil {
 				return err
 			}
-			return output.WriteList(s.Out, output.View[*pb.TenantPause]{
-				Columns: output.Columns("OPERATION", "PAUSED"),
-				Row: func(p *pb.TenantPause) []string {
-					return []string{output.Safe(p.GetOperation()), a.TimeWithAge(p.GetPauseTime())}
-				},
-				Name: (*pb.TenantPause).GetOperation,
-			}, resp.GetPauses())
-		}),
-	}
+			name := (*pb.TenantPause).GetOperation
+			view := output.NewView(name, func(p *pb.TenantPause, f *output.Fields) {
+				f.Column("OPERATION", p.GetOperation())
+				f.Column("PAUSED", s.TimeWithAge(p.GetPauseTime()))
+			})
+			return output.WriteList(s.Out, view, resp.GetPauses())
+		},
+	})
 }

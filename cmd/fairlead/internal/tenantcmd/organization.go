@@ -1,6 +1,7 @@
 package tenantcmd
 
 import (
+	"context"
 	"errors"
 	"math"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func organizationCommand(a *cli.App) *cobra.Command {
@@ -40,7 +41,7 @@ func tenantPrefixFlag(cmd *cobra.Command, prefix *string) {
 func organizationCreateCommand(a *cli.App) *cobra.Command {
 	var f shareFlags
 	var prefix string
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "create ORGANIZATION", Short: "Create an organization",
 		Long: `Create an organization, to which you can then add tenants. Its id is up to 128
 bytes of text and cannot be changed. In each class, its reservation must be 0 or at least the sum
@@ -48,29 +49,27 @@ of its tenants' reservations.`,
 		Example: "  fairlead organization create acme\n" +
 			"  fairlead organization create globex --weight 2 --reservation interactive=2,batch=4 " +
 			"--compute-limit 10",
-		Args: cli.Arguments(false, "ORGANIZATION"),
-		PreRunE: func(_ *cobra.Command, args []string) error {
+		Check: func(_ *cobra.Command, args []string) error {
 			return errors.Join(cli.CheckTenant("ORGANIZATION", args[0]), f.check())
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			req := &fairleadv1.CreateOrganizationRequest{
-				Id: args[0], DisplayName: f.displayName, Weight: cli.IfSet(cmd, "weight", f.weight),
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.CreateOrganizationRequest{
+				Id: s.Arg, DisplayName: f.displayName, Weight: cli.IfSet(s.Cmd, "weight", f.weight),
 				ReservationInteractive: f.reservation.Amounts["interactive"],
 				ReservationBatch:       f.reservation.Amounts["batch"], Limit: f.limit,
-				Plan: f.plan, Overrides: f.overrides(cmd), TenantPrefix: prefix,
+				Plan: f.plan, Overrides: f.overrides(s.Cmd), TenantPrefix: prefix,
 			}
-			resp, err := cli.Call(cmd.Context(), s, "create the organization "+args[0],
-				s.Organizations.CreateOrganization, req)
+			resp, err := cli.Do(ctx, s, s.Organizations.CreateOrganization, req)
 			if err != nil {
 				return err
 			}
-			if err := printOrganization(a, s.Out, resp.GetOrganization()); err != nil {
+			if err := organizationView(a).Print(s.Out, resp.GetOrganization()); err != nil {
 				return err
 			}
-			a.Hintf("%s", display.Command("tenant create TENANT", display.Flag("organization", args[0])))
+			s.HintCommand("tenant create TENANT", display.Flag("organization", s.Arg))
 			return nil
-		}),
-	}
+		},
+	})
 	f.add(cmd, organizationLimit)
 	tenantPrefixFlag(cmd, &prefix)
 	return cmd
@@ -79,19 +78,19 @@ of its tenants' reservations.`,
 func organizationUpdateCommand(a *cli.App) *cobra.Command {
 	var f shareFlags
 	var prefix string
-	cmd := &cobra.Command{
+	var req *pb.UpdateOrganizationRequest
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "update ORGANIZATION", Short: "Update an organization's settings",
 		Long: `Change the specified settings of an organization. The change also applies to
 waiting jobs.`,
 		Example: `  fairlead organization update acme --weight 4
   fairlead organization update acme --tenant-prefix acme-
   fairlead organization update acme --reservation batch=0 --compute-limit 0`,
-		Args: cli.Arguments(false, "ORGANIZATION"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Check: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(cli.CheckTenant("ORGANIZATION", args[0]), f.check()); err != nil {
 				return err
 			}
-			req := &fairleadv1.UpdateOrganizationRequest{
+			req = &pb.UpdateOrganizationRequest{
 				Id: args[0], DisplayName: cli.IfSet(cmd, "display-name", f.displayName),
 				Weight:                 cli.IfSet(cmd, "weight", f.weight),
 				ReservationInteractive: f.reservation.Get("interactive"),
@@ -100,56 +99,52 @@ waiting jobs.`,
 				Plan:                   cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
 				TenantPrefix: cli.IfSet(cmd, "tenant-prefix", prefix),
 			}
-			if proto.Equal(req, &fairleadv1.UpdateOrganizationRequest{Id: args[0]}) {
+			if proto.Equal(req, &pb.UpdateOrganizationRequest{Id: args[0]}) {
 				return failure.Usagef("specify one of --display-name, --weight, --reservation, "+
 					"--compute-limit, --plan, --inherit, --tenant-prefix", "no changes specified")
 			}
-			s, err := a.Connect(cmd, cli.RoleAdmin)
-			if err != nil {
-				return err
-			}
-			resp, err := cli.Call(cmd.Context(), s, "update the organization "+args[0],
-				s.Organizations.UpdateOrganization, req)
-			if err != nil {
-				return err
-			}
-			return printOrganization(a, s.Out, resp.GetOrganization())
+			return nil
 		},
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Do(ctx, s, s.Organizations.UpdateOrganization, req)
+			if err != nil {
+				return err
+			}
+			return organizationView(a).Print(s.Out, resp.GetOrganization())
+		},
+	})
 	f.add(cmd, organizationLimit)
 	tenantPrefixFlag(cmd, &prefix)
 	return cmd
 }
 
 func organizationGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "get ORGANIZATION", Short: "Show an organization",
 		Long: `Show an organization's settings, and its usage in each cell and in total. An
 organization whose tenants are in several cells has one limit and one reservation. The cells'
 shares of them follow demand.`,
 		Example: "  fairlead organization get acme\n  fairlead organization get acme -o json",
-		Args:    cli.Arguments(false, "ORGANIZATION"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			req := &fairleadv1.GetOrganizationRequest{Id: args[0]}
-			resp, err := cli.Call(cmd.Context(), s, "get the organization "+args[0],
-				s.Organizations.GetOrganization, req)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.GetOrganizationRequest{Id: s.Arg}
+			resp, err := cli.Do(ctx, s, s.Organizations.GetOrganization, req)
 			if err != nil {
 				return err
 			}
-			if err := printOrganization(a, s.Out, resp.GetOrganization()); err != nil || !s.Out.Human() {
+			err = organizationView(a).Print(s.Out, resp.GetOrganization())
+			if err != nil || !s.Out.Human() {
 				return err
 			}
-			return printOrganizationCells(a, s.Out, resp)
-		}),
-	}
+			return printOrganizationCells(s, resp)
+		},
+	})
 }
 
-func printOrganizationCells(
-	a *cli.App, p *output.Printer, r *fairleadv1.GetOrganizationResponse,
-) error {
-	unit := a.ShareUnit("", r.GetOrganization())
+func printOrganizationCells(s *cli.Session, r *pb.GetOrganizationResponse) error {
+	unit := s.ShareUnit("", r.GetOrganization())
 	round := func(f float64) float64 { return math.Round(f*100) / 100 }
-	row := func(name string, c *fairleadv1.OrganizationCell) []string {
+	table := output.NewTable("CELL", "TENANTS", "UNFINISHED JOBS", "USED", "LIMIT", "RESERVATION")
+	add := func(name string, c *pb.OrganizationCell) {
 		jobs, used, limit := cli.Decimal(c.GetJobs()), cli.NumberText(round(c.GetUsed())), output.None
 		if c.GetSilent() && c != r.GetTotal() {
 			jobs, used = "no response", output.None
@@ -157,73 +152,80 @@ func printOrganizationCells(
 		if r.GetOrganization().GetLimit() > 0 {
 			limit = cli.NumberText(round(c.GetLimit()))
 		}
-		return []string{
-			name, cli.Decimal(c.GetTenants()), jobs, used, limit,
-			unit.Reservation(round(c.GetReservationInteractive()), round(c.GetReservationBatch())),
-		}
+		table.Add(name, c.GetTenants(), jobs, used, limit,
+			unit.Reservation(round(c.GetReservationInteractive()), round(c.GetReservationBatch())))
 	}
-	var rows [][]string
 	for _, c := range r.GetCells() {
-		rows = append(rows, row(output.Safe(c.GetCell()), c))
+		add(c.GetCell(), c)
 	}
-	if len(rows) > 1 {
-		rows = append(rows, row("(all)", r.GetTotal()))
+	if len(r.GetCells()) > 1 {
+		add("(all)", r.GetTotal())
 	}
-	return cli.Section(p,
-		output.Columns("CELL", "TENANTS", "UNFINISHED JOBS", "USED", "LIMIT", "RESERVATION"), rows)
+	return s.Out.Append(table)
 }
 
 func organizationListCommand(a *cli.App) *cobra.Command {
-	var limit int
-	cmd := &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List organizations",
 		Long:    "List organizations by id.",
 		Example: "  fairlead organization list\n  fairlead organization list -o name",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return cli.WritePages(s.Out, organizationView(a), limit,
-				func(size int32, token string) ([]*fairleadv1.Organization, string, error) {
-					req := &fairleadv1.ListOrganizationsRequest{PageSize: size, PageToken: token}
-					resp, err := cli.Call(cmd.Context(), s, "list organizations", s.Organizations.ListOrganizations, req)
-					return resp.GetOrganizations(), resp.GetNextPageToken(), err
-				})
-		}),
-	}
-	cli.LimitFlag(cmd, &limit)
-	return cmd
-}
-
-func organizationView(a *cli.App) output.View[*fairleadv1.Organization] {
-	return output.View[*fairleadv1.Organization]{
-		Columns: output.Columns(
-			"ORGANIZATION", "NAME", "WEIGHT", "RESERVATION", "LIMIT", "AGE", "[UPDATED]", "PLAN",
-		),
-		Row: func(o *fairleadv1.Organization) []string {
-			unit := a.ShareUnit("", o)
-			return []string{
-				output.Safe(o.GetId()), output.Cut(output.Safe(o.GetDisplayName()), 40), cli.WeightText(o.GetWeight()),
-				unit.Reservation(o.GetReservationInteractive(), o.GetReservationBatch()), unit.Rate(o.GetLimit()),
-				output.Age(a.Now(), o.GetCreateTime()), output.Age(a.Now(), o.GetUpdateTime()),
-				output.Safe(o.GetPlan()),
-			}
+		Limit:   true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return cli.List(ctx, s, "list organizations", s.Organizations.ListOrganizations,
+				&pb.ListOrganizationsRequest{},
+				(*pb.ListOrganizationsResponse).GetOrganizations, organizationView(a))
 		},
-		Name: (*fairleadv1.Organization).GetId,
-	}
+	})
 }
 
-func printOrganization(a *cli.App, p *output.Printer, o *fairleadv1.Organization) error {
-	if !p.Human() {
-		return p.Object(o.GetId(), o)
-	}
-	unit := a.ShareUnit("", o)
-	return describeMember(p, o, []output.Pair{
-		{Key: "Organization", Value: output.Safe(o.GetId())},
-		{Key: "Name", Value: output.Safe(o.GetDisplayName())},
-		{Key: "Weight", Value: cli.WeightText(o.GetWeight())},
-		{Key: "Reservation", Value: unit.Reservation(o.GetReservationInteractive(), o.GetReservationBatch())},
-		{Key: "Limit", Value: unit.Rate(o.GetLimit())},
-		{Key: "Tenant prefix", Value: output.Safe(o.GetTenantPrefix())},
-		{Key: "Created", Value: a.TimeWithAge(o.GetCreateTime())},
-		{Key: "Updated", Value: a.TimeWithAge(o.GetUpdateTime())},
+func organizationView(a *cli.App) output.View[*pb.Organization] {
+	return output.NewView((*pb.Organization).GetId, func(o *pb.Organization, f *output.Fields) {
+		unit := a.ShareUnit("", o)
+		f.Add("Organization", o.GetId())
+		f.Column("NAME", output.Cut(output.Safe(o.GetDisplayName()), 40))
+		f.Line("Name", o.GetDisplayName())
+		f.Line("Plan", o.GetPlan())
+		f.Add("Weight", cli.WeightText(o.GetWeight()))
+		f.Add("Reservation", unit.Reservation(o.GetReservationInteractive(),
+			o.GetReservationBatch()))
+		f.Add("Limit", unit.Rate(o.GetLimit()))
+		f.Line("Tenant prefix", o.GetTenantPrefix())
+		f.Column("AGE", a.Age(o.GetCreateTime()))
+		f.Column("[UPDATED]", a.Age(o.GetUpdateTime()))
+		f.Column("PLAN", o.GetPlan())
+		f.Line("Created", a.TimeWithAge(o.GetCreateTime()))
+		f.Line("Updated", a.TimeWithAge(o.GetUpdateTime()))
+		addSettingSources(f, o)
+	})
+}
+
+func organizationDeleteCommand(a *cli.App) *cobra.Command {
+	return a.AdminCommand(cli.Spec{
+		Use: "delete ORGANIZATION", Short: "Delete an unused organization",
+		Long: `Delete an organization and release its reservation. The request is rejected while the
+organization has tenants or active API keys: move or delete the tenants and revoke the keys first.`,
+		Example: `  fairlead tenant list --organization acme
+  fairlead organization delete acme --dry-run
+  fairlead organization delete acme --yes`,
+		DryRun: "check the request without deleting anything", Yes: true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			id := s.Arg
+			req := &pb.DeleteOrganizationRequest{Id: id, DryRun: true}
+			resp, err := cli.Do(ctx, s, s.Organizations.DeleteOrganization, req)
+			if err != nil {
+				return err
+			}
+			if s.DryRun {
+				return s.Out.Resultf(id, resp, "Dry run: organization %q can be deleted.", id)
+			}
+			if err := s.Confirm(ctx, s.Yes, "Delete the organization "+id+"?"); err != nil {
+				return err
+			}
+			req.DryRun = false
+			if resp, err = cli.Do(ctx, s, s.Organizations.DeleteOrganization, req); err != nil {
+				return err
+			}
+			return s.Out.Resultf(id, resp, "Deleted organization %q.", id)
+		},
 	})
 }

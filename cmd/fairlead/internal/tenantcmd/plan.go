@@ -2,6 +2,7 @@ package tenantcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"strings"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // planFlags are the flags shared by plan create and plan update.
@@ -32,38 +33,36 @@ func (f *planFlags) add(cmd *cobra.Command) {
 
 func planCreateCommand(a *cli.App) *cobra.Command {
 	var f planFlags
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "create PLAN", Short: "Create a plan",
 		Long: `Create a plan that any number of tenants and organizations can use. The settings
 apply to each of them separately: they do not share a rate limit, quota or reservation.`,
 		Example: `  fairlead plan create free --default --submit-rate 10/s --quota 1000/day
   fairlead plan create standard --weight 4 --quota 100000/day --retention 7d
   fairlead plan create enterprise --weight 16 --reservation 2`,
-		Args: cli.Arguments(false, "PLAN"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		Run: func(ctx context.Context, s *cli.Session) error {
 			settings, err := f.settings.given()
-			if err := errors.Join(cell.CheckID("PLAN", args[0]), err); err != nil {
+			if err := errors.Join(cell.CheckID("PLAN", s.Arg), err); err != nil {
 				return err
 			}
-			req := &fairleadv1.CreatePlanRequest{
-				Id: args[0], DisplayName: f.displayName, Default: f.isDefault, Settings: settings,
+			req := &pb.CreatePlanRequest{
+				Id: s.Arg, DisplayName: f.displayName, Default: f.isDefault, Settings: settings,
 			}
-			resp, err := cli.Call(cmd.Context(), s, "create the plan "+args[0], s.Plans.CreatePlan, req)
+			resp, err := cli.Do(ctx, s, s.Plans.CreatePlan, req)
 			if err != nil {
 				return err
 			}
-			defer a.Hintf("%s", display.Command("tenant create TENANT", display.Flag("plan", args[0])))
-			return describePlan(a, s.Out, resp.GetPlan())
-		}),
-	}
+			defer s.HintCommand("tenant create TENANT", display.Flag("plan", s.Arg))
+			return planView(a, nil).Print(s.Out, resp.GetPlan())
+		},
+	})
 	f.add(cmd)
 	return cmd
 }
 
 func planUpdateCommand(a *cli.App) *cobra.Command {
 	var f planFlags
-	var dryRun bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "update PLAN", Short: "Update a plan for all of its tenants",
 		Long: `Change the specified settings of a plan. The value "none" removes a setting, and
 tenants keep their overrides. The command returns when every cell has the change. It changes
@@ -72,155 +71,128 @@ nothing if the new values conflict with a tenant, an organization or the capacit
 --quota replaces all of the plan's quotas, so repeat it for each quota that you want to keep.`,
 		Example: `  fairlead plan update free --submit-rate 20 --quota none
   fairlead plan update enterprise --reservation interactive=2 --dry-run`,
-		Args: cli.Arguments(false, "PLAN"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		DryRun: "validate and show the changes without applying them",
+		Run: func(ctx context.Context, s *cli.Session) error {
 			settings, err := f.settings.given()
 			if err != nil {
 				return err
 			}
-			req := &fairleadv1.UpdatePlanRequest{
-				Id: args[0], DisplayName: cli.IfSet(cmd, "display-name", f.displayName),
-				Default: cli.IfSet(cmd, "default", f.isDefault), Settings: settings, DryRun: dryRun,
+			req := &pb.UpdatePlanRequest{
+				Id: s.Arg, DisplayName: cli.IfSet(s.Cmd, "display-name", f.displayName),
+				Default: cli.IfSet(s.Cmd, "default", f.isDefault), Settings: settings,
+				DryRun: s.DryRun,
 			}
 			if len(settings) == 0 && req.DisplayName == nil && req.Default == nil {
 				return failure.Usagef("specify a flag such as --weight", "no changes specified")
 			}
-			resp, err := cli.Call(cmd.Context(), s, "update the plan "+args[0], s.Plans.UpdatePlan, req)
+			resp, err := cli.Do(ctx, s, s.Plans.UpdatePlan, req)
 			if err != nil {
 				return err
 			}
 			noteWarnings(a, resp.GetWarnings())
-			if tenants := display.Plural(resp.GetTenantsAffected(), "tenant"); dryRun {
-				a.Notef("Dry run: the policy of %s would change.", tenants)
+			if tenants := display.Plural(resp.GetTenantsAffected(), "tenant"); s.DryRun {
+				s.Notef("Dry run: the policy of %s would change.", tenants)
 			} else {
-				a.Notef("Changed the policy of %s.", tenants)
+				s.Notef("Changed the policy of %s.", tenants)
 			}
-			return describePlan(a, s.Out, resp.GetPlan())
-		}),
-	}
+			return planView(a, nil).Print(s.Out, resp.GetPlan())
+		},
+	})
 	f.add(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false,
-		"validate and show the changes without applying them")
 	return cmd
 }
 
 func planGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "get PLAN", Short: "Show a plan",
 		Long: `Show a plan and the number of tenants and organizations that use it. "fairlead
 apply" accepts the output of -o yaml.`,
 		Example: "  fairlead plan get free\n  fairlead plan get free -o yaml",
-		Args:    cli.Arguments(false, "PLAN"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			req := &fairleadv1.GetPlanRequest{Id: args[0]}
-			resp, err := cli.Call(cmd.Context(), s, "get the plan "+args[0], s.Plans.GetPlan, req)
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.GetPlanRequest{Id: s.Arg}
+			resp, err := cli.Do(ctx, s, s.Plans.GetPlan, req)
 			if err != nil {
 				return err
 			}
-			return describePlan(a, s.Out, resp.GetPlan())
-		}),
-	}
+			return planView(a, nil).Print(s.Out, resp.GetPlan())
+		},
+	})
 }
 
 func planListCommand(a *cli.App) *cobra.Command {
-	var limit int
-	cmd := &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List plans",
 		Long: `List plans by id, with their tenants' activity in the last hour: the 95th percentile
 of waits, the share of all completed jobs, rejected jobs, and the share of all cost. For more, use
 fairlead plan metrics.`,
 		Example: "  fairlead plan list\n  fairlead plan list -o wide",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			page := func(size int32, token string) ([]*fairleadv1.Plan, string, error) {
-				req := &fairleadv1.ListPlansRequest{PageSize: size, PageToken: token}
-				resp, err := cli.Call(cmd.Context(), s, "list plans", s.Plans.ListPlans, req)
-				return resp.GetPlans(), resp.GetNextPageToken(), err
-			}
-			return cli.WritePages(s.Out, withActivity(cmd.Context(), a, s, plansView(a)), limit, page)
-		}),
-	}
-	cli.LimitFlag(cmd, &limit)
-	return cmd
+		Limit:   true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return cli.List(ctx, s, "list plans", s.Plans.ListPlans, &pb.ListPlansRequest{},
+				(*pb.ListPlansResponse).GetPlans, planView(a, planActivity(ctx, s)))
+		},
+	})
 }
 
 func planDeleteCommand(a *cli.App) *cobra.Command {
-	var yes bool
-	cmd := &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "delete PLAN", Short: "Delete an unused plan",
 		Long: `Delete a plan and its schedules. The request is rejected while a tenant or an
 organization uses the plan.`,
 		Example: "  fairlead tenant list --plan trial\n  fairlead plan delete trial --yes",
-		Args:    cli.Arguments(false, "PLAN"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			if err := a.Confirm(cmd.Context(), yes, "Delete the plan "+args[0]+"?"); err != nil {
+		Yes:     true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			if err := s.Confirm(ctx, s.Yes, "Delete the plan "+s.Arg+"?"); err != nil {
 				return err
 			}
-			req := &fairleadv1.DeletePlanRequest{Id: args[0]}
-			resp, err := cli.Call(cmd.Context(), s, "delete the plan "+args[0], s.Plans.DeletePlan, req)
+			req := &pb.DeletePlanRequest{Id: s.Arg}
+			resp, err := cli.Do(ctx, s, s.Plans.DeletePlan, req)
 			if err != nil {
 				return err
 			}
-			a.Notef("Deleted plan %s.", args[0])
-			if s.Out.Human() {
-				return nil
-			}
-			return s.Out.Object(args[0], resp)
-		}),
-	}
-	cli.YesFlag(cmd, &yes)
-	return cmd
-}
-
-func plansView(a *cli.App) output.View[*fairleadv1.Plan] {
-	return output.View[*fairleadv1.Plan]{
-		Columns: output.Columns(
-			"PLAN", "NAME", "DEFAULT", "TENANTS", "ORGANIZATIONS", "WEIGHT", "SUBMIT RATE",
-			"UPDATED", "[SETTINGS]",
-		),
-		Row: func(p *fairleadv1.Plan) []string {
-			var all []string
-			for _, row := range settingRows(p.GetSettings()) {
-				all = append(all, strings.Join(row, "="))
-			}
-			value := func(s tenancy.Setting) string {
-				return output.Safe(cmp.Or(p.GetSettings()[s.String()], tenancy.None))
-			}
-			return []string{
-				output.Safe(p.GetId()), output.Cut(output.Safe(p.GetDisplayName()), 40),
-				defaultText(p), cli.Decimal(p.GetTenants()), cli.Decimal(p.GetOrganizations()),
-				value(tenancy.SettingWeight), value(tenancy.TermSubmitRate.Setting()),
-				output.Age(a.Now(), p.GetUpdateTime()), strings.Join(all, " "),
-			}
+			return s.Deleted("plan", resp)
 		},
-		Name: (*fairleadv1.Plan).GetId,
-	}
+	})
 }
 
-func defaultText(p *fairleadv1.Plan) string {
+// planView has columns for the statistics in activity, unless that is nil.
+func planView(a *cli.App, activity *pb.ListPlanMeasuresResponse) output.View[*pb.Plan] {
+	return output.NewView((*pb.Plan).GetId, func(p *pb.Plan, f *output.Fields) {
+		value := func(s tenancy.Setting) string {
+			return cmp.Or(p.GetSettings()[s.String()], tenancy.None)
+		}
+		f.Add("Plan", p.GetId())
+		f.Column("NAME", output.Cut(output.Safe(p.GetDisplayName()), 40))
+		f.Line("Name", p.GetDisplayName())
+		f.Add("Default", output.Text(defaultText(p)))
+		f.Line("Default plan", p.GetOrganization())
+		f.Add("Tenants", p.GetTenants())
+		f.Add("Organizations", p.GetOrganizations())
+		f.Column("WEIGHT", value(tenancy.SettingWeight))
+		f.Column("SUBMIT RATE", value(tenancy.TermSubmitRate.Setting()))
+		f.Column("UPDATED", a.Age(p.GetUpdateTime()))
+		f.Line("Schedules", strings.Join(p.GetSchedules(), ", "))
+		f.Line("Created", a.TimeWithAge(p.GetCreateTime()))
+		f.Line("Updated", a.TimeWithAge(p.GetUpdateTime()))
+		if activity != nil {
+			addActivity(f, activity, p.GetId())
+		}
+		settings := f.Table("SETTING", "VALUE")
+		settings.ShowEmpty = true
+		var all []string
+		for _, row := range settingRows(p.GetSettings()) {
+			settings.Add(row[0], row[1])
+			all = append(all, strings.Join(row, "="))
+		}
+		f.Column("[SETTINGS]", output.Text(strings.Join(all, " ")))
+	})
+}
+
+func defaultText(p *pb.Plan) string {
 	if p.GetDefault() {
 		return "yes"
 	}
 	return ""
-}
-
-func describePlan(a *cli.App, out *output.Printer, p *fairleadv1.Plan) error {
-	if !out.Human() {
-		return out.Object(p.GetId(), p)
-	}
-	pairs := []output.Pair{
-		{Key: "Plan", Value: output.Safe(p.GetId())},
-		{Key: "Name", Value: output.Safe(p.GetDisplayName())},
-		{Key: "Default", Value: defaultText(p)},
-		{Key: "Default plan", Value: output.Safe(p.GetOrganization())},
-		{Key: "Tenants", Value: cli.Decimal(p.GetTenants())},
-		{Key: "Organizations", Value: cli.Decimal(p.GetOrganizations())},
-		{Key: "Schedules", Value: output.Safe(strings.Join(p.GetSchedules(), ", "))},
-		{Key: "Created", Value: a.TimeWithAge(p.GetCreateTime())},
-		{Key: "Updated", Value: a.TimeWithAge(p.GetUpdateTime())},
-	}
-	columns, rows := output.Columns("SETTING", "VALUE"), settingRows(p.Settings)
-	return errors.Join(out.Describe(pairs), out.Text(""), out.Section(columns, rows))
 }
 
 func planCommand(a *cli.App) *cobra.Command {

@@ -12,14 +12,14 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/trial"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // recorderReader reads one cell's flight recorder block by block.
 type recorderReader struct {
 	cell     string
-	req      *fairleadv1.ReadRecorderRequest // nil after the last page
+	req      *pb.ReadRecorderRequest // nil after the last page
 	blocks   [][]byte
 	events   []flight.Event
 	position flight.Position
@@ -66,10 +66,8 @@ func (t *recorderReader) nextPage(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	if page.GetOff() {
-		return &failure.Problem{
-			Code: failure.NotFound, What: "the flight recorder of " + t.cell + " is off",
-			Remedy: "set recorder-bytes-max above 0, or observe the limits instead: --observe all",
-		}
+		return failure.New(failure.NotFound, "the flight recorder of "+t.cell+" is off").
+			Fix("set recorder-bytes-max above 0, or observe the limits instead: --observe all")
 	}
 	t.blocks, t.req.PageToken = page.GetBlocks(), page.GetNextPageToken()
 	t.end = flight.Position{Index: page.GetEndIndex(), At: cli.InstantOrZero(page.GetEndTime())}
@@ -86,15 +84,15 @@ type trialSpan struct{ since, from, to cell.Instant }
 // replayRecorders feeds a trial the events of all cells in time order, because a tenant may have
 // migrated between them. It returns a sentence for each gap in the period.
 func replayRecorders(
-	ctx context.Context, a *cli.App, s *cli.Session, cells []string, span trialSpan, into *trial.Trial,
+	ctx context.Context, s *cli.Session, cells []string, span trialSpan, into *trial.Trial,
 ) ([]string, error) {
-	progress := a.NewProgress()
+	progress := s.NewProgress()
 	defer progress.End()
 	gaps := []string{}
-	var tapes []*recorderReader
+	var readers []*recorderReader
 	for _, name := range cells {
-		req := &fairleadv1.ReadRecorderRequest{Since: timestamppb.New(span.since.Time())}
-		tapes = append(tapes, &recorderReader{cell: name, req: req, gap: func(from, to cell.Instant) {
+		req := &pb.ReadRecorderRequest{Since: timestamppb.New(span.since.Time())}
+		readers = append(readers, &recorderReader{cell: name, req: req, gap: func(from, to cell.Instant) {
 			into.Gap(name)
 			if to > span.from && from < span.to {
 				gaps = append(gaps, name+" has no records from "+
@@ -103,19 +101,19 @@ func replayRecorders(
 		}})
 	}
 	for n := 0; ; n++ {
-		for _, t := range tapes {
+		for _, t := range readers {
 			if err := t.fill(ctx, s); err != nil {
 				return nil, err
 			}
 		}
-		tapes = slices.DeleteFunc(tapes, func(t *recorderReader) bool {
+		readers = slices.DeleteFunc(readers, func(t *recorderReader) bool {
 			return len(t.events) == 0 || t.events[0].At >= span.to
 		})
-		if len(tapes) == 0 {
+		if len(readers) == 0 {
 			return gaps, nil
 		}
-		t := slices.MinFunc(tapes, func(a, b *recorderReader) int {
-			return cmp.Compare(a.events[0].At, b.events[0].At)
+		t := slices.MinFunc(readers, func(x, y *recorderReader) int {
+			return cmp.Compare(x.events[0].At, y.events[0].At)
 		})
 		if n%eventsPerProgress == 0 {
 			progress.Updatef("replayed %d events, up to %s", n, cli.UTCText(t.events[0].At.Time()))

@@ -43,7 +43,7 @@ type trialResult struct {
 
 func planTryCommand(a *cli.App) *cobra.Command {
 	var f planTryFlags
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "try [FILE]", Short: "Test new limits against recorded traffic",
 		Long: `Replay the flight recorders as if FILE had been applied, and show which tenants'
 jobs would have been rejected. Nothing is changed. FILE is a file or directory that "fairlead
@@ -57,22 +57,22 @@ resubmitted.
 Requires an API key with the admin and operate scopes.`,
 		Example: "  fairlead plan try plans.yaml --since 24h\n" +
 			"  fairlead plan try --plan free --since 7d -o json",
-		Args: cli.OptionalArgument("FILE"), ValidArgsFunction: cli.CompleteWordsAndFiles(),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			if len(args) == 0 && f.plan == "" {
+		Complete: cli.CompleteWordsAndFiles(),
+		Run: func(ctx context.Context, s *cli.Session) error {
+			if len(s.Args) == 0 && f.plan == "" {
 				return failure.Usagef("specify a FILE, --plan NAME or both", "no limits to test")
 			}
-			r, err := tryPlans(cmd.Context(), a, s, args, &f)
+			r, err := tryPlans(ctx, s, s.Args, &f)
 			if err != nil {
 				return err
 			}
 			if f.plan == "" && r.Jobs > 0 && len(r.Hit)+len(r.Delayed) == 0 {
-				defer a.Notef("A plan applies only to its own tenants. Use --plan NAME to test it on all " +
-					"tenants.")
+				defer s.Notef("A plan applies only to its own tenants. Use --plan NAME to test " +
+					"it on all tenants.")
 			}
-			return printTrial(a, s.Out, r)
-		}),
-	}
+			return printTrial(s, r)
+		},
+	})
 	f.period.Add(cmd,
 		"start of the replay: a `time`, a date or a duration ago, such as 7d (default: 24h before "+
 			"the end)")
@@ -83,18 +83,18 @@ Requires an API key with the admin and operate scopes.`,
 }
 
 func tryPlans(
-	ctx context.Context, a *cli.App, s *cli.Session, paths []string, f *planTryFlags,
+	ctx context.Context, s *cli.Session, paths []string, f *planTryFlags,
 ) (*trialResult, error) {
-	from, to, err := f.period.Bounds(a.Now())
+	from, to, err := f.period.Bounds(s.Now())
 	if err != nil {
 		return nil, err
 	}
-	end := cmp.Or(cli.InstantOrZero(to), cell.InstantOf(a.Now()))
+	end := cmp.Or(cli.InstantOrZero(to), cell.InstantOf(s.Now()))
 	span := trialSpan{
 		from: cmp.Or(cli.InstantOrZero(from), end.Add(-trialPeriodDefault)),
 		to:   cmp.Or(cli.InstantOrZero(to), math.MaxInt64),
 	}
-	proposal, err := proposed(ctx, a, s, paths...)
+	proposal, err := proposed(ctx, s, paths...)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func tryPlans(
 	t := trial.New(trial.Config{
 		From: span.from, Policies: policies, Zones: timezone.FindStored, Budgets: budgets,
 	})
-	gaps, err := replayRecorders(ctx, a, s, cells, span, t)
+	gaps, err := replayRecorders(ctx, s, cells, span, t)
 	return &trialResult{From: span.from.Time(), Report: t.Report(), Gaps: gaps}, err
 }
 
@@ -138,55 +138,48 @@ func triedPolicies(p proposal, only tenancy.PlanID) (map[cell.TenantID]tenancy.T
 	return p.tenants, nil
 }
 
-func printTrial(a *cli.App, p *output.Printer, r *trialResult) error {
+func printTrial(s *cli.Session, r *trialResult) error {
 	for _, gap := range r.Gaps[:min(len(r.Gaps), cli.GapsShown)] {
-		a.Notef("Warning: %s.", gap)
+		s.Notef("Warning: %s.", gap)
 	}
 	if len(r.Untried) > 0 {
-		a.Notef("Not tested, because the flight recorder lacks the data: %s.",
+		s.Notef("Not tested, because the flight recorder lacks the data: %s.",
 			strings.Join(r.Untried, ", "))
 	}
-	if !p.Human() {
+	if !s.Out.Human() {
 		text, err := json.MarshalIndent(r, "", "  ")
 		if err != nil {
 			return err
 		}
-		return p.Document(text)
+		return s.Out.Document(text)
 	}
-	var rows [][]string
-	for _, o := range r.Hit {
+	hit := r.Hit
+	if more := len(hit) - trialRowsShown; more > 0 && !s.Out.Wide() {
+		defer s.Notef("Use -o wide to list %d more tenants.", more)
+		hit = hit[:trialRowsShown]
+	}
+	table := output.NewTable("TENANT", "JOBS", "REJECTED", "OVERFLOWED", "BY", "FIRST", "LAST")
+	for _, o := range hit {
 		var limits []string
 		for _, name := range slices.Sorted(maps.Keys(o.Limits)) {
 			limits = append(limits, name+" "+cli.Decimal(o.Limits[name]))
 		}
-		rows = append(rows, []string{
-			output.Safe(string(o.Tenant)), cli.Decimal(o.Jobs), cli.Decimal(o.Refused), cli.Decimal(o.Sidelined),
-			strings.Join(limits, ", "), cli.UTCText(o.First), cli.UTCText(o.Last),
-		})
+		table.Add(string(o.Tenant), o.Jobs, o.Refused, o.Sidelined, strings.Join(limits, ", "),
+			cli.UTCText(o.First), cli.UTCText(o.Last))
 	}
-	if !p.Wide() && len(rows) > trialRowsShown {
-		defer a.Notef("Use -o wide to list %d more tenants.", len(rows)-trialRowsShown)
-		rows = rows[:trialRowsShown]
-	}
-	return cmp.Or(p.Text(trialSummary(r)),
-		cli.Section(p, output.Columns("TENANT", "JOBS", "REJECTED", "OVERFLOWED", "BY", "FIRST", "LAST"),
-			rows), printDelays(p, r.Delayed))
+	return cmp.Or(s.Out.Text(trialSummary(r)), s.Out.Append(table), printDelays(s.Out, r.Delayed))
 }
 
 func printDelays(p *output.Printer, delays []trial.Delay) error {
 	if !p.Wide() {
 		delays = delays[:min(len(delays), trialRowsShown)]
 	}
-	var rows [][]string
+	table := output.NewTable("TENANT", "BUDGETED JOBS", "DELAYED", "LONGEST WAIT", "NEVER STARTED")
 	for _, d := range delays {
 		longest := time.Duration(d.LongestSeconds) * time.Second
-		rows = append(rows, []string{
-			output.Safe(string(d.Tenant)), cli.Decimal(d.Jobs), cli.Decimal(d.Delayed),
-			cell.FormatDuration(longest), cli.Decimal(d.Stuck),
-		})
+		table.Add(string(d.Tenant), d.Jobs, d.Delayed, cell.FormatDuration(longest), d.Stuck)
 	}
-	columns := output.Columns("TENANT", "BUDGETED JOBS", "DELAYED", "LONGEST WAIT", "NEVER STARTED")
-	return cli.Section(p, columns, rows)
+	return p.Append(table)
 }
 
 func trialSummary(r *trialResult) string {
@@ -208,8 +201,7 @@ func trialSummary(r *trialResult) string {
 	}
 	if r.Sidelined > 0 {
 		text += fmt.Sprintf("\nThey would have sent %s of %s to the overflow queue.",
-			display.Plural(r.Sidelined, "job"),
-			display.Plural(r.TenantsSidelined, "tenant"))
+			display.Plural(r.Sidelined, "job"), display.Plural(r.TenantsSidelined, "tenant"))
 	}
 	return text
 }

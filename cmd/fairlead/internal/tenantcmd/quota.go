@@ -1,12 +1,12 @@
 package tenantcmd
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -22,57 +22,57 @@ update or in a plan, and see what is left with fairlead usage. A month starts on
 
 func quotaResetCommand(a *cli.App) *cobra.Command {
 	var operation string
-	var yes bool
 	req := &pb.ResetQuotaRequest{}
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "reset TENANT", Short: "Set the usage of a tenant's quotas to zero",
 		Long: `Reset gives a tenant its whole quota back for the rest of the current period, in every cell
 that holds the tenant. Without --unit, --per and --operation it resets all of the tenant's quotas.
 Billing and cost reports do not change. It needs an API key with the scope admin.`,
 		Example: "  fairlead quota reset acme --dry-run\n" +
 			"  fairlead quota reset acme --per day --operation invoice.export --yes",
-		Args: cli.Arguments(false, "TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		Complete: a.CompleteOne(cli.TenantNames),
+		Yes:      true,
+		Check: func(cmd *cobra.Command, args []string) error {
 			req.Id, req.Operation = args[0], cli.IfSet(cmd, "operation", operation)
 			if _, err := tenancy.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation); err != nil {
 				return err
 			}
 			return cli.CheckTenant("TENANT", args[0])
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			question := fmt.Sprintf("Reset the selected quotas of tenant %s?", args[0])
-			if err := a.Confirm(cmd.Context(), yes || req.GetDryRun(), question); err != nil {
+		Run: func(ctx context.Context, s *cli.Session) error {
+			question := fmt.Sprintf("Reset the selected quotas of tenant %s?", s.Arg)
+			if err := s.Confirm(ctx, s.Yes || req.GetDryRun(), question); err != nil {
 				return err
 			}
-			resp, err := cli.Call(cmd.Context(), s, "reset the quotas of "+args[0], s.Tenants.ResetQuota, req)
+			resp, err := cli.Call(ctx, s, "reset the quotas of "+s.Arg, s.Tenants.ResetQuota, req)
 			if err != nil {
 				return err
 			}
-			return printQuotaReset(a, s.Out, resp)
-		}),
-	}
+			return printQuotaReset(s, resp)
+		},
+	})
 	flags := cmd.Flags()
 	flags.StringVar(&req.Unit, "unit", "", "reset only quotas of this `unit`: jobs, cost or bytes")
 	flags.StringVar(&req.Per, "per", "", "reset only quotas of this `period`: hour, day or month")
 	flags.StringVar(&operation, "operation", "",
 		"reset only quotas of the operation with this `name`; \"\" selects those without an operation")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "list the quotas without resetting them")
-	cli.YesFlag(cmd, &yes)
 	return cmd
 }
 
-func printQuotaReset(a *cli.App, out *output.Printer, resp *pb.ResetQuotaResponse) error {
-	if !out.Human() {
-		return out.Object(resp.GetTenant(), resp)
+func printQuotaReset(s *cli.Session, resp *pb.ResetQuotaResponse) error {
+	if !s.Out.Human() {
+		return s.Out.Object(resp.GetTenant(), resp)
 	}
 	label := "Would reset"
 	if resp.GetResetTime() != nil {
 		label = "Reset"
-		defer a.Hintf("%s", display.Command("usage", resp.GetTenant()))
+		defer s.HintCommand("usage", resp.GetTenant())
 	}
-	pairs := []output.Pair{{Key: "Tenant", Value: output.Safe(resp.GetTenant())}}
+	var desc output.Fields
+	desc.Line("Tenant", resp.GetTenant())
 	for _, quota := range resp.GetQuotas() {
-		pairs = append(pairs, output.Pair{Key: label, Value: output.Safe(quota)})
+		desc.Line(label, quota)
 	}
-	return out.Describe(pairs)
+	return s.Out.Print(desc)
 }

@@ -27,12 +27,12 @@ import (
 // rehearse tests a quote's SLOs in the simulator. It runs in the client to keep the load off the
 // servers.
 func rehearse(
-	ctx context.Context, a *cli.App, s *cli.Session, q *pb.QuoteTenantResponse, f *quoteFlags,
+	ctx context.Context, s *cli.Session, q *pb.QuoteTenantResponse, f *quoteFlags,
 ) (trials []*pb.QuoteTrial, _ error) {
 	if q.GetSlots() < 1 || q.GetSlots() > sim.SlotsMax || q.GetSetup().GetCostUnit() != "" {
 		return nil, nil
 	}
-	progress := a.NewProgress()
+	progress := s.NewProgress()
 	defer progress.End()
 	c, err := readLastHour(cli.WithHeader(ctx, wire.HeaderCell, q.GetCell()), s, progress)
 	if err != nil {
@@ -78,8 +78,8 @@ func readLastHour(ctx context.Context, s *cli.Session, p *cli.Progress) (*rehear
 	from := now.Time.Add(-rehearsal.Period)
 	digest := replay.NewDigest(now, from, now.Time)
 	req := &pb.ReadRecorderRequest{Since: timestamppb.New(from.Time())}
-	for more := true; more; more = req.PageToken != "" {
-		page, err := cli.Call(ctx, s, "read the cell's flight recorder", s.History.ReadRecorder, req)
+	pages := cli.CallPages(ctx, s, "read the cell's flight recorder", s.History.ReadRecorder, req)
+	for page, err := range pages {
 		if err != nil {
 			return nil, err
 		}
@@ -93,7 +93,6 @@ func readLastHour(ctx context.Context, s *cli.Session, p *cli.Progress) (*rehear
 			}
 			p.Updatef("read the cell's work up to %s", cli.UTCText(b.To.At.Time()))
 		}
-		req.PageToken = page.GetNextPageToken()
 	}
 	return &rehearsal.Case{Scene: now, Work: digest.Finish()}, nil
 }

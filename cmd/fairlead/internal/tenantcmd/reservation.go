@@ -4,12 +4,12 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // warnOfReservation warns if the workers of the tenant's cell cannot keep its reservation. This is
 // not an error, because more workers may be about to start.
-func warnOfReservation(a *cli.App, t *fairleadv1.Tenant) {
+func warnOfReservation(a *cli.App, t *pb.Tenant) {
 	if t.GetReservationInteractive()+t.GetReservationBatch() > 0 {
 		noteWarnings(a, reservationWarnings(t, a.CellStatus(t.GetCell())))
 	}
@@ -17,7 +17,7 @@ func warnOfReservation(a *cli.App, t *fairleadv1.Tenant) {
 
 // reservationWarnings compares the reservations in each class that the tenant has reserved with the
 // class's own slots. It cannot do so if the cell has no workers or cost is not slot time.
-func reservationWarnings(t *fairleadv1.Tenant, st *fairleadv1.GetStatusResponse) (all []string) {
+func reservationWarnings(t *pb.Tenant, st *pb.GetStatusResponse) (all []string) {
 	unit, slots := cli.UnitOf(st.GetCostUnit()), int64(0)
 	for _, c := range st.GetClasses() {
 		slots += c.GetNominal()
@@ -27,7 +27,7 @@ func reservationWarnings(t *fairleadv1.Tenant, st *fairleadv1.GetStatusResponse)
 	}
 	for _, c := range st.GetClasses() {
 		own := t.GetReservationBatch()
-		if c.GetClass() == fairleadv1.Class_CLASS_INTERACTIVE {
+		if c.GetClass() == pb.Class_CLASS_INTERACTIVE {
 			own = t.GetReservationInteractive()
 		}
 		// The cell may not have received the new policy yet.

@@ -1,6 +1,7 @@
 package tenantcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/timezone"
 )
@@ -92,17 +93,15 @@ func (f *tenantFlags) check() error {
 		"--running-max": f.runningMax, "--backlog-jobs-max": f.jobsMax, "--backlog-bytes-max": f.bytesMax.Bytes,
 	} {
 		if n < 0 {
-			errs = append(errs, &cell.FieldError{
-				Field: name, Problem: "is " + cli.Decimal(n) + ", below 0",
-				Remedy: "specify a limit, or 0 for the default",
-			})
+			errs = append(errs,
+				cell.Invalidf(name, "specify a limit, or 0 for the default", "is %d, below 0", n))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *fairleadv1.CreateTenantRequest {
-	req := &fairleadv1.CreateTenantRequest{
+func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *pb.CreateTenantRequest {
+	req := &pb.CreateTenantRequest{
 		Id: id, DisplayName: f.displayName, Weight: cli.IfSet(cmd, "weight", f.weight),
 		BacklogJobsMax: f.jobsMax, BacklogBytesMax: f.bytesMax.Bytes,
 		Organization: f.organization, ReservationInteractive: f.reservation.Amounts["interactive"],
@@ -125,8 +124,8 @@ func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *fairleadv1.C
 
 // updateRequest builds the request without the placement rules. The caller sets those, because it
 // must first fetch the existing rules.
-func (f *tenantFlags) updateRequest(cmd *cobra.Command, id string) *fairleadv1.UpdateTenantRequest {
-	req := &fairleadv1.UpdateTenantRequest{
+func (f *tenantFlags) updateRequest(cmd *cobra.Command, id string) *pb.UpdateTenantRequest {
+	req := &pb.UpdateTenantRequest{
 		Id: id, DisplayName: cli.IfSet(cmd, "display-name", f.displayName),
 		Weight:                 cli.IfSet(cmd, "weight", f.weight),
 		BacklogJobsMax:         cli.IfSet(cmd, "backlog-jobs-max", f.jobsMax),
@@ -151,7 +150,7 @@ func (f *tenantFlags) updateRequest(cmd *cobra.Command, id string) *fairleadv1.U
 
 func tenantCreateCommand(a *cli.App) *cobra.Command {
 	var f tenantFlags
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "create TENANT", Short: "Create a tenant",
 		Long: `Create a tenant. Its id is your own name for the customer: up to 128 bytes of text,
 such as auth0|5f7c or ops@acme.com. The id cannot be changed. Ids are compared in Unicode NFC and
@@ -169,29 +168,27 @@ Borrowing another tenant's idle capacity does not count against the borrower's o
 			"  fairlead tenant create birch --running-max 40 --starts 2/120s --credit " +
 			"max=600,refill=0.1,extra=2\n" +
 			"  fairlead tenant create cedar --require residency=eu --apart cedar-group --compute-min 4",
-		Args: cli.Arguments(false, "TENANT"),
-		PreRunE: func(_ *cobra.Command, args []string) error {
+		Check: func(_ *cobra.Command, args []string) error {
 			return errors.Join(cli.CheckTenant("TENANT", args[0]), f.check())
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "create the tenant "+args[0], s.Tenants.CreateTenant,
-				f.createRequest(cmd, args[0]))
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Do(ctx, s, s.Tenants.CreateTenant, f.createRequest(s.Cmd, s.Arg))
 			if failed, ok := errors.AsType[*failure.Call](err); ok && unplaced(err) {
-				failed.Doing = "place the tenant " + args[0] + " in a cell"
+				failed.Doing = "place the tenant " + s.Arg + " in a cell"
 			}
 			if err != nil {
 				return err
 			}
 			noteWarnings(a, resp.GetWarnings())
 			warnOfReservation(a, resp.GetTenant())
-			if err := printTenant(a, s.Out, resp.GetTenant()); err != nil {
+			if err := tenantView(s).Print(s.Out, resp.GetTenant()); err != nil {
 				return err
 			}
-			a.Hintf("%s", display.Command("key create", display.Flag("tenant", args[0]),
-				display.Flag("scope", "submit,read")))
+			s.HintCommand("key create", display.Flag("tenant", s.Arg),
+				display.Flag("scope", "submit,read"))
 			return nil
-		}),
-	}
+		},
+	})
 	f.add(cmd, false)
 	return cmd
 }
@@ -201,7 +198,7 @@ func unplaced(err error) bool { return rejection.From(err).GetReason() == reject
 
 func tenantUpdateCommand(a *cli.App) *cobra.Command {
 	var f tenantFlags
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "update TENANT", Short: "Update a tenant's settings and limits",
 		Long: `Change the specified settings of a tenant. The change also applies to waiting
 jobs. New placement rules affect future placement decisions and do not move the tenant.`,
@@ -210,77 +207,76 @@ jobs. New placement rules affect future placement decisions and do not move the 
   fairlead tenant update acme --reservation batch=3 --compute-limit 0
   fairlead tenant update acme --plan standard --inherit all
   fairlead tenant update acme --require residency=eu`,
-		Args: cli.Arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Check: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(cli.CheckTenant("TENANT", args[0]), f.check()); err != nil {
 				return err
 			}
 			req := f.updateRequest(cmd, args[0])
-			if proto.Equal(req, &fairleadv1.UpdateTenantRequest{Id: args[0]}) && !f.placement.given(cmd) {
+			if proto.Equal(req, &pb.UpdateTenantRequest{Id: args[0]}) && !f.placement.given(cmd) {
 				return failure.Usagef("specify one of --display-name, --organization, --weight, "+
 					"--reservation, --compute-limit, --credit, --running-max, --starts, "+
 					"--backlog-jobs-max, --backlog-bytes-max, "+termNames()+", --quota, --budgets, --require, "+
 					"--apart, --compute-min, --cell, --anywhere, --plan, --inherit, --time-zone",
 					"no changes specified")
 			}
-			s, err := a.Connect(cmd, cli.RoleAdmin)
-			if err != nil {
-				return err
-			}
-			if f.placement.given(cmd) {
-				was, err := cli.Call(cmd.Context(), s, "get the tenant "+args[0], s.Tenants.GetTenant,
-					&fairleadv1.GetTenantRequest{Id: args[0]})
+			return nil
+		},
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := f.updateRequest(s.Cmd, s.Arg)
+			if f.placement.given(s.Cmd) {
+				was, err := cli.Call(ctx, s, "get the tenant "+s.Arg, s.Tenants.GetTenant,
+					&pb.GetTenantRequest{Id: s.Arg})
 				if err != nil {
 					return err
 				}
-				req.Placement = f.placement.apply(cmd, was.GetTenant().GetPlacement())
+				req.Placement = f.placement.apply(s.Cmd, was.GetTenant().GetPlacement())
 			}
-			resp, err := cli.Call(cmd.Context(), s, "update the tenant "+args[0], s.Tenants.UpdateTenant, req)
+			resp, err := cli.Do(ctx, s, s.Tenants.UpdateTenant, req)
 			if err != nil {
 				return err
 			}
-			if plan := resp.GetTenant().GetPlan(); plan != "" && cmd.Flags().Changed("quota") {
-				a.Notef("The quotas of plan %s no longer apply to this tenant. Use --inherit quotas to "+
-					"restore them.",
-					output.Safe(plan))
+			if plan := resp.GetTenant().GetPlan(); plan != "" && s.Given("quota") {
+				s.Notef("The quotas of plan %s no longer apply to this tenant. Use --inherit "+
+					"quotas to restore them.", output.Safe(plan))
 			}
-			if cmd.Flags().Changed("reservation") || cmd.Flags().Changed("plan") {
+			if s.Given("reservation") || s.Given("plan") {
 				warnOfReservation(a, resp.GetTenant())
 			}
-			return printTenant(a, s.Out, resp.GetTenant())
+			return tenantView(s).Print(s.Out, resp.GetTenant())
 		},
-	}
+	})
 	f.add(cmd, true)
 	return cmd
 }
 
 func tenantGetCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "get TENANT", Short: "Show a tenant",
 		Long:    "Show a tenant's settings and limits.",
 		Example: "  fairlead tenant get acme\n  fairlead tenant get acme -o json",
-		Args:    cli.Arguments(false, "TENANT"),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "get the tenant "+args[0], s.Tenants.GetTenant,
-				&fairleadv1.GetTenantRequest{Id: args[0]})
+		Run: func(ctx context.Context, s *cli.Session) error {
+			resp, err := cli.Do(ctx, s, s.Tenants.GetTenant, &pb.GetTenantRequest{Id: s.Arg})
 			if err != nil {
 				return err
 			}
-			retention := retentionPairs(cmd.Context(), a, s, args[0])
-			return printTenant(a, s.Out, resp.GetTenant(), retention...)
-		}),
-	}
+			var desc output.Fields
+			if s.Out.Human() {
+				tenantView(s).Fields(resp.GetTenant(), &desc)
+				addRetention(ctx, s, &desc)
+			}
+			return s.Out.Result(resp.GetTenant().GetId(), resp.GetTenant(), desc)
+		},
+	})
 }
 
 func tenantListCommand(a *cli.App) *cobra.Command {
-	var limit int
 	var organization, plan string
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List tenants",
 		Long:    "List tenants by id.",
 		Example: "  fairlead tenant list\n  fairlead tenant list --organization acme -o wide",
-		Args:    cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
+		Limit:   true,
+		Check: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("organization") {
 				if err := cli.CheckTenant("--organization", organization); err != nil {
 					return err
@@ -291,94 +287,67 @@ func tenantListCommand(a *cli.App) *cobra.Command {
 			}
 			return nil
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			return cli.WritePages(s.Out, tenantView(a), limit,
-				func(size int32, token string) ([]*fairleadv1.Tenant, string, error) {
-					req := &fairleadv1.ListTenantsRequest{PageSize: size, PageToken: token, Organization: organization}
-					req.Plan = plan
-					resp, err := cli.Call(cmd.Context(), s, "list tenants", s.Tenants.ListTenants, req)
-					return resp.GetTenants(), resp.GetNextPageToken(), err
-				})
-		}),
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.ListTenantsRequest{Organization: organization, Plan: plan}
+			return cli.List(ctx, s, "list tenants", s.Tenants.ListTenants, req,
+				(*pb.ListTenantsResponse).GetTenants, tenantView(s))
+		},
+	})
 	cmd.Flags().StringVar(&organization, "organization", "",
 		"only tenants in the organization with this `id`")
 	cmd.Flags().StringVar(&plan, "plan", "", "only tenants on the plan with this `id`")
-	cli.LimitFlag(cmd, &limit)
 	return cmd
 }
 
-func tenantView(a *cli.App) output.View[*fairleadv1.Tenant] {
-	return output.View[*fairleadv1.Tenant]{
-		Columns: output.Columns(
-			"TENANT", "NAME", "ORGANIZATION", "WEIGHT", "RESERVATION", "LIMIT", "[CREDIT]",
-			"[RUNNING MAX]", "[STARTS]", "[BACKLOG MAX]", "[BYTES MAX]", "[TERMS]", "CELL",
-			"[PLACEMENT]", "AGE", "PAUSED", "[UPDATED]", "PLAN",
-		),
-		Row: func(t *fairleadv1.Tenant) []string {
-			unit := a.ShareUnit(t.GetCell(), t)
-			return []string{
-				output.Safe(t.GetId()), output.Cut(output.Safe(t.GetDisplayName()), 40),
-				output.Safe(t.GetOrganization()), cli.WeightText(t.GetWeight()),
-				unit.Reservation(t.GetReservationInteractive(), t.GetReservationBatch()),
-				unit.Rate(t.GetLimit()), creditText(t.GetCredit()),
-				cli.LimitOrNone(t.GetRunningMax(), cli.Decimal), startsText(t.GetStarts()),
-				limitOrDefault(t.GetBacklogJobsMax(), cli.Decimal),
-				limitOrDefault(t.GetBacklogBytesMax(), output.Bytes), termsText(t.GetTerms()),
-				output.Safe(t.GetCell()), rulesText(t.GetPlacement()), output.Age(a.Now(), t.GetCreateTime()),
-				cli.PausedText(t.GetPauses()), output.Age(a.Now(), t.GetUpdateTime()),
-				output.Safe(t.GetPlan()),
-			}
-		},
-		Name: (*fairleadv1.Tenant).GetId,
-	}
+func tenantView(s *cli.Session) output.View[*pb.Tenant] {
+	return output.NewView((*pb.Tenant).GetId, func(t *pb.Tenant, f *output.Fields) {
+		unit := s.ShareUnit(t.GetCell(), t)
+		f.Add("Tenant", t.GetId())
+		f.Column("NAME", output.Cut(output.Safe(t.GetDisplayName()), 40))
+		f.Line("Name", t.GetDisplayName())
+		f.Line("Plan", t.GetPlan())
+		f.Add("Organization", t.GetOrganization())
+		f.Add("Weight", cli.WeightText(t.GetWeight()))
+		f.Add("Reservation", unit.Reservation(t.GetReservationInteractive(),
+			t.GetReservationBatch()))
+		f.Add("Limit", unit.Rate(t.GetLimit()))
+		f.Add("[Credit]", creditText(t.GetCredit()))
+		f.Column("[RUNNING MAX]", cli.LimitOrNone(t.GetRunningMax(), cli.Decimal))
+		f.Line("Running max", cli.LimitOrNone(t.GetRunningMax(), withUnit("jobs at a time")))
+		f.Column("[STARTS]", startsText(t.GetStarts()))
+		f.Line("Start rate max", startsText(t.GetStarts()))
+		f.Column("[BACKLOG MAX]", limitOrDefault(t.GetBacklogJobsMax(), cli.Decimal))
+		f.Line("Backlog max", limitOrDefault(t.GetBacklogJobsMax(), withUnit("jobs")))
+		f.Column("[BYTES MAX]", limitOrDefault(t.GetBacklogBytesMax(), output.Bytes))
+		f.Line("Backlog bytes max", limitOrDefault(t.GetBacklogBytesMax(), output.Bytes))
+		if id := t.GetMasterKey(); id != "" {
+			f.Line("Encrypted", "under master key "+id)
+		}
+		addPauses(s.App, f, t.GetPauses())
+		f.Column("[TERMS]", output.Text(termsText(t.GetTerms())))
+		addTerms(f, t.GetTerms(), s.Out.Wide())
+		for _, quota := range t.GetQuotas() {
+			f.Line("Quota", quota)
+		}
+		f.Line("Time zone", t.GetTimeZone())
+		f.Line("Budgets", t.GetBudgets())
+		f.Add("Cell", t.GetCell())
+		f.Add("[Placement]", rulesText(t.GetPlacement()))
+		f.Column("AGE", s.Age(t.GetCreateTime()))
+		f.Column("PAUSED", cli.PausedText(t.GetPauses()))
+		f.Column("[UPDATED]", s.Age(t.GetUpdateTime()))
+		f.Column("PLAN", t.GetPlan())
+		f.Line("Created", s.TimeWithAge(t.GetCreateTime()))
+		f.Line("Updated", s.TimeWithAge(t.GetUpdateTime()))
+		addSettingSources(f, t)
+	})
 }
 
-func printTenant(a *cli.App, p *output.Printer, t *fairleadv1.Tenant, more ...output.Pair) error {
-	if !p.Human() {
-		return p.Object(t.GetId(), t)
-	}
-	unit := a.ShareUnit(t.GetCell(), t)
-	pairs := []output.Pair{
-		{Key: "Tenant", Value: output.Safe(t.GetId())},
-		{Key: "Name", Value: output.Safe(t.GetDisplayName())},
-		{Key: "Organization", Value: output.Safe(t.GetOrganization())},
-		{Key: "Weight", Value: cli.WeightText(t.GetWeight())},
-		{Key: "Reservation", Value: unit.Reservation(t.GetReservationInteractive(), t.GetReservationBatch())},
-		{Key: "Limit", Value: unit.Rate(t.GetLimit())},
-		{Key: "Credit", Value: creditText(t.GetCredit())},
-		{Key: "Running max", Value: cli.LimitOrNone(t.GetRunningMax(),
-			func(n int64) string { return cli.Decimal(n) + " jobs at a time" })},
-		{Key: "Start rate max", Value: startsText(t.GetStarts())},
-		{
-			Key:   "Backlog max",
-			Value: limitOrDefault(t.GetBacklogJobsMax(), func(n int64) string { return cli.Decimal(n) + " jobs" }),
-		},
-		{Key: "Backlog bytes max", Value: limitOrDefault(t.GetBacklogBytesMax(), output.Bytes)},
-	}
-	if id := t.GetMasterKey(); id != "" {
-		pairs = append(pairs, output.Pair{Key: "Encrypted", Value: "under master key " + output.Safe(id)})
-	}
-	pairs = append(pairs, pausePairs(a, t.GetPauses())...)
-	pairs = append(pairs, termPairs(t.GetTerms(), p.Format == output.FormatWide)...)
-	pairs = append(pairs, quotaPairs(t.GetQuotas())...)
-	if zone := t.GetTimeZone(); zone != "" {
-		pairs = append(pairs, output.Pair{Key: "Time zone", Value: output.Safe(zone)})
-	}
-	if budgets := t.GetBudgets(); budgets != "" {
-		pairs = append(pairs, output.Pair{Key: "Budgets", Value: output.Safe(budgets)})
-	}
-	pairs = append(pairs, more...)
-	return describeMember(p, t, append(pairs,
-		[]output.Pair{
-			{Key: "Cell", Value: output.Safe(t.GetCell())},
-			{Key: "Placement", Value: rulesText(t.GetPlacement())},
-			{Key: "Created", Value: a.TimeWithAge(t.GetCreateTime())},
-			{Key: "Updated", Value: a.TimeWithAge(t.GetUpdateTime())},
-		}...))
+func withUnit(unit string) func(int64) string {
+	return func(n int64) string { return cli.Decimal(n) + " " + unit }
 }
 
-func creditText(c *fairleadv1.Credit) string {
+func creditText(c *pb.Credit) string {
 	if c == nil {
 		return "none"
 	}
@@ -386,7 +355,7 @@ func creditText(c *fairleadv1.Credit) string {
 		cli.NumberText(c.GetExtra()), cli.NumberText(c.GetRefill()))
 }
 
-func startsText(s *fairleadv1.StartRate) string {
+func startsText(s *pb.StartRate) string {
 	if s == nil {
 		return "none"
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func tenantContractCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "contract [TENANT]", Short: "Show a tenant's SLO report",
 		Long: `Show a tenant's SLOs and guarantees, the number of hours in which each was met, and
 the cause of each missed hour. The report also shows the tenant's cost, the resources that it
@@ -26,8 +26,8 @@ Requires an API key with the read, operate or admin scope. Only the last two rev
 names.`,
 		Example: "  fairlead tenant contract acme\n" +
 			"  fairlead tenant contract acme --days 7 --price slot_hour=0.04",
-		Args: cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
-	}
+		Complete: a.CompleteOne(cli.TenantNames),
+	})
 	req, price := &pb.GetContractRequest{}, priceFlag(cmd)
 	cmd.Flags().Int32Var(&req.Days, "days", 30, "number of `days` to report, from 1 to 62")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

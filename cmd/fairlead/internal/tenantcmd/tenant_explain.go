@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // The default and maximum sampling periods of tenant explain.
@@ -26,7 +26,7 @@ const (
 
 func tenantExplainCommand(a *cli.App) *cobra.Command {
 	over := cli.NewDuration(overDefault)
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "explain TENANT", Short: "Explain a tenant's share and why its jobs are waiting",
 		Long: `Show a tenant's settings, the average number of slots that it held during a short
 sample, how far it is ahead of or behind its reservation, and what the next job in each class is
@@ -39,38 +39,35 @@ Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead tenant explain acme\n" +
 			"  fairlead tenant explain acme --over 10s -o wide\n" +
 			"  fairlead tenant explain acme -o json",
-		Args: cli.Arguments(false, "TENANT"),
-		PreRunE: func(_ *cobra.Command, args []string) error {
+		Check: func(_ *cobra.Command, args []string) error {
 			if over.Value < 0 || over.Value > overMax {
 				return failure.Usagef("use a duration such as 10s, or 0 for a single sample",
 					"--over is %v, outside 0s to %v", over.Value, overMax)
 			}
 			return cli.CheckTenant("TENANT", args[0])
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			return explainTenant(cmd.Context(), a, s, s.Out, args[0], over.Value)
-		}),
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			return explainTenant(ctx, s, s.Arg, over.Value)
+		},
+	})
 	cmd.Flags().Var(over, "over", "how long to sample the tenant's usage, at most 1m")
 	return cmd
 }
 
-func explainTenant(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, id string, over time.Duration,
-) error {
-	sample := func() (*fairleadv1.ExplainTenantResponse, error) {
+func explainTenant(ctx context.Context, s *cli.Session, id string, over time.Duration) error {
+	sample := func() (*pb.ExplainTenantResponse, error) {
 		return cli.Call(ctx, s, "explain the tenant "+id, s.Tenants.ExplainTenant,
-			&fairleadv1.ExplainTenantRequest{Id: id})
+			&pb.ExplainTenantRequest{Id: id})
 	}
 	first, err := sample()
 	if err != nil {
 		return err
 	}
-	if !p.Human() {
-		return p.Object(id, first)
+	if !s.Out.Human() {
+		return s.Out.Object(id, first)
 	}
 	if over == 0 {
-		return printTenantExplanation(a, p, first, nil)
+		return printTenantExplanation(s.App, s.Out, first, nil)
 	}
 	if cause := client.Pause(ctx, over); cause != nil {
 		return cause
@@ -79,65 +76,53 @@ func explainTenant(
 	if err != nil {
 		return err
 	}
-	return printTenantExplanation(a, p, second, first)
+	return printTenantExplanation(s.App, s.Out, second, first)
 }
 
 // printTenantExplanation prints x. before is an earlier sample of the same tenant, or nil.
-func printTenantExplanation(a *cli.App, p *output.Printer, x, before *fairleadv1.ExplainTenantResponse) error {
+func printTenantExplanation(a *cli.App, p *output.Printer, x, before *pb.ExplainTenantResponse) error {
 	t := x.GetTenant()
 	unit := cli.UnitOf(x.GetCostUnit())
-	pairs := []output.Pair{
-		{Key: "Tenant", Value: output.Safe(t.GetId())},
-		{Key: "Name", Value: output.Safe(t.GetDisplayName())},
-		{Key: "Organization", Value: output.Safe(t.GetOrganization())},
-		{Key: "Cell", Value: output.Safe(x.GetCell()) + ", costs in " + unit.Name},
-		{Key: "Weight", Value: cli.WeightText(t.GetWeight())},
-		{Key: "Reservation", Value: unit.Reservation(t.GetReservationInteractive(), t.GetReservationBatch())},
-		{Key: "Limit", Value: unit.Rate(t.GetLimit()) + exhaustedText(a, x.GetLimitUntil())},
-	}
+	var desc output.Fields
+	desc.Line("Tenant", t.GetId())
+	desc.Line("Name", t.GetDisplayName())
+	desc.Line("Organization", t.GetOrganization())
+	desc.Line("Cell", output.Safe(x.GetCell())+", costs in "+unit.Name)
+	desc.Line("Weight", cli.WeightText(t.GetWeight()))
+	desc.Line("Reservation", unit.Reservation(t.GetReservationInteractive(),
+		t.GetReservationBatch()))
+	desc.Line("Limit", unit.Rate(t.GetLimit())+exhaustedText(a, x.GetLimitUntil()))
 	if o := x.GetOrganization(); o != nil {
-		pairs = append(
-			pairs,
-			output.Pair{
-				Key: "Organization settings",
-				Value: "weight " + cli.WeightText(o.GetWeight()) + ", reservation " +
-					unit.Reservation(o.GetReservationInteractive(), o.GetReservationBatch()) + ", limit " +
-					unit.Rate(o.GetLimit()) +
-					exhaustedText(a, x.GetOrganizationLimitUntil()),
-			},
-		)
+		desc.Line("Organization settings", "weight "+cli.WeightText(o.GetWeight())+", reservation "+
+			unit.Reservation(o.GetReservationInteractive(), o.GetReservationBatch())+", limit "+
+			unit.Rate(o.GetLimit())+
+			exhaustedText(a, x.GetOrganizationLimitUntil()))
 	}
-	pairs = append(pairs, pausePairs(a, t.GetPauses())...)
+	addPauses(a, &desc, t.GetPauses())
 	if c := t.GetCredit(); c != nil {
-		pairs = append(pairs, output.Pair{
-			Key: "Credit", Value: fmt.Sprintf("%s left of %s", cli.NumberText(x.GetCreditLeft()), creditText(c)),
-		})
+		desc.Linef("Credit", "%s left of %s", cli.NumberText(x.GetCreditLeft()), creditText(c))
 	}
 	running := cli.Decimal(x.GetRunning())
 	if most := t.GetRunningMax(); most != 0 {
 		running += " (limit " + cli.Decimal(most) + ")"
 	}
-	pairs = append(pairs, output.Pair{Key: "Running", Value: running})
+	desc.Line("Running", running)
 	if x.GetSlots() > 0 {
 		var held int64
 		for _, l := range x.GetLanes() {
 			held += l.GetSlotsHeld()
 		}
-		pairs = append(pairs, output.Pair{
-			Key: "Slots", Value: cli.Decimal(held) + " of the cell's " + cli.Decimal(x.GetSlots()),
-		})
+		desc.Line("Slots", cli.Decimal(held)+" of the cell's "+cli.Decimal(x.GetSlots()))
 	}
 	if s := t.GetStarts(); s != nil {
 		next := "the next job can start now"
 		if at := x.GetNextStartTime(); at != nil {
 			next = "the next job can start at " + a.TimeWithAge(at)
 		}
-		pairs = append(pairs, output.Pair{Key: "Start rate max", Value: startsText(s) + "; " + next})
+		desc.Line("Start rate max", startsText(s)+"; "+next)
 	}
-	if err := p.Describe(pairs); err != nil {
-		return err
-	}
-	if err := printLaneShares(a, p, x, before, unit); err != nil {
+	addLaneShares(a, &desc, x, before)
+	if err := p.Print(desc); err != nil {
 		return err
 	}
 	for _, l := range x.GetLanes() {
@@ -160,32 +145,25 @@ func exhaustedText(a *cli.App, until *timestamppb.Timestamp) string {
 	return ", exhausted for the next " + output.Duration(until.AsTime().Sub(a.Now()))
 }
 
-func printLaneShares(
-	a *cli.App, p *output.Printer, x, before *fairleadv1.ExplainTenantResponse, unit cli.CostUnit,
-) error {
-	var rows [][]string
+func addLaneShares(a *cli.App, desc *output.Fields, x, before *pb.ExplainTenantResponse) {
+	unit := cli.UnitOf(x.GetCostUnit())
+	table := desc.Table("CLASS", "READY", "HELD", "DELAYED", "OLDEST WAIT", "RESERVED", "GETS",
+		"AHEAD", "WAITING FOR", "NEXT", "[CHARGED]", "[ROUNDS BEHIND]", "[DEFICIT]", "[ORG AHEAD]",
+		"[ORG ROUNDS BEHIND]", "[ORG DEFICIT]")
 	for _, l := range x.GetLanes() {
-		rows = append(rows, []string{
-			cli.ClassText(l.GetClass()), cli.Decimal(l.GetReady()), cli.Decimal(l.GetLeased()),
-			cli.Decimal(l.GetDelayed()), output.ProtoDuration(l.GetOldestWait()),
-			unit.Rate(reservationOf(x.GetTenant(), l.GetClass())), laneUsageText(x, before, l, unit),
-			cli.AheadText(l.GetReservationAhead()),
-			output.Enum(l.GetReason(), "WAIT_REASON_"), output.Age(a.Now(), l.GetNextTime()),
-			unit.Text(l.GetChargedCost()), cli.Decimal(l.GetRoundsBehind()),
-			unit.Text(l.GetDeficit()), cli.AheadText(l.GetOrganizationReservationAhead()),
-			cli.Decimal(l.GetOrganizationRoundsBehind()),
-			unit.Text(l.GetOrganizationDeficit()),
-		})
+		table.Add(cli.ClassText(l.GetClass()), l.GetReady(), l.GetLeased(), l.GetDelayed(),
+			output.ProtoDuration(l.GetOldestWait()),
+			unit.Rate(reservationOf(x.GetTenant(), l.GetClass())),
+			laneUsageText(x, before, l, unit), cli.AheadText(l.GetReservationAhead()),
+			output.Enum(l.GetReason(), "WAIT_REASON_"), a.Age(l.GetNextTime()),
+			unit.Text(l.GetChargedCost()), l.GetRoundsBehind(), unit.Text(l.GetDeficit()),
+			cli.AheadText(l.GetOrganizationReservationAhead()), l.GetOrganizationRoundsBehind(),
+			unit.Text(l.GetOrganizationDeficit()))
 	}
-	return cli.Section(p, output.Columns(
-		"CLASS", "READY", "HELD", "DELAYED", "OLDEST WAIT", "RESERVED", "GETS", "AHEAD",
-		"WAITING FOR", "NEXT", "[CHARGED]", "[ROUNDS BEHIND]", "[DEFICIT]", "[ORG AHEAD]",
-		"[ORG ROUNDS BEHIND]", "[ORG DEFICIT]",
-	), rows)
 }
 
-func reservationOf(t *fairleadv1.Tenant, c fairleadv1.Class) float64 {
-	if c == fairleadv1.Class_CLASS_BATCH {
+func reservationOf(t *pb.Tenant, c pb.Class) float64 {
+	if c == pb.Class_CLASS_BATCH {
 		return t.GetReservationBatch()
 	}
 	return t.GetReservationInteractive()
@@ -194,7 +172,7 @@ func reservationOf(t *fairleadv1.Tenant, c fairleadv1.Class) float64 {
 // laneUsageText formats a lane's usage between two samples: the average slots held and, if costs
 // are not slot time, the charge per second. With only one sample, it shows the slots held now.
 func laneUsageText(
-	x, before *fairleadv1.ExplainTenantResponse, l *fairleadv1.LaneStanding, unit cli.CostUnit,
+	x, before *pb.ExplainTenantResponse, l *pb.LaneStanding, unit cli.CostUnit,
 ) string {
 	elapsed := x.GetTime().AsTime().Sub(before.GetTime().AsTime())
 	if before == nil || elapsed <= 0 {

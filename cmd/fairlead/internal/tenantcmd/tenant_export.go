@@ -13,13 +13,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func tenantExportCommand(a *cli.App) *cobra.Command {
 	var path string
 	var force bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "export TENANT", Short: "Export all of a tenant's data as JSON lines",
 		Long: `Export a tenant's settings, API keys (without secrets), schedules, batches and all
 retained jobs with their payloads and results. Each line is a JSON object with one field, which
@@ -32,25 +32,25 @@ final export, run "fairlead tenant pause TENANT --refuse" first.
 Requires an API key with the admin scope.`,
 		Example: `  fairlead tenant export acme --out acme.jsonl
   fairlead tenant export acme | gzip > acme.jsonl.gz`,
-		Args: cli.Arguments(false, "TENANT"),
-		PreRunE: func(_ *cobra.Command, args []string) error {
+		Check: func(_ *cobra.Command, args []string) error {
 			return errors.Join(cli.CheckTenant("TENANT", args[0]), cli.CheckNewFile(path, force))
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		Run: func(ctx context.Context, s *cli.Session) error {
 			id := s.Target
-			id.Tenant = args[0]
-			x := &export{app: a, admin: s, tenant: args[0], counts: map[string]int64{}}
+			id.Tenant = s.Arg
+			x := &export{app: a, admin: s, tenant: s.Arg, counts: map[string]int64{}}
 			var err error
-			if x.own, err = a.DialTarget(s.Config, id); err != nil {
+			if x.own, err = s.DialTarget(s.Config, id); err != nil {
 				return err
 			}
-			err = a.SaveFile(path, "the export", func(to io.Writer) error { return x.write(cmd.Context(), to) })
+			err = s.SaveFile(path, "the export",
+				func(to io.Writer) error { return x.write(ctx, to) })
 			if err == nil {
-				a.Notef("Exported %s: %s.", output.Safe(x.tenant), x.summary())
+				s.Notef("Exported %s: %s.", output.Safe(x.tenant), x.summary())
 			}
 			return err
-		}),
-	}
+		},
+	})
 	cmd.Flags().StringVar(&path, "out", "-",
 		"`file` to write, readable only by its owner; - for standard output")
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite an existing file")
@@ -108,31 +108,26 @@ func (x *export) line(kind string, m proto.Message) (err error) {
 	return nil
 }
 
-// exportPages writes a list page by page, until it ends or ctx is done.
-func exportPages[T proto.Message](
-	ctx context.Context, x *export, kind string, page func(token string) ([]T, string, error),
+// exportPages writes a list page by page. fetch must send req.
+func exportPages[T proto.Message, P cli.Page](
+	x *export, kind string, req cli.PageRequest, items func(P) []T, fetch func() (P, error),
 ) error {
-	for token := ""; ctx.Err() == nil; {
-		items, next, err := page(token)
+	for page, err := range cli.Pages(req, fetch) {
 		if err != nil {
 			return err
 		}
-		for _, item := range items {
+		for _, item := range items(page) {
 			if err := x.line(kind, item); err != nil {
 				return err
 			}
 		}
 		x.bar.Updatef("Exporting %s: %s", x.tenant, x.summary())
-		token = next
-		if token == "" {
-			return nil
-		}
 	}
-	return context.Cause(ctx)
+	return nil
 }
 
 func (x *export) settings(ctx context.Context) error {
-	req := &fairleadv1.GetTenantRequest{Id: x.tenant}
+	req := &pb.GetTenantRequest{Id: x.tenant}
 	resp, err := cli.Call(ctx, x.admin, "export the tenant "+x.tenant, x.admin.Tenants.GetTenant, req)
 	if err != nil {
 		return err
@@ -141,24 +136,23 @@ func (x *export) settings(ctx context.Context) error {
 }
 
 func (x *export) keys(ctx context.Context) error {
-	return exportPages(ctx, x, "key", func(token string) ([]*fairleadv1.Key, string, error) {
-		req := &fairleadv1.ListKeysRequest{Tenant: x.tenant, PageSize: cli.PageSizeMax, PageToken: token}
-		resp, err := cli.Call(ctx, x.admin, "export the keys of "+x.tenant, x.admin.Keys.ListKeys, req)
-		return resp.GetKeys(), resp.GetNextPageToken(), err
-	})
+	req := &pb.ListKeysRequest{Tenant: x.tenant, PageSize: cli.PageSizeMax}
+	return exportPages(x, "key", req, (*pb.ListKeysResponse).GetKeys,
+		func() (*pb.ListKeysResponse, error) {
+			return cli.Call(ctx, x.admin, "export the keys of "+x.tenant, x.admin.Keys.ListKeys,
+				req)
+		})
 }
 
 func (x *export) batches(ctx context.Context) error {
 	doing := "export the batches of " + x.tenant
-	for _, class := range []fairleadv1.Class{
-		fairleadv1.Class_CLASS_INTERACTIVE, fairleadv1.Class_CLASS_BATCH,
-	} {
-		err := exportPages(ctx, x, "batch", func(token string) ([]*fairleadv1.Batch, string, error) {
-			req := &fairleadv1.ListBatchesRequest{Class: class, PageSize: cli.PageSizeMax, PageToken: token}
-			resp, err := cli.CallWithRetry(ctx, x.app, x.own, offboardingOutageMax, true, doing,
-				x.own.Batches.ListBatches, req)
-			return resp.GetBatches(), resp.GetNextPageToken(), err
-		})
+	for _, class := range []pb.Class{pb.Class_CLASS_INTERACTIVE, pb.Class_CLASS_BATCH} {
+		req := &pb.ListBatchesRequest{Class: class, PageSize: cli.PageSizeMax}
+		err := exportPages(x, "batch", req, (*pb.ListBatchesResponse).GetBatches,
+			func() (*pb.ListBatchesResponse, error) {
+				return cli.CallWithRetry(ctx, x.own, offboardingOutageMax, true, doing,
+					x.own.Batches.ListBatches, req)
+			})
 		if err != nil {
 			return err
 		}
@@ -168,27 +162,26 @@ func (x *export) batches(ctx context.Context) error {
 
 func (x *export) jobs(ctx context.Context) error {
 	doing := "export the jobs of " + x.tenant
-	return exportPages(ctx, x, "job", func(token string) ([]*fairleadv1.Job, string, error) {
-		req := &fairleadv1.ListJobsRequest{Whole: true, PageSize: cli.PageSizeMax, PageToken: token}
-		resp, err := cli.CallWithRetry(ctx, x.app, x.own, offboardingOutageMax, true, doing,
-			x.own.Jobs.ListJobs, req)
-		if err == nil && !resp.GetWhole() {
-			err = &failure.Problem{
-				Code: failure.Refused, What: "cannot " + doing,
-				Why:    "the cell lists jobs without their payloads",
-				Remedy: "upgrade the cell to this release",
+	req := &pb.ListJobsRequest{Whole: true, PageSize: cli.PageSizeMax}
+	return exportPages(x, "job", req, (*pb.ListJobsResponse).GetJobs,
+		func() (*pb.ListJobsResponse, error) {
+			resp, err := cli.CallWithRetry(ctx, x.own, offboardingOutageMax, true, doing,
+				x.own.Jobs.ListJobs, req)
+			if err == nil && !resp.GetWhole() {
+				err = failure.New(failure.Refused, "cannot "+doing).
+					Because("the cell lists jobs without their payloads").
+					Fix("upgrade the cell to this release")
 			}
-		}
-		return resp.GetJobs(), resp.GetNextPageToken(), err
-	})
+			return resp, err
+		})
 }
 
 func (x *export) schedules(ctx context.Context) error {
 	doing := "export the schedules of " + x.tenant
-	return exportPages(ctx, x, "schedule", func(token string) ([]*fairleadv1.Schedule, string, error) {
-		resp, err := cli.CallWithRetry(ctx, x.app, x.own, offboardingOutageMax, true, doing,
-			x.own.Schedules.ListSchedules,
-			&fairleadv1.ListSchedulesRequest{PageSize: cli.PageSizeMax, PageToken: token})
-		return resp.GetSchedules(), resp.GetNextPageToken(), err
-	})
+	req := &pb.ListSchedulesRequest{PageSize: cli.PageSizeMax}
+	return exportPages(x, "schedule", req, (*pb.ListSchedulesResponse).GetSchedules,
+		func() (*pb.ListSchedulesResponse, error) {
+			return cli.CallWithRetry(ctx, x.own, offboardingOutageMax, true, doing,
+				x.own.Schedules.ListSchedules, req)
+		})
 }

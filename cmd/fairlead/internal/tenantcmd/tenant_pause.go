@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -41,7 +41,7 @@ func (f *pauseFlags) check(cmd *cobra.Command, tenant string) error {
 func tenantPauseCommand(a *cli.App) *cobra.Command {
 	var part pauseFlags
 	var refuse bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "pause TENANT", Short: "Pause a tenant's jobs",
 		Long: `Stop starting a tenant's jobs, or only those of one class or operation. The pause
 takes effect within a second. Running jobs continue, and waiting jobs keep their position and
@@ -56,31 +56,31 @@ Requires an API key with the operate or admin scope.`,
 		Example: `  fairlead tenant pause acme
   fairlead tenant pause acme --operation invoice.export
   fairlead tenant pause acme --class batch --refuse`,
-		Args:    cli.Arguments(false, "TENANT"),
-		PreRunE: func(cmd *cobra.Command, args []string) error { return part.check(cmd, args[0]) },
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			req := &fairleadv1.PauseTenantRequest{
-				Id: args[0], Class: cli.ClassOf(part.class.Value), Operation: part.operation, Refuse: refuse,
+		Check: func(cmd *cobra.Command, args []string) error { return part.check(cmd, args[0]) },
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.PauseTenantRequest{
+				Id: s.Arg, Class: cli.ClassOf(part.class.Value), Operation: part.operation,
+				Refuse: refuse,
 			}
-			resp, err := cli.Call(cmd.Context(), s, "pause the tenant "+args[0], s.Tenants.PauseTenant, req)
+			resp, err := cli.Do(ctx, s, s.Tenants.PauseTenant, req)
 			if err != nil {
 				return err
 			}
 			if !resp.GetChanged() {
-				a.Notef("This pause was already in effect.")
+				s.Notef("This pause was already in effect.")
 			}
 			if part.operation != "" {
-				warnIfNoJobs(cmd.Context(), a, s, req)
+				warnIfNoJobs(ctx, s, req)
 			}
-			if err := printTenant(a, s.Out, resp.GetTenant()); err != nil {
+			if err := tenantView(s).Print(s.Out, resp.GetTenant()); err != nil {
 				return err
 			}
 			// Both class enums use the same numbers.
 			p := tenancy.Pause{Class: cell.Class(req.GetClass()), Operation: cell.Operation(part.operation)}
-			a.Hintf("%s", leader.ResumeCommand(cell.TenantID(args[0]), p))
+			s.Hintf("%s", leader.ResumeCommand(cell.TenantID(s.Arg), p))
 			return nil
-		}),
-	}
+		},
+	})
 	part.add(cmd)
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "also reject new jobs")
 	return cmd
@@ -88,19 +88,19 @@ Requires an API key with the operate or admin scope.`,
 
 // warnIfNoJobs warns if the tenant has no job of the paused operation, because a misspelled name
 // would leave the real operation running. It ignores errors.
-func warnIfNoJobs(ctx context.Context, a *cli.App, s *cli.Session, req *fairleadv1.PauseTenantRequest) {
+func warnIfNoJobs(ctx context.Context, s *cli.Session, req *pb.PauseTenantRequest) {
 	ctx, cancel := context.WithTimeout(ctx, cli.CellTimeout)
 	defer cancel()
 	ctx = cli.ForTenant(ctx, cell.TenantID(req.GetId()))
-	resp, err := s.Jobs.ListJobs(ctx, &fairleadv1.ListJobsRequest{
+	resp, err := s.Jobs.ListJobs(ctx, &pb.ListJobsRequest{
 		Operation: req.GetOperation(), Class: req.GetClass(), PageSize: 1,
-		States: []fairleadv1.JobState{
-			fairleadv1.JobState_JOB_STATE_DELAYED, fairleadv1.JobState_JOB_STATE_READY,
-			fairleadv1.JobState_JOB_STATE_LEASED,
+		States: []pb.JobState{
+			pb.JobState_JOB_STATE_DELAYED, pb.JobState_JOB_STATE_READY,
+			pb.JobState_JOB_STATE_LEASED,
 		},
 	})
 	if err == nil && len(resp.GetJobs()) == 0 && resp.GetNextPageToken() == "" {
-		a.Notef("%s currently has no matching job of %s: check the operation's name.",
+		s.Notef("%s currently has no matching job of %s: check the operation's name.",
 			output.Safe(req.GetId()), output.Safe(req.GetOperation()))
 	}
 }
@@ -108,7 +108,7 @@ func warnIfNoJobs(ctx context.Context, a *cli.App, s *cli.Session, req *fairlead
 func tenantResumeCommand(a *cli.App) *cobra.Command {
 	var part pauseFlags
 	var refuse, all bool
-	cmd := &cobra.Command{
+	cmd := a.AdminCommand(cli.Spec{
 		Use: "resume TENANT", Short: "Resume a paused tenant",
 		Long: `End a pause. Pass the same --class and --operation as you did to "fairlead tenant
 pause". Other pauses stay in effect and are listed, unless you pass --all. With --refuse, new jobs
@@ -119,8 +119,7 @@ paused time.`,
 		Example: `  fairlead tenant resume acme
   fairlead tenant resume acme --operation invoice.export
   fairlead tenant resume acme --all`,
-		Args: cli.Arguments(false, "TENANT"),
-		PreRunE: func(cmd *cobra.Command, args []string) error {
+		Check: func(cmd *cobra.Command, args []string) error {
 			if err := part.check(cmd, args[0]); err != nil {
 				return err
 			}
@@ -130,41 +129,38 @@ paused time.`,
 			}
 			return nil
 		},
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			req := &fairleadv1.ResumeTenantRequest{
-				Id: args[0], Class: cli.ClassOf(part.class.Value), Operation: part.operation,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			req := &pb.ResumeTenantRequest{
+				Id: s.Arg, Class: cli.ClassOf(part.class.Value), Operation: part.operation,
 				AcceptOnly: refuse, All: all,
 			}
-			resp, err := cli.Call(cmd.Context(), s, "resume the tenant "+args[0], s.Tenants.ResumeTenant, req)
+			resp, err := cli.Do(ctx, s, s.Tenants.ResumeTenant, req)
 			if err != nil {
 				return err
 			}
 			if !resp.GetChanged() {
-				a.Notef("No matching pause was in effect.")
+				s.Notef("No matching pause was in effect.")
 			}
 			for _, p := range resp.GetTenant().GetPauses() {
 				left := wire.PauseOf(p)
-				a.Notef("Still paused: %s. To resume it: %s", output.Safe(left.What()),
-					output.Safe(leader.ResumeCommand(cell.TenantID(args[0]), left)))
+				s.Notef("Still paused: %s. To resume it: %s", output.Safe(left.What()),
+					output.Safe(leader.ResumeCommand(cell.TenantID(s.Arg), left)))
 			}
-			return printTenant(a, s.Out, resp.GetTenant())
-		}),
-	}
+			return tenantView(s).Print(s.Out, resp.GetTenant())
+		},
+	})
 	part.add(cmd)
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "accept new jobs again, but keep them paused")
 	cmd.Flags().BoolVar(&all, "all", false, "end all of the tenant's pauses")
 	return cmd
 }
 
-// pausePairs returns a row for each pause.
-func pausePairs(a *cli.App, ps []*fairleadv1.TenantPause) []output.Pair {
-	var pairs []output.Pair
+func addPauses(a *cli.App, desc *output.Fields, ps []*pb.TenantPause) {
 	for _, p := range ps {
 		text := wire.PauseOf(p).What() + " since " + a.TimeWithAge(p.GetPauseTime())
 		if p.GetRefuse() {
 			text += ", new jobs rejected"
 		}
-		pairs = append(pairs, output.Pair{Key: "Paused", Value: output.Safe(text)})
+		desc.Line("Paused", text)
 	}
-	return pairs
 }

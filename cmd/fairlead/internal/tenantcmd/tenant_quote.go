@@ -30,7 +30,7 @@ type quoteFlags struct {
 }
 
 func tenantQuoteCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use:   "quote [TENANT]",
 		Short: "Check whether a reservation and SLO can be met, and at what cost",
 		Long: `Check whether a reservation and an SLO can be met alongside all existing
@@ -46,8 +46,8 @@ Requires an API key with the operate scope.`,
 		Example: "  fairlead tenant quote --reservation batch=20 --slo batch=95%,1m\n" +
 			"  fairlead tenant quote acme --reservation interactive=4 --job-time 200ms\n" +
 			"  fairlead tenant quote --reservation batch=6 --require residency=eu --price slot_hour=0.04",
-		Args: cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
-	}
+		Complete: a.CompleteOne(cli.TenantNames),
+	})
 	f := &quoteFlags{
 		reservation: cli.NewAmounts("batch=20", config.ClassNames()...), price: priceFlag(cmd),
 		load: cli.NewAmounts("batch=12", config.ClassNames()...),
@@ -95,12 +95,8 @@ func (f *quoteFlags) request(cmd *cobra.Command, args []string) (*pb.QuoteTenant
 		Tenant: cmp.Or(args...), SlotHourMicros: price,
 		ReservationInteractive: f.reservation.Get("interactive"),
 		ReservationBatch:       f.reservation.Get("batch"),
-	}
-	if cmd.Flags().Changed("weight") {
-		req.Weight = &f.weight
-	}
-	if cmd.Flags().Changed("organization") {
-		req.Organization = &f.organization
+		Weight:                 cli.IfSet(cmd, "weight", f.weight),
+		Organization:           cli.IfSet(cmd, "organization", f.organization),
 	}
 	return req, errors.Join(errs...)
 }
@@ -109,10 +105,8 @@ func checkJobTime(cmd *cobra.Command, flag string, d time.Duration) error {
 	if !cmd.Flags().Changed(flag) || d >= time.Millisecond && d <= 24*time.Hour {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "--" + flag, Problem: "is " + d.String() + ", outside 1ms to 24h",
-		Remedy: "specify the run time of one job",
-	}
+	return cell.Invalidf("--"+flag, "specify the run time of one job", "is %s, outside 1ms to 24h",
+		d.String())
 }
 
 func tenantQuote(a *cli.App, cmd *cobra.Command, args []string, f *quoteFlags) error {
@@ -134,7 +128,7 @@ func tenantQuote(a *cli.App, cmd *cobra.Command, args []string, f *quoteFlags) e
 	if err != nil {
 		return err
 	}
-	if q.Trials, err = rehearse(ctx, a, s, q, f); err != nil {
+	if q.Trials, err = rehearse(ctx, s, q, f); err != nil {
 		return err
 	}
 	var keeps bool
@@ -148,7 +142,7 @@ func tenantQuote(a *cli.App, cmd *cobra.Command, args []string, f *quoteFlags) e
 	case err != nil:
 		return err
 	case !keeps:
-		return &failure.Problem{Code: failure.Refused, What: "the reservation or SLO cannot be met"}
+		return failure.New(failure.Refused, "the reservation or SLO cannot be met")
 	}
 	suggestQuoteSteps(a, cmd, q, f)
 	return nil

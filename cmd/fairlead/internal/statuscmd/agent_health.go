@@ -22,7 +22,7 @@ import (
 )
 
 func healthCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "health", Short: "Check whether an agent is healthy",
 		Long: `Check whether an agent is serving requests. The exit code is 0 if it is, and 3 if
 it is unhealthy or unreachable, which suits a container health check. No API key is required.
@@ -38,7 +38,6 @@ and signed by --ca-file or by a system certificate authority.`,
   fairlead health --dev-dir /var/tmp/fairlead
   fairlead health --addr https://control-1:7700 --tls-dir /data/tls
   fairlead health --addr https://api.example.com --ca-file ca.crt`,
-		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.Load(cmd)
 			if err != nil {
@@ -56,7 +55,7 @@ and signed by --ca-file or by a system certificate authority.`,
 			}
 			return a.Printer(l).Text("ok")
 		},
-	}
+	})
 	cmd.Flags().String("tls-dir", "",
 		"`directory` that contains the certificate of an agent in the same cluster")
 	cli.Bind(cmd.Flags(), map[string]string{"tls-dir": "agent.tls-dir"})
@@ -144,10 +143,9 @@ func devURL(l *config.Loaded, otherwise string) (string, error) {
 				display.Flag("dir", dir)) + ", or select another server with --dev-dir or --addr", Err: err,
 		}
 	default:
-		return "", &failure.Problem{
-			Code: failure.Usage,
-			What: "cannot read the address of the local development server", Why: err.Error(), Err: err,
-		}
+		return "", failure.New(failure.Usage,
+			"cannot read the address of the local development server").
+			Wrap(err)
 	}
 }
 

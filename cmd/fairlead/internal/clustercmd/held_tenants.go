@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func clusterRecoveryCommand(a *cli.App) *cobra.Command {
@@ -31,66 +31,62 @@ newest placement. It holds a tenant when only you can decide:
 }
 
 func recoveryStatusCommand(a *cli.App) *cobra.Command {
-	var limit int
-	cmd := &cobra.Command{
+	return a.AdminCommand(cli.Spec{
 		Use: "status", Short: "List held tenants and the cells that a restore waits for",
 		Long: `List the tenants that are held after a restore of the control plane. While a cell has not
 reported its tenants, the command names it and exits with status 1.`,
 		Example: "  fairlead cluster recovery status\n  fairlead cluster recovery status -o name",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			var recovery *fairleadv1.Recovery
-			page := func(size int32, token string) ([]*fairleadv1.HeldTenant, string, error) {
-				req := &fairleadv1.GetRecoveryRequest{PageSize: size, PageToken: token}
-				resp, err := cli.Call(cmd.Context(), s, "get the recovery", s.Cluster.GetRecovery, req)
-				recovery = resp.GetRecovery()
-				return resp.GetTenants(), resp.GetNextPageToken(), err
+		Limit:   true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			var recovery *pb.Recovery
+			tenants := func(page *pb.GetRecoveryResponse) []*pb.HeldTenant {
+				recovery = page.GetRecovery()
+				return page.GetTenants()
 			}
-			if err := cli.WritePages(s.Out, heldTenantView(), limit, page); err != nil {
+			err := cli.List(ctx, s, "get the recovery", s.Cluster.GetRecovery,
+				&pb.GetRecoveryRequest{},
+				tenants, heldTenantView())
+			if err != nil {
 				return err
 			}
 			switch {
 			case recovery.GetActive():
 				return recoveryProblem(recovery)
 			case recovery.GetError() != "":
-				a.Notef("Warning: %s", output.Safe(recovery.GetError()))
+				s.Notef("Warning: %s", output.Safe(recovery.GetError()))
 			case recovery.GetHeldTenants() > 0:
-				a.Hintf("fairlead cluster recovery adopt TENANT, or fairlead cluster recovery delete TENANT")
+				s.Hintf("fairlead cluster recovery adopt TENANT, or fairlead cluster recovery " +
+					"delete TENANT")
 			}
 			return nil
-		}),
-	}
-	cli.LimitFlag(cmd, &limit)
-	return cmd
-}
-
-func heldTenantView() output.View[*fairleadv1.HeldTenant] {
-	return output.View[*fairleadv1.HeldTenant]{
-		Columns: output.Columns("TENANT", "REASON", "CELLS", "JOBS", "ORGANIZATION", "STATUS"),
-		Row: func(h *fairleadv1.HeldTenant) []string {
-			status := "held"
-			if h.GetResolving() {
-				status = "resolving"
-			}
-			return []string{
-				output.Safe(h.GetId()),
-				strings.ToLower(strings.TrimPrefix(h.GetReason().String(), "HOLD_REASON_")),
-				heldCells(h), display.Number(h.GetJobs()), output.Safe(h.GetOrganization()), status,
-			}
 		},
-		Name: (*fairleadv1.HeldTenant).GetId,
-	}
+	})
 }
 
-func heldCells(h *fairleadv1.HeldTenant) string { return output.Safe(strings.Join(h.GetCells(), ",")) }
+func heldTenantView() output.View[*pb.HeldTenant] {
+	return output.NewView((*pb.HeldTenant).GetId, func(h *pb.HeldTenant, f *output.Fields) {
+		status := "held"
+		if h.GetResolving() {
+			status = "resolving"
+		}
+		f.Column("TENANT", h.GetId())
+		f.Column("REASON", strings.ToLower(strings.TrimPrefix(h.GetReason().String(),
+			"HOLD_REASON_")))
+		f.Column("CELLS", heldCells(h))
+		f.Column("JOBS", display.Number(h.GetJobs()))
+		f.Column("ORGANIZATION", h.GetOrganization())
+		f.Column("STATUS", status)
+	})
+}
+
+func heldCells(h *pb.HeldTenant) string { return output.Safe(strings.Join(h.GetCells(), ",")) }
 
 // recoveryProblem explains what an active recovery waits for.
-func recoveryProblem(r *fairleadv1.Recovery) *failure.Problem {
-	p := &failure.Problem{
-		Code: failure.Failed, Remedy: "check again shortly",
-		Why:  output.Safe(cmp.Or(r.GetError(), "the cells are reporting their tenants")),
-		What: "the recovery has not finished, so tenants cannot be created, deleted, placed or migrated",
-	}
+func recoveryProblem(r *pb.Recovery) *failure.Problem {
+	p := failure.New(failure.Failed,
+		"the recovery has not finished, so tenants cannot be created, deleted, placed or migrated").
+		Because(output.Safe(cmp.Or(r.GetError(), "the cells are reporting their tenants"))).
+		Fix("check again shortly")
 	if cells := r.GetWaitingCells(); len(cells) > 0 {
 		p.Why = "these cells have not reported their tenants: " + output.Safe(strings.Join(cells, ", "))
 		p.Remedy = "start their agents, or give up a lost cell with " +
@@ -105,7 +101,7 @@ func recoveryProblem(r *fairleadv1.Recovery) *failure.Problem {
 }
 
 // reportRecovery prints the work that remains after a restore, and reports whether there is any.
-func reportRecovery(a *cli.App, r *fairleadv1.Recovery) bool {
+func reportRecovery(a *cli.App, r *pb.Recovery) bool {
 	switch {
 	case r == nil:
 		a.Notef("Warning: below feature level 6 the cells are not asked for their tenants. Tenants " +
@@ -125,7 +121,7 @@ func reportRecovery(a *cli.App, r *fairleadv1.Recovery) bool {
 }
 
 func recoveryAdoptCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	spec := cli.Spec{
 		Use: "adopt TENANT", Short: "Put a held tenant back into service",
 		Long: `Put a held tenant back into service with the jobs and schedules that the cells have.
 
@@ -137,15 +133,15 @@ A stranded tenant is served from the older copy that is left, or starts empty. J
 lost cell may run again.`,
 		Example: "  fairlead cluster recovery adopt acme --dry-run\n  fairlead cluster recovery adopt acme --yes",
 	}
-	adopt := func(ctx context.Context, s *cli.Session, id string, dryRun bool) (*fairleadv1.HeldTenant, error) {
-		req := &fairleadv1.AdoptTenantRequest{Id: id, DryRun: dryRun}
-		resp, err := cli.Call(ctx, s, "adopt the tenant "+id, s.Cluster.AdoptTenant, req)
+	adopt := func(ctx context.Context, s *cli.Session, dryRun bool) (*pb.HeldTenant, error) {
+		req := &pb.AdoptTenantRequest{Id: s.Arg, DryRun: dryRun}
+		resp, err := cli.Call(ctx, s, "adopt the tenant "+s.Arg, s.Cluster.AdoptTenant, req)
 		return resp.GetTenant(), err
 	}
-	return resolveHoldCommand(a, cmd, adopt, func(h *fairleadv1.HeldTenant) (action, next string) {
+	return resolveHoldCommand(a, spec, adopt, func(h *pb.HeldTenant) (action, next string) {
 		action = fmt.Sprintf("adopt the tenant %s with %s in %s", output.Safe(h.GetId()),
 			display.Count(h.GetJobs(), "job", "jobs"), heldCells(h))
-		if h.GetReason() == fairleadv1.HoldReason_HOLD_REASON_STRANDED {
+		if h.GetReason() == pb.HoldReason_HOLD_REASON_STRANDED {
 			return action + ", without its later changes", "fairlead cluster recovery status"
 		}
 		return action, display.Command("key create", display.Flag("tenant", h.GetId()))
@@ -153,22 +149,23 @@ lost cell may run again.`,
 }
 
 func recoveryDeleteCommand(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{
+	spec := cli.Spec{
 		Use: "delete TENANT", Short: "Permanently delete a held tenant's data",
 		Long: `Delete an unknown or stranded tenant from every cell, with a receipt. Its id can be used
 again once the receipt says finished. A duplicate tenant loses only its older copy and stays in
 service. This cannot be undone.`,
 		Example: "  fairlead cluster recovery delete acme --dry-run\n  fairlead cluster recovery delete acme --yes",
 	}
-	erase := func(ctx context.Context, s *cli.Session, id string, dryRun bool) (*fairleadv1.HeldTenant, error) {
-		req := &fairleadv1.DeleteHeldTenantRequest{Id: id, DryRun: dryRun}
-		resp, err := cli.Call(ctx, s, "delete the held tenant "+id, s.Cluster.DeleteHeldTenant, req)
+	erase := func(ctx context.Context, s *cli.Session, dryRun bool) (*pb.HeldTenant, error) {
+		req := &pb.DeleteHeldTenantRequest{Id: s.Arg, DryRun: dryRun}
+		resp, err := cli.Call(ctx, s, "delete the held tenant "+s.Arg, s.Cluster.DeleteHeldTenant,
+			req)
 		return resp.GetTenant(), err
 	}
-	return resolveHoldCommand(a, cmd, erase, func(h *fairleadv1.HeldTenant) (action, next string) {
+	return resolveHoldCommand(a, spec, erase, func(h *pb.HeldTenant) (action, next string) {
 		what := fmt.Sprintf("the tenant %s with %s in %s", output.Safe(h.GetId()),
 			display.Count(h.GetJobs(), "job", "jobs"), heldCells(h))
-		if h.GetReason() == fairleadv1.HoldReason_HOLD_REASON_DUPLICATE {
+		if h.GetReason() == pb.HoldReason_HOLD_REASON_DUPLICATE {
 			return "permanently delete the older copy of " + what, "fairlead cluster recovery status"
 		}
 		return "permanently delete " + what,
@@ -179,38 +176,33 @@ service. This cannot be undone.`,
 // resolveHoldCommand sets up a command that previews a decision about a held tenant, asks for
 // confirmation and applies it.
 func resolveHoldCommand(
-	a *cli.App, cmd *cobra.Command,
-	resolve func(ctx context.Context, s *cli.Session, id string, dryRun bool) (*fairleadv1.HeldTenant, error),
-	describe func(*fairleadv1.HeldTenant) (action, next string),
+	a *cli.App, spec cli.Spec,
+	resolve func(ctx context.Context, s *cli.Session, dryRun bool) (*pb.HeldTenant, error),
+	describe func(*pb.HeldTenant) (action, next string),
 ) *cobra.Command {
-	var yes, dryRun bool
-	cmd.Args = cli.Arguments(false, "TENANT")
-	cmd.PreRunE = func(_ *cobra.Command, args []string) error { return cli.CheckTenant("TENANT", args[0]) }
-	cmd.RunE = a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-		ctx := cmd.Context()
-		held, err := resolve(ctx, s, args[0], true)
+	spec.DryRun, spec.Yes = "show what would happen without changing anything", true
+	spec.Check = cli.TenantArgument
+	spec.Run = func(ctx context.Context, s *cli.Session) error {
+		held, err := resolve(ctx, s, true)
 		if err != nil {
 			return err
 		}
 		action, next := describe(held)
-		if dryRun {
-			a.Notef("Dry run: this would %s. Nothing was changed.", action)
+		if s.DryRun {
+			s.Notef("Dry run: this would %s. Nothing was changed.", action)
 		} else {
-			if err := a.Confirm(ctx, yes, strings.ToUpper(action[:1])+action[1:]+"?"); err != nil {
+			if err := s.Confirm(ctx, s.Yes, strings.ToUpper(action[:1])+action[1:]+"?"); err != nil {
 				return err
 			}
-			if held, err = resolve(ctx, s, args[0], false); err != nil {
+			if held, err = resolve(ctx, s, false); err != nil {
 				return err
 			}
-			defer a.Hintf("%s", next)
+			defer s.Hintf("%s", next)
 		}
 		if !s.Out.Human() {
 			return s.Out.Object(held.GetId(), held)
 		}
-		view := heldTenantView()
-		return s.Out.Section(view.Columns, [][]string{view.Row(held)})
-	})
-	cli.YesFlag(cmd, &yes)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would happen without changing anything")
-	return cmd
+		return output.WriteList(s.Out, heldTenantView(), []*pb.HeldTenant{held})
+	}
+	return a.AdminCommand(spec)
 }

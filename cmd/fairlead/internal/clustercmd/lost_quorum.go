@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -34,7 +34,7 @@ type recoverFlags struct {
 
 func clusterRecoverCommand(a *cli.App) *cobra.Command {
 	f := recoverFlags{timeout: cli.NewDuration(recoverWait)}
-	cmd := &cobra.Command{
+	cmd := a.Command(cli.Spec{
 		Use: "recover", Short: "Recover from a lost quorum with one surviving replica",
 		Long: `Rebuild a cell or the control plane from one surviving replica, after a majority
 of its disks is permanently lost. Writes that only the lost replicas had are lost, even if they
@@ -48,15 +48,14 @@ the survivor's address and a control agent's certificate. Recover the control pl
 		Example: `  fairlead cluster recover --cell cell-a --dry-run
   fairlead cluster recover --cell cell-a
   fairlead cluster recover --control control-1:7700 --tls-dir ./cluster/control-1`,
-		Args:    cli.Arguments(false),
-		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
+		Check: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.cell == "" {
 				return recoverControl(a, cmd, &f)
 			}
 			return recoverCell(a, cmd, &f)
 		},
-	}
+	})
 	flags := cmd.Flags()
 	cli.CellFlag(cmd, &f.cell, "`cell` to recover")
 	flags.StringVar(&f.control, "control", "", "API `host:port` of the surviving control agent")
@@ -90,7 +89,7 @@ type quorumRecovery struct {
 	out  *output.Printer
 	lost string // what the missing writes mean to the operator
 	// request plans the recovery if confirmed is nil, and otherwise begins it.
-	request func(confirmed *fairleadv1.QuorumRecovery) (*fairleadv1.QuorumRecovery, error)
+	request func(confirmed *pb.QuorumRecovery) (*pb.QuorumRecovery, error)
 	// term returns the leader's term, or 0 without a leader.
 	term func(context.Context) uint64
 }
@@ -102,15 +101,15 @@ func recoverCell(a *cli.App, cmd *cobra.Command, f *recoverFlags) error {
 	}
 	return quorumRecovery{
 		out: s.Out, lost: "Jobs may be lost or run again, and unfinished migrations end.",
-		request: func(confirmed *fairleadv1.QuorumRecovery) (*fairleadv1.QuorumRecovery, error) {
+		request: func(confirmed *pb.QuorumRecovery) (*pb.QuorumRecovery, error) {
 			resp, err := cli.CallWithTimeout(cmd.Context(), s, max(recoverCallTimeout, s.Timeout),
-				"recover "+logOf(f.cell), s.Cluster.RecoverCell, &fairleadv1.RecoverCellRequest{
+				"recover "+logOf(f.cell), s.Cluster.RecoverCell, &pb.RecoverCellRequest{
 					Cell: f.cell, Survivor: confirmed.GetSurvivor(), DryRun: confirmed == nil,
 				})
 			return resp.GetPlan(), err
 		},
 		term: func(ctx context.Context) uint64 {
-			resp, _ := s.Cluster.ListPeers(ctx, &fairleadv1.ListPeersRequest{Cell: f.cell}) // it is polled
+			resp, _ := s.Cluster.ListPeers(ctx, &pb.ListPeersRequest{Cell: f.cell}) // it is polled
 			return resp.GetTerm()
 		},
 	}.run(cmd.Context(), a, f)
@@ -137,10 +136,10 @@ func recoverControl(a *cli.App, cmd *cobra.Command, f *recoverFlags) error {
 		out: a.Printer(l),
 		lost: "Changes to tenants and API keys may be undone, even revocations, and unfinished " +
 			"migrations end. No job is lost.",
-		request: func(confirmed *fairleadv1.QuorumRecovery) (*fairleadv1.QuorumRecovery, error) {
+		request: func(confirmed *pb.QuorumRecovery) (*pb.QuorumRecovery, error) {
 			ctx, cancel := context.WithTimeout(cmd.Context(), recoverCallTimeout)
 			defer cancel()
-			resp, err := survivor.RecoverLog(ctx, &fairleadv1.RecoverLogRequest{DryRun: confirmed == nil})
+			resp, err := survivor.RecoverLog(ctx, &pb.RecoverLogRequest{DryRun: confirmed == nil})
 			if err != nil {
 				return nil, &failure.Call{
 					Doing: "recover the control plane", Addr: url,
@@ -150,7 +149,7 @@ func recoverControl(a *cli.App, cmd *cobra.Command, f *recoverFlags) error {
 			return resp.GetPlan(), nil
 		},
 		term: func(ctx context.Context) uint64 {
-			if log, err := survivor.GetLog(ctx, &fairleadv1.GetLogRequest{}); err == nil && log.GetLeader() != "" {
+			if log, err := survivor.GetLog(ctx, &pb.GetLogRequest{}); err == nil && log.GetLeader() != "" {
 				return log.GetTerm()
 			}
 			return 0
@@ -186,7 +185,7 @@ func (r quorumRecovery) run(ctx context.Context, a *cli.App, f *recoverFlags) er
 	a.Notef("These replicas will be fenced: %s.",
 		someNames(plan.GetFenced(), int64(len(plan.GetFenced()))))
 	if f.dryRun {
-		return a.PrintDone(r.out, plan.GetSurvivor(), plan, "Dry run: nothing was changed.")
+		return r.out.Resultf(plan.GetSurvivor(), plan, "Dry run: nothing was changed.")
 	}
 	question := fmt.Sprintf("Recover %s from %s? This cannot be undone.", group, survivor)
 	if err := a.Confirm(ctx, f.yes, question); err != nil {
@@ -198,20 +197,17 @@ func (r quorumRecovery) run(ctx context.Context, a *cli.App, f *recoverFlags) er
 	a.Notef("Waiting for %s to replay its log and lead.", survivor)
 	wait, cancel := context.WithTimeout(ctx, f.timeout.Value)
 	defer cancel()
-	for consensus.Recoveries(r.term(wait)) < plan.GetRecoveries() {
-		if client.Pause(wait, recoverPoll) == nil {
-			continue
-		}
+	err = cli.Poll{Interval: recoverPoll}.Until(wait, func() (bool, error) {
+		return consensus.Recoveries(r.term(wait)) >= plan.GetRecoveries(), nil
+	})
+	if err != nil {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		return &failure.Problem{
-			Code:   failure.TimedOut,
-			What:   fmt.Sprintf("%s does not lead after %v", survivor, f.timeout),
-			Remedy: "check that agent's log; the recovery continues, and the command is safe to repeat",
-		}
+		return failure.Newf(failure.TimedOut, "%s does not lead after %v", survivor, f.timeout).
+			Fix("check that agent's log; the recovery continues, and the command is safe to repeat")
 	}
 	a.Hintf("start the lost agents with empty disks, or standbys, and watch: %s",
 		display.Command("cluster peers", display.Flag("cell", f.cell)))
-	return a.PrintDone(r.out, plan.GetSurvivor(), plan, "Recovered %s from %s.", group, survivor)
+	return r.out.Resultf(plan.GetSurvivor(), plan, "Recovered %s from %s.", group, survivor)
 }

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Spec declares a command.
+type Spec struct {
+	// Use also declares the arguments, which are the words between the name and the first flag.
+	// "[NAME]" is optional, and "NAME..." accepts one or more.
+	Use                  string
+	Short, Long, Example string
+	Aliases              []string
+	Args                 cobra.PositionalArgs // replaces the check that Use implies
+	Complete             cobra.CompletionFunc // completes the arguments
+
+	DryRun     string // the help of --dry-run, or empty for no such flag
+	Yes, Limit bool   // add --yes and --limit
+
+	// Check validates the input before connecting, so that bad input is a usage error even if the
+	// server is down. It is optional.
+	Check Handler
+	// Run is the action of an [App.AdminCommand] or an [App.TenantCommand].
+	Run Action
+	// RunE replaces Run in a command that needs no server or chooses how to connect.
+	RunE Handler
+}
+
+// Handler is a step of a command that has no session.
+type Handler = func(cmd *cobra.Command, args []string) error
+
+// Action is the part of a command that calls the server.
+type Action func(ctx context.Context, s *Session) error
+
+// AdminCommand returns a command that calls spec.Run with an operator's API key.
+func (a *App) AdminCommand(spec Spec) *cobra.Command {
+	spec.RunE = a.WithSession(RoleAdmin, spec.Run)
+	return a.Command(spec)
+}
+
+// TenantCommand returns a command that calls spec.Run for a tenant.
+func (a *App) TenantCommand(spec Spec) *cobra.Command {
+	spec.RunE = a.WithSession(RoleTenant, spec.Run)
+	return a.Command(spec)
+}
+
+// Command returns a command that calls spec.RunE.
+func (a *App) Command(spec Spec) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: spec.Use, Short: spec.Short, Long: spec.Long, Example: spec.Example,
+		Aliases: spec.Aliases, Args: spec.Args, ValidArgsFunction: spec.Complete,
+		PreRunE: spec.Check, RunE: spec.RunE,
+	}
+	if cmd.Args == nil {
+		cmd.Args = argumentsOf(spec.Use)
+	}
+	if spec.DryRun != "" {
+		cmd.Flags().BoolVar(&a.DryRun, "dry-run", false, spec.DryRun)
+	}
+	if spec.Yes {
+		YesFlag(cmd, &a.Yes)
+	}
+	if spec.Limit {
+		cmd.Flags().IntVar(&a.Limit, "limit", 0, "list at most this `number` of items; 0 lists all")
+	}
+	return cmd
+}
+
+func argumentsOf(use string) cobra.PositionalArgs {
+	words, _, _ := strings.Cut(use, " -")
+	words, repeated := strings.CutSuffix(words, "...")
+	names := strings.Fields(words)[1:]
+	if len(names) == 1 && strings.HasPrefix(names[0], "[") {
+		return OptionalArgument(strings.Trim(names[0], "[]"))
+	}
+	return Arguments(repeated, names...)
+}
+
+// WithSession returns a handler that connects to the server and then calls run.
+func (a *App) WithSession(r role, run Action) Handler {
+	return func(cmd *cobra.Command, args []string) error {
+		a.Cmd, a.Args, a.Arg = cmd, args, ""
+		if len(args) > 0 {
+			a.Arg = args[0]
+		}
+		s, err := a.Connect(cmd, r)
+		if err != nil {
+			return err
+		}
+		if err := run(cmd.Context(), s); err != nil {
+			return err
+		}
+		if r == RoleTenant && slices.Contains([]string{"list", "count", "failures"}, cmd.Name()) {
+			a.noteTenant(cmd.Context(), s)
+		}
+		return nil
+	}
+}
+
+// Given reports whether a flag of the running [Action] is on the command line.
+func (a *App) Given(flag string) bool { return a.Cmd.Flags().Changed(flag) }
+
+// TenantArgument is the Check of a command whose argument is a tenant.
+func TenantArgument(_ *cobra.Command, args []string) error { return CheckTenant("TENANT", args[0]) }

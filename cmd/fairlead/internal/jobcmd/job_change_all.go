@@ -1,0 +1,398 @@
+package jobcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell/cellserver/bulkservice"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/dataplane/client"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// bulkFlags are the flags of commands that change all matching jobs.
+type bulkFlags struct {
+	filterFlags
+
+	all, yes, dryRun, detach bool
+	rate                     int64
+	priority                 int32
+	now, dropDeadline        bool // for retry only
+}
+
+// storedFlags lists the flags that require a stored bulk operation.
+func storedFlags() []string { return append(searchFlags(), "rate", "detach") }
+
+func (f *bulkFlags) add(cmd *cobra.Command, states []string) {
+	f.filterFlags.add(cmd, states)
+	flags := cmd.Flags()
+	flags.BoolVar(&f.all, "all", false, "select all jobs that match the filters")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "with --all, count the jobs without changing them")
+	flags.BoolVar(&f.detach, "detach", false,
+		"with --all, start the operation and do not wait for it")
+	flags.Int64Var(&f.rate, "rate", 0,
+		"with --all, change at most this many `jobs` per second; 0 uses the cell's limit")
+	cli.YesFlag(cmd, &f.yes)
+	named := cli.Arguments(true, "JOB")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		f.all = f.all || f.allTenants
+		switch {
+		case f.allTenants && len(args) > 0:
+			return failure.Usagef("omit --all-tenants: an operator's API key finds the job's tenant",
+				"--all-tenants cannot be combined with the job id %.60q", args[0])
+		case f.allTenants && proto.Size(f.filter(time.Now())) == 0:
+			return failure.Usagef("add a filter, such as --operation or --state",
+				"--all-tenants without a filter would change every tenant's jobs")
+		case f.all && len(args) > 0:
+			return failure.Usagef("specify only one of them",
+				"--all cannot be combined with the job id %.60q", args[0])
+		case f.rate < 0:
+			return failure.Usagef("specify a number of jobs per second, or omit the flag",
+				"--rate is %d, below 0", f.rate)
+		case f.all:
+			return f.check(cmd)
+		}
+		for _, name := range append(filterNames(), "dry-run", "rate", "detach") {
+			if cmd.Flags().Changed(name) {
+				return failure.Usagef("add --all to select every matching job", "--%s requires --all", name)
+			}
+		}
+		return named(cmd, args)
+	}
+}
+
+// addFilterOnly is like add, but for a command that takes no job ids.
+func (f *bulkFlags) addFilterOnly(cmd *cobra.Command, states []string) {
+	f.add(cmd, states)
+	check := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if !f.all && !f.allTenants || len(args) > 0 {
+			return failure.Usagef("use --all with filters such as --operation or --label",
+				"job %s selects jobs by filter, not by id", cmd.Name())
+		}
+		return check(cmd, args)
+	}
+}
+
+// bulkPart is the result of one call of a bulk change.
+type bulkPart struct {
+	changed, passed, refused int64
+	rejection                *pb.Rejection
+	token                    string
+}
+
+// bulkWork describes the action applied to every matching job.
+type bulkWork struct {
+	action     pb.BulkAction
+	verb, done string   // such as "cancel" and "cancelled"
+	usual      []string // the states that apply if the filter has none
+	// step applies the action to one page on a server without stored bulk operations, and sum
+	// builds the matching machine-readable response. Newer actions have neither.
+	step func(ctx context.Context, s *cli.Session, spec *pb.BulkSpec, token string) (bulkPart, error)
+	sum  func(bulkPart) proto.Message
+}
+
+func bulkWorkOf(action pb.BulkAction) bulkWork {
+	w := bulkWork{action: action, verb: "change", done: "changed"}
+	switch action {
+	case pb.BulkAction_BULK_ACTION_CANCEL:
+		w.verb, w.done, w.usual, w.step = "cancel", "cancelled", liveStates(), cancelPart
+		w.sum = func(sum bulkPart) proto.Message {
+			return &pb.CancelJobsResponse{Cancelled: sum.changed, Passed: sum.passed}
+		}
+	case pb.BulkAction_BULK_ACTION_RETRY:
+		w.verb, w.done, w.usual, w.step = "retry", "retried", retriedStates(), retryPart
+		w.sum = func(sum bulkPart) proto.Message {
+			return &pb.RetryJobsResponse{
+				Retried: sum.changed, Passed: sum.passed, Refused: sum.refused, Rejection: sum.rejection,
+			}
+		}
+	case pb.BulkAction_BULK_ACTION_DELETE:
+		w.verb, w.done, w.usual = "delete", "deleted", deletableStates()
+	case pb.BulkAction_BULK_ACTION_PRIORITIZE:
+		w.verb, w.done, w.usual = "prioritize", "prioritized", waitingStates()
+	case pb.BulkAction_BULK_ACTION_RUN_NOW:
+		w.verb, w.done, w.usual = "run", "released", liveStates()[:1]
+	case pb.BulkAction_BULK_ACTION_UNSPECIFIED:
+	}
+	return w
+}
+
+// countChange counts the jobs that an action would change, and describes them.
+func countChange(
+	ctx context.Context, s *cli.Session, w bulkWork, filter *pb.JobFilter,
+) (matching int64, jobs string, err error) {
+	if all, ok := s.Bulks.(*clusterBulks); ok {
+		return all.count(ctx, s.App, w.action, filter)
+	}
+	matching, err = countJobs(ctx, s, filter, w.usual)
+	if err == nil && w.action == pb.BulkAction_BULK_ACTION_CANCEL {
+		var webhooks int64
+		webhooks, err = countKeptWebhooks(ctx, s, filter)
+		matching = max(0, matching-webhooks)
+	}
+	jobs = display.Count(matching, "job", "jobs")
+	if tenant := cmp.Or(s.Target.Tenant, s.Target.KeyTenant); tenant != "" {
+		jobs += " of " + output.Safe(tenant)
+	}
+	return matching, jobs, err
+}
+
+// countKeptWebhooks counts the matching webhook deliveries that a cancellation leaves alone.
+func countKeptWebhooks(ctx context.Context, s *cli.Session, filter *pb.JobFilter) (int64, error) {
+	if filter.GetOperation() != "" || bulkservice.NamesWebhooks(filter) {
+		return 0, nil
+	}
+	webhooks := proto.CloneOf(filter)
+	webhooks.Operation = string(engine.CallbackOperation)
+	n, err := countJobs(ctx, s, webhooks, []string{"delayed"})
+	if n > 0 {
+		s.Notef("%s will still be delivered. To cancel webhooks, add --operation %s.",
+			display.Plural(n, "webhook"), engine.CallbackOperation)
+	}
+	return n, err
+}
+
+// change returns a handler that applies an action to all matching jobs or, without --all, runs
+// named. named is nil for a command that takes no job ids.
+func (f *bulkFlags) change(a *cli.App, action pb.BulkAction, named cli.Action) cli.Handler {
+	return f.run(a, func(ctx context.Context, s *cli.Session) error {
+		if !f.all {
+			return named(ctx, s)
+		}
+		return changeMatching(ctx, s, f, action)
+	})
+}
+
+// changeMatching counts the matching jobs, asks for confirmation and has the server change them.
+func changeMatching(ctx context.Context, s *cli.Session, f *bulkFlags, action pb.BulkAction) error {
+	w, filter := bulkWorkOf(action), f.filter(s.Now())
+	matching, jobs, err := countChange(ctx, s, w, filter)
+	if err != nil {
+		return err
+	}
+	verb := "match"
+	if matching == 1 {
+		verb = "matches"
+	}
+	what := fmt.Sprintf("%s %s (%s)", jobs, verb, filterText(filter, w.usual))
+	if proto.Size(filter) == 0 {
+		what += ": no filter was given, so this is every job"
+	}
+	s.Notef("%s.", what)
+	spec := &pb.BulkSpec{
+		Action: action, Filter: filter, Priority: f.priority, Rate: f.rate,
+		Now: f.now, DropDeadline: f.dropDeadline,
+	}
+	switch {
+	case f.dryRun:
+		s.Notef("Dry run: nothing was changed.")
+		return printBulk(s.Out, w, bulkPart{}, &pb.CountJobsResponse{Jobs: matching})
+	case matching == 0 && f.detach:
+		return nil
+	case matching == 0:
+		return printOutcome(s, &pb.Bulk{Spec: spec, State: pb.BulkState_BULK_STATE_DONE})
+	}
+	if err := s.Confirm(ctx, f.yes,
+		fmt.Sprintf("%s %s?", strings.ToUpper(w.verb[:1])+w.verb[1:], jobs)); err != nil {
+		return err
+	}
+	// Choose the id here, so that the start can be retried or stopped.
+	id := fmt.Sprintf("bulk_%012x", rand.Uint64()>>16)
+	b, err := startBulk(ctx, s, &pb.StartBulkRequest{Id: id, Spec: spec})
+	switch {
+	case storedBulksUnsupported(err) && w.step != nil && !f.allTenants &&
+		!slices.ContainsFunc(storedFlags(), s.Given):
+		return changeByCalls(ctx, s, spec, w, matching)
+	case err != nil:
+		return stopInterrupted(ctx, s, id, err)
+	case f.detach:
+		s.Hintf("%s", suggestBulk(s.App, "wait", b))
+		return bulkView(s.App).Print(s.Out, b)
+	}
+	s.Notef("Started %s. To stop it, press Ctrl-C or run: %s", id, suggestBulk(s.App, "stop", b))
+	return stopInterrupted(ctx, s, id, followBulk(ctx, s, b))
+}
+
+// stopInterrupted stops the operation if the command was interrupted, because a user who sees the
+// wrong jobs being cancelled presses Ctrl-C. Otherwise, or if stopping fails, it returns err.
+func stopInterrupted(ctx context.Context, s *cli.Session, id string, err error) error {
+	if err == nil || ctx.Err() == nil {
+		return err
+	}
+	const stopTimeout = 5 * time.Second
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	resp, unstopped := s.Bulks.StopBulk(last, &pb.StopBulkRequest{Id: id})
+	if unstopped != nil {
+		return err
+	}
+	return failure.New(failure.Interrupted, id+" was stopped at "+bulkProgress(resp.GetBulk())).
+		Because("interrupted").Fix("run the same command again to process the remaining jobs")
+}
+
+// storedBulksUnsupported reports whether err means that the server, or the cluster's feature level,
+// is too old for stored bulk operations.
+func storedBulksUnsupported(err error) bool {
+	c, ok := errors.AsType[*failure.Call](err)
+	reason := cli.RejectionOf(err).GetReason()
+	return ok && connect.CodeOf(c.Err) == connect.CodeUnimplemented ||
+		reason == rejection.ReasonNotAllowed || reason == "FEATURE_LEVEL"
+}
+
+// changeByCalls changes the jobs one page per call. Unlike a stored operation, it stops when this
+// command exits.
+func changeByCalls(
+	ctx context.Context, s *cli.Session, spec *pb.BulkSpec, w bulkWork, matching int64,
+) error {
+	var sum bulkPart
+	shown := s.NewProgress()
+	for more := true; more; more = sum.token != "" && !atCapacity(sum.rejection) {
+		part, err := retryRateLimited(ctx, func() (bulkPart, error) { return w.step(ctx, s, spec, sum.token) })
+		if err != nil {
+			shown.End()
+			return stopped(ctx, err, w, sum, matching)
+		}
+		sum = bulkPart{
+			sum.changed + part.changed, sum.passed + part.passed, sum.refused + part.refused,
+			part.rejection, part.token,
+		}
+		shown.Updatef("%s of %s %s", display.Number(sum.changed), display.Number(matching), w.done)
+	}
+	shown.End()
+	if err := printBulk(s.Out, w, sum, w.sum(sum)); err != nil {
+		return err
+	}
+	switch {
+	case atCapacity(sum.rejection):
+		return failure.Newf(failure.OfRejection(sum.rejection),
+			"the backlog has capacity for only %s of %s jobs", display.Number(sum.changed),
+			display.Number(matching)).
+			Because(output.Safe(sum.rejection.GetMessage())).
+			Fix("run the same command later to process the remaining jobs")
+	case sum.refused > 0:
+		return failure.New(failure.Refused,
+			display.Count(sum.refused, "job was", "jobs were")+" rejected").
+			Because(output.Safe(sum.rejection.GetMessage()))
+	}
+	return nil
+}
+
+// atCapacity reports whether a rejection was caused by a limit.
+func atCapacity(r *pb.Rejection) bool { return r.GetLimit() != "" }
+
+// stopped adds the progress so far to the error of a failed or interrupted call.
+func stopped(ctx context.Context, err error, w bulkWork, sum bulkPart, matching int64) error {
+	p := *failure.Explain(err)
+	p.What = fmt.Sprintf("at least %s of %s jobs are %s", display.Number(sum.changed),
+		display.Number(matching), w.done)
+	if ctx.Err() != nil {
+		p.Code, p.Why = failure.Interrupted, "interrupted"
+	}
+	p.Remedy = "run the same command again to process the remaining jobs"
+	return &p
+}
+
+// retryRateLimited calls do until the tenant's request rate limit no longer rejects it.
+func retryRateLimited[T any](ctx context.Context, do func() (T, error)) (T, error) {
+	for {
+		part, err := do()
+		r := cli.RejectionOf(err)
+		if err == nil || r.GetLimit() != "request_rate" {
+			return part, err
+		}
+		if cause := client.Pause(ctx, max(r.GetRetryAfter().AsDuration(), time.Millisecond)); cause != nil {
+			return part, cause
+		}
+	}
+}
+
+func withRateLimitRetry[T any](ctx context.Context, do func() (T, error)) func() (T, error) {
+	return func() (T, error) { return retryRateLimited(ctx, do) }
+}
+
+// countJobs counts the matching jobs. usual lists the states that apply if the filter has none.
+func countJobs(
+	ctx context.Context, s *cli.Session, filter *pb.JobFilter, usual []string,
+) (int64, error) {
+	filter = proto.CloneOf(filter)
+	if len(filter.States) == 0 {
+		for _, name := range usual {
+			filter.States = append(filter.States, stateOf(name))
+		}
+	}
+	req := &pb.CountJobsRequest{Filter: filter}
+	fetch := withRateLimitRetry(ctx, func() (*pb.CountJobsResponse, error) {
+		return cli.Call(ctx, s, "count the jobs", s.Jobs.CountJobs, req)
+	})
+	var jobs int64
+	for page, err := range cli.Pages(req, fetch) {
+		if err != nil {
+			return 0, err
+		}
+		jobs += page.GetJobs()
+	}
+	return jobs, nil
+}
+
+func printBulk(p *output.Printer, w bulkWork, sum bulkPart, m proto.Message) error {
+	if !p.Human() {
+		return p.Object(cli.Decimal(sum.changed), m)
+	}
+	if _, counted := m.(*pb.CountJobsResponse); counted {
+		return nil // the count was already printed
+	}
+	var desc output.Fields
+	desc.Line(strings.ToUpper(w.done[:1])+w.done[1:], display.Number(sum.changed))
+	if sum.passed > 0 {
+		desc.Line("Already changed", display.Number(sum.passed))
+	}
+	if sum.refused > 0 {
+		desc.Line("Rejected", display.Number(sum.refused))
+	}
+	return p.Print(desc)
+}
+
+// liveStates and retriedStates are the default states of cancel and retry.
+func liveStates() []string    { return []string{"delayed", "ready", stateRunning} }
+func retriedStates() []string { return []string{"failed", "expired", "quarantined"} }
+
+// waitingStates and deletableStates are the default states of prioritize and delete.
+func waitingStates() []string   { return liveStates()[:2] }
+func deletableStates() []string { return append([]string{"succeeded"}, retryableStates()...) }
+
+func cancelPart(
+	ctx context.Context, s *cli.Session, spec *pb.BulkSpec, token string,
+) (bulkPart, error) {
+	resp, err := cli.Call(ctx, s, "cancel the jobs", s.Jobs.CancelJobs, &pb.CancelJobsRequest{
+		Filter: spec.GetFilter(), PageToken: token,
+	})
+	return bulkPart{changed: resp.GetCancelled(), passed: resp.GetPassed(), token: resp.GetNextPageToken()}, err
+}
+
+func retryPart(ctx context.Context, s *cli.Session, spec *pb.BulkSpec, token string) (bulkPart, error) {
+	resp, err := cli.Call(ctx, s, "retry the jobs", s.Jobs.RetryJobs, &pb.RetryJobsRequest{
+		Filter: spec.GetFilter(), PageToken: token, Now: spec.GetNow(), DropDeadline: spec.GetDropDeadline(),
+	})
+	return bulkPart{
+		resp.GetRetried(), resp.GetPassed(), resp.GetRefused(), resp.GetRejection(), resp.GetNextPageToken(),
+	}, err
+}
+
+// retryableStates lists the states from which a job can be retried.
+func retryableStates() []string { return slices.Concat(retriedStates(), []string{"cancelled"}) }

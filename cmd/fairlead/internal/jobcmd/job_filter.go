@@ -1,0 +1,153 @@
+package jobcmd
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// filterFlags select a subset of a tenant's jobs.
+type filterFlags struct {
+	states       *cli.EnumList
+	class        *cli.EnumValue
+	operation    string
+	labels       cli.LabelsValue
+	older, newer *cli.DurationValue
+
+	errorText, errorGroup string
+	idPart, key           string
+
+	tenantScope
+
+	submittedAfter, submittedBefore, endedAfter, endedBefore cli.AgoValue
+}
+
+// searchFlags lists the filter flags that were introduced with stored bulk operations. An older
+// server would ignore them.
+func searchFlags() []string {
+	return []string{
+		"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before",
+		"id",
+		"idempotency-key",
+	}
+}
+
+// filterNames lists all filter flags.
+func filterNames() []string {
+	return append(searchFlags(), "state", "operation", "class", "label", "older-than", "newer-than")
+}
+
+func (f *filterFlags) add(cmd *cobra.Command, states []string) {
+	f.states, f.class = cli.NewEnumList(states), cli.NewEnum("", config.ClassNames())
+	f.older, f.newer = cli.NewDuration(0), cli.NewDuration(0)
+	f.labels.Example = "--label batch=7"
+	flags := cmd.Flags()
+	flags.Var(f.states, "state",
+		"only jobs in these states, repeatable or comma-separated: "+strings.Join(states, ", "))
+	flags.StringVar(&f.operation, "operation", "", "only jobs of this `operation`")
+	flags.Var(f.class, "class", "only jobs of this class: "+strings.Join(config.ClassNames(), ", "))
+	flags.Var(&f.labels, "label", "only jobs with this label; repeatable")
+	flags.Var(f.older, "older-than", "only jobs submitted longer ago than this, such as 2h")
+	flags.Var(f.newer, "newer-than", "only jobs submitted within this duration, such as 10m")
+	flags.StringVar(&f.errorText, "error", "",
+		"only jobs whose last error contains this `text`, ignoring case")
+	flags.StringVar(&f.errorGroup, "error-group", "",
+		"only jobs in this error `group`, as shown by fairlead job failures")
+	flags.StringVar(&f.idPart, "id", "", "only jobs whose id starts or ends with these `digits`")
+	flags.StringVar(&f.key, "idempotency-key", "", "only jobs with this idempotency `key`")
+	f.tenantScope.add(cmd, "select the jobs of every tenant (operators only)")
+	const when = " this `time`, date or duration ago"
+	flags.Var(&f.submittedAfter, "submitted-after", "only jobs submitted since"+when)
+	flags.Var(&f.submittedBefore, "submitted-before", "only jobs submitted before"+when)
+	flags.Var(&f.endedAfter, "ended-after", "only jobs that finished since"+when)
+	flags.Var(&f.endedBefore, "ended-before", "only jobs that finished before"+when)
+}
+
+func (f *filterFlags) check(cmd *cobra.Command) error {
+	var errs []error
+	if cmd.Flags().Changed("operation") {
+		errs = append(errs, cell.CheckID("--operation", f.operation))
+	}
+	for name, d := range map[string]*cli.DurationValue{"--older-than": f.older, "--newer-than": f.newer} {
+		if d.Value < 0 {
+			errs = append(errs,
+				&cell.FieldError{Field: name, Problem: "is negative", Remedy: "use a duration such as 2h"})
+		}
+	}
+	// Reject an empty value, because an unset shell variable would otherwise select every job.
+	for _, name := range []string{"error", "error-group", "id", "idempotency-key"} {
+		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
+			errs = append(errs, cell.Invalidf("--"+name, "specify a value, or omit the flag",
+				"is empty"))
+		}
+	}
+	if f.idPart != "" {
+		_, err := cell.ParseIDPart("--id", f.idPart)
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (f *filterFlags) filter(now time.Time) *pb.JobFilter {
+	m := &pb.JobFilter{
+		Operation: f.operation, Class: cli.ClassOf(f.class.Value), Labels: f.labels.Labels,
+		ErrorContains: f.errorText, ErrorGroup: f.errorGroup, IdPart: f.idPart, IdempotencyKey: f.key,
+		SubmittedAfter: f.submittedAfter.At(now), SubmittedBefore: f.submittedBefore.At(now),
+		EndedAfter: f.endedAfter.At(now), EndedBefore: f.endedBefore.At(now),
+	}
+	for _, name := range f.states.Values {
+		m.States = append(m.States, stateOf(name))
+	}
+	if f.older.Value > 0 {
+		m.OlderThan = durationpb.New(f.older.Value)
+	}
+	if f.newer.Value > 0 {
+		m.NewerThan = durationpb.New(f.newer.Value)
+	}
+	return m
+}
+
+// filterText describes a filter. usual lists the states that apply if the filter has none.
+func filterText(f *pb.JobFilter, usual []string) string {
+	var states, parts []string
+	for _, st := range f.GetStates() {
+		states = append(states, stateText(st))
+	}
+	if len(states) == 0 {
+		states = usual
+	}
+	add := func(set bool, name, value string) {
+		if set {
+			parts = append(parts, name+output.Safe(value))
+		}
+	}
+	at := func(name string, t *timestamppb.Timestamp) { add(t != nil, name, cli.UTCText(t.AsTime())) }
+	add(len(states) > 0, "", strings.Join(states, " or "))
+	add(f.GetOperation() != "", "operation ", f.GetOperation())
+	add(f.GetClass() != 0, "class ", output.Enum(f.GetClass(), "CLASS_"))
+	add(len(f.GetLabels()) > 0, "label ", (&cli.LabelsValue{Labels: f.GetLabels()}).String())
+	add(f.GetOlderThan() != nil, "older than ", cli.NewDuration(f.GetOlderThan().AsDuration()).String())
+	add(f.GetNewerThan() != nil, "newer than ", cli.NewDuration(f.GetNewerThan().AsDuration()).String())
+	add(f.GetErrorContains() != "", "error containing ", `"`+f.GetErrorContains()+`"`)
+	add(f.GetErrorGroup() != "", "error group ", f.GetErrorGroup())
+	add(len(f.GetJobIds()) > 0, "",
+		display.Count(int64(len(f.GetJobIds())), "selected job", "selected jobs"))
+	add(f.GetIdPart() != "", "id ", f.GetIdPart())
+	add(f.GetIdempotencyKey() != "", "idempotency key ", f.GetIdempotencyKey())
+	at("submitted after ", f.GetSubmittedAfter())
+	at("submitted before ", f.GetSubmittedBefore())
+	at("finished after ", f.GetEndedAfter())
+	at("finished before ", f.GetEndedBefore())
+	return strings.Join(parts, ", ")
+}

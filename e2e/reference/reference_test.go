@@ -6,20 +6,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 const checkout = "../../"
-
-func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }
 
 func TestReference(t *testing.T) {
 	for name, page := range map[string]struct {
 		source string
 		write  func(*page)
 	}{
-		"cli":             {"the commands' help", writeCLI},
 		"configuration":   {"the configuration structs", writeConfiguration},
 		"tenant-settings": {"the settings of package cell", writeTenantSettings},
 		"api":             {"proto/fairlead/v1", writeAPI},

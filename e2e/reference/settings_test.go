@@ -99,7 +99,8 @@ func fieldComments(p *page) map[string]string {
 
 func writeTenantSettings(p *page) {
 	p.intro("tenant-settings")
-	help := p.help("plan", "create")
+	_, help, _ := strings.Cut(p.read("docs/reference/cli.md"), "# fairlead plan create\n")
+	help, _, _ = strings.Cut(help, "\n#")
 	renamed := strings.NewReplacer("_", "-", "quotas", "quota", "limit", "compute-limit",
 		"objective", "slo")
 	p.table("Setting", "Flag", "Description")

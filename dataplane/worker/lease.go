@@ -19,7 +19,7 @@ const pollWaitMin = 2 * time.Second
 
 // The bounds of the one Lease that a drain may still make: see [session.lastLease].
 const (
-	lastLeaseTimeout = 500 * time.Millisecond
+	lastLeaseTimeout = 3 * time.Second // outlasts a busy cell's write or an election
 	lastLeaseWait    = time.Millisecond
 )
 
@@ -28,7 +28,7 @@ const (
 // slots from a busy worker nor report its operations as served.
 const fullLeaseEvery = 10 * time.Second
 
-// runLease keeps a Lease open while the ledger wants one, until ctx ends. base outlives ctx.
+// runLease keeps a Lease open while the ledger wants one, until ctx ends. base ends with the drain.
 func (s *session) runLease(ctx, base context.Context, operations []string) {
 	empty := client.Backoff{Min: emptyDelayMin, Max: emptyDelayMax}
 	caller := &caller{session: s, call: "lease"}

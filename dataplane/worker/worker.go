@@ -141,7 +141,7 @@ func (w *Worker) Run(ctx context.Context) error {
 
 	endFloating := w.float(base, leaseCtx, s)
 	var calls sync.WaitGroup
-	calls.Go(func() { s.runLease(leaseCtx, base, w.operations) })
+	calls.Go(func() { s.runLease(leaseCtx, callCtx, w.operations) })
 	for range cmp.Or(w.cfg.ReportsInFlight, ReportsInFlightDefault) {
 		calls.Go(func() { s.runReport(callCtx) })
 	}

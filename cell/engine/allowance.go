@@ -110,9 +110,9 @@ func (s *State) indexSpent(j *Job, n int64) {
 	switch {
 	case bytes == 0:
 	case n > 0:
-		j.Lane.spent.put(j.Seq, j)
+		j.Lane.spent.Put(j.Seq, j)
 	default:
-		j.Lane.spent.take(j.Seq)
+		j.Lane.spent.Take(j.Seq)
 	}
 }
 
@@ -124,7 +124,7 @@ func (s *State) spentBytesMax() int64 {
 
 // dropSpent discards the lane's oldest spent payload. The job keeps its result.
 func (s *State) dropSpent(l *Lane) {
-	j := l.spent.first()
+	j := l.spent.First()
 	s.touch(j)
 	s.count(j, -1)
 	rest := j.Spec.Content

@@ -335,7 +335,7 @@ func (s *State) applySubmit(f *SubmitFact, a *Applied) Result {
 
 // insert adds a job to every index. accepted is true for a new submission and false for an import.
 func (s *State) insert(j *Job, accepted bool) {
-	s.jobs.Add(tagOf(s.seed, j.ID), int32(s.all.len()))
+	s.jobs.Add(tagOf(s.seed, j.ID), int32(s.all.Len()))
 	s.admit(j, accepted)
 }
 
@@ -352,10 +352,10 @@ func (s *State) admit(j *Job, accepted bool) {
 
 // list adds a job to State.all and to its lane's ordered list.
 func (s *State) list(j *Job) {
-	j.position = int32(s.all.len())
-	s.all.push(j)
+	j.position = int32(s.all.Len())
+	s.all.Push(j)
 	s.ownContents(j.Lane)
-	j.Lane.list.put(j.Seq, j)
+	j.Lane.list.Put(j.Seq, j)
 }
 
 // Extra is the usage that the entry under construction adds to the state.

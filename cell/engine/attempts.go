@@ -283,7 +283,7 @@ func (s *State) trimDetails(l *Lane, bytesMax int64) bool {
 	if l.finishedDetails <= bytesMax {
 		return false
 	}
-	j := l.detailed.first()
+	j := l.detailed.First()
 	s.touch(j)
 	s.count(j, -1)
 	if s.limits.HasAllowances() {
@@ -309,9 +309,9 @@ func (l *Lane) countDetails(j *Job, n int64) {
 	switch {
 	case !j.State.Ended() || j.Pinned() || j.history().detailBytes() == 0:
 	case n > 0:
-		l.detailed.put(j.Seq, j)
+		l.detailed.Put(j.Seq, j)
 	default:
-		l.detailed.take(j.Seq)
+		l.detailed.Take(j.Seq)
 	}
 }
 

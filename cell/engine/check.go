@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // Check recomputes the state's counters and indexes and returns all inconsistencies. It walks the
@@ -124,7 +125,7 @@ func (c *checker) record(j *Job) {
 // has reports whether the id index points to this record, or to the job that it copies.
 func (s *State) has(j *Job) bool {
 	position, found := s.positionOf(j.ID)
-	return found && position == j.position && (j.inSlab() || j.is(*s.all.at(int(position))))
+	return found && position == j.position && (j.inSlab() || j.is(*s.all.At(int(position))))
 }
 
 // hasLiveKey reports whether a live job's idempotency key points to the job.
@@ -247,8 +248,8 @@ func (c *checker) lane(l *Lane) {
 	c.sums(l, *want)
 	c.place(l)
 	c.objects(l)
-	for i := 0; l.timers != nil && i < l.timers.len(); i++ {
-		if j := l.timers.at(i).job; int(j.timer) != i+1 || j.gone || j.Lane != l {
+	for i := 0; l.timers != nil && i < l.timers.Len(); i++ {
+		if j := l.timers.At(i).job; int(j.timer) != i+1 || j.gone || j.Lane != l {
 			c.fault("timer %d of %v is that of %v, which has timer %d", i+1, l.ID, j.ID, j.timer)
 		}
 	}
@@ -272,7 +273,7 @@ func (c *checker) lane(l *Lane) {
 		}
 	}
 	var details int64
-	for _, j := range l.detailed.all {
+	for _, j := range l.detailed.All {
 		details += j.history().detailBytes()
 	}
 	if details != l.finishedDetails {
@@ -333,31 +334,9 @@ func (c *checker) key(l *Lane, r *keyRecord) {
 }
 
 // checkOrder checks that o is sorted and that its counts are correct.
-func checkOrder[T any](c *checker, l *Lane, what string, o *order[T]) {
-	things, last := 0, uint64(0)
-	for i, r := range o.runs {
-		count := 0
-		for at, p := range r.places {
-			if p.number <= last && (i > 0 || at > 0) {
-				c.fault("number %d of the %s of %v is out of order", p.number, what, l.ID)
-			}
-			last = p.number
-			if p.item == nil {
-				continue
-			}
-			count++
-			if at < r.head {
-				c.fault("number %d of the %s of %v is before the first", p.number, what, l.ID)
-			}
-		}
-		if count != r.count || count == 0 || r.places[r.head].item == nil || len(r.places) > runMax {
-			c.fault("run %d of the %s of %v has %d in %d places, and counts %d",
-				i, what, l.ID, count, len(r.places), r.count)
-		}
-		things += count
-	}
-	if things != o.count {
-		c.fault("%v counts %d %s, and has %d", l.ID, o.count, what, things)
+func checkOrder[T any](c *checker, l *Lane, what string, o *container.Sorted[T]) {
+	if err := o.Check(); err != nil {
+		c.fault("the %s of %v: %v", what, l.ID, err)
 	}
 }
 
@@ -368,7 +347,7 @@ func (c *checker) lists() {
 	for _, l := range s.lanes {
 		checkOrder(c, l, "jobs", &l.list)
 		listed += c.slabs(l)
-		for number, j := range l.list.all {
+		for number, j := range l.list.All {
 			listed++
 			if j.Seq != number || j.Lane != l || !s.has(j) {
 				c.fault("lane %v lists %v, which is not its", l.ID, j.ID)
@@ -384,10 +363,10 @@ func (c *checker) lists() {
 func (c *checker) slabs(l *Lane) (jobs int) {
 	checkOrder(c, l, "slabs", &l.slabStore)
 	var last uint64
-	for first, b := range l.slabStore.all {
+	for first, b := range l.slabStore.All {
 		live, bytes := 0, 0
 		for at, r := range b.jobs {
-			if r.seq <= last || !r.taken && (at < b.head || l.list.at(r.seq) != nil) {
+			if r.seq <= last || !r.taken && (at < b.head || l.list.At(r.seq) != nil) {
 				c.fault("shelved job %v is out of order in %v", r.id, l.ID)
 			}
 			last = r.seq
@@ -447,7 +426,7 @@ func (l *Lane) contradicts() string {
 func (c *checker) tracker(l *Lane, k *tracker) {
 	checkOrder(c, l, "changes", &k.changes)
 	gone := 0
-	for number, t := range k.changes.all {
+	for number, t := range k.changes.All {
 		switch {
 		case t.number != number || t.tracking != k.number || t.lane != l || t.number <= k.since ||
 			t.number > l.Change:

@@ -41,7 +41,7 @@ func (s *State) findAwaited(from *Job, matches func(*Job) bool) *Job {
 			if d.Batch == "" {
 				add(s.Job(d.Job))
 			} else if members := j.Lane.links.blocked[d.Batch]; members != nil {
-				for _, member := range members.all {
+				for _, member := range members.All {
 					if add(member) {
 						break
 					}
@@ -69,7 +69,7 @@ func (l *Lane) NextHead(seq uint64) *Job {
 	if l.links == nil {
 		return nil
 	}
-	return l.links.heads.after(seq)
+	return l.links.heads.After(seq)
 }
 
 // WouldDeadlock returns a job of a sequence that waits for the given job or its batch, and that the
@@ -103,7 +103,7 @@ func (s *State) WouldDeadlock(l *Lane, id cell.JobID, k *Links) *Job {
 	for _, d := range own {
 		j := l.waiter(awaited{Dependency: d})
 		for n := 0; j != nil && n < deadlockSearchMax; n++ {
-			waiters, j = append(waiters, j), l.links.waiters[awaited{Dependency: d}].after(j.Seq)
+			waiters, j = append(waiters, j), l.links.waiters[awaited{Dependency: d}].After(j.Seq)
 		}
 	}
 	for _, j := range waiters {
@@ -121,8 +121,8 @@ func (x *laneLinks) addHead(j *Job, n int64) {
 	case k.Sequence == "" || k.Behind:
 	case !j.Blocked() && j.State != Leased && j.Attempt == 0:
 	case n > 0:
-		x.heads.put(j.Seq, j)
+		x.heads.Put(j.Seq, j)
 	default:
-		x.heads.take(j.Seq)
+		x.heads.Take(j.Seq)
 	}
 }

@@ -113,7 +113,7 @@ func (s *State) Export(
 		return w.chunk(), count, from, nil
 	}
 	for ; left > 0 && len(w.b) < bytesMax; left-- {
-		t := k.changes.after(from.Change)
+		t := k.changes.After(from.Change)
 		if t == nil && count > 0 && l.accountNeedsChunk() {
 			break // the fence is a change without a record, so another chunk follows
 		}
@@ -140,5 +140,5 @@ func (s *State) ExportLeft(lane cell.Lane, cur Cursor) (jobs, changes int64) {
 	if cur.Seeded < keyPlaces {
 		jobs = max(0, l.behind(cur.Seeded)-l.behind(l.tracker.accepted))
 	}
-	return jobs, l.tracker.changes.behind(cur.Change)
+	return jobs, l.tracker.changes.Behind(cur.Change)
 }

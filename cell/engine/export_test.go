@@ -39,11 +39,11 @@ func (s *State) ShelveAll() { s.shelveFrom = 0 }
 func (s *State) ShelveNone() { s.shelveFrom = math.MaxInt64 }
 
 // Shelved returns how many jobs are in slabs.
-func (s *State) Shelved() int { return s.JobCount() - s.all.len() }
+func (s *State) Shelved() int { return s.JobCount() - s.all.Len() }
 
 // Frozen returns how many jobs are frozen.
 func (s *State) Frozen() (n int) {
-	for _, j := range s.all.all {
+	for _, j := range s.all.All {
 		if j.frozen() {
 			n++
 		}

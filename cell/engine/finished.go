@@ -267,12 +267,12 @@ func (s *State) remove(j *Job) {
 		delete(d.prefixes, j.Seq)
 	}
 	s.removeFromAll(j)
-	j.Lane.list.take(j.Seq)
+	j.Lane.list.Take(j.Seq)
 }
 
 func (s *State) removeFromAll(j *Job) {
 	s.jobs.Remove(tagOf(s.seed, j.ID), j.position)
-	last := s.all.pop()
+	last := s.all.Pop()
 	if last == j {
 		return
 	}
@@ -280,5 +280,5 @@ func (s *State) removeFromAll(j *Job) {
 		s.snapshot.moving(last, int(j.position))
 	}
 	s.jobs.Change(tagOf(s.seed, last.ID), last.position, j.position)
-	*s.all.at(int(j.position)), last.position = last, j.position
+	*s.all.At(int(j.position)), last.position = last, j.position
 }

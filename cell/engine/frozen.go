@@ -97,7 +97,7 @@ func (s *State) unfreeze(j *Job) {
 	if !j.thawed {
 		return
 	}
-	record := j.Lane.list.at(j.Seq)
+	record := j.Lane.list.At(j.Seq)
 	if record == nil || !record.frozen() {
 		panic("engine: changing an outdated copy of job " + j.ID.String())
 	}
@@ -109,10 +109,10 @@ func (s *State) unfreeze(j *Job) {
 
 // replaceRecord makes everything that points to a job's record point to j.
 func (s *State) replaceRecord(j *Job) {
-	*s.all.at(int(j.position)) = j
-	j.Lane.list.replace(j.Seq, j)
+	*s.all.At(int(j.position)) = j
+	j.Lane.list.Replace(j.Seq, j)
 	if j.timer != 0 {
-		j.Lane.timers.at(int(j.timer) - 1).job = j
+		j.Lane.timers.At(int(j.timer) - 1).job = j
 	}
 }
 

@@ -80,14 +80,14 @@ func TestKeyRunsAreAList(t *testing.T) {
 	}
 }
 
-// TestTimersFireInOrder adds and removes more timers than a sheet holds.
+// TestTimersFireInOrder adds and removes several pages of timers.
 func TestTimersFireInOrder(t *testing.T) {
 	d := rand.New(rand.NewPCG(4, 5))
 	h := &timerHeap{}
 	var jobs []*Job
 	var seq uint64
 	spec := (&Spec{}).Kept()
-	tides(d, 5*pageLen, func(rise bool) {
+	tides(d, 5*1024, func(rise bool) {
 		seq++
 		if !rise {
 			h.remove(takeAny(d, &jobs))
@@ -98,16 +98,13 @@ func TestTimersFireInOrder(t *testing.T) {
 		jobs = append(jobs, j)
 	}, func() {
 		for _, j := range jobs {
-			if !h.holds(j) || h.at(int(j.timer)-1).before(h.first()) {
+			if !h.holds(j) || h.At(int(j.timer)-1).before(h.first()) {
 				t.Fatalf("job %d is out of place among %d", j.Seq, len(jobs))
 			}
 		}
-		room := 0
-		for _, sheet := range h.pages {
-			room += len(sheet)
-		}
-		if h.len() != len(jobs) || room > 4*len(jobs)+pageSlack {
-			t.Errorf("%d timers in room for %d, of %d jobs", h.len(), room, len(jobs))
+		room := h.Cap()
+		if h.Len() != len(jobs) || room > 4*len(jobs)+8 {
+			t.Errorf("%d timers in room for %d, of %d jobs", h.Len(), room, len(jobs))
 		}
 	})
 }

@@ -117,7 +117,7 @@ func (c *checker) total(t *laneSums) {
 			s.liveBytes, s.finishedBytes+s.inactiveBytes, *t)
 	}
 	if s.noMigration != (migrationState{}) || s.noContents.laneSums != (laneSums{}) ||
-		s.noContents.list.len()+s.noContents.slabStore.len() != 0 {
+		s.noContents.list.Len()+s.noContents.slabStore.Len() != 0 {
 		c.fault("a part that idle lanes share was written to")
 	}
 	if counted := t.liveJobs + t.finishedJobs; counted != int64(s.jobs.Len()) {

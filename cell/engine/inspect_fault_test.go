@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/internal/container"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -24,10 +24,10 @@ func TestInspectionFinds(t *testing.T) {
 		"what idle lanes share": func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
 		"a job's state":         func(_ *State, j, _ *Job) { j.State = Delayed },
 		"a key that is gone": func(_ *State, j, _ *Job) {
-			j.Lane.keys.index = slab.Index[keyRef]{}
+			j.Lane.keys.index = container.Index[keyRef]{}
 		},
 		"a timer out of place": func(_ *State, _, ended *Job) {
-			a, b := ended.Lane.timers.at(0), ended.Lane.timers.at(1)
+			a, b := ended.Lane.timers.At(0), ended.Lane.timers.At(1)
 			*a, *b = *b, *a
 		},
 		"ended jobs out of order": func(_ *State, _, ended *Job) { ended.newer = nil },

@@ -4,7 +4,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // keyHash is the first half of an idempotency key's SHA-256. It gives records a fixed size.
@@ -31,7 +31,7 @@ type keyRecord struct {
 
 // keySet holds a lane's idempotency keys. A nil keySet is empty and can be read.
 type keySet struct {
-	index       slab.Index[keyRef]
+	index       container.Index[keyRef]
 	long, brief keyRuns
 	// queues are the lane's entries in State.keyed: one for all finished jobs' keys and one for
 	// brief keys.

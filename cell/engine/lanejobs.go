@@ -15,11 +15,11 @@ func tagOf(seed maphash.Seed, name [16]byte) uint32 {
 }
 
 // jobCount returns how many jobs the lane has, ended ones included.
-func (l *Lane) jobCount() int { return l.list.len() + l.shelved }
+func (l *Lane) jobCount() int { return l.list.Len() + l.shelved }
 
 // numbered returns the lane's job with this sequence number, or nil.
 func (l *Lane) numbered(seq uint64) *Job {
-	if j := l.list.at(seq); j != nil {
+	if j := l.list.At(seq); j != nil {
 		return j.thaw()
 	}
 	if p := l.shelvedAfter(seq-1, slabPos{}); p.slab != nil && p.record().seq == seq {
@@ -41,7 +41,7 @@ func (l *Lane) After(seq uint64) *Job {
 // next is like After, but returns a shelved job's position instead of a copy. See shelvedAfter for
 // last.
 func (l *Lane) next(seq uint64, last slabPos) (*Job, slabPos) {
-	j, p := l.list.after(seq), l.shelvedAfter(seq, last)
+	j, p := l.list.After(seq), l.shelvedAfter(seq, last)
 	if p.slab == nil || j != nil && j.Seq < p.record().seq {
 		return j.thaw(), slabPos{}
 	}
@@ -56,7 +56,7 @@ func (l *Lane) shelvedAfter(seq uint64, last slabPos) slabPos {
 	}
 	p := slabPos{last.slab, last.at + 1}
 	if p.slab == nil || p.slab.lane != l || last.record().seq != seq {
-		p.slab = l.slabStore.before(seq + 1)
+		p.slab = l.slabStore.Before(seq + 1)
 		if p.slab != nil {
 			p.at = p.slab.from(seq + 1)
 		}
@@ -66,7 +66,7 @@ func (l *Lane) shelvedAfter(seq uint64, last slabPos) slabPos {
 			return p
 		}
 	}
-	if b := l.slabStore.after(seq); b != nil {
+	if b := l.slabStore.After(seq); b != nil {
 		return slabPos{b, b.head}
 	}
 	return slabPos{}
@@ -77,8 +77,8 @@ func (l *Lane) AtOrBefore(seq uint64) *Job { return l.previous(min(seq, math.Max
 
 // previous returns the last of the lane's jobs numbered below seq, and nil when there is none.
 func (l *Lane) previous(seq uint64) *Job {
-	j := l.list.before(seq)
-	for b := l.slabStore.before(seq); b != nil; b = l.slabStore.before(b.firstSeq()) { // two at most
+	j := l.list.Before(seq)
+	for b := l.slabStore.Before(seq); b != nil; b = l.slabStore.Before(b.firstSeq()) { // two at most
 		for p := (slabPos{b, b.from(seq) - 1}); p.at >= b.head; p.at-- {
 			switch r := p.record(); {
 			case j != nil && j.Seq > r.seq:
@@ -104,8 +104,8 @@ func (l *Lane) List(before uint64, yield func(*Job) bool) {
 
 // behind returns how many of the lane's jobs are numbered above seq.
 func (l *Lane) behind(seq uint64) int64 {
-	n := l.list.behind(seq)
-	for first, b := range l.slabStore.all {
+	n := l.list.Behind(seq)
+	for first, b := range l.slabStore.All {
 		if first > seq {
 			n += int64(b.live)
 			continue

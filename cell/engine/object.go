@@ -7,6 +7,7 @@ import (
 	"github.com/google/btree"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // ObjectKind is the type of an [Object]. The numbers are part of the log's format.
@@ -115,7 +116,7 @@ func (o *Object) fields(w *wire) {
 type laneObjects struct {
 	byHash map[keyHash]*Object
 	byID   objectTree
-	list   order[Object] // by seq
+	list   container.Sorted[Object] // by seq
 	due    [objectKinds]dueQueue
 	counts [objectKinds]int
 	bytes  int64
@@ -144,7 +145,7 @@ func (x *laneObjects) len() int {
 	if x == nil {
 		return 0
 	}
-	return x.list.len()
+	return x.list.Len()
 }
 
 func (x *laneObjects) size() int64 {
@@ -166,7 +167,7 @@ func (x *laneObjects) after(seq uint64) *Object {
 	if x == nil {
 		return nil
 	}
-	return x.list.after(seq)
+	return x.list.After(seq)
 }
 
 // Object returns one of the lane's objects, and nil when there is none.
@@ -258,7 +259,7 @@ func (s *State) insertObject(o *Object) {
 	}
 	l.objects.byHash[objectHash(o.Kind, o.ID)] = o
 	l.objects.byID.ReplaceOrInsert(o)
-	l.objects.list.put(o.seq, o)
+	l.objects.list.Put(o.seq, o)
 	s.countObject(o, 1)
 	s.placeDue(o, o.Due != 0)
 }
@@ -268,7 +269,7 @@ func (s *State) deleteObject(o *Object) {
 	x := o.Lane.objects
 	s.placeDue(o, false)
 	s.countObject(o, -1)
-	x.list.take(o.seq)
+	x.list.Take(o.seq)
 	x.byID.Delete(o)
 	delete(x.byHash, objectHash(o.Kind, o.ID))
 	if x.len() == 0 {
@@ -311,7 +312,7 @@ func (c *checker) objects(l *Lane) {
 	checkOrder(c, l, "objects", &x.list)
 	var counts [objectKinds]int
 	var bytes int64
-	for seq, o := range x.list.all {
+	for seq, o := range x.list.All {
 		counts[o.Kind]++
 		bytes += ObjectBytes(o.ID, o.Data)
 		if o.seq != seq || o.Lane != l || l.Object(o.Kind, o.ID) != o || !x.byID.Has(o) ||

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // Ordering is the part of Links that puts a job in a sequence or under a unique key. It needs
@@ -112,13 +113,13 @@ func (j *Job) place() uint64 { return cmp.Or(j.Ordering().Place, j.Seq) }
 
 // orderIndex is the part of laneLinks for sequences and unique keys.
 type orderIndex struct {
-	sequences map[string]*order[Job] // unfinished jobs by place
+	sequences map[string]*container.Sorted[Job] // unfinished jobs by place
 	// unique has one waiting job for each key in an open lane. A copy may get a successor before it
 	// learns that the predecessor was replaced.
-	unique map[uniqueName]*order[Job]
+	unique map[uniqueName]*container.Sorted[Job]
 	// spare is the emptied queue of a sequence. A job leaves the index at each change of its state,
 	// and would otherwise need a new queue whenever it is alone.
-	spare *order[Job]
+	spare *container.Sorted[Job]
 }
 
 // add adds a job to the index, or removes it if n is -1.
@@ -128,7 +129,7 @@ func (x *orderIndex) add(j *Job, n int64) {
 	}
 	if name, ok := j.uniqueName(); ok {
 		if x.unique == nil {
-			x.unique = map[uniqueName]*order[Job]{}
+			x.unique = map[uniqueName]*container.Sorted[Job]{}
 		}
 		enlist(x.unique, name, j, n)
 	}
@@ -139,27 +140,27 @@ func (x *orderIndex) addToSequence(j *Job, n int64) {
 	switch q := x.sequences[name]; {
 	case q == nil:
 		if x.sequences == nil {
-			x.sequences = map[string]*order[Job]{}
+			x.sequences = map[string]*container.Sorted[Job]{}
 		}
 		q, x.spare = x.spare, nil
 		if q == nil {
-			q = &order[Job]{}
+			q = &container.Sorted[Job]{}
 		}
-		q.restart(j.place(), j)
+		q.Restart(j.place(), j)
 		x.sequences[name] = q
 	case n > 0:
-		q.put(j.place(), j)
-	case q.len() > 1:
-		q.take(j.place())
+		q.Put(j.place(), j)
+	case q.Len() > 1:
+		q.Take(j.place())
 	default:
-		q.replace(j.place(), nil)
+		q.Replace(j.place(), nil)
 		x.spare = q
 		delete(x.sequences, name)
 	}
 }
 
 // sequence returns a sequence's unfinished jobs, or nil if it has none.
-func (l *Lane) sequence(name string) *order[Job] {
+func (l *Lane) sequence(name string) *container.Sorted[Job] {
 	if l.links == nil {
 		return nil
 	}
@@ -169,7 +170,7 @@ func (l *Lane) sequence(name string) *order[Job] {
 // Head returns the first unfinished job of a sequence, or nil.
 func (l *Lane) Head(sequence string) *Job {
 	if q := l.sequence(sequence); q != nil {
-		return q.first()
+		return q.First()
 	}
 	return nil
 }
@@ -177,19 +178,19 @@ func (l *Lane) Head(sequence string) *Job {
 // Ahead returns the number of jobs before an unfinished job in its sequence.
 func (j *Job) Ahead() int64 {
 	q := j.Lane.sequence(j.Spec.Links.Sequence)
-	return int64(q.len()) - q.behind(j.place()) - 1
+	return int64(q.Len()) - q.Behind(j.place()) - 1
 }
 
 // Successor returns the job after an unfinished job in its sequence, or nil.
 func (j *Job) Successor() *Job {
 	if q := j.Lane.sequence(j.Ordering().Sequence); q != nil {
-		return q.after(j.place())
+		return q.After(j.place())
 	}
 	return nil
 }
 
 // SequenceLength returns the number of unfinished jobs in the sequence of an unfinished job.
-func (j *Job) SequenceLength() int { return j.Lane.sequence(j.Spec.Links.Sequence).len() }
+func (j *Job) SequenceLength() int { return j.Lane.sequence(j.Spec.Links.Sequence).Len() }
 
 // placeTaken reports whether another job of the lane has the place of a decoded job.
 func (l *Lane) placeTaken(j *Job) bool {
@@ -197,7 +198,7 @@ func (l *Lane) placeTaken(j *Job) bool {
 		return false
 	}
 	q := l.sequence(j.Spec.Links.Sequence)
-	return q != nil && q.at(j.place()) != nil && q.at(j.place()).ID != j.ID
+	return q != nil && q.At(j.place()) != nil && q.At(j.place()).ID != j.ID
 }
 
 // shareShape makes an indexed job that waits in a sequence share its settings with an equal
@@ -209,7 +210,7 @@ func (j *Job) shareShape() {
 	}
 	q, other := j.Lane.sequence(k.Sequence), j
 	for range shapesCompared {
-		other = q.before(other.place())
+		other = q.Before(other.place())
 		if other == nil {
 			return
 		}
@@ -291,17 +292,17 @@ func (c *checker) ordering(l *Lane, got, want *orderIndex) {
 		return
 	}
 	for name, q := range want.sequences { // order-free: each is checked alone
-		for place, j := range q.all {
-			if behind := j != q.first(); j.Spec.Links.Behind != behind || behind && j.State != Delayed ||
+		for place, j := range q.All {
+			if behind := j != q.First(); j.Spec.Links.Behind != behind || behind && j.State != Delayed ||
 				place > c.state.accepted {
 				c.fault("%v is %v at place %d of sequence %q, whose head is %v",
-					j.ID, j.State, place, name, q.first().ID)
+					j.ID, j.State, place, name, q.First().ID)
 			}
 		}
 	}
 	for name, q := range want.unique { // order-free: each is checked alone
-		if name.stage == stageWaiting && q.len() > 1 {
-			c.fault("%d jobs of %v wait under the unique key %q", q.len(), l.ID, name.key)
+		if name.stage == stageWaiting && q.Len() > 1 {
+			c.fault("%d jobs of %v wait under the unique key %q", q.Len(), l.ID, name.key)
 		}
 	}
 }

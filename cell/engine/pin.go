@@ -1,5 +1,7 @@
 package engine
 
+import "github.com/fairlead/fairlead/cell/internal/container"
+
 // A finished job is pinned when it is due for eviction, by a limit or by its retention, while an
 // unfinished job may still read its result. A pinned job has no timer, and counts in the lane's
 // backlog bytes instead of its finished bytes. It is evicted when the last reader finishes.
@@ -128,7 +130,7 @@ func (s *State) releaseDependencies(j *Job) {
 // unpinBatch unpins up to n jobs of a batch whose results are not needed, and returns how many.
 func (s *State) unpinBatch(l *Lane, b *Batch, n int) (done int) {
 	for ; done < n && l.pins[b.ID] != nil && !s.resultsNeeded(l, b); done++ {
-		s.unpin(l.pins[b.ID].first())
+		s.unpin(l.pins[b.ID].First())
 	}
 	if done > 0 {
 		s.trimFinished(l)
@@ -142,7 +144,7 @@ func (l *Lane) indexPin(j *Job, n int64) {
 		return
 	}
 	if l.pins == nil {
-		l.pins = map[string]*order[Job]{}
+		l.pins = map[string]*container.Sorted[Job]{}
 	}
 	enlist(l.pins, j.Spec.Links.Batch, j, n)
 }

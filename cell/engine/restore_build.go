@@ -54,7 +54,7 @@ func (rs *restorer) buildShelves(slabs []readSlab, jobs []readJob) ([]readSlab, 
 	kept := slabs[:0]
 	for _, b := range slabs {
 		var end uint64
-		if last := b.lane.slabStore.before(math.MaxUint64); last != nil {
+		if last := b.lane.slabStore.Before(math.MaxUint64); last != nil {
 			end = last.lastSeq()
 		}
 		if b.firstSeq() > end && b.lastSeq() <= s.accepted && !b.lane.watched() && !s.slabs.Full() {
@@ -234,7 +234,7 @@ func (rs *restorer) buildChanges() {
 		c := &rs.changes[i]
 		k := c.lane.tracker
 		if k == nil || c.number <= k.since || c.number > c.lane.Change ||
-			k.changes.at(c.number) != nil {
+			k.changes.At(c.number) != nil {
 			rs.contradiction("change %d of lane %v is none, or there twice", c.number, c.lane.ID)
 			return
 		}
@@ -256,6 +256,6 @@ func (rs *restorer) buildChanges() {
 			rs.contradiction("change %d of lane %v is of nothing", c.number, c.lane.ID)
 			return
 		}
-		k.changes.put(c.number, t)
+		k.changes.Put(c.number, t)
 	}
 }

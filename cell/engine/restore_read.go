@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // A snapshot is read in blocks, so that its bytes are never all in memory alongside the state.
@@ -198,7 +198,7 @@ func (d *jobDecoder) decode(s *State, noted []notedJob) {
 			continue
 		}
 		if n := len(d.run); n > 0 && (j.Lane != d.run[0].Lane || j.Seq <= d.run[n-1].Seq ||
-			n == slab.RecordsMax || d.runBytes+j.ownBytes() > slabBytesMax) {
+			n == container.SlabRecordsMax || d.runBytes+j.ownBytes() > slabBytesMax) {
 			d.endRun(s)
 		}
 		d.run, d.runBytes = append(d.run, j), d.runBytes+j.ownBytes()

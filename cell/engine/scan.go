@@ -15,17 +15,17 @@ func (l *Lane) Scan(before uint64, keys bool, yield func(*Job) bool) {
 	}
 	var copied Job
 	var frozen frozenView
-	listed, p := l.list.cursorBefore(before), slabPos{slab: l.slabStore.before(before)}
+	listed, p := l.list.CursorBefore(before), slabPos{slab: l.slabStore.Before(before)}
 	if p.slab != nil {
 		p.at = p.slab.from(before)
 	}
-	j, p := listed.previous(), l.shelvedBefore(p)
+	j, p := listed.Previous(), l.shelvedBefore(p)
 	for j != nil || p.slab != nil {
 		if p.slab == nil || j != nil && j.Seq > p.record().seq {
 			if !yield(frozen.view(j)) {
 				return
 			}
-			j = listed.previous()
+			j = listed.Previous()
 			continue
 		}
 		if keys {
@@ -48,42 +48,12 @@ func (l *Lane) shelvedBefore(p slabPos) slabPos {
 				return p
 			}
 		}
-		p.slab = l.slabStore.before(p.slab.firstSeq())
+		p.slab = l.slabStore.Before(p.slab.firstSeq())
 		if p.slab != nil {
 			p.at = len(p.slab.jobs)
 		}
 	}
 	return slabPos{}
-}
-
-// cursor iterates backwards over an order that does not change.
-type cursor[T any] struct {
-	runs []*run[T] // the last one is the current one
-	at   int       // the index of the last visited place
-}
-
-func (o *order[T]) cursorBefore(number uint64) cursor[T] {
-	if len(o.runs) == 0 {
-		return cursor[T]{}
-	}
-	i := min(o.find(number), len(o.runs)-1)
-	return cursor[T]{o.runs[:i+1], o.runs[i].find(number)}
-}
-
-func (c *cursor[T]) previous() *T {
-	for len(c.runs) > 0 {
-		r := c.runs[len(c.runs)-1]
-		for c.at--; c.at >= r.head; c.at-- {
-			if item := r.places[c.at].item; item != nil {
-				return item
-			}
-		}
-		c.runs = c.runs[:len(c.runs)-1]
-		if len(c.runs) > 0 {
-			c.at = len(c.runs[len(c.runs)-1].places)
-		}
-	}
-	return nil
 }
 
 // FirstAfter returns a sequence number from which on all of the lane's jobs were accepted after a

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // A lane with a backlog shelves its ready jobs: it stores them in slabs, which the garbage
@@ -54,7 +54,7 @@ type jobSlab struct {
 
 	lane     *Lane
 	progress *Progress // State.noProgress
-	first    slab.Ref
+	first    container.Ref
 	// The count, total size and first index of the jobs that are not taken.
 	live, liveBytes, head int
 	thinning              bool // it is in State.sparse
@@ -81,7 +81,7 @@ func (j *Job) ownBytes() int { return len(j.Spec.Content) + len(j.Spec.Key) }
 func (j *Job) inSlab() bool { return j.position < 0 }
 
 func (b *jobSlab) fits(j *Job) bool {
-	return len(b.jobs) < min(cap(b.jobs), slab.RecordsMax) &&
+	return len(b.jobs) < min(cap(b.jobs), container.SlabRecordsMax) &&
 		len(b.bytes)+j.ownBytes() <= cap(b.bytes)
 }
 
@@ -132,7 +132,7 @@ type slabPos struct {
 
 // slabPosOf decodes a negative position.
 func (s *State) slabPosOf(position int32) slabPos {
-	b, at := s.slabs.At(slab.Ref(^position))
+	b, at := s.slabs.At(container.Ref(^position))
 	return slabPos{b, at}
 }
 
@@ -168,7 +168,7 @@ func (s *State) shelve(j *Job) bool {
 	if l.counts[Ready] < s.shelveFrom || !j.shelvable() || s.slabs.Full() {
 		return false
 	}
-	b := l.slabStore.before(math.MaxUint64)
+	b := l.slabStore.Before(math.MaxUint64)
 	if b != nil && j.Seq <= b.lastSeq() { // imported changes arrive in any order
 		return false
 	}
@@ -184,7 +184,7 @@ func (s *State) shelve(j *Job) bool {
 		l.shelved++
 	} else {
 		// Size the slab for a fraction of the backlog, at the average size of the latest jobs.
-		jobs := min(max(slabJobsMin, int(l.counts[Ready]/4)), slab.RecordsMax, slabBytesMax/each)
+		jobs := min(max(slabJobsMin, int(l.counts[Ready]/4)), container.SlabRecordsMax, slabBytesMax/each)
 		b = s.newSlab(l, max(1, jobs), max(j.ownBytes(), jobs*each))
 		b.put(j)
 		s.addSlab(b)
@@ -201,7 +201,7 @@ func (s *State) shelve(j *Job) bool {
 func (s *State) addSlab(b *jobSlab) {
 	s.ownContents(b.lane)
 	b.first = s.slabs.Add(b)
-	b.lane.slabStore.put(b.firstSeq(), b)
+	b.lane.slabStore.Put(b.firstSeq(), b)
 	b.lane.shelved += b.live
 }
 
@@ -227,7 +227,7 @@ func (s *State) unshelve(j *Job) {
 	b.liveBytes -= j.ownBytes()
 	b.live--
 	if b.live == 0 {
-		l.slabStore.take(b.firstSeq())
+		l.slabStore.Take(b.firstSeq())
 		s.slabs.Remove(b.first)
 		return
 	}

@@ -362,8 +362,8 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 		n.writeJob(w, j.job.thaw(), j.number)
 	case n.shelves < n.lanesEnd: // first, because an unshelved job joins State.all
 		n.stepSlabs(w)
-	case n.job < s.all.len():
-		j := *s.all.at(n.job)
+	case n.job < s.all.Len():
+		j := *s.all.At(n.job)
 		n.job++
 		if j.written != uint32(s.generation) {
 			j.written = uint32(s.generation)
@@ -447,7 +447,7 @@ func (n *Snapshot) stepGone(w *wire) bool {
 		c := takeLast(&n.aside.changes)
 		n.put(w, recordChange, &c)
 	case n.gone < len(n.trackers):
-		number, t := n.trackers[n.gone].changes.next(n.change)
+		number, t := n.trackers[n.gone].changes.Next(n.change)
 		n.change = number
 		if t == nil {
 			n.gone++

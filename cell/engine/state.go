@@ -7,7 +7,7 @@ import (
 	"sort"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/internal/container"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -31,9 +31,9 @@ type State struct {
 	organizations    map[cell.OrganizationID]*Organization
 	organizationList []*Organization
 	concurrency      []*concurrency
-	all              paged[*Job]       // jobs that are not shelved; replicas may differ in order
-	jobs             slab.Index[int32] // the position of every job, by its id
-	slabs            slab.Table[jobSlab]
+	all              container.Stack[*Job]  // jobs that are not shelved; replicas may differ in order
+	jobs             container.Index[int32] // the position of every job, by its id
+	slabs            container.SlabTable[jobSlab]
 	sparse           []*jobSlab   // see compactSlabs
 	cooling          []*Job       // see freezeQueued
 	shelveFrom       int64        // see the constant
@@ -128,13 +128,13 @@ type contents struct {
 	operations operations
 	// list and slabStore hold the jobs in acceptance order. Slabs are keyed by their first record's
 	// seq.
-	list      order[Job]
-	slabStore order[jobSlab]
+	list      container.Sorted[Job]
+	slabStore container.Sorted[jobSlab]
 	shelved   int // number of jobs in slabs
 	finished  [tiers]tierLists
-	pins      map[string]*order[Job] // the jobs that each batch pins, by acceptance
-	detailed  order[Job]             // the finished jobs with details that are not pinned, by acceptance
-	spent     order[Job]             // the jobs with spent payloads, by acceptance
+	pins      map[string]*container.Sorted[Job] // the jobs that each batch pins, by acceptance
+	detailed  container.Sorted[Job]             // unpinned finished jobs with details, by acceptance
+	spent     container.Sorted[Job]             // the jobs with spent payloads, by acceptance
 	evictions Evictions
 	timers    *timerHeap // nil until it has one
 	links     *laneLinks // nil while no live job has links
@@ -282,14 +282,14 @@ func (s *State) Job(id cell.JobID) *Job {
 	case position < 0:
 		return s.slabPosOf(position).read(&Job{})
 	default:
-		return (*s.all.at(int(position))).thaw()
+		return (*s.all.At(int(position))).thaw()
 	}
 }
 
 // Tried is like Job, but returns nil for a job that was never granted, and copies no shelved job.
 func (s *State) Tried(id cell.JobID) *Job {
 	if position, found := s.positionOf(id); found && position >= 0 {
-		if j := (*s.all.at(int(position))).thaw(); j.Attempt > 0 {
+		if j := (*s.all.At(int(position))).thaw(); j.Attempt > 0 {
 			return j
 		}
 	}
@@ -305,7 +305,7 @@ func (s *State) idAt(position int32) cell.JobID {
 	if position < 0 {
 		return s.slabPosOf(position).record().id
 	}
-	return (*s.all.at(int(position))).ID
+	return (*s.all.At(int(position))).ID
 }
 
 // JobOf returns the tenant's job with this id, or nil. Lookups on a tenant's behalf must use it.
@@ -319,7 +319,7 @@ func (s *State) JobOf(tenant cell.TenantID, id cell.JobID) *Job {
 
 // Jobs calls yield for every job, in no particular order, until it returns false.
 func (s *State) Jobs(yield func(*Job) bool) {
-	for _, j := range s.all.all {
+	for _, j := range s.all.All {
 		if !yield(j.thaw()) {
 			return
 		}

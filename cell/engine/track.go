@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // trackedDeletionsMax limits the deletions that a tracked lane keeps for export, at about 150 bytes
@@ -67,8 +68,8 @@ type tracker struct {
 	since uint64
 	// accepted is State.accepted when tracking began. Later jobs are exported as changes.
 	accepted uint64
-	changes  order[changeEntry] // each record's last change
-	gone     int                // number of deletions in changes
+	changes  container.Sorted[changeEntry] // each record's last change
+	gone     int                           // number of deletions in changes
 }
 
 // watched reports whether changes to the lane's records need a changeEntry.
@@ -136,11 +137,11 @@ func (s *State) renumber(t *changeEntry) {
 	l, k := t.lane, t.lane.tracker
 	s.touchLane(l)
 	if t.tracking == k.number {
-		k.changes.take(t.number)
+		k.changes.Take(t.number)
 	}
 	l.Change++
 	t.number, t.tracking = l.Change, k.number
-	k.changes.put(t.number, t)
+	k.changes.Put(t.number, t)
 	if !t.gone() {
 		return
 	}
@@ -154,7 +155,7 @@ func (s *State) renumber(t *changeEntry) {
 // bulk, so that the copy does not restart for each deletion.
 func (s *State) trimDeletions(k *tracker) {
 	for k.gone > s.goneMax-s.goneMax/10 {
-		t := k.changes.first()
+		t := k.changes.First()
 		switch { // preserve it for a snapshot in progress
 		case t.job != nil:
 			s.setAside(t.job)
@@ -169,7 +170,7 @@ func (s *State) trimDeletions(k *tracker) {
 			k.gone--
 		}
 		k.since = t.number
-		k.changes.take(t.number)
+		k.changes.Take(t.number)
 		t.tracking = 0
 	}
 }

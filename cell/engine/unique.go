@@ -58,7 +58,7 @@ func (l *Lane) versions(name uniqueName, limit int) (jobs []*Job) {
 	if l.links == nil || l.links.ordered.unique[name] == nil {
 		return nil
 	}
-	for _, j := range l.links.ordered.unique[name].all {
+	for _, j := range l.links.ordered.unique[name].All {
 		if len(jobs) == limit {
 			break
 		}

@@ -56,7 +56,7 @@ func (s *Scheduler) CheckJob(id cell.JobID) error {
 	s.checkJob(&f, j)
 	if st := j.group; st != nil {
 		at := int(j.at)
-		if at >= st.jobs.len() || st.jobs.at(at) != j || at > 0 && j.before(st.jobs.at((at-1)/2)) {
+		if at >= st.jobs.Len() || st.jobs.At(at) != j || at > 0 && j.before(st.jobs.At((at-1)/2)) {
 			f.add("%v is out of place in its queue", id)
 		}
 		if l := st.queue.lane; !l.has(st.queue) || !s.registered(l) {
@@ -249,7 +249,7 @@ func (s *Scheduler) checkTenant(f *violations, t *tenant, refs map[*key]int) {
 			}
 		}
 		for i, w := range k.waits {
-			if w.at != i || w.key != k || s.waits[keyWaitID{k, w.queue}] != w || w.groups.len() == 0 {
+			if w.at != i || w.key != k || s.waits[keyWaitID{k, w.queue}] != w || w.groups.Len() == 0 {
 				f.add("a wait for key %s of %s is lost", name, t.node.ID())
 			}
 		}
@@ -331,7 +331,7 @@ func (s *Scheduler) registered(l *lane) bool {
 // groups returns the queue's non-empty key groups in no particular order.
 func (q *queue) groups() []*keyGroup {
 	list := make([]*keyGroup, 0, len(q.keyed)+1)
-	if q.unkeyed.jobs.len() > 0 {
+	if q.unkeyed.jobs.Len() > 0 {
 		list = append(list, &q.unkeyed)
 	}
 	for _, st := range q.keyed { // order-free: callers only count
@@ -343,7 +343,7 @@ func (q *queue) groups() []*keyGroup {
 // checkQueue verifies that every key group is awake or asleep on one of its own keys, that the top
 // is runnable, and that no wakeup was lost.
 func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key]int) int {
-	f.err(q.awake.check("awake key groups"))
+	f.err(q.awake.Check("awake key groups"))
 	jobs, awake := 0, 0
 	for i, w := range q.asleep {
 		if w.queueAt != i || w.queue != q || s.waits[keyWaitID{w.key, q}] != w {
@@ -353,8 +353,8 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 	for _, st := range q.groups() {
 		jobs += st.len()
 		s.checkSlabStore(f, st)
-		f.err(st.jobs.check("jobs of a strand"))
-		for _, j := range st.jobs.all() {
+		f.err(st.jobs.Check("jobs of a strand"))
+		for _, j := range st.jobs.All() {
 			if j.group != st || (s.fifoTenant == nil && j.owner != t) || st.queue != q {
 				f.add("%v is in the wrong key group", j.ID)
 			}
@@ -369,7 +369,7 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 			continue
 		}
 		k := st.asleep.key
-		f.err(st.asleep.groups.check("strands asleep"))
+		f.err(st.asleep.groups.Check("strands asleep"))
 		if !st.keys.has(k) || st.asleep.queue != q || st.asleep.queueAt >= len(q.asleep) || q.asleep[st.asleep.queueAt] != st.asleep {
 			f.add("a key group of %s waits for key %s, which it does not have", t.node.ID(), k.name)
 		}
@@ -378,11 +378,11 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 				t.node.ID(), k.name, k.held, k.max)
 		}
 	}
-	if jobs != q.size || awake != q.awake.len() {
+	if jobs != q.size || awake != q.awake.Len() {
 		f.add("a queue of %s has %d jobs and %d awake key groups, and %d and %d are counted",
-			t.node.ID(), jobs, awake, q.size, q.awake.len())
+			t.node.ID(), jobs, awake, q.size, q.awake.Len())
 	}
-	want := q.awake.first()
+	want := q.awake.First()
 	if q.paused || q.closed != nil {
 		want = nil
 	}
@@ -400,7 +400,7 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 // guarded reports whether an awake group with key k precedes st, which sleeps on k. That guarantees
 // that st is woken in time.
 func (q *queue) guarded(k *key, st *keyGroup) bool {
-	for _, o := range q.awake.all() {
+	for _, o := range q.awake.All() {
 		if o.keys.has(k) && !st.head().before(o.head()) {
 			return true
 		}

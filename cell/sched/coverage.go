@@ -28,7 +28,7 @@ func (s *Scheduler) Overlaps(id OfferID) (sets uint64) {
 func (s *Scheduler) WaitingSets(id cell.Lane) (sets uint64, waits bool) {
 	var oldest cell.Instant
 	for _, q := range s.someQueues(id) {
-		if group := q.awake.first(); group != nil && !q.paused &&
+		if group := q.awake.First(); group != nil && !q.paused &&
 			(!waits || group.head().since() < oldest) {
 			sets, waits, oldest = q.operation.sets, true, group.head().since()
 		}
@@ -52,7 +52,7 @@ func (s *Scheduler) Unserved(now cell.Instant, id cell.Lane, sets uint64) iter.S
 				continue
 			}
 			u := Unserved{Operation: q.operation.name, Jobs: int64(q.size)}
-			if group := q.awake.first(); group != nil {
+			if group := q.awake.First(); group != nil {
 				u.Waited = now.Sub(group.head().since())
 			}
 			if !yield(u) {

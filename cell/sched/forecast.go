@@ -19,7 +19,7 @@ func (s *Scheduler) Backlog(id cell.Lane) cell.Cost {
 	for _, q := range l.walked() {
 		jobs += q.size
 		seed := s.cfg.CostDefault
-		for _, st := range []*keyGroup{q.unkeyed.first(), q.awake.first()} {
+		for _, st := range []*keyGroup{q.unkeyed.first(), q.awake.First()} {
 			if st != nil && st.head().extra().cost > 0 {
 				seed = st.head().extra().cost
 			}
@@ -31,7 +31,7 @@ func (s *Scheduler) Backlog(id cell.Lane) cell.Cost {
 
 // first returns st if it has jobs, and nil otherwise.
 func (st *keyGroup) first() *keyGroup {
-	if st.jobs.len() == 0 {
+	if st.jobs.Len() == 0 {
 		return nil
 	}
 	return st

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // FrontMax limits the jobs that Front returns, and frontStepsPerJob the key groups that it examines
@@ -65,15 +66,15 @@ type front struct {
 type cursor struct {
 	group *keyGroup
 	job   int
-	in    *pagedHeap[*keyGroup, headOrder] // that heap; nil for later jobs
+	in    *container.Heap[*keyGroup, headOrder] // that heap; nil for later jobs
 }
 
-func (c cursor) at() *job { return c.group.jobs.at(c.job) }
+func (c cursor) at() *job { return c.group.jobs.At(c.job) }
 
 // addGroup adds a cursor for the group at the given heap index, if there is one.
-func (f *front) addGroup(in *pagedHeap[*keyGroup, headOrder], at int) {
-	if at < in.len() {
-		f.cursors = append(f.cursors, cursor{group: in.at(at), in: in})
+func (f *front) addGroup(in *container.Heap[*keyGroup, headOrder], at int) {
+	if at < in.Len() {
+		f.cursors = append(f.cursors, cursor{group: in.At(at), in: in})
 	}
 }
 
@@ -96,7 +97,7 @@ func (f *front) next() *job {
 	if f.full(c.group) {
 		return nil // the rest of the group is blocked too
 	}
-	for child := 2*c.job + 1; child <= 2*c.job+2 && child < c.group.jobs.len(); child++ {
+	for child := 2*c.job + 1; child <= 2*c.job+2 && child < c.group.jobs.Len(); child++ {
 		f.cursors = append(f.cursors, cursor{group: c.group, job: child})
 	}
 	j := c.at()

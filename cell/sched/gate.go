@@ -303,8 +303,8 @@ func (s *Scheduler) RestoreSpending(
 // explainGate reports whether a queued job waits for a gate.
 func (s *Scheduler) explainGate(w *Why, j *job) bool {
 	g := s.gateOf(j)
-	if q := j.group.queue; g.until == 0 && q.closed != nil && q.awake.first() != nil {
-		g = s.gateOf(q.awake.first().head()) // a larger job ahead of it does not fit
+	if q := j.group.queue; g.until == 0 && q.closed != nil && q.awake.First() != nil {
+		g = s.gateOf(q.awake.First().head()) // a larger job ahead of it does not fit
 	}
 	if g.until == 0 {
 		return false

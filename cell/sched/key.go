@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // key is a tenant's concurrency key. It exists while a waiting or leased job carries it.
@@ -53,7 +54,7 @@ func (ks *keySet) has(k *key) bool { return slices.Contains(ks[:], k) }
 type keyWait struct {
 	key     *key
 	queue   *queue
-	groups  pagedHeap[*keyGroup, headOrder]
+	groups  container.Heap[*keyGroup, headOrder]
 	at      int // in key.waits
 	queueAt int // in queue.asleep
 }
@@ -202,9 +203,9 @@ func (s *Scheduler) wake(k *key, q *queue) {
 	if w == nil {
 		return
 	}
-	st := w.groups.first()
+	st := w.groups.First()
 	s.unsleep(st)
-	q.awake.push(st)
+	q.awake.Push(st)
 	s.noteKeyGroup(st)
 }
 
@@ -233,16 +234,16 @@ func (s *Scheduler) sleep(st *keyGroup, k *key) {
 		s.waits[id] = w
 	}
 	st.asleep = w
-	w.groups.push(st)
+	w.groups.Push(st)
 	s.noteKeyGroup(st)
 }
 
 // unsleep removes a group from its wait list.
 func (s *Scheduler) unsleep(st *keyGroup) {
 	w := st.asleep
-	w.groups.remove(st)
+	w.groups.Remove(st)
 	st.asleep = nil
-	if w.groups.len() > 0 {
+	if w.groups.Len() > 0 {
 		return
 	}
 	k := w.key
@@ -257,7 +258,7 @@ func (s *Scheduler) unsleep(st *keyGroup) {
 	q.asleep = q.asleep[:len(q.asleep)-1]
 	delete(s.waits, keyWaitID{k, w.queue})
 	w.key, w.queue = nil, nil
-	w.groups = w.groups.spare()
+	w.groups = w.groups.Spare(spareCapMax)
 	s.spareWaits.put(w)
 }
 

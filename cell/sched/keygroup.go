@@ -1,6 +1,9 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
+)
 
 // keyGroup holds the jobs of one queue that carry the same concurrency keys, in dispatch order. Its
 // jobs are blocked together, so blocking and waking never touch individual jobs. A group is either
@@ -8,7 +11,7 @@ import "github.com/fairlead/fairlead/cell"
 type keyGroup struct {
 	queue       *queue
 	keys        keySet
-	jobs        pagedHeap[*job, laneOrder]
+	jobs        container.Heap[*job, laneOrder]
 	store       *slabStore       // its remaining jobs; nil for none
 	asleep      *keyWait         // nil while it is awake
 	accumulator *waitAccumulator // nil until one of its keys is full
@@ -17,9 +20,9 @@ type keyGroup struct {
 	topAt [len(keySet{})]int32
 }
 
-func (st *keyGroup) head() *job { return st.jobs.first() }
+func (st *keyGroup) head() *job { return st.jobs.First() }
 
-func (st *keyGroup) len() int { return st.jobs.len() + st.store.len() }
+func (st *keyGroup) len() int { return st.jobs.Len() + st.store.len() }
 
 // headOrder orders key groups by their first jobs.
 type headOrder struct{}
@@ -39,7 +42,7 @@ type queue struct {
 	operation *operation
 	unkeyed   keyGroup             // its jobs without keys
 	keyed     map[keySet]*keyGroup // its jobs with keys
-	awake     pagedHeap[*keyGroup, headOrder]
+	awake     container.Heap[*keyGroup, headOrder]
 	asleep    []*keyWait // its sleeping groups, in no particular order
 	top       *keyGroup
 	entry     *headEntry // nil unless its lane has an index
@@ -98,22 +101,22 @@ func (s *Scheduler) push(st *keyGroup, j *job) {
 	q := st.queue
 	q.grow(1)
 	j.group = st
-	st.jobs.push(j)
+	st.jobs.Push(j)
 	switch {
 	case st.head() != j: // the group's position is unchanged
 		return
-	case st.jobs.len() > 1 && st.asleep != nil:
-		st.asleep.groups.fix(st)
+	case st.jobs.Len() > 1 && st.asleep != nil:
+		st.asleep.groups.Fix(st)
 		if k := st.asleep.key; k.hasCapacity() {
 			s.wake(k, q) // it may now precede the awake group
 		}
-	case st.jobs.len() > 1:
-		q.awake.fix(st)
+	case st.jobs.Len() > 1:
+		q.awake.Fix(st)
 	default:
 		if k := st.keys.full(); k != nil {
 			s.sleep(st, k)
 		} else {
-			q.awake.push(st)
+			q.awake.Push(st)
 		}
 	}
 	s.updateTop(q)
@@ -125,23 +128,23 @@ func (s *Scheduler) pull(j *job) {
 	st := j.group
 	q := st.queue
 	head := st.head() == j
-	st.jobs.remove(j)
+	st.jobs.Remove(j)
 	s.refill(st)
 	j.group = nil
 	q.grow(-1)
-	empty := st.jobs.len() == 0
+	empty := st.jobs.Len() == 0
 	switch {
 	case !head:
 		return
 	case st.asleep != nil && empty:
 		s.unsleep(st)
 	case st.asleep != nil:
-		st.asleep.groups.fix(st)
+		st.asleep.groups.Fix(st)
 	case empty:
-		q.awake.remove(st)
+		q.awake.Remove(st)
 		s.wakeBehind(&st.keys, q)
 	default:
-		q.awake.fix(st)
+		q.awake.Fix(st)
 		s.wakeBehind(&st.keys, q)
 	}
 	s.updateTop(q)
@@ -149,7 +152,7 @@ func (s *Scheduler) pull(j *job) {
 		delete(q.keyed, st.keys)
 		s.unwatchKeys(st)
 		s.unref(&st.keys)
-		st.jobs = st.jobs.spare()
+		st.jobs = st.jobs.Spare(spareCapMax)
 		*st = keyGroup{jobs: st.jobs}
 		s.spareKeyGroups.put(st)
 	}
@@ -165,7 +168,7 @@ func (s *Scheduler) updateTop(q *queue) {
 		return
 	}
 	for {
-		top := q.awake.first()
+		top := q.awake.First()
 		if top == nil {
 			s.setTop(q, nil)
 			return
@@ -192,7 +195,7 @@ func (s *Scheduler) updateTop(q *queue) {
 			return
 		}
 		s.pending.moves--
-		q.awake.remove(top)
+		q.awake.Remove(top)
 		s.sleep(top, k)
 		s.wakeBehind(&top.keys, q)
 	}

@@ -161,8 +161,8 @@ func (s *Scheduler) forgetQueue(q *queue) {
 	l.queues[len(l.queues)-1] = nil
 	l.queues = l.queues[:len(l.queues)-1]
 	op.remove(q)
-	q.unkeyed.jobs = q.unkeyed.jobs.spare()
-	q.awake = q.awake.spare()
+	q.unkeyed.jobs = q.unkeyed.jobs.Spare(spareCapMax)
+	q.awake = q.awake.Spare(spareCapMax)
 	keyed := q.keyed
 	if len(keyed) > 0 {
 		panic("sched: forgetting a queue with strands")

@@ -40,8 +40,8 @@ func (s *Scheduler) startable(q *queue) (n int64) {
 	if q.top == nil || s.budgets.on() && !s.mayStart(q) {
 		return 0
 	}
-	for i := range min(q.awake.len(), keyGroupsCounted) {
-		st := q.awake.at(i)
+	for i := range min(q.awake.Len(), keyGroupsCounted) {
+		st := q.awake.At(i)
 		jobs := int64(st.len())
 		for _, k := range st.keys {
 			if k != nil {
@@ -50,5 +50,5 @@ func (s *Scheduler) startable(q *queue) (n int64) {
 		}
 		n += jobs
 	}
-	return n + int64(max(0, q.awake.len()-keyGroupsCounted))
+	return n + int64(max(0, q.awake.Len()-keyGroupsCounted))
 }

@@ -93,13 +93,13 @@ func (s *Scheduler) Outlook(it Item) Outlook {
 // aheadOf estimates how many jobs of a key group, which may be nil, will start before j. It omits
 // jobs that may wait less than half as long as j, because they expire before they make j late.
 func (st *keyGroup) aheadOf(j *job) int64 {
-	if st == nil || st.jobs.len() == 0 {
+	if st == nil || st.jobs.Len() == 0 {
 		return 0
 	}
-	n, ahead := st.jobs.len(), 0
+	n, ahead := st.jobs.Len(), 0
 	samples := min(n, outlookSamples)
 	for i := range samples {
-		o := st.jobs.at((2*i + 1) * n / (2 * samples))
+		o := st.jobs.At((2*i + 1) * n / (2 * samples))
 		if o.before(j) && o.due().Sub(o.Created) >= j.due().Sub(j.Created)/2 {
 			ahead++
 		}

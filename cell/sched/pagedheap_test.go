@@ -5,39 +5,41 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
-// TestPileAndIndexFollowTheirModels grows both over several pages and shrinks them to nothing,
+// TestHeapAndIndexFollowTheirModels grows both over several pages and shrinks them to nothing,
 // twice, beside a cell.Heap and a map.
-func TestPileAndIndexFollowTheirModels(t *testing.T) {
+func TestHeapAndIndexFollowTheirModels(t *testing.T) {
 	t.Parallel()
+	const pageLen = 2048
 	rng := rand.New(rand.NewPCG(1, 2))
 	var (
-		p     pagedHeap[*job, laneOrder]
+		p     container.Heap[*job, laneOrder]
 		x     index
 		model cell.Heap[*job, laneOrder]
 	)
 	twins, seq := map[cell.JobID]*job{}, uint64(0)
 	for _, size := range []int{5 * pageLen, 0, pageLen + 1, 0} {
-		for p.len() != size {
+		for p.Len() != size {
 			switch roll := rng.IntN(4); {
-			case p.len() == 0 || roll > 0 == (p.len() < size):
+			case p.Len() == 0 || roll > 0 == (p.Len() < size):
 				seq++
 				j := job{ID: id(seq), Seq: seq, Created: cell.Instant(rng.IntN(1000))}
 				twin := j
-				p.push(&j)
+				p.Push(&j)
 				x.add(&j)
 				model.Push(&twin)
 				twins[j.ID] = &twin
 			case rng.IntN(3) == 0:
-				j := p.at(rng.IntN(p.len()))
+				j := p.At(rng.IntN(p.Len()))
 				j.Created = cell.Instant(rng.IntN(1000))
 				twins[j.ID].Created = j.Created
-				p.fix(j)
+				p.Fix(j)
 				model.Fix(twins[j.ID])
 			default:
-				j := p.at(rng.IntN(p.len()) * rng.IntN(2))
-				p.remove(j)
+				j := p.At(rng.IntN(p.Len()) * rng.IntN(2))
+				p.Remove(j)
 				x.remove(j)
 				model.Remove(twins[j.ID])
 				delete(twins, j.ID)
@@ -45,9 +47,9 @@ func TestPileAndIndexFollowTheirModels(t *testing.T) {
 					t.Fatalf("%v is found after it was removed", j.ID)
 				}
 			}
-			if p.len() > 0 {
-				if at := rng.IntN(p.len()); p.at(at) != x.get(model[at].ID) {
-					t.Fatalf("%v is at %d, not %v", p.at(at).ID, at, model[at].ID)
+			if p.Len() > 0 {
+				if at := rng.IntN(p.Len()); p.At(at) != x.get(model[at].ID) {
+					t.Fatalf("%v is at %d, not %v", p.At(at).ID, at, model[at].ID)
 				}
 			}
 		}
@@ -55,7 +57,7 @@ func TestPileAndIndexFollowTheirModels(t *testing.T) {
 		for range x.all() {
 			found++
 		}
-		if err := p.check("jobs"); err != nil || found != size {
+		if err := p.Check("jobs"); err != nil || found != size {
 			t.Fatalf("%d of %d are found: %v", found, size, err)
 		}
 	}

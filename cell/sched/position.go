@@ -1,5 +1,7 @@
 package sched
 
+import "github.com/fairlead/fairlead/cell/internal/container"
+
 const (
 	// countedMax limits the jobs counted individually for a position. Beyond it, the position is
 	// estimated to within a few percent from samplesMax samples, so the cost does not grow with the
@@ -54,12 +56,12 @@ type position struct {
 
 // countGroups counts the groups in a heap's subtree, and the groups that sleep behind them on keys
 // with capacity.
-func (p *position) countGroups(q *queue, in *pagedHeap[*keyGroup, headOrder], at int) {
-	if at >= in.len() || p.left <= 0 {
+func (p *position) countGroups(q *queue, in *container.Heap[*keyGroup, headOrder], at int) {
+	if at >= in.Len() || p.left <= 0 {
 		return
 	}
 	p.left--
-	st := in.at(at)
+	st := in.At(at)
 	if !st.head().before(p.of) {
 		return
 	}
@@ -100,11 +102,11 @@ func (p *position) countGroup(st *keyGroup) {
 }
 
 func (p *position) jobs(st *keyGroup, at int) {
-	if at >= st.jobs.len() || p.left <= 0 {
+	if at >= st.jobs.Len() || p.left <= 0 {
 		return
 	}
 	p.left--
-	if !st.jobs.at(at).before(p.of) {
+	if !st.jobs.At(at).before(p.of) {
 		return
 	}
 	p.before++
@@ -129,26 +131,26 @@ func (x *sample) queue(q *queue, samples int) float64 {
 	}
 	samples = max(1, samples*keyed/q.size)
 	first, weights := float64(0), float64(0)
-	for i, step := x.begin(q.awake.len(), samples); i < q.awake.len(); i += step {
-		if st := q.awake.at(i); st != &q.unkeyed && st.keys.full() == nil {
-			weight := float64(st.jobs.len())
-			first += x.share(st, max(1, samples*st.jobs.len()/keyed)) * weight
+	for i, step := x.begin(q.awake.Len(), samples); i < q.awake.Len(); i += step {
+		if st := q.awake.At(i); st != &q.unkeyed && st.keys.full() == nil {
+			weight := float64(st.jobs.Len())
+			first += x.share(st, max(1, samples*st.jobs.Len()/keyed)) * weight
 			weights += weight
 		}
 	}
-	return n + first/max(weights, 1)*float64(keyed)*min(1, float64(q.awake.len())/float64(len(q.keyed)))
+	return n + first/max(weights, 1)*float64(keyed)*min(1, float64(q.awake.Len())/float64(len(q.keyed)))
 }
 
 // share estimates the fraction of a key group's jobs that are ahead.
 func (x *sample) share(st *keyGroup, samples int) float64 {
 	seen, before := 0, 0
-	for i, step := x.begin(st.jobs.len(), samples); i < st.jobs.len(); i += step {
+	for i, step := x.begin(st.jobs.Len(), samples); i < st.jobs.Len(); i += step {
 		seen++
-		if st.jobs.at(i).before(x.of) {
+		if st.jobs.At(i).before(x.of) {
 			before++
 		}
 	}
-	heap := float64(before*st.jobs.len()) / float64(max(seen, 1))
+	heap := float64(before*st.jobs.Len()) / float64(max(seen, 1))
 	return (heap + float64(st.store.ahead(x.of))) / float64(max(st.len(), 1))
 }
 

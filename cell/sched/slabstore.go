@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
 // A long key group stores the plain jobs at the end of its order in slabs, which the garbage
@@ -48,7 +48,7 @@ type jobSlab struct {
 	jobs        []slabJob
 	checkpoints []*checkpoint
 	group       *keyGroup
-	first       slab.Ref
+	first       container.Ref
 	// The number of jobs that are not taken, and the index of the first.
 	live, head int
 }
@@ -108,8 +108,8 @@ func (f *slabStore) ahead(j *job) int {
 
 // slabIndex indexes the slabs of all key groups.
 type slabIndex struct {
-	slabs    slab.Table[jobSlab]
-	byID     slab.Index[slab.Ref]
+	slabs    container.SlabTable[jobSlab]
+	byID     container.Index[container.Ref]
 	heapJobs int // see the constant
 }
 
@@ -119,7 +119,7 @@ func (s *Scheduler) slabOf(id cell.JobID) (*jobSlab, int) {
 	if x.byID.Len() == 0 {
 		return nil, 0
 	}
-	ref, found := x.byID.Find(s.jobs.tag(id), func(ref slab.Ref) bool {
+	ref, found := x.byID.Find(s.jobs.tag(id), func(ref container.Ref) bool {
 		b, at := x.slabs.At(ref)
 		return b.jobs[at].id == id
 	})
@@ -149,13 +149,13 @@ func (s *Scheduler) job(id cell.JobID) *job {
 // under FIFO, because a group then mixes tenants and a record does not store the tenant.
 func (s *Scheduler) moveToSlab(j *job) bool {
 	st, x := j.group, &s.slabIndex
-	if st.jobs.len() <= x.heapJobs || j.extras != nil || j.Sidelined || j.fifo || st.head() == j ||
+	if st.jobs.Len() <= x.heapJobs || j.extras != nil || j.Sidelined || j.fifo || st.head() == j ||
 		x.slabs.Full() {
 		return false
 	}
 	// Store only the common priority. One job with a lower priority would keep all later jobs out
 	// of the slabs.
-	usual := st.jobs.at(st.jobs.len() / 2).Priority
+	usual := st.jobs.At(st.jobs.Len() / 2).Priority
 	if st.store != nil {
 		usual = st.store.slabs[0].last().priority
 	}
@@ -172,8 +172,8 @@ func (s *Scheduler) moveToSlab(j *job) bool {
 			return false
 		}
 	}
-	if b == nil || len(b.jobs) == min(cap(b.jobs), slab.RecordsMax) {
-		jobs := min(max(slabJobsMin, st.len()/sparsePart), slab.RecordsMax)
+	if b == nil || len(b.jobs) == min(cap(b.jobs), container.SlabRecordsMax) {
+		jobs := min(max(slabJobsMin, st.len()/sparsePart), container.SlabRecordsMax)
 		b = &jobSlab{jobs: slices.Grow([]slabJob(nil), jobs), group: st}
 		b.first = x.slabs.Add(b)
 		st.store.slabs = append(st.store.slabs, b)
@@ -181,7 +181,7 @@ func (s *Scheduler) moveToSlab(j *job) bool {
 	if n := len(b.checkpoints); n == 0 || b.checkpoints[n-1] != j.checkpoint {
 		b.checkpoints = append(b.checkpoints, j.checkpoint)
 	}
-	x.byID.Add(s.jobs.tag(j.ID), b.first+slab.Ref(len(b.jobs))) //nolint:gosec // a place
+	x.byID.Add(s.jobs.tag(j.ID), b.first+container.Ref(len(b.jobs))) //nolint:gosec // a place
 	b.jobs = append(b.jobs, slabJob{
 		id: j.ID, seq: j.Seq, created: j.Created, priority: j.Priority, delayed: j.Delayed,
 		bytes: j.bytes, counted: j.counted, earlier: j.earlier, earlierPart: j.earlierPart,
@@ -189,7 +189,7 @@ func (s *Scheduler) moveToSlab(j *job) bool {
 	})
 	b.live++
 	st.store.jobs++
-	st.jobs.remove(j)
+	st.jobs.Remove(j)
 	*j = job{}
 	s.spareJobs.put(j)
 	return true
@@ -204,9 +204,9 @@ func (s *Scheduler) moveToHeap(b *jobSlab, at int) *job {
 		checkpoint: b.checkpoints[r.checkpoint], group: st, operation: st.queue.operation,
 		owner: st.queue.lane.owner, class: st.queue.lane.class, retried: st.queue.retried,
 	}
-	s.slabIndex.byID.Remove(s.jobs.tag(r.id), b.first+slab.Ref(at)) //nolint:gosec // a place
+	s.slabIndex.byID.Remove(s.jobs.tag(r.id), b.first+container.Ref(at)) //nolint:gosec // a place
 	s.jobs.add(j)
-	st.jobs.push(j)
+	st.jobs.Push(j)
 
 	r.taken = true
 	b.live--
@@ -237,7 +237,7 @@ func (s *Scheduler) refill(st *keyGroup) {
 		return
 	}
 	b := st.store.slabs[0]
-	if st.jobs.len() < max(1, s.slabIndex.heapJobs) || b.jobs[b.head].sortKey().before(st.head()) {
+	if st.jobs.Len() < max(1, s.slabIndex.heapJobs) || b.jobs[b.head].sortKey().before(st.head()) {
 		s.moveToHeap(b, b.head)
 	}
 }

@@ -143,11 +143,11 @@ func (s *Scheduler) keysSeen(t *tenant) []*key {
 func (k *key) sleepers() int64 {
 	n := int64(0)
 	for _, w := range k.waits[:min(len(k.waits), headsSeen)] {
-		seen, jobs := min(w.groups.len(), headsSeen), 0
-		for _, st := range w.groups.some(seen) {
+		seen, jobs := min(w.groups.Len(), headsSeen), 0
+		for _, st := range w.groups.Some(seen) {
 			jobs += st.len()
 		}
-		n += int64(jobs * w.groups.len() / seen)
+		n += int64(jobs * w.groups.Len() / seen)
 	}
 	return n
 }

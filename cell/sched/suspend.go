@@ -97,7 +97,7 @@ func (t *tenant) queued(whose *tenant, class int) []*job {
 	}
 	var jobs []*job
 	for _, q := range l.queues {
-		for _, j := range q.unkeyed.jobs.all() {
+		for _, j := range q.unkeyed.jobs.All() {
 			if j.owner == whose {
 				jobs = append(jobs, j)
 			}

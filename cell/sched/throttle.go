@@ -233,8 +233,8 @@ func (s *Scheduler) lastOf(group *keyGroup) *job {
 		}
 	}
 	last := group.head()
-	for i := max(0, group.jobs.len()-headsSeen); i < group.jobs.len(); i++ {
-		if j := group.jobs.at(i); last.before(j) {
+	for i := max(0, group.jobs.Len()-headsSeen); i < group.jobs.Len(); i++ {
+		if j := group.jobs.At(i); last.before(j) {
 			last = j
 		}
 	}

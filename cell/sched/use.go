@@ -99,14 +99,14 @@ const headsSeen = 128
 // heads returns the first jobs of some key groups: the first awake group, the first group asleep on
 // each key, and more if there are few.
 func (q *queue) heads() []*job {
-	awake := q.awake.some(headsSeen)
+	awake := q.awake.Some(headsSeen)
 	asleep := q.asleep[:min(len(q.asleep), headsSeen)]
 	heads := make([]*job, 0, len(awake)+len(asleep))
 	for _, st := range awake {
 		heads = append(heads, st.head())
 	}
 	for _, w := range asleep {
-		for _, st := range w.groups.some(headsSeen / len(asleep)) {
+		for _, st := range w.groups.Some(headsSeen / len(asleep)) {
 			heads = append(heads, st.head())
 		}
 	}
@@ -119,7 +119,7 @@ func (l *lane) heads() []*job {
 	for _, q := range l.queues[:min(len(l.queues), headsSeen)] {
 		if len(heads) < headsSeen {
 			heads = append(heads, q.heads()...)
-		} else if st := q.awake.first(); st != nil {
+		} else if st := q.awake.First(); st != nil {
 			heads = append(heads, st.head())
 		}
 	}
@@ -139,7 +139,7 @@ func (s *Scheduler) Oldest(id cell.Lane) (cell.Instant, bool) {
 	for _, head := range heads {
 		// The head may have arrived first but been delayed, so jobs behind it may have waited
 		// longer.
-		for _, j := range head.group.jobs.some(1 + headsSeen/len(heads)) {
+		for _, j := range head.group.jobs.Some(1 + headsSeen/len(heads)) {
 			oldest = min(oldest, j.since())
 		}
 	}

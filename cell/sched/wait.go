@@ -89,7 +89,7 @@ func (s *Scheduler) beginWait(j *job) {
 	}
 	behind := 0
 	if j.group != nil && j.Priority <= 0 {
-		behind = max(j.group.len(), j.group.queue.awake.len()) - 1
+		behind = max(j.group.len(), j.group.queue.awake.Len()) - 1
 	}
 	j.checkpoint = s.checkpointAt(s.accumulatorOf(j), behind)
 	j.earlier = j.checkpoint.sums.at.Sub(s.now)

@@ -126,10 +126,16 @@ func cellLayers() []Layer {
 		{Path: "cell/sched/drr", Kind: Pure, May: []string{"cell/arith"}},
 		{Path: "cell/sched/tree", Kind: Pure, May: []string{"cell", "cell/arith", "cell/sched/drr"}},
 		{Path: "cell/budget", Kind: Pure, May: []string{"cell"}},
-		{Path: "cell/slab", Kind: Pure},
+		{
+			Path: "cell/internal/container", Kind: Pure, May: []string{"cell"},
+			Also: []string{"unsafe"}, Why: "one sorted list serves all pointer types",
+		},
 		{
 			Path: "cell/sched", Kind: Pure,
-			May: []string{"cell", "cell/arith", "cell/budget", "cell/sched/drr", "cell/slab", "cell/sched/tree"},
+			May: []string{
+				"cell", "cell/arith", "cell/budget", "cell/sched/drr",
+				"cell/internal/container", "cell/sched/tree",
+			},
 		},
 		{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/allocate", Kind: Pure, May: []string{"cell/arith", "cell"}},
@@ -147,7 +153,10 @@ func engineLayers() []Layer {
 	return []Layer{
 		// The engine applies its leader's decisions and knows nothing of scheduling or admission.
 		{
-			Path: "cell/engine", Kind: Pure, May: []string{"cell", "cell/arith", "cell/budget", "cell/slab"},
+			Path: "cell/engine", Kind: Pure, May: []string{
+				"cell", "cell/arith", "cell/budget",
+				"cell/internal/container",
+			},
 			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "hash/maphash", "io"}),
 			Why: "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over; " +
 				"a random seed decides the layout of indexes and nothing else, as in a Go map",

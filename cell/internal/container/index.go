@@ -1,4 +1,4 @@
-package slab
+package container
 
 import "slices"
 

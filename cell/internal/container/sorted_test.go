@@ -1,4 +1,4 @@
-package engine
+package container
 
 import (
 	"math/rand/v2"
@@ -6,23 +6,22 @@ import (
 	"testing"
 )
 
-// TestOrder compares an order with a sorted list under appends, insertions and several patterns of
-// removal.
-func TestOrder(t *testing.T) {
+// TestSorted compares a Sorted with a slice while it grows and shrinks at its ends and in between.
+func TestSorted(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 4))
-	var o order[uint64]
+	var o Sorted[uint64]
 	var model []uint64
 	last := uint64(10_000)
 	put := func(number uint64) {
 		at, taken := slices.BinarySearch(model, number)
 		if !taken {
 			model = slices.Insert(model, at, number)
-			o.put(number, &number)
+			o.Put(number, &number)
 		}
 	}
 	take := func(at int) {
-		o.take(model[at])
+		o.Take(model[at])
 		model = slices.Delete(model, at, at+1)
 	}
 	for round := range 400 {
@@ -46,25 +45,23 @@ func TestOrder(t *testing.T) {
 				}
 			}
 		}
-		c := checker{}
-		checkOrder(&c, &Lane{}, "things", &o)
-		if len(c.faults) > 0 || o.len() != len(model) {
-			t.Fatalf("round %d: %d things, want %d: %v", round, o.len(), len(model), c.faults)
+		if err := o.Check(); err != nil || o.Len() != len(model) {
+			t.Fatalf("round %d: %d items, want %d: %v", round, o.Len(), len(model), err)
 		}
 		for range 20 {
-			compareOrder(t, &o, model, rng.Uint64N(last+2))
+			compareSorted(t, &o, model, rng.Uint64N(last+2))
 		}
 	}
 	for len(model) > 0 {
 		take(rng.IntN(len(model)))
 	}
-	if o.first() != nil || len(o.runs) > 0 {
+	if o.First() != nil || len(o.list.runs) > 0 {
 		t.Error("it is not empty")
 	}
 }
 
-// compareOrder asks for everything around a number.
-func compareOrder(t *testing.T, o *order[uint64], model []uint64, number uint64) {
+// compareSorted checks every lookup around a number.
+func compareSorted(t *testing.T, o *Sorted[uint64], model []uint64, number uint64) {
 	t.Helper()
 	value := func(p *uint64) uint64 {
 		if p == nil {
@@ -90,7 +87,7 @@ func compareOrder(t *testing.T, o *order[uint64], model []uint64, number uint64)
 	if len(model) > 0 {
 		first = model[0]
 	}
-	got := [...]uint64{value(o.before(number)), value(o.at(number)), value(o.after(number)), value(o.first()), uint64(o.behind(number))} //nolint:gosec // a count
+	got := [...]uint64{value(o.Before(number)), value(o.At(number)), value(o.After(number)), value(o.First()), uint64(o.Behind(number))} //nolint:gosec // a count
 	if want := [...]uint64{before, at, after, first, uint64(len(model) - behind)}; got != want {
 		t.Fatalf("around %d before, at, after, first and count behind are %d, want %d", number, got, want)
 	}

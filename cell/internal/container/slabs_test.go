@@ -1,4 +1,4 @@
-package slab
+package container
 
 import (
 	"math/rand/v2"
@@ -55,7 +55,7 @@ func TestIndexIsAMap(t *testing.T) {
 
 func TestTableIsAMap(t *testing.T) {
 	d := rand.New(rand.NewPCG(3, 4))
-	var table Table[Ref]
+	var table SlabTable[Ref]
 	var want []*Ref // each slab holds its own first reference
 	for _, target := range []int{500, 3, 200, 0} {
 		for len(want) != target {
@@ -65,11 +65,11 @@ func TestTableIsAMap(t *testing.T) {
 				continue
 			}
 			i := d.IntN(len(want))
-			table.Remove(*want[i] + Ref(d.Int32N(RecordsMax)))
+			table.Remove(*want[i] + Ref(d.Int32N(SlabRecordsMax)))
 			want = slices.Delete(want, i, i+1)
 		}
 		for _, first := range want {
-			if slab, at := table.At(*first + RecordsMax - 1); slab != first || at != RecordsMax-1 {
+			if slab, at := table.At(*first + SlabRecordsMax - 1); slab != first || at != SlabRecordsMax-1 {
 				t.Fatalf("the last record of slab %d is found at %d of %v", *first, at, slab)
 			}
 		}

@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// bystander is a tenant that no request acts for. Only the platform may see its name, and nobody
-	// its payload.
+	// bystander is a tenant that no request acts for. Only platform keys may see its name, and no
+	// caller may see its payload.
 	bystander = "bystander"
 	payload   = `"for-its-own-eyes"`
 	// manyBadKeys keeps the answers to wrong keys from being slowed down.
@@ -165,7 +165,7 @@ func (m *matrix) run(addr string) {
 	m.t.Logf("tried %d procedures with %d identities", len(m.rules), len(m.identities))
 }
 
-// try makes one call, and returns what is surprising about its answer.
+// try makes one call, and describes any unexpected response.
 func (m *matrix) try(
 	conn *client.Conn, procedure string, c *cell.Caller, named cell.TenantID,
 ) string {
@@ -192,8 +192,8 @@ func (m *matrix) try(
 	return ""
 }
 
-// refusal returns the code of an error that is about the caller, or a fault of the server. It is 0
-// for a handler's complaint about the request, which has passed the door.
+// refusal returns the code of an authorization error or a server failure. It is 0 if the request
+// passed the gateway and its handler rejected it.
 func refusal(err error) connect.Code {
 	code := connect.CodeOf(err)
 	if code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied ||

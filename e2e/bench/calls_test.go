@@ -31,7 +31,7 @@ func job() client.Job {
 	return client.Job{Operation: operation, Payload: client.JSON(json.RawMessage(payload))}
 }
 
-// both returns what the benchmark and the server have used.
+// both returns the CPU time of the benchmark and the server together.
 func (s *server) both(tb testing.TB) func() time.Duration {
 	tb.Helper()
 	return func() time.Duration { return cpuTime() + s.cpu(tb) }
@@ -57,7 +57,7 @@ func (s *server) sdk(tb testing.TB, p client.Protocol) *client.Client {
 	return c
 }
 
-// submit is the load of callers that submit a job each by a call of their own, to the API or to the echo.
+// submit returns a load of single submissions, to the API or to the echo server.
 func (s *server) submit(tb testing.TB, addr string, p client.Protocol) load {
 	tb.Helper()
 	c := s.service(tb, addr, p)

@@ -1,18 +1,18 @@
-// Package bench measures how fast a cell is, as ratios to what the same machine can do at all.
+// Package bench measures a cell's speed relative to the machine's limits.
 //
-// One table comes out of one run:
+// A run prints one table:
 //
 //	go test -run '^$' -bench Speed -benchtime 1x ./e2e/bench
 //
-// Everything is measured five times over, interleaved, so that whatever else the machine does meets the cell and its limits alike; a row's ratio
-// is the median of five. Where both sides can be stopped and started, the two take turns every quarter of a second. The state directories lie below
-// TMPDIR, which must be on the disk in question: on a file system in memory an fsync costs nothing and the limits that contain one mean nothing.
+// Each ratio is the median of five interleaved rounds, so that background load affects both sides
+// equally. Where possible, the sides alternate every quarter of a second. State directories are
+// below TMPDIR, which must be on a real disk, because fsync costs nothing in memory.
 //
 // # Layout
 //
-// The server is a process of its own, this test binary started again: package agent's whole wiring, that is control, a cell and the gateway on a
-// fresh state directory, with the settings that fairlead dev makes for its process. Callers and workers are in the process of the benchmark. Each
-// measurement gets a server of its own, so that none pays for what another left in memory.
+// The server is this test binary in a second process. It runs the control plane, a cell and the
+// gateway with the settings of fairlead dev. Callers and workers run in the benchmark's process.
+// Each measurement gets a fresh server.
 //
 // # The limits
 //
@@ -25,8 +25,8 @@
 //   - fdatasync: 4 KiB written into a file whose blocks exist, and made durable, over and over by one writer. The median is taken, before and after
 //     what is compared with it.
 //
-// The log alone is group commit through raft: the same 64 writers, whose records one goroutine packs into entries of control/consensus. It is shown
-// to tell the cell's own cost from that of its log.
+// The log alone is group commit through Raft: one goroutine packs the records of the same 64
+// writers into entries of control/consensus. It separates the cell's cost from its log's.
 //
 // # What is measured
 //
@@ -36,7 +36,8 @@
 //   - backlog: 50,000 waiting no-op jobs, leased, run and reported by one worker with 64 slots and 64 prefetch, from its start to its orderly end.
 //   - start: 200 submissions a second, evenly, and an idle worker with 64 slots: from the call of client.Submit to the first line of the handler.
 //
-// The column cpu is what both processes together used for one operation. It says more than the rates when other programs compete.
+// The column cpu is the CPU time of both processes per operation. On a busy machine it is more
+// reliable than the rates.
 //
 // # Profiles
 //

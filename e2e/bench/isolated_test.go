@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// isolated runs f with a TB whose temporary directories and clean-ups end with it, in a test as in a benchmark.
+// isolated runs f with a TB whose temporary directories and cleanups end when f returns.
 func isolated(tb testing.TB, f func(testing.TB)) {
 	tb.Helper()
 	i := &isolatedTB{TB: tb}

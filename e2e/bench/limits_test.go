@@ -55,7 +55,7 @@ func fdatasyncs(tb testing.TB, f *os.File, n int) time.Duration {
 
 const fsyncBlocks = 1024
 
-// writers are what waits for a record to be durable: one channel for each of callers, into which a committer answers.
+// writers wait for their records to be durable. Each has a channel for the committer's response.
 type writers struct {
 	records chan int
 	durable []chan error
@@ -74,7 +74,7 @@ func (w *writers) do(caller int) error {
 	return <-w.durable[caller]
 }
 
-// commit gathers what is there, and writes it at once, until the records end.
+// commit writes all pending records together, until their channel closes.
 func (w *writers) commit(write func(records int) error) {
 	var batch []int
 	for first := range w.records {

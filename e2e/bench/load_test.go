@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// load is something that callers do over and over, each waiting for its answer before it goes on.
+// load is a call that each caller repeats in a closed loop.
 type load struct {
 	callers int
 	each    float64 // operations that one call counts for
@@ -16,7 +16,7 @@ type load struct {
 	cpu     func() time.Duration // what everything involved has used; nil when that is not known
 }
 
-// tally is what a load did.
+// tally holds the results of a load.
 type tally struct {
 	operations float64
 	took, cpu  time.Duration
@@ -38,7 +38,7 @@ func (t *tally) add(u tally) {
 	t.cpu += u.cpu
 }
 
-// run lets the callers go for d, and waits for the calls under way then: they count, and so does their time.
+// run runs the callers for d. Calls in flight at the end are awaited and counted, with their time.
 func (l load) run(tb testing.TB, d time.Duration) tally {
 	tb.Helper()
 	var calls atomic.Int64
@@ -74,8 +74,8 @@ func (l load) used() time.Duration {
 	return l.cpu()
 }
 
-// sliceTime is how long one side of a comparison goes before it is the other's turn: short against what other programs do to a machine, long
-// against starting and stopping 64 callers.
+// sliceTime is the length of one side's turn in a comparison. It is short compared with changes in
+// background load, and long compared with starting 64 callers.
 const sliceTime = 250 * time.Millisecond
 
 // compare lets two loads take turns until each had d, after a turn that does not count.

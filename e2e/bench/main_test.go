@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The flags of a run. The defaults are what the published figures were made with.
+// The published figures use the defaults of these flags.
 var (
 	flagRounds  = flag.Int("speed.rounds", 5, "how often everything is measured")
 	flagTime    = flag.Duration("speed.time", 2*time.Second, "how long each side of a comparison is measured in each round")

@@ -37,7 +37,7 @@ const (
 
 const tenant = "acme"
 
-// served is what the server says of itself, in one line, once it answers.
+// served is the line that the server prints when it is ready.
 type served struct {
 	API       string       `json:"api"`
 	Echo      string       `json:"echo"`
@@ -47,7 +47,8 @@ type served struct {
 	Keys map[string]string `json:"keys"`
 }
 
-// serve runs an agent, and an echo beside it, until standard input ends. Each line there asks for the CPU time used so far.
+// serve runs an agent and an echo server until standard input closes. Each input line requests the
+// CPU time so far.
 func serve(ctx context.Context, dir string) (err error) {
 	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
 	cfg := agent.DefaultConfig(dir, "127.0.0.1:0")
@@ -93,7 +94,7 @@ func serve(ctx context.Context, dir string) (err error) {
 	return nil
 }
 
-// echo answers submissions at once: what any server at all can do.
+// echo responds to submissions immediately, as an upper bound for any server.
 type echo struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 }
@@ -133,7 +134,8 @@ type server struct {
 	cmd *exec.Cmd
 }
 
-// startServer starts the process on a fresh directory. It is stopped at the end of tb, after whatever was connected to it.
+// startServer starts the process in a fresh directory. It stops at the end of tb, after its
+// clients.
 func startServer(tb testing.TB) *server {
 	tb.Helper()
 	exe, err := os.Executable()
@@ -174,7 +176,7 @@ func (s *server) read(v any) error {
 	return json.Unmarshal(line, v)
 }
 
-// cpu returns what the server has used so far.
+// cpu returns the server's CPU time so far.
 func (s *server) cpu(tb testing.TB) time.Duration {
 	tb.Helper()
 	return s.ask(tb, "")

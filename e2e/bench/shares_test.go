@@ -20,8 +20,8 @@ type part struct {
 
 const otherPart = "other"
 
-// parts are matched from the innermost frame of a sample outwards, so that allocation, hashing and
-// system calls count for whoever asked for them.
+// parts are matched from a sample's innermost frame outwards, so that allocation, hashing and
+// system calls are attributed to their callers.
 func parts() []part {
 	re := regexp.MustCompile
 	return []part{

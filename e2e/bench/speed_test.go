@@ -36,7 +36,7 @@ func BenchmarkSpeed(b *testing.B) {
 	}
 }
 
-// TestSpeed sees that everything can still be measured. It says nothing about speed.
+// TestSpeed checks that every measurement runs. It does not check speed.
 func TestSpeed(t *testing.T) {
 	table := measureAll(t, scale{
 		rounds: 1, time: 20 * time.Millisecond, batchers: 2, backlog: 1000, starts: 20, syncs: 5,
@@ -55,7 +55,7 @@ type measurement struct {
 	round func(testing.TB, scale) []reading
 }
 
-// reading is what one round read: one for each row.
+// reading is one round's result for one row.
 type reading struct {
 	of, to       float64
 	cpuOf, cpuTo time.Duration
@@ -65,7 +65,7 @@ func readingOf(of, to tally) reading {
 	return reading{of: of.rate(), to: to.rate(), cpuOf: of.cpuEach(), cpuTo: to.cpuEach()}
 }
 
-// measureAll measures what matches only, round by round.
+// measureAll runs all rounds of the measurements that match only.
 func measureAll(tb testing.TB, sc scale, only *regexp.Regexp) *table {
 	tb.Helper()
 	ms := slices.DeleteFunc(measurements(), func(m measurement) bool { return !only.MatchString(m.name) })

@@ -46,9 +46,9 @@ func startStorm(b *testing.B, refusalRate int64) (s, limited *server) {
 	return s, limited
 }
 
-// BenchmarkRefusal reports the server's CPU time for a refusal, in raw echoes: of a job that is
-// retried, and of one with a new key, about which the door has to ask the cell. No
-// refusal is held, so that both sides of a comparison keep the server equally busy.
+// BenchmarkRefusal reports the server's CPU time per rejection, relative to an echo. It covers a
+// retried job, and a new idempotency key, for which the gateway must ask the cell. Rejections are
+// not delayed, so both sides keep the server equally busy.
 func BenchmarkRefusal(b *testing.B) {
 	_, s := startStorm(b, 0)
 	echo, c := s.submit(b, s.Echo, client.ProtocolHTTP2), s.service(b, s.API, client.ProtocolHTTP2)
@@ -73,9 +73,8 @@ func BenchmarkRefusal(b *testing.B) {
 	}
 }
 
-// BenchmarkStorm reports what 64 callers who never back off do to another tenant: its accepted jobs
-// a second at full speed, and the p99 of its single submissions, each against the same beside one
-// caller who does back off.
+// BenchmarkStorm reports the effect of 64 callers without backoff on another tenant's throughput
+// and p99 latency. The baseline is one caller with backoff.
 func BenchmarkStorm(b *testing.B) {
 	s, limited := startStorm(b, gateway.RefusalRateDefault)
 	c := limited.service(b, s.API, client.ProtocolHTTP2)
@@ -108,9 +107,9 @@ func BenchmarkStorm(b *testing.B) {
 	b.ReportMetric(float64(p99(1))/float64(p99(0)), "p99/calm")
 }
 
-// keepSubmitting submits jobs with new keys, the most expensive kind to refuse, until stop is
-// called: in a storm, or else once a second. It returns when a storm is past its first refusals,
-// which are not held.
+// keepSubmitting submits jobs with new idempotency keys, which cost the most to reject, until stop
+// is called. It submits in a storm or once a second, and returns once a storm's rejections are
+// being delayed.
 func keepSubmitting(
 	ctx context.Context, c fairleadv1connect.JobServiceClient, storm bool,
 ) (stop func()) {

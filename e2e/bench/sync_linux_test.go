@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// datasync makes what was written to f durable, without its times.
+// datasync makes the data of f durable, without its timestamps.
 func datasync(f *os.File) error {
 	for {
 		if err := syscall.Fdatasync(int(f.Fd())); err != syscall.EINTR {

@@ -4,5 +4,5 @@ package bench
 
 import "os"
 
-// datasync makes what was written to f durable. There is no fdatasync everywhere.
+// datasync makes the data of f durable on systems without fdatasync.
 func datasync(f *os.File) error { return f.Sync() }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// unit is what a row's absolute figures are in.
+// unit is the unit of a row's absolute figures.
 type unit uint8
 
 const (
@@ -39,7 +39,8 @@ func (r *row) add(x reading) { r.readings = append(r.readings, x) }
 func (r *row) of() float64 { return r.median(func(x reading) float64 { return x.of }) }
 func (r *row) to() float64 { return r.median(func(x reading) float64 { return x.to }) }
 
-// ratio is the median of the rounds' ratios, not the ratio of the medians: the two sides of a round met the same machine.
+// ratio is the median of the rounds' ratios, because both sides of a round ran under the same
+// conditions.
 func (r *row) ratio() float64 { return r.median(ratio) }
 
 func ratio(x reading) float64 { return x.of / x.to }
@@ -86,7 +87,7 @@ func (r *row) cpu() (of, to string) {
 	return text(func(x reading) time.Duration { return x.cpuOf }), text(func(x reading) time.Duration { return x.cpuTo })
 }
 
-// table is what a run found.
+// table holds the results of a run.
 type table struct{ rows []row }
 
 func (t *table) print(out io.Writer) {

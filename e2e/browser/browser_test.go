@@ -105,7 +105,7 @@ func (t *tab) text(selector string) string {
 		`document.querySelector(%q)?.innerText.replace(/\s+/g, " ") ?? ""`, selector)
 }
 
-// load does what leads to another page, which must not be an error's.
+// load runs an action that navigates to another page, which must not be an error page.
 func (t *tab) load(a chromedp.Action[chromedp.Void]) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.ctx, waitTimeout)

@@ -131,7 +131,7 @@ func (n scenario) lookAsTheCustomer() {
 
 func (n scenario) applyMitigation() {
 	n.press("#summary a", "Compare mitigations")
-	// In an incident's first seconds nobody knows how long the flood's jobs run.
+	// In an incident's first seconds, the run time of the flood's jobs is still unknown.
 	const mitigation = `#mitigations a[href*="set=running_max"]`
 	harness.Eventually(n, waitTimeout, "a cap for hooli is offered", func() bool {
 		if n.text(mitigation) == "" {

@@ -19,14 +19,16 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// jobsEnv says how many jobs wait when the tenant moves. A cell takes 2,000,000 of all its tenants together: with as many there is none for the neighbour.
+// jobsEnv sets the size of the migrating backlog. A cell holds 2,000,000 jobs, so that many leave
+// no capacity for the neighbour.
 const jobsEnv = "FAIRLEAD_MIGRATION_JOBS"
 
-// apartEnv gives the source, and the gateway before it, the test's processors and the disk to themselves: everybody else keeps what it stores in memory and
-// runs on the last processor, which the test has to be started without. It takes taskset and a /dev/shm: taskset -c 0 go test ...
+// apartEnv reserves the disk and the test's CPU cores for the source and its gateway. All other
+// agents store their data in /dev/shm and run on the last core, which the test must exclude:
+// taskset -c 0 go test ...
 const apartEnv = "FAIRLEAD_MIGRATION_APART"
 
-// apart returns what sends an agent away from the source; nil when that is not asked for.
+// apart returns a function that isolates an agent from the source, or nil unless apartEnv is set.
 func apart(tb testing.TB) func(*harness.Agent) {
 	tb.Helper()
 	if os.Getenv(apartEnv) == "" {
@@ -72,7 +74,7 @@ func (p *probe) run(ctx context.Context, jobs fairleadv1connect.JobServiceClient
 	}
 }
 
-// take returns the 99th percentile of what was noted since the last call, and of how many.
+// take returns the 99th percentile and the number of the samples since the last call.
 func (p *probe) take() (p99 time.Duration, of int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,16 +87,17 @@ func (p *probe) take() (p99 time.Duration, of int) {
 	return p99, of
 }
 
-// backlogMove is what moving a tenant with many waiting jobs came to.
+// backlogMove holds the measurements of a migration with a large backlog.
 type backlogMove struct {
 	jobs   int
 	copied time.Duration
 	pauses []time.Duration
-	// The neighbour's submissions before, while and after the jobs were copied: p99. What a machine itself does with twice the memory in use is in the last two.
+	// The p99 latency of the neighbour's submissions before, during and after the copy. The last
+	// two include the cost of using twice the memory.
 	before, while, after time.Duration
 }
 
-// times is how many times as long the neighbour's submissions took as when nothing was copied, before or after.
+// times returns the neighbour's latency during the copy, relative to that before or after it.
 func (b *backlogMove) times() float64 { return float64(b.while) / float64(max(b.before, b.after, 1)) }
 
 // moveBacklog moves a tenant with many waiting jobs, and checks that all of them arrive.
@@ -126,7 +129,7 @@ func moveBacklog(tb testing.TB) backlogMove {
 	out.before, n = p.take()
 	tb.Logf("neighbour's submissions before: p99 %v of %d", out.before, n)
 
-	// Somebody at the target offers the operation, and takes none of these jobs.
+	// A worker at the target offers the operation, but leases none of these jobs.
 	running.Go(func() { attend(ctx, tb, c, dedicated) })
 
 	m := newMoves(tb, c, "whale")
@@ -160,8 +163,8 @@ func moveBacklog(tb testing.TB) backlogMove {
 	return out
 }
 
-// A tenant with many waiting jobs moves: all of them arrive, its pause does not grow with them, and its neighbour's submissions go on. The times are logged;
-// what a busy machine measures fails no test.
+// A large backlog migrates completely, the pause does not grow with it, and the neighbour keeps
+// submitting. Times are only logged, because the machine may be busy.
 func TestMigrationOfABacklog(t *testing.T) {
 	harness.NeedCluster(t)
 	moveBacklog(t)

@@ -15,8 +15,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Batches are found, made and closed while the tenant's classes are in two cells, and a wait goes on
-// through the move. With the defaults of a cluster no callback reaches loopback.
+// Batches can be read, created and closed while the tenant's classes are in two cells, and a wait
+// survives the migration. By default, a cluster sends no webhook to loopback.
 func TestBatchesMove(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

@@ -8,8 +8,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// BenchmarkMigration moves a tenant that is used to another cell and takes it back, and reports what docs/reference/benchmarks.md lists: for how long a class took
-// nothing, how soon the source served again, and how many of the tenant's calls failed. -benchtime 9x makes 18 switches of it.
+// BenchmarkMigration migrates a tenant under load and reverses the migration. It reports each
+// class's pause, the time until the source serves again, and the number of failed calls. -benchtime
+// 9x makes 18 switches.
 func BenchmarkMigration(b *testing.B) {
 	harness.NeedCluster(b)
 	c := whaleCluster(b, nil, 1)
@@ -28,7 +29,8 @@ func BenchmarkMigration(b *testing.B) {
 	b.ReportMetric(float64(failed), "failed-calls")
 }
 
-// BenchmarkMigrationOfABacklog moves a tenant with many waiting jobs, and reports what a neighbour noticed of it; -benchtime 1x does it once.
+// BenchmarkMigrationOfABacklog migrates a large backlog and reports the effect on a neighbour. Use
+// -benchtime 1x.
 func BenchmarkMigrationOfABacklog(b *testing.B) {
 	harness.NeedCluster(b)
 	for b.Loop() {

@@ -51,7 +51,7 @@ func (p *provider) greet(tenant string, n int) {
 	}
 }
 
-// work starts a worker for each cell, and returns what stops them.
+// work starts a worker for each cell, and returns a function that stops them.
 func (p *provider) work() (stop func()) {
 	ctx, cancel := context.WithCancel(p.tb.Context())
 	var workers sync.WaitGroup
@@ -119,8 +119,8 @@ func busiestSecond(times []time.Time) (most int) {
 	return most
 }
 
-// Demand moves from one cell to both, a cell loses its leader and control starts anew. No second
-// has more than the budget, and a code does not wait for the greetings.
+// Demand spreads from one cell to both, a cell loses its leader, and the control plane restarts.
+// The budget holds in every second, and the "code" jobs do not wait behind the greetings.
 func TestBudgetHoldsOverCellsAndLeaders(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

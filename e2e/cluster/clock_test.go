@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// One replica's clock runs an hour ahead from its start, and another's is set ahead while it leads.
-// Neither serves for long: the log's time stays right, and when the wrong one dies nobody waits.
+// One replica's clock starts an hour ahead, and another's jumps ahead while it leads. Neither
+// serves for long: the log's time stays correct, and no job is delayed when that replica dies.
 func TestWrongClockInACell(t *testing.T) {
 	harness.NeedCluster(t)
 	dir := t.TempDir()

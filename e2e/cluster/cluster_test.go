@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }
 
-// The environment, for people: how long the faults go on, and with which seed.
+// Environment variables that set the duration and the seed of the faults.
 const (
 	roundsEnv = "FAIRLEAD_FAULT_ROUNDS"
 	seedEnv   = "FAIRLEAD_FAULT_SEED"
@@ -49,7 +49,8 @@ func recovery(t *testing.T, l *load, what string) time.Duration {
 	return took
 }
 
-// A cluster forms, places tenants, and loses nothing when the leader of control and that of a cell are killed and come back.
+// A cluster forms, places tenants, and loses nothing when the leaders of the control plane and of a
+// cell are killed and restarted.
 func TestClusterSurvivesItsLeaders(t *testing.T) {
 	harness.NeedCluster(t)
 	streams := newCellStreams(t)
@@ -85,7 +86,7 @@ func TestClusterSurvivesItsLeaders(t *testing.T) {
 	b.unharmed(t)
 }
 
-// create creates a tenant and returns how long that took, control's election included.
+// create creates a tenant and returns how long that took, including any election.
 func create(t *testing.T, c *harness.Cluster, name string) time.Duration {
 	t.Helper()
 	begin := time.Now()
@@ -100,8 +101,8 @@ func create(t *testing.T, c *harness.Cluster, name string) time.Duration {
 	return time.Since(begin)
 }
 
-// With control gone, tenants that have a cell notice nothing: not those who submit, and not the workers. A gateway that starts then serves from
-// what it kept.
+// Submitters and workers are unaffected while the control plane is down. A gateway that starts then
+// serves from its stored routes.
 func TestControlIsNotNeeded(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
@@ -128,7 +129,7 @@ func TestControlIsNotNeeded(t *testing.T) {
 	l.finish(t)
 }
 
-// fault is something that happens to a cluster and is mended again.
+// fault is a failure that can be injected into a cluster and repaired.
 type fault struct {
 	name string
 	do   func(t *testing.T, r *rand.Rand, c *harness.Cluster) (mend func())
@@ -187,8 +188,8 @@ func faults() []fault {
 	}
 }
 
-// Whatever happens to single agents and links, one after the other, under load: nothing that was accepted is lost, no outcome is accepted twice,
-// nobody reads what is not so any more.
+// Agents and links fail one at a time under load. No accepted job is lost, no outcome is accepted
+// twice, and no read is stale.
 func TestFaults(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

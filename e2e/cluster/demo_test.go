@@ -57,7 +57,7 @@ func (d *demo) left(t *testing.T) []string {
 	return left
 }
 
-// The object of -o json, field by field: pointers tell what is missing from what is 0.
+// The output of -o json. Pointers distinguish a missing field from 0.
 type (
 	waits struct {
 		P50, P95, Max *float64
@@ -144,7 +144,7 @@ func TestDemoForPeople(t *testing.T) {
 	}
 }
 
-// folder makes two tenants' files: nested ones, and what is to be left out.
+// folder creates two tenants' files, including nested files and files that must be skipped.
 func folder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -173,7 +173,7 @@ func TestDemoOfAFolder(t *testing.T) {
 	}
 }
 
-// TestDemoWithAProgram runs one that fails on one of the files, and writes down what it was given.
+// TestDemoWithAProgram runs a program that records its input and fails on one file.
 func TestDemoWithAProgram(t *testing.T) {
 	t.Parallel()
 	harness.NeedSignals(t) // a POSIX system
@@ -236,7 +236,7 @@ func under(t *testing.T) *demo {
 	return d
 }
 
-// TestInterruptedDemo: it ends in order, says so, and leaves nothing behind.
+// An interrupted demo shuts down cleanly, reports that, and leaves nothing behind.
 func TestInterruptedDemo(t *testing.T) {
 	t.Parallel()
 	d := under(t)
@@ -256,7 +256,8 @@ func TestKilledDemo(t *testing.T) {
 	gone(t, d)
 }
 
-// gone waits until no process has the demo's temporary directory in its environment, on systems that show it.
+// gone waits until no process has the demo's temporary directory in its environment, on systems
+// that expose it.
 func gone(t *testing.T, d *demo) {
 	t.Helper()
 	harness.Eventually(t, demoTimeout, "the demo's processes are gone", func() bool {
@@ -343,7 +344,7 @@ func TestKilledDemoOfACluster(t *testing.T) {
 	gone(t, d)
 }
 
-// TestInterruptedDemoOfACluster: it ends in order, says so, and leaves nothing behind.
+// An interrupted cluster demo shuts down cleanly, reports that, and leaves nothing behind.
 func TestInterruptedDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	harness.NeedSignals(t)
@@ -388,7 +389,8 @@ type whaleReport struct {
 	}
 }
 
-// TestDemoOfAWhale: control finds it and moves it while it floods its cell, then returns it, and nobody is told of an error or loses anything by it.
+// The control plane detects a whale, migrates it during its flood, and later returns it, without
+// errors or lost jobs.
 func TestDemoOfAWhale(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel() // it mostly waits for a quiet day

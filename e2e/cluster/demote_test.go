@@ -12,8 +12,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// A tenant that moved to a dedicated cell for good goes back to the pool once it is known to fit there, while it is used: what the pool keeps of it, its
-// highest epochs, is filled again, and nobody notices. Where it does not fit nothing is done.
+// A tenant under load returns from a dedicated cell to the pool, which still has its old epochs,
+// and no caller is affected. A tenant that does not fit stays where it is.
 func TestDemotion(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
@@ -54,7 +54,8 @@ func TestDemotion(t *testing.T) {
 	whale.finish(t)
 }
 
-// forGood moves the tenant and lets the source go of it. No class waits for its canary: one of them has no work.
+// forGood migrates the tenant and completes the migration. It skips the canary, because one class
+// has no jobs.
 func (m *moves) forGood(target string) {
 	m.tb.Helper()
 	options := quick()
@@ -68,7 +69,7 @@ func (m *moves) forGood(target string) {
 	m.until(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 }
 
-// tested says what a cell was tested to carry.
+// tested sets a cell's tested capacity.
 func (m *moves) tested(cellName string, compute float64) {
 	m.tb.Helper()
 	conn := m.c.Conn("admin")
@@ -82,7 +83,7 @@ func (m *moves) tested(cellName string, compute float64) {
 // exitBlocked is the exit code of a plan that a gate blocks.
 const exitBlocked = 3
 
-// plan returns what fairlead migrate plan prints, with its exit code.
+// plan returns the output and the exit code of fairlead migrate plan.
 func (m *moves) plan(target string) (text string, code int) {
 	m.tb.Helper()
 	text, err := m.c.TryCLI(nil, "migrate", "plan", "--tenant", m.tenant, "--to", target, "-o", "table")

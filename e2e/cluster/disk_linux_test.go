@@ -12,8 +12,9 @@ import (
 // The exit code of an agent whose log's disk failed.
 const exitStorage = 74
 
-// A leader whose disk fails to sync ends by itself: another leads, and nothing that was acknowledged is lost. One whose disk hangs is control/consensus's
-// to test: a tracer that delays a call does not let the process go.
+// A leader exits when its disk fails to sync, another takes over, and no acknowledged job is lost.
+// Package control/consensus tests hung disks, because a tracer that delays a call keeps the process
+// from exiting.
 func TestDiskOfALeader(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

@@ -9,7 +9,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// A cell is emptied while its tenant is used: control moves it to where there is room, and nobody notices.
+// A cell is evacuated under load. Its tenant moves to a cell with free capacity, and no caller is
+// affected.
 func TestEvacuation(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{

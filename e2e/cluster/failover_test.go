@@ -9,10 +9,11 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// failoverMax is what no failover may take, whatever the machine does beside it. The aims are a median of 2.5 s and 5 s at most.
+// failoverMax limits a failover even on a busy machine. The targets are a median of 2.5 s and a
+// maximum of 5 s.
 const failoverMax = 20 * time.Second
 
-// Leaders are killed one after the other, and it is measured how long nobody is served.
+// Leaders are killed one at a time, and each outage is measured.
 func TestFailoverTimes(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{

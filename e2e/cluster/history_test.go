@@ -9,8 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// What callers did to one job, and what they were told. The model is that of one job on one machine that never fails; a history that it cannot
-// explain shows something lost, doubled or stale.
+// A history holds the calls on one job and their responses. The model is one machine that never
+// fails, so a history that it rejects has a lost, duplicated or stale result.
 
 // verb is a kind of operation.
 type verb int
@@ -48,7 +48,7 @@ type job struct {
 	end   string // succeeded or cancelled; empty: live
 }
 
-// step returns what the state may be after an operation; none when it cannot have been answered like that.
+// step returns the possible states after an operation, or none if its response is impossible.
 func step(was job, in asked, out told) []job {
 	after, ok := was, false
 	switch in.verb {
@@ -61,7 +61,7 @@ func step(was job, in asked, out told) []job {
 			}
 		}
 	case verbGrant:
-		// A lease may have expired without anybody being told, so that another grant is always possible.
+		// A lease may have expired silently, so another grant is always possible.
 		ok = was.id != "" && was.end == ""
 		after.token = in.token
 	case verbSucceed:
@@ -98,8 +98,9 @@ func outcomes(was, after job, ok bool, in asked, out told) []job {
 	case out.unknown:
 		return []job{was}
 	case out.refused:
-		// A refusal is right when the operation could not have taken effect, or had taken effect before: the caller repeated it. That of a
-		// success always is: the lease may have expired, and its next holder's grant been lost on the way.
+		// A rejection is valid if the operation could not apply, or if it is a retry of one that
+		// did. Rejecting a success is always valid: the lease may have expired, and the response
+		// with the next grant may be lost.
 		if !ok || in.verb == verbSubmit || in.verb == verbSucceed {
 			return []job{was}
 		}
@@ -152,7 +153,7 @@ func model() porcupine.Model {
 	return m.ToModel()
 }
 
-// The checker knows values of any type; these are what this model gives it.
+// These adapters convert the checker's untyped values.
 func inputOf(v any) asked {
 	in, ok := v.(asked)
 	if !ok {
@@ -190,7 +191,8 @@ func newHistory() *history { return &history{begin: time.Now()} }
 // now is the time of the history's clock, which never jumps.
 func (h *history) now() int64 { return int64(time.Since(h.begin)) }
 
-// note records an operation that began at call and has ended now. What is unknown may take effect at any time from its call on.
+// note records an operation that began at call and ends now. One with an unknown outcome may take
+// effect at any later time.
 func (h *history) note(client int, call int64, in asked, out told) {
 	end := h.now()
 	if out.unknown {
@@ -226,7 +228,7 @@ func (h *history) check(tb testing.TB) {
 	tb.Fatalf("the history is %s", result)
 }
 
-// The model accepts what may happen and refuses what may not.
+// The model accepts valid histories and rejects invalid ones.
 func TestHistoryModel(t *testing.T) {
 	const key = "k"
 	type op struct {

@@ -58,10 +58,10 @@ func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 	}
 	command := regexp.MustCompile(`(?m)^ +fairlead (.*)$`).FindStringSubmatch(report)[1]
 	c.CLI(nil, strings.Fields(command)...)
-	// The flood goes on, and would have done harm again in that time.
+	// The flood continues, and without the mitigation would have affected others again by now.
 	sees("top", `No SLO breach for ([6-9]|\d\d) s(?s:.*)Last incident: hooli`)
 
-	// Neither control nor the leader that saw it is needed to look back.
+	// The incident's history needs neither the control plane nor the former leader.
 	over := time.Now().UTC().Format(time.TimeOnly)
 	c.MustLead("cell-b").Process.Kill()
 	c.MustLead("cell-a").Process.Kill()
@@ -74,7 +74,7 @@ func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 	sees("incident --cell cell-a --from 10m --to "+over, `hooli +cause(?s:.*)acme +affected`)
 	sees("top", `cell-b (does|do) not respond`)
 
-	// A bundle has what is left, the dumps of replicas that do not lead included.
+	// A bundle has the data of the surviving agents, including followers' dumps.
 	bundle := <-bundled
 	whole := regexp.MustCompile(`"agents/.*",\s+"holds": ".*"\s+}`).FindAllString(bundle, -1)
 	if len(whole) != 3 || !strings.Contains(bundle, `"problem"`) {

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// An agent that was cut off from everybody for longer than gossip keeps trying is a member again soon after the cut, by nobody's doing. It takes two
-// minutes, so it runs when faults are asked for in rounds.
+// An agent that was partitioned for longer than gossip retries rejoins by itself. The test takes
+// two minutes, so it runs only when rounds of faults are requested.
 func TestMembershipHeals(t *testing.T) {
 	harness.NeedCluster(t)
 	if numberOf(t, roundsEnv, 0) == 0 {

@@ -18,14 +18,15 @@ import (
 const (
 	pool      = "cell-a"
 	dedicated = "cell-d"
-	// moveTimeout bounds a step of a migration on a busy machine. What is slow is measured, not timed out.
+	// moveTimeout limits a step of a migration, generously enough for a busy machine.
 	moveTimeout = 120 * time.Second
 )
 
-// movesEnv says how often a tenant is moved; more for the figures that docs/reference/benchmarks.md has.
+// movesEnv sets the number of migrations. Raise it for benchmark figures.
 const movesEnv = "FAIRLEAD_MIGRATION_ROUNDS"
 
-// standstillEnv says for how many seconds a source stands still at its fence, and cutEnv for how many a gateway is cut off after the source has let go of the tenant.
+// standstillEnv sets for how many seconds a source is suspended at its fence. cutEnv sets for how
+// many a gateway stays partitioned after the source has released the tenant.
 const (
 	standstillEnv = "FAIRLEAD_STANDSTILL_SECONDS"
 	cutEnv        = "FAIRLEAD_CUT_SECONDS"
@@ -139,7 +140,8 @@ func (m *moves) cutOver() {
 	}
 }
 
-// thereAndBack moves the tenant, takes it back, and returns how long that took from the command until the source serves and the target is wiped.
+// thereAndBack migrates the tenant and reverses the migration. It returns the time from the command
+// until the source serves and the target is wiped.
 func (m *moves) thereAndBack(target string) time.Duration {
 	m.tb.Helper()
 	m.start(target)
@@ -150,8 +152,8 @@ func (m *moves) thereAndBack(target string) time.Duration {
 	return time.Since(begin)
 }
 
-// A tenant moves to another cell, back and there again while it is used. It notices nothing: no call fails, no job is lost or run to an end twice, and
-// what it reads is so. Nor does its neighbour.
+// A tenant under load migrates to another cell, back, and there again. For it and its neighbour, no
+// call fails, no job is lost or finished twice, and no read is stale.
 func TestMigrationUnderLoad(t *testing.T) {
 	harness.NeedCluster(t)
 	c := whaleCluster(t, nil, 3)
@@ -189,8 +191,8 @@ func TestMigrationUnderLoad(t *testing.T) {
 	}
 }
 
-// With whoever takes part in a migration killed at any moment of it, again and again: it comes to one end, nothing is lost or done twice, and what is
-// read is so.
+// A migration's participants are killed repeatedly at random moments. It reaches one final state,
+// no job is lost or finished twice, and no read is stale.
 func TestMigrationSurvivesKills(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
@@ -226,7 +228,7 @@ func TestMigrationSurvivesKills(t *testing.T) {
 	whale.finish(t)
 }
 
-// victim is one of those who take part.
+// victim picks a participant of the migration.
 func (m *moves) victim(random *rand.Rand) *harness.Agent {
 	switch random.IntN(4) {
 	case 0:
@@ -259,8 +261,8 @@ func (m *moves) undo() {
 	m.until(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED, fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
 }
 
-// A source that stands still over the fence comes back to find the lane fenced, or moved, and accepts nothing: what its callers had in their hands is
-// repeated where the lane is.
+// A source that is suspended during the fence accepts nothing when it resumes. Calls in flight are
+// retried at the lane's new owner.
 func TestMigrationWithASourceThatStandsStill(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
@@ -278,8 +280,8 @@ func TestMigrationWithASourceThatStandsStill(t *testing.T) {
 	whale.finish(t)
 }
 
-// A gateway that was cut off while a tenant moved, and after its source had let go of it, goes on with what it knew: it is sent on, and never makes the
-// tenant anew where it was.
+// A gateway is partitioned until the source has released a migrated tenant. Its stale requests are
+// redirected, and never recreate the tenant at the source.
 func TestGatewayThatMissedTheMove(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

@@ -14,8 +14,8 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// scene is a cluster in which each cause is planted for a tenant named after it. Causes that
-// depend on what the whole cell does have a cell to themselves.
+// scene is a cluster with one tenant for each cause, named after it. Causes that depend on the
+// whole cell get their own cell.
 type scene struct {
 	*harness.Cluster
 
@@ -137,7 +137,7 @@ func (s scene) await(tenant string) *pb.Attainment {
 	return now
 }
 
-// checkNames wants the operator told whom a job waits behind, and its tenant not.
+// checkNames checks that only the operator sees which tenant a job waits behind.
 func (s scene) checkNames(job string) {
 	operator := s.CLI(nil, "job", "explain", job, "--tenant", "neighbour")
 	own := s.as("neighbour", "job", "explain", job)

@@ -225,8 +225,8 @@ func TestMaskedTenantFiresItsAlert(t *testing.T) {
 
 	cedar := c.Client("cedar")
 	runJobs(t, cedar, 3)
-	// An operation that only one tenant asks for, and that has never run, counts as misspelt and
-	// pages nobody. So alder asks for it too: one late job does not break its objective.
+	// An operation that one tenant uses and that has never run counts as misspelt and raises no
+	// alert. So alder uses it too: one late job does not breach its SLO.
 	for _, who := range []*client.Client{c.Client("alder"), cedar, cedar} {
 		_, err := who.Submit(t.Context(), client.Job{Operation: "rare"})
 		noError(t, err)

@@ -68,8 +68,7 @@ func floodGateways(t *testing.T, c *harness.Cluster, tenant, name string) int64 
 	return accepted.Load()
 }
 
-// Every limit lets exactly its bound in through three gateways. What was used stays used after the
-// leader is killed, and after a move.
+// Every limit is exact across three gateways. Usage survives a leader's death and a migration.
 func TestLimitsAreExactThroughThreeGateways(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

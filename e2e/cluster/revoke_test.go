@@ -15,8 +15,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// A revoked key dies within 5 s at every gateway, with what it holds open there, and stays dead when control is restored from a backup in which it
-// lives.
+// Within 5 s every gateway rejects a revoked API key and closes its open calls. The key stays
+// revoked when the control plane is restored from an earlier backup.
 func TestRevokedKeysDie(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{"cell-a": 1}, Gateways: 2, Tenants: []string{"acme"}})

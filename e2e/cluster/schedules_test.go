@@ -110,7 +110,7 @@ func TestSchedulesInACluster(t *testing.T) {
 	}
 }
 
-// runTicks starts a worker: no tenant is moved to a cell in which nobody runs its jobs.
+// runTicks starts a worker, because a tenant cannot migrate to a cell without one for its jobs.
 func runTicks(t *testing.T, c *harness.Cluster, cellName string) {
 	t.Helper()
 	handlers := worker.NewRegistry()

@@ -47,7 +47,7 @@ func startServer(t *testing.T, dir, flags string) *singleServer {
 	return s
 }
 
-// command returns a client command that has nothing but what the server printed.
+// command returns a client command that is configured only from the server's output.
 func (s *singleServer) command(words string) *exec.Cmd {
 	return fairlead(s.t, []string{
 		"FAIRLEAD_ADDR=" + s.Addr, "FAIRLEAD_CA_FINGERPRINT=" + s.CAFingerprint,

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// An application serves all its tenants with one key, through a gateway: those that there are, those
-// that its first jobs create, and none of another organization. It goes on while control is away.
+// One API key serves an organization's existing tenants and creates new ones on first use, but
+// serves no other organization. It keeps working while the control plane is down.
 func TestOneKeyForAllTenants(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

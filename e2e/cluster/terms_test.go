@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// A tenant's limits that came with feature level 2 are refused until the level is raised. Then the cell holds the tenant to them, also after it was started
-// anew while control was away.
+// The tenant limits of feature level 2 are rejected until the level is raised. The cell then
+// enforces them, even after it restarts without the control plane.
 func TestTermsNeedTheFeatureLevel(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

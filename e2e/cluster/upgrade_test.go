@@ -19,8 +19,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// drainTimeout bounds how long an agent that is asked to end may take: what is open is answered
-// first.
+// drainTimeout limits an agent's graceful shutdown, in which it finishes open calls.
 const drainTimeout = 60 * time.Second
 
 // releasedLevel is the highest feature level of harness.ReleasedCommit.
@@ -64,8 +63,7 @@ func (u *upgrade) lead(name string) {
 	})
 }
 
-// records returns what the cell's leader saves of its state: every record of it, and none of the
-// log's position.
+// records returns the records in the cell leader's snapshot, without the log position.
 func (u *upgrade) records(cellName string) [][]byte {
 	u.t.Helper()
 	file := filepath.Join(u.t.TempDir(), "saved")
@@ -113,10 +111,9 @@ func firstOf(a, b [][]byte) string {
 	return text.String()
 }
 
-// Agents of the last release and of this one run together in one log, under load, each leading in
-// turn, and the upgrade is taken back. No caller sees an error that it would not repeat the call
-// after, and both releases come to the same state. The feature level rises only when everybody
-// understands it.
+// Agents of the last release and of this one share a log under load and lead in turn, and then the
+// upgrade is rolled back. Callers see only retryable errors, and both releases reach the same
+// state. The feature level rises only when every agent supports it.
 func TestUpgradeAndBack(t *testing.T) {
 	harness.NeedCluster(t)
 	released, level := harness.Released(t), strconv.Itoa(command.FeatureLevelMax())

@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// variety makes a tenant's log hold what a plain load has not: jobs with every field and every
-// outcome, and promises of every kind. What it leaves behind changes no more for an hour.
+// variety adds jobs with every field and outcome, and policies of every kind. The resulting state
+// is stable for an hour.
 func variety(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 	t.Helper()
 	c.CLI(nil, "tenant", "update", tenant, "--reservation", "interactive=1,batch=0.5", "--limit",
@@ -83,7 +83,7 @@ func variety(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 	for name, outcome := range outcomes {
 		submit(&fairleadv1.JobSpec{
 			Operation: name,
-			// So long the job that stays held is charged nothing more, and the state stands still.
+			// For that long the running job gets no further charge, so the state is stable.
 			Cost:            (10 * time.Minute).Microseconds(),
 			ConcurrencyKeys: []*fairleadv1.ConcurrencyKey{{Key: "account", Max: 20}},
 		})

@@ -1,9 +1,9 @@
-// Package commands proves what a user meets at the outside: the real binary and a real server take what is right, and answer what is wrong with
-// an error that says which field, which bound, and what to do.
+// Package commands tests the real binary and server from outside. They accept valid input, and
+// reject invalid input with an error that names the field, the limit and the remedy.
 //
-// Bad input is tried twice. By RPC, over every protocol and as raw bytes, against a server in the test's own process: rpc_test.go,
-// raw_test.go and a fuzz test. By command line, as scripts in testdata against `fairlead dev` in a process of its own, together with the
-// whole life of a job, every output format and every exit code.
+// The RPC tests and a fuzz test use every protocol, and raw bytes, against a server in process. The
+// scripts in testdata run commands against `fairlead dev`, and also cover a job's life, every
+// output format and every exit code.
 package commands
 
 import (

@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// answer is what came back for raw bytes.
+// answer is the response to a raw request.
 type answer struct {
 	status int
 	header http.Header
@@ -31,7 +31,7 @@ type answer struct {
 	isConnectError bool
 }
 
-// send makes a request by hand.
+// send makes a raw HTTP request.
 func send(tb testing.TB, method, path string, header http.Header, body []byte) answer {
 	tb.Helper()
 	r, err := http.NewRequestWithContext(tb.Context(), method, shared.start(tb).Addr()+path, bytes.NewReader(body))
@@ -61,7 +61,7 @@ var raw = func() *http.Client {
 	return &http.Client{Transport: &http.Transport{Protocols: &p, DisableCompression: true}}
 }()
 
-// read finds what a Connect error says.
+// read parses a Connect error.
 func (a *answer) read() {
 	var e struct {
 		Code, Message string
@@ -94,7 +94,8 @@ func headers(tb testing.TB, key, contentType string) http.Header {
 
 const jsonType = "application/json"
 
-// What is no message at all is refused before a handler sees it: with the field or the place in the text, and the word for what is wrong.
+// A malformed message is rejected before its handler runs. The error has a reason, and the field or
+// the position in the text.
 func TestBadBytes(t *testing.T) {
 	before := books(t)
 	submit := fairleadv1connect.JobServiceSubmitProcedure
@@ -151,7 +152,7 @@ func TestBadBytes(t *testing.T) {
 			t.Errorf("%s: an answer of %d bytes", name, len(a.message))
 		}
 	}
-	// NaN is a number for a weight, as JSON has it: the field's own bound refuses it, typed.
+	// Protobuf's JSON allows NaN, so the weight's own range check must reject it.
 	a := send(t, http.MethodPost, fairleadv1connect.TenantServiceCreateTenantProcedure, headers(t, "admin", jsonType), []byte(`{"id": "t", "weight": "NaN"}`))
 	if a.code != "invalid_argument" || a.reason != "BAD_FIELD" || a.field != "weight" || !strings.Contains(a.message, "0 to 1000000") {
 		t.Errorf("a weight of NaN: %s", a.body)
@@ -161,7 +162,7 @@ func TestBadBytes(t *testing.T) {
 	}
 }
 
-// What is wrong with the request around the message is said in the protocol's own way.
+// A malformed HTTP request gets the protocol's own error.
 func TestBadRequests(t *testing.T) {
 	submit := fairleadv1connect.JobServiceSubmitProcedure
 	body := []byte(`{"job": {"operation": "op"}}`)
@@ -203,7 +204,7 @@ func TestBadRequests(t *testing.T) {
 			t.Errorf("%s: WWW-Authenticate is missing", name)
 		}
 	}
-	// A mutation is no GET, however it is dressed up; what only reads may be one.
+	// Only procedures without side effects accept GET.
 	query := "?connect=v1&encoding=json&message=" + `%7B%22job%22:%7B%22operation%22:%22op%22%7D%7D`
 	for _, procedure := range procedures() {
 		if onlyReads(t, procedure) {
@@ -224,7 +225,7 @@ func TestBadRequests(t *testing.T) {
 	}
 }
 
-// procedures lists what the API has, by its schema.
+// procedures lists the API's procedures from its schema.
 func procedures() []string {
 	var out []string
 	protoregistry.GlobalFiles.RangeFilesByPackage("fairlead.v1", func(f protoreflect.FileDescriptor) bool {
@@ -254,8 +255,8 @@ func keyFor(procedure string) string {
 	}
 }
 
-// FuzzProcedures posts any bytes to each procedure, in each form, with a key that may call it: the answer is an answer, and never says that
-// the server broke.
+// FuzzProcedures posts arbitrary bytes to each procedure, in each encoding, with an authorized API
+// key. The response must be well formed and never an internal error.
 func FuzzProcedures(f *testing.F) {
 	forms := []string{jsonType, "application/proto", "application/grpc", "application/grpc+json", "application/grpc-web", "application/connect+json"}
 	for i := range procedures() {
@@ -279,7 +280,7 @@ func FuzzProcedures(f *testing.F) {
 		h.Set("Connect-Timeout-Ms", "300") // polls and waits end
 		h.Set("Grpc-Timeout", "300m")
 		a := send(t, http.MethodPost, p, h, body)
-		// Internal is also what gRPC's specification has for a frame that breaks its protocol.
+		// The gRPC specification also uses Internal for a malformed frame.
 		const grpcUnknown, grpcInternal = "2", "13"
 		switch {
 		case a.status == http.StatusInternalServerError, a.code == "internal", a.code == "unknown", a.grpcStatus == grpcUnknown:
@@ -292,7 +293,7 @@ func FuzzProcedures(f *testing.F) {
 	})
 }
 
-// onlyReads reports whether the schema says of a procedure that it has no side effects.
+// onlyReads reports whether the schema declares a procedure free of side effects.
 func onlyReads(t *testing.T, procedure string) bool {
 	t.Helper()
 	name := strings.ReplaceAll(strings.TrimPrefix(procedure, "/"), "/", ".")

@@ -11,7 +11,8 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// A worker waits for a job when its key is revoked: the wait ends within 5 s, and a job that comes after that is another worker's.
+// Revoking a waiting worker's API key ends its poll within 5 s, and later jobs go to another
+// worker.
 func TestRevokedWorkerGetsNoJob(t *testing.T) {
 	t.Parallel()
 	admin := as(t, "admin")

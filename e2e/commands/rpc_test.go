@@ -54,7 +54,7 @@ func as(t *testing.T, name string, opts ...connect.ClientOption) api {
 	return dial(t, token(t, shared.start(t), name), opts...)
 }
 
-// accepted is what the server has taken so far: bad input must not change it.
+// accepted returns the server's count of accepted jobs, which bad input must not change.
 type accepted struct {
 	jobs, tenants, keys int
 }
@@ -83,7 +83,7 @@ func books(t *testing.T) accepted {
 	return accepted{int(status.GetAcceptedTotal()), len(tenants.GetTenants()), live}
 }
 
-// fault is a call that has to be refused, by whose key it is made, and how.
+// fault is an invalid call, with its API key and the expected error.
 type fault struct {
 	as     string
 	call   func(context.Context, api) error
@@ -93,7 +93,7 @@ type fault struct {
 	words  []string // that the message says: the value and the bound
 }
 
-// submitting is a submission of a good job but for what change does to it.
+// submitting returns a call that submits a valid job after change has modified it.
 func submitting(field string, change func(*fairleadv1.JobSpec), words ...string) fault {
 	return fault{
 		as: "acme", code: connect.CodeInvalidArgument, reason: "BAD_FIELD", field: "job." + field, words: words,
@@ -168,7 +168,7 @@ func badJobs() map[string]fault {
 	}
 }
 
-// refusing is a fault of a field of another call than Submit.
+// refusing describes an invalid field in a call other than Submit.
 func refusing(as, field string, call func(context.Context, api) error, words ...string) fault {
 	return fault{as: as, call: call, code: connect.CodeInvalidArgument, reason: "BAD_FIELD", field: field, words: words}
 }
@@ -275,7 +275,7 @@ func badAdministration() map[string]fault {
 	return m
 }
 
-// Every kind of bad input is refused by every protocol with the same code, reason, field and bound, and leaves nothing behind.
+// Every protocol rejects bad input with the same code, reason, field and limit, and stores nothing.
 func TestBadInputByRPC(t *testing.T) {
 	before := books(t)
 	for protocol, opts := range protocols() {
@@ -306,7 +306,7 @@ func TestBadInputByRPC(t *testing.T) {
 	}
 }
 
-// In a batch only what is at fault is refused, and an operation that nobody has heard of is as good as any.
+// SubmitBatch rejects only the invalid jobs. An unknown operation is valid.
 func TestBatchByRPC(t *testing.T) {
 	for protocol, opts := range protocols() {
 		resp, err := as(t, "acme", opts...).SubmitBatch(t.Context(), &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{
@@ -323,7 +323,8 @@ func TestBatchByRPC(t *testing.T) {
 	}
 }
 
-// A key that stands for another body is refused by naming the first job; the same body is that job.
+// Reusing an idempotency key returns the first job if the body is the same, and otherwise an error
+// that names that job.
 func TestKeyTakenByRPC(t *testing.T) {
 	for protocol, opts := range protocols() {
 		c := as(t, "acme", opts...)
@@ -346,7 +347,8 @@ func TestKeyTakenByRPC(t *testing.T) {
 	}
 }
 
-// Another tenant's job is not found by any call, in the words for one that never was; what is no id is a fault.
+// Another tenant's job gets the same error as a job that never existed. A malformed ID is invalid
+// input.
 func TestAnothersJobByRPC(t *testing.T) {
 	theirs, err := as(t, "globex").Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 	if err != nil {
@@ -395,7 +397,8 @@ func TestAnothersJobByRPC(t *testing.T) {
 	}
 }
 
-// A key does what its scopes say, dies with the answer to its revocation, and says no more to a stranger than to a former friend.
+// An API key is limited to its scopes and stops working once its revocation returns. Revoked and
+// unknown keys get the same error.
 func TestKeysByRPC(t *testing.T) {
 	admin := as(t, "admin")
 	for protocol, opts := range protocols() {

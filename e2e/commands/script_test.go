@@ -28,17 +28,17 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// awaitMax bounds waiting for what is sure to happen, on a machine that does much else.
+// awaitMax limits the wait for an expected event on a busy machine.
 const awaitMax = 60 * time.Second
 
-// scriptMax bounds all scripts together: a command that should have ended must not hold up whoever runs the tests.
+// scriptMax limits all scripts together, so that a hung command cannot block the test run.
 const scriptMax = 4 * time.Minute
 
 // sample names the scripts that run without FAIRLEAD_FULL: every command is a process of its own.
 var sample = []string{"life", "restart"}
 
-// TestScripts runs testdata/script against the real binary. Each script has a working directory of its own; what it leaves running is
-// interrupted at its end.
+// TestScripts runs testdata/script against the real binary. Each script has its own working
+// directory, and its processes are interrupted when it ends.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -83,7 +83,7 @@ func command(n int, run func(ts *testscript.TestScript, args []string) error) fu
 	}
 }
 
-// until looks at done until it is nil.
+// until polls done until it returns nil.
 func until(done func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), awaitMax) //nolint:forbidigo // a script's command is given no context
 	defer cancel()
@@ -163,7 +163,7 @@ func await(ts *testscript.TestScript, args []string) error {
 	})
 }
 
-// keep makes a variable of the last standard output, or of the part of it that a pattern's group matches.
+// keep stores the last standard output in a variable, or the part that a pattern's group matches.
 func keep(ts *testscript.TestScript, args []string) error {
 	value := strings.TrimSpace(ts.ReadFile("stdout"))
 	if len(args) > 1 {
@@ -235,7 +235,7 @@ func gone(ts *testscript.TestScript, args []string) error {
 		if there := p.Signal(syscall.Signal(0)) == nil; !there {
 			return nil
 		}
-		// One that nobody has waited for has ended, too.
+		// A zombie process has exited too.
 		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && strings.Contains(string(stat), ") Z ") {
 			return nil
 		}
@@ -243,8 +243,8 @@ func gone(ts *testscript.TestScript, args []string) error {
 	})
 }
 
-// target starts an HTTP server that jobs can be posted to, and keeps its address under a name: /echo answers the job's payload, /refuse says
-// that no retry can help, /break fails.
+// target starts an HTTP server for jobs and stores its address in a variable. /echo returns the
+// payload, /refuse fails permanently, and /break fails temporarily.
 func target(ts *testscript.TestScript, args []string) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /echo", func(w http.ResponseWriter, r *http.Request) {

@@ -29,7 +29,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// stored is what a log's directory holds: a snapshot, if there is one, and the entries behind it.
+// stored is the content of a log's directory: an optional snapshot and the later entries.
 type stored struct {
 	snapshot []byte
 	entries  []entry
@@ -40,8 +40,8 @@ type entry struct {
 	data  []byte
 }
 
-// Apply implements consensus.StateMachine, as do the others: it takes in what is stored and nothing
-// more.
+// Apply implements consensus.StateMachine. Like the other methods, it only collects the stored
+// data.
 func (s *stored) Apply(index uint64, data []byte) any {
 	s.entries = append(s.entries, entry{index, bytes.Clone(data)})
 	return nil
@@ -76,7 +76,7 @@ func readLog(t *testing.T, dir, id string) *stored {
 	return s
 }
 
-// into lets a state machine have what is stored.
+// into loads the stored data into a state machine.
 func (s *stored) into(t *testing.T, m interface {
 	Apply(index uint64, data []byte) any
 	Restore(r io.Reader) error
@@ -121,7 +121,7 @@ func (l *memoryLog) Propose(data []byte) replica.Proposal {
 func (l *memoryLog) Position() (index, snapshot uint64, size int64) { return l.index, 0, 0 }
 func (l *memoryLog) Verify(context.Context) error                   { return nil }
 
-// noLog is control's log for a server that is only asked.
+// noLog is the control plane's log for a read-only server.
 type noLog struct{}
 
 func (noLog) Propose(context.Context, []byte) (any, error) { return nil, consensus.ErrNotApplied }
@@ -331,7 +331,7 @@ func clusterOpens(t *testing.T, release string) {
 	})
 }
 
-// checkSaved reads what the released fairlead cluster snapshot save wrote.
+// checkSaved reads a file from the released fairlead cluster snapshot save.
 func checkSaved(t *testing.T, file string, control bool) {
 	t.Helper()
 	f, err := os.Open(file)

@@ -27,7 +27,7 @@ var record = flag.Bool("record", false, "let the released binary write the fixtu
 // object is a message in JSON.
 type object = map[string]any
 
-// user uses a server as anybody does who has its keys.
+// user calls a server's public API.
 type user struct {
 	t    *testing.T
 	addr string
@@ -149,7 +149,7 @@ func (u *user) lease(operation, duration string) (id, token string) {
 	return "", ""
 }
 
-// finish runs the next job of an operation, with what came of it.
+// finish leases the next job of an operation and reports an outcome.
 func (u *user) finish(operation string, outcome object) string {
 	u.t.Helper()
 	id, token := u.lease(operation, "60s")
@@ -248,8 +248,8 @@ func (u *user) askJobs(cellName, key string) {
 	}
 }
 
-// askKeys asks for what the idempotency keys of jobs do: the same submission again is the same job,
-// and another one under its key is refused.
+// askKeys records how idempotency keys behave: a repeated submission returns the same job, and a
+// different one is rejected.
 func (u *user) askKeys(cellName, key string) {
 	u.t.Helper()
 	u.ask(cellName, key, "JobService/Submit", object{"job": object{
@@ -269,7 +269,7 @@ func (u *user) askKeys(cellName, key string) {
 	}
 }
 
-// promises makes an organization, tenants with every kind of promise, and keys of which one is
+// promises creates an organization, tenants with every kind of policy, and API keys, one of them
 // revoked.
 func (u *user) promises() {
 	u.t.Helper()
@@ -316,7 +316,7 @@ func (u *user) promises() {
 	}
 }
 
-// askControl records all that an operator can see of what is promised.
+// askControl records the policies as an operator sees them.
 func (u *user) askControl() {
 	u.t.Helper()
 	u.ask("", "admin", "TenantService/ListTenants", object{"pageSize": 500})

@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// recording is what a released binary answered about the data beside it.
+// recording holds a released binary's responses about a fixture.
 type recording struct {
 	Release string            `json:"release"`
 	Taken   time.Time         `json:"taken"`
@@ -25,7 +25,7 @@ type recording struct {
 	Asked   []question        `json:"asked"`
 }
 
-// question is one call and its answer. What is asked changes nothing.
+// question is a read-only call and its response.
 type question struct {
 	Key    string          `json:"key"`
 	Cell   string          `json:"cell,omitempty"` // whose data answers it; empty for control's
@@ -160,8 +160,7 @@ func live(message map[string]any, name string) bool {
 		[]string{"leader", "lastSeen", "gates", "generation", "progress", "workers"}, name)
 }
 
-// differences returns where got lacks what want has. Fields that want does not have are new, and
-// allowed.
+// differences lists the values of want that got lacks. New fields in got are allowed.
 func differences(at string, want, got any) []string {
 	switch want := want.(type) {
 	case map[string]any:

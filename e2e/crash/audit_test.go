@@ -13,8 +13,9 @@ import (
 
 func durationOf(d time.Duration) *durationpb.Duration { return durationpb.New(d) }
 
-// audit compares the server's books with the ledger, while work goes on: every job that was acknowledged is there, under its key, and what
-// had ended has ended as before. Of sample jobs that have ended it looks at the results, too; of all when sample is negative.
+// audit compares the server's state with the ledger under load. Every acknowledged job must exist
+// under its idempotency key, and finished jobs must keep their outcome. It also checks the results
+// of sample finished jobs, or of all if sample is negative.
 func (l *load) audit(rng *rand.Rand, sample int) {
 	l.t.Helper()
 	acked, before := l.books.snapshot() // before the list: what is acknowledged or ends later may be missing from it
@@ -54,7 +55,7 @@ func (l *load) audit(rng *rand.Rand, sample int) {
 	l.auditResults(ended)
 }
 
-// auditResults looks at whole jobs.
+// auditResults checks jobs with their results.
 func (l *load) auditResults(entries []*entry) {
 	const readers = 8
 	next := make(chan *entry)
@@ -78,7 +79,7 @@ func (l *load) auditResults(entries []*entry) {
 	wg.Wait()
 }
 
-// auditAll is the last audit, once every job has ended: twice, with a kill in between, and nothing may differ.
+// auditAll audits all finished jobs before and after a kill, and requires equal results.
 func (l *load) auditAll(rng *rand.Rand) {
 	l.t.Helper()
 	for range 2 {

@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// TestDamagedLogStopsTheServer flips a byte in the middle of the cell's log. The server refuses to start, says what is damaged and where, and
-// deletes nothing; with the byte as it was, everything is there again.
+// TestDamagedLogStopsTheServer flips a byte in the cell's log. The server exits, reports the damage
+// and its position, and deletes nothing. Restoring the byte restores all jobs.
 func TestDamagedLogStopsTheServer(t *testing.T) {
 	t.Parallel()
 	const jobs = 2000
@@ -60,7 +60,8 @@ func TestDamagedLogStopsTheServer(t *testing.T) {
 	}
 }
 
-// middleOfLog returns the largest file of the cell's log and a place in the middle of what is written in it: its files are allocated whole.
+// middleOfLog returns the log's largest file and the middle of its written part. The files are
+// preallocated.
 func middleOfLog(t *testing.T, dir string) (path string, at int) {
 	t.Helper()
 	written := 0

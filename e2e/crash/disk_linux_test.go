@@ -17,11 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disk is a file system that can lose power. SIGKILL cannot show that a server syncs what it
-// acknowledges, since the kernel's page cache outlives the process. This file system remembers how to
-// undo whatever was not synced, and does that when the power is cut: writes and sizes until the file is
-// synced, names until their directory is. That is the least that POSIX promises, and harder than what
-// usual file systems do.
+// disk is a file system that can lose power. SIGKILL cannot reveal a missing sync, because the page
+// cache outlives the process. A power cut undoes writes and sizes unless the file was synced, and
+// names unless their directory was. That is the minimum that POSIX guarantees, and stricter than
+// common file systems.
 type disk struct {
 	t     *testing.T
 	at    string // where it is mounted
@@ -44,7 +43,7 @@ type undo struct {
 	do    func() error
 }
 
-// newDisk returns a mounted disk. The test is skipped where nobody may mount one.
+// newDisk returns a mounted disk. It skips the test if mounting is not permitted.
 func newDisk(t *testing.T, lies bool) *disk {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -108,8 +107,8 @@ func (d *disk) unmount() {
 	}
 }
 
-// cut loses everything that was not synced, and mounts what is left. It returns what that was, each kind
-// once. Whoever had files open on the disk must have been killed before.
+// cut discards all unsynced changes, remounts the disk, and returns the kinds of changes that were
+// lost. Processes with open files must be killed first.
 func (d *disk) cut() (lost []string) {
 	d.t.Helper()
 	if err := d.server.Unmount(); err != nil {
@@ -135,7 +134,7 @@ func (d *disk) cut() (lost []string) {
 	return lost
 }
 
-// synced forgets how to undo what was done to an inode.
+// synced drops an inode's undo records.
 func (d *disk) synced(inode uint64) {
 	if !d.lies {
 		d.undos = slices.DeleteFunc(d.undos, func(u undo) bool { return u.inode == inode })
@@ -148,7 +147,7 @@ func (d *disk) keep() string {
 	return filepath.Join(d.trash, fmt.Sprint(d.saved))
 }
 
-// node is a file or a directory of a disk. Its methods note how to undo what they do.
+// node is a file or a directory of a disk. Its methods record how to undo their changes.
 type node struct {
 	*fs.LoopbackNode
 	disk *disk

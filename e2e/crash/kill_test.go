@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// TestKilledServerLosesNothing kills the server again and again in the middle of submissions, leases and completions: no acknowledged job is
-// lost, none is taken as finished twice, and each ends with the right result.
+// TestKilledServerLosesNothing kills the server repeatedly under load. No acknowledged job is lost
+// or finished twice, and each has the correct result.
 func TestKilledServerLosesNothing(t *testing.T) {
 	t.Parallel()
 	seed := newSeed(t)
@@ -51,7 +51,8 @@ func TestKilledServerLosesNothing(t *testing.T) {
 		"ready again after %v (median), %v (longest)", loops, acked, l.books.repeats, l.unknown.Load(), taken, ready[loops/2], ready[loops-1])
 }
 
-// TestTerminatedServerLosesNothing asks the server to stop in the middle of it all: it exits in order and in time, and nothing is lost.
+// TestTerminatedServerLosesNothing stops the server under load. It exits cleanly and in time, and
+// loses nothing.
 func TestTerminatedServerLosesNothing(t *testing.T) {
 	t.Parallel()
 	harness.NeedSignals(t)
@@ -77,7 +78,8 @@ func TestTerminatedServerLosesNothing(t *testing.T) {
 	l.auditAll(rng)
 }
 
-// underWay waits until submissions and outcomes are acknowledged by the present process, and then for a random moment.
+// underWay waits until the current process has acknowledged submissions and outcomes, and then for
+// a random time.
 func (l *load) underWay(rng *rand.Rand) {
 	l.t.Helper()
 	acked, taken := l.books.counts()

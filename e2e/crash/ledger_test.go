@@ -34,7 +34,7 @@ type applied struct {
 	Result string `json:"result"`
 }
 
-// ledger is what was acknowledged. Contradictions fail the test as they are seen.
+// ledger records acknowledged calls. A contradiction fails the test immediately.
 type ledger struct {
 	t *testing.T
 
@@ -98,7 +98,7 @@ func (l *ledger) cancelling(e *entry) {
 	e.cancelled = true
 }
 
-// saw notes a job that has ended as the server shows it. full says that it came with its result.
+// saw records a finished job as the server returned it. full is true if it includes its result.
 func (l *ledger) saw(e *entry, job *fairleadv1.Job, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,7 +125,7 @@ func (l *ledger) saw(e *entry, job *fairleadv1.Job, full bool) {
 	}
 }
 
-// checkLocked compares how e ended with what was acknowledged of it.
+// checkLocked compares the outcome of e with the acknowledged calls.
 func (l *ledger) checkLocked(e *entry) error {
 	a, taken := l.applied[e.id]
 	switch e.end.state {
@@ -181,7 +181,7 @@ func (l *ledger) snapshot() (entries []*entry, ended map[*entry]bool) {
 	return slices.Clone(l.acked), ended
 }
 
-// find returns the entry of a job that the server has; nil when nobody ever submitted its key.
+// find returns a job's entry, or nil if its idempotency key was never submitted.
 func (l *ledger) find(tenant string, job *fairleadv1.Job) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,17 +1,17 @@
-// Package crash proves the first promise with real processes: what was accepted is durable, whatever happens to the process that accepted it.
+// Package crash tests with real processes that an accepted job is durable.
 //
-// Clients of several tenants submit with keys, repeat what they do not know the outcome of, and cancel; workers inside and outside the test
-// lease, run and report; and the server, or a worker process, is killed with SIGKILL at moments that a seeded random source chooses. A ledger
-// keeps what was acknowledged, and an audit compares the server's books with it after every restart.
+// Clients of several tenants submit with idempotency keys, retry unknown outcomes, and cancel,
+// while workers run the jobs. The server or a worker gets SIGKILL at random moments. A ledger
+// records the acknowledged calls, and an audit compares the server's state with it after every
+// restart.
 //
-// SIGKILL leaves the kernel its page cache, so that it says nothing of what was synced. On Linux another test puts the server on a file system
-// that loses power: what was not synced is gone.
+// The page cache survives SIGKILL, so on Linux another test uses a file system that loses unsynced
+// data.
 //
-// It holds no in-process shortcut: the server is the binary that users run. What single files of the log survive is the consensus package's
-// to show.
+// The server is always the real binary. Package consensus tests damage to individual log files.
 //
-// Variables of the environment: FAIRLEAD_KILL_LOOPS is how often the server is killed, a few times by default; FAIRLEAD_SEED repeats the choices
-// of a run, though not the timing of the machine.
+// FAIRLEAD_KILL_LOOPS sets the number of kills. FAIRLEAD_SEED repeats a run's random choices, but
+// not its timing.
 package crash
 
 import (

@@ -13,8 +13,9 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// TestPausedServerGivesGrace stops the server for longer than the leases last. When it goes on, every lease has its full duration again: an
-// outcome that comes well after the lease's original end is taken, and what is not heard of goes back one duration later, not at once.
+// TestPausedServerGivesGrace suspends the server for longer than the leases last. When it resumes,
+// every lease is renewed in full: a late outcome is accepted, and an unreported job is retried only
+// after one more lease duration.
 func TestPausedServerGivesGrace(t *testing.T) {
 	harness.NeedFull(t, "it takes a quarter of a minute, most of it a pause")
 	t.Parallel()
@@ -73,7 +74,7 @@ func TestPausedServerGivesGrace(t *testing.T) {
 			t.Errorf("job %s has attempt %d, %d lost", job.GetId(), job.GetAttempt(), job.GetLostAttempts())
 		}
 	}
-	// The one that nobody reported.
+	// This job was never reported.
 	harness.Eventually(t, lease+20*time.Second, "the silent lease is over", func() bool {
 		job, err := c.Get(t.Context(), leases[0].GetJobId())
 		if err != nil {

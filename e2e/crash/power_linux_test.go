@@ -11,9 +11,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// TestPowerCutLosesNothing cuts the power of the server's machine again and again in the middle of
-// submissions, leases and completions. What the server had not synced is gone; what it acknowledged is
-// there.
+// TestPowerCutLosesNothing cuts the power repeatedly under load. Unsynced data is lost, but every
+// acknowledged call survives.
 func TestPowerCutLosesNothing(t *testing.T) {
 	t.Parallel() // some leases have to run out, which takes their time and no work
 	seed := newSeed(t)
@@ -60,7 +59,7 @@ func TestPowerCutShowsMissingSyncs(t *testing.T) {
 	server.Kill()
 }
 
-// TestDiskForgets shows what the disk keeps and what it loses.
+// TestDiskForgets checks which changes survive a power cut.
 func TestDiskForgets(t *testing.T) {
 	disk := newDisk(t, false)
 	write := func(name, text string, sync bool) {

@@ -23,7 +23,7 @@ const (
 	workerRole = "worker"
 )
 
-// payload is what a job carries in.
+// payload is a job's input.
 type payload struct {
 	N         int    `json:"n"`
 	Text      string `json:"text"`
@@ -31,7 +31,7 @@ type payload struct {
 	FailFirst bool   `json:"fail_first"` // its first attempt fails
 }
 
-// result is what a job carries out: something that follows from the payload, and which execution it was.
+// result is a job's output. It is derived from the payload and identifies the execution.
 type result struct {
 	Sum string `json:"sum"`
 	By  string `json:"by"`
@@ -96,8 +96,8 @@ func (w witness) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fa
 	return answer, nil
 }
 
-// newWorker returns a worker whose taken outcomes are told to took. It has so many Reports in
-// flight.
+// newWorker returns a worker that passes its accepted outcomes to took, with the given number of
+// Reports in flight.
 func newWorker(conn *client.Conn, reports int, took func(applied)) (*worker.Worker, error) {
 	service := worker.Connect(conn)
 	return worker.New(worker.Config{
@@ -106,7 +106,8 @@ func newWorker(conn *client.Conn, reports int, took func(applied)) (*worker.Work
 	}, registry())
 }
 
-// workerArgs say where a worker process leases from. The token goes as a plain string: a client.Token would be masked.
+// workerArgs configure a worker process. The token is a string, because a client.Token would be
+// masked.
 type workerArgs struct{ Addr, Token string }
 
 // runWorkerRole is a worker process that makes plain calls. It prints each outcome that was taken

@@ -20,12 +20,13 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// The bounds of what is waited for. A machine that also runs other tests may take long for each.
+// The timeouts are generous, because other tests may share the machine.
 const (
 	commandTimeout = 8 * time.Minute
 	waitTimeout    = 3 * time.Minute
 	callTimeout    = 10 * time.Second
-	// timeNeeded is how much of the test's own time-out has to be left once the image is built, and timeToClean what is kept to take all down.
+	// timeNeeded is how much of the test's timeout must remain after building the image.
+	// timeToClean is reserved for removing the cluster.
 	timeNeeded  = 4 * time.Minute
 	timeToClean = time.Minute
 )
@@ -127,7 +128,7 @@ func (c *cluster) build() {
 	c.run("docker", "build", "-q", "-t", c.image, "-f", filepath.Join(c.root, "Dockerfile"), dir)
 }
 
-// output runs a command and returns what it wrote to standard output.
+// output runs a command and returns its standard output.
 func (c *cluster) output(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -154,7 +155,8 @@ func (c *cluster) run(args ...string) string {
 	return out
 }
 
-// needTime skips the rest of the test when the time that go test gave is used up: that is the machine's load, and says nothing of the cluster.
+// needTime skips the rest of the test at its deadline, which reflects the machine's load and not
+// the cluster.
 func (c *cluster) needTime() {
 	c.t.Helper()
 	if c.ctx.Err() != nil {
@@ -193,7 +195,7 @@ func (c *cluster) submit(tenant, payload string) string {
 	return c.cli("--token-file", "/pki/keys/"+tenant+".key", "job", "submit", "echo", "--payload", payload, "--wait", "--wait-timeout", "2m")
 }
 
-// up starts what does not run, and waits until the workers do, which is when everything serves.
+// up starts the stopped services. It waits for the workers, which start last.
 func (c *cluster) up() {
 	c.t.Helper()
 	c.do("up", "-d")
@@ -212,7 +214,7 @@ func (c *cluster) down() {
 	}
 }
 
-// healthy waits until the engine says of each container that it is.
+// healthy waits until Docker reports each container as healthy.
 func (c *cluster) healthy(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
@@ -242,7 +244,7 @@ func (c *cluster) config(keyFile string) client.Config {
 	}
 }
 
-// leader returns who leads a cell's log, or control's for no cell, once somebody other than one does.
+// leader waits for a leader that differs from other. An empty cellName selects the control plane.
 func (c *cluster) leader(cellName, other string) string {
 	c.t.Helper()
 	conn, err := client.Dial(c.config("admin.key"))
@@ -328,7 +330,7 @@ func (c *cluster) completed(l *load) {
 	})
 }
 
-// TestCompose walks through what the README says of the cluster.
+// TestCompose follows the README's instructions for the cluster.
 func TestCompose(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

@@ -10,13 +10,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// side is one flow of one level of the tree: what it was charged by weight.
+// side is a flow at one level of the tree, with its weighted charges.
 type side struct {
 	weight, charged, largest float64 // largest single charge
 }
 
-// TestPairsStayClose keeps everybody backlogged and holds each pair of flows of one parent, organizations among themselves and tenants
-// inside one, to the discipline's bound at every moment: |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj.
+// TestPairsStayClose keeps every tenant backlogged and checks the fairness bound for each pair of
+// sibling flows at every moment: |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj.
 func TestPairsStayClose(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		load := drawWorkload(t)

@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched"
 )
 
-// bounds is what was promised of the numbers of jobs held at once, counted from the jobs' own records: a bound that is lowered under use
-// stops what would add to it, and ends nothing.
+// bounds checks the concurrency limits against the jobs' records. Lowering a limit blocks new jobs
+// but stops no running one.
 type bounds struct {
 	tenants map[cell.TenantID]int64
 	keys    map[heldKey]int64

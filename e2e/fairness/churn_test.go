@@ -11,9 +11,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestAnythingMayChange changes everything that can be in random worlds while they run: promises of tenants and organizations, who belongs
-// to whom, how many slots there are and what they offer. Refused promises change nothing. The scheduler's own check, what is held, the idle
-// slots and the reasons hold at every moment.
+// TestAnythingMayChange randomly changes policies, memberships, slots and offers during a run.
+// Rejected policies change nothing. The scheduler's invariants, running counts, idle slots and wait
+// reasons are checked at every moment.
 func TestAnythingMayChange(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) { anythingChanges(t, mixed(t, quickConfig()), 0) })
 }
@@ -76,7 +76,7 @@ func (c *churn) rate(most int64) cell.Rate {
 	return cell.Rate(1+c.rng.Int64N(most)) * 1000
 }
 
-// tenant promises some tenant something else.
+// tenant changes a random tenant's policy.
 func (c *churn) tenant() {
 	id := cell.TenantID(fmt.Sprintf("tenant-%d", c.rng.IntN(7)))
 	a := c.books[id]

@@ -9,7 +9,7 @@ import (
 // epoch is when every world begins.
 const epoch cell.Instant = 1_800_000_000e9
 
-// At one instant what ends comes first, then the word of it, then what arrives, then what is due by the clock alone.
+// Events at one instant run in this order: completions, their reports, arrivals, timers.
 const (
 	rankEnd = iota
 	rankReport

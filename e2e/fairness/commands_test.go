@@ -62,7 +62,7 @@ func (s *script) do(a args) string {
 	return ""
 }
 
-// run lets time pass, with a new leader now and then if it is said so.
+// run advances time, optionally with periodic leader changes.
 func (s *script) run(d, restarts time.Duration) {
 	for restarts > 0 && d > restarts {
 		s.r.run(restarts)
@@ -142,7 +142,7 @@ func (s *script) tenant(a args) string {
 	return answer
 }
 
-// promise hands policies in, and returns why they are refused.
+// promise submits policies, and returns the reasons for any rejections.
 func (s *script) promise(p *leader.Policy) string {
 	c := &leader.Call{Policy: p}
 	s.r.call(c, nil)
@@ -253,7 +253,7 @@ func (s *script) nameOf(id cell.JobID) string {
 	return "?"
 }
 
-// started says what started in the last run.
+// started lists the jobs that started in the last run.
 func (s *script) started(how string) string {
 	s.t.Helper()
 	starts := s.r.starts[s.shown:]
@@ -333,7 +333,7 @@ func (s *script) job(a args) string {
 	}
 }
 
-// state says how a job stands, or checks it and says nothing when it is so.
+// state prints a job's state, or checks it silently.
 func (s *script) state(a args, p *plan) string {
 	j := s.r.state.Job(p.id)
 	if j == nil {
@@ -352,7 +352,7 @@ func (s *script) state(a args, p *plan) string {
 	return ""
 }
 
-// result hands a call in, and returns why it came to nothing.
+// result submits a call, and returns the reason if it fails.
 func (s *script) result(p *plan, c *leader.Call, result *engine.Result) string {
 	s.r.call(c, nil)
 	s.r.run(0)

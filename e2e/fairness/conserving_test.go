@@ -13,8 +13,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// mixed draws a world with everything in it: both classes, several offer sets, organizations, every kind of promise and cap, jobs with keys
-// and without, that come in floods, one by one, or not for a while, and say what they cost, or something else.
+// mixed draws a world with both classes, several offer sets, organizations, and every kind of
+// policy and limit. Jobs vary in their concurrency keys, their arrival patterns and the accuracy of
+// their declared costs.
 func mixed(t *rapid.T, cfg sched.Config) *world {
 	for i := range cfg.Bulkheads {
 		b := &cfg.Bulkheads[i]
@@ -82,8 +83,8 @@ func (w *world) flood(t *rapid.T, c *claimant) {
 	w.at(w.now, rankArrive, burst)
 }
 
-// TestNoSlotIdles looks at every moment at which no more was granted: whatever waits beside a free slot that offers its operation is held
-// up by a cap that the world sees in its own books; and what is held is what runs.
+// TestNoSlotIdles checks after each dispatch that a job waits despite a suitable free slot only if
+// the model finds a limit that blocks it, and that the running counts match.
 func TestNoSlotIdles(t *testing.T) {
 	cases(t, 15, func(t *rapid.T) {
 		w := mixed(t, quickConfig())
@@ -118,7 +119,7 @@ func (w *world) idle(t *rapid.T) {
 	}
 }
 
-// hardCap names a cap that is in the way of a job, by the world's own books; "" for none.
+// hardCap returns the limit that blocks a job according to the model, or "".
 func (w *world) hardCap(j *job) string {
 	a := w.books[j.Lane.Tenant]
 	switch p := a.policy; {
@@ -142,7 +143,7 @@ func (w *world) hardCap(j *job) string {
 	return ""
 }
 
-// mayTake reports whether a class may have another slot: its own, or one that the other lends, within what it may borrow.
+// mayTake reports whether a class may take another slot, either its own or a borrowed one.
 func (w *world) mayTake(i int) bool {
 	used, own, other, b := w.uses(i), w.nominal(i), w.nominal(1-i), w.cfg.Bulkheads
 	if int64(len(w.runs)) >= w.slots() {

@@ -11,8 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestCreditIsWorthWhatItHolds gives one tenant a full bucket beside others that always have work: it is granted the bucket above its
-// share, at the rate that it may spend, and then no more than what refills, after the pause that spending makes.
+// TestCreditIsWorthWhatItHolds gives one of several backlogged tenants full credit. It gets that
+// credit above its share, at its spending rate, and after the resulting pause only the refill.
 func TestCreditIsWorthWhatItHolds(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
@@ -49,7 +49,7 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 		if over := empty.Sub(epoch); empty == 0 || over > lasts+most || over < lasts-2*due(slot, most)*time.Duration(slot)/time.Duration(extra) {
 			t.Fatalf("its credit was spent at %v, of %v", over, lasts)
 		}
-		// From then on it has what refills, and a job at most is begun with what is left.
+		// After that it gets the refill, and the remainder starts at most one job.
 		refilled := cell.Cost(due(refill, w.now.Sub(empty)).Microseconds())
 		if spent < c.Max || spent > c.Max+refilled+2*honest(most) {
 			t.Fatalf("it spent %v, with %v in its bucket and %v refilled", spent, c.Max, refilled)

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// TestTheSameAgainChangesNothing runs the same workload twice, and in the second run says what was promised again and again: not one grant
-// differs (I13). It is also the test that the same run gives the same grants.
+// TestTheSameAgainChangesNothing runs a workload twice, the second time while reapplying the same
+// policies. No grant may differ, which also tests determinism.
 func TestTheSameAgainChangesNothing(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		load := drawWorkload(t)
@@ -45,8 +45,8 @@ func TestTheSameAgainChangesNothing(t *testing.T) {
 	})
 }
 
-// TestEditsReachWhatWaits changes weights, reservations, limits and caps while thousands wait: shares follow the new plan, from a moment
-// after.
+// TestEditsReachWhatWaits changes weights, reservations and limits under a large backlog. The
+// shares must soon follow the new plan.
 func TestEditsReachWhatWaits(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		load := drawWorkload(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// hand draws a hand of at most three of so many groups, or none.
+// hand draws a shuffle shard of at most three groups, or none.
 func (w *world) hand(groups int) uint64 {
 	hand := uint64(0)
 	for range w.rng.IntN(4) {
@@ -21,7 +21,7 @@ func (w *world) hand(groups int) uint64 {
 	return hand
 }
 
-// deal puts workers of so many groups into a mixed world, beside those without a group that it has, and gives its tenants hands.
+// deal adds grouped workers to a mixed world, and gives its tenants shuffle shards.
 func (w *world) deal(t *rapid.T, groups int) {
 	for g := range groups {
 		ops := []cell.Operation{"op"}
@@ -37,8 +37,8 @@ func (w *world) deal(t *rapid.T, groups int) {
 	}
 }
 
-// TestHandsMayChange is TestAnythingMayChange where workers are in groups and tenants have hands, which change too: whatever is granted is
-// granted to workers of the hand (world.begin), no slot of the hand idles, and the reasons name the hand.
+// TestHandsMayChange is TestAnythingMayChange with worker groups and changing shuffle shards. Jobs
+// run only in their shard (world.begin), none of its slots idles, and the wait reasons name it.
 func TestHandsMayChange(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		w := mixed(t, quickConfig())
@@ -48,10 +48,11 @@ func TestHandsMayChange(t *testing.T) {
 	})
 }
 
-// A tenant's wait in the groups that a poison tenant does not hold, when it has one job at a time: let it be free of the poison in a group of
-// s slots. While it waits for t those are busy, with what ran when it came and with what others start there; those are the n other tenants that
-// hold the group, each with a bound of its own against the waiting one, which is charged nothing meanwhile: 2Q + M/wi + M, with M the longest
-// job and all weights 1. What others are charged in other groups only makes them wait longer here. So s t <= s M + n (2Q + 2M).
+// The wait of a tenant with one job at a time, in a group of s slots that the poison tenant does
+// not use. During its wait t, those slots run earlier jobs and the jobs of the group's n other
+// tenants. The waiting tenant is charged nothing, so each of those gets at most 2Q + M/wi + M,
+// where M is the longest job and all weights are 1. Their charges in other groups only delay them
+// here. So s t <= s M + n (2Q + 2M).
 func handBound(w *world, holders, slots int, longest time.Duration) time.Duration {
 	each := 2*time.Duration(w.cfg.Quantum)*time.Microsecond + 2*longest
 	return longest + time.Duration(holders-1)*each/time.Duration(slots)
@@ -70,7 +71,7 @@ func (w *world) poison(hand uint64) {
 	}
 }
 
-// others adds a tenant with one job at a time for each hand, and beside it one that always has more, if they are to be crowded.
+// others adds a tenant with one job at a time for each shard, and optionally a backlogged one.
 func (w *world) others(t *rapid.T, hands []uint64, crowded bool) map[uint64]*quiet {
 	others := map[uint64]*quiet{}
 	for i, hand := range hands {
@@ -106,10 +107,9 @@ func (w *world) spoiled() uint64 {
 	return groups
 }
 
-// TestHandsOfTwoOfEight has tenants share eight groups of workers in hands of two. One floods the cell with jobs that never end, and has every
-// slot of its two groups for good. For each of the 27 other hands there is a tenant that floods the rest of the cell, and a quiet one: it
-// still has a group that is free of the poison, and waits at most its bound. The same workers without groups are lost to the poison, all
-// of them.
+// TestHandsOfTwoOfEight uses shuffle shards of two out of eight groups. A poison tenant fills its
+// two groups with endless jobs. Each of the 27 other shards has a flooding tenant and a quiet one,
+// which must wait at most its bound. Without groups, the poison tenant takes all workers.
 func TestHandsOfTwoOfEight(t *testing.T) {
 	const groups = 8
 	var hands []uint64
@@ -165,9 +165,9 @@ func without(hands []uint64, hand uint64) []uint64 {
 	return rest
 }
 
-// TestPoisonReachesOnlyItsHand deals random hands of random groups to random tenants, of which one is poison: outside of its hand there is
-// nothing of it, ever; whoever has a group that is free of it is served within the bound of its best group; and when the poison tenant is
-// dealt other groups, what waits of it goes there, and nothing more of it to those that it had.
+// TestPoisonReachesOnlyItsHand uses random shuffle shards and one poison tenant, whose jobs must
+// stay in its shard. A tenant with an unaffected group is served within that group's bound. When
+// the poison tenant's shard changes, its backlog goes only to the new groups.
 func TestPoisonReachesOnlyItsHand(t *testing.T) {
 	cases(t, 15, func(t *rapid.T) {
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
@@ -227,7 +227,8 @@ func TestPoisonReachesOnlyItsHand(t *testing.T) {
 		held := w.books["poison"].held
 		w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: other})
 		w.runFor(500 * time.Millisecond)
-		// Where others always have work it may get nothing there: it owes for what it holds, and a new hand is no pardon.
+		// If other tenants are backlogged it may get nothing there, because a new shard does not
+		// cancel its debt.
 		if got := w.spoiled(); got&^(poison|other) != 0 || got != poison|other && !crowded && len(list) < 3 {
 			t.Fatalf("the poison tenant has slots in groups %s, after it held %s and %s", cell.FormatWorkerGroups(got),
 				cell.FormatWorkerGroups(poison), cell.FormatWorkerGroups(other))

@@ -11,8 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestSayingLessGainsNothing has A declare a fraction of what its jobs run, or many times as much, beside B, which is honest, both with
-// work at any time. With what is learned, or with an operation of its own for each job so that nothing is, both have half.
+// TestSayingLessGainsNothing has backlogged tenant A declare far too little or too much, while B is
+// honest. Both get half, whether costs are learned or each job has a new operation.
 func TestSayingLessGainsNothing(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
@@ -48,9 +48,9 @@ func TestSayingLessGainsNothing(t *testing.T) {
 	})
 }
 
-// TestSayingLessInBurstsGainsLittle is the hole that a rotation has when the rival's queue is empty for an instant: A comes in floods and
-// declares a tenth, B has four jobs and thinks for 20 microseconds between them, on four slots. With what is learned, and without it, A has
-// no more than is stated here.
+// TestSayingLessInBurstsGainsLittle covers a rival whose queue is briefly empty. A sends bursts and
+// declares a tenth of its cost. B has four jobs on four slots, and pauses for 20 microseconds
+// between them. A's share stays within the stated bound, with and without learned costs.
 func TestSayingLessInBurstsGainsLittle(t *testing.T) {
 	for name, c := range map[string]struct {
 		teach bool
@@ -91,9 +91,10 @@ func TestSayingLessInBurstsGainsLittle(t *testing.T) {
 	}
 }
 
-// TestANewcomerStarvesNobody has two tenants that both declare a tenth and whose queues run empty now and then, so that each is alone at
-// times and may pile up debt that it owes to nobody. When a third one comes with work without end, all go on: a lone flow keeps a debt of
-// eight of its largest jobs, and while it pays that the two others may have as much and a turn, thirty jobs' time in all.
+// TestANewcomerStarvesNobody has two tenants that declare a tenth of their cost and are sometimes
+// alone, so they build up debt. A backlogged third tenant must not starve them. A lone flow keeps a
+// debt of eight of its largest jobs, and while it repays that, each other tenant may get as much
+// plus one turn: thirty jobs in all.
 func TestANewcomerStarvesNobody(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))

@@ -10,13 +10,13 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// lender is what the world itself knows of one class's readiness: it is quiet while it has no job that waits, counted from the later of the
-// beginning and the last job that did.
+// lender models a class's demand. The class has been quiet since the start or since its last
+// waiting job.
 type lender struct{ last cell.Instant }
 
-// TestRoomIsHeldBackAndLent has two classes come and go under random bulkheads that lend after a while, a part, or at once. At every grant
-// beyond a class's own the other lends by the rule; and at every moment a slot idles beside work only where the rule keeps it, until the
-// very time at which it ends.
+// TestRoomIsHeldBackAndLent runs two intermittent classes under random lending policies. Every
+// borrowed slot must be allowed by the policy, and a slot idles despite waiting jobs only for as
+// long as the policy holds it back.
 func TestRoomIsHeldBackAndLent(t *testing.T) {
 	cases(t, 40, func(t *rapid.T) {
 		cfg := quickConfig()
@@ -68,7 +68,7 @@ func (x *lendingWorld) waiting(i int) bool {
 	return false
 }
 
-// lendsFrom returns when a class lends what it may, as things stand; false when it does not at any time while it has work.
+// lendsFrom returns when a class starts lending, or false if it never does while it has jobs.
 func (x *lendingWorld) lendsFrom(i int) (cell.Instant, bool) {
 	after := x.cfg.Bulkheads[i].LendAfter
 	switch {
@@ -91,7 +91,7 @@ func (x *lendingWorld) most(i int, lent bool) int64 {
 	return max(own, min(x.slots()-kept, own+x.slots()*x.cfg.Bulkheads[i].BorrowMaxPercent/100))
 }
 
-// look is at every grant.
+// look runs at every grant.
 func (x *lendingWorld) look(r *run) {
 	i := r.job.Lane.Class.Index()
 	at, ok := x.lendsFrom(1 - i)
@@ -101,7 +101,7 @@ func (x *lendingWorld) look(r *run) {
 	x.lenders[i].last = x.now // it had work until now
 }
 
-// rest is at every moment at which no more is granted.
+// rest runs after each dispatch.
 func (x *lendingWorld) rest() {
 	if err := x.held(); err != nil {
 		x.t.Fatalf("at %v: %v", x.now.Sub(epoch), err)

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// casesVar says how many random workloads each property is tried on, where the default is what takes seconds.
+// casesVar sets the number of random workloads per property. The default takes seconds.
 const casesVar = "FAIRLEAD_FAIRNESS_CASES"
 
 func TestMain(m *testing.M) {
@@ -21,8 +21,8 @@ func TestMain(m *testing.M) {
 	os.Exit(testenv.Run(m))
 }
 
-// cases tries a property on random workloads: on the usual number of them, on a tenth as a sample, or on as many as the environment
-// says.
+// cases checks a property on random workloads: the usual number, a tenth as a sample, or the number
+// in casesVar.
 func cases(t *testing.T, usual int, property func(*rapid.T)) {
 	t.Helper()
 	n := usual
@@ -42,7 +42,7 @@ func cases(t *testing.T, usual int, property func(*rapid.T)) {
 	rapid.Check(t, property)
 }
 
-// tester is what a testing.T and a rapid.T have in common.
+// tester has the methods that testing.T and rapid.T share.
 type tester interface {
 	Helper()
 	Fatalf(format string, args ...any)

@@ -12,8 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched"
 )
 
-// TestReasonsAreTrue asks of jobs that wait in random worlds why they do, and checks each answer, its numbers and its time by the world's
-// own books; and that the scheduler wants to be woken no later than at the first of those times (I10).
+// TestReasonsAreTrue checks each waiting job's reason, with its numbers and time, against the
+// model. The scheduler must ask to be woken by the earliest of those times.
 func TestReasonsAreTrue(t *testing.T) {
 	cases(t, 30, func(t *rapid.T) {
 		w := mixed(t, quickConfig())
@@ -94,7 +94,7 @@ func (w *world) true(j *job, why sched.Why) error {
 		return fmt.Errorf("it is alone in its lane")
 	case sched.ReasonClassSlots, sched.ReasonReservation, sched.ReasonTurn, sched.ReasonNext:
 		return fails(w.mayTake(j.Lane.Class.Index()) && w.free(j), "a slot is free for it")
-	// Nothing is revoked, room is lent at once, so that no slots are kept, and no lane moves or is paused.
+	// Nothing is preempted, idle slots are lent immediately, and no lane migrates or is paused.
 	case sched.ReasonStopping, sched.ReasonHeldBack, sched.ReasonKept, sched.ReasonSuspended, sched.ReasonPaused,
 		sched.ReasonThrottled,
 		sched.ReasonBudget:

@@ -11,9 +11,10 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestAClassGetsItsOwnBack has one class borrow, and the other come with work at random times. Whoever has work has its nominal slots
-// within the reclaim bound: the longest job that borrows, or PreemptAfter and what a job takes to stop, whichever is shorter for what may
-// be taken back. What is taken back is as much as is due and no more, never of a class at its nominal, and waits again in its place.
+// TestAClassGetsItsOwnBack has one class borrow while the other's jobs arrive at random. A class
+// with jobs gets its nominal slots within the longest borrowing job or, for preemptible jobs,
+// within PreemptAfter plus the time to stop. Preemption takes no more than is due and nothing from
+// a class at its nominal share, and preempted jobs keep their position.
 func TestAClassGetsItsOwnBack(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		cfg := quickConfig()
@@ -72,7 +73,7 @@ func (b *backAndForth) waiting(i int) int64 {
 	return n
 }
 
-// bound is how long a class may have less than its own beside work of its own.
+// bound is how long a class with waiting jobs may have less than its nominal share.
 func (b *backAndForth) bound(i int) time.Duration {
 	if p := b.w.cfg.Bulkheads[i].PreemptAfter; p > 0 {
 		return min(b.longest, p+b.stop)
@@ -101,7 +102,7 @@ func (b *backAndForth) look() {
 	}
 }
 
-// revoking is what the scheduler wants taken back at once, beside what is stopping already.
+// revoking checks the jobs that the scheduler preempts, given those that are already stopping.
 func (b *backAndForth) revoking(named []*run, stopping int64) {
 	w := b.w
 	if len(named) == 0 {
@@ -125,8 +126,8 @@ func (b *backAndForth) revoking(named []*run, stopping int64) {
 	}
 }
 
-// TestVictimsKeepTheirReservation has a class give back while one of its tenants runs what it reserves: others' jobs go first, and the
-// tenant keeps what its reservation is worth in slots.
+// TestVictimsKeepTheirReservation has a class return borrowed slots. Other tenants' jobs are
+// preempted first, so a tenant keeps its reserved slots.
 func TestVictimsKeepTheirReservation(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		cfg := quickConfig()

@@ -10,11 +10,11 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// promised watches that a tenant which always has something waiting is charged at the rate that it reserves, over any time. By the bound on
-// the wait of a reserved tenant (X, see waits_test.go) its tag is never more than X behind, and at most a job ahead: over a time t it is
-// charged r (t - X) - M at least. What others run beyond what they declare is charged when it is known, so that a job in each slot may be
-// late by as much. Where the tenant's organization has a limit, each job of the organization's blocks it for as long as its cost is at that
-// rate: for one job, and for what one in each slot turns out to cost more.
+// promised checks that a backlogged tenant is charged at its reserved rate over every interval. Its
+// tag is at most X behind (see waits_test.go) and one job ahead, so over a time t it is charged at
+// least r (t - X) - M. Other tenants' overruns are charged only when known, so one job per slot may
+// be that late. If its organization has a limit, each of the organization's jobs blocks it for its
+// cost at that rate, which adds one job and one overrun per slot.
 type promised struct {
 	rate    float64 // in slots
 	late    float64 // X, in microseconds
@@ -31,8 +31,8 @@ func (p *promised) check(now cell.Instant) (short float64, ok bool) {
 	return short, short <= p.rate*p.late+p.most
 }
 
-// TestReservationsAreDelivered surrounds tenants with reservations by floods, by tenants that spend credit, that declare a tenth of what
-// they run, and by a flood of the other class that borrows all it can: over any time each gets what it reserves.
+// TestReservationsAreDelivered checks reservations over every interval, against floods, credit,
+// understated costs and borrowing by the other class.
 func TestReservationsAreDelivered(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		load := drawWorkload(t)
@@ -112,7 +112,7 @@ func (l *workload) blocked(c *claimant) float64 {
 	return 0
 }
 
-// borrow floods the other class, whose jobs take what is lent.
+// borrow floods the other class, which then borrows all that it can.
 func (l *workload) borrow(w *world, run time.Duration) {
 	b := &claimant{policy: tenancy.TenantPolicy{Tenant: "borrower", Weight: 1000}, least: run, most: run, declares: honest}
 	w.tenant(b.policy)

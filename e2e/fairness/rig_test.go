@@ -17,8 +17,8 @@ import (
 
 var errLost = errors.New("the entry was lost")
 
-// rig is one cell on a virtual clock: the leader and the state that run in production, a log that encodes and decodes each entry, and
-// workers. It holds the cell to its invariants after every entry.
+// rig is one cell on a virtual clock, with the production leader and state, a log that encodes and
+// decodes each entry, and workers. It checks the invariants after every entry.
 type rig struct {
 	clock
 
@@ -42,7 +42,7 @@ type rig struct {
 	looks   int
 }
 
-// lost says what becomes of an entry.
+// lost selects how an entry fails.
 type lost int
 
 const (
@@ -51,7 +51,7 @@ const (
 	lostApplied      // it is, but its leader does not know
 )
 
-// plan is what becomes of a job once it runs, and what became of it.
+// plan holds a job's scripted behavior and its results.
 type plan struct {
 	id     cell.JobID
 	name   string
@@ -88,7 +88,7 @@ func newRig(tb tester, cfg leader.Config, seed uint64) *rig {
 	return r
 }
 
-// elect makes a leader anew from the state.
+// elect builds a new leader from the state.
 func (r *rig) elect() {
 	lead, err := leader.New(r.cfg, r.state, r.now)
 	if err != nil {
@@ -101,7 +101,7 @@ func (r *rig) elect() {
 // after has something done after a time.
 func (r *rig) after(d time.Duration, rank int, do func()) { r.at(r.now.Add(d), rank, do) }
 
-// run lets time pass, up to and including what happens at the end of it.
+// run advances time, including the events at the final instant.
 func (r *rig) run(d time.Duration) {
 	until := r.now.Add(d)
 	r.pump()
@@ -120,7 +120,7 @@ func (r *rig) run(d time.Duration) {
 	}
 }
 
-// call hands a call to the leader, with what to do when it is done.
+// call submits a call to the leader, with a callback for its completion.
 func (r *rig) call(c *leader.Call, done func()) {
 	c.Owner = done
 	r.lead.Enqueue(c)
@@ -209,7 +209,7 @@ func (r *rig) finish(done []*leader.Call) {
 	}
 }
 
-// restart gives the leader up, and goes on from a snapshot of its state.
+// restart discards the leader and continues from a snapshot.
 func (r *rig) restart() {
 	walk, err := r.state.BeginSnapshot()
 	if err != nil {
@@ -236,7 +236,8 @@ func (r *rig) restart() {
 	r.finish(old.Failed(errLost))
 }
 
-// look holds the cell to what must be true at any moment. A large world is looked at now and then: a look walks all of it.
+// look checks the cell's invariants. That visits every job, so a large cell is checked only
+// occasionally.
 func (r *rig) look(always bool) {
 	r.looks++
 	if r.flying || !always && len(r.order) > 200 && r.looks%(len(r.order)/8) != 0 {
@@ -249,7 +250,7 @@ func (r *rig) look(always bool) {
 
 func (r *rig) since(at cell.Instant) time.Duration { return at.Sub(epoch) }
 
-// submit hands jobs in as one call, which is repeated with the same ids until it has an answer.
+// submit submits jobs in one call, and retries with the same IDs until it gets a response.
 func (r *rig) submit(plans ...*plan) {
 	var items []engine.SubmitFact
 	for _, p := range plans {

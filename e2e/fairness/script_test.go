@@ -15,14 +15,14 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// variations is how many times a block runs: as it is written, and then with other numbers and names, which must make no difference. With
-// more cases (see casesVar) it is tried on more.
+// variations is how often a block runs: once as written, then with other numbers and names.
+// casesVar raises it.
 const variations, variationsMax = 2, 10
 
-// TestScripts runs the scenarios of testdata. A script is prose, commands, and after ---- what they answer, up to an empty line. Every
-// block runs several times: the first time with the least value of each of its variables and the names as written; then with values drawn
-// from the variables' ranges, and with tenants, organizations and operations under other names, which sort otherwise. The answers must be
-// the same.
+// TestScripts runs the scenarios in testdata. A block has prose, commands, and their expected
+// output between ---- and an empty line. It first runs with each variable's lowest value and the
+// written names. It then runs with random values, and with names that sort differently. The output
+// must be the same.
 //
 //	vary N=5..50 r=10ms..2s       variables: $N and $r stand for a value of the range below
 //	cell [fifo] [parts=3:2] [lend=100:100] [borrow=100:100] [after=0s:0s] [preempt=0s:0s] [burst=1s:10s] [quantum=N]
@@ -90,7 +90,7 @@ func runScript(t *testing.T, file string) {
 	}
 }
 
-// runBlock runs a block in all its variations, and returns what the first one answers.
+// runBlock runs all variations of a block, and returns the first one's output.
 func runBlock(t *testing.T, title string, commands []string) string {
 	t.Helper()
 	n := variations
@@ -246,7 +246,7 @@ func (a args) duration(name, otherwise string) time.Duration {
 	return duration(a.t, a.text(name, otherwise))
 }
 
-// pair reads what is said of interactive and of batch.
+// pair parses the values for the interactive and batch classes.
 func (a args) pair(name, otherwise string) [2]string {
 	a.t.Helper()
 	x, y, ok := strings.Cut(a.text(name, otherwise), ":")

@@ -11,8 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestSpreadingGainsNothing has A spread its work over keys, operations, priorities and offer sets, as many of each as there can be, beside
-// B, which has one of each: both have half.
+// TestSpreadingGainsNothing has A use as many concurrency keys, operations, priorities and offer
+// sets as possible, while B uses one of each. Both get half.
 func TestSpreadingGainsNothing(t *testing.T) {
 	for _, c := range []struct{ keys, operations, sets int }{
 		{1, 1, 1}, {20, 1, 1}, {1000, 1, 1}, {1, 20, 1}, {1, 1000, 1}, {1, 1, 2}, {1, 1, 20}, {1, 1, 60}, {1000, 1000, 20}, {20, 20, 60},
@@ -32,7 +32,7 @@ func spread(t *rapid.T, keys, operations, sets int) {
 		c.most = 2 * c.least
 		w.tenant(c.policy)
 	}
-	// A's operations: one of its own in each set, and others; what all workers offer is the operation that B uses.
+	// A has its own operation in each set, and more. B's operation is offered by all workers.
 	var names []cell.Operation
 	for n := range operations {
 		names = append(names, cell.Operation(fmt.Sprintf("a-%04d", n)))

@@ -14,9 +14,9 @@ import (
 // tolerance is how far a long-run share may be from the planner's, after the first four seconds.
 const tolerance = 0.005
 
-// TestSharesEqualPlan runs random workloads and wants every tenant's share of slot time, from the fourth second on, to be the planner's:
-// within half a percent, or within what a whole job and a whole turn make of a period if that is more (slack). Organizations nest,
-// reservations and limits hold, and some tenants want less than they could have.
+// TestSharesEqualPlan checks on random workloads that each tenant's slot time matches the planner's
+// from the fourth second on, within half a percent or slack. The workloads have organizations,
+// reservations, limits and tenants with low demand.
 func TestSharesEqualPlan(t *testing.T) {
 	cases(t, 10, func(t *rapid.T) {
 		load := drawWorkload(t)
@@ -38,7 +38,7 @@ func TestSharesEqualPlan(t *testing.T) {
 	})
 }
 
-// pools gives a workload its slots: all of one offer, or of several, each with operations of its own besides.
+// pools gives a workload its slots, in one offer or in several with additional operations.
 func (l *workload) pools(t *rapid.T, w *world) {
 	left := l.slots
 	for n := rapid.IntRange(1, 3).Draw(t, "pools"); n > 1 && left > 1; n-- {
@@ -49,14 +49,14 @@ func (l *workload) pools(t *rapid.T, w *world) {
 	w.pool(left, "op")
 }
 
-// due is what a rate comes to in a time.
+// due returns the amount that a rate yields over a duration.
 func due(r cell.Rate, d time.Duration) time.Duration {
 	return time.Duration(float64(r) / float64(slot) * float64(d))
 }
 
-// slack is what a share over a period may be off by the nature of turns: each pair of flows of one parent may be apart by 2Q + Maxi/wi +
-// Maxj/wj in units of weight, at the tenant's own level and, in proportion, at its organization's; a reservation by a job of its own at
-// either end; and what runs over either end of the period by a job in each slot that it has.
+// slack is the error that taking turns allows in a share. Sibling flows may differ by 2Q + Maxi/wi
+// + Maxj/wj in units of weight, at the tenant's level and proportionally at its organization's. At
+// each end of the period, a reservation adds one job, and running jobs add one per slot.
 func (l *workload) slack(w *world, c *claimant) time.Duration {
 	own := float64(c.policy.Weight) / 1000
 	apart := func(max, weight float64) float64 {
@@ -85,9 +85,9 @@ func (l *workload) longest() time.Duration {
 	return longest
 }
 
-// TestFigureD runs the published tenants at their rates, twelve slots and jobs of about a millisecond: from the fourth second on each has
-// what the planner says within half a percent, with their own demands, with demands without end, and where the cell has less than they
-// reserve.
+// TestFigureD runs the published example on twelve slots, with jobs of about a millisecond. From
+// the fourth second on, each tenant is within half a percent of the plan: with the given demands,
+// with unlimited demands, and in an overcommitted cell.
 func TestFigureD(t *testing.T) {
 	tenants := func(endless bool) []*claimant {
 		var out []*claimant

@@ -19,12 +19,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 )
 
-// TestOneTraceTwoDrivers runs random traces under policies written in YAML twice: in the simulator, and in the cell that fairlead dev runs,
-// its leader, state and log codec on a virtual clock, configured as fairlead dev configures them, with workers that poll, report and ask
-// again. Every job starts at the same time and in the same order.
+// TestOneTraceTwoDrivers runs random traces and policies in the simulator, and in a cell on a
+// virtual clock with the leader, state, codec and settings of fairlead dev. Every job must start at
+// the same time and in the same order.
 //
-// There is one group of workers: which of several asks first is the workers' affair. Jobs are not preemptible here: the simulator's slot is
-// free at once, and a cell's when the worker, which hears of it with its next report, has stopped.
+// There is one worker group, because the order in which groups poll is unspecified. Jobs are not
+// preemptible, because the simulator frees a slot immediately, while a cell waits for the worker to
+// stop.
 func TestOneTraceTwoDrivers(t *testing.T) {
 	files, err := filepath.Glob("testdata/policies/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -75,7 +76,7 @@ func bothDrive(t *rapid.T, p policy.File) {
 	}
 }
 
-// drawTrace draws a trace for a policy: floods, streams and single jobs of tenants that it names and of one that it does not.
+// drawTrace draws floods, streams and single jobs for a policy's tenants and for an unlisted one.
 func drawTrace(t *rapid.T, p policy.File) *sim.Scenario {
 	s := &sim.Scenario{Name: "drawn", Policy: &p, Unit: cell.UnitSlotSeconds}
 	s.Workers = []sim.Workers{{Slots: rapid.IntRange(1, 5).Draw(t, "slots")}}
@@ -195,7 +196,7 @@ func cellOrder(r *rig) []string {
 	return out
 }
 
-// simOrder returns the jobs in the order in which they were granted: at one instant slots are taken from the lowest.
+// simOrder returns the jobs in grant order. At one instant, lower slots come first.
 func simOrder(run *sim.Run) []string {
 	var started []*sim.Record
 	for i := range run.Records {

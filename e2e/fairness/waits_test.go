@@ -10,17 +10,17 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// The longest wait of a tenant that has one job at a time, in a cell of W slots that is never idle, beside others that always have more.
-// Let M be the longest run, b the burst, r the sum of what others reserve and x the sum of the rates at which they spend credit, in slots.
-// While the tenant waits for t, others are charged at most
+// The longest wait of a tenant with one job at a time, in a saturated cell of W slots. Let M be the
+// longest run, b the burst, r the sum of the other tenants' reservations and x the sum of their
+// credit spending rates, in slots. During a wait t, the others are charged at most
 //
 //	r (t + 2b) + M for each that reserves        a tag is at most 2b behind (rule 5), and passes the time by one job at most
 //	x (t + b) + M for each that spends credit    as the tag K begins at most b behind
 //	B from what is shared                        by the bound between two flows: sum over the others of w (2Q + M/wi) + M, level by level
 //
-// and the slots are busy with that, and with what ran when it came: W t <= W M + all of it, which gives the bound below. A tenant within
-// its own reservation waits for no share and no credit, but for those reservations whose tags are before its own, by 2b at most: M + (2b r
-// + M each) / W.
+// The slots run that work and the jobs that had already started, so W t <= W M + that sum, which
+// gives the bound below. A tenant within its reservation waits only for reservations with earlier
+// tags, at most 2b earlier: M + (2b r + M each) / W.
 
 // quiet is a tenant with one job at a time.
 type quiet struct {
@@ -40,7 +40,7 @@ func (q *quiet) ask(x *world, class cell.Class, think time.Duration) {
 	x.add(j)
 }
 
-// TestNobodyWaitsLong floods cells, and holds the wait of a quiet tenant to its bound, with and without a reservation of its own.
+// TestNobodyWaitsLong checks a quiet tenant's wait during floods, with and without a reservation.
 func TestNobodyWaitsLong(t *testing.T) {
 	cases(t, 15, func(t *rapid.T) {
 		load := drawWorkload(t)
@@ -116,7 +116,8 @@ func (l *workload) waitBound(w *world, q *quiet) time.Duration {
 
 func micros(f float64) time.Duration { return time.Duration(f) * time.Microsecond }
 
-// sharedBound is what others may be charged from what is shared while a flow waits that wants a job of at most m: B above.
+// sharedBound is B above: the most that other flows get from the shared tier while a job of cost m
+// waits.
 func (l *workload) sharedBound(q *quiet, quantum, m float64) float64 {
 	weight := func(w cell.Weight) float64 { return float64(w) / 1000 }
 	own, before := weight(q.policy.Weight), 0.0

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// want checks a relation between something measured and a bound, and says nothing when it holds.
+// want compares a measurement with a bound, and prints nothing on success.
 func (s *script) want(a args) string {
 	s.t.Helper()
 	if len(a.words) != 5 {
@@ -142,7 +142,7 @@ func (s *script) most(match func(*plan) bool) int {
 			changes = append(changes, change{x.end, -1})
 		}
 	}
-	// What ends at a time ends before what begins then.
+	// At one instant, ends come before starts.
 	slices.SortStableFunc(changes, func(a, b change) int {
 		if a.at != b.at {
 			return int(min(1, max(-1, a.at-b.at)))

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/leader"
 )
 
-// worker is a worker process: it polls while it has room, runs what it is given, reports what ended and asks for more, repeats what was not
-// answered, and extends what it holds.
+// worker simulates a worker process. It polls while it has capacity, runs jobs, reports outcomes,
+// retries calls without a response, and extends its leases.
 type worker struct {
 	r        *rig
 	id       leader.SessionID
@@ -53,7 +53,7 @@ func (k *worker) start() {
 	k.beat()
 }
 
-// beat extends what it holds in time to keep it.
+// beat extends the leases before they expire.
 func (k *worker) beat() {
 	k.r.after(k.lease/3, rankArrive, func() {
 		if !k.alive {
@@ -66,7 +66,7 @@ func (k *worker) beat() {
 	})
 }
 
-// room is how many more it could hold once what has ended is off its hands.
+// room returns the worker's free capacity after it has reported its finished jobs.
 func (k *worker) room() int {
 	if k.draining {
 		return 0
@@ -133,7 +133,7 @@ func (k *worker) take(leases []leader.Leased) {
 	k.fill()
 }
 
-// fill starts what it has slots for.
+// fill starts jobs in the free slots.
 func (k *worker) fill() {
 	for _, a := range k.held {
 		if a.running || a.outcome != nil {
@@ -182,7 +182,7 @@ func (k *worker) end(a *attempt, kind engine.OutcomeKind) {
 	k.r.at(k.r.now, rankReport, k.send) // with whatever else ends now
 }
 
-// send reports what ended and extends the rest, unless a report is unanswered: then it follows.
+// send reports finished jobs and extends the others, after any report in flight.
 func (k *worker) send() {
 	if !k.alive || k.report != nil || len(k.held) == 0 {
 		return
@@ -196,7 +196,7 @@ func (k *worker) send() {
 
 func (k *worker) sendReport() {
 	rep := &leader.Report{Session: k.id, Sequence: k.reports, Want: max(0, k.room())}
-	// What ended together is told in the order of the slots.
+	// Simultaneous outcomes are reported in slot order.
 	held := slices.Clone(k.held)
 	slices.SortStableFunc(held, func(a, b *attempt) int { return a.slot - b.slot })
 	for _, a := range held {
@@ -242,7 +242,7 @@ func (k *worker) reported(rep *leader.Report) {
 	k.ask()
 }
 
-// stop ends an attempt that the cell wants no more.
+// stop ends an attempt that the cell has revoked.
 func (k *worker) stop(a *attempt) {
 	a.told = true
 	if !a.running {
@@ -267,7 +267,7 @@ func (k *worker) kill() {
 	k.poll, k.report, k.held = nil, nil, nil
 }
 
-// drain takes nothing more, and hands back what has not started.
+// drain stops leasing, and releases the jobs that have not started.
 func (k *worker) drain() {
 	k.draining = true
 	if k.poll != nil {

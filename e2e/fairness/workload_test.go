@@ -14,7 +14,7 @@ import (
 // slot is a slot's worth of cost per second.
 const slot cell.Rate = 1e6
 
-// workload is tenants of a cell of some slots, what they are promised and what they want.
+// workload describes a cell's slots and its tenants' policies and demands.
 type workload struct {
 	slots   int
 	class   cell.Class
@@ -27,15 +27,16 @@ type claimant struct {
 	policy tenancy.TenantPolicy
 	least  time.Duration // what its jobs run
 	most   time.Duration
-	// demand is what it submits a second; 0 for always having something to run.
+	// demand is the work submitted per second, or 0 for a permanent backlog.
 	demand cell.Rate
-	// declares returns what it says that a job costs which runs so long.
+	// declares returns the declared cost of a job with the given run time.
 	declares func(run time.Duration) cell.Cost
 }
 
 func honest(run time.Duration) cell.Cost { return cell.Cost(run.Microseconds()) }
 
-// drawWorkload draws tenants with and without organizations, reservations of at most four fifths of the cell together, limits and weights.
+// drawWorkload draws tenants with organizations, limits and weights. Reservations total at most
+// four fifths of the cell.
 func drawWorkload(t *rapid.T) *workload {
 	w := &workload{slots: rapid.IntRange(3, 8).Draw(t, "slots"), class: cell.ClassBatch}
 	left := cell.Rate(w.slots) * slot * 8 / 10 // to reserve
@@ -87,7 +88,7 @@ func drawWorkload(t *rapid.T) *workload {
 	return w
 }
 
-// plan is what the planner gives each tenant of the workload.
+// plan returns the planner's allocation for each tenant.
 func (l *workload) plan(t tester) map[cell.TenantID]cell.Rate {
 	t.Helper()
 	var claims []allocate.Claim
@@ -145,14 +146,15 @@ func (c *claimant) job(x *world, class cell.Class) *job {
 	return j
 }
 
-// replace adds a job that another follows as soon as it ends: with twice as many as there are slots, the tenant always has one waiting.
+// replace adds a job that is replaced when it finishes. Two of them per slot keep a tenant
+// backlogged.
 func (c *claimant) replace(x *world, class cell.Class) {
 	j := c.job(x, class)
 	j.done = func(*run) { c.replace(x, class) }
 	x.add(j)
 }
 
-// arrive adds a job, and the next when what it costs is due at the tenant's demand.
+// arrive adds a job, and schedules the next according to the tenant's demand.
 func (c *claimant) arrive(x *world, class cell.Class) {
 	j := c.job(x, class)
 	x.add(j)

@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// world drives a scheduler by itself on a virtual clock: jobs arrive, slots ask, jobs end. It keeps its own books, by looking at what
-// happened, and holds the scheduler to them.
+// world drives a scheduler on a virtual clock. It keeps an independent model of the arrivals,
+// grants and completions, and checks the scheduler against it.
 type world struct {
 	clock
 
@@ -36,9 +36,9 @@ type world struct {
 	// granted is called with each grant, and check whenever nothing more can be granted.
 	granted func(*run)
 	check   func()
-	// revoking is called with what is to be taken back at once, and how many are stopping already.
+	// revoking is called with the jobs to preempt and the number that are already stopping.
 	revoking func(named []*run, stopping int64)
-	// teach says that what jobs cost is learned.
+	// teach enables cost learning.
 	teach bool
 	loops int
 }
@@ -53,7 +53,7 @@ type pool struct {
 	busy    int
 }
 
-// account is what the world keeps of a tenant.
+// account is the model's state of a tenant.
 type account struct {
 	policy tenancy.TenantPolicy
 	held   int64
@@ -63,7 +63,7 @@ type account struct {
 	org    *limit
 }
 
-// limit is rule 14's account of what may be charged a second, kept in floating point: what is charged may not run before tag.
+// limit models a compute limit in floating point. No further job may start before tag.
 type limit struct {
 	rate cell.Rate
 	tag  float64 // nanoseconds
@@ -104,7 +104,7 @@ type run struct {
 	charged cell.Cost
 	at, end cell.Instant
 	ready   cell.Instant // since when it had waited
-	// stopping says that it is taken back.
+	// stopping is set once the job is preempted.
 	stopping, over bool
 }
 
@@ -120,7 +120,7 @@ func newWorld(tb tester, cfg sched.Config, seed uint64) *world {
 	}
 }
 
-// quickConfig is a scheduler's configuration for worlds whose jobs take milliseconds: everything is lent at once.
+// quickConfig configures a scheduler for jobs of milliseconds, with immediate lending.
 func quickConfig() sched.Config {
 	cfg := sched.DefaultConfig()
 	cfg.Quantum, cfg.CostDefault = 1000, 1000
@@ -172,7 +172,8 @@ func (w *world) known(p tenancy.OrganizationPolicy) {
 	w.orgs[p.Organization] = newLimit(p.Limit)
 }
 
-// become changes the rate: what is left to pay is paid at the new one. Without a rate nothing is.
+// become changes the rate. The remaining debt is repaid at the new rate, or dropped if there is
+// none.
 func (l *limit) become(now cell.Instant, rate cell.Rate) {
 	if l.rate == rate {
 		return
@@ -194,7 +195,7 @@ func (w *world) tenant(p tenancy.TenantPolicy) {
 	w.promised(p)
 }
 
-// promised takes a promise into the books that the scheduler has taken.
+// promised records a policy that the scheduler has accepted.
 func (w *world) promised(p tenancy.TenantPolicy) {
 	if a := w.books[p.Tenant]; a != nil {
 		// Of a start rate only so many starts are remembered as it allows.
@@ -206,7 +207,7 @@ func (w *world) promised(p tenancy.TenantPolicy) {
 	w.books[p.Tenant] = &account{policy: p, keys: map[string]int64{}, limit: newLimit(p.Limit), org: w.orgs[p.Organization]}
 }
 
-// add makes a job wait: its cost is what it declares, its run what it takes.
+// add queues a job with a declared cost and an actual run time.
 func (w *world) add(j *job) {
 	w.seq++
 	j.Seq, j.Created = w.seq, w.now
@@ -244,7 +245,7 @@ func (w *world) runFor(d time.Duration) {
 	}
 }
 
-// pass moves the clock, and tells the scheduler of slot time that nobody wanted.
+// pass advances the clock, and reports idle slot time to the scheduler.
 func (w *world) pass(to cell.Instant) {
 	if to <= w.now {
 		return
@@ -258,7 +259,7 @@ func (w *world) pass(to cell.Instant) {
 	w.s.Advance(to)
 }
 
-// turn does what is due by the scheduler's own clock, and grants what may run.
+// turn runs the scheduler's timers and grants all runnable jobs.
 func (w *world) turn() {
 	for _, o := range w.s.Overruns(w.now, 1000) {
 		r := w.runs[o.Job]
@@ -318,8 +319,8 @@ func (w *world) begin(p *pool, g sched.Grant) {
 	w.at(w.now.Add(j.run), rankEnd, func() { w.end(r) })
 }
 
-// serves reports whether a pool's workers run a job: they offer its operation, and its tenant holds their group, or has no hand where they have
-// no group.
+// serves reports whether a pool offers a job's operation and is in its tenant's shuffle shard.
+// Ungrouped pools serve the tenants without a shard.
 func (w *world) serves(p *pool, j *job) bool {
 	hand := w.books[j.Lane.Tenant].policy.Groups
 	if p.group == 0 {
@@ -328,7 +329,7 @@ func (w *world) serves(p *pool, j *job) bool {
 	return hand&(1<<(p.group-1)) != 0 && slices.Contains(p.ops, j.Operation)
 }
 
-// charge brings what an attempt is charged in all to a total.
+// charge sets an attempt's total charge.
 func (w *world) charge(r *run, total cell.Cost) {
 	a, i := w.books[r.job.Lane.Tenant], r.job.Lane.Class.Index()
 	for _, l := range []*limit{a.limit, a.org} {
@@ -337,7 +338,7 @@ func (w *world) charge(r *run, total cell.Cost) {
 	r.charged = total
 }
 
-// count keeps the tenant's numbers of what is held, and holds them to their bounds.
+// count updates the tenant's running counts and checks their limits.
 func (w *world) count(r *run, by int64) {
 	a := w.books[r.job.Lane.Tenant]
 	a.held += by
@@ -360,7 +361,7 @@ func (w *world) count(r *run, by int64) {
 	}
 }
 
-// end settles what an attempt cost, and frees its slot.
+// end settles an attempt's cost and frees its slot.
 func (w *world) end(r *run) {
 	if r.over {
 		return
@@ -416,7 +417,7 @@ func (w *world) revoke(ids []cell.JobID) {
 	}
 }
 
-// held checks that the scheduler counts what the world sees running (I1).
+// held checks the scheduler's running counts against the model.
 func (w *world) held() error {
 	var used [2]int64
 	for _, r := range w.runs { // order-free: a sum
@@ -443,7 +444,8 @@ func (w *world) held() error {
 	return nil
 }
 
-// nominal is a class's own part of the slots: by largest remainder, at least one, and the first class's at a tie.
+// nominal returns a class's own slots: at least one, by largest remainder, with ties going to the
+// first class.
 func (w *world) nominal(i int) int64 {
 	n, b := w.slots(), w.cfg.Bulkheads
 	if n < 2 {

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/migrate"
 )
 
-// driver is a control agent that leads, or believes so. It remembers what it saw, and may be behind.
+// driver is a control plane agent that believes it leads. Its view may be stale.
 type driver struct {
 	w        *world
 	id       cell.MigrationID
@@ -20,7 +20,7 @@ type driver struct {
 	asleep   cell.Instant // it stands still until then, and goes on with what it knew
 }
 
-// config makes what is about waiting short.
+// config shortens the migration's waits.
 func config() migrate.Config {
 	return migrate.Config{
 		ReadyTime: 100 * time.Millisecond, LookEvery: 200 * time.Millisecond, FenceDelay: 300 * time.Millisecond, WipeDelay: time.Second,
@@ -28,7 +28,7 @@ func config() migrate.Config {
 	}.WithDefaults()
 }
 
-// step does what is next, or a part of it.
+// step performs all or part of the next action.
 func (d *driver) step() {
 	w := d.w
 	if d.asleep > w.now {
@@ -137,7 +137,8 @@ func (d *driver) copy(e migrate.Copy, lane cell.Lane) {
 	d.seen(e.To).Lanes[e.Class.Index()].Compared = compared
 }
 
-// compare compares what two cells have of a lane, where the one has all of the other's changes: no fault of what is simulated makes a difference.
+// compare compares a lane in two cells after all changes are copied. No simulated fault may make
+// them differ.
 func compare(from, to *engine.State, lane cell.Lane, at engine.Cursor) migrate.Comparison {
 	src, dst := from.Lane(lane), to.Lane(lane)
 	if at.Seeded != engine.SeededAll || src.Change != at.Change || dst.Cursor != at {
@@ -150,7 +151,7 @@ func compare(from, to *engine.State, lane cell.Lane, at engine.Cursor) migrate.C
 
 func (d *driver) seen(id cell.ID) *migrate.CellSeen { return d.observed.Cell(&d.record, id) }
 
-// look sees how a cell's lanes stand.
+// look reads the state of a cell's lanes.
 func (d *driver) look(id cell.ID) {
 	w, n, s := d.w, d.w.cells[id], d.seen(id)
 	if n.down > w.now || w.faults && w.one(20) {

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/migrate"
 )
 
-// What must hold at every moment, and when everything has come to rest.
+// Invariants for every step, and for the final state.
 func (w *world) check() {
 	w.t.Helper()
 	open := map[cell.Class]cell.ID{}
@@ -61,7 +61,8 @@ func (w *world) settle() {
 		migrate.Next(m.Record, w.drivers[0].observed, w.now, config()), w.drivers[0].observed)
 }
 
-// verdict is what must have come of it all: each job that was accepted is one job, where its lane is at home, and nowhere else.
+// verdict checks the final state: each accepted job exists exactly once, in the cell that owns its
+// lane.
 func (w *world) verdict() {
 	w.t.Helper()
 	homes := w.control.View().Homes(tenant)
@@ -82,7 +83,8 @@ func (w *world) verdict() {
 				w.t.Fatalf("cell %s still has job %v of %v, at home in %s", id, j.ID, j.Lane.ID, home.Cell)
 			}
 		}
-		// What both cells had refilled while the classes were apart may be more than what one may hold; the scheduler cuts it. Doubled it must not be.
+		// While the classes are in two cells both refill, so the sum may exceed the maximum until
+		// the scheduler caps it. It must not double.
 		if t := st.Tenant(tenant); t != nil && t.Account.Credit > creditMax+creditMax/10 {
 			w.t.Fatalf("cell %s gives the tenant credit of %d, of at most %d", id, t.Account.Credit, creditMax)
 		}
@@ -95,7 +97,7 @@ func (w *world) verdict() {
 	}
 }
 
-// run is one seed: a tenant that is used while it moves and whoever takes part in that fails.
+// run simulates one seed: a tenant migrates under load while participants fail.
 func run(t *testing.T, seed uint64) (ends map[string]int) {
 	t.Helper()
 	w := newWorld(t, seed)
@@ -160,8 +162,8 @@ func (w *world) event() {
 // seedsEnv is how many runs there are; use 1,000 for a thorough check.
 const seedsEnv = "FAIRLEAD_SIM_SEEDS"
 
-// Runs with lost, late and repeated messages, crashes of cells, of control and of whoever drives, two that drive at once, an operator who changes
-// his mind, and gateways that are behind.
+// The runs have lost, late and duplicate messages, crashes of every participant, two concurrent
+// drivers, conflicting operator commands and stale gateways.
 func TestMigrations(t *testing.T) {
 	seeds := uint64(80)
 	if text := os.Getenv(seedsEnv); text != "" {

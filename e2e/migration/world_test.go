@@ -25,7 +25,7 @@ const (
 	jobsAtOnce = 60 // that may wait in a cell
 )
 
-// world is control, two cells, gateways, applications and workers, and two control agents that may drive.
+// world simulates the control plane, two cells, gateways, applications, workers and two drivers.
 type world struct {
 	t   *testing.T
 	r   *rand.Rand
@@ -65,7 +65,7 @@ type node struct {
 // gateway knows homes, which may be old ones.
 type gateway struct{ homes [2]state.Assignment }
 
-// lease is what a worker holds.
+// lease is a worker's claim on a job.
 type lease struct {
 	job   cell.JobID
 	class cell.Class
@@ -117,7 +117,7 @@ func (w *world) must(c command.Command) {
 	}
 }
 
-// errDown is a call that nobody answered: it may have been carried out, or may not.
+// errDown is a call without a response, whose outcome is unknown.
 var errDown = errors.New("nobody answered")
 
 // apply puts facts into a cell's log.
@@ -158,7 +158,7 @@ func (w *world) call(id cell.ID, f engine.Fact) (engine.Result, error) {
 	return r, nil
 }
 
-// deliver lets one of the messages that are under way arrive.
+// deliver delivers one of the messages in flight.
 func (w *world) deliver() {
 	if len(w.late) == 0 {
 		return
@@ -169,7 +169,7 @@ func (w *world) deliver() {
 	f()
 }
 
-// restart is a crash: what is not in the log is gone.
+// restart simulates a crash, which only the log survives.
 func (w *world) restart(id cell.ID) {
 	n := w.cells[id]
 	snap, err := n.state.BeginSnapshot()
@@ -204,7 +204,8 @@ func (w *world) restartControl() {
 
 func class(r *rand.Rand) cell.Class { return cell.Classes()[r.IntN(2)] }
 
-// submit is an application by way of a gateway: a key that may have been used before, at the home that the gateway knows.
+// submit sends a job along a gateway's route, possibly with an idempotency key that was used
+// before.
 func (w *world) submit() {
 	c, g := class(w.r), &w.gates[w.r.IntN(2)]
 	k := ackKey{c, fmt.Sprint(w.r.IntN(keysCount))}
@@ -325,7 +326,7 @@ func (w *world) start() {
 	})
 }
 
-// operate is an operator who aborts, reverses, completes, pauses or resumes, whatever the state.
+// operate aborts, reverses, completes, pauses or resumes the migration, in any state.
 func (w *world) operate() {
 	m, ok := w.control.View().MigrationOf(tenant)
 	if !ok || m.Done() {
@@ -344,7 +345,7 @@ func (w *world) operate() {
 	}
 }
 
-// tellPolicy is control's link, which tells both cells of a migration what the tenant is promised.
+// tellPolicy sends the tenant's policy to both cells, as the control plane does.
 func (w *world) tellPolicy() {
 	v := w.control.View()
 	t, _ := v.Tenant(tenant)

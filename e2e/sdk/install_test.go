@@ -59,7 +59,7 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-// TestOwnSuites runs the tests of what is particular to each language.
+// TestOwnSuites runs each SDK's language-specific tests.
 func TestOwnSuites(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

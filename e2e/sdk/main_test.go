@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m, map[string]harness.Role{"driver": runGoDriver}))
 }
 
-// request is what a driver is asked to do. Durations are seconds.
+// request is a command for a driver. Durations are in seconds.
 type request struct {
 	// Do is submit (concurrently), batch, stream, get, list, cancel, wait, wait_all, work, or one of
 	// those in goFeature.

@@ -15,9 +15,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// TestRows lets one tenant do its worst for as long as FAIRLEAD_ROOM says, such as 30s, while another
-// submits a job now and then and is never refused. Cells are a tenth of the default size, so that floods
-// meet their bounds in that time. The log has the figures.
+// TestRows floods a cell from one tenant for FAIRLEAD_ROOM, such as 30s. Another tenant submits
+// occasionally and must never be rejected. Cells have a tenth of the default size, so that floods
+// reach their limits in that time. The test logs its figures.
 func TestRows(t *testing.T) {
 	lasts, err := time.ParseDuration(os.Getenv("FAIRLEAD_ROOM"))
 	if err != nil {
@@ -85,7 +85,7 @@ func TestRows(t *testing.T) {
 	}
 }
 
-// work runs the jobs of everybody until ctx ends.
+// work runs all tenants' jobs until ctx ends.
 func work(ctx context.Context, t *testing.T, s *harness.Server, wg *sync.WaitGroup) {
 	t.Helper()
 	registry := worker.NewRegistry()

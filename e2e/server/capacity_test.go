@@ -63,8 +63,8 @@ func TestFlood(t *testing.T) {
 	}
 }
 
-// TestLessMemory starts a cell with less memory than it needs for what it holds: it starts, takes
-// nothing new, lets workers empty it, and takes jobs again.
+// TestLessMemory restarts a cell with too little memory for its backlog. It rejects new jobs until
+// workers have drained it.
 func TestLessMemory(t *testing.T) {
 	harness.NeedFull(t, "it fills and empties a cell of 512 MiB")
 	s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(budget)}})
@@ -92,7 +92,7 @@ func TestLessMemory(t *testing.T) {
 	t.Logf("%d jobs were run, with up to %d MiB", taken, peak(t, s)/mib)
 }
 
-// fillCell submits jobs as one tenant until it is refused, and returns how many were taken.
+// fillCell submits one tenant's jobs until they are rejected, and returns how many were accepted.
 func fillCell(t *testing.T, s *harness.Server, payload []byte, batch int) int {
 	t.Helper()
 	c := s.Client("flood")

@@ -21,7 +21,7 @@ type crowd struct {
 	secrets []client.Token
 }
 
-// callers is how many tenants are dealt with at once.
+// callers is the number of tenants that are set up concurrently.
 const callers = 64
 
 func crowdName(i int) string { return fmt.Sprintf("crowd-%05d", i) }
@@ -95,7 +95,8 @@ func (c *crowd) submit(job func(i int) *fairleadv1.JobSpec) {
 	c.tb.Logf("a job of each of %d tenants accepted in %v", len(c.secrets), time.Since(began))
 }
 
-// wait gives each tenant a job that cannot run: every other one is delayed, the rest are of an operation that no worker offers.
+// wait gives each tenant a job that cannot run. Half are delayed, and no worker offers the others'
+// operation.
 func (c *crowd) wait() {
 	c.tb.Helper()
 	c.submit(func(i int) *fairleadv1.JobSpec {

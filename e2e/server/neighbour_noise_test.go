@@ -24,7 +24,7 @@ import (
 // noiseRole is the process of a tenant that does its worst.
 const noiseRole = "noise"
 
-// noiseArgs say who makes which noise. The token goes as a plain string: a client.Token would be
+// noiseArgs select a tenant and its load. The token is a string, because a client.Token would be
 // masked.
 type noiseArgs struct {
 	Addr, Token, WorkerToken string
@@ -33,7 +33,7 @@ type noiseArgs struct {
 	JobsMax int
 }
 
-// made is what the process prints: once when it is prepared, and again at its end.
+// made is the line that the process prints after its setup and at its end.
 type made struct {
 	Taken   int64 `json:"taken"`   // jobs
 	Refused int64 `json:"refused"` // jobs and other calls
@@ -49,8 +49,7 @@ type tenant struct {
 	calls   atomic.Int64
 }
 
-// noises has what a tenant may do, by name: what it prepares, and what it then does until it is
-// stopped.
+// noises lists the loads by name. Each has a setup, and a loop that runs until it is stopped.
 func noises() map[string]noise {
 	backlog := func(t *tenant, ctx context.Context) error {
 		return t.submit(ctx, waitingJobs, unoffered)
@@ -105,7 +104,7 @@ func largePayload() string {
 	return `"` + string(b) + `"`
 }
 
-// runNoiseRole prepares, says so, and makes its noise until it is stopped.
+// runNoiseRole sets up a load, reports that, and runs it until it is stopped.
 func runNoiseRole(ctx context.Context, text json.RawMessage) error {
 	lowerPriority()
 	t := &tenant{}
@@ -146,8 +145,8 @@ func (t *tenant) print() error {
 	return err
 }
 
-// together calls f from n goroutines, again and again, until ctx ends. A refusal is waited out as the
-// server says, for a second at most: this tenant does its worst.
+// together calls f repeatedly from n goroutines until ctx ends. After a rejection it honors the
+// server's delay for at most a second.
 func (t *tenant) together(ctx context.Context, n int, f func(context.Context) error) {
 	var wg sync.WaitGroup
 	for range n {
@@ -203,7 +202,7 @@ func (t *tenant) endJobs(ctx context.Context) error {
 	return w.Run(ctx)
 }
 
-// submit submits so many jobs, or as many as there is room for: it gives up after some refusals.
+// submit submits the given number of jobs, but gives up after several rejections.
 func (t *tenant) submit(ctx context.Context, jobs int, operation string) error {
 	refusals := 20
 	for left := min(jobs, t.args.JobsMax); left > 0 && refusals > 0; {
@@ -242,7 +241,7 @@ func (t *tenant) submitBatch(
 	return taken, first
 }
 
-// flood submits jobs that nobody runs, as fast as it can.
+// flood submits jobs that no worker runs, as fast as possible.
 func (t *tenant) flood(ctx context.Context, payload string) {
 	n := min(batch, max(1, (1<<20)/len(payload)))
 	t.together(ctx, flooders, func(ctx context.Context) error {
@@ -259,7 +258,7 @@ func (t *tenant) churn(ctx context.Context) {
 	})
 }
 
-// drip submits jobs that nobody runs, each in a request of its own, as programs without the SDK do.
+// drip submits jobs that no worker runs, one per request, like a client without the SDK.
 func (t *tenant) drip(ctx context.Context) {
 	conn, err := client.Dial(client.Config{Addr: t.args.Addr, Token: client.Token(t.args.Token)})
 	if err != nil {
@@ -330,7 +329,7 @@ func (t *tenant) explain(ctx context.Context) error {
 	return nil
 }
 
-// list looks for jobs that are not there, by a filter that only a look at each job can answer.
+// list searches with a filter that matches nothing and needs a full scan.
 func (t *tenant) list(ctx context.Context) error {
 	filter := client.Filter{Labels: map[string]string{"order": "none"}}
 	for _, err := range t.client.List(ctx, filter) {

@@ -7,9 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lowerPriority leaves the processors to the server: a tenant's own machine is not the server's. The process runs only
-// while nobody else wants to, and whoever wakes up takes its place at once. Priorities are a thread's own, so that it
-// lowers every thread there is; later ones are as those that make them.
+// lowerPriority makes the process run only on idle CPU cores, because a real tenant has its own
+// machine. Priorities are per thread, so it lowers every thread. New threads inherit the priority.
 func lowerPriority() {
 	idle := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_IDLE}
 	for lowered := map[string]bool{}; ; {

@@ -74,8 +74,8 @@ func newStage(tb testing.TB, policy string) *stage {
 	return s
 }
 
-// policyFile writes a policy that lends idle room at once. All jobs here are of one class, which would have to leave the other's room idle for the
-// first second of a server.
+// policyFile writes a policy that lends idle slots immediately. Otherwise the unused class's slots
+// would stay idle for the server's first second.
 func policyFile(tb testing.TB, policy string) string {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), "policy.yaml")
@@ -161,7 +161,7 @@ func (s *stage) flood(n int) {
 	}
 }
 
-// end ends the processes, and takes in what the worker did.
+// end stops the processes and collects the worker's executions.
 func (s *stage) end() {
 	s.tb.Helper()
 	if code := s.worker.Terminate(20 * time.Second); code != 0 {
@@ -196,7 +196,8 @@ func run(tb testing.TB, sc scenario) figures {
 	return s.figures(subs, window)
 }
 
-// quietTenants submits one job of each quiet tenant in each period, their phases spread evenly. A submission that takes long delays none.
+// quietTenants submits one job per quiet tenant and period, evenly spaced. A slow submission delays
+// no other.
 func (s *stage) quietTenants(began time.Time, sc scenario) []submission {
 	rounds := int(sc.length / sc.period)
 	subs := make([]submission, rounds*quiet)
@@ -212,7 +213,7 @@ func (s *stage) quietTenants(began time.Time, sc scenario) []submission {
 	return subs
 }
 
-// figures is what came of a scenario.
+// figures are the results of a scenario.
 type figures struct {
 	p50, p95, p99, max time.Duration // quiet tenants' waits
 	later              time.Duration // p95 of those submitted after the whole flood had been accepted
@@ -221,7 +222,8 @@ type figures struct {
 	jobs               int           // of quiet tenants
 }
 
-// figures works the figures out. The slots count from the first job of the flood on, until the window ends: by then the flood must not be over.
+// figures computes the results. Slot usage counts from the flood's first job to the end of the
+// window, which the flood must outlast.
 func (s *stage) figures(subs []submission, window time.Time) figures {
 	s.tb.Helper()
 	type name struct {

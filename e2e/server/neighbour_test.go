@@ -13,7 +13,8 @@ import (
 
 func anHour() *durationpb.Duration { return durationpb.New(time.Hour) }
 
-// full is the scenario of the benchmark: the flood takes 12.5 s of all slots, the quiet tenants submit for 8 s and want 3 % of them.
+// full is the benchmark's scenario. The flood needs all slots for 12.5 s, and the quiet tenants
+// need 3 % of them for 8 s.
 func full(policy string, crowd int) scenario {
 	return scenario{policy: policy, flood: 20_000, period: 400 * time.Millisecond, length: 8 * time.Second, crowd: crowd}
 }
@@ -21,8 +22,8 @@ func full(policy string, crowd int) scenario {
 // crowdSize is how many tenants more there are where there are many.
 const crowdSize = 10_000
 
-// BenchmarkNeighbour prints what quiet tenants wait beside a flood: under FIFO, under Fairlead, and with 10,000 tenants more whose jobs cannot
-// run or, in the last one, all become ready at once.
+// BenchmarkNeighbour prints quiet tenants' waits during a flood: under FIFO, under Fairlead, and
+// with 10,000 more tenants whose jobs either cannot run or all become ready at once.
 func BenchmarkNeighbour(b *testing.B) {
 	for name, sc := range map[string]scenario{
 		"policy=fairlead/tenants=20":    full("fairlead", 0),
@@ -49,8 +50,9 @@ func BenchmarkNeighbour(b *testing.B) {
 	})
 }
 
-// TestQuietTenantsHardlyWait plays the scenario in small, under FIFO and under Fairlead. What else runs on a machine only ever adds to a wait, so
-// the best of three counts. How long a wait is in milliseconds is judged only where the machine let the worker's slots be busy.
+// TestQuietTenantsHardlyWait runs a small scenario under FIFO and under Fairlead. Background load
+// only increases waits, so the best of three runs counts. Absolute waits are checked only if the
+// machine kept the worker's slots busy.
 func TestQuietTenantsHardlyWait(t *testing.T) {
 	const (
 		waitMax   = 50 * time.Millisecond
@@ -81,8 +83,8 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 	}
 }
 
-// TestNobodyWaitsBeyondARound lets a crowd of tenants have a job each that becomes ready at the same time, beside a flood, and looks at how long
-// everybody waits.
+// TestNobodyWaitsBeyondARound makes one job of each of many tenants ready at once during a flood,
+// and checks every wait.
 func TestNobodyWaitsBeyondARound(t *testing.T) {
 	crowd := 100
 	if testenv.Full() {
@@ -91,16 +93,16 @@ func TestNobodyWaitsBeyondARound(t *testing.T) {
 	runRound(t, crowd)
 }
 
-// round is what came of everybody being ready at once.
+// round holds the results of runRound.
 type round struct {
 	crowd, quiet time.Duration // the longest waits
 	round        time.Duration // everybody's one job, over the slots
 	busy         float64
 }
 
-// runRound has a flood and a crowd wait for a worker, lets that come, and has each quiet tenant submit job after job meanwhile, the next when the
-// last has run. Nobody may wait longer than a round of the rotation, in which everybody runs a job: the noisy tenant a few, as its quantum
-// allows. It allows for slots that are not always busy, and for a machine that does other things.
+// runRound queues a flood and many tenants' jobs, then starts a worker while each quiet tenant
+// submits one job at a time. No job may wait longer than one round, in which every tenant runs a
+// job and the noisy tenant its quantum. The bound allows for idle slots and a busy machine.
 func runRound(tb testing.TB, n int) round {
 	tb.Helper()
 	harness.NeedSignals(tb)
@@ -149,7 +151,8 @@ func runRound(tb testing.TB, n int) round {
 	return f
 }
 
-// finish waits until so many jobs have succeeded. It looks seldom: a look at all lanes is work for the server that is being measured.
+// finish waits until the given number of jobs have succeeded. It polls rarely, because reading all
+// lanes loads the server under test.
 func (s *stage) finish(jobs int) {
 	s.tb.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; {

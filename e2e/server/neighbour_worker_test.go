@@ -18,7 +18,7 @@ import (
 
 const (
 	workerRole = "worker"
-	// operation is what the worker offers; nobody offers unoffered.
+	// The worker offers operation, and no worker offers unoffered.
 	operation = "neighbour.work"
 	unoffered = "neighbour.nobody"
 )
@@ -26,7 +26,8 @@ const (
 // jobTime is how long a handler runs.
 const jobTime = 5 * time.Millisecond
 
-// workerArgs say where a worker process leases from. The token goes as a plain string: a client.Token would be masked.
+// workerArgs configure a worker process. The token is a string, because a client.Token would be
+// masked.
 type workerArgs struct {
 	Addr, Token, Profile string
 	Slots, Prefetch      int
@@ -40,8 +41,8 @@ type execution struct {
 	End    int64  `json:"e"`
 }
 
-// runWorkerRole works until it is terminated, and then prints every execution, so that printing costs nothing meanwhile. It prints an empty one
-// when the first begins.
+// runWorkerRole works until it is terminated. It prints an empty execution when the first job
+// starts, and the real ones only at the end, to keep printing out of the measurement.
 func runWorkerRole(ctx context.Context, text json.RawMessage) (err error) {
 	var args workerArgs
 	if err := json.Unmarshal(text, &args); err != nil {

@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	// handsRole is a worker process that runs what quiet tenants submit, and long jobs.
+	// handsRole is a worker process for the quiet tenants' jobs and for long jobs.
 	handsRole     = "hands"
 	noop          = "neighbour.noop"
 	longOperation = "neighbour.long"
 	longTime      = 15 * time.Second
 	hands         = 4
-	// memory is what the server may use; memoryFull has room for every noise at its full size.
+	// memory is the server's memory limit. memoryFull fits every load at its full size.
 	memory     = 2 << 30
 	memoryFull = 12 << 30
 )
@@ -57,11 +57,11 @@ type trial struct {
 	memory int64
 }
 
-// BenchmarkWorst prints what quiet tenants' submissions take, and their jobs until they end, beside
-// a tenant that does its worst and without it. FAIRLEAD_WORST_TIME is how long a noise lasts (6 s),
-// and FAIRLEAD_WORST_JOBS how many jobs it prepares at most (100,000). With FAIRLEAD_FULL they are
-// 2 minutes and 2,000,000, and all noises together last 10 minutes. With FAIRLEAD_PROFILE=DIR, the
-// server saves an execution trace there at every stall.
+// BenchmarkWorst prints quiet tenants' submission and completion latencies with and without a
+// hostile tenant. FAIRLEAD_WORST_TIME sets each load's duration (6 s), and FAIRLEAD_WORST_JOBS
+// limits its setup (100,000). With FAIRLEAD_FULL they are 2 minutes and 2,000,000, and all loads
+// together last 10 minutes. With FAIRLEAD_PROFILE=DIR, the server saves an execution trace there at
+// every stall.
 func BenchmarkWorst(b *testing.B) {
 	one := trial{length: 6 * time.Second, jobs: 100_000, memory: memory}
 	all := trial{length: one.length, jobs: 20_000, memory: memory}
@@ -82,7 +82,7 @@ func BenchmarkWorst(b *testing.B) {
 	run("all-together", all, noiseNames()...)
 }
 
-// asked returns t with what the environment asks for.
+// asked returns t with the environment's overrides.
 func (t trial) asked(tb testing.TB) trial {
 	tb.Helper()
 	var err error
@@ -116,9 +116,9 @@ func noiseNames() []string { return slices.Sorted(maps.Keys(noises())) }
 // noisyName is the tenant of a noise.
 func noisyName(i int) string { return fmt.Sprintf("noisy-%d", i) }
 
-// beside compares two servers, of which one has the noises. They take turns, so that whatever else
-// the machine does counts for both. The other's processes are stopped meanwhile: what a noise
-// leaves behind, such as a collection or a snapshot, never slows the server without it.
+// beside compares a server under hostile load with one without. They alternate, so that background
+// load affects both. The other side is suspended meanwhile, so that its garbage collections and
+// snapshots do not interfere.
 func beside(b *testing.B, t trial, names ...string) {
 	b.Helper()
 	const (

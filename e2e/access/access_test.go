@@ -142,7 +142,7 @@ func (m *matrix) run(addr string) {
 		return conn
 	}
 	newest := dial("tenant read", "")
-	harness.Eventually(m.t, time.Minute, "the door knows the newest key and tenant", func() bool {
+	harness.Eventually(m.t, time.Minute, "the gateway knows the newest API key and tenant", func() bool {
 		_, err := m.call(newest, rpc.JobServiceListJobsProcedure)
 		return err == nil
 	})
@@ -160,7 +160,7 @@ func (m *matrix) run(addr string) {
 	m.searchForMarker(dial)
 	job := must(m.jobs.GetJob(m.t.Context(), &pb.GetJobRequest{JobId: m.job})).GetJob()
 	if job.GetState() != pb.JobState_JOB_STATE_READY {
-		m.t.Errorf("somebody changed the bystander's job: %v", job)
+		m.t.Errorf("the bystander's job has changed: %v", job)
 	}
 	m.t.Logf("tried %d procedures with %d identities", len(m.rules), len(m.identities))
 }
@@ -176,7 +176,7 @@ func (m *matrix) try(
 		answer += err.Error()
 	}
 	operator := c != nil && (c.May(cell.PermissionOperate) || c.May(cell.PermissionAdmin))
-	switch got := refusal(err); {
+	switch got := rejectionCode(err); {
 	case got != want && want == 0:
 		return "it was refused: " + err.Error()
 	case got != want:
@@ -192,9 +192,9 @@ func (m *matrix) try(
 	return ""
 }
 
-// refusal returns the code of an authorization error or a server failure. It is 0 if the request
-// passed the gateway and its handler rejected it.
-func refusal(err error) connect.Code {
+// rejectionCode returns the code of an authorization error or a server failure. It is 0 if the
+// request passed the gateway and its handler rejected it.
+func rejectionCode(err error) connect.Code {
 	code := connect.CodeOf(err)
 	if code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied ||
 		code == connect.CodeInternal || rejection.From(err).GetField() == "Fairlead-Tenant" {

@@ -40,7 +40,7 @@ func (m *matrix) tryStream(conn *client.Conn, who string) {
 			var got connect.Code
 			r := ask(&pb.CallRequest{Id: id, Procedure: procedure, Tenant: string(named)}).GetRejection()
 			if r != nil {
-				got = refusal(rejection.New(client.FromRejection(r).Code, r))
+				got = rejectionCode(rejection.New(client.FromRejection(r).Code, r))
 			}
 			want := m.rules[procedure].Answer(caller, named, tenants)
 			if got != want || r.GetReason() == rejection.ReasonOutcomeUnknown {

@@ -13,33 +13,33 @@ type load struct {
 	callers int
 	each    float64 // operations that one call counts for
 	do      func(caller int) error
-	cpu     func() time.Duration // what everything involved has used; nil when that is not known
+	cpu     func() time.Duration // CPU time of all processes; nil if unknown
 }
 
-// tally holds the results of a load.
-type tally struct {
+// loadResult holds the results of a load.
+type loadResult struct {
 	operations float64
 	took, cpu  time.Duration
 }
 
-func (t tally) rate() float64 { return t.operations / t.took.Seconds() }
+func (t loadResult) rate() float64 { return t.operations / t.took.Seconds() }
 
 // cpuEach is the CPU time of one operation.
-func (t tally) cpuEach() time.Duration {
+func (t loadResult) cpuEach() time.Duration {
 	if t.operations == 0 {
 		return 0
 	}
 	return time.Duration(float64(t.cpu) / t.operations)
 }
 
-func (t *tally) add(u tally) {
+func (t *loadResult) add(u loadResult) {
 	t.operations += u.operations
 	t.took += u.took
 	t.cpu += u.cpu
 }
 
 // run runs the callers for d. Calls in flight at the end are awaited and counted, with their time.
-func (l load) run(tb testing.TB, d time.Duration) tally {
+func (l load) run(tb testing.TB, d time.Duration) loadResult {
 	tb.Helper()
 	var calls atomic.Int64
 	var over atomic.Bool
@@ -64,7 +64,7 @@ func (l load) run(tb testing.TB, d time.Duration) tally {
 	if err := errors.Join(errs...); err != nil {
 		tb.Fatal(err)
 	}
-	return tally{operations: float64(calls.Load()) * l.each, took: took, cpu: l.used() - cpu}
+	return loadResult{operations: float64(calls.Load()) * l.each, took: took, cpu: l.used() - cpu}
 }
 
 func (l load) used() time.Duration {
@@ -79,7 +79,7 @@ func (l load) used() time.Duration {
 const sliceTime = 250 * time.Millisecond
 
 // compare lets two loads take turns until each had d, after a turn that does not count.
-func compare(tb testing.TB, a, b load, d time.Duration) (of, to tally) {
+func compare(tb testing.TB, a, b load, d time.Duration) (of, to loadResult) {
 	tb.Helper()
 	slice := min(sliceTime, d)
 	a.run(tb, slice)

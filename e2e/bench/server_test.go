@@ -37,8 +37,8 @@ const (
 
 const tenant = "acme"
 
-// served is the line that the server prints when it is ready.
-type served struct {
+// readyLine is the line that the server prints when it is ready.
+type readyLine struct {
 	API       string       `json:"api"`
 	Echo      string       `json:"echo"`
 	TenantKey client.Token `json:"-"`
@@ -66,7 +66,7 @@ func serve(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	s := served{API: a.Addr(), Echo: echoAddr, Keys: map[string]string{}}
+	s := readyLine{API: a.Addr(), Echo: echoAddr, Keys: map[string]string{}}
 	for _, k := range a.Credentials().Keys {
 		s.Keys[k.Name] = k.Secret
 	}
@@ -128,7 +128,7 @@ func serveEcho(ctx context.Context) (url string, stop func() error, err error) {
 
 // server is a running process of serve.
 type server struct {
-	served
+	readyLine
 	in  io.WriteCloser
 	out *bufio.Reader
 	cmd *exec.Cmd
@@ -156,7 +156,7 @@ func startServer(tb testing.TB) *server {
 	if err := s.cmd.Start(); err != nil {
 		tb.Fatal(err)
 	}
-	if err := s.read(&s.served); err != nil {
+	if err := s.read(&s.readyLine); err != nil {
 		tb.Fatal(errors.Join(fmt.Errorf("the server did not start: %w", err), s.cmd.Wait()))
 	}
 	tb.Cleanup(func() {

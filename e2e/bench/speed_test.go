@@ -61,7 +61,7 @@ type reading struct {
 	cpuOf, cpuTo time.Duration
 }
 
-func readingOf(of, to tally) reading {
+func readingOf(of, to loadResult) reading {
 	return reading{of: of.rate(), to: to.rate(), cpuOf: of.cpuEach(), cpuTo: to.cpuEach()}
 }
 

@@ -79,7 +79,7 @@ func BenchmarkStorm(b *testing.B) {
 	s, limited := startStorm(b, gateway.RefusalRateDefault)
 	c := limited.service(b, s.API, client.ProtocolHTTP2)
 	full := s.submit(b, s.API, client.ProtocolHTTP2)
-	var goodput [2]tally
+	var goodput [2]loadResult
 	var took [2][]time.Duration
 	for b.Loop() {
 		for round := range 4 * *flagRounds {

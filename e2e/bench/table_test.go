@@ -93,7 +93,7 @@ type table struct{ rows []row }
 func (t *table) print(out io.Writer) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	say := func(format string, args ...any) {
-		_, _ = fmt.Fprintf(w, format, args...) // a terminal that is gone is told nothing
+		_, _ = fmt.Fprintf(w, format, args...) // there is nowhere to report a failure
 	}
 	say("\n%s, %s/%s, %d cores\n\n", runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 	say("what\t\tcpu\tlimit\t\tcpu\tratio\tmin..max\ttarget\t\n")

@@ -57,7 +57,7 @@ func (s *server) fill(tb testing.TB, jobs int) {
 }
 
 // drain measures one worker on a backlog, from its start until all is reported.
-func (s *server) drain(tb testing.TB, jobs int) tally {
+func (s *server) drain(tb testing.TB, jobs int) loadResult {
 	tb.Helper()
 	ctx, cancel := context.WithCancel(tb.Context())
 	defer cancel()
@@ -77,13 +77,14 @@ func (s *server) drain(tb testing.TB, jobs int) tally {
 	if st := w.Stats(); st.Succeeded != int64(jobs) {
 		tb.Fatalf("%d of %d jobs were reported as done", st.Succeeded, jobs)
 	}
-	return tally{operations: float64(jobs), took: took, cpu: cpu() - before}
+	return loadResult{operations: float64(jobs), took: took, cpu: cpu() - before}
 }
 
 // startsPerSecond is the pace of the measurement of latency.
 const startsPerSecond = 200
 
-// starts returns how long each of n submissions took from the call to the start of its handler, sorted.
+// starts returns how long each of n submissions took from the call to the start of its handler,
+// sorted.
 func (s *server) starts(tb testing.TB, n int) []time.Duration {
 	tb.Helper()
 	c := s.sdk(tb, client.ProtocolHTTP2)

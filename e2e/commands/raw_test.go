@@ -207,12 +207,12 @@ func TestBadRequests(t *testing.T) {
 	// Only procedures without side effects accept GET.
 	query := "?connect=v1&encoding=json&message=" + `%7B%22job%22:%7B%22operation%22:%22op%22%7D%7D`
 	for _, procedure := range procedures() {
-		if onlyReads(t, procedure) {
+		if isReadOnly(t, procedure) {
 			continue
 		}
 		got := send(t, http.MethodGet, procedure+query, headers(t, keyFor(procedure), ""), nil)
 		refused := got.status == http.StatusMethodNotAllowed && got.header.Get("Allow") == http.MethodPost
-		if !refused && got.reason != "NOT_ALLOWED" { // which is said of what is for agents alone
+		if !refused && got.reason != "NOT_ALLOWED" { // the reason for agent-only procedures
 			t.Errorf("GET %s: %d %s", procedure, got.status, got.body)
 		}
 	}
@@ -293,8 +293,8 @@ func FuzzProcedures(f *testing.F) {
 	})
 }
 
-// onlyReads reports whether the schema declares a procedure free of side effects.
-func onlyReads(t *testing.T, procedure string) bool {
+// isReadOnly reports whether the schema declares a procedure free of side effects.
+func isReadOnly(t *testing.T, procedure string) bool {
 	t.Helper()
 	name := strings.ReplaceAll(strings.TrimPrefix(procedure, "/"), "/", ".")
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))

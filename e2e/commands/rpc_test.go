@@ -93,8 +93,8 @@ type fault struct {
 	words  []string // that the message says: the value and the bound
 }
 
-// submitting returns a call that submits a valid job after change has modified it.
-func submitting(field string, change func(*fairleadv1.JobSpec), words ...string) fault {
+// submitWith returns a call that submits a valid job after change has modified it.
+func submitWith(field string, change func(*fairleadv1.JobSpec), words ...string) fault {
 	return fault{
 		as: "acme", code: connect.CodeInvalidArgument, reason: "BAD_FIELD", field: "job." + field, words: words,
 		call: func(ctx context.Context, c api) error {
@@ -124,52 +124,52 @@ func badJobs() map[string]fault {
 	}
 	type spec = fairleadv1.JobSpec
 	return map[string]fault{
-		"payload above its bound":   submitting("payload", func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 64<<10-1) + `"`) }, "65537", "65536"),
-		"payload above a MiB":       submitting("payload", func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 1<<20) + `"`) }, "65536"),
-		"payload that is no JSON":   submitting("payload.json", func(s *spec) { s.Payload = document(`{"a":`) }, "JSON"),
-		"payload, empty text":       submitting("payload.json", func(s *spec) { s.Payload = document("") }, "JSON"),
-		"JSON with a type":          submitting("payload.content_type", func(s *spec) { s.Payload.ContentType = "text/plain" }, "text/plain"),
-		"operation, empty":          submitting("operation", func(s *spec) { s.Operation = "" }, "empty", "128"),
-		"operation, star":           submitting("operation", func(s *spec) { s.Operation = "*" }, `"*"`),
-		"operation, long":           submitting("operation", func(s *spec) { s.Operation = strings.Repeat("x", 129) }, "129", "128"),
-		"key, blank":                submitting("idempotency_key", func(s *spec) { s.IdempotencyKey = " *" }, `" *"`),
-		"key, long":                 submitting("idempotency_key", func(s *spec) { s.IdempotencyKey = strings.Repeat("x", 129) }, "129", "128"),
-		"cost, negative":            submitting("cost", func(s *spec) { s.Cost = -1 }, "-1", "0 to 1000000000000"),
-		"cost, huge":                submitting("cost", func(s *spec) { s.Cost = math.MaxInt64 }, "0 to 1000000000000"),
-		"delay and not before":      submitting("delay", func(s *spec) { s.Delay, s.NotBefore = durationpb.New(time.Hour), in(time.Hour) }, "not_before"),
-		"delay, a year and a day":   submitting("delay", func(s *spec) { s.Delay = durationpb.New(366 * day) }, "365 days"),
-		"delay, negative":           submitting("delay", func(s *spec) { s.Delay = durationpb.New(-1) }, "negative"),
-		"not before, too far":       submitting("not_before", func(s *spec) { s.NotBefore = in(366 * day) }, "365 days"),
-		"not before, 1960":          submitting("not_before", func(s *spec) { s.NotBefore = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
-		"deadline, past":            submitting("deadline", func(s *spec) { s.Deadline = in(-time.Minute) }, "passed", "ago"),
-		"deadline, 1960":            submitting("deadline", func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
-		"deadline, the year 3000":   submitting("deadline", func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: 32503680000} }, "2262"),
-		"deadline before the start": submitting("deadline", func(s *spec) { s.Deadline, s.NotBefore = in(time.Hour), in(2*time.Hour) }, "not_before"),
-		"priority, high":            submitting("priority", func(s *spec) { s.Priority = 86_401 }, "86401", "-86400 to 86400"),
-		"priority, low":             submitting("priority", func(s *spec) { s.Priority = math.MinInt32 }, "-86400 to 86400"),
-		"17 labels":                 submitting("labels", func(s *spec) { s.Labels = labels(17) }, "17", "16"),
-		"label, long name":          submitting("labels", func(s *spec) { s.Labels = map[string]string{strings.Repeat("x", 65): ""} }, "65", "64"),
-		"label, long value":         submitting("labels.a", func(s *spec) { s.Labels = map[string]string{"a": strings.Repeat("x", 257)} }, "257", "256"),
-		"label, star":               submitting("labels", func(s *spec) { s.Labels = map[string]string{"*": ""} }, `"*"`),
-		"label, escape sequence":    submitting("labels.a", func(s *spec) { s.Labels = map[string]string{"a": "\x1b[2J"} }, "control"),
-		"retention, 31 days":        submitting("retention", func(s *spec) { s.Retention = durationpb.New(31 * day) }, "744h", "720h"),
-		"retention, a moment":       submitting("retention", func(s *spec) { s.Retention = durationpb.New(1) }, "1ns", "1s"),
-		"time-out, 25 h":            submitting("execution_timeout", func(s *spec) { s.ExecutionTimeout = durationpb.New(25 * time.Hour) }, "25h", "24h"),
-		"attempts, 101":             submitting("retry.attempts_max", func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: 101} }, "101", "1 to 100"),
-		"attempts, negative":        submitting("retry.attempts_max", func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: -1} }, "-1", "1 to 100"),
-		"back-off, inverted": submitting("retry.delay_min", func(s *spec) {
+		"payload above its bound":   submitWith("payload", func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 64<<10-1) + `"`) }, "65537", "65536"),
+		"payload above a MiB":       submitWith("payload", func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 1<<20) + `"`) }, "65536"),
+		"payload that is no JSON":   submitWith("payload.json", func(s *spec) { s.Payload = document(`{"a":`) }, "JSON"),
+		"payload, empty text":       submitWith("payload.json", func(s *spec) { s.Payload = document("") }, "JSON"),
+		"JSON with a type":          submitWith("payload.content_type", func(s *spec) { s.Payload.ContentType = "text/plain" }, "text/plain"),
+		"operation, empty":          submitWith("operation", func(s *spec) { s.Operation = "" }, "empty", "128"),
+		"operation, star":           submitWith("operation", func(s *spec) { s.Operation = "*" }, `"*"`),
+		"operation, long":           submitWith("operation", func(s *spec) { s.Operation = strings.Repeat("x", 129) }, "129", "128"),
+		"key, blank":                submitWith("idempotency_key", func(s *spec) { s.IdempotencyKey = " *" }, `" *"`),
+		"key, long":                 submitWith("idempotency_key", func(s *spec) { s.IdempotencyKey = strings.Repeat("x", 129) }, "129", "128"),
+		"cost, negative":            submitWith("cost", func(s *spec) { s.Cost = -1 }, "-1", "0 to 1000000000000"),
+		"cost, huge":                submitWith("cost", func(s *spec) { s.Cost = math.MaxInt64 }, "0 to 1000000000000"),
+		"delay and not before":      submitWith("delay", func(s *spec) { s.Delay, s.NotBefore = durationpb.New(time.Hour), in(time.Hour) }, "not_before"),
+		"delay, a year and a day":   submitWith("delay", func(s *spec) { s.Delay = durationpb.New(366 * day) }, "365 days"),
+		"delay, negative":           submitWith("delay", func(s *spec) { s.Delay = durationpb.New(-1) }, "negative"),
+		"not before, too far":       submitWith("not_before", func(s *spec) { s.NotBefore = in(366 * day) }, "365 days"),
+		"not before, 1960":          submitWith("not_before", func(s *spec) { s.NotBefore = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
+		"deadline, past":            submitWith("deadline", func(s *spec) { s.Deadline = in(-time.Minute) }, "passed", "ago"),
+		"deadline, 1960":            submitWith("deadline", func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
+		"deadline, the year 3000":   submitWith("deadline", func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: 32503680000} }, "2262"),
+		"deadline before the start": submitWith("deadline", func(s *spec) { s.Deadline, s.NotBefore = in(time.Hour), in(2*time.Hour) }, "not_before"),
+		"priority, high":            submitWith("priority", func(s *spec) { s.Priority = 86_401 }, "86401", "-86400 to 86400"),
+		"priority, low":             submitWith("priority", func(s *spec) { s.Priority = math.MinInt32 }, "-86400 to 86400"),
+		"17 labels":                 submitWith("labels", func(s *spec) { s.Labels = labels(17) }, "17", "16"),
+		"label, long name":          submitWith("labels", func(s *spec) { s.Labels = map[string]string{strings.Repeat("x", 65): ""} }, "65", "64"),
+		"label, long value":         submitWith("labels.a", func(s *spec) { s.Labels = map[string]string{"a": strings.Repeat("x", 257)} }, "257", "256"),
+		"label, star":               submitWith("labels", func(s *spec) { s.Labels = map[string]string{"*": ""} }, `"*"`),
+		"label, escape sequence":    submitWith("labels.a", func(s *spec) { s.Labels = map[string]string{"a": "\x1b[2J"} }, "control"),
+		"retention, 31 days":        submitWith("retention", func(s *spec) { s.Retention = durationpb.New(31 * day) }, "744h", "720h"),
+		"retention, a moment":       submitWith("retention", func(s *spec) { s.Retention = durationpb.New(1) }, "1ns", "1s"),
+		"time-out, 25 h":            submitWith("execution_timeout", func(s *spec) { s.ExecutionTimeout = durationpb.New(25 * time.Hour) }, "25h", "24h"),
+		"attempts, 101":             submitWith("retry.attempts_max", func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: 101} }, "101", "1 to 100"),
+		"attempts, negative":        submitWith("retry.attempts_max", func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: -1} }, "-1", "1 to 100"),
+		"back-off, inverted": submitWith("retry.delay_min", func(s *spec) {
 			s.Retry = &fairleadv1.RetryPolicy{DelayMin: durationpb.New(time.Hour), DelayMax: durationpb.New(time.Minute)}
 		}, "1h", "1m"),
-		"class, unknown":    submitting("class", func(s *spec) { s.Class = 7 }, "7", "interactive"),
-		"traceparent, long": submitting("traceparent", func(s *spec) { s.Traceparent = strings.Repeat("0", 129) }, "129", "128"),
-		"content type, long": submitting("payload.content_type", func(s *spec) {
+		"class, unknown":    submitWith("class", func(s *spec) { s.Class = 7 }, "7", "interactive"),
+		"traceparent, long": submitWith("traceparent", func(s *spec) { s.Traceparent = strings.Repeat("0", 129) }, "129", "128"),
+		"content type, long": submitWith("payload.content_type", func(s *spec) {
 			s.Payload = &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{}, ContentType: strings.Repeat("x", 129)}
 		}, "129", "128"),
 	}
 }
 
-// refusing describes an invalid field in a call other than Submit.
-func refusing(as, field string, call func(context.Context, api) error, words ...string) fault {
+// invalidCall describes an invalid field in a call other than Submit.
+func invalidCall(as, field string, call func(context.Context, api) error, words ...string) fault {
 	return fault{as: as, call: call, code: connect.CodeInvalidArgument, reason: "BAD_FIELD", field: field, words: words}
 }
 
@@ -197,33 +197,33 @@ func badCalls() map[string]fault {
 	large := slices.Repeat([]*job{{Operation: "op", Payload: document(`"` + strings.Repeat("x", 60_000) + `"`)}}, 75)
 	op := []string{"op"}
 	return map[string]fault{
-		"batch of 501": refusing("acme", "jobs", batch(many), "more than 500", "1 to 500"),
-		"batch of 0":   refusing("acme", "jobs", batch(nil), "1 to 500"),
+		"batch of 501": invalidCall("acme", "jobs", batch(many), "more than 500", "1 to 500"),
+		"batch of 0":   invalidCall("acme", "jobs", batch(nil), "1 to 500"),
 		"batch above 4 MiB": {
 			as: "acme", call: batch(large), code: connect.CodeResourceExhausted, reason: "REQUEST_BYTES_MAX", words: []string{"4194304"},
 		},
-		"page of 501":  refusing("acme", "page_size", list(&fairleadv1.ListJobsRequest{PageSize: 501}), "501", "1 to 500"),
-		"page of -1":   refusing("acme", "page_size", list(&fairleadv1.ListJobsRequest{PageSize: -1}), "-1", "1 to 500"),
-		"page token":   refusing("acme", "page_token", list(&fairleadv1.ListJobsRequest{PageToken: "*"}), "next_page_token"),
-		"list, state":  refusing("acme", "states[0]", list(&fairleadv1.ListJobsRequest{States: []fairleadv1.JobState{99}}), "99"),
-		"list, filter": refusing("acme", "operation", list(&fairleadv1.ListJobsRequest{Operation: "*"}), "128"),
-		"wait of 61 s": refusing("acme", "timeout", func(c ctx, a api) error {
+		"page of 501":  invalidCall("acme", "page_size", list(&fairleadv1.ListJobsRequest{PageSize: 501}), "501", "1 to 500"),
+		"page of -1":   invalidCall("acme", "page_size", list(&fairleadv1.ListJobsRequest{PageSize: -1}), "-1", "1 to 500"),
+		"page token":   invalidCall("acme", "page_token", list(&fairleadv1.ListJobsRequest{PageToken: "*"}), "next_page_token"),
+		"list, state":  invalidCall("acme", "states[0]", list(&fairleadv1.ListJobsRequest{States: []fairleadv1.JobState{99}}), "99"),
+		"list, filter": invalidCall("acme", "operation", list(&fairleadv1.ListJobsRequest{Operation: "*"}), "128"),
+		"wait of 61 s": invalidCall("acme", "timeout", func(c ctx, a api) error {
 			_, err := a.WaitJob(c, &fairleadv1.WaitJobRequest{JobId: "job_01890000-0000-7000-8000-000000000000", Timeout: durationpb.New(61 * time.Second)})
 			return err
 		}, "1m1s", "1m0s"),
-		"lease of nothing":  refusing("worker", "operations", lease(&fairleadv1.LeaseRequest{}), "1 to 2000"),
-		"lease of star":     refusing("worker", "operations[0]", lease(&fairleadv1.LeaseRequest{Operations: []string{"*"}}), "128"),
-		"slots":             refusing("worker", "slots", lease(&fairleadv1.LeaseRequest{Operations: op, Slots: 1001}), "1001", "1 to 1000"),
-		"lease of a second": refusing("worker", "lease_duration", lease(&fairleadv1.LeaseRequest{Operations: op, LeaseDuration: durationpb.New(time.Second)}), "5s"),
-		"poll of 61 s":      refusing("worker", "wait", lease(&fairleadv1.LeaseRequest{Operations: op, Wait: durationpb.New(61 * time.Second)}), "1m0s"),
-		"session":           refusing("worker", "session", lease(&fairleadv1.LeaseRequest{Operations: op, Session: "*"}), "128"),
-		"held token": refusing("worker", "held[0].token", lease(&fairleadv1.LeaseRequest{
+		"lease of nothing":  invalidCall("worker", "operations", lease(&fairleadv1.LeaseRequest{}), "1 to 2000"),
+		"lease of star":     invalidCall("worker", "operations[0]", lease(&fairleadv1.LeaseRequest{Operations: []string{"*"}}), "128"),
+		"slots":             invalidCall("worker", "slots", lease(&fairleadv1.LeaseRequest{Operations: op, Slots: 1001}), "1001", "1 to 1000"),
+		"lease of a second": invalidCall("worker", "lease_duration", lease(&fairleadv1.LeaseRequest{Operations: op, LeaseDuration: durationpb.New(time.Second)}), "5s"),
+		"poll of 61 s":      invalidCall("worker", "wait", lease(&fairleadv1.LeaseRequest{Operations: op, Wait: durationpb.New(61 * time.Second)}), "1m0s"),
+		"session":           invalidCall("worker", "session", lease(&fairleadv1.LeaseRequest{Operations: op, Session: "*"}), "128"),
+		"held token": invalidCall("worker", "held[0].token", lease(&fairleadv1.LeaseRequest{
 			Operations: op, Held: []*fairleadv1.LeaseRef{{JobId: "job_01890000-0000-7000-8000-000000000000", Token: "*"}},
 		}), "token"),
-		"501 outcomes": refusing("worker", "outcomes", report(&fairleadv1.ReportRequest{Outcomes: slices.Repeat([]*fairleadv1.Outcome{{}}, 501)}), "1 to 500"),
-		"extension": refusing("worker", "extensions[0].job_id", report(&fairleadv1.ReportRequest{Extensions: []*fairleadv1.Extension{{JobId: "1"}}}),
+		"501 outcomes": invalidCall("worker", "outcomes", report(&fairleadv1.ReportRequest{Outcomes: slices.Repeat([]*fairleadv1.Outcome{{}}, 501)}), "1 to 500"),
+		"extension": invalidCall("worker", "extensions[0].job_id", report(&fairleadv1.ReportRequest{Extensions: []*fairleadv1.Extension{{JobId: "1"}}}),
 			"job_"),
-		"lanes": refusing("admin", "lanes_max", func(c ctx, a api) error {
+		"lanes": invalidCall("admin", "lanes_max", func(c ctx, a api) error {
 			_, err := a.GetStatus(c, &fairleadv1.GetStatusRequest{LanesMax: 501})
 			return err
 		}, "0 to 500"),
@@ -246,17 +246,17 @@ func badAdministration() map[string]fault {
 	}
 	submit := []fairleadv1.Scope{fairleadv1.Scope_SCOPE_SUBMIT}
 	m := map[string]fault{
-		"tenant, blank":     refusing("admin", "id", create(&fairleadv1.CreateTenantRequest{Id: " a"}), "white space"),
-		"tenant, long":      refusing("admin", "id", create(&fairleadv1.CreateTenantRequest{Id: strings.Repeat("a", 129)}), "128"),
-		"tenant, empty":     refusing("admin", "id", create(&fairleadv1.CreateTenantRequest{}), "empty"),
-		"tenant, backlog":   refusing("admin", "backlog_jobs_max", create(&fairleadv1.CreateTenantRequest{Id: "t", BacklogJobsMax: -1}), "-1"),
-		"tenant, escape":    refusing("admin", "display_name", create(&fairleadv1.CreateTenantRequest{Id: "t", DisplayName: "\x1b"})),
-		"key of control":    refusing("admin", "tenant", key(&fairleadv1.CreateKeyRequest{Tenant: "a\x07", Scopes: submit}), "control character"),
-		"key of no scope":   refusing("admin", "scopes", key(&fairleadv1.CreateKeyRequest{Tenant: "acme"})),
-		"key, no such":      refusing("admin", "scopes[0]", key(&fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: []fairleadv1.Scope{77}}), "77"),
-		"key of no time":    refusing("admin", "lifetime", key(&fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: submit, Lifetime: durationpb.New(0)})),
-		"revoke star":       refusing("admin", "id", revoke("*"), "128"),
-		"revoke nothing":    refusing("admin", "id", revoke(""), "empty"),
+		"tenant, blank":     invalidCall("admin", "id", create(&fairleadv1.CreateTenantRequest{Id: " a"}), "white space"),
+		"tenant, long":      invalidCall("admin", "id", create(&fairleadv1.CreateTenantRequest{Id: strings.Repeat("a", 129)}), "128"),
+		"tenant, empty":     invalidCall("admin", "id", create(&fairleadv1.CreateTenantRequest{}), "empty"),
+		"tenant, backlog":   invalidCall("admin", "backlog_jobs_max", create(&fairleadv1.CreateTenantRequest{Id: "t", BacklogJobsMax: -1}), "-1"),
+		"tenant, escape":    invalidCall("admin", "display_name", create(&fairleadv1.CreateTenantRequest{Id: "t", DisplayName: "\x1b"})),
+		"key of control":    invalidCall("admin", "tenant", key(&fairleadv1.CreateKeyRequest{Tenant: "a\x07", Scopes: submit}), "control character"),
+		"key of no scope":   invalidCall("admin", "scopes", key(&fairleadv1.CreateKeyRequest{Tenant: "acme"})),
+		"key, no such":      invalidCall("admin", "scopes[0]", key(&fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: []fairleadv1.Scope{77}}), "77"),
+		"key of no time":    invalidCall("admin", "lifetime", key(&fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: submit, Lifetime: durationpb.New(0)})),
+		"revoke star":       invalidCall("admin", "id", revoke("*"), "128"),
+		"revoke nothing":    invalidCall("admin", "id", revoke(""), "empty"),
 		"revoke a stranger": {as: "admin", call: revoke("key_nobody"), code: connect.CodeNotFound, reason: "NOT_FOUND", field: "key"},
 		"tenant twice": {
 			as: "admin", call: create(&fairleadv1.CreateTenantRequest{Id: "acme"}), code: connect.CodeAlreadyExists, reason: "ALREADY_EXISTS", field: "id",
@@ -269,8 +269,8 @@ func badAdministration() map[string]fault {
 		},
 	}
 	for name, w := range map[string]float64{"NaN": math.NaN(), "infinity": math.Inf(1), "-infinity": math.Inf(-1), "-1": -1, "1e9": 1e9} {
-		m["create, weight "+name] = refusing("admin", "weight", create(&fairleadv1.CreateTenantRequest{Id: "t", Weight: &w}), "0 to 1000000")
-		m["update, weight "+name] = refusing("admin", "weight", update(&fairleadv1.UpdateTenantRequest{Id: "acme", Weight: &w}), "0 to 1000000")
+		m["create, weight "+name] = invalidCall("admin", "weight", create(&fairleadv1.CreateTenantRequest{Id: "t", Weight: &w}), "0 to 1000000")
+		m["update, weight "+name] = invalidCall("admin", "weight", update(&fairleadv1.UpdateTenantRequest{Id: "acme", Weight: &w}), "0 to 1000000")
 	}
 	return m
 }
@@ -349,7 +349,7 @@ func TestKeyTakenByRPC(t *testing.T) {
 
 // Another tenant's job gets the same error as a job that never existed. A malformed ID is invalid
 // input.
-func TestAnothersJobByRPC(t *testing.T) {
+func TestOtherTenantsJobByRPC(t *testing.T) {
 	theirs, err := as(t, "globex").Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 	if err != nil {
 		t.Fatal(err)
@@ -380,7 +380,7 @@ func TestAnothersJobByRPC(t *testing.T) {
 		} {
 			a, b := call(theirs.GetJobId()), call("job_01890000-0000-7000-8000-000000000000")
 			if connect.CodeOf(a) != connect.CodeNotFound || rejection.From(a).GetReason() != "NOT_FOUND" || a.Error() != b.Error() {
-				t.Errorf("%s by %s: %v of another's, %v of nobody's", name, protocol, a, b)
+				t.Errorf("%s by %s: %v for another tenant's job, %v for a missing one", name, protocol, a, b)
 			}
 			for _, id := range []string{"", "*", "job_*", "../job", theirs.GetJobId() + "0", strings.Repeat("x", 5000)} {
 				err := call(id)

@@ -76,8 +76,8 @@ func readLog(t *testing.T, dir, id string) *stored {
 	return s
 }
 
-// into loads the stored data into a state machine.
-func (s *stored) into(t *testing.T, m interface {
+// loadInto loads the stored data into a state machine.
+func (s *stored) loadInto(t *testing.T, m interface {
 	Apply(index uint64, data []byte) any
 	Restore(r io.Reader) error
 },
@@ -141,7 +141,7 @@ func open(t *testing.T, keys map[string]string, control *stored, cells map[strin
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
 	machine := controlserver.NewMachine()
-	control.into(t, machine)
+	control.loadInto(t, machine)
 	server, err := controlserver.New(controlserver.Config{
 		Log: quiet, Name: "control-1", ClusterID: "compat", Caller: gateway.CallerFrom,
 		Dialer: noCells{},
@@ -179,7 +179,7 @@ func open(t *testing.T, keys map[string]string, control *stored, cells map[strin
 		if err != nil {
 			t.Fatal(err)
 		}
-		log.into(t, c)
+		log.loadInto(t, c)
 		if err := c.Lead(&memoryLog{server: c, index: 1 << 40}); err != nil {
 			t.Fatal(err)
 		}
@@ -208,7 +208,7 @@ func (o *opened) call(key, cellName, call string, body []byte) (int, []byte) {
 }
 
 // compare asks everything again.
-func (o *opened) compare(asked []question) {
+func (o *opened) compare(asked []recordedCall) {
 	o.t.Helper()
 	for _, q := range asked {
 		status, text := o.call(q.Key, q.Cell, q.Call, q.Body)
@@ -220,7 +220,7 @@ func (o *opened) compare(asked []question) {
 			o.t.Errorf("%s: %d %s", q.Call, status, text)
 			continue
 		}
-		if status != http.StatusOK && q.Status != http.StatusOK { // what is wrong may be said in other words
+		if status != http.StatusOK && q.Status != http.StatusOK { // error messages may change
 			was, _ := want.(object)
 			want = object{"code": was["code"]}
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-var record = flag.Bool("record", false, "let the released binary write the fixtures anew")
+var record = flag.Bool("record", false, "rewrite the fixtures with the released binary")
 
 // object is a message in JSON.
 type object = map[string]any
@@ -111,7 +111,7 @@ func (u *user) ask(cellName, key, call string, body object) {
 		u.t.Fatal(err)
 	}
 	u.rec.Asked = append(u.rec.Asked,
-		question{Key: key, Cell: cellName, Call: call, Body: text, Status: status, Answer: answer})
+		recordedCall{Key: key, Cell: cellName, Call: call, Body: text, Status: status, Answer: answer})
 }
 
 func (u *user) submit(key, operation string, more object) string {
@@ -237,8 +237,8 @@ func (u *user) jobs(key string) {
 	u.lease("held", "3600s")
 }
 
-// askJobs records all that a tenant can see of its jobs.
-func (u *user) askJobs(cellName, key string) {
+// recordJobs records all that a tenant can see of its jobs.
+func (u *user) recordJobs(cellName, key string) {
 	u.t.Helper()
 	u.ask(cellName, key, "JobService/ListJobs", object{"pageSize": 500})
 	jobs, _ := u.do(key, "JobService/ListJobs", object{"pageSize": 500})["jobs"].([]any)
@@ -248,9 +248,9 @@ func (u *user) askJobs(cellName, key string) {
 	}
 }
 
-// askKeys records how idempotency keys behave: a repeated submission returns the same job, and a
+// recordKeys records how idempotency keys behave: a repeated submission returns the same job, and a
 // different one is rejected.
-func (u *user) askKeys(cellName, key string) {
+func (u *user) recordKeys(cellName, key string) {
 	u.t.Helper()
 	u.ask(cellName, key, "JobService/Submit", object{"job": object{
 		"operation": "waiting", "retention": "2592000s", "idempotencyKey": keyWaiting,
@@ -269,9 +269,9 @@ func (u *user) askKeys(cellName, key string) {
 	}
 }
 
-// promises creates an organization, tenants with every kind of policy, and API keys, one of them
-// revoked.
-func (u *user) promises() {
+// createPolicies creates an organization, tenants with every kind of policy, and API keys, one of
+// them revoked.
+func (u *user) createPolicies() {
 	u.t.Helper()
 	create := func(id string, policy object) {
 		policy["id"] = id
@@ -316,8 +316,8 @@ func (u *user) promises() {
 	}
 }
 
-// askControl records the policies as an operator sees them.
-func (u *user) askControl() {
+// recordControl records the policies as an operator sees them.
+func (u *user) recordControl() {
 	u.t.Helper()
 	u.ask("", "admin", "TenantService/ListTenants", object{"pageSize": 500})
 	u.ask("", "admin", "OrganizationService/ListOrganizations", object{"pageSize": 500})
@@ -342,7 +342,7 @@ func recordDev(t *testing.T) {
 	s := harness.NewServer(t, harness.Config{Tenants: []string{"acme", "globex"}})
 	s.Start()
 	u := newUser(t, s.Addr(), "", s.ClientConfig, "admin", "worker", "acme", "globex")
-	u.promises()
+	u.createPolicies()
 	// A snapshot follows 64 MiB of log, and 256 entries stay behind it. Most of that is to be gone
 	// before.
 	bulk := func(jobs, payloadBytes int) {
@@ -374,9 +374,9 @@ func recordDev(t *testing.T) {
 	u.submit("acme", "after", object{"class": "CLASS_BATCH"})
 	u.finish("sum", object{"success": object{"result": object{"json": `3`}}})
 	u.do("admin", "TenantService/UpdateTenant", object{"id": "globex", "weight": 4})
-	u.askControl()
-	u.askJobs("cell-1", "acme")
-	u.askKeys("cell-1", "acme")
+	u.recordControl()
+	u.recordJobs("cell-1", "acme")
+	u.recordKeys("cell-1", "acme")
 	u.rec.Taken = time.Now().UTC()
 	if code := s.Process().Terminate(time.Minute); code != 0 {
 		t.Fatalf("the server ended with exit code %d", code)
@@ -414,7 +414,7 @@ func recordCluster(t *testing.T) {
 	c.CLI(nil, "tenant", "update", "globex", "--anywhere")
 	u := newUser(t, c.Addr(), c.CAFile(), c.ClientConfig, "admin", "worker", "acme", "globex")
 	u.cell = "cell-a"
-	u.promises()
+	u.createPolicies()
 	u.jobs("acme")
 	u.submit("globex", "waiting", object{"idempotencyKey": keyWaiting, "delay": "8640000s"})
 	work(t, c, "cell-b", "later", "waiting", "sum", "image", "doomed", "flaky", "again", "unwanted",
@@ -450,11 +450,11 @@ func recordCluster(t *testing.T) {
 	}
 	u.submit("acme", "after", object{"class": "CLASS_BATCH"})
 	u.submit("globex", "after", nil)
-	u.askControl()
+	u.recordControl()
 	u.ask("", "admin", "MigrationService/ListMigrations", object{"pageSize": 100})
-	u.askJobs("cell-a", "acme")
-	u.askKeys("cell-a", "acme")
-	u.askJobs("cell-b", "globex")
+	u.recordJobs("cell-a", "acme")
+	u.recordKeys("cell-a", "acme")
+	u.recordJobs("cell-b", "globex")
 	u.rec.Taken = time.Now().UTC()
 	dirs := []string{"saved"}
 	for _, a := range c.Agents("") {

@@ -22,11 +22,11 @@ type recording struct {
 	Release string            `json:"release"`
 	Taken   time.Time         `json:"taken"`
 	Keys    map[string]string `json:"keys"` // secrets by name: they open nothing but the fixture
-	Asked   []question        `json:"asked"`
+	Asked   []recordedCall    `json:"asked"`
 }
 
-// question is a read-only call and its response.
-type question struct {
+// recordedCall is a read-only call and its response.
+type recordedCall struct {
 	Key    string          `json:"key"`
 	Cell   string          `json:"cell,omitempty"` // whose data answers it; empty for control's
 	Call   string          `json:"call"`           // such as JobService/GetJob

@@ -80,7 +80,7 @@ func newCluster(t *testing.T) *cluster {
 func (c *cluster) needDocker() {
 	c.t.Helper()
 	if _, err := exec.LookPath("docker"); err != nil {
-		c.t.Skip("docker is not there")
+		c.t.Skip("docker is not installed")
 	}
 	for _, candidate := range [][]string{{"docker-compose"}, {"docker", "compose"}} {
 		if _, err := c.output(c.ctx, append(slices.Clone(candidate), "version")...); err == nil {
@@ -89,7 +89,7 @@ func (c *cluster) needDocker() {
 		}
 	}
 	if c.compose == nil {
-		c.t.Skip("neither docker-compose nor docker compose is there")
+		c.t.Skip("neither docker-compose nor docker compose is installed")
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, callTimeout)
 	defer cancel()
@@ -206,7 +206,7 @@ func (c *cluster) down() {
 	ctx := context.WithoutCancel(c.ctx)
 	if c.t.Failed() {
 		logs, _ := c.output(ctx, c.composed("logs", "--no-color", "--tail=30")...)
-		c.t.Logf("the last words of all:\n%s", logs)
+		c.t.Logf("the containers' last log lines:\n%s", logs)
 	}
 	all := c.composed("--profile", "cli", "down", "--volumes", "--remove-orphans", "--timeout", "5")
 	if _, err := c.output(ctx, all...); err != nil {

@@ -62,7 +62,7 @@ func commitsOutOfOrder(t *testing.T, w *world) {
 }
 
 func badRows(t *testing.T, w *world) {
-	bad := map[string]string{ // by what the error has to say
+	bad := map[string]string{ // by expected error text
 		"tenant is empty":  `'', 'a', NULL, NULL`,
 		"send mail":        `'acme', 'send mail', NULL, NULL`,
 		"65536":            `'acme', 'a', to_json(repeat('x', 1000000)), NULL`,
@@ -223,7 +223,7 @@ func TestKillsMakeOneJobForEachRow(t *testing.T) {
 		w.exec(insertRows, tenant, 1)
 		writers.Go(func() {
 			for client.Pause(ctx, 10*time.Millisecond) == nil {
-				_, _ = w.db.Exec(t.Context(), insertUnlessBehind, tenant, 3) // what commits is there
+				_, _ = w.db.Exec(t.Context(), insertUnlessBehind, tenant, 3) // the audit checks the committed rows
 			}
 		})
 	}

@@ -94,7 +94,7 @@ func (c *churn) tenant() {
 		p.Starts = tenancy.StartRate{Jobs: 1 + c.rng.Int64N(20), Per: time.Duration(1+c.rng.IntN(50)) * time.Millisecond}
 	}
 	if c.groups > 0 {
-		p.Groups = c.hand(c.groups)
+		p.Groups = c.shuffleShard(c.groups)
 	}
 	if c.rng.IntN(3) == 0 {
 		p.Credit = tenancy.Credit{Max: 1 + cell.Cost(c.rng.IntN(100_000)), Refill: c.rate(100), Extra: 1000 * (1 + cell.Rate(c.rng.IntN(1000)))}
@@ -103,7 +103,7 @@ func (c *churn) tenant() {
 		c.refused++
 		return
 	}
-	c.promised(p)
+	c.recordPolicy(p)
 }
 
 func (c *churn) organization() {

@@ -109,7 +109,7 @@ func (s *script) weight(a args) cell.Weight {
 func (s *script) organization(a args) string {
 	s.t.Helper()
 	reserve := a.pair("reserve", "0:0")
-	return s.promise(&leader.Policy{Organizations: []tenancy.OrganizationPolicy{{
+	return s.submitPolicies(&leader.Policy{Organizations: []tenancy.OrganizationPolicy{{
 		Organization: cell.OrganizationID(s.name(a.word(1))), Weight: s.weight(a), Limit: s.slots(a.text("limit", "0")),
 		Reservation: [2]cell.Rate{s.slots(reserve[0]), s.slots(reserve[1])}, Epoch: 1,
 	}}})
@@ -135,15 +135,15 @@ func (s *script) tenant(a args) string {
 	}
 	old := s.r.bounds.tenants[p.Tenant]
 	s.r.bounds.tenants[p.Tenant] = p.RunningMax
-	answer := s.promise(&leader.Policy{Policies: []tenancy.TenantPolicy{p}})
+	answer := s.submitPolicies(&leader.Policy{Policies: []tenancy.TenantPolicy{p}})
 	if answer != "" {
 		s.r.bounds.tenants[p.Tenant] = old
 	}
 	return answer
 }
 
-// promise submits policies, and returns the reasons for any rejections.
-func (s *script) promise(p *leader.Policy) string {
+// submitPolicies submits policies, and returns the reasons for any rejections.
+func (s *script) submitPolicies(p *leader.Policy) string {
 	c := &leader.Call{Policy: p}
 	s.r.call(c, nil)
 	s.r.run(0)

@@ -24,7 +24,7 @@ func mixed(t *rapid.T, cfg sched.Config) *world {
 		b.BorrowMaxPercent = rapid.SampledFrom([]int64{100, 100, 25}).Draw(t, "borrow")
 	}
 	w := newWorld(t, cfg, rapid.Uint64().Draw(t, "seed"))
-	w.teach = rapid.Bool().Draw(t, "teach")
+	w.learnCosts = rapid.Bool().Draw(t, "teach")
 	w.pool(rapid.IntRange(1, 6).Draw(t, "slots"), "op")
 	if rapid.Bool().Draw(t, "another pool") {
 		w.pool(rapid.IntRange(1, 4).Draw(t, "slots"), "op", "other")
@@ -114,7 +114,7 @@ func (w *world) idle(t *rapid.T) {
 		}
 		if w.hardCap(j) == "" {
 			why, _ := w.s.Explain(w.now, j.ID)
-			t.Fatalf("at %v: %+v waits beside a free slot, it is told for %v", w.now.Sub(epoch), j.Item, why)
+			t.Fatalf("at %v: %+v waits despite a free slot, with the reason %v", w.now.Sub(epoch), j.Item, why)
 		}
 	}
 }

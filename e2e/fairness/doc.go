@@ -9,14 +9,14 @@
 // FAIRLEAD_FAIRNESS_CASES selects a number of new workloads instead.
 //
 //   - Long-run shares equal the planner's, within 0.5% or one turn: TestSharesEqualPlan,
-//     TestFigureD, TestEditsReachWhatWaits.
+//     TestFigureD, TestEditsApplyToTheBacklog.
 //   - Backlogged flows stay within 2Q + Maxi/wi + Maxj/wj at each level: TestPairsStayClose.
-//   - Every wait is bounded: TestNobodyWaitsLong.
+//   - Every wait is bounded: TestQuietTenantWaitIsBounded.
 //   - A slot is idle only because of a cap, a limit or headroom: TestNoSlotIdles,
-//     TestRoomIsHeldBackAndLent.
+//     TestSlotsAreHeldBackAndLent.
 //   - Reservations are delivered over any interval: TestReservationsAreDelivered.
 //   - A class regains its slots within the longest borrowed job, or by preemption:
-//     TestAClassGetsItsOwnBack.
+//     TestClassReclaimsItsSlots.
 //   - A preempted class keeps its share and its tenants' reservations:
 //     TestVictimsKeepTheirReservation.
 //   - Credit is limited by its bucket, and a lone tenant uses none: TestCredit*.
@@ -29,9 +29,9 @@
 //   - Reapplying a policy changes nothing, and an edit reaches waiting jobs: TestTheSameAgain*,
 //     TestEditsReach*, restart.txt.
 //   - Policies, organizations, slots, offers, worker groups and shuffle shards may change at any
-//     time: TestAnythingMayChange, TestHandsMayChange.
-//   - A tenant that crashes workers reaches only its shuffle shard: TestPoisonReachesOnlyItsHand,
-//     TestHandsOfTwoOfEight.
+//     time: TestAnythingMayChange, TestShardsMayChange.
+//   - A tenant that crashes workers reaches only its shuffle shard: TestPoisonStaysInItsShard,
+//     TestShardsOfTwoOfEight.
 //   - The simulator and a real cell dispatch alike: TestOneTraceTwoDrivers.
 //
 // The tree below the scheduler has its own naive model: TestTreeEqualsNaive in cell/sched/tree.

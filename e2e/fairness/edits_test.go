@@ -10,9 +10,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// TestTheSameAgainChangesNothing runs a workload twice, the second time while reapplying the same
-// policies. No grant may differ, which also tests determinism.
-func TestTheSameAgainChangesNothing(t *testing.T) {
+// TestReappliedPoliciesChangeNothing runs a workload twice, the second time while reapplying the
+// same policies. No grant may differ, which also tests determinism.
+func TestReappliedPoliciesChangeNothing(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		load := drawWorkload(t)
 		seed := rapid.Uint64().Draw(t, "seed")
@@ -45,9 +45,9 @@ func TestTheSameAgainChangesNothing(t *testing.T) {
 	})
 }
 
-// TestEditsReachWhatWaits changes weights, reservations and limits under a large backlog. The
+// TestEditsApplyToTheBacklog changes weights, reservations and limits under a large backlog. The
 // shares must soon follow the new plan.
-func TestEditsReachWhatWaits(t *testing.T) {
+func TestEditsApplyToTheBacklog(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		load := drawWorkload(t)
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))

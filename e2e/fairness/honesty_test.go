@@ -11,12 +11,12 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestSayingLessGainsNothing has backlogged tenant A declare far too little or too much, while B is
-// honest. Both get half, whether costs are learned or each job has a new operation.
-func TestSayingLessGainsNothing(t *testing.T) {
+// TestUnderstatedCostGainsNothing has backlogged tenant A declare far too little or too much, while
+// B is honest. Both get half, whether costs are learned or each job has a new operation.
+func TestUnderstatedCostGainsNothing(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
-		w.teach = rapid.Bool().Draw(t, "learns")
+		w.learnCosts = rapid.Bool().Draw(t, "learns")
 		slots := rapid.IntRange(1, 6).Draw(t, "slots")
 		ops := []cell.Operation{"op"}
 		for n := range 50 {
@@ -48,17 +48,17 @@ func TestSayingLessGainsNothing(t *testing.T) {
 	})
 }
 
-// TestSayingLessInBurstsGainsLittle covers a rival whose queue is briefly empty. A sends bursts and
+// TestUnderstatedBurstsGainLittle covers a rival whose queue is briefly empty. A sends bursts and
 // declares a tenth of its cost. B has four jobs on four slots, and pauses for 20 microseconds
 // between them. A's share stays within the stated bound, with and without learned costs.
-func TestSayingLessInBurstsGainsLittle(t *testing.T) {
+func TestUnderstatedBurstsGainLittle(t *testing.T) {
 	for name, c := range map[string]struct {
-		teach bool
-		most  float64 // slots of four
+		learnCosts bool
+		most       float64 // slots of four
 	}{"learned": {true, 2.1}, "not learned": {false, 2.2}} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, quickConfig(), 5)
-			w.teach = c.teach
+			w.learnCosts = c.learnCosts
 			w.pool(4, "op")
 			a := &claimant{
 				policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, least: 4 * time.Millisecond, most: 4 * time.Millisecond,
@@ -91,11 +91,11 @@ func TestSayingLessInBurstsGainsLittle(t *testing.T) {
 	}
 }
 
-// TestANewcomerStarvesNobody has two tenants that declare a tenth of their cost and are sometimes
+// TestNewcomerStarvesNoTenant has two tenants that declare a tenth of their cost and are sometimes
 // alone, so they build up debt. A backlogged third tenant must not starve them. A lone flow keeps a
 // debt of eight of its largest jobs, and while it repays that, each other tenant may get as much
 // plus one turn: thirty jobs in all.
-func TestANewcomerStarvesNobody(t *testing.T) {
+func TestNewcomerStarvesNoTenant(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		slots := rapid.IntRange(1, 4).Draw(t, "slots")

@@ -14,10 +14,10 @@ import (
 // waiting job.
 type lender struct{ last cell.Instant }
 
-// TestRoomIsHeldBackAndLent runs two intermittent classes under random lending policies. Every
+// TestSlotsAreHeldBackAndLent runs two intermittent classes under random lending policies. Every
 // borrowed slot must be allowed by the policy, and a slot idles despite waiting jobs only for as
 // long as the policy holds it back.
-func TestRoomIsHeldBackAndLent(t *testing.T) {
+func TestSlotsAreHeldBackAndLent(t *testing.T) {
 	cases(t, 40, func(t *rapid.T) {
 		cfg := quickConfig()
 		for i := range cfg.Bulkheads {
@@ -35,7 +35,7 @@ func TestRoomIsHeldBackAndLent(t *testing.T) {
 			x.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
 			x.come(cell.Lane{Tenant: id, Class: class}, rapid.IntRange(1, 80).Draw(t, "pause"), rapid.IntRange(1, 30).Draw(t, "run"))
 		}
-		x.granted = x.look
+		x.granted = x.checkInvariants
 		x.check = x.rest
 		x.runFor(time.Second)
 	})
@@ -91,8 +91,8 @@ func (x *lendingWorld) most(i int, lent bool) int64 {
 	return max(own, min(x.slots()-kept, own+x.slots()*x.cfg.Bulkheads[i].BorrowMaxPercent/100))
 }
 
-// look runs at every grant.
-func (x *lendingWorld) look(r *run) {
+// checkInvariants runs at every grant.
+func (x *lendingWorld) checkInvariants(r *run) {
 	i := r.job.Lane.Class.Index()
 	at, ok := x.lendsFrom(1 - i)
 	if n, most := x.uses(i), x.most(i, ok && at <= x.now); n > most {

@@ -53,14 +53,14 @@ func (w *world) true(j *job, why sched.Why) error {
 	}
 	timed := func(at cell.Instant) error {
 		if off := why.Next.Sub(at).Abs(); off > 2*time.Microsecond {
-			return fmt.Errorf("it ends at %v, and is told to end at %v", at.Sub(epoch), why.Next.Sub(epoch))
+			return fmt.Errorf("it ends at %v, but its reason ends at %v", at.Sub(epoch), why.Next.Sub(epoch))
 		}
 		return fails(wake == 0 || wake > why.Next, "the scheduler wants to be woken at %v", wake.Sub(epoch))
 	}
 	switch why.Reason {
 	case sched.ReasonNoOffer:
 		elsewhere := slices.ContainsFunc(w.pools, func(p *pool) bool { return slices.Contains(p.ops, j.Operation) })
-		return fails(w.offered(j) || why.Elsewhere != elsewhere || why.Groups != a.policy.Groups, "workers offer it, or its hand is another")
+		return fails(w.offered(j) || why.Elsewhere != elsewhere || why.Groups != a.policy.Groups, "workers offer it, or its shard differs")
 	case sched.ReasonConcurrencyKey:
 		for _, k := range j.Keys {
 			if k.Key == why.Key {

@@ -11,11 +11,11 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestAClassGetsItsOwnBack has one class borrow while the other's jobs arrive at random. A class
+// TestClassReclaimsItsSlots has one class borrow while the other's jobs arrive at random. A class
 // with jobs gets its nominal slots within the longest borrowing job or, for preemptible jobs,
 // within PreemptAfter plus the time to stop. Preemption takes no more than is due and nothing from
 // a class at its nominal share, and preempted jobs keep their position.
-func TestAClassGetsItsOwnBack(t *testing.T) {
+func TestClassReclaimsItsSlots(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		cfg := quickConfig()
 		preempts := rapid.Bool().Draw(t, "preempts")
@@ -39,7 +39,7 @@ func TestAClassGetsItsOwnBack(t *testing.T) {
 			w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
 			b.come(cell.Lane{Tenant: id, Class: class}, preempts)
 		}
-		w.check = b.look
+		w.check = b.checkInvariants
 		w.revoking = b.revoking
 		w.runFor(2 * time.Second)
 	})
@@ -81,7 +81,7 @@ func (b *backAndForth) bound(i int) time.Duration {
 	return b.longest
 }
 
-func (b *backAndForth) look() {
+func (b *backAndForth) checkInvariants() {
 	w := b.w
 	if err := w.held(); err != nil {
 		b.t.Fatalf("at %v: %v", w.now.Sub(epoch), err)

@@ -10,12 +10,12 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// promised checks that a backlogged tenant is charged at its reserved rate over every interval. Its
+// reservationCheck checks that a backlogged tenant is charged at its reserved rate over every interval. Its
 // tag is at most X behind (see waits_test.go) and one job ahead, so over a time t it is charged at
 // least r (t - X) - M. Other tenants' overruns are charged only when known, so one job per slot may
 // be that late. If its organization has a limit, each of the organization's jobs blocks it for its
 // cost at that rate, which adds one job and one overrun per slot.
-type promised struct {
+type reservationCheck struct {
 	rate    float64 // in slots
 	late    float64 // X, in microseconds
 	most    float64 // M
@@ -24,7 +24,7 @@ type promised struct {
 	begun   cell.Instant
 }
 
-func (p *promised) check(now cell.Instant) (short float64, ok bool) {
+func (p *reservationCheck) check(now cell.Instant) (short float64, ok bool) {
 	gone := float64(now.Sub(p.begun).Microseconds()) * p.rate
 	p.ahead = max(p.ahead, p.charged-gone)
 	short = p.ahead - (p.charged - gone)
@@ -44,12 +44,12 @@ func TestReservationsAreDelivered(t *testing.T) {
 			borrowed = time.Duration(rapid.IntRange(1, 20).Draw(t, "borrowed")) * time.Millisecond
 		}
 		w := newWorld(t, cfg, rapid.Uint64().Draw(t, "seed"))
-		watched := map[cell.TenantID]*promised{}
+		watched := map[cell.TenantID]*reservationCheck{}
 		for _, c := range load.tenants {
 			c.demand = 0
 			switch r := c.policy.Reservation[load.class.Index()]; {
 			case r > 0:
-				watched[c.policy.Tenant] = &promised{rate: float64(r) / float64(slot), most: float64(c.most.Microseconds())}
+				watched[c.policy.Tenant] = &reservationCheck{rate: float64(r) / float64(slot), most: float64(c.most.Microseconds())}
 			case rapid.Bool().Draw(t, "credit"):
 				c.policy.Credit = tenancy.Credit{Max: 5_000_000, Refill: slot / 10, Extra: cell.Rate(load.slots) * slot}
 			default:

@@ -29,7 +29,7 @@ type rig struct {
 	lead   *leader.Leader
 	index  uint64
 	commit time.Duration // how long an entry takes to be durable
-	lose   lost          // what becomes of the next entry
+	lose   lost          // how the next entry fails
 	wake   cell.Instant
 	flying bool
 
@@ -59,7 +59,7 @@ type plan struct {
 	class  cell.Class
 	spec   engine.Spec
 	run    time.Duration
-	used   *cell.Resources // what its worker says that it used
+	used   *cell.Resources // the usage that its worker reports
 	fails  int             // attempts that fail before one succeeds
 	kills  bool            // it takes its worker down
 	at     cell.Instant
@@ -95,7 +95,7 @@ func (r *rig) elect() {
 		r.tb.Fatalf("%v", err)
 	}
 	r.lead, r.flying = lead, false
-	r.look(true)
+	r.checkInvariants(true)
 }
 
 // after has something done after a time.
@@ -139,7 +139,7 @@ func (r *rig) pump() {
 			if r.wake != 0 && r.wake <= r.now {
 				continue
 			}
-			r.look(false)
+			r.checkInvariants(false)
 			return
 		}
 		data := engine.AppendEntry(nil, entry)
@@ -165,7 +165,7 @@ func (r *rig) settle(data []byte) {
 		if err != nil {
 			r.tb.Fatalf("at %v: %v", r.since(r.now), err)
 		}
-		r.look(false)
+		r.checkInvariants(false)
 		r.finish(done)
 		return
 	}
@@ -236,9 +236,9 @@ func (r *rig) restart() {
 	r.finish(old.Failed(errLost))
 }
 
-// look checks the cell's invariants. That visits every job, so a large cell is checked only
-// occasionally.
-func (r *rig) look(always bool) {
+// checkInvariants checks the cell's invariants. That visits every job, so a large cell is checked
+// only occasionally.
+func (r *rig) checkInvariants(always bool) {
 	r.looks++
 	if r.flying || !always && len(r.order) > 200 && r.looks%(len(r.order)/8) != 0 {
 		return

@@ -46,7 +46,7 @@ func spread(t *rapid.T, keys, operations, sets int) {
 		w.pool(slots/sets, ops...)
 	}
 	var more func(n int)
-	more = func(n int) { // what ends is followed by its like, so that no shard runs out
+	more = func(n int) { // replaces finished jobs, so that no queue empties
 		j := a.job(w, cell.ClassBatch)
 		j.Priority = int32(n % 5)
 		if keys > 1 {

@@ -26,7 +26,7 @@ func TestSharesEqualPlan(t *testing.T) {
 		load.start(w)
 		w.runFor(4 * time.Second)
 		const period = 8 * time.Second
-		w.past = nil // what ended before
+		w.past = nil // ignore earlier jobs
 		w.runFor(period)
 		for _, c := range load.tenants {
 			id := c.policy.Tenant

@@ -127,16 +127,16 @@ func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
 	cfg := agent.DefaultConfig("", "").Leader
 	cfg.Sched, cfg.Costing = p.Sched, p.Costing
 	r := newRig(t, cfg, 1)
-	promises := &leader.Policy{Organizations: p.Organizations, Policies: slices.Clone(p.Tenants)}
+	policyCall := &leader.Policy{Organizations: p.Organizations, Policies: slices.Clone(p.Tenants)}
 	for _, j := range s.Jobs {
 		id := cell.TenantID(j.Tenant)
-		if !slices.ContainsFunc(promises.Policies, func(t tenancy.TenantPolicy) bool { return t.Tenant == id }) {
-			promises.Policies = append(promises.Policies, p.TenantPolicy(id))
+		if !slices.ContainsFunc(policyCall.Policies, func(t tenancy.TenantPolicy) bool { return t.Tenant == id }) {
+			policyCall.Policies = append(policyCall.Policies, p.TenantPolicy(id))
 		}
 	}
-	r.call(&leader.Call{Policy: promises}, nil)
+	r.call(&leader.Call{Policy: policyCall}, nil)
 	r.run(0)
-	for _, res := range promises.Results {
+	for _, res := range policyCall.Results {
 		if res.Err != nil {
 			t.Fatal(res.Err)
 		}

@@ -40,8 +40,9 @@ func (q *quiet) ask(x *world, class cell.Class, think time.Duration) {
 	x.add(j)
 }
 
-// TestNobodyWaitsLong checks a quiet tenant's wait during floods, with and without a reservation.
-func TestNobodyWaitsLong(t *testing.T) {
+// TestQuietTenantWaitIsBounded checks a quiet tenant's wait during floods, with and without a
+// reservation.
+func TestQuietTenantWaitIsBounded(t *testing.T) {
 	cases(t, 15, func(t *rapid.T) {
 		load := drawWorkload(t)
 		for _, c := range load.tenants {

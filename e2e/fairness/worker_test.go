@@ -20,7 +20,7 @@ type worker struct {
 	slots    int
 	prefetch int
 	lease    time.Duration
-	stops    time.Duration // how long an attempt takes to stop when it is told to
+	stops    time.Duration // how long a revoked attempt takes to stop
 	alive    bool
 	draining bool
 	deaf     bool // it extends nothing, though it runs on
@@ -50,11 +50,11 @@ func (k *worker) start() {
 	k.r.workers = append(k.r.workers, k)
 	k.alive = true
 	k.ask()
-	k.beat()
+	k.extendLeases()
 }
 
-// beat extends the leases before they expire.
-func (k *worker) beat() {
+// extendLeases extends the leases before they expire.
+func (k *worker) extendLeases() {
 	k.r.after(k.lease/3, rankArrive, func() {
 		if !k.alive {
 			return
@@ -62,7 +62,7 @@ func (k *worker) beat() {
 		if !k.deaf {
 			k.send()
 		}
-		k.beat()
+		k.extendLeases()
 	})
 }
 
@@ -125,8 +125,8 @@ func (k *worker) take(leases []leader.Leased) {
 		if !slices.Contains(k.ops, le.Spec.Operation) || !k.classes[le.Lane.Class.Index()] || k.id.Tenant != "" && k.id.Tenant != le.Lane.Tenant {
 			k.r.tb.Fatalf("%s was given %s of %v", k.id.Name, le.Spec.Operation, le.Lane)
 		}
-		if hand := k.r.state.Tenant(le.Lane.Tenant).Policy.Groups; k.id.Tenant == "" && !k.group.In(hand) {
-			k.r.tb.Fatalf("%s of group %d was given a job of %s, whose groups are %s", k.id.Name, k.group, le.Lane.Tenant, cell.FormatWorkerGroups(hand))
+		if shuffleShard := k.r.state.Tenant(le.Lane.Tenant).Policy.Groups; k.id.Tenant == "" && !k.group.In(shuffleShard) {
+			k.r.tb.Fatalf("%s of group %d was given a job of %s, whose groups are %s", k.id.Name, k.group, le.Lane.Tenant, cell.FormatWorkerGroups(shuffleShard))
 		}
 		k.held = append(k.held, a)
 	}

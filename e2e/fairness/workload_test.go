@@ -25,7 +25,7 @@ type workload struct {
 // claimant is a tenant and its jobs.
 type claimant struct {
 	policy tenancy.TenantPolicy
-	least  time.Duration // what its jobs run
+	least  time.Duration // the range of run times
 	most   time.Duration
 	// demand is the work submitted per second, or 0 for a permanent backlog.
 	demand cell.Rate

@@ -29,8 +29,8 @@ type world struct {
 	seq   uint64
 	jobs  map[cell.JobID]*job
 	waits map[cell.JobID]*job // of jobs: those that wait
-	runs  map[cell.JobID]*run // what holds a slot
-	past  []*run              // what did
+	runs  map[cell.JobID]*run // running jobs
+	past  []*run              // finished jobs
 	woken cell.Instant
 	stop  time.Duration // how long a job that is taken back needs to stop
 	// granted is called with each grant, and check whenever nothing more can be granted.
@@ -38,9 +38,9 @@ type world struct {
 	check   func()
 	// revoking is called with the jobs to preempt and the number that are already stopping.
 	revoking func(named []*run, stopping int64)
-	// teach enables cost learning.
-	teach bool
-	loops int
+	// learnCosts enables cost learning.
+	learnCosts bool
+	loops      int
 }
 
 // pool is workers with one offer, of one group or of none.
@@ -92,8 +92,8 @@ func (l *limit) blocks(now cell.Instant) (surely, perhaps bool) {
 
 type job struct {
 	sched.Item
-	run  time.Duration // how long it takes, and so what it costs
-	done func(*run)    // what follows its end
+	run  time.Duration // its run time, which is also its cost
+	done func(*run)    // called when it finishes
 }
 
 // run is an attempt.
@@ -166,15 +166,15 @@ func (w *world) organization(p tenancy.OrganizationPolicy) {
 
 func (w *world) known(p tenancy.OrganizationPolicy) {
 	if l := w.orgs[p.Organization]; l != nil {
-		l.become(w.now, p.Limit)
+		l.setRate(w.now, p.Limit)
 		return
 	}
 	w.orgs[p.Organization] = newLimit(p.Limit)
 }
 
-// become changes the rate. The remaining debt is repaid at the new rate, or dropped if there is
+// setRate changes the rate. The remaining debt is repaid at the new rate, or dropped if there is
 // none.
-func (l *limit) become(now cell.Instant, rate cell.Rate) {
+func (l *limit) setRate(now cell.Instant, rate cell.Rate) {
 	if l.rate == rate {
 		return
 	}
@@ -192,16 +192,16 @@ func (w *world) tenant(p tenancy.TenantPolicy) {
 	if err := w.s.SetTenant(p); err != nil {
 		w.tb.Fatalf("%+v: %v", p, err)
 	}
-	w.promised(p)
+	w.recordPolicy(p)
 }
 
-// promised records a policy that the scheduler has accepted.
-func (w *world) promised(p tenancy.TenantPolicy) {
+// recordPolicy records a policy that the scheduler has accepted.
+func (w *world) recordPolicy(p tenancy.TenantPolicy) {
 	if a := w.books[p.Tenant]; a != nil {
 		// Of a start rate only so many starts are remembered as it allows.
 		a.starts = a.starts[max(0, len(a.starts)-int(a.policy.Starts.Jobs)):]
 		a.policy, a.org = p, w.orgs[p.Organization]
-		a.limit.become(w.now, p.Limit)
+		a.limit.setRate(w.now, p.Limit)
 		return
 	}
 	w.books[p.Tenant] = &account{policy: p, keys: map[string]int64{}, limit: newLimit(p.Limit), org: w.orgs[p.Organization]}
@@ -322,11 +322,11 @@ func (w *world) begin(p *pool, g sched.Grant) {
 // serves reports whether a pool offers a job's operation and is in its tenant's shuffle shard.
 // Ungrouped pools serve the tenants without a shard.
 func (w *world) serves(p *pool, j *job) bool {
-	hand := w.books[j.Lane.Tenant].policy.Groups
+	shuffleShard := w.books[j.Lane.Tenant].policy.Groups
 	if p.group == 0 {
-		return hand == 0 && slices.Contains(p.ops, j.Operation)
+		return shuffleShard == 0 && slices.Contains(p.ops, j.Operation)
 	}
-	return hand&(1<<(p.group-1)) != 0 && slices.Contains(p.ops, j.Operation)
+	return shuffleShard&(1<<(p.group-1)) != 0 && slices.Contains(p.ops, j.Operation)
 }
 
 // charge sets an attempt's total charge.
@@ -377,7 +377,7 @@ func (w *world) finish(r *run) {
 	r.over, r.end = true, w.now
 	w.charge(r, cell.Cost(r.end.Sub(r.at).Microseconds()))
 	w.s.Settle(r.job.ID, r.charged)
-	if w.teach {
+	if w.learnCosts {
 		w.s.Observe(r.job.Lane.Tenant, r.job.Operation, r.charged)
 	}
 	if !w.s.Drop(r.job.ID) || w.s.Drop(r.job.ID) {

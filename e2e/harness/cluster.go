@@ -89,7 +89,7 @@ const clusterEnv = "FAIRLEAD_CLUSTER"
 func NeedCluster(tb testing.TB) {
 	tb.Helper()
 	if os.Getenv(clusterEnv) == "" {
-		tb.Skip("clusters of processes want the machine to themselves: set " + clusterEnv + "=1, as .ci/run does")
+		tb.Skip("a cluster needs the whole machine: set " + clusterEnv + "=1, as .ci/run does")
 	}
 }
 

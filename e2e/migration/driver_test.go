@@ -17,7 +17,7 @@ type driver struct {
 	attempt  uint32
 	observed migrate.Observed
 	record   migrate.Record
-	asleep   cell.Instant // it stands still until then, and goes on with what it knew
+	asleep   cell.Instant // suspended until then, with a stale view
 }
 
 // config shortens the migration's waits.
@@ -41,7 +41,7 @@ func (d *driver) step() {
 	if d.id != m.ID || d.attempt != m.Attempt {
 		d.id, d.attempt, d.observed = m.ID, m.Attempt, migrate.Observed{}
 	}
-	if !w.faults || !w.one(6) { // else it decides on what it knew
+	if !w.faults || !w.one(6) { // otherwise its view is stale
 		d.record = m.Record
 	}
 	if d.record.ID == "" || d.record.Done() {
@@ -71,7 +71,7 @@ func (d *driver) do(e migrate.Effect) {
 			d.record = res.Migration.Record
 		}
 	case migrate.Look:
-		d.look(e.Cell)
+		d.readLanes(e.Cell)
 	case migrate.Prove:
 		if _, err := w.call(e.Cell, &engine.ProveFact{Tenant: tenant, Move: move, Token: 1}); err == nil {
 			d.seen(e.Cell).Proved = r.Attempt
@@ -80,22 +80,22 @@ func (d *driver) do(e migrate.Effect) {
 		t, _ := w.control.View().Tenant(tenant)
 		_, policy, _, _ := r.Policies(t.Policy)
 		_, _ = w.call(r.Target, &engine.StageFact{Lane: lane(e.Class), Policy: policy, Move: move, Epoch: e.Epoch})
-		d.look(r.Target)
+		d.readLanes(r.Target)
 	case migrate.Track:
 		_, _ = w.call(e.Cell, &engine.TrackFact{Lane: lane(e.Class), Move: move, Off: e.Off})
-		d.look(e.Cell)
+		d.readLanes(e.Cell)
 	case migrate.Copy:
 		d.copy(e, lane(e.Class))
 	case migrate.SetMode:
 		_, _ = w.call(e.Cell, &engine.ModeFact{Lane: lane(e.Class), Mode: e.Mode, Epoch: e.Epoch, Move: move, Share: e.Share})
-		d.look(e.Cell)
+		d.readLanes(e.Cell)
 	case migrate.Digest:
 		for !w.cells[e.Cell].state.AdvanceDigest(lane(e.Class), 1000) {
 		}
-		d.look(e.Cell)
+		d.readLanes(e.Cell)
 	case migrate.Wipe:
 		_, _ = w.call(e.Cell, &engine.WipeFact{Lane: lane(e.Class), Move: move, Max: 1 + w.r.IntN(20)})
-		d.look(e.Cell)
+		d.readLanes(e.Cell)
 	case migrate.Wait:
 	default:
 		w.t.Fatalf("an effect of type %T", e)
@@ -132,8 +132,8 @@ func (d *driver) copy(e migrate.Copy, lane cell.Lane) {
 			compared = x
 		}
 	}
-	d.look(e.From)
-	d.look(e.To)
+	d.readLanes(e.From)
+	d.readLanes(e.To)
 	d.seen(e.To).Lanes[e.Class.Index()].Compared = compared
 }
 
@@ -151,8 +151,8 @@ func compare(from, to *engine.State, lane cell.Lane, at engine.Cursor) migrate.C
 
 func (d *driver) seen(id cell.ID) *migrate.CellSeen { return d.observed.Cell(&d.record, id) }
 
-// look reads the state of a cell's lanes.
-func (d *driver) look(id cell.ID) {
+// readLanes reads the state of a cell's lanes.
+func (d *driver) readLanes(id cell.ID) {
 	w, n, s := d.w, d.w.cells[id], d.seen(id)
 	if n.down > w.now || w.faults && w.one(20) {
 		if s.Reachable || s.Since == 0 {
@@ -186,7 +186,7 @@ func (d *driver) look(id cell.ID) {
 
 func seenOf(st *engine.State, l, other *engine.Lane) migrate.LaneSeen {
 	if l.Tracked || l.Mode != cell.ModeOpen {
-		const piece = 30 // of what a cell computes beside its work
+		const piece = 30 // the size of a background step
 		st.AdvanceDigest(l.ID, piece)
 	}
 	live, bytes := l.Live()

@@ -42,7 +42,7 @@ func (w *world) settle() {
 	for i := range 20_000 {
 		w.now = w.now.Add(50 * time.Millisecond)
 		w.deliver()
-		w.tellPolicy()
+		w.sendPolicy()
 		w.drivers[0].asleep = 0
 		w.drivers[0].step()
 		w.grant()
@@ -61,9 +61,9 @@ func (w *world) settle() {
 		migrate.Next(m.Record, w.drivers[0].observed, w.now, config()), w.drivers[0].observed)
 }
 
-// verdict checks the final state: each accepted job exists exactly once, in the cell that owns its
-// lane.
-func (w *world) verdict() {
+// checkFinalState checks the final state: each accepted job exists exactly once, in the cell that
+// owns its lane.
+func (w *world) checkFinalState() {
 	w.t.Helper()
 	homes := w.control.View().Homes(tenant)
 	for k, id := range w.acked {
@@ -122,7 +122,7 @@ func run(t *testing.T, seed uint64) (ends map[string]int) {
 			}
 		}
 		w.settle()
-		w.verdict()
+		w.checkFinalState()
 		m, _ := w.control.View().MigrationOf(tenant)
 		ends[m.State.String()]++
 	}
@@ -149,7 +149,7 @@ func (w *world) event() {
 	case 6, 7, 8:
 		w.deliver()
 	case 9:
-		w.tellPolicy()
+		w.sendPolicy()
 	case 10, 11, 12, 13, 14, 15:
 		w.grant()
 	case 16, 17, 18, 19, 20, 21:

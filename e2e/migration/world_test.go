@@ -39,7 +39,7 @@ type world struct {
 	drivers [2]driver
 	late    []func() // messages that are under way
 
-	acked  map[ackKey]cell.JobID // what applications were told was accepted
+	acked  map[ackKey]cell.JobID // acknowledged submissions
 	body   map[ackKey]byte
 	leases []lease
 	won    map[cell.JobID]int // accepted outcomes that ended a job
@@ -118,7 +118,7 @@ func (w *world) must(c command.Command) {
 }
 
 // errDown is a call without a response, whose outcome is unknown.
-var errDown = errors.New("nobody answered")
+var errDown = errors.New("no response")
 
 // apply puts facts into a cell's log.
 func (w *world) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
@@ -345,8 +345,8 @@ func (w *world) operate() {
 	}
 }
 
-// tellPolicy sends the tenant's policy to both cells, as the control plane does.
-func (w *world) tellPolicy() {
+// sendPolicy sends the tenant's policy to both cells, as the control plane does.
+func (w *world) sendPolicy() {
 	v := w.control.View()
 	t, _ := v.Tenant(tenant)
 	m, ok := v.MigrationOf(tenant)

@@ -33,7 +33,7 @@ func TestKills(t *testing.T) {
 
 type kills struct {
 	*rig
-	ids       []string     // as the application was told, by key
+	ids       []string     // acknowledged IDs, by idempotency key
 	finished  sync.Map     // for each job id, the attempt whose success the server accepted
 	successes atomic.Int64 // that it accepted
 }

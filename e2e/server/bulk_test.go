@@ -49,7 +49,7 @@ func command(tb testing.TB, s *harness.Server, stdout *strings.Builder, args ...
 	return harness.Start(tb, "fairlead "+args[0], cmd)
 }
 
-func TestBulkGoesOnWhenKilled(t *testing.T) {
+func TestBulkSurvivesKills(t *testing.T) {
 	const jobs = 600
 	// So slow that it cannot be done before the kill, however slow the test is.
 	s := harness.NewServer(t, harness.Config{

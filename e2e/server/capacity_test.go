@@ -115,7 +115,7 @@ func fillCell(t *testing.T, s *harness.Server, payload []byte, batch int) int {
 			}
 			e := (*client.Error)(nil)
 			if !errors.As(r.Err, &e) || e.Scope != string(cell.ScopeLane) || e.RetryAfter <= 0 {
-				t.Fatalf("after %d jobs the flood is told %v", taken, r.Err)
+				t.Fatalf("after %d jobs the flood got %v", taken, r.Err)
 			}
 			t.Logf("after %d jobs: %v", taken, e)
 			return taken

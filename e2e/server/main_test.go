@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m, map[string]harness.Role{
-		workerRole: runWorkerRole, handsRole: runHandsRole, noiseRole: runNoiseRole,
+		workerRole: runWorkerRole, quietWorkerRole: runQuietWorkerRole, noiseRole: runNoiseRole,
 		harness.ProfiledRole: runProfiledServer,
 	}))
 }

@@ -83,9 +83,9 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 	}
 }
 
-// TestNobodyWaitsBeyondARound makes one job of each of many tenants ready at once during a flood,
+// TestWaitsStayWithinARound makes one job of each of many tenants ready at once during a flood,
 // and checks every wait.
-func TestNobodyWaitsBeyondARound(t *testing.T) {
+func TestWaitsStayWithinARound(t *testing.T) {
 	crowd := 100
 	if testenv.Full() {
 		crowd = 400
@@ -96,7 +96,7 @@ func TestNobodyWaitsBeyondARound(t *testing.T) {
 // round holds the results of runRound.
 type round struct {
 	crowd, quiet time.Duration // the longest waits
-	round        time.Duration // everybody's one job, over the slots
+	round        time.Duration // one job per tenant, divided by the slots
 	busy         float64
 }
 
@@ -146,7 +146,7 @@ func runRound(tb testing.TB, n int) round {
 	tb.Logf("%d tenants ready at once: a round is %v; the longest wait in the crowd is %v, of a quiet tenant %v; slots busy %.1f %%",
 		n, f.round, f.crowd, f.quiet, 100*f.busy)
 	if f.crowd > bound || f.quiet > bound {
-		tb.Errorf("somebody waited longer than %v: a round over %v, and %v", bound, busyMin, slack)
+		tb.Errorf("a job waited longer than %v: a round over %v, and %v", bound, busyMin, slack)
 	}
 	return f
 }

@@ -20,18 +20,18 @@ import (
 )
 
 const (
-	// handsRole is a worker process for the quiet tenants' jobs and for long jobs.
-	handsRole     = "hands"
-	noop          = "neighbour.noop"
-	longOperation = "neighbour.long"
-	longTime      = 15 * time.Second
-	hands         = 4
+	// quietWorkerRole is a worker process for the quiet tenants' jobs and for long jobs.
+	quietWorkerRole = "hands"
+	noop            = "neighbour.noop"
+	longOperation   = "neighbour.long"
+	longTime        = 15 * time.Second
+	hands           = 4
 	// memory is the server's memory limit. memoryFull fits every load at its full size.
 	memory     = 2 << 30
 	memoryFull = 12 << 30
 )
 
-func runHandsRole(ctx context.Context, text json.RawMessage) error {
+func runQuietWorkerRole(ctx context.Context, text json.RawMessage) error {
 	var args workerArgs
 	if err := json.Unmarshal(text, &args); err != nil {
 		return err
@@ -72,7 +72,7 @@ func BenchmarkWorst(b *testing.B) {
 	run := func(title string, t trial, names ...string) {
 		b.Run(title, func(b *testing.B) {
 			for b.Loop() {
-				beside(b, t.asked(b), names...)
+				compareServers(b, t.withOverrides(b), names...)
 			}
 		})
 	}
@@ -82,8 +82,8 @@ func BenchmarkWorst(b *testing.B) {
 	run("all-together", all, noiseNames()...)
 }
 
-// asked returns t with the environment's overrides.
-func (t trial) asked(tb testing.TB) trial {
+// withOverrides returns t with the environment's overrides.
+func (t trial) withOverrides(tb testing.TB) trial {
 	tb.Helper()
 	var err error
 	if text := os.Getenv("FAIRLEAD_WORST_TIME"); text != "" {
@@ -99,9 +99,9 @@ func (t trial) asked(tb testing.TB) trial {
 	return t
 }
 
-// TestWorstTenantsRefuseNobody lets one tenant for each kind of noise do its worst, all at the same
-// time: another tenant's submissions are all taken, and its jobs run.
-func TestWorstTenantsRefuseNobody(t *testing.T) {
+// TestHostileTenantsCauseNoRejections lets one tenant for each kind of noise do its worst, all at
+// the same time: another tenant's submissions are all taken, and its jobs run.
+func TestHostileTenantsCauseNoRejections(t *testing.T) {
 	size := trial{length: time.Second, jobs: 2_000, memory: memory}
 	if testenv.Full() {
 		size.length = 4 * time.Second
@@ -116,10 +116,10 @@ func noiseNames() []string { return slices.Sorted(maps.Keys(noises())) }
 // noisyName is the tenant of a noise.
 func noisyName(i int) string { return fmt.Sprintf("noisy-%d", i) }
 
-// beside compares a server under hostile load with one without. They alternate, so that background
-// load affects both. The other side is suspended meanwhile, so that its garbage collections and
-// snapshots do not interfere.
-func beside(b *testing.B, t trial, names ...string) {
+// compareServers compares a server under hostile load with one without. They alternate, so that
+// background load affects both. The other side is suspended meanwhile, so that its garbage
+// collections and snapshots do not interfere.
+func compareServers(b *testing.B, t trial, names ...string) {
 	b.Helper()
 	const (
 		turns   = 12
@@ -171,7 +171,7 @@ func startSite(tb testing.TB, t trial, names []string) *site {
 	})}
 	s.server.Start()
 	cfg := s.server.ClientConfig("worker")
-	s.hands = harness.Spawn(tb, handsRole,
+	s.hands = harness.Spawn(tb, quietWorkerRole,
 		workerArgs{Addr: cfg.Addr, Token: string(cfg.Token), Slots: hands}, nil)
 	const warm = 200 * time.Millisecond
 	s.quiet = newQuietTenants(tb, s.server)

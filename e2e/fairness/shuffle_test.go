@@ -12,17 +12,17 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// hand draws a shuffle shard of at most three groups, or none.
-func (w *world) hand(groups int) uint64 {
-	hand := uint64(0)
+// shuffleShard draws a shuffle shard of at most three groups, or none.
+func (w *world) shuffleShard(groups int) uint64 {
+	shuffleShard := uint64(0)
 	for range w.rng.IntN(4) {
-		hand |= cell.WorkerGroup(1 + w.rng.IntN(groups)).Bit()
+		shuffleShard |= cell.WorkerGroup(1 + w.rng.IntN(groups)).Bit()
 	}
-	return hand
+	return shuffleShard
 }
 
-// deal adds grouped workers to a mixed world, and gives its tenants shuffle shards.
-func (w *world) deal(t *rapid.T, groups int) {
+// assignShards adds grouped workers to a mixed world, and gives its tenants shuffle shards.
+func (w *world) assignShards(t *rapid.T, groups int) {
 	for g := range groups {
 		ops := []cell.Operation{"op"}
 		if rapid.Bool().Draw(t, "other") {
@@ -32,18 +32,18 @@ func (w *world) deal(t *rapid.T, groups int) {
 	}
 	for i := range len(w.books) { // mixed names them by their numbers
 		p := w.books[cell.TenantID(fmt.Sprintf("tenant-%d", i))].policy
-		p.Groups = w.hand(groups)
+		p.Groups = w.shuffleShard(groups)
 		w.tenant(p)
 	}
 }
 
-// TestHandsMayChange is TestAnythingMayChange with worker groups and changing shuffle shards. Jobs
+// TestShardsMayChange is TestAnythingMayChange with worker groups and changing shuffle shards. Jobs
 // run only in their shard (world.begin), none of its slots idles, and the wait reasons name it.
-func TestHandsMayChange(t *testing.T) {
+func TestShardsMayChange(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		w := mixed(t, quickConfig())
 		groups := rapid.IntRange(1, 6).Draw(t, "groups")
-		w.deal(t, groups)
+		w.assignShards(t, groups)
 		anythingChanges(t, w, groups)
 	})
 }
@@ -53,7 +53,7 @@ func TestHandsMayChange(t *testing.T) {
 // tenants. The waiting tenant is charged nothing, so each of those gets at most 2Q + M/wi + M,
 // where M is the longest job and all weights are 1. Their charges in other groups only delay them
 // here. So s t <= s M + n (2Q + 2M).
-func handBound(w *world, holders, slots int, longest time.Duration) time.Duration {
+func shardBound(w *world, holders, slots int, longest time.Duration) time.Duration {
 	each := 2*time.Duration(w.cfg.Quantum)*time.Microsecond + 2*longest
 	return longest + time.Duration(holders-1)*each/time.Duration(slots)
 }
@@ -62,8 +62,8 @@ func handBound(w *world, holders, slots int, longest time.Duration) time.Duratio
 const endless = 1000 * time.Hour
 
 // poison floods the cell with jobs that never end, as many as could take every slot twice.
-func (w *world) poison(hand uint64) {
-	w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: hand})
+func (w *world) poison(shuffleShard uint64) {
+	w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: shuffleShard})
 	for range 2 * w.slots() {
 		j := &job{run: endless}
 		j.Lane, j.Cost = cell.Lane{Tenant: "poison", Class: cell.ClassBatch}, 1000
@@ -74,16 +74,16 @@ func (w *world) poison(hand uint64) {
 // others adds a tenant with one job at a time for each shard, and optionally a backlogged one.
 func (w *world) others(t *rapid.T, hands []uint64, crowded bool) map[uint64]*quiet {
 	others := map[uint64]*quiet{}
-	for i, hand := range hands {
+	for i, shuffleShard := range hands {
 		q := &quiet{claimant: &claimant{
-			policy:   tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%02d", i)), Weight: cell.WeightDefault, Groups: hand},
+			policy:   tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%02d", i)), Weight: cell.WeightDefault, Groups: shuffleShard},
 			declares: honest,
 		}}
 		q.least = time.Duration(rapid.Int64Range(1000, 4000).Draw(t, "least")) * time.Microsecond
 		q.most = 2 * q.least
 		w.tenant(q.policy)
 		q.ask(w, cell.ClassBatch, 0)
-		others[hand] = q
+		others[shuffleShard] = q
 		if crowded {
 			flood := *q.claimant
 			flood.policy.Tenant = "flood-" + q.policy.Tenant
@@ -107,10 +107,10 @@ func (w *world) spoiled() uint64 {
 	return groups
 }
 
-// TestHandsOfTwoOfEight uses shuffle shards of two out of eight groups. A poison tenant fills its
+// TestShardsOfTwoOfEight uses shuffle shards of two out of eight groups. A poison tenant fills its
 // two groups with endless jobs. Each of the 27 other shards has a flooding tenant and a quiet one,
 // which must wait at most its bound. Without groups, the poison tenant takes all workers.
-func TestHandsOfTwoOfEight(t *testing.T) {
+func TestShardsOfTwoOfEight(t *testing.T) {
 	const groups = 8
 	var hands []uint64
 	for a := range groups {
@@ -136,10 +136,10 @@ func TestHandsOfTwoOfEight(t *testing.T) {
 		for _, q := range others { // order-free: the longest
 			longest = max(longest, q.most)
 		}
-		bound := handBound(w, 2*(groups-1), slots, longest) // each group is in seven hands, of two tenants each
-		for hand, q := range others {                       // order-free: each for itself
-			if bits.OnesCount64(hand&^poison) == 0 || q.served == 0 || q.waited > bound {
-				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs", cell.FormatWorkerGroups(hand), q.waited, bound, q.served)
+		bound := shardBound(w, 2*(groups-1), slots, longest) // each group is in seven hands, of two tenants each
+		for shuffleShard, q := range others {                // order-free: each for itself
+			if bits.OnesCount64(shuffleShard&^poison) == 0 || q.served == 0 || q.waited > bound {
+				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs", cell.FormatWorkerGroups(shuffleShard), q.waited, bound, q.served)
 			}
 		}
 
@@ -155,20 +155,20 @@ func TestHandsOfTwoOfEight(t *testing.T) {
 	})
 }
 
-func without(hands []uint64, hand uint64) []uint64 {
+func without(hands []uint64, shuffleShard uint64) []uint64 {
 	var rest []uint64
 	for _, h := range hands {
-		if h != hand {
+		if h != shuffleShard {
 			rest = append(rest, h)
 		}
 	}
 	return rest
 }
 
-// TestPoisonReachesOnlyItsHand uses random shuffle shards and one poison tenant, whose jobs must
+// TestPoisonStaysInItsShard uses random shuffle shards and one poison tenant, whose jobs must
 // stay in its shard. A tenant with an unaffected group is served within that group's bound. When
 // the poison tenant's shard changes, its backlog goes only to the new groups.
-func TestPoisonReachesOnlyItsHand(t *testing.T) {
+func TestPoisonStaysInItsShard(t *testing.T) {
 	cases(t, 15, func(t *rapid.T) {
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		groups := rapid.IntRange(2, 10).Draw(t, "groups")
@@ -177,22 +177,22 @@ func TestPoisonReachesOnlyItsHand(t *testing.T) {
 			slots[g+1] = rapid.IntRange(1, 3).Draw(t, "slots")
 			w.crew(g+1, slots[g+1], "op")
 		}
-		deal := func() uint64 {
+		assignShards := func() uint64 {
 			return rapid.Uint64Range(1, 1<<groups-1).Draw(t, "hand")
 		}
-		poison := deal()
+		poison := assignShards()
 		w.poison(poison)
 		w.runFor(time.Millisecond)
 		hands := map[uint64]bool{}
 		for range rapid.IntRange(1, 8).Draw(t, "tenants") {
-			if hand := deal(); hand&^poison != 0 {
-				hands[hand] = true
+			if shuffleShard := assignShards(); shuffleShard&^poison != 0 {
+				hands[shuffleShard] = true
 			}
 		}
 		var list []uint64
-		for hand := range uint64(1) << groups {
-			if hands[hand] {
-				list = append(list, hand)
+		for shuffleShard := range uint64(1) << groups {
+			if hands[shuffleShard] {
+				list = append(list, shuffleShard)
 			}
 		}
 		crowded := rapid.Bool().Draw(t, "crowded")
@@ -202,9 +202,9 @@ func TestPoisonReachesOnlyItsHand(t *testing.T) {
 		for _, q := range others { // order-free: the longest
 			longest = max(longest, q.most)
 		}
-		for hand, q := range others { // order-free: each for itself
+		for shuffleShard, q := range others { // order-free: each for itself
 			bound := time.Duration(1<<63 - 1)
-			for _, g := range cell.WorkerGroups(hand &^ poison) {
+			for _, g := range cell.WorkerGroups(shuffleShard &^ poison) {
 				holders := 0
 				for _, h := range list {
 					if g.In(h) {
@@ -214,16 +214,16 @@ func TestPoisonReachesOnlyItsHand(t *testing.T) {
 						}
 					}
 				}
-				bound = min(bound, handBound(w, holders, slots[g], longest))
+				bound = min(bound, shardBound(w, holders, slots[g], longest))
 			}
 			if q.served == 0 || q.waited > bound {
-				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs", cell.FormatWorkerGroups(hand), q.waited, bound, q.served)
+				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs", cell.FormatWorkerGroups(shuffleShard), q.waited, bound, q.served)
 			}
 		}
 		if got := w.spoiled(); got != poison {
 			t.Fatalf("the poison tenant has slots in groups %s, not %s", cell.FormatWorkerGroups(got), cell.FormatWorkerGroups(poison))
 		}
-		other := deal()
+		other := assignShards()
 		held := w.books["poison"].held
 		w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: other})
 		w.runFor(500 * time.Millisecond)

@@ -93,9 +93,7 @@ func TestDocsRun(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the commands have tests of their own")
 	}
-	if !harness.Named() {
-		harness.NeedFull(t, "it builds and runs every example")
-	}
+	harness.NeedFull(t, "it builds and runs every example")
 	for file, text := range handWrittenPages(t) {
 		all, _ := manual.Examples(file, text)
 		all = slices.DeleteFunc(all, func(e manual.Example) bool {

@@ -33,9 +33,13 @@ const (
 	manyBadKeys = "_LIMITS_BAD_KEYS_PER_ADDRESS_RATE=10000"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }
+func TestMain(m *testing.M) {
+	harness.SetParallel(4)
+	os.Exit(harness.Main(m, nil))
+}
 
 func TestDev(t *testing.T) {
+	t.Parallel()
 	s := harness.NewServer(t, harness.Config{
 		Tenants: []string{"globex", bystander}, Env: []string{"FAIRLEAD_DEV" + manyBadKeys},
 	})
@@ -45,6 +49,7 @@ func TestDev(t *testing.T) {
 
 func TestCluster(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"globex", bystander},
 		Each: func(a *harness.Agent) {

@@ -19,6 +19,7 @@ import (
 const firstUseTenantsMax = "_FIRST_USE_TENANTS_MAX=150"
 
 func TestFirstUseInDev(t *testing.T) {
+	t.Parallel()
 	s := harness.NewServer(t, harness.Config{Env: []string{"FAIRLEAD_DEV" + firstUseTenantsMax}})
 	s.Start()
 	testFirstUse(t, s.ClientConfig("admin"))
@@ -26,6 +27,7 @@ func TestFirstUseInDev(t *testing.T) {
 
 func TestFirstUseInCluster(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1},
 		Each: func(a *harness.Agent) {

@@ -12,7 +12,10 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }
+func TestMain(m *testing.M) {
+	harness.SetParallel(4)
+	os.Exit(harness.Main(m, nil))
+}
 
 // Environment variables that set the duration and the seed of the faults.
 const (

@@ -124,6 +124,7 @@ func TestDemo(t *testing.T) {
 }
 
 func TestDemoForPeople(t *testing.T) {
+	harness.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
 	d := start(t, "--bulk-jobs", "20", "--service", "10", "--slots", "2", "--quiet-tenants", "2")
 	d.end(t, 0)
@@ -163,6 +164,7 @@ func folder(t *testing.T) string {
 }
 
 func TestDemoOfAFolder(t *testing.T) {
+	harness.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
 	d := start(t, "--dir", folder(t))
 	d.end(t, 0)
@@ -175,6 +177,7 @@ func TestDemoOfAFolder(t *testing.T) {
 
 // TestDemoWithAProgram runs a program that records its input and fails on one file.
 func TestDemoWithAProgram(t *testing.T) {
+	harness.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
 	harness.NeedSignals(t) // a POSIX system
 	log := filepath.Join(t.TempDir(), "log")
@@ -336,6 +339,7 @@ func TestDemoOfACluster(t *testing.T) {
 // TestKilledDemoOfACluster: its processes end by themselves, and take the folder with them.
 func TestKilledDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	harness.NeedSignals(t)
 	d := start(t, "--cluster")
 	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool { return strings.Contains(d.Output(), "forming the cluster") })
@@ -347,6 +351,7 @@ func TestKilledDemoOfACluster(t *testing.T) {
 // An interrupted cluster demo shuts down cleanly, reports that, and leaves nothing behind.
 func TestInterruptedDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	harness.NeedSignals(t)
 	d := start(t, "--cluster")
 	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool { return strings.Contains(d.Output(), "forming the cluster") })

@@ -54,6 +54,7 @@ func TestKilledServerLosesNothing(t *testing.T) {
 // TestTerminatedServerLosesNothing stops the server under load. It exits cleanly and in time, and
 // loses nothing.
 func TestTerminatedServerLosesNothing(t *testing.T) {
+	harness.NeedFull(t, "it restarts a server under load")
 	t.Parallel()
 	harness.NeedSignals(t)
 	seed := newSeed(t)

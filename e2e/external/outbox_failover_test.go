@@ -18,9 +18,7 @@ import (
 // Two databases behind one address stand for the old and the new primary. The old one becomes
 // read-only and keeps its connections.
 func TestFailover(t *testing.T) {
-	if !harness.Named() {
-		harness.NeedFull(t, "it starts another PostgreSQL")
-	}
+	harness.NeedFull(t, "it starts another PostgreSQL")
 	t.Parallel()
 	w := newWorld(t, startPostgres(t))
 	w.exec("CREATE DATABASE old_primary")

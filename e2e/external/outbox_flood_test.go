@@ -12,9 +12,7 @@ import (
 // A flood finds statistics which say that no row is pending. The relay still must not scan the
 // table for each batch, nor read the large rows that do not fit into one.
 func TestFloodIsReadOnce(t *testing.T) {
-	if !harness.Named() {
-		harness.NeedFull(t, "it fills a database of its own")
-	}
+	harness.NeedFull(t, "it fills a database of its own")
 	t.Parallel()
 	w := newWorld(t, startPostgres(t))
 	const flood, large, blocksEach = 30_000, 40, 80

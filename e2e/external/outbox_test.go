@@ -29,7 +29,7 @@ func TestOutbox(t *testing.T) {
 		"sequences": sequencesKeepTheirOrder, "blocked sequence": blockedSequence,
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "commits out of order" && !harness.Named() {
+			if name != "commits out of order" {
 				harness.NeedFull(t, "each case starts a server")
 			}
 			test(t, newWorld(t, pg))
@@ -207,9 +207,7 @@ const insertUnlessBehind = insertRows + `
 
 // While an application writes, one of two relays, the server and the database die in turn.
 func TestKillsMakeOneJobForEachRow(t *testing.T) {
-	if !harness.Named() {
-		harness.NeedFull(t, "it kills relay, server and database in turn")
-	}
+	harness.NeedFull(t, "it kills relay, server and database in turn")
 	t.Parallel()
 	loops, err := strconv.Atoi(cmp.Or(os.Getenv("FAIRLEAD_KILL_LOOPS"), "3"))
 	must(t, err)

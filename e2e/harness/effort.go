@@ -12,10 +12,10 @@ import (
 // in the sample.
 func Named() bool { return flag.Lookup("test.run").Value.String() != "" }
 
-// NeedFull skips a long test that has no smaller size, unless FAIRLEAD_FULL is set.
+// NeedFull skips a long test, unless FAIRLEAD_FULL is set or -run selects it.
 func NeedFull(tb testing.TB, why string) {
 	tb.Helper()
-	if !testenv.Full() {
+	if !testenv.Full() && !Named() {
 		tb.Skipf("%s: set %s=1, as .ci/run does", why, testenv.FullVariable)
 	}
 }

@@ -164,6 +164,7 @@ func (r *rig) workKey() (string, client.Token) {
 
 // Whatever becomes of its stream, a Go worker runs each job once, and its drain leaves no lease.
 func TestWorkerStream(t *testing.T) {
+	harness.NeedFull(t, "it runs thousands of jobs")
 	t.Parallel()
 	shared := newRig(t, "go")
 	_, own := shared.workKey()

@@ -102,6 +102,7 @@ func (t trial) withOverrides(tb testing.TB) trial {
 // TestHostileTenantsCauseNoRejections lets one tenant for each kind of noise do its worst, all at
 // the same time: another tenant's submissions are all taken, and its jobs run.
 func TestHostileTenantsCauseNoRejections(t *testing.T) {
+	harness.NeedFull(t, "it floods a server")
 	size := trial{length: time.Second, jobs: 2_000, memory: memory}
 	if testenv.Full() {
 		size.length = 4 * time.Second

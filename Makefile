@@ -16,6 +16,8 @@ VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --dirt
 # The go command notes the commit itself, except where -buildvcs=false is set.
 COMMIT ?= $(shell git describe --always --abbrev=40 --exclude='*' --dirty 2>/dev/null)
 LDFLAGS = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
+# The linker drops debug information, so the compiler need not make it. GOGC speeds the compiler up.
+BUILD = GOGC=400 CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags '$(LDFLAGS)'
 PKG ?= ./...
 BENCH ?= .
 COUNT ?= 5
@@ -31,7 +33,7 @@ all: lint test build ## Lint, test and build
 
 .PHONY: build
 build: ## Build the static binary ./fairlead (VERSION=...)
-	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o fairlead ./cmd/fairlead
+	$(BUILD) -o fairlead ./cmd/fairlead
 
 IMAGE ?= $(or $(FAIRLEAD_IMAGE),fairlead:dev)
 # The Dockerfile explains this name.
@@ -42,8 +44,8 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 image: ## Build the image fairlead:dev for the Docker daemon's platform (IMAGE=...)
 	mkdir -p $(IMAGE_FILES)/volumes/{data,pki}
 	touch $(IMAGE_FILES)/volumes/{data,pki}/.keep
-	arch=$$(docker version --format '{{.Server.Arch}}') && CGO_ENABLED=0 GOOS=linux GOARCH=$$arch \
-		go build -trimpath -ldflags '$(LDFLAGS)' -o $(IMAGE_FILES)/fairlead ./cmd/fairlead
+	arch=$$(docker version --format '{{.Server.Arch}}') && GOOS=linux GOARCH=$$arch \
+		$(BUILD) -o $(IMAGE_FILES)/fairlead ./cmd/fairlead
 	docker build -q -t $(IMAGE) .
 
 .PHONY: version

@@ -10,7 +10,7 @@ plugins:
   - local: [go, tool, protoc-gen-go]
     out: .
     opt: paths=source_relative
-  - local: [go, run, ./internal/connectgen]
+  - local: [go, tool, protoc-gen-connect-go]
     out: .
     opt:
       - paths=source_relative

@@ -59,8 +59,7 @@ func Layers() []Layer {
 	return slices.Concat(
 		[]Layer{
 			{Path: pb, Kind: Wire},
-			{Path: rpc, Kind: Wire, May: []string{pb, "proto/internal/unary"}},
-			{Path: "proto/internal/...", Kind: Wire},
+			{Path: rpc, Kind: Wire, May: []string{pb}},
 			{Path: tracing, Kind: Wire, May: []string{"cell", pb}},
 			{Path: "proto/costline", Kind: Wire, May: []string{pb}},
 			{Path: "proto/problem", Kind: Wire, May: []string{"cell/text/display", pb}},

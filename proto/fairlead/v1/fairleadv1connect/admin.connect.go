@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -137,81 +136,70 @@ func NewTenantServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	tenantServiceMethods := v1.File_fairlead_v1_admin_proto.Services().ByName("TenantService").Methods()
 	return &tenantServiceClient{
-		createTenant: unary.NewClient(
-			(*v1.CreateTenantResponse)(nil),
+		createTenant: connect.NewClient[v1.CreateTenantRequest, v1.CreateTenantResponse](
 			httpClient,
 			baseURL+TenantServiceCreateTenantProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("CreateTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		getTenant: unary.NewClient(
-			(*v1.GetTenantResponse)(nil),
+		getTenant: connect.NewClient[v1.GetTenantRequest, v1.GetTenantResponse](
 			httpClient,
 			baseURL+TenantServiceGetTenantProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("GetTenant")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listTenants: unary.NewClient(
-			(*v1.ListTenantsResponse)(nil),
+		listTenants: connect.NewClient[v1.ListTenantsRequest, v1.ListTenantsResponse](
 			httpClient,
 			baseURL+TenantServiceListTenantsProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("ListTenants")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updateTenant: unary.NewClient(
-			(*v1.UpdateTenantResponse)(nil),
+		updateTenant: connect.NewClient[v1.UpdateTenantRequest, v1.UpdateTenantResponse](
 			httpClient,
 			baseURL+TenantServiceUpdateTenantProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("UpdateTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		pauseTenant: unary.NewClient(
-			(*v1.PauseTenantResponse)(nil),
+		pauseTenant: connect.NewClient[v1.PauseTenantRequest, v1.PauseTenantResponse](
 			httpClient,
 			baseURL+TenantServicePauseTenantProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("PauseTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		resumeTenant: unary.NewClient(
-			(*v1.ResumeTenantResponse)(nil),
+		resumeTenant: connect.NewClient[v1.ResumeTenantRequest, v1.ResumeTenantResponse](
 			httpClient,
 			baseURL+TenantServiceResumeTenantProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("ResumeTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		pauseOperation: unary.NewClient(
-			(*v1.PauseOperationResponse)(nil),
+		pauseOperation: connect.NewClient[v1.PauseOperationRequest, v1.PauseOperationResponse](
 			httpClient,
 			baseURL+TenantServicePauseOperationProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("PauseOperation")),
 			connect.WithClientOptions(opts...),
 		),
-		resumeOperation: unary.NewClient(
-			(*v1.ResumeOperationResponse)(nil),
+		resumeOperation: connect.NewClient[v1.ResumeOperationRequest, v1.ResumeOperationResponse](
 			httpClient,
 			baseURL+TenantServiceResumeOperationProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("ResumeOperation")),
 			connect.WithClientOptions(opts...),
 		),
-		listOperationPauses: unary.NewClient(
-			(*v1.ListOperationPausesResponse)(nil),
+		listOperationPauses: connect.NewClient[v1.ListOperationPausesRequest, v1.ListOperationPausesResponse](
 			httpClient,
 			baseURL+TenantServiceListOperationPausesProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("ListOperationPauses")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		resetQuota: unary.NewClient(
-			(*v1.ResetQuotaResponse)(nil),
+		resetQuota: connect.NewClient[v1.ResetQuotaRequest, v1.ResetQuotaResponse](
 			httpClient,
 			baseURL+TenantServiceResetQuotaProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("ResetQuota")),
 			connect.WithClientOptions(opts...),
 		),
-		explainTenant: unary.NewClient(
-			(*v1.ExplainTenantResponse)(nil),
+		explainTenant: connect.NewClient[v1.ExplainTenantRequest, v1.ExplainTenantResponse](
 			httpClient,
 			baseURL+TenantServiceExplainTenantProcedure,
 			connect.WithSchema(tenantServiceMethods.ByName("ExplainTenant")),
@@ -223,72 +211,116 @@ func NewTenantServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // tenantServiceClient implements TenantServiceClient.
 type tenantServiceClient struct {
-	createTenant        unary.Client
-	getTenant           unary.Client
-	listTenants         unary.Client
-	updateTenant        unary.Client
-	pauseTenant         unary.Client
-	resumeTenant        unary.Client
-	pauseOperation      unary.Client
-	resumeOperation     unary.Client
-	listOperationPauses unary.Client
-	resetQuota          unary.Client
-	explainTenant       unary.Client
+	createTenant        *connect.Client[v1.CreateTenantRequest, v1.CreateTenantResponse]
+	getTenant           *connect.Client[v1.GetTenantRequest, v1.GetTenantResponse]
+	listTenants         *connect.Client[v1.ListTenantsRequest, v1.ListTenantsResponse]
+	updateTenant        *connect.Client[v1.UpdateTenantRequest, v1.UpdateTenantResponse]
+	pauseTenant         *connect.Client[v1.PauseTenantRequest, v1.PauseTenantResponse]
+	resumeTenant        *connect.Client[v1.ResumeTenantRequest, v1.ResumeTenantResponse]
+	pauseOperation      *connect.Client[v1.PauseOperationRequest, v1.PauseOperationResponse]
+	resumeOperation     *connect.Client[v1.ResumeOperationRequest, v1.ResumeOperationResponse]
+	listOperationPauses *connect.Client[v1.ListOperationPausesRequest, v1.ListOperationPausesResponse]
+	resetQuota          *connect.Client[v1.ResetQuotaRequest, v1.ResetQuotaResponse]
+	explainTenant       *connect.Client[v1.ExplainTenantRequest, v1.ExplainTenantResponse]
 }
 
 // CreateTenant calls fairlead.v1.TenantService.CreateTenant.
 func (c *tenantServiceClient) CreateTenant(ctx context.Context, req *v1.CreateTenantRequest) (*v1.CreateTenantResponse, error) {
-	return unary.Call[*v1.CreateTenantResponse](ctx, c.createTenant, req)
+	response, err := c.createTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetTenant calls fairlead.v1.TenantService.GetTenant.
 func (c *tenantServiceClient) GetTenant(ctx context.Context, req *v1.GetTenantRequest) (*v1.GetTenantResponse, error) {
-	return unary.Call[*v1.GetTenantResponse](ctx, c.getTenant, req)
+	response, err := c.getTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListTenants calls fairlead.v1.TenantService.ListTenants.
 func (c *tenantServiceClient) ListTenants(ctx context.Context, req *v1.ListTenantsRequest) (*v1.ListTenantsResponse, error) {
-	return unary.Call[*v1.ListTenantsResponse](ctx, c.listTenants, req)
+	response, err := c.listTenants.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UpdateTenant calls fairlead.v1.TenantService.UpdateTenant.
 func (c *tenantServiceClient) UpdateTenant(ctx context.Context, req *v1.UpdateTenantRequest) (*v1.UpdateTenantResponse, error) {
-	return unary.Call[*v1.UpdateTenantResponse](ctx, c.updateTenant, req)
+	response, err := c.updateTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PauseTenant calls fairlead.v1.TenantService.PauseTenant.
 func (c *tenantServiceClient) PauseTenant(ctx context.Context, req *v1.PauseTenantRequest) (*v1.PauseTenantResponse, error) {
-	return unary.Call[*v1.PauseTenantResponse](ctx, c.pauseTenant, req)
+	response, err := c.pauseTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResumeTenant calls fairlead.v1.TenantService.ResumeTenant.
 func (c *tenantServiceClient) ResumeTenant(ctx context.Context, req *v1.ResumeTenantRequest) (*v1.ResumeTenantResponse, error) {
-	return unary.Call[*v1.ResumeTenantResponse](ctx, c.resumeTenant, req)
+	response, err := c.resumeTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PauseOperation calls fairlead.v1.TenantService.PauseOperation.
 func (c *tenantServiceClient) PauseOperation(ctx context.Context, req *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error) {
-	return unary.Call[*v1.PauseOperationResponse](ctx, c.pauseOperation, req)
+	response, err := c.pauseOperation.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResumeOperation calls fairlead.v1.TenantService.ResumeOperation.
 func (c *tenantServiceClient) ResumeOperation(ctx context.Context, req *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error) {
-	return unary.Call[*v1.ResumeOperationResponse](ctx, c.resumeOperation, req)
+	response, err := c.resumeOperation.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListOperationPauses calls fairlead.v1.TenantService.ListOperationPauses.
 func (c *tenantServiceClient) ListOperationPauses(ctx context.Context, req *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error) {
-	return unary.Call[*v1.ListOperationPausesResponse](ctx, c.listOperationPauses, req)
+	response, err := c.listOperationPauses.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResetQuota calls fairlead.v1.TenantService.ResetQuota.
 func (c *tenantServiceClient) ResetQuota(ctx context.Context, req *v1.ResetQuotaRequest) (*v1.ResetQuotaResponse, error) {
-	return unary.Call[*v1.ResetQuotaResponse](ctx, c.resetQuota, req)
+	response, err := c.resetQuota.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ExplainTenant calls fairlead.v1.TenantService.ExplainTenant.
 func (c *tenantServiceClient) ExplainTenant(ctx context.Context, req *v1.ExplainTenantRequest) (*v1.ExplainTenantResponse, error) {
-	return unary.Call[*v1.ExplainTenantResponse](ctx, c.explainTenant, req)
+	response, err := c.explainTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // TenantServiceHandler is an implementation of the fairlead.v1.TenantService service.
@@ -505,38 +537,33 @@ func NewOrganizationServiceClient(httpClient connect.HTTPClient, baseURL string,
 	baseURL = strings.TrimRight(baseURL, "/")
 	organizationServiceMethods := v1.File_fairlead_v1_admin_proto.Services().ByName("OrganizationService").Methods()
 	return &organizationServiceClient{
-		createOrganization: unary.NewClient(
-			(*v1.CreateOrganizationResponse)(nil),
+		createOrganization: connect.NewClient[v1.CreateOrganizationRequest, v1.CreateOrganizationResponse](
 			httpClient,
 			baseURL+OrganizationServiceCreateOrganizationProcedure,
 			connect.WithSchema(organizationServiceMethods.ByName("CreateOrganization")),
 			connect.WithClientOptions(opts...),
 		),
-		getOrganization: unary.NewClient(
-			(*v1.GetOrganizationResponse)(nil),
+		getOrganization: connect.NewClient[v1.GetOrganizationRequest, v1.GetOrganizationResponse](
 			httpClient,
 			baseURL+OrganizationServiceGetOrganizationProcedure,
 			connect.WithSchema(organizationServiceMethods.ByName("GetOrganization")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listOrganizations: unary.NewClient(
-			(*v1.ListOrganizationsResponse)(nil),
+		listOrganizations: connect.NewClient[v1.ListOrganizationsRequest, v1.ListOrganizationsResponse](
 			httpClient,
 			baseURL+OrganizationServiceListOrganizationsProcedure,
 			connect.WithSchema(organizationServiceMethods.ByName("ListOrganizations")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updateOrganization: unary.NewClient(
-			(*v1.UpdateOrganizationResponse)(nil),
+		updateOrganization: connect.NewClient[v1.UpdateOrganizationRequest, v1.UpdateOrganizationResponse](
 			httpClient,
 			baseURL+OrganizationServiceUpdateOrganizationProcedure,
 			connect.WithSchema(organizationServiceMethods.ByName("UpdateOrganization")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteOrganization: unary.NewClient(
-			(*v1.DeleteOrganizationResponse)(nil),
+		deleteOrganization: connect.NewClient[v1.DeleteOrganizationRequest, v1.DeleteOrganizationResponse](
 			httpClient,
 			baseURL+OrganizationServiceDeleteOrganizationProcedure,
 			connect.WithSchema(organizationServiceMethods.ByName("DeleteOrganization")),
@@ -547,36 +574,56 @@ func NewOrganizationServiceClient(httpClient connect.HTTPClient, baseURL string,
 
 // organizationServiceClient implements OrganizationServiceClient.
 type organizationServiceClient struct {
-	createOrganization unary.Client
-	getOrganization    unary.Client
-	listOrganizations  unary.Client
-	updateOrganization unary.Client
-	deleteOrganization unary.Client
+	createOrganization *connect.Client[v1.CreateOrganizationRequest, v1.CreateOrganizationResponse]
+	getOrganization    *connect.Client[v1.GetOrganizationRequest, v1.GetOrganizationResponse]
+	listOrganizations  *connect.Client[v1.ListOrganizationsRequest, v1.ListOrganizationsResponse]
+	updateOrganization *connect.Client[v1.UpdateOrganizationRequest, v1.UpdateOrganizationResponse]
+	deleteOrganization *connect.Client[v1.DeleteOrganizationRequest, v1.DeleteOrganizationResponse]
 }
 
 // CreateOrganization calls fairlead.v1.OrganizationService.CreateOrganization.
 func (c *organizationServiceClient) CreateOrganization(ctx context.Context, req *v1.CreateOrganizationRequest) (*v1.CreateOrganizationResponse, error) {
-	return unary.Call[*v1.CreateOrganizationResponse](ctx, c.createOrganization, req)
+	response, err := c.createOrganization.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetOrganization calls fairlead.v1.OrganizationService.GetOrganization.
 func (c *organizationServiceClient) GetOrganization(ctx context.Context, req *v1.GetOrganizationRequest) (*v1.GetOrganizationResponse, error) {
-	return unary.Call[*v1.GetOrganizationResponse](ctx, c.getOrganization, req)
+	response, err := c.getOrganization.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListOrganizations calls fairlead.v1.OrganizationService.ListOrganizations.
 func (c *organizationServiceClient) ListOrganizations(ctx context.Context, req *v1.ListOrganizationsRequest) (*v1.ListOrganizationsResponse, error) {
-	return unary.Call[*v1.ListOrganizationsResponse](ctx, c.listOrganizations, req)
+	response, err := c.listOrganizations.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UpdateOrganization calls fairlead.v1.OrganizationService.UpdateOrganization.
 func (c *organizationServiceClient) UpdateOrganization(ctx context.Context, req *v1.UpdateOrganizationRequest) (*v1.UpdateOrganizationResponse, error) {
-	return unary.Call[*v1.UpdateOrganizationResponse](ctx, c.updateOrganization, req)
+	response, err := c.updateOrganization.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteOrganization calls fairlead.v1.OrganizationService.DeleteOrganization.
 func (c *organizationServiceClient) DeleteOrganization(ctx context.Context, req *v1.DeleteOrganizationRequest) (*v1.DeleteOrganizationResponse, error) {
-	return unary.Call[*v1.DeleteOrganizationResponse](ctx, c.deleteOrganization, req)
+	response, err := c.deleteOrganization.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // OrganizationServiceHandler is an implementation of the fairlead.v1.OrganizationService service.
@@ -696,23 +743,20 @@ func NewKeyServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 	baseURL = strings.TrimRight(baseURL, "/")
 	keyServiceMethods := v1.File_fairlead_v1_admin_proto.Services().ByName("KeyService").Methods()
 	return &keyServiceClient{
-		createKey: unary.NewClient(
-			(*v1.CreateKeyResponse)(nil),
+		createKey: connect.NewClient[v1.CreateKeyRequest, v1.CreateKeyResponse](
 			httpClient,
 			baseURL+KeyServiceCreateKeyProcedure,
 			connect.WithSchema(keyServiceMethods.ByName("CreateKey")),
 			connect.WithClientOptions(opts...),
 		),
-		listKeys: unary.NewClient(
-			(*v1.ListKeysResponse)(nil),
+		listKeys: connect.NewClient[v1.ListKeysRequest, v1.ListKeysResponse](
 			httpClient,
 			baseURL+KeyServiceListKeysProcedure,
 			connect.WithSchema(keyServiceMethods.ByName("ListKeys")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		revokeKey: unary.NewClient(
-			(*v1.RevokeKeyResponse)(nil),
+		revokeKey: connect.NewClient[v1.RevokeKeyRequest, v1.RevokeKeyResponse](
 			httpClient,
 			baseURL+KeyServiceRevokeKeyProcedure,
 			connect.WithSchema(keyServiceMethods.ByName("RevokeKey")),
@@ -723,24 +767,36 @@ func NewKeyServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 
 // keyServiceClient implements KeyServiceClient.
 type keyServiceClient struct {
-	createKey unary.Client
-	listKeys  unary.Client
-	revokeKey unary.Client
+	createKey *connect.Client[v1.CreateKeyRequest, v1.CreateKeyResponse]
+	listKeys  *connect.Client[v1.ListKeysRequest, v1.ListKeysResponse]
+	revokeKey *connect.Client[v1.RevokeKeyRequest, v1.RevokeKeyResponse]
 }
 
 // CreateKey calls fairlead.v1.KeyService.CreateKey.
 func (c *keyServiceClient) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
-	return unary.Call[*v1.CreateKeyResponse](ctx, c.createKey, req)
+	response, err := c.createKey.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListKeys calls fairlead.v1.KeyService.ListKeys.
 func (c *keyServiceClient) ListKeys(ctx context.Context, req *v1.ListKeysRequest) (*v1.ListKeysResponse, error) {
-	return unary.Call[*v1.ListKeysResponse](ctx, c.listKeys, req)
+	response, err := c.listKeys.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RevokeKey calls fairlead.v1.KeyService.RevokeKey.
 func (c *keyServiceClient) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.RevokeKeyResponse, error) {
-	return unary.Call[*v1.RevokeKeyResponse](ctx, c.revokeKey, req)
+	response, err := c.revokeKey.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // KeyServiceHandler is an implementation of the fairlead.v1.KeyService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -151,29 +150,25 @@ func NewRegistryServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	registryServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("RegistryService").Methods()
 	return &registryServiceClient{
-		join: unary.NewClient(
-			(*v1.JoinResponse)(nil),
+		join: connect.NewClient[v1.JoinRequest, v1.JoinResponse](
 			httpClient,
 			baseURL+RegistryServiceJoinProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("Join")),
 			connect.WithClientOptions(opts...),
 		),
-		bootstrap: unary.NewClient(
-			(*v1.BootstrapResponse)(nil),
+		bootstrap: connect.NewClient[v1.BootstrapRequest, v1.BootstrapResponse](
 			httpClient,
 			baseURL+RegistryServiceBootstrapProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("Bootstrap")),
 			connect.WithClientOptions(opts...),
 		),
-		register: unary.NewClient(
-			(*v1.RegisterResponse)(nil),
+		register: connect.NewClient[v1.RegisterRequest, v1.RegisterResponse](
 			httpClient,
 			baseURL+RegistryServiceRegisterProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("Register")),
 			connect.WithClientOptions(opts...),
 		),
-		renewCertificate: unary.NewClient(
-			(*v1.RenewCertificateResponse)(nil),
+		renewCertificate: connect.NewClient[v1.RenewCertificateRequest, v1.RenewCertificateResponse](
 			httpClient,
 			baseURL+RegistryServiceRenewCertificateProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("RenewCertificate")),
@@ -185,15 +180,13 @@ func NewRegistryServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(registryServiceMethods.ByName("WatchRoutes")),
 			connect.WithClientOptions(opts...),
 		),
-		findTenant: unary.NewClient(
-			(*v1.FindTenantResponse)(nil),
+		findTenant: connect.NewClient[v1.FindTenantRequest, v1.FindTenantResponse](
 			httpClient,
 			baseURL+RegistryServiceFindTenantProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("FindTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		recordAccess: unary.NewClient(
-			(*v1.RecordAccessResponse)(nil),
+		recordAccess: connect.NewClient[v1.RecordAccessRequest, v1.RecordAccessResponse](
 			httpClient,
 			baseURL+RegistryServiceRecordAccessProcedure,
 			connect.WithSchema(registryServiceMethods.ByName("RecordAccess")),
@@ -204,33 +197,49 @@ func NewRegistryServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // registryServiceClient implements RegistryServiceClient.
 type registryServiceClient struct {
-	join             unary.Client
-	bootstrap        unary.Client
-	register         unary.Client
-	renewCertificate unary.Client
+	join             *connect.Client[v1.JoinRequest, v1.JoinResponse]
+	bootstrap        *connect.Client[v1.BootstrapRequest, v1.BootstrapResponse]
+	register         *connect.Client[v1.RegisterRequest, v1.RegisterResponse]
+	renewCertificate *connect.Client[v1.RenewCertificateRequest, v1.RenewCertificateResponse]
 	watchRoutes      *connect.Client[v1.WatchRoutesRequest, v1.WatchRoutesResponse]
-	findTenant       unary.Client
-	recordAccess     unary.Client
+	findTenant       *connect.Client[v1.FindTenantRequest, v1.FindTenantResponse]
+	recordAccess     *connect.Client[v1.RecordAccessRequest, v1.RecordAccessResponse]
 }
 
 // Join calls fairlead.v1.RegistryService.Join.
 func (c *registryServiceClient) Join(ctx context.Context, req *v1.JoinRequest) (*v1.JoinResponse, error) {
-	return unary.Call[*v1.JoinResponse](ctx, c.join, req)
+	response, err := c.join.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // Bootstrap calls fairlead.v1.RegistryService.Bootstrap.
 func (c *registryServiceClient) Bootstrap(ctx context.Context, req *v1.BootstrapRequest) (*v1.BootstrapResponse, error) {
-	return unary.Call[*v1.BootstrapResponse](ctx, c.bootstrap, req)
+	response, err := c.bootstrap.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // Register calls fairlead.v1.RegistryService.Register.
 func (c *registryServiceClient) Register(ctx context.Context, req *v1.RegisterRequest) (*v1.RegisterResponse, error) {
-	return unary.Call[*v1.RegisterResponse](ctx, c.register, req)
+	response, err := c.register.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RenewCertificate calls fairlead.v1.RegistryService.RenewCertificate.
 func (c *registryServiceClient) RenewCertificate(ctx context.Context, req *v1.RenewCertificateRequest) (*v1.RenewCertificateResponse, error) {
-	return unary.Call[*v1.RenewCertificateResponse](ctx, c.renewCertificate, req)
+	response, err := c.renewCertificate.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WatchRoutes calls fairlead.v1.RegistryService.WatchRoutes.
@@ -240,12 +249,20 @@ func (c *registryServiceClient) WatchRoutes(ctx context.Context, req *v1.WatchRo
 
 // FindTenant calls fairlead.v1.RegistryService.FindTenant.
 func (c *registryServiceClient) FindTenant(ctx context.Context, req *v1.FindTenantRequest) (*v1.FindTenantResponse, error) {
-	return unary.Call[*v1.FindTenantResponse](ctx, c.findTenant, req)
+	response, err := c.findTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RecordAccess calls fairlead.v1.RegistryService.RecordAccess.
 func (c *registryServiceClient) RecordAccess(ctx context.Context, req *v1.RecordAccessRequest) (*v1.RecordAccessResponse, error) {
-	return unary.Call[*v1.RecordAccessResponse](ctx, c.recordAccess, req)
+	response, err := c.recordAccess.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RegistryServiceHandler is an implementation of the fairlead.v1.RegistryService service.
@@ -400,37 +417,32 @@ func NewReplicaServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	replicaServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("ReplicaService").Methods()
 	return &replicaServiceClient{
-		openLog: unary.NewClient(
-			(*v1.OpenLogResponse)(nil),
+		openLog: connect.NewClient[v1.OpenLogRequest, v1.OpenLogResponse](
 			httpClient,
 			baseURL+ReplicaServiceOpenLogProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("OpenLog")),
 			connect.WithClientOptions(opts...),
 		),
-		getLog: unary.NewClient(
-			(*v1.GetLogResponse)(nil),
+		getLog: connect.NewClient[v1.GetLogRequest, v1.GetLogResponse](
 			httpClient,
 			baseURL+ReplicaServiceGetLogProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("GetLog")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		changePeer: unary.NewClient(
-			(*v1.ChangePeerResponse)(nil),
+		changePeer: connect.NewClient[v1.ChangePeerRequest, v1.ChangePeerResponse](
 			httpClient,
 			baseURL+ReplicaServiceChangePeerProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("ChangePeer")),
 			connect.WithClientOptions(opts...),
 		),
-		lead: unary.NewClient(
-			(*v1.LeadResponse)(nil),
+		lead: connect.NewClient[v1.LeadRequest, v1.LeadResponse](
 			httpClient,
 			baseURL+ReplicaServiceLeadProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("Lead")),
 			connect.WithClientOptions(opts...),
 		),
-		recoverLog: unary.NewClient(
-			(*v1.RecoverLogResponse)(nil),
+		recoverLog: connect.NewClient[v1.RecoverLogRequest, v1.RecoverLogResponse](
 			httpClient,
 			baseURL+ReplicaServiceRecoverLogProcedure,
 			connect.WithSchema(replicaServiceMethods.ByName("RecoverLog")),
@@ -447,37 +459,57 @@ func NewReplicaServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // replicaServiceClient implements ReplicaServiceClient.
 type replicaServiceClient struct {
-	openLog    unary.Client
-	getLog     unary.Client
-	changePeer unary.Client
-	lead       unary.Client
-	recoverLog unary.Client
+	openLog    *connect.Client[v1.OpenLogRequest, v1.OpenLogResponse]
+	getLog     *connect.Client[v1.GetLogRequest, v1.GetLogResponse]
+	changePeer *connect.Client[v1.ChangePeerRequest, v1.ChangePeerResponse]
+	lead       *connect.Client[v1.LeadRequest, v1.LeadResponse]
+	recoverLog *connect.Client[v1.RecoverLogRequest, v1.RecoverLogResponse]
 	save       *connect.Client[v1.SaveRequest, v1.SaveResponse]
 }
 
 // OpenLog calls fairlead.v1.ReplicaService.OpenLog.
 func (c *replicaServiceClient) OpenLog(ctx context.Context, req *v1.OpenLogRequest) (*v1.OpenLogResponse, error) {
-	return unary.Call[*v1.OpenLogResponse](ctx, c.openLog, req)
+	response, err := c.openLog.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetLog calls fairlead.v1.ReplicaService.GetLog.
 func (c *replicaServiceClient) GetLog(ctx context.Context, req *v1.GetLogRequest) (*v1.GetLogResponse, error) {
-	return unary.Call[*v1.GetLogResponse](ctx, c.getLog, req)
+	response, err := c.getLog.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ChangePeer calls fairlead.v1.ReplicaService.ChangePeer.
 func (c *replicaServiceClient) ChangePeer(ctx context.Context, req *v1.ChangePeerRequest) (*v1.ChangePeerResponse, error) {
-	return unary.Call[*v1.ChangePeerResponse](ctx, c.changePeer, req)
+	response, err := c.changePeer.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // Lead calls fairlead.v1.ReplicaService.Lead.
 func (c *replicaServiceClient) Lead(ctx context.Context, req *v1.LeadRequest) (*v1.LeadResponse, error) {
-	return unary.Call[*v1.LeadResponse](ctx, c.lead, req)
+	response, err := c.lead.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RecoverLog calls fairlead.v1.ReplicaService.RecoverLog.
 func (c *replicaServiceClient) RecoverLog(ctx context.Context, req *v1.RecoverLogRequest) (*v1.RecoverLogResponse, error) {
-	return unary.Call[*v1.RecoverLogResponse](ctx, c.recoverLog, req)
+	response, err := c.recoverLog.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // Save calls fairlead.v1.ReplicaService.Save.
@@ -627,62 +659,54 @@ func NewTenancyServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	tenancyServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("TenancyService").Methods()
 	return &tenancyServiceClient{
-		configure: unary.NewClient(
-			(*v1.ConfigureResponse)(nil),
+		configure: connect.NewClient[v1.ConfigureRequest, v1.ConfigureResponse](
 			httpClient,
 			baseURL+TenancyServiceConfigureProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("Configure")),
 			connect.WithClientOptions(opts...),
 		),
-		measureDemand: unary.NewClient(
-			(*v1.MeasureDemandResponse)(nil),
+		measureDemand: connect.NewClient[v1.MeasureDemandRequest, v1.MeasureDemandResponse](
 			httpClient,
 			baseURL+TenancyServiceMeasureDemandProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("MeasureDemand")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		explainTenancy: unary.NewClient(
-			(*v1.ExplainTenancyResponse)(nil),
+		explainTenancy: connect.NewClient[v1.ExplainTenancyRequest, v1.ExplainTenancyResponse](
 			httpClient,
 			baseURL+TenancyServiceExplainTenancyProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("ExplainTenancy")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listLanes: unary.NewClient(
-			(*v1.ListLanesResponse)(nil),
+		listLanes: connect.NewClient[v1.ListLanesRequest, v1.ListLanesResponse](
 			httpClient,
 			baseURL+TenancyServiceListLanesProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("ListLanes")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		checkFirstWork: unary.NewClient(
-			(*v1.CheckFirstWorkResponse)(nil),
+		checkFirstWork: connect.NewClient[v1.CheckFirstWorkRequest, v1.CheckFirstWorkResponse](
 			httpClient,
 			baseURL+TenancyServiceCheckFirstWorkProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("CheckFirstWork")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		shareBudgets: unary.NewClient(
-			(*v1.ShareBudgetsResponse)(nil),
+		shareBudgets: connect.NewClient[v1.ShareBudgetsRequest, v1.ShareBudgetsResponse](
 			httpClient,
 			baseURL+TenancyServiceShareBudgetsProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("ShareBudgets")),
 			connect.WithClientOptions(opts...),
 		),
-		measureOrganizations: unary.NewClient(
-			(*v1.MeasureOrganizationsResponse)(nil),
+		measureOrganizations: connect.NewClient[v1.MeasureOrganizationsRequest, v1.MeasureOrganizationsResponse](
 			httpClient,
 			baseURL+TenancyServiceMeasureOrganizationsProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("MeasureOrganizations")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		countRejections: unary.NewClient(
-			(*v1.CountRejectionsResponse)(nil),
+		countRejections: connect.NewClient[v1.CountRejectionsRequest, v1.CountRejectionsResponse](
 			httpClient,
 			baseURL+TenancyServiceCountRejectionsProcedure,
 			connect.WithSchema(tenancyServiceMethods.ByName("CountRejections")),
@@ -693,54 +717,86 @@ func NewTenancyServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // tenancyServiceClient implements TenancyServiceClient.
 type tenancyServiceClient struct {
-	configure            unary.Client
-	measureDemand        unary.Client
-	explainTenancy       unary.Client
-	listLanes            unary.Client
-	checkFirstWork       unary.Client
-	shareBudgets         unary.Client
-	measureOrganizations unary.Client
-	countRejections      unary.Client
+	configure            *connect.Client[v1.ConfigureRequest, v1.ConfigureResponse]
+	measureDemand        *connect.Client[v1.MeasureDemandRequest, v1.MeasureDemandResponse]
+	explainTenancy       *connect.Client[v1.ExplainTenancyRequest, v1.ExplainTenancyResponse]
+	listLanes            *connect.Client[v1.ListLanesRequest, v1.ListLanesResponse]
+	checkFirstWork       *connect.Client[v1.CheckFirstWorkRequest, v1.CheckFirstWorkResponse]
+	shareBudgets         *connect.Client[v1.ShareBudgetsRequest, v1.ShareBudgetsResponse]
+	measureOrganizations *connect.Client[v1.MeasureOrganizationsRequest, v1.MeasureOrganizationsResponse]
+	countRejections      *connect.Client[v1.CountRejectionsRequest, v1.CountRejectionsResponse]
 }
 
 // Configure calls fairlead.v1.TenancyService.Configure.
 func (c *tenancyServiceClient) Configure(ctx context.Context, req *v1.ConfigureRequest) (*v1.ConfigureResponse, error) {
-	return unary.Call[*v1.ConfigureResponse](ctx, c.configure, req)
+	response, err := c.configure.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // MeasureDemand calls fairlead.v1.TenancyService.MeasureDemand.
 func (c *tenancyServiceClient) MeasureDemand(ctx context.Context, req *v1.MeasureDemandRequest) (*v1.MeasureDemandResponse, error) {
-	return unary.Call[*v1.MeasureDemandResponse](ctx, c.measureDemand, req)
+	response, err := c.measureDemand.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ExplainTenancy calls fairlead.v1.TenancyService.ExplainTenancy.
 func (c *tenancyServiceClient) ExplainTenancy(ctx context.Context, req *v1.ExplainTenancyRequest) (*v1.ExplainTenancyResponse, error) {
-	return unary.Call[*v1.ExplainTenancyResponse](ctx, c.explainTenancy, req)
+	response, err := c.explainTenancy.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListLanes calls fairlead.v1.TenancyService.ListLanes.
 func (c *tenancyServiceClient) ListLanes(ctx context.Context, req *v1.ListLanesRequest) (*v1.ListLanesResponse, error) {
-	return unary.Call[*v1.ListLanesResponse](ctx, c.listLanes, req)
+	response, err := c.listLanes.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CheckFirstWork calls fairlead.v1.TenancyService.CheckFirstWork.
 func (c *tenancyServiceClient) CheckFirstWork(ctx context.Context, req *v1.CheckFirstWorkRequest) (*v1.CheckFirstWorkResponse, error) {
-	return unary.Call[*v1.CheckFirstWorkResponse](ctx, c.checkFirstWork, req)
+	response, err := c.checkFirstWork.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ShareBudgets calls fairlead.v1.TenancyService.ShareBudgets.
 func (c *tenancyServiceClient) ShareBudgets(ctx context.Context, req *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error) {
-	return unary.Call[*v1.ShareBudgetsResponse](ctx, c.shareBudgets, req)
+	response, err := c.shareBudgets.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // MeasureOrganizations calls fairlead.v1.TenancyService.MeasureOrganizations.
 func (c *tenancyServiceClient) MeasureOrganizations(ctx context.Context, req *v1.MeasureOrganizationsRequest) (*v1.MeasureOrganizationsResponse, error) {
-	return unary.Call[*v1.MeasureOrganizationsResponse](ctx, c.measureOrganizations, req)
+	response, err := c.measureOrganizations.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CountRejections calls fairlead.v1.TenancyService.CountRejections.
 func (c *tenancyServiceClient) CountRejections(ctx context.Context, req *v1.CountRejectionsRequest) (*v1.CountRejectionsResponse, error) {
-	return unary.Call[*v1.CountRejectionsResponse](ctx, c.countRejections, req)
+	response, err := c.countRejections.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // TenancyServiceHandler is an implementation of the fairlead.v1.TenancyService service.
@@ -924,67 +980,58 @@ func NewLaneServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	laneServiceMethods := v1.File_fairlead_v1_agent_proto.Services().ByName("LaneService").Methods()
 	return &laneServiceClient{
-		getLanes: unary.NewClient(
-			(*v1.GetLanesResponse)(nil),
+		getLanes: connect.NewClient[v1.GetLanesRequest, v1.GetLanesResponse](
 			httpClient,
 			baseURL+LaneServiceGetLanesProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("GetLanes")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		stageLane: unary.NewClient(
-			(*v1.StageLaneResponse)(nil),
+		stageLane: connect.NewClient[v1.StageLaneRequest, v1.StageLaneResponse](
 			httpClient,
 			baseURL+LaneServiceStageLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("StageLane")),
 			connect.WithClientOptions(opts...),
 		),
-		trackLane: unary.NewClient(
-			(*v1.TrackLaneResponse)(nil),
+		trackLane: connect.NewClient[v1.TrackLaneRequest, v1.TrackLaneResponse](
 			httpClient,
 			baseURL+LaneServiceTrackLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("TrackLane")),
 			connect.WithClientOptions(opts...),
 		),
-		exportLane: unary.NewClient(
-			(*v1.ExportLaneResponse)(nil),
+		exportLane: connect.NewClient[v1.ExportLaneRequest, v1.ExportLaneResponse](
 			httpClient,
 			baseURL+LaneServiceExportLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("ExportLane")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		importLane: unary.NewClient(
-			(*v1.ImportLaneResponse)(nil),
+		importLane: connect.NewClient[v1.ImportLaneRequest, v1.ImportLaneResponse](
 			httpClient,
 			baseURL+LaneServiceImportLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("ImportLane")),
 			connect.WithClientOptions(opts...),
 		),
-		setLaneMode: unary.NewClient(
-			(*v1.SetLaneModeResponse)(nil),
+		setLaneMode: connect.NewClient[v1.SetLaneModeRequest, v1.SetLaneModeResponse](
 			httpClient,
 			baseURL+LaneServiceSetLaneModeProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("SetLaneMode")),
 			connect.WithClientOptions(opts...),
 		),
-		digestLane: unary.NewClient(
-			(*v1.DigestLaneResponse)(nil),
+		digestLane: connect.NewClient[v1.DigestLaneRequest, v1.DigestLaneResponse](
 			httpClient,
 			baseURL+LaneServiceDigestLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("DigestLane")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		wipeLane: unary.NewClient(
-			(*v1.WipeLaneResponse)(nil),
+		wipeLane: connect.NewClient[v1.WipeLaneRequest, v1.WipeLaneResponse](
 			httpClient,
 			baseURL+LaneServiceWipeLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("WipeLane")),
 			connect.WithClientOptions(opts...),
 		),
-		proveLane: unary.NewClient(
-			(*v1.ProveLaneResponse)(nil),
+		proveLane: connect.NewClient[v1.ProveLaneRequest, v1.ProveLaneResponse](
 			httpClient,
 			baseURL+LaneServiceProveLaneProcedure,
 			connect.WithSchema(laneServiceMethods.ByName("ProveLane")),
@@ -995,60 +1042,96 @@ func NewLaneServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // laneServiceClient implements LaneServiceClient.
 type laneServiceClient struct {
-	getLanes    unary.Client
-	stageLane   unary.Client
-	trackLane   unary.Client
-	exportLane  unary.Client
-	importLane  unary.Client
-	setLaneMode unary.Client
-	digestLane  unary.Client
-	wipeLane    unary.Client
-	proveLane   unary.Client
+	getLanes    *connect.Client[v1.GetLanesRequest, v1.GetLanesResponse]
+	stageLane   *connect.Client[v1.StageLaneRequest, v1.StageLaneResponse]
+	trackLane   *connect.Client[v1.TrackLaneRequest, v1.TrackLaneResponse]
+	exportLane  *connect.Client[v1.ExportLaneRequest, v1.ExportLaneResponse]
+	importLane  *connect.Client[v1.ImportLaneRequest, v1.ImportLaneResponse]
+	setLaneMode *connect.Client[v1.SetLaneModeRequest, v1.SetLaneModeResponse]
+	digestLane  *connect.Client[v1.DigestLaneRequest, v1.DigestLaneResponse]
+	wipeLane    *connect.Client[v1.WipeLaneRequest, v1.WipeLaneResponse]
+	proveLane   *connect.Client[v1.ProveLaneRequest, v1.ProveLaneResponse]
 }
 
 // GetLanes calls fairlead.v1.LaneService.GetLanes.
 func (c *laneServiceClient) GetLanes(ctx context.Context, req *v1.GetLanesRequest) (*v1.GetLanesResponse, error) {
-	return unary.Call[*v1.GetLanesResponse](ctx, c.getLanes, req)
+	response, err := c.getLanes.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StageLane calls fairlead.v1.LaneService.StageLane.
 func (c *laneServiceClient) StageLane(ctx context.Context, req *v1.StageLaneRequest) (*v1.StageLaneResponse, error) {
-	return unary.Call[*v1.StageLaneResponse](ctx, c.stageLane, req)
+	response, err := c.stageLane.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // TrackLane calls fairlead.v1.LaneService.TrackLane.
 func (c *laneServiceClient) TrackLane(ctx context.Context, req *v1.TrackLaneRequest) (*v1.TrackLaneResponse, error) {
-	return unary.Call[*v1.TrackLaneResponse](ctx, c.trackLane, req)
+	response, err := c.trackLane.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ExportLane calls fairlead.v1.LaneService.ExportLane.
 func (c *laneServiceClient) ExportLane(ctx context.Context, req *v1.ExportLaneRequest) (*v1.ExportLaneResponse, error) {
-	return unary.Call[*v1.ExportLaneResponse](ctx, c.exportLane, req)
+	response, err := c.exportLane.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ImportLane calls fairlead.v1.LaneService.ImportLane.
 func (c *laneServiceClient) ImportLane(ctx context.Context, req *v1.ImportLaneRequest) (*v1.ImportLaneResponse, error) {
-	return unary.Call[*v1.ImportLaneResponse](ctx, c.importLane, req)
+	response, err := c.importLane.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetLaneMode calls fairlead.v1.LaneService.SetLaneMode.
 func (c *laneServiceClient) SetLaneMode(ctx context.Context, req *v1.SetLaneModeRequest) (*v1.SetLaneModeResponse, error) {
-	return unary.Call[*v1.SetLaneModeResponse](ctx, c.setLaneMode, req)
+	response, err := c.setLaneMode.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DigestLane calls fairlead.v1.LaneService.DigestLane.
 func (c *laneServiceClient) DigestLane(ctx context.Context, req *v1.DigestLaneRequest) (*v1.DigestLaneResponse, error) {
-	return unary.Call[*v1.DigestLaneResponse](ctx, c.digestLane, req)
+	response, err := c.digestLane.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WipeLane calls fairlead.v1.LaneService.WipeLane.
 func (c *laneServiceClient) WipeLane(ctx context.Context, req *v1.WipeLaneRequest) (*v1.WipeLaneResponse, error) {
-	return unary.Call[*v1.WipeLaneResponse](ctx, c.wipeLane, req)
+	response, err := c.wipeLane.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ProveLane calls fairlead.v1.LaneService.ProveLane.
 func (c *laneServiceClient) ProveLane(ctx context.Context, req *v1.ProveLaneRequest) (*v1.ProveLaneResponse, error) {
-	return unary.Call[*v1.ProveLaneResponse](ctx, c.proveLane, req)
+	response, err := c.proveLane.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // LaneServiceHandler is an implementation of the fairlead.v1.LaneService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -78,8 +77,7 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(backupServiceMethods.ByName("CreateBackup")),
 			connect.WithClientOptions(opts...),
 		),
-		listBackups: unary.NewClient(
-			(*v1.ListBackupsResponse)(nil),
+		listBackups: connect.NewClient[v1.ListBackupsRequest, v1.ListBackupsResponse](
 			httpClient,
 			baseURL+BackupServiceListBackupsProcedure,
 			connect.WithSchema(backupServiceMethods.ByName("ListBackups")),
@@ -93,8 +91,7 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getBackupStatus: unary.NewClient(
-			(*v1.GetBackupStatusResponse)(nil),
+		getBackupStatus: connect.NewClient[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse](
 			httpClient,
 			baseURL+BackupServiceGetBackupStatusProcedure,
 			connect.WithSchema(backupServiceMethods.ByName("GetBackupStatus")),
@@ -107,9 +104,9 @@ func NewBackupServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 // backupServiceClient implements BackupServiceClient.
 type backupServiceClient struct {
 	createBackup    *connect.Client[v1.CreateBackupRequest, v1.CreateBackupResponse]
-	listBackups     unary.Client
+	listBackups     *connect.Client[v1.ListBackupsRequest, v1.ListBackupsResponse]
 	readBackup      *connect.Client[v1.ReadBackupRequest, v1.ReadBackupResponse]
-	getBackupStatus unary.Client
+	getBackupStatus *connect.Client[v1.GetBackupStatusRequest, v1.GetBackupStatusResponse]
 }
 
 // CreateBackup calls fairlead.v1.BackupService.CreateBackup.
@@ -119,7 +116,11 @@ func (c *backupServiceClient) CreateBackup(ctx context.Context, req *v1.CreateBa
 
 // ListBackups calls fairlead.v1.BackupService.ListBackups.
 func (c *backupServiceClient) ListBackups(ctx context.Context, req *v1.ListBackupsRequest) (*v1.ListBackupsResponse, error) {
-	return unary.Call[*v1.ListBackupsResponse](ctx, c.listBackups, req)
+	response, err := c.listBackups.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ReadBackup calls fairlead.v1.BackupService.ReadBackup.
@@ -129,7 +130,11 @@ func (c *backupServiceClient) ReadBackup(ctx context.Context, req *v1.ReadBackup
 
 // GetBackupStatus calls fairlead.v1.BackupService.GetBackupStatus.
 func (c *backupServiceClient) GetBackupStatus(ctx context.Context, req *v1.GetBackupStatusRequest) (*v1.GetBackupStatusResponse, error) {
-	return unary.Call[*v1.GetBackupStatusResponse](ctx, c.getBackupStatus, req)
+	response, err := c.getBackupStatus.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // BackupServiceHandler is an implementation of the fairlead.v1.BackupService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -93,52 +92,45 @@ func NewBatchServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	batchServiceMethods := v1.File_fairlead_v1_batch_proto.Services().ByName("BatchService").Methods()
 	return &batchServiceClient{
-		createBatch: unary.NewClient(
-			(*v1.CreateBatchResponse)(nil),
+		createBatch: connect.NewClient[v1.CreateBatchRequest, v1.CreateBatchResponse](
 			httpClient,
 			baseURL+BatchServiceCreateBatchProcedure,
 			connect.WithSchema(batchServiceMethods.ByName("CreateBatch")),
 			connect.WithClientOptions(opts...),
 		),
-		closeBatch: unary.NewClient(
-			(*v1.CloseBatchResponse)(nil),
+		closeBatch: connect.NewClient[v1.CloseBatchRequest, v1.CloseBatchResponse](
 			httpClient,
 			baseURL+BatchServiceCloseBatchProcedure,
 			connect.WithSchema(batchServiceMethods.ByName("CloseBatch")),
 			connect.WithClientOptions(opts...),
 		),
-		cancelBatch: unary.NewClient(
-			(*v1.CancelBatchResponse)(nil),
+		cancelBatch: connect.NewClient[v1.CancelBatchRequest, v1.CancelBatchResponse](
 			httpClient,
 			baseURL+BatchServiceCancelBatchProcedure,
 			connect.WithSchema(batchServiceMethods.ByName("CancelBatch")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteBatch: unary.NewClient(
-			(*v1.DeleteBatchResponse)(nil),
+		deleteBatch: connect.NewClient[v1.DeleteBatchRequest, v1.DeleteBatchResponse](
 			httpClient,
 			baseURL+BatchServiceDeleteBatchProcedure,
 			connect.WithSchema(batchServiceMethods.ByName("DeleteBatch")),
 			connect.WithClientOptions(opts...),
 		),
-		getBatch: unary.NewClient(
-			(*v1.GetBatchResponse)(nil),
+		getBatch: connect.NewClient[v1.GetBatchRequest, v1.GetBatchResponse](
 			httpClient,
 			baseURL+BatchServiceGetBatchProcedure,
 			connect.WithSchema(batchServiceMethods.ByName("GetBatch")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listBatches: unary.NewClient(
-			(*v1.ListBatchesResponse)(nil),
+		listBatches: connect.NewClient[v1.ListBatchesRequest, v1.ListBatchesResponse](
 			httpClient,
 			baseURL+BatchServiceListBatchesProcedure,
 			connect.WithSchema(batchServiceMethods.ByName("ListBatches")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		waitBatch: unary.NewClient(
-			(*v1.WaitBatchResponse)(nil),
+		waitBatch: connect.NewClient[v1.WaitBatchRequest, v1.WaitBatchResponse](
 			httpClient,
 			baseURL+BatchServiceWaitBatchProcedure,
 			connect.WithSchema(batchServiceMethods.ByName("WaitBatch")),
@@ -150,48 +142,76 @@ func NewBatchServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // batchServiceClient implements BatchServiceClient.
 type batchServiceClient struct {
-	createBatch unary.Client
-	closeBatch  unary.Client
-	cancelBatch unary.Client
-	deleteBatch unary.Client
-	getBatch    unary.Client
-	listBatches unary.Client
-	waitBatch   unary.Client
+	createBatch *connect.Client[v1.CreateBatchRequest, v1.CreateBatchResponse]
+	closeBatch  *connect.Client[v1.CloseBatchRequest, v1.CloseBatchResponse]
+	cancelBatch *connect.Client[v1.CancelBatchRequest, v1.CancelBatchResponse]
+	deleteBatch *connect.Client[v1.DeleteBatchRequest, v1.DeleteBatchResponse]
+	getBatch    *connect.Client[v1.GetBatchRequest, v1.GetBatchResponse]
+	listBatches *connect.Client[v1.ListBatchesRequest, v1.ListBatchesResponse]
+	waitBatch   *connect.Client[v1.WaitBatchRequest, v1.WaitBatchResponse]
 }
 
 // CreateBatch calls fairlead.v1.BatchService.CreateBatch.
 func (c *batchServiceClient) CreateBatch(ctx context.Context, req *v1.CreateBatchRequest) (*v1.CreateBatchResponse, error) {
-	return unary.Call[*v1.CreateBatchResponse](ctx, c.createBatch, req)
+	response, err := c.createBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CloseBatch calls fairlead.v1.BatchService.CloseBatch.
 func (c *batchServiceClient) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
-	return unary.Call[*v1.CloseBatchResponse](ctx, c.closeBatch, req)
+	response, err := c.closeBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CancelBatch calls fairlead.v1.BatchService.CancelBatch.
 func (c *batchServiceClient) CancelBatch(ctx context.Context, req *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error) {
-	return unary.Call[*v1.CancelBatchResponse](ctx, c.cancelBatch, req)
+	response, err := c.cancelBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteBatch calls fairlead.v1.BatchService.DeleteBatch.
 func (c *batchServiceClient) DeleteBatch(ctx context.Context, req *v1.DeleteBatchRequest) (*v1.DeleteBatchResponse, error) {
-	return unary.Call[*v1.DeleteBatchResponse](ctx, c.deleteBatch, req)
+	response, err := c.deleteBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetBatch calls fairlead.v1.BatchService.GetBatch.
 func (c *batchServiceClient) GetBatch(ctx context.Context, req *v1.GetBatchRequest) (*v1.GetBatchResponse, error) {
-	return unary.Call[*v1.GetBatchResponse](ctx, c.getBatch, req)
+	response, err := c.getBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListBatches calls fairlead.v1.BatchService.ListBatches.
 func (c *batchServiceClient) ListBatches(ctx context.Context, req *v1.ListBatchesRequest) (*v1.ListBatchesResponse, error) {
-	return unary.Call[*v1.ListBatchesResponse](ctx, c.listBatches, req)
+	response, err := c.listBatches.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WaitBatch calls fairlead.v1.BatchService.WaitBatch.
 func (c *batchServiceClient) WaitBatch(ctx context.Context, req *v1.WaitBatchRequest) (*v1.WaitBatchResponse, error) {
-	return unary.Call[*v1.WaitBatchResponse](ctx, c.waitBatch, req)
+	response, err := c.waitBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // BatchServiceHandler is an implementation of the fairlead.v1.BatchService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -76,38 +75,33 @@ func NewBudgetServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	budgetServiceMethods := v1.File_fairlead_v1_budget_proto.Services().ByName("BudgetService").Methods()
 	return &budgetServiceClient{
-		createBudget: unary.NewClient(
-			(*v1.CreateBudgetResponse)(nil),
+		createBudget: connect.NewClient[v1.CreateBudgetRequest, v1.CreateBudgetResponse](
 			httpClient,
 			baseURL+BudgetServiceCreateBudgetProcedure,
 			connect.WithSchema(budgetServiceMethods.ByName("CreateBudget")),
 			connect.WithClientOptions(opts...),
 		),
-		getBudget: unary.NewClient(
-			(*v1.GetBudgetResponse)(nil),
+		getBudget: connect.NewClient[v1.GetBudgetRequest, v1.GetBudgetResponse](
 			httpClient,
 			baseURL+BudgetServiceGetBudgetProcedure,
 			connect.WithSchema(budgetServiceMethods.ByName("GetBudget")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listBudgets: unary.NewClient(
-			(*v1.ListBudgetsResponse)(nil),
+		listBudgets: connect.NewClient[v1.ListBudgetsRequest, v1.ListBudgetsResponse](
 			httpClient,
 			baseURL+BudgetServiceListBudgetsProcedure,
 			connect.WithSchema(budgetServiceMethods.ByName("ListBudgets")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updateBudget: unary.NewClient(
-			(*v1.UpdateBudgetResponse)(nil),
+		updateBudget: connect.NewClient[v1.UpdateBudgetRequest, v1.UpdateBudgetResponse](
 			httpClient,
 			baseURL+BudgetServiceUpdateBudgetProcedure,
 			connect.WithSchema(budgetServiceMethods.ByName("UpdateBudget")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteBudget: unary.NewClient(
-			(*v1.DeleteBudgetResponse)(nil),
+		deleteBudget: connect.NewClient[v1.DeleteBudgetRequest, v1.DeleteBudgetResponse](
 			httpClient,
 			baseURL+BudgetServiceDeleteBudgetProcedure,
 			connect.WithSchema(budgetServiceMethods.ByName("DeleteBudget")),
@@ -118,36 +112,56 @@ func NewBudgetServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // budgetServiceClient implements BudgetServiceClient.
 type budgetServiceClient struct {
-	createBudget unary.Client
-	getBudget    unary.Client
-	listBudgets  unary.Client
-	updateBudget unary.Client
-	deleteBudget unary.Client
+	createBudget *connect.Client[v1.CreateBudgetRequest, v1.CreateBudgetResponse]
+	getBudget    *connect.Client[v1.GetBudgetRequest, v1.GetBudgetResponse]
+	listBudgets  *connect.Client[v1.ListBudgetsRequest, v1.ListBudgetsResponse]
+	updateBudget *connect.Client[v1.UpdateBudgetRequest, v1.UpdateBudgetResponse]
+	deleteBudget *connect.Client[v1.DeleteBudgetRequest, v1.DeleteBudgetResponse]
 }
 
 // CreateBudget calls fairlead.v1.BudgetService.CreateBudget.
 func (c *budgetServiceClient) CreateBudget(ctx context.Context, req *v1.CreateBudgetRequest) (*v1.CreateBudgetResponse, error) {
-	return unary.Call[*v1.CreateBudgetResponse](ctx, c.createBudget, req)
+	response, err := c.createBudget.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetBudget calls fairlead.v1.BudgetService.GetBudget.
 func (c *budgetServiceClient) GetBudget(ctx context.Context, req *v1.GetBudgetRequest) (*v1.GetBudgetResponse, error) {
-	return unary.Call[*v1.GetBudgetResponse](ctx, c.getBudget, req)
+	response, err := c.getBudget.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListBudgets calls fairlead.v1.BudgetService.ListBudgets.
 func (c *budgetServiceClient) ListBudgets(ctx context.Context, req *v1.ListBudgetsRequest) (*v1.ListBudgetsResponse, error) {
-	return unary.Call[*v1.ListBudgetsResponse](ctx, c.listBudgets, req)
+	response, err := c.listBudgets.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UpdateBudget calls fairlead.v1.BudgetService.UpdateBudget.
 func (c *budgetServiceClient) UpdateBudget(ctx context.Context, req *v1.UpdateBudgetRequest) (*v1.UpdateBudgetResponse, error) {
-	return unary.Call[*v1.UpdateBudgetResponse](ctx, c.updateBudget, req)
+	response, err := c.updateBudget.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteBudget calls fairlead.v1.BudgetService.DeleteBudget.
 func (c *budgetServiceClient) DeleteBudget(ctx context.Context, req *v1.DeleteBudgetRequest) (*v1.DeleteBudgetResponse, error) {
-	return unary.Call[*v1.DeleteBudgetResponse](ctx, c.deleteBudget, req)
+	response, err := c.deleteBudget.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // BudgetServiceHandler is an implementation of the fairlead.v1.BudgetService service.

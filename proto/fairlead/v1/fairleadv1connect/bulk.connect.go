@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -74,38 +73,33 @@ func NewBulkServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	bulkServiceMethods := v1.File_fairlead_v1_bulk_proto.Services().ByName("BulkService").Methods()
 	return &bulkServiceClient{
-		startBulk: unary.NewClient(
-			(*v1.StartBulkResponse)(nil),
+		startBulk: connect.NewClient[v1.StartBulkRequest, v1.StartBulkResponse](
 			httpClient,
 			baseURL+BulkServiceStartBulkProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("StartBulk")),
 			connect.WithClientOptions(opts...),
 		),
-		getBulk: unary.NewClient(
-			(*v1.GetBulkResponse)(nil),
+		getBulk: connect.NewClient[v1.GetBulkRequest, v1.GetBulkResponse](
 			httpClient,
 			baseURL+BulkServiceGetBulkProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("GetBulk")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listBulks: unary.NewClient(
-			(*v1.ListBulksResponse)(nil),
+		listBulks: connect.NewClient[v1.ListBulksRequest, v1.ListBulksResponse](
 			httpClient,
 			baseURL+BulkServiceListBulksProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("ListBulks")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		stopBulk: unary.NewClient(
-			(*v1.StopBulkResponse)(nil),
+		stopBulk: connect.NewClient[v1.StopBulkRequest, v1.StopBulkResponse](
 			httpClient,
 			baseURL+BulkServiceStopBulkProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("StopBulk")),
 			connect.WithClientOptions(opts...),
 		),
-		groupFailures: unary.NewClient(
-			(*v1.GroupFailuresResponse)(nil),
+		groupFailures: connect.NewClient[v1.GroupFailuresRequest, v1.GroupFailuresResponse](
 			httpClient,
 			baseURL+BulkServiceGroupFailuresProcedure,
 			connect.WithSchema(bulkServiceMethods.ByName("GroupFailures")),
@@ -117,36 +111,56 @@ func NewBulkServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // bulkServiceClient implements BulkServiceClient.
 type bulkServiceClient struct {
-	startBulk     unary.Client
-	getBulk       unary.Client
-	listBulks     unary.Client
-	stopBulk      unary.Client
-	groupFailures unary.Client
+	startBulk     *connect.Client[v1.StartBulkRequest, v1.StartBulkResponse]
+	getBulk       *connect.Client[v1.GetBulkRequest, v1.GetBulkResponse]
+	listBulks     *connect.Client[v1.ListBulksRequest, v1.ListBulksResponse]
+	stopBulk      *connect.Client[v1.StopBulkRequest, v1.StopBulkResponse]
+	groupFailures *connect.Client[v1.GroupFailuresRequest, v1.GroupFailuresResponse]
 }
 
 // StartBulk calls fairlead.v1.BulkService.StartBulk.
 func (c *bulkServiceClient) StartBulk(ctx context.Context, req *v1.StartBulkRequest) (*v1.StartBulkResponse, error) {
-	return unary.Call[*v1.StartBulkResponse](ctx, c.startBulk, req)
+	response, err := c.startBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetBulk calls fairlead.v1.BulkService.GetBulk.
 func (c *bulkServiceClient) GetBulk(ctx context.Context, req *v1.GetBulkRequest) (*v1.GetBulkResponse, error) {
-	return unary.Call[*v1.GetBulkResponse](ctx, c.getBulk, req)
+	response, err := c.getBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListBulks calls fairlead.v1.BulkService.ListBulks.
 func (c *bulkServiceClient) ListBulks(ctx context.Context, req *v1.ListBulksRequest) (*v1.ListBulksResponse, error) {
-	return unary.Call[*v1.ListBulksResponse](ctx, c.listBulks, req)
+	response, err := c.listBulks.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StopBulk calls fairlead.v1.BulkService.StopBulk.
 func (c *bulkServiceClient) StopBulk(ctx context.Context, req *v1.StopBulkRequest) (*v1.StopBulkResponse, error) {
-	return unary.Call[*v1.StopBulkResponse](ctx, c.stopBulk, req)
+	response, err := c.stopBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GroupFailures calls fairlead.v1.BulkService.GroupFailures.
 func (c *bulkServiceClient) GroupFailures(ctx context.Context, req *v1.GroupFailuresRequest) (*v1.GroupFailuresResponse, error) {
-	return unary.Call[*v1.GroupFailuresResponse](ctx, c.groupFailures, req)
+	response, err := c.groupFailures.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // BulkServiceHandler is an implementation of the fairlead.v1.BulkService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -190,68 +189,59 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	clusterServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("ClusterService").Methods()
 	return &clusterServiceClient{
-		getCluster: unary.NewClient(
-			(*v1.GetClusterResponse)(nil),
+		getCluster: connect.NewClient[v1.GetClusterRequest, v1.GetClusterResponse](
 			httpClient,
 			baseURL+ClusterServiceGetClusterProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("GetCluster")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getClusterHealth: unary.NewClient(
-			(*v1.GetClusterHealthResponse)(nil),
+		getClusterHealth: connect.NewClient[v1.GetClusterHealthRequest, v1.GetClusterHealthResponse](
 			httpClient,
 			baseURL+ClusterServiceGetClusterHealthProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("GetClusterHealth")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		reportOutbox: unary.NewClient(
-			(*v1.ReportOutboxResponse)(nil),
+		reportOutbox: connect.NewClient[v1.ReportOutboxRequest, v1.ReportOutboxResponse](
 			httpClient,
 			baseURL+ClusterServiceReportOutboxProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("ReportOutbox")),
 			connect.WithClientOptions(opts...),
 		),
-		listMembers: unary.NewClient(
-			(*v1.ListMembersResponse)(nil),
+		listMembers: connect.NewClient[v1.ListMembersRequest, v1.ListMembersResponse](
 			httpClient,
 			baseURL+ClusterServiceListMembersProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("ListMembers")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listPeers: unary.NewClient(
-			(*v1.ListPeersResponse)(nil),
+		listPeers: connect.NewClient[v1.ListPeersRequest, v1.ListPeersResponse](
 			httpClient,
 			baseURL+ClusterServiceListPeersProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("ListPeers")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		addPeer: unary.NewClient(
-			(*v1.AddPeerResponse)(nil),
+		addPeer: connect.NewClient[v1.AddPeerRequest, v1.AddPeerResponse](
 			httpClient,
 			baseURL+ClusterServiceAddPeerProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("AddPeer")),
 			connect.WithClientOptions(opts...),
 		),
-		removePeer: unary.NewClient(
-			(*v1.RemovePeerResponse)(nil),
+		removePeer: connect.NewClient[v1.RemovePeerRequest, v1.RemovePeerResponse](
 			httpClient,
 			baseURL+ClusterServiceRemovePeerProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("RemovePeer")),
 			connect.WithClientOptions(opts...),
 		),
-		transferLeadership: unary.NewClient(
-			(*v1.TransferLeadershipResponse)(nil),
+		transferLeadership: connect.NewClient[v1.TransferLeadershipRequest, v1.TransferLeadershipResponse](
 			httpClient,
 			baseURL+ClusterServiceTransferLeadershipProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("TransferLeadership")),
 			connect.WithClientOptions(opts...),
 		),
-		recoverCell: unary.NewClient(
-			(*v1.RecoverCellResponse)(nil),
+		recoverCell: connect.NewClient[v1.RecoverCellRequest, v1.RecoverCellResponse](
 			httpClient,
 			baseURL+ClusterServiceRecoverCellProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("RecoverCell")),
@@ -269,37 +259,32 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(clusterServiceMethods.ByName("RestoreSnapshot")),
 			connect.WithClientOptions(opts...),
 		),
-		getRecovery: unary.NewClient(
-			(*v1.GetRecoveryResponse)(nil),
+		getRecovery: connect.NewClient[v1.GetRecoveryRequest, v1.GetRecoveryResponse](
 			httpClient,
 			baseURL+ClusterServiceGetRecoveryProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("GetRecovery")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		adoptTenant: unary.NewClient(
-			(*v1.AdoptTenantResponse)(nil),
+		adoptTenant: connect.NewClient[v1.AdoptTenantRequest, v1.AdoptTenantResponse](
 			httpClient,
 			baseURL+ClusterServiceAdoptTenantProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("AdoptTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteHeldTenant: unary.NewClient(
-			(*v1.DeleteHeldTenantResponse)(nil),
+		deleteHeldTenant: connect.NewClient[v1.DeleteHeldTenantRequest, v1.DeleteHeldTenantResponse](
 			httpClient,
 			baseURL+ClusterServiceDeleteHeldTenantProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("DeleteHeldTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		setFeatureLevel: unary.NewClient(
-			(*v1.SetFeatureLevelResponse)(nil),
+		setFeatureLevel: connect.NewClient[v1.SetFeatureLevelRequest, v1.SetFeatureLevelResponse](
 			httpClient,
 			baseURL+ClusterServiceSetFeatureLevelProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("SetFeatureLevel")),
 			connect.WithClientOptions(opts...),
 		),
-		createJoinToken: unary.NewClient(
-			(*v1.CreateJoinTokenResponse)(nil),
+		createJoinToken: connect.NewClient[v1.CreateJoinTokenRequest, v1.CreateJoinTokenResponse](
 			httpClient,
 			baseURL+ClusterServiceCreateJoinTokenProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("CreateJoinToken")),
@@ -310,67 +295,103 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // clusterServiceClient implements ClusterServiceClient.
 type clusterServiceClient struct {
-	getCluster         unary.Client
-	getClusterHealth   unary.Client
-	reportOutbox       unary.Client
-	listMembers        unary.Client
-	listPeers          unary.Client
-	addPeer            unary.Client
-	removePeer         unary.Client
-	transferLeadership unary.Client
-	recoverCell        unary.Client
+	getCluster         *connect.Client[v1.GetClusterRequest, v1.GetClusterResponse]
+	getClusterHealth   *connect.Client[v1.GetClusterHealthRequest, v1.GetClusterHealthResponse]
+	reportOutbox       *connect.Client[v1.ReportOutboxRequest, v1.ReportOutboxResponse]
+	listMembers        *connect.Client[v1.ListMembersRequest, v1.ListMembersResponse]
+	listPeers          *connect.Client[v1.ListPeersRequest, v1.ListPeersResponse]
+	addPeer            *connect.Client[v1.AddPeerRequest, v1.AddPeerResponse]
+	removePeer         *connect.Client[v1.RemovePeerRequest, v1.RemovePeerResponse]
+	transferLeadership *connect.Client[v1.TransferLeadershipRequest, v1.TransferLeadershipResponse]
+	recoverCell        *connect.Client[v1.RecoverCellRequest, v1.RecoverCellResponse]
 	saveSnapshot       *connect.Client[v1.SaveSnapshotRequest, v1.SaveSnapshotResponse]
 	restoreSnapshot    *connect.Client[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
-	getRecovery        unary.Client
-	adoptTenant        unary.Client
-	deleteHeldTenant   unary.Client
-	setFeatureLevel    unary.Client
-	createJoinToken    unary.Client
+	getRecovery        *connect.Client[v1.GetRecoveryRequest, v1.GetRecoveryResponse]
+	adoptTenant        *connect.Client[v1.AdoptTenantRequest, v1.AdoptTenantResponse]
+	deleteHeldTenant   *connect.Client[v1.DeleteHeldTenantRequest, v1.DeleteHeldTenantResponse]
+	setFeatureLevel    *connect.Client[v1.SetFeatureLevelRequest, v1.SetFeatureLevelResponse]
+	createJoinToken    *connect.Client[v1.CreateJoinTokenRequest, v1.CreateJoinTokenResponse]
 }
 
 // GetCluster calls fairlead.v1.ClusterService.GetCluster.
 func (c *clusterServiceClient) GetCluster(ctx context.Context, req *v1.GetClusterRequest) (*v1.GetClusterResponse, error) {
-	return unary.Call[*v1.GetClusterResponse](ctx, c.getCluster, req)
+	response, err := c.getCluster.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetClusterHealth calls fairlead.v1.ClusterService.GetClusterHealth.
 func (c *clusterServiceClient) GetClusterHealth(ctx context.Context, req *v1.GetClusterHealthRequest) (*v1.GetClusterHealthResponse, error) {
-	return unary.Call[*v1.GetClusterHealthResponse](ctx, c.getClusterHealth, req)
+	response, err := c.getClusterHealth.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ReportOutbox calls fairlead.v1.ClusterService.ReportOutbox.
 func (c *clusterServiceClient) ReportOutbox(ctx context.Context, req *v1.ReportOutboxRequest) (*v1.ReportOutboxResponse, error) {
-	return unary.Call[*v1.ReportOutboxResponse](ctx, c.reportOutbox, req)
+	response, err := c.reportOutbox.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListMembers calls fairlead.v1.ClusterService.ListMembers.
 func (c *clusterServiceClient) ListMembers(ctx context.Context, req *v1.ListMembersRequest) (*v1.ListMembersResponse, error) {
-	return unary.Call[*v1.ListMembersResponse](ctx, c.listMembers, req)
+	response, err := c.listMembers.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListPeers calls fairlead.v1.ClusterService.ListPeers.
 func (c *clusterServiceClient) ListPeers(ctx context.Context, req *v1.ListPeersRequest) (*v1.ListPeersResponse, error) {
-	return unary.Call[*v1.ListPeersResponse](ctx, c.listPeers, req)
+	response, err := c.listPeers.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AddPeer calls fairlead.v1.ClusterService.AddPeer.
 func (c *clusterServiceClient) AddPeer(ctx context.Context, req *v1.AddPeerRequest) (*v1.AddPeerResponse, error) {
-	return unary.Call[*v1.AddPeerResponse](ctx, c.addPeer, req)
+	response, err := c.addPeer.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RemovePeer calls fairlead.v1.ClusterService.RemovePeer.
 func (c *clusterServiceClient) RemovePeer(ctx context.Context, req *v1.RemovePeerRequest) (*v1.RemovePeerResponse, error) {
-	return unary.Call[*v1.RemovePeerResponse](ctx, c.removePeer, req)
+	response, err := c.removePeer.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // TransferLeadership calls fairlead.v1.ClusterService.TransferLeadership.
 func (c *clusterServiceClient) TransferLeadership(ctx context.Context, req *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error) {
-	return unary.Call[*v1.TransferLeadershipResponse](ctx, c.transferLeadership, req)
+	response, err := c.transferLeadership.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RecoverCell calls fairlead.v1.ClusterService.RecoverCell.
 func (c *clusterServiceClient) RecoverCell(ctx context.Context, req *v1.RecoverCellRequest) (*v1.RecoverCellResponse, error) {
-	return unary.Call[*v1.RecoverCellResponse](ctx, c.recoverCell, req)
+	response, err := c.recoverCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SaveSnapshot calls fairlead.v1.ClusterService.SaveSnapshot.
@@ -385,27 +406,47 @@ func (c *clusterServiceClient) RestoreSnapshot(ctx context.Context) (*connect.Cl
 
 // GetRecovery calls fairlead.v1.ClusterService.GetRecovery.
 func (c *clusterServiceClient) GetRecovery(ctx context.Context, req *v1.GetRecoveryRequest) (*v1.GetRecoveryResponse, error) {
-	return unary.Call[*v1.GetRecoveryResponse](ctx, c.getRecovery, req)
+	response, err := c.getRecovery.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AdoptTenant calls fairlead.v1.ClusterService.AdoptTenant.
 func (c *clusterServiceClient) AdoptTenant(ctx context.Context, req *v1.AdoptTenantRequest) (*v1.AdoptTenantResponse, error) {
-	return unary.Call[*v1.AdoptTenantResponse](ctx, c.adoptTenant, req)
+	response, err := c.adoptTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteHeldTenant calls fairlead.v1.ClusterService.DeleteHeldTenant.
 func (c *clusterServiceClient) DeleteHeldTenant(ctx context.Context, req *v1.DeleteHeldTenantRequest) (*v1.DeleteHeldTenantResponse, error) {
-	return unary.Call[*v1.DeleteHeldTenantResponse](ctx, c.deleteHeldTenant, req)
+	response, err := c.deleteHeldTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetFeatureLevel calls fairlead.v1.ClusterService.SetFeatureLevel.
 func (c *clusterServiceClient) SetFeatureLevel(ctx context.Context, req *v1.SetFeatureLevelRequest) (*v1.SetFeatureLevelResponse, error) {
-	return unary.Call[*v1.SetFeatureLevelResponse](ctx, c.setFeatureLevel, req)
+	response, err := c.setFeatureLevel.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CreateJoinToken calls fairlead.v1.ClusterService.CreateJoinToken.
 func (c *clusterServiceClient) CreateJoinToken(ctx context.Context, req *v1.CreateJoinTokenRequest) (*v1.CreateJoinTokenResponse, error) {
-	return unary.Call[*v1.CreateJoinTokenResponse](ctx, c.createJoinToken, req)
+	response, err := c.createJoinToken.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ClusterServiceHandler is an implementation of the fairlead.v1.ClusterService service.
@@ -709,66 +750,57 @@ func NewCellServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	cellServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("CellService").Methods()
 	return &cellServiceClient{
-		createCell: unary.NewClient(
-			(*v1.CreateCellResponse)(nil),
+		createCell: connect.NewClient[v1.CreateCellRequest, v1.CreateCellResponse](
 			httpClient,
 			baseURL+CellServiceCreateCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("CreateCell")),
 			connect.WithClientOptions(opts...),
 		),
-		updateCell: unary.NewClient(
-			(*v1.UpdateCellResponse)(nil),
+		updateCell: connect.NewClient[v1.UpdateCellRequest, v1.UpdateCellResponse](
 			httpClient,
 			baseURL+CellServiceUpdateCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("UpdateCell")),
 			connect.WithClientOptions(opts...),
 		),
-		getCell: unary.NewClient(
-			(*v1.GetCellResponse)(nil),
+		getCell: connect.NewClient[v1.GetCellRequest, v1.GetCellResponse](
 			httpClient,
 			baseURL+CellServiceGetCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("GetCell")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listCells: unary.NewClient(
-			(*v1.ListCellsResponse)(nil),
+		listCells: connect.NewClient[v1.ListCellsRequest, v1.ListCellsResponse](
 			httpClient,
 			baseURL+CellServiceListCellsProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("ListCells")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		cordonCell: unary.NewClient(
-			(*v1.CordonCellResponse)(nil),
+		cordonCell: connect.NewClient[v1.CordonCellRequest, v1.CordonCellResponse](
 			httpClient,
 			baseURL+CellServiceCordonCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("CordonCell")),
 			connect.WithClientOptions(opts...),
 		),
-		drainCell: unary.NewClient(
-			(*v1.DrainCellResponse)(nil),
+		drainCell: connect.NewClient[v1.DrainCellRequest, v1.DrainCellResponse](
 			httpClient,
 			baseURL+CellServiceDrainCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("DrainCell")),
 			connect.WithClientOptions(opts...),
 		),
-		evacuateCell: unary.NewClient(
-			(*v1.EvacuateCellResponse)(nil),
+		evacuateCell: connect.NewClient[v1.EvacuateCellRequest, v1.EvacuateCellResponse](
 			httpClient,
 			baseURL+CellServiceEvacuateCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("EvacuateCell")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteCell: unary.NewClient(
-			(*v1.DeleteCellResponse)(nil),
+		deleteCell: connect.NewClient[v1.DeleteCellRequest, v1.DeleteCellResponse](
 			httpClient,
 			baseURL+CellServiceDeleteCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("DeleteCell")),
 			connect.WithClientOptions(opts...),
 		),
-		abandonCell: unary.NewClient(
-			(*v1.AbandonCellResponse)(nil),
+		abandonCell: connect.NewClient[v1.AbandonCellRequest, v1.AbandonCellResponse](
 			httpClient,
 			baseURL+CellServiceAbandonCellProcedure,
 			connect.WithSchema(cellServiceMethods.ByName("AbandonCell")),
@@ -779,60 +811,96 @@ func NewCellServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // cellServiceClient implements CellServiceClient.
 type cellServiceClient struct {
-	createCell   unary.Client
-	updateCell   unary.Client
-	getCell      unary.Client
-	listCells    unary.Client
-	cordonCell   unary.Client
-	drainCell    unary.Client
-	evacuateCell unary.Client
-	deleteCell   unary.Client
-	abandonCell  unary.Client
+	createCell   *connect.Client[v1.CreateCellRequest, v1.CreateCellResponse]
+	updateCell   *connect.Client[v1.UpdateCellRequest, v1.UpdateCellResponse]
+	getCell      *connect.Client[v1.GetCellRequest, v1.GetCellResponse]
+	listCells    *connect.Client[v1.ListCellsRequest, v1.ListCellsResponse]
+	cordonCell   *connect.Client[v1.CordonCellRequest, v1.CordonCellResponse]
+	drainCell    *connect.Client[v1.DrainCellRequest, v1.DrainCellResponse]
+	evacuateCell *connect.Client[v1.EvacuateCellRequest, v1.EvacuateCellResponse]
+	deleteCell   *connect.Client[v1.DeleteCellRequest, v1.DeleteCellResponse]
+	abandonCell  *connect.Client[v1.AbandonCellRequest, v1.AbandonCellResponse]
 }
 
 // CreateCell calls fairlead.v1.CellService.CreateCell.
 func (c *cellServiceClient) CreateCell(ctx context.Context, req *v1.CreateCellRequest) (*v1.CreateCellResponse, error) {
-	return unary.Call[*v1.CreateCellResponse](ctx, c.createCell, req)
+	response, err := c.createCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UpdateCell calls fairlead.v1.CellService.UpdateCell.
 func (c *cellServiceClient) UpdateCell(ctx context.Context, req *v1.UpdateCellRequest) (*v1.UpdateCellResponse, error) {
-	return unary.Call[*v1.UpdateCellResponse](ctx, c.updateCell, req)
+	response, err := c.updateCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetCell calls fairlead.v1.CellService.GetCell.
 func (c *cellServiceClient) GetCell(ctx context.Context, req *v1.GetCellRequest) (*v1.GetCellResponse, error) {
-	return unary.Call[*v1.GetCellResponse](ctx, c.getCell, req)
+	response, err := c.getCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListCells calls fairlead.v1.CellService.ListCells.
 func (c *cellServiceClient) ListCells(ctx context.Context, req *v1.ListCellsRequest) (*v1.ListCellsResponse, error) {
-	return unary.Call[*v1.ListCellsResponse](ctx, c.listCells, req)
+	response, err := c.listCells.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CordonCell calls fairlead.v1.CellService.CordonCell.
 func (c *cellServiceClient) CordonCell(ctx context.Context, req *v1.CordonCellRequest) (*v1.CordonCellResponse, error) {
-	return unary.Call[*v1.CordonCellResponse](ctx, c.cordonCell, req)
+	response, err := c.cordonCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DrainCell calls fairlead.v1.CellService.DrainCell.
 func (c *cellServiceClient) DrainCell(ctx context.Context, req *v1.DrainCellRequest) (*v1.DrainCellResponse, error) {
-	return unary.Call[*v1.DrainCellResponse](ctx, c.drainCell, req)
+	response, err := c.drainCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // EvacuateCell calls fairlead.v1.CellService.EvacuateCell.
 func (c *cellServiceClient) EvacuateCell(ctx context.Context, req *v1.EvacuateCellRequest) (*v1.EvacuateCellResponse, error) {
-	return unary.Call[*v1.EvacuateCellResponse](ctx, c.evacuateCell, req)
+	response, err := c.evacuateCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteCell calls fairlead.v1.CellService.DeleteCell.
 func (c *cellServiceClient) DeleteCell(ctx context.Context, req *v1.DeleteCellRequest) (*v1.DeleteCellResponse, error) {
-	return unary.Call[*v1.DeleteCellResponse](ctx, c.deleteCell, req)
+	response, err := c.deleteCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AbandonCell calls fairlead.v1.CellService.AbandonCell.
 func (c *cellServiceClient) AbandonCell(ctx context.Context, req *v1.AbandonCellRequest) (*v1.AbandonCellResponse, error) {
-	return unary.Call[*v1.AbandonCellResponse](ctx, c.abandonCell, req)
+	response, err := c.abandonCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CellServiceHandler is an implementation of the fairlead.v1.CellService service.
@@ -1025,55 +1093,48 @@ func NewPlacementServiceClient(httpClient connect.HTTPClient, baseURL string, op
 	baseURL = strings.TrimRight(baseURL, "/")
 	placementServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("PlacementService").Methods()
 	return &placementServiceClient{
-		showPlacement: unary.NewClient(
-			(*v1.ShowPlacementResponse)(nil),
+		showPlacement: connect.NewClient[v1.ShowPlacementRequest, v1.ShowPlacementResponse](
 			httpClient,
 			baseURL+PlacementServiceShowPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("ShowPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		planPlacement: unary.NewClient(
-			(*v1.PlanPlacementResponse)(nil),
+		planPlacement: connect.NewClient[v1.PlanPlacementRequest, v1.PlanPlacementResponse](
 			httpClient,
 			baseURL+PlacementServicePlanPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("PlanPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		applyPlacement: unary.NewClient(
-			(*v1.ApplyPlacementResponse)(nil),
+		applyPlacement: connect.NewClient[v1.ApplyPlacementRequest, v1.ApplyPlacementResponse](
 			httpClient,
 			baseURL+PlacementServiceApplyPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("ApplyPlacement")),
 			connect.WithClientOptions(opts...),
 		),
-		checkPlacement: unary.NewClient(
-			(*v1.CheckPlacementResponse)(nil),
+		checkPlacement: connect.NewClient[v1.CheckPlacementRequest, v1.CheckPlacementResponse](
 			httpClient,
 			baseURL+PlacementServiceCheckPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("CheckPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		explainPlacement: unary.NewClient(
-			(*v1.ExplainPlacementResponse)(nil),
+		explainPlacement: connect.NewClient[v1.ExplainPlacementRequest, v1.ExplainPlacementResponse](
 			httpClient,
 			baseURL+PlacementServiceExplainPlacementProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("ExplainPlacement")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getAutopilot: unary.NewClient(
-			(*v1.GetAutopilotResponse)(nil),
+		getAutopilot: connect.NewClient[v1.GetAutopilotRequest, v1.GetAutopilotResponse](
 			httpClient,
 			baseURL+PlacementServiceGetAutopilotProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("GetAutopilot")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		setAutopilot: unary.NewClient(
-			(*v1.SetAutopilotResponse)(nil),
+		setAutopilot: connect.NewClient[v1.SetAutopilotRequest, v1.SetAutopilotResponse](
 			httpClient,
 			baseURL+PlacementServiceSetAutopilotProcedure,
 			connect.WithSchema(placementServiceMethods.ByName("SetAutopilot")),
@@ -1084,48 +1145,76 @@ func NewPlacementServiceClient(httpClient connect.HTTPClient, baseURL string, op
 
 // placementServiceClient implements PlacementServiceClient.
 type placementServiceClient struct {
-	showPlacement    unary.Client
-	planPlacement    unary.Client
-	applyPlacement   unary.Client
-	checkPlacement   unary.Client
-	explainPlacement unary.Client
-	getAutopilot     unary.Client
-	setAutopilot     unary.Client
+	showPlacement    *connect.Client[v1.ShowPlacementRequest, v1.ShowPlacementResponse]
+	planPlacement    *connect.Client[v1.PlanPlacementRequest, v1.PlanPlacementResponse]
+	applyPlacement   *connect.Client[v1.ApplyPlacementRequest, v1.ApplyPlacementResponse]
+	checkPlacement   *connect.Client[v1.CheckPlacementRequest, v1.CheckPlacementResponse]
+	explainPlacement *connect.Client[v1.ExplainPlacementRequest, v1.ExplainPlacementResponse]
+	getAutopilot     *connect.Client[v1.GetAutopilotRequest, v1.GetAutopilotResponse]
+	setAutopilot     *connect.Client[v1.SetAutopilotRequest, v1.SetAutopilotResponse]
 }
 
 // ShowPlacement calls fairlead.v1.PlacementService.ShowPlacement.
 func (c *placementServiceClient) ShowPlacement(ctx context.Context, req *v1.ShowPlacementRequest) (*v1.ShowPlacementResponse, error) {
-	return unary.Call[*v1.ShowPlacementResponse](ctx, c.showPlacement, req)
+	response, err := c.showPlacement.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PlanPlacement calls fairlead.v1.PlacementService.PlanPlacement.
 func (c *placementServiceClient) PlanPlacement(ctx context.Context, req *v1.PlanPlacementRequest) (*v1.PlanPlacementResponse, error) {
-	return unary.Call[*v1.PlanPlacementResponse](ctx, c.planPlacement, req)
+	response, err := c.planPlacement.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ApplyPlacement calls fairlead.v1.PlacementService.ApplyPlacement.
 func (c *placementServiceClient) ApplyPlacement(ctx context.Context, req *v1.ApplyPlacementRequest) (*v1.ApplyPlacementResponse, error) {
-	return unary.Call[*v1.ApplyPlacementResponse](ctx, c.applyPlacement, req)
+	response, err := c.applyPlacement.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CheckPlacement calls fairlead.v1.PlacementService.CheckPlacement.
 func (c *placementServiceClient) CheckPlacement(ctx context.Context, req *v1.CheckPlacementRequest) (*v1.CheckPlacementResponse, error) {
-	return unary.Call[*v1.CheckPlacementResponse](ctx, c.checkPlacement, req)
+	response, err := c.checkPlacement.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ExplainPlacement calls fairlead.v1.PlacementService.ExplainPlacement.
 func (c *placementServiceClient) ExplainPlacement(ctx context.Context, req *v1.ExplainPlacementRequest) (*v1.ExplainPlacementResponse, error) {
-	return unary.Call[*v1.ExplainPlacementResponse](ctx, c.explainPlacement, req)
+	response, err := c.explainPlacement.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetAutopilot calls fairlead.v1.PlacementService.GetAutopilot.
 func (c *placementServiceClient) GetAutopilot(ctx context.Context, req *v1.GetAutopilotRequest) (*v1.GetAutopilotResponse, error) {
-	return unary.Call[*v1.GetAutopilotResponse](ctx, c.getAutopilot, req)
+	response, err := c.getAutopilot.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetAutopilot calls fairlead.v1.PlacementService.SetAutopilot.
 func (c *placementServiceClient) SetAutopilot(ctx context.Context, req *v1.SetAutopilotRequest) (*v1.SetAutopilotResponse, error) {
-	return unary.Call[*v1.SetAutopilotResponse](ctx, c.setAutopilot, req)
+	response, err := c.setAutopilot.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PlacementServiceHandler is an implementation of the fairlead.v1.PlacementService service.
@@ -1276,8 +1365,7 @@ func NewAuditServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	auditServiceMethods := v1.File_fairlead_v1_cluster_proto.Services().ByName("AuditService").Methods()
 	return &auditServiceClient{
-		listAudit: unary.NewClient(
-			(*v1.ListAuditResponse)(nil),
+		listAudit: connect.NewClient[v1.ListAuditRequest, v1.ListAuditResponse](
 			httpClient,
 			baseURL+AuditServiceListAuditProcedure,
 			connect.WithSchema(auditServiceMethods.ByName("ListAudit")),
@@ -1289,12 +1377,16 @@ func NewAuditServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // auditServiceClient implements AuditServiceClient.
 type auditServiceClient struct {
-	listAudit unary.Client
+	listAudit *connect.Client[v1.ListAuditRequest, v1.ListAuditResponse]
 }
 
 // ListAudit calls fairlead.v1.AuditService.ListAudit.
 func (c *auditServiceClient) ListAudit(ctx context.Context, req *v1.ListAuditRequest) (*v1.ListAuditResponse, error) {
-	return unary.Call[*v1.ListAuditResponse](ctx, c.listAudit, req)
+	response, err := c.listAudit.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AuditServiceHandler is an implementation of the fairlead.v1.AuditService service.

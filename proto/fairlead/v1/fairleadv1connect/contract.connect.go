@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -68,16 +67,14 @@ func NewContractServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	contractServiceMethods := v1.File_fairlead_v1_contract_proto.Services().ByName("ContractService").Methods()
 	return &contractServiceClient{
-		getContract: unary.NewClient(
-			(*v1.GetContractResponse)(nil),
+		getContract: connect.NewClient[v1.GetContractRequest, v1.GetContractResponse](
 			httpClient,
 			baseURL+ContractServiceGetContractProcedure,
 			connect.WithSchema(contractServiceMethods.ByName("GetContract")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		quoteTenant: unary.NewClient(
-			(*v1.QuoteTenantResponse)(nil),
+		quoteTenant: connect.NewClient[v1.QuoteTenantRequest, v1.QuoteTenantResponse](
 			httpClient,
 			baseURL+ContractServiceQuoteTenantProcedure,
 			connect.WithSchema(contractServiceMethods.ByName("QuoteTenant")),
@@ -89,18 +86,26 @@ func NewContractServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // contractServiceClient implements ContractServiceClient.
 type contractServiceClient struct {
-	getContract unary.Client
-	quoteTenant unary.Client
+	getContract *connect.Client[v1.GetContractRequest, v1.GetContractResponse]
+	quoteTenant *connect.Client[v1.QuoteTenantRequest, v1.QuoteTenantResponse]
 }
 
 // GetContract calls fairlead.v1.ContractService.GetContract.
 func (c *contractServiceClient) GetContract(ctx context.Context, req *v1.GetContractRequest) (*v1.GetContractResponse, error) {
-	return unary.Call[*v1.GetContractResponse](ctx, c.getContract, req)
+	response, err := c.getContract.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // QuoteTenant calls fairlead.v1.ContractService.QuoteTenant.
 func (c *contractServiceClient) QuoteTenant(ctx context.Context, req *v1.QuoteTenantRequest) (*v1.QuoteTenantResponse, error) {
-	return unary.Call[*v1.QuoteTenantResponse](ctx, c.quoteTenant, req)
+	response, err := c.quoteTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ContractServiceHandler is an implementation of the fairlead.v1.ContractService service.
@@ -175,8 +180,7 @@ func NewLedgerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	ledgerServiceMethods := v1.File_fairlead_v1_contract_proto.Services().ByName("LedgerService").Methods()
 	return &ledgerServiceClient{
-		getLedger: unary.NewClient(
-			(*v1.GetLedgerResponse)(nil),
+		getLedger: connect.NewClient[v1.GetLedgerRequest, v1.GetLedgerResponse](
 			httpClient,
 			baseURL+LedgerServiceGetLedgerProcedure,
 			connect.WithSchema(ledgerServiceMethods.ByName("GetLedger")),
@@ -188,12 +192,16 @@ func NewLedgerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // ledgerServiceClient implements LedgerServiceClient.
 type ledgerServiceClient struct {
-	getLedger unary.Client
+	getLedger *connect.Client[v1.GetLedgerRequest, v1.GetLedgerResponse]
 }
 
 // GetLedger calls fairlead.v1.LedgerService.GetLedger.
 func (c *ledgerServiceClient) GetLedger(ctx context.Context, req *v1.GetLedgerRequest) (*v1.GetLedgerResponse, error) {
-	return unary.Call[*v1.GetLedgerResponse](ctx, c.getLedger, req)
+	response, err := c.getLedger.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // LedgerServiceHandler is an implementation of the fairlead.v1.LedgerService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -63,16 +62,14 @@ func NewDebugServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	debugServiceMethods := v1.File_fairlead_v1_debug_proto.Services().ByName("DebugService").Methods()
 	return &debugServiceClient{
-		listAgents: unary.NewClient(
-			(*v1.ListAgentsResponse)(nil),
+		listAgents: connect.NewClient[v1.ListAgentsRequest, v1.ListAgentsResponse](
 			httpClient,
 			baseURL+DebugServiceListAgentsProcedure,
 			connect.WithSchema(debugServiceMethods.ByName("ListAgents")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getDump: unary.NewClient(
-			(*v1.GetDumpResponse)(nil),
+		getDump: connect.NewClient[v1.GetDumpRequest, v1.GetDumpResponse](
 			httpClient,
 			baseURL+DebugServiceGetDumpProcedure,
 			connect.WithSchema(debugServiceMethods.ByName("GetDump")),
@@ -84,18 +81,26 @@ func NewDebugServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // debugServiceClient implements DebugServiceClient.
 type debugServiceClient struct {
-	listAgents unary.Client
-	getDump    unary.Client
+	listAgents *connect.Client[v1.ListAgentsRequest, v1.ListAgentsResponse]
+	getDump    *connect.Client[v1.GetDumpRequest, v1.GetDumpResponse]
 }
 
 // ListAgents calls fairlead.v1.DebugService.ListAgents.
 func (c *debugServiceClient) ListAgents(ctx context.Context, req *v1.ListAgentsRequest) (*v1.ListAgentsResponse, error) {
-	return unary.Call[*v1.ListAgentsResponse](ctx, c.listAgents, req)
+	response, err := c.listAgents.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetDump calls fairlead.v1.DebugService.GetDump.
 func (c *debugServiceClient) GetDump(ctx context.Context, req *v1.GetDumpRequest) (*v1.GetDumpResponse, error) {
-	return unary.Call[*v1.GetDumpResponse](ctx, c.getDump, req)
+	response, err := c.getDump.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DebugServiceHandler is an implementation of the fairlead.v1.DebugService service.
@@ -167,8 +172,7 @@ func NewDumpServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	dumpServiceMethods := v1.File_fairlead_v1_debug_proto.Services().ByName("DumpService").Methods()
 	return &dumpServiceClient{
-		dump: unary.NewClient(
-			(*v1.DumpResponse)(nil),
+		dump: connect.NewClient[v1.DumpRequest, v1.DumpResponse](
 			httpClient,
 			baseURL+DumpServiceDumpProcedure,
 			connect.WithSchema(dumpServiceMethods.ByName("Dump")),
@@ -180,12 +184,16 @@ func NewDumpServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // dumpServiceClient implements DumpServiceClient.
 type dumpServiceClient struct {
-	dump unary.Client
+	dump *connect.Client[v1.DumpRequest, v1.DumpResponse]
 }
 
 // Dump calls fairlead.v1.DumpService.Dump.
 func (c *dumpServiceClient) Dump(ctx context.Context, req *v1.DumpRequest) (*v1.DumpResponse, error) {
-	return unary.Call[*v1.DumpResponse](ctx, c.dump, req)
+	response, err := c.dump.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DumpServiceHandler is an implementation of the fairlead.v1.DumpService service.

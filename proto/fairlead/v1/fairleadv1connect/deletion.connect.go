@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -80,23 +79,20 @@ func NewDeletionServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	deletionServiceMethods := v1.File_fairlead_v1_deletion_proto.Services().ByName("DeletionService").Methods()
 	return &deletionServiceClient{
-		deleteTenant: unary.NewClient(
-			(*v1.DeleteTenantResponse)(nil),
+		deleteTenant: connect.NewClient[v1.DeleteTenantRequest, v1.DeleteTenantResponse](
 			httpClient,
 			baseURL+DeletionServiceDeleteTenantProcedure,
 			connect.WithSchema(deletionServiceMethods.ByName("DeleteTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		getDeletion: unary.NewClient(
-			(*v1.GetDeletionResponse)(nil),
+		getDeletion: connect.NewClient[v1.GetDeletionRequest, v1.GetDeletionResponse](
 			httpClient,
 			baseURL+DeletionServiceGetDeletionProcedure,
 			connect.WithSchema(deletionServiceMethods.ByName("GetDeletion")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listDeletions: unary.NewClient(
-			(*v1.ListDeletionsResponse)(nil),
+		listDeletions: connect.NewClient[v1.ListDeletionsRequest, v1.ListDeletionsResponse](
 			httpClient,
 			baseURL+DeletionServiceListDeletionsProcedure,
 			connect.WithSchema(deletionServiceMethods.ByName("ListDeletions")),
@@ -108,24 +104,36 @@ func NewDeletionServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // deletionServiceClient implements DeletionServiceClient.
 type deletionServiceClient struct {
-	deleteTenant  unary.Client
-	getDeletion   unary.Client
-	listDeletions unary.Client
+	deleteTenant  *connect.Client[v1.DeleteTenantRequest, v1.DeleteTenantResponse]
+	getDeletion   *connect.Client[v1.GetDeletionRequest, v1.GetDeletionResponse]
+	listDeletions *connect.Client[v1.ListDeletionsRequest, v1.ListDeletionsResponse]
 }
 
 // DeleteTenant calls fairlead.v1.DeletionService.DeleteTenant.
 func (c *deletionServiceClient) DeleteTenant(ctx context.Context, req *v1.DeleteTenantRequest) (*v1.DeleteTenantResponse, error) {
-	return unary.Call[*v1.DeleteTenantResponse](ctx, c.deleteTenant, req)
+	response, err := c.deleteTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetDeletion calls fairlead.v1.DeletionService.GetDeletion.
 func (c *deletionServiceClient) GetDeletion(ctx context.Context, req *v1.GetDeletionRequest) (*v1.GetDeletionResponse, error) {
-	return unary.Call[*v1.GetDeletionResponse](ctx, c.getDeletion, req)
+	response, err := c.getDeletion.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListDeletions calls fairlead.v1.DeletionService.ListDeletions.
 func (c *deletionServiceClient) ListDeletions(ctx context.Context, req *v1.ListDeletionsRequest) (*v1.ListDeletionsResponse, error) {
-	return unary.Call[*v1.ListDeletionsResponse](ctx, c.listDeletions, req)
+	response, err := c.listDeletions.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeletionServiceHandler is an implementation of the fairlead.v1.DeletionService service.
@@ -215,15 +223,13 @@ func NewErasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	erasureServiceMethods := v1.File_fairlead_v1_deletion_proto.Services().ByName("ErasureService").Methods()
 	return &erasureServiceClient{
-		closeTenant: unary.NewClient(
-			(*v1.CloseTenantResponse)(nil),
+		closeTenant: connect.NewClient[v1.CloseTenantRequest, v1.CloseTenantResponse](
 			httpClient,
 			baseURL+ErasureServiceCloseTenantProcedure,
 			connect.WithSchema(erasureServiceMethods.ByName("CloseTenant")),
 			connect.WithClientOptions(opts...),
 		),
-		wipeTenant: unary.NewClient(
-			(*v1.WipeTenantResponse)(nil),
+		wipeTenant: connect.NewClient[v1.WipeTenantRequest, v1.WipeTenantResponse](
 			httpClient,
 			baseURL+ErasureServiceWipeTenantProcedure,
 			connect.WithSchema(erasureServiceMethods.ByName("WipeTenant")),
@@ -234,18 +240,26 @@ func NewErasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // erasureServiceClient implements ErasureServiceClient.
 type erasureServiceClient struct {
-	closeTenant unary.Client
-	wipeTenant  unary.Client
+	closeTenant *connect.Client[v1.CloseTenantRequest, v1.CloseTenantResponse]
+	wipeTenant  *connect.Client[v1.WipeTenantRequest, v1.WipeTenantResponse]
 }
 
 // CloseTenant calls fairlead.v1.ErasureService.CloseTenant.
 func (c *erasureServiceClient) CloseTenant(ctx context.Context, req *v1.CloseTenantRequest) (*v1.CloseTenantResponse, error) {
-	return unary.Call[*v1.CloseTenantResponse](ctx, c.closeTenant, req)
+	response, err := c.closeTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WipeTenant calls fairlead.v1.ErasureService.WipeTenant.
 func (c *erasureServiceClient) WipeTenant(ctx context.Context, req *v1.WipeTenantRequest) (*v1.WipeTenantResponse, error) {
-	return unary.Call[*v1.WipeTenantResponse](ctx, c.wipeTenant, req)
+	response, err := c.wipeTenant.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ErasureServiceHandler is an implementation of the fairlead.v1.ErasureService service.
@@ -315,8 +329,7 @@ func NewPurgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	purgeServiceMethods := v1.File_fairlead_v1_deletion_proto.Services().ByName("PurgeService").Methods()
 	return &purgeServiceClient{
-		purgeLog: unary.NewClient(
-			(*v1.PurgeLogResponse)(nil),
+		purgeLog: connect.NewClient[v1.PurgeLogRequest, v1.PurgeLogResponse](
 			httpClient,
 			baseURL+PurgeServicePurgeLogProcedure,
 			connect.WithSchema(purgeServiceMethods.ByName("PurgeLog")),
@@ -327,12 +340,16 @@ func NewPurgeServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // purgeServiceClient implements PurgeServiceClient.
 type purgeServiceClient struct {
-	purgeLog unary.Client
+	purgeLog *connect.Client[v1.PurgeLogRequest, v1.PurgeLogResponse]
 }
 
 // PurgeLog calls fairlead.v1.PurgeService.PurgeLog.
 func (c *purgeServiceClient) PurgeLog(ctx context.Context, req *v1.PurgeLogRequest) (*v1.PurgeLogResponse, error) {
-	return unary.Call[*v1.PurgeLogResponse](ctx, c.purgeLog, req)
+	response, err := c.purgeLog.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PurgeServiceHandler is an implementation of the fairlead.v1.PurgeService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -58,8 +57,7 @@ func NewFleetServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	fleetServiceMethods := v1.File_fairlead_v1_fleet_proto.Services().ByName("FleetService").Methods()
 	return &fleetServiceClient{
-		assign: unary.NewClient(
-			(*v1.AssignResponse)(nil),
+		assign: connect.NewClient[v1.AssignRequest, v1.AssignResponse](
 			httpClient,
 			baseURL+FleetServiceAssignProcedure,
 			connect.WithSchema(fleetServiceMethods.ByName("Assign")),
@@ -70,12 +68,16 @@ func NewFleetServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // fleetServiceClient implements FleetServiceClient.
 type fleetServiceClient struct {
-	assign unary.Client
+	assign *connect.Client[v1.AssignRequest, v1.AssignResponse]
 }
 
 // Assign calls fairlead.v1.FleetService.Assign.
 func (c *fleetServiceClient) Assign(ctx context.Context, req *v1.AssignRequest) (*v1.AssignResponse, error) {
-	return unary.Call[*v1.AssignResponse](ctx, c.assign, req)
+	response, err := c.assign.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // FleetServiceHandler is an implementation of the fairlead.v1.FleetService service.

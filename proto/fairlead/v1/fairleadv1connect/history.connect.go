@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -62,16 +61,14 @@ func NewHistoryServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	historyServiceMethods := v1.File_fairlead_v1_history_proto.Services().ByName("HistoryService").Methods()
 	return &historyServiceClient{
-		readRecorder: unary.NewClient(
-			(*v1.ReadRecorderResponse)(nil),
+		readRecorder: connect.NewClient[v1.ReadRecorderRequest, v1.ReadRecorderResponse](
 			httpClient,
 			baseURL+HistoryServiceReadRecorderProcedure,
 			connect.WithSchema(historyServiceMethods.ByName("ReadRecorder")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getCostReport: unary.NewClient(
-			(*v1.GetCostReportResponse)(nil),
+		getCostReport: connect.NewClient[v1.GetCostReportRequest, v1.GetCostReportResponse](
 			httpClient,
 			baseURL+HistoryServiceGetCostReportProcedure,
 			connect.WithSchema(historyServiceMethods.ByName("GetCostReport")),
@@ -83,18 +80,26 @@ func NewHistoryServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // historyServiceClient implements HistoryServiceClient.
 type historyServiceClient struct {
-	readRecorder  unary.Client
-	getCostReport unary.Client
+	readRecorder  *connect.Client[v1.ReadRecorderRequest, v1.ReadRecorderResponse]
+	getCostReport *connect.Client[v1.GetCostReportRequest, v1.GetCostReportResponse]
 }
 
 // ReadRecorder calls fairlead.v1.HistoryService.ReadRecorder.
 func (c *historyServiceClient) ReadRecorder(ctx context.Context, req *v1.ReadRecorderRequest) (*v1.ReadRecorderResponse, error) {
-	return unary.Call[*v1.ReadRecorderResponse](ctx, c.readRecorder, req)
+	response, err := c.readRecorder.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetCostReport calls fairlead.v1.HistoryService.GetCostReport.
 func (c *historyServiceClient) GetCostReport(ctx context.Context, req *v1.GetCostReportRequest) (*v1.GetCostReportResponse, error) {
-	return unary.Call[*v1.GetCostReportResponse](ctx, c.getCostReport, req)
+	response, err := c.getCostReport.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // HistoryServiceHandler is an implementation of the fairlead.v1.HistoryService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -93,40 +92,35 @@ func NewIncidentServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	incidentServiceMethods := v1.File_fairlead_v1_incident_proto.Services().ByName("IncidentService").Methods()
 	return &incidentServiceClient{
-		getOverview: unary.NewClient(
-			(*v1.GetOverviewResponse)(nil),
+		getOverview: connect.NewClient[v1.GetOverviewRequest, v1.GetOverviewResponse](
 			httpClient,
 			baseURL+IncidentServiceGetOverviewProcedure,
 			connect.WithSchema(incidentServiceMethods.ByName("GetOverview")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listProblems: unary.NewClient(
-			(*v1.ListProblemsResponse)(nil),
+		listProblems: connect.NewClient[v1.ListProblemsRequest, v1.ListProblemsResponse](
 			httpClient,
 			baseURL+IncidentServiceListProblemsProcedure,
 			connect.WithSchema(incidentServiceMethods.ByName("ListProblems")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getIncident: unary.NewClient(
-			(*v1.GetIncidentResponse)(nil),
+		getIncident: connect.NewClient[v1.GetIncidentRequest, v1.GetIncidentResponse](
 			httpClient,
 			baseURL+IncidentServiceGetIncidentProcedure,
 			connect.WithSchema(incidentServiceMethods.ByName("GetIncident")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getSeries: unary.NewClient(
-			(*v1.GetSeriesResponse)(nil),
+		getSeries: connect.NewClient[v1.GetSeriesRequest, v1.GetSeriesResponse](
 			httpClient,
 			baseURL+IncidentServiceGetSeriesProcedure,
 			connect.WithSchema(incidentServiceMethods.ByName("GetSeries")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listPlanMeasures: unary.NewClient(
-			(*v1.ListPlanMeasuresResponse)(nil),
+		listPlanMeasures: connect.NewClient[v1.ListPlanMeasuresRequest, v1.ListPlanMeasuresResponse](
 			httpClient,
 			baseURL+IncidentServiceListPlanMeasuresProcedure,
 			connect.WithSchema(incidentServiceMethods.ByName("ListPlanMeasures")),
@@ -138,36 +132,56 @@ func NewIncidentServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // incidentServiceClient implements IncidentServiceClient.
 type incidentServiceClient struct {
-	getOverview      unary.Client
-	listProblems     unary.Client
-	getIncident      unary.Client
-	getSeries        unary.Client
-	listPlanMeasures unary.Client
+	getOverview      *connect.Client[v1.GetOverviewRequest, v1.GetOverviewResponse]
+	listProblems     *connect.Client[v1.ListProblemsRequest, v1.ListProblemsResponse]
+	getIncident      *connect.Client[v1.GetIncidentRequest, v1.GetIncidentResponse]
+	getSeries        *connect.Client[v1.GetSeriesRequest, v1.GetSeriesResponse]
+	listPlanMeasures *connect.Client[v1.ListPlanMeasuresRequest, v1.ListPlanMeasuresResponse]
 }
 
 // GetOverview calls fairlead.v1.IncidentService.GetOverview.
 func (c *incidentServiceClient) GetOverview(ctx context.Context, req *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error) {
-	return unary.Call[*v1.GetOverviewResponse](ctx, c.getOverview, req)
+	response, err := c.getOverview.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListProblems calls fairlead.v1.IncidentService.ListProblems.
 func (c *incidentServiceClient) ListProblems(ctx context.Context, req *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error) {
-	return unary.Call[*v1.ListProblemsResponse](ctx, c.listProblems, req)
+	response, err := c.listProblems.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetIncident calls fairlead.v1.IncidentService.GetIncident.
 func (c *incidentServiceClient) GetIncident(ctx context.Context, req *v1.GetIncidentRequest) (*v1.GetIncidentResponse, error) {
-	return unary.Call[*v1.GetIncidentResponse](ctx, c.getIncident, req)
+	response, err := c.getIncident.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetSeries calls fairlead.v1.IncidentService.GetSeries.
 func (c *incidentServiceClient) GetSeries(ctx context.Context, req *v1.GetSeriesRequest) (*v1.GetSeriesResponse, error) {
-	return unary.Call[*v1.GetSeriesResponse](ctx, c.getSeries, req)
+	response, err := c.getSeries.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListPlanMeasures calls fairlead.v1.IncidentService.ListPlanMeasures.
 func (c *incidentServiceClient) ListPlanMeasures(ctx context.Context, req *v1.ListPlanMeasuresRequest) (*v1.ListPlanMeasuresResponse, error) {
-	return unary.Call[*v1.ListPlanMeasuresResponse](ctx, c.listPlanMeasures, req)
+	response, err := c.listPlanMeasures.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // IncidentServiceHandler is an implementation of the fairlead.v1.IncidentService service.
@@ -293,32 +307,28 @@ func NewSituationServiceClient(httpClient connect.HTTPClient, baseURL string, op
 	baseURL = strings.TrimRight(baseURL, "/")
 	situationServiceMethods := v1.File_fairlead_v1_incident_proto.Services().ByName("SituationService").Methods()
 	return &situationServiceClient{
-		getSituation: unary.NewClient(
-			(*v1.GetSituationResponse)(nil),
+		getSituation: connect.NewClient[v1.GetSituationRequest, v1.GetSituationResponse](
 			httpClient,
 			baseURL+SituationServiceGetSituationProcedure,
 			connect.WithSchema(situationServiceMethods.ByName("GetSituation")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		readScene: unary.NewClient(
-			(*v1.ReadSceneResponse)(nil),
+		readScene: connect.NewClient[v1.ReadSceneRequest, v1.ReadSceneResponse](
 			httpClient,
 			baseURL+SituationServiceReadSceneProcedure,
 			connect.WithSchema(situationServiceMethods.ByName("ReadScene")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getCellSeries: unary.NewClient(
-			(*v1.GetCellSeriesResponse)(nil),
+		getCellSeries: connect.NewClient[v1.GetCellSeriesRequest, v1.GetCellSeriesResponse](
 			httpClient,
 			baseURL+SituationServiceGetCellSeriesProcedure,
 			connect.WithSchema(situationServiceMethods.ByName("GetCellSeries")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getCellPlans: unary.NewClient(
-			(*v1.GetCellPlansResponse)(nil),
+		getCellPlans: connect.NewClient[v1.GetCellPlansRequest, v1.GetCellPlansResponse](
 			httpClient,
 			baseURL+SituationServiceGetCellPlansProcedure,
 			connect.WithSchema(situationServiceMethods.ByName("GetCellPlans")),
@@ -330,30 +340,46 @@ func NewSituationServiceClient(httpClient connect.HTTPClient, baseURL string, op
 
 // situationServiceClient implements SituationServiceClient.
 type situationServiceClient struct {
-	getSituation  unary.Client
-	readScene     unary.Client
-	getCellSeries unary.Client
-	getCellPlans  unary.Client
+	getSituation  *connect.Client[v1.GetSituationRequest, v1.GetSituationResponse]
+	readScene     *connect.Client[v1.ReadSceneRequest, v1.ReadSceneResponse]
+	getCellSeries *connect.Client[v1.GetCellSeriesRequest, v1.GetCellSeriesResponse]
+	getCellPlans  *connect.Client[v1.GetCellPlansRequest, v1.GetCellPlansResponse]
 }
 
 // GetSituation calls fairlead.v1.SituationService.GetSituation.
 func (c *situationServiceClient) GetSituation(ctx context.Context, req *v1.GetSituationRequest) (*v1.GetSituationResponse, error) {
-	return unary.Call[*v1.GetSituationResponse](ctx, c.getSituation, req)
+	response, err := c.getSituation.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ReadScene calls fairlead.v1.SituationService.ReadScene.
 func (c *situationServiceClient) ReadScene(ctx context.Context, req *v1.ReadSceneRequest) (*v1.ReadSceneResponse, error) {
-	return unary.Call[*v1.ReadSceneResponse](ctx, c.readScene, req)
+	response, err := c.readScene.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetCellSeries calls fairlead.v1.SituationService.GetCellSeries.
 func (c *situationServiceClient) GetCellSeries(ctx context.Context, req *v1.GetCellSeriesRequest) (*v1.GetCellSeriesResponse, error) {
-	return unary.Call[*v1.GetCellSeriesResponse](ctx, c.getCellSeries, req)
+	response, err := c.getCellSeries.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetCellPlans calls fairlead.v1.SituationService.GetCellPlans.
 func (c *situationServiceClient) GetCellPlans(ctx context.Context, req *v1.GetCellPlansRequest) (*v1.GetCellPlansResponse, error) {
-	return unary.Call[*v1.GetCellPlansResponse](ctx, c.getCellPlans, req)
+	response, err := c.getCellPlans.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SituationServiceHandler is an implementation of the fairlead.v1.SituationService service.

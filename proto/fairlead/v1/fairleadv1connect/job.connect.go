@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -114,95 +113,82 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 	baseURL = strings.TrimRight(baseURL, "/")
 	jobServiceMethods := v1.File_fairlead_v1_job_proto.Services().ByName("JobService").Methods()
 	return &jobServiceClient{
-		submit: unary.NewClient(
-			(*v1.SubmitResponse)(nil),
+		submit: connect.NewClient[v1.SubmitRequest, v1.SubmitResponse](
 			httpClient,
 			baseURL+JobServiceSubmitProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("Submit")),
 			connect.WithClientOptions(opts...),
 		),
-		submitBatch: unary.NewClient(
-			(*v1.SubmitBatchResponse)(nil),
+		submitBatch: connect.NewClient[v1.SubmitBatchRequest, v1.SubmitBatchResponse](
 			httpClient,
 			baseURL+JobServiceSubmitBatchProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("SubmitBatch")),
 			connect.WithClientOptions(opts...),
 		),
-		getJob: unary.NewClient(
-			(*v1.GetJobResponse)(nil),
+		getJob: connect.NewClient[v1.GetJobRequest, v1.GetJobResponse](
 			httpClient,
 			baseURL+JobServiceGetJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("GetJob")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listJobs: unary.NewClient(
-			(*v1.ListJobsResponse)(nil),
+		listJobs: connect.NewClient[v1.ListJobsRequest, v1.ListJobsResponse](
 			httpClient,
 			baseURL+JobServiceListJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("ListJobs")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		cancelJob: unary.NewClient(
-			(*v1.CancelJobResponse)(nil),
+		cancelJob: connect.NewClient[v1.CancelJobRequest, v1.CancelJobResponse](
 			httpClient,
 			baseURL+JobServiceCancelJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("CancelJob")),
 			connect.WithClientOptions(opts...),
 		),
-		retryJob: unary.NewClient(
-			(*v1.RetryJobResponse)(nil),
+		retryJob: connect.NewClient[v1.RetryJobRequest, v1.RetryJobResponse](
 			httpClient,
 			baseURL+JobServiceRetryJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("RetryJob")),
 			connect.WithClientOptions(opts...),
 		),
-		runJobNow: unary.NewClient(
-			(*v1.RunJobNowResponse)(nil),
+		runJobNow: connect.NewClient[v1.RunJobNowRequest, v1.RunJobNowResponse](
 			httpClient,
 			baseURL+JobServiceRunJobNowProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("RunJobNow")),
 			connect.WithClientOptions(opts...),
 		),
-		countJobs: unary.NewClient(
-			(*v1.CountJobsResponse)(nil),
+		countJobs: connect.NewClient[v1.CountJobsRequest, v1.CountJobsResponse](
 			httpClient,
 			baseURL+JobServiceCountJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("CountJobs")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		cancelJobs: unary.NewClient(
-			(*v1.CancelJobsResponse)(nil),
+		cancelJobs: connect.NewClient[v1.CancelJobsRequest, v1.CancelJobsResponse](
 			httpClient,
 			baseURL+JobServiceCancelJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("CancelJobs")),
 			connect.WithClientOptions(opts...),
 		),
-		retryJobs: unary.NewClient(
-			(*v1.RetryJobsResponse)(nil),
+		retryJobs: connect.NewClient[v1.RetryJobsRequest, v1.RetryJobsResponse](
 			httpClient,
 			baseURL+JobServiceRetryJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("RetryJobs")),
 			connect.WithClientOptions(opts...),
 		),
-		waitJob: unary.NewClient(
-			(*v1.WaitJobResponse)(nil),
+		waitJob: connect.NewClient[v1.WaitJobRequest, v1.WaitJobResponse](
 			httpClient,
 			baseURL+JobServiceWaitJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("WaitJob")),
 			connect.WithClientOptions(opts...),
 		),
-		waitJobs: unary.NewClient(
-			(*v1.WaitJobsResponse)(nil),
+		waitJobs: connect.NewClient[v1.WaitJobsRequest, v1.WaitJobsResponse](
 			httpClient,
 			baseURL+JobServiceWaitJobsProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("WaitJobs")),
 			connect.WithClientOptions(opts...),
 		),
-		explainJob: unary.NewClient(
-			(*v1.ExplainJobResponse)(nil),
+		explainJob: connect.NewClient[v1.ExplainJobRequest, v1.ExplainJobResponse](
 			httpClient,
 			baseURL+JobServiceExplainJobProcedure,
 			connect.WithSchema(jobServiceMethods.ByName("ExplainJob")),
@@ -214,84 +200,136 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 
 // jobServiceClient implements JobServiceClient.
 type jobServiceClient struct {
-	submit      unary.Client
-	submitBatch unary.Client
-	getJob      unary.Client
-	listJobs    unary.Client
-	cancelJob   unary.Client
-	retryJob    unary.Client
-	runJobNow   unary.Client
-	countJobs   unary.Client
-	cancelJobs  unary.Client
-	retryJobs   unary.Client
-	waitJob     unary.Client
-	waitJobs    unary.Client
-	explainJob  unary.Client
+	submit      *connect.Client[v1.SubmitRequest, v1.SubmitResponse]
+	submitBatch *connect.Client[v1.SubmitBatchRequest, v1.SubmitBatchResponse]
+	getJob      *connect.Client[v1.GetJobRequest, v1.GetJobResponse]
+	listJobs    *connect.Client[v1.ListJobsRequest, v1.ListJobsResponse]
+	cancelJob   *connect.Client[v1.CancelJobRequest, v1.CancelJobResponse]
+	retryJob    *connect.Client[v1.RetryJobRequest, v1.RetryJobResponse]
+	runJobNow   *connect.Client[v1.RunJobNowRequest, v1.RunJobNowResponse]
+	countJobs   *connect.Client[v1.CountJobsRequest, v1.CountJobsResponse]
+	cancelJobs  *connect.Client[v1.CancelJobsRequest, v1.CancelJobsResponse]
+	retryJobs   *connect.Client[v1.RetryJobsRequest, v1.RetryJobsResponse]
+	waitJob     *connect.Client[v1.WaitJobRequest, v1.WaitJobResponse]
+	waitJobs    *connect.Client[v1.WaitJobsRequest, v1.WaitJobsResponse]
+	explainJob  *connect.Client[v1.ExplainJobRequest, v1.ExplainJobResponse]
 }
 
 // Submit calls fairlead.v1.JobService.Submit.
 func (c *jobServiceClient) Submit(ctx context.Context, req *v1.SubmitRequest) (*v1.SubmitResponse, error) {
-	return unary.Call[*v1.SubmitResponse](ctx, c.submit, req)
+	response, err := c.submit.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SubmitBatch calls fairlead.v1.JobService.SubmitBatch.
 func (c *jobServiceClient) SubmitBatch(ctx context.Context, req *v1.SubmitBatchRequest) (*v1.SubmitBatchResponse, error) {
-	return unary.Call[*v1.SubmitBatchResponse](ctx, c.submitBatch, req)
+	response, err := c.submitBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetJob calls fairlead.v1.JobService.GetJob.
 func (c *jobServiceClient) GetJob(ctx context.Context, req *v1.GetJobRequest) (*v1.GetJobResponse, error) {
-	return unary.Call[*v1.GetJobResponse](ctx, c.getJob, req)
+	response, err := c.getJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListJobs calls fairlead.v1.JobService.ListJobs.
 func (c *jobServiceClient) ListJobs(ctx context.Context, req *v1.ListJobsRequest) (*v1.ListJobsResponse, error) {
-	return unary.Call[*v1.ListJobsResponse](ctx, c.listJobs, req)
+	response, err := c.listJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CancelJob calls fairlead.v1.JobService.CancelJob.
 func (c *jobServiceClient) CancelJob(ctx context.Context, req *v1.CancelJobRequest) (*v1.CancelJobResponse, error) {
-	return unary.Call[*v1.CancelJobResponse](ctx, c.cancelJob, req)
+	response, err := c.cancelJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RetryJob calls fairlead.v1.JobService.RetryJob.
 func (c *jobServiceClient) RetryJob(ctx context.Context, req *v1.RetryJobRequest) (*v1.RetryJobResponse, error) {
-	return unary.Call[*v1.RetryJobResponse](ctx, c.retryJob, req)
+	response, err := c.retryJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RunJobNow calls fairlead.v1.JobService.RunJobNow.
 func (c *jobServiceClient) RunJobNow(ctx context.Context, req *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error) {
-	return unary.Call[*v1.RunJobNowResponse](ctx, c.runJobNow, req)
+	response, err := c.runJobNow.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CountJobs calls fairlead.v1.JobService.CountJobs.
 func (c *jobServiceClient) CountJobs(ctx context.Context, req *v1.CountJobsRequest) (*v1.CountJobsResponse, error) {
-	return unary.Call[*v1.CountJobsResponse](ctx, c.countJobs, req)
+	response, err := c.countJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CancelJobs calls fairlead.v1.JobService.CancelJobs.
 func (c *jobServiceClient) CancelJobs(ctx context.Context, req *v1.CancelJobsRequest) (*v1.CancelJobsResponse, error) {
-	return unary.Call[*v1.CancelJobsResponse](ctx, c.cancelJobs, req)
+	response, err := c.cancelJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RetryJobs calls fairlead.v1.JobService.RetryJobs.
 func (c *jobServiceClient) RetryJobs(ctx context.Context, req *v1.RetryJobsRequest) (*v1.RetryJobsResponse, error) {
-	return unary.Call[*v1.RetryJobsResponse](ctx, c.retryJobs, req)
+	response, err := c.retryJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WaitJob calls fairlead.v1.JobService.WaitJob.
 func (c *jobServiceClient) WaitJob(ctx context.Context, req *v1.WaitJobRequest) (*v1.WaitJobResponse, error) {
-	return unary.Call[*v1.WaitJobResponse](ctx, c.waitJob, req)
+	response, err := c.waitJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WaitJobs calls fairlead.v1.JobService.WaitJobs.
 func (c *jobServiceClient) WaitJobs(ctx context.Context, req *v1.WaitJobsRequest) (*v1.WaitJobsResponse, error) {
-	return unary.Call[*v1.WaitJobsResponse](ctx, c.waitJobs, req)
+	response, err := c.waitJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ExplainJob calls fairlead.v1.JobService.ExplainJob.
 func (c *jobServiceClient) ExplainJob(ctx context.Context, req *v1.ExplainJobRequest) (*v1.ExplainJobResponse, error) {
-	return unary.Call[*v1.ExplainJobResponse](ctx, c.explainJob, req)
+	response, err := c.explainJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // JobServiceHandler is an implementation of the fairlead.v1.JobService service.

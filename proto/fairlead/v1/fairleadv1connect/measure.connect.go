@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -77,32 +76,28 @@ func NewMeasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	measureServiceMethods := v1.File_fairlead_v1_measure_proto.Services().ByName("MeasureService").Methods()
 	return &measureServiceClient{
-		getTenantMeasures: unary.NewClient(
-			(*v1.GetTenantMeasuresResponse)(nil),
+		getTenantMeasures: connect.NewClient[v1.GetTenantMeasuresRequest, v1.GetTenantMeasuresResponse](
 			httpClient,
 			baseURL+MeasureServiceGetTenantMeasuresProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("GetTenantMeasures")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getTenantHealth: unary.NewClient(
-			(*v1.GetTenantHealthResponse)(nil),
+		getTenantHealth: connect.NewClient[v1.GetTenantHealthRequest, v1.GetTenantHealthResponse](
 			httpClient,
 			baseURL+MeasureServiceGetTenantHealthProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("GetTenantHealth")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		getCellMeasures: unary.NewClient(
-			(*v1.GetCellMeasuresResponse)(nil),
+		getCellMeasures: connect.NewClient[v1.GetCellMeasuresRequest, v1.GetCellMeasuresResponse](
 			httpClient,
 			baseURL+MeasureServiceGetCellMeasuresProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("GetCellMeasures")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listObjectives: unary.NewClient(
-			(*v1.ListObjectivesResponse)(nil),
+		listObjectives: connect.NewClient[v1.ListObjectivesRequest, v1.ListObjectivesResponse](
 			httpClient,
 			baseURL+MeasureServiceListObjectivesProcedure,
 			connect.WithSchema(measureServiceMethods.ByName("ListObjectives")),
@@ -114,30 +109,46 @@ func NewMeasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // measureServiceClient implements MeasureServiceClient.
 type measureServiceClient struct {
-	getTenantMeasures unary.Client
-	getTenantHealth   unary.Client
-	getCellMeasures   unary.Client
-	listObjectives    unary.Client
+	getTenantMeasures *connect.Client[v1.GetTenantMeasuresRequest, v1.GetTenantMeasuresResponse]
+	getTenantHealth   *connect.Client[v1.GetTenantHealthRequest, v1.GetTenantHealthResponse]
+	getCellMeasures   *connect.Client[v1.GetCellMeasuresRequest, v1.GetCellMeasuresResponse]
+	listObjectives    *connect.Client[v1.ListObjectivesRequest, v1.ListObjectivesResponse]
 }
 
 // GetTenantMeasures calls fairlead.v1.MeasureService.GetTenantMeasures.
 func (c *measureServiceClient) GetTenantMeasures(ctx context.Context, req *v1.GetTenantMeasuresRequest) (*v1.GetTenantMeasuresResponse, error) {
-	return unary.Call[*v1.GetTenantMeasuresResponse](ctx, c.getTenantMeasures, req)
+	response, err := c.getTenantMeasures.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetTenantHealth calls fairlead.v1.MeasureService.GetTenantHealth.
 func (c *measureServiceClient) GetTenantHealth(ctx context.Context, req *v1.GetTenantHealthRequest) (*v1.GetTenantHealthResponse, error) {
-	return unary.Call[*v1.GetTenantHealthResponse](ctx, c.getTenantHealth, req)
+	response, err := c.getTenantHealth.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetCellMeasures calls fairlead.v1.MeasureService.GetCellMeasures.
 func (c *measureServiceClient) GetCellMeasures(ctx context.Context, req *v1.GetCellMeasuresRequest) (*v1.GetCellMeasuresResponse, error) {
-	return unary.Call[*v1.GetCellMeasuresResponse](ctx, c.getCellMeasures, req)
+	response, err := c.getCellMeasures.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListObjectives calls fairlead.v1.MeasureService.ListObjectives.
 func (c *measureServiceClient) ListObjectives(ctx context.Context, req *v1.ListObjectivesRequest) (*v1.ListObjectivesResponse, error) {
-	return unary.Call[*v1.ListObjectivesResponse](ctx, c.listObjectives, req)
+	response, err := c.listObjectives.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // MeasureServiceHandler is an implementation of the fairlead.v1.MeasureService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -83,46 +82,40 @@ func NewMigrationServiceClient(httpClient connect.HTTPClient, baseURL string, op
 	baseURL = strings.TrimRight(baseURL, "/")
 	migrationServiceMethods := v1.File_fairlead_v1_migrate_proto.Services().ByName("MigrationService").Methods()
 	return &migrationServiceClient{
-		planMigration: unary.NewClient(
-			(*v1.PlanMigrationResponse)(nil),
+		planMigration: connect.NewClient[v1.PlanMigrationRequest, v1.PlanMigrationResponse](
 			httpClient,
 			baseURL+MigrationServicePlanMigrationProcedure,
 			connect.WithSchema(migrationServiceMethods.ByName("PlanMigration")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		startMigration: unary.NewClient(
-			(*v1.StartMigrationResponse)(nil),
+		startMigration: connect.NewClient[v1.StartMigrationRequest, v1.StartMigrationResponse](
 			httpClient,
 			baseURL+MigrationServiceStartMigrationProcedure,
 			connect.WithSchema(migrationServiceMethods.ByName("StartMigration")),
 			connect.WithClientOptions(opts...),
 		),
-		getMigration: unary.NewClient(
-			(*v1.GetMigrationResponse)(nil),
+		getMigration: connect.NewClient[v1.GetMigrationRequest, v1.GetMigrationResponse](
 			httpClient,
 			baseURL+MigrationServiceGetMigrationProcedure,
 			connect.WithSchema(migrationServiceMethods.ByName("GetMigration")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listMigrations: unary.NewClient(
-			(*v1.ListMigrationsResponse)(nil),
+		listMigrations: connect.NewClient[v1.ListMigrationsRequest, v1.ListMigrationsResponse](
 			httpClient,
 			baseURL+MigrationServiceListMigrationsProcedure,
 			connect.WithSchema(migrationServiceMethods.ByName("ListMigrations")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		controlMigration: unary.NewClient(
-			(*v1.ControlMigrationResponse)(nil),
+		controlMigration: connect.NewClient[v1.ControlMigrationRequest, v1.ControlMigrationResponse](
 			httpClient,
 			baseURL+MigrationServiceControlMigrationProcedure,
 			connect.WithSchema(migrationServiceMethods.ByName("ControlMigration")),
 			connect.WithClientOptions(opts...),
 		),
-		diffMigration: unary.NewClient(
-			(*v1.DiffMigrationResponse)(nil),
+		diffMigration: connect.NewClient[v1.DiffMigrationRequest, v1.DiffMigrationResponse](
 			httpClient,
 			baseURL+MigrationServiceDiffMigrationProcedure,
 			connect.WithSchema(migrationServiceMethods.ByName("DiffMigration")),
@@ -134,42 +127,66 @@ func NewMigrationServiceClient(httpClient connect.HTTPClient, baseURL string, op
 
 // migrationServiceClient implements MigrationServiceClient.
 type migrationServiceClient struct {
-	planMigration    unary.Client
-	startMigration   unary.Client
-	getMigration     unary.Client
-	listMigrations   unary.Client
-	controlMigration unary.Client
-	diffMigration    unary.Client
+	planMigration    *connect.Client[v1.PlanMigrationRequest, v1.PlanMigrationResponse]
+	startMigration   *connect.Client[v1.StartMigrationRequest, v1.StartMigrationResponse]
+	getMigration     *connect.Client[v1.GetMigrationRequest, v1.GetMigrationResponse]
+	listMigrations   *connect.Client[v1.ListMigrationsRequest, v1.ListMigrationsResponse]
+	controlMigration *connect.Client[v1.ControlMigrationRequest, v1.ControlMigrationResponse]
+	diffMigration    *connect.Client[v1.DiffMigrationRequest, v1.DiffMigrationResponse]
 }
 
 // PlanMigration calls fairlead.v1.MigrationService.PlanMigration.
 func (c *migrationServiceClient) PlanMigration(ctx context.Context, req *v1.PlanMigrationRequest) (*v1.PlanMigrationResponse, error) {
-	return unary.Call[*v1.PlanMigrationResponse](ctx, c.planMigration, req)
+	response, err := c.planMigration.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StartMigration calls fairlead.v1.MigrationService.StartMigration.
 func (c *migrationServiceClient) StartMigration(ctx context.Context, req *v1.StartMigrationRequest) (*v1.StartMigrationResponse, error) {
-	return unary.Call[*v1.StartMigrationResponse](ctx, c.startMigration, req)
+	response, err := c.startMigration.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetMigration calls fairlead.v1.MigrationService.GetMigration.
 func (c *migrationServiceClient) GetMigration(ctx context.Context, req *v1.GetMigrationRequest) (*v1.GetMigrationResponse, error) {
-	return unary.Call[*v1.GetMigrationResponse](ctx, c.getMigration, req)
+	response, err := c.getMigration.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListMigrations calls fairlead.v1.MigrationService.ListMigrations.
 func (c *migrationServiceClient) ListMigrations(ctx context.Context, req *v1.ListMigrationsRequest) (*v1.ListMigrationsResponse, error) {
-	return unary.Call[*v1.ListMigrationsResponse](ctx, c.listMigrations, req)
+	response, err := c.listMigrations.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ControlMigration calls fairlead.v1.MigrationService.ControlMigration.
 func (c *migrationServiceClient) ControlMigration(ctx context.Context, req *v1.ControlMigrationRequest) (*v1.ControlMigrationResponse, error) {
-	return unary.Call[*v1.ControlMigrationResponse](ctx, c.controlMigration, req)
+	response, err := c.controlMigration.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DiffMigration calls fairlead.v1.MigrationService.DiffMigration.
 func (c *migrationServiceClient) DiffMigration(ctx context.Context, req *v1.DiffMigrationRequest) (*v1.DiffMigrationResponse, error) {
-	return unary.Call[*v1.DiffMigrationResponse](ctx, c.diffMigration, req)
+	response, err := c.diffMigration.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // MigrationServiceHandler is an implementation of the fairlead.v1.MigrationService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -116,38 +115,33 @@ func NewPlanServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 	baseURL = strings.TrimRight(baseURL, "/")
 	planServiceMethods := v1.File_fairlead_v1_plan_proto.Services().ByName("PlanService").Methods()
 	return &planServiceClient{
-		createPlan: unary.NewClient(
-			(*v1.CreatePlanResponse)(nil),
+		createPlan: connect.NewClient[v1.CreatePlanRequest, v1.CreatePlanResponse](
 			httpClient,
 			baseURL+PlanServiceCreatePlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("CreatePlan")),
 			connect.WithClientOptions(opts...),
 		),
-		getPlan: unary.NewClient(
-			(*v1.GetPlanResponse)(nil),
+		getPlan: connect.NewClient[v1.GetPlanRequest, v1.GetPlanResponse](
 			httpClient,
 			baseURL+PlanServiceGetPlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("GetPlan")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listPlans: unary.NewClient(
-			(*v1.ListPlansResponse)(nil),
+		listPlans: connect.NewClient[v1.ListPlansRequest, v1.ListPlansResponse](
 			httpClient,
 			baseURL+PlanServiceListPlansProcedure,
 			connect.WithSchema(planServiceMethods.ByName("ListPlans")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updatePlan: unary.NewClient(
-			(*v1.UpdatePlanResponse)(nil),
+		updatePlan: connect.NewClient[v1.UpdatePlanRequest, v1.UpdatePlanResponse](
 			httpClient,
 			baseURL+PlanServiceUpdatePlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("UpdatePlan")),
 			connect.WithClientOptions(opts...),
 		),
-		deletePlan: unary.NewClient(
-			(*v1.DeletePlanResponse)(nil),
+		deletePlan: connect.NewClient[v1.DeletePlanRequest, v1.DeletePlanResponse](
 			httpClient,
 			baseURL+PlanServiceDeletePlanProcedure,
 			connect.WithSchema(planServiceMethods.ByName("DeletePlan")),
@@ -159,52 +153,45 @@ func NewPlanServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(planServiceMethods.ByName("ApplyManifest")),
 			connect.WithClientOptions(opts...),
 		),
-		createPlanSchedule: unary.NewClient(
-			(*v1.CreatePlanScheduleResponse)(nil),
+		createPlanSchedule: connect.NewClient[v1.CreatePlanScheduleRequest, v1.CreatePlanScheduleResponse](
 			httpClient,
 			baseURL+PlanServiceCreatePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("CreatePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		getPlanSchedule: unary.NewClient(
-			(*v1.GetPlanScheduleResponse)(nil),
+		getPlanSchedule: connect.NewClient[v1.GetPlanScheduleRequest, v1.GetPlanScheduleResponse](
 			httpClient,
 			baseURL+PlanServiceGetPlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("GetPlanSchedule")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listPlanSchedules: unary.NewClient(
-			(*v1.ListPlanSchedulesResponse)(nil),
+		listPlanSchedules: connect.NewClient[v1.ListPlanSchedulesRequest, v1.ListPlanSchedulesResponse](
 			httpClient,
 			baseURL+PlanServiceListPlanSchedulesProcedure,
 			connect.WithSchema(planServiceMethods.ByName("ListPlanSchedules")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updatePlanSchedule: unary.NewClient(
-			(*v1.UpdatePlanScheduleResponse)(nil),
+		updatePlanSchedule: connect.NewClient[v1.UpdatePlanScheduleRequest, v1.UpdatePlanScheduleResponse](
 			httpClient,
 			baseURL+PlanServiceUpdatePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("UpdatePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		pausePlanSchedule: unary.NewClient(
-			(*v1.PausePlanScheduleResponse)(nil),
+		pausePlanSchedule: connect.NewClient[v1.PausePlanScheduleRequest, v1.PausePlanScheduleResponse](
 			httpClient,
 			baseURL+PlanServicePausePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("PausePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		resumePlanSchedule: unary.NewClient(
-			(*v1.ResumePlanScheduleResponse)(nil),
+		resumePlanSchedule: connect.NewClient[v1.ResumePlanScheduleRequest, v1.ResumePlanScheduleResponse](
 			httpClient,
 			baseURL+PlanServiceResumePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("ResumePlanSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		deletePlanSchedule: unary.NewClient(
-			(*v1.DeletePlanScheduleResponse)(nil),
+		deletePlanSchedule: connect.NewClient[v1.DeletePlanScheduleRequest, v1.DeletePlanScheduleResponse](
 			httpClient,
 			baseURL+PlanServiceDeletePlanScheduleProcedure,
 			connect.WithSchema(planServiceMethods.ByName("DeletePlanSchedule")),
@@ -215,44 +202,64 @@ func NewPlanServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // planServiceClient implements PlanServiceClient.
 type planServiceClient struct {
-	createPlan         unary.Client
-	getPlan            unary.Client
-	listPlans          unary.Client
-	updatePlan         unary.Client
-	deletePlan         unary.Client
+	createPlan         *connect.Client[v1.CreatePlanRequest, v1.CreatePlanResponse]
+	getPlan            *connect.Client[v1.GetPlanRequest, v1.GetPlanResponse]
+	listPlans          *connect.Client[v1.ListPlansRequest, v1.ListPlansResponse]
+	updatePlan         *connect.Client[v1.UpdatePlanRequest, v1.UpdatePlanResponse]
+	deletePlan         *connect.Client[v1.DeletePlanRequest, v1.DeletePlanResponse]
 	applyManifest      *connect.Client[v1.ApplyManifestRequest, v1.ApplyManifestResponse]
-	createPlanSchedule unary.Client
-	getPlanSchedule    unary.Client
-	listPlanSchedules  unary.Client
-	updatePlanSchedule unary.Client
-	pausePlanSchedule  unary.Client
-	resumePlanSchedule unary.Client
-	deletePlanSchedule unary.Client
+	createPlanSchedule *connect.Client[v1.CreatePlanScheduleRequest, v1.CreatePlanScheduleResponse]
+	getPlanSchedule    *connect.Client[v1.GetPlanScheduleRequest, v1.GetPlanScheduleResponse]
+	listPlanSchedules  *connect.Client[v1.ListPlanSchedulesRequest, v1.ListPlanSchedulesResponse]
+	updatePlanSchedule *connect.Client[v1.UpdatePlanScheduleRequest, v1.UpdatePlanScheduleResponse]
+	pausePlanSchedule  *connect.Client[v1.PausePlanScheduleRequest, v1.PausePlanScheduleResponse]
+	resumePlanSchedule *connect.Client[v1.ResumePlanScheduleRequest, v1.ResumePlanScheduleResponse]
+	deletePlanSchedule *connect.Client[v1.DeletePlanScheduleRequest, v1.DeletePlanScheduleResponse]
 }
 
 // CreatePlan calls fairlead.v1.PlanService.CreatePlan.
 func (c *planServiceClient) CreatePlan(ctx context.Context, req *v1.CreatePlanRequest) (*v1.CreatePlanResponse, error) {
-	return unary.Call[*v1.CreatePlanResponse](ctx, c.createPlan, req)
+	response, err := c.createPlan.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetPlan calls fairlead.v1.PlanService.GetPlan.
 func (c *planServiceClient) GetPlan(ctx context.Context, req *v1.GetPlanRequest) (*v1.GetPlanResponse, error) {
-	return unary.Call[*v1.GetPlanResponse](ctx, c.getPlan, req)
+	response, err := c.getPlan.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListPlans calls fairlead.v1.PlanService.ListPlans.
 func (c *planServiceClient) ListPlans(ctx context.Context, req *v1.ListPlansRequest) (*v1.ListPlansResponse, error) {
-	return unary.Call[*v1.ListPlansResponse](ctx, c.listPlans, req)
+	response, err := c.listPlans.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UpdatePlan calls fairlead.v1.PlanService.UpdatePlan.
 func (c *planServiceClient) UpdatePlan(ctx context.Context, req *v1.UpdatePlanRequest) (*v1.UpdatePlanResponse, error) {
-	return unary.Call[*v1.UpdatePlanResponse](ctx, c.updatePlan, req)
+	response, err := c.updatePlan.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeletePlan calls fairlead.v1.PlanService.DeletePlan.
 func (c *planServiceClient) DeletePlan(ctx context.Context, req *v1.DeletePlanRequest) (*v1.DeletePlanResponse, error) {
-	return unary.Call[*v1.DeletePlanResponse](ctx, c.deletePlan, req)
+	response, err := c.deletePlan.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ApplyManifest calls fairlead.v1.PlanService.ApplyManifest.
@@ -262,37 +269,65 @@ func (c *planServiceClient) ApplyManifest(ctx context.Context) (*connect.ClientS
 
 // CreatePlanSchedule calls fairlead.v1.PlanService.CreatePlanSchedule.
 func (c *planServiceClient) CreatePlanSchedule(ctx context.Context, req *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error) {
-	return unary.Call[*v1.CreatePlanScheduleResponse](ctx, c.createPlanSchedule, req)
+	response, err := c.createPlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetPlanSchedule calls fairlead.v1.PlanService.GetPlanSchedule.
 func (c *planServiceClient) GetPlanSchedule(ctx context.Context, req *v1.GetPlanScheduleRequest) (*v1.GetPlanScheduleResponse, error) {
-	return unary.Call[*v1.GetPlanScheduleResponse](ctx, c.getPlanSchedule, req)
+	response, err := c.getPlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListPlanSchedules calls fairlead.v1.PlanService.ListPlanSchedules.
 func (c *planServiceClient) ListPlanSchedules(ctx context.Context, req *v1.ListPlanSchedulesRequest) (*v1.ListPlanSchedulesResponse, error) {
-	return unary.Call[*v1.ListPlanSchedulesResponse](ctx, c.listPlanSchedules, req)
+	response, err := c.listPlanSchedules.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UpdatePlanSchedule calls fairlead.v1.PlanService.UpdatePlanSchedule.
 func (c *planServiceClient) UpdatePlanSchedule(ctx context.Context, req *v1.UpdatePlanScheduleRequest) (*v1.UpdatePlanScheduleResponse, error) {
-	return unary.Call[*v1.UpdatePlanScheduleResponse](ctx, c.updatePlanSchedule, req)
+	response, err := c.updatePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PausePlanSchedule calls fairlead.v1.PlanService.PausePlanSchedule.
 func (c *planServiceClient) PausePlanSchedule(ctx context.Context, req *v1.PausePlanScheduleRequest) (*v1.PausePlanScheduleResponse, error) {
-	return unary.Call[*v1.PausePlanScheduleResponse](ctx, c.pausePlanSchedule, req)
+	response, err := c.pausePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResumePlanSchedule calls fairlead.v1.PlanService.ResumePlanSchedule.
 func (c *planServiceClient) ResumePlanSchedule(ctx context.Context, req *v1.ResumePlanScheduleRequest) (*v1.ResumePlanScheduleResponse, error) {
-	return unary.Call[*v1.ResumePlanScheduleResponse](ctx, c.resumePlanSchedule, req)
+	response, err := c.resumePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeletePlanSchedule calls fairlead.v1.PlanService.DeletePlanSchedule.
 func (c *planServiceClient) DeletePlanSchedule(ctx context.Context, req *v1.DeletePlanScheduleRequest) (*v1.DeletePlanScheduleResponse, error) {
-	return unary.Call[*v1.DeletePlanScheduleResponse](ctx, c.deletePlanSchedule, req)
+	response, err := c.deletePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PlanServiceHandler is an implementation of the fairlead.v1.PlanService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -80,36 +79,31 @@ func NewRestoreServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	restoreServiceMethods := v1.File_fairlead_v1_restore_proto.Services().ByName("RestoreService").Methods()
 	return &restoreServiceClient{
-		beginRestore: unary.NewClient(
-			(*v1.BeginRestoreResponse)(nil),
+		beginRestore: connect.NewClient[v1.BeginRestoreRequest, v1.BeginRestoreResponse](
 			httpClient,
 			baseURL+RestoreServiceBeginRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("BeginRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		importRestore: unary.NewClient(
-			(*v1.ImportRestoreResponse)(nil),
+		importRestore: connect.NewClient[v1.ImportRestoreRequest, v1.ImportRestoreResponse](
 			httpClient,
 			baseURL+RestoreServiceImportRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("ImportRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		finishRestore: unary.NewClient(
-			(*v1.FinishRestoreResponse)(nil),
+		finishRestore: connect.NewClient[v1.FinishRestoreRequest, v1.FinishRestoreResponse](
 			httpClient,
 			baseURL+RestoreServiceFinishRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("FinishRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		abortRestore: unary.NewClient(
-			(*v1.AbortRestoreResponse)(nil),
+		abortRestore: connect.NewClient[v1.AbortRestoreRequest, v1.AbortRestoreResponse](
 			httpClient,
 			baseURL+RestoreServiceAbortRestoreProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("AbortRestore")),
 			connect.WithClientOptions(opts...),
 		),
-		rebuildCell: unary.NewClient(
-			(*v1.RebuildCellResponse)(nil),
+		rebuildCell: connect.NewClient[v1.RebuildCellRequest, v1.RebuildCellResponse](
 			httpClient,
 			baseURL+RestoreServiceRebuildCellProcedure,
 			connect.WithSchema(restoreServiceMethods.ByName("RebuildCell")),
@@ -120,36 +114,56 @@ func NewRestoreServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // restoreServiceClient implements RestoreServiceClient.
 type restoreServiceClient struct {
-	beginRestore  unary.Client
-	importRestore unary.Client
-	finishRestore unary.Client
-	abortRestore  unary.Client
-	rebuildCell   unary.Client
+	beginRestore  *connect.Client[v1.BeginRestoreRequest, v1.BeginRestoreResponse]
+	importRestore *connect.Client[v1.ImportRestoreRequest, v1.ImportRestoreResponse]
+	finishRestore *connect.Client[v1.FinishRestoreRequest, v1.FinishRestoreResponse]
+	abortRestore  *connect.Client[v1.AbortRestoreRequest, v1.AbortRestoreResponse]
+	rebuildCell   *connect.Client[v1.RebuildCellRequest, v1.RebuildCellResponse]
 }
 
 // BeginRestore calls fairlead.v1.RestoreService.BeginRestore.
 func (c *restoreServiceClient) BeginRestore(ctx context.Context, req *v1.BeginRestoreRequest) (*v1.BeginRestoreResponse, error) {
-	return unary.Call[*v1.BeginRestoreResponse](ctx, c.beginRestore, req)
+	response, err := c.beginRestore.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ImportRestore calls fairlead.v1.RestoreService.ImportRestore.
 func (c *restoreServiceClient) ImportRestore(ctx context.Context, req *v1.ImportRestoreRequest) (*v1.ImportRestoreResponse, error) {
-	return unary.Call[*v1.ImportRestoreResponse](ctx, c.importRestore, req)
+	response, err := c.importRestore.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // FinishRestore calls fairlead.v1.RestoreService.FinishRestore.
 func (c *restoreServiceClient) FinishRestore(ctx context.Context, req *v1.FinishRestoreRequest) (*v1.FinishRestoreResponse, error) {
-	return unary.Call[*v1.FinishRestoreResponse](ctx, c.finishRestore, req)
+	response, err := c.finishRestore.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AbortRestore calls fairlead.v1.RestoreService.AbortRestore.
 func (c *restoreServiceClient) AbortRestore(ctx context.Context, req *v1.AbortRestoreRequest) (*v1.AbortRestoreResponse, error) {
-	return unary.Call[*v1.AbortRestoreResponse](ctx, c.abortRestore, req)
+	response, err := c.abortRestore.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RebuildCell calls fairlead.v1.RestoreService.RebuildCell.
 func (c *restoreServiceClient) RebuildCell(ctx context.Context, req *v1.RebuildCellRequest) (*v1.RebuildCellResponse, error) {
-	return unary.Call[*v1.RebuildCellResponse](ctx, c.rebuildCell, req)
+	response, err := c.rebuildCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RestoreServiceHandler is an implementation of the fairlead.v1.RestoreService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -99,66 +98,57 @@ func NewScheduleServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	scheduleServiceMethods := v1.File_fairlead_v1_schedule_proto.Services().ByName("ScheduleService").Methods()
 	return &scheduleServiceClient{
-		createSchedule: unary.NewClient(
-			(*v1.CreateScheduleResponse)(nil),
+		createSchedule: connect.NewClient[v1.CreateScheduleRequest, v1.CreateScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServiceCreateScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("CreateSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		getSchedule: unary.NewClient(
-			(*v1.GetScheduleResponse)(nil),
+		getSchedule: connect.NewClient[v1.GetScheduleRequest, v1.GetScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServiceGetScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("GetSchedule")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		listSchedules: unary.NewClient(
-			(*v1.ListSchedulesResponse)(nil),
+		listSchedules: connect.NewClient[v1.ListSchedulesRequest, v1.ListSchedulesResponse](
 			httpClient,
 			baseURL+ScheduleServiceListSchedulesProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("ListSchedules")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		updateSchedule: unary.NewClient(
-			(*v1.UpdateScheduleResponse)(nil),
+		updateSchedule: connect.NewClient[v1.UpdateScheduleRequest, v1.UpdateScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServiceUpdateScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("UpdateSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		deleteSchedule: unary.NewClient(
-			(*v1.DeleteScheduleResponse)(nil),
+		deleteSchedule: connect.NewClient[v1.DeleteScheduleRequest, v1.DeleteScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServiceDeleteScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("DeleteSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		pauseSchedule: unary.NewClient(
-			(*v1.PauseScheduleResponse)(nil),
+		pauseSchedule: connect.NewClient[v1.PauseScheduleRequest, v1.PauseScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServicePauseScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("PauseSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		resumeSchedule: unary.NewClient(
-			(*v1.ResumeScheduleResponse)(nil),
+		resumeSchedule: connect.NewClient[v1.ResumeScheduleRequest, v1.ResumeScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServiceResumeScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("ResumeSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		runSchedule: unary.NewClient(
-			(*v1.RunScheduleResponse)(nil),
+		runSchedule: connect.NewClient[v1.RunScheduleRequest, v1.RunScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServiceRunScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("RunSchedule")),
 			connect.WithClientOptions(opts...),
 		),
-		backfillSchedule: unary.NewClient(
-			(*v1.BackfillScheduleResponse)(nil),
+		backfillSchedule: connect.NewClient[v1.BackfillScheduleRequest, v1.BackfillScheduleResponse](
 			httpClient,
 			baseURL+ScheduleServiceBackfillScheduleProcedure,
 			connect.WithSchema(scheduleServiceMethods.ByName("BackfillSchedule")),
@@ -169,60 +159,96 @@ func NewScheduleServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // scheduleServiceClient implements ScheduleServiceClient.
 type scheduleServiceClient struct {
-	createSchedule   unary.Client
-	getSchedule      unary.Client
-	listSchedules    unary.Client
-	updateSchedule   unary.Client
-	deleteSchedule   unary.Client
-	pauseSchedule    unary.Client
-	resumeSchedule   unary.Client
-	runSchedule      unary.Client
-	backfillSchedule unary.Client
+	createSchedule   *connect.Client[v1.CreateScheduleRequest, v1.CreateScheduleResponse]
+	getSchedule      *connect.Client[v1.GetScheduleRequest, v1.GetScheduleResponse]
+	listSchedules    *connect.Client[v1.ListSchedulesRequest, v1.ListSchedulesResponse]
+	updateSchedule   *connect.Client[v1.UpdateScheduleRequest, v1.UpdateScheduleResponse]
+	deleteSchedule   *connect.Client[v1.DeleteScheduleRequest, v1.DeleteScheduleResponse]
+	pauseSchedule    *connect.Client[v1.PauseScheduleRequest, v1.PauseScheduleResponse]
+	resumeSchedule   *connect.Client[v1.ResumeScheduleRequest, v1.ResumeScheduleResponse]
+	runSchedule      *connect.Client[v1.RunScheduleRequest, v1.RunScheduleResponse]
+	backfillSchedule *connect.Client[v1.BackfillScheduleRequest, v1.BackfillScheduleResponse]
 }
 
 // CreateSchedule calls fairlead.v1.ScheduleService.CreateSchedule.
 func (c *scheduleServiceClient) CreateSchedule(ctx context.Context, req *v1.CreateScheduleRequest) (*v1.CreateScheduleResponse, error) {
-	return unary.Call[*v1.CreateScheduleResponse](ctx, c.createSchedule, req)
+	response, err := c.createSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetSchedule calls fairlead.v1.ScheduleService.GetSchedule.
 func (c *scheduleServiceClient) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
-	return unary.Call[*v1.GetScheduleResponse](ctx, c.getSchedule, req)
+	response, err := c.getSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListSchedules calls fairlead.v1.ScheduleService.ListSchedules.
 func (c *scheduleServiceClient) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
-	return unary.Call[*v1.ListSchedulesResponse](ctx, c.listSchedules, req)
+	response, err := c.listSchedules.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UpdateSchedule calls fairlead.v1.ScheduleService.UpdateSchedule.
 func (c *scheduleServiceClient) UpdateSchedule(ctx context.Context, req *v1.UpdateScheduleRequest) (*v1.UpdateScheduleResponse, error) {
-	return unary.Call[*v1.UpdateScheduleResponse](ctx, c.updateSchedule, req)
+	response, err := c.updateSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteSchedule calls fairlead.v1.ScheduleService.DeleteSchedule.
 func (c *scheduleServiceClient) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
-	return unary.Call[*v1.DeleteScheduleResponse](ctx, c.deleteSchedule, req)
+	response, err := c.deleteSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PauseSchedule calls fairlead.v1.ScheduleService.PauseSchedule.
 func (c *scheduleServiceClient) PauseSchedule(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
-	return unary.Call[*v1.PauseScheduleResponse](ctx, c.pauseSchedule, req)
+	response, err := c.pauseSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResumeSchedule calls fairlead.v1.ScheduleService.ResumeSchedule.
 func (c *scheduleServiceClient) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
-	return unary.Call[*v1.ResumeScheduleResponse](ctx, c.resumeSchedule, req)
+	response, err := c.resumeSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RunSchedule calls fairlead.v1.ScheduleService.RunSchedule.
 func (c *scheduleServiceClient) RunSchedule(ctx context.Context, req *v1.RunScheduleRequest) (*v1.RunScheduleResponse, error) {
-	return unary.Call[*v1.RunScheduleResponse](ctx, c.runSchedule, req)
+	response, err := c.runSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // BackfillSchedule calls fairlead.v1.ScheduleService.BackfillSchedule.
 func (c *scheduleServiceClient) BackfillSchedule(ctx context.Context, req *v1.BackfillScheduleRequest) (*v1.BackfillScheduleResponse, error) {
-	return unary.Call[*v1.BackfillScheduleResponse](ctx, c.backfillSchedule, req)
+	response, err := c.backfillSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ScheduleServiceHandler is an implementation of the fairlead.v1.ScheduleService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -110,71 +109,62 @@ func NewCrossTenantServiceClient(httpClient connect.HTTPClient, baseURL string, 
 	baseURL = strings.TrimRight(baseURL, "/")
 	crossTenantServiceMethods := v1.File_fairlead_v1_search_proto.Services().ByName("CrossTenantService").Methods()
 	return &crossTenantServiceClient{
-		searchJobs: unary.NewClient(
-			(*v1.SearchJobsResponse)(nil),
+		searchJobs: connect.NewClient[v1.SearchJobsRequest, v1.SearchJobsResponse](
 			httpClient,
 			baseURL+CrossTenantServiceSearchJobsProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("SearchJobs")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		countMatches: unary.NewClient(
-			(*v1.CountMatchesResponse)(nil),
+		countMatches: connect.NewClient[v1.CountMatchesRequest, v1.CountMatchesResponse](
 			httpClient,
 			baseURL+CrossTenantServiceCountMatchesProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("CountMatches")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		searchFailures: unary.NewClient(
-			(*v1.SearchFailuresResponse)(nil),
+		searchFailures: connect.NewClient[v1.SearchFailuresRequest, v1.SearchFailuresResponse](
 			httpClient,
 			baseURL+CrossTenantServiceSearchFailuresProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("SearchFailures")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		searchSchedules: unary.NewClient(
-			(*v1.SearchSchedulesResponse)(nil),
+		searchSchedules: connect.NewClient[v1.SearchSchedulesRequest, v1.SearchSchedulesResponse](
 			httpClient,
 			baseURL+CrossTenantServiceSearchSchedulesProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("SearchSchedules")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		searchBatches: unary.NewClient(
-			(*v1.SearchBatchesResponse)(nil),
+		searchBatches: connect.NewClient[v1.SearchBatchesRequest, v1.SearchBatchesResponse](
 			httpClient,
 			baseURL+CrossTenantServiceSearchBatchesProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("SearchBatches")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		searchBulks: unary.NewClient(
-			(*v1.SearchBulksResponse)(nil),
+		searchBulks: connect.NewClient[v1.SearchBulksRequest, v1.SearchBulksResponse](
 			httpClient,
 			baseURL+CrossTenantServiceSearchBulksProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("SearchBulks")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		startClusterBulk: unary.NewClient(
-			(*v1.StartClusterBulkResponse)(nil),
+		startClusterBulk: connect.NewClient[v1.StartClusterBulkRequest, v1.StartClusterBulkResponse](
 			httpClient,
 			baseURL+CrossTenantServiceStartClusterBulkProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("StartClusterBulk")),
 			connect.WithClientOptions(opts...),
 		),
-		getClusterBulk: unary.NewClient(
-			(*v1.GetClusterBulkResponse)(nil),
+		getClusterBulk: connect.NewClient[v1.GetClusterBulkRequest, v1.GetClusterBulkResponse](
 			httpClient,
 			baseURL+CrossTenantServiceGetClusterBulkProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("GetClusterBulk")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		stopClusterBulk: unary.NewClient(
-			(*v1.StopClusterBulkResponse)(nil),
+		stopClusterBulk: connect.NewClient[v1.StopClusterBulkRequest, v1.StopClusterBulkResponse](
 			httpClient,
 			baseURL+CrossTenantServiceStopClusterBulkProcedure,
 			connect.WithSchema(crossTenantServiceMethods.ByName("StopClusterBulk")),
@@ -185,60 +175,96 @@ func NewCrossTenantServiceClient(httpClient connect.HTTPClient, baseURL string, 
 
 // crossTenantServiceClient implements CrossTenantServiceClient.
 type crossTenantServiceClient struct {
-	searchJobs       unary.Client
-	countMatches     unary.Client
-	searchFailures   unary.Client
-	searchSchedules  unary.Client
-	searchBatches    unary.Client
-	searchBulks      unary.Client
-	startClusterBulk unary.Client
-	getClusterBulk   unary.Client
-	stopClusterBulk  unary.Client
+	searchJobs       *connect.Client[v1.SearchJobsRequest, v1.SearchJobsResponse]
+	countMatches     *connect.Client[v1.CountMatchesRequest, v1.CountMatchesResponse]
+	searchFailures   *connect.Client[v1.SearchFailuresRequest, v1.SearchFailuresResponse]
+	searchSchedules  *connect.Client[v1.SearchSchedulesRequest, v1.SearchSchedulesResponse]
+	searchBatches    *connect.Client[v1.SearchBatchesRequest, v1.SearchBatchesResponse]
+	searchBulks      *connect.Client[v1.SearchBulksRequest, v1.SearchBulksResponse]
+	startClusterBulk *connect.Client[v1.StartClusterBulkRequest, v1.StartClusterBulkResponse]
+	getClusterBulk   *connect.Client[v1.GetClusterBulkRequest, v1.GetClusterBulkResponse]
+	stopClusterBulk  *connect.Client[v1.StopClusterBulkRequest, v1.StopClusterBulkResponse]
 }
 
 // SearchJobs calls fairlead.v1.CrossTenantService.SearchJobs.
 func (c *crossTenantServiceClient) SearchJobs(ctx context.Context, req *v1.SearchJobsRequest) (*v1.SearchJobsResponse, error) {
-	return unary.Call[*v1.SearchJobsResponse](ctx, c.searchJobs, req)
+	response, err := c.searchJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CountMatches calls fairlead.v1.CrossTenantService.CountMatches.
 func (c *crossTenantServiceClient) CountMatches(ctx context.Context, req *v1.CountMatchesRequest) (*v1.CountMatchesResponse, error) {
-	return unary.Call[*v1.CountMatchesResponse](ctx, c.countMatches, req)
+	response, err := c.countMatches.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SearchFailures calls fairlead.v1.CrossTenantService.SearchFailures.
 func (c *crossTenantServiceClient) SearchFailures(ctx context.Context, req *v1.SearchFailuresRequest) (*v1.SearchFailuresResponse, error) {
-	return unary.Call[*v1.SearchFailuresResponse](ctx, c.searchFailures, req)
+	response, err := c.searchFailures.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SearchSchedules calls fairlead.v1.CrossTenantService.SearchSchedules.
 func (c *crossTenantServiceClient) SearchSchedules(ctx context.Context, req *v1.SearchSchedulesRequest) (*v1.SearchSchedulesResponse, error) {
-	return unary.Call[*v1.SearchSchedulesResponse](ctx, c.searchSchedules, req)
+	response, err := c.searchSchedules.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SearchBatches calls fairlead.v1.CrossTenantService.SearchBatches.
 func (c *crossTenantServiceClient) SearchBatches(ctx context.Context, req *v1.SearchBatchesRequest) (*v1.SearchBatchesResponse, error) {
-	return unary.Call[*v1.SearchBatchesResponse](ctx, c.searchBatches, req)
+	response, err := c.searchBatches.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SearchBulks calls fairlead.v1.CrossTenantService.SearchBulks.
 func (c *crossTenantServiceClient) SearchBulks(ctx context.Context, req *v1.SearchBulksRequest) (*v1.SearchBulksResponse, error) {
-	return unary.Call[*v1.SearchBulksResponse](ctx, c.searchBulks, req)
+	response, err := c.searchBulks.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StartClusterBulk calls fairlead.v1.CrossTenantService.StartClusterBulk.
 func (c *crossTenantServiceClient) StartClusterBulk(ctx context.Context, req *v1.StartClusterBulkRequest) (*v1.StartClusterBulkResponse, error) {
-	return unary.Call[*v1.StartClusterBulkResponse](ctx, c.startClusterBulk, req)
+	response, err := c.startClusterBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetClusterBulk calls fairlead.v1.CrossTenantService.GetClusterBulk.
 func (c *crossTenantServiceClient) GetClusterBulk(ctx context.Context, req *v1.GetClusterBulkRequest) (*v1.GetClusterBulkResponse, error) {
-	return unary.Call[*v1.GetClusterBulkResponse](ctx, c.getClusterBulk, req)
+	response, err := c.getClusterBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StopClusterBulk calls fairlead.v1.CrossTenantService.StopClusterBulk.
 func (c *crossTenantServiceClient) StopClusterBulk(ctx context.Context, req *v1.StopClusterBulkRequest) (*v1.StopClusterBulkResponse, error) {
-	return unary.Call[*v1.StopClusterBulkResponse](ctx, c.stopClusterBulk, req)
+	response, err := c.stopClusterBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CrossTenantServiceHandler is an implementation of the fairlead.v1.CrossTenantService service.
@@ -422,16 +448,14 @@ func NewCellScanServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 	baseURL = strings.TrimRight(baseURL, "/")
 	cellScanServiceMethods := v1.File_fairlead_v1_search_proto.Services().ByName("CellScanService").Methods()
 	return &cellScanServiceClient{
-		scanCell: unary.NewClient(
-			(*v1.ScanCellResponse)(nil),
+		scanCell: connect.NewClient[v1.ScanCellRequest, v1.ScanCellResponse](
 			httpClient,
 			baseURL+CellScanServiceScanCellProcedure,
 			connect.WithSchema(cellScanServiceMethods.ByName("ScanCell")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		changeCellBulk: unary.NewClient(
-			(*v1.ChangeCellBulkResponse)(nil),
+		changeCellBulk: connect.NewClient[v1.ChangeCellBulkRequest, v1.ChangeCellBulkResponse](
 			httpClient,
 			baseURL+CellScanServiceChangeCellBulkProcedure,
 			connect.WithSchema(cellScanServiceMethods.ByName("ChangeCellBulk")),
@@ -442,18 +466,26 @@ func NewCellScanServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 
 // cellScanServiceClient implements CellScanServiceClient.
 type cellScanServiceClient struct {
-	scanCell       unary.Client
-	changeCellBulk unary.Client
+	scanCell       *connect.Client[v1.ScanCellRequest, v1.ScanCellResponse]
+	changeCellBulk *connect.Client[v1.ChangeCellBulkRequest, v1.ChangeCellBulkResponse]
 }
 
 // ScanCell calls fairlead.v1.CellScanService.ScanCell.
 func (c *cellScanServiceClient) ScanCell(ctx context.Context, req *v1.ScanCellRequest) (*v1.ScanCellResponse, error) {
-	return unary.Call[*v1.ScanCellResponse](ctx, c.scanCell, req)
+	response, err := c.scanCell.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ChangeCellBulk calls fairlead.v1.CellScanService.ChangeCellBulk.
 func (c *cellScanServiceClient) ChangeCellBulk(ctx context.Context, req *v1.ChangeCellBulkRequest) (*v1.ChangeCellBulkResponse, error) {
-	return unary.Call[*v1.ChangeCellBulkResponse](ctx, c.changeCellBulk, req)
+	response, err := c.changeCellBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CellScanServiceHandler is an implementation of the fairlead.v1.CellScanService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -56,8 +55,7 @@ func NewSessionServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 	baseURL = strings.TrimRight(baseURL, "/")
 	sessionServiceMethods := v1.File_fairlead_v1_session_proto.Services().ByName("SessionService").Methods()
 	return &sessionServiceClient{
-		shareSignOuts: unary.NewClient(
-			(*v1.ShareSignOutsResponse)(nil),
+		shareSignOuts: connect.NewClient[v1.ShareSignOutsRequest, v1.ShareSignOutsResponse](
 			httpClient,
 			baseURL+SessionServiceShareSignOutsProcedure,
 			connect.WithSchema(sessionServiceMethods.ByName("ShareSignOuts")),
@@ -69,12 +67,16 @@ func NewSessionServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 
 // sessionServiceClient implements SessionServiceClient.
 type sessionServiceClient struct {
-	shareSignOuts unary.Client
+	shareSignOuts *connect.Client[v1.ShareSignOutsRequest, v1.ShareSignOutsResponse]
 }
 
 // ShareSignOuts calls fairlead.v1.SessionService.ShareSignOuts.
 func (c *sessionServiceClient) ShareSignOuts(ctx context.Context, req *v1.ShareSignOutsRequest) (*v1.ShareSignOutsResponse, error) {
-	return unary.Call[*v1.ShareSignOutsResponse](ctx, c.shareSignOuts, req)
+	response, err := c.shareSignOuts.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SessionServiceHandler is an implementation of the fairlead.v1.SessionService service.

@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -61,16 +60,14 @@ func NewStatusServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	statusServiceMethods := v1.File_fairlead_v1_status_proto.Services().ByName("StatusService").Methods()
 	return &statusServiceClient{
-		getStatus: unary.NewClient(
-			(*v1.GetStatusResponse)(nil),
+		getStatus: connect.NewClient[v1.GetStatusRequest, v1.GetStatusResponse](
 			httpClient,
 			baseURL+StatusServiceGetStatusProcedure,
 			connect.WithSchema(statusServiceMethods.ByName("GetStatus")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
-		captureTrace: unary.NewClient(
-			(*v1.CaptureTraceResponse)(nil),
+		captureTrace: connect.NewClient[v1.CaptureTraceRequest, v1.CaptureTraceResponse](
 			httpClient,
 			baseURL+StatusServiceCaptureTraceProcedure,
 			connect.WithSchema(statusServiceMethods.ByName("CaptureTrace")),
@@ -82,18 +79,26 @@ func NewStatusServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // statusServiceClient implements StatusServiceClient.
 type statusServiceClient struct {
-	getStatus    unary.Client
-	captureTrace unary.Client
+	getStatus    *connect.Client[v1.GetStatusRequest, v1.GetStatusResponse]
+	captureTrace *connect.Client[v1.CaptureTraceRequest, v1.CaptureTraceResponse]
 }
 
 // GetStatus calls fairlead.v1.StatusService.GetStatus.
 func (c *statusServiceClient) GetStatus(ctx context.Context, req *v1.GetStatusRequest) (*v1.GetStatusResponse, error) {
-	return unary.Call[*v1.GetStatusResponse](ctx, c.getStatus, req)
+	response, err := c.getStatus.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CaptureTrace calls fairlead.v1.StatusService.CaptureTrace.
 func (c *statusServiceClient) CaptureTrace(ctx context.Context, req *v1.CaptureTraceRequest) (*v1.CaptureTraceResponse, error) {
-	return unary.Call[*v1.CaptureTraceResponse](ctx, c.captureTrace, req)
+	response, err := c.captureTrace.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StatusServiceHandler is an implementation of the fairlead.v1.StatusService service.

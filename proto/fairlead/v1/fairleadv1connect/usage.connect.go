@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -56,8 +55,7 @@ func NewUsageServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 	baseURL = strings.TrimRight(baseURL, "/")
 	usageServiceMethods := v1.File_fairlead_v1_usage_proto.Services().ByName("UsageService").Methods()
 	return &usageServiceClient{
-		getUsage: unary.NewClient(
-			(*v1.GetUsageResponse)(nil),
+		getUsage: connect.NewClient[v1.GetUsageRequest, v1.GetUsageResponse](
 			httpClient,
 			baseURL+UsageServiceGetUsageProcedure,
 			connect.WithSchema(usageServiceMethods.ByName("GetUsage")),
@@ -69,12 +67,16 @@ func NewUsageServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 
 // usageServiceClient implements UsageServiceClient.
 type usageServiceClient struct {
-	getUsage unary.Client
+	getUsage *connect.Client[v1.GetUsageRequest, v1.GetUsageResponse]
 }
 
 // GetUsage calls fairlead.v1.UsageService.GetUsage.
 func (c *usageServiceClient) GetUsage(ctx context.Context, req *v1.GetUsageRequest) (*v1.GetUsageResponse, error) {
-	return unary.Call[*v1.GetUsageResponse](ctx, c.getUsage, req)
+	response, err := c.getUsage.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UsageServiceHandler is an implementation of the fairlead.v1.UsageService service.

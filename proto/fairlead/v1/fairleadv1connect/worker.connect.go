@@ -9,7 +9,6 @@ import (
 	context "context"
 	errors "errors"
 	v1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	unary "github.com/fairlead/fairlead/proto/internal/unary"
 	http "net/http"
 	strings "strings"
 )
@@ -59,15 +58,13 @@ func NewWorkerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 	baseURL = strings.TrimRight(baseURL, "/")
 	workerServiceMethods := v1.File_fairlead_v1_worker_proto.Services().ByName("WorkerService").Methods()
 	return &workerServiceClient{
-		lease: unary.NewClient(
-			(*v1.LeaseResponse)(nil),
+		lease: connect.NewClient[v1.LeaseRequest, v1.LeaseResponse](
 			httpClient,
 			baseURL+WorkerServiceLeaseProcedure,
 			connect.WithSchema(workerServiceMethods.ByName("Lease")),
 			connect.WithClientOptions(opts...),
 		),
-		report: unary.NewClient(
-			(*v1.ReportResponse)(nil),
+		report: connect.NewClient[v1.ReportRequest, v1.ReportResponse](
 			httpClient,
 			baseURL+WorkerServiceReportProcedure,
 			connect.WithSchema(workerServiceMethods.ByName("Report")),
@@ -78,18 +75,26 @@ func NewWorkerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // workerServiceClient implements WorkerServiceClient.
 type workerServiceClient struct {
-	lease  unary.Client
-	report unary.Client
+	lease  *connect.Client[v1.LeaseRequest, v1.LeaseResponse]
+	report *connect.Client[v1.ReportRequest, v1.ReportResponse]
 }
 
 // Lease calls fairlead.v1.WorkerService.Lease.
 func (c *workerServiceClient) Lease(ctx context.Context, req *v1.LeaseRequest) (*v1.LeaseResponse, error) {
-	return unary.Call[*v1.LeaseResponse](ctx, c.lease, req)
+	response, err := c.lease.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // Report calls fairlead.v1.WorkerService.Report.
 func (c *workerServiceClient) Report(ctx context.Context, req *v1.ReportRequest) (*v1.ReportResponse, error) {
-	return unary.Call[*v1.ReportResponse](ctx, c.report, req)
+	response, err := c.report.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WorkerServiceHandler is an implementation of the fairlead.v1.WorkerService service.

@@ -13,7 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.SetParallel(4)
+	harness.SetParallel(3)
 	os.Exit(harness.Main(m, nil))
 }
 

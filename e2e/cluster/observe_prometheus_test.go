@@ -202,7 +202,6 @@ func runJobs(t *testing.T, c *client.Client, rounds int) {
 // and the alert does.
 func TestMaskedTenantFiresItsAlert(t *testing.T) {
 	needPrometheus(t)
-	t.Parallel()
 	targets := []string{freeAddress(t), freeAddress(t), freeAddress(t), freeAddress(t), freeAddress(t)}
 	p, launched := startPrometheus(t, targets), 0
 	c := harness.StartCluster(t, harness.ClusterConfig{

@@ -153,6 +153,10 @@ func (l *Leader) adopt(j *engine.Job, now cell.Instant) {
 		Tier: tree.Tier(j.Lease.Tier), Charged: le.charged, Granted: le.adopted,
 		Scheduling: l.itemOf(j).Scheduling, Units: j.Metering().Units,
 	})
+	if s.offered { // otherwise its first poll does this
+		l.sched.Adopt(j.ID, s.offer, s.classes)
+		l.spare(le)
+	}
 }
 
 // chargedSince returns the time from which an adopted lease accrues overrun charges. Time without a

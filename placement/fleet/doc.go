@@ -17,7 +17,7 @@
 //   - No backlog takes a cell's protected slots: its reservations, steady load and headroom. They
 //     must stay in the cell, because a worker that returns frees a slot only when a job ends.
 //   - A worker moves only to a cell that has no worker, lacks protected slots, has just received a
-//     migrated lane, or has been short for two intervals.
+//     migrated lane, or has been short for two intervals. An idle one moves to a backlog at once.
 //   - Few busy workers move at a time, and a cell that loses workers gets replacements slowly.
 //   - The same calls give the same assignments.
 package fleet

@@ -90,6 +90,11 @@ func wantServed(t *testing.T, c *client.Client, jobs int64) {
 	if n != jobs || err != nil || got.Duplicate != (jobs > 0) {
 		t.Fatalf("the tenant has %d jobs, want %d; submitting the first again: %+v, %v", n, jobs, got, err)
 	}
+	job, err := c.Get(t.Context(), got.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkPayload(t, job.GetPayload(), rescuedJob(0).IdempotencyKey, storedBytes)
 }
 
 // wantHeld waits until a call for the tenant is rejected with a reason.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -47,7 +46,7 @@ func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
 	submitAndRead := func(ctx context.Context) error {
 		resp, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
 			Operation: "leave",
-			Payload:   &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: []byte(payloadMarker)}},
+			Payload:   payloadOf(payloadMarker, storedBytes),
 		}})
 		if err != nil {
 			return err
@@ -58,9 +57,7 @@ func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if !strings.Contains(string(got.GetJob().GetPayload().GetData()), payloadMarker) {
-				t.Fatalf("the job has the payload %v", got.GetJob().GetPayload())
-			}
+			checkPayload(t, got.GetJob().GetPayload(), payloadMarker, storedBytes)
 		}
 		return nil
 	}

@@ -61,7 +61,7 @@ func submitMarked(t *testing.T, c *harness.Cluster, tenant string) *atomic.Int64
 				Operation: "leave", Class: fairleadv1.Class(1 + n%2),
 				IdempotencyKey: fmt.Sprint(leavingMarker, n),
 				Labels:         map[string]string{"of": leavingMarker},
-				Payload:        &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: []byte(payloadMarker)}},
+				Payload:        payloadOf(payloadMarker, storedBytes),
 			}})
 			if err == nil {
 				accepted.Add(1)

@@ -37,6 +37,7 @@ const (
 
 // load submits, runs, looks at and cancels jobs of one tenant, and records what it was told. It repeats nothing by itself but submissions.
 type load struct {
+	tb     testing.TB
 	tenant string
 	cell   string
 	jobs   fairleadv1connect.JobServiceClient
@@ -80,7 +81,7 @@ func startLoadIn(tb testing.TB, c *harness.Cluster, h *history, tenant, cellName
 	}
 	app, pool := dial(tenant), dial("worker")
 	l := &load{
-		tenant: tenant, cell: cellName, history: h, seed: seed, acked: map[string]string{},
+		tb: tb, tenant: tenant, cell: cellName, history: h, seed: seed, acked: map[string]string{},
 		jobs:  fairleadv1connect.NewJobServiceClient(app.HTTP, app.URL, app.Options...),
 		conns: []*client.Conn{app, pool},
 	}
@@ -212,7 +213,7 @@ func (l *load) trySubmit(ctx context.Context, caller int, key string) (string, e
 	}
 	resp, err := submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
 		Operation: operation, IdempotencyKey: key, Labels: map[string]string{keyLabel: key},
-		Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: "1"}},
+		Payload: payloadOf(key, storedBytes),
 	}})
 	return resp.GetJobId(), err
 }
@@ -278,6 +279,9 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 	}
 	report := &fairleadv1.ReportRequest{Session: resp.GetSession()}
 	for _, j := range resp.GetLeases() {
+		if key := j.GetLabels()[keyLabel]; key != "" && !strings.HasPrefix(key, probePrefix) {
+			checkPayload(l.tb, j.GetPayload(), key, storedBytes)
+		}
 		l.noteRun(caller, call, asked{verb: verbGrant, key: j.GetLabels()[keyLabel], token: j.GetToken()}, told{job: j.GetJobId()})
 		report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
 			JobId: j.GetJobId(), Token: j.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
@@ -380,6 +384,9 @@ func (l *load) look(ctx context.Context, key string) (string, error) {
 	}
 	if err != nil {
 		return "", err
+	}
+	if !resp.GetJob().GetResultExpired() {
+		checkPayload(l.tb, resp.GetJob().GetPayload(), key, storedBytes)
 	}
 	state := stateOf(resp.GetJob().GetState())
 	l.history.note(0, call, asked{verb: verbGet, key: key}, told{job: id, state: state})

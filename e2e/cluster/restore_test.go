@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -48,11 +49,14 @@ func (r *rescue) wantJobs(tenant string, want int64) {
 	}
 }
 
+// rescuedJob returns a job for a backup. Every fourth has a payload that stays on disk, and those
+// make a restore take several chunks.
 func rescuedJob(i int) client.Job {
-	return client.Job{
-		Operation: "op", Class: cell.Classes()[i%2], IdempotencyKey: fmt.Sprint("key-", i),
-		Labels: map[string]string{"padding": strings.Repeat("x", 250)}, // for several chunks
+	job := client.Job{Operation: "op", Class: cell.Classes()[i%2], IdempotencyKey: fmt.Sprint("key-", i)}
+	if i%8 < 2 {
+		job.Payload = client.JSON(json.RawMessage(payloadOf(job.IdempotencyKey, storedBytes).GetJson()))
 	}
+	return job
 }
 
 // newRescue saves the pool with jobs of acme and globex, and then adds a job and a tenant to it.

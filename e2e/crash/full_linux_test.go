@@ -1,6 +1,7 @@
 package crash
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -21,6 +22,9 @@ import (
 
 const exitStorage = 74 // of a process whose log's disk failed
 
+// fillingPayload is the 16 KiB payload of the jobs that fill a disk.
+var fillingPayload = bytes.Repeat([]byte("payload "), 2<<10)
+
 // smallDisk mounts a file system of so many MiB.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
@@ -39,7 +43,7 @@ func smallDisk(t *testing.T, size string) string {
 // accepted.
 func submitUntilFull(t *testing.T, jobs fairleadv1connect.JobServiceClient) (accepted int) {
 	t.Helper()
-	payload := &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: make([]byte, 16<<10)}, ContentType: "application/octet-stream"}
+	payload := &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: fillingPayload}, ContentType: "application/octet-stream"}
 	batch := &fairleadv1.SubmitBatchRequest{}
 	for range 100 {
 		batch.Jobs = append(batch.Jobs, &fairleadv1.JobSpec{Operation: "op", Payload: payload})
@@ -81,6 +85,9 @@ func finishAll(t *testing.T, workers fairleadv1connect.WorkerServiceClient) (fin
 		}
 		report := &fairleadv1.ReportRequest{Session: "s"}
 		for _, l := range got.GetLeases() {
+			if !bytes.Equal(l.GetPayload().GetData(), fillingPayload) {
+				t.Fatalf("%s has a wrong payload", l.GetJobId())
+			}
 			report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
 				JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
 			})

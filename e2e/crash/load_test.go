@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -285,6 +286,9 @@ func (s *submitter) submitNew(ctx context.Context) {
 		e := &entry{tenant: s.tenant, key: fmt.Sprintf("%s-%d", s.name, s.made), payload: payload{
 			N: s.made, Text: s.name, TakesMS: s.rng.IntN(12), FailFirst: s.rng.IntN(16) == 0,
 		}}
+		if s.made%2 == 0 { // a payload that stays on disk
+			e.payload.Text = strings.Repeat(e.key, 1+1024/len(e.key))
+		}
 		s.books.submitting(e)
 		entries[i] = e
 	}

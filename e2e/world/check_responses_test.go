@@ -44,7 +44,8 @@ func (w *world) checkResponse(x exchanged, wire []byte) {
 		w.model.confirmOperationPause(resp, x.began)
 	case *pb.LeaseResponse:
 		for _, l := range resp.GetLeases() {
-			if json := l.GetPayload().GetJson(); l.GetPayload() != nil && json != `"`+padding+`"` {
+			json := l.GetPayload().GetJson()
+			if l.GetPayload() != nil && json != `"`+padding+`"` && json != storedPayload {
 				w.fail("a worker gets the payload that was submitted",
 					"%s has %v", l.GetJobId(), l.GetPayload())
 			}

@@ -17,6 +17,9 @@ import (
 // padding makes payloads and results large enough to reach the tiny limits.
 var padding = strings.Repeat(".", 300)
 
+// storedPayload is large enough to stay on disk.
+var storedPayload = `"` + strings.Repeat(padding, 4) + `"`
+
 func jobGenerators() []*generator {
 	return []*generator{
 		script[*pb.SubmitRequest](always, 70, submit),
@@ -116,6 +119,9 @@ func (s *step) plainJob() *pb.JobSpec {
 			AttemptsMax: 2, DelayMin: durationpb.New(time.Second),
 			DelayMax: durationpb.New(2 * time.Second),
 		},
+	}
+	if j.GetPriority() > 0 {
+		j.Payload.Body = &pb.Payload_Json{Json: storedPayload}
 	}
 	switch {
 	case s.sometimes(typos, 6):

@@ -22,6 +22,9 @@ const (
 	// a millisecond.
 	chunkBytes = 256 << 10
 	pieceBytes = 32 << 10
+	// chunkRecords ends a throttled chunk of small records early. The target applies a chunk in one
+	// hold of its lock, which grows with the records rather than with their bytes.
+	chunkRecords = 128
 	// cursorMismatchMax limits consecutive chunks that the target rejects for a cursor mismatch.
 	cursorMismatchMax = 3
 )
@@ -181,7 +184,8 @@ func (r *round) get(ctx context.Context, from *fairleadv1.LaneCursor) (chunk, er
 		stuck := proto.Equal(piece.GetNext(), from)
 		from = piece.GetNext()
 		c = c.with(piece)
-		if stuck || c.last() || len(c.GetRecords()) >= chunkBytes || r.over() {
+		full := len(c.GetRecords()) >= chunkBytes || c.GetCount() >= chunkRecords
+		if stuck || c.last() || full || r.over() {
 			return c, nil
 		}
 	}

@@ -27,7 +27,7 @@ import (
 const (
 	// stallMax ends a backup that makes no progress. A large cell sends nothing while it
 	// writes its snapshot.
-	stallMax = 5 * time.Minute
+	stallMax = 20 * time.Minute
 	// saveAttempts is how often a cell is asked for its snapshot, and retryDelay the pause
 	// in between. Together they outlast an election.
 	saveAttempts = 3

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"os"
+	"runtime"
 	"testing"
 	"time"
 
@@ -218,5 +220,34 @@ func TestDamagedPayloadStopsTheReplica(t *testing.T) {
 				t.Errorf("the snapshot returned %v; failures: %v", err, d.failures)
 			}
 		})
+	}
+}
+
+func liveHeap() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+func TestWaitingJobsTakeLittleMemory(t *testing.T) {
+	const bytesMax = 800
+	for _, c := range []struct{ jobs, size int }{{500, 32 << 10}, {500, 2 << 10}, {5000, 2 << 10}} {
+		d := newDiskRig(t)
+		before := liveHeap()
+		for i := range c.jobs {
+			f := d.submission(c.size, true)
+			f.Spec.Key = fmt.Sprintf("%026d", i)
+			d.commit(f)
+		}
+		if err := d.snapshot(func() {}, true); err != nil {
+			t.Fatal(err)
+		}
+		d.entries, d.want, d.files[0].data = nil, nil, nil
+		each := (liveHeap() - before) / c.jobs
+		t.Logf("%d jobs of %d bytes take %d bytes each", c.jobs, c.size, each)
+		if each > bytesMax || d.state.JobCount() != c.jobs {
+			t.Errorf("the state has %d jobs, and each may take %d bytes", d.state.JobCount(), bytesMax)
+		}
 	}
 }

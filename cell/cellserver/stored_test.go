@@ -16,7 +16,7 @@ import (
 // Every call that returns a payload loads it without the cell's lock, and only a long backlog reads
 // the disk.
 func TestCallsLoadStoredPayloads(t *testing.T) {
-	for _, backlog := range []int{10, 180} {
+	for _, backlog := range []int{10, 300} {
 		w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = cell.Level7 })
 		var reads atomic.Int64
 		w.UseLog(func(index uint64) (io.ReaderAt, error) {
@@ -25,7 +25,7 @@ func TestCallsLoadStoredPayloads(t *testing.T) {
 		}, func(err error) { t.Error(err) })
 		want := `"` + strings.Repeat("a", 4<<10) + `"`
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(want)})
-		filler := jsonPayload(`"` + strings.Repeat("b", 100<<10) + `"`)
+		filler := jsonPayload(`"` + strings.Repeat("b", 60<<10) + `"`)
 		for range backlog {
 			w.submit(w.globex, &fairleadv1.JobSpec{Operation: "other", Payload: filler})
 		}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding"
 	"fmt"
+	"hash"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -18,11 +19,25 @@ import (
 // prefixHash is a marshaled SHA-256 state.
 type prefixHash []byte
 
+type resumableHash interface {
+	hash.Hash
+	encoding.BinaryMarshaler
+	encoding.BinaryUnmarshaler
+}
+
+func newResumableHash() resumableHash {
+	h, ok := sha256.New().(resumableHash)
+	if !ok {
+		panic("engine: SHA-256 cannot save its state")
+	}
+	return h
+}
+
 func hashPrefix(head, data []byte) prefixHash {
-	h := sha256.New()
+	h := newResumableHash()
 	h.Write(head)
 	h.Write(data)
-	state, err := h.(encoding.BinaryMarshaler).MarshalBinary() //nolint:errcheck // sha256 documents it
+	state, err := h.MarshalBinary()
 	if err != nil {
 		panic(fmt.Sprintf("engine: save a hash: %v", err))
 	}
@@ -31,9 +46,8 @@ func hashPrefix(head, data []byte) prefixHash {
 
 // finish returns the hash of the prefix followed by rest.
 func (p prefixHash) finish(rest []byte) (sum [sha256.Size]byte) {
-	h := sha256.New()
-	err := h.(encoding.BinaryUnmarshaler).UnmarshalBinary(p) //nolint:errcheck // sha256 documents it
-	if err != nil {
+	h := newResumableHash()
+	if err := h.UnmarshalBinary(p); err != nil {
 		panic(fmt.Sprintf("engine: resume a hash: %v", err))
 	}
 	h.Write(rest)

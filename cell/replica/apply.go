@@ -31,7 +31,7 @@ func (r *Replica) Apply(index uint64, data []byte) any {
 	*a = Applied{Applied: r.cfg.Recorder.Apply(r.state, index, entry), Entry: entry, Own: own}
 	a.Erased = r.erasedBy(entry, &a.Applied)
 	if !own || len(a.Erased) > 0 {
-		r.payloads.recent.clear()
+		r.payloads.recent.clear() // a follower needs no payloads, and a deletion must leave none
 	} else if a.Stored {
 		r.payloads.recent.add(r.position, data)
 	}

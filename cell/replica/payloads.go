@@ -145,10 +145,13 @@ func (p *payloadReader) locate(ref engine.PayloadRef) (from io.ReaderAt, offset 
 		return nil, 0, ErrPayloadUnavailable
 	case ref.Entry > saved.entry:
 		if p.index != ref.Entry {
-			p.index = ref.Entry
-			p.entry, err = p.store.openEntry(ref.Entry)
+			entry, err := p.store.openEntry(ref.Entry)
+			if err != nil {
+				return nil, 0, err
+			}
+			p.index, p.entry = ref.Entry, entry
 		}
-		return p.entry, ref.Offset, err
+		return p.entry, ref.Offset, nil
 	case saved.restored:
 		return saved.file, ref.Offset, nil
 	}

@@ -2,9 +2,7 @@ package engine
 
 import (
 	"crypto/sha256"
-	"encoding"
 	"fmt"
-	"hash"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -20,9 +18,10 @@ import (
 type prefixHash []byte
 
 type resumableHash interface {
-	hash.Hash
-	encoding.BinaryMarshaler
-	encoding.BinaryUnmarshaler
+	Write(data []byte) (int, error)
+	Sum(dst []byte) []byte
+	MarshalBinary() ([]byte, error)
+	UnmarshalBinary(state []byte) error
 }
 
 func newResumableHash() resumableHash {
@@ -35,8 +34,8 @@ func newResumableHash() resumableHash {
 
 func hashPrefix(head, data []byte) prefixHash {
 	h := newResumableHash()
-	h.Write(head)
-	h.Write(data)
+	_, _ = h.Write(head) // a hash never fails
+	_, _ = h.Write(data)
 	state, err := h.MarshalBinary()
 	if err != nil {
 		panic(fmt.Sprintf("engine: save a hash: %v", err))
@@ -50,7 +49,7 @@ func (p prefixHash) finish(rest []byte) (sum [sha256.Size]byte) {
 	if err := h.UnmarshalBinary(p); err != nil {
 		panic(fmt.Sprintf("engine: resume a hash: %v", err))
 	}
-	h.Write(rest)
+	_, _ = h.Write(rest)
 	h.Sum(sum[:0])
 	return sum
 }

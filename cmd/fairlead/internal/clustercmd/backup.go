@@ -111,11 +111,27 @@ expiry times are not shown.`,
 			} else if len(source.all) == 0 {
 				a.Notef("The target has no backups: %s.", emptyTargetRemedy)
 			}
+			noteBackupSize(a, source.all)
 			return output.WriteList(source.out, backupView(a), source.all)
 		},
 	})
 	targetFlag(cmd, &location)
 	return cmd
+}
+
+// noteBackupSize tells the operator when backups take much space, as those of a large backlog do.
+func noteBackupSize(a *cli.App, all []*pb.Backup) {
+	const notableBytes = 1 << 30
+	var total int64
+	for _, b := range all {
+		for _, f := range b.GetFiles() {
+			total += f.GetBytes()
+		}
+	}
+	if total >= notableBytes {
+		a.Notef("The backups take %s in all. Each is a full copy of all retained jobs and payloads.",
+			output.Bytes(total))
+	}
 }
 
 func noteBackupError(ctx context.Context, s *cli.Session) {

@@ -428,7 +428,9 @@ func TestThrottlingReceiverIsPaced(t *testing.T) {
 			accepted += min(n, 5)
 		}
 		t.Logf("%d posts", posts)
-		if accepted != 100 || posts >= 125 {
+		// The order of simultaneous responses varies, and with it the number of pauses. Each pause
+		// costs about six posts. Retrying every second without pacing would take about 1,000.
+		if accepted != 100 || posts >= 140 {
 			t.Errorf("%d of %d posts were accepted", accepted, posts)
 		}
 	})

@@ -17,6 +17,7 @@ import (
 // A wordRule forbids a pattern in committed text.
 type wordRule struct {
 	pattern *regexp.Regexp
+	hints   []string // every match contains one; searching for them first is much faster
 	goOnly  bool
 	text    string
 }
@@ -28,14 +29,17 @@ func wordRules() []wordRule {
 	return []wordRule{
 		{
 			pattern: regexp.MustCompile(`\b(` + hosts + `)[.](org|io)\b`),
+			hints:   []string{".org", ".io"},
 			text:    "names the host of a package registry: which one a user has is the user's choice",
 		},
 		{
 			pattern: regexp.MustCompile(`(^|[^\w./-])/(root|home/\w+|Users/\w+)/`),
+			hints:   []string{"root/", "home/", "Users/"},
 			text:    "names a path of one machine",
 		},
 		{
 			pattern: regexp.MustCompile(`(//|/\*).*\b(TO` + `DO|FIX` + `ME|XX` + `X)\b`),
+			hints:   []string{"DO", "FIX", "XX"},
 			goOnly:  true,
 			text:    "unfinished: finish it, or say in prose what is not done and what happens then",
 		},
@@ -76,7 +80,8 @@ func checkText(rules []wordRule, name string, text []byte) []Finding {
 			if rule.goOnly && path.Ext(name) != ".go" {
 				continue
 			}
-			if rule.pattern.Match(line) {
+			inLine := func(hint string) bool { return bytes.Contains(line, []byte(hint)) }
+			if slices.ContainsFunc(rule.hints, inLine) && rule.pattern.Match(line) {
 				out = append(out, Finding{fmt.Sprintf("%s:%d", name, number), rule.text})
 			}
 		}

@@ -18,13 +18,13 @@ const lostJobs = 20
 
 // newLoss returns a cluster whose pool is about to be lost, with a backup of the pool. Tenant acme
 // is being copied out of the pool, and globex stays in it. Each has lostJobs jobs.
-func newLoss(t *testing.T) *rescue {
+func newLoss(t *testing.T) *restoreFixture {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, rescueCell: 1}, Tenants: []string{"acme", "globex"},
 		Placed: map[string]string{"acme": pool, "globex": pool},
 	})
-	r := &rescue{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
+	r := &restoreFixture{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
 	c.CLI(nil, "tenant", "update", "acme", "--cell", "")
 	jobs := make([]client.Job, lostJobs)
 	for i := range jobs {
@@ -41,10 +41,10 @@ func newLoss(t *testing.T) *rescue {
 	return r
 }
 
-func (r *rescue) try(args ...string) string { return fmt.Sprint(r.TryCLI(nil, args...)) }
+func (r *restoreFixture) try(args ...string) string { return fmt.Sprint(r.TryCLI(nil, args...)) }
 
 // abandon abandons a cell as soon as the control plane has missed it for long enough.
-func (r *rescue) abandon(name string) {
+func (r *restoreFixture) abandon(name string) {
 	r.t.Helper()
 	var said string
 	harness.Eventually(r.t, moveTimeout, "the cell can be abandoned", func() bool {

@@ -23,15 +23,16 @@ import (
 // no capacity for the neighbour.
 const jobsEnv = "FAIRLEAD_MIGRATION_JOBS"
 
-// apartEnv reserves the disk and the test's CPU cores for the source and its gateway. All other
+// isolateEnv reserves the disk and the test's CPU cores for the source and its gateway. All other
 // agents store their data in /dev/shm and run on the last core, which the test must exclude:
 // taskset -c 0 go test ...
-const apartEnv = "FAIRLEAD_MIGRATION_APART"
+const isolateEnv = "FAIRLEAD_MIGRATION_APART"
 
-// apart returns a function that isolates an agent from the source, or nil unless apartEnv is set.
-func apart(tb testing.TB) func(*harness.Agent) {
+// isolateSource returns a function that isolates an agent from the source, or nil unless isolateEnv
+// is set.
+func isolateSource(tb testing.TB) func(*harness.Agent) {
 	tb.Helper()
-	if os.Getenv(apartEnv) == "" {
+	if os.Getenv(isolateEnv) == "" {
 		return nil
 	}
 	const last = "1"
@@ -104,7 +105,7 @@ func (b *backlogMove) times() float64 { return float64(b.while) / float64(max(b.
 func moveBacklog(tb testing.TB) backlogMove {
 	tb.Helper()
 	c := harness.StartCluster(tb, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale", "quiet"}, Env: hasty(), Each: apart(tb),
+		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale", "quiet"}, Env: hasty(), Each: isolateSource(tb),
 	})
 	const jobsUsual, batch, writers = 20_000, 500, 4
 	out := backlogMove{jobs: numberOf(tb, jobsEnv, jobsUsual)}
@@ -117,7 +118,7 @@ func moveBacklog(tb testing.TB) backlogMove {
 	var running sync.WaitGroup
 	running.Go(func() { p.run(ctx, dialJobs(tb, c.ClientConfig("quiet")), "quiet") })
 	settled, quietTime := time.Second, 8*time.Second
-	if out.jobs > jobsUsual { // a 99th percentile is to be compared with, and snapshots of what was submitted are no part of it
+	if out.jobs > jobsUsual { // keep the backlog's snapshots out of the baseline
 		settled, quietTime = 15*time.Second, 20*time.Second
 	} else if _, isTest := tb.(*testing.T); isTest { // it only logs the times
 		quietTime = time.Second
@@ -183,7 +184,7 @@ func attend(ctx context.Context, tb testing.TB, c *harness.Cluster, cellName str
 	defer conn.Close()
 	workers := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	for n := int64(1); ctx.Err() == nil; n++ {
-		_, _ = workers.Lease(ctx, &fairleadv1.LeaseRequest{ // whoever fails is asked again
+		_, _ = workers.Lease(ctx, &fairleadv1.LeaseRequest{ // the loop retries
 			Session: "attendant", Worker: "attendant", Operations: []string{operation}, Classes: []fairleadv1.Class{fairleadv1.Class_CLASS_INTERACTIVE},
 			Slots: 1, Sequence: n, Wait: durationpb.New(time.Second),
 		})

@@ -19,7 +19,7 @@ func BenchmarkMigration(b *testing.B) {
 	m := newMoves(b, c, "whale")
 	var reverses []time.Duration
 	for b.Loop() {
-		reverses = append(reverses, m.thereAndBack(dedicated))
+		reverses = append(reverses, m.migrateAndReverse(dedicated))
 	}
 	failed := whale.errs.Load()
 	whale.finish(b)

@@ -86,7 +86,7 @@ func TestClusterSurvivesItsLeaders(t *testing.T) {
 
 	a.finish(t)
 	b.finish(t)
-	b.unharmed(t)
+	b.wantUnaffected(t)
 }
 
 // create creates a tenant and returns how long that took, including any election.
@@ -118,7 +118,7 @@ func TestControlIsNotNeeded(t *testing.T) {
 	}
 	calls, before := l.calls.Load(), l.errs.Load()
 	harness.Pause(t, time.Duration(numberOf(t, "FAIRLEAD_CONTROL_DOWN_SECONDS", 6))*time.Second)
-	checkUnharmed(t, "calls while control was down", l.errs.Load()-before, l.calls.Load()-calls)
+	checkFewFailures(t, "calls while control was down", l.errs.Load()-before, l.calls.Load()-calls)
 	g := c.Agent("gateway-1")
 	if code := g.Process.Terminate(30 * time.Second); code != 0 {
 		t.Errorf("the gateway ended with exit code %d", code)
@@ -135,7 +135,7 @@ func TestControlIsNotNeeded(t *testing.T) {
 // fault is a failure that can be injected into a cluster and repaired.
 type fault struct {
 	name string
-	do   func(t *testing.T, r *rand.Rand, c *harness.Cluster) (mend func())
+	do   func(t *testing.T, r *rand.Rand, c *harness.Cluster) (repair func())
 }
 
 func anyAgent(r *rand.Rand, c *harness.Cluster) *harness.Agent {
@@ -213,10 +213,10 @@ func TestFaults(t *testing.T) {
 		if round >= len(all) {
 			f = all[random.IntN(len(all))]
 		}
-		mend := f.do(t, random, c)
+		repair := f.do(t, random, c)
 		recovery(t, a, f.name)
-		mend()
-		recovery(t, b, f.name+", mended")
+		repair()
+		recovery(t, b, f.name+", repaired")
 	}
 	a.finish(t)
 	b.finish(t)

@@ -123,7 +123,7 @@ func TestDemo(t *testing.T) {
 	}
 }
 
-func TestDemoForPeople(t *testing.T) {
+func TestDemoTextOutput(t *testing.T) {
 	harness.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
 	d := start(t, "--bulk-jobs", "20", "--service", "10", "--slots", "2", "--quiet-tenants", "2")
@@ -421,7 +421,7 @@ func TestDemoOfAWhale(t *testing.T) {
 		t.Errorf("it ended as:\n%s", &d.out)
 	}
 	if m.Reason != "whale" || m.Actor != "control" || r.After <= 0 || !strings.Contains(r.Detected, " consecutive hours (the whale threshold is 6) (hours of ") {
-		t.Errorf("it was not control that found it by what was measured:\n%s", &d.out)
+		t.Errorf("the control plane did not detect the whale from its usage:\n%s", &d.out)
 	}
 	for _, period := range []string{"before", "during", "after"} {
 		if p := r.Periods[period]; p["whale"].Rate <= 0 || p["neighbours"].Rate <= 0 {

@@ -24,7 +24,7 @@ func TestDemotion(t *testing.T) {
 	conn := c.Conn("admin")
 	placements := fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	m := newMoves(t, c, "whale")
-	m.forGood(dedicated)
+	m.migrateAndComplete(dedicated)
 	before := m.now()
 
 	const need, little, enough = 1, 1, 4 // of which less than three quarters may be filled
@@ -44,7 +44,7 @@ func TestDemotion(t *testing.T) {
 	if plan, code := m.plan(pool); code != 0 || strings.Contains(plan, "FAIL") || !strings.Contains(plan, "would be filled to") {
 		t.Errorf("to a pool that it fits in: exit code %d\n%s", code, plan)
 	}
-	m.forGood(pool)
+	m.migrateAndComplete(pool)
 	if home := homeOf(t, placements, "whale"); home != pool {
 		t.Errorf("whale is at home in %s", home)
 	}
@@ -54,9 +54,9 @@ func TestDemotion(t *testing.T) {
 	whale.finish(t)
 }
 
-// forGood migrates the tenant and completes the migration. It skips the canary, because one class
-// has no jobs.
-func (m *moves) forGood(target string) {
+// migrateAndComplete migrates the tenant and completes the migration. It skips the canary, because
+// one class has no jobs.
+func (m *moves) migrateAndComplete(target string) {
 	m.tb.Helper()
 	options := quick()
 	options.CanaryJobs = new(int64)

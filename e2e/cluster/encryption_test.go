@@ -77,7 +77,7 @@ func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
 	}
 }
 
-// encryptionJobsEnv says how many jobs of the smallest size each round of the benchmark runs.
+// encryptionJobsEnv sets the number of smallest jobs in each round of the benchmark.
 const encryptionJobsEnv = "FAIRLEAD_ENCRYPTION_JOBS"
 
 // BenchmarkEncryption runs the same jobs, each with a result as large as its payload, through two

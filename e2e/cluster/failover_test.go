@@ -46,5 +46,5 @@ func TestFailoverTimes(t *testing.T) {
 	}
 	a.finish(t)
 	b.finish(t)
-	b.unharmed(t)
+	b.wantUnaffected(t)
 }

@@ -23,24 +23,24 @@ var healingSoak = flag.Bool("healing.soak", false,
 // healTimeout is far more than any healing takes.
 const healTimeout = 3 * time.Minute
 
-// ward is a cluster whose disks the test destroys.
-type ward struct {
+// healingCluster is a cluster whose disks the test destroys.
+type healingCluster struct {
 	*harness.Cluster
 	t     *testing.T
 	admin *client.Conn
 }
 
-func newWard(t *testing.T, cfg harness.ClusterConfig) *ward {
+func newHealingCluster(t *testing.T, cfg harness.ClusterConfig) *healingCluster {
 	t.Helper()
 	harness.NeedCluster(t)
 	t.Parallel()
 	cfg.Tenants = []string{"acme"}
 	cfg.Env = []string{"FAIRLEAD_AGENT_REPLACE_AFTER=5s"}
 	c := harness.StartCluster(t, cfg)
-	return &ward{c, t, c.Conn("admin")}
+	return &healingCluster{c, t, c.Conn("admin")}
 }
 
-func (w *ward) destroy(a *harness.Agent) {
+func (w *healingCluster) destroy(a *harness.Agent) {
 	w.t.Helper()
 	a.Process.Kill()
 	if err := os.RemoveAll(w.Dir(a.Name)); err != nil {
@@ -49,7 +49,7 @@ func (w *ward) destroy(a *harness.Agent) {
 }
 
 // whole waits until a group has exactly three responding voters that all satisfy ok.
-func (w *ward) whole(cellName string, ok func(*fairleadv1.Peer) bool) (peers []*fairleadv1.Peer) {
+func (w *healingCluster) whole(cellName string, ok func(*fairleadv1.Peer) bool) (peers []*fairleadv1.Peer) {
 	w.t.Helper()
 	harness.Eventually(w.t, healTimeout, fmt.Sprintf("group %q has three voters", cellName), func() bool {
 		harness.Pause(w.t, 100*time.Millisecond)
@@ -68,7 +68,7 @@ func anyPeer(*fairleadv1.Peer) bool        { return true }
 func rejoinedPeer(p *fairleadv1.Peer) bool { return p.GetIncarnation() != "" }
 
 // settle waits until every replica has reported its log, and has everything that was accepted.
-func (w *ward) settle(cellName string) {
+func (w *healingCluster) settle(cellName string) {
 	w.t.Helper()
 	var last uint64
 	for _, p := range w.whole(cellName, anyPeer) {
@@ -82,7 +82,7 @@ func (w *ward) settle(cellName string) {
 }
 
 // replace destroys a replica for good, and waits for a standby to take its place.
-func (w *ward) replace(cellName, name string) {
+func (w *healingCluster) replace(cellName, name string) {
 	w.t.Helper()
 	began := time.Now()
 	w.destroy(w.Agent(name))
@@ -92,7 +92,7 @@ func (w *ward) replace(cellName, name string) {
 
 // The runbook for one lost disk: the agent restarts empty, or a standby replaces it.
 func TestOneLostDiskHeals(t *testing.T) {
-	w := newWard(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1})
+	w := newHealingCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1})
 	l := startLoad(t, w.Cluster, "acme", pool, 1, 1, 1)
 	w.settle(pool)
 	w.replace(pool, w.Replicas(pool)[0].Name)
@@ -108,7 +108,7 @@ func TestOneLostDiskHeals(t *testing.T) {
 }
 
 func TestCellFromStandbys(t *testing.T) {
-	w := newWard(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 1}, Standbys: 3})
+	w := newHealingCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 1}, Standbys: 3})
 	for _, a := range w.Agents(launch.RoleStandby) {
 		a.Healthy()
 	}
@@ -122,7 +122,7 @@ func TestCellFromStandbys(t *testing.T) {
 
 // loseQuorum is the runbook for two lost disks of three. One lost replica then returns with its old
 // log after all, and the other with an empty disk.
-func (w *ward) loseQuorum(cellName string, agents []*harness.Agent, flags ...string) {
+func (w *healingCluster) loseQuorum(cellName string, agents []*harness.Agent, flags ...string) {
 	t := w.t
 	t.Helper()
 	job, err := w.Client("acme").Submit(t.Context(), rescuedJob(0))
@@ -164,12 +164,12 @@ func (w *ward) loseQuorum(cellName string, agents []*harness.Agent, flags ...str
 }
 
 func TestRecoverACell(t *testing.T) {
-	w := newWard(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}})
+	w := newHealingCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}})
 	w.loseQuorum(pool, w.Replicas(pool), "--cell", pool)
 }
 
 func TestRecoverTheControlPlane(t *testing.T) {
-	w := newWard(t, harness.ClusterConfig{Cells: map[string]int{pool: 1}})
+	w := newHealingCluster(t, harness.ClusterConfig{Cells: map[string]int{pool: 1}})
 	agents := w.Agents(launch.RoleControl)
 	w.loseQuorum("", agents, "--control", agents[0].API(), "--tls-dir", w.TLSDir(agents[0].Name))
 }
@@ -178,7 +178,7 @@ func TestEveryAgentIsDestroyedInTurn(t *testing.T) {
 	if !*healingSoak {
 		t.Skip("it takes minutes: pass -healing.soak")
 	}
-	w := newWard(t, harness.ClusterConfig{Cells: map[string]int{pool: 3}, Standbys: 6})
+	w := newHealingCluster(t, harness.ClusterConfig{Cells: map[string]int{pool: 3}, Standbys: 6})
 	l := startLoad(t, w.Cluster, "acme", pool, 2, 1, 1)
 	w.settle(pool)
 	for _, a := range slices.Concat(w.Agents(launch.RoleControl), w.Replicas(pool)) {
@@ -199,7 +199,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 	if !*healingSoak {
 		t.Skip("it takes ten minutes: pass -healing.soak")
 	}
-	w := newWard(t, harness.ClusterConfig{
+	w := newHealingCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 3}, Standbys: 1, Lifetime: 2 * time.Minute,
 	})
 	l := startLoad(t, w.Cluster, "acme", pool, 3, 1, 1)

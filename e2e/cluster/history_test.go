@@ -25,15 +25,15 @@ const (
 
 func (v verb) String() string { return [...]string{"submit", "grant", "succeed", "cancel", "get"}[v] }
 
-// asked is an operation's input.
-type asked struct {
+// callInput is an operation's input.
+type callInput struct {
 	verb  verb
 	key   string // the job's idempotency key: histories are checked per key
 	token string // of a grant or a success
 }
 
-// told is an operation's output.
-type told struct {
+// callOutput is an operation's output.
+type callOutput struct {
 	unknown bool   // it may have taken effect, then or later
 	refused bool   // it certainly did not, because of the job's state: a stale token, a terminal state
 	absent  bool   // there was no such job
@@ -49,7 +49,7 @@ type job struct {
 }
 
 // step returns the possible states after an operation, or none if its response is impossible.
-func step(was job, in asked, out told) []job {
+func step(was job, in callInput, out callOutput) []job {
 	after, ok := was, false
 	switch in.verb {
 	case verbSubmit:
@@ -57,7 +57,7 @@ func step(was job, in asked, out told) []job {
 		if was.id == "" {
 			after.id = out.job
 			if out.unknown {
-				after.id = "?" // the id is learnt by whoever asks next
+				after.id = "?" // the next response reveals the ID
 			}
 		}
 	case verbGrant:
@@ -76,7 +76,7 @@ func step(was job, in asked, out told) []job {
 	return outcomes(was, after, ok, in, out)
 }
 
-func stepGet(was job, out told) []job {
+func stepGet(was job, out callOutput) []job {
 	live := out.state == "live" && was.end == "" || out.state != "live" && out.state == was.end
 	switch {
 	case out.unknown:
@@ -91,7 +91,7 @@ func stepGet(was job, out told) []job {
 	return nil
 }
 
-func outcomes(was, after job, ok bool, in asked, out told) []job {
+func outcomes(was, after job, ok bool, in callInput, out callOutput) []job {
 	switch {
 	case out.unknown && ok && after != was:
 		return []job{was, after}
@@ -108,7 +108,7 @@ func outcomes(was, after job, ok bool, in asked, out told) []job {
 	case ok:
 		return []job{after}
 	case in.verb == verbSucceed && was.end == "succeeded" && was.token == in.token:
-		return []job{was} // repeated, and told the same again
+		return []job{was} // a retry gets the same response
 	default:
 		return nil
 	}
@@ -154,16 +154,16 @@ func model() porcupine.Model {
 }
 
 // These adapters convert the checker's untyped values.
-func inputOf(v any) asked {
-	in, ok := v.(asked)
+func inputOf(v any) callInput {
+	in, ok := v.(callInput)
 	if !ok {
 		panic(fmt.Sprintf("an operation's input is a %T", v))
 	}
 	return in
 }
 
-func outputOf(v any) told {
-	out, ok := v.(told)
+func outputOf(v any) callOutput {
+	out, ok := v.(callOutput)
 	if !ok {
 		panic(fmt.Sprintf("an operation's output is a %T", v))
 	}
@@ -193,7 +193,7 @@ func (h *history) now() int64 { return int64(time.Since(h.begin)) }
 
 // note records an operation that began at call and ends now. One with an unknown outcome may take
 // effect at any later time.
-func (h *history) note(client int, call int64, in asked, out told) {
+func (h *history) note(client int, call int64, in callInput, out callOutput) {
 	end := h.now()
 	if out.unknown {
 		end = 1 << 62
@@ -203,7 +203,8 @@ func (h *history) note(client int, call int64, in asked, out told) {
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Call: call, Output: out, Return: end})
 }
 
-// checkTimeout bounds the search. A history that it leaves undecided fails the test: nothing was shown.
+// checkTimeout bounds the search. A history that it leaves undecided fails the test: nothing was
+// shown.
 const checkTimeout = 2 * time.Minute
 
 // check fails the test unless the model explains the history.
@@ -233,34 +234,34 @@ func TestHistoryModel(t *testing.T) {
 	const key = "k"
 	type op struct {
 		call, end int64
-		in        asked
-		out       told
+		in        callInput
+		out       callOutput
 	}
-	submit := op{0, 10, asked{verb: verbSubmit, key: key}, told{job: "j"}}
+	submit := op{0, 10, callInput{verb: verbSubmit, key: key}, callOutput{job: "j"}}
 	grant := func(at int64, token string) op {
-		return op{at, at + 5, asked{verb: verbGrant, key: key, token: token}, told{job: "j"}}
+		return op{at, at + 5, callInput{verb: verbGrant, key: key, token: token}, callOutput{job: "j"}}
 	}
-	succeed := func(at int64, token string, out told) op {
-		return op{at, at + 5, asked{verb: verbSucceed, key: key, token: token}, out}
+	succeed := func(at int64, token string, out callOutput) op {
+		return op{at, at + 5, callInput{verb: verbSucceed, key: key, token: token}, out}
 	}
 	get := func(at int64, state string) op {
-		return op{at, at + 5, asked{verb: verbGet, key: key}, told{job: "j", state: state}}
+		return op{at, at + 5, callInput{verb: verbGet, key: key}, callOutput{job: "j", state: state}}
 	}
 	for name, c := range map[string]struct {
 		ops  []op
 		want bool
 	}{
-		"a life":                   {[]op{submit, grant(20, "1"), succeed(30, "1", told{}), get(40, "succeeded")}, true},
-		"a second job for the key": {[]op{submit, {20, 30, asked{verb: verbSubmit, key: key}, told{job: "k"}}}, false},
-		"lost":                     {[]op{submit, {20, 30, asked{verb: verbGet, key: key}, told{absent: true}}}, false},
-		"a stale read":             {[]op{submit, grant(20, "1"), succeed(30, "1", told{}), get(40, "live")}, false},
-		"a stale token accepted":   {[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", told{})}, false},
-		"a stale token refused":    {[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", told{refused: true})}, true},
-		"two ends":                 {[]op{submit, grant(20, "1"), succeed(30, "1", told{}), {40, 45, asked{verb: verbCancel, key: key}, told{}}}, false},
-		"run after the end":        {[]op{submit, grant(20, "1"), succeed(30, "1", told{}), grant(40, "2")}, false},
-		"unknown, and it did":      {[]op{submit, grant(20, "1"), succeed(30, "1", told{unknown: true}), get(40, "succeeded")}, true},
-		"unknown, and it did not":  {[]op{submit, grant(20, "1"), succeed(30, "1", told{unknown: true}), get(40, "live")}, true},
-		"unknown submission found": {[]op{{0, 10, asked{verb: verbSubmit, key: key}, told{unknown: true}}, get(20, "live")}, true},
+		"a life":                   {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), get(40, "succeeded")}, true},
+		"a second job for the key": {[]op{submit, {20, 30, callInput{verb: verbSubmit, key: key}, callOutput{job: "k"}}}, false},
+		"lost":                     {[]op{submit, {20, 30, callInput{verb: verbGet, key: key}, callOutput{absent: true}}}, false},
+		"a stale read":             {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), get(40, "live")}, false},
+		"a stale token accepted":   {[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{})}, false},
+		"a stale token refused":    {[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{refused: true})}, true},
+		"two ends":                 {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), {40, 45, callInput{verb: verbCancel, key: key}, callOutput{}}}, false},
+		"run after the end":        {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), grant(40, "2")}, false},
+		"unknown, and it did":      {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}), get(40, "succeeded")}, true},
+		"unknown, and it did not":  {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}), get(40, "live")}, true},
+		"unknown submission found": {[]op{{0, 10, callInput{verb: verbSubmit, key: key}, callOutput{unknown: true}}, get(20, "live")}, true},
 	} {
 		h := newHistory()
 		for i, o := range c.ops {

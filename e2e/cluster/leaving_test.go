@@ -108,8 +108,8 @@ func echoReport(leased *fairleadv1.LeaseResponse) *fairleadv1.ReportRequest {
 	return report
 }
 
-// A tenant is deleted while it submits and moves, with a replica away and control's leader killed.
-// The receipt waits for that replica, and once it is finished no file has the tenant's data.
+// A tenant is deleted while it submits and migrates, with one replica down and the control plane's
+// leader killed. The receipt waits for that replica, and then no file has the tenant's data.
 func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

@@ -29,13 +29,15 @@ const (
 	keyLabel  = "key"
 	// callTimeout bounds one call: more than a gateway parks it for.
 	callTimeout = 8 * time.Second
-	// leaseDuration is what a job waits whose grant or outcome was lost: far longer than an election.
+	// leaseDuration is the delay of a job whose grant or outcome was lost. It far exceeds an
+	// election.
 	leaseDuration = 10 * time.Second
 	// idle is between two calls of one caller: the histories are to be long in time, not in operations.
 	idle = 20 * time.Millisecond
 )
 
-// load submits, runs, looks at and cancels jobs of one tenant, and records what it was told. It repeats nothing by itself but submissions.
+// load submits, runs, reads and cancels one tenant's jobs, and records the responses. It retries
+// only submissions.
 type load struct {
 	tb     testing.TB
 	tenant string
@@ -65,8 +67,8 @@ func startLoad(tb testing.TB, c *harness.Cluster, tenant, cellName string, seed 
 	return startLoadIn(tb, c, newHistory(), tenant, cellName, seed, submitters, workers)
 }
 
-// startLoadIn is startLoad for a tenant that shares its cell with another: either's workers run both's jobs, so that their history is one. All of its loads
-// have to end before any finishes.
+// startLoadIn is startLoad for tenants that share a cell. Their workers run each other's jobs, so
+// they share a history. Call end on all of its loads before calling finish on any.
 func startLoadIn(tb testing.TB, c *harness.Cluster, h *history, tenant, cellName string, seed uint64, submitters, workers int) *load {
 	tb.Helper()
 	dial := func(key string) *client.Conn {
@@ -127,25 +129,25 @@ func (l *load) workAt(tb testing.TB, c *harness.Cluster, cellName string, worker
 	l.startWorkers(conn, 2000, workers)
 }
 
-// end stops the callers, and waits for what they have under way.
+// end stops the callers and waits for their calls in flight.
 func (l *load) end() {
 	l.stop()
 	l.done.Wait()
 }
 
-// told returns what an error says of a call's effect.
-func outcomeOf(err error) (out told, again bool) {
+// callOutput derives a call's outcome from its error.
+func outcomeOf(err error) (out callOutput, again bool) {
 	switch r := rejection.From(err); {
 	case err == nil:
-		return told{}, false
+		return callOutput{}, false
 	case r.GetReason() == rejection.ReasonNotApplied:
-		return told{refused: true}, true
+		return callOutput{refused: true}, true
 	case connect.CodeOf(err) == connect.CodeNotFound:
-		return told{absent: true}, false
+		return callOutput{absent: true}, false
 	case r.GetReason() == "WRONG_STATE", r.GetReason() == "LEASE_STALE":
-		return told{refused: true}, false
+		return callOutput{refused: true}, false
 	default:
-		return told{unknown: true}, true
+		return callOutput{unknown: true}, true
 	}
 }
 
@@ -160,7 +162,7 @@ func (l *load) count(err error) {
 	}
 }
 
-// submit is an application: one job after the other, with some looks and cancellations.
+// submit submits one job at a time, and reads or cancels some of them.
 func (l *load) submit(ctx context.Context, caller int) {
 	random := rand.New(rand.NewPCG(l.seed, uint64(caller)))
 	for n := 0; ctx.Err() == nil; n++ {
@@ -179,7 +181,8 @@ func (l *load) submit(ctx context.Context, caller int) {
 	}
 }
 
-// submitUntilKnown repeats a submission with its key until it is known what became of it; empty when ctx ends before.
+// submitUntilKnown retries a submission until its outcome is known. It returns "" if ctx ends
+// first.
 func (l *load) submitUntilKnown(ctx context.Context, caller int, key string) string {
 	for ctx.Err() == nil {
 		call := l.history.now()
@@ -188,7 +191,7 @@ func (l *load) submitUntilKnown(ctx context.Context, caller int, key string) str
 		out, again := outcomeOf(err)
 		out.job = id
 		if !out.refused {
-			l.history.note(caller, call, asked{verb: verbSubmit, key: key}, out)
+			l.history.note(caller, call, callInput{verb: verbSubmit, key: key}, out)
 		}
 		if err == nil {
 			l.mu.Lock()
@@ -229,7 +232,7 @@ func (l *load) get(ctx context.Context, caller int, key, id string) {
 		return // a look that saw nothing says nothing
 	}
 	out.job, out.state = id, stateOf(resp.GetJob().GetState())
-	l.history.note(caller, call, asked{verb: verbGet, key: key}, out)
+	l.history.note(caller, call, callInput{verb: verbGet, key: key}, out)
 }
 
 func stateOf(s fairleadv1.JobState) string {
@@ -253,7 +256,7 @@ func (l *load) cancel(ctx context.Context, caller int, key, id string) {
 		out.refused = true
 	}
 	out.job = id
-	l.history.note(caller, call, asked{verb: verbCancel, key: key}, out)
+	l.history.note(caller, call, callInput{verb: verbCancel, key: key}, out)
 }
 
 // work is a worker: it leases, and reports success.
@@ -282,7 +285,7 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 		if key := j.GetLabels()[keyLabel]; key != "" && !strings.HasPrefix(key, probePrefix) {
 			checkPayload(l.tb, j.GetPayload(), key, storedBytes)
 		}
-		l.noteRun(caller, call, asked{verb: verbGrant, key: j.GetLabels()[keyLabel], token: j.GetToken()}, told{job: j.GetJobId()})
+		l.noteRun(caller, call, callInput{verb: verbGrant, key: j.GetLabels()[keyLabel], token: j.GetToken()}, callOutput{job: j.GetJobId()})
 		report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
 			JobId: j.GetJobId(), Token: j.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
 		})
@@ -298,22 +301,22 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 			out.refused = true
 		}
 		if rejection.From(err).GetReason() == rejection.ReasonNotApplied {
-			continue // nobody was told anything: the lease expires
+			continue // any lost lease expires
 		}
 		out.job = j.GetJobId()
-		l.noteRun(caller, call, asked{verb: verbSucceed, key: j.GetLabels()[keyLabel], token: j.GetToken()}, out)
+		l.noteRun(caller, call, callInput{verb: verbSucceed, key: j.GetLabels()[keyLabel], token: j.GetToken()}, out)
 	}
 	return len(report.Outcomes)
 }
 
-// noteRun records what happened to a job whose submission was recorded: a probe's was not.
-func (l *load) noteRun(caller int, call int64, in asked, out told) {
+// noteRun records an operation on a job, unless the job is a probe.
+func (l *load) noteRun(caller int, call int64, in callInput, out callOutput) {
 	if !strings.HasPrefix(in.key, probePrefix) {
 		l.history.note(caller, call, in, out)
 	}
 }
 
-// probePrefix begins the keys of submissions that only find out whether there is somebody to take them.
+// probePrefix starts the idempotency keys of submissions that only test availability.
 const probePrefix = "probe-"
 
 // rest waits a moment, which is part of the load.
@@ -326,14 +329,15 @@ func rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-// unharmed checks that the calls of a tenant whose cell nothing happened to did not fail.
-func (l *load) unharmed(tb testing.TB) {
+// wantUnaffected checks that the calls of a tenant whose cell nothing happened to did not fail.
+func (l *load) wantUnaffected(tb testing.TB) {
 	tb.Helper()
-	checkUnharmed(tb, "calls to a cell that nothing happened to", l.errs.Load(), l.calls.Load())
+	checkFewFailures(tb, "calls to a cell that nothing happened to", l.errs.Load(), l.calls.Load())
 }
 
-// checkUnharmed checks that at most one call in a thousand failed; one in all where there are fewer, for a machine that has two cores for all of this.
-func checkUnharmed(tb testing.TB, what string, failed, calls int64) {
+// checkFewFailures allows one failed call in a thousand, and at least one, because the machine may
+// be busy.
+func checkFewFailures(tb testing.TB, what string, failed, calls int64) {
 	tb.Helper()
 	const perMille = 1000
 	if calls == 0 || failed > max(1, calls/perMille) {
@@ -341,7 +345,8 @@ func checkUnharmed(tb testing.TB, what string, failed, calls int64) {
 	}
 }
 
-// finish stops the load, runs what is left, and checks that every job that was accepted has ended, once, and that the history is linearizable.
+// finish stops the load and drains the backlog. It checks that every accepted job finished once and
+// that the history is linearizable.
 func (l *load) finish(tb testing.TB) {
 	tb.Helper()
 	l.end()
@@ -353,13 +358,13 @@ func (l *load) finish(tb testing.TB) {
 	for _, k := range keys {
 		left[k] = true
 	}
-	const finishTimeout = 90 * time.Second // a lease that nobody holds any more expires first
+	const finishTimeout = 90 * time.Second // orphaned leases must expire first
 	harness.Eventually(tb, finishTimeout, fmt.Sprintf("all %d accepted jobs of %s have ended", len(keys), l.tenant), func() bool {
 		for _, at := range l.pools {
 			l.workOnce(ctx, at, 9999)
 		}
 		for k := range left {
-			state, err := l.look(ctx, k)
+			state, err := l.recordGet(ctx, k)
 			if err != nil || state == "live" {
 				return false
 			}
@@ -371,15 +376,15 @@ func (l *load) finish(tb testing.TB) {
 	l.history.check(tb)
 }
 
-// look records a get of a job.
-func (l *load) look(ctx context.Context, key string) (string, error) {
+// recordGet reads a job and records the call.
+func (l *load) recordGet(ctx context.Context, key string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	id := l.acked[key]
 	call := l.history.now()
 	resp, err := l.jobs.GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id})
 	if connect.CodeOf(err) == connect.CodeNotFound {
-		l.history.note(0, call, asked{verb: verbGet, key: key}, told{absent: true})
+		l.history.note(0, call, callInput{verb: verbGet, key: key}, callOutput{absent: true})
 		return "absent", nil
 	}
 	if err != nil {
@@ -389,7 +394,7 @@ func (l *load) look(ctx context.Context, key string) (string, error) {
 		checkPayload(l.tb, resp.GetJob().GetPayload(), key, storedBytes)
 	}
 	state := stateOf(resp.GetJob().GetState())
-	l.history.note(0, call, asked{verb: verbGet, key: key}, told{job: id, state: state})
+	l.history.note(0, call, callInput{verb: verbGet, key: key}, callOutput{job: id, state: state})
 	return state, nil
 }
 

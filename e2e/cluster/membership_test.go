@@ -32,7 +32,7 @@ func TestMembershipHeals(t *testing.T) {
 		return out
 	}
 	alive := func() bool { return strings.Contains(state(), "alive") }
-	harness.Eventually(t, time.Minute, "everybody is a member", alive)
+	harness.Eventually(t, time.Minute, "every agent is a member", alive)
 	for _, o := range others {
 		away.Host.Cut(o.Host)
 	}

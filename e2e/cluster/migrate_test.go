@@ -38,7 +38,7 @@ type moves struct {
 	c      *harness.Cluster
 	tenant string
 	client fairleadv1connect.MigrationServiceClient
-	within time.Duration // what a step may take
+	within time.Duration // the timeout of a step
 	pauses []time.Duration
 }
 
@@ -140,9 +140,9 @@ func (m *moves) cutOver() {
 	}
 }
 
-// thereAndBack migrates the tenant and reverses the migration. It returns the time from the command
-// until the source serves and the target is wiped.
-func (m *moves) thereAndBack(target string) time.Duration {
+// migrateAndReverse migrates the tenant and reverses the migration. It returns the time from the
+// command until the source serves and the target is wiped.
+func (m *moves) migrateAndReverse(target string) time.Duration {
 	m.tb.Helper()
 	m.start(target)
 	m.cutOver()
@@ -165,7 +165,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 
 	var reverses []time.Duration
 	for range numberOf(t, movesEnv, 1) {
-		reverses = append(reverses, m.thereAndBack(dedicated).Round(time.Millisecond))
+		reverses = append(reverses, m.migrateAndReverse(dedicated).Round(time.Millisecond))
 	}
 	slices.Sort(reverses)
 	t.Logf("reversed and cleaned up after %v", reverses)
@@ -181,7 +181,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 	quiet.end()
 	whale.finish(t)
 	quiet.finish(t)
-	quiet.unharmed(t)
+	quiet.wantUnaffected(t)
 	slices.Sort(m.pauses)
 	t.Logf("pauses of a class: p50 %v, p99 %v of %d", m.pauses[len(m.pauses)/2], m.pauses[len(m.pauses)*99/100], len(m.pauses))
 	for _, p := range m.pauses {
@@ -263,7 +263,7 @@ func (m *moves) undo() {
 
 // A source that is suspended during the fence accepts nothing when it resumes. Calls in flight are
 // retried at the lane's new owner.
-func TestMigrationWithASourceThatStandsStill(t *testing.T) {
+func TestMigrationWithSuspendedSource(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	c := whaleCluster(t, nil, 1)

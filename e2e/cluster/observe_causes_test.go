@@ -60,7 +60,7 @@ func TestEachCause(t *testing.T) {
 	doomed.Kill()
 	submitCopies(t, s.Conn("own-limit"), "capped", 300)
 	unserved := s.submit("no-worker", "new")
-	s.submit("peer0", "new") // what one tenant alone asks for may be misspelt
+	s.submit("peer0", "new") // an operation of only one tenant counts as misspelt
 	s.submit("unknown-operation", "typo")
 	behind := s.submit("neighbour", "op")
 
@@ -144,10 +144,10 @@ func (s scene) checkNames(job string) {
 	own += s.as("neighbour", "job", "explain", job, "-o=json")
 	s.t.Log(operator)
 	if !strings.Contains(operator, "hog (") {
-		s.t.Error("the operator is not told of hog")
+		s.t.Error("the operator's view does not name hog")
 	}
 	if !strings.Contains(own, "slots used by other tenants") || strings.Contains(own, "hog") {
-		s.t.Error("the tenant is not told of its wait, or is told of hog")
+		s.t.Error("the tenant's view lacks its wait, or names hog")
 	}
 }
 

@@ -47,7 +47,7 @@ func dialWorkers(tb testing.TB, c *harness.Cluster, cellName string) fairleadv1c
 }
 
 // damageLog overwrites one byte of a text in the log of a running agent.
-func damageLog(t *testing.T, w *ward, a *harness.Agent, text string) {
+func damageLog(t *testing.T, w *healingCluster, a *harness.Agent, text string) {
 	t.Helper()
 	for _, path := range markedFiles(t, w.Cluster, text) {
 		if !strings.HasPrefix(path, w.Dir(a.Name)+string(filepath.Separator)) {
@@ -68,7 +68,7 @@ func damageLog(t *testing.T, w *ward, a *harness.Agent, text string) {
 // standby replaces the replica.
 func TestDamagedPayloadHeals(t *testing.T) {
 	const key, exitStorage = "a-payload-to-damage", 74
-	w := newWard(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1})
+	w := newHealingCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1})
 	_, err := dialJobs(t, w.ClientConfig("acme")).Submit(t.Context(), &fairleadv1.SubmitRequest{
 		Job: &fairleadv1.JobSpec{
 			Operation: operation, Payload: payloadOf(key, storedBytes),

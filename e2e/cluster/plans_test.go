@@ -108,7 +108,7 @@ func BenchmarkPlans(b *testing.B) {
 		}
 		return manifestFile(b, string(text))
 	}
-	text := []byte("tenants:\n- {id: zulu, plan: p0}\n") // the last that its cell is told of
+	text := []byte("tenants:\n- {id: zulu, plan: p0}\n") // sent to its cell last
 	for i := range n - 1 {
 		text = fmt.Appendf(text, "- {id: tenant-%d, plan: p%d}\n", i, i%5)
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// rescue is a cluster whose pool is lost, with a saved state of it.
-type rescue struct {
+// restoreFixture is a cluster whose pool is lost, with a saved state of it.
+type restoreFixture struct {
 	*harness.Cluster
 	t    *testing.T
 	file string
@@ -27,13 +27,13 @@ type rescue struct {
 
 const rescueCell, rescuedJobs = "cell-b", 400
 
-// restore runs the command, and returns all that it said.
-func (r *rescue) restore(flags ...string) string {
+// restore runs the command and returns its output.
+func (r *restoreFixture) restore(flags ...string) string {
 	args := append([]string{"cluster", "snapshot", "restore", r.file, "--cell", rescueCell, "--yes"}, flags...)
 	return fmt.Sprint(r.TryCLI(nil, args...))
 }
 
-func (r *rescue) want(got string, parts ...string) {
+func (r *restoreFixture) want(got string, parts ...string) {
 	r.t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(got, part) {
@@ -42,7 +42,7 @@ func (r *rescue) want(got string, parts ...string) {
 	}
 }
 
-func (r *rescue) wantJobs(tenant string, want int64) {
+func (r *restoreFixture) wantJobs(tenant string, want int64) {
 	r.t.Helper()
 	if n, err := r.Client(tenant).Count(r.t.Context(), client.Filter{}); err != nil || n != want {
 		r.t.Fatalf("%s has %d jobs, want %d: %v", tenant, n, want, err)
@@ -59,15 +59,15 @@ func rescuedJob(i int) client.Job {
 	return job
 }
 
-// newRescue saves the pool with jobs of acme and globex, and then adds a job and a tenant to it.
-// All three are pinned to the pool.
-func newRescue(t *testing.T) *rescue {
+// newRestoreFixture saves the pool with jobs of acme and globex, and then adds a job and a tenant
+// to it. All three are pinned to the pool.
+func newRestoreFixture(t *testing.T) *restoreFixture {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 1, rescueCell: 1}, Tenants: []string{"acme", "globex"},
 		Placed: map[string]string{"acme": pool, "globex": pool},
 	})
-	r := &rescue{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
+	r := &restoreFixture{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
 	jobs := make([]client.Job, rescuedJobs)
 	for i := range jobs {
 		jobs[i] = rescuedJob(i)
@@ -88,7 +88,7 @@ func newRescue(t *testing.T) *rescue {
 func TestRestoreOfALostCell(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel() // it mostly waits for control to miss the cell
-	r := newRescue(t)
+	r := newRestoreFixture(t)
 	r.want(fmt.Sprint(r.TryCLI(nil, "cluster", "snapshot", "restore", r.file, "--dry-run")),
 		"exit status 2", "is a snapshot of a cell")
 	r.want(r.restore(), "exit status 4", "where its jobs would also run")
@@ -146,7 +146,7 @@ func TestRestoreEndsAMoveIntoTheLostCell(t *testing.T) {
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
 	m.until(fairleadv1.MigrationState_MIGRATION_STATE_DRAINING)
 
-	r := &rescue{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "dedicated.snap")}
+	r := &restoreFixture{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "dedicated.snap")}
 	jobs, err := c.Client("acme").Count(t.Context(), client.Filter{})
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +159,7 @@ func TestRestoreEndsAMoveIntoTheLostCell(t *testing.T) {
 }
 
 // onceMissed repeats the command until control has missed the lost cell for long enough.
-func (r *rescue) onceMissed(flags ...string) (said string) {
+func (r *restoreFixture) onceMissed(flags ...string) (said string) {
 	harness.Eventually(r.t, moveTimeout, "control misses the cell", func() bool {
 		harness.Pause(r.t, 250*time.Millisecond)
 		said = r.restore(flags...)
@@ -168,8 +168,8 @@ func (r *rescue) onceMissed(flags ...string) (said string) {
 	return said
 }
 
-// badFiles gives the command control's state, and a file with a wrong byte.
-func (r *rescue) badFiles() {
+// badFiles passes the command a control plane snapshot and a corrupt file.
+func (r *restoreFixture) badFiles() {
 	r.t.Helper()
 	other := *r
 	other.file = filepath.Join(r.t.TempDir(), "other.snap")
@@ -189,7 +189,7 @@ func (r *rescue) badFiles() {
 
 // interruptInPlace starts globex empty in the new cell, and leaves a restore into it half done:
 // once to be aborted, and once for the next run to find.
-func (r *rescue) interruptInPlace() {
+func (r *restoreFixture) interruptInPlace() {
 	r.t.Helper()
 	conn, ctx := r.Conn("admin"), r.t.Context()
 	restores := fairleadv1connect.NewRestoreServiceClient(conn.HTTP, conn.URL, conn.Options...)

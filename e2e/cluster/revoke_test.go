@@ -17,7 +17,7 @@ import (
 
 // Within 5 s every gateway rejects a revoked API key and closes its open calls. The key stays
 // revoked when the control plane is restored from an earlier backup.
-func TestRevokedKeysDie(t *testing.T) {
+func TestRevokedKeysStopWorking(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{"cell-a": 1}, Gateways: 2, Tenants: []string{"acme"}})
 	var key struct {
@@ -65,7 +65,7 @@ func TestRevokedKeysDie(t *testing.T) {
 	}
 	c.CLI(nil, "cluster", "snapshot", "restore", backup, "--dry-run")
 	c.CLI(nil, "cluster", "snapshot", "restore", backup, "--yes")
-	harness.Pause(t, 3*time.Second) // gateways are told anew
+	harness.Pause(t, 3*time.Second) // gateways receive the restored state
 	for _, g := range []string{"gateway-1", "gateway-2"} {
 		if err := poll(g); connect.CodeOf(err) != connect.CodeUnauthenticated {
 			t.Errorf("after the restore %s answers a revoked key with %v", g, err)

@@ -142,7 +142,7 @@ func TestUpgradeAndBack(t *testing.T) {
 		u.lead(name)
 		recovery(t, acme, name+" led")
 		if c.Agent(name).Cell != "" {
-			variety(t, c, "acme", "cell-a")
+			addVariedState(t, c, "acme", "cell-a")
 		}
 	}
 	_, err := c.TryCLI(nil, "cluster", "upgrade", "--level", level, "--yes")

@@ -14,9 +14,9 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// variety adds jobs with every field and outcome, and policies of every kind. The resulting state
-// is stable for an hour.
-func variety(t *testing.T, c *harness.Cluster, tenant, cellName string) {
+// addVariedState adds jobs with every field and outcome, and policies of every kind. The resulting
+// state is stable for an hour.
+func addVariedState(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 	t.Helper()
 	c.CLI(nil, "tenant", "update", tenant, "--reservation", "interactive=1,batch=0.5", "--limit",
 		"900", "--running-max", "400",

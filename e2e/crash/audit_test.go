@@ -18,7 +18,7 @@ func durationOf(d time.Duration) *durationpb.Duration { return durationpb.New(d)
 // of sample finished jobs, or of all if sample is negative.
 func (l *load) audit(rng *rand.Rand, sample int) {
 	l.t.Helper()
-	acked, before := l.books.snapshot() // before the list: what is acknowledged or ends later may be missing from it
+	acked, before := l.books.snapshot() // first, because the list may miss later changes
 	listed := make(map[string]*fairleadv1.Job, len(acked))
 	for _, tenant := range tenants() {
 		keys := map[string]string{}
@@ -31,7 +31,7 @@ func (l *load) audit(rng *rand.Rand, sample int) {
 			}
 			keys[job.GetIdempotencyKey()] = job.GetId()
 			if l.books.find(tenant, job) == nil {
-				l.t.Errorf("tenant %s has job %s, which nobody submitted", tenant, job.GetId())
+				l.t.Errorf("tenant %s has job %s, which was never submitted", tenant, job.GetId())
 			}
 			listed[job.GetId()] = job
 		}
@@ -44,7 +44,7 @@ func (l *load) audit(rng *rand.Rand, sample int) {
 			continue
 		}
 		if before[e] || client.Ended(job.GetState()) {
-			l.books.saw(e, job, false)
+			l.books.recordFinished(e, job, false)
 			ended = append(ended, e)
 		}
 	}
@@ -68,7 +68,7 @@ func (l *load) auditResults(entries []*entry) {
 					l.t.Errorf("reading job %s: %v", e.id, err)
 					continue
 				}
-				l.books.saw(e, job, true)
+				l.books.recordFinished(e, job, true)
 			}
 		})
 	}

@@ -24,7 +24,7 @@ import (
 type disk struct {
 	t     *testing.T
 	at    string // where it is mounted
-	back  string // what it shows
+	back  string // the backing directory
 	trash string // removed files that a power cut brings back
 	lies  bool   // it answers every sync at once and does nothing
 

@@ -39,8 +39,7 @@ func smallDisk(t *testing.T, size string) string {
 	return dir
 }
 
-// submitUntilFull submits batches until one is refused for the disk, and returns how many jobs were
-// accepted.
+// submitUntilFull submits until the disk is full, and returns the number of accepted jobs.
 func submitUntilFull(t *testing.T, jobs fairleadv1connect.JobServiceClient) (accepted int) {
 	t.Helper()
 	payload := &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: fillingPayload}, ContentType: "application/octet-stream"}
@@ -108,7 +107,7 @@ func finishAll(t *testing.T, workers fairleadv1connect.WorkerServiceClient) (fin
 // TestFullDisk fills the disk with jobs, and then to the last byte with something else. The server
 // starts on it, takes the outcome of every job, and then new jobs.
 func TestFullDisk(t *testing.T) {
-	harness.NeedFull(t, "it waits for snapshots to give room back")
+	harness.NeedFull(t, "it waits for snapshots to free disk space")
 	t.Parallel()
 	disk := smallDisk(t, "192m")
 	server := harness.NewServer(t, harness.Config{
@@ -141,7 +140,7 @@ func TestFullDisk(t *testing.T) {
 	// The log gives back its old files with the next snapshot. The pause before it doubles, from 5 s on,
 	// after each one that gave back little.
 	const roomAgain = 2 * time.Minute
-	harness.Eventually(t, roomAgain, "the disk has room again", func() bool {
+	harness.Eventually(t, roomAgain, "the disk has free space again", func() bool {
 		s, err := server.Status(t.Context())
 		return err == nil && s.GetDisk() != nil && !s.GetDisk().GetFull()
 	})

@@ -22,7 +22,7 @@ func TestKilledServerLosesNothing(t *testing.T) {
 	ready := make([]time.Duration, loops)
 	harness.Eventually(t, 30*time.Second, "the worker has a stream", l.workerConn.Streaming)
 	for i := range loops {
-		l.underWay(rng)
+		l.awaitTraffic(rng)
 		workerToo := rng.IntN(3) == 0
 		if workerToo && rng.IntN(2) == 0 {
 			l.killWorker()
@@ -65,7 +65,7 @@ func TestTerminatedServerLosesNothing(t *testing.T) {
 	const rounds = 2
 	harness.Eventually(t, 30*time.Second, "the worker has a stream", l.workerConn.Streaming)
 	for range rounds {
-		l.underWay(rng)
+		l.awaitTraffic(rng)
 		began := time.Now()
 		// The server gives open requests 10 s; the rest is for a busy machine.
 		if code := server.Process().Terminate(20 * time.Second); code != 0 {
@@ -79,12 +79,12 @@ func TestTerminatedServerLosesNothing(t *testing.T) {
 	l.auditAll(rng)
 }
 
-// underWay waits until the current process has acknowledged submissions and outcomes, and then for
-// a random time.
-func (l *load) underWay(rng *rand.Rand) {
+// awaitTraffic waits until the current process has acknowledged submissions and outcomes, and then
+// for a random time.
+func (l *load) awaitTraffic(rng *rand.Rand) {
 	l.t.Helper()
 	acked, taken := l.books.counts()
-	harness.Eventually(l.t, 30*time.Second, "submissions, also on a stream, and outcomes are under way", func() bool {
+	harness.Eventually(l.t, 30*time.Second, "submissions, also on a stream, and outcomes are in flight", func() bool {
 		a, t := l.books.counts()
 		return a > acked+5 && t > taken+5 && l.streaming()
 	})

@@ -15,7 +15,7 @@ type entry struct {
 	tenant, key string
 	payload     payload
 	id          string // empty until a submission was acknowledged
-	cancelled   bool   // somebody asked for it to be cancelled: it may have been
+	cancelled   bool   // a cancellation was requested
 	end         *ending
 }
 
@@ -98,8 +98,9 @@ func (l *ledger) cancelling(e *entry) {
 	e.cancelled = true
 }
 
-// saw records a finished job as the server returned it. full is true if it includes its result.
-func (l *ledger) saw(e *entry, job *fairleadv1.Job, full bool) {
+// recordFinished records a finished job as the server returned it. full is true if it includes its
+// result.
+func (l *ledger) recordFinished(e *entry, job *fairleadv1.Job, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	state := job.GetState()
@@ -139,7 +140,7 @@ func (l *ledger) checkLocked(e *entry) error {
 		return nil
 	case fairleadv1.JobState_JOB_STATE_CANCELLED:
 		if !e.cancelled {
-			return fmt.Errorf("job %s is cancelled and nobody asked for that", e.id)
+			return fmt.Errorf("job %s is cancelled without a request", e.id)
 		}
 		if taken {
 			return fmt.Errorf("job %s is cancelled; its outcome had been acknowledged", e.id)
@@ -168,7 +169,8 @@ func (l *ledger) outstanding() int {
 	return len(l.acked) - len(l.over)
 }
 
-// snapshot returns the entries that are acknowledged now, and which of them are known to have ended.
+// snapshot returns the entries that are acknowledged now, and which of them are known to have
+// ended.
 func (l *ledger) snapshot() (entries []*entry, ended map[*entry]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,17 +21,17 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// The load keeps everybody busy and no queue long: what counts is what is under way when the server is killed. The submitters think for up to
-// thinkMax, and submit nothing new while so many jobs have not ended.
+// The load keeps calls in flight but queues short. Submitters pause for up to thinkMax, and wait
+// while too many jobs are unfinished.
 const (
 	thinkMax       = 50 * time.Millisecond
 	outstandingMax = 200
 )
 
-// drainTimeout bounds how long jobs may take to end once nobody submits and nothing is killed any more.
+// drainTimeout limits how long jobs may take to finish after submissions and kills have stopped.
 const drainTimeout = time.Minute
 
-// attemptTimeout bounds one try of the submitters: what is not answered by then is unknown.
+// attemptTimeout limits one attempt of a call, after which its outcome is unknown.
 const attemptTimeout = 5 * time.Second
 
 // load is everything that works on a server while it is killed.
@@ -44,7 +44,7 @@ type load struct {
 	clients map[string]*client.Client
 	raw     map[string]fairleadv1connect.JobServiceClient
 
-	unknown    atomic.Int64 // calls that ended without saying what became of them
+	unknown    atomic.Int64 // calls with an unknown outcome
 	stop       chan struct{}
 	submitters sync.WaitGroup
 
@@ -118,7 +118,7 @@ func (l *load) killWorker() {
 	l.spawnWorker()
 }
 
-// finish lets the submitters end what they are at, waits until every job has ended, and ends the workers.
+// finish stops the submitters, waits until every job has finished, and stops the workers.
 func (l *load) finish() {
 	l.t.Helper()
 	close(l.stop)
@@ -134,7 +134,7 @@ func (l *load) finish() {
 	}
 }
 
-// drain waits until every job has ended. The leases of workers that were killed have to run out before, and what failed has to be tried again.
+// drain waits until every job has finished, which includes lease expiry and retries.
 func (l *load) drain() {
 	l.t.Helper()
 	deadline := time.Now().Add(drainTimeout)
@@ -295,7 +295,8 @@ func (s *submitter) submitNew(ctx context.Context) {
 	s.acknowledge(ctx, entries)
 }
 
-// acknowledge submits until that is acknowledged. Nobody goes away before: what is in the ledger without an id is under way.
+// acknowledge retries a submission until it is acknowledged, so a ledger entry without an ID is
+// always in flight.
 func (s *submitter) acknowledge(ctx context.Context, entries []*entry) {
 	for {
 		ids, err := s.submit(ctx, entries)
@@ -305,7 +306,7 @@ func (s *submitter) acknowledge(ctx context.Context, entries []*entry) {
 			}
 			return
 		}
-		if !s.mayRepeat(ctx, "submit", err) {
+		if !s.shouldRetry(ctx, "submit", err) {
 			return
 		}
 	}
@@ -315,18 +316,18 @@ func (s *submitter) cancel(ctx context.Context, e *entry) {
 	s.books.cancelling(e)
 	job, _, err := s.clients[e.tenant].Cancel(ctx, e.id)
 	if err != nil {
-		s.mayRepeat(ctx, "cancel", err)
+		s.shouldRetry(ctx, "cancel", err)
 		return
 	}
 	if !client.Ended(job.GetState()) {
 		s.t.Errorf("job %s was cancelled and is %v", e.id, job.GetState())
 	}
-	s.books.saw(e, job, false)
+	s.books.recordFinished(e, job, false)
 }
 
-// mayRepeat takes in an error, waits a little, and reports whether the call should be repeated. A server that is killed and started again
-// causes no definite refusal.
-func (s *submitter) mayRepeat(ctx context.Context, call string, err error) bool {
+// shouldRetry records an error, pauses, and reports whether to retry. A restart must never cause a
+// permanent rejection.
+func (s *submitter) shouldRetry(ctx context.Context, call string, err error) bool {
 	if ctx.Err() != nil {
 		return false
 	}

@@ -22,7 +22,7 @@ func TestPausedServerGivesGrace(t *testing.T) {
 	harness.NeedSignals(t)
 	const (
 		lease = 5 * time.Second // the shortest there is
-		pause = 8 * time.Second // more than a lease, and than what counts as a pause
+		pause = 8 * time.Second // longer than a lease and the pause threshold
 		late  = 3 * time.Second // less than a lease, after the pause
 		jobs  = 6
 	)

@@ -23,7 +23,7 @@ func TestPowerCutLosesNothing(t *testing.T) {
 	l := startLoad(t, server, seed)
 	loops := (killLoops(t) + 1) / 2
 	for i := range loops {
-		l.underWay(rng)
+		l.awaitTraffic(rng)
 		server.Kill()
 		t.Logf("power cut %d of %d undid %q", i+1, loops, disk.cut())
 		server.Start()
@@ -39,8 +39,8 @@ func TestPowerCutLosesNothing(t *testing.T) {
 	server.Kill()
 }
 
-// TestPowerCutShowsMissingSyncs is the test of the test: on a disk whose sync does nothing, jobs that
-// were acknowledged are gone after a power cut.
+// TestPowerCutShowsMissingSyncs is the test of the test: on a disk whose sync does nothing, jobs
+// that were acknowledged are gone after a power cut.
 func TestPowerCutShowsMissingSyncs(t *testing.T) {
 	harness.NeedFull(t, "it restarts a server under load")
 	disk := newDisk(t, true)

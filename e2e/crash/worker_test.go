@@ -125,7 +125,7 @@ func runWorkerRole(ctx context.Context, text json.RawMessage) error {
 	out := json.NewEncoder(os.Stdout)
 	w, err := newWorker(conn, 1, func(a applied) {
 		if err := out.Encode(a); err != nil {
-			fmt.Fprintln(os.Stderr, "telling what was taken:", err)
+			fmt.Fprintln(os.Stderr, "printing an accepted outcome:", err)
 		}
 	})
 	if err != nil {

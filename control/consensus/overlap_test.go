@@ -84,7 +84,9 @@ func TestOnlyProposalsThatNeedAFollowerOverlap(t *testing.T) {
 		"a proposal":             {2, func(*raft.Log) {}, true},
 		"a sole voter":           {1, func(*raft.Log) {}, false},
 		"another leader's entry": {3, func(e *raft.Log) { e.Extensions = nil }, false},
-		"too large to cache":     {3, func(e *raft.Log) { e.Data = make([]byte, 1<<20) }, false},
+		"too large to cache": {
+			3, func(e *raft.Log) { e.Data = make([]byte, recentEntryBytesMax+1) }, false,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g, s := blockedGuard(t, tc.voters)

@@ -32,6 +32,9 @@ func (r *Replica) Do(ctx context.Context, c *leader.Call) error {
 		r.signal()
 	}
 	began := time.Now()
+	if c.Submit != nil {
+		r.submitted.Store(began.UnixNano())
+	}
 	select {
 	case <-w.done:
 		if c.Submit != nil || c.Report != nil {
@@ -50,6 +53,11 @@ func (r *Replica) Do(ctx context.Context, c *leader.Call) error {
 		r.signal()
 	}
 	return ctx.Err()
+}
+
+// SinceSubmission returns about how long ago a caller last submitted jobs. It takes no lock.
+func (r *Replica) SinceSubmission() time.Duration {
+	return time.Since(time.Unix(0, r.submitted.Load())).Abs() // the clock may have been set back
 }
 
 func (r *Replica) signal() {

@@ -54,8 +54,9 @@ type Replica struct {
 	leadership leadership
 	term       atomic.Uint64 // odd while this replica leads
 
-	commits   latencies // of log entries, from proposal to Apply
-	responses latencies // of submissions and reports, from arrival to response
+	commits   latencies    // of log entries, from proposal to Apply
+	responses latencies    // of submissions and reports, from arrival to response
+	submitted atomic.Int64 // the Unix time of the latest submission, in nanoseconds
 
 	draining atomic.Bool // true while new jobs are rejected
 	level    atomic.Int64

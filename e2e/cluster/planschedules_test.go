@@ -125,11 +125,13 @@ func BenchmarkPlanSchedule(b *testing.B) {
 	f.work(b, c.ClientConfig("worker"), "cell-a")
 	f.work(b, c.ClientConfig("worker"), "cell-b")
 	besideNeighbour(b, c, "quiet", func() { harness.Pause(b, 2*time.Second) })
-	besideNeighbour(b, c, "firing", func() {
-		began := time.Now()
+	began = time.Now()
+	besideNeighbour(b, c, "creating", func() {
 		c.CLI(nil, "schedule", "create", "digest", "digest", "--plan", "pro", "--at", "1s",
 			"--class", "batch", "--spread", fmt.Sprint(numberOf(b, "FAIRLEAD_SPREAD_SECONDS", 10), "s"))
 		b.ReportMetric(time.Since(began).Seconds(), "create-s")
+	})
+	besideNeighbour(b, c, "firing", func() {
 		var logged time.Time
 		harness.Eventually(b, 10*time.Minute, "every tenant has had its job", func() bool {
 			tenants, _ := f.count()

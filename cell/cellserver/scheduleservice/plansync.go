@@ -107,7 +107,7 @@ func (s *Service) syncPlans(ctx context.Context) {
 	})
 	for ctx.Err() == nil {
 		tenants := replica.Query(s.replica, func(replica.View) []cell.TenantID {
-			return s.unsynced.take(syncTenantsMax)
+			return s.unsynced.take(s.planLanesMax(syncTenantsMax))
 		})
 		if len(tenants) == 0 {
 			select {
@@ -126,6 +126,7 @@ func (s *Service) syncPlans(ctx context.Context) {
 
 // syncTenants syncs tenants concurrently, and queues again those that fail.
 func (s *Service) syncTenants(ctx context.Context, tenants []cell.TenantID) error {
+	began := time.Now()
 	errs := make([]error, len(tenants))
 	var calls sync.WaitGroup
 	for i, id := range tenants {
@@ -137,7 +138,7 @@ func (s *Service) syncTenants(ctx context.Context, tenants []cell.TenantID) erro
 		})
 	}
 	calls.Wait()
-	s.replica.Yield(ctx)
+	s.pauseAfterPlanWork(began)
 	return cmp.Or(errs...)
 }
 

@@ -226,8 +226,10 @@ func (r *scheduleRunner) scan() (sleep time.Duration) {
 func (r *scheduleRunner) pop() (fairqueue.Owner, cell.Lane, bool) {
 	for {
 		of, id, ok := r.queue.Pop(func(of fairqueue.Owner) bool {
-			return r.firing[of] < FiringLanesPerShareMax ||
-				of == planOwner && r.firing[of] < firingPlanLanesMax
+			if of == planOwner {
+				return r.firing[of] < r.service.planLanesMax(firingPlanLanesMax)
+			}
+			return r.firing[of] < FiringLanesPerShareMax
 		})
 		if ok && of == planOwner {
 			id, r.plans = r.plans[0], r.plans[1:]
@@ -302,9 +304,15 @@ func (s *Service) fireTurn(ctx context.Context, turn *scheduleTurn) {
 	turn.errs = make([]error, len(turn.objects))
 	var steps sync.WaitGroup
 	for i, o := range turn.objects {
+		if fromPlan(o.id) && o.due != 0 {
+			s.planPacer.observe(turn.began, s.timeOfDay().Sub(o.due))
+		}
 		steps.Go(func() { turn.errs[i] = s.stepSchedule(ctx, o) })
 	}
 	steps.Wait()
+	if turn.owner == planOwner {
+		s.pauseAfterPlanWork(turn.began)
+	}
 }
 
 // finish ends a turn and charges its lane for the fire rate.

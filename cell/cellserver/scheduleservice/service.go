@@ -51,6 +51,8 @@ type Service struct {
 	cfg     *cellserver.Config
 	wake    chan struct{} // capacity 1; signals that a schedule may be due earlier
 
+	planPacer planPacer
+
 	// creating has the ids of the schedules being created, each with a channel that is closed
 	// afterwards. It is needed because a version guards only one lane, while ids and schedules_max
 	// apply to the whole tenant. The cell's lock guards it.

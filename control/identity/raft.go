@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fairlead/fairlead/cell/tlsbatch"
 )
 
 // raftProtocol is negotiated with ALPN, so clients of another port or protocol fail the handshake.
@@ -84,13 +86,18 @@ func (t *RaftTransport) Dial(name, address string, timeout time.Duration) (net.C
 	if err != nil {
 		return nil, err
 	}
-	secure := tls.Client(conn, t.client(name))
+	secure := tls.Client(tlsbatch.Wrap(conn), t.client(name))
 	if err := handshake(ctx, secure); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("the replica at %s: %w", address, err)
 	}
-	return secure, nil
+	return dialedConn{secure}, nil
 }
+
+// dialedConn is the end of a connection that sends entries and snapshots.
+type dialedConn struct{ *tls.Conn }
+
+func (c dialedConn) Write(p []byte) (int, error) { return tlsbatch.Write(c.Conn, p) }
 
 // handshake fails unless the peer negotiated raftProtocol, because crypto/tls accepts a peer that
 // offers no protocol.

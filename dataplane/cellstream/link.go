@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/fairlead/fairlead/cell/tlsbatch"
 )
 
 const (
@@ -118,7 +120,7 @@ func (l *link) write() error {
 		if len(b) == 0 {
 			continue
 		}
-		if _, err := l.conn.Write(b); err != nil {
+		if _, err := tlsbatch.Write(l.conn, b); err != nil {
 			return err
 		}
 	}

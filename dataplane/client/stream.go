@@ -33,6 +33,8 @@ const (
 	// streamUnsentBytesMax limits the send buffer. Further calls are unary, because each unary call
 	// gets its own HTTP/2 flow-control window instead of queueing behind other tenants.
 	streamUnsentBytesMax = 128 << 10
+	// streamKeptBytesMax limits the receive buffer that is kept. It fits a full response to a worker.
+	streamKeptBytesMax = 4 << 20
 	// streamReadBytes is how much is read or sent at a time.
 	streamReadBytes = 32 << 10
 	envelopeBytes   = 5 // before each message: flags and length
@@ -326,7 +328,7 @@ func (s *stream) receive(body io.Reader) {
 			return
 		}
 		data.Reset()
-		if data.Cap() > streamUnsentBytesMax {
+		if data.Cap() > streamKeptBytesMax {
 			data = bytes.Buffer{}
 		}
 		if _, err := io.CopyN(&data, in, size); err != nil {

@@ -440,7 +440,7 @@ func (u *upstream) fill(r *http.Request, tenant cell.TenantID) ([]byte, error) {
 			size := int64(max(bodyChunk, 2*len(data)))
 			if r.ContentLength >= int64(max(1, len(data))) {
 				// The last read, which finds the end, needs space too.
-				size = min(int64(max(bodyChunk, 8*len(data))), r.ContentLength+1)
+				size = min(int64(max(bodyChunk, 16*len(data))), r.ContentLength+1)
 			}
 			grown := make([]byte, len(data), size)
 			if err := u.reserve(tenant, int64(cap(grown)-cap(data))); err != nil {

@@ -149,8 +149,8 @@ type connKey struct{}
 
 // connContext marks the requests of an excess connection.
 func connContext(ctx context.Context, c net.Conn) context.Context {
-	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // unwraps TLS
-		c = t.NetConn()
+	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // unwraps TLS and the layers below it
+		return connContext(ctx, t.NetConn())
 	}
 	if own, ok := c.(*conn); ok && own.limit != "" {
 		return context.WithValue(ctx, connKey{}, own)

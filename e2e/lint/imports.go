@@ -97,8 +97,8 @@ func violatedRule(from, to Layer) string {
 		return "the simulator runs pure packages only"
 	case from.Kind == Wire && to.Kind != Wire && to.Kind != Pure:
 		return "the wire knows the vocabulary only"
-	case from.Kind == Edge && to.Path == "cell/atomicfile":
-		return "" // It only extends package os.
+	case from.Kind == Edge && (to.Path == "cell/atomicfile" || to.Path == "cell/tlsbatch"):
+		return "" // They only extend the standard library.
 	case from.Kind == Edge && to.Kind == Edge && fromTop != toTop:
 		return "edges of different folders meet only in cmd/fairlead"
 	case toTop == "control" && fromTop != "control" && from.Kind != Simulation:

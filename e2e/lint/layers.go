@@ -102,6 +102,7 @@ func cellLayers() []Layer {
 		},
 		{Path: "cell/arith", Kind: Pure},
 		{Path: "cell/atomicfile", Kind: Edge},
+		{Path: "cell/tlsbatch", Kind: Edge},
 		{Path: "cell/clock", Kind: Pure, May: []string{"cell"}},
 		{
 			Path: "cell/text/textfile", Kind: Pure,
@@ -365,7 +366,7 @@ func controlLayers() []Layer {
 		},
 		{
 			Path: "control/identity", Kind: Edge,
-			May: []string{"cell", "cell/atomicfile", "cell/text/textfile", pb, rpc, rejection},
+			May: []string{"cell", "cell/atomicfile", "cell/text/textfile", "cell/tlsbatch", pb, rpc, rejection},
 		},
 		// It serves both the control plane's log and the cells', so it sees their states only
 		// through an interface.
@@ -420,7 +421,10 @@ func dataplaneLayers() []Layer {
 				"dataplane/cellstream", "placement/fleet", "proto/wire", pb, rpc, rejection,
 			},
 		},
-		{Path: "dataplane/cellstream", Kind: Edge, May: []string{"dataplane/internal/limit"}},
+		{
+			Path: "dataplane/cellstream", Kind: Edge,
+			May: []string{"cell/tlsbatch", "dataplane/internal/limit"},
+		},
 		{Path: "dataplane/internal/compression", Kind: Edge},
 		{Path: "dataplane/internal/limit", Kind: Edge},
 		{

@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/tlsbatch"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
@@ -138,7 +139,7 @@ func (p *process) serve(handler http.Handler, tlsConfig *tls.Config) {
 		listener = p.gateway.server.Listener(listener)
 	}
 	if tlsConfig != nil {
-		listener = tls.NewListener(listener, tlsConfig)
+		listener = tls.NewListener(tlsbatch.Listener{Listener: listener}, tlsConfig)
 	}
 	go func() { p.served <- p.http.Serve(listener) }()
 }

@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tlsbatch"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -63,8 +64,16 @@ func (l transports) to(p gateway.Peer) http.RoundTripper {
 
 // dial opens a connection of its own to one agent, for a cell stream.
 func (l transports) dial(ctx context.Context, p gateway.Peer, address string) (net.Conn, error) {
-	dialer := tls.Dialer{Config: l.clientTLS(p)}
-	return dialer.DialContext(ctx, "tcp", address)
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	secure := tls.Client(tlsbatch.Wrap(conn), l.clientTLS(p))
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close() // the first error says more
+		return nil, err
+	}
+	return secure, nil
 }
 
 func (l transports) clientTLS(p gateway.Peer) *tls.Config {

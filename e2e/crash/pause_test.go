@@ -58,7 +58,7 @@ func TestPausedServerGivesGrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if took := time.Since(resumed); took > lease {
-		t.Skipf("the machine took %v for what should take %v: the grace was over", took, late)
+		t.Skipf("the machine took %v instead of %v, so the grace period had ended", took, late)
 	}
 	for i, r := range answer.GetResults() {
 		if r.GetRejection() != nil || r.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED {

@@ -74,7 +74,7 @@ func TestReservationsAreDelivered(t *testing.T) {
 		w.check = func() {
 			for id, p := range watched { // order-free: each for itself
 				if short, ok := p.check(w.now); !ok {
-					t.Fatalf("at %v: %s is %.0f us short of what it reserves, more than %.0f late and a job", w.now.Sub(epoch), id, short, p.late)
+					t.Fatalf("at %v: %s is %.0f us short of its reservation, more than %.0f late and a job", w.now.Sub(epoch), id, short, p.late)
 				}
 			}
 		}

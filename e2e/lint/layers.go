@@ -244,7 +244,7 @@ func serverLayers() []Layer {
 		{
 			Path: "cell/cellserver", Kind: Edge,
 			May: []string{
-				"cell", "cell/admit", "cell/budget", "cell/callback", "cell/cellserver/internal/convert",
+				"cell", "cell/admit", "cell/callback", "cell/cellserver/internal/convert",
 				"cell/cellserver/internal/dispatch", "cell/cellserver/internal/keyring", "cell/crypt",
 				"cell/engine", "cell/leader", "cell/measure", "cell/replica", "cell/sched", "cell/shed",
 				"cell/tally", "cell/text/textfile", pb, rpc, rejection, "proto/ordering",

@@ -47,7 +47,7 @@ func declared(t testing.TB) Record {
 	return r
 }
 
-// eventOf returns an event with everything that a kind can want.
+// eventOf returns an event with every field that its kind may need.
 func eventOf(r *Record, k Kind, c cell.Class) Event {
 	e := Event{Kind: k, Attempt: r.Attempt, Time: 2000, Actor: "control", Why: "because"}
 	if k.HasClass() {
@@ -87,7 +87,8 @@ func at(t testing.TB, s State, batch, interactive Phase) Record {
 	return r
 }
 
-// TestTable is every event in every state and pair of phases: a golden file of what is let through and what becomes of it.
+// TestTable compares the result of every event, in every state and pair of phases, with a golden
+// file.
 func TestTable(t *testing.T) {
 	var b strings.Builder
 	for s := Declared; s <= RolledBack; s++ {
@@ -117,14 +118,15 @@ func TestTable(t *testing.T) {
 	golden(t, "table.txt", b.String())
 }
 
-// skips reports whether the record is one of those pairs of phases that no events lead to, whose successor may be as odd.
+// skips reports whether a record has an unreachable pair of phases, whose successor may be invalid
+// too.
 func skips(r *Record, _ Kind) bool {
 	return !r.Lanes[0].resting() && !r.Lanes[1].resting()
 }
 
 func TestGraph(t *testing.T) { golden(t, "machine.md", "# The machine of a migration\n\n"+Graph()) }
 
-// TestApplyProperties: whatever events come, in whatever order.
+// The invariants hold for any sequence of events.
 func TestApplyProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r, err := New(Declaration{ID: "m", Tenant: "t", Source: "a", Target: "b", Options: DefaultOptions(), Epochs: [2]cell.Epoch{1, 2}, Now: 1})
@@ -133,7 +135,7 @@ func TestApplyProperties(t *testing.T) {
 		}
 		for range rapid.IntRange(1, 150).Draw(t, "events") {
 			k := Kind(rapid.IntRange(0, int(EventEnd)+1).Draw(t, "kind"))
-			if rapid.IntRange(0, 3).Draw(t, "forward") > 0 { // else hardly any would be let through
+			if rapid.IntRange(0, 3).Draw(t, "forward") > 0 { // otherwise few events would be accepted
 				k = rapid.SampledFrom([]Kind{
 					EventPass, EventFence, EventCommit, EventActivate, EventObserved, EventReverseFence, EventReverseCommit, EventReverseActivate, EventResume,
 				}).Draw(t, "way")
@@ -212,7 +214,7 @@ func TestApplyRefuses(t *testing.T) {
 	}
 }
 
-// TestApplyTurns: what takes a migration elsewhere takes back what is undecided, in the same step.
+// An event that changes a migration's direction also rolls back any uncommitted switch.
 func TestApplyTurns(t *testing.T) {
 	for _, k := range []Kind{EventAbort, EventRestart} {
 		r := at(t, Ramping, Fencing, AtSource)
@@ -301,7 +303,8 @@ func policy(t *rapid.T) tenancy.TenantPolicy {
 	return p
 }
 
-// sums demands that two parts are policies, and no more than the whole; a bound of 1 cannot be divided.
+// sums checks that two parts are valid policies and do not exceed the whole. A limit of 1 cannot be
+// divided.
 func sums(t *rapid.T, p, a, b tenancy.TenantPolicy) {
 	if err := errors.Join(a.Check(), b.Check()); err != nil {
 		t.Fatalf("%+v becomes %+v and %+v: %v", p, a, b, err)

@@ -6,8 +6,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// What follows restates in a few lines what a cell does with a lane, so that the explorer can run the real Apply and Next against it. The content of a lane is
-// what became of each of its few jobs; a change has a number, and what is copied is whatever has a higher number than the cursor.
+// This file models a cell's lanes, so that the explorer can run the real Apply and Next against it.
+// A lane holds the states of a few jobs. Changes are numbered, and a copy sends those after its
+// cursor.
 
 const (
 	modelJobs   = 2
@@ -35,7 +36,7 @@ type modelLane struct {
 	before  cell.Epoch // its epoch before the fence, for a cell that forgets one
 }
 
-// chunk is what an export returned.
+// chunk is the result of an export.
 type chunk struct {
 	begin, end Cursor
 	content    jobs
@@ -45,7 +46,7 @@ type chunk struct {
 // modelRules are the changes of mode that a cell allows: 1 at a higher epoch, 2 also at its own by the same move.
 func modelRules(from, to cell.Mode) int {
 	switch {
-	case from == to && to != cell.ModeStaged: // what was between did not come
+	case from == to && to != cell.ModeStaged: // an earlier chunk is missing
 		return 1
 	case from == cell.ModeOpen && to == cell.ModeFenced,
 		from == cell.ModeFenced && to == cell.ModeOpen,
@@ -127,7 +128,8 @@ func (l *modelLane) track(attempt uint32, off bool) {
 	}
 }
 
-// export returns the next chunk after a cursor, and false when there is nothing that follows it. What is seeded and what has changed comes in two chunks.
+// export returns the chunk after a cursor, or false if there is none. The seed and later changes
+// are separate chunks.
 func (l *modelLane) export(from Cursor, attempt uint32) (chunk, bool) {
 	if l.tracker != attempt || from.Change > l.change {
 		return chunk{}, false
@@ -164,7 +166,8 @@ func (l *modelLane) wipe(attempt uint32) {
 	l.wiping = false
 }
 
-// write is a submission (to 1) or a completion (to 2) by whoever still knows the epoch that the lane has; it reports whether it was accepted.
+// write submits (to 1) or completes (to 2) a job at the lane's epoch, and reports whether that was
+// accepted.
 func (l *modelLane) write(job int, to uint8) bool {
 	if !l.known || l.mode != cell.ModeOpen || l.content[job] != to-1 {
 		return false
@@ -177,7 +180,7 @@ func (l *modelLane) write(job int, to uint8) bool {
 	return true
 }
 
-// see is what the cell says of the lane.
+// see returns the lane's status.
 func (l *modelLane) see() LaneSeen {
 	if !l.known {
 		return LaneSeen{}

@@ -32,7 +32,7 @@ type finding struct {
 
 func (f *finding) String() string { return f.what + "\n  " + strings.Join(f.path, "\n  ") }
 
-// explore searches from where a migration begins a state, when nothing went wrong until then.
+// explore searches from the start of a state that was reached without faults.
 func explore(begin State, l limits, x mutation, most int) (*explorer, *finding) {
 	e := &explorer{limits: l, mutation: x, seen: map[[16]byte]int32{}, most: most}
 	w := newProtocolState(l)
@@ -101,7 +101,7 @@ func (w *protocolState) String() string {
 func (e *explorer) driver(w protocolState, add func(protocolState, string)) {
 	due := e.drive(w, soon, add)
 	switch _, switching := w.r.switching(); {
-	case switching && w.faults > 0: // it takes too long: somebody was slow
+	case switching && w.faults > 0: // a timeout
 		for _, m := range w.next(late, e.mutation) {
 			if p, ok := m.effect.(Propose); ok && p.Event.Kind == EventUnfence {
 				n := w
@@ -115,7 +115,7 @@ func (e *explorer) driver(w protocolState, add func(protocolState, string)) {
 	}
 }
 
-// drive reports whether there was anything to be done.
+// drive reports whether there were any effects.
 func (e *explorer) drive(w protocolState, now cell.Instant, add func(protocolState, string)) bool {
 	base := w
 	before := w.key()
@@ -159,7 +159,7 @@ func (e *explorer) drive(w protocolState, now cell.Instant, add func(protocolSta
 	return done
 }
 
-// describe is an effect as a finding shows it.
+// describe formats an effect for a finding.
 func describe(e Effect) string {
 	if p, ok := e.(Propose); ok {
 		return fmt.Sprintf("propose %s %s at %d, change %d",
@@ -168,7 +168,7 @@ func describe(e Effect) string {
 	return fmt.Sprintf("%T%+v", e, e)
 }
 
-// network has a late call arrive, and perhaps arrive again.
+// network delivers a delayed call, possibly twice.
 func (e *explorer) network(w protocolState, add func(protocolState, string)) {
 	for i, m := range w.late {
 		n := w
@@ -250,7 +250,7 @@ func (e *explorer) crashes(w protocolState, add func(protocolState, string)) {
 				f.mode, f.epoch, f.fence = cell.ModeOpen, f.before, 0
 				add(n, fmt.Sprintf("cell %d crashes", s))
 			}
-			if l.tracker != 0 && s == 0 { // without the target's there is no way back, which people decide on
+			if l.tracker != 0 && s == 0 { // without the target's, an operator must decide
 				n := w
 				n.faults--
 				n.cells[s][i].tracker = 0
@@ -260,7 +260,7 @@ func (e *explorer) crashes(w protocolState, add func(protocolState, string)) {
 	}
 }
 
-// mutate has happen what a mutation makes possible at any time.
+// mutate adds the steps that a mutation allows at any time.
 func (e *explorer) mutate(w protocolState, add func(protocolState, string)) {
 	for s := range w.cells {
 		for _, c := range cell.Classes() {
@@ -326,7 +326,7 @@ func settles(w protocolState, x mutation, good map[[16]byte]bool) string {
 	return "it does not end: " + w.String()
 }
 
-// driveTo does what is to be done, one thing after the other, until a state begins.
+// driveTo performs effects in order until a state begins.
 func (w *protocolState) driveTo(s State) {
 	for now := soon; w.r.State != s; {
 		before := w.key()
@@ -399,7 +399,7 @@ func TestExplore(t *testing.T) {
 	}
 }
 
-// worldsMax bounds a search: one that comes so far was given limits that are too wide.
+// worldsMax limits a search. Reaching it means that the limits are too wide.
 const worldsMax = 1_000_000
 
 func TestExploreFindsEveryMutation(t *testing.T) {

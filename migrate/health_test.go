@@ -10,7 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// usual is what a lane does in both windows when nothing is the matter: of 1,000 attempts none ends badly, 1,000 jobs start within a second.
+// usual returns a healthy lane's statistics for both windows: 1,000 attempts without a failure, and
+// 1,000 jobs that start within a second.
 func usual() Health {
 	w := HealthWindow{Ended: 1000, Started: 1000, Waits: 1000, WaitP99: time.Second}
 	return Health{Window: 10 * time.Second, Known: HealthWindows, Windows: [HealthWindows]HealthWindow{w, w}}
@@ -38,7 +39,7 @@ func waiting(p99 time.Duration) func(*HealthWindow) { return func(w *HealthWindo
 
 func readyLeast(n int64) func(*HealthWindow) { return func(w *HealthWindow) { w.ReadyLeast = n } }
 
-// TestHealthGates has the target do a little less and a little more than it may, and both cells know little.
+// TestHealthGates tests each gate on both sides of its threshold, and with too little data.
 func TestHealthGates(t *testing.T) {
 	backlog := func(before, now *Health) {
 		before.each(readyLeast(10))
@@ -130,11 +131,11 @@ func TestHealthGates(t *testing.T) {
 			before.latest(readyLeast(9))
 			now.each(waiting(time.Hour))
 		}, Fail, ""},
-		"waits that nobody knows": {GateStart, false, func(before, _ *Health) { *before = Health{} }, Warn, "0 of 2 at pool"},
-		"as seldom as may be":     {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(800)) }, Pass, "granted 80.0 and 80.0 times per second"},
-		"more seldom":             {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(799)) }, Fail, "against 100.0 before"},
-		"more seldom once":        {GateRate, false, func(before, now *Health) { backlog(before, now); now.latest(starting(0)) }, Pass, ""},
-		"never":                   {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(0)) }, Fail, ""},
+		"unknown waits":       {GateStart, false, func(before, _ *Health) { *before = Health{} }, Warn, "0 of 2 at pool"},
+		"as seldom as may be": {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(800)) }, Pass, "granted 80.0 and 80.0 times per second"},
+		"more seldom":         {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(799)) }, Fail, "against 100.0 before"},
+		"more seldom once":    {GateRate, false, func(before, now *Health) { backlog(before, now); now.latest(starting(0)) }, Pass, ""},
+		"never":               {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(0)) }, Fail, ""},
 		"while apart as seldom as may be": {GateRate, true, func(before, now *Health) {
 			backlog(before, now)
 			now.each(starting(400))
@@ -155,7 +156,7 @@ func TestHealthGates(t *testing.T) {
 			before.each(starting(99))
 			now.each(starting(0))
 		}, Warn, "too few starts of interactive to judge (198 of 200 at pool)"},
-		"a rate that nobody knows": {GateRate, false, func(before, now *Health) { backlog(before, now); *now = Health{} }, Warn, "0 of 2 at whale"},
+		"unknown rate": {GateRate, false, func(before, now *Health) { backlog(before, now); *now = Health{} }, Warn, "0 of 2 at whale"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			class := cell.ClassInteractive
@@ -190,7 +191,8 @@ func observed(t *testing.T, class cell.Class, edit func(before, now *Health)) *s
 	return w
 }
 
-// wantOutcome checks what comes of a verdict: a breach is noted, and taken back once it has lasted; anything else lets the class be moved.
+// wantOutcome checks a gate result's effect: a breach is recorded and causes a rollback if it
+// lasts. Any other result lets the class move.
 func wantOutcome(t *testing.T, w *simulator, name string, v GateResult) {
 	t.Helper()
 	kind, why := proposed(w.next())
@@ -216,7 +218,8 @@ func wantOutcome(t *testing.T, w *simulator, name string, v GateResult) {
 	}
 }
 
-// A class that is observed for long enough to be compared is not fenced before the source knows what it does, unless that takes too long.
+// A class that will be compared is not fenced until the source has a baseline or the wait times
+// out.
 func TestBaselineIsWaitedFor(t *testing.T) {
 	known := func(n int) Health {
 		return Health{Window: 5 * time.Second, Known: n, Windows: usual().Windows}
@@ -252,7 +255,7 @@ func TestBaselineIsWaitedFor(t *testing.T) {
 	}
 }
 
-// A breach that lasts is not forgotten for others that come and go.
+// Transient breaches do not reset a lasting one.
 func TestBreachOutlastsOthers(t *testing.T) {
 	w := observed(t, cell.ClassBatch, func(_, now *Health) { now.each(badly(100)) })
 	i := cell.ClassBatch.Index()
@@ -278,7 +281,7 @@ func TestBreachOutlastsOthers(t *testing.T) {
 	}
 }
 
-// While a class is observed and nothing is the matter, people see what is measured all the same.
+// Measurements are shown during observation even if the class is healthy.
 func TestHealthIsShown(t *testing.T) {
 	w := observed(t, cell.ClassBatch, func(_, _ *Health) {})
 	w.o.Target.Lanes[cell.ClassBatch.Index()].Granted = 50 // not enough to be moved
@@ -291,19 +294,19 @@ func TestHealthIsShown(t *testing.T) {
 	}
 }
 
-// Of what control proves, that there is room counts while a class is observed, and whether the target takes tenants does not.
+// During observation, the target's capacity counts, but not whether it accepts new tenants.
 func TestHealthOfControl(t *testing.T) {
 	for name, want := range map[string]GateResult{GateCapacity: Fail, "open": Pass} {
 		w := observed(t, cell.ClassBatch, func(_, _ *Health) {})
 		w.o.Gates = []Gate{{name, Fail, "full"}}
 		wantOutcome(t, w, name, want)
 		if len(Gates(w.r, w.o, w.cfg)) >= GatesMax {
-			t.Error("there is no room for every gate")
+			t.Error("not all gates fit")
 		}
 	}
 }
 
-// A target that does as well as the source did is never taken back from, whatever they do and however much is known of it.
+// A target that performs as well as the source never causes a rollback.
 func TestHealthOfEquals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var x healthComparison

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// reach has ideal cells take a migration to the first moment at which is says that it is there.
+// reach advances a migration with ideal cells until is returns true.
 func reach(t *testing.T, options Options, is func(*simulator) bool) *simulator {
 	t.Helper()
 	r := declared(t)
@@ -58,7 +58,7 @@ func waits(effects []Effect) string {
 
 func has(effects []Effect, want Effect) bool { return slices.Contains(effects, want) }
 
-// Effects are compared by ==, but for Propose: an event has a slice.
+// Effects are compared with ==, except Propose, whose event has a slice.
 func TestNextProposes(t *testing.T) {
 	batch := cell.ClassBatch
 	i := batch.Index()
@@ -67,7 +67,7 @@ func TestNextProposes(t *testing.T) {
 		at   func(*simulator) bool
 		edit func(*simulator)
 		kind Kind
-		why  string // a part of the event's, or of what is waited for where nothing is proposed
+		why  string // part of the event's reason, or of the wait's
 	}{
 		"a fence when all gates are passed": {ready, func(*simulator) {}, EventFence, ""},
 		"no fence with a lag":               {ready, func(w *simulator) { w.o.Source.Lanes[i].LagRecords = 1e6 }, EventGates, ""},
@@ -138,7 +138,7 @@ func TestNextProposes(t *testing.T) {
 			if kind == 0 {
 				return
 			}
-			for _, e := range w.next() { // what is proposed is let through
+			for _, e := range w.next() { // every proposal is accepted
 				if p, ok := e.(Propose); ok {
 					if _, err := w.r.Apply(p.Event); err != nil {
 						t.Error(err)
@@ -158,7 +158,7 @@ func opened(held string) func(*simulator) {
 	}
 }
 
-// idle has the target grant nothing for long, and the record know since when.
+// idle makes the target grant no leases for a long time, and records since when.
 func idle(known bool) func(*simulator) {
 	return func(w *simulator) {
 		w.now = w.now.Add(time.Minute)
@@ -172,8 +172,8 @@ func idle(known bool) func(*simulator) {
 	}
 }
 
-// TestNextClears: what is left at the target of earlier attempts, or of an earlier home there, is cleared away by an attempt of its own, and then it is staged above
-// every epoch that was seen.
+// A separate attempt removes old data from the target. The lane is then staged above every observed
+// epoch.
 func TestNextClears(t *testing.T) {
 	for name, left := range map[string]LaneSeen{
 		"staged by another":    {Known: true, Mode: cell.ModeStaged, Epoch: 7, Move: cell.Move{Migration: "old", Attempt: 3}, Records: 5},
@@ -205,8 +205,8 @@ func TestNextClears(t *testing.T) {
 	}
 }
 
-// TestNextByHand: a class is fenced only when an operator says so.
-func TestNextByHand(t *testing.T) {
+// In a manual migration, a class is fenced only on the operator's request.
+func TestNextManual(t *testing.T) {
 	o := DefaultOptions()
 	o.Manual = true
 	w := reach(t, o, inState(Ready))
@@ -217,7 +217,8 @@ func TestNextByHand(t *testing.T) {
 	}
 }
 
-// TestNextKeepsHome: a switch that was given up is undone at the source, also where the fence has never come: it could come later.
+// An abandoned switch is undone at the source even if the fence has not arrived, because it still
+// might.
 func TestNextKeepsHome(t *testing.T) {
 	batch := cell.ClassBatch
 	for _, came := range []bool{true, false} {
@@ -242,7 +243,7 @@ func TestNextKeepsHome(t *testing.T) {
 	}
 }
 
-// TestNextUntracks: a lane that another migration tracks, by a call that came very late, is taken over and let go of.
+// A lane that a delayed call has tracked for another migration is taken over and released.
 func TestNextUntracks(t *testing.T) {
 	w := reach(t, DefaultOptions(), inState(Ready))
 	var err error
@@ -260,7 +261,8 @@ func TestNextUntracks(t *testing.T) {
 	}
 }
 
-// TestNextReverses: the class that came last goes back first, and what the target gives back with it is gone from there before the next is fenced.
+// Classes move back in reverse order, and the target gives up each one's share before the next is
+// fenced.
 func TestNextReverses(t *testing.T) {
 	first, second := cell.ClassInteractive, cell.ClassBatch
 	w := reach(t, DefaultOptions(), inState(CutOver))
@@ -285,8 +287,8 @@ func TestNextReverses(t *testing.T) {
 	}
 }
 
-// TestNextAfterRestore: control's epochs are far ahead of the cells' after it was restored from a backup. Wherever that finds a migration, the cells follow and it
-// comes to its end.
+// After a restore, the control plane's epochs are far ahead of the cells'. A migration in any state
+// still finishes.
 func TestNextAfterRestore(t *testing.T) {
 	const ahead = 1000
 	batch := cell.ClassBatch
@@ -313,7 +315,7 @@ func TestNextAfterRestore(t *testing.T) {
 	}
 }
 
-// TestNextNeverSilent: in every state there is something to do or to wait for, with nothing seen, too.
+// Every state has an effect or a reason to wait, even without observations.
 func TestNextNeverSilent(t *testing.T) {
 	for s := Declared; s <= RolledBack; s++ {
 		for _, p := range phasesOf(s) {

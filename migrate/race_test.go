@@ -26,7 +26,7 @@ type race struct {
 	drivers [2]racer
 	log     []string
 	aborted bool // the abort was applied
-	moved   bool // a commit was
+	moved   bool // a commit was applied
 }
 
 func (g *race) say(format string, args ...any) { g.log = append(g.log, fmt.Sprintf(format, args...)) }
@@ -50,7 +50,7 @@ func (g *race) drive(i int, calm bool) {
 	}
 	g.as(i, func() {
 		truth := g.r
-		g.r = d.r // what it goes by
+		g.r = d.r // its view
 		messages := g.next(now, correct)
 		g.r = truth
 		for _, m := range messages {
@@ -83,7 +83,7 @@ func (g *race) arrive(m message, answered bool) {
 	g.note(&before)
 }
 
-// note sees which of abort and commit has come first.
+// note records whether the abort or the commit came first.
 func (g *race) note(before *Record) {
 	g.aborted = g.aborted || g.r.State == Aborting && before.State != Aborting
 	g.moved = g.moved || g.r.committed() && !before.committed()
@@ -146,7 +146,7 @@ func TestRace(t *testing.T) {
 	ends := map[State]int{}
 	for seed := range seeds {
 		g := &race{protocolState: newProtocolState(limits{}), rng: rand.New(rand.NewPCG(seed, 4))}
-		if seed%3 == 0 { // the way back, with what each driver saw on the way there
+		if seed%3 == 0 { // reverse, with each driver's stale view
 			g.driveTo(Ready)
 			g.drivers[1] = racer{view: g.view, seen: g.seen, prove: g.prove}
 			g.driveTo(CutOver)

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// TestShadow has the target's scheduler agree with the source's and not: that is told, and holds nothing up.
+// A disagreement between the two cells' schedulers is reported, but does not block the migration.
 func TestShadow(t *testing.T) {
 	i := cell.ClassBatch.Index()
 	for name, c := range map[string]struct {

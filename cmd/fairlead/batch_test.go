@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
-// TestBatchFromAPipe: lines are sent when no more come for a moment, not when the pipe ends or 500 are there.
+// Lines are sent when the input pauses, without waiting for its end or for a full batch.
 func TestBatchFromAPipe(t *testing.T) {
 	d := useDevServer(t)
 	ctx, cancel := context.WithTimeout(t.Context(), awaitMax)
@@ -43,7 +43,7 @@ func TestBatchFromAPipe(t *testing.T) {
 	}
 }
 
-// TestBatchOutlastsAProxy: what answers in the server's place for a while costs no job and makes none twice.
+// Temporary errors from a proxy neither lose nor duplicate jobs.
 func TestBatchOutlastsAProxy(t *testing.T) {
 	d := useDevServer(t)
 	var calls atomic.Int64
@@ -70,8 +70,8 @@ func TestBatchOutlastsAProxy(t *testing.T) {
 	}
 }
 
-// TestBatchSaysHowFar: a batch from a file says how many jobs there are, and for what it waits.
-func TestBatchSaysHowFar(t *testing.T) {
+// Submitting a file reports the number of jobs and the reason for any wait.
+func TestBatchReportsProgress(t *testing.T) {
 	d := useDevServer(t)
 	d.run("admin", "tenant", "update", "acme", "--backlog-jobs-max", "2")
 	if err := os.WriteFile("jobs.jsonl", []byte("{}\n\n{}\n{}"), 0o600); err != nil {
@@ -79,7 +79,7 @@ func TestBatchSaysHowFar(t *testing.T) {
 	}
 	a, _, talk := fakeApp("")
 	now := time.Now()
-	a.Now = func() time.Time { // whatever is said is due
+	a.Now = func() time.Time { // every progress update is due
 		now = now.Add(cli.ProgressLogInterval)
 		return now
 	}
@@ -91,7 +91,7 @@ func TestBatchSaysHowFar(t *testing.T) {
 	}
 }
 
-// TestProgressBeforeAPause: before a long pause it is said what for, however short ago something was.
+// The reason for a long pause is printed even if the last update was recent.
 func TestProgressBeforeAPause(t *testing.T) {
 	for pause, shown := range map[time.Duration]bool{0: false, time.Second: false, cli.ProgressLogInterval: true} {
 		a, _, talk := fakeApp("")
@@ -108,8 +108,8 @@ func TestProgressBeforeAPause(t *testing.T) {
 	}
 }
 
-// TestNoPayloadIsTold: whoever pipes a payload without saying so learns that it was not read.
-func TestNoPayloadIsTold(t *testing.T) {
+// A user who pipes a payload without passing "-" is told that it was not read.
+func TestMissingPayloadIsReported(t *testing.T) {
 	useDevServer(t)
 	for _, tt := range []struct {
 		args []string

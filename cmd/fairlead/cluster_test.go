@@ -25,7 +25,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// fakeControl is a control agent's port: it wants a control agent's certificate, and is not ready at first.
+// fakeControl is a control agent's API. It requires a control certificate, and starts unready.
 type fakeControl struct {
 	fairleadv1connect.UnimplementedRegistryServiceHandler
 
@@ -39,7 +39,8 @@ func (f *fakeControl) Bootstrap(_ context.Context, req *fairleadv1.BootstrapRequ
 	return &fairleadv1.BootstrapResponse{ClusterId: "fl-test", Created: f.asked.Add(1) == 1}, nil
 }
 
-// startControl prepares a cluster in the working directory, and serves its control agent; the answer is its host and port.
+// startControl prepares a cluster in the working directory, serves its control agent and returns
+// the address.
 func startControl(t *testing.T) (*fakeControl, string) {
 	t.Helper()
 	a, _, talk := fakeApp("")
@@ -68,7 +69,8 @@ func startControl(t *testing.T) (*fakeControl, string) {
 	return f, strings.TrimPrefix(server.URL, "https://")
 }
 
-// TestBootstrap: the first call makes the cluster, the second says that there is one, and --wait outlasts an agent that is not ready yet.
+// The first call creates the cluster, the second reports that it exists, and --wait tolerates an
+// agent that is not ready.
 func TestBootstrap(t *testing.T) {
 	inEmptyDir(t)
 	f, address := startControl(t)
@@ -95,7 +97,8 @@ func TestBootstrap(t *testing.T) {
 	}
 }
 
-// TestHealth: an agent is asked by the cluster's certificates, by the authority alone, or as the configuration of an agent says.
+// An agent can be probed with the cluster's certificates, with only the CA, or with its own
+// configuration.
 func TestHealth(t *testing.T) {
 	inEmptyDir(t)
 	f, address := startControl(t)
@@ -134,7 +137,7 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// TestConfirm: at a terminal yes is yes, and everything else, an end of the input included, is no.
+// At a terminal, any answer but yes declines, including the end of the input.
 func TestConfirm(t *testing.T) {
 	for answer, want := range map[string]failure.Code{
 		"y\n": failure.OK, "YES\n": failure.OK, " yes": failure.OK, "n\n": failure.Refused, "\n": failure.Refused, "": failure.Refused, "yesterday\n": failure.Refused,
@@ -158,12 +161,13 @@ func TestConfirm(t *testing.T) {
 	}
 }
 
-// blocked is a terminal at which nobody sits.
+// blocked is a terminal that never gets input.
 type blocked struct{}
 
 func (blocked) Read([]byte) (int, error) { select {} }
 
-// TestAgentReloads: at SIGHUP an agent is handed what may change, is told in the log what may not, and goes on with what it has when the file is broken.
+// On SIGHUP an agent applies reloadable settings and logs the others. It keeps its configuration if
+// the file is invalid.
 func TestAgentReloads(t *testing.T) {
 	inEmptyDir(t)
 	write := func(text string) {
@@ -205,7 +209,7 @@ func TestAgentReloads(t *testing.T) {
 	}
 }
 
-// TestAgentEnds: what ended an agent is said with what to do.
+// An agent's fatal error is printed with a remedy.
 func TestAgentEnds(t *testing.T) {
 	inEmptyDir(t)
 	for name, c := range map[string]struct {
@@ -229,7 +233,8 @@ func TestAgentEnds(t *testing.T) {
 	}
 }
 
-// TestWaitsAreBounded: a wait for a cell ends with its time and says how to wait on, and an interrupt leaves the drain as it is.
+// A wait for a cell times out with the command that resumes it. An interrupt does not stop the
+// drain.
 func TestWaitsAreBounded(t *testing.T) {
 	inEmptyDir(t)
 	f := newFakeServer()
@@ -260,7 +265,7 @@ func TestWaitsAreBounded(t *testing.T) {
 	}
 }
 
-// TestProgress: a long save says how much it has, in place on a terminal.
+// A long save reports the bytes received, in place on a terminal.
 func TestProgress(t *testing.T) {
 	inEmptyDir(t)
 	f := newFakeServer()

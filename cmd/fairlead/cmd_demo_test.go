@@ -7,7 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
-// TestDemoUsage gives demo what it must refuse before it starts anything.
+// The demo rejects invalid flags before it starts anything.
 func TestDemoUsage(t *testing.T) {
 	inEmptyDir(t)
 	for name, tc := range map[string]struct {
@@ -47,7 +47,7 @@ func TestDemoUsage(t *testing.T) {
 	}
 }
 
-// TestDemoProcessesNeedTheirParent: the hidden commands do nothing for a person who finds them.
+// The hidden commands do nothing when a user runs them directly.
 func TestDemoProcessesNeedTheirParent(t *testing.T) {
 	inEmptyDir(t)
 	for _, command := range []string{"demo-server", "demo-worker", "demo-member"} {

@@ -26,7 +26,7 @@ func migrating(t *testing.T) *fakeServer {
 	return f
 }
 
-// TestMigrationIsDrawn: on a terminal each step has a bar, which is drawn over the last; a control without a leader does not end it.
+// On a terminal, each step has a bar that is redrawn in place, even across an election.
 func TestMigrationIsDrawn(t *testing.T) {
 	f := migrating(t)
 	f.mu.Lock()
@@ -49,7 +49,7 @@ func TestMigrationIsDrawn(t *testing.T) {
 	}
 }
 
-// TestEvacuationIsDrawn: on a terminal each tenant on its way has a bar below the cell.
+// On a terminal, each migrating tenant has a bar below the cell.
 func TestEvacuationIsDrawn(t *testing.T) {
 	migrating(t)
 	a, out, talk := fakeApp("")
@@ -67,11 +67,11 @@ func TestEvacuationIsDrawn(t *testing.T) {
 	}
 }
 
-// TestFollowingOutlastsControl: while nobody leads control it is asked again, for a while.
-func TestFollowingOutlastsControl(t *testing.T) {
+// Polling continues for a limited time while the control plane has no leader.
+func TestWatchSurvivesAnElection(t *testing.T) {
 	f := migrating(t)
 	for name, tc := range map[string]struct {
-		step time.Duration // of the clock, at each look at it
+		step time.Duration // per reading of the clock
 		want failure.Code
 	}{"an election": {time.Millisecond, failure.OK}, "an outage": {clustercmd.FollowOutageMax, failure.Unreachable}} {
 		t.Run(name, func(t *testing.T) {
@@ -90,14 +90,14 @@ func TestFollowingOutlastsControl(t *testing.T) {
 				return now
 			}
 			code := a.execute(t.Context(), []string{"migrate", "status", "acme", "--watch", "--interval", "10ms"})
-			if code != tc.want || !strings.Contains(talk.String(), "nobody leads control") {
+			if code != tc.want || !strings.Contains(talk.String(), "the control plane has no leader") {
 				t.Errorf("exit code %d: %s", code, talk)
 			}
 		})
 	}
 }
 
-// TestReverseAsks: at a terminal what it would do is said before it is asked for, and no is no.
+// At a terminal, the effects are printed before the prompt, and declining changes nothing.
 func TestReverseAsks(t *testing.T) {
 	f := migrating(t)
 	for answer, want := range map[string]failure.Code{"n\n": failure.Refused, "y\n": failure.OK} {
@@ -122,7 +122,7 @@ func TestReverseAsks(t *testing.T) {
 	}
 }
 
-// TestAnInterruptLeavesTheMigration: it ends the wait alone, and says how to wait on.
+// An interrupt ends only the wait, and prints the command that resumes it.
 func TestAnInterruptLeavesTheMigration(t *testing.T) {
 	f := migrating(t)
 	f.mu.Lock()

@@ -11,10 +11,11 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
-// crowd has enough jobs for a simulation to say how far it is.
+// crowd has enough jobs for a simulation to report progress.
 const crowd = "workers: {slots: 100}\ncohorts:\n  - name: crowd\n    arrivals: {at: 0s, jobs: 20000}\n    service: 1ms\n"
 
-// TestSimProgress: a long run says how far it is on standard error, in place on a terminal and in lines elsewhere, and leaves the answer alone.
+// A long run reports progress on standard error, in place on a terminal, without changing its
+// result.
 func TestSimProgress(t *testing.T) {
 	inEmptyDir(t)
 	if err := os.WriteFile("crowd.yaml", []byte(crowd), 0o600); err != nil {
@@ -42,7 +43,7 @@ func TestSimProgress(t *testing.T) {
 	}
 }
 
-// TestSimInterrupted: an interrupt ends a simulation in its midst.
+// An interrupt stops a running simulation.
 func TestSimInterrupted(t *testing.T) {
 	inEmptyDir(t)
 	if err := os.WriteFile("crowd.yaml", []byte(crowd), 0o600); err != nil {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A test's binary is made as one of `go run` is: to be run at once, and without a note of the commit.
-func TestCheckoutSaysItsCommit(t *testing.T) {
+// Like a binary from `go run`, a test binary has no version control information.
+func TestCheckoutReportsItsCommit(t *testing.T) {
 	head, err := exec.CommandContext(t.Context(), "git", "rev-parse", "HEAD").Output()
 	if err != nil {
 		t.Skip("no git, or no checkout:", err)

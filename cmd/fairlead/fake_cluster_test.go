@@ -25,7 +25,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeCluster is what control answers about the cluster, in memory. A cell that drains loses a job at each look, and one that is evacuated a tenant.
+// fakeCluster is an in-memory cluster service. With each poll, a draining cell loses a job and an
+// evacuating cell loses a tenant.
 type fakeCluster struct {
 	fairleadv1connect.UnimplementedClusterServiceHandler
 
@@ -157,7 +158,7 @@ func (c *fakeCluster) TransferLeadership(
 
 const fakeSnapshot = "FAIRSNAP of control"
 
-// SaveSnapshot sends a snapshot byte by byte; of cell-lost it breaks off.
+// SaveSnapshot sends a snapshot byte by byte. The stream fails for cell-lost.
 func (c *fakeCluster) SaveSnapshot(
 	_ context.Context, req *fairleadv1.SaveSnapshotRequest, stream *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
 ) error {
@@ -172,7 +173,7 @@ func (c *fakeCluster) SaveSnapshot(
 	return nil
 }
 
-// RestoreSnapshot takes what SaveSnapshot sent and nothing else.
+// RestoreSnapshot accepts only the data from SaveSnapshot.
 func (c *fakeCluster) RestoreSnapshot(
 	_ context.Context, stream *connect.ClientStream[fairleadv1.RestoreSnapshotRequest],
 ) (*fairleadv1.RestoreSnapshotResponse, error) {

@@ -20,12 +20,13 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// fakeMigrations is what control answers about migrations, in memory: each look takes one a step on. The tenant says what becomes of it: that of
-// unlucky is taken back when it is ready, that of crowded is blocked, that of odd differs, and any other goes well.
+// fakeMigrations is an in-memory migration service in which each poll advances a migration. The
+// tenant selects the outcome: unlucky is rolled back when ready, crowded is blocked, odd has
+// differences, and all others succeed.
 type fakeMigrations struct {
 	f   *fakeServer
 	all []*fairleadv1.Migration // the oldest first
-	ill int                     // looks that nobody answers
+	ill int                     // polls that fail
 }
 
 func (c *fakeMigrations) mount(mux *http.ServeMux, opts connect.HandlerOption) {
@@ -99,7 +100,7 @@ func (c *fakeMigrations) GetMigration(_ context.Context, req *fairleadv1.GetMigr
 	defer c.f.mu.Unlock()
 	if c.ill > 0 {
 		c.ill--
-		return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("nobody leads control"))
+		return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("the control plane has no leader"))
 	}
 	m, err := c.findLocked(req.GetId(), req.GetTenant())
 	if err != nil {
@@ -110,7 +111,7 @@ func (c *fakeMigrations) GetMigration(_ context.Context, req *fairleadv1.GetMigr
 	return &fairleadv1.GetMigrationResponse{Migration: answer}, nil
 }
 
-// stepLocked takes a migration a step on, unless it is held.
+// stepLocked advances a migration by one step, unless it is held.
 func (c *fakeMigrations) stepLocked(m *fairleadv1.Migration) {
 	if m.GetHeld() != "" {
 		return
@@ -155,7 +156,7 @@ func (c *fakeMigrations) stepLocked(m *fairleadv1.Migration) {
 	}
 }
 
-// rampLocked switches the first class that is not; one that waits for the operator waits.
+// rampLocked switches the next class, unless it waits for the operator.
 func (c *fakeMigrations) rampLocked(m *fairleadv1.Migration) {
 	for i, l := range m.GetLanes() {
 		switch l.GetPhase() { //nolint:exhaustive // every other phase is a step on
@@ -211,7 +212,7 @@ func (c *fakeMigrations) ControlMigration(_ context.Context, req *fairleadv1.Con
 	return &fairleadv1.ControlMigrationResponse{Migration: proto.CloneOf(m), Text: text}, nil
 }
 
-// controlFake does what is asked to m, and says it.
+// controlFake applies an action to m and describes it.
 func controlFake(m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest) (string, error) {
 	switch req.GetAction() { //nolint:exhaustive // no other is one
 	case fairleadv1.MigrationAction_MIGRATION_ACTION_PAUSE:

@@ -229,7 +229,7 @@ func (f *fakeServer) GetStatus(ctx context.Context, req *fairleadv1.GetStatusReq
 	case named == "cell-a":
 		st.Cell = "cell-a"
 	case named == "cell-b":
-		return nil, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied, Message: "nobody leads"})
+		return nil, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied, Message: "no leader is elected"})
 	case named == "" && f.cluster.several():
 		return nil, rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
 			Reason: rejection.ReasonBadField, Field: "Fairlead-Cell", Message: "name one of cell-a, cell-b",

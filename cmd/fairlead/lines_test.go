@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// lines is a log that a test can wait for a word in.
+// lines is a log in which a test can wait for a word.
 type lines struct {
 	found chan struct{}
 

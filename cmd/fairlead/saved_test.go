@@ -19,8 +19,8 @@ import (
 	"github.com/fairlead/fairlead/control/identity"
 )
 
-// TestFilesAsPeopleSaveThem: every file that people write means the same, whichever program saved it.
-func TestFilesAsPeopleSaveThem(t *testing.T) {
+// Input files have the same meaning in every encoding and with every line ending.
+func TestFileEncodings(t *testing.T) {
 	type read func(path string) (any, error)
 	for name, file := range map[string]struct {
 		text string
@@ -79,7 +79,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-// savedForms returns a text as it is, with the line ends and the mark of Windows, and in UTF-16.
+// savedForms returns a text unchanged, with CRLF and a byte order mark, and in UTF-16.
 func savedForms(text string) [][]byte {
 	windows := "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
 	var wide []byte

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"fairlead": main})
 }
 
-// awaitMax bounds waiting for what is sure to happen.
+// awaitMax limits the wait for an event that must happen.
 const awaitMax = 60 * time.Second
 
 // script is the state that the commands of one script share.
@@ -47,8 +47,8 @@ type script struct {
 
 type scriptKey struct{}
 
-// concurrent names the scripts of commands that do several things at once. -short runs these only, for the race detector: every command is a process of its
-// own, which takes it long to start.
+// concurrent names the scripts of commands that use concurrency. -short runs only these, because
+// each command is a process, which starts slowly under the race detector.
 var concurrent = []string{"batch", "interrupt", "sim_capture", "worker"}
 
 // sample names the other scripts that run without FAIRLEAD_FULL.

@@ -19,8 +19,7 @@ const surfaceFile = "testdata/surface.txt"
 var release = flag.Bool("release", false,
 	"list the commands, flags and keys of a release: "+surfaceFile)
 
-// surface lists what scripts and files of users may name: each command, each flag with the kind of
-// its value, each key.
+// surface lists the public interface: commands, flags with their types, and configuration keys.
 func surface(root *cobra.Command) []string {
 	var all []string
 	flags := func(of string) func(*pflag.Flag) {
@@ -64,8 +63,8 @@ func resolveAliases(root *cobra.Command, line string) string {
 	return strings.Join(append([]string{cmd.CommandPath()}, rest...), " ")
 }
 
-// TestSurfaceStays fails when something is gone that the last release had. What is new may come and
-// go until the next release, which writes the list anew with -release.
+// Nothing from the last release may be removed. Additions may change until the next release
+// rewrites the list with -release.
 func TestSurfaceStays(t *testing.T) {
 	root := newApp().rootCommand()
 	now := surface(root)

@@ -21,7 +21,7 @@ func fakeApp(in string) (a *app, out, talk *bytes.Buffer) {
 	return &app{App: &cli.App{In: strings.NewReader(in), Out: out, Err: talk, Now: time.Now, ExplainAfter: time.Minute}}, out, talk
 }
 
-// inEmptyDir makes an empty folder the working one, with no configuration in reach.
+// inEmptyDir changes to an empty directory from which no configuration is found.
 func inEmptyDir(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
@@ -33,11 +33,11 @@ func inEmptyDir(t *testing.T) {
 			t.Setenv(name, "")
 		}
 	}
-	t.Setenv("FAIRLEAD_ADDR", "http://127.0.0.1:1") // nobody
+	t.Setenv("FAIRLEAD_ADDR", "http://127.0.0.1:1") // nothing listens there
 }
 
-// TestUsage gives the command what it must refuse by itself: with exit code 2, nothing on standard output, and an error that names what is
-// wrong and what would be right.
+// Invalid input is rejected without a server: with exit code 2, no standard output, and an error
+// that names the mistake and the remedy.
 func TestUsage(t *testing.T) {
 	inEmptyDir(t)
 	for name, content := range map[string][]byte{"bad.json": []byte("\"\x80\xff\""), "large.bin": make([]byte, 1<<20+1)} {
@@ -141,8 +141,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestEveryCommandIsExplained walks the tree: each command has a sentence, a description and an example, and each flag's value that is one of
-// a few words is completed.
+// Each command has a summary, a description and an example, and each enum flag has completion.
 func TestEveryCommandIsExplained(t *testing.T) {
 	a, _, _ := fakeApp("")
 	var walk func(c *cobra.Command)

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// echo accepts everything at once: what any server at all can do.
+// echo accepts every job immediately, which gives an upper bound for any server.
 type echo struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 }

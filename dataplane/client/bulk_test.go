@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// fakeBulk changes three jobs a call, and has room to retry five.
+// fakeBulk changes three jobs per call, and has capacity to retry five.
 type fakeBulk struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 	left   int64
@@ -51,7 +51,7 @@ func (f *fakeBulk) RetryJobs(_ context.Context, req *fairleadv1.RetryJobsRequest
 	return resp, nil
 }
 
-// Bulk calls go on until there is nothing left, there is no room, or a call fails; and say how far they came.
+// Bulk calls continue until they finish, run out of capacity or fail, and report their progress.
 func TestBulk(t *testing.T) {
 	f := &fakeBulk{}
 	c := &Client{service: f, retry: newRetrier(Config{AttemptsMax: 1}.withDefaults())}

@@ -23,7 +23,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// While a batch is in flight the next one fills; the first of all leaves at once.
+// The first batch is sent immediately, and the next fills while it is in flight.
 func TestSubmitsShareBatches(t *testing.T) {
 	for name, tt := range map[string]struct {
 		inFlight int
@@ -82,7 +82,7 @@ func TestBatchesAreBoundedInBytes(t *testing.T) {
 	})
 }
 
-// Each caller has its own answer and its own end.
+// Each caller has its own result and its own cancellation.
 func TestCancellingOneLeavesTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
@@ -112,7 +112,7 @@ func TestCancellingOneLeavesTheOthers(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		submit(500*time.Millisecond, true)  // alone in the first batch: it is called off
+		submit(500*time.Millisecond, true)  // alone in the first batch, which is canceled
 		submit(100*time.Millisecond, false) // gone before its batch leaves
 		submit(900*time.Millisecond, true)  // gone while its batch is in flight, with the next two
 		submit(0, false)
@@ -124,7 +124,7 @@ func TestCancellingOneLeavesTheOthers(t *testing.T) {
 	})
 }
 
-func TestCloseEndsWhatIsUnderWay(t *testing.T) {
+func TestCloseCancelsCallsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
 		s.before = func(ctx context.Context, _ int, _ []*fairleadv1.JobSpec) error { <-ctx.Done(); return ctx.Err() }
@@ -147,7 +147,7 @@ func TestCloseEndsWhatIsUnderWay(t *testing.T) {
 	})
 }
 
-// Whatever calls fail and whatever answers are lost, each caller that is told "accepted" has one job, and no caller has two.
+// Despite failed calls and lost responses, each accepted submission has one job, and none has two.
 func TestEachSubmissionIsOneJob(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		faults := rapid.SliceOfN(rapid.IntRange(0, 3), 50, 50).Draw(rt, "faults")
@@ -201,8 +201,8 @@ func TestEachSubmissionIsOneJob(t *testing.T) {
 	})
 }
 
-// A server that is away for 25 s costs no submission and makes none twice, however many callers there are.
-func TestNoneIsLostWhileAway(t *testing.T) {
+// An outage of 25 s neither loses nor duplicates a submission, for any number of callers.
+func TestOutageLosesNoSubmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
 		back := time.Now().Add(25 * time.Second)
@@ -243,8 +243,8 @@ func reject(code connect.Code, reason string, retryAfter time.Duration) *fairlea
 	return r
 }
 
-// What is definite is told at once; what is not is tried again, not before the server said.
-func TestWhatIsRepeated(t *testing.T) {
+// Permanent errors are returned immediately. Others are retried after the server's retry time.
+func TestRetriedErrors(t *testing.T) {
 	tests := map[string]struct {
 		reject  *fairleadv1.Rejection // of the job
 		fail    error                 // of the call
@@ -264,9 +264,9 @@ func TestWhatIsRepeated(t *testing.T) {
 			fail: rejection.New(connect.CodeUnauthenticated, &fairleadv1.Rejection{Reason: rejection.ReasonUnauthenticated}), times: 1,
 			want: ErrUnauthenticated, calls: 1,
 		},
-		"unauthenticated by nobody": {fail: connect.NewError(connect.CodeUnauthenticated, errors.New("no")), times: 5, calls: 6},
-		"limited":                   {reject: reject(connect.CodeResourceExhausted, "BACKLOG", 3*time.Second), times: 2, calls: 3, atLeast: 6 * time.Second},
-		"limited for ever":          {reject: reject(connect.CodeResourceExhausted, "SIZE", 0), times: 1, want: ErrLimited, calls: 1},
+		"unauthenticated by a proxy": {fail: connect.NewError(connect.CodeUnauthenticated, errors.New("no")), times: 5, calls: 6},
+		"limited":                    {reject: reject(connect.CodeResourceExhausted, "BACKLOG", 3*time.Second), times: 2, calls: 3, atLeast: 6 * time.Second},
+		"limited for ever":           {reject: reject(connect.CodeResourceExhausted, "SIZE", 0), times: 1, want: ErrLimited, calls: 1},
 		"limited too long": {
 			reject: reject(connect.CodeResourceExhausted, "BACKLOG", time.Minute), times: 1, timeout: 10 * time.Second, want: ErrLimited, calls: 1,
 		},
@@ -341,7 +341,7 @@ func TestWhatIsRepeated(t *testing.T) {
 	}
 }
 
-// A server that fails every call is not sent much more than the fresh ones.
+// Retries add little load to a server that fails every call.
 func TestRetryBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
@@ -425,8 +425,8 @@ func TestSubmitBatch(t *testing.T) {
 	})
 }
 
-// Text that is not UTF-8 is refused here: it would spoil the batch of other callers.
-func TestBadTextIsRefusedAlone(t *testing.T) {
+// Invalid UTF-8 is rejected locally, because it would fail other callers' jobs in the batch.
+func TestInvalidTextFailsOnlyItsJob(t *testing.T) {
 	const bad = "\xff"
 	for field, job := range map[string]Job{
 		"job.operation":        {Operation: bad},
@@ -590,7 +590,7 @@ func TestDialRefuses(t *testing.T) {
 	}
 }
 
-// The key goes nowhere but to the address that it was given for.
+// The API key is sent only to the configured address.
 func TestRedirectsAreNotFollowed(t *testing.T) {
 	hits := 0
 	other := serve(t, newFakeServer(), func(http.Handler) http.Handler {
@@ -655,8 +655,8 @@ func TestSpec(t *testing.T) {
 	}
 }
 
-// A key that the client makes is marked as one that is only for repeating the submission, unless the client
-// was told to repeat for longer than the server keeps such a key. A user's key is the user's.
+// A generated idempotency key is marked as a retry key, unless the client retries for longer than
+// the server keeps such keys. A user's key is never marked.
 func TestOwnKeysAreMarked(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg    Config
@@ -694,7 +694,7 @@ func TestOwnKeysAreMarked(t *testing.T) {
 
 // A submission that may have been applied is not repeated once the server may have forgotten its key,
 // however long the server asks to wait.
-func TestRepeatsEndBeforeTheKey(t *testing.T) {
+func TestRetriesEndBeforeTheKeyExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
 		var first, last time.Time
@@ -718,7 +718,7 @@ func TestRepeatsEndBeforeTheKey(t *testing.T) {
 	})
 }
 
-// Servers of the release before refuse fields in JSON that they do not know, and skip them in protobuf.
+// Older servers reject unknown fields in JSON, but skip them in protobuf.
 func TestSpeaksProtobuf(t *testing.T) {
 	var types []string
 	url := serve(t, newFakeServer(), func(next http.Handler) http.Handler {

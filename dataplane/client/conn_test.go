@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// TestAuthorityAndCell reaches a server whose certificate only its own authority vouches for, and tells it which cell is meant.
+// The client trusts a private CA, and sends the selected cell.
 func TestAuthorityAndCell(t *testing.T) {
 	headers := make(chan http.Header, 1)
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -64,7 +64,7 @@ func TestAuthorityAndCell(t *testing.T) {
 		"no file":          {client.Config{CAFile: filepath.Join(dir, "none")}, "ca_file"},
 		"no certificate":   {client.Config{CAFile: filepath.Join(dir, "empty")}, "ca_file"},
 		"no name":          {client.Config{RootCAs: pool, Cell: "a\r\nb"}, "cell"},
-		"nobody vouches":   {client.Config{RootCAs: x509.NewCertPool()}, ""},
+		"untrusted CA":     {client.Config{RootCAs: x509.NewCertPool()}, ""},
 		"not the system's": {client.Config{}, ""},
 	} {
 		err := call(c.cfg)

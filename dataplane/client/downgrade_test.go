@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// A proxy on this machine that knows only HTTP/1.1 is no obstacle, and is asked for HTTP/2 once.
+// The client works through a local HTTP/1.1 proxy, and tries HTTP/2 only once.
 func TestHTTP1OnLoopback(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.Handle(fairleadv1connect.NewJobServiceHandler(newFakeServer()))

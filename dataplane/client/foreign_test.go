@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// foreignAnswers are what people have in front of their servers, or in place of them.
+// foreignAnswers are responses from common proxies and unrelated servers.
 func foreignAnswers() map[string]struct {
 	status  int
 	header  map[string]string
@@ -43,8 +43,9 @@ func foreignAnswers() map[string]struct {
 	}
 }
 
-// An answer that is not Fairlead's is never the last word while there is time, whatever its status; when it stays, the error says who answers.
-func TestForeignAnswersAreRepeated(t *testing.T) {
+// A response that is not Fairlead's is retried, whatever its status. If it persists, the error
+// names the sender.
+func TestProxyErrorsAreRetried(t *testing.T) {
 	for name, tt := range foreignAnswers() {
 		t.Run(name, func(t *testing.T) {
 			var calls atomic.Int64

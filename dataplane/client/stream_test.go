@@ -10,7 +10,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// The stream is tested against the real door, in dataplane/gateway.
+// The stream is tested against the real gateway in dataplane/gateway.
 
 func enveloped(tb testing.TB, messages ...*fairleadv1.CallResponse) (data []byte) {
 	tb.Helper()
@@ -35,8 +35,8 @@ func streamWithCalls() (s *stream, answers [3]chan *fairleadv1.CallResponse) {
 	return s, answers
 }
 
-// Only what the server says it has not taken is known not to be applied.
-func TestAClosingStreamHandsBackWhatItHasNotTaken(t *testing.T) {
+// A call is known to be unapplied only if the server says that it did not accept it.
+func TestClosingStreamReturnsUnacceptedCalls(t *testing.T) {
 	s, answers := streamWithCalls()
 	s.receive(bytes.NewReader(enveloped(t,
 		&fairleadv1.CallResponse{Closing: &fairleadv1.StreamClosing{LastId: 2}},

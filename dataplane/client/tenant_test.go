@@ -13,13 +13,13 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// partyIn returns whom the call of ctx acts for, as the transport names it.
+// partyIn returns the tenant that the transport would send for ctx.
 func partyIn(ctx context.Context) string {
 	p, _ := ctx.Value(tenantKey{}).(*actingTenant)
 	return p.tenant()
 }
 
-// Each call says in its header whom it acts for, whatever other calls say.
+// Each call names its own tenant in its header, regardless of other calls.
 func TestCallsNameTheirTenant(t *testing.T) {
 	seen := sync.Map{} // from path and header to nothing
 	url := serve(t, newFakeServer(), func(next http.Handler) http.Handler {
@@ -77,8 +77,8 @@ func TestForTenantRefuses(t *testing.T) {
 	}
 }
 
-// A tenant that floods has one batch under way, and others a turn each; nobody's jobs are in another's
-// batch, and nothing is left of tenants that are idle.
+// A flooding tenant has one batch in flight, and the others take turns. Batches never mix tenants,
+// and idle tenants leave no state.
 func TestTenantsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const tenants, jobs, atOnce = 40, 5, 4
@@ -131,7 +131,8 @@ func TestTenantsTakeTurns(t *testing.T) {
 			t.Errorf("%d batches at once, %d jobs", s.most, len(s.order))
 		}
 		for i := range tenants {
-			// At most two turns of the loud one go before: its own, and one within the round.
+			// At most two of the noisy tenant's batches go first: the current one, and one in this
+			// round.
 			if n := turn[fmt.Sprint("t", i)]; n > tenants+2+tenants/atOnce {
 				t.Errorf("t%d had its first turn with batch %d", i, n)
 			}

@@ -16,13 +16,13 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// slowJob is a job that fails and ends at times to come, behind a proxy that cuts requests.
+// slowJob is a job that fails and finishes at set times, behind a proxy that cuts requests.
 type slowJob struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 
 	fails []time.Time
 	ends  time.Time
-	old   bool                                     // the server is of a release that tells of the end alone
+	old   bool                                     // an older server, which reports only completion
 	proxy func(began time.Time) (time.Time, error) // when a request ends at the latest, and how
 	polls int
 	cuts  int
@@ -95,7 +95,7 @@ func TestWaitOutlastsProxies(t *testing.T) {
 	}
 }
 
-// Restarts do not end a wait, and a long silence does, with the last that was seen of the server.
+// A wait survives restarts. A long outage ends it with the last error.
 func TestWaitEnds(t *testing.T) {
 	for name, tt := range map[string]struct {
 		away     time.Duration // from the second minute on
@@ -147,7 +147,7 @@ func TestWaitEnds(t *testing.T) {
 	}
 }
 
-// Each failed attempt is told when it happens, and by a server of the last release with the next poll.
+// A failed attempt is reported immediately or, by an older server, with the next poll.
 func TestWatch(t *testing.T) {
 	for name, old := range map[string]bool{"told": false, "an older server": true} {
 		t.Run(name, func(t *testing.T) {

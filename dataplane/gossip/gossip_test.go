@@ -21,10 +21,10 @@ func secret(n byte) []byte { return bytes.Repeat([]byte{n}, 32) }
 
 func address(n int) string { return fmt.Sprintf("10.0.0.%d:7946", n) }
 
-// config is that of agent n at its address, whose seeds are agents 1 and 2.
+// config returns the configuration of agent n, whose seeds are agents 1 and 2.
 func config(net *fakeNetwork, n int) Config { return configAt(net, n, n) }
 
-// configAt is that of agent n at the address of another.
+// configAt returns the configuration of agent n at another agent's address.
 func configAt(net *fakeNetwork, n, at int) Config {
 	return Config{
 		Cluster: "c-1", Name: fmt.Sprintf("agent-%d", n), Role: "cell", Cell: "cell-1", APIAddress: fmt.Sprintf("10.0.0.%d:8000", at),
@@ -51,10 +51,10 @@ func stop(t *testing.T, gs ...*Gossip) {
 	}
 }
 
-// settle lets what memberlist leaves behind come to its end in the bubble.
+// settle lets memberlist's remaining goroutines exit in the bubble.
 func settle() { time.Sleep(5 * time.Minute) }
 
-// within looks each second of the bubble's time whether cond holds, and fails when it does not in time.
+// within checks cond every simulated second, and fails the test if it does not hold in time.
 func within(t *testing.T, bound time.Duration, what string, cond func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(bound); !cond(); time.Sleep(time.Second) {
@@ -103,7 +103,7 @@ func startAll(t *testing.T, net *fakeNetwork, n int) []*Gossip {
 	return gs
 }
 
-// Agents find each other by the seeds, and know of each what it says of itself.
+// Agents discover each other through the seeds, and learn each other's metadata.
 func TestMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer settle()
@@ -132,7 +132,7 @@ func TestDeadAndLeft(t *testing.T) {
 		gs := startAll(t, newNetwork(), 5)
 		stop(t, gs[4])
 		if err := gs[3].Leave(LeaveTimeoutDefault); err != nil {
-			t.Log(err) // the word of it is lost when memberlist refutes a suspicion at that moment: then it is found out
+			t.Log(err) // the leave message is lost if memberlist refutes a suspicion at that moment
 		}
 		stop(t, gs[3])
 		within(t, 2*time.Minute, "one dead and one left", func() bool {
@@ -142,7 +142,8 @@ func TestDeadAndLeft(t *testing.T) {
 	})
 }
 
-// Two halves that were apart for so long that each holds the other for dead find each other again. By itself, memberlist would not.
+// A partition heals even after each side has declared the other dead, which memberlist alone would
+// not do.
 func TestPartitionHeals(t *testing.T) {
 	for name, c := range map[string]struct {
 		every time.Duration
@@ -183,7 +184,7 @@ func TestPartitionHeals(t *testing.T) {
 	}
 }
 
-// An agent that died without a word is itself again under its name, at another address too.
+// A crashed agent rejoins under its name, even at another address.
 func TestRestartedElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer settle()
@@ -200,7 +201,7 @@ func TestRestartedElsewhere(t *testing.T) {
 	})
 }
 
-// At the same address it is itself at once.
+// At the same address, it rejoins immediately.
 func TestRestartedInPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer settle()
@@ -218,8 +219,8 @@ func TestRestartedInPlace(t *testing.T) {
 	})
 }
 
-// Keys are replaced one agent after the other, by any way that leads there, while everybody understands everybody. The old one is worth nothing
-// afterwards.
+// Agents keep communicating while their encryption keys are rotated in any order. The old key is
+// useless afterwards.
 func TestRotation(t *testing.T) {
 	old, fresh := secret(1), secret(2)
 	for name, rounds := range map[string][][][]byte{
@@ -246,7 +247,7 @@ func rotate(t *testing.T, rounds [][][]byte, fresh []byte) {
 			if !alive(g, 1, 2, 3, 4) {
 				t.Fatalf("%s agent-%d sees %v", when, i+1, g.Members())
 			}
-			for _, other := range gs { // what it encrypts with, everybody reads
+			for _, other := range gs { // all agents can decrypt its messages
 				if !slices.ContainsFunc(other.ring.GetKeys(), func(k []byte) bool { return bytes.Equal(k, g.ring.GetPrimaryKey()) }) {
 					t.Fatalf("%s agent-%d uses a key that another lacks", when, i+1)
 				}
@@ -306,7 +307,8 @@ func TestRestartDuringRotation(t *testing.T) {
 	})
 }
 
-// An agent of an earlier release does not say which keys it has: nothing that it may need is dropped, and nothing used that it may lack.
+// An older agent does not advertise its keys, so no key that it may need is dropped, and none that
+// it may lack is used.
 func TestKeysOfEarlierReleases(t *testing.T) {
 	old, fresh := fingerprintOf(secret(1)), fingerprintOf(secret(2))
 	both := []fingerprint{old, fresh}
@@ -360,10 +362,10 @@ func TestOtherCluster(t *testing.T) {
 	})
 }
 
-// What an agent says of itself has a bound, which is checked before memberlist would panic, and comes back as it was.
+// Metadata round-trips, and its size is checked before memberlist would panic.
 func TestMeta(t *testing.T) {
 	m := meta{cluster: clusterOf("c"), role: roleOf("gateway"), load: 99, cell: "x", api: "host.example:8000"}
-	released, err := m.encode() // as one that says nothing of keys
+	released, err := m.encode() // like an agent that advertises no keys
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -448,7 +450,7 @@ func TestNamedSeedsAreFoundAmongMembers(t *testing.T) {
 	}
 }
 
-// Dead agents are remembered for a day, and so many of them.
+// A limited number of dead agents are remembered for a day.
 func TestForget(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	g := &Gossip{members: map[string]entry{"alive": {Member: Member{Name: "alive", State: StateAlive}}}}

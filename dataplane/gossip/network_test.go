@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// fakeNetwork is what agents gossip over in tests: packets and streams in memory, with links that can be cut.
+// fakeNetwork carries packets and streams in memory, and can be partitioned.
 type fakeNetwork struct {
 	mu    sync.Mutex
 	nodes map[string]*fakeTransport // by address
-	side  map[string]int            // of the cut that is in force; addresses of different sides do not hear each other
+	side  map[string]int            // addresses on different sides cannot reach each other
 }
 
 func newNetwork() *fakeNetwork {
@@ -48,7 +48,7 @@ func (n *fakeNetwork) reach(from, to string) *fakeTransport {
 	return n.nodes[to]
 }
 
-// fakeTransport is one agent's. Nothing in it blocks: what has no room is lost, as on a network.
+// fakeTransport is one agent's transport. It never blocks, and drops packets when it is full.
 type fakeTransport struct {
 	net     *fakeNetwork
 	addr    netip.AddrPort

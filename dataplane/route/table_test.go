@@ -85,7 +85,7 @@ func TestCallerHasItsTenantsEpoch(t *testing.T) {
 	}
 }
 
-// A key has expired from its time on.
+// An API key is invalid from its expiry time on.
 func TestExpiry(t *testing.T) {
 	tab := whole()
 	for now, want := range map[cell.Instant]bool{0: true, 499: true, 500: false, 501: false} {
@@ -95,7 +95,7 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-// What a table answers does not change with later generations.
+// Later generations do not change an existing table.
 func TestImmutable(t *testing.T) {
 	old := whole()
 	next := old.Apply(route.Update{
@@ -119,7 +119,7 @@ func TestImmutable(t *testing.T) {
 	}
 }
 
-// An older index changes nothing; an older epoch does not replace a newer, not even when everything begins anew.
+// An older index changes nothing, and an older epoch never replaces a newer one, even in a reset.
 func TestNeverBack(t *testing.T) {
 	tab := whole()
 	if got := tab.Apply(route.Update{Index: 9, KeysRemoved: []string{"key_1"}}); got != tab {
@@ -136,14 +136,14 @@ func TestNeverBack(t *testing.T) {
 	}
 	again := tab.Apply(route.Update{Index: 4, Reset: true, Complete: true, Lanes: []route.Lane{lane(1, "a", 2), lane(5, "a", 1)}})
 	if l, _ := again.Lane("t1"); l.Cell != "b" || again.Index() != 4 || again.Tenants() != 2 {
-		t.Errorf("anew: %v at %d with %d", l, again.Index(), again.Tenants())
+		t.Errorf("after a reset: %v at %d with %d", l, again.Index(), again.Tenants())
 	}
 	if _, ok := again.Lane("t2"); ok {
-		t.Error("anew, and a tenant of before is there")
+		t.Error("a tenant survived the reset")
 	}
 }
 
-// A beginning takes effect as a whole, or not at all.
+// A reset is atomic.
 func TestBeginning(t *testing.T) {
 	tab := whole()
 	half := tab.Apply(route.Update{Index: 20, Reset: true, Keys: []route.Key{key(7)}}).Apply(route.Update{Index: 20, Keys: []route.Key{key(8)}})
@@ -166,13 +166,13 @@ func TestBeginning(t *testing.T) {
 	if back.Beginning() || back.Apply(route.Update{Index: 21, KeysRemoved: []string{"key_1"}}).Keys() != 2 {
 		t.Error("what was abandoned goes on")
 	}
-	// Changes to nothing are nothing: what does not change is not known.
+	// Changes without a base table are ignored, because the other entries are unknown.
 	if got := route.NewTable().Apply(route.Update{Index: 5, Keys: []route.Key{key(1)}}); got.Keys() != 0 || got.Known() || got.Index() != 0 {
 		t.Errorf("%d keys, known %v", got.Keys(), got.Known())
 	}
 }
 
-// A key whose secret was replaced is found by the new one only, and a secret that has passed to another key is that one's.
+// An API key is found only by its current secret, even if the old one now belongs to another key.
 func TestKeyReplaced(t *testing.T) {
 	tab := whole()
 	k := key(1)
@@ -225,13 +225,13 @@ func TestCodec(t *testing.T) {
 	if c, _ := s.Table.Lookup(hashOf(9), 0); c.Organization != "größe|1" || l.Organization != "größe|1" {
 		t.Errorf("the file forgot organizations: %v, %v", c, l)
 	}
-	// It goes on where it stood.
+	// It resumes at the stored index.
 	if next := s.Table.Apply(route.Update{Index: 13, KeysRemoved: []string{"key_2"}}); next.Keys() != 3 {
 		t.Errorf("%d keys", next.Keys())
 	}
 }
 
-// Each changed byte, and each length but the right one, is found.
+// Every corrupt byte and every wrong length is detected.
 func TestDamage(t *testing.T) {
 	owner := route.Update{Index: 11, FeatureLevel: cell.Level3, Lanes: []route.Lane{{Tenant: "t2", Cell: "a", Epoch: 5, Organization: "o"}}}
 	for _, tab := range []*route.Table{
@@ -260,12 +260,13 @@ func damage(t *testing.T, data []byte) {
 	}
 }
 
-// oldFile is what the first release of the format wrote of whole.
+// oldFile is the table whole in the first version of the format.
 const oldFile = "ZmFpcmxlYWQtcm91dGVzLTEKAmMxuWAKAQMHBAIKBQMNBwMQCAQTCgUWCwYZDQYcDgcfEAgiEQkAAQVrZXlfMQJ0MQIBAgIBYQNiLmMADggEFAsGGg4HIBEJ" +
 	"JhQKLBcMMhoNOB0PPiAQRCMSAAIFa2V5XzICdDICAQICAWEDYi5jABUMBh4QCScVCzAZDTkeD0IiEksnFFQrFl0wGGY0GwADBWtleV8zAAAA9AMCAnQxAWID" +
 	"AnQyAWEEAgFhBAEDYS0xBGgzOjEBYgICA2ItMQRoMToxA2ItMgRoMjoxAgNjLTEEaDQ6MQNjLTIEaDU6MdmNCngt4LKV"
 
-// A file of the time when both lanes of a tenant had one home is read, and a table of which that is true is still written so.
+// The format in which a tenant's lanes share one cell is still read, and is written when it
+// suffices.
 func TestOldFile(t *testing.T) {
 	data, err := base64.StdEncoding.DecodeString(oldFile)
 	if err != nil {
@@ -291,16 +292,16 @@ func TestOldFile(t *testing.T) {
 	}
 }
 
-// FuzzDecode checks that no bytes make it panic, and that what it takes is what would be written.
+// FuzzDecode checks that decoding never panics, and that accepted input round-trips.
 func FuzzDecode(f *testing.F) {
 	f.Add(route.Encode(route.Saved{Cluster: "c1", Heard: 1, Table: whole()}))
 	f.Add([]byte("fairlead-routes-1\n"))
 	f.Fuzz(func(_ *testing.T, data []byte) {
-		_, _ = route.Decode(data) // its checksum keeps most away, and none may panic
+		_, _ = route.Decode(data) // the checksum rejects most inputs
 	})
 }
 
-// naive is a table as maps, with every rule said plainly.
+// naive is a reference model of a table, built from maps.
 type naive struct {
 	index   uint64
 	keys    map[string]route.Key
@@ -348,7 +349,7 @@ func (n *naive) clone() naive {
 	return naive{index: n.index, keys: maps.Clone(n.keys), tenants: maps.Clone(n.tenants), homes: maps.Clone(n.homes)}
 }
 
-// A table and maps say the same after any updates, on the way over a file too, and no generation changes afterwards.
+// A table matches the model after any updates and after a reload, and old generations never change.
 func TestAgainstMaps(t *testing.T) {
 	const universe = 600
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -433,7 +434,8 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// The terms of tenants are kept in the file, beside lanes that are apart and without them. A file without any is as it always was: see TestOldFile.
+// Tenants' terms are stored with or without split lanes. A file without terms keeps the format of
+// TestOldFile.
 func TestTermsAreKept(t *testing.T) {
 	limited := func(l route.Lane, n int64) route.Lane {
 		l.Terms = new(tenancy.TermValues{n, len(tenancy.TermValues{}) - 1: n}.Terms())

@@ -46,7 +46,7 @@ func TestPagesInFlightAreBounded(t *testing.T) {
 			hold()
 		}
 		ts.want(ts.visit("/console/", nil), "200")
-		ts.want(ts.visit("/console/", nil), "200") // the last place was given back
+		ts.want(ts.visit("/console/", nil), "200") // the last slot was released
 		hold()
 		ts.want(ts.visit("/console/", nil), "429")
 		ts.want(ts.signIn("operator"), "200")

@@ -22,7 +22,7 @@ import (
 
 type object = map[string]any
 
-// fakeProvider signs everybody in at once, if the client's secret and PKCE are right.
+// fakeProvider signs in any user immediately if the client secret and PKCE are valid.
 type fakeProvider struct {
 	claims, userInfo object     // in place of the usual ones
 	answer           url.Values // the same for the redirect

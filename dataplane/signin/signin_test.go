@@ -143,7 +143,7 @@ func TestLinks(t *testing.T) {
 	})
 }
 
-func TestEachLookIsAuditedOrRefused(t *testing.T) {
+func TestEachViewIsAuditedOrRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ts := newTestSite(t, nil)
 		look := func() string {

@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// echo answers at once: what any server at all can do.
+// echo responds immediately, which gives an upper bound for any server.
 type echo struct{}
 
 func (echo) Lease(context.Context, *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
@@ -42,7 +42,7 @@ func serve(tb testing.TB, h fairleadv1connect.WorkerServiceHandler) string {
 	return s.URL
 }
 
-// BenchmarkExec is what a program costs that does nothing.
+// BenchmarkExec measures the overhead of running a program.
 func BenchmarkExec(b *testing.B) {
 	h, err := Exec(ExecConfig{Command: []string{"true"}})
 	if err != nil {
@@ -55,7 +55,7 @@ func BenchmarkExec(b *testing.B) {
 	}
 }
 
-// BenchmarkEcho is the yardstick: 64 callers, a call each.
+// BenchmarkEcho is the baseline: 64 callers with one call each.
 func BenchmarkEcho(b *testing.B) {
 	conn, err := client.Dial(client.Config{Addr: serve(b, echo{})})
 	if err != nil {

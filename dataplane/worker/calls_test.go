@@ -29,7 +29,7 @@ func (r *running) runs() bool {
 	}
 }
 
-// ingress stands before a cell and answers by itself for a while.
+// ingress is a proxy that temporarily responds in place of its cell.
 type ingress struct {
 	*fakeCell
 
@@ -41,7 +41,7 @@ func (i *ingress) answer() error {
 	if code == 0 {
 		return nil
 	}
-	return connect.NewError(code, errors.New("HTTP status 4xx")) // untyped, as connect makes it of any answer that is not the server's
+	return connect.NewError(code, errors.New("HTTP status 4xx")) // untyped, like Connect's error for a proxy's response
 }
 
 func (i *ingress) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
@@ -58,7 +58,8 @@ func (i *ingress) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*f
 	return i.fakeCell.Report(ctx, req)
 }
 
-// Whatever an ingress says by itself, and for however long, no worker ends, no outcome is lost and no job runs twice.
+// No error from an ingress, however long it lasts, stops a worker, loses an outcome or repeats a
+// job.
 func TestAnIngressIsNotTheServer(t *testing.T) {
 	for code := connect.CodeCanceled; code <= connect.CodeUnauthenticated; code++ {
 		t.Run(code.String(), func(t *testing.T) {
@@ -85,7 +86,7 @@ func TestAnIngressIsNotTheServer(t *testing.T) {
 	}
 }
 
-// One that is there from the first moment is endured too; a key that the server itself never took ends the worker at once.
+// A worker tolerates ingress errors at startup, but exits if the server rejects its API key then.
 func TestAWorkerThatWasNeverAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &ingress{fakeCell: newFakeCell()}
@@ -112,7 +113,7 @@ func TestAWorkerThatWasNeverAccepted(t *testing.T) {
 	})
 }
 
-// A key that is live again within its time, as while keys are rotated, costs nothing.
+// An API key that is rejected only briefly, as during a rotation, has no effect.
 func TestARotatedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
@@ -137,7 +138,7 @@ func TestARotatedKey(t *testing.T) {
 	})
 }
 
-// The server is away for longer than a lease: a job goes on, and its outcome counts.
+// A job continues through an outage longer than its lease, and its outcome counts.
 func TestALongJobOutlivesTheServersAbsence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
@@ -159,7 +160,7 @@ func TestALongJobOutlivesTheServersAbsence(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		c.setFault(nil)
 		time.Sleep(15 * time.Second)
-		// What had not begun was given back meanwhile: somebody else could have run it.
+		// Unstarted jobs were released meanwhile, so that another worker could run them.
 		if got := c.tally(); got.freed != 2 || causes != 0 {
 			t.Errorf("%d stopped, tally %+v", causes, got)
 		}
@@ -211,7 +212,7 @@ func TestPollsBecomeShorterThanAProxyAllows(t *testing.T) {
 	}
 }
 
-// The same over HTTP, where an ingress answers in its own words.
+// The same holds over HTTP, where an ingress sends its own error pages.
 func TestAnIngressOverHTTP(t *testing.T) {
 	for _, status := range []int{301, 400, 401, 403, 404, 413, 429, 500, 502, 503} {
 		t.Run(strconv.Itoa(status), func(t *testing.T) {

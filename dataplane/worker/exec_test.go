@@ -122,7 +122,8 @@ func TestExecEnvironment(t *testing.T) {
 	}
 }
 
-// familyScript starts a grandchild and writes both process ids to the pipe at $1; trap makes both deaf to SIGTERM.
+// familyScript starts a grandchild and writes both process ids to the pipe at $1. trap makes both
+// ignore SIGTERM.
 const familyScript = `
 [ "$2" = deaf ] && trap '' TERM
 sleep 600 & echo $$ $! > "$1"
@@ -181,7 +182,7 @@ func alive(pid int) bool {
 	return !strings.HasPrefix(state, "Z")
 }
 
-func TestExecLeavesNobodyBehind(t *testing.T) {
+func TestExecLeavesNoProcesses(t *testing.T) {
 	for name, tt := range map[string]struct {
 		how    string
 		cancel bool
@@ -239,7 +240,7 @@ func TestExecRefusesBadConfig(t *testing.T) {
 	}
 }
 
-// A program says what it used in a file of its own, which is gone afterwards. What it says wrong fails no job.
+// A program reports its usage in a temporary file. An invalid report does not fail the job.
 func TestExecUsage(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Setenv(envUsageFile, "/the/worker's/own") // which is not the program's

@@ -41,7 +41,7 @@ type fault uint8
 const (
 	faultNone    fault = iota
 	faultRequest       // the cell never sees it
-	faultReply         // the cell does it, the worker never hears of it
+	faultReply         // applied, but the response is lost
 )
 
 type fakeJob struct {
@@ -117,7 +117,7 @@ func (c *fakeCell) sessionLocked(id string) *fakeSession {
 	return c.session
 }
 
-// Lease does what worker.proto says.
+// Lease implements worker.proto.
 func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +131,7 @@ func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fa
 	s := c.sessionLocked(req.GetSession())
 	s.capacity = int(req.GetSlots() + req.GetPrefetch())
 	switch {
-	case req.GetSequence() < s.leaseSeq: // given up on by the worker, and overtaken on the way
+	case req.GetSequence() < s.leaseSeq: // abandoned by the worker, and overtaken in transit
 		return nil, connect.NewError(connect.CodeAborted, fmt.Errorf("lease %d came after %d", req.GetSequence(), s.leaseSeq))
 	case req.GetSequence() > s.leaseSeq: // those between never arrived
 		s.leaseSeq, s.leaseAnswer = req.GetSequence(), nil
@@ -169,7 +169,7 @@ func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fa
 	return s.leaseAnswer, nil
 }
 
-// reconcileLocked frees what was surely delivered and is not named.
+// reconcileLocked frees the delivered leases that the worker no longer lists.
 func (c *fakeCell) reconcileLocked(s *fakeSession, req *fairleadv1.LeaseRequest) {
 	named := make(map[string]bool)
 	for _, ref := range req.GetHeld() {
@@ -222,7 +222,7 @@ func cloneLease(l *fairleadv1.JobLease) *fairleadv1.JobLease {
 	}
 }
 
-// Report does what worker.proto says.
+// Report implements worker.proto.
 func (c *fakeCell) Report(_ context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -297,7 +297,7 @@ func (c *fakeCell) outcomeLocked(s *fakeSession, o *fairleadv1.Outcome) *fairlea
 	return &fairleadv1.OutcomeResult{State: fairleadv1.JobState_JOB_STATE_SUCCEEDED}
 }
 
-// cancel ends a leased job, as if somebody had cancelled it.
+// cancel cancels a leased job.
 func (c *fakeCell) cancel(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -332,7 +332,7 @@ func (c *fakeCell) setFault(f func(call string, n int) fault) {
 	c.fault = f
 }
 
-// tally is what a test looks at.
+// tally holds the counts that tests check.
 type tally struct {
 	done, ready, leased, released, freed int
 	violations                           []string

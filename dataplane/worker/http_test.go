@@ -83,7 +83,7 @@ func post(t *testing.T, cfg HTTPConfig, task *Task) Outcome {
 	return Execute(t.Context(), reg, task)
 }
 
-// A name that leads to a private address is refused when it is dialled, whatever it looked like.
+// A host name that resolves to a private address is rejected when it is dialed.
 func TestHTTPChecksTheAddressDialled(t *testing.T) {
 	hits := 0
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { hits++ }))
@@ -240,7 +240,7 @@ func TestHTTPTimeouts(t *testing.T) {
 	}
 }
 
-// A server says in a header what a job used, whatever it answers.
+// A server can report a job's usage in a header of any response.
 func TestHTTPUsage(t *testing.T) {
 	status := http.StatusOK
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -7,7 +7,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// When a Lease is opened: for room that no Report will fill, or that the last one could not.
+// A Lease is opened for capacity that no Report will fill, or that the last one did not.
 func TestWantsLease(t *testing.T) {
 	for name, tt := range map[string]struct {
 		held   int
@@ -15,16 +15,16 @@ func TestWantsLease(t *testing.T) {
 		change func(l *ledger)
 		want   bool
 	}{
-		"nothing held":                          {want: true},
-		"some room":                             {held: 2, want: true},
-		"no room":                               {held: 3},
-		"one is open":                           {change: func(l *ledger) { l.leasing = true }},
-		"draining":                              {change: func(l *ledger) { l.draining = true }},
-		"a Report will ask":                     {held: 2, ended: 1},
-		"a Report asks":                         {held: 2, change: func(l *ledger) { l.reports.open(0, 1) }},
-		"a Report does not ask":                 {held: 2, change: func(l *ledger) { l.reports.open(0, 0) }, want: true},
-		"the last Report brought nothing":       {held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true},
-		"nothing, but there is no room by then": {held: 3, ended: 1, change: func(l *ledger) { l.starved = true }},
+		"nothing held":                     {want: true},
+		"some room":                        {held: 2, want: true},
+		"no capacity":                      {held: 3},
+		"one is open":                      {change: func(l *ledger) { l.leasing = true }},
+		"draining":                         {change: func(l *ledger) { l.draining = true }},
+		"a Report will ask":                {held: 2, ended: 1},
+		"a Report asks":                    {held: 2, change: func(l *ledger) { l.reports.open(0, 1) }},
+		"a Report does not ask":            {held: 2, change: func(l *ledger) { l.reports.open(0, 0) }, want: true},
+		"the last Report brought nothing":  {held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true},
+		"nothing, but no capacity is left": {held: 3, ended: 1, change: func(l *ledger) { l.starved = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLedger(3)
@@ -47,7 +47,7 @@ func TestWantsLease(t *testing.T) {
 	}
 }
 
-// The cell hears when a lease that it took back is over, even while a Lease is open that names it.
+// The end of a revoked lease is reported, even while an open Lease lists it.
 func TestRevokedLeasesAreReported(t *testing.T) {
 	l := newLedger(3)
 	l.grant([]*fairleadv1.JobLease{{JobId: "running"}, {JobId: "queued"}}, time.Time{}, time.Minute)
@@ -73,7 +73,7 @@ func TestRevokedLeasesAreReported(t *testing.T) {
 	}
 }
 
-// What the cell recalls goes back released if it has yet to start, and goes on if it has.
+// A recalled job is released if it has not started, and otherwise continues.
 func TestRecall(t *testing.T) {
 	l := newLedger(3)
 	l.grant([]*fairleadv1.JobLease{{JobId: "a"}, {JobId: "b"}, {JobId: "c"}}, time.Time{}, time.Minute)

@@ -16,7 +16,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// logged is a log that a test looks at.
+// logged is a log that a test can inspect.
 type logged struct {
 	mu    sync.Mutex
 	lines bytes.Buffer
@@ -38,8 +38,8 @@ func (l *logged) logger(level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: level}))
 }
 
-// A worker that cannot run an operation spends no attempt, asks for its jobs seldom, goes on with other operations, says so once, and has them
-// again soon after it can.
+// A worker that cannot run an operation uses no attempts, rarely leases its jobs and logs once.
+// Other operations continue, and the operation resumes soon after it works again.
 func TestUnable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
@@ -117,8 +117,8 @@ func (o offering) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fai
 	return o.fakeCell.Lease(ctx, req)
 }
 
-// A long job shows that the operation runs before it ends: the worker takes on all that it has room for.
-func TestAbleAgainWithLongJobs(t *testing.T) {
+// A long job proves that its operation works before it finishes, so the worker fills all its slots.
+func TestOperationRecoversWithLongJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(20, nil)
@@ -142,7 +142,7 @@ func TestAbleAgainWithLongJobs(t *testing.T) {
 	})
 }
 
-// Each failed attempt is a line that says whose it was and what comes of it; successes are for debugging.
+// Each failed attempt is logged with its job and its consequence. Successes log at debug level.
 func TestFailedAttemptsAreLogged(t *testing.T) {
 	for _, level := range []slog.Level{slog.LevelInfo, slog.LevelDebug} {
 		synctest.Test(t, func(t *testing.T) {
@@ -184,7 +184,7 @@ func TestFailedAttemptsAreLogged(t *testing.T) {
 	}
 }
 
-// Halt ends a run that drains, and hands back what runs.
+// Halt ends a drain and releases the running jobs.
 func TestHalt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()

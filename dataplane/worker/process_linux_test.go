@@ -25,7 +25,7 @@ import (
 // envRole has the test binary be another process: see roles.
 const envRole = "FAIRLEAD_TEST_ROLE"
 
-// roles are processes whose fate is a test's subject.
+// roles are the helper processes that tests start.
 func roles() map[string]func(context.Context) error {
 	return map[string]func(context.Context) error{"victim": victim, "reaper": reaper}
 }
@@ -68,7 +68,7 @@ func victim(ctx context.Context) error {
 	select {}
 }
 
-// poll looks until it is so, for half a minute at most.
+// poll waits up to 30 seconds for a condition.
 func poll(so func() bool) bool {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -164,7 +164,7 @@ func reaper(ctx context.Context) error {
 	return errors.Join(wrong...)
 }
 
-// Process 1 collects what jobs leave behind, and never the exit of a program of its own.
+// Process 1 reaps orphans, but never takes the exit status of its own programs.
 func TestReapOrphans(t *testing.T) {
 	if out, err := role(t, "reaper").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
@@ -255,7 +255,8 @@ func TestStartError(t *testing.T) {
 	}
 }
 
-// What shells answer for a program that they cannot run costs no attempt, unless the program runs for other jobs.
+// A shell's exit code for a missing program uses no attempt, unless the program runs for other
+// jobs.
 func TestExecNotFoundCodes(t *testing.T) {
 	h, err := Exec(ExecConfig{Shell: `case $FAIRLEAD_JOB_ID in good) ;; bad) no-such-program ;; worse) "" ;; esac`})
 	if err != nil {
@@ -275,7 +276,7 @@ func TestExecNotFoundCodes(t *testing.T) {
 		{"good", VerdictSuccess},
 		{"bad", VerdictFailure},
 		{"worse", VerdictFailure},
-		{"bad", VerdictRelease}, // begins anew
+		{"bad", VerdictRelease}, // starts over
 		{"good", VerdictSuccess},
 		{"bad", VerdictFailure},
 	} {
@@ -287,7 +288,7 @@ func TestExecNotFoundCodes(t *testing.T) {
 	}
 }
 
-// Whoever ends a service signals its programs too, and the worker may hear of it last.
+// A service manager also signals the programs, possibly before the worker.
 func TestExecEndedWithItsWorker(t *testing.T) {
 	for name, tt := range map[string]struct {
 		line    string

@@ -23,7 +23,7 @@ func attemptOf(t *testing.T, h HandlerFunc, middleware ...Middleware) Outcome {
 	return Execute(t.Context(), reg, &Task{Operation: "op"}, middleware...)
 }
 
-// What a handler uses is summed, whatever becomes of the attempt, and goes into the outcome's wire form.
+// A handler's usage is summed and reported with any outcome.
 func TestUse(t *testing.T) {
 	want := cell.Resources{cell.ResourceTokens: 812_000_000, cell.ResourceCPU: 600_000}
 	use := func(ctx context.Context) {
@@ -36,7 +36,7 @@ func TestUse(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if err := Use(context.WithValue(ctx, t, 1), "cpu_ms", 0.6); err != nil { // a context made of it is as good
+		if err := Use(context.WithValue(ctx, t, 1), "cpu_ms", 0.6); err != nil { // a derived context works too
 			t.Error(err)
 		}
 	}
@@ -61,7 +61,7 @@ func TestUse(t *testing.T) {
 		out.proto(cloneLease(nil)).GetResources() != nil {
 		t.Errorf("nothing is %v", out.Used)
 	}
-	// Middleware sees the attempt's context, and may tell for a handler that knows nothing of it.
+	// Middleware can report usage on a handler's behalf.
 	out := attemptOf(t, func(context.Context, *Task) (client.Payload, error) { return client.Payload{}, nil },
 		func(next HandlerFunc) HandlerFunc {
 			return func(ctx context.Context, task *Task) (client.Payload, error) {
@@ -106,7 +106,7 @@ func TestUseRefuses(t *testing.T) {
 	}
 }
 
-// What programs and servers say is read as far as it can be, and the first thing that cannot is told.
+// Valid parts of a usage report are kept, and the first invalid part is reported.
 func TestTell(t *testing.T) {
 	for name, c := range map[string]struct {
 		text, separators string
@@ -130,7 +130,7 @@ func TestTell(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, used, err)
 		}
 	}
-	addUsageText(t.Context(), "tokens=1", ",") // of no attempt: nobody is charged
+	addUsageText(t.Context(), "tokens=1", ",") // outside an attempt, nothing is charged
 }
 
 // A use of the handler's context after its end changes nothing that is reported.

@@ -133,9 +133,8 @@ func TestBusyWorkerFetchesWithReports(t *testing.T) {
 	})
 }
 
-// Whatever answers are lost, a lease that was granted is answered for once, and no job runs twice: nothing expires here, so there is no
-// reason to.
-func TestEveryLeaseIsAnsweredForOnce(t *testing.T) {
+// Despite lost responses, each lease is reported once. No lease expires here, so no job runs twice.
+func TestEveryLeaseIsReportedOnce(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		seed := rapid.Uint64().Draw(rt, "seed")
 		slots := rapid.IntRange(1, 5).Draw(rt, "slots")
@@ -181,7 +180,7 @@ func lossyRun(t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drai
 		time.Sleep(time.Duration(n*n) * time.Millisecond)
 		return client.Payload{}, nil
 	}
-	// The first worker drains at some moment; what it never had or handed back is the second one's.
+	// The first worker drains at a random time, and the second runs the remaining jobs.
 	first := start(t, slow, cfg, h)
 	added := 0
 	for began := time.Now(); time.Since(began) < drainAfter; time.Sleep(time.Duration(draw(20)) * time.Millisecond) {
@@ -190,7 +189,7 @@ func lossyRun(t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drai
 		added += n
 	}
 	c.add(jobs-added, nil)
-	// A drain gives up on a network that stays down, rightly: this one comes back.
+	// A drain gives up if the network stays down, so this one recovers.
 	c.setFault(nil)
 	if err := first.stop(); err != nil {
 		return fmt.Sprintf("first Run: %v", err)
@@ -283,7 +282,7 @@ func TestAnEmptyAnswerAtOnceIsNotABusyLoop(t *testing.T) {
 	})
 }
 
-func TestExtendsWhatItHolds(t *testing.T) {
+func TestExtendsItsLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(3, nil)
@@ -305,7 +304,8 @@ func TestExtendsWhatItHolds(t *testing.T) {
 		if got := c.tally(); got.done != 3 {
 			t.Errorf("tally %+v", got)
 		}
-		// One each three seconds for as long as something is held, which is how soon a cancellation is heard of, and one call for all of it.
+		// One call extends all leases every three seconds, which also limits the delay of a
+		// cancellation.
 		if n := r.worker.Stats().ExtendCalls; n < 290 || n > 305 {
 			t.Errorf("%d extensions in 15 minutes of 30 s leases", n)
 		}
@@ -313,9 +313,8 @@ func TestExtendsWhatItHolds(t *testing.T) {
 	})
 }
 
-// A cell that has restarted knows of a worker without room only what it holds: it hears what the
-// worker offers all the same.
-func TestAFullWorkerSaysWhatItOffers(t *testing.T) {
+// A restarted cell learns a worker's operations even if the worker has no free slots.
+func TestFullWorkerAnnouncesItsOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(2, nil)
@@ -441,7 +440,8 @@ func describe(o *fairleadv1.Outcome) string {
 	}
 }
 
-// A cell that forgot the session frees the leases; the worker hears of it with the next extension, and leases anew.
+// A cell that lost the session frees its leases. The worker finds out with its next extension, and
+// leases again.
 func TestCellForgetsTheSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
@@ -463,7 +463,7 @@ func TestCellForgetsTheSession(t *testing.T) {
 		c.restart()
 		c.mu.Lock()
 		c.violations = nil
-		// The cell of the fake takes up a session's count where it comes in.
+		// The fake cell adopts the sequence number of the next call.
 		c.sessionLocked(r.worker.session.id).leaseSeq = 1
 		c.mu.Unlock()
 		time.Sleep(time.Minute)
@@ -526,7 +526,7 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// When the cell cannot be reached at the end, Run says how much it does not know, and does not wait for ever.
+// If the cell is unreachable during a drain, Run gives up and counts the unconfirmed outcomes.
 func TestDrainWithoutACell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
@@ -550,11 +550,11 @@ func TestDrainWithoutACell(t *testing.T) {
 	})
 }
 
-func TestADefiniteRefusalEndsTheWorker(t *testing.T) {
+func TestPermanentRejectionEndsTheWorker(t *testing.T) {
 	for name, tt := range map[string]struct {
 		code connect.Code
 		ends bool
-		dur  time.Duration // for which a worker that was accepted before endures it
+		dur  time.Duration // the grace period of a previously accepted worker
 	}{
 		"unauthenticated":   {connect.CodeUnauthenticated, true, refusedMax},
 		"permission denied": {connect.CodePermissionDenied, true, refusedMax},
@@ -742,7 +742,7 @@ func TestOverHTTP(t *testing.T) {
 	}
 }
 
-// slowCell is a fakeCell some way off: requests and answers take their time, and overtake each other.
+// slowCell is a fakeCell whose requests and responses are delayed and reordered.
 type slowCell struct {
 	*fakeCell
 

@@ -171,7 +171,7 @@ func checkStandard(t *testing.T, protocol string, ce *connect.Error, want *fairl
 	}
 }
 
-// What curl sees: the HTTP status, the header and a JSON body that a person can read.
+// A client such as curl gets the HTTP status, the header and a readable JSON body.
 func TestPlainJSON(t *testing.T) {
 	for name, c := range refusals() {
 		t.Run(name, func(t *testing.T) {

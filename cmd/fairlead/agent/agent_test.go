@@ -72,9 +72,8 @@ func TestRestartLosesNothing(t *testing.T) {
 	}
 }
 
-// TestPromisesAtStart gives a process a policy: what it names is promised at every start, and a sample tenant that it does not name gets
-// its default.
-func TestPromisesAtStart(t *testing.T) {
+// The policy file applies at every start, and a sample tenant that it omits gets the default.
+func TestPolicyAppliesAtStart(t *testing.T) {
 	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
 	const text = `

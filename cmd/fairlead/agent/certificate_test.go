@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A certificate that ends is spoken of once a day for 30 days, and every ten minutes once it has ended. A new one ends that.
+// An expiring certificate is logged daily for 30 days, and every ten minutes after it expires,
+// until it is replaced.
 func TestCertificateWatch(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, nil))

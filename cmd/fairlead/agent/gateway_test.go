@@ -11,8 +11,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// TestATenantHasItsOwnRate shows that a term of a tenant reaches the door at once, for that tenant
-// alone.
+// A tenant's request rate limit reaches the gateway immediately, and affects no other tenant.
 func TestATenantHasItsOwnRate(t *testing.T) {
 	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")

@@ -2,7 +2,7 @@ package agent
 
 import "testing"
 
-// Memory is given back once after a burst: not during it, and not again while little happens.
+// Memory is released once after a burst: not during it, and not again while the process is idle.
 func TestMemoryIsReleasedOnceIdle(t *testing.T) {
 	var i idleness
 	var total uint64

@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 )
 
-// An agent of a cell goes on by the feature level that it kept, and does not start below it.
+// A cell agent resumes at its stored feature level, and does not start if it lacks that level.
 func TestLevelOfADirectory(t *testing.T) {
 	for name, c := range map[string]struct {
 		text string // none when empty

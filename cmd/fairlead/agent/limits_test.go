@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// tenantsOf returns the operator's way to the tenants of a process.
+// tenantsOf returns an operator's client for the tenant service of a process.
 func tenantsOf(t *testing.T, a *agent.Agent) fairleadv1connect.TenantServiceClient {
 	t.Helper()
 	conn, err := client.Dial(client.Config{Addr: a.Addr(), Token: client.Token(a.Credentials().Keys[0].Secret)})
@@ -26,7 +26,7 @@ func tenantsOf(t *testing.T, a *agent.Agent) fairleadv1connect.TenantServiceClie
 	return fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...)
 }
 
-// TestEveryTermIsCarried shows that a row in the table of terms is all that a new one needs to be set, kept over a restart, shown and taken away.
+// A row in the table of terms is enough for a term to be set, stored, shown and removed.
 func TestEveryTermIsCarried(t *testing.T) {
 	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
@@ -71,8 +71,8 @@ func TestEveryTermIsCarried(t *testing.T) {
 	}
 }
 
-// TestMebibytePayloads sends payloads and results of the largest size there is through everything, several of them to one worker. Where the cell takes less,
-// a result above it fails the job for good and says why.
+// Payloads and results of the maximum size pass through every layer, several to one worker. If the
+// cell has a lower limit, a larger result fails the job permanently with an explanation.
 func TestMebibytePayloads(t *testing.T) {
 	large := strings.Repeat("<", 1<<20)
 	for name, tc := range map[string]struct {
@@ -126,7 +126,7 @@ func TestMebibytePayloads(t *testing.T) {
 	}
 }
 
-// echo runs a worker that answers each job with its payload, until what it returns is called.
+// echo runs a worker that returns each job's payload, and returns a function that stops it.
 func echo(ctx context.Context, t *testing.T, a *agent.Agent, token client.Token) (stop func()) {
 	t.Helper()
 	reg := worker.NewRegistry()

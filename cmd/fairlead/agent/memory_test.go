@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestMemoryBudget checks who decides: the configuration, then GOMEMLIMIT, then what there is.
+// The configuration takes precedence over GOMEMLIMIT, and GOMEMLIMIT over the available memory.
 func TestMemoryBudget(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
 	if m := findMemory(0); m.bytes < 64<<20 || m.source == "GOMEMLIMIT" {

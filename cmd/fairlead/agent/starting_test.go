@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestTellStart: a long start is told of now and then, and a short one is not.
-func TestTellStart(t *testing.T) {
+// A long startup logs its progress periodically, and a short one logs nothing.
+func TestStartupProgress(t *testing.T) {
 	for lasts, lines := range map[time.Duration]int{time.Second: 0, slowStartInterval + time.Second: 1, time.Hour + time.Second: 360} {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 )
 
-// TestTenantsByTheirIDs lets an application submit for tenants with the ids that people have, none of
-// which exists before, and finds their jobs again after a restart: each tenant its own and no other's.
+// An application submits for new tenants with realistic ids. After a restart, each tenant sees only
+// its own jobs.
 func TestTenantsByTheirIDs(t *testing.T) {
 	t.Parallel()
 	ids := []string{

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// A child's unexpected end aborts the group with its last words, unless the group is kept.
+// A child's unexpected exit aborts the group with its last output, unless the group is kept.
 func TestKeptGroupOutlivesItsProcesses(t *testing.T) {
 	t.Setenv("FAIRLEAD_TOKEN", "of another cluster")
 	for name, kept := range map[string]bool{"running": false, "kept": true} {
@@ -135,7 +135,8 @@ func TestUntil(t *testing.T) {
 	})
 }
 
-// TestRunChild: a child tells its parent's goodbye from its parent's end, and removes what is to go only after the latter.
+// A child distinguishes a stop request from its parent's death, and cleans up only after the
+// latter.
 func TestRunChild(t *testing.T) {
 	for name, tc := range map[string]struct {
 		rest   string

@@ -42,7 +42,7 @@ func sendTo(t *testing.T, url string, log slog.Handler) {
 	stop()
 }
 
-func TestHungCollectorBlocksNobody(t *testing.T) {
+func TestHungCollectorDoesNotBlock(t *testing.T) {
 	release := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		<-release

@@ -7,8 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// TestUnknownFieldsOfALine: a field that a job does not have is most often part of the payload, and
-// no other field is suggested that has nothing of its name.
+// An unknown field usually belongs in the payload, so no unrelated field is suggested.
 func TestUnknownFieldsOfALine(t *testing.T) {
 	for line, want := range map[string]string{
 		`{"to": "a@b", "subject": "x"}`:                             `put the worker's input in {"payload": {"json": ...}}`,
@@ -24,7 +23,7 @@ func TestUnknownFieldsOfALine(t *testing.T) {
 	}
 }
 
-// A line of a batch, or the options of an outbox row, is refused or can be sent.
+// A line of a bulk file, or an outbox row's options, is either rejected or can be sent.
 func FuzzJobLine(f *testing.F) {
 	f.Add([]byte(`{"operation":"a","class":"batch","rank":"test",` +
 		`"delay":"1m","payload":{"json":[1]}}`))

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
-// TestStoppable: a read that nobody answers ends with the context.
-func TestStoppable(t *testing.T) {
+// A blocked read ends with the context.
+func TestContextReader(t *testing.T) {
 	from, to := io.Pipe()
 	defer to.Close()
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -24,7 +24,7 @@ func TestStoppable(t *testing.T) {
 	if _, err := io.ReadFull(r, got); err != nil || string(got) != "abc" {
 		t.Fatalf("read %q, %v", got, err)
 	}
-	cancel(failure.ErrInterrupted) // only now: what was not taken yet when the interrupt comes is nobody's
+	cancel(failure.ErrInterrupted) // unread input would be discarded by the interrupt
 	rest, err := io.ReadAll(r)
 	if len(rest) > 0 || !errors.Is(err, failure.ErrInterrupted) {
 		t.Errorf("then read %q, %v", rest, err)

@@ -99,14 +99,14 @@ func TestExplain(t *testing.T) {
 	}
 	level := &fairleadv1.Rejection{Field: "pauses", Message: "pauses needs feature level 3: run fairlead cluster upgrade --level 3"}
 	if p := failure.Explain(call(rejected(connect.CodeInvalidArgument, level))); p.Remedy != "" {
-		t.Errorf("what the cluster has to be upgraded for is to be mended by %q", p.Remedy)
+		t.Errorf("an error that needs an upgrade has the remedy %q", p.Remedy)
 	}
 	if p := failure.Explain(nil); p != nil {
 		t.Errorf("no error is explained as %v", p)
 	}
 }
 
-// TestEveryCodeHasAnExit keeps a code of Connect's from ending as success.
+// No Connect error code maps to success.
 func TestEveryCodeHasAnExit(t *testing.T) {
 	for code := connect.CodeCanceled; code <= connect.CodeUnauthenticated; code++ {
 		if p := failure.Explain(call(wire(code))); p.Code == failure.OK || p.Why == "" {

@@ -47,7 +47,7 @@ func anyMigration(t *rapid.T) *fairleadv1.Migration {
 	return m
 }
 
-// TestLinesAreSafe: whatever a server sends, nothing moves the cursor, and every bar is as wide as the others and between nothing and all.
+// For any response, no line moves the cursor, and all bars have one width and show 0 to 100%.
 func TestLinesAreSafe(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := anyMigration(t)
@@ -77,7 +77,7 @@ func TestLinesAreSafe(t *testing.T) {
 	}
 }
 
-// TestProgressRises: along the way of a migration that goes well, and of one that is taken back, what is done never becomes less, and ends as all.
+// Progress never decreases and ends at 100%, for both a successful migration and a rollback.
 func TestProgressRises(t *testing.T) {
 	phases := func(there bool) []fairleadv1.LanePhase {
 		if there {
@@ -135,7 +135,7 @@ func TestProgressRises(t *testing.T) {
 	}
 }
 
-// TestEnds: a migration at rest is served by one of its cells.
+// After a migration settles, one of its cells serves the tenant.
 func TestEnds(t *testing.T) {
 	for n := range fairleadv1.MigrationState_name {
 		m := &fairleadv1.Migration{State: fairleadv1.MigrationState(n)}

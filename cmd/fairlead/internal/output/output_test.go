@@ -41,8 +41,8 @@ func anyJob(t *rapid.T) *fairleadv1.Job {
 	return j
 }
 
-// TestJSONMeansWhatTheAPISays: it is protojson's document, in one form and in many lines.
-func TestJSONMeansWhatTheAPISays(t *testing.T) {
+// The output is equivalent to protojson's, in both the compact and the indented form.
+func TestJSONMatchesProtojson(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		j := anyJob(t)
 		want, err := protojson.Marshal(j)
@@ -71,7 +71,7 @@ func TestJSONMeansWhatTheAPISays(t *testing.T) {
 	})
 }
 
-// TestPayloadsAreVerbatim: a document stands in the answer byte for byte, and what is none stands as a string.
+// A JSON payload is printed byte for byte, and invalid JSON is printed as a string.
 func TestPayloadsAreVerbatim(t *testing.T) {
 	for name, tc := range map[string]struct{ text, want string }{
 		"spaces":      {`{ "b" : 1,  "a":2 }`, `"json":{ "b" : 1,  "a":2 }`},
@@ -91,8 +91,8 @@ func TestPayloadsAreVerbatim(t *testing.T) {
 	}
 }
 
-// TestYAMLMeansTheSame: what YAML readers make of the YAML is what JSON readers make of the JSON, as far as both can hold it.
-func TestYAMLMeansTheSame(t *testing.T) {
+// The YAML and JSON outputs decode to the same value, where both can represent it.
+func TestYAMLMatchesJSON(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		document, err := json.Marshal(anyJSON(3).Draw(t, "document"))
 		if err != nil {
@@ -124,7 +124,7 @@ func TestYAMLMeansTheSame(t *testing.T) {
 }
 
 func anyJSON(depth int) *rapid.Generator[any] {
-	// YAML has no form for some control characters outside of quotes that readers agree on: plain texts are enough here.
+	// YAML parsers disagree about some control characters, so plain text is enough here.
 	text := rapid.StringMatching(`[a-zA-Z0-9 :#\-'"{}\[\],&*!|>%@~\.\n]{0,12}`)
 	leaf := rapid.OneOf(rapid.Int32().AsAny(), rapid.Bool().AsAny(), text.AsAny(), rapid.Float64Range(-1e9, 1e9).AsAny(), rapid.Just[any](nil))
 	if depth == 0 {
@@ -149,7 +149,7 @@ func TestYAMLKeepsNumbersAndOrder(t *testing.T) {
 	}
 }
 
-// TestSafe: nothing that a stranger wrote moves a terminal's cursor or breaks a line of a table.
+// Untrusted text cannot move the cursor or break a table's row.
 func TestSafe(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "-", "plain äß 日本": "plain äß 日本", "a\x1b[31mb": `a\x1b[31mb`, "a\nb\tc": `a\x0ab\x09c`, "\u009b31m": `\u009b31m`,
@@ -199,7 +199,7 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-// TestList: a list is one object however it arrives, and aligned for people.
+// A list is one object however it is paged, and its table is aligned.
 func TestList(t *testing.T) {
 	view := output.NewView((*fairleadv1.Tenant).GetId, func(x *fairleadv1.Tenant, f *output.Fields) {
 		f.Column("TENANT", x.GetId())
@@ -238,8 +238,8 @@ func TestList(t *testing.T) {
 	}
 }
 
-// TestStrangersWriteText: what strangers wrote drives no terminal and breaks no column, in whatever format.
-func TestStrangersWriteText(t *testing.T) {
+// Untrusted text cannot control the terminal or misalign columns, in any format.
+func TestUntrustedTextIsEscaped(t *testing.T) {
 	const evil = "日本\x1b]0;x\a\u202e\u009b\n\tq"
 	view := output.NewView((*fairleadv1.Tenant).GetId, func(x *fairleadv1.Tenant, f *output.Fields) {
 		f.Column("NAME", x.GetDisplayName())

@@ -36,7 +36,7 @@ func TestParseMicro(t *testing.T) {
 	})
 }
 
-// TestDemandIsExact: demand is offered x cost, and what comes out again is final / cost, both to the nearest millionth.
+// Demand is offered x cost, and the served rate is final / cost, both to the nearest millionth.
 func TestDemandIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		amount := rapid.OneOf(rapid.Int64Range(1, 10), rapid.Int64Range(1, 1_000_000_000))
@@ -66,8 +66,8 @@ func nearest(a, b, c int64) int64 {
 	return p.Div(p, big.NewInt(2*c)).Int64()
 }
 
-// TestPromised: where a policy holds the promises, an input may not.
-func TestPromised(t *testing.T) {
+// An input may not set guarantees if a policy supplies them.
+func TestPolicyOwnsGuarantees(t *testing.T) {
 	if _, err := plan.Parse("in", []byte("tenants: [{name: a, demand: 5, cost: 2}]"), true); err != nil {
 		t.Error(err)
 	}
@@ -79,8 +79,8 @@ func TestPromised(t *testing.T) {
 	}
 }
 
-// TestPromisedInBothClasses adds reservations of the classes up: also where an organization has one of its own in one class alone.
-func TestPromisedInBothClasses(t *testing.T) {
+// The reservations of both classes are summed, even if an organization reserves only one class.
+func TestReservationsOfBothClasses(t *testing.T) {
 	f, err := policy.Parse("policy", []byte(`
 classes: {interactive: {capacity: 10}, batch: {capacity: 20}}
 organizations: [{id: acme, reservation: {batch: 5}}, {id: globex}, {id: empty}]
@@ -106,7 +106,7 @@ tenants:
 	}
 }
 
-// TestShortageIsShared tells the largest parts first, and how many more there are.
+// A shortage lists the largest shares first, and counts the rest.
 func TestShortageIsShared(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("capacity: 0\ntenants:\n")
@@ -126,7 +126,7 @@ func TestShortageIsShared(t *testing.T) {
 	}
 }
 
-// FuzzParse wants any text to be refused with faults that say something, or to give a plan that is JSON.
+// FuzzParse checks that any text gives either descriptive errors or a plan that encodes as JSON.
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"", "{}", "capacity: 1", "capacity: 5\ntenants: [{name: a, demand: 3, weight: 0}]", "tenants: &x [*x]", "a: b: c", "tenants: {}",

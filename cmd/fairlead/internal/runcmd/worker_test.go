@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/worker"
 )
 
-// A prefetch that somebody has set does not begin to grow because the default does.
+// An explicit prefetch stays fixed, although the default adapts.
 func TestWorkerFlagsReachTheSDK(t *testing.T) {
 	type settings struct {
 		prefetch int

@@ -56,7 +56,8 @@ func reason(err error) string {
 	}
 	if e, ok := errors.AsType[*connect.Error](err); ok {
 		// The console has sent that header, not its visitor.
-		return sentence(strings.TrimSuffix(e.Message(), " (the header Fairlead-Tenant names it)"))
+		message := strings.TrimSuffix(e.Message(), " (the header Fairlead-Tenant names it)")
+		return sentence(strings.Replace(message, "the header Fairlead-Tenant", "the request", 1))
 	}
 	return sentence(err.Error())
 }

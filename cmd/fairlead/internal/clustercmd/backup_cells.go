@@ -32,7 +32,7 @@ const (
 func (x *clusterRestore) await(
 	ctx context.Context, most time.Duration, what, remedy string, pending func() (string, error),
 ) error {
-	shown := x.app.NewProgress()
+	shown := x.session.NewProgress()
 	defer shown.End()
 	deadline := time.Now().Add(most)
 	return cli.Poll{Interval: rebuildPoll}.Until(ctx, func() (bool, error) {
@@ -55,7 +55,7 @@ func (x *clusterRestore) restoreCells(ctx context.Context) error {
 		return err
 	}
 	if len(lost)+len(serving) == 0 {
-		x.app.Notef("Every cell is serving its own data, so none was restored.")
+		x.session.Notef("Every cell is serving its own data, so none was restored.")
 		return cmp.Or(x.awaitRecovery(ctx), x.newRestore().report())
 	}
 	if len(lost) > 0 {
@@ -63,12 +63,13 @@ func (x *clusterRestore) restoreCells(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		x.app.Notef("%s Cells to rebuild from their empty agents: %s.", planned.plan(), cli.CommaList(lost))
+		x.session.Notef("%s Cells to rebuild from their empty agents: %s.", planned.plan(),
+			cli.CommaList(lost))
 		if x.dryRun {
-			x.app.Notef("Dry run: nothing was changed.")
+			x.session.Notef("Dry run: nothing was changed.")
 			return planned.report()
 		}
-		if err := x.app.Confirm(ctx, x.yes, "Restore?"); err != nil {
+		if err := x.session.Confirm(ctx, x.yes, "Restore?"); err != nil {
 			return err
 		}
 		if err := x.rebuild(ctx, lost); err != nil {
@@ -235,7 +236,8 @@ func (x *clusterRestore) awaitRecovery(ctx context.Context) error {
 	})
 	held := func(h *pb.HeldTenant) bool { return len(h.GetCells()) > 0 }
 	if slices.ContainsFunc(resp.GetTenants(), held) {
-		x.app.Notef("Warning: some tenants are held for your decision: see fairlead cluster recovery status.")
+		x.session.Notef("Warning: some tenants are held for your decision: see fairlead " +
+			"cluster recovery status.")
 	}
 	return err
 }

@@ -21,7 +21,6 @@ import (
 // cluster's current state, so repeating the command resumes it.
 type clusterRestore struct {
 	*backupRestoreFlags
-	app     *cli.App
 	session *cli.Session
 	source  *backupSource
 	newest  *pb.Backup
@@ -84,7 +83,7 @@ func (x *clusterRestore) chooseBackups(running backup.History) error {
 
 // restoreControl replaces the control plane's state. With --all it first verifies the cells' files.
 func (x *clusterRestore) restoreControl(ctx context.Context) error {
-	a, b := x.app, x.newest
+	a, b := x.session.App, x.newest
 	if b.GetSingleServer() {
 		return failure.New(failure.Refused, "backup "+b.GetId()+" is of a single server").
 			Fix("restore it into an empty directory with --target and --dir")
@@ -186,7 +185,7 @@ func (x *clusterRestore) gather(ctx context.Context, name string, wanted []strin
 // newRestore returns a restore without rows, whose tenants each name their cell.
 func (x *clusterRestore) newRestore() *cellRestore {
 	return &cellRestore{
-		cellRestoreFlags: &cellRestoreFlags{}, app: x.app, session: x.session, overwrite: x.overwrite,
+		cellRestoreFlags: &cellRestoreFlags{}, session: x.session, overwrite: x.overwrite,
 		saved: x.newest.GetStartTime().AsTime(),
 	}
 }

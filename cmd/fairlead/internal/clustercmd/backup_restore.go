@@ -67,7 +67,7 @@ If a restore is interrupted, repeat the command to resume it.`,
 			if f.dir != "" {
 				return restoreServer(cmd.Context(), source, &f)
 			}
-			x := &clusterRestore{backupRestoreFlags: &f, source: source, app: a, session: source.session}
+			x := &clusterRestore{backupRestoreFlags: &f, source: source, session: source.session}
 			if x.session == nil {
 				if x.session, err = a.Connect(cmd, cli.RoleAdmin); err != nil {
 					return err

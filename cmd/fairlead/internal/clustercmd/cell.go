@@ -426,8 +426,7 @@ func pollCell(
 	})
 	if errors.Is(err, cli.ErrWaitTimeout) {
 		return nil, failure.Newf(failure.TimedOut, "timed out after %v; the operation continues",
-			f.timeout).
-			Because(last).Fix("keep waiting with: " + resume)
+			f.timeout).Because(last).Fix("keep waiting with: " + resume)
 	}
 	if err != nil && errors.Is(context.Cause(ctx), failure.ErrInterrupted) {
 		s.Notef("The operation continues. Keep waiting with: %s", resume)
@@ -537,7 +536,7 @@ func evacuate(
 		resume := display.Command("cell evacuate", name, display.Switch("yes"), display.Switch("wait"))
 		var moving evacuation
 		if watch {
-			moving = evacuation{app: s.App, session: s, cell: name}
+			moving = evacuation{session: s, cell: name}
 			resume = display.Command("cell evacuate", name, display.Switch("yes"), display.Switch("watch"))
 		}
 		resp.Cell, err = pollCell(ctx, s, f, name, resume, func(c *pb.Cell) (string, bool) {

@@ -13,7 +13,6 @@ import (
 
 // evacuation tracks the migrations out of a cell. The zero value tracks nothing.
 type evacuation struct {
-	app     *cli.App
 	session *cli.Session
 	cell    string
 	seen    []*pb.Migration // from the last refresh
@@ -64,7 +63,7 @@ func (e *evacuation) draw() func(context.Context) []string {
 	return func(context.Context) []string {
 		lines := make([]string, 0, len(e.seen))
 		for _, m := range e.seen {
-			steps := moveview.Steps(e.app.Now(), m)
+			steps := moveview.Steps(e.session.Now(), m)
 			line := fmt.Sprintf("  %-*s %s  %s",
 				moveview.NameWidth, output.Cut(output.Safe(m.GetTenant()), moveview.NameWidth),
 				moveview.Bar(moveview.Done(steps)), "to "+output.Safe(m.GetTarget())+", "+moveview.Line(m))

@@ -119,7 +119,6 @@ type restoreRow struct {
 // cellRestore holds the state of one restore into a cell.
 type cellRestore struct {
 	*cellRestoreFlags
-	app     *cli.App
 	session *cli.Session
 	saved   time.Time // of the oldest snapshot
 	target  string    // empty if each row has its cell
@@ -147,7 +146,7 @@ func restoreCell(
 		return err
 	}
 	defer in.Close() //nolint:errcheck // only read
-	ctx, r := cmd.Context(), &cellRestore{cellRestoreFlags: f, app: a, target: target}
+	ctx, r := cmd.Context(), &cellRestore{cellRestoreFlags: f, target: target}
 	if r.session, err = a.Connect(cmd, cli.RoleAdmin); err != nil {
 		return err
 	}
@@ -181,8 +180,8 @@ func (r *cellRestore) execute(ctx context.Context, dryRun, yes bool) error {
 		})
 	}
 	if dryRun {
-		noteEndedWaits(r.app, r.loss)
-		r.app.Notef("%s Dry run: nothing was changed.", r.plan())
+		noteEndedWaits(r.session.App, r.loss)
+		r.session.Notef("%s Dry run: nothing was changed.", r.plan())
 		return r.report()
 	}
 	return r.run(ctx, yes)
@@ -266,7 +265,7 @@ func (r *cellRestore) each(
 	})
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r.shown = r.app.NewProgress()
+	r.shown = r.session.NewProgress()
 	defer r.shown.End()
 	var workers sync.WaitGroup
 	for first := range restoreConcurrency {
@@ -346,7 +345,7 @@ func (r *cellRestore) plan() string {
 	}
 	text := fmt.Sprintf("The snapshot was saved at %s. Tenants to restore into %s: %d, with %s "+
 		"jobs that will run even if they have run since.",
-		r.app.TimeWithAge(timestamppb.New(r.saved)), cmp.Or(r.target, "their cells"),
+		r.session.TimeWithAge(timestamppb.New(r.saved)), cmp.Or(r.target, "their cells"),
 		r.count(restorePlanned), display.Number(runs))
 	if r.overwrite {
 		text += " Their current jobs, schedules and idempotency keys will be deleted."
@@ -371,11 +370,11 @@ func (r *cellRestore) run(ctx context.Context, yes bool) error {
 	if todo == 0 && !r.abandons() && (r.lost == "" || r.count(restoreBefore) == 0) {
 		return r.report()
 	}
-	noteEndedWaits(r.app, r.loss)
+	noteEndedWaits(r.session.App, r.loss)
 	if !r.rebuilt {
-		r.app.Notef("%s", r.plan())
+		r.session.Notef("%s", r.plan())
 	}
-	if err := r.app.Confirm(ctx, yes, "Restore?"); err != nil {
+	if err := r.session.Confirm(ctx, yes, "Restore?"); err != nil {
 		return err
 	}
 	if err := r.abandonLost(ctx); err != nil {
@@ -396,7 +395,7 @@ func (r *cellRestore) run(ctx context.Context, yes bool) error {
 	if err := r.dropLost(ctx); err != nil {
 		return errors.Join(err, r.report())
 	}
-	r.app.Hintf("fairlead placement check")
+	r.session.Hintf("fairlead placement check")
 	return r.report()
 }
 
@@ -439,21 +438,21 @@ func (r *cellRestore) dropLost(ctx context.Context) error {
 		return err
 	}
 	if len(left) > 0 && r.loss != nil {
-		r.app.Notef("Warning: these tenants of %s are still unavailable: %s. Restore them, or start "+
-			"them without their jobs with: %s", r.lost, someNames(left, int64(len(left))),
+		r.session.Notef("Warning: these tenants of %s are still unavailable: %s. Restore them, "+
+			"or start them without their jobs with: %s", r.lost, someNames(left, int64(len(left))),
 			display.Command("cell abandon", r.lost))
 		return nil
 	}
 	if len(left) > 0 {
-		r.app.Notef("Warning: %s still has %d tenants, such as %s, and was not deleted. Keep its "+
-			"agents stopped, or it will run the restored jobs again.",
+		r.session.Notef("Warning: %s still has %d tenants, such as %s, and was not deleted. Keep "+
+			"its agents stopped, or it will run the restored jobs again.",
 			r.lost, len(left), output.Safe(left[0]))
 		return nil
 	}
 	_, err = restoreCall(ctx, r, "delete the cell "+r.lost, r.session.Cells.DeleteCell,
 		&pb.DeleteCellRequest{Name: r.lost})
 	if err == nil {
-		r.app.Notef("Deleted %s, which has no tenants left.", r.lost)
+		r.session.Notef("Deleted %s, which has no tenants left.", r.lost)
 	}
 	return ignoreNotFound(err)
 }
@@ -485,6 +484,5 @@ func (r *cellRestore) report() error {
 		return err
 	}
 	return failure.Newf(failure.Refused, "%d of %d tenants were rejected", r.count(restoreRejected),
-		len(r.rows)).
-		Because(output.Safe(r.rows[first].Tenant + ": " + r.rows[first].Why))
+		len(r.rows)).Because(output.Safe(r.rows[first].Tenant + ": " + r.rows[first].Why))
 }

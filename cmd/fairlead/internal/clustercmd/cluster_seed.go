@@ -172,7 +172,7 @@ func seed(a *cli.App, cmd *cobra.Command, f *seedFlags) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(cmd.Context(), f.wait.Value, cli.ErrWaitTimeout)
 	defer cancel()
-	d := &seeder{app: a, session: s, flags: f}
+	d := &seeder{session: s, flags: f}
 	if err := d.run(ctx); err != nil {
 		return err
 	}
@@ -181,7 +181,6 @@ func seed(a *cli.App, cmd *cobra.Command, f *seedFlags) error {
 
 // seeder creates the missing objects one by one.
 type seeder struct {
-	app     *cli.App
 	session *cli.Session
 	flags   *seedFlags
 	done    []seeded
@@ -209,10 +208,11 @@ const keyPropagationTime = 5 * time.Second
 
 // awaitAdminKey waits until the gateway knows the API key that the command uses.
 func (d *seeder) awaitAdminKey(ctx context.Context) error {
-	began := d.app.Now()
+	began := d.session.Now()
 	return d.retry(ctx, "list the cluster's cells", func(ctx context.Context) error {
 		_, err := d.session.Cells.ListCells(ctx, &pb.ListCellsRequest{})
-		if connect.CodeOf(err) == connect.CodeUnauthenticated && d.app.Now().Sub(began) < keyPropagationTime {
+		early := d.session.Now().Sub(began) < keyPropagationTime
+		if early && connect.CodeOf(err) == connect.CodeUnauthenticated {
 			return &notYetError{"the server does not know the API key yet"}
 		}
 		return err
@@ -316,7 +316,7 @@ func (d *seeder) ensureCell(ctx context.Context, req *pb.CreateCellRequest) erro
 
 // awaitFormed waits until a cell is open and has a leader.
 func (d *seeder) awaitFormed(ctx context.Context, name string) error {
-	p := d.app.NewProgress()
+	p := d.session.NewProgress()
 	defer p.End()
 	return d.retry(ctx, "wait for the cell "+name, func(ctx context.Context) error {
 		resp, err := d.session.Cells.GetCell(ctx, &pb.GetCellRequest{Name: name})

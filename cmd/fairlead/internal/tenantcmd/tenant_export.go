@@ -38,7 +38,7 @@ Requires an API key with the admin scope.`,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			id := s.Target
 			id.Tenant = s.Arg
-			x := &export{app: a, admin: s, tenant: s.Arg, counts: map[string]int64{}}
+			x := &export{admin: s, tenant: s.Arg, counts: map[string]int64{}}
 			var err error
 			if x.own, err = s.DialTarget(s.Config, id); err != nil {
 				return err
@@ -59,7 +59,6 @@ Requires an API key with the admin scope.`,
 
 // export holds the state of one run of fairlead tenant export.
 type export struct {
-	app    *cli.App
 	admin  *cli.Session // for the control plane's data
 	own    *cli.Session // acts for the tenant
 	tenant string
@@ -76,7 +75,7 @@ func (x *export) summary() string {
 }
 
 func (x *export) write(ctx context.Context, to io.Writer) error {
-	x.to, x.bar = bufio.NewWriter(to), x.app.NewProgress()
+	x.to, x.bar = bufio.NewWriter(to), x.admin.NewProgress()
 	defer x.bar.End()
 	parts := []func(context.Context) error{x.settings, x.keys, x.schedules, x.batches, x.jobs}
 	for _, part := range parts {
@@ -85,7 +84,7 @@ func (x *export) write(ctx context.Context, to io.Writer) error {
 		}
 	}
 	const end = `{"end":{"time":%q,"keys":%d,"schedules":%d,"batches":%d,"jobs":%d}}` + "\n"
-	n, _ := fmt.Fprintf(x.to, end, cli.UTCText(x.app.Now()), // Flush reports any error
+	n, _ := fmt.Fprintf(x.to, end, cli.UTCText(x.admin.Now()), // Flush reports any error
 		x.counts["key"], x.counts["schedule"], x.counts["batch"], x.counts["job"])
 	x.bytes += int64(n)
 	if err := x.to.Flush(); err != nil {

@@ -17,9 +17,6 @@ type AbandonCell struct {
 	Time          cell.Instant
 }
 
-// Type implements [Command].
-func (AbandonCell) Type() Type { return TypeAbandonCell }
-
 // At implements [Command].
 func (c AbandonCell) At() cell.Instant { return c.Time }
 

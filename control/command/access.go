@@ -16,9 +16,6 @@ type RecordAccess struct {
 	Time   cell.Instant
 }
 
-// Type implements [Command].
-func (RecordAccess) Type() Type { return TypeRecordAccess }
-
 // At implements [Command].
 func (c RecordAccess) At() cell.Instant { return c.Time }
 

@@ -98,9 +98,6 @@ type RegisterAgent struct {
 	Time  cell.Instant
 }
 
-// Type implements [Command].
-func (RegisterAgent) Type() Type { return TypeRegisterAgent }
-
 // At implements [Command].
 func (c RegisterAgent) At() cell.Instant { return c.Time }
 
@@ -141,9 +138,6 @@ type ForgetAgent struct {
 	Time cell.Instant
 }
 
-// Type implements [Command].
-func (ForgetAgent) Type() Type { return TypeForgetAgent }
-
 // At implements [Command].
 func (c ForgetAgent) At() cell.Instant { return c.Time }
 
@@ -168,9 +162,6 @@ type CreateJoinToken struct {
 	Expires cell.Instant
 	Time    cell.Instant
 }
-
-// Type implements [Command].
-func (CreateJoinToken) Type() Type { return TypeCreateJoinToken }
 
 // At implements [Command].
 func (c CreateJoinToken) At() cell.Instant { return c.Time }
@@ -211,9 +202,6 @@ type UseJoinToken struct {
 	Name AgentName
 	Time cell.Instant
 }
-
-// Type implements [Command].
-func (UseJoinToken) Type() Type { return TypeUseJoinToken }
 
 // At implements [Command].
 func (c UseJoinToken) At() cell.Instant { return c.Time }

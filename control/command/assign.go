@@ -34,9 +34,6 @@ type Assign struct {
 	Time     cell.Instant
 }
 
-// Type implements [Command].
-func (Assign) Type() Type { return TypeAssign }
-
 // At implements [Command].
 func (c Assign) At() cell.Instant { return c.Time }
 
@@ -87,9 +84,6 @@ type RecordDemand struct {
 	Samples []TenantSample // sorted by tenant
 	Time    cell.Instant
 }
-
-// Type implements [Command].
-func (RecordDemand) Type() Type { return TypeRecordDemand }
 
 // At implements [Command].
 func (c RecordDemand) At() cell.Instant { return c.Time }

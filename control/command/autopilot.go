@@ -31,9 +31,6 @@ type SetAutopilot struct {
 	Time cell.Instant
 }
 
-// Type implements [Command].
-func (SetAutopilot) Type() Type { return TypeSetAutopilot }
-
 // At implements [Command].
 func (c SetAutopilot) At() cell.Instant { return c.Time }
 
@@ -62,9 +59,6 @@ type ReleaseSpare struct {
 	Why    string
 	Time   cell.Instant
 }
-
-// Type implements [Command].
-func (ReleaseSpare) Type() Type { return TypeReleaseSpare }
 
 // At implements [Command].
 func (c ReleaseSpare) At() cell.Instant { return c.Time }

@@ -22,9 +22,6 @@ type Division struct {
 	Parts  []budget.Part
 }
 
-// Type implements [Command].
-func (DivideBudgets) Type() Type { return TypeDivideBudgets }
-
 // At implements [Command].
 func (c DivideBudgets) At() cell.Instant { return c.Time }
 

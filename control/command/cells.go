@@ -39,9 +39,6 @@ type CreateCell struct {
 	Time     cell.Instant
 }
 
-// Type implements [Command].
-func (CreateCell) Type() Type { return TypeCreateCell }
-
 // At implements [Command].
 func (c CreateCell) At() cell.Instant { return c.Time }
 
@@ -99,9 +96,6 @@ type UpdateCell struct {
 	Replicas *int // needs Level6
 }
 
-// Type implements [Command].
-func (UpdateCell) Type() Type { return TypeUpdateCell }
-
 // At implements [Command].
 func (c UpdateCell) At() cell.Instant { return c.Time }
 
@@ -158,9 +152,6 @@ type SetCellPhase struct {
 	Evacuate bool
 }
 
-// Type implements [Command].
-func (SetCellPhase) Type() Type { return TypeSetCellPhase }
-
 // At implements [Command].
 func (c SetCellPhase) At() cell.Instant { return c.Time }
 
@@ -203,9 +194,6 @@ type SetCellVoters struct {
 	Time       cell.Instant
 }
 
-// Type implements [Command].
-func (SetCellVoters) Type() Type { return TypeSetCellVoters }
-
 // At implements [Command].
 func (c SetCellVoters) At() cell.Instant { return c.Time }
 
@@ -247,9 +235,6 @@ type DeleteCell struct {
 	Cell cell.ID
 	Time cell.Instant
 }
-
-// Type implements [Command].
-func (DeleteCell) Type() Type { return TypeDeleteCell }
 
 // At implements [Command].
 func (c DeleteCell) At() cell.Instant { return c.Time }

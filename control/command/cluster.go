@@ -26,9 +26,6 @@ type CreateCluster struct {
 	Time cell.Instant
 }
 
-// Type implements [Command].
-func (CreateCluster) Type() Type { return TypeCreateCluster }
-
 // At implements [Command].
 func (c CreateCluster) At() cell.Instant { return c.Time }
 
@@ -52,9 +49,6 @@ type SetFeatureLevel struct {
 	// Autopilot turns the autopilot on in a new cluster. It needs a Level of at least 6.
 	Autopilot bool
 }
-
-// Type implements [Command].
-func (SetFeatureLevel) Type() Type { return TypeSetFeatureLevel }
 
 // At implements [Command].
 func (c SetFeatureLevel) At() cell.Instant { return c.Time }
@@ -83,9 +77,6 @@ func (c SetFeatureLevel) audit() (string, []string) {
 type Restored struct {
 	Time cell.Instant
 }
-
-// Type implements [Command].
-func (Restored) Type() Type { return TypeRestored }
 
 // At implements [Command].
 func (c Restored) At() cell.Instant { return c.Time }

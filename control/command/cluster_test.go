@@ -128,27 +128,27 @@ func anyClusterCommand(t *rapid.T) Command {
 	for range rapid.IntRange(0, 3).Draw(t, "labels") {
 		labels = append(labels, placement.Label{Key: str.Draw(t, "key"), Value: str.Draw(t, "value")})
 	}
-	switch Type(rapid.IntRange(int(TypeCreateCluster), int(TypeRestored)).Draw(t, "type")) {
-	case TypeCreateCluster:
+	switch Type(rapid.IntRange(int(TypeOf(CreateCluster{})), int(TypeOf(Restored{}))).Draw(t, "type")) {
+	case TypeOf(CreateCluster{}):
 		return CreateCluster{str.Draw(t, "id"), at}
-	case TypeSetFeatureLevel:
+	case TypeOf(SetFeatureLevel{}):
 		return SetFeatureLevel{rapid.IntRange(0, featureLevelMax).Draw(t, "level"), at, false}
-	case TypeCreateCell:
+	case TypeOf(CreateCell{}):
 		return CreateCell{
 			id, placement.Kind(rapid.Uint8().Draw(t, "kind")), count("replicas"), labels,
 			load.Draw(t, "capacity"), count("groups"), count("hand"), at,
 		}
-	case TypeUpdateCell:
+	case TypeOf(UpdateCell{}):
 		return UpdateCell{
 			id, maybe(t, rapid.Just(labels)), maybe(t, load), maybe(t, rapid.Just(count("groups"))),
 			maybe(t, rapid.Just(count("hand"))), at,
 			maybe(t, rapid.Just(count("replicas"))),
 		}
-	case TypeSetCellPhase:
+	case TypeOf(SetCellPhase{}):
 		return SetCellPhase{
 			id, placement.Phase(rapid.Uint8().Draw(t, "phase")), at, rapid.Bool().Draw(t, "evacuate"),
 		}
-	case TypeSetCellVoters:
+	case TypeOf(SetCellVoters{}):
 		c := SetCellVoters{Cell: id, Generation: unsigned.Draw(t, "generation"), Time: at}
 		for range rapid.IntRange(0, 4).Draw(t, "voters") {
 			c.Voters = append(c.Voters, Replica{
@@ -156,33 +156,33 @@ func anyClusterCommand(t *rapid.T) Command {
 			})
 		}
 		return c
-	case TypeDeleteOrganization:
+	case TypeOf(DeleteOrganization{}):
 		return DeleteOrganization{cell.OrganizationID(id), at}
-	case TypeDeleteCell:
+	case TypeOf(DeleteCell{}):
 		return DeleteCell{id, at}
-	case TypeAssign:
+	case TypeOf(Assign{}):
 		return Assign{
 			cell.TenantID(str.Draw(t, "tenant")), id, cell.Epoch(unsigned.Draw(t, "epoch")),
 			unsigned.Draw(t, "generation"), unsigned.Draw(t, "groups"),
 			str.Draw(t, "decision"), at,
 		}
-	case TypeCreateJoinToken:
+	case TypeOf(CreateJoinToken{}):
 		return CreateJoinToken{
 			hash, Role(rapid.Uint8().Draw(t, "role")), id, name,
 			cell.Instant(num.Draw(t, "expires")), at,
 		}
-	case TypeUseJoinToken:
+	case TypeOf(UseJoinToken{}):
 		return UseJoinToken{hash, name, at}
-	case TypeRegisterAgent:
+	case TypeOf(RegisterAgent{}):
 		return RegisterAgent{Agent{
 			name, Role(rapid.Uint8().Draw(t, "role")), id, str.Draw(t, "api"), str.Draw(t, "raft"),
 			str.Draw(t, "version"), count("level"),
 			rapid.Bool().Draw(t, "open"),
 			rapid.Bool().Draw(t, "standby"),
 		}, at}
-	case TypeForgetAgent:
+	case TypeOf(ForgetAgent{}):
 		return ForgetAgent{name, at}
-	case TypeRecordDemand:
+	case TypeOf(RecordDemand{}):
 		c := RecordDemand{Cell: id, Hour: num.Draw(t, "hour"), Time: at}
 		for range rapid.IntRange(0, 3).Draw(t, "samples") {
 			c.Samples = append(c.Samples, TenantSample{
@@ -194,16 +194,6 @@ func anyClusterCommand(t *rapid.T) Command {
 			})
 		}
 		return c
-		// before clusters
-	case TypeCreateTenant, TypeUpdateTenant, TypeCreateKey, TypeRevokeKey, TypeCreateOrganization,
-		TypeUpdateOrganization,
-		// after them
-		TypeStartMigration, TypeAdvanceMigration, TypeForgetMigration, TypePauseTenant, TypeResumeTenant, TypeRecordAccess:
-	case TypeAssignStandbys, TypeRecoverCell, TypePauseOperation, TypeResumeOperation:
-	case TypeRestored, TypeDeclare,
-		TypeDeleteTenant, TypeAdvanceDeletion, TypeSetDataKeys, TypeDivideBudgets,
-		TypeAbandonCell, TypeRebuildCell, TypeRecover, TypeResolveHold, TypeResetQuota,
-		TypeSetAutopilot, TypeReleaseSpare, TypeDivideOrganizations:
 	}
 	return Restored{at}
 }
@@ -245,7 +235,7 @@ func TestClusterRoundTrip(t *testing.T) {
 		for i := range data { // the command must not alias the input
 			data[i] = 0xff
 		}
-		if !reflect.DeepEqual(got, c) || got.Type() != c.Type() || got.At() != c.At() {
+		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.At() != c.At() {
 			t.Fatal("the command changed with the bytes")
 		}
 		if err := Check(c); err != nil {
@@ -264,7 +254,7 @@ func TestLevelAbove(t *testing.T) {
 	data := Encode(SetFeatureLevel{Level: FeatureLevelMax() + 1, Time: 1})
 	_, err := Decode(data)
 	if want := (&UnknownError{
-		Type: TypeSetFeatureLevel, Version: 1, Field: 1,
+		Type: TypeOf(SetFeatureLevel{}), Version: 1, Field: 1,
 	}); !reflect.DeepEqual(err, want) {
 		t.Errorf("%v, want %v", err, want)
 	}
@@ -279,7 +269,7 @@ func TestPartsRejected(t *testing.T) {
 		"another type": appendVarint(nil, 5, 1),
 		"later kind":   appendVarint(nil, 2, 1<<20),
 	} {
-		_, err := Decode(encodeEnvelope(envelope{typ: TypeCreateCell, version: 1, body: body}))
+		_, err := Decode(encodeEnvelope(envelope{typ: TypeOf(CreateCell{}), version: 1, body: body}))
 		if _, ok := errors.AsType[*UnknownError](err); !ok {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -298,7 +288,7 @@ func TestGoldenDetails(t *testing.T) {
 	}
 	added := false
 	for name, c := range corpus() {
-		got := fmt.Sprintf("%s|%s|%s", c.Type(), Subject(c), Detail(c))
+		got := fmt.Sprintf("%s|%s|%s", TypeOf(c), Subject(c), Detail(c))
 		if _, ok := golden[name]; !ok && testenv.Rewrite() {
 			golden[name], added = got, true
 		}

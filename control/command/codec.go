@@ -65,7 +65,7 @@ func (e *envelope) fields(w *codec.Wire) {
 
 // Encode returns c's bytes. It panics for a command that is not of this package.
 func Encode(c Command) []byte {
-	e := envelope{typ: c.Type(), version: version}
+	e := envelope{typ: TypeOf(c), version: version}
 	if audited, ok := c.(Audited); ok {
 		e.actor, e.worded, c = audited.Actor, audited.Worded, audited.Command
 	}
@@ -116,6 +116,7 @@ func (e *envelope) unknown(field int) error {
 type kind struct {
 	name string
 	body interface {
+		holds(Command) bool
 		encode(Command) []byte
 		decode([]byte) (Command, error)
 	}
@@ -131,6 +132,11 @@ type stored[C any] interface {
 }
 
 type bodyOf[C description, P stored[C]] struct{}
+
+func (bodyOf[C, P]) holds(c Command) bool {
+	_, ok := c.(C)
+	return ok
+}
 
 func (bodyOf[C, P]) encode(c Command) []byte {
 	value, ok := c.(C)

@@ -340,7 +340,7 @@ func TestRoundTrip(t *testing.T) {
 		for i := range data { // the command must not alias the input
 			data[i] = 0xff
 		}
-		if !reflect.DeepEqual(got, c) || got.Type() != c.Type() || got.At() != c.At() {
+		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.At() != c.At() {
 			t.Fatal("the command changed with the bytes")
 		}
 		_ = Check(c) // it may fail, but must not panic
@@ -646,8 +646,8 @@ func TestCheck(t *testing.T) {
 
 func TestTypeNames(t *testing.T) {
 	for _, c := range corpus() {
-		if strings.HasPrefix(c.Type().String(), "type(") {
-			t.Errorf("%d has no name", c.Type())
+		if strings.HasPrefix(Name(c), "type(") {
+			t.Errorf("%d has no name", TypeOf(c))
 		}
 	}
 	if got := Type(77).String(); got != "type(77)" {

@@ -26,9 +26,6 @@ type DataKeyChange struct {
 	Old, New tenancy.DataKey
 }
 
-// Type implements [Command].
-func (SetDataKeys) Type() Type { return TypeSetDataKeys }
-
 // At implements [Command].
 func (c SetDataKeys) At() cell.Instant { return c.Time }
 

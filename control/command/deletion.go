@@ -13,9 +13,6 @@ type DeleteTenant struct {
 	Time    cell.Instant
 }
 
-// Type implements [Command].
-func (DeleteTenant) Type() Type { return TypeDeleteTenant }
-
 // At implements [Command].
 func (c DeleteTenant) At() cell.Instant { return c.Time }
 
@@ -91,9 +88,6 @@ type AdvanceDeletion struct {
 	Erasure Erasure
 	Time    cell.Instant
 }
-
-// Type implements [Command].
-func (AdvanceDeletion) Type() Type { return TypeAdvanceDeletion }
 
 // At implements [Command].
 func (c AdvanceDeletion) At() cell.Instant { return c.Time }

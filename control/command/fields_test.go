@@ -74,7 +74,7 @@ func fillRandomly(r *rand.Rand, v reflect.Value) {
 func TestEveryFieldIsStored(t *testing.T) {
 	golden := map[Type]bool{}
 	for _, c := range corpus() {
-		golden[c.Type()] = true
+		golden[TypeOf(c)] = true
 	}
 	r := rand.New(rand.NewPCG(1, 2))
 	for typ := range Type(256) {
@@ -83,7 +83,7 @@ func TestEveryFieldIsStored(t *testing.T) {
 			continue
 		}
 		empty, err := k.body.decode(nil)
-		if err != nil || empty.Type() != typ {
+		if err != nil || TypeOf(empty) != typ {
 			t.Fatalf("the row of %v holds a %T: %v", typ, empty, err)
 		}
 		if !golden[typ] {

@@ -19,7 +19,7 @@ const firstUseWord = "first_use"
 
 // ByFirstUse reports whether r is the record of a tenant that first use created.
 func (r Record) ByFirstUse() bool {
-	return r.Action == TypeCreateTenant.String() && strings.HasPrefix(r.Detail, firstUseWord+"=")
+	return r.Action == Name(CreateTenant{}) && strings.HasPrefix(r.Detail, firstUseWord+"=")
 }
 
 // FieldTenantPrefix is the name of an organization's tenant prefix in the API and in manifests.

@@ -14,9 +14,6 @@ type AssignStandbys struct {
 	Time  cell.Instant
 }
 
-// Type implements [Command].
-func (AssignStandbys) Type() Type { return TypeAssignStandbys }
-
 // At implements [Command].
 func (c AssignStandbys) At() cell.Instant { return c.Time }
 
@@ -68,9 +65,6 @@ type RecoverCell struct {
 	Recoveries uint64
 	Time       cell.Instant
 }
-
-// Type implements [Command].
-func (RecoverCell) Type() Type { return TypeRecoverCell }
 
 // At implements [Command].
 func (c RecoverCell) At() cell.Instant { return c.Time }

@@ -28,9 +28,6 @@ type CreateKey struct {
 	Organization cell.OrganizationID
 }
 
-// Type implements [Command].
-func (CreateKey) Type() Type { return TypeCreateKey }
-
 // At implements [Command].
 func (c CreateKey) At() cell.Instant { return c.Time }
 
@@ -101,9 +98,6 @@ type RevokeKey struct {
 	Key  KeyID
 	Time cell.Instant
 }
-
-// Type implements [Command].
-func (RevokeKey) Type() Type { return TypeRevokeKey }
 
 // At implements [Command].
 func (c RevokeKey) At() cell.Instant { return c.Time }

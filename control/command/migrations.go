@@ -35,9 +35,6 @@ type StartMigration struct {
 	Claim bool
 }
 
-// Type implements [Command].
-func (StartMigration) Type() Type { return TypeStartMigration }
-
 // At implements [Command].
 func (c StartMigration) At() cell.Instant { return c.Time }
 
@@ -98,9 +95,6 @@ type AdvanceMigration struct {
 	Expect uint64        // the record's generation
 	Event  migrate.Event // its time is the command's
 }
-
-// Type implements [Command].
-func (AdvanceMigration) Type() Type { return TypeAdvanceMigration }
 
 // At implements [Command].
 func (c AdvanceMigration) At() cell.Instant { return c.Event.Time }
@@ -187,9 +181,6 @@ type ForgetMigration struct {
 	ID   cell.MigrationID
 	Time cell.Instant
 }
-
-// Type implements [Command].
-func (ForgetMigration) Type() Type { return TypeForgetMigration }
 
 // At implements [Command].
 func (c ForgetMigration) At() cell.Instant { return c.Time }

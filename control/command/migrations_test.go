@@ -275,26 +275,26 @@ func TestUnknownMigrationFieldsAreRejected(t *testing.T) {
 		typ  Type
 		body []byte
 	}{
-		"later class":   {TypeStartMigration, appendVarint(nil, 8, 3)},
-		"later option":  {TypeStartMigration, appendBytes(nil, 7, appendVarint(nil, 8, 1))},
-		"huge priority": {TypeStartMigration, appendBytes(nil, 7, appendVarint(nil, 7, 1<<40))},
-		"later kind":    {TypeAdvanceMigration, event(appendVarint(nil, 1, 300))},
-		"huge attempt":  {TypeAdvanceMigration, event(appendVarint(nil, 2, 1<<40))},
-		"event's class": {TypeAdvanceMigration, event(appendVarint(nil, 6, 3))},
-		"short digest":  {TypeAdvanceMigration, event(appendBytes(nil, 9, []byte{1}))},
-		"later in gate": {TypeAdvanceMigration, event(appendBytes(nil, 11, appendVarint(nil, 4, 1)))},
+		"later class":   {TypeOf(StartMigration{}), appendVarint(nil, 8, 3)},
+		"later option":  {TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 8, 1))},
+		"huge priority": {TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 7, 1<<40))},
+		"later kind":    {TypeOf(AdvanceMigration{}), event(appendVarint(nil, 1, 300))},
+		"huge attempt":  {TypeOf(AdvanceMigration{}), event(appendVarint(nil, 2, 1<<40))},
+		"event's class": {TypeOf(AdvanceMigration{}), event(appendVarint(nil, 6, 3))},
+		"short digest":  {TypeOf(AdvanceMigration{}), event(appendBytes(nil, 9, []byte{1}))},
+		"later in gate": {TypeOf(AdvanceMigration{}), event(appendBytes(nil, 11, appendVarint(nil, 4, 1)))},
 		"huge verdict": {
-			TypeAdvanceMigration, event(appendBytes(nil, 11, appendVarint(nil, 2, 1<<9))),
+			TypeOf(AdvanceMigration{}), event(appendBytes(nil, 11, appendVarint(nil, 2, 1<<9))),
 		},
 		"text, a number": {
-			TypeAdvanceMigration, event(appendBytes(nil, 12, appendBytes(nil, 1, []byte("x")))),
+			TypeOf(AdvanceMigration{}), event(appendBytes(nil, 12, appendBytes(nil, 1, []byte("x")))),
 		},
 		"later, progress": {
-			TypeAdvanceMigration, event(appendBytes(nil, 12, appendVarint(nil, 10, 1))),
+			TypeOf(AdvanceMigration{}), event(appendBytes(nil, 12, appendVarint(nil, 10, 1))),
 		},
-		"later, event":  {TypeAdvanceMigration, event(appendVarint(nil, 17, 1))},
-		"cut off":       {TypeAdvanceMigration, event([]byte{0x08})},
-		"later, forget": {TypeForgetMigration, appendVarint(nil, 3, 1)},
+		"later, event":  {TypeOf(AdvanceMigration{}), event(appendVarint(nil, 17, 1))},
+		"cut off":       {TypeOf(AdvanceMigration{}), event([]byte{0x08})},
+		"later, forget": {TypeOf(ForgetMigration{}), appendVarint(nil, 3, 1)},
 	} {
 		_, err := Decode(encodeEnvelope(envelope{typ: c.typ, version: 1, body: c.body}))
 		if _, ok := errors.AsType[*UnknownError](err); !ok {

@@ -11,9 +11,6 @@ type DeleteOrganization struct {
 	Time         cell.Instant
 }
 
-// Type implements [Command].
-func (DeleteOrganization) Type() Type { return TypeDeleteOrganization }
-
 // At implements [Command].
 func (c DeleteOrganization) At() cell.Instant { return c.Time }
 

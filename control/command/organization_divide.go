@@ -21,9 +21,6 @@ type OrganizationDivision struct {
 	Division *orgshare.Division // nil if there is nothing to divide
 }
 
-// Type implements [Command].
-func (DivideOrganizations) Type() Type { return TypeDivideOrganizations }
-
 // At implements [Command].
 func (c DivideOrganizations) At() cell.Instant { return c.Time }
 

@@ -15,9 +15,6 @@ type PauseTenant struct {
 	Time      cell.Instant
 }
 
-// Type implements [Command].
-func (PauseTenant) Type() Type { return TypePauseTenant }
-
 // At implements [Command].
 func (c PauseTenant) At() cell.Instant { return c.Time }
 
@@ -54,9 +51,6 @@ type ResumeTenant struct {
 	All        bool // every pause, regardless of Class and Operation
 	Time       cell.Instant
 }
-
-// Type implements [Command].
-func (ResumeTenant) Type() Type { return TypeResumeTenant }
 
 // At implements [Command].
 func (c ResumeTenant) At() cell.Instant { return c.Time }
@@ -108,9 +102,6 @@ type PauseOperation struct {
 	Time      cell.Instant
 }
 
-// Type implements [Command].
-func (PauseOperation) Type() Type { return TypePauseOperation }
-
 // At implements [Command].
 func (c PauseOperation) At() cell.Instant { return c.Time }
 
@@ -129,9 +120,6 @@ func (c PauseOperation) audit() (string, []string) { return "*", pauseDetail(0, 
 
 // ResumeOperation ends the pause of a [PauseOperation].
 type ResumeOperation PauseOperation
-
-// Type implements [Command].
-func (ResumeOperation) Type() Type { return TypeResumeOperation }
 
 // At implements [Command].
 func (c ResumeOperation) At() cell.Instant { return c.Time }

@@ -13,9 +13,6 @@ type ResetQuota struct {
 	Time   cell.Instant
 }
 
-// Type implements [Command].
-func (ResetQuota) Type() Type { return TypeResetQuota }
-
 // At implements [Command].
 func (c ResetQuota) At() cell.Instant { return c.Time }
 

@@ -12,9 +12,6 @@ type RebuildCell struct {
 	Time cell.Instant
 }
 
-// Type implements [Command].
-func (RebuildCell) Type() Type { return TypeRebuildCell }
-
 // At implements [Command].
 func (c RebuildCell) At() cell.Instant { return c.Time }
 

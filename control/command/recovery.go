@@ -104,9 +104,6 @@ func correctionField(w *codec.Wire, num int, c *Correction) {
 	})
 }
 
-// Type implements [Command].
-func (Recover) Type() Type { return TypeRecover }
-
 // At implements [Command].
 func (c Recover) At() cell.Instant { return c.Time }
 
@@ -175,9 +172,6 @@ type ResolveHold struct {
 	Reason HoldReason
 	Delete bool // erase the held data instead of adopting it
 }
-
-// Type implements [Command].
-func (ResolveHold) Type() Type { return TypeResolveHold }
 
 // At implements [Command].
 func (c ResolveHold) At() cell.Instant { return c.Tenant.Time }

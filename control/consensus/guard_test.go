@@ -144,7 +144,7 @@ func TestHangingWriteIsFatal(t *testing.T) {
 			t.Fatalf("OnFatal got %v", err)
 		}
 	case <-testContext(t).Done():
-		t.Fatal("nobody noticed")
+		t.Fatal("OnFatal was not called")
 	}
 	select {
 	case err := <-result:

@@ -119,7 +119,7 @@ func TestAbandonCell(t *testing.T) {
 		for _, tenant := range []cell.TenantID{"ash", "oak"} {
 			if home, _ := homeOf(c.machine.View(), tenant); home != "west" ||
 				c.dialer.cell("west").tenant(tenant) == nil {
-				t.Errorf("%s is in %q, or west was not told", tenant, home)
+				t.Errorf("%s is in %q, or west did not receive it", tenant, home)
 			}
 		}
 		c.drive(m, id, migrate.Event{Kind: migrate.EventEnd})
@@ -160,7 +160,7 @@ func (c *cluster) checkFenced(id cell.ID) {
 	})
 	if _, ok := c.machine.View().Agent(name); !ok || received.GetAbandoned() ||
 		again.GetRaftBarred() != "" {
-		c.t.Errorf("an empty agent was told %v, then %v", received, again)
+		c.t.Errorf("an empty agent received %v, then %v", received, again)
 	}
 	returns("beside a new agent of the same name")
 }

@@ -289,7 +289,7 @@ func (s cellService) changeCell(
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Log.InfoContext(ctx, "cell changed", "command", c.Type().String(),
+	s.cfg.Log.InfoContext(ctx, "cell changed", "command", command.Name(c),
 		"cell", string(res.Cell.ID), "phase", res.Cell.Phase.String())
 	r.wakeUp()
 	loads, err := r.placer.loads(ctx)

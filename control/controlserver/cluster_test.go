@@ -142,7 +142,7 @@ func (g *fakeGroup) AddPeer(_ context.Context, p consensus.Peer) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p.Voter && g.behind[p.ID] {
-		return errors.New("it would hold everybody up")
+		return errors.New("a lagging voter would delay commits")
 	}
 	g.peers[p.ID] = consensus.PeerStatus{Peer: p}
 	return g.broken

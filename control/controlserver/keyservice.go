@@ -136,7 +136,8 @@ func (s *Server) changeKey(ctx context.Context, c command.Command) (state.Key, e
 	if err != nil {
 		return state.Key{}, err
 	}
-	s.cfg.Log.InfoContext(ctx, "key changed", "command", c.Type().String(), "key", string(r.Key.ID),
+	s.cfg.Log.InfoContext(ctx, "key changed", "command", command.Name(c),
+		"key", string(r.Key.ID),
 		"tenant", string(r.Key.Tenant))
 	return r.Key, nil
 }

@@ -184,7 +184,7 @@ func TestConfigureCells(t *testing.T) {
 			t.Errorf("%d policies sent, at most %d in one call",
 				len(received.policies), received.largest)
 		}
-		// somebody configures
+		// simulate a flush in progress
 		if err := s.leadership.Load().link("cell-1").lock.Acquire(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}

@@ -120,7 +120,7 @@ func TestPhases(t *testing.T) {
 		east.set(func() { east.fail = nil })
 		c.advance(5 * time.Second)
 		if !east.now().draining {
-			t.Error("never told")
+			t.Error("the change did not reach the cell")
 		}
 	})
 }
@@ -354,7 +354,7 @@ func demandIsRecorded(t *testing.T, hour placement.HourLength) {
 			t.Errorf("%+v", p.Hours)
 		}
 		for r, err := range c.machine.View().Audit(0) {
-			if err != nil || r.Action == command.TypeRecordDemand.String() {
+			if err != nil || r.Action == command.Name(command.RecordDemand{}) {
 				t.Fatal("measurements are in the audit", err)
 			}
 		}
@@ -789,7 +789,7 @@ func TestSharedCell(t *testing.T) {
 		}
 	}
 	if _, ok := r.told.policy("old2"); !ok {
-		t.Error("not told")
+		t.Error("the change did not reach the cell")
 	}
 	g, err := r.Tenants().GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "old1"})
 	if err != nil || g.GetTenant().GetCell() != "cell-1" {

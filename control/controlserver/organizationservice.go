@@ -96,7 +96,8 @@ func (s organizationService) changeOrganization(
 		return state.Organization{}, err
 	}
 	id := res.Organization.ID()
-	s.cfg.Log.InfoContext(ctx, "organization changed", "command", c.Type().String(), "organization", string(id))
+	s.cfg.Log.InfoContext(ctx, "organization changed", "command", command.Name(c),
+		"organization", string(id))
 	return res.Organization, s.configureOrganization(ctx, r, id)
 }
 

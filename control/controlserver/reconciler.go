@@ -63,11 +63,11 @@ func (x *reconciler) proposeDecision(ctx context.Context, c command.Command) err
 	_, err := x.server.proposeAs(ctx, actorControl, c)
 	if err != nil {
 		x.server.cfg.Log.WarnContext(ctx, "decision not applied; deciding again",
-			"command", c.Type().String(), "subject", command.Subject(c), "error", err)
+			"command", command.Name(c), "subject", command.Subject(c), "error", err)
 		return err
 	}
 	x.server.cfg.Log.InfoContext(ctx, "control plane decision applied",
-		"command", c.Type().String(), "subject", command.Subject(c))
+		"command", command.Name(c), "subject", command.Subject(c))
 	if a, ok := c.(command.Assign); ok {
 		x.leadership.placer.snapshot = nil // the decision was made on another snapshot
 		l := x.leadership.link(a.Cell)

@@ -212,7 +212,7 @@ func (s *Server) proposeLocked(ctx context.Context, c command.Command) (state.Re
 	r, ok := answer.(state.Result)
 	if !ok {
 		return state.Result{}, fmt.Errorf("controlserver: the log answered a %s command with a %T",
-			c.Type(), answer)
+			command.TypeOf(c), answer)
 	}
 	return r, r.Refused
 }

@@ -182,7 +182,7 @@ func say(a Action) string {
 				v.Cell, v.Generation, voters(v.Voters))
 		}
 		return strings.TrimSpace(fmt.Sprintf("propose %s %s %s",
-			a.Command.Type(), command.Subject(a.Command), command.Detail(a.Command)))
+			command.TypeOf(a.Command), command.Subject(a.Command), command.Detail(a.Command)))
 	case OpenLog:
 		return fmt.Sprintf("open-log %s %s %s", a.Cell, a.Agent.Name, voters(a.Voters))
 	case AddPeer:

@@ -279,7 +279,8 @@ func (c *recoveryCluster) repair(r Repair) {
 	}
 }
 
-// wantServed checks that each lane is open in its assigned cell and nowhere else, with so many jobs.
+// wantServed checks that each lane is open in its assigned cell and nowhere else, with the given
+// number of jobs.
 // Only the way back of a reversing migration may have records elsewhere.
 func (c *recoveryCluster) wantServed(jobs int64) {
 	c.t.Helper()

@@ -16,25 +16,25 @@ import (
 //	update CELL compute=SLOTS        change its record
 //	delete CELL
 //	phase CELL open|cordoned|draining
-//	voters CELL NAME...              what is left of the voters after an operator's command
+//	voters CELL NAME...              the voters that remain after an operator's command
 //	agents NAME... of=CELL           register agents, which are up from then on; without of= they are gateways
 //	moved NAME ADDRESS               an agent's log has another address
 //	up NAME... [log=open] [leads=TERM]
-//	hung NAME...                     they are heard of, and do nothing that they are asked for
-//	down NAME...                     they are not heard of any more
+//	hung NAME...                     they register, but ignore requests
+//	down NAME...                     they stop registering
 //	tenant NAME... [compute=SLOTS] [require=KEY:VALUE] [only=CELL]
-//	evacuate CELL                    cordoned, and to be empty
-//	whales auto                      whales are moved without being asked for
+//	evacuate CELL                    cordon the cell and move its tenants
+//	whales auto                      whales are moved automatically
 //	autopilot off|propose|on         set the mode, at feature level 6
 //	survey                           the autopilot's view
 //	migrate TENANT to=CELL           an operator starts a migration
 //	demand CELL [hours=N] TENANT:SLOTS...  in each of the last hours
-//	advance TENANT to=STATE          its migration, the straight way
-//	moves                            as placement is told
-//	time D                           all that are up are heard of at its end
-//	leader                           another control agent leads: it has heard of nobody
-//	step                             what is to be done
-//	do                               the same, and it is done
+//	advance TENANT to=STATE          advance its migration by the shortest path
+//	moves                            print the migrations that placement sees
+//	time D                           advance the time; running agents register
+//	leader                           another control agent leads, and has seen no agent
+//	step                             print the next actions
+//	do                               print the next actions and carry them out
 //	standing CELL
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")

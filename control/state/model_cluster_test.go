@@ -39,7 +39,7 @@ func (m *model) applyCluster(index uint64, c command.Command) string {
 		if answer == "ok" && command.Audits(c) {
 			m.audit = append(m.audit, AuditRecord{
 				Sequence: uint64(len(m.audit)) + 1, Time: m.clock, Actor: c.Actor,
-				Action: c.Type().String(), Subject: command.Subject(c.Command),
+				Action: command.Name(c), Subject: command.Subject(c.Command),
 				Detail: command.Detail(c.Command), Index: index,
 			})
 		}

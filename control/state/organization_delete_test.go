@@ -20,7 +20,7 @@ func TestDeleteOrganization(t *testing.T) {
 		t.Helper()
 		r := try(c)
 		if r.Refused != nil {
-			t.Fatalf("%s: %v", c.Type(), r.Refused)
+			t.Fatalf("%s: %v", command.TypeOf(c), r.Refused)
 		}
 		return r
 	}

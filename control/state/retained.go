@@ -55,10 +55,10 @@ func (r *RetainedRecord) fields(w *codec.Wire) {
 // result, so it must not change between releases.
 func (a *retainedAudit) logOf(r AuditRecord) *retainedLog {
 	switch {
-	case r.Actor == command.ActorControl, r.Action == command.TypeRegisterAgent.String(),
+	case r.Actor == command.ActorControl, r.Action == command.Name(command.RegisterAgent{}),
 		command.Record{Action: r.Action, Detail: r.Detail}.ByFirstUse():
 		return nil
-	case r.Action != command.TypeRecordAccess.String():
+	case r.Action != command.Name(command.RecordAccess{}):
 		return &a.changes
 	}
 	reads := []string{"Get", "List", "Wait", "Explain", "Count", "Group"}

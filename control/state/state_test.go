@@ -188,11 +188,11 @@ func TestStateByCommand(t *testing.T) {
 				if !ok || got.Revoked != r.Key.Revoked || got.Hash != r.Key.Hash {
 					t.Errorf("the response is %+v, the table has %+v", r.Key, got)
 				}
-				if c.command.Type() == command.TypeRevokeKey && got.LiveAt(s.head.clock) {
+				if _, revokes := c.command.(command.RevokeKey); revokes && got.LiveAt(s.head.clock) {
 					t.Error("the revoked key is still live")
 				}
 			default: // TestClusterByCommand has the others
-				t.Errorf("a %s command is not looked at", c.command.Type())
+				t.Errorf("a %s command is not looked at", command.TypeOf(c.command))
 			}
 		})
 	}

@@ -350,14 +350,15 @@ func (a *Attempt) awaits(t Token) bool {
 }
 
 // applyLog ignores a fact whose attempt is gone, since an earlier fact may have evicted the job.
+// If the job has only lost its details, the log is marked as dropped, from cell.Level7 on.
 func (s *State) applyLog(f *LogFact) Result {
 	ignored := Result{JobID: f.ID, Duplicate: true}
 	j := s.Job(f.ID)
-	if j == nil || j.Dropped || j.Lane.CheckLane(0) != nil {
+	if j == nil || j.Dropped && !s.limits.KeepFailures || j.Lane.CheckLane(0) != nil {
 		return ignored
 	}
 	all := j.attempts(s.limits.KeepFailures)
-	if j.State == Leased {
+	if j.State == Leased || j.Dropped {
 		all = j.history().attempts()
 	}
 	at := slices.IndexFunc(all, func(a Attempt) bool {
@@ -367,6 +368,9 @@ func (s *State) applyLog(f *LogFact) Result {
 		return ignored
 	}
 	all[at].Log = f.Log
+	if j.Dropped {
+		all[at].Log = Log{Dropped: true}
+	}
 	s.touch(j)
 	s.setAttempts(j, all)
 	if j.State.Ended() {

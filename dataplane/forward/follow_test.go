@@ -329,7 +329,7 @@ func TestUnmovedTenantCostsOneCall(t *testing.T) {
 				t.Errorf("%s: %v, %v, %v, %v after %d calls",
 					name, err1, err2, err3, list, w.cells["a"].calls)
 			}
-			_, err = s.GetJob(ctx, &fairleadv1.GetJobRequest{JobId: "nobody's"})
+			_, err = s.GetJob(ctx, &fairleadv1.GetJobRequest{JobId: "unknown"})
 			if connect.CodeOf(err) != connect.CodeNotFound || w.cells["a"].calls != 5 {
 				t.Errorf("%s: %v after %d calls", name, err, w.cells["a"].calls)
 			}
@@ -474,7 +474,7 @@ func TestStaleGateway(t *testing.T) {
 		}
 		time.Sleep(12 * time.Second)
 		w.cells["a"].lanes[lane(cell.ClassInteractive)].jobs = nil // it was wiped
-		for _, id := range []string{first.GetJobId(), "nobody's"} {
+		for _, id := range []string{first.GetJobId(), "unknown"} {
 			// A job that the old cell lacks may be in the new one, so "not found" needs both
 			// responses.
 			_, err = s.GetJob(t.Context(), &fairleadv1.GetJobRequest{JobId: id})
@@ -505,8 +505,8 @@ func TestJobMissingFromBothCells(t *testing.T) {
 				&fairleadv1.GetJobRequest{JobId: there.GetJobId()}); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
-			_, err = s.GetJob(t.Context(), &fairleadv1.GetJobRequest{JobId: "nobody's"})
-			_, err2 := s.WaitJob(t.Context(), &fairleadv1.WaitJobRequest{JobId: "nobody's"})
+			_, err = s.GetJob(t.Context(), &fairleadv1.GetJobRequest{JobId: "unknown"})
+			_, err2 := s.WaitJob(t.Context(), &fairleadv1.WaitJobRequest{JobId: "unknown"})
 			if connect.CodeOf(err) != connect.CodeNotFound ||
 				connect.CodeOf(err2) != connect.CodeNotFound ||
 				rejection.From(err).GetReason() != rejection.ReasonNotFound ||

@@ -94,7 +94,7 @@ func (w *migratingCluster) owner(l cell.Lane) (*fakeJobCell, *fakeLane) {
 			return c, ln
 		}
 	}
-	panic("nobody has " + l.String())
+	panic("no cell has " + l.String())
 }
 
 // fence makes the lane reject all calls.

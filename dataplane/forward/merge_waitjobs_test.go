@@ -68,7 +68,7 @@ func TestWaitJobsAcrossMove(t *testing.T) {
 				len(resp.GetJobs()) != 1 || len(resp.GetRejections()) != 0 {
 				t.Errorf("%v: %v, %v after %v", ends, resp, err, took)
 			}
-			req.JobIds = append(req.JobIds, "nobody's")
+			req.JobIds = append(req.JobIds, "unknown")
 			if resp, err = s.WaitJobs(t.Context(), req); len(resp.GetRejections()) != 1 {
 				t.Errorf("with an unknown job: %v, %v", resp, err)
 			}

@@ -80,7 +80,7 @@ var (
 // initialTenants is the number of tenants that exist before the first step.
 const initialTenants = 3
 
-// step is what a generator works with: a client for a random tenant and cell, and random choices.
+// step is a generator's input: a client for a random tenant and cell, and random choices.
 type step struct {
 	client
 	*rand.Rand

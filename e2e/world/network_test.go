@@ -51,7 +51,7 @@ type host struct {
 	disconnect context.CancelFunc
 }
 
-// fate is what the network does to one call.
+// fate holds the faults that the network injects into one call.
 type fate struct {
 	dropRequest, dropResponse bool
 	delay                     time.Duration // of the request

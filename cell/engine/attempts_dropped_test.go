@@ -1,0 +1,30 @@
+package engine_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// A log follows its outcome, which may already have cost the job its payload and details.
+func TestLogOfATrimmedJobIsMarkedAsDropped(t *testing.T) {
+	for _, level7 := range []bool{false, true} {
+		x := historySite(t, func(l *engine.Limits) { l.KeepFailures, l.FinishedBytesMax = level7, 4<<10 })
+		f := linked(1, nil)
+		f.Spec.Content = engine.Parts{Payload: logOf(strings.Repeat("x", 8<<10)).Text}.Pack()
+		x.must(f)
+		x.must(&engine.GrantFact{ID: f.ID})
+		token := x.s.Job(f.ID).Lease.Token
+		x.must(&engine.OutcomeFact{ID: f.ID, Token: token, Kind: engine.OutcomeFatal, Error: "no"})
+		if !x.s.Job(f.ID).Dropped {
+			t.Fatal("the job still has its payload")
+		}
+		x.entry(&engine.Entry{Facts: []engine.Fact{
+			&engine.LogFact{ID: f.ID, Token: token, Log: logOf("why")},
+		}})
+		if log := x.s.Job(f.ID).Attempts()[0].Log; log.Dropped != level7 || log.Bytes() != 0 {
+			t.Errorf("level 7 is %v, and the log is %+v", level7, log)
+		}
+	}
+}

@@ -20,7 +20,7 @@ import (
 func TestFailover(t *testing.T) {
 	harness.NeedFull(t, "it starts another PostgreSQL")
 	t.Parallel()
-	w := newWorld(t, startPostgres(t))
+	w := newOutboxFixture(t, startPostgres(t))
 	w.exec("CREATE DATABASE old_primary")
 	old := strings.TrimSuffix(w.pg.url, "postgres") + "old_primary"
 	w.execIn(old, w.cli("outbox", "schema"))
@@ -49,7 +49,7 @@ func TestFailover(t *testing.T) {
 	})
 }
 
-func silentConnections(t *testing.T, w *world) {
+func silentConnections(t *testing.T, w *outboxFixture) {
 	p := startProxy(t, w.pg.port, func(data []byte) []byte { return data })
 	relay := w.relay("--database=" + p.url("postgres"))
 	for _, tenant := range []string{"acme", "globex"} { // opens several connections
@@ -64,7 +64,7 @@ func silentConnections(t *testing.T, w *world) {
 	}
 }
 
-func serializableDefault(t *testing.T, w *world) {
+func serializableDefault(t *testing.T, w *outboxFixture) {
 	w.exec(`CREATE TABLE levels (level text);
 		CREATE FUNCTION note_level() RETURNS trigger LANGUAGE plpgsql AS
 			$$BEGIN INSERT INTO levels SELECT current_setting('transaction_isolation'); RETURN NEW; END$$;
@@ -79,7 +79,7 @@ func serializableDefault(t *testing.T, w *world) {
 }
 
 // Order is judged by counting rows, so the machine's speed does not matter.
-func missingBatch(t *testing.T, w *world) {
+func missingBatch(t *testing.T, w *outboxFixture) {
 	w.exec(`INSERT INTO fairlead_outbox (tenant, operation, options, tries)
 		SELECT 'acme', 'a', '{"batchId": "missing"}', 9 FROM generate_series(1, 5000)`)
 	w.exec(`INSERT INTO fairlead_outbox (tenant, operation, options, tries, created_at, next_try_at)
@@ -96,7 +96,7 @@ func missingBatch(t *testing.T, w *world) {
 	}
 }
 
-func monitoring(t *testing.T, w *world) {
+func monitoring(t *testing.T, w *outboxFixture) {
 	w.exec("INSERT INTO fairlead_outbox (tenant, operation, state) VALUES ('acme', 'a', 'failed')")
 	relay := w.relay("--metrics-listen=127.0.0.1:0",
 		"--database="+w.pg.url+"?keepalives_idle=30&gssencmode=disable&hostaddr=127.0.0.1")

@@ -18,16 +18,16 @@ import (
 
 const patience = 2 * time.Minute
 
-// world is a database with an outbox, and a server.
-type world struct {
+// outboxFixture is a database with an outbox, and a server.
+type outboxFixture struct {
 	t      *testing.T
 	pg     *postgres
 	db     *pgxpool.Pool
 	server *harness.Server
 }
 
-func newWorld(t *testing.T, pg *postgres) *world {
-	w := &world{t: t, pg: pg, server: harness.NewServer(t, harness.Config{})}
+func newOutboxFixture(t *testing.T, pg *postgres) *outboxFixture {
+	w := &outboxFixture{t: t, pg: pg, server: harness.NewServer(t, harness.Config{})}
 	w.server.Start()
 	var err error
 	w.db, err = pgxpool.New(t.Context(), pg.url)
@@ -38,20 +38,20 @@ func newWorld(t *testing.T, pg *postgres) *world {
 	return w
 }
 
-func (w *world) command(args ...string) *exec.Cmd {
+func (w *outboxFixture) command(args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(w.t.Context(), harness.Binary(w.t), args...)
 	cmd.Env = []string{"FAIRLEAD_DEV_DIR=" + w.server.Dir(), "FAIRLEAD_OUTBOX_DATABASE=" + w.pg.url}
 	return cmd
 }
 
-func (w *world) cli(args ...string) string {
+func (w *outboxFixture) cli(args ...string) string {
 	w.t.Helper()
 	out, err := launch.Output(w.command(args...))
 	must(w.t, err)
 	return out
 }
 
-func (w *world) relay(flags ...string) *harness.Process {
+func (w *outboxFixture) relay(flags ...string) *harness.Process {
 	args := append([]string{"outbox", "--log-level=debug", "--poll-interval=10ms"}, flags...)
 	p := harness.Start(w.t, "relay", w.command(args...))
 	harness.Eventually(w.t, patience, "the relay is up", func() bool {
@@ -65,14 +65,14 @@ func (w *world) relay(flags ...string) *harness.Process {
 	return p
 }
 
-func (w *world) exec(sql string, args ...any) {
+func (w *outboxFixture) exec(sql string, args ...any) {
 	w.t.Helper()
 	_, err := w.db.Exec(w.t.Context(), sql, args...)
 	must(w.t, err)
 }
 
 // execIn runs statements in another database.
-func (w *world) execIn(url, sql string) {
+func (w *outboxFixture) execIn(url, sql string) {
 	w.t.Helper()
 	conn, err := pgx.Connect(w.t.Context(), url)
 	must(w.t, err)
@@ -85,7 +85,7 @@ func (w *world) execIn(url, sql string) {
 const insertRows = `INSERT INTO fairlead_outbox (tenant, operation, payload)
 	SELECT $1, 'mail.send', to_json(n) FROM generate_series(1, $2::int) n`
 
-func (w *world) column(name, where string) []string {
+func (w *outboxFixture) column(name, where string) []string {
 	w.t.Helper()
 	rows, _ := w.db.Query(w.t.Context(), "SELECT "+name+" FROM fairlead_outbox WHERE "+where)
 	values, err := pgx.CollectRows(rows, pgx.RowTo[string])
@@ -93,9 +93,9 @@ func (w *world) column(name, where string) []string {
 	return values
 }
 
-func (w *world) count(where string) int { return len(w.column("''", where)) }
+func (w *outboxFixture) count(where string) int { return len(w.column("''", where)) }
 
-func (w *world) untilNone(where string) {
+func (w *outboxFixture) untilNone(where string) {
 	w.t.Helper()
 	harness.Eventually(w.t, patience, "no row with "+where, func() bool {
 		return w.count(where+" LIMIT 1") == 0
@@ -103,7 +103,7 @@ func (w *world) untilNone(where string) {
 }
 
 // audit waits for a tenant's rows, and checks that its jobs are exactly those that they name.
-func (w *world) audit(tenant string) {
+func (w *outboxFixture) audit(tenant string) {
 	w.t.Helper()
 	own := "tenant = '" + tenant + "'"
 	w.untilNone(own + " AND state = 'pending'")

@@ -14,7 +14,7 @@ import (
 func TestFloodIsReadOnce(t *testing.T) {
 	harness.NeedFull(t, "it fills a database of its own")
 	t.Parallel()
-	w := newWorld(t, startPostgres(t))
+	w := newOutboxFixture(t, startPostgres(t))
 	const flood, large, blocksEach = 30_000, 40, 80
 	w.exec(insertRows, "acme", 100)
 	w.exec(`UPDATE fairlead_outbox SET state = 'submitted', marked_at = now();

@@ -13,7 +13,7 @@ import (
 )
 
 // goHelper inserts rows with pgx and database/sql, and compares the jobs.
-func goHelper(t *testing.T, w *world) {
+func goHelper(t *testing.T, w *outboxFixture) {
 	w.relay()
 	ctx := t.Context()
 	row := func(payload any) client.OutboxRow {

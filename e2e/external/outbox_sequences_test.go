@@ -18,7 +18,7 @@ const insertSequenced = `INSERT INTO fairlead_outbox (tenant, operation, options
 
 // sequencesKeepTheirOrder relays through rate limits, with competing relays and a dead one, on a
 // table from before sequences.
-func sequencesKeepTheirOrder(t *testing.T, w *world) {
+func sequencesKeepTheirOrder(t *testing.T, w *outboxFixture) {
 	w.exec("DROP INDEX fairlead_outbox_ordered")
 	w.cli("tenant", "update", "acme", "--submit-rate=300", "--submit-burst=40")
 	w.exec(insertSequenced, 1, 300)
@@ -50,7 +50,7 @@ func sequencesKeepTheirOrder(t *testing.T, w *world) {
 
 // blockedSequence checks that a row that must wait holds back its own sequence only, and that the
 // other new job fields pass through the table.
-func blockedSequence(t *testing.T, w *world) {
+func blockedSequence(t *testing.T, w *outboxFixture) {
 	insert := func(job client.Job) {
 		_, err := client.InsertOutbox(t.Context(), w.db.Exec, client.OutboxRow{Tenant: "acme", Job: job})
 		must(t, err)

@@ -20,7 +20,7 @@ import (
 func TestOutbox(t *testing.T) {
 	t.Parallel()
 	pg := startPostgres(t)
-	for name, test := range map[string]func(*testing.T, *world){
+	for name, test := range map[string]func(*testing.T, *outboxFixture){
 		"commits out of order": commitsOutOfOrder, "bad rows": badRows, "noisy tenants": noisyTenants,
 		"lost marks": lostMarks, "long outage": longOutage, "mistakes": mistakes,
 		"spent quota": spentQuota, "hidden rows": hiddenRows, "missing batch": missingBatch,
@@ -32,12 +32,12 @@ func TestOutbox(t *testing.T) {
 			if name != "commits out of order" {
 				harness.NeedFull(t, "each case starts a server")
 			}
-			test(t, newWorld(t, pg))
+			test(t, newOutboxFixture(t, pg))
 		})
 	}
 }
 
-func commitsOutOfOrder(t *testing.T, w *world) {
+func commitsOutOfOrder(t *testing.T, w *outboxFixture) {
 	relay := w.relay()
 	slow, err := w.db.Begin(t.Context())
 	must(t, err)
@@ -61,7 +61,7 @@ func commitsOutOfOrder(t *testing.T, w *world) {
 	}
 }
 
-func badRows(t *testing.T, w *world) {
+func badRows(t *testing.T, w *outboxFixture) {
 	bad := map[string]string{ // by expected error text
 		"tenant is empty":  `'', 'a', NULL, NULL`,
 		"send mail":        `'acme', 'send mail', NULL, NULL`,
@@ -94,7 +94,7 @@ func badRows(t *testing.T, w *world) {
 }
 
 // Order is judged by counting rows, so the machine's speed does not matter.
-func noisyTenants(t *testing.T, w *world) {
+func noisyTenants(t *testing.T, w *outboxFixture) {
 	w.cli("tenant", "pause", "globex", "--refuse")
 	w.cli("tenant", "create", "a-flood")
 	w.exec(insertRows, "globex", 30)
@@ -120,7 +120,7 @@ func noisyTenants(t *testing.T, w *world) {
 	w.audit("globex")
 }
 
-func spentQuota(t *testing.T, w *world) {
+func spentQuota(t *testing.T, w *outboxFixture) {
 	w.cli("tenant", "update", "acme", "--quota", "jobs=0,per=day,operation=export")
 	w.exec(`INSERT INTO fairlead_outbox (tenant, operation)
 		SELECT 'acme', 'export' FROM generate_series(1, 5000)`)
@@ -132,7 +132,7 @@ func spentQuota(t *testing.T, w *world) {
 	}
 }
 
-func hiddenRows(t *testing.T, w *world) {
+func hiddenRows(t *testing.T, w *outboxFixture) {
 	w.exec(insertRows, "acme", 1)
 	w.exec(`CREATE ROLE relay; GRANT SELECT, UPDATE, DELETE ON fairlead_outbox TO relay;
 		ALTER TABLE fairlead_outbox ENABLE ROW LEVEL SECURITY`)
@@ -147,7 +147,7 @@ func hiddenRows(t *testing.T, w *world) {
 }
 
 // A trigger drops the marks, as if the relay died each time just before it wrote them.
-func lostMarks(t *testing.T, w *world) {
+func lostMarks(t *testing.T, w *outboxFixture) {
 	w.exec(`CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
 		CREATE TRIGGER lose BEFORE UPDATE OF state ON fairlead_outbox
 		FOR EACH ROW EXECUTE FUNCTION lose()`)
@@ -168,7 +168,7 @@ func lostMarks(t *testing.T, w *world) {
 	w.audit("globex")
 }
 
-func longOutage(_ *testing.T, w *world) {
+func longOutage(_ *testing.T, w *outboxFixture) {
 	w.server.Kill()
 	w.exec(insertRows, "acme", 5)
 	relay := w.relay()
@@ -180,7 +180,7 @@ func longOutage(_ *testing.T, w *world) {
 	w.audit("acme")
 }
 
-func mistakes(t *testing.T, w *world) {
+func mistakes(t *testing.T, w *outboxFixture) {
 	for arg, want := range map[string]int{
 		"--table=missing":                 2,
 		"--table=a;b":                     2,
@@ -211,7 +211,7 @@ func TestKillsMakeOneJobForEachRow(t *testing.T) {
 	t.Parallel()
 	loops, err := strconv.Atoi(cmp.Or(os.Getenv("FAIRLEAD_KILL_LOOPS"), "3"))
 	must(t, err)
-	w := newWorld(t, startPostgres(t))
+	w := newOutboxFixture(t, startPostgres(t))
 	tenants := []string{"acme", "globex"}
 	ctx, stop := context.WithCancel(t.Context())
 	var writers sync.WaitGroup

@@ -26,7 +26,7 @@ func TestPairsStayClose(t *testing.T) {
 		for i := range load.orgs {
 			load.orgs[i].Reservation, load.orgs[i].Limit = [2]cell.Rate{}, 0
 		}
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		levels := load.levels()
 		w.granted = func(r *run) {
 			for _, l := range levels {

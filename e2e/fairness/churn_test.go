@@ -19,8 +19,8 @@ func TestAnythingMayChange(t *testing.T) {
 }
 
 // anythingChanges changes a world with so many groups of workers.
-func anythingChanges(t *rapid.T, w *world, groups int) {
-	c := &churn{world: w, t: t, groups: groups}
+func anythingChanges(t *rapid.T, w *simulation, groups int) {
+	c := &churn{simulation: w, t: t, groups: groups}
 	w.at(w.now, rankArrive, c.change)
 	looks := 0
 	w.check = func() {
@@ -50,7 +50,7 @@ func anythingChanges(t *rapid.T, w *world, groups int) {
 }
 
 type churn struct {
-	*world
+	*simulation
 
 	t       *rapid.T
 	groups  int // of workers; 0 for none

@@ -16,14 +16,14 @@ import (
 // mixed draws a world with both classes, several offer sets, organizations, and every kind of
 // policy and limit. Jobs vary in their concurrency keys, their arrival patterns and the accuracy of
 // their declared costs.
-func mixed(t *rapid.T, cfg sched.Config) *world {
+func mixed(t *rapid.T, cfg sched.Config) *simulation {
 	for i := range cfg.Bulkheads {
 		b := &cfg.Bulkheads[i]
 		b.NominalParts = rapid.Int64Range(1, 4).Draw(t, "parts")
 		b.LendablePercent = rapid.SampledFrom([]int64{100, 100, 50, 0}).Draw(t, "lend")
 		b.BorrowMaxPercent = rapid.SampledFrom([]int64{100, 100, 25}).Draw(t, "borrow")
 	}
-	w := newWorld(t, cfg, rapid.Uint64().Draw(t, "seed"))
+	w := newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed"))
 	w.learnCosts = rapid.Bool().Draw(t, "teach")
 	w.pool(rapid.IntRange(1, 6).Draw(t, "slots"), "op")
 	if rapid.Bool().Draw(t, "another pool") {
@@ -52,7 +52,7 @@ func mixed(t *rapid.T, cfg sched.Config) *world {
 }
 
 // flood has a tenant submit now and then.
-func (w *world) flood(t *rapid.T, c *claimant) {
+func (w *simulation) flood(t *rapid.T, c *claimant) {
 	keyed := rapid.SampledFrom([]int{0, 0, 1, 3}).Draw(t, "keys")
 	says := rapid.SampledFrom([]int64{100, 100, 10, 1000, 0}).Draw(t, "percent")
 	both := rapid.Bool().Draw(t, "both classes")
@@ -103,7 +103,7 @@ func TestNoSlotIdles(t *testing.T) {
 }
 
 // idle fails the test when a job waits though a slot is free for it.
-func (w *world) idle(t *rapid.T) {
+func (w *simulation) idle(t *rapid.T) {
 	free := slices.DeleteFunc(slices.Clone(w.pools), func(p *pool) bool { return p.busy >= p.slots })
 	if len(free) == 0 {
 		return
@@ -120,7 +120,7 @@ func (w *world) idle(t *rapid.T) {
 }
 
 // hardCap returns the limit that blocks a job according to the model, or "".
-func (w *world) hardCap(j *job) string {
+func (w *simulation) hardCap(j *job) string {
 	a := w.books[j.Lane.Tenant]
 	switch p := a.policy; {
 	case !w.mayTake(j.Lane.Class.Index()):
@@ -144,7 +144,7 @@ func (w *world) hardCap(j *job) string {
 }
 
 // mayTake reports whether a class may take another slot, either its own or a borrowed one.
-func (w *world) mayTake(i int) bool {
+func (w *simulation) mayTake(i int) bool {
 	used, own, other, b := w.uses(i), w.nominal(i), w.nominal(1-i), w.cfg.Bulkheads
 	if int64(len(w.runs)) >= w.slots() {
 		return false
@@ -154,7 +154,7 @@ func (w *world) mayTake(i int) bool {
 }
 
 // uses is how many slots jobs of a class have.
-func (w *world) uses(i int) int64 {
+func (w *simulation) uses(i int) int64 {
 	n := int64(0)
 	for _, r := range w.runs { // order-free: a count
 		if r.job.Lane.Class.Index() == i {

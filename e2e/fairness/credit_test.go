@@ -15,7 +15,7 @@ import (
 // credit above its share, at its spending rate, and after the resulting pause only the refill.
 func TestCreditIsWorthWhatItHolds(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		slots := rapid.IntRange(3, 8).Draw(t, "slots")
 		extra := cell.Rate(rapid.Int64Range(100, 900).Draw(t, "extra")) * 1000
 		lasts := time.Duration(rapid.Int64Range(200, 800).Draw(t, "lasts")) * time.Millisecond
@@ -59,7 +59,7 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 
 // TestCreditOfALoneTenantStays leaves a tenant with credit alone: it has every slot, and burns nothing.
 func TestCreditOfALoneTenantStays(t *testing.T) {
-	w := newWorld(t, quickConfig(), 1)
+	w := newSimulation(t, quickConfig(), 1)
 	w.pool(4, "op")
 	load := &workload{slots: 4, class: cell.ClassBatch, tenants: []*claimant{{
 		policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Credit: tenancy.Credit{Max: 10_000_000, Extra: slot}}, least: time.Millisecond,

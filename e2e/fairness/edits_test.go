@@ -17,7 +17,7 @@ func TestReappliedPoliciesChangeNothing(t *testing.T) {
 		load := drawWorkload(t)
 		seed := rapid.Uint64().Draw(t, "seed")
 		trial := func(again bool) []cell.JobID {
-			w := newWorld(t, quickConfig(), seed)
+			w := newSimulation(t, quickConfig(), seed)
 			w.pool(load.slots, "op")
 			var order []cell.JobID
 			w.granted = func(r *run) { order = append(order, r.job.ID) }
@@ -50,7 +50,7 @@ func TestReappliedPoliciesChangeNothing(t *testing.T) {
 func TestEditsApplyToTheBacklog(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
 		load := drawWorkload(t)
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		w.pool(load.slots, "op")
 		for _, c := range load.tenants {
 			c.demand = 0

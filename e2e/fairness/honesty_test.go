@@ -15,7 +15,7 @@ import (
 // B is honest. Both get half, whether costs are learned or each job has a new operation.
 func TestUnderstatedCostGainsNothing(t *testing.T) {
 	cases(t, 6, func(t *rapid.T) {
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		w.learnCosts = rapid.Bool().Draw(t, "learns")
 		slots := rapid.IntRange(1, 6).Draw(t, "slots")
 		ops := []cell.Operation{"op"}
@@ -57,7 +57,7 @@ func TestUnderstatedBurstsGainLittle(t *testing.T) {
 		most       float64 // slots of four
 	}{"learned": {true, 2.1}, "not learned": {false, 2.2}} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, quickConfig(), 5)
+			w := newSimulation(t, quickConfig(), 5)
 			w.learnCosts = c.learnCosts
 			w.pool(4, "op")
 			a := &claimant{
@@ -97,7 +97,7 @@ func TestUnderstatedBurstsGainLittle(t *testing.T) {
 // plus one turn: thirty jobs in all.
 func TestNewcomerStarvesNoTenant(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		slots := rapid.IntRange(1, 4).Draw(t, "slots")
 		w.pool(slots, "op")
 		length := time.Duration(rapid.IntRange(1, 8).Draw(t, "length")) * time.Millisecond

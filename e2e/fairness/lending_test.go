@@ -27,7 +27,7 @@ func TestSlotsAreHeldBackAndLent(t *testing.T) {
 			b.LendablePercent = rapid.SampledFrom([]int64{100, 100, 50, 0}).Draw(t, "lendable")
 			b.BorrowMaxPercent = rapid.SampledFrom([]int64{100, 100, 30, 0}).Draw(t, "borrow")
 		}
-		x := &lendingWorld{world: newWorld(t, cfg, rapid.Uint64().Draw(t, "seed")), t: t}
+		x := &lendingWorld{simulation: newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed")), t: t}
 		x.pool(rapid.IntRange(1, 10).Draw(t, "slots"), "op")
 		x.lenders = [2]lender{{epoch}, {epoch}}
 		for _, class := range cell.Classes() {
@@ -42,7 +42,7 @@ func TestSlotsAreHeldBackAndLent(t *testing.T) {
 }
 
 type lendingWorld struct {
-	*world
+	*simulation
 
 	t       *rapid.T
 	lenders [2]lender

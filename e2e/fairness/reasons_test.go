@@ -43,7 +43,7 @@ func TestReasonsAreTrue(t *testing.T) {
 }
 
 // true checks one answer.
-func (w *world) true(j *job, why sched.Why) error {
+func (w *simulation) true(j *job, why sched.Why) error {
 	a, wake := w.books[j.Lane.Tenant], w.s.Wake(w.now)
 	fails := func(wrong bool, format string, args ...any) error {
 		if wrong {
@@ -104,13 +104,13 @@ func (w *world) true(j *job, why sched.Why) error {
 	}
 }
 
-func (w *world) offered(j *job) bool { return w.anyPool(j, func(*pool) bool { return true }) }
+func (w *simulation) offered(j *job) bool { return w.anyPool(j, func(*pool) bool { return true }) }
 
 // free reports whether a slot is free that offers the job's operation.
-func (w *world) free(j *job) bool {
+func (w *simulation) free(j *job) bool {
 	return w.anyPool(j, func(p *pool) bool { return p.busy < p.slots })
 }
 
-func (w *world) anyPool(j *job, is func(*pool) bool) bool {
+func (w *simulation) anyPool(j *job, is func(*pool) bool) bool {
 	return slices.ContainsFunc(w.pools, func(p *pool) bool { return w.serves(p, j) && is(p) })
 }

@@ -28,7 +28,7 @@ func TestClassReclaimsItsSlots(t *testing.T) {
 				b.PreemptAfter = time.Duration(rapid.IntRange(1, 20).Draw(t, "preempt after")) * time.Millisecond
 			}
 		}
-		w := newWorld(t, cfg, rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed"))
 		w.stop = stop
 		slots := rapid.IntRange(2, 10).Draw(t, "slots")
 		w.pool(slots, "op")
@@ -47,7 +47,7 @@ func TestClassReclaimsItsSlots(t *testing.T) {
 
 // backAndForth is two classes that have work for a while and then have none.
 type backAndForth struct {
-	w             *world
+	w             *simulation
 	t             *rapid.T
 	longest, stop time.Duration
 	below         [2]cell.Instant // since when the class has had work and less than its own; 0 while it has not
@@ -133,7 +133,7 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 		cfg := quickConfig()
 		cfg.Bulkheads[0].NominalParts, cfg.Bulkheads[1].NominalParts = 1, 1
 		cfg.Bulkheads[0].PreemptAfter = 5 * time.Millisecond
-		w := newWorld(t, cfg, rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed"))
 		half := rapid.IntRange(2, 5).Draw(t, "half")
 		w.pool(2*half, "op")
 		own := rapid.IntRange(1, half).Draw(t, "reserved slots")
@@ -182,7 +182,7 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 }
 
 // follow has another job like it come when a job ends.
-func (c *claimant) follow(w *world, j *job) {
+func (c *claimant) follow(w *simulation, j *job) {
 	j.done = func(*run) {
 		next := c.job(w, j.Lane.Class)
 		next.Preemptible = j.Preemptible

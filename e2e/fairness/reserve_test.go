@@ -43,7 +43,7 @@ func TestReservationsAreDelivered(t *testing.T) {
 			cfg.Bulkheads[load.class.Index()].NominalParts = 9
 			borrowed = time.Duration(rapid.IntRange(1, 20).Draw(t, "borrowed")) * time.Millisecond
 		}
-		w := newWorld(t, cfg, rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed"))
 		watched := map[cell.TenantID]*reservationCheck{}
 		for _, c := range load.tenants {
 			c.demand = 0
@@ -83,7 +83,7 @@ func TestReservationsAreDelivered(t *testing.T) {
 }
 
 // lateness is X.
-func (l *workload) lateness(w *world, borrowed time.Duration) float64 {
+func (l *workload) lateness(w *simulation, borrowed time.Duration) float64 {
 	i := l.class.Index()
 	m, jobs, reserved := float64(max(l.longest(), borrowed).Microseconds()), 0.0, 0.0
 	for _, c := range l.tenants {
@@ -113,7 +113,7 @@ func (l *workload) blocked(c *claimant) float64 {
 }
 
 // borrow floods the other class, which then borrows all that it can.
-func (l *workload) borrow(w *world, run time.Duration) {
+func (l *workload) borrow(w *simulation, run time.Duration) {
 	b := &claimant{policy: tenancy.TenantPolicy{Tenant: "borrower", Weight: 1000}, least: run, most: run, declares: honest}
 	w.tenant(b.policy)
 	for range 2 * l.slots {

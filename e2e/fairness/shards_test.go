@@ -24,7 +24,7 @@ func TestSpreadingGainsNothing(t *testing.T) {
 }
 
 func spread(t *rapid.T, keys, operations, sets int) {
-	w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+	w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 	a := &claimant{policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, declares: honest}
 	b := &claimant{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
 	for _, c := range []*claimant{a, b} {

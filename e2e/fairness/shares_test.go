@@ -21,7 +21,7 @@ func TestSharesEqualPlan(t *testing.T) {
 	cases(t, 10, func(t *rapid.T) {
 		load := drawWorkload(t)
 		plan := load.plan(t)
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		load.pools(t, w)
 		load.start(w)
 		w.runFor(4 * time.Second)
@@ -39,7 +39,7 @@ func TestSharesEqualPlan(t *testing.T) {
 }
 
 // pools gives a workload its slots, in one offer or in several with additional operations.
-func (l *workload) pools(t *rapid.T, w *world) {
+func (l *workload) pools(t *rapid.T, w *simulation) {
 	left := l.slots
 	for n := rapid.IntRange(1, 3).Draw(t, "pools"); n > 1 && left > 1; n-- {
 		slots := rapid.IntRange(1, left-1).Draw(t, "slots of it")
@@ -57,7 +57,7 @@ func due(r cell.Rate, d time.Duration) time.Duration {
 // slack is the error that taking turns allows in a share. Sibling flows may differ by 2Q + Maxi/wi
 // + Maxj/wj in units of weight, at the tenant's level and proportionally at its organization's. At
 // each end of the period, a reservation adds one job, and running jobs add one per slot.
-func (l *workload) slack(w *world, c *claimant) time.Duration {
+func (l *workload) slack(w *simulation, c *claimant) time.Duration {
 	own := float64(c.policy.Weight) / 1000
 	apart := func(max, weight float64) float64 {
 		worst := 0.0
@@ -123,7 +123,7 @@ func TestFigureD(t *testing.T) {
 			load := &workload{slots: c.slots, class: cell.ClassBatch, tenants: tenants(c.endless)}
 			cfg := quickConfig()
 			cfg.Bulkheads[1].Burst = time.Second
-			w := newWorld(t, cfg, 1)
+			w := newSimulation(t, cfg, 1)
 			w.pool(c.slots, "op")
 			load.start(w)
 			w.runFor(4 * time.Second)

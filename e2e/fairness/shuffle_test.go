@@ -13,7 +13,7 @@ import (
 )
 
 // shuffleShard draws a shuffle shard of at most three groups, or none.
-func (w *world) shuffleShard(groups int) uint64 {
+func (w *simulation) shuffleShard(groups int) uint64 {
 	shuffleShard := uint64(0)
 	for range w.rng.IntN(4) {
 		shuffleShard |= cell.WorkerGroup(1 + w.rng.IntN(groups)).Bit()
@@ -22,7 +22,7 @@ func (w *world) shuffleShard(groups int) uint64 {
 }
 
 // assignShards adds grouped workers to a mixed world, and gives its tenants shuffle shards.
-func (w *world) assignShards(t *rapid.T, groups int) {
+func (w *simulation) assignShards(t *rapid.T, groups int) {
 	for g := range groups {
 		ops := []cell.Operation{"op"}
 		if rapid.Bool().Draw(t, "other") {
@@ -53,7 +53,7 @@ func TestShardsMayChange(t *testing.T) {
 // tenants. The waiting tenant is charged nothing, so each of those gets at most 2Q + M/wi + M,
 // where M is the longest job and all weights are 1. Their charges in other groups only delay them
 // here. So s t <= s M + n (2Q + 2M).
-func shardBound(w *world, holders, slots int, longest time.Duration) time.Duration {
+func shardBound(w *simulation, holders, slots int, longest time.Duration) time.Duration {
 	each := 2*time.Duration(w.cfg.Quantum)*time.Microsecond + 2*longest
 	return longest + time.Duration(holders-1)*each/time.Duration(slots)
 }
@@ -62,7 +62,7 @@ func shardBound(w *world, holders, slots int, longest time.Duration) time.Durati
 const endless = 1000 * time.Hour
 
 // poison floods the cell with jobs that never end, as many as could take every slot twice.
-func (w *world) poison(shuffleShard uint64) {
+func (w *simulation) poison(shuffleShard uint64) {
 	w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: shuffleShard})
 	for range 2 * w.slots() {
 		j := &job{run: endless}
@@ -72,7 +72,7 @@ func (w *world) poison(shuffleShard uint64) {
 }
 
 // others adds a tenant with one job at a time for each shard, and optionally a backlogged one.
-func (w *world) others(t *rapid.T, hands []uint64, crowded bool) map[uint64]*quiet {
+func (w *simulation) others(t *rapid.T, hands []uint64, crowded bool) map[uint64]*quiet {
 	others := map[uint64]*quiet{}
 	for i, shuffleShard := range hands {
 		q := &quiet{claimant: &claimant{
@@ -97,7 +97,7 @@ func (w *world) others(t *rapid.T, hands []uint64, crowded bool) map[uint64]*qui
 }
 
 // spoiled returns the groups in which the poison tenant has slots.
-func (w *world) spoiled() uint64 {
+func (w *simulation) spoiled() uint64 {
 	groups := uint64(0)
 	for _, r := range w.runs { // order-free: a set
 		if r.job.Lane.Tenant == "poison" {
@@ -121,7 +121,7 @@ func TestShardsOfTwoOfEight(t *testing.T) {
 	cases(t, 4, func(t *rapid.T) {
 		poison := rapid.SampledFrom(hands).Draw(t, "poison")
 		slots := rapid.IntRange(1, 3).Draw(t, "slots")
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		for g := range groups {
 			w.crew(cell.WorkerGroup(g+1), slots, "op")
 		}
@@ -143,7 +143,7 @@ func TestShardsOfTwoOfEight(t *testing.T) {
 			}
 		}
 
-		w = newWorld(t, quickConfig(), 1)
+		w = newSimulation(t, quickConfig(), 1)
 		w.pool(groups*slots, "op")
 		w.poison(0)
 		w.runFor(time.Millisecond)
@@ -170,7 +170,7 @@ func without(hands []uint64, shuffleShard uint64) []uint64 {
 // the poison tenant's shard changes, its backlog goes only to the new groups.
 func TestPoisonStaysInItsShard(t *testing.T) {
 	cases(t, 15, func(t *rapid.T) {
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		groups := rapid.IntRange(2, 10).Draw(t, "groups")
 		slots := map[cell.WorkerGroup]int{}
 		for g := range cell.WorkerGroup(groups) {

@@ -30,7 +30,7 @@ type quiet struct {
 }
 
 // ask adds a job, and another some time after its end: think, or up to 20 ms more.
-func (q *quiet) ask(x *world, class cell.Class, think time.Duration) {
+func (q *quiet) ask(x *simulation, class cell.Class, think time.Duration) {
 	j := q.job(x, class)
 	j.done = func(r *run) {
 		q.served++
@@ -53,7 +53,7 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 		}
 		q := &quiet{claimant: load.tenants[0]}
 		q.policy.Limit, q.policy.Credit = 0, tenancy.Credit{}
-		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
+		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		load.tenants = load.tenants[1:]
 		for i := range load.orgs { // a limit of its organization's could block it
 			if load.orgs[i].Organization == q.policy.Organization {
@@ -82,7 +82,7 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 }
 
 // waitBound is the bound above.
-func (l *workload) waitBound(w *world, q *quiet) time.Duration {
+func (l *workload) waitBound(w *simulation, q *quiet) time.Duration {
 	i := l.class.Index()
 	longest := max(l.longest(), q.most)
 	m := float64(longest.Microseconds())

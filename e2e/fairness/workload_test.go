@@ -121,7 +121,7 @@ func (l *workload) plan(t tester) map[cell.TenantID]cell.Rate {
 }
 
 // start makes the workload's tenants known to a world and has them submit.
-func (l *workload) start(x *world) {
+func (l *workload) start(x *simulation) {
 	for _, o := range l.orgs {
 		x.organization(o)
 	}
@@ -139,7 +139,7 @@ func (l *workload) start(x *world) {
 	}
 }
 
-func (c *claimant) job(x *world, class cell.Class) *job {
+func (c *claimant) job(x *simulation, class cell.Class) *job {
 	run := c.least + time.Duration(x.rng.Int64N(int64(c.most-c.least)/1000+1))*time.Microsecond
 	j := &job{run: run}
 	j.Lane, j.Cost = cell.Lane{Tenant: c.policy.Tenant, Class: class}, c.declares(run)
@@ -148,14 +148,14 @@ func (c *claimant) job(x *world, class cell.Class) *job {
 
 // replace adds a job that is replaced when it finishes. Two of them per slot keep a tenant
 // backlogged.
-func (c *claimant) replace(x *world, class cell.Class) {
+func (c *claimant) replace(x *simulation, class cell.Class) {
 	j := c.job(x, class)
 	j.done = func(*run) { c.replace(x, class) }
 	x.add(j)
 }
 
 // arrive adds a job, and schedules the next according to the tenant's demand.
-func (c *claimant) arrive(x *world, class cell.Class) {
+func (c *claimant) arrive(x *simulation, class cell.Class) {
 	j := c.job(x, class)
 	x.add(j)
 	x.at(x.now.Add(time.Duration(float64(j.run)*float64(slot)/float64(c.demand))), rankArrive, func() { c.arrive(x, class) })

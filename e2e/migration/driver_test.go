@@ -12,7 +12,7 @@ import (
 
 // driver is a control plane agent that believes it leads. Its view may be stale.
 type driver struct {
-	w        *world
+	w        *simulation
 	id       cell.MigrationID
 	attempt  uint32
 	observed migrate.Observed

@@ -14,7 +14,7 @@ import (
 )
 
 // Invariants for every step, and for the final state.
-func (w *world) check() {
+func (w *simulation) check() {
 	w.t.Helper()
 	open := map[cell.Class]cell.ID{}
 	for _, id := range w.names {
@@ -33,7 +33,7 @@ func (w *world) check() {
 }
 
 // settle ends faults and brings the migration to its end.
-func (w *world) settle() {
+func (w *simulation) settle() {
 	w.t.Helper()
 	w.faults = false
 	for _, n := range w.cells {
@@ -63,7 +63,7 @@ func (w *world) settle() {
 
 // checkFinalState checks the final state: each accepted job exists exactly once, in the cell that
 // owns its lane.
-func (w *world) checkFinalState() {
+func (w *simulation) checkFinalState() {
 	w.t.Helper()
 	homes := w.control.View().Homes(tenant)
 	for k, id := range w.acked {
@@ -100,7 +100,7 @@ func (w *world) checkFinalState() {
 // run simulates one seed: a tenant migrates under load while participants fail.
 func run(t *testing.T, seed uint64) (ends map[string]int) {
 	t.Helper()
-	w := newWorld(t, seed)
+	w := newSimulation(t, seed)
 	w.refresh(&w.gates[0])
 	w.refresh(&w.gates[1])
 	for range 100 {
@@ -131,7 +131,7 @@ func run(t *testing.T, seed uint64) (ends map[string]int) {
 }
 
 // event is something that happens around the migration.
-func (w *world) event() {
+func (w *simulation) event() {
 	switch w.r.IntN(40) {
 	case 0:
 		w.restart(w.names[w.r.IntN(2)])

@@ -14,9 +14,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// world drives a scheduler on a virtual clock. It keeps an independent model of the arrivals,
-// grants and completions, and checks the scheduler against it.
-type world struct {
+// simulation drives a scheduler on a virtual clock. It keeps its own accounts of arrivals, grants
+// and completions, and checks the scheduler against them.
+type simulation struct {
 	clock
 
 	tb    tester
@@ -108,13 +108,13 @@ type run struct {
 	stopping, over bool
 }
 
-func newWorld(tb tester, cfg sched.Config, seed uint64) *world {
+func newSimulation(tb tester, cfg sched.Config, seed uint64) *simulation {
 	tb.Helper()
 	s, err := sched.New(cfg, epoch)
 	if err != nil {
 		tb.Fatalf("%v", err)
 	}
-	return &world{
+	return &simulation{
 		clock: clock{now: epoch}, tb: tb, cfg: cfg, s: s, rng: rand.New(rand.NewPCG(seed, 3)), books: map[cell.TenantID]*account{},
 		orgs: map[cell.OrganizationID]*limit{}, jobs: map[cell.JobID]*job{}, waits: map[cell.JobID]*job{}, runs: map[cell.JobID]*run{},
 	}
@@ -133,10 +133,10 @@ func quickConfig() sched.Config {
 }
 
 // pool adds workers that offer these operations.
-func (w *world) pool(slots int, ops ...cell.Operation) *pool { return w.crew(0, slots, ops...) }
+func (w *simulation) pool(slots int, ops ...cell.Operation) *pool { return w.crew(0, slots, ops...) }
 
 // crew is pool for workers of a group.
-func (w *world) crew(group cell.WorkerGroup, slots int, ops ...cell.Operation) *pool {
+func (w *simulation) crew(group cell.WorkerGroup, slots int, ops ...cell.Operation) *pool {
 	slices.Sort(ops)
 	offer, err := w.s.Open(ops, group)
 	if err != nil {
@@ -148,7 +148,7 @@ func (w *world) crew(group cell.WorkerGroup, slots int, ops ...cell.Operation) *
 	return p
 }
 
-func (w *world) slots() int64 {
+func (w *simulation) slots() int64 {
 	n := 0
 	for _, p := range w.pools {
 		n += p.slots
@@ -156,7 +156,7 @@ func (w *world) slots() int64 {
 	return int64(n)
 }
 
-func (w *world) organization(p tenancy.OrganizationPolicy) {
+func (w *simulation) organization(p tenancy.OrganizationPolicy) {
 	p.Epoch = max(p.Epoch, 1)
 	if err := w.s.SetOrganization(p); err != nil {
 		w.tb.Fatalf("%+v: %v", p, err)
@@ -164,7 +164,7 @@ func (w *world) organization(p tenancy.OrganizationPolicy) {
 	w.known(p)
 }
 
-func (w *world) known(p tenancy.OrganizationPolicy) {
+func (w *simulation) known(p tenancy.OrganizationPolicy) {
 	if l := w.orgs[p.Organization]; l != nil {
 		l.setRate(w.now, p.Limit)
 		return
@@ -187,7 +187,7 @@ func (l *limit) setRate(now cell.Instant, rate cell.Rate) {
 	l.rate = rate
 }
 
-func (w *world) tenant(p tenancy.TenantPolicy) {
+func (w *simulation) tenant(p tenancy.TenantPolicy) {
 	p.Epoch = max(p.Epoch, 1)
 	if err := w.s.SetTenant(p); err != nil {
 		w.tb.Fatalf("%+v: %v", p, err)
@@ -196,7 +196,7 @@ func (w *world) tenant(p tenancy.TenantPolicy) {
 }
 
 // recordPolicy records a policy that the scheduler has accepted.
-func (w *world) recordPolicy(p tenancy.TenantPolicy) {
+func (w *simulation) recordPolicy(p tenancy.TenantPolicy) {
 	if a := w.books[p.Tenant]; a != nil {
 		// Of a start rate only so many starts are remembered as it allows.
 		a.starts = a.starts[max(0, len(a.starts)-int(a.policy.Starts.Jobs)):]
@@ -208,7 +208,7 @@ func (w *world) recordPolicy(p tenancy.TenantPolicy) {
 }
 
 // add queues a job with a declared cost and an actual run time.
-func (w *world) add(j *job) {
+func (w *simulation) add(j *job) {
 	w.seq++
 	j.Seq, j.Created = w.seq, w.now
 	binary.BigEndian.PutUint64(j.ID[8:], w.seq)
@@ -219,7 +219,7 @@ func (w *world) add(j *job) {
 	w.wait(j)
 }
 
-func (w *world) wait(j *job) {
+func (w *simulation) wait(j *job) {
 	if added, err := w.s.Add(j.Item); !added || err != nil {
 		w.tb.Fatalf("%v was not added: %v", j.ID, err)
 	}
@@ -227,7 +227,7 @@ func (w *world) wait(j *job) {
 }
 
 // runFor lets time pass.
-func (w *world) runFor(d time.Duration) {
+func (w *simulation) runFor(d time.Duration) {
 	until := w.now.Add(d)
 	w.turn()
 	for {
@@ -246,7 +246,7 @@ func (w *world) runFor(d time.Duration) {
 }
 
 // pass advances the clock, and reports idle slot time to the scheduler.
-func (w *world) pass(to cell.Instant) {
+func (w *simulation) pass(to cell.Instant) {
 	if to <= w.now {
 		return
 	}
@@ -260,7 +260,7 @@ func (w *world) pass(to cell.Instant) {
 }
 
 // turn runs the scheduler's timers and grants all runnable jobs.
-func (w *world) turn() {
+func (w *simulation) turn() {
 	for _, o := range w.s.Overruns(w.now, 1000) {
 		r := w.runs[o.Job]
 		if r == nil || o.Total <= r.charged {
@@ -288,7 +288,7 @@ func (w *world) turn() {
 }
 
 // grantOne gives some free slot the next job; false when there is none.
-func (w *world) grantOne() bool {
+func (w *simulation) grantOne() bool {
 	for _, i := range w.rng.Perm(len(w.pools)) {
 		p := w.pools[i]
 		if p.busy >= p.slots {
@@ -302,7 +302,7 @@ func (w *world) grantOne() bool {
 	return false
 }
 
-func (w *world) begin(p *pool, g sched.Grant) {
+func (w *simulation) begin(p *pool, g sched.Grant) {
 	j := w.waits[g.Item.ID]
 	if j == nil || !w.serves(p, j) || !p.classes[j.Lane.Class.Index()] {
 		w.tb.Fatalf("granted %+v, which does not wait for %v of group %d", g.Item, p.ops, p.group)
@@ -321,7 +321,7 @@ func (w *world) begin(p *pool, g sched.Grant) {
 
 // serves reports whether a pool offers a job's operation and is in its tenant's shuffle shard.
 // Ungrouped pools serve the tenants without a shard.
-func (w *world) serves(p *pool, j *job) bool {
+func (w *simulation) serves(p *pool, j *job) bool {
 	shuffleShard := w.books[j.Lane.Tenant].policy.Groups
 	if p.group == 0 {
 		return shuffleShard == 0 && slices.Contains(p.ops, j.Operation)
@@ -330,7 +330,7 @@ func (w *world) serves(p *pool, j *job) bool {
 }
 
 // charge sets an attempt's total charge.
-func (w *world) charge(r *run, total cell.Cost) {
+func (w *simulation) charge(r *run, total cell.Cost) {
 	a, i := w.books[r.job.Lane.Tenant], r.job.Lane.Class.Index()
 	for _, l := range []*limit{a.limit, a.org} {
 		l.charge(w.now, w.cfg.Bulkheads[i].Burst, total-r.charged)
@@ -339,7 +339,7 @@ func (w *world) charge(r *run, total cell.Cost) {
 }
 
 // count updates the tenant's running counts and checks their limits.
-func (w *world) count(r *run, by int64) {
+func (w *simulation) count(r *run, by int64) {
 	a := w.books[r.job.Lane.Tenant]
 	a.held += by
 	if by > 0 {
@@ -362,7 +362,7 @@ func (w *world) count(r *run, by int64) {
 }
 
 // end settles an attempt's cost and frees its slot.
-func (w *world) end(r *run) {
+func (w *simulation) end(r *run) {
 	if r.over {
 		return
 	}
@@ -373,7 +373,7 @@ func (w *world) end(r *run) {
 	}
 }
 
-func (w *world) finish(r *run) {
+func (w *simulation) finish(r *run) {
 	r.over, r.end = true, w.now
 	w.charge(r, cell.Cost(r.end.Sub(r.at).Microseconds()))
 	w.s.Settle(r.job.ID, r.charged)
@@ -390,7 +390,7 @@ func (w *world) finish(r *run) {
 }
 
 // revoke takes leases back: their jobs stop, and wait again in their places.
-func (w *world) revoke(ids []cell.JobID) {
+func (w *simulation) revoke(ids []cell.JobID) {
 	stopping := int64(0)
 	for _, r := range w.runs { // order-free: a count
 		if r.stopping {
@@ -418,7 +418,7 @@ func (w *world) revoke(ids []cell.JobID) {
 }
 
 // held checks the scheduler's running counts against the model.
-func (w *world) held() error {
+func (w *simulation) held() error {
 	var used [2]int64
 	for _, r := range w.runs { // order-free: a sum
 		used[r.job.Lane.Class.Index()]++
@@ -446,7 +446,7 @@ func (w *world) held() error {
 
 // nominal returns a class's own slots: at least one, by largest remainder, with ties going to the
 // first class.
-func (w *world) nominal(i int) int64 {
+func (w *simulation) nominal(i int) int64 {
 	n, b := w.slots(), w.cfg.Bulkheads
 	if n < 2 {
 		return n // one slot is both's
@@ -461,7 +461,7 @@ func (w *world) nominal(i int) int64 {
 }
 
 // served returns the slot time that jobs that match had between two times.
-func (w *world) served(from, to cell.Instant, match func(*run) bool) time.Duration {
+func (w *simulation) served(from, to cell.Instant, match func(*run) bool) time.Duration {
 	var sum time.Duration
 	add := func(r *run) {
 		if match(r) {

@@ -25,8 +25,9 @@ const (
 	jobsAtOnce = 60 // that may wait in a cell
 )
 
-// world simulates the control plane, two cells, gateways, applications, workers and two drivers.
-type world struct {
+// simulation has a control plane, two cells, gateways, applications, workers and two competing
+// migration drivers.
+type simulation struct {
 	t   *testing.T
 	r   *rand.Rand
 	now cell.Instant
@@ -73,9 +74,9 @@ type lease struct {
 	tries int
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
+func newSimulation(t *testing.T, seed uint64) *simulation {
 	t.Helper()
-	w := &world{
+	w := &simulation{
 		t: t, r: rand.New(rand.NewPCG(seed, 7)), now: cell.Instant(1_800_000_000 * time.Second.Nanoseconds()), control: state.New(),
 		cells: map[cell.ID]*node{}, names: []cell.ID{"a", "b"}, acked: map[ackKey]cell.JobID{}, body: map[ackKey]byte{}, won: map[cell.JobID]int{}, faults: true,
 	}
@@ -105,12 +106,12 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-func (w *world) propose(c command.Command) state.Result {
+func (w *simulation) propose(c command.Command) state.Result {
 	w.index++
 	return w.control.Apply(w.index, c)
 }
 
-func (w *world) must(c command.Command) {
+func (w *simulation) must(c command.Command) {
 	w.t.Helper()
 	if r := w.propose(c); r.Refused != nil {
 		w.t.Fatalf("%T: %v", c, r.Refused)
@@ -121,7 +122,7 @@ func (w *world) must(c command.Command) {
 var errDown = errors.New("no response")
 
 // apply puts facts into a cell's log.
-func (w *world) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
+func (w *simulation) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
 	n := w.cells[id]
 	n.index++
 	results := n.state.Apply(n.index, &engine.Entry{Time: w.now, Facts: facts}).Results
@@ -137,10 +138,10 @@ func (w *world) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
 }
 
 // one in n.
-func (w *world) one(n int) bool { return w.r.IntN(n) == 0 }
+func (w *simulation) one(n int) bool { return w.r.IntN(n) == 0 }
 
 // call is a message to a cell: it may be lost, its answer may be lost, it may come late once more.
-func (w *world) call(id cell.ID, f engine.Fact) (engine.Result, error) {
+func (w *simulation) call(id cell.ID, f engine.Fact) (engine.Result, error) {
 	n := w.cells[id]
 	if n.down > w.now {
 		return engine.Result{}, errDown
@@ -159,7 +160,7 @@ func (w *world) call(id cell.ID, f engine.Fact) (engine.Result, error) {
 }
 
 // deliver delivers one of the messages in flight.
-func (w *world) deliver() {
+func (w *simulation) deliver() {
 	if len(w.late) == 0 {
 		return
 	}
@@ -170,7 +171,7 @@ func (w *world) deliver() {
 }
 
 // restart simulates a crash, which only the log survives.
-func (w *world) restart(id cell.ID) {
+func (w *simulation) restart(id cell.ID) {
 	n := w.cells[id]
 	snap, err := n.state.BeginSnapshot()
 	if err != nil {
@@ -190,7 +191,7 @@ func (w *world) restart(id cell.ID) {
 	n.state = st
 }
 
-func (w *world) restartControl() {
+func (w *simulation) restartControl() {
 	var b bytes.Buffer
 	if _, err := w.control.View().WriteTo(&b); err != nil {
 		w.t.Fatal(err)
@@ -206,7 +207,7 @@ func class(r *rand.Rand) cell.Class { return cell.Classes()[r.IntN(2)] }
 
 // submit sends a job along a gateway's route, possibly with an idempotency key that was used
 // before.
-func (w *world) submit() {
+func (w *simulation) submit() {
 	c, g := class(w.r), &w.gates[w.r.IntN(2)]
 	k := ackKey{c, fmt.Sprint(w.r.IntN(keysCount))}
 	home := g.homes[c.Index()]
@@ -250,10 +251,10 @@ func (w *world) submit() {
 	}
 }
 
-func (w *world) refresh(g *gateway) { g.homes = w.control.View().Homes(tenant) }
+func (w *simulation) refresh(g *gateway) { g.homes = w.control.View().Homes(tenant) }
 
 // grant leases ready jobs of open lanes, as a cell's leader does.
-func (w *world) grant() {
+func (w *simulation) grant() {
 	id := w.names[w.r.IntN(2)]
 	n := w.cells[id]
 	if n.down > w.now {
@@ -279,7 +280,7 @@ func (w *world) grant() {
 }
 
 // report ends a lease, at the home that some gateway knows, perhaps more than once.
-func (w *world) report() {
+func (w *simulation) report() {
 	if len(w.leases) == 0 {
 		return
 	}
@@ -308,7 +309,7 @@ func (w *world) report() {
 }
 
 // start declares a migration to the cell where the tenant is not.
-func (w *world) start() {
+func (w *simulation) start() {
 	homes := w.control.View().Homes(tenant)
 	if homes[0].Cell != homes[1].Cell {
 		w.t.Fatalf("the classes are apart and nothing moves: %v", homes)
@@ -327,7 +328,7 @@ func (w *world) start() {
 }
 
 // operate aborts, reverses, completes, pauses or resumes the migration, in any state.
-func (w *world) operate() {
+func (w *simulation) operate() {
 	m, ok := w.control.View().MigrationOf(tenant)
 	if !ok || m.Done() {
 		return
@@ -346,7 +347,7 @@ func (w *world) operate() {
 }
 
 // sendPolicy sends the tenant's policy to both cells, as the control plane does.
-func (w *world) sendPolicy() {
+func (w *simulation) sendPolicy() {
 	v := w.control.View()
 	t, _ := v.Tenant(tenant)
 	m, ok := v.MigrationOf(tenant)

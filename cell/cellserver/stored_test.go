@@ -29,7 +29,7 @@ func TestCallsLoadStoredPayloads(t *testing.T) {
 		for range backlog {
 			w.submit(w.globex, &fairleadv1.JobSpec{Operation: "other", Payload: filler})
 		}
-		check := func(call string, got *fairleadv1.Payload, err error) {
+		wantPayload := func(call string, got *fairleadv1.Payload, err error) {
 			t.Helper()
 			if err != nil || got.GetJson() != want {
 				t.Errorf("%s returned %d bytes of payload and %v", call, len(got.GetJson()), err)
@@ -38,16 +38,16 @@ func TestCallsLoadStoredPayloads(t *testing.T) {
 				t.Errorf("%s read the disk %d times beside %d jobs", call, n, backlog)
 			}
 		}
-		check("get", w.job(w.acme, id).GetPayload(), nil)
+		wantPayload("get", w.job(w.acme, id).GetPayload(), nil)
 		list, err := w.Jobs().ListJobs(w.acme, &fairleadv1.ListJobsRequest{Whole: true})
 		if len(list.GetJobs()) != 1 {
 			t.Fatalf("listed %d jobs: %v", len(list.GetJobs()), err)
 		}
-		check("list", list.GetJobs()[0].GetPayload(), err)
+		wantPayload("list", list.GetJobs()[0].GetPayload(), err)
 		cancelled, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
-		check("cancel", cancelled.GetJob().GetPayload(), err)
+		wantPayload("cancel", cancelled.GetJob().GetPayload(), err)
 		retried, err := w.Jobs().RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: id})
-		check("retry", retried.GetJob().GetPayload(), err)
-		check("lease", w.leaseOne(w.worker, "s", "op").GetPayload(), nil)
+		wantPayload("retry", retried.GetJob().GetPayload(), err)
+		wantPayload("lease", w.leaseOne(w.worker, "s", "op").GetPayload(), nil)
 	}
 }

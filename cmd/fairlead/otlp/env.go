@@ -43,7 +43,9 @@ func findEndpoint(cfg config.Tracing) (string, error) {
 	if keyword(name) == "" || !strings.Contains(exporters, "otlp") {
 		return "", nil
 	}
-	if strings.EqualFold(exporterVariable("PROTOCOL"), "grpc") {
+	protocol := cmp.Or(
+		keyword("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), keyword("OTEL_EXPORTER_OTLP_PROTOCOL"))
+	if protocol == "grpc" {
 		return "", errors.New("OTEL_EXPORTER_OTLP_PROTOCOL is grpc, but Fairlead sends spans over " +
 			"HTTP: set FAIRLEAD_TRACING_ENDPOINT to the collector's HTTP port, usually 4318")
 	}

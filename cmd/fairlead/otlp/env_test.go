@@ -2,12 +2,17 @@ package otlp
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
@@ -57,10 +62,6 @@ func TestSamplerVariablesAndBadSettings(t *testing.T) {
 		"TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=0":  {false, false, false},
 		"TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=5%": {true, true, true},
 		"TRACES_SAMPLER=sometimes":                          {true, true, true},
-		"EXPORTER_OTLP_HEADERS=novalue":                     {true, true, true},
-		"EXPORTER_OTLP_TIMEOUT=5s":                          {true, true, true},
-		"EXPORTER_OTLP_CERTIFICATE=missing":                 {true, true, true},
-		"EXPORTER_OTLP_CLIENT_CERTIFICATE=missing":          {true, true, true},
 		"RESOURCE_ATTRIBUTES=novalue":                       {true, true, true},
 	} {
 		t.Run(variables, func(t *testing.T) {
@@ -104,4 +105,34 @@ func TestOverloadedCollectorIsRetried(t *testing.T) {
 	if err := sdk.ForceFlush(t.Context()); err != nil || calls.Load() != 2 {
 		t.Errorf("%d calls, error %v", calls.Load(), err)
 	}
+}
+
+// restartingExporter is unreachable until a time.
+type restartingExporter struct {
+	sdktrace.SpanExporter
+	back time.Time
+}
+
+func (e restartingExporter) ExportSpans(context.Context, []sdktrace.ReadOnlySpan) error {
+	if time.Now().Before(e.back) {
+		return &url.Error{Op: "Post", Err: errors.New("connection refused")}
+	}
+	return nil
+}
+
+func TestRestartingCollectorIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stopping := make(chan struct{})
+		export := func(outage time.Duration) error {
+			e := reconnecting{restartingExporter{back: time.Now().Add(outage)}, stopping}
+			return e.ExportSpans(t.Context(), nil)
+		}
+		if short, long := export(retryFor/2), export(2*retryFor); short != nil || long == nil {
+			t.Errorf("after a short outage: %v; after a long one: %v", short, long)
+		}
+		close(stopping)
+		if export(time.Second) == nil {
+			t.Error("a stopping process waited for the collector")
+		}
+	})
 }

@@ -7,13 +7,15 @@ package otlp
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
@@ -75,18 +77,18 @@ func Start(
 		log.WarnContext(ctx, messageIgnored, "error",
 			fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w: write it as a=b,c=d", err))
 	}
-	stopping := make(chan struct{})
-	collector, err := newClient(endpoint, stopping)
-	if err != nil {
-		log.WarnContext(ctx, messageIgnored, "error", err)
-	}
-	exporter, err := otlptrace.New(ctx, collector)
+	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint),
+		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
+			Enabled: true, InitialInterval: retryDelayMin, MaxInterval: retryDelayMax,
+			MaxElapsedTime: retryFor,
+		}))
 	if err != nil {
 		return nil, nil, fmt.Errorf("tracing.endpoint: %w", err)
 	}
+	stopping := make(chan struct{})
 	p := sdktrace.NewTracerProvider(
 		sdktrace.WithResource(source), sdktrace.WithSampler(sampler),
-		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, log: log},
+		sdktrace.WithBatcher(&loggingExporter{SpanExporter: reconnecting{exporter, stopping}, log: log},
 			sdktrace.WithMaxQueueSize(queueSpansMax), sdktrace.WithBatchTimeout(sendEvery)),
 	)
 	return p, sync.OnceFunc(func() {
@@ -98,6 +100,30 @@ func Start(
 			log.Warn(messageDropped, "error", err)
 		}
 	}), nil
+}
+
+// reconnecting retries exports while the collector is unreachable, as during its restart. The
+// exporter itself retries only after a response such as 503.
+type reconnecting struct {
+	sdktrace.SpanExporter
+	stopping <-chan struct{} // a process that exits does not wait for an absent collector
+}
+
+func (e reconnecting) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	began := time.Now()
+	for delay := retryDelayMin; ; delay = min(2*delay, retryDelayMax) {
+		err := e.SpanExporter.ExportSpans(ctx, spans)
+		if !errors.As(err, new(*url.Error)) || time.Since(began) >= retryFor {
+			return err
+		}
+		select {
+		case <-time.After(delay):
+		case <-e.stopping:
+			return err
+		case <-ctx.Done():
+			return err
+		}
+	}
 }
 
 // loggingExporter reports failures in the process's own log, once a minute. The SDK would print

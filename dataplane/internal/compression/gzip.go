@@ -17,6 +17,9 @@ import (
 // the compressed size.
 const usualRatioMax = 16
 
+// possibleRatioMax is the highest ratio that the format allows: 258 bytes from two bits.
+const possibleRatioMax = 1032
+
 // A writer takes about 1 MiB, and a reader 40 KiB.
 var writers, readers sync.Pool
 
@@ -51,7 +54,7 @@ type Reader struct {
 	Size int64
 }
 
-// NewReader returns a reader of data, or an error if data has no gzip header.
+// NewReader returns a reader of data, or an error if data has no gzip header or trailer.
 func NewReader(data []byte) (*Reader, error) {
 	z, ok := readers.Get().(*Reader)
 	if !ok {
@@ -62,6 +65,10 @@ func NewReader(data []byte) (*Reader, error) {
 		return nil, err
 	}
 	z.Size = int64(binary.LittleEndian.Uint32(data[len(data)-4:]))
+	if z.Size > possibleRatioMax*int64(len(data)) { // those bytes are not a trailer
+		z.Release()
+		return nil, io.ErrUnexpectedEOF
+	}
 	return z, nil
 }
 

@@ -35,3 +35,10 @@ func TestDecompressRejectsLongAndTruncatedData(t *testing.T) {
 		t.Errorf("%d bytes became %d: %v", size, len(got), err)
 	}
 }
+
+func TestTruncatedDataIsNotTakenForALargeMessage(t *testing.T) {
+	data := Compress([]byte("a short message that is cut off"))
+	if z, err := NewReader(data[:len(data)-4]); err == nil {
+		t.Errorf("%d bytes were taken for a message of %d", len(data), z.Size)
+	}
+}

@@ -75,7 +75,7 @@ func Layers() []Layer {
 			{Path: rejection, Kind: Wire, May: []string{"cell", pb}},
 		},
 		cellLayers(), engineLayers(), serverLayers(), serviceLayers(), placementLayers(),
-		controlStateLayers(), controlLayers(), dataplaneLayers(),
+		controlStateLayers(), controlLayers(), dataplaneLayers(), sdkLayers(),
 		[]Layer{
 			{Path: "cmd/fairlead", Kind: Wiring},
 			{Path: "cmd/fairlead/...", Kind: Wiring},
@@ -439,17 +439,6 @@ func dataplaneLayers() []Layer {
 			},
 		},
 		{
-			Path: "dataplane/client", Kind: Edge,
-			May: []string{
-				"cell", "cell/text/textfile", "dataplane/internal/compression", pb, "proto/ordering",
-				rpc, rejection, tracing,
-			},
-		},
-		{
-			Path: "dataplane/worker", Kind: Edge,
-			May: []string{"cell", "dataplane/client", pb, rpc, rejection, tracing},
-		},
-		{
 			Path: "dataplane/incident", Kind: Edge,
 			May: []string{
 				"cell", "cell/cause", "cell/history/flight", "cell/history/scene", "cell/sim/remedy",
@@ -470,6 +459,23 @@ func dataplaneLayers() []Layer {
 		{
 			Path: "dataplane/outbox", Kind: Edge,
 			May: []string{"cell", "dataplane/client", "proto/ordering", "proto/wire", pb},
+		},
+	}
+}
+
+// sdkLayers returns the Go SDK's rows.
+func sdkLayers() []Layer {
+	return []Layer{
+		{
+			Path: "dataplane/client", Kind: Edge,
+			May: []string{
+				"cell", "cell/text/textfile", "dataplane/internal/compression", pb, "proto/ordering",
+				rpc, rejection, tracing,
+			},
+		},
+		{
+			Path: "dataplane/worker", Kind: Edge,
+			May: []string{"cell", "dataplane/client", pb, rpc, rejection, tracing},
 		},
 		{Path: "dataplane/worker/workertest", Kind: Wiring},
 	}

@@ -84,8 +84,10 @@ func (s *Scheduler) admitsTo(ask Ask) (length, bool) {
 		return long, true
 	case !ask.Beyond || !s.headroomEnabled():
 		return c.admits(), true
+	case s.longsOf(ask.Offer)[quick] == 0:
+		return quick, s.now >= c.slowFloodUntil
 	default:
-		return quick, s.longsOf(ask.Offer)[quick] == 0 || s.prefetchesBesideLong(ask, c)
+		return quick, s.prefetchesBesideLong(ask, c)
 	}
 }
 
@@ -193,6 +195,7 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	if pool != nil {
 		pool.latest = le.class()
 		s.noteHeldSlotUse(pool, le)
+		s.noteSlowFlood(pool, le)
 	}
 	s.countLease(le)
 	s.blockFullKeys(&le.keys)

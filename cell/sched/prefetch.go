@@ -52,6 +52,19 @@ func (s *Scheduler) instant(j *job) bool {
 	return known && ran <= instantMax
 }
 
+// noteSlowFlood stops prefetch while a backlog of short but slow jobs holds most slots of a shared
+// cell. Prefetch saves each of them one commit, but other tenants would wait behind them on the
+// worker. Rejecting the jobs one by one would not do, because picking one gives its lane the turn.
+func (s *Scheduler) noteSlowFlood(c *workerPool, le *lease) {
+	if !s.headroom.several || le.flow == nil || le.fromQuiet || 2*int64(le.flow.held) <= c.slots {
+		return
+	}
+	ran, _ := s.typical(le.job.owner, s.offers.latest(le.job.operation))
+	if ran > s.startWithin()/4 {
+		c.slowFloodUntil = s.now.Add(s.ShortMax())
+	}
+}
+
 // noteHeldSlotUse stops prefetch while a held slot runs a short job that is not instant.
 func (s *Scheduler) noteHeldSlotUse(c *workerPool, le *lease) {
 	if c.admits() < long && le.length == quick && !s.instant(le.job) {

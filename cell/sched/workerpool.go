@@ -49,6 +49,8 @@ type workerPool struct {
 	// slowUntil is when the short jobs in held slots that are not instant should have finished.
 	slowUntil cell.Instant
 	starved   cell.Instant // since when a quiet job waits while backlogs hold the headroom, or 0
+
+	slowFloodUntil cell.Instant // see noteSlowFlood
 }
 
 // askedWithin is how long a freed slot counts as about to be refilled. Its worker polls again

@@ -297,6 +297,12 @@ func (w *world) checkLogLine(agent string, r slog.Record, attrs []slog.Attr) {
 		w.masterKeys.lastWarning.Store(time.Now().UnixNano())
 	}
 	expected := r.Level < slog.LevelError || slices.Contains(expectedErrors, r.Message)
+	if r.Message == "outcome of a call is unknown" {
+		// A leader may step down between the entries of one large call.
+		expected = slices.ContainsFunc(attrs, func(a slog.Attr) bool {
+			return a.Value.String() == "another replica may have been the leader"
+		})
+	}
 	if !expected && agent != w.model.lost() {
 		w.fail("agents log no errors", "%s: %s %v", agent, r.Message, attrs)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/control/backup"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -91,11 +92,20 @@ func (m *model) checkMarkers(x exchanged, wire []byte) {
 		case x.ForTenant && string(owner.id) != x.tenant:
 			m.fail("tenants see only their own data",
 				"%s showed %s to %s", methodOf(x.Path), marker, x.tenant)
-		case !owner.erased.IsZero() && x.began.After(owner.erased):
+		case !owner.erased.IsZero() && x.showsStateAfter(owner.erased):
 			m.fail("a deleted tenant leaves nothing behind",
 				"%s still shows %s", methodOf(x.Path), marker)
 		}
 	}
+}
+
+// showsStateAfter reports whether the response has the state of a time after t. A stored backup has
+// the state of its own time, so it keeps a deleted tenant's data until it expires.
+func (x exchanged) showsStateAfter(t time.Time) bool {
+	if req, ok := x.request.(*pb.ReadBackupRequest); ok {
+		return req.GetId() > backup.NewID(clusterID, t) // ids sort by time
+	}
+	return x.began.After(t)
 }
 
 // confirmPause checks that every cell has a pause that the API has confirmed, unless it may have

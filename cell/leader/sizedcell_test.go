@@ -29,6 +29,9 @@ type sizedCell struct {
 func newSizedCell(tb rapid.TB, memory, disk int64, options ...func(*Config)) *sizedCell {
 	cfg := DefaultConfig()
 	cfg.Level, cfg.Capacity.MemoryBytes = cell.Level7, memory/100*92
+	if memory >= 256<<20 { // a real size, to which the least memory for decoding applies
+		cfg.Capacity.MemoryBytes = min(cfg.Capacity.MemoryBytes, memory-96<<20)
+	}
 	for _, option := range options {
 		option(&cfg)
 	}

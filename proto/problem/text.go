@@ -75,7 +75,7 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 		return fmt.Sprintf("Budget %s has stopped jobs of %s.", p.Name, whose),
 			display.Command("budget get", p.Name)
 	case KeyCapacity:
-		return fmt.Sprintf("The %s idempotency keys of %s are approaching the limit.",
+		return fmt.Sprintf("The %s idempotency keys of %s are near or at the limit.",
 			display.Number(p.Count), whose), display.Command("usage", s.Tenant)
 	case EvictedFailures:
 		return fmt.Sprintf("%s of %s %s evicted early and cannot be retried.",

@@ -147,8 +147,8 @@ func startProblem(what, dir string, err error) error {
 	case errors.Is(err, consensus.ErrLocked):
 		p.Remedy = fmt.Sprintf("another process is using %s: stop it, or use another --dir", dir)
 	case errors.Is(err, consensus.ErrCorrupt):
-		p.Remedy = fmt.Sprintf("nothing was deleted: keep a copy of %s, then start again with "+
-			"another --dir", dir)
+		p.Remedy = fmt.Sprintf("nothing was deleted: keep a copy of %s, then run fairlead "+
+			"backup restore with a new --dir, or start empty with another --dir", dir)
 	case strings.Contains(err.Error(), "address already in use"):
 		p.Remedy = "the port is already in use: choose another with --listen, such as 127.0.0.1:0 " +
 			"for a free port"

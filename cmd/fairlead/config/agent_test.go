@@ -78,7 +78,7 @@ func TestAgentFaults(t *testing.T) {
 			`agent.log-level is "loud"`, `agent.log-format is "xml"`,
 		}},
 		"nothing": {func(a *agentconfig.Agent) {
-			*a = agentconfig.Agent{Common: agentconfig.Common{Limits: a.Limits, Console: a.Console}, Fleet: a.Fleet}
+			*a = agentconfig.Agent{Common: agentconfig.Common{Limits: a.Limits, Console: a.Console}}
 		}, []string{
 			"agent.backup.interval is 0s", "agent.backup.rate is 0",
 			"agent.name is empty", `agent.role is ""`, `agent.listen "" is`, `agent.raft-listen "" is`, `agent.gossip-listen "" is`, "agent.control is empty",

@@ -34,6 +34,9 @@ func (a Agent) Validate() []setting.Fault {
 		faults = append(faults, setting.Faultf("agent.demand-hour",
 			"leave it out, or use the role control", "is %v for the role %s", a.DemandHour, a.Role))
 	}
+	if a.Fleet == (Fleet{}) { // the control plane then uses its defaults
+		a.Fleet = defaultFleet()
+	}
 	faults = append(faults, setting.CheckRanges(agentSection, a, DefaultAgent())...)
 	if a.FirstUse != DefaultAgent().FirstUse && elsewhere {
 		faults = append(faults, setting.Faultf("agent.first-use",

@@ -28,6 +28,20 @@ const (
 	spentLaneBytesMin, spentLaneBytesMax = 256 << 10, 64 << 20
 )
 
+// HeldMemoryMax returns the limit on the committed memory of [State.Held]. It is the memory
+// allowance, unless the operator's own limits admit more. Finished jobs never borrow the excess.
+func (s *State) HeldMemoryMax() int64 {
+	allowance := s.limits.MemoryBytesMax
+	switch {
+	case s.limits.LiveBytesMax != Unlimited:
+		return max(allowance, s.limits.LiveBytesMax+s.held.Keys)
+	case s.limits.KeyRecordsMax != Unlimited:
+		return max(allowance, allowance/2+s.held.Keys) // the keys leave half for the backlog
+	default:
+		return allowance
+	}
+}
+
 // reclaim evicts finished jobs until they fit in the allowances. It runs at the end of Apply.
 func (s *State) reclaim() {
 	if !s.limits.HasAllowances() || len(s.keepers) == 0 {
@@ -159,7 +173,7 @@ func (s *State) checkImportAllowances(l *Lane, records []portable) error {
 		limit, remedy      string
 		value, more, bound int64
 	}{
-		{"backlog_bytes_max", "memory", s.held.Committed(), held.Committed(), memory},
+		{"backlog_bytes_max", "memory", s.held.Committed(), held.Committed(), s.HeldMemoryMax()},
 		{"backlog_bytes_max", "disk", s.held.Disk, held.Disk, disk},
 		{"finished_cell_bytes_max", "memory" + orFewer, fixed.Resident(), finished.Memory, memory / 4 * 5},
 		{"finished_cell_bytes_max", "disk" + orFewer, fixed.Disk, finished.Disk, disk / 4 * 5},

@@ -263,15 +263,17 @@ func (l *Leader) appendDemands(all []demand, held *holdings, more growth) []dema
 	if !limits.HasAllowances() {
 		return all
 	}
-	// Lasting keys take a day to drain, so they count only against jobs that add to them.
+	// Lasting keys take a day to drain, so they count only against jobs that add to them, and
+	// only if they have no limit of their own.
 	counted := func(g growth) int64 {
-		if more.lastingKey {
+		if more.lastingKey && limits.KeyRecordsMax == engine.Unlimited {
 			return g.footprint.Committed()
 		}
 		return g.footprint.Committed() - g.footprint.Keys
 	}
 	memory := resource{
-		bytesLimit, limits.MemoryBytesMax, used.footprint.Committed(), floorBytes(), held.of(counted),
+		bytesLimit, l.state.HeldMemoryMax(), used.footprint.Committed(), floorBytes(),
+		held.of(counted),
 	}
 	disk := resource{bytesLimit, limits.DiskBytesMax, used.footprint.Disk, floorBytes(), held.disk()}
 	return append(all, demand{memory, counted(more), "memory"},

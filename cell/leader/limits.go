@@ -58,13 +58,19 @@ func (l *Leader) wantedLimits() engine.Limits {
 func (l *Leader) diskAllowance() int64 {
 	logged := l.state.Limits().DiskBytesMax
 	disk := min(max(l.diskBytes/diskParts, diskAllowanceMin), diskAllowanceMax)
-	// A replica that starts on a full disk must not evict what the cell already stores.
+	// Neither an upgrade nor a replica that starts on a full disk may evict stored jobs.
 	stored := l.state.Footprint().Disk
-	disk = max(disk, min(logged, stored+stored/2))
+	disk = max(disk, min(cmp.Or(logged, engine.Unlimited), stored+stored/2))
 	if l.diskBytes == 0 || max(disk-logged, logged-disk) < disk/diskSlackParts {
 		return logged
 	}
 	return disk
+}
+
+// Allowances returns the size limits from cell.Level7 on, for a disk of unknown size.
+func (c *Capacity) Allowances() (limits engine.Limits) {
+	c.setAllowances(&limits, 0)
+	return limits
 }
 
 // setAllowances lets everything share the memory and the disk.

@@ -199,6 +199,34 @@ func TestAllowancesWaitForLevel7(t *testing.T) {
 	}
 }
 
+func TestExplicitLimitsExceedTheMemoryAllowance(t *testing.T) {
+	fill := func(level int) (jobs int, keys int64) {
+		c := newSizedCell(t, 1<<20, largeDisk, func(c *Config) {
+			c.Level, c.Capacity.LiveBytesMax, c.Capacity.KeyRecordsMax = level, 2<<20, 8000
+		})
+		jobs = c.flood(sizedJob{payload: 200})
+		c.lead.RaiseLevel(cell.Level7)
+		c.mustSubmit(1, sizedJob{tenant: 1})
+		keys, _ = fillWithKeys(newSizedCell(t, 1<<20, largeDisk, func(c *Config) {
+			c.Level, c.Capacity.KeyRecordsMax = level, 6000
+		}))
+		return jobs, keys
+	}
+	wantJobs, wantKeys := fill(cell.Level6)
+	if jobs, keys := fill(cell.Level7); jobs != wantJobs || keys != wantKeys {
+		t.Errorf("%d jobs and %d keys fit, want %d and %d", jobs, keys, wantJobs, wantKeys)
+	}
+}
+
+func TestUpgradeOnSmallDiskRejectsNoIdleTenant(t *testing.T) {
+	c := newSizedCell(t, 4<<30, 2<<30, func(c *Config) { c.Level = cell.Level6 })
+	for tenant := 1; c.state.Held().Disk <= diskAllowanceMin; tenant++ {
+		c.mustSubmit(32, sizedJob{tenant: tenant, payload: 256 << 10})
+	}
+	c.lead.RaiseLevel(cell.Level7)
+	c.mustSubmit(1, sizedJob{})
+}
+
 // simulateDay runs 20 keyed jobs a second, unevenly spread over 200 tenants, with 2% failures and a
 // two-hour outage of the workers. scale divides both the rate and the memory of 2 GiB.
 func simulateDay(tb testing.TB, scale int) *sizedCell {

@@ -51,7 +51,7 @@ func (l *Leader) fill(g growth) float64 {
 	if !limits.HasAllowances() {
 		return part
 	}
-	return max(part, float64(g.footprint.Committed())/float64(limits.MemoryBytesMax),
+	return max(part, float64(g.footprint.Committed())/float64(l.state.HeldMemoryMax()),
 		float64(g.footprint.Disk)/float64(limits.DiskBytesMax))
 }
 

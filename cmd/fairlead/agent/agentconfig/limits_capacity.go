@@ -18,7 +18,7 @@ type CapacityLimits struct {
 	// capacity, and then gets 429.
 	BacklogJobsMax int64 `mapstructure:"backlog-jobs-max" role:"cell"`
 	// BacklogBytesMax limits the size of a cell's unfinished jobs, counting payloads and about
-	// 1.5 KiB per job. Tenants share it like backlog-jobs-max. The memory allowance also applies.
+	// 1.5 KiB per job. Tenants share it like backlog-jobs-max. It can exceed the allowances.
 	// 0 leaves it to the memory and disk allowances.
 	BacklogBytesMax setting.Size `mapstructure:"backlog-bytes-max" role:"cell"`
 	// EndedJobsMax limits the finished jobs kept per lane. Successes are evicted before failures.

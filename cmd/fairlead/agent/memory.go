@@ -11,6 +11,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
+	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -116,9 +117,10 @@ func (m memoryBudget) cell() int64 { return max(capacityMin, m.bytes-m.decoding(
 
 // DerivedLimit is an unset limit whose value is derived from the machine.
 type DerivedLimit struct {
-	Key   string // relative to agent.limits or dev.limits
-	Bytes int64
-	From  string
+	Key    string // relative to agent.limits or dev.limits
+	Bytes  int64  // either Bytes or Number is set
+	Number int64
+	From   string
 }
 
 // DerivedLimits returns the values on this machine of the limits that l leaves unset.
@@ -132,6 +134,18 @@ func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 		}
 	}
 	add(l.Capacity.Memory, DerivedLimit{Key: "memory", Bytes: m.bytes, From: m.origin()})
+	const shared = "the shared memory allowance; large payloads use the disk"
+	capacity := leader.Capacity{MemoryBytes: m.cell()}
+	limits := capacity.Allowances()
+	add(l.Capacity.BacklogBytesMax, DerivedLimit{
+		Key: "backlog-bytes-max", Bytes: limits.MemoryBytesMax, From: shared,
+	})
+	add(l.Capacity.CellEndedBytesMax, DerivedLimit{
+		Key: "cell-ended-bytes-max", Bytes: limits.MemoryBytesMax, From: shared,
+	})
+	add(setting.Size(l.Capacity.KeyRecordsMax), DerivedLimit{
+		Key: "key-records-max", Number: limits.LastingKeysMax(), From: "from the memory allowance",
+	})
 	add(l.Gateway.DecodingBytesMax, DerivedLimit{
 		Key: "decoding-bytes-max", Bytes: m.decoding(), From: part(decodingPercent),
 	})

@@ -143,6 +143,9 @@ func printSettings(a *cli.App, p *output.Printer, l *config.Loaded) error {
 		v := settingView{Key: s.Key, Value: s.Value, Source: cmp.Or(s.Source, "default")}
 		if d, ok := derived[s.Key]; ok {
 			v.Effective = output.Bytes(d.Bytes)
+			if d.Bytes == 0 {
+				v.Effective = cli.Decimal(d.Number)
+			}
 			v.Source += ", " + d.From
 		}
 		views = append(views, v)

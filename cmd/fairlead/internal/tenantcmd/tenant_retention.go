@@ -39,6 +39,7 @@ func addRetention(ctx context.Context, s *cli.Session, desc *output.Fields) {
 		describe("failed "+class, c.GetEvictedFailed())
 	}
 	if !evicted {
-		desc.Line(key, "in full")
+		// Snapshots and migrations omit the counts, so there may have been earlier evictions.
+		desc.Line(key, "no early eviction since the last restart or migration")
 	}
 }

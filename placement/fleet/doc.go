@@ -9,7 +9,7 @@
 // Workers with the same operations, classes and labels form a pool. usage.go divides each cell's
 // demand among the pools, and demand.go separates steady load from backlogs by dividing a pool among
 // the tenants of all cells. target.go turns the result into slots for each cell, and move.go decides
-// whether a worker moves.
+// whether a worker moves. replace.go keeps the protected slots while workers are replaced.
 //
 // Invariants:
 //

@@ -109,6 +109,7 @@ type worker struct {
 	slots, busy   int
 	group         cell.WorkerGroup
 	seen, arrived cell.Instant
+	started       cell.Instant // when it last called without a cell, or 0
 	fullSince     cell.Instant // since when every call found all its slots busy, or 0
 }
 
@@ -233,6 +234,7 @@ func (f *Fleet) Assign(now cell.Instant, req Worker) (Assignment, error) {
 	case len(p.shares) == 0:
 		return Assignment{Reason: f.unassignable(), Soon: true}, nil
 	case current == nil:
+		w.started = now
 		p.allocate(now)
 		to, reason = f.firstCell(now, p), "the worker has no cell that it may serve"
 		if req.Cell == "" {

@@ -19,6 +19,7 @@ type rig struct {
 	now     cell.Instant
 	cells   []fleet.Cell
 	workers []*fleet.Worker
+	started int
 }
 
 func newRig(t *testing.T, cells ...fleet.Cell) *rig {
@@ -46,7 +47,8 @@ func (r *rig) add(n int, w fleet.Worker) {
 		w.Offer = offer
 	}
 	for range n {
-		w.Session = fmt.Sprint("worker-", len(r.workers))
+		r.started++
+		w.Session = fmt.Sprint("worker-", r.started)
 		r.workers = append(r.workers, new(w))
 		r.call(r.workers[len(r.workers)-1])
 	}

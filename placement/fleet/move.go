@@ -81,11 +81,18 @@ func trueFirst(a, b bool) int {
 
 // firstCell returns the cell for a worker that has none. The pool must have a share.
 func (f *Fleet) firstCell(now cell.Instant, p *pool) *share {
+	if s := f.unstaffed(now, p); s != nil {
+		return s
+	}
 	filled := func(s *share) float64 { return (s.slots + p.unit()/2) / (s.target + epsilon) }
 	wanted := func(s *share) bool { return s.target > 0 && f.admits(now, s, false) }
-	return cmp.Or(f.unstaffed(now, p), p.best(func(*share) bool { return true }, func(a, b *share) int {
+	neediest := p.best(func(*share) bool { return true }, func(a, b *share) int {
 		return cmp.Or(trueFirst(wanted(a), wanted(b)), cmp.Compare(filled(a), filled(b)))
-	}))
+	})
+	if neediest.backlogged() {
+		return cmp.Or(f.takeOver(now, p), neediest)
+	}
+	return neediest
 }
 
 // unstaffed returns the cell that is most urgently below its floor, or nil.
@@ -105,7 +112,7 @@ func (f *Fleet) move(now cell.Instant, w *worker) (*share, string) {
 	if to := f.unstaffed(now, p); to != nil && to != from && f.mayStaff(now, w, to) {
 		return to, "the cell has no worker for some of its tenants"
 	}
-	if len(from.workers) <= from.floor {
+	if len(from.workers) <= from.floor || f.takingOver(now, w) {
 		return nil, ""
 	}
 	missing := 0.0

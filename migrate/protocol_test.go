@@ -20,7 +20,7 @@ const (
 	unfenceByTimer          // a cell opens a fenced lane by itself after a while
 	fenceInMemory           // a crash makes a cell forget a fence
 	positionFirst           // the position is taken before the fence
-	// an un-fence, a restart and an abort leave the epoch as it is, and cells take an equal one
+	// An unfence, a restart and an abort keep the epoch, and cells accept an equal one.
 	noEpochBump
 	activateFirst // the target opens the lane before the commit
 	noGeneration  // control applies an event whatever generation it was decided on

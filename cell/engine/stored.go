@@ -17,10 +17,10 @@ import (
 // being kept in memory.
 const StoredPayloadBytesMin = 1 << 10
 
-const (
-	payloadStub PayloadKind = 4 // 3 is the field number of the content type
-	stubBytes               = 29
-)
+const payloadStub PayloadKind = 4 // 3 is the field number of the content type
+
+// stubBytes is the size of a kind and a PayloadRef.
+const stubBytes = 29
 
 // PayloadRef names a payload by the place where the state first saw it.
 type PayloadRef struct {

@@ -45,8 +45,9 @@ type inProcess struct {
 func (s *inProcess) start(tb testing.TB) *agent.Agent {
 	tb.Helper()
 	s.once.Do(func() {
+		//nolint:usetesting // it outlives the test that starts it
 		s.dir, s.err = os.MkdirTemp("", "fairlead-e2e-cli-")
-		if s.err != nil { //nolint:usetesting // it outlives the test that starts it
+		if s.err != nil {
 			return
 		}
 		cfg := agent.DefaultConfig(filepath.Join(s.dir, "state"), "127.0.0.1:0")

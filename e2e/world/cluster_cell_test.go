@@ -124,7 +124,7 @@ type cellMachine struct{ *cellnode.Node }
 func (m cellMachine) Snapshot() (consensus.Snapshot, error) { return m.Node.Snapshot() }
 
 func (m cellMachine) hash() (sum [32]byte) {
-	m.Node.View(func(v replica.View) { sum = v.State.Hash() })
+	m.View(func(v replica.View) { sum = v.State.Hash() })
 	return sum
 }
 

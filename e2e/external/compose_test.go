@@ -330,9 +330,9 @@ func (c *cluster) completed(l *load) {
 	})
 }
 
-// TestCompose follows the README's instructions for the cluster.
+// TestCompose follows the README's instructions for the cluster. It runs alone, because the
+// health checks of its containers time out on busy cores.
 func TestCompose(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t)
 	t.Cleanup(c.down)
 	c.up()

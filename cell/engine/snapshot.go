@@ -385,6 +385,9 @@ func (n *Snapshot) stepSlabs(w *wire) {
 		return
 	}
 	walk.seq, walk.last = p.record().seq, p
+	if p.record().written == uint32(s.generation) {
+		return // it was imported after the mark, with the number that it had in its source
+	}
 	p.record().written = uint32(s.generation)
 	n.writeJob(w, p.read(&walk.copy), 0)
 }

@@ -313,7 +313,9 @@ func jsonPayload(json string) *fairleadv1.Payload {
 }
 
 // wantRejection checks that err is a rejection with the code, reason and field, and returns it.
-func wantRejection(t *testing.T, what string, err error, code connect.Code, reason, field string) *fairleadv1.Rejection {
+func wantRejection(
+	t *testing.T, what string, err error, code connect.Code, reason, field string,
+) *fairleadv1.Rejection {
 	t.Helper()
 	r := rejection.From(err)
 	if err == nil || connect.CodeOf(err) != code || r.GetReason() != reason || r.GetField() != field || r.GetMessage() == "" {

@@ -167,8 +167,8 @@ func (l *Lane) objectsFootprint() Footprint {
 	return f
 }
 
-// Held returns the footprint of what cannot be evicted: the lane's unfinished and pinned jobs, its
-// objects and its idempotency keys.
+// Held returns the footprint of the lane's unfinished and pinned jobs, objects and idempotency
+// keys. None of these can be evicted.
 func (l *Lane) Held() Footprint {
 	f := l.backlog
 	f.Add(l.tiers[tierPinned].footprint, 1)

@@ -20,8 +20,8 @@ import (
 
 var errLost = errors.New("the entry was lost")
 
-// simulation drives a leader and its state in virtual time, with a log that writes and reads each entry. At one instant completions come first,
-// then arrivals, then whatever the leader seals.
+// simulation drives a leader and its state in virtual time, with a log that writes and reads each
+// entry. At one instant completions come first, then arrivals, then whatever the leader seals.
 //
 // Its methods run millions of times, so they do not call Helper, which walks the stack.
 type simulation struct {

@@ -1,6 +1,9 @@
 package sched
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -103,5 +106,61 @@ func TestQuietJobsLeaveReservedSlotsFree(t *testing.T) {
 	p.pass(time.Second)
 	if got := p.count("gold"); got != 4 {
 		t.Errorf("%d jobs started in 4 reserved slots", got)
+	}
+}
+
+// quietWaits submits jobs of 100 ms for ten quiet tenants, and returns their p95 wait.
+func (p *plant) quietWaits(jobs int, gap time.Duration) time.Duration {
+	random := rand.New(rand.NewPCG(1, 1))
+	for i := range jobs {
+		p.submit(1, urgent(work(cell.TenantID(fmt.Sprint("quiet", i%10)), "mail")), 100*ms)
+		p.pass(time.Duration(random.ExpFloat64() * float64(gap)))
+	}
+	p.pass(time.Second)
+	var waits []time.Duration
+	for _, r := range p.started {
+		if r.Operation == "mail" {
+			waits = append(waits, r.at.Sub(r.Created))
+		}
+	}
+	slices.Sort(waits)
+	return waits[jobs*95/100]
+}
+
+// Equal jobs finish together, so a full pool frees no slot for a whole run time.
+func TestSlowBacklogsLeaveASlotWhileOthersArrive(t *testing.T) {
+	for _, floods := range []int{1, 3} {
+		for _, gap := range []time.Duration{100 * ms, 250 * ms, time.Second} {
+			p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
+			p.hire(16, "export", "mail")
+			for i := range floods {
+				p.submit(3000/floods, work(cell.TenantID(fmt.Sprint("loud", i)), "export"), time.Second)
+			}
+			p.pass(5500 * ms)
+			wait := p.quietWaits(int(time.Minute/gap), gap)
+			p.check()
+			if wait > 200*ms || len(p.running) != 15 {
+				t.Errorf("%d floods, a job every %v: p95 wait %v with %d busy slots, want 200ms and 15",
+					floods, gap, wait, len(p.running))
+			}
+			p.pass(time.Minute)
+			if len(p.running) != 16 {
+				t.Errorf("%d slots are busy a minute after the last quiet job", len(p.running))
+			}
+		}
+	}
+}
+
+// A backlog of fast jobs keeps the pool full, so every slot that is freed is the last.
+func TestSlowBacklogKeepsItsShareBesideAFastOne(t *testing.T) {
+	p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
+	p.hire(16, "export", "mail", "resize")
+	p.submit(1000, work("slow", "export"), time.Second)
+	for i := range 5000 {
+		p.submit(1, work("fast", "resize"), 100*ms+time.Duration(i)*time.Microsecond)
+	}
+	p.quietWaits(30, time.Second)
+	if slow, fast := p.count("slow"), p.count("fast"); 11*slow < fast {
+		t.Errorf("%d jobs of 1 s and %d of 0.1 s started, want equal slot time", slow, fast)
 	}
 }

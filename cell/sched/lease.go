@@ -55,6 +55,7 @@ type lease struct {
 	flow        *flow        // nil if it is private, or no slots are held
 	fromQuiet   bool         // its lane had no backlog when it was granted
 	overdue     bool         // it was expected to be short and is not
+	leavesSlot  bool         // see headroom_slow.go
 	grows       cell.Instant // when it becomes overdue; 0 for never
 	growsAt     int32        // in leases.growing while grows is not 0
 

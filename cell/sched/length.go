@@ -107,6 +107,8 @@ func (s *Scheduler) classifyLength(q *queue) length {
 	switch {
 	case f == nil:
 		return quick // the length is unused in this case
+	case f.leavesSlot && f.held >= quietJobs && !q.lane.belowReservation:
+		return long
 	case f.held < quietJobs+f.proven && s.expectShort(q.lane.owner, q.operation, f):
 		return quick
 	case !q.operation.tried && s.headroom.fleet.arriving > 0:
@@ -131,6 +133,7 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 	j, t, f := le.job, le.job.owner, le.flow
 	s.learn(t, j.operation.name, t.estimate(j.operation.name))
 	t.estimates[0].runs.observe(ran)
+	s.noteQuietLease(le.pool, le)
 	f.proven++
 	if !s.isShort(ran) || s.cfg.Isolation == IsolationStrict {
 		f.proven = 0

@@ -84,6 +84,8 @@ func (s *Scheduler) admitsTo(ask Ask) (length, bool) {
 		return long, true
 	case !ask.Beyond || !s.headroomEnabled():
 		return c.admits(), true
+	case c.leavingSlot > 0:
+		return quick, false
 	case s.longsOf(ask.Offer)[quick] == 0:
 		return quick, s.now >= c.slowFloodUntil
 	default:
@@ -191,6 +193,7 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	le.spared, le.worker = ask.crowded, ask.Worker
 	s.initLength(le)
 	pool := s.workerPoolOf(ask.Offer, ask.Classes)
+	s.updateLastSlot(pool, le)
 	s.assignLease(le, pool)
 	if pool != nil {
 		pool.latest = le.class()

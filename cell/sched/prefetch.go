@@ -60,7 +60,7 @@ func (s *Scheduler) noteSlowFlood(c *workerPool, le *lease) {
 		return
 	}
 	ran, _ := s.typical(le.job.owner, s.offers.latest(le.job.operation))
-	if ran > s.startWithin()/4 {
+	if s.isSlow(ran) {
 		c.slowFloodUntil = s.now.Add(s.ShortMax())
 	}
 }

@@ -108,6 +108,8 @@ type flow struct {
 	overdue   int32 // leases that were expected to be short and are not
 	// proven counts consecutive short completions, up to the number of jobs left.
 	proven int32
+	// leavesSlot is copied from the latest lease; see headroom_slow.go.
+	leavesSlot bool
 	// trusted holds the leases that count as short only because the flow is small.
 	trusted []*lease
 }

@@ -147,7 +147,7 @@ func (s *Scheduler) staffing(set drr.SetID, class int) (staffed, free bool) {
 // free returns the pool's idle slots. Slots kept for short jobs count as busy, because a job that
 // waits despite them is waiting for a long job to finish.
 func (c *workerPool) free() int64 {
-	if c.refuses > 0 {
+	if c.admits() < long {
 		return 0
 	}
 	return max(0, c.slots-c.held)

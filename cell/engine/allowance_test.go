@@ -63,6 +63,11 @@ func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
 			if source.s.Evictions() == (engine.Evictions{}) || source.s.Hash() != restarted.s.Hash() {
 				t.Errorf("want evictions and equal replicas; evicted %+v", source.s.Evictions())
 			}
+			for name, x := range map[string]*site{"restart": restarted, "migration": target} {
+				if got, want := x.s.Lane(siteLane).Evictions(), source.s.Evictions(); got != want {
+					t.Errorf("after a %s the lane counts %+v, want %+v", name, got, want)
+				}
+			}
 			if got, want := target.s.Footprint(), source.s.Footprint(); got != want {
 				t.Errorf("the copy takes %+v, want %+v", got, want)
 			}

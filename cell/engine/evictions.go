@@ -7,7 +7,8 @@ import (
 )
 
 // Evictions counts the finished jobs that lost their result, or could no longer be retried, before
-// their retention ended. Every replica counts them as it applies the log. Snapshots omit them.
+// their retention ended. No decision depends on it, so [State.Hash] omits it. From cell.Level7 on,
+// snapshots and migrations carry each lane's.
 type Evictions struct {
 	// Failed covers failed and quarantined jobs, and Other the rest.
 	Failed, Other EvictionCount
@@ -21,7 +22,7 @@ type EvictionCount struct {
 	Kept time.Duration
 }
 
-// Evictions returns the early evictions of all lanes.
+// Evictions returns the early evictions of all lanes since the state was created or restored.
 func (s *State) Evictions() Evictions { return s.evictions }
 
 // Evictions returns the lane's early evictions.
@@ -33,6 +34,7 @@ func (s *State) countEviction(j *Job) {
 		return
 	}
 	s.evictions.add(j, s.time)
+	s.touchLane(j.Lane)
 	j.Lane.evictions.add(j, s.time)
 }
 
@@ -42,4 +44,28 @@ func (e *Evictions) add(j *Job, now cell.Instant) {
 		c = &e.Failed
 	}
 	*c = EvictionCount{Jobs: c.Jobs + 1, Last: now, Kept: max(0, now.Sub(j.Finished))}
+}
+
+// storesEvictions reports whether a lane's counts need a record. Earlier levels cannot read one.
+func (s *State) storesEvictions(e Evictions) bool {
+	return e != Evictions{} && s.limits.HasAllowances()
+}
+
+func (e *Evictions) fields(w *wire) {
+	for _, c := range []*EvictionCount{&e.Failed, &e.Other} {
+		signed(w, &c.Jobs)
+		signed(w, &c.Last)
+		signed(w, &c.Kept)
+	}
+}
+
+// evictionsRecord is the snapshot record of a lane's evictions.
+type evictionsRecord struct {
+	lane   *Lane
+	counts Evictions
+}
+
+func (r *evictionsRecord) fields(w *wire) {
+	w.knownLane(&r.lane)
+	r.counts.fields(w)
 }

@@ -127,6 +127,9 @@ func (s *State) Export(
 	}
 	if from.Change == l.Change { // even if the chunk is full, because no other follows
 		w.putAccount(s, l)
+		if s.storesEvictions(l.evictions) {
+			w.put(portableEvictions, &l.evictions)
+		}
 	}
 	return w.chunk(), count, from, nil
 }

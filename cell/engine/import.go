@@ -155,6 +155,9 @@ func (s *State) importRecord(l *Lane, p *portable, a *Applied) {
 	case portableAccount:
 		l.Charged, l.Account = p.account.charged, p.account.lane
 		l.inherited = &p.account.tenant
+	case portableEvictions:
+		s.ownContents(l)
+		l.evictions = *p.evicted
 	}
 }
 

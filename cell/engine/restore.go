@@ -88,47 +88,25 @@ func (rs *restorer) record(kind byte, r *wire) {
 	switch kind {
 	case recordHeader:
 		rs.headed = true
-		var h headerRecord
-		h.fields(r)
-		if r.err == nil {
-			rs.header(&h)
-		}
+		restoreRecord(r, rs.header)
 	case recordBudgets:
 		rs.budgets(r)
 	case recordLane:
-		var l laneRecord
-		l.fields(r)
-		if r.err == nil {
-			rs.lane(&l)
-		}
+		restoreRecord(r, rs.lane)
 	case recordMove:
-		var m moveRecord
-		m.fields(r)
-		if r.err == nil {
-			rs.move(m.lane, &m.laneMove)
-		}
+		restoreRecord(r, rs.move)
+	case recordEvictions:
+		restoreRecord(r, rs.evictions)
 	case recordTenant:
-		var t tenantRecord
-		t.fields(r)
-		if r.err == nil {
-			rs.tenant(&t)
-		}
+		restoreRecord(r, rs.tenant)
 	case recordOrganization:
-		o := &Organization{}
-		o.fields(r)
-		if r.err == nil {
-			rs.organization(o)
-		}
+		restoreRecord(r, rs.organization)
 	case recordConcurrency:
-		var c concurrency
-		c.fields(r)
-		if r.err == nil {
-			rs.concurrency(&c)
-		}
+		restoreRecord(r, rs.concurrency)
 	case recordJob, recordPackedJob:
 		rs.noted = append(rs.noted, notedJob{r.b, rs.offset - int64(len(r.b)), rs.records, kind})
 	case recordKey:
-		var k laneKey
+		var k laneKey // restoreRecord would move each key to the heap
 		k.fields(r)
 		if r.err == nil {
 			rs.key(&k)
@@ -146,6 +124,26 @@ func (rs *restorer) record(kind byte, r *wire) {
 	}
 }
 
+// recordPointer is a pointer to a record of type T.
+type recordPointer[T any] interface {
+	*T
+	record
+}
+
+// restoreRecord decodes a record and passes it to restore, unless it is unreadable.
+func restoreRecord[T any, P recordPointer[T]](r *wire, restore func(P)) {
+	decoded := P(new(T))
+	decoded.fields(r)
+	if r.err == nil {
+		restore(decoded)
+	}
+}
+
+func (rs *restorer) evictions(r *evictionsRecord) {
+	rs.state.ownContents(r.lane)
+	r.lane.evictions = r.counts
+}
+
 func (rs *restorer) header(h *headerRecord) {
 	s := rs.state
 	s.time, s.index, s.accepted, s.ended, s.limits = h.time, h.index, h.accepted, h.ended, h.limits
@@ -158,7 +156,8 @@ func (rs *restorer) header(h *headerRecord) {
 }
 
 // move restores a lane's migration state. The lane must still be empty.
-func (rs *restorer) move(l *Lane, m *laneMove) {
+func (rs *restorer) move(m *moveRecord) {
+	l := m.lane
 	if l.record().move != (laneMove{}) {
 		rs.contradiction("lane %v has moved twice", l.ID)
 		return

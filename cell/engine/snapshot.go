@@ -22,6 +22,7 @@ const (
 	recordPackedJob    = 11 // see SubmitFact.Packed
 	recordObject       = 12
 	recordBudgets      = 24
+	recordEvictions    = 25 // follows the lane's record
 )
 
 // ErrSnapshot is wrapped by errors about a truncated, corrupt or inconsistent snapshot. Nothing was
@@ -487,6 +488,9 @@ func (n *Snapshot) writeLane(w *wire, l laneRecord) {
 	n.put(w, recordLane, &l)
 	if l.move != (laneMove{}) {
 		n.put(w, recordMove, &moveRecord{l.lane, l.move})
+	}
+	if n.state.storesEvictions(l.evictions) {
+		n.put(w, recordEvictions, &evictionsRecord{l.lane, l.evictions})
 	}
 }
 

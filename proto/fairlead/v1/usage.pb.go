@@ -344,8 +344,7 @@ func (x *ClassUsage) GetEvicted() *Evictions {
 	return nil
 }
 
-// Evictions counts finished jobs that a size limit evicted before their retention ended. The count
-// restarts with the cell's process, and when the tenant migrates.
+// Evictions counts finished jobs that a size limit evicted before their retention ended.
 type Evictions struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Jobs     int64                  `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`

@@ -86,6 +86,7 @@ func (l *Leader) spendAllowance(s *Submit, b *laneState, f *engine.SubmitFact) {
 	if t.Policy.Terms.Of(tenancy.TermObserve) != 0 {
 		held := holds(t.Lane(f.Class))
 		held.add(b.growth)
+		held.keys = l.competingKeys(held, growthOf(&f.Spec))
 		if f.Spec.Key == "" {
 			held.keys = 0
 		}

@@ -212,9 +212,10 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 	held := l.held(lane, b, organization)
 	most := policy.Terms.Of(tenancy.TermKeysMax)
 	enforced := most != 0 && !policy.Terms.Observes(tenancy.LimitKeys)
-	if enforced && more.keys != 0 && held.lane.keys+more.keys > most {
+	keys := l.competingKeys(held.lane, more) + more.keys
+	if enforced && more.keys != 0 && keys > most {
 		return &cell.LimitError{
-			Limit: "keys_max", Scope: cell.ScopeLane, Value: held.lane.keys + more.keys, Bound: most,
+			Limit: "keys_max", Scope: cell.ScopeLane, Value: keys, Bound: most,
 			RetryAfter: time.Minute,
 			Remedy: "wait until older idempotency keys expire, or have an operator raise the " +
 				"limit; jobs without a key are not affected",
@@ -237,6 +238,15 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 	return nil
 }
 
+// competingKeys returns how many of the held idempotency keys count against a new one. Lasting keys
+// take a day to drain, so they do not count against the brief key that an SDK gives every job.
+func (l *Leader) competingKeys(held, more growth) int64 {
+	if more.lastingKey || !l.state.Limits().HasAllowances() {
+		return held.keys
+	}
+	return held.keys - held.footprint.Keys/engine.KeyBytes
+}
+
 // demand is a lane's request for more of a resource.
 type demand struct {
 	resource
@@ -257,7 +267,8 @@ func (l *Leader) appendDemands(all []demand, held *holdings, more growth) []dema
 	bytes := resource{
 		bytesLimit, limits.LiveBytesMax, l.backlogBytes(used), floorBytes(), held.of(l.backlogBytes),
 	}
-	keys := resource{"key_records_max", keysMax, used.keys, floorRecords(), held.keys()}
+	competing := func(g growth) int64 { return l.competingKeys(g, more) }
+	keys := resource{"key_records_max", keysMax, used.keys, floorRecords(), held.of(competing)}
 	all = append(all, demand{jobs, more.jobs, "capacity"},
 		demand{bytes, l.backlogBytes(more), "capacity"}, demand{keys, more.keys, "capacity"})
 	if !limits.HasAllowances() {
@@ -347,6 +358,5 @@ func (h *holdings) of(amount func(growth) int64) holding {
 }
 
 func (h *holdings) jobs() holding { return h.of(func(g growth) int64 { return g.jobs }) }
-func (h *holdings) keys() holding { return h.of(func(g growth) int64 { return g.keys }) }
 
 func (h *holdings) disk() holding { return h.of(func(g growth) int64 { return g.footprint.Disk }) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const largeDisk = 100 << 30
@@ -100,6 +101,26 @@ func TestLastingKeysLeaveCapacityForJobs(t *testing.T) {
 	}
 	c.flood(sizedJob{tenant: 1})
 	c.mustSubmit(50, sizedJob{})
+}
+
+func TestBriefKeysPassAtAnExplicitKeyLimit(t *testing.T) {
+	for name, most := range map[string]struct{ cell, tenant int64 }{
+		"key-records-max": {cell: 2000}, "keys_max": {tenant: 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newSizedCell(t, 64<<20, largeDisk,
+				func(c *Config) { c.Capacity.KeyRecordsMax = most.cell })
+			p := c.lane(0).Tenant.Policy
+			p.Epoch++
+			p.Terms.Set(tenancy.TermKeysMax, most.tenant)
+			c.call(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{p}}})
+			fillWithKeys(c)
+			if n := int64(c.flood(sizedJob{})); n < 200 || n > most.cell+most.tenant {
+				t.Errorf("%d brief keys fit", n)
+			}
+			c.mustSubmit(1, sizedJob{tenant: 1, ownKey: true})
+		})
+	}
 }
 
 func TestFailedJobsUseTheDisk(t *testing.T) {

@@ -52,20 +52,26 @@ func (d *diskSizes) note(voters reportClients, reports map[raft.ServerID]report)
 	defer d.mu.Unlock()
 	peers := map[raft.ServerID]int64{}
 	for voter := range voters {
-		peers[voter.ID] = d.peers[voter.ID]
 		if r, responded := reports[voter.ID]; responded {
 			peers[voter.ID] = r.DiskBytes
+		} else if size, known := d.peers[voter.ID]; known {
+			peers[voter.ID] = size
 		}
 	}
 	d.peers = peers
 }
 
-// SmallestDisk returns the least space that any voter's log can use, or 0 if it is unknown.
+// SmallestDisk returns the least space that any voter's log can use. It returns 0 until every
+// voter has reported, because the one that is down may have the smallest disk.
 func (g *Group) SmallestDisk() int64 {
 	smallest := g.disks.measure(g.files.reserve.dir)
 	g.disks.mu.Lock()
 	defer g.disks.mu.Unlock()
-	for _, size := range g.disks.peers {
+	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
+		size, known := g.disks.peers[s.ID]
+		if !known && s.Suffrage == raft.Voter && s.ID != g.files.owner {
+			return 0
+		}
 		if size > 0 {
 			smallest = min(smallest, size)
 		}

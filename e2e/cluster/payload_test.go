@@ -100,6 +100,9 @@ func TestDamagedPayloadHeals(t *testing.T) {
 		return len(leased.GetLeases()) > 0
 	})
 	checkPayload(t, leased.GetLeases()[0].GetPayload(), key, storedBytes)
+	if failed := leased.GetLeases()[0].GetAttemptsFailed(); failed != 0 {
+		t.Errorf("the damaged payload counts as %d failed attempts", failed)
+	}
 	code, err := damaged.Process.Wait(callTimeout)
 	if output := damaged.Process.Output(); code != exitStorage || !strings.Contains(output, "checksum") {
 		t.Errorf("the damaged replica ended with %d, %v:\n%s", code, err, output)

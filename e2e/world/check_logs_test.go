@@ -120,7 +120,8 @@ func (m *model) checkJobs(in cell.ID, s *engine.State, l *engine.Lane) {
 	})
 	// The cell that holds a lane may evict finished jobs. So may a full cell while it imports them.
 	// A job that finishes in the entry that fences or opens the lane evicts others unobserved.
-	mayEvict := ours.holder == in || m.has(tinyCellResults) || m.has(tinyResults) && ours.finished
+	mayEvict := ours.holder == in || m.has(tinyCellResults) || m.has(tinyAllowances) ||
+		m.has(tinyResults) && ours.finished
 	ours.finished = false
 	for _, j := range ours.jobs {
 		if !j.gone && s.Job(j.id) == nil {

@@ -88,6 +88,12 @@ func cellConfig(p *process) cellserver.Config {
 // cellLimits returns limits that are small enough for a run's few jobs to reach.
 func (w *world) cellLimits() engine.Limits {
 	l := engine.DefaultLimits()
+	l.LiveBytesMax, l.KeyRecordsMax = engine.Unlimited, engine.Unlimited
+	l.FinishedBytesMax, l.FinishedCellBytesMax = engine.Unlimited, engine.Unlimited
+	l.MemoryBytesMax, l.DiskBytesMax = 1<<30, 4<<30
+	if w.has(tinyAllowances) {
+		l.MemoryBytesMax, l.DiskBytesMax = 96<<10, 64<<10
+	}
 	if w.has(tinyBacklog) {
 		l.LiveJobsMax, l.TimersPerEntryMax = 200, 2
 	}

@@ -40,6 +40,7 @@ const (
 	organizationLimits feature = "organization-limits"
 	spares             feature = "spares"
 
+	tinyAllowances  feature = "tiny-allowances"
 	tinyBacklog     feature = "tiny-backlog"
 	tinyCellResults feature = "tiny-cell-results"
 	tinyObjects     feature = "tiny-objects"
@@ -60,7 +61,8 @@ var featureOdds = map[feature]uint64{
 	floatingWorkers: 50,
 	planSchedules:   40,
 	sequences:       60,
-	webhooks:        30, tinyBacklog: 30, tinyCellResults: 30, tinyObjects: 30, tinyResults: 40,
+	webhooks:        30, tinyAllowances: 30,
+	tinyBacklog: 30, tinyCellResults: 30, tinyObjects: 30, tinyResults: 40,
 	cellLoss: 35, controlRestore: 35, crashes: 60, lossyNetwork: 40, partitions: 50, slowDisks: 30,
 	organizationLimits: 50, spares: 40, backupTarget: 40, floods: 30, followers: 60,
 }

@@ -128,20 +128,17 @@ rules. No server is contacted.`,
 }
 
 func printVersion(p *output.Printer, b build) error {
-	if !p.Human() {
-		return p.Value(b.Version, b)
-	}
 	commit := b.Commit
 	if b.Modified {
 		commit += " (modified)"
 	}
-	return p.Describe([]output.Pair{
-		{Key: "Version", Value: b.Version},
-		{Key: "Commit", Value: commit},
-		{Key: "Committed", Value: b.Time},
-		{Key: "Go", Value: b.Go},
-		{Key: "Platform", Value: b.Platform},
-		{Key: "Protocol", Value: b.Protocol},
-		{Key: "Zones", Value: b.TimeZones},
-	})
+	var desc output.Fields
+	desc.Line("Version", b.Version)
+	desc.Line("Commit", commit)
+	desc.Line("Committed", b.Time)
+	desc.Line("Go", b.Go)
+	desc.Line("Platform", b.Platform)
+	desc.Line("Protocol", b.Protocol)
+	desc.Line("Zones", b.TimeZones)
+	return p.Result(b.Version, b, desc)
 }

@@ -13,9 +13,9 @@ func AutopilotMode(m *pb.Autopilot) string {
 	return output.Enum(m.GetMode(), "AUTOPILOT_MODE_")
 }
 
-// PrintAutopilot prints the autopilot's mode, the spare cells, and at most rowsMax whales and as
+// AutopilotFields describes the autopilot's mode, the spare cells, and at most rowsMax whales and as
 // many proposals.
-func PrintAutopilot(p *output.Printer, m *pb.Autopilot, rowsMax int) error {
+func AutopilotFields(m *pb.Autopilot, rowsMax int) output.Fields {
 	mode := AutopilotMode(m)
 	if m.GetWhalesAuto() {
 		mode += "; agent.whales.auto moves whales to the cells labeled for them"
@@ -35,5 +35,5 @@ func PrintAutopilot(p *output.Printer, m *pb.Autopilot, rowsMax int) error {
 			cmp.Or(x.GetWait(), "about to start"), x.GetText())
 	}
 	proposals.Truncate(rowsMax)
-	return p.Print(desc)
+	return desc
 }

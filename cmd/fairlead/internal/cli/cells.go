@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -15,7 +13,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -155,66 +152,4 @@ func (a *App) CellStatuses(ctx context.Context, s *Session) ([]CellStatus, error
 	}
 	calls.Wait()
 	return statuses, context.Cause(ctx)
-}
-
-// Row returns the cell's row in the status table.
-func (l *CellStatus) Row() []string {
-	name := output.Safe(l.Cell.GetName())
-	if l.Status == nil {
-		return []string{
-			name, output.None, output.None, output.None, output.None, output.None, output.None,
-			output.None, l.state(),
-		}
-	}
-	var running, slots, workers, failed, refused int64
-	for _, w := range l.Status.GetWorkers() {
-		if !w.GetGone() {
-			running, slots, workers = running+RunningJobs(l.Status, w), slots+w.GetSlots(), workers+1
-		}
-	}
-	for _, f := range l.Status.GetFailures() {
-		failed += f.GetCount()
-	}
-	for _, r := range l.Status.GetRefusals() {
-		if r.GetBy() == "cell" { // a gateway's rejections belong to no single cell
-			refused += r.GetCount()
-		}
-	}
-	oldest := output.None
-	if lanes := l.Status.GetLanes(); len(lanes) > 0 && lanes[0].GetOldestWait() != nil {
-		oldest = output.ProtoDuration(lanes[0].GetOldestWait()) + " (" + output.Safe(lanes[0].GetTenant()) + ")"
-	}
-	return []string{
-		name, Decimal(l.Status.GetJobs().GetReady()), oldest, Decimal(running), Decimal(slots),
-		Decimal(workers), Decimal(failed), Decimal(refused), l.state(),
-	}
-}
-
-// state summarizes the cell's most important condition in a few words.
-func (l *CellStatus) state() string {
-	reachable := len(l.Cell.GetVoters()) - len(l.Cell.GetSilentVoters())
-	few := ""
-	if reachable < int(l.Cell.GetReplicas()) {
-		few = fmt.Sprintf("%d of %d replicas are up", reachable, l.Cell.GetReplicas())
-	}
-	switch why := rejection.From(l.Err).GetMessage(); {
-	case l.Cell.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING:
-		return "forming"
-	case l.Cell.GetAbandonTime() != nil:
-		return "abandoned"
-	case l.Status == nil && l.Cell.GetLeader() == "":
-		return strings.TrimSuffix("DOWN: no leader, "+few, ", ")
-	case l.Status == nil && why == "":
-		return "NO RESPONSE"
-	case l.Status == nil:
-		return "NO RESPONSE: " + output.Cut(output.Safe(why), 100)
-	case l.Status.GetDisk().GetFull():
-		return "DISK FULL"
-	case few != "":
-		return few
-	case len(l.Problems) > 0:
-		return PhaseText(l.Cell) + ": " + problem.Titles(l.Problems)
-	default:
-		return PhaseText(l.Cell)
-	}
 }

@@ -13,7 +13,7 @@ import (
 // Deleted reports the deletion of the command's argument, which is an object of the given kind.
 func (s *Session) Deleted(kind string, resp proto.Message) error {
 	s.Notef("Deleted %s %s.", kind, s.Arg)
-	return s.Out.Result(s.Arg, resp, output.Fields{})
+	return s.Out.Result(s.Arg, resp)
 }
 
 // LiveScreen returns the screen for a live view. It draws only on a terminal and in a

@@ -149,3 +149,8 @@ func TextsOf[T any](items []T, text func(T) string) []string {
 
 // Age formats how long ago t was, as [output.Age] does.
 func (a *App) Age(t *timestamppb.Timestamp) string { return output.Age(a.Now(), t) }
+
+// Lines returns the text of each item on its own line, as -o name prints them.
+func Lines[T any](items []T, text func(T) string) string {
+	return strings.Join(TextsOf(items, text), "\n")
+}

@@ -72,8 +72,8 @@ func printBackup(a *cli.App, p *output.Printer, b *pb.Backup) error {
 	desc.Line("History", historyText(b))
 	desc.Line("Taken", a.TimeWithAge(b.GetStartTime()))
 	desc.Line("Expires", cli.StampText(b.GetExpireTime()))
-	files := desc.Table("FILE", "SIZE", "LOG INDEX")
-	files.ShowEmpty = true
+	files := output.NewTable("FILE", "SIZE", "LOG INDEX")
+	desc.Append(files)
 	for _, f := range b.GetFiles() {
 		index := output.None
 		if f.GetLogIndex() > 0 {

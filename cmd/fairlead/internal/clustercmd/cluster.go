@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -161,10 +160,6 @@ leader, the voters, each replica's position in the log and its last contact with
 }
 
 func printPeers(p *output.Printer, resp *pb.ListPeersResponse) error {
-	if !p.Human() {
-		names := cli.TextsOf(resp.GetPeers(), (*pb.Peer).GetName)
-		return p.Object(strings.Join(names, "\n"), resp)
-	}
 	voters := 0
 	for _, peer := range resp.GetPeers() {
 		if peer.GetVoter() {
@@ -177,33 +172,26 @@ func printPeers(p *output.Printer, resp *pb.ListPeersResponse) error {
 		resp.GetCommitIndex(), resp.GetSnapshotIndex())
 	desc.Linef("Voters", "%d (configured: %d)", voters, resp.GetVotersWanted())
 	desc.Line("Healing", output.Text(resp.GetHealing()))
-	return cmp.Or(p.Print(desc), p.Append(peerTable(resp.GetPeers(), resp.GetLastIndex())))
+	addPeers(&desc, resp.GetLastIndex(), resp.GetPeers()...)
+	return p.Result(cli.Lines(resp.GetPeers(), (*pb.Peer).GetName), resp, desc)
 }
 
-// peerTable returns a row for each replica. last is the index of the leader's last entry.
-func peerTable(peers []*pb.Peer, last uint64) *output.Table {
-	table := output.NewTable("PEER", "STATE", "ADDRESS", "BEHIND", "LAST CONTACT")
+// addPeers adds a table of replicas. last is the index of the leader's last entry.
+func addPeers(desc *output.Fields, last uint64, peers ...*pb.Peer) {
+	table := desc.Table("PEER", "STATE", "ADDRESS", "BEHIND", "LAST CONTACT")
 	for _, peer := range peers {
-		state := "non-voter"
-		switch {
-		case peer.GetLeader():
-			state = "leader"
-		case peer.GetVoter():
-			state = "voter"
-		}
-		behind := output.None
+		state, behind, contact := "non-voter", output.None, output.None
 		if peer.GetLastContact() != nil {
 			behind = strconv.FormatUint(last-min(last, peer.GetLastIndex()), 10)
+			contact = output.ProtoDuration(peer.GetLastContact()) + " ago"
 		}
-		contact := output.ProtoDuration(peer.GetLastContact())
 		if peer.GetLeader() {
-			contact, behind = "now", "0"
-		} else if peer.GetLastContact() != nil {
-			contact += " ago"
+			state, behind, contact = "leader", "0", "now"
+		} else if peer.GetVoter() {
+			state = "voter"
 		}
 		table.Add(peer.GetName(), state, peer.GetRaftAddress(), behind, contact)
 	}
-	return table
 }
 
 func clusterJoinCommand(a *cli.App) *cobra.Command {
@@ -230,10 +218,9 @@ to repeat.`,
 				return err
 			}
 			s.HintCommand("cluster peers", display.Flag("cell", cellName))
-			if !s.Out.Human() {
-				return s.Out.Object(resp.GetPeer().GetName(), resp.GetPeer())
-			}
-			return s.Out.Table(peerTable([]*pb.Peer{resp.GetPeer()}, resp.GetPeer().GetLastIndex()))
+			var desc output.Fields
+			addPeers(&desc, resp.GetPeer().GetLastIndex(), resp.GetPeer())
+			return s.Out.Result(resp.GetPeer().GetName(), resp.GetPeer(), desc)
 		},
 	})
 	cli.CellFlag(cmd, &cellName, logOfCell)

@@ -44,13 +44,11 @@ Requires an API key with the operate scope.`,
 			if err != nil {
 				return err
 			}
-			if !s.Out.Human() {
-				return s.Out.Object(cli.AutopilotMode(m), m)
-			}
-			if len(m.GetProposals()) > 0 && m.GetMode() != pb.AutopilotMode_AUTOPILOT_MODE_ON {
+			automatic := m.GetMode() == pb.AutopilotMode_AUTOPILOT_MODE_ON
+			if s.Out.Human() && len(m.GetProposals()) > 0 && !automatic {
 				s.Hintf("fairlead placement apply")
 			}
-			return cli.PrintAutopilot(s.Out, m, math.MaxInt)
+			return s.Out.Result(cli.AutopilotMode(m), m, cli.AutopilotFields(m, math.MaxInt))
 		},
 	})
 }

@@ -299,40 +299,29 @@ func joinedErrors(err error) []error {
 }
 
 func printMade(p *output.Printer, made []identity.Made) error {
-	state := func(m identity.Made) string {
-		if m.New {
-			return "new"
-		}
-		return "kept"
+	type file struct {
+		Path       string `json:"path"`
+		State      string `json:"state"`
+		ExpireTime string `json:"expireTime,omitempty"`
 	}
-	if !p.Human() {
-		type file struct {
-			Path       string `json:"path"`
-			State      string `json:"state"`
-			ExpireTime string `json:"expireTime,omitempty"`
-		}
-		var names []string
-		files := struct {
-			Items []file `json:"items"`
-		}{Items: []file{}}
-		for _, m := range made {
-			one := file{Path: m.Path, State: state(m)}
-			if !m.Expires.IsZero() {
-				one.ExpireTime = cli.UTCText(m.Expires)
-			}
-			files.Items, names = append(files.Items, one), append(names, m.Path)
-		}
-		return p.Value(strings.Join(names, "\n"), files)
-	}
-	table := output.NewTable("FILE", "STATE", "EXPIRES")
+	var names []string
+	files, table := []file{}, output.NewTable("FILE", "STATE", "EXPIRES")
 	for _, m := range made {
-		until := output.None
+		f, until := file{Path: m.Path, State: newOrKept(m.New)}, output.None
 		if !m.Expires.IsZero() {
-			until = m.Expires.UTC().Format(time.DateOnly)
+			f.ExpireTime, until = cli.UTCText(m.Expires), m.Expires.UTC().Format(time.DateOnly)
 		}
-		table.Add(m.Path, state(m), until)
+		files, names = append(files, f), append(names, m.Path)
+		table.Add(f.Path, f.State, until)
 	}
-	return p.Table(table)
+	return p.Items(names, files, table)
+}
+
+func newOrKept(isNew bool) string {
+	if isNew {
+		return "new"
+	}
+	return "kept"
 }
 
 // hintBootstrap explains how to start the prepared cluster.

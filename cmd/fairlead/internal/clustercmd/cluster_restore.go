@@ -459,26 +459,20 @@ func (r *cellRestore) dropLost(ctx context.Context) error {
 
 // report prints every tenant's outcome, and returns an error if any was rejected.
 func (r *cellRestore) report() error {
-	var err error
-	if p := r.session.Out; p.Human() {
-		rows := make([][]string, len(r.rows))
-		for i, row := range r.rows {
-			rows[i] = []string{
-				output.Safe(row.Tenant), display.Number(row.Waiting), display.Number(row.Running),
-				display.Number(row.Ended), row.Outcome,
-			}
-			if row.Why != "" {
-				rows[i][4] += ": " + output.Safe(row.Why)
-			}
+	table := output.NewTable("TENANT", "WAITING", "RUNNING", "FINISHED", "OUTCOME")
+	for _, row := range r.rows {
+		outcome := row.Outcome
+		if row.Why != "" {
+			outcome += ": " + row.Why
 		}
-		err = p.Section(output.Columns("TENANT", "WAITING", "RUNNING", "FINISHED", "OUTCOME"), rows)
-	} else {
-		err = p.Value(cmp.Or(r.target, "restore"), struct {
-			Cell    string        `json:"cell"`
-			Saved   time.Time     `json:"savedTime"`
-			Tenants []*restoreRow `json:"tenants"`
-		}{r.target, r.saved, append([]*restoreRow{}, r.rows...)})
+		table.Add(row.Tenant, display.Number(row.Waiting), display.Number(row.Running),
+			display.Number(row.Ended), outcome)
 	}
+	err := r.session.Out.Result(cmp.Or(r.target, "restore"), struct {
+		Cell    string        `json:"cell"`
+		Saved   time.Time     `json:"savedTime"`
+		Tenants []*restoreRow `json:"tenants"`
+	}{r.target, r.saved, append([]*restoreRow{}, r.rows...)}, table)
 	first := slices.IndexFunc(r.rows, func(row *restoreRow) bool { return row.Outcome == restoreRejected })
 	if err != nil || first < 0 {
 		return err

@@ -195,11 +195,7 @@ type seeded struct {
 }
 
 func (d *seeder) note(kind, name string, isNew bool, file string) {
-	state := "kept"
-	if isNew {
-		state = "new"
-	}
-	d.done = append(d.done, seeded{Kind: kind, Name: name, State: state, File: file})
+	d.done = append(d.done, seeded{Kind: kind, Name: name, State: newOrKept(isNew), File: file})
 }
 
 // keyPropagationTime is how long a new admin API key may take to get from the control plane to a
@@ -446,18 +442,11 @@ func (d *seeder) awaitKey(ctx context.Context, name, path string, ofTenant bool)
 
 // print lists the seeded objects.
 func (d *seeder) print(p *output.Printer) error {
-	if !p.Human() {
-		names := make([]string, 0, len(d.done))
-		for _, s := range d.done {
-			names = append(names, s.Kind+"/"+s.Name)
-		}
-		return p.Value(strings.Join(names, "\n"), struct {
-			Items []seeded `json:"items"`
-		}{d.done})
-	}
+	var names []string
 	table := output.NewTable("KIND", "NAME", "STATE", "FILE")
 	for _, s := range d.done {
 		table.Add(s.Kind, s.Name, s.State, s.File)
+		names = append(names, s.Kind+"/"+s.Name)
 	}
-	return p.Table(table)
+	return p.Items(names, d.done, table)
 }

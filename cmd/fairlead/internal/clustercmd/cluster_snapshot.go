@@ -79,14 +79,12 @@ output.`,
 }
 
 func printSaved(p *output.Printer, file, cellName string, n int64) error {
-	if !p.Human() {
-		return p.Value(file, struct {
-			File  string `json:"file"`
-			Cell  string `json:"cell,omitempty"`
-			Bytes int64  `json:"bytes"`
-		}{file, cellName, n})
-	}
-	return p.Text(fmt.Sprintf("Saved %s to %s.", output.Bytes(n), file))
+	saved := struct {
+		File  string `json:"file"`
+		Cell  string `json:"cell,omitempty"`
+		Bytes int64  `json:"bytes"`
+	}{file, cellName, n}
+	return p.Resultf(file, saved, "Saved %s to %s.", output.Bytes(n), file)
 }
 
 func receiveSnapshot(

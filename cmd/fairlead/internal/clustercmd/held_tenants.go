@@ -199,10 +199,8 @@ func resolveHoldCommand(
 			}
 			defer s.Hintf("%s", next)
 		}
-		if !s.Out.Human() {
-			return s.Out.Object(held.GetId(), held)
-		}
-		return output.WriteList(s.Out, heldTenantView(), []*pb.HeldTenant{held})
+		table := output.TableOf(heldTenantView(), []*pb.HeldTenant{held})
+		return s.Out.Result(held.GetId(), held, table)
 	}
 	return a.AdminCommand(spec)
 }

@@ -1,10 +1,8 @@
 package clustercmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -136,22 +134,10 @@ func diffClass(
 }
 
 func printDiff(p *output.Printer, views []diffView) error {
-	if !p.Human() {
-		var ids []string
-		for _, v := range views {
-			for _, d := range v.Differences {
-				ids = append(ids, d.ID)
-			}
-		}
-		if p.Format == output.FormatName && len(ids) == 0 {
-			return nil
-		}
-		return p.Value(strings.Join(ids, "\n"), struct {
-			Items []diffView `json:"items"`
-		}{views})
-	}
-	results := output.NewTable("CLASS", "RESULT", "DIGESTS", "AS OF")
-	found := output.NewTable("CLASS", "KIND", "ID", "PROBLEM")
+	var ids []string
+	var desc output.Fields
+	results := desc.Table("CLASS", "RESULT", "DIGESTS", "AS OF")
+	found := desc.Table("CLASS", "KIND", "ID", "PROBLEM")
 	for _, v := range views {
 		result, point := "equal", "the same change"
 		if !v.Equal {
@@ -164,10 +150,14 @@ func printDiff(p *output.Printer, views []diffView) error {
 		results.Add(v.Class, result, digests, point)
 		for _, d := range v.Differences {
 			found.Add(v.Class, d.Kind, d.ID, d.Problem)
+			ids = append(ids, d.ID)
 		}
 		if v.More {
 			found.Add(v.Class, output.Text(""), output.Text(""), "and more")
 		}
 	}
-	return cmp.Or(p.Table(results), p.Append(found))
+	if p.Format == output.FormatName && len(ids) == 0 {
+		return nil
+	}
+	return p.Items(ids, views, desc)
 }

@@ -54,12 +54,7 @@ func planMigration(ctx context.Context, s *cli.Session, req *pb.PlanMigrationReq
 	if err != nil {
 		return err
 	}
-	if s.Out.Human() {
-		err = printMigrationPlan(s.Out, plan, req.GetOptions())
-	} else {
-		err = s.Out.Object(plan.GetTarget(), plan)
-	}
-	if err != nil {
+	if err := printMigrationPlan(s.Out, plan, req.GetOptions()); err != nil {
 		return err
 	}
 	if n := len(plan.GetBlockers()); n > 0 {
@@ -80,9 +75,6 @@ const pauseMaxDefault = "2s"
 func printMigrationPlan(
 	p *output.Printer, plan *pb.PlanMigrationResponse, o *pb.MigrationOptions,
 ) error {
-	if err := printBlockers(p, plan.GetBlockers()); err != nil {
-		return err
-	}
 	pauseMax := pauseMaxDefault
 	if o.GetPauseMax() != nil {
 		pauseMax = output.ProtoDuration(o.GetPauseMax())
@@ -100,51 +92,40 @@ func printMigrationPlan(
 			about(output.ProtoDuration(plan.GetPause())), pauseMax)
 	}
 	addGates(&desc, plan.GetGates())
-	if err := p.Print(desc); err != nil {
-		return err
+	if len(plan.GetBlockers()) == 0 || p.Wide() { // the steps would scroll blockers off the screen
+		desc.Append(stepsText(plan), output.Text(planSummary(plan)))
 	}
-	if len(plan.GetBlockers()) > 0 && !p.Wide() {
-		return nil // the steps would scroll the blockers off the screen
-	}
-	if err := printSteps(p, plan); err != nil {
-		return err
-	}
-	return p.Text("\n" + planSummary(plan))
+	return p.Result(plan.GetTarget(), plan, titledList("BLOCKED by", plan.GetBlockers()), desc)
 }
 
-func printBlockers(p *output.Printer, blockers []string) error {
-	if len(blockers) == 0 {
-		return nil
+// titledList returns a title with one indented line for each item, or nothing without items.
+func titledList(title string, items []string) output.Text {
+	if len(items) == 0 {
+		return ""
 	}
-	lines := []string{"BLOCKED by:"}
-	for _, b := range blockers {
-		lines = append(lines, "  "+output.Safe(b))
-	}
-	return p.Text(strings.Join(lines, "\n") + "\n")
+	return output.Text(title + ":\n  " + strings.Join(cli.TextsOf(items, output.Safe), "\n  "))
 }
 
-func printSteps(p *output.Printer, plan *pb.PlanMigrationResponse) error {
+func stepsText(plan *pb.PlanMigrationResponse) output.Text {
 	if len(plan.GetSteps()) == 0 {
-		return nil
+		return ""
 	}
-	if err := p.Text("\nSteps:"); err != nil {
-		return err
-	}
+	lines := []string{"Steps:"}
 	switched := make(map[pb.Class]bool)
 	undo, since := "", 0 // the current undo text, and the first step that it applies to
 	for i, step := range plan.GetSteps() {
-		notices := "nothing"
+		effect := "nothing"
 		switch class := step.GetClass(); {
 		case !isSwitchStep(step):
 		case switched[class]:
-			notices = "none"
+			effect = "none"
 		default:
 			switched[class] = true
-			notices = fmt.Sprintf("its %s jobs pause for %s, until the class is opened; calls wait "+
+			effect = fmt.Sprintf("its %s jobs pause for %s, until the class is opened; calls wait "+
 				"during the pause and do not fail",
 				cli.ClassText(class), about(output.ProtoDuration(plan.GetPause())))
 		}
-		lines := []string{stepTitle(i+1, step), "     Effect on the tenant: " + notices + "."}
+		lines = append(lines, stepTitle(i+1, step), "     Effect on the tenant: "+effect+".")
 		switch {
 		case step.GetUndo() == "":
 		case step.GetUndo() == undo:
@@ -153,11 +134,8 @@ func printSteps(p *output.Printer, plan *pb.PlanMigrationResponse) error {
 			undo, since = step.GetUndo(), i+1
 			lines = append(lines, "     To undo: "+strings.TrimSuffix(output.Safe(undo), "."))
 		}
-		if err := p.Text(strings.Join(lines, "\n")); err != nil {
-			return err
-		}
 	}
-	return nil
+	return output.Text(strings.Join(lines, "\n"))
 }
 
 // isSwitchStep reports whether a step is part of a class's switch. The first such step pauses the

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 
@@ -84,36 +83,23 @@ that could not be placed.`,
 }
 
 func printPlacement(s *cli.Session, r *pb.ShowPlacementResponse) error {
-	if !s.Out.Human() {
-		names := slices.Compact(cli.TextsOf(r.GetAssignments(), (*pb.Assignment).GetTenant))
-		return s.Out.Object(strings.Join(names, "\n"), r)
-	}
-	if err := output.WriteList(s.Out, cellView(s.App), r.GetCells()); err != nil {
-		return err
-	}
-	table := output.NewTable("TENANT", "CLASS", "CELL", "[EPOCH]", "DEMAND", "[SHARD]", "SINCE")
+	var desc output.Fields
+	desc.Append(output.TableOf(cellView(s.App), r.GetCells()))
+	table := desc.Table("TENANT", "CLASS", "CELL", "[EPOCH]", "DEMAND", "[SHARD]", "SINCE")
 	for _, as := range r.GetAssignments() {
 		table.Add(as.GetTenant(), output.Enum(as.GetClass(), "CLASS_"), as.GetCell(), as.GetEpoch(),
 			cli.LoadText(as.GetDemand()), shardText(as.GetHand()), s.Age(as.GetSince()))
 	}
-	err := s.Out.Append(table)
-	if err != nil || len(r.GetUnplaced()) == 0 {
-		return err
+	if unplaced := r.GetUnplaced(); len(unplaced) > 0 && s.Out.Human() {
+		defer s.HintCommand("placement explain", unplaced[0], display.Switch("now"))
+		desc.Textf("Unplaced tenants: %s", output.Safe(cli.CommaList(unplaced)))
 	}
-	if err := s.Out.Text(""); err != nil {
-		return err
-	}
-	s.HintCommand("placement explain", r.GetUnplaced()[0], display.Switch("now"))
-	return s.Out.Text(fmt.Sprintf("Unplaced tenants: %s",
-		output.Safe(strings.Join(r.GetUnplaced(), ", "))))
+	names := slices.Compact(cli.TextsOf(r.GetAssignments(), (*pb.Assignment).GetTenant))
+	return s.Out.Result(strings.Join(names, "\n"), r, desc)
 }
 
-func shardText(hand []int32) string {
-	parts := make([]string, len(hand))
-	for i, g := range hand {
-		parts[i] = strconv.Itoa(int(g))
-	}
-	return output.Safe(strings.Join(parts, ","))
+func shardText(groups []int32) string {
+	return strings.Join(cli.TextsOf(groups, func(g int32) string { return fmt.Sprint(g) }), ",")
 }
 
 func placementPlanCommand(a *cli.App) *cobra.Command {
@@ -130,10 +116,7 @@ plan.`,
 			if err != nil {
 				return err
 			}
-			if !s.Out.Human() {
-				return s.Out.Object(tenantsOf(resp.GetPlan()), resp.GetPlan())
-			}
-			if len(resp.GetPlan().GetDecisions()) > 0 {
+			if s.Out.Human() && len(resp.GetPlan().GetDecisions()) > 0 {
 				s.HintCommand("placement apply", display.Flag("index", resp.GetPlan().GetIndex()))
 			}
 			return printPlan(s, resp.GetPlan())
@@ -150,40 +133,30 @@ func placeOnlyFlag(cmd *cobra.Command, placeOnly *bool) {
 
 // tenantsOf lists a plan's tenants for -o name.
 func tenantsOf(plan *pb.PlacementPlan) string {
-	return strings.Join(cli.TextsOf(plan.GetDecisions(), (*pb.PlacementDecision).GetTenant), "\n")
+	return cli.Lines(plan.GetDecisions(), (*pb.PlacementDecision).GetTenant)
 }
 
 func printPlan(s *cli.Session, plan *pb.PlacementPlan) error {
-	if len(plan.GetDecisions()) == 0 {
-		if err := s.Out.Text("Nothing to place or move."); err != nil {
-			return err
-		}
-	} else if err := printDecisions(s.Out, plan.GetDecisions()); err != nil {
-		return err
-	}
-	table := output.NewTable("WHALE", "CELL", "SHARE", "SIGNAL", "SINCE", "RESULT", "[WHY]")
+	var desc output.Fields
+	addDecisions(&desc, plan.GetDecisions())
+	table := desc.Table("WHALE", "CELL", "SHARE", "SIGNAL", "SINCE", "RESULT", "[WHY]")
 	for _, w := range plan.GetWhales() {
 		table.Add(w.GetTenant(), w.GetCell(), percent(w.GetShare()), w.GetSignal(),
 			s.Age(w.GetSince()), w.GetVerdict(), output.Cut(output.Safe(w.GetText()), 80))
 	}
-	err := s.Out.Append(table)
-	if err != nil {
-		return err
-	}
-	if held := cli.TextsOf(plan.GetHeld(), output.Safe); len(held) > 0 {
-		if err := s.Out.Text("\nDeferred:\n  " + strings.Join(held, "\n  ")); err != nil {
-			return err
-		}
-	}
+	desc.Append(titledList("Deferred", plan.GetHeld()))
 	if before, after := plan.GetImbalanceBefore(), plan.GetImbalanceAfter(); before > 0 {
-		return s.Out.Text(fmt.Sprintf("\nThe fullest cell has %.2f times the average load now, "+
-			"and %.2f times after this plan.", before, after))
+		desc.Textf("The fullest cell has %.2f times the average load now, "+
+			"and %.2f times after this plan.", before, after)
 	}
-	return nil
+	return s.Out.Result(tenantsOf(plan), plan, desc)
 }
 
-func printDecisions(p *output.Printer, decisions []*pb.PlacementDecision) error {
-	table := output.NewTable("TENANT", "FROM", "TO", "REASON", "DEMAND", "BYTES", "[GAIN PER BYTE]",
+func addDecisions(desc *output.Fields, decisions []*pb.PlacementDecision) {
+	if len(decisions) == 0 {
+		desc.Textf("Nothing to place or move.")
+	}
+	table := desc.Table("TENANT", "FROM", "TO", "REASON", "DEMAND", "BYTES", "[GAIN PER BYTE]",
 		"HOW")
 	for _, d := range decisions {
 		how := "immediately"
@@ -197,7 +170,6 @@ func printDecisions(p *output.Printer, decisions []*pb.PlacementDecision) error 
 			cli.LoadText(d.GetDemand()), output.Bytes(d.GetBytes()),
 			strconv.FormatFloat(d.GetGainPerByte(), 'g', 3, 64), how)
 	}
-	return p.Table(table)
 }
 
 func placementApplyCommand(a *cli.App) *cobra.Command {
@@ -227,7 +199,7 @@ assumptions have changed. Without --index, it shows the current plan and asks fo
 					return err
 				}
 				if s.DryRun && !s.Out.Human() {
-					return s.Out.Object(tenantsOf(plan.GetPlan()), plan.GetPlan())
+					return printPlan(s, plan.GetPlan())
 				}
 				if s.Out.Human() && (s.DryRun || !s.Yes) {
 					if err := printPlan(s, plan.GetPlan()); err != nil {
@@ -295,18 +267,12 @@ The exit code is 1 if it finds a problem.`,
 }
 
 func printFindings(p *output.Printer, resp *pb.CheckPlacementResponse) error {
-	if !p.Human() {
-		var kinds []string
-		for _, f := range resp.GetFindings() {
-			kinds = append(kinds, f.GetKind())
-		}
-		return p.Object(strings.Join(kinds, "\n"), resp)
-	}
+	var desc output.Fields
 	if len(resp.GetFindings()) == 0 {
-		return p.Text(fmt.Sprintf("Simulated the loss of each of %d cells and found no problems.",
-			resp.GetCellsTried()))
+		desc.Textf("Simulated the loss of each of %d cells and found no problems.",
+			resp.GetCellsTried())
 	}
-	table := output.NewTable("FAULT", "WHEN", "CELL", "TENANT", "WHY")
+	table := desc.Table("FAULT", "WHEN", "CELL", "TENANT", "WHY")
 	for _, f := range resp.GetFindings() {
 		when := "now"
 		if f.GetLost() != "" {
@@ -314,7 +280,7 @@ func printFindings(p *output.Printer, resp *pb.CheckPlacementResponse) error {
 		}
 		table.Add(f.GetKind(), when, f.GetCell(), f.GetTenant(), f.GetText())
 	}
-	return p.Table(table)
+	return p.Result(cli.Lines(resp.GetFindings(), (*pb.PlacementFinding).GetKind), resp, desc)
 }
 
 func placementExplainCommand(a *cli.App) *cobra.Command {
@@ -341,39 +307,33 @@ how its score was composed. With --now, the decision is recomputed without chang
 }
 
 func printExplained(s *cli.Session, tenant string, r *pb.ExplainPlacementResponse) error {
-	if !s.Out.Human() {
-		return s.Out.Object(tenant, r)
-	}
 	as := r.GetAssignment()
 	var desc output.Fields
 	desc.Line("Tenant", tenant)
 	desc.Line("Cell", as.GetCell())
 	desc.Line("Since", s.TimeWithAge(as.GetSince()))
 	desc.Line("Decided", s.TimeWithAge(r.GetTime()))
-	err := s.Out.Print(desc)
-	if err != nil {
-		return err
-	}
 	if text := strings.TrimRight(r.GetText(), "\n"); text != "" {
-		return s.Out.Text("\n" + output.SafeText(text))
+		desc.Append(output.Text(text))
+	} else {
+		addCandidates(&desc, r.GetDecision())
 	}
-	return printCandidates(s.Out, r.GetDecision())
+	return s.Out.Result(tenant, r, desc)
 }
 
-// printCandidates prints the score table, for a server that sent no text.
-func printCandidates(p *output.Printer, d *pb.PlacementDecision) error {
-	table := output.NewTable("CELL", "SCORE", "REJECTED", "PARTS")
+// addCandidates adds the score table, for a server that sent no text.
+func addCandidates(desc *output.Fields, d *pb.PlacementDecision) {
+	table := desc.Table("CELL", "SCORE", "REJECTED", "PARTS")
 	for _, c := range d.GetCandidates() {
 		parts := make([]string, 0, len(c.GetParts()))
 		for name, n := range c.GetParts() {
 			parts = append(parts, fmt.Sprintf("%s %.3f", output.Safe(name), n))
 		}
-		sort.Strings(parts)
+		slices.Sort(parts)
 		score := output.None
 		if c.GetRejected() == "" {
 			score = fmt.Sprintf("%.3f", c.GetScore())
 		}
 		table.Add(c.GetCell(), score, c.GetRejected(), strings.Join(parts, ", "))
 	}
-	return p.Append(table)
 }

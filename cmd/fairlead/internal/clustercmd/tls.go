@@ -1,9 +1,8 @@
 package clustercmd
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -121,24 +120,20 @@ func makeCA(dir, cluster string, now time.Time) (ca *identity.CA, made bool, err
 }
 
 func printCA(p *output.Printer, dir string, ca *identity.CA) error {
-	print := ca.Fingerprint()
-	if !p.Human() {
-		return p.Value(ca.ClusterID(), struct {
-			Cluster     string `json:"cluster"`
-			Dir         string `json:"dir"`
-			Fingerprint string `json:"fingerprint"`
-			ExpireTime  string `json:"expireTime"`
-		}{ca.ClusterID(), dir, fingerprintText(print), cli.UTCText(ca.Expires())})
-	}
+	fingerprint := fmt.Sprintf("sha256:%x", ca.Fingerprint())
+	result := struct {
+		Cluster     string `json:"cluster"`
+		Dir         string `json:"dir"`
+		Fingerprint string `json:"fingerprint"`
+		ExpireTime  string `json:"expireTime"`
+	}{ca.ClusterID(), dir, fingerprint, cli.UTCText(ca.Expires())}
 	var desc output.Fields
 	desc.Line("Cluster", ca.ClusterID())
 	desc.Line("Authority", filepath.Join(dir, identity.CAFile))
-	desc.Line("Fingerprint", fingerprintText(print))
+	desc.Line("Fingerprint", fingerprint)
 	desc.Line("Expires", cli.UTCText(ca.Expires()))
-	return p.Print(desc)
+	return p.Result(ca.ClusterID(), result, desc)
 }
-
-func fingerprintText(f [sha256.Size]byte) string { return "sha256:" + hex.EncodeToString(f[:]) }
 
 // certFlags are the flags of tls cert.
 type certFlags struct {
@@ -301,16 +296,14 @@ func (f *certFlags) write(ca *identity.CA, issued identity.Issued) error {
 
 func printIdentity(p *output.Printer, dir string, s *identity.Store) error {
 	id := s.Identity()
-	if !p.Human() {
-		return p.Value(id.Name, struct {
-			Cluster    string `json:"cluster"`
-			Role       string `json:"role"`
-			Name       string `json:"name"`
-			Cell       string `json:"cell,omitempty"`
-			Dir        string `json:"dir"`
-			ExpireTime string `json:"expireTime"`
-		}{id.ClusterID, string(id.Role), id.Name, string(id.Cell), dir, cli.UTCText(s.Expires())})
-	}
+	result := struct {
+		Cluster    string `json:"cluster"`
+		Role       string `json:"role"`
+		Name       string `json:"name"`
+		Cell       string `json:"cell,omitempty"`
+		Dir        string `json:"dir"`
+		ExpireTime string `json:"expireTime"`
+	}{id.ClusterID, string(id.Role), id.Name, string(id.Cell), dir, cli.UTCText(s.Expires())}
 	var desc output.Fields
 	desc.Line("Agent", id.Name)
 	desc.Line("Role", string(id.Role))
@@ -318,5 +311,5 @@ func printIdentity(p *output.Printer, dir string, s *identity.Store) error {
 	desc.Line("Cluster", id.ClusterID)
 	desc.Line("Directory", dir)
 	desc.Line("Expires", cli.UTCText(s.Expires()))
-	return p.Print(desc)
+	return p.Result(id.Name, result, desc)
 }

@@ -76,9 +76,10 @@ func (p *page) heading(text string) {
 // table adds rows under a header of comma-separated names. It drops trailing columns that do not
 // fit, because a truncated number would be misread.
 func (p *page) table(header string, rows [][]string) {
-	columns := output.Columns(strings.Split(header, ",")...)
+	columns := strings.Split(header, ",")
 	var b strings.Builder
-	_ = (&output.Printer{Out: &b}).Section(columns, rows) // a builder does not fail
+	table := output.NewTable(columns...).AddRows(rows...)
+	_ = (&output.Printer{Out: &b}).Print(table) // a builder does not fail
 	var lines []string
 	for line := range strings.Lines(b.String()) {
 		lines = append(lines, "  "+strings.TrimRight(line, " \n"))

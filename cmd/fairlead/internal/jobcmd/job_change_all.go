@@ -202,7 +202,7 @@ func changeMatching(ctx context.Context, s *cli.Session, f *bulkFlags, action pb
 	switch {
 	case f.dryRun:
 		s.Notef("Dry run: nothing was changed.")
-		return printBulk(s.Out, w, bulkPart{}, &pb.CountJobsResponse{Jobs: matching})
+		return s.Out.Result("0", &pb.CountJobsResponse{Jobs: matching})
 	case matching == 0 && f.detach:
 		return nil
 	case matching == 0:
@@ -351,12 +351,6 @@ func countJobs(
 }
 
 func printBulk(p *output.Printer, w bulkWork, sum bulkPart, m proto.Message) error {
-	if !p.Human() {
-		return p.Object(cli.Decimal(sum.changed), m)
-	}
-	if _, counted := m.(*pb.CountJobsResponse); counted {
-		return nil // the count was already printed
-	}
 	var desc output.Fields
 	desc.Line(strings.ToUpper(w.done[:1])+w.done[1:], display.Number(sum.changed))
 	if sum.passed > 0 {
@@ -365,7 +359,7 @@ func printBulk(p *output.Printer, w bulkWork, sum bulkPart, m proto.Message) err
 	if sum.refused > 0 {
 		desc.Line("Rejected", display.Number(sum.refused))
 	}
-	return p.Print(desc)
+	return p.Result(cli.Decimal(sum.changed), m, desc)
 }
 
 // liveStates and retriedStates are the default states of cancel and retry.

@@ -194,16 +194,12 @@ func attemptView(a *cli.App) output.View[*pb.Attempt] {
 	})
 }
 
-// printAttempts ends job get with a table of the attempts. The lines above it already describe a
+// addAttempts ends job get with a table of the attempts. The lines above it already describe a
 // single attempt that succeeded or is running.
-func printAttempts(s *cli.Session, j *pb.Job) error {
+func addAttempts(s *cli.Session, desc *output.Fields, j *pb.Job) {
 	all := j.GetAttempts()
 	plain := len(all) == 1 && all[0].GetOutcome() <= pb.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED
-	if len(all) == 0 || plain && !s.Out.Wide() {
-		return nil
+	if len(all) > 0 && (!plain || s.Out.Wide()) {
+		desc.Append(output.TableOf(attemptView(s.App), all))
 	}
-	if err := s.Out.Text(""); err != nil {
-		return err
-	}
-	return output.WriteList(s.Out, attemptView(s.App), all)
 }

@@ -231,15 +231,9 @@ func printRequest(a *cli.App, p *output.Printer, req *pb.SubmitRequest) error {
 func printSubmitted(
 	a *cli.App, p *output.Printer, spec *pb.JobSpec, resp *pb.SubmitResponse,
 ) error {
-	var err error
-	if p.Human() {
-		table := output.NewTable("JOB", "STATE", "DUPLICATE")
-		table.Add(resp.GetJobId(), stateText(resp.GetState()), yesNo(resp.GetDuplicate()))
-		err = p.Table(table)
-	} else {
-		err = p.Object(resp.GetJobId(), resp)
-	}
-	if err != nil {
+	table := output.NewTable("JOB", "STATE", "DUPLICATE")
+	table.Add(resp.GetJobId(), stateText(resp.GetState()), yesNo(resp.GetDuplicate()))
+	if err := p.Result(resp.GetJobId(), resp, table); err != nil {
 		return err
 	}
 	noteExisting(a, spec, resp)

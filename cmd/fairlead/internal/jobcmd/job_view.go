@@ -1,7 +1,6 @@
 package jobcmd
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -69,9 +68,6 @@ func amountsText(amounts map[string]float64) string {
 
 // printJob prints one job in the requested format.
 func printJob(s *cli.Session, j *pb.Job) error {
-	if !s.Out.Human() {
-		return s.Out.Object(j.GetId(), j)
-	}
 	attempts := cli.Decimal(int64(j.GetAttempt()))
 	if j.GetFailedAttempts() > 0 || j.GetLostAttempts() > 0 {
 		attempts += fmt.Sprintf(" (%d failed, %d lost)", j.GetFailedAttempts(), j.GetLostAttempts())
@@ -111,7 +107,8 @@ func printJob(s *cli.Session, j *pb.Job) error {
 		result = "(dropped: the tenant's results exceeded their size limit)"
 	}
 	desc.Line("Result", output.Text(result))
-	return cmp.Or(s.Out.Print(desc), printAttempts(s, j))
+	addAttempts(s, &desc, j)
+	return s.Out.Result(j.GetId(), j, desc)
 }
 
 func addJobDetails(desc *output.Fields, j *pb.Job) {

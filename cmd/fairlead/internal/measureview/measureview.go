@@ -28,15 +28,14 @@ func Tenant(p *output.Printer, m *pb.GetTenantMeasuresResponse) error {
 	if m.Credit != nil {
 		head.Line("Credit", units(m.GetCredit())+" "+m.GetCoverage().GetCostUnit())
 	}
-	blocks := []output.Fields{head}
 	var rows [][]string
 	for _, l := range m.GetLanes() {
-		blocks = append(blocks, laneLines(l))
+		head.Append(laneLines(l))
 		for _, w := range l.GetOperations() {
 			rows = append(rows, workRow(l.GetClass(), w))
 		}
 	}
-	return write(p, blocks, rows)
+	return p.Print(head, workTable(rows))
 }
 
 func laneLines(l *pb.LaneMeasures) (b output.Fields) {
@@ -72,13 +71,12 @@ func Cell(p *output.Printer, m *pb.GetCellMeasuresResponse) error {
 	if p.Wide() {
 		head.Linef("Memory", "%s for %d tenants", output.Bytes(m.GetMemoryBytes()), m.GetTenants())
 	}
-	blocks := []output.Fields{head}
 	var rows [][]string
 	for _, c := range m.GetClasses() {
-		blocks = append(blocks, classLines(c))
+		head.Append(classLines(c))
 		rows = append(rows, workRow(c.GetClass(), c.GetTotal()))
 	}
-	return write(p, blocks, rows)
+	return p.Print(head, workTable(rows))
 }
 
 func classLines(c *pb.ClassMeasures) (b output.Fields) {
@@ -172,20 +170,15 @@ func addWork(b *output.Fields, w *pb.WorkMeasures, s *pb.ShareMeasures) {
 	}
 }
 
-func write(p *output.Printer, blocks []output.Fields, rows [][]string) error {
-	for _, b := range blocks {
-		if err := cmp.Or(p.Print(b), p.Text("")); err != nil {
-			return err
-		}
-	}
+func workTable(rows [][]string) output.Block {
 	if len(rows) == 0 {
-		return p.Text("No job was submitted, started or finished in this window.")
+		return output.Text("No job was submitted, started or finished in this window.")
 	}
-	return p.Section(output.Columns(
+	return output.NewTable(
 		"CLASS", "OPERATION", "STARTED", "WAIT P50", "P95", "P99", "RUN P50", "P99",
 		"SUCCEEDED", "FAILED", "[LOST]", "[EXPIRED]", "[SUBMITTED]", "[WAIT MAX]", "[COST]",
 		"[ESTIMATE ERROR]",
-	), rows)
+	).AddRows(rows...)
 }
 
 func workRow(class pb.Class, w *pb.WorkMeasures) []string {

@@ -1,11 +1,11 @@
 package output
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
+	"github.com/fairlead/fairlead/cell/text/display"
 )
 
 // Text is a value whose layout is kept. An empty one leaves a table's cell blank, and one with
@@ -22,11 +22,17 @@ func format(value any) string {
 }
 
 // Fields collects the human-readable forms of an object: its row in a list, and its description.
-// A description has named lines, of which the empty ones are omitted, and then tables.
+// A description has named lines, of which the empty ones are omitted, and then blocks.
 type Fields struct {
 	columns, row []string
 	lines        []Pair
-	tables       []*Table
+	blocks       []Block
+}
+
+// Block is a part of a description: a [Text], a [*Table] or further [Fields]. A blank line separates
+// two blocks, and an empty one is omitted.
+type Block interface {
+	render(wide bool) string
 }
 
 // Add adds a field to both the row and the description.
@@ -53,73 +59,39 @@ func (f *Fields) Linef(name, format string, args ...any) {
 
 // Table adds a table to the description. It is omitted if it gets no rows.
 func (f *Fields) Table(columns ...string) *Table {
-	t := NewTable(columns...)
-	f.tables = append(f.tables, t)
+	t := &Table{columns: columns, omitEmpty: true}
+	f.Append(t)
 	return t
 }
 
-// Table collects the rows of a table.
-type Table struct {
-	ShowEmpty bool // print the header in a description even without rows
+// Append adds blocks to the description.
+func (f *Fields) Append(blocks ...Block) { f.blocks = append(f.blocks, blocks...) }
 
-	columns []Column
-	rows    [][]string
-}
+// Textf adds a formatted paragraph to the description.
+func (f *Fields) Textf(format string, args ...any) { f.Append(Text(fmt.Sprintf(format, args...))) }
 
-// NewTable returns an empty table. A column in brackets is shown only with -o wide.
-func NewTable(columns ...string) *Table { return &Table{columns: Columns(columns...)} }
-
-// Add adds a row, which must have a value for each column.
-func (t *Table) Add(values ...any) {
-	row := make([]string, len(values))
-	for i, value := range values {
-		row[i] = format(value)
-	}
-	t.rows = append(t.rows, row)
-}
-
-// Truncate replaces the rows after the first n with one that counts them.
-func (t *Table) Truncate(n int) {
-	if more := len(t.rows) - n; more > 0 {
-		last := make([]string, len(t.columns))
-		last[0] = fmt.Sprintf("(%d more)", more)
-		t.rows = append(t.rows[:n], last)
-	}
-}
-
-// Table prints a table, even if it has no rows.
-func (p *Printer) Table(t *Table) error { return p.Section(t.columns, t.rows) }
-
-// Append prints each table that has rows, after a blank line.
-func (p *Printer) Append(tables ...*Table) error {
-	for _, t := range tables {
-		if len(t.rows) == 0 && !t.ShowEmpty {
+func (f Fields) render(wide bool) string {
+	var rows [][]string
+	for _, pair := range f.lines {
+		if pair.Value == "" || pair.Value == None {
 			continue
 		}
-		if err := cmp.Or(p.Text(""), p.Table(t)); err != nil {
-			return err
+		key := pair.Key + ":"
+		for line := range strings.SplitSeq(pair.Value, "\n") {
+			rows = append(rows, []string{key, display.Line(strings.ReplaceAll(line, "\t", "    "))})
+			key = ""
 		}
 	}
-	return nil
-}
-
-// Print prints a description.
-func (p *Printer) Print(f Fields) error {
-	return cmp.Or(p.Describe(f.lines), p.Append(f.tables...))
-}
-
-// Result prints m in a machine-readable format, or else its description.
-func (p *Printer) Result(name string, m proto.Message, f Fields) error {
-	if !p.Human() {
-		return p.Object(name, m)
+	parts := []string{align(rows)}
+	for _, b := range f.blocks {
+		parts = append(parts, b.render(wide))
 	}
-	return p.Print(f)
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "\n")
 }
 
-// Resultf prints m in a machine-readable format, or else a formatted sentence.
-func (p *Printer) Resultf(name string, m proto.Message, format string, args ...any) error {
-	if !p.Human() {
-		return p.Object(name, m)
+func (t Text) render(bool) string {
+	if t == "" {
+		return ""
 	}
-	return p.Text(fmt.Sprintf(format, args...))
+	return display.Block(string(t)) + "\n"
 }

@@ -277,7 +277,11 @@ func TestUntrustedTextIsEscaped(t *testing.T) {
 	}
 	var b bytes.Buffer
 	p := output.Printer{Out: &b, Format: output.FormatTable}
-	if err := p.Describe([]output.Pair{{Key: "A", Value: "x\n\ty\r"}, {Key: "None", Value: "-"}, {Key: "Long", Value: "z"}}); err != nil {
+	var f output.Fields
+	f.Line("A", output.Text("x\n\ty\r"))
+	f.Line("None", "-")
+	f.Line("Long", "z")
+	if err := p.Print(f); err != nil {
 		t.Fatal(err)
 	}
 	if want := "A:     x\n           y\\x0d\nLong:  z\n"; b.String() != want {

@@ -11,21 +11,6 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 )
 
-// Column is one column of a table.
-type Column struct {
-	Name string
-	Wide bool // only with -o wide
-}
-
-// Columns returns columns by their names. A name in brackets is shown only with -o wide.
-func Columns(names ...string) []Column {
-	columns := make([]Column, len(names))
-	for i, name := range names {
-		columns[i] = Column{Name: strings.Trim(name, "[]"), Wide: strings.HasPrefix(name, "[")}
-	}
-	return columns
-}
-
 // Printer prints results to Out. It is not safe for concurrent use.
 type Printer struct {
 	Out    io.Writer
@@ -41,23 +26,19 @@ func (p *Printer) Human() bool { return p.Format == FormatTable || p.Format == F
 // Object prints one object in a machine-readable format: its name, if it has one, or the whole
 // object as JSON or YAML. If [Printer.Human] is true, the caller must print the object itself.
 func (p *Printer) Object(name string, m proto.Message) error {
-	switch p.Format {
-	case FormatName:
-		if name == "" {
-			return nil
-		}
-		return p.write([]byte(name + "\n"))
-	case FormatYAML, FormatJSON:
-		b, err := AppendMessage(nil, m, "", false)
-		if err != nil {
-			return err
-		}
-		return p.Document(b)
-	case FormatTable, FormatWide:
+	switch {
+	case p.Human():
 		panic("output: Object is for machines, and " + string(p.Format) + " is not")
-	default:
-		panic("output: no format " + string(p.Format))
+	case p.Format == FormatName && name == "":
+		return nil
+	case p.Format == FormatName:
+		return p.Text(name)
 	}
+	b, err := AppendMessage(nil, m, "", false)
+	if err != nil {
+		return err
+	}
+	return p.Document(b)
 }
 
 // Line prints m as one line of JSON, or as one document of a YAML stream. It is for repeated
@@ -108,30 +89,8 @@ func (p *Printer) write(b []byte) error {
 	return nil
 }
 
-// Section prints one of several tables in a result, even if it has no rows.
-func (p *Printer) Section(columns []Column, rows [][]string) error {
-	return writeTable(p.Out, picked{columns, pick(columns, p.Wide())}, rows, true)
-}
-
 // Pair is a line of a description.
 type Pair struct{ Key, Value string }
-
-// Describe prints one pair per line with the values aligned, including each line of a multi-line
-// value. It omits pairs whose value is empty or [None].
-func (p *Printer) Describe(pairs []Pair) error {
-	var rows [][]string
-	for _, pair := range pairs {
-		if pair.Value == "" || pair.Value == None {
-			continue
-		}
-		key := pair.Key + ":"
-		for line := range strings.SplitSeq(pair.Value, "\n") {
-			rows = append(rows, []string{key, display.Line(strings.ReplaceAll(line, "\t", "    "))})
-			key = ""
-		}
-	}
-	return align(p.Out, rows)
-}
 
 // Text prints one or more lines. In human-readable formats it escapes invisible characters.
 func (p *Printer) Text(line string) error {
@@ -139,4 +98,53 @@ func (p *Printer) Text(line string) error {
 		line = display.Block(line)
 	}
 	return p.write([]byte(line + "\n"))
+}
+
+// Table prints a table.
+func (p *Printer) Table(t *Table) error { return p.Print(t) }
+
+// Print prints blocks in human-readable form.
+func (p *Printer) Print(blocks ...Block) error {
+	return p.write([]byte(Fields{blocks: blocks}.render(p.Wide())))
+}
+
+// Result prints v in a machine-readable format, or else the blocks. v is an API message or another
+// value with a JSON form.
+func (p *Printer) Result(name string, v any, blocks ...Block) error {
+	if p.Human() {
+		return p.Print(blocks...)
+	}
+	if m, ok := v.(proto.Message); ok {
+		return p.Object(name, m)
+	}
+	return p.Value(name, v)
+}
+
+// Resultf is [Printer.Result] for one formatted sentence.
+func (p *Printer) Resultf(name string, v any, format string, args ...any) error {
+	return p.Result(name, v, Text(fmt.Sprintf(format, args...)))
+}
+
+// Items is [Printer.Result] for a list of values that are not API messages.
+func (p *Printer) Items(names []string, items any, blocks ...Block) error {
+	return p.Result(strings.Join(names, "\n"), map[string]any{"items": items}, blocks...)
+}
+
+// Format is an output format.
+type Format string
+
+// The formats.
+const (
+	FormatTable Format = "table" // aligned columns for people
+	FormatWide  Format = "wide"  // the same with every column
+	FormatJSON  Format = "json"  // one object, or {"items": [...]}
+	FormatYAML  Format = "yaml"  // the same as YAML
+	FormatName  Format = "name"  // only ids, one per line, for use as other commands' arguments
+)
+
+// Formats lists the formats by name.
+func Formats() []string {
+	return []string{
+		string(FormatTable), string(FormatWide), string(FormatJSON), string(FormatYAML), string(FormatName),
+	}
 }

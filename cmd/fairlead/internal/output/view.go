@@ -1,8 +1,6 @@
 package output
 
 import (
-	"strings"
-
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -39,20 +37,29 @@ type List[T proto.Message] struct {
 // listWriter is the part of a list that does not depend on the type of its items.
 type listWriter struct {
 	p       *Printer
-	columns picked
 	started bool
-	yaml    []byte // buffered, because YAML needs the whole list
+	pending []byte // encoded, but not yet written
 }
 
 // NewList returns a list that p prints according to view.
 func NewList[T proto.Message](p *Printer, view View[T]) *List[T] {
+	return &List[T]{listWriter{p: p}, view}
+}
+
+// TableOf returns a table with a row for each item.
+func TableOf[T proto.Message](view View[T], items []T) *Table {
 	var none T
 	var header Fields
-	if empty, ok := none.ProtoReflect().New().Interface().(T); ok && p.Human() {
+	if empty, ok := none.ProtoReflect().New().Interface().(T); ok {
 		view.Fields(empty, &header)
 	}
-	columns := Columns(header.columns...)
-	return &List[T]{listWriter{p: p, columns: picked{columns, pick(columns, p.Wide())}}, view}
+	table := NewTable(header.columns...)
+	for _, item := range items {
+		var f Fields
+		view.Fields(item, &f)
+		table.AddRows(f.row)
+	}
+	return table
 }
 
 // WriteList prints a complete list.
@@ -66,89 +73,62 @@ func WriteList[T proto.Message](p *Printer, view View[T], items []T) error {
 
 // Add writes items. Each call's rows are aligned among themselves.
 func (l *List[T]) Add(items ...T) error {
-	entries := make([]listItem, len(items))
-	for i, item := range items {
-		var f Fields
-		if l.p.Human() {
-			l.view.Fields(item, &f)
-		}
-		entries[i] = listItem{item, l.view.Name(item), f.row}
-	}
-	return l.add(entries)
-}
-
-type listItem struct {
-	message proto.Message
-	name    string
-	row     []string
-}
-
-func (l *listWriter) add(items []listItem) error {
-	if len(items) == 0 {
-		return nil
-	}
-	switch l.p.Format {
-	case FormatName:
-		var b strings.Builder
-		for _, item := range items {
-			b.WriteString(item.name + "\n")
-		}
-		return l.p.write([]byte(b.String()))
-	case FormatJSON, FormatYAML:
-		return l.addJSON(items)
-	case FormatTable, FormatWide:
-		rows := make([][]string, len(items))
-		for i, item := range items {
-			rows[i] = item.row
-		}
-		first := !l.started
+	if l.p.Human() && len(items) > 0 {
+		table := TableOf(l.view, items)
+		table.omitHeader = l.started
 		l.started = true
-		return writeTable(l.p.Out, l.columns, rows, first)
-	default:
-		panic("output: no format " + string(l.p.Format))
+		return l.p.Print(table)
 	}
-}
-
-func (l *listWriter) addJSON(items []listItem) error {
-	var b []byte
 	for _, item := range items {
-		if l.started {
-			b = append(b, ',')
-		} else {
-			b = append(b, "{\n  \"items\": ["...)
-		}
-		l.started = true
-		b = append(b, "\n    "...)
-		var err error
-		if b, err = AppendMessage(b, item.message, "    ", false); err != nil {
+		if err := l.encode(l.view.Name(item), item); err != nil {
 			return err
 		}
 	}
-	if l.p.Format == FormatYAML {
-		l.yaml = append(l.yaml, b...)
-		return nil
-	}
-	return l.p.write(display.JSON(b))
+	return l.flush()
 }
 
 // Close ends the list. It must be called once, after the last Add, when nothing failed.
-func (l *listWriter) Close() error {
-	switch l.p.Format {
-	case FormatJSON:
-		if !l.started {
-			return l.p.write([]byte("{\n  \"items\": []\n}\n"))
-		}
-		return l.p.write([]byte("\n  ]\n}\n"))
-	case FormatYAML:
-		if !l.started {
-			return l.p.Document([]byte(`{"items": []}`))
-		}
-		return l.p.Document(append(l.yaml, "]}"...))
-	case FormatTable, FormatWide:
-		if !l.started {
-			return writeTable(l.p.Out, l.columns, nil, true)
-		}
-	case FormatName:
+func (l *List[T]) Close() error {
+	if l.p.Human() && !l.started {
+		return l.p.Print(TableOf(l.view, nil))
 	}
-	return nil
+	return l.end()
+}
+
+// encode adds an item to the pending text of a machine-readable list.
+func (l *listWriter) encode(name string, m proto.Message) (err error) {
+	if l.p.Format == FormatName {
+		l.pending = append(l.pending, name+"\n"...)
+		return nil
+	}
+	prefix := ","
+	if !l.started {
+		prefix = "{\n  \"items\": ["
+	}
+	l.started = true
+	l.pending, err = AppendMessage(append(l.pending, prefix+"\n    "...), m, "    ", false)
+	return err
+}
+
+func (l *listWriter) flush() error {
+	if l.p.Format == FormatYAML { // the conversion needs the whole list
+		return nil
+	}
+	text := l.pending
+	l.pending = nil
+	if l.p.Format == FormatJSON {
+		text = display.JSON(text)
+	}
+	return l.p.write(text)
+}
+
+func (l *listWriter) end() error {
+	switch {
+	case l.p.Human(), l.p.Format == FormatName:
+		return nil
+	case l.started:
+		return l.p.Document(append(l.pending, "\n  ]\n}"...))
+	default:
+		return l.p.Document([]byte("{\n  \"items\": []\n}"))
+	}
 }

@@ -138,41 +138,21 @@ func (a Allocation) Print(p *output.Printer) error {
 	if a.OfferedOps != nil {
 		demand += ", " + a.OfferedOps.Short() + " operations/s"
 	}
-	if err := p.Describe([]output.Pair{
-		{Key: "Capacity", Value: a.Capacity.Short() + per},
-		{Key: "Demand", Value: demand},
-		{Key: "Deficit", Value: a.Deficit.Short()},
-		{Key: "Reserved", Value: a.Reserved.Short()},
-		{Key: "Borrow pool", Value: a.BorrowPool.Short()},
-		{Key: "Idle", Value: a.Idle.Short()},
-		{Key: "Shortage", Value: a.Shortage()},
-	}); err != nil {
-		return err
+	var desc output.Fields
+	desc.Line("Capacity", a.Capacity.Short()+per)
+	desc.Line("Demand", demand)
+	desc.Line("Deficit", a.Deficit.Short())
+	desc.Line("Reserved", a.Reserved.Short())
+	desc.Line("Borrow pool", a.BorrowPool.Short())
+	desc.Line("Idle", a.Idle.Short())
+	desc.Line("Shortage", a.Shortage())
+	desc.Table("TENANT", output.WideIf(len(a.Organizations) == 0, "ORGANIZATION"), "DEMAND",
+		"RESERVATION", "[LIMIT]", "WEIGHT", "FIRST PASS", "FINAL", "BORROWED", "SHORT", "[LIMITED]",
+		"OPS/S").AddRows(a.rows()...)
+	if a.Comparison != nil {
+		desc.Append(a.Comparison.table(a))
 	}
-	if err := p.Text(""); err != nil {
-		return err
-	}
-	if err := p.Section(a.columns(), a.rows()); err != nil {
-		return err
-	}
-	return a.Comparison.print(p, a)
-}
-
-func (a Allocation) columns() []output.Column {
-	return []output.Column{
-		{Name: "TENANT"},
-		{Name: "ORGANIZATION", Wide: len(a.Organizations) == 0},
-		{Name: "DEMAND"},
-		{Name: "RESERVATION"},
-		{Name: "LIMIT", Wide: true},
-		{Name: "WEIGHT"},
-		{Name: "FIRST PASS"},
-		{Name: "FINAL"},
-		{Name: "BORROWED"},
-		{Name: "SHORT"},
-		{Name: "LIMITED", Wide: true},
-		{Name: "OPS/S"},
-	}
+	return p.Print(desc)
 }
 
 func (a Allocation) rows() [][]string {

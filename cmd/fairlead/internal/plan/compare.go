@@ -62,25 +62,17 @@ func (in Input) Compare(a *Allocation, operations Micro) error {
 	return nil
 }
 
-// print prints the comparison next to the allocation.
-func (c *Comparison) print(p *output.Printer, a Allocation) error {
-	if c == nil {
-		return nil
-	}
-	if err := p.Text(""); err != nil {
-		return err
-	}
+// table shows the comparison next to the allocation.
+func (c *Comparison) table(a Allocation) *output.Table {
 	name := "EQUAL REQUESTS"
 	if c.Operations != nil {
 		name = c.Operations.Short() + " OPS/S EACH"
 	}
-	var rows [][]string
+	table := output.NewTable("TENANT", "PLANNED", "HARD SPLIT", "MAX-MIN", name)
 	var hard, maxmin Micro
 	for i, t := range c.Tenants {
-		rows = append(rows, []string{
-			output.Safe(t.Name), a.Tenants[i].Final.Short(), t.HardSplit.Short(), t.MaxMin.Short(),
-			orNone(t.EqualRequests, output.None),
-		})
+		table.Add(t.Name, a.Tenants[i].Final.Short(), t.HardSplit.Short(), t.MaxMin.Short(),
+			orNone(t.EqualRequests, output.None))
 		hard += t.HardSplit
 		maxmin += t.MaxMin
 	}
@@ -88,8 +80,6 @@ func (c *Comparison) print(p *output.Printer, a Allocation) error {
 	if c.EqualRequests != nil && *c.EqualRequests > a.Capacity {
 		asked += " of " + a.Capacity.Short()
 	}
-	rows = append(rows, []string{"(total)", a.Given.Short(), hard.Short(), maxmin.Short(), asked})
-	return p.Section([]output.Column{
-		{Name: "TENANT"}, {Name: "PLANNED"}, {Name: "HARD SPLIT"}, {Name: "MAX-MIN"}, {Name: name},
-	}, rows)
+	table.Add("(total)", a.Given.Short(), hard.Short(), maxmin.Short(), asked)
+	return table
 }

@@ -35,9 +35,7 @@ type Flight struct {
 func NewFlights(offered Micro, times []time.Duration, running int64) (Flights, error) {
 	const most = int64(microMax) / cell.Unit
 	if running < 0 || running > most {
-		return Flights{}, cell.Invalidf("cap",
-			"use 0 for no "+
-				"limit",
+		return Flights{}, cell.Invalidf("cap", "use 0 for no limit",
 			"is %d, outside 0 to %d", running, most)
 	}
 	f := Flights{Offered: offered, Cap: running}
@@ -61,19 +59,14 @@ func NewFlights(offered Micro, times []time.Duration, running int64) (Flights, e
 
 // Print prints the results in human-readable form.
 func (f Flights) Print(p *output.Printer) error {
-	columns := []output.Column{
-		{Name: "TIME"},
-		{Name: "IN FLIGHT"},
-		{Name: fmt.Sprintf("UNDER A CAP OF %d", f.Cap), Wide: f.Cap == 0},
-		{Name: "STARTS/S"},
-	}
-	var rows [][]string
+	capped := output.WideIf(f.Cap == 0, fmt.Sprintf("UNDER A CAP OF %d", f.Cap))
+	table := output.NewTable("TIME", "IN FLIGHT", capped, "STARTS/S")
 	for _, x := range f.Items {
 		started := x.Started.Short()
 		if x.Started < f.Offered {
 			started += " of " + f.Offered.Short()
 		}
-		rows = append(rows, []string{x.Time, x.InFlight.Short(), x.Held.Short(), started})
+		table.Add(x.Time, x.InFlight.Short(), x.Held.Short(), started)
 	}
-	return p.Section(columns, rows)
+	return p.Print(table)
 }

@@ -80,39 +80,23 @@ func (i Isolation) Print(p *output.Printer) error {
 	if i.Shards != nil {
 		shards = strconv.FormatUint(*i.Shards, 10)
 	}
-	pairs := []output.Pair{
-		{Key: "Workers", Value: strconv.Itoa(i.Workers)},
-		{Key: "Shard size", Value: fmt.Sprintf("%d per tenant", i.Hand)},
-		{Key: "Distinct shards", Value: shards},
-	}
+	var desc output.Fields
+	desc.Line("Workers", i.Workers)
+	desc.Linef("Shard size", "%d per tenant", i.Hand)
+	desc.Line("Distinct shards", shards)
 	if i.Stuck != nil {
-		pairs = append(pairs, output.Pair{
-			Key: "Stuck", Value: fmt.Sprintf("%s behind %d heavy tenants", oneIn(*i.Stuck), i.Heavy),
-		})
+		desc.Linef("Stuck", "%s behind %d heavy tenants", oneIn(*i.Stuck), i.Heavy)
 	}
-	if err := p.Describe(pairs); err != nil {
-		return err
-	}
-	if err := p.Text(""); err != nil {
-		return err
-	}
-	columns := []output.Column{
-		{Name: "SHARED WITH ANOTHER"},
-		{Name: "CHANCE"},
-		{Name: "OR MORE"},
-		{Name: "TENANTS", Wide: i.Overlap[0].Tenants == nil},
-	}
-	var rows [][]string
+	table := desc.Table("SHARED WITH ANOTHER", "CHANCE", "OR MORE",
+		output.WideIf(i.Overlap[0].Tenants == nil, "TENANTS"))
 	for _, s := range i.Overlap {
 		tenants := output.None
 		if s.Tenants != nil {
 			tenants = fmt.Sprintf("%.4g", *s.Tenants)
 		}
-		rows = append(rows, []string{
-			fmt.Sprintf("%d of %d", s.Workers, i.Hand), oneIn(s.Chance), oneIn(s.OrMore), tenants,
-		})
+		table.Add(fmt.Sprintf("%d of %d", s.Workers, i.Hand), oneIn(s.Chance), oneIn(s.OrMore), tenants)
 	}
-	return p.Section(columns, rows)
+	return p.Print(desc)
 }
 
 // oneIn formats a chance as a percentage, or as "1 in N" if it is small.

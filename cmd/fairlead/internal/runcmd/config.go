@@ -68,8 +68,8 @@ normally give as flags through the environment, such as FAIRLEAD_AGENT_NAME for 
 			if err != nil {
 				return err
 			}
-			if missing := c.Worker.Missing(nil); l.Uses("worker") && len(missing) > 0 {
-				for _, f := range missing {
+			if l.Uses("worker") {
+				for _, f := range c.Worker.Missing(nil) {
 					a.Notef("Note: for the worker command, %s", f)
 				}
 			}
@@ -101,14 +101,10 @@ func warnOfVariables(a *cli.App) {
 		known = append(known, k.Env())
 	}
 	sections := config.SectionVariables()
-	valid := make(map[string]bool)
-	for _, name := range known {
-		valid[name] = true
-	}
 	for _, pair := range os.Environ() {
 		name, _, _ := strings.Cut(pair, "=")
 		isSection := slices.ContainsFunc(sections, func(s setting.Key) bool { return s.Env() == name })
-		if !strings.HasPrefix(name, setting.EnvPrefix+"_") || valid[name] || isSection {
+		if !strings.HasPrefix(name, setting.EnvPrefix+"_") || slices.Contains(known, name) || isSection {
 			continue
 		}
 		hint := ""
@@ -156,13 +152,7 @@ func printSettings(a *cli.App, p *output.Printer, l *config.Loaded) error {
 		keys = append(keys, v.Key)
 		table.Add(v.Key, cmp.Or(v.Effective, v.Value), v.Source)
 	}
-	var err error
-	if p.Human() {
-		err = p.Table(table)
-	} else {
-		err = p.Value(strings.Join(keys, "\n"), map[string]any{"items": views})
-	}
-	if err != nil {
+	if err := p.Items(keys, views, table); err != nil {
 		return err
 	}
 	if l.File == "" {

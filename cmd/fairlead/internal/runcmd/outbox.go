@@ -200,25 +200,19 @@ func printOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 		return outboxProblem(l, table, err)
 	}
 	var tenants []string
-	var rows [][]string
+	rows := output.NewTable("TENANT", "STATE", "ROWS", "OLDEST", "ERROR")
 	for _, b := range backlogs {
 		tenants = append(tenants, output.Safe(b.Tenant))
-		rows = append(rows, []string{
-			output.Safe(b.Tenant), b.State, cli.Decimal(b.Rows),
-			output.Duration(max(0, a.Now().Sub(b.Oldest))), output.Message(b.Error),
-		})
+		rows.Add(b.Tenant, output.Text(b.State), b.Rows,
+			output.Duration(max(0, a.Now().Sub(b.Oldest))), output.Message(b.Error))
 	}
 	p := a.Printer(l)
-	if !p.Human() {
-		slices.Sort(tenants)
-		names := strings.Join(slices.Compact(tenants), "\n")
-		return p.Value(names, map[string]any{"items": backlogs})
-	}
-	if len(rows) == 0 {
+	if p.Human() && len(backlogs) == 0 {
 		a.Notef("All rows have been submitted.")
 		return nil
 	}
-	return p.Section(output.Columns("TENANT", "STATE", "ROWS", "OLDEST", "ERROR"), rows)
+	slices.Sort(tenants)
+	return p.Items(slices.Compact(tenants), backlogs, rows)
 }
 
 func outboxProblem(l *config.Loaded, table *outbox.Table, err error) error {

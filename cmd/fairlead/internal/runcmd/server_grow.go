@@ -87,12 +87,8 @@ func growServer(a *cli.App, cmd *cobra.Command, f *growFlags) error {
 			display.Flag("agent", g.ControlAgent+"=control"),
 			display.Flag("agent", g.CellAgent+"=cell/"+g.Cell)))
 	}
-	p := a.Printer(l)
-	if !p.Human() {
-		return p.Value(g.ControlAgent+"\n"+g.CellAgent, g)
-	}
-	return p.Section(output.Columns("AGENT", "ROLE", "CELL", "DIRECTORY"), [][]string{
-		{g.ControlAgent, "control", output.None, output.Safe(g.ControlDir)},
-		{g.CellAgent, "cell", g.Cell, output.Safe(g.CellDir)},
-	})
+	table := output.NewTable("AGENT", "ROLE", "CELL", "DIRECTORY")
+	table.Add(g.ControlAgent, "control", "", g.ControlDir)
+	table.Add(g.CellAgent, "cell", g.Cell, g.CellDir)
+	return a.Printer(l).Result(g.ControlAgent+"\n"+g.CellAgent, g, table)
 }

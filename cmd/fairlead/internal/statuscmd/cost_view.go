@@ -35,11 +35,11 @@ func printCost(a *cli.App, format string, byPlan bool, r *pb.GetCostReportRespon
 		}
 		rows = append(rows, costRow(name, l, decimals))
 	}
-	columns := output.Columns(
+	columns := []string{
 		"TENANT", "ORGANIZATION", "PLAN", "DIRECT", "RETRIED", "RESERVED", "SHARED", "TOTAL",
 		"RANGE BY RULE",
 		"[SLOT HOURS]", "[JOBS]", "ON TIME", "PER ON-TIME JOB",
-	)
+	}
 	rows = append(rows, costRow("(all)", r.GetTotal(), decimals))
 	// The first three columns name a line. Drop those that a report by plan or without plans lacks.
 	drop := func(from, to int) {
@@ -59,10 +59,8 @@ func printCost(a *cli.App, format string, byPlan bool, r *pb.GetCostReportRespon
 		}
 		drop(0, 2)
 	}
-	if err := p.Section(columns, rows); err != nil {
-		return err
-	}
-	return p.Text("\n" + strings.Join(costNotes(r), "\n"))
+	notes := output.Text(strings.Join(costNotes(r), "\n"))
+	return p.Print(output.NewTable(columns...).AddRows(rows...), notes)
 }
 
 func costRow(name string, l *pb.CostLine, decimals int) []string {

@@ -3,6 +3,7 @@ package statuscmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // statusOfCells prints a row for each cell, repeatedly if every is positive. It returns an error if
@@ -49,34 +52,28 @@ func addProblems(statuses []cli.CellStatus, o *pb.GetOverviewResponse) {
 
 func printCellStatuses(p *output.Printer, statuses []cli.CellStatus, repeating bool) error {
 	if p.Human() {
-		rows := make([][]string, len(statuses))
-		for i, l := range statuses {
-			rows[i] = l.Row()
+		table := output.NewTable("CELL", "READY", "OLDEST WAIT", "RUNNING", "SLOTS", "WORKERS",
+			"FAILED IN 10M", "REJECTED IN 10M", "STATE")
+		for _, l := range statuses {
+			table.Add(cellRow(l)...)
 		}
-		return p.Section(output.Columns(
-			"CELL", "READY", "OLDEST WAIT", "RUNNING", "SLOTS", "WORKERS", "FAILED IN 10M",
-			"REJECTED IN 10M", "STATE",
-		), rows)
+		return p.Print(table)
 	}
-	list := output.NewList(p, output.View[*pb.GetStatusResponse]{
-		Name: (*pb.GetStatusResponse).GetCell,
-	})
+	var responses []*pb.GetStatusResponse
 	for _, l := range statuses {
-		if l.Status == nil {
-			continue
+		if l.Status != nil {
+			responses = append(responses, l.Status)
 		}
-		add := func() error { return list.Add(l.Status) }
-		if repeating && p.Format != output.FormatName {
-			add = func() error { return p.Line(l.Status) }
-		}
-		if err := add(); err != nil {
+	}
+	if !repeating || p.Format == output.FormatName {
+		return output.WriteList(p, output.NewView((*pb.GetStatusResponse).GetCell, nil), responses)
+	}
+	for _, st := range responses {
+		if err := p.Line(st); err != nil {
 			return err
 		}
 	}
-	if repeating {
-		return nil
-	}
-	return list.Close()
+	return nil
 }
 
 // busiest returns the cell to examine next: one that is down, or else the one whose oldest job has
@@ -111,4 +108,60 @@ func unreachableCells(statuses []cli.CellStatus) error {
 	}
 	return failure.New(failure.Unreachable, "no status from "+strings.Join(names, ", ")).
 		Fix("check the replicas with: " + display.Command("cell get", names[0]))
+}
+
+// cellRow returns a cell's row in the status table.
+func cellRow(l cli.CellStatus) []any {
+	name, ready := l.Cell.GetName(), l.Status.GetJobs().GetReady()
+	if l.Status == nil {
+		return []any{name, "", "", "", "", "", "", "", cellState(l)}
+	}
+	var running, slots, workers, failed, rejected int64
+	for _, w := range l.Status.GetWorkers() {
+		if !w.GetGone() {
+			running, slots, workers = running+cli.RunningJobs(l.Status, w), slots+w.GetSlots(), workers+1
+		}
+	}
+	for _, f := range l.Status.GetFailures() {
+		failed += f.GetCount()
+	}
+	for _, r := range l.Status.GetRefusals() {
+		if r.GetBy() == "cell" { // a gateway's rejections belong to no single cell
+			rejected += r.GetCount()
+		}
+	}
+	oldest := output.None
+	if lanes := l.Status.GetLanes(); len(lanes) > 0 && lanes[0].GetOldestWait() != nil {
+		oldest = output.ProtoDuration(lanes[0].GetOldestWait()) + " (" + output.Safe(lanes[0].GetTenant()) + ")"
+	}
+	return []any{name, ready, oldest, running, slots, workers, failed, rejected, cellState(l)}
+}
+
+// cellState summarizes a cell's most important condition in a few words.
+func cellState(l cli.CellStatus) string {
+	reachable := len(l.Cell.GetVoters()) - len(l.Cell.GetSilentVoters())
+	few := ""
+	if reachable < int(l.Cell.GetReplicas()) {
+		few = fmt.Sprintf("%d of %d replicas are up", reachable, l.Cell.GetReplicas())
+	}
+	switch why := rejection.From(l.Err).GetMessage(); {
+	case l.Cell.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING:
+		return "forming"
+	case l.Cell.GetAbandonTime() != nil:
+		return "abandoned"
+	case l.Status == nil && l.Cell.GetLeader() == "":
+		return strings.TrimSuffix("DOWN: no leader, "+few, ", ")
+	case l.Status == nil && why == "":
+		return "NO RESPONSE"
+	case l.Status == nil:
+		return "NO RESPONSE: " + output.Cut(output.Safe(why), 100)
+	case l.Status.GetDisk().GetFull():
+		return "DISK FULL"
+	case few != "":
+		return few
+	case len(l.Problems) > 0:
+		return cli.PhaseText(l.Cell) + ": " + problem.Titles(l.Problems)
+	default:
+		return cli.PhaseText(l.Cell)
+	}
 }

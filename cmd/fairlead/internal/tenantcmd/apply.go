@@ -122,7 +122,7 @@ func applyManifest(ctx context.Context, s *cli.Session, paths []string, prune bo
 	for _, c := range resp.GetChanges() {
 		names = append(names, c.GetKind()+"/"+c.GetId())
 	}
-	return s.Out.Result(strings.Join(names, "\n"), resp, output.Fields{})
+	return s.Out.Result(strings.Join(names, "\n"), resp)
 }
 
 func noteWarnings(a *cli.App, warnings []string) {

@@ -139,8 +139,8 @@ func addSettingSources(f *output.Fields, m planMember) {
 	values := make(map[string]string)
 	maps.Copy(values, m.GetInherited())
 	maps.Copy(values, m.GetOverrides())
-	table := f.Table("SETTING", "FROM", "VALUE")
-	table.ShowEmpty = true
+	table := output.NewTable("SETTING", "FROM", "VALUE")
+	f.Append(table)
 	for _, row := range settingRows(values) {
 		from := "plan " + m.GetPlan()
 		if m.GetOverrides()[row[0]] != "" {

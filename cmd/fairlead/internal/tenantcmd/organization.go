@@ -131,19 +131,20 @@ shares of them follow demand.`,
 			if err != nil {
 				return err
 			}
-			err = organizationView(a).Print(s.Out, resp.GetOrganization())
-			if err != nil || !s.Out.Human() {
-				return err
+			var desc output.Fields
+			if s.Out.Human() {
+				organizationView(a).Fields(resp.GetOrganization(), &desc)
+				addOrganizationCells(s, &desc, resp)
 			}
-			return printOrganizationCells(s, resp)
+			return s.Out.Result(resp.GetOrganization().GetId(), resp.GetOrganization(), desc)
 		},
 	})
 }
 
-func printOrganizationCells(s *cli.Session, r *pb.GetOrganizationResponse) error {
+func addOrganizationCells(s *cli.Session, desc *output.Fields, r *pb.GetOrganizationResponse) {
 	unit := s.ShareUnit("", r.GetOrganization())
 	round := func(f float64) float64 { return math.Round(f*100) / 100 }
-	table := output.NewTable("CELL", "TENANTS", "UNFINISHED JOBS", "USED", "LIMIT", "RESERVATION")
+	table := desc.Table("CELL", "TENANTS", "UNFINISHED JOBS", "USED", "LIMIT", "RESERVATION")
 	add := func(name string, c *pb.OrganizationCell) {
 		jobs, used, limit := cli.Decimal(c.GetJobs()), cli.NumberText(round(c.GetUsed())), output.None
 		if c.GetSilent() && c != r.GetTotal() {
@@ -161,7 +162,6 @@ func printOrganizationCells(s *cli.Session, r *pb.GetOrganizationResponse) error
 	if len(r.GetCells()) > 1 {
 		add("(all)", r.GetTotal())
 	}
-	return s.Out.Append(table)
 }
 
 func organizationListCommand(a *cli.App) *cobra.Command {

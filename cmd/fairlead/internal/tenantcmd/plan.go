@@ -177,8 +177,8 @@ func planView(a *cli.App, activity *pb.ListPlanMeasuresResponse) output.View[*pb
 		if activity != nil {
 			addActivity(f, activity, p.GetId())
 		}
-		settings := f.Table("SETTING", "VALUE")
-		settings.ShowEmpty = true
+		settings := output.NewTable("SETTING", "VALUE")
+		f.Append(settings)
 		var all []string
 		for _, row := range settingRows(p.GetSettings()) {
 			settings.Add(row[0], row[1])

@@ -3,7 +3,6 @@ package tenantcmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
@@ -146,19 +145,18 @@ func printTrial(s *cli.Session, r *trialResult) error {
 		s.Notef("Not tested, because the flight recorder lacks the data: %s.",
 			strings.Join(r.Untried, ", "))
 	}
-	if !s.Out.Human() {
-		text, err := json.MarshalIndent(r, "", "  ")
-		if err != nil {
-			return err
-		}
-		return s.Out.Document(text)
+	if s.Out.Format == output.FormatName { // a trial has no name
+		s.Out.Format = output.FormatJSON
 	}
-	hit := r.Hit
-	if more := len(hit) - trialRowsShown; more > 0 && !s.Out.Wide() {
+	hit, delays := r.Hit, r.Delayed
+	if s.Out.Format == output.FormatTable {
+		hit, delays = hit[:min(len(hit), trialRowsShown)], delays[:min(len(delays), trialRowsShown)]
+	}
+	if more := len(r.Hit) - len(hit); more > 0 {
 		defer s.Notef("Use -o wide to list %d more tenants.", more)
-		hit = hit[:trialRowsShown]
 	}
-	table := output.NewTable("TENANT", "JOBS", "REJECTED", "OVERFLOWED", "BY", "FIRST", "LAST")
+	var desc output.Fields
+	table := desc.Table("TENANT", "JOBS", "REJECTED", "OVERFLOWED", "BY", "FIRST", "LAST")
 	for _, o := range hit {
 		var limits []string
 		for _, name := range slices.Sorted(maps.Keys(o.Limits)) {
@@ -167,19 +165,12 @@ func printTrial(s *cli.Session, r *trialResult) error {
 		table.Add(string(o.Tenant), o.Jobs, o.Refused, o.Sidelined, strings.Join(limits, ", "),
 			cli.UTCText(o.First), cli.UTCText(o.Last))
 	}
-	return cmp.Or(s.Out.Text(trialSummary(r)), s.Out.Append(table), printDelays(s.Out, r.Delayed))
-}
-
-func printDelays(p *output.Printer, delays []trial.Delay) error {
-	if !p.Wide() {
-		delays = delays[:min(len(delays), trialRowsShown)]
-	}
-	table := output.NewTable("TENANT", "BUDGETED JOBS", "DELAYED", "LONGEST WAIT", "NEVER STARTED")
+	table = desc.Table("TENANT", "BUDGETED JOBS", "DELAYED", "LONGEST WAIT", "NEVER STARTED")
 	for _, d := range delays {
 		longest := time.Duration(d.LongestSeconds) * time.Second
 		table.Add(string(d.Tenant), d.Jobs, d.Delayed, cell.FormatDuration(longest), d.Stuck)
 	}
-	return p.Append(table)
+	return s.Out.Result("", r, output.Text(trialSummary(r)), desc)
 }
 
 func trialSummary(r *trialResult) string {

@@ -161,9 +161,9 @@ func printReceipt(p *output.Printer, d *pb.Deletion) error {
 	if n := d.GetCellsWithout(); n > 0 {
 		desc.Line("Cells without its data", n)
 	}
-	places := desc.Table("WHERE", "STAGE", "JOBS", "IDEMPOTENCY KEYS", "OBJECTS", "SIZE",
+	places := output.NewTable("WHERE", "STAGE", "JOBS", "IDEMPOTENCY KEYS", "OBJECTS", "SIZE",
 		"LAST FILE REMOVED", "REPLICAS")
-	places.ShowEmpty = true
+	desc.Append(places)
 	for _, place := range d.GetPlaces() {
 		where := cli.CellOrControl(place.GetCell())
 		places.Add(placeRow(place)...)

@@ -63,11 +63,8 @@ func explainTenant(ctx context.Context, s *cli.Session, id string, over time.Dur
 	if err != nil {
 		return err
 	}
-	if !s.Out.Human() {
-		return s.Out.Object(id, first)
-	}
-	if over == 0 {
-		return printTenantExplanation(s.App, s.Out, first, nil)
+	if over == 0 || !s.Out.Human() {
+		return s.Out.Result(id, first, describeShare(s.App, first, nil))
 	}
 	if cause := client.Pause(ctx, over); cause != nil {
 		return cause
@@ -76,11 +73,11 @@ func explainTenant(ctx context.Context, s *cli.Session, id string, over time.Dur
 	if err != nil {
 		return err
 	}
-	return printTenantExplanation(s.App, s.Out, second, first)
+	return s.Out.Print(describeShare(s.App, second, first))
 }
 
-// printTenantExplanation prints x. before is an earlier sample of the same tenant, or nil.
-func printTenantExplanation(a *cli.App, p *output.Printer, x, before *pb.ExplainTenantResponse) error {
+// describeShare describes x. before is an earlier sample of the same tenant, or nil.
+func describeShare(a *cli.App, x, before *pb.ExplainTenantResponse) output.Fields {
 	t := x.GetTenant()
 	unit := cli.UnitOf(x.GetCostUnit())
 	var desc output.Fields
@@ -122,19 +119,13 @@ func printTenantExplanation(a *cli.App, p *output.Printer, x, before *pb.Explain
 		desc.Line("Start rate max", startsText(s)+"; "+next)
 	}
 	addLaneShares(a, &desc, x, before)
-	if err := p.Print(desc); err != nil {
-		return err
-	}
 	for _, l := range x.GetLanes() {
-		if l.GetMessage() == "" {
-			continue
-		}
-		if err := p.Text(fmt.Sprintf("\nThe next %s job is waiting: %s", cli.ClassText(l.GetClass()),
-			output.Safe(l.GetMessage()))); err != nil {
-			return err
+		if l.GetMessage() != "" {
+			desc.Textf("The next %s job is waiting: %s", cli.ClassText(l.GetClass()),
+				output.Safe(l.GetMessage()))
 		}
 	}
-	return nil
+	return desc
 }
 
 // exhaustedText says for how long a limit is exhausted, or returns "" if it is not.

@@ -1,4 +1,4 @@
-package cli
+package statuscmd
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -18,7 +19,7 @@ func TestStateOfCell(t *testing.T) {
 	}
 	refusal := rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Message: "no leader is elected"})
 	full := &fairleadv1.GetStatusResponse{Disk: &fairleadv1.DiskStatus{Full: true}}
-	for want, l := range map[string]CellStatus{
+	for want, l := range map[string]cli.CellStatus{
 		"open":                              {Cell: of("a-1"), Status: &fairleadv1.GetStatusResponse{}},
 		"2 of 3 replicas are up":            {Cell: of("a-1", "a-2"), Status: &fairleadv1.GetStatusResponse{}},
 		"DISK FULL":                         {Cell: of("a-1", "a-2"), Status: full},
@@ -32,7 +33,7 @@ func TestStateOfCell(t *testing.T) {
 			Problems: []fairleadv1.ProblemKind{fairleadv1.ProblemKind_PROBLEM_KIND_FAILING_JOBS},
 		},
 	} {
-		if got := l.state(); got != want {
+		if got := cellState(l); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

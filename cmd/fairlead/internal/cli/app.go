@@ -56,19 +56,20 @@ type App struct {
 	Cmd  *cobra.Command
 	Args []string
 	Arg  string // the first argument, or ""
-	// DryRun, Yes and Limit are the values of the flags that a [Spec] adds.
+	// DryRun, Yes, Limit and Cell are the values of the flags that a [Spec] adds.
 	DryRun, Yes bool
 	Limit       int
+	Cell        string
 }
 
 // New returns an App that uses the streams of this process.
 func New(version string) *App {
-	talks := term.IsTerminal(int(os.Stderr.Fd()))
+	interactive := term.IsTerminal(int(os.Stderr.Fd()))
 	return &App{
 		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
-		Interactive:   talks,
+		Interactive:   interactive,
 		OutIsTerminal: term.IsTerminal(int(os.Stdout.Fd())),
-		color:         talks && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
+		color:         interactive && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
 		Now:           time.Now,
 		Version:       version,
 		OnForcedExit:  new(atomic.Pointer[func()]),

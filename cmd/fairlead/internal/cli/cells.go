@@ -1,13 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
-	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -20,6 +19,14 @@ import (
 // ForTenant returns a context whose calls act for a tenant.
 func ForTenant(ctx context.Context, tenant cell.TenantID) context.Context {
 	return WithHeader(ctx, wire.HeaderTenant, cell.EscapeID(string(tenant)))
+}
+
+// ForCell returns a context whose calls go to a cell. The empty name means the only cell.
+func ForCell(ctx context.Context, name string) context.Context {
+	if name == "" {
+		return ctx
+	}
+	return WithHeader(ctx, wire.HeaderCell, name)
 }
 
 // PhaseText formats a cell's phase.
@@ -61,49 +68,11 @@ func WithHeader(ctx context.Context, name, value string) context.Context {
 	return ctx
 }
 
-// tenantResponse is a response about one tenant.
-type tenantResponse interface {
-	proto.Message
-	GetTenant() string
-}
-
-// QueryTenant makes a call about one tenant and prints the response, using show for human-readable
-// formats. If args names a tenant, it uses an operator's API key. Otherwise it queries the API
-// key's own tenant.
-func QueryTenant[Resp tenantResponse](
-	a *App, cmd *cobra.Command, args []string,
-	ask func(context.Context, *Session) (Resp, error), show func(*output.Printer, Resp) error,
-) error {
-	ctx, r := cmd.Context(), RoleTenant
-	if len(args) > 0 {
-		if err := CheckTenant("TENANT", args[0]); err != nil {
-			return err
-		}
-		ctx, r = ForTenant(ctx, cell.TenantID(args[0])), RoleAdmin
-	}
-	s, err := a.Connect(cmd, r)
-	if err != nil {
-		return err
-	}
-	m, err := ask(ctx, s)
-	switch {
-	case rejection.From(err).GetReason() == rejection.ReasonTenantMissing:
-		return failure.Usagef("specify a tenant: "+cmd.CommandPath()+" acme",
-			"the API key does not belong to a tenant")
-	case err != nil:
-		return err
-	case !s.Out.Human():
-		return s.Out.Object(m.GetTenant(), m)
-	}
-	return show(s.Out, m)
-}
-
 // Defaults and limits for status queries.
 const (
 	LanesDefault  = 20
 	LanesMax      = 500
 	WatchInterval = 2 * time.Second
-	WatchMin      = 10 * time.Millisecond // a shorter interval would only add load to the cell
 )
 
 // Limits for querying all cells.
@@ -128,28 +97,26 @@ type CellStatus struct {
 }
 
 // CellStatuses requests the status of all cells concurrently.
-func (a *App) CellStatuses(ctx context.Context, s *Session) ([]CellStatus, error) {
+func (s *Session) CellStatuses(ctx context.Context) ([]CellStatus, error) {
 	list, err := Call(ctx, s, "list cells", s.Cells.ListCells, &pb.ListCellsRequest{})
 	if err != nil {
 		return nil, err
 	}
 	statuses := make([]CellStatus, len(list.GetCells()))
-	semaphore := make(chan struct{}, cellConcurrency)
-	var calls sync.WaitGroup
+	var calls errgroup.Group
+	calls.SetLimit(cellConcurrency)
 	for i, c := range list.GetCells() {
 		statuses[i].Cell = c
 		if c.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING || c.GetAbandonTime() != nil {
 			continue // the cell has no leader to ask
 		}
-		calls.Go(func() {
-			semaphore <- struct{}{}
-			defer func() { <-semaphore }()
+		calls.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, CellTimeout)
 			defer cancel()
-			ctx = WithHeader(ctx, wire.HeaderCell, c.GetName())
+			ctx = ForCell(ctx, c.GetName())
 			statuses[i].Status, statuses[i].Err = s.Status.GetStatus(ctx, &pb.GetStatusRequest{LanesMax: 1})
+			return nil
 		})
 	}
-	calls.Wait()
-	return statuses, context.Cause(ctx)
+	return statuses, cmp.Or(calls.Wait(), context.Cause(ctx))
 }

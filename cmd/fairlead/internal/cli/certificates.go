@@ -16,11 +16,11 @@ const (
 )
 
 // CheckCertificates warns about agent certificates that expire soon. It ignores errors.
-func (a *App) CheckCertificates(ctx context.Context, s *Session) {
+func (s *Session) CheckCertificates(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, certificateTimeout)
 	defer cancel()
 	if resp, err := s.Cluster.ListMembers(ctx, &pb.ListMembersRequest{}); err == nil {
-		a.WarnExpiring(resp.GetMembers())
+		s.WarnExpiring(resp.GetMembers())
 	}
 }
 

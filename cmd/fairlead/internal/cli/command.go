@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
@@ -24,31 +24,6 @@ func CellFlag(cmd *cobra.Command, name *string, usage string) {
 	cmd.Flags().StringVar(name, "cell", "", usage)
 }
 
-// CheckCell validates --cell if it was given.
-func CheckCell(cmd *cobra.Command, name string) error {
-	if !cmd.Flags().Changed("cell") {
-		return nil
-	}
-	_, err := cell.ParseCellID("--cell", name)
-	return err
-}
-
-// OptionalArgument accepts zero arguments or one with the given name.
-func OptionalArgument(name string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return nil
-		}
-		return Arguments(false, name)(cmd, args)
-	}
-}
-
-// CheckTenant validates the id of a tenant or an organization.
-func CheckTenant(field, id string) error {
-	_, err := cell.ParseTenantID(field, id)
-	return err
-}
-
 // IfSet returns a pointer to value if the flag was given, and nil otherwise.
 func IfSet[T any](cmd *cobra.Command, flag string, value T) *T {
 	if !cmd.Flags().Changed(flag) {
@@ -57,9 +32,9 @@ func IfSet[T any](cmd *cobra.Command, flag string, value T) *T {
 	return &value
 }
 
-// MissingFlag returns the usage error for a required flag.
-func MissingFlag(name, remedy string) error {
-	return failure.Usagef(remedy+": --"+name, "--%s is missing", name)
+// SetOr returns value if the flag was given, and otherwise fallback.
+func SetOr[T any](cmd *cobra.Command, flag string, value, fallback T) T {
+	return *cmp.Or(IfSet(cmd, flag, value), &fallback)
 }
 
 // Group returns a command that only has subcommands.

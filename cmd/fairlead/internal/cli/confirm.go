@@ -5,16 +5,9 @@ import (
 	"context"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
-
-// YesFlag adds --yes to a destructive command.
-func YesFlag(cmd *cobra.Command, yes *bool) {
-	cmd.Flags().BoolVar(yes, "yes", false, "do not ask for confirmation")
-}
 
 // Confirm asks the user to confirm a destructive action. It returns nil if --yes was given or the
 // answer is yes. Without a terminal, it returns a usage error.

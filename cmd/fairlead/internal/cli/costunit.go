@@ -11,7 +11,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // CostUnit is the unit in which a cell's costs are displayed.
@@ -20,10 +19,7 @@ type CostUnit struct{ Name string }
 // UnitOf returns the unit named in a response. Earlier releases send no name, and their costs are
 // slot time.
 func UnitOf(name string) CostUnit {
-	if name == "" {
-		name = cell.UnitSlotSeconds
-	}
-	return CostUnit{output.Safe(name)}
+	return CostUnit{output.Safe(cmp.Or(name, cell.UnitSlotSeconds))}
 }
 
 // Text formats a cost in micro-units: slot time as a duration, and any other unit as a number.
@@ -69,10 +65,7 @@ func (s *Session) cellStatuses(ctx context.Context) func(string) *pb.GetStatusRe
 		if _, ok := known[name]; !ok {
 			ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 			defer cancel()
-			if name != "" {
-				ctx = WithHeader(ctx, wire.HeaderCell, name)
-			}
-			known[name], _ = s.Status.GetStatus(ctx, &pb.GetStatusRequest{LanesMax: 1})
+			known[name], _ = s.Status.GetStatus(ForCell(ctx, name), &pb.GetStatusRequest{LanesMax: 1})
 		}
 		return known[name]
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,13 +11,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/document"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
 // ValueError describes an invalid flag value and how to fix it.
@@ -246,20 +245,6 @@ func (v *LabelsValue) Set(s string) error {
 	return nil
 }
 
-// Bind binds flags to configuration keys.
-func Bind(flags *pflag.FlagSet, keys map[string]string) {
-	for name, key := range keys {
-		config.BindFlag(flags.Lookup(name), key)
-	}
-}
-
-// BindSection binds flags to the keys of the same names in a configuration section.
-func BindSection(flags *pflag.FlagSet, section string, names ...string) {
-	for _, name := range names {
-		config.BindFlag(flags.Lookup(name), section+"."+name)
-	}
-}
-
 // AddTenantFlag adds --tenant to a group of commands that act on a tenant's work.
 func (a *App) AddTenantFlag(cmd *cobra.Command) *cobra.Command {
 	cmd.PersistentFlags().Var(&a.Tenant, "tenant",
@@ -275,48 +260,18 @@ func Must(err error) {
 	}
 }
 
-// Arguments checks that a command's arguments are valid UTF-8 and that there is one for each name.
-// If more is set, it allows additional arguments.
-func Arguments(more bool, names ...string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		help := "usage: " + strings.TrimSuffix(cmd.UseLine(), " [flags]")
-		switch {
-		case len(args) < len(names):
-			return failure.Usagef(help, "%s requires %s", cmd.CommandPath(),
-				strings.Join(names[len(args):], " and "))
-		case len(args) > len(names) && !more:
-			if len(names) == 0 {
-				return failure.Usagef(help, "%s takes no arguments, but got %.40q", cmd.CommandPath(),
-					args[0])
-			}
-			return failure.Usagef(help, "%s got an unexpected argument: %.40q", cmd.CommandPath(),
-				args[len(names)])
-		}
-		return UTF8Arguments(cmd, args)
-	}
-}
+// tenantValue is a flag that takes a tenant id. It rejects an empty id, because an unset shell
+// variable would otherwise select the API key's own tenant.
+type tenantValue struct{ ID string }
 
-// Exclusive returns a usage error if more than one of the flags was given.
-func Exclusive(cmd *cobra.Command, flags ...string) error {
-	var both []string
-	for _, name := range flags {
-		if cmd.Flags().Changed(name) {
-			both = append(both, "--"+name)
-		}
-	}
-	if len(both) < 2 {
-		return nil
-	}
-	return failure.Usagef("specify only one of them", "%s cannot be combined",
-		strings.Join(both, " and "))
-}
+func (v *tenantValue) Type() string   { return "tenant" }
+func (v *tenantValue) String() string { return v.ID }
 
-// UTF8Arguments rejects arguments that are not valid UTF-8, which the API cannot represent.
-func UTF8Arguments(_ *cobra.Command, args []string) error {
-	for _, arg := range args {
-		if !utf8.ValidString(arg) {
-			return failure.Usagef("use UTF-8", "the argument %.40q is not UTF-8", arg)
-		}
+func (v *tenantValue) Set(s string) error {
+	id, err := cell.ParseTenantID("", s)
+	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
+		return BadValue("it "+fe.Problem, fe.Remedy)
 	}
+	v.ID = string(id)
 	return nil
 }

@@ -2,14 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -87,15 +85,11 @@ const (
 )
 
 // Dial returns a session without sending a request.
-func (a *App) Dial(l *config.Loaded, r role) (*Session, error) { return a.dialCell(l, r, "") }
-
-// dialCell is like Dial, but for calls to one cell.
-func (a *App) dialCell(l *config.Loaded, r role, cellName string) (*Session, error) {
+func (a *App) Dial(l *config.Loaded, r role) (*Session, error) {
 	id, err := a.ResolveTarget(l, r)
 	if err != nil {
 		return nil, err
 	}
-	id.Cell = cellName
 	a.NoteAddress(l, id)
 	return a.DialTarget(l, id)
 }
@@ -113,32 +107,33 @@ func (a *App) DialTarget(l *config.Loaded, id Target) (*Session, error) {
 			Doing: "use the address " + id.Addr, Addr: id.Addr, Identity: id.KeyName, Err: err,
 		}
 	}
+	hc, url := conn.HTTP, conn.URL
 	opts := append(conn.Options, connect.WithInterceptors(userAgent("fairlead/"+a.Version)))
 	return &Session{
-		Jobs:          fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, opts...),
-		Bulks:         fairleadv1connect.NewBulkServiceClient(conn.HTTP, conn.URL, opts...),
-		CrossTenant:   fairleadv1connect.NewCrossTenantServiceClient(conn.HTTP, conn.URL, opts...),
-		Batches:       fairleadv1connect.NewBatchServiceClient(conn.HTTP, conn.URL, opts...),
-		Schedules:     fairleadv1connect.NewScheduleServiceClient(conn.HTTP, conn.URL, opts...),
-		Organizations: fairleadv1connect.NewOrganizationServiceClient(conn.HTTP, conn.URL, opts...),
-		Tenants:       fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...),
-		Deletions:     fairleadv1connect.NewDeletionServiceClient(conn.HTTP, conn.URL, opts...),
-		Plans:         fairleadv1connect.NewPlanServiceClient(conn.HTTP, conn.URL, opts...),
-		Budgets:       fairleadv1connect.NewBudgetServiceClient(conn.HTTP, conn.URL, opts...),
-		Keys:          fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, opts...),
-		Status:        fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, opts...),
-		Measures:      fairleadv1connect.NewMeasureServiceClient(conn.HTTP, conn.URL, opts...),
-		Usage:         fairleadv1connect.NewUsageServiceClient(conn.HTTP, conn.URL, opts...),
-		Incidents:     fairleadv1connect.NewIncidentServiceClient(conn.HTTP, conn.URL, opts...),
-		History:       fairleadv1connect.NewHistoryServiceClient(conn.HTTP, conn.URL, opts...),
-		Cluster:       fairleadv1connect.NewClusterServiceClient(conn.HTTP, conn.URL, opts...),
-		Cells:         fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, opts...),
-		Placement:     fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, opts...),
-		Audit:         fairleadv1connect.NewAuditServiceClient(conn.HTTP, conn.URL, opts...),
-		Backups:       fairleadv1connect.NewBackupServiceClient(conn.HTTP, conn.URL, opts...),
-		Restores:      fairleadv1connect.NewRestoreServiceClient(conn.HTTP, conn.URL, opts...),
-		Migrations:    fairleadv1connect.NewMigrationServiceClient(conn.HTTP, conn.URL, opts...),
-		Contracts:     fairleadv1connect.NewContractServiceClient(conn.HTTP, conn.URL, opts...),
+		Jobs:          fairleadv1connect.NewJobServiceClient(hc, url, opts...),
+		Bulks:         fairleadv1connect.NewBulkServiceClient(hc, url, opts...),
+		CrossTenant:   fairleadv1connect.NewCrossTenantServiceClient(hc, url, opts...),
+		Batches:       fairleadv1connect.NewBatchServiceClient(hc, url, opts...),
+		Schedules:     fairleadv1connect.NewScheduleServiceClient(hc, url, opts...),
+		Organizations: fairleadv1connect.NewOrganizationServiceClient(hc, url, opts...),
+		Tenants:       fairleadv1connect.NewTenantServiceClient(hc, url, opts...),
+		Deletions:     fairleadv1connect.NewDeletionServiceClient(hc, url, opts...),
+		Plans:         fairleadv1connect.NewPlanServiceClient(hc, url, opts...),
+		Budgets:       fairleadv1connect.NewBudgetServiceClient(hc, url, opts...),
+		Keys:          fairleadv1connect.NewKeyServiceClient(hc, url, opts...),
+		Status:        fairleadv1connect.NewStatusServiceClient(hc, url, opts...),
+		Measures:      fairleadv1connect.NewMeasureServiceClient(hc, url, opts...),
+		Usage:         fairleadv1connect.NewUsageServiceClient(hc, url, opts...),
+		Incidents:     fairleadv1connect.NewIncidentServiceClient(hc, url, opts...),
+		History:       fairleadv1connect.NewHistoryServiceClient(hc, url, opts...),
+		Cluster:       fairleadv1connect.NewClusterServiceClient(hc, url, opts...),
+		Cells:         fairleadv1connect.NewCellServiceClient(hc, url, opts...),
+		Placement:     fairleadv1connect.NewPlacementServiceClient(hc, url, opts...),
+		Audit:         fairleadv1connect.NewAuditServiceClient(hc, url, opts...),
+		Backups:       fairleadv1connect.NewBackupServiceClient(hc, url, opts...),
+		Restores:      fairleadv1connect.NewRestoreServiceClient(hc, url, opts...),
+		Migrations:    fairleadv1connect.NewMigrationServiceClient(hc, url, opts...),
+		Contracts:     fairleadv1connect.NewContractServiceClient(hc, url, opts...),
 		Config:        l,
 		Conn:          conn,
 		Target:        id,
@@ -220,30 +215,15 @@ func (a *App) Connect(cmd *cobra.Command, r role) (*Session, error) {
 	return s, err
 }
 
-// tenantValue is a flag that takes a tenant id. It rejects an empty id, because an unset shell
-// variable would otherwise select the API key's own tenant.
-type tenantValue struct{ ID string }
-
-func (v *tenantValue) Type() string   { return "tenant" }
-func (v *tenantValue) String() string { return v.ID }
-
-func (v *tenantValue) Set(s string) error {
-	id, err := cell.ParseTenantID("", s)
-	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
-		return BadValue("it "+fe.Problem, fe.Remedy)
-	}
-	v.ID = string(id)
-	return nil
-}
-
 // ConnectCell is like Connect, but for calls to one cell. An empty cellName means the only cell.
 func (a *App) ConnectCell(cmd *cobra.Command, r role, cellName string) (*Session, error) {
-	if err := CheckCell(cmd, cellName); err != nil {
+	if err := CheckGiven(cmd, "cell", CheckCellName); err != nil {
 		return nil, err
 	}
-	l, err := a.Load(cmd)
-	if err != nil {
-		return nil, err
+	s, err := a.Connect(cmd, r)
+	if err != nil || cellName == "" {
+		return s, err
 	}
-	return a.dialCell(l, r, cellName)
+	s.Target.Cell = cellName
+	return a.DialTarget(s.Config, s.Target)
 }

@@ -31,3 +31,17 @@ func SettingFlags(flags *pflag.FlagSet, section string) func(key, usage string) 
 		config.BindFlag(flags.Lookup(name), path)
 	}
 }
+
+// Bind binds flags to configuration keys.
+func Bind(flags *pflag.FlagSet, keys map[string]string) {
+	for name, key := range keys {
+		config.BindFlag(flags.Lookup(name), key)
+	}
+}
+
+// BindSection binds flags to the keys of the same names in a configuration section.
+func BindSection(flags *pflag.FlagSet, section string, names ...string) {
+	for _, name := range names {
+		config.BindFlag(flags.Lookup(name), section+"."+name)
+	}
+}

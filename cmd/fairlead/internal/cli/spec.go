@@ -1,11 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // Spec declares a command.
@@ -19,12 +24,16 @@ type Spec struct {
 	Complete             cobra.CompletionFunc // completes the arguments
 
 	DryRun     string // the help of --dry-run, or empty for no such flag
+	Cell       string // the help of --cell, or empty for no such flag
 	Yes, Limit bool   // add --yes and --limit
+
+	// Flags adds the other flags. It is optional.
+	Flags func(*cobra.Command)
 
 	// Check validates the input before connecting, so that bad input is a usage error even if the
 	// server is down. It is optional.
 	Check Handler
-	// Run is the action of an [App.AdminCommand] or an [App.TenantCommand].
+	// Run is the action of a command that calls the server, such as an [App.AdminCommand].
 	Run Action
 	// RunE replaces Run in a command that needs no server or chooses how to connect.
 	RunE Handler
@@ -48,6 +57,25 @@ func (a *App) TenantCommand(spec Spec) *cobra.Command {
 	return a.Command(spec)
 }
 
+// CellCommand is like [App.AdminCommand], but its calls go to the cell of --cell.
+func (a *App) CellCommand(spec Spec) *cobra.Command {
+	spec.RunE = func(cmd *cobra.Command, _ []string) error {
+		s, err := a.ConnectCell(cmd, RoleAdmin, a.Cell)
+		if err != nil {
+			return err
+		}
+		a.Cmd = cmd
+		return spec.Run(cmd.Context(), s)
+	}
+	return a.Command(spec)
+}
+
+// QueryCommand returns a command whose optional argument is a tenant; see [App.QueryTenant].
+func (a *App) QueryCommand(spec Spec) *cobra.Command {
+	spec.Complete, spec.RunE = a.CompleteOne(TenantNames), a.QueryTenant(spec.Run)
+	return a.Command(spec)
+}
+
 // Command returns a command that calls spec.RunE.
 func (a *App) Command(spec Spec) *cobra.Command {
 	cmd := &cobra.Command{
@@ -62,7 +90,13 @@ func (a *App) Command(spec Spec) *cobra.Command {
 		cmd.Flags().BoolVar(&a.DryRun, "dry-run", false, spec.DryRun)
 	}
 	if spec.Yes {
-		YesFlag(cmd, &a.Yes)
+		cmd.Flags().BoolVar(&a.Yes, "yes", false, "do not ask for confirmation")
+	}
+	if spec.Cell != "" {
+		CellFlag(cmd, &a.Cell, spec.Cell)
+	}
+	if spec.Flags != nil {
+		spec.Flags(cmd)
 	}
 	if spec.Limit {
 		cmd.Flags().IntVar(&a.Limit, "limit", 0, "list at most this `number` of items; 0 lists all")
@@ -83,10 +117,7 @@ func argumentsOf(use string) cobra.PositionalArgs {
 // WithSession returns a handler that connects to the server and then calls run.
 func (a *App) WithSession(r role, run Action) Handler {
 	return func(cmd *cobra.Command, args []string) error {
-		a.Cmd, a.Args, a.Arg = cmd, args, ""
-		if len(args) > 0 {
-			a.Arg = args[0]
-		}
+		a.Cmd, a.Args, a.Arg = cmd, args, cmp.Or(args...)
 		s, err := a.Connect(cmd, r)
 		if err != nil {
 			return err
@@ -98,6 +129,27 @@ func (a *App) WithSession(r role, run Action) Handler {
 			a.noteTenant(cmd.Context(), s)
 		}
 		return nil
+	}
+}
+
+// QueryTenant returns a handler whose calls are about one tenant. If an argument names the tenant,
+// it uses an operator's API key. Otherwise it queries the API key's own tenant.
+func (a *App) QueryTenant(run Action) Handler {
+	return func(cmd *cobra.Command, args []string) error {
+		r := RoleTenant
+		if len(args) > 0 {
+			if err := TenantArgument(cmd, args); err != nil {
+				return err
+			}
+			r = RoleAdmin
+			cmd.SetContext(ForTenant(cmd.Context(), cell.TenantID(args[0])))
+		}
+		err := a.WithSession(r, run)(cmd, args)
+		if RejectionOf(err).GetReason() == rejection.ReasonTenantMissing {
+			return failure.Usagef("specify a tenant: "+cmd.CommandPath()+" acme",
+				"the API key does not belong to a tenant")
+		}
+		return err
 	}
 }
 

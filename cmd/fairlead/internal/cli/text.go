@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -12,12 +15,7 @@ import (
 )
 
 // CellOrControl returns the name of a cell, or "control" for the empty name.
-func CellOrControl(cellName string) string {
-	if cellName == "" {
-		return "control"
-	}
-	return cellName
-}
+func CellOrControl(cellName string) string { return cmp.Or(cellName, "control") }
 
 // ClassOf converts a validated class name. The empty name is the unspecified class.
 func ClassOf(name string) pb.Class {
@@ -153,4 +151,36 @@ func (a *App) Age(t *timestamppb.Timestamp) string { return output.Age(a.Now(), 
 // Lines returns the text of each item on its own line, as -o name prints them.
 func Lines[T any](items []T, text func(T) string) string {
 	return strings.Join(TextsOf(items, text), "\n")
+}
+
+// LoadText formats a load and omits the dimensions that are zero.
+func LoadText(l *pb.Load) string {
+	var parts []string
+	if n := l.GetCompute(); n != 0 {
+		parts = append(parts, RoundedText(n)+"/s")
+	}
+	if n := l.GetJobs(); n != 0 {
+		parts = append(parts, RoundedText(n)+" jobs")
+	}
+	if n := l.GetBytes(); n != 0 {
+		parts = append(parts, output.Bytes(int64(n)))
+	}
+	return cmp.Or(CommaList(parts), "none")
+}
+
+// RoundedText formats a measurement with three significant digits, or as an integer from 1000.
+func RoundedText(n float64) string {
+	if n >= 1000 {
+		return strconv.FormatFloat(n, 'f', 0, 64)
+	}
+	return strconv.FormatFloat(n, 'g', 3, 64)
+}
+
+// LabelsWidth is the width at which tables truncate labels.
+const LabelsWidth = 60
+
+// Capitalize returns text with its first letter in upper case.
+func Capitalize(text string) string {
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + text[size:]
 }

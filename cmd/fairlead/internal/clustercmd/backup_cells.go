@@ -65,11 +65,11 @@ func (x *clusterRestore) restoreCells(ctx context.Context) error {
 		}
 		x.session.Notef("%s Cells to rebuild from their empty agents: %s.", planned.plan(),
 			cli.CommaList(lost))
-		if x.dryRun {
+		if x.session.DryRun {
 			x.session.Notef("Dry run: nothing was changed.")
 			return planned.report()
 		}
-		if err := x.session.Confirm(ctx, x.yes, "Restore?"); err != nil {
+		if err := x.session.Confirm(ctx, x.session.Yes, "Restore?"); err != nil {
 			return err
 		}
 		if err := x.rebuild(ctx, lost); err != nil {
@@ -84,7 +84,7 @@ func (x *clusterRestore) restoreCells(ctx context.Context) error {
 		return err
 	}
 	r.rebuilt = len(lost) > 0
-	return r.execute(ctx, x.dryRun, x.yes || r.rebuilt)
+	return r.execute(ctx)
 }
 
 // findLost returns the cells to rebuild, and the serving cells whose tenants are to be restored.

@@ -40,10 +40,10 @@ func (x *clusterRestore) run(ctx context.Context) error {
 	}
 	rebuilt := !running.SameOrigin(backup.HistoryOf(x.newest))
 	if x.control || x.all && rebuilt {
-		if err := x.restoreControl(ctx); err != nil || x.control || x.dryRun {
+		if err := x.restoreControl(ctx); err != nil || x.control || x.session.DryRun {
 			return err
 		}
-		x.yes = true // the operator has confirmed the whole restore
+		x.session.Yes = true // the operator has confirmed the whole restore
 	}
 	switch {
 	case len(x.tenants) > 0:
@@ -104,15 +104,15 @@ func (x *clusterRestore) restoreControl(ctx context.Context) error {
 	}
 	what += fmt.Sprintf(" from backup %s of %s, which has %d tenants", b.GetId(),
 		a.TimeWithAge(b.GetStartTime()), view.TenantsLen())
-	if x.dryRun {
+	if x.session.DryRun {
 		a.Notef("Dry run: this would restore %s. Nothing was changed.", what)
 		return printBackup(a, x.session.Out, b)
 	}
-	if err := a.Confirm(ctx, x.yes, "Restore "+what+"? Later changes will be lost."); err != nil {
+	if err := a.Confirm(ctx, x.session.Yes, "Restore "+what+"? Later changes will be lost."); err != nil {
 		return err
 	}
 	size := f.snapshot.size
-	resp, err := sendSnapshot(ctx, x.session, "", io.NewSectionReader(f.snapshot, 0, size), size)
+	resp, err := sendSnapshot(ctx, x.session, io.NewSectionReader(f.snapshot, 0, size), size)
 	if err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 		}
 		r.addRows(row)
 	}
-	return r.execute(ctx, x.dryRun, x.yes)
+	return r.execute(ctx)
 }
 
 // restoreInto restores the tenants of a lost cell into another one.
@@ -246,7 +246,7 @@ func (x *clusterRestore) restoreInto(ctx context.Context) error {
 	if err := x.awaitMissed(ctx, r); err != nil {
 		return err
 	}
-	return r.execute(ctx, x.dryRun, x.yes)
+	return r.execute(ctx)
 }
 
 // checkSaved returns an error if the backups have nothing of a cell.

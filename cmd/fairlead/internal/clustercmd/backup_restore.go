@@ -25,7 +25,6 @@ type backupRestoreFlags struct {
 	location, dir, cell, into        string
 	tenants                          []string
 	all, control, overwrite, foreign bool
-	dryRun, yes                      bool
 }
 
 func backupRestoreCommand(a *cli.App) *cobra.Command {
@@ -54,6 +53,7 @@ If a restore is interrupted, repeat the command to resume it.`,
   fairlead backup restore --cell cell-a --dry-run
   fairlead backup restore --cell cell-a --into cell-b
   fairlead backup restore 20260301T120000.000Z-5d41402abc4b --tenant acme --overwrite`,
+		DryRun: "verify the backup and show the plan without changing anything", Yes: true,
 		Check: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			source, err := openBackups(a, cmd, f.location)
@@ -94,14 +94,11 @@ func (f *backupRestoreFlags) add(cmd *cobra.Command) {
 		"delete the tenants' current jobs and schedules instead of rejecting those tenants")
 	flags.BoolVar(&f.foreign, "allow-foreign", false,
 		"with --all or --control and --target, accept a backup of a cluster with another id")
-	flags.BoolVar(&f.dryRun, "dry-run", false,
-		"verify the backup and show the plan without changing anything")
-	cli.YesFlag(cmd, &f.yes)
 	cli.Must(cmd.MarkFlagDirname("dir"))
 }
 
 func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
-	err := cmp.Or(cli.CheckCell(cmd, f.cell),
+	err := cmp.Or(cli.CheckGiven(cmd, "cell", cli.CheckCellName),
 		cli.Exclusive(cmd, "dir", "all", "control", "cell", "tenant"),
 		cli.Exclusive(cmd, "overwrite", "dir", "control", "into"),
 		cli.Exclusive(cmd, "allow-foreign", "dir", "cell", "tenant"))
@@ -142,7 +139,7 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	if err := partialProblem(b); err != nil {
 		return damagedProblem(b, err)
 	}
-	if !f.dryRun {
+	if !a.DryRun {
 		if _, err := os.Stat(f.dir); errors.Is(err, os.ErrNotExist) {
 			defer os.Remove(f.dir) //nolint:errcheck // it succeeds only if the backup was rejected
 		}
@@ -155,7 +152,7 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	if err != nil {
 		return err
 	}
-	if f.dryRun {
+	if a.DryRun {
 		a.Notef("Dry run: this would restore the backup into %s. Nothing was changed.", f.dir)
 		return printBackup(a, source.out, b)
 	}

@@ -63,26 +63,17 @@ func (f *cellFlags) add(cmd *cobra.Command) {
 }
 
 // check returns all errors that can be found without a server.
-func (f *cellFlags) check(cmd *cobra.Command) error {
-	errs := []error{cli.CheckLabels("--label", f.labels.Labels), f.capacity.Check()}
-	if f.groups < 0 || f.groups > cell.WorkerGroupsMax {
-		errs = append(errs, cell.Invalidf("--worker-groups", "use a number in that range",
-			"is %d, outside 0 to %d", f.groups, cell.WorkerGroupsMax))
-	}
-	most := int32(cell.WorkerGroupsMax)
-	if cmd.Flags().Changed("worker-groups") {
-		most = f.groups
-	}
-	if f.shardSize < 0 || f.shardSize > most {
-		errs = append(errs,
-			cell.Invalidf("--hand", "use at most the number of worker groups",
-				"is %d, outside 0 to %d", f.shardSize, most))
-	}
-	if f.replicas != 1 && f.replicas != 3 {
-		errs = append(errs, cell.Invalidf("--replicas",
-			"use 1, or 3 to survive the loss of a machine", "is %d", f.replicas))
-	}
-	return errors.Join(errs...)
+func (f *cellFlags) check(cmd *cobra.Command, args []string) error {
+	most := cli.SetOr(cmd, "worker-groups", f.groups, cell.WorkerGroupsMax)
+	return errors.Join(
+		cellArguments(cmd, args), cli.CheckLabels("--label", f.labels.Labels), f.capacity.Check(),
+		cli.InvalidIf(f.groups < 0 || f.groups > cell.WorkerGroupsMax, "--worker-groups",
+			"use a number in that range", "is %d, outside 0 to %d", f.groups, cell.WorkerGroupsMax),
+		cli.InvalidIf(f.shardSize < 0 || f.shardSize > most, "--hand",
+			"use at most the number of worker groups", "is %d, outside 0 to %d", f.shardSize, most),
+		cli.InvalidIf(f.replicas != 1 && f.replicas != 3, "--replicas",
+			"use 1, or 3 to survive the loss of a machine", "is %d", f.replicas),
+		cli.Exclusive(cmd, "label", "no-labels"))
 }
 
 // noteWorkerLabels says which labels floating workers need to serve c. Workers without them run
@@ -109,10 +100,7 @@ be renamed.`,
   fairlead cell create cell-c --from-standby
   fairlead cell create cell-eu-1 --replicas 3 --label residency=eu --label zone=a --capacity-compute 100 --capacity-jobs 100000
   fairlead cell create whale-1 --kind dedicated --capacity-compute 400 --worker-groups 8 --hand 2`,
-		Check: func(cmd *cobra.Command, args []string) error {
-			_, err := cell.ParseCellID("CELL", args[0])
-			return errors.Join(err, f.check(cmd))
-		},
+		Check: f.check,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.CreateCellRequest{
 				Name: s.Arg, Kind: pb.CellKind(1 + slices.Index(cellKinds(), f.kind.Value)),
@@ -160,8 +148,7 @@ tenant.`,
 			"  fairlead cell update cell-b --label zone=b --label residency=eu\n" +
 			"  fairlead cell update cell-b --worker-groups 0 --hand 0",
 		Check: func(cmd *cobra.Command, args []string) error {
-			_, err := cell.ParseCellID("CELL", args[0])
-			if err := errors.Join(err, f.check(cmd), cli.Exclusive(cmd, "label", "no-labels")); err != nil {
+			if err := f.check(cmd, args); err != nil {
 				return err
 			}
 			if !slices.ContainsFunc(append(cli.CapacityFlagNames(),
@@ -345,15 +332,8 @@ affected.`,
 	return a.AdminCommand(spec)
 }
 
-func cellArguments(_ *cobra.Command, args []string) error { return checkCells(args) }
-
-func checkCells(names []string) error {
-	var errs []error
-	for _, name := range names {
-		_, err := cell.ParseCellID("CELL", name)
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+func cellArguments(_ *cobra.Command, args []string) error {
+	return cli.CheckEach("CELL", args, cli.CheckCellName)
 }
 
 // waitFlags control whether a command waits for the operation that it started, and for how long.
@@ -381,18 +361,8 @@ func (f *waitFlags) addWith(cmd *cobra.Command, until string, timeout, interval 
 }
 
 func (f *waitFlags) check() error {
-	var errs []error
-	if f.timeout.Value <= 0 {
-		errs = append(errs,
-			cell.Invalidf("--wait-timeout", "use a duration such as 1h",
-				"is %v, but must be greater than 0", f.timeout))
-	}
-	if f.interval.Value < cli.WatchMin {
-		errs = append(errs,
-			cell.Invalidf("--interval", "use a duration such as 2s",
-				"is %v, below %v", f.interval, cli.WatchMin))
-	}
-	return errors.Join(errs...)
+	return errors.Join(cli.Positive("--wait-timeout", f.timeout, "1h"),
+		cli.CheckInterval(f.interval, "2s"))
 }
 
 // pollCell polls a cell until done returns true, and prints each change to standard error. If draw
@@ -444,8 +414,8 @@ With --wait, the command returns when all of the cell's jobs have finished. Inte
 does not stop the drain.`,
 		Example: `  fairlead cell drain cell-a
   fairlead cell drain cell-a --wait --wait-timeout 10m`,
-		Check: func(_ *cobra.Command, args []string) error {
-			return errors.Join(checkCells(args), f.check())
+		Check: func(cmd *cobra.Command, args []string) error {
+			return errors.Join(cellArguments(cmd, args), f.check())
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Do(ctx, s, s.Cells.DrainCell, &pb.DrainCellRequest{Name: s.Arg})
@@ -507,7 +477,7 @@ in progress.`,
 		Complete: a.CompleteOne(cli.CellNames),
 		DryRun:   "show the plan without changing anything", Yes: true,
 		Check: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(checkCells(args), f.check(), cli.Exclusive(cmd, "dry-run", "wait"),
+			if err := errors.Join(cellArguments(cmd, args), f.check(), cli.Exclusive(cmd, "dry-run", "wait"),
 				cli.Exclusive(cmd, "dry-run", "watch")); err != nil {
 				return err
 			}
@@ -572,7 +542,7 @@ stopped. The command asks for confirmation.`,
 		Example: "  fairlead cell delete cell-a\n  fairlead cell delete cell-a --yes",
 		Yes:     true,
 		Check: func(cmd *cobra.Command, args []string) error {
-			if err := checkCells(args); err != nil {
+			if err := cellArguments(cmd, args); err != nil {
 				return err
 			}
 			return a.Confirm(cmd.Context(), a.Yes,

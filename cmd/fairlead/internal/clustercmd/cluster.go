@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -76,16 +75,14 @@ func printCluster(s *cli.Session, c *pb.GetClusterResponse) error {
 		level += fmt.Sprintf("; all agents support %d, so you can run: fairlead cluster upgrade",
 			c.GetFeatureLevelMax())
 	}
-	restores := ""
-	if c.GetRestores() > 0 {
-		restores = cli.Decimal(c.GetRestores())
-	}
 	var desc output.Fields
 	desc.Line("Cluster", c.GetClusterId())
 	desc.Line("Created", s.TimeWithAge(c.GetCreateTime()))
 	desc.Line("Leader", c.GetLeader())
 	desc.Line("Feature level", level)
-	desc.Line("Restored", restores)
+	if c.GetRestores() > 0 {
+		desc.Line("Restored", c.GetRestores())
+	}
 	desc.Line("Tenants", c.GetTenants())
 	desc.Line("Cells", c.GetCells())
 	table := desc.Table("AGENT", "ROLE", "CELL", "ADDRESS", "[LOG]", "VERSION", "[LEVEL]", "SEEN")
@@ -139,24 +136,22 @@ func certificateText(a *cli.App, at *timestamppb.Timestamp) string {
 }
 
 func clusterPeersCommand(a *cli.App) *cobra.Command {
-	var cellName string
-	cmd := a.AdminCommand(cli.Spec{
+	return a.AdminCommand(cli.Spec{
 		Use: "peers", Short: "List the Raft replicas of the control plane or a cell",
 		Long: `List the Raft replicas of the control plane or of a cell. The table shows the
 leader, the voters, each replica's position in the log and its last contact with the leader.`,
 		Example: "  fairlead cluster peers\n  fairlead cluster peers --cell cell-a -o json",
-		Check:   func(cmd *cobra.Command, _ []string) error { return cli.CheckCell(cmd, cellName) },
+		Cell:    logOfCell,
+		Check:   cli.CheckCell,
 		Run: func(ctx context.Context, s *cli.Session) error {
-			resp, err := cli.Call(ctx, s, "list the replicas of "+logOf(cellName),
-				s.Cluster.ListPeers, &pb.ListPeersRequest{Cell: cellName})
+			resp, err := cli.Call(ctx, s, "list the replicas of "+logOf(a.Cell),
+				s.Cluster.ListPeers, &pb.ListPeersRequest{Cell: a.Cell})
 			if err != nil {
 				return err
 			}
 			return printPeers(s.Out, resp)
 		},
 	})
-	cli.CellFlag(cmd, &cellName, logOfCell)
-	return cmd
 }
 
 func printPeers(p *output.Printer, resp *pb.ListPeersResponse) error {
@@ -195,7 +190,6 @@ func addPeers(desc *output.Fields, last uint64, peers ...*pb.Peer) {
 }
 
 func clusterJoinCommand(a *cli.App) *cobra.Command {
-	var cellName string
 	var nonVoter bool
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "join NAME", Aliases: []string{"add-peer"},
@@ -206,30 +200,29 @@ to repeat.`,
 		Example: "  fairlead cluster join control-4\n" +
 			"  fairlead cluster join cell-a-4 --cell cell-a\n" +
 			"  fairlead cluster join control-4 --non-voter",
+		Cell: logOfCell,
 		Check: func(cmd *cobra.Command, args []string) error {
-			return errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, cellName))
+			return errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, args))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
-			s.Notef("Adding %s to %s and waiting for it to catch up.", s.Arg, logOf(cellName))
+			s.Notef("Adding %s to %s and waiting for it to catch up.", s.Arg, logOf(a.Cell))
 			resp, err := cli.CallWithTimeout(ctx, s, max(changeTimeout, s.Timeout),
-				"add "+s.Arg+" to "+logOf(cellName), s.Cluster.AddPeer,
-				&pb.AddPeerRequest{Cell: cellName, Name: s.Arg, NonVoter: nonVoter})
+				"add "+s.Arg+" to "+logOf(a.Cell), s.Cluster.AddPeer,
+				&pb.AddPeerRequest{Cell: a.Cell, Name: s.Arg, NonVoter: nonVoter})
 			if err != nil {
 				return err
 			}
-			s.HintCommand("cluster peers", display.Flag("cell", cellName))
+			s.HintCommand("cluster peers", display.Flag("cell", a.Cell))
 			var desc output.Fields
 			addPeers(&desc, resp.GetPeer().GetLastIndex(), resp.GetPeer())
 			return s.Out.Result(resp.GetPeer().GetName(), resp.GetPeer(), desc)
 		},
 	})
-	cli.CellFlag(cmd, &cellName, logOfCell)
 	cmd.Flags().BoolVar(&nonVoter, "non-voter", false, "do not promote the replica to a voter")
 	return cmd
 }
 
 func clusterLeaveCommand(a *cli.App) *cobra.Command {
-	var cellName string
 	var force bool
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "leave NAME", Aliases: []string{"remove-peer"},
@@ -239,67 +232,61 @@ fewer voters than configured would remain. Add another replica first, or pass --
 for confirmation.`,
 		Example: "  fairlead cluster leave control-2\n" +
 			"  fairlead cluster leave cell-a-2 --cell cell-a --force --yes",
-		Yes: true,
+		Yes:  true,
+		Cell: logOfCell,
 		Check: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, cellName)); err != nil {
+			if err := errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, args)); err != nil {
 				return err
 			}
 			question := fmt.Sprintf("Remove %s from %s, even if it then cannot survive another "+
-				"failure?", args[0], logOf(cellName))
+				"failure?", args[0], logOf(a.Cell))
 			return a.Confirm(cmd.Context(), a.Yes || !force, question)
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
-			resp, err := cli.Call(ctx, s, "remove "+s.Arg+" from "+logOf(cellName),
+			resp, err := cli.Call(ctx, s, "remove "+s.Arg+" from "+logOf(a.Cell),
 				s.Cluster.RemovePeer,
-				&pb.RemovePeerRequest{Cell: cellName, Name: s.Arg, Force: force})
+				&pb.RemovePeerRequest{Cell: a.Cell, Name: s.Arg, Force: force})
 			if err != nil {
 				return err
 			}
-			s.HintCommand("cluster peers", display.Flag("cell", cellName))
+			s.HintCommand("cluster peers", display.Flag("cell", a.Cell))
 			return s.Out.Resultf(s.Arg, resp, "%s is no longer a replica of %s.", s.Arg,
-				logOf(cellName))
+				logOf(a.Cell))
 		},
 	})
-	cli.CellFlag(cmd, &cellName, logOfCell)
 	cmd.Flags().BoolVar(&force, "force", false, "remove the replica even if too few voters remain")
 	return cmd
 }
 
 func clusterTransferCommand(a *cli.App) *cobra.Command {
-	var cellName string
-	cmd := a.AdminCommand(cli.Spec{
+	return a.AdminCommand(cli.Spec{
 		Use: "transfer [NAME]", Short: "Transfer Raft leadership",
 		Long: `Transfer leadership of the control plane or of a cell to the named voter, or to any
 voter that is up to date. Requests in flight are briefly held or retried.`,
 		Example: "  fairlead cluster transfer\n  fairlead cluster transfer cell-a-2 --cell cell-a",
+		Cell:    logOfCell,
 		Check: func(cmd *cobra.Command, args []string) error {
-			err := cli.CheckCell(cmd, cellName)
-			if len(args) == 1 {
-				err = errors.Join(err, cell.CheckID("NAME", args[0]))
-			}
-			return err
+			return errors.Join(cli.CheckCell(cmd, args), cli.CheckEach("NAME", args, cell.CheckID))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
-			req := &pb.TransferLeadershipRequest{Cell: cellName, Name: s.Arg}
-			resp, err := cli.Call(ctx, s, "transfer leadership of "+logOf(cellName),
+			req := &pb.TransferLeadershipRequest{Cell: a.Cell, Name: s.Arg}
+			resp, err := cli.Call(ctx, s, "transfer leadership of "+logOf(a.Cell),
 				s.Cluster.TransferLeadership, req)
 			if err != nil {
 				return err
 			}
 			if resp.GetLeader() == "" { // the new leader is not known yet
-				return s.Out.Resultf("", resp, "Transferred leadership of %s.", logOf(cellName))
+				return s.Out.Resultf("", resp, "Transferred leadership of %s.", logOf(a.Cell))
 			}
 			return s.Out.Resultf(resp.GetLeader(), resp, "%s is the leader of %s.",
-				output.Safe(resp.GetLeader()), logOf(cellName))
+				output.Safe(resp.GetLeader()), logOf(a.Cell))
 		},
 	})
-	cli.CellFlag(cmd, &cellName, logOfCell)
-	return cmd
 }
 
 func clusterTokenCommand(a *cli.App) *cobra.Command {
 	role, lifetime := cli.NewEnum("", agentconfig.AgentRoles()), cli.NewDuration(time.Hour)
-	var cellName, name string
+	var name string
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "token --role ROLE", Short: "Create a single-use join token for an agent",
 		Long: `Create and print a join token. An agent that starts with the token in
@@ -309,13 +296,14 @@ The token is valid for one agent of the given role, for a limited time. It ident
 cluster's certificate authority, so the agent cannot be tricked into joining another cluster.`,
 		Example: "  fairlead cluster token --role gateway\n" +
 			"  fairlead cluster token --role cell --cell cell-a --name cell-a-4 --lifetime 10m -o json",
+		Cell: "`cell` that the agent will belong to (required for the cell role)",
 		Check: func(_ *cobra.Command, _ []string) error {
-			return checkToken(role.Value, cellName, name, lifetime.Value)
+			return checkToken(role.Value, a.Cell, name, lifetime.Value)
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Call(ctx, s, "create the token", s.Cluster.CreateJoinToken,
 				&pb.CreateJoinTokenRequest{
-					Role: agentRole(role.Value), Cell: cellName, Name: name, Lifetime: durationpb.New(lifetime.Value),
+					Role: agentRole(role.Value), Cell: a.Cell, Name: name, Lifetime: durationpb.New(lifetime.Value),
 				})
 			if err != nil {
 				return err
@@ -333,47 +321,29 @@ cluster's certificate authority, so the agent cannot be tricked into joining ano
 	})
 	cmd.Flags().Var(role, "role",
 		"role of the agent: "+strings.Join(agentconfig.AgentRoles(), ", ")+" (required)")
-	cli.CellFlag(cmd, &cellName, "`cell` that the agent will belong to (required for the cell role)")
 	cmd.Flags().StringVar(&name, "name", "",
 		"`name` of the only agent that may use the token (default: any agent)")
 	cmd.Flags().Var(lifetime, "lifetime", "how long the token is valid, from 1m to 24h")
 	return cmd
 }
 
-// The API's limits on a join token's lifetime.
-const (
-	tokenLifetimeMin = time.Minute
-	tokenLifetimeMax = 24 * time.Hour
-)
-
 // checkRole validates an agent's --role and --cell.
 func checkRole(role, cellName string) error {
-	var errs []error
-	if role == "" {
-		errs = append(errs, cell.Invalidf("--role", "use "+cli.CommaList(agentconfig.AgentRoles()),
-			"is missing"))
-	}
 	if role == "cell" {
-		_, err := cell.ParseCellID("--cell", cellName)
-		errs = append(errs, err)
-	} else if cellName != "" {
-		errs = append(errs, cell.Invalidf("--cell", "omit the flag, or give --role cell",
-			"applies only to the cell role"))
+		return cli.CheckCellName("--cell", cellName)
 	}
-	return errors.Join(errs...)
+	return errors.Join(
+		cli.Required("--role", role, "use "+cli.CommaList(agentconfig.AgentRoles())),
+		cli.InvalidIf(cellName != "", "--cell", "omit the flag, or give --role cell",
+			"applies only to the cell role"))
 }
 
 // checkToken returns all errors in the flags of a join token.
 func checkToken(role, cellName, name string, lifetime time.Duration) error {
-	errs := []error{checkRole(role, cellName)}
-	if name != "" {
-		errs = append(errs, cell.CheckID("--name", name))
-	}
-	if lifetime < tokenLifetimeMin || lifetime > tokenLifetimeMax {
-		errs = append(errs, cell.Invalidf("--lifetime", "use a duration such as 1h",
-			"is %v, outside %v to %v", lifetime, tokenLifetimeMin, tokenLifetimeMax))
-	}
-	return errors.Join(errs...)
+	const least, most = time.Minute, 24 * time.Hour // the API's limits
+	return errors.Join(checkRole(role, cellName), cli.CheckOptional("--name", name, cell.CheckID),
+		cli.InvalidIf(lifetime < least || lifetime > most, "--lifetime",
+			"use a duration such as 1h", "is %v, outside %v to %v", lifetime, least, most))
 }
 
 func agentRole(name string) pb.AgentRole {
@@ -392,11 +362,8 @@ so the command asks for confirmation.`,
 		Example: "  fairlead cluster upgrade --dry-run\n  fairlead cluster upgrade --level 2 --yes",
 		DryRun:  "show what would happen without changing anything", Yes: true,
 		Check: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("level") && level < 1 {
-				return failure.Usagef("use a level that fairlead cluster get shows",
-					"--level is %d, below 1", level)
-			}
-			return nil
+			return cli.InvalidIf(cmd.Flags().Changed("level") && level < 1, "--level",
+				"use a level that fairlead cluster get shows", "is %d, below 1", level)
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			return upgrade(ctx, s, int32(min(level, 1<<20)))

@@ -124,38 +124,21 @@ together with the agents.`,
 
 // check returns all errors in the flags.
 func (f *bootstrapFlags) check() error {
-	var errs []error
-	for _, flag := range []struct{ name, value, remedy string }{
-		{"--control", f.control, "specify a control agent's API address, such as control-1:7700"},
-		{
-			"--tls-dir", f.tlsDir,
-			"specify the directory that fairlead cluster prepare created for a control agent",
-		},
-		{
-			"--admin-key-file", f.keyFile,
-			"specify the admin.key file that fairlead cluster prepare created",
-		},
-	} {
-		if flag.value == "" {
-			errs = append(errs, &cell.FieldError{Field: flag.name, Problem: "is missing", Remedy: flag.remedy})
-		}
-	}
-	if problem := checkHostPort(f.control); f.control != "" && problem != "" {
-		errs = append(errs, cell.Invalidf("--control", "use the form control-1:7700",
-			"%.100q %s", f.control, problem))
-	}
-	if n := len(f.voters.peers); n == 0 || n > votersMax || n%2 == 0 {
-		errs = append(errs, cell.Invalidf("--voter",
+	problem, n := checkHostPort(f.control), len(f.voters.peers)
+	return errors.Join(
+		cli.Required("--control", f.control,
+			"specify a control agent's API address, such as control-1:7700"),
+		cli.Required("--tls-dir", f.tlsDir,
+			"specify the directory that fairlead cluster prepare created for a control agent"),
+		cli.Required("--admin-key-file", f.keyFile,
+			"specify the admin.key file that fairlead cluster prepare created"),
+		cli.InvalidIf(f.control != "" && problem != "", "--control", "use the form control-1:7700",
+			"%.100q %s", f.control, problem),
+		cli.InvalidIf(n > votersMax || n%2 == 0, "--voter",
 			"use 3 voters to survive one failure, or 5 to survive two; an even number adds no "+
 				"fault tolerance",
-			"lists %d agents, but must list an odd number up to %d", n, votersMax))
-	}
-	if f.timeout.Value <= 0 {
-		errs = append(errs,
-			cell.Invalidf("--wait-timeout", "use a duration such as 2m",
-				"is %v, but must be greater than 0", f.timeout))
-	}
-	return errors.Join(errs...)
+			"lists %d agents, but must list an odd number up to %d", n, votersMax),
+		cli.Positive("--wait-timeout", f.timeout, "2m"))
 }
 
 func bootstrap(a *cli.App, cmd *cobra.Command, f *bootstrapFlags) error {

@@ -138,15 +138,13 @@ type cellRestore struct {
 	copied int64
 }
 
-func restoreCell(
-	a *cli.App, cmd *cobra.Command, f *cellRestoreFlags, target, path string, dryRun, yes bool,
-) error {
+func restoreCell(a *cli.App, cmd *cobra.Command, f *cellRestoreFlags, path string) error {
 	in, size, err := openSnapshot(path)
 	if err != nil {
 		return err
 	}
 	defer in.Close() //nolint:errcheck // only read
-	ctx, r := cmd.Context(), &cellRestore{cellRestoreFlags: f, target: target}
+	ctx, r := cmd.Context(), &cellRestore{cellRestoreFlags: f, target: a.Cell}
 	if r.session, err = a.Connect(cmd, cli.RoleAdmin); err != nil {
 		return err
 	}
@@ -157,11 +155,11 @@ func restoreCell(
 	if err := r.choose(ctx, file); err != nil {
 		return err
 	}
-	return r.execute(ctx, dryRun, yes)
+	return r.execute(ctx)
 }
 
 // execute checks the rows, and restores or aborts them.
-func (r *cellRestore) execute(ctx context.Context, dryRun, yes bool) error {
+func (r *cellRestore) execute(ctx context.Context) error {
 	if err := r.planAbandon(ctx); err != nil {
 		return err
 	}
@@ -179,12 +177,12 @@ func (r *cellRestore) execute(ctx context.Context, dryRun, yes bool) error {
 			return row.saved[0].Empty && row.saved[1].Empty && row.Outcome == restoreRejected
 		})
 	}
-	if dryRun {
+	if r.session.DryRun {
 		noteEndedWaits(r.session.App, r.loss)
 		r.session.Notef("%s Dry run: nothing was changed.", r.plan())
 		return r.report()
 	}
-	return r.run(ctx, yes)
+	return r.run(ctx)
 }
 
 // choose lists the selected tenants.
@@ -365,7 +363,7 @@ func (r *cellRestore) plan() string {
 	return text
 }
 
-func (r *cellRestore) run(ctx context.Context, yes bool) error {
+func (r *cellRestore) run(ctx context.Context) error {
 	todo := r.count(restorePlanned) + r.count(restoreToEmpty)
 	if todo == 0 && !r.abandons() && (r.lost == "" || r.count(restoreBefore) == 0) {
 		return r.report()
@@ -374,7 +372,7 @@ func (r *cellRestore) run(ctx context.Context, yes bool) error {
 	if !r.rebuilt {
 		r.session.Notef("%s", r.plan())
 	}
-	if err := r.session.Confirm(ctx, yes, "Restore?"); err != nil {
+	if err := r.session.Confirm(ctx, r.session.Yes || r.rebuilt, "Restore?"); err != nil {
 		return err
 	}
 	if err := r.abandonLost(ctx); err != nil {

@@ -126,7 +126,7 @@ type seedFlags struct {
 
 func clusterSeedCommand(a *cli.App) *cobra.Command {
 	f := seedFlags{wait: cli.NewDuration(seedWait)}
-	cmd := a.Command(cli.Spec{
+	cmd := a.AdminCommand(cli.Spec{
 		Use:   "seed --cell " + seedCellForm + " --tenant " + seedTenantForm + " --keys-dir DIR",
 		Short: "Create sample cells, tenants and API keys for demos and tests",
 		Long: `Create any missing cells, tenants and API keys, and wait until all of them are
@@ -144,7 +144,22 @@ Requires an API key with the admin scope.`,
 		Example: "  fairlead cluster seed --cell cell-a=3 --cell cell-b=1 --tenant acme --tenant " +
 			"globex=cell-b --keys-dir ./keys\n" +
 			"  fairlead cluster seed --cell whale-1=1/dedicated --wait-timeout 2m",
-		RunE: func(cmd *cobra.Command, _ []string) error { return seed(a, cmd, &f) },
+		Check: func(*cobra.Command, []string) error {
+			if len(f.cells.cells)+len(f.tenants.tenants) == 0 && f.keysDir == "" {
+				return failure.Usagef("specify --cell, --tenant or --keys-dir",
+					"there is nothing to seed")
+			}
+			return cli.Positive("--wait-timeout", f.wait, "60s")
+		},
+		Run: func(ctx context.Context, s *cli.Session) error {
+			ctx, cancel := cli.WithWaitTimeout(ctx, f.wait.Value)
+			defer cancel()
+			d := &seeder{session: s, flags: &f}
+			if err := d.run(ctx); err != nil {
+				return err
+			}
+			return d.print(s.Out)
+		},
 	})
 	flags := cmd.Flags()
 	flags.Var(&f.cells, "cell",
@@ -156,27 +171,6 @@ Requires an API key with the admin scope.`,
 	flags.Var(f.wait, "wait-timeout", "maximum time to wait until everything is ready")
 	cli.Must(cmd.MarkFlagDirname("keys-dir"))
 	return cmd
-}
-
-func seed(a *cli.App, cmd *cobra.Command, f *seedFlags) error {
-	if len(f.cells.cells)+len(f.tenants.tenants) == 0 && f.keysDir == "" {
-		return failure.Usagef("specify --cell, --tenant or --keys-dir", "there is nothing to seed")
-	}
-	if f.wait.Value <= 0 {
-		return cell.Invalidf("--wait-timeout", "use a duration such as 60s",
-			"is %v, but must be greater than 0", f.wait)
-	}
-	s, err := a.Connect(cmd, cli.RoleAdmin)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeoutCause(cmd.Context(), f.wait.Value, cli.ErrWaitTimeout)
-	defer cancel()
-	d := &seeder{session: s, flags: f}
-	if err := d.run(ctx); err != nil {
-		return err
-	}
-	return d.print(s.Out)
 }
 
 // seeder creates the missing objects one by one.

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,6 @@ To back up everything at once, on a schedule, use "fairlead backup".`,
 }
 
 func snapshotSaveCommand(a *cli.App) *cobra.Command {
-	var cellName string
 	var force bool
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "save FILE", Short: "Save a snapshot to a file",
@@ -47,18 +47,16 @@ output.`,
 			"  fairlead cluster snapshot save cell-a.snap --cell cell-a\n" +
 			"  fairlead cluster snapshot save - > control.snap",
 		Complete: cli.CompleteWordsAndFiles(),
+		Cell:     "`cell` to back up (default: the control plane)",
 		Check: func(cmd *cobra.Command, args []string) error {
-			if err := cli.CheckCell(cmd, cellName); err != nil {
-				return err
-			}
-			return cli.CheckNewFile(args[0], force)
+			return cmp.Or(cli.CheckCell(cmd, args), cli.CheckNewFile(args[0], force))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 			defer cancel()
 			var n int64
 			err := s.SaveFile(s.Arg, "the snapshot", func(to io.Writer) (err error) {
-				n, err = receiveSnapshot(ctx, s, cellName, to)
+				n, err = receiveSnapshot(ctx, s, a.Cell, to)
 				return err
 			})
 			if err != nil {
@@ -69,11 +67,10 @@ output.`,
 				return nil
 			}
 			s.Hintf("to restore it, run: %s",
-				display.Command("cluster snapshot restore", s.Arg, display.Flag("cell", cellName)))
-			return printSaved(s.Out, s.Arg, cellName, n)
+				display.Command("cluster snapshot restore", s.Arg, display.Flag("cell", a.Cell)))
+			return printSaved(s.Out, s.Arg, a.Cell, n)
 		},
 	})
-	cli.CellFlag(cmd, &cellName, "`cell` to back up (default: the control plane)")
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite an existing file")
 	return cmd
 }
@@ -116,9 +113,8 @@ func receiveSnapshot(
 }
 
 func snapshotRestoreCommand(a *cli.App) *cobra.Command {
-	var cellName string
 	var into cellRestoreFlags
-	cmd := a.Command(cli.Spec{
+	return a.Command(cli.Spec{
 		Use: "restore FILE", Short: "Restore from a snapshot",
 		Long: "Replace the control plane's state with a snapshot. All changes made after the " +
 			"snapshot are lost. Every epoch is raised, so nothing issued since then is treated as " +
@@ -133,23 +129,18 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 			"  fairlead cluster snapshot restore control.snap --yes -o json" + cellRestoreExamples,
 		Complete: cli.CompleteWordsAndFiles(),
 		DryRun:   "check the snapshot and the target without changing anything", Yes: true,
+		Cell:  "`cell` to restore a cell's snapshot into (default: restore the control plane)",
+		Flags: into.add,
+		Check: func(cmd *cobra.Command, args []string) error {
+			return cmp.Or(cli.CheckCell(cmd, args), into.check(cmd, a.Cell))
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cli.CheckCell(cmd, cellName); err != nil {
-				return err
+			if a.Cell != "" {
+				return restoreCell(a, cmd, &into, args[0])
 			}
-			if err := into.check(cmd, cellName); err != nil {
-				return err
-			}
-			if cellName != "" {
-				return restoreCell(a, cmd, &into, cellName, args[0], a.DryRun, a.Yes)
-			}
-			return restoreSnapshot(a, cmd, cellName, args[0], a.DryRun, a.Yes)
+			return restoreSnapshot(a, cmd, args[0])
 		},
 	})
-	cli.CellFlag(cmd, &cellName,
-		"`cell` to restore a cell's snapshot into (default: restore the control plane)")
-	into.add(cmd)
-	return cmd
 }
 
 // openSnapshot opens a snapshot file and returns its size.
@@ -167,7 +158,7 @@ func openSnapshot(path string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-func restoreSnapshot(a *cli.App, cmd *cobra.Command, cellName, path string, dryRun, yes bool) error {
+func restoreSnapshot(a *cli.App, cmd *cobra.Command, path string) error {
 	f, size, err := openSnapshot(path)
 	if err != nil {
 		return err
@@ -183,21 +174,21 @@ func restoreSnapshot(a *cli.App, cmd *cobra.Command, cellName, path string, dryR
 	if err != nil {
 		return err
 	}
-	what := fmt.Sprintf("the state of %s in cluster %s (%d tenants, %d cells) with %s of %s",
-		cli.CellOrControl(cellName), output.Safe(c.GetClusterId()), c.GetTenants(),
+	what := fmt.Sprintf("the state of control in cluster %s (%d tenants, %d cells) with %s of %s",
+		output.Safe(c.GetClusterId()), c.GetTenants(),
 		c.GetCells(), output.Bytes(size), path)
-	if dryRun {
+	if a.DryRun {
 		if err := checkControlSnapshot(ctx, a, f, size); err != nil {
 			return err
 		}
 		a.Notef("Dry run: this would replace %s. Nothing was changed.", what)
 		return nil
 	}
-	if err := a.Confirm(ctx, yes,
+	if err := a.Confirm(ctx, a.Yes,
 		"Replace "+what+"? All changes made after the snapshot will be lost."); err != nil {
 		return err
 	}
-	resp, err := sendSnapshot(ctx, s, cellName, f, size)
+	resp, err := sendSnapshot(ctx, s, f, size)
 	if err != nil {
 		return err
 	}
@@ -236,9 +227,9 @@ func reportControlRestore(a *cli.App, p *output.Printer, resp *pb.RestoreSnapsho
 // sendSnapshot streams a file to the server. An interrupted stream changes nothing, because the
 // server verifies the whole file before using it.
 func sendSnapshot(
-	ctx context.Context, s *cli.Session, cellName string, from io.Reader, size int64,
+	ctx context.Context, s *cli.Session, from io.Reader, size int64,
 ) (*pb.RestoreSnapshotResponse, error) {
-	doing := "restore the state of " + cli.CellOrControl(cellName)
+	const doing = "restore the state of control"
 	stream, err := s.Cluster.RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
@@ -246,28 +237,21 @@ func sendSnapshot(
 	bar := s.NewProgress()
 	defer bar.End()
 	buf := make([]byte, snapshotChunkBytes)
-	var sent int64
-	for {
-		n, readErr := io.ReadFull(from, buf)
-		if n > 0 {
-			// Send encodes the message before it returns, so the buffer can be reused.
-			if err := stream.Send(&pb.RestoreSnapshotRequest{Cell: cellName, Data: buf[:n]}); err != nil {
-				// The server responded early; CloseAndReceive has the reason.
-				if errors.Is(err, io.EOF) {
-					break
-				}
-				return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
-			}
-			sent += int64(n)
-			bar.Updatef("%s: %s of %s", doing, output.Bytes(sent), output.Bytes(size))
+	for sent := int64(0); sent < size; {
+		n, err := io.ReadFull(from, buf[:min(size-sent, snapshotChunkBytes)])
+		if err != nil { // canceling the context closes the stream
+			return nil, fmt.Errorf("reading the snapshot: %w", err)
 		}
-		if errors.Is(readErr, io.EOF) || errors.Is(readErr, io.ErrUnexpectedEOF) {
-			break
+		// Send encodes the message before it returns, so the buffer can be reused.
+		err = stream.Send(&pb.RestoreSnapshotRequest{Data: buf[:n]})
+		if errors.Is(err, io.EOF) {
+			break // the server responded early; CloseAndReceive has the reason
 		}
-		if readErr != nil {
-			// Canceling the context closes the stream.
-			return nil, fmt.Errorf("reading the snapshot: %w", readErr)
+		if err != nil {
+			return nil, s.CallError(doing, cli.InterruptOr(ctx, err))
 		}
+		sent += int64(n)
+		bar.Updatef("%s: %s of %s", doing, output.Bytes(sent), output.Bytes(size))
 	}
 	resp, err := stream.CloseAndReceive()
 	if err != nil {

@@ -191,7 +191,7 @@ func resolveHoldCommand(
 		if s.DryRun {
 			s.Notef("Dry run: this would %s. Nothing was changed.", action)
 		} else {
-			if err := s.Confirm(ctx, s.Yes, strings.ToUpper(action[:1])+action[1:]+"?"); err != nil {
+			if err := s.Confirm(ctx, s.Yes, cli.Capitalize(action)+"?"); err != nil {
 				return err
 			}
 			if held, err = resolve(ctx, s, false); err != nil {

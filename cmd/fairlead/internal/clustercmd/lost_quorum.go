@@ -28,7 +28,6 @@ const (
 
 type recoverFlags struct {
 	cell, control, tlsDir string
-	dryRun, yes           bool
 	timeout               *cli.DurationValue
 }
 
@@ -48,6 +47,7 @@ the survivor's address and a control agent's certificate. Recover the control pl
 		Example: `  fairlead cluster recover --cell cell-a --dry-run
   fairlead cluster recover --cell cell-a
   fairlead cluster recover --control control-1:7700 --tls-dir ./cluster/control-1`,
+		DryRun: "show the survivor, and change nothing", Yes: true,
 		Check: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.cell == "" {
@@ -61,9 +61,7 @@ the survivor's address and a control agent's certificate. Recover the control pl
 	flags.StringVar(&f.control, "control", "", "API `host:port` of the surviving control agent")
 	flags.StringVar(&f.tlsDir, "tls-dir", "",
 		"`directory` that contains a control agent's certificate")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "show the survivor, and change nothing")
 	flags.Var(f.timeout, "wait-timeout", "how long to wait for the survivor to lead")
-	cli.YesFlag(cmd, &f.yes)
 	cli.Must(cmd.MarkFlagDirname("tls-dir"))
 	return cmd
 }
@@ -74,7 +72,7 @@ func (f *recoverFlags) check(cmd *cobra.Command) error {
 	case f.cell != "" && f.control+f.tlsDir != "":
 		return failure.Usagef(remedy, "--cell cannot be combined with --control or --tls-dir")
 	case f.cell != "":
-		return cli.CheckCell(cmd, f.cell)
+		return cli.CheckGiven(cmd, "cell", cli.CheckCellName)
 	case f.control == "" || f.tlsDir == "":
 		return failure.Usagef(remedy, "nothing to recover was specified")
 	case checkHostPort(f.control) != "":
@@ -184,11 +182,11 @@ func (r quorumRecovery) run(ctx context.Context, a *cli.App, f *recoverFlags) er
 	a.Notef("The latest accepted writes may be missing. %s", r.lost)
 	a.Notef("These replicas will be fenced: %s.",
 		someNames(plan.GetFenced(), int64(len(plan.GetFenced()))))
-	if f.dryRun {
+	if a.DryRun {
 		return r.out.Resultf(plan.GetSurvivor(), plan, "Dry run: nothing was changed.")
 	}
 	question := fmt.Sprintf("Recover %s from %s? This cannot be undone.", group, survivor)
-	if err := a.Confirm(ctx, f.yes, question); err != nil {
+	if err := a.Confirm(ctx, a.Yes, question); err != nil {
 		return err
 	}
 	if plan, err = r.request(plan); err != nil {

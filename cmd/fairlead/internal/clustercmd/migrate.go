@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,12 +43,12 @@ These commands require an API key with the operate scope.`,
 // moveFlags name the tenant to migrate and its target cell.
 type moveFlags struct{ tenant, to string }
 
-func (f *moveFlags) add(a *cli.App, cmd *cobra.Command, to string) {
+func (f *moveFlags) add(a *cli.App, cmd *cobra.Command) {
 	cmd.Args = cli.OptionalArgument("TENANT")
 	cmd.ValidArgsFunction = a.CompleteOne(cli.TenantNames)
 	cmd.Flags().StringVar(&f.tenant, "tenant", "",
 		"`tenant` to move; can also be given as an argument")
-	cmd.Flags().StringVar(&f.to, "to-cell", "", to)
+	cmd.Flags().StringVar(&f.to, "to-cell", "", "target `cell` (default: chosen by placement)")
 	cli.CompleteFlag(cmd, "tenant", a.Complete(cli.RoleAdmin, cli.TenantNames))
 	cli.CompleteFlag(cmd, "to-cell", a.Complete(cli.RoleAdmin, cli.CellNames))
 }
@@ -66,12 +67,8 @@ func (f *moveFlags) check(cmd *cobra.Command, args []string) error {
 		return failure.Usagef("usage: "+cmd.CommandPath()+" --tenant acme", "%s requires a tenant",
 			cmd.CommandPath())
 	}
-	errs := []error{cli.CheckTenant("TENANT", f.tenant)}
-	if cmd.Flags().Changed("to-cell") {
-		_, err := cell.ParseCellID("--to-cell", f.to)
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+	return errors.Join(cli.CheckTenant("TENANT", f.tenant),
+		cli.CheckGiven(cmd, "to-cell", cli.CheckCellName))
 }
 
 // migrationOptions are the flags that tune a migration. The server has a default for each.
@@ -104,34 +101,19 @@ func (f *migrationOptions) add(cmd *cobra.Command) {
 
 // check returns all errors that can be found without a server.
 func (f *migrationOptions) check(cmd *cobra.Command) error {
-	var errs []error
-	for _, d := range []struct {
-		flag  string
-		value *cli.DurationValue
-		above bool // must be greater than 0
-	}{
-		{"pause-max", f.pauseMax, true}, {"canary-time", f.canaryTime, false}, {"rollback-window", f.window, false},
-	} {
-		switch {
-		case !cmd.Flags().Changed(d.flag):
-		case d.value.Value < 0:
-			errs = append(errs, cell.Invalidf("--"+d.flag, "use a duration such as 30s",
-				"is %v, below 0", d.value))
-		case d.value.Value == 0 && d.above:
-			errs = append(errs, cell.Invalidf("--"+d.flag, "use a duration such as 2s",
-				"is 0s, but must be greater than 0"))
-		}
+	given := cmd.Flags().Changed
+	notNegative := func(flag string, d *cli.DurationValue) error {
+		return cli.InvalidIf(d.Value < 0, flag, "use a duration such as 30s", "is %v, below 0", d)
 	}
-	if f.canaryJobs < 0 {
-		errs = append(errs, cell.Invalidf("--canary-jobs", "use a number of jobs", "is %d, below 0",
-			f.canaryJobs))
-	}
-	if cmd.Flags().Changed("bytes-per-second") && f.rate.Bytes <= 0 {
-		errs = append(errs,
-			cell.Invalidf("--bytes-per-second", "use a size such as 8MiB",
-				"is %d, but must be greater than 0", f.rate.Bytes))
-	}
-	return errors.Join(errs...)
+	return errors.Join(
+		notNegative("--pause-max", f.pauseMax),
+		cli.InvalidIf(given("pause-max") && f.pauseMax.Value == 0, "--pause-max",
+			"use a duration such as 2s", "is 0s, but must be greater than 0"),
+		notNegative("--canary-time", f.canaryTime),
+		notNegative("--rollback-window", f.window),
+		cli.NotNegative("--canary-jobs", f.canaryJobs, "use a number of jobs"),
+		cli.InvalidIf(given("bytes-per-second") && f.rate.Bytes <= 0, "--bytes-per-second",
+			"use a size such as 8MiB", "is %d, but must be greater than 0", f.rate.Bytes))
 }
 
 func (f *migrationOptions) message(cmd *cobra.Command) *pb.MigrationOptions {
@@ -147,7 +129,26 @@ func (f *migrationOptions) message(cmd *cobra.Command) *pb.MigrationOptions {
 // migrationFlags select a migration by its id, or a tenant's latest migration.
 type migrationFlags struct{ tenant, id, given string }
 
-func (f *migrationFlags) add(a *cli.App, cmd *cobra.Command) {
+// migrationAction is the part of a command that follows the lookup of its migration.
+type migrationAction func(context.Context, *cli.Session, *pb.Migration) error
+
+// migrationCommand returns a command that acts on one migration.
+func migrationCommand(a *cli.App, spec cli.Spec, run migrationAction) *cobra.Command {
+	var f migrationFlags
+	spec.Run = func(ctx context.Context, s *cli.Session) error {
+		m, err := f.find(ctx, s)
+		if err != nil {
+			return err
+		}
+		return run(ctx, s, m)
+	}
+	cmd := a.AdminCommand(spec)
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if spec.Check == nil {
+			return f.check(cmd, args)
+		}
+		return errors.Join(f.check(cmd, args), spec.Check(cmd, args))
+	}
 	cmd.Args = cli.OptionalArgument("TENANT")
 	cmd.ValidArgsFunction = a.CompleteOne(cli.MovingTenants)
 	cmd.Flags().StringVar(&f.tenant, "tenant", "",
@@ -155,29 +156,20 @@ func (f *migrationFlags) add(a *cli.App, cmd *cobra.Command) {
 			"argument")
 	cmd.Flags().StringVar(&f.id, "id", "", "migration `id`, as shown by fairlead migrate list")
 	cli.CompleteFlag(cmd, "tenant", a.Complete(cli.RoleAdmin, cli.MovingTenants))
+	return cmd
 }
 
 // check takes the tenant or id from the arguments, and returns all errors that can be found without
 // a server.
 func (f *migrationFlags) check(cmd *cobra.Command, args []string) error {
-	named := 0
-	if len(args) > 0 {
-		f.given = args[0]
-	}
-	for _, s := range []string{f.tenant, f.id, f.given} {
-		if s != "" {
-			named++
-		}
-	}
-	switch {
-	case named == 0:
+	f.given = cmp.Or(args...)
+	switch name := cmp.Or(f.tenant, f.id, f.given); {
+	case name == "":
 		return failure.Usagef("usage: "+cmd.CommandPath()+" --tenant acme",
 			"%s requires a tenant or a migration id", cmd.CommandPath())
-	case named > 1:
+	case name != f.tenant+f.id+f.given:
 		return failure.Usagef("specify only one of them",
 			"the migration is named by more than one of --tenant, --id and an argument")
-	}
-	switch {
 	case f.id != "":
 		return cell.CheckID("--id", f.id)
 	case f.tenant != "":
@@ -187,19 +179,6 @@ func (f *migrationFlags) check(cmd *cobra.Command, args []string) error {
 	}
 }
 
-// withMigration returns a RunE function that looks up the migration and then calls run.
-func withMigration(
-	a *cli.App, f *migrationFlags, run func(context.Context, *cli.Session, *pb.Migration) error,
-) cli.Handler {
-	return a.WithSession(cli.RoleAdmin, func(ctx context.Context, s *cli.Session) error {
-		m, err := f.find(ctx, s)
-		if err != nil {
-			return err
-		}
-		return run(ctx, s, m)
-	})
-}
-
 // find returns the migration. It tries an argument first as a tenant and then as a migration id.
 func (f *migrationFlags) find(ctx context.Context, s *cli.Session) (*pb.Migration, error) {
 	name := f.tenant + f.id + f.given
@@ -207,11 +186,8 @@ func (f *migrationFlags) find(ctx context.Context, s *cli.Session) (*pb.Migratio
 	resp, err := cli.Call(ctx, s, doing, s.Migrations.GetMigration,
 		&pb.GetMigrationRequest{Tenant: f.tenant + f.given, Id: f.id})
 	if f.given != "" && connect.CodeOf(err) == connect.CodeNotFound {
-		var byID *pb.GetMigrationResponse
-		if byID, err = cli.Call(ctx, s, doing, s.Migrations.GetMigration,
-			&pb.GetMigrationRequest{Id: f.given}); err == nil {
-			return byID.GetMigration(), nil
-		}
+		req := &pb.GetMigrationRequest{Id: f.given}
+		resp, err = cli.Call(ctx, s, doing, s.Migrations.GetMigration, req)
 	}
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return nil, &failure.Problem{
@@ -254,7 +230,7 @@ the migration.`,
 			})
 		},
 	})
-	f.add(a, cmd, "target `cell` (default: chosen by placement)")
+	f.add(a, cmd)
 	o.add(cmd)
 	w.addWith(cmd, "the target cell serves the tenant", migrationWaitDefault, migrationInterval)
 	return cmd

@@ -35,19 +35,18 @@ type control struct {
 
 // controlCommand returns the command that c defines. spec supplies the help texts.
 func controlCommand(a *cli.App, spec cli.Spec, c *control) *cobra.Command {
-	var f migrationFlags
 	var w waitFlags
 	var why string
 	spec.DryRun = "show what would happen without changing anything"
 	spec.Yes = c.question != ""
-	cmd := a.Command(spec)
-	f.add(a, cmd)
-	cmd.Flags().StringVar(&why, "why", "", "`reason` to record in the migration's events")
-	if c.goal != nil {
-		w.addWith(cmd, c.until, migrationWaitDefault, migrationInterval)
+	spec.Flags = func(cmd *cobra.Command) {
+		cmd.Flags().StringVar(&why, "why", "", "`reason` to record in the migration's events")
+		if c.goal != nil {
+			w.addWith(cmd, c.until, migrationWaitDefault, migrationInterval)
+		}
 	}
-	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		errs := []error{f.check(cmd, args), cli.Exclusive(cmd, "dry-run", "wait")}
+	spec.Check = func(cmd *cobra.Command, _ []string) error {
+		errs := []error{cli.Exclusive(cmd, "dry-run", "wait")}
 		if c.goal != nil {
 			errs = append(errs, w.check())
 		}
@@ -56,7 +55,7 @@ func controlCommand(a *cli.App, spec cli.Spec, c *control) *cobra.Command {
 		}
 		return errors.Join(errs...)
 	}
-	cmd.RunE = withMigration(a, &f, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
+	return migrationCommand(a, spec, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
 		req := &pb.ControlMigrationRequest{
 			Id: m.GetId(), Action: c.action, Why: why, DryRun: s.DryRun,
 		}
@@ -64,29 +63,31 @@ func controlCommand(a *cli.App, spec cli.Spec, c *control) *cobra.Command {
 			c.fill(req)
 		}
 		if c.question != "" && !s.Yes && !s.DryRun {
-			if err := confirmControl(ctx, s, c, m, req); err != nil {
+			preview := proto.CloneOf(req)
+			preview.DryRun = true
+			if _, err := c.send(ctx, s, m, preview); err != nil {
+				return err
+			}
+			question := fmt.Sprintf(c.question, output.Safe(m.GetTenant()))
+			if err := s.Confirm(ctx, false, question); err != nil {
 				return err
 			}
 		}
 		return runControl(ctx, s, &w, c, m, req)
 	})
-	return cmd
 }
 
-// confirmControl prints the effects of the action, including what would be lost, and asks for
-// confirmation.
-func confirmControl(
-	ctx context.Context, s *cli.Session, c *control, m *pb.Migration,
-	req *pb.ControlMigrationRequest,
-) error {
-	dry := proto.CloneOf(req)
-	dry.DryRun = true
-	resp, err := cli.Call(ctx, s, c.doing+" the migration "+m.GetId(), s.Migrations.ControlMigration, dry)
+// send makes the request and prints its effects, including what would be lost.
+func (c *control) send(
+	ctx context.Context, s *cli.Session, m *pb.Migration, req *pb.ControlMigrationRequest,
+) (*pb.Migration, error) {
+	doing := c.doing + " the migration " + m.GetId()
+	resp, err := cli.Call(ctx, s, doing, s.Migrations.ControlMigration, req)
 	if err != nil {
-		return controlProblem(err, c, m)
+		return nil, controlProblem(err, c, m)
 	}
-	s.Notef("%s", output.SafeText(resp.GetText()))
-	return s.Confirm(ctx, false, fmt.Sprintf(c.question, output.Safe(m.GetTenant())))
+	s.Notef("%s", resp.GetText())
+	return resp.GetMigration(), nil
 }
 
 // runControl applies the action, waits for it if requested, and prints the migration.
@@ -94,21 +95,18 @@ func runControl(
 	ctx context.Context, s *cli.Session, w *waitFlags, c *control, m *pb.Migration,
 	req *pb.ControlMigrationRequest,
 ) error {
-	resp, err := cli.Call(ctx, s, c.doing+" the migration "+m.GetId(), s.Migrations.ControlMigration, req)
-	if err != nil {
-		return controlProblem(err, c, m)
-	}
-	s.Notef("%s", output.SafeText(resp.GetText()))
-	if req.GetDryRun() {
+	changed, err := c.send(ctx, s, m, req)
+	switch {
+	case err != nil:
+		return err
+	case w.wait:
+		return waitMigration(ctx, s, w, changed, c.goal(req, m))
+	case s.DryRun:
 		s.Notef("Dry run: nothing was changed.")
-	}
-	if w.wait {
-		return waitMigration(ctx, s, w, resp.GetMigration(), c.goal(req, m))
-	}
-	if !req.GetDryRun() {
+	default:
 		s.Hintf("%s", suggestMigrate("status", m, display.Switch("watch")))
 	}
-	return printMigration(s, resp.GetMigration())
+	return printMigration(s, changed)
 }
 
 // controlProblem suggests the command that fits the migration's state, if the given one came too

@@ -19,10 +19,9 @@ import (
 const differencesDefault = 1000
 
 func migrateDiffCommand(a *cli.App) *cobra.Command {
-	var f migrationFlags
 	class := cli.NewEnum("", config.ClassNames())
 	limit := differencesDefault
-	cmd := a.Command(cli.Spec{
+	cmd := migrationCommand(a, cli.Spec{
 		Use: "diff --tenant TENANT", Short: "Compare a migrating tenant's data in both cells",
 		Long: `Compare digests of a tenant's jobs and idempotency keys in the source and target
 cells, and list the differences. Recent changes of an active tenant may still be in transit, so a
@@ -31,20 +30,13 @@ difference is conclusive only if both cells were compared at the same change.
 The exit code is 1 if there is a difference.`,
 		Example: "  fairlead migrate diff --tenant acme\n" +
 			"  fairlead migrate diff --tenant acme --class batch -o json",
-		Check: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(cmd, args); err != nil {
-				return err
-			}
-			if limit < 1 {
-				return failure.Usagef("use a number of differences", "--limit is %d, below 1", limit)
-			}
-			return nil
+		Check: func(*cobra.Command, []string) error {
+			return cli.InvalidIf(limit < 1, "--limit", "use a number of differences",
+				"is %d, below 1", limit)
 		},
-		RunE: withMigration(a, &f, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
-			return diffMigration(ctx, s, m, cli.ClassOf(class.Value), limit)
-		}),
+	}, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
+		return diffMigration(ctx, s, m, cli.ClassOf(class.Value), limit)
 	})
-	f.add(a, cmd)
 	cmd.Flags().Var(class, "class", "class to compare (default: both)")
 	cmd.Flags().IntVar(&limit, "limit", limit, "list at most this many `differences` per class")
 	return cmd

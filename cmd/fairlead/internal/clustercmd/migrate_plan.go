@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +40,7 @@ with its blockers, and shows its steps only with -o wide.`,
 			})
 		},
 	})
-	f.add(a, cmd, "target `cell` (default: chosen by placement)")
+	f.add(a, cmd)
 	o.add(cmd)
 	return cmd
 }
@@ -153,14 +151,8 @@ func stepTitle(n int, step *pb.PlannedStep) string {
 	if step.GetTime().AsDuration() > 0 {
 		what += ", " + about(output.ProtoDuration(step.GetTime()))
 	}
-	return fmt.Sprintf("%3d. %s (%s)", n, sentence(step.GetText()), what)
-}
-
-// sentence capitalizes a server's sentence and drops its period, so that the line can continue.
-func sentence(s string) string {
-	s = strings.TrimSuffix(output.Safe(s), ".")
-	first, size := utf8.DecodeRuneInString(s)
-	return string(unicode.ToUpper(first)) + s[size:]
+	text := strings.TrimSuffix(output.Safe(step.GetText()), ".")
+	return fmt.Sprintf("%3d. %s (%s)", n, cli.Capitalize(text), what)
 }
 
 // planSummary returns the last line of a plan.

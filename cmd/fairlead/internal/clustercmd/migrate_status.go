@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -9,17 +10,15 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func migrateStatusCommand(a *cli.App) *cobra.Command {
-	var f migrationFlags
 	var watch bool
 	interval, timeout := cli.NewDuration(migrationInterval), cli.NewDuration(0)
-	cmd := a.Command(cli.Spec{
+	cmd := migrationCommand(a, cli.Spec{
 		Use: "status --tenant TENANT", Short: "Show a migration's status",
 		Long: `Show a migration's state and attempt, the owner and epoch of each class, the copy's
 progress and lag, the latest gate results, the next step, and what "abort" or "reverse" would do
@@ -31,28 +30,17 @@ serves the tenant, and 1 if the migration ends in any other way.`,
 		Example: `  fairlead migrate status --tenant acme
   fairlead migrate status acme --watch
   fairlead migrate status --tenant acme -o json`,
-		Check: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(cmd, args); err != nil {
-				return err
-			}
-			if interval.Value < cli.WatchMin {
-				return failure.Usagef("use a duration such as 1s", "--interval is %v, below %v", interval,
-					cli.WatchMin)
-			}
-			if timeout.Value < 0 {
-				return failure.Usagef("use a duration such as 1h, or 0s for no limit",
-					"--wait-timeout is %v, below 0", timeout)
-			}
-			return nil
+		Check: func(*cobra.Command, []string) error {
+			return cmp.Or(cli.CheckInterval(interval, "1s"),
+				cli.InvalidIf(timeout.Value < 0, "--wait-timeout",
+					"use a duration such as 1h, or 0s for no limit", "is %v, below 0", timeout))
 		},
-		RunE: withMigration(a, &f, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
-			if watch {
-				return watchMigration(ctx, s, m, interval, timeout)
-			}
-			return printMigration(s, m)
-		}),
+	}, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
+		if watch {
+			return watchMigration(ctx, s, m, interval, timeout)
+		}
+		return printMigration(s, m)
 	})
-	f.add(a, cmd)
 	cmd.Flags().BoolVar(&watch, "watch", false, "follow the migration until it settles")
 	cmd.Flags().Var(interval, "interval", "refresh interval of --watch")
 	cmd.Flags().Var(timeout, "wait-timeout", "maximum duration of --watch (default: no limit)")
@@ -137,7 +125,6 @@ func throttleText(m *pb.Migration) string {
 
 func migrateListCommand(a *cli.App) *cobra.Command {
 	var live bool
-	var cellName string
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List migrations, newest first",
 		Long: "List active migrations and the retained finished ones, newest first.",
@@ -145,15 +132,15 @@ func migrateListCommand(a *cli.App) *cobra.Command {
 			"  fairlead migrate list --cell cell-a -o wide\n" +
 			"  fairlead migrate list -o name",
 		Limit: true,
-		Check: func(cmd *cobra.Command, _ []string) error { return cli.CheckCell(cmd, cellName) },
+		Cell:  "only migrations from or to this `cell`",
+		Check: cli.CheckCell,
 		Run: func(ctx context.Context, s *cli.Session) error {
-			req := &pb.ListMigrationsRequest{Live: live, Cell: cellName}
+			req := &pb.ListMigrationsRequest{Live: live, Cell: a.Cell}
 			return cli.List(ctx, s, "list migrations", s.Migrations.ListMigrations, req,
 				(*pb.ListMigrationsResponse).GetMigrations, migrationView(a))
 		},
 	})
 	cmd.Flags().BoolVar(&live, "live", false, "only active migrations")
-	cmd.Flags().StringVar(&cellName, "cell", "", "only migrations from or to this `cell`")
 	cli.CompleteFlag(cmd, "cell", a.Complete(cli.RoleAdmin, cli.CellNames))
 	return cmd
 }
@@ -183,19 +170,14 @@ func migrationView(a *cli.App) output.View[*pb.Migration] {
 const heldWidth = 40
 
 func migrateEventsCommand(a *cli.App) *cobra.Command {
-	var f migrationFlags
-	cmd := a.Command(cli.Spec{
+	return migrationCommand(a, cli.Spec{
 		Use: "events --tenant TENANT", Short: "Show a migration's history",
 		Long: `List a migration's retained events, oldest first, with the actor, reason,
 attempt and resulting epoch of each.`,
 		Example: "  fairlead migrate events --tenant acme\n  fairlead migrate events --tenant acme -o json",
-		Check:   f.check,
-		RunE: withMigration(a, &f, func(_ context.Context, s *cli.Session, m *pb.Migration) error {
-			return output.WriteList(s.Out, eventView(), m.GetEvents())
-		}),
+	}, func(_ context.Context, s *cli.Session, m *pb.Migration) error {
+		return output.WriteList(s.Out, eventView(), m.GetEvents())
 	})
-	f.add(a, cmd)
-	return cmd
 }
 
 func eventView() output.View[*pb.MigrationEvent] {

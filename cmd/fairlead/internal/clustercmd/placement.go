@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -34,7 +33,7 @@ These commands require an API key with the operate scope.`,
 }
 
 func placementShowCommand(a *cli.App) *cobra.Command {
-	var cellName, tenant string
+	var tenant string
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "show", Short: "Show each cell's load and each tenant's cell",
 		Long: `List every cell with its load, the cell of each tenant's lanes, and any tenants
@@ -43,22 +42,16 @@ that could not be placed.`,
 			"  fairlead placement show --cell cell-a -o wide\n" +
 			"  fairlead placement show --tenant acme -o json",
 		Limit: true,
-		Check: func(cmd *cobra.Command, _ []string) error {
-			errs := []error{cli.CheckCell(cmd, cellName)}
-			if cmd.Flags().Changed("tenant") {
-				errs = append(errs, cli.CheckTenant("--tenant", tenant))
-			}
-			if a.Limit < 0 {
-				errs = append(errs,
-					cell.Invalidf("--limit", "use a number of lanes, or 0 for all",
-						"is %d, below 0", a.Limit))
-			}
-			return errors.Join(errs...)
+		Cell:  "only this `cell`",
+		Check: func(cmd *cobra.Command, args []string) error {
+			return errors.Join(
+				cli.CheckCell(cmd, args), cli.CheckGiven(cmd, "tenant", cli.CheckTenant),
+				cli.NotNegative("--limit", int64(a.Limit), "use a number of lanes, or 0 for all"))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			all := &pb.ShowPlacementResponse{}
 			req := &pb.ShowPlacementRequest{
-				Cell: cellName, Tenant: tenant, PageSize: cli.PageSizeMax,
+				Cell: a.Cell, Tenant: tenant, PageSize: cli.PageSizeMax,
 			}
 			pages := cli.CallPages(ctx, s, "show the placement", s.Placement.ShowPlacement, req)
 			for page, err := range pages {
@@ -77,7 +70,6 @@ that could not be placed.`,
 			return printPlacement(s, all)
 		},
 	})
-	cli.CellFlag(cmd, &cellName, "only this `cell`")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only this `tenant`")
 	return cmd
 }
@@ -185,11 +177,8 @@ assumptions have changed. Without --index, it shows the current plan and asks fo
 		Example: "  fairlead placement apply --index 4711\n  fairlead placement apply --place-only --yes",
 		DryRun:  "show the plan without changing anything", Yes: true,
 		Check: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("index") && index == 0 {
-				return failure.Usagef("use the index that fairlead placement plan printed, or omit the "+
-					"flag", "--index is 0")
-			}
-			return nil
+			return cli.InvalidIf(cmd.Flags().Changed("index") && index == 0, "--index",
+				"use the index that fairlead placement plan printed, or omit the flag", "is 0")
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			if index == 0 || s.DryRun {

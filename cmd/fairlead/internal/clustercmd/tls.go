@@ -14,7 +14,6 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -109,14 +108,18 @@ func makeCA(dir, cluster string, now time.Time) (ca *identity.CA, made bool, err
 	if ca, err = identity.CreateCA(cluster, now); err != nil {
 		return nil, false, err
 	}
-	key, err := ca.Key()
-	if err != nil {
-		return nil, false, err
-	}
-	if err := identity.WriteSecret(filepath.Join(dir, identity.CAKeyFile), key); err != nil {
+	if err := writeCAKey(dir, ca); err != nil {
 		return nil, false, err
 	}
 	return ca, true, identity.WritePublic(filepath.Join(dir, identity.CAFile), ca.Certificate())
+}
+
+func writeCAKey(dir string, ca *identity.CA) error {
+	key, err := ca.Key()
+	if err != nil {
+		return err
+	}
+	return identity.WriteSecret(filepath.Join(dir, identity.CAKeyFile), key)
 }
 
 func printCA(p *output.Printer, dir string, ca *identity.CA) error {
@@ -149,7 +152,7 @@ func tlsCertCommand(a *cli.App) *cobra.Command {
 	f := certFlags{
 		role: cli.NewEnum("", agentconfig.AgentRoles()), lifetime: cli.NewDuration(identity.LifetimeDefault),
 	}
-	cmd := a.Command(cli.Spec{
+	return a.Command(cli.Spec{
 		Use:   "cert NAME --role ROLE --ca-dir DIR --dir DIR",
 		Short: "Create an agent's key and certificate",
 		Long: `Create a private key and a certificate for one agent. The command also copies the
@@ -161,10 +164,9 @@ on SIGHUP.`,
 		Example: `  fairlead tls cert control-1 --role control --ca-dir ./pki --dir ./control-1 --host control-1.example.com --with-ca-key
   fairlead tls cert cell-a-1 --role cell --cell cell-a --ca-dir ./pki --dir ./cell-a-1
   fairlead tls cert gateway-1 --role gateway --ca-dir ./pki --dir ./gateway-1 --host api.example.com --lifetime 90d --renew`,
+		Flags: f.add,
+		Check: f.check,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(args[0]); err != nil {
-				return err
-			}
 			p, err := offlinePrinter(a, cmd)
 			if err != nil {
 				return err
@@ -181,8 +183,6 @@ on SIGHUP.`,
 			return printIdentity(p, f.dir, s)
 		},
 	})
-	f.add(cmd)
-	return cmd
 }
 
 func (f *certFlags) add(cmd *cobra.Command) {
@@ -209,28 +209,18 @@ func (f *certFlags) identity(name string) identity.Identity {
 }
 
 // check returns all errors in the flags.
-func (f *certFlags) check(name string) error {
-	var errs []error
-	for flag, value := range map[string]string{"--ca-dir": f.caDir, "--dir": f.dir} {
-		if value == "" {
-			errs = append(errs,
-				&cell.FieldError{Field: flag, Problem: "is missing", Remedy: "specify a directory"})
-		}
-	}
-	errs = append(errs, cell.CheckID("NAME", name), checkRole(f.role.Value, f.cell))
-	if f.signs && f.role.Value != string(identity.RoleControl) {
-		errs = append(errs, cell.Invalidf("--with-ca-key", "omit the flag",
-			"applies only to control agents"))
-	}
-	for _, h := range f.hosts {
-		errs = append(errs, identity.CheckHost("--host", h))
-	}
-	if f.lifetime.Value < identity.LifetimeMin || f.lifetime.Value > identity.CALifetime {
-		errs = append(errs, cell.Invalidf("--lifetime", "use a duration such as 365d",
-			"is %v, outside %v to %s",
-			f.lifetime, identity.LifetimeMin, setting.FormatDuration(identity.CALifetime)))
-	}
-	return errors.Join(errs...)
+func (f *certFlags) check(_ *cobra.Command, args []string) error {
+	least, most := identity.LifetimeMin, identity.CALifetime
+	return errors.Join(
+		cli.Required("--ca-dir", f.caDir, "specify a directory"),
+		cli.Required("--dir", f.dir, "specify a directory"),
+		cell.CheckID("NAME", args[0]), checkRole(f.role.Value, f.cell),
+		cli.InvalidIf(f.signs && f.role.Value != string(identity.RoleControl), "--with-ca-key",
+			"omit the flag", "applies only to control agents"),
+		cli.CheckEach("--host", f.hosts, identity.CheckHost),
+		cli.InvalidIf(f.lifetime.Value < least || f.lifetime.Value > most, "--lifetime",
+			"use a duration such as 365d",
+			"is %v, outside %v to %s", f.lifetime, least, cell.FormatDuration(most)))
 }
 
 // make writes the agent's directory. The certificate is written last.
@@ -270,28 +260,17 @@ func (f *certFlags) write(ca *identity.CA, issued identity.Issued) error {
 		return err
 	}
 	if f.signs {
-		key, err := ca.Key()
-		if err == nil {
-			err = identity.WriteSecret(at(identity.CAKeyFile), key)
-		}
-		if err != nil {
+		if err := writeCAKey(f.dir, ca); err != nil {
 			return err
 		}
 	}
-	for _, file := range []struct {
-		name    string
-		content []byte
-		write   func(string, []byte) error
-	}{
-		{identity.CAFile, ca.Certificate(), identity.WritePublic},
-		{identity.KeyFile, issued.Key, identity.WriteSecret},
-		{identity.CertFile, issued.Certificate, identity.WritePublic},
-	} {
-		if err := file.write(at(file.name), file.content); err != nil {
-			return err
-		}
+	if err := identity.WritePublic(at(identity.CAFile), ca.Certificate()); err != nil {
+		return err
 	}
-	return nil
+	if err := identity.WriteSecret(at(identity.KeyFile), issued.Key); err != nil {
+		return err
+	}
+	return identity.WritePublic(at(identity.CertFile), issued.Certificate)
 }
 
 func printIdentity(p *output.Printer, dir string, s *identity.Store) error {

@@ -3,7 +3,6 @@
 package contractview
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -56,7 +55,7 @@ func Contract(out *output.Printer, c *pb.GetContractResponse) error {
 	for _, text := range c.NotEnforced {
 		p.text("  - ", text)
 	}
-	return p.err
+	return out.Result(c.Tenant, c, p.lines)
 }
 
 func metText(h *pb.ContractHours) string {
@@ -114,13 +113,13 @@ func (p *page) cost(name string, c *pb.SlotCost, slotHours float64, micros int64
 	p.line(text)
 }
 
-// page writes lines, and remembers the first error.
+// page collects escaped lines.
 type page struct {
-	out *output.Printer
-	err error
+	out   *output.Printer
+	lines output.Styled
 }
 
-func (p *page) line(text string) { p.err = cmp.Or(p.err, p.out.Text(display.Line(text))) }
+func (p *page) line(text string) { p.lines += output.Styled(display.Line(text) + "\n") }
 
 func (p *page) heading(text string) {
 	p.line("")

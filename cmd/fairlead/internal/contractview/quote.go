@@ -77,7 +77,7 @@ func Quote(out *output.Printer, q *pb.QuoteTenantResponse) error {
 	p.heading("Estimated cost for 30 days")
 	p.text("  ", q.Cost.GetText())
 	p.cost("Reserved", q.Cost, q.Cost.GetReservedSlotHours(), q.Cost.GetReservedMicros())
-	return p.err
+	return out.Result(q.Cell, q, p.lines)
 }
 
 func (p *page) where(q *pb.QuoteTenantResponse) {

@@ -11,24 +11,24 @@ import (
 )
 
 // batchEndFlags are the flags of batch cancel and batch delete.
-type batchEndFlags struct{ yes, dryRun, detach bool }
+type batchEndFlags struct{ detach bool }
 
-func (f *batchEndFlags) add(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "count the jobs without changing anything")
+func (f *batchEndFlags) command(a *cli.App, spec cli.Spec) *cobra.Command {
+	spec.Args, spec.Yes = batchArgument, true
+	spec.DryRun = "count the jobs without changing anything"
+	cmd := a.TenantCommand(spec)
 	cmd.Flags().BoolVar(&f.detach, "detach", false, "do not wait until all jobs are changed")
-	cli.YesFlag(cmd, &f.yes)
 	return cmd
 }
 
-// confirm reports whether to go on. title is the capitalized verb, and what is its object.
-func (f *batchEndFlags) confirm(
-	ctx context.Context, a *cli.App, verb, title, what string,
-) (bool, error) {
-	if f.dryRun {
-		a.Notef("Dry run: this would %s %s.", verb, what)
+// confirmEnd reports whether to go on. what is the object of the command's verb.
+func confirmEnd(ctx context.Context, a *cli.App, what string) (bool, error) {
+	action := a.Cmd.Name() + " " + what
+	if a.DryRun {
+		a.Notef("Dry run: this would %s.", action)
 		return false, nil
 	}
-	err := a.Confirm(ctx, f.yes, title+" "+what+"?")
+	err := a.Confirm(ctx, a.Yes, cli.Capitalize(action)+"?")
 	return err == nil, err
 }
 
@@ -51,7 +51,7 @@ func (f *batchEndFlags) await(ctx context.Context, s *cli.Session, b *pb.Bulk) e
 
 func batchCancelCommand(a *cli.App) *cobra.Command {
 	var f batchEndFlags
-	return f.add(a.TenantCommand(cli.Spec{
+	return f.command(a, cli.Spec{
 		Use: "cancel BATCH", Short: "Cancel a batch and its unfinished jobs",
 		Long: `Close a batch for good, and cancel its waiting and running jobs in a bulk operation.
 No job can be added to the batch or retried afterwards.
@@ -60,9 +60,8 @@ Jobs that wait for the batch treat it as failed: --then and --on-failure jobs ru
 --on-success jobs are cancelled. The batch's webhook reports the state cancelled. A batch that has
 already finished is left as it is.`,
 		Example: "  fairlead batch cancel import-7 --dry-run\n  fairlead batch cancel import-7 --yes",
-		Args:    batchArgument,
 		Run:     f.cancelBatch,
-	}))
+	})
 }
 
 func (f *batchEndFlags) cancelBatch(ctx context.Context, s *cli.Session) error {
@@ -81,7 +80,7 @@ func (f *batchEndFlags) cancelBatch(ctx context.Context, s *cli.Session) error {
 	}
 	counts := resp.GetBatch().GetCounts()
 	jobs := display.Count(counts.GetWaiting()+counts.GetRunning(), "unfinished job", "unfinished jobs")
-	confirmed, err := f.confirm(ctx, s.App, "cancel", "Cancel", "the batch "+id+" and its "+jobs)
+	confirmed, err := confirmEnd(ctx, s.App, "the batch "+id+" and its "+jobs)
 	if confirmed {
 		if resp, err = call(false); err == nil {
 			err = f.await(ctx, s, resp.GetBulk())
@@ -98,7 +97,7 @@ func (f *batchEndFlags) cancelBatch(ctx context.Context, s *cli.Session) error {
 
 func batchDeleteCommand(a *cli.App) *cobra.Command {
 	var f batchEndFlags
-	return f.add(a.TenantCommand(cli.Spec{
+	return f.command(a, cli.Spec{
 		Use: "delete BATCH", Short: "Delete a finished batch and its jobs",
 		Long: `Delete a batch, which frees its id, and delete its jobs and their results in a bulk
 operation. The batch and all jobs that depend on it must have finished, so cancel it first if needed.
@@ -106,9 +105,8 @@ operation. The batch and all jobs that depend on it must have finished, so cance
 Follow-up jobs are kept, and webhooks that are on their way are still delivered. The jobs'
 idempotency keys stay valid for the rest of their window.`,
 		Example: "  fairlead batch delete import-7 --dry-run\n  fairlead batch delete import-7 --yes",
-		Args:    batchArgument,
 		Run:     f.deleteBatch,
-	}))
+	})
 }
 
 func (f *batchEndFlags) deleteBatch(ctx context.Context, s *cli.Session) error {
@@ -122,7 +120,7 @@ func (f *batchEndFlags) deleteBatch(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	jobs := display.Count(resp.GetBatch().GetCounts().GetTotal(), "job", "jobs")
-	confirmed, err := f.confirm(ctx, s.App, "delete", "Delete", "the batch "+id+" and its "+jobs)
+	confirmed, err := confirmEnd(ctx, s.App, "the batch "+id+" and its "+jobs)
 	if confirmed {
 		if resp, err = call(false); err == nil {
 			s.Notef("Deleted the batch %s.", id)

@@ -17,8 +17,7 @@ import (
 )
 
 func batchWaitCommand(a *cli.App) *cobra.Command {
-	timeout := cli.NewDuration(0)
-	cmd := a.TenantCommand(cli.Spec{
+	return waitCommand(a, cli.Spec{
 		Use: "wait BATCH", Short: "Wait until a batch is done",
 		Long: `Show a progress bar until the batch is closed and all of its jobs have finished.
 The wait continues across server restarts. Interrupting it does not affect the jobs.
@@ -27,17 +26,12 @@ The exit code is 0 if all jobs succeeded, 1 if any did not or the batch was canc
 the wait timed out.`,
 		Example: "  fairlead batch wait import-7 --wait-timeout 1h",
 		Args:    batchArgument,
-		Check: func(cmd *cobra.Command, _ []string) error {
-			return checkTimeout(cmd, "wait-timeout", timeout.Value)
-		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			c, err := waitClient(s)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			ctx, cancel := cli.WithWaitTimeout(ctx, timeout.Value)
-			defer cancel()
 			b, err := followBatch(ctx, s, c, s.Arg)
 			if err != nil {
 				if ctx.Err() != nil {
@@ -51,9 +45,6 @@ the wait timed out.`,
 			return batchFinalState(a, b)
 		},
 	})
-	cmd.Flags().Var(timeout, "wait-timeout",
-		"maximum time to wait before exiting with code 5 (default: no limit)")
-	return cmd
 }
 
 // followBatch returns the batch once it is done. On error, it returns the last known state or nil.

@@ -60,7 +60,7 @@ document, not as a string.`,
 
 func jobListCommand(a *cli.App) *cobra.Command {
 	var chosen filterFlags
-	cmd := a.Command(cli.Spec{
+	return chosen.command(a, cli.Spec{
 		Use: "list", Short: "List jobs, newest first",
 		Long: `List one tenant's jobs, newest first, without payloads or results.
 
@@ -71,8 +71,7 @@ the other cells' jobs, names that cell and exits with code 3.`,
 			"  fairlead job list --error 'connection refused' --ended-after 2h\n" +
 			"  fairlead job list --all-tenants --idempotency-key order-4711",
 		Limit: true,
-		Check: func(cmd *cobra.Command, _ []string) error { return chosen.check(cmd) },
-		RunE: chosen.run(a, func(ctx context.Context, s *cli.Session) error {
+		Run: func(ctx context.Context, s *cli.Session) error {
 			f := chosen.filter(s.Now())
 			if chosen.allTenants {
 				return searchJobs(ctx, s, f)
@@ -87,10 +86,8 @@ the other cells' jobs, names that cell and exits with code 3.`,
 			}
 			return cli.List(ctx, s, "list jobs", s.Jobs.ListJobs, req,
 				(*pb.ListJobsResponse).GetJobs, jobView(a))
-		}),
+		},
 	})
-	chosen.add(cmd, stateNames())
-	return cmd
 }
 
 func stateOf(name string) pb.JobState {
@@ -102,7 +99,7 @@ func stateOf(name string) pb.JobState {
 
 func jobCancelCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := a.Command(cli.Spec{
+	return many.command(a, pb.BulkAction_BULK_ACTION_CANCEL, cli.Spec{
 		Use: "cancel JOB... | --all", Short: "Cancel unfinished jobs",
 		Long: `Cancel jobs. If a job is running, its worker is told to stop. A job that has
 already finished is reported and left unchanged, which is not an error.
@@ -114,10 +111,8 @@ stops the operation. With --detach, it continues in the background. An operator 
 		Example: `  fairlead job cancel 0190a1b2
   fairlead job cancel --all --state ready --operation invoice.export --label batch=7 --dry-run
   fairlead job cancel --all --state ready,delayed --older-than 2h --yes`,
-		RunE: many.change(a, pb.BulkAction_BULK_ACTION_CANCEL, cancelNamedJobs),
+		Run: cancelNamedJobs,
 	})
-	many.add(cmd, liveStates())
-	return cmd
 }
 
 func cancelNamedJobs(ctx context.Context, s *cli.Session) error {
@@ -140,7 +135,7 @@ func cancelNamedJobs(ctx context.Context, s *cli.Session) error {
 
 func jobRetryCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := a.Command(cli.Spec{
+	cmd := many.command(a, pb.BulkAction_BULK_ACTION_RETRY, cli.Spec{
 		Use: "retry JOB... | --all", Short: "Retry failed, expired, quarantined or cancelled jobs",
 		Long: `Retry jobs that finished unsuccessfully, with a fresh set of attempts.
 
@@ -157,9 +152,8 @@ operator retries the matching jobs of every tenant, and the tenants take turns.`
   fairlead job retry --all --operation invoice.export --newer-than 6h --dry-run
   fairlead job retry --all --state failed --label batch=7 --yes
   fairlead job retry --all-tenants --operation invoice.export --ended-after 2h --dry-run`,
-		RunE: many.change(a, pb.BulkAction_BULK_ACTION_RETRY, many.retryNamedJobs),
+		Run: many.retryNamedJobs,
 	})
-	many.add(cmd, retryableStates())
 	cmd.Flags().BoolVar(&many.now, "now", false,
 		"do not wait for the job's delay, its dependencies or other jobs of its schedule")
 	cmd.Flags().BoolVar(&many.dropDeadline, "drop-deadline", false, "remove the job's deadline")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -29,64 +28,70 @@ import (
 type bulkFlags struct {
 	filterFlags
 
-	all, yes, dryRun, detach bool
-	rate                     int64
-	priority                 int32
-	now, dropDeadline        bool // for retry only
+	all, detach       bool
+	rate              int64
+	priority          int32
+	now, dropDeadline bool // for retry only
 }
 
 // storedFlags lists the flags that require a stored bulk operation.
 func storedFlags() []string { return append(searchFlags(), "rate", "detach") }
 
-func (f *bulkFlags) add(cmd *cobra.Command, states []string) {
-	f.filterFlags.add(cmd, states)
+// command returns a command that applies an action to all matching jobs or, without --all, calls
+// spec.Run. That is nil for a command that takes no job ids.
+func (f *bulkFlags) command(a *cli.App, action pb.BulkAction, spec cli.Spec) *cobra.Command {
+	spec.DryRun, spec.Yes = "with --all, count the jobs without changing them", true
+	spec.Args = func(cmd *cobra.Command, args []string) error {
+		return f.checkSelection(cmd, args, spec.Run != nil)
+	}
+	spec.RunE = f.run(a, func(ctx context.Context, s *cli.Session) error {
+		if !f.all {
+			return spec.Run(ctx, s)
+		}
+		return changeMatching(ctx, s, f, action)
+	})
+	cmd, states := a.Command(spec), bulkWorkOf(action).usual
+	if action == pb.BulkAction_BULK_ACTION_RETRY {
+		states = retryableStates()
+	}
+	f.add(cmd, states)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.all, "all", false, "select all jobs that match the filters")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "with --all, count the jobs without changing them")
 	flags.BoolVar(&f.detach, "detach", false,
 		"with --all, start the operation and do not wait for it")
 	flags.Int64Var(&f.rate, "rate", 0,
 		"with --all, change at most this many `jobs` per second; 0 uses the cell's limit")
-	cli.YesFlag(cmd, &f.yes)
-	named := cli.Arguments(true, "JOB")
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		f.all = f.all || f.allTenants
-		switch {
-		case f.allTenants && len(args) > 0:
-			return failure.Usagef("omit --all-tenants: an operator's API key finds the job's tenant",
-				"--all-tenants cannot be combined with the job id %.60q", args[0])
-		case f.allTenants && proto.Size(f.filter(time.Now())) == 0:
-			return failure.Usagef("add a filter, such as --operation or --state",
-				"--all-tenants without a filter would change every tenant's jobs")
-		case f.all && len(args) > 0:
-			return failure.Usagef("specify only one of them",
-				"--all cannot be combined with the job id %.60q", args[0])
-		case f.rate < 0:
-			return failure.Usagef("specify a number of jobs per second, or omit the flag",
-				"--rate is %d, below 0", f.rate)
-		case f.all:
-			return f.check(cmd)
-		}
-		for _, name := range append(filterNames(), "dry-run", "rate", "detach") {
-			if cmd.Flags().Changed(name) {
-				return failure.Usagef("add --all to select every matching job", "--%s requires --all", name)
-			}
-		}
-		return named(cmd, args)
-	}
+	return cmd
 }
 
-// addFilterOnly is like add, but for a command that takes no job ids.
-func (f *bulkFlags) addFilterOnly(cmd *cobra.Command, states []string) {
-	f.add(cmd, states)
-	check := cmd.Args
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if !f.all && !f.allTenants || len(args) > 0 {
-			return failure.Usagef("use --all with filters such as --operation or --label",
-				"job %s selects jobs by filter, not by id", cmd.Name())
-		}
-		return check(cmd, args)
+// checkSelection validates the choice between job ids and a filter.
+func (f *bulkFlags) checkSelection(cmd *cobra.Command, args []string, takesIDs bool) error {
+	f.all = f.all || f.allTenants
+	switch {
+	case !takesIDs && (!f.all || len(args) > 0):
+		return failure.Usagef("use --all with filters such as --operation or --label",
+			"job %s selects jobs by filter, not by id", cmd.Name())
+	case f.allTenants && len(args) > 0:
+		return failure.Usagef("omit --all-tenants: an operator's API key finds the job's tenant",
+			"--all-tenants cannot be combined with the job id %.60q", args[0])
+	case f.allTenants && proto.Size(f.filter(time.Now())) == 0:
+		return failure.Usagef("add a filter, such as --operation or --state",
+			"--all-tenants without a filter would change every tenant's jobs")
+	case f.all && len(args) > 0:
+		return failure.Usagef("specify only one of them",
+			"--all cannot be combined with the job id %.60q", args[0])
+	case f.rate < 0:
+		return failure.Usagef("specify a number of jobs per second, or omit the flag",
+			"--rate is %d, below 0", f.rate)
+	case f.all:
+		return f.check(cmd, args)
 	}
+	for _, name := range append(filterNames(), "dry-run", "rate", "detach") {
+		if cmd.Flags().Changed(name) {
+			return failure.Usagef("add --all to select every matching job", "--%s requires --all", name)
+		}
+	}
+	return cli.Arguments(true, "JOB")(cmd, args)
 }
 
 // bulkPart is the result of one call of a bulk change.
@@ -168,17 +173,6 @@ func countKeptWebhooks(ctx context.Context, s *cli.Session, filter *pb.JobFilter
 	return n, err
 }
 
-// change returns a handler that applies an action to all matching jobs or, without --all, runs
-// named. named is nil for a command that takes no job ids.
-func (f *bulkFlags) change(a *cli.App, action pb.BulkAction, named cli.Action) cli.Handler {
-	return f.run(a, func(ctx context.Context, s *cli.Session) error {
-		if !f.all {
-			return named(ctx, s)
-		}
-		return changeMatching(ctx, s, f, action)
-	})
-}
-
 // changeMatching counts the matching jobs, asks for confirmation and has the server change them.
 func changeMatching(ctx context.Context, s *cli.Session, f *bulkFlags, action pb.BulkAction) error {
 	w, filter := bulkWorkOf(action), f.filter(s.Now())
@@ -200,7 +194,7 @@ func changeMatching(ctx context.Context, s *cli.Session, f *bulkFlags, action pb
 		Now: f.now, DropDeadline: f.dropDeadline,
 	}
 	switch {
-	case f.dryRun:
+	case s.DryRun:
 		s.Notef("Dry run: nothing was changed.")
 		return s.Out.Result("0", &pb.CountJobsResponse{Jobs: matching})
 	case matching == 0 && f.detach:
@@ -208,8 +202,8 @@ func changeMatching(ctx context.Context, s *cli.Session, f *bulkFlags, action pb
 	case matching == 0:
 		return printOutcome(s, &pb.Bulk{Spec: spec, State: pb.BulkState_BULK_STATE_DONE})
 	}
-	if err := s.Confirm(ctx, f.yes,
-		fmt.Sprintf("%s %s?", strings.ToUpper(w.verb[:1])+w.verb[1:], jobs)); err != nil {
+	if err := s.Confirm(ctx, s.Yes,
+		fmt.Sprintf("%s %s?", cli.Capitalize(w.verb), jobs)); err != nil {
 		return err
 	}
 	// Choose the id here, so that the start can be retried or stopped.
@@ -352,7 +346,7 @@ func countJobs(
 
 func printBulk(p *output.Printer, w bulkWork, sum bulkPart, m proto.Message) error {
 	var desc output.Fields
-	desc.Line(strings.ToUpper(w.done[:1])+w.done[1:], display.Number(sum.changed))
+	desc.Line(cli.Capitalize(w.done), display.Number(sum.changed))
 	if sum.passed > 0 {
 		desc.Line("Already changed", display.Number(sum.passed))
 	}

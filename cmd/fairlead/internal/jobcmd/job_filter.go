@@ -38,8 +38,7 @@ type filterFlags struct {
 func searchFlags() []string {
 	return []string{
 		"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before",
-		"id",
-		"idempotency-key",
+		"id", "idempotency-key",
 	}
 }
 
@@ -74,29 +73,32 @@ func (f *filterFlags) add(cmd *cobra.Command, states []string) {
 	flags.Var(&f.endedBefore, "ended-before", "only jobs that finished before"+when)
 }
 
-func (f *filterFlags) check(cmd *cobra.Command) error {
-	var errs []error
-	if cmd.Flags().Changed("operation") {
-		errs = append(errs, cell.CheckID("--operation", f.operation))
-	}
-	for name, d := range map[string]*cli.DurationValue{"--older-than": f.older, "--newer-than": f.newer} {
-		if d.Value < 0 {
-			errs = append(errs,
-				&cell.FieldError{Field: name, Problem: "is negative", Remedy: "use a duration such as 2h"})
-		}
+func (f *filterFlags) check(cmd *cobra.Command, _ []string) error {
+	const remedy = "use a duration such as 2h"
+	errs := []error{
+		cli.CheckGiven(cmd, "operation", cell.CheckID),
+		cli.InvalidIf(f.older.Value < 0, "--older-than", remedy, "is negative"),
+		cli.InvalidIf(f.newer.Value < 0, "--newer-than", remedy, "is negative"),
 	}
 	// Reject an empty value, because an unset shell variable would otherwise select every job.
+	notEmpty := func(field, text string) error {
+		return cli.InvalidIf(text == "", field, "specify a value, or omit the flag", "is empty")
+	}
 	for _, name := range []string{"error", "error-group", "id", "idempotency-key"} {
-		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
-			errs = append(errs, cell.Invalidf("--"+name, "specify a value, or omit the flag",
-				"is empty"))
-		}
+		errs = append(errs, cli.CheckGiven(cmd, name, notEmpty))
 	}
 	if f.idPart != "" {
 		_, err := cell.ParseIDPart("--id", f.idPart)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// command returns a command that calls spec.Run for the jobs that the filter selects.
+func (f *filterFlags) command(a *cli.App, spec cli.Spec) *cobra.Command {
+	spec.Check, spec.RunE = f.check, f.run(a, spec.Run)
+	spec.Flags = func(cmd *cobra.Command) { f.add(cmd, stateNames()) }
+	return a.Command(spec)
 }
 
 func (f *filterFlags) filter(now time.Time) *pb.JobFilter {
@@ -120,10 +122,8 @@ func (f *filterFlags) filter(now time.Time) *pb.JobFilter {
 
 // filterText describes a filter. usual lists the states that apply if the filter has none.
 func filterText(f *pb.JobFilter, usual []string) string {
-	var states, parts []string
-	for _, st := range f.GetStates() {
-		states = append(states, stateText(st))
-	}
+	var parts []string
+	states := cli.TextsOf(f.GetStates(), stateText)
 	if len(states) == 0 {
 		states = usual
 	}

@@ -44,12 +44,8 @@ func (f *linkFlags) add(cmd *cobra.Command) {
 
 func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *pb.JobSpec) error {
 	given := cmd.Flags().Changed
-	var errs []error
-	spec.BatchId = f.batch
-	if given("batch") {
-		errs = append(errs, cell.CheckID("--batch", f.batch))
-	}
-	spec.BatchParent = f.parent
+	errs := []error{cli.CheckGiven(cmd, "batch", cell.CheckID)}
+	spec.BatchId, spec.BatchParent = f.batch, f.parent
 	if given("batch-parent") && (f.parent == "" || !given("batch")) {
 		return failure.Usagef(`in a job of a batch, pass --batch "$FAIRLEAD_BATCH_ID" `+
 			`--batch-parent "$FAIRLEAD_BATCH_PARENT"`, "--batch-parent is empty, or --batch is missing")
@@ -62,9 +58,7 @@ func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *pb.JobSpec) e
 		_, err := cell.ParseJobID("--after", id)
 		errs = append(errs, err)
 	}
-	for _, id := range f.batches {
-		errs = append(errs, cell.CheckID("--after-batch", id))
-	}
+	errs = append(errs, cli.CheckEach("--after-batch", f.batches, cell.CheckID))
 	if len(f.jobs)+len(f.batches) > 0 {
 		spec.After = &pb.After{JobIds: f.jobs, BatchIds: f.batches, RunOnFailure: f.runOnFailure}
 	} else if f.runOnFailure {

@@ -49,14 +49,8 @@ func (f *orderingFlags) fill(cmd *cobra.Command, spec *pb.JobSpec) error {
 		spec.DelayMax = durationpb.New(f.delayMax.Value)
 	}
 	// An unset shell variable must not silently drop the guarantee.
-	var badSequence, badKey error
-	if given("sequence") {
-		badSequence = cell.CheckKey("--sequence", f.sequence)
-	}
-	if given("unique-key") {
-		badKey = cell.CheckKey("--unique-key", f.uniqueKey)
-	}
-	return errors.Join(badSequence, badKey)
+	return errors.Join(cli.CheckGiven(cmd, "sequence", cell.CheckKey),
+		cli.CheckGiven(cmd, "unique-key", cell.CheckKey))
 }
 
 // addOrdering adds the lines of job get for a job's sequence and unique key.

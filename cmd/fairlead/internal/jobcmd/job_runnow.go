@@ -11,7 +11,7 @@ import (
 
 func jobRunNowCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := a.Command(cli.Spec{
+	return many.command(a, pb.BulkAction_BULK_ACTION_RUN_NOW, cli.Spec{
 		Use: "run-now JOB... | --all", Short: "End the delay or retry backoff of jobs",
 		Long: `Make delayed jobs ready now, instead of at their start time or after the backoff that
 follows a failed attempt. A job keeps its remaining attempts. It still waits for its dependencies,
@@ -22,10 +22,8 @@ retry". With --all or --all-tenants, the server releases every delayed job that 
 filters, including jobs that were scheduled for later on purpose.`,
 		Example: `  fairlead job run-now 0190a1b2
   fairlead job run-now --all --operation invoice.export --error 'connection refused' --dry-run`,
-		RunE: many.change(a, pb.BulkAction_BULK_ACTION_RUN_NOW, runNamedJobs),
+		Run: runNamedJobs,
 	})
-	many.add(cmd, liveStates()[:1])
-	return cmd
 }
 
 func runNamedJobs(ctx context.Context, s *cli.Session) error {

@@ -14,24 +14,15 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// withFilter gives cmd the filter flags and makes it reject arguments.
-func (f *filterFlags) withFilter(cmd *cobra.Command) *cobra.Command {
-	f.add(cmd, stateNames())
-	cmd.Args = cobra.MatchAll(cli.Arguments(false), func(cmd *cobra.Command, _ []string) error {
-		return f.check(cmd)
-	})
-	return cmd
-}
-
 func jobCountCommand(a *cli.App) *cobra.Command {
 	var chosen filterFlags
-	return chosen.withFilter(a.Command(cli.Spec{
+	return chosen.command(a, cli.Spec{
 		Use: "count", Short: "Count matching jobs",
 		Long: `Count the tenant's jobs that match the filters, which are the same as for "fairlead
 job list".`,
 		Example: `  fairlead job count --state ready,delayed
   fairlead job count --error timeout --ended-after 1h`,
-		RunE: chosen.run(a, func(ctx context.Context, s *cli.Session) error {
+		Run: func(ctx context.Context, s *cli.Session) error {
 			if chosen.allTenants {
 				return countMatches(ctx, s, chosen.filter(s.Now()))
 			}
@@ -40,13 +31,13 @@ job list".`,
 				return err
 			}
 			return s.Out.Resultf(cli.Decimal(n), &pb.CountJobsResponse{Jobs: n}, "%d", n)
-		}),
-	}))
+		},
+	})
 }
 
 func jobFailuresCommand(a *cli.App) *cobra.Command {
 	var chosen filterFlags
-	return chosen.withFilter(a.Command(cli.Spec{
+	return chosen.command(a, cli.Spec{
 		Use: "failures", Short: "Group failed jobs by error",
 		Long: `Count failed, expired and quarantined jobs by operation and error, largest group
 first. Errors that differ only in numbers, ids, addresses or quoted text form one group. Use
@@ -61,7 +52,7 @@ groups then shows how many tenants it affects, and an example job.`,
   fairlead job failures --state delayed,ready
   fairlead job failures --all-tenants --ended-after 1h`,
 		Limit: true,
-		RunE: chosen.run(a, func(ctx context.Context, s *cli.Session) error {
+		Run: func(ctx context.Context, s *cli.Session) error {
 			if chosen.allTenants {
 				return searchFailures(ctx, s, chosen.filter(s.Now()))
 			}
@@ -76,8 +67,8 @@ groups then shows how many tenants it affects, and an example job.`,
 					display.Flag("error-group", groups[0].GetId())))
 			}
 			return err
-		}),
-	}))
+		},
+	})
 }
 
 func groupFailures(
@@ -125,7 +116,7 @@ func failureView(a *cli.App, allTenants bool) output.View[*pb.FailureGroup] {
 
 func jobDeleteCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := a.Command(cli.Spec{
+	return many.command(a, pb.BulkAction_BULK_ACTION_DELETE, cli.Spec{
 		Use: "delete --all", Short: "Delete finished jobs",
 		Long: `Delete every finished job that matches the filters, with its payload and result,
 before its retention ends. Cancel unfinished jobs first. The jobs' idempotency keys stay in effect
@@ -135,15 +126,12 @@ Like "fairlead job cancel --all", the command counts the jobs, asks for confirma
 the server.`,
 		Example: `  fairlead job delete --all --state succeeded --ended-before 1h --dry-run
   fairlead job delete --all --label customer=42 --yes`,
-		RunE: many.change(a, pb.BulkAction_BULK_ACTION_DELETE, nil),
 	})
-	many.addFilterOnly(cmd, deletableStates())
-	return cmd
 }
 
 func jobPrioritizeCommand(a *cli.App) *cobra.Command {
 	var many bulkFlags
-	cmd := a.Command(cli.Spec{
+	cmd := many.command(a, pb.BulkAction_BULK_ACTION_PRIORITIZE, cli.Spec{
 		Use: "prioritize --all --priority SECONDS", Short: "Change the priority of waiting jobs",
 		Long: `Set the priority of every delayed or ready job that matches the filters. A priority
 is a head start, in seconds, within the tenant's own queue. A negative priority moves a job back.
@@ -162,9 +150,7 @@ the server.`,
 			}
 			return nil
 		},
-		RunE: many.change(a, pb.BulkAction_BULK_ACTION_PRIORITIZE, nil),
 	})
-	many.addFilterOnly(cmd, waitingStates())
 	cmd.Flags().Int32Var(&many.priority, "priority", 0, "new priority, as a head start in `seconds`")
 	return cmd
 }

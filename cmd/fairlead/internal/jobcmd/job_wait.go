@@ -19,9 +19,27 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// waitCommand returns a command with --wait-timeout, which limits the context of spec.Run.
+func waitCommand(a *cli.App, spec cli.Spec) *cobra.Command {
+	limit, run := cli.NewDuration(0), spec.Run
+	spec.Flags = func(cmd *cobra.Command) {
+		cmd.Flags().Var(limit, "wait-timeout",
+			"maximum time to wait before exiting with code 5 (default: no limit)")
+	}
+	spec.Check = func(cmd *cobra.Command, _ []string) error {
+		return cli.InvalidIf(cmd.Flags().Changed("wait-timeout") && limit.Value <= 0, "--wait-timeout",
+			"use a duration such as 10m", "is %v, but must be greater than 0", limit.Value)
+	}
+	spec.Run = func(ctx context.Context, s *cli.Session) error {
+		ctx, cancel := cli.WithWaitTimeout(ctx, limit.Value)
+		defer cancel()
+		return run(ctx, s)
+	}
+	return a.TenantCommand(spec)
+}
+
 func jobWaitCommand(a *cli.App) *cobra.Command {
-	timeout := cli.NewDuration(0)
-	cmd := a.TenantCommand(cli.Spec{
+	return waitCommand(a, cli.Spec{
 		Use: "wait JOB...", Short: "Wait for jobs to finish",
 		Long: `Wait until all of the named jobs have finished. Progress and failed attempts are
 reported on standard error. Interrupting the wait does not affect the jobs.
@@ -32,12 +50,7 @@ server is unreachable for 5 minutes.
 The exit code is 0 if all jobs succeeded, 1 if any did not, and 5 if the wait timed out.`,
 		Example: "  fairlead job wait $(fairlead job list --state ready,running -o name) " +
 			"--wait-timeout 10m",
-		Check: func(cmd *cobra.Command, _ []string) error {
-			return checkTimeout(cmd, "wait-timeout", timeout.Value)
-		},
 		Run: func(ctx context.Context, s *cli.Session) error {
-			ctx, cancel := cli.WithWaitTimeout(ctx, timeout.Value)
-			defer cancel()
 			var ids []string
 			for _, arg := range s.Args {
 				id, err := s.ResolveJobID(ctx, arg)
@@ -49,9 +62,6 @@ The exit code is 0 if all jobs succeeded, 1 if any did not, and 5 if the wait ti
 			return waitAll(ctx, s, ids)
 		},
 	})
-	cmd.Flags().Var(timeout, "wait-timeout",
-		"maximum time to wait before exiting with code 5 (default: no limit)")
-	return cmd
 }
 
 // waitClient returns a client that tells the user why it retries a call.
@@ -59,14 +69,6 @@ func waitClient(s *cli.Session) (*client.Client, error) {
 	cfg := cli.ClientConfig(s.Config, s.Target)
 	cfg.Log = slog.New(&retryLogHandler{app: s.App, addr: s.Target.Addr})
 	return client.New(cfg)
-}
-
-func checkTimeout(cmd *cobra.Command, flag string, d time.Duration) error {
-	if cmd.Flags().Changed(flag) && d <= 0 {
-		return failure.Usagef("use a duration such as 10m", "--%s is %v, but must be greater than 0",
-			flag, d)
-	}
-	return nil
 }
 
 // waitAll waits for the jobs in sequence, which takes no longer than the slowest job, and prints

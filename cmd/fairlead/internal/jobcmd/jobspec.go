@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -39,40 +39,29 @@ func checkSpec(spec *pb.JobSpec, f fieldNames) error {
 	errs := []error{
 		cell.CheckID(f.operation, spec.GetOperation()), cell.CheckCost(f.cost, spec.GetCost()),
 		checkPayload(spec.GetPayload(), f),
-	}
-	if spec.GetIdempotencyKey() != "" {
-		errs = append(errs, cell.CheckKey(f.key, spec.GetIdempotencyKey()))
+		cli.CheckOptional(f.key, spec.GetIdempotencyKey(), cell.CheckKey),
 	}
 	for name, value := range spec.GetLabels() {
 		if !utf8.ValidString(name) || !utf8.ValidString(value) {
 			errs = append(errs, cell.Invalidf(f.label, "use UTF-8", "%.40q is not UTF-8", name))
 		}
 	}
-	if _, err := cell.ParseResources(f.resource, spec.GetResources()); err != nil {
-		errs = append(errs, err)
-	}
-	return errors.Join(append(errs, checkConcurrency(spec.GetConcurrencyKeys(), f))...)
+	_, err := cell.ParseResources(f.resource, spec.GetResources())
+	return errors.Join(append(errs, err, checkConcurrency(spec.GetConcurrencyKeys(), f))...)
 }
 
 func checkConcurrency(keys []*pb.ConcurrencyKey, f fieldNames) error {
-	var errs []error
-	if len(keys) > cell.ConcurrencyKeysMax {
-		errs = append(errs, cell.Invalidf(f.concurrencyKey, "remove some of them",
-			"is given %d times, but the limit is %d", len(keys), cell.ConcurrencyKeysMax))
-	}
-	for i, k := range keys {
-		errs = append(errs, cell.CheckKey(f.concurrencyKey, k.GetKey()))
-		if n := k.GetMax(); n < 1 || n > cell.ConcurrencyMax {
-			errs = append(errs, cell.Invalidf(f.concurrencyKey,
+	field, seen := f.concurrencyKey, map[string]bool{}
+	errs := []error{cli.InvalidIf(len(keys) > cell.ConcurrencyKeysMax, field, "remove some of them",
+		"is given %d times, but the limit is %d", len(keys), cell.ConcurrencyKeysMax)}
+	for _, k := range keys {
+		key, n := k.GetKey(), k.GetMax()
+		errs = append(errs, cell.CheckKey(field, key),
+			cli.InvalidIf(n < 1 || n > cell.ConcurrencyMax, field,
 				"specify how many jobs may run at once",
-				"%.40q allows %d jobs, outside 1 to %d", k.GetKey(), n, cell.ConcurrencyMax))
-		}
-		if slices.ContainsFunc(keys[:i], func(o *pb.ConcurrencyKey) bool {
-			return o.GetKey() == k.GetKey()
-		}) {
-			errs = append(errs, cell.Invalidf(f.concurrencyKey, "specify each key once",
-				"%.40q is repeated", k.GetKey()))
-		}
+				"%.40q allows %d jobs, outside 1 to %d", key, n, cell.ConcurrencyMax),
+			cli.InvalidIf(seen[key], field, "specify each key once", "%.40q is repeated", key))
+		seen[key] = true
 	}
 	return errors.Join(errs...)
 }

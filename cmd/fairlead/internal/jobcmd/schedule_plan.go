@@ -25,11 +25,8 @@ func ofPlans(cmd *cobra.Command) bool {
 }
 
 func checkPlanFlag(cmd *cobra.Command) error {
-	err := cli.Exclusive(cmd, "tenant", "plan", "all-plans")
-	if cmd.Flags().Changed("plan") {
-		err = cmp.Or(err, cell.CheckID("--plan", planFlag(cmd)))
-	}
-	return err
+	return cmp.Or(cli.Exclusive(cmd, "tenant", "plan", "all-plans"),
+		cli.CheckGiven(cmd, "plan", cell.CheckID))
 }
 
 // withSchedules is [cli.App.WithSession] for a command that also accepts --plan.

@@ -209,7 +209,7 @@ func describeSchedule(a *cli.App, p *output.Printer, x *pb.Schedule) error {
 	for _, f := range jobFields(spec.GetJob()) {
 		name := strings.ReplaceAll(strings.TrimPrefix(f.Key, "job."), "_", " ")
 		if name != "operation" && name != "class" && name != "payload" {
-			desc.Line(strings.ToUpper(name[:1])+name[1:], f.Value)
+			desc.Line(cli.Capitalize(name), f.Value)
 		}
 	}
 	desc.Line("Next", output.Text(strings.Join(next, "\n")))

@@ -20,6 +20,14 @@ import (
 
 func usageCommand(a *cli.App) *cobra.Command {
 	var operation, named, organization string
+	ofTenant := a.QueryTenant(func(ctx context.Context, s *cli.Session) error {
+		req := &pb.GetUsageRequest{Operation: operation}
+		u, err := cli.Call(ctx, s, "get the usage", s.Usage.GetUsage, req)
+		if err != nil {
+			return err
+		}
+		return s.Out.Result(u.GetTenant(), u, describeUsage(s.Out, u, operation))
+	})
 	cmd := a.Command(cli.Spec{
 		Use: "usage [TENANT]", Short: "Show a tenant's usage of its rate limits and quotas",
 		Long: `Show a tenant's entitlements, what remains of its rate limits, quotas and credit,
@@ -31,30 +39,23 @@ Requires an API key with the read, submit, operate or admin scope; --organizatio
 		Example: "  fairlead usage\n  fairlead usage --operation invoice.export\n" +
 			"  fairlead usage acme -o json\n  fairlead usage --organization globex",
 		Complete: a.CompleteOne(cli.TenantNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("organization") {
+				empty := func(id string) bool { return id == "" }
+				return ofTenant(cmd, slices.DeleteFunc(append(args, named), empty))
+			}
+			if len(args) > 0 || named+operation != "" {
+				return failure.Usagef("use only one of them",
+					"--organization cannot be combined with a tenant or --operation")
+			}
+			return showOrganizationUsage(a, cmd, organization)
+		},
 	})
 	cmd.Flags().StringVar(&operation, "operation", "",
 		"show when the next job of the operation with this `name` will be accepted")
 	cmd.Flags().StringVar(&named, "tenant", "", "tenant `id`, as an alternative to the argument")
 	cmd.Flags().StringVar(&organization, "organization", "",
 		"add up the usage of the tenants of the organization with this `id`")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if cmd.Flags().Changed("organization") {
-			if len(args) > 0 || named+operation != "" {
-				return failure.Usagef("use only one of them",
-					"--organization cannot be combined with a tenant or --operation")
-			}
-			return showOrganizationUsage(a, cmd, organization)
-		}
-		ask := func(ctx context.Context, s *cli.Session) (*pb.GetUsageResponse, error) {
-			return cli.Call(ctx, s, "get the usage", s.Usage.GetUsage,
-				&pb.GetUsageRequest{Operation: operation})
-		}
-		show := func(p *output.Printer, u *pb.GetUsageResponse) error {
-			return p.Print(describeUsage(p, u, operation))
-		}
-		tenants := slices.DeleteFunc(append(args, named), func(id string) bool { return id == "" })
-		return cli.QueryTenant(a, cmd, tenants, ask, show)
-	}
 	return cmd
 }
 

@@ -1,4 +1,4 @@
-// Package measureview prints the responses of MeasureService in human-readable form. Start with
+// Package measureview prints the responses of MeasureService in any format. Start with
 // [Tenant] and [Cell].
 package measureview
 
@@ -35,7 +35,7 @@ func Tenant(p *output.Printer, m *pb.GetTenantMeasuresResponse) error {
 			rows = append(rows, workRow(l.GetClass(), w))
 		}
 	}
-	return p.Print(head, workTable(rows))
+	return p.Result(m.GetTenant(), m, head, workTable(rows))
 }
 
 func laneLines(l *pb.LaneMeasures) (b output.Fields) {
@@ -76,7 +76,7 @@ func Cell(p *output.Printer, m *pb.GetCellMeasuresResponse) error {
 		head.Append(classLines(c))
 		rows = append(rows, workRow(c.GetClass(), c.GetTotal()))
 	}
-	return p.Print(head, workTable(rows))
+	return p.Result(m.GetCell(), m, head, workTable(rows))
 }
 
 func classLines(c *pb.ClassMeasures) (b output.Fields) {

@@ -95,3 +95,8 @@ func (t Text) render(bool) string {
 	}
 	return display.Block(string(t)) + "\n"
 }
+
+// Styled is a [Block] of whole lines that its author has already escaped, and that may have colors.
+type Styled string
+
+func (s Styled) render(bool) string { return string(s) }

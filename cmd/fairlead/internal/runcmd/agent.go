@@ -49,7 +49,7 @@ func serveAgent(ctx context.Context, run AgentOptions) error {
 }
 
 func agentCommand(a *cli.App, hooks AgentHooks) *cobra.Command {
-	cmd := a.Command(cli.Spec{
+	return a.Command(cli.Spec{
 		Use: "agent --name NAME --role ROLE", Short: "Run a cluster agent",
 		Long: `Run one agent of a cluster. Its role is control (places tenants in cells), cell
 (stores and schedules jobs), gateway (accepts connections from applications and workers) or standby
@@ -67,6 +67,7 @@ Every flag can also be set in the agent section of the configuration file or in 
   fairlead agent --name cell-a-1 --role cell --cell cell-a --control control-1:7700 --tls-dir ./cluster/cell-a-1 --dir /var/lib/fairlead
   fairlead agent --name gateway-2 --role gateway --control control-1:7700 --join-token-file token.txt
   fairlead agent --config /etc/fairlead/agent.yaml`,
+		Flags: addAgentFlags,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := loadAgent(a, cmd)
 			if err != nil {
@@ -75,8 +76,6 @@ Every flag can also be set in the agent section of the configuration file or in 
 			return runAgent(cmd.Context(), a, hooks, l, func() (*config.Loaded, error) { return loadAgent(a, cmd) })
 		},
 	})
-	addAgentFlags(cmd)
-	return cmd
 }
 
 // loadAgent reads and validates an agent's configuration.

@@ -16,9 +16,8 @@ import (
 
 // growFlags are the flags of server grow.
 type growFlags struct {
-	to          string
-	replicas    int
-	dryRun, yes bool
+	to       string
+	replicas int
 }
 
 func serverGrowCommand(a *cli.App) *cobra.Command {
@@ -37,6 +36,7 @@ Run the command as the server's user and with the server's configuration, includ
 keys.`,
 		Example: `  fairlead server grow --dry-run
   fairlead server grow --dir /var/lib/fairlead/server --to /var/lib/fairlead --yes`,
+		DryRun: "show the agents' directories without changing anything", Yes: true,
 		RunE: func(cmd *cobra.Command, _ []string) error { return growServer(a, cmd, &f) },
 	})
 	flags := cmd.Flags()
@@ -44,8 +44,6 @@ keys.`,
 	flags.StringVar(&f.to, "to", "",
 		"`directory` for the agents' state directories, on the same file system (default: --dir)")
 	flags.IntVar(&f.replicas, "replicas", 3, "`number` of replicas that the cell will have: 1 or 3")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "show the agents' directories without changing anything")
-	cli.YesFlag(cmd, &f.yes)
 	cli.BindSection(flags, "server", "dir")
 	cli.Must(cmd.MarkFlagDirname("dir"))
 	cli.Must(cmd.MarkFlagDirname("to"))
@@ -72,11 +70,11 @@ func growServer(a *cli.App, cmd *cobra.Command, f *growFlags) error {
 	if err != nil {
 		return startProblem(failed, cfg.Dir, err)
 	}
-	if f.dryRun {
+	if a.DryRun {
 		a.Notef("Dry run: nothing was changed.")
 	} else {
 		question := "Turn the server in " + cfg.Dir + " into a cluster? This cannot be undone."
-		if err := a.Confirm(cmd.Context(), f.yes, question); err != nil {
+		if err := a.Confirm(cmd.Context(), a.Yes, question); err != nil {
 			return err
 		}
 		if _, err := agent.Grow(cmd.Context(), cfg, to, f.replicas); err != nil {

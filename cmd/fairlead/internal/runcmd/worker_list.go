@@ -14,8 +14,7 @@ import (
 )
 
 func workerListCommand(a *cli.App) *cobra.Command {
-	var cellName string
-	cmd := a.Command(cli.Spec{
+	return a.CellCommand(cli.Spec{
 		Use: "list", Short: "List connected workers",
 		Long: `List the workers of every cell, with their slots and operations. A worker that has stopped
 is marked as gone until the cell forgets it. If a cell does not respond, the workers of the other
@@ -23,16 +22,9 @@ cells are listed and the exit code is 3.
 
 Requires an API key with the operate scope.`,
 		Example: "  fairlead worker list\n  fairlead worker list --cell cell-a -o wide",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := a.ConnectCell(cmd, cli.RoleAdmin, cellName)
-			if err != nil {
-				return err
-			}
-			return listWorkers(cmd.Context(), s)
-		},
+		Cell:    "list only the workers of this `cell`",
+		Run:     listWorkers,
 	})
-	cmd.Flags().StringVar(&cellName, "cell", "", "list only the workers of this `cell`")
-	return cmd
 }
 
 func listWorkers(ctx context.Context, s *cli.Session) error {
@@ -41,7 +33,7 @@ func listWorkers(ctx context.Context, s *cli.Session) error {
 	cells := []cli.CellStatus{{Status: status}}
 	switch {
 	case s.Target.Cell == "" && cli.NeedsCell(err):
-		cells, err = s.CellStatuses(ctx, s)
+		cells, err = s.CellStatuses(ctx)
 	case err == nil:
 		err = cli.CheckResponseCell(s, status.GetCell())
 	}

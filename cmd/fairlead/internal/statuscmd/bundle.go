@@ -10,9 +10,9 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -23,7 +23,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // Each part of a bundle is requested once, with a timeout of bundleTimeout plus the profile's
@@ -58,10 +57,7 @@ func fetchResponse[Req any, Resp proto.Message](
 	cell string, method func(context.Context, Req) (Resp, error), req Req,
 ) bundleFetch {
 	return func(ctx context.Context) (map[string][]byte, error) {
-		if cell != "" {
-			ctx = cli.WithHeader(ctx, wire.HeaderCell, cell)
-		}
-		resp, err := method(ctx, req)
+		resp, err := method(cli.ForCell(ctx, cell), req)
 		if err != nil {
 			return nil, err
 		}
@@ -149,22 +145,20 @@ func (b *bundle) list(to io.Writer) error {
 }
 
 func (b *bundle) collect(ctx context.Context) error {
-	semaphore := make(chan struct{}, bundleConcurrency)
-	var calls sync.WaitGroup
+	var calls errgroup.Group
+	calls.SetLimit(bundleConcurrency)
 	for _, p := range b.Parts {
-		semaphore <- struct{}{}
-		calls.Go(func() {
-			defer func() { <-semaphore }()
+		calls.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, bundleTimeout+b.cpu)
 			defer cancel()
 			var err error
 			if p.files, err = p.fetch(ctx); err != nil {
 				p.Problem = err.Error()
 			}
+			return nil
 		})
 	}
-	calls.Wait()
-	return context.Cause(ctx)
+	return cmp.Or(calls.Wait(), context.Cause(ctx))
 }
 
 // write collects the parts and archives them, starting with the table of contents.

@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/proto/costline"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -28,10 +27,10 @@ const (
 
 // costFlags are the flags of cost report.
 type costFlags struct {
-	period      cli.PeriodFlags
-	rule, by    *cli.EnumValue
-	format      *cli.FormatFlag
-	price, cell string
+	period   cli.PeriodFlags
+	rule, by *cli.EnumValue
+	format   *cli.FormatFlag
+	price    string
 }
 
 func costCommand(a *cli.App) *cobra.Command {
@@ -46,7 +45,8 @@ func costReportCommand(a *cli.App) *cobra.Command {
 		by:     cli.NewEnum("tenant", []string{"tenant", "organization", "plan"}),
 		format: cli.NewFormatFlag(cli.FormatCSV),
 	}
-	cmd := a.Command(cli.Spec{
+	var req *pb.GetCostReportRequest
+	cmd := a.CellCommand(cli.Spec{
 		Use: "report", Short: "Allocate the cost of worker slots to tenants",
 		Long: `Price the slots that workers offered in all cells, and allocate that cost in four
 parts:
@@ -66,7 +66,12 @@ Requires an API key with the operate scope.`,
   fairlead cost report --price slot_hour=0.04 --rule reservation --by organization --since 7d
   fairlead cost report --price slot_hour=0.04 --by plan
   fairlead cost report --price slot_hour=0.04 --since 2026-11-01 --until 2026-12-01 -o csv`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runCostReport(a, cmd, &c) },
+		Cell: "`cell` to report on (default: all cells)",
+		Check: func(*cobra.Command, []string) (err error) {
+			req, err = c.request(a.Now())
+			return err
+		},
+		Run: func(ctx context.Context, s *cli.Session) error { return c.report(ctx, s, req) },
 	})
 	f := cmd.Flags()
 	f.StringVar(&c.price, "price", "",
@@ -75,7 +80,6 @@ Requires an API key with the operate scope.`,
 	f.Var(c.by, "by", "`level` to group by: "+cli.CommaList(c.by.Valid))
 	c.period.Add(cmd, "start of the period: a `time`, a date or a duration ago")
 	c.format.Add(cmd)
-	cli.CellFlag(cmd, &c.cell, "`cell` to report on (default: all cells)")
 	return cmd
 }
 
@@ -97,22 +101,14 @@ func (c *costFlags) request(now time.Time) (*pb.GetCostReportRequest, error) {
 	}, err
 }
 
-func runCostReport(a *cli.App, cmd *cobra.Command, c *costFlags) error {
-	req, err := c.request(a.Now())
+func (c *costFlags) report(ctx context.Context, s *cli.Session, req *pb.GetCostReportRequest) error {
+	format, err := c.format.Resolve(s.Cmd, "", s.Config.Config.Client.Output)
 	if err != nil {
 		return err
 	}
-	s, err := a.ConnectCell(cmd, cli.RoleAdmin, c.cell)
-	if err != nil {
-		return err
-	}
-	format, err := c.format.Resolve(cmd, "", s.Config.Config.Client.Output)
-	if err != nil {
-		return err
-	}
-	report, err := costOfCell(cmd.Context(), s, req)
-	if c.cell == "" && cli.NeedsCell(err) {
-		report, err = costOfCells(cmd.Context(), s, req)
+	report, err := costOfCell(ctx, s, req)
+	if s.Cell == "" && cli.NeedsCell(err) {
+		report, err = costOfCells(ctx, s, req)
 	}
 	if err != nil {
 		return err
@@ -126,7 +122,7 @@ func runCostReport(a *cli.App, cmd *cobra.Command, c *costFlags) error {
 			missing = append(missing, x.GetCell())
 		}
 	}
-	if err := printCost(a, format, req.GetByPlan(), report); err != nil || len(missing) == 0 {
+	if err := printCost(s.App, format, req.GetByPlan(), report); err != nil || len(missing) == 0 {
 		return err
 	}
 	return failure.New(failure.Unreachable, "the report is missing "+strings.Join(missing, ", ")).
@@ -157,7 +153,7 @@ func costOfCell(
 func costOfCells(
 	ctx context.Context, s *cli.Session, req *pb.GetCostReportRequest,
 ) (*pb.GetCostReportResponse, error) {
-	statuses, err := s.CellStatuses(ctx, s) // finds unavailable cells quickly
+	statuses, err := s.CellStatuses(ctx) // finds unavailable cells quickly
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +169,7 @@ func costOfCells(
 		progress.Updatef("querying %s, cell %d of %d", name, i+1, len(statuses))
 		var part *pb.GetCostReportResponse
 		if status.Err == nil {
-			part, status.Err = costOfCell(cli.WithHeader(ctx, wire.HeaderCell, name), s, req)
+			part, status.Err = costOfCell(cli.ForCell(ctx, name), s, req)
 		} else {
 			status.Err = s.CallError("reach the cell", status.Err)
 		}

@@ -47,7 +47,7 @@ Requires an API key with the operate or admin scope.`,
 				return failure.Usagef("use one of "+strings.Join(problem.Labels(), ", "),
 					"--kind is %.40q, which is not a kind of problem", kind)
 			}
-			return cli.CheckCell(cmd, req.GetCell())
+			return cli.CheckGiven(cmd, "cell", cli.CheckCellName)
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			return listProblems(ctx, s, req)
@@ -107,5 +107,26 @@ func problemView(a *cli.App) output.View[*pb.Problem] {
 		f.Column("SUMMARY", p.GetSummary())
 		f.Column("[DETAIL]", p.GetDetail())
 		f.Column("[NEXT]", p.GetCommand())
+	})
+}
+
+func tenantHealthCommand(a *cli.App) *cobra.Command {
+	return a.QueryCommand(cli.Spec{
+		Use: "health [TENANT]", Short: "Show a tenant's current problems",
+		Long: `Show one tenant's health summary, worst problem first: late or failing jobs, jobs
+without a worker, stalled schedules, failing webhooks, rejections and job batches that were left
+open. Each problem comes with the command to run next. TENANT defaults to the API key's own tenant.
+For the whole cluster, use fairlead status.
+
+Requires an API key with the read, operate or admin scope.`,
+		Example: "  fairlead tenant health acme\n  fairlead tenant health acme -o json",
+		Run: func(ctx context.Context, s *cli.Session) error {
+			m, err := cli.Call(ctx, s, "get the tenant's health", s.Measures.GetTenantHealth,
+				&pb.GetTenantHealthRequest{})
+			if err != nil {
+				return err
+			}
+			return s.Out.Result(m.GetTenant(), m, output.Styled(incidentStyle(a).TenantHealth(m)))
+		},
 	})
 }

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -34,104 +34,76 @@ Requires an API key with the operate scope.`
 
 func statusCommand(a *cli.App) *cobra.Command {
 	var watch bool
-	var cellName string
 	lanes, interval := cli.LanesDefault, cli.NewDuration(cli.WatchInterval)
-	cmd := a.Command(cli.Spec{
+	cmd := a.CellCommand(cli.Spec{
 		Use: "status", Short: "Show the status of cells, jobs and workers",
 		Long: statusHelp,
 		Example: "  fairlead status\n" +
 			"  fairlead status --cell cell-a\n" +
 			"  fairlead status --watch --interval 1s\n" +
 			"  fairlead status -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if lanes < 1 || lanes > cli.LanesMax {
-				return failure.Usagef("use a number in that range", "--lanes is %d, outside 1 to %d", lanes,
-					cli.LanesMax)
-			}
-			if interval.Value < cli.WatchMin {
-				return failure.Usagef("use a duration such as 2s", "--interval is %v, below %v", interval.Value,
-					cli.WatchMin)
-			}
-			s, err := a.ConnectCell(cmd, cli.RoleAdmin, cellName)
-			if err != nil {
+		Cell: "`cell` to show in detail, if there are several",
+		Check: func(*cobra.Command, []string) error {
+			return cmp.Or(
+				cli.InvalidIf(lanes < 1 || lanes > cli.LanesMax, "--lanes",
+					"use a number in that range", "is %d, outside 1 to %d", lanes, cli.LanesMax),
+				cli.CheckInterval(interval, "2s"))
+		},
+		Run: func(ctx context.Context, s *cli.Session) error {
+			// A failed request also ends a watch, so that it never shows stale data silently.
+			poll := cli.Poll{Interval: interval.Value}
+			err := poll.Until(ctx, func() (bool, error) {
+				return !watch, statusOfCell(ctx, s, lanes, watch)
+			})
+			if s.Cell != "" || !cli.NeedsCell(err) {
 				return err
 			}
-			get := func(ctx context.Context) (*pb.GetStatusResponse, error) {
-				st, err := cli.Call(ctx, s, "get the status",
-					s.Status.GetStatus, &pb.GetStatusRequest{LanesMax: int32(lanes)})
-				if err != nil {
-					return nil, err
-				}
-				return st, cli.CheckResponseCell(s, st.GetCell())
-			}
-			var st *pb.GetStatusResponse
-			every := time.Duration(0)
-			if watch {
-				every = interval.Value
-				err = watchStatus(cmd.Context(), s, every, get)
-			} else {
-				st, err = get(cmd.Context())
-			}
-			if cellName == "" && cli.NeedsCell(err) {
-				return statusOfCells(cmd.Context(), s, every)
-			}
-			if watch || err != nil {
-				return err
-			}
-			if !s.Out.Human() {
-				return s.Out.Object(st.GetCell(), st)
-			}
-			printSummary(cmd.Context(), s)
-			a.CheckCertificates(cmd.Context(), s)
-			return cmp.Or(printStatus(s, st), printAutopilot(cmd.Context(), s))
+			return poll.Until(ctx, func() (bool, error) {
+				return !watch, statusOfCells(ctx, s, watch)
+			})
 		},
 	})
 	cmd.Flags().BoolVar(&watch, "watch", false, "repeat until interrupted")
 	cmd.Flags().Var(interval, "interval", "refresh interval of --watch")
 	cmd.Flags().IntVar(&lanes, "lanes", cli.LanesDefault, "`number` of lanes to list, at most 500")
-	cli.CellFlag(cmd, &cellName, "`cell` to show in detail, if there are several")
 	return cmd
 }
 
-// watchStatus refreshes the status until ctx is done. It also stops if a request fails, so that it
-// never shows stale data silently.
-func watchStatus(
-	ctx context.Context, s *cli.Session, every time.Duration,
-	get func(context.Context) (*pb.GetStatusResponse, error),
-) error {
-	return cli.Poll{Interval: every}.Until(ctx, func() (bool, error) {
-		st, err := get(ctx)
-		if err != nil {
-			return false, err
-		}
-		return false, printRefresh(ctx, s, st)
-	})
-}
-
-func printRefresh(ctx context.Context, s *cli.Session, st *pb.GetStatusResponse) error {
-	switch {
-	case s.Out.Format == output.FormatName:
-		return s.Out.Text(st.GetCell())
-	case !s.Out.Human():
-		return s.Out.Line(st)
+// statusOfCell prints one cell's status. repeating is set for a refresh of --watch.
+func statusOfCell(ctx context.Context, s *cli.Session, lanes int, repeating bool) error {
+	req := &pb.GetStatusRequest{LanesMax: int32(lanes)}
+	st, err := cli.Call(ctx, s, "get the status", s.Status.GetStatus, req)
+	if err := cmp.Or(err, cli.CheckResponseCell(s, st.GetCell())); err != nil {
+		return err
 	}
-	if err := printRefreshHeader(s); err != nil {
+	if !s.Out.Human() {
+		return printObject(s.Out, st.GetCell(), st, repeating)
+	}
+	if err := printRefreshHeader(s, repeating); err != nil {
 		return err
 	}
 	printSummary(ctx, s)
+	if !repeating {
+		s.CheckCertificates(ctx)
+	}
 	return cmp.Or(printStatus(s, st), printAutopilot(ctx, s))
 }
 
+// printObject prints m in a machine-readable format, on one line if more will follow.
+func printObject(p *output.Printer, name string, m proto.Message, repeating bool) error {
+	if repeating && p.Format != output.FormatName {
+		return p.Line(m)
+	}
+	return p.Object(name, m)
+}
+
 // printRefreshHeader starts a new refresh. On a terminal it clears the previous one.
-func printRefreshHeader(s *cli.Session) error {
+func printRefreshHeader(s *cli.Session, repeating bool) error {
 	switch {
-	case !s.Out.Human():
+	case !repeating || !s.Out.Human():
 		return nil
 	case s.OutIsTerminal:
-		if _, err := s.App.Out.Write([]byte("\x1b[H\x1b[2J")); err != nil {
-			return err
-		}
-		return s.Out.Text(s.Now().Format(time.TimeOnly))
+		return s.Out.Print(output.Styled("\x1b[H\x1b[2J" + s.Now().Format(time.TimeOnly) + "\n"))
 	default:
 		return s.Out.Text("--- " + cli.UTCText(s.Now()))
 	}

@@ -16,27 +16,23 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// statusOfCells prints a row for each cell, repeatedly if every is positive. It returns an error if
-// a cell does not respond.
-func statusOfCells(ctx context.Context, s *cli.Session, every time.Duration) error {
-	return cli.Poll{Interval: every}.Until(ctx, func() (bool, error) {
-		statuses, err := s.CellStatuses(ctx, s)
-		if err != nil {
-			return false, err
-		}
-		if every > 0 {
-			err = printRefreshHeader(s)
-		}
-		if err == nil {
-			addProblems(statuses, printSummary(ctx, s))
-			err = cmp.Or(printCellStatuses(s.Out, statuses, every > 0), printAutopilot(ctx, s))
-		}
-		if err != nil || every > 0 {
-			return false, err
-		}
-		s.HintCommand("status", display.Flag("cell", busiest(statuses)))
-		return true, unreachableCells(statuses)
-	})
+// statusOfCells prints a row for each cell. Unless it is repeating, it returns an error if a cell
+// does not respond.
+func statusOfCells(ctx context.Context, s *cli.Session, repeating bool) error {
+	statuses, err := s.CellStatuses(ctx)
+	if err != nil {
+		return err
+	}
+	if err := printRefreshHeader(s, repeating); err != nil {
+		return err
+	}
+	addProblems(statuses, printSummary(ctx, s))
+	err = cmp.Or(printCellStatuses(s.Out, statuses, repeating), printAutopilot(ctx, s))
+	if err != nil || repeating {
+		return err
+	}
+	s.HintCommand("status", display.Flag("cell", busiest(statuses)))
+	return unreachableCells(statuses)
 }
 
 // addProblems copies each cell's problems from the overview, which may be nil.

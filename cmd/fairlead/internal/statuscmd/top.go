@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/incidentview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/measureview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -21,7 +19,6 @@ import (
 )
 
 func topCommand(a *cli.App) *cobra.Command {
-	var cellName string
 	var once, watch bool
 	interval := cli.NewDuration(time.Second)
 	cmd := a.AdminCommand(cli.Spec{
@@ -39,21 +36,21 @@ it.
 
 Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead top\n  fairlead top --cell cell-a --once\n  fairlead top --watch -o json",
+		Cell:    "show only this `cell`",
 		Run: func(ctx context.Context, s *cli.Session) error {
-			switch {
-			case once && watch:
+			if once && watch {
 				return cli.Exclusive(s.Cmd, "once", "watch")
-			case interval.Value < cli.WatchMin:
-				return failure.Usagef("use a duration such as 2s",
-					"--interval is %v, below %v", interval.Value, cli.WatchMin)
+			}
+			if err := cli.CheckInterval(interval, "2s"); err != nil {
+				return err
 			}
 			return cli.Poll{Interval: interval.Value}.Until(ctx, func() (bool, error) {
-				o, err := getOverview(ctx, s, cellName)
+				o, err := getOverview(ctx, s, a.Cell)
 				if err != nil {
 					return false, err
 				}
 				if !once && !watch && s.LiveScreen(s.Out).In != nil {
-					return true, top(ctx, s, cellName, interval.Value, o)
+					return true, top(ctx, s, a.Cell, interval.Value, o)
 				}
 				return !watch, printOverview(s, o, watch)
 			})
@@ -62,7 +59,6 @@ Requires an API key with the operate or admin scope.`,
 	cmd.Flags().BoolVar(&once, "once", false, "print the overview once, even on a terminal")
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the overview repeatedly until interrupted")
 	cmd.Flags().Var(interval, "interval", "refresh interval")
-	cli.CellFlag(cmd, &cellName, "show only this `cell`")
 	return cmd
 }
 
@@ -82,11 +78,7 @@ func notePauses(ctx context.Context, s *cli.Session, o *pb.GetOverviewResponse) 
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	list, _ := s.Tenants.ListOperationPauses(ctx, &pb.ListOperationPausesRequest{})
-	var names []string
-	for _, p := range list.GetPauses() {
-		names = append(names, p.GetOperation())
-	}
-	if len(names) > 0 {
+	if names := cli.TextsOf(list.GetPauses(), (*pb.TenantPause).GetOperation); len(names) > 0 {
 		o.Verdict.Notes = append(o.Verdict.Notes,
 			"Paused for all tenants: "+strings.Join(names, ", ")+" (see fairlead operation list).")
 	}
@@ -96,22 +88,19 @@ func notePauses(ctx context.Context, s *cli.Session, o *pb.GetOverviewResponse) 
 func incidentStyle(a *cli.App) incidentview.Style {
 	style := incidentview.Style{Flags: a.TargetText()}
 	if a.OutIsTerminal {
-		style.Width, _, _ = term.GetSize(int(os.Stdout.Fd())) // a width of 0 disables wrapping
+		style.Width = a.Width() // a width of 0 disables wrapping
 		style.Color = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 	}
 	return style
 }
 
 func printOverview(s *cli.Session, o *pb.GetOverviewResponse, repeating bool) error {
-	switch {
-	case s.Out.Format == output.FormatName, !s.Out.Human() && !repeating:
-		return s.Out.Object(output.Enum(o.GetVerdict().GetState(), "VERDICT_STATE_"), o)
-	case !s.Out.Human():
-		return s.Out.Line(o)
-	case repeating:
-		if err := printRefreshHeader(s); err != nil {
-			return err
-		}
+	if !s.Out.Human() {
+		state := output.Enum(o.GetVerdict().GetState(), "VERDICT_STATE_")
+		return printObject(s.Out, state, o, repeating)
+	}
+	if err := printRefreshHeader(s, repeating); err != nil {
+		return err
 	}
 	_, err := io.WriteString(s.Out.Out, incidentStyle(s.App).Overview(o))
 	if next := o.GetVerdict().GetNext(); next != "" && len(o.GetHealth().GetProblems()) == 0 {

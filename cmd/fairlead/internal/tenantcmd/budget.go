@@ -49,7 +49,7 @@ func (f *budgetFlags) add(cmd *cobra.Command) {
 
 func budgetCreateCommand(a *cli.App) *cobra.Command {
 	f := budgetFlags{operations: cli.UnitsValue{Least: 1}, reservations: cli.UnitsValue{Least: 1}}
-	cmd := a.AdminCommand(cli.Spec{
+	return a.AdminCommand(cli.Spec{
 		Use: "create BUDGET --shared-limit LIMIT", Short: "Create a budget",
 		Long: `Create a budget that limits how much of a downstream resource the jobs of all
 tenants use, across all cells. A job uses the budget if its operation is listed or if it was
@@ -65,6 +65,7 @@ jobs name with --budget BUDGET/KEY. Add "unpaced" to let the limit be spent at o
   fairlead budget create llm --shared-limit '100000 tokens/m' --operation agent.run=5000
   fairlead budget create shops --shared-limit '2/s per key'
   fairlead budget create mail --shared-limit '1000/day per tenant unpaced' --operation mail.send`,
+		Flags: f.add,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			if f.limit == "" {
 				return failure.Usagef(`specify --shared-limit 100/s or --shared-limit "100 connections"`,
@@ -90,13 +91,11 @@ jobs name with --budget BUDGET/KEY. Add "unpaced" to let the limit be spent at o
 			return describeBudget(s, resp.GetBudget())
 		},
 	})
-	f.add(cmd)
-	return cmd
 }
 
 func budgetUpdateCommand(a *cli.App) *cobra.Command {
 	var f budgetFlags
-	cmd := a.AdminCommand(cli.Spec{
+	return a.AdminCommand(cli.Spec{
 		Use: "update BUDGET", Short: "Update a budget",
 		Long: `Change the specified settings of a budget. The change also applies to waiting jobs.
 Set an operation or a reservation to 0 units to remove it.
@@ -107,6 +106,7 @@ Every update, even to the same limit, ends the budget's automatic pauses and for
 		Example: `  fairlead budget update sms --shared-limit 200/s --reservation acme=20
   fairlead budget update sms --operation sms.send=0 --operation sms.long=3 --dry-run`,
 		DryRun: "validate and show the changes without applying them",
+		Flags:  f.add,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.UpdateBudgetRequest{
 				Id: s.Arg, Limit: cli.IfSet(s.Cmd, "shared-limit", f.limit), DryRun: s.DryRun,
@@ -125,8 +125,6 @@ Every update, even to the same limit, ends the budget's automatic pauses and for
 			return describeBudget(s, resp.GetBudget())
 		},
 	})
-	f.add(cmd)
-	return cmd
 }
 
 func budgetGetCommand(a *cli.App) *cobra.Command {

@@ -20,12 +20,11 @@ type placementFlags struct {
 	computeMin float64
 	cell       string
 	anywhere   bool
-	updates    bool
 }
 
 // add adds the flags. An update can also remove all rules.
 func (f *placementFlags) add(cmd *cobra.Command, updates bool) {
-	f.require.Example, f.updates = "--require residency=eu", updates
+	f.require.Example = "--require residency=eu"
 	flags := cmd.Flags()
 	flags.Var(&f.require, "require",
 		"label that the tenant's cell must have, as `name=value`; repeatable")
@@ -39,31 +38,18 @@ func (f *placementFlags) add(cmd *cobra.Command, updates bool) {
 	}
 }
 
-// flagNames lists the flags that add added.
-func (f *placementFlags) flagNames() []string {
-	names := []string{"require", "apart", "compute-min", "cell"}
-	if f.updates {
-		names = append(names, "anywhere")
-	}
-	return names
-}
-
 func (f *placementFlags) given(cmd *cobra.Command) bool {
-	return slices.ContainsFunc(f.flagNames(), cmd.Flags().Changed)
+	names := []string{"require", "apart", "compute-min", "cell", "anywhere"}
+	return slices.ContainsFunc(names, cmd.Flags().Changed)
 }
 
 // check returns all errors that can be found without a server.
 func (f *placementFlags) check() error {
-	errs := []error{cli.CheckLabels("--require", f.require.Labels)}
-	if f.apart != "" {
-		errs = append(errs, cell.CheckID("--apart", f.apart))
-	}
-	if f.cell != "" {
-		_, err := cell.ParseCellID("--cell", f.cell)
-		errs = append(errs, err)
-	}
-	_, err := cell.ParseRate("--compute-min", f.computeMin)
-	return errors.Join(append(errs, err)...)
+	return errors.Join(
+		cli.CheckLabels("--require", f.require.Labels),
+		cli.CheckOptional("--apart", f.apart, cell.CheckID),
+		cli.CheckOptional("--cell", f.cell, cli.CheckCellName),
+		cli.CheckRate("--compute-min", f.computeMin))
 }
 
 // apply returns the rules in was, overridden by the flags that were given. The API replaces all
@@ -72,22 +58,12 @@ func (f *placementFlags) apply(cmd *cobra.Command, was *pb.PlacementRules) *pb.P
 	if f.anywhere {
 		was = nil
 	}
-	r := &pb.PlacementRules{
-		Require: was.GetRequire(), Apart: was.GetApart(), ComputeMin: was.GetComputeMin(), Cell: was.GetCell(),
+	return &pb.PlacementRules{
+		Require:    cli.SetOr(cmd, "require", f.require.Labels, was.GetRequire()),
+		Apart:      cli.SetOr(cmd, "apart", f.apart, was.GetApart()),
+		ComputeMin: cli.SetOr(cmd, "compute-min", f.computeMin, was.GetComputeMin()),
+		Cell:       cli.SetOr(cmd, "cell", f.cell, was.GetCell()),
 	}
-	if cmd.Flags().Changed("require") {
-		r.Require = f.require.Labels
-	}
-	if cmd.Flags().Changed("apart") {
-		r.Apart = f.apart
-	}
-	if cmd.Flags().Changed("compute-min") {
-		r.ComputeMin = f.computeMin
-	}
-	if cmd.Flags().Changed("cell") {
-		r.Cell = f.cell
-	}
-	return r
 }
 
 // rulesText formats placement rules.
@@ -104,9 +80,6 @@ func rulesText(r *pb.PlacementRules) string {
 	}
 	if r.GetCell() != "" {
 		parts = append(parts, "only in "+output.Safe(r.GetCell()))
-	}
-	if len(parts) == 0 {
-		return output.None
 	}
 	return strings.Join(parts, ", ")
 }

@@ -110,18 +110,13 @@ func (f *shareFlags) add(cmd *cobra.Command, limit string) {
 
 // check returns all errors that can be found without a server.
 func (f *shareFlags) check() error {
-	var errs []error
-	if _, err := cell.ParseWeight("--weight", f.weight); err != nil {
-		errs = append(errs, err)
-	}
-	if !utf8.ValidString(f.displayName) {
-		errs = append(errs,
-			&cell.FieldError{Field: "--display-name", Problem: "is not UTF-8", Remedy: "use UTF-8"})
-	}
-	for _, name := range config.ClassNames() {
-		_, err := cell.ParseRate("--reservation "+name, f.reservation.Amounts[name])
-		errs = append(errs, err)
-	}
-	_, err := cell.ParseRate("--compute-limit", f.limit)
-	return errors.Join(append(errs, err)...)
+	_, badWeight := cell.ParseWeight("--weight", f.weight)
+	return errors.Join(badWeight, checkUTF8("--display-name", f.displayName),
+		cli.CheckRate("--reservation interactive", f.reservation.Amounts["interactive"]),
+		cli.CheckRate("--reservation batch", f.reservation.Amounts["batch"]),
+		cli.CheckRate("--compute-limit", f.limit))
+}
+
+func checkUTF8(field, text string) error {
+	return cli.InvalidIf(!utf8.ValidString(text), field, "use UTF-8", "is not UTF-8")
 }

@@ -117,7 +117,7 @@ func addTerms(desc *output.Fields, terms map[string]int64, all bool) {
 			value = output.Bytes(n)
 		}
 		name := strings.ReplaceAll(info.Name, "_", " ")
-		desc.Line(strings.ToUpper(name[:1])+name[1:], value)
+		desc.Line(cli.Capitalize(name), value)
 	}
 }
 

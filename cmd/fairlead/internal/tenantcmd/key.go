@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -43,22 +42,15 @@ func (f *keyFlags) request(cmd *cobra.Command) (*pb.CreateKeyRequest, error) {
 	req := &pb.CreateKeyRequest{
 		Tenant: f.tenant, Organization: f.organization, Description: f.description, Operations: f.operations,
 	}
-	var errs []error
-	// An empty value, as from an unset shell variable, must not create a platform key.
-	if cmd.Flags().Changed("tenant") {
-		errs = append(errs, cli.CheckTenant("--tenant", f.tenant))
-	}
-	if cmd.Flags().Changed("organization") {
-		errs = append(errs, cli.CheckTenant("--organization", f.organization))
-	}
-	if f.tenant != "" && f.organization != "" {
-		errs = append(errs, cell.Invalidf("--organization",
+	errs := []error{
+		// An empty value, as from an unset shell variable, must not create a platform key.
+		cli.CheckGiven(cmd, "tenant", cli.CheckTenant),
+		cli.CheckGiven(cmd, "organization", cli.CheckTenant),
+		cli.InvalidIf(f.tenant != "" && f.organization != "", "--organization",
 			"specify only one of them; an organization's key acts for all of its tenants",
-			"cannot be combined with --tenant"))
-	}
-	if len(f.scopes.Values) == 0 {
-		errs = append(errs, cell.Invalidf("--scope",
-			"specify one or more of "+strings.Join(scopeNames(), ", "), "is missing"))
+			"cannot be combined with --tenant"),
+		cli.Required("--scope", f.scopes.String(),
+			"specify one or more of "+cli.CommaList(scopeNames())),
 	}
 	for _, name := range f.scopes.Values {
 		p, err := cell.ParsePermission("--scope", name)
@@ -73,24 +65,13 @@ func (f *keyFlags) request(cmd *cobra.Command) (*pb.CreateKeyRequest, error) {
 		errs = append(errs, err)
 		req.Scopes = append(req.Scopes, pb.Scope(p))
 	}
-	for _, op := range f.operations {
-		errs = append(errs, cell.CheckID("--operation", op))
-	}
-	if len(f.operations) > 0 && !slices.Contains(f.scopes.Values, "work") {
-		errs = append(errs,
-			cell.Invalidf("--operation", "add --scope work",
-				"restricts a worker's operations, but the key does not have the work scope"))
-	}
-	if !utf8.ValidString(f.description) {
-		errs = append(errs,
-			&cell.FieldError{Field: "--description", Problem: "is not UTF-8", Remedy: "use UTF-8"})
-	}
+	errs = append(errs, cli.CheckEach("--operation", f.operations, cell.CheckID),
+		cli.InvalidIf(len(f.operations) > 0 && !slices.Contains(f.scopes.Values, "work"),
+			"--operation", "add --scope work",
+			"restricts a worker's operations, but the key does not have the work scope"),
+		checkUTF8("--description", f.description))
 	if cmd.Flags().Changed("lifetime") {
-		if f.lifetime.Value <= 0 {
-			errs = append(errs,
-				cell.Invalidf("--lifetime", "use a duration such as 90d",
-					"is %s, but must be greater than 0", f.lifetime.String()))
-		}
+		errs = append(errs, cli.Positive("--lifetime", f.lifetime, "90d"))
 		req.Lifetime = durationpb.New(f.lifetime.Value)
 	}
 	return req, errors.Join(errs...)
@@ -186,10 +167,7 @@ func keyListCommand(a *cli.App) *cobra.Command {
 		Example: "  fairlead key list\n  fairlead key list --tenant acme -o wide",
 		Limit:   true,
 		Check: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("tenant") {
-				return cli.CheckTenant("--tenant", tenant)
-			}
-			return nil
+			return cli.CheckGiven(cmd, "tenant", cli.CheckTenant)
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.ListKeysRequest{Tenant: tenant}

@@ -12,10 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/measureview"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func objectiveCommand(a *cli.App) *cobra.Command {
@@ -28,7 +26,7 @@ enough workers and set reservations.`,
 }
 
 func objectiveListCommand(a *cli.App) *cobra.Command {
-	var cellName, class string
+	var class string
 	req := &pb.ListObjectivesRequest{}
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "list", Short: "List tenants by SLO compliance, worst first",
@@ -43,11 +41,8 @@ lists the other cells and then fails.
 Requires an API key with the operate or admin scope.`,
 		Example: "  fairlead slo list\n  fairlead slo list --broken --class batch -o wide",
 		Limit:   true,
+		Cell:    "only this `cell`",
 		Check: func(_ *cobra.Command, _ []string) error {
-			if a.Limit < 0 {
-				return failure.Usagef("use a number, or 0 for all", "--limit is %d, below 0",
-					a.Limit)
-			}
 			if class != "" {
 				c, err := cell.ParseClass("--class", class)
 				if err != nil {
@@ -55,10 +50,10 @@ Requires an API key with the operate or admin scope.`,
 				}
 				req.Class = pb.Class(c)
 			}
-			return nil
+			return cli.NotNegative("--limit", int64(a.Limit), "use a number, or 0 for all")
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
-			cells, err := cli.ActiveCells(ctx, s, cellName)
+			cells, err := cli.ActiveCells(ctx, s, a.Cell)
 			if err != nil {
 				return err
 			}
@@ -68,7 +63,6 @@ Requires an API key with the operate or admin scope.`,
 	cmd.Flags().BoolVar(&req.Broken, "broken", false, "only SLOs that are currently breached")
 	cmd.Flags().StringVar(&class, "class", "", "only this `class`: interactive or batch")
 	cli.CompleteFlag(cmd, "class", cli.CompleteWords(config.ClassNames()...))
-	cli.CellFlag(cmd, &cellName, "only this `cell`")
 	return cmd
 }
 
@@ -105,7 +99,7 @@ func objectivesOf(
 ) (*pb.ListObjectivesResponse, error) {
 	all := &pb.ListObjectivesResponse{}
 	req.PageSize = int32(min(cmp.Or(s.Limit, cli.PageSizeMax), cli.PageSizeMax))
-	ctx, doing := cli.WithHeader(ctx, wire.HeaderCell, name), "list the SLOs of cell "+name
+	ctx, doing := cli.ForCell(ctx, name), "list the SLOs of cell "+name
 	for page, err := range cli.CallPages(ctx, s, doing, s.Measures.ListObjectives, req) {
 		if err != nil {
 			return nil, err

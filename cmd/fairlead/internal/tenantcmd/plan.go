@@ -33,13 +33,14 @@ func (f *planFlags) add(cmd *cobra.Command) {
 
 func planCreateCommand(a *cli.App) *cobra.Command {
 	var f planFlags
-	cmd := a.AdminCommand(cli.Spec{
+	return a.AdminCommand(cli.Spec{
 		Use: "create PLAN", Short: "Create a plan",
 		Long: `Create a plan that any number of tenants and organizations can use. The settings
 apply to each of them separately: they do not share a rate limit, quota or reservation.`,
 		Example: `  fairlead plan create free --default --submit-rate 10/s --quota 1000/day
   fairlead plan create standard --weight 4 --quota 100000/day --retention 7d
   fairlead plan create enterprise --weight 16 --reservation 2`,
+		Flags: f.add,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			settings, err := f.settings.given()
 			if err := errors.Join(cell.CheckID("PLAN", s.Arg), err); err != nil {
@@ -56,13 +57,11 @@ apply to each of them separately: they do not share a rate limit, quota or reser
 			return planView(a, nil).Print(s.Out, resp.GetPlan())
 		},
 	})
-	f.add(cmd)
-	return cmd
 }
 
 func planUpdateCommand(a *cli.App) *cobra.Command {
 	var f planFlags
-	cmd := a.AdminCommand(cli.Spec{
+	return a.AdminCommand(cli.Spec{
 		Use: "update PLAN", Short: "Update a plan for all of its tenants",
 		Long: `Change the specified settings of a plan. The value "none" removes a setting, and
 tenants keep their overrides. The command returns when every cell has the change. It changes
@@ -72,6 +71,7 @@ nothing if the new values conflict with a tenant, an organization or the capacit
 		Example: `  fairlead plan update free --submit-rate 20 --quota none
   fairlead plan update enterprise --reservation interactive=2 --dry-run`,
 		DryRun: "validate and show the changes without applying them",
+		Flags:  f.add,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			settings, err := f.settings.given()
 			if err != nil {
@@ -98,8 +98,6 @@ nothing if the new values conflict with a tenant, an organization or the capacit
 			return planView(a, nil).Print(s.Out, resp.GetPlan())
 		},
 	})
-	f.add(cmd)
-	return cmd
 }
 
 func planGetCommand(a *cli.App) *cobra.Command {

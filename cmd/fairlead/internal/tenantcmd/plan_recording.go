@@ -13,7 +13,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // recorderReader reads one cell's flight recorder block by block.
@@ -60,7 +59,7 @@ func (t *recorderReader) fill(ctx context.Context, s *cli.Session) error {
 }
 
 func (t *recorderReader) nextPage(ctx context.Context, s *cli.Session) error {
-	page, err := cli.Call(cli.WithHeader(ctx, wire.HeaderCell, t.cell), s, "read the flight recorder of "+t.cell,
+	page, err := cli.Call(cli.ForCell(ctx, t.cell), s, "read the flight recorder of "+t.cell,
 		s.History.ReadRecorder, t.req)
 	if err != nil {
 		return err

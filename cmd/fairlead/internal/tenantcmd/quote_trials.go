@@ -21,7 +21,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/contractview"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // rehearse tests a quote's SLOs in the simulator. It runs in the client to keep the load off the
@@ -34,7 +33,7 @@ func rehearse(
 	}
 	progress := s.NewProgress()
 	defer progress.End()
-	c, err := readLastHour(cli.WithHeader(ctx, wire.HeaderCell, q.GetCell()), s, progress)
+	c, err := readLastHour(cli.ForCell(ctx, q.GetCell()), s, progress)
 	if err != nil {
 		return nil, err
 	}

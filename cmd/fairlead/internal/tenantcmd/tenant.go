@@ -1,6 +1,7 @@
 package tenantcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,17 +87,11 @@ func (f *tenantFlags) check() error {
 		_, err := tenancy.ParseBudgetList("--budgets", f.budgets.String())
 		errs = append(errs, err)
 	}
-	if f.organization != "" {
-		errs = append(errs, cli.CheckTenant("--organization", f.organization))
-	}
-	for name, n := range map[string]int64{
-		"--running-max": f.runningMax, "--backlog-jobs-max": f.jobsMax, "--backlog-bytes-max": f.bytesMax.Bytes,
-	} {
-		if n < 0 {
-			errs = append(errs,
-				cell.Invalidf(name, "specify a limit, or 0 for the default", "is %d, below 0", n))
-		}
-	}
+	const remedy = "specify a limit, or 0 for the default"
+	errs = append(errs, cli.CheckOptional("--organization", f.organization, cli.CheckTenant),
+		cli.NotNegative("--running-max", f.runningMax, remedy),
+		cli.NotNegative("--backlog-jobs-max", f.jobsMax, remedy),
+		cli.NotNegative("--backlog-bytes-max", f.bytesMax.Bytes, remedy))
 	return errors.Join(errs...)
 }
 
@@ -277,15 +272,8 @@ func tenantListCommand(a *cli.App) *cobra.Command {
 		Example: "  fairlead tenant list\n  fairlead tenant list --organization acme -o wide",
 		Limit:   true,
 		Check: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("organization") {
-				if err := cli.CheckTenant("--organization", organization); err != nil {
-					return err
-				}
-			}
-			if cmd.Flags().Changed("plan") {
-				return cell.CheckID("--plan", plan)
-			}
-			return nil
+			return cmp.Or(cli.CheckGiven(cmd, "organization", cli.CheckTenant),
+				cli.CheckGiven(cmd, "plan", cell.CheckID))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.ListTenantsRequest{Organization: organization, Plan: plan}

@@ -1,6 +1,7 @@
 package tenantcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -12,7 +13,6 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -30,12 +30,8 @@ func (f *pauseFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.operation, "operation", "", "only jobs of this `operation`")
 }
 
-func (f *pauseFlags) check(cmd *cobra.Command, tenant string) error {
-	_, err := cell.ParseTenantID("TENANT", tenant)
-	if cmd.Flags().Changed("operation") {
-		err = errors.Join(err, cell.CheckID("--operation", f.operation))
-	}
-	return err
+func (f *pauseFlags) check(cmd *cobra.Command, args []string) error {
+	return errors.Join(cli.TenantArgument(cmd, args), cli.CheckGiven(cmd, "operation", cell.CheckID))
 }
 
 func tenantPauseCommand(a *cli.App) *cobra.Command {
@@ -56,7 +52,7 @@ Requires an API key with the operate or admin scope.`,
 		Example: `  fairlead tenant pause acme
   fairlead tenant pause acme --operation invoice.export
   fairlead tenant pause acme --class batch --refuse`,
-		Check: func(cmd *cobra.Command, args []string) error { return part.check(cmd, args[0]) },
+		Check: part.check,
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.PauseTenantRequest{
 				Id: s.Arg, Class: cli.ClassOf(part.class.Value), Operation: part.operation,
@@ -120,14 +116,9 @@ paused time.`,
   fairlead tenant resume acme --operation invoice.export
   fairlead tenant resume acme --all`,
 		Check: func(cmd *cobra.Command, args []string) error {
-			if err := part.check(cmd, args[0]); err != nil {
-				return err
-			}
-			if all && (part.class.Value != "" || part.operation != "") {
-				return failure.Usagef("specify only one of them",
-					"--all cannot be combined with --class or --operation")
-			}
-			return nil
+			return cmp.Or(part.check(cmd, args),
+				cli.InvalidIf(all && part.class.Value+part.operation != "", "--all",
+					"specify only one of them", "cannot be combined with --class or --operation"))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			req := &pb.ResumeTenantRequest{

@@ -2,6 +2,7 @@ package tenantcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -26,11 +27,15 @@ type quoteFlags struct {
 	organization       string
 	placement          placementFlags
 	jobTime, floodTime cli.DurationValue
-	price              func() (int64, error)
 }
 
 func tenantQuoteCommand(a *cli.App) *cobra.Command {
-	cmd := a.Command(cli.Spec{
+	f := &quoteFlags{
+		reservation: cli.NewAmounts("batch=20", config.ClassNames()...),
+		load:        cli.NewAmounts("batch=12", config.ClassNames()...),
+	}
+	var req *pb.QuoteTenantRequest
+	cmd := a.AdminCommand(cli.Spec{
 		Use:   "quote [TENANT]",
 		Short: "Check whether a reservation and SLO can be met, and at what cost",
 		Long: `Check whether a reservation and an SLO can be met alongside all existing
@@ -47,11 +52,13 @@ Requires an API key with the operate scope.`,
 			"  fairlead tenant quote acme --reservation interactive=4 --job-time 200ms\n" +
 			"  fairlead tenant quote --reservation batch=6 --require residency=eu --price slot_hour=0.04",
 		Complete: a.CompleteOne(cli.TenantNames),
+		Flags:    addPriceFlag,
+		Check: func(cmd *cobra.Command, args []string) (err error) {
+			req, err = f.request(cmd, args)
+			return err
+		},
+		Run: func(ctx context.Context, s *cli.Session) error { return tenantQuote(ctx, s, f, req) },
 	})
-	f := &quoteFlags{
-		reservation: cli.NewAmounts("batch=20", config.ClassNames()...), price: priceFlag(cmd),
-		load: cli.NewAmounts("batch=12", config.ClassNames()...),
-	}
 	flags := cmd.Flags()
 	flags.Var(&f.reservation, "reservation",
 		"proposed reservation, as `class=slots`; a plain number is for the interactive class")
@@ -66,7 +73,6 @@ Requires an API key with the operate scope.`,
 		"run time of other tenants' jobs in the flood (default: their longest in the last hour)")
 	f.objective.add(cmd)
 	f.placement.add(cmd, true)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return tenantQuote(a, cmd, args, f) }
 	return cmd
 }
 
@@ -77,17 +83,14 @@ func (f *quoteFlags) request(cmd *cobra.Command, args []string) (*pb.QuoteTenant
 			"specify a reservation or an SLO, such as --reservation batch=20 --slo batch=95%,1m",
 			"there is nothing to quote")
 	}
-	price, errPrice := f.price()
+	price, errPrice := givenPrice(cmd)
 	_, errObjective := f.objective.terms()
 	_, errWeight := cell.ParseWeight("--weight", f.weight)
 	errs := []error{errPrice, errObjective, errWeight, f.placement.check()}
-	for _, name := range args {
-		errs = append(errs, cli.CheckTenant("TENANT", name))
-	}
+	errs = append(errs, cli.CheckEach("TENANT", args, cli.CheckTenant))
 	for _, name := range config.ClassNames() {
-		_, errReservation := cell.ParseRate("--reservation "+name, f.reservation.Amounts[name])
-		_, errLoad := cell.ParseRate("--load "+name, f.load.Amounts[name])
-		errs = append(errs, errReservation, errLoad)
+		errs = append(errs, cli.CheckRate("--reservation "+name, f.reservation.Amounts[name]),
+			cli.CheckRate("--load "+name, f.load.Amounts[name]))
 	}
 	errs = append(errs, checkJobTime(cmd, "job-time", f.jobTime.Value),
 		checkJobTime(cmd, "flood-job-time", f.floodTime.Value))
@@ -109,20 +112,13 @@ func checkJobTime(cmd *cobra.Command, flag string, d time.Duration) error {
 		d.String())
 }
 
-func tenantQuote(a *cli.App, cmd *cobra.Command, args []string, f *quoteFlags) error {
-	req, err := f.request(cmd, args)
-	if err != nil {
-		return err
-	}
-	s, err := a.Connect(cmd, cli.RoleAdmin)
-	if err != nil {
-		return err
-	}
-	ctx := cmd.Context()
+func tenantQuote(
+	ctx context.Context, s *cli.Session, f *quoteFlags, req *pb.QuoteTenantRequest,
+) error {
 	q, err := cli.Call(ctx, s, "get the quote", s.Contracts.QuoteTenant, req)
 	// The flags modify the existing rules, which the first response returned.
-	if err == nil && f.placement.given(cmd) {
-		req.Placement = f.placement.apply(cmd, q.GetTenant().GetPlacement())
+	if err == nil && f.placement.given(s.Cmd) {
+		req.Placement = f.placement.apply(s.Cmd, q.GetTenant().GetPlacement())
 		q, err = cli.Call(ctx, s, "get the quote", s.Contracts.QuoteTenant, req)
 	}
 	if err != nil {
@@ -131,20 +127,15 @@ func tenantQuote(a *cli.App, cmd *cobra.Command, args []string, f *quoteFlags) e
 	if q.Trials, err = rehearse(ctx, s, q, f); err != nil {
 		return err
 	}
-	var keeps bool
-	q.Headline, keeps = contractview.Answer(q)
-	if s.Out.Human() {
-		err = contractview.Quote(s.Out, q)
-	} else {
-		err = s.Out.Object(q.GetCell(), q)
-	}
-	switch {
-	case err != nil:
+	var feasible bool
+	q.Headline, feasible = contractview.Answer(q)
+	if err := contractview.Quote(s.Out, q); err != nil {
 		return err
-	case !keeps:
+	}
+	if !feasible {
 		return failure.New(failure.Refused, "the reservation or SLO cannot be met")
 	}
-	suggestQuoteSteps(a, cmd, q, f)
+	suggestQuoteSteps(s.App, s.Cmd, q, f)
 	return nil
 }
 

@@ -62,18 +62,7 @@ func (l BudgetList) Allows(id string) bool {
 	return false
 }
 
-func (l BudgetList) check() error {
-	if l == "" {
-		return nil
-	}
-	_, err := ParseBudgetList("budgets", string(l))
-	return err
-}
-
-// budgetsValue implements value for [SettingBudgets].
-type budgetsValue struct{ *BudgetList }
-
-func (v budgetsValue) parse(field, text string) (err error) {
-	*v.BudgetList, err = ParseBudgetList(field, text)
-	return err
+func parseBudgetIDs(field, text string) (string, error) {
+	list, err := ParseBudgetList(field, text)
+	return string(list), err
 }

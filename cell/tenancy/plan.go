@@ -27,7 +27,7 @@ const (
 	// OrganizationSettings are those that an organization has: weight, reservations and limit.
 	OrganizationSettings Settings = 1<<(SettingLimit+1) - 1
 	// AllSettings has every setting.
-	AllSettings Settings = 1<<(SettingTimeZone+1) - 1 | (termBits&^partialBits)<<termSettings
+	AllSettings Settings = 1<<textSettingsEnd - 1 | (termBits&^partialBits)<<termSettings
 
 	termBits    = 1<<termsEnd - 2
 	partialBits = 0b1111<<TermInteractiveObjectivePPM | 1<<TermSubmitRateSeconds
@@ -158,4 +158,15 @@ func (c TermChanges) Settings() Settings {
 		}
 	}
 	return given
+}
+
+// SettingsAt returns the settings that a feature level allows.
+func SettingsAt(level int) Settings {
+	var allowed Settings
+	for s := range AllSettings.Each() {
+		if s.Level() <= level {
+			allowed = allowed.With(s)
+		}
+	}
+	return allowed
 }

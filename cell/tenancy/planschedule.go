@@ -1,7 +1,6 @@
 package tenancy
 
 import (
-	"cmp"
 	"strings"
 )
 
@@ -23,30 +22,15 @@ type TimeZone string
 
 const timeZoneBytesMax = 64
 
-// ParseTimeZone reads a zone's name, or "none". It returns a *[cell.FieldError] naming field.
-func ParseTimeZone(field, text string) (TimeZone, error) {
-	if text == None || text == "0" {
+// parseTimeZone reads a zone's name, or "none".
+func parseTimeZone(field, text string) (string, error) {
+	if text == None {
 		return "", nil
 	}
-	return TimeZone(text), TimeZone(text).check(field)
-}
-
-func (z TimeZone) check(field string) error {
 	invisible := func(r rune) bool { return r <= ' ' || r > '~' }
-	if len(z) > timeZoneBytesMax || strings.ContainsFunc(string(z), invisible) {
-		return notA(field, string(z), "a time zone",
+	if len(text) > timeZoneBytesMax || strings.ContainsFunc(text, invisible) {
+		return text, notA(field, text, "a time zone",
 			"use an IANA time zone name, such as Europe/Berlin or UTC")
 	}
-	return nil
-}
-
-// timeZoneValue implements value for [SettingTimeZone].
-type timeZoneValue TimeZone
-
-func (v *timeZoneValue) String() string { return cmp.Or(string(*v), "0") }
-
-func (v *timeZoneValue) parse(field, text string) error {
-	zone, err := ParseTimeZone(field, text)
-	*v = timeZoneValue(zone)
-	return err
+	return text, nil
 }

@@ -43,8 +43,7 @@ func (p TenantPolicy) Check() error {
 		checkBacklog("backlog_bytes_max", p.BacklogBytesMax),
 		p.Terms.check(),
 		p.Quotas.check(),
-		p.Budgets.check(),
-		p.TimeZone.check("time_zone"),
+		p.checkTextSettings(),
 		p.Pauses.check(),
 	)
 }

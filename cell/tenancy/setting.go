@@ -13,7 +13,7 @@ import (
 // is a setting, unless it is [Term.Partial]. The numbers are stored in logs and never change.
 type Setting uint8
 
-// The settings that are not terms. Per-class settings are in the order of Class.Index.
+// The settings that have a type of their own. Those per class are in the order of Class.Index.
 const (
 	SettingWeight Setting = iota
 	SettingReservationInteractive
@@ -27,8 +27,6 @@ const (
 	SettingObjectiveInteractive
 	SettingObjectiveBatch
 	SettingQuotas
-	SettingBudgets
-	SettingTimeZone
 )
 
 // termSettings is added to a term's number to make its setting's.
@@ -52,45 +50,51 @@ func (t Term) Setting() Setting {
 func (s Setting) Term() (Term, bool) { return Term(s - termSettings), s > termSettings }
 
 // String returns the name that files and the API use.
-func (s Setting) String() string {
-	name, _ := s.words()
-	return name
-}
+func (s Setting) String() string { return s.info().name }
 
 // Help returns a short description of the setting.
-func (s Setting) Help() string {
-	_, help := s.words()
-	return help
+func (s Setting) Help() string { return s.info().help }
+
+// Level returns the feature level from which the setting may be stored.
+func (s Setting) Level() int { return s.info().level }
+
+type settingInfo struct {
+	level      int
+	name, help string
 }
 
-func (s Setting) words() (name, help string) {
+func (s Setting) info() settingInfo {
 	if t, ok := s.Term(); ok {
 		info := AllTerms()[t-1]
-		return info.Name, info.Help
+		return settingInfo{info.Level, info.Name, info.Help}
+	}
+	if s.isText() {
+		t := s.textIn(&TenantPolicy{})
+		return settingInfo{t.Level, t.Name, t.Help}
 	}
 	const (
 		reservation = "guaranteed slots (cost units per second) in each class, such as " +
 			"interactive=2,batch=1"
 		objective = "SLO: how soon jobs should start, such as batch=95%,1m"
 	)
-	row := [...][2]string{
-		{"weight", "relative share of contended capacity, 0.001 to 1000000; 0 runs only when no " +
-			"other tenant waits"},
-		{"reservation.interactive", reservation},
-		{"reservation.batch", reservation},
-		{"limit", "maximum cost units per second, for both classes together"},
-		{"credit", "burst allowance above the reservation, such as max=600,refill=0.1,extra=2"},
-		{"running_max", "maximum number of jobs that workers hold at a time"},
-		{"starts", "maximum job starts in any period, such as 2/120s"},
-		{"backlog_jobs_max", "maximum number of waiting jobs in each class"},
-		{"backlog_bytes_max", "maximum size of the waiting jobs in each class, such as 64MiB"},
-		{"objective.interactive", objective},
-		{"objective.batch", objective},
-		{"quotas", "maximum submissions per hour, day or month, such as jobs=100,per=day"},
-		{"budgets", "budgets that its jobs may name, such as sms,orders-db; or all, or none"},
-		{"time_zone", "IANA time zone in which the schedules of its plan fire, such as Asia/Tokyo"},
+	return [textSettingsFirst]settingInfo{
+		{cell.Level1, "weight", "relative share of contended capacity, 0.001 to 1000000; " +
+			"0 runs only when no other tenant waits"},
+		{cell.Level1, "reservation.interactive", reservation},
+		{cell.Level1, "reservation.batch", reservation},
+		{cell.Level1, "limit", "maximum cost units per second, for both classes together"},
+		{cell.Level1, "credit", "burst allowance above the reservation, " +
+			"such as max=600,refill=0.1,extra=2"},
+		{cell.Level1, "running_max", "maximum number of jobs that workers hold at a time"},
+		{cell.Level1, "starts", "maximum job starts in any period, such as 2/120s"},
+		{cell.Level1, "backlog_jobs_max", "maximum number of waiting jobs in each class"},
+		{cell.Level1, "backlog_bytes_max", "maximum size of the waiting jobs in each class, " +
+			"such as 64MiB"},
+		{cell.Level4, "objective.interactive", objective},
+		{cell.Level4, "objective.batch", objective},
+		{cell.Level4, "quotas", "maximum submissions per hour, day or month, " +
+			"such as jobs=100,per=day"},
 	}[s]
-	return row[0], row[1]
 }
 
 // value gives access to one setting of one policy. The text "0" is always the zero value.
@@ -121,10 +125,9 @@ func (s Setting) in(p *TenantPolicy) value {
 		return objectiveValue{&p.Terms, cell.Classes()[s-SettingObjectiveInteractive]}
 	case SettingQuotas:
 		return (*quotasValue)(&p.Quotas)
-	case SettingBudgets:
-		return budgetsValue{&p.Budgets}
-	case SettingTimeZone:
-		return (*timeZoneValue)(&p.TimeZone)
+	}
+	if s.isText() {
+		return textValue{s.textIn(p)}
 	}
 	t, _ := s.Term()
 	if t == TermSubmitRate {
@@ -159,10 +162,9 @@ func (s Setting) copy(to, from *TenantPolicy) bool {
 		return copyTerm(millis, to, from) || changed
 	case SettingQuotas:
 		return replace(&to.Quotas, from.Quotas)
-	case SettingBudgets:
-		return replace(&to.Budgets, from.Budgets)
-	case SettingTimeZone:
-		return replace(&to.TimeZone, from.TimeZone)
+	}
+	if s.isText() {
+		return replace(s.textIn(to).Value, *s.textIn(from).Value)
 	}
 	t, _ := s.Term()
 	if t == TermSubmitRate {
@@ -193,7 +195,7 @@ func (s Setting) Format(p *TenantPolicy) string {
 
 // Parse reads text into p, or returns a *[cell.FieldError]. [TenantPolicy.Check] checks the range.
 func (s Setting) Parse(field, text string, p *TenantPolicy) error {
-	if text == "0" || text == None && s != SettingWeight && s != SettingBudgets {
+	if text == "0" || text == None && s != SettingWeight && !s.isText() {
 		s.copy(p, &TenantPolicy{})
 		return nil
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -10,7 +11,7 @@ import (
 // settingFields declares how CreateTenant and UpdateTenant store and audit the settings that are
 // not terms. The rows are in the order of their field numbers, and refer to the values in p.
 func settingFields(p *tenancy.TenantPolicy) []settingField {
-	return []settingField{
+	fields := []settingField{
 		fieldOf(tenancy.SettingWeight, 3, &p.Weight, codec.Number, weightText),
 		fieldOf(tenancy.SettingBacklogJobsMax, 4, &p.BacklogJobsMax, codec.Number, digits),
 		fieldOf(tenancy.SettingBacklogBytesMax, 5, &p.BacklogBytesMax, codec.Number, digits),
@@ -21,9 +22,15 @@ func settingFields(p *tenancy.TenantPolicy) []settingField {
 		fieldOf(tenancy.SettingRunningMax, 14, &p.RunningMax, codec.Number, digits),
 		fieldOf(tenancy.SettingStarts, 15, &p.Starts, codec.Starts, startsText),
 		fieldOf(tenancy.SettingQuotas, 21, (*string)(&p.Quotas), codec.Text, quote),
-		fieldOf(tenancy.SettingBudgets, 60, &p.Budgets, codec.Text, tenancy.BudgetList.String),
-		fieldOf(tenancy.SettingTimeZone, 120, &p.TimeZone, codec.Text, name),
 	}
+	for _, t := range p.TextSettings() {
+		text := name[string]
+		if t.List { // its elements are ids, which need no quotes
+			text = func(list string) string { return cmp.Or(list, t.Default) }
+		}
+		fields = append(fields, fieldOf(t.Setting, t.Field, t.Value, codec.Text, text))
+	}
+	return fields
 }
 
 type settingField struct {

@@ -91,14 +91,15 @@ func (s *Server) decide(
 // checkZones validates the time zones of tenants and quotas. It is not in package manifest because
 // the time zone database is read from files.
 func checkZones(r manifest.Request) error {
-	quotas, zone := tenancy.SettingQuotas.String(), tenancy.SettingTimeZone.String()
+	const timeZone tenancy.Setting = tenancy.SettingTimeZone
+	quotas, zone := tenancy.SettingQuotas.String(), timeZone.String()
 	for _, o := range r.Objects {
 		if o.Fields[quotas] == "" && o.Fields[zone] == "" {
 			continue
 		}
 		var p tenancy.TenantPolicy
 		_ = tenancy.SettingQuotas.Parse(quotas, o.Fields[quotas], &p) // Decide reports these errors
-		_ = tenancy.SettingTimeZone.Parse(zone, o.Fields[zone], &p)
+		_ = timeZone.Parse(zone, o.Fields[zone], &p)
 		err := cmp.Or(timezone.Check(quotas, p.Quotas), timezone.CheckName(zone, string(p.TimeZone)))
 		if err != nil {
 			fault := &document.Fault{File: o.File, Line: o.Line}

@@ -1,7 +1,6 @@
 package controlserver
 
 import (
-	"cmp"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // parser converts request fields to package cell's types, such as units to micro-units. It
@@ -56,8 +56,6 @@ type settingsRequest interface {
 	GetStarts() *fairleadv1.StartRate
 	GetBacklogJobsMax() int64
 	GetBacklogBytesMax() int64
-	GetBudgets() string
-	GetTimeZone() string
 }
 
 // settings parses the settings that are not terms, and returns which of them r has.
@@ -80,17 +78,13 @@ func (p *parser) settings(
 	v.RunningMax = r.GetRunningMax()
 	v.BacklogJobsMax, v.BacklogBytesMax = r.GetBacklogJobsMax(), r.GetBacklogBytesMax()
 	v.Quotas = p.quotas(quotas)
-	if set.Has(tenancy.SettingBudgets) {
-		p.budgets(&v.Budgets, r.GetBudgets())
+	for _, t := range v.TextSettings() {
+		if set.Has(t.Setting) {
+			p.keep(t.Setting.Parse(t.Name, wire.Text(r, t), &v))
+		}
 	}
-	p.timeZone(&v.TimeZone, r.GetTimeZone())
+	p.keep(timezone.CheckName("time_zone", string(v.TimeZone)))
 	return v, set
-}
-
-func (p *parser) timeZone(to *tenancy.TimeZone, s string) {
-	zone, err := tenancy.ParseTimeZone("time_zone", s)
-	*to = zone
-	p.keep(cmp.Or(err, timezone.CheckName("time_zone", string(zone))))
 }
 
 func (p *parser) weight(to *cell.Weight, f float64) {
@@ -205,11 +199,4 @@ func (p *parser) tenantPrefix(to *string, text string) {
 		*to = string(id)
 		p.keep(err)
 	}
-}
-
-// budgets parses the list of budgets that a tenant's jobs may name.
-func (p *parser) budgets(to *tenancy.BudgetList, text string) {
-	list, err := tenancy.ParseBudgetList("budgets", text)
-	*to = list
-	p.keep(err)
 }

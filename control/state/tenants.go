@@ -50,8 +50,7 @@ func (t *Tenant) fields(w *codec.Wire) {
 	membershipField(w, 27, &t.Membership)
 	codec.Text(w, 40, &t.Policy.DataKey)
 	codec.Text(w, 50, &t.Policy.QuotaResets)
-	codec.Text(w, 60, &t.Policy.Budgets)
-	codec.Text(w, 120, &t.Policy.TimeZone)
+	codec.TextSettings(w, &t.Policy)
 	codec.Number(w, 122, &t.Policy.PlanJoined)
 }
 

@@ -20,9 +20,11 @@ func PolicyMessage(p tenancy.TenantPolicy) *fairleadv1.TenantPromise {
 		CreditExtra: int64(p.Credit.Extra), RunningMax: p.RunningMax, StartsJobs: p.Starts.Jobs,
 		BacklogJobsMax: p.BacklogJobsMax, BacklogBytesMax: p.BacklogBytesMax, Epoch: uint64(p.Epoch),
 		Groups: p.Groups, Terms: p.Terms.ByName(), Quotas: p.Quotas.Texts(), DataKey: string(p.DataKey),
-		QuotaResets: string(p.QuotaResets), Budgets: string(p.Budgets),
+		QuotaResets: string(p.QuotaResets), PlanJoined: int64(p.PlanJoined),
 		Plan: string(p.Plan), PredecessorEpoch: uint64(p.PredecessorEpoch),
-		TimeZone: string(p.TimeZone), PlanJoined: int64(p.PlanJoined),
+	}
+	for _, t := range p.TextSettings() {
+		SetText(m, t, *t.Value)
 	}
 	if p.PlanSchedules != "" {
 		m.PlanSchedules = []byte(p.PlanSchedules)
@@ -59,7 +61,7 @@ func ParsePolicy(field string, m *fairleadv1.TenantPromise) (tenancy.TenantPolic
 	terms, badTerm := tenancy.ParseTerms(field+".terms", m.GetTerms())
 	pauses, badPause := parsePauses(field+".pauses", m.GetPauses())
 	quotas, badQuota := tenancy.ParseQuotas(field+".quotas", m.GetQuotas())
-	return tenancy.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(m.GetTenant()), Organization: cell.OrganizationID(m.GetOrganization()),
 		Weight: cell.Weight(m.GetWeight()), Limit: cell.Rate(m.GetLimit()),
 		Reservation: [2]cell.Rate{
@@ -74,11 +76,15 @@ func ParsePolicy(field string, m *fairleadv1.TenantPromise) (tenancy.TenantPolic
 		BacklogJobsMax: m.GetBacklogJobsMax(), BacklogBytesMax: m.GetBacklogBytesMax(),
 		Groups: m.GetGroups(), Epoch: cell.Epoch(m.GetEpoch()), Terms: terms.Onto(tenancy.Terms{}),
 		Pauses: pauses, Quotas: quotas, DataKey: tenancy.DataKey(m.GetDataKey()),
-		QuotaResets: tenancy.QuotaResets(m.GetQuotaResets()), Budgets: tenancy.BudgetList(m.GetBudgets()),
-		Plan: tenancy.PlanID(m.GetPlan()), PredecessorEpoch: cell.Epoch(m.GetPredecessorEpoch()),
-		TimeZone: tenancy.TimeZone(m.GetTimeZone()), PlanJoined: cell.Instant(m.GetPlanJoined()),
+		QuotaResets: tenancy.QuotaResets(m.GetQuotaResets()),
+		Plan:        tenancy.PlanID(m.GetPlan()), PredecessorEpoch: cell.Epoch(m.GetPredecessorEpoch()),
+		PlanJoined:    cell.Instant(m.GetPlanJoined()),
 		PlanSchedules: tenancy.PlanSchedules(m.GetPlanSchedules()),
-	}, cmp.Or(badTerm, badPause, badQuota)
+	}
+	for _, t := range p.TextSettings() {
+		*t.Value = Text(m, t)
+	}
+	return p, cmp.Or(badTerm, badPause, badQuota)
 }
 
 func parsePauses(field string, ms []*fairleadv1.TenantPause) (tenancy.Pauses, error) {

@@ -112,11 +112,17 @@ func Policy(w *Wire, num int, p *tenancy.TenantPolicy) {
 		Number(w, 19, &p.Epoch)
 		Text(w, 40, &p.DataKey)
 		Text(w, 50, &p.QuotaResets)
-		Text(w, 60, &p.Budgets)
-		Text(w, 120, &p.TimeZone)
+		TextSettings(w, p)
 		Text(w, 121, &p.PlanSchedules)
 		Number(w, 122, &p.PlanJoined)
 		Text(w, 140, &p.Plan)
 		Number(w, 150, &p.PredecessorEpoch)
 	})
+}
+
+// TextSettings describes a policy's text settings, which have the same numbers in every record.
+func TextSettings(w *Wire, p *tenancy.TenantPolicy) {
+	for _, t := range p.TextSettings() {
+		Text(w, t.Field, t.Value)
+	}
 }

@@ -10,14 +10,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
-	"github.com/fairlead/fairlead/proto/timezone"
 )
 
 func tenantCommand(a *cli.App) *cobra.Command {
@@ -48,8 +46,7 @@ type tenantFlags struct {
 	placement    placementFlags
 	terms        termFlags
 	quotas       quotaFlag
-	budgets      repeatedValue
-	timeZone     string
+	texts        textFlags
 }
 
 func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
@@ -72,23 +69,16 @@ func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 		"maximum size of the backlog per class, such as 64MiB; 0 uses the cell's default")
 	f.terms.add(cmd)
 	f.quotas.add(cmd)
-	flags.Var(&f.budgets, "budgets", tenancy.SettingBudgets.Help())
-	flags.StringVar(&f.timeZone, "time-zone", "", tenancy.SettingTimeZone.Help())
+	f.texts = addTextFlags(flags)
 	f.placement.add(cmd, updates)
 }
 
 // check returns all errors that can be found without a server.
 func (f *tenantFlags) check() error {
 	errs := []error{f.shareFlags.check(), f.placement.check(), f.terms.check(), f.quotas.check()}
-	if f.timeZone != tenancy.None {
-		errs = append(errs, timezone.CheckName("--time-zone", f.timeZone))
-	}
-	if len(f.budgets) > 0 {
-		_, err := tenancy.ParseBudgetList("--budgets", f.budgets.String())
-		errs = append(errs, err)
-	}
 	const remedy = "specify a limit, or 0 for the default"
-	errs = append(errs, cli.CheckOptional("--organization", f.organization, cli.CheckTenant),
+	errs = append(errs, f.texts.check(),
+		cli.CheckOptional("--organization", f.organization, cli.CheckTenant),
 		cli.NotNegative("--running-max", f.runningMax, remedy),
 		cli.NotNegative("--backlog-jobs-max", f.jobsMax, remedy),
 		cli.NotNegative("--backlog-bytes-max", f.bytesMax.Bytes, remedy))
@@ -102,9 +92,10 @@ func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *pb.CreateTen
 		Organization: f.organization, ReservationInteractive: f.reservation.Amounts["interactive"],
 		ReservationBatch: f.reservation.Amounts["batch"],
 		Limit:            f.limit, RunningMax: f.runningMax, Terms: f.terms.given(cmd),
-		Quotas: f.quotas.given().GetQuotas(), Budgets: f.budgets.String(),
-		Plan: f.plan, Overrides: f.overrides(cmd), TimeZone: f.timeZone,
+		Quotas: f.quotas.given().GetQuotas(),
+		Plan:   f.plan, Overrides: f.overrides(cmd),
 	}
+	f.texts.fill(req)
 	if cmd.Flags().Changed("credit") {
 		req.Credit = f.credit.credit()
 	}
@@ -130,10 +121,9 @@ func (f *tenantFlags) updateRequest(cmd *cobra.Command, id string) *pb.UpdateTen
 		ReservationBatch:       f.reservation.Get("batch"), Limit: cli.IfSet(cmd, "compute-limit", f.limit),
 		RunningMax: cli.IfSet(cmd, "running-max", f.runningMax),
 		Terms:      f.terms.given(cmd), Quotas: f.quotas.given(),
-		Budgets: cli.IfSet(cmd, "budgets", f.budgets.String()),
-		Plan:    cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
-		TimeZone: cli.IfSet(cmd, "time-zone", f.timeZone),
+		Plan: cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
 	}
+	f.texts.fill(req)
 	if cmd.Flags().Changed("credit") {
 		req.Credit = f.credit.credit()
 	}

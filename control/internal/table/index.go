@@ -1,18 +1,53 @@
 package table
 
-import "iter"
+import (
+	"iter"
+	"slices"
+)
 
-// index implements Index.
+// index implements Index. A table's primary index, by ID, also implements version.
 type index[T any] struct {
 	Order[T]
 	root *node[T]
 	rows int
+
+	// Only a primary index has these.
+	others  []index[T]
+	inPlace *bool
 }
 
-func newIndex[T any](o Order[T]) *index[T] { return &index[T]{Order: o, root: &node[T]{}} }
+func newIndex[T any](o Order[T]) index[T] { return index[T]{Order: o, root: &node[T]{}} }
 
-// with returns the index with row in place of old. Either may be nil.
-func (x *index[T]) with(old, row *T, inPlace *bool) *index[T] {
+func (x *index[T]) By(name string) Index[T] {
+	for i := range x.others {
+		if x.others[i].name == name {
+			return &x.others[i]
+		}
+	}
+	panic("table: no index " + name)
+}
+
+func (x *index[T]) replace(like, row *T) version[T] {
+	if !*x.inPlace {
+		x = new(*x)
+		x.others = slices.Clone(x.others)
+	}
+	old := x.root.get(x.key(like), x.key)
+	x.update(old, row, x.inPlace)
+	for i := range x.others {
+		x.others[i].update(old, row, x.inPlace)
+	}
+	return x
+}
+
+func (x *index[T]) fork(inPlace *bool) version[T] {
+	forked := *x
+	forked.others, forked.inPlace = slices.Clone(x.others), inPlace
+	return &forked
+}
+
+// update puts row in the place of old. Either may be nil.
+func (x *index[T]) update(old, row *T, inPlace *bool) {
 	var oldKey, newKey Key
 	if old != nil {
 		oldKey = x.key(old)
@@ -21,22 +56,17 @@ func (x *index[T]) with(old, row *T, inPlace *bool) *index[T] {
 		newKey = x.key(row)
 	}
 	if oldKey != (Key{}) && oldKey != newKey {
-		x = x.set(oldKey, nil, inPlace)
+		x.set(oldKey, nil, inPlace)
 	}
 	if newKey != (Key{}) {
-		x = x.set(newKey, row, inPlace)
+		x.set(newKey, row, inPlace)
 	}
-	return x
 }
 
-func (x *index[T]) set(k Key, row *T, inPlace *bool) *index[T] {
-	if !*inPlace {
-		x = new(*x)
-	}
+func (x *index[T]) set(k Key, row *T, inPlace *bool) {
 	c := change[T]{key: k, row: row, keyOf: x.key, batch: inPlace}
 	x.root = c.onto(x.root)
 	x.rows += c.grown
-	return x
 }
 
 func (x *index[T]) Len() int { return x.rows }

@@ -6,7 +6,6 @@ package table
 
 import (
 	"iter"
-	"slices"
 )
 
 // Table holds rows in the order of their IDs, and optionally in other orders. It is a value: a
@@ -52,11 +51,12 @@ func NewOrder[T any](name string, key func(*T) Key) Order[T] { return Order[T]{n
 // be copied.
 func New[T any](inPlace *bool, id func(*T) string, orders ...Order[T]) Table[T] {
 	byID := NewOrder("id", func(row *T) Key { return Key{ID: id(row)} })
-	t := &indexes[T]{index: newIndex(byID), inPlace: inPlace}
+	t := newIndex(byID)
+	t.inPlace = inPlace
 	for _, o := range orders {
 		t.others = append(t.others, newIndex(o))
 	}
-	return Table[T]{t}
+	return Table[T]{&t}
 }
 
 // Put adds the row, or replaces the one with its ID.
@@ -68,34 +68,3 @@ func (t *Table[T]) Drop(row T) { t.version = t.replace(&row, nil) }
 // Fork makes t an independent table that changes in place while *inPlace is true. A batch of
 // changes then copies each node at most once.
 func (t *Table[T]) Fork(inPlace *bool) { t.version = t.fork(inPlace) }
-
-// indexes implements version.
-type indexes[T any] struct {
-	*index[T] // the primary one, by ID
-	others    []*index[T]
-	inPlace   *bool
-}
-
-func (t *indexes[T]) By(name string) Index[T] {
-	return t.others[slices.IndexFunc(t.others, func(x *index[T]) bool { return x.name == name })]
-}
-
-func (t *indexes[T]) replace(like, row *T) version[T] {
-	if !*t.inPlace {
-		t = &indexes[T]{t.index, slices.Clone(t.others), t.inPlace}
-	}
-	old := t.root.get(t.key(like), t.key)
-	t.index = t.with(old, row, t.inPlace)
-	for i, x := range t.others {
-		t.others[i] = x.with(old, row, t.inPlace)
-	}
-	return t
-}
-
-func (t *indexes[T]) fork(inPlace *bool) version[T] {
-	forked := &indexes[T]{index: new(*t.index), inPlace: inPlace}
-	for _, x := range t.others {
-		forked.others = append(forked.others, new(*x))
-	}
-	return forked
-}

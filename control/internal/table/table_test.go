@@ -43,7 +43,7 @@ func TestTableIsAPersistentMap(t *testing.T) {
 		inPlace = false
 		tables, models = append(tables, rows), append(models, maps.Clone(model))
 	}
-	last, _ := rows.version.(*indexes[testRow])
+	last, _ := rows.version.(*index[testRow])
 	if len(model) > 0 || last.root.size() > 0 {
 		t.Errorf("%d rows are left, under a root of %d", len(model), last.root.size())
 	}

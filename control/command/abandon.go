@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -33,7 +35,7 @@ func (c AbandonCell) check() error {
 			return err
 		}
 	}
-	return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
 
 func (AbandonCell) level() (int, string) { return cell.Level6, "cell abandon" }

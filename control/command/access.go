@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -21,7 +23,10 @@ func (c RecordAccess) At() cell.Instant { return c.Time }
 
 func (c *RecordAccess) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Tenant)
-	codec.List(w, 2, &c.Calls, callsField)
+	parts(w, 2, &c.Calls, func(calls *Calls, w *codec.Wire) {
+		codec.Text(w, 1, &calls.Method)
+		codec.Number(w, 2, &calls.Count)
+	})
 	codec.Number(w, 3, &c.Time)
 }
 
@@ -42,28 +47,21 @@ func (c RecordAccess) check() error {
 		}
 		last = call.Method
 	}
-	return first(cell.CheckTenantID("tenant", string(c.Tenant)), checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("tenant", string(c.Tenant)), checkTime(c.Time))
 }
 
 func (c RecordAccess) level() (int, string) { return cell.Level3, "calls" }
 
 func (c RecordAccess) audit() (string, []string) {
-	said := make([]string, 0, len(c.Calls))
+	detail := make([]string, 0, len(c.Calls))
 	for _, call := range c.Calls {
-		said = append(said, count(call.Method, call.Count))
+		detail = append(detail, count(call.Method, call.Count))
 	}
-	return string(c.Tenant), said
+	return string(c.Tenant), detail
 }
 
 // Calls counts the calls of one JobService method.
 type Calls struct {
 	Method string
 	Count  int64
-}
-
-func callsField(w *codec.Wire, num int, c *Calls) {
-	w.Part(num, func() {
-		codec.Text(w, 1, &c.Method)
-		codec.Number(w, 2, &c.Count)
-	})
 }

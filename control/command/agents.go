@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 
@@ -113,7 +114,7 @@ func (c RegisterAgent) check() error {
 		return cell.Invalidf("feature_level_max", "run a release of Fairlead",
 			"is %d, outside %d to %d", a.FeatureLevelMax, FeatureLevelFirst, featureLevelBound)
 	}
-	return first(
+	return cmp.Or(
 		cell.CheckID("name", string(a.Name)),
 		checkRole(a.Role, a.Cell),
 		checkAddress("api_address", a.APIAddress),
@@ -147,7 +148,7 @@ func (c *ForgetAgent) fields(w *codec.Wire) {
 }
 
 func (c ForgetAgent) check() error {
-	return first(cell.CheckID("name", string(c.Name)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("name", string(c.Name)), checkTime(c.Time))
 }
 
 func (c ForgetAgent) audit() (string, []string) { return string(c.Name), nil }
@@ -180,7 +181,7 @@ func (c CreateJoinToken) check() error {
 	if c.Name != "" {
 		name = cell.CheckID("name", string(c.Name))
 	}
-	if err := first(checkRole(c.Role, c.Cell), name, checkTime(c.Time)); err != nil {
+	if err := cmp.Or(checkRole(c.Role, c.Cell), name, checkTime(c.Time)); err != nil {
 		return err
 	}
 	if lifetime := c.Expires.Sub(c.Time); lifetime <= 0 || lifetime > JoinTokenLifetimeMax {
@@ -213,7 +214,7 @@ func (c *UseJoinToken) fields(w *codec.Wire) {
 }
 
 func (c UseJoinToken) check() error {
-	return first(cell.CheckID("name", string(c.Name)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("name", string(c.Name)), checkTime(c.Time))
 }
 
 func (c UseJoinToken) audit() (string, []string) {

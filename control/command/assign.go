@@ -1,8 +1,8 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
-	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -48,7 +48,7 @@ func (c *Assign) fields(w *codec.Wire) {
 }
 
 func (c Assign) check() error {
-	return first(
+	return cmp.Or(
 		cell.CheckTenantID("tenant", string(c.Tenant)),
 		cell.CheckID("cell", string(c.Cell)),
 		checkMultiline("decision", c.Decision, DecisionBytesMax),
@@ -108,7 +108,7 @@ func (c RecordDemand) check() error {
 	}
 	for i, s := range c.Samples {
 		field := fmt.Sprintf("samples[%d]", i)
-		if err := first(
+		if err := cmp.Or(
 			cell.CheckTenantID(field+".tenant", string(s.Tenant)),
 			checkLoad(field+".average", s.Sample.Average), checkLoad(field+".p95", s.Sample.P95),
 		); err != nil {
@@ -123,7 +123,7 @@ func (c RecordDemand) check() error {
 				"names %s twice or out of order", s.Tenant)
 		}
 	}
-	return first(cell.CheckID("cell", string(c.Cell)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("cell", string(c.Cell)), checkTime(c.Time))
 }
 
 func (c RecordDemand) audit() (string, []string) {
@@ -132,18 +132,9 @@ func (c RecordDemand) audit() (string, []string) {
 
 // checkMultiline validates text that may have several lines.
 func checkMultiline(field, s string, most int) error {
-	const remedy = "use printable text"
 	if len(s) > most {
 		return cell.Invalidf(field, "shorten it",
 			"has %d bytes, but the limit is %d", len(s), most)
 	}
-	if !utf8.ValidString(s) {
-		return &cell.FieldError{Field: field, Problem: "is not valid UTF-8", Remedy: remedy}
-	}
-	for i, r := range s {
-		if r < ' ' && r != '\n' && r != '\t' || 0x7f <= r && r <= 0x9f {
-			return cell.Invalidf(field, remedy, "has the control character %U at byte %d", r, i)
-		}
-	}
-	return nil
+	return checkPrintable(field, "use printable text", s, "\n\t")
 }

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -37,7 +38,7 @@ func (c Audited) check() error {
 		return cell.Invalidf("command", "audit a command once",
 			"is a %T within one that is audited", c.Command)
 	}
-	return first(checkText("actor", c.Actor), Check(c.Command))
+	return cmp.Or(checkText("actor", c.Actor), Check(c.Command))
 }
 
 func (c Audited) level() (int, string) {
@@ -120,11 +121,11 @@ func rulesDetail(r placement.Rules) string {
 }
 
 func labels(ls []placement.Label) string {
-	var said []string
+	var detail []string
 	for _, l := range ls {
-		said = append(said, l.Key+"="+name(l.Value))
+		detail = append(detail, l.Key+"="+name(l.Value))
 	}
-	return strings.Join(said, ",")
+	return strings.Join(detail, ",")
 }
 
 // name returns s, quoted if it could be misread.
@@ -213,3 +214,12 @@ func ifSet[T any](name string, v *T, say func(T) string) string {
 func units[N ~int64](n N) string { return cell.FormatUnits(int64(n)) }
 
 func digits[N ~int64](n N) string { return strconv.FormatInt(int64(n), 10) }
+
+// commaList joins the elements' texts with commas.
+func commaList[T any](elements []T) string {
+	texts := make([]string, len(elements))
+	for i, e := range elements {
+		texts[i] = fmt.Sprint(e)
+	}
+	return strings.Join(texts, ",")
+}

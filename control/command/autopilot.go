@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
@@ -71,7 +72,7 @@ func (c *ReleaseSpare) fields(w *codec.Wire) {
 }
 
 func (c ReleaseSpare) check() error {
-	return first(
+	return cmp.Or(
 		cell.CheckID("cell", string(c.Cell)), cell.CheckTenantID("tenant", string(c.Tenant)),
 		checkLine("why", c.Why), checkTime(c.Time),
 	)

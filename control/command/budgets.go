@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -57,7 +59,7 @@ func BudgetFields(b *cell.Budget, w *codec.Wire) {
 }
 
 func (c DivideBudgets) check() error {
-	return first(checkTime(c.Time), each(c.Divisions, func(d Division) error {
+	return cmp.Or(checkTime(c.Time), each(c.Divisions, func(d Division) error {
 		return each(d.Parts, func(p budget.Part) error {
 			if p.Share < 0 || p.Held < p.Share {
 				return cell.Invalidf("share", "give a cell no more than its recorded share",

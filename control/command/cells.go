@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -61,7 +62,7 @@ func (c CreateCell) check() error {
 		return cell.Invalidf("kind", "use pooled or dedicated",
 			"is %v, which is not valid", c.Kind)
 	}
-	return first(
+	return cmp.Or(
 		cell.CheckID("name", string(c.Cell)),
 		placement.CheckLabels("labels", c.Labels),
 		checkLoad("capacity", c.Capacity),
@@ -118,11 +119,11 @@ func (c UpdateCell) level() (int, string) {
 
 func (c UpdateCell) check() error {
 	if c == (UpdateCell{Cell: c.Cell, Time: c.Time}) {
-		return first(cell.CheckID("name", string(c.Cell)), cell.Invalidf("request",
+		return cmp.Or(cell.CheckID("name", string(c.Cell)), cell.Invalidf("request",
 			"set at least one of labels, capacity, worker_groups and hand",
 			"changes nothing"))
 	}
-	return first(
+	return cmp.Or(
 		cell.CheckID("name", string(c.Cell)),
 		given(c.Labels, func(ls []placement.Label) error { return placement.CheckLabels("labels", ls) }),
 		given(c.Capacity, func(l placement.Load) error { return checkLoad("capacity", l) }),
@@ -171,7 +172,7 @@ func (c SetCellPhase) check() error {
 		}
 		fallthrough
 	case placement.PhaseCordoned, placement.PhaseDraining:
-		return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
+		return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 	case placement.PhaseForming, placement.PhaseAbandoned:
 		fallthrough // other commands set them
 	default:
@@ -211,7 +212,7 @@ func (c SetCellVoters) check() error {
 	}
 	for i, r := range c.Voters {
 		field := fmt.Sprintf("voters[%d]", i)
-		if err := first(cell.CheckID(field, string(r.Name)), checkAddress(field, r.RaftAddress)); err != nil {
+		if err := cmp.Or(cell.CheckID(field, string(r.Name)), checkAddress(field, r.RaftAddress)); err != nil {
 			return err
 		}
 		if i > 0 && r.Name <= c.Voters[i-1].Name {
@@ -219,7 +220,7 @@ func (c SetCellVoters) check() error {
 				"names %s twice or out of order", r.Name)
 		}
 	}
-	return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
 
 func (c SetCellVoters) audit() (string, []string) {
@@ -245,7 +246,7 @@ func (c *DeleteCell) fields(w *codec.Wire) {
 }
 
 func (c DeleteCell) check() error {
-	return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
 
 func (c DeleteCell) audit() (string, []string) { return string(c.Cell), nil }
@@ -253,7 +254,7 @@ func (c DeleteCell) audit() (string, []string) { return string(c.Cell), nil }
 // CheckHand returns a *[cell.FieldError] unless a shuffle shard of size hand can be drawn from that
 // many worker groups, or both are 0.
 func CheckHand(groups, hand int) error {
-	if err := first(checkCount("worker_groups", groups, cell.WorkerGroupsMax),
+	if err := cmp.Or(checkCount("worker_groups", groups, cell.WorkerGroupsMax),
 		checkCount("hand", hand, cell.WorkerGroupsMax)); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"strings"
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
@@ -41,12 +42,17 @@ func checkText(field, s string) error {
 		return cell.Invalidf(field, remedy,
 			"has %d bytes, but the limit is %d", len(s), TextBytesMax)
 	}
+	return checkPrintable(field, remedy, s, "")
+}
+
+// checkPrintable rejects invalid UTF-8, and control characters other than the allowed ones.
+func checkPrintable(field, remedy, s, allowed string) error {
 	if !utf8.ValidString(s) {
 		return &cell.FieldError{Field: field, Problem: "is not valid UTF-8", Remedy: remedy}
 	}
 	for i, r := range s {
 		// C0, DEL and C1 characters would let a name control the terminal that displays it.
-		if r < ' ' || 0x7f <= r && r <= 0x9f {
+		if (r < ' ' || 0x7f <= r && r <= 0x9f) && !strings.ContainsRune(allowed, r) {
 			return cell.Invalidf(field, remedy, "has the control character %U at byte %d", r, i)
 		}
 	}
@@ -70,13 +76,4 @@ func given[T any](v *T, check func(T) error) error {
 		return nil
 	}
 	return check(*v)
-}
-
-func first(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -35,7 +37,7 @@ func (c *CreateCluster) fields(w *codec.Wire) {
 }
 
 func (c CreateCluster) check() error {
-	return first(cell.CheckID("cluster_id", c.ID), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("cluster_id", c.ID), checkTime(c.Time))
 }
 
 func (c CreateCluster) audit() (string, []string) { return c.ID, nil }

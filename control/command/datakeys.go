@@ -30,13 +30,11 @@ type DataKeyChange struct {
 func (c SetDataKeys) At() cell.Instant { return c.Time }
 
 func (c *SetDataKeys) fields(w *codec.Wire) {
-	codec.List(w, 1, &c.Keys, func(w *codec.Wire, num int, k *DataKeyChange) {
-		w.Part(num, func() {
-			codec.Text(w, 1, &k.Tenant)
-			codec.Number(w, 2, &k.Created)
-			codec.Text(w, 3, &k.Old)
-			codec.Text(w, 4, &k.New)
-		})
+	parts(w, 1, &c.Keys, func(k *DataKeyChange, w *codec.Wire) {
+		codec.Text(w, 1, &k.Tenant)
+		codec.Number(w, 2, &k.Created)
+		codec.Text(w, 3, &k.Old)
+		codec.Text(w, 4, &k.New)
 	})
 	codec.Number(w, 2, &c.Time)
 }

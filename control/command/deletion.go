@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -23,7 +25,7 @@ func (c *DeleteTenant) fields(w *codec.Wire) {
 }
 
 func (c DeleteTenant) check() error {
-	return first(cell.CheckTenantID("id", string(c.Tenant)), checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), checkTime(c.Time))
 }
 
 func (DeleteTenant) level() (int, string) { return cell.Level4, "tenant delete" }
@@ -104,7 +106,7 @@ func (c AdvanceDeletion) check() error {
 		return cell.Invalidf("stage", "use a stage of this release",
 			"is %d, but the limit is %d", c.Erasure.Stage, StageAbsent)
 	}
-	return first(cell.CheckTenantID("id", string(c.Tenant)), checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), checkTime(c.Time))
 }
 
 func (AdvanceDeletion) level() (int, string) { return cell.Level4, "tenant delete" }

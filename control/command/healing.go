@@ -1,7 +1,7 @@
 package command
 
 import (
-	"strings"
+	"cmp"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -41,17 +41,13 @@ func (c AssignStandbys) check() error {
 			return err
 		}
 	}
-	return first(checkRole(c.Role(), c.Cell), checkTime(c.Time))
+	return cmp.Or(checkRole(c.Role(), c.Cell), checkTime(c.Time))
 }
 
 func (AssignStandbys) level() (int, string) { return cell.Level6, "from_standby" }
 
 func (c AssignStandbys) audit() (string, []string) {
-	var names []string
-	for _, name := range c.Names {
-		names = append(names, string(name))
-	}
-	return strings.Join(names, ","), []string{
+	return commaList(c.Names), []string{
 		word("role", c.Role().String()), word("cell", string(c.Cell)),
 	}
 }
@@ -77,7 +73,7 @@ func (c *RecoverCell) fields(w *codec.Wire) {
 }
 
 func (c RecoverCell) check() error {
-	return first(cell.CheckID("cell", string(c.Cell)), cell.CheckID("survivor", string(c.Survivor)),
+	return cmp.Or(cell.CheckID("cell", string(c.Cell)), cell.CheckID("survivor", string(c.Survivor)),
 		checkTime(c.Time))
 }
 

@@ -1,10 +1,10 @@
 package command
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -54,7 +54,7 @@ func (c CreateKey) check() error {
 				"platform",
 			"cannot be combined with a tenant")
 	}
-	return first(
+	return cmp.Or(
 		cell.CheckID("id", string(c.Key)),
 		tenant,
 		checkParent(&c.Organization),
@@ -78,17 +78,10 @@ func (c CreateKey) level() (int, string) {
 }
 
 func (c CreateKey) audit() (string, []string) {
-	var scopes, operations []string
-	for _, p := range c.Permissions {
-		scopes = append(scopes, p.String())
-	}
-	for _, op := range c.Operations {
-		operations = append(operations, string(op))
-	}
 	return string(c.Key), []string{
-		word("tenant", name(c.Tenant)), word("scopes", strings.Join(scopes, ",")),
+		word("tenant", name(c.Tenant)), word("scopes", commaList(c.Permissions)),
 		quoted("description", c.Description), instant("expires", c.Expires),
-		word("operations", strings.Join(operations, ",")),
+		word("operations", commaList(c.Operations)),
 		word("organization", name(c.Organization)),
 	}
 }
@@ -108,7 +101,7 @@ func (c *RevokeKey) fields(w *codec.Wire) {
 }
 
 func (c RevokeKey) check() error {
-	return first(cell.CheckID("id", string(c.Key)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("id", string(c.Key)), checkTime(c.Time))
 }
 
 func (c RevokeKey) audit() (string, []string) { return string(c.Key), nil }

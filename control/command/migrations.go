@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -63,7 +64,7 @@ func (c StartMigration) level() (int, string) {
 }
 
 func (c StartMigration) check() error {
-	return first(
+	return cmp.Or(
 		cell.CheckID("id", string(c.ID)),
 		cell.CheckTenantID("tenant", string(c.Tenant)),
 		cell.CheckID("source", string(c.Source)),
@@ -155,7 +156,7 @@ func (c AdvanceMigration) check() error {
 			return err
 		}
 	}
-	return first(
+	return cmp.Or(
 		cell.CheckID("id", string(c.ID)),
 		checkText("actor", e.Actor),
 		checkLine("why", e.Why),
@@ -191,7 +192,7 @@ func (c *ForgetMigration) fields(w *codec.Wire) {
 }
 
 func (c ForgetMigration) check() error {
-	return first(cell.CheckID("id", string(c.ID)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("id", string(c.ID)), checkTime(c.Time))
 }
 
 func (c ForgetMigration) audit() (string, []string) { return string(c.ID), nil }
@@ -236,7 +237,7 @@ func checkGate(field string, g migrate.Gate) error {
 	if g.Verdict < migrate.Pass || g.Verdict > migrate.Fail {
 		return cell.Invalidf(field+".verdict", "give pass, warn or fail", "is %d", g.Verdict)
 	}
-	return first(cell.CheckID(field+".name", g.Name), checkLine(field+".evidence", g.Evidence))
+	return cmp.Or(cell.CheckID(field+".name", g.Name), checkLine(field+".evidence", g.Evidence))
 }
 
 // checkLine validates a single line of human-readable migration text.

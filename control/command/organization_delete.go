@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -20,7 +22,7 @@ func (c *DeleteOrganization) fields(w *codec.Wire) {
 }
 
 func (c DeleteOrganization) check() error {
-	return first(cell.CheckTenantID("id", string(c.Organization)), checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("id", string(c.Organization)), checkTime(c.Time))
 }
 
 func (c DeleteOrganization) audit() (string, []string) { return string(c.Organization), nil }

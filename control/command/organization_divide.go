@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 	"github.com/fairlead/fairlead/control/internal/orgshare"
@@ -52,7 +54,7 @@ func amountsFields(w *codec.Wire, first int, a *orgshare.Amounts) {
 }
 
 func (c DivideOrganizations) check() error {
-	return first(checkTime(c.Time), each(c.Divisions, func(d OrganizationDivision) error {
+	return cmp.Or(checkTime(c.Time), each(c.Divisions, func(d OrganizationDivision) error {
 		if d.Division == nil || d.Division.Valid() {
 			return nil
 		}

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -33,7 +35,7 @@ func (c *PauseTenant) fields(w *codec.Wire) {
 
 func (c PauseTenant) check() error {
 	_, err := c.Onto("", c.Time)
-	return first(cell.CheckTenantID("id", string(c.Tenant)), err, checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), err, checkTime(c.Time))
 }
 
 func (c PauseTenant) level() (int, string) { return cell.Level3, "pauses" }
@@ -78,22 +80,22 @@ func (c *ResumeTenant) fields(w *codec.Wire) {
 
 func (c ResumeTenant) check() error {
 	_, err := tenancy.Pauses("").With("pauses", tenancy.Pause{Class: c.Class, Operation: c.Operation})
-	return first(cell.CheckTenantID("id", string(c.Tenant)), err, checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), err, checkTime(c.Time))
 }
 
 func (c ResumeTenant) level() (int, string) { return cell.Level3, "pauses" }
 
 func (c ResumeTenant) audit() (string, []string) {
-	said := pauseDetail(c.Class, c.Operation, yes("accept_only", c.AcceptOnly), yes("all", c.All))
-	return string(c.Tenant), said
+	detail := pauseDetail(c.Class, c.Operation, yes("accept_only", c.AcceptOnly), yes("all", c.All))
+	return string(c.Tenant), detail
 }
 
 func pauseDetail(class cell.Class, operation cell.Operation, also ...string) []string {
-	said := []string{word("operation", string(operation))}
+	detail := []string{word("operation", string(operation))}
 	if class != 0 {
-		said = append(said, word("class", class.String()))
+		detail = append(detail, word("class", class.String()))
 	}
-	return append(said, also...)
+	return append(detail, also...)
 }
 
 // PauseOperation pauses an operation for all tenants. An existing pause keeps its start time.
@@ -111,7 +113,7 @@ func (c *PauseOperation) fields(w *codec.Wire) {
 }
 
 func (c PauseOperation) check() error {
-	return first(cell.CheckID("operation", string(c.Operation)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("operation", string(c.Operation)), checkTime(c.Time))
 }
 
 func (PauseOperation) level() (int, string) { return cell.Level6, "a pause of all tenants" }

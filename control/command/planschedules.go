@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -30,7 +32,7 @@ func (c PlanSchedulesChange) check() error {
 			"brings the plan's schedules to %d bytes, but the limit is %d",
 			n, tenancy.PlanSchedulesBytesMax)
 	}
-	return first(cell.CheckID("plan", string(c.Plan)), cell.CheckID("verb", c.Verb),
+	return cmp.Or(cell.CheckID("plan", string(c.Plan)), cell.CheckID("verb", c.Verb),
 		cell.CheckID("id", c.ID))
 }
 

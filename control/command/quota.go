@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -25,7 +27,7 @@ func (c *ResetQuota) fields(w *codec.Wire) {
 }
 
 func (c ResetQuota) check() error {
-	return first(cell.CheckTenantID("id", string(c.Tenant)), c.Filter.Check(), checkTime(c.Time))
+	return cmp.Or(cell.CheckTenantID("id", string(c.Tenant)), c.Filter.Check(), checkTime(c.Time))
 }
 
 func (ResetQuota) level() (int, string) { return cell.Level6, "a quota reset" }
@@ -35,12 +37,12 @@ func (c ResetQuota) audit() (string, []string) {
 	if f.Check() != nil {
 		return string(c.Tenant), nil
 	}
-	var said []string
+	var detail []string
 	if f.Unit != 0 {
-		said = append(said, word("unit", f.Unit.String()))
+		detail = append(detail, word("unit", f.Unit.String()))
 	}
 	if f.Per != 0 {
-		said = append(said, word("per", f.Per.String()))
+		detail = append(detail, word("per", f.Per.String()))
 	}
-	return string(c.Tenant), append(said, ifSet("operation", (*string)(f.Operation), quote))
+	return string(c.Tenant), append(detail, ifSet("operation", (*string)(f.Operation), quote))
 }

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -21,7 +23,7 @@ func (c *RebuildCell) fields(w *codec.Wire) {
 }
 
 func (c RebuildCell) check() error {
-	return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
+	return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
 
 func (RebuildCell) level() (int, string) { return cell.Level6, "rebuilding a cell" }

@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -44,9 +43,9 @@ func (s *State) abandonCell(index uint64, c command.AbandonCell) Result {
 	row, ok := s.View().Cell(c.Cell)
 	switch {
 	case !ok:
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	case row.Phase == placement.PhaseForming:
-		return Result{Refused: &PhaseError{c.Cell, row.Phase, "it has no data, so delete it instead"}}
+		return wrongPhase(row, "it has no data, so delete it instead")
 	case !row.Serves() && (c.KeepTenants || !row.KeepsTenants):
 		return Result{Cell: row, Repeated: true}
 	}
@@ -144,8 +143,7 @@ func (s *State) keepAbandonments(running View) {
 
 func (s *State) restoreAbandonment(a abandonment) error {
 	if a.cell == "" || s.abandonments.Has(string(a.cell)) {
-		return fmt.Errorf("%w: the abandonment of cell %q is duplicated or has no name",
-			ErrSnapshot, a.cell)
+		return badSnapshot("the abandonment of cell %q is duplicated or has no name", a.cell)
 	}
 	s.abandonments.Put(a)
 	return nil

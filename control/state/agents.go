@@ -116,14 +116,12 @@ func (s *State) forgetAgent(c command.ForgetAgent) Result {
 	v := s.View()
 	row, ok := v.Agent(c.Name)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindAgent, string(c.Name)}}
+		return notFound(KindAgent, c.Name)
 	}
 	home, _ := v.Cell(row.Cell)
 	if slices.ContainsFunc(home.Voters, func(r command.Replica) bool { return r.Name == c.Name }) {
-		return Result{Refused: &InUseError{
-			KindAgent, string(c.Name), "the log of cell " + string(row.Cell),
-			"remove it from the Raft group first",
-		}}
+		return inUse(KindAgent, c.Name, "the log of cell "+string(row.Cell),
+			"remove it from the Raft group first")
 	}
 	s.agents.Drop(row)
 	return Result{Agent: row}
@@ -163,7 +161,7 @@ func (s *State) useJoinToken(c command.UseJoinToken) Result {
 	name := command.TokenName(c.Hash)
 	switch {
 	case !ok:
-		return Result{Refused: &NotFoundError{KindJoinToken, name}}
+		return notFound(KindJoinToken, name)
 	case row.Expires <= s.head.clock:
 		return Result{Refused: &TokenError{name, "has expired"}}
 	case row.Name != "" && row.Name != c.Name:

@@ -189,11 +189,11 @@ func (s *State) assign(index uint64, c command.Assign) Result {
 	v := s.View()
 	t, ok := v.Tenant(c.Tenant)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindTenant, string(c.Tenant)}}
+		return notFound(KindTenant, c.Tenant)
 	}
 	home, ok := v.Cell(c.Cell)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	}
 	of := v.Homes(c.Tenant)
 	epoch := max(of[0].Epoch, of[1].Epoch)
@@ -209,7 +209,7 @@ func (s *State) assign(index uint64, c command.Assign) Result {
 	}
 	switch {
 	case home.Phase != placement.PhaseOpen:
-		return Result{Refused: &PhaseError{c.Cell, home.Phase, "place the tenant in an open cell"}}
+		return wrongPhase(home, "place the tenant in an open cell")
 	case epoch != c.Expect:
 		return Result{Refused: &StaleError{KindAssignment, string(c.Tenant), uint64(c.Expect), uint64(epoch)}}
 	case c.CellGeneration != 0 && c.CellGeneration != home.Generation:

@@ -39,13 +39,11 @@ func releaseSpare(s *State, c command.ReleaseSpare) Result {
 	row, ok := s.View().Cell(c.Cell)
 	switch {
 	case !ok:
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	case row.ClaimedBy != c.Tenant:
 		return Result{Cell: row, Repeated: true}
 	case !s.View().ClaimEnded(row):
-		return Result{Refused: &InUseError{
-			KindCell, string(c.Cell), "tenant " + string(c.Tenant), "migrate the tenant first",
-		}}
+		return inUse(KindCell, c.Cell, "tenant "+string(c.Tenant), "migrate the tenant first")
 	}
 	row.ClaimedBy = ""
 	return s.changeCell(row)

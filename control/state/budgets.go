@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -151,7 +150,7 @@ func (s *State) divideBudgets(c command.DivideBudgets) Result {
 	for i, d := range c.Divisions {
 		b, ok := s.budgets.Get(string(d.Budget))
 		if !ok {
-			return Result{Refused: &NotFoundError{KindBudget, string(d.Budget)}}
+			return notFound(KindBudget, d.Budget)
 		}
 		b.Parts = d.Parts
 		if !b.fits() {
@@ -183,7 +182,7 @@ func (b *Budget) fits() bool {
 
 func (s *State) restoreBudget(b Budget) error {
 	if s.budgets.Has(string(b.ID)) || b.Check() != nil || !b.fits() {
-		return fmt.Errorf("%w: budget %q appears twice or out of its bounds", ErrSnapshot, b.ID)
+		return badSnapshot("budget %q appears twice or out of its bounds", b.ID)
 	}
 	s.budgets.Put(b)
 	return nil

@@ -138,7 +138,7 @@ func (s *State) createCell(c command.CreateCell) Result {
 func (s *State) updateCell(c command.UpdateCell) Result {
 	row, ok := s.View().Cell(c.Cell)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	}
 	groups := row.Groups
 	set(&row.Labels, c.Labels)
@@ -163,20 +163,15 @@ func (s *State) setCellPhase(c command.SetCellPhase) Result {
 	row, ok := s.View().Cell(c.Cell)
 	switch {
 	case !ok:
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	case row.Phase == c.Phase && (row.Evacuating || !c.Evacuate):
 		return Result{Cell: row, Repeated: true}
 	case row.Phase == placement.PhaseForming:
-		return Result{
-			Refused: &PhaseError{c.Cell, row.Phase, "wait until its agents have registered and it is open"},
-		}
+		return wrongPhase(row, "wait until its agents have registered and it is open")
 	case row.Phase == placement.PhaseAbandoned:
-		return Result{Refused: &PhaseError{c.Cell, row.Phase, "it never serves again, so delete it"}}
+		return wrongPhase(row, "it never serves again, so delete it")
 	case row.Phase == placement.PhaseDraining && c.Phase == placement.PhaseOpen:
-		return Result{Refused: &PhaseError{
-			c.Cell, row.Phase,
-			"end the drain first, which leaves the cell cordoned",
-		}}
+		return wrongPhase(row, "end the drain first, which leaves the cell cordoned")
 	}
 	row.Phase = c.Phase
 	row.Evacuating = c.Phase != placement.PhaseOpen && (row.Evacuating || c.Evacuate)
@@ -188,7 +183,7 @@ func (s *State) setCellVoters(c command.SetCellVoters) Result {
 	forming := row.Phase == placement.PhaseForming
 	switch {
 	case !ok:
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	case !forming && slices.Equal(row.Voters, c.Voters):
 		return Result{Cell: row, Repeated: true}
 	case row.Generation != c.Generation:
@@ -215,7 +210,7 @@ func (s *State) setCellVoters(c command.SetCellVoters) Result {
 func (s *State) deleteCell(c command.DeleteCell) Result {
 	row, ok := s.View().Cell(c.Cell)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	}
 	tenantsRemedy, migrationRemedy := "evacuate it first",
 		"wait until it has finished, or abort or complete it"
@@ -223,15 +218,11 @@ func (s *State) deleteCell(c command.DeleteCell) Result {
 		tenantsRemedy, migrationRemedy = "wait until they are restored or placed", "wait until it has ended"
 	}
 	if row.Tenants > 0 {
-		return Result{
-			Refused: &InUseError{KindCell, string(c.Cell), fmt.Sprintf("%d tenants", row.Tenants), tenantsRemedy},
-		}
+		return inUse(KindCell, c.Cell, fmt.Sprintf("%d tenants", row.Tenants), tenantsRemedy)
 	}
 	for m := range s.View().LiveMigrations() {
 		if m.Names(row.ID) {
-			return Result{
-				Refused: &InUseError{KindCell, string(c.Cell), "migration " + string(m.ID), migrationRemedy},
-			}
+			return inUse(KindCell, c.Cell, "migration "+string(m.ID), migrationRemedy)
 		}
 	}
 	// Drop the agents' records too, because their logs are unrelated to a later cell of the same

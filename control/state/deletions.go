@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"iter"
 	"slices"
 
@@ -131,7 +130,7 @@ func (s *State) deleteTenant(index uint64, c command.DeleteTenant) Result {
 		if d, ok := v.Deletion(c.Tenant); ok && (c.Created == 0 || c.Created == d.Created) {
 			return Result{Deletion: d, Repeated: true}
 		}
-		return Result{Refused: &NotFoundError{KindTenant, string(c.Tenant)}}
+		return notFound(KindTenant, c.Tenant)
 	}
 	if err := s.checkDeletionLimit(); err != nil {
 		return Result{Refused: err}
@@ -197,7 +196,7 @@ func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
 func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
 	d, ok := s.View().Deletion(c.Tenant)
 	if !ok || d.Epoch != c.Epoch {
-		return Result{Refused: &NotFoundError{KindDeletion, string(c.Tenant)}}
+		return notFound(KindDeletion, c.Tenant)
 	}
 	at := slices.IndexFunc(d.Erasures,
 		func(e command.Erasure) bool { return e.Cell == c.Erasure.Cell })
@@ -224,9 +223,8 @@ func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
 func (s *State) restoreDeletion(d Deletion) error {
 	live := d.Finished == 0
 	if d.Tenant == "" || s.deletions.Has(string(d.Tenant)) || live && s.tenants.Has(string(d.Tenant)) {
-		return fmt.Errorf("%w: the deletion of %q appears twice, has no tenant id, or its tenant "+
-			"lives",
-			ErrSnapshot, d.Tenant)
+		return badSnapshot("the deletion of %q appears twice, has no tenant id, or its tenant "+
+			"lives", d.Tenant)
 	}
 	s.deletions.Put(d)
 	return nil

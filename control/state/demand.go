@@ -97,7 +97,7 @@ func (v View) Profiles() func(cell.TenantID) *placement.Profile {
 func (s *State) recordDemand(c command.RecordDemand) Result {
 	v := s.View()
 	if _, ok := v.Cell(c.Cell); !ok {
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	}
 	inPlace := true
 	s.profiles.Fork(&inPlace)

@@ -11,20 +11,18 @@ func assignStandbys(s *State, c command.AssignStandbys) Result {
 	home, ok := s.View().Cell(c.Cell)
 	switch {
 	case c.Cell != "" && !ok:
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	case home.Phase == placement.PhaseAbandoned:
-		return Result{Refused: &PhaseError{c.Cell, home.Phase, "it needs no replicas"}}
+		return wrongPhase(home, "it needs no replicas")
 	}
 	var rows []Agent
 	for _, name := range c.Names {
 		a, ok := s.View().Agent(name)
 		switch {
 		case !ok:
-			return Result{Refused: &NotFoundError{KindAgent, string(name)}}
+			return notFound(KindAgent, name)
 		case a.Role != command.RoleStandby:
-			return Result{Refused: &InUseError{
-				KindAgent, string(name), "a Raft group", "choose another standby",
-			}}
+			return inUse(KindAgent, name, "a Raft group", "choose another standby")
 		}
 		rows = append(rows, a)
 	}
@@ -43,11 +41,11 @@ func recoverCell(s *State, c command.RecoverCell) Result {
 	survivor, known := s.View().Agent(c.Survivor)
 	switch {
 	case !ok:
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	case !row.Serves():
-		return Result{Refused: &PhaseError{c.Cell, row.Phase, "it has no log to recover"}}
+		return wrongPhase(row, "it has no log to recover")
 	case !known || survivor.Cell != c.Cell:
-		return Result{Refused: &NotFoundError{KindAgent, string(c.Survivor)}}
+		return notFound(KindAgent, c.Survivor)
 	case c.Recoveries <= row.Recoveries:
 		return Result{Refused: &StaleError{KindCell, string(c.Cell), c.Recoveries - 1, row.Recoveries}}
 	}

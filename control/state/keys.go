@@ -106,15 +106,11 @@ func (s *State) createKey(c command.CreateKey) Result {
 	if _, ok := v.KeyByHash(c.Hash); ok {
 		return Result{Refused: &ExistsError{Kind: KindSecret}}
 	}
-	if c.Tenant != "" {
-		if _, ok := v.Tenant(c.Tenant); !ok {
-			return Result{Refused: &NotFoundError{KindTenant, string(c.Tenant)}}
-		}
+	if c.Tenant != "" && !s.tenants.Has(string(c.Tenant)) {
+		return notFound(KindTenant, c.Tenant)
 	}
-	if c.Organization != "" {
-		if _, ok := v.Organization(c.Organization); !ok {
-			return Result{Refused: &NotFoundError{KindOrganization, string(c.Organization)}}
-		}
+	if c.Organization != "" && !s.organizations.Has(string(c.Organization)) {
+		return notFound(KindOrganization, c.Organization)
 	}
 	if err := s.checkKeyLimit(c.Tenant); err != nil {
 		return Result{Refused: err}
@@ -133,7 +129,7 @@ func (s *State) revokeKey(c command.RevokeKey) Result {
 	v := s.View()
 	k, ok := v.Key(c.Key)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindKey, string(c.Key)}}
+		return notFound(KindKey, c.Key)
 	}
 	if k.Revoked != 0 {
 		return Result{Key: k, Repeated: true}

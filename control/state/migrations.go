@@ -196,7 +196,7 @@ func (s *State) startMigration(index uint64, c command.StartMigration) Result {
 	}
 	t, ok := v.Tenant(c.Tenant)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindTenant, string(c.Tenant)}}
+		return notFound(KindTenant, c.Tenant)
 	}
 	if err := s.checkRecovered(c.Tenant); err != nil {
 		return Result{Refused: err}
@@ -266,7 +266,7 @@ func (s *State) advanceMigration(index uint64, c command.AdvanceMigration) Resul
 	v := s.View()
 	m, ok := v.Migration(c.ID)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindMigration, string(c.ID)}}
+		return notFound(KindMigration, c.ID)
 	}
 	if m.Generation != c.Expect {
 		return Result{Migration: m, Refused: &StaleError{KindMigration, string(c.ID), c.Expect, m.Generation}}
@@ -348,7 +348,7 @@ func (s *State) forgetMigrations() {
 func (s *State) forgetMigration(c command.ForgetMigration) Result {
 	m, ok := s.View().Migration(c.ID)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindMigration, string(c.ID)}}
+		return notFound(KindMigration, c.ID)
 	}
 	if !m.Done() {
 		return Result{Migration: m, Refused: &InUseError{

@@ -33,7 +33,7 @@ func (s *State) deleteOrganization(c command.DeleteOrganization) Result {
 	view := s.View()
 	o, ok := view.Organization(c.Organization)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindOrganization, string(c.Organization)}}
+		return notFound(KindOrganization, c.Organization)
 	}
 	if err := view.CheckOrganizationUnused(s.head.clock, c.Organization); err != nil {
 		return Result{Refused: err}

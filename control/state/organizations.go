@@ -110,13 +110,11 @@ func (s *State) checkOrganizationLimit() error {
 func (s *State) updateOrganization(c command.UpdateOrganization) Result {
 	o, ok := s.View().Organization(c.Organization)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindOrganization, string(c.Organization)}}
+		return notFound(KindOrganization, c.Organization)
 	}
 	before, reserved := o.reserves(), s.head.reserved
 	o.Policy = c.Onto(o.Policy)
-	if c.DisplayName != nil {
-		o.DisplayName = *c.DisplayName
-	}
+	set(&o.DisplayName, c.DisplayName)
 	if c.TenantPrefix != nil && *c.TenantPrefix != o.TenantPrefix {
 		o.TenantPrefix = *c.TenantPrefix
 		if err := s.View().checkTenantPrefix(o); err != nil {

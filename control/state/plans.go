@@ -152,8 +152,7 @@ func (s *State) deletePlans(ids []tenancy.PlanID) error {
 func (s *State) restorePlan(p Plan) error {
 	_, other := s.View().DefaultPlan()
 	if p.ID == "" || s.plans.Has(string(p.ID)) || other && p.Default {
-		return fmt.Errorf("%w: plan %q appears twice, has no id or is a second default",
-			ErrSnapshot, p.ID)
+		return badSnapshot("plan %q appears twice, has no id or is a second default", p.ID)
 	}
 	s.plans.Put(p)
 	return nil
@@ -161,7 +160,7 @@ func (s *State) restorePlan(p Plan) error {
 
 func (s *State) restoreMembership(m Membership) error {
 	if m.Plan != "" && !s.plans.Has(string(m.Plan)) {
-		return fmt.Errorf("%w: plan %q is missing", ErrSnapshot, m.Plan)
+		return badSnapshot("plan %q is missing", m.Plan)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func (v View) CheckRebuild(id cell.ID) error {
 func (s *State) rebuildCell(c command.RebuildCell) Result {
 	row, ok := s.View().Cell(c.Cell)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
+		return notFound(KindCell, c.Cell)
 	}
 	if row.Phase != placement.PhaseAbandoned {
 		return Result{Cell: row, Repeated: true}

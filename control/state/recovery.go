@@ -70,7 +70,7 @@ func newHolds(inPlace *bool) table.Table[Hold] {
 
 func (s *State) restoreHold(h Hold) error {
 	if h.Tenant == "" || s.holds.Has(string(h.Tenant)) {
-		return fmt.Errorf("%w: the hold of %q is repeated or has no tenant id", ErrSnapshot, h.Tenant)
+		return badSnapshot("the hold of %q is repeated or has no tenant id", h.Tenant)
 	}
 	s.holds.Put(h)
 	return nil

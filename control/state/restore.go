@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"io"
 	"slices"
 
@@ -27,7 +26,7 @@ func RestoreWith(r io.Reader, archive Archive) (*State, error) {
 			return nil, err
 		}
 		if (num == recordHead) != first {
-			return nil, fmt.Errorf("%w: the head is not its first record, or not its only one", ErrSnapshot)
+			return nil, badSnapshot("the head is not its first record, or not its only one")
 		}
 		if err := s.restoreRecord(in, num, body); err != nil {
 			return nil, err
@@ -81,7 +80,7 @@ func (s *State) restoreRecord(in *reader, num int, body []byte) error {
 	case recordEnd:
 		return restoreRow(in, body, (*counts).fields, s.restoreEnd)
 	default:
-		return fmt.Errorf("%w: record type %d is from a later release", ErrSnapshot, num)
+		return badSnapshot("record type %d is from a later release", num)
 	}
 }
 
@@ -97,18 +96,17 @@ func restoreRow[T any](
 	var empty T
 	*row = empty
 	if err := in.wire.Read(body, func(w *codec.Wire) { fields(row, w) }); err != nil {
-		return fmt.Errorf("%w: %w", ErrSnapshot, err)
+		return badSnapshot("%w", err)
 	}
 	return add(*row)
 }
 
 func (s *State) restoreHead(h header) error {
 	if h.version != snapshotVersion {
-		return fmt.Errorf("%w: version %d, and this release reads %d",
-			ErrSnapshot, h.version, snapshotVersion)
+		return badSnapshot("version %d, and this release reads %d", h.version, snapshotVersion)
 	}
 	if !h.paused.Valid() {
-		return fmt.Errorf("%w: the pauses of operations are unreadable", ErrSnapshot)
+		return badSnapshot("the pauses of operations are unreadable")
 	}
 	s.head = h.head
 	s.head.audit.hash, s.head.audit.open.before = h.before, h.before
@@ -117,7 +115,7 @@ func (s *State) restoreHead(h header) error {
 
 func (s *State) restoreEnd(want counts) error {
 	if got := s.View().counts(); got != want {
-		return fmt.Errorf("%w: it has %v records by kind in place of %v", ErrSnapshot, got, want)
+		return badSnapshot("it has %v records by kind in place of %v", got, want)
 	}
 	if s.assignments.Len() == s.tenants.Len() {
 		return nil
@@ -132,7 +130,7 @@ func (s *State) restoreEnd(want counts) error {
 
 func (s *State) restoreCluster(c Cluster) error {
 	if c.ID == "" || s.head.cluster.ID != "" {
-		return fmt.Errorf("%w: the cluster appears twice or has no id", ErrSnapshot)
+		return badSnapshot("the cluster appears twice or has no id")
 	}
 	s.head.cluster = c
 	return nil
@@ -140,10 +138,10 @@ func (s *State) restoreCluster(c Cluster) error {
 
 func (s *State) restoreOrganization(o Organization) error {
 	if _, ok := s.View().Organization(o.ID()); ok || o.ID() == "" {
-		return fmt.Errorf("%w: organization %q appears twice or has no id", ErrSnapshot, o.ID())
+		return badSnapshot("organization %q appears twice or has no id", o.ID())
 	}
 	if o.Division != nil && !o.Division.Valid() {
-		return fmt.Errorf("%w: the shares of organization %q are invalid", ErrSnapshot, o.ID())
+		return badSnapshot("the shares of organization %q are invalid", o.ID())
 	}
 	s.organizations.Put(o)
 	for i, r := range o.reserves() {
@@ -154,7 +152,7 @@ func (s *State) restoreOrganization(o Organization) error {
 
 func (s *State) restoreCell(c Cell) error {
 	if _, ok := s.View().Cell(c.ID); ok || c.ID == "" {
-		return fmt.Errorf("%w: cell %q appears twice or has no id", ErrSnapshot, c.ID)
+		return badSnapshot("cell %q appears twice or has no id", c.ID)
 	}
 	s.cells.Put(c)
 	return nil
@@ -163,13 +161,13 @@ func (s *State) restoreCell(c Cell) error {
 func (s *State) restoreTenant(t Tenant) error {
 	p := &t.Policy
 	if !p.Pauses.Valid() {
-		return fmt.Errorf("%w: the pauses of tenant %q are unreadable", ErrSnapshot, t.ID())
+		return badSnapshot("the pauses of tenant %q are unreadable", t.ID())
 	}
 	if s.tenants.Has(string(t.ID())) || t.ID() == "" {
-		return fmt.Errorf("%w: tenant %q appears twice or has no id", ErrSnapshot, t.ID())
+		return badSnapshot("tenant %q appears twice or has no id", t.ID())
 	}
 	if p.Organization != "" && !s.organizations.Has(string(p.Organization)) {
-		return fmt.Errorf("%w: organization %q of tenant %q is missing", ErrSnapshot, p.Organization, t.ID())
+		return badSnapshot("organization %q of tenant %q is missing", p.Organization, t.ID())
 	}
 	s.putTenant(tenancy.TenantPolicy{}, t)
 	return s.restoreMembership(t.Membership)
@@ -182,8 +180,7 @@ func (s *State) restoreKey(k Key) error {
 	_, tenant := v.Tenant(k.Tenant)
 	_, organization := v.Organization(k.Organization)
 	if sameID || sameHash || k.ID == "" || k.Tenant != "" && !tenant || k.Organization != "" && !organization {
-		return fmt.Errorf("%w: key %q appears twice, or has no id, or its owner is missing",
-			ErrSnapshot, k.ID)
+		return badSnapshot("key %q appears twice, or has no id, or its owner is missing", k.ID)
 	}
 	s.keys.Put(k)
 	return nil
@@ -193,8 +190,7 @@ func (s *State) restoreAssignment(a Assignment) error {
 	tenant, home := s.tenants.Ref(string(a.Lane.Tenant)), s.cells.Ref(string(a.Cell))
 	if tenant == nil || home == nil || !a.Lane.Class.Valid() ||
 		s.homes(tenant.id)[a.Lane.Class.Index()] != "" {
-		return fmt.Errorf("%w: the lane %v is assigned twice or is none, or its cell %q is missing",
-			ErrSnapshot, a.Lane, a.Cell)
+		return badSnapshot("the lane %v is assigned twice or is none, or its cell %q is missing", a.Lane, a.Cell)
 	}
 	a.Cell = home.ID // the rows share the strings of ids
 	s.putAssignments(tenant.id, a)
@@ -203,7 +199,7 @@ func (s *State) restoreAssignment(a Assignment) error {
 
 func (s *State) restoreAgent(a Agent) error {
 	if _, ok := s.View().Agent(a.Name); ok || a.Name == "" {
-		return fmt.Errorf("%w: agent %q appears twice or has no name", ErrSnapshot, a.Name)
+		return badSnapshot("agent %q appears twice or has no name", a.Name)
 	}
 	s.agents.Put(a)
 	return nil
@@ -222,7 +218,7 @@ func (t *storedToken) fields(w *codec.Wire) {
 
 func (s *State) restoreToken(t storedToken) error {
 	if _, ok := s.View().JoinToken(t.Hash); ok || !t.hashed {
-		return fmt.Errorf("%w: a join token appears twice or has no hash", ErrSnapshot)
+		return badSnapshot("a join token appears twice or has no hash")
 	}
 	s.tokens.Put(t.JoinToken)
 	return nil
@@ -231,8 +227,8 @@ func (s *State) restoreToken(t storedToken) error {
 func (s *State) restoreDecision(d decision) error {
 	tenant := s.tenants.Ref(string(d.tenant))
 	if tenant == nil || s.decisions.Has(string(d.tenant)) || d.text == "" {
-		return fmt.Errorf("%w: the decision on tenant %q appears twice or empty, or the tenant "+
-			"is missing", ErrSnapshot, d.tenant)
+		return badSnapshot("the decision on tenant %q appears twice or empty, or the tenant "+
+			"is missing", d.tenant)
 	}
 	d.tenant = tenant.id
 	s.putDecision(d)
@@ -241,21 +237,20 @@ func (s *State) restoreDecision(d decision) error {
 
 func (s *State) restoreMigration(m Migration) error {
 	if slices.ContainsFunc(m.Gates, func(g migrate.Gate) bool { return g.Verdict > migrate.Fail }) {
-		return fmt.Errorf("%w: migration %q has a verdict of a later release", ErrSnapshot, m.ID)
+		return badSnapshot("migration %q has a verdict of a later release", m.ID)
 	}
 	v := s.View()
 	_, twice := v.Migration(m.ID)
 	if _, known := v.Tenant(m.Tenant); m.ID == "" || m.Number == 0 || twice || !known {
-		return fmt.Errorf("%w: migration %q appears twice, or has no id, or its tenant is missing",
-			ErrSnapshot, m.ID)
+		return badSnapshot("migration %q appears twice, or has no id, or its tenant is missing", m.ID)
 	}
 	if _, same := v.migrations.By(byAge).Get(newest(m.Number)); same {
-		return fmt.Errorf("%w: migration %q was declared with another", ErrSnapshot, m.ID)
+		return badSnapshot("migration %q was declared with another", m.ID)
 	}
 	if m.Done() {
 		_, same := v.migrations.By(byEnd).Get(sortableUint(m.EndNumber))
 		if same || m.EndNumber == 0 {
-			return fmt.Errorf("%w: migration %q has ended with another, or never", ErrSnapshot, m.ID)
+			return badSnapshot("migration %q has ended with another, or never", m.ID)
 		}
 	} else if err := s.restoreLive(m); err != nil {
 		return err
@@ -270,25 +265,24 @@ func (s *State) restoreLive(m Migration) error {
 	v := s.View()
 	for i, a := range v.Homes(m.Tenant) {
 		if a.Cell == "" || !m.Names(a.Cell) || a.Cell != m.Lanes[i].Owner || a.Epoch != m.Lanes[i].Epoch {
-			return fmt.Errorf("%w: lane %d of migration %q is not where that says", ErrSnapshot, i, m.ID)
+			return badSnapshot("lane %d of migration %q is not where that says", i, m.ID)
 		}
 	}
 	for _, id := range []cell.ID{m.Source, m.Target} {
 		if _, ok := v.Cell(id); !ok {
-			return fmt.Errorf("%w: cell %q of migration %q is missing", ErrSnapshot, id, m.ID)
+			return badSnapshot("cell %q of migration %q is missing", id, m.ID)
 		}
 	}
 	if latest, ok := v.MigrationOf(m.Tenant); ok && (!latest.Done() || latest.Number > m.Number) ||
 		m.EndNumber != 0 {
-		return fmt.Errorf("%w: migration %q is not the latest of its tenant, or has ended and not",
-			ErrSnapshot, m.ID)
+		return badSnapshot("migration %q is not the latest of its tenant, or has ended and not", m.ID)
 	}
 	return nil
 }
 
 func (s *State) restoreAudit(r AuditRecord) error {
 	if last := s.head.audit.last; r.Sequence == 0 || last != 0 && r.Sequence != last+1 {
-		return fmt.Errorf("%w: record %d of the audit follows %d", ErrSnapshot, r.Sequence, last)
+		return badSnapshot("record %d of the audit follows %d", r.Sequence, last)
 	}
 	s.putAudit(r)
 	return nil
@@ -297,8 +291,7 @@ func (s *State) restoreAudit(r AuditRecord) error {
 func (s *State) restoreProfile(p profile) error {
 	tenant := s.tenants.Ref(string(p.tenant))
 	if tenant == nil || s.profiles.Has(string(p.tenant)) {
-		return fmt.Errorf("%w: the profile of tenant %q appears twice, or the tenant is missing",
-			ErrSnapshot, p.tenant)
+		return badSnapshot("the profile of tenant %q appears twice, or the tenant is missing", p.tenant)
 	}
 	s.profiles.Put(packedProfile{tenant.id, s.pack(p.Profile)})
 	return nil

@@ -166,7 +166,7 @@ func (v View) writeRetained(out *writer) {
 
 func (s *State) restoreRetained(r RetainedRecord) error {
 	if a := &s.head.audit; a.last != 0 || a.retained.from == 0 || r.Sequence < a.retained.from {
-		return fmt.Errorf("%w: retained record %d of the audit is out of place", ErrSnapshot, r.Sequence)
+		return badSnapshot("retained record %d of the audit is out of place", r.Sequence)
 	}
 	s.retain(r)
 	return nil

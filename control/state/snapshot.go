@@ -16,6 +16,10 @@ import (
 // because a partial state would look valid while missing tenants.
 var ErrSnapshot = errors.New("unreadable control plane snapshot")
 
+func badSnapshot(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", ErrSnapshot, fmt.Errorf(format, args...))
+}
+
 // A snapshot is a sequence of records, each encoded as a protobuf field whose number is the record
 // type. The first record is the header. The last holds the counts of the others, which detects
 // truncation at a record boundary. Numbers are never reused.

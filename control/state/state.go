@@ -177,6 +177,18 @@ func full(limit string, rows, bound int, remedy string) Result {
 	}}
 }
 
+func notFound[ID ~string](kind Kind, id ID) Result {
+	return Result{Refused: &NotFoundError{kind, string(id)}}
+}
+
+func inUse[ID ~string](kind Kind, id ID, by, remedy string) Result {
+	return Result{Refused: &InUseError{kind, string(id), by, remedy}}
+}
+
+func wrongPhase(c Cell, remedy string) Result {
+	return Result{Refused: &PhaseError{c.ID, c.Phase, remedy}}
+}
+
 // Kind names the type of object in an error.
 type Kind string
 

@@ -34,8 +34,6 @@ func (w *writer) record(num protowire.Number, body []byte) {
 // fail records err unless it is nil or an earlier error was recorded.
 func (w *writer) fail(err error) { w.err = cmp.Or(w.err, err) }
 
-func damaged(code int) error { return fmt.Errorf("%w: %w", ErrSnapshot, protowire.ParseError(code)) }
-
 // reader reads records from a stream through a buffer.
 type reader struct {
 	from io.Reader
@@ -59,22 +57,21 @@ func (r *reader) record() (num int, body []byte, err error) {
 		return 0, nil, r.short(tag)
 	}
 	if typ != protowire.BytesType {
-		return 0, nil, fmt.Errorf("%w: a record has wire type %d", ErrSnapshot, typ)
+		return 0, nil, badSnapshot("a record has wire type %d", typ)
 	}
 	length, size := protowire.ConsumeVarint(r.buf[tag:])
 	if size < 0 {
 		return 0, nil, r.short(size)
 	}
 	if length > recordBytesMax {
-		return 0, nil, fmt.Errorf("%w: a record has %d bytes, but the limit is %d",
-			ErrSnapshot, length, recordBytesMax)
+		return 0, nil, badSnapshot("a record has %d bytes, but the limit is %d", length, recordBytesMax)
 	}
 	head, all := tag+size, tag+size+int(length)
 	if err := r.fill(all); err != nil {
 		return 0, nil, err
 	}
 	if len(r.buf) < all {
-		return 0, nil, fmt.Errorf("%w: it is cut off within a record", ErrSnapshot)
+		return 0, nil, badSnapshot("it is cut off within a record")
 	}
 	body = r.buf[head:all]
 	r.buf = r.buf[all:]
@@ -87,7 +84,7 @@ func (r *reader) end() error {
 		return err
 	}
 	if len(r.buf) > 0 {
-		return fmt.Errorf("%w: there is data after its end", ErrSnapshot)
+		return badSnapshot("there is data after its end")
 	}
 	return nil
 }
@@ -111,7 +108,7 @@ func (r *reader) fill(n int) error {
 // short returns the error for an unreadable record header: truncation or invalid bytes.
 func (r *reader) short(code int) error {
 	if len(r.buf) == 0 {
-		return fmt.Errorf("%w: it is truncated before its last record", ErrSnapshot)
+		return badSnapshot("it is truncated before its last record")
 	}
-	return damaged(code)
+	return badSnapshot("%w", protowire.ParseError(code))
 }

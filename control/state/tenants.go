@@ -146,16 +146,14 @@ func (s *State) checkTenantLimit(id cell.TenantID) error {
 func (s *State) updateTenant(c command.UpdateTenant) Result {
 	old, ok := s.View().Tenant(c.Tenant)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindTenant, string(c.Tenant)}}
+		return notFound(KindTenant, c.Tenant)
 	}
 	t := old
 	t.Policy = c.Onto(t.Policy)
 	if err := s.checkBudgetList(old.Policy.Budgets, t.Policy.Budgets); err != nil {
 		return Result{Refused: err}
 	}
-	if c.DisplayName != nil {
-		t.DisplayName = *c.DisplayName
-	}
+	set(&t.DisplayName, c.DisplayName)
 	set(&t.Rules, c.Rules)
 	if err := s.enrollTenant(&t, c.Plan, c.Given()); err != nil {
 		return Result{Refused: err}
@@ -171,7 +169,7 @@ func (s *State) updateTenant(c command.UpdateTenant) Result {
 func (s *State) resetQuota(c command.ResetQuota) Result {
 	t, ok := s.View().Tenant(c.Tenant)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindTenant, string(c.Tenant)}}
+		return notFound(KindTenant, c.Tenant)
 	}
 	t.Policy.QuotaResets = t.Policy.QuotaResets.With(s.head.clock, t.Policy.Quotas, c.Filter)
 	t.Updated = s.head.clock
@@ -192,7 +190,7 @@ func (s *State) resumeTenant(c command.ResumeTenant) Result {
 func (s *State) updatePauses(id cell.TenantID, change func(tenancy.Pauses) (tenancy.Pauses, error)) Result {
 	t, ok := s.View().Tenant(id)
 	if !ok {
-		return Result{Refused: &NotFoundError{KindTenant, string(id)}}
+		return notFound(KindTenant, id)
 	}
 	pauses, err := change(t.Policy.Pauses)
 	switch {

@@ -8,15 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -91,11 +88,9 @@ func (s *Server) mayAbandon(
 		}
 		evidence = "it answers requests"
 	}
-	return rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
-		Reason: reasonCellAlive, Field: "name",
-		Message: fmt.Sprintf("cell %s may be alive, because %s: evacuate a working cell, or stop its "+
-			"agents for good and wait %v", c.ID, evidence, silenceMin),
-	})
+	return preconditionf(reasonCellAlive, "name",
+		"cell %s may be alive, because %s: evacuate a working cell, or stop its "+
+			"agents for good and wait %v", c.ID, evidence, silenceMin)
 }
 
 func ownsBoth(v state.View, id cell.ID, tenant cell.TenantID) bool {

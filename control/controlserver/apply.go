@@ -27,7 +27,7 @@ const faultsShown = 20
 // per cell.
 const cellsConfiguredAtOnce = 100
 
-var errDifferenceChanged = errors.New(
+var errDifferenceChanged = rejectf(connect.CodeAborted, reasonStale, "digest",
 	"these objects changed after the diff was shown: apply again to see the new diff")
 
 // applyRequest describes one application of a manifest, or one change to a plan or budget.
@@ -158,14 +158,7 @@ func (s *Server) collectChanges(updates map[cell.ID][]policyRef, d *state.Declar
 }
 
 // manifestRejection converts a manifest's errors to an API error.
-func manifestRejection(err error) (*connect.Error, bool) {
-	if errors.Is(err, errDifferenceChanged) {
-		return reject(connect.CodeAborted, reasonStale, "digest", err)
-	}
-	all, ok := errors.AsType[*document.FaultsError](err)
-	if !ok {
-		return nil, false
-	}
+func manifestRejection(all *document.FaultsError) error {
 	var lines []string
 	for _, f := range all.Faults[:min(len(all.Faults), faultsShown)] {
 		lines = append(lines, f.Error())

@@ -47,8 +47,7 @@ func (h backupService) fail(ctx context.Context, err error) error {
 	case errors.Is(err, errNoBackupTarget):
 		reason = reasonNoBackupTarget
 	}
-	rejected, _ := reject(code, reason, "", err)
-	return rejected
+	return reject(code, reason, "", err)
 }
 
 // scheduler returns the leader's scheduler, or an error if there is no target.
@@ -128,9 +127,8 @@ func (h backupService) ReadBackup(
 	}
 	r, err := backup.Catalog{Store: h.server.cfg.Backup.Store}.Open(ctx, req.GetId(), req.GetFile())
 	if errors.Is(err, fs.ErrNotExist) {
-		rejected, _ := reject(connect.CodeNotFound, rejection.ReasonNotFound, "file",
+		return reject(connect.CodeNotFound, rejection.ReasonNotFound, "file",
 			errors.New("the target has no such file"))
-		return rejected
 	}
 	if err != nil {
 		return h.fail(ctx, err)

@@ -2,7 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -37,7 +36,7 @@ func (s *Server) Bootstrap(ctx context.Context, start Start) error {
 		}
 		_, err := s.changeTenant(ctx, s.defaultTenant(t))
 		// A concurrent caller may have created the tenant first.
-		if _, exists := errors.AsType[*state.ExistsError](err); err != nil && !exists {
+		if err != nil && !is[*state.ExistsError](err) {
 			return fmt.Errorf("create tenant %s: %w", t, err)
 		}
 	}

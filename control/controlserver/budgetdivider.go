@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -76,9 +75,7 @@ func (x *budgetDivider) divide(ctx context.Context) {
 		return
 	}
 	c.Time = x.server.instant()
-	entry, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if _, err := x.server.proposeUnaudited(entry, c); err != nil {
+	if _, err := x.server.proposeInternal(ctx, c); err != nil {
 		if !errors.Is(err, state.ErrBudgetsChanged) && ctx.Err() == nil {
 			x.server.cfg.Log.WarnContext(ctx, "cannot divide the budgets; cells keep their shares", "error", err)
 		}
@@ -106,13 +103,10 @@ func (x *budgetDivider) sendShares(
 		_, ok := answered[id]
 		return answered != nil && !ok || view.BudgetsLen() == 0 && x.versions[id] == version
 	})
-	answers := make([]*pb.ShareBudgetsResponse, len(cells))
-	var calls sync.WaitGroup
-	for i, id := range cells {
-		// A cell that fails is shown as silent by fairlead budget get.
-		calls.Go(func() { answers[i], _ = x.leadership.link(id).sendShares(ctx, view) })
-	}
-	calls.Wait()
+	// A cell that fails is shown as silent by fairlead budget get.
+	answers, _ := askAll(cells, func(id cell.ID) (*pb.ShareBudgetsResponse, error) {
+		return x.leadership.link(id).sendShares(ctx, view)
+	})
 	uses := budgetUses{}
 	for b := range view.Budgets("") {
 		uses[b.ID] = map[cell.ID]budget.Use{}
@@ -148,12 +142,9 @@ func (x *budgetDivider) endStops(
 	ctx, cancel := context.WithTimeout(ctx, endStopsTimeout)
 	defer cancel()
 	cells := servingCells(x.server.machine.View())
-	answers := make([]*pb.ShareBudgetsResponse, len(cells))
-	var calls sync.WaitGroup
-	for i, id := range cells {
-		calls.Go(func() { answers[i], _ = x.leadership.link(id).client.tenancy().ShareBudgets(ctx, req) })
-	}
-	calls.Wait()
+	answers, _ := askAll(cells, func(id cell.ID) (*pb.ShareBudgetsResponse, error) {
+		return x.leadership.link(id).client.tenancy().ShareBudgets(ctx, req)
+	})
 	for i, a := range answers {
 		resumed = resumed || a.GetResumed()
 		if a == nil {

@@ -65,12 +65,8 @@ func (c cellClient) configure(
 	ctx context.Context, organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy,
 ) error {
 	r := &fairleadv1.ConfigureRequest{}
-	for _, o := range organizations {
-		r.Organizations = append(r.Organizations, organizationPolicyMessage(o))
-	}
-	for _, t := range tenants {
-		r.Tenants = append(r.Tenants, wire.PolicyMessage(t))
-	}
+	r.Organizations = wire.Each(organizations, organizationPolicyMessage)
+	r.Tenants = wire.Each(tenants, wire.PolicyMessage)
 	return c.server.topology.policyError(c.send(ctx, r))
 }
 

@@ -2,18 +2,12 @@ package controlserver
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"sync"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 const (
@@ -44,19 +38,9 @@ func (s *Server) answers(ctx context.Context, r *leadership, id cell.ID) bool {
 
 // cellsDown probes cells concurrently and returns those that should serve but do not answer.
 func (s *Server) cellsDown(ctx context.Context, r *leadership, ids ...cell.ID) []cell.ID {
-	down := make([]cell.ID, len(ids))
-	var probes sync.WaitGroup
-	for i, id := range ids {
-		if c, ok := s.machine.View().Cell(id); ok && c.Serves() && s.topology.hasAgents() {
-			probes.Go(func() {
-				if !s.answers(ctx, r, id) {
-					down[i] = id
-				}
-			})
-		}
-	}
-	probes.Wait()
-	return slices.DeleteFunc(down, func(id cell.ID) bool { return id == "" })
+	return cellsWhere(ids, func(id cell.ID) bool {
+		return serves(s.machine.View(), id) && s.topology.hasAgents() && !s.answers(ctx, r, id)
+	})
 }
 
 // needCells rejects an operation that could not finish because one of the cells is down.
@@ -69,11 +53,9 @@ func (s *Server) needCells(ctx context.Context, operation string, ids ...cell.ID
 	if len(down) == 0 {
 		return nil
 	}
-	return rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
-		Reason: reasonCellDown, Field: "cell",
-		Message: fmt.Sprintf("cell %s does not answer, and %s cannot finish without it, so nothing "+
-			"was changed: %s", down[0], operation, downRemedy(down[0])),
-	})
+	return preconditionf(reasonCellDown, "cell",
+		"cell %s does not answer, and %s cannot finish without it, so nothing "+
+			"was changed: %s", down[0], operation, downRemedy(down[0]))
 }
 
 func downRemedy(id cell.ID) string {

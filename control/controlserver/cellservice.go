@@ -3,13 +3,9 @@ package controlserver
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
-
-	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -18,7 +14,6 @@ import (
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -103,10 +98,7 @@ func (s cellService) GetCell(
 	if err != nil {
 		return nil, err
 	}
-	if err := s.verify(ctx); err != nil {
-		return nil, err
-	}
-	return &fairleadv1.GetCellResponse{Cell: s.cellMessage(r, home, loads)}, nil
+	return &fairleadv1.GetCellResponse{Cell: s.cellMessage(r, home, loads)}, s.verify(ctx)
 }
 
 // ListCells implements CellService.
@@ -266,7 +258,7 @@ func (s cellService) DeleteCell(
 	if err == nil {
 		_, err = s.propose(ctx, command.DeleteCell{Cell: cell.ID(req.GetName()), Time: s.instant()})
 	}
-	if _, inUse := errors.AsType[*state.InUseError](err); inUse {
+	if is[*state.InUseError](err) {
 		err = s.explainInUse(ctx, cell.ID(req.GetName()), err)
 	}
 	return &fairleadv1.DeleteCellResponse{}, err
@@ -436,12 +428,10 @@ func (s cellService) standbysFor(c command.CreateCell) (command.AssignStandbys, 
 	assign.Names = reconcile.Standbys(s.machine.View(), r.observed(), c.Labels, nil, c.Replicas,
 		c.Time, *s.cfg.Reconcile)
 	if len(assign.Names) < c.Replicas {
-		return assign, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
-			Reason: reasonNoStandby, Field: "from_standby",
-			Message: fmt.Sprintf("cell %s needs %d standbys, but only %d are running with suitable "+
+		return assign, preconditionf(reasonNoStandby, "from_standby",
+			"cell %s needs %d standbys, but only %d are running with suitable "+
 				"labels: start more with fairlead agent --role standby",
-				c.Cell, c.Replicas, len(assign.Names)),
-		})
+			c.Cell, c.Replicas, len(assign.Names))
 	}
 	return assign, nil
 }

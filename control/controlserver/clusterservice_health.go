@@ -119,10 +119,7 @@ func (s clusterService) ReportOutbox(
 	ctx context.Context, req *pb.ReportOutboxRequest,
 ) (_ *pb.ReportOutboxResponse, err error) {
 	defer s.convertError(ctx, &err)
-	var caller cell.Caller
-	if s.cfg.Caller != nil {
-		caller, _ = s.cfg.Caller(ctx)
-	}
+	caller, _ := s.cfg.Caller(ctx)
 	r, err := s.leading()
 	if err == nil {
 		err = cell.CheckKey("name", req.GetName())

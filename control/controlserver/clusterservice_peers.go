@@ -3,7 +3,6 @@ package controlserver
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -14,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // ListPeers implements ClusterService.
@@ -65,9 +65,7 @@ func (s *Server) listPeers(ctx context.Context, id cell.ID) (*fairleadv1.ListPee
 		Term: stats.Term, LastIndex: stats.LastIndex, CommitIndex: stats.CommitIndex,
 		SnapshotIndex: stats.SnapshotIndex, VotersWanted: int32(s.cfg.Replicas),
 	}
-	for _, p := range peers {
-		m.Peers = append(m.Peers, peerMessage(p))
-	}
+	m.Peers = wire.Each(peers, peerMessage)
 	return m, nil
 }
 
@@ -299,7 +297,7 @@ func (s clusterService) recordVoters(
 		_, err = s.propose(ctx, command.SetCellVoters{
 			Cell: id, Voters: voters, Generation: c.Generation, Time: s.instant(),
 		})
-		if _, stale := errors.AsType[*state.StaleError](err); !stale {
+		if !is[*state.StaleError](err) {
 			return err
 		}
 	}

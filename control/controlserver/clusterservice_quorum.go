@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"connectrpc.com/connect"
 
@@ -36,7 +35,7 @@ func (s clusterService) RecoverCell(
 		s.needLevel(command.Level(command.RecoverCell{}))); err != nil {
 		return nil, err
 	}
-	home, err := cellService(s).cellNamed(req.GetCell())
+	home, err := s.cellNamed(req.GetCell())
 	if err != nil {
 		return nil, err
 	}
@@ -71,12 +70,9 @@ func PlanRecovery(
 ) (*fairleadv1.QuorumRecovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	logs := make([]*fairleadv1.GetLogResponse, len(replicas))
-	var asking sync.WaitGroup
-	for i, replica := range replicas {
-		asking.Go(func() { logs[i], _ = replica.GetLog(ctx, &fairleadv1.GetLogRequest{}) }) // nil if lost
-	}
-	asking.Wait()
+	logs, _ := askAll(replicas, func(r fairleadv1connect.ReplicaServiceClient) (*fairleadv1.GetLogResponse, error) {
+		return r.GetLog(ctx, &fairleadv1.GetLogRequest{}) // a lost replica's log stays nil
+	})
 	return chooseSurvivor(slices.DeleteFunc(logs, func(l *fairleadv1.GetLogResponse) bool {
 		return !l.GetOpen()
 	}), survivor)

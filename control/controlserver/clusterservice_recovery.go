@@ -59,7 +59,7 @@ func (s clusterService) DeleteHeldTenant(
 func recoveryMessage(v state.View, report *recoveryReport) *fairleadv1.Recovery {
 	m := &fairleadv1.Recovery{Active: v.Recovery().Active, HeldTenants: int64(v.HoldsLen())}
 	if m.GetActive() {
-		m.WaitingCells, m.UnknownCells = cellNames(report.waiting), cellNames(report.unknown)
+		m.WaitingCells, m.UnknownCells = wire.Strings(report.waiting), wire.Strings(report.unknown)
 	}
 	if report.err != nil && !report.idle {
 		m.Error = report.err.Error()
@@ -67,16 +67,9 @@ func recoveryMessage(v state.View, report *recoveryReport) *fairleadv1.Recovery 
 	return m
 }
 
-func cellNames(ids []cell.ID) (names []string) {
-	for _, id := range ids {
-		names = append(names, string(id))
-	}
-	return names
-}
-
 func holdMessage(h state.Hold) *fairleadv1.HeldTenant {
 	return &fairleadv1.HeldTenant{
-		Id: string(h.Tenant), Reason: fairleadv1.HoldReason(h.Reason), Cells: cellNames(h.Cells),
+		Id: string(h.Tenant), Reason: fairleadv1.HoldReason(h.Reason), Cells: wire.Strings(h.Cells),
 		Jobs: h.Jobs, Organization: string(h.Organization), HoldTime: wire.Time(h.Since),
 		Resolving: h.Resolving,
 	}
@@ -140,7 +133,7 @@ func (s clusterService) heldPolicy(
 	ctx context.Context, r *leadership, v state.View, h state.Hold,
 ) (newest tenancy.TenantPolicy, err error) {
 	for _, id := range h.Cells {
-		if c, ok := v.Cell(id); !ok || !c.Serves() {
+		if !serves(v, id) {
 			continue
 		}
 		resp, err := s.listLanes(ctx, r, id, &fairleadv1.ListLanesRequest{Tenant: string(h.Tenant)})

@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -225,21 +224,4 @@ func (f *chunkReader) Read(b []byte) (int, error) {
 	n := copy(b, f.rest)
 	f.rest = f.rest[n:]
 	return n, nil
-}
-
-// snapshotRejection converts the errors of saving and restoring to API errors.
-func snapshotRejection(err error) (*connect.Error, bool) {
-	switch {
-	case errors.Is(err, errNoGroup):
-		return rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
-			Reason: reasonNoGroup, Message: err.Error(),
-		}), true
-	case errors.Is(err, consensus.ErrCorrupt):
-		return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
-			Reason: reasonCorrupt, Field: "data", Message: "the file is damaged or is not a " +
-				"control plane snapshot: nothing was changed; use another file",
-		}), true
-	default:
-		return nil, false
-	}
 }

@@ -87,7 +87,7 @@ func (c *contractService) GetContract(
 	from := hours.Start(f.Now).Add(time.Duration(1-24*days) * time.Hour)
 	c.readHours(ctx, lead, v, max(from, t.Created), f)
 	if ctx.Err() != nil {
-		return nil, callerGone()
+		return nil, errCallerGone
 	}
 	return contract.Write(f), c.verify(ctx)
 }
@@ -106,18 +106,14 @@ func (c *contractService) lockTenant(ctx context.Context, caller cell.Caller) (f
 		select {
 		case <-other:
 		case <-ctx.Done():
-			return nil, callerGone()
+			return nil, errCallerGone
 		}
 	}
 }
 
-// callerGone returns the error for a canceled read, so that it is not logged as a change with an
-// unknown outcome.
-func callerGone() error {
-	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
-		Reason: rejection.ReasonNotApplied, Message: "the report was not ready in time: try again",
-	})
-}
+// errCallerGone ends a canceled read, so that it is not logged as a change with an unknown outcome.
+var errCallerGone = rejectf(connect.CodeUnavailable, rejection.ReasonNotApplied, "",
+	"the report was not ready in time: try again")
 
 func (c *contractService) priceOr(micros int64) (costing.Money, error) {
 	if micros == 0 {
@@ -129,7 +125,7 @@ func (c *contractService) priceOr(micros int64) (costing.Money, error) {
 // describeHome fills in the tenant's cell, organization and neighbors.
 func (c *contractService) describeHome(ctx context.Context, v state.View, f *contract.Facts) error {
 	if c.counting.Acquire(ctx, 1) != nil {
-		return callerGone()
+		return errCallerGone
 	}
 	began := time.Now()
 	defer func() { // all contracts together use at most a quarter of a CPU core
@@ -213,18 +209,13 @@ func (c *contractService) getLedgers(
 ) map[cell.ID]*pb.GetLedgerResponse {
 	ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
 	defer cancel()
-	var mu sync.Mutex
-	var all sync.WaitGroup
+	ledgers, _ := askAll(cells, func(id cell.ID) (*pb.GetLedgerResponse, error) {
+		return c.cfg.Dialer.Ledger(id, lead.agentsOf(id)).GetLedger(ctx, req)
+	})
 	answers := map[cell.ID]*pb.GetLedgerResponse{}
-	for _, id := range cells {
-		all.Go(func() {
-			answer, _ := c.cfg.Dialer.Ledger(id, lead.agentsOf(id)).GetLedger(ctx, req)
-			mu.Lock()
-			defer mu.Unlock()
-			answers[id] = answer
-		})
+	for i, id := range cells {
+		answers[id] = ledgers[i]
 	}
-	all.Wait()
 	return answers
 }
 

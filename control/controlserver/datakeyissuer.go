@@ -37,14 +37,11 @@ func (x *dataKeyIssuer) issue(ctx context.Context, of cell.ID, ids []policyRef) 
 		return nil
 	}
 	for chunk := range slices.Chunk(x.dataKeyChanges(ctx, ids), command.DataKeysMax) {
-		call, cancel := context.WithTimeout(ctx, callTimeout)
-		_, err := x.server.proposeUnaudited(call, command.SetDataKeys{Keys: chunk, Time: x.server.instant()})
-		cancel()
+		_, err := x.server.proposeInternal(ctx, command.SetDataKeys{Keys: chunk, Time: x.server.instant()})
 		for _, k := range chunk { // a migration's other cell needs it too, even after an error
 			for _, id := range cellsOf(x.server.machine.View(), k.Tenant) {
 				if id != of {
-					x.leadership.link(id).add(policyRef{tenant: k.Tenant})
-					x.leadership.link(id).retry()
+					x.leadership.link(id).sendSoon(policyRef{tenant: k.Tenant})
 				}
 			}
 		}

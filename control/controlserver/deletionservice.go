@@ -75,10 +75,7 @@ func (s deletionService) ListDeletions(
 	rows := s.machine.View().Deletions(cell.TenantID(after))
 	name := func(d state.Deletion) string { return string(d.Tenant) }
 	deletions, next := page(listDeletions, size, rows, name, s.deletionMessage)
-	if err := s.verify(ctx); err != nil {
-		return nil, err
-	}
-	return &fairleadv1.ListDeletionsResponse{Deletions: deletions, NextPageToken: next}, nil
+	return &fairleadv1.ListDeletionsResponse{Deletions: deletions, NextPageToken: next}, s.verify(ctx)
 }
 
 func (s deletionService) deletionMessage(d state.Deletion) *fairleadv1.Deletion {
@@ -103,7 +100,7 @@ func (s deletionService) deletionMessage(d state.Deletion) *fairleadv1.Deletion 
 			Cell: string(e.Cell), Index: e.Index,
 			Stage:     fairleadv1.DeletionStage(e.Stage) + fairleadv1.DeletionStage_DELETION_STAGE_PENDING,
 			CloseTime: wire.Time(e.Closed), PurgeTime: wire.Time(e.Purged),
-			Replicas: agentNames(e.Replicas), FormerReplicas: agentNames(e.Former),
+			Replicas: wire.Strings(e.Replicas), FormerReplicas: wire.Strings(e.Former),
 		}
 		if e.Cell != "" && e.Closed != 0 {
 			p.Records = &fairleadv1.ErasedRecords{
@@ -117,14 +114,6 @@ func (s deletionService) deletionMessage(d state.Deletion) *fairleadv1.Deletion 
 		m.Places = append(m.Places, p)
 	}
 	return m
-}
-
-func agentNames(names []command.AgentName) []string {
-	var texts []string
-	for _, name := range names {
-		texts = append(texts, string(name))
-	}
-	return texts
 }
 
 // withoutDeleted drops the deleted tenants from a policy file: a restart must not bring them back.

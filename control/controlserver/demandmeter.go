@@ -35,7 +35,7 @@ type demandMeter struct{ server *Server }
 // tenants assigned to the cell count, because the remains of a tenant that moved away do not
 // reflect its demand.
 func (x demandMeter) measure(ctx context.Context, l *cellLink) {
-	if c, ok := x.server.machine.View().Cell(l.cell); !ok || !c.Serves() {
+	if !serves(x.server.machine.View(), l.cell) {
 		return
 	}
 	completed := make(map[int64][]command.TenantSample)
@@ -92,11 +92,9 @@ func readingOf(use *fairleadv1.TenantUse) placement.Reading {
 // order. If an hour is lost, the same hour of the next day replaces it.
 func (x demandMeter) recordHour(ctx context.Context, l *cellLink, hour int64, samples []command.TenantSample) {
 	for chunk := range slices.Chunk(samples, command.SamplesMax) {
-		call, cancel := context.WithTimeout(ctx, callTimeout)
-		_, err := x.server.proposeUnaudited(call, command.RecordDemand{
+		_, err := x.server.proposeInternal(ctx, command.RecordDemand{
 			Cell: l.cell, Hour: hour, Samples: chunk, Time: x.server.instant(),
 		})
-		cancel()
 		if err != nil {
 			l.log.WarnContext(ctx, "cannot record tenant usage", "hour", hour, "error", err)
 			return

@@ -10,8 +10,10 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -207,34 +209,24 @@ func (e eraser) purge(ctx context.Context, index uint64) reconcile.Purge {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	agents := e.server.topology.replicasOf(e.log)
-	answers := make([]reconcile.PurgeAnswer, len(agents))
-	var all sync.WaitGroup
-	for i, a := range agents {
-		all.Go(func() {
-			answers[i].Agent = a
-			resp, err := e.server.cfg.Dialer.Purge(a).PurgeLog(ctx,
-				&fairleadv1.PurgeLogRequest{Index: index})
-			if err != nil {
-				e.server.cfg.Log.DebugContext(ctx, "replica not purged", "agent", string(a.Name), "error", err)
-				return
-			}
-			answers[i].Purged = resp.GetPurged()
-			for _, name := range resp.GetMembers() {
-				answers[i].Members = append(answers[i].Members, command.AgentName(name))
-			}
-		})
-	}
-	all.Wait()
+	answers, _ := askAll(agents, func(a state.Agent) (reconcile.PurgeAnswer, error) {
+		resp, err := e.server.cfg.Dialer.Purge(a).PurgeLog(ctx, &fairleadv1.PurgeLogRequest{Index: index})
+		if err != nil {
+			e.server.cfg.Log.DebugContext(ctx, "replica not purged",
+				"agent", string(a.Name), "error", err)
+			return reconcile.PurgeAnswer{Agent: a}, err
+		}
+		members := wire.Names[command.AgentName](resp.GetMembers())
+		return reconcile.PurgeAnswer{Agent: a, Purged: resp.GetPurged(), Members: members}, nil
+	})
 	return reconcile.JudgePurge(answers)
 }
 
 // record commits that c has reached a stage, and updates c.
 func (e eraser) record(ctx context.Context, c *command.AdvanceDeletion, stage command.Stage) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	next := *c
 	next.Erasure.Stage, next.Time = stage, e.server.instant()
-	res, err := e.server.proposeUnaudited(ctx, next)
+	res, err := e.server.proposeInternal(ctx, next)
 	if err != nil {
 		return fmt.Errorf("the control plane's log: %w", err)
 	}

@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -39,6 +41,38 @@ const (
 	reasonNoTarget   = "NO_TARGET"
 )
 
+// requestError is an error that the caller is shown as it is.
+type requestError struct {
+	code                   connect.Code
+	reason, field, message string
+}
+
+func (e *requestError) Error() string { return e.message }
+
+// rejectf returns a *requestError. field is empty if no single field is at fault.
+func rejectf(code connect.Code, reason, field, format string, args ...any) error {
+	return &requestError{code, reason, field, fmt.Sprintf(format, args...)}
+}
+
+// preconditionf is rejectf for a request that the cluster's state or setup rules out.
+func preconditionf(reason, field, format string, args ...any) error {
+	return rejectf(connect.CodeFailedPrecondition, reason, field, format, args...)
+}
+
+// retryLater returns the API error for a request that may succeed in a moment.
+func retryLater(reason, format string, args ...any) error {
+	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+		Reason: reason, RetryAfter: durationpb.New(retryAfter),
+		Message: fmt.Sprintf(format, args...),
+	})
+}
+
+// is reports whether err is or wraps an E.
+func is[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
+}
+
 // errCellBehind is returned when a change is committed but a cell has not confirmed it.
 var errCellBehind = errors.New("the cell has not been told yet")
 
@@ -62,44 +96,41 @@ func (e *behindError) names() string {
 	return strings.Join(names, " and ")
 }
 
-// fail converts err to an API error. Only fail and the conversions that it calls choose status
-// codes. Internal details are logged instead of returned.
+// fail converts err to an API error. Internal details are logged instead of returned.
 func (s *Server) fail(ctx context.Context, err error) error {
-	// First, since it may wrap a cell's rejection of a saved change
+	// This comes first, because it may wrap a cell's rejection of a saved change.
 	if errors.Is(err, errCellBehind) {
 		return s.behindRejection(ctx, err)
 	}
-	// A cell's own rejection
 	if ce, ok := errors.AsType[*connect.Error](err); ok && rejection.From(err) != nil {
+		return ce // a cell's own rejection
+	}
+	if e, ok := errors.AsType[*requestError](err); ok {
+		return reject(e.code, e.reason, e.field, e)
+	}
+	// rejection.Error would report only a manifest's first fault.
+	if faults, ok := errors.AsType[*document.FaultsError](err); ok {
+		return manifestRejection(faults)
+	}
+	if ce, ok := rejection.Error(err); ok {
 		return ce
 	}
-	for _, of := range []func(error) (*connect.Error, bool){
-		manifestRejection, // before rejection.Error, which would report only the first fault
-		rejection.Error, stateRejection, registryRejection, snapshotRejection, replicaRejection,
-		groupRejection, migrationRejection,
-	} {
-		if ce, ok := of(err); ok {
-			return ce
-		}
+	if ce := cmp.Or(stateRejection(err), groupRejection(err), migrationRejection(err)); ce != nil {
+		return ce
 	}
 	if errors.Is(err, errHistory) {
 		s.cfg.Log.ErrorContext(ctx, "cannot read the control plane's history", "error", err)
-		ce, _ := reject(connect.CodeUnavailable, reasonHistory, "", errHistory)
-		return ce
+		return reject(connect.CodeUnavailable, reasonHistory, "", errHistory)
 	}
 	if errors.Is(err, consensus.ErrNotApplied) || errors.Is(err, consensus.ErrNotLeader) {
 		s.cfg.Log.WarnContext(ctx, "change not applied; the caller may retry", "error", err)
-		return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-			Reason: rejection.ReasonNotApplied, RetryAfter: durationpb.New(retryAfter),
-			Message: "the change was not applied, because the control plane's log is not " +
-				"accepting entries: try again",
-		})
+		return retryLater(rejection.ReasonNotApplied, "the change was not applied, "+
+			"because the control plane's log is not accepting entries: try again")
 	}
 	s.cfg.Log.ErrorContext(ctx, "outcome of a change is unknown", "error", err)
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-		Reason: rejection.ReasonOutcomeUnknown, Message: "it is unknown whether the change was " +
-			"applied: check the current state before you repeat it",
-	})
+	return reject(connect.CodeUnavailable, rejection.ReasonOutcomeUnknown, "", errors.New(
+		"it is unknown whether the change was applied: "+
+			"check the current state before you repeat it"))
 }
 
 // convertError converts a handler's error, if it has one, to an API error. Handlers defer it.
@@ -110,7 +141,7 @@ func (s *Server) convertError(ctx context.Context, err *error) {
 }
 
 // stateRejection converts the state's errors to API errors.
-func stateRejection(err error) (*connect.Error, bool) {
+func stateRejection(err error) error {
 	exists, isExists := errors.AsType[*state.ExistsError](err)
 	missing, isMissing := errors.AsType[*state.NotFoundError](err)
 	last, isLast := errors.AsType[*state.LastAdminError](err)
@@ -133,25 +164,27 @@ func stateRejection(err error) (*connect.Error, bool) {
 	case isUsed:
 		return reject(connect.CodeFailedPrecondition, reasonInUse, string(used.Kind), used)
 	default:
-		return nil, false
+		return nil
 	}
 }
 
-// groupRejection converts errors about Raft membership, or a lack of cells, to API errors.
-func groupRejection(err error) (*connect.Error, bool) {
+// groupRejection converts errors about Raft groups, or a lack of cells, to API errors.
+func groupRejection(err error) error {
 	unplaced, isUnplaced := errors.AsType[*unplacedError](err)
-	plan, isPlan := errors.AsType[*stalePlanError](err)
+	unreachable, isUnreachable := errors.AsType[*unreachableError](err)
 	switch {
+	case errors.Is(err, consensus.ErrCorrupt):
+		return reject(connect.CodeInvalidArgument, reasonCorrupt, "data", errors.New(
+			"the file is damaged or is not a control plane snapshot: "+
+				"nothing was changed; use another file"))
+	case isUnreachable:
+		return reject(connect.CodeUnavailable, reasonCellUnreachable, "", fmt.Errorf(
+			"no leader of cell %s responds: check that a majority of its agents is running, "+
+				"and try again", unreachable.cell))
 	case isUnplaced && unplaced.decision.TooLarge: // trying again does not help
 		return reject(connect.CodeFailedPrecondition, rejection.ReasonUnplaced, "", unplaced)
 	case isUnplaced:
 		return reject(connect.CodeUnavailable, rejection.ReasonUnplaced, "", unplaced)
-	case isPlan:
-		return reject(connect.CodeAborted, reasonStale, "index", plan)
-	case errors.Is(err, errOneCell):
-		return reject(connect.CodeFailedPrecondition, reasonOneCell, "", errOneCell)
-	case errors.Is(err, errNoDrain):
-		return reject(connect.CodeFailedPrecondition, reasonOneCell, "", errNoDrain)
 	case errors.Is(err, consensus.ErrQuorum):
 		return reject(connect.CodeFailedPrecondition, reasonQuorum, "name",
 			errors.New("too few voters would remain: add the replacement first, or force the "+
@@ -162,16 +195,15 @@ func groupRejection(err error) (*connect.Error, bool) {
 		return reject(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "raft_address",
 			errors.New("another member of the group has that address: remove that member first"))
 	default:
-		return nil, false
+		return nil
 	}
 }
 
 // migrationRejection converts the errors that block a migration or a restore to API errors.
-func migrationRejection(err error) (*connect.Error, bool) {
+func migrationRejection(err error) error {
 	exists, isExists := errors.AsType[*state.MigrationExistsError](err)
 	action, isAction := errors.AsType[*actionError](err)
 	event, isEvent := errors.AsType[*migrate.TransitionError](err)
-	noTarget, isNoTarget := errors.AsType[*noTargetError](err)
 	restore, isRestore := errors.AsType[*migrate.RestoreError](err)
 	switch {
 	case isRestore:
@@ -187,19 +219,14 @@ func migrationRejection(err error) (*connect.Error, bool) {
 		return reject(connect.CodeFailedPrecondition, reasonMigration, "action", event)
 	case errors.Is(err, migrate.ErrAttempt):
 		return reject(connect.CodeAborted, reasonStale, "attempt", migrate.ErrAttempt)
-	case isNoTarget:
-		return reject(connect.CodeFailedPrecondition, reasonNoTarget, "target", noTarget)
-	case errors.Is(err, errNoLanes):
-		return reject(connect.CodeFailedPrecondition, reasonOneCell, "", errNoLanes)
-	case errors.Is(err, errNoCopy):
-		return reject(connect.CodeFailedPrecondition, reasonMigration, "", errNoCopy)
 	default:
-		return nil, false
+		return nil
 	}
 }
 
-func reject(code connect.Code, reason, field string, err error) (*connect.Error, bool) {
-	return rejection.New(code, &fairleadv1.Rejection{Reason: reason, Field: field, Message: err.Error()}), true
+// reject returns the API error that shows err's text.
+func reject(code connect.Code, reason, field string, err error) error {
+	return rejection.New(code, &fairleadv1.Rejection{Reason: reason, Field: field, Message: err.Error()})
 }
 
 // behindRejection returns the API error for a change that is committed but has not reached its

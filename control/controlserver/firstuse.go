@@ -3,8 +3,6 @@ package controlserver
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,7 +10,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -220,11 +217,9 @@ func (s *Server) findTenant(
 	// An organization's key learns nothing about other organizations' tenants.
 	h, held := view.Hold(id)
 	if held && (k.Organization == "" || k.Organization == h.Organization) || view.Recovery().Active {
-		return nil, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-			Reason: rejection.ReasonTenantHeld, RetryAfter: durationpb.New(retryAfter),
-			Message: fmt.Sprintf("the control plane was restored from a backup without tenant %s: "+
-				"nothing was done; an operator can resolve this with: fairlead cluster recovery status", id),
-		})
+		return nil, retryLater(rejection.ReasonTenantHeld,
+			"the control plane was restored from a backup without tenant %s: "+
+				"nothing was done; an operator can resolve this with: fairlead cluster recovery status", id)
 	}
 	if err := cell.CheckNewTenantID("tenant", id); err != nil && req.GetCreate() {
 		return nil, err
@@ -252,7 +247,7 @@ func (s *Server) findTenant(
 			"tenant", string(id), "warning", warning)
 	}
 	t, err := s.changeTenantAs(ctx, req.GetKey(), c)
-	if _, exists := errors.AsType[*state.ExistsError](err); exists { // an operator created it first
+	if is[*state.ExistsError](err) { // an operator created it first
 		t, err = s.tenant("id", string(id))
 	}
 	return foundResponse(t.Policy.Organization, t.Policy.Epoch), err
@@ -272,7 +267,8 @@ func (s *Server) firstUseOf(
 		k.Organization != "" && owner.ID() != k.Organization:
 		return c, s.noTenant(id, k.Organization)
 	case reserved && owner.ID() != c.Organization:
-		return c, &noTenantError{id: id, reservedFor: owner.ID()}
+		return c, noTenantError(id, ", and its id has the tenant prefix of organization "+
+			string(owner.ID())+": use another id, or a key of that organization")
 	}
 	if n := view.TenantsLen(); n >= cfg.TenantsMax {
 		return c, &cell.LimitError{
@@ -324,28 +320,16 @@ func (s *Server) noTenant(id cell.TenantID, of cell.OrganizationID) error {
 			similar = append(similar, string(t.ID()))
 		}
 	}
-	return &noTenantError{id: id, similar: strings.Join(similar, ", ")}
+	if len(similar) > 0 {
+		return noTenantError(id, ": did you mean "+strings.Join(similar, ", ")+"?")
+	}
+	return noTenantError(id, ": check the id, or create it with fairlead tenant create")
 }
 
-// noTenantError is returned when a request names a tenant that does not exist.
-type noTenantError struct {
-	id      cell.TenantID
-	similar string // ids that differ only in letter case
-	// reservedFor is the organization whose tenant prefix keeps first use from creating it.
-	reservedFor cell.OrganizationID
-}
-
-func (e *noTenantError) Error() string {
-	if e.reservedFor != "" {
-		return fmt.Sprintf("tenant %.140q does not exist, and its id has the tenant prefix of "+
-			"organization %s: use another id, or a key of that organization", e.id, e.reservedFor)
-	}
-	if e.similar != "" {
-		return fmt.Sprintf("tenant %.140q does not exist: did you mean %s?", e.id, e.similar)
-	}
-	return fmt.Sprintf("tenant %.140q does not exist: check the id, or create it with fairlead "+
-		"tenant create",
-		e.id)
+// noTenantError returns the error for a tenant that does not exist. rest continues its sentence.
+func noTenantError(id cell.TenantID, rest string) error {
+	return rejectf(connect.CodeNotFound, rejection.ReasonNotFound, "tenant",
+		"tenant %.140q does not exist%s", id, rest)
 }
 
 // RecordAccess adds an audit record of how often an operator's API key called each method on behalf

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -40,10 +39,7 @@ func (s *Server) Fleet() fairleadv1connect.FleetServiceHandler { return fleetSer
 // sends a worker to a less suitable cell until its next call.
 func (s fleetService) Assign(ctx context.Context, req *pb.AssignRequest) (_ *pb.AssignResponse, err error) {
 	defer s.convertError(ctx, &err)
-	var caller cell.Caller
-	if s.cfg.Caller != nil {
-		caller, _ = s.cfg.Caller(ctx)
-	}
+	caller, _ := s.cfg.Caller(ctx)
 	w, err := parseWorker(req, caller)
 	if err != nil {
 		return nil, err
@@ -56,10 +52,8 @@ func (s fleetService) Assign(ctx context.Context, req *pb.AssignRequest) (_ *pb.
 		return nil, err
 	}
 	if s.needLevel(cell.Level6, "") != nil || !r.fleet.await(ctx) {
-		return nil, rejection.New(connect.CodeUnavailable, &pb.Rejection{
-			Reason: rejection.ReasonNotApplied, RetryAfter: durationpb.New(retryAfter),
-			Message: "the control plane does not assign workers yet: try again",
-		})
+		return nil, retryLater(rejection.ReasonNotApplied,
+			"the control plane does not assign workers yet: try again")
 	}
 	a, err := r.fleet.assign(w, req.GetLeaving())
 	if err != nil {

@@ -122,20 +122,8 @@ func agentMessage(a state.Agent) *fairleadv1.Agent {
 	}
 }
 
-func roleMessage(r command.Role) fairleadv1.AgentRole {
-	switch r {
-	case command.RoleControl:
-		return fairleadv1.AgentRole_AGENT_ROLE_CONTROL
-	case command.RoleCell:
-		return fairleadv1.AgentRole_AGENT_ROLE_CELL
-	case command.RoleGateway:
-		return fairleadv1.AgentRole_AGENT_ROLE_GATEWAY
-	case command.RoleStandby:
-		return fairleadv1.AgentRole_AGENT_ROLE_STANDBY
-	default:
-		return fairleadv1.AgentRole_AGENT_ROLE_UNSPECIFIED
-	}
-}
+// roleMessage converts r to the API's enum, which uses the same numbers.
+func roleMessage(r command.Role) fairleadv1.AgentRole { return fairleadv1.AgentRole(r) }
 
 // roleOf converts the API's enum. It returns an invalid role for an unknown value.
 func roleOf(m fairleadv1.AgentRole) command.Role {

@@ -79,3 +79,9 @@ func (s *Server) configureTenant(ctx context.Context, r *leadership, tenant cell
 	}
 	return all
 }
+
+// serves reports whether a cell exists and has a log.
+func serves(v state.View, id cell.ID) bool {
+	c, ok := v.Cell(id)
+	return ok && c.Serves()
+}

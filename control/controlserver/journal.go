@@ -2,9 +2,6 @@ package controlserver
 
 import (
 	"slices"
-
-	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/command"
 )
 
 // touchKind is the kind of route that a command may have changed.
@@ -65,18 +62,4 @@ func (j journal) since(index uint64) ([]journalEntry, bool) {
 		return 1
 	})
 	return j.entries[at:], true
-}
-
-// agentTouch returns the route that lists an agent, if there is one.
-func agentTouch(role command.Role, id cell.ID) (touchKind, string, bool) {
-	switch role {
-	case command.RoleControl:
-		return touchControl, "", true
-	case command.RoleCell:
-		return touchCell, string(id), true
-	case command.RoleGateway, command.RoleStandby:
-		return 0, "", false
-	default:
-		return 0, "", false
-	}
 }

@@ -56,35 +56,24 @@ func (s keyService) CreateKey(
 // createKey returns the command for r, without the key's id and hash.
 func createKey(r *fairleadv1.CreateKeyRequest, now cell.Instant) (command.CreateKey, error) {
 	c := command.CreateKey{Description: r.GetDescription(), Time: now}
+	var in parser
 	if r.GetTenant() != "" {
-		var err error
-		if c.Tenant, err = cell.ParseTenantID("tenant", r.GetTenant()); err != nil {
-			return c, err
-		}
+		in.tenant("tenant", &c.Tenant, r.GetTenant())
 	}
-	if r.GetOrganization() != "" {
-		var err error
-		if c.Organization, err = cell.ParseOrganizationID("organization", r.GetOrganization()); err != nil {
-			return c, err
-		}
-	}
+	in.organization("organization", &c.Organization, r.GetOrganization())
 	for i, scope := range r.GetScopes() {
 		p, err := permission(fmt.Sprintf("scopes[%d]", i), scope)
-		if err != nil {
-			return c, err
-		}
+		in.keep(err)
 		c.Permissions = append(c.Permissions, p)
 	}
 	slices.Sort(c.Permissions)
-	for _, op := range r.GetOperations() {
-		c.Operations = append(c.Operations, cell.Operation(op))
+	c.Operations = wire.Names[cell.Operation](r.GetOperations())
+	if r.GetLifetime() != nil {
+		d, err := lifetime(r.GetLifetime())
+		in.keep(err)
+		c.Expires = now.Add(d)
 	}
-	if r.GetLifetime() == nil {
-		return c, nil
-	}
-	d, err := lifetime(r.GetLifetime())
-	c.Expires = now.Add(d)
-	return c, err
+	return c, in.err
 }
 
 func lifetime(m *durationpb.Duration) (time.Duration, error) {
@@ -174,12 +163,8 @@ func keyMessage(k state.Key) *fairleadv1.Key {
 		CreateTime: wire.Time(k.Created), ExpireTime: wire.Time(k.Expires), RevokeTime: wire.Time(k.Revoked),
 		Organization: string(k.Organization),
 	}
-	for _, p := range k.Permissions {
-		m.Scopes = append(m.Scopes, scope(p))
-	}
-	for _, op := range k.Operations {
-		m.Operations = append(m.Operations, string(op))
-	}
+	m.Scopes = wire.Each(k.Permissions, scope)
+	m.Operations = wire.Strings(k.Operations)
 	return m
 }
 
@@ -195,19 +180,5 @@ func permission(field string, s fairleadv1.Scope) (cell.Permission, error) {
 		"is %s, which is not a scope", s)
 }
 
-func scope(p cell.Permission) fairleadv1.Scope {
-	switch p {
-	case cell.PermissionSubmit:
-		return fairleadv1.Scope_SCOPE_SUBMIT
-	case cell.PermissionRead:
-		return fairleadv1.Scope_SCOPE_READ
-	case cell.PermissionWork:
-		return fairleadv1.Scope_SCOPE_WORK
-	case cell.PermissionOperate:
-		return fairleadv1.Scope_SCOPE_OPERATE
-	case cell.PermissionAdmin:
-		return fairleadv1.Scope_SCOPE_ADMIN
-	default:
-		return fairleadv1.Scope_SCOPE_UNSPECIFIED
-	}
-}
+// scope converts p to the API's enum, which uses the same numbers.
+func scope(p cell.Permission) fairleadv1.Scope { return fairleadv1.Scope(p) }

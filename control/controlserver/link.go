@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
@@ -94,12 +95,11 @@ func newLink(id cell.ID, client cellClient, machine *Machine, log *slog.Logger) 
 func (l *cellLink) configure(ctx context.Context, ids ...policyRef) error {
 	for ; len(ids) > policiesPerCall; ids = ids[policiesPerCall:] {
 		err := l.configureTogether(context.WithoutCancel(ctx), ids[:policiesPerCall])
-		if _, rejected := errors.AsType[*cell.FieldError](err); rejected {
+		if is[*cell.FieldError](err) {
 			break // these may fit only together with the rest
 		}
 		if err != nil {
-			l.add(ids...)
-			l.retry()
+			l.sendSoon(ids...)
 			return err
 		}
 	}
@@ -206,7 +206,7 @@ func (l *cellLink) send(ctx context.Context, ids []policyRef) error {
 	}
 	organizations, tenants := l.policies(ids)
 	err := l.sendChunks(ctx, organizations, tenants)
-	if _, rejected := errors.AsType[*cell.FieldError](err); !rejected {
+	if !is[*cell.FieldError](err) {
 		return err
 	}
 	all := l.withParents(organizations, tenants, func(tenancy.OrganizationPolicy) bool { return true })
@@ -296,7 +296,7 @@ func (l *cellLink) sendChunks(
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		err = l.client.configure(ctx, organizations, tenants)
-		if _, ok := errors.AsType[*cell.FieldError](err); ok {
+		if is[*cell.FieldError](err) {
 			rejected = cmp.Or(rejected, err)
 			return false, nil
 		}
@@ -390,7 +390,7 @@ func (l *cellLink) delay() time.Duration {
 	if l.failure == nil {
 		return 0
 	}
-	if _, rejected := errors.AsType[*cell.FieldError](l.failure); rejected {
+	if is[*cell.FieldError](l.failure) {
 		return rejectedRetryDelay
 	}
 	return configureRetryDelay
@@ -430,6 +430,12 @@ func (l *cellLink) retry() {
 	case l.wake <- struct{}{}:
 	default:
 	}
+}
+
+// sendSoon has the cell's goroutine send the policies. It does not wait.
+func (l *cellLink) sendSoon(ids ...policyRef) {
+	l.add(ids...)
+	l.retry()
 }
 
 func (l *cellLink) add(ids ...policyRef) {
@@ -479,9 +485,7 @@ func (l *cellLink) awaitAll(ctx context.Context) bool {
 		if !pending {
 			return true
 		}
-		select {
-		case <-time.After(pauseConfirmPoll):
-		case <-ctx.Done():
+		if sleep.For(ctx, pauseConfirmPoll) != nil {
 			return false
 		}
 	}

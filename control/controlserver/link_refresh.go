@@ -2,7 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -57,7 +56,7 @@ func (l *cellLink) queueRefresh() {
 		r.wanted, r.left = false, slices.Concat(l.busy, idle)
 	}
 	n := min(len(r.left), policiesPerCall)
-	if errors.As(l.failure, new(*cell.FieldError)) {
+	if is[*cell.FieldError](l.failure) {
 		n = len(r.left) // a rejected policy makes every attempt wait for rejectedRetryDelay
 	}
 	for _, id := range r.left[:n] {

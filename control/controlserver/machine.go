@@ -155,8 +155,12 @@ func (p *published) record(index uint64, c command.Command, r state.Result) {
 		touch(touchKey, string(r.Key.ID))
 		return
 	case command.RegisterAgent, command.ForgetAgent, command.AssignStandbys:
-		if kind, id, ok := agentTouch(r.Agent.Role, r.Agent.Cell); ok {
-			touch(kind, id)
+		switch r.Agent.Role {
+		case command.RoleControl:
+			touch(touchControl, "")
+		case command.RoleCell:
+			touch(touchCell, string(r.Agent.Cell))
+		case command.RoleGateway, command.RoleStandby: // no route lists them
 		}
 		return
 	case command.CreateCluster, command.SetFeatureLevel:

@@ -49,55 +49,47 @@ func (s migrationService) StartMigration(
 	ctx context.Context, req *fairleadv1.StartMigrationRequest,
 ) (_ *fairleadv1.StartMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
-	of, created, err := s.start(ctx, req)
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.StartMigrationResponse{Migration: migrationMessage(of, true), Created: created}, nil
-}
-
-func (s migrationService) start(
-	ctx context.Context, req *fairleadv1.StartMigrationRequest,
-) (migrate.Record, bool, error) {
-	r, err := s.leading()
-	if err != nil {
-		return migrate.Record{}, false, err
-	}
 	t, err := s.tenant("tenant", req.GetTenant())
 	if err != nil {
-		return migrate.Record{}, false, err
+		return nil, err
 	}
 	reason, err := reasonOf(req.GetReason())
 	if err != nil {
-		return migrate.Record{}, false, err
+		return nil, err
 	}
 	options, err := optionsOf(req.GetOptions())
 	if err != nil {
-		return migrate.Record{}, false, err
+		return nil, err
 	}
 	for attempt := 1; ; attempt++ {
 		view := s.machine.View()
 		if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() &&
 			(req.GetTarget() == "" || req.GetTarget() == string(live.Target)) {
-			return live.Record, false, s.verify(ctx)
+			m := migrationMessage(live.Record, true)
+			return &fairleadv1.StartMigrationResponse{Migration: m}, s.verify(ctx)
 		}
 		target, err := s.targetOf(r, view, t, req.GetTarget())
 		if err != nil {
-			return migrate.Record{}, false, err
+			return nil, err
 		}
 		c, err := s.startCommand(view, t.ID(), target, reason, s.actor(ctx), options)
 		if err != nil {
-			return migrate.Record{}, false, err
+			return nil, err
 		}
 		if err := s.needCells(ctx, "a migration", c.Source, c.Target); err != nil {
-			return migrate.Record{}, false, err
+			return nil, err
 		}
 		of, err := r.moves.start(ctx, c.Actor, c)
 		if err == nil {
-			return of, true, nil
+			m := migrationMessage(of, true)
+			return &fairleadv1.StartMigrationResponse{Migration: m, Created: true}, nil
 		}
 		if !shouldRetryStart(err, target) || attempt == placeAttempts {
-			return migrate.Record{}, false, err
+			return nil, err
 		}
 	}
 }
@@ -123,8 +115,7 @@ func shouldRetryStart(err error, target cell.ID) bool {
 	if exists, ok := errors.AsType[*state.MigrationExistsError](err); ok {
 		return exists.Target == target
 	}
-	_, stale := errors.AsType[*state.StaleError](err)
-	return stale
+	return is[*state.StaleError](err)
 }
 
 // startCommand returns the command that starts a migration from the tenant's current cell.
@@ -182,17 +173,14 @@ func (s migrationService) targetOf(
 			return c.Cell, nil
 		}
 	}
-	d.Target = ""
-	return "", &noTargetError{d}
+	return "", noTargetError(d)
 }
 
-// noTargetError is returned when no other cell can take a tenant.
-type noTargetError struct{ decision placement.Decision }
-
-func (e *noTargetError) Error() string {
+// noTargetError explains why no other cell can take a tenant.
+func noTargetError(d placement.Decision) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "no other cell can take tenant %s", e.decision.Tenant)
-	for i, c := range e.decision.Candidates {
+	fmt.Fprintf(&b, "no other cell can take tenant %s", d.Tenant)
+	for i, c := range d.Candidates {
 		if i == rejectionsShown {
 			break
 		}
@@ -200,36 +188,27 @@ func (e *noTargetError) Error() string {
 			fmt.Fprintf(&b, "; %s %s", c.Cell, c.Rejected)
 		}
 	}
-	return b.String() + ": name one, create one, or change the tenant's rules"
+	return preconditionf(reasonNoTarget, "target",
+		"%s: name one, create one, or change the tenant's rules", b.String())
 }
 
 // optionsOf converts a request's options and fills in the defaults.
 func optionsOf(m *fairleadv1.MigrationOptions) (migrate.Options, error) {
-	o := migrate.Options{Manual: m.GetManual(), BytesPerSecond: m.GetBytesPerSecond(), Priority: m.GetPriority()}
-	pauseMax, err := duration("options.pause_max", m.GetPauseMax())
-	if err != nil {
-		return o, err
-	}
-	canary, err := duration("options.canary_time", m.GetCanaryTime())
-	if err != nil {
-		return o, err
-	}
-	window, err := duration("options.rollback_window", m.GetRollbackWindow())
-	if err != nil {
-		return o, err
-	}
-	o.PauseMax = pauseMax
-	o = o.WithDefaults()
+	var in parser
+	o := migrate.Options{
+		Manual: m.GetManual(), BytesPerSecond: m.GetBytesPerSecond(), Priority: m.GetPriority(),
+		PauseMax: in.duration("options.pause_max", m.GetPauseMax()),
+	}.WithDefaults()
 	if m != nil && m.CanaryJobs != nil { // an explicit zero is valid here and below
 		o.CanaryJobs = m.GetCanaryJobs()
 	}
 	if m.GetCanaryTime() != nil {
-		o.CanaryTime = canary
+		o.CanaryTime = in.duration("options.canary_time", m.GetCanaryTime())
 	}
 	if m.GetRollbackWindow() != nil {
-		o.RollbackWindow = window
+		o.RollbackWindow = in.duration("options.rollback_window", m.GetRollbackWindow())
 	}
-	return o, o.Validate()
+	return o, cmp.Or(in.err, o.Validate())
 }
 
 // GetMigration implements MigrationService.
@@ -277,16 +256,6 @@ func (s migrationService) ListMigrations(
 	ctx context.Context, req *fairleadv1.ListMigrationsRequest,
 ) (_ *fairleadv1.ListMigrationsResponse, err error) {
 	defer s.convertError(ctx, &err)
-	out, err := s.list(req)
-	if err != nil {
-		return nil, err
-	}
-	return out, s.verify(ctx)
-}
-
-func (s migrationService) list(
-	req *fairleadv1.ListMigrationsRequest,
-) (*fairleadv1.ListMigrationsResponse, error) {
 	list := fmt.Sprintf("%s of %s, live %v", listMigrations, req.GetCell(), req.GetLive())
 	size, after, err := pageOf(list, req)
 	if err != nil {
@@ -321,7 +290,7 @@ func (s migrationService) list(
 		return strconv.FormatUint(m.Number, 10)
 	},
 		func(m state.Migration) *fairleadv1.Migration { return migrationMessage(m.Record, false) })
-	return out, nil
+	return out, s.verify(ctx)
 }
 
 // ControlMigration implements MigrationService.
@@ -329,53 +298,45 @@ func (s migrationService) ControlMigration(
 	ctx context.Context, req *fairleadv1.ControlMigrationRequest,
 ) (_ *fairleadv1.ControlMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
-	of, text, err := s.control(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	return &fairleadv1.ControlMigrationResponse{Migration: migrationMessage(of, true), Text: text}, nil
-}
-
-func (s migrationService) control(
-	ctx context.Context, req *fairleadv1.ControlMigrationRequest,
-) (migrate.Record, string, error) {
 	r, err := s.leading()
 	if err != nil {
-		return migrate.Record{}, "", err
+		return nil, err
 	}
 	for attempt := 1; ; attempt++ {
 		of, err := s.migration(req.GetId(), req.GetTenant())
 		if err != nil {
-			return migrate.Record{}, "", err
+			return nil, err
 		}
 		e, err := eventOf(&of.Record, req)
 		if err != nil {
-			return migrate.Record{}, "", err
+			return nil, err
 		}
 		e.Actor, e.Time = s.actor(ctx), s.instant()
-		text := actionText(&of.Record, &e)
+		resp := &fairleadv1.ControlMigrationResponse{Text: actionText(&of.Record, &e)}
 		repeated := alreadyDone(&of.Record, req.GetAction())
 		next, rejected := of.Apply(e) // next is the unchanged record if the event is rejected
 		// A dead cell comes first: the advice for a rejected action would not work either.
 		if e.Kind != migrate.EventHold && e.Kind != migrate.EventThrottle {
 			if err := s.needCells(ctx, "migration "+string(of.ID), next.Needs()...); err != nil {
-				return migrate.Record{}, "", err
+				return nil, err
 			}
 		}
 		if rejected != nil && !repeated {
-			return migrate.Record{}, "", &actionError{record: of.Record, action: req.GetAction(), err: rejected}
+			return nil, &actionError{record: of.Record, action: req.GetAction(), err: rejected}
 		}
 		if repeated || req.GetDryRun() {
-			return of.Record, text, s.verify(ctx)
+			resp.Migration = migrationMessage(of.Record, true)
+			return resp, s.verify(ctx)
 		}
 		after, err := r.moves.advance(ctx, of.ID, of.Generation, e)
 		if err == nil {
 			s.cfg.Log.InfoContext(ctx, "migration action applied",
 				"migration", string(of.ID), "tenant", string(of.Tenant), "event", e.Kind.String())
-			return after, text, nil
+			resp.Migration = migrationMessage(after, true)
+			return resp, nil
 		}
-		if _, stale := errors.AsType[*state.StaleError](err); !stale || attempt == controlAttempts {
-			return migrate.Record{}, "", err
+		if !is[*state.StaleError](err) || attempt == controlAttempts {
+			return nil, err
 		}
 	}
 }

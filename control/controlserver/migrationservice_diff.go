@@ -35,8 +35,8 @@ const (
 )
 
 // errNoCopy is returned when the copy does not exist yet, or no longer exists.
-var errNoCopy = errors.New(
-	"there is no copy to compare: a copy exists from seeding until the migration is completed, " +
+var errNoCopy = preconditionf(reasonMigration, "",
+	"there is no copy to compare: a copy exists from seeding until the migration is completed, "+
 		"aborted or rolled back")
 
 // DiffMigration implements MigrationService. Both lanes keep changing during the comparison, so a
@@ -169,11 +169,9 @@ func (c *laneComparison) digest(
 }
 
 func (c *laneComparison) request(bucket int) *fairleadv1.DigestLaneRequest {
-	move := c.record.Move()
 	return &fairleadv1.DigestLaneRequest{
-		Move:   &fairleadv1.Move{Migration: string(move.Migration), Attempt: move.Attempt},
-		Tenant: string(c.record.Tenant),
-		Class:  fairleadv1.Class(c.class), Bucket: int32(bucket),
+		Move: moveMessage(c.record.Move()), Tenant: string(c.record.Tenant),
+		Class: fairleadv1.Class(c.class), Bucket: int32(bucket),
 	}
 }
 

@@ -116,9 +116,7 @@ func (m *Moves) notifyCells(record *migrate.Record, e migrate.Event) {
 		if _, ok := m.server.machine.View().Cell(id); !ok {
 			continue
 		}
-		l := m.leadership.link(id)
-		l.add(policyRef{tenant: record.Tenant})
-		l.retry()
+		m.leadership.link(id).sendSoon(policyRef{tenant: record.Tenant})
 	}
 }
 
@@ -142,10 +140,7 @@ func (m *Moves) Policies(
 
 // Gates evaluates the control plane's gates for a migration.
 func (m *Moves) Gates(ctx context.Context, of migrate.Record) []migrate.Gate {
-	return m.moveGates(ctx, &of)
-}
-
-func (m *Moves) moveGates(ctx context.Context, record *migrate.Record) []migrate.Gate {
+	record := &of
 	view := m.server.machine.View()
 	gates := []migrate.Gate{openGate(view, record.Target), m.agentsUpGate(view, record.Source, record.Target)}
 	gates = append(gates, m.leadership.fleet.gates(record)...)
@@ -256,7 +251,7 @@ func (m *Moves) observe(ctx context.Context, record *migrate.Record) migrate.Obs
 			}
 		})
 	}
-	o.Gates = m.moveGates(ctx, record)
+	o.Gates = m.Gates(ctx, *record)
 	all.Wait()
 	return o
 }

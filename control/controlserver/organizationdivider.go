@@ -64,10 +64,7 @@ func (x *organizationDivider) divide(ctx context.Context) bool {
 		return false
 	}
 	uses := x.confirmedUses(ctx, view, due)
-	gone := func(id cell.ID) bool {
-		c, ok := view.Cell(id)
-		return !ok || !c.Serves()
-	}
+	gone := func(id cell.ID) bool { return !serves(view, id) }
 	var divisions []command.OrganizationDivision
 	dividers := make(map[cell.OrganizationID]*orgshare.Divider, len(due))
 	for _, o := range due {
@@ -90,7 +87,7 @@ func (x *organizationDivider) divide(ctx context.Context) bool {
 	}
 	for _, d := range divisions {
 		for _, home := range d.Division.Cells() {
-			x.send(home, d.Organization)
+			x.leadership.link(home).sendSoon(policyRef{organization: d.Organization})
 		}
 	}
 	return len(divisions) > 0
@@ -133,8 +130,7 @@ func memberCells(v state.View, id cell.OrganizationID) []cell.ID {
 		}
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(id cell.ID) bool {
-		c, ok := v.Cell(id)
-		return !ok || !c.Serves()
+		return !serves(v, id)
 	})
 }
 
@@ -155,7 +151,7 @@ func (x *organizationDivider) confirmedUses(
 		for i, m := range answers {
 			o, _ := view.Organization(cell.OrganizationID(asked[home][i]))
 			if cell.Epoch(m.GetEpoch()) != o.Policy.Epoch {
-				x.send(home, o.ID())
+				x.leadership.link(home).sendSoon(policyRef{organization: o.ID()})
 				continue
 			}
 			uses[o.ID()][home] = tenancy.OrganizationUse{
@@ -167,12 +163,6 @@ func (x *organizationDivider) confirmedUses(
 		}
 	}
 	return uses
-}
-
-func (x *organizationDivider) send(home cell.ID, id cell.OrganizationID) {
-	l := x.leadership.link(home)
-	l.add(policyRef{organization: id})
-	l.retry()
 }
 
 // measureOrganizations asks each serving cell about its organizations. A cell's answers are in the
@@ -188,7 +178,7 @@ func measureOrganizations(
 		answers = map[cell.ID][]*pb.OrganizationUse{}
 	)
 	for home, ids := range asked {
-		if c, ok := r.machine.View().Cell(home); !ok || !c.Serves() {
+		if !serves(r.machine.View(), home) {
 			continue
 		}
 		calls.Go(func() {
@@ -240,11 +230,8 @@ func divideFirst(ctx context.Context, s *Server, ids []policyRef) error {
 
 func commitDivisions(ctx context.Context, s *Server, all []command.OrganizationDivision) error {
 	for chunk := range slices.Chunk(all, policiesPerCall) {
-		entry, cancel := context.WithTimeout(ctx, callTimeout)
-		_, err := s.proposeUnaudited(entry,
-			command.DivideOrganizations{Divisions: chunk, Time: s.instant()})
-		cancel()
-		if err != nil {
+		c := command.DivideOrganizations{Divisions: chunk, Time: s.instant()}
+		if _, err := s.proposeInternal(ctx, c); err != nil {
 			return err
 		}
 	}

@@ -157,10 +157,7 @@ func (s organizationService) ListOrganizations(
 	organizations, next := page(listOrganizations, size,
 		s.machine.View().Organizations(cell.OrganizationID(after)),
 		func(o state.Organization) string { return string(o.ID()) }, organizationMessage)
-	if err := s.verify(ctx); err != nil {
-		return nil, err
-	}
-	return &fairleadv1.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}, nil
+	return &fairleadv1.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}, s.verify(ctx)
 }
 
 // organization returns the organization that a request names in field.

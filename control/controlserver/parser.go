@@ -115,9 +115,7 @@ func (p *parser) credit(to *tenancy.Credit, from *fairleadv1.Credit) {
 
 // starts parses from. Nil means no limit.
 func (p *parser) starts(to *tenancy.StartRate, from *fairleadv1.StartRate) {
-	per, err := duration("starts.per", from.GetPer())
-	*to = tenancy.StartRate{Jobs: from.GetJobs(), Per: per}
-	p.keep(err)
+	*to = tenancy.StartRate{Jobs: from.GetJobs(), Per: p.duration("starts.per", from.GetPer())}
 }
 
 // rules parses from. Nil allows any cell.
@@ -142,12 +140,12 @@ func (p *parser) quotas(texts []string) tenancy.Quotas {
 }
 
 // duration converts d. Nil means 0.
-func duration(field string, d *durationpb.Duration) (time.Duration, error) {
-	if err := d.CheckValid(); d != nil && err != nil {
-		return 0, &cell.FieldError{Field: field, Problem: "is not a duration", Remedy: "give seconds with the suffix " +
-			"s, such as 120s"}
+func (p *parser) duration(field string, d *durationpb.Duration) time.Duration {
+	if d != nil && !d.IsValid() {
+		p.keep(cell.Invalidf(field, "give seconds with the suffix s, such as 120s",
+			"is not a duration"))
 	}
-	return d.AsDuration(), nil
+	return d.AsDuration()
 }
 
 // optional converts *from with set. It returns nil if from is nil.

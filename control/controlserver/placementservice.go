@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"connectrpc.com/connect"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
@@ -69,9 +71,7 @@ func (s placementService) ShowPlacement(
 		return string(a.Lane.Tenant)
 	},
 		func(a state.Assignment) []*fairleadv1.Assignment { return s.assignmentMessages(view, a) })
-	for _, of := range lanes {
-		m.Assignments = append(m.Assignments, of...)
-	}
+	m.Assignments = slices.Concat(lanes...)
 	for t := range view.Unplaced("") {
 		if len(m.Unplaced) == unplacedShown {
 			break
@@ -125,13 +125,12 @@ func assignmentsOf(v state.View, id cell.TenantID) iter.Seq[state.Assignment] {
 func (s placementService) assignmentMessages(v state.View, a state.Assignment) []*fairleadv1.Assignment {
 	var out []*fairleadv1.Assignment
 	demand := loadMessage(demandOf(v, a.Lane.Tenant))
-	for _, class := range cell.Classes() {
-		of, ok := v.AssignmentOf(cell.Lane{Tenant: a.Lane.Tenant, Class: class})
-		if !ok {
+	for _, of := range v.Homes(a.Lane.Tenant) {
+		if of.Cell == "" {
 			continue
 		}
 		out = append(out, &fairleadv1.Assignment{
-			Tenant: string(of.Lane.Tenant), Class: fairleadv1.Class(class), Cell: string(of.Cell),
+			Tenant: string(of.Lane.Tenant), Class: fairleadv1.Class(of.Lane.Class), Cell: string(of.Cell),
 			Epoch: uint64(of.Epoch), Since: wire.Time(of.Since),
 			Demand: demand, Hand: handMessage(of.Groups),
 		})
@@ -212,21 +211,15 @@ func (s placementService) ApplyPlacement(
 		return nil, err
 	}
 	if decided := s.machine.latest.Load().planIndex; req.GetIndex() != 0 && req.GetIndex() < decided {
-		return nil, &stalePlanError{index: req.GetIndex(), decided: decided}
+		return nil, rejectf(connect.CodeAborted, reasonStale, "index",
+			"the plan was made at index %d, and its inputs changed at %d: "+
+				"create a new plan and review it", req.GetIndex(), decided)
 	}
 	plan, index := s.plan(r, req.GetPlaceOnly())
 	placed, migrating := r.placer.applyPlan(ctx, plan)
 	return &fairleadv1.ApplyPlacementResponse{
 		Plan: planMessage(plan, index), Applied: placed, NeedMigration: migrating,
 	}, nil
-}
-
-// stalePlanError is returned when something that a plan depends on has changed since it was made.
-type stalePlanError struct{ index, decided uint64 }
-
-func (e *stalePlanError) Error() string {
-	return fmt.Sprintf("the plan was made at index %d, and its inputs changed at %d: create a "+
-		"new plan and review it", e.index, e.decided)
 }
 
 // CheckPlacement implements PlacementService.
@@ -328,11 +321,7 @@ func decisionMessage(d placement.Decision, migrate bool) *fairleadv1.PlacementDe
 
 // downFindings reports the cells that are down, and abandoned cells that still have tenants.
 func (s placementService) downFindings(ctx context.Context, r *leadership, v state.View) []placement.Finding {
-	var ids []cell.ID
-	for c := range v.Cells("") {
-		ids = append(ids, c.ID)
-	}
-	down := s.cellsDown(ctx, r, ids...)
+	down := s.cellsDown(ctx, r, servingCells(v)...)
 	var found []placement.Finding
 	for c := range v.Cells("") {
 		f := placement.Finding{Kind: placement.FindingCellDown, Cell: c.ID}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/control/command"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // GetAutopilot implements PlacementService.
@@ -48,9 +49,7 @@ func (s placementService) autopilotMessage(ctx context.Context) (*pb.Autopilot, 
 		return nil, err
 	}
 	m := &pb.Autopilot{Mode: pb.AutopilotMode(survey.Mode), WhalesAuto: survey.WhalesAuto}
-	for _, id := range survey.Spares {
-		m.Spares = append(m.Spares, string(id))
-	}
+	m.Spares = wire.Strings(survey.Spares)
 	for _, w := range survey.Whales {
 		m.Whales = append(m.Whales, &pb.AutopilotWhale{
 			Tenant: string(w.Tenant), Cell: string(w.Cell), State: string(w.State), Text: w.Text,

@@ -8,15 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
-	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -121,11 +118,8 @@ func (p *placer) place(ctx context.Context, id cell.TenantID) error {
 // isStaleDecision reports whether a decision was rejected because the state changed after it was
 // made.
 func isStaleDecision(err error) bool {
-	_, stale := errors.AsType[*state.StaleError](err)
-	_, phase := errors.AsType[*state.PhaseError](err)
-	_, field := errors.AsType[*cell.FieldError](err)
-	_, gone := errors.AsType[*state.NotFoundError](err)
-	return stale || phase || field || gone
+	return is[*state.StaleError](err) || is[*state.PhaseError](err) ||
+		is[*cell.FieldError](err) || is[*state.NotFoundError](err)
 }
 
 // assign commits a decision that was made on a view.
@@ -169,11 +163,9 @@ func (p *placer) likelyHome(ctx context.Context, t state.Tenant) (cell.ID, error
 		p.unlock()
 	}
 	if home == "" {
-		return "", rejection.New(connect.CodeUnavailable, &pb.Rejection{
-			Reason: rejection.ReasonUnplaced, RetryAfter: durationpb.New(retryAfter),
-			Message: fmt.Sprintf("tenant %s was not created, because no cell can take it now: "+
-				"try again, or have an operator add capacity", t.ID()),
-		})
+		return "", retryLater(rejection.ReasonUnplaced,
+			"tenant %s was not created, because no cell can take it now: "+
+				"try again, or have an operator add capacity", t.ID())
 	}
 	return home, nil
 }

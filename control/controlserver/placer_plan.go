@@ -45,8 +45,6 @@ func (p *placer) placeFirst(ctx context.Context, d placement.Decision) bool {
 			"cell", string(d.Target), "error", err)
 		return false
 	}
-	l := p.leadership.link(d.Target)
-	l.add(policyRef{tenant: d.Tenant})
-	l.retry()
+	p.leadership.link(d.Target).sendSoon(policyRef{tenant: d.Tenant})
 	return true
 }

@@ -115,9 +115,8 @@ func (e *planScheduleEdit) exists() error {
 	if e.def != nil {
 		return nil
 	}
-	err, _ := reject(connect.CodeNotFound, rejection.ReasonNotFound, "id", fmt.Errorf(
-		"plan %s has no schedule %s: check the id, or create it", e.plan.ID, e.id))
-	return err
+	return rejectf(connect.CodeNotFound, rejection.ReasonNotFound, "id",
+		"plan %s has no schedule %s: check the id, or create it", e.plan.ID, e.id)
 }
 
 func (e *planScheduleEdit) create(ctx context.Context, spec *pb.ScheduleSpec, paused bool) error {
@@ -183,9 +182,8 @@ func (e *planScheduleEdit) checkJob(ctx context.Context, job *pb.JobSpec) error 
 			}
 		}
 	}
-	unavailable, _ := reject(connect.CodeUnavailable, rejection.ReasonNotApplied, "", errors.New(
-		"no cell responded to validate the schedule's job: nothing was changed; see fairlead cell list"))
-	return unavailable
+	return rejectf(connect.CodeUnavailable, rejection.ReasonNotApplied, "",
+		"no cell responded to validate the schedule's job: nothing was changed; see fairlead cell list")
 }
 
 func (e *planScheduleEdit) setPaused(paused bool) error {

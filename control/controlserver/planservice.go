@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -144,6 +145,6 @@ func planRowMessage(p state.Plan, members map[tenancy.PlanID]state.Members) *fai
 		Settings:     p.Policy.Custom().With(tenancy.SettingWeight).Format(p.Policy),
 		Tenants:      int64(members[p.ID].Tenants), Organizations: int64(members[p.ID].Organizations),
 		CreateTime: wire.Time(p.Created), UpdateTime: wire.Time(p.Updated),
-		Schedules: scheduleIDs(p),
+		Schedules: wire.Each(definitionsOf(p), (*schedulespec.Definition).GetId),
 	}
 }

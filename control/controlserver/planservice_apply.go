@@ -30,12 +30,6 @@ func (s planService) ApplyManifest(
 	ctx context.Context, stream *manifestStream,
 ) (_ *fairleadv1.ApplyManifestResponse, err error) {
 	defer s.convertError(ctx, &err)
-	return s.applyManifest(ctx, stream)
-}
-
-func (s planService) applyManifest(
-	ctx context.Context, stream *manifestStream,
-) (*fairleadv1.ApplyManifestResponse, error) {
 	objects, options, err := receiveManifest(stream)
 	if err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package controlserver
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -39,9 +38,8 @@ func (s planService) CreatePlanSchedule(
 			case r.GetUpdateExisting():
 				return e.setSpec(ctx, r.GetSpec())
 			}
-			err, _ := reject(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "id", fmt.Errorf(
-				"schedule %s already exists with a different spec: update it, or use another id", e.id))
-			return err
+			return rejectf(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "id",
+				"schedule %s already exists with a different spec: update it, or use another id", e.id)
 		})
 	if err != nil {
 		return nil, err
@@ -62,9 +60,8 @@ func (s planService) UpdatePlanSchedule(
 				return err
 			}
 			if g := r.GetGeneration(); g != 0 && g != e.def.GetGeneration() {
-				err, _ := reject(connect.CodeAborted, reasonStale, "generation",
-					fmt.Errorf("schedule %s was changed concurrently: read it again", e.id))
-				return err
+				return rejectf(connect.CodeAborted, reasonStale, "generation",
+					"schedule %s was changed concurrently: read it again", e.id)
 			}
 			return e.setSpec(ctx, r.GetSpec())
 		})
@@ -170,13 +167,6 @@ func definitionsOf(p state.Plan) []*schedulespec.Definition {
 	return all.GetSchedules()
 }
 
-func scheduleIDs(p state.Plan) (ids []string) {
-	for _, d := range definitionsOf(p) {
-		ids = append(ids, d.GetId())
-	}
-	return ids
-}
-
 // message converts the definition for the API, with at most times upcoming fire times.
 func (row planScheduleRow) message(
 	members map[tenancy.PlanID]state.Members, now cell.Instant, times int,
@@ -187,9 +177,7 @@ func (row planScheduleRow) message(
 		CreateTime: wire.Time(cell.Instant(d.GetCreated())),
 		UpdateTime: wire.Time(cell.Instant(d.GetUpdated())),
 	}
-	for _, t := range nextTimes(d, now, times) {
-		status.NextTimes = append(status.NextTimes, wire.Time(t))
-	}
+	status.NextTimes = wire.Each(nextTimes(d, now, times), wire.Time)
 	return &pb.Schedule{
 		Kind: "Schedule", Plan: string(row.plan), Id: d.GetId(), Spec: d.GetSpec(),
 		Paused: d.GetPaused(), Status: status,

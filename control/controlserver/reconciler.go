@@ -70,9 +70,7 @@ func (x *reconciler) proposeDecision(ctx context.Context, c command.Command) err
 		"command", command.Name(c), "subject", command.Subject(c))
 	if a, ok := c.(command.Assign); ok {
 		x.leadership.placer.snapshot = nil // the decision was made on another snapshot
-		l := x.leadership.link(a.Cell)
-		l.add(policyRef{tenant: a.Tenant})
-		l.retry()
+		x.leadership.link(a.Cell).sendSoon(policyRef{tenant: a.Tenant})
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -118,12 +117,8 @@ func (x *recoverer) run(ctx context.Context) {
 }
 
 // cellsToAsk returns the cells that serve, and those without such a record whose agents have a log.
-func (x *recoverer) cellsToAsk(v state.View) (ids []cell.ID) {
-	for c := range v.Cells("") {
-		if c.Serves() {
-			ids = append(ids, c.ID)
-		}
-	}
+func (x *recoverer) cellsToAsk(v state.View) []cell.ID {
+	ids := servingCells(v)
 	observed, now := x.leadership.observed(), x.server.instant()
 	for a := range v.Agents("") {
 		c, recorded := v.Cell(a.Cell)
@@ -230,23 +225,17 @@ func (x *recoverer) finish(ctx context.Context, v state.View, report *recoveryRe
 
 // probe reports whether one of the silent cells answers again.
 func (x *recoverer) probe(ctx context.Context, cells []cell.ID) bool {
-	answers := make([]bool, len(cells))
-	var all sync.WaitGroup
-	for i, id := range cells {
-		if x.silent[id] {
-			all.Go(func() {
-				_, err := x.server.listLanes(ctx, x.leadership, id, &fairleadv1.ListLanesRequest{PageSize: 1})
-				answers[i] = err == nil
-			})
+	back := cellsWhere(cells, func(id cell.ID) bool {
+		if !x.silent[id] {
+			return false
 		}
+		_, err := x.server.listLanes(ctx, x.leadership, id, &fairleadv1.ListLanesRequest{PageSize: 1})
+		return err == nil
+	})
+	for _, id := range back {
+		delete(x.silent, id)
 	}
-	all.Wait()
-	for i, id := range cells {
-		if answers[i] {
-			delete(x.silent, id)
-		}
-	}
-	return slices.Contains(answers, true)
+	return len(back) > 0
 }
 
 // listAll lists the lanes of the cells. Only cells that serve contribute copies.
@@ -333,9 +322,6 @@ func (x *recoverer) list(
 }
 
 func copyOf(id cell.ID, m *fairleadv1.TenantLanes) reconcile.Copy {
-	moveOf := func(m *fairleadv1.Move) cell.Move {
-		return cell.Move{Migration: cell.MigrationID(m.GetMigration()), Attempt: m.GetAttempt()}
-	}
 	p := m.GetPolicy()
 	c := reconcile.Copy{
 		Cell: id, PolicyEpoch: cell.Epoch(p.GetEpoch()), DataKey: tenancy.DataKey(p.GetDataKey()),
@@ -366,8 +352,7 @@ func (x *recoverer) resolveHolds(ctx context.Context) (busy bool, err error) {
 	view = x.server.machine.View()
 	for id := range steps {
 		for _, home := range cellsOf(view, id) {
-			x.leadership.link(home).add(policyRef{tenant: id})
-			x.leadership.link(home).retry()
+			x.leadership.link(home).sendSoon(policyRef{tenant: id})
 		}
 	}
 	return len(steps) > 0, err
@@ -381,7 +366,7 @@ func (x *recoverer) copiesOf(
 	cells := slices.Concat(h.Cells, cellsOf(v, h.Tenant))
 	slices.Sort(cells)
 	for _, id := range slices.Compact(cells) {
-		if c, ok := v.Cell(id); !ok || !c.Serves() {
+		if !serves(v, id) {
 			continue
 		}
 		var found []tenantCopy
@@ -403,7 +388,7 @@ func (x *recoverer) commit(ctx context.Context, v state.View, c command.Recover)
 	defer cancel()
 	c.Generation, c.Time = v.Recovery().Generation, x.server.instant()
 	_, err := x.server.proposeAs(ctx, actorControl, c)
-	if _, stale := errors.AsType[*state.StaleError](err); stale {
+	if is[*state.StaleError](err) {
 		return nil // the next round decides again
 	}
 	return err
@@ -457,7 +442,7 @@ func (x *recoverer) repair(
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	lanes := x.server.cfg.Dialer.Lanes(r.Cell, x.leadership.agentsOf(r.Cell))
-	move, tenant, class := restoreMove(r.Move), string(id), fairleadv1.Class(r.Class)
+	move, tenant, class := moveMessage(r.Move), string(id), fairleadv1.Class(r.Class)
 	setMode := func(mode cell.Mode) error {
 		_, err := lanes.SetLaneMode(ctx, &fairleadv1.SetLaneModeRequest{
 			Move: move, Tenant: tenant, Class: class, Mode: fairleadv1.LaneMode(mode) + 1,

@@ -2,8 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"connectrpc.com/connect"
@@ -38,10 +36,10 @@ type registry struct{ *Server }
 // Registry returns the handler of RegistryService.
 func (s *Server) Registry() fairleadv1connect.RegistryServiceHandler { return registry{s} }
 
-// peerError is returned when a call lacks an agent certificate or has the wrong one.
-type peerError struct{ problem string }
-
-func (e *peerError) Error() string { return e.problem }
+// peerError returns the error for a call that lacks an agent certificate or has the wrong one.
+func peerError(format string, args ...any) error {
+	return rejectf(connect.CodePermissionDenied, rejection.ReasonNotAllowed, "", format, args...)
+}
 
 // peer returns the calling agent.
 func (s registry) peer(ctx context.Context) (Peer, error) {
@@ -50,7 +48,7 @@ func (s registry) peer(ctx context.Context) (Peer, error) {
 			return p, nil
 		}
 	}
-	return Peer{}, &peerError{"this call is for the cluster's agents: use an agent certificate"}
+	return Peer{}, peerError("this call is for the cluster's agents: use an agent certificate")
 }
 
 // Register implements RegistryService. An agent can register only itself. A registration that
@@ -69,9 +67,9 @@ func (s registry) Register(
 	}
 	a := agentOf(req)
 	if a.Name != p.Name || a.Role != p.Role || a.Cell != p.Cell {
-		return nil, &peerError{fmt.Sprintf(
+		return nil, peerError(
 			"the certificate belongs to %s %.140q, but the request names %s %.140q: an agent can "+
-				"only register itself", p.Role, p.Name, a.Role, a.Name)}
+				"only register itself", p.Role, p.Name, a.Role, a.Name)
 	}
 	if a.Role == command.RoleCell { // it may register before its cell is created
 		if err := cell.CheckID("agent.cell", string(a.Cell)); err != nil {
@@ -147,9 +145,9 @@ func (s registry) Bootstrap(
 	defer s.convertError(ctx, &err)
 	p, err := s.peer(ctx)
 	if err == nil && p.Role != command.RoleControl {
-		err = &peerError{fmt.Sprintf(
+		err = peerError(
 			"the certificate belongs to a %s agent: bootstrapping needs a control agent's "+
-				"certificate", p.Role)}
+				"certificate", p.Role)
 	}
 	if err != nil {
 		return nil, err
@@ -188,7 +186,7 @@ func (s registry) bootstrapCluster(ctx context.Context, actor string, hash [32]b
 		Hash: hash, Description: "the cluster's first key",
 		Time: s.instant(),
 	})
-	if _, exists := errors.AsType[*state.ExistsError](err); exists {
+	if is[*state.ExistsError](err) {
 		return false, nil
 	}
 	return err == nil, err
@@ -200,7 +198,7 @@ func (s *Server) ensureCluster(ctx context.Context, actor string) error {
 		return nil
 	}
 	_, err := s.proposeAs(ctx, actor, command.CreateCluster{ID: s.cfg.ClusterID, Time: s.instant()})
-	if _, exists := errors.AsType[*state.ExistsError](err); exists {
+	if is[*state.ExistsError](err) {
 		return nil
 	}
 	return err
@@ -305,32 +303,23 @@ func (s registry) mayJoin(
 		return &state.ExistsError{Kind: state.KindAgent, ID: string(name)}
 	}
 	if at, ok := r.lastSeen(name); ok && s.instant().Sub(at) < aliveMax {
-		return &agentAliveError{name}
+		return preconditionf(reasonAgentAlive, "name",
+			"agent %s is running: stop it first to replace it, or choose another name", name)
 	}
 	return nil
 }
 
-// agentAliveError is returned when an agent with that name is running.
-type agentAliveError struct{ name command.AgentName }
-
-func (e *agentAliveError) Error() string {
-	return fmt.Sprintf("agent %s is running: stop it first to replace it, or choose another name",
-		e.name)
-}
-
 var (
-	errNoAuthority = errors.New(
+	errNoAuthority = preconditionf(reasonNoAuthority, "",
 		"this control agent does not hold the cluster's CA key: use one that does")
-	errJoinToken = errors.New(
-		"the token is unknown, used, expired, or for another agent: create a new one with " +
+	errJoinToken = rejectf(connect.CodePermissionDenied, reasonJoinToken, "token",
+		"the token is unknown, used, expired, or for another agent: create a new one with "+
 			"fairlead cluster token")
 )
 
 // tokenError hides the reason why a token is invalid from the unauthenticated caller.
 func tokenError(err error) error {
-	_, used := errors.AsType[*state.TokenError](err)
-	_, gone := errors.AsType[*state.NotFoundError](err)
-	if used || gone {
+	if is[*state.TokenError](err) || is[*state.NotFoundError](err) {
 		return errJoinToken
 	}
 	return err
@@ -343,25 +332,4 @@ func hashOf(field string, b []byte) ([32]byte, error) {
 			"has %d bytes", len(b))
 	}
 	return [32]byte(b), nil
-}
-
-// registryRejection converts the errors of RegistryService to API errors.
-func registryRejection(err error) (*connect.Error, bool) {
-	_, isPeer := errors.AsType[*peerError](err)
-	_, isAlive := errors.AsType[*agentAliveError](err)
-	absent, isAbsent := errors.AsType[*noTenantError](err)
-	switch {
-	case isPeer:
-		return reject(connect.CodePermissionDenied, rejection.ReasonNotAllowed, "", err)
-	case isAbsent:
-		return reject(connect.CodeNotFound, rejection.ReasonNotFound, "tenant", absent)
-	case isAlive:
-		return reject(connect.CodeFailedPrecondition, reasonAgentAlive, "name", err)
-	case errors.Is(err, errNoAuthority):
-		return reject(connect.CodeFailedPrecondition, reasonNoAuthority, "", err)
-	case errors.Is(err, errJoinToken):
-		return reject(connect.CodePermissionDenied, reasonJoinToken, "token", err)
-	default:
-		return nil, false
-	}
 }

@@ -2,7 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -84,6 +83,6 @@ func (s registry) checkNotRemoved(ctx context.Context, p Peer) error {
 			return nil
 		}
 	}
-	return &peerError{fmt.Sprintf("agent %s was removed from its Raft group, so its certificate "+
-		"is not renewed: stop the agent, or add it again with fairlead cluster join", p.Name)}
+	return peerError("agent %s was removed from its Raft group, so its certificate "+
+		"is not renewed: stop the agent, or add it again with fairlead cluster join", p.Name)
 }

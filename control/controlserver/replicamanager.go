@@ -57,7 +57,7 @@ func cellError(id cell.ID, err error) error {
 var errNoLeader = errors.New("none of its agents is the leader")
 
 // errNotCaughtUp is returned when a replica has not caught up in time and is still a non-voter.
-var errNotCaughtUp = errors.New(
+var errNotCaughtUp = rejectf(connect.CodeUnavailable, reasonNotCaughtUp, "",
 	"the replica was added but cannot vote until it has caught up: repeat the call")
 
 // replicaOfLeader returns the client of the agent that leads a cell.
@@ -183,23 +183,4 @@ func caughtUp(p *fairleadv1.Peer, committed uint64) bool {
 // without removes the named voter.
 func without(voters []command.Replica, name command.AgentName) []command.Replica {
 	return slices.DeleteFunc(voters, func(v command.Replica) bool { return v.Name == name })
-}
-
-// replicaRejection converts errors about a cell's replicas to API errors.
-func replicaRejection(err error) (*connect.Error, bool) {
-	unreachable, ok := errors.AsType[*unreachableError](err)
-	switch {
-	case ok:
-		return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-			Reason: reasonCellUnreachable,
-			Message: fmt.Sprintf("no leader of cell %s responds: check that a majority of its "+
-				"agents is running, and try again", unreachable.cell),
-		}), true
-	case errors.Is(err, errNotCaughtUp):
-		return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-			Reason: reasonNotCaughtUp, Message: err.Error(),
-		}), true
-	default:
-		return nil, false
-	}
 }

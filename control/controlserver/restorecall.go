@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -109,8 +108,12 @@ func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationI
 	return x, nil
 }
 
-func restoreMove(m cell.Move) *fairleadv1.Move {
+func moveMessage(m cell.Move) *fairleadv1.Move {
 	return &fairleadv1.Move{Migration: string(m.Migration), Attempt: m.Attempt}
+}
+
+func moveOf(m *fairleadv1.Move) cell.Move {
+	return cell.Move{Migration: cell.MigrationID(m.GetMigration()), Attempt: m.GetAttempt()}
 }
 
 // check returns an error if the control plane's records rule out the restore.
@@ -137,9 +140,7 @@ func (x *restoreCall) readLanes(ctx context.Context) error {
 		x.cursors[cell.Class(v.GetClass()).Index()] = v.GetCursor()
 		x.lanes[cell.Class(v.GetClass()).Index()] = migrate.RestoreLane{
 			Mode: cell.Mode(v.GetMode() - 1), Epoch: cell.Epoch(v.GetEpoch()),
-			Move: cell.Move{
-				Migration: cell.MigrationID(v.GetMove().GetMigration()), Attempt: v.GetMove().GetAttempt(),
-			},
+			Move: moveOf(v.GetMove()),
 			Used: v.GetBytes() > 0 || v.GetKeys() > 0 || v.GetCharged() > 0,
 		}
 	}
@@ -166,7 +167,7 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 		policy := x.tenant.Policy
 		policy.Groups, policy.Pauses = x.groups, x.server.machine.View().PausesOf(x.tenant)
 		req := &fairleadv1.StageLaneRequest{
-			Move: restoreMove(move), Class: fairleadv1.Class(class), Epoch: uint64(policy.Epoch),
+			Move: moveMessage(move), Class: fairleadv1.Class(class), Epoch: uint64(policy.Epoch),
 			Tenant: wire.PolicyMessage(policy),
 		}
 		if o, ok := x.server.machine.View().Organization(policy.Organization); ok {
@@ -185,7 +186,7 @@ func (x *restoreCall) wipe(ctx context.Context, class cell.Class) error {
 	l := x.lanes[class.Index()]
 	for left := l.StagedByRestore() || l.ClosedByRestore(); left; {
 		resp, err := x.client.WipeLane(ctx, &fairleadv1.WipeLaneRequest{
-			Move: restoreMove(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+			Move: moveMessage(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
 		})
 		if err != nil {
 			return cellError(x.Target, err)
@@ -216,9 +217,7 @@ func (x *restoreCall) assign(ctx context.Context, why string) error {
 		return err
 	}
 	x.tenant, x.expect, x.Home = res.Tenant, res.Assignment.Epoch, x.Target
-	l := x.leadership.link(x.Target)
-	l.add(policyRef{tenant: x.id})
-	l.retry()
+	x.leadership.link(x.Target).sendSoon(policyRef{tenant: x.id})
 	return nil
 }
 
@@ -231,7 +230,7 @@ func (x *restoreCall) open(ctx context.Context, classes []cell.Class, why string
 		return err
 	}
 	for i, class := range classes {
-		move, tenant, c := restoreMove(x.lanes[class.Index()].Move), string(x.id), fairleadv1.Class(class)
+		move, tenant, c := moveMessage(x.lanes[class.Index()].Move), string(x.id), fairleadv1.Class(class)
 		req := &fairleadv1.SetLaneModeRequest{
 			Move: move, Tenant: tenant, Class: c, Mode: fairleadv1.LaneMode_LANE_MODE_OPEN, Epoch: uint64(x.expect),
 		}
@@ -253,7 +252,7 @@ func (x *restoreCall) open(ctx context.Context, classes []cell.Class, why string
 // untrack stops the change tracking that a newly opened lane does for reversing a migration.
 func (x *restoreCall) untrack(ctx context.Context, class cell.Class) error {
 	_, err := x.client.TrackLane(ctx, &fairleadv1.TrackLaneRequest{
-		Move: restoreMove(x.lanes[class.Index()].Move), Tenant: string(x.id),
+		Move: moveMessage(x.lanes[class.Index()].Move), Tenant: string(x.id),
 		Class: fairleadv1.Class(class), Off: true,
 	})
 	return cellError(x.Target, err)
@@ -268,7 +267,7 @@ func (x *restoreCall) openEmpty(ctx context.Context, classes []cell.Class) error
 	}
 	for _, class := range classes {
 		_, err := x.client.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
-			Move: restoreMove(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+			Move: moveMessage(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
 			Next: &fairleadv1.LaneCursor{Seeded: math.MaxUint64},
 		})
 		if err != nil {
@@ -313,8 +312,6 @@ func (x *restoreCall) abandonLost(ctx context.Context) error {
 			Remedy:  downRemedy(survivor),
 		}
 	}
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-		Reason:  reasonMoving,
-		Message: fmt.Sprintf("migration %s is still cleaning up in %s: try again", m.ID, survivor),
-	})
+	return rejectf(connect.CodeUnavailable, reasonMoving, "",
+		"migration %s is still cleaning up in %s: try again", m.ID, survivor)
 }

@@ -24,7 +24,7 @@ func (x *restoreCall) resume(
 		}
 		// A lane that an abort has begun to wipe rejects even an empty import.
 		got, err := x.client.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
-			Move: restoreMove(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+			Move: moveMessage(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
 			Cursor: at, Next: at,
 		})
 		if rejection.From(err).GetReason() == "LANE_FILLED" {
@@ -34,7 +34,7 @@ func (x *restoreCall) resume(
 		}
 		cursors = append(cursors, got.GetCursor())
 	}
-	resp.Move, resp.Cursors = restoreMove(move), cursors
+	resp.Move, resp.Cursors = moveMessage(move), cursors
 	return true, nil
 }
 
@@ -72,7 +72,7 @@ func (x *restoreCall) closeLanes(ctx context.Context, classes []cell.Class) erro
 func (x *restoreCall) setMode(ctx context.Context, class cell.Class) error {
 	l := x.lanes[class.Index()]
 	_, err := x.client.SetLaneMode(ctx, &fairleadv1.SetLaneModeRequest{
-		Move: restoreMove(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		Move: moveMessage(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
 		Mode: fairleadv1.LaneMode(l.Mode) + 1, Epoch: uint64(l.Epoch),
 	})
 	return cellError(x.Target, err)

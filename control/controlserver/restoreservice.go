@@ -69,7 +69,7 @@ func (s restoreService) BeginRestore(
 		}
 	}
 	move, err := x.stage(ctx, classes)
-	resp.Move = restoreMove(move)
+	resp.Move = moveMessage(move)
 	if rejection.From(err).GetReason() != "WRONG_MODE" {
 		return resp, err
 	}
@@ -204,9 +204,7 @@ func (s *Server) abortRestore(
 	if err := x.readLanes(ctx); err != nil {
 		return nil, err
 	}
-	only := cell.Move{
-		Migration: cell.MigrationID(req.GetMove().GetMigration()), Attempt: req.GetMove().GetAttempt(),
-	}
+	only := moveOf(req.GetMove())
 	all := cell.Classes()
 	classes := slices.DeleteFunc(all[:], func(c cell.Class) bool {
 		l := x.lanes[c.Index()]

@@ -6,16 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -159,11 +155,11 @@ func delta(v state.View, names []journalEntry, now cell.Instant) *fairleadv1.Wat
 	}
 	seen, terms := make(map[name]bool, len(names)), termNames{}
 	for _, t := range names {
-		if n := (name{t.kind, t.id}); seen[n] {
+		n := name{t.kind, t.id}
+		if seen[n] {
 			continue
-		} else {
-			seen[n] = true
 		}
+		seen[n] = true
 		switch t.kind {
 		case touchKey:
 			if k, ok := v.Key(command.KeyID(t.id)); ok && k.LiveAt(now) {
@@ -253,9 +249,7 @@ func keyRoute(k state.Key) *fairleadv1.KeyRoute {
 	for _, p := range k.Permissions {
 		m.Permissions = append(m.Permissions, uint32(p))
 	}
-	for _, op := range k.Operations {
-		m.Operations = append(m.Operations, string(op))
-	}
+	m.Operations = wire.Strings(k.Operations)
 	return m
 }
 
@@ -425,8 +419,5 @@ func (w *watch) catchUp(ctx context.Context) error {
 
 // errNoContact returns the error that sends a watcher to another agent.
 func errNoContact(why string) error {
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
-		Reason: reasonNoContact, RetryAfter: durationpb.New(retryAfter),
-		Message: why + ": ask another control agent",
-	})
+	return retryLater(reasonNoContact, "%s: ask another control agent", why)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
 )
 
 // reconcileInterval is how often the leader's loop runs if nothing wakes it earlier.
@@ -21,7 +22,7 @@ const coalesceDelay = 100 * time.Millisecond
 const resendAfter = 2 * callTimeout
 
 // actorControl is the audit log's actor for the leader's own decisions.
-const actorControl = "control"
+const actorControl = command.ActorControl
 
 // Run does the leader's work whenever this replica leads the log. It configures every cell again,
 // places unplaced tenants, opens the logs of cells whose agents are ready, and measures demand. It

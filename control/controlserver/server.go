@@ -140,6 +140,9 @@ func (c Config) withDefaults() Config {
 	if c.Log == nil {
 		c.Log = slog.Default()
 	}
+	if c.Caller == nil {
+		c.Caller = func(context.Context) (cell.Caller, bool) { return cell.Caller{}, false }
+	}
 	if c.Reconcile == nil {
 		c.Reconcile = new(reconcile.DefaultConfig())
 	}
@@ -172,10 +175,8 @@ const actorLocal = "local"
 
 // actor returns the caller's name for the audit log.
 func (s *Server) actor(ctx context.Context) string {
-	if s.cfg.Caller != nil {
-		if c, ok := s.cfg.Caller(ctx); ok && c.Key != "" {
-			return c.Key
-		}
+	if c, ok := s.cfg.Caller(ctx); ok && c.Key != "" {
+		return c.Key
 	}
 	return actorLocal
 }
@@ -197,6 +198,13 @@ func (s *Server) proposeUnaudited(ctx context.Context, c command.Command) (state
 	s.proposing.RLock()
 	defer s.proposing.RUnlock()
 	return s.proposeLocked(ctx, c)
+}
+
+// proposeInternal is proposeUnaudited for the leader's duties, whose contexts have no deadline.
+func (s *Server) proposeInternal(ctx context.Context, c command.Command) (state.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return s.proposeUnaudited(ctx, c)
 }
 
 // proposeLocked requires the caller to hold s.proposing.

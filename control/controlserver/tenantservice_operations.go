@@ -3,7 +3,6 @@ package controlserver
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -94,22 +93,9 @@ func (s tenantService) changeOperation(
 	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)
 	defer cancel()
 	view := s.machine.View()
-	for c := range view.Cells("") {
-		if c.Serves() {
-			pending = append(pending, string(c.ID))
-		}
+	cells := servingCells(view)
+	if !view.Recovery().Active { // the links withhold policies until a recovery ends
+		cells = cellsWhere(cells, func(id cell.ID) bool { return !r.link(id).awaitAll(ctx) })
 	}
-	if view.Recovery().Active { // the links withhold policies until it ends
-		return changed, pending, nil
-	}
-	var waits sync.WaitGroup
-	for i, name := range pending {
-		waits.Go(func() {
-			if r.link(cell.ID(name)).awaitAll(ctx) {
-				pending[i] = ""
-			}
-		})
-	}
-	waits.Wait()
-	return changed, slices.DeleteFunc(pending, func(name string) bool { return name == "" }), nil
+	return changed, wire.Strings(cells), nil
 }

@@ -3,6 +3,7 @@ package controlserver
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -72,9 +73,5 @@ func pausedClass(c fairleadv1.Class) cell.Class {
 }
 
 func pausesMessage(ps tenancy.Pauses) []*fairleadv1.TenantPause {
-	var all []*fairleadv1.TenantPause
-	for p := range ps.All() {
-		all = append(all, wire.PauseMessage(p))
-	}
-	return all
+	return wire.Each(slices.Collect(ps.All()), wire.PauseMessage)
 }

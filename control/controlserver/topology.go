@@ -19,13 +19,14 @@ import (
 
 // These errors reject requests that only a cluster can serve.
 var (
-	errOneCell = errors.New("a single-process server has only one cell: run a cluster for more")
-	errNoDrain = errors.New(
-		"a cell that shares its process with the control plane cannot be drained: stop its " +
+	errOneCell = preconditionf(reasonOneCell, "",
+		"a single-process server has only one cell: run a cluster for more")
+	errNoDrain = preconditionf(reasonOneCell, "",
+		"a cell that shares its process with the control plane cannot be drained: stop its "+
 			"clients instead")
-	errNoLanes = errors.New(
+	errNoLanes = preconditionf(reasonOneCell, "",
 		"a single-process server has no other cell to migrate a tenant to: run a cluster")
-	errNoGroup = errors.New(
+	errNoGroup = preconditionf(reasonNoGroup, "",
 		"a single-process server has no replicas: save and restore it with fairlead backup")
 )
 
@@ -148,14 +149,10 @@ func (t topology) ensureRecords(ctx context.Context) error {
 	if err := s.ensureCluster(ctx, actorControl); err != nil {
 		return fmt.Errorf("the cluster's record: %w", err)
 	}
-	exists := func(err error) bool {
-		_, ok := errors.AsType[*state.ExistsError](err)
-		return ok
-	}
 	_, err := s.proposeAs(ctx, actorControl, command.CreateCell{
 		Cell: t.onlyCell, Kind: placement.KindPooled, Replicas: 1, Time: s.instant(),
 	})
-	if err != nil && !exists(err) {
+	if err != nil && !is[*state.ExistsError](err) {
 		return fmt.Errorf("the cell's record: %w", err)
 	}
 	c, _ := s.machine.View().Cell(t.onlyCell)
@@ -167,7 +164,7 @@ func (t topology) ensureRecords(ctx context.Context) error {
 		Time: s.instant(),
 	})
 	// A concurrent call may have won
-	if _, stale := errors.AsType[*state.StaleError](err); err != nil && !stale {
+	if err != nil && !is[*state.StaleError](err) {
 		return fmt.Errorf("the cell's record: %w", err)
 	}
 	return nil
@@ -187,7 +184,7 @@ func (t topology) assignOnlyCell(ctx context.Context, id cell.TenantID) error {
 	_, err := s.proposeAs(ctx, actorControl, command.Assign{
 		Tenant: id, Cell: t.onlyCell, Groups: groups, Decision: onlyCellDecision, Time: s.instant(),
 	})
-	if _, stale := errors.AsType[*state.StaleError](err); stale {
+	if is[*state.StaleError](err) {
 		return nil // a concurrent call has assigned it
 	}
 	return err
@@ -203,7 +200,7 @@ func (t topology) assignUnplaced(ctx context.Context) error {
 			err := t.assignOnlyCell(ctx, tenant.ID())
 			// A tenant whose rules exclude the cell stays without a home, and the others are
 			// served.
-			if _, excluded := errors.AsType[*cell.FieldError](err); err != nil && !excluded {
+			if err != nil && !is[*cell.FieldError](err) {
 				return fmt.Errorf("the home of tenant %s: %w", tenant.ID(), err)
 			}
 			return nil

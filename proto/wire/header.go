@@ -31,17 +31,6 @@ const (
 	HeaderCell = "Fairlead-Cell"
 )
 
-// Headers that an HTTP worker sends with a job, in addition to [HeaderTenant].
-const (
-	HeaderJobID     = "Fairlead-Job-Id"
-	HeaderAttempt   = "Fairlead-Attempt"
-	HeaderOperation = "Fairlead-Operation"
-	HeaderClass     = "Fairlead-Class"
-	HeaderDeadline  = "Fairlead-Deadline"
-	// HeaderUsage, in the response, reports the resources that the job used.
-	HeaderUsage = "Fairlead-Usage"
-)
-
 // Headers that agents send to each other.
 const (
 	// HeaderCaller carries the caller that the gateway authenticated.

@@ -1,6 +1,7 @@
 package statusservice
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -41,17 +42,11 @@ func (s *Service) capture(
 	ctx context.Context, req *fairleadv1.CaptureTraceRequest,
 ) (*fairleadv1.CaptureTraceResponse, error) {
 	c := capture{service: s, resp: &fairleadv1.CaptureTraceResponse{}}
-	var err error
-	if c.size, err = admit.Page("page_size", req.GetPageSize()); err != nil {
-		return nil, err
-	}
-	if req.GetPageSize() == 0 {
-		c.size = admit.PageMax
-	}
-	if c.from, err = wire.ParseTime("from", req.GetFrom()); err != nil {
-		return nil, err
-	}
-	if c.to, err = wire.ParseTime("to", req.GetTo()); err != nil {
+	var badSize, badFrom, badTo, err error
+	c.size, badSize = admit.Page("page_size", cmp.Or(req.GetPageSize(), admit.PageMax))
+	c.from, badFrom = wire.ParseTime("from", req.GetFrom())
+	c.to, badTo = wire.ParseTime("to", req.GetTo())
+	if err := cmp.Or(badSize, badFrom, badTo); err != nil {
 		return nil, err
 	}
 	if c.to != 0 && c.to <= c.from {

@@ -26,23 +26,21 @@ const (
 
 // withMeasures calls use with the leader's statistics, under the cell's lock.
 func (s *Service) withMeasures(use func(replica.View, *measure.Cell)) error {
-	return replica.Query(s.replica, func(v replica.View) error {
-		m, err := measuresOf(v)
-		if err == nil {
-			use(v, m)
-		}
-		return err
-	})
+	return replica.Query(s.replica, onMeasures(use))
 }
 
-func measuresOf(v replica.View) (*measure.Cell, error) {
-	if !v.Current() {
-		return nil, replica.ErrNotLeading
+// onMeasures returns a query that calls use, or fails if this replica has no statistics.
+func onMeasures(use func(replica.View, *measure.Cell)) func(replica.View) error {
+	return func(v replica.View) error {
+		switch {
+		case !v.Current():
+			return replica.ErrNotLeading
+		case v.Measures() == nil:
+			return errMeasuresOff
+		}
+		use(v, v.Measures())
+		return nil
 	}
-	if m := v.Measures(); m != nil {
-		return m, nil
-	}
-	return nil, errMeasuresOff
 }
 
 // stepMeasures calls step under the cell's lock until it returns false. It returns ErrNotLeading if

@@ -37,13 +37,7 @@ func windowOf(d *durationpb.Duration) (time.Duration, error) {
 // read calls use with the lock held, and confirms that this replica still leads, because a former
 // leader would show every tenant as starved.
 func (h Measures) read(ctx context.Context, use func(replica.View, *measure.Cell)) error {
-	return h.view(ctx, func(v replica.View) error {
-		m, err := measuresOf(v)
-		if err == nil {
-			use(v, m)
-		}
-		return err
-	})
+	return h.view(ctx, onMeasures(use))
 }
 
 // view is read for callers that need no statistics.
@@ -101,9 +95,7 @@ func (h Measures) GetTenantMeasures(
 		w := &window.Classes[i]
 		lane.Objective = h.objectiveTo(&snapshot.Standings[i], caller.Operates())
 		lane.Total, lane.Share, lane.Series = workTo(&w.Total), shareTo(&w.Total), seriesTo(w.Series)
-		for _, op := range w.Operations {
-			lane.Operations = append(lane.Operations, workTo(op))
-		}
+		lane.Operations = wire.Each(w.Operations, workTo)
 		for _, missed := range snapshot.Missed[i] {
 			lane.Missed = append(lane.Missed, attainmentTo(missed, caller.Operates()))
 		}

@@ -43,10 +43,7 @@ func (h Status) GetStatus(
 	ctx context.Context, req *fairleadv1.GetStatusRequest,
 ) (*fairleadv1.GetStatusResponse, error) {
 	s := h.service
-	lanes := int(req.GetLanesMax())
-	if lanes == 0 {
-		lanes = lanesDefault
-	}
+	lanes := cmp.Or(int(req.GetLanesMax()), lanesDefault)
 	if lanes < 0 || lanes > admit.PageMax {
 		return nil, s.server.Fail(ctx,
 			&cell.FieldError{Field: "lanes_max", Problem: "is outside 0 to 500", Remedy: "use a value in that " +
@@ -108,9 +105,7 @@ func (s *Service) overview(
 			HeldBack: other.HeldBack, HeldBackUntil: wire.Time(other.Until),
 		})
 	}
-	for _, h := range v.Leader.Headroom() {
-		resp.Headroom = append(resp.Headroom, headroomTo(h))
-	}
+	resp.Headroom = wire.Each(v.Leader.Headroom(), headroomTo)
 	resp.Activity, resp.Failures = s.Activity(v)
 	index, snapshot, logged := stats.LogPosition(v)
 	resp.Log = &fairleadv1.LogStatus{Index: index, SnapshotIndex: snapshot, BytesSinceSnapshot: logged}
@@ -119,12 +114,8 @@ func (s *Service) overview(
 
 func headroomTo(h sched.Headroom) *fairleadv1.HeadroomStatus {
 	m := &fairleadv1.HeadroomStatus{Slots: h.Slots, Short: h.Short, Quiet: h.Quiet, Reserved: h.Reserved}
-	for _, op := range h.Operations {
-		m.Operations = append(m.Operations, string(op))
-	}
-	for _, t := range h.Tenants {
-		m.Tenants = append(m.Tenants, string(t))
-	}
+	m.Operations = wire.Strings(h.Operations)
+	m.Tenants = wire.Strings(h.Tenants)
 	return m
 }
 
@@ -226,11 +217,7 @@ func pausesTo(ps tenancy.Pauses, class cell.Class) []*fairleadv1.TenantPause {
 }
 
 func (n *census) lanes() []*fairleadv1.LaneStatus {
-	all := make([]*fairleadv1.LaneStatus, len(n.oldest))
-	for i := range n.oldest {
-		all[i] = n.oldest[i].status
-	}
-	return all
+	return wire.Each(n.oldest, func(l waitingLane) *fairleadv1.LaneStatus { return l.status })
 }
 
 // memoryStatus returns the process's memory use, or nil if it is unknown.
@@ -248,9 +235,7 @@ func workerTo(w *leader.SessionInfo) *fairleadv1.WorkerStatus {
 		LastSeen: wire.Time(w.Seen),
 		Running:  w.Running, Gone: w.Gone,
 	}
-	for _, op := range w.Operations {
-		m.Operations = append(m.Operations, string(op))
-	}
+	m.Operations = wire.Strings(w.Operations)
 	return m
 }
 

@@ -145,7 +145,8 @@ func readSumsOf(dir string, hour cell.Instant, id cell.TenantID) (sums, error) {
 	return f.part(partOf(id, parts), parts)
 }
 
-// writeSums replaces an hour's file atomically.
+// writeSums replaces an hour's file atomically. Unlike atomicfile it reuses one temporary name, so
+// that crashes leave no growing set of files outside the recorder's size limit.
 func writeSums(dir string, hour cell.Instant, s *sums) error {
 	b, err := s.encode()
 	if err != nil {

@@ -1,0 +1,30 @@
+package controlserver
+
+import (
+	"sync"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// askAll calls ask for all targets at once, so that a hung one delays no other. The results are in
+// the order of the targets.
+func askAll[T, R any](targets []T, ask func(T) (R, error)) ([]R, []error) {
+	results, errs := make([]R, len(targets)), make([]error, len(targets))
+	var calls sync.WaitGroup
+	for i, target := range targets {
+		calls.Go(func() { results[i], errs[i] = ask(target) })
+	}
+	calls.Wait()
+	return results, errs
+}
+
+// cellsWhere tests all cells at once, and returns those that pass, in their order.
+func cellsWhere(ids []cell.ID, test func(cell.ID) bool) (passed []cell.ID) {
+	results, _ := askAll(ids, func(id cell.ID) (bool, error) { return test(id), nil })
+	for i, id := range ids {
+		if results[i] {
+			passed = append(passed, id)
+		}
+	}
+	return passed
+}

@@ -195,10 +195,8 @@ func (b Budget) Check() error {
 		return err
 	}
 	if b.Limit.Scope != BudgetShared && b.Reservations != "" {
-		return &FieldError{
-			Field: "reservations", Problem: "are set, but tenants do not share " + b.Limit.String(),
-			Remedy: "remove them, because each tenant has the whole limit",
-		}
+		return Invalidf("reservations", "remove them, because each tenant has the whole limit",
+			"are set, but tenants do not share %s", b.Limit.String())
 	}
 	err := cmp.Or(
 		b.Operations.check("operations", BudgetEntriesMax, b.Limit.Units, CheckID),
@@ -327,9 +325,7 @@ func (u Units) CheckBudgets(field string) error {
 	return u.check(field, BudgetsPerJobMax, BudgetUnitsMax, func(field, name string) error {
 		id, key := SplitBudgetKey(name)
 		if slices.Contains(ids, id) {
-			return &FieldError{
-				Field: field, Problem: "has " + id + " twice", Remedy: "give each once",
-			}
+			return Invalidf(field, "give each once", "has %s twice", id)
 		}
 		ids = append(ids, id)
 		if id == name {
@@ -353,9 +349,7 @@ func (u Units) check(field string, namesMax int, most int64, id func(_, _ string
 				"has %d units for %s, outside 1 to %d", n, name, most)
 		}
 		if name <= last {
-			return &FieldError{
-				Field: field, Problem: "has " + name + " twice or out of order", Remedy: "give each once",
-			}
+			return Invalidf(field, "give each once", "has %s twice or out of order", name)
 		}
 		last = name
 	}

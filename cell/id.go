@@ -182,7 +182,7 @@ func ParseOperation(field, s string) (Operation, error) {
 func CheckID(field, s string) error {
 	const remedy = "use 1 to 128 letters, digits and . _ : -, starting with a letter or digit"
 	if s == "" {
-		return &FieldError{Field: field, Problem: "is empty", Remedy: remedy}
+		return Invalidf(field, remedy, "is empty")
 	}
 	if len(s) > IDBytesMax {
 		return Invalidf(field, remedy, "has %d bytes, but the limit is %d", len(s), IDBytesMax)

@@ -47,7 +47,8 @@ func ParseBytes(s string) (int64, error) {
 			return int64(f * float64(unit)), nil
 		}
 	}
-	return 0, fmt.Errorf("%.40q, not a size: write it as 512MiB, 64KiB, 1GB or a number of bytes", s)
+	return 0, fmt.Errorf("%.40q, not a size: write it as 512MiB, 64KiB, 1GB or a number of bytes",
+		s)
 }
 
 func isDigits(s string) bool {

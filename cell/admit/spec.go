@@ -92,10 +92,8 @@ func (l Limits) payload(field, limit string, bound int, p *engine.Payload) error
 
 func operation(field string, op cell.Operation) error {
 	if op == engine.CallbackOperation {
-		return &cell.FieldError{
-			Field: field, Problem: "is " + string(op) + ", which is reserved for webhooks",
-			Remedy: "use another name",
-		}
+		return cell.Invalidf(field, "use another name",
+			"is %s, which is reserved for webhooks", string(op))
 	}
 	return cell.CheckID(field, string(op))
 }
@@ -110,18 +108,15 @@ func key(field, k string) error {
 func times(now cell.Instant, prefix string, s *Job) error {
 	if s.NotBefore > now.Add(DelayMax) {
 		return cell.Invalidf(prefix+"not_before", "submit it later",
-			"is %v in the future, but the limit is 365 days",
-			s.NotBefore.Sub(now).Round(time.Hour))
+			"is %v in the future, but the limit is 365 days", s.NotBefore.Sub(now).Round(time.Hour))
 	}
 	if s.Deadline != 0 && s.Deadline <= now {
 		return cell.Invalidf(prefix+"deadline", "give a future time, or none",
 			"passed %v ago", now.Sub(s.Deadline).Round(time.Millisecond))
 	}
 	if s.Deadline != 0 && s.Deadline <= s.NotBefore {
-		return &cell.FieldError{
-			Field: prefix + "deadline", Problem: "is not after not_before", Remedy: "leave time between the two " +
-				"for the job to run",
-		}
+		return cell.Invalidf(prefix+"deadline", "leave time between the two for the job to run",
+			"is not after not_before")
 	}
 	return nil
 }
@@ -191,9 +186,9 @@ func text(field, s string, bound int) error {
 		return cell.Invalidf(field, "shorten it",
 			"has %d bytes, but the limit is %d", len(s), bound)
 	case !utf8.ValidString(s):
-		return &cell.FieldError{Field: field, Problem: "is not UTF-8", Remedy: "encode it as UTF-8"}
+		return cell.Invalidf(field, "encode it as UTF-8", "is not UTF-8")
 	case strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f }):
-		return &cell.FieldError{Field: field, Problem: "has a control character", Remedy: "leave it out"}
+		return cell.Invalidf(field, "leave it out", "has a control character")
 	default:
 		return nil
 	}
@@ -201,9 +196,7 @@ func text(field, s string, bound int) error {
 
 func within(field string, v, lowest, highest int64, unit string) error {
 	if v < lowest || v > highest {
-		return cell.Invalidf(field,
-			"use a value in that "+
-				"range",
+		return cell.Invalidf(field, "use a value in that range",
 			"is %d%s, outside %d to %d", v, unit, lowest, highest)
 	}
 	return nil
@@ -211,9 +204,7 @@ func within(field string, v, lowest, highest int64, unit string) error {
 
 func span(field string, d, lowest, highest time.Duration) error {
 	if d < lowest || d > highest {
-		return cell.Invalidf(field,
-			"use a value in that range, or "+
-				"none for the default",
+		return cell.Invalidf(field, "use a value in that range, or none for the default",
 			"is %v, outside %v to %v", d, lowest, highest)
 	}
 	return nil

@@ -76,7 +76,8 @@ func (c Config) Validate() error {
 			"caller is missing: configure how requests are authenticated"))
 	}
 	if c.Wall == nil {
-		errs = append(errs, errors.New("wall is missing: configure how the machine's clock is read"))
+		errs = append(errs, errors.New(
+			"wall is missing: configure how the machine's clock is read"))
 	}
 	return errors.Join(errors.Join(errs...), c.Admit.Validate(), c.Leader.Validate(), c.Bulk.Validate())
 }
@@ -141,7 +142,8 @@ func DefaultBulkLimits() BulkLimits {
 // Validate returns an error if a limit is invalid.
 func (l BulkLimits) Validate() error {
 	if l.Rate < 1 || l.RunningMax < 1 || l.KeptMax < l.RunningMax || l.Retention <= 0 {
-		return fmt.Errorf("bulk limits are %+v: all must be above 0, and KeptMax at least RunningMax", l)
+		return fmt.Errorf(
+			"bulk limits are %+v: all must be above 0, and KeptMax at least RunningMax", l)
 	}
 	return nil
 }

@@ -24,13 +24,11 @@ func payloadOf(field string, p *fairleadv1.Payload, buf []byte) (engine.Payload,
 		data := append(buf[:0], b.Json...)
 		if !textfile.ValidJSON(data) {
 			return engine.Payload{}, cell.Invalidf(field+".json",
-				"send valid JSON, or data with a content type",
-				"is not a JSON document")
+				"send valid JSON, or data with a content type", "is not a JSON document")
 		}
 		if ct := p.GetContentType(); ct != "" && ct != engine.PayloadJSON.ContentType() {
 			return engine.Payload{}, cell.Invalidf(field+".content_type",
-				"leave it out, or send data",
-				"is %.40q, but the body is json", ct)
+				"leave it out, or send data", "is %.40q, but the body is json", ct)
 		}
 		return engine.Payload{Kind: engine.PayloadJSON, Data: data}, nil
 	case *fairleadv1.Payload_Data:

@@ -72,8 +72,9 @@ type MissingError struct {
 }
 
 func (e *MissingError) Error() string {
-	return fmt.Sprintf("the data key of tenant %s is wrapped by master key %s, which this agent does "+
-		"not have: add it to encryption.key-file or encryption.key-command", e.Tenant, e.Master)
+	return fmt.Sprintf(
+		"the data key of tenant %s is wrapped by master key %s, which this agent does not have: "+
+			"add it to encryption.key-file or encryption.key-command", e.Tenant, e.Master)
 }
 
 // Check returns a *[MissingError] unless the ring has the master key of a data key.

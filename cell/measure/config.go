@@ -43,8 +43,7 @@ func (c Config) Validate() error {
 	for i, o := range c.Objectives {
 		if o.PPM <= 0 || o.Percent() > 100 || o.Within <= 0 {
 			errs = append(errs, fmt.Errorf(
-				"the default SLO of %v is %v: use a value such as 95%%,1m",
-				cell.Classes()[i], o))
+				"the default SLO of %v is %v: use a value such as 95%%,1m", cell.Classes()[i], o))
 		}
 	}
 	if c.DetailBytes < 0 {

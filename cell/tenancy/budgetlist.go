@@ -1,7 +1,6 @@
 package tenancy
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
@@ -24,15 +23,15 @@ func ParseBudgetList(field, text string) (BudgetList, error) {
 	ids = slices.Compact(ids)
 	const remedy = "give budget ids such as sms,orders-db, or all, or none"
 	if len(ids) == 0 || len(ids) > cell.BudgetsMax {
-		problem := fmt.Sprintf("has %d budgets, outside 1 to %d", len(ids), cell.BudgetsMax)
-		return "", &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
+		return "", cell.Invalidf(field, remedy,
+			"has %d budgets, outside 1 to %d", len(ids), cell.BudgetsMax)
 	}
 	if len(ids) == 1 && (ids[0] == allBudgets || ids[0] == "0") {
 		return "", nil
 	}
 	for _, id := range ids {
 		if len(ids) > 1 && (id == allBudgets || id == None) {
-			return "", &cell.FieldError{Field: field, Problem: "has " + id + " beside other ids", Remedy: remedy}
+			return "", cell.Invalidf(field, remedy, "has %s beside other ids", id)
 		}
 		if err := cell.CheckID(field, id); err != nil {
 			return "", err

@@ -75,8 +75,8 @@ func NewPauses(field string, list []Pause) (Pauses, error) {
 			return "", err
 		}
 		if next == all {
-			return "", &cell.FieldError{Field: field, Problem: "names the same class and operation " +
-				"twice", Remedy: "give each one once"}
+			return "", cell.Invalidf(field, "give each one once",
+				"names the same class and operation twice")
 		}
 		all = next
 	}
@@ -253,9 +253,7 @@ func (ps Pauses) check() error {
 	if ps.Valid() {
 		return nil
 	}
-	return cell.Invalidf("pauses",
-		"pause and resume the tenant "+
-			"through the API",
+	return cell.Invalidf("pauses", "pause and resume the tenant through the API",
 		"have a format that this release does not support")
 }
 

@@ -81,8 +81,8 @@ func (p TenantPolicy) CheckWithin(o OrganizationPolicy, others [2]cell.Rate) err
 	for i, r := range p.Reservation {
 		if of := o.Reservation[i]; of != 0 && r > 0 && r+others[i] > of {
 			errs = append(errs, cell.Invalidf(fieldReservation(i),
-				fmt.Sprintf("give at most %v, or raise the organization's reservation "+
-					"first", max(0, of-others[i])),
+				fmt.Sprintf("give at most %v, or raise the organization's reservation first",
+					max(0, of-others[i])),
 				"is %v, but other tenants of organization %s already "+
 					"reserve %v of its %v", r, o.Organization, others[i], of))
 		}
@@ -132,13 +132,11 @@ func (c Credit) check() error {
 	switch {
 	case c.Max == 0 && (c.Refill != 0 || c.Extra != 0):
 		return cell.Invalidf(fieldCreditMax,
-			"give the size of the credit "+
-				"bucket, or leave out refill and extra",
+			"give the size of the credit bucket, or leave out refill and extra",
 			"is 0, but a rate is set")
 	case c.Max != 0 && c.Extra == 0:
 		return cell.Invalidf("credit.extra",
-			"give the rate at which it may "+
-				"be spent, or leave out max",
+			"give the rate at which it may be spent, or leave out max",
 			"is 0, so the credit could never be spent")
 	default:
 		return nil
@@ -150,9 +148,7 @@ func (s StartRate) check() error {
 	case s == StartRate{}:
 		return nil
 	case s.Jobs < 1 || s.Jobs > StartsMax:
-		return cell.Invalidf("starts.jobs",
-			"for a higher rate, use a "+
-				"shorter period",
+		return cell.Invalidf("starts.jobs", "for a higher rate, use a shorter period",
 			"is %d, outside 1 to %d", s.Jobs, StartsMax)
 	case s.Per < StartPeriodMin || s.Per > StartPeriodMax:
 		return cell.Invalidf(fieldStartsPer, "give the period, such as 120s",
@@ -180,10 +176,7 @@ func checkBacklog(field string, n int64) error {
 	if n >= 0 {
 		return nil
 	}
-	return cell.Invalidf(field,
-		"give a limit, or 0 for the "+
-			"cell's default",
-		"is %d, below 0", n)
+	return cell.Invalidf(field, "give a limit, or 0 for the cell's default", "is %d, below 0", n)
 }
 
 func checkRange(field string, n, most int64, remedy string) error {

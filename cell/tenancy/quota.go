@@ -178,8 +178,8 @@ type Quotas string
 // ParseQuotas parses a list of quotas, or returns a *[cell.FieldError].
 func ParseQuotas(field string, texts []string) (Quotas, error) {
 	if len(texts) > QuotasMax {
-		problem := fmt.Sprintf("has %d quotas, but the limit is %d", len(texts), QuotasMax)
-		return "", &cell.FieldError{Field: field, Problem: problem, Remedy: "give fewer"}
+		return "", cell.Invalidf(field, "give fewer",
+			"has %d quotas, but the limit is %d", len(texts), QuotasMax)
 	}
 	var list []Quota
 	var shortest []string

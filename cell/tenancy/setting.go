@@ -203,8 +203,7 @@ func (s Setting) Parse(field, text string, p *TenantPolicy) error {
 }
 
 func notA(field, text, wanted, remedy string) error {
-	problem := fmt.Sprintf("is %.40q, not %s", text, wanted)
-	return &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
+	return cell.Invalidf(field, remedy, "is %.40q, not %s", text, wanted)
 }
 
 type numberValue struct {
@@ -253,7 +252,8 @@ func (v *creditValue) String() string {
 	if *v == (creditValue{}) {
 		return "0"
 	}
-	return fmt.Sprintf("max=%s,refill=%v,extra=%v", cell.FormatUnits(int64(v.Max)), v.Refill, v.Extra)
+	return fmt.Sprintf("max=%s,refill=%v,extra=%v",
+		cell.FormatUnits(int64(v.Max)), v.Refill, v.Extra)
 }
 
 func (v *creditValue) parse(field, text string) error {

@@ -79,8 +79,7 @@ func (f Form) Parse(field, text string) (n int64, err error) {
 		return parseObserved(field, text)
 	}
 	if err != nil {
-		problem := fmt.Sprintf("is %.40q, not %s", text, wanted)
-		return 0, &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
+		return 0, cell.Invalidf(field, remedy, "is %.40q, not %s", text, wanted)
 	}
 	return n, nil
 }
@@ -120,8 +119,7 @@ func (t TermInfo) Parse(field, text string) (int64, error) {
 		if t.Form == FormCost || t.Form == FormSeconds {
 			form = t.Form
 		}
-		return 0, cell.Invalidf(field,
-			"give a number in that range, or 0 for the server's default",
+		return 0, cell.Invalidf(field, "give a number in that range, or 0 for the server's default",
 			"is %s, outside 0 to %s", form.Format(n), form.Format(t.Max))
 	}
 	return n, err

@@ -241,7 +241,8 @@ func Copy(w io.Writer, r io.Reader, f *pb.BackupFile) error {
 	case err != nil:
 		return err
 	case n < f.GetBytes():
-		return fmt.Errorf("%w: %s ends after %d of %d bytes", ErrDamaged, f.GetName(), n, f.GetBytes())
+		return fmt.Errorf("%w: %s ends after %d of %d bytes",
+			ErrDamaged, f.GetName(), n, f.GetBytes())
 	case hex.EncodeToString(sum.Sum(nil)) != f.GetSha256():
 		return fmt.Errorf("%w: %s does not match its checksum", ErrDamaged, f.GetName())
 	default:

@@ -101,9 +101,7 @@ func (c RecordDemand) check() error {
 		return cell.Invalidf("samples", "split them over several commands",
 			"has %d entries, outside 1 to %d", len(c.Samples), SamplesMax)
 	case c.Hour < 0:
-		return cell.Invalidf("hour",
-			"correct the server's "+
-				"clock",
+		return cell.Invalidf("hour", "correct the server's clock",
 			"is %d, which is before 1970", c.Hour)
 	}
 	for i, s := range c.Samples {
@@ -133,8 +131,7 @@ func (c RecordDemand) audit() (string, []string) {
 // checkMultiline validates text that may have several lines.
 func checkMultiline(field, s string, most int) error {
 	if len(s) > most {
-		return cell.Invalidf(field, "shorten it",
-			"has %d bytes, but the limit is %d", len(s), most)
+		return cell.Invalidf(field, "shorten it", "has %d bytes, but the limit is %d", len(s), most)
 	}
 	return checkPrintable(field, "use printable text", s, "\n\t")
 }

@@ -31,8 +31,8 @@ type Audited struct {
 
 func (c Audited) check() error {
 	if c.Actor == "" {
-		return &cell.FieldError{Field: "actor", Problem: "is empty", Remedy: "name the API key or agent " +
-			"that makes the request"}
+		return cell.Invalidf("actor", "name the API key or agent that makes the request",
+			"is empty")
 	}
 	if _, nested := c.Command.(Audited); nested || c.Command == nil {
 		return cell.Invalidf("command", "audit a command once",

@@ -59,8 +59,7 @@ func (c CreateCell) check() error {
 		return err
 	}
 	if c.Kind != placement.KindPooled && c.Kind != placement.KindDedicated {
-		return cell.Invalidf("kind", "use pooled or dedicated",
-			"is %v, which is not valid", c.Kind)
+		return cell.Invalidf("kind", "use pooled or dedicated", "is %v, which is not valid", c.Kind)
 	}
 	return cmp.Or(
 		cell.CheckID("name", string(c.Cell)),
@@ -120,8 +119,7 @@ func (c UpdateCell) level() (int, string) {
 func (c UpdateCell) check() error {
 	if c == (UpdateCell{Cell: c.Cell, Time: c.Time}) {
 		return cmp.Or(cell.CheckID("name", string(c.Cell)), cell.Invalidf("request",
-			"set at least one of labels, capacity, worker_groups and hand",
-			"changes nothing"))
+			"set at least one of labels, capacity, worker_groups and hand", "changes nothing"))
 	}
 	return cmp.Or(
 		cell.CheckID("name", string(c.Cell)),
@@ -167,8 +165,7 @@ func (c SetCellPhase) check() error {
 	switch c.Phase {
 	case placement.PhaseOpen:
 		if c.Evacuate {
-			return &cell.FieldError{Field: "phase", Problem: "is open, but the cell is to be " +
-				"evacuated", Remedy: "cordon it"}
+			return cell.Invalidf("phase", "cordon it", "is open, but the cell is to be evacuated")
 		}
 		fallthrough
 	case placement.PhaseCordoned, placement.PhaseDraining:
@@ -269,10 +266,7 @@ func checkCount(field string, n, most int) error {
 	if n >= 0 && n <= most {
 		return nil
 	}
-	return cell.Invalidf(field,
-		"give a count in that "+
-			"range",
-		"is %d, outside 0 to %d", n, most)
+	return cell.Invalidf(field, "give a count in that range", "is %d, outside 0 to %d", n, most)
 }
 
 func checkLoad(field string, l placement.Load) error {
@@ -281,8 +275,7 @@ func checkLoad(field string, l placement.Load) error {
 		n    int64
 	}{{"compute", int64(l.Compute)}, {"jobs", l.Jobs}, {"bytes", l.Bytes}} {
 		if part.n < 0 || part.n > placement.AmountMax {
-			return cell.Invalidf(field+"."+part.name,
-				"give the capacity that you measured, or 0",
+			return cell.Invalidf(field+"."+part.name, "give the capacity that you measured, or 0",
 				"is %d, outside 0 to %d", part.n, int64(placement.AmountMax))
 		}
 	}

@@ -48,7 +48,7 @@ func checkText(field, s string) error {
 // checkPrintable rejects invalid UTF-8, and control characters other than the allowed ones.
 func checkPrintable(field, remedy, s, allowed string) error {
 	if !utf8.ValidString(s) {
-		return &cell.FieldError{Field: field, Problem: "is not valid UTF-8", Remedy: remedy}
+		return cell.Invalidf(field, remedy, "is not valid UTF-8")
 	}
 	for i, r := range s {
 		// C0, DEL and C1 characters would let a name control the terminal that displays it.
@@ -64,10 +64,7 @@ func checkTime(t cell.Instant) error {
 	if t > 0 {
 		return nil
 	}
-	return cell.Invalidf("time",
-		"correct the server's "+
-			"clock",
-		"is %d, which is not after 1970", t)
+	return cell.Invalidf("time", "correct the server's clock", "is %d, which is not after 1970", t)
 }
 
 // given runs check on *v unless v is nil.

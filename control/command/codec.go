@@ -35,10 +35,12 @@ type UnknownError struct {
 
 func (e *UnknownError) Error() string {
 	if e.Field != 0 {
-		return fmt.Sprintf("unknown field %d of a %s command of version %d: run the release that wrote it",
+		return fmt.Sprintf(
+			"unknown field %d of a %s command of version %d: run the release that wrote it",
 			e.Field, e.Type, e.Version)
 	}
-	return fmt.Sprintf("unknown %s command of version %d: run the release that wrote it", e.Type, e.Version)
+	return fmt.Sprintf("unknown %s command of version %d: run the release that wrote it",
+		e.Type, e.Version)
 }
 
 // envelope is the outer encoding of a command, which every release can read.

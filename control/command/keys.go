@@ -50,8 +50,7 @@ func (c CreateKey) check() error {
 	}
 	if c.Tenant != "" && c.Organization != "" {
 		tenant = cell.Invalidf("organization",
-			"remove one of them: an API key belongs to a tenant, an organization or the "+
-				"platform",
+			"remove one of them: an API key belongs to a tenant, an organization or the platform",
 			"cannot be combined with a tenant")
 	}
 	return cmp.Or(
@@ -115,14 +114,12 @@ func checkPermissions(c CreateKey, ps []cell.Permission) error {
 	for i, p := range ps {
 		switch {
 		case !slices.Contains(cell.Permissions(), p):
-			return cell.Invalidf(field,
-				"use one or more of submit, "+
-					"read, work, operate, admin",
+			return cell.Invalidf(field, "use one or more of submit, read, work, operate, admin",
 				"contains %s, which is not a scope", p)
 		case i > 0 && p == ps[i-1]:
 			return cell.Invalidf(field, "give each scope once", "contains %s twice", p)
 		case i > 0 && p < ps[i-1]:
-			return &cell.FieldError{Field: field, Problem: "is not in order", Remedy: "sort the scopes by number"}
+			return cell.Invalidf(field, "sort the scopes by number", "is not in order")
 		case p.OfPlatformOnly() && c.Tenant != "":
 			return cell.Invalidf(field,
 				"leave the tenant empty to create a platform key, or remove the scope",
@@ -142,8 +139,8 @@ func checkOperations(ps []cell.Permission, ops []cell.Operation) error {
 	case len(ops) == 0:
 		return nil
 	case !slices.Contains(ps, cell.PermissionWork):
-		return &cell.FieldError{Field: field, Problem: "is set on an API key without the work " +
-			"scope", Remedy: "add the scope, or leave operations out"}
+		return cell.Invalidf(field, "add the scope, or leave operations out",
+			"is set on an API key without the work scope")
 	case len(ops) > OperationsMax:
 		return cell.Invalidf(field,
 			"split them over several keys, or leave operations out to allow all",
@@ -166,7 +163,6 @@ func checkExpiry(now, expires cell.Instant) error {
 		return nil
 	}
 	return cell.Invalidf("lifetime",
-		"give a lifetime above 0, or "+
-			"none for a key that never expires",
+		"give a lifetime above 0, or none for a key that never expires",
 		"is before the key's creation")
 }

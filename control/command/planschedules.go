@@ -27,10 +27,9 @@ func (c *PlanSchedulesChange) fields(w *codec.Wire) {
 
 func (c PlanSchedulesChange) check() error {
 	if n := len(c.Schedules); n > tenancy.PlanSchedulesBytesMax {
-		return cell.Invalidf("spec",
-			"use a smaller payload, or delete one of the plan's schedules",
-			"brings the plan's schedules to %d bytes, but the limit is %d",
-			n, tenancy.PlanSchedulesBytesMax)
+		return cell.Invalidf("spec", "use a smaller payload, or delete one of the plan's schedules",
+			"brings the plan's schedules to %d bytes, but the limit is %d", n,
+			tenancy.PlanSchedulesBytesMax)
 	}
 	return cmp.Or(cell.CheckID("plan", string(c.Plan)), cell.CheckID("verb", c.Verb),
 		cell.CheckID("id", c.ID))

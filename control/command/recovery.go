@@ -185,7 +185,7 @@ func (c *ResolveHold) fields(w *codec.Wire) {
 
 func (c ResolveHold) check() error {
 	if !c.Pauses.Valid() {
-		return &cell.FieldError{Field: "pauses", Problem: "is malformed", Remedy: "leave it out"}
+		return cell.Invalidf("pauses", "leave it out", "is malformed")
 	}
 	return c.Tenant.check()
 }

@@ -81,7 +81,8 @@ func (s *Server) mayAbandon(
 		return nil
 	}
 	silence, silenceMin := s.instant().Sub(r.observed().LastQuorum(c)), s.cfg.Reconcile.SeenMax
-	evidence := fmt.Sprintf("the control plane has missed it for only %v", silence.Round(time.Second))
+	evidence := fmt.Sprintf("the control plane has missed it for only %v",
+		silence.Round(time.Second))
 	if silence >= silenceMin {
 		if !s.answers(ctx, r, c.ID) {
 			return nil

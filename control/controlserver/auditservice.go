@@ -35,9 +35,7 @@ func (a auditService) ListAudit(
 	before := uint64(0)
 	if last != "" {
 		if before, err = strconv.ParseUint(last, 10, 64); err != nil {
-			return nil, cell.Invalidf("page_token",
-				"pass the previous page's "+
-					"next_page_token",
+			return nil, cell.Invalidf("page_token", "pass the previous page's next_page_token",
 				"names the record %.40q", last)
 		}
 	}

@@ -54,8 +54,8 @@ func (s *Server) needCells(ctx context.Context, operation string, ids ...cell.ID
 		return nil
 	}
 	return preconditionf(reasonCellDown, "cell",
-		"cell %s does not answer, and %s cannot finish without it, so nothing "+
-			"was changed: %s", down[0], operation, downRemedy(down[0]))
+		"cell %s does not answer, and %s cannot finish without it, so nothing was changed: %s",
+		down[0], operation, downRemedy(down[0]))
 }
 
 func downRemedy(id cell.ID) string {

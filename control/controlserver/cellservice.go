@@ -401,9 +401,7 @@ func loadOf(field string, m *fairleadv1.Load) (placement.Load, error) {
 
 func wholeOf(field string, f float64) (int64, error) {
 	if !(f >= 0 && f <= placement.AmountMax) || f != math.Trunc(f) {
-		return 0, cell.Invalidf(field,
-			"give the capacity that you "+
-				"measured, or 0",
+		return 0, cell.Invalidf(field, "give the capacity that you measured, or 0",
 			"is %v, not a whole number of 0 to %d", f, int64(placement.AmountMax))
 	}
 	return int64(f), nil

@@ -100,7 +100,8 @@ func (s *Server) deadAgents(r *leadership, view state.View) (all []*pb.Problem) 
 		if dead {
 			p := problem.Of(problem.DeadAgents, problem.Warning, &pb.ProblemSubject{
 				Agent: string(a.Name), Cell: string(a.Cell), Detail: fmt.Sprintf(
-					"%s has not reported to the control plane for %s", a.Name, display.Duration(now.Sub(last))),
+					"%s has not reported to the control plane for %s",
+					a.Name, display.Duration(now.Sub(last))),
 			})
 			p.StartTime, all = wire.Time(last), append(all, p)
 		}
@@ -179,8 +180,8 @@ func (o *outboxes) report(now cell.Instant, owner outboxOwner, req *pb.ReportOut
 		}
 		if peers >= outboxesMax || !owner.isPlatform() && own >= tenantOutboxesMax {
 			return cell.Invalidf("name", "monitor this relay through its own metrics",
-				"is one outbox too many: a tenant may report %d, "+
-					"and the cluster %d", tenantOutboxesMax, outboxesMax)
+				"is one outbox too many: a tenant may report %d, and the cluster %d",
+				tenantOutboxesMax, outboxesMax)
 		}
 	}
 	if o.reports == nil {

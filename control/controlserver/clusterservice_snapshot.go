@@ -196,14 +196,12 @@ func (f *chunkReader) first() error {
 		if err := f.stream.Err(); err != nil {
 			return err
 		}
-		return &cell.FieldError{Field: "data", Problem: "is empty", Remedy: "send the file that " +
-			"SaveSnapshot returned"}
+		return cell.Invalidf("data", "send the file that SaveSnapshot returned", "is empty")
 	}
 	if m := f.stream.Msg(); m.GetCell() != "" {
 		return cell.Invalidf("cell",
-			"leave it out: this call restores only the control plane, and RestoreService "+
-				"restores a cell",
-			"names the cell %.140q", m.GetCell())
+			"leave it out: this call restores only the control plane, "+
+				"and RestoreService restores a cell", "names the cell %.140q", m.GetCell())
 	}
 	f.rest = f.stream.Msg().GetData()
 	return nil

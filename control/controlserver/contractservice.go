@@ -179,7 +179,8 @@ func (c *contractService) readHours(
 			name = "another cell" // a dedicated cell may be named after its tenant
 		}
 		if problem != "" {
-			f.Notes = append(f.Notes, fmt.Sprintf("Any hours in %s are unknown: %s.", name, problem))
+			f.Notes = append(f.Notes, fmt.Sprintf("Any hours in %s are unknown: %s.",
+				name, problem))
 		}
 	}
 	f.Setup, f.Hours = answers[f.Cell.ID].GetSetup(), hours.Judge(f.Now, from, ledgers)

@@ -187,8 +187,8 @@ func groupRejection(err error) error {
 		return reject(connect.CodeUnavailable, rejection.ReasonUnplaced, "", unplaced)
 	case errors.Is(err, consensus.ErrQuorum):
 		return reject(connect.CodeFailedPrecondition, reasonQuorum, "name",
-			errors.New("too few voters would remain: add the replacement first, or force the "+
-				"removal"))
+			errors.New(
+				"too few voters would remain: add the replacement first, or force the removal"))
 	case errors.Is(err, consensus.ErrSuccessor):
 		return reject(connect.CodeFailedPrecondition, reasonSuccessor, "name", err)
 	case errors.Is(err, consensus.ErrAddressTaken):

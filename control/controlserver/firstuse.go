@@ -218,8 +218,8 @@ func (s *Server) findTenant(
 	h, held := view.Hold(id)
 	if held && (k.Organization == "" || k.Organization == h.Organization) || view.Recovery().Active {
 		return nil, retryLater(rejection.ReasonTenantHeld,
-			"the control plane was restored from a backup without tenant %s: "+
-				"nothing was done; an operator can resolve this with: fairlead cluster recovery status", id)
+			"the control plane was restored from a backup without tenant %s: nothing was done; "+
+				"an operator can resolve this with: fairlead cluster recovery status", id)
 	}
 	if err := cell.CheckNewTenantID("tenant", id); err != nil && req.GetCreate() {
 		return nil, err

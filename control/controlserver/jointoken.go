@@ -34,10 +34,9 @@ func parseJoinToken(s string) (Secret, error) {
 	text, ok := strings.CutPrefix(s, joinTokenPrefix)
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if !ok || err != nil || len(b) != sha256.Size+joinTokenBytes {
-		return Secret{}, &cell.FieldError{
-			Field: "token", Problem: "is not a join token", Remedy: "give flj_ followed by 86 " +
-				"characters, as fairlead cluster token printed it",
-		}
+		return Secret{}, cell.Invalidf("token",
+			"give flj_ followed by 86 characters, as fairlead cluster token printed it",
+			"is not a join token")
 	}
 	return Secret{s}, nil
 }

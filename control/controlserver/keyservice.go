@@ -79,9 +79,7 @@ func createKey(r *fairleadv1.CreateKeyRequest, now cell.Instant) (command.Create
 func lifetime(m *durationpb.Duration) (time.Duration, error) {
 	d := m.AsDuration()
 	if err := m.CheckValid(); err != nil || d <= 0 || d > KeyLifetimeMax {
-		return 0, cell.Invalidf("lifetime",
-			"leave it out for a key that "+
-				"never expires",
+		return 0, cell.Invalidf("lifetime", "leave it out for a key that never expires",
 			"is %v, outside 1 ns to %v", d, KeyLifetimeMax)
 	}
 	return d, nil
@@ -175,8 +173,7 @@ func permission(field string, s fairleadv1.Scope) (cell.Permission, error) {
 		}
 	}
 	return 0, cell.Invalidf(field,
-		"use one or more of SCOPE_SUBMIT, SCOPE_READ, SCOPE_WORK, SCOPE_OPERATE and "+
-			"SCOPE_ADMIN",
+		"use one or more of SCOPE_SUBMIT, SCOPE_READ, SCOPE_WORK, SCOPE_OPERATE and SCOPE_ADMIN",
 		"is %s, which is not a scope", s)
 }
 

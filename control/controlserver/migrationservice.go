@@ -103,8 +103,7 @@ func reasonOf(reason string) (string, error) {
 	reason = cmp.Or(reason, migrate.ReasonOperator)
 	if !slices.Contains(known, reason) {
 		return "", cell.Invalidf("reason",
-			"use one of "+strings.Join(known, ", ")+", or leave it out",
-			"is %.60q", reason)
+			"use one of "+strings.Join(known, ", ")+", or leave it out", "is %.60q", reason)
 	}
 	return reason, nil
 }
@@ -264,9 +263,7 @@ func (s migrationService) ListMigrations(
 	before := uint64(0)
 	if after != "" {
 		if before, err = strconv.ParseUint(after, 10, 64); err != nil {
-			return nil, cell.Invalidf("page_token",
-				"pass the previous page's "+
-					"next_page_token",
+			return nil, cell.Invalidf("page_token", "pass the previous page's next_page_token",
 				"does not belong to this list")
 		}
 	}
@@ -378,8 +375,7 @@ func eventOf(r *migrate.Record, req *fairleadv1.ControlMigrationRequest) (migrat
 		e.Kind, e.BytesPerSecond = migrate.EventThrottle, req.GetBytesPerSecond()
 		if n := e.BytesPerSecond; n < migrate.BytesPerSecondMin || n > migrate.BytesPerSecondMax {
 			return e, cell.Invalidf("bytes_per_second",
-				"give the maximum copy rate in bytes per second; pause the migration to "+
-					"stop it",
+				"give the maximum copy rate in bytes per second; pause the migration to stop it",
 				"is %d, outside %d to %d", n, migrate.BytesPerSecondMin, migrate.BytesPerSecondMax)
 		}
 	case fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH:
@@ -400,10 +396,7 @@ func eventOf(r *migrate.Record, req *fairleadv1.ControlMigrationRequest) (migrat
 	default:
 	}
 	if e.Kind == 0 {
-		return e, cell.Invalidf("action",
-			"name an "+
-				"action",
-			"is %d", req.GetAction())
+		return e, cell.Invalidf("action", "name an action", "is %d", req.GetAction())
 	}
 	return e, nil
 }

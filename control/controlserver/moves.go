@@ -165,7 +165,8 @@ func openGate(v state.View, target cell.ID) migrate.Gate {
 		return migrate.Gate{Name: gateOpen, Verdict: migrate.Fail, Evidence: fmt.Sprintf(
 			"%s is %s and accepts no tenants", target, c.Phase)}
 	default:
-		return migrate.Gate{Name: gateOpen, Verdict: migrate.Pass, Evidence: fmt.Sprintf("%s is open", target)}
+		return migrate.Gate{Name: gateOpen, Verdict: migrate.Pass, Evidence: fmt.Sprintf(
+			"%s is open", target)}
 	}
 }
 
@@ -272,7 +273,8 @@ func (m *Moves) confirmPolicy(
 	}
 	err := m.leadership.link(to).configure(ctx, policyRef{tenant: r.Tenant})
 	if fieldErr, rejected := errors.AsType[*cell.FieldError](err); rejected {
-		why := fmt.Sprintf("%s%s rejects the tenant's settings: %v", migrate.HeldPolicy, to, fieldErr)
+		why := fmt.Sprintf("%s%s rejects the tenant's settings: %v",
+			migrate.HeldPolicy, to, fieldErr)
 		return migrate.Event{Kind: migrate.EventHold, Attempt: fence.Attempt, Actor: fence.Actor, Why: why}, nil
 	}
 	return fence, err

@@ -32,8 +32,7 @@ func pageAfter(list, token string) (string, error) {
 	if err != nil || !ok || of != list {
 		return "", cell.Invalidf("page_token",
 			"pass the previous page's next_page_token with the other fields unchanged, "+
-				"or none to start",
-			"%.60q is not a page token of this list", token)
+				"or none to start", "%.60q is not a page token of this list", token)
 	}
 	return last, nil
 }

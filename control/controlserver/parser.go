@@ -182,10 +182,8 @@ func (p *parser) member(
 	named, err := of.Named("inherit", inherit...)
 	p.keep(err)
 	if both := named & given; both != 0 && named != of {
-		p.keep(&cell.FieldError{
-			Field: "inherit", Remedy: "override it or inherit it",
-			Problem: "has " + strings.Join(both.Names(), ", ") + ", which the request also sets",
-		})
+		p.keep(cell.Invalidf("inherit", "override it or inherit it",
+			"has %s, which the request also sets", strings.Join(both.Names(), ", ")))
 	}
 	return command.PlanChange{ID: (*tenancy.PlanID)(plan), Inherit: named}
 }

@@ -327,9 +327,11 @@ func (s placementService) downFindings(ctx context.Context, r *leadership, v sta
 		f := placement.Finding{Kind: placement.FindingCellDown, Cell: c.ID}
 		switch {
 		case slices.Contains(down, c.ID):
-			f.Text = fmt.Sprintf("does not answer (tenants affected: %d): %s", c.Tenants, downRemedy(c.ID))
+			f.Text = fmt.Sprintf("does not answer (tenants affected: %d): %s",
+				c.Tenants, downRemedy(c.ID))
 		case c.Phase == placement.PhaseAbandoned && c.Tenants > 0:
-			f.Text = fmt.Sprintf("is abandoned (tenants affected: %d): %s", c.Tenants, abandonedRemedy(c.ID))
+			f.Text = fmt.Sprintf("is abandoned (tenants affected: %d): %s",
+				c.Tenants, abandonedRemedy(c.ID))
 		default:
 			continue
 		}

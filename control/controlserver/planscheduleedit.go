@@ -183,7 +183,8 @@ func (e *planScheduleEdit) checkJob(ctx context.Context, job *pb.JobSpec) error 
 		}
 	}
 	return rejectf(connect.CodeUnavailable, rejection.ReasonNotApplied, "",
-		"no cell responded to validate the schedule's job: nothing was changed; see fairlead cell list")
+		"no cell responded to validate the schedule's job: nothing was changed; "+
+			"see fairlead cell list")
 }
 
 func (e *planScheduleEdit) setPaused(paused bool) error {

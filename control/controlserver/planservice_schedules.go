@@ -39,7 +39,8 @@ func (s planService) CreatePlanSchedule(
 				return e.setSpec(ctx, r.GetSpec())
 			}
 			return rejectf(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "id",
-				"schedule %s already exists with a different spec: update it, or use another id", e.id)
+				"schedule %s already exists with a different spec: update it, or use another id",
+				e.id)
 		})
 	if err != nil {
 		return nil, err

@@ -159,7 +159,8 @@ func (x *recoverer) round(ctx context.Context) (busy bool, err error) {
 	}
 	report.idle = !busy && !complete
 	if !complete {
-		report.err = fmt.Errorf("waiting for the cells %v", slices.Concat(report.waiting, report.unknown))
+		report.err = fmt.Errorf("waiting for the cells %v",
+			slices.Concat(report.waiting, report.unknown))
 	}
 	x.publish(last, report)
 	switch {
@@ -429,7 +430,8 @@ func (x *recoverer) repairAll(
 			return nil
 		}
 		if err := x.repair(ctx, v, tenant, r); err != nil {
-			return fmt.Errorf("repairing the %v lane of tenant %q in %s: %w", r.Class, tenant, r.Cell, err)
+			return fmt.Errorf("repairing the %v lane of tenant %q in %s: %w",
+				r.Class, tenant, r.Cell, err)
 		}
 	}
 	return nil

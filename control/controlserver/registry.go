@@ -261,9 +261,7 @@ func (s registry) Join(ctx context.Context, req *fairleadv1.JoinRequest) (_ *fai
 		return nil, err
 	}
 	if n := len(req.GetHosts()); n > joinHostsMax {
-		return nil, cell.Invalidf("hosts",
-			"give only the addresses that "+
-				"other agents connect to",
+		return nil, cell.Invalidf("hosts", "give only the addresses that other agents connect to",
 			"has %d entries, but the limit is %d", n, joinHostsMax)
 	}
 	t, ok := s.machine.View().JoinToken(token.Hash())

@@ -58,10 +58,8 @@ func (s registry) RenewCertificate(
 	}
 	cert, caKey, err := s.cfg.Reissue(req.GetCertificate(), p, as)
 	if err != nil {
-		return nil, &cell.FieldError{
-			Field: "certificate", Problem: "cannot be renewed (" + err.Error() + ")",
-			Remedy: "create a new one with fairlead tls cert",
-		}
+		return nil, cell.Invalidf("certificate", "create a new one with fairlead tls cert",
+			"cannot be renewed (%s)", err.Error())
 	}
 	return &fairleadv1.RenewCertificateResponse{Certificate: cert, AuthorityKey: caKey}, nil
 }

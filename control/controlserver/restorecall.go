@@ -55,9 +55,7 @@ func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationI
 		return nil, err
 	}
 	if !migrate.IsRestore(id) {
-		return nil, cell.Invalidf("move",
-			"give the value that "+
-				"BeginRestore returned",
+		return nil, cell.Invalidf("move", "give the value that BeginRestore returned",
 			"does not identify a restore")
 	}
 	v := s.machine.View()
@@ -308,8 +306,9 @@ func (x *restoreCall) abandonLost(ctx context.Context) error {
 	survivor := m.Survivor(x.Lost)
 	if len(s.cellsDown(ctx, x.leadership, survivor)) > 0 {
 		return &migrate.RestoreError{
-			Problem: fmt.Sprintf("the tenant's migration needs %s, which does not answer", survivor),
-			Remedy:  downRemedy(survivor),
+			Problem: fmt.Sprintf("the tenant's migration needs %s, which does not answer",
+				survivor),
+			Remedy: downRemedy(survivor),
 		}
 	}
 	return rejectf(connect.CodeUnavailable, reasonMoving, "",

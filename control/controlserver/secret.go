@@ -35,10 +35,9 @@ func ParseSecret(field, s string) (Secret, error) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	// The decoder skips line breaks
 	if !ok || err != nil || len(b) != secretBytes || len(text) != base64.RawURLEncoding.EncodedLen(secretBytes) {
-		return Secret{}, &cell.FieldError{
-			Field: field, Problem: "is not an API key secret", Remedy: "give flk_ followed by 43 " +
-				"characters, as shown when the key was created",
-		}
+		return Secret{}, cell.Invalidf(field,
+			"give flk_ followed by 43 characters, as shown when the key was created",
+			"is not an API key secret")
 	}
 	return Secret{s}, nil
 }

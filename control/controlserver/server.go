@@ -118,7 +118,8 @@ func New(cfg Config, log Log, machine *Machine) (*Server, error) {
 	case cfg.Dialer == nil:
 		return nil, errors.New("controlserver: a dialer is required")
 	case cfg.OnlyCell == "" && cfg.ClusterID == "":
-		return nil, errors.New("controlserver: the cluster's id is required where there are other agents")
+		return nil, errors.New(
+			"controlserver: the cluster's id is required where there are other agents")
 	}
 	s := &Server{cfg: cfg.withDefaults(), log: log, machine: machine}
 	s.topology = topology{server: s, onlyCell: cfg.OnlyCell}
@@ -232,7 +233,8 @@ func (s *Server) needLevel(level int, field string) error {
 		return nil
 	}
 	return cell.Invalidf(field,
-		fmt.Sprintf("run fairlead cluster upgrade --level %d once every agent runs this release", level),
+		fmt.Sprintf("run fairlead cluster upgrade --level %d once every agent runs this release",
+			level),
 		"needs feature level %d, but the cluster is at level %d", level, have)
 }
 

@@ -33,8 +33,8 @@ func (s tenantService) ResumeTenant(
 ) (_ *fairleadv1.ResumeTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	if r.GetAll() && (r.GetClass() != 0 || r.GetOperation() != "") {
-		return nil, &cell.FieldError{Field: "all", Problem: "cannot be combined with a " +
-			"class or an operation", Remedy: "give one or the other"}
+		return nil, cell.Invalidf("all", "give one or the other",
+			"cannot be combined with a class or an operation")
 	}
 	t, changed, err := s.changePauses(ctx, r.GetId(), func(id cell.TenantID) command.Command {
 		return command.ResumeTenant{

@@ -225,9 +225,7 @@ func (r Request) check() error {
 			"is %v, outside %v to %v", r.Lifetime, LifetimeMin, CALifetime))
 	}
 	if len(r.Hosts) > HostsMax {
-		errs = append(errs, cell.Invalidf("hosts",
-			"list only the names that "+
-				"clients connect to",
+		errs = append(errs, cell.Invalidf("hosts", "list only the names that clients connect to",
 			"has %d, but the limit is %d", len(r.Hosts), HostsMax))
 	}
 	for _, h := range r.Hosts {

@@ -89,7 +89,8 @@ func read(path string, secret bool) ([]byte, error) {
 		return nil, &FileError{Path: path, Problem: "cannot be read: " + reason(err), Err: err}
 	}
 	if len(text) > fileBytesMax {
-		return nil, &FileError{Path: path, Problem: fmt.Sprintf("has more than %d bytes", fileBytesMax)}
+		return nil, &FileError{Path: path, Problem: fmt.Sprintf("has more than %d bytes",
+			fileBytesMax)}
 	}
 	return textfile.Decode(text), nil
 }
@@ -115,7 +116,8 @@ func checkMode(path string, f *os.File) error {
 	}
 	if mode := info.Mode().Perm(); mode&forbidden != 0 && runtime.GOOS != "windows" {
 		return &FileError{
-			Path: path, Problem: fmt.Sprintf("is a secret that other users can read (mode %04o)", mode),
+			Path: path, Problem: fmt.Sprintf("is a secret that other users can read (mode %04o)",
+				mode),
 			Remedy: "run chmod 600 on it, and replace its contents if anyone may have seen them",
 		}
 	}

@@ -178,8 +178,8 @@ func (s *Store) Install(certificate, caKey []byte) error {
 	case err != nil:
 		return fmt.Errorf("the renewed certificate: %w", err)
 	case next.id == m.id && !next.leaf.NotAfter.After(m.leaf.NotAfter):
-		return errors.New("the renewed certificate expires no later, because the CA expires: " +
-			"replace the CA")
+		return errors.New(
+			"the renewed certificate expires no later, because the CA expires: replace the CA")
 	}
 	if len(caKey) > 0 {
 		if _, err := ParseCA(m.authority, caKey); err != nil {

@@ -30,8 +30,9 @@ func ParseToken(field, s string) (Token, error) {
 	if !ok || err != nil || len(b) != sha256.Size+tokenSecretBytes ||
 		base64.RawURLEncoding.EncodeToString(b) != text {
 		return Token{},
-			&cell.FieldError{Field: field, Problem: "is not a join token", Remedy: "give flj_ followed by 86 " +
-				"characters, as fairlead cluster token printed it"}
+			cell.Invalidf(field,
+				"give flj_ followed by 86 characters, as fairlead cluster token printed it",
+				"is not a join token")
 	}
 	return Token{text: s, fingerprint: [sha256.Size]byte(b)}, nil
 }

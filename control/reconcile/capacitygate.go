@@ -94,7 +94,8 @@ func CapacityGate(v state.View, snapshot *placement.Snapshot, m *migrate.Record)
 			used := 100 * (float64(max(0, part.beside)) + float64(part.need)*counts) / float64(part.capacity)
 			if used >= worst {
 				worst, alone = used, part.beside <= 0
-				text = fmt.Sprintf("%s would be filled to %.0f %% of its %s, and the limit is %d %%",
+				text = fmt.Sprintf(
+					"%s would be filled to %.0f %% of its %s, and the limit is %d %%",
 					target, used, part.name, percent)
 			}
 		}

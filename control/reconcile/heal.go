@@ -62,14 +62,16 @@ func Heal(v state.View, o Observed, g Group, now cell.Instant, cfg Config) Cure 
 	}
 	voters, responding := h.count(func(m Member) bool { return m.Voter }), g.Responding()
 	if responding <= voters/2 {
-		return Cure{Kind: CureWait, Why: fmt.Sprintf("only %d of %d voters respond", responding, voters)}
+		return Cure{Kind: CureWait, Why: fmt.Sprintf("only %d of %d voters respond",
+			responding, voters)}
 	}
 	if m, ok := h.find(h.displaced); ok {
 		return Cure{CureRemove, m, fmt.Sprintf("%s has lost its log", m.Name)}
 	}
 	short := h.count(func(m Member) bool { return m.Voter && !h.dead(m) }) < g.Wanted
 	if m, ok := h.find(func(m Member) bool { return h.dead(m) && (!m.Voter || !short) }); ok {
-		return Cure{CureRemove, m, fmt.Sprintf("%s has been dead for over %v", m.Name, cfg.ReplaceAfter)}
+		return Cure{CureRemove, m, fmt.Sprintf("%s has been dead for over %v",
+			m.Name, cfg.ReplaceAfter)}
 	}
 	if short {
 		return h.grow()

@@ -40,7 +40,8 @@ func RaftBarred(agent command.Agent, voters []command.Replica) string {
 			return fmt.Sprintf("voter %s has lost its log", voter.Name)
 		case voter.Name != agent.Name && voter.RaftAddress == agent.RaftAddress:
 			// A leader of release 0.6.0 does not check who answers at the address.
-			return fmt.Sprintf("the Raft address %s belongs to voter %s", voter.RaftAddress, voter.Name)
+			return fmt.Sprintf("the Raft address %s belongs to voter %s",
+				voter.RaftAddress, voter.Name)
 		}
 	}
 	return ""

@@ -81,9 +81,7 @@ func (c Config) Validate() error {
 		{"retry_after", c.RetryAfter, time.Second, "each attempt examines every cell"},
 	} {
 		if d.value < d.least || d.value > 365*24*time.Hour {
-			faults = append(faults, cell.Invalidf(d.field,
-				"give a duration in that "+
-					"range: "+d.why,
+			faults = append(faults, cell.Invalidf(d.field, "give a duration in that range: "+d.why,
 				"is %v, outside %v to a year", d.value, d.least))
 		}
 	}

@@ -143,8 +143,7 @@ func (s *State) createJoinToken(c command.CreateJoinToken) Result {
 		}
 	}
 	if live := s.tokens.Len() - len(expired); live >= JoinTokensMax {
-		return full(limitJoinTokens, live, JoinTokensMax,
-			"wait until some have expired")
+		return full(limitJoinTokens, live, JoinTokensMax, "wait until some have expired")
 	}
 	for _, t := range expired {
 		s.tokens.Drop(t)

@@ -259,9 +259,7 @@ func checkConstraints(home Cell, t Tenant, groups uint64) error {
 		}
 	}
 	if bits.Len64(groups) > home.Groups || (groups == 0) != (home.Groups == 0) {
-		return cell.Invalidf("groups",
-			"choose a shuffle shard from "+
-				"the cell's groups",
+		return cell.Invalidf("groups", "choose a shuffle shard from the cell's groups",
 			"is %b, but the cell has %d worker groups", groups, home.Groups)
 	}
 	return nil

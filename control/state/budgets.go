@@ -105,10 +105,9 @@ func (s *State) checkBudgetList(old, list tenancy.BudgetList) error {
 	}
 	for id := range strings.SplitSeq(string(list), ",") {
 		if !s.budgets.Has(id) && (old == "" || !old.Allows(id)) {
-			return &cell.FieldError{
-				Field: "budgets", Problem: "has " + id + ", which is not a budget",
-				Remedy: "check the id with fairlead budget list, or create the budget first",
-			}
+			return cell.Invalidf("budgets",
+				"check the id with fairlead budget list, or create the budget first",
+				"has %s, which is not a budget", id)
 		}
 	}
 	return nil
@@ -154,10 +153,8 @@ func (s *State) divideBudgets(c command.DivideBudgets) Result {
 		}
 		b.Parts = d.Parts
 		if !b.fits() {
-			return Result{Refused: &cell.FieldError{
-				Field: "parts", Problem: "add up to more than " + b.Limit.String(), Remedy: "divide it " +
-					"again",
-			}}
+			return Result{Refused: cell.Invalidf("parts", "divide it again",
+				"add up to more than %s", b.Limit.String())}
 		}
 		rows[i] = b
 	}

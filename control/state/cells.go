@@ -128,8 +128,7 @@ func (s *State) createCell(c command.CreateCell) Result {
 		return Result{Refused: &ExistsError{KindCell, string(c.Cell)}}
 	}
 	if s.cells.Len() >= CellsMax {
-		return full(limitCells, s.cells.Len(), CellsMax,
-			"run a second cluster for more cells")
+		return full(limitCells, s.cells.Len(), CellsMax, "run a second cluster for more cells")
 	}
 	s.cells.Put(row)
 	return Result{Cell: row}
@@ -190,8 +189,7 @@ func (s *State) setCellVoters(c command.SetCellVoters) Result {
 		return Result{Refused: &StaleError{KindCell, string(c.Cell), c.Generation, row.Generation}}
 	case forming && len(c.Voters) != row.Replicas:
 		return Result{Refused: cell.Invalidf("voters",
-			"form the Raft group with all "+
-				"of its replicas",
+			"form the Raft group with all of its replicas",
 			"has %d entries, but the cell has %d replicas", len(c.Voters), row.Replicas)}
 	}
 	if !forming && !slices.EqualFunc(row.Voters, c.Voters, func(a, b command.Replica) bool {

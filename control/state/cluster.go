@@ -59,8 +59,7 @@ func (s *State) setFeatureLevel(c command.SetFeatureLevel) Result {
 		return Result{Refused: &NotFoundError{Kind: KindCluster}}
 	case c.Level < was:
 		return Result{Refused: cell.Invalidf("level",
-			"the level cannot be lowered: "+
-				"restore a snapshot instead",
+			"the level cannot be lowered: restore a snapshot instead",
 			"is %d, below the current level %d", c.Level, was)}
 	}
 	s.head.cluster.FeatureLevel = c.Level

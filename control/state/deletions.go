@@ -118,7 +118,8 @@ func (s *State) checkNotDeleting(id cell.TenantID) error {
 func (s *State) checkDeletionLimit() error {
 	if live := s.deletions.By(byLive).Len(); live >= DeletionsLiveMax {
 		return full(limitDeletions, live, DeletionsLiveMax,
-			"wait until some have finished: fairlead tenant receipt shows what they are waiting for").Refused
+			"wait until some have finished: "+
+				"fairlead tenant receipt shows what they are waiting for").Refused
 	}
 	return nil
 }
@@ -223,8 +224,8 @@ func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
 func (s *State) restoreDeletion(d Deletion) error {
 	live := d.Finished == 0
 	if d.Tenant == "" || s.deletions.Has(string(d.Tenant)) || live && s.tenants.Has(string(d.Tenant)) {
-		return badSnapshot("the deletion of %q appears twice, has no tenant id, or its tenant "+
-			"lives", d.Tenant)
+		return badSnapshot(
+			"the deletion of %q appears twice, has no tenant id, or its tenant lives", d.Tenant)
 	}
 	s.deletions.Put(d)
 	return nil

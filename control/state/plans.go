@@ -113,7 +113,8 @@ func (s *State) enrollOrganization(
 func (s *State) setPlan(spec command.PlanSpec) error {
 	p, ok := s.View().Plan(spec.ID)
 	if !ok && s.plans.Len() >= PlansMax {
-		return full("plans_max", s.plans.Len(), PlansMax, "use overrides for individual tenants").Refused
+		return full("plans_max",
+			s.plans.Len(), PlansMax, "use overrides for individual tenants").Refused
 	}
 	if err := s.checkBudgetList(p.Policy.Budgets, spec.Policy.Budgets); err != nil {
 		return err

@@ -190,7 +190,8 @@ func (s *State) restoreAssignment(a Assignment) error {
 	tenant, home := s.tenants.Ref(string(a.Lane.Tenant)), s.cells.Ref(string(a.Cell))
 	if tenant == nil || home == nil || !a.Lane.Class.Valid() ||
 		s.homes(tenant.id)[a.Lane.Class.Index()] != "" {
-		return badSnapshot("the lane %v is assigned twice or is none, or its cell %q is missing", a.Lane, a.Cell)
+		return badSnapshot("the lane %v is assigned twice or is none, or its cell %q is missing",
+			a.Lane, a.Cell)
 	}
 	a.Cell = home.ID // the rows share the strings of ids
 	s.putAssignments(tenant.id, a)
@@ -227,8 +228,8 @@ func (s *State) restoreToken(t storedToken) error {
 func (s *State) restoreDecision(d decision) error {
 	tenant := s.tenants.Ref(string(d.tenant))
 	if tenant == nil || s.decisions.Has(string(d.tenant)) || d.text == "" {
-		return badSnapshot("the decision on tenant %q appears twice or empty, or the tenant "+
-			"is missing", d.tenant)
+		return badSnapshot(
+			"the decision on tenant %q appears twice or empty, or the tenant is missing", d.tenant)
 	}
 	d.tenant = tenant.id
 	s.putDecision(d)
@@ -242,7 +243,8 @@ func (s *State) restoreMigration(m Migration) error {
 	v := s.View()
 	_, twice := v.Migration(m.ID)
 	if _, known := v.Tenant(m.Tenant); m.ID == "" || m.Number == 0 || twice || !known {
-		return badSnapshot("migration %q appears twice, or has no id, or its tenant is missing", m.ID)
+		return badSnapshot("migration %q appears twice, or has no id, or its tenant is missing",
+			m.ID)
 	}
 	if _, same := v.migrations.By(byAge).Get(newest(m.Number)); same {
 		return badSnapshot("migration %q was declared with another", m.ID)
@@ -275,7 +277,8 @@ func (s *State) restoreLive(m Migration) error {
 	}
 	if latest, ok := v.MigrationOf(m.Tenant); ok && (!latest.Done() || latest.Number > m.Number) ||
 		m.EndNumber != 0 {
-		return badSnapshot("migration %q is not the latest of its tenant, or has ended and not", m.ID)
+		return badSnapshot("migration %q is not the latest of its tenant, or has ended and not",
+			m.ID)
 	}
 	return nil
 }
@@ -291,7 +294,8 @@ func (s *State) restoreAudit(r AuditRecord) error {
 func (s *State) restoreProfile(p profile) error {
 	tenant := s.tenants.Ref(string(p.tenant))
 	if tenant == nil || s.profiles.Has(string(p.tenant)) {
-		return badSnapshot("the profile of tenant %q appears twice, or the tenant is missing", p.tenant)
+		return badSnapshot("the profile of tenant %q appears twice, or the tenant is missing",
+			p.tenant)
 	}
 	s.profiles.Put(packedProfile{tenant.id, s.pack(p.Profile)})
 	return nil

@@ -219,8 +219,8 @@ func (e *ExistsError) Error() string {
 	case KindSecret:
 		return "the secret belongs to another API key: generate a new one"
 	case KindCluster:
-		return fmt.Sprintf("this is already cluster %s: start another cluster's agents on empty "+
-			"directories", e.ID)
+		return fmt.Sprintf(
+			"this is already cluster %s: start another cluster's agents on empty directories", e.ID)
 	case KindOrganization, KindTenant, KindKey, KindCell, KindAssignment, KindAgent, KindJoinToken,
 		KindMigration, KindPlan, KindDeletion, KindBudget, KindHold:
 	}
@@ -247,8 +247,8 @@ func (e *NotFoundError) Error() string {
 type LastAdminError struct{ Key command.KeyID }
 
 func (e *LastAdminError) Error() string {
-	return fmt.Sprintf("API key %s is the last valid key with the admin scope: create another "+
-		"first", e.Key)
+	return fmt.Sprintf(
+		"API key %s is the last valid key with the admin scope: create another first", e.Key)
 }
 
 // Pass skips the entry at index, which holds an ignorable command from a later release.

@@ -64,7 +64,8 @@ func (r *reader) record() (num int, body []byte, err error) {
 		return 0, nil, r.short(size)
 	}
 	if length > recordBytesMax {
-		return 0, nil, badSnapshot("a record has %d bytes, but the limit is %d", length, recordBytesMax)
+		return 0, nil, badSnapshot("a record has %d bytes, but the limit is %d",
+			length, recordBytesMax)
 	}
 	head, all := tag+size, tag+size+int(length)
 	if err := r.fill(all); err != nil {

@@ -75,7 +75,8 @@ func notFound(id string, gaps []*pb.SearchGap) error {
 	}
 	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: rejection.ReasonOutcomeUnknown,
-		Message: fmt.Sprintf("the bulk operation %s was not found, but %.200s did not answer in full: try again",
+		Message: fmt.Sprintf(
+			"the bulk operation %s was not found, but %.200s did not answer in full: try again",
 			id, strings.Join(slices.Compact(cells), ", ")),
 	})
 }

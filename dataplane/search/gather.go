@@ -250,6 +250,5 @@ func invalid(err error) error {
 
 func badToken() error {
 	return invalid(cell.Invalidf("page_token",
-		"pass next_page_token unchanged, or start without one",
-		"does not belong to this call"))
+		"pass next_page_token unchanged, or start without one", "does not belong to this call"))
 }

@@ -79,7 +79,8 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 			display.Number(p.Count), whose), display.Command("usage", s.Tenant)
 	case EvictedFailures:
 		return fmt.Sprintf("%s of %s %s evicted early and cannot be retried.",
-				display.Count(p.Count, "failed job", "failed jobs"), whose, verb(p.Count, "was", "were")),
+				display.Count(p.Count, "failed job", "failed jobs"), whose,
+				verb(p.Count, "was", "were")),
 			display.Command("tenant get", s.Tenant)
 	case ExhaustedBudget:
 		return fmt.Sprintf("Budget %s is exhausted; %s waiting for it, and SLOs are missed.", p.Name,

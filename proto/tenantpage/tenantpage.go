@@ -61,8 +61,7 @@ func Select(q *pb.TenantQuery) (*Selection, error) {
 			"is %.40q, which is not an order", s.order)
 	case err != nil, s.after != "" && !strings.HasPrefix(string(after), s.order):
 		return nil, cell.Invalidf("tenants.page_token",
-			"pass the previous page's next_page_token, or none",
-			"does not belong to this list")
+			"pass the previous page's next_page_token, or none", "does not belong to this list")
 	case len(q.GetIds()) > admit.PageMax:
 		return nil, cell.Invalidf("tenants.ids", "ask for fewer tenants at a time",
 			"has more than %d entries", admit.PageMax)

@@ -27,8 +27,7 @@ func ParseClass(field string, c fairleadv1.Class) (cell.Class, error) {
 	case fairleadv1.Class_CLASS_BATCH:
 		return cell.ClassBatch, nil
 	default:
-		return 0, cell.Invalidf(field, "use interactive or batch",
-			"is %d, which is not a class", c)
+		return 0, cell.Invalidf(field, "use interactive or batch", "is %d, which is not a class", c)
 	}
 }
 

@@ -112,8 +112,7 @@ func DecodeEpochs(value string) ([2]cell.Epoch, error) {
 	batch, badSecond := strconv.ParseUint(second, 10, 64)
 	if cmp.Or(badFirst, badSecond) != nil {
 		return [2]cell.Epoch{}, cell.Invalidf(HeaderEpochs,
-			"give the epochs of the interactive and batch lanes, or none",
-			"is %.40q", value)
+			"give the epochs of the interactive and batch lanes, or none", "is %.40q", value)
 	}
 	return [2]cell.Epoch{cell.Epoch(interactive), cell.Epoch(batch)}, nil
 }

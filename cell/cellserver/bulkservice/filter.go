@@ -180,8 +180,7 @@ func filterOf(req filterMessage) (filter, error) {
 		own := engine.JobState(st)
 		// Converting back detects a value that overflowed.
 		if !own.Valid() || convert.StateTo(own) != st {
-			return f, cell.Invalidf(fmt.Sprintf("states[%d]", i),
-				"use a valid job state",
+			return f, cell.Invalidf(fmt.Sprintf("states[%d]", i), "use a valid job state",
 				"is %d, which is not a job state", st)
 		}
 		if !slices.Contains(f.states, own) {
@@ -200,8 +199,7 @@ func filterOf(req filterMessage) (filter, error) {
 		}
 	}
 	if n := len(req.GetLabels()); n > labelsMax {
-		return f, cell.Invalidf("labels",
-			"no job has more than that: remove some",
+		return f, cell.Invalidf("labels", "no job has more than that: remove some",
 			"has %d, but the limit is %d", n, labelsMax)
 	}
 	for name, value := range req.GetLabels() {
@@ -254,10 +252,8 @@ func filterPeriod(field string, after, before *timestamppb.Timestamp) (period, e
 	from, badFrom := wire.ParseTime(field+"_after", after)
 	to, badTo := wire.ParseTime(field+"_before", before)
 	if to != 0 && from >= to {
-		return period{}, &cell.FieldError{
-			Field: field + "_before", Problem: "is not later than " + field + "_after",
-			Remedy: "give a later time",
-		}
+		return period{}, cell.Invalidf(field+"_before", "give a later time",
+			"is not later than %s_after", field)
 	}
 	return period{from, to}, cmp.Or(badFrom, badTo)
 }

@@ -125,9 +125,8 @@ func filterFor(action leader.Action, m *pb.JobFilter) (filter, error) {
 	may, usual := statesFor(action)
 	for _, st := range f.states {
 		if !slices.Contains(may, st) {
-			return f, &cell.FieldError{Field: "filter.states", Problem: "has " + st.String() +
-				", which does not allow this " +
-				"change", Remedy: "leave it out"}
+			return f, cell.Invalidf("filter.states", "leave it out",
+				"has %s, which does not allow this change", st.String())
 		}
 	}
 	if len(f.states) == 0 {

@@ -80,7 +80,7 @@ func (w *scan) read(ctx context.Context, req *pb.ScanCellRequest, resp *pb.ScanC
 	case pb.ScanKind_SCAN_KIND_BULKS:
 		resp.Bulks, err = w.bulks(ctx, req.GetBulkId(), limit)
 	default:
-		err = &cell.FieldError{Field: "kind", Problem: "is missing or unknown", Remedy: "use a ScanKind"}
+		err = cell.Invalidf("kind", "use a ScanKind", "is missing or unknown")
 	}
 	return err
 }

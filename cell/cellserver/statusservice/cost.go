@@ -59,8 +59,7 @@ func (s *Service) costReport(
 		return nil, err
 	}
 	if req.GetByPlan() && req.GetByOrganization() {
-		return nil, cell.Invalidf("by_plan", "set only one",
-			"is set together with by_organization")
+		return nil, cell.Invalidf("by_plan", "set only one", "is set together with by_organization")
 	}
 	coverage := &fairleadv1.CostCoverage{Cell: s.cfg.Cell}
 	resp := &fairleadv1.GetCostReportResponse{
@@ -123,10 +122,8 @@ func costPeriod(
 	to = min(cmp.Or(to, now), now)
 	from = cmp.Or(from, to.Add(-costPeriodDefault))
 	if from >= to {
-		return 0, 0, &cell.FieldError{
-			Field: "from", Problem: "is not before the period's end, " + to.Time().Format(time.RFC3339),
-			Remedy: "give an earlier time",
-		}
+		return 0, 0, cell.Invalidf("from", "give an earlier time",
+			"is not before the period's end, %s", to.Time().Format(time.RFC3339))
 	}
 	const hour = cell.Instant(time.Hour)
 	return from / hour * hour, min((to+hour-1)/hour*hour, now), nil
@@ -135,8 +132,7 @@ func costPeriod(
 func costRuleOf(r fairleadv1.CostRule) (costing.Rule, error) {
 	if r < 0 || r > fairleadv1.CostRule_COST_RULE_EQUAL {
 		return 0, cell.Invalidf("rule",
-			"use COST_RULE_USAGE, COST_RULE_RESERVATION or COST_RULE_EQUAL",
-			"%d is not a rule", r)
+			"use COST_RULE_USAGE, COST_RULE_RESERVATION or COST_RULE_EQUAL", "%d is not a rule", r)
 	}
 	return costing.Rule(max(0, r-1)), nil
 }

@@ -174,8 +174,7 @@ func searchOf(req *pb.ListObjectivesRequest) (search *measure.Search, err error)
 		text, err := base64.RawURLEncoding.DecodeString(token)
 		if err != nil || json.Unmarshal(text, &search.After) != nil {
 			return nil, cell.Invalidf("page_token",
-				"pass the previous page's next_page_token, or none",
-				"does not belong to this list")
+				"pass the previous page's next_page_token, or none", "does not belong to this list")
 		}
 	}
 	return search, nil

@@ -46,8 +46,7 @@ func (h Status) GetStatus(
 	lanes := cmp.Or(int(req.GetLanesMax()), lanesDefault)
 	if lanes < 0 || lanes > admit.PageMax {
 		return nil, s.server.Fail(ctx,
-			&cell.FieldError{Field: "lanes_max", Problem: "is outside 0 to 500", Remedy: "use a value in that " +
-				"range"})
+			cell.Invalidf("lanes_max", "use a value in that range", "is outside 0 to 500"))
 	}
 	n := census{lanesMax: lanes, now: s.replica.Now(), jobs: &fairleadv1.JobCounts{}}
 	if err := s.replica.Scan(ctx, n.step); err != nil {

@@ -183,7 +183,8 @@ func (r *Reader) syntax(err error, text []byte) {
 			remedy = fmt.Sprintf("line %d has a no-break space: use a normal space", i+1)
 		case bytes.Contains(l, []byte(": @")) || bytes.Contains(l, []byte(": */")) ||
 			bytes.Contains(l, []byte(": * ")):
-			remedy = fmt.Sprintf("line %d has a value that begins with * or @: put it in quotes", i+1)
+			remedy = fmt.Sprintf("line %d has a value that begins with * or @: put it in quotes",
+				i+1)
 		case bytes.HasPrefix(l, []byte("```")):
 			remedy = "remove the lines with ```"
 		}

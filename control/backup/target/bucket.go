@@ -64,7 +64,8 @@ func newBucket(
 	client.SetS3EnableDualstack(strings.Contains(server.Host, ".dualstack."))
 	b := &bucket{client: client, name: name, prefix: prefix}
 	if getenv(envKeyID) == "" || getenv(envSecret) == "" {
-		b.unusable = fmt.Errorf("bucket %s needs credentials: set %s and %s", name, envKeyID, envSecret)
+		b.unusable = fmt.Errorf("bucket %s needs credentials: set %s and %s",
+			name, envKeyID, envSecret)
 	}
 	return b, nil
 }

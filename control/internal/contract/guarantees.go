@@ -143,7 +143,8 @@ func (f *Facts) notEnforced() (said []string) {
 		if c != nil && own > 0 && f.Setup.CostUnit == "" && all > cell.Rate(c.Slots)*cell.Unit {
 			said = append(said, fmt.Sprintf(
 				"Your cell currently has fewer %v slots than are reserved in it. When all "+
-					"customers need their reservations, you get less than yours.", cell.Classes()[i]))
+					"customers need their reservations, you get less than yours.",
+				cell.Classes()[i]))
 		}
 	}
 	var observed []string

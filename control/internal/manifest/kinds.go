@@ -224,10 +224,8 @@ func readCell(in *input) (fields, func(*command.Declare)) {
 	}
 	for _, name := range []string{"kind", "replicas"} {
 		if in.err == nil && f[name] != in.before[name] {
-			in.note(&cell.FieldError{
-				Field: name, Problem: "cannot change from " + in.before[name] + " to " + f[name],
-				Remedy: "create another cell, and evacuate this one",
-			})
+			in.note(cell.Invalidf(name, "create another cell, and evacuate this one",
+				"cannot change from %s to %s", in.before[name], f[name]))
 		}
 	}
 	return f, func(d *command.Declare) {

@@ -17,8 +17,7 @@ func (q *quoter) losses(target *candidateCell) (problems []string) {
 		return []string{fmt.Sprintf("%s is the only cell", target.ID)}
 	case q.tenant.Rules.Cell != "" || target.Kind == placement.KindDedicated:
 		problems = append(problems, fmt.Sprintf(
-			"%s is pinned to %s and is unavailable whenever that cell is",
-			q.tenant.ID, target.ID))
+			"%s is pinned to %s and is unavailable whenever that cell is", q.tenant.ID, target.ID))
 	}
 	tenants := append(slices.Clone(q.others), q.tenant)
 	tenants[len(q.others)].Home = target.ID
@@ -35,7 +34,8 @@ func (q *quoter) losses(target *candidateCell) (problems []string) {
 			if !said[f.Lost] {
 				said[f.Lost] = true
 				problems = append(problems,
-					fmt.Sprintf("without %s, no cell could take the %s of %s", f.Lost, what, f.Tenant))
+					fmt.Sprintf("without %s, no cell could take the %s of %s",
+						f.Lost, what, f.Tenant))
 			}
 		}
 	}

@@ -65,9 +65,7 @@ func ParsePageToken(text string) (uint64, error) {
 	seq, n := binary.Uvarint(b)
 	if err != nil || n != len(b) || seq == 0 {
 		return 0, cell.Invalidf("page_token",
-			"pass next_page_token "+
-				"unchanged, or start without one",
-			"does not belong to this list")
+			"pass next_page_token unchanged, or start without one", "does not belong to this list")
 	}
 	return seq, nil
 }

@@ -164,9 +164,7 @@ func awaitsBackup(v state.View, id cell.ID) bool {
 }
 
 // saveLog saves a cell, or the control plane if id is empty.
-func (x *run) saveLog(
-	ctx context.Context, name string, id cell.ID,
-) (*pb.BackupFile, error) {
+func (x *run) saveLog(ctx context.Context, name string, id cell.ID) (*pb.BackupFile, error) {
 	var info consensus.SavedInfo
 	f, err := x.put(ctx, name, func(w *fileWriter) (err error) {
 		if err = x.scheduler.source.SaveLog(ctx, id, w); err == nil {

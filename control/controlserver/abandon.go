@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -21,8 +21,8 @@ import (
 const lostTenantsShown = 500
 
 func (s *Server) abandon(
-	ctx context.Context, req *fairleadv1.AbandonCellRequest,
-) (*fairleadv1.AbandonCellResponse, error) {
+	ctx context.Context, req *pb.AbandonCellRequest,
+) (*pb.AbandonCellResponse, error) {
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func (s *Server) abandon(
 	}
 	view := s.machine.View()
 	c := command.AbandonCell{Cell: lost.ID, KeepTenants: req.GetKeepTenants()}
-	resp := &fairleadv1.AbandonCellResponse{Migrations: s.migrationOutcomes(ctx, r, view, lost.ID)}
+	resp := &pb.AbandonCellResponse{Migrations: s.migrationOutcomes(ctx, r, view, lost.ID)}
 	for _, m := range resp.GetMigrations() {
 		if m.GetOutcome() == string(migrate.OutcomeCopy) &&
 			slices.Contains(req.GetDiscardCopies(), m.GetTenant()) &&
@@ -59,7 +59,7 @@ func (s *Server) abandon(
 
 // mayAbandon rejects the request unless there is evidence that the cell cannot serve.
 func (s *Server) mayAbandon(
-	ctx context.Context, r *leadership, c state.Cell, req *fairleadv1.AbandonCellRequest,
+	ctx context.Context, r *leadership, c state.Cell, req *pb.AbandonCellRequest,
 ) error {
 	if err := s.topology.requireCluster(errOneCell); err != nil {
 		return err
@@ -103,17 +103,17 @@ func ownsBoth(v state.View, id cell.ID, tenant cell.TenantID) bool {
 // surviving cell which copies it has.
 func (s *Server) migrationOutcomes(
 	ctx context.Context, r *leadership, v state.View, lost cell.ID,
-) []*fairleadv1.AbandonedMigration {
+) []*pb.AbandonedMigration {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	var all []*fairleadv1.AbandonedMigration
+	var all []*pb.AbandonedMigration
 	var asking sync.WaitGroup
 	for m := range v.LiveMigrations() {
 		if !m.Names(lost) {
 			continue
 		}
 		survivor := m.Survivor(lost)
-		out := &fairleadv1.AbandonedMigration{
+		out := &pb.AbandonedMigration{
 			Id: string(m.ID), Tenant: string(m.Tenant), Survivor: string(survivor),
 		}
 		all = append(all, out)
@@ -121,7 +121,7 @@ func (s *Server) migrationOutcomes(
 			var seen migrate.CellSeen
 			if m.State >= migrate.Seeding && m.Lost == "" && s.cfg.Seen != nil {
 				lanes, err := s.cfg.Dialer.Lanes(survivor, r.agentsOf(survivor)).
-					GetLanes(ctx, &fairleadv1.GetLanesRequest{Tenant: string(m.Tenant)})
+					GetLanes(ctx, &pb.GetLanesRequest{Tenant: string(m.Tenant)})
 				if err == nil {
 					seen = s.cfg.Seen(lanes)
 				}
@@ -139,7 +139,7 @@ func (s *Server) migrationOutcomes(
 
 // describeLoss adds the lost tenants and the pending deletions to a response that already lists its
 // migrations.
-func describeLoss(v state.View, lost cell.ID, resp *fairleadv1.AbandonCellResponse) {
+func describeLoss(v state.View, lost cell.ID, resp *pb.AbandonCellResponse) {
 	saved := make(map[cell.TenantID]bool)
 	for _, m := range resp.GetMigrations() {
 		saved[cell.TenantID(m.GetTenant())] = m.GetOutcome() != string(migrate.OutcomeLost)
@@ -202,7 +202,7 @@ func (s *Server) abortRestores(ctx context.Context, r *leadership, lost cell.ID)
 			continue
 		}
 		var known []string
-		err := r.link(id).client.measure(ctx, func(_ cell.Instant, use *fairleadv1.TenantUse) {
+		err := r.link(id).client.measure(ctx, func(_ cell.Instant, use *pb.TenantUse) {
 			if _, ok := slices.BinarySearch(waiting, cell.TenantID(use.GetTenant())); ok {
 				known = append(known, use.GetTenant())
 			}
@@ -211,7 +211,7 @@ func (s *Server) abortRestores(ctx context.Context, r *leadership, lost cell.ID)
 			return cellError(id, err)
 		}
 		for _, tenant := range known {
-			req := &fairleadv1.AbortRestoreRequest{Tenant: tenant, Cell: string(id)}
+			req := &pb.AbortRestoreRequest{Tenant: tenant, Cell: string(id)}
 			if _, err := s.abortRestore(ctx, req); err != nil {
 				return err
 			}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -22,8 +22,8 @@ func (s *Server) Audit() fairleadv1connect.AuditServiceHandler { return auditSer
 
 // ListAudit implements AuditService.
 func (a auditService) ListAudit(
-	ctx context.Context, req *fairleadv1.ListAuditRequest,
-) (_ *fairleadv1.ListAuditResponse, err error) {
+	ctx context.Context, req *pb.ListAuditRequest,
+) (_ *pb.ListAuditResponse, err error) {
 	defer a.convertError(ctx, &err)
 	if _, err := a.leading(); err != nil {
 		return nil, err
@@ -56,12 +56,12 @@ func (a auditService) ListAudit(
 			slices.Values(older)(yield)
 		}
 	}
-	m := &fairleadv1.ListAuditResponse{
+	m := &pb.ListAuditResponse{
 		FirstSequence: bounds.First, LastSequence: bounds.Last, HashBeforeFirst: bounds.Before[:],
 	}
 	m.Records, m.NextPageToken = page(listAudit, size, records, func(r state.RetainedRecord) string {
 		return strconv.FormatUint(r.Sequence, 10)
-	}, func(r state.RetainedRecord) *fairleadv1.AuditRecord {
+	}, func(r state.RetainedRecord) *pb.AuditRecord {
 		record := auditMessage(r.AuditRecord)
 		if r.Sequence < bounds.First {
 			record.PreviousHash = r.Previous[:]
@@ -74,8 +74,8 @@ func (a auditService) ListAudit(
 	return m, a.verify(ctx)
 }
 
-func auditMessage(r state.AuditRecord) *fairleadv1.AuditRecord {
-	return &fairleadv1.AuditRecord{
+func auditMessage(r state.AuditRecord) *pb.AuditRecord {
+	return &pb.AuditRecord{
 		Sequence: r.Sequence, Time: wire.Time(r.Time), Actor: r.Actor, Action: r.Action,
 		Subject: r.Subject, Detail: r.Detail, Hash: r.Hash[:],
 		Index: r.Index,

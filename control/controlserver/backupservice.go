@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -64,8 +64,8 @@ func (h backupService) scheduler() (*backup.Scheduler, error) {
 
 // CreateBackup implements BackupService.
 func (h backupService) CreateBackup(
-	ctx context.Context, req *fairleadv1.CreateBackupRequest,
-	stream *connect.ServerStream[fairleadv1.CreateBackupResponse],
+	ctx context.Context, req *pb.CreateBackupRequest,
+	stream *connect.ServerStream[pb.CreateBackupResponse],
 ) error {
 	r, err := h.server.leading()
 	if err != nil {
@@ -80,7 +80,7 @@ func (h backupService) CreateBackup(
 	}
 	var sent time.Time
 	b, err := take(ctx, func(id, name string, offset int64, data []byte) error {
-		m := &fairleadv1.CreateBackupResponse{Id: id, File: name, Offset: offset}
+		m := &pb.CreateBackupResponse{Id: id, File: name, Offset: offset}
 		if req.GetDownload() {
 			m.Data = data
 		} else if time.Since(sent) < backupProgressEvery {
@@ -92,13 +92,13 @@ func (h backupService) CreateBackup(
 	if err != nil {
 		return h.fail(ctx, err)
 	}
-	return stream.Send(&fairleadv1.CreateBackupResponse{Id: b.GetId(), Backup: b})
+	return stream.Send(&pb.CreateBackupResponse{Id: b.GetId(), Backup: b})
 }
 
 // ListBackups implements BackupService.
 func (h backupService) ListBackups(
-	ctx context.Context, _ *fairleadv1.ListBackupsRequest,
-) (*fairleadv1.ListBackupsResponse, error) {
+	ctx context.Context, _ *pb.ListBackupsRequest,
+) (*pb.ListBackupsResponse, error) {
 	x, err := h.scheduler()
 	if err != nil {
 		return nil, h.fail(ctx, err)
@@ -107,13 +107,13 @@ func (h backupService) ListBackups(
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	return &fairleadv1.ListBackupsResponse{Backups: all}, nil
+	return &pb.ListBackupsResponse{Backups: all}, nil
 }
 
 // ReadBackup implements BackupService.
 func (h backupService) ReadBackup(
-	ctx context.Context, req *fairleadv1.ReadBackupRequest,
-	stream *connect.ServerStream[fairleadv1.ReadBackupResponse],
+	ctx context.Context, req *pb.ReadBackupRequest,
+	stream *connect.ServerStream[pb.ReadBackupResponse],
 ) error {
 	_, err := h.scheduler()
 	if err = cmp.Or(backup.CheckName(req.GetId(), req.GetFile()), err); err != nil {
@@ -134,7 +134,7 @@ func (h backupService) ReadBackup(
 		return h.fail(ctx, err)
 	}
 	w := &chunkWriter{send: func(data []byte) error {
-		return stream.Send(&fairleadv1.ReadBackupResponse{Data: data})
+		return stream.Send(&pb.ReadBackupResponse{Data: data})
 	}}
 	_, err = io.Copy(w, r)
 	return h.fail(ctx, errors.Join(err, w.flush(), r.Close()))
@@ -142,18 +142,18 @@ func (h backupService) ReadBackup(
 
 // GetBackupStatus implements BackupService.
 func (h backupService) GetBackupStatus(
-	ctx context.Context, _ *fairleadv1.GetBackupStatusRequest,
-) (*fairleadv1.GetBackupStatusResponse, error) {
+	ctx context.Context, _ *pb.GetBackupStatusRequest,
+) (*pb.GetBackupStatusResponse, error) {
 	status := h.server.BackupStatus()
 	if _, err := h.server.leading(); err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	return cmp.Or(status, &fairleadv1.GetBackupStatusResponse{}), nil
+	return cmp.Or(status, &pb.GetBackupStatusResponse{}), nil
 }
 
 // BackupStatus returns the status of scheduled backups. It returns nil if this replica does not
 // lead or no target is configured. It does not block.
-func (s *Server) BackupStatus() *fairleadv1.GetBackupStatusResponse {
+func (s *Server) BackupStatus() *pb.GetBackupStatusResponse {
 	r := s.leadership.Load()
 	if r == nil || s.cfg.Backup.Store == nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -48,7 +48,7 @@ type cellClient struct {
 	term uint64
 }
 
-func (c cellClient) send(ctx context.Context, r *fairleadv1.ConfigureRequest) error {
+func (c cellClient) send(ctx context.Context, r *pb.ConfigureRequest) error {
 	r.Term, r.Sequence = c.term, c.server.configures.Add(1)
 	_, err := c.tenancy().Configure(ctx, r)
 	return err
@@ -64,27 +64,27 @@ func (c cellClient) tenancy() fairleadv1connect.TenancyServiceClient {
 func (c cellClient) configure(
 	ctx context.Context, organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy,
 ) error {
-	r := &fairleadv1.ConfigureRequest{}
+	r := &pb.ConfigureRequest{}
 	r.Organizations = wire.Each(organizations, organizationPolicyMessage)
 	r.Tenants = wire.Each(tenants, wire.PolicyMessage)
 	return c.server.topology.policyError(c.send(ctx, r))
 }
 
 func (c cellClient) drain(ctx context.Context, draining bool) error {
-	return c.send(ctx, &fairleadv1.ConfigureRequest{Draining: &draining})
+	return c.send(ctx, &pb.ConfigureRequest{Draining: &draining})
 }
 
 // explainTenant returns the tenant's status in the cell, without its policy or its organization's.
 func (c cellClient) explainTenant(
 	ctx context.Context, tenant cell.TenantID,
-) (*fairleadv1.ExplainTenantResponse, error) {
-	a, err := c.tenancy().ExplainTenancy(ctx, &fairleadv1.ExplainTenancyRequest{Tenant: string(tenant)})
+) (*pb.ExplainTenantResponse, error) {
+	a, err := c.tenancy().ExplainTenancy(ctx, &pb.ExplainTenancyRequest{Tenant: string(tenant)})
 	if err != nil {
 		return nil, err
 	}
-	x := &fairleadv1.ExplainTenantResponse{}
+	x := &pb.ExplainTenantResponse{}
 	if err := proto.Unmarshal(a.GetExplanation(), x); err != nil {
-		return nil, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+		return nil, rejection.New(connect.CodeUnavailable, &pb.Rejection{
 			Reason: reasonCellBehind, Message: "the control plane cannot read the cell's " +
 				"response: run the same release on both",
 		})
@@ -92,11 +92,11 @@ func (c cellClient) explainTenant(
 	return x, nil
 }
 
-func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *fairleadv1.TenantUse)) error {
+func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *pb.TenantUse)) error {
 	after, client := "", c.tenancy()
 	for {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
-		page, err := client.MeasureDemand(call, &fairleadv1.MeasureDemandRequest{
+		page, err := client.MeasureDemand(call, &pb.MeasureDemandRequest{
 			PageSize: measurePage, After: after,
 		})
 		cancel()
@@ -117,8 +117,8 @@ func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *fairle
 	}
 }
 
-func organizationPolicyMessage(p tenancy.OrganizationPolicy) *fairleadv1.OrganizationPromise {
-	m := &fairleadv1.OrganizationPromise{
+func organizationPolicyMessage(p tenancy.OrganizationPolicy) *pb.OrganizationPromise {
+	m := &pb.OrganizationPromise{
 		Organization: string(p.Organization), Weight: int64(p.Weight),
 		ReservationInteractive: int64(p.Reservation[0]),
 		ReservationBatch:       int64(p.Reservation[1]), Limit: int64(p.Limit), Epoch: uint64(p.Epoch),
@@ -130,8 +130,8 @@ func organizationPolicyMessage(p tenancy.OrganizationPolicy) *fairleadv1.Organiz
 }
 
 func (c cellClient) checkFirstWork(
-	ctx context.Context, p tenancy.TenantPolicy, work *fairleadv1.FirstWork,
-) (*fairleadv1.CheckFirstWorkResponse, error) {
+	ctx context.Context, p tenancy.TenantPolicy, work *pb.FirstWork,
+) (*pb.CheckFirstWorkResponse, error) {
 	return c.tenancy().CheckFirstWork(ctx,
-		&fairleadv1.CheckFirstWorkRequest{Tenant: wire.PolicyMessage(p), Work: work})
+		&pb.CheckFirstWorkRequest{Tenant: wire.PolicyMessage(p), Work: work})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/control/internal/sleep"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -27,7 +27,7 @@ func (s *Server) answers(ctx context.Context, r *leadership, id cell.ID) bool {
 	defer cancel()
 	for {
 		client := s.cfg.Dialer.Tenancy(id, r.agentsOf(id))
-		if _, err := client.MeasureDemand(ctx, &fairleadv1.MeasureDemandRequest{PageSize: 1}); err == nil {
+		if _, err := client.MeasureDemand(ctx, &pb.MeasureDemandRequest{PageSize: 1}); err == nil {
 			return true
 		}
 		if sleep.For(ctx, probeRetry) != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -26,8 +26,8 @@ func (s *Server) CellService() fairleadv1connect.CellServiceHandler { return cel
 // CreateCell implements CellService. The cell is forming until enough of its agents have
 // registered.
 func (s cellService) CreateCell(
-	ctx context.Context, req *fairleadv1.CreateCellRequest,
-) (_ *fairleadv1.CreateCellResponse, err error) {
+	ctx context.Context, req *pb.CreateCellRequest,
+) (_ *pb.CreateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	var standbys command.AssignStandbys
 	m, err := s.changeCell(ctx, func(ctx context.Context) (command.Command, error) {
@@ -50,13 +50,13 @@ func (s cellService) CreateCell(
 	if err == nil && req.GetFromStandby() {
 		_, err = s.propose(context.WithoutCancel(ctx), standbys)
 	}
-	return &fairleadv1.CreateCellResponse{Cell: m}, err
+	return &pb.CreateCellResponse{Cell: m}, err
 }
 
 // UpdateCell implements CellService.
 func (s cellService) UpdateCell(
-	ctx context.Context, req *fairleadv1.UpdateCellRequest,
-) (_ *fairleadv1.UpdateCellResponse, err error) {
+	ctx context.Context, req *pb.UpdateCellRequest,
+) (_ *pb.UpdateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	m, err := s.changeCell(ctx, func(context.Context) (command.Command, error) {
 		update := command.UpdateCell{Cell: cell.ID(req.GetName()), Time: s.instant()}
@@ -78,13 +78,13 @@ func (s cellService) UpdateCell(
 		}
 		return update, nil
 	})
-	return &fairleadv1.UpdateCellResponse{Cell: m}, err
+	return &pb.UpdateCellResponse{Cell: m}, err
 }
 
 // GetCell implements CellService.
 func (s cellService) GetCell(
-	ctx context.Context, req *fairleadv1.GetCellRequest,
-) (_ *fairleadv1.GetCellResponse, err error) {
+	ctx context.Context, req *pb.GetCellRequest,
+) (_ *pb.GetCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -98,13 +98,13 @@ func (s cellService) GetCell(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.GetCellResponse{Cell: s.cellMessage(r, home, loads)}, s.verify(ctx)
+	return &pb.GetCellResponse{Cell: s.cellMessage(r, home, loads)}, s.verify(ctx)
 }
 
 // ListCells implements CellService.
 func (s cellService) ListCells(
-	ctx context.Context, _ *fairleadv1.ListCellsRequest,
-) (_ *fairleadv1.ListCellsResponse, err error) {
+	ctx context.Context, _ *pb.ListCellsRequest,
+) (_ *pb.ListCellsResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -114,16 +114,16 @@ func (s cellService) ListCells(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.ListCellsResponse{Cells: cells}, s.verify(ctx)
+	return &pb.ListCellsResponse{Cells: cells}, s.verify(ctx)
 }
 
 // cellMessages returns every cell, sorted by name.
-func (s *Server) cellMessages(ctx context.Context, r *leadership) ([]*fairleadv1.Cell, error) {
+func (s *Server) cellMessages(ctx context.Context, r *leadership) ([]*pb.Cell, error) {
 	loads, err := r.placer.loads(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var cells []*fairleadv1.Cell
+	var cells []*pb.Cell
 	for home := range s.machine.View().Cells("") {
 		cells = append(cells, s.cellMessage(r, home, loads))
 	}
@@ -132,8 +132,8 @@ func (s *Server) cellMessages(ctx context.Context, r *leadership) ([]*fairleadv1
 
 // CordonCell implements CellService. A draining cell already counts as cordoned.
 func (s cellService) CordonCell(
-	ctx context.Context, req *fairleadv1.CordonCellRequest,
-) (_ *fairleadv1.CordonCellResponse, err error) {
+	ctx context.Context, req *pb.CordonCellRequest,
+) (_ *pb.CordonCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	m, err := s.setPhase(ctx, req.GetName(), func(now placement.Phase) placement.Phase {
 		switch {
@@ -145,14 +145,14 @@ func (s cellService) CordonCell(
 			return placement.PhaseCordoned
 		}
 	})
-	return &fairleadv1.CordonCellResponse{Cell: m}, err
+	return &pb.CordonCellResponse{Cell: m}, err
 }
 
 // DrainCell implements CellService. By the time it returns, the cell rejects new jobs, or accepts
 // them again after an undo.
 func (s cellService) DrainCell(
-	ctx context.Context, req *fairleadv1.DrainCellRequest,
-) (_ *fairleadv1.DrainCellResponse, err error) {
+	ctx context.Context, req *pb.DrainCellRequest,
+) (_ *pb.DrainCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	m, err := s.setPhase(ctx, req.GetName(), func(now placement.Phase) placement.Phase {
 		switch {
@@ -164,14 +164,14 @@ func (s cellService) DrainCell(
 			return now
 		}
 	})
-	return &fairleadv1.DrainCellResponse{Cell: m}, err
+	return &pb.DrainCellResponse{Cell: m}, err
 }
 
 // setPhase moves a cell to the phase that wanted returns for its current one. If draining starts or
 // stops, it waits until the cell has confirmed.
 func (s cellService) setPhase(
 	ctx context.Context, name string, wanted func(placement.Phase) placement.Phase,
-) (*fairleadv1.Cell, error) {
+) (*pb.Cell, error) {
 	home, err := s.cellNamed(name)
 	if err != nil {
 		return nil, err
@@ -198,8 +198,8 @@ func (s cellService) setPhase(
 // EvacuateCell implements CellService. It starts the first migrations, and the leader's loop starts
 // the others until the cell is empty or is opened again.
 func (s cellService) EvacuateCell(
-	ctx context.Context, req *fairleadv1.EvacuateCellRequest,
-) (_ *fairleadv1.EvacuateCellResponse, err error) {
+	ctx context.Context, req *pb.EvacuateCellRequest,
+) (_ *pb.EvacuateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -229,7 +229,7 @@ func (s cellService) EvacuateCell(
 	if err != nil {
 		return nil, err
 	}
-	m := &fairleadv1.EvacuateCellResponse{Plan: planMessage(plan, view.Index())}
+	m := &pb.EvacuateCellResponse{Plan: planMessage(plan, view.Index())}
 	if !req.GetDryRun() {
 		actor := s.actor(ctx)
 		for _, c := range reconcile.Evacuations(s.machine.View(), r.observed(), s.instant(),
@@ -251,8 +251,8 @@ func (s cellService) EvacuateCell(
 
 // DeleteCell implements CellService.
 func (s cellService) DeleteCell(
-	ctx context.Context, req *fairleadv1.DeleteCellRequest,
-) (_ *fairleadv1.DeleteCellResponse, err error) {
+	ctx context.Context, req *pb.DeleteCellRequest,
+) (_ *pb.DeleteCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	err = s.topology.requireCluster(errOneCell)
 	if err == nil {
@@ -261,14 +261,14 @@ func (s cellService) DeleteCell(
 	if is[*state.InUseError](err) {
 		err = s.explainInUse(ctx, cell.ID(req.GetName()), err)
 	}
-	return &fairleadv1.DeleteCellResponse{}, err
+	return &pb.DeleteCellResponse{}, err
 }
 
 // changeCell commits the command that of returns, wakes the leader's loop, and returns the updated
 // cell.
 func (s cellService) changeCell(
 	ctx context.Context, of func(context.Context) (command.Command, error),
-) (*fairleadv1.Cell, error) {
+) (*pb.Cell, error) {
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -306,8 +306,8 @@ func (s *Server) cellNamed(name string) (state.Cell, error) {
 
 func (s *Server) cellMessage(
 	r *leadership, c state.Cell, loads map[cell.ID]placement.CellLoad,
-) *fairleadv1.Cell {
-	m := &fairleadv1.Cell{
+) *pb.Cell {
+	m := &pb.Cell{
 		Name: string(c.ID), Kind: kindMessage(c.Kind), Phase: phaseMessage(c.Phase),
 		Replicas: int32(c.Replicas), Labels: labelsMessage(c.Labels),
 		Capacity: loadMessage(c.Capacity), Tenants: int64(c.Tenants),
@@ -320,7 +320,7 @@ func (s *Server) cellMessage(
 		return m
 	}
 	if w, ok := r.fleet.staffing()[c.ID]; ok {
-		m.Workers = &fairleadv1.CellWorkers{
+		m.Workers = &pb.CellWorkers{
 			SlotsFloating: int64(w.Floating), SlotsPinned: int64(w.Pinned),
 			MeasuredCapacity: loadMessage(placement.Load{Compute: cell.Rate(w.Capacity)}).GetCompute(),
 		}
@@ -342,15 +342,15 @@ func (s *Server) cellMessage(
 }
 
 // phaseMessage converts p to the API's enum, which uses the same numbers.
-func phaseMessage(p placement.Phase) fairleadv1.CellPhase { return fairleadv1.CellPhase(p) }
+func phaseMessage(p placement.Phase) pb.CellPhase { return pb.CellPhase(p) }
 
 // kindMessage converts k to the API's enum, which uses the same numbers.
-func kindMessage(k placement.Kind) fairleadv1.CellKind { return fairleadv1.CellKind(k) }
+func kindMessage(k placement.Kind) pb.CellKind { return pb.CellKind(k) }
 
 // kindOf converts the API's enum. The default is pooled, and an unknown value becomes a kind that
 // command.Check rejects.
-func kindOf(m fairleadv1.CellKind) placement.Kind {
-	if m == fairleadv1.CellKind_CELL_KIND_UNSPECIFIED {
+func kindOf(m pb.CellKind) placement.Kind {
+	if m == pb.CellKind_CELL_KIND_UNSPECIFIED {
 		return placement.KindPooled
 	}
 	for _, k := range placement.Kinds() {
@@ -378,12 +378,12 @@ func labelsMessage(labels []placement.Label) map[string]string {
 	return m
 }
 
-func loadMessage(l placement.Load) *fairleadv1.Load {
-	return &fairleadv1.Load{Compute: l.Compute.Float(), Jobs: float64(l.Jobs), Bytes: float64(l.Bytes)}
+func loadMessage(l placement.Load) *pb.Load {
+	return &pb.Load{Compute: l.Compute.Float(), Jobs: float64(l.Jobs), Bytes: float64(l.Bytes)}
 }
 
 // loadOf converts a load from the API. Nil means zero.
-func loadOf(field string, m *fairleadv1.Load) (placement.Load, error) {
+func loadOf(field string, m *pb.Load) (placement.Load, error) {
 	if m == nil {
 		return placement.Load{}, nil
 	}
@@ -448,8 +448,8 @@ func (s cellService) explainInUse(ctx context.Context, id cell.ID, inUse error) 
 
 // AbandonCell implements CellService.
 func (s cellService) AbandonCell(
-	ctx context.Context, req *fairleadv1.AbandonCellRequest,
-) (_ *fairleadv1.AbandonCellResponse, err error) {
+	ctx context.Context, req *pb.AbandonCellRequest,
+) (_ *pb.AbandonCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	return s.abandon(ctx, req)
 }

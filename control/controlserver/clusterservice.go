@@ -7,7 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -29,8 +29,8 @@ func (s *Server) Cluster() fairleadv1connect.ClusterServiceHandler { return clus
 
 // GetCluster implements ClusterService.
 func (s clusterService) GetCluster(
-	ctx context.Context, _ *fairleadv1.GetClusterRequest,
-) (_ *fairleadv1.GetClusterResponse, err error) {
+	ctx context.Context, _ *pb.GetClusterRequest,
+) (_ *pb.GetClusterResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -38,7 +38,7 @@ func (s clusterService) GetCluster(
 	}
 	view := s.machine.View()
 	cluster, _ := view.Cluster()
-	m := &fairleadv1.GetClusterResponse{
+	m := &pb.GetClusterResponse{
 		ClusterId: cluster.ID, CreateTime: wire.Time(cluster.Created), FeatureLevel: featureLevel(view),
 		Restores: cluster.Restores, RestoreTime: wire.Time(cluster.Restored),
 		Leader: string(s.cfg.Name),
@@ -81,8 +81,8 @@ func (s clusterService) commonLevel(r *leadership) (level int, least command.Age
 
 // SetFeatureLevel implements ClusterService.
 func (s clusterService) SetFeatureLevel(
-	ctx context.Context, req *fairleadv1.SetFeatureLevelRequest,
-) (_ *fairleadv1.SetFeatureLevelResponse, err error) {
+	ctx context.Context, req *pb.SetFeatureLevelRequest,
+) (_ *pb.SetFeatureLevelResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -102,13 +102,13 @@ func (s clusterService) SetFeatureLevel(
 	if !res.Repeated && c.Level >= cell.Level6 {
 		r.resendAll() // policies now name their plan
 	}
-	return &fairleadv1.SetFeatureLevelResponse{Level: int32(res.Cluster.FeatureLevel)}, nil
+	return &pb.SetFeatureLevelResponse{Level: int32(res.Cluster.FeatureLevel)}, nil
 }
 
 // CreateJoinToken implements ClusterService. The token appears only in this response.
 func (s clusterService) CreateJoinToken(
-	ctx context.Context, req *fairleadv1.CreateJoinTokenRequest,
-) (_ *fairleadv1.CreateJoinTokenResponse, err error) {
+	ctx context.Context, req *pb.CreateJoinTokenRequest,
+) (_ *pb.CreateJoinTokenResponse, err error) {
 	defer s.convertError(ctx, &err)
 	life := joinTokenLifetime
 	if req.GetLifetime() != nil {
@@ -135,7 +135,7 @@ func (s clusterService) CreateJoinToken(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.CreateJoinTokenResponse{
+	return &pb.CreateJoinTokenResponse{
 		Token: token.Reveal(), ExpireTime: wire.Time(r.JoinToken.Expires),
 	}, nil
 }
@@ -143,9 +143,9 @@ func (s clusterService) CreateJoinToken(
 // ListMembers implements ClusterService. Any control agent responds with its own view, and names
 // itself in the response.
 func (s clusterService) ListMembers(
-	context.Context, *fairleadv1.ListMembersRequest,
-) (*fairleadv1.ListMembersResponse, error) {
-	m := &fairleadv1.ListMembersResponse{SeenBy: string(s.cfg.Name)}
+	context.Context, *pb.ListMembersRequest,
+) (*pb.ListMembersResponse, error) {
+	m := &pb.ListMembersResponse{SeenBy: string(s.cfg.Name)}
 	if s.cfg.Members != nil {
 		m.Members = s.cfg.Members()
 	}

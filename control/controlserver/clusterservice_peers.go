@@ -12,14 +12,14 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // ListPeers implements ClusterService.
 func (s clusterService) ListPeers(
-	ctx context.Context, req *fairleadv1.ListPeersRequest,
-) (_ *fairleadv1.ListPeersResponse, err error) {
+	ctx context.Context, req *pb.ListPeersRequest,
+) (_ *pb.ListPeersResponse, err error) {
 	defer s.convertError(ctx, &err)
 	m, err := s.listPeers(ctx, cell.ID(req.GetCell()))
 	if err != nil {
@@ -31,7 +31,7 @@ func (s clusterService) ListPeers(
 	return m, nil
 }
 
-func (s *Server) listPeers(ctx context.Context, id cell.ID) (*fairleadv1.ListPeersResponse, error) {
+func (s *Server) listPeers(ctx context.Context, id cell.ID) (*pb.ListPeersResponse, error) {
 	if id != "" {
 		leader, err := s.replicaOfLeader(ctx, id)
 		if err != nil {
@@ -39,12 +39,12 @@ func (s *Server) listPeers(ctx context.Context, id cell.ID) (*fairleadv1.ListPee
 		}
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		l, err := leader.GetLog(ctx, &fairleadv1.GetLogRequest{})
+		l, err := leader.GetLog(ctx, &pb.GetLogRequest{})
 		if err != nil {
 			return nil, cellError(id, err)
 		}
 		home, _ := s.machine.View().Cell(id)
-		return &fairleadv1.ListPeersResponse{
+		return &pb.ListPeersResponse{
 			Peers: l.GetPeers(), Term: l.GetTerm(), LastIndex: l.GetLastIndex(),
 			CommitIndex: l.GetCommitIndex(), SnapshotIndex: l.GetSnapshotIndex(),
 			VotersWanted: int32(home.Replicas),
@@ -61,7 +61,7 @@ func (s *Server) listPeers(ctx context.Context, id cell.ID) (*fairleadv1.ListPee
 		return nil, err
 	}
 	stats := s.cfg.Group.Stats()
-	m := &fairleadv1.ListPeersResponse{
+	m := &pb.ListPeersResponse{
 		Term: stats.Term, LastIndex: stats.LastIndex, CommitIndex: stats.CommitIndex,
 		SnapshotIndex: stats.SnapshotIndex, VotersWanted: int32(s.cfg.Replicas),
 	}
@@ -69,8 +69,8 @@ func (s *Server) listPeers(ctx context.Context, id cell.ID) (*fairleadv1.ListPee
 	return m, nil
 }
 
-func peerMessage(p consensus.PeerStatus) *fairleadv1.Peer {
-	m := &fairleadv1.Peer{
+func peerMessage(p consensus.PeerStatus) *pb.Peer {
+	m := &pb.Peer{
 		Name: p.ID, RaftAddress: p.Address, Voter: p.Voter, Leader: p.Leader,
 		Incarnation: p.Incarnation,
 	}
@@ -83,8 +83,8 @@ func peerMessage(p consensus.PeerStatus) *fairleadv1.Peer {
 // AddPeer implements ClusterService. It waits until the new peer has caught up, and then makes it a
 // voter.
 func (s clusterService) AddPeer(
-	ctx context.Context, req *fairleadv1.AddPeerRequest,
-) (_ *fairleadv1.AddPeerResponse, err error) {
+	ctx context.Context, req *pb.AddPeerRequest,
+) (_ *pb.AddPeerResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -97,7 +97,7 @@ func (s clusterService) AddPeer(
 	}
 	ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
 	defer cancel()
-	peer := &fairleadv1.Peer{Name: string(a.Name), RaftAddress: a.RaftAddress}
+	peer := &pb.Peer{Name: string(a.Name), RaftAddress: a.RaftAddress}
 	if peer.Incarnation, err = r.incarnationOf(ctx, a); err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (s clusterService) AddPeer(
 		err = s.addToCell(ctx, id, peer, req.GetNonVoter())
 	}
 	peer.Voter = !req.GetNonVoter()
-	return &fairleadv1.AddPeerResponse{Peer: peer}, err
+	return &pb.AddPeerResponse{Peer: peer}, err
 }
 
 // agentFor returns the named agent if it is eligible for the Raft group of cell id, or for the
@@ -159,14 +159,14 @@ func (s clusterService) addControl(ctx context.Context, p consensus.Peer) error 
 	}
 }
 
-func (s clusterService) addToCell(ctx context.Context, id cell.ID, peer *fairleadv1.Peer, nonVoter bool) error {
+func (s clusterService) addToCell(ctx context.Context, id cell.ID, peer *pb.Peer, nonVoter bool) error {
 	leader, err := s.replicaOfLeader(ctx, id)
 	if err != nil {
 		return err
 	}
 	if nonVoter {
-		_, err := leader.ChangePeer(ctx, &fairleadv1.ChangePeerRequest{
-			Change: fairleadv1.PeerChange_PEER_CHANGE_ADD_NON_VOTER, Peer: peer,
+		_, err := leader.ChangePeer(ctx, &pb.ChangePeerRequest{
+			Change: pb.PeerChange_PEER_CHANGE_ADD_NON_VOTER, Peer: peer,
 		})
 		return cellError(id, err)
 	}
@@ -182,13 +182,13 @@ func (s clusterService) addToCell(ctx context.Context, id cell.ID, peer *fairlea
 
 // RemovePeer implements ClusterService.
 func (s clusterService) RemovePeer(
-	ctx context.Context, req *fairleadv1.RemovePeerRequest,
-) (_ *fairleadv1.RemovePeerResponse, err error) {
+	ctx context.Context, req *pb.RemovePeerRequest,
+) (_ *pb.RemovePeerResponse, err error) {
 	defer s.convertError(ctx, &err)
-	return &fairleadv1.RemovePeerResponse{}, s.removePeer(ctx, req)
+	return &pb.RemovePeerResponse{}, s.removePeer(ctx, req)
 }
 
-func (s clusterService) removePeer(ctx context.Context, req *fairleadv1.RemovePeerRequest) error {
+func (s clusterService) removePeer(ctx context.Context, req *pb.RemovePeerRequest) error {
 	if _, err := s.leading(); err != nil {
 		return err
 	}
@@ -215,8 +215,8 @@ func (s clusterService) removePeer(ctx context.Context, req *fairleadv1.RemovePe
 	home, _ := s.machine.View().Cell(id)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := leader.ChangePeer(ctx, &fairleadv1.ChangePeerRequest{
-		Change: fairleadv1.PeerChange_PEER_CHANGE_REMOVE, Peer: &fairleadv1.Peer{Name: req.GetName()},
+	if _, err := leader.ChangePeer(ctx, &pb.ChangePeerRequest{
+		Change: pb.PeerChange_PEER_CHANGE_REMOVE, Peer: &pb.Peer{Name: req.GetName()},
 		VotersMin: int32(least(home.Replicas)),
 	}); err != nil {
 		return cellError(id, err)
@@ -228,11 +228,11 @@ func (s clusterService) removePeer(ctx context.Context, req *fairleadv1.RemovePe
 
 // TransferLeadership implements ClusterService.
 func (s clusterService) TransferLeadership(
-	ctx context.Context, req *fairleadv1.TransferLeadershipRequest,
-) (_ *fairleadv1.TransferLeadershipResponse, err error) {
+	ctx context.Context, req *pb.TransferLeadershipRequest,
+) (_ *pb.TransferLeadershipResponse, err error) {
 	defer s.convertError(ctx, &err)
 	leader, err := s.transfer(ctx, cell.ID(req.GetCell()), req.GetName())
-	return &fairleadv1.TransferLeadershipResponse{Leader: leader}, err
+	return &pb.TransferLeadershipResponse{Leader: leader}, err
 }
 
 // transfer hands leadership over and returns the new leader. If none is known in time, it returns
@@ -276,7 +276,7 @@ func (s clusterService) transferCell(ctx context.Context, id cell.ID, name strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := leader.Lead(ctx, &fairleadv1.LeadRequest{Name: name}); err != nil {
+	if _, err := leader.Lead(ctx, &pb.LeadRequest{Name: name}); err != nil {
 		return "", cellError(id, err)
 	}
 	return name, nil

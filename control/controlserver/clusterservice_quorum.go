@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -24,8 +24,8 @@ const (
 // RecoverCell implements ClusterService. It only records the decision. The survivor and the other
 // agents learn of it when they register, so a crash at any point loses nothing.
 func (s clusterService) RecoverCell(
-	ctx context.Context, req *fairleadv1.RecoverCellRequest,
-) (_ *fairleadv1.RecoverCellResponse, err error) {
+	ctx context.Context, req *pb.RecoverCellRequest,
+) (_ *pb.RecoverCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -54,52 +54,50 @@ func (s clusterService) RecoverCell(
 	}
 	plan.Recoveries = max(plan.GetRecoveries(), r.recoveries(home.ID)+1)
 	if req.GetDryRun() {
-		return &fairleadv1.RecoverCellResponse{Plan: plan}, s.verify(ctx)
+		return &pb.RecoverCellResponse{Plan: plan}, s.verify(ctx)
 	}
 	_, err = s.propose(ctx, command.RecoverCell{
 		Cell: home.ID, Survivor: command.AgentName(plan.GetSurvivor()), Recoveries: plan.GetRecoveries(),
 		Time: s.instant(),
 	})
-	return &fairleadv1.RecoverCellResponse{Plan: plan}, err
+	return &pb.RecoverCellResponse{Plan: plan}, err
 }
 
 // PlanRecovery asks a group's replicas for their logs and chooses the most complete one. It rejects
 // a group that can still elect a leader, and a survivor, if one is named, that is not the best.
 func PlanRecovery(
 	ctx context.Context, replicas []fairleadv1connect.ReplicaServiceClient, survivor string,
-) (*fairleadv1.QuorumRecovery, error) {
+) (*pb.QuorumRecovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	logs, _ := askAll(replicas, func(r fairleadv1connect.ReplicaServiceClient) (*fairleadv1.GetLogResponse, error) {
-		return r.GetLog(ctx, &fairleadv1.GetLogRequest{}) // a lost replica's log stays nil
+	logs, _ := askAll(replicas, func(r fairleadv1connect.ReplicaServiceClient) (*pb.GetLogResponse, error) {
+		return r.GetLog(ctx, &pb.GetLogRequest{}) // a lost replica's log stays nil
 	})
-	return chooseSurvivor(slices.DeleteFunc(logs, func(l *fairleadv1.GetLogResponse) bool {
+	return chooseSurvivor(slices.DeleteFunc(logs, func(l *pb.GetLogResponse) bool {
 		return !l.GetOpen()
 	}), survivor)
 }
 
-func chooseSurvivor(
-	logs []*fairleadv1.GetLogResponse, survivor string,
-) (*fairleadv1.QuorumRecovery, error) {
+func chooseSurvivor(logs []*pb.GetLogResponse, survivor string) (*pb.QuorumRecovery, error) {
 	refuse := func(reason, format string, args ...any) error {
 		return rejection.New(connect.CodeFailedPrecondition,
-			&fairleadv1.Rejection{Reason: reason, Message: fmt.Sprintf(format, args...)})
+			&pb.Rejection{Reason: reason, Message: fmt.Sprintf(format, args...)})
 	}
 	if len(logs) == 0 {
 		return nil, refuse(reasonNoSurvivor, "no agent that has the log responds: start one, or "+
 			"restore a backup")
 	}
-	compare := func(a, b *fairleadv1.GetLogResponse) int {
+	compare := func(a, b *pb.GetLogResponse) int {
 		return cmp.Or(cmp.Compare(a.GetLastTerm(), b.GetLastTerm()),
 			cmp.Compare(a.GetLastIndex(), b.GetLastIndex()))
 	}
 	best := slices.MaxFunc(logs, compare)
 	named := slices.IndexFunc(logs,
-		func(l *fairleadv1.GetLogResponse) bool { return l.GetName() == survivor })
+		func(l *pb.GetLogResponse) bool { return l.GetName() == survivor })
 	if named >= 0 && compare(logs[named], best) == 0 {
 		best = logs[named]
 	}
-	plan := &fairleadv1.QuorumRecovery{
+	plan := &pb.QuorumRecovery{
 		Survivor: best.GetName(), LastIndex: best.GetLastIndex(), LastContact: best.GetLastContact(),
 	}
 	for _, l := range logs {
@@ -118,7 +116,7 @@ func chooseSurvivor(
 			continue
 		}
 		voters++
-		if slices.ContainsFunc(logs, func(l *fairleadv1.GetLogResponse) bool {
+		if slices.ContainsFunc(logs, func(l *pb.GetLogResponse) bool {
 			return l.GetName() == p.GetName() && l.GetIncarnation() == p.GetIncarnation()
 		}) {
 			present++

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -23,8 +23,8 @@ const (
 
 // GetRecovery implements ClusterService.
 func (s clusterService) GetRecovery(
-	ctx context.Context, req *fairleadv1.GetRecoveryRequest,
-) (_ *fairleadv1.GetRecoveryResponse, err error) {
+	ctx context.Context, req *pb.GetRecoveryRequest,
+) (_ *pb.GetRecoveryResponse, err error) {
 	defer s.convertError(ctx, &err)
 	size, after, badPage := pageOf(listHolds, req)
 	r, err := s.leading()
@@ -32,7 +32,7 @@ func (s clusterService) GetRecovery(
 		return nil, err
 	}
 	view := s.machine.View()
-	resp := &fairleadv1.GetRecoveryResponse{Recovery: recoveryMessage(view, r.recovery.of(view))}
+	resp := &pb.GetRecoveryResponse{Recovery: recoveryMessage(view, r.recovery.of(view))}
 	resp.Tenants, resp.NextPageToken = page(listHolds, size, view.Holds(cell.TenantID(after)),
 		func(h state.Hold) string { return string(h.Tenant) }, holdMessage)
 	return resp, s.verify(ctx)
@@ -40,24 +40,24 @@ func (s clusterService) GetRecovery(
 
 // AdoptTenant implements ClusterService.
 func (s clusterService) AdoptTenant(
-	ctx context.Context, req *fairleadv1.AdoptTenantRequest,
-) (_ *fairleadv1.AdoptTenantResponse, err error) {
+	ctx context.Context, req *pb.AdoptTenantRequest,
+) (_ *pb.AdoptTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	held, err := s.resolveHold(ctx, req.GetId(), false, req.GetDryRun())
-	return &fairleadv1.AdoptTenantResponse{Tenant: held}, err
+	return &pb.AdoptTenantResponse{Tenant: held}, err
 }
 
 // DeleteHeldTenant implements ClusterService.
 func (s clusterService) DeleteHeldTenant(
-	ctx context.Context, req *fairleadv1.DeleteHeldTenantRequest,
-) (_ *fairleadv1.DeleteHeldTenantResponse, err error) {
+	ctx context.Context, req *pb.DeleteHeldTenantRequest,
+) (_ *pb.DeleteHeldTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	held, err := s.resolveHold(ctx, req.GetId(), true, req.GetDryRun())
-	return &fairleadv1.DeleteHeldTenantResponse{Tenant: held}, err
+	return &pb.DeleteHeldTenantResponse{Tenant: held}, err
 }
 
-func recoveryMessage(v state.View, report *recoveryReport) *fairleadv1.Recovery {
-	m := &fairleadv1.Recovery{Active: v.Recovery().Active, HeldTenants: int64(v.HoldsLen())}
+func recoveryMessage(v state.View, report *recoveryReport) *pb.Recovery {
+	m := &pb.Recovery{Active: v.Recovery().Active, HeldTenants: int64(v.HoldsLen())}
 	if m.GetActive() {
 		m.WaitingCells, m.UnknownCells = wire.Strings(report.waiting), wire.Strings(report.unknown)
 	}
@@ -67,9 +67,9 @@ func recoveryMessage(v state.View, report *recoveryReport) *fairleadv1.Recovery 
 	return m
 }
 
-func holdMessage(h state.Hold) *fairleadv1.HeldTenant {
-	return &fairleadv1.HeldTenant{
-		Id: string(h.Tenant), Reason: fairleadv1.HoldReason(h.Reason), Cells: wire.Strings(h.Cells),
+func holdMessage(h state.Hold) *pb.HeldTenant {
+	return &pb.HeldTenant{
+		Id: string(h.Tenant), Reason: pb.HoldReason(h.Reason), Cells: wire.Strings(h.Cells),
 		Jobs: h.Jobs, Organization: string(h.Organization), HoldTime: wire.Time(h.Since),
 		Resolving: h.Resolving,
 	}
@@ -77,7 +77,7 @@ func holdMessage(h state.Hold) *fairleadv1.HeldTenant {
 
 // awaitRecovery waits until the recovery has finished or depends on a cell that does not answer.
 // It returns nil below feature level 6.
-func (s clusterService) awaitRecovery(ctx context.Context) *fairleadv1.Recovery {
+func (s clusterService) awaitRecovery(ctx context.Context) *pb.Recovery {
 	for deadline := time.Now().Add(recoveryWait); ; {
 		view, report := s.machine.View(), &recoveryReport{}
 		if view.Recovery().Generation == 0 {
@@ -95,7 +95,7 @@ func (s clusterService) awaitRecovery(ctx context.Context) *fairleadv1.Recovery 
 
 func (s clusterService) resolveHold(
 	ctx context.Context, name string, erase, dryRun bool,
-) (*fairleadv1.HeldTenant, error) {
+) (*pb.HeldTenant, error) {
 	id, badID := cell.ParseTenantID("id", name)
 	r, err := s.leading()
 	if err := cmp.Or(badID, err); err != nil {
@@ -136,7 +136,7 @@ func (s clusterService) heldPolicy(
 		if !serves(v, id) {
 			continue
 		}
-		resp, err := s.listLanes(ctx, r, id, &fairleadv1.ListLanesRequest{Tenant: string(h.Tenant)})
+		resp, err := s.listLanes(ctx, r, id, &pb.ListLanesRequest{Tenant: string(h.Tenant)})
 		if err != nil {
 			return newest, err
 		}

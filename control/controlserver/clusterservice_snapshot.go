@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -31,11 +31,11 @@ const reasonCorrupt = "CORRUPT"
 // SaveSnapshot implements ClusterService. It streams the state of the control plane or of a cell's
 // leader.
 func (s clusterService) SaveSnapshot(
-	ctx context.Context, req *fairleadv1.SaveSnapshotRequest,
-	stream *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
+	ctx context.Context, req *pb.SaveSnapshotRequest,
+	stream *connect.ServerStream[pb.SaveSnapshotResponse],
 ) error {
 	w := &chunkWriter{send: func(data []byte) error {
-		return stream.Send(&fairleadv1.SaveSnapshotResponse{Data: data})
+		return stream.Send(&pb.SaveSnapshotResponse{Data: data})
 	}}
 	if err := cmp.Or(s.saveLog(ctx, cell.ID(req.GetCell()), w), w.flush()); err != nil {
 		return s.fail(ctx, err)
@@ -66,7 +66,7 @@ func (s *Server) saveCell(ctx context.Context, id cell.ID, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	saved, err := leader.Save(ctx, &fairleadv1.SaveRequest{})
+	saved, err := leader.Save(ctx, &pb.SaveRequest{})
 	if err != nil {
 		return err
 	}
@@ -115,8 +115,8 @@ func (w *chunkWriter) flush() error {
 // Afterward every epoch is raised and every cell is sent all policies. If the call does not return,
 // it must be repeated, because the restored state is unsafe until every epoch is raised.
 func (s clusterService) RestoreSnapshot(
-	ctx context.Context, stream *connect.ClientStream[fairleadv1.RestoreSnapshotRequest],
-) (_ *fairleadv1.RestoreSnapshotResponse, err error) {
+	ctx context.Context, stream *connect.ClientStream[pb.RestoreSnapshotRequest],
+) (_ *pb.RestoreSnapshotResponse, err error) {
 	defer s.convertError(ctx, &err)
 	a, err := s.restoreSnapshot(ctx, stream)
 	if err != nil {
@@ -129,13 +129,13 @@ func (s clusterService) RestoreSnapshot(
 // restoreStream is the request stream of RestoreSnapshot.
 type restoreStream interface {
 	Receive() bool
-	Msg() *fairleadv1.RestoreSnapshotRequest
+	Msg() *pb.RestoreSnapshotRequest
 	Err() error
 }
 
 func (s clusterService) restoreSnapshot(
 	ctx context.Context, stream restoreStream,
-) (*fairleadv1.RestoreSnapshotResponse, error) {
+) (*pb.RestoreSnapshotResponse, error) {
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -177,7 +177,7 @@ func (s clusterService) restoreSnapshot(
 	s.cfg.Log.WarnContext(ctx, "the control plane was restored from a snapshot",
 		"saved", info.Saved, "restores", cluster.Restores,
 		"keys_kept_revoked", kept.Revoked, "admin_keys_kept", kept.Admins, "keys_of_unknown_state", kept.Unknown)
-	return &fairleadv1.RestoreSnapshotResponse{
+	return &pb.RestoreSnapshotResponse{
 		SavedTime: wire.Time(cell.InstantOf(info.Saved)), Index: info.Index, Restores: cluster.Restores,
 		KeysKeptRevoked: int64(kept.Revoked), AdminKeysKept: int64(kept.Admins), KeysUnknown: int64(kept.Unknown),
 	}, nil

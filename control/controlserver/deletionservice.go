@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -23,8 +23,8 @@ func (s *Server) Deletions() fairleadv1connect.DeletionServiceHandler { return d
 
 // DeleteTenant implements DeletionService.
 func (s deletionService) DeleteTenant(
-	ctx context.Context, r *fairleadv1.DeleteTenantRequest,
-) (_ *fairleadv1.DeleteTenantResponse, err error) {
+	ctx context.Context, r *pb.DeleteTenantRequest,
+) (_ *pb.DeleteTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	id, err := cell.ParseTenantID("id", r.GetId())
 	if err != nil {
@@ -41,13 +41,13 @@ func (s deletionService) DeleteTenant(
 	if !res.Repeated {
 		s.cfg.Log.InfoContext(ctx, "tenant deleted; erasing it in the cells", "tenant", string(id))
 	}
-	return &fairleadv1.DeleteTenantResponse{Deletion: s.deletionMessage(res.Deletion)}, nil
+	return &pb.DeleteTenantResponse{Deletion: s.deletionMessage(res.Deletion)}, nil
 }
 
 // GetDeletion implements DeletionService.
 func (s deletionService) GetDeletion(
-	ctx context.Context, r *fairleadv1.GetDeletionRequest,
-) (_ *fairleadv1.GetDeletionResponse, err error) {
+	ctx context.Context, r *pb.GetDeletionRequest,
+) (_ *pb.GetDeletionResponse, err error) {
 	defer s.convertError(ctx, &err)
 	id, err := cell.ParseTenantID("id", r.GetId())
 	if err != nil {
@@ -60,13 +60,13 @@ func (s deletionService) GetDeletion(
 	if !ok {
 		return nil, &state.NotFoundError{Kind: state.KindDeletion, ID: string(id)}
 	}
-	return &fairleadv1.GetDeletionResponse{Deletion: s.deletionMessage(d)}, nil
+	return &pb.GetDeletionResponse{Deletion: s.deletionMessage(d)}, nil
 }
 
 // ListDeletions implements DeletionService.
 func (s deletionService) ListDeletions(
-	ctx context.Context, r *fairleadv1.ListDeletionsRequest,
-) (_ *fairleadv1.ListDeletionsResponse, err error) {
+	ctx context.Context, r *pb.ListDeletionsRequest,
+) (_ *pb.ListDeletionsResponse, err error) {
 	defer s.convertError(ctx, &err)
 	size, after, err := pageOf(listDeletions, r)
 	if err != nil {
@@ -75,11 +75,11 @@ func (s deletionService) ListDeletions(
 	rows := s.machine.View().Deletions(cell.TenantID(after))
 	name := func(d state.Deletion) string { return string(d.Tenant) }
 	deletions, next := page(listDeletions, size, rows, name, s.deletionMessage)
-	return &fairleadv1.ListDeletionsResponse{Deletions: deletions, NextPageToken: next}, s.verify(ctx)
+	return &pb.ListDeletionsResponse{Deletions: deletions, NextPageToken: next}, s.verify(ctx)
 }
 
-func (s deletionService) deletionMessage(d state.Deletion) *fairleadv1.Deletion {
-	m := &fairleadv1.Deletion{
+func (s deletionService) deletionMessage(d state.Deletion) *pb.Deletion {
+	m := &pb.Deletion{
 		Tenant: string(d.Tenant), BeginTime: wire.Time(d.Begun), FinishTime: wire.Time(d.Finished),
 		ApiKeys: int64(d.Keys), Migration: string(d.Migration), CellsWithout: int32(d.Absent),
 		Remains: []string{
@@ -96,14 +96,14 @@ func (s deletionService) deletionMessage(d state.Deletion) *fairleadv1.Deletion 
 		m.BackupExpireTime = lead.backups.LastExpiry(d)
 	}
 	for _, e := range d.Erasures {
-		p := &fairleadv1.DeletionPlace{
+		p := &pb.DeletionPlace{
 			Cell: string(e.Cell), Index: e.Index,
-			Stage:     fairleadv1.DeletionStage(e.Stage) + fairleadv1.DeletionStage_DELETION_STAGE_PENDING,
+			Stage:     pb.DeletionStage(e.Stage) + pb.DeletionStage_DELETION_STAGE_PENDING,
 			CloseTime: wire.Time(e.Closed), PurgeTime: wire.Time(e.Purged),
 			Replicas: wire.Strings(e.Replicas), FormerReplicas: wire.Strings(e.Former),
 		}
 		if e.Cell != "" && e.Closed != 0 {
-			p.Records = &fairleadv1.ErasedRecords{
+			p.Records = &pb.ErasedRecords{
 				Jobs: e.Jobs, IdempotencyKeys: e.Keys, Objects: e.Objects, Bytes: e.Bytes,
 			}
 		}

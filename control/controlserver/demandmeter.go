@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // A cell is measured six times a minute, and each hour's 95th percentile is computed from the
@@ -43,7 +43,7 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 	view := x.server.machine.View()
 	hosted := view.TenantsIn(l.cell) // one scan is cheaper than a lookup per tenant
 	var busy []cell.TenantID
-	err := l.client.measure(ctx, func(at cell.Instant, use *fairleadv1.TenantUse) {
+	err := l.client.measure(ctx, func(at cell.Instant, use *pb.TenantUse) {
 		i, ok := slices.BinarySearch(hosted, cell.TenantID(use.GetTenant()))
 		if !ok {
 			return
@@ -77,7 +77,7 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 
 // readingOf prefers slot time to charges. A job is charged its whole estimate when it starts, which
 // makes one long job look like a burst of many slots.
-func readingOf(use *fairleadv1.TenantUse) placement.Reading {
+func readingOf(use *pb.TenantUse) placement.Reading {
 	r := placement.Reading{
 		Charged: use.GetChargedInteractive() + use.GetChargedBatch(), Jobs: use.GetJobs(),
 		Bytes: use.GetBytes(), Limited: use.GetLimited(),

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -165,7 +165,7 @@ func (e eraser) cell() fairleadv1connect.ErasureServiceClient {
 func (e eraser) close(ctx context.Context, c *command.AdvanceDeletion) error {
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	resp, err := e.cell().CloseTenant(call, &fairleadv1.CloseTenantRequest{
+	resp, err := e.cell().CloseTenant(call, &pb.CloseTenantRequest{
 		Tenant: string(c.Tenant), Epoch: uint64(c.Epoch), Expected: c.Erasure.Expected,
 	})
 	if err != nil {
@@ -183,7 +183,7 @@ func (e eraser) close(ctx context.Context, c *command.AdvanceDeletion) error {
 // wipe removes the tenant's records. It pauses as long as each call took, which leaves the cell's
 // log to other tenants at least half of the time.
 func (e eraser) wipe(ctx context.Context, c *command.AdvanceDeletion) error {
-	req := &fairleadv1.WipeTenantRequest{Tenant: string(c.Tenant), Epoch: uint64(c.Epoch)}
+	req := &pb.WipeTenantRequest{Tenant: string(c.Tenant), Epoch: uint64(c.Epoch)}
 	for range wipesPerRound {
 		began := time.Now()
 		call, cancel := context.WithTimeout(ctx, callTimeout)
@@ -210,7 +210,7 @@ func (e eraser) purge(ctx context.Context, index uint64) reconcile.Purge {
 	defer cancel()
 	agents := e.server.topology.replicasOf(e.log)
 	answers, _ := askAll(agents, func(a state.Agent) (reconcile.PurgeAnswer, error) {
-		resp, err := e.server.cfg.Dialer.Purge(a).PurgeLog(ctx, &fairleadv1.PurgeLogRequest{Index: index})
+		resp, err := e.server.cfg.Dialer.Purge(a).PurgeLog(ctx, &pb.PurgeLogRequest{Index: index})
 		if err != nil {
 			e.server.cfg.Log.DebugContext(ctx, "replica not purged",
 				"agent", string(a.Name), "error", err)

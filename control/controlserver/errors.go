@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -61,7 +61,7 @@ func preconditionf(reason, field, format string, args ...any) error {
 
 // retryLater returns the API error for a request that may succeed in a moment.
 func retryLater(reason, format string, args ...any) error {
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: reason, RetryAfter: durationpb.New(retryAfter),
 		Message: fmt.Sprintf(format, args...),
 	})
@@ -210,7 +210,7 @@ func migrationRejection(err error) error {
 		return reject(connect.CodeFailedPrecondition, reasonNotRestorable, "", restore)
 	case isExists:
 		return reject(connect.CodeFailedPrecondition, reasonMoving, "tenant", exists)
-	case isAction && action.action == fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT &&
+	case isAction && action.action == pb.MigrationAction_MIGRATION_ACTION_ABORT &&
 		pastPointOfNoReturn(&action.record):
 		return reject(connect.CodeFailedPrecondition, reasonNoReturn, "action", action)
 	case isAction:
@@ -226,7 +226,7 @@ func migrationRejection(err error) error {
 
 // reject returns the API error that shows err's text.
 func reject(code connect.Code, reason, field string, err error) error {
-	return rejection.New(code, &fairleadv1.Rejection{Reason: reason, Field: field, Message: err.Error()})
+	return rejection.New(code, &pb.Rejection{Reason: reason, Field: field, Message: err.Error()})
 }
 
 // behindRejection returns the API error for a change that is committed but has not reached its
@@ -244,7 +244,7 @@ func (s *Server) behindRejection(ctx context.Context, err error) error {
 		message = fmt.Sprintf("the change is saved but rejected by %s, which cannot keep it (%v): "+
 			"the control plane keeps retrying; change the settings or the cell", cells, rejected)
 	}
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: reasonCellBehind, Message: message,
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -159,8 +159,8 @@ func (s *Server) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch, bool
 // missing tenant if the request's key may do that and a cell accepts the request's work. Concurrent
 // calls create it once. It returns API errors, with the code not_found for a missing tenant.
 func (s *Server) FindTenant(
-	ctx context.Context, req *fairleadv1.FindTenantRequest,
-) (_ *fairleadv1.FindTenantResponse, err error) {
+	ctx context.Context, req *pb.FindTenantRequest,
+) (_ *pb.FindTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	id, err := cell.ParseTenantID("tenant", req.GetTenant())
 	if err = cmp.Or(err, s.needLevel(cell.Level3, "Fairlead-Tenant")); err != nil {
@@ -194,14 +194,14 @@ func (s *Server) FindTenant(
 	}
 }
 
-func foundResponse(parent cell.OrganizationID, epoch cell.Epoch) *fairleadv1.FindTenantResponse {
-	return &fairleadv1.FindTenantResponse{Organization: string(parent), Epoch: uint64(epoch)}
+func foundResponse(parent cell.OrganizationID, epoch cell.Epoch) *pb.FindTenantResponse {
+	return &pb.FindTenantResponse{Organization: string(parent), Epoch: uint64(epoch)}
 }
 
 // findTenant performs the lookup for the first of the concurrent callers.
 func (s *Server) findTenant(
-	ctx context.Context, id cell.TenantID, req *fairleadv1.FindTenantRequest,
-) (*fairleadv1.FindTenantResponse, error) {
+	ctx context.Context, id cell.TenantID, req *pb.FindTenantRequest,
+) (*pb.FindTenantResponse, error) {
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
@@ -233,10 +233,10 @@ func (s *Server) findTenant(
 	}
 	if req.GetWork() != nil {
 		if resp, err := s.checkFirstWork(ctx, r, c, req.GetWork()); resp != nil || err != nil {
-			return &fairleadv1.FindTenantResponse{Response: resp}, err
+			return &pb.FindTenantResponse{Response: resp}, err
 		}
 	} else if req.GetOffersWork() { // a gateway of an earlier release does not offer it
-		return &fairleadv1.FindTenantResponse{WorkNeeded: true}, nil
+		return &pb.FindTenantResponse{WorkNeeded: true}, nil
 	}
 	if err := s.pending.takeToken(s.cfg.Now(), k.ID, s.cfg.FirstUse.Rate); err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Group is the Raft group of the control plane's log. *[consensus.Group] implements it, and tests
@@ -114,8 +114,8 @@ func (s *Server) verify(ctx context.Context) error {
 	return s.cfg.Group.Verify(ctx)
 }
 
-func agentMessage(a state.Agent) *fairleadv1.Agent {
-	return &fairleadv1.Agent{
+func agentMessage(a state.Agent) *pb.Agent {
+	return &pb.Agent{
 		Name: string(a.Name), Role: roleMessage(a.Role), Cell: string(a.Cell), ApiAddress: a.APIAddress,
 		RaftAddress: a.RaftAddress,
 		Version:     a.Version, FeatureLevelMax: int32(a.FeatureLevelMax),
@@ -123,10 +123,10 @@ func agentMessage(a state.Agent) *fairleadv1.Agent {
 }
 
 // roleMessage converts r to the API's enum, which uses the same numbers.
-func roleMessage(r command.Role) fairleadv1.AgentRole { return fairleadv1.AgentRole(r) }
+func roleMessage(r command.Role) pb.AgentRole { return pb.AgentRole(r) }
 
 // roleOf converts the API's enum. It returns an invalid role for an unknown value.
-func roleOf(m fairleadv1.AgentRole) command.Role {
+func roleOf(m pb.AgentRole) command.Role {
 	for _, r := range command.Roles() {
 		if roleMessage(r) == m {
 			return r

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -141,7 +141,7 @@ func (g *groupHealer) step(ctx context.Context) (whole bool, err error) {
 	s := g.server
 	record, _ := s.machine.View().Cell(g.id) // first, so that a concurrent change makes it stale
 	peers, err := s.listPeers(ctx, g.id)
-	if err != nil || !slices.ContainsFunc(peers.GetPeers(), (*fairleadv1.Peer).GetLeader) {
+	if err != nil || !slices.ContainsFunc(peers.GetPeers(), (*pb.Peer).GetLeader) {
 		return false, err
 	}
 	if consensus.Recoveries(peers.GetTerm()) < record.Recoveries {
@@ -167,7 +167,7 @@ func (g *groupHealer) step(ctx context.Context) (whole bool, err error) {
 }
 
 // describe converts the leader's view of its group.
-func (g *groupHealer) describe(peers *fairleadv1.ListPeersResponse) reconcile.Group {
+func (g *groupHealer) describe(peers *pb.ListPeersResponse) reconcile.Group {
 	group, now := reconcile.Group{Cell: g.id, Wanted: int(peers.GetVotersWanted())}, g.server.instant()
 	down, voters := map[string]cell.Instant{}, 0
 	for _, p := range peers.GetPeers() {
@@ -229,33 +229,31 @@ func (g *groupHealer) apply(ctx context.Context, cure reconcile.Cure) (err error
 	case reconcile.CureForget:
 		_, err = s.proposeAs(ctx, actorControl, command.ForgetAgent{Name: name, Time: s.instant()})
 	case reconcile.CureAdd:
-		return g.change(ctx, fairleadv1.PeerChange_PEER_CHANGE_ADD_NON_VOTER, cure.Member)
+		return g.change(ctx, pb.PeerChange_PEER_CHANGE_ADD_NON_VOTER, cure.Member)
 	case reconcile.CurePromote:
-		return g.change(ctx, fairleadv1.PeerChange_PEER_CHANGE_ADD_VOTER, cure.Member)
+		return g.change(ctx, pb.PeerChange_PEER_CHANGE_ADD_VOTER, cure.Member)
 	case reconcile.CureRemove:
-		return g.change(ctx, fairleadv1.PeerChange_PEER_CHANGE_REMOVE, cure.Member)
+		return g.change(ctx, pb.PeerChange_PEER_CHANGE_REMOVE, cure.Member)
 	}
 	return err
 }
 
-func (g *groupHealer) change(
-	ctx context.Context, change fairleadv1.PeerChange, m reconcile.Member,
-) error {
+func (g *groupHealer) change(ctx context.Context, change pb.PeerChange, m reconcile.Member) error {
 	s := g.server
 	switch {
-	case g.id == "" && change == fairleadv1.PeerChange_PEER_CHANGE_REMOVE:
+	case g.id == "" && change == pb.PeerChange_PEER_CHANGE_REMOVE:
 		return s.cfg.Group.RemovePeer(ctx, string(m.Name), 0)
 	case g.id == "":
 		return s.cfg.Group.AddPeer(ctx, consensus.Peer{
 			ID: string(m.Name), Incarnation: m.Incarnation, Address: m.Address,
-			Voter: change == fairleadv1.PeerChange_PEER_CHANGE_ADD_VOTER,
+			Voter: change == pb.PeerChange_PEER_CHANGE_ADD_VOTER,
 		})
 	}
 	leader, err := s.replicaOfLeader(ctx, g.id)
 	if err != nil {
 		return err
 	}
-	_, err = leader.ChangePeer(ctx, &fairleadv1.ChangePeerRequest{Change: change, Peer: &fairleadv1.Peer{
+	_, err = leader.ChangePeer(ctx, &pb.ChangePeerRequest{Change: change, Peer: &pb.Peer{
 		Name: string(m.Name), Incarnation: m.Incarnation, RaftAddress: m.Address,
 	}})
 	return err

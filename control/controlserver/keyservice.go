@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -33,8 +33,8 @@ func (s *Server) Keys() fairleadv1connect.KeyServiceHandler { return keyService{
 
 // CreateKey implements KeyService. The secret appears only in this response.
 func (s keyService) CreateKey(
-	ctx context.Context, r *fairleadv1.CreateKeyRequest,
-) (_ *fairleadv1.CreateKeyResponse, err error) {
+	ctx context.Context, r *pb.CreateKeyRequest,
+) (_ *pb.CreateKeyResponse, err error) {
 	defer s.convertError(ctx, &err)
 	c, err := createKey(r, s.instant())
 	if err != nil {
@@ -50,11 +50,11 @@ func (s keyService) CreateKey(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.CreateKeyResponse{Key: keyMessage(k), Secret: secret.Reveal()}, nil
+	return &pb.CreateKeyResponse{Key: keyMessage(k), Secret: secret.Reveal()}, nil
 }
 
 // createKey returns the command for r, without the key's id and hash.
-func createKey(r *fairleadv1.CreateKeyRequest, now cell.Instant) (command.CreateKey, error) {
+func createKey(r *pb.CreateKeyRequest, now cell.Instant) (command.CreateKey, error) {
 	c := command.CreateKey{Description: r.GetDescription(), Time: now}
 	var in parser
 	if r.GetTenant() != "" {
@@ -87,8 +87,8 @@ func lifetime(m *durationpb.Duration) (time.Duration, error) {
 
 // RevokeKey implements KeyService. By the time it returns, this replica rejects the key.
 func (s keyService) RevokeKey(
-	ctx context.Context, r *fairleadv1.RevokeKeyRequest,
-) (_ *fairleadv1.RevokeKeyResponse, err error) {
+	ctx context.Context, r *pb.RevokeKeyRequest,
+) (_ *pb.RevokeKeyResponse, err error) {
 	defer s.convertError(ctx, &err)
 	id, err := s.resolveKeyID(ctx, r.GetId())
 	if err != nil {
@@ -98,7 +98,7 @@ func (s keyService) RevokeKey(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.RevokeKeyResponse{Key: keyMessage(k)}, nil
+	return &pb.RevokeKeyResponse{Key: keyMessage(k)}, nil
 }
 
 // resolveKeyID accepts an API key's id or its secret, and returns the id. Someone who finds a
@@ -131,8 +131,8 @@ func (s *Server) changeKey(ctx context.Context, c command.Command) (state.Key, e
 
 // ListKeys implements KeyService.
 func (s keyService) ListKeys(
-	ctx context.Context, r *fairleadv1.ListKeysRequest,
-) (_ *fairleadv1.ListKeysResponse, err error) {
+	ctx context.Context, r *pb.ListKeysRequest,
+) (_ *pb.ListKeysResponse, err error) {
 	defer s.convertError(ctx, &err)
 	list, tenant := listKeys, cell.TenantID("")
 	if r.GetTenant() != "" {
@@ -152,11 +152,11 @@ func (s keyService) ListKeys(
 		rows = s.machine.View().KeysOf(tenant, command.KeyID(after))
 	}
 	keys, next := page(list, size, rows, func(k state.Key) string { return string(k.ID) }, keyMessage)
-	return &fairleadv1.ListKeysResponse{Keys: keys, NextPageToken: next}, s.verify(ctx)
+	return &pb.ListKeysResponse{Keys: keys, NextPageToken: next}, s.verify(ctx)
 }
 
-func keyMessage(k state.Key) *fairleadv1.Key {
-	m := &fairleadv1.Key{
+func keyMessage(k state.Key) *pb.Key {
+	m := &pb.Key{
 		Id: string(k.ID), Tenant: string(k.Tenant), Description: k.Description,
 		CreateTime: wire.Time(k.Created), ExpireTime: wire.Time(k.Expires), RevokeTime: wire.Time(k.Revoked),
 		Organization: string(k.Organization),
@@ -166,7 +166,7 @@ func keyMessage(k state.Key) *fairleadv1.Key {
 	return m
 }
 
-func permission(field string, s fairleadv1.Scope) (cell.Permission, error) {
+func permission(field string, s pb.Scope) (cell.Permission, error) {
 	for _, p := range cell.Permissions() {
 		if scope(p) == s {
 			return p, nil
@@ -178,4 +178,4 @@ func permission(field string, s fairleadv1.Scope) (cell.Permission, error) {
 }
 
 // scope converts p to the API's enum, which uses the same numbers.
-func scope(p cell.Permission) fairleadv1.Scope { return fairleadv1.Scope(p) }
+func scope(p cell.Permission) pb.Scope { return pb.Scope(p) }

@@ -19,7 +19,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // leadership holds the leader's state for one term: its observations of agents, which are not
@@ -150,12 +150,12 @@ func (r *leadership) wakeUp() {
 
 // recordSeen records an agent's registration, and wakes the loop if anything changed.
 func (r *leadership) recordSeen(
-	a command.Agent, req *fairleadv1.RegisterRequest, order fairleadv1.AgentOrder, now cell.Instant,
+	a command.Agent, req *pb.RegisterRequest, order pb.AgentOrder, now cell.Instant,
 ) {
 	seen := reconcile.Seen{
 		At: now, LogOpen: req.GetLogOpen(), Leader: req.GetLeader(), Term: req.GetTerm(),
 		Incarnation: req.GetIncarnation(),
-		Restarting:  order != fairleadv1.AgentOrder_AGENT_ORDER_UNSPECIFIED,
+		Restarting:  order != pb.AgentOrder_AGENT_ORDER_UNSPECIFIED,
 		Standby:     a.Role == command.RoleStandby, Labels: strings.Join(req.GetLabels(), " "),
 	}
 	r.mu.Lock()

@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // policyRef names an organization or a tenant. At most one of the two is set.
@@ -502,11 +502,11 @@ func (l *cellLink) sendable(v state.View, ids []policyRef) []policyRef {
 }
 
 // sendShares sends the cell its shares according to view.
-func (l *cellLink) sendShares(ctx context.Context, view state.View) (*fairleadv1.ShareBudgetsResponse, error) {
+func (l *cellLink) sendShares(ctx context.Context, view state.View) (*pb.ShareBudgetsResponse, error) {
 	version := view.BudgetsVersion()
-	req := &fairleadv1.ShareBudgetsRequest{Restores: version.Restores, Version: version.Changes}
+	req := &pb.ShareBudgetsRequest{Restores: version.Restores, Version: version.Changes}
 	for b := range view.Budgets("") {
-		req.Shares = append(req.Shares, &fairleadv1.BudgetShare{
+		req.Shares = append(req.Shares, &pb.BudgetShare{
 			Id: string(b.ID), Limit: b.Limit.String(), Operations: b.Operations.Map(),
 			Reservations: b.Reservations.Map(), Share: b.Part(l.cell).Share,
 		})

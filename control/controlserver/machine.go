@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Machine is the control plane's state machine. Pass it to [consensus.Open]. View may be called
@@ -35,7 +35,7 @@ type published struct {
 	view     state.View
 	keyCache sync.Map // from hash to state.Key
 	// control returns the control agents, which are sent to every agent that registers.
-	control func() []*fairleadv1.Agent
+	control func() []*pb.Agent
 	// superseded is closed once there is a later generation.
 	superseded chan struct{}
 
@@ -108,7 +108,7 @@ func (m *Machine) changed() <-chan struct{} { return m.latest.Load().superseded 
 func (m *Machine) publish(next *published) {
 	view := m.state.View()
 	next.view, next.superseded = view, make(chan struct{})
-	next.control = sync.OnceValue(func() []*fairleadv1.Agent { return controlAgents(view) })
+	next.control = sync.OnceValue(func() []*pb.Agent { return controlAgents(view) })
 	if old := m.latest.Swap(next); old != nil {
 		close(old.superseded)
 	}

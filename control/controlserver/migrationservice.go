@@ -20,7 +20,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -46,8 +46,8 @@ func (s *Server) Migrations() fairleadv1connect.MigrationServiceHandler { return
 // StartMigration implements MigrationService. It returns once the migration is declared, and the
 // driver then carries it out.
 func (s migrationService) StartMigration(
-	ctx context.Context, req *fairleadv1.StartMigrationRequest,
-) (_ *fairleadv1.StartMigrationResponse, err error) {
+	ctx context.Context, req *pb.StartMigrationRequest,
+) (_ *pb.StartMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -70,7 +70,7 @@ func (s migrationService) StartMigration(
 		if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() &&
 			(req.GetTarget() == "" || req.GetTarget() == string(live.Target)) {
 			m := migrationMessage(live.Record, true)
-			return &fairleadv1.StartMigrationResponse{Migration: m}, s.verify(ctx)
+			return &pb.StartMigrationResponse{Migration: m}, s.verify(ctx)
 		}
 		target, err := s.targetOf(r, view, t, req.GetTarget())
 		if err != nil {
@@ -86,7 +86,7 @@ func (s migrationService) StartMigration(
 		of, err := r.moves.start(ctx, c.Actor, c)
 		if err == nil {
 			m := migrationMessage(of, true)
-			return &fairleadv1.StartMigrationResponse{Migration: m, Created: true}, nil
+			return &pb.StartMigrationResponse{Migration: m, Created: true}, nil
 		}
 		if !shouldRetryStart(err, target) || attempt == placeAttempts {
 			return nil, err
@@ -192,7 +192,7 @@ func noTargetError(d placement.Decision) error {
 }
 
 // optionsOf converts a request's options and fills in the defaults.
-func optionsOf(m *fairleadv1.MigrationOptions) (migrate.Options, error) {
+func optionsOf(m *pb.MigrationOptions) (migrate.Options, error) {
 	var in parser
 	o := migrate.Options{
 		Manual: m.GetManual(), BytesPerSecond: m.GetBytesPerSecond(), Priority: m.GetPriority(),
@@ -212,8 +212,8 @@ func optionsOf(m *fairleadv1.MigrationOptions) (migrate.Options, error) {
 
 // GetMigration implements MigrationService.
 func (s migrationService) GetMigration(
-	ctx context.Context, req *fairleadv1.GetMigrationRequest,
-) (_ *fairleadv1.GetMigrationResponse, err error) {
+	ctx context.Context, req *pb.GetMigrationRequest,
+) (_ *pb.GetMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	of, err := s.migration(req.GetId(), req.GetTenant())
 	if err == nil {
@@ -222,7 +222,7 @@ func (s migrationService) GetMigration(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.GetMigrationResponse{Migration: migrationMessage(of.Record, true)}, nil
+	return &pb.GetMigrationResponse{Migration: migrationMessage(of.Record, true)}, nil
 }
 
 // migration returns the migration that a request names by its id or by its tenant.
@@ -252,8 +252,8 @@ func (s migrationService) migration(id, tenant string) (state.Migration, error) 
 
 // ListMigrations implements MigrationService.
 func (s migrationService) ListMigrations(
-	ctx context.Context, req *fairleadv1.ListMigrationsRequest,
-) (_ *fairleadv1.ListMigrationsResponse, err error) {
+	ctx context.Context, req *pb.ListMigrationsRequest,
+) (_ *pb.ListMigrationsResponse, err error) {
 	defer s.convertError(ctx, &err)
 	list := fmt.Sprintf("%s of %s, live %v", listMigrations, req.GetCell(), req.GetLive())
 	size, after, err := pageOf(list, req)
@@ -282,18 +282,18 @@ func (s migrationService) ListMigrations(
 			}
 		}
 	}
-	out := &fairleadv1.ListMigrationsResponse{}
+	out := &pb.ListMigrationsResponse{}
 	out.Migrations, out.NextPageToken = page(list, size, wanted, func(m state.Migration) string {
 		return strconv.FormatUint(m.Number, 10)
 	},
-		func(m state.Migration) *fairleadv1.Migration { return migrationMessage(m.Record, false) })
+		func(m state.Migration) *pb.Migration { return migrationMessage(m.Record, false) })
 	return out, s.verify(ctx)
 }
 
 // ControlMigration implements MigrationService.
 func (s migrationService) ControlMigration(
-	ctx context.Context, req *fairleadv1.ControlMigrationRequest,
-) (_ *fairleadv1.ControlMigrationResponse, err error) {
+	ctx context.Context, req *pb.ControlMigrationRequest,
+) (_ *pb.ControlMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -309,7 +309,7 @@ func (s migrationService) ControlMigration(
 			return nil, err
 		}
 		e.Actor, e.Time = s.actor(ctx), s.instant()
-		resp := &fairleadv1.ControlMigrationResponse{Text: actionText(&of.Record, &e)}
+		resp := &pb.ControlMigrationResponse{Text: actionText(&of.Record, &e)}
 		repeated := alreadyDone(&of.Record, req.GetAction())
 		next, rejected := of.Apply(e) // next is the unchanged record if the event is rejected
 		// A dead cell comes first: the advice for a rejected action would not work either.
@@ -339,21 +339,21 @@ func (s migrationService) ControlMigration(
 }
 
 // alreadyDone reports whether an action has already taken effect.
-func alreadyDone(r *migrate.Record, a fairleadv1.MigrationAction) bool {
+func alreadyDone(r *migrate.Record, a pb.MigrationAction) bool {
 	switch a {
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_RESUME:
+	case pb.MigrationAction_MIGRATION_ACTION_RESUME:
 		return r.Held == "" && !r.Done()
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT:
+	case pb.MigrationAction_MIGRATION_ACTION_ABORT:
 		return r.State == migrate.Aborting || r.State == migrate.Aborted
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE:
+	case pb.MigrationAction_MIGRATION_ACTION_REVERSE:
 		return r.State == migrate.Reversing || r.State == migrate.RolledBack
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE:
+	case pb.MigrationAction_MIGRATION_ACTION_COMPLETE:
 		return r.State == migrate.Draining || r.State == migrate.Released
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_PAUSE:
+	case pb.MigrationAction_MIGRATION_ACTION_PAUSE:
 		return strings.HasPrefix(r.Held, heldByOperator) && !r.Done()
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_UNSPECIFIED,
-		fairleadv1.MigrationAction_MIGRATION_ACTION_THROTTLE,
-		fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH:
+	case pb.MigrationAction_MIGRATION_ACTION_UNSPECIFIED,
+		pb.MigrationAction_MIGRATION_ACTION_THROTTLE,
+		pb.MigrationAction_MIGRATION_ACTION_SWITCH:
 		return false
 	default:
 		return false
@@ -361,24 +361,24 @@ func alreadyDone(r *migrate.Record, a fairleadv1.MigrationAction) bool {
 }
 
 // eventOf returns the event that a request asks for.
-func eventOf(r *migrate.Record, req *fairleadv1.ControlMigrationRequest) (migrate.Event, error) {
+func eventOf(r *migrate.Record, req *pb.ControlMigrationRequest) (migrate.Event, error) {
 	e := migrate.Event{Attempt: r.Attempt, Why: req.GetWhy()}
 	switch req.GetAction() {
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_PAUSE:
+	case pb.MigrationAction_MIGRATION_ACTION_PAUSE:
 		e.Kind, e.Why = migrate.EventHold, heldByOperator
 		if req.GetWhy() != "" {
 			e.Why += ": " + req.GetWhy()
 		}
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_RESUME:
+	case pb.MigrationAction_MIGRATION_ACTION_RESUME:
 		e.Kind = migrate.EventResume
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_THROTTLE:
+	case pb.MigrationAction_MIGRATION_ACTION_THROTTLE:
 		e.Kind, e.BytesPerSecond = migrate.EventThrottle, req.GetBytesPerSecond()
 		if n := e.BytesPerSecond; n < migrate.BytesPerSecondMin || n > migrate.BytesPerSecondMax {
 			return e, cell.Invalidf("bytes_per_second",
 				"give the maximum copy rate in bytes per second; pause the migration to stop it",
 				"is %d, outside %d to %d", n, migrate.BytesPerSecondMin, migrate.BytesPerSecondMax)
 		}
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH:
+	case pb.MigrationAction_MIGRATION_ACTION_SWITCH:
 		e.Kind, e.Class = migrate.EventAllow, cell.Class(req.GetClass())
 		if e.Class == 0 {
 			e.Class = nextClass(r)
@@ -386,13 +386,13 @@ func eventOf(r *migrate.Record, req *fairleadv1.ControlMigrationRequest) (migrat
 		if !e.Class.Valid() {
 			return e, cell.Invalidf("class", "use interactive or batch", "is %d", req.GetClass())
 		}
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT:
+	case pb.MigrationAction_MIGRATION_ACTION_ABORT:
 		e.Kind = migrate.EventAbort
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE:
+	case pb.MigrationAction_MIGRATION_ACTION_REVERSE:
 		e.Kind = migrate.EventReverse
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE:
+	case pb.MigrationAction_MIGRATION_ACTION_COMPLETE:
 		e.Kind = migrate.EventComplete
-	case fairleadv1.MigrationAction_MIGRATION_ACTION_UNSPECIFIED:
+	case pb.MigrationAction_MIGRATION_ACTION_UNSPECIFIED:
 	default:
 	}
 	if e.Kind == 0 {
@@ -444,7 +444,7 @@ func actionText(r *migrate.Record, e *migrate.Event) string {
 // actionError is returned when an action is invalid in the migration's current state.
 type actionError struct {
 	record migrate.Record
-	action fairleadv1.MigrationAction
+	action pb.MigrationAction
 	err    error
 }
 
@@ -467,13 +467,13 @@ func (e *actionError) Error() string {
 		return text + ": it has finished and can no longer be changed"
 	case e.record.Lost != "":
 		return text + ": " + why
-	case e.action == fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT && pastPointOfNoReturn(&e.record):
+	case e.action == pb.MigrationAction_MIGRATION_ACTION_ABORT && pastPointOfNoReturn(&e.record):
 		return text + ", and a class has already switched: it can no longer be aborted; reverse " +
 			"it instead"
-	case e.action == fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE && e.record.State < migrate.Ramping:
+	case e.action == pb.MigrationAction_MIGRATION_ACTION_REVERSE && e.record.State < migrate.Ramping:
 		return text + ", and no class has switched yet: there is nothing to reverse; abort it " +
 			"instead"
-	case e.action == fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE && e.record.State < migrate.CutOver:
+	case e.action == pb.MigrationAction_MIGRATION_ACTION_COMPLETE && e.record.State < migrate.CutOver:
 		return text + ": it can be completed once every class has switched"
 	default:
 		return text + ": " + why
@@ -481,10 +481,10 @@ func (e *actionError) Error() string {
 }
 
 // migrationMessage converts a migration for the API, optionally with its events.
-func migrationMessage(r migrate.Record, events bool) *fairleadv1.Migration {
-	m := &fairleadv1.Migration{
+func migrationMessage(r migrate.Record, events bool) *pb.Migration {
+	m := &pb.Migration{
 		Id: string(r.ID), Tenant: string(r.Tenant), Source: string(r.Source), Target: string(r.Target),
-		State:   fairleadv1.MigrationState(r.State),
+		State:   pb.MigrationState(r.State),
 		Attempt: r.Attempt, Held: r.Held, Reason: r.Reason, Actor: r.Actor,
 		CreateTime: wire.Time(r.Created), EnterTime: wire.Time(r.Entered),
 		EndTime: wire.Time(r.Ended), Options: optionsMessage(r.Options), Gates: gateMessages(r.Gates),
@@ -494,8 +494,8 @@ func migrationMessage(r migrate.Record, events bool) *fairleadv1.Migration {
 	m.NextStep, m.Undo = migrate.Explain(&r)
 	for _, c := range r.Order {
 		l := r.Lanes[c.Index()]
-		m.Lanes = append(m.Lanes, &fairleadv1.MigrationLane{
-			Class: fairleadv1.Class(c), Phase: fairleadv1.LanePhase(l.Phase), Owner: string(l.Owner),
+		m.Lanes = append(m.Lanes, &pb.MigrationLane{
+			Class: pb.Class(c), Phase: pb.LanePhase(l.Phase), Owner: string(l.Owner),
 			Epoch: uint64(l.Epoch), Position: l.Position,
 			Pause: wire.Duration(l.Pause), FenceTime: wire.Time(l.FencedAt),
 			CommitTime: wire.Time(l.CommittedAt), ActivateTime: wire.Time(l.ActivatedAt),
@@ -505,7 +505,7 @@ func migrationMessage(r migrate.Record, events bool) *fairleadv1.Migration {
 		return m
 	}
 	for _, n := range r.Notes {
-		m.Events = append(m.Events, &fairleadv1.MigrationEvent{
+		m.Events = append(m.Events, &pb.MigrationEvent{
 			Time: wire.Time(n.At), Actor: n.Actor, What: n.What, Why: n.Why, Attempt: n.Attempt,
 			Epoch: uint64(n.Epoch),
 		})
@@ -513,8 +513,8 @@ func migrationMessage(r migrate.Record, events bool) *fairleadv1.Migration {
 	return m
 }
 
-func optionsMessage(o migrate.Options) *fairleadv1.MigrationOptions {
-	return &fairleadv1.MigrationOptions{
+func optionsMessage(o migrate.Options) *pb.MigrationOptions {
+	return &pb.MigrationOptions{
 		Manual: o.Manual, PauseMax: durationpb.New(o.PauseMax), CanaryJobs: new(o.CanaryJobs),
 		CanaryTime:     durationpb.New(o.CanaryTime),
 		RollbackWindow: durationpb.New(o.RollbackWindow), BytesPerSecond: o.BytesPerSecond, Priority: o.Priority,
@@ -522,18 +522,18 @@ func optionsMessage(o migrate.Options) *fairleadv1.MigrationOptions {
 }
 
 // gateMessages converts gates for the API, whose enum uses the same numbers.
-func gateMessages(gates []migrate.Gate) []*fairleadv1.Gate {
-	var out []*fairleadv1.Gate
+func gateMessages(gates []migrate.Gate) []*pb.Gate {
+	var out []*pb.Gate
 	for _, g := range gates {
-		out = append(out, &fairleadv1.Gate{
-			Name: g.Name, Verdict: fairleadv1.GateVerdict(g.Verdict), Evidence: g.Evidence,
+		out = append(out, &pb.Gate{
+			Name: g.Name, Verdict: pb.GateVerdict(g.Verdict), Evidence: g.Evidence,
 		})
 	}
 	return out
 }
 
-func progressMessage(p migrate.Progress) *fairleadv1.MigrationProgress {
-	m := &fairleadv1.MigrationProgress{
+func progressMessage(p migrate.Progress) *pb.MigrationProgress {
+	m := &pb.MigrationProgress{
 		JobsTotal: p.JobsTotal, JobsCopied: p.JobsCopied, BytesCopied: p.BytesCopied,
 		LagRecords: p.LagRecords, LagBytes: p.LagBytes,
 		LagTime: wire.Duration(p.LagTime), BytesPerSecond: p.BytesPerSecond, Throttled: p.Throttled,

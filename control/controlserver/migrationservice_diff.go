@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -42,8 +42,8 @@ var errNoCopy = preconditionf(reasonMigration, "",
 // DiffMigration implements MigrationService. Both lanes keep changing during the comparison, so a
 // difference is real only if the response has SamePoint set.
 func (s migrationService) DiffMigration(
-	ctx context.Context, req *fairleadv1.DiffMigrationRequest,
-) (_ *fairleadv1.DiffMigrationResponse, err error) {
+	ctx context.Context, req *pb.DiffMigrationRequest,
+) (_ *pb.DiffMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -77,7 +77,7 @@ type laneComparison struct {
 	source, target fairleadv1connect.LaneServiceClient
 }
 
-func (c *laneComparison) diff(ctx context.Context, after int) (*fairleadv1.DiffMigrationResponse, error) {
+func (c *laneComparison) diff(ctx context.Context, after int) (*pb.DiffMigrationResponse, error) {
 	before, err := c.samePoint(ctx)
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (c *laneComparison) diff(ctx context.Context, after int) (*fairleadv1.DiffM
 	if err != nil {
 		return nil, err
 	}
-	out := &fairleadv1.DiffMigrationResponse{
+	out := &pb.DiffMigrationResponse{
 		Equal: bytes.Equal(source.GetDigest(), target.GetDigest()), Buckets: int32(len(source.GetBuckets())),
 	}
 	if len(target.GetBuckets()) != len(source.GetBuckets()) {
@@ -130,14 +130,14 @@ func (c *laneComparison) samePoint(ctx context.Context) (uint64, error) {
 		owner, other = other, owner
 		slices.Reverse(at)
 	}
-	var seen [2]*fairleadv1.LaneView
+	var seen [2]*pb.LaneView
 	for i, client := range []fairleadv1connect.LaneServiceClient{owner, other} {
-		m, err := client.GetLanes(ctx, &fairleadv1.GetLanesRequest{Tenant: string(c.record.Tenant)})
+		m, err := client.GetLanes(ctx, &pb.GetLanesRequest{Tenant: string(c.record.Tenant)})
 		if err != nil {
 			return 0, cellError(at[i], err)
 		}
 		for _, v := range m.GetLanes() {
-			if v.GetClass() == fairleadv1.Class(c.class) {
+			if v.GetClass() == pb.Class(c.class) {
 				seen[i] = v
 			}
 		}
@@ -152,7 +152,7 @@ func (c *laneComparison) samePoint(ctx context.Context) (uint64, error) {
 // digest returns a lane's digests once the cell has computed them.
 func (c *laneComparison) digest(
 	ctx context.Context, client fairleadv1connect.LaneServiceClient, id cell.ID,
-) (*fairleadv1.DigestLaneResponse, error) {
+) (*pb.DigestLaneResponse, error) {
 	for {
 		m, err := client.DigestLane(ctx, c.request(0))
 		if err != nil {
@@ -168,15 +168,15 @@ func (c *laneComparison) digest(
 	}
 }
 
-func (c *laneComparison) request(bucket int) *fairleadv1.DigestLaneRequest {
-	return &fairleadv1.DigestLaneRequest{
+func (c *laneComparison) request(bucket int) *pb.DigestLaneRequest {
+	return &pb.DigestLaneRequest{
 		Move: moveMessage(c.record.Move()), Tenant: string(c.record.Tenant),
-		Class: fairleadv1.Class(c.class), Bucket: int32(bucket),
+		Class: pb.Class(c.class), Bucket: int32(bucket),
 	}
 }
 
 // bucket returns the differences in one bucket.
-func (c *laneComparison) bucket(ctx context.Context, bucket int) ([]*fairleadv1.Difference, error) {
+func (c *laneComparison) bucket(ctx context.Context, bucket int) ([]*pb.Difference, error) {
 	source, err := c.source.DigestLane(ctx, c.request(bucket))
 	if err != nil {
 		return nil, cellError(c.record.Source, err)
@@ -189,15 +189,15 @@ func (c *laneComparison) bucket(ctx context.Context, bucket int) ([]*fairleadv1.
 }
 
 // differences compares two lists of records. The result is sorted by kind and id.
-func differences(source, target []*fairleadv1.LaneRecord) []*fairleadv1.Difference {
+func differences(source, target []*pb.LaneRecord) []*pb.Difference {
 	type name struct{ kind, id string }
 	there := make(map[name][]byte, len(target))
 	for _, r := range target {
 		there[name{r.GetKind(), r.GetId()}] = r.GetDigest()
 	}
-	var out []*fairleadv1.Difference
+	var out []*pb.Difference
 	add := func(n name, problem string) {
-		out = append(out, &fairleadv1.Difference{Kind: n.kind, Id: n.id, Problem: problem})
+		out = append(out, &pb.Difference{Kind: n.kind, Id: n.id, Problem: problem})
 	}
 	for _, r := range source {
 		n := name{r.GetKind(), r.GetId()}
@@ -213,7 +213,7 @@ func differences(source, target []*fairleadv1.LaneRecord) []*fairleadv1.Differen
 	for n := range there { // order-free: sorted below
 		add(n, missingAtSource)
 	}
-	slices.SortFunc(out, func(a, b *fairleadv1.Difference) int {
+	slices.SortFunc(out, func(a, b *pb.Difference) int {
 		return cmp.Or(cmp.Compare(a.GetKind(), b.GetKind()), cmp.Compare(a.GetId(), b.GetId()),
 			cmp.Compare(a.GetProblem(), b.GetProblem()))
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -23,8 +23,8 @@ const planMigrationID cell.MigrationID = "mig_planned"
 // PlanMigration implements MigrationService. It changes nothing in the control plane or in any
 // cell.
 func (s migrationService) PlanMigration(
-	ctx context.Context, req *fairleadv1.PlanMigrationRequest,
-) (_ *fairleadv1.PlanMigrationResponse, err error) {
+	ctx context.Context, req *pb.PlanMigrationRequest,
+) (_ *pb.PlanMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -66,15 +66,15 @@ func (s migrationService) PlanMigration(
 	return out, s.verify(ctx)
 }
 
-func planOf(r *migrate.Record, p migrate.Plan) *fairleadv1.PlanMigrationResponse {
-	out := &fairleadv1.PlanMigrationResponse{
+func planOf(r *migrate.Record, p migrate.Plan) *pb.PlanMigrationResponse {
+	out := &pb.PlanMigrationResponse{
 		Tenant: string(r.Tenant), Source: string(r.Source), Target: string(r.Target),
 		Gates: gateMessages(p.Gates), Blockers: p.Blockers, Jobs: p.Jobs,
 		Bytes: p.Bytes, CopyTime: durationpb.New(p.CopyTime), Pause: durationpb.New(p.Pause),
 	}
 	for _, step := range p.Steps {
-		out.Steps = append(out.Steps, &fairleadv1.PlannedStep{
-			State: fairleadv1.MigrationState(step.State), Class: fairleadv1.Class(step.Class),
+		out.Steps = append(out.Steps, &pb.PlannedStep{
+			State: pb.MigrationState(step.State), Class: pb.Class(step.Class),
 			Text: step.Text, Undo: step.Undo,
 			Time: wire.Duration(step.Time),
 		})

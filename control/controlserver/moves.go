@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -122,9 +122,7 @@ func (m *Moves) notifyCells(record *migrate.Record, e migrate.Event) {
 
 // Policies returns the tenant's policy for the target, and its organization's policy, which is nil
 // if it has no organization.
-func (m *Moves) Policies(
-	of migrate.Record,
-) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error) {
+func (m *Moves) Policies(of migrate.Record) (*pb.TenantPromise, *pb.OrganizationPromise, error) {
 	view := m.server.machine.View()
 	policy, ok := view.PolicyIn(of.Tenant, of.Target)
 	if !ok {
@@ -219,9 +217,7 @@ func (m *Moves) start(
 }
 
 // startOrLog starts a migration unless the tenant has a live one, and logs any failure.
-func (m *Moves) startOrLog(
-	ctx context.Context, actor string, c command.StartMigration,
-) {
+func (m *Moves) startOrLog(ctx context.Context, actor string, c command.StartMigration) {
 	if live, ok := m.server.machine.View().MigrationOf(c.Tenant); ok && !live.Done() {
 		return
 	}
@@ -243,7 +239,7 @@ func (m *Moves) observe(ctx context.Context, record *migrate.Record) migrate.Obs
 		at := o.Cell(record, id)
 		all.Go(func() {
 			answer, err := m.server.cfg.Dialer.Lanes(id, m.leadership.agentsOf(id)).GetLanes(ctx,
-				&fairleadv1.GetLanesRequest{Tenant: string(record.Tenant)})
+				&pb.GetLanesRequest{Tenant: string(record.Tenant)})
 			if now := m.server.instant(); err != nil || m.server.cfg.Seen == nil {
 				at.Since = now
 			} else {

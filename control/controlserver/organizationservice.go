@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -27,8 +27,8 @@ func (s *Server) Organizations() fairleadv1connect.OrganizationServiceHandler {
 
 // CreateOrganization implements OrganizationService. Tenants may be added as soon as it returns.
 func (s organizationService) CreateOrganization(
-	ctx context.Context, r *fairleadv1.CreateOrganizationRequest,
-) (_ *fairleadv1.CreateOrganizationResponse, err error) {
+	ctx context.Context, r *pb.CreateOrganizationRequest,
+) (_ *pb.CreateOrganizationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	c := command.CreateOrganization{
 		DisplayName: r.GetDisplayName(), Weight: cell.WeightDefault, Time: s.instant(), Capacity: s.cfg.Capacity,
@@ -50,13 +50,13 @@ func (s organizationService) CreateOrganization(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.CreateOrganizationResponse{Organization: organizationMessage(o)}, nil
+	return &pb.CreateOrganizationResponse{Organization: organizationMessage(o)}, nil
 }
 
 // UpdateOrganization implements OrganizationService.
 func (s organizationService) UpdateOrganization(
-	ctx context.Context, r *fairleadv1.UpdateOrganizationRequest,
-) (_ *fairleadv1.UpdateOrganizationResponse, err error) {
+	ctx context.Context, r *pb.UpdateOrganizationRequest,
+) (_ *pb.UpdateOrganizationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	c := command.UpdateOrganization{
 		DisplayName: r.DisplayName, Time: s.instant(), Capacity: s.cfg.Capacity,
@@ -79,7 +79,7 @@ func (s organizationService) UpdateOrganization(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.UpdateOrganizationResponse{Organization: organizationMessage(o)}, nil
+	return &pb.UpdateOrganizationResponse{Organization: organizationMessage(o)}, nil
 }
 
 // changeOrganization commits c and sends the result to the cells that have the organization's
@@ -130,14 +130,14 @@ func (s *Server) homesOf(view state.View, id cell.OrganizationID) map[cell.ID]bo
 
 // GetOrganization implements OrganizationService.
 func (s organizationService) GetOrganization(
-	ctx context.Context, r *fairleadv1.GetOrganizationRequest,
-) (_ *fairleadv1.GetOrganizationResponse, err error) {
+	ctx context.Context, r *pb.GetOrganizationRequest,
+) (_ *pb.GetOrganizationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	o, err := s.organization("id", r.GetId())
 	if err != nil {
 		return nil, err
 	}
-	resp := &fairleadv1.GetOrganizationResponse{Organization: organizationMessage(o)}
+	resp := &pb.GetOrganizationResponse{Organization: organizationMessage(o)}
 	// Below level 6, cells may not know the call, and each enforces the whole limit.
 	if r, err := s.leading(); err == nil && s.topology.featureLevel() >= cell.Level6 {
 		resp.Cells, resp.Total = organizationCells(ctx, r, o)
@@ -147,8 +147,8 @@ func (s organizationService) GetOrganization(
 
 // ListOrganizations implements OrganizationService.
 func (s organizationService) ListOrganizations(
-	ctx context.Context, r *fairleadv1.ListOrganizationsRequest,
-) (_ *fairleadv1.ListOrganizationsResponse, err error) {
+	ctx context.Context, r *pb.ListOrganizationsRequest,
+) (_ *pb.ListOrganizationsResponse, err error) {
 	defer s.convertError(ctx, &err)
 	size, after, err := pageOf(listOrganizations, r)
 	if err != nil {
@@ -157,7 +157,7 @@ func (s organizationService) ListOrganizations(
 	organizations, next := page(listOrganizations, size,
 		s.machine.View().Organizations(cell.OrganizationID(after)),
 		func(o state.Organization) string { return string(o.ID()) }, organizationMessage)
-	return &fairleadv1.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}, s.verify(ctx)
+	return &pb.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}, s.verify(ctx)
 }
 
 // organization returns the organization that a request names in field.
@@ -173,10 +173,10 @@ func (s *Server) organization(field, name string) (state.Organization, error) {
 	return o, nil
 }
 
-func organizationMessage(o state.Organization) *fairleadv1.Organization {
+func organizationMessage(o state.Organization) *pb.Organization {
 	p := o.Policy
 	overrides, inherited := valueSources(o.Membership, p.Values())
-	return &fairleadv1.Organization{
+	return &pb.Organization{
 		Kind: policy.KindOrganization, Plan: string(o.Plan), TenantPrefix: o.TenantPrefix,
 		Overrides: overrides, Inherited: inherited,
 		Id: string(p.Organization), DisplayName: o.DisplayName, Weight: p.Weight.Float(),

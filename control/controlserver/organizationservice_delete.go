@@ -5,14 +5,14 @@ import (
 	"context"
 
 	"github.com/fairlead/fairlead/control/command"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // DeleteOrganization implements OrganizationService. Cells are not told: the policy that they keep
 // has no effect without tenants.
 func (s organizationService) DeleteOrganization(
-	ctx context.Context, r *fairleadv1.DeleteOrganizationRequest,
-) (_ *fairleadv1.DeleteOrganizationResponse, err error) {
+	ctx context.Context, r *pb.DeleteOrganizationRequest,
+) (_ *pb.DeleteOrganizationResponse, err error) {
 	defer s.convertError(ctx, &err)
 	o, err := s.organization("id", r.GetId())
 	if err := cmp.Or(s.verify(ctx), err); err != nil {
@@ -25,5 +25,5 @@ func (s organizationService) DeleteOrganization(
 	} else {
 		_, err = s.propose(ctx, c)
 	}
-	return &fairleadv1.DeleteOrganizationResponse{}, err
+	return &pb.DeleteOrganizationResponse{}, err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -51,9 +51,9 @@ type settingsRequest interface {
 	GetReservationInteractive() float64
 	GetReservationBatch() float64
 	GetLimit() float64
-	GetCredit() *fairleadv1.Credit
+	GetCredit() *pb.Credit
 	GetRunningMax() int64
-	GetStarts() *fairleadv1.StartRate
+	GetStarts() *pb.StartRate
 	GetBacklogJobsMax() int64
 	GetBacklogBytesMax() int64
 }
@@ -105,7 +105,7 @@ func (p *parser) rateOf(field string) func(*cell.Rate, float64) {
 }
 
 // credit parses from. Nil means no credit.
-func (p *parser) credit(to *tenancy.Credit, from *fairleadv1.Credit) {
+func (p *parser) credit(to *tenancy.Credit, from *pb.Credit) {
 	limit, err := cell.ParseCost("credit.max", from.GetMax(), tenancy.CreditMax)
 	to.Max = limit
 	p.keep(err)
@@ -114,12 +114,12 @@ func (p *parser) credit(to *tenancy.Credit, from *fairleadv1.Credit) {
 }
 
 // starts parses from. Nil means no limit.
-func (p *parser) starts(to *tenancy.StartRate, from *fairleadv1.StartRate) {
+func (p *parser) starts(to *tenancy.StartRate, from *pb.StartRate) {
 	*to = tenancy.StartRate{Jobs: from.GetJobs(), Per: p.duration("starts.per", from.GetPer())}
 }
 
 // rules parses from. Nil allows any cell.
-func (p *parser) rules(to *placement.Rules, from *fairleadv1.PlacementRules) {
+func (p *parser) rules(to *placement.Rules, from *pb.PlacementRules) {
 	*to = placement.Rules{
 		Require: labelsOf(from.GetRequire()), Apart: from.GetApart(), Cell: cell.ID(from.GetCell()),
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -32,8 +32,8 @@ func (s *Server) Placement() fairleadv1connect.PlacementServiceHandler { return 
 
 // ShowPlacement implements PlacementService.
 func (s placementService) ShowPlacement(
-	ctx context.Context, req *fairleadv1.ShowPlacementRequest,
-) (_ *fairleadv1.ShowPlacementResponse, err error) {
+	ctx context.Context, req *pb.ShowPlacementRequest,
+) (_ *pb.ShowPlacementResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -62,15 +62,15 @@ func (s placementService) ShowPlacement(
 	case req.GetTenantPrefix() != "":
 		rows = assignmentsWithPrefix(view, req.GetTenantPrefix(), after)
 	}
-	m := &fairleadv1.ShowPlacementResponse{}
+	m := &pb.ShowPlacementResponse{}
 	if m.Cells, err = s.cellMessages(ctx, r); err != nil {
 		return nil, err
 	}
-	var lanes [][]*fairleadv1.Assignment
+	var lanes [][]*pb.Assignment
 	lanes, m.NextPageToken = page(list, size, tenantsOf(rows), func(a state.Assignment) string {
 		return string(a.Lane.Tenant)
 	},
-		func(a state.Assignment) []*fairleadv1.Assignment { return s.assignmentMessages(view, a) })
+		func(a state.Assignment) []*pb.Assignment { return s.assignmentMessages(view, a) })
 	m.Assignments = slices.Concat(lanes...)
 	for t := range view.Unplaced("") {
 		if len(m.Unplaced) == unplacedShown {
@@ -122,15 +122,15 @@ func assignmentsOf(v state.View, id cell.TenantID) iter.Seq[state.Assignment] {
 }
 
 // assignmentMessages returns both lanes of the assignment's tenant, wherever they are.
-func (s placementService) assignmentMessages(v state.View, a state.Assignment) []*fairleadv1.Assignment {
-	var out []*fairleadv1.Assignment
+func (s placementService) assignmentMessages(v state.View, a state.Assignment) []*pb.Assignment {
+	var out []*pb.Assignment
 	demand := loadMessage(demandOf(v, a.Lane.Tenant))
 	for _, of := range v.Homes(a.Lane.Tenant) {
 		if of.Cell == "" {
 			continue
 		}
-		out = append(out, &fairleadv1.Assignment{
-			Tenant: string(of.Lane.Tenant), Class: fairleadv1.Class(of.Lane.Class), Cell: string(of.Cell),
+		out = append(out, &pb.Assignment{
+			Tenant: string(of.Lane.Tenant), Class: pb.Class(of.Lane.Class), Cell: string(of.Cell),
 			Epoch: uint64(of.Epoch), Since: wire.Time(of.Since),
 			Demand: demand, Hand: handMessage(of.Groups),
 		})
@@ -165,8 +165,8 @@ func handMessage(groups uint64) []int32 {
 
 // PlanPlacement implements PlacementService.
 func (s placementService) PlanPlacement(
-	ctx context.Context, req *fairleadv1.PlanPlacementRequest,
-) (_ *fairleadv1.PlanPlacementResponse, err error) {
+	ctx context.Context, req *pb.PlanPlacementRequest,
+) (_ *pb.PlanPlacementResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -174,7 +174,7 @@ func (s placementService) PlanPlacement(
 	}
 	plan, index := s.plan(r, req.GetPlaceOnly())
 	m := planMessage(plan, index)
-	return &fairleadv1.PlanPlacementResponse{Plan: m}, s.verify(ctx)
+	return &pb.PlanPlacementResponse{Plan: m}, s.verify(ctx)
 }
 
 // plan computes the placements and moves that would be made now, and returns the index of the state
@@ -203,8 +203,8 @@ func (s placementService) plan(r *leadership, placeOnly bool) (placement.Plan, u
 
 // ApplyPlacement implements PlacementService.
 func (s placementService) ApplyPlacement(
-	ctx context.Context, req *fairleadv1.ApplyPlacementRequest,
-) (_ *fairleadv1.ApplyPlacementResponse, err error) {
+	ctx context.Context, req *pb.ApplyPlacementRequest,
+) (_ *pb.ApplyPlacementResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -217,29 +217,29 @@ func (s placementService) ApplyPlacement(
 	}
 	plan, index := s.plan(r, req.GetPlaceOnly())
 	placed, migrating := r.placer.applyPlan(ctx, plan)
-	return &fairleadv1.ApplyPlacementResponse{
+	return &pb.ApplyPlacementResponse{
 		Plan: planMessage(plan, index), Applied: placed, NeedMigration: migrating,
 	}, nil
 }
 
 // CheckPlacement implements PlacementService.
 func (s placementService) CheckPlacement(
-	ctx context.Context, _ *fairleadv1.CheckPlacementRequest,
-) (_ *fairleadv1.CheckPlacementResponse, err error) {
+	ctx context.Context, _ *pb.CheckPlacementRequest,
+) (_ *pb.CheckPlacementResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
 	view := s.machine.View()
-	m := &fairleadv1.CheckPlacementResponse{}
+	m := &pb.CheckPlacementResponse{}
 	for c := range view.Cells("") {
 		if c.Phase != placement.PhaseAbandoned {
 			m.CellsTried++
 		}
 	}
 	for _, f := range append(s.downFindings(ctx, r, view), r.placer.freshSnapshot(view).Check()...) {
-		m.Findings = append(m.Findings, &fairleadv1.PlacementFinding{
+		m.Findings = append(m.Findings, &pb.PlacementFinding{
 			Kind: string(f.Kind), Lost: string(f.Lost), Cell: string(f.Cell), Tenant: string(f.Tenant), Text: f.Text,
 		})
 	}
@@ -248,8 +248,8 @@ func (s placementService) CheckPlacement(
 
 // ExplainPlacement implements PlacementService.
 func (s placementService) ExplainPlacement(
-	ctx context.Context, req *fairleadv1.ExplainPlacementRequest,
-) (_ *fairleadv1.ExplainPlacementResponse, err error) {
+	ctx context.Context, req *pb.ExplainPlacementRequest,
+) (_ *pb.ExplainPlacementResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -260,7 +260,7 @@ func (s placementService) ExplainPlacement(
 		return nil, err
 	}
 	view := s.machine.View()
-	m := &fairleadv1.ExplainPlacementResponse{}
+	m := &pb.ExplainPlacementResponse{}
 	a, placed := view.AssignmentOf(laneOf(t.ID()))
 	if placed {
 		m.Assignment = s.assignmentMessages(view, a)[0]
@@ -271,7 +271,7 @@ func (s placementService) ExplainPlacement(
 	}
 	if placed && text != "" && !req.GetNow() {
 		m.Text, m.Time = text, wire.Time(at)
-		m.Decision = &fairleadv1.PlacementDecision{
+		m.Decision = &pb.PlacementDecision{
 			Tenant: string(t.ID()), Target: string(a.Cell), Reason: string(placement.ReasonPlace),
 			Demand: m.Assignment.GetDemand(),
 		}
@@ -284,15 +284,15 @@ func (s placementService) ExplainPlacement(
 }
 
 // planMessage returns a plan in the API's form.
-func planMessage(p placement.Plan, index uint64) *fairleadv1.PlacementPlan {
-	m := &fairleadv1.PlacementPlan{
+func planMessage(p placement.Plan, index uint64) *pb.PlacementPlan {
+	m := &pb.PlacementPlan{
 		Index: index, Held: p.Held, ImbalanceBefore: p.ImbalanceBefore, ImbalanceAfter: p.ImbalanceAfter,
 	}
 	for _, d := range p.Decisions {
 		m.Decisions = append(m.Decisions, decisionMessage(d, needsMigration(d)))
 	}
 	for _, w := range p.Whales {
-		m.Whales = append(m.Whales, &fairleadv1.Whale{
+		m.Whales = append(m.Whales, &pb.Whale{
 			Tenant: string(w.Tenant), Cell: string(w.Cell), Share: w.Share, Signal: string(w.Signal),
 			Since:   wire.Time(w.Since),
 			Verdict: string(w.Verdict), Text: w.Text,
@@ -301,14 +301,14 @@ func planMessage(p placement.Plan, index uint64) *fairleadv1.PlacementPlan {
 	return m
 }
 
-func decisionMessage(d placement.Decision, migrate bool) *fairleadv1.PlacementDecision {
-	m := &fairleadv1.PlacementDecision{
+func decisionMessage(d placement.Decision, migrate bool) *pb.PlacementDecision {
+	m := &pb.PlacementDecision{
 		Tenant: string(d.Tenant), Source: string(d.Source), Target: string(d.Target),
 		Reason: string(d.Reason), Demand: loadMessage(d.Demand),
 		Bytes: d.Bytes, GainPerByte: d.GainPerByte, NeedsMigration: migrate,
 	}
 	for _, c := range d.Candidates {
-		candidate := &fairleadv1.Candidate{
+		candidate := &pb.Candidate{
 			Cell: string(c.Cell), Rejected: c.Rejected, Score: c.Score, Parts: make(map[string]float64),
 		}
 		for _, part := range c.Parts {

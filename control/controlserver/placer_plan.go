@@ -14,9 +14,7 @@ func needsMigration(d placement.Decision) bool { return d.Source != "" && d.Targ
 
 // applyPlan places the plan's tenants that have no cell and starts migrations for the others. It
 // returns how many were placed and how many need a migration, including any that could not start.
-func (p *placer) applyPlan(
-	ctx context.Context, plan placement.Plan,
-) (placed, migrating int32) {
+func (p *placer) applyPlan(ctx context.Context, plan placement.Plan) (placed, migrating int32) {
 	for _, d := range plan.Decisions {
 		if d.Source == "" && d.Target != "" && p.placeFirst(ctx, d) {
 			placed++

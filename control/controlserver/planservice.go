@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/manifest"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -28,30 +28,30 @@ func (s *Server) Plans() fairleadv1connect.PlanServiceHandler { return planServi
 
 // CreatePlan implements PlanService.
 func (s planService) CreatePlan(
-	ctx context.Context, r *fairleadv1.CreatePlanRequest,
-) (_ *fairleadv1.CreatePlanResponse, err error) {
+	ctx context.Context, r *pb.CreatePlanRequest,
+) (_ *pb.CreatePlanResponse, err error) {
 	defer s.convertError(ctx, &err)
-	m, err := s.changePlan(ctx, true, &fairleadv1.UpdatePlanRequest{
+	m, err := s.changePlan(ctx, true, &pb.UpdatePlanRequest{
 		Id: r.GetId(), DisplayName: &r.DisplayName, Default: &r.Default, Settings: r.GetSettings(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.CreatePlanResponse{Plan: m.GetPlan()}, nil
+	return &pb.CreatePlanResponse{Plan: m.GetPlan()}, nil
 }
 
 // UpdatePlan implements PlanService.
 func (s planService) UpdatePlan(
-	ctx context.Context, r *fairleadv1.UpdatePlanRequest,
-) (_ *fairleadv1.UpdatePlanResponse, err error) {
+	ctx context.Context, r *pb.UpdatePlanRequest,
+) (_ *pb.UpdatePlanResponse, err error) {
 	defer s.convertError(ctx, &err)
 	return s.changePlan(ctx, false, r)
 }
 
 // changePlan applies a manifest of one plan, so that the API and manifests share their validation.
 func (s planService) changePlan(
-	ctx context.Context, create bool, r *fairleadv1.UpdatePlanRequest,
-) (*fairleadv1.UpdatePlanResponse, error) {
+	ctx context.Context, create bool, r *pb.UpdatePlanRequest,
+) (*pb.UpdatePlanResponse, error) {
 	id := r.GetId()
 	values, _, err := tenancy.AllSettings.Parse(r.GetSettings())
 	if err := cmp.Or(cell.CheckID("id", id), err, values.Check()); err != nil {
@@ -82,7 +82,7 @@ func (s planService) changePlan(
 		return nil, err
 	}
 	p, _ := o.After.Plan(tenancy.PlanID(id))
-	return &fairleadv1.UpdatePlanResponse{
+	return &pb.UpdatePlanResponse{
 		Plan: planRowMessage(p, o.After.Members()), TenantsAffected: int64(o.Affected),
 		Warnings: o.Warnings,
 	}, nil
@@ -90,33 +90,33 @@ func (s planService) changePlan(
 
 // DeletePlan implements PlanService.
 func (s planService) DeletePlan(
-	ctx context.Context, r *fairleadv1.DeletePlanRequest,
-) (_ *fairleadv1.DeletePlanResponse, err error) {
+	ctx context.Context, r *pb.DeletePlanRequest,
+) (_ *pb.DeletePlanResponse, err error) {
 	defer s.convertError(ctx, &err)
 	c := command.Declare{DeletePlans: []tenancy.PlanID{tenancy.PlanID(r.GetId())}, Time: s.instant()}
 	if _, err := s.propose(ctx, c); err != nil {
 		return nil, err
 	}
-	return &fairleadv1.DeletePlanResponse{}, nil
+	return &pb.DeletePlanResponse{}, nil
 }
 
 // GetPlan implements PlanService.
 func (s planService) GetPlan(
-	ctx context.Context, r *fairleadv1.GetPlanRequest,
-) (_ *fairleadv1.GetPlanResponse, err error) {
+	ctx context.Context, r *pb.GetPlanRequest,
+) (_ *pb.GetPlanResponse, err error) {
 	defer s.convertError(ctx, &err)
 	view := s.machine.View()
 	p, err := planNamed(view, "id", r.GetId())
 	if err := cmp.Or(s.verify(ctx), err); err != nil {
 		return nil, err
 	}
-	return &fairleadv1.GetPlanResponse{Plan: planRowMessage(p, view.Members())}, nil
+	return &pb.GetPlanResponse{Plan: planRowMessage(p, view.Members())}, nil
 }
 
 // ListPlans implements PlanService.
 func (s planService) ListPlans(
-	ctx context.Context, r *fairleadv1.ListPlansRequest,
-) (_ *fairleadv1.ListPlansResponse, err error) {
+	ctx context.Context, r *pb.ListPlansRequest,
+) (_ *pb.ListPlansResponse, err error) {
 	defer s.convertError(ctx, &err)
 	size, after, err := pageOf(listPlans, r)
 	if err := cmp.Or(err, s.verify(ctx)); err != nil {
@@ -126,8 +126,8 @@ func (s planService) ListPlans(
 	members := view.Members()
 	plans, next := page(listPlans, size, view.Plans(tenancy.PlanID(after)),
 		func(p state.Plan) string { return string(p.ID) },
-		func(p state.Plan) *fairleadv1.Plan { return planRowMessage(p, members) })
-	return &fairleadv1.ListPlansResponse{Plans: plans, NextPageToken: next}, nil
+		func(p state.Plan) *pb.Plan { return planRowMessage(p, members) })
+	return &pb.ListPlansResponse{Plans: plans, NextPageToken: next}, nil
 }
 
 func planNamed(v state.View, field, id string) (state.Plan, error) {
@@ -138,8 +138,8 @@ func planNamed(v state.View, field, id string) (state.Plan, error) {
 	return p, &state.NotFoundError{Kind: state.KindPlan, ID: id}
 }
 
-func planRowMessage(p state.Plan, members map[tenancy.PlanID]state.Members) *fairleadv1.Plan {
-	return &fairleadv1.Plan{
+func planRowMessage(p state.Plan, members map[tenancy.PlanID]state.Members) *pb.Plan {
+	return &pb.Plan{
 		Kind: policy.KindPlan, Id: string(p.ID), DisplayName: p.DisplayName, Default: p.Default,
 		Organization: string(p.Policy.Organization),
 		Settings:     p.Policy.Custom().With(tenancy.SettingWeight).Format(p.Policy),

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/internal/manifest"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -23,12 +23,12 @@ const (
 	changesShown = 1000
 )
 
-type manifestStream = connect.ClientStream[fairleadv1.ApplyManifestRequest]
+type manifestStream = connect.ClientStream[pb.ApplyManifestRequest]
 
 // ApplyManifest implements PlanService.
 func (s planService) ApplyManifest(
 	ctx context.Context, stream *manifestStream,
-) (_ *fairleadv1.ApplyManifestResponse, err error) {
+) (_ *pb.ApplyManifestResponse, err error) {
 	defer s.convertError(ctx, &err)
 	objects, options, err := receiveManifest(stream)
 	if err != nil {
@@ -53,8 +53,8 @@ func (s planService) ApplyManifest(
 
 func receiveManifest(
 	stream *manifestStream,
-) (objects []policy.Object, options *fairleadv1.ApplyManifestRequest, err error) {
-	options = &fairleadv1.ApplyManifestRequest{}
+) (objects []policy.Object, options *pb.ApplyManifestRequest, err error) {
+	options = &pb.ApplyManifestRequest{}
 	for bytes := 0; stream.Receive(); {
 		m := stream.Msg()
 		bytes += proto.Size(m)
@@ -80,8 +80,8 @@ func receiveManifest(
 	return objects, options, nil
 }
 
-func outcomeMessage(o manifest.Outcome) *fairleadv1.ApplyManifestResponse {
-	m := &fairleadv1.ApplyManifestResponse{
+func outcomeMessage(o manifest.Outcome) *pb.ApplyManifestResponse {
+	m := &pb.ApplyManifestResponse{
 		Unchanged: int64(o.Unchanged), TenantsAffected: int64(o.Affected), Warnings: o.Warnings,
 		Digest: o.Digest(),
 	}
@@ -96,23 +96,23 @@ func outcomeMessage(o manifest.Outcome) *fairleadv1.ApplyManifestResponse {
 		if shown[group] > changesShown && c.Action != manifest.Delete {
 			continue
 		}
-		change := &fairleadv1.ManifestChange{Action: string(c.Action), Kind: c.Kind, Id: c.ID}
+		change := &pb.ManifestChange{Action: string(c.Action), Kind: c.Kind, Id: c.ID}
 		for _, f := range c.Fields {
 			change.Fields = append(change.Fields,
-				&fairleadv1.FieldChange{Name: f.Name, Before: f.Before, After: f.After})
+				&pb.FieldChange{Name: f.Name, Before: f.Before, After: f.After})
 		}
 		m.Changes = append(m.Changes, change)
 	}
 	return m
 }
 
-func policyGroups(v state.View) (groups []*fairleadv1.PolicyGroup) {
-	of := make(map[tenancy.TenantPolicy]*fairleadv1.PolicyGroup)
+func policyGroups(v state.View) (groups []*pb.PolicyGroup) {
+	of := make(map[tenancy.TenantPolicy]*pb.PolicyGroup)
 	for t := range v.Tenants("") {
 		p := tenancy.BasePolicy().Inherit(&t.Policy, 0)
 		g := of[p]
 		if g == nil {
-			g = &fairleadv1.PolicyGroup{Settings: p.Custom().Format(p)}
+			g = &pb.PolicyGroup{Settings: p.Custom().Format(p)}
 			of[p], groups = g, append(groups, g)
 		}
 		g.Tenants = append(g.Tenants, string(t.ID()))

@@ -19,7 +19,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -230,7 +230,7 @@ func (x *recoverer) probe(ctx context.Context, cells []cell.ID) bool {
 		if !x.silent[id] {
 			return false
 		}
-		_, err := x.server.listLanes(ctx, x.leadership, id, &fairleadv1.ListLanesRequest{PageSize: 1})
+		_, err := x.server.listLanes(ctx, x.leadership, id, &pb.ListLanesRequest{PageSize: 1})
 		return err == nil
 	})
 	for _, id := range back {
@@ -291,8 +291,8 @@ func (t tenantCopy) inUse() bool {
 }
 
 func (s *Server) listLanes(
-	ctx context.Context, r *leadership, id cell.ID, req *fairleadv1.ListLanesRequest,
-) (*fairleadv1.ListLanesResponse, error) {
+	ctx context.Context, r *leadership, id cell.ID, req *pb.ListLanesRequest,
+) (*pb.ListLanesResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	resp, err := s.cfg.Dialer.Tenancy(id, r.agentsOf(id)).ListLanes(ctx, req)
@@ -304,7 +304,7 @@ func (x *recoverer) list(
 	ctx context.Context, id cell.ID, tenant cell.TenantID,
 ) (all []tenantCopy, err error) {
 	for after := ""; ; {
-		req := &fairleadv1.ListLanesRequest{After: after, Tenant: string(tenant)}
+		req := &pb.ListLanesRequest{After: after, Tenant: string(tenant)}
 		resp, err := x.server.listLanes(ctx, x.leadership, id, req)
 		if err != nil {
 			return nil, err
@@ -322,7 +322,7 @@ func (x *recoverer) list(
 	}
 }
 
-func copyOf(id cell.ID, m *fairleadv1.TenantLanes) reconcile.Copy {
+func copyOf(id cell.ID, m *pb.TenantLanes) reconcile.Copy {
 	p := m.GetPolicy()
 	c := reconcile.Copy{
 		Cell: id, PolicyEpoch: cell.Epoch(p.GetEpoch()), DataKey: tenancy.DataKey(p.GetDataKey()),
@@ -444,10 +444,10 @@ func (x *recoverer) repair(
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	lanes := x.server.cfg.Dialer.Lanes(r.Cell, x.leadership.agentsOf(r.Cell))
-	move, tenant, class := moveMessage(r.Move), string(id), fairleadv1.Class(r.Class)
+	move, tenant, class := moveMessage(r.Move), string(id), pb.Class(r.Class)
 	setMode := func(mode cell.Mode) error {
-		_, err := lanes.SetLaneMode(ctx, &fairleadv1.SetLaneModeRequest{
-			Move: move, Tenant: tenant, Class: class, Mode: fairleadv1.LaneMode(mode) + 1,
+		_, err := lanes.SetLaneMode(ctx, &pb.SetLaneModeRequest{
+			Move: move, Tenant: tenant, Class: class, Mode: pb.LaneMode(mode) + 1,
 			Epoch: uint64(r.Epoch),
 		})
 		return err
@@ -456,7 +456,7 @@ func (x *recoverer) repair(
 		for range wipesPerRound {
 			began := time.Now()
 			resp, err := lanes.WipeLane(ctx,
-				&fairleadv1.WipeLaneRequest{Move: move, Tenant: tenant, Class: class})
+				&pb.WipeLaneRequest{Move: move, Tenant: tenant, Class: class})
 			if err != nil || resp.GetLeft() == 0 {
 				return err
 			}
@@ -477,7 +477,7 @@ func (x *recoverer) repair(
 		return wipe()
 	case reconcile.RepairUntrack:
 		_, err := lanes.TrackLane(ctx,
-			&fairleadv1.TrackLaneRequest{Move: move, Tenant: tenant, Class: class, Off: true})
+			&pb.TrackLaneRequest{Move: move, Tenant: tenant, Class: class, Off: true})
 		return err
 	case reconcile.RepairSalvage:
 	}
@@ -490,7 +490,7 @@ func (x *recoverer) repair(
 		return err
 	}
 	policy, _ := v.PolicyIn(id, r.Cell)
-	stage := &fairleadv1.StageLaneRequest{
+	stage := &pb.StageLaneRequest{
 		Move: move, Class: class, Epoch: uint64(r.Epoch - 1), Tenant: wire.PolicyMessage(policy),
 	}
 	if o, ok := v.Organization(policy.Organization); ok {
@@ -500,8 +500,8 @@ func (x *recoverer) repair(
 		return err
 	}
 	// A staged lane opens only after an import that reaches the end.
-	_, err := lanes.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
-		Move: move, Tenant: tenant, Class: class, Next: &fairleadv1.LaneCursor{Seeded: math.MaxUint64},
+	_, err := lanes.ImportLane(ctx, &pb.ImportLaneRequest{
+		Move: move, Tenant: tenant, Class: class, Next: &pb.LaneCursor{Seeded: math.MaxUint64},
 	})
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -54,8 +54,8 @@ func (s registry) peer(ctx context.Context) (Peer, error) {
 // Register implements RegistryService. An agent can register only itself. A registration that
 // changes nothing writes no log entry.
 func (s registry) Register(
-	ctx context.Context, req *fairleadv1.RegisterRequest,
-) (_ *fairleadv1.RegisterResponse, err error) {
+	ctx context.Context, req *pb.RegisterRequest,
+) (_ *pb.RegisterResponse, err error) {
 	defer s.convertError(ctx, &err)
 	p, err := s.peer(ctx)
 	if err != nil {
@@ -90,20 +90,20 @@ func (s registry) Register(
 
 // register records an authenticated agent, and returns what it must do.
 func (s registry) register(
-	ctx context.Context, r *leadership, p Peer, req *fairleadv1.RegisterRequest,
-) (*fairleadv1.RegisterResponse, error) {
-	a, resp := agentOf(req), &fairleadv1.RegisterResponse{}
+	ctx context.Context, r *leadership, p Peer, req *pb.RegisterRequest,
+) (*pb.RegisterResponse, error) {
+	a, resp := agentOf(req), &pb.RegisterResponse{}
 	assigned, err := s.assigned(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	if assigned {
-		resp.Order = fairleadv1.AgentOrder_AGENT_ORDER_TAKE_ROLE
+		resp.Order = pb.AgentOrder_AGENT_ORDER_TAKE_ROLE
 		r.recordSeen(a, req, resp.GetOrder(), s.instant())
 		return resp, nil
 	}
 	s.orderRecovery(r, a, req, resp)
-	if resp.GetOrder() == fairleadv1.AgentOrder_AGENT_ORDER_SUPERSEDED {
+	if resp.GetOrder() == pb.AgentOrder_AGENT_ORDER_SUPERSEDED {
 		return resp, nil // it is not registered, so nothing is routed to it
 	}
 	old, known := s.machine.View().Agent(a.Name)
@@ -126,7 +126,7 @@ func (s registry) register(
 	return resp, nil
 }
 
-func agentOf(req *fairleadv1.RegisterRequest) command.Agent {
+func agentOf(req *pb.RegisterRequest) command.Agent {
 	m := req.GetAgent()
 	return command.Agent{
 		Name: command.AgentName(m.GetName()), Role: roleOf(m.GetRole()), Cell: cell.ID(m.GetCell()),
@@ -140,8 +140,8 @@ func agentOf(req *fairleadv1.RegisterRequest) command.Agent {
 // Bootstrap implements RegistryService. It creates the cluster's record and its first admin key. A
 // second call changes nothing, and its response says so.
 func (s registry) Bootstrap(
-	ctx context.Context, req *fairleadv1.BootstrapRequest,
-) (_ *fairleadv1.BootstrapResponse, err error) {
+	ctx context.Context, req *pb.BootstrapRequest,
+) (_ *pb.BootstrapResponse, err error) {
 	defer s.convertError(ctx, &err)
 	p, err := s.peer(ctx)
 	if err == nil && p.Role != command.RoleControl {
@@ -168,7 +168,7 @@ func (s registry) Bootstrap(
 		return nil, err
 	}
 	c, _ := s.machine.View().Cluster()
-	return &fairleadv1.BootstrapResponse{ClusterId: c.ID, Created: created}, nil
+	return &pb.BootstrapResponse{ClusterId: c.ID, Created: created}, nil
 }
 
 // bootstrapCluster creates the record and the key if they are missing, so it can be repeated after
@@ -215,7 +215,7 @@ func (s registry) hasAdmin() bool {
 }
 
 // addVoters adds the initial voters that the log does not have yet.
-func (s registry) addVoters(ctx context.Context, voters []*fairleadv1.Peer) error {
+func (s registry) addVoters(ctx context.Context, voters []*pb.Peer) error {
 	if s.cfg.Group == nil || len(voters) == 0 {
 		return nil
 	}
@@ -243,7 +243,7 @@ func (s registry) addVoters(ctx context.Context, voters []*fairleadv1.Peer) erro
 // Join implements RegistryService by exchanging a join token for a certificate. The certificate is
 // signed before the token is spent, so an invalid request does not use up the token. It is returned
 // only afterward, so only one of two concurrent requests gets a certificate.
-func (s registry) Join(ctx context.Context, req *fairleadv1.JoinRequest) (_ *fairleadv1.JoinResponse, err error) {
+func (s registry) Join(ctx context.Context, req *pb.JoinRequest) (_ *pb.JoinResponse, err error) {
 	defer s.convertError(ctx, &err)
 	token, err := parseJoinToken(req.GetToken())
 	if err != nil {
@@ -281,7 +281,7 @@ func (s registry) Join(ctx context.Context, req *fairleadv1.JoinRequest) (_ *fai
 		return nil, tokenError(err)
 	}
 	c, _ := s.machine.View().Cluster()
-	m := &fairleadv1.JoinResponse{Certificate: cert, Authority: authority, ClusterId: c.ID}
+	m := &pb.JoinResponse{Certificate: cert, Authority: authority, ClusterId: c.ID}
 	if s.cfg.GossipKeys != nil {
 		m.GossipKeys = s.cfg.GossipKeys()
 	}

@@ -8,19 +8,19 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // fenceIncarnation returns the response for an agent that predates the last abandonment of its
 // cell's name, or nil for any other agent. Such an agent is not registered, so nothing is routed to
 // it.
-func (s registry) fenceIncarnation(req *fairleadv1.RegisterRequest) *fairleadv1.RegisterResponse {
+func (s registry) fenceIncarnation(req *pb.RegisterRequest) *pb.RegisterResponse {
 	now := s.machine.latest.Load()
 	incarnation := int64(now.view.Abandoned(cell.ID(req.GetAgent().GetCell())))
 	if req.GetCellIncarnation() >= incarnation {
 		return nil
 	}
-	return &fairleadv1.RegisterResponse{
+	return &pb.RegisterResponse{
 		FeatureLevel: featureLevel(now.view), Control: now.control(),
 		CellIncarnation: incarnation, Abandoned: req.GetLogOpen(),
 		RaftBarred: "the agent has not stored its cell's incarnation yet",
@@ -49,16 +49,16 @@ func hasVoter(voters []command.Replica, name command.AgentName) bool {
 
 // orderRecovery tells an agent whose log predates its group's last recovery what to do with it.
 func (s registry) orderRecovery(
-	r *leadership, a command.Agent, req *fairleadv1.RegisterRequest, resp *fairleadv1.RegisterResponse,
+	r *leadership, a command.Agent, req *pb.RegisterRequest, resp *pb.RegisterResponse,
 ) {
 	recoveries := r.recoveries(a.Cell)
 	if !req.GetLogOpen() || consensus.Recoveries(req.GetTerm()) >= recoveries {
 		return
 	}
 	home, _ := s.machine.View().Cell(a.Cell)
-	resp.Order, resp.Recoveries = fairleadv1.AgentOrder_AGENT_ORDER_SUPERSEDED, recoveries
+	resp.Order, resp.Recoveries = pb.AgentOrder_AGENT_ORDER_SUPERSEDED, recoveries
 	if len(home.Voters) == 1 && home.Voters[0].Name == a.Name && home.Recoveries == recoveries {
-		resp.Order = fairleadv1.AgentOrder_AGENT_ORDER_RECOVER
+		resp.Order = pb.AgentOrder_AGENT_ORDER_RECOVER
 	}
 }
 
@@ -66,16 +66,16 @@ func (s registry) orderRecovery(
 // voter that has never had its log goes by its bare name.
 func (s registry) orderIncarnation(
 	r *leadership, a command.Agent, home state.Cell, voters []command.Replica,
-	req *fairleadv1.RegisterRequest,
-) fairleadv1.AgentOrder {
+	req *pb.RegisterRequest,
+) pb.AgentOrder {
 	votes := hasVoter(voters, a.Name)
 	initial := a.Role == command.RoleCell && !home.Serves() || votes && !a.LogOpen && !home.Reformed
 	switch {
 	case req.Incarnation == nil || !r.healer.heals(a.Cell):
 	case !initial && req.GetIncarnation() == "":
-		return fairleadv1.AgentOrder_AGENT_ORDER_REJOIN
+		return pb.AgentOrder_AGENT_ORDER_REJOIN
 	case initial && req.GetIncarnation() != "" && a.Role == command.RoleCell:
-		return fairleadv1.AgentOrder_AGENT_ORDER_FORM
+		return pb.AgentOrder_AGENT_ORDER_FORM
 	}
-	return fairleadv1.AgentOrder_AGENT_ORDER_UNSPECIFIED
+	return pb.AgentOrder_AGENT_ORDER_UNSPECIFIED
 }

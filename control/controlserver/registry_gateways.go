@@ -9,7 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/consensus"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -17,14 +17,14 @@ import (
 // watcher's index, then deltas, and a heartbeat every second. Any control agent serves it from its
 // applied state, and ends the stream when it cannot be sure that this state is current.
 func (s registry) WatchRoutes(
-	ctx context.Context, req *fairleadv1.WatchRoutesRequest,
-	stream *connect.ServerStream[fairleadv1.WatchRoutesResponse],
+	ctx context.Context, req *pb.WatchRoutesRequest,
+	stream *connect.ServerStream[pb.WatchRoutesResponse],
 ) error {
 	if _, err := s.peer(ctx); err != nil {
 		return s.fail(ctx, err)
 	}
 	if !s.routes.enter() {
-		return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+		return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 			Reason: reasonWatchersMax, Limit: "watchers_max", Scope: "agent", Value: WatchersMax + 1,
 			Bound:      WatchersMax,
 			RetryAfter: durationpb.New(retryAfter), Message: "this control agent has reached its " +
@@ -42,8 +42,8 @@ func (s registry) WatchRoutes(
 
 // FindTenant implements RegistryService.
 func (s registry) FindTenant(
-	ctx context.Context, req *fairleadv1.FindTenantRequest,
-) (_ *fairleadv1.FindTenantResponse, err error) {
+	ctx context.Context, req *pb.FindTenantRequest,
+) (_ *pb.FindTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	if _, err := s.peer(ctx); err != nil {
 		return nil, err
@@ -53,8 +53,8 @@ func (s registry) FindTenant(
 
 // RecordAccess implements RegistryService.
 func (s registry) RecordAccess(
-	ctx context.Context, req *fairleadv1.RecordAccessRequest,
-) (_ *fairleadv1.RecordAccessResponse, err error) {
+	ctx context.Context, req *pb.RecordAccessRequest,
+) (_ *pb.RecordAccessResponse, err error) {
 	defer s.convertError(ctx, &err)
 	if _, err := s.peer(ctx); err != nil {
 		return nil, err
@@ -63,5 +63,5 @@ func (s registry) RecordAccess(
 		cell.TenantID(req.GetTenant()), req.GetCalls()); err != nil {
 		return nil, fmt.Errorf("record an operator's access: %w", err)
 	}
-	return &fairleadv1.RecordAccessResponse{}, nil
+	return &pb.RecordAccessResponse{}, nil
 }

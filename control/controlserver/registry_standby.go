@@ -6,7 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -36,8 +36,8 @@ func (s registry) assigned(ctx context.Context, p Peer) (bool, error) {
 
 // RenewCertificate implements RegistryService.
 func (s registry) RenewCertificate(
-	ctx context.Context, req *fairleadv1.RenewCertificateRequest,
-) (_ *fairleadv1.RenewCertificateResponse, err error) {
+	ctx context.Context, req *pb.RenewCertificateRequest,
+) (_ *pb.RenewCertificateResponse, err error) {
 	defer s.convertError(ctx, &err)
 	p, err := s.peer(ctx)
 	if err != nil {
@@ -61,7 +61,7 @@ func (s registry) RenewCertificate(
 		return nil, cell.Invalidf("certificate", "create a new one with fairlead tls cert",
 			"cannot be renewed (%s)", err.Error())
 	}
-	return &fairleadv1.RenewCertificateResponse{Certificate: cert, AuthorityKey: caKey}, nil
+	return &pb.RenewCertificateResponse{Certificate: cert, AuthorityKey: caKey}, nil
 }
 
 // checkNotRemoved rejects a replica that has had a log but is no longer a voter. Being registered

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -110,9 +110,9 @@ func (x replicaManager) act(ctx context.Context, l *cellLink, actions []reconcil
 }
 
 func (x replicaManager) openLog(ctx context.Context, a reconcile.OpenLog) error {
-	req := &fairleadv1.OpenLogRequest{Cell: string(a.Cell)}
+	req := &pb.OpenLogRequest{Cell: string(a.Cell)}
 	for _, v := range a.Voters {
-		req.Voters = append(req.Voters, &fairleadv1.Peer{
+		req.Voters = append(req.Voters, &pb.Peer{
 			Name: string(v.Name), RaftAddress: v.RaftAddress, Voter: true,
 		})
 	}
@@ -133,7 +133,7 @@ func (x replicaManager) addReplica(ctx context.Context, a reconcile.AddPeer) err
 	if err != nil {
 		return err
 	}
-	if err := promote(ctx, leader, &fairleadv1.Peer{
+	if err := promote(ctx, leader, &pb.Peer{
 		Name: string(a.Agent.Name), RaftAddress: a.Agent.RaftAddress,
 		Incarnation: r.seenOf(a.Agent.Name).Incarnation,
 	}); err != nil {
@@ -147,18 +147,18 @@ func (x replicaManager) addReplica(ctx context.Context, a reconcile.AddPeer) err
 
 // promote makes an agent a voter in leader's Raft group. It is added as a non-voter first, which
 // does not affect the quorum while its log is empty.
-func promote(ctx context.Context, leader fairleadv1connect.ReplicaServiceClient, peer *fairleadv1.Peer) error {
-	if _, err := leader.ChangePeer(ctx, &fairleadv1.ChangePeerRequest{
-		Change: fairleadv1.PeerChange_PEER_CHANGE_ADD_NON_VOTER, Peer: peer,
+func promote(ctx context.Context, leader fairleadv1connect.ReplicaServiceClient, peer *pb.Peer) error {
+	if _, err := leader.ChangePeer(ctx, &pb.ChangePeerRequest{
+		Change: pb.PeerChange_PEER_CHANGE_ADD_NON_VOTER, Peer: peer,
 	}); err != nil {
 		return err
 	}
 	for {
-		l, err := leader.GetLog(ctx, &fairleadv1.GetLogRequest{})
+		l, err := leader.GetLog(ctx, &pb.GetLogRequest{})
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(l.GetPeers(), func(p *fairleadv1.Peer) bool {
+		if slices.ContainsFunc(l.GetPeers(), func(p *pb.Peer) bool {
 			return p.GetName() == peer.GetName() && caughtUp(p, l.GetCommitIndex())
 		}) {
 			break
@@ -167,15 +167,15 @@ func promote(ctx context.Context, leader fairleadv1connect.ReplicaServiceClient,
 			return errNotCaughtUp
 		}
 	}
-	_, err := leader.ChangePeer(ctx, &fairleadv1.ChangePeerRequest{
-		Change: fairleadv1.PeerChange_PEER_CHANGE_ADD_VOTER, Peer: peer,
+	_, err := leader.ChangePeer(ctx, &pb.ChangePeerRequest{
+		Change: pb.PeerChange_PEER_CHANGE_ADD_VOTER, Peer: peer,
 	})
 	return err
 }
 
 // caughtUp reports whether a replica responds to its leader and has nearly all of the log. It must
 // have an entry, because an empty log is within caughtUpEntries of a short one.
-func caughtUp(p *fairleadv1.Peer, committed uint64) bool {
+func caughtUp(p *pb.Peer, committed uint64) bool {
 	return p.GetLastContact() != nil && p.GetLastContact().AsDuration() <= caughtUpContact &&
 		p.GetLastIndex() > 0 && p.GetLastIndex()+caughtUpEntries >= committed
 }

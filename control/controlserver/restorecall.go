@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -33,7 +33,7 @@ type restoreCall struct {
 	groups uint64
 	// lanes and cursors are set by readLanes.
 	lanes   [2]migrate.RestoreLane
-	cursors [2]*fairleadv1.LaneCursor
+	cursors [2]*pb.LaneCursor
 	// abandons is set if the restore needs the lost cell abandoned. migration is then the tenant's
 	// live migration, if it has one.
 	abandons  bool
@@ -47,7 +47,7 @@ type restoreCall struct {
 }
 
 // newRestoreCall reads the control plane's records. It contacts no cell.
-func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationID) (*restoreCall, error) {
+func (s *Server) newRestoreCall(spec *pb.RestoreSpec, id cell.MigrationID) (*restoreCall, error) {
 	r, err := s.leading()
 	tenant, badTenant := cell.ParseTenantID("tenant", spec.GetTenant())
 	target, badCell := cell.ParseCellID("cell", spec.GetCell())
@@ -106,11 +106,11 @@ func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationI
 	return x, nil
 }
 
-func moveMessage(m cell.Move) *fairleadv1.Move {
-	return &fairleadv1.Move{Migration: string(m.Migration), Attempt: m.Attempt}
+func moveMessage(m cell.Move) *pb.Move {
+	return &pb.Move{Migration: string(m.Migration), Attempt: m.Attempt}
 }
 
-func moveOf(m *fairleadv1.Move) cell.Move {
+func moveOf(m *pb.Move) cell.Move {
 	return cell.Move{Migration: cell.MigrationID(m.GetMigration()), Attempt: m.GetAttempt()}
 }
 
@@ -132,7 +132,7 @@ func (x *restoreCall) check() error {
 
 // readLanes fetches the status of the tenant's lanes from the target.
 func (x *restoreCall) readLanes(ctx context.Context) error {
-	resp, err := x.client.GetLanes(ctx, &fairleadv1.GetLanesRequest{Tenant: string(x.id)})
+	resp, err := x.client.GetLanes(ctx, &pb.GetLanesRequest{Tenant: string(x.id)})
 	for _, v := range resp.GetLanes() {
 		// The API numbers classes as package cell does, and modes one higher.
 		x.cursors[cell.Class(v.GetClass()).Index()] = v.GetCursor()
@@ -164,8 +164,8 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 		}
 		policy := x.tenant.Policy
 		policy.Groups, policy.Pauses = x.groups, x.server.machine.View().PausesOf(x.tenant)
-		req := &fairleadv1.StageLaneRequest{
-			Move: moveMessage(move), Class: fairleadv1.Class(class), Epoch: uint64(policy.Epoch),
+		req := &pb.StageLaneRequest{
+			Move: moveMessage(move), Class: pb.Class(class), Epoch: uint64(policy.Epoch),
 			Tenant: wire.PolicyMessage(policy),
 		}
 		if o, ok := x.server.machine.View().Organization(policy.Organization); ok {
@@ -183,8 +183,8 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 func (x *restoreCall) wipe(ctx context.Context, class cell.Class) error {
 	l := x.lanes[class.Index()]
 	for left := l.StagedByRestore() || l.ClosedByRestore(); left; {
-		resp, err := x.client.WipeLane(ctx, &fairleadv1.WipeLaneRequest{
-			Move: moveMessage(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		resp, err := x.client.WipeLane(ctx, &pb.WipeLaneRequest{
+			Move: moveMessage(l.Move), Tenant: string(x.id), Class: pb.Class(class),
 		})
 		if err != nil {
 			return cellError(x.Target, err)
@@ -228,9 +228,9 @@ func (x *restoreCall) open(ctx context.Context, classes []cell.Class, why string
 		return err
 	}
 	for i, class := range classes {
-		move, tenant, c := moveMessage(x.lanes[class.Index()].Move), string(x.id), fairleadv1.Class(class)
-		req := &fairleadv1.SetLaneModeRequest{
-			Move: move, Tenant: tenant, Class: c, Mode: fairleadv1.LaneMode_LANE_MODE_OPEN, Epoch: uint64(x.expect),
+		move, tenant, c := moveMessage(x.lanes[class.Index()].Move), string(x.id), pb.Class(class)
+		req := &pb.SetLaneModeRequest{
+			Move: move, Tenant: tenant, Class: c, Mode: pb.LaneMode_LANE_MODE_OPEN, Epoch: uint64(x.expect),
 		}
 		if i == 0 {
 			req.Share = 1000 // the tenant's credit is granted only once
@@ -249,9 +249,9 @@ func (x *restoreCall) open(ctx context.Context, classes []cell.Class, why string
 
 // untrack stops the change tracking that a newly opened lane does for reversing a migration.
 func (x *restoreCall) untrack(ctx context.Context, class cell.Class) error {
-	_, err := x.client.TrackLane(ctx, &fairleadv1.TrackLaneRequest{
+	_, err := x.client.TrackLane(ctx, &pb.TrackLaneRequest{
 		Move: moveMessage(x.lanes[class.Index()].Move), Tenant: string(x.id),
-		Class: fairleadv1.Class(class), Off: true,
+		Class: pb.Class(class), Off: true,
 	})
 	return cellError(x.Target, err)
 }
@@ -264,9 +264,9 @@ func (x *restoreCall) openEmpty(ctx context.Context, classes []cell.Class) error
 		return err
 	}
 	for _, class := range classes {
-		_, err := x.client.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
-			Move: moveMessage(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
-			Next: &fairleadv1.LaneCursor{Seeded: math.MaxUint64},
+		_, err := x.client.ImportLane(ctx, &pb.ImportLaneRequest{
+			Move: moveMessage(move), Tenant: string(x.id), Class: pb.Class(class),
+			Next: &pb.LaneCursor{Seeded: math.MaxUint64},
 		})
 		if err != nil {
 			return cellError(x.Target, err)
@@ -279,7 +279,7 @@ func (x *restoreCall) openEmpty(ctx context.Context, classes []cell.Class) error
 // the migration of the restored tenant has ended.
 func (x *restoreCall) abandonLost(ctx context.Context) error {
 	s, m := x.server, x.migration
-	req := &fairleadv1.AbandonCellRequest{Name: string(x.Lost), KeepTenants: true}
+	req := &pb.AbandonCellRequest{Name: string(x.Lost), KeepTenants: true}
 	if m != nil && x.ID != migrate.RestoreEmpty && migrate.PreferBackup(x.Saved, m.CopyTime()) {
 		req.DiscardCopies = []string{string(x.id)}
 	}

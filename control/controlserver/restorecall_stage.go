@@ -6,25 +6,25 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // resume fills in a response that continues an interrupted attempt of this restore. It reports
 // whether there is such an attempt.
 func (x *restoreCall) resume(
-	ctx context.Context, classes []cell.Class, resp *fairleadv1.BeginRestoreResponse,
+	ctx context.Context, classes []cell.Class, resp *pb.BeginRestoreResponse,
 ) (bool, error) {
 	move := x.lanes[classes[0].Index()].Move
-	var cursors []*fairleadv1.LaneCursor
+	var cursors []*pb.LaneCursor
 	for _, class := range classes {
 		l, at := x.lanes[class.Index()], x.cursors[class.Index()]
 		if !l.StagedByRestore() || l.Move != move || move.Migration != x.ID {
 			return false, nil
 		}
 		// A lane that an abort has begun to wipe rejects even an empty import.
-		got, err := x.client.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
-			Move: moveMessage(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		got, err := x.client.ImportLane(ctx, &pb.ImportLaneRequest{
+			Move: moveMessage(move), Tenant: string(x.id), Class: pb.Class(class),
 			Cursor: at, Next: at,
 		})
 		if rejection.From(err).GetReason() == "LANE_FILLED" {
@@ -71,9 +71,9 @@ func (x *restoreCall) closeLanes(ctx context.Context, classes []cell.Class) erro
 // setMode gives a lane in the target the mode, epoch and move that it has in x.lanes.
 func (x *restoreCall) setMode(ctx context.Context, class cell.Class) error {
 	l := x.lanes[class.Index()]
-	_, err := x.client.SetLaneMode(ctx, &fairleadv1.SetLaneModeRequest{
-		Move: moveMessage(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
-		Mode: fairleadv1.LaneMode(l.Mode) + 1, Epoch: uint64(l.Epoch),
+	_, err := x.client.SetLaneMode(ctx, &pb.SetLaneModeRequest{
+		Move: moveMessage(l.Move), Tenant: string(x.id), Class: pb.Class(class),
+		Mode: pb.LaneMode(l.Mode) + 1, Epoch: uint64(l.Epoch),
 	})
 	return cellError(x.Target, err)
 }

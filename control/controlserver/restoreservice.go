@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/migrate"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -32,8 +32,8 @@ func (s *Server) Restores() fairleadv1connect.RestoreServiceHandler { return res
 
 // BeginRestore implements RestoreService.
 func (s restoreService) BeginRestore(
-	ctx context.Context, req *fairleadv1.BeginRestoreRequest,
-) (_ *fairleadv1.BeginRestoreResponse, err error) {
+	ctx context.Context, req *pb.BeginRestoreRequest,
+) (_ *pb.BeginRestoreResponse, err error) {
 	defer s.convertError(ctx, &err)
 	id := migrate.RestoreEmpty
 	if file := req.GetFile(); !req.GetEmpty() {
@@ -54,15 +54,15 @@ func (s restoreService) BeginRestore(
 	if err != nil {
 		return nil, err
 	}
-	resp := &fairleadv1.BeginRestoreResponse{}
+	resp := &pb.BeginRestoreResponse{}
 	for _, class := range classes {
-		resp.Classes = append(resp.Classes, fairleadv1.Class(class))
+		resp.Classes = append(resp.Classes, pb.Class(class))
 	}
 	switch {
 	case req.GetDryRun() || len(classes) == 0:
 		return resp, nil
 	case req.GetEmpty():
-		return &fairleadv1.BeginRestoreResponse{}, x.openEmpty(ctx, classes)
+		return &pb.BeginRestoreResponse{}, x.openEmpty(ctx, classes)
 	case req.GetResume():
 		if resumed, err := x.resume(ctx, classes, resp); resumed || err != nil {
 			return resp, err
@@ -75,7 +75,7 @@ func (s restoreService) BeginRestore(
 	}
 	// A job arrived after the lanes were read. Any lane that is already staged must accept jobs
 	// again.
-	undo := &fairleadv1.AbortRestoreRequest{Tenant: string(x.id), Cell: string(x.Target), Move: resp.GetMove()}
+	undo := &pb.AbortRestoreRequest{Tenant: string(x.id), Cell: string(x.Target), Move: resp.GetMove()}
 	if _, err := s.abortRestore(ctx, undo); err != nil {
 		return nil, err
 	}
@@ -87,11 +87,11 @@ func (s restoreService) BeginRestore(
 
 // ImportRestore implements RestoreService.
 func (s restoreService) ImportRestore(
-	ctx context.Context, req *fairleadv1.ImportRestoreRequest,
-) (_ *fairleadv1.ImportRestoreResponse, err error) {
+	ctx context.Context, req *pb.ImportRestoreRequest,
+) (_ *pb.ImportRestoreResponse, err error) {
 	defer s.convertError(ctx, &err)
 	chunk := req.GetChunk()
-	spec := &fairleadv1.RestoreSpec{Tenant: chunk.GetTenant(), Cell: req.GetCell()}
+	spec := &pb.RestoreSpec{Tenant: chunk.GetTenant(), Cell: req.GetCell()}
 	x, err := s.newRestoreCall(spec, cell.MigrationID(chunk.GetMove().GetMigration()))
 	if err != nil {
 		return nil, err
@@ -100,13 +100,13 @@ func (s restoreService) ImportRestore(
 		return nil, x.Check()
 	}
 	resp, err := x.client.ImportLane(ctx, chunk)
-	return &fairleadv1.ImportRestoreResponse{Cursor: resp.GetCursor()}, cellError(x.Target, err)
+	return &pb.ImportRestoreResponse{Cursor: resp.GetCursor()}, cellError(x.Target, err)
 }
 
 // FinishRestore implements RestoreService.
 func (s restoreService) FinishRestore(
-	ctx context.Context, req *fairleadv1.FinishRestoreRequest,
-) (_ *fairleadv1.FinishRestoreResponse, err error) {
+	ctx context.Context, req *pb.FinishRestoreRequest,
+) (_ *pb.FinishRestoreResponse, err error) {
 	defer s.convertError(ctx, &err)
 	x, err := s.newRestoreCall(req.GetSpec(), cell.MigrationID(req.GetMove().GetMigration()))
 	if err != nil {
@@ -127,8 +127,8 @@ func (s restoreService) FinishRestore(
 			}
 			continue
 		}
-		got, err := x.client.DigestLane(ctx, &fairleadv1.DigestLaneRequest{
-			Move: req.GetMove(), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		got, err := x.client.DigestLane(ctx, &pb.DigestLaneRequest{
+			Move: req.GetMove(), Tenant: string(x.id), Class: pb.Class(class),
 		})
 		switch {
 		case err != nil:
@@ -137,7 +137,7 @@ func (s restoreService) FinishRestore(
 			return nil, &migrate.RestoreError{Problem: "the restore was aborted", Remedy: "start " +
 				"again"}
 		case len(got.GetDigest()) == 0:
-			return &fairleadv1.FinishRestoreResponse{}, nil
+			return &pb.FinishRestoreResponse{}, nil
 		case !bytes.Equal(got.GetDigest(), want):
 			return nil, &migrate.RestoreError{
 				Problem: fmt.Sprintf("the %v lane in %s differs from the file", class, x.Target),
@@ -149,20 +149,20 @@ func (s restoreService) FinishRestore(
 	if len(staged) > 0 {
 		err = x.open(ctx, staged, "restored from a state saved at "+x.Saved.Time().UTC().Format(time.RFC3339))
 	}
-	return &fairleadv1.FinishRestoreResponse{Done: true}, err
+	return &pb.FinishRestoreResponse{Done: true}, err
 }
 
 // AbortRestore implements RestoreService.
 func (s restoreService) AbortRestore(
-	ctx context.Context, req *fairleadv1.AbortRestoreRequest,
-) (_ *fairleadv1.AbortRestoreResponse, err error) {
+	ctx context.Context, req *pb.AbortRestoreRequest,
+) (_ *pb.AbortRestoreResponse, err error) {
 	defer s.convertError(ctx, &err)
 	return s.abortRestore(ctx, req)
 }
 
 // prepare checks a restore, abandons the lost cell if necessary, and reads the target's lanes.
 func (s restoreService) prepare(
-	ctx context.Context, req *fairleadv1.BeginRestoreRequest, id cell.MigrationID,
+	ctx context.Context, req *pb.BeginRestoreRequest, id cell.MigrationID,
 ) (*restoreCall, error) {
 	checked := func() (*restoreCall, error) {
 		x, err := s.newRestoreCall(req.GetSpec(), id)
@@ -194,9 +194,9 @@ func (s restoreService) prepare(
 }
 
 func (s *Server) abortRestore(
-	ctx context.Context, req *fairleadv1.AbortRestoreRequest,
-) (*fairleadv1.AbortRestoreResponse, error) {
-	spec := &fairleadv1.RestoreSpec{Tenant: req.GetTenant(), Cell: req.GetCell()}
+	ctx context.Context, req *pb.AbortRestoreRequest,
+) (*pb.AbortRestoreResponse, error) {
+	spec := &pb.RestoreSpec{Tenant: req.GetTenant(), Cell: req.GetCell()}
 	x, err := s.newRestoreCall(spec, migrate.RestoreEmpty)
 	if err != nil {
 		return nil, err
@@ -211,7 +211,7 @@ func (s *Server) abortRestore(
 		begun := l.StagedByRestore() || l.ClosedByRestore() && x.Home == x.Target
 		return !begun || req.GetMove() != nil && l.Move != only
 	})
-	resp := &fairleadv1.AbortRestoreResponse{Aborted: len(classes) > 0}
+	resp := &pb.AbortRestoreResponse{Aborted: len(classes) > 0}
 	if resp.GetAborted() && x.Home == x.Target {
 		return resp, x.openEmpty(ctx, classes)
 	}

@@ -8,13 +8,13 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // RebuildCell implements RestoreService.
 func (s restoreService) RebuildCell(
-	ctx context.Context, req *fairleadv1.RebuildCellRequest,
-) (_ *fairleadv1.RebuildCellResponse, err error) {
+	ctx context.Context, req *pb.RebuildCellRequest,
+) (_ *pb.RebuildCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	r, err := s.leading()
 	if err != nil {
@@ -26,9 +26,9 @@ func (s restoreService) RebuildCell(
 	}
 	empty := s.emptyAgents(r, c)
 	if !s.topology.hasAgents() || c.Serves() && empty < c.Replicas && s.answers(ctx, r, c.ID) {
-		return &fairleadv1.RebuildCellResponse{Serving: true}, nil
+		return &pb.RebuildCellResponse{Serving: true}, nil
 	}
-	resp := &fairleadv1.RebuildCellResponse{}
+	resp := &pb.RebuildCellResponse{}
 	blocked := s.machine.View().CheckRebuild(c.ID)
 	switch {
 	case empty < c.Replicas:

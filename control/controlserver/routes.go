@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -53,7 +53,7 @@ func defaultRouteBounds() routeBounds {
 type step struct {
 	from, to uint64
 	rows     int
-	message  *fairleadv1.WatchRoutesResponse
+	message  *pb.WatchRoutesResponse
 }
 
 // routeLog computes each delta once for all watchers, and retains a chain of recent ones. Watchers
@@ -140,15 +140,15 @@ func (r *routeLog) leave() {
 	r.watchers--
 }
 
-func rowsOf(m *fairleadv1.WatchRoutesResponse) int {
+func rowsOf(m *pb.WatchRoutesResponse) int {
 	return len(m.GetKeys()) + len(m.GetKeysRemoved()) + len(m.GetLanes()) +
 		len(m.GetTenantsRemoved()) + len(m.GetCells()) +
 		len(m.GetCellsRemoved()) + len(m.GetControl())
 }
 
 // delta returns the current values of the named routes.
-func delta(v state.View, names []journalEntry, now cell.Instant) *fairleadv1.WatchRoutesResponse {
-	m := &fairleadv1.WatchRoutesResponse{Index: v.Index()}
+func delta(v state.View, names []journalEntry, now cell.Instant) *pb.WatchRoutesResponse {
+	m := &pb.WatchRoutesResponse{Index: v.Index()}
 	type name struct {
 		kind touchKind
 		id   string
@@ -189,9 +189,9 @@ func delta(v state.View, names []journalEntry, now cell.Instant) *fairleadv1.Wat
 // sendAllRoutes sends all routes in messages of at most limit routes, except that all cells are in
 // the first. The messages describe one generation, however long sending takes.
 func sendAllRoutes(
-	v state.View, now cell.Instant, limit int, send func(*fairleadv1.WatchRoutesResponse) error,
+	v state.View, now cell.Instant, limit int, send func(*pb.WatchRoutesResponse) error,
 ) error {
-	m := &fairleadv1.WatchRoutesResponse{
+	m := &pb.WatchRoutesResponse{
 		Index: v.Index(), Reset_: true, Control: controlAgents(v), FeatureLevel: featureLevel(v),
 	}
 	for c := range v.Cells("") {
@@ -206,7 +206,7 @@ func sendAllRoutes(
 		}
 		err := send(m)
 		clear(terms)
-		m = &fairleadv1.WatchRoutesResponse{Index: v.Index()}
+		m = &pb.WatchRoutesResponse{Index: v.Index()}
 		return err
 	}
 	for k := range v.Keys("") {
@@ -241,8 +241,8 @@ func featureLevel(v state.View) int32 {
 	return int32(c.FeatureLevel)
 }
 
-func keyRoute(k state.Key) *fairleadv1.KeyRoute {
-	m := &fairleadv1.KeyRoute{
+func keyRoute(k state.Key) *pb.KeyRoute {
+	m := &pb.KeyRoute{
 		Id: string(k.ID), Hash: k.Hash[:], Tenant: string(k.Tenant), ExpireTime: wire.Time(k.Expires),
 		Organization: string(k.Organization),
 	}
@@ -267,8 +267,8 @@ func (n termNames) of(terms *tenancy.Terms) map[string]int64 {
 
 // laneRoute returns the location of both of a tenant's lanes. a is the interactive lane's
 // assignment.
-func laneRoute(v state.View, a state.Assignment, terms termNames) *fairleadv1.LaneRoute {
-	m := &fairleadv1.LaneRoute{Tenant: string(a.Lane.Tenant), Cell: string(a.Cell), Epoch: uint64(a.Epoch)}
+func laneRoute(v state.View, a state.Assignment, terms termNames) *pb.LaneRoute {
+	m := &pb.LaneRoute{Tenant: string(a.Lane.Tenant), Cell: string(a.Cell), Epoch: uint64(a.Epoch)}
 	if b, ok := v.AssignmentOf(cell.Lane{Tenant: a.Lane.Tenant, Class: cell.ClassBatch}); ok &&
 		(b.Cell != a.Cell || b.Epoch != a.Epoch) {
 		m.BatchCell, m.BatchEpoch = string(b.Cell), uint64(b.Epoch)
@@ -282,8 +282,8 @@ func laneRoute(v state.View, a state.Assignment, terms termNames) *fairleadv1.La
 	return m
 }
 
-func cellRoute(v state.View, c state.Cell) *fairleadv1.CellRoute {
-	m := &fairleadv1.CellRoute{
+func cellRoute(v state.View, c state.Cell) *pb.CellRoute {
+	m := &pb.CellRoute{
 		Name: string(c.ID), Phase: phaseMessage(c.Phase), CreateTime: wire.Time(c.Created),
 		Dedicated: c.Kind == placement.KindDedicated, WorkerLabels: placement.WorkerLabels(c.Labels),
 		WorkerGroups: int32(c.Groups),
@@ -295,8 +295,8 @@ func cellRoute(v state.View, c state.Cell) *fairleadv1.CellRoute {
 }
 
 // controlAgents returns the control agents, sorted by name.
-func controlAgents(v state.View) []*fairleadv1.Agent {
-	var out []*fairleadv1.Agent
+func controlAgents(v state.View) []*pb.Agent {
+	var out []*pb.Agent
 	for a := range v.Agents("") {
 		if a.Role == command.RoleControl {
 			out = append(out, agentMessage(a))
@@ -313,7 +313,7 @@ type watch struct {
 	leads    func() bool
 	index    uint64 // the watcher has all changes up to this index
 	needsAll bool   // the watcher needs a full listing
-	send     func(*fairleadv1.WatchRoutesResponse) error
+	send     func(*pb.WatchRoutesResponse) error
 }
 
 func (w *watch) run(ctx context.Context) error {
@@ -337,7 +337,7 @@ func (w *watch) run(ctx context.Context) error {
 			if err := w.current(ctx); err != nil {
 				return err
 			}
-			if err := w.send(&fairleadv1.WatchRoutesResponse{Index: w.index}); err != nil {
+			if err := w.send(&pb.WatchRoutesResponse{Index: w.index}); err != nil {
 				return err
 			}
 		case <-ctx.Done():

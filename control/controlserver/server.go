@@ -22,7 +22,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement/fleet"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Config configures a Server. Dialer is required, and so is ClusterID unless OnlyCell is set.
@@ -61,7 +61,7 @@ type Config struct {
 	// GossipKeys returns the gossip encryption keys for joining agents. It may be nil.
 	GossipKeys func() [][]byte
 	// Members returns the agents as seen by gossip. It may be nil.
-	Members func() []*fairleadv1.Member
+	Members func() []*pb.Member
 	// Reconcile configures the leader's decisions. The default is [reconcile.DefaultConfig].
 	Reconcile *reconcile.Config
 	// Fleet configures the assignment of floating workers. The default is [fleet.DefaultConfig].
@@ -73,7 +73,7 @@ type Config struct {
 	Migrate migrate.Config
 	// Seen interprets a cell's report on a tenant's lanes, for migration plans. If it is nil, every
 	// plan reports that the cells do not respond.
-	Seen func(*fairleadv1.GetLanesResponse) migrate.CellSeen
+	Seen func(*pb.GetLanesResponse) migrate.CellSeen
 	// OnlyCell names the cell of a process that runs the control plane and one cell together, as
 	// fairlead dev does. It is empty in a cluster.
 	OnlyCell cell.ID

@@ -8,15 +8,15 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // PauseTenant implements TenantService. By the time it returns, the tenant's cell starts none of
 // the paused jobs.
 func (s tenantService) PauseTenant(
-	ctx context.Context, r *fairleadv1.PauseTenantRequest,
-) (_ *fairleadv1.PauseTenantResponse, err error) {
+	ctx context.Context, r *pb.PauseTenantRequest,
+) (_ *pb.PauseTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	t, changed, err := s.changePauses(ctx, r.GetId(), func(id cell.TenantID) command.Command {
 		return command.PauseTenant{
@@ -24,13 +24,13 @@ func (s tenantService) PauseTenant(
 			Refuse: r.GetRefuse(), Time: s.instant(),
 		}
 	})
-	return &fairleadv1.PauseTenantResponse{Tenant: t, Changed: changed}, err
+	return &pb.PauseTenantResponse{Tenant: t, Changed: changed}, err
 }
 
 // ResumeTenant implements TenantService.
 func (s tenantService) ResumeTenant(
-	ctx context.Context, r *fairleadv1.ResumeTenantRequest,
-) (_ *fairleadv1.ResumeTenantResponse, err error) {
+	ctx context.Context, r *pb.ResumeTenantRequest,
+) (_ *pb.ResumeTenantResponse, err error) {
 	defer s.convertError(ctx, &err)
 	if r.GetAll() && (r.GetClass() != 0 || r.GetOperation() != "") {
 		return nil, cell.Invalidf("all", "give one or the other",
@@ -43,7 +43,7 @@ func (s tenantService) ResumeTenant(
 			All:        r.GetAll(), Time: s.instant(),
 		}
 	})
-	return &fairleadv1.ResumeTenantResponse{Tenant: t, Changed: changed}, err
+	return &pb.ResumeTenantResponse{Tenant: t, Changed: changed}, err
 }
 
 // changePauses commits a change to a tenant's pauses and sends it to the tenant's cells. It sends
@@ -51,7 +51,7 @@ func (s tenantService) ResumeTenant(
 // unreachable.
 func (s tenantService) changePauses(
 	ctx context.Context, name string, c func(cell.TenantID) command.Command,
-) (*fairleadv1.Tenant, bool, error) {
+) (*pb.Tenant, bool, error) {
 	was, err := s.tenant("id", name)
 	if err != nil {
 		return nil, false, err
@@ -65,13 +65,13 @@ func (s tenantService) changePauses(
 
 // pausedClass converts the class of a pause. 0 means both classes, and an unknown number becomes an
 // invalid class.
-func pausedClass(c fairleadv1.Class) cell.Class {
-	if _, known := fairleadv1.Class_name[int32(c)]; !known {
+func pausedClass(c pb.Class) cell.Class {
+	if _, known := pb.Class_name[int32(c)]; !known {
 		return math.MaxUint8
 	}
 	return cell.Class(c) // the numbers are the same
 }
 
-func pausesMessage(ps tenancy.Pauses) []*fairleadv1.TenantPause {
+func pausesMessage(ps tenancy.Pauses) []*pb.TenantPause {
 	return wire.Each(slices.Collect(ps.All()), wire.PauseMessage)
 }

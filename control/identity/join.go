@@ -20,7 +20,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -70,7 +70,7 @@ func Join(ctx context.Context, cfg JoinConfig) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := &fairleadv1.JoinRequest{Token: cfg.Token.Reveal(), Name: cfg.Name, Csr: csr, Hosts: cfg.Hosts}
+	req := &pb.JoinRequest{Token: cfg.Token.Reveal(), Name: cfg.Name, Csr: csr, Hosts: cfg.Hosts}
 	resp, err := joinAny(ctx, cfg, req)
 	if err != nil {
 		return nil, err
@@ -125,9 +125,7 @@ func joinKey(dir string) (*ecdsa.PrivateKey, []byte, error) {
 
 // joinAny tries the control plane agents in turn. If a call with a lost response consumed the
 // token, the next response reports that.
-func joinAny(
-	ctx context.Context, cfg JoinConfig, req *fairleadv1.JoinRequest,
-) (*fairleadv1.JoinResponse, error) {
+func joinAny(ctx context.Context, cfg JoinConfig, req *pb.JoinRequest) (*pb.JoinResponse, error) {
 	transport := &http.Transport{
 		TLSClientConfig: pinned(cfg.Token.Fingerprint(), time.Now), ForceAttemptHTTP2: true,
 	}
@@ -210,7 +208,7 @@ func verifyPinned(cs tls.ConnectionState, authority *x509.Certificate, now time.
 
 // checkJoined returns an error that wraps [ErrJoinAnswer] unless the answer is a certificate for
 // this key and this agent, signed by the authority that the token pins.
-func checkJoined(cfg JoinConfig, key *ecdsa.PrivateKey, resp *fairleadv1.JoinResponse) error {
+func checkJoined(cfg JoinConfig, key *ecdsa.PrivateKey, resp *pb.JoinResponse) error {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("%w: "+format, append([]any{ErrJoinAnswer}, args...)...)
 	}

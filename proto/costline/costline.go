@@ -6,28 +6,28 @@ import (
 	"cmp"
 	"slices"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Merge returns one line for each tenant, organization and plan, the most expensive first, and
 // their sum.
-func Merge(lines []*fairleadv1.CostLine) (merged []*fairleadv1.CostLine, sum *fairleadv1.CostLine) {
-	sum = &fairleadv1.CostLine{}
-	byName := map[[3]string]*fairleadv1.CostLine{}
+func Merge(lines []*pb.CostLine) (merged []*pb.CostLine, sum *pb.CostLine) {
+	sum = &pb.CostLine{}
+	byName := map[[3]string]*pb.CostLine{}
 	for _, l := range lines {
 		name := [3]string{l.GetTenant(), l.GetOrganization()}
 		if l.GetTenant() == "" { // a cell that a tenant has left may know an older plan of it
 			name[2] = l.GetPlan()
 		}
 		if byName[name] == nil {
-			byName[name] = &fairleadv1.CostLine{Tenant: name[0], Organization: name[1]}
+			byName[name] = &pb.CostLine{Tenant: name[0], Organization: name[1]}
 			merged = append(merged, byName[name])
 		}
 		byName[name].Plan = cmp.Or(byName[name].Plan, l.GetPlan())
 		add(byName[name], l)
 		add(sum, l)
 	}
-	slices.SortFunc(merged, func(a, b *fairleadv1.CostLine) int {
+	slices.SortFunc(merged, func(a, b *pb.CostLine) int {
 		return cmp.Or(cmp.Compare(b.TotalMicros, a.TotalMicros),
 			cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Organization, b.Organization),
 			cmp.Compare(a.Plan, b.Plan))
@@ -35,7 +35,7 @@ func Merge(lines []*fairleadv1.CostLine) (merged []*fairleadv1.CostLine, sum *fa
 	return merged, sum
 }
 
-func add(to, l *fairleadv1.CostLine) {
+func add(to, l *pb.CostLine) {
 	to.DirectMicros += l.DirectMicros
 	to.RetriedMicros += l.RetriedMicros
 	to.ReservedMicros += l.ReservedMicros

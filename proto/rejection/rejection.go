@@ -1,7 +1,7 @@
 // Package rejection encodes and decodes the API's typed errors, for both servers and clients.
 //
 // Start with [New], which every rejection goes through so that all protocols carry the same facts:
-// the [fairleadv1.Rejection] itself, ErrorInfo and RetryInfo for tools that know Google's error
+// the [pb.Rejection] itself, ErrorInfo and RetryInfo for tools that know Google's error
 // model, and a Retry-After header for plain HTTP tools. [From] reads them back.
 //
 // The package converts only the typed errors of package cell. For any other error, the server
@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Domain is the domain of every ErrorInfo.
@@ -59,7 +59,7 @@ const (
 // New returns the Connect error for r. The error has r's message, and as details r itself,
 // ErrorInfo and, if r has a retry delay, RetryInfo. Its metadata has Retry-After, rounded up to
 // whole seconds. The error holds a copy of r with the given code and valid UTF-8 strings.
-func New(code connect.Code, r *fairleadv1.Rejection) *connect.Error {
+func New(code connect.Code, r *pb.Rejection) *connect.Error {
 	r = clean(code, r)
 	err := connect.NewError(code, errors.New(r.GetMessage()))
 	addDetail(err, r)
@@ -73,16 +73,16 @@ func New(code connect.Code, r *fairleadv1.Rejection) *connect.Error {
 
 // Of returns the code and rejection for an error that is or wraps a [cell.FieldError] or a
 // [cell.LimitError]. It returns false for any other error.
-func Of(err error) (connect.Code, *fairleadv1.Rejection, bool) {
+func Of(err error) (connect.Code, *pb.Rejection, bool) {
 	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
 		code := connect.CodeInvalidArgument
-		return code, &fairleadv1.Rejection{
+		return code, &pb.Rejection{
 			Code: code.String(), Reason: ReasonBadField, Message: fe.Error(), Field: fe.Field,
 		}, true
 	}
 	if le, ok := errors.AsType[*cell.LimitError](err); ok {
 		code := codeOfLimit(le)
-		r := &fairleadv1.Rejection{
+		r := &pb.Rejection{
 			Code: code.String(), Reason: strings.ToUpper(le.Limit), Message: le.Error(),
 			Limit: le.Limit, Scope: string(le.Scope), Value: le.Value, Bound: le.Bound,
 		}
@@ -116,7 +116,7 @@ func codeOfLimit(e *cell.LimitError) connect.Code {
 // From returns the rejection in an error that a client received. If a proxy kept only the standard
 // details, it rebuilds the rejection from those. It returns nil if err is not a Connect error or
 // has no such details.
-func From(err error) *fairleadv1.Rejection {
+func From(err error) *pb.Rejection {
 	ce, ok := errors.AsType[*connect.Error](err)
 	if !ok {
 		return nil
@@ -129,7 +129,7 @@ func From(err error) *fairleadv1.Rejection {
 			continue
 		}
 		switch v := v.(type) {
-		case *fairleadv1.Rejection:
+		case *pb.Rejection:
 			return v
 		case *errdetails.ErrorInfo:
 			info = v
@@ -142,13 +142,13 @@ func From(err error) *fairleadv1.Rejection {
 
 func fromStandard(
 	ce *connect.Error, info *errdetails.ErrorInfo, retry *errdetails.RetryInfo,
-) *fairleadv1.Rejection {
+) *pb.Rejection {
 	seconds, err := strconv.ParseInt(ce.Meta().Get(HeaderRetryAfter), 10, 32)
 	hasHeader := err == nil && seconds >= 0
 	if info == nil && retry == nil && !hasHeader {
 		return nil
 	}
-	r := &fairleadv1.Rejection{Code: ce.Code().String(), Message: ce.Message()}
+	r := &pb.Rejection{Code: ce.Code().String(), Message: ce.Message()}
 	if info != nil {
 		m := info.GetMetadata()
 		r.Reason, r.Field, r.Limit, r.Scope = info.GetReason(), m[metaField], m[metaLimit], m[metaScope]
@@ -174,10 +174,10 @@ func number(s string) int64 {
 
 // clean copies r and repairs invalid UTF-8. Messages may quote a caller's input, and an invalid
 // proto string would cause the whole detail to be lost.
-func clean(code connect.Code, r *fairleadv1.Rejection) *fairleadv1.Rejection {
+func clean(code connect.Code, r *pb.Rejection) *pb.Rejection {
 	c := proto.CloneOf(r)
 	if c == nil {
-		c = &fairleadv1.Rejection{}
+		c = &pb.Rejection{}
 	}
 	c.Code = code.String()
 	for _, s := range []*string{&c.Reason, &c.Message, &c.Field, &c.Limit, &c.Scope, &c.ExistingJobId} {
@@ -186,7 +186,7 @@ func clean(code connect.Code, r *fairleadv1.Rejection) *fairleadv1.Rejection {
 	return c
 }
 
-func errorInfo(r *fairleadv1.Rejection) *errdetails.ErrorInfo {
+func errorInfo(r *pb.Rejection) *errdetails.ErrorInfo {
 	m := make(map[string]string)
 	set := func(key, value string) {
 		if value != "" {

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Submission holds one span for each job being submitted. It is nil when tracing is off.
@@ -19,7 +19,7 @@ type Submission []trace.Span
 // is the traceparent that the job had, or else the span in ctx. tenant is "" when only the server
 // knows it.
 func StartSubmission(
-	ctx context.Context, tracer trace.Tracer, tenant string, jobs ...*fairleadv1.JobSpec,
+	ctx context.Context, tracer trace.Tracer, tenant string, jobs ...*pb.JobSpec,
 ) Submission {
 	if tracer == nil {
 		return nil
@@ -69,11 +69,11 @@ func Interceptor() connect.UnaryInterceptorFunc {
 
 // OfRequest returns the traceparent of the first sampled job of a submission, or "".
 func OfRequest(ctx context.Context, request any) string {
-	var jobs []*fairleadv1.JobSpec
+	var jobs []*pb.JobSpec
 	switch m := request.(type) {
-	case *fairleadv1.SubmitRequest:
+	case *pb.SubmitRequest:
 		jobs = append(jobs, m.GetJob())
-	case *fairleadv1.SubmitBatchRequest:
+	case *pb.SubmitBatchRequest:
 		jobs = m.GetJobs()
 	}
 	for _, job := range jobs {

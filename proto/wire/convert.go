@@ -8,23 +8,23 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Class returns the wire form of c. The zero class is interactive.
-func Class(c cell.Class) fairleadv1.Class {
+func Class(c cell.Class) pb.Class {
 	if c == cell.ClassBatch {
-		return fairleadv1.Class_CLASS_BATCH
+		return pb.Class_CLASS_BATCH
 	}
-	return fairleadv1.Class_CLASS_INTERACTIVE
+	return pb.Class_CLASS_INTERACTIVE
 }
 
 // ParseClass returns c as a class. An unspecified class is interactive.
-func ParseClass(field string, c fairleadv1.Class) (cell.Class, error) {
+func ParseClass(field string, c pb.Class) (cell.Class, error) {
 	switch c {
-	case fairleadv1.Class_CLASS_UNSPECIFIED, fairleadv1.Class_CLASS_INTERACTIVE:
+	case pb.Class_CLASS_UNSPECIFIED, pb.Class_CLASS_INTERACTIVE:
 		return cell.ClassInteractive, nil
-	case fairleadv1.Class_CLASS_BATCH:
+	case pb.Class_CLASS_BATCH:
 		return cell.ClassBatch, nil
 	default:
 		return 0, cell.Invalidf(field, "use interactive or batch", "is %d, which is not a class", c)

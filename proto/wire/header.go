@@ -16,7 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // HeaderPrefix starts the name of every header in this package. A gateway removes such headers from
@@ -236,11 +236,11 @@ func DecodeRefusal(value string) (jobs int64, certain time.Duration) {
 // EncodeRefused returns the value of [HeaderRefused]: a GetStatusResponse that has only the rows,
 // in unpadded base64url. It returns "" for no rows, and for rows with invalid UTF-8, because a
 // status without them is more useful than an error.
-func EncodeRefused(rows []*fairleadv1.RefusalCount) string {
+func EncodeRefused(rows []*pb.RefusalCount) string {
 	if len(rows) == 0 {
 		return ""
 	}
-	data, err := proto.Marshal(&fairleadv1.GetStatusResponse{Refusals: rows})
+	data, err := proto.Marshal(&pb.GetStatusResponse{Refusals: rows})
 	if err != nil {
 		return ""
 	}
@@ -248,9 +248,9 @@ func EncodeRefused(rows []*fairleadv1.RefusalCount) string {
 }
 
 // DecodeRefused parses [HeaderRefused]. It returns nil for a value that it does not understand.
-func DecodeRefused(value string) []*fairleadv1.RefusalCount {
+func DecodeRefused(value string) []*pb.RefusalCount {
 	data, err := base64.RawURLEncoding.DecodeString(value)
-	m := &fairleadv1.GetStatusResponse{}
+	m := &pb.GetStatusResponse{}
 	if err != nil || proto.Unmarshal(data, m) != nil {
 		return nil
 	}

@@ -8,12 +8,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // PolicyMessage returns the wire form of p. [ParsePolicy] is its exact inverse.
-func PolicyMessage(p tenancy.TenantPolicy) *fairleadv1.TenantPromise {
-	m := &fairleadv1.TenantPromise{
+func PolicyMessage(p tenancy.TenantPolicy) *pb.TenantPromise {
+	m := &pb.TenantPromise{
 		Tenant: string(p.Tenant), Organization: string(p.Organization), Weight: int64(p.Weight),
 		ReservationInteractive: int64(p.Reservation[0]), ReservationBatch: int64(p.Reservation[1]),
 		Limit: int64(p.Limit), CreditMax: int64(p.Credit.Max), CreditRefill: int64(p.Credit.Refill),
@@ -39,15 +39,15 @@ func PolicyMessage(p tenancy.TenantPolicy) *fairleadv1.TenantPromise {
 }
 
 // PauseMessage returns a pause in the API's form, which uses the same class numbers.
-func PauseMessage(p tenancy.Pause) *fairleadv1.TenantPause {
-	return &fairleadv1.TenantPause{
-		Class: fairleadv1.Class(p.Class), Operation: string(p.Operation), Refuse: p.Refuse,
+func PauseMessage(p tenancy.Pause) *pb.TenantPause {
+	return &pb.TenantPause{
+		Class: pb.Class(p.Class), Operation: string(p.Operation), Refuse: p.Refuse,
 		PauseTime: timestamppb.New(p.Since.Time()), AllTenants: p.AllTenants,
 	}
 }
 
 // PauseOf reverses [PauseMessage]. It does not validate m.
-func PauseOf(m *fairleadv1.TenantPause) tenancy.Pause {
+func PauseOf(m *pb.TenantPause) tenancy.Pause {
 	return tenancy.Pause{
 		Class: cell.Class(m.GetClass()), Operation: cell.Operation(m.GetOperation()),
 		Refuse: m.GetRefuse(),
@@ -57,7 +57,7 @@ func PauseOf(m *fairleadv1.TenantPause) tenancy.Pause {
 
 // ParsePolicy returns the policy in m. It returns a *[cell.FieldError] for a term, quota or pause
 // that this release does not know and so could not enforce.
-func ParsePolicy(field string, m *fairleadv1.TenantPromise) (tenancy.TenantPolicy, error) {
+func ParsePolicy(field string, m *pb.TenantPromise) (tenancy.TenantPolicy, error) {
 	terms, badTerm := tenancy.ParseTerms(field+".terms", m.GetTerms())
 	pauses, badPause := parsePauses(field+".pauses", m.GetPauses())
 	quotas, badQuota := tenancy.ParseQuotas(field+".quotas", m.GetQuotas())
@@ -87,10 +87,10 @@ func ParsePolicy(field string, m *fairleadv1.TenantPromise) (tenancy.TenantPolic
 	return p, cmp.Or(badTerm, badPause, badQuota)
 }
 
-func parsePauses(field string, ms []*fairleadv1.TenantPause) (tenancy.Pauses, error) {
+func parsePauses(field string, ms []*pb.TenantPause) (tenancy.Pauses, error) {
 	list := make([]tenancy.Pause, len(ms))
 	for i, m := range ms {
-		if _, known := fairleadv1.Class_name[int32(m.GetClass())]; !known {
+		if _, known := pb.Class_name[int32(m.GetClass())]; !known {
 			return "", cell.Invalidf(field,
 				"run the same release on the control plane and the cell",
 				"has the unknown class %d", m.GetClass())
@@ -101,15 +101,15 @@ func parsePauses(field string, ms []*fairleadv1.TenantPause) (tenancy.Pauses, er
 }
 
 // OrganizationShareMessage returns a share of an organization in the API's form.
-func OrganizationShareMessage(s tenancy.OrganizationShare) *fairleadv1.OrganizationShare {
-	return &fairleadv1.OrganizationShare{
+func OrganizationShareMessage(s tenancy.OrganizationShare) *pb.OrganizationShare {
+	return &pb.OrganizationShare{
 		Limit: int64(s.Limit), ReservationInteractive: int64(s.Reservation[0]),
 		ReservationBatch: int64(s.Reservation[1]),
 	}
 }
 
 // ParseOrganizationShare is the inverse of [OrganizationShareMessage]. m may be nil.
-func ParseOrganizationShare(m *fairleadv1.OrganizationShare) tenancy.OrganizationShare {
+func ParseOrganizationShare(m *pb.OrganizationShare) tenancy.OrganizationShare {
 	return tenancy.OrganizationShare{
 		Limit: cell.Rate(m.GetLimit()), Reservation: [2]cell.Rate{
 			cell.Rate(m.GetReservationInteractive()), cell.Rate(m.GetReservationBatch()),

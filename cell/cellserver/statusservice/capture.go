@@ -13,14 +13,14 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // CaptureTrace returns a page of all tenants' retained jobs, in order of acceptance.
 func (h Status) CaptureTrace(
-	ctx context.Context, req *fairleadv1.CaptureTraceRequest,
-) (*fairleadv1.CaptureTraceResponse, error) {
+	ctx context.Context, req *pb.CaptureTraceRequest,
+) (*pb.CaptureTraceResponse, error) {
 	resp, err := h.service.capture(ctx, req)
 	if err != nil {
 		return nil, h.service.server.Fail(ctx, err)
@@ -39,9 +39,9 @@ const (
 )
 
 func (s *Service) capture(
-	ctx context.Context, req *fairleadv1.CaptureTraceRequest,
-) (*fairleadv1.CaptureTraceResponse, error) {
-	c := capture{service: s, resp: &fairleadv1.CaptureTraceResponse{}}
+	ctx context.Context, req *pb.CaptureTraceRequest,
+) (*pb.CaptureTraceResponse, error) {
+	c := capture{service: s, resp: &pb.CaptureTraceResponse{}}
 	var badSize, badFrom, badTo, err error
 	c.size, badSize = admit.Page("page_size", cmp.Or(req.GetPageSize(), admit.PageMax))
 	c.from, badFrom = wire.ParseTime("from", req.GetFrom())
@@ -78,7 +78,7 @@ type capture struct {
 	service  *Service
 	size     int
 	from, to cell.Instant
-	resp     *fairleadv1.CaptureTraceResponse
+	resp     *pb.CaptureTraceResponse
 
 	tenants   int                     // visited so far
 	heads     cell.Heap[*head, bySeq] // the next job of each lane that is served here
@@ -158,8 +158,8 @@ func (c *capture) take(v replica.View) (bool, error) {
 }
 
 // record converts a job for replay by the simulator.
-func (s *Service) record(j *engine.Job) *fairleadv1.TraceRecord {
-	m := &fairleadv1.TraceRecord{
+func (s *Service) record(j *engine.Job) *pb.TraceRecord {
+	m := &pb.TraceRecord{
 		JobId: j.ID.String(), Tenant: string(j.Lane.ID.Tenant),
 		Organization: string(j.Lane.Tenant.Policy.Organization),
 		Class:        wire.Class(j.Lane.ID.Class), Operation: string(j.Spec.Operation),
@@ -192,7 +192,7 @@ func (s *Service) runTime(j *engine.Job) time.Duration {
 }
 
 // captureScheduling copies a job's scheduling options into its trace record.
-func captureScheduling(m *fairleadv1.TraceRecord, s *cell.Scheduling) {
+func captureScheduling(m *pb.TraceRecord, s *cell.Scheduling) {
 	m.Priority, m.Preemptible = s.Priority, s.Preemptible
 	// A trace has no space for the keys that the cell adds to a full set.
 	m.ConcurrencyKeys = convert.KeysTo(s.Keys[:min(len(s.Keys), cell.ConcurrencyKeysMax)])

@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/costline"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -32,8 +32,8 @@ const (
 
 // GetCostReport returns a page of the cost report for the cell's tenants.
 func (h History) GetCostReport(
-	ctx context.Context, req *fairleadv1.GetCostReportRequest,
-) (resp *fairleadv1.GetCostReportResponse, err error) {
+	ctx context.Context, req *pb.GetCostReportRequest,
+) (resp *pb.GetCostReportResponse, err error) {
 	if token := req.GetPageToken(); token != "" {
 		resp, err = h.reports.next(token)
 	} else if resp, err = h.service.costReport(ctx, req); err == nil {
@@ -46,8 +46,8 @@ func (h History) GetCostReport(
 }
 
 func (s *Service) costReport(
-	ctx context.Context, req *fairleadv1.GetCostReportRequest,
-) (*fairleadv1.GetCostReportResponse, error) {
+	ctx context.Context, req *pb.GetCostReportRequest,
+) (*pb.GetCostReportResponse, error) {
 	now, err := s.replica.RecordUpToNow()
 	if err != nil {
 		return nil, err
@@ -61,10 +61,10 @@ func (s *Service) costReport(
 	if req.GetByPlan() && req.GetByOrganization() {
 		return nil, cell.Invalidf("by_plan", "set only one", "is set together with by_organization")
 	}
-	coverage := &fairleadv1.CostCoverage{Cell: s.cfg.Cell}
-	resp := &fairleadv1.GetCostReportResponse{
+	coverage := &pb.CostCoverage{Cell: s.cfg.Cell}
+	resp := &pb.GetCostReportResponse{
 		From: wire.Time(from), To: wire.Time(to), Rule: costRuleTo(rule), SlotHourMicros: int64(price),
-		Cells: []*fairleadv1.CostCoverage{coverage},
+		Cells: []*pb.CostCoverage{coverage},
 	}
 	if !s.cfg.Recorder.KeepsSums() {
 		coverage.Problem = "it keeps no cost records, because cost-bytes-max is 0"
@@ -93,7 +93,7 @@ func (s *Service) costReport(
 
 // addPlans gives each tenant's line its current plan. In a report by plan, that replaces its other
 // names.
-func (s *Service) addPlans(ctx context.Context, lines []*fairleadv1.CostLine, byPlan bool) error {
+func (s *Service) addPlans(ctx context.Context, lines []*pb.CostLine, byPlan bool) error {
 	return s.replica.Scan(ctx, func(v replica.View) (bool, error) {
 		piece := lines[:min(len(lines), censusPiece)]
 		for _, l := range piece {
@@ -110,9 +110,7 @@ func (s *Service) addPlans(ctx context.Context, lines []*fairleadv1.CostLine, by
 }
 
 // costPeriod returns the whole hours that a request overlaps, up to now.
-func costPeriod(
-	now cell.Instant, req *fairleadv1.GetCostReportRequest,
-) (from, to cell.Instant, err error) {
+func costPeriod(now cell.Instant, req *pb.GetCostReportRequest) (from, to cell.Instant, err error) {
 	if from, err = wire.ParseTime("from", req.GetFrom()); err != nil {
 		return 0, 0, err
 	}
@@ -129,18 +127,18 @@ func costPeriod(
 	return from / hour * hour, min((to+hour-1)/hour*hour, now), nil
 }
 
-func costRuleOf(r fairleadv1.CostRule) (costing.Rule, error) {
-	if r < 0 || r > fairleadv1.CostRule_COST_RULE_EQUAL {
+func costRuleOf(r pb.CostRule) (costing.Rule, error) {
+	if r < 0 || r > pb.CostRule_COST_RULE_EQUAL {
 		return 0, cell.Invalidf("rule",
 			"use COST_RULE_USAGE, COST_RULE_RESERVATION or COST_RULE_EQUAL", "%d is not a rule", r)
 	}
 	return costing.Rule(max(0, r-1)), nil
 }
 
-func costRuleTo(r costing.Rule) fairleadv1.CostRule { return fairleadv1.CostRule(r + 1) }
+func costRuleTo(r costing.Rule) pb.CostRule { return pb.CostRule(r + 1) }
 
-func costLineTo(l *costing.Line, rule costing.Rule) *fairleadv1.CostLine {
-	return &fairleadv1.CostLine{
+func costLineTo(l *costing.Line, rule costing.Rule) *pb.CostLine {
+	return &pb.CostLine{
 		Tenant: string(l.Tenant), Organization: string(l.Organization),
 		DirectMicros: int64(l.Direct), RetriedMicros: int64(l.Retried),
 		ReservedMicros: int64(l.Reserved), SharedMicros: int64(l.Shared[rule]),
@@ -161,13 +159,11 @@ type pagedReports struct {
 
 type pagedReport struct {
 	id    string
-	head  *fairleadv1.GetCostReportResponse // without lines
-	lines []*fairleadv1.CostLine
+	head  *pb.GetCostReportResponse // without lines
+	lines []*pb.CostLine
 }
 
-func (p *pagedReports) first(
-	whole *fairleadv1.GetCostReportResponse,
-) *fairleadv1.GetCostReportResponse {
+func (p *pagedReports) first(whole *pb.GetCostReportResponse) *pb.GetCostReportResponse {
 	if len(whole.Lines) <= costPageLines {
 		return whole
 	}
@@ -179,7 +175,7 @@ func (p *pagedReports) first(
 	return r.page(0)
 }
 
-func (p *pagedReports) next(token string) (*fairleadv1.GetCostReportResponse, error) {
+func (p *pagedReports) next(token string) (*pb.GetCostReportResponse, error) {
 	id, number, _ := strings.Cut(token, ".")
 	offset, err := strconv.Atoi(number)
 	p.mu.Lock()
@@ -196,7 +192,7 @@ func (p *pagedReports) next(token string) (*fairleadv1.GetCostReportResponse, er
 	return page, nil
 }
 
-func (r pagedReport) page(offset int) *fairleadv1.GetCostReportResponse {
+func (r pagedReport) page(offset int) *pb.GetCostReportResponse {
 	page, end := proto.CloneOf(r.head), min(offset+costPageLines, len(r.lines))
 	page.Lines = r.lines[offset:end]
 	if end < len(r.lines) {

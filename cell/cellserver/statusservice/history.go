@@ -3,7 +3,7 @@ package statusservice
 import (
 	"context"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -18,15 +18,15 @@ func (s *Service) History() History { return History{service: s, reports: &paged
 
 // ReadRecorder returns a page of the flight recorder.
 func (h History) ReadRecorder(
-	ctx context.Context, req *fairleadv1.ReadRecorderRequest,
-) (*fairleadv1.ReadRecorderResponse, error) {
+	ctx context.Context, req *pb.ReadRecorderRequest,
+) (*pb.ReadRecorderResponse, error) {
 	s := h.service
 	since, err := wire.ParseTime("since", req.GetSince())
 	if err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
 	if !s.cfg.Recorder.KeepsEvents() {
-		return &fairleadv1.ReadRecorderResponse{Cell: s.cfg.Cell, Off: true}, nil
+		return &pb.ReadRecorderResponse{Cell: s.cfg.Cell, Off: true}, nil
 	}
 	if req.GetPageToken() == "" {
 		if _, err := s.replica.RecordUpToNow(); err != nil {
@@ -37,7 +37,7 @@ func (h History) ReadRecorder(
 	if err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
-	resp := &fairleadv1.ReadRecorderResponse{
+	resp := &pb.ReadRecorderResponse{
 		Cell: s.cfg.Cell, NextPageToken: page.Next,
 		EndIndex: page.End.Index, EndTime: wire.Time(page.End.At),
 	}

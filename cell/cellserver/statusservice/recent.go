@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/health"
 	"github.com/fairlead/fairlead/cell/tally"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -219,13 +219,13 @@ func (x *activityLog) endEntry(state *engine.State, a *engine.Applied) {
 
 // status returns the recent activity and the most frequent errors. start is the process's start
 // time.
-func (x *activityLog) status(now, start cell.Instant) (*fairleadv1.Activity, []*fairleadv1.FailureCount) {
+func (x *activityLog) status(now, start cell.Instant) (*pb.Activity, []*pb.FailureCount) {
 	if x.began != 0 {
 		start = min(start, x.began)
 	}
 	window := min(activityWindow, max(time.Second, now.Sub(start)))
 	sum := func(i int) int64 { return x.counts[i].Sum(now) }
-	a := &fairleadv1.Activity{
+	a := &pb.Activity{
 		Window: durationpb.New(window), Submitted: sum(didSubmit), Started: sum(didStart),
 		Succeeded:      sum(didSucceed),
 		AttemptsFailed: sum(didFail), AttemptsLost: sum(didLose), Retried: sum(didRetry),
@@ -235,12 +235,12 @@ func (x *activityLog) status(now, start cell.Instant) (*fairleadv1.Activity, []*
 
 // failures returns the most frequent errors. If there are more, a last row without an operation
 // counts them, so that the rows add up to all failed attempts.
-func (x *activityLog) failures(now cell.Instant) (failures []*fairleadv1.FailureCount) {
+func (x *activityLog) failures(now cell.Instant) (failures []*pb.FailureCount) {
 	rows, rest := x.errors.Top(now, failuresKept), x.failed.Sum(now)
 	shown := min(len(rows), failuresShown)
 	for _, r := range rows[:shown] {
 		rest -= r.Count
-		failures = append(failures, &fairleadv1.FailureCount{
+		failures = append(failures, &pb.FailureCount{
 			Operation: r.Name, Error: r.Text, Pattern: r.Pattern, Count: r.Count,
 			LastTime: wire.Time(r.Last), Tenant: r.Owner,
 		})
@@ -249,7 +249,7 @@ func (x *activityLog) failures(now cell.Instant) (failures []*fairleadv1.Failure
 		last := slices.MaxFunc(rows[shown:], func(a, b tally.Row) int {
 			return cmp.Compare(a.Last, b.Last)
 		})
-		failures = append(failures, &fairleadv1.FailureCount{
+		failures = append(failures, &pb.FailureCount{
 			Error: "(other errors)", Count: rest, LastTime: wire.Time(last.Last),
 		})
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/shed"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -40,20 +40,20 @@ const lanesDefault = 20
 
 // GetStatus returns the cell's current status.
 func (h Status) GetStatus(
-	ctx context.Context, req *fairleadv1.GetStatusRequest,
-) (*fairleadv1.GetStatusResponse, error) {
+	ctx context.Context, req *pb.GetStatusRequest,
+) (*pb.GetStatusResponse, error) {
 	s := h.service
 	lanes := cmp.Or(int(req.GetLanesMax()), lanesDefault)
 	if lanes < 0 || lanes > admit.PageMax {
 		return nil, s.server.Fail(ctx,
 			cell.Invalidf("lanes_max", "use a value in that range", "is outside 0 to 500"))
 	}
-	n := census{lanesMax: lanes, now: s.replica.Now(), jobs: &fairleadv1.JobCounts{}}
+	n := census{lanesMax: lanes, now: s.replica.Now(), jobs: &pb.JobCounts{}}
 	if err := s.replica.Scan(ctx, n.step); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
 	var sessions []leader.SessionInfo
-	resp, err := replica.Query2(s.replica, func(v replica.View) (resp *fairleadv1.GetStatusResponse, err error) {
+	resp, err := replica.Query2(s.replica, func(v replica.View) (resp *pb.GetStatusResponse, err error) {
 		resp, sessions, err = s.overview(v, &n)
 		return resp, err
 	})
@@ -69,7 +69,7 @@ func (h Status) GetStatus(
 		resp.Workers = append(resp.Workers, workerTo(&sessions[i]))
 	}
 	for _, h := range s.replica.Stats().LongHolders() {
-		resp.LockHolders = append(resp.LockHolders, &fairleadv1.LockHolder{
+		resp.LockHolders = append(resp.LockHolders, &pb.LockHolder{
 			Name: h.Name, Times: h.Times, Longest: durationpb.New(h.Longest),
 		})
 	}
@@ -80,14 +80,14 @@ func (h Status) GetStatus(
 // sessions, unsorted.
 func (s *Service) overview(
 	v replica.View, n *census,
-) (*fairleadv1.GetStatusResponse, []leader.SessionInfo, error) {
+) (*pb.GetStatusResponse, []leader.SessionInfo, error) {
 	if v.Leader == nil {
 		return nil, nil, replica.ErrNotLeading
 	}
 	_, bytes := v.State.Live()
 	stats := s.replica.Stats()
 	accepted, finished, rejected := stats.Jobs(v)
-	resp := &fairleadv1.GetStatusResponse{
+	resp := &pb.GetStatusResponse{
 		Cell: s.cfg.Cell, Version: s.cfg.Version, StartTime: timestamppb.New(stats.Started()),
 		Policy: v.Leader.Policy().String(),
 		Jobs:   n.jobs, BacklogBytes: bytes, Lanes: n.lanes(), CountersSince: timestamppb.New(stats.Started()),
@@ -97,7 +97,7 @@ func (s *Service) overview(
 	}
 	for i, c := range cell.Classes() {
 		use, other := v.Leader.Use(c), v.Leader.Use(cell.Classes()[1-i])
-		resp.Classes = append(resp.Classes, &fairleadv1.ClassStatus{
+		resp.Classes = append(resp.Classes, &pb.ClassStatus{
 			Class: wire.Class(c), Nominal: use.Nominal, Lendable: use.Lendable, Used: use.Used,
 			Ready: n.ready[i], Limit: use.Limit, Lent: use.Lent, Reserved: use.Reserved.Float(),
 			// Slots that this class withholds from the other.
@@ -107,12 +107,12 @@ func (s *Service) overview(
 	resp.Headroom = wire.Each(v.Leader.Headroom(), headroomTo)
 	resp.Activity, resp.Failures = s.Activity(v)
 	index, snapshot, logged := stats.LogPosition(v)
-	resp.Log = &fairleadv1.LogStatus{Index: index, SnapshotIndex: snapshot, BytesSinceSnapshot: logged}
+	resp.Log = &pb.LogStatus{Index: index, SnapshotIndex: snapshot, BytesSinceSnapshot: logged}
 	return resp, v.Leader.Sessions(), nil
 }
 
-func headroomTo(h sched.Headroom) *fairleadv1.HeadroomStatus {
-	m := &fairleadv1.HeadroomStatus{Slots: h.Slots, Short: h.Short, Quiet: h.Quiet, Reserved: h.Reserved}
+func headroomTo(h sched.Headroom) *pb.HeadroomStatus {
+	m := &pb.HeadroomStatus{Slots: h.Slots, Short: h.Short, Quiet: h.Quiet, Reserved: h.Reserved}
 	m.Operations = wire.Strings(h.Operations)
 	m.Tenants = wire.Strings(h.Tenants)
 	return m
@@ -124,7 +124,7 @@ type census struct {
 	lanesMax int // the limit on oldest
 	now      cell.Instant
 	tenants  int // visited so far
-	jobs     *fairleadv1.JobCounts
+	jobs     *pb.JobCounts
 	ready    [2]int64 // by class
 	oldest   []waitingLane
 }
@@ -134,7 +134,7 @@ const censusPiece = 128
 
 // waitingLane is a lane with live jobs.
 type waitingLane struct {
-	status *fairleadv1.LaneStatus
+	status *pb.LaneStatus
 	since  cell.Instant // when its first waiting job was accepted
 }
 
@@ -188,7 +188,7 @@ func (n *census) keep(v replica.View, l *engine.Lane) {
 		return
 	}
 	_, bytes := l.Live()
-	m := &fairleadv1.LaneStatus{
+	m := &pb.LaneStatus{
 		Tenant: string(l.ID.Tenant), Class: wire.Class(l.ID.Class), Ready: l.Count(engine.Ready),
 		Delayed: l.Count(engine.Delayed),
 		Leased:  l.Count(engine.Leased), BacklogBytes: bytes, ChargedCost: int64(l.Charged),
@@ -205,8 +205,8 @@ func (n *census) keep(v replica.View, l *engine.Lane) {
 }
 
 // pausesTo returns the pauses that concern a class.
-func pausesTo(ps tenancy.Pauses, class cell.Class) []*fairleadv1.TenantPause {
-	var all []*fairleadv1.TenantPause
+func pausesTo(ps tenancy.Pauses, class cell.Class) []*pb.TenantPause {
+	var all []*pb.TenantPause
 	for p := range ps.All() {
 		if p.Class == 0 || p.Class == class {
 			all = append(all, wire.PauseMessage(p))
@@ -215,21 +215,21 @@ func pausesTo(ps tenancy.Pauses, class cell.Class) []*fairleadv1.TenantPause {
 	return all
 }
 
-func (n *census) lanes() []*fairleadv1.LaneStatus {
-	return wire.Each(n.oldest, func(l waitingLane) *fairleadv1.LaneStatus { return l.status })
+func (n *census) lanes() []*pb.LaneStatus {
+	return wire.Each(n.oldest, func(l waitingLane) *pb.LaneStatus { return l.status })
 }
 
 // memoryStatus returns the process's memory use, or nil if it is unknown.
-func (s *Service) memoryStatus() *fairleadv1.MemoryStatus {
+func (s *Service) memoryStatus() *pb.MemoryStatus {
 	if s.cfg.Memory == nil {
 		return nil
 	}
 	m := s.cfg.Memory()
-	return &fairleadv1.MemoryStatus{UsedBytes: m.Used, BudgetBytes: m.Budget, BudgetSource: m.Source}
+	return &pb.MemoryStatus{UsedBytes: m.Used, BudgetBytes: m.Budget, BudgetSource: m.Source}
 }
 
-func workerTo(w *leader.SessionInfo) *fairleadv1.WorkerStatus {
-	m := &fairleadv1.WorkerStatus{
+func workerTo(w *leader.SessionInfo) *pb.WorkerStatus {
+	m := &pb.WorkerStatus{
 		Session: w.ID.Name, Worker: w.Worker, Slots: w.Slots, Prefetch: w.Prefetch, Held: w.Held,
 		LastSeen: wire.Time(w.Seen),
 		Running:  w.Running, Gone: w.Gone,
@@ -239,15 +239,15 @@ func workerTo(w *leader.SessionInfo) *fairleadv1.WorkerStatus {
 }
 
 // clockStatus returns the other replicas' clocks.
-func (s *Service) clockStatus() []*fairleadv1.ClockStatus {
+func (s *Service) clockStatus() []*pb.ClockStatus {
 	if s.cfg.Clocks == nil {
 		return nil
 	}
 	clocks := s.cfg.Clocks()
-	var all []*fairleadv1.ClockStatus
+	var all []*pb.ClockStatus
 	for _, name := range slices.Sorted(maps.Keys(clocks)) {
 		ahead := clocks[name]
-		all = append(all, &fairleadv1.ClockStatus{
+		all = append(all, &pb.ClockStatus{
 			Replica: name, Ahead: durationpb.New(ahead), Wrong: ahead.Abs() > clock.SkewMax,
 		})
 	}
@@ -255,23 +255,23 @@ func (s *Service) clockStatus() []*fairleadv1.ClockStatus {
 }
 
 // diskStatus returns the result of the last disk check, or nil if there was none.
-func (s *Service) diskStatus() *fairleadv1.DiskStatus {
+func (s *Service) diskStatus() *pb.DiskStatus {
 	d := s.replica.Stats().Disk()
 	if d == nil {
 		return nil
 	}
-	return &fairleadv1.DiskStatus{
+	return &pb.DiskStatus{
 		FreeBytes: d.Free, FreeBytesMin: d.Min, ReservedBytes: d.Reserved, Full: d.Full(),
 	}
 }
 
 // overloadStatus returns the state of load shedding for the API, or nil on a follower.
-func (s *Service) overloadStatus() *fairleadv1.OverloadStatus {
+func (s *Service) overloadStatus() *pb.OverloadStatus {
 	st, ok := s.replica.Overload()
 	if !ok {
 		return nil
 	}
-	m := &fairleadv1.OverloadStatus{
+	m := &pb.OverloadStatus{
 		Mode: string(st.Mode), Level: st.Level, Since: wire.Time(st.Since),
 		Pressures: map[string]float64{}, ShedJobs: map[string]int64{},
 	}
@@ -296,10 +296,10 @@ func (s *Service) overloadStatus() *fairleadv1.OverloadStatus {
 	return m
 }
 
-func (s *Service) observedStatus() (all []*fairleadv1.RefusalCount) {
+func (s *Service) observedStatus() (all []*pb.RefusalCount) {
 	_, worst := s.server.Hits()
 	for _, o := range worst {
-		all = append(all, &fairleadv1.RefusalCount{
+		all = append(all, &pb.RefusalCount{
 			Reason: strings.ToUpper(o.Limit), By: "cell", Tenant: string(o.Tenant), Count: o.Count,
 			LastTime: wire.Time(o.Last),
 		})

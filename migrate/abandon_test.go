@@ -108,7 +108,7 @@ func calledCell(e Effect) cell.ID {
 	}
 }
 
-// checkLosses loses each cell in a world and returns the first thing that goes wrong, or "".
+// checkLosses simulates the loss of each cell, and returns the first violation or "".
 func checkLosses(w protocolState) string {
 	if w.r.Done() {
 		return ""

@@ -16,7 +16,8 @@ const (
 	modelTarget = cell.ID("b")
 )
 
-// jobs is the content of a lane: 0 for a job that was never accepted, 1 for one that waits, 2 for one that ended.
+// jobs is the content of a lane. A job is 0 if it was never accepted, 1 if it is waiting and 2 if
+// it has finished.
 type jobs [modelJobs]uint8
 
 // modelLane is a lane in a cell.
@@ -43,7 +44,8 @@ type chunk struct {
 	changed    [modelJobs]uint64
 }
 
-// modelRules are the changes of mode that a cell allows: 1 at a higher epoch, 2 also at its own by the same move.
+// modelRules are the mode transitions that a cell allows: 1 requires a higher epoch, and 2 also
+// allows the same epoch within one migration.
 func modelRules(from, to cell.Mode) int {
 	switch {
 	case from == to && to != cell.ModeStaged: // an earlier chunk is missing

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// explorer searches all worlds that can be reached within limits, breadth first, so that what it
-// finds is as short as it can be.
+// explorer searches all reachable states within limits. The search is breadth first, so
+// counterexamples are as short as possible.
 type explorer struct {
 	limits   limits
 	mutation mutation
@@ -95,9 +95,9 @@ func (w *protocolState) String() string {
 		w.r.Lanes[0].Epoch, w.r.Lanes[1].Epoch, w.r.Held, &w.cells[0][0], &w.cells[0][1], &w.cells[1][0], &w.cells[1][1])
 }
 
-// driver does what is to be done, one thing after the other in the order that Next gives it; what
-// goes wrong is that a call is not answered, or late. Other orders are those in which some are
-// late. That time passes is tried where nothing else is to be done, and where it decides something.
+// driver performs the actions of Next in order. A call may be delayed or lose its response, and
+// delays cover all other orders. Time advances only if there is no other action, or if it affects a
+// decision.
 func (e *explorer) driver(w protocolState, add func(protocolState, string)) {
 	due := e.drive(w, soon, add)
 	switch _, switching := w.r.switching(); {
@@ -225,8 +225,8 @@ func (e *explorer) operator(w protocolState, add func(protocolState, string)) {
 	}
 }
 
-// crashes: the driver forgets what it saw, a cell what it keeps in memory, or what follows a
-// cursor.
+// crashes explores the loss of the driver's observations, a cell's volatile state, or the changes
+// after a cursor.
 func (e *explorer) crashes(w protocolState, add func(protocolState, string)) {
 	if w.faults == 0 {
 		return
@@ -281,8 +281,8 @@ func (e *explorer) mutate(w protocolState, add func(protocolState, string)) {
 	}
 }
 
-// settles returns why a world does not come to an end when nothing else goes wrong, or nothing.
-// Worlds that are known to do so are in good.
+// settles returns why the migration fails to finish without further faults, or "". good caches the
+// states that are known to finish.
 func settles(w protocolState, x mutation, good map[[16]byte]bool) string {
 	w.late, w.faults, w.operators = nil, 0, 0
 	var path [][16]byte

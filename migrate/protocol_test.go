@@ -60,7 +60,7 @@ type protocolState struct {
 	prove [2]uint32
 	truth [2]jobs // what was accepted, by anybody
 	late  []message
-	// What is left of the limits.
+	// The remaining allowance of each limit.
 	faults, operators int
 	blind             bool   // digests are not compared
 	bad               string // what is wrong with it
@@ -86,7 +86,7 @@ func newProtocolState(l limits) protocolState {
 	return w
 }
 
-// take makes r the record, without what is only for people and without differences of time.
+// take stores r as the record, without display fields and time differences.
 func (w *protocolState) take(r Record) {
 	r.Notes, r.Gates, r.GatesAt, r.Progress = nil, nil, 0, Progress{}
 	for i := range r.Lanes {
@@ -128,7 +128,7 @@ func (w *protocolState) look(id cell.ID) {
 	w.view[side(id)] = w.cells[side(id)]
 }
 
-// deliver carries out a call. answered says that the driver gets the answer.
+// deliver executes a call. The driver receives the response only if answered is set.
 func (w *protocolState) deliver(m message, x mutation, answered bool) {
 	switch e := m.effect.(type) {
 	case Propose:
@@ -215,7 +215,7 @@ func (w *protocolState) propose(generation uint64, e Event, x mutation) {
 	w.checkRecord(&before, e, x)
 }
 
-// checkRecord looks for what a change of the record breaks.
+// checkRecord checks the invariants of a change to the record.
 func (w *protocolState) checkRecord(before *Record, e Event, x mutation) {
 	if err := w.r.Check(); err != nil {
 		w.fail("%v", err)
@@ -244,7 +244,7 @@ func (w *protocolState) fail(format string, args ...any) {
 	}
 }
 
-// check looks for what must never be so, whoever did what.
+// check checks the safety invariants, which hold after any action.
 func (w *protocolState) check() {
 	for _, c := range cell.Classes() {
 		i := c.Index()
@@ -267,7 +267,7 @@ func (w *protocolState) check() {
 	}
 }
 
-// next returns what the driver would do now, without what only people look at.
+// next returns the driver's next actions, without display fields.
 func (w *protocolState) next(now cell.Instant, x mutation) []message {
 	var out []message
 	for _, e := range append(Next(w.r, w.observed(), now, explorerConfig()), w.wrong(x)...) {
@@ -293,7 +293,8 @@ func (w *protocolState) next(now cell.Instant, x mutation) []message {
 	return out
 }
 
-// wrong is what a driver of a protocol without new epochs would do beside: open what was un-fenced.
+// wrong returns the extra actions of a faulty protocol without new epochs, which opens an unfenced
+// lane.
 func (w *protocolState) wrong(x mutation) []Effect {
 	c := w.r.Order[0]
 	if l := &w.r.Lanes[c.Index()]; x == noEpochBump && l.Phase == AtSource && l.FencedAt != 0 &&
@@ -309,7 +310,7 @@ func explorerConfig() Config {
 	return c
 }
 
-// write has whoever submits and completes jobs do so, wherever it is accepted.
+// write submits and completes jobs in every cell that accepts them.
 func (w *protocolState) write(id cell.ID, c cell.Class, job int, to uint8) bool {
 	if !w.at(id, c).write(job, to) {
 		return false
@@ -324,7 +325,7 @@ func (w *protocolState) write(id cell.ID, c cell.Class, job int, to uint8) bool 
 	return true
 }
 
-// key returns what tells a world from others.
+// key returns a value that identifies the state.
 func (w *protocolState) key() [16]byte {
 	b := make([]byte, 0, 512)
 	num := func(ns ...uint64) {

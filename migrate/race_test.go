@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// racer is a driver of its own: with the record and with the cells as it saw them last, which
-// another may have changed since.
+// racer is an independent driver. Its view of the record and the cells may be stale, because
+// another driver changes them too.
 type racer struct {
 	r     Record
 	view  [2][2]modelLane
@@ -18,8 +18,8 @@ type racer struct {
 	prove [2]uint32
 }
 
-// race is one run: two drivers that both believe to lead, an operator, callers, and calls that get
-// lost, come late and come twice.
+// race is one run with two drivers that both act as the leader, an operator and callers. Calls are
+// lost, delayed and duplicated.
 type race struct {
 	protocolState
 	rng     *rand.Rand
@@ -115,8 +115,8 @@ func (g *race) step() {
 	}
 }
 
-// operate has the operator do something, as of the record now or one before: what comes too late is
-// refused by its generation.
+// operate performs an operator action based on the current record or an earlier one. The generation
+// check rejects stale actions.
 func (g *race) operate() {
 	kinds := []Event{
 		{Kind: EventAbort},
@@ -136,8 +136,8 @@ func (g *race) operate() {
 	g.arrive(m, false)
 }
 
-// TestRace: whatever two drivers, an operator and the network do, one of abort and commit wins,
-// nothing is lost or done twice, and it comes to an end.
+// For any interleaving of two drivers, an operator and the network, either abort or commit wins, no
+// job is lost or duplicated, and the migration finishes.
 func TestRace(t *testing.T) {
 	seeds := uint64(1500)
 	if testing.Short() {

@@ -118,7 +118,7 @@ func BenchmarkCheck(b *testing.B) {
 	}
 }
 
-// BenchmarkPlaceOne places one more tenant beside 10,000.
+// BenchmarkPlaceOne adds one tenant to 10,000 placed ones.
 func BenchmarkPlaceOne(b *testing.B) {
 	cells, tenants := largeCluster(true)
 	s := placement.NewSnapshot(placement.DefaultConfig(), now, cells, tenants, nil)

@@ -204,7 +204,7 @@ func TestMeterHandlesResets(t *testing.T) {
 	}
 	// The cell's counters reset. That interval is skipped, so no charge is negative.
 	m.Observe(now.Add(31*time.Minute), placement.Reading{Charged: 5, Limited: 2})
-	// A reading of the past changes nothing.
+	// An out-of-date reading is ignored.
 	m.Observe(now.Add(5*time.Minute), placement.Reading{Charged: 1e15, Limited: 1e6})
 	var got []placement.HourSample
 	for minute := 32; minute <= 61; minute++ {

@@ -16,7 +16,7 @@ import (
 
 const now = cell.Instant(1_800_000_000_000_000_000)
 
-// fault checks that err is a FieldError for the field, whose text has every word: the bound above all.
+// fault checks that err is a FieldError for the field, and that its text contains every word.
 func fault(t *testing.T, name string, err error, field string, words ...string) {
 	t.Helper()
 	fe, ok := errors.AsType[*cell.FieldError](err)
@@ -42,7 +42,8 @@ func labelled(n int) []engine.Label {
 	return ls
 }
 
-// edge is a bound of a job: set puts a value there, at is the last that passes, beyond the first that does not.
+// edge is a limit on a job. set stores a value, at is the last valid value, and beyond is the first
+// invalid one.
 type edge struct {
 	field      string
 	words      []string // that the refusal says
@@ -173,7 +174,8 @@ func edges() map[string]edge {
 	}
 }
 
-// At each bound a job passes; one beyond it is refused, naming the field and the bound.
+// A job at a limit is accepted. A job beyond it is rejected with an error that names the field and
+// the limit.
 func TestSpecAtItsBounds(t *testing.T) {
 	for name, e := range edges() {
 		s := admit.Job{Spec: engine.Spec{Operation: "op"}}
@@ -365,7 +367,7 @@ func TestLimitsAtTheirBounds(t *testing.T) {
 	}
 }
 
-// anySpec draws jobs of which each field is often at the edge of its bound, and sometimes beyond.
+// anySpec draws jobs whose fields are often at their limits, and sometimes beyond them.
 func anySpec(t *rapid.T) admit.Job {
 	text := func(name string, bound int) string {
 		switch rapid.IntRange(0, 5).Draw(t, name+" kind") {

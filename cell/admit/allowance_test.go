@@ -107,8 +107,8 @@ func TestQuotasOfOneMeterEscalate(t *testing.T) {
 	}
 }
 
-// Classes move back and forth between two cells. Both together never let in more than the quota,
-// and none of it is lost.
+// Classes migrate back and forth between two cells. Together the cells never admit more than the
+// quota, and no quota is lost.
 func TestQuotaIsExactAcrossMoves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		bound, accepted := rapid.IntRange(0, 30).Draw(t, "bound"), 0

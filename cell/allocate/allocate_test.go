@@ -48,7 +48,7 @@ func of(shares []allocate.Share, field func(allocate.Share) cell.Rate) []cell.Ra
 func final(s allocate.Share) cell.Rate    { return s.Final }
 func entitled(s allocate.Share) cell.Rate { return s.Entitled }
 
-// units is rates in whole units.
+// units converts whole units to rates.
 func units(rates ...cell.Rate) []cell.Rate {
 	for i := range rates {
 		rates[i] *= unit
@@ -93,7 +93,7 @@ func TestReservationsShrink(t *testing.T) {
 	equal(t, "pool, idle", []cell.Rate{p.Pool, p.Idle}, 0, 0)
 }
 
-// TestWeightedMaxMin is 1,000 units for wants of 50, 500, 200 and 800.
+// TestWeightedMaxMin divides 1,000 units among demands of 50, 500, 200 and 800.
 func TestWeightedMaxMin(t *testing.T) {
 	var claims []allocate.Claim
 	for i, want := range units(50, 500, 200, 800) {

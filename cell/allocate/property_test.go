@@ -18,7 +18,8 @@ type input struct {
 	organizations []allocate.Organization
 }
 
-// drawInput draws amounts up to a scale, so that they compete, and everything else as it is allowed to be.
+// drawInput draws amounts up to a common scale, so that they compete. Other fields get any valid
+// value.
 func drawInput(t *rapid.T, scale int64, organizations bool) input {
 	in := input{capacity: cell.Rate(rapid.Int64Range(0, 3*scale).Draw(t, "capacity"))}
 	rate := rapid.OneOf(rapid.Just[int64](0), rapid.Int64Range(0, scale))

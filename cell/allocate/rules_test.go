@@ -64,7 +64,7 @@ func (w *ruleModel) serve(parent, a *actor) {
 	a.share += 1 / max(a.weight, 1e-9)
 }
 
-// least is the runnable actor with a reservation and the least tag: of tenants, or of organizations.
+// least returns the runnable tenant or organization that has a reservation and the lowest tag.
 func (w *ruleModel) least(tenants bool) (best, parent *actor) {
 	see := func(a, p *actor) {
 		if a.runnable && a.reservation > 0 && (best == nil || a.reserved < best.reserved) {

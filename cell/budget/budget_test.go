@@ -27,7 +27,8 @@ type site struct {
 	cutOff  bool
 }
 
-// cluster is control, its log and some cells on a virtual clock. Each step checks the limit.
+// cluster simulates the control plane, its log and some cells on a virtual clock. Each step checks
+// the limit.
 type cluster struct {
 	t       *testing.T
 	limit   cell.BudgetLimit

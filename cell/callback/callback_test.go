@@ -30,7 +30,7 @@ func networks(t *testing.T, texts ...string) []netip.Prefix {
 	return all
 }
 
-// Nothing is connected to: Allows is a function of the address.
+// The test opens no connection: Allows only inspects the address.
 func TestGuard(t *testing.T) {
 	for name, c := range map[string]struct {
 		guard            callback.Guard

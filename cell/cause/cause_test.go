@@ -30,7 +30,7 @@ func divide(t *testing.T, lost float64, demands ...float64) *cause.Division {
 	return d
 }
 
-// TestVerdict has each rule by itself. Whole incidents are planted in package leader.
+// TestVerdict checks each rule in isolation. Package leader tests complete incidents.
 func TestVerdict(t *testing.T) {
 	for name, c := range map[string]struct {
 		part    cell.WaitPart

@@ -64,8 +64,8 @@ func (w *testCell) wantNoSecret() {
 	}
 }
 
-// Every call that answers with a payload or a result has it as it was sent, and no stored byte
-// does.
+// Every response returns payloads and results in plaintext, and no stored data contains the
+// plaintext.
 func TestEncryptedOnEveryWay(t *testing.T) {
 	for _, sent := range []*fairleadv1.Payload{
 		{Body: &fairleadv1.Payload_Json{Json: `"` + secretText + `"`}, ContentType: "application/json"},

@@ -115,7 +115,7 @@ func TestEraseAtEveryStepOfAMove(t *testing.T) {
 	}
 }
 
-// wantErased checks that nothing of acme is in the state, and that nothing of it gets into the log.
+// wantErased checks that the state has no data of acme, and that none reaches the log.
 func (w *testCell) wantErased(move *fairleadv1.Move) {
 	w.t.Helper()
 	ctx, before := w.t.Context(), len(w.log.proposed())
@@ -162,7 +162,7 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 		if second == first {
 			t.Error("the idempotency key outlived the tenant")
 		}
-		// A deposed leader of control repeats its calls.
+		// A deposed control plane leader repeats its calls.
 		_, closed := w.Erasure().CloseTenant(t.Context(),
 			&fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
 		_, wiped := w.Erasure().WipeTenant(t.Context(),

@@ -66,7 +66,7 @@ func (c *crowd) tenant(id cell.TenantID) {
 	c.add(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
 }
 
-// job has one accepted.
+// job submits a job that must be accepted.
 func (c *crowd) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
 	c.ids++
 	f := &engine.SubmitFact{
@@ -156,7 +156,7 @@ func (c *crowd) lead() *fakeLog {
 	return log
 }
 
-// look is something that a tenant, an operator or the cell itself asks of a cell.
+// look is a read by a tenant, an operator or the cell itself.
 type look struct {
 	name string
 	ask  func() error
@@ -400,7 +400,7 @@ func (c *crowd) lose() error {
 	})
 }
 
-// await asks ten times a second until something is so.
+// await polls a condition ten times a second until it holds.
 func (c *crowd) await(so func() (bool, error)) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -416,7 +416,7 @@ func (c *crowd) await(so func() (bool, error)) error {
 	}
 }
 
-// holdJobs is how many jobs a benchmark's cell has.
+// holdJobs is the number of jobs in a benchmark's cell.
 func holdJobs() int {
 	if n, err := strconv.Atoi(os.Getenv("FAIRLEAD_HOLD_JOBS")); err == nil {
 		return n

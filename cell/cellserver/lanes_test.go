@@ -365,7 +365,7 @@ func (p *pair) apart() []string {
 	return ids
 }
 
-// However long its pages, a list has every job once, those of one number as well; and so has a capture.
+// Lists of any page size and captures contain every job once, including jobs that share a number.
 func TestPagesOfLanesThatMet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)

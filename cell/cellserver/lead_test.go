@@ -72,7 +72,7 @@ func TestLeadFollowLead(t *testing.T) {
 	})
 }
 
-// A leader that has been deposed without knowing it gives no answer that may be old, and no refusal either.
+// A leader that was deposed without noticing returns neither stale responses nor stale rejections.
 func TestFormerLeaderServesNoCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -121,7 +121,7 @@ func TestFormerLeaderServesNoCalls(t *testing.T) {
 	})
 }
 
-// Control configures, drains and measures.
+// The control plane configures the cell, drains it and reads its statistics.
 func TestTenancy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

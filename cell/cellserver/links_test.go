@@ -26,7 +26,7 @@ import (
 
 const linkSecret, linkAuthorization = "0123456789abcdef", "Bearer open-sesame"
 
-// fakeReceivers stands for every host, over pipes. The host slow never answers, and down answers
+// fakeReceivers serves every host over pipes. The host "slow" never responds, and "down" returns
 // 503.
 type fakeReceivers struct {
 	t       *testing.T
@@ -99,7 +99,7 @@ func callbackTo(host string) *pb.Callback {
 	return &pb.Callback{Url: "http://" + host + "/hook", Secret: linkSecret}
 }
 
-// runOne leases the one job of an operation that is ready, and ends it.
+// runOne leases the operation's only ready job and finishes it.
 func (w *testCell) runOne(op string, well bool) *pb.JobLease {
 	w.t.Helper()
 	l := w.leaseOne(w.worker, "w", op)

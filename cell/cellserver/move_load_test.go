@@ -25,7 +25,7 @@ type load struct {
 	of   map[string]fairleadv1.Class // of each job
 	done map[string]int              // how often the end of each job was accepted
 	stop chan struct{}
-	// How often something was refused because of its lane.
+	// The number of calls that were rejected because of their lane.
 	refused map[string]int
 }
 
@@ -142,7 +142,7 @@ func TestMoveUnderLoad(t *testing.T) {
 	}
 }
 
-// runAll runs the load while lanes move, as random has it.
+// runAll runs the load while lanes migrate at random.
 func (l *load) runAll(t *testing.T, random *rand.Rand, renew bool) {
 	const submitters, jobs = 3, 60
 	var applications, workers sync.WaitGroup

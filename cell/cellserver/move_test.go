@@ -181,7 +181,7 @@ func (p *pair) wantEqual(c fairleadv1.Class) {
 	p.t.Errorf("%v: the digests differ: %x of change %d, %x of change %d", c, a, changeA, b, changeB)
 }
 
-// commit makes the other cell the lane's home, whose lane is fenced.
+// commit makes the other cell the home of a fenced lane.
 func (p *pair) commit(c fairleadv1.Class) {
 	p.t.Helper()
 	from, to := p.owner(c), p.other(c)

@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// A key that is only for repeating the submission outlives the job by minutes, one that a user gave by a
-// day. A cell whose log the first release may read keeps both for a day.
+// An idempotency key that was generated for retries outlives its job by minutes, and a user's key
+// by a day. Both last a day while the log must stay readable by the first release.
 func TestRetryKeyWindow(t *testing.T) {
 	for name, c := range map[string]struct {
 		level int

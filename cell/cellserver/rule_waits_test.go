@@ -35,8 +35,8 @@ func smallLimits(n int64) map[string]tenancy.TenantPolicy {
 	}
 }
 
-// A caller who is told to retry succeeds after waiting as told and emptying the backlog. Any other
-// rejection says to raise the limit, which helps too.
+// A retryable rejection clears once the caller has waited and emptied the backlog. Any other
+// rejection advises raising the limit, which clears it too.
 func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 	for name := range smallLimits(1) {
 		t.Run(name, func(t *testing.T) {

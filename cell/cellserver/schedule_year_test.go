@@ -139,7 +139,7 @@ func (y *year) crash(i int) {
 	}
 }
 
-// leap lets hours pass, and returns while the schedules that are due then are still firing.
+// leap advances the clock by hours, and returns while the due schedules are still firing.
 func (y *year) leap(d time.Duration) {
 	y.skew.Add(int64(d))
 	for _, w := range y.cells {

@@ -284,7 +284,8 @@ func TestStateThatRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Behind the leader's back the job ends: the grant that it seals next is one that the state refuses.
+		// The job finishes without the leader's knowledge, so the state rejects the leader's next
+		// grant.
 		w.log.index++
 		w.Update(func(v replica.View) {
 			v.State.Apply(w.log.index, &engine.Entry{
@@ -306,7 +307,8 @@ func TestStateThatRefuses(t *testing.T) {
 	})
 }
 
-// Close waits for the entry in flight, answers polls and waits, and refuses the rest; it may be called again.
+// Close waits for the entry in flight, responds to polls and waits, and rejects other calls. It is
+// idempotent.
 func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
@@ -474,7 +476,7 @@ func TestSnapshotWhileServing(t *testing.T) {
 	})
 }
 
-// restored is another cell of the same configuration on a snapshot.
+// restored returns a new cell with the same configuration, restored from a snapshot.
 func (w *testCell) restored(snapshot *bytes.Reader) *testCell {
 	w.t.Helper()
 	s, err := cellnode.New(w.config())

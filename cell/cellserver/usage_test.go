@@ -192,7 +192,7 @@ func TestQuotaSidelines(t *testing.T) {
 	})
 }
 
-// restarted returns a cell that was made from a snapshot of this one.
+// restarted returns a new cell that is restored from a snapshot of this one.
 func (w *testCell) restarted() *testCell {
 	w.t.Helper()
 	snapshot, err := w.Snapshot()

@@ -284,7 +284,7 @@ func (w *httpCell) knows(session string) bool {
 	return slices.ContainsFunc(st.GetWorkers(), func(s *fairleadv1.WorkerStatus) bool { return s.GetSession() == session })
 }
 
-// until looks at done until it is true, for a few seconds.
+// until polls done for a few seconds, until it returns true.
 func (w *httpCell) until(what string, done func() bool) {
 	w.t.Helper()
 	deadline := time.After(20 * time.Second)

@@ -101,7 +101,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// member is a replica with clocks of its own.
+// member is a replica with independent clocks.
 type member struct {
 	off    time.Duration // what it was set wrong by
 	drift  time.Duration // a second

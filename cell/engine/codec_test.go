@@ -284,7 +284,7 @@ func goldenTerms() (terms tenancy.Terms) {
 	return terms
 }
 
-// goldenLaneFacts are those of goldenFacts that are about a lane as a whole.
+// goldenLaneFacts are the goldenFacts that apply to a whole lane.
 func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 	lane := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}
 	move := cell.Move{Migration: "acme-to-big", Attempt: 2}
@@ -506,7 +506,7 @@ func zeroField(v reflect.Value, path string) string {
 	return ""
 }
 
-// goldenState is a state with something of everything in it.
+// goldenState returns a state with every kind of record.
 func goldenState(t testing.TB) *engine.State {
 	rows := tableRows()
 	x := newFixture(t, fixtureLimits())
@@ -926,7 +926,7 @@ type record struct {
 	body []byte
 }
 
-// splitSnapshot takes a snapshot's records apart, without the last.
+// splitSnapshot splits a snapshot into its records and omits the last one.
 func splitSnapshot(b []byte) []record {
 	var records []record
 	for len(b) >= 5 && b[0] != 5 {
@@ -953,7 +953,8 @@ func sealSnapshot(records []record) []byte {
 	return b
 }
 
-// TestSnapshotContradicts restores snapshots that are whole and yet cannot be of one state, or of this version.
+// TestSnapshotContradicts restores snapshots that are intact, but inconsistent or from another
+// version.
 func TestSnapshotContradicts(t *testing.T) {
 	s := goldenState(t)
 	base := splitSnapshot(snapshotOf(t, s))

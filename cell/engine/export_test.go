@@ -12,14 +12,14 @@ import (
 // SetChunk makes Next return smaller pieces, so that a small state takes many of them.
 func (n *Snapshot) SetChunk(bytes, steps int) { n.chunkBytes, n.chunkSteps = bytes, steps }
 
-// Unlearn forgets what operations cost, which the state of an older version did not know.
+// Unlearn discards the learned operation costs, which older versions did not store.
 func (s *State) Unlearn() {
 	for _, t := range s.Tenants() {
 		t.estimates = estimates{}
 	}
 }
 
-// KeysOf returns what stands under the lane's keys.
+// KeysOf returns the records of the lane's idempotency keys.
 func (s *State) KeysOf(lane cell.Lane) []string {
 	var all []string
 	for _, r := range s.Lane(lane).keyRecords() {
@@ -35,7 +35,7 @@ func (s *State) LetGoBeyond(n int) { s.goneMax = n }
 // ShelveAll makes every lane shelve the jobs that it can, however few wait.
 func (s *State) ShelveAll() { s.shelveFrom = 0 }
 
-// ShelveNone makes no lane shelve a job that is submitted.
+// ShelveNone stops all lanes from storing submitted jobs in slabs.
 func (s *State) ShelveNone() { s.shelveFrom = math.MaxInt64 }
 
 // Shelved returns how many jobs are in slabs.

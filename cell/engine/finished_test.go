@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// ends has jobs of tenants end, each with a payload of a kilobyte.
+// ends finishes jobs of the tenants, each with a payload of a kilobyte.
 type ends struct {
 	t     *testing.T
 	state *engine.State
@@ -81,7 +81,7 @@ func TestSmallTenantKeepsItsFinishedJobs(t *testing.T) {
 	}
 }
 
-// TestEndedTerms gives a tenant bounds of its own in place of the cell's for each lane, below and above them.
+// TestEndedTerms overrides the cell's per-lane limits with lower and higher limits for one tenant.
 func TestEndedTerms(t *testing.T) {
 	for name, c := range map[string]struct {
 		term       tenancy.Term

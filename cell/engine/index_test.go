@@ -26,7 +26,7 @@ func tides(d *rand.Rand, most int, step func(rise bool), turn func()) {
 	}
 }
 
-// takeAny takes one out of a list whose order does not matter.
+// takeAny removes an element from an unordered list.
 func takeAny[T any](d *rand.Rand, list *[]T) T {
 	all := *list
 	i := d.IntN(len(all))
@@ -34,7 +34,8 @@ func takeAny[T any](d *rand.Rand, list *[]T) T {
 	return takeLast(list)
 }
 
-// TestKeyRunsAreAList puts and takes keys at the ends and in between, beside a sorted list.
+// TestKeyRunsAreAList inserts and removes keys at both ends and in the middle, and compares the
+// result with a sorted list.
 func TestKeyRunsAreAList(t *testing.T) {
 	for seed := range uint64(6) {
 		d := rand.New(rand.NewPCG(seed, 3))

@@ -9,7 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestInspectionFinds breaks a state in each way that a running cell's check of itself is to find, between two of its steps and before them.
+// TestInspectionFinds corrupts a state in each way that a running cell's self-check must detect,
+// both before the check and between its steps.
 func TestInspectionFinds(t *testing.T) {
 	t.Parallel()
 	cases := map[string]func(s *State, j, ended *Job){

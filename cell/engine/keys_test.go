@@ -12,12 +12,13 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestKeysAtFullRate has a cell take 20,000 submissions a second, each with a key that is only for repeating
-// it, and each job end at once. The keys that stand stay as many as one window has, and take no more
-// memory than they are counted for. Time is virtual and the window a 60th of the real one.
+// TestKeysAtFullRate submits 20,000 jobs a second, which have retry-only idempotency keys and
+// finish immediately. The cell must keep only one window of keys, in no more memory than it
+// accounts for. Time is virtual, and the window is a 60th of the real one.
 func TestKeysAtFullRate(t *testing.T) { keysAtFullRate(t, 3*time.Second, 5) }
 
-// BenchmarkKeysAtFullRate is the same with the real window, for two windows and more by -benchtime 1x.
+// BenchmarkKeysAtFullRate is TestKeysAtFullRate with the real window. With -benchtime 1x it runs
+// for over two windows.
 func BenchmarkKeysAtFullRate(b *testing.B) { keysAtFullRate(b, 3*time.Minute, 1+b.N) }
 
 func keysAtFullRate(t testing.TB, window time.Duration, windows int) {

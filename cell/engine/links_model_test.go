@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// naiveJob and naiveBatch keep everything for ever, and naiveLinks.settle looks at all of it again
-// and again until nothing changes.
+// naiveJob and naiveBatch never discard data. naiveLinks.settle rescans all of it until nothing
+// changes.
 type naiveJob struct {
 	id      cell.JobID
 	state   engine.JobState
@@ -314,7 +314,7 @@ func (r *linkRun) changeBatch() {
 	}
 }
 
-// advance takes a job one step further, by its state in the cell.
+// advance moves a job from its current state to the next.
 func (r *linkRun) advance(j *naiveJob) {
 	switch job := r.s.Job(j.id); {
 	case job.State == engine.Succeeded:

@@ -24,7 +24,7 @@ import (
 // modelCommandsDefault is the number of commands to run. FAIRLEAD_MODEL_COMMANDS overrides it.
 const modelCommandsDefault = 1_000_000
 
-// modelCases is how many cases rapid makes of them: its own default.
+// modelCases is rapid's default number of cases.
 const modelCases = 100
 
 // TestModel applies random commands to the model and two replicas, one of which is periodically
@@ -88,7 +88,7 @@ func mix(x uint64) *dice {
 	return &dice{x ^ x>>31}
 }
 
-// dice takes small numbers off a word.
+// dice extracts small random numbers from a word.
 type dice struct{ word uint64 }
 
 func (d *dice) n(n uint64) uint64 {
@@ -213,7 +213,7 @@ func modelOrganization(i uint64) cell.OrganizationID {
 	return cell.OrganizationID([]string{"", "holding", "unheard"}[i])
 }
 
-// rare makes the facts that change bounds and policies.
+// rare generates the facts that change limits and policies.
 func (r *modelRun) rare(d *dice) {
 	if d.one(6) {
 		r.entry.Facts = append(r.entry.Facts, &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
@@ -299,7 +299,7 @@ func (r *modelRun) pick(d *dice) cell.JobID {
 	}
 }
 
-// pickState is pick, and finds a job in the state if there is one, mostly.
+// pickState is like pick, but prefers a job in the given state.
 func (r *modelRun) pickState(d *dice, state engine.JobState) cell.JobID {
 	if !d.one(10) {
 		n := uint64(len(r.model.jobs))

@@ -87,7 +87,7 @@ func newModel(limits engine.Limits, seen map[string]int) *model {
 	}
 }
 
-// apply is State.Apply.
+// apply models State.Apply.
 func (m *model) apply(e *engine.Entry) []engine.Result {
 	m.woken, m.expired, m.finished = nil, nil, nil
 	m.time = max(m.time, e.Time)
@@ -142,7 +142,8 @@ func (m *model) carrying(k modelConcurrency) (live, held int64) {
 	return live, held
 }
 
-// carry gives the job's keys the bounds that it brings: where there are none, or it is accepted.
+// carry sets the limits of the job's concurrency keys, if they have none yet or the job is being
+// accepted.
 func (m *model) carry(j *modelJob, accepted bool) {
 	for _, own := range j.Spec.Keys {
 		k := modelConcurrency{j.Lane.Tenant, own.Key}
@@ -176,7 +177,7 @@ func (m *model) observe(tenant cell.TenantID, op cell.Operation, cost cell.Cost)
 	m.estimates[tenant] = list
 }
 
-// startsKept is how many of the tenant's starts are remembered.
+// startsKept returns the number of start times kept for the tenant.
 func (m *model) keepStarts(tenant cell.TenantID) {
 	kept := int(min(max(m.policies[tenant].Starts.Jobs, 0), 1000))
 	if n := len(m.starts[tenant]); n > kept {
@@ -281,7 +282,7 @@ func modelBytes(s *engine.Spec) int64 {
 	return int64(n)
 }
 
-// live returns how many jobs of the lane, or of all where it is nil, have not ended, and their bytes.
+// live returns the count and bytes of a lane's unfinished jobs. A nil lane means all lanes.
 func (m *model) live(lane *cell.Lane) (jobs, bytes int64) {
 	for _, j := range m.jobs {
 		if !j.State.Ended() && (lane == nil || j.Lane == *lane) {
@@ -576,7 +577,7 @@ func (m *model) end(j *modelJob, to engine.JobState) {
 	m.trim(j.Lane)
 }
 
-// kept returns a lane's ended jobs in the order of their ends, and their bytes.
+// kept returns a lane's finished jobs in order of completion, and their bytes.
 func (m *model) kept(lane cell.Lane) (ended []*modelJob, bytes int64) {
 	for _, j := range m.jobs {
 		if j.Lane == lane && j.State.Ended() {
@@ -693,8 +694,8 @@ func (m *model) expireKeys() {
 	}
 }
 
-// oldestKey returns which key is that of the job that ended first, among all or among the brief ones;
-// below 0 for none.
+// oldestKey returns the index of the idempotency key whose job finished first, among all keys or
+// only the short-lived ones. It is negative if there is none.
 func (m *model) oldestKey(brief bool) int {
 	oldest := -1
 	for i, k := range m.keys {

@@ -54,10 +54,11 @@ func TestMoves(t *testing.T) {
 	}
 }
 
-// hashEvery is after how many entries replicas are compared: hashing takes longer than anything else here.
+// hashEvery is the number of entries between comparisons of the replicas. Hashing dominates the
+// test's run time.
 const hashEvery = 5
 
-// movedTenant is whose lanes move; each cell has a tenant of its own beside it.
+// movedTenant owns the migrating lanes. Each cell also has a tenant that stays.
 const movedTenant = cell.TenantID("acme")
 
 // creditMax is the bucket's size. The bucket never refills, so any gain is a bug.
@@ -71,7 +72,7 @@ func moveLimits() engine.Limits {
 	}
 }
 
-// replicas are one cell's.
+// replicas holds the replicas of one cell.
 type replicas struct {
 	disk memoryDisk // has the payloads of b
 
@@ -93,7 +94,7 @@ type ledgerJob struct {
 	live  bool
 }
 
-// driver takes one lane to the other cell and back.
+// driver migrates one lane to the other cell and back.
 type driver struct {
 	phase   int
 	home    int // whose the lane is
@@ -474,7 +475,7 @@ func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
 	}
 }
 
-// account lets the tenant spend of its credit.
+// account spends some of the tenant's credit.
 func (r *moveRun) account(c, class int, d *dice) {
 	x := r.cells[c]
 	l := x.a.Lane(laneOf(class))
@@ -502,7 +503,7 @@ func (r *moveRun) creditOf(c int) cell.Cost {
 	return t.Account.Credit
 }
 
-// drive takes the next step with a lane.
+// drive runs the next step of a lane's migration.
 func (r *moveRun) drive(class int, d *dice) {
 	v := r.lanes[class]
 	switch v.phase {
@@ -719,7 +720,7 @@ func (r *moveRun) moved(class int, d *dice) {
 	}
 }
 
-// giveBack ends a reverse: home is the target, which is fenced.
+// giveBack completes a reversal. At this point home is the fenced target.
 func (r *moveRun) giveBack(class int, d *dice) {
 	v := r.lanes[class]
 	if !r.copyChunk(class, d) {
@@ -763,7 +764,7 @@ func (r *moveRun) digest(c, class int, d *dice) {
 	}
 }
 
-// content is everything of a lane but its place in a cell.
+// content is a lane's data, without the fields that depend on its cell.
 type laneContent struct {
 	Jobs    []modelJob
 	Seqs    []uint64
@@ -842,7 +843,8 @@ func (r *moveRun) bucket(c, class, bucket int) (sum [16]byte) {
 	return sum
 }
 
-// check holds the owners' lanes against the ledger: each job that lives is there once, in its place.
+// check compares the owners' lanes with the ledger. Each live job must appear once, in the right
+// position.
 func (r *moveRun) check() {
 	for c, x := range r.cells {
 		if err := errors.Join(x.a.Check(), x.b.Check()); err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// site is one cell of a test about moving lanes.
+// site is one cell in a migration test.
 type site struct {
 	t     testing.TB
 	s     *engine.State
@@ -60,7 +60,7 @@ func (x *site) must(f engine.Fact) engine.Result {
 	return r
 }
 
-// refused applies a fact that must not be taken, and must change nothing but the index.
+// refused applies a fact that must be rejected and may change only the index.
 func (x *site) refused(f engine.Fact, target error) engine.Result {
 	x.t.Helper()
 	x.entry(&engine.Entry{})
@@ -104,7 +104,7 @@ func (x *site) submit(key string) cell.JobID {
 	return f.ID
 }
 
-// run lets a job succeed.
+// run runs a job to success.
 func (x *site) run(id cell.JobID) {
 	x.t.Helper()
 	x.must(&engine.GrantFact{ID: id, Lease: engine.Lease{Token: engine.Token{Nonce: 1}, Session: "s", Charged: 1}})
@@ -127,7 +127,8 @@ func (x *site) copyTo(to *site) {
 	}
 }
 
-// moved is two cells, the second of which has the lane by now; the first has it on standby.
+// moved returns two cells after a migration. The second owns the lane, and the first keeps it on
+// standby.
 func moved(t testing.TB, fill func(*site)) (a, b *site) {
 	a, b = newSite(t, fixtureLimits()), newSite(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
@@ -143,7 +144,7 @@ func moved(t testing.TB, fill func(*site)) (a, b *site) {
 	return a, b
 }
 
-// laneIn makes a lane of a mode, at epoch 5 by attempt 1.
+// laneIn creates a lane in the given mode, at epoch 5 and attempt 1.
 func laneIn(t testing.TB, m cell.Mode) *site {
 	x := newSite(t, fixtureLimits())
 	switch m {
@@ -290,7 +291,7 @@ func leftovers(t testing.TB) *site {
 	return a
 }
 
-// TestOpensWhole refuses to open a lane of which a part was copied.
+// A partly copied lane cannot be opened.
 func TestOpensWhole(t *testing.T) {
 	x := newSite(t, fixtureLimits())
 	x.must(siteStage(2))
@@ -433,7 +434,7 @@ func TestSpentWhileFenced(t *testing.T) {
 	}
 }
 
-// TestTrackedDeletions lets go of the oldest records that are gone.
+// A tracked lane discards its oldest deletion records.
 func TestTrackedDeletions(t *testing.T) {
 	x := newSite(t, fixtureLimits())
 	x.s.LetGoBeyond(10)
@@ -682,7 +683,7 @@ func BenchmarkMove(b *testing.B) {
 	}
 }
 
-// goldenMoved is a state with lanes in every mode, tracked and filled, and everything that is kept of them.
+// goldenMoved returns a state with tracked and filled lanes in every mode, and all their records.
 func goldenMoved(t testing.TB) *engine.State {
 	a, b := moved(t, func(x *site) {
 		x.submit("a key that lives")
@@ -752,7 +753,7 @@ func TestMovedGolden(t *testing.T) {
 	}
 }
 
-// TestProve is answered with the entry's index, and changes nothing.
+// A proof returns the entry's index and changes nothing.
 func TestProve(t *testing.T) {
 	x := newSite(t, fixtureLimits())
 	if r := x.must(&engine.ProveFact{Tenant: "acme", Move: siteMove, Token: 5}); r.Index != 1 {

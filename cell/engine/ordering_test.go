@@ -101,7 +101,7 @@ func (r *orderRun) accept(f *engine.SubmitFact, now cell.Instant) engine.Result 
 	return result
 }
 
-// advance takes a job one step further, by its state in the cell.
+// advance moves a job from its current state to the next.
 func (r *orderRun) advance(j *orderedJob) {
 	job := r.s.Job(j.id)
 	switch {

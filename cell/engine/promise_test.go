@@ -237,7 +237,7 @@ func TestResourcesAddUp(t *testing.T) {
 	}
 }
 
-// TestOrganization refuses a tenant of an organization that is not known, and an older record of one.
+// The state rejects a tenant of an unknown organization, and a stale organization record.
 func TestOrganization(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	tenant := &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Epoch: 7}}

@@ -34,7 +34,7 @@ func (x *site) finish(k *engine.Links, kind engine.OutcomeKind) cell.JobID {
 	return f.ID
 }
 
-// pass lets time pass, and applies entries until no timer is due.
+// pass advances the clock, and applies entries until no timer is due.
 func (x *site) pass(d time.Duration) {
 	x.t.Helper()
 	until := x.now.Add(d)

@@ -31,7 +31,7 @@ func (x *fixture) want(state engine.JobState) *engine.Job {
 	return j
 }
 
-// refused fails unless applying f is refused with an error that is target.
+// refused checks that applying f fails with an error that matches target.
 func (x *fixture) refused(f engine.Fact, target error) engine.Result {
 	x.t.Helper()
 	before := x.s.Hash()
@@ -558,7 +558,8 @@ func TestPrecheckExtra(t *testing.T) {
 	}
 }
 
-// TestRetryWithoutItsKey tries a job again whose key has expired, and stands for another job or does not.
+// TestRetryWithoutItsKey retries a job whose idempotency key has expired, with and without another
+// job that reuses the key.
 func TestRetryWithoutItsKey(t *testing.T) {
 	run := func(t *testing.T, between func(*fixture)) *fixture {
 		x := newFixture(t, fixtureLimits())
@@ -616,7 +617,7 @@ func TestRetryWithoutItsKey(t *testing.T) {
 	})
 }
 
-// TestExtremes gives numbers that no caller should be able to give.
+// TestExtremes applies values that no caller should be able to send.
 func TestExtremes(t *testing.T) {
 	extremes := []int64{math.MinInt64, -1, 0, 1, math.MaxInt64}
 	for _, v := range extremes {

@@ -308,7 +308,8 @@ func BenchmarkRestore100k(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/100_000, "ns/job")
 }
 
-// TestTrimIsBounded lowers the bound of a lane that keeps many ended jobs: no entry forgets them all at once.
+// TestTrimIsBounded lowers the limit of a lane with many finished jobs. No single entry may discard
+// them all.
 func TestTrimIsBounded(t *testing.T) {
 	c := newCrowd(t, 100_000) // of which 5,000 have ended in each of two lanes
 	l := engine.DefaultLimits()

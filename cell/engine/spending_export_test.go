@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// importBytesMax is cellserver.ImportBytesMax.
+// importBytesMax equals cellserver.ImportBytesMax.
 const importBytesMax = 3 << 20
 
 func TestEveryBudgetKeyMigrates(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 
 const (
 	second = cell.Instant(time.Second)
-	// start is when the tests' logs begin.
+	// start is the start time of the tests' logs.
 	start = 1000 * second
 )
 
@@ -83,7 +83,7 @@ func (x *fixture) do(f engine.Fact) engine.Result {
 	return x.entry(f).Results[0]
 }
 
-// pass lets time pass until at.
+// pass advances the clock to at.
 func (x *fixture) pass(at cell.Instant) engine.Applied {
 	x.t.Helper()
 	x.now = at
@@ -134,7 +134,7 @@ func (x *fixture) waiting(notBefore, deadline cell.Instant) {
 	x.must(f)
 }
 
-// endedBy makes a job and ends its first lease so.
+// endedBy creates a job and ends its first lease in the given way.
 func endedBy(k engine.OutcomeKind) func(*fixture) {
 	return func(x *fixture) {
 		x.leased()
@@ -262,7 +262,7 @@ func (c commandSet) fact(name string, make func(*fixture) engine.Fact) {
 	}
 }
 
-// tableCommands are all that can be done to a job.
+// tableCommands lists every command that applies to a job.
 func tableCommands() commandSet {
 	c := commandSet{}
 	c.submissions()

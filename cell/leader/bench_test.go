@@ -160,7 +160,7 @@ func BenchmarkOpenPolls(b *testing.B) {
 	}
 }
 
-// drain is two workers with 32 slots each, that may hold as much again, and report 32 outcomes at a time.
+// drain runs two workers. Each has 32 slots, prefetches 32 jobs and reports 32 outcomes at a time.
 type drain struct {
 	*benchCell
 

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// TestOneCallBesideFloods has tenants hand in many large calls, and then another tenant a small one: it
-// is in the next entry or, beside very many, in one of the next few.
+// TestOneCallBesideFloods queues many large calls, and then a small call of another tenant. The
+// small call must be in the next entry, or in one of the next few if very many tenants flood.
 func TestOneCallBesideFloods(t *testing.T) {
 	for _, flood := range []struct{ tenants, calls, entries int }{{1, 200, 1}, {24, 20, 1}, {200, 5, 10}} {
 		t.Run(fmt.Sprintf("tenants=%d", flood.tenants), func(t *testing.T) {
@@ -49,15 +49,15 @@ func TestOneCallBesideFloods(t *testing.T) {
 	}
 }
 
-// TestEntriesAreSmallBesideOthers has a tenant hand in a large batch: alone it fills each entry, and
-// beside another tenant a part of it, until that has been quiet for a while.
+// TestEntriesAreSmallBesideOthers submits a large batch. It fills whole entries while its tenant is
+// alone, and only part of each until other tenants have been idle for a while.
 func TestEntriesAreSmallBesideOthers(t *testing.T) {
 	c := newRoomCell(t, engine.DefaultLimits())
 	for _, id := range []cell.TenantID{"noisy", "quiet"} {
 		c.tenant(id, "", cell.WeightDefault)
 	}
 	noisy, quiet := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}, cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
-	// full is how many jobs the first entry of a batch has.
+	// full returns the number of jobs in a batch's first entry.
 	full := func() int64 {
 		before, _ := c.state.Live()
 		batch := &Call{Submit: c.submission(noisy, 1000, nil, false)}
@@ -82,8 +82,8 @@ func TestEntriesAreSmallBesideOthers(t *testing.T) {
 	}
 }
 
-// TestLargeJobsGiveWay has a tenant hand in large jobs while another submits a small one for each entry:
-// every second entry has no large one, every other one has, and the small ones are in all of them.
+// TestLargeJobsGiveWay submits large jobs while another tenant submits one small job per entry.
+// Only every second entry has a large job, and every entry has a small one.
 func TestLargeJobsGiveWay(t *testing.T) {
 	c := newRoomCell(t, engine.DefaultLimits())
 	for _, id := range []cell.TenantID{"noisy", "quiet"} {

@@ -48,7 +48,7 @@ func (c *backlogCell) do(call *Call) {
 	}
 }
 
-// entry seals and applies one entry, if there is something to seal, and returns the calls that are done.
+// entry seals and applies at most one entry, and returns the completed calls.
 func (c *backlogCell) entry() []*Call {
 	c.tb.Helper()
 	c.now++
@@ -258,8 +258,9 @@ func TestKeysOfATenant(t *testing.T) {
 	}
 }
 
-// TestKeysOfASteadyTenant has one tenant submit keyed jobs for 5 minutes, which end at once. Its keys
-// count for three minutes more: it is refused none up to the rate that docs/operate/sizing.md gives.
+// TestKeysOfASteadyTenant submits jobs with idempotency keys for 5 minutes. The jobs finish
+// immediately, and their keys count for three more minutes. No job is rejected up to the rate in
+// docs/operate/sizing.md.
 func TestKeysOfASteadyTenant(t *testing.T) {
 	limits := roomLimits()
 	limits.KeyRecordsMax = 2600
@@ -300,8 +301,8 @@ func liveBytes(s *engine.State) (used, capacity int64) {
 	return bytes, s.Limits().LiveBytesMax
 }
 
-// TestFloodOfTenants has thousands of lanes take all that they may, one after the other: there is
-// room for more of them, in a cell of the default size.
+// TestFloodOfTenants fills thousands of lanes to their limits, one after another. A cell of the
+// default size must still have capacity for more lanes.
 func TestFloodOfTenants(t *testing.T) {
 	limits := engine.DefaultLimits()
 	for _, c := range []struct {
@@ -349,7 +350,7 @@ func TestFloorOfNewcomers(t *testing.T) {
 	})
 }
 
-// take has a new lane take all that it may, in jobs of the size of one, and returns how much that is.
+// take fills a new lane to its limit with jobs of size one, and returns the amount admitted.
 func (r *resource) take(one int64, weight cell.Weight) int64 {
 	r.holding = holding{0, 0, -1}
 	for r.holding.lane+one <= r.bound(one, weight, 0) {

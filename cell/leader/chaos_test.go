@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// simulations is how many random simulations each test runs; a seed is the number of its simulation.
+// simulations is the number of random simulations per test. Each uses its index as its seed.
 var simulations = flag.Uint64("simulations", testenv.Size[uint64](4, 12), "how many random simulations to run")
 
 // TestNothingLost injects lost responses and entries, abandoned polls, dying and draining workers,

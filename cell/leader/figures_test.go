@@ -348,8 +348,8 @@ func TestFullBacklogGivesARetryDelay(t *testing.T) {
 	}
 }
 
-// TestJobsThatTakeNoTime floods a cell with jobs whose handlers end at once: they cost next to nothing, and
-// still another tenant's job has its turn soon.
+// TestJobsThatTakeNoTime floods a cell with jobs that finish immediately. Although they cost almost
+// nothing, another tenant's job must start soon.
 func TestJobsThatTakeNoTime(t *testing.T) {
 	for name, failures := range map[string]int{"succeed": 0, "fail": 2} {
 		t.Run(name, func(t *testing.T) {

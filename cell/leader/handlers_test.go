@@ -297,7 +297,7 @@ func TestHungHandlersTimeOut(t *testing.T) {
 	}
 }
 
-// A new leader knows nothing of a cancelled handler but its worker's extensions.
+// A new leader learns of a cancelled handler only through its worker's lease extensions.
 func TestCancelledHandlerKeepsItsSlot(t *testing.T) {
 	w := handlersSimulation(t, 1, "A", "B")
 	w.sdkWorker("w", 1)

@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// incident is a healthy cell of random size and load, in which something is then made to go wrong
-// for one tenant. The verdict is the one that the leader's own measures give for the period.
+// incident is a healthy cell of random size and load, into which a test injects a problem for one
+// tenant. The leader's statistics for the period determine the cause.
 type incident struct {
 	*shunt
 

@@ -12,8 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// A lane takes a job exactly when a list of its live jobs would have no more operations with it than
-// the bound: in one entry and in several, for delayed jobs, and for those that are retried.
+// A lane accepts a job if and only if its live jobs then stay within the limit on distinct
+// operations. This holds within and across entries, and for delayed and retried jobs.
 func TestOperationsOfALane(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		o := operationsTrial{rt: rt, cell: newRoomCell(t, roomLimits()), bound: 3}
@@ -75,7 +75,7 @@ func (o *operationsTrial) cancelOrRetry(id cell.JobID) {
 	delete(o.live, id)
 }
 
-// judge checks the answer to a job, and reports whether it was taken.
+// judge checks the result of a submission, and reports whether the job was accepted.
 func (o *operationsTrial) judge(id cell.JobID, op cell.Operation, err error) bool {
 	with := map[cell.Operation]bool{op: true}
 	for _, other := range o.live {

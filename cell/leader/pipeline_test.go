@@ -12,8 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestPipeline is TestNothingLost in simulations so busy that entries are full, with keys that repeat,
-// backlogs at their bounds, and deadlines and back-offs that end between two entries in flight.
+// TestPipeline is TestNothingLost under enough load to fill entries. Idempotency keys repeat,
+// backlogs reach their limits, and deadlines and backoffs expire between two entries in flight.
 func TestPipeline(t *testing.T) {
 	var ahead uint64
 	for seed := range *simulations {

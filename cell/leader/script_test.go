@@ -18,7 +18,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs the scripts of testdata. A script is prose, commands, and after ---- what they answer, up to an empty line:
+// TestScripts runs the scripts in testdata. A script has comments and commands. The expected output
+// follows "----" and ends at an empty line:
 //
 //	cell [fifo] [parts=3:2] [lend=100:100] [borrow=100:100] [lend_after=0s] [preempt_after=0s] [capacity=I:B] [quantum=1000] [sessions=N] [unit=tokens] [level=N]
 //	organization NAME [weight=1] [reserve=I:B] [limit=R]                      rates are in slots, or units of cost a second

@@ -287,7 +287,7 @@ func TestSessionsBounded(t *testing.T) {
 	}
 }
 
-// TestPolicies are taken by their epoch, and reach the scheduler only when the state takes them.
+// Policies are ordered by epoch, and reach the scheduler only if the state accepts them.
 func TestPolicies(t *testing.T) {
 	c := newCellOfOne(t, nil)
 	set := func(policies ...tenancy.TenantPolicy) []engine.Result {

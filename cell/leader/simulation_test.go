@@ -40,7 +40,8 @@ type simulation struct {
 	unbounded bool // grants are not held to bounds
 	flying    [][]byte
 	ahead     uint64 // entries that were sealed while another was in flight
-	// idleAllowed lets a worker be idle beside a ready job, as it is when a budget is used up.
+	// idleAllowed permits an idle worker while a job is ready, which happens when a budget is
+	// exhausted.
 	idleAllowed bool
 
 	events  eventQueue
@@ -121,10 +122,10 @@ func (q eventQueue) Less(i, j int) bool {
 }
 func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 
-// Push is for container/heap only.
+// Push implements heap.Interface.
 func (q *eventQueue) Push(x any) { *q = append(*q, x.(event)) } //nolint:errcheck // only events are pushed
 
-// Pop is for container/heap only.
+// Pop implements heap.Interface.
 func (q *eventQueue) Pop() any {
 	old := *q
 	e := old[len(old)-1]

@@ -32,7 +32,7 @@ type twin struct {
 	redirected, imported, inherited int
 }
 
-// home is where a lane is by control's record.
+// home is a lane's location according to the control plane.
 type home struct {
 	side  int
 	epoch cell.Epoch
@@ -41,7 +41,7 @@ type home struct {
 	stale     cell.Epoch
 }
 
-// move is one lane's move.
+// move is the migration of one lane.
 type move struct {
 	t        *twin
 	lane     cell.Lane
@@ -114,7 +114,7 @@ func (x *twin) policy(name cell.TenantID) tenancy.TenantPolicy {
 	return p
 }
 
-// run lets time pass in both simulations.
+// run advances both simulations.
 func (x *twin) run(until cell.Instant) {
 	x.tb.Helper()
 	for {
@@ -184,7 +184,7 @@ func (x *twin) told(lane cell.Lane) {
 
 func isLane(err error) bool { return errors.As(err, new(*engine.LaneError)) }
 
-// send submits each lane's jobs at its home, and again until there is an answer that is not of the lane.
+// send submits each lane's jobs to its home cell, and retries while the lane's mode rejects them.
 func (x *twin) send(s *Submit, plans []*plan) {
 	byLane := map[cell.Lane][]int{}
 	var lanes []cell.Lane
@@ -233,7 +233,7 @@ func (x *twin) sendTo(lane cell.Lane, s *Submit, plans []*plan) {
 	})
 }
 
-// soon is how long a gateway waits before it asks again.
+// soon is a gateway's retry delay.
 func (x *twin) soon() time.Duration { return time.Duration(1+x.rng.IntN(20)) * time.Millisecond }
 
 // laneOf returns the lane of a plan's job.
@@ -384,7 +384,7 @@ func (m *move) copy(from, to int, then func(all bool)) {
 	})
 }
 
-// copyAll copies until there is nothing more.
+// copyAll copies until the target has caught up.
 func (m *move) copyAll(from, to int, then func()) {
 	m.copy(from, to, func(all bool) {
 		if all {
@@ -470,7 +470,7 @@ func (m *move) decide() {
 	})
 }
 
-// follow feeds the old home, and then gives it the lane back, or lets it go.
+// follow replicates to the former home, and then either returns the lane to it or releases it.
 func (m *move) follow() {
 	x := m.t
 	m.copyAll(m.to, m.from, func() {
@@ -496,7 +496,7 @@ func (m *move) follow() {
 	})
 }
 
-// release lets the old home go, once the leases that were inherited from it have ended.
+// release releases the former home once the leases inherited from it have ended.
 func (m *move) release() {
 	m.drained(m.to, func() {
 		m.t.released++

@@ -39,7 +39,7 @@ type worker struct {
 	report          *Report // unanswered
 }
 
-// attempt is a lease as the worker has it.
+// attempt is the worker's view of a lease.
 type attempt struct {
 	leased   Leased
 	plan     *plan
@@ -134,7 +134,7 @@ func (k *worker) sendPoll(want int) {
 	k.w.call(c, func() { k.polled(c) })
 }
 
-// polled takes a poll's answer, unless it gets lost on the way.
+// polled handles a poll's response, unless the network drops it.
 func (k *worker) polled(c *Call) {
 	if !k.alive || k.poll != c {
 		return
@@ -377,7 +377,7 @@ func (k *worker) stop(a *attempt) {
 	}
 }
 
-// kill ends the process without a word.
+// kill stops the worker without notifying the cell.
 func (k *worker) kill() {
 	k.alive = false
 	for _, a := range k.held {

@@ -59,7 +59,7 @@ func TestManifest(t *testing.T) {
 	}
 }
 
-// The simulator and the planner see a tenant's plan, as control does.
+// The simulator and the planner apply a tenant's plan, as the control plane does.
 func TestExamplePlans(t *testing.T) {
 	text, err := os.ReadFile("../../docs/plans.yaml")
 	if err != nil {

@@ -189,7 +189,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// A tenant's hand is a list of groups, as is the default's, which a tenant that is named does not have.
+// A shuffle shard is a list of groups. A named tenant does not inherit the default's shard.
 func TestShuffleShards(t *testing.T) {
 	got, err := Parse("p", []byte(`
 tenants:

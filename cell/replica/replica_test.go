@@ -86,7 +86,7 @@ func (c *crowd) tenant(id cell.TenantID) {
 	c.add(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
 }
 
-// job has one accepted.
+// job submits a job that must be accepted.
 func (c *crowd) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
 	c.ids++
 	f := &engine.SubmitFact{

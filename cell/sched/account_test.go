@@ -48,7 +48,7 @@ func TestDebtOutlivesARestart(t *testing.T) {
 	d.check()
 }
 
-// TestAccountsOutliveARestart has a tenant and an organization at their limits, in a new scheduler still.
+// A tenant and an organization that have reached their limits are still limited in a new scheduler.
 func TestAccountsOutliveARestart(t *testing.T) {
 	organization := tenancy.OrganizationPolicy{Organization: "o", Weight: 1000, Limit: 2 * cell.Unit}
 	tenant := tenancy.TenantPolicy{Tenant: "a", Organization: "o", Weight: 1000, Limit: cell.Unit}
@@ -116,7 +116,7 @@ func TestEstimates(t *testing.T) {
 	d.check()
 }
 
-// TestKeyBounds has a bound that a job brings that does not wait.
+// TestKeyBounds covers a concurrency key's limit that is set by a job that is not waiting.
 func TestKeyBounds(t *testing.T) {
 	d := newDesk(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey { return []cell.ConcurrencyKey{{Key: "k", Max: most}} }

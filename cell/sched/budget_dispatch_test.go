@@ -34,7 +34,7 @@ type plant struct {
 	checks bool // all invariants after every step
 }
 
-// shift is some workers. Those of a tenant's own have no offer.
+// shift is a group of workers. A tenant's own workers have no offer.
 type shift struct {
 	offer       OfferID
 	classes     [2]bool
@@ -75,7 +75,7 @@ func (p *plant) staff(w *shift, slots int) {
 	p.Resize(all, all)
 }
 
-// fund makes or changes a budget, all of which is this cell's.
+// fund creates or updates a budget and assigns all of it to this cell.
 func (p *plant) fund(id, limit string, operations map[string]int32, reserved ...map[string]int32) {
 	b, err := cell.NewBudget(id, limit, operations, append(reserved, nil)[0])
 	if err != nil {
@@ -523,8 +523,8 @@ func TestOwnWorkersCannotPauseASharedBudget(t *testing.T) {
 	}
 }
 
-// TestBudgetsAtRandom does anything to a cell with budgets. No start exceeds a share, the invariants
-// hold, and in the end every job has run.
+// TestBudgetsAtRandom applies random operations to a cell with budgets. No start may exceed a
+// share, the invariants must hold, and every job must eventually run.
 func TestBudgetsAtRandom(t *testing.T) {
 	seeds := uint64(20)
 	if testenv.Full() {

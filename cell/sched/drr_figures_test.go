@@ -151,7 +151,8 @@ func TestThreeHundredJobs(t *testing.T) {
 	}
 }
 
-// TestWeightsFourToOne is 200 accepted jobs of free tenants and 61 of an enterprise, weights 1 and 4.
+// TestWeightsFourToOne schedules 200 jobs of free tenants with weight 1, and 61 jobs of an
+// enterprise tenant with weight 4.
 func TestWeightsFourToOne(t *testing.T) {
 	d := figureDesk(t, 1_000_000)
 	d.weight("enterprise", 4*cell.WeightDefault)
@@ -171,7 +172,7 @@ func TestWeightsFourToOne(t *testing.T) {
 	}
 }
 
-// tokens is costs of language models, with the quantum of a thousand that goes with them.
+// tokens measures costs in language model tokens, with a quantum of 1,000.
 const (
 	token          = 1_000_000 // micro-units
 	quantumTickets = 1_000 * token
@@ -238,7 +239,8 @@ func TestNineHundredTickets(t *testing.T) {
 						t.Errorf("%s arrives at %d and starts after %d of A's tickets, at most %d", other, p.at, before, c.before)
 					}
 				}
-				// 902 tickets of eight seconds on four servers, none of which is idle once the fourth ticket is there.
+				// Four servers handle 902 tickets of eight seconds each. None is idle after the
+				// fourth ticket arrives.
 				if late := jobs[3].at; last > 902*8_000/4+late+8_000 {
 					t.Errorf("all is done at %d", last)
 				}

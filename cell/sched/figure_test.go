@@ -18,7 +18,8 @@ type burst struct {
 	started         bool
 }
 
-// bursts is one bulk tenant with 400 jobs at once and nineteen quiet ones with four each, a little apart.
+// bursts returns 400 simultaneous jobs of a bulk tenant, and four staggered jobs for each of
+// nineteen quiet tenants.
 func bursts(bulk int) []*burst {
 	var jobs []*burst
 	for range 400 {

@@ -281,7 +281,7 @@ func (p *pair) rebound(t *rapid.T) {
 	p.look()
 }
 
-// time lets time pass. Nothing may become able to run before the time that Wake gave.
+// time advances the clock. No job may become runnable before the time that Wake returned.
 func (p *pair) time(t *rapid.T) {
 	p.look()
 	was, wake := p.grantable(p.now), p.s.Wake(p.now)

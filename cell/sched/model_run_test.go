@@ -29,7 +29,7 @@ type pair struct {
 	moves      int                // of strands, in a call; 0 is the usual
 }
 
-// settle makes calls until nothing is left undone.
+// settle calls the scheduler until it has no deferred work.
 func (p *pair) settle() {
 	for !p.s.pending.empty() {
 		p.s.Advance(p.now)

@@ -179,7 +179,7 @@ func (m *model) paused(it Item) bool {
 	return paused
 }
 
-// runs reports whether the job may run on the workers of an offer, as far as it is not for the class.
+// runs reports whether an offer's workers may run the job, ignoring class limits.
 func (m *model) runs(it Item, offer OfferID, at cell.Instant) bool {
 	return m.blocked(it, at) == 0 && m.serves(offer, it)
 }
@@ -216,7 +216,7 @@ func (m *model) nominals() [2]int64 {
 	return at
 }
 
-// lends is lend_after: quiet for long enough, as far as the offer goes.
+// lends models lend_after: it reports whether the class has been idle for long enough in the offer.
 func (m *model) lends(class int, offer OfferID, at cell.Instant) bool {
 	after := m.cfg.Bulkheads[class].LendAfter
 	if after == 0 {
@@ -271,7 +271,7 @@ func (m *model) look() {
 	}
 }
 
-// classes returns the classes in the order in which they are asked, interactive first where they are even.
+// classes returns the classes in dispatch order. Interactive wins a tie.
 func (m *model) classes() [2]int {
 	n, used := m.nominals(), m.used()
 	below := [2]bool{used[0] < n[0], used[1] < n[1]}

@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell/internal/container"
 )
 
-// TestHeapAndIndexFollowTheirModels grows both over several pages and shrinks them to nothing,
-// twice, beside a cell.Heap and a map.
+// TestHeapAndIndexFollowTheirModels twice grows both to several pages and empties them, comparing
+// them with a cell.Heap and a map.
 func TestHeapAndIndexFollowTheirModels(t *testing.T) {
 	t.Parallel()
 	const pageLen = 2048

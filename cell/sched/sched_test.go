@@ -73,7 +73,7 @@ func (s *Scheduler) awaitOpening() {
 	}
 }
 
-// add makes a job wait that is named by its tenant and a number of its own.
+// add queues a job that is identified by its tenant and a number.
 func (d *desk) add(it Item) cell.JobID {
 	d.t.Helper()
 	d.seq++
@@ -97,7 +97,7 @@ func (d *desk) add(it Item) cell.JobID {
 	return it.ID
 }
 
-// policy makes p the policy of its tenant.
+// policy sets the policy of p's tenant.
 func (d *desk) policy(p tenancy.TenantPolicy) {
 	d.t.Helper()
 	if err := d.SetTenant(p); err != nil {
@@ -105,7 +105,7 @@ func (d *desk) policy(p tenancy.TenantPolicy) {
 	}
 }
 
-// weight gives a tenant a weight and nothing else.
+// weight sets a tenant policy that has only a weight.
 func (d *desk) weight(tenant cell.TenantID, w cell.Weight) {
 	d.t.Helper()
 	d.policy(tenancy.TenantPolicy{Tenant: tenant, Weight: w})
@@ -195,7 +195,7 @@ func TestBlockedHeads(t *testing.T) {
 	}
 }
 
-// TestLateJobs are thrown out on the way, under every policy.
+// Every policy discards jobs that are past their deadline during dispatch.
 func TestLateJobs(t *testing.T) {
 	for _, policy := range []Policy{PolicyFairlead, PolicyFIFO} {
 		d := newDesk(t, func(c *Config) { c.Policy = policy })

@@ -11,8 +11,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that start with # are prose, others are
-// commands, one on each line, and what they print follows a line of four dashes. After each block every invariant is checked.
+// TestScripts runs testdata/*.txt. Blank lines separate a script's blocks. Lines that start with #
+// are comments, other lines are commands, and the expected output follows "----". Every invariant
+// is checked after each block.
 //
 //	cell S [room=R] [parts=I:B] [lend=I:B] [borrow=I:B] [after=I:B] [preempt=I:B] [capacity=I:B] [quantum=D] [cost=D]
 //	     [overrun=D] [within=I:B] [fifo]       a new cell of S slots whose workers offer the operation op; costs are slot time, 10ms where nobody knows

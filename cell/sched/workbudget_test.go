@@ -265,8 +265,8 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 	}
 }
 
-// TestSharedMarksKeepWaitsExact has jobs join a long queue first without a worker and then beside
-// one that does not ask.
+// TestSharedMarksKeepWaitsExact adds jobs to a long queue, first without a worker and then with a
+// worker that does not poll.
 func TestSharedMarksKeepWaitsExact(t *testing.T) {
 	d := newDesk(t, nil)
 	const jobs, apart = 1000, 10 * time.Millisecond

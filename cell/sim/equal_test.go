@@ -20,7 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// grants is when each job is granted, by its id, and in which order.
+// grants records the time and order of each job's grant, by job ID.
 type grants struct {
 	at    map[int]time.Duration
 	order []int
@@ -117,7 +117,7 @@ type running struct {
 	lease leader.Leased
 }
 
-// began is when cells begin.
+// began is the start time of the cells.
 const began cell.Instant = 1_800_000_000e9
 
 func newCell(t *rapid.T, s *sim.Scenario) *leaderCell {
@@ -164,7 +164,7 @@ func newCell(t *rapid.T, s *sim.Scenario) *leaderCell {
 	return c
 }
 
-// play lets time pass until nothing is left to happen.
+// play advances the clock until no events remain.
 func (c *leaderCell) play() grants {
 	next := 0
 	for {
@@ -298,7 +298,7 @@ func (c *leaderCell) rest() {
 	c.t.Fatal("the leader never becomes idle")
 }
 
-// finish takes the answers of calls.
+// finish collects the results of completed calls.
 func (c *leaderCell) finish(done []*leader.Call) {
 	for _, x := range done {
 		switch {

@@ -108,7 +108,8 @@ func TestQuietIsProtected(t *testing.T) {
 	}
 }
 
-// TestQuietAndBulk has the published figures of one bulk tenant beside nineteen quiet ones, exactly.
+// TestQuietAndBulk reproduces the published figures for one bulk tenant and nineteen quiet ones
+// exactly.
 func TestQuietAndBulk(t *testing.T) {
 	for name, c := range map[string]struct {
 		scenario, policy    string

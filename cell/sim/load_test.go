@@ -29,7 +29,7 @@ func files(texts map[string]string) sim.Opener {
 	}
 }
 
-// everything is a scenario with everything that there is.
+// everything is a scenario that uses every field.
 const everything = `scenario: everything
 summary: every word that there is
 seed: 5

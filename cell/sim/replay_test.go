@@ -74,7 +74,7 @@ func tenants(s *sim.Scenario) int {
 	return len(seen)
 }
 
-// million is a million jobs of a thousand tenants, which keep 64 slots busy nine tenths of the time.
+// million returns a million jobs of a thousand tenants, which keep 64 slots 90% busy.
 func million(t testing.TB) *sim.Scenario {
 	t.Helper()
 	return load(t, `

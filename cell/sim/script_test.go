@@ -12,8 +12,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that start with # are prose, the first other
-// line is a command, and what it prints follows a line of four dashes.
+// TestScripts runs testdata/*.txt. Blank lines separate a script's blocks. Lines that start with #
+// are comments, the first other line is a command, and the expected output follows "----".
 //
 //	scenario         the YAML that follows is the scenario from now on; prints how many jobs it has
 //	run POLICY       simulates it, and prints each job in the order of the starts: when, on which slot, whose and which, and its wait

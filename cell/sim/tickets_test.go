@@ -23,7 +23,7 @@ func TestNineHundredTickets(t *testing.T) {
 		if r.Job.Tenant == "A" {
 			continue
 		}
-		// Nothing of A starts between a ticket of another tenant and its answer.
+		// No ticket of A starts while another tenant's ticket is waiting.
 		for k := range run.Records {
 			if a := &run.Records[k]; a.Job.Tenant == "A" && a.Start >= r.Job.Arrival && a.Start < r.Start {
 				t.Errorf("ticket %d of %s arrives at %v and starts at %v; one of A's starts at %v", r.Job.ID, r.Job.Tenant, r.Job.Arrival, r.Start, a.Start)

@@ -44,7 +44,7 @@ func TestCountEqualsEvents(t *testing.T) {
 
 const start = cell.Instant(1_700_000_000 * time.Second)
 
-// TestAFloodEvictsNoOtherTenant has one owner fail in ever new ways, while others fail now and then.
+// One tenant keeps failing with new errors, while other tenants fail occasionally.
 func TestAFloodEvictsNoOtherTenant(t *testing.T) {
 	const most = 50
 	table, now := tally.NewTable(10*time.Minute, most), start

@@ -38,7 +38,7 @@ func TestTermsKeepTheirNumbersAndNames(t *testing.T) {
 	}
 }
 
-// Each term at its bound and beyond it, by its name.
+// Each term is accepted at its limit. Beyond the limit, the error names the term.
 func TestTermsAtTheirBounds(t *testing.T) {
 	for _, info := range tenancy.AllTerms() {
 		for n, good := range map[int64]bool{0: true, 1: true, info.Max: true, info.Max + 1: false, -1: false} {

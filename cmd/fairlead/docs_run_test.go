@@ -76,7 +76,7 @@ func main() {
 %s}
 `
 
-// exampleServer is what a page may assume unless it starts a server itself.
+// exampleServer is the server for pages that do not start their own.
 var exampleServer = []manual.Example{
 	{At: "server", Lang: "sh", Mark: "terminal", Text: "fairlead dev\n"},
 	{

@@ -119,7 +119,7 @@ func commands(text string) [][]string {
 	return all
 }
 
-// checkCommand reports what is wrong with a command. Arguments may be missing where a text only names it.
+// checkCommand validates a command. Arguments may be missing if the text only mentions the command.
 func checkCommand(args []string, whole bool) error {
 	cmd, rest, err := newApp().rootCommand().Find(args)
 	if err != nil {

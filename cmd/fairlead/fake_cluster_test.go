@@ -380,7 +380,7 @@ func (c *fakeCluster) ApplyPlacement(_ context.Context, req *fairleadv1.ApplyPla
 	return &fairleadv1.ApplyPlacementResponse{Plan: c.plan("rebalance"), Applied: 1, NeedMigration: 1}, nil
 }
 
-// CheckPlacement finds nothing at first, and something later.
+// CheckPlacement reports no findings at first, and some on later calls.
 func (c *fakeCluster) CheckPlacement(context.Context, *fairleadv1.CheckPlacementRequest) (*fairleadv1.CheckPlacementResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
@@ -403,7 +403,7 @@ func (c *fakeCluster) ExplainPlacement(_ context.Context, req *fairleadv1.Explai
 	return r, nil
 }
 
-// ListAudit answers newest first, in pages of two.
+// ListAudit returns the newest records first, in pages of two.
 func (c *fakeCluster) ListAudit(_ context.Context, req *fairleadv1.ListAuditRequest) (*fairleadv1.ListAuditResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()

@@ -258,7 +258,7 @@ func controlFake(m *fairleadv1.Migration, req *fairleadv1.ControlMigrationReques
 	}
 }
 
-// DiffMigration answers in two pages.
+// DiffMigration returns two pages.
 func (c *fakeMigrations) DiffMigration(_ context.Context, req *fairleadv1.DiffMigrationRequest) (*fairleadv1.DiffMigrationResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()

@@ -37,7 +37,7 @@ type fakeServer struct {
 	moves   *fakeMigrations
 }
 
-// fakeTime is when everything in a fake server happened.
+// fakeTime is the timestamp of every event in a fake server.
 var fakeTime = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 func newFakeServer() *fakeServer {
@@ -201,7 +201,8 @@ func (f *fakeServer) ListKeys(_ context.Context, req *fairleadv1.ListKeysRequest
 	return &fairleadv1.ListKeysResponse{Keys: page, NextPageToken: next}, err
 }
 
-// GetStatus answers for the cell that is asked for if it is cell-a, as a gateway does; else, as fairlead dev does, for the only one.
+// GetStatus acts as a gateway if the request names cell-a. Otherwise it acts as fairlead dev, which
+// has only one cell.
 func (f *fakeServer) GetStatus(ctx context.Context, req *fairleadv1.GetStatusRequest) (*fairleadv1.GetStatusResponse, error) {
 	st := &fairleadv1.GetStatusResponse{
 		Cell: "dev", Version: "v0.0.0", Policy: "fairlead", StartTime: timestamppb.New(fakeTime), CountersSince: timestamppb.New(fakeTime),

@@ -27,7 +27,7 @@ func (l *lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// want says which word await waits for.
+// want sets the word that await waits for.
 func (l *lines) want(word string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -176,7 +176,8 @@ func TestEveryCommandIsExplained(t *testing.T) {
 	walk(root)
 }
 
-// TestExamplesParse runs every example of every command as far as its own flags and arguments: an example must work as pasted.
+// TestExamplesParse parses the flags and arguments of every command's examples, because an example
+// must work when pasted.
 func TestExamplesParse(t *testing.T) {
 	inEmptyDir(t)
 	a, _, _ := fakeApp("")
@@ -207,7 +208,8 @@ func TestExamplesParse(t *testing.T) {
 	walk(a.rootCommand())
 }
 
-// invocations returns the arguments of each call of fairlead in a line of shell, as far as examples go: quotes, pipes and substitutions.
+// invocations returns the arguments of each fairlead call in a shell line. It handles the syntax
+// that examples use: quotes, pipes and substitutions.
 func invocations(line string) [][]string {
 	var calls [][]string
 	var words []string

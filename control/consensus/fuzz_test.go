@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The checksums are made here, or the fuzzer would never get past them.
+// The test computes the checksums, because the fuzzer would never guess them.
 func FuzzSnapshotFiles(f *testing.F) {
 	f.Add([]byte(`{"size":2}`), []byte("ab"))
 	f.Fuzz(func(t *testing.T, header, content []byte) {
@@ -53,7 +53,7 @@ func FuzzSeals(f *testing.F) {
 	})
 }
 
-// Walking any pages of the vote store ends, and stays within the file.
+// Walking arbitrary pages of the vote store terminates, and stays within the file.
 func FuzzBoltPages(f *testing.F) {
 	f.Add([]byte{0: 2, 8: boltLeaf, 10: 1, 16: 1, 20: 16, 24: 1, 28: 32, 32: 'b', 57: boltLeaf})
 	f.Fuzz(func(_ *testing.T, pages []byte) {

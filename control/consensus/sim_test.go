@@ -203,7 +203,7 @@ func (r *simReplica) leads() bool {
 	return ok
 }
 
-// currentLeader returns a replica that takes itself for the ready leader, or nil.
+// currentLeader returns a replica that considers itself the ready leader, or nil.
 func (s *sim) currentLeader() *simReplica {
 	for _, r := range s.running() {
 		if r.leads() {

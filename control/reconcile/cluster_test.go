@@ -195,7 +195,7 @@ func say(a Action) string {
 	}
 }
 
-// command carries out a line of a script and returns what it prints.
+// command runs a line of a script and returns its output.
 func (c *cluster) command(t *testing.T, line string) string {
 	t.Helper()
 	words := strings.Fields(line)

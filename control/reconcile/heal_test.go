@@ -58,7 +58,7 @@ func (w *ward) empty(name command.AgentName) {
 	w.running[name] = Seen{Incarnation: fmt.Sprint(w.serial)}
 }
 
-// step lets time pass, and carries out one cure.
+// step advances the clock and performs one repair.
 func (w *ward) step(t *rapid.T) Cure {
 	const tick = 5 * time.Second
 	cfg := DefaultConfig()

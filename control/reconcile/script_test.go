@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that start with # are prose, others are commands, and
-// what they print follows a line of four dashes.
+// TestScripts runs testdata/*.txt. Blank lines separate a script's blocks. Lines that start with #
+// are comments, other lines are commands, and the expected output follows "----".
 //
 //	cell NAME [kind=dedicated] [replicas=N] [compute=SLOTS] [label=KEY:VALUE] [groups=G hand=H]
 //	update CELL compute=SLOTS        change its record

@@ -421,7 +421,7 @@ func TestModel(t *testing.T) {
 	})
 }
 
-// Most of the commands move tenants, between cells that come and go.
+// Most commands migrate tenants, while cells are added and removed.
 func TestModelOfMigrations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		checkAgainstModel(t, prelude(), rapid.IntRange(30, 80).Draw(t, "commands"), func(t *rapid.T, m *model) command.Command {

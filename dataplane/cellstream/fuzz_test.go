@@ -49,8 +49,8 @@ func (r replay) Read(p []byte) (int, error) { return r.in.Read(p) }
 func (replay) Write(p []byte) (int, error)  { return len(p), nil }
 func (replay) Close() error                 { return nil }
 
-// FuzzFrames sends any bytes to both ends. Both end, every call ends, nothing stays counted, and
-// whatever decodes survives another round trip.
+// FuzzFrames sends arbitrary bytes to the client and the server. Both must stop, every call must
+// return, all counters must reach zero, and any decoded frame must survive a round trip.
 func FuzzFrames(f *testing.F) {
 	control := func(k kind, id uint64) []byte { return appendFrame(nil, frame{kind: k, id: id}) }
 	piece := appendFrame(nil, frame{kind: kindPiece, id: 2, data: []byte{0}})

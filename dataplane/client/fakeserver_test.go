@@ -21,12 +21,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fakeServer is a JobService that keeps jobs by their keys, naively. It serves as the service of a client directly, in a synctest bubble, or
-// over HTTP.
+// fakeServer is a minimal JobService that stores jobs by idempotency key. Clients call it directly
+// in a synctest bubble, or over HTTP.
 type fakeServer struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 
-	// before, if set, is called with each batch before it is applied, and after with it once it is; their errors are the call's.
+	// before and after are optional hooks that run around each batch. An error from either fails
+	// the call.
 	before, after func(ctx context.Context, batch int, specs []*fairleadv1.JobSpec) error
 	// judge, if set, may reject a job.
 	judge func(spec *fairleadv1.JobSpec) *fairleadv1.Rejection

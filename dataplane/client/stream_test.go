@@ -56,8 +56,8 @@ func TestClosingStreamReturnsUnacceptedCalls(t *testing.T) {
 	}
 }
 
-// FuzzStreamAnswers reads any bytes as a stream's answers. Each call ends, and with no other's
-// answer.
+// FuzzStreamAnswers reads arbitrary bytes as a stream's responses. Every call must return, and none
+// may get another call's response.
 func FuzzStreamAnswers(f *testing.F) {
 	f.Add(enveloped(f, &fairleadv1.CallResponse{Id: 2, Gzip: true, Body: []byte("x")},
 		&fairleadv1.CallResponse{Id: 2}, &fairleadv1.CallResponse{Id: 9}))

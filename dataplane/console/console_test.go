@@ -29,8 +29,8 @@ func paths() (all []string) {
 	return all
 }
 
-// Whatever the URL and whatever the API answers: the page renders, text stays text, figures are
-// numbers, and GET changes nothing.
+// For any URL and API response, the page renders, text is escaped, figures are numbers, and GET
+// changes nothing.
 func FuzzPages(f *testing.F) {
 	evil := url.QueryEscape(markup)
 	for seed := range uint64(8) {

@@ -21,8 +21,8 @@ import (
 
 const markup = `"'><x-evil a=b>`
 
-// fakeAPI answers every method of the schema: as it was told to, or else with a random message in
-// which every text is markup.
+// fakeAPI implements every method of the schema. It returns the configured response, or else a
+// random message with markup in every string.
 type fakeAPI struct {
 	mu      sync.Mutex
 	random  *rand.Rand               // nil for empty messages

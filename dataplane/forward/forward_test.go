@@ -262,7 +262,7 @@ func TestHungLeader(t *testing.T) {
 			tc := newTestCluster(t, map[cell.ID]int{"a": 3}, nil)
 			defer tc.close()
 			tc.do(tc.request(t.Context(), "t-a", submit))
-			// it answers probes, and thinks that it leads
+			// The agent responds to probes and still considers itself the leader.
 			tc.agents["a-1"].set(func(a *fakeAgent) { a.slow = true })
 			time.AfterFunc(20*time.Second, func() { tc.lead("a-2", 2) })
 			got := tc.do(tc.request(t.Context(), "t-a", submit))

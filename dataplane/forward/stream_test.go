@@ -130,7 +130,8 @@ func TestTheStreamFollowsTheLeader(t *testing.T) {
 	}
 }
 
-// hold makes the leader hold one submission until release is closed, and returns when it has it.
+// hold blocks one submission in the leader until release is closed. It returns once the submission
+// has arrived.
 func (w *tlsCluster) hold(
 	t *testing.T, release <-chan struct{},
 ) (done <-chan error, served *atomic.Int64) {

@@ -38,7 +38,7 @@ import (
 // waitMax limits the wait for an expected event.
 const waitMax = time.Minute
 
-// authority makes certificates whose common name is role and agent.
+// authority issues certificates whose common name consists of the role and the agent.
 type authority struct {
 	t    *testing.T
 	cert *x509.Certificate

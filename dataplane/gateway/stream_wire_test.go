@@ -160,7 +160,7 @@ func TestAbortedStreamedCallHasUnknownOutcome(t *testing.T) {
 	}
 }
 
-// stuckWriter is a caller who reads nothing until it is closed.
+// stuckWriter simulates a caller that stops reading. Writes block until it is closed.
 type stuckWriter struct {
 	*httptest.ResponseRecorder
 	reads chan struct{}

@@ -289,7 +289,8 @@ func rotate(t *testing.T, rounds [][][]byte, fresh []byte) {
 	stop(t, append(gs, late)...)
 }
 
-// An agent that is restarted in the middle of a rotation, with the new key first, finds the others, who have the old one.
+// An agent that restarts during a key rotation, with the new key as primary, finds the agents that
+// still use the old key.
 func TestRestartDuringRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer settle()
@@ -468,7 +469,7 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// Over real sockets, two agents find each other by what they listen on.
+// Two agents find each other by their listen addresses, over real sockets.
 func TestSockets(t *testing.T) {
 	cfg := config(newNetwork(), 1)
 	cfg.Transport, cfg.ListenAddress, cfg.Seeds = nil, "127.0.0.1:0", nil

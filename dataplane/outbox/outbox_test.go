@@ -16,7 +16,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// However a password is written, no part of it reaches what errors and logs quote.
+// No part of a password appears in errors or logs, whatever its syntax.
 func FuzzPasswordStaysHidden(f *testing.F) {
 	for _, middle := range []string{"", "@", "/", "?a=", "#", "%", " ", "@h/", ":", "\n", "=", "%40"} {
 		f.Add(middle)

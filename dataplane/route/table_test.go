@@ -421,7 +421,7 @@ func TestAgainstMaps(t *testing.T) {
 	check(kept, keptModel)
 }
 
-// BenchmarkApply is one changed key among a hundred thousand.
+// BenchmarkApply changes one API key among 100,000.
 func BenchmarkApply(b *testing.B) {
 	u := route.Update{Reset: true, Complete: true}
 	for n := range 100_000 {

@@ -138,7 +138,8 @@ func (ts *testSite) want(got, prefix string) {
 	}
 }
 
-// fakePages says who visits, and what the gateway answers to an operator's call of theirs.
+// fakePages prints the visitor's identity, and the gateway's response to an operator call made as
+// that visitor.
 type fakePages struct{}
 
 func (fakePages) SignIn(w http.ResponseWriter, status int, form console.SignInPage) {

@@ -81,7 +81,8 @@ func BenchmarkEcho(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "calls/s")
 }
 
-// BenchmarkDrainBacklog leases, runs and reports no-op jobs that wait, 64 at once and 64 more held, against a cell in memory.
+// BenchmarkDrainBacklog drains a backlog of no-op jobs from an in-memory cell, with 64 slots and a
+// prefetch of 64.
 func BenchmarkDrainBacklog(b *testing.B) {
 	c := newFakeCell()
 	c.add(b.N, nil)

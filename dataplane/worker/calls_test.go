@@ -172,7 +172,7 @@ func TestALongJobOutlivesTheServersAbsence(t *testing.T) {
 	})
 }
 
-// cutting ends every call that takes longer than it allows, as proxies do.
+// cutting aborts calls that exceed its timeout, as proxies do.
 type cutting struct {
 	*fakeCell
 

@@ -130,7 +130,8 @@ sleep 600 & echo $$ $! > "$1"
 [ "$2" = leave ] && exit 0
 wait`
 
-// family runs familyScript until its processes run, and returns their ids and what becomes of the attempt.
+// family starts familyScript and waits for its processes. It returns their IDs and the attempt's
+// eventual outcome.
 func family(ctx context.Context, t *testing.T, how string, grace time.Duration) ([]int, <-chan error) {
 	t.Helper()
 	pipe := filepath.Join(t.TempDir(), "pids")

@@ -18,9 +18,9 @@ import (
 // fakeCell is a naive implementation of worker.proto for one operation and one session at a time.
 // It records any protocol violation by the worker.
 type fakeCell struct {
-	// fault, if set, decides what goes wrong with the n-th call, counted from 1 over all calls.
+	// fault, if set, chooses the fault for the nth call. Calls of all kinds are numbered from 1.
 	fault func(call string, n int) fault
-	// inFlight is how many Reports the worker may have in flight; 1 when 0.
+	// inFlight limits the worker's concurrent Reports. Zero means 1.
 	inFlight int
 
 	mu         sync.Mutex
@@ -370,7 +370,7 @@ func (c *fakeCell) outcomeOf(id string) *fairleadv1.Outcome {
 	return nil
 }
 
-// refuseAll answers every call with code from now on.
+// refuseAll fails all later calls with code.
 func (c *fakeCell) refuseAll(code connect.Code) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

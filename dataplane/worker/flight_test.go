@@ -83,7 +83,7 @@ func TestShortAnswersOpenNoLease(t *testing.T) {
 	})
 }
 
-// lateCell does not answer the first Report until it is let go.
+// lateCell blocks the first Report until it is released.
 type lateCell struct {
 	*fakeCell
 
@@ -123,8 +123,8 @@ func TestALateAnswerHoldsUpNewerReports(t *testing.T) {
 	})
 }
 
-// A large window comes back in several Reports, so that the cell answers one while it works on the
-// next. A small one is not worth that.
+// A large window is split over several Reports, so that the cell can pipeline them. A small window
+// is not split.
 func TestReportsShareALargeWindow(t *testing.T) {
 	for _, tt := range []struct{ capacity, reports, want int }{
 		{1000, 4, 250}, {1000, 1, reportOutcomesMax}, {40, 4, 40}, {100, 4, reportShareMin},

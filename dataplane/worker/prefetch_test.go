@@ -160,7 +160,7 @@ func TestMixedJobsAreNotReturnedOverAndOver(t *testing.T) {
 	})
 }
 
-// The cell refuses a call that asks for more than askMax, and takes 0 for slots + prefetch.
+// The cell rejects a request for more than askMax, and treats 0 as slots + prefetch.
 func TestLargestWorkerAsksWithinTheBound(t *testing.T) {
 	s := newSession(Config{Slots: SlotsMax}.withDefaults(), nil, nil)
 	lease, report := s.nextLease([]string{"op"}).GetMaxJobs(), s.ledger.jobsToRequest(0)

@@ -102,7 +102,7 @@ func descendants(of int) []int {
 	return list
 }
 
-// Nothing that a worker started survives it, even when it is killed: neither the programs nor what they have started.
+// A worker's programs and their descendants do not outlive it, even if it is killed.
 func TestNothingSurvivesAKilledWorker(t *testing.T) {
 	cmd := role(t, "victim")
 	out, err := cmd.StdoutPipe()
@@ -131,7 +131,7 @@ func TestNothingSurvivesAKilledWorker(t *testing.T) {
 	}
 }
 
-// reaper is a subreaper, as process 1 of a container is one. Each of its programs leaves a process behind.
+// reaper is a subreaper, like process 1 of a container. Each of its programs leaves an orphan.
 func reaper(ctx context.Context) error {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return err

@@ -61,7 +61,7 @@ func start(t *testing.T, service Service, cfg Config, h HandlerFunc) *running {
 	return r
 }
 
-// stop drains and returns what Run returned.
+// stop drains the worker and returns the result of Run.
 func (r *running) stop() error {
 	r.cancel()
 	<-r.done
@@ -110,7 +110,7 @@ func TestRunsEveryJob(t *testing.T) {
 	}
 }
 
-// While there is work, the next jobs come with the answers of Reports; polls are for when there is none.
+// A busy worker receives its next jobs in Report responses. It polls only when idle.
 func TestBusyWorkerFetchesWithReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
@@ -246,7 +246,7 @@ func TestRunsInTheOrderGranted(t *testing.T) {
 	})
 }
 
-// An idle worker takes a job, and reports it, without any time passing.
+// An idle worker leases and reports a job without any delay.
 func TestNoDelayWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
@@ -669,7 +669,7 @@ func TestRunTwice(t *testing.T) {
 	})
 }
 
-// Outcomes of large results are split over Reports that a server takes.
+// Large results are split over several Reports to stay within the server's size limit.
 func TestReportsAreBoundedInBytes(t *testing.T) {
 	l := newLedger(100)
 	var leases []*fairleadv1.JobLease
@@ -699,7 +699,8 @@ func TestReportsAreBoundedInBytes(t *testing.T) {
 	}
 }
 
-// The same over a real connection, with either version of HTTP: polls are ended, and no goroutine or connection is left behind.
+// Over a real connection with either HTTP version, polls are cancelled and no goroutine or
+// connection leaks.
 func TestOverHTTP(t *testing.T) {
 	for name, protocol := range map[string]client.Protocol{"h2c": client.ProtocolHTTP2, "http1": client.ProtocolHTTP1} {
 		t.Run(name, func(t *testing.T) {

@@ -29,7 +29,7 @@ const (
 	// caller may see its payload.
 	bystander = "bystander"
 	payload   = `"for-its-own-eyes"`
-	// manyBadKeys keeps the answers to wrong keys from being slowed down.
+	// manyBadKeys prevents the throttling of invalid API keys.
 	manyBadKeys = "_LIMITS_BAD_KEYS_PER_ADDRESS_RATE=10000"
 )
 

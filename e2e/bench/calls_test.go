@@ -18,7 +18,7 @@ const (
 	payload   = `{"order":12345,"customer":"c-99"}`
 )
 
-// spec is a job as callers submit it, with a key of its own.
+// spec returns a typical job with a unique idempotency key.
 func spec() *fairleadv1.JobSpec {
 	return &fairleadv1.JobSpec{
 		Operation: operation, IdempotencyKey: client.NewIdempotencyKey(),
@@ -26,7 +26,7 @@ func spec() *fairleadv1.JobSpec {
 	}
 }
 
-// job is the same for the SDK, which makes the key.
+// job is like spec for the SDK, which generates the idempotency key.
 func job() client.Job {
 	return client.Job{Operation: operation, Payload: client.JSON(json.RawMessage(payload))}
 }

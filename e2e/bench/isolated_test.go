@@ -14,7 +14,7 @@ func isolated(tb testing.TB, f func(testing.TB)) {
 	f(i)
 }
 
-// isolatedTB is a testing.TB that ends before the one it is part of.
+// isolatedTB is a testing.TB whose cleanups run before its parent ends.
 type isolatedTB struct {
 	testing.TB
 	cleanups []func()
@@ -23,7 +23,7 @@ type isolatedTB struct {
 // Cleanup implements testing.TB.
 func (i *isolatedTB) Cleanup(f func()) { i.cleanups = append(i.cleanups, f) }
 
-// TempDir implements testing.TB. State directories are large: none outlives the round that it was for.
+// TempDir implements testing.TB. State directories are large, so each is removed after its round.
 func (i *isolatedTB) TempDir() string {
 	dir, err := os.MkdirTemp(i.TB.TempDir(), "")
 	if err != nil {

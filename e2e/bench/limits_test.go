@@ -12,10 +12,11 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 )
 
-// recordBytes is a job's size in the log, as a cell counts it that got batches of the benchmark's jobs.
+// recordBytes returns the log bytes per job, as counted by a cell that receives batches of the
+// benchmark's jobs.
 const recordBytes = 148
 
-// preallocated returns a file of so many bytes, all of which were written and made durable.
+// preallocated returns a file of the given size that is fully written and synced.
 func preallocated(tb testing.TB, bytes int) *os.File {
 	tb.Helper()
 	f, err := os.Create(filepath.Join(tb.TempDir(), "file"))

@@ -6,7 +6,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 )
 
-// nothing is a state machine without a state.
+// nothing is a no-op state machine.
 type nothing struct{}
 
 var _ consensus.StateMachine = nothing{}

@@ -26,7 +26,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// serverDirEnv makes the test binary serve from the directory in it.
+// serverDirEnv makes the test binary run a server in the given directory.
 const serverDirEnv = "FAIRLEAD_BENCH_SERVER_DIR"
 
 // Commands on the server's standard input.

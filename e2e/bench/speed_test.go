@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 )
 
-// scale is how much is measured.
+// scale sets the size of the measurements.
 type scale struct {
 	rounds   int
 	time     time.Duration // of each side of a comparison

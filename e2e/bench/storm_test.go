@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// refusalRateEnv gives the server this refusal-rate, and the tenant stormTenant.
+// refusalRateEnv sets the server's refusal-rate and adds stormTenant.
 const (
 	refusalRateEnv = "FAIRLEAD_BENCH_REFUSAL_RATE"
 	stormTenant    = "storm"

@@ -23,8 +23,8 @@ const firstRender = `new Promise((resolve) => new PerformanceObserver((list) => 
 	if (paint) resolve(Math.max(paint.startTime, navigation.domInteractive));
 }).observe({type: "paint", buffered: true}))`
 
-// BenchmarkFirstRender reports each page's median in milliseconds, with tenants that have all run a
-// job. The page for signing in calls nothing, so it shows what the browser itself takes.
+// BenchmarkFirstRender reports each page's median render time in milliseconds, with tenants that
+// have all run a job. The sign-in page makes no calls, so it shows the browser's own overhead.
 func BenchmarkFirstRender(b *testing.B) {
 	t := newTab(b)
 	server := harness.NewServer(b, harness.Config{Tenants: []string{"acme"}})

@@ -36,7 +36,7 @@ func numberOf(tb testing.TB, env string, usual int) int {
 	return n
 }
 
-// recover is how long it takes until a tenant's submissions are taken again.
+// recovery waits until a tenant's submissions are accepted again, and returns the time that took.
 func recovery(t *testing.T, l *load, what string) time.Duration {
 	t.Helper()
 	begin := time.Now()

@@ -67,7 +67,7 @@ func hoursOutliveLeadersAndMoves(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// offerIn gives a cell the worker that a move to it waits for.
+// offerIn adds the worker that a migration to the cell requires.
 func offerIn(t *testing.T, c *harness.Cluster, cellName string) {
 	handlers, cfg := worker.NewRegistry(), worker.Config{Client: c.ClientConfig("worker"), Slots: 1}
 	cfg.Client.Cell = cellName

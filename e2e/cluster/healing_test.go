@@ -20,7 +20,7 @@ import (
 var healingSoak = flag.Bool("healing.soak", false,
 	"destroy every agent in turn, and run two-minute certificates for ten minutes")
 
-// healTimeout is far more than any healing takes.
+// healTimeout is far longer than any repair takes.
 const healTimeout = 3 * time.Minute
 
 // healingCluster is a cluster whose disks the test destroys.

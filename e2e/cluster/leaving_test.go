@@ -23,7 +23,7 @@ import (
 // leavingMarker is in every payload, label and idempotency key of the tenant that leaves.
 const leavingMarker = "the-marker-of-who-leaves"
 
-// payloadMarker is in payloads and results only.
+// payloadMarker appears only in payloads and results.
 const payloadMarker = leavingMarker + "-payload"
 
 // markedFiles returns the files of the cluster's agents that have the marker.
@@ -96,7 +96,7 @@ func echoMarked(t *testing.T, c *harness.Cluster, cellName string) {
 	})
 }
 
-// echoReport lets every leased job succeed with its payload.
+// echoReport completes every leased job with its payload as the result.
 func echoReport(leased *fairleadv1.LeaseResponse) *fairleadv1.ReportRequest {
 	report := &fairleadv1.ReportRequest{Session: "echo"}
 	for _, l := range leased.GetLeases() {

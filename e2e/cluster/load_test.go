@@ -32,7 +32,8 @@ const (
 	// leaseDuration is the delay of a job whose grant or outcome was lost. It far exceeds an
 	// election.
 	leaseDuration = 10 * time.Second
-	// idle is between two calls of one caller: the histories are to be long in time, not in operations.
+	// idle is the pause between a caller's calls. Histories should span a long time with few
+	// operations.
 	idle = 20 * time.Millisecond
 )
 

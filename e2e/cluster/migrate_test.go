@@ -80,7 +80,7 @@ func (m *moves) startWith(target string, options *fairleadv1.MigrationOptions) {
 	})
 }
 
-// act repeats an action until control takes it.
+// act retries an action until the control plane accepts it.
 func (m *moves) act(a fairleadv1.MigrationAction) {
 	m.tb.Helper()
 	m.retry(a.String(), func(ctx context.Context) error {

@@ -187,7 +187,7 @@ func serveOperation(t *testing.T, c *harness.Cluster, operation string) {
 	t.Cleanup(func() { t.Log("the worker ended with:", <-ended) })
 }
 
-// runJobs submits jobs in rounds of 50, and lets each round end.
+// runJobs submits jobs in rounds of 50, and waits for each round to finish.
 func runJobs(t *testing.T, c *client.Client, rounds int) {
 	t.Helper()
 	for range rounds {

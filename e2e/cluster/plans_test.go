@@ -23,7 +23,7 @@ func manifestFile(tb testing.TB, text string) string {
 	return path
 }
 
-// wantPayloadBound asks the tenant's cell which bound it enforces.
+// wantPayloadBound checks the payload limit that the tenant's cell enforces.
 func wantPayloadBound(tb testing.TB, c *harness.Cluster, tenant string, bound int) {
 	tb.Helper()
 	large := client.Job{Operation: "op", Payload: client.Bytes("text/plain", make([]byte, 1000))}

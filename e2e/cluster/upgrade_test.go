@@ -31,7 +31,7 @@ type upgrade struct {
 	c *harness.Cluster
 }
 
-// run lets agents run a binary: the released one, or today's for none.
+// run runs agents with the given binary. An empty path selects the current build.
 func (u *upgrade) run(binary string, names ...string) {
 	u.t.Helper()
 	for _, name := range names {

@@ -48,7 +48,7 @@ func dial(t *testing.T, key client.Token, opts ...connect.ClientOption) api {
 	}
 }
 
-// as is dial with one of the server's own keys.
+// as dials with one of the server's own API keys.
 func as(t *testing.T, name string, opts ...connect.ClientOption) api {
 	t.Helper()
 	return dial(t, token(t, shared.start(t), name), opts...)

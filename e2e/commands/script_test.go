@@ -221,7 +221,7 @@ func unhex(ts *testscript.TestScript, args []string) error {
 	return os.WriteFile(ts.MkAbs(args[1]), b, 0o600)
 }
 
-// gone waits until the process whose id a file holds has ended.
+// gone waits for the exit of the process whose ID is in a file.
 func gone(ts *testscript.TestScript, args []string) error {
 	pid, err := strconv.Atoi(strings.TrimSpace(ts.ReadFile(args[0])))
 	if err != nil {

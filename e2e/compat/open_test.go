@@ -93,7 +93,7 @@ func (s *stored) loadInto(t *testing.T, m interface {
 	}
 }
 
-// memoryLog is a log that keeps nothing.
+// memoryLog is a log that stores no entries.
 type memoryLog struct {
 	server *cellnode.Node
 	index  uint64
@@ -126,7 +126,7 @@ type noLog struct{}
 
 func (noLog) Propose(context.Context, []byte) (any, error) { return nil, consensus.ErrNotApplied }
 
-// noCells is how control reaches cells that do not run.
+// noCells is the control plane's dialer when no cells are running.
 type noCells struct{ controlserver.Dialer }
 
 // opened is a fixture that today's code serves.

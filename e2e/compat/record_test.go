@@ -62,7 +62,7 @@ func newUser(t *testing.T, addr, caFile string, keys func(string) client.Config,
 	return u
 }
 
-// call makes one call with a key, such as JobService/GetJob.
+// call calls a procedure, such as JobService/GetJob, with an API key.
 func (u *user) call(key, call string, body object) (int, json.RawMessage) {
 	u.t.Helper()
 	text, err := json.Marshal(body)
@@ -102,7 +102,7 @@ func (u *user) do(key, call string, body object) object {
 	return answer
 }
 
-// ask records an answer of a cell, or of control for no cell.
+// ask records a cell's response, or the control plane's if no cell is given.
 func (u *user) ask(cellName, key, call string, body object) {
 	u.t.Helper()
 	status, answer := u.call(key, call, body)

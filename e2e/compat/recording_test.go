@@ -39,7 +39,7 @@ func path(release, name, suffix string) string {
 	return filepath.Join("testdata", release, name+suffix)
 }
 
-// eachRelease runs a test for every release that there are fixtures of.
+// eachRelease runs a test for every release that has fixtures.
 func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
 	t.Helper()
 	dirs, err := os.ReadDir("testdata")

@@ -137,8 +137,8 @@ func TestFullDisk(t *testing.T) {
 	if err := os.Remove(other); err != nil {
 		t.Fatal(err)
 	}
-	// The log gives back its old files with the next snapshot. The pause before it doubles, from 5 s on,
-	// after each one that gave back little.
+	// The next snapshot frees the log's old files. The delay before a snapshot starts at 5 s, and
+	// doubles after each one that freed little space.
 	const roomAgain = 2 * time.Minute
 	harness.Eventually(t, roomAgain, "the disk has free space again", func() bool {
 		s, err := server.Status(t.Context())
@@ -146,7 +146,7 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// brim writes a file that takes all that is free.
+// brim writes a file that fills the disk.
 func brim(t *testing.T, dir string) string {
 	t.Helper()
 	path := filepath.Join(dir, "other")
@@ -165,8 +165,8 @@ func brim(t *testing.T, dir string) string {
 	return path
 }
 
-// TestStateDirectoryGone deletes the state directory, or unmounts it, under a server: it acknowledges
-// nothing more and ends, saying why.
+// TestStateDirectoryGone deletes or unmounts a running server's state directory. The server must
+// stop acknowledging calls, and exit with the reason.
 func TestStateDirectoryGone(t *testing.T) {
 	for name, take := range map[string]func(disk, dir string) error{
 		"deleted":   func(_, dir string) error { return os.RemoveAll(dir) },

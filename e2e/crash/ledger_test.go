@@ -10,7 +10,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// entry is one job as its submitter knows it.
+// entry is the submitter's record of one job.
 type entry struct {
 	tenant, key string
 	payload     payload
@@ -19,7 +19,7 @@ type entry struct {
 	end         *ending
 }
 
-// ending is how a job ended, as it was first seen. It must never change.
+// ending is a job's first observed final state. It must never change.
 type ending struct {
 	state  fairleadv1.JobState
 	finish int64 // unix nanoseconds
@@ -162,15 +162,14 @@ func (l *ledger) counts() (acked, taken int) {
 	return len(l.acked), len(l.applied)
 }
 
-// outstanding returns how many jobs are not known to have ended.
+// outstanding returns the number of jobs that are not known to have finished.
 func (l *ledger) outstanding() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.acked) - len(l.over)
 }
 
-// snapshot returns the entries that are acknowledged now, and which of them are known to have
-// ended.
+// snapshot returns the acknowledged entries, and which of them are known to have finished.
 func (l *ledger) snapshot() (entries []*entry, ended map[*entry]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -34,7 +34,7 @@ const drainTimeout = time.Minute
 // attemptTimeout limits one attempt of a call, after which its outcome is unknown.
 const attemptTimeout = 5 * time.Second
 
-// load is everything that works on a server while it is killed.
+// load holds the submitters and workers that use a server while it is killed.
 type load struct {
 	t      *testing.T
 	server *harness.Server
@@ -99,7 +99,7 @@ func (l *load) streaming() bool {
 	return slices.ContainsFunc(tenants(), func(t string) bool { return l.clients[t].Streaming() })
 }
 
-// spawnWorker starts a worker in a process of its own.
+// spawnWorker starts a worker in a separate process.
 func (l *load) spawnWorker() {
 	cfg := l.server.ClientConfig("worker")
 	l.process = harness.Spawn(l.t, workerRole, workerArgs{Addr: cfg.Addr, Token: string(cfg.Token)}, func(line []byte) {
@@ -156,7 +156,7 @@ func (l *load) drain() {
 	})
 }
 
-// explain logs why some jobs have not ended.
+// explain logs why some jobs have not finished.
 func (l *load) explain() {
 	ctx := l.t.Context()
 	for _, tenant := range tenants() {
@@ -229,7 +229,7 @@ func (l *load) submitByBatch(ctx context.Context, entries []*entry) ([]string, e
 	return ids, nil
 }
 
-// The first attempt of some jobs fails, and the next comes soon.
+// Some jobs fail their first attempt, and are retried soon.
 const retryDelay = 20 * time.Millisecond
 
 func (e *entry) job() client.Job {
@@ -244,7 +244,7 @@ func (e *entry) policy() *fairleadv1.RetryPolicy {
 	return &fairleadv1.RetryPolicy{DelayMin: durationOf(retryDelay), DelayMax: durationOf(retryDelay)}
 }
 
-// submitter is one caller of a tenant's.
+// submitter is one of a tenant's clients.
 type submitter struct {
 	*load
 	tenant, name string

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m, map[string]harness.Role{workerRole: runWorkerRole}))
 }
 
-// killLoops is how often the server is killed.
+// killLoops is the number of times that the server is killed.
 func killLoops(t *testing.T) int {
 	t.Helper()
 	if text := os.Getenv("FAIRLEAD_KILL_LOOPS"); text != "" {

@@ -87,7 +87,7 @@ func TestPausedServerGivesGrace(t *testing.T) {
 	}
 }
 
-// leaseAll leases so many jobs as a worker of its own session.
+// leaseAll leases the given number of jobs in a separate worker session.
 func leaseAll(t *testing.T, service fairleadv1connect.WorkerServiceClient, jobs int, d time.Duration) []*fairleadv1.JobLease {
 	t.Helper()
 	var leases []*fairleadv1.JobLease

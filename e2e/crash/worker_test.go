@@ -75,7 +75,7 @@ func registry() *worker.Registry {
 	return reg
 }
 
-// witness passes calls on, and tells which outcomes the server took.
+// witness forwards calls and reports the outcomes that the server accepted.
 type witness struct {
 	worker.Service
 	took func(applied)
@@ -110,8 +110,8 @@ func newWorker(conn *client.Conn, reports int, took func(applied)) (*worker.Work
 // masked.
 type workerArgs struct{ Addr, Token string }
 
-// runWorkerRole is a worker process that makes plain calls. It prints each outcome that was taken
-// as a line, once it knows.
+// runWorkerRole is a worker process that makes plain calls. It prints a line for each outcome that
+// the server accepts.
 func runWorkerRole(ctx context.Context, text json.RawMessage) error {
 	var args workerArgs
 	if err := json.Unmarshal(text, &args); err != nil {

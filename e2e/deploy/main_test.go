@@ -56,7 +56,7 @@ func prepareArgs(dir, format, words string) []string {
 	return args
 }
 
-// secretOf returns the secret in the answer of key create.
+// secretOf extracts the secret from the output of key create.
 func secretOf(t *testing.T, answer string) string {
 	var key struct{ Secret string }
 	must(t, json.Unmarshal([]byte(answer), &key))

@@ -76,7 +76,7 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// needDocker finds the commands, and an engine that answers.
+// needDocker skips the test unless Docker and Compose are installed and the engine responds.
 func (c *cluster) needDocker() {
 	c.t.Helper()
 	if _, err := exec.LookPath("docker"); err != nil {
@@ -260,7 +260,7 @@ func (c *cluster) leader(cellName, other string) string {
 	return found
 }
 
-// load submits jobs of one tenant until it is told to stop.
+// load submits one tenant's jobs until it is stopped.
 type load struct {
 	client *client.Client
 	mu     sync.Mutex

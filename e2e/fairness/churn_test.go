@@ -118,7 +118,7 @@ func (c *churn) organization() {
 	c.known(p)
 }
 
-// workers gives some workers other slots, or another offer.
+// workers changes the slots or the offer of some workers.
 func (c *churn) workers() {
 	p := c.pools[c.rng.IntN(len(c.pools))]
 	if c.rng.IntN(2) == 0 {

@@ -6,7 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// epoch is when every world begins.
+// epoch is the start time of every simulation.
 const epoch cell.Instant = 1_800_000_000e9
 
 // Events at one instant run in this order: completions, their reports, arrivals, timers.
@@ -47,10 +47,10 @@ func (h eventHeap) Less(i, j int) bool {
 }
 func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
-// Push is for container/heap only.
+// Push implements heap.Interface.
 func (h *eventHeap) Push(x any) { *h = append(*h, x.(event)) } //nolint:errcheck // only events are pushed
 
-// Pop is for container/heap only.
+// Pop implements heap.Interface.
 func (h *eventHeap) Pop() any {
 	old := *h
 	e := old[len(old)-1]
@@ -59,13 +59,13 @@ func (h *eventHeap) Pop() any {
 	return e
 }
 
-// at has something done at a time, or now if that has passed.
+// at schedules an action. A time in the past means now.
 func (c *clock) at(at cell.Instant, rank int, do func()) {
 	c.made++
 	heap.Push(&c.events, event{at: max(at, c.now), rank: rank, seq: c.made, do: do})
 }
 
-// due returns when the next event is; false when there is none.
+// due returns the time of the next event, or false if there is none.
 func (c *clock) due() (cell.Instant, bool) {
 	if len(c.events) == 0 {
 		return 0, false

@@ -153,7 +153,7 @@ func (w *simulation) mayTake(i int) bool {
 	return used < own || used < w.slots()-kept && used < own+w.slots()*b[i].BorrowMaxPercent/100
 }
 
-// uses is how many slots jobs of a class have.
+// uses returns the number of slots that a class occupies.
 func (w *simulation) uses(i int) int64 {
 	n := int64(0)
 	for _, r := range w.runs { // order-free: a count

@@ -57,7 +57,7 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 	})
 }
 
-// TestCreditOfALoneTenantStays leaves a tenant with credit alone: it has every slot, and burns nothing.
+// A tenant without competitors gets every slot and spends no credit.
 func TestCreditOfALoneTenantStays(t *testing.T) {
 	w := newSimulation(t, quickConfig(), 1)
 	w.pool(4, "op")

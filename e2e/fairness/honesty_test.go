@@ -40,7 +40,7 @@ func TestUnderstatedCostGainsNothing(t *testing.T) {
 		from := w.now
 		w.runFor(4 * time.Second)
 		got, all := w.served(from, w.now, of("a")), w.served(from, w.now, of("a", "b"))
-		// Jobs at both ends of the time: one in each slot.
+		// Allow for one job per slot at each end of the interval.
 		slack := time.Duration(2*slots) * max(a.most, b.most)
 		if off := (got - all/2).Abs(); off > max(all/200, slack) {
 			t.Fatalf("a has %v of %v, which is %v beyond half; slack %v", got, all, off, slack)

@@ -48,7 +48,7 @@ type lendingWorld struct {
 	lenders [2]lender
 }
 
-// come submits a few jobs now and then.
+// come submits a few jobs at intervals.
 func (x *lendingWorld) come(lane cell.Lane, pause, most int) {
 	for range x.rng.IntN(8) {
 		j := &job{run: time.Duration(1+x.rng.IntN(most)) * time.Millisecond}

@@ -181,7 +181,7 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 	})
 }
 
-// follow has another job like it come when a job ends.
+// follow submits an identical job whenever a job finishes.
 func (c *claimant) follow(w *simulation, j *job) {
 	j.done = func(*run) {
 		next := c.job(w, j.Lane.Class)

@@ -82,7 +82,7 @@ func TestReservationsAreDelivered(t *testing.T) {
 	})
 }
 
-// lateness is X.
+// lateness returns X, the maximum lag of a tag.
 func (l *workload) lateness(w *simulation, borrowed time.Duration) float64 {
 	i := l.class.Index()
 	m, jobs, reserved := float64(max(l.longest(), borrowed).Microseconds()), 0.0, 0.0

@@ -98,7 +98,7 @@ func (r *rig) elect() {
 	r.checkInvariants(true)
 }
 
-// after has something done after a time.
+// after schedules an action after a delay.
 func (r *rig) after(d time.Duration, rank int, do func()) { r.at(r.now.Add(d), rank, do) }
 
 // run advances time, including the events at the final instant.
@@ -126,7 +126,7 @@ func (r *rig) call(c *leader.Call, done func()) {
 	r.lead.Enqueue(c)
 }
 
-// pump seals entries until nothing needs one now.
+// pump seals entries until no work is pending.
 func (r *rig) pump() {
 	for range 100_000 {
 		if r.flying {

@@ -43,7 +43,7 @@ type simulation struct {
 	loops      int
 }
 
-// pool is workers with one offer, of one group or of none.
+// pool is a set of workers with the same offer and an optional group.
 type pool struct {
 	offer   sched.OfferID
 	ops     []cell.Operation
@@ -135,7 +135,7 @@ func quickConfig() sched.Config {
 // pool adds workers that offer these operations.
 func (w *simulation) pool(slots int, ops ...cell.Operation) *pool { return w.crew(0, slots, ops...) }
 
-// crew is pool for workers of a group.
+// crew is like pool, for the workers of a group.
 func (w *simulation) crew(group cell.WorkerGroup, slots int, ops ...cell.Operation) *pool {
 	slices.Sort(ops)
 	offer, err := w.s.Open(ops, group)
@@ -198,7 +198,7 @@ func (w *simulation) tenant(p tenancy.TenantPolicy) {
 // recordPolicy records a policy that the scheduler has accepted.
 func (w *simulation) recordPolicy(p tenancy.TenantPolicy) {
 	if a := w.books[p.Tenant]; a != nil {
-		// Of a start rate only so many starts are remembered as it allows.
+		// A start rate limit remembers only as many starts as it allows.
 		a.starts = a.starts[max(0, len(a.starts)-int(a.policy.Starts.Jobs)):]
 		a.policy, a.org = p, w.orgs[p.Organization]
 		a.limit.setRate(w.now, p.Limit)
@@ -226,7 +226,7 @@ func (w *simulation) wait(j *job) {
 	w.waits[j.ID] = j
 }
 
-// runFor lets time pass.
+// runFor advances the simulation.
 func (w *simulation) runFor(d time.Duration) {
 	until := w.now.Add(d)
 	w.turn()
@@ -287,7 +287,7 @@ func (w *simulation) turn() {
 	w.loops = 0
 }
 
-// grantOne gives some free slot the next job; false when there is none.
+// grantOne grants the next job to a free slot, and reports whether it could.
 func (w *simulation) grantOne() bool {
 	for _, i := range w.rng.Perm(len(w.pools)) {
 		p := w.pools[i]

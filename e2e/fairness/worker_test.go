@@ -30,7 +30,7 @@ type worker struct {
 	held                 []*attempt
 }
 
-// attempt is a lease as the worker has it.
+// attempt is the worker's view of a lease.
 type attempt struct {
 	leased   leader.Leased
 	plan     *plan
@@ -256,7 +256,7 @@ func (k *worker) stop(a *attempt) {
 	})
 }
 
-// kill ends the process without a word.
+// kill stops the worker without notifying the cell.
 func (k *worker) kill() {
 	k.alive = false
 	for _, a := range k.held {

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// TestSpawn: a role gets its arguments, its lines arrive whole, and it ends as it is told to.
+// A spawned role receives its arguments, prints complete lines and exits on request.
 func TestSpawn(t *testing.T) {
 	NeedSignals(t)
 	lines := make(chan string, 10)
@@ -41,7 +41,7 @@ func TestSpawn(t *testing.T) {
 	p.Kill() // of a process that is gone: nothing
 }
 
-// TestSpawnFailure: the exit code and the output tell what went wrong.
+// The exit code and the output of a failed role explain the failure.
 func TestSpawnFailure(t *testing.T) {
 	p := Spawn(t, "fail", nil, nil)
 	code, err := p.Wait(10 * time.Second)
@@ -50,7 +50,7 @@ func TestSpawnFailure(t *testing.T) {
 	}
 }
 
-// TestServer: a server starts, answers, is paused and killed, and keeps its address and keys.
+// A server keeps its address and API keys when it is paused, killed and restarted.
 func TestServer(t *testing.T) {
 	NeedSignals(t)
 	s := NewServer(t, Config{Tenants: []string{"acme", "globex"}})
@@ -69,7 +69,7 @@ func TestServer(t *testing.T) {
 	t.Logf("ready after %v, and after %v on a state directory", first, again)
 }
 
-// TestServerThatEnds: who waits for a server that cannot start is told why, and at once.
+// Waiting for a server that cannot start fails immediately, with the reason.
 func TestServerThatEnds(t *testing.T) {
 	s := NewServer(t, Config{Tenants: []string{"acme"}, Policy: "no-such-policy"})
 	s.Launch()

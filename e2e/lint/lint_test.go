@@ -367,7 +367,8 @@ func TestCheckSleeps(t *testing.T) {
 	expect(t, tree.CheckSleeps(), "cell/a_test.go:3: a test sleeps", "cell/b_test.go:3", "cell/d_test.go:3")
 }
 
-// TestCheckSleepsInBubbles shows which sleeps move a bubble's time on, and which are real for one caller at least.
+// TestCheckSleepsInBubbles separates sleeps in a synctest bubble from sleeps that are real for at
+// least one caller.
 func TestCheckSleepsInBubbles(t *testing.T) {
 	const header = "package cell\nimport (\"testing\"; \"testing/synctest\"; \"time\")\n"
 	cases := map[string]struct {

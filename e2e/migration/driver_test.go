@@ -102,7 +102,7 @@ func (d *driver) do(e migrate.Effect) {
 	}
 }
 
-// copy takes a chunk across, which may be taken again or come late.
+// copy transfers a chunk, which may be duplicated or delayed.
 func (d *driver) copy(e migrate.Copy, lane cell.Lane) {
 	w := d.w
 	from, to := w.cells[e.From], w.cells[e.To]

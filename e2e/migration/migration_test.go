@@ -32,7 +32,7 @@ func (w *simulation) check() {
 	}
 }
 
-// settle ends faults and brings the migration to its end.
+// settle stops the faults and completes the migration.
 func (w *simulation) settle() {
 	w.t.Helper()
 	w.faults = false
@@ -130,7 +130,7 @@ func run(t *testing.T, seed uint64) (ends map[string]int) {
 	return ends
 }
 
-// event is something that happens around the migration.
+// event is an external event during the migration.
 func (w *simulation) event() {
 	switch w.r.IntN(40) {
 	case 0:
@@ -159,7 +159,7 @@ func (w *simulation) event() {
 	}
 }
 
-// seedsEnv is how many runs there are; use 1,000 for a thorough check.
+// seedsEnv sets the number of runs. Use 1,000 for a thorough check.
 const seedsEnv = "FAIRLEAD_SIM_SEEDS"
 
 // The runs have lost, late and duplicate messages, crashes of every participant, two concurrent

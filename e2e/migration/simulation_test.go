@@ -63,7 +63,7 @@ type node struct {
 	down  cell.Instant
 }
 
-// gateway knows homes, which may be old ones.
+// gateway holds routes, which may be stale.
 type gateway struct{ homes [2]state.Assignment }
 
 // lease is a worker's claim on a job.
@@ -140,7 +140,8 @@ func (w *simulation) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
 // one in n.
 func (w *simulation) one(n int) bool { return w.r.IntN(n) == 0 }
 
-// call is a message to a cell: it may be lost, its answer may be lost, it may come late once more.
+// call is a request to a cell. The request or its response may be lost, and a duplicate may arrive
+// late.
 func (w *simulation) call(id cell.ID, f engine.Fact) (engine.Result, error) {
 	n := w.cells[id]
 	if n.down > w.now {
@@ -279,7 +280,7 @@ func (w *simulation) grant() {
 	w.leases = append(w.leases, lease{job: job, class: c, token: n.state.Job(job).Lease.Token})
 }
 
-// report ends a lease, at the home that some gateway knows, perhaps more than once.
+// report completes a lease through some gateway's route, possibly more than once.
 func (w *simulation) report() {
 	if len(w.leases) == 0 {
 		return

@@ -73,7 +73,7 @@ func tenantsAreApart(r *rig) {
 	equal(r, "as another tenant", r.do(req)[0].Code, "not_found")
 }
 
-// More jobs than one request takes, by number and by size.
+// The jobs exceed one request's limits on both count and size.
 func manyJobsKeepTheirOrder(r *rig) {
 	jobs := numbered(2100)
 	for i := range 80 {

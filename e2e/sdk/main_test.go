@@ -199,7 +199,8 @@ func command(tb testing.TB, program string, args ...string) *exec.Cmd {
 	return exec.CommandContext(tb.Context(), program, args...)
 }
 
-// interpreter looks behind any version manager's wrapper, which takes longer than most drivers run.
+// interpreter bypasses any version manager's wrapper, whose startup takes longer than most drivers
+// run.
 func interpreter(tb testing.TB) string {
 	tb.Helper()
 	if path := interpreterPath.Load(); path != nil {

@@ -31,7 +31,7 @@ import (
 // shortLease is the shortest that a cell allows, in seconds.
 const shortLease = 5
 
-// rig is one case in one language, with a server of its own.
+// rig runs one case in one language against a separate server.
 type rig struct {
 	*testing.T
 	language string
@@ -193,7 +193,7 @@ func (r *rig) proxy(decide func(call) *answer) string {
 	return s.URL
 }
 
-// page returns an answer of the proxy's own.
+// page returns a response that the proxy generates itself.
 func page(status int) *answer {
 	a := httptest.NewRecorder()
 	http.Error(a, "<html>back in a moment</html>", status)

@@ -216,7 +216,7 @@ func TestWorkerStream(t *testing.T) {
 	}
 }
 
-// A key that is revoked ends the Lease that waits on its stream, and reports nothing more.
+// Revoking an API key fails the Lease that waits on its stream, and all later Reports.
 func TestWorkerStreamEndsWithItsKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "go")

@@ -110,7 +110,7 @@ func TestInterruptedCommandStopsItsBulk(t *testing.T) {
 	}
 }
 
-// neighbourRate is how many jobs a second the other tenant submits, each by itself.
+// neighbourRate is the other tenant's rate of single submissions per second.
 const neighbourRate = 200
 
 // submitUntil returns how long each submission of a neighbour took.

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// crowd is many further tenants, each with a key.
+// crowd is a large set of additional tenants, each with an API key.
 type crowd struct {
 	tb      testing.TB
 	server  *harness.Server

@@ -40,7 +40,7 @@ type made struct {
 	Calls   int64 `json:"calls"`
 }
 
-// tenant makes the noise.
+// tenant is the noisy tenant.
 type tenant struct {
 	args    noiseArgs
 	client  *client.Client
@@ -176,7 +176,7 @@ func (t *tenant) nearSnapshot(ctx context.Context) error {
 	return err
 }
 
-// endJobs submits jobs, and runs them all on a worker of its own.
+// endJobs submits jobs and finishes them on a separate worker.
 func (t *tenant) endJobs(ctx context.Context) error {
 	const operation, slots = "neighbour.ended", 64
 	if err := t.submit(ctx, endedJobs, operation); err != nil || t.taken.Load() == 0 {

@@ -49,9 +49,9 @@ func newQuietTenants(tb testing.TB, server *harness.Server) *quietTenants {
 	return q
 }
 
-// submit has the tenants submit for warm and then for length, of which only the second is timed.
-// Jobs come at random, whatever became of those before, so that they keep step with nothing that
-// the server does. It returns when all have ended.
+// submit submits jobs during a warm-up and then for length, which alone is measured. Arrivals are
+// random and open-loop, so that they do not synchronize with the server. It returns when all jobs
+// have finished.
 func (q *quietTenants) submit(ctx context.Context, warm, length time.Duration) {
 	var wg sync.WaitGroup
 	began := time.Now()

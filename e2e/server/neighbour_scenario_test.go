@@ -42,7 +42,7 @@ func names() []string {
 	return out
 }
 
-// submission is one job of a quiet tenant's.
+// submission is one job of a quiet tenant.
 type submission struct {
 	tenant string
 	n      int
@@ -126,7 +126,7 @@ func (s *stage) submit(tenant string, n int) submission {
 	return sub
 }
 
-// await waits until every one of the jobs has ended.
+// await waits until all the jobs have finished.
 func (s *stage) await(subs []submission) {
 	s.tb.Helper()
 	var wg sync.WaitGroup

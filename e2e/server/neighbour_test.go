@@ -19,7 +19,7 @@ func full(policy string, crowd int) scenario {
 	return scenario{policy: policy, flood: 20_000, period: 400 * time.Millisecond, length: 8 * time.Second, crowd: crowd}
 }
 
-// crowdSize is how many tenants more there are where there are many.
+// crowdSize is the number of additional tenants in the scenarios with many tenants.
 const crowdSize = 10_000
 
 // BenchmarkNeighbour prints quiet tenants' waits during a flood: under FIFO, under Fairlead, and

@@ -203,7 +203,7 @@ func (s *site) each(do func(*harness.Process)) {
 	}
 }
 
-// turn lets the site run, and measures for so long.
+// turn runs the site and measures it for the given time.
 func (s *site) turn(length time.Duration) {
 	const settle = 50 * time.Millisecond // the timers that came due meanwhile all fire at once
 	s.each((*harness.Process).Resume)

@@ -20,7 +20,7 @@ type generator struct {
 	feature feature // seeds without it do not use the generator
 	weight  int     // relative frequency; 1 for a plain read
 	run     func(*step)
-	// rejected says that the procedure cannot succeed in this cluster.
+	// rejected is set if the procedure cannot succeed in this cluster.
 	rejected bool
 }
 

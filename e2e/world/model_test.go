@@ -86,7 +86,7 @@ func newModel(w *world) *model {
 	return m
 }
 
-// applyCellEntry takes in an entry that a cell has committed.
+// applyCellEntry updates the model with an entry that a cell has committed.
 func (m *model) applyCellEntry(name string, index uint64, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

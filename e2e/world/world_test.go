@@ -113,7 +113,7 @@ func (w *world) runSteps() {
 	}
 }
 
-// install starts the cluster and creates what the scenario begins with.
+// install starts the cluster and creates the scenario's initial resources.
 func (o operator) install() {
 	o.nodes[controlName].start()
 	admin := controlserver.NewSecret()

@@ -23,7 +23,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeJobs refuses every submission with err.
+// fakeJobs rejects every submission with err.
 type fakeJobs struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 	err error

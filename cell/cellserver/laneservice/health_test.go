@@ -17,7 +17,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// happening is one thing that is measured.
+// happening is one measured event.
 type happening struct {
 	at    cell.Instant
 	kind  engine.OutcomeKind // 0 for a grant
@@ -29,7 +29,7 @@ func firstAttempt(created cell.Instant) *engine.Job {
 	return &engine.Job{Spec: new(engine.Spec).Kept(), Progress: &engine.Progress{Attempt: 1}, Created: created}
 }
 
-// trackedLane returns an empty lane of a state of its own.
+// trackedLane returns an empty lane in a new state.
 func trackedLane(tenant cell.TenantID) *engine.Lane {
 	s, err := engine.New(engine.DefaultLimits())
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// midnight is when the tests' logs begin.
+// midnight is the start time of the tests' logs.
 const midnight = cell.Instant(20_000 * 24 * time.Hour)
 
 // recordedCell is a state machine with its log and a recorder.

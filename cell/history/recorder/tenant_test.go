@@ -44,7 +44,7 @@ func TestWaitsAreCountedOnceWhereverACrashComes(t *testing.T) {
 			long, late, cancelled := w.job("acme"), w.job("acme"), w.job("acme")
 			for i, step := range []func(){
 				func() { w.apply(0, long, grant(long), late, cancelled) },
-				// Its second wait begins when it goes back, not when it was submitted.
+				// The job's second wait begins when it is requeued, not when it was submitted.
 				func() { w.apply(10*time.Minute, outcome(long, 1, engine.OutcomeRelease, 10*time.Minute)) },
 				func() { w.apply(time.Second, grant(long)); w.report(cause.Fault, "", 2); w.Sync() },
 				func() { w.report(cause.Neighbour, "globex", 3); w.report(cause.Unknown, "", 9) },
@@ -66,7 +66,7 @@ func TestWaitsAreCountedOnceWhereverACrashComes(t *testing.T) {
 	}
 }
 
-// crowdedHour gives tenant n as many jobs on time.
+// crowdedHour gives the nth tenant n jobs that start on time.
 func crowdedHour(tenants int64) *sums {
 	s := &sums{Hour: costing.Hour{Recorded: time.Hour}}
 	for n := range tenants {

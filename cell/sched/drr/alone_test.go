@@ -18,7 +18,7 @@ type tenant struct {
 	flow             *drr.Flow[*tenant]
 }
 
-// event is something that happens at a time.
+// event is a scheduled action.
 type event struct {
 	at, seq int64
 	do      func()

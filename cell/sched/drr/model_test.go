@@ -384,7 +384,7 @@ func (w *twins) idle(t *rapid.T) {
 	w.model.free(set, c)
 }
 
-// free is free time of a server with the set's offer.
+// free models idle time on a server with the set's offer.
 func (m *model) free(set drr.SetID, time int64) {
 	busy := m.head(modelRing{set: set}) != nil
 	m.pass(modelRing{set: set}, time)
@@ -429,7 +429,7 @@ func (w *twins) compare() error {
 	return nil
 }
 
-// must returns a value, or ends the test at an error.
+// must returns the value, or fails the test on an error.
 func must[T any](v T, err error) func(interface{ Fatal(...any) }) T {
 	return func(t interface{ Fatal(...any) }) T {
 		if err != nil {

@@ -14,7 +14,7 @@ type fataler interface {
 	Fatal(...any)
 }
 
-// ring makes a Ring with the sets from 0 on open.
+// ring returns a Ring with open sets, numbered from 0.
 func ring(t fataler, quantum int64, sets int) *drr.Ring[int] {
 	t.Helper()
 	return ringOf(t, drr.Config{Quantum: quantum, FlowsMax: 1 << 20}, sets)

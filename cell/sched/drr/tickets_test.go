@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
-// tokens is costs of language models, with the quantum of a thousand that goes with them.
+// tokens measures costs in language model tokens, with a quantum of 1,000.
 const (
 	token          = 1_000_000 // micro-units
 	quantumTickets = 1_000 * token

@@ -61,7 +61,7 @@ func TestExtremesAreDefined(t *testing.T) {
 	})
 }
 
-// stress runs commands with values from the ends of their ranges.
+// stress runs commands with extreme values.
 type stress struct {
 	t    *tree.Tree[string]
 	cfg  tree.Config
@@ -79,7 +79,7 @@ func bounded(t *rapid.T, name string, most int64) int64 { return min(end(t, name
 
 func (s *stress) organization(t *rapid.T) {
 	r := func(name string) cell.Rate { return cell.Rate(bounded(t, name, int64(cell.RateMax))) }
-	// Refusals are no concern of this test.
+	// This test ignores rejections.
 	_ = s.t.SetOrganization(tenancy.OrganizationPolicy{
 		Organization: cell.OrganizationID(rapid.SampledFrom([]string{"m", "n"}).Draw(t, "organization")), Weight: cell.Weight(bounded(t, "weight", int64(cell.WeightMax))),
 		Reservation: [2]cell.Rate{r("r"), r("r")}, Limit: r("limit"),

@@ -42,7 +42,7 @@ func TestLimitIsMetExactly(t *testing.T) {
 				if at <= w.now {
 					t.Fatalf("at %d it wakes at %d", w.now, at)
 				}
-				// A nanosecond before nothing may run.
+				// No job may run a nanosecond earlier.
 				if _, ok := w.tree.Next(at-1, testClass, 0); ok {
 					t.Fatalf("a runs before %d, when it was to be woken", at)
 				}
@@ -65,7 +65,7 @@ func TestLimitHoldsInAnIdleCell(t *testing.T) {
 	w.wants(w.rates(10*time.Second), 0.001, map[string]float64{"a": 100})
 }
 
-// TestBothClassesShareTheLimit: it is the tenant's.
+// A limit applies to the tenant, so both classes share it.
 func TestBothClassesShareTheLimit(t *testing.T) {
 	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", cost: 1, weight: 1}, limit(100))
@@ -223,7 +223,7 @@ func TestLeavingABlockedOrganization(t *testing.T) {
 	check("and the other", 2, 0)
 }
 
-// TestHoldsAreCounted: two caps in the way, one goes.
+// Two caps block the tenant, and only one is lifted.
 func TestHoldsAreCounted(t *testing.T) {
 	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, limit(100))

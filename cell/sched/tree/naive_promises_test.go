@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// setOrganization is rule 3 for an organization; true when it is refused.
+// setOrganization implements rule 3 for an organization. It reports whether the policy is rejected.
 func (m *naive) setOrganization(p tenancy.OrganizationPolicy) bool {
 	b := m.branch(p.Organization)
 	if m.breaks(p, m.promisedBelow(b, nil)) {
@@ -41,7 +41,8 @@ func (m *naive) setOrganization(p tenancy.OrganizationPolicy) bool {
 	return false
 }
 
-// promisedBelow returns the policies of the organization's tenants, with one of them as it is to become.
+// promisedBelow returns the policies of the organization's tenants, with one proposed change
+// applied.
 func (m *naive) promisedBelow(b *branch, changed *tenancy.TenantPolicy) []tenancy.TenantPolicy {
 	var out []tenancy.TenantPolicy
 	for _, p := range m.people {
@@ -75,7 +76,7 @@ func (m *naive) breaks(p tenancy.OrganizationPolicy, tenants []tenancy.TenantPol
 	return p.Limit < p.Reservation[0]+p.Reservation[1] || sum[0]+sum[1] > 0 && p.Limit <= sum[0]+sum[1]
 }
 
-// setTenant is rule 3 for a tenant; true when it is refused.
+// setTenant implements rule 3 for a tenant. It reports whether the policy is rejected.
 func (m *naive) setTenant(p tenancy.TenantPolicy, now cell.Instant) bool {
 	b := m.branch(p.Organization)
 	if p.Organization != "" && b == nil || p.Limit > 0 && p.Limit < p.Reservation[0]+p.Reservation[1] {
@@ -210,7 +211,7 @@ func (m *naive) wake() cell.Instant {
 	return best
 }
 
-// fire lets those go on whose limit has let go, in the order of the times and of their ids.
+// fire unblocks the nodes whose limit timers are due, ordered by time and then by ID.
 func (m *naive) fire() {
 	type due struct {
 		at   cell.Instant

@@ -14,7 +14,8 @@ type rounds struct {
 	filings int
 }
 
-// clockID names one order of flows: of those of positive weight in a set, or of those of weight zero.
+// clockID identifies one ordering of a set's flows: those with a positive weight, or those with
+// weight zero.
 type clockID struct {
 	set  drr.SetID
 	zero bool

@@ -90,7 +90,7 @@ func newNaive(cfg tree.Config) *naive {
 // never precedes all times. It is the tag of a node that was never charged.
 const never cell.Instant = -1 << 60
 
-// took is how long a cost lasts at a rate.
+// took returns the duration of a cost at a rate.
 func took(cost cell.Cost, rate cell.Rate) time.Duration {
 	whole := int64(cost) / int64(rate)
 	return time.Duration(whole*1e9 + int64(cost)%int64(rate)*1000/int64(rate/1e6))
@@ -122,12 +122,12 @@ func (p *person) top() string {
 	return string(p.policy.Tenant)
 }
 
-// may reports whether nothing of the tenant's own is in the way.
+// may reports whether the tenant's own limits allow it to run.
 func (l *leaf) may(set drr.SetID, now cell.Instant) bool {
 	return l.active[set] && l.held == 0 && l.limit <= now
 }
 
-// leaves are those that may run (rule 2).
+// leaves returns the runnable leaves (rule 2).
 func (m *naive) leaves(class int, set drr.SetID) []*leaf {
 	var out []*leaf
 	for _, p := range m.people {
@@ -275,7 +275,7 @@ func (r *reserve) ahead(m *naive, class int) time.Duration {
 	return max(at.Sub(m.present(id)), -m.burst[class])
 }
 
-// tag is R as it counts.
+// tag returns the effective value of R.
 func (r *reserve) tag(set drr.SetID) cell.Instant {
 	if !r.waits(set) {
 		return r.tags[set]
@@ -283,7 +283,7 @@ func (r *reserve) tag(set drr.SetID) cell.Instant {
 	return max(r.tags[set], r.floor(set))
 }
 
-// move charges R in every set, or gives back: never so much that virtual time would have to turn back for it.
+// move charges or refunds R in every set. A refund never moves virtual time backward.
 func (r *reserve) move(m *naive, id virtualID, by time.Duration) {
 	for set := range r.tags { // order-free: each for itself
 		at := r.tag(set)
@@ -335,7 +335,7 @@ type choice struct {
 	tier tree.Tier
 }
 
-// next is rules 4 to 7.
+// next implements rules 4 to 7.
 func (m *naive) next(class int, set drr.SetID) (choice, bool) {
 	id := virtualID{class, set}
 	v := m.pass(id)

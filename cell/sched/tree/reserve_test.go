@@ -8,7 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
-// TestShareIsReservationAndPartOfSpare: with plain weights the three would get 6,000, 4,000 and 2,000.
+// A tenant's share is its reservation plus part of the spare capacity. By weight alone, the three
+// tenants would get 6,000, 4,000 and 2,000.
 func TestShareIsReservationAndPartOfSpare(t *testing.T) {
 	w := newSimulation(t, 1000)
 	w.tenant(claim{id: "a", cost: 1, reservation: 500, weight: 1}, nil)

@@ -15,8 +15,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that start with # are prose, others are commands, and
-// what they print follows a line of four dashes. Rates are units per second, and a server serves a thousand.
+// TestScripts runs testdata/*.txt. Blank lines separate a script's blocks. Lines that start with #
+// are comments, other lines are commands, and the expected output follows "----". Rates are in
+// units per second, and a server serves 1,000.
 //
 //	organization ID [weight=W] [reservation=R] [limit=R]
 //	tenant ID [of=ORGANIZATION] [weight=W] [reservation=R] [limit=R] [credit=MAX,REFILL,EXTRA]

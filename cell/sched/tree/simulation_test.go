@@ -55,7 +55,7 @@ func newSimulation(tb testing.TB, capacity float64) *simulation {
 	return w
 }
 
-// newWorldAt is a world in which nothing is offered yet.
+// newWorldAt returns a simulation without any offers.
 func newWorldAt(tb testing.TB, capacity float64, now cell.Instant) *simulation {
 	tb.Helper()
 	cfg := tree.DefaultConfig()
@@ -142,7 +142,7 @@ func (w *simulation) run(d time.Duration) {
 	}
 }
 
-// stop takes a lane's jobs away, and go gives it as many as can be served.
+// stop removes a lane's jobs.
 func (w *simulation) stop(l *line) {
 	l.ops, l.jobs = -1, 0
 	w.tree.Deactivate(w.lane(l), 0)
@@ -185,7 +185,7 @@ func (w *simulation) one(cost float64) (string, tree.Tier) {
 	return id, tier
 }
 
-// take is one without the check, for many.
+// take is like one, but skips the check so that long runs are fast.
 func (w *simulation) take(cost float64) (string, tree.Tier) {
 	p, ok := w.tree.Next(w.now, testClass, 0)
 	if !ok {
@@ -195,7 +195,7 @@ func (w *simulation) take(cost float64) (string, tree.Tier) {
 	return p.Lane.Value.id, p.Tier
 }
 
-// advance lets time pass without polls.
+// advance advances the clock without polling.
 func (w *simulation) advance(d time.Duration) {
 	w.now = w.now.Add(d)
 	w.tree.Advance(w.now)

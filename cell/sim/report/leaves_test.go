@@ -14,7 +14,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 )
 
-// TestPercentile: the nearest rank is the least value that at least p in a hundred values do not exceed.
+// The nearest-rank percentile is the lowest value that at least p percent of the values do not
+// exceed.
 func TestPercentile(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var values []time.Duration

@@ -168,7 +168,7 @@ func inside(x, y, width, height float64) error {
 
 var pathStep = regexp.MustCompile(`([MLHVhvlz])([^MLHVhvlz]*)`)
 
-// pathInside follows a path and returns an error where it leaves the picture, or where it is not understood.
+// pathInside returns an error if a path leaves the picture or cannot be parsed.
 func pathInside(d string, width, height float64) error {
 	var x, y float64
 	steps := pathStep.FindAllStringSubmatch(d, -1)

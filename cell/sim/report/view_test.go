@@ -150,7 +150,7 @@ func TestCompare(t *testing.T) {
 	})
 }
 
-// waited is done, with the times as waits.
+// waited is like done, but interprets the times as waits.
 func waited(parts ...of) *report.Summary {
 	run := done(parts...)
 	for i := range run.Records {

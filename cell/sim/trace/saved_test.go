@@ -163,7 +163,7 @@ func TestTwoReadings(t *testing.T) {
 	}
 }
 
-// TestSuggests: a file whose columns have other names is refused with those that may be meant.
+// The error for a file with unknown column names suggests likely columns.
 func TestSuggests(t *testing.T) {
 	for text, want := range map[string]string{
 		"id,created_at,duration_ms,customer_id\n1,2,3,4\n":                                            "arrival=created_at tenant=customer_id run=duration_ms",

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
-// TestSizesAsPeopleWriteThem: a unit means what it says, and what could mean two things is refused.
+// Sizes accept the usual units, and ambiguous sizes are rejected.
 func TestSizesAsPeopleWriteThem(t *testing.T) {
 	for s, want := range map[string]setting.Size{
 		"65536": 65536, "64KiB": 64 << 10, "64 kib": 64 << 10, "64kB": 64_000, "512MiB": 512 << 20, "1GB": 1e9, "1.5GiB": 3 << 29, "2TiB": 2 << 40,
@@ -36,7 +36,7 @@ func TestSizesAsPeopleWriteThem(t *testing.T) {
 	})
 }
 
-// TestNumbersAsPeopleWriteThem: digits may be grouped as YAML and Go group them, in a file and in the environment.
+// Digits may be grouped as in YAML and Go, both in a file and in the environment.
 func TestNumbersAsPeopleWriteThem(t *testing.T) {
 	isolate(t)
 	file := write(t, "x.yaml", "dev:\n  limits:\n    backlog-jobs-max: 3_000_000\n    payload-bytes-max: 1MiB\n    backlog-bytes-max: 1073741824\n")
@@ -60,7 +60,7 @@ func TestNumbersAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-// TestEveryLimitHasABound: a value that cannot be meant is refused for each limit, by its key, with what to do.
+// Every limit rejects an implausible value, with an error that names the key and the fix.
 func TestEveryLimitHasABound(t *testing.T) {
 	isolate(t)
 	for _, k := range config.Keys() {
@@ -81,7 +81,7 @@ func TestEveryLimitHasABound(t *testing.T) {
 	}
 }
 
-// TestARoleTakesItsLimitsOnly: a limit that would do nothing is refused, and one has a role to do something in.
+// A role rejects limits that do not apply to it, and every limit applies to some role.
 func TestARoleTakesItsLimitsOnly(t *testing.T) {
 	isolate(t)
 	a := goodAgent()

@@ -27,7 +27,7 @@ func TestOffByDefault(t *testing.T) {
 	stop()
 }
 
-// sendTo records more spans than the queue holds, and ends.
+// sendTo records more spans than the queue holds, and shuts down.
 func sendTo(t *testing.T, url string, log slog.Handler) {
 	t.Helper()
 	cfg := config.Tracing{Endpoint: url, SampleRatio: 1, TenantSpanRate: 1e6}

@@ -13,9 +13,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// Whatever tenants take and give, what is counted is what they hold, it never exceeds the whole,
-// and somebody who holds nothing gets what an equal share of the whole allows at once, however many
-// others take all they can.
+// For any sequence of acquires and releases, the count equals the amount held and never exceeds the
+// capacity. A tenant that holds nothing gets an equal share immediately, however many others are
+// greedy.
 func TestFairQueueLeavesCapacityForNewcomers(t *testing.T) {
 	done, cancel := context.WithCancel(t.Context()) // so that nobody waits
 	cancel()
@@ -60,8 +60,8 @@ func TestFairQueueLeavesCapacityForNewcomers(t *testing.T) {
 	}
 }
 
-// Who waits is served as soon as there is room, whoever holds least first, and refused after a
-// second.
+// Waiters are served as soon as capacity is free, starting with the one that holds the least. They
+// are rejected after a second.
 func TestFairQueueOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewFairQueue[cell.TenantID](100, time.Second)

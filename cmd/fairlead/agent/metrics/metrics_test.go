@@ -30,7 +30,7 @@ import (
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
-// fakeAgent has every source, and a summary as large as one can get.
+// fakeAgent provides every source of metrics, and the largest possible summary.
 type fakeAgent struct {
 	leads     bool
 	moreCells int

@@ -37,7 +37,7 @@ func TestShowWithoutATerminal(t *testing.T) {
 	})
 }
 
-// TestCtrlCInterrupts: the terminal is in raw mode then, so that there is no signal.
+// Ctrl-C interrupts the view, although a terminal in raw mode sends no signal.
 func TestCtrlCInterrupts(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	var m tea.Model = model{view: &fakeView{}, interrupt: cancel}

@@ -133,7 +133,7 @@ func TestParseJobIDRefuses(t *testing.T) {
 			id, err := cell.ParseJobID("job_id", s)
 			fieldError(t, err, "job_id")
 			if id != (cell.JobID{}) {
-				t.Errorf("got %v beside the error", id)
+				t.Errorf("got the ID %v together with an error", id)
 			}
 		})
 	}
@@ -270,7 +270,7 @@ func TestPermission(t *testing.T) {
 		}
 	}
 	if !slices.Equal(platform, []string{"operate", "admin"}) {
-		t.Errorf("of the platform only: %v", platform)
+		t.Errorf("platform-only permissions = %v, want operate and admin", platform)
 	}
 	for _, s := range []string{"", "Admin", "admin ", "admin,read", "*", strings.Repeat("x", 1<<20)} {
 		_, err := cell.ParsePermission("scope", s)
@@ -305,7 +305,7 @@ func TestCallerDeniesByDefault(t *testing.T) {
 	}
 	bound.Permissions = nil
 	if bound.MayLease("a") {
-		t.Error("the operations of a key that may not work let it lease")
+		t.Error("an API key without the work permission may lease its operations")
 	}
 }
 

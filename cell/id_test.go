@@ -91,7 +91,7 @@ func TestTenantIDProperties(t *testing.T) {
 			t.Fatalf("%q is %q and then %q, %v", s, id, again, err)
 		}
 		if other, err := cell.ParseTenantID("f", norm.NFD.String(s)); err == nil && other != id {
-			t.Fatalf("%q is %q, and taken apart %q", s, id, other)
+			t.Fatalf("%q parses as %q, but its decomposed form as %q", s, id, other)
 		}
 	})
 }

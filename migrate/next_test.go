@@ -22,7 +22,7 @@ func reach(t *testing.T, options Options, is func(*simulator) bool) *simulator {
 		}
 		w.round(&Plan{})
 	}
-	t.Fatalf("it stays %s", w.r.State)
+	t.Fatalf("the migration is stuck in %s", w.r.State)
 	return nil
 }
 
@@ -192,7 +192,7 @@ func TestNextClears(t *testing.T) {
 				}
 			}
 			if w.r.State != Seeding {
-				t.Fatalf("it stays %s: %v", w.r.State, w.next())
+				t.Fatalf("the migration is %s, want Seeding: %v", w.r.State, w.next())
 			}
 			l := w.o.Target.Lanes[1]
 			if l.Epoch <= left.Epoch || l.Move != w.r.Move() || l.Records != 0 || l.Charged != 0 {
@@ -238,7 +238,7 @@ func TestNextKeepsHome(t *testing.T) {
 			w.round(&Plan{})
 		}
 		if w.r.State != Aborted {
-			t.Errorf("it is %s: %v", w.r.State, w.next())
+			t.Errorf("the migration is %s, want Aborted: %v", w.r.State, w.next())
 		}
 	}
 }
@@ -278,7 +278,7 @@ func TestNextReverses(t *testing.T) {
 		w.round(&Plan{})
 	}
 	if w.r.State != RolledBack {
-		t.Fatalf("it is %s: %v", w.r.State, w.next())
+		t.Fatalf("the migration is %s, want Aborted: %v", w.r.State, w.next())
 	}
 	for i := range w.r.Lanes {
 		if a, b := w.o.Source.Lanes[i], w.o.Target.Lanes[i]; a.Mode != cell.ModeOpen || b.Mode != cell.ModeTombstone || b.Records != 0 {

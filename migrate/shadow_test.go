@@ -55,7 +55,7 @@ func TestShadow(t *testing.T) {
 				t.Errorf("%v", gates)
 			}
 			if slices.ContainsFunc(gates, func(g Gate) bool { return g.Verdict == Fail && (g.Name == GateOrder || g.Name == GateWait) }) {
-				t.Errorf("it holds the migration up: %v", gates)
+				t.Errorf("a shadow gate blocks the migration: %v", gates)
 			}
 		})
 	}

@@ -175,6 +175,6 @@ func TestConfig(t *testing.T) {
 	}
 	if len(fields) < 10 || !slices.Contains(fields, "fill_max") ||
 		!slices.Contains(fields, "return_days") {
-		t.Errorf("of a configuration of zeros only %v are faults", fields)
+		t.Errorf("a zero configuration has errors only for %v", fields)
 	}
 }

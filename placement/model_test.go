@@ -500,7 +500,7 @@ func TestPlansKeepTheRules(t *testing.T) {
 			before := len(spec.moves)
 			if len(plan.Decisions) > 0 && plan.Decisions[0].Reason != placement.ReasonEvacuate &&
 				moves > 0 && moves+before > 3 {
-				t.Fatalf("seed %d: %d moves beside %d, of at most 3", seed, moves, before)
+				t.Fatalf("seed %d: %d new and %d running moves, want at most 3 in total", seed, moves, before)
 			}
 			moved += moves
 			if bytes > 1<<30 && plan.Decisions[0].Reason != placement.ReasonEvacuate {

@@ -91,7 +91,7 @@ func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 			time.Sleep(time.Second)
 			w.wantAttempts(id, "RUNNING step 1")
 			if d := w.job(w.acme, id).GetAttempts()[0].GetDuration().AsDuration(); d != time.Second {
-				t.Errorf("it has been running for %v", d)
+				t.Errorf("attempt duration = %v, want 1s", d)
 			}
 			switch outcome {
 			case "LOST":

@@ -57,7 +57,7 @@ func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 		_, err := w.offer(w.acme, job)
 		r := wantRejection(t, "a fourth job", err, connect.CodeResourceExhausted, "SUBMIT_RATE", "")
 		if got := r.GetRetryAfter().AsDuration(); got != 2*time.Second {
-			t.Errorf("it must wait for %v, want 2s", got)
+			t.Errorf("retry after = %v, want 2s", got)
 		}
 	})
 }

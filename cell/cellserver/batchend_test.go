@@ -65,7 +65,7 @@ func TestRunningJobAddsToItsBatch(t *testing.T) {
 		p.copy(batch, 0)
 		p.switchOver(batch)
 		if again := b.submit(b.acme, childOf(second, "one")); again != child {
-			t.Errorf("the second attempt added %s beside %s", again, child)
+			t.Errorf("the second attempt returned job %s, want the existing %s", again, child)
 		}
 		job := childOf(second, "two")
 		job.After = &pb.After{JobIds: []string{then}}
@@ -194,7 +194,7 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 
 		bulk := a.cancelBatch("b").GetBulk().GetId()
 		if again := a.cancelBatch("b").GetBulk().GetId(); again != bulk {
-			t.Errorf("a repetition started %s beside %s", again, bulk)
+			t.Errorf("a repeated call returned the bulk operation %s, want the existing %s", again, bulk)
 		}
 		a.wantRejected(childOf(running, ""), precondition, "BATCH_CANCELLED", "")
 		time.Sleep(time.Second)
@@ -205,7 +205,7 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 		}
 		p.switchOver(interactive)
 		if again := a.cancelBatch("b").GetBulk().GetId(); again != bulk {
-			t.Errorf("a repetition while the lanes are apart started %s beside %s", again, bulk)
+			t.Errorf("with the lanes in different cells, a repeated call returned %s, want %s", again, bulk)
 		}
 		p.switchOver(batch)
 		b.wantBulkDone(bulk, jobs-1)

@@ -40,7 +40,7 @@ func TestIdempotencyKeyOfAnEarlierBatch(t *testing.T) {
 		wantDuplicate := func() {
 			t.Helper()
 			if again := w.submit(w.acme, row("new")); again != id {
-				t.Errorf("a repetition added %s beside %s", again, id)
+				t.Errorf("a repeated submission returned job %s, want the existing %s", again, id)
 			}
 		}
 		wantDuplicate()

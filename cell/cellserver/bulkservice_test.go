@@ -155,7 +155,7 @@ func TestBulkOutlivesItsLeader(t *testing.T) {
 			}
 		}
 		if b := w.bulkAfter(0, id); b.GetChanged() == 0 || b.GetEndTime() != nil {
-			t.Fatalf("it is not half-way: %v", b)
+			t.Fatalf("want a bulk operation in progress, got %v", b)
 		}
 		var saved bytes.Buffer
 		snapshot, err := w.Snapshot()
@@ -216,7 +216,7 @@ func TestBulkAtAFullBacklog(t *testing.T) {
 		}
 		bound(0, 0, 4)
 		if b := w.wantBulkDone(id, 20); b.GetWaiting() != nil {
-			t.Errorf("it still waits: %v", b)
+			t.Errorf("the bulk operation is still waiting: %v", b)
 		}
 	})
 }

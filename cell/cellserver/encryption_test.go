@@ -128,7 +128,7 @@ func TestIdempotencyAcrossEncryption(t *testing.T) {
 		}
 		if _, err := w.Jobs().Submit(w.acme,
 			&fairleadv1.SubmitRequest{Job: spec("after", "3")}); err == nil {
-			t.Error("another body was taken for the same")
+			t.Error("a different payload was accepted as a duplicate")
 		}
 		guess, _ := cellserver.BodyHash(spec("after", "2"), w.HashingOf(nil), nil)
 		if bytes.Contains(w.saved(), guess[:]) {

@@ -105,7 +105,7 @@ func TestEraseAtEveryStepOfAMove(t *testing.T) {
 				Extensions: []*fairleadv1.Extension{{JobId: running.GetJobId(), Token: running.GetToken()}},
 			})
 			if len(stop.GetCancels()) != 1 {
-				t.Errorf("step %d: the worker is not told to stop: %v", last, stop)
+				t.Errorf("step %d: want one cancellation for the worker, got %v", last, stop)
 			}
 			for _, w := range p.cells {
 				w.wantErased(p.move)
@@ -168,7 +168,7 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 		_, wiped := w.Erasure().WipeTenant(t.Context(),
 			&fairleadv1.WipeTenantRequest{Tenant: "acme", Epoch: erasedAt})
 		if closed == nil || wiped == nil {
-			t.Errorf("late calls were taken: %v, %v", closed, wiped)
+			t.Errorf("late calls returned %v and %v, want two errors", closed, wiped)
 		}
 		w.wantState(w.acme, second, engine.Succeeded)
 	})

@@ -72,7 +72,7 @@ func TestLaneHealth(t *testing.T) {
 		}
 		a.runBusy(3)
 		if h := a.laneView(batch).GetHealth(); h != nil || a.health(cell.ClassBatch) != nil || a.health(cell.ClassInteractive) != nil {
-			t.Errorf("of a lane that does not move: %v", h)
+			t.Errorf("a lane that is not migrating reports health: %v", h)
 		}
 		p.stage(batch)
 		a.wantHealth("tracked just now", 0, 0)
@@ -81,10 +81,10 @@ func TestLaneHealth(t *testing.T) {
 		a.runBusy(7)
 		a.wantHealth("two of them", 2, 7)
 		if h := a.laneView(interactive).GetHealth(); h != nil {
-			t.Errorf("of the lane that stays: %v", h)
+			t.Errorf("the lane that stays reports health: %v", h)
 		}
 		if h := b.laneView(batch).GetHealth(); h != nil {
-			t.Errorf("of a lane that is being filled: %v", h)
+			t.Errorf("a lane that is being filled reports health: %v", h)
 		}
 
 		p.copy(batch, 0)

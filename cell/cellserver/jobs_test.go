@@ -29,7 +29,7 @@ func TestEnumsAreInOrder(t *testing.T) {
 		}
 	}
 	if n := len(fairleadv1.JobState_name); !engine.JobState(n-1).Valid() || engine.JobState(n).Valid() { // a handful
-		t.Errorf("the API has %d states beside the unspecified", n-1)
+		t.Errorf("the API has %d specified job states, which differs from the engine", n-1)
 	}
 	reasons := map[leader.Reason]fairleadv1.WaitReason{
 		leader.ReasonEnded: fairleadv1.WaitReason_WAIT_REASON_ENDED, leader.ReasonRunning: fairleadv1.WaitReason_WAIT_REASON_RUNNING,
@@ -401,7 +401,7 @@ func TestAnothersJobIsNotFound(t *testing.T) {
 			a := wantRejection(t, name+" another's", call(theirs), connect.CodeNotFound, "NOT_FOUND", "")
 			b := wantRejection(t, name+" nobody's", call(nobodys), connect.CodeNotFound, "NOT_FOUND", "")
 			if a.GetMessage() != b.GetMessage() {
-				t.Errorf("%s: %q and %q tell them apart", name, a.GetMessage(), b.GetMessage())
+				t.Errorf("%s: the messages %q and %q differ", name, a.GetMessage(), b.GetMessage())
 			}
 			for _, id := range []string{"", "*", "job_", theirs[4:], theirs + "0", "job_" + strings.Repeat("z", 36)} {
 				wantRejection(t, name+" "+id, call(id), connect.CodeInvalidArgument, "BAD_FIELD", "job_id")

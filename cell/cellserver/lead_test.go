@@ -51,7 +51,7 @@ func TestLeadFollowLead(t *testing.T) {
 			t.Errorf("the error does not redirect the gateway: %v", ce.Meta())
 		}
 		if w.Leading() {
-			t.Error("it leads still")
+			t.Error("the replica is still the leader")
 		}
 		time.Sleep(9 * time.Second) // most of the lease passes while nobody leads
 		if err := w.Lead(w.log); err != nil {

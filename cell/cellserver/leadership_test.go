@@ -66,7 +66,7 @@ func TestForeignEntryDeposes(t *testing.T) {
 		release()
 		wantRejection(t, "one in the inbox", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
 		if w.Leading() {
-			t.Error("it leads still")
+			t.Error("the replica is still the leader")
 		}
 		w.Follow()
 		if err := w.Lead(w.log); err != nil {

@@ -63,7 +63,7 @@ func (l *load) submitKeyed(t *testing.T, c fairleadv1.Class, key string) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if id, ok := l.ids[key]; ok && id != resp.GetJobId() {
-			t.Errorf("the key %s stands for %s and %s", key, id, resp.GetJobId())
+			t.Errorf("the idempotency key %s maps to both %s and %s", key, id, resp.GetJobId())
 		}
 		l.ids[key], l.of[resp.GetJobId()] = resp.GetJobId(), c
 		return nil

@@ -249,7 +249,7 @@ func TestMove(t *testing.T) {
 		b.wantState(b.acme, first, engine.Leased)
 		b.wantState(b.acme, second, engine.Ready)
 		if got := b.submit(b.acme, job(batch, "second")); got != second {
-			t.Errorf("the key of a job that moved stands for %s, want %s", got, second)
+			t.Errorf("a migrated job's idempotency key maps to %s, want %s", got, second)
 		}
 		if resp := b.report(b.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}}); resp.GetResults()[0].GetRejection() != nil {
 			t.Errorf("the lease that moved: %v", resp)

@@ -167,7 +167,7 @@ func TestOrphanedLeases(t *testing.T) {
 	p.leave(batch)
 	resp, info := report("", lease)
 	if resp.GetResults()[0].GetRejection().GetReason() != "MOVED" || len(resp.GetCancels()) > 0 {
-		t.Errorf("of a job that was wiped: %v", resp)
+		t.Errorf("wiped job: got %v, want MOVED and no cancellation", resp)
 	}
 	if lane, tenants := info.ResponseHeader().Get(wire.HeaderLane), info.ResponseHeader().Get(wire.HeaderLaneTenants); lane != "moved;batch;3" || tenants != "acme" {
 		t.Errorf("unexpected redirect %q for %q", lane, tenants)
@@ -176,7 +176,7 @@ func TestOrphanedLeases(t *testing.T) {
 	for _, forwarded := range []string{"", "1"} {
 		resp, info := report(forwarded, foreign)
 		if resp.GetResults()[0].GetRejection().GetReason() != "NOT_FOUND" || (len(resp.GetCancels()) > 0) != (forwarded == "") {
-			t.Errorf("of a job that never was, forwarded %q: %v", forwarded, resp)
+			t.Errorf("unknown job, forwarded %q: %v", forwarded, resp)
 		}
 		if got := info.ResponseHeader().Get(wire.HeaderLaneForwarded); got != forwarded {
 			t.Errorf("forwarded %q, answered %q", forwarded, got)

@@ -128,7 +128,7 @@ func TestTimeBehindTheHeadIsNoWait(t *testing.T) {
 		w.wantNext("w", r[1].GetJobId())
 		if got := w.job(w.acme, r[1].GetJobId()).GetWait().GetTotal().AsDuration(); got.Round(
 			time.Second) != time.Second {
-			t.Errorf("it waited %v", got)
+			t.Errorf("the job waited %v, want 1s", got)
 		}
 	})
 }

@@ -112,7 +112,7 @@ func TestPausedIsRecalled(t *testing.T) {
 			t.Errorf("granted %v", r.GetLeases())
 		}
 		if j := w.wantState(w.acme, leases[1].GetJobId(), engine.Ready); j.GetFailedAttempts()+j.GetLostAttempts() != 0 {
-			t.Errorf("it has spent an attempt: %v", j)
+			t.Errorf("the job used up an attempt: %v", j)
 		}
 	})
 }

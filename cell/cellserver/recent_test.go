@@ -141,7 +141,7 @@ func TestSlotHolders(t *testing.T) {
 			t.Errorf("the tenant sees %v", x)
 		}
 		if !strings.HasPrefix(x.GetMessage(), "all 4 slots for export are taken") {
-			t.Errorf("it waits since %s", x.GetMessage())
+			t.Errorf("wrong explanation: %s", x.GetMessage())
 		}
 		operator := as(t.Context(), cell.Caller{Key: "key_op", Tenant: "globex", Permissions: []cell.Permission{cell.PermissionRead, cell.PermissionOperate}})
 		if h := explain(operator).GetSlotHolders(); len(h) != 1 || h[0].GetTenant() != "acme" || h[0].GetOperation() != "export" || h[0].GetSlots() != 4 {
@@ -188,7 +188,7 @@ func TestWorkerThatEnded(t *testing.T) {
 		x, err := w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 		if err != nil || x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_NO_WORKER || x.GetWorkers() != 0 ||
 			!strings.Contains(x.GetMessage(), `worker "box-1" did, and was last seen`) {
-			t.Errorf("it waits since %v, %v", x, err)
+			t.Errorf("wrong explanation: %v, %v", x, err)
 		}
 	})
 }

@@ -206,7 +206,7 @@ func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 		w.promise(p)
 		time.Sleep(5 * time.Minute)
 		if due := stateOf(w.Node).NextDue(engine.DuePlanSchedule); due.Time().Before(time.Now()) {
-			t.Errorf("it has been due since %v", due.Time())
+			t.Errorf("the plan schedule has been due since %v", due.Time())
 		}
 		p.Pauses = ""
 		w.promise(p)

@@ -181,7 +181,7 @@ func (y *year) step() {
 		y.leap(d)
 		w.Follow()
 		if w.Lead(w.log) != nil {
-			y.t.Fatal("it does not lead again")
+			y.t.Fatal("the replica did not become the leader again")
 		}
 	case 4:
 		fault = "move"

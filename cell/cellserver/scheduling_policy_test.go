@@ -148,7 +148,7 @@ func TestExplainBounds(t *testing.T) {
 					t.Errorf("got %v, want %v", x, c.want)
 				}
 				if c.next > 0 && !x.GetNextTime().AsTime().Equal(time.Now().Add(c.next)) {
-					t.Errorf("it can run in %v, want in %v", time.Until(x.GetNextTime().AsTime()), c.next)
+					t.Errorf("the job can run in %v, want %v", time.Until(x.GetNextTime().AsTime()), c.next)
 				}
 				if c.next == 0 && !slices.Equal(x.GetHolders(), []string{first}) {
 					t.Errorf("held by %v", x.GetHolders())
@@ -342,7 +342,7 @@ func TestCaptureTrace(t *testing.T) {
 			From: wire.Time(cell.InstantOf(begin.Add(time.Second))), To: wire.Time(cell.InstantOf(begin.Add(2 * time.Second))), PageSize: 30,
 		})
 		if len(some) != 100 || some[0].GetJobId() != ids[100] || some[99].GetJobId() != ids[199] {
-			t.Errorf("of one second there are %d", len(some))
+			t.Errorf("got %d jobs for one second, want jobs 100 to 199", len(some))
 		}
 	})
 }

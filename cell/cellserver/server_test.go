@@ -399,7 +399,7 @@ func TestBeforeLead(t *testing.T) {
 	_, err = s.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
 	wantRejection(t, "status", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 	if s.Leading() {
-		t.Error("it leads")
+		t.Error("the replica is the leader")
 	}
 	s.Close()
 	for name, c := range map[string]struct {
@@ -550,7 +550,7 @@ func TestApplyGarbage(t *testing.T) {
 		w := startCell(t, nil)
 		defer func() {
 			if p := recover(); p == nil || !strings.Contains(fmt.Sprint(p), "entry 99") {
-				t.Errorf("it went on: %v", p)
+				t.Errorf("recovered %v, want a panic that names entry 99", p)
 			}
 		}()
 		w.Apply(99, []byte("garbage"))

@@ -35,7 +35,7 @@ func TestCallsLoadStoredPayloads(t *testing.T) {
 				t.Errorf("%s returned %d bytes of payload and %v", call, len(got.GetJson()), err)
 			}
 			if n := reads.Swap(0); (n > 0) != (backlog > 10) {
-				t.Errorf("%s read the disk %d times beside %d jobs", call, n, backlog)
+				t.Errorf("%s read the disk %d times with a backlog of %d jobs", call, n, backlog)
 			}
 		}
 		wantPayload("get", w.job(w.acme, id).GetPayload(), nil)

@@ -32,7 +32,7 @@ func TestWaitJobs(t *testing.T) {
 			}
 			w.Update(func(replica.View) {
 				if w.OpenWaits() > 0 {
-					t.Fatal("it left watchers behind")
+					t.Fatal("the call leaked watchers")
 				}
 			})
 		}

@@ -294,7 +294,7 @@ func (w *httpCell) until(what string, done func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			w.t.Fatalf("it takes too long until %s", what)
+			w.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }

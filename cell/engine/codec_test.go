@@ -959,7 +959,7 @@ func TestSnapshotContradicts(t *testing.T) {
 	s := goldenState(t)
 	base := splitSnapshot(snapshotOf(t, s))
 	if got, err := engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(base))); err != nil || got.Hash() != s.Hash() {
-		t.Fatalf("taken apart and put together: %v", err)
+		t.Fatalf("a split and reassembled snapshot does not restore the state: %v", err)
 	}
 	index := func(kind byte) int { return slices.IndexFunc(base, func(r record) bool { return r.kind == kind }) }
 	cases := map[string]struct {
@@ -1078,7 +1078,7 @@ func FuzzImport(f *testing.F) {
 		if r.Err != nil {
 			x.s.Apply(1, &engine.Entry{})
 			if x.s.Hash() != before {
-				t.Fatalf("refused with %v, it changed something", r.Err)
+				t.Fatalf("a fact that was rejected with %v changed the state", r.Err)
 			}
 			return
 		}

@@ -77,7 +77,7 @@ func TestSmallTenantKeepsItsFinishedJobs(t *testing.T) {
 		}
 	}
 	if kept != 20 {
-		t.Errorf("of 20 ended jobs of a modest tenant %d are whole", kept)
+		t.Errorf("a small tenant keeps %d complete finished jobs, want 20", kept)
 	}
 }
 

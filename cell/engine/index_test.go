@@ -75,7 +75,7 @@ func TestKeyRunsAreAList(t *testing.T) {
 				room += cap(r.records)
 			}
 			if seed < 3 && room > len(want)*4/3+min(2*keyRunMax, 8*len(want)) {
-				t.Errorf("seed %d: room for %d keys is kept for %d", seed, room, len(want))
+				t.Errorf("seed %d: capacity is %d for only %d keys", seed, room, len(want))
 			}
 		})
 	}
@@ -105,7 +105,7 @@ func TestTimersFireInOrder(t *testing.T) {
 		}
 		room := h.Cap()
 		if h.Len() != len(jobs) || room > 4*len(jobs)+8 {
-			t.Errorf("%d timers in room for %d, of %d jobs", h.Len(), room, len(jobs))
+			t.Errorf("the heap has %d timers and capacity %d, for %d jobs", h.Len(), room, len(jobs))
 		}
 	})
 }

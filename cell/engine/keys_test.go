@@ -61,13 +61,13 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 		for range window / time.Second {
 			second()
 			if keys := s.Keys(); keys > standing*11/10 {
-				t.Fatalf("%d keys stand, where a window has %d", keys, standing)
+				t.Fatalf("%d idempotency keys are kept, but a window has only %d", keys, standing)
 			}
 		}
 		each := (heapBytes() - before) / s.Keys()
 		t.Logf("after window %d: %d keys stand, at %d bytes each", i+1, s.Keys(), each)
 		if each > engine.KeyBytes*5/4 {
-			t.Errorf("a key takes %d bytes, and is counted for %d", each, engine.KeyBytes)
+			t.Errorf("an idempotency key uses %d bytes, but is accounted as %d", each, engine.KeyBytes)
 		}
 	}
 	if err := s.Check(); err != nil {

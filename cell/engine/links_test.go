@@ -110,7 +110,7 @@ func TestBatchRetention(t *testing.T) {
 	x.now += 100 * second
 	x.must(&engine.CancelFact{ID: job.ID, Tenant: "acme"})
 	if at := x.s.NextTimer(); at != x.now+60*second {
-		t.Fatalf("it is removed %v after its last job", at.Sub(x.now))
+		t.Fatalf("the batch is removed %v after its last job, want 60 s", at.Sub(x.now))
 	}
 	x.now += 60 * second
 	x.refused(linked(2, &engine.Links{Batch: "b"}), engine.ErrBatchUnknown)
@@ -175,12 +175,12 @@ func TestPostLife(t *testing.T) {
 	x.refused(&engine.PostFact{ID: post.ID}, engine.ErrLeaseStale)
 	x.refused(&engine.PostFact{ID: f.ID, Attempt: 1}, engine.ErrLeaseStale)
 	if x.s.Posting() {
-		t.Fatal("it is due during its back-off")
+		t.Fatal("the webhook is due during its backoff")
 	}
 	x.now += second
 	x.entry(&engine.Entry{})
 	if !x.s.Posting() {
-		t.Fatal("it is not due after its back-off")
+		t.Fatal("the webhook is not due after its backoff")
 	}
 	states := []engine.JobState{
 		x.must(&engine.PostFact{ID: post.ID, Attempt: 1, Error: "503", WakeAt: x.now + second}).State,

@@ -47,7 +47,7 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	each := (heapBytes() - before) / jobs
 	t.Logf("a waiting job takes %d bytes", each)
 	if each > 480 {
-		t.Error("it may take 480")
+		t.Error("want at most 480 bytes each")
 	}
 	for i := range uint64(jobs) {
 		if i%spared != 0 {
@@ -61,10 +61,10 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	each = (heapBytes() - before) / (jobs / spared)
 	t.Logf("a job that is left keeps %d bytes", each)
 	if each > 1500 {
-		t.Error("it may keep 1,500")
+		t.Error("want at most 1,500 bytes each")
 	}
 	if err := c.s.Check(); err != nil || c.s.Keys() != jobs/spared {
-		t.Errorf("%d keys stand: %v", c.s.Keys(), err)
+		t.Errorf("%d idempotency keys are kept; Check: %v", c.s.Keys(), err)
 	}
 }
 

@@ -564,7 +564,7 @@ func (r *modelRun) compareLanes() {
 				jobs, bytes, r.model.charged[l.ID])
 		}
 		if want := r.model.accounts[l.ID]; l.Account != want {
-			r.t.Fatalf("after entry %d: lane %v stands at %+v, want %+v", r.index, l.ID, l.Account, want)
+			r.t.Fatalf("after entry %d: lane %v has the account %+v, want %+v", r.index, l.ID, l.Account, want)
 		}
 		var listed, want []cell.JobID
 		r.a.List(l.ID.Tenant, 0, func(j *engine.Job) bool {

@@ -309,12 +309,12 @@ func (r *moveRun) heard(c, class int, epoch cell.Epoch, res engine.Result) bool 
 		r.seen["refused behind"]++
 	default:
 		if res.Err == nil && (l.Mode != cell.ModeOpen || l.Epoch != 0 && epoch != 0 && epoch < l.Epoch) {
-			r.t.Fatalf("cell %d took something of a lane that is %v at epoch %d, at epoch %d", c, l.Mode, l.Epoch, epoch)
+			r.t.Fatalf("cell %d: a lane that is %v at epoch %d accepted a fact of epoch %d", c, l.Mode, l.Epoch, epoch)
 		}
 		return false
 	}
 	if l.Mode == cell.ModeOpen && (l.Epoch == 0 || epoch == 0 || epoch >= l.Epoch) {
-		r.t.Fatalf("cell %d refused something of an open lane: %v", c, res.Err)
+		r.t.Fatalf("cell %d rejected a fact for an open lane: %v", c, res.Err)
 	}
 	return true
 }
@@ -698,7 +698,7 @@ func (r *moveRun) hand(class, from, to int, leaves cell.Mode) {
 	r.mustMode(to, class, cell.ModeOpen, v.epoch)
 	r.mustMode(from, class, leaves, v.epoch)
 	if got := r.creditOf(from) + r.creditOf(to); got != had+there {
-		r.t.Fatalf("%d of credit, and %d at the target, became %d when %d thousandths went", had, there, got, v.share)
+		r.t.Fatalf("credit of %d (source) and %d (target) totals %d after moving %d thousandths", had, there, got, v.share)
 	}
 	if v.share > 0 && v.share < 1000 {
 		r.seen["credit split"]++

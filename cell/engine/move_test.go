@@ -71,7 +71,7 @@ func (x *site) refused(f engine.Fact, target error) engine.Result {
 	}
 	after := snapshotOf(x.t, x.s)
 	if !reflect.DeepEqual(splitSnapshot(before)[1:], splitSnapshot(after)[1:]) {
-		x.t.Fatalf("%T was refused, and changed something", f)
+		x.t.Fatalf("%T was rejected, but changed the state", f)
 	}
 	return r
 }
@@ -414,7 +414,7 @@ func TestInheritance(t *testing.T) {
 	a.must(siteMode(cell.ModeOpen, 6, 500))
 	b.must(siteMode(cell.ModeTombstone, 6, 500))
 	if from.Account.Credit != 300 || to.Account.Credit != 300 { // its interactive lane never left
-		t.Errorf("a half of 600 went back: %d and %d", from.Account.Credit, to.Account.Credit)
+		t.Errorf("credit after returning half of 600 = %d and %d, want 300 each", from.Account.Credit, to.Account.Credit)
 	}
 }
 
@@ -430,7 +430,7 @@ func TestSpentWhileFenced(t *testing.T) {
 	b.must(siteMode(cell.ModeOpen, 4, 400))
 	a.must(siteMode(cell.ModeStandby, 4, 400))
 	if got, left := b.s.Tenant("acme").Account.Credit, a.s.Tenant("acme").Account.Credit; got != 400 || left != 300 {
-		t.Errorf("of 1000, 300 was spent: %d went and %d is left", got, left)
+		t.Errorf("%d of the credit moved and %d is left, want 400 and 300", got, left)
 	}
 }
 
@@ -619,7 +619,7 @@ func TestModeCost(t *testing.T) {
 	}
 	few, many := cost(1000), cost(100_000)
 	if many > 20*few {
-		t.Errorf("a lane of 1,000 jobs takes %d ns to be fenced and opened, one of 100,000 %d ns", few, many)
+		t.Errorf("fencing and opening takes %d ns with 1,000 jobs, but %d ns with 100,000", few, many)
 	}
 }
 

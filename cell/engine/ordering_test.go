@@ -281,7 +281,7 @@ func sequencedBytes(tb testing.TB, jobs, sequences uint64) uint64 {
 
 func TestSequencedJobsShareTheirSettings(t *testing.T) {
 	if each := sequencedBytes(t, 20_000, 200); each > 520 {
-		t.Errorf("a job that waits in a sequence takes %d bytes of 520", each)
+		t.Errorf("a job waiting in a sequence uses %d bytes, want at most 520", each)
 	}
 	sequencedBytes(t, 5000, 5000)
 }

@@ -55,7 +55,7 @@ func TestPreemptKeepsPlaceAndAttempt(t *testing.T) {
 	x.must(x.lease())
 	x.must(x.outcome(engine.OutcomeSuccess))
 	if j := x.want(engine.Succeeded); j.Charged != 6*15 {
-		t.Errorf("it is charged %d", j.Charged)
+		t.Errorf("the job was charged %d, want 90", j.Charged)
 	}
 }
 
@@ -232,7 +232,7 @@ func TestResourcesAddUp(t *testing.T) {
 	x.must(g)
 	for _, s := range []*engine.State{x.s, x.restored()} {
 		if used := s.Job(x.id).Metering().Used; used == nil || *used != (cell.Resources{1_000_000, 7, 6: 1}) {
-			t.Errorf("it used %v", used)
+			t.Errorf("wrong resource usage: %v", used)
 		}
 	}
 }

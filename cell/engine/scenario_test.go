@@ -412,7 +412,7 @@ func TestDropped(t *testing.T) {
 		t.Error("the newest lost its result")
 	}
 	if n := x.s.Count(engine.Succeeded); n != 1 {
-		t.Errorf("%d are kept beside it", n-1)
+		t.Errorf("%d succeeded jobs are kept, want 1", n-1)
 	}
 	run(501, 20_000) // more than the bound: it ends, and loses its own result
 	x.want(engine.Succeeded)
@@ -584,20 +584,20 @@ func TestRetryWithoutItsKey(t *testing.T) {
 			t.Error("two live jobs have one key")
 		}
 		if r := x.do(x.submission()); !r.Duplicate || r.JobID != other {
-			t.Errorf("the key stands for %v", r.JobID)
+			t.Errorf("the idempotency key maps to %v, want the other job", r.JobID)
 		}
 		x.must(x.lease())
 		x.must(x.outcome(engine.OutcomeSuccess)) // and the other's key is not the first one's to end
 		x.pass(x.now + 3600*second)
 		if r := x.do(x.submission()); !r.Duplicate || r.JobID != other {
-			t.Errorf("after the first job is forgotten the key stands for %v", r.JobID)
+			t.Errorf("after the first job is removed, the idempotency key maps to %v", r.JobID)
 		}
 	})
 	t.Run("free", func(t *testing.T) {
 		x := run(t, func(*fixture) {})
 		x.pass(x.now + 3600*second) // it holds for as long as the job lives
 		if r := x.do(x.submission()); !r.Duplicate || r.JobID != x.id {
-			t.Errorf("the key does not stand for the retried job: %+v", r)
+			t.Errorf("the idempotency key does not map to the retried job: %+v", r)
 		}
 	})
 	t.Run("no room for it", func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 func TestRecordsKeepTheirSizeClass(t *testing.T) {
 	job, progress := reflect.TypeFor[engine.Job]().Size(), reflect.TypeFor[engine.Progress]().Size()
 	if job > 144 || progress > 256 {
-		t.Errorf("a job takes %d bytes of 144, and its progress %d of 256", job, progress)
+		t.Errorf("a job uses %d bytes and its progress %d, want at most 144 and 256", job, progress)
 	}
 }
 
@@ -30,12 +30,12 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 	each := (heapBytes() - before) / tenants
 	t.Logf("an idle tenant takes %d bytes", each)
 	if each > 1100 || c.s.TenantCount() < tenants {
-		t.Error("it may take 1,100")
+		t.Error("want every tenant stored, in at most 1,100 bytes each")
 	}
 }
 
 func TestSpecKeepsItsSizeClass(t *testing.T) {
 	if size := reflect.TypeFor[engine.Spec]().Size(); size > 192 {
-		t.Errorf("a spec, of which every delayed job has its own, takes %d bytes of 192", size)
+		t.Errorf("a spec uses %d bytes, want at most 192, because every delayed job has one", size)
 	}
 }

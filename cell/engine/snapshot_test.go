@@ -150,7 +150,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 		t.Fatal(err)
 	}
 	if uint64(taken) < 9*rounds || rounds < size/200 { // of 10 facts, nearly all must have been possible, or it proves little
-		t.Errorf("%d facts were taken in %d entries", taken, rounds)
+		t.Errorf("only %d facts were accepted in %d entries", taken, rounds)
 	}
 	if more, err := n.Next(nil); len(more) > 0 || !errors.Is(err, io.EOF) {
 		t.Errorf("after its end there are %d bytes, %v", len(more), err)
@@ -236,7 +236,7 @@ func (c *crowd) decoded(encoded []byte, want int) {
 		}
 	}
 	if taken != want {
-		c.t.Fatalf("%d of %d facts were taken", taken, want)
+		c.t.Fatalf("%d facts were accepted, want %d", taken, want)
 	}
 }
 

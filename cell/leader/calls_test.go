@@ -42,7 +42,7 @@ func TestOneCallBesideFloods(t *testing.T) {
 					break
 				}
 				if n == flood.entries {
-					t.Fatalf("not taken within %d entries", n)
+					t.Fatalf("the small call was not accepted within %d entries", n)
 				}
 			}
 		})
@@ -77,7 +77,7 @@ func TestEntriesAreSmallBesideOthers(t *testing.T) {
 	whole := int64(2 * c.lead.cfg.EntryBytesMax / factBytes)
 	part := int64(tenantSharesMax * c.lead.cfg.CallBytesPerEntry / factBytes)
 	if alone < whole || again < whole || beside < part*9/10 || beside > part+1 {
-		t.Errorf("an entry has %d jobs of a tenant that is alone, %d beside another, and %d later: want %d, %d, and %d",
+		t.Errorf("jobs per entry: %d alone, %d with another tenant, %d later; want %d, %d, %d",
 			alone, beside, again, whole, part, whole)
 	}
 }
@@ -101,7 +101,7 @@ func TestLargeJobsGiveWay(t *testing.T) {
 		ended := c.entry()
 		done = slices.Contains(ended, batch)
 		if !slices.Contains(ended, one) {
-			t.Fatalf("entry %d has no room for a small job", entries)
+			t.Fatalf("entry %d omits the small job", entries)
 		}
 	}
 	if want := 2*large - 1; entries != want {

@@ -167,7 +167,7 @@ func TestNewcomers(t *testing.T) {
 			n := rapid.SampledFrom([]int{100, 1000, 4000}).Draw(rt, "jobs")
 			_, err := c.submit(lane, n, payload, rapid.Bool().Draw(rt, "keyed"))
 			if limit := (*cell.LimitError)(nil); err != nil && (!errors.As(err, &limit) || limit.Scope != cell.ScopeLane || limit.Value <= limit.Bound) {
-				rt.Fatalf("%v is told %v", lane, err)
+				rt.Fatalf("%v got %v, want a lane limit error", lane, err)
 			}
 		}
 		c.checkHoldings(t, rapid.SampledFrom(lanes).Draw(rt, "counted"))
@@ -200,7 +200,7 @@ func TestNewcomersHaveRoomToBegin(t *testing.T) {
 	for _, class := range cell.Classes() {
 		const ordinary = 32_000 / reserveParts / ordinaryParts
 		if n, err := c.submit(cell.Lane{Tenant: "new", Class: class}, ordinary, nil, true); n != ordinary {
-			t.Errorf("%v: %d of %d are taken: %v", class, n, ordinary, err)
+			t.Errorf("%v: %d of %d jobs were accepted: %v", class, n, ordinary, err)
 		}
 	}
 }
@@ -228,10 +228,10 @@ func TestLoneFlood(t *testing.T) {
 			second, _ := cl.submit(cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, 6000, c.payload, c.keyed)
 			used, capacity := c.of(cl.state)
 			if share := float64(used) / float64(capacity); share < c.least || share > 0.8 {
-				t.Errorf("it holds %.3f of the cell", share)
+				t.Errorf("the tenant holds %.3f of the cell's capacity", share)
 			}
 			if second < first/100 {
-				t.Errorf("it has room for %d interactive jobs beside %d batch ones", second, first)
+				t.Errorf("only %d interactive jobs fit after %d batch jobs", second, first)
 			}
 		})
 	}
@@ -247,14 +247,14 @@ func TestKeysOfATenant(t *testing.T) {
 	c.do(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{p}}})
 	lane := cell.Lane{Tenant: "a", Class: cell.ClassBatch}
 	if n, err := c.submit(lane, 9, nil, true); n != 9 || err != nil {
-		t.Fatalf("%d of 9 are taken: %v", n, err)
+		t.Fatalf("%d of 9 jobs were accepted: %v", n, err)
 	}
 	n, err := c.submit(lane, 3, nil, true)
 	if limit := (*cell.LimitError)(nil); n != 1 || !errors.As(err, &limit) || limit.Limit != "keys_max" || limit.Value != 11 || limit.Bound != 10 {
-		t.Errorf("%d of 3 are taken: %v", n, err)
+		t.Errorf("%d of 3 jobs were accepted: %v", n, err)
 	}
 	if n, err := c.submit(lane, 3, nil, false); n != 3 || err != nil {
-		t.Errorf("%d of 3 without a key are taken: %v", n, err)
+		t.Errorf("%d of 3 jobs without an idempotency key were accepted: %v", n, err)
 	}
 }
 

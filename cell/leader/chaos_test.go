@@ -361,7 +361,7 @@ func (c *chaosRun) settle() {
 			w.tb.Errorf("%d leases of %s expired", j.Lost, p.name)
 		}
 		if p.done > 1 && p.ended > 0 {
-			w.tb.Errorf("%d successes of %s were taken", p.done, p.name)
+			w.tb.Errorf("%d successes of %s were accepted", p.done, p.name)
 		}
 	}
 	if n := w.lead.leases.len(); n != 0 {

@@ -22,7 +22,7 @@ func TestLargePayloadsShareAnEntry(t *testing.T) {
 			one := &Call{Submit: c.submission(light, 1, nil, false)}
 			c.lead.Enqueue(one)
 			if !slices.Contains(c.entry(), one) {
-				t.Fatalf("a light tenant missed an entry beside payloads of %d bytes", size)
+				t.Fatalf("a light tenant missed an entry because of payloads of %d bytes", size)
 			}
 			after, _ := c.state.Live()
 			if bytes := (after - before - 1) * size; bytes < 128<<10 || bytes > 512<<10 {

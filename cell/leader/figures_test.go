@@ -162,7 +162,7 @@ func TestOverrunIsCharged(t *testing.T) {
 			}
 			w.runFor(2 * time.Second)
 			if got, want := w.state.Job(p.id).Charged, cell.Cost(c.run.Microseconds()); got != want {
-				t.Errorf("it was charged %d in the end, not %d", got, want)
+				t.Errorf("final charge = %d, want %d", got, want)
 			}
 			if got := w.state.Lane(cell.Lane{Tenant: "a", Class: cell.ClassBatch}).Charged; got != w.state.Job(p.id).Charged {
 				t.Errorf("the lane was charged %d", got)

@@ -310,7 +310,7 @@ func TestCancelledHandlerKeepsItsSlot(t *testing.T) {
 	other := w.submitMany(1, plan{tenant: "B", run: time.Second}, engine.Spec{})[0]
 	w.runFor(time.Minute)
 	if j := w.state.Job(other.id); j.Attempt != 0 {
-		t.Errorf("beside the cancelled handler, B's job is %v", j.State)
+		t.Errorf("B's job is %v while the cancelled handler still runs", j.State)
 	}
 	w.runFor(10 * time.Minute)
 	if other.done != 1 {

@@ -130,7 +130,7 @@ func TestFencedLaneTakesNothing(t *testing.T) {
 		t.Errorf("%d jobs are ready in the lane", n)
 	}
 	if x, _ := m.lead.Explain(m.now, "a", m.lead.Shadow(m.lane, 5)[0]); x.Reason != ReasonMoving {
-		t.Errorf("it waits because of %v: %s", x.Reason, x.Message)
+		t.Errorf("the wait reason is %v, want ReasonMoving: %s", x.Reason, x.Message)
 	}
 	m.mode(cell.ModeOpen)
 	m.runFor(time.Minute)
@@ -156,11 +156,11 @@ func TestFenceStopsTheTime(t *testing.T) {
 			m.mode(cell.ModeOpen)
 			m.runFor(9 * time.Second)
 			if j := m.state.Job(p.id); j.State != engine.Leased {
-				t.Fatalf("it is %v", j.State)
+				t.Fatalf("the job is %v, want leased", j.State)
 			}
 			m.runFor(2 * time.Second)
 			if j := m.state.Job(p.id); j.State != engine.Ready || j.Lost != 1 {
-				t.Fatalf("it is %v, and was lost %d times", j.State, j.Lost)
+				t.Fatalf("the job is %v with %d lost attempts, want ready with 1", j.State, j.Lost)
 			}
 		})
 	}

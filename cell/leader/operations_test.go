@@ -83,14 +83,14 @@ func (o *operationsTrial) judge(id cell.JobID, op cell.Operation, err error) boo
 	}
 	if len(with) <= o.bound {
 		if err != nil {
-			o.rt.Fatalf("%s beside %v: %v", op, o.live, err)
+			o.rt.Fatalf("adding %s to the operations %v: %v", op, o.live, err)
 		}
 		o.live[id] = op
 		return true
 	}
 	limit, ok := errors.AsType[*cell.LimitError](err)
 	if !ok || limit.Limit != "operations_max" || limit.Value != int64(len(with)) {
-		o.rt.Fatalf("%s beside %v, of at most %d: %v", op, o.live, o.bound, err)
+		o.rt.Fatalf("adding %s to the operations %v with a limit of %d: %v", op, o.live, o.bound, err)
 	}
 	return false
 }

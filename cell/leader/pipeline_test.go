@@ -107,7 +107,7 @@ func TestAFloodNeverHasBothEntries(t *testing.T) {
 		}
 		w.runFor(time.Second)
 		if live, _ := w.state.Live(); live < 10 || (w.ahead == 0) != others {
-			t.Errorf("beside others: %v; %d jobs, %d entries sealed ahead", others, live, w.ahead)
+			t.Errorf("with other tenants: %v; %d jobs, %d entries sealed ahead", others, live, w.ahead)
 		}
 	}
 }

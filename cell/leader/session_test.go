@@ -238,7 +238,7 @@ func TestAbandoned(t *testing.T) {
 			w.lead.Abandon(p)
 			w.runFor(c.after)
 			if j := w.state.Job(p.Poll.Leases[0].JobID); j.State != c.state || j.Lost != 0 || c.state == engine.Ready && j.Charged != 0 {
-				t.Errorf("it is %v, lost %d times, and charged %d", j.State, j.Lost, j.Charged)
+				t.Errorf("the job is %v, with %d lost attempts and a charge of %d", j.State, j.Lost, j.Charged)
 			}
 		})
 	}
@@ -307,7 +307,7 @@ func TestPolicies(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	if r := set(policy(7, -1)); r[0].Err == nil {
-		t.Error("a negative weight was taken")
+		t.Error("a negative weight was accepted")
 	}
 	// A new tenant's first job may arrive together with its policy.
 	c.lead.Enqueue(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{{Tenant: "new", Weight: 1000, Epoch: 1}}}})

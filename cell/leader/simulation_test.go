@@ -356,7 +356,7 @@ func (w *simulation) checkBounds(e *engine.Entry, a engine.Applied) {
 		}
 		t := j.Lane.Tenant
 		if s := w.lead.sessions[SessionID{Name: j.Lease.Session}]; !j.Lease.Private && (s == nil || !s.group.In(t.Policy.Groups)) {
-			w.tb.Fatalf("at %v: %s goes to %+v, and its tenant holds %b", w.since(w.now), j.ID, s, t.Policy.Groups)
+			w.tb.Fatalf("at %v: %s was granted to %+v, outside its shuffle shard %b", w.since(w.now), j.ID, s, t.Policy.Groups)
 		}
 		if most := t.Policy.RunningMax; most > 0 && t.Held() > most {
 			w.tb.Fatalf("at %v: tenant %s holds %d of %d", w.since(w.now), t.Policy.Tenant, t.Held(), most)

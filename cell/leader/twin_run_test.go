@@ -212,8 +212,8 @@ func (x *twin) checkPlan(p *plan) {
 	case x.gentle && j.Lost > 0:
 		x.tb.Errorf("%d leases of %s expired", j.Lost, p.name)
 	case p.done > 1 && p.ended > 0:
-		x.tb.Errorf("%d successes of %s were taken", p.done, p.name)
+		x.tb.Errorf("%d successes of %s were accepted", p.done, p.name)
 	case j.State == engine.Succeeded && p.done == 0 && x.gentle:
-		x.tb.Errorf("%s succeeded, and no success of it was taken", p.name)
+		x.tb.Errorf("%s succeeded without an accepted success report", p.name)
 	}
 }

@@ -13,7 +13,7 @@ func TestLatencies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var c latencies
 		if p50, p99 := c.quantiles(time.Unix(0, 0)); p50 != 0 || p99 != 0 {
-			t.Fatalf("of nothing: %v, %v", p50, p99)
+			t.Fatalf("quantiles without samples = %v, %v, want 0, 0", p50, p99)
 		}
 		now := time.Unix(1000, 0)
 		var all []latency

@@ -22,7 +22,7 @@ func TestASearchRests(t *testing.T) {
 			t.Fatalf("%d steps are left: %v", left, err)
 		}
 		if busy := float64(steps*stepTime) / float64(time.Since(began)); busy < 0.45 || busy > 0.55 {
-			t.Errorf("it worked for %.2f of its time", busy)
+			t.Errorf("the busy fraction is %.2f, want about 0.5", busy)
 		}
 	})
 }

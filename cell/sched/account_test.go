@@ -91,7 +91,7 @@ func TestAccountsOutliveARestart(t *testing.T) {
 func TestEstimates(t *testing.T) {
 	d := newDesk(t, nil)
 	if d.Observe("a", "op", 5) || d.SetEstimate("a", "op", cell.Estimate{}) || d.Estimate("a", "op") != (cell.Estimate{}) {
-		t.Error("something was learned of a tenant that is not known")
+		t.Error("an estimate was stored for an unknown tenant")
 	}
 	d.weight("a", cell.WeightDefault)
 	for n := range EstimatesMax {
@@ -186,7 +186,7 @@ func TestFirstAndOldest(t *testing.T) {
 	d.add(Item{Lane: laneOf("delayed"), Created: 100 * second, Delayed: 800})
 	d.add(Item{Lane: laneOf("delayed"), Created: 200 * second})
 	if oldest, ok := d.Oldest(laneOf("delayed")); !ok || oldest != 200*second {
-		t.Errorf("%d is the oldest beside one that was delayed", oldest)
+		t.Errorf("with a delayed job, Oldest = %d, want 200 s", oldest)
 	}
 	d.Remove(id(4))
 	d.Remove(id(5))
@@ -216,7 +216,7 @@ func TestRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
 				if recover() == nil {
-					t.Error("it was counted")
+					t.Error("the call did not panic")
 				}
 			}()
 			d.Hold(h)
@@ -268,7 +268,7 @@ func TestConfig(t *testing.T) {
 				t.Error(err)
 			}
 			if _, err := New(cfg, 0); err == nil {
-				t.Error("it makes a scheduler")
+				t.Error("New accepted an invalid configuration")
 			}
 		})
 	}

@@ -331,7 +331,7 @@ func TestBudgetShares(t *testing.T) {
 			p.pass(10 * time.Second)
 			p.expect(c.want)
 			if p.count("rare") > 0 != (p.count("slow") > 0) || p.count("slow") > 0 && p.count("b") < 300 {
-				t.Errorf("%d rare jobs beside %d others", p.count("rare"), p.count("b"))
+				t.Errorf("%d rare jobs and %d others started", p.count("rare"), p.count("b"))
 			}
 		})
 	}
@@ -454,7 +454,7 @@ func TestNoSlotIsTakenBackForAJobWithoutUnits(t *testing.T) {
 	p.submit(5, it, time.Hour)
 	p.pass(59 * time.Second)
 	if ids := p.Preempt(p.now, 9); len(ids) > 0 || len(p.running) != 3 {
-		t.Fatalf("%d are taken back of %d", len(ids), len(p.running))
+		t.Fatalf("%d of %d jobs were preempted, want 0 of 3", len(ids), len(p.running))
 	}
 	p.Advance(p.now.Add(time.Second))
 	if ids := p.Preempt(p.now.Add(time.Second), 9); len(ids) != 1 {

@@ -83,7 +83,7 @@ func serve(t *testing.T, s *Scheduler, jobs []*burst) {
 			running++
 		}
 		if running < 8 && s.Takeable() != 0 {
-			t.Fatalf("at %d ms %d of 8 slots run, and something is takeable", ms, running)
+			t.Fatalf("at %d ms only %d of 8 slots are busy, although a job is runnable", ms, running)
 		}
 	}
 	if err := s.Check(); err != nil {

@@ -127,7 +127,7 @@ func (p *pair) drop(t *rapid.T) {
 	i := rapid.IntRange(0, len(p.held)-1).Draw(t, "held")
 	h := p.held[i]
 	if !p.s.Drop(h.Job) || p.s.Drop(h.Job) {
-		t.Fatal("it was not dropped once")
+		t.Fatal("Drop must succeed exactly once")
 	}
 	p.held = slices.Delete(p.held, i, i+1)
 	delete(p.stopped, h.Job)
@@ -161,7 +161,7 @@ func (p *pair) remove(t *rapid.T) {
 	}
 	i := rapid.IntRange(0, len(p.waiting)-1).Draw(t, "item")
 	if it := p.waiting[i]; !p.s.Remove(it.ID) || p.s.Remove(it.ID) {
-		t.Fatal("it was not removed once")
+		t.Fatal("Remove must succeed exactly once")
 	}
 	p.waiting = slices.Delete(p.waiting, i, i+1)
 	p.unbind()
@@ -286,20 +286,20 @@ func (p *pair) time(t *rapid.T) {
 	p.look()
 	was, wake := p.grantable(p.now), p.s.Wake(p.now)
 	if due := p.nextDue(); wake == 0 && due != 1<<63-1 || wake > due {
-		t.Fatalf("to wake at %d, and a lease is due at %d", wake, due)
+		t.Fatalf("Wake = %d, but a lease is due at %d", wake, due)
 	}
 	for owner := range 2 {
 		if need, ids := p.claims(owner); need > 0 && len(ids) > 0 && (wake == 0 || wake > p.now) {
-			t.Fatalf("to wake at %d, and %d leases are to be revoked now", wake, need)
+			t.Fatalf("Wake = %d, but %d leases must be revoked now", wake, need)
 		}
 	}
 	p.now += cell.Instant(rapid.SampledFrom([]int{0, 1, 10, 100, 500, 1000, 2500}).Draw(t, "ms")) * 1_000_000
 	if !was && p.grantable(p.now) && (wake == 0 || wake > p.now) {
-		t.Fatalf("to wake at %d, and something may run at %d", wake, p.now)
+		t.Fatalf("Wake = %d, but a job is runnable at %d", wake, p.now)
 	}
 	p.s.Advance(p.now)
 	if !was && !p.grantable(p.now) && p.s.Takeable() != 0 {
-		t.Fatal("something is takeable that is not")
+		t.Fatal("Takeable reports a job, but none is runnable")
 	}
 	p.look()
 	p.s.Idle(int64(rapid.IntRange(0, 100_000).Draw(t, "idle")))
@@ -368,7 +368,7 @@ func (p *pair) check(t *rapid.T) {
 			takeable = takeable || p.workers[offer] > 0 && p.mayTake(class, offer, p.now) && p.anyReady(class, offer, p.now)
 		}
 		if got := p.s.Takeable()>>offer&1 == 1; got != takeable {
-			t.Fatalf("something may be taken for offer %d: %v, not %v", offer, got, takeable)
+			t.Fatalf("Takeable for offer %d = %v, want %v", offer, got, takeable)
 		}
 	}
 	if n := len(p.s.offers.operations); n > 4 {

@@ -40,7 +40,7 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 		t.Fatalf("one call has moved %d", n)
 	}
 	if at := d.Wake(d.now); at != d.now {
-		t.Errorf("to wake at %d, and something is left undone", at)
+		t.Errorf("Wake = %d, although deferred work remains", at)
 	}
 	d.add(Item{Lane: laneOf("q")})
 	if got := d.rest(d.offer, 2); got != fmt.Sprint("q", chain+3) {

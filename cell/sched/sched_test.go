@@ -162,7 +162,7 @@ func TestLaneOrder(t *testing.T) {
 				for n, it := range c.items {
 					p, ok := d.Place(id(uint64(n + 1)))
 					if want := int64(slices.Index(strings.Fields(c.want), d.names[id(uint64(n+1))]) + 1); !ok || p.Position != want {
-						t.Errorf("job %d, %+v, stands at %d, not %d", n+1, it, p.Position, want)
+						t.Errorf("job %d, %+v, is at position %d, want %d", n+1, it, p.Position, want)
 					}
 				}
 				if got := d.rest(d.offer, 10); got != c.want {
@@ -275,10 +275,10 @@ func TestOffersEvicted(t *testing.T) {
 	d.Leave(offers[7])
 	d.Leave(offers[5])
 	if got := d.open("fresh", "n7"); got != offers[5] {
-		t.Errorf("the place of offer %d was taken, not of the least recent, %d", got, offers[5])
+		t.Errorf("offer %d was evicted, want the least recently used, %d", got, offers[5])
 	}
 	if got := d.open("newer"); got != offers[7] {
-		t.Errorf("the place of offer %d was taken", got)
+		t.Errorf("the wrong offer was evicted: %d", got)
 	}
 	d.check() // a lane was active in what was taken
 	if got := d.rest(offers[7], 5); got != "" {
@@ -310,7 +310,7 @@ func TestOffersOfGroups(t *testing.T) {
 	}
 	var limit *cell.LimitError
 	if _, err := d.Open([]cell.Operation{"op"}, 0); !errors.As(err, &limit) || limit.Limit != "offer_sets_max" || !strings.Contains(limit.Remedy, "groups") {
-		t.Fatalf("a worker without a group beside 64: %v", err)
+		t.Fatalf("a worker without a group after 64 offers: %v", err)
 	}
 	if err := d.SetTenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Groups: 1<<63 | 1}); err != nil {
 		t.Fatal(err)
@@ -322,7 +322,7 @@ func TestOffersOfGroups(t *testing.T) {
 	d.check() // a keeps its standing in the set of the group that has gone
 	other, err := d.Open([]cell.Operation{"op"}, 0)
 	if err != nil || other != offers[0] {
-		t.Fatalf("a worker without a group beside 63: %v, %v", other, err)
+		t.Fatalf("a worker without a group after 63 offers: %v, %v", other, err)
 	}
 	d.check() // the lane was active in what was taken
 	if got := d.rest(other, 5); got != "" {
@@ -419,6 +419,6 @@ func TestPlace(t *testing.T) {
 	}
 	d.Remove(last)
 	if _, ok := d.Place(last); ok || d.Remove(last) || d.Waits(last) {
-		t.Error("it waits though it was removed")
+		t.Error("a removed job is still waiting")
 	}
 }

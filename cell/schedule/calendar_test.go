@@ -189,7 +189,7 @@ func FuzzCalendar(f *testing.F) {
 		}
 		next := c.Next(cell.Instant(after))
 		if next != 0 && (next <= cell.Instant(after) || c.Next(next-1) != next) {
-			t.Errorf("after %d comes %d, and after %d comes %d", after, next, next-1, c.Next(next-1))
+			t.Errorf("Next(%d) = %d, but Next(%d) = %d", after, next, next-1, c.Next(next-1))
 		}
 	})
 }

@@ -129,7 +129,7 @@ func TestNoRankLiftsABatchJob(t *testing.T) {
 		j := job("flood", rank)
 		j.Class, j.HeldJobs, j.HeldPart = cell.ClassBatch, 1000, 1
 		if shed := d.submit(10, j); shed != 10 {
-			t.Errorf("of rank %q %d of 10 are shed", rank, shed)
+			t.Errorf("shedding priority %q: %d jobs were shed, want 10", rank, shed)
 		}
 	}
 }

@@ -103,11 +103,11 @@ policy:
 		t.Errorf("quiet jobs wait %v", waits)
 	}
 	if len(run.Revoked) != 2 {
-		t.Fatalf("%d attempts were taken back", len(run.Revoked))
+		t.Fatalf("%d attempts were preempted, want 2", len(run.Revoked))
 	}
 	for _, a := range run.Revoked {
 		if a.Start != 0 || a.End != 2500*ms {
-			t.Errorf("job %d was taken back at %v", a.Job.ID, a.End)
+			t.Errorf("job %d was preempted at %v, want 2.5s", a.Job.ID, a.End)
 		}
 	}
 	for i := range run.Records {

@@ -144,7 +144,7 @@ func newCell(t *rapid.T, s *sim.Scenario) *leaderCell {
 	c.rest()
 	for i, r := range scenarioPolicies.Results {
 		if r.Err != nil {
-			t.Fatalf("promise %d: %v", i, r.Err)
+			t.Fatalf("policy %d: %v", i, r.Err)
 		}
 	}
 	var all []cell.Operation

@@ -141,7 +141,7 @@ func TestShuffleShards(t *testing.T) {
 			r := &run.Records[i]
 			ends := r.State != sim.StateWaiting && r.State != sim.StateRunning
 			if may := offered(s, r.Job.Tenant, r.Job.Operation); ends != (may || r.Job.Deadline > 0 || r.State == sim.StateRejected) {
-				t.Fatalf("in the end job %d of %s is %v; a worker of its hand offers it: %v", r.Job.ID, r.Job.Tenant, r.State, may)
+				t.Fatalf("job %d of %s ended as %v; offered in its shuffle shard: %v", r.Job.ID, r.Job.Tenant, r.State, may)
 			}
 		}
 	})

@@ -107,7 +107,7 @@ func TestShorten(t *testing.T) {
 	long := "exit status 1: " + strings.Repeat("  File \"größe.py\"\n", 400) + "KeyError: 'name'"
 	short := tally.Shorten(long)
 	if len(short) > 250 || !strings.HasPrefix(short, "exit status 1: File") || !strings.HasSuffix(short, "KeyError: 'name'") || strings.Contains(short, "\n") {
-		t.Errorf("it is %q, of %d bytes", short, len(short))
+		t.Errorf("the shortened text is %q (%d bytes)", short, len(short))
 	}
 	if got := tally.Shorten(" a\r\n\tb "); got != "a b" {
 		t.Errorf("white space becomes %q", got)

@@ -98,7 +98,7 @@ func TestPausesRefused(t *testing.T) {
 		}
 	}
 	if _, err := NewPauses("pauses", []Pause{{}, {}}); err == nil {
-		t.Error("a part is taken twice")
+		t.Error("NewPauses accepted a duplicate")
 	}
 	for _, text := range []Pauses{"x", "0 0 1 a", "3 0 1 a\n", "0 4 1 a\n", "0 0 01 a\n", "0 0 1 b\n0 0 1 a\n", "0 0 1 a\n0 0 1 a\n", "\n"} {
 		if text.Valid() {

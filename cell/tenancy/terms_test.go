@@ -111,6 +111,6 @@ func TestTermsAsMessages(t *testing.T) {
 		t.Errorf("an unknown name: %v", err)
 	}
 	if !reflect.DeepEqual(c, tenancy.TermChanges{new(int64)}) {
-		t.Errorf("a term that is taken away: %v", c)
+		t.Errorf("removing a term: %v", c)
 	}
 }

@@ -44,7 +44,7 @@ func TestMigrationIsDrawn(t *testing.T) {
 		"  release            ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  can be reversed", "Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse --tenant acme",
 	} {
 		if !strings.Contains(talk.String(), want) {
-			t.Errorf("it lacks %q:\n%s", want, talk)
+			t.Errorf("the output lacks %q:\n%s", want, talk)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestEvacuationIsDrawn(t *testing.T) {
 		"\r\x1b[Jcell-a: cordoned, 3 tenants left; migrating: acme declared\n", "  acme               ░░░░░░░░░░░░░░░░░░░░░░░░   3 %  to cell-b, declared\n", "\x1b[2A",
 	} {
 		if !strings.Contains(talk.String(), want) {
-			t.Errorf("it lacks %q:\n%s", want, talk)
+			t.Errorf("the output lacks %q:\n%s", want, talk)
 		}
 	}
 }
@@ -145,6 +145,6 @@ func TestAnInterruptLeavesTheMigration(t *testing.T) {
 		t.Errorf("exit code %d: %s", got, talk)
 	}
 	if !strings.Contains(talk.String(), "held: lag") {
-		t.Errorf("it does not say why it is held: %s", talk)
+		t.Errorf("the output does not say why the migration is held: %s", talk)
 	}
 }

@@ -34,10 +34,10 @@ func TestSimProgress(t *testing.T) {
 				t.Fatalf("exit code %d:\n%s", code, talk)
 			}
 			if !strings.Contains(talk.String(), "crowd under fifo: 4096 of 20000 jobs, 20 %") || strings.Contains(talk.String(), "\r") != talks {
-				t.Errorf("it says %q", talk)
+				t.Errorf("wrong progress output: %q", talk)
 			}
 			if !strings.HasPrefix(out.String(), "crowd; 20,000 jobs on 100 slots\n") {
-				t.Errorf("it answers %q", out)
+				t.Errorf("wrong output: %q", out)
 			}
 		})
 	}

@@ -37,7 +37,7 @@ func TestInterruptible(t *testing.T) {
 		}
 		stop()
 	}
-	ctx, stop := interruptible(t.Context(), func() { t.Error("it exits without a signal") })
+	ctx, stop := interruptible(t.Context(), func() { t.Error("the process exited without a signal") })
 	stop()
 	if ctx.Err() == nil {
 		t.Error("the context outlives its stop")

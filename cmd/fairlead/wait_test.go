@@ -75,7 +75,7 @@ func TestWaitReportsFailures(t *testing.T) {
 		`attempt 3 of 3 failed: none at all; no attempts are left\n`,
 	} {
 		if !regexp.MustCompile(id + ": " + want).MatchString(talk.String()) {
-			t.Errorf("it does not say %q: %s", want, talk)
+			t.Errorf("the output lacks %q: %s", want, talk)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestWaitOutlastsTheServer(t *testing.T) {
 		t.Errorf("exit code %d: %s", got, talk)
 	}
 	if !strings.Contains(talk.String(), "still waiting") {
-		t.Errorf("it does not say that the server is unreachable: %s", talk)
+		t.Errorf("the output does not report the unreachable server: %s", talk)
 	}
 }
 

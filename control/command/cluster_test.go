@@ -335,7 +335,7 @@ func TestRoles(t *testing.T) {
 			_, err := ParseRole("role", s)
 			return err
 		}()); !ok || fe.Field != "role" {
-			t.Errorf("%q is taken", s)
+			t.Errorf("the role %q was accepted", s)
 		}
 	}
 	if s := Role(9).String(); s != "role(9)" {

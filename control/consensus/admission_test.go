@@ -65,7 +65,7 @@ func TestReplicaThatLostItsLogAnswersNobody(t *testing.T) {
 		}
 	}
 	if s := wiped.group.Stats(); s.Term != 0 || s.LastIndex != 0 {
-		t.Errorf("it took part in the group: %+v", s)
+		t.Errorf("the wiped replica took part in the group: %+v", s)
 	}
 
 	// Once the voter is removed, the same replica can join as a new member.

@@ -107,7 +107,7 @@ func TestTwoClocksThatDisagree(t *testing.T) {
 	c.propose(3)
 	for _, r := range c.running() {
 		if v, _ := r.group.clocks.status(); v != clock.Unknown {
-			t.Errorf("%s takes its clock to be %v", r.id, v)
+			t.Errorf("the clock status of %s is %v, want unknown", r.id, v)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (s *sim) awaitStopped(wrong *simReplica) {
 	s.t.Helper()
 	s.await("the diverged replica stops", func() bool { return wrong.group.failure.Load() != nil })
 	if err := *wrong.group.failure.Load(); !errors.Is(err, ErrDiverged) {
-		s.t.Errorf("it stopped with %v", err)
+		s.t.Errorf("the replica stopped with %v, want ErrDiverged", err)
 	}
 	s.stop(wrong)
 	for _, r := range s.running() {

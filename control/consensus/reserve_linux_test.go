@@ -141,7 +141,7 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 		g := openGroup(t, cfg, s)
 		accepted := fillDisk(t, g)
 		if accepted < 500 {
-			t.Errorf("round %d: %d jobs of 16 KiB were taken by a disk of 48 MiB", round, accepted)
+			t.Errorf("round %d: a 48 MiB disk accepted %d jobs of 16 KiB, want at least 500", round, accepted)
 		}
 		closeGroup(t, g)
 		other := takeFreeSpace(t, disk)

@@ -77,7 +77,7 @@ func TestRestartedReplicaIsUnhealthyUntilItCatchesUp(t *testing.T) {
 		s.await("it is healthy", r.group.Healthy)
 		lag := int64(s.currentLeader().lastIndex() - r.group.Stats().LastIndex)
 		if lag > caughtUpEntries {
-			s.t.Errorf("it is healthy while %d entries behind", lag)
+			s.t.Errorf("the replica is healthy while %d entries behind", lag)
 		}
 	})
 }

@@ -215,7 +215,7 @@ func TestControlMigration(t *testing.T) {
 				Id: id, Action: action, Why: "because", BytesPerSecond: 1 << 20, DryRun: dry,
 			})
 			if dry && c.machine.View().Index() != before {
-				t.Errorf("a dry run of %v has changed something", action)
+				t.Errorf("a dry run of %v changed the state", action)
 			}
 			if err != nil && rejection.From(err) == nil {
 				t.Error(err)

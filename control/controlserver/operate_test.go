@@ -768,7 +768,7 @@ func TestNotLeading(t *testing.T) {
 		}
 	}
 	if c.machine.View().Index() != 0 {
-		t.Error("something was proposed")
+		t.Error("a command was proposed")
 	}
 }
 

@@ -42,7 +42,7 @@ func TestOrganizationLifecycle(t *testing.T) {
 		Limit: 9_000_000_000, Epoch: 1,
 	}
 	if got := r.told.organizations["group"]; got != policy {
-		t.Errorf("the cell knows %+v", got)
+		t.Errorf("the cell received %+v", got)
 	}
 	r.clock.move(time.Minute)
 	u, err := r.groups.UpdateOrganization(t.Context(), &fairleadv1.UpdateOrganizationRequest{
@@ -53,7 +53,7 @@ func TestOrganizationLifecycle(t *testing.T) {
 		t.Errorf("updated %v, %v", u, err)
 	}
 	if got := r.told.organizations["group"]; got.Epoch != 2 || got.Weight != 2500 {
-		t.Errorf("the cell knows %+v", got)
+		t.Errorf("the cell received %+v", got)
 	}
 	g, err := r.groups.GetOrganization(t.Context(), &fairleadv1.GetOrganizationRequest{Id: "group"})
 	if err != nil || !proto.Equal(g.GetOrganization(), want) {
@@ -125,7 +125,7 @@ func TestTenantSettings(t *testing.T) {
 		RunningMax: 8, Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute}, Epoch: 2,
 	}
 	if got, _ := r.told.policy("alder"); got != policy {
-		t.Errorf("the cell knows %+v", got)
+		t.Errorf("the cell received %+v", got)
 	}
 	r.create(t, "loner")
 	l, err := r.tenants.ListTenants(t.Context(), &fairleadv1.ListTenantsRequest{Organization: "group"})

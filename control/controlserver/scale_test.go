@@ -72,7 +72,7 @@ func TestManyTenants(t *testing.T) {
 	before := liveHeap()
 	runPlatform(t, tenants, cells, func(step string, _ time.Duration) {
 		if each := (liveHeap() - before) / tenants; each > bytesMax {
-			t.Errorf("after %s a tenant takes %d bytes, of at most %d", step, each, bytesMax)
+			t.Errorf("after %s a tenant uses %d bytes, want at most %d", step, each, bytesMax)
 		}
 	})
 }

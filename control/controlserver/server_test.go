@@ -240,7 +240,7 @@ func TestTenantLifecycle(t *testing.T) {
 	if p, _ := r.told.policy("acme"); p != (tenancy.TenantPolicy{
 		Tenant: "acme", Weight: 2500, BacklogJobsMax: 10, BacklogBytesMax: 20, Epoch: 2,
 	}) {
-		t.Errorf("the cell knows %+v", p)
+		t.Errorf("the cell received %+v", p)
 	}
 	if w := r.create(t, "plain").GetWeight(); w != 1 {
 		t.Errorf("weight %v when unset", w)
@@ -252,7 +252,7 @@ func TestTenantLifecycle(t *testing.T) {
 		t.Errorf("updated %v, %v", u, err)
 	}
 	if p, _ := r.told.policy("acme"); p.Weight != 0 || p.BacklogJobsMax != 10 {
-		t.Errorf("the cell knows %+v", p)
+		t.Errorf("the cell received %+v", p)
 	}
 	g, err := r.tenants.GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "acme"})
 	if err != nil || !proto.Equal(g.GetTenant(), u.GetTenant()) ||
@@ -278,11 +278,11 @@ func TestTenantsAlike(t *testing.T) {
 	r.clock.move(time.Second)
 	_, err := r.tenants.CreateTenant(t.Context(), &fairleadv1.CreateTenantRequest{Id: "Gro\u0308ße|1"})
 	if connect.CodeOf(err) != connect.CodeAlreadyExists {
-		t.Errorf("taken apart: %v", err)
+		t.Errorf("creating the decomposed ID: got %v, want AlreadyExists", err)
 	}
 	g, err := r.tenants.GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "Gro\u0308ße|1"})
 	if err != nil || g.GetTenant().GetId() != "Größe|1" {
-		t.Errorf("taken apart: %v, %v", g, err)
+		t.Errorf("getting the decomposed ID: %v, %v", g, err)
 	}
 }
 
@@ -785,11 +785,11 @@ func TestBootstrap(t *testing.T) {
 	other.Keys = slices.Clone(s.Keys)
 	other.Keys[0].Secret = NewSecret()
 	if _, ok := errors.AsType[*state.ExistsError](r.Bootstrap(t.Context(), other)); !ok {
-		t.Error("another secret under the same id was taken")
+		t.Error("a different secret with the same ID was accepted")
 	}
 	other.Keys[0].Secret = Secret{"weak"}
 	if _, ok := errors.AsType[*cell.FieldError](r.Bootstrap(t.Context(), other)); !ok {
-		t.Error("a weak secret was taken")
+		t.Error("a weak secret was accepted")
 	}
 }
 
@@ -801,7 +801,7 @@ func TestNewRejects(t *testing.T) {
 		"machine": second(newSingle(Config{}, &fakeLog{}, &fakePolicyStore{}, nil)),
 	} {
 		if err == nil {
-			t.Errorf("taken without its %s", name)
+			t.Errorf("accepted without its %s", name)
 		}
 	}
 }

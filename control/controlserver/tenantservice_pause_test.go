@@ -46,7 +46,7 @@ func TestPauseTenant(t *testing.T) {
 		{Class: cell.ClassBatch, Refuse: true, Since: cell.InstantOf(since)},
 	}
 	if got := slices.Collect(p.Pauses.All()); !slices.Equal(got, want) {
-		t.Errorf("the cell knows %+v, want %+v", got, want)
+		t.Errorf("the cell received %+v, want %+v", got, want)
 	}
 	_, err := r.tenants.UpdateTenant(t.Context(),
 		&fairleadv1.UpdateTenantRequest{Id: "acme", Weight: new(3.0)})
@@ -63,7 +63,7 @@ func TestPauseTenant(t *testing.T) {
 	resume(&fairleadv1.ResumeTenantRequest{Class: batch, AcceptOnly: true}, true, 2)
 	p, _ = r.told.policy("acme")
 	if p.Pauses.Len() != 2 {
-		t.Errorf("the cell knows %q", p.Pauses)
+		t.Errorf("the cell received %q", p.Pauses)
 	}
 	if _, refused := p.Pauses.Refusing(cell.ClassBatch, "x"); refused {
 		t.Error("new jobs are still rejected")
@@ -72,7 +72,7 @@ func TestPauseTenant(t *testing.T) {
 	resume(&fairleadv1.ResumeTenantRequest{All: true}, true, 0)
 	p, _ = r.told.policy("acme")
 	if p.Pauses != "" {
-		t.Errorf("the cell knows %q", p.Pauses)
+		t.Errorf("the cell received %q", p.Pauses)
 	}
 	for field, req := range map[string]*fairleadv1.PauseTenantRequest{
 		"pauses": {Id: "acme", Class: 258}, "operation": {Id: "acme", Operation: "a b"}, "id": {Id: ""},

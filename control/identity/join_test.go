@@ -208,7 +208,7 @@ func TestJoinRejected(t *testing.T) {
 				t.Errorf("%v, want %s", err, c.want)
 			}
 			if there, err := Exists(cfg.Dir); there || err != nil {
-				t.Errorf("something is kept: %v", err)
+				t.Errorf("an identity was stored: %v", err)
 			}
 		})
 	}

@@ -56,7 +56,7 @@ func TestPrepare(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(dir); err == nil {
-		t.Fatal("a dry run makes something")
+		t.Fatal("a dry run created the directory")
 	}
 	cfg.DryRun = false
 	made, err := Prepare(cfg, start)

@@ -396,12 +396,12 @@ func TestRestored(t *testing.T) {
 	if r := apply(t, s, 501, command.UseJoinToken{
 		Hash: hashOf("any"), Name: "x", Time: 2500,
 	}); outcomeName(r) != "missing" {
-		t.Errorf("a token of before is taken: %+v", r)
+		t.Errorf("an earlier token was accepted: %+v", r)
 	}
 	if r := apply(t, s, 502, command.Assign{
 		Tenant: "a", Cell: "eu", Expect: 2, Groups: 1, Time: 2600,
 	}); outcomeName(r) != "stale" {
-		t.Errorf("a decision of before is taken: %+v", r)
+		t.Errorf("a stale decision was accepted: %+v", r)
 	}
 }
 

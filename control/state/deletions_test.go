@@ -51,7 +51,7 @@ func TestDeleteTenant(t *testing.T) {
 		if late := do(command.AdvanceDeletion{
 			Tenant: "a", Epoch: d.Epoch, Erasure: e, Time: 9100,
 		}); !late.Repeated {
-			t.Errorf("a stage was taken back: %+v", late)
+			t.Errorf("a stage was reverted: %+v", late)
 		}
 	}
 	if r := do(create); r.Refused != nil || r.Tenant.Policy.Epoch <= d.Epoch ||

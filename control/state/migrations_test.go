@@ -367,7 +367,7 @@ func TestWhichCellsKnowTheTenant(t *testing.T) {
 	}
 	run(t, s, "m1", migrate.Released)
 	if knows("eu", "a") || !knows("us", "a") {
-		t.Error("the source knows the tenant that has left")
+		t.Error("the tenant must be known only to the target cell")
 	}
 	v := s.View()
 	for _, c := range []struct {
@@ -539,7 +539,7 @@ func TestMigrationsAreBounded(t *testing.T) {
 		"m0": false, "xt0": false, "xt1": true, "xt2": true, "xt3": true, "m1": true,
 	} {
 		if _, ok := s.View().Migration(id); ok != want {
-			t.Errorf("%s is there: %v", id, ok)
+			t.Errorf("migration %s exists: %v", id, ok)
 		}
 	}
 	if wrong := s.check(); len(wrong) > 0 {

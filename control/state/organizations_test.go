@@ -278,7 +278,7 @@ func TestOrganizationEpochs(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 	if r := apply(t, s, 103, again); r.Refused == nil {
-		t.Error("another organization of the same id is taken")
+		t.Error("a second organization with the same ID was accepted")
 	}
 }
 

@@ -164,7 +164,7 @@ func TestViewIsImmutable(t *testing.T) {
 	s.Apply(1000, command.RevokeKey{Key: "k-live", Time: 2000})
 	wg.Wait()
 	if k, _ := v.Key("k-live"); k.Revoked != 0 {
-		t.Error("an old generation knows of a later revocation")
+		t.Error("an old generation sees a later revocation")
 	}
 	if k, _ := s.View().Key("k-live"); k.Revoked != 2000 {
 		t.Error("the new generation does not")

@@ -417,7 +417,7 @@ func TestSubmitBatch(t *testing.T) {
 		}
 		jobs[3].Payload = JSON(func() {})
 		if _, err := c.SubmitBatch(t.Context(), jobs); !errors.Is(err, ErrInvalid) || !strings.HasPrefix(err.Error(), "jobs[3]: ") || len(s.sizes()) != 3 {
-			t.Errorf("with a payload that is none: %v after %d calls", err, len(s.sizes()))
+			t.Errorf("invalid payload: %v after %d calls", err, len(s.sizes()))
 		}
 		if results, err := c.SubmitBatch(t.Context(), nil); err != nil || len(results) != 0 || len(s.sizes()) != 3 {
 			t.Errorf("nothing: %v, %v", results, err)
@@ -513,7 +513,7 @@ func TestPayloads(t *testing.T) {
 			}
 			got := PayloadOf(p)
 			if string(got.Body()) != tt.body || got.ContentType() != tt.contentType || got.IsJSON() != tt.isJSON || got.IsZero() != tt.p.IsZero() {
-				t.Errorf("came back as %+v", got)
+				t.Errorf("the round trip returned %+v", got)
 			}
 		})
 	}
@@ -710,10 +710,10 @@ func TestRetriesEndBeforeTheKeyExpires(t *testing.T) {
 		}
 		_, err := direct(t, s, Config{AttemptsMax: 10}).Submit(t.Context(), Job{Operation: "op"})
 		if e := (*Error)(nil); !errors.As(err, &e) || !e.Unknown {
-			t.Errorf("it ends with %v", err)
+			t.Errorf("got %v, want an error with an unknown outcome", err)
 		}
 		if took := last.Sub(first); took > repeatMax || took < repeatMax/2 {
-			t.Errorf("it was repeated for %v, of %v", took, repeatMax)
+			t.Errorf("the call was retried for %v, with a limit of %v", took, repeatMax)
 		}
 	})
 }
@@ -733,6 +733,6 @@ func TestSpeaksProtobuf(t *testing.T) {
 	}
 	defer c.Close()
 	if _, err := c.Submit(t.Context(), Job{Operation: "op"}); err != nil || !slices.Equal(types, []string{"application/proto"}) {
-		t.Errorf("it sends %v: %v", types, err)
+		t.Errorf("the client sent the content types %v: %v", types, err)
 	}
 }

@@ -44,7 +44,7 @@ func TestClosingStreamReturnsUnacceptedCalls(t *testing.T) {
 		&fairleadv1.CallResponse{Id: 1},
 	)))
 	if s.begin(&fairleadv1.CallRequest{}, nil) {
-		t.Error("it takes another call")
+		t.Error("the stream accepted another call")
 	}
 	s.fail(true)
 	answered := <-answers[0]

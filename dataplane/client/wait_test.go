@@ -166,12 +166,12 @@ func TestWatch(t *testing.T) {
 					}
 					for ; seen < int(job.GetFailedAttempts()); seen++ {
 						if late := time.Since(s.fails[seen]); late > time.Millisecond && !old || late > pollMax {
-							t.Errorf("failure %d was told %v late", seen+1, late)
+							t.Errorf("failure %d was reported %v late", seen+1, late)
 						}
 					}
 				}
 				if seen != len(s.fails) || time.Since(s.ends) != 0 {
-					t.Errorf("%d failures were told, %v after the end", seen, time.Since(s.ends))
+					t.Errorf("%d failures were reported, %v after the end", seen, time.Since(s.ends))
 				}
 				for _, err := range c.Watch(t.Context(), "job-1") {
 					if err != nil {

@@ -21,7 +21,7 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 			Job: &fairleadv1.JobSpec{Operation: "op"},
 		})
 		if err == nil {
-			t.Fatal("a request went over an expired certificate")
+			t.Fatal("a request succeeded with an expired certificate")
 		}
 		return err.Error()
 	}

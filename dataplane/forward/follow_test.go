@@ -296,7 +296,7 @@ func (l *load) check() {
 	}
 	for id := range l.accepted {
 		if there[id] != 1 {
-			l.t.Errorf("%s is there %d times", id, there[id])
+			l.t.Errorf("%s exists %d times, want once", id, there[id])
 		}
 	}
 	if len(there) != len(l.accepted) || len(there) < 100 || len(l.reported) < 50 {
@@ -586,7 +586,7 @@ func TestWaitingBounds(t *testing.T) {
 		}
 		if got := refused("t-a", 8); got[LimitWaitingPerTenant] < 3 ||
 			got[""] != 8-got[LimitWaitingPerTenant] || got[""] < 1 {
-			t.Errorf("of eight: %v", got)
+			t.Errorf("results of eight calls: %v", got)
 		}
 		var wg sync.WaitGroup
 		wg.Go(func() { refused("t-a", 100) })
@@ -600,7 +600,7 @@ func TestWaitingBounds(t *testing.T) {
 		}
 		u.mu.Unlock()
 		if got := refused("t-b", 2); got[""] != 2 {
-			t.Errorf("of another tenant's two: %v", got)
+			t.Errorf("results of another tenant's two calls: %v", got)
 		}
 		wg.Wait()
 	})
@@ -783,7 +783,7 @@ func TestExtensionsFollow(t *testing.T) {
 				resp, err := work.Report(t.Context(), req)
 				if err != nil || len(resp.GetCancels()) != want ||
 					want == 1 && resp.GetCancels()[0].GetJobId() != ln.jobs[0].id {
-					t.Errorf("%s, %s: one taken back: %v, %v", name, whose, resp, err)
+					t.Errorf("%s, %s: after one revocation: %v, %v", name, whose, resp, err)
 				}
 			})
 		}

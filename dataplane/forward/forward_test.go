@@ -445,7 +445,7 @@ func TestBounds(t *testing.T) {
 		big := tc.request(t.Context(), "t-x", submit)
 		big.Body = io.NopCloser(bytes.NewReader(make([]byte, gateway.RequestBytesMax-100)))
 		if got := tc.do(big); got.reason != "CELL_OVERLOADED" || got.limit != LimitBytesPerCell {
-			t.Errorf("too large beside the others: %+v", got)
+			t.Errorf("a request over the cell's byte limit: %+v", got)
 		}
 		cancel()
 		wg.Wait()

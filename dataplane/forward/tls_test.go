@@ -464,7 +464,7 @@ func TestLostOverTLS(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if other != 0 {
-		t.Errorf("it was sent again: %d", other)
+		t.Errorf("the request was resent %d times", other)
 	}
 }
 

@@ -333,7 +333,7 @@ func TestPartialTableIsDiscarded(t *testing.T) {
 		f.set("one", func(s *fakeStream) { s.down = true })
 		time.Sleep(10 * time.Second)
 		if knows(w, "s1") || w.Table().Known() || w.Table().Beginning() {
-			t.Error("half a beginning was taken for all")
+			t.Error("a partial initial table was treated as complete")
 		}
 		f.set("one", func(s *fakeStream) { s.down, s.first = false, fullTable(10) })
 		time.Sleep(10 * time.Second)

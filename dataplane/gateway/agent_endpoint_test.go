@@ -127,7 +127,7 @@ func TestAgentEndpointMatrix(t *testing.T) {
 // A malformed caller header is rejected for every role.
 func TestAgentEndpointBadCaller(t *testing.T) {
 	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer},
-		http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("let through") }))
+		http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the request reached the handler") }))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -279,7 +279,7 @@ func checkMatrix(t *testing.T) {
 				continue
 			}
 			if reached != nil {
-				t.Errorf("%s by %s: let through", procedure, name)
+				t.Errorf("%s by %s reached the handler", procedure, name)
 			}
 			if got := codeIn(t, w.Body.Bytes()); got != want.String() {
 				t.Errorf("%s by %s: %s, want %v", procedure, name, got, want)
@@ -328,7 +328,7 @@ func codeIn(t *testing.T, body []byte) string {
 // A path without a row in the procedure table is rejected for every API key.
 func TestDenyByDefault(t *testing.T) {
 	g := open(t, fakeDirectory{"s": platformKey(cell.Permissions()...)}, nil)
-	next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("let through") })
+	next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the request reached the handler") })
 	for _, path := range []string{
 		"/", "/fairlead.v1.JobService/Sumbit", "/fairlead.v1.JobService/Submit/",
 		"//fairlead.v1.JobService/Submit",
@@ -357,7 +357,7 @@ func TestRejectionsHaveARemedy(t *testing.T) {
 		"platform": platformKey(cell.PermissionSubmit),
 	}, nil)
 	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		t.Error("let through")
+		t.Error("the request reached the handler")
 		return &fairleadv1.SubmitResponse{}, nil
 	})
 	cases := map[string]struct {

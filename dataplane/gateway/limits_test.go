@@ -280,7 +280,7 @@ func TestRates(t *testing.T) {
 		t.Errorf("%d full requests", got)
 	}
 	if got := taken("small", wire.Procedure{}, 0); got != 20 {
-		t.Errorf("%d requests of a tenant with terms of its own", got)
+		t.Errorf("a tenant with its own terms was allowed %d requests, want 20", got)
 	}
 	if got := taken("", wire.Procedure{Units: 50}, 4<<20); got != -1 {
 		t.Errorf("%d requests of the platform", got)
@@ -294,6 +294,6 @@ func TestRates(t *testing.T) {
 		t.Errorf("%d requests passed after a highly compressed one", got)
 	}
 	if _, err := NewRates(0, 1, nil); err == nil {
-		t.Error("a rate of 0 is taken")
+		t.Error("NewRates accepted a rate of 0")
 	}
 }

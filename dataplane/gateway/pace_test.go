@@ -94,7 +94,7 @@ func TestCheapRequestsArePacedToo(t *testing.T) {
 			p.send(t.Context(), "flood", explain, 0)
 		}
 		if calls < 1000 || calls > 2000 {
-			t.Errorf("%d calls in a second beside another tenant", calls)
+			t.Errorf("%d calls a second with another tenant active, want 1,000 to 2,000", calls)
 		}
 		time.Sleep(pacePauseMax) // until the last pause is over
 	})
@@ -151,7 +151,7 @@ func TestFloodsLeaveTimeToOthers(t *testing.T) {
 				light := length * time.Duration(4<<20/(c.decoded+paceUnit)) / 200 // of 5 ms each
 				if want := max(light, time.Duration(c.parallel)*length/4); beside > want*11/10 ||
 					beside < want/2 {
-					t.Errorf("beside another it was served for %v, want about %v", beside, want)
+					t.Errorf("with a competitor, the tenant was served for %v, want about %v", beside, want)
 				}
 				wg.Wait()
 			})

@@ -187,7 +187,7 @@ func TestAWaitingTenantHoldsUpNoOtherOnItsStream(t *testing.T) {
 			r.accept(c, "acme", "beside")
 		}
 		if took := time.Since(began); took > 0 || (r.plain.Load() > 2) != (waiting >= credit) {
-			t.Errorf("it took %v, with %d plain calls", took, r.plain.Load())
+			t.Errorf("the call took %v, with %d plain calls", took, r.plain.Load())
 		}
 		release()
 		callers.Wait()
@@ -342,7 +342,7 @@ func TestCallsOutliveTheirStream(t *testing.T) {
 				failed.Store(true)
 				r.accept(c, "acme", "lost")
 				if took := time.Since(began); took > tt.within || r.times("lost") != tt.times {
-					t.Errorf("it took %v, and reached the cell %d times", took, r.times("lost"))
+					t.Errorf("the call took %v, and reached the cell %d times", took, r.times("lost"))
 				}
 				failed.Store(false)
 				for range 7 {

@@ -199,7 +199,7 @@ func TestCallsInFlight(t *testing.T) {
 			}
 			callers.Wait()
 			if got := d.asked.Swap(0); got != want {
-				t.Errorf("%d calls were let in, want %d", got, want)
+				t.Errorf("%d calls were admitted, want %d", got, want)
 			}
 		}
 		if observed.Load() != 59 {

@@ -280,7 +280,7 @@ func rotate(t *testing.T, rounds [][][]byte, fresh []byte) {
 	within(t, time.Minute, "with the new key it is in", func() bool { return alive(gs[0], 1, 2, 3, 4, 5) })
 	for name, keys := range map[string][][]byte{"none": nil, "short": {fresh, []byte("short")}} {
 		if err := gs[0].Rotate(keys); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: Rotate accepted the keys", name)
 		}
 	}
 	if !slices.EqualFunc(gs[0].ring.GetKeys(), [][]byte{fresh}, bytes.Equal) {
@@ -302,7 +302,7 @@ func TestRestartDuringRotation(t *testing.T) {
 		within(t, time.Minute, "it is in", func() bool { return alive(gs[0], 1, 2, 3, 4) && alive(late, 1, 2, 3, 4) })
 		time.Sleep(5 * time.Minute)
 		if !alive(gs[0], 1, 2, 3, 4) {
-			t.Errorf("it has gone again: %v", gs[0].Members())
+			t.Errorf("a member disappeared again: %v", gs[0].Members())
 		}
 		stop(t, append(gs, late)...)
 	})
@@ -353,11 +353,11 @@ func TestOtherCluster(t *testing.T) {
 		d := delegate{gs[0]}
 		node := &memberlist.Node{Name: "x", Meta: b}
 		if d.NotifyAlive(node) == nil || d.NotifyMerge([]*memberlist.Node{node}) == nil {
-			t.Error("an agent of another cluster is taken in")
+			t.Error("an agent of another cluster was admitted")
 		}
 		node.Meta = nil
 		if d.NotifyAlive(node) == nil {
-			t.Error("an agent that says nothing is taken in")
+			t.Error("an agent without metadata was admitted")
 		}
 		stop(t, append(gs, stranger)...)
 	})
@@ -372,7 +372,7 @@ func TestMeta(t *testing.T) {
 	}
 	same := func(a, b meta) bool { return reflect.DeepEqual(a, b) }
 	if got, err := decodeMeta(released); err != nil || !same(got, m) {
-		t.Errorf("of an earlier version: %v, %v", got, err)
+		t.Errorf("decoding an earlier version: %v, %v", got, err)
 	}
 	m.keys, m.expires = fingerprintsOf([][]byte{secret(1), secret(2)}), time.Unix(500_000*secondsPerHour, 0)
 	b, err := m.encode()
@@ -383,11 +383,11 @@ func TestMeta(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if got, err := decodeMeta(append(b, 1, 2, 3)); err != nil || !same(got, m) {
-		t.Errorf("of a later version: %v, %v", got, err)
+		t.Errorf("decoding a later version: %v, %v", got, err)
 	}
 	for i := range b {
 		if got, err := decodeMeta(b[:i]); !errors.Is(err, errMeta) && i != len(released) {
-			t.Errorf("of %d bytes: %v, %v", i, got, err)
+			t.Errorf("decoding the first %d bytes: %v, %v", i, got, err)
 		}
 	}
 	if roleName(200) != "" {
@@ -489,12 +489,12 @@ func TestSockets(t *testing.T) {
 	for _, advertise := range []string{":7946", "127.0.0.1", "127.0.0.1:x"} {
 		cfg.AdvertiseAddress = advertise
 		if g, err := Open(cfg); err == nil {
-			t.Errorf("%q: taken", advertise)
+			t.Errorf("Open accepted %q", advertise)
 			stop(t, g)
 		}
 	}
 	cfg.AdvertiseAddress, cfg.ListenAddress = "", "127.0.0.1:many"
 	if _, err := Open(cfg); err == nil {
-		t.Error("a port that is no number: taken")
+		t.Error("Open accepted a non-numeric port")
 	}
 }

@@ -151,7 +151,7 @@ func TestBeginning(t *testing.T) {
 		t.Error("half a beginning has an effect")
 	}
 	if _, ok := half.Lookup(hashOf(1), 0); !ok {
-		t.Error("half a beginning has taken a key")
+		t.Error("a partial initial table removed an API key")
 	}
 	all := half.Apply(route.Update{Index: 20, Complete: true, Keys: []route.Key{key(9)}})
 	for n, want := range map[int]bool{1: false, 7: true, 8: true, 9: true} {
@@ -164,7 +164,7 @@ func TestBeginning(t *testing.T) {
 	}
 	back := half.Abandon()
 	if back.Beginning() || back.Apply(route.Update{Index: 21, KeysRemoved: []string{"key_1"}}).Keys() != 2 {
-		t.Error("what was abandoned goes on")
+		t.Error("an abandoned update is still in effect")
 	}
 	// Changes without a base table are ignored, because the other entries are unknown.
 	if got := route.NewTable().Apply(route.Update{Index: 5, Keys: []route.Key{key(1)}}); got.Keys() != 0 || got.Known() || got.Index() != 0 {
@@ -252,7 +252,7 @@ func damage(t *testing.T, data []byte) {
 			}
 		}
 		if _, err := route.Decode(data[:i]); !errors.Is(err, route.ErrDamaged) {
-			t.Fatalf("of %d bytes: %v", i, err)
+			t.Fatalf("decoding the first %d bytes: got %v, want ErrDamaged", i, err)
 		}
 	}
 	if _, err := route.Decode(append(slices.Clone(data), 0)); !errors.Is(err, route.ErrDamaged) {
@@ -457,7 +457,7 @@ func TestTermsAreKept(t *testing.T) {
 		}
 		damage(t, data)
 		if got := s.Table.Apply(route.Update{Index: 12, Lanes: []route.Lane{lane(2, "a", 4)}}).Terms("t2"); got != (tenancy.Terms{}) {
-			t.Errorf("%s: taken away, and there is %v", name, got)
+			t.Errorf("%s: the removed terms are still %v", name, got)
 		}
 	}
 }

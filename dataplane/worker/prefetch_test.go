@@ -63,7 +63,7 @@ func TestPrefetchFollowsThePaceOfJobs(t *testing.T) {
 				time.Sleep(85 * time.Millisecond)
 				st := r.worker.Stats()
 				if st.Prefetch != tt.want || c.capacity() != 8+tt.want || st.Released > 0 {
-					t.Errorf("want prefetch %d; announced room for %d, %+v", tt.want, c.capacity(), st)
+					t.Errorf("want prefetch %d; announced capacity %d, %+v", tt.want, c.capacity(), st)
 				}
 				mustStop(t, r)
 			})
@@ -112,7 +112,7 @@ func TestUnstartedJobsGoBackWhenLongOnesFollow(t *testing.T) {
 				time.Sleep(30*time.Millisecond + 2*roundTrip)
 				got, want := c.tally(), slots+tt.keeps
 				if got.leased != want || c.capacity() != want || len(got.violations)+got.freed > 0 {
-					t.Errorf("want %d held; announced room for %d, %+v", want, c.capacity(), got)
+					t.Errorf("want %d held; announced capacity %d, %+v", want, c.capacity(), got)
 				}
 				mustStop(t, r)
 			})
@@ -154,7 +154,7 @@ func TestMixedJobsAreNotReturnedOverAndOver(t *testing.T) {
 		r := startTimed(t, c, Config{Slots: 1})
 		time.Sleep(time.Second)
 		if got := c.tally().released; got == 0 || got > 32 {
-			t.Errorf("%d jobs went back in a second, want one window of at most 32", got)
+			t.Errorf("%d jobs were released in a second, want one window of at most 32", got)
 		}
 		mustStop(t, r)
 	})

@@ -583,7 +583,7 @@ func TestPermanentRejectionEndsTheWorker(t *testing.T) {
 					}
 				default:
 					if tt.ends {
-						t.Error("Run goes on")
+						t.Error("Run did not return")
 					}
 				}
 				err := r.stop()
@@ -695,7 +695,7 @@ func TestReportsAreBoundedInBytes(t *testing.T) {
 		reports++
 	}
 	if reports != 7 || l.room() != 100 {
-		t.Errorf("%d reports, room %d", reports, l.room())
+		t.Errorf("%d reports and capacity %d, want 7 and 100", reports, l.room())
 	}
 }
 

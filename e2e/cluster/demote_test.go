@@ -35,18 +35,18 @@ func TestDemotion(t *testing.T) {
 	})
 	m.tested(pool, little)
 	if plan, code := m.plan(pool); code != exitBlocked || !strings.Contains(plan, "capacity") || !strings.Contains(plan, "FAIL") {
-		t.Errorf("to a pool that is too small: exit code %d\n%s", code, plan)
+		t.Errorf("plan for a pool that is too small: exit code %d\n%s", code, plan)
 	}
 	if now := m.now(); now.GetId() != before.GetId() || now.GetGeneration() != before.GetGeneration() || homeOf(t, placements, "whale") != dedicated {
-		t.Errorf("a plan that is blocked has done something: %v, then %v", before, now)
+		t.Errorf("a blocked plan changed the migration from %v to %v", before, now)
 	}
 	m.tested(pool, enough)
 	if plan, code := m.plan(pool); code != 0 || strings.Contains(plan, "FAIL") || !strings.Contains(plan, "would be filled to") {
-		t.Errorf("to a pool that it fits in: exit code %d\n%s", code, plan)
+		t.Errorf("plan for a pool that is large enough: exit code %d\n%s", code, plan)
 	}
 	m.migrateAndComplete(pool)
 	if home := homeOf(t, placements, "whale"); home != pool {
-		t.Errorf("whale is at home in %s", home)
+		t.Errorf("whale is in %s, want the pool", home)
 	}
 	if failed := whale.errs.Load(); failed != 0 {
 		t.Errorf("%d of %d calls failed", failed, whale.calls.Load())

@@ -34,7 +34,7 @@ func TestDiskOfALeader(t *testing.T) {
 			if _, ended := tracer.Wait(0); ended == nil {
 				t.Skipf("strace cannot attach here: %s", tracer.Output())
 			}
-			t.Fatalf("%s: the leader goes on: %v", inject, err)
+			t.Fatalf("%s: the leader is still running: %v", inject, err)
 		}
 		if code != exitStorage {
 			t.Errorf("%s: the leader ended with exit code %d, not %d", inject, code, exitStorage)

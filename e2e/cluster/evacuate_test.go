@@ -36,7 +36,7 @@ func TestEvacuation(t *testing.T) {
 	})
 	m.until(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER, fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 	if now := homeOf(t, placements, "acme"); now != other {
-		t.Errorf("acme is at home in %s, not in %s", now, other)
+		t.Errorf("acme is in %s, want %s", now, other)
 	}
 	if failed := l.errs.Load(); failed != 0 {
 		t.Errorf("%d of %d calls failed", failed, l.calls.Load())

@@ -102,7 +102,7 @@ func TestLimitsAreExactThroughThreeGateways(t *testing.T) {
 	update("rate", "--submit-rate 1 --submit-burst 20")
 	began := time.Now()
 	if n := floodGateways(t, c, "rate", "first"); n < 20 || n > 20+int64(time.Since(began).Seconds()) {
-		t.Errorf("a rate of 1 with a burst of 20 let %d jobs in, in %v", n, time.Since(began))
+		t.Errorf("a rate limit of 1 with a burst of 20 admitted %d jobs in %v", n, time.Since(began))
 	}
 
 	killed := c.MustLead("cell-a")

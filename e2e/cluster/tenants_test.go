@@ -74,7 +74,7 @@ func TestOneKeyForAllTenants(t *testing.T) {
 		t.Errorf("an operator cancels: %v, %v", ok, err)
 	}
 	if audit := c.CLI(nil, "audit", "list", "-o", "wide"); !strings.Contains(audit, "CancelJob=1") {
-		t.Errorf("the audit does not say what the operator did:\n%s", audit)
+		t.Errorf("the audit log lacks the operator's cancellation:\n%s", audit)
 	}
 
 	c.MustLead("").Process.Kill()

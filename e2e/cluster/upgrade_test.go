@@ -153,7 +153,7 @@ func TestUpgradeAndBack(t *testing.T) {
 	old := u.records("cell-a")
 	u.lead("cell-a-1")
 	if now := u.records("cell-a"); len(old) == 0 || !slices.EqualFunc(old, now, bytes.Equal) {
-		t.Errorf("the releases came to different states, of %d and %d records; the first that differ:\n%s",
+		t.Errorf("the releases' states differ (%d and %d records), first at:\n%s",
 			len(old), len(now), firstOf(old, now))
 	}
 

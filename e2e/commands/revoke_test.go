@@ -37,6 +37,6 @@ func TestRevokedWorkerGetsNoJob(t *testing.T) {
 		t.Errorf("the poll ended with %v", err)
 	}
 	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("the poll went on for %v", took)
+		t.Errorf("the poll stayed open for %v", took)
 	}
 }

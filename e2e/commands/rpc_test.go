@@ -428,7 +428,7 @@ func TestKeysByRPC(t *testing.T) {
 		stranger := list(dial(t, "flk_nobody", opts...))
 		denied(t, protocol, stranger, connect.CodeUnauthenticated, "UNAUTHENTICATED", "unknown")
 		if revoked.Error() != stranger.Error() {
-			t.Errorf("%s: %v and %v tell them apart", protocol, revoked, stranger)
+			t.Errorf("%s: a revoked key gets %v, but an unknown key %v", protocol, revoked, stranger)
 		}
 		denied(t, protocol, list(dial(t, "", opts...)), connect.CodeUnauthenticated, "UNAUTHENTICATED")
 	}

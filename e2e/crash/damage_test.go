@@ -38,7 +38,7 @@ func TestDamagedLogStopsTheServer(t *testing.T) {
 		}
 	}
 	if code, err := server.Process().Wait(0); err != nil || code <= 0 {
-		t.Errorf("it ended with code %d, %v", code, err)
+		t.Errorf("the server exited with code %d, %v", code, err)
 	}
 	after := fingerprints(t, server.Dir())
 	for name, sum := range before {

@@ -67,13 +67,13 @@ func (l *ledger) acknowledged(e *entry, id string) {
 	switch {
 	case e.id == "":
 		if other := l.byID[id]; other != nil {
-			l.t.Errorf("job %s stands for key %s and for key %s", id, nameOf(other.tenant, other.key), nameOf(e.tenant, e.key))
+			l.t.Errorf("job %s has two idempotency keys, %s and %s", id, nameOf(other.tenant, other.key), nameOf(e.tenant, e.key))
 		}
 		e.id = id
 		l.byID[id] = e
 		l.acked = append(l.acked, e)
 	case e.id != id:
-		l.t.Errorf("key %s stands for job %s and for job %s", nameOf(e.tenant, e.key), e.id, id)
+		l.t.Errorf("the idempotency key %s maps to both %s and %s", nameOf(e.tenant, e.key), e.id, id)
 	default:
 		l.repeats++
 	}
@@ -85,7 +85,7 @@ func (l *ledger) took(a applied) {
 	defer l.mu.Unlock()
 	before, again := l.applied[a.Job]
 	if again && before != a {
-		l.t.Errorf("two outcomes of job %s were taken: %+v and %+v", a.Job, before, a)
+		l.t.Errorf("two outcomes of job %s were accepted: %+v and %+v", a.Job, before, a)
 	}
 	l.applied[a.Job] = a
 	l.over[a.Job] = true

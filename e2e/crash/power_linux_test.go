@@ -120,7 +120,7 @@ func TestDiskForgets(t *testing.T) {
 	}
 	for _, name := range []string{"nameless", "source"} {
 		if _, err := os.Stat(filepath.Join(disk.at, name)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s is there: %v", name, err)
+			t.Errorf("%s still exists: %v", name, err)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func missingBatch(t *testing.T, w *outboxFixture) {
 	w.untilNone("state = 'pending' AND operation <> 'a'")
 	before := w.count("marked_at < (SELECT max(marked_at) FROM fairlead_outbox WHERE job_id <> '')")
 	if before > 40 {
-		t.Errorf("%d retries went before the new rows", before)
+		t.Errorf("%d retries were relayed before the new rows", before)
 	}
 	if failed := w.column("operation", "state = 'failed'"); fmt.Sprint(failed) != "[hopeless]" {
 		t.Errorf("the failed rows are %q", failed)

@@ -54,7 +54,7 @@ func commitsOutOfOrder(t *testing.T, w *outboxFixture) {
 	job, err := w.server.Client("acme").Get(t.Context(), w.column("job_id", "operation = 'slow'")[0])
 	must(t, err)
 	if job.GetPayload().GetJson() != payload || job.GetLabels()["a"] != "b" {
-		t.Errorf("the job is not what the row says: %v", job)
+		t.Errorf("the job differs from its row: %v", job)
 	}
 	if code := relay.Terminate(patience); code != 0 {
 		t.Errorf("exit code %d after SIGTERM", code)
@@ -108,7 +108,7 @@ func noisyTenants(t *testing.T, w *outboxFixture) {
 	relay.Terminate(patience)
 	before := w.count("marked_at < (SELECT max(sent_at) FROM fairlead_outbox WHERE tenant = 'acme')")
 	if before > 10_000 {
-		t.Errorf("%d rows of others went before those of a quiet tenant", before)
+		t.Errorf("%d rows of other tenants were relayed before the quiet tenant's", before)
 	}
 	if n := w.count("tenant = 'globex' AND state = 'pending' AND sent_at IS NULL"); n != 30 {
 		t.Errorf("%d of 30 refused rows wait and are not in doubt", n)

@@ -52,7 +52,7 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 		// After that it gets the refill, and the remainder starts at most one job.
 		refilled := cell.Cost(due(refill, w.now.Sub(empty)).Microseconds())
 		if spent < c.Max || spent > c.Max+refilled+2*honest(most) {
-			t.Fatalf("it spent %v, with %v in its bucket and %v refilled", spent, c.Max, refilled)
+			t.Fatalf("the tenant spent %v, with %v in its bucket and %v refilled", spent, c.Max, refilled)
 		}
 	})
 }
@@ -67,12 +67,12 @@ func TestCreditOfALoneTenantStays(t *testing.T) {
 	}}}
 	w.granted = func(r *run) {
 		if r.tier != tree.TierShared {
-			t.Fatalf("it was served by %v", r.tier)
+			t.Fatalf("the job was served in tier %v, want the shared tier", r.tier)
 		}
 	}
 	load.start(w)
 	w.runFor(time.Second)
 	if got := w.served(epoch, w.now, of("a")); got < 3990*time.Millisecond {
-		t.Fatalf("it had %v of 4 s", got)
+		t.Fatalf("the tenant was served for %v, want 4s", got)
 	}
 }

@@ -40,7 +40,7 @@ func TestReappliedPoliciesChangeNothing(t *testing.T) {
 			for i < min(len(once), len(again)) && once[i] == again[i] {
 				i++
 			}
-			t.Fatalf("of %d and %d grants, number %d differs", len(once), len(again), i)
+			t.Fatalf("the runs have %d and %d grants, and differ at number %d", len(once), len(again), i)
 		}
 	})
 }

@@ -125,7 +125,7 @@ func TestNewcomerStarvesNoTenant(t *testing.T) {
 		bound := 30 * length
 		w.granted = func(r *run) {
 			if wait := w.now.Sub(r.ready); r.job.Lane.Tenant != "c" && wait > bound {
-				t.Fatalf("%s waited %v beside a newcomer, more than %v", r.job.Lane.Tenant, wait, bound)
+				t.Fatalf("%s waited %v after a new tenant arrived, want at most %v", r.job.Lane.Tenant, wait, bound)
 			}
 		}
 		w.runFor(time.Second)

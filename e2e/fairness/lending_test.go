@@ -117,7 +117,7 @@ func (x *lendingWorld) rest() {
 		n, at := x.uses(i), cell.Instant(0)
 		from, ok := x.lendsFrom(1 - i)
 		if n < x.most(i, ok && from <= x.now) {
-			x.t.Fatalf("at %v: a slot idles beside work of %v, which has %d of %d", x.now.Sub(epoch), c, n, x.most(i, ok && from <= x.now))
+			x.t.Fatalf("at %v: a slot is idle although %v has jobs and only %d of %d slots", x.now.Sub(epoch), c, n, x.most(i, ok && from <= x.now))
 		}
 		if ok && from > x.now && n < x.most(i, true) {
 			at = from

@@ -96,7 +96,7 @@ func (b *backAndForth) checkInvariants() {
 			b.below[i] = w.now
 		}
 		if late := w.now.Sub(b.below[i]); late > b.bound(i) {
-			b.t.Fatalf("at %v: %v has %d of its own %d for %v, beside %d jobs; at most %v", w.now.Sub(epoch), c, u.Used, u.Nominal, late,
+			b.t.Fatalf("at %v: %v has had %d of its %d slots for %v with %d jobs waiting, limit %v", w.now.Sub(epoch), c, u.Used, u.Nominal, late,
 				b.waiting(i), b.bound(i))
 		}
 	}
@@ -118,11 +118,11 @@ func (b *backAndForth) revoking(named []*run, stopping int64) {
 	}
 	switch {
 	case victim.Used-n < victim.Nominal:
-		b.t.Fatalf("%d of %d are taken back, of which %d are its own", n, victim.Used, victim.Nominal)
+		b.t.Fatalf("%d of %d slots were preempted, although the class owns %d", n, victim.Used, victim.Nominal)
 	case n > owner.Nominal-owner.Used:
-		b.t.Fatalf("%d are taken back for a class that has %d of its own %d", n, owner.Used, owner.Nominal)
+		b.t.Fatalf("%d slots were preempted for a class that uses %d of its %d", n, owner.Used, owner.Nominal)
 	case n > b.waiting(1-i):
-		b.t.Fatalf("%d are taken back for %d jobs", n, b.waiting(1-i))
+		b.t.Fatalf("%d slots were preempted for %d waiting jobs", n, b.waiting(1-i))
 	}
 }
 
@@ -162,7 +162,7 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 				}
 				for _, o := range w.runs { // order-free: any will do
 					if o.job.Lane.Class == cell.ClassBatch && o.tier != tree.TierReserved && o.job.Preemptible && !gone[o] && !o.stopping {
-						t.Fatalf("%s loses what it runs of its reservation, and %s keeps what it borrows", r.job.Lane.Tenant, o.job.Lane.Tenant)
+						t.Fatalf("%s lost a reserved slot while %s kept a borrowed one", r.job.Lane.Tenant, o.job.Lane.Tenant)
 					}
 				}
 			}
@@ -176,7 +176,7 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 		w.runFor(900 * time.Millisecond)
 		got, want := w.served(from, w.now, of("victim")), due(cell.Rate(own)*slot, w.now.Sub(from))
 		if got < want-3*length {
-			t.Fatalf("beside an owner that took its slots back it had %v, of %v that it reserves", got, want)
+			t.Fatalf("after the owner reclaimed its slots, the tenant got %v of its reserved %v", got, want)
 		}
 	})
 }

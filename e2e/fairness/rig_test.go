@@ -153,7 +153,7 @@ func (r *rig) pump() {
 			r.settle(data)
 		})
 	}
-	r.tb.Fatalf("at %v: the leader never comes to rest", r.since(r.now))
+	r.tb.Fatalf("at %v: the leader never becomes idle", r.since(r.now))
 }
 
 // settle commits an entry, or loses it.

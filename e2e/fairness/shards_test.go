@@ -76,7 +76,7 @@ func spread(t *rapid.T, keys, operations, sets int) {
 	got := w.served(from, w.now, of("b"))
 	share := 100 * float64(got) / float64(w.served(from, w.now, of("a", "b")))
 	if share < 49 || share > 51 {
-		t.Fatalf("b has %.2f %% beside one that spreads its work", share)
+		t.Fatalf("b got %.2f %% against a tenant that spreads its work, want 50", share)
 	}
 	for _, r := range w.past {
 		if r.job.Lane.Tenant == "b" {

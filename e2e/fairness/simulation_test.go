@@ -279,7 +279,7 @@ func (w *simulation) turn() {
 	if w.woken != 0 && w.woken <= w.now {
 		w.loops++
 		if w.loops > 1000 || w.woken != before && w.loops > 2000 {
-			w.tb.Fatalf("at %v the scheduler wants to be woken at %v, and never comes to rest", w.now.Sub(epoch), w.woken.Sub(epoch))
+			w.tb.Fatalf("at %v the scheduler asks to wake at %v, and never becomes idle", w.now.Sub(epoch), w.woken.Sub(epoch))
 		}
 		w.woken = w.now + 1
 		return
@@ -381,7 +381,7 @@ func (w *simulation) finish(r *run) {
 		w.s.Observe(r.job.Lane.Tenant, r.job.Operation, r.charged)
 	}
 	if !w.s.Drop(r.job.ID) || w.s.Drop(r.job.ID) {
-		w.tb.Fatalf("what %v held was not dropped once", r.job.ID)
+		w.tb.Fatalf("Drop(%v) must succeed exactly once", r.job.ID)
 	}
 	delete(w.runs, r.job.ID)
 	w.past = append(w.past, r)
@@ -401,7 +401,7 @@ func (w *simulation) revoke(ids []cell.JobID) {
 	for _, id := range ids {
 		r := w.runs[id]
 		if r == nil || !r.job.Preemptible || r.stopping {
-			w.tb.Fatalf("%v was to be taken back, which may not be, or is already", id)
+			w.tb.Fatalf("%v was preempted, but is not preemptible or is already stopping", id)
 		}
 		r.stopping = true
 		named = append(named, r)

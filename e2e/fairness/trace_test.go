@@ -163,7 +163,7 @@ func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
 		r.run(time.Second)
 	}
 	if len(r.order) != len(s.Jobs) {
-		t.Fatalf("%d of %d jobs came", len(r.order), len(s.Jobs))
+		t.Fatalf("%d of %d jobs arrived", len(r.order), len(s.Jobs))
 	}
 	return r
 }

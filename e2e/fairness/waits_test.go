@@ -76,7 +76,7 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 		q.ask(w, load.class, think)
 		w.runFor(4 * time.Second)
 		if q.served == 0 || q.waited > bound {
-			t.Fatalf("it waited up to %v of at most %v, for %d jobs", q.waited, bound, q.served)
+			t.Fatalf("the longest wait is %v, want at most %v; %d jobs were served", q.waited, bound, q.served)
 		}
 	})
 }

@@ -74,6 +74,6 @@ func TestServerThatEnds(t *testing.T) {
 	s := NewServer(t, Config{Tenants: []string{"acme"}, Policy: "no-such-policy"})
 	s.Launch()
 	if _, err := s.Ready(); !errors.Is(err, ErrEnded) || !strings.Contains(err.Error(), "no-such-policy") {
-		t.Fatalf("it says %v", err)
+		t.Fatalf("got %v, want ErrEnded and the invalid policy's name", err)
 	}
 }

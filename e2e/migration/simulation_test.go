@@ -240,7 +240,7 @@ func (w *simulation) submit() {
 	case err != nil:
 	case r.Err == nil:
 		if old, ok := w.acked[k]; ok && old != r.JobID {
-			w.t.Fatalf("key %v stands for job %v and for job %v", k, old, r.JobID)
+			w.t.Fatalf("the idempotency key %v maps to both %v and %v", k, old, r.JobID)
 		}
 		w.acked[k] = r.JobID
 	default:

@@ -77,7 +77,7 @@ func TestBulkSurvivesKills(t *testing.T) {
 	progress("it goes on without its command")
 	s.Kill()
 	if b.GetEndTime() != nil {
-		t.Fatalf("it was done before the kill: %v", b)
+		t.Fatalf("the bulk operation finished before the kill: %v", b)
 	}
 	s.SetEnv()
 	s.Start()

@@ -227,7 +227,7 @@ func (s *site) end() (peak int64) {
 		s.tb.Errorf("%d submissions of quiet tenants were refused: %v", len(refused), refused[0])
 	}
 	if len(s.quiet.submits) == 0 {
-		s.tb.Fatal("no submission was taken")
+		s.tb.Fatal("no submission was accepted")
 	}
 	if peak > s.memory {
 		s.tb.Errorf("the server used %d bytes, of %d", peak, s.memory)

@@ -45,7 +45,7 @@ func TestPeriodsFollowTheWallClock(t *testing.T) {
 func TestUnknownZonesAreRefused(t *testing.T) {
 	for _, name := range []tenancy.Quotas{"Mars/Base", "Local", "Europe", "+01:00"} {
 		if timezone.Check("quotas", "jobs=1,per=day,zone="+name) == nil {
-			t.Errorf("%s is taken for a zone", name)
+			t.Errorf("%s was accepted as a time zone", name)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestPathsAreNoZones(t *testing.T) {
 		"right/Europe/Berlin", "europe/berlin", "posixrules", "localtime", "./localtime",
 	} {
 		if timezone.Find(name) != nil {
-			t.Errorf("%s is taken for a zone", name)
+			t.Errorf("%s was accepted as a time zone", name)
 		}
 	}
 }

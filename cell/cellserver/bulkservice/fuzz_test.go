@@ -43,7 +43,7 @@ func FuzzBulkRecord(f *testing.F) {
 			return
 		}
 		if _, filter, err := bulkPlan(b.GetBulk().GetSpec()); err == nil && len(filter.states) == 0 || !b.position().class.Valid() {
-			t.Errorf("%v is taken", b.BulkRecord)
+			t.Errorf("the invalid record %v was accepted", b.BulkRecord)
 		}
 	})
 }

@@ -157,6 +157,6 @@ func TestWaitsElsewhereAreNotMeasured(t *testing.T) {
 		h[id].grant(now, firstAttempt(now.Add(-time.Second)))
 	}
 	if c := h[id].present(); c.started != 2 || c.known != 0 {
-		t.Errorf("of jobs that waited elsewhere: %+v", *c)
+		t.Errorf("jobs that waited in another cell: got %+v, want 2 started and 0 known", *c)
 	}
 }

@@ -13,7 +13,7 @@ func TestPlansArePacedOnlyBesideCallersAndWhileOnTime(t *testing.T) {
 	}
 	p.observe(now, pacedLatenessMax)
 	if !p.paced(now, 0) {
-		t.Error("plans are not paced beside submissions")
+		t.Error("plan schedules are not paced during submissions")
 	}
 	p.observe(now, pacedLatenessMax+1)
 	p.observe(now, 0)

@@ -26,7 +26,7 @@ func TestStoredScheduleWithAPathAsZoneStillFires(t *testing.T) {
 		t.Fatal(x.fault)
 	}
 	if next := x.NextTimes(2); len(next) != 2 || next[1] != now.Add(25*time.Hour) {
-		t.Errorf("it fires at %v", next)
+		t.Errorf("wrong next fire times: %v", next)
 	}
 }
 

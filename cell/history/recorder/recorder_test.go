@@ -222,7 +222,7 @@ func TestHungDiskStopsNothing(t *testing.T) {
 		began := time.Now()
 		_, s := w.capture(replay.Window{})
 		if len(s.Gaps) != 1 || s.Jobs+int(s.Gaps[0].To.Sub(s.Gaps[0].From)/second) != int(w.jobs) {
-			t.Errorf("of %d jobs, one a second: %+v", w.jobs, s)
+			t.Errorf("jobs and gaps do not add up to %d: %+v", w.jobs, s)
 		}
 		if took := time.Since(began); took < second {
 			t.Errorf("16 MiB were read in %v", took)

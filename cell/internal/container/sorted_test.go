@@ -56,7 +56,7 @@ func TestSorted(t *testing.T) {
 		take(rng.IntN(len(model)))
 	}
 	if o.First() != nil || len(o.list.runs) > 0 {
-		t.Error("it is not empty")
+		t.Error("the container is not empty")
 	}
 }
 

@@ -262,10 +262,10 @@ func TestAloneIsNoDebt(t *testing.T) {
 			f.runUntil(14 * second)
 			a.gap = max(a.gap, f.now-a.started)
 			if a.gap > 100_000 {
-				t.Errorf("%d jobs: not served for %d us after another came", jobs, a.gap)
+				t.Errorf("%d jobs: not served for %d us after another flow arrived", jobs, a.gap)
 			}
 			if got := float64(a.used) / (4 * second); got < 1.95 {
-				t.Errorf("%d jobs: %.2f of 4 servers beside another", jobs, got)
+				t.Errorf("%d jobs: used %.2f of 4 servers with one competitor, want 2", jobs, got)
 			}
 		})
 	}

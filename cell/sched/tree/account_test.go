@@ -108,7 +108,7 @@ func TestDebtOutlivesTheTree(t *testing.T) {
 			w.tree.Activate(w.lane(a), 0)
 			w.tree.Activate(w.lane(b), 0)
 			if id, _ := w.one(1); id != "a" {
-				t.Fatal("a came first")
+				t.Fatal("a was not served first")
 			}
 			w.tree.Settle(w.lane(a), 0, tree.TierShared, cell.Cost(units(99)))
 			w.tree.Deactivate(w.lane(a), 0)

@@ -51,7 +51,7 @@ func TestLimitIsMetExactly(t *testing.T) {
 			// Exactly as many jobs as the limit allows.
 			allowed := c.limit * w.now.Sub(start).Seconds()
 			if off := (served - allowed) / c.cost; math.Abs(off) > 0.01 && c.cost/c.limit > 1e-7 || math.Abs(served/allowed-1) > 0.001 {
-				t.Errorf("served %v in %v, %.4f jobs beside the %v that are allowed", served, w.now.Sub(start), off, allowed)
+				t.Errorf("served %v in %v, which is %.4f jobs off the allowed %v", served, w.now.Sub(start), off, allowed)
 			}
 		})
 	}

@@ -330,6 +330,6 @@ func (w *pair) compare(t *rapid.T) {
 		}
 	}
 	if at, due := w.tree.Wake(), w.model.wake(); due != 0 && (at == 0 || at > due) || at != 0 && at <= w.now {
-		t.Fatalf("at %d the tree wakes at %d, though something changes at %d", w.now, at, due)
+		t.Fatalf("at %d the tree wakes at %d, but the model at %d", w.now, at, due)
 	}
 }

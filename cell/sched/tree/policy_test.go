@@ -102,7 +102,7 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 			}
 			m, _ := w.tree.Organization("m")
 			if w.tree.Tenant("a").Policy() != before || w.tree.Tenant("x") != nil || m != organization("m", 1, 200, 0) {
-				t.Error("something was changed")
+				t.Error("the tree changed")
 			}
 			if err := w.tree.Check(); err != nil {
 				t.Error(err)

@@ -288,11 +288,11 @@ func TestBlockedOrganizationIsNotOwedTheTime(t *testing.T) {
 	w.wants(blocked, 0.005, map[string]float64{"a": 0, "b": 300, "c": 700})
 	w.tree.Settle(w.lane(a), 0, tree.TierShared, cell.Cost(units(-60*400)))
 	if s := w.tree.Standing(w.lane(a)); s.OrganizationLimitedUntil != 0 || s.Own.Ahead < -time.Second {
-		t.Fatalf("let go: %+v", s)
+		t.Fatalf("after the limit is lifted: %+v", s)
 	}
 	after := w.rates(time.Second)
 	if after["b"] < 297 {
-		t.Errorf("b gets %.1f of its 300 a second when the organization is let go", after["b"])
+		t.Errorf("b gets %.1f a second after the organization's limit is lifted, want 300", after["b"])
 	}
 	if after["a"] > 100+101 {
 		t.Errorf("a gets %.1f in the first second: its reservation and a burst are 200", after["a"])

@@ -45,7 +45,7 @@ func TestPercentile(t *testing.T) {
 		}
 	})
 	if got := percentile(nil, 50); got != 0 {
-		t.Errorf("of nothing it is %v", got)
+		t.Errorf("the percentile of no values is %v, want 0", got)
 	}
 	if got := rank(95, 76); got != 73 { // as published for the 76 jobs of the quiet tenants
 		t.Errorf("the p95 of 76 is the %d., want the 73.", got)
@@ -65,7 +65,7 @@ func TestScaled(t *testing.T) {
 	})
 	for _, out := range []px{scaled(-1, 10, 100), scaled(1, 0, 100), scaled(0, 10, 100)} {
 		if out != 0 {
-			t.Errorf("it is %d, want 0", out)
+			t.Errorf("got %d, want 0", out)
 		}
 	}
 	if got := scaled(11, 10, 100); got != 100 {
@@ -114,11 +114,11 @@ func TestTicks(t *testing.T) {
 	})
 	marks, unit := ticks(0, 26*time.Second, ticksMax)
 	if len(marks) != 6 || marks[1].label != "5" || unit != "seconds" {
-		t.Errorf("of 26 s they are %v in %s", marks, unit)
+		t.Errorf("the ticks for 26 s are %v in %s", marks, unit)
 	}
 	marks, unit = ticks(0, 90*24*time.Hour, ticksMax)
 	if len(marks) != 10 || marks[1].label != "10" || unit != "days" {
-		t.Errorf("of 90 days they are %v in %s", marks, unit)
+		t.Errorf("the ticks for 90 days are %v in %s", marks, unit)
 	}
 }
 
@@ -293,7 +293,7 @@ func TestWords(t *testing.T) {
 		}
 	}
 	if got := wrap("aa bb"+nb+"cc dd", 6); got != "aa\nbb cc\ndd" {
-		t.Errorf("it is wrapped as %q", got)
+		t.Errorf("wrap returned %q", got)
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		s := string(rapid.SliceOf(rapid.Byte()).Draw(t, "name"))

@@ -47,10 +47,10 @@ func TestMaskedTenant(t *testing.T) {
 	s := report.Summarise(run)
 	v := report.Look(s, 250*ms)
 	if v.Work.P99 != 196*ms || v.Work.Late || v.Work.Jobs != 1_000_000 || v.Work.Within != 994_000 {
-		t.Errorf("all work stands at %+v, want a p99 of 196 ms, in time", v.Work)
+		t.Errorf("the total is %+v, want an on-time p99 of 196 ms", v.Work)
 	}
 	if v.Met() || v.Tenants != 2 || len(v.Breaches) != 1 || v.Breaches[0].Name != "cedar" || v.Breaches[0].P99 != 1840*ms {
-		t.Errorf("the tenants stand at %+v, want cedar in breach at 1,840 ms", v.Breaches)
+		t.Errorf("the tenants are %+v, want cedar in breach at 1,840 ms", v.Breaches)
 	}
 	table := report.New([]*report.Summary{s}, report.Options{Objective: 250 * ms}).Table()
 	for _, want := range []string{"196 ms  99.40 %  met", "1 of 2  MISSED", "hidden in the overall figures", "cedar 1.84 s"} {
@@ -73,7 +73,7 @@ func TestTwelveSmallTenants(t *testing.T) {
 	}
 	before, after := day(120*ms), day(2400*ms)
 	if before.All.Jobs != 200_000 || before.All.Latency.P99 != 250*ms || after.All.Latency.P99 != 270*ms {
-		t.Fatalf("of %d jobs the p99 goes from %v to %v", before.All.Jobs, before.All.Latency.P99, after.All.Latency.P99)
+		t.Fatalf("%d jobs: the p99 changes from %v to %v, want 250ms to 270ms", before.All.Jobs, before.All.Latency.P99, after.All.Latency.P99)
 	}
 	const objective = 500 * ms
 	if v := report.Look(before, objective); v.Work.Late || !v.Met() {
@@ -130,7 +130,7 @@ func TestCompare(t *testing.T) {
 			t.Fatalf("there %d %d %d, back %d %d %d", there.Gain, there.Lose, there.Stay, back.Gain, back.Lose, back.Stay)
 		}
 		if still := report.Compare(before, before); still.Gain+still.Lose > 0 {
-			t.Fatalf("to the same, %d gain and %d lose", still.Gain, still.Lose)
+			t.Fatalf("comparing a run with itself: %d tenants gain and %d lose", still.Gain, still.Lose)
 		}
 		for i, c := range there.Changes {
 			worse := c.After.Wait.P95 - c.Before.Wait.P95
@@ -144,7 +144,7 @@ func TestCompare(t *testing.T) {
 			order := map[report.Effect]int{report.EffectLoses: 0, report.EffectGains: 1, report.EffectSame: 2}
 			size := func(c report.Change) time.Duration { return (c.After.Wait.P95 - c.Before.Wait.P95).Abs() }
 			if order[prev.Effect] > order[c.Effect] || prev.Effect == c.Effect && size(prev) < size(c) {
-				t.Fatalf("%v stands before %v", prev, c)
+				t.Fatalf("%v is sorted before %v", prev, c)
 			}
 		}
 	})

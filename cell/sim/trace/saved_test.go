@@ -188,7 +188,7 @@ func TestSuggests(t *testing.T) {
 	}
 	for _, s := range []string{"", "arrival", "colour=red", "=x"} {
 		if _, err := trace.ParseColumn("column", s); err == nil {
-			t.Errorf("%q says which column has what", s)
+			t.Errorf("ParseColumn accepted %q", s)
 		}
 	}
 	if _, err := trace.Read(strings.NewReader("arrival_ms,tenant,service_ms\n0,a,1\n"), trace.Options{Columns: columns(t, "run=took")}); err == nil ||

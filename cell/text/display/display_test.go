@@ -57,7 +57,7 @@ func TestJSON(t *testing.T) {
 			}
 		}
 		if i := strings.IndexFunc(string(shown), func(r rune) bool { return !unicode.IsGraphic(r) }); i >= 0 {
-			t.Fatalf("%q has something hidden at byte %d", shown, i)
+			t.Fatalf("%q has an invisible character at byte %d", shown, i)
 		}
 	})
 }
@@ -86,7 +86,7 @@ func TestSpreadsheet(t *testing.T) {
 		s := anyText().Draw(t, "s")
 		cell := display.Spreadsheet(s)
 		if back := display.FromSpreadsheet(cell); back != s {
-			t.Fatalf("%q came back from %q as %q", s, cell, back)
+			t.Fatalf("%q was encoded as %q and decoded as %q", s, cell, back)
 		}
 	})
 }

@@ -67,7 +67,7 @@ func TestEveryTermIsCarried(t *testing.T) {
 	}
 	acme, err := tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "acme", Terms: taken})
 	if err != nil || len(acme.GetTenant().GetTerms()) != 0 {
-		t.Errorf("all taken away, and there is %v, %v", acme.GetTenant().GetTerms(), err)
+		t.Errorf("after removing all terms: %v, %v", acme.GetTenant().GetTerms(), err)
 	}
 }
 

@@ -109,7 +109,7 @@ func TestMetricsHaveTheirOwnPort(t *testing.T) {
 	taken.Logger, taken.Monitoring.MetricsListen = a.logger, strings.TrimPrefix(base, "http://")
 	_, err := Start(t.Context(), taken)
 	if fe, ok := errors.AsType[*cell.FieldError](err); !ok || fe.Field != "metrics-listen" {
-		t.Errorf("a port that is taken: %v", err)
+		t.Errorf("port in use: got %v, want an error for metrics-listen", err)
 	}
 }
 

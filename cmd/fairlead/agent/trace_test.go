@@ -122,7 +122,7 @@ func TestRetriedJobIsOneTrace(t *testing.T) {
 	} {
 		// Only the back-off after the failure is neither a wait nor a lease.
 		if gap := spans[name].Start.Sub(at); gap < 0 || gap > 0 && name != "wait 2" {
-			t.Errorf("%s starts at %v, and what came before it ends at %v", name, spans[name].Start, at)
+			t.Errorf("%s starts at %v, but the previous span ends at %v", name, spans[name].Start, at)
 		}
 		at = spans[name].End
 	}

@@ -163,12 +163,12 @@ func TestRunChild(t *testing.T) {
 					t.Errorf("the cause is %v", context.Cause(ctx))
 				}
 				if !slices.Equal(args, []string{"agent"}) {
-					t.Errorf("it is to run %q", args)
+					t.Errorf("arguments = %q, want agent", args)
 				}
 				return failure
 			})
 			if !errors.Is(err, failure) {
-				t.Errorf("it ended with %v", err)
+				t.Errorf("got %v, want the injected failure", err)
 			}
 			if _, err := os.Stat(scratch); os.IsNotExist(err) != tc.orphan {
 				t.Errorf("the folder: %v", err)

@@ -39,6 +39,6 @@ func TestDecompressRejectsLongAndTruncatedData(t *testing.T) {
 func TestTruncatedDataIsNotTakenForALargeMessage(t *testing.T) {
 	data := Compress([]byte("a short message that is cut off"))
 	if z, err := NewReader(data[:len(data)-4]); err == nil {
-		t.Errorf("%d bytes were taken for a message of %d", len(data), z.Size)
+		t.Errorf("%d truncated bytes were accepted as a message of %d", len(data), z.Size)
 	}
 }

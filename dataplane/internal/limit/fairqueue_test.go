@@ -67,7 +67,7 @@ func TestFairQueueOrder(t *testing.T) {
 		q := NewFairQueue[cell.TenantID](100, time.Second)
 		for tenant, n := range map[cell.TenantID]int64{"much": 50, "some": 30} {
 			if q.Acquire(t.Context(), tenant, n, 0) != nil {
-				t.Fatalf("%s has no room", tenant)
+				t.Fatalf("Acquire failed for %s", tenant)
 			}
 		}
 		order := make(chan cell.TenantID, 3)
@@ -81,18 +81,18 @@ func TestFairQueueOrder(t *testing.T) {
 		}
 		q.Release("much", 10)
 		if first := <-order; first != "none" {
-			t.Errorf("%s came first", first)
+			t.Errorf("%s was served first", first)
 		}
 		q.Release("much", 40)
 		if second := <-order; second != "some" && second != "much" {
-			t.Errorf("%s came second", second)
+			t.Errorf("%s was served second", second)
 		}
 		began := time.Now()
 		if why := q.Acquire(t.Context(), "late", 90, 0); why == nil || why.OverShare || time.Since(began) != time.Second {
-			t.Errorf("what cannot be had ends after %v with %+v", time.Since(began), why)
+			t.Errorf("an unsatisfiable request returned after %v with %+v", time.Since(began), why)
 		}
 		if why := q.Acquire(t.Context(), "capped", 20, 10); why == nil || !why.OverShare || why.Bound != 10 {
-			t.Errorf("beyond a bound of its own: %+v", why)
+			t.Errorf("a request over the tenant's own limit: %+v", why)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -108,7 +108,7 @@ func TestFairQueueAlternates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewFairQueue[cell.TenantID](1, time.Second)
 		if q.Acquire(t.Context(), "flood", 1, 0) != nil {
-			t.Fatal("no room at first")
+			t.Fatal("the first Acquire failed")
 		}
 		var order []cell.TenantID // guarded by the one turn
 		queue := func(tenant cell.TenantID, n int) {
@@ -127,7 +127,7 @@ func TestFairQueueAlternates(t *testing.T) {
 		q.Release("flood", 1)
 		synctest.Wait()
 		if len(order) != 23 || !slices.Contains(order[:2], "modest") || !slices.Contains(order[2:4], "modest") || !slices.Contains(order[4:6], "modest") {
-			t.Errorf("turns came to %v", order)
+			t.Errorf("tenants were served in the order %v", order)
 		}
 	})
 }

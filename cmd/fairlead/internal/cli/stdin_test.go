@@ -30,6 +30,6 @@ func TestContextReader(t *testing.T) {
 		t.Errorf("then read %q, %v", rest, err)
 	}
 	if code := failure.Explain(err).Code; code != failure.Interrupted {
-		t.Errorf("it ends as %d", code)
+		t.Errorf("exit code = %d, want Interrupted", code)
 	}
 }

@@ -41,7 +41,7 @@ func FuzzManifestSchedule(f *testing.F) {
 		m, _ := policy.ParseManifest("fuzzed", []byte("schedules: [{tenant: t, id: s, "+text+"}]"))
 		for _, s := range m.Schedules {
 			if spec, err := ManifestSchedule(s); err == nil && spec.GetJob().GetOperation() == "" {
-				t.Errorf("a job without an operation was taken: %v", spec)
+				t.Errorf("a job without an operation was accepted: %v", spec)
 			}
 		}
 	})

@@ -53,7 +53,7 @@ func TestLinesAreSafe(t *testing.T) {
 		m := anyMigration(t)
 		steps := moveview.Steps(now, m)
 		if len(steps) == 0 {
-			t.Fatal("it has no steps")
+			t.Fatal("the migration has no steps")
 		}
 		for _, s := range steps {
 			if s.Share < 0 || s.Share > 1 {
@@ -61,7 +61,7 @@ func TestLinesAreSafe(t *testing.T) {
 			}
 		}
 		if done := moveview.Done(steps); done < 0 || done > 1 {
-			t.Errorf("it is done to %v", done)
+			t.Errorf("progress = %v, want 0 to 1", done)
 		}
 		for _, line := range append(moveview.Lines(now, m), moveview.Line(m)) {
 			if strings.ContainsFunc(line, unicode.IsControl) || !utf8.ValidString(line) {
@@ -129,7 +129,7 @@ func TestProgressRises(t *testing.T) {
 				}
 			}
 			if last != 1 {
-				t.Errorf("it ends done to %v", last)
+				t.Errorf("final progress = %v, want 1", last)
 			}
 		})
 	}

@@ -36,8 +36,11 @@ type headroom struct {
 // recently used one is evicted.
 const demandsMax = 64
 
-// loadMemory is the averaging window of the short-job load, as a multiple of the target wait.
-const loadMemory = 60
+// The averaging windows of the short-job load and of its bursts, as multiples of the target wait.
+const loadMemory, burstMemory = 60, 5
+
+// burstJobs keeps floods out of the peak of short jobs, which holds slots for many minutes.
+const burstJobs = 4
 
 // keptForMax limits how long slots are kept after the last short job.
 const keptForMax = 24 * time.Hour
@@ -53,9 +56,10 @@ type demand struct {
 	at     [tiers]cell.Instant // the last short arrival and the last quiet completion; 0 for never
 	load   float64             // of short jobs in slots, as of at[quick]
 	weight cell.Weight         // of the last short job's tenant
-	// peak is the most slots that quiet jobs have recently held at once, as of peakAt.
-	peak   int64
-	peakAt cell.Instant
+	// burst is like load, but covers a few seconds and only tenants with at most burstJobs jobs.
+	burst float64
+	// peaks holds the highest recent burst, and the most slots that quiet jobs have held at once.
+	peaks [tiers]peak
 	// by is the tenant of the last job, and other is the time of the last job of any other tenant.
 	by    cell.TenantID
 	other cell.Instant
@@ -66,6 +70,25 @@ type demand struct {
 
 // last returns the time of the last job.
 func (d *demand) last() cell.Instant { return max(d.at[quick], d.at[quiet]) }
+
+// peak is a recent maximum. It falls by an eighth, at least one, in every step of time.
+type peak struct {
+	slots int64
+	at    cell.Instant // when it was last reached or lowered
+}
+
+// update records the slots in use now, and returns when the peak next falls, or 0 for never.
+func (p *peak) update(now cell.Instant, slots int64, step time.Duration) cell.Instant {
+	step = max(step, time.Second)
+	for p.slots > slots && p.at.Add(step) <= now {
+		*p = peak{p.slots - max(1, p.slots/8), p.at.Add(step)}
+	}
+	if slots >= p.slots {
+		*p = peak{slots, now}
+		return 0
+	}
+	return p.at.Add(step)
+}
 
 // workers identifies workers by bitmaps of offer sets: those that accept both classes, and those
 // that accept only one.
@@ -117,10 +140,21 @@ func (s *Scheduler) noteShortJob(j *job, op *operation) {
 		return
 	}
 	ran, _ := s.typical(j.owner, op)
-	before := slotsFor(d.load)
-	d.load += float64(min(ran, 2*s.startWithin())) / s.window()
+	before, added := d.slotsForShort(d.load), float64(min(ran, s.ShortMax()))/s.window()
+	d.load += added
+	if slots := s.inFleet(s.bulkheads.slots); slots >= separateSlotsMin && j.owner.jobs <= burstJobs {
+		d.burst += added * loadMemory / burstMemory
+		most := slots * s.cfg.KeptMaxPercent / 100
+		d.peaks[quick].update(s.now, min(most, int64(math.Round(d.burst))), s.cfg.KeepFor)
+	}
 	d.weight = j.owner.node.Weight()
-	s.headroom.stale = s.headroom.stale || slotsFor(d.load) != before
+	s.headroom.stale = s.headroom.stale || d.slotsForShort(d.load) != before
+}
+
+// slotsForShort returns the slots for an average load. The average hides tenants that are busy for
+// a part of each minute, so their recent peak counts too.
+func (d *demand) slotsForShort(load float64) int64 {
+	return max(slotsFor(load), d.peaks[quick].slots)
 }
 
 // waitingFor returns the number of the lane's waiting jobs of an operation.
@@ -146,6 +180,7 @@ func (s *Scheduler) noteDemand(j *job, op *operation, l length) *demand {
 	}
 	if l == quick {
 		d.load = s.loadOf(d)
+		d.burst *= math.Exp(-float64(s.now.Sub(d.at[quick])) / float64(burstMemory*s.startWithin()))
 	}
 	d.at[l], d.used = s.now, s.now
 	return d
@@ -191,9 +226,10 @@ func (s *Scheduler) forShort(d *demand, load float64, lasts time.Duration) (int6
 	if d.at[quick] == 0 || end <= s.now {
 		return 0, 0
 	}
-	n := slotsFor(load)
-	if n == 1 {
-		return 1, end
+	peakFalls := d.peaks[quick].update(s.now, 0, s.cfg.KeepFor)
+	n := d.slotsForShort(load)
+	if n == 1 || n == d.peaks[quick].slots {
+		return n, sooner(end, peakFalls)
 	}
 	// Solve load + sqrt(load) = n - 1 for the load that needs one slot fewer.
 	root := (math.Sqrt(1+4*float64(n-1)) - 1) / 2
@@ -202,25 +238,17 @@ func (s *Scheduler) forShort(d *demand, load float64, lasts time.Duration) (int6
 }
 
 // forQuiet is like forShort for quiet jobs, which hold the given slots now. They get the rest of
-// their recent peak, plus one. The peak falls by an eighth, at least one, every Config.KeepFor.
+// their recent peak, plus one.
 func (s *Scheduler) forQuiet(d *demand, held int64, lasts time.Duration) (int64, cell.Instant) {
-	step := max(s.cfg.KeepFor, time.Second)
-	for d.peak > held && d.peakAt.Add(step) <= s.now {
-		d.peak, d.peakAt = d.peak-max(1, d.peak/8), d.peakAt.Add(step)
+	falls := d.peaks[quiet].update(s.now, held, s.cfg.KeepFor)
+	if held == 0 {
+		end := d.at[quiet].Add(lasts)
+		if d.at[quiet] == 0 || end <= s.now {
+			return 0, 0
+		}
+		falls = sooner(falls, end)
 	}
-	if held >= d.peak {
-		d.peak, d.peakAt = held, s.now
-	}
-	end := d.at[quiet].Add(lasts)
-	switch {
-	case held == 0 && (d.at[quiet] == 0 || end <= s.now):
-		return 0, 0
-	case d.peak > held:
-		end = d.peakAt.Add(step)
-	case held > 0:
-		end = 0
-	}
-	return d.peak - held + 1, end
+	return d.peaks[quiet].slots - held + 1, falls
 }
 
 // holdTime returns how long a pool of this size holds slots after the last job that needed them.
@@ -240,20 +268,55 @@ func (s *Scheduler) review() {
 	if several != k.several || flooded != k.flooded {
 		k.several, k.flooded, k.stale = several, flooded, true
 	}
-	if !k.stale && (k.falls == 0 || s.now < k.falls) || len(k.demands) == 0 {
+	if !k.stale && (k.falls == 0 || s.now < k.falls) || !s.headroomEnabled() {
 		return
 	}
 	k.stale, k.falls = false, 0
 	s.expireReservations()
-	for sets := s.offers.live; sets != 0; sets &= sets - 1 {
-		o := s.offers.sets[first(sets)]
-		for i := range o.pools {
-			o.pools[i].refuses, o.pools[i].kept = 0, [tiers]int64{}
-		}
+	free, unclaimed := int64(0), s.bulkheads.used[0]+s.bulkheads.used[1]
+	for c := range s.livePools {
+		c.refuses, c.kept = 0, [tiers]int64{}
+		free += c.slots - c.absent - c.longs[quick]
+		unclaimed -= c.held
 	}
 	for _, d := range k.demands {
 		s.reviewDemand(d)
 	}
+	if unclaimed > 0 && free == 1 && several {
+		s.holdAfterElection()
+	}
+}
+
+// livePools yields the worker pools of the live offer sets.
+func (s *Scheduler) livePools(yield func(*workerPool) bool) {
+	for sets := s.offers.live; sets != 0; sets &= sets - 1 {
+		pools := &s.offers.sets[first(sets)].pools
+		for i := range pools {
+			if !yield(&pools[i]) {
+				return
+			}
+		}
+	}
+}
+
+// holdAfterElection keeps backlogs out of the last free slot while a new leader has not heard from
+// all workers. Those that have polled may have too few slots to hold one by themselves.
+func (s *Scheduler) holdAfterElection() {
+	if !s.holdsForQuiet() || s.inFleet(s.bulkheads.slots)*s.cfg.KeptMaxPercent < 100 {
+		return
+	}
+	for c := range s.livePools {
+		if c.slots > 0 && c.refuses == 0 {
+			c.refuses = uint8(long - quiet)
+			s.openShort(drr.SetID(c.offer), quiet)
+		}
+	}
+}
+
+// holdsForQuiet reports whether slots are held for quiet tenants' long jobs.
+func (s *Scheduler) holdsForQuiet() bool {
+	batch := &s.cfg.Bulkheads[1]
+	return batch.LendAfter > 0 && batch.StartWithin > 0
 }
 
 // reviewDemand applies a demand's headroom to its worker pools.
@@ -310,14 +373,12 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding boo
 	}
 	if k.fleet.arriving > 0 {
 		load += s.arrivingLoad()
-		short = slotsFor(load)
+		short = d.slotsForShort(load)
 	}
 	if s.cfg.Isolation == IsolationStrict && s.tree.Len() > 1 {
 		others = max(others, 1)
 	}
-	batch := &s.cfg.Bulkheads[1]
-	forLong := batch.LendAfter > 0 && batch.StartWithin > 0
-	if !forLong {
+	if !s.holdsForQuiet() {
 		others = 0
 	}
 	// The limit is on idle slots. Those that short jobs keep busy are added, but only up to their
@@ -334,17 +395,18 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding boo
 		most = min(most, slots*2/3)
 	}
 	h.Short = min(short, most)
-	h.Quiet = min(others, most-h.Short)
-	h.Reserved = min(k.reservations.slots(), half-h.Total())
+	h.Reserved = min(k.reservations.slots(), half-h.Short)
+	h.Quiet = min(others, most-h.Short, half-h.Total())
 	// A newcomer has no recent load, so beside a flood a slot is held for it without any.
-	needed := (flooding || k.flooded) && h.Total() == 0 || flooding && slots >= separateSlotsMin
-	if needed && forLong && h.Total() < half {
+	only := (flooding || k.flooded) && h.Total() == 0 && half > 0
+	separate := flooding && slots >= separateSlotsMin && h.Total() < slots-1
+	if s.holdsForQuiet() && (only || separate) {
 		h.Quiet = max(h.Quiet, 1)
 	}
 }
 
-// separateSlotsMin is the number of slots from which the slot for newcomers is held in addition to
-// those for short jobs and reservations.
+// separateSlotsMin is the number of slots from which one more idle slot costs little. Only then
+// are slots held for bursts, beside slow backlogs, and for newcomers in addition to short jobs.
 const separateSlotsMin = 16
 
 // updateSharing decides whether short and quiet jobs share the last slot. If a flood began before
@@ -355,16 +417,12 @@ func (d *demand) updateSharing(free int64, flooding bool) {
 	d.sharing = flooding && h.Slots >= separateSlotsMin && (h.Short == 0 || stillOne)
 }
 
-// closedToQuiet returns the number of free slots that quiet jobs must leave. They may borrow
-// reserved slots only if none is held for them.
-func (d *demand) closedToQuiet() (slots int64) {
-	if !d.sharing {
-		slots += d.held.Short
+// closedToQuiet returns the number of free slots that quiet jobs must leave.
+func (d *demand) closedToQuiet() int64 {
+	if d.sharing {
+		return d.held.Reserved
 	}
-	if d.held.Quiet > 0 {
-		slots += d.held.Reserved
-	}
-	return slots
+	return d.held.Short + d.held.Reserved
 }
 
 // crowded returns a class whose nominal share is filled by long jobs while it has short jobs

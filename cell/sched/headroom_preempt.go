@@ -15,20 +15,17 @@ func (s *Scheduler) headroomVictim() (victim *lease, at cell.Instant) {
 	if cfg[0].PreemptAfter == 0 && cfg[1].PreemptAfter == 0 || s.leases.ending != [2]int64{} {
 		return nil, 0
 	}
-	for sets := s.offers.live; sets != 0; sets &= sets - 1 {
-		set := first(sets)
-		for i := range s.offers.sets[set].pools {
-			c := &s.offers.sets[set].pools[i]
-			after := s.starves(c, set)
-			if after == 0 {
-				c.starved = 0
-				continue
-			}
-			c.starved = cmp.Or(c.starved, s.now)
-			if due := c.starved.Add(after); victim == nil || due < at {
-				if le := s.floodLease(c, set); le != nil {
-					victim, at = le, due
-				}
+	for c := range s.livePools {
+		set := drr.SetID(c.offer)
+		after := s.starves(c, set)
+		if after == 0 {
+			c.starved = 0
+			continue
+		}
+		c.starved = cmp.Or(c.starved, s.now)
+		if due := c.starved.Add(after); victim == nil || due < at {
+			if le := s.floodLease(c, set); le != nil {
+				victim, at = le, due
 			}
 		}
 	}

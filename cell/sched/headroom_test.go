@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // submitOneByOne submits a hundred jobs, and dispatches after each.
@@ -91,21 +90,39 @@ func TestNewcomerStartsAfterAShortJob(t *testing.T) {
 }
 
 func TestQuietJobsLeaveReservedSlotsFree(t *testing.T) {
-	p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
-	p.checks = true
-	p.hire(16, "export")
-	p.policy(tenancy.TenantPolicy{
-		Tenant: "gold", Weight: cell.WeightDefault, Epoch: 1, Reservation: [2]cell.Rate{0, 4 * slotRate},
-	})
-	p.submitOneByOne(30 * time.Second)
-	for _, tenant := range []cell.TenantID{"a", "b", "c", "d"} {
-		p.submit(1, work(tenant, "export"), 30*time.Second)
-		p.pass(ms)
+	for _, c := range []struct{ slots, reserved, quiet int }{{16, 4, 1}, {16, 8, 1}, {8, 2, 0}} {
+		p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
+		p.checks = true
+		p.hire(c.slots, "export")
+		p.policy(reserving("gold", cell.Rate(c.reserved)))
+		p.submitOneByOne(30 * time.Second)
+		for _, tenant := range []cell.TenantID{"a", "b", "c", "d"} {
+			p.submit(1, work(tenant, "export"), 30*time.Second)
+			p.pass(ms)
+		}
+		p.submit(8, work("gold", "export"), 30*time.Second)
+		p.pass(time.Second)
+		if gold, quiet := p.count("gold"), p.count("a"); gold != c.reserved || quiet < c.quiet {
+			t.Errorf("%+v: %d reserved and %d quiet jobs started", c, gold, quiet)
+		}
 	}
-	p.submit(8, work("gold", "export"), 30*time.Second)
+}
+
+// A new leader knows the running jobs before it knows their workers' operations.
+func TestFirstWorkerOfANewLeaderKeepsItsSlot(t *testing.T) {
+	p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
+	p.Remove(p.submit(1, work("quiet", "export"), ms)) // creates the tenant
+	p.submit(100, work("loud", "export"), 30*time.Second)
+	for n := range uint64(15) {
+		p.Hold(Held{Job: id(1000 + n), Lane: laneOf("loud"), Operation: "export", Granted: p.now})
+	}
+	p.hire(1, "export")
+	p.Resize(16, 16)
 	p.pass(time.Second)
-	if got := p.count("gold"); got != 4 {
-		t.Errorf("%d jobs started in 4 reserved slots", got)
+	p.submit(1, work("quiet", "export"), ms)
+	p.pass(ms)
+	if loud, quiet := p.count("loud"), p.count("quiet"); loud != 0 || quiet != 1 {
+		t.Errorf("the last slot ran %d jobs of the flood and %d of the quiet tenant", loud, quiet)
 	}
 }
 

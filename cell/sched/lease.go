@@ -267,6 +267,7 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 	}
 	t := j.owner
 	s.countHolding(le, -1)
+	s.headroom.stale = s.headroom.stale || le.pool == nil // see holdAfterElection
 	s.assignLease(le, nil)
 	s.releaseLength(le)
 	if !le.private {

@@ -114,6 +114,7 @@ func (s *Scheduler) initFIFO() error {
 // prefetch.
 func (s *Scheduler) Resize(slots, room int64) {
 	s.bulkheads.resize(slots, room)
+	s.headroom.stale = true
 	s.observe()
 }
 

@@ -26,6 +26,7 @@ func TestIsolationSurvivesARestart(t *testing.T) {
 		"exited worker":      {1, replaceWorkerAt(31)},
 		"cell, one worker":   {1, restartCell},
 		"cell, four workers": {4, restartCell},
+		"cell, 16 workers":   {16, restartCell},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

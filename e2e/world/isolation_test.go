@@ -89,6 +89,10 @@ func TestIsolationAcrossCells(t *testing.T) {
 			runIsolation(t, s, 1, fleet, func(r *isolationRig) { one = scene.run(r) })
 			runIsolation(t, s, 2, fleet, func(r *isolationRig) { two = scene.run(r) })
 			compareLayouts(t, fleet, one, two)
+			// The guarantees exclude bursts on few slots, and workers that stop with the held slots.
+			if one.wait > 1 && len(fleet) > 3 && scene.name != "deploy" {
+				t.Error("the quiet tenants wait longer than 1 s in one cell")
+			}
 		})
 	}
 }

@@ -61,7 +61,7 @@ func (f *Fleet) observe(now cell.Instant, p *pool, elapsed time.Duration) {
 	for _, s := range p.shares {
 		slots := p.slots + s.demand.pinned
 		s.demand.reservedIdle *= min(1, reservedIdleMax*slots/idle)
-		s.demand.peak *= min(1, rememberedMax*slots/peaks)
+		s.demand.peak *= min(1, f.peaksMax(slots)/peaks)
 	}
 	intervals := float64(elapsed) / float64(f.cfg.Interval)
 	for i, x := range f.sample(p) {
@@ -84,6 +84,16 @@ func (f *Fleet) observe(now cell.Instant, p *pool, elapsed time.Duration) {
 		d.instant += (instant - d.instant) * step
 	}
 	p.observed = p.slots
+}
+
+// peaksMax limits the slots that a pool holds for recent peaks. A pool may carry most of the small
+// tenants while others run the backlogs, so it holds the fleet's part, up to a third of its own.
+func (f *Fleet) peaksMax(slots float64) float64 {
+	all := 0.0
+	for _, p := range f.pools {
+		all += p.slots
+	}
+	return min(slots/3, rememberedMax*max(slots, all))
 }
 
 // grown reports whether the pool is much larger than when it was last divided, as it is while its

@@ -87,7 +87,7 @@ type tokenUse struct {
 }
 
 // tokenUse returns nil unless the jobs are agent runs. A run uses its tokens evenly over its time.
-func (r *Report) tokenUse(policy string) *tokenUse {
+func (r *comparisonReport) tokenUse(policy string) *tokenUse {
 	limit := r.workload.tokenLimit
 	if limit == 0 {
 		return nil
@@ -119,7 +119,7 @@ func (r *Report) tokenUse(policy string) *tokenUse {
 }
 
 // withTokenRows adds the use of tokens to the report's table, before its last row.
-func (r *Report) withTokenRows(rows [][]string) [][]string {
+func (r *comparisonReport) withTokenRows(rows [][]string) [][]string {
 	fifo, fair := r.tokenUse(policyFIFO), r.tokenUse(policyFairlead)
 	if fifo == nil {
 		return rows
@@ -134,7 +134,7 @@ func (r *Report) withTokenRows(rows [][]string) [][]string {
 }
 
 // tokenSummary describes the rows of withTokenRows, or returns "" if there are none.
-func (r *Report) tokenSummary() string {
+func (r *comparisonReport) tokenSummary() string {
 	fifo, fair := r.tokenUse(policyFIFO), r.tokenUse(policyFairlead)
 	if fifo == nil {
 		return ""

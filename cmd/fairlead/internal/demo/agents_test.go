@@ -13,7 +13,7 @@ func TestTokenUse(t *testing.T) {
 	run := func(from, to time.Duration) traffic.Job {
 		return traffic.Job{ID: "id", Succeeded: true, Submitted: began, Start: began.Add(from), End: began.Add(to)}
 	}
-	r := &Report{
+	r := &comparisonReport{
 		workload: &workload{tokenLimit: 100, jobs: []job{
 			{tenant: bulkTenant, order: order{Tokens: 1500}}, {tenant: 1, order: order{Tokens: 100}},
 		}},

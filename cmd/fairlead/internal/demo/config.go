@@ -23,7 +23,10 @@ type Config struct {
 	// Agents makes the jobs AI agent runs, which vary fifty-fold in time and tokens. Fairlead then
 	// has a budget with the provider's token limit.
 	Agents bool
-	// Keep leaves the state directory behind.
+	// Cluster selects the failover scene and Whale the migration. They use only Keep and Folder,
+	// which is then the cluster's state directory.
+	Cluster, Whale bool
+	// Keep leaves the state directory behind, or a cluster running.
 	Keep bool
 
 	// Folder has a subdirectory for each tenant, whose files are the jobs. If it is set, BulkJobs,
@@ -84,6 +87,16 @@ func (c Config) Validate() error {
 			c.work().Round(time.Second), workMax)
 	}
 	return errors.Join(errs...)
+}
+
+func (c Config) clustered() bool { return c.Cluster || c.Whale }
+
+// scratch returns the state directory if it is to be removed at the end, and "" otherwise.
+func (c Config) scratch(dir string) string {
+	if c.clustered() && c.Folder != "" || !c.clustered() && c.Keep {
+		return ""
+	}
+	return dir
 }
 
 // bulkTime is how long the bulk tenant's jobs take with every slot busy.

@@ -3,215 +3,84 @@ package demo
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
-	"path/filepath"
-	"time"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
-	"github.com/fairlead/fairlead/cmd/fairlead/launch"
-	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// The policies, by the server's names.
-const (
-	policyFIFO     = "fifo"
-	policyFairlead = "fairlead"
-)
+// Report is the result of a demo. Its JSON form gives times in milliseconds.
+type Report interface {
+	// Text formats the report, wrapped at width columns where possible.
+	Text(width int) string
+	// Usage says how to use the state or the cluster that was kept.
+	Usage() string
+	// Problem returns an error if jobs were lost or another guarantee was broken.
+	Problem() error
+}
 
-// policies lists the policies in the order in which they run.
-func policies() []string { return []string{policyFIFO, policyFairlead} }
+// scene is one run of a demo.
+type scene interface {
+	live.View
+	// play runs the scene with its state in dir. It may leave processes running until close.
+	play(ctx context.Context, dir string) (Report, error)
+	close()
+}
 
-// Run runs the demo and shows it on screen. If ctx is done first, it returns the cause. It always
-// waits until its processes have exited and, unless c.Keep is set, removes its state directory. c
-// must be valid.
-func Run(ctx context.Context, c Config, screen live.Screen) (*Report, error) {
-	var w *workload
-	var skipped Skipped
-	if c.Folder == "" {
-		w = plan(c)
-	} else {
-		var err error
-		if w, skipped, err = scan(c); err != nil {
-			return nil, err
-		}
-	}
+// Run runs a demo, shows it on screen, passes its report to show and returns the report's problem.
+// A kept cluster then runs until ctx is done. If ctx is done earlier, Run returns the cause. It
+// always waits until its processes have exited. c must be valid.
+func Run(ctx context.Context, c Config, screen live.Screen, show func(Report) error) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	v := &view{title: title(c, w), expected: w.expected}
-	for _, p := range policies() {
-		v.tracks = append(v.tracks, newTrack(p, w, c.Slots))
+	s, err := newScene(c, cancel)
+	if err != nil {
+		return err
 	}
-	d := &demo{config: c, workload: w, abort: cancel}
-	r := &Report{workload: w, skipped: skipped}
-	err := screen.Show(v, cancel, func() (err error) {
-		r.results, err = d.run(ctx, v.tracks)
+	dir := c.Folder
+	if !c.clustered() || dir == "" {
+		if dir, err = os.MkdirTemp("", "fairlead-demo-"); err != nil {
+			return fmt.Errorf("the state directory: %w", err)
+		}
+	}
+	defer func() {
+		s.close()
+		err = cmp.Or(err, os.RemoveAll(c.scratch(dir)))
+	}()
+	var r Report
+	err = screen.Show(s, cancel, func() (err error) {
+		r, err = s.play(ctx, dir)
 		return cmp.Or(context.Cause(ctx), err) // any other error follows from the cause
 	})
 	if err != nil {
-		return nil, err
-	}
-	if c.Keep {
-		r.Kept = d.scratch
-	}
-	return r, nil
-}
-
-// demo is one run of the demo.
-type demo struct {
-	config   Config
-	workload *workload
-	scratch  string
-	abort    context.CancelCauseFunc
-}
-
-// run runs the workload under each policy, and returns the results by policy.
-func (d *demo) run(ctx context.Context, tracks []*track) (map[string]result, error) {
-	var err error
-	if d.scratch, err = os.MkdirTemp("", "fairlead-demo-"); err != nil {
-		return nil, fmt.Errorf("the state directory: %w", err)
-	}
-	results := make(map[string]result)
-	for _, t := range tracks {
-		if err = d.policy(ctx, t); err != nil {
-			t.advance(phaseStopped, time.Now())
-			break
-		}
-		results[t.policy] = result{t.ledger.Of(traffic.All), t.end}
-	}
-	if !d.config.Keep {
-		err = errors.Join(err, os.RemoveAll(d.scratch))
-	}
-	return results, err
-}
-
-// policy runs the workload under one policy, with its own server and workers.
-func (d *demo) policy(ctx context.Context, t *track) (err error) {
-	policy := t.policy
-	t.advance(phaseStarting, time.Now())
-	group := &launch.Group{Logs: d.scratch, Abort: d.abort}
-	if !d.config.Keep {
-		group.Scratch = d.scratch
-	}
-	defer func() { err = cmp.Or(err, group.Stop()) }()
-	s, err := d.startServer(ctx, group, policy)
-	if err != nil {
 		return err
 	}
-	defer s.http.CloseIdleConnections() // a stopping server would wait a second for each connection
-	if limit := d.workload.tokenLimit; limit > 0 && policy == policyFairlead {
-		if err := s.createBudget(ctx, d.config, limit); err != nil {
-			return fmt.Errorf("creating the token budget: %w", err)
-		}
-	}
-	for i, slots := range d.config.workerSlots() {
-		name := fmt.Sprintf("%s-worker-%d", policy, i+1)
-		err := group.Start(launch.Child{
-			Name: name, Command: WorkerCommand, Worker: true,
-			Instructions: WorkerInstructions{
-				Addr: s.creds.Addr, Token: s.key("worker"), Name: name, Slots: slots,
-				Folder: d.workload.folder, Program: d.config.Program,
-			},
-			Line: func(line []byte) {
-				var seen jobEvent
-				if json.Unmarshal(line, &seen) == nil {
-					t.record(seen)
-				}
-			},
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if err := s.awaitSlots(ctx, d.config.Slots); err != nil {
-		return fmt.Errorf("waiting for the workers: %w", err)
-	}
-	t.advance(phaseRunning, time.Now())
-	if err := t.drive(ctx, s); err != nil {
+	if err := show(r); err != nil {
 		return err
 	}
-
-	t.advance(phaseDone, time.Now())
-	return nil
-}
-
-// server is a running server process.
-type server struct {
-	creds config.Credentials
-	http  *http.Client // shared by all callers, which differ only in their API keys
-}
-
-// startServer starts a server in the group and waits until it is ready.
-func (d *demo) startServer(ctx context.Context, g *launch.Group, policy string) (*server, error) {
-	ins := ServerInstructions{Dir: filepath.Join(d.scratch, policy), Policy: policy}
-	for _, t := range d.workload.tenants {
-		ins.Tenants = append(ins.Tenants, t.id)
+	if c.clustered() && c.Keep {
+		<-ctx.Done()
+		if !errors.Is(context.Cause(ctx), failure.ErrInterrupted) { // its normal end
+			return context.Cause(ctx)
+		}
 	}
-	s, ready := &server{}, make(chan error, 1) // the server writes exactly one line
-	err := g.Start(launch.Child{
-		Name: policy + "-server", Command: ServerCommand, Instructions: ins,
-		Line: func(line []byte) { ready <- json.Unmarshal(line, &s.creds) },
-	})
+	return r.Problem()
+}
+
+func newScene(c Config, abort context.CancelCauseFunc) (scene, error) {
+	switch {
+	case c.Cluster:
+		return newClusterDemo(c, failovers(), abort), nil
+	case c.Whale:
+		return newClusterDemo(c, whaleBlueprint(), abort), nil
+	case c.Folder == "":
+		return newComparison(c, plan(c), Skipped{}, abort), nil
+	}
+	w, skipped, err := scan(c)
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-ctx.Done(): // the group also cancels ctx if the server exits
-		return nil, context.Cause(ctx)
-	case err := <-ready:
-		if err != nil {
-			return nil, fmt.Errorf("reading the server's credentials: %w", err)
-		}
-	}
-	s.http, err = client.NewHTTPClient(s.creds.Addr, client.ProtocolAuto, nil)
-	return s, err
-}
-
-// key returns the secret of the named API key.
-func (s *server) key(name string) string {
-	for _, k := range s.creds.Keys {
-		if k.Name == name {
-			return k.Secret
-		}
-	}
-	panic("demo: the server has no key " + name)
-}
-
-// settings returns a client configuration that uses the named API key.
-func (s *server) settings(key string) client.Config {
-	return client.Config{Addr: s.creds.Addr, Token: client.Token(s.key(key)), HTTPClient: s.http}
-}
-
-// The timeout and polling interval of the wait for workers.
-const (
-	connectTimeout = 30 * time.Second
-	connectPoll    = 20 * time.Millisecond
-)
-
-// awaitSlots waits until workers with that many slots have asked for jobs. A run that started
-// earlier would measure their startup.
-func (s *server) awaitSlots(ctx context.Context, slots int) error {
-	conn, err := client.Dial(s.settings("admin"))
-	if err != nil {
-		return err
-	}
-	status := fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	return launch.Until(ctx, connectTimeout, connectPoll, func(ctx context.Context) error {
-		answer, err := status.GetStatus(ctx, &fairleadv1.GetStatusRequest{LanesMax: 1})
-		var have int64
-		for _, w := range answer.GetWorkers() {
-			have += w.GetSlots()
-		}
-		if err == nil && have < int64(slots) {
-			err = fmt.Errorf("%d of %d slots are connected", have, slots)
-		}
-		return err
-	})
+	return newComparison(c, w, skipped, abort), nil
 }

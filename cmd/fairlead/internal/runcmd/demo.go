@@ -3,6 +3,7 @@ package runcmd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
@@ -14,9 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/demo"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/localcluster"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
@@ -55,7 +54,6 @@ is removed at the end unless you pass --keep.`
 
 func demoCommand(a *cli.App) *cobra.Command {
 	c := demo.DefaultConfig()
-	var cluster, whale bool
 	service := &serviceValue{d: c.Service}
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Demonstrate a noisy neighbor with and without Fairlead",
@@ -72,15 +70,8 @@ func demoCommand(a *cli.App) *cobra.Command {
 		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c.Service = service.d
-			switch {
-			case c.Agents:
-				return demoAgents(a, cmd, c)
-			case cluster && whale:
-				return cli.Exclusive(cmd, "cluster", "whale")
-			case cluster:
-				return demoCluster(a, cmd, localcluster.Config{Dir: c.Folder, Keep: c.Keep})
-			case whale:
-				return demoWhale(a, cmd, localcluster.Config{Dir: c.Folder, Keep: c.Keep})
+			if c.Agents {
+				setAgentDefaults(cmd, &c)
 			}
 			return runDemo(a, cmd, c)
 		},
@@ -99,8 +90,8 @@ func demoCommand(a *cli.App) *cobra.Command {
 			"cluster's state directory")
 	f.StringVar(&c.Program, "exec", "", "shell `command` to run for each file of --dir")
 	f.BoolVar(&c.Agents, "agents", false, "run AI agents that vary widely in duration and token use")
-	f.BoolVar(&cluster, "cluster", false, "demonstrate leader failover in a cluster")
-	f.BoolVar(&whale, "whale", false,
+	f.BoolVar(&c.Cluster, "cluster", false, "demonstrate leader failover in a cluster")
+	f.BoolVar(&c.Whale, "whale", false,
 		"demonstrate the live migration of a tenant that floods its cell")
 	f.BoolVar(&c.Keep, "keep", false,
 		"keep the state directory; with --cluster or --whale, keep the cluster running")
@@ -114,73 +105,58 @@ const demoWidth = 100
 
 // runDemo runs the demo and prints its report.
 func runDemo(a *cli.App, cmd *cobra.Command, c demo.Config) error {
-	p, err := demoPrinter(a, cmd, "dir")
+	if err := checkDemoFlags(cmd, c); err != nil {
+		return err
+	}
+	l, err := a.Load(cmd)
 	if err != nil {
 		return err
 	}
-	if err := c.Validate(); err != nil {
-		return err
+	p := a.Printer(l)
+	if p.Format == output.FormatName {
+		return failure.Usagef("use table, json or yaml", "fairlead demo does not support -o name")
 	}
-	report, err := demo.Run(cmd.Context(), c, a.LiveScreen(p))
-	if err != nil {
-		return err
-	}
-	if err := printDemo(a, p, report, c.Keep); err != nil {
-		return err
-	}
-	return demoProblem(report.Jobs(), c)
+	return demo.Run(cmd.Context(), c, a.LiveScreen(p), func(r demo.Report) error {
+		return printDemo(a, p, r, c.Keep)
+	})
 }
 
-// demoAgents runs the demo of AI agents, which has its own defaults.
-func demoAgents(a *cli.App, cmd *cobra.Command, c demo.Config) error {
-	for _, other := range []string{"cluster", "whale", "dir"} {
-		if err := cli.Exclusive(cmd, "agents", other); err != nil {
-			return err
-		}
-	}
+func setAgentDefaults(cmd *cobra.Command, c *demo.Config) {
 	usual := demo.AgentsConfig()
 	c.BulkJobs = *cmp.Or(cli.IfSet(cmd, "bulk-jobs", c.BulkJobs), &usual.BulkJobs)
 	c.QuietTenants = *cmp.Or(cli.IfSet(cmd, "quiet-tenants", c.QuietTenants), &usual.QuietTenants)
 	c.Service = *cmp.Or(cli.IfSet(cmd, "service", c.Service), &usual.Service)
 	c.Slots = *cmp.Or(cli.IfSet(cmd, "slots", c.Slots), &usual.Slots)
-	return runDemo(a, cmd, c)
 }
 
-// demoPrinter validates the output format, and checks that flag is not combined with the synthetic
-// workload's flags or with others.
-func demoPrinter(
-	a *cli.App, cmd *cobra.Command, flag string, others ...string,
-) (*output.Printer, error) {
-	l, err := a.Load(cmd)
-	if err != nil {
-		return nil, err
+// checkDemoFlags rejects invalid values, and flags that the selected demo would ignore.
+func checkDemoFlags(cmd *cobra.Command, c demo.Config) error {
+	flag, ignored := "dir", []string{"bulk-jobs", "quiet-tenants", "service", "seed"}
+	switch {
+	case c.Agents:
+		flag, ignored = "agents", []string{"cluster", "whale", "dir"}
+	case c.Cluster && c.Whale:
+		flag, ignored = "cluster", []string{"whale"}
+	case c.Cluster:
+		flag, ignored = "cluster", append(ignored, "slots", "exec")
+	case c.Whale:
+		flag, ignored = "whale", append(ignored, "slots", "exec")
 	}
-	p := a.Printer(l)
-	if p.Format == output.FormatName {
-		return nil, failure.Usagef("use table, json or yaml", "fairlead demo does not support -o name")
-	}
-	for _, other := range append(others, "bulk-jobs", "quiet-tenants", "service", "seed") {
+	for _, other := range ignored {
 		if err := cli.Exclusive(cmd, flag, other); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return p, nil
+	return c.Validate()
 }
 
-// demoReport is the result of a demo.
-type demoReport interface {
-	Text(width int) string
-	JSON() ([]byte, error)
-	Usage() string
-}
-
-func printDemo(a *cli.App, p *output.Printer, r demoReport, kept bool) error {
+func printDemo(a *cli.App, p *output.Printer, r demo.Report, kept bool) error {
 	var err error
 	if p.Human() {
 		_, err = io.WriteString(a.Out, "\n"+r.Text(cmp.Or(a.Width(), demoWidth)))
 	} else {
 		var text []byte
-		if text, err = r.JSON(); err == nil {
+		if text, err = json.MarshalIndent(r, "", "  "); err == nil {
 			err = p.Document(text)
 		}
 		if kept {
@@ -193,31 +169,6 @@ func printDemo(a *cli.App, p *output.Printer, r demoReport, kept bool) error {
 	return nil
 }
 
-// demoProblem returns an error if a completed demo lost or failed jobs.
-func demoProblem(n traffic.Counts, c demo.Config) error {
-	switch {
-	case n.Lost > 0:
-		return &failure.Problem{
-			Code:   failure.Failed,
-			What:   fmt.Sprintf("%d of %d accepted jobs did not finish in time", n.Lost, n.Accepted),
-			Remedy: "reduce --slots or --bulk-jobs; --keep keeps the state for inspection",
-		}
-	case n.Failed > 0 && c.Folder != "":
-		return &failure.Problem{
-			Code: failure.Failed,
-			What: fmt.Sprintf("%d of %d files could not be processed, counting both runs", n.Failed,
-				n.Accepted),
-			Why: "the program failed or the file could not be opened, as shown above",
-		}
-	case n.Failed > 0:
-		return &failure.Problem{
-			Code: failure.Failed, What: fmt.Sprintf("%d of %d jobs failed", n.Failed, n.Accepted),
-		}
-	default:
-		return nil
-	}
-}
-
 // demoServerCommand and demoWorkerCommand are the processes that demo starts.
 func demoServerCommand(a *cli.App) *cobra.Command {
 	return demoProcess(a, demo.ServerCommand, "Run the server for fairlead demo", demo.Serve)
@@ -225,6 +176,19 @@ func demoServerCommand(a *cli.App) *cobra.Command {
 
 func demoWorkerCommand(a *cli.App) *cobra.Command {
 	return demoProcess(a, demo.WorkerCommand, "Run a worker for fairlead demo", demo.Work)
+}
+
+// demoMemberCommand is the entry point of the demo cluster's processes.
+func demoMemberCommand(
+	a *cli.App, execute func(context.Context, []string) failure.Code,
+) *cobra.Command {
+	run := func(ctx context.Context, args []string, _, _ io.Writer) error {
+		if code := execute(ctx, args); code != failure.OK {
+			return &failure.Problem{Code: code} // the error has already been printed
+		}
+		return nil
+	}
+	return demoProcess(a, demo.MemberCommand, "Run an agent for fairlead demo --cluster", run)
 }
 
 func demoProcess[T any](

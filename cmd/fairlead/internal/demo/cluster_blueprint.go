@@ -1,6 +1,10 @@
-package localcluster
+package demo
 
-import "github.com/fairlead/fairlead/cmd/fairlead/launch"
+import (
+	"context"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+)
 
 // blueprint describes a cluster's cells, tenants and workers. Every cluster also has three control
 // agents and a gateway.
@@ -12,6 +16,7 @@ type blueprint struct {
 	tenants   []Tenant
 	attempts  int      // per call by a tenant's application
 	workers   []string // the cells that each have a worker process
+	script    func(*clusterDemo, context.Context) (Report, error)
 }
 
 func (b blueprint) agents() []launch.Agent { return launch.Agents(3, b.cells, 1) }
@@ -25,14 +30,14 @@ const (
 	cellB = "cell-b"
 )
 
-// Tenants lists the tenants of the failover demo.
-func Tenants() []Tenant { return []Tenant{{"acme", cellA}, {"globex", cellB}} }
-
 // failovers returns the blueprint of the failover demo.
 func failovers() blueprint {
 	return blueprint{
-		title: "A cluster on this machine: 3 control agents, cell-a with 3 replicas, cell-b with 1, a gateway and 2 workers.",
-		cells: map[string]int{cellA: 3, cellB: 1}, tenants: Tenants(), workers: []string{cellA, cellB},
+		title: "A cluster on this machine: 3 control agents, cell-a with 3 replicas, cell-b with 1, " +
+			"a gateway and 2 workers.",
+		cells: map[string]int{cellA: 3, cellB: 1}, workers: []string{cellA, cellB},
+		tenants:  []Tenant{{"acme", cellA}, {"globex", cellB}},
+		script:   (*clusterDemo).killLeaders,
 		attempts: 50, // more than fit into submitTimeout
 	}
 }

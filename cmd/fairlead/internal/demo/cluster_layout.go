@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"encoding/json"

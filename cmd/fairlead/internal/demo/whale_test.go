@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"context"
@@ -96,18 +96,14 @@ func (f *fakeOperator) GetMigration(_ context.Context, req *fairleadv1.GetMigrat
 }
 
 // moved runs the move of the demonstration against f.
-func moved(t *testing.T, f *fakeOperator) (r *WhaleReport, said string, err error) {
+func moved(t *testing.T, f *fakeOperator) (r *whaleReport, said string, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &whaleDemo{demo: &demo{board: newBoard(whaleBlueprint())}, placement: f, migrations: f}
-		w.ledger = &ledger{}
-		r = &WhaleReport{}
+		s := newClusterDemo(Config{}, whaleBlueprint(), nil)
+		w := &whaleDemo{clusterDemo: s, placement: f, migrations: f}
+		r = &whaleReport{clusterReport: s.report("--whale")}
 		err = w.move(t.Context(), r)
-		var all strings.Builder
-		for _, e := range w.board.events {
-			all.WriteString(e.text + "\n")
-		}
-		said = all.String()
+		said = strings.Join(w.logged(), "\n") + "\n"
 	})
 	return r, said, err
 }
@@ -116,7 +112,9 @@ func moved(t *testing.T, f *fakeOperator) (r *WhaleReport, said string, err erro
 func TestMove(t *testing.T) {
 	f := &fakeOperator{looks: 40, blocked: 2, away: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER}
 	r, said, err := moved(t, f)
-	if err != nil || !r.Moved() || r.predicted != 40*time.Millisecond || r.took <= 0 || r.detected != "has 90 % of pool" || r.detectedAfter < 2*time.Second {
+	if err != nil || !r.Moved() || time.Duration(r.Migration.Pause.Predicted) != 40*time.Millisecond ||
+		r.Migration.Took <= 0 || why(r.migration) != "has 90 % of pool" ||
+		time.Duration(r.DetectedAfter) < 2*time.Second {
 		t.Fatalf("%v: %+v", err, r)
 	}
 	for _, want := range []string{
@@ -150,8 +148,8 @@ func TestMoveThatFails(t *testing.T) {
 		t.Errorf("nobody finds it: %v", err)
 	}
 	r, said, err := moved(t, &fakeOperator{looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_SEEDING})
-	if err != nil || r.Moved() || r.took < moveMax || !strings.Contains(said, errSlow.Error()) {
-		t.Errorf("a slow migration: %v, %v\n%s", err, r.took, said)
+	if err != nil || r.Moved() || time.Duration(r.Migration.Took) < moveMax || !strings.Contains(said, errSlow.Error()) {
+		t.Errorf("a slow migration: %v, %v\n%s", err, time.Duration(r.Migration.Took), said)
 	}
 	r, _, err = moved(t, &fakeOperator{looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, blocked: 1_000_000})
 	if err != nil || r.Moved() || !strings.Contains(r.Status(), "not yet: workers: ") {
@@ -163,7 +161,7 @@ func TestMoveThatFails(t *testing.T) {
 	}
 }
 
-func TestFigures(t *testing.T) {
+func TestWhaleCounts(t *testing.T) {
 	done := func(id string, lost int32) *fairleadv1.Job {
 		return &fairleadv1.Job{Id: id, State: fairleadv1.JobState_JOB_STATE_SUCCEEDED, LostAttempts: lost}
 	}
@@ -171,25 +169,25 @@ func TestFigures(t *testing.T) {
 	for name, tc := range map[string]struct {
 		entry  traffic.Job
 		listed []*fairleadv1.Job
-		want   WhaleFigures
+		want   whaleCounts
 	}{
-		"done once":                 {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1}},
-		"not listed":                {traffic.Job{ID: "a", Runs: []string{"a"}}, nil, WhaleFigures{Accepted: 1, Lost: 1}},
-		"listed, and not done":      {traffic.Job{ID: "a"}, []*fairleadv1.Job{waiting}, WhaleFigures{Accepted: 1, Lost: 1}},
-		"in both cells":             {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0), done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
-		"two jobs of one":           {traffic.Job{ID: "a", Runs: []string{"a", "b"}}, []*fairleadv1.Job{done("a", 0), done("b", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
-		"run twice":                 {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 0)}, WhaleFigures{Accepted: 1, Completed: 1, Twice: 1}},
-		"run again, and known to":   {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 1)}, WhaleFigures{Accepted: 1, Completed: 1, Again: 1}},
-		"refused":                   {traffic.Job{Err: io.EOF}, nil, WhaleFigures{Errors: 1}},
-		"refused, and yet accepted": {traffic.Job{Err: io.EOF, Runs: []string{"x"}}, []*fairleadv1.Job{done("x", 0)}, WhaleFigures{Errors: 1}},
+		"done once":                 {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0)}, whaleCounts{Accepted: 1, Completed: 1}},
+		"not listed":                {traffic.Job{ID: "a", Runs: []string{"a"}}, nil, whaleCounts{Accepted: 1, Lost: 1}},
+		"listed, and not done":      {traffic.Job{ID: "a"}, []*fairleadv1.Job{waiting}, whaleCounts{Accepted: 1, Lost: 1}},
+		"in both cells":             {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0), done("a", 0)}, whaleCounts{Accepted: 1, Completed: 1, Twice: 1}},
+		"two jobs of one":           {traffic.Job{ID: "a", Runs: []string{"a", "b"}}, []*fairleadv1.Job{done("a", 0), done("b", 0)}, whaleCounts{Accepted: 1, Completed: 1, Twice: 1}},
+		"run twice":                 {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 0)}, whaleCounts{Accepted: 1, Completed: 1, Twice: 1}},
+		"run again, and known to":   {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 1)}, whaleCounts{Accepted: 1, Completed: 1, Again: 1}},
+		"refused":                   {traffic.Job{Err: io.EOF}, nil, whaleCounts{Errors: 1}},
+		"refused, and yet accepted": {traffic.Job{Err: io.EOF, Runs: []string{"x"}}, []*fairleadv1.Job{done("x", 0)}, whaleCounts{Errors: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &ledger{}
 			l.Add(tc.entry)
-			r := &WhaleReport{}
+			r := &whaleReport{}
 			r.count(l, tc.listed)
-			if r.Figures() != tc.want {
-				t.Errorf("%+v, want %+v", r.Figures(), tc.want)
+			if r.Migration.whaleCounts != tc.want {
+				t.Errorf("%+v, want %+v", r.Migration.whaleCounts, tc.want)
 			}
 		})
 	}
@@ -233,7 +231,7 @@ func TestFiguresIncludeAnOldBacklog(t *testing.T) {
 	if got := l.periods(at(20)); got.After != want || got.Before.Whale.JobsPerSecond != 0.1 {
 		t.Errorf("the periods are %+v", got)
 	}
-	whale := &application{ledger: l, index: whaleTenant, timed: true}
+	whale := &clusterApp{ledger: l, index: whaleTenant, timed: true}
 	if got := whale.tally(at(20)).note; got != "p95 wait "+seconds(20*time.Second) {
 		t.Errorf("the live view shows %q", got)
 	}
@@ -246,10 +244,10 @@ func TestWhaleReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	const ms = traffic.Millis(time.Millisecond)
-	r.waits = jsonWaits{20 * ms, 90 * ms, 21 * ms}
-	r.periods.Before.Whale.JobsPerSecond, r.periods.After.Whale.JobsPerSecond = 50, 20
-	r.figures = WhaleFigures{Accepted: 9, Completed: 9}
-	text, err := r.JSON()
+	r.Waits.Before, r.Waits.During, r.Waits.After = 20*ms, 90*ms, 21*ms
+	r.Periods.Before.Whale.JobsPerSecond, r.Periods.After.Whale.JobsPerSecond = 50, 20
+	r.Migration.whaleCounts = whaleCounts{Accepted: 9, Completed: 9}
+	text, err := json.Marshal(r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -288,7 +286,7 @@ func TestWhaleReport(t *testing.T) {
 	}
 	for _, width := range []int{0, 30, 100} {
 		text := r.Text(width)
-		for _, want := range []string{"Lost           0", "Client errors  0", "50.0      0.0     20.0", "40%", "--keep"} {
+		for _, want := range []string{"Lost           0", "Client errors  0", "50.0     0.0   20.0", "40%", "--keep"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the text lacks %q:\n%s", want, text)
 			}

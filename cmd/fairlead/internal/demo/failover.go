@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"cmp"
@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -26,20 +26,11 @@ const (
 	freshContact   = time.Second
 )
 
-// Run runs the failover demo, shows it on screen and passes the result to report. With c.Keep, it
-// then waits until ctx is done, which is not an error. If ctx is done earlier, it returns the
-// cause. It always waits until its processes have exited and, unless c.Dir is set, removes its
-// directory.
-func Run(ctx context.Context, c Config, screen live.Screen, report func(*Report) error) error {
-	play := func(ctx context.Context, s *demo) (*Report, error) {
-		r := &Report{formed: s.formed, keep: c.Keep, cluster: s.cluster}
-		return r, s.killLeaders(ctx, r)
-	}
-	return runDemo(ctx, c, screen, failovers(), play, report)
-}
-
 // killLeaders kills and restarts leaders while both tenants submit, and waits for every job.
-func (s *demo) killLeaders(ctx context.Context, r *Report) error {
+func (s *clusterDemo) killLeaders(ctx context.Context) (Report, error) {
+	submit := fmt.Sprintf(`job submit %s --payload '{"hello": "world"}' --wait --token-file %s`,
+		operationEcho, display.ShellWord(s.cluster.keyFile(s.tenants[0].tenant.Name)))
+	r := &failoverReport{clusterReport: s.report("--cluster", "cluster get", "cell list", submit)}
 	err := s.underLoad(ctx, func(pace context.Context, load *sync.WaitGroup) error {
 		for _, a := range s.tenants {
 			load.Go(func() { a.steadily(ctx, pace, submitInterval, cell.ClassInteractive) })
@@ -49,7 +40,7 @@ func (s *demo) killLeaders(ctx context.Context, r *Report) error {
 				}
 			})
 		}
-		s.board.logf("acme in %s and globex in %s each submit %d jobs per second",
+		s.logf("acme in %s and globex in %s each submit %d jobs per second",
 			cellA, cellB, time.Second/submitInterval)
 		if err := client.Pause(ctx, stepPause); err != nil {
 			return err
@@ -60,18 +51,18 @@ func (s *demo) killLeaders(ctx context.Context, r *Report) error {
 		return s.failover(ctx, cellA, r)
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, a := range s.tenants {
 		// Jobs that have not succeeded by the timeout are reported as lost.
 		_ = launch.Until(ctx, stepTimeout, watchPoll, a.completed)
-		r.tenants = append(r.tenants, a.tally(time.Now()))
+		r.add(a.tally(time.Now()))
 	}
-	return nil
+	return r, nil
 }
 
 // completed asks the cell which jobs have succeeded, and returns nil if all accepted ones have.
-func (a *application) completed(ctx context.Context) error {
+func (a *clusterApp) completed(ctx context.Context) error {
 	jobs, err := a.list(ctx)
 	a.ledger.listed(jobs)
 	if t := a.tally(time.Now()); err == nil && t.Completed < t.Accepted {
@@ -83,24 +74,23 @@ func (a *application) completed(ctx context.Context) error {
 func logName(log string) string { return cmp.Or(log, launch.RoleControl) }
 
 // failover kills the leader of a Raft group, measures the impact and restarts the agent.
-func (s *demo) failover(ctx context.Context, log string, r *Report) error {
+func (s *clusterDemo) failover(ctx context.Context, log string, r *failoverReport) error {
 	leader, err := s.leader(ctx, log, "")
 	if err != nil {
 		return err
 	}
 	moment := time.Now()
 	s.cluster.group.Kill(leader)
-	s.board.setDown(leader, true)
-	s.board.setLeader(log, "")
-	s.board.logf("killed %s, the leader of %s", leader, logName(log))
+	s.update(func() { s.killed = leader })
+	s.logf("killed %s, the leader of %s", leader, logName(log))
 	next, err := s.leader(ctx, log, leader)
 	if err != nil {
 		return err
 	}
-	f := Failover{Log: logName(log), Killed: leader, Leader: next}
+	f := failover{Log: logName(log), Killed: leader, Leader: next}
 	f.NewLeader = traffic.Millis(time.Since(moment))
-	s.board.setLeader(log, next)
-	s.board.logf("%s leads %s, %s after the kill", next, f.Log, seconds(f.NewLeader))
+	s.update(func() { s.leaders[log] = next })
+	s.logf("%s leads %s, %s after the kill", next, f.Log, seconds(f.NewLeader))
 	if err := s.awaitAccepted(ctx, moment); err != nil {
 		return err
 	}
@@ -110,28 +100,28 @@ func (s *demo) failover(ctx context.Context, log string, r *Report) error {
 	if err := s.cluster.start(leader); err != nil {
 		return err
 	}
-	s.board.setDown(leader, false)
-	s.board.logf("restarted %s", leader)
+	s.update(func() { s.killed = "" })
+	s.logf("restarted %s", leader)
 	if err := s.caughtUp(ctx, log, leader); err != nil {
 		return err
 	}
-	s.board.logf("%s has caught up", leader)
+	s.logf("%s has caught up", leader)
 	if err := client.Pause(ctx, stepPause/2); err != nil {
 		return err
 	}
 	for _, a := range s.tenants {
 		first, longest, _ := s.ledger.after(a.index, moment)
-		f.Tenants = append(f.Tenants, Impact{
+		f.Tenants = append(f.Tenants, impact{
 			Tenant: a.tenant.Name, cell: a.tenant.Cell,
 			First: traffic.Millis(first), Longest: traffic.Millis(longest),
 		})
 	}
-	r.failovers = append(r.failovers, f)
+	r.Failovers = append(r.Failovers, f)
 	return nil
 }
 
 // leader waits until a Raft group has a leader that is not other.
-func (s *demo) leader(ctx context.Context, log, other string) (name string, err error) {
+func (s *clusterDemo) leader(ctx context.Context, log, other string) (name string, err error) {
 	err = launch.Until(ctx, stepTimeout, leaderPoll, func(ctx context.Context) error {
 		name, _, err = launch.Leader(ctx, s.cluster.conn, log, callTimeout)
 		if err != nil || name == other {
@@ -143,7 +133,7 @@ func (s *demo) leader(ctx context.Context, log, other string) (name string, err 
 }
 
 // awaitAccepted waits until each tenant has had a submission accepted that started after moment.
-func (s *demo) awaitAccepted(ctx context.Context, moment time.Time) error {
+func (s *clusterDemo) awaitAccepted(ctx context.Context, moment time.Time) error {
 	return launch.Until(ctx, stepTimeout, leaderPoll, func(context.Context) error {
 		for _, a := range s.tenants {
 			if _, _, ok := s.ledger.after(a.index, moment); !ok {
@@ -156,7 +146,7 @@ func (s *demo) awaitAccepted(ctx context.Context, moment time.Time) error {
 }
 
 // caughtUp waits until a replica has all entries that were committed at the first poll.
-func (s *demo) caughtUp(ctx context.Context, log, name string) error {
+func (s *clusterDemo) caughtUp(ctx context.Context, log, name string) error {
 	var want uint64
 	return launch.Until(ctx, stepTimeout, returnPoll, func(ctx context.Context) error {
 		_, resp, err := launch.Leader(ctx, s.cluster.conn, log, callTimeout)

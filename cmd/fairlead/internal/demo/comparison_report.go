@@ -6,11 +6,9 @@ import (
 	"math"
 	"path/filepath"
 	"strings"
-	"time"
-
-	"charm.land/lipgloss/v2"
 
 	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
@@ -35,23 +33,23 @@ type (
 	}
 )
 
-// JSON returns the report as one JSON object. Times are milliseconds.
-func (r *Report) JSON() ([]byte, error) {
+// MarshalJSON implements [json.Marshaler].
+func (r *comparisonReport) MarshalJSON() ([]byte, error) {
 	n := r.Jobs()
 	if r.workload.folder != "" {
-		return json.MarshalIndent(jsonReport{
+		return json.Marshal(jsonReport{
 			Jobs: n, Skipped: &r.skipped,
 			Policies: jsonPolicies{r.folderFigures(policyFIFO), r.folderFigures(policyFairlead)},
-		}, "", "  ")
+		})
 	}
-	return json.MarshalIndent(jsonReport{
+	return json.Marshal(jsonReport{
 		Jobs:     jsonJobs{Accepted: n.Accepted, Completed: n.Completed, Lost: n.Lost + n.Failed},
 		Policies: jsonPolicies{r.figures(policyFIFO), r.figures(policyFairlead)},
-	}, "", "  ")
+	})
 }
 
 // Text formats the report, wrapped at width columns where possible.
-func (r *Report) Text(width int) string {
+func (r *comparisonReport) Text(width int) string {
 	var b strings.Builder
 	if r.workload.folder != "" {
 		r.folderText(&b, width)
@@ -63,10 +61,29 @@ func (r *Report) Text(width int) string {
 }
 
 // Usage says where the state was kept.
-func (r *Report) Usage() string { return "The state of both runs is in " + r.Kept + "." }
+func (r *comparisonReport) Usage() string { return "The state of both runs is in " + r.Kept + "." }
+
+// Problem returns an error if jobs were lost or failed.
+func (r *comparisonReport) Problem() error {
+	n, p := r.Jobs(), &failure.Problem{Code: failure.Failed}
+	switch {
+	case n.Lost > 0:
+		p.What = fmt.Sprintf("%d of %d accepted jobs did not finish in time", n.Lost, n.Accepted)
+		p.Remedy = "reduce --slots or --bulk-jobs; --keep keeps the state for inspection"
+	case n.Failed > 0 && r.workload.folder != "":
+		p.What = fmt.Sprintf("%d of %d files could not be processed, counting both runs",
+			n.Failed, n.Accepted)
+		p.Why = "the program failed or the file could not be opened, as shown above"
+	case n.Failed > 0:
+		p.What = fmt.Sprintf("%d of %d jobs failed", n.Failed, n.Accepted)
+	default:
+		return nil
+	}
+	return p
+}
 
 // table compares the policies.
-func (r *Report) table() string {
+func (r *comparisonReport) table() string {
 	fifo, fair := r.figures(policyFIFO), r.figures(policyFairlead)
 	return columns(r.withTokenRows([][]string{
 		{"", "FIFO", "Fairlead"},
@@ -83,7 +100,7 @@ func (r *Report) table() string {
 const sameWithin = 0.05
 
 // summary describes the table in sentences.
-func (r *Report) summary() string {
+func (r *comparisonReport) summary() string {
 	fifo, fair := r.figures(policyFIFO), r.figures(policyFairlead)
 	s := fmt.Sprintf("Beside the bulk tenant, a quiet tenant's job waited at most %s with "+
 		"Fairlead and %s with FIFO (p95: %s against %s",
@@ -115,7 +132,7 @@ func (r *Report) summary() string {
 func same(a, b float64) bool { return math.Abs(a-b) <= sameWithin*max(a, b) }
 
 // folderText compares the policies for each tenant of a folder.
-func (r *Report) folderText(b *strings.Builder, width int) {
+func (r *comparisonReport) folderText(b *strings.Builder, width int) {
 	rows := [][]string{{"Tenant", "files", "size", "policy", "wait p50", "p95", "max", "failed"}}
 	for i := range r.workload.tenants {
 		for _, p := range policies() {
@@ -162,7 +179,7 @@ const (
 )
 
 // folderSummary describes the directory's table in sentences.
-func (r *Report) folderSummary() string {
+func (r *comparisonReport) folderSummary() string {
 	fifo, fair := r.results[policyFIFO], r.results[policyFairlead]
 	took := fmt.Sprintf("All files took %s with Fairlead and %s with FIFO.",
 		seconds(fair.finished(traffic.All)), seconds(fifo.finished(traffic.All)))
@@ -176,7 +193,7 @@ func (r *Report) folderSummary() string {
 }
 
 // next suggests what to try next.
-func (r *Report) next(width int) string {
+func (r *comparisonReport) next(width int) string {
 	var b strings.Builder
 	if r.Kept != "" {
 		dir := filepath.Join(r.Kept, policyFairlead)
@@ -209,42 +226,6 @@ func (r *Report) next(width int) string {
 			line = "  " + row[0]
 		}
 		b.WriteString(line + "\n")
-	}
-	return b.String()
-}
-
-// seconds formats a duration with three significant digits.
-func seconds[D time.Duration | traffic.Millis](d D) string {
-	switch s := time.Duration(d).Seconds(); {
-	case s < 0.9995:
-		return fmt.Sprintf("%.0f ms", s*1000)
-	case s < 9.995:
-		return fmt.Sprintf("%.2f s", s)
-	default:
-		return fmt.Sprintf("%.1f s", s)
-	}
-}
-
-// columns aligns rows: the first column to the left, the others to the right.
-func columns(rows [][]string) string {
-	var b strings.Builder
-	widths := make([]int, len(rows[0]))
-	for _, row := range rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], lipgloss.Width(cell))
-		}
-	}
-	for _, row := range rows {
-		padded := make([]string, len(row))
-		for i, cell := range row {
-			blanks := strings.Repeat(" ", widths[i]-lipgloss.Width(cell))
-			if i == 0 {
-				padded[i] = cell + blanks
-			} else {
-				padded[i] = blanks + cell
-			}
-		}
-		b.WriteString(strings.TrimRight(strings.Join(padded, "  "), " ") + "\n")
 	}
 	return b.String()
 }

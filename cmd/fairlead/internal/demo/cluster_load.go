@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 // submitTimeout is how long an application waits for a submission.
 const submitTimeout = time.Minute
 
-// application submits and reads one tenant's jobs.
-type application struct {
+// clusterApp submits and reads one tenant's jobs in a cluster scene.
+type clusterApp struct {
 	ledger *ledger
 	index  int
 	tenant Tenant
@@ -25,7 +25,7 @@ type application struct {
 	timed  bool // the workers are in this process, so the ledger knows when jobs start
 }
 
-func newApplication(c *cluster, l *ledger, place int, t Tenant) (*application, error) {
+func newClusterApp(c *cluster, l *ledger, place int, t Tenant) (*clusterApp, error) {
 	cfg, err := c.ClientConfig(c.keyFile(t.Name))
 	if err != nil {
 		return nil, err
@@ -36,16 +36,16 @@ func newApplication(c *cluster, l *ledger, place int, t Tenant) (*application, e
 		return nil, err
 	}
 	timed := len(c.plan.workers) == 0
-	return &application{ledger: l, index: place, tenant: t, client: cl, timed: timed}, nil
+	return &clusterApp{ledger: l, index: place, tenant: t, client: cl, timed: timed}, nil
 }
 
 func jobOf(n int, class cell.Class) client.Job {
-	return client.Job{Operation: Operation, Class: class, Payload: client.JSON(order{N: n})}
+	return client.Job{Operation: operationEcho, Class: class, Payload: client.JSON(order{N: n})}
 }
 
 // steadily submits a job at each interval, rotating through the classes, until pace is done. It
 // returns once every call has finished or ctx is done.
-func (a *application) steadily(ctx, pace context.Context, every time.Duration, classes ...cell.Class) {
+func (a *clusterApp) steadily(ctx, pace context.Context, every time.Duration, classes ...cell.Class) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	tick := time.Tick(every)
@@ -60,7 +60,7 @@ func (a *application) steadily(ctx, pace context.Context, every time.Duration, c
 	}
 }
 
-func (a *application) submit(ctx context.Context, class cell.Class) {
+func (a *clusterApp) submit(ctx context.Context, class cell.Class) {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	n := a.ledger.Add(traffic.Job{Tenant: a.index})
@@ -68,7 +68,7 @@ func (a *application) submit(ctx context.Context, class cell.Class) {
 }
 
 // flood submits jobs in one call.
-func (a *application) flood(ctx context.Context, class cell.Class, jobs int) {
+func (a *clusterApp) flood(ctx context.Context, class cell.Class, jobs int) {
 	first := a.ledger.Add(slices.Repeat(traffic.Jobs{{Tenant: a.index}}, jobs)...)
 	batch := make([]client.Job, jobs)
 	for i := range batch {
@@ -78,7 +78,7 @@ func (a *application) flood(ctx context.Context, class cell.Class, jobs int) {
 }
 
 // keepFlooding maintains a backlog in both classes until pace is done.
-func (a *application) keepFlooding(ctx, pace context.Context) {
+func (a *clusterApp) keepFlooding(ctx, pace context.Context) {
 	for client.Pause(pace, movePoll) == nil {
 		if a.ledger.missing() < floodBacklog {
 			a.flood(ctx, cell.ClassBatch, floodStep)
@@ -88,7 +88,7 @@ func (a *application) keepFlooding(ctx, pace context.Context) {
 }
 
 // read periodically gets one of the tenant's jobs until pace is done.
-func (a *application) read(ctx, pace context.Context) {
+func (a *clusterApp) read(ctx, pace context.Context) {
 	for client.Pause(pace, readPace) == nil {
 		jobs := a.ledger.Of(traffic.Only(a.index))
 		if len(jobs) == 0 || jobs[len(jobs)/2].ID == "" {
@@ -103,7 +103,7 @@ func (a *application) read(ctx, pace context.Context) {
 }
 
 // list returns the tenant's jobs, including any duplicates.
-func (a *application) list(ctx context.Context) ([]*fairleadv1.Job, error) {
+func (a *clusterApp) list(ctx context.Context) ([]*fairleadv1.Job, error) {
 	const pageSize = 500
 	var all []*fairleadv1.Job
 	for job, err := range a.client.List(ctx, client.Filter{PageSize: pageSize}) {
@@ -120,20 +120,28 @@ const recent = 5 * time.Second
 
 // tally summarizes the calls of a tenant's application.
 type tally struct {
-	traffic.Counts
+	Tenant    string         `json:"tenant"`
+	Cell      string         `json:"cell"`
+	Accepted  int            `json:"accepted"`
+	Completed int            `json:"completed"`
+	Errors    int            `json:"errors"`
+	Longest   traffic.Millis `json:"longest_submission_ms"`
 
-	tenant  Tenant
-	waiting time.Duration // the age of the oldest open submission
-	longest time.Duration // the slowest finished submission
-	note    string        // shown in the view
+	firstError error
+	waiting    time.Duration // the age of the oldest open submission
+	note       string        // shown in the view
 }
 
-func (a *application) tally(now time.Time) tally {
+func (a *clusterApp) tally(now time.Time) tally {
 	jobs := a.ledger.Of(traffic.Only(a.index))
-	t := tally{Counts: jobs.Count(), tenant: a.tenant}
+	n := jobs.Count()
+	t := tally{
+		Tenant: a.tenant.Name, Cell: a.tenant.Cell,
+		Accepted: n.Accepted, Completed: n.Completed, Errors: n.Errors, firstError: n.FirstError,
+	}
 	for _, j := range jobs {
 		if !j.Answered.IsZero() {
-			t.longest = max(t.longest, j.Answered.Sub(j.Submitted))
+			t.Longest = max(t.Longest, traffic.Millis(j.Answered.Sub(j.Submitted)))
 		} else if !j.Submitted.IsZero() {
 			t.waiting = max(t.waiting, now.Sub(j.Submitted))
 		}

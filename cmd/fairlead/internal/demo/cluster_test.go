@@ -1,6 +1,7 @@
-package localcluster
+package demo
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
@@ -47,7 +49,7 @@ func TestLayout(t *testing.T) {
 }
 
 // sample is an application that has seen a few things, at times after began.
-func sample(began time.Time, tenant Tenant) *application {
+func sample(began time.Time, tenant Tenant) *clusterApp {
 	at := func(d time.Duration) time.Time { return began.Add(d) }
 	l := &ledger{}
 	l.Add(traffic.Jobs{
@@ -62,16 +64,16 @@ func sample(began time.Time, tenant Tenant) *application {
 	l.listed([]*fairleadv1.Job{
 		{Id: "a", State: done}, {Id: "b", State: done}, {Id: "c"}, {Id: "unknown", State: done},
 	})
-	return &application{ledger: l, tenant: tenant}
+	return &clusterApp{ledger: l, tenant: tenant}
 }
 
 func TestTally(t *testing.T) {
 	began := time.Unix(1_000, 0)
-	l := sample(began, Tenants()[0])
+	l := sample(began, failovers().tenants[0])
 	got := l.tally(began.Add(6 * time.Second))
 	want := tally{
-		tenant: Tenants()[0], waiting: time.Second, longest: 3 * time.Second,
-		Counts: traffic.Counts{Accepted: 3, Completed: 2, Lost: 1, Errors: 1, FirstError: io.ErrUnexpectedEOF},
+		Tenant: "acme", Cell: cellA, waiting: time.Second, Longest: traffic.Millis(3 * time.Second),
+		Accepted: 3, Completed: 2, Errors: 1, firstError: io.ErrUnexpectedEOF,
 	}
 	if got != want || l.ledger.missing() != 2 {
 		t.Errorf("%+v", got)
@@ -85,23 +87,24 @@ func TestTally(t *testing.T) {
 	}
 }
 
-func TestReport(t *testing.T) {
+func TestFailoverReport(t *testing.T) {
 	began := time.Unix(1_000, 0)
 	const ms = traffic.Millis(time.Millisecond)
-	r := &Report{formed: 1500 * time.Millisecond, failovers: []Failover{{
+	s := &clusterDemo{formed: 1500 * time.Millisecond}
+	r := &failoverReport{clusterReport: s.report("--cluster"), Failovers: []failover{{
 		Log: "control", Killed: "control-2", Leader: "control-3", NewLeader: 1250 * ms,
-		Tenants: []Impact{{"globex", cellB, 5 * ms, 7 * ms}},
+		Tenants: []impact{{"globex", cellB, 5 * ms, 7 * ms}},
 	}}}
-	for _, tenant := range Tenants() {
-		r.tenants = append(r.tenants, sample(began, tenant).tally(began))
+	for _, tenant := range failovers().tenants {
+		r.add(sample(began, tenant).tally(began))
 	}
-	if n := r.Jobs(); n != (Jobs{Accepted: 6, Completed: 4, Lost: 2, Errors: 2}) {
-		t.Errorf("%+v", n)
+	if n := r.Jobs; n.Completed != 4 || n.Errors != 2 || !strings.Contains(r.Problem().Error(), "2 of 6") {
+		t.Errorf("%+v: %v", n, r.Problem())
 	}
-	if n, err := r.ElsewhereErrors(); n != 1 || !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("elsewhere %d: %v", n, err)
+	if err := (&failoverReport{Tenants: r.Tenants}).Problem(); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("an error in the unaffected cell gives %v", err)
 	}
-	text, err := r.JSON()
+	text, err := json.MarshalIndent(r, "", " ")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,22 +126,23 @@ func TestReport(t *testing.T) {
 }
 
 // TestFrameFits: the view is never larger than the terminal, and as high whatever happened, where there is room.
-func TestFrameFits(t *testing.T) {
-	s := state{tenants: []tally{{tenant: Tenants()[0], waiting: time.Second}, {tenant: Tenants()[1]}}}
-	for _, a := range failovers().agents() {
-		s.agents = append(s.agents, line{Agent: a, leads: a.Name == "cell-a-1", down: a.Name == "control-1"})
+func TestClusterFrameFits(t *testing.T) {
+	s := newClusterDemo(Config{}, failovers(), nil)
+	s.leaders[cellA], s.killed = "cell-a-1", "control-1"
+	for _, tenant := range failovers().tenants {
+		s.tenants = append(s.tenants, sample(time.Unix(1_000, 0), tenant))
 	}
 	height := 0
-	for n := range 20 {
-		s.events = append(s.events, event{time.Duration(n) * time.Second, strings.Repeat("something happened ", 10)})
-		if got := strings.Count(frame("A cluster.", s, "Ctrl-C stops.", 80, 50), "\n"); height == 0 {
+	for range 20 {
+		s.logf("%s", strings.Repeat("something happened ", 10))
+		if got := strings.Count(s.Frame("Ctrl-C stops.", 80, 50), "\n"); height == 0 {
 			height = got
 		} else if got != height {
 			t.Fatalf("the view has %d lines, and had %d", got, height)
 		}
 	}
 	for _, height := range []int{1, 3, 10, 24} {
-		if got := strings.Count(frame("A cluster.", s, "Ctrl-C stops.", 80, height), "\n") + 1; got > max(1, height-1) {
+		if got := strings.Count(s.Frame("Ctrl-C stops.", 80, height), "\n") + 1; got > max(1, height-1) {
 			t.Errorf("%d lines on a terminal of %d", got, height)
 		}
 	}
@@ -148,7 +152,7 @@ func TestFrameFits(t *testing.T) {
 func TestEventsAreWhole(t *testing.T) {
 	const said = "placement (watch): the tenant whale has had at least 20 % of the load of pool for 3 consecutive hours (the whale threshold is 6) (hours of 3s each)"
 	for _, width := range []int{40, 80, 200} {
-		rows := lastRows([]event{{time.Second, "one"}, {20 * time.Second, said}}, width)
+		rows := lastRows([]string{"  1.0 s  one", " 20.0 s  " + said}, width)
 		if len(rows) < 2 || rows[0] != "  1.0 s  one" {
 			t.Fatalf("%d columns: %q", width, rows)
 		}
@@ -163,18 +167,37 @@ func TestEventsAreWhole(t *testing.T) {
 	}
 }
 
-func TestLines(t *testing.T) {
-	var out strings.Builder
-	var v view
-	s := state{events: []event{{1200 * time.Millisecond, "one"}}}
-	v.printUpdates(&out, s)
-	v.printUpdates(&out, s)
-	s.events = append(s.events, event{2 * time.Second, "two"})
-	s.elapsed, s.tenants = 4*time.Second, []tally{{tenant: Tenants()[0], Counts: traffic.Counts{Accepted: 3, Completed: 2}, waiting: 2 * time.Second}}
-	v.printUpdates(&out, s)
-	v.printUpdates(&out, s)
-	want := "  1.2 s  one\n  2.0 s  two\n  4.0 s  acme: 3 accepted, 2 completed, 0 errors, waiting for 2.0s\n"
-	if out.String() != want {
-		t.Errorf("it said:\n%s\nwant:\n%s", &out, want)
+func TestBoardPrintsEachLineOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		b := newBoard("Title", func() string {
+			return tenantText(tally{Tenant: "acme", Accepted: 3, Completed: 2, waiting: 2 * time.Second})
+		})
+		for _, event := range []string{"one", "two"} {
+			b.logf("%s", event)
+			time.Sleep(progressInterval)
+			b.Say(&out)
+			b.Say(&out)
+		}
+		want := "Title\n  0.0 s  one\n  2.0 s  two\n" +
+			"  4.0 s  acme: 3 accepted, 2 completed, 0 errors, waiting for 2.00 s\n"
+		if out.String() != want {
+			t.Errorf("got:\n%s\nwant:\n%s", &out, want)
+		}
+	})
+}
+
+// The user's own directory must never be removed.
+func TestOnlyTemporaryStateIsRemoved(t *testing.T) {
+	for c, want := range map[Config]string{
+		{}:                               "state",
+		{Keep: true}:                     "",
+		{Cluster: true, Keep: true}:      "state",
+		{Cluster: true, Folder: "state"}: "",
+		{Whale: true, Folder: "state"}:   "",
+	} {
+		if got := c.scratch("state"); got != want {
+			t.Errorf("%+v removes %q, want %q", c, got, want)
+		}
 	}
 }

@@ -29,6 +29,38 @@ const (
 	roomyWidthMin = 66 // the width from which whole words fit
 )
 
+// Frame implements live.View.
+func (d *comparison) Frame(hint string, width, height int) string {
+	var states []state
+	for _, t := range d.tracks {
+		states = append(states, t.state(time.Now()))
+	}
+	return frame(d.title, states, hint, d.workload.expected, size{width, height})
+}
+
+func (d *comparison) progress() string {
+	for _, t := range d.tracks {
+		if s := t.state(time.Now()); s.phase == phaseRunning {
+			return brief(s)
+		}
+	}
+	return ""
+}
+
+// title describes the workload.
+func title(c Config, w *workload) string {
+	if w.folder != "" {
+		return fmt.Sprintf("%d files of %d tenants, %d slots", len(w.jobs), len(w.tenants), c.Slots)
+	}
+	if c.Agents {
+		return fmt.Sprintf("%d agent runs from one tenant and %d from each of %d others; %d slots, "+
+			"%d tokens/s", c.BulkJobs, QuietJobsEach, c.QuietTenants, c.Slots, w.tokenLimit)
+	}
+	return fmt.Sprintf("%d jobs from one tenant and %d from each of %d others; %s each, %d slots",
+		c.BulkJobs, QuietJobsEach, c.QuietTenants,
+		seconds(c.Service), c.Slots)
+}
+
 // size is the terminal's size in columns and lines.
 type size struct{ width, height int }
 
@@ -60,27 +92,22 @@ func frame(title string, states []state, message string, expected time.Duration,
 	return strings.Join(lines[:min(len(lines), max(1, screen.height-1))], "\n")
 }
 
-// policyName returns a policy's display name and description.
-func policyName(policy string) (name, about string) {
-	if policy == policyFIFO {
-		return "FIFO", "first come, first served"
-	}
-	return "Fairlead", "fair between tenants"
-}
-
 // brief summarizes one policy in a line.
 func brief(s state) string {
-	name, _ := policyName(s.policy)
-	line := fmt.Sprintf("%s: %s, %s %d/%d", name, phaseText(s), s.bulk, s.bulkDone, s.bulkTotal)
+	line := fmt.Sprintf("%s: %s, %s %d/%d",
+		s.policy, phaseText(s), output.Safe(s.bulk), s.bulkDone, s.bulkTotal)
 	if s.restTotal > 0 {
 		line += fmt.Sprintf(", %s %d/%d, worst wait %s", s.rest, s.restDone, s.restTotal, seconds(s.waitWorst))
 	}
-	return line
+	return line + fmt.Sprintf(", %d/%d slots busy", s.busy, s.slots)
 }
 
 // policyLines draws one policy.
 func policyLines(s state, scale time.Duration, width int) []string {
-	name, about := policyName(s.policy)
+	name, about := "Fairlead", "fair between tenants"
+	if s.policy == policyFIFO {
+		name, about = "FIFO", "first come, first served"
+	}
 	style := lipgloss.NewStyle().Bold(s.phase == phaseRunning).Faint(s.phase == phaseWaiting)
 	if width >= roomyWidthMin {
 		name += ": " + about

@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"context"
@@ -11,16 +11,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
 
 // The workers' operation, the duration of a job, and the slots per worker.
 const (
-	Operation   = "echo"
-	echoDelay   = 50 * time.Millisecond
-	workerSlots = 8
+	operationEcho = "echo"
+	echoDelay     = 50 * time.Millisecond
+	workerSlots   = 8
 )
 
 // MemberCommand is the hidden command that the cluster's processes run. Its instructions are the
@@ -45,15 +44,8 @@ type cluster struct {
 	workers sync.WaitGroup // in-process workers, which run until the group is aborted
 }
 
-// open lays out the cluster in dir, or in a temporary directory if dir is empty. The caller must
-// close the cluster even after an error.
+// open lays out the cluster in dir.
 func (c *cluster) open(dir string) (err error) {
-	if dir == "" {
-		if dir, err = os.MkdirTemp("", "fairlead-cluster-"); err != nil {
-			return err
-		}
-		c.group.Scratch = dir
-	}
 	if c.Dir, err = filepath.Abs(dir); err != nil {
 		return err
 	}
@@ -143,32 +135,17 @@ func (c *cluster) startWorker(cellName string) error {
 		Name: name, Command: MemberCommand, Worker: true, Env: c.ClientEnv(c.keyFile("worker")),
 		Instructions: []string{
 			"worker", "--name", name, "--cell", cellName, "--slots", fmt.Sprint(workerSlots),
-			"--operation", Operation, "--echo", "--echo-delay", echoDelay.String(),
+			"--operation", operationEcho, "--echo", "--echo-delay", echoDelay.String(),
 		},
 	})
 }
 
-// close stops all processes, workers first, and removes the directory if it is temporary.
-func (c *cluster) close() error {
+// close stops all processes, workers first.
+func (c *cluster) close() {
 	c.group.Abort(nil)
 	c.workers.Wait()
 	if c.conn != nil {
 		c.conn.Close()
 	}
 	_ = c.group.Stop() // agents that lose their peers, or that the user killed, need not exit with 0
-	return os.RemoveAll(c.group.Scratch)
-}
-
-// usage says how to use the cluster while it is kept, with commands to try.
-func (c *cluster) usage(commands ...string) string {
-	return fmt.Sprintf(`The cluster runs until you press Ctrl-C. Any process that you kill is restarted after 10 s.
-In another terminal:
-
-  export FAIRLEAD_ADDR=%s FAIRLEAD_CA_FILE=%s
-  export FAIRLEAD_TOKEN_FILE=%s
-  fairlead %s
-
-Logs are in %s.
-`, c.Addr(), display.ShellWord(c.CAFile()), display.ShellWord(c.AdminKeyFile()),
-		strings.Join(commands, "\n  fairlead "), display.ShellWord(c.group.Logs))
 }

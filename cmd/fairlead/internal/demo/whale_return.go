@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -14,8 +15,8 @@ import (
 
 // awaitReturn shows the whale's migration back to the pool, until its cell is a spare again. A
 // return that times out is not an error; the report shows it.
-func (w *whaleDemo) awaitReturn(ctx context.Context, r *WhaleReport) error {
-	began, shown := time.Now(), ""
+func (w *whaleDemo) awaitReturn(ctx context.Context, r *whaleReport) error {
+	began := time.Now()
 	for time.Since(began) < returnMax {
 		m, err := w.latest(ctx)
 		if err != nil {
@@ -23,22 +24,18 @@ func (w *whaleDemo) awaitReturn(ctx context.Context, r *WhaleReport) error {
 		}
 		if m.GetReason() == string(placement.ReasonReturn) {
 			if r.back.GetId() != m.GetId() {
-				w.board.logf("%s", detectedText(m, why(m)))
+				w.logf("%s", detectedText(m))
 			}
 			r.back = m
-			w.board.setLines(moveview.Lines(time.Now(), m))
-			if change := moveview.Change(m); change != shown {
-				shown = change
-				w.board.logf("return: %s", moveview.Line(m))
-			}
+			w.showMigration("return", m)
 		}
 		resp, err := call(ctx, w.placement.GetAutopilot, &fairleadv1.GetAutopilotRequest{})
 		if err != nil {
 			return fmt.Errorf("looking for the spare: %w", err)
 		}
 		if moveview.Served(r.back) && slices.Contains(resp.GetAutopilot().GetSpares(), whaleCell) {
-			r.freedAfter = time.Since(began)
-			w.board.logf("%s is a spare again", whaleCell)
+			r.Returned, r.FreedAfter = true, traffic.Millis(time.Since(began))
+			w.logf("%s is a spare again", whaleCell)
 			return nil
 		}
 		if err := client.Pause(ctx, verifyPoll); err != nil {

@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"cmp"
@@ -33,11 +33,6 @@ type ledger struct {
 }
 
 func (l *ledger) mark(m int) { l.marks[m] = time.Now() }
-
-// order is the payload of a job: its number in the ledger.
-type order struct {
-	N int `json:"n"`
-}
 
 // handle is a job handler that sleeps and records its start and end.
 func (l *ledger) handle(ctx context.Context, task *worker.Task) (client.Payload, error) {

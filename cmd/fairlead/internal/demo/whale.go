@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
@@ -38,6 +38,7 @@ func whaleBlueprint() blueprint {
 		cells: map[string]int{poolCell: 1, whaleCell: 1}, dedicated: whaleCell,
 		attempts: 1, // so that every error is seen
 		tenants:  []Tenant{{Name: whaleName}, {Name: "acme"}, {Name: "globex"}, {Name: "initech"}},
+		script:   (*clusterDemo).moveWhale,
 	}
 }
 
@@ -75,38 +76,32 @@ const cellCapacity = 6 * fleetWorkers * fleetSlots
 // demandHour shortens an hour of measured demand, so that the demo does not take a real day.
 const demandHour = time.Second
 
-// RunWhale runs the demo of a tenant that floods its pooled cell and is migrated live to a
-// spare, and returns once it has shrunk. Otherwise it behaves like [Run].
-func RunWhale(
-	ctx context.Context, c Config, screen live.Screen, report func(*WhaleReport) error,
-) error {
-	play := func(ctx context.Context, s *demo) (*WhaleReport, error) {
-		r := &WhaleReport{formed: s.formed, keep: c.Keep, cluster: s.cluster}
-		return r, (&whaleDemo{demo: s}).run(ctx, r)
-	}
-	return runDemo(ctx, c, screen, whaleBlueprint(), play, report)
-}
-
 // whaleDemo is one run of the whale demo.
 type whaleDemo struct {
-	*demo
+	*clusterDemo
 	cells      fairleadv1connect.CellServiceClient
 	placement  fairleadv1connect.PlacementServiceClient
 	migrations fairleadv1connect.MigrationServiceClient
+
+	shown, blocked string // the state and the failing gates that showMigration last logged
 }
 
-func (w *whaleDemo) run(ctx context.Context, r *WhaleReport) error {
+// moveWhale has a tenant flood its pooled cell, migrate to a spare, and return once it has shrunk.
+func (s *clusterDemo) moveWhale(ctx context.Context) (Report, error) {
+	w := &whaleDemo{clusterDemo: s}
+	r := &whaleReport{clusterReport: s.report("--whale",
+		"migrate status --tenant "+whaleName, "cluster autopilot", "placement show")}
 	if err := w.prepareCells(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	script := func(pace context.Context, load *sync.WaitGroup) error {
 		return w.floodAndMove(ctx, pace, load, r)
 	}
 	if err := w.underLoad(ctx, script); err != nil {
-		return err
+		return nil, err
 	}
-	r.longest = w.tenants[whaleTenant].tally(time.Now()).longest
-	return w.verify(ctx, r)
+	r.Migration.LongestCall = w.tenants[whaleTenant].tally(time.Now()).Longest
+	return r, w.verify(ctx, r)
 }
 
 // prepareCells gives both cells a tested capacity, and starts one fleet of workers for them.
@@ -173,7 +168,7 @@ func call[Req, Resp any](
 // number of runs are known exactly.
 func (w *whaleDemo) work(ctx context.Context, name string) error {
 	reg := worker.NewRegistry()
-	if err := reg.Add(Operation, w.ledger.handle); err != nil {
+	if err := reg.Add(operationEcho, w.ledger.handle); err != nil {
 		return err
 	}
 	settings, err := w.cluster.ClientConfig(w.cluster.keyFile("worker"))
@@ -198,12 +193,12 @@ func (w *whaleDemo) work(ctx context.Context, name string) error {
 // floodAndMove keeps all tenants submitting while the whale floods, is migrated, shrinks and
 // returns.
 func (w *whaleDemo) floodAndMove(
-	ctx, pace context.Context, load *sync.WaitGroup, r *WhaleReport,
+	ctx, pace context.Context, load *sync.WaitGroup, r *whaleReport,
 ) error {
 	for _, a := range w.tenants[1:] {
 		load.Go(func() { a.steadily(ctx, pace, neighbourPace, cell.ClassInteractive) })
 	}
-	w.board.logf("three neighbors in %s each submit %d jobs per second",
+	w.logf("three neighbors in %s each submit %d jobs per second",
 		poolCell, time.Second/neighbourPace)
 	if err := client.Pause(ctx, quietTime); err != nil {
 		return err
@@ -215,9 +210,9 @@ func (w *whaleDemo) floodAndMove(
 	load.Go(func() { whale.keepFlooding(ctx, flooding) })
 	load.Go(func() { whale.steadily(ctx, pace, whalePace, cell.ClassInteractive, cell.ClassBatch) })
 	load.Go(func() { whale.read(ctx, pace) })
-	w.board.logf("this demo shortens an hour of measured demand to %v, so that the whale is "+
+	w.logf("this demo shortens an hour of measured demand to %v, so that the whale is "+
 		"detected while you watch", demandHour)
-	w.board.logf("the whale keeps a backlog of %d jobs", floodBacklog)
+	w.logf("the whale keeps a backlog of %d jobs", floodBacklog)
 	if err := w.move(ctx, r); err != nil {
 		return err
 	}
@@ -230,21 +225,22 @@ func (w *whaleDemo) floodAndMove(
 	if !r.Moved() {
 		return nil
 	}
-	w.board.logf("the whale shrinks to %d jobs per second; it returns after a whole quiet day, "+
+	w.logf("the whale shrinks to %d jobs per second; it returns after a whole quiet day, "+
 		"which lasts %v here", time.Second/whalePace, placement.HoursPerDay*demandHour)
 	return w.awaitReturn(ctx, r)
 }
 
 // move waits until the control plane detects the whale, and follows the migration. A migration that
 // times out or ends differently is not an error; the report shows it.
-func (w *whaleDemo) move(ctx context.Context, r *WhaleReport) error {
+func (w *whaleDemo) move(ctx context.Context, r *whaleReport) error {
 	if err := w.detect(ctx, r); err != nil {
 		return err
 	}
 	began := time.Now()
 	w.ledger.mark(markDetected)
 	err := w.follow(ctx, r)
-	r.took = time.Since(began)
+	r.Migration.Took = traffic.Millis(time.Since(began))
+	r.Migration.describe(r.migration)
 	return err
 }
 
@@ -253,23 +249,12 @@ var errSlow = fmt.Errorf("the migration did not finish within %v", moveMax)
 
 // follow shows the migration until the whale is served by its own cell, the migration ends
 // differently, or it times out.
-func (w *whaleDemo) follow(ctx context.Context, r *WhaleReport) error {
+func (w *whaleDemo) follow(ctx context.Context, r *whaleReport) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, moveMax, errSlow)
 	defer cancel()
-	shown, blocked := "", ""
 	for {
 		m := r.migration
-		w.board.setLines(moveview.Lines(time.Now(), m))
-		if change := moveview.Change(m); change != shown {
-			shown = change
-			w.board.logf("migration: %s", moveview.Line(m))
-		}
-		if text, names := moveview.Blocked(m); names != blocked {
-			blocked = names
-			if blocked != "" {
-				w.board.logf("not yet: %s", text)
-			}
-		}
+		w.showMigration("migration", m)
 		if moveview.Served(m) || moveview.Ended(m) {
 			return nil
 		}
@@ -280,7 +265,7 @@ func (w *whaleDemo) follow(ctx context.Context, r *WhaleReport) error {
 			resp, err = call(ctx, w.migrations.GetMigration, req)
 		}
 		if errors.Is(context.Cause(ctx), errSlow) {
-			w.board.logf("%s", errSlow.Error())
+			w.logf("%s", errSlow.Error())
 			return nil
 		}
 		if err != nil {
@@ -290,11 +275,25 @@ func (w *whaleDemo) follow(ctx context.Context, r *WhaleReport) error {
 	}
 }
 
+// showMigration draws a migration, and logs the changes in its state and its failing gates.
+func (w *whaleDemo) showMigration(name string, m *fairleadv1.Migration) {
+	w.update(func() { w.drawn = moveview.Lines(time.Now(), m) })
+	if change := moveview.Change(m); change != w.shown {
+		w.shown = change
+		w.logf("%s: %s", name, moveview.Line(m))
+	}
+	text, gates := moveview.Blocked(m)
+	if gates != w.blocked && gates != "" {
+		w.logf("not yet: %s", text)
+	}
+	w.blocked = gates
+}
+
 // verify waits until every accepted job has finished or the wait times out, and then counts.
 // Missing jobs are not an error here; the report shows them as lost.
-func (w *whaleDemo) verify(ctx context.Context, r *WhaleReport) error {
+func (w *whaleDemo) verify(ctx context.Context, r *whaleReport) error {
 	late := launch.Until(ctx, whaleDrain, verifyPoll, func(ctx context.Context) error {
-		if w.ledger.missing() > 0 || w.count(ctx, r) != nil || r.figures.Lost > 0 {
+		if w.ledger.missing() > 0 || w.count(ctx, r) != nil || r.Migration.Lost > 0 {
 			return errors.New("jobs are missing")
 		}
 		return nil
@@ -306,7 +305,7 @@ func (w *whaleDemo) verify(ctx context.Context, r *WhaleReport) error {
 }
 
 // count lists every tenant's jobs, and compares them with the ledger.
-func (w *whaleDemo) count(ctx context.Context, r *WhaleReport) error {
+func (w *whaleDemo) count(ctx context.Context, r *whaleReport) error {
 	var all []*fairleadv1.Job
 	for _, a := range w.tenants {
 		jobs, err := a.list(ctx)

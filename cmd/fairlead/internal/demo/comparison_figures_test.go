@@ -12,9 +12,9 @@ import (
 
 // sampleReport returns a report in which one bulk job starts per second, the quiet jobs wait for the
 // policy's time, and the first jobs are lost.
-func sampleReport(waits map[string]time.Duration, lost int) *Report {
+func sampleReport(waits map[string]time.Duration, lost int) *comparisonReport {
 	c := Config{BulkJobs: 10, QuietTenants: 2, Service: time.Second, Slots: 1, Seed: 1}
-	r := &Report{workload: plan(c), results: map[string]result{}}
+	r := &comparisonReport{workload: plan(c), results: map[string]result{}}
 	zero := time.Unix(1_000_000, 0)
 	for _, p := range policies() {
 		var jobs traffic.Jobs
@@ -67,7 +67,7 @@ func TestTextFitsAnyWidth(t *testing.T) {
 }
 
 func TestJSONIsNumbers(t *testing.T) {
-	b, err := sampleReport(nil, 0).JSON()
+	b, err := sampleReport(nil, 0).MarshalJSON()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestErrorGroups(t *testing.T) {
 
 func TestWaitsIncludeJobsThatNeverStarted(t *testing.T) {
 	began := time.Unix(1000, 0)
-	r := &Report{
+	r := &comparisonReport{
 		workload: &workload{jobs: []job{{tenant: 1}, {tenant: 1}}},
 		results: map[string]result{policyFIFO: {end: began.Add(10 * time.Second), jobs: traffic.Jobs{
 			{Tenant: 1, ID: "a", Succeeded: true, Submitted: began, Start: began, End: began.Add(time.Second)},

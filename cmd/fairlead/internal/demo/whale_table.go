@@ -1,9 +1,8 @@
-package localcluster
+package demo
 
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
@@ -44,28 +43,31 @@ func (l *ledger) periods(now time.Time) periods {
 }
 
 func (p periods) table() string {
-	const format = "%-28s%9s%9s%9s\n"
-	var b strings.Builder
-	row := func(name string, text func(period) string) {
-		fmt.Fprintf(&b, format, name, text(p.Before), text(p.During), text(p.After))
+	row := func(name string, text func(period) string) []string {
+		return []string{name, text(p.Before), text(p.During), text(p.After)}
 	}
-	fmt.Fprintf(&b, format, "The migration", "before", "during", "after")
-	row("Whale, jobs per second", func(x period) string { return x.Whale.rate() })
-	row("       p95 wait", func(x period) string { return seconds(x.Whale.WaitP95) })
-	row("Neighbors, jobs per second", func(x period) string { return x.Neighbors.rate() })
-	row("           p95 wait", func(x period) string { return seconds(x.Neighbors.WaitP95) })
-	return b.String()
+	return columns([][]string{
+		{"The migration", "before", "during", "after"},
+		row("Whale, jobs per second", func(x period) string { return x.Whale.rate() }),
+		row("       p95 wait", func(x period) string { return seconds(x.Whale.WaitP95) }),
+		row("Neighbors, jobs per second", func(x period) string { return x.Neighbors.rate() }),
+		row("           p95 wait", func(x period) string { return seconds(x.Neighbors.WaitP95) }),
+	})
 }
 
 func (s service) rate() string { return fmt.Sprintf("%.1f", s.JobsPerSecond) }
 
 // comparison describes the table in sentences.
-func (r *WhaleReport) comparison() string {
+func (r *whaleReport) comparison() string {
 	text := fmt.Sprintf("Waits include every job that waited in a period, however old. Without the "+
-		"flood, the neighbors' p95 wait was %s.", seconds(r.waits.Before))
-	before, after := r.periods.Before.Whale.JobsPerSecond, r.periods.After.Whale.JobsPerSecond
+		"flood, the neighbors' p95 wait was %s.", seconds(r.Waits.Before))
+	before, after := r.Periods.Before.Whale.JobsPerSecond, r.Periods.After.Whale.JobsPerSecond
 	if !r.Moved() || before == 0 {
 		return text
+	}
+	if after < before {
+		text = "A dedicated cell adds no workers, and the whale no longer borrows the idle slots of " +
+			"its neighbors' workers. " + text
 	}
 	return fmt.Sprintf("In the %v after its migration, the whale ran at %.0f%% of its rate in the "+
 		"pool. %s", afterTime, 100*after/before, text)

@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 )
 
-// Report is the result of a demo.
-type Report struct {
+// comparisonReport is the [Report] of the comparison.
+type comparisonReport struct {
 	// Kept is the state directory, if it was kept.
 	Kept string
 
@@ -19,7 +19,7 @@ type Report struct {
 }
 
 // Jobs counts the jobs of both runs together.
-func (r *Report) Jobs() traffic.Counts {
+func (r *comparisonReport) Jobs() traffic.Counts {
 	return slices.Concat(r.results[policyFIFO].jobs, r.results[policyFairlead].jobs).Count()
 }
 
@@ -62,7 +62,7 @@ type figures struct {
 	lost         int
 }
 
-func (r *Report) figures(policy string) figures {
+func (r *comparisonReport) figures(policy string) figures {
 	run := r.results[policy]
 	return figures{
 		Quiet: run.waits(traffic.Quiet), BulkFinished: traffic.Millis(run.finished(traffic.Noisy)),
@@ -87,7 +87,7 @@ type tenantFigures struct {
 	Failed   int            `json:"failed"`
 }
 
-func (r *Report) folderFigures(policy string) folderFigures {
+func (r *comparisonReport) folderFigures(policy string) folderFigures {
 	run := r.results[policy]
 	f := folderFigures{
 		Finished: traffic.Millis(run.finished(traffic.All)), Throughput: run.throughput(),
@@ -99,7 +99,7 @@ func (r *Report) folderFigures(policy string) folderFigures {
 	return f
 }
 
-func (r *Report) tenantFigures(policy string, tenant int) tenantFigures {
+func (r *comparisonReport) tenantFigures(policy string, tenant int) tenantFigures {
 	run, own := r.results[policy], traffic.Only(tenant)
 	f := tenantFigures{
 		Name: r.workload.tenants[tenant].name, Waits: run.waits(own),
@@ -120,7 +120,7 @@ type errorGroup struct {
 }
 
 // errorGroups returns the errors of a policy's failed jobs, most frequent first.
-func (r *Report) errorGroups(policy string) []errorGroup {
+func (r *comparisonReport) errorGroups(policy string) []errorGroup {
 	groups, index := []errorGroup{}, map[string]int{}
 	for n, j := range r.results[policy].jobs {
 		if !j.Failed {

@@ -1,4 +1,4 @@
-package localcluster
+package demo
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -17,7 +18,7 @@ import (
 var errUndetected = fmt.Errorf("the control plane did not detect the whale within %v", detectMax)
 
 // detect shows placement's view of the whale until the control plane starts migrating it.
-func (w *whaleDemo) detect(ctx context.Context, r *WhaleReport) error {
+func (w *whaleDemo) detect(ctx context.Context, r *whaleReport) error {
 	bound, cancel := context.WithTimeoutCause(ctx, detectMax, errUndetected)
 	defer cancel()
 	began, polled, shown := time.Now(), time.Time{}, ""
@@ -33,7 +34,7 @@ func (w *whaleDemo) detect(ctx context.Context, r *WhaleReport) error {
 			var text string
 			if text, err = w.pollPlacement(bound, r); text != "" && text != shown {
 				shown = text
-				w.board.logf("%s", shown)
+				w.logf("%s", shown)
 			}
 		}
 		if err == nil {
@@ -58,7 +59,7 @@ func (w *whaleDemo) latest(ctx context.Context) (*fairleadv1.Migration, error) {
 
 // pollPlacement returns placement's current view of the whale, if any, and records the pause that a
 // migration plan predicts.
-func (w *whaleDemo) pollPlacement(ctx context.Context, r *WhaleReport) (text string, err error) {
+func (w *whaleDemo) pollPlacement(ctx context.Context, r *whaleReport) (text string, err error) {
 	resp, err := call(ctx, w.placement.PlanPlacement, &fairleadv1.PlanPlacementRequest{})
 	for _, found := range resp.GetPlan().GetWhales() {
 		if found.GetTenant() == whaleName {
@@ -74,17 +75,21 @@ func (w *whaleDemo) pollPlacement(ctx context.Context, r *WhaleReport) (text str
 		return text, nil
 	}
 	if d := plan.GetPause().AsDuration(); d > 0 {
-		r.predicted = d
+		r.Migration.Pause.Predicted = traffic.Millis(d)
 	}
 	return text, err
 }
 
 // found records and announces why the whale was detected, by which actor and after how long.
-func (w *whaleDemo) found(m *fairleadv1.Migration, after time.Duration, r *WhaleReport) {
-	r.migration, r.detected, r.detectedAfter = m, why(m), after
-	w.board.logf("%s", detectedText(m, r.detected))
-	w.board.logf("%s automatically starts migrating it to %s, %s after the flood began",
+func (w *whaleDemo) found(m *fairleadv1.Migration, after time.Duration, r *whaleReport) {
+	r.migration, r.Detected, r.DetectedAfter = m, detectedText(m), traffic.Millis(after)
+	w.logf("%s", r.Detected)
+	w.logf("%s automatically starts migrating it to %s, %s after the flood began",
 		m.GetActor(), m.GetTarget(), seconds(after))
+}
+
+func detectedText(m *fairleadv1.Migration) string {
+	return fmt.Sprintf("placement: the tenant %s %s", m.GetTenant(), why(m))
 }
 
 // why returns the reason for a migration from its first event that has one.

@@ -27,20 +27,6 @@ type Account struct {
 	Largest int64
 }
 
-// Clock is a set's progress in a form that can be persisted. Main is for flows of positive weight,
-// and Zero for flows of weight zero.
-type Clock struct {
-	Main, Zero Turn
-}
-
-// Turn is the progress of one wheel.
-type Turn struct {
-	Round int64 // the current round
-	Free  int64 // idle time short of a whole round, in micro-units
-	Due   int64 // rounds that pass at the next grant to a flow that waits alone
-	Part  int64 // uncontended cost short of a whole round, in micro-units
-}
-
 // Account returns the flow's account in the set.
 func (f *Flow[T]) Account(set SetID) Account {
 	a := Account{Behind: NoStanding, Charged: f.charged, Largest: f.largest}
@@ -75,31 +61,11 @@ func (r *Ring[T]) Restore(f *Flow[T], set SetID, a Account) {
 	}
 }
 
-// Clock returns the set's progress; zero if it is not open.
-func (r *Ring[T]) Clock(set SetID) Clock {
+// RoundOf returns the current round of the flow's wheel in a set, or 0 if the set is not open.
+func (r *Ring[T]) RoundOf(f *Flow[T], set SetID) int64 {
 	o := r.offer(set)
 	if o == nil {
-		return Clock{}
+		return 0
 	}
-	return Clock{Main: o.main.progress(), Zero: o.zero.progress()}
-}
-
-// RestoreClock sets the progress of a set in which no flow has an account yet: restore it before
-// the flows. It does nothing if the set is not open or has active flows.
-func (r *Ring[T]) RestoreClock(set SetID, c Clock) {
-	o := r.offer(set)
-	if o == nil || o.waiting() > 0 {
-		return
-	}
-	o.main.resume(c.Main, r.cfg.Quantum)
-	o.zero.resume(c.Zero, r.cfg.Quantum)
-}
-
-func (w *wheel[T]) progress() Turn {
-	return Turn{Round: w.now, Free: w.idle, Due: w.due, Part: w.part}
-}
-
-func (w *wheel[T]) resume(t Turn, quantum int64) {
-	w.now, w.idle = min(max(t.Round, 0), roundMax), min(max(t.Free, 0), quantum-1)
-	w.due, w.part = max(t.Due, 0), max(t.Part, 0)
+	return o.wheel(f.weight).now
 }

@@ -100,10 +100,3 @@ func (r *Ring[T]) Idle(set SetID, time int64) {
 		o.addIdle(time, r.cfg.Quantum)
 	}
 }
-
-// IdleAll is Idle for every open set.
-func (r *Ring[T]) IdleAll(time int64) {
-	for set := range r.sets {
-		r.Idle(SetID(set), time)
-	}
-}

@@ -203,7 +203,7 @@ func TestFreeTimePaysDebt(t *testing.T) {
 		r.Charge(a, 0, rapid.Int64Range(2*quantum, 100_000_000).Draw(t, "debt"))
 		behind := a.Account(0).Behind
 		r.Activate(b, 0)
-		r.IdleAll(math.MaxInt64)
+		r.Idle(0, math.MaxInt64)
 		if got := a.Account(0).Behind; got != behind {
 			t.Fatalf("debt of %d rounds became %d while another waited", behind, got)
 		}

@@ -33,15 +33,8 @@ func TestSharedClockEqualsModel(t *testing.T) {
 			"weight":     one((*twins).reweigh),
 			"reopen":     one((*twins).reopen),
 			"pass": func(t *rapid.T) {
-				set, time := all[0].set(t), all[0].cost.Draw(t, "time")
-				clock.Pass(set, time)
-				for _, w := range all {
-					w.model.free(set, time)
-				}
-			},
-			"pass all": func(t *rapid.T) {
 				time := all[0].cost.Draw(t, "time")
-				clock.PassAll(time)
+				clock.Pass(time)
 				for _, w := range all {
 					for set := range w.sets {
 						w.model.free(set, time)
@@ -80,22 +73,19 @@ func TestSharedClockStops(t *testing.T) {
 	clock := new(drr.IdleClock)
 	r := ringOf(t, drr.Config{Quantum: 1000, FlowsMax: 10, Idle: clock}, 1)
 	for _, x := range []int64{-1, 0, math.MinInt64} {
-		clock.Pass(0, x)
-		clock.PassAll(x)
+		clock.Pass(x)
 	}
-	clock.Pass(drr.MaxSets, 5_000)
 	if got := r.Round(0); got != 0 {
 		t.Errorf("round %d after no time", got)
 	}
-	clock.Pass(0, 2_500)
-	clock.PassAll(1_500)
+	clock.Pass(2_500)
+	clock.Pass(1_500)
 	if got := r.Round(0); got != 4 {
 		t.Errorf("round %d after 2,500 and 1,500, quantum 1,000", got)
 	}
 	last := r.Round(0)
 	for range 5 {
-		clock.Pass(0, math.MaxInt64)
-		clock.PassAll(math.MaxInt64)
+		clock.Pass(math.MaxInt64)
 		if got := r.Round(0); got < last {
 			t.Fatalf("round %d after %d", got, last)
 		}

@@ -199,7 +199,10 @@ func TestExtremesAreDefined(t *testing.T) {
 			if err := r.SetWeight(g, rapid.SampledFrom([]drr.Weight{0, 1, 1000, drr.WeightMax}).Draw(t, "weight")); err != nil {
 				t.Fatal(err)
 			}
-			r.IdleAll(amount.Draw(t, "time"))
+			time := amount.Draw(t, "time")
+			for set := range drr.SetID(drr.MaxSets) {
+				r.Idle(set, time)
+			}
 			if err := r.Check(); err != nil {
 				t.Fatal(err)
 			}
@@ -256,16 +259,6 @@ func TestRefusals(t *testing.T) {
 	if _, err := r.NewFlow(2, drr.WeightUnit); err != nil {
 		t.Errorf("after removing one: %v", err)
 	}
-	for x, want := range map[float64]drr.Weight{0: 0, 0.001: 1, 1: 1000, 1.5: 1500, 1e7: drr.WeightMax} {
-		if got, err := drr.WeightOf(x); err != nil || got != want {
-			t.Errorf("weight %g: got %d, %v, want %d", x, got, err, want)
-		}
-	}
-	for _, x := range []float64{-1, -1e-10, 1e-10, 0.0004, math.NaN(), math.Inf(1), math.Inf(-1), 1e7 + 1} {
-		if got, err := drr.WeightOf(x); !errors.As(err, &weight) {
-			t.Errorf("weight %g: got %d, %v", x, got, err)
-		}
-	}
 }
 
 // Late charges for removed flows and closed sets are ignored, and an account ends with its set.
@@ -316,7 +309,7 @@ func TestRemovedAndClosed(t *testing.T) {
 	r.Activate(a, 0)
 }
 
-// A restored ring behaves like the original, with the same accounts, clocks and service.
+// A restored ring behaves like the original, with the same accounts and service.
 func TestRestore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sets := rapid.IntRange(1, 4).Draw(t, "sets")
@@ -343,9 +336,6 @@ func TestRestore(t *testing.T) {
 				}
 			}
 		}
-		for set := range drr.SetID(sets) {
-			to.RestoreClock(set, from.Clock(set))
-		}
 		for _, f := range flows {
 			g := must(to.NewFlow(f.Value, f.Weight()))(t)
 			for set := range drr.SetID(sets) {
@@ -362,11 +352,6 @@ func TestRestore(t *testing.T) {
 				if f.Active(set) && f.Account(set) != g.Account(set) {
 					t.Fatalf("flow %d set %d: %+v activated as %+v", f.Value, set, f.Account(set), g.Account(set))
 				}
-			}
-		}
-		for set := range drr.SetID(sets) {
-			if from.Clock(set) != to.Clock(set) {
-				t.Fatalf("set %d: clock %+v became %+v", set, from.Clock(set), to.Clock(set))
 			}
 		}
 		if err := to.Check(); err != nil {

@@ -70,7 +70,7 @@ func (r *Ring[T]) OpenSet(set SetID) error {
 	if o := r.sets[set]; !o.open() {
 		o.generation++
 		if r.cfg.Idle != nil {
-			o.idleSeen = r.cfg.Idle.passed(set)
+			o.idleSeen = r.cfg.Idle.passed
 		}
 	}
 	return nil
@@ -180,7 +180,7 @@ func (r *Ring[T]) offer(set SetID) *offer[T] {
 		return nil
 	}
 	if r.cfg.Idle != nil {
-		o.elapse(r.cfg.Idle.passed(set), r.cfg.Quantum)
+		o.elapse(r.cfg.Idle.passed, r.cfg.Quantum)
 	}
 	return o
 }

@@ -100,11 +100,8 @@ func (s *script) run(command string) string {
 		s.queue, s.counts, s.items = q, map[string]int{}, map[string]pushed{}
 		return "ok"
 	case "weight":
-		w, err := drr.WeightOf(number(args[1]))
-		if err == nil {
-			err = s.queue.SetWeight(args[0], w)
-		}
-		if err != nil {
+		w := drr.Weight(math.Round(number(args[1]) * float64(drr.WeightUnit)))
+		if err := s.queue.SetWeight(args[0], w); err != nil {
 			return err.Error()
 		}
 		return "ok"

@@ -2,7 +2,6 @@ package drr
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 )
 
@@ -17,20 +16,6 @@ const (
 	// quantum is exact, and at least one micro-unit.
 	WeightMax Weight = 10_000_000 * WeightUnit
 )
-
-// WeightOf converts a decimal weight, rounding to the nearest thousandth. It returns a *WeightError
-// if w is negative, not a number, infinite, above WeightMax, or so small that it would round to
-// zero without being zero.
-func WeightOf(w float64) (Weight, error) {
-	if math.IsNaN(w) || w < 0 || w > float64(WeightMax)/float64(WeightUnit) {
-		return 0, &WeightError{Value: w}
-	}
-	m := Weight(math.Round(w * float64(WeightUnit)))
-	if m == 0 && w != 0 {
-		return 0, &WeightError{Value: w}
-	}
-	return m, nil
-}
 
 // Validate returns a *WeightError unless the weight is from 0 to WeightMax.
 func (w Weight) Validate() error {

@@ -97,7 +97,7 @@ func apply[T any](h *inherited, r *drr.Ring[*Lane[T]], f *drr.Flow[*Lane[T]], se
 		return
 	}
 	h.applied.Add(set)
-	if left := h.rounds - round(r, f, set); left > 0 {
+	if left := h.rounds - r.RoundOf(f, set); left > 0 {
 		a := f.Account(set)
 		r.Restore(f, set, drr.Account{Behind: left, Deficit: h.deficit, Charged: a.Charged, Largest: a.Largest})
 	}
@@ -113,19 +113,10 @@ func leftOf[T any](h *inherited, r *drr.Ring[*Lane[T]], f *drr.Flow[*Lane[T]]) (
 		switch {
 		case !r.Open(set):
 		case !h.applied.Has(set):
-			rounds = min(rounds, h.rounds-round(r, f, set))
+			rounds = min(rounds, h.rounds-r.RoundOf(f, set))
 		default:
 			rounds = min(rounds, f.Account(set).Behind)
 		}
 	}
 	return rounds, deficit
-}
-
-// round returns the current round of the flow's wheel.
-func round[T any](r *drr.Ring[*Lane[T]], f *drr.Flow[*Lane[T]], set drr.SetID) int64 {
-	c := r.Clock(set)
-	if f.Weight() == 0 {
-		return c.Zero.Round
-	}
-	return c.Main.Round
 }

@@ -167,7 +167,7 @@ func (t *Tree[T]) Waiting(class cell.Class, set drr.SetID) int {
 // Idle reports slot time, in micro-units of cost, that went unused because no lane of the class was
 // waiting. Debt in empty rotations shrinks by one round per quantum.
 func (t *Tree[T]) Idle(class cell.Class, microunits int64) {
-	t.classes[class.Index()].idle.PassAll(microunits)
+	t.classes[class.Index()].idle.Pass(microunits)
 }
 
 // Touched returns how many nodes have been inspected or moved since the last Next began.

@@ -63,3 +63,19 @@ func TestIsolationReleasesTheWorkersOfAPausedFlood(t *testing.T) {
 		}
 	})
 }
+
+// A change of shares is smaller than the random variation of as many slots of steady load.
+func TestIsolationFollowsANewWeight(t *testing.T) {
+	t.Parallel()
+	runIsolation(t, scenario{seed: 1}, 2, workersOf(6, 4), func(r *isolationRig) {
+		r.flood("flood", r.tenants("flood", r.a, 1), longJobs(5, 7), 150)
+		heavy := r.tenants("whale", r.b, 1)
+		r.flood("whale", heavy, longJobs(5, 7), 150)
+		r.sleepUntil(120)
+		r.insist(&pb.UpdateTenantRequest{Id: heavy[0], Weight: new(2.0)})
+		r.sleepUntil(190)
+		if got := r.held("whale", 180); got < 14 {
+			r.Errorf("a minute after its weight doubled, a backlog has %.0f of 24 slots, want 15", got)
+		}
+	})
+}

@@ -53,10 +53,11 @@ func (f *Fleet) observe(now cell.Instant, p *pool, elapsed time.Duration) {
 	if p.workers == 0 {
 		return
 	}
-	idle, peaks := epsilon, epsilon
+	idle, peaks, steady := epsilon, epsilon, 0.0
 	for _, s := range p.shares {
 		s.demand.reading = f.read(p, s)
 		idle, peaks = idle+s.demand.reservedIdle, peaks+s.demand.peak
+		steady += s.demand.steady.value
 	}
 	for _, s := range p.shares {
 		slots := p.slots + s.demand.pinned
@@ -76,9 +77,10 @@ func (f *Fleet) observe(now cell.Instant, p *pool, elapsed time.Duration) {
 			d.recent, d.instant = max(recent, min(x.short, rememberedMax*p.slots)), instant
 			continue
 		}
-		d.steady.observe(x.small+x.large, intervals)
-		d.backlog.observe(x.backlog, intervals)
-		d.fair.observe(x.fair, intervals)
+		d.steady.observe(x.small+x.large, intervals, d.steady.value)
+		d.backlog.observe(x.backlog, intervals, d.backlog.value)
+		// Shares are computed, so they vary by chance only as much as the steady load beside them.
+		d.fair.observe(x.fair, intervals, min(d.fair.value, steady))
 		step := 1 - math.Exp(-float64(elapsed)/float64(f.cfg.window()))
 		d.recent += (recent - d.recent) * step
 		d.instant += (instant - d.instant) * step
@@ -202,11 +204,12 @@ type level struct {
 
 func levelAt(value float64) level { return level{fast: value, value: value} }
 
-func (l *level) observe(sample, elapsed float64) {
+// observe adds a sample, which is as noisy as a random load of the given slots.
+func (l *level) observe(sample, elapsed, random float64) {
 	const fastest, slowest = 0.5, 60 // time constants
 	const apartMax = 6
 	l.fast += (sample - l.fast) * (1 - math.Exp(-elapsed/fastest))
-	gap := math.Abs(l.fast-l.value) / variation(max(l.value, 0.25))
+	gap := math.Abs(l.fast-l.value) / variation(max(random, 0.25))
 	l.apart += elapsed
 	if gap < 1 {
 		l.apart = 0

@@ -140,21 +140,23 @@ func (s *Scheduler) noteShortJob(j *job, op *operation) {
 		return
 	}
 	ran, _ := s.typical(j.owner, op)
-	before, added := d.slotsForShort(d.load), float64(min(ran, s.ShortMax()))/s.window()
+	before, added := slotsFor(d.load), float64(min(ran, s.ShortMax()))/s.window()
 	d.load += added
-	if slots := s.inFleet(s.bulkheads.slots); slots >= separateSlotsMin && j.owner.jobs <= burstJobs {
-		d.burst += added * loadMemory / burstMemory
-		most := slots * s.cfg.KeptMaxPercent / 100
-		d.peaks[quick].update(s.now, min(most, int64(math.Round(d.burst))), s.cfg.KeepFor)
-	}
 	d.weight = j.owner.node.Weight()
-	s.headroom.stale = s.headroom.stale || d.slotsForShort(d.load) != before
+	s.headroom.stale = s.headroom.stale || slotsFor(d.load) != before
+	if j.owner.jobs <= burstJobs {
+		d.burst += added * loadMemory / burstMemory
+		s.noteBurst(d)
+	}
 }
 
-// slotsForShort returns the slots for an average load. The average hides tenants that are busy for
-// a part of each minute, so their recent peak counts too.
-func (d *demand) slotsForShort(load float64) int64 {
-	return max(slotsFor(load), d.peaks[quick].slots)
+// noteBurst updates the peak of short jobs. Their average load hides tenants that are busy for only
+// a part of each minute.
+func (s *Scheduler) noteBurst(d *demand) {
+	most := s.inFleet(s.bulkheads.slots) * s.cfg.KeptMaxPercent / 100
+	slots := min(most, int64(d.burst))
+	s.headroom.stale = s.headroom.stale || slots > d.peaks[quick].slots
+	d.peaks[quick].update(s.now, slots, s.cfg.KeepFor)
 }
 
 // waitingFor returns the number of the lane's waiting jobs of an operation.
@@ -226,10 +228,9 @@ func (s *Scheduler) forShort(d *demand, load float64, lasts time.Duration) (int6
 	if d.at[quick] == 0 || end <= s.now {
 		return 0, 0
 	}
-	peakFalls := d.peaks[quick].update(s.now, 0, s.cfg.KeepFor)
-	n := d.slotsForShort(load)
-	if n == 1 || n == d.peaks[quick].slots {
-		return n, sooner(end, peakFalls)
+	n := slotsFor(load)
+	if n == 1 {
+		return 1, end
 	}
 	// Solve load + sqrt(load) = n - 1 for the load that needs one slot fewer.
 	root := (math.Sqrt(1+4*float64(n-1)) - 1) / 2
@@ -365,6 +366,10 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding boo
 	short, shortFalls := s.forShort(d, load, lasts)
 	others, quietFalls := s.forQuiet(d, quietHeld, lasts)
 	k.falls = sooner(k.falls, sooner(shortFalls, quietFalls))
+	k.falls = sooner(k.falls, d.peaks[quick].update(s.now, 0, s.cfg.KeepFor))
+	if burst := d.peaks[quick].slots; burst > max(short, quietJobs) {
+		others = max(others, burst+1-short) // a burst's longer jobs may use these slots too
+	}
 	if s.alone(d, lasts) {
 		others = 0
 		if k.fleet.slots == 0 { // a tenant must not lose its headroom by moving to a dedicated cell
@@ -373,7 +378,7 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding boo
 	}
 	if k.fleet.arriving > 0 {
 		load += s.arrivingLoad()
-		short = d.slotsForShort(load)
+		short = slotsFor(load)
 	}
 	if s.cfg.Isolation == IsolationStrict && s.tree.Len() > 1 {
 		others = max(others, 1)
@@ -406,7 +411,7 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding boo
 }
 
 // separateSlotsMin is the number of slots from which one more idle slot costs little. Only then
-// are slots held for bursts, beside slow backlogs, and for newcomers in addition to short jobs.
+// are slots held beside slow backlogs, and for newcomers in addition to short jobs.
 const separateSlotsMin = 16
 
 // updateSharing decides whether short and quiet jobs share the last slot. If a flood began before

@@ -89,8 +89,9 @@ func TestIsolationAcrossCells(t *testing.T) {
 			runIsolation(t, s, 1, fleet, func(r *isolationRig) { one = scene.run(r) })
 			runIsolation(t, s, 2, fleet, func(r *isolationRig) { two = scene.run(r) })
 			compareLayouts(t, fleet, one, two)
-			// The guarantees exclude bursts on few slots, and workers that stop with the held slots.
-			if one.wait > 1 && len(fleet) > 3 && scene.name != "deploy" {
+			// The guarantees exclude bursts on few slots, workers that stop with the held slots, and
+			// operations that mix short and long jobs.
+			if one.wait > 1 && len(fleet) > 3 && scene.name != "deploy" && scene.name != "trace" {
 				t.Error("the quiet tenants wait longer than 1 s in one cell")
 			}
 		})

@@ -3,6 +3,7 @@ package sched
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -138,4 +139,25 @@ func ExampleScheduler_Use() {
 	s.Resize(10, 14)
 	fmt.Printf("%+v\n", s.Use(cell.ClassInteractive))
 	// Output: {Nominal:6 Lendable:6 Used:0 Limit:14 Lent:0 HeldBack:0 Until:0 Reserved:0}
+}
+
+// Holding a worker's slots back is of no use to a class that the worker does not accept.
+func TestWorkersOfOneClassUseAllTheirSlots(t *testing.T) {
+	for _, interactive := range []int{0, 4} {
+		p := newPlant(t, func(c *Config) {
+			*c = DefaultConfig()
+			c.Isolation = IsolationOff
+		})
+		for class, slots := range []int{interactive, 16} {
+			w := p.hire(0, "export")
+			w.classes[1-class] = false
+			p.staff(w, slots)
+		}
+		p.submit(100, work("a", "export"), time.Minute)
+		p.submit(100, urgent(work("b", "export")), time.Minute)
+		p.pass(time.Second)
+		if a, b := p.count("a"), p.count("b"); a != 16 || b != interactive {
+			t.Errorf("%d batch and %d interactive jobs run, want 16 and %d", a, b, interactive)
+		}
+	}
 }

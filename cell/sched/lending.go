@@ -61,7 +61,7 @@ func (s *Scheduler) observe() {
 // lending begins if the class stays quiet, or 0 if the class is not quiet.
 func (s *Scheduler) lends(i int, set drr.SetID) (bool, cell.Instant) {
 	after := s.bulkheads.cfg[i].LendAfter
-	if after == 0 {
+	if after == 0 || s.separatesClasses(set) {
 		return true, 0
 	}
 	if s.lending.ready[i]&(1<<set) != 0 {
@@ -69,6 +69,13 @@ func (s *Scheduler) lends(i int, set drr.SetID) (bool, cell.Instant) {
 	}
 	at := max(s.lending.began, s.lending.last[i][set]).Add(after)
 	return at <= s.now, at
+}
+
+// separatesClasses reports whether each of an offer set's workers accepts only one class, so that
+// neither class could use a slot that the other leaves idle.
+func (s *Scheduler) separatesClasses(set drr.SetID) bool {
+	o := s.offers.sets[set]
+	return o != nil && o.pools[2].slots == 0 && o.pools[0].slots+o.pools[1].slots > 0
 }
 
 // mayTake reports whether class i may have another lease in an offer set.

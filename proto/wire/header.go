@@ -177,11 +177,7 @@ func EncodeRedirect(h http.Header, r Redirect) {
 	if len(r.Tenants) == 0 {
 		return
 	}
-	names := make([]string, len(r.Tenants))
-	for i, t := range r.Tenants {
-		names[i] = EncodeTenant(t)
-	}
-	h.Set(HeaderLaneTenants, strings.Join(names, ","))
+	h.Set(HeaderLaneTenants, strings.Join(Each(r.Tenants, EncodeTenant), ","))
 }
 
 // DecodeRedirect returns false if h has no redirect that this release understands.

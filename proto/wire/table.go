@@ -40,6 +40,26 @@ var (
 	gatewayToLeader  = Procedure{ServedBy: Agent, AgentRoles: gatewayRoles, LeaderOnly: true}
 )
 
+// tenantCall returns the row of a small request about one tenant's jobs, which operators may also
+// make for any tenant.
+func tenantCall(scope cell.Permission, follows Follow) Procedure {
+	return Procedure{
+		ServedBy: TenantCell, Follows: follows, Scope: scope, ForTenant: true, Operators: true,
+		BytesMax: namedBytesMax,
+	}
+}
+
+// costing returns p with a higher cost against the tenant's rate limit.
+func (p Procedure) costing(units int) Procedure {
+	p.Units = units
+	return p
+}
+
+// operatorReport returns the row of a report that only operators and admins may read.
+func operatorReport(by Server) Procedure {
+	return Procedure{ServedBy: by, Scope: operate, OrScope: admin, BytesMax: namedBytesMax}
+}
+
 // acrossTenants returns the row of a procedure with which operators reach all tenants' jobs.
 func acrossTenants(by Server, audit Audit) Procedure {
 	return Procedure{
@@ -57,71 +77,29 @@ var procedures = map[string]Procedure{
 		ServedBy: TenantCell, Follows: FollowLane, Scope: submit, ForTenant: true,
 		CreatesTenant: true,
 	},
-	rpc.JobServiceCancelJobProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.JobServiceRetryJobProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.JobServiceRunJobNowProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.JobServiceCancelJobsProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: bulkUnits,
-	},
-	rpc.JobServiceRetryJobsProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: bulkUnits,
-	},
-	rpc.JobServiceCountJobsProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: listUnits,
-	},
-	rpc.JobServiceGetJobProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.JobServiceListJobsProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: listUnits,
-	},
+	rpc.JobServiceCancelJobProcedure:  tenantCall(submit, FollowID),
+	rpc.JobServiceRetryJobProcedure:   tenantCall(submit, FollowID),
+	rpc.JobServiceRunJobNowProcedure:  tenantCall(submit, FollowID),
+	rpc.JobServiceCancelJobsProcedure: tenantCall(submit, FollowLane).costing(bulkUnits),
+	rpc.JobServiceRetryJobsProcedure:  tenantCall(submit, FollowLane).costing(bulkUnits),
+	rpc.JobServiceCountJobsProcedure:  tenantCall(read, FollowLane).costing(listUnits),
+	rpc.JobServiceGetJobProcedure:     tenantCall(read, FollowID),
+	rpc.JobServiceListJobsProcedure:   tenantCall(read, FollowLane).costing(listUnits),
 	rpc.JobServiceWaitJobProcedure: {
 		ServedBy: TenantCell, Follows: FollowID, Scope: read, ForTenant: true, Operators: true,
 		LongLived: true, BytesMax: namedBytesMax,
 	},
-	rpc.JobServiceExplainJobProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: explainUnits,
-	},
+	rpc.JobServiceExplainJobProcedure: tenantCall(read, FollowID).costing(explainUnits),
 	rpc.JobServiceWaitJobsProcedure: {
 		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
 		LongLived: true, BytesMax: namedBytesMax, Units: explainUnits,
 	},
 
-	rpc.BulkServiceStartBulkProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: bulkUnits,
-	},
-	rpc.BulkServiceStopBulkProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.BulkServiceGetBulkProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.BulkServiceListBulksProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: explainUnits,
-	},
-	rpc.BulkServiceGroupFailuresProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: listUnits,
-	},
+	rpc.BulkServiceStartBulkProcedure:     tenantCall(submit, FollowLane).costing(bulkUnits),
+	rpc.BulkServiceStopBulkProcedure:      tenantCall(submit, FollowLane),
+	rpc.BulkServiceGetBulkProcedure:       tenantCall(read, FollowLane),
+	rpc.BulkServiceListBulksProcedure:     tenantCall(read, FollowLane).costing(explainUnits),
+	rpc.BulkServiceGroupFailuresProcedure: tenantCall(read, FollowLane).costing(listUnits),
 
 	rpc.CrossTenantServiceSearchJobsProcedure:       acrossTenants(Gateway, AuditRead),
 	rpc.CrossTenantServiceCountMatchesProcedure:     acrossTenants(Gateway, AuditRead),
@@ -143,22 +121,10 @@ var procedures = map[string]Procedure{
 	rpc.BatchServiceCloseBatchProcedure: {
 		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true,
 	},
-	rpc.BatchServiceCancelBatchProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: bulkUnits,
-	},
-	rpc.BatchServiceDeleteBatchProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: bulkUnits,
-	},
-	rpc.BatchServiceGetBatchProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: explainUnits,
-	},
-	rpc.BatchServiceListBatchesProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: listUnits,
-	},
+	rpc.BatchServiceCancelBatchProcedure: tenantCall(submit, FollowID).costing(bulkUnits),
+	rpc.BatchServiceDeleteBatchProcedure: tenantCall(submit, FollowID).costing(bulkUnits),
+	rpc.BatchServiceGetBatchProcedure:    tenantCall(read, FollowID).costing(explainUnits),
+	rpc.BatchServiceListBatchesProcedure: tenantCall(read, FollowLane).costing(listUnits),
 	rpc.BatchServiceWaitBatchProcedure: {
 		ServedBy: TenantCell, Follows: FollowID, Scope: read, ForTenant: true, Operators: true,
 		BytesMax: namedBytesMax, Units: explainUnits, LongLived: true,
@@ -186,22 +152,10 @@ var procedures = map[string]Procedure{
 		ServedBy: TenantCell, Follows: FollowID, Scope: submit, OrScope: admin, ForTenant: true,
 		BytesMax: namedBytesMax, Units: bulkUnits,
 	},
-	rpc.ScheduleServicePauseScheduleProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.ScheduleServiceResumeScheduleProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.ScheduleServiceGetScheduleProcedure: {
-		ServedBy: TenantCell, Follows: FollowID, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax,
-	},
-	rpc.ScheduleServiceListSchedulesProcedure: {
-		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
-		BytesMax: namedBytesMax, Units: listUnits,
-	},
+	rpc.ScheduleServicePauseScheduleProcedure:  tenantCall(submit, FollowID),
+	rpc.ScheduleServiceResumeScheduleProcedure: tenantCall(submit, FollowID),
+	rpc.ScheduleServiceGetScheduleProcedure:    tenantCall(read, FollowID),
+	rpc.ScheduleServiceListSchedulesProcedure:  tenantCall(read, FollowLane).costing(listUnits),
 
 	rpc.WorkerServiceLeaseProcedure: {
 		ServedBy: NamedCell, Follows: FollowOwnLane, Scope: work, LongLived: true,
@@ -234,34 +188,18 @@ var procedures = map[string]Procedure{
 
 	rpc.DumpServiceDumpProcedure: {ServedBy: Agent, AgentRoles: gatewayRoles},
 
-	rpc.IncidentServiceGetOverviewProcedure: {
-		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
-	rpc.IncidentServiceListProblemsProcedure: {
-		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
-	rpc.IncidentServiceGetSeriesProcedure: {
-		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
-	rpc.IncidentServiceListPlanMeasuresProcedure: {
-		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
+	rpc.IncidentServiceGetOverviewProcedure:      operatorReport(Gateway),
+	rpc.IncidentServiceListProblemsProcedure:     operatorReport(Gateway),
+	rpc.IncidentServiceGetSeriesProcedure:        operatorReport(Gateway),
+	rpc.IncidentServiceListPlanMeasuresProcedure: operatorReport(Gateway),
 	rpc.IncidentServiceGetIncidentProcedure: {
 		ServedBy: Gateway, Scope: operate, BytesMax: namedBytesMax,
 	},
 
-	rpc.SituationServiceGetSituationProcedure: {
-		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
-	rpc.SituationServiceGetCellSeriesProcedure: {
-		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
-	rpc.SituationServiceGetCellPlansProcedure: {
-		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
-	rpc.SituationServiceReadSceneProcedure: {
-		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
+	rpc.SituationServiceGetSituationProcedure:  operatorReport(NamedCell),
+	rpc.SituationServiceGetCellSeriesProcedure: operatorReport(NamedCell),
+	rpc.SituationServiceGetCellPlansProcedure:  operatorReport(NamedCell),
+	rpc.SituationServiceReadSceneProcedure:     operatorReport(NamedCell),
 
 	rpc.MeasureServiceGetTenantMeasuresProcedure: {
 		ServedBy: NamedCell, Scope: read, ForTenant: true, Operators: true, BytesMax: namedBytesMax,
@@ -271,20 +209,14 @@ var procedures = map[string]Procedure{
 		ServedBy: NamedCell, Scope: read, ForTenant: true, Operators: true, BytesMax: namedBytesMax,
 		Units: explainUnits,
 	},
-	rpc.MeasureServiceGetCellMeasuresProcedure: {
-		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
-	rpc.MeasureServiceListObjectivesProcedure: {
-		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
+	rpc.MeasureServiceGetCellMeasuresProcedure: operatorReport(NamedCell),
+	rpc.MeasureServiceListObjectivesProcedure:  operatorReport(NamedCell),
 
 	rpc.ContractServiceGetContractProcedure: {
 		ServedBy: Control, Scope: read, ForTenant: true, Operators: true, BytesMax: namedBytesMax,
 		Units: listUnits,
 	},
-	rpc.ContractServiceQuoteTenantProcedure: {
-		ServedBy: Control, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
-	},
+	rpc.ContractServiceQuoteTenantProcedure: operatorReport(Control),
 
 	rpc.TenantServiceCreateTenantProcedure: forAdmins,
 	rpc.TenantServiceGetTenantProcedure:    forAdmins,

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -11,7 +12,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"net/url"
 	"time"
@@ -54,9 +54,8 @@ func CreateCA(clusterID string, now time.Time) (*CA, error) {
 		return nil, fmt.Errorf("generating the CA key: %w", err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial(),
-		Subject:      pkix.Name{CommonName: "fairlead " + clusterID},
-		NotBefore:    now.Add(-clockSkew), NotAfter: now.Add(CALifetime),
+		Subject:   pkix.Name{CommonName: "fairlead " + clusterID},
+		NotBefore: now.Add(-clockSkew), NotAfter: now.Add(CALifetime),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, BasicConstraintsValid: true, IsCA: true,
 		MaxPathLenZero: true,
 		URIs:           []*url.URL{{Scheme: scheme, Host: clusterID}},
@@ -172,9 +171,7 @@ func (ca *CA) Sign(csr []byte, r Request, now time.Time) ([]byte, error) {
 }
 
 func (ca *CA) sign(r Request, public any, now time.Time) ([]byte, error) {
-	if r.Identity.ClusterID == "" {
-		r.Identity.ClusterID = ca.id
-	}
+	r.Identity.ClusterID = cmp.Or(r.Identity.ClusterID, ca.id)
 	if err := errors.Join(r.check(), r.Identity.Check()); err != nil {
 		return nil, err
 	}
@@ -182,17 +179,13 @@ func (ca *CA) sign(r Request, public any, now time.Time) ([]byte, error) {
 		return nil, cell.Invalidf("cluster", "use that cluster's own CA",
 			"is %q, but the CA belongs to %s", r.Identity.ClusterID, ca.id)
 	}
-	until := now.Add(r.Lifetime)
-	if r.Lifetime == 0 {
-		until = now.Add(LifetimeDefault)
-	}
+	until := now.Add(cmp.Or(r.Lifetime, LifetimeDefault))
 	if until.After(ca.cert.NotAfter) {
 		until = ca.cert.NotAfter
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial(),
-		Subject:      pkix.Name{CommonName: cutTo(r.Identity.Name, commonNameBytesMax)},
-		NotBefore:    now.Add(-clockSkew), NotAfter: until,
+		Subject:   pkix.Name{CommonName: cutTo(r.Identity.Name, commonNameBytesMax)},
+		NotBefore: now.Add(-clockSkew), NotAfter: until,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		BasicConstraintsValid: true,
@@ -293,16 +286,6 @@ func (c *Certifier) Sign(
 
 // Fingerprint returns the SHA-256 of the authority's certificate.
 func (c *Certifier) Fingerprint() [sha256.Size]byte { return c.ca.Fingerprint() }
-
-// serial returns a random 127-bit serial number. The standard requires a positive number of at
-// least 64 random bits and at most 20 bytes.
-func serial() *big.Int {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // crashes instead of returning an error
-	b[0] &= 0x7f
-	b[len(b)-1] |= 1 // never zero
-	return new(big.Int).SetBytes(b[:])
-}
 
 func pemOf(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})

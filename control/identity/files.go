@@ -76,7 +76,7 @@ func ReadSecret(path string) ([]byte, error) { return read(path, true) }
 func read(path string, secret bool) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, &FileError{Path: path, Problem: "cannot be read: " + reason(err), Err: err}
+		return nil, cannotBe("read", path, err)
 	}
 	defer f.Close() //nolint:errcheck // only read
 	if secret {
@@ -86,28 +86,36 @@ func read(path string, secret bool) ([]byte, error) {
 	}
 	text, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
 	if err != nil {
-		return nil, &FileError{Path: path, Problem: "cannot be read: " + reason(err), Err: err}
+		return nil, cannotBe("read", path, err)
 	}
 	if len(text) > fileBytesMax {
-		return nil, &FileError{Path: path, Problem: fmt.Sprintf("has more than %d bytes",
-			fileBytesMax)}
+		return nil, &FileError{
+			Path:    path,
+			Problem: fmt.Sprintf("has more than %d bytes", fileBytesMax),
+		}
 	}
 	return textfile.Decode(text), nil
 }
 
-// reason returns a file error's text without the path, which the caller already reports.
-func reason(err error) string {
+// cannotBe returns the error for a file that cannot be read, written or used because of err.
+func cannotBe(verb, path string, err error) error {
+	reason := err
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
-		return pe.Err.Error()
+		reason = pe.Err // the path is reported only once
 	}
-	return err.Error()
+	return &FileError{Path: path, Problem: "cannot be " + verb + ": " + reason.Error(), Err: err}
+}
+
+// badFile returns a *[FileError] whose problem is formatted as by [fmt.Sprintf].
+func badFile(path, remedy, format string, args ...any) error {
+	return &FileError{Path: path, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
 }
 
 // checkMode inspects the open file, so the file that is checked is the one that is read.
 func checkMode(path string, f *os.File) error {
 	info, err := f.Stat()
 	if err != nil {
-		return &FileError{Path: path, Problem: "cannot be inspected: " + reason(err), Err: err}
+		return cannotBe("inspected", path, err)
 	}
 	forbidden := fs.FileMode(0o077)
 	if mountedByRoot(info) {
@@ -115,11 +123,9 @@ func checkMode(path string, f *os.File) error {
 		forbidden = 0o037
 	}
 	if mode := info.Mode().Perm(); mode&forbidden != 0 && runtime.GOOS != "windows" {
-		return &FileError{
-			Path: path, Problem: fmt.Sprintf("is a secret that other users can read (mode %04o)",
-				mode),
-			Remedy: "run chmod 600 on it, and replace its contents if anyone may have seen them",
-		}
+		return badFile(path,
+			"run chmod 600 on it, and replace its contents if anyone may have seen them",
+			"is a secret that other users can read (mode %04o)", mode)
 	}
 	return nil
 }
@@ -131,23 +137,20 @@ func WriteSecret(path string, content []byte) error { return write(path, content
 func WritePublic(path string, content []byte) error { return write(path, content, publicMode) }
 
 func write(path string, content []byte, mode fs.FileMode) error {
-	fail := func(err error) error {
-		return &FileError{Path: path, Problem: "cannot be written: " + reason(err), Err: err}
-	}
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, dirMode); err != nil {
-		return fail(err)
+		return cannotBe("written", path, err)
 	}
 	err := atomicfile.Replace(path, func(f *os.File) error {
 		_, err := f.Write(content)
 		return errors.Join(err, f.Chmod(mode))
 	})
 	if err != nil {
-		return fail(err)
+		return cannotBe("written", path, err)
 	}
 	err = atomicfile.SyncDir(dir)
 	if err != nil && runtime.GOOS != "windows" && !errors.Is(err, errors.ErrUnsupported) {
-		return &FileError{Path: dir, Problem: "cannot be synced to disk: " + reason(err), Err: err}
+		return cannotBe("synced to disk", dir, err)
 	}
 	return nil
 }

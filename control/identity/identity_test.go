@@ -81,7 +81,6 @@ func forge(t *testing.T, s *Store, ca *CA, change func(*x509.Certificate)) *Stor
 	}
 	was := s.current.Load()
 	template := *was.leaf
-	template.SerialNumber = serial()
 	change(&template)
 	der, err := x509.CreateCertificate(rand.Reader, &template, ca.cert, key.Public(), ca.key)
 	if err != nil {

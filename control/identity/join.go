@@ -109,8 +109,10 @@ func joinKey(dir string) (*ecdsa.PrivateKey, []byte, error) {
 		}
 	case err == nil:
 		if key, err = parseKey(text); err != nil {
-			err = &FileError{Path: path, Problem: "cannot be used: " + err.Error(), Remedy: "delete it and join " +
-				"again", Err: err}
+			err = &FileError{
+				Path: path, Remedy: "delete it and join again", Err: err,
+				Problem: "cannot be used: " + err.Error(),
+			}
 		}
 	}
 	if err != nil {
@@ -164,7 +166,7 @@ func joinRetryable(err error) bool {
 	if _, other := errors.AsType[*MismatchError](err); other {
 		return false
 	}
-	switch connect.CodeOf(err) { //nolint:exhaustive // every other code is a refusal
+	switch connect.CodeOf(err) { //nolint:exhaustive // every other code is a rejection
 	case connect.CodeUnavailable, connect.CodeDeadlineExceeded, connect.CodeUnknown:
 		return true
 	default:

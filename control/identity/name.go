@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/url"
 	"strings"
@@ -119,9 +120,10 @@ func Of(cert *x509.Certificate) (Identity, error) {
 	}
 	id, err := parseURI(cert.URIs[0])
 	if err != nil {
-		return Identity{}, &MismatchError{Field: "identity", Got: fmt.Sprintf("%.200q",
-			cert.URIs[0].String()), Want: "fairlead://CLUSTER/ROLE/NAME, " +
-			"with /CELL for a cell agent"}
+		return Identity{}, &MismatchError{
+			Field: "identity", Got: fmt.Sprintf("%.200q", cert.URIs[0].String()),
+			Want: "fairlead://CLUSTER/ROLE/NAME, with /CELL for a cell agent",
+		}
 	}
 	return id, nil
 }
@@ -130,8 +132,7 @@ func Of(cert *x509.Certificate) (Identity, error) {
 func parseURI(u *url.URL) (Identity, error) {
 	parts := strings.Split(u.Path, "/")
 	if len(parts) < 3 || len(parts) > 4 {
-		return Identity{}, &cell.FieldError{Field: "identity", Problem: "has too few parts for an " +
-			"agent"}
+		return Identity{}, errors.New("the identity has too few parts for an agent")
 	}
 	id := Identity{ClusterID: u.Host, Role: Role(parts[1]), Name: parts[2]}
 	if len(parts) == 4 {
@@ -141,8 +142,7 @@ func parseURI(u *url.URL) (Identity, error) {
 		return Identity{}, err
 	}
 	if u.String() != id.String() {
-		return Identity{}, &cell.FieldError{Field: "identity", Problem: "has too many parts for an " +
-			"agent"}
+		return Identity{}, errors.New("the identity has too many parts for an agent")
 	}
 	return id, nil
 }

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -181,9 +182,8 @@ func (p *preparation) authority() error {
 		}
 	}
 	if id := p.cfg.ClusterID; id != "" && id != ca.ClusterID() {
-		return &FileError{Path: filepath.Join(dir, CAFile), Problem: fmt.Sprintf(
-			"belongs to cluster %s, not %s",
-			ca.ClusterID(), id), Remedy: "prepare another cluster in another directory"}
+		return badFile(filepath.Join(dir, CAFile), "prepare another cluster in another directory",
+			"belongs to cluster %s, not %s", ca.ClusterID(), id)
 	}
 	p.ca = ca
 	path := filepath.Join(dir, ClusterFile)
@@ -195,9 +195,11 @@ func (p *preparation) authority() error {
 	}
 	var r clusterRecord
 	if err := yaml.Unmarshal(content, &r); err != nil || r.Cluster != ca.ClusterID() {
-		return &FileError{Path: path, Problem: fmt.Sprintf(
-			"belongs to cluster %.70q, but the CA beside it belongs to %s",
-			r.Cluster, ca.ClusterID()), Remedy: "restore it, or delete it", Err: err}
+		return &FileError{
+			Path: path, Remedy: "restore it, or delete it", Err: err,
+			Problem: fmt.Sprintf("belongs to cluster %.70q, but the CA beside it belongs to %s",
+				r.Cluster, ca.ClusterID()),
+		}
 	}
 	return nil
 }
@@ -207,19 +209,15 @@ func (p *preparation) authority() error {
 func absent(paths ...string) error {
 	for _, path := range paths {
 		if _, err := os.Lstat(path); err == nil {
-			return &FileError{Path: path, Problem: "exists, but the other half of the CA is " +
-				"missing", Remedy: "restore both, or prepare another directory"}
+			return badFile(path, "restore both, or prepare another directory",
+				"exists, but the other half of the CA is missing")
 		}
 	}
 	return nil
 }
 
 func (p *preparation) newAuthority() (*CA, error) {
-	id := p.cfg.ClusterID
-	if id == "" {
-		id = NewClusterID()
-	}
-	ca, err := CreateCA(id, p.now)
+	ca, err := CreateCA(cmp.Or(p.cfg.ClusterID, NewClusterID()), p.now)
 	if err != nil {
 		return nil, err
 	}
@@ -309,13 +307,16 @@ func (p *preparation) kept(dir string, id Identity) (bool, error) {
 	certs, err := parseCertificates(text)
 	if err != nil {
 		return false, &FileError{
-			Path: path, Problem: "cannot be used: " + err.Error(), Remedy: "delete it, and prepare again", Err: err,
+			Path: path, Remedy: "delete it, and prepare again", Err: err,
+			Problem: "cannot be used: " + err.Error(),
 		}
 	}
 	got, err := Of(certs[0])
 	if err != nil || got != id {
-		return false, &FileError{Path: path, Problem: fmt.Sprintf("belongs to %s, not %s",
-			got, id), Remedy: "give the agent another name, or delete its folder", Err: err}
+		return false, &FileError{
+			Path: path, Remedy: "give the agent another name, or delete its folder", Err: err,
+			Problem: fmt.Sprintf("belongs to %s, not %s", got, id),
+		}
 	}
 	if p.cfg.Renew {
 		return false, nil

@@ -53,10 +53,9 @@ func (s *Store) read() (*credentials, error) {
 		return m, nil
 	}
 	if m.ca == nil {
-		return nil, &FileError{
-			Path: filepath.Join(s.dir, CertFile), Remedy: "create a new one with fairlead tls cert",
-			Problem: "expired at " + m.leaf.NotAfter.UTC().Format(time.RFC3339),
-		}
+		return nil, badFile(filepath.Join(s.dir, CertFile),
+			"create a new one with fairlead tls cert",
+			"expired at %s", m.leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
 	if text, err = m.ca.reissue(m.leaf, m.id, now); err != nil {
 		return nil, err

@@ -61,10 +61,8 @@ func (s *Store) Reload() error {
 		return err
 	}
 	if was := s.Identity(); m.id != was {
-		return &FileError{Path: filepath.Join(s.dir, CertFile), Problem: fmt.Sprintf(
-			"belongs to %s, but this agent is %s",
-			m.id, was), Remedy: "restart the agent to change " +
-			"its identity"}
+		return badFile(filepath.Join(s.dir, CertFile), "restart the agent to change its identity",
+			"belongs to %s, but this agent is %s", m.id, was)
 	}
 	s.current.Store(m)
 	return nil
@@ -96,7 +94,7 @@ func readCredentials(dir string, now time.Time) (*credentials, error) {
 	}
 	authorities, err := parseAuthorities(m.authority)
 	if err != nil {
-		return nil, &FileError{Path: at(CAFile), Problem: "cannot be used: " + err.Error(), Err: err}
+		return nil, cannotBe("used", at(CAFile), err)
 	}
 	for _, c := range authorities {
 		m.roots.AddCert(c)
@@ -134,8 +132,10 @@ func (m *credentials) readAgent(
 	certPath, keyPath string, authorities []*x509.Certificate, now time.Time,
 ) error {
 	bad := func(path, problem string, err error) error {
-		return &FileError{Path: path, Problem: problem, Remedy: "create a new one with fairlead " +
-			"tls cert", Err: err}
+		return &FileError{
+			Path: path, Remedy: "create a new one with fairlead tls cert", Err: err,
+			Problem: problem,
+		}
 	}
 	text, err := readFile(certPath)
 	if err != nil {
@@ -198,8 +198,8 @@ func (m *credentials) readGossip(path string) error {
 	}
 	if m.gossip, err = ParseGossipKeys(text); err != nil {
 		return &FileError{
-			Path: path, Problem: err.Error(), Remedy: "write one key per line",
-			Err: err,
+			Path: path, Remedy: "write one key per line", Err: err,
+			Problem: err.Error(),
 		}
 	}
 	return nil
@@ -214,7 +214,7 @@ func (m *credentials) readCA(path string) error {
 		return err
 	}
 	if m.ca, err = ParseCA(m.authority, key); err != nil {
-		return &FileError{Path: path, Problem: "cannot be used: " + err.Error(), Err: err}
+		return cannotBe("used", path, err)
 	}
 	return nil
 }
@@ -232,9 +232,7 @@ func LoadCA(dir string) (*CA, error) {
 	}
 	ca, err := ParseCA(cert, key)
 	if err != nil {
-		return nil, &FileError{
-			Path: filepath.Join(dir, CAKeyFile), Problem: "cannot be used: " + err.Error(), Err: err,
-		}
+		return nil, cannotBe("used", filepath.Join(dir, CAKeyFile), err)
 	}
 	return ca, nil
 }

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -63,9 +64,10 @@ func (s *Store) client(expect Expect, protocols []string) *tls.Config {
 			// Fail early. The server's rejection would arrive only after the client had sent a
 			// request.
 			if s.now().After(m.leaf.NotAfter) {
-				return nil,
-					x509.CertificateInvalidError{Cert: m.leaf, Reason: x509.Expired, Detail: "it is this agent's own: " +
-						"create a new one with fairlead tls cert"}
+				return nil, x509.CertificateInvalidError{
+					Cert: m.leaf, Reason: x509.Expired,
+					Detail: "it is this agent's own: create a new one with fairlead tls cert",
+				}
 			}
 			return &m.cert, nil
 		},
@@ -135,20 +137,15 @@ func (m *credentials) checkPeer(cs tls.ConnectionState, allowed []Expect) error 
 	if id.ClusterID != m.id.ClusterID {
 		return &MismatchError{Field: "cluster", Got: id.ClusterID, Want: m.id.ClusterID}
 	}
-	if len(allowed) == 0 {
-		return nil
-	}
 	var first error
 	for _, e := range allowed {
 		err := e.check(id)
 		if err == nil {
 			return nil
 		}
-		if first == nil {
-			first = err
-		}
+		first = cmp.Or(first, err)
 	}
-	return first
+	return first // nil if any peer is allowed
 }
 
 // PeerOf returns the agent that sent the request, and false when it came without an agent's

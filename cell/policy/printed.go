@@ -19,20 +19,21 @@ import (
 // printed reads an object that has a kind field.
 func (r *reader) printed(n *yaml.Node, at string) {
 	const remedy = "write kind: plan, cell, organization, tenant, budget or schedule"
-	said := valueOf(n, "kind")
-	if said == nil {
+	declared := valueOf(n, "kind")
+	if declared == nil {
 		r.Fault(n.Line, document.Under(at, "kind"), "is missing", remedy)
 		return
 	}
 	// A cell's kind is pooled or dedicated, written as CELL_KIND_POOLED.
-	kind, variety, _ := strings.Cut(strings.ToLower(said.Value), "_kind_")
+	kind, variety, _ := strings.Cut(strings.ToLower(declared.Value), "_kind_")
 	if kind == KindSchedule {
 		r.schedule(rewritten(n, withoutKind), at)
 		return
 	}
 	i := slices.IndexFunc(kindSpecs(), func(f kindSpec) bool { return f.kind == kind })
 	if i < 0 {
-		r.Fault(said.Line, document.Under(at, "kind"), fmt.Sprintf("is %.40q", said.Value), remedy)
+		r.Fault(declared.Line, document.Under(at, "kind"),
+			fmt.Sprintf("is %.40q", declared.Value), remedy)
 		return
 	}
 	r.object(kindSpecs()[i], rewritten(n, func(name string, v *yaml.Node) *yaml.Node {

@@ -209,7 +209,8 @@ func (c SetCellVoters) check() error {
 	}
 	for i, r := range c.Voters {
 		field := fmt.Sprintf("voters[%d]", i)
-		if err := cmp.Or(cell.CheckID(field, string(r.Name)), checkAddress(field, r.RaftAddress)); err != nil {
+		err := cmp.Or(cell.CheckID(field, string(r.Name)), checkAddress(field, r.RaftAddress))
+		if err != nil {
 			return err
 		}
 		if i > 0 && r.Name <= c.Voters[i-1].Name {

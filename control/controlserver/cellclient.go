@@ -85,8 +85,8 @@ func (c cellClient) explainTenant(
 	x := &pb.ExplainTenantResponse{}
 	if err := proto.Unmarshal(a.GetExplanation(), x); err != nil {
 		return nil, rejection.New(connect.CodeUnavailable, &pb.Rejection{
-			Reason: reasonCellBehind, Message: "the control plane cannot read the cell's " +
-				"response: run the same release on both",
+			Reason:  reasonCellBehind,
+			Message: "the control plane cannot read the cell's response: run the same release on both",
 		})
 	}
 	return x, nil

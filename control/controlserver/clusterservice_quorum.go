@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -44,7 +44,7 @@ func (s clusterService) RecoverCell(
 			Cell: home.ID, Phase: home.Phase, Remedy: "it has no log to recover",
 		}
 	}
-	var replicas []fairleadv1connect.ReplicaServiceClient
+	var replicas []rpc.ReplicaServiceClient
 	for a := range s.machine.View().AgentsOf(home.ID) {
 		replicas = append(replicas, s.cfg.Dialer.Replica(a))
 	}
@@ -66,11 +66,11 @@ func (s clusterService) RecoverCell(
 // PlanRecovery asks a group's replicas for their logs and chooses the most complete one. It rejects
 // a group that can still elect a leader, and a survivor, if one is named, that is not the best.
 func PlanRecovery(
-	ctx context.Context, replicas []fairleadv1connect.ReplicaServiceClient, survivor string,
+	ctx context.Context, replicas []rpc.ReplicaServiceClient, survivor string,
 ) (*pb.QuorumRecovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	logs, _ := askAll(replicas, func(r fairleadv1connect.ReplicaServiceClient) (*pb.GetLogResponse, error) {
+	logs, _ := askAll(replicas, func(r rpc.ReplicaServiceClient) (*pb.GetLogResponse, error) {
 		return r.GetLog(ctx, &pb.GetLogRequest{}) // a lost replica's log stays nil
 	})
 	return chooseSurvivor(slices.DeleteFunc(logs, func(l *pb.GetLogResponse) bool {

@@ -37,7 +37,8 @@ func (x *dataKeyIssuer) issue(ctx context.Context, of cell.ID, ids []policyRef) 
 		return nil
 	}
 	for chunk := range slices.Chunk(x.dataKeyChanges(ctx, ids), command.DataKeysMax) {
-		_, err := x.server.proposeInternal(ctx, command.SetDataKeys{Keys: chunk, Time: x.server.instant()})
+		c := command.SetDataKeys{Keys: chunk, Time: x.server.instant()}
+		_, err := x.server.proposeInternal(ctx, c)
 		for _, k := range chunk { // a migration's other cell needs it too, even after an error
 			for _, id := range cellsOf(x.server.machine.View(), k.Tenant) {
 				if id != of {

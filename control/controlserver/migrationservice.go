@@ -411,7 +411,7 @@ func nextClass(r *migrate.Record) cell.Class {
 
 // actionText describes an event's effect, and what it loses, to the operator.
 func actionText(r *migrate.Record, e *migrate.Event) string {
-	switch e.Kind { //nolint:exhaustive // the others are control's own
+	switch e.Kind { //nolint:exhaustive // operators cannot request the other events
 	case migrate.EventHold:
 		return "takes no further step until it is resumed; copying continues"
 	case migrate.EventResume:

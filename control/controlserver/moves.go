@@ -105,7 +105,7 @@ func (m *Moves) advance(
 // not disturbed.
 func (m *Moves) notifyCells(record *migrate.Record, e migrate.Event) {
 	cells := []cell.ID{record.Source, record.Target}
-	switch e.Kind { //nolint:exhaustive // after all others both are told
+	switch e.Kind { //nolint:exhaustive // both cells are notified of any other event
 	case migrate.EventProgress, migrate.EventGates, migrate.EventCommit, migrate.EventReverseCommit:
 		return
 	case migrate.EventFence, migrate.EventReverseFence:
@@ -143,28 +143,26 @@ func (m *Moves) Gates(ctx context.Context, of migrate.Record) []migrate.Gate {
 	gates := []migrate.Gate{openGate(view, record.Target), m.agentsUpGate(view, record.Source, record.Target)}
 	gates = append(gates, m.leadership.fleet.gates(record)...)
 	if err := m.leadership.placer.lock(ctx); err != nil {
-		return append(gates, migrate.Gate{
-			Name:     gateCapacity,
-			Verdict:  reconcile.UnknownCapacityResult(record),
-			Evidence: "placement is busy: checking again",
-		})
+		return append(gates, gatef(gateCapacity, reconcile.UnknownCapacityResult(record),
+			"placement is busy: checking again"))
 	}
 	defer m.leadership.placer.unlock()
 	return append(gates, reconcile.CapacityGate(view, m.leadership.placer.cachedSnapshot(), record))
+}
+
+func gatef(name string, result migrate.GateResult, format string, args ...any) migrate.Gate {
+	return migrate.Gate{Name: name, Verdict: result, Evidence: fmt.Sprintf(format, args...)}
 }
 
 func openGate(v state.View, target cell.ID) migrate.Gate {
 	c, ok := v.Cell(target)
 	switch {
 	case !ok:
-		return migrate.Gate{Name: gateOpen, Verdict: migrate.Fail, Evidence: fmt.Sprintf(
-			"cell %s does not exist", target)}
+		return gatef(gateOpen, migrate.Fail, "cell %s does not exist", target)
 	case c.Phase != placement.PhaseOpen:
-		return migrate.Gate{Name: gateOpen, Verdict: migrate.Fail, Evidence: fmt.Sprintf(
-			"%s is %s and accepts no tenants", target, c.Phase)}
+		return gatef(gateOpen, migrate.Fail, "%s is %s and accepts no tenants", target, c.Phase)
 	default:
-		return migrate.Gate{Name: gateOpen, Verdict: migrate.Pass, Evidence: fmt.Sprintf(
-			"%s is open", target)}
+		return gatef(gateOpen, migrate.Pass, "%s is open", target)
 	}
 }
 
@@ -173,18 +171,17 @@ func (m *Moves) agentsUpGate(v state.View, cells ...cell.ID) migrate.Gate {
 	for _, id := range cells {
 		at, ok := m.leadership.cellSeen(id)
 		if !ok || now.Sub(at) > m.server.cfg.Reconcile.SeenMax {
-			return migrate.Gate{Name: gateAgentsUp, Verdict: migrate.Fail, Evidence: fmt.Sprintf(
-				"no agent of %s has been seen recently", id)}
+			return gatef(gateAgentsUp, migrate.Fail, "no agent of %s has been seen recently", id)
 		}
 	}
 	standings := reconcile.Standings(v, m.leadership.observed(), now, *m.server.cfg.Reconcile)
 	for _, st := range standings {
 		if slices.Contains(cells, st.Cell) && len(st.VotersLost)+len(st.VotersBare)+st.Missing > 0 {
-			return migrate.Gate{Name: gateAgentsUp, Verdict: migrate.Warn, Evidence: fmt.Sprintf(
-				"%s has fewer voters than it should have", st.Cell)}
+			return gatef(gateAgentsUp,
+				migrate.Warn, "%s has fewer voters than it should have", st.Cell)
 		}
 	}
-	return migrate.Gate{Name: gateAgentsUp, Verdict: migrate.Pass, Evidence: "the agents of both cells are up"}
+	return gatef(gateAgentsUp, migrate.Pass, "the agents of both cells are up")
 }
 
 // driveRetryDelay is the pause before a driver that stopped early is restarted.

@@ -157,7 +157,8 @@ func (s organizationService) ListOrganizations(
 	organizations, next := page(listOrganizations, size,
 		s.machine.View().Organizations(cell.OrganizationID(after)),
 		func(o state.Organization) string { return string(o.ID()) }, organizationMessage)
-	return &pb.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}, s.verify(ctx)
+	resp := &pb.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}
+	return resp, s.verify(ctx)
 }
 
 // organization returns the organization that a request names in field.

@@ -27,8 +27,8 @@ func (s registry) WatchRoutes(
 		return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 			Reason: reasonWatchersMax, Limit: "watchers_max", Scope: "agent", Value: WatchersMax + 1,
 			Bound:      WatchersMax,
-			RetryAfter: durationpb.New(retryAfter), Message: "this control agent has reached its " +
-				"limit of watchers: ask another",
+			RetryAfter: durationpb.New(retryAfter),
+			Message:    "this control agent has reached its limit of watchers: ask another",
 		})
 	}
 	defer s.routes.leave()

@@ -134,8 +134,7 @@ func (s restoreService) FinishRestore(
 		case err != nil:
 			return nil, cellError(x.Target, err)
 		case x.lanes[i].Mode != cell.ModeStaged:
-			return nil, &migrate.RestoreError{Problem: "the restore was aborted", Remedy: "start " +
-				"again"}
+			return nil, &migrate.RestoreError{Problem: "the restore was aborted", Remedy: "start again"}
 		case len(got.GetDigest()) == 0:
 			return &pb.FinishRestoreResponse{}, nil
 		case !bytes.Equal(got.GetDigest(), want):

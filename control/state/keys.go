@@ -176,8 +176,7 @@ func (s *State) checkKeyLimit(tenant cell.TenantID) error {
 	}
 	return &cell.LimitError{
 		Limit: limit, Scope: cell.ScopeTenant, Value: int64(live) + 1, Bound: int64(bound),
-		Remedy: "revoke API keys that are no " +
-			"longer used",
+		Remedy: "revoke API keys that are no longer used",
 	}
 }
 

@@ -69,10 +69,7 @@ func notFound(id string, gaps []*pb.SearchGap) error {
 				": it was never started, or finished long ago",
 		})
 	}
-	var cells []string
-	for _, g := range gaps {
-		cells = append(cells, g.GetCell())
-	}
+	cells := wire.Each(gaps, (*pb.SearchGap).GetCell)
 	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: rejection.ReasonOutcomeUnknown,
 		Message: fmt.Sprintf(

@@ -329,8 +329,8 @@ func (s *Service) checkBulkLimits(ctx context.Context, all []*storedBulk, allTen
 	if running, most := len(all)-len(ended), s.cfg.Bulk.RunningMax; running >= most {
 		return &cell.LimitError{
 			Limit: "bulks_running_max", Scope: cell.ScopeTenant, Value: int64(running + 1), Bound: int64(most),
-			RetryAfter: time.Minute, Remedy: "wait for one to finish, or stop one: see fairlead " +
-				"bulk list",
+			RetryAfter: time.Minute,
+			Remedy:     "wait for one to finish, or stop one: see fairlead bulk list",
 		}
 	}
 	if len(all) < s.cfg.Bulk.KeptMax {

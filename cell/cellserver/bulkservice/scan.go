@@ -29,7 +29,7 @@ const (
 
 var errScanLost = errors.New("the cell's leader has changed since the scan began: start it again")
 
-// scanState is what the scans of a cell share.
+// scanState is shared by all scans of a cell.
 type scanState struct {
 	// lock is held for one piece of a scan, so that many operators slow the tenants no more than
 	// one does.

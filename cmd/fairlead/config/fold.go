@@ -1,6 +1,7 @@
 package config
 
 import (
+	"reflect"
 	"strings"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
@@ -10,24 +11,16 @@ import (
 
 // fold normalizes the case of enum values, so that Cell and INFO mean cell and info.
 func (c *Config) fold() {
-	for _, w := range []struct {
-		value *string
-		valid []string
-	}{
-		{&c.Client.Output, output.Formats()},
-		{&c.Worker.LogLevel, setting.LogLevels()},
-		{&c.Worker.LogFormat, setting.LogFormats()},
-		{&c.Outbox.LogLevel, setting.LogLevels()},
-		{&c.Outbox.LogFormat, setting.LogFormats()},
-		{&c.Dev.Policy, agentconfig.Policies()},
-		{&c.Dev.LogLevel, setting.LogLevels()},
-		{&c.Dev.LogFormat, setting.LogFormats()},
-		{&c.Agent.Role, agentconfig.AgentRoles()},
-		{&c.Agent.Policy, agentconfig.Policies()},
-		{&c.Agent.LogLevel, setting.LogLevels()},
-		{&c.Agent.LogFormat, setting.LogFormats()},
-	} {
-		foldWord(w.value, w.valid)
+	words := map[string][]string{ // by a key's name within its section
+		"output": output.Formats(), "role": agentconfig.AgentRoles(),
+		"policy":    agentconfig.Policies(),
+		"log-level": setting.LogLevels(), "log-format": setting.LogFormats(),
+	}
+	for path, k := range schema() {
+		field := reflect.ValueOf(c).Elem().FieldByIndex(k.Index)
+		if value, ok := field.Addr().Interface().(*string); ok {
+			foldWord(value, words[path[strings.IndexByte(path, '.')+1:]])
+		}
 	}
 	for i := range c.Worker.Classes {
 		foldWord(&c.Worker.Classes[i], ClassNames())

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -71,7 +72,7 @@ func TestAgentFaults(t *testing.T) {
 			"agent.demand-hour is 999.999999ms, outside 1s to 1h",
 		}},
 		"hours too long": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1 }, []string{
-			"agent.demand-hour is " + setting.FormatDuration(time.Hour+1) + ", outside 1s to 1h",
+			"agent.demand-hour is " + cell.FormatDuration(time.Hour+1) + ", outside 1s to 1h",
 		}},
 		"long parking": {func(a *agentconfig.Agent) { a.ParkMax = time.Hour }, []string{"agent.park-max is 1h, outside 0s to 1m"}},
 		"a bad log": {func(a *agentconfig.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{

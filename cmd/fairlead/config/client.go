@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -52,28 +51,22 @@ func DefaultClient() Client {
 
 // Validate returns all errors in the settings.
 func (c Client) Validate() []setting.Fault {
-	var faults []setting.Fault
-	if _, problem := ParseURL(c.Addr); problem != "" {
-		faults = append(faults, setting.Faultf("addr", "give a URL such as "+DefaultAddr, "%.200q %s",
-			c.Addr, problem))
-	}
-	if strings.ContainsFunc(string(c.Token), notOfToken) {
-		faults = append(faults, setting.Faultf("token",
-			"use the key exactly as fairlead key create printed it",
-			"contains a space or another character that no API key has"))
-	}
+	var check setting.Checker
+	_, problem := ParseURL(c.Addr)
+	check.RejectIf(problem != "", "addr", "give a URL such as "+DefaultAddr,
+		"%.200q %s", c.Addr, problem)
+	check.RejectIf(strings.ContainsFunc(string(c.Token), invalidInToken), "token",
+		"use the key exactly as fairlead key create printed it",
+		"contains a space or another character that no API key has")
 	if _, ok := c.Fingerprint(); c.CAFingerprint != "" && !ok {
-		faults = append(faults, setting.Faultf("ca-fingerprint", "copy it from the output of fairlead server",
-			"%.100q is not 64 hexadecimal digits", c.CAFingerprint))
+		check.Reject("ca-fingerprint", "copy it from the output of fairlead server",
+			"%.100q is not 64 hexadecimal digits", c.CAFingerprint)
 	} else if ok && c.CAFile != "" {
-		faults = append(faults, setting.Faultf("ca-fingerprint", "remove one of them",
-			"cannot be combined with ca-file"))
+		check.Reject("ca-fingerprint", "remove one of them", "cannot be combined with ca-file")
 	}
-	faults = append(faults, setting.CheckRanges("", c, DefaultClient())...)
-	if !slices.Contains(output.Formats(), c.Output) {
-		faults = append(faults, setting.EnumFault("output", c.Output, output.Formats()))
-	}
-	return faults
+	check.Ranges(c, DefaultClient())
+	check.OneOf("output", c.Output, output.Formats())
+	return check.Faults
 }
 
 // Fingerprint decodes CAFingerprint, and reports whether it is valid. It also accepts the colons
@@ -84,8 +77,8 @@ func (c Client) Fingerprint() (sum [sha256.Size]byte, ok bool) {
 	return sum, err == nil && len(b) == len(sum)
 }
 
-// notOfToken reports whether r is invalid in the credentials of an Authorization header.
-func notOfToken(r rune) bool { return r <= ' ' || r > '~' }
+// invalidInToken reports whether r is invalid in the credentials of an Authorization header.
+func invalidInToken(r rune) bool { return r <= ' ' || r > '~' }
 
 // ParseURL parses s as an HTTP base URL, or describes why it is invalid. A bare host and port means
 // http on loopback and https elsewhere.

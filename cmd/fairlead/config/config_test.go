@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"pgregory.net/rapid"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -71,7 +72,7 @@ var defaultLimits = sync.OnceValue(func() map[string]string {
 // samples are values of each type that differ from the defaults, as they stand in a file and in a variable.
 func sample(k setting.Key, n int) string {
 	if value, isLimit := defaultLimits()[k.Path]; isLimit {
-		if _, err := setting.ParseDuration(value); err == nil && value != "0" {
+		if _, err := cell.ParseDuration(value); err == nil && value != "0" {
 			return fmt.Sprintf("%dm", n+10)
 		}
 		if value == "true" {
@@ -220,18 +221,18 @@ func TestSecretsAreMasked(t *testing.T) {
 func TestDurationsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := time.Duration(rapid.Int64Range(-1<<62, 1<<62).Draw(t, "d"))
-		got, err := setting.ParseDuration(setting.FormatDuration(d))
+		got, err := cell.ParseDuration(cell.FormatDuration(d))
 		if err != nil || got != d {
-			t.Fatalf("%v is written as %s and read as %v, %v", d, setting.FormatDuration(d), got, err)
+			t.Fatalf("%v is written as %s and read as %v, %v", d, cell.FormatDuration(d), got, err)
 		}
 	})
 	for s, want := range map[string]time.Duration{"7d": 168 * time.Hour, "1d12h": 36 * time.Hour, "-1d1s": -(24*time.Hour + time.Second), "0": 0, "1.5h": 90 * time.Minute} {
-		if got, err := setting.ParseDuration(s); err != nil || got != want {
+		if got, err := cell.ParseDuration(s); err != nil || got != want {
 			t.Errorf("%s is read as %v, %v", s, got, err)
 		}
 	}
 	for _, s := range []string{"", "d", "1", "1d-3h", "--1s", "-", "1x", "999999999d", "1dd", "106751d24h", "+1d", "1.5d"} {
-		if got, err := setting.ParseDuration(s); err == nil {
+		if got, err := cell.ParseDuration(s); err == nil {
 			t.Errorf("%q is read as %v", s, got)
 		}
 	}

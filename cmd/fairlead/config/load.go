@@ -78,8 +78,8 @@ type Loaded struct {
 	// FileFound is true when the file was not named but found in the working directory.
 	FileFound bool
 
-	sources map[string]string // by key; absent for a default
-	form    []setting.Fault   // syntax and type errors; the affected keys keep their defaults
+	sources   map[string]string // by key; absent for a default
+	malformed []setting.Fault   // syntax and type errors; the affected keys keep their defaults
 }
 
 // Load reads the given flags that [BindFlag] bound, the environment and a file. The file is the
@@ -91,7 +91,7 @@ func Load(flags *pflag.FlagSet, file string) (*Loaded, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.Check(l.tracingForm()); err != nil {
+	if err := l.Check(l.malformedTracing()); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -103,17 +103,17 @@ func Read(flags *pflag.FlagSet, file string) (*Loaded, error) {
 	v := viper.NewWithOptions(viper.KeyDelimiter(delimiter))
 	l := &Loaded{Config: Default(), sources: make(map[string]string)}
 	var err error
-	if l.form, err = l.readFile(v, file); err != nil {
+	if l.malformed, err = l.readFile(v, file); err != nil {
 		return nil, err
 	}
-	l.form = append(l.form, l.readEnv(v)...)
+	l.malformed = append(l.malformed, l.readEnv(v)...)
 	l.readFlags(v, flags)
 	hooks := mapstructure.ComposeDecodeHookFunc(textHook, mapstructure.StringToSliceHookFunc(","))
 	// A slice is replaced, never merged into the default's elements.
 	zero := func(c *mapstructure.DecoderConfig) { c.ZeroFields = true }
 	if err := v.UnmarshalExact(&l.Config, viper.DecodeHook(hooks), zero); err != nil {
 		return nil, &setting.FaultsError{
-			Faults: append(l.form, setting.Fault{Source: l.File, Problem: err.Error()}),
+			Faults: append(l.malformed, setting.Fault{Source: l.File, Problem: err.Error()}),
 		}
 	}
 	l.Config.fold()
@@ -124,7 +124,7 @@ func Read(flags *pflag.FlagSet, file string) (*Loaded, error) {
 // faults, each with the source of its value. It returns nil if there are none. It leaves the errors
 // of the tracing section to [Loaded.TracingFaults].
 func (l *Loaded) Check(faults ...[]setting.Fault) error {
-	all := slices.DeleteFunc(slices.Clone(l.form), isTracingFault)
+	all := slices.DeleteFunc(slices.Clone(l.malformed), isTracingFault)
 	for _, fs := range faults {
 		for _, f := range fs {
 			if f.Source == "" {
@@ -168,14 +168,9 @@ func (l *Loaded) readFile(v *viper.Viper, file string) ([]setting.Fault, error) 
 	}
 	text, err := setting.ReadBounded(path, fileBytesMax)
 	if err != nil {
-		return nil, &setting.FaultsError{
-			Faults: []setting.Fault{
-				{
-					Problem: "the configuration file cannot be read: " + err.Error(),
-					Remedy:  "name another with --config",
-				},
-			},
-		}
+		fault := setting.Faultf("", "name another with --config",
+			"the configuration file cannot be read: %v", err)
+		return nil, &setting.FaultsError{Faults: []setting.Fault{fault}}
 	}
 	l.File, l.FileFound = path, found
 	w, err := parseFile(path, text)
@@ -285,7 +280,7 @@ func textHook(from, to reflect.Type, data any) (any, error) {
 	}
 	switch text := reflect.ValueOf(data).String(); {
 	case to == reflect.TypeFor[time.Duration]():
-		return setting.ParseDuration(text)
+		return cell.ParseDuration(text)
 	case to == reflect.TypeFor[setting.Size]():
 		return setting.ParseSize(text)
 	case to == reflect.TypeFor[setting.Secret]():
@@ -317,10 +312,7 @@ func IsPolicy(path string) bool {
 			"organizations", "tenants":
 			found = true
 		default:
-			if slices.ContainsFunc(Keys(), func(k setting.Key) bool {
-				return k.Path == name ||
-					strings.HasPrefix(k.Path, name+".")
-			}) {
+			if _, isKey := schema()[name]; isKey || isSection(name+".") {
 				return false
 			}
 		}

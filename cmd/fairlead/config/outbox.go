@@ -2,7 +2,6 @@ package config
 
 import (
 	"regexp"
-	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -55,15 +54,12 @@ func DefaultOutbox() Outbox {
 
 // Validate returns all errors in the settings.
 func (o Outbox) Validate() []setting.Fault {
-	faults := slices.Concat(
-		setting.CheckRanges("outbox.", o, DefaultOutbox()),
-		setting.ValidateLog("outbox", o.LogLevel, o.LogFormat),
-	)
+	c := setting.Checker{Section: "outbox."}
+	c.Ranges(o, DefaultOutbox())
+	c.Log(o.LogLevel, o.LogFormat)
 	// PostgreSQL truncates names at 63 bytes, and the index names add a suffix to the table's.
-	if !regexp.MustCompile(`^(\w{1,63}\.)?\w{1,50}$`).MatchString(o.Table) {
-		faults = append(faults, setting.Faultf("outbox.table",
-			"write NAME or SCHEMA.NAME, with at most 50 letters, digits and _ in the name",
-			"is %.70q", o.Table))
-	}
-	return faults
+	c.RejectIf(!regexp.MustCompile(`^(\w{1,63}\.)?\w{1,50}$`).MatchString(o.Table), "table",
+		"write NAME or SCHEMA.NAME, with at most 50 letters, digits and _ in the name",
+		"is %.70q", o.Table)
+	return c.Faults
 }

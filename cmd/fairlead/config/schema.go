@@ -56,7 +56,7 @@ func (l *Loaded) Settings() []Setting {
 // values. It returns a [*setting.FaultsError] if the file cannot be parsed at all.
 func parseFile(path string, content []byte) (*fileWalk, error) {
 	r := document.New(path)
-	w := &fileWalk{reader: r, keys: schema(), lines: make(map[string]int), good: make(map[string]any)}
+	w := &fileWalk{reader: r, lines: make(map[string]int), good: make(map[string]any)}
 	root := r.Root(content, fileBytesMax)
 	if root != nil {
 		w.mapping(root, "")
@@ -73,7 +73,6 @@ func parseFile(path string, content []byte) (*fileWalk, error) {
 // fileWalk walks a file's YAML tree alongside the schema.
 type fileWalk struct {
 	reader *document.Reader
-	keys   map[string]setting.Key
 	lines  map[string]int
 	faults []setting.Fault
 	good   map[string]any // the valid values, nested as in the file
@@ -126,7 +125,7 @@ func (w *fileWalk) mapping(n *yaml.Node, prefix string) {
 			w.fault(name, key, "appears twice", "remove one of them")
 			continue
 		}
-		k, isKey := w.keys[key]
+		k, isKey := schema()[key]
 		switch {
 		case isKey:
 			w.lines[key] = name.Line
@@ -135,7 +134,7 @@ func (w *fileWalk) mapping(n *yaml.Node, prefix string) {
 			if len(w.faults) == before {
 				w.keep(key, value)
 			}
-		case w.isSection(key + "."):
+		case isSection(key + "."):
 			w.lines[key] = name.Line
 			w.mapping(value, key+".")
 		default:
@@ -144,8 +143,8 @@ func (w *fileWalk) mapping(n *yaml.Node, prefix string) {
 	}
 }
 
-func (w *fileWalk) isSection(prefix string) bool {
-	for path := range w.keys {
+func isSection(prefix string) bool {
+	for path := range schema() {
 		if strings.HasPrefix(path, prefix) {
 			return true
 		}
@@ -176,31 +175,22 @@ func (w *fileWalk) unknownRemedy(key string) string {
 
 func (w *fileWalk) value(k setting.Key, n *yaml.Node) {
 	n = document.Resolved(n)
-	if k.Type.Kind() == reflect.Slice {
-		if n.Kind == yaml.SequenceNode {
-			for _, item := range n.Content {
-				item = document.Resolved(item)
-				if item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
-					w.fault(item, k.Path, "has an item that is not a string", "write it as [a, b]")
-				}
+	isText := func(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag != "!!null" }
+	switch list := k.Type.Kind() == reflect.Slice; {
+	case list && n.Kind == yaml.SequenceNode:
+		for _, item := range n.Content {
+			if item := document.Resolved(item); !isText(item) {
+				w.fault(item, k.Path, "has an item that is not a string", "write it as [a, b]")
 			}
-			return
 		}
-		if n.Kind != yaml.ScalarNode || n.Tag == "!!null" {
-			w.fault(n, k.Path, "is not a list", "write it as [a, b]")
-		}
-		return
-	}
-	if n.Kind != yaml.ScalarNode {
+	case list && !isText(n):
+		w.fault(n, k.Path, "is not a list", "write it as [a, b]")
+	case n.Kind != yaml.ScalarNode:
 		w.fault(n, k.Path, "is not a single value",
 			"write it as "+k.Path[strings.LastIndexByte(k.Path, '.')+1:]+": value")
-		return
-	}
-	if n.Tag == "!!null" {
+	case !isText(n):
 		w.fault(n, k.Path, "has no value", "give it a value or remove the key")
-		return
-	}
-	if problem := k.CheckText(n.Value); problem != "" {
-		w.fault(n, k.Path, problem, "")
+	case !list && k.CheckText(n.Value) != "":
+		w.fault(n, k.Path, k.CheckText(n.Value), "")
 	}
 }

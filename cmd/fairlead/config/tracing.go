@@ -26,37 +26,32 @@ func DefaultTracing() Tracing { return Tracing{SampleRatio: 1, TenantSpanRate: 1
 
 // Validate returns all errors in the settings.
 func (t Tracing) Validate() []setting.Fault {
-	var faults []setting.Fault
+	c := &setting.Checker{Section: "tracing."}
 	switch u, err := url.Parse(t.Endpoint); {
 	case t.Endpoint == "":
 	case err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https":
-		faults = append(faults, setting.Faultf("tracing.endpoint",
+		c.Reject("endpoint",
 			"give the collector's URL for OTLP over HTTP, such as http://127.0.0.1:4318",
-			"is not a URL that begins with http:// or https://"))
+			"is not a URL that begins with http:// or https://")
 	case u.User != nil || u.RawQuery != "":
-		faults = append(faults, setting.Faultf("tracing.endpoint",
-			"pass credentials in OTEL_EXPORTER_OTLP_HEADERS", "has a user or a query"))
+		c.Reject("endpoint",
+			"pass credentials in OTEL_EXPORTER_OTLP_HEADERS", "has a user or a query")
 	}
-	if inside := t.SampleRatio >= 0 && t.SampleRatio <= 1; !inside {
-		faults = append(faults, setting.Faultf("tracing.sample-ratio",
-			"give 0.01 for one trace in a hundred", "is %v, outside 0 to 1", t.SampleRatio))
-	}
-	if t.TenantSpanRate < 1 {
-		faults = append(faults, setting.Faultf("tracing.tenant-span-rate",
-			"give a number of spans per second, such as 1000", "is %d, below 1", t.TenantSpanRate))
-	}
-	return faults
+	setting.Within(c, "sample-ratio", t.SampleRatio, 0, 1, "give 0.01 for one trace in a hundred")
+	c.RejectIf(t.TenantSpanRate < 1, "tenant-span-rate",
+		"give a number of spans per second, such as 1000", "is %d, below 1", t.TenantSpanRate)
+	return c.Faults
 }
 
 // TracingFaults returns all errors of the tracing section. They are kept apart so that they fail no
 // command that can work without tracing.
 func (l *Loaded) TracingFaults() []setting.Fault {
-	return append(l.tracingForm(), l.Config.Tracing.Validate()...)
+	return append(l.malformedTracing(), l.Config.Tracing.Validate()...)
 }
 
-// tracingForm returns the section's syntax and type errors.
-func (l *Loaded) tracingForm() []setting.Fault {
-	return slices.DeleteFunc(slices.Clone(l.form), func(f setting.Fault) bool {
+// malformedTracing returns the section's syntax and type errors.
+func (l *Loaded) malformedTracing() []setting.Fault {
+	return slices.DeleteFunc(slices.Clone(l.malformed), func(f setting.Fault) bool {
 		return !isTracingFault(f)
 	})
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -84,120 +83,73 @@ func ClassNames() []string {
 // Validate returns all errors in the values that are set. [Worker.Missing] reports required values
 // that are not set.
 func (w Worker) Validate() []setting.Fault {
-	var faults []setting.Fault
-	add := func(f setting.Fault) { faults = append(faults, f) }
+	c := &setting.Checker{Section: "worker."}
 	for _, op := range w.Operations {
-		if _, err := cell.ParseOperation("worker.operation", op); err != nil {
-			add(setting.FieldFault(err))
-		}
+		c.Parsed(cell.ParseOperation("operation", op))
 	}
-	if len(w.Operations) > worker.OperationsMax {
-		add(setting.Faultf("worker.operation", "start another worker",
-			"has %d operations, but the limit is %d", len(w.Operations), worker.OperationsMax))
+	c.RejectIf(len(w.Operations) > worker.OperationsMax, "operation", "start another worker",
+		"has %d operations, but the limit is %d", len(w.Operations), worker.OperationsMax)
+	for _, class := range w.Classes {
+		c.OneOf("class", class, ClassNames())
 	}
-	for _, c := range w.Classes {
-		if !slices.Contains(ClassNames(), c) {
-			add(setting.EnumFault("worker.class", c, ClassNames()))
-		}
+	w.checkHandler(c)
+	for _, label := range w.Labels { // several labels written as one would match no cell
+		_, rest, _ := strings.Cut(label, ",")
+		c.RejectIf(strings.Contains(rest, "="), "label",
+			"give each label separately, as in --label zone=a --label residency=eu",
+			"%.80q holds several labels", label)
 	}
-	if w.Exec != "" && w.HTTP != "" {
-		add(setting.Faultf("worker.exec", "give one of them", "and worker.http are both set"))
-	}
-	faults = append(faults, w.validateHTTP()...)
-	faults = append(faults, w.validateEcho()...)
-	faults = append(faults, w.validateLabels()...)
-	for _, r := range []struct {
-		key           string
-		value, lo, hi int
-	}{
-		{
-			"worker.slots", w.Slots, 1, worker.SlotsMax,
-		}, {"worker.prefetch", w.Prefetch, 0, worker.SlotsMax}, {"worker.group", w.Group, 0, cell.WorkerGroupsMax},
-	} {
-		if r.value < r.lo || r.value > r.hi {
-			add(setting.Faultf(r.key, "give a number in that range", "is %d, outside %d to %d", r.value, r.lo, r.hi))
-		}
-	}
+	const inRange = "give a number in that range"
+	setting.Within(c, "slots", w.Slots, 1, worker.SlotsMax, inRange)
+	setting.Within(c, "prefetch", w.Prefetch, 0, worker.SlotsMax, inRange)
+	setting.Within(c, "group", w.Group, 0, cell.WorkerGroupsMax, inRange)
 	if t := w.PrefetchTime; t != 0 && (t < worker.PrefetchTimeMin || t > worker.PrefetchTimeMax) {
-		add(setting.Faultf("worker.prefetch-time", "give a duration such as 2ms",
-			"is %v, outside %v to %v", w.PrefetchTime, worker.PrefetchTimeMin, worker.PrefetchTimeMax))
+		c.Reject("prefetch-time", "give a duration such as 2ms",
+			"is %v, outside %v to %v", t, worker.PrefetchTimeMin, worker.PrefetchTimeMax)
 	}
-	if w.Lease < worker.LeaseDurationMin || w.Lease > worker.LeaseDurationMax {
-		add(setting.Faultf("worker.lease", "give a duration such as 30s", "is %v, outside %v to %v",
-			w.Lease, worker.LeaseDurationMin, worker.LeaseDurationMax))
-	}
-	faults = append(faults, setting.CheckRanges("worker.", w, DefaultWorker())...)
+	c.RejectIf(w.Lease < worker.LeaseDurationMin || w.Lease > worker.LeaseDurationMax, "lease",
+		"give a duration such as 30s",
+		"is %v, outside %v to %v", w.Lease, worker.LeaseDurationMin, worker.LeaseDurationMax)
+	c.Ranges(w, DefaultWorker())
 	if w.Cell != "" {
-		if _, err := cell.ParseCellID("worker.cell", w.Cell); err != nil {
-			add(setting.FieldFault(err))
-		}
+		c.Parsed(cell.ParseCellID("cell", w.Cell))
 	}
-	if len(w.Name) > cell.IDBytesMax || !utf8.ValidString(w.Name) {
-		add(setting.Faultf("worker.name", "use a short name",
-			"%.40q is longer than %d bytes or not UTF-8", w.Name, cell.IDBytesMax))
-	}
-	return append(faults, setting.ValidateLog("worker", w.LogLevel, w.LogFormat)...)
+	c.RejectIf(len(w.Name) > cell.IDBytesMax || !utf8.ValidString(w.Name), "name",
+		"use a short name", "%.40q is longer than %d bytes or not UTF-8", w.Name, cell.IDBytesMax)
+	c.Log(w.LogLevel, w.LogFormat)
+	return c.Faults
 }
 
-// validateLabels rejects several labels written as one, which would match no cell.
-func (w Worker) validateLabels() (faults []setting.Fault) {
-	for _, label := range w.Labels {
-		if _, rest, _ := strings.Cut(label, ","); strings.Contains(rest, "=") {
-			faults = append(faults, setting.Faultf("worker.label",
-				"give each label separately, as in --label zone=a --label residency=eu",
-				"%.80q holds several labels", label))
-		}
-	}
-	return faults
-}
-
-func (w Worker) validateHTTP() []setting.Fault {
-	if w.HTTP == "" {
-		return nil
-	}
-	u, problem := parseTarget(w.HTTP)
-	if problem != "" {
-		return []setting.Fault{
-			setting.Faultf("worker.http", "give a URL such as https://example.com/jobs", "%.200q %s",
-				w.HTTP, problem),
-		}
-	}
-	if u.Scheme == "http" && !w.AllowPlainHTTP {
-		return []setting.Fault{setting.Faultf("worker.http", "use https, or allow it with --allow-plain-http",
+func (w Worker) checkHandler(c *setting.Checker) {
+	const onlyOne = "give one of them"
+	c.RejectIf(w.Exec != "" && w.HTTP != "", "exec", onlyOne, "and worker.http are both set")
+	switch u, problem := parseTarget(w.HTTP); {
+	case w.HTTP == "":
+	case problem != "":
+		c.Reject("http", "give a URL such as https://example.com/jobs",
+			"%.200q %s", w.HTTP, problem)
+	case u.Scheme == "http" && !w.AllowPlainHTTP:
+		c.Reject("http", "use https, or allow it with --allow-plain-http",
 			"%.200q is not encrypted, so payloads and results could be read or changed in transit",
-			w.HTTP)}
+			w.HTTP)
 	}
-	return nil
-}
-
-func (w Worker) validateEcho() []setting.Fault {
-	var faults []setting.Fault
-	if w.Echo && (w.Exec != "" || w.HTTP != "") {
-		faults = append(faults, setting.Faultf("worker.echo", "give one of them",
-			"and worker.exec or worker.http are both set"))
-	}
-	if w.EchoDelay > 0 && !w.Echo {
-		faults = append(faults, setting.Faultf("worker.echo-delay", "add --echo", "is set without worker.echo"))
-	}
-	return faults
+	c.RejectIf(w.Echo && w.Exec+w.HTTP != "", "echo", onlyOne,
+		"and worker.exec or worker.http are both set")
+	c.RejectIf(w.EchoDelay > 0 && !w.Echo, "echo-delay", "add --echo", "is set without worker.echo")
 }
 
 // Missing returns the required settings that are not set: the operations and, unless argv holds a
 // command, a handler.
 func (w Worker) Missing(argv []string) []setting.Fault {
-	var faults []setting.Fault
-	if len(w.Operations) == 0 {
-		faults = append(faults, setting.Faultf("worker.operation",
-			"name the operations to run, such as --operation invoice.export", "is empty"))
-	}
-	switch {
-	case len(argv) > 0 && (w.Exec != "" || w.HTTP != "" || w.Echo):
-		faults = append(faults, setting.Faultf("worker.exec", "give one of --exec, --http, --echo and -- COMMAND",
-			"or worker.http or worker.echo is set, and a command follows --"))
-	case len(argv) == 0 && w.Exec == "" && w.HTTP == "" && !w.Echo:
-		faults = append(faults, setting.Faultf("worker.exec",
-			"choose how to run jobs: --exec CMD, --http URL, --echo, or -- COMMAND ARGS",
-			"and worker.http are empty"))
-	}
-	return faults
+	c := setting.Checker{Section: "worker."}
+	c.RejectIf(len(w.Operations) == 0, "operation",
+		"name the operations to run, such as --operation invoice.export", "is empty")
+	hasHandler := w.Exec != "" || w.HTTP != "" || w.Echo
+	c.RejectIf(len(argv) > 0 && hasHandler, "exec",
+		"give one of --exec, --http, --echo and -- COMMAND",
+		"or worker.http or worker.echo is set, and a command follows --")
+	c.RejectIf(len(argv) == 0 && !hasHandler, "exec",
+		"choose how to run jobs: --exec CMD, --http URL, --echo, or -- COMMAND ARGS",
+		"and worker.http are empty")
+	return c.Faults
 }

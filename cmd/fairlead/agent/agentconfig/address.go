@@ -44,13 +44,13 @@ func checkHost(host string) string {
 		return "has no host"
 	case ip != nil && ip.IsUnspecified():
 		return "is a wildcard address, which other agents cannot connect to"
-	case ip == nil && (len(host) > 253 || strings.ContainsFunc(host, notOfHost)):
+	case ip == nil && (len(host) > 253 || strings.ContainsFunc(host, invalidInHost)):
 		return "has an invalid character in its host name"
 	}
 	return ""
 }
 
-func notOfHost(r rune) bool {
+func invalidInHost(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' &&
 		r != '.' && r != '_'
 }

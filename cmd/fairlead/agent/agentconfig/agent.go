@@ -1,6 +1,7 @@
 package agentconfig
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -110,7 +111,6 @@ const (
 	roleGateway        = "gateway"
 	roleStandby        = "standby"
 	agentSection       = "agent."
-	tlsDirBelow        = "tls"
 	remedyAddress      = "give an address and a port, such as 10.0.0.7:7700, or :7700 for every address"
 	remedyAdvertise    = "give the address at which other agents reach this one, such as " +
 		"agent-1.example.com:7700"
@@ -142,12 +142,7 @@ func (a Agent) HasLog() bool {
 }
 
 // TLSPath returns the directory of the agent's certificate and keys.
-func (a Agent) TLSPath() string {
-	if a.TLSDir != "" {
-		return a.TLSDir
-	}
-	return filepath.Join(a.Dir, tlsDirBelow)
-}
+func (a Agent) TLSPath() string { return cmp.Or(a.TLSDir, filepath.Join(a.Dir, "tls")) }
 
 // APIAddress returns the advertised address of the API, deriving it if it is not set.
 func (a Agent) APIAddress() string { return a.advertised(a.Advertise, a.Listen) }

@@ -12,177 +12,122 @@ import (
 
 // Validate returns every fault, including those in the policy file.
 func (a Agent) Validate() []setting.Fault {
-	faults := slices.Concat(a.validateIdentity(), a.validateAddresses(), a.validateLists(),
-		a.validatePlacement(), a.validateLabels(), a.validateLimits())
-	if a.Dir == "" {
-		faults = append(faults,
-			setting.Faultf("agent.dir", "give a directory such as "+DefaultAgentDir, "is empty"))
+	c := &setting.Checker{Section: agentSection}
+	a.checkIdentity(c)
+	a.checkAddress(c, "", a.Listen, a.Advertise)
+	if a.Role != roleGateway {
+		a.checkAddress(c, "raft-", a.RaftListen, a.RaftAdvertise)
 	}
-	if _, f := a.ReadPolicy(); a.Role == roleCell || a.Role == roleStandby || a.Role == "" ||
-		a.Role == roleControl && !slices.Contains(Policies(), a.Policy) {
-		faults = append(faults, f...)
+	a.checkAddress(c, "gossip-", a.GossipListen, a.GossipAdvertise)
+	a.checkDistinctPorts(c)
+	a.checkLists(c)
+	setting.Within(c, "demand-hour", a.DemandHour, time.Duration(placement.HourMin),
+		DefaultDemandHour, "leave it at 1h, except in a demo")
+	setting.Within(c, "whales.return-days", a.Whales.ReturnDays, 1, placement.DaysKept-1,
+		"give a number such as 7")
+	a.checkLabels(c)
+	a.checkLimitRoles(c)
+	c.RejectIf(a.Dir == "", "dir", "give a directory such as "+DefaultAgentDir, "is empty")
+	usesPolicy := a.Role == roleCell || a.Role == roleStandby || a.Role == "" ||
+		a.Role == roleControl && !slices.Contains(Policies(), a.Policy)
+	if usesPolicy {
+		_, faults := a.ReadPolicy()
+		c.Add(faults...)
 	} else if a.Policy != DefaultPolicy {
-		faults = append(faults, setting.Faultf("agent.policy", remedyOnlyCell,
-			"is %.100q for the role %.40s", a.Policy, a.Role))
+		c.Reject("policy", remedyOnlyCell, "is %.100q for the role %.40s", a.Policy, a.Role)
 	}
-	elsewhere := slices.Contains([]string{roleCell, roleGateway}, a.Role)
-	if a.Whales.Auto && elsewhere {
-		faults = append(faults, setting.Faultf("agent.whales.auto",
-			"leave it out, or use the role control", "is true for the role %s", a.Role))
+	controlOnly := func(set bool, key string, value any) {
+		c.RejectIf(set && (a.Role == roleCell || a.Role == roleGateway), key,
+			"leave it out, or use the role control", "is %v for the role %s", value, a.Role)
 	}
-	if a.DemandHour != DefaultDemandHour && elsewhere {
-		faults = append(faults, setting.Faultf("agent.demand-hour",
-			"leave it out, or use the role control", "is %v for the role %s", a.DemandHour, a.Role))
-	}
+	controlOnly(a.Whales.Auto, "whales.auto", true)
+	controlOnly(a.DemandHour != DefaultDemandHour, "demand-hour", a.DemandHour)
 	if a.Fleet == (Fleet{}) { // the control plane then uses its defaults
 		a.Fleet = defaultFleet()
 	}
-	faults = append(faults, setting.CheckRanges(agentSection, a, DefaultAgent())...)
-	if a.FirstUse != DefaultAgent().FirstUse && elsewhere {
-		faults = append(faults, setting.Faultf("agent.first-use",
-			"leave it out, or use the role control", "is set for the role %s", a.Role))
-	}
-	return append(faults, a.validate(agentSection, a.Role)...)
+	c.Ranges(a, DefaultAgent())
+	controlOnly(a.FirstUse != DefaultAgent().FirstUse, "first-use", "set")
+	a.check(c, a.Role)
+	return c.Faults
 }
 
-func (a Agent) validateLabels() (faults []setting.Fault) {
-	if len(a.Labels) > 0 && a.Role != roleStandby {
-		faults = append(faults, setting.Faultf("agent.labels", "leave it out, or use the role standby",
-			"is set for the role %.40s", a.Role))
-	}
+func (a Agent) checkLabels(c *setting.Checker) {
+	c.RejectIf(len(a.Labels) > 0 && a.Role != roleStandby, "labels",
+		"leave it out, or use the role standby", "is set for the role %.40s", a.Role)
 	var labels []placement.Label
 	for _, text := range a.Labels {
 		key, value, _ := strings.Cut(text, "=")
 		labels = append(labels, placement.Label{Key: key, Value: value})
 	}
 	slices.SortFunc(labels, func(a, b placement.Label) int { return strings.Compare(a.Key, b.Key) })
-	if err := placement.CheckLabels("agent.labels", labels); err != nil {
-		faults = append(faults, setting.FieldFault(err))
-	}
-	return faults
+	c.Field(placement.CheckLabels("labels", labels))
 }
 
-func (a Agent) validateIdentity() []setting.Fault {
-	var faults []setting.Fault
-	if err := cell.CheckID("agent.name", a.Name); err != nil {
-		faults = append(faults, setting.FieldFault(err))
+func (a Agent) checkIdentity(c *setting.Checker) {
+	c.Field(cell.CheckID("name", a.Name))
+	c.OneOf("role", a.Role, AgentRoles())
+	if a.Role == roleCell {
+		c.Parsed(cell.ParseCellID("cell", a.Cell))
+	} else if a.Cell != "" && slices.Contains(AgentRoles(), a.Role) {
+		c.Reject("cell", remedyOnlyCell, "is %.40q for the role %s", a.Cell, a.Role)
 	}
-	if !slices.Contains(AgentRoles(), a.Role) {
-		faults = append(faults, setting.EnumFault("agent.role", a.Role, AgentRoles()))
-		return faults
-	}
-	switch {
-	case a.Role == roleCell:
-		if _, err := cell.ParseCellID("agent.cell", a.Cell); err != nil {
-			faults = append(faults, setting.FieldFault(err))
-		}
-	case a.Cell != "":
-		faults = append(faults, setting.Faultf("agent.cell", remedyOnlyCell, "is %.40q for the role %s",
-			a.Cell, a.Role))
-	}
-	if a.Role == roleGateway && a.RaftAdvertise != "" {
-		faults = append(faults, setting.Faultf("agent.raft-advertise",
-			"leave it out: a gateway has no log", "is %.100q for the role gateway", a.RaftAdvertise))
-	}
-	return faults
+	c.RejectIf(a.Role == roleGateway && a.RaftAdvertise != "", "raft-advertise",
+		"leave it out: a gateway has no log", "is %.100q for the role gateway", a.RaftAdvertise)
 }
 
-func (a Agent) validateAddresses() []setting.Fault {
-	var faults []setting.Fault
-	for _, p := range []struct{ key, listen, advertise string }{
-		{"", a.Listen, a.Advertise},
-		{"raft-", a.RaftListen, a.RaftAdvertise},
-		{"gossip-", a.GossipListen, a.GossipAdvertise},
-	} {
-		if p.key == "raft-" && a.Role == roleGateway {
-			continue
-		}
-		key := agentSection + p.key
-		port, problem := checkListen(p.listen)
-		if problem != "" {
-			faults = append(faults, setting.Faultf(key+"listen", remedyAddress, "%.100q %s", p.listen, problem))
-		}
-		switch {
-		case p.advertise != "":
-			if problem := checkHostPort(p.advertise); problem != "" {
-				faults = append(faults, setting.Faultf(key+"advertise", remedyAdvertise, "%.100q %s",
-					p.advertise, problem))
-			}
-		case problem == "" && port == 0:
-			faults = append(faults, setting.Faultf(key+"advertise", remedyAdvertise,
-				"is empty, and the port of %slisten is 0, so other agents could not find this one", key))
-		case cell.CheckID("", a.Name) == nil && strings.ContainsAny(a.Name, ":_"):
-			faults = append(faults, setting.Faultf(key+"advertise", remedyAdvertise,
-				"is empty, and the name %.100q is not a valid host name", a.Name))
-		}
+// checkAddress checks the keys listen and advertise that have the given prefix.
+func (a Agent) checkAddress(c *setting.Checker, prefix, listen, advertise string) {
+	port, problem := checkListen(listen)
+	c.RejectIf(problem != "", prefix+"listen", remedyAddress, "%.100q %s", listen, problem)
+	switch key := prefix + "advertise"; {
+	case advertise != "":
+		problem := checkHostPort(advertise)
+		c.RejectIf(problem != "", key, remedyAdvertise, "%.100q %s", advertise, problem)
+	case problem == "" && port == 0:
+		c.Reject(key, remedyAdvertise, "is empty, and the port of agent.%slisten is 0, so other "+
+			"agents could not find this one", prefix)
+	case cell.CheckID("", a.Name) == nil && strings.ContainsAny(a.Name, ":_"):
+		c.Reject(key, remedyAdvertise,
+			"is empty, and the name %.100q is not a valid host name", a.Name)
 	}
-	return append(faults, a.validateDistinctPorts()...)
 }
 
-// validateDistinctPorts reports listeners that use the same port.
-func (a Agent) validateDistinctPorts() []setting.Fault {
+// checkDistinctPorts rejects listeners that use the same port.
+func (a Agent) checkDistinctPorts(c *setting.Checker) {
 	type port struct{ key, listen string }
-	ports := []port{{"agent.listen", a.Listen}, {"agent.gossip-listen", a.GossipListen}}
+	ports := []port{{"listen", a.Listen}, {"gossip-listen", a.GossipListen}}
 	if a.HasLog() {
-		ports = append(ports, port{"agent.raft-listen", a.RaftListen})
+		ports = append(ports, port{"raft-listen", a.RaftListen})
 	}
-	ports = append(ports, port{"agent.metrics-listen", a.Monitoring.MetricsListen},
-		port{"agent.profile-listen", a.Monitoring.ProfileListen})
-	var faults []setting.Fault
+	ports = append(ports, port{"metrics-listen", a.Monitoring.MetricsListen},
+		port{"profile-listen", a.Monitoring.ProfileListen})
 	for i, p := range ports {
+		n, _ := checkListen(p.listen) // 0 if it is invalid
 		for _, q := range ports[:i] {
-			if n, problem := checkListen(p.listen); problem == "" && n != 0 && p.listen == q.listen {
-				faults = append(faults, setting.Faultf(p.key, "give each listener its own port",
-					"is %.100q, and so is %s", p.listen, q.key))
-			}
+			c.RejectIf(n != 0 && p.listen == q.listen, p.key, "give each listener its own port",
+				"is %.100q, and so is agent.%s", p.listen, q.key)
 		}
 	}
-	return faults
 }
 
-func (a Agent) validateLists() []setting.Fault {
-	var faults []setting.Fault
-	for _, l := range []struct {
-		key   string
-		items []string
-		most  int
-		check func(string) string
-	}{
-		{"agent.control", a.Control, controlMax, checkHostPort},
-		{"agent.gossip-seeds", a.GossipSeeds, gossipSeedsMax, checkHostPort},
-		{"agent.hosts", a.Hosts, agentHostsMax, checkHost},
-	} {
-		if len(l.items) > l.most {
-			faults = append(faults, setting.Faultf(l.key, "name fewer",
-				"has %d, but the limit is %d", len(l.items), l.most))
-		}
-		for i, item := range l.items {
-			if problem := l.check(item); problem != "" {
-				faults = append(faults,
-					setting.Faultf(l.key, "give it as control-1.example.com:7700; for hosts without a port",
-						"%.100q %s", item, problem))
-			}
-			if slices.Contains(l.items[:i], item) {
-				faults = append(faults, setting.Faultf(l.key, "remove one of them",
-					"has %.100q twice", item))
-			}
+func (a Agent) checkLists(c *setting.Checker) {
+	list := func(key string, items []string, most int, check func(string) string) {
+		c.RejectIf(len(items) > most, key, "name fewer",
+			"has %d, but the limit is %d", len(items), most)
+		for i, item := range items {
+			const remedy = "give it as control-1.example.com:7700; for hosts without a port"
+			problem, repeated := check(item), slices.Contains(items[:i], item)
+			c.RejectIf(problem != "", key, remedy, "%.100q %s", item, problem)
+			c.RejectIf(repeated, key, "remove one of them", "has %.100q twice", item)
 		}
 	}
+	list("control", a.Control, controlMax, checkHostPort)
+	list("gossip-seeds", a.GossipSeeds, gossipSeedsMax, checkHostPort)
+	list("hosts", a.Hosts, agentHostsMax, checkHost)
 	if len(a.Control) == 0 && a.Role != roleControl {
-		faults = append(faults, setting.Faultf("agent.control", remedyControlMissing, "is empty"))
+		c.Reject("control", remedyControlMissing, "is empty")
+	} else if len(a.Control) == 0 && a.JoinTokenFile != "" {
+		c.Reject("control", remedyControlMissing,
+			"is empty, but agent.join-token-file is set and joining needs a control agent")
 	}
-	if len(a.Control) == 0 && a.JoinTokenFile != "" && a.Role == roleControl {
-		faults = append(faults, setting.Faultf("agent.control", remedyControlMissing,
-			"is empty, but agent.join-token-file is set and joining needs a control agent"))
-	}
-	return faults
-}
-
-func (a Agent) validatePlacement() []setting.Fault {
-	c := &limitCheck{section: agentSection}
-	within(c, "demand-hour", a.DemandHour, time.Duration(placement.HourMin), DefaultDemandHour,
-		"leave it at 1h, except in a demo")
-	within(c, "whales.return-days", a.Whales.ReturnDays, 1, placement.DaysKept-1,
-		"give a number such as 7")
-	return c.faults
 }

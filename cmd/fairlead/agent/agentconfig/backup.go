@@ -39,15 +39,15 @@ func DefaultBackup() Backup {
 
 // validate returns the faults. elsewhere is true for an agent outside the control plane.
 func (b Backup) validate(section string, elsewhere bool) []setting.Fault {
-	c := &limitCheck{section: section + "backup."}
+	c := &setting.Checker{Section: section + "backup."}
 	if b.Target != "" && elsewhere {
-		c.fault("target", "leave it out, or use the role control", "is set outside the control plane")
-	} else if _, err := target.Open(c.section+"target", b.Target, os.Getenv); b.Target != "" && err != nil {
-		c.faults = append(c.faults, setting.FieldFault(err))
+		c.Reject("target", "leave it out, or use the role control", "is set outside the control plane")
+	} else if b.Target != "" {
+		c.Parsed(target.Open("target", b.Target, os.Getenv))
 	}
-	within(c, "retention", b.Retention, b.Interval, backupRetentionMax, "give at least the interval")
-	if b.Rate < backupRateMin {
-		c.fault("rate", "give a size such as 32MiB", "is %v, below %v", b.Rate, backupRateMin)
-	}
-	return c.faults
+	setting.Within(c, "retention", b.Retention, b.Interval, backupRetentionMax,
+		"give at least the interval")
+	c.RejectIf(b.Rate < backupRateMin, "rate", "give a size such as 32MiB",
+		"is %v, below %v", b.Rate, backupRateMin)
+	return c.Faults
 }

@@ -1,9 +1,6 @@
 package agentconfig
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/control/controlserver"
@@ -42,19 +39,16 @@ func defaultCommon(firstUseTenantsMax int, metricsListen string) Common {
 	}
 }
 
-// validate returns the faults other than those of range tags. role is empty for a process that has
-// every role.
-func (c Common) validate(section, role string) []setting.Fault {
-	faults := slices.Concat(
-		c.Limits.validate(section),
-		c.Console.validate(section, section != devSection),
-		c.Backup.validate(section, role == roleCell || role == roleGateway),
-		c.Encryption.validate(section, role == roleGateway),
-		c.Monitoring.validate(section),
-		setting.ValidateLog(strings.TrimSuffix(section, "."), c.LogLevel, c.LogFormat),
-	)
-	if _, err := costing.ParsePrice(section+"price", c.Price); err != nil && c.Price != "" {
-		faults = append(faults, setting.FieldFault(err))
+// check adds the faults other than those of range tags. role is empty for a process that has every
+// role.
+func (s Common) check(c *setting.Checker, role string) {
+	c.Add(s.Limits.validate(c.Section)...)
+	c.Add(s.Console.validate(c.Section, c.Section != devSection)...)
+	c.Add(s.Backup.validate(c.Section, role == roleCell || role == roleGateway)...)
+	s.Encryption.check(c, role == roleGateway)
+	s.Monitoring.check(c)
+	c.Log(s.LogLevel, s.LogFormat)
+	if s.Price != "" {
+		c.Parsed(costing.ParsePrice("price", s.Price))
 	}
-	return faults
 }

@@ -69,15 +69,15 @@ func defaultConsole() Console {
 
 // validate returns every fault. needsURL is false if the process knows its own URL.
 func (c Console) validate(section string, needsURL bool) []setting.Fault {
-	check := &limitCheck{section: section + "console."}
+	check := &setting.Checker{Section: section + "console."}
 	u, ok := protectedURL(c.URL)
 	if (c.URL != "" || needsURL && c.OIDC.Issuer != "") && (!ok || len(u.Path) > 1) {
-		check.fault("url",
+		check.Reject("url",
 			"give the address that browsers use, without a path, such as https://jobs.example.com",
 			"is %.100q", c.URL)
 	}
 	_, faults := c.OIDC.Read(section)
-	return append(check.faults, faults...)
+	return append(check.Faults, faults...)
 }
 
 // protectedURL parses a URL, and reports whether it uses TLS or stays on this machine.
@@ -88,15 +88,13 @@ func protectedURL(text string) (*url.URL, bool) {
 }
 
 // Read loads the provider's settings and files. It returns nil if no provider is configured.
-func (o OIDC) Read(section string) (_ *signin.OIDC, faults []setting.Fault) {
+func (o OIDC) Read(section string) (*signin.OIDC, []setting.Fault) {
 	if o.Issuer+o.ClientID+o.ClientSecretFile == "" && len(o.Groups) == 0 {
 		return nil, nil
 	}
-	section += "console.oidc."
+	c := setting.Checker{Section: section + "console.oidc."}
 	need := func(ok bool, key, value, remedy string) {
-		if !ok {
-			faults = append(faults, setting.Faultf(section+key, remedy, "is %.100q", value))
-		}
+		c.RejectIf(!ok, key, remedy, "is %.100q", value)
 	}
 	const fileBytesMax = 4 << 20
 	secret, err := setting.ReadBounded(o.ClientSecretFile, fileBytesMax)
@@ -119,11 +117,9 @@ func (o OIDC) Read(section string) (_ *signin.OIDC, faults []setting.Fault) {
 			"name a readable file with PEM certificates")
 	}
 	for _, text := range o.Groups {
-		g, err := signin.ParseGrant(section+"groups", text)
-		if err != nil {
-			faults = append(faults, setting.FieldFault(err))
-		}
+		g, err := signin.ParseGrant("groups", text)
+		c.Field(err)
 		p.Grants = append(p.Grants, g)
 	}
-	return p, faults
+	return p, c.Faults
 }

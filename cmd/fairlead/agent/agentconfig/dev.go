@@ -47,45 +47,31 @@ func DefaultDev() Dev {
 
 // Validate returns every fault, including those in the policy file.
 func (d Dev) Validate() []setting.Fault {
-	var faults []setting.Fault
-	if d.Dir == "" {
-		faults = append(faults, setting.Faultf("dev.dir", "give a directory such as "+DefaultDir, "is empty"))
-	}
-	faults = append(faults, d.validateListen()...)
-	faults = append(faults, setting.CheckRanges(devSection, d, DefaultDev())...)
-	_, policyFaults := d.ReadPolicy()
-	faults = append(faults, policyFaults...)
-	faults = append(faults, d.validate(devSection, "")...)
+	c := &setting.Checker{Section: devSection}
+	c.RejectIf(d.Dir == "", "dir", "give a directory such as "+DefaultDir, "is empty")
+	d.checkLoopback(c)
+	c.Ranges(d, DefaultDev())
+	_, faults := d.ReadPolicy()
+	c.Add(faults...)
+	d.check(c, "")
 	for _, t := range d.SampleTenants {
-		if _, err := cell.ParseTenantID("dev.sample-tenant", t); err != nil {
-			faults = append(faults, setting.FieldFault(err))
-		}
+		c.Parsed(cell.ParseTenantID("sample-tenant", t))
 	}
-	if len(d.SampleTenants) > sampleTenantsMax {
-		faults = append(faults,
-			setting.Faultf("dev.sample-tenant", "create the others with: fairlead tenant create",
-				"has %d tenants, but the limit is %d",
-				len(d.SampleTenants), sampleTenantsMax))
-	}
-	return faults
+	c.RejectIf(len(d.SampleTenants) > sampleTenantsMax, "sample-tenant",
+		"create the others with: fairlead tenant create",
+		"has %d tenants, but the limit is %d", len(d.SampleTenants), sampleTenantsMax)
+	return c.Faults
 }
 
-func (d Dev) validateListen() []setting.Fault {
+func (d Dev) checkLoopback(c *setting.Checker) {
 	const remedy = "give a loopback address, such as " + DefaultListen
 	host, port, err := net.SplitHostPort(d.Listen)
 	if err != nil {
-		return []setting.Fault{
-			setting.Faultf("dev.listen", remedy, "%.100q is not an address and a port", d.Listen),
-		}
+		c.Reject("listen", remedy, "%.100q is not an address and a port", d.Listen)
+		return
 	}
-	var faults []setting.Fault
-	if !setting.Loopback(host) {
-		faults = append(faults, setting.Faultf("dev.listen", remedy,
-			"%.100q is not a loopback address, and fairlead dev has no TLS", d.Listen))
-	}
-	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		faults = append(faults, setting.Faultf("dev.listen", remedy,
-			"%.100q needs a port from 0 to 65535", d.Listen))
-	}
-	return faults
+	c.RejectIf(!setting.Loopback(host), "listen", remedy,
+		"%.100q is not a loopback address, and fairlead dev has no TLS", d.Listen)
+	_, err = strconv.ParseUint(port, 10, 16)
+	c.RejectIf(err != nil, "listen", remedy, "%.100q needs a port from 0 to 65535", d.Listen)
 }

@@ -16,21 +16,14 @@ type Encryption struct {
 // On reports whether there are master keys.
 func (e Encryption) On() bool { return e.KeyFile != "" || len(e.KeyCommand) > 0 }
 
-func (e Encryption) validate(section string, gateway bool) []setting.Fault {
-	key := section + "encryption.key-file"
+func (e Encryption) check(c *setting.Checker, gateway bool) {
+	key := "encryption.key-file"
 	if e.KeyFile == "" {
-		key = section + "encryption.key-command"
+		key = "encryption.key-command"
 	}
-	switch {
-	case e.On() && gateway:
-		return []setting.Fault{
-			setting.Faultf(key, "leave it out: only control and cell agents need it",
-				"is set for a gateway"),
-		}
-	case e.KeyFile != "" && len(e.KeyCommand) > 0:
-		return []setting.Fault{setting.Faultf(key, "give one of them",
-			"cannot be combined with key-command")}
-	default:
-		return nil
+	if e.On() && gateway {
+		c.Reject(key, "leave it out: only control and cell agents need it", "is set for a gateway")
+	} else if e.KeyFile != "" && len(e.KeyCommand) > 0 {
+		c.Reject(key, "give one of them", "cannot be combined with key-command")
 	}
 }

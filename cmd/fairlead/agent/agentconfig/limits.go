@@ -1,7 +1,6 @@
 package agentconfig
 
 import (
-	"cmp"
 	"reflect"
 	"slices"
 	"strings"
@@ -44,7 +43,7 @@ func DefaultLimits() Limits {
 
 // validate returns every fault of the limits in a section such as agent.
 func (l Limits) validate(section string) []setting.Fault {
-	c := &limitCheck{section: section + limitsBelow}
+	c := &setting.Checker{Section: section + limitsBelow}
 	l.Jobs.check(c)
 	l.Links.check(c)
 	l.Capacity.check(c)
@@ -52,34 +51,13 @@ func (l Limits) validate(section string) []setting.Fault {
 	l.Bulk.check(c)
 	l.Measure.check(c)
 	l.Overload.check(c)
-	return c.faults
+	return c.Faults
 }
 
-// limitCheck collects the faults of a section of limits.
-type limitCheck struct {
-	section string // including its dot, as in "agent.limits."
-	faults  []setting.Fault
-}
-
-// within adds a fault unless lowest <= v <= highest. remedy suggests a value or explains the limit.
-func within[T cmp.Ordered](c *limitCheck, key string, v, lowest, highest T, remedy string) {
-	if v >= lowest && v <= highest {
-		return
-	}
-	say := func(v T) string { return setting.Text(reflect.ValueOf(v)) }
-	c.faults = append(c.faults, setting.Faultf(c.section+key, remedy, "is %s, outside %s to %s",
-		say(v), say(lowest), say(highest)))
-}
-
-// fault adds a fault other than a range violation.
-func (c *limitCheck) fault(key, remedy, format string, args ...any) {
-	c.faults = append(c.faults, setting.Faultf(c.section+key, remedy, format, args...))
-}
-
-// validateLimits returns a fault for each limit that is set but unused by the agent's role.
-func (a Agent) validateLimits() (faults []setting.Fault) {
+// checkLimitRoles rejects each limit that is set but unused by the agent's role.
+func (a Agent) checkLimitRoles(c *setting.Checker) {
 	if !slices.Contains(AgentRoles(), a.Role) {
-		return faults
+		return
 	}
 	was, is := reflect.ValueOf(DefaultAgent()), reflect.ValueOf(a)
 	for _, k := range setting.KeysOf[Agent](agentSection) {
@@ -88,10 +66,8 @@ func (a Agent) validateLimits() (faults []setting.Fault) {
 			same(was.FieldByIndex(at), is.FieldByIndex(at)) {
 			continue
 		}
-		faults = append(faults,
-			setting.Faultf(k.Path, "leave it out, or use the role "+strings.Join(k.Roles, " or "),
-				"is %.100s, but the role %s does not use it",
-				setting.Text(is.FieldByIndex(at)), a.Role))
+		c.Add(setting.Faultf(k.Path, "leave it out, or use the role "+strings.Join(k.Roles, " or "),
+			"is %.100s, but the role %s does not use it",
+			setting.Text(is.FieldByIndex(at)), a.Role))
 	}
-	return faults
 }

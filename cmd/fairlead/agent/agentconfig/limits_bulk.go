@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // BulkLimits are the fields of [cellserver.BulkLimits].
@@ -35,6 +36,6 @@ func (b BulkLimits) Config() cellserver.BulkLimits {
 	}
 }
 
-func (b BulkLimits) check(c *limitCheck) {
-	within(c, "bulks-kept-max", b.BulksKeptMax, b.BulksRunningMax, 500, "give at least bulks-running-max")
+func (b BulkLimits) check(c *setting.Checker) {
+	setting.Within(c, "bulks-kept-max", b.BulksKeptMax, b.BulksRunningMax, 500, "give at least bulks-running-max")
 }

@@ -60,27 +60,27 @@ func DefaultCapacityLimits() CapacityLimits {
 // memoryMin is the least memory that a process can work with.
 const memoryMin = 256 << 20
 
-func (r CapacityLimits) check(c *limitCheck) {
+func (r CapacityLimits) check(c *setting.Checker) {
 	const jobsMax, bytesMin, bytesMax = math.MaxInt32, 1 << 20, 1 << 40
 	if r.Memory != 0 {
-		within(c, "memory", r.Memory, memoryMin, bytesMax,
+		setting.Within(c, "memory", r.Memory, memoryMin, bytesMax,
 			"give a size such as 2GiB, or 0 to use the machine's memory")
 	}
-	within(c, "backlog-jobs-max", r.BacklogJobsMax, 1, jobsMax, "give a number in that range")
+	setting.Within(c, "backlog-jobs-max", r.BacklogJobsMax, 1, jobsMax, "give a number in that range")
 	if r.BacklogBytesMax != 0 {
-		within(c, "backlog-bytes-max", r.BacklogBytesMax, bytesMin, bytesMax,
+		setting.Within(c, "backlog-bytes-max", r.BacklogBytesMax, bytesMin, bytesMax,
 			"give a size such as 4GiB, or 0 for a fraction of the memory")
 	}
-	within(c, "ended-jobs-max", r.EndedJobsMax, 0, jobsMax, "give a number in that range")
-	within(c, "ended-bytes-max", r.EndedBytesMax, 0, bytesMax, "give a size such as 64MiB")
+	setting.Within(c, "ended-jobs-max", r.EndedJobsMax, 0, jobsMax, "give a number in that range")
+	setting.Within(c, "ended-bytes-max", r.EndedBytesMax, 0, bytesMax, "give a size such as 64MiB")
 	if r.CellEndedBytesMax != 0 {
-		within(c, "cell-ended-bytes-max", r.CellEndedBytesMax, bytesMin, bytesMax,
+		setting.Within(c, "cell-ended-bytes-max", r.CellEndedBytesMax, bytesMin, bytesMax,
 			"give a size such as 2GiB, or 0 for a fraction of the memory")
 	}
 	if r.KeyRecordsMax != 0 {
-		within(c, "key-records-max", r.KeyRecordsMax, 1, jobsMax,
+		setting.Within(c, "key-records-max", r.KeyRecordsMax, 1, jobsMax,
 			"give a number in that range, or 0 to derive it from the memory")
 	}
-	within(c, "retry-key-window", r.RetryKeyWindow, retryKeyWindowMin, keyWindowMax, "give a duration such as 3m")
-	within(c, "key-window", r.KeyWindow, time.Minute, keyWindowMax, "give a duration such as 24h")
+	setting.Within(c, "retry-key-window", r.RetryKeyWindow, retryKeyWindowMin, keyWindowMax, "give a duration such as 3m")
+	setting.Within(c, "key-window", r.KeyWindow, time.Minute, keyWindowMax, "give a duration such as 24h")
 }

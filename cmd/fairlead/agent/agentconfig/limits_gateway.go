@@ -129,40 +129,40 @@ func DefaultGatewayLimits() GatewayLimits {
 	}
 }
 
-func (d GatewayLimits) check(c *limitCheck) {
+func (d GatewayLimits) check(c *setting.Checker) {
 	if d.DecodingBytesMax != 0 {
-		within(c, "decoding-bytes-max", d.DecodingBytesMax, setting.Size(gateway.DecodingBytesMin), decodingMax,
+		setting.Within(c, "decoding-bytes-max", d.DecodingBytesMax, setting.Size(gateway.DecodingBytesMin), decodingMax,
 			"give a size such as 256MiB, or 0 for a fraction of limits.memory; one request can "+
 				"take 64 MiB")
 	}
-	within(c, "request-rate", d.RequestRate, 1, gateway.RequestRateMax, remedyCount)
-	within(c, "request-burst", d.RequestBurst, 1, gateway.RequestRateMax, remedyCount)
-	within(c, "refusal-rate", d.RefusalRate, 0, gateway.RequestRateMax, remedyCount)
+	setting.Within(c, "request-rate", d.RequestRate, 1, gateway.RequestRateMax, remedyCount)
+	setting.Within(c, "request-burst", d.RequestBurst, 1, gateway.RequestRateMax, remedyCount)
+	setting.Within(c, "refusal-rate", d.RefusalRate, 0, gateway.RequestRateMax, remedyCount)
 	if d.LightRate != 0 {
-		within(c, "light-rate", d.LightRate, setting.Size(gateway.LightRateMin), setting.Size(gateway.LightRateMax),
+		setting.Within(c, "light-rate", d.LightRate, setting.Size(gateway.LightRateMin), setting.Size(gateway.LightRateMax),
 			"give a size such as 4MiB, or 0 for 2 MiB per CPU core")
 	}
-	within(c, "stream-calls-max", d.StreamCallsMax, 0, gateway.StreamCallsMost, remedyCount)
-	within(c, "buffered-bytes-per-cell-max", d.BufferedBytesPerCellMax,
+	setting.Within(c, "stream-calls-max", d.StreamCallsMax, 0, gateway.StreamCallsMost, remedyCount)
+	setting.Within(c, "buffered-bytes-per-cell-max", d.BufferedBytesPerCellMax,
 		setting.Size(2*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
 	if d.CellStreamBytesMax != 0 {
-		within(c, "cell-stream-bytes-max", d.CellStreamBytesMax, 4<<10, cellstream.BytesMost,
+		setting.Within(c, "cell-stream-bytes-max", d.CellStreamBytesMax, 4<<10, cellstream.BytesMost,
 			"give a size such as 16MiB, or 0 for no streams")
 	}
-	within(c, "cell-stream-tenant-bytes-max", d.CellStreamTenantBytesMax, 4<<10, cellstream.BytesMost,
+	setting.Within(c, "cell-stream-tenant-bytes-max", d.CellStreamTenantBytesMax, 4<<10, cellstream.BytesMost,
 		"give a size such as 512KiB")
-	within(c, "cell-stream-body-bytes-max", d.CellStreamBodyBytesMax, 1<<10, gateway.RequestBytesMax,
+	setting.Within(c, "cell-stream-body-bytes-max", d.CellStreamBodyBytesMax, 1<<10, gateway.RequestBytesMax,
 		"give a size such as 64KiB")
-	within(c, "waiting-requests-max", d.WaitingRequestsMax, waitingPart, openMax, remedyCount)
-	within(c, "waiting-bytes-max", d.WaitingBytesMax,
+	setting.Within(c, "waiting-requests-max", d.WaitingRequestsMax, waitingPart, openMax, remedyCount)
+	setting.Within(c, "waiting-bytes-max", d.WaitingBytesMax,
 		setting.Size(waitingPart*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
 	if len(d.TrustedProxies) > proxiesMax {
-		c.fault("trusted-proxies", "name larger networks", "has %d, but the limit is %d",
+		c.Reject("trusted-proxies", "name larger networks", "has %d, but the limit is %d",
 			len(d.TrustedProxies), proxiesMax)
 	}
 	for _, p := range d.TrustedProxies {
 		if _, err := gateway.ParseProxies([]string{p}); err != nil {
-			c.fault("trusted-proxies", remedyNetwork, "%.100q is not a network", p)
+			c.Reject("trusted-proxies", remedyNetwork, "%.100q is not a network", p)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // LinkLimits limit batches, dependencies and webhooks.
@@ -51,14 +52,14 @@ func DefaultLinkLimits() LinkLimits {
 	}
 }
 
-func (l LinkLimits) check(c *limitCheck) {
+func (l LinkLimits) check(c *setting.Checker) {
 	const inRange = "give a number in that range"
-	within(c, "after-max", l.AfterMax, 1, engine.AfterHard,
+	setting.Within(c, "after-max", l.AfterMax, 1, engine.AfterHard,
 		"make jobs wait for a job batch instead")
-	within(c, "callback-attempts-max", l.CallbackAttemptsMax, 1, admit.AttemptsHard, inRange)
+	setting.Within(c, "callback-attempts-max", l.CallbackAttemptsMax, 1, admit.AttemptsHard, inRange)
 	networks := func(key string, list []string) {
 		if _, err := callback.ParseNetworks(list); err != nil {
-			c.fault(key, "give networks such as 10.1.0.0/16, or single addresses", "%v", err)
+			c.Reject(key, "give networks such as 10.1.0.0/16, or single addresses", "%v", err)
 		}
 	}
 	networks("callback-allow-networks", l.CallbackAllowNetworks)

@@ -1,7 +1,6 @@
 package agentconfig
 
 import (
-	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/leader"
@@ -59,12 +58,10 @@ func (o OverloadLimits) Config() shed.Config {
 	}
 }
 
-func (o OverloadLimits) check(c *limitCheck) {
+func (o OverloadLimits) check(c *setting.Checker) {
 	modes := []string{string(shed.Enforce), string(shed.Observe), string(shed.Off)}
-	if !slices.Contains(modes, o.Shedding) {
-		c.faults = append(c.faults, setting.EnumFault(c.section+"shedding", o.Shedding, modes))
-	}
-	within(c, "shed-after", o.ShedAfter, shed.Interval, time.Hour, "give a duration such as 10s")
-	within(c, "critical-room-percent", o.CriticalRoomPercent, 0, shed.CriticalPercentMax,
+	c.OneOf("shedding", o.Shedding, modes)
+	setting.Within(c, "shed-after", o.ShedAfter, shed.Interval, time.Hour, "give a duration such as 10s")
+	setting.Within(c, "critical-room-percent", o.CriticalRoomPercent, 0, shed.CriticalPercentMax,
 		"give a number such as 1")
 }

@@ -2,10 +2,8 @@ package agentconfig
 
 import (
 	"cmp"
-	"errors"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -47,13 +45,9 @@ func (m MeasureLimits) Config() measure.Config {
 	return cfg
 }
 
-func (m MeasureLimits) check(c *limitCheck) {
-	within(c, "objective-period", m.ObjectivePeriod, measure.PeriodMin, measure.PeriodMax,
+func (m MeasureLimits) check(c *setting.Checker) {
+	setting.Within(c, "objective-period", m.ObjectivePeriod, measure.PeriodMin, measure.PeriodMax,
 		"give a duration such as 1h")
-	for i, text := range []string{m.ObjectiveInteractive, m.ObjectiveBatch} {
-		_, err := tenancy.ParseObjective("objective-"+cell.Classes()[i].String(), text)
-		if fault, ok := errors.AsType[*cell.FieldError](err); ok {
-			c.fault(fault.Field, fault.Remedy, "%s", fault.Problem)
-		}
-	}
+	c.Parsed(tenancy.ParseObjective("objective-interactive", m.ObjectiveInteractive))
+	c.Parsed(tenancy.ParseObjective("objective-batch", m.ObjectiveBatch))
 }

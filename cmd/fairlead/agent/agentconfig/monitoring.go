@@ -53,34 +53,30 @@ func (r Replay) validate(section string) []setting.Fault {
 	if r == (Replay{}) { // the zero value means the defaults
 		return nil
 	}
-	check := &limitCheck{section: section + "replay."}
+	check := &setting.Checker{Section: section + "replay."}
 	const number = "give a number in that range"
-	within(check, "batches-max", r.BatchesMax, 1000, 10_000_000, number)
-	within(check, "operations-max", r.StreamsMax, 1, max(1, r.BatchesMax/3),
+	setting.Within(check, "batches-max", r.BatchesMax, 1000, 10_000_000, number)
+	setting.Within(check, "operations-max", r.StreamsMax, 1, max(1, r.BatchesMax/3),
 		"give at most a third of batches-max")
-	within(check, "lane-operations-max", r.LaneStreamsMax, 1, 10_000, number)
-	within(check, "starts-max", r.StartsMax, 1000, 10_000_000, number)
-	return check.faults
+	setting.Within(check, "lane-operations-max", r.LaneStreamsMax, 1, 10_000, number)
+	setting.Within(check, "starts-max", r.StartsMax, 1000, 10_000_000, number)
+	return check.Faults
 }
 
 // Listens reports whether an address in Monitoring enables its listener.
 func Listens(address string) bool { return address != "" && address != Off }
 
-func (m Monitoring) validate(section string) []setting.Fault {
-	faults := m.Replay.validate(section)
-	if _, problem := checkListen(m.MetricsListen); Listens(m.MetricsListen) && problem != "" {
-		faults = append(faults, setting.Faultf(section+"metrics-listen",
-			"give an address that tenants cannot reach, such as 127.0.0.1:7703, or off",
-			"%.100q %s", m.MetricsListen, problem))
-	}
-	_, problem := checkListen(m.ProfileListen)
+func (m Monitoring) check(c *setting.Checker) {
+	c.Add(m.Replay.validate(c.Section)...)
+	_, problem := checkListen(m.MetricsListen)
+	c.RejectIf(Listens(m.MetricsListen) && problem != "", "metrics-listen",
+		"give an address that tenants cannot reach, such as 127.0.0.1:7703, or off",
+		"%.100q %s", m.MetricsListen, problem)
+	_, problem = checkListen(m.ProfileListen)
 	if host, _, err := net.SplitHostPort(m.ProfileListen); err == nil && !setting.Loopback(host) {
 		problem = "is not a loopback address, and profiles are served without authentication"
 	}
-	if Listens(m.ProfileListen) && problem != "" {
-		faults = append(faults, setting.Faultf(section+"profile-listen",
-			"give a loopback address such as 127.0.0.1:6060, or off",
-			"%.100q %s", m.ProfileListen, problem))
-	}
-	return faults
+	c.RejectIf(Listens(m.ProfileListen) && problem != "", "profile-listen",
+		"give a loopback address such as 127.0.0.1:6060, or off",
+		"%.100q %s", m.ProfileListen, problem)
 }

@@ -63,38 +63,35 @@ func (s Server) ReadPolicy() (policy.File, []setting.Fault) {
 
 // Validate returns every fault, including those in the policy file.
 func (s Server) Validate() []setting.Fault {
-	c := &limitCheck{section: serverSection}
-	if s.Dir == "" {
-		c.fault("dir", "give a directory such as "+DefaultServerDir, "is empty")
-	}
+	c := &setting.Checker{Section: serverSection}
+	c.RejectIf(s.Dir == "", "dir", "give a directory such as "+DefaultServerDir, "is empty")
 	if _, problem := checkListen(s.Listen); problem != "" {
-		c.fault("listen", remedyAddress, "%.100q %s", s.Listen, problem)
+		c.Reject("listen", remedyAddress, "%.100q %s", s.Listen, problem)
 	}
 	s.checkTLS(c)
 	_, faults := s.ReadPolicy()
-	faults = append(c.faults, faults...)
-	faults = append(faults, setting.CheckRanges(serverSection, s, DefaultServer())...)
-	return append(faults, s.validate(serverSection, "")...)
+	c.Add(faults...)
+	c.Ranges(s, DefaultServer())
+	s.check(c, "")
+	return c.Faults
 }
 
-func (s Server) checkTLS(c *limitCheck) {
+func (s Server) checkTLS(c *setting.Checker) {
 	const both = "give both the certificate and its key"
 	switch {
 	case s.PlainHTTP && s.TLSCertFile+s.TLSKeyFile != "":
-		c.fault("plain-http", "remove one of them", "cannot be combined with a certificate")
+		c.Reject("plain-http", "remove one of them", "cannot be combined with a certificate")
 	case s.TLSCertFile != "" && s.TLSKeyFile == "":
-		c.fault("tls-key-file", both, "is empty")
+		c.Reject("tls-key-file", both, "is empty")
 	case s.TLSCertFile == "" && s.TLSKeyFile != "":
-		c.fault("tls-cert-file", both, "is empty")
+		c.Reject("tls-cert-file", both, "is empty")
 	}
-	within(c, "certificate-lifetime", s.CertificateLifetime, identity.LifetimeMin,
+	setting.Within(c, "certificate-lifetime", s.CertificateLifetime, identity.LifetimeMin,
 		identity.CALifetime, "give a duration such as 90d")
 	if len(s.Hosts) > agentHostsMax {
-		c.fault("hosts", "name fewer", "has %d, but the limit is %d", len(s.Hosts), agentHostsMax)
+		c.Reject("hosts", "name fewer", "has %d, but the limit is %d", len(s.Hosts), agentHostsMax)
 	}
 	for _, host := range s.Hosts {
-		if err := identity.CheckHost(serverSection+"hosts", host); err != nil {
-			c.faults = append(c.faults, setting.FieldFault(err))
-		}
+		c.Field(identity.CheckHost("hosts", host))
 	}
 }

@@ -21,7 +21,7 @@ type Key struct {
 
 	Type  reflect.Type
 	Index []int    // the index of its struct field
-	Range string   // the range tag; see [CheckRanges]
+	Range string   // the range tag; see [Checker.Ranges]
 	Roles []string // for a limit, the agent roles that use it
 }
 
@@ -59,7 +59,7 @@ func appendKeys(keys []Key, t reflect.Type, prefix string, index []int) []Key {
 func Text(v reflect.Value) string {
 	switch x := v.Interface().(type) {
 	case time.Duration:
-		return FormatDuration(x)
+		return cell.FormatDuration(x)
 	case []string:
 		return strings.Join(x, ",")
 	default:
@@ -75,7 +75,7 @@ func (k Key) CheckText(s string) string {
 	var err error
 	switch {
 	case k.Type == reflect.TypeFor[time.Duration]():
-		_, err = ParseDuration(s)
+		_, err = cell.ParseDuration(s)
 		if err != nil {
 			return "is " + err.Error()
 		}

@@ -126,7 +126,7 @@ func (v *DurationValue) String() string {
 	if v.Value == 0 {
 		return "0s" // the help omits this default
 	}
-	return setting.FormatDuration(v.Value)
+	return cell.FormatDuration(v.Value)
 }
 
 // Type implements [pflag.Value].
@@ -134,7 +134,7 @@ func (v *DurationValue) Type() string { return "duration" }
 
 // Set implements [pflag.Value].
 func (v *DurationValue) Set(s string) error {
-	d, err := setting.ParseDuration(s)
+	d, err := cell.ParseDuration(s)
 	if err != nil {
 		return BadValue("expected a duration", "use a duration such as 90s, 1h30m or 7d")
 	}
@@ -168,7 +168,7 @@ func (v *TimeValue) String() string {
 	case !v.Time.IsZero():
 		return v.Time.Format(time.RFC3339Nano)
 	default:
-		return setting.FormatDuration(v.Offset)
+		return cell.FormatDuration(v.Offset)
 	}
 }
 
@@ -178,7 +178,7 @@ func (v *TimeValue) Set(s string) error {
 		*v = TimeValue{Time: t, Given: true}
 		return nil
 	}
-	d, err := setting.ParseDuration(s)
+	d, err := cell.ParseDuration(s)
 	if err != nil {
 		return BadValue("expected a time or a duration", "use a time such as "+
 			"2030-01-31T15:04:05Z, or a duration from now such as 90s, 1h30m or 7d")

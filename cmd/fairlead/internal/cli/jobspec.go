@@ -16,7 +16,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/document"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -97,7 +96,7 @@ func normalizeDurations(fields map[string]json.RawMessage) {
 			json.Unmarshal(raw, &text) != nil {
 			continue
 		}
-		if d, err := setting.ParseDuration(text); err == nil {
+		if d, err := cell.ParseDuration(text); err == nil {
 			fields[name] = json.RawMessage(strconv.Quote(strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"))
 		}
 	}

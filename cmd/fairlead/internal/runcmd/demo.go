@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/demo"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -211,7 +211,7 @@ func demoProcess[T any](
 // serviceValue is a duration flag that treats a plain number as milliseconds.
 type serviceValue struct{ d time.Duration }
 
-func (v *serviceValue) String() string { return setting.FormatDuration(v.d) }
+func (v *serviceValue) String() string { return cell.FormatDuration(v.d) }
 func (v *serviceValue) Type() string   { return "duration" }
 
 func (v *serviceValue) Set(s string) error {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -56,7 +55,7 @@ func (v *startsValue) String() string {
 	if v.jobs == 0 {
 		return ""
 	}
-	return cli.Decimal(v.jobs) + "/" + setting.FormatDuration(v.per)
+	return cli.Decimal(v.jobs) + "/" + cell.FormatDuration(v.per)
 }
 
 func (v *startsValue) Set(s string) error {
@@ -66,7 +65,7 @@ func (v *startsValue) Set(s string) error {
 	}
 	jobs, per, ok := strings.Cut(s, "/")
 	n, errJobs := strconv.ParseInt(jobs, 10, 64)
-	d, errPer := setting.ParseDuration(per)
+	d, errPer := cell.ParseDuration(per)
 	if !ok || errJobs != nil || errPer != nil {
 		return cli.BadValue("expected JOBS/PERIOD", "use the form 2/120s, or 0 for no limit")
 	}

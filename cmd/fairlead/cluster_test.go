@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/runcmd"
 	"github.com/fairlead/fairlead/control/identity"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -182,9 +182,9 @@ func TestAgentReloads(t *testing.T) {
 	a, _, talk := fakeApp("")
 	a.Err = logged
 	a.Hangups = func() (<-chan os.Signal, func()) { return signals, func() {} }
-	a.ServeAgent = func(ctx context.Context, run runcmd.AgentOptions) error {
-		if run.Config.Name != "gateway-1" || run.Logger.Enabled(ctx, slog.LevelDebug) {
-			t.Errorf("it runs as %+v", run.Config)
+	a.ServeAgent = func(ctx context.Context, run agent.ClusterConfig) error {
+		if run.Agent.Name != "gateway-1" || run.Logger.Enabled(ctx, slog.LevelDebug) {
+			t.Errorf("it runs as %+v", run.Agent)
 		}
 		logged.want("configuration reload failed")
 		write("agent: [\n")
@@ -224,7 +224,7 @@ func TestAgentEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, _, talk := fakeApp("")
 			a.Hangups = func() (<-chan os.Signal, func()) { return nil, func() {} }
-			a.ServeAgent = func(context.Context, runcmd.AgentOptions) error { return c.err }
+			a.ServeAgent = func(context.Context, agent.ClusterConfig) error { return c.err }
 			code := a.execute(t.Context(), []string{"agent", "--name", "gateway-1", "--role", "gateway", "--control", "control-1:7700"})
 			if code != c.code || !strings.Contains(talk.String(), c.want) || !strings.Contains(talk.String(), "the agent gateway-1 stopped") {
 				t.Errorf("exit code %d: %s", code, talk)

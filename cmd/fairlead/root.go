@@ -8,12 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/clustercmd"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/jobcmd"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/runcmd"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/simcmd"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/statuscmd"
@@ -97,31 +95,22 @@ func completionCommand(root *cobra.Command) {
 }
 
 func (a *app) connectionFlags(root *cobra.Command) {
-	d := config.Default()
 	f := root.PersistentFlags()
+	add := cli.SettingFlags(f, "")
 	f.StringVar(&a.ConfigFile, "config", "",
 		"configuration `file` (default: ./fairlead.yaml, then fairlead/config.yaml in the user's "+
 			"configuration directory)")
-	f.String("addr", d.Client.Addr, "server `URL`")
-	f.String("token", "",
-		"API `key`; prefer FAIRLEAD_TOKEN or --token-file, which other users cannot see")
-	f.String("token-file", "", "`file` that contains the API key")
-	f.String("ca-file", "",
+	add("addr", "server `URL`")
+	add("token", "API `key`; prefer FAIRLEAD_TOKEN or --token-file, which other users cannot see")
+	add("token-file", "`file` that contains the API key")
+	add("ca-file",
 		"CA certificate `file` for verifying an HTTPS server (default: the system's certificates)")
-	f.String("ca-fingerprint", "", "SHA-256 `fingerprint` of the CA to trust, instead of --ca-file")
-	f.String("as", "", "`name` of the local development server's API key to use, such as admin")
-	f.Bool("allow-plain", false, "allow sending the API key to another machine over plain HTTP")
-	f.String("dev-dir", d.Dev.Dir,
-		"state `directory` of the local development server, which holds its API keys")
-	f.VarP(cli.NewEnum(d.Client.Output, output.Formats()), "output", "o",
-		"output `format`: "+strings.Join(output.Formats(), ", "))
-	f.Var(cli.NewDuration(d.Client.RequestTimeout), "request-timeout",
-		"timeout for each API call, except waits")
-	cli.Bind(f, map[string]string{
-		"addr": "addr", "allow-plain": "allow-plain", "token": "token", "token-file": "token-file",
-		"as": "as", "dev-dir": "dev.dir", "output": "output",
-		"request-timeout": "request-timeout", "ca-file": "ca-file", "ca-fingerprint": "ca-fingerprint",
-	})
+	add("ca-fingerprint", "SHA-256 `fingerprint` of the CA to trust, instead of --ca-file")
+	add("as", "`name` of the local development server's API key to use, such as admin")
+	add("allow-plain", "allow sending the API key to another machine over plain HTTP")
+	add("dev.dir", "state `directory` of the local development server, which holds its API keys")
+	add("request-timeout", "timeout for each API call, except waits")
+	cli.OutputFlag(f)
 	cli.Must(root.MarkPersistentFlagDirname("dev-dir"))
 	cli.Must(root.MarkPersistentFlagFilename("config", "yaml", "yml"))
 	cli.Must(root.MarkPersistentFlagFilename("ca-file", "crt", "pem"))

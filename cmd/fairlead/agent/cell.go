@@ -54,9 +54,9 @@ type cellOptions struct {
 func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) {
 	r := &cellRole{name: o.name}
 	sc := cellserver.DefaultConfig(o.name)
-	sc.Version, sc.Leader, sc.Tracer = p.version, p.leader, p.tracer
+	sc.Version, sc.Leader, sc.Tracer = p.settings.Version, p.settings.Leader, p.settings.Tracer
 	sc.Logger, sc.Leader.Level, sc.MasterKeys = p.logger.With("cell", o.name), o.level, o.keys
-	limitCell(&sc, p.limits)
+	limitCell(&sc, p.settings.Limits)
 	sc.Leader.Capacity.MemoryBytes = p.memory.cell()
 	if o.localCallbacks {
 		guard := &sc.Links.Post.Guard
@@ -78,7 +78,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 		sc.DoubtsClock = func() bool { return r.log.current().DoubtsClock() }
 		sc.Clocks = func() map[string]time.Duration { return r.log.current().Clocks().Peers }
 	}
-	r.recorder = openRecorder(&sc, o.log.Dir, p.limits.Recorder)
+	r.recorder = openRecorder(&sc, o.log.Dir, p.settings.Limits.Recorder)
 	sc.Recorder = r.recorder
 
 	var err error

@@ -128,15 +128,10 @@ func (h *cellHost) handler() http.Handler {
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(h.status))
 	mux.Handle(gateway.PathHealth, gateway.HealthHandler(h.node.healthy))
 	b := h.node.admission
-	endpoint, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{
-		Peer: h.node.peer, Leads: h.leadership, Rates: b.rates, Refusals: b.rejections,
+	return h.node.endpoint(gateway.AgentEndpointConfig{
+		Leads: h.leadership, Rates: b.rates, Refusals: b.rejections,
 		Streams: &h.node.streams, Calls: b.services(h.server),
-	},
-		b.decoder.Handler(b.pacer.Handler(mux)))
-	if err != nil {
-		panic("agent: " + err.Error()) // impossible, because Peer is set
-	}
-	return endpoint
+	}, b.decoder.Handler(b.pacer.Handler(mux)))
 }
 
 // leadership reports whether this replica is serving as the leader, and returns the leader that it

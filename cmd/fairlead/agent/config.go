@@ -11,8 +11,10 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/dump"
 )
 
-// Config configures a process that has every role: fairlead dev or fairlead server.
+// Config configures a process. It is all that fairlead dev needs.
 type Config struct {
+	// Common holds the operator's settings. Its limits override those in Leader.
+	agentconfig.Common
 	// Dir is the state directory. It is required, and is created if it is missing.
 	Dir string
 	// Listen is the API's address and port. It is required. Port 0 selects a free port.
@@ -21,25 +23,10 @@ type Config struct {
 	Objects []policy.Object
 	// SampleTenants are created if they are missing, each with an API key.
 	SampleTenants []string
-	// FirstUse configures the creation of tenants by their first submission.
-	FirstUse agentconfig.FirstUse
-	// Encryption supplies the master keys. It is off by default.
-	Encryption agentconfig.Encryption
-	// Backup configures scheduled backups. There are none by default.
-	Backup agentconfig.Backup
 	// Version is the binary's version, for display.
 	Version string
 	// Leader configures scheduling and charging. The default is leader.DefaultConfig.
 	Leader leader.Config
-	// Limits are the operator's limits, which override those in Leader. The default is
-	// agentconfig.DefaultLimits.
-	Limits agentconfig.Limits
-	// Console configures the web console.
-	Console agentconfig.Console
-	// Price is the optional price for contracts and quotes, such as slot_hour=0.04.
-	Price string
-	// Monitoring holds the optional ports for metrics and profiles.
-	Monitoring agentconfig.Monitoring
 	// Tracer records the spans of traced jobs and requests. Nil turns tracing off.
 	Tracer trace.Tracer
 	// Logger receives all log output. The default is slog.Default.
@@ -53,7 +40,7 @@ type Config struct {
 func DefaultConfig(dir, listen string) Config {
 	return Config{
 		Dir: dir, Listen: listen, Version: "unknown", Leader: leader.DefaultConfig(),
-		Limits: agentconfig.DefaultLimits(), Logger: slog.Default(),
+		Common: agentconfig.Common{Limits: agentconfig.DefaultLimits()}, Logger: slog.Default(),
 	}
 }
 

@@ -95,7 +95,7 @@ func drive(ctx context.Context, moves *controlserver.Moves, cfg migrate.Config, 
 }
 
 func (h *controlHost) handler() http.Handler {
-	mux := mounts.Mux(mounts.Control(h.server, bootstrapper{h.server.Registry(), h}, h.node.price))
+	mux := mounts.Mux(mounts.Control(h.server, bootstrapper{h.server.Registry(), h}, h.node.settings.Price))
 	options := gateway.HandlerOptions()
 	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(&replicaService{
 		name: h.node.cfg.Agent.Name, log: h.log, logger: h.node.logger, recover: h.recoverControl,
@@ -103,12 +103,8 @@ func (h *controlHost) handler() http.Handler {
 	mux.Handle(fairleadv1connect.NewPurgeServiceHandler(purger{group: h.log.current}, options...))
 	mux.Handle(fairleadv1connect.NewSessionServiceHandler(h.node.gateway.site.sessions, options...))
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(h.status))
-	endpoint, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{
-		Peer: h.node.peer, Leads: h.leadership,
-	}, h.node.admission.decoder.Handler(withPeer(h.node, mux)))
-	if err != nil {
-		panic("agent: " + err.Error()) // impossible, because Peer is set
-	}
+	endpoint := h.node.endpoint(gateway.AgentEndpointConfig{Leads: h.leadership},
+		h.node.admission.decoder.Handler(withPeer(h.node, mux)))
 	return h.node.withGateway(endpoint)
 }
 

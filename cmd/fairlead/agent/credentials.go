@@ -78,7 +78,7 @@ func (a *Agent) bootstrap(ctx context.Context, cfg Config, addr string) (config.
 	}
 	start, err := startOf(creds)
 	if err != nil {
-		return creds, err
+		return creds, fmt.Errorf("%s: %w", config.CredentialsFile, err)
 	}
 	if err := a.control.server.ApplyPolicy(ctx, cfg.Objects); err != nil {
 		return creds, err
@@ -102,7 +102,7 @@ func startOf(creds config.Credentials) (controlserver.Start, error) {
 		field := fmt.Sprintf("keys[%d]", i)
 		secret, err := controlserver.ParseSecret(field+".secret", k.Secret)
 		if err != nil {
-			return start, fmt.Errorf("%s: %w", config.CredentialsFile, err)
+			return start, err
 		}
 		const described = "made by fairlead dev for " // stored with the key, and not a command
 		hash := secret.Hash()
@@ -113,14 +113,14 @@ func startOf(creds config.Credentials) (controlserver.Start, error) {
 		for _, s := range k.Scopes {
 			p, err := cell.ParsePermission(field+".scopes", s)
 			if err != nil {
-				return start, fmt.Errorf("%s: %w", config.CredentialsFile, err)
+				return start, err
 			}
 			key.Permissions = append(key.Permissions, p)
 		}
 		if k.Tenant != "" {
 			id, err := cell.ParseTenantID(field+".tenant", k.Tenant)
 			if err != nil {
-				return start, fmt.Errorf("%s: %w", config.CredentialsFile, err)
+				return start, err
 			}
 			key.Tenant = id
 			start.Tenants = append(start.Tenants, id)

@@ -74,10 +74,7 @@ func (n *node) dumpers() dumpers {
 func (n *node) withDump(role http.Handler) http.Handler {
 	process := cmp.Or(n.cfg.Dump, &dump.Process{})
 	_, handler := rpc.NewDumpServiceHandler(process, gateway.HandlerOptions()...)
-	endpoint, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{Peer: n.peer}, handler)
-	if err != nil {
-		panic("agent: " + err.Error()) // impossible, because Peer is set
-	}
+	endpoint := n.endpoint(gateway.AgentEndpointConfig{}, handler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == rpc.DumpServiceDumpProcedure {
 			if _, agent := n.peer(r); agent {

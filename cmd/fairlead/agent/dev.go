@@ -52,11 +52,7 @@ func Start(ctx context.Context, cfg Config) (*Agent, error) {
 }
 
 func newAgent(cfg Config, role string) (*Agent, error) {
-	p, err := newProcess(settings{
-		dir: cfg.Dir, role: role, version: cfg.Version, price: cfg.Price, leader: cfg.Leader,
-		limits: cfg.Limits, firstUse: cfg.FirstUse, console: cfg.Console, monitoring: cfg.Monitoring,
-		tracer: cfg.Tracer, backup: cfg.Backup,
-	}, cfg.Logger)
+	p, err := newProcess(cfg, role)
 	return &Agent{process: p}, err
 }
 
@@ -137,7 +133,7 @@ func (a *Agent) openControl(ctx context.Context, keys *crypt.Ring) (err error) {
 	if a.role == ServerName {
 		cfg.ClusterID = identity.NewClusterID() // used only if the log has none yet
 	}
-	for i, b := range a.leader.Sched.Bulkheads {
+	for i, b := range a.settings.Leader.Sched.Bulkheads {
 		cfg.Capacity[i] = b.Capacity
 	}
 	log := a.localLog(controlLogDir, localControlID, "role", "control")
@@ -155,7 +151,7 @@ func (a *Agent) startGateway(ctx context.Context, own *dump.Process, signIn sign
 	a.gateway, err = newGateway(ctx, a.process, gatewayOptions{
 		keys: control, tenants: control, audit: control, health: a.serving,
 		services: append(mounts.Cell(a.cell.server),
-			mounts.Control(control, control.Registry(), a.price)...),
+			mounts.Control(control, control.Registry(), a.settings.Price)...),
 		calls:   a.admission.services(a.cell.server),
 		cells:   func() []string { return []string{cellName} },
 		dumpers: func() dumpers { return dumpers{a.role: cmp.Or(own, &dump.Process{}).Dump} },

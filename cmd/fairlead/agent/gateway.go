@@ -44,11 +44,11 @@ type gatewayOptions struct {
 
 // newGateway constructs the process's gateway and starts writing its audit records.
 func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole, error) {
-	gc, err := gatewayConfig(p.limits.Gateway, p.admission, p.logger)
+	gc, err := gatewayConfig(p.settings.Limits.Gateway, p.admission, p.logger)
 	if err != nil {
 		return nil, err
 	}
-	gc.Tenants, gc.Accesses, gc.Tracer = o.tenants, gateway.NewAccesses(o.audit, p.logger), p.tracer
+	gc.Tenants, gc.Accesses, gc.Tracer = o.tenants, gateway.NewAccesses(o.audit, p.logger), p.settings.Tracer
 	gc.Calls = o.calls
 	r := &gatewayRole{router: o.router}
 	if r.server, err = gateway.New(gc, o.keys); err != nil {
@@ -57,11 +57,11 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 
 	services := mounts.WithLocal(o.services, o.dumpers.mount())
 	services, r.incidents = mounts.Gateway(services, incident.Config{
-		Cells: o.cells, WorkerCommand: p.monitoring.WorkerCommand,
-		Bounds: replay.Bounds(p.monitoring.Replay),
+		Cells: o.cells, WorkerCommand: p.settings.Monitoring.WorkerCommand,
+		Bounds: replay.Bounds(p.settings.Monitoring.Replay),
 	}, search.Config{
-		Cells: o.cells, CellTimeout: p.limits.Gateway.SearchCellTimeout,
-		TimeMax: p.limits.Gateway.SearchTimeMax,
+		Cells: o.cells, CellTimeout: p.settings.Limits.Gateway.SearchCellTimeout,
+		TimeMax: p.settings.Limits.Gateway.SearchTimeMax,
 	})
 	if r.api, err = gateway.Mux(o.health, services...); err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 	sc := o.signIn
 	sc.Gateway, sc.API, sc.Audit, sc.Logger = r.server, r.api, o.audit, p.logger
 	sc.File = filepath.Join(p.dir, signOutsFile)
-	if r.site, err = newSite(p.console, sc); err != nil {
+	if r.site, err = newSite(p.settings.Console, sc); err != nil {
 		return nil, err
 	}
 	r.auditing.start(ctx, gc.Accesses.Run)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gossip"
 )
 
@@ -44,16 +45,10 @@ func (n *node) seeds() []string { return n.running.Load().Seeds() }
 
 // publishHints gossips the agent's load and its certificate's expiry until ctx ends.
 func (n *node) publishHints(ctx context.Context) {
-	tick := time.NewTicker(hintEvery)
-	defer tick.Stop()
-	for {
+	n.gossip.SetExpires(n.store.Expires())
+	for client.Pause(ctx, hintEvery) == nil {
+		n.gossip.SetLoad(n.host.load())
 		n.gossip.SetExpires(n.store.Expires())
-		select {
-		case <-tick.C:
-			n.gossip.SetLoad(n.host.load())
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

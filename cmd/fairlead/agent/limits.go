@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/callback"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/leader"
@@ -151,4 +152,20 @@ func limitForwarder(fc *forward.Config, d agentconfig.GatewayLimits, a admission
 func (a admission) forget(gone func(cell.TenantID) bool) {
 	a.rates.Forget(gone)
 	a.rejections.Forget(gone)
+}
+
+func limitLinks(sc *cellserver.Config, l agentconfig.LinkLimits) {
+	allow, _ := callback.ParseNetworks(l.CallbackAllowNetworks) // both were validated
+	deny, _ := callback.ParseNetworks(l.CallbackDenyNetworks)
+	sc.Leader.Links = leader.LinkLimits{
+		BatchesMax: l.BatchesMax, CallbacksWaitingMax: l.CallbacksWaitingMax,
+	}
+	sc.Links = cellserver.LinkConfig{
+		AfterMax: l.AfterMax, AttemptsMax: int32(l.CallbackAttemptsMax), //nolint:gosec // at most 100
+		Post: callback.Config{
+			Guard: callback.Guard{Allow: allow, Deny: deny}, Timeout: l.CallbackTimeout,
+		},
+		ReceiverPostsMax: l.CallbackPostsPerReceiverMax, TenantPostsMax: l.CallbackPostsPerTenantMax,
+		PostsMax: l.CallbackPostsMax,
+	}
 }

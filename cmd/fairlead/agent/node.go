@@ -2,7 +2,6 @@ package agent
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -11,17 +10,13 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/atomicfile"
-	"github.com/fairlead/fairlead/cell/leader"
-	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/dump"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/identity"
@@ -33,21 +28,11 @@ import (
 
 // ClusterConfig configures one agent of a cluster.
 type ClusterConfig struct {
+	// Config has the directory and the common settings of Agent. Its Leader is for the role cell,
+	// and its Objects for the role control.
+	Config
 	// Agent is the validated configuration.
 	Agent agentconfig.Agent
-	// Version is the binary's version, for display.
-	Version string
-	// Leader configures scheduling and charging for the role cell. The default is
-	// leader.DefaultConfig.
-	Leader leader.Config
-	// Objects are the policy file's objects, for the role control.
-	Objects []policy.Object
-	// Tracer records the spans of traced jobs and requests. Nil turns tracing off.
-	Tracer trace.Tracer
-	// Logger receives all log output. The default is slog.Default.
-	Logger *slog.Logger
-	// Dump supplies the agent's part of a debug bundle. If it is nil, that part has only profiles.
-	Dump *dump.Process
 	// Reload delivers the reloaded configuration, in which changes to fixed settings have already
 	// been rejected. It may be nil.
 	Reload <-chan agentconfig.Agent
@@ -65,7 +50,7 @@ type roleHost interface {
 	load() int
 }
 
-// clusterRequestGrace is settings.requestGrace in a cluster.
+// clusterRequestGrace is process.requestGrace in a cluster.
 const clusterRequestGrace = 2 * time.Second
 
 // node is a running agent of a cluster: a process with an identity, gossip and a registration.
@@ -111,22 +96,18 @@ func Run(ctx context.Context, cfg ClusterConfig) error {
 
 // run runs the agent in one role. It returns a change if the agent is to start again after it.
 func (n *node) run(ctx context.Context) (change func() error, err error) {
-	configured, logger := n.cfg.Agent, cmp.Or(n.cfg.Logger, slog.Default())
+	configured, logger := n.cfg.Agent, n.cfg.Logger
 	n.running.Store(&configured)
 	n.controls = newControlAddresses(configured.ControlAddresses(), configured.Dir)
 	if err := n.identify(ctx, logger.With("agent", configured.Name)); err != nil {
 		return nil, err
 	}
 	cfg, a := n.cfg, &n.cfg.Agent
-	p, err := newProcess(settings{
-		dir: a.Dir, role: a.Role, version: cfg.Version, price: a.Price, leader: cfg.Leader,
-		limits: a.Limits, firstUse: a.FirstUse, console: a.Console, monitoring: a.Monitoring,
-		backup: a.Backup, tracer: cfg.Tracer, requestGrace: clusterRequestGrace,
-	}, logger)
+	p, err := newProcess(cfg.Config, a.Role)
 	if err != nil {
 		return nil, err
 	}
-	p.logger = p.logger.With("agent", a.Name)
+	p.logger, p.requestGrace = p.logger.With("agent", a.Name), clusterRequestGrace
 	n.process = p
 	if err := p.start(ctx, n.startRoles); err != nil {
 		return nil, errors.Join(err, p.close())
@@ -264,6 +245,16 @@ func (n *node) logConfig(ctx context.Context, dir string) logConfig {
 // healthy reports whether the agent is ready and not stopping.
 func (n *node) healthy() bool { return n.serving() && n.host.ready() }
 
+// endpoint wraps a handler that only other agents may call.
+func (n *node) endpoint(cfg gateway.AgentEndpointConfig, next http.Handler) http.Handler {
+	cfg.Peer = n.peer
+	handler, err := gateway.AgentEndpoint(cfg, next)
+	if err != nil {
+		panic("agent: " + err.Error()) // impossible, because Peer is set
+	}
+	return handler
+}
+
 // peer returns the agent that sent a request, if an agent did.
 func (n *node) peer(r *http.Request) (gateway.Peer, bool) {
 	id, ok := identity.PeerOf(r)
@@ -272,18 +263,7 @@ func (n *node) peer(r *http.Request) (gateway.Peer, bool) {
 
 // roleMessage converts a role to the API's enum. A later release's role becomes unspecified.
 func roleMessage(role string) fairleadv1.AgentRole {
-	switch role {
-	case wire.RoleControl:
-		return fairleadv1.AgentRole_AGENT_ROLE_CONTROL
-	case wire.RoleCell:
-		return fairleadv1.AgentRole_AGENT_ROLE_CELL
-	case wire.RoleGateway:
-		return fairleadv1.AgentRole_AGENT_ROLE_GATEWAY
-	case wire.RoleStandby:
-		return fairleadv1.AgentRole_AGENT_ROLE_STANDBY
-	default:
-		return fairleadv1.AgentRole_AGENT_ROLE_UNSPECIFIED
-	}
+	return fairleadv1.AgentRole(fairleadv1.AgentRole_value["AGENT_ROLE_"+strings.ToUpper(role)])
 }
 
 // registration returns the agent's report to the control plane.

@@ -11,13 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
-	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/tlsbatch"
-	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -28,29 +24,15 @@ import (
 // drainTimeout limits how long open requests may take to finish when the process stops.
 const drainTimeout = 10 * time.Second
 
-// settings is the configuration that fairlead dev and a cluster's agents have in common.
-type settings struct {
-	dir        string
-	role       string // labels the metrics
-	version    string
-	price      string
-	leader     leader.Config
-	limits     agentconfig.Limits
-	firstUse   agentconfig.FirstUse
-	backup     agentconfig.Backup
-	console    agentconfig.Console
-	monitoring agentconfig.Monitoring
-	tracer     trace.Tracer
-
+// process runs a set of roles behind one API port, and owns the order in which they start and stop.
+type process struct {
+	settings Config
+	role     string // labels the metrics
 	// requestGrace is how long open requests may run on a stop before they are canceled, so that
 	// streams and long polls move to another agent. With 0 they are never canceled early, and a
 	// request that outlasts drainTimeout is an error.
 	requestGrace time.Duration
-}
-
-// process runs a set of roles behind one API port, and owns the order in which they start and stop.
-type process struct {
-	settings
+	dir          string
 
 	logger    *slog.Logger
 	messages  metrics.Messages
@@ -76,15 +58,15 @@ type process struct {
 }
 
 // newProcess creates the state directory if it is missing. It starts nothing.
-func newProcess(s settings, logger *slog.Logger) (*process, error) {
-	if err := checkRestored(s.dir); err != nil {
+func newProcess(cfg Config, role string) (*process, error) {
+	if err := checkRestored(cfg.Dir); err != nil {
 		return nil, err
 	}
-	if err := atomicfile.MakeDir(s.dir); err != nil {
+	if err := atomicfile.MakeDir(cfg.Dir); err != nil {
 		return nil, fmt.Errorf("the state directory: %w", err)
 	}
-	p := &process{settings: s, served: make(chan error, 1)}
-	p.logger = p.messages.Counting(logger)
+	p := &process{settings: cfg, role: role, dir: cfg.Dir, served: make(chan error, 1)}
+	p.logger = p.messages.Counting(cfg.Logger)
 	return p, nil
 }
 
@@ -102,16 +84,16 @@ func (p *process) start(
 		return err
 	}
 	p.serve(handler, tlsConfig)
-	return p.monitor.start(ctx, p.monitoring, p.metricSources(), p.logger)
+	return p.monitor.start(ctx, p.settings.Monitoring, p.metricSources(), p.logger)
 }
 
 // tune sets up the memory budget and admission control, which every role needs.
 func (p *process) tune(ctx context.Context) (err error) {
-	p.memory = findMemory(p.limits.Capacity.Memory)
+	p.memory = findMemory(p.settings.Limits.Capacity.Memory)
 	p.logger.Info("memory budget", "bytes", p.memory.bytes, "from", p.memory.source)
 	p.logger.Info("time zone rules", "version", timezone.Current().String())
 	p.tuning.start(ctx, p.memory.tune)
-	p.admission, err = newAdmission(rejectingRole(p.role), p.limits.Gateway, p.memory, p.logger)
+	p.admission, err = newAdmission(rejectingRole(p.role), p.settings.Limits.Gateway, p.memory, p.logger)
 	return err
 }
 
@@ -213,13 +195,13 @@ func (p *process) drain() error {
 
 func (p *process) metricSources() metrics.Sources {
 	s := metrics.Sources{
-		Role: p.role, Version: p.version, Memory: p.memory.status, Messages: &p.messages,
+		Role: p.role, Version: p.settings.Version, Memory: p.memory.status, Messages: &p.messages,
 		Refusals: p.admission.rejections.Totals, CertificateExpires: p.certificateExpires,
 		PacerPause: p.admission.pacer.Pause,
 	}
 	if c := p.cell; c != nil {
 		s.Cell = &metrics.Cell{
-			Name: c.name, Server: c.server, DiskFreeMin: int64(p.limits.Disk.DiskFreeMin),
+			Name: c.name, Server: c.server, DiskFreeMin: int64(p.settings.Limits.Disk.DiskFreeMin),
 			Report: func() *statusservice.Report {
 				return c.server.StatusService.Report(
 					context.Background())

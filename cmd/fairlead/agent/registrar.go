@@ -88,19 +88,17 @@ func (c *controlAddresses) learn(agents []*fairleadv1.Agent) error {
 func (c *controlAddresses) all() []agentAddress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	seen := make(map[string]bool)
 	var all []agentAddress
-	for _, p := range c.learned {
-		if !seen[p.address] {
-			seen[p.address] = true
-			all = append(all, p)
+	add := func(a agentAddress) {
+		if !slices.ContainsFunc(all, func(b agentAddress) bool { return a.address == b.address }) {
+			all = append(all, a)
 		}
 	}
-	for _, a := range c.configured {
-		if !seen[a] {
-			seen[a] = true
-			all = append(all, agentAddress{address: a})
-		}
+	for _, a := range c.learned {
+		add(a)
+	}
+	for _, address := range c.configured {
+		add(agentAddress{address: address})
 	}
 	return all
 }
@@ -151,13 +149,11 @@ func (r *registrar) run(ctx context.Context) {
 		case !r.known.Swap(true):
 			r.logger.Info("registered with the control plane")
 		}
-		t := time.NewTimer(next)
 		select {
-		case <-t.C:
+		case <-time.After(next):
 		case <-r.changed:
 		case <-ctx.Done():
 		}
-		t.Stop()
 	}
 }
 

@@ -17,47 +17,38 @@ import (
 func (d Dev) ReadPolicy() (policy.File, []setting.Fault) { return readPolicy("dev.policy", d.Policy) }
 
 // readPolicy is ReadPolicy for the value of key.
-func readPolicy(key, value string) (policy.File, []setting.Fault) {
+func readPolicy(key, value string) (f policy.File, _ []setting.Fault) {
+	var c setting.Checker
 	if slices.Contains(Policies(), value) {
 		p, err := sched.ParsePolicy(key, value)
-		if err != nil {
-			return policy.File{}, []setting.Fault{setting.FieldFault(err)}
-		}
-		f := policy.Default()
+		c.Field(err)
+		f = policy.Default()
 		f.Sched.Policy = p
-		return f, nil
+		return f, c.Faults
 	}
 	if _, err := os.Stat(value); value == "" || err != nil && !looksLikeFile(value) {
-		f := setting.EnumFault(key, value, Policies())
-		f.Remedy += ", or a policy file"
-		return policy.File{}, []setting.Fault{f}
+		c.OneOf(key, value, Policies())
+		c.Faults[0].Remedy += ", or a policy file"
+		return f, c.Faults
 	}
 	text, err := setting.ReadBounded(value, policy.BytesMax)
 	if err != nil {
-		return policy.File{}, []setting.Fault{
-			setting.Faultf(key, "name another file, or "+strings.Join(Policies(), " or "), "cannot be read: %v", err),
+		c.Reject(key, "name another file, or "+strings.Join(Policies(), " or "),
+			"cannot be read: %v", err)
+		return f, c.Faults
+	}
+	f, err = policy.Parse(value, text)
+	if inFile, ok := errors.AsType[*policy.FaultsError](err); ok {
+		for _, fault := range inFile.Faults {
+			c.Add(setting.FileFault(fault))
 		}
+	} else if err != nil {
+		c.Reject(key, "", "cannot be used: %v", err)
 	}
-	f, err := policy.Parse(value, text)
-	faults, ok := errors.AsType[*policy.FaultsError](err)
-	if err == nil {
-		return f, nil
-	}
-	if !ok {
-		return policy.File{}, []setting.Fault{setting.Faultf(key, "", "cannot be used: %v", err)}
-	}
-	return policy.File{}, policyFaults(faults)
+	return f, c.Faults
 }
 
 // looksLikeFile reports whether s is more likely a file path than a misspelled policy name.
 func looksLikeFile(s string) bool {
 	return strings.ContainsRune(s, filepath.Separator) || filepath.Ext(s) != ""
-}
-
-func policyFaults(e *policy.FaultsError) []setting.Fault {
-	faults := make([]setting.Fault, len(e.Faults))
-	for i, f := range e.Faults {
-		faults[i] = setting.FileFault(f)
-	}
-	return faults
 }

@@ -2,6 +2,7 @@ package setting
 
 import (
 	"cmp"
+	"errors"
 	"reflect"
 	"slices"
 	"strings"
@@ -33,9 +34,10 @@ func (c *Checker) RejectIf(bad bool, key, remedy, format string, args ...any) {
 
 // Field adds the error of a validation function of package cell, unless it is nil.
 func (c *Checker) Field(err error) {
-	if err != nil {
-		f := FieldFault(err)
-		c.Reject(f.Key, f.Remedy, "%s", f.Problem)
+	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
+		c.Reject(fe.Field, fe.Remedy, "%s", fe.Problem)
+	} else if err != nil {
+		c.Add(Fault{Problem: err.Error()})
 	}
 }
 

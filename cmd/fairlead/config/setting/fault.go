@@ -1,11 +1,9 @@
 package setting
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
@@ -48,14 +46,6 @@ func (e *FaultsError) Error() string {
 // Faultf returns a fault with a formatted problem.
 func Faultf(key, remedy, format string, args ...any) Fault {
 	return Fault{Key: key, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
-}
-
-// FieldFault converts an error from a validation function of package cell.
-func FieldFault(err error) Fault {
-	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
-		return Fault{Key: fe.Field, Problem: fe.Problem, Remedy: fe.Remedy}
-	}
-	return Fault{Problem: err.Error()}
 }
 
 // EnumFault returns the fault for a value that is not one of the valid words.

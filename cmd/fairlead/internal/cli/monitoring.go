@@ -16,9 +16,8 @@ import (
 
 // AddTracingFlag adds --tracing-endpoint to a command.
 func AddTracingFlag(cmd *cobra.Command) {
-	cmd.Flags().String("tracing-endpoint", "",
-		"OTLP/HTTP `URL` to send traces to, such as http://127.0.0.1:4318")
-	Bind(cmd.Flags(), map[string]string{"tracing-endpoint": "tracing.endpoint"})
+	add := SettingFlags(cmd.Flags(), "")
+	add("tracing.endpoint", "OTLP/HTTP `URL` to send traces to, such as http://127.0.0.1:4318")
 }
 
 // StartTracing sets a.Traces if tracing is enabled. stop flushes the remaining spans.

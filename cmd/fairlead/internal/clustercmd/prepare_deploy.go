@@ -41,10 +41,8 @@ func kubernetesFlags() []string {
 }
 
 func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
-	f, formats := cmd.Flags(), append(output.Formats(), formatKubernetes, formatSystemd)
-	f.VarP(cli.NewEnum(string(output.FormatTable), formats), "output", "o",
-		"output `format`: "+strings.Join(formats, ", "))
-	cli.Bind(f, map[string]string{"output": "output"})
+	f := cmd.Flags()
+	cli.OutputFlag(f, formatKubernetes, formatSystemd)
 	f.StringVar(&k.Namespace, "namespace", "fairlead", "Kubernetes `namespace` of the cluster")
 	f.StringVar(&k.MonitoringNamespace, "monitoring-namespace", "monitoring",
 		"Kubernetes `namespace` whose pods may read metrics")

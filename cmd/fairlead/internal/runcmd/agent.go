@@ -4,49 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
-	"os/signal"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/spf13/cobra"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/leader"
-	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/dump"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
-
-// serveAgent runs an agent until ctx is done. It is this command's only call into package agent.
-func serveAgent(ctx context.Context, run AgentOptions) error {
-	cfg := agent.ClusterConfig{
-		Agent: run.Config, Version: run.version, Leader: leader.DefaultConfig(), Logger: run.Logger,
-		Reload: run.Reload,
-		Tracer: run.tracer, Dump: run.dump, Objects: run.policy.Objects,
-	}
-	if run.Config.Cell != "" || run.Config.Role == string(identity.RoleStandby) {
-		cfg.Leader.Sched, cfg.Leader.Costing = run.policy.Sched, run.policy.Costing
-		if len(cfg.Objects) > 0 && run.Config.Cell != "" {
-			run.Logger.WarnContext(ctx,
-				"a cell ignores the plans, organizations, tenants and default in a policy file; also "+
-					"pass the file to the control plane or to fairlead apply -f",
-				"file", run.Config.Policy)
-		}
-	}
-	return agent.Run(ctx, cfg)
-}
 
 func agentCommand(a *cli.App, hooks AgentHooks) *cobra.Command {
 	return a.Command(cli.Spec{
@@ -68,13 +42,7 @@ Every flag can also be set in the agent section of the configuration file or in 
   fairlead agent --name gateway-2 --role gateway --control control-1:7700 --join-token-file token.txt
   fairlead agent --config /etc/fairlead/agent.yaml`,
 		Flags: addAgentFlags,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := loadAgent(a, cmd)
-			if err != nil {
-				return err
-			}
-			return runAgent(cmd.Context(), a, hooks, l, func() (*config.Loaded, error) { return loadAgent(a, cmd) })
-		},
+		RunE:  func(cmd *cobra.Command, _ []string) error { return runAgent(a, cmd, hooks) },
 	})
 }
 
@@ -138,59 +106,43 @@ func addAgentFlags(cmd *cobra.Command) {
 	cli.Must(cmd.MarkFlagDirname("tls-dir"))
 }
 
-// runAgent runs the agent that l describes until ctx is done. It calls reload on SIGHUP to read the
-// configuration again.
-func runAgent(
-	ctx context.Context, a *cli.App, hooks AgentHooks, l *config.Loaded, reload func() (*config.Loaded, error),
-) error {
-	g := l.Config.Agent
-	var level slog.LevelVar
-	level.Set(cli.LevelOf(g.LogLevel))
-	run := AgentOptions{Config: g, version: a.Version, Reload: make(chan agentconfig.Agent)}
-	run.dump = dump.New(a.Version, "agent", l.Settings())
-	run.Logger = cli.NewLevelLogger(io.MultiWriter(run.dump, a.Err), &level, g.LogFormat)
-	if g.Role != string(identity.RoleGateway) {
-		p, faults := g.ReadPolicy()
-		if err := l.Check(faults); err != nil {
-			return err
-		}
-		run.policy = p
+// runAgent runs an agent until the context is done. SIGHUP reads the configuration again.
+func runAgent(a *cli.App, cmd *cobra.Command, hooks AgentHooks) error {
+	load := func() (*config.Loaded, error) { return loadAgent(a, cmd) }
+	l, err := load()
+	if err != nil {
+		return err
 	}
-	stopTracing, err := a.StartTracing(ctx, l, g.Role, g.Name, run.Logger)
+	ctx, g, level := cmd.Context(), l.Config.Agent, new(slog.LevelVar)
+	settings := processSettings{"agent", g.Dir, g.Listen, g.Common, g.ReadPolicy}
+	cfg, err := settings.config(a, l, level)
+	if err != nil {
+		return err
+	}
+	if len(cfg.Objects) > 0 && g.Cell != "" {
+		cfg.Logger.WarnContext(ctx,
+			"a cell ignores the plans, organizations, tenants and default in a policy file; also "+
+				"pass the file to the control plane or to fairlead apply -f",
+			"file", g.Policy)
+	}
+	stopTracing, err := a.StartTracing(ctx, l, g.Role, g.Name, cfg.Logger)
 	if err != nil {
 		return err
 	}
 	defer stopTracing()
-	run.tracer = tracing.Tracer(a.Traces)
+	cfg.Tracer = tracing.Tracer(a.Traces)
 	ctx, cancel := context.WithCancel(ctx)
-	r := reloader{running: g, reload: reload, level: &level, log: run.Logger, out: run.Reload}
+	reloads := make(chan agentconfig.Agent)
+	r := reloader{running: g, reload: load, level: level, log: cfg.Logger, out: reloads}
 	// Subscribe before any slow step, because an unhandled SIGHUP kills the process.
 	signals, stop := hooks.Hangups()
 	defer stop()
 	var group sync.WaitGroup
 	group.Go(func() { r.run(ctx, signals) })
-	err = hooks.ServeAgent(ctx, run)
+	err = hooks.ServeAgent(ctx, agent.ClusterConfig{Config: cfg, Agent: g, Reload: reloads})
 	cancel()
 	group.Wait()
 	return agentProblem(g, err)
-}
-
-// AgentOptions holds the inputs for running an agent.
-type AgentOptions struct {
-	version string
-	Config  agentconfig.Agent
-	policy  policy.File // for the cell and control roles
-	Logger  *slog.Logger
-	dump    *dump.Process
-	tracer  trace.Tracer
-	Reload  chan agentconfig.Agent
-}
-
-// hangups subscribes to SIGHUP until stop is called.
-func hangups() (signals <-chan os.Signal, stop func()) {
-	c := make(chan os.Signal, 1)
-	signal.Notify(c, syscall.SIGHUP)
-	return c, func() { signal.Stop(c) }
 }
 
 // reloader reloads the configuration on each signal.
@@ -264,29 +216,10 @@ func agentProblem(g agentconfig.Agent, err error) error {
 // AgentHooks holds the parts of the agent command that tests replace.
 type AgentHooks struct {
 	// ServeAgent runs an agent until its context ends.
-	ServeAgent func(context.Context, AgentOptions) error
+	ServeAgent func(context.Context, agent.ClusterConfig) error
 	// Hangups subscribes to the signal that reloads the configuration.
 	Hangups func() (<-chan os.Signal, func())
 }
 
 // DefaultHooks returns the hooks that run a real agent.
-func DefaultHooks() AgentHooks { return AgentHooks{ServeAgent: serveAgent, Hangups: hangups} }
-
-// addServerFlags adds the flags that agent, server and dev share, and completes --dir and --policy.
-func addServerFlags(cmd *cobra.Command, section string) {
-	cli.Must(cmd.MarkFlagDirname("dir"))
-	cli.CompleteFlag(cmd, "policy", cli.CompleteWordsAndFiles(agentconfig.Policies()...))
-	cli.AddLogFlags(cmd, section)
-	add := cli.SettingFlags(cmd.Flags(), section)
-	add("backup.target",
-		"`directory` or s3:// URL to which the control plane writes scheduled backups")
-	add("backup.interval", "time between backups")
-	add("backup.retention", "how long daily backups are kept")
-	add("metrics-listen", "listen `address` for Prometheus metrics, such as 127.0.0.1:7703, or off")
-	add("profile-listen",
-		"loopback listen `address` for /debug/pprof/, such as 127.0.0.1:6060, or off")
-	add("worker-command",
-		"your `command` for scaling cell {cell} to {workers} workers, suggested when more workers "+
-			"would help")
-	cli.AddTracingFlag(cmd)
-}
+func DefaultHooks() AgentHooks { return AgentHooks{ServeAgent: agent.Run, Hangups: hangups} }

@@ -1,27 +1,23 @@
 package runcmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/dump"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
@@ -84,18 +80,17 @@ func dev(a *cli.App, cmd *cobra.Command) error {
 		return err
 	}
 	defer remove()
-	cfg, err := agentConfig(a, d)
+	settings := processSettings{agent.DevName, d.Dir, d.Listen, d.Common, d.ReadPolicy}
+	cfg, err := settings.config(a, l, new(slog.LevelVar))
 	if err != nil {
 		return err
 	}
-	cfg.Dump = dump.New(cfg.Version, "dev", l.Settings())
-	cfg.Logger = cli.NewLogger(io.MultiWriter(cfg.Dump, a.Err), d.LogLevel, d.LogFormat)
 	stopTracing, err := a.StartTracing(cmd.Context(), l, "dev", "", cfg.Logger)
 	if err != nil {
 		return err
 	}
 	defer stopTracing()
-	cfg.Monitoring, cfg.Tracer = d.Monitoring, tracing.Tracer(a.Traces)
+	cfg.SampleTenants, cfg.Tracer = d.SampleTenants, tracing.Tracer(a.Traces)
 	running, err := agent.Start(cmd.Context(), cfg)
 	if err != nil {
 		return startProblem("fairlead dev could not start", d.Dir, err)
@@ -122,60 +117,18 @@ func ignoreInGit(dir string) error {
 	return os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o600)
 }
 
-// agentConfig converts the dev settings to an agent's configuration.
-func agentConfig(a *cli.App, d agentconfig.Dev) (agent.Config, error) {
-	cfg := agent.DefaultConfig(d.Dir, d.Listen)
-	p, faults := d.ReadPolicy()
-	if len(faults) > 0 {
-		return cfg, &setting.FaultsError{Faults: faults}
-	}
-	cfg.Leader.Sched, cfg.Leader.Costing = p.Sched, p.Costing
-	cfg.Objects = p.Objects
-	cfg.SampleTenants, cfg.Limits, cfg.FirstUse = d.SampleTenants, d.Limits, d.FirstUse
-	cfg.Console, cfg.Price, cfg.Encryption = d.Console, d.Price, d.Encryption
-	cfg.Version, cfg.Backup = a.Version, d.Backup
-	return cfg, nil
-}
-
-// startProblem adds a suggested fix to the startup error of a process that has every role.
-func startProblem(what, dir string, err error) error {
-	p := failure.New(failure.Failed, what).Because(err.Error())
-	fe, unfit := errors.AsType[*cell.FieldError](err)
-	switch {
-	case unfit:
-		p.Code, p.Why, p.Remedy = failure.Usage, strings.TrimSuffix(err.Error(), ": "+fe.Remedy), fe.Remedy
-	case errors.Is(err, consensus.ErrLocked):
-		p.Remedy = fmt.Sprintf("another process is using %s: stop it, or use another --dir", dir)
-	case errors.Is(err, consensus.ErrCorrupt):
-		p.Remedy = fmt.Sprintf("nothing was deleted: keep a copy of %s, then run fairlead "+
-			"backup restore with a new --dir, or start empty with another --dir", dir)
-	case strings.Contains(err.Error(), "address already in use"):
-		p.Remedy = "the port is already in use: choose another with --listen, such as 127.0.0.1:0 " +
-			"for a free port"
-	}
-	return p
-}
-
 // welcome prints the server's address, its API keys and the first commands to try.
 func welcome(a *cli.App, d agentconfig.Dev, creds config.Credentials, link, metricsURL string) {
 	var b strings.Builder
 	fmt.Fprintf(&b,
 		"Fairlead is ready at %s (local connections only). Its state is in %s.\n\nAPI keys:\n\n",
 		creds.Addr, d.Dir)
-	rows := make([]output.Pair, 0, len(creds.Keys))
-	tenant := ""
+	tenant, width := "", 0
 	for _, k := range creds.Keys {
-		rows = append(rows, output.Pair{Key: k.Name, Value: k.Secret + "  " + strings.Join(k.Scopes, ", ")})
-		if tenant == "" && k.Tenant != "" {
-			tenant = k.Tenant
-		}
+		tenant, width = cmp.Or(tenant, k.Tenant), max(width, len(k.Name))
 	}
-	width := 0
-	for _, r := range rows {
-		width = max(width, len(r.Key))
-	}
-	for _, r := range rows {
-		fmt.Fprintf(&b, "  %-*s  %s\n", width, r.Key, r.Value)
+	for _, k := range creds.Keys {
+		fmt.Fprintf(&b, "  %-*s  %s  %s\n", width, k.Name, k.Secret, cli.CommaList(k.Scopes))
 	}
 	if d.FirstUse.TenantsMax > 0 {
 		fmt.Fprint(&b,

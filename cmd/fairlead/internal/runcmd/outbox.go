@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
@@ -58,11 +57,10 @@ Requires an API key with the submit scope that can act for the rows' tenants.`,
 	cli.AddLogFlags(cmd, "outbox")
 	schema, status := outboxSchemaCommand(a), outboxStatusCommand(a)
 	for _, c := range []*cobra.Command{cmd, status} {
-		c.Flags().String("database", "", "database `URL`: postgres://USER@HOST/NAME")
+		cli.SettingFlags(c.Flags(), "outbox")("database", "database `URL`: postgres://USER@HOST/NAME")
 	}
 	for _, c := range []*cobra.Command{cmd, schema, status} {
-		c.Flags().String("table", config.DefaultOutbox().Table, "table `name`, or SCHEMA.NAME")
-		c.Flags().VisitAll(func(f *pflag.Flag) { config.BindFlag(f, "outbox."+f.Name) })
+		cli.SettingFlags(c.Flags(), "outbox")("table", "table `name`, or SCHEMA.NAME")
 	}
 	cmd.AddCommand(schema, status)
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,7 +15,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/dump"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
@@ -58,7 +57,7 @@ Every flag can also be set in the server section of the configuration file or in
 	add("admin-key-file", "`file` with an admin API key to add; created if it is missing")
 	add("policy",
 		"scheduling `policy`: "+strings.Join(agentconfig.Policies(), ", ")+", or a policy file")
-	cli.Bind(f, map[string]string{"trusted-proxies": "server.limits.trusted-proxies"})
+	cli.BindSection(f, "server.limits", "trusted-proxies")
 	addServerFlags(cmd, "server")
 	cmd.AddCommand(serverGrowCommand(a))
 	return cmd
@@ -99,17 +98,12 @@ func serverConfig(a *cli.App, cmd *cobra.Command) (*config.Loaded, agent.Config,
 		return nil, agent.Config{}, err
 	}
 	s := l.Config.Server
-	cfg := agent.DefaultConfig(s.Dir, s.Listen)
 	if err := l.Check(s.Validate()); err != nil {
-		return nil, cfg, err
+		return nil, agent.Config{}, err
 	}
-	p, faults := s.ReadPolicy()
-	cfg.Leader.Sched, cfg.Leader.Costing, cfg.Objects = p.Sched, p.Costing, p.Objects
-	cfg.Limits, cfg.FirstUse, cfg.Monitoring = s.Limits, s.FirstUse, s.Monitoring
-	cfg.Console, cfg.Price, cfg.Encryption, cfg.Backup = s.Console, s.Price, s.Encryption, s.Backup
-	cfg.Version, cfg.Dump = a.Version, dump.New(a.Version, agent.ServerName, l.Settings())
-	cfg.Logger = cli.NewLogger(io.MultiWriter(cfg.Dump, a.Err), s.LogLevel, s.LogFormat)
-	return l, cfg, l.Check(faults)
+	settings := processSettings{agent.ServerName, s.Dir, s.Listen, s.Common, s.ReadPolicy}
+	cfg, err := settings.config(a, l, new(slog.LevelVar))
+	return l, cfg, err
 }
 
 // serverWelcome prints the server's addresses and, on the first start, the admin key with the

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -231,10 +232,8 @@ func workerConfig(a *cli.App, l *config.Loaded, id cli.Target) worker.Config {
 		cfg.PrefetchTime = 0
 	}
 	for _, class := range cell.Classes() {
-		for _, name := range c.Classes {
-			if name == class.String() {
-				cfg.Classes = append(cfg.Classes, class)
-			}
+		if slices.Contains(c.Classes, class.String()) {
+			cfg.Classes = append(cfg.Classes, class)
 		}
 	}
 	return cfg

@@ -56,9 +56,8 @@ and signed by --ca-file or by a system certificate authority.`,
 			return a.Printer(l).Text("ok")
 		},
 	})
-	cmd.Flags().String("tls-dir", "",
-		"`directory` that contains the certificate of an agent in the same cluster")
-	cli.Bind(cmd.Flags(), map[string]string{"tls-dir": "agent.tls-dir"})
+	add := cli.SettingFlags(cmd.Flags(), "agent")
+	add("tls-dir", "`directory` that contains the certificate of an agent in the same cluster")
 	cli.Must(cmd.MarkFlagDirname("tls-dir"))
 	return cmd
 }
@@ -73,7 +72,8 @@ func healthClient(l *config.Loaded) (url string, hc connect.HTTPClient, done fun
 	switch {
 	case l.Source("addr") == "" && !own && !l.FromFlag("dev.dir") && len(server) > 0:
 		// The certificate may be for a public name only, and the probe carries no secret.
-		return insecureHealthClient(strings.TrimSpace(string(server)))
+		return tlsHealthClient(strings.TrimSpace(string(server)),
+			&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // see above
 	case own:
 		host, port, err := net.SplitHostPort(g.Listen)
 		if err != nil {
@@ -108,17 +108,11 @@ func healthClient(l *config.Loaded) (url string, hc connect.HTTPClient, done fun
 	// Present no certificate. Anyone may probe, but a caller with a certificate must be one that
 	// the agent serves, which a cell's own certificate is not.
 	conf.GetClientCertificate = nil
-	secure, err := client.NewHTTPClient(url, client.ProtocolAuto, conf)
-	if err != nil {
-		return "", nil, nil, &failure.Call{Doing: "use the address " + url, Addr: url, Err: err}
-	}
-	return url, secure, secure.CloseIdleConnections, nil
+	return tlsHealthClient(url, conf)
 }
 
-// insecureHealthClient is healthClient for a server on this machine, whatever its certificate.
-func insecureHealthClient(url string) (string, connect.HTTPClient, func(), error) {
-	hc, err := client.NewHTTPClient(url, client.ProtocolAuto,
-		&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // see the caller
+func tlsHealthClient(url string, conf *tls.Config) (string, connect.HTTPClient, func(), error) {
+	hc, err := client.NewHTTPClient(url, client.ProtocolAuto, conf)
 	if err != nil {
 		return "", nil, nil, &failure.Call{Doing: "use the address " + url, Addr: url, Err: err}
 	}

@@ -84,14 +84,11 @@ rejected, 5 wait timed out, 6 not found, 7 permission denied, 130 interrupted.`,
 // completionCommand adds cobra's completion command and makes it reject unknown shells.
 func completionCommand(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
-	for _, c := range root.Commands() {
-		if c.Name() == "completion" {
-			like := cli.Group("completion", "Generate shell completion scripts", "", "")
-			c.Short, c.Args, c.RunE = like.Short, like.Args, like.RunE
-			c.Example = "  source <(fairlead completion bash)\n" +
-				"  fairlead completion fish > ~/.config/fish/completions/fairlead.fish"
-		}
-	}
+	c := cli.Subcommand(root, "completion")
+	like := cli.Group("completion", "Generate shell completion scripts", "", "")
+	c.Short, c.Args, c.RunE = like.Short, like.Args, like.RunE
+	c.Example = "  source <(fairlead completion bash)\n" +
+		"  fairlead completion fish > ~/.config/fish/completions/fairlead.fish"
 }
 
 func (a *app) connectionFlags(root *cobra.Command) {
@@ -125,13 +122,7 @@ func (a *app) helpCommand() *cobra.Command {
 			if err != nil {
 				return nil, cobra.ShellCompDirectiveNoFileComp
 			}
-			var names []string
-			for _, child := range at.Commands() {
-				if child.IsAvailableCommand() {
-					names = append(names, child.Name())
-				}
-			}
-			return names, cobra.ShellCompDirectiveNoFileComp
+			return cli.CommandNames(at), cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			at, rest, err := c.Root().Find(args)

@@ -55,10 +55,8 @@ func expandRate(s string) (string, error) {
 	seconds, known := tenancy.ParseRatePeriod(per)
 	micro, err := cell.ParseUnits(amount)
 	if !known || err != nil {
-		return "", &cli.ValueError{
-			Problem: "the value is not a rate",
-			Remedy:  "use a rate such as 10/s, 600/m or 3600/h; for a daily or monthly limit, use --quota",
-		}
+		return "", cli.BadValue("the value is not a rate",
+			"use a rate such as 10/s, 600/m or 3600/h; for a daily or monthly limit, use --quota")
 	}
 	// Round up, because 0 would remove the limit.
 	return cell.FormatUnits(micro/seconds + min(micro%seconds, 1)), nil
@@ -68,10 +66,8 @@ func expandRate(s string) (string, error) {
 func expandWholeRate(s string) (string, error) {
 	rate, err := expandRate(s)
 	if strings.Contains(s, "/") && strings.Contains(rate, ".") {
-		return "", &cli.ValueError{
-			Problem: "the rate is " + rate + " per second, and must be a whole number per second",
-			Remedy:  "round it to a multiple of 1/s, 60/m or 3600/h",
-		}
+		return "", cli.BadValue("the rate is "+rate+" per second, and must be a whole number per second",
+			"round it to a multiple of 1/s, 60/m or 3600/h")
 	}
 	return rate, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -183,3 +184,24 @@ func (a *App) Printer(l *config.Loaded) *output.Printer {
 }
 
 const explainAfterDefault = 5 * time.Second
+
+// LiveScreen returns the screen for a live view. It draws only on a terminal and in a
+// human-readable format.
+func (a *App) LiveScreen(p *output.Printer) live.Screen {
+	s := live.Screen{Talk: a.Err, Plain: os.Getenv("NO_COLOR") != ""}
+	if p.Human() && a.OutIsTerminal && os.Getenv("TERM") != "dumb" {
+		s.Out = a.Out
+		if term.IsTerminal(int(os.Stdin.Fd())) {
+			s.In = a.In
+		}
+	}
+	return s
+}
+
+// Width returns the width of the terminal, or 0 if standard output is not a terminal.
+func (a *App) Width() int {
+	if w, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil && a.OutIsTerminal {
+		return w
+	}
+	return 0
+}

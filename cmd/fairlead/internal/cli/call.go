@@ -26,24 +26,25 @@ const (
 // Call makes one call within the session's timeout. doing describes the call in errors. For a few
 // seconds, it retries requests that the server reports as not applied or over a rate limit.
 func Call[Req, Resp any](
-	ctx context.Context, s *Session, doing string, method func(context.Context, *Req) (*Resp, error), req *Req,
-) (*Resp, error) {
+	ctx context.Context, s *Session, doing string,
+	method func(context.Context, Req) (Resp, error), req Req,
+) (Resp, error) {
 	return CallWithTimeout(ctx, s, s.Timeout, doing, method, req)
 }
 
 // Do is like [Call], for the call that the command is named after. Errors describe it by the
 // command's name and argument, as in "get the budget sms".
 func Do[Req, Resp any](
-	ctx context.Context, s *Session, method func(context.Context, *Req) (*Resp, error), req *Req,
-) (*Resp, error) {
+	ctx context.Context, s *Session, method func(context.Context, Req) (Resp, error), req Req,
+) (Resp, error) {
 	return Call(ctx, s, s.Cmd.Name()+" the "+s.Cmd.Parent().Name()+" "+s.Arg, method, req)
 }
 
 // CallWithTimeout is like [Call], but with its own timeout.
 func CallWithTimeout[Req, Resp any](
 	ctx context.Context, s *Session, timeout time.Duration, doing string,
-	method func(context.Context, *Req) (*Resp, error), req *Req,
-) (resp *Resp, err error) {
+	method func(context.Context, Req) (Resp, error), req Req,
+) (resp Resp, err error) {
 	err = s.call(ctx, timeout, doing, func(ctx context.Context) (err error) {
 		resp, err = method(ctx, req)
 		return err
@@ -97,16 +98,17 @@ func (s *Session) CallError(doing string, err error) *failure.Call {
 // that the server has responded before.
 func CallWithRetry[Req, Resp any](
 	ctx context.Context, s *Session, most time.Duration, known bool, doing string,
-	method func(context.Context, *Req) (*Resp, error), req *Req,
-) (resp *Resp, err error) {
-	err = s.retry(ctx, most, known, doing, func(ctx context.Context) (err error) {
+	method func(context.Context, Req) (Resp, error), req Req,
+) (resp Resp, err error) {
+	err = s.Retry(ctx, most, known, doing, func(ctx context.Context) (err error) {
 		resp, err = method(ctx, req)
 		return err
 	})
 	return resp, err
 }
 
-func (s *Session) retry(
+// Retry is [CallWithRetry] for a function that sends its own request.
+func (s *Session) Retry(
 	ctx context.Context, most time.Duration, known bool, doing string, try attempt,
 ) error {
 	backoff := client.Backoff{Min: RetryDelayMin, Max: outageDelayMax}

@@ -54,12 +54,7 @@ func Group(use, short, long, example string, children ...*cobra.Command) *cobra.
 
 // UnknownCommand returns the usage error for an unknown subcommand, with the closest match.
 func UnknownCommand(parent *cobra.Command, name string) error {
-	var names []string
-	for _, c := range parent.Commands() {
-		if c.IsAvailableCommand() {
-			names = append(names, c.Name())
-		}
-	}
+	names := CommandNames(parent)
 	remedy := fmt.Sprintf("use one of: %s", strings.Join(names, ", "))
 	if near, ok := document.Nearest(name, names); ok {
 		remedy = fmt.Sprintf("did you mean %s %s? Available commands: %s", parent.CommandPath(), near,
@@ -116,4 +111,14 @@ func Subcommand(parent *cobra.Command, name string) *cobra.Command {
 		}
 	}
 	panic("no command named " + name)
+}
+
+// CommandNames lists the subcommands that help shows.
+func CommandNames(parent *cobra.Command) (names []string) {
+	for _, c := range parent.Commands() {
+		if c.IsAvailableCommand() {
+			names = append(names, c.Name())
+		}
+	}
+	return names
 }

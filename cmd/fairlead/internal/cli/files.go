@@ -2,13 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
@@ -34,23 +35,16 @@ func (a *App) SaveFile(path, what string, write func(io.Writer) error) error {
 	if path == "-" {
 		return write(a.Out)
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
+	created := false
+	err := atomicfile.Replace(path, func(f *os.File) error {
+		created = true
+		return write(f)
+	})
+	if !created {
 		return failure.Usagef("specify a file in a writable directory",
 			"cannot write %s: %v", what, err)
 	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it is gone when all went well
-	if err := write(f); err != nil {
-		_ = f.Close()
-		return err
-	}
-	if err = errors.Join(f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", what, err)
-	}
-	return nil
+	return err
 }
 
 // WriteError returns the error for an output file that cannot be written.
@@ -78,4 +72,54 @@ func WriteFileAtomic(path string, mode fs.FileMode, write func(io.Writer) error)
 		return WriteError(path, err)
 	}
 	return err
+}
+
+// readerFunc adapts a function to [io.Reader].
+type readerFunc func(p []byte) (int, error)
+
+// Read calls the function.
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+// ContextReader returns a reader whose reads fail with the context's cause once ctx is done. A read
+// from a terminal or a pipe cannot be canceled, so a pending read is left blocked until the process
+// exits.
+func ContextReader(ctx context.Context, from io.Reader) io.Reader {
+	type result struct {
+		n   int
+		err error
+	}
+	return readerFunc(func(p []byte) (int, error) {
+		buf := make([]byte, len(p))
+		done := make(chan result, 1)
+		go func() {
+			n, err := from.Read(buf)
+			done <- result{n, err}
+		}()
+		select {
+		case r := <-done:
+			return copy(p, buf[:r.n]), r.err
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+	})
+}
+
+// ReadUpTo reads a file, or standard input for "-". It reads at most most+1 bytes, so that the
+// caller can detect input that is too long.
+func (a *App) ReadUpTo(ctx context.Context, name, what string, most int64) ([]byte, error) {
+	from := ContextReader(ctx, a.In)
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, failure.New(failure.Usage, "cannot read "+what).Wrap(err).
+				Fix("specify another file")
+		}
+		defer file.Close() //nolint:errcheck // only read
+		from = file
+	}
+	text, err := io.ReadAll(io.LimitReader(from, most+1))
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", what, err)
+	}
+	return text, nil
 }

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
@@ -28,11 +27,7 @@ func BadValue(problem, remedy string) error { return &ValueError{problem, remedy
 
 // NotOneOf returns the error for a value that is not one of the valid words.
 func NotOneOf(s string, valid []string) error {
-	remedy := "use " + strings.Join(valid, ", ")
-	if near, ok := document.Nearest(s, valid); ok {
-		remedy = "did you mean " + near + "? Use " + strings.Join(valid, ", ")
-	}
-	return BadValue("unknown value", remedy)
+	return BadValue("unknown value", setting.EnumFault("", s, valid).Remedy)
 }
 
 // EnumValue is a flag that takes one of several words.
@@ -89,8 +84,9 @@ func (e *EnumList) Replace([]string) error {
 
 // Set implements [pflag.Value].
 func (e *EnumList) Set(s string) error {
+	synonyms := map[string]string{"leased": "running", "canceled": "cancelled"} // of job states
 	for word := range strings.SplitSeq(s, ",") {
-		if name := stateSynonym(word); slices.Contains(e.valid, name) {
+		if name := synonyms[word]; slices.Contains(e.valid, name) {
 			word = name
 		}
 		if !slices.Contains(e.valid, word) {
@@ -101,18 +97,6 @@ func (e *EnumList) Set(s string) error {
 		}
 	}
 	return nil
-}
-
-// stateSynonym returns the usual name of a job state that has two.
-func stateSynonym(word string) string {
-	switch word {
-	case "leased":
-		return "running"
-	case "canceled":
-		return "cancelled"
-	default:
-		return word
-	}
 }
 
 // DurationValue is a flag that takes a duration, including one in days.

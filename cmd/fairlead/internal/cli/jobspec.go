@@ -239,3 +239,11 @@ func takePayload(fields map[string]json.RawMessage) (*pb.Payload, error) {
 	p.Body = &pb.Payload_Json{Json: text}
 	return p, nil
 }
+
+// RankNames lists the shedding priorities in the order of their numbers.
+func RankNames() []string { return []string{"critical", "interactive", "batch", "test"} }
+
+// RankOf returns the shedding priority with the given name, or 0 for an unknown name.
+func RankOf(name string) pb.Rank {
+	return pb.Rank(slices.Index(RankNames(), name) + 1)
+}

@@ -44,13 +44,7 @@ func CallPages[Req PageRequest, P Page](
 	ctx context.Context, s *Session, doing string,
 	method func(context.Context, Req) (P, error), req Req,
 ) iter.Seq2[P, error] {
-	return Pages(req, func() (page P, err error) {
-		err = s.call(ctx, s.Timeout, doing, func(ctx context.Context) (err error) {
-			page, err = method(ctx, req)
-			return err
-		})
-		return page, err
-	})
+	return Pages(req, func() (P, error) { return Call(ctx, s, doing, method, req) })
 }
 
 func setField(m proto.Message, name protoreflect.Name, value any) {
@@ -66,11 +60,7 @@ func List[T proto.Message, Req PageRequest, P Page](
 	return WritePages(s, view, func(size int32, token string) ([]T, string, error) {
 		setField(req, "page_size", size)
 		setField(req, "page_token", token)
-		var page P
-		err := s.call(ctx, s.Timeout, doing, func(ctx context.Context) (err error) {
-			page, err = method(ctx, req)
-			return err
-		})
+		page, err := Call(ctx, s, doing, method, req)
 		return items(page), page.GetNextPageToken(), err
 	})
 }

@@ -108,8 +108,8 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 	var found []string
 	prefix := cell.JobIDPrefix + strings.TrimPrefix(strings.ToLower(arg), cell.JobIDPrefix)
 	req := &pb.ListJobsRequest{PageSize: PageSizeMax, IdPart: arg}
-	for range resolvePagesMax {
-		resp, err := Call(ctx, s, "look up the job "+arg, s.Jobs.ListJobs, req)
+	pages := 0
+	for resp, err := range CallPages(ctx, s, "look up the job "+arg, s.Jobs.ListJobs, req) {
 		if err != nil {
 			return "", err
 		}
@@ -122,12 +122,15 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 		}
 		// Ids start with the time, so the jobs with one prefix are adjacent.
 		passed := before > 0 && len(found) == before && strings.HasPrefix(found[0], prefix)
-		req.PageToken = resp.GetNextPageToken()
-		if req.GetPageToken() == "" || passed || len(found) > 1 {
+		if resp.GetNextPageToken() == "" || passed || len(found) > 1 {
 			return pickOne(arg, found,
 				failure.Newf(failure.NotFound,
 					"this tenant has no job whose id starts or ends with %q", arg).
 					Fix("list its jobs with: "+display.Command("job list", s.targetFlags)))
+		}
+		pages++
+		if pages == resolvePagesMax {
+			break
 		}
 	}
 	return "", failure.Newf(failure.NotFound,
@@ -225,9 +228,8 @@ func pickOne(arg string, found []string, none error) (string, error) {
 	if len(found) > candidatesMax {
 		found = append(found[:candidatesMax:candidatesMax], "...")
 	}
-	p := failure.Usagef("use more digits of the id", "%q matches more than one job", arg)
-	p.Why = strings.Join(found, "\n")
-	return "", p
+	return "", failure.Usagef("use more digits of the id", "%q matches more than one job", arg).
+		Because(strings.Join(found, "\n"))
 }
 
 // GapProblem returns the error for a result that does not cover the whole cluster.

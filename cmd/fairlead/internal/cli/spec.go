@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -158,3 +159,9 @@ func (a *App) Given(flag string) bool { return a.Cmd.Flags().Changed(flag) }
 
 // TenantArgument is the Check of a command whose argument is a tenant.
 func TenantArgument(_ *cobra.Command, args []string) error { return CheckTenant("TENANT", args[0]) }
+
+// Deleted reports the deletion of the command's argument, which is an object of the given kind.
+func (s *Session) Deleted(kind string, resp proto.Message) error {
+	s.Notef("Deleted %s %s.", kind, s.Arg)
+	return s.Out.Result(s.Arg, resp)
+}

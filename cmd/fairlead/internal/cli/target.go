@@ -148,16 +148,13 @@ func chooseKey(keys []config.CredentialKey, as string, r role, tenant string) (c
 	}
 	suits := map[role]func(config.CredentialKey) bool{
 		RoleTenant: func(k config.CredentialKey) bool {
-			return k.Tenant != "" &&
-				(k.May("submit") || k.May("read"))
+			return k.Tenant != "" && (k.May("submit") || k.May("read"))
 		},
 		RoleWorker: func(k config.CredentialKey) bool { return k.Tenant == "" && k.May("work") },
 		RoleAdmin:  func(k config.CredentialKey) bool { return k.May("admin") },
 	}[r]
-	for _, k := range keys {
-		if suits(k) {
-			return k, nil
-		}
+	if i := slices.IndexFunc(keys, suits); i >= 0 {
+		return keys[i], nil
 	}
 	return config.CredentialKey{}, failure.Usagef("select one with --as: "+strings.Join(names, ", "),
 		"no API key of fairlead dev has the scope for this command")

@@ -34,20 +34,6 @@ func RunningJobs(st *pb.GetStatusResponse, w *pb.WorkerStatus) int64 {
 	return w.GetRunning()
 }
 
-// CountsText formats alternating names and counts, as in "3 ready, 0 delayed".
-func CountsText(pairs ...any) string {
-	var parts []string
-	for i := 0; i+1 < len(pairs); i += 2 {
-		name, okName := pairs[i].(string)
-		n, okNumber := pairs[i+1].(int64)
-		if !okName || !okNumber {
-			panic("status: words wants a name and a number")
-		}
-		parts = append(parts, Decimal(n)+" "+name)
-	}
-	return strings.Join(parts, ", ")
-}
-
 // FitText escapes text and truncates it unless the format is wide.
 func FitText(p *output.Printer, text string) string {
 	if p.Wide() {
@@ -184,3 +170,7 @@ func Capitalize(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + text[size:]
 }
+
+// OverflowExplanation tells the user what it means for a job to be in the overflow queue.
+const OverflowExplanation = "over a rate limit or quota, so it runs only when no other job needs the " +
+	"slot"

@@ -89,8 +89,7 @@ func (x *clusterRestore) restoreCells(ctx context.Context) error {
 
 // findLost returns the cells to rebuild, and the serving cells whose tenants are to be restored.
 func (x *clusterRestore) findLost(ctx context.Context) (lost, serving []string, err error) {
-	r := x.newRestore()
-	list, err := restoreCall(ctx, r, "list the cells", x.session.Cells.ListCells,
+	list, err := restoreCall(ctx, x.session, "list the cells", x.session.Cells.ListCells,
 		&pb.ListCellsRequest{})
 	if err != nil {
 		return nil, nil, err
@@ -139,7 +138,7 @@ func (x *clusterRestore) probe(ctx context.Context, name string) (serving bool, 
 		"another cell with: " + display.Command("backup restore", display.Flag("cell", name)) + " --into CELL"
 	problem := "cell " + name + " is not ready to be rebuilt"
 	err = x.await(ctx, agentsWait, problem, remedy, func() (string, error) {
-		resp, err := restoreCall(ctx, x.newRestore(), "check the cell "+name, x.session.Restores.RebuildCell,
+		resp, err := restoreCall(ctx, x.session, "check the cell "+name, x.session.Restores.RebuildCell,
 			&pb.RebuildCellRequest{Name: name, DryRun: true})
 		serving = resp.GetServing()
 		return resp.GetWaiting(), err
@@ -194,7 +193,7 @@ func (x *clusterRestore) rebuild(ctx context.Context, lost []string) error {
 	const remedy = "check the agents' logs and fairlead cluster recovery status, then repeat the command"
 	return x.await(ctx, rebuildWait, "the cells are not rebuilt yet", remedy, func() (why string, err error) {
 		for _, name := range lost {
-			resp, err := restoreCall(ctx, x.newRestore(), "rebuild the cell "+name,
+			resp, err := restoreCall(ctx, x.session, "rebuild the cell "+name,
 				x.session.Restores.RebuildCell, &pb.RebuildCellRequest{Name: name})
 			if err != nil {
 				return "", err
@@ -212,7 +211,7 @@ func (x *clusterRestore) awaitMissed(ctx context.Context, r *cellRestore) error 
 	const remedy = "stop all its agents, and repeat the command"
 	problem := "cell " + r.lost + " is not known to be lost"
 	return x.await(ctx, agentsWait, problem, remedy, func() (string, error) {
-		_, err := restoreCall(ctx, r, "abandon the cell "+r.lost, x.session.Cells.AbandonCell,
+		_, err := restoreCall(ctx, x.session, "abandon the cell "+r.lost, x.session.Cells.AbandonCell,
 			&pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true})
 		if why := cli.RejectionOf(err); why.GetReason() == "CELL_ALIVE" {
 			return "the control plane has heard from it recently", nil
@@ -227,7 +226,7 @@ func (x *clusterRestore) awaitRecovery(ctx context.Context) error {
 	const remedy = "run fairlead cluster recovery status, then repeat the command"
 	var resp *pb.GetRecoveryResponse
 	err := x.await(ctx, rebuildWait, "the recovery has not finished", remedy, func() (why string, err error) {
-		resp, err = restoreCall(ctx, x.newRestore(), "get the recovery", x.session.Cluster.GetRecovery,
+		resp, err = restoreCall(ctx, x.session, "get the recovery", x.session.Cluster.GetRecovery,
 			&pb.GetRecoveryRequest{PageSize: cli.PageSizeMax})
 		if resp.GetRecovery().GetActive() {
 			why = recoveryProblem(resp.GetRecovery()).Why

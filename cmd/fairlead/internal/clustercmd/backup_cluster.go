@@ -194,7 +194,7 @@ func (x *clusterRestore) newRestore() *cellRestore {
 func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 	r := x.newRestore()
 	for _, tenant := range slices.Compact(slices.Sorted(slices.Values(x.tenants))) {
-		placed, err := restoreCall(ctx, r, "find the tenant "+tenant, x.session.Placement.ShowPlacement,
+		placed, err := restoreCall(ctx, x.session, "find the tenant "+tenant, x.session.Placement.ShowPlacement,
 			&pb.ShowPlacementRequest{Tenant: tenant})
 		if err != nil {
 			return err

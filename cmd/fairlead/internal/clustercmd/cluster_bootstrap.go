@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
-	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -37,49 +34,9 @@ const (
 	bootstrapDelayMax = 2 * time.Second
 )
 
-// votersValue is a repeated flag of the form NAME=HOST:PORT.
-type votersValue struct{ peers []*pb.Peer }
-
-func (v *votersValue) Type() string { return "NAME=HOST:PORT" }
-
-func (v *votersValue) String() string {
-	parts := make([]string, 0, len(v.peers))
-	for _, p := range v.peers {
-		parts = append(parts, p.GetName()+"="+p.GetRaftAddress())
-	}
-	return strings.Join(parts, ",")
-}
-
-func (v *votersValue) Set(s string) error {
-	name, address, ok := strings.Cut(s, "=")
-	if !ok || cell.CheckID("", name) != nil || checkHostPort(address) != "" {
-		return cli.BadValue("expected an agent's name and its Raft address",
-			"use the form control-1=10.0.0.1:7701")
-	}
-	for _, p := range v.peers {
-		if p.GetName() == name || p.GetRaftAddress() == address {
-			return cli.BadValue("the name or the address is repeated", "specify each voter once")
-		}
-	}
-	v.peers = append(v.peers, &pb.Peer{Name: name, RaftAddress: address, Voter: true})
-	return nil
-}
-
-// checkHostPort describes why s is not a valid host and port, or returns "".
-func checkHostPort(s string) string {
-	host, port, err := net.SplitHostPort(s)
-	if err != nil || identity.CheckHost("", host) != nil {
-		return "is not a host and port"
-	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return "does not have a port from 1 to 65535"
-	}
-	return ""
-}
-
 type bootstrapFlags struct {
 	control, tlsDir, keyFile string
-	voters                   votersValue
+	voters                   []*pb.Peer
 	wait                     bool
 	timeout                  *cli.DurationValue
 	upgrade                  bool
@@ -102,14 +59,15 @@ With --wait, the command waits until the control plane is reachable and ready, s
 together with the agents.`,
 		Example: `  fairlead cluster bootstrap --control control-1:7700 --voter control-1=control-1:7701 --tls-dir ./cluster/control-1 --admin-key-file ./cluster/admin.key
   fairlead cluster bootstrap --control 10.0.0.1:7700 --voter control-1=10.0.0.1:7701 --voter control-2=10.0.0.2:7701 --voter control-3=10.0.0.3:7701 --tls-dir /data/tls --admin-key-file /data/admin.key --wait`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return bootstrap(a, cmd, &f) },
+		Check: f.check,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return bootstrap(a, cmd, &f) },
 	})
 	flags := cmd.Flags()
 	flags.StringVar(&f.control, "control", "",
 		"API `host:port` of one of the voting control agents (required)")
-	flags.Var(&f.voters, "voter",
+	flags.Func("voter",
 		"voting control agent and its Raft address, as `NAME=HOST:PORT`; repeat for an odd number of "+
-			"voters")
+			"voters", f.addVoter)
 	flags.StringVar(&f.tlsDir, "tls-dir", "",
 		"`directory` that contains a control agent's certificate (required)")
 	flags.StringVar(&f.keyFile, "admin-key-file", "",
@@ -123,8 +81,8 @@ together with the agents.`,
 }
 
 // check returns all errors in the flags.
-func (f *bootstrapFlags) check() error {
-	problem, n := checkHostPort(f.control), len(f.voters.peers)
+func (f *bootstrapFlags) check(*cobra.Command, []string) error {
+	problem, n := checkHostPort(f.control), len(f.voters)
 	return errors.Join(
 		cli.Required("--control", f.control,
 			"specify a control agent's API address, such as control-1:7700"),
@@ -142,17 +100,15 @@ func (f *bootstrapFlags) check() error {
 }
 
 func bootstrap(a *cli.App, cmd *cobra.Command, f *bootstrapFlags) error {
-	if err := f.check(); err != nil {
-		return err
-	}
 	l, err := a.Load(cmd)
 	if err != nil {
 		return err
 	}
-	store, err := loadControlIdentity(f.tlsDir)
+	control, err := dialControl(f.control, f.tlsDir)
 	if err != nil {
 		return err
 	}
+	defer control.CloseIdleConnections()
 	text, err := identity.ReadSecret(f.keyFile)
 	if err != nil {
 		return err
@@ -162,52 +118,33 @@ func bootstrap(a *cli.App, cmd *cobra.Command, f *bootstrapFlags) error {
 		return err
 	}
 	hash := secret.Hash()
-	b, err := newBootstrapper(a, f, store)
-	if err != nil {
-		return err
-	}
-	defer b.http.CloseIdleConnections()
+	b := &bootstrapper{control, a, f}
 	resp, err := b.run(cmd.Context(), l.Config.Client.RequestTimeout,
-		&pb.BootstrapRequest{AdminKeyHash: hash[:], Voters: f.voters.peers})
+		&pb.BootstrapRequest{AdminKeyHash: hash[:], Voters: f.voters})
 	if err != nil {
-		return err
+		return control.callError("bootstrap the cluster", err)
 	}
 	if !resp.GetCreated() {
 		a.Notef("The cluster is already bootstrapped. Nothing was changed.")
-	} else if err := b.raiseLevel(cmd.Context(), store, strings.TrimSpace(string(text))); err != nil {
+	} else if err := b.raiseLevel(cmd.Context(), strings.TrimSpace(string(text))); err != nil {
 		a.Notef("Warning: the feature level was not raised: %s. Run: fairlead cluster upgrade",
 			output.SafeText(err.Error()))
 	}
 	a.HintCommand("cluster get", display.Flag("addr", "https://"+f.control),
 		display.Flag("ca-file", f.tlsDir+"/"+identity.CAFile),
 		display.Flag("token-file", f.keyFile))
-	p := a.Printer(l)
 	var desc output.Fields
 	desc.Line("Cluster", resp.GetClusterId())
-	desc.Line("Voters", f.voters.String())
-	return p.Result(resp.GetClusterId(), resp, desc)
+	voter := func(p *pb.Peer) string { return p.GetName() + "=" + p.GetRaftAddress() }
+	desc.Line("Voters", strings.Join(cli.TextsOf(f.voters, voter), ","))
+	return a.Printer(l).Result(resp.GetClusterId(), resp, desc)
 }
 
 // bootstrapper bootstraps a cluster through one control agent.
 type bootstrapper struct {
-	app      *cli.App
-	flags    *bootstrapFlags
-	http     *http.Client
-	url      string
-	registry fairleadv1connect.RegistryServiceClient
-}
-
-func newBootstrapper(a *cli.App, f *bootstrapFlags, store *identity.Store) (*bootstrapper, error) {
-	url := "https://" + f.control
-	hc, err := client.NewHTTPClient(url, client.ProtocolAuto,
-		store.ClientTLS(identity.Expect{Role: identity.RoleControl}))
-	if err != nil {
-		return nil, &failure.Call{Doing: "use the address " + url, Addr: url, Err: err}
-	}
-	return &bootstrapper{
-		app: a, flags: f, http: hc, url: url,
-		registry: fairleadv1connect.NewRegistryServiceClient(hc, url),
-	}, nil
+	*controlClient
+	app   *cli.App
+	flags *bootstrapFlags
 }
 
 // run sends the request once or, with --wait, until the control plane has responded and is serving.
@@ -218,33 +155,33 @@ func (b *bootstrapper) run(
 	ask := func(ctx context.Context) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		resp, err = b.registry.Bootstrap(ctx, req)
+		resp, err = fairleadv1connect.NewRegistryServiceClient(b.Client, b.url).Bootstrap(ctx, req)
 		return err
 	}
-	ready := func(ctx context.Context) error { return cli.Probe(ctx, b.http, b.url) }
+	ready := func(ctx context.Context) error { return cli.Probe(ctx, b.Client, b.url) }
 	if !b.flags.wait {
 		err := ask(ctx)
-		return resp, b.failed(err)
+		return resp, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, b.flags.timeout.Value, cli.ErrWaitTimeout)
 	defer cancel()
 	if err := b.retry(ctx, ask); err != nil {
-		return nil, b.failed(err)
+		return nil, err
 	}
-	return resp, b.failed(b.retry(ctx, ready))
+	return resp, b.retry(ctx, ready)
 }
 
 // raiseLevel raises a new cluster's feature level. A cluster with cells or tenants keeps its level,
 // because deployments repeat the bootstrap after an upgrade that the operator may still want to
 // roll back.
-func (b *bootstrapper) raiseLevel(ctx context.Context, store *identity.Store, key string) error {
+func (b *bootstrapper) raiseLevel(ctx context.Context, key string) error {
 	if !b.flags.upgrade {
 		b.app.Notef("A new cluster starts at feature level 1. To enable all features, run: fairlead " +
 			"cluster upgrade")
 		return nil
 	}
 	// The control plane accepts an API key only from callers without an agent certificate.
-	asUser := store.ClientTLS(identity.Expect{Role: identity.RoleControl})
+	asUser := b.store.ClientTLS(identity.Expect{Role: identity.RoleControl})
 	asUser.GetClientCertificate = nil
 	hc, err := client.NewHTTPClient(b.url, client.ProtocolAuto, asUser)
 	if err != nil {
@@ -258,13 +195,9 @@ func (b *bootstrapper) raiseLevel(ctx context.Context, store *identity.Store, ke
 	return b.retry(ctx, func(ctx context.Context) error {
 		withKey := func() context.Context { return cli.WithHeader(ctx, "Authorization", "Bearer "+key) }
 		c, err := cluster.GetCluster(withKey(), &pb.GetClusterRequest{})
-		early := b.app.Now().Sub(began) < keyPropagationTime
-		if early && connect.CodeOf(err) == connect.CodeUnauthenticated {
-			return &notYetError{"the server does not know the API key yet"}
-		}
 		level := c.GetFeatureLevelMax()
 		if err != nil || c.GetCells() > 0 || c.GetTenants() > 0 || c.GetFeatureLevel() >= level {
-			return err
+			return excuseNewKey(err, b.app.Now().Sub(began))
 		}
 		_, err = cluster.SetFeatureLevel(withKey(), &pb.SetFeatureLevelRequest{Level: level})
 		return err
@@ -312,11 +245,18 @@ func transient(err error) bool {
 	}
 }
 
-func (b *bootstrapper) failed(err error) error {
-	if err == nil {
-		return nil
+// addVoter parses one --voter.
+func (f *bootstrapFlags) addVoter(s string) error {
+	name, address, ok := strings.Cut(s, "=")
+	if !ok || cell.CheckID("", name) != nil || checkHostPort(address) != "" {
+		return cli.BadValue("expected an agent's name and its Raft address",
+			"use the form control-1=10.0.0.1:7701")
 	}
-	return &failure.Call{
-		Doing: "bootstrap the cluster", Addr: b.url, Identity: "the certificate in " + b.flags.tlsDir, Err: err,
+	for _, p := range f.voters {
+		if p.GetName() == name || p.GetRaftAddress() == address {
+			return cli.BadValue("the name or the address is repeated", "specify each voter once")
+		}
 	}
+	f.voters = append(f.voters, &pb.Peer{Name: name, RaftAddress: address, Voter: true})
+	return nil
 }

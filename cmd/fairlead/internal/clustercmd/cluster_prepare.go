@@ -27,97 +27,10 @@ import (
 // agentForm is the syntax of --agent.
 const agentForm = "NAME=ROLE[/CELL][@HOST,...]"
 
-// agentsValue is a repeated flag of the form NAME=ROLE[/CELL][@HOST,...].
-type agentsValue struct{ requests []identity.Request }
-
-func (v *agentsValue) Type() string { return agentForm }
-
-func (v *agentsValue) String() string {
-	names := make([]string, 0, len(v.requests))
-	for _, r := range v.requests {
-		names = append(names, r.Identity.Name)
-	}
-	return strings.Join(names, ",")
-}
-
-func (v *agentsValue) Set(s string) error {
-	rest, hosts, hasHosts := strings.Cut(s, "@")
-	name, what, ok := strings.Cut(rest, "=")
-	role, cellName, hasCell := strings.Cut(what, "/")
-	if !ok || name == "" || hasHosts && hosts == "" || hasCell && cellName == "" {
-		return cli.BadValue("expected the form "+agentForm,
-			"use the form control-1=control or cell-a-1=cell/cell-a@10.0.0.7")
-	}
-	if !slices.Contains(agentconfig.AgentRoles(), role) {
-		return cli.NotOneOf(role, agentconfig.AgentRoles())
-	}
-	r := identity.Request{
-		Identity: identity.Identity{Role: identity.Role(role), Name: name, Cell: cell.ID(cellName)},
-	}
-	if hasHosts {
-		r.Hosts = strings.Split(hosts, ",")
-	}
-	v.requests = append(v.requests, r)
-	return nil
-}
-
-const agentsFileBytesMax = 1 << 20
-
-// ReadAgents reads a YAML list of agents. It reports an unknown key with its line number.
-func ReadAgents(path string) ([]identity.Request, error) {
-	bad := func(why string) error {
-		p := failure.Usagef("use the form\nagents:\n  - {name: control-1, role: control}\n  - {name: "+
-			"cell-a-1, role: cell, cell: cell-a, hosts: [10.0.0.7]}", "cannot use %s", path)
-		p.Why = why
-		return p
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, bad(err.Error())
-	}
-	defer f.Close() //nolint:errcheck // only read
-	text, err := io.ReadAll(io.LimitReader(f, agentsFileBytesMax+1))
-	if err != nil {
-		return nil, bad(err.Error())
-	}
-	if len(text) > agentsFileBytesMax {
-		return nil, bad(fmt.Sprintf("the file is larger than %d bytes", agentsFileBytesMax))
-	}
-	var requests []identity.Request
-	r := document.New(path)
-	if root := r.Root(text, agentsFileBytesMax); root != nil {
-		r.Mapping(root, "", document.Key{"agents", func(n *yaml.Node, at string) {
-			r.Each(n, at, func(n *yaml.Node, at string) { requests = append(requests, readAgent(r, n, at)) })
-		}})
-	}
-	if err := r.Err(); err != nil {
-		return nil, bad(err.Error())
-	}
-	return requests, nil
-}
-
-// readAgent reads one entry of the list of agents.
-func readAgent(r *document.Reader, n *yaml.Node, at string) identity.Request {
-	var q identity.Request
-	r.Mapping(n, at,
-		r.Text("name", &q.Identity.Name),
-		r.Text("role", (*string)(&q.Identity.Role)),
-		r.Text("cell", (*string)(&q.Identity.Cell)),
-		document.Key{"hosts", func(n *yaml.Node, at string) {
-			r.Each(n, at, func(n *yaml.Node, at string) {
-				if host, ok := r.Scalar(n, at); ok {
-					q.Hosts = append(q.Hosts, host)
-				}
-			})
-		}},
-	)
-	return q
-}
-
 // prepareFlags are the flags of cluster prepare.
 type prepareFlags struct {
 	dir, cluster, file string
-	agents             agentsValue
+	agents             []identity.Request
 	lifetime           *cli.DurationValue
 	renew, dryRun      bool
 	kubernetes         deploy.Kubernetes
@@ -154,7 +67,7 @@ configuration file for each agent. Both formats require you to list every agent 
 	})
 	flags := cmd.Flags()
 	flags.StringVar(&f.dir, "dir", "", "output `directory` (required)")
-	flags.Var(&f.agents, "agent", "agent to prepare, as `"+agentForm+"`; repeatable")
+	flags.Func("agent", "agent to prepare, as `"+agentForm+"`; repeatable", f.addAgent)
 	flags.StringVar(&f.file, "file", "",
 		"YAML `file` that lists more agents, as agents: [{name: , role: , cell: , hosts: []}]")
 	flags.StringVar(&f.cluster, "cluster-id", "", "cluster `id` (default: generated)")
@@ -171,7 +84,7 @@ func prepareCluster(a *cli.App, cmd *cobra.Command, f *prepareFlags) error {
 	if f.dir == "" {
 		return cli.MissingFlag("dir", "specify the cluster's directory")
 	}
-	requests := f.agents.requests
+	requests := f.agents
 	if f.file != "" {
 		more, err := ReadAgents(f.file)
 		if err != nil {
@@ -263,39 +176,24 @@ func certificateHosts(r identity.Request) []string {
 // prepareProblem rewrites field errors to name the corresponding flags.
 func prepareProblem(err error) error {
 	var out []error
-	for _, e := range joinedErrors(err) {
+	for _, e := range failure.Flatten(err) {
 		if fe, ok := errors.AsType[*cell.FieldError](e); ok {
-			field := "--agent"
+			renamed := *fe
 			switch fe.Field {
 			case "lifetime":
-				field = "--lifetime"
+				renamed.Field = "--lifetime"
 			case "cluster":
-				field = "--cluster-id"
+				renamed.Field = "--cluster-id"
+			default:
+				renamed.Field, renamed.Problem = "--agent", fe.Field+" "+fe.Problem
 			}
-			part := ""
-			if field == "--agent" {
-				part = fe.Field + " "
-			}
-			e = &cell.FieldError{Field: field, Problem: part + fe.Problem, Remedy: fe.Remedy}
+			e = &renamed
 		}
 		if !slices.ContainsFunc(out, func(o error) bool { return o.Error() == e.Error() }) {
 			out = append(out, e)
 		}
 	}
 	return errors.Join(out...)
-}
-
-// joinedErrors flattens errors combined with [errors.Join], at any depth.
-func joinedErrors(err error) []error {
-	several, ok := err.(interface{ Unwrap() []error })
-	if !ok {
-		return []error{err}
-	}
-	var all []error
-	for _, e := range several.Unwrap() {
-		all = append(all, joinedErrors(e)...)
-	}
-	return all
 }
 
 func printMade(p *output.Printer, made []identity.Made) error {
@@ -336,4 +234,78 @@ func hintBootstrap(a *cli.App, dir string, requests []identity.Request) {
 			return
 		}
 	}
+}
+
+// addAgent parses one --agent.
+func (f *prepareFlags) addAgent(s string) error {
+	rest, hosts, hasHosts := strings.Cut(s, "@")
+	name, what, ok := strings.Cut(rest, "=")
+	role, cellName, hasCell := strings.Cut(what, "/")
+	if !ok || name == "" || hasHosts && hosts == "" || hasCell && cellName == "" {
+		return cli.BadValue("expected the form "+agentForm,
+			"use the form control-1=control or cell-a-1=cell/cell-a@10.0.0.7")
+	}
+	if !slices.Contains(agentconfig.AgentRoles(), role) {
+		return cli.NotOneOf(role, agentconfig.AgentRoles())
+	}
+	r := identity.Request{
+		Identity: identity.Identity{Role: identity.Role(role), Name: name, Cell: cell.ID(cellName)},
+	}
+	if hasHosts {
+		r.Hosts = strings.Split(hosts, ",")
+	}
+	f.agents = append(f.agents, r)
+	return nil
+}
+
+const agentsFileBytesMax = 1 << 20
+
+// ReadAgents reads a YAML list of agents. It reports an unknown key with its line number.
+func ReadAgents(path string) ([]identity.Request, error) {
+	bad := func(why string) error {
+		return failure.Usagef("use the form\nagents:\n  - {name: control-1, role: control}\n  - {name: "+
+			"cell-a-1, role: cell, cell: cell-a, hosts: [10.0.0.7]}", "cannot use %s", path).
+			Because(why)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, bad(err.Error())
+	}
+	defer f.Close() //nolint:errcheck // only read
+	text, err := io.ReadAll(io.LimitReader(f, agentsFileBytesMax+1))
+	if err != nil {
+		return nil, bad(err.Error())
+	}
+	if len(text) > agentsFileBytesMax {
+		return nil, bad(fmt.Sprintf("the file is larger than %d bytes", agentsFileBytesMax))
+	}
+	var requests []identity.Request
+	r := document.New(path)
+	if root := r.Root(text, agentsFileBytesMax); root != nil {
+		r.Mapping(root, "", document.Key{"agents", func(n *yaml.Node, at string) {
+			r.Each(n, at, func(n *yaml.Node, at string) { requests = append(requests, readAgent(r, n, at)) })
+		}})
+	}
+	if err := r.Err(); err != nil {
+		return nil, bad(err.Error())
+	}
+	return requests, nil
+}
+
+// readAgent reads one entry of the list of agents.
+func readAgent(r *document.Reader, n *yaml.Node, at string) identity.Request {
+	var q identity.Request
+	r.Mapping(n, at,
+		r.Text("name", &q.Identity.Name),
+		r.Text("role", (*string)(&q.Identity.Role)),
+		r.Text("cell", (*string)(&q.Identity.Cell)),
+		document.Key{"hosts", func(n *yaml.Node, at string) {
+			r.Each(n, at, func(n *yaml.Node, at string) {
+				if host, ok := r.Scalar(n, at); ok {
+					q.Hosts = append(q.Hosts, host)
+				}
+			})
+		}},
+	)
+	return q
 }

@@ -225,7 +225,7 @@ func (r *cellRestore) tenantsIn(ctx context.Context, name string) ([]string, err
 	var all []string
 	req := &pb.ShowPlacementRequest{Cell: name, PageSize: cli.PageSizeMax}
 	fetch := func() (*pb.ShowPlacementResponse, error) {
-		return restoreCall(ctx, r, "list the tenants of "+name, r.session.Placement.ShowPlacement,
+		return restoreCall(ctx, r.session, "list the tenants of "+name, r.session.Placement.ShowPlacement,
 			req)
 	}
 	for resp, err := range cli.Pages(req, fetch) {
@@ -247,10 +247,10 @@ func ignoreNotFound(err error) error {
 }
 
 func restoreCall[Req, Resp any](
-	ctx context.Context, r *cellRestore, doing string,
-	method func(context.Context, *Req) (*Resp, error), req *Req,
-) (*Resp, error) {
-	return cli.CallWithRetry(ctx, r.session, restoreOutageMax, false, doing, method, req)
+	ctx context.Context, s *cli.Session, doing string,
+	method func(context.Context, Req) (Resp, error), req Req,
+) (Resp, error) {
+	return cli.CallWithRetry(ctx, s, restoreOutageMax, false, doing, method, req)
 }
 
 // each calls do for the tenants that have one of the outcomes, a few at a time. A rejected tenant
@@ -311,9 +311,7 @@ func (r *cellRestore) client(row *restoreRow) restore.Client {
 func (r *cellRestore) retry(
 	ctx context.Context, doing string, attempt func(context.Context) error,
 ) error {
-	method := func(ctx context.Context, none *struct{}) (*struct{}, error) { return none, attempt(ctx) }
-	_, err := restoreCall(ctx, r, doing, method, nil)
-	return err
+	return r.session.Retry(ctx, restoreOutageMax, false, doing, attempt)
 }
 
 func (r *cellRestore) checkOne(ctx context.Context, row *restoreRow) error {
@@ -418,41 +416,6 @@ func (r *cellRestore) abortOne(ctx context.Context, row *restoreRow) error {
 		row.Outcome = restoreAborted
 	}
 	return err
-}
-
-// dropLost deletes the lost cell once it has no tenants. Gateways then send no workers to it, so
-// its old jobs do not run if its agents come back.
-func (r *cellRestore) dropLost(ctx context.Context) error {
-	if r.lost == "" {
-		return nil
-	}
-	if r.loss != nil {
-		if err := awaitAbandoned(ctx, r.session, r.loss, abandonWait); err != nil {
-			return err
-		}
-	}
-	left, err := r.tenantsIn(ctx, r.lost)
-	if err != nil {
-		return err
-	}
-	if len(left) > 0 && r.loss != nil {
-		r.session.Notef("Warning: these tenants of %s are still unavailable: %s. Restore them, "+
-			"or start them without their jobs with: %s", r.lost, someNames(left, int64(len(left))),
-			display.Command("cell abandon", r.lost))
-		return nil
-	}
-	if len(left) > 0 {
-		r.session.Notef("Warning: %s still has %d tenants, such as %s, and was not deleted. Keep "+
-			"its agents stopped, or it will run the restored jobs again.",
-			r.lost, len(left), output.Safe(left[0]))
-		return nil
-	}
-	_, err = restoreCall(ctx, r, "delete the cell "+r.lost, r.session.Cells.DeleteCell,
-		&pb.DeleteCellRequest{Name: r.lost})
-	if err == nil {
-		r.session.Notef("Deleted %s, which has no tenants left.", r.lost)
-	}
-	return ignoreNotFound(err)
 }
 
 // report prints every tenant's outcome, and returns an error if any was rejected.

@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,9 +22,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/identity"
-	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 const (
@@ -44,82 +41,9 @@ const (
 	seedTenantForm = "TENANT[=CELL]"
 )
 
-// seedCells is a repeated flag of the form CELL=REPLICAS[/KIND].
-type seedCells struct {
-	cells []*pb.CreateCellRequest
-}
-
-func (v *seedCells) Type() string { return seedCellForm }
-
-func (v *seedCells) String() string {
-	parts := make([]string, 0, len(v.cells))
-	for _, c := range v.cells {
-		parts = append(parts, fmt.Sprintf("%s=%d", c.GetName(), c.GetReplicas()))
-	}
-	return strings.Join(parts, ",")
-}
-
-func (v *seedCells) Set(s string) error {
-	name, rest, ok := strings.Cut(s, "=")
-	replicas, kind, hasKind := strings.Cut(rest, "/")
-	n, err := strconv.Atoi(replicas)
-	if _, bad := cell.ParseCellID("", name); !ok || bad != nil || err != nil || n != 1 && n != 3 {
-		return cli.BadValue("expected a cell name and 1 or 3 replicas",
-			"use the form cell-a=3 or whale-1=1/dedicated")
-	}
-	req := &pb.CreateCellRequest{Name: name, Replicas: int32(n), Kind: pb.CellKind_CELL_KIND_POOLED}
-	if hasKind {
-		req.Kind = pb.CellKind(pb.CellKind_value["CELL_KIND_"+
-			strings.ToUpper(kind)])
-		if req.GetKind() == 0 {
-			return cli.NotOneOf(kind, cellKinds())
-		}
-	}
-	for _, c := range v.cells {
-		if c.GetName() == name {
-			return cli.BadValue("the cell is repeated", "specify each cell once")
-		}
-	}
-	v.cells = append(v.cells, req)
-	return nil
-}
-
-// seedTenants is a repeated flag of the form TENANT[=CELL].
-type seedTenants struct {
-	tenants []*pb.CreateTenantRequest
-}
-
-func (v *seedTenants) Type() string { return seedTenantForm }
-
-func (v *seedTenants) String() string {
-	return strings.Join(cli.TextsOf(v.tenants, (*pb.CreateTenantRequest).GetId), ",")
-}
-
-func (v *seedTenants) Set(s string) error {
-	id, cellName, hasCell := strings.Cut(s, "=")
-	if cli.CheckTenant("", id) != nil || id == workerKeyName {
-		return cli.BadValue("expected a tenant id", "use the form acme or acme=cell-a; the name "+
-			""+workerKeyName+" is reserved for the workers' API key")
-	}
-	req := &pb.CreateTenantRequest{Id: id}
-	if hasCell {
-		if _, err := cell.ParseCellID("", cellName); err != nil {
-			return cli.BadValue("expected a cell name after =", "use the form acme=cell-a")
-		}
-		req.Placement = &pb.PlacementRules{Cell: cellName}
-	}
-	for _, t := range v.tenants {
-		if t.GetId() == id {
-			return cli.BadValue("the tenant is repeated", "specify each tenant once")
-		}
-	}
-	v.tenants = append(v.tenants, req)
-	return nil
-}
-
 type seedFlags struct {
-	cells   seedCells
-	tenants seedTenants
+	cells   []*pb.CreateCellRequest
+	tenants []*pb.CreateTenantRequest
 	keysDir string
 	wait    *cli.DurationValue
 }
@@ -145,7 +69,7 @@ Requires an API key with the admin scope.`,
 			"globex=cell-b --keys-dir ./keys\n" +
 			"  fairlead cluster seed --cell whale-1=1/dedicated --wait-timeout 2m",
 		Check: func(*cobra.Command, []string) error {
-			if len(f.cells.cells)+len(f.tenants.tenants) == 0 && f.keysDir == "" {
+			if len(f.cells)+len(f.tenants) == 0 && f.keysDir == "" {
 				return failure.Usagef("specify --cell, --tenant or --keys-dir",
 					"there is nothing to seed")
 			}
@@ -162,10 +86,11 @@ Requires an API key with the admin scope.`,
 		},
 	})
 	flags := cmd.Flags()
-	flags.Var(&f.cells, "cell",
-		"cell with 1 or 3 replicas, pooled by default, as `"+seedCellForm+"`; repeatable")
-	flags.Var(&f.tenants, "tenant",
-		"tenant, optionally pinned to a cell, as `"+seedTenantForm+"`; repeatable")
+	flags.Func("cell",
+		"cell with 1 or 3 replicas, pooled by default, as `"+seedCellForm+"`; repeatable",
+		f.addCell)
+	flags.Func("tenant",
+		"tenant, optionally pinned to a cell, as `"+seedTenantForm+"`; repeatable", f.addTenant)
 	flags.StringVar(&f.keysDir, "keys-dir", "",
 		"`directory` for the API key files (default: create no keys)")
 	flags.Var(f.wait, "wait-timeout", "maximum time to wait until everything is ready")
@@ -196,16 +121,20 @@ func (d *seeder) note(kind, name string, isNew bool, file string) {
 // gateway.
 const keyPropagationTime = 5 * time.Second
 
+// excuseNewKey makes the rejection of an API key transient while the key may still be on its way.
+func excuseNewKey(err error, waited time.Duration) error {
+	if waited < keyPropagationTime && connect.CodeOf(err) == connect.CodeUnauthenticated {
+		return &notYetError{"the server does not know the API key yet"}
+	}
+	return err
+}
+
 // awaitAdminKey waits until the gateway knows the API key that the command uses.
 func (d *seeder) awaitAdminKey(ctx context.Context) error {
 	began := d.session.Now()
 	return d.retry(ctx, "list the cluster's cells", func(ctx context.Context) error {
 		_, err := d.session.Cells.ListCells(ctx, &pb.ListCellsRequest{})
-		early := d.session.Now().Sub(began) < keyPropagationTime
-		if early && connect.CodeOf(err) == connect.CodeUnauthenticated {
-			return &notYetError{"the server does not know the API key yet"}
-		}
-		return err
+		return excuseNewKey(err, d.session.Now().Sub(began))
 	})
 }
 
@@ -214,12 +143,12 @@ func (d *seeder) run(ctx context.Context) error {
 		return err
 	}
 	// Create all cells first, so that they form concurrently.
-	for _, c := range d.flags.cells.cells {
+	for _, c := range d.flags.cells {
 		if err := d.ensureCell(ctx, c); err != nil {
 			return err
 		}
 	}
-	for _, c := range d.flags.cells.cells {
+	for _, c := range d.flags.cells {
 		if err := d.awaitFormed(ctx, c.GetName()); err != nil {
 			return err
 		}
@@ -229,7 +158,7 @@ func (d *seeder) run(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, t := range d.flags.tenants.tenants {
+	for _, t := range d.flags.tenants {
 		if err := d.ensureTenant(ctx, t); err != nil {
 			return err
 		}
@@ -237,7 +166,7 @@ func (d *seeder) run(ctx context.Context) error {
 	if d.flags.keysDir == "" {
 		return nil
 	}
-	for _, t := range d.flags.tenants.tenants {
+	for _, t := range d.flags.tenants {
 		if err := d.ensureKey(ctx, url.PathEscape(t.GetId()), t.GetId(), pb.Scope_SCOPE_SUBMIT,
 			pb.Scope_SCOPE_READ); err != nil {
 			return err
@@ -271,17 +200,10 @@ func (d *seeder) retry(ctx context.Context, doing string, do func(context.Contex
 			Fix("check that the agents are running with fairlead cluster get; the command is " +
 				"safe to repeat")
 	}
-	return cmp.Or(err, d.failed(doing, last))
-}
-
-func (d *seeder) failed(doing string, err error) error {
-	if err == nil {
-		return nil
+	if err == nil && last != nil {
+		return d.session.CallError(doing, last)
 	}
-	if _, isProblem := errors.AsType[*failure.Problem](err); isProblem {
-		return err
-	}
-	return d.session.CallError(doing, err)
+	return err
 }
 
 // ensureCell creates a cell unless it exists.
@@ -397,33 +319,31 @@ func (d *seeder) ensureKey(ctx context.Context, name, tenant string, scopes ...p
 		}
 	}
 	d.note("key", name, isNew, path)
-	return d.awaitKey(ctx, name, path, tenant != "")
+	return d.awaitKey(ctx, path, tenant != "")
 }
 
 // awaitKey waits until the gateway knows the API key and, for a tenant's key, until the tenant's
 // cell serves it.
-func (d *seeder) awaitKey(ctx context.Context, name, path string, ofTenant bool) error {
+func (d *seeder) awaitKey(ctx context.Context, path string, ofTenant bool) error {
 	secret, err := cli.ReadToken(path)
 	if err != nil {
 		return err
 	}
 	id := d.session.Target
 	id.Token, id.KeyName = secret, "the API key in "+path
-	conn, err := client.Dial(cli.ClientConfig(d.session.Config, id))
+	s, err := d.session.DialTarget(d.session.Config, id)
 	if err != nil {
-		return d.failed("use the API key "+name, err)
+		return err
 	}
-	defer conn.Close()
-	return d.retry(ctx, "use the API key in "+path, func(ctx context.Context) error {
-		var err error
+	defer s.Conn.Close()
+	return d.retry(ctx, "use the API key in "+path, func(ctx context.Context) (err error) {
 		if ofTenant {
-			_, err = fairleadv1connect.NewJobServiceClient(conn.HTTP,
-				conn.URL, conn.Options...).ListJobs(ctx, &pb.ListJobsRequest{PageSize: 1})
-		} else if _, err = fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL,
-			conn.Options...).
-			ListTenants(ctx,
-				&pb.ListTenantsRequest{PageSize: 1}); connect.CodeOf(err) == connect.CodePermissionDenied {
-			err = nil // the key is known, but lacks this permission
+			_, err = s.Jobs.ListJobs(ctx, &pb.ListJobsRequest{PageSize: 1})
+		} else {
+			_, err = s.Tenants.ListTenants(ctx, &pb.ListTenantsRequest{PageSize: 1})
+		}
+		if !ofTenant && connect.CodeOf(err) == connect.CodePermissionDenied {
+			return nil // the key is known, but lacks this permission
 		}
 		// Gateways learn of a new key after a short delay.
 		if connect.CodeOf(err) == connect.CodeUnauthenticated {
@@ -443,4 +363,52 @@ func (d *seeder) print(p *output.Printer) error {
 		names = append(names, s.Kind+"/"+s.Name)
 	}
 	return p.Items(names, d.done, table)
+}
+
+// addCell parses one --cell.
+func (f *seedFlags) addCell(s string) error {
+	name, rest, ok := strings.Cut(s, "=")
+	replicas, kind, hasKind := strings.Cut(rest, "/")
+	n, err := strconv.Atoi(replicas)
+	if _, bad := cell.ParseCellID("", name); !ok || bad != nil || err != nil || n != 1 && n != 3 {
+		return cli.BadValue("expected a cell name and 1 or 3 replicas",
+			"use the form cell-a=3 or whale-1=1/dedicated")
+	}
+	req := &pb.CreateCellRequest{Name: name, Replicas: int32(n), Kind: pb.CellKind_CELL_KIND_POOLED}
+	if hasKind {
+		req.Kind = pb.CellKind(pb.CellKind_value["CELL_KIND_"+strings.ToUpper(kind)])
+		if req.GetKind() == 0 {
+			return cli.NotOneOf(kind, cellKinds())
+		}
+	}
+	for _, c := range f.cells {
+		if c.GetName() == name {
+			return cli.BadValue("the cell is repeated", "specify each cell once")
+		}
+	}
+	f.cells = append(f.cells, req)
+	return nil
+}
+
+// addTenant parses one --tenant.
+func (f *seedFlags) addTenant(s string) error {
+	id, cellName, hasCell := strings.Cut(s, "=")
+	if cli.CheckTenant("", id) != nil || id == workerKeyName {
+		return cli.BadValue("expected a tenant id", "use the form acme or acme=cell-a; the name "+
+			workerKeyName+" is reserved for the workers' API key")
+	}
+	req := &pb.CreateTenantRequest{Id: id}
+	if hasCell {
+		if _, err := cell.ParseCellID("", cellName); err != nil {
+			return cli.BadValue("expected a cell name after =", "use the form acme=cell-a")
+		}
+		req.Placement = &pb.PlacementRules{Cell: cellName}
+	}
+	for _, t := range f.tenants {
+		if t.GetId() == id {
+			return cli.BadValue("the tenant is repeated", "specify each tenant once")
+		}
+	}
+	f.tenants = append(f.tenants, req)
+	return nil
 }

@@ -12,8 +12,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/consensus"
-	"github.com/fairlead/fairlead/control/identity"
-	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -118,18 +116,12 @@ func recoverControl(a *cli.App, cmd *cobra.Command, f *recoverFlags) error {
 	if err != nil {
 		return err
 	}
-	store, err := loadControlIdentity(f.tlsDir)
+	c, err := dialControl(f.control, f.tlsDir)
 	if err != nil {
 		return err
 	}
-	url := "https://" + f.control
-	hc, err := client.NewHTTPClient(url, client.ProtocolAuto,
-		store.ClientTLS(identity.Expect{Role: identity.RoleControl}))
-	if err != nil {
-		return &failure.Call{Doing: "use the address " + url, Addr: url, Err: err}
-	}
-	defer hc.CloseIdleConnections()
-	survivor := fairleadv1connect.NewReplicaServiceClient(hc, url)
+	defer c.CloseIdleConnections()
+	survivor := fairleadv1connect.NewReplicaServiceClient(c, c.url)
 	return quorumRecovery{
 		out: a.Printer(l),
 		lost: "Changes to tenants and API keys may be undone, even revocations, and unfinished " +
@@ -138,13 +130,7 @@ func recoverControl(a *cli.App, cmd *cobra.Command, f *recoverFlags) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), recoverCallTimeout)
 			defer cancel()
 			resp, err := survivor.RecoverLog(ctx, &pb.RecoverLogRequest{DryRun: confirmed == nil})
-			if err != nil {
-				return nil, &failure.Call{
-					Doing: "recover the control plane", Addr: url,
-					Identity: "the certificate in " + f.tlsDir, Err: err,
-				}
-			}
-			return resp.GetPlan(), nil
+			return resp.GetPlan(), c.callError("recover the control plane", err)
 		},
 		term: func(ctx context.Context) uint64 {
 			if log, err := survivor.GetLog(ctx, &pb.GetLogRequest{}); err == nil && log.GetLeader() != "" {
@@ -153,19 +139,6 @@ func recoverControl(a *cli.App, cmd *cobra.Command, f *recoverFlags) error {
 			return 0
 		},
 	}.run(cmd.Context(), a, f)
-}
-
-// loadControlIdentity reads a control agent's credentials, which replace an API key.
-func loadControlIdentity(dir string) (*identity.Store, error) {
-	store, err := identity.Open(dir, "")
-	if err != nil {
-		return nil, err
-	}
-	if role := store.Identity().Role; role != identity.RoleControl {
-		return nil, failure.Usagef("specify the directory of a control agent",
-			"--tls-dir %s belongs to an agent with the role %s", dir, role)
-	}
-	return store, nil
 }
 
 func (r quorumRecovery) run(ctx context.Context, a *cli.App, f *recoverFlags) error {

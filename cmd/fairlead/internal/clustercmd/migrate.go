@@ -14,7 +14,6 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -261,83 +260,6 @@ func startMigration(
 	}
 	s.Hintf("%s", suggestMigrate("status", m, display.Switch("watch")))
 	return printMigration(s, m)
-}
-
-// goal is the condition that a wait for a migration waits for.
-type goal struct {
-	reached func(*pb.Migration) bool
-	// lost describes the outcome if the migration ends without reaching the goal.
-	lost string
-}
-
-// served returns the goal of a migration: the target cell serves the tenant.
-func served() goal {
-	return goal{lost: "the tenant stays in its cell", reached: moveview.Served}
-}
-
-// waitMigration waits until a migration has reached its goal, and prints it.
-func waitMigration(
-	ctx context.Context, s *cli.Session, w *waitFlags, m *pb.Migration, g goal,
-) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, w.timeout.Value, cli.ErrWaitTimeout)
-	defer cancel()
-	m, err := followMigration(ctx, s, w.interval.Value, m, func(m *pb.Migration) bool {
-		return g.reached(m) || moveview.Ended(m)
-	}, nil)
-	if err != nil {
-		return stoppedWaiting(ctx, s.App, err, m, w.timeout)
-	}
-	if err := printMigration(s, m); err != nil {
-		return err
-	}
-	hintNextStep(s.App, m)
-	return g.problem(m)
-}
-
-// stoppedWaiting returns the error for a wait that ended before the migration did, and explains how
-// to resume the wait.
-func stoppedWaiting(
-	ctx context.Context, a *cli.App, err error, m *pb.Migration, timeout *cli.DurationValue,
-) error {
-	resume := suggestMigrate("status", m, display.Switch("watch"))
-	switch {
-	case errors.Is(context.Cause(ctx), cli.ErrWaitTimeout):
-		return failure.Newf(failure.TimedOut, "timed out after %v; the migration continues",
-			timeout).
-			Because(moveview.Waiting(m)).Fix("keep waiting with: " + resume)
-	case errors.Is(context.Cause(ctx), failure.ErrInterrupted):
-		a.Notef("The migration continues. Keep waiting with: %s", resume)
-	}
-	return err
-}
-
-// problem explains why a finished migration did not reach its goal, or returns nil if it did.
-func (g goal) problem(m *pb.Migration) error {
-	if g.reached(m) {
-		return nil
-	}
-	p := failure.Newf(failure.Failed, "migration %s ended as %s: %s", m.GetId(),
-		moveview.State(m.GetState()), g.lost).
-		Fix("for details, run: " + display.Command("migrate events", display.Flag("id", m.GetId())))
-	if n := len(m.GetEvents()); n > 0 {
-		p.Why = m.GetEvents()[n-1].GetWhy()
-	}
-	return p
-}
-
-// hintNextStep suggests what to do with a migration that has settled.
-func hintNextStep(a *cli.App, m *pb.Migration) {
-	switch m.GetState() { //nolint:exhaustive // in every other state control goes on by itself, or nothing is left to do
-	case pb.MigrationState_MIGRATION_STATE_CUT_OVER:
-		a.Hintf("%s, or %s", suggestMigrate("complete", m, display.Switch("dry-run")),
-			suggestMigrate("reverse", m))
-	case pb.MigrationState_MIGRATION_STATE_READY:
-		if m.GetOptions().GetManual() {
-			a.Hintf("%s", suggestMigrate("switch", m))
-		}
-	case pb.MigrationState_MIGRATION_STATE_RELEASED:
-		a.HintCommand("placement show", display.Flag("tenant", m.GetTenant()))
-	}
 }
 
 // suggestMigrate returns a suggested command for the migration of m's tenant.

@@ -3,13 +3,9 @@ package clustercmd
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"strings"
 	"time"
 
-	"golang.org/x/term"
-
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/moveview"
@@ -27,7 +23,7 @@ func followMigration(
 	ctx context.Context, s *cli.Session, every time.Duration, m *pb.Migration,
 	done func(*pb.Migration) bool, onChange func(*pb.Migration) error,
 ) (*pb.Migration, error) {
-	b := newStatusArea(s.App)
+	b := &statusArea{app: s.App}
 	if onChange == nil {
 		onChange = func(m *pb.Migration) error {
 			_, failing := moveview.Blocked(m)
@@ -74,55 +70,79 @@ func followMigration(
 	return m, err
 }
 
-// drawnWidth is the width to use if the terminal does not report one.
-const drawnWidth = 100
-
-// statusArea shows a changing status on standard error. On a terminal it redraws in place.
-// Otherwise it prints a line for each change, and an occasional line in between.
-type statusArea struct {
-	app     *cli.App
-	drawn   int    // the number of lines on the terminal
-	change  string // the last change that was printed
-	printed time.Time
+// goal is the condition that a wait for a migration waits for.
+type goal struct {
+	reached func(*pb.Migration) bool
+	// lost describes the outcome if the migration ends without reaching the goal.
+	lost string
 }
 
-func newStatusArea(a *cli.App) *statusArea { return &statusArea{app: a} }
+// served returns the goal of a migration: the target cell serves the tenant.
+func served() goal {
+	return goal{lost: "the tenant stays in its cell", reached: moveview.Served}
+}
 
-// show draws lines on a terminal. Otherwise it prints line if change is new or nothing was printed
-// for a while.
-func (b *statusArea) show(change, line string, lines []string) {
-	if !b.app.Interactive {
-		if change != b.change || b.app.Now().Sub(b.printed) >= cli.ProgressLogInterval {
-			b.print(change, line)
+// waitMigration waits until a migration has reached its goal, and prints it.
+func waitMigration(
+	ctx context.Context, s *cli.Session, w *waitFlags, m *pb.Migration, g goal,
+) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, w.timeout.Value, cli.ErrWaitTimeout)
+	defer cancel()
+	m, err := followMigration(ctx, s, w.interval.Value, m, func(m *pb.Migration) bool {
+		return g.reached(m) || moveview.Ended(m)
+	}, nil)
+	if err != nil {
+		return stoppedWaiting(ctx, s.App, err, m, w.timeout)
+	}
+	if err := printMigration(s, m); err != nil {
+		return err
+	}
+	hintNextStep(s.App, m)
+	return g.problem(m)
+}
+
+// stoppedWaiting returns the error for a wait that ended before the migration did, and explains how
+// to resume the wait.
+func stoppedWaiting(
+	ctx context.Context, a *cli.App, err error, m *pb.Migration, timeout *cli.DurationValue,
+) error {
+	resume := suggestMigrate("status", m, display.Switch("watch"))
+	switch {
+	case errors.Is(context.Cause(ctx), cli.ErrWaitTimeout):
+		return failure.Newf(failure.TimedOut, "timed out after %v; the migration continues",
+			timeout).
+			Because(moveview.Waiting(m)).Fix("keep waiting with: " + resume)
+	case errors.Is(context.Cause(ctx), failure.ErrInterrupted):
+		a.Notef("The migration continues. Keep waiting with: %s", resume)
+	}
+	return err
+}
+
+// problem explains why a finished migration did not reach its goal, or returns nil if it did.
+func (g goal) problem(m *pb.Migration) error {
+	if g.reached(m) {
+		return nil
+	}
+	p := failure.Newf(failure.Failed, "migration %s ended as %s: %s", m.GetId(),
+		moveview.State(m.GetState()), g.lost).
+		Fix("for details, run: " + display.Command("migrate events", display.Flag("id", m.GetId())))
+	if n := len(m.GetEvents()); n > 0 {
+		p.Why = m.GetEvents()[n-1].GetWhy()
+	}
+	return p
+}
+
+// hintNextStep suggests what to do with a migration that has settled.
+func hintNextStep(a *cli.App, m *pb.Migration) {
+	switch m.GetState() { //nolint:exhaustive // in every other state control goes on by itself, or nothing is left to do
+	case pb.MigrationState_MIGRATION_STATE_CUT_OVER:
+		a.Hintf("%s, or %s", suggestMigrate("complete", m, display.Switch("dry-run")),
+			suggestMigrate("reverse", m))
+	case pb.MigrationState_MIGRATION_STATE_READY:
+		if m.GetOptions().GetManual() {
+			a.Hintf("%s", suggestMigrate("switch", m))
 		}
-		return
+	case pb.MigrationState_MIGRATION_STATE_RELEASED:
+		a.HintCommand("placement show", display.Flag("tenant", m.GetTenant()))
 	}
-	b.change = change
-	width := drawnWidth
-	if w, _, err := term.GetSize(int(os.Stderr.Fd())); err == nil && w > 1 {
-		width = w
-	}
-	var text strings.Builder
-	if b.drawn > 0 {
-		fmt.Fprintf(&text, "\x1b[%dA", b.drawn)
-	}
-	text.WriteString("\r\x1b[J")
-	for _, l := range lines { // a wrapped line would count as two
-		text.WriteString(output.Cut(l, width-1) + "\n")
-	}
-	b.drawn = len(lines)
-	b.app.Rawf("%s", text.String())
-}
-
-// note prints a line once per change, below the drawn lines, which are left in place.
-func (b *statusArea) note(change, line string) {
-	if change != b.change {
-		b.print(change, line)
-	}
-	b.drawn = 0
-}
-
-func (b *statusArea) print(change, line string) {
-	b.change, b.printed = change, b.app.Now()
-	b.app.Notef("%s  %s", b.printed.UTC().Format(time.TimeOnly), line)
 }

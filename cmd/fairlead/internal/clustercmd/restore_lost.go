@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -18,7 +20,7 @@ func (r *cellRestore) planAbandon(ctx context.Context) error {
 	}
 	req := &pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true}
 	plan := func() (err error) {
-		r.loss, err = restoreCall(ctx, r, "abandon the cell "+r.lost, r.session.Cells.AbandonCell, req)
+		r.loss, err = restoreCall(ctx, r.session, "abandon the cell "+r.lost, r.session.Cells.AbandonCell, req)
 		return err
 	}
 	if err := plan(); err != nil {
@@ -65,7 +67,7 @@ func (r *cellRestore) followReleased(ctx context.Context) error {
 		return nil
 	}
 	return r.each(ctx, "located", func(ctx context.Context, row *restoreRow) error {
-		resp, err := restoreCall(ctx, r, "find "+row.Tenant, r.session.Placement.ShowPlacement,
+		resp, err := restoreCall(ctx, r.session, "find "+row.Tenant, r.session.Placement.ShowPlacement,
 			&pb.ShowPlacementRequest{Tenant: row.Tenant})
 		for _, a := range resp.GetAssignments() {
 			if a.GetCell() != r.lost && a.GetCell() != r.target &&
@@ -89,7 +91,42 @@ func (r *cellRestore) abandonLost(ctx context.Context) error {
 	if !r.abandons() {
 		return nil
 	}
-	_, err := restoreCall(ctx, r, "abandon the cell "+r.lost, r.session.Cells.AbandonCell,
+	_, err := restoreCall(ctx, r.session, "abandon the cell "+r.lost, r.session.Cells.AbandonCell,
 		&pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DiscardCopies: r.discard})
 	return err
+}
+
+// dropLost deletes the lost cell once it has no tenants. Gateways then send no workers to it, so
+// its old jobs do not run if its agents come back.
+func (r *cellRestore) dropLost(ctx context.Context) error {
+	if r.lost == "" {
+		return nil
+	}
+	if r.loss != nil {
+		if err := awaitAbandoned(ctx, r.session, r.loss, abandonWait); err != nil {
+			return err
+		}
+	}
+	left, err := r.tenantsIn(ctx, r.lost)
+	if err != nil {
+		return err
+	}
+	if len(left) > 0 && r.loss != nil {
+		r.session.Notef("Warning: these tenants of %s are still unavailable: %s. Restore them, "+
+			"or start them without their jobs with: %s", r.lost, someNames(left, int64(len(left))),
+			display.Command("cell abandon", r.lost))
+		return nil
+	}
+	if len(left) > 0 {
+		r.session.Notef("Warning: %s still has %d tenants, such as %s, and was not deleted. Keep "+
+			"its agents stopped, or it will run the restored jobs again.",
+			r.lost, len(left), output.Safe(left[0]))
+		return nil
+	}
+	_, err = restoreCall(ctx, r.session, "delete the cell "+r.lost, r.session.Cells.DeleteCell,
+		&pb.DeleteCellRequest{Name: r.lost})
+	if err == nil {
+		r.session.Notef("Deleted %s, which has no tenants left.", r.lost)
+	}
+	return ignoreNotFound(err)
 }

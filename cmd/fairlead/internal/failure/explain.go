@@ -1,6 +1,7 @@
 package failure
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -80,18 +81,13 @@ type joined interface {
 }
 
 // fieldErrors returns all field errors in err, whether joined or wrapped.
-func fieldErrors(err error) []*cell.FieldError {
-	if several, ok := errors.AsType[joined](err); ok {
-		var all []*cell.FieldError
-		for _, e := range several.Unwrap() {
-			all = append(all, fieldErrors(e)...)
+func fieldErrors(err error) (all []*cell.FieldError) {
+	for _, e := range Flatten(err) {
+		if fe, ok := errors.AsType[*cell.FieldError](e); ok {
+			all = append(all, fe)
 		}
-		return all
 	}
-	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
-		return []*cell.FieldError{fe}
-	}
-	return nil
+	return all
 }
 
 func explainFields(p *Problem, fields []*cell.FieldError) {
@@ -122,10 +118,7 @@ func explainFaults(e *setting.FaultsError) *Problem {
 
 func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 	r := rejection.From(ce)
-	p.Why = ce.Message()
-	if r.GetMessage() != "" {
-		p.Why = r.GetMessage()
-	}
+	p.Why = cmp.Or(r.GetMessage(), ce.Message())
 	p.Why = strings.ReplaceAll(p.Why, "the header "+wire.HeaderTenant, tenantSource(call))
 	switch ce.Code() {
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
@@ -141,7 +134,7 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 		}
 	case connect.CodeResourceExhausted, connect.CodeAlreadyExists, connect.CodeFailedPrecondition,
 		connect.CodeAborted:
-		p.Code, p.Remedy = Refused, refusedRemedy(call, r)
+		p.Code, p.Remedy = Refused, rejectedRemedy(call, r)
 	case connect.CodeUnavailable:
 		explainUnavailable(p, call, ce, r)
 	case connect.CodeDeadlineExceeded:
@@ -185,7 +178,7 @@ func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *fairleadv1
 			p.Remedy = call.Remedy
 		}
 	case r.GetLimit() != "":
-		p.Code, p.Remedy = Refused, refusedRemedy(call, r)
+		p.Code, p.Remedy = Refused, rejectedRemedy(call, r)
 	case r.GetReason() == rejection.ReasonNotApplied:
 		p.Code, p.Remedy = Unreachable, "nothing was changed; "+retryAdvice(r)
 	case r.GetReason() == "CELL_BEHIND": // the change is already committed
@@ -252,34 +245,21 @@ func fieldFlag(field string) string {
 		return "--capacity-" + part
 	}
 	name := field[strings.LastIndexByte(field, '.')+1:]
-	switch name {
-	case "idempotency_key":
-		return "--idempotency-key"
-	case "execution_timeout":
-		return "--attempt-timeout"
-	case "limit":
-		return "the limit"
-	case "time_zone":
-		return "--timezone"
-	case "attempts_max":
-		return "--max-attempts"
-	case "labels":
-		return "--label"
-	case "url":
-		return "--callback"
-	case "batch_id":
-		return "the bulk file"
-	case "scopes":
-		return "--scope"
-	case "operation", "operations":
-		return "the operation"
-	case "payload":
-		return "the payload"
-	case wire.HeaderTenant:
-		return "--tenant"
-	default:
-		return "--" + strings.ReplaceAll(name, "_", "-")
+	irregular := map[string]string{
+		"execution_timeout": "--attempt-timeout",
+		"time_zone":         "--timezone",
+		"attempts_max":      "--max-attempts",
+		"labels":            "--label",
+		"url":               "--callback",
+		"scopes":            "--scope",
+		wire.HeaderTenant:   "--tenant",
+		"limit":             "the limit",
+		"batch_id":          "the bulk file",
+		"operation":         "the operation",
+		"operations":        "the operation",
+		"payload":           "the payload",
 	}
+	return cmp.Or(irregular[name], "--"+strings.ReplaceAll(name, "_", "-"))
 }
 
 func fieldRemedy(r *fairleadv1.Rejection) string {
@@ -297,7 +277,7 @@ func fieldRemedy(r *fairleadv1.Rejection) string {
 	return "change " + fieldFlag(r.GetField())
 }
 
-func refusedRemedy(call *Call, r *fairleadv1.Rejection) string {
+func rejectedRemedy(call *Call, r *fairleadv1.Rejection) string {
 	switch {
 	case r.GetExistingJobId() != "":
 		return "use another --idempotency-key, or see the job that has this key with: " +
@@ -342,9 +322,17 @@ func deniedRemedy(call *Call, r *fairleadv1.Rejection) string {
 		"set FAIRLEAD_TOKEN, or use --as NAME with a local fairlead dev"
 }
 
-func unknownRemedy(call *Call) string {
-	if call.Remedy != "" {
-		return call.Remedy
+func unknownRemedy(call *Call) string { return cmp.Or(call.Remedy, "try again") }
+
+// Flatten returns the errors that [errors.Join] has combined in err, at any depth.
+func Flatten(err error) []error {
+	several, ok := errors.AsType[joined](err)
+	if !ok {
+		return []error{err}
 	}
-	return "try again"
+	var all []error
+	for _, e := range several.Unwrap() {
+		all = append(all, Flatten(e)...)
+	}
+	return all
 }

@@ -2,7 +2,6 @@ package jobcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -35,7 +34,8 @@ the wait timed out.`,
 			b, err := followBatch(ctx, s, c, s.Arg)
 			if err != nil {
 				if ctx.Err() != nil {
-					return batchWaitEnded(ctx, a, s.Arg, b)
+					return waitEnded(ctx, "batch "+s.Arg).Because(batchCountsText(b.GetCounts())).
+						Fix("the jobs continue; wait again with: " + a.Suggest("batch wait", s.Arg))
 				}
 				return err
 			}
@@ -107,22 +107,18 @@ func batchBar(c *pb.BatchCounts) string {
 // batchCountsText lists the states that have jobs.
 func batchCountsText(c *pb.BatchCounts) string {
 	var parts []string
-	for _, x := range []struct {
-		n     int64
-		state string
-	}{
-		{c.GetWaiting(), "waiting"},
-		{c.GetRunning(), "running"},
-		{c.GetSucceeded(), "succeeded"},
-		{c.GetFailed(), "failed"},
-		{c.GetCancelled(), "cancelled"},
-		{c.GetExpired(), "expired"},
-		{c.GetQuarantined(), "quarantined"},
-	} {
-		if x.n > 0 {
-			parts = append(parts, cli.Decimal(x.n)+" "+x.state)
+	add := func(n int64, state string) {
+		if n > 0 {
+			parts = append(parts, cli.Decimal(n)+" "+state)
 		}
 	}
+	add(c.GetWaiting(), "waiting")
+	add(c.GetRunning(), "running")
+	add(c.GetSucceeded(), "succeeded")
+	add(c.GetFailed(), "failed")
+	add(c.GetCancelled(), "cancelled")
+	add(c.GetExpired(), "expired")
+	add(c.GetQuarantined(), "quarantined")
 	return strings.Join(parts, ", ")
 }
 
@@ -141,18 +137,4 @@ func batchFinalState(a *cli.App, b *pb.Batch) error {
 		Fix("list them with: " + a.Suggest("job list",
 			display.Flag("label", "fairlead.batch="+b.GetId()),
 			display.Flag("state", "failed,cancelled,expired,quarantined")))
-}
-
-// batchWaitEnded returns the error for a wait that ended before the batch was done. last may be
-// nil.
-func batchWaitEnded(ctx context.Context, a *cli.App, id string, last *pb.Batch) error {
-	p := &failure.Problem{
-		Code: failure.TimedOut, What: "timed out waiting for batch " + id,
-		Why: batchCountsText(last.GetCounts()), Err: context.Cause(ctx),
-		Remedy: "the jobs continue; wait again with: " + a.Suggest("batch wait", id),
-	}
-	if !errors.Is(context.Cause(ctx), cli.ErrWaitTimeout) {
-		p.Code, p.What = failure.Interrupted, "interrupted"
-	}
-	return p
 }

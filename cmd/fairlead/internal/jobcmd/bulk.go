@@ -241,9 +241,9 @@ func bulkOutlook(earlier, b *pb.Bulk, took time.Duration) string {
 func printOutcome(s *cli.Session, b *pb.Bulk) error {
 	w := bulkWorkOf(b.GetSpec().GetAction())
 	sum := bulkPart{
-		changed: b.GetChanged(), passed: b.GetPassed(), refused: b.GetRefused(), rejection: b.GetWaiting(),
+		changed: b.GetChanged(), passed: b.GetPassed(), rejected: b.GetRefused(), rejection: b.GetWaiting(),
 	}
-	if sum.rejection == nil && sum.refused > 0 {
+	if sum.rejection == nil && sum.rejected > 0 {
 		sum.rejection = &pb.Rejection{Message: b.GetRefusal()}
 	}
 	var m proto.Message = b
@@ -283,7 +283,7 @@ func bulkStateText(b *pb.Bulk) string {
 func bulkView(a *cli.App) output.View[*pb.Bulk] {
 	return output.NewView((*pb.Bulk).GetId, func(b *pb.Bulk, f *output.Fields) {
 		spec, w := b.GetSpec(), bulkWorkOf(b.GetSpec().GetAction())
-		jobs := output.Text(filterText(spec.GetFilter(), w.usual))
+		jobs := output.Text(filterText(spec.GetFilter(), w.defaults))
 		f.Add("Bulk", b.GetId())
 		f.Add("Action", w.verb)
 		if w.action == pb.BulkAction_BULK_ACTION_PRIORITIZE {

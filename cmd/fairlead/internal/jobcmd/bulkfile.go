@@ -392,14 +392,14 @@ func (b *fileSubmitter) stopped(ctx context.Context, why *failure.Problem) error
 	if ctx.Err() != nil {
 		why = &failure.Problem{Code: failure.Interrupted, What: "interrupted", Err: context.Cause(ctx)}
 	}
-	stands := fmt.Sprintf("%d jobs accepted", b.accepted)
+	progress := fmt.Sprintf("%d jobs accepted", b.accepted)
 	if b.lastSent > 0 {
-		stands += fmt.Sprintf(", up to line %d", b.lastSent)
+		progress += fmt.Sprintf(", up to line %d", b.lastSent)
 	}
 	if why.Why != "" {
-		stands = why.Why + "\n" + stands
+		progress = why.Why + "\n" + progress
 	}
-	why.Why, why.Remedy = stands, "to continue, "+b.run.resumeHint
+	why.Why, why.Remedy = progress, "to continue, "+b.run.resumeHint
 	return why
 }
 
@@ -436,4 +436,31 @@ func resultView() output.View[*pb.SubmitResult] {
 		f.Column("STATE", stateText(r.GetState()))
 		f.Column("DUPLICATE", yesNo(r.GetDuplicate()))
 	})
+}
+
+// caveats accumulates the warnings about the jobs of a bulk file.
+type caveats struct {
+	overflowed, late int
+	deadline, quota  string // the last warnings
+}
+
+func (c *caveats) add(r *pb.SubmitResult) {
+	c.quota = cmp.Or(r.GetQuotaWarning(), c.quota)
+	if r.GetSidelined() {
+		c.overflowed++
+	}
+	if r.GetDeadlineWarning() != "" {
+		c.late, c.deadline = c.late+1, r.GetDeadlineWarning()
+	}
+}
+
+func (c *caveats) print(a *cli.App) {
+	if c.overflowed > 0 {
+		a.Notef("%d of them are in the overflow queue: %s.", c.overflowed, cli.OverflowExplanation)
+	}
+	noteWarning(a, c.quota)
+	if c.late > 0 {
+		a.Notef("Warning: %d of them will probably expire. Last warning: %s.", c.late,
+			output.Safe(c.deadline))
+	}
 }

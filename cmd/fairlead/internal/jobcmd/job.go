@@ -6,8 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -97,92 +99,109 @@ func stateOf(name string) pb.JobState {
 	return pb.JobState(pb.JobState_value["JOB_STATE_"+strings.ToUpper(name)])
 }
 
-func jobCancelCommand(a *cli.App) *cobra.Command {
-	var many bulkFlags
-	return many.command(a, pb.BulkAction_BULK_ACTION_CANCEL, cli.Spec{
-		Use: "cancel JOB... | --all", Short: "Cancel unfinished jobs",
-		Long: `Cancel jobs. If a job is running, its worker is told to stop. A job that has
-already finished is reported and left unchanged, which is not an error.
-
-With --all, the command counts the jobs that match the filters, asks for confirmation, and cancels
-them on the server while showing progress. Jobs submitted in the meantime are not affected. Ctrl-C
-stops the operation. With --detach, it continues in the background. An operator can use
---all-tenants in place of --all.`,
-		Example: `  fairlead job cancel 0190a1b2
-  fairlead job cancel --all --state ready --operation invoice.export --label batch=7 --dry-run
-  fairlead job cancel --all --state ready,delayed --older-than 2h --yes`,
-		Run: cancelNamedJobs,
-	})
-}
-
-func cancelNamedJobs(ctx context.Context, s *cli.Session) error {
-	name := func(r *pb.CancelJobResponse) string { return r.GetJob().GetId() }
-	view := output.NewView(name, func(r *pb.CancelJobResponse, f *output.Fields) {
-		f.Column("JOB", r.GetJob().GetId())
-		f.Column("STATE", stateText(r.GetJob().GetState()))
-		f.Column("CANCELLED", yesNo(r.GetCancelled()))
-	})
-	results := cancelJobs(ctx, s, s.Args)
-	return cli.ForEach(s, view, func(arg string) (*pb.CancelJobResponse, error) {
-		c := results[arg]
-		if c.err == nil && !c.response.GetCancelled() {
-			s.Notef("Job %s had already finished: %s.", c.id,
-				stateText(c.response.GetJob().GetState()))
-		}
-		return c.response, c.err
-	})
-}
-
-func jobRetryCommand(a *cli.App) *cobra.Command {
-	var many bulkFlags
-	cmd := many.command(a, pb.BulkAction_BULK_ACTION_RETRY, cli.Spec{
-		Use: "retry JOB... | --all", Short: "Retry failed, expired, quarantined or cancelled jobs",
-		Long: `Retry jobs that finished unsuccessfully, with a fresh set of attempts.
-
-A retried job keeps its delay, deadline, dependencies and concurrency keys, and does not overlap
-other jobs of a schedule that forbids it. A job that was cancelled while running waits for that
-attempt to stop. --now and --drop-deadline override these conditions, except for the job's own
-concurrency keys. A job whose deadline has passed is retried only with --drop-deadline.
-
-With --all, the server retries every job that matches the filters. By default it selects failed,
-expired and quarantined jobs. Cancelled jobs require --state cancelled. With --all-tenants, an
-operator retries the matching jobs of every tenant, and the tenants take turns.`,
-		Example: `  fairlead job retry 0190a1b2
-  fairlead job retry 0190a1b2 --now --drop-deadline
-  fairlead job retry --all --operation invoice.export --newer-than 6h --dry-run
-  fairlead job retry --all --state failed --label batch=7 --yes
-  fairlead job retry --all-tenants --operation invoice.export --ended-after 2h --dry-run`,
-		Run: many.retryNamedJobs,
-	})
-	cmd.Flags().BoolVar(&many.now, "now", false,
-		"do not wait for the job's delay, its dependencies or other jobs of its schedule")
-	cmd.Flags().BoolVar(&many.dropDeadline, "drop-deadline", false, "remove the job's deadline")
-	return cmd
-}
-
-func (f *bulkFlags) retryNamedJobs(ctx context.Context, s *cli.Session) error {
-	err := cli.ForEach(s, jobView(s.App), func(arg string) (*pb.Job, error) {
-		id, err := s.ResolveJobID(ctx, arg)
-		if err != nil {
-			return nil, err
-		}
-		resp, err := cli.Call(ctx, s, "retry the job "+id, s.Jobs.RetryJob,
-			&pb.RetryJobRequest{JobId: id, Now: f.now, DropDeadline: f.dropDeadline})
-		if resp.GetJob().GetState() == pb.JobState_JOB_STATE_CANCELLED {
-			s.Notef("Warning: %s was cancelled again because of its dependencies. Retry "+
-				"those first, or add --now.", id)
-		}
-		return resp.GetJob(), err
-	})
-	if err == nil {
-		s.Hintf("%s", s.Suggest("job wait", s.Args))
-	}
-	return err
-}
-
 func yesNo(b bool) string {
 	if b {
 		return "yes"
 	}
 	return "no"
+}
+
+func jobCountCommand(a *cli.App) *cobra.Command {
+	var chosen filterFlags
+	return chosen.command(a, cli.Spec{
+		Use: "count", Short: "Count matching jobs",
+		Long: `Count the tenant's jobs that match the filters, which are the same as for "fairlead
+job list".`,
+		Example: `  fairlead job count --state ready,delayed
+  fairlead job count --error timeout --ended-after 1h`,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			if chosen.allTenants {
+				return countMatches(ctx, s, chosen.filter(s.Now()))
+			}
+			n, err := countJobs(ctx, s, chosen.filter(s.Now()), nil)
+			if err != nil {
+				return err
+			}
+			return s.Out.Resultf(cli.Decimal(n), &pb.CountJobsResponse{Jobs: n}, "%d", n)
+		},
+	})
+}
+
+func jobFailuresCommand(a *cli.App) *cobra.Command {
+	var chosen filterFlags
+	return chosen.command(a, cli.Spec{
+		Use: "failures", Short: "Group failed jobs by error",
+		Long: `Count failed, expired and quarantined jobs by operation and error, largest group
+first. Errors that differ only in numbers, ids, addresses or quoted text form one group. Use
+--state delayed,ready to see why jobs are being retried.
+
+Pass a group's id as --error-group to list, count, retry, cancel or delete its jobs.
+
+With --all-tenants, an operator groups the failures of the whole cluster. Each of the 500 largest
+groups then shows how many tenants it affects, and an example job.`,
+		Example: `  fairlead job failures
+  fairlead job failures --operation invoice.export --ended-after 6h -o wide
+  fairlead job failures --state delayed,ready
+  fairlead job failures --all-tenants --ended-after 1h`,
+		Limit: true,
+		Run: func(ctx context.Context, s *cli.Session) error {
+			if chosen.allTenants {
+				return searchFailures(ctx, s, chosen.filter(s.Now()))
+			}
+			var groups []*pb.FailureGroup
+			err := cli.WritePages(s, failureView(a, false),
+				func(int32, string) (_ []*pb.FailureGroup, _ string, err error) {
+					groups, err = groupFailures(ctx, s, chosen.filter(s.Now()))
+					return groups, "", err
+				})
+			if err == nil && len(groups) > 0 && len(chosen.states.Values) == 0 {
+				s.Hintf("%s", s.Suggest("job retry", display.Switch("all"),
+					display.Flag("error-group", groups[0].GetId())))
+			}
+			return err
+		},
+	})
+}
+
+func groupFailures(
+	ctx context.Context, s *cli.Session, f *pb.JobFilter,
+) ([]*pb.FailureGroup, error) {
+	var parts []*pb.FailureGroup
+	var jobs int64
+	shown := s.NewProgress()
+	defer shown.End()
+	req := &pb.GroupFailuresRequest{Filter: f}
+	fetch := withRateLimitRetry(ctx, func() (*pb.GroupFailuresResponse, error) {
+		return cli.Call(ctx, s, "group the failures", s.Bulks.GroupFailures, req)
+	})
+	for resp, err := range cli.Pages(req, fetch) {
+		if err != nil {
+			return nil, err
+		}
+		for _, g := range resp.GetGroups() {
+			parts, jobs = append(parts, g), jobs+g.GetJobs()
+		}
+		shown.Updatef("%s failures so far", display.Number(jobs))
+	}
+	return client.MergeFailures(parts), nil
+}
+
+func failureView(a *cli.App, allTenants bool) output.View[*pb.FailureGroup] {
+	return output.NewView((*pb.FailureGroup).GetId, func(g *pb.FailureGroup, f *output.Fields) {
+		f.Column("GROUP", g.GetId())
+		f.Column("JOBS", display.Number(g.GetJobs()))
+		if allTenants {
+			f.Column("TENANTS", display.Number(g.GetTenants()))
+		}
+		f.Column("OPERATION", g.GetOperation())
+		f.Column("FIRST", a.Age(g.GetFirstTime()))
+		f.Column("LAST", a.Age(g.GetLastTime()))
+		if allTenants {
+			f.Column("EXAMPLE", g.GetExampleJobId())
+			f.Column("[EXAMPLE TENANT]", g.GetExampleTenant())
+		} else {
+			f.Column("[EXAMPLE]", g.GetExampleJobId())
+		}
+		f.Column("ERROR", cli.FailureText(g.GetPattern(), g.GetExampleError()))
+	})
 }

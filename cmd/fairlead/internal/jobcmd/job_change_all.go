@@ -50,7 +50,7 @@ func (f *bulkFlags) command(a *cli.App, action pb.BulkAction, spec cli.Spec) *co
 		}
 		return changeMatching(ctx, s, f, action)
 	})
-	cmd, states := a.Command(spec), bulkWorkOf(action).usual
+	cmd, states := a.Command(spec), bulkWorkOf(action).defaults
 	if action == pb.BulkAction_BULK_ACTION_RETRY {
 		states = retryableStates()
 	}
@@ -96,16 +96,16 @@ func (f *bulkFlags) checkSelection(cmd *cobra.Command, args []string, takesIDs b
 
 // bulkPart is the result of one call of a bulk change.
 type bulkPart struct {
-	changed, passed, refused int64
-	rejection                *pb.Rejection
-	token                    string
+	changed, passed, rejected int64
+	rejection                 *pb.Rejection
+	token                     string
 }
 
 // bulkWork describes the action applied to every matching job.
 type bulkWork struct {
 	action     pb.BulkAction
 	verb, done string   // such as "cancel" and "cancelled"
-	usual      []string // the states that apply if the filter has none
+	defaults   []string // the states that apply if the filter has none
 	// step applies the action to one page on a server without stored bulk operations, and sum
 	// builds the matching machine-readable response. Newer actions have neither.
 	step func(ctx context.Context, s *cli.Session, spec *pb.BulkSpec, token string) (bulkPart, error)
@@ -116,23 +116,23 @@ func bulkWorkOf(action pb.BulkAction) bulkWork {
 	w := bulkWork{action: action, verb: "change", done: "changed"}
 	switch action {
 	case pb.BulkAction_BULK_ACTION_CANCEL:
-		w.verb, w.done, w.usual, w.step = "cancel", "cancelled", liveStates(), cancelPart
+		w.verb, w.done, w.defaults, w.step = "cancel", "cancelled", liveStates(), cancelPart
 		w.sum = func(sum bulkPart) proto.Message {
 			return &pb.CancelJobsResponse{Cancelled: sum.changed, Passed: sum.passed}
 		}
 	case pb.BulkAction_BULK_ACTION_RETRY:
-		w.verb, w.done, w.usual, w.step = "retry", "retried", retriedStates(), retryPart
+		w.verb, w.done, w.defaults, w.step = "retry", "retried", retriedStates(), retryPart
 		w.sum = func(sum bulkPart) proto.Message {
 			return &pb.RetryJobsResponse{
-				Retried: sum.changed, Passed: sum.passed, Refused: sum.refused, Rejection: sum.rejection,
+				Retried: sum.changed, Passed: sum.passed, Refused: sum.rejected, Rejection: sum.rejection,
 			}
 		}
 	case pb.BulkAction_BULK_ACTION_DELETE:
-		w.verb, w.done, w.usual = "delete", "deleted", deletableStates()
+		w.verb, w.done, w.defaults = "delete", "deleted", deletableStates()
 	case pb.BulkAction_BULK_ACTION_PRIORITIZE:
-		w.verb, w.done, w.usual = "prioritize", "prioritized", waitingStates()
+		w.verb, w.done, w.defaults = "prioritize", "prioritized", waitingStates()
 	case pb.BulkAction_BULK_ACTION_RUN_NOW:
-		w.verb, w.done, w.usual = "run", "released", liveStates()[:1]
+		w.verb, w.done, w.defaults = "run", "released", liveStates()[:1]
 	case pb.BulkAction_BULK_ACTION_UNSPECIFIED:
 	}
 	return w
@@ -145,7 +145,7 @@ func countChange(
 	if all, ok := s.Bulks.(*clusterBulks); ok {
 		return all.count(ctx, s.App, w.action, filter)
 	}
-	matching, err = countJobs(ctx, s, filter, w.usual)
+	matching, err = countJobs(ctx, s, filter, w.defaults)
 	if err == nil && w.action == pb.BulkAction_BULK_ACTION_CANCEL {
 		var webhooks int64
 		webhooks, err = countKeptWebhooks(ctx, s, filter)
@@ -184,7 +184,7 @@ func changeMatching(ctx context.Context, s *cli.Session, f *bulkFlags, action pb
 	if matching == 1 {
 		verb = "matches"
 	}
-	what := fmt.Sprintf("%s %s (%s)", jobs, verb, filterText(filter, w.usual))
+	what := fmt.Sprintf("%s %s (%s)", jobs, verb, filterText(filter, w.defaults))
 	if proto.Size(filter) == 0 {
 		what += ": no filter was given, so this is every job"
 	}
@@ -263,7 +263,7 @@ func changeByCalls(
 			return stopped(ctx, err, w, sum, matching)
 		}
 		sum = bulkPart{
-			sum.changed + part.changed, sum.passed + part.passed, sum.refused + part.refused,
+			sum.changed + part.changed, sum.passed + part.passed, sum.rejected + part.rejected,
 			part.rejection, part.token,
 		}
 		shown.Updatef("%s of %s %s", display.Number(sum.changed), display.Number(matching), w.done)
@@ -279,9 +279,9 @@ func changeByCalls(
 			display.Number(matching)).
 			Because(output.Safe(sum.rejection.GetMessage())).
 			Fix("run the same command later to process the remaining jobs")
-	case sum.refused > 0:
+	case sum.rejected > 0:
 		return failure.New(failure.Refused,
-			display.Count(sum.refused, "job was", "jobs were")+" rejected").
+			display.Count(sum.rejected, "job was", "jobs were")+" rejected").
 			Because(output.Safe(sum.rejection.GetMessage()))
 	}
 	return nil
@@ -320,13 +320,13 @@ func withRateLimitRetry[T any](ctx context.Context, do func() (T, error)) func()
 	return func() (T, error) { return retryRateLimited(ctx, do) }
 }
 
-// countJobs counts the matching jobs. usual lists the states that apply if the filter has none.
+// countJobs counts the matching jobs. defaults lists the states that apply if the filter has none.
 func countJobs(
-	ctx context.Context, s *cli.Session, filter *pb.JobFilter, usual []string,
+	ctx context.Context, s *cli.Session, filter *pb.JobFilter, defaults []string,
 ) (int64, error) {
 	filter = proto.CloneOf(filter)
 	if len(filter.States) == 0 {
-		for _, name := range usual {
+		for _, name := range defaults {
 			filter.States = append(filter.States, stateOf(name))
 		}
 	}
@@ -350,8 +350,8 @@ func printBulk(p *output.Printer, w bulkWork, sum bulkPart, m proto.Message) err
 	if sum.passed > 0 {
 		desc.Line("Already changed", display.Number(sum.passed))
 	}
-	if sum.refused > 0 {
-		desc.Line("Rejected", display.Number(sum.refused))
+	if sum.rejected > 0 {
+		desc.Line("Rejected", display.Number(sum.rejected))
 	}
 	return p.Result(cli.Decimal(sum.changed), m, desc)
 }

@@ -56,11 +56,11 @@ func printExplanation(s *cli.Session, e *pb.ExplainJobResponse) error {
 		if e.GetSlots() > 0 {
 			workers += ", with " + display.Plural(e.GetSlots(), "slot")
 		}
-		desc.Line("Queue", cli.CountsText("running", e.GetLaneLeased(), "ready", e.GetLaneReady()))
+		desc.Linef("Queue", "%d running, %d ready", e.GetLaneLeased(), e.GetLaneReady())
 		desc.Line("Workers", workers)
 		if s.Out.Wide() {
-			desc.Line("Class usage", cli.CountsText("held", e.GetClassUsed(), "allowed",
-				max(e.GetClassSlots(), e.GetClassUsed())))
+			desc.Linef("Class usage", "%d held, %d allowed",
+				e.GetClassUsed(), max(e.GetClassSlots(), e.GetClassUsed()))
 			desc.Line("Tenants waiting", e.GetTenantsWaiting())
 		}
 	}

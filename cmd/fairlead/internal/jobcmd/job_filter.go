@@ -120,12 +120,12 @@ func (f *filterFlags) filter(now time.Time) *pb.JobFilter {
 	return m
 }
 
-// filterText describes a filter. usual lists the states that apply if the filter has none.
-func filterText(f *pb.JobFilter, usual []string) string {
+// filterText describes a filter. defaults lists the states that apply if the filter has none.
+func filterText(f *pb.JobFilter, defaults []string) string {
 	var parts []string
 	states := cli.TextsOf(f.GetStates(), stateText)
 	if len(states) == 0 {
-		states = usual
+		states = defaults
 	}
 	add := func(set bool, name, value string) {
 		if set {

@@ -193,11 +193,8 @@ func submit(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) error
 
 // resourceNames lists the resources that a job can declare.
 func resourceNames() []string {
-	var names []string
-	for _, r := range cell.AllResources() {
-		names = append(names, r.String())
-	}
-	return names
+	all := cell.AllResources()
+	return cli.TextsOf(all[:], cell.Resource.String)
 }
 
 // newKey returns a random idempotency key, so that separate invocations never share one.
@@ -205,7 +202,7 @@ func newKey() string { return "cli-" + uuid.NewString() }
 
 // withRetryHint adds instructions for safely repeating a submission whose outcome is unknown.
 func withRetryHint(err error, key string, own bool) error {
-	if c, ok := errors.AsType[*failure.Call](err); ok && mayBeDone(c) {
+	if c, ok := errors.AsType[*failure.Call](err); ok && client.AsError(c.Err).Unknown {
 		c.Remedy = "the job may or may not have been accepted; it is safe to repeat the command with " +
 			"--idempotency-key " + display.ShellWord(key)
 		if own {
@@ -214,9 +211,6 @@ func withRetryHint(err error, key string, own bool) error {
 	}
 	return err
 }
-
-// mayBeDone reports whether a failed call may have taken effect.
-func mayBeDone(c *failure.Call) bool { return client.AsError(c.Err).Unknown }
 
 // printRequest prints the request that would be sent. Human-readable formats use JSON too, since it
 // shows a request best.
@@ -376,4 +370,19 @@ func ReadInput(ctx context.Context, a *cli.App, name string) ([]byte, error) {
 			"the payload is larger than %d bytes", payloadBytesMax)
 	}
 	return text, err
+}
+
+// noteCaveats prints the warnings about an accepted job.
+func noteCaveats(a *cli.App, r *pb.SubmitResponse) {
+	if r.GetSidelined() {
+		a.Notef("The job is in the overflow queue: %s.", cli.OverflowExplanation)
+	}
+	noteWarning(a, r.GetDeadlineWarning())
+	noteWarning(a, r.GetQuotaWarning())
+}
+
+func noteWarning(a *cli.App, text string) {
+	if text != "" {
+		a.Notef("Warning: %s.", output.Safe(text))
+	}
 }

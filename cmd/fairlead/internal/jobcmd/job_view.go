@@ -147,3 +147,10 @@ func payloadText(p *pb.Payload, all bool) string {
 	}
 	return text
 }
+
+func overflowText(j *pb.Job) string {
+	if !j.GetSidelined() {
+		return ""
+	}
+	return "yes: " + cli.OverflowExplanation
+}

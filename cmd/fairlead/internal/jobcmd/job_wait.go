@@ -145,7 +145,12 @@ func waitOne(ctx context.Context, s *cli.Session, c *client.Client, id string) (
 	case err == nil:
 		return first.GetJob(), nil
 	case ctx.Err() != nil:
-		return nil, waitEnded(ctx, s, id)
+		p := waitEnded(ctx, "job "+id)
+		if p.Code == failure.TimedOut {
+			x, _ := explain(context.WithoutCancel(ctx), s, id) // the cause is optional
+			p.Why = x.GetMessage()
+		}
+		return nil, p.Fix("the job continues; wait again with: " + s.Suggest("job wait", id))
 	default:
 		call := s.CallError(doing, err)
 		call.Remedy = "the job is not affected; wait again with: " + s.Suggest("job wait", id)
@@ -164,7 +169,7 @@ func follow(
 	ctx context.Context, s *cli.Session, c *client.Client, attempts *attemptReporter, id string,
 ) (*pb.Job, error) {
 	defer reportProgress(ctx, s, id)()
-	reasons := &reasonReporter{app: s.App, session: s, id: id, began: time.Now()}
+	reasons := &reasonReporter{session: s, id: id, began: time.Now()}
 	soon, cancel := context.WithTimeout(ctx, s.ExplainAfter)
 	defer cancel()
 	last, err := reasons.watch(soon, c, attempts)
@@ -177,7 +182,6 @@ func follow(
 
 // reasonReporter reports why one job is not running.
 type reasonReporter struct {
-	app     *cli.App
 	session *cli.Session
 	id      string
 	began   time.Time
@@ -208,7 +212,7 @@ func (r *reasonReporter) report(ctx context.Context) {
 		return // the wait itself reports errors
 	}
 	runs := x.GetState() == pb.JobState_JOB_STATE_LEASED
-	if !r.app.Interactive && (runs || x.GetReason() == r.last) {
+	if !r.session.Interactive && (runs || x.GetReason() == r.last) {
 		return
 	}
 	r.last = x.GetReason()
@@ -216,7 +220,7 @@ func (r *reasonReporter) report(ctx context.Context) {
 	if !runs {
 		text += ": " + output.Safe(x.GetMessage())
 	}
-	r.app.Notef("%s", text)
+	r.session.Notef("%s", text)
 }
 
 // explainMax limits a request for an explanation during a wait.
@@ -298,19 +302,10 @@ func (h *retryLogHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 // WithGroup implements [slog.Handler].
 func (h *retryLogHandler) WithGroup(string) slog.Handler { return h }
 
-// waitEnded returns the error for a wait that ended before the job finished.
-func waitEnded(ctx context.Context, s *cli.Session, id string) error {
-	p := &failure.Problem{
-		Code: failure.TimedOut, What: "timed out waiting for job " + id,
-		Remedy: "the job continues; wait again with: " + s.Suggest("job wait", id),
-		Err:    context.Cause(ctx),
+// waitEnded returns the error for a wait whose context has ended.
+func waitEnded(ctx context.Context, subject string) *failure.Problem {
+	if errors.Is(context.Cause(ctx), cli.ErrWaitTimeout) {
+		return failure.New(failure.TimedOut, "timed out waiting for "+subject)
 	}
-	if !errors.Is(context.Cause(ctx), cli.ErrWaitTimeout) {
-		p.Code, p.What = failure.Interrupted, "interrupted"
-		return p
-	}
-	if x, err := explain(context.WithoutCancel(ctx), s, id); err == nil {
-		p.Why = x.GetMessage()
-	}
-	return p
+	return failure.New(failure.Interrupted, "interrupted")
 }

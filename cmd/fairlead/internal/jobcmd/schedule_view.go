@@ -19,9 +19,7 @@ import (
 )
 
 func schedulesView(a *cli.App, cmd *cobra.Command) output.View[*pb.Schedule] {
-	if ofPlans(cmd) {
-		return planSchedulesView(a)
-	}
+	plans := ofPlans(cmd)
 	return output.NewView((*pb.Schedule).GetId, func(x *pb.Schedule, f *output.Fields) {
 		spec, status := x.GetSpec(), x.GetStatus()
 		next, last, outcome := output.None, output.None, output.None
@@ -31,41 +29,32 @@ func schedulesView(a *cli.App, cmd *cobra.Command) output.View[*pb.Schedule] {
 		if runs := status.GetRuns(); len(runs) > 0 {
 			last, outcome = a.Age(runs[0].GetFireTime()), runOutcome(runs[0])
 		}
-		f.Column("SCHEDULE", x.GetId())
-		f.Column("OPERATION", spec.GetJob().GetOperation())
-		f.Column("WHEN", output.Cut(whenText(spec), 40))
-		f.Column("ZONE", cmp.Or(spec.GetTimeZone(), "UTC"))
-		f.Column("STATE", scheduleState(x))
-		f.Column("NEXT", next)
-		f.Column("LAST", last)
-		f.Column("OUTCOME", outcome)
-		f.Column("[CLASS]", scheduleClass(spec.GetJob()))
-		f.Column("[OVERLAP]", overlapText(spec))
-		f.Column("[CATCH-UP]", catchUpText(spec))
-		f.Column("[SUBMITTED]", status.GetSubmitted())
-		f.Column("[SKIPPED]", status.GetSkipped())
-		f.Column("[MISSED]", status.GetMissed())
-	})
-}
-
-func planSchedulesView(a *cli.App) output.View[*pb.Schedule] {
-	return output.NewView((*pb.Schedule).GetId, func(x *pb.Schedule, f *output.Fields) {
-		spec, status, next := x.GetSpec(), x.GetStatus(), output.None
-		if times := status.GetNextTimes(); len(times) > 0 {
-			next = untilFiring(a, times[0], status)
+		if plans {
+			f.Column("PLAN", x.GetPlan())
 		}
-		f.Column("PLAN", x.GetPlan())
 		f.Column("SCHEDULE", x.GetId())
 		f.Column("OPERATION", spec.GetJob().GetOperation())
 		f.Column("WHEN", output.Cut(whenText(spec), 40))
 		f.Column("ZONE", cmp.Or(spec.GetTimeZone(), "UTC"))
-		f.Column("SPREAD", cell.FormatDuration(spreadOf(x)))
+		if plans {
+			f.Column("SPREAD", cell.FormatDuration(spreadOf(x)))
+		}
 		f.Column("STATE", scheduleState(x))
 		f.Column("NEXT", next)
-		f.Column("TENANTS", status.GetTenants())
+		if plans {
+			f.Column("TENANTS", status.GetTenants())
+		} else {
+			f.Column("LAST", last)
+			f.Column("OUTCOME", outcome)
+		}
 		f.Column("[CLASS]", scheduleClass(spec.GetJob()))
 		f.Column("[OVERLAP]", overlapText(spec))
 		f.Column("[CATCH-UP]", catchUpText(spec))
+		if !plans {
+			f.Column("[SUBMITTED]", status.GetSubmitted())
+			f.Column("[SKIPPED]", status.GetSkipped())
+			f.Column("[MISSED]", status.GetMissed())
+		}
 	})
 }
 

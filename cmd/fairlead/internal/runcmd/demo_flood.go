@@ -179,11 +179,10 @@ func (f *flood) submit(
 func (f *flood) cleanUp(ctx context.Context) error {
 	s := f.senders[floodTenant]
 	req := &pb.CancelJobsRequest{Filter: &pb.JobFilter{Labels: map[string]string{"demo": "flood"}}}
-	for {
-		page, err := cli.Call(ctx, s, "cancel the flood", s.Jobs.CancelJobs, req)
-		req.PageToken = page.GetNextPageToken()
-		if req.PageToken == "" {
+	for _, err := range cli.CallPages(ctx, s, "cancel the flood", s.Jobs.CancelJobs, req) {
+		if err != nil {
 			return err
 		}
 	}
+	return nil
 }

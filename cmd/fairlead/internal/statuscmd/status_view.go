@@ -20,14 +20,13 @@ func printStatus(s *cli.Session, st *pb.GetStatusResponse) error {
 	desc.Line("Version", st.GetVersion())
 	desc.Line("Policy", output.Safe(st.GetPolicy())+", costs in "+cli.UnitOf(st.GetCostUnit()).Name)
 	desc.Line("Up", s.Age(st.GetStartTime()))
-	desc.Line("Waiting", cli.CountsText("ready", j.GetReady(), "delayed", j.GetDelayed())+
-		", "+output.Bytes(st.GetBacklogBytes())+oldestText(st))
+	desc.Linef("Waiting", "%d ready, %d delayed, %s%s",
+		j.GetReady(), j.GetDelayed(), output.Bytes(st.GetBacklogBytes()), oldestText(st))
 	desc.Line("Running", runningText(st))
-	desc.Line("Finished", cli.CountsText("succeeded", j.GetSucceeded(), "failed", j.GetFailed(),
-		"cancelled", j.GetCancelled(), "expired", j.GetExpired(),
-		"quarantined", j.GetQuarantined()))
-	desc.Line("In the last "+s.Age(st.GetCountersSince()),
-		cli.CountsText("accepted", st.GetAcceptedTotal(), "ended", st.GetFinishedTotal()))
+	desc.Linef("Finished", "%d succeeded, %d failed, %d cancelled, %d expired, %d quarantined",
+		j.GetSucceeded(), j.GetFailed(), j.GetCancelled(), j.GetExpired(), j.GetQuarantined())
+	desc.Linef("In the last "+s.Age(st.GetCountersSince()), "%d accepted, %d ended",
+		st.GetAcceptedTotal(), st.GetFinishedTotal())
 	addHeadroom(&desc, st)
 	addOverload(s.App, &desc, st)
 	if log := st.GetLog(); s.Out.Wide() {

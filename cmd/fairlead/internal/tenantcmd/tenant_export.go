@@ -107,13 +107,33 @@ func (x *export) line(kind string, m proto.Message) (err error) {
 	return nil
 }
 
-// exportPages writes a list page by page. fetch must send req.
-func exportPages[T proto.Message, P cli.Page](
-	x *export, kind string, req cli.PageRequest, items func(P) []T, fetch func() (P, error),
+func (x *export) settings(ctx context.Context) error {
+	req := &pb.GetTenantRequest{Id: x.tenant}
+	resp, err := cli.Call(ctx, x.admin, "export the tenant "+x.tenant, x.admin.Tenants.GetTenant, req)
+	if err != nil {
+		return err
+	}
+	return x.line("tenant", resp.GetTenant())
+}
+
+// exportPages writes a list page by page, and waits out an outage. kind names one item, and plural
+// names them in errors.
+func exportPages[T proto.Message, Req cli.PageRequest, P cli.Page](
+	ctx context.Context, x *export, kind, plural string,
+	method func(context.Context, Req) (P, error), req Req, items func(P) []T,
 ) error {
+	doing := "export the " + plural + " of " + x.tenant
+	fetch := func() (P, error) {
+		return cli.CallWithRetry(ctx, x.own, offboardingOutageMax, true, doing, method, req)
+	}
 	for page, err := range cli.Pages(req, fetch) {
 		if err != nil {
 			return err
+		}
+		if jobs, ok := any(page).(*pb.ListJobsResponse); ok && !jobs.GetWhole() {
+			return failure.New(failure.Refused, "cannot "+doing).
+				Because("the cell lists jobs without their payloads").
+				Fix("upgrade the cell to this release")
 		}
 		for _, item := range items(page) {
 			if err := x.line(kind, item); err != nil {
@@ -125,33 +145,23 @@ func exportPages[T proto.Message, P cli.Page](
 	return nil
 }
 
-func (x *export) settings(ctx context.Context) error {
-	req := &pb.GetTenantRequest{Id: x.tenant}
-	resp, err := cli.Call(ctx, x.admin, "export the tenant "+x.tenant, x.admin.Tenants.GetTenant, req)
-	if err != nil {
-		return err
-	}
-	return x.line("tenant", resp.GetTenant())
-}
-
 func (x *export) keys(ctx context.Context) error {
 	req := &pb.ListKeysRequest{Tenant: x.tenant, PageSize: cli.PageSizeMax}
-	return exportPages(x, "key", req, (*pb.ListKeysResponse).GetKeys,
-		func() (*pb.ListKeysResponse, error) {
-			return cli.Call(ctx, x.admin, "export the keys of "+x.tenant, x.admin.Keys.ListKeys,
-				req)
-		})
+	return exportPages(ctx, x, "key", "keys", x.admin.Keys.ListKeys, req,
+		(*pb.ListKeysResponse).GetKeys)
+}
+
+func (x *export) schedules(ctx context.Context) error {
+	req := &pb.ListSchedulesRequest{PageSize: cli.PageSizeMax}
+	return exportPages(ctx, x, "schedule", "schedules", x.own.Schedules.ListSchedules, req,
+		(*pb.ListSchedulesResponse).GetSchedules)
 }
 
 func (x *export) batches(ctx context.Context) error {
-	doing := "export the batches of " + x.tenant
 	for _, class := range []pb.Class{pb.Class_CLASS_INTERACTIVE, pb.Class_CLASS_BATCH} {
 		req := &pb.ListBatchesRequest{Class: class, PageSize: cli.PageSizeMax}
-		err := exportPages(x, "batch", req, (*pb.ListBatchesResponse).GetBatches,
-			func() (*pb.ListBatchesResponse, error) {
-				return cli.CallWithRetry(ctx, x.own, offboardingOutageMax, true, doing,
-					x.own.Batches.ListBatches, req)
-			})
+		err := exportPages(ctx, x, "batch", "batches", x.own.Batches.ListBatches, req,
+			(*pb.ListBatchesResponse).GetBatches)
 		if err != nil {
 			return err
 		}
@@ -160,27 +170,7 @@ func (x *export) batches(ctx context.Context) error {
 }
 
 func (x *export) jobs(ctx context.Context) error {
-	doing := "export the jobs of " + x.tenant
 	req := &pb.ListJobsRequest{Whole: true, PageSize: cli.PageSizeMax}
-	return exportPages(x, "job", req, (*pb.ListJobsResponse).GetJobs,
-		func() (*pb.ListJobsResponse, error) {
-			resp, err := cli.CallWithRetry(ctx, x.own, offboardingOutageMax, true, doing,
-				x.own.Jobs.ListJobs, req)
-			if err == nil && !resp.GetWhole() {
-				err = failure.New(failure.Refused, "cannot "+doing).
-					Because("the cell lists jobs without their payloads").
-					Fix("upgrade the cell to this release")
-			}
-			return resp, err
-		})
-}
-
-func (x *export) schedules(ctx context.Context) error {
-	doing := "export the schedules of " + x.tenant
-	req := &pb.ListSchedulesRequest{PageSize: cli.PageSizeMax}
-	return exportPages(x, "schedule", req, (*pb.ListSchedulesResponse).GetSchedules,
-		func() (*pb.ListSchedulesResponse, error) {
-			return cli.CallWithRetry(ctx, x.own, offboardingOutageMax, true, doing,
-				x.own.Schedules.ListSchedules, req)
-		})
+	return exportPages(ctx, x, "job", "jobs", x.own.Jobs.ListJobs, req,
+		(*pb.ListJobsResponse).GetJobs)
 }

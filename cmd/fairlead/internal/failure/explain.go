@@ -182,6 +182,7 @@ func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *fairleadv1
 	case r.GetReason() == rejection.ReasonNotApplied:
 		p.Code, p.Remedy = Unreachable, "nothing was changed; "+retryAdvice(r)
 	case r.GetReason() == "CELL_BEHIND": // the change is already committed
+		p.What = strings.Replace(p.What, "could not", "could not confirm the request to", 1)
 		p.Code, p.Remedy = Unreachable, "there is no need to repeat the command; the cell receives the "+
 			"change as soon as it responds"
 	case r != nil || connect.IsWireError(ce):

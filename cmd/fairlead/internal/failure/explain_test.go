@@ -69,7 +69,7 @@ func TestExplain(t *testing.T) {
 		"bad resource":         {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "job.resources.tokens"})), failure.Usage, []string{"change --resource"}},
 		"bad field":            {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "job.retry.attempts_max"})), failure.Usage, []string{"change --max-attempts"}},
 		"no cell":              {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "Fairlead-Cell"})), failure.Usage, []string{"select a cell with --cell"}},
-		"saved, not told":      {call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{Message: "saved", Reason: "CELL_BEHIND"})), failure.Unreachable, []string{"no need to repeat the command"}},
+		"saved, not told":      {call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{Message: "saved", Reason: "CELL_BEHIND"})), failure.Unreachable, []string{"could not confirm", "no need to repeat the command"}},
 		"bad argument":         {call(wire(connect.CodeInvalidArgument)), failure.Usage, nil},
 		"out of range":         {call(wire(connect.CodeOutOfRange)), failure.Usage, nil},
 		"not found":            {call(wire(connect.CodeNotFound)), failure.NotFound, []string{"could not submit the job"}},

@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -117,8 +115,7 @@ func rebalance(ctx context.Context, v *visit) (*proposal, error) {
 		do: func(ctx context.Context) (string, error) {
 			shown, err := strconv.ParseUint(v.get("index"), 10, 64)
 			if err != nil {
-				return "", reject(connect.CodeInvalidArgument,
-					"index must identify a placement plan")
+				return "", invalid("index must identify a placement plan")
 			}
 			got, err := client.ApplyPlacement(ctx, &pb.ApplyPlacementRequest{Index: shown})
 			return fmt.Sprintf("Tenants placed immediately: %d. Migrations started: %d.",

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -138,21 +136,18 @@ func bulkSpec(v *visit, a jobAction, f jobFilter) (*pb.BulkSpec, error) {
 	case err != nil:
 		return nil, err
 	case a.Name == "":
-		return nil, reject(connect.CodeInvalidArgument,
-			"the action must be retry, run-now, cancel or delete")
+		return nil, invalid("the action must be retry, run-now, cancel or delete")
 	case scope == "selected" && len(v.query["job"]) == 0:
-		return nil, reject(connect.CodeInvalidArgument,
-			"no job is selected: go back and tick the jobs to change")
+		return nil, invalid("no job is selected: go back and tick the jobs to change")
 	case scope == "selected":
 		filter = &pb.JobFilter{JobIds: v.query["job"]}
 		filter.States, _ = parseStates(a.states)
 	case scope != "all":
-		return nil, reject(connect.CodeInvalidArgument, "the scope must be selected or all")
+		return nil, invalid("the scope must be selected or all")
 	case f.State != "":
 		filter.States = a.among(filter.GetStates())
 		if len(filter.GetStates()) == 0 {
-			return nil, reject(connect.CodeInvalidArgument,
-				"this action does not apply to jobs in the chosen state")
+			return nil, invalid("this action does not apply to jobs in the chosen state")
 		}
 	case a.Name == "retry": // somebody cancelled the others on purpose
 		filter.States, _ = parseStates(stateUnsuccessful)

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -35,7 +33,7 @@ func (p *page) offerPause(ctx context.Context, v *visit, operation string) []*pb
 func operationProposal(v *visit, verb, undo string) (*proposal, error) {
 	operation := v.get("operation")
 	if operation == "" {
-		return nil, reject(connect.CodeInvalidArgument, "name the operation")
+		return nil, invalid("name the operation")
 	}
 	return &proposal{
 		Question: verb + " " + operation + " for all tenants?", Button: verb + " the operation",

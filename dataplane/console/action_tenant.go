@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -94,16 +93,14 @@ type change struct {
 func parseChanges(q url.Values) ([]change, error) {
 	n := len(q["tenant"])
 	if n == 0 || n > changesMax || len(q["set"]) != n || len(q["to"]) != n {
-		return nil, reject(connect.CodeInvalidArgument,
-			fmt.Sprintf("give tenant, set and to for each of 1 to %d changes", changesMax))
+		return nil, invalid(fmt.Sprintf("give tenant, set and to for each of 1 to %d changes", changesMax))
 	}
 	changes := make([]change, n)
 	for i := range changes {
 		k := slices.IndexFunc(settings(),
 			func(s setting) bool { return string(s.Field) == q["set"][i] })
 		if k < 0 {
-			return nil, reject(connect.CodeInvalidArgument,
-				"the console cannot change that setting: use fairlead tenant update")
+			return nil, invalid("the console cannot change that setting: use fairlead tenant update")
 		}
 		c := change{settings()[k], &pb.UpdateTenantRequest{Id: q["tenant"][i]}}
 		x, err := strconv.ParseFloat(q["to"][i], 64)
@@ -112,8 +109,7 @@ func parseChanges(q url.Values) ([]change, error) {
 			value, kind, ok = protoreflect.ValueOf(int64(x)), "a whole number", ok && x == math.Trunc(x)
 		}
 		if !ok {
-			return nil, reject(connect.CodeInvalidArgument,
-				c.Title+" must be "+kind+" of at least 0, such as 4")
+			return nil, invalid(c.Title + " must be " + kind + " of at least 0, such as 4")
 		}
 		c.request.ProtoReflect().Set(c.in(c.request), value)
 		changes[i] = c

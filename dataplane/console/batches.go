@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 type batchesView struct {
@@ -37,7 +38,7 @@ func batchesPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.addProblems(ctx, v, tenant, pb.ProblemKind_PROBLEM_KIND_STALLED_BATCHES)
+	p.addProblems(ctx, v, tenant, problem.StalledBatches)
 	p.Headline = v.listHeadline(tenant, len(view.Rows), "job batch", "job batches",
 		view.Next != "" || len(view.More) > 0)
 	p.Lead = "A job batch tracks a group of jobs. It is listed until its retention period ends."

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // A budgetRow is a budget with the sums of its cells.
@@ -60,9 +61,7 @@ func budgetsPage(ctx context.Context, v *visit) (*page, error) {
 		view.Rows, waiting, silent = append(view.Rows, r), waiting+r.Jobs, append(silent, r.Silent...)
 	}
 	slices.Sort(silent)
-	for _, name := range slices.Compact(silent) {
-		p.unanswered(name, "")
-	}
+	p.silentCells(slices.Compact(silent))
 	p.Lead = "A budget limits how much of a downstream resource all tenants' jobs use together."
 	if len(view.Rows) == 0 {
 		p.Headline = "There are no budgets."
@@ -71,7 +70,7 @@ func budgetsPage(ctx context.Context, v *visit) (*page, error) {
 	}
 	p.Headline = fmt.Sprintf("%s for the %s below.", display.Count(waiting, "job waits", "jobs wait"),
 		display.Count(len(view.Rows), "budget", "budgets"))
-	p.addProblems(ctx, v, "", pb.ProblemKind_PROBLEM_KIND_EXHAUSTED_BUDGET)
+	p.addProblems(ctx, v, "", problem.ExhaustedBudget)
 	return p, nil
 }
 
@@ -100,9 +99,7 @@ func budgetPage(ctx context.Context, v *visit) (*page, error) {
 	if view.Throttled {
 		p.Tone, p.Mark = toneWarn, "Slowed down, because the provider is throttling requests"
 	}
-	for _, name := range view.Silent {
-		p.unanswered(name, "")
-	}
+	p.silentCells(view.Silent)
 	for operation, units := range sorted(b.GetOperations()) {
 		view.OperationUnits.link(operation, display.Count(units, "unit", "units")+" for each job",
 			href("jobs", "operation", operation, "state", "ready"))

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 type cellsView struct {
@@ -70,9 +72,8 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 	} else if errMigrations == nil && v.get("page") == "" && view.Next == "" {
 		p.Lead = "No migration is in progress."
 	}
-	p.showProblems(v, "", o.GetHealth(), pb.ProblemKind_PROBLEM_KIND_CELL_DOWN,
-		pb.ProblemKind_PROBLEM_KIND_CONTROL_DOWN, pb.ProblemKind_PROBLEM_KIND_OVERLOAD,
-		pb.ProblemKind_PROBLEM_KIND_DEAD_AGENTS, pb.ProblemKind_PROBLEM_KIND_HELD_MIGRATIONS)
+	p.showProblems(v, "", o.GetHealth(), problem.CellDown, problem.ControlDown, problem.Overload,
+		problem.DeadAgents, problem.HeldMigrations)
 	view.Agents, err = agentRows(ctx, v, o.GetHealth())
 	p.missing("the agents", err)
 	p.missing("the cells' replicas", errCells)
@@ -129,4 +130,38 @@ func cellRows(o *pb.GetOverviewResponse, records []*pb.Cell) (rows []cellRow) {
 		rows[i].Actions = []link{cordon, {"Evacuate…", href("do/evacuate", "cell", name)}}
 	}
 	return rows
+}
+
+type agentRow struct {
+	Name, Role, Cell, State string
+	Tone                    tone
+}
+
+// agentRows lists the agents, those in trouble first. The health summary decides which are dead,
+// because gossip is only a hint and forgets them.
+func agentRows(ctx context.Context, v *visit, h *pb.Health) (rows []agentRow, _ error) {
+	list, err := api(v, rpc.NewClusterServiceClient).ListMembers(ctx, &pb.ListMembersRequest{})
+	for _, m := range list.GetMembers() {
+		r := agentRow{m.GetName(), enum(m.GetRole(), "AGENT_ROLE_"), m.GetCell(), m.GetState(), ""}
+		r.Tone = map[string]tone{"alive": toneGood, "suspect": toneWarn, "dead": toneBad}[r.State]
+		rows = append(rows, r)
+	}
+	for _, x := range h.GetProblems() {
+		if x.GetKind() != problem.DeadAgents {
+			continue
+		}
+		for _, s := range x.GetSubjects() {
+			i := slices.IndexFunc(rows, func(r agentRow) bool { return r.Name == s.GetAgent() })
+			if i < 0 {
+				i, rows = len(rows), append(rows, agentRow{Name: s.GetAgent(), Cell: s.GetCell()})
+			}
+			rows[i].State, rows[i].Tone = "dead", toneBad
+		}
+	}
+	order := []tone{toneBad, toneWarn, "", toneGood}
+	slices.SortFunc(rows, func(a, b agentRow) int {
+		return cmp.Or(slices.Index(order, a.Tone)-slices.Index(order, b.Tone),
+			cmp.Compare(a.Name, b.Name))
+	})
+	return rows, err
 }

@@ -17,6 +17,8 @@ import (
 
 func reject(code connect.Code, why string) error { return connect.NewError(code, errors.New(why)) }
 
+func invalid(why string) error { return reject(connect.CodeInvalidArgument, why) }
+
 func missingPage(context.Context, *visit) (*page, error) {
 	return nil, reject(connect.CodeNotFound, "the console has no page at this address")
 }
@@ -74,6 +76,12 @@ func (v *summary) unanswered(name, why string) {
 	gap := "This page lacks the data of " + name + ": " + cmp.Or(why, "it did not answer") + "."
 	if !slices.Contains(v.Gaps, gap) {
 		v.Gaps = append(v.Gaps, gap)
+	}
+}
+
+func (v *summary) silentCells(names []string) {
+	for _, name := range names {
+		v.unanswered(name, "")
 	}
 }
 

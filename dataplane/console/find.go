@@ -25,7 +25,7 @@ type findView struct {
 func findPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	q := v.get("q")
 	if q == "" {
-		return nil, reject(connect.CodeInvalidArgument, "type something to search for")
+		return nil, invalid("type something to search for")
 	}
 	if q == tenant {
 		return &page{redirect: href("tenant", "tenant", tenant)}, nil

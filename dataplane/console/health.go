@@ -144,9 +144,7 @@ func problemsPage(ctx context.Context, v *visit) (*page, error) {
 	if kind != "" || req.GetName() != "" {
 		p.offer("Show all problems", p.health.AllURL)
 	}
-	for _, name := range list.GetMissingCells() {
-		p.unanswered(name, "")
-	}
+	p.silentCells(list.GetMissingCells())
 	return p, nil
 }
 
@@ -160,36 +158,33 @@ func severityTone(x *pb.Problem) tone {
 // problemURL returns the page that lists everything that a problem affects, or "" if the caller has
 // no such page.
 func problemURL(c Caller, tenant string, x *pb.Problem) string {
-	var first *pb.ProblemSubject
-	if len(x.GetSubjects()) > 0 {
-		first = x.GetSubjects()[0]
-	}
+	first := problem.Subject(x)
 	operation := first.GetOperation()
 	pages := map[pb.ProblemKind]string{
-		pb.ProblemKind_PROBLEM_KIND_LATE_JOBS: href("jobs", "tenant", tenant, "state", "ready"),
-		pb.ProblemKind_PROBLEM_KIND_FAILING_JOBS: href("failures",
+		problem.LateJobs: href("jobs", "tenant", tenant, "state", "ready"),
+		problem.FailingJobs: href("failures",
 			"tenant", tenant, "operation", operation, "state", stateFailing),
-		pb.ProblemKind_PROBLEM_KIND_NO_WORKER: href("jobs",
+		problem.NoWorker: href("jobs",
 			"tenant", tenant, "operation", operation, "state", "ready"),
-		pb.ProblemKind_PROBLEM_KIND_FAILING_WEBHOOKS: href("failures",
+		problem.FailingWebhooks: href("failures",
 			"tenant", tenant, "operation", webhookOperation, "state", stateFailing),
-		pb.ProblemKind_PROBLEM_KIND_STALLED_SCHEDULES: href("schedules", "tenant", tenant),
-		pb.ProblemKind_PROBLEM_KIND_STALLED_BATCHES:   href("batches", "tenant", tenant),
-		pb.ProblemKind_PROBLEM_KIND_REJECTIONS: href("tenant",
+		problem.StalledSchedules: href("schedules", "tenant", tenant),
+		problem.StalledBatches:   href("batches", "tenant", tenant),
+		problem.Rejections: href("tenant",
 			"tenant", cmp.Or(tenant, first.GetTenant())) + "#limits",
 	}
 	if c.Operator() {
-		pages[pb.ProblemKind_PROBLEM_KIND_LATE_JOBS] = href("incident", "cell", first.GetCell())
-		pages[pb.ProblemKind_PROBLEM_KIND_DEAD_AGENTS] = href("cells") + "#agents"
+		pages[problem.LateJobs] = href("incident", "cell", first.GetCell())
+		pages[problem.DeadAgents] = href("cells") + "#agents"
 		for _, kind := range []pb.ProblemKind{
-			pb.ProblemKind_PROBLEM_KIND_CELL_DOWN, pb.ProblemKind_PROBLEM_KIND_OVERLOAD,
-			pb.ProblemKind_PROBLEM_KIND_HELD_MIGRATIONS, pb.ProblemKind_PROBLEM_KIND_NO_DATA,
+			problem.CellDown, problem.Overload,
+			problem.HeldMigrations, problem.NoData,
 		} {
 			pages[kind] = href("cells")
 		}
 	}
 	if c.admin() {
-		pages[pb.ProblemKind_PROBLEM_KIND_EXHAUSTED_BUDGET] = href("budgets")
+		pages[problem.ExhaustedBudget] = href("budgets")
 	}
 	return pages[x.GetKind()]
 }
@@ -226,7 +221,7 @@ func subjectLink(c Caller, tenant string, kind pb.ProblemKind, s *pb.ProblemSubj
 		return link{"migration of " + tenant, href("cells", "move", s.GetMigrationId())}
 	case s.GetAgent() != "":
 		return link{s.GetAgent(), href("cells") + "#agents"}
-	case kind == pb.ProblemKind_PROBLEM_KIND_NO_WORKER && tenant != "":
+	case kind == problem.NoWorker && tenant != "":
 		return link{
 			tenant + ": " + display.Count(s.GetCount(), "waiting job", "waiting jobs"),
 			href("jobs", "tenant", tenant, "operation", s.GetOperation(), "state", "ready"),

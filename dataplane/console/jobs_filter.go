@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -133,7 +132,7 @@ func (f jobFilter) parse(now time.Time) (out *pb.JobFilter, err error) {
 	if f.Label != "" {
 		name, value, ok := strings.Cut(f.Label, "=")
 		if !ok {
-			return nil, reject(connect.CodeInvalidArgument, "write the label as name=value")
+			return nil, invalid("write the label as name=value")
 		}
 		out.Labels = map[string]string{name: value}
 	}
@@ -143,7 +142,7 @@ func (f jobFilter) parse(now time.Time) (out *pb.JobFilter, err error) {
 	case "finished":
 		from, to = &out.EndedAfter, &out.EndedBefore
 	default:
-		return nil, reject(connect.CodeInvalidArgument, "time must be empty or finished")
+		return nil, invalid("time must be empty or finished")
 	}
 	if *from, err = parseMoment("from", f.From, now); err == nil {
 		*to, err = parseMoment("to", f.To, now)
@@ -162,8 +161,7 @@ func parseStates(text string) (states []pb.JobState, _ error) {
 	for name := range strings.SplitSeq(text, ",") {
 		i := slices.Index(names, name)
 		if i < 0 {
-			return nil, reject(connect.CodeInvalidArgument,
-				"the state must be one of "+strings.Join(names, ", "))
+			return nil, invalid("the state must be one of " + strings.Join(names, ", "))
 		}
 		states = append(states, jobStates()[i].state)
 	}

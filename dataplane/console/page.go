@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
@@ -177,7 +176,7 @@ func (c *Console) build(ctx context.Context, rt route, v *visit) (*page, error) 
 	}
 	defer done()
 	if v.queryErr != nil {
-		return nil, reject(connect.CodeInvalidArgument, "the address is malformed: copy it again")
+		return nil, invalid("the address is malformed: copy it again")
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(rt.timeout, pageTimeout))
 	defer cancel()

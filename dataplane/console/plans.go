@@ -36,9 +36,7 @@ func planMeasures(
 	got, err := api(v, rpc.NewIncidentServiceClient).ListPlanMeasures(ctx,
 		&pb.ListPlanMeasuresRequest{Window: durationpb.New(window)})
 	p.missing("the plans' statistics", err)
-	for _, name := range got.GetMissingCells() {
-		p.unanswered(name, "")
-	}
+	p.silentCells(got.GetMissingCells())
 	if since := got.GetStartTime(); since != nil && v.now.Sub(since.AsTime()) < window {
 		p.Notes = append(p.Notes, "The statistics are complete from "+date(since)+".")
 	}

@@ -1,6 +1,11 @@
 package console
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+)
 
 // replayTimeout bounds a page that replays recorded work, and an action on many jobs.
 const replayTimeout = time.Minute
@@ -90,4 +95,58 @@ func subtabs(c Caller, rt route, tenant string) (out []subtab) {
 		}
 	}
 	return out
+}
+
+// forOperators rejects other users with one clear message, before the API would reject each call.
+func forOperators(build builder) builder {
+	return func(ctx context.Context, v *visit) (*page, error) {
+		if !v.Operator() {
+			return nil, errOperatorsOnly()
+		}
+		return build(ctx, v)
+	}
+}
+
+func errOperatorsOnly() error {
+	return reject(connect.CodePermissionDenied,
+		"this page is for operators: sign in with the operate or admin scope")
+}
+
+func forAdmins(build builder) builder {
+	return func(ctx context.Context, v *visit) (*page, error) {
+		if !v.admin() {
+			return nil, reject(connect.CodePermissionDenied,
+				"this page is for administrators: sign in with the admin scope")
+		}
+		return build(ctx, v)
+	}
+}
+
+// A tenantBuilder makes a page whose calls all act for one tenant, or for all if tenant is empty.
+type tenantBuilder func(ctx context.Context, v *visit, tenant string) (*page, error)
+
+// ofTenant builds a page of one tenant. If the URL names none, it asks the user to choose one.
+func ofTenant(build tenantBuilder) builder {
+	return func(ctx context.Context, v *visit) (*page, error) {
+		if v.Tenant == "" && v.get("tenant") == "" {
+			p := &page{template: "choose", Title: "Choose a tenant", Data: v.without("tenant")}
+			p.Headline, p.Lead = "Choose a tenant.", "This page shows one tenant at a time."
+			return p, nil
+		}
+		tenant, err := v.tenant()
+		if err != nil {
+			return nil, err
+		}
+		return build(forTenant(ctx, tenant), v, tenant)
+	}
+}
+
+// ofTenantOrAll is like [ofTenant], but an operator who names no tenant gets all of them.
+func ofTenantOrAll(build tenantBuilder) builder {
+	return func(ctx context.Context, v *visit) (*page, error) {
+		if v.allTenants() {
+			return build(ctx, v, "")
+		}
+		return ofTenant(build)(ctx, v)
+	}
 }

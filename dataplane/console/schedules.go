@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // pageTenants is how many tenants a list across tenants shows before it links to the next page.
@@ -55,7 +56,7 @@ func schedulesPage(ctx context.Context, v *visit, tenant string) (*page, error) 
 		view.OfPlans, err = planSchedules(ctx, v, "")
 		p.missing("the schedules of plans", err)
 	}
-	p.addProblems(ctx, v, tenant, pb.ProblemKind_PROBLEM_KIND_STALLED_SCHEDULES)
+	p.addProblems(ctx, v, tenant, problem.StalledSchedules)
 	p.Headline = v.listHeadline(tenant, len(view.OfTenants.Rows), "schedule", "schedules",
 		view.OfTenants.Next != "" || len(view.OfTenants.More) > 0)
 	p.Lead = "A schedule submits a job at set times."

@@ -45,7 +45,7 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	window := cmp.Or(v.get("window"), "5m")
 	length, err := time.ParseDuration(window)
 	if err != nil {
-		return nil, reject(connect.CodeInvalidArgument, "the window must be 1m, 5m, 1h or 24h")
+		return nil, invalid("the window must be 1m, 5m, 1h or 24h")
 	}
 	view := &tenantView{Tenant: tenant, Window: display.Duration(length)}
 	p := &page{

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // worstLane picks the lane for a tenant's page: one with an SLO breach, else one delayed by its own
@@ -109,7 +110,7 @@ func (p *page) addTenantHealth(ctx context.Context, v *visit, tenant string) {
 	}
 	worst, breached := problems[0], p.Tone == toneBad
 	p.Tone = severityTone(worst)
-	if worst.GetKind() != pb.ProblemKind_PROBLEM_KIND_LATE_JOBS || !breached {
+	if worst.GetKind() != problem.LateJobs || !breached {
 		p.Notes = append([]string{strings.TrimSpace(p.Headline + " " + p.Lead)}, p.Notes...)
 		p.Headline, p.Lead = worst.GetSummary(), ""
 		p.Mark = display.Count(int64(len(problems))+h.GetOmitted(), "problem", "problems")

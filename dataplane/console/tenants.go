@@ -75,9 +75,7 @@ func tenantsSummary(o *pb.GetOverviewResponse, cell, plan string) summary {
 	} else if v.Tone != toneGood {
 		v.offer("Show all problems", Prefix)
 	}
-	for _, name := range missing {
-		v.unanswered(name, "")
-	}
+	v.silentCells(missing)
 	return v
 }
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -93,4 +94,23 @@ func (a addressed) Do(r *http.Request) (*http.Response, error) {
 		}
 	}
 	return a.next.Do(r)
+}
+
+func (v *visit) allTenants() bool { return v.Operator() && v.get("tenant") == "" }
+
+// scope returns the tenant that an action is for, or "" for all tenants, with a context for its
+// calls.
+func (v *visit) scope(ctx context.Context) (context.Context, string, error) {
+	if v.allTenants() {
+		return ctx, "", nil
+	}
+	tenant, err := v.tenant()
+	return forTenant(ctx, tenant), tenant, err
+}
+
+// without returns the query without one parameter.
+func (v *visit) without(name string) url.Values {
+	q := maps.Clone(v.query)
+	q.Del(name)
+	return q
 }

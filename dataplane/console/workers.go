@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // A cellWorkers holds one cell's workers.
@@ -73,7 +74,7 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		noteEnough(p, o)
 	}
 	noteFault(p, o)
-	p.showProblems(v, "", o.GetHealth(), pb.ProblemKind_PROBLEM_KIND_NO_WORKER)
+	p.showProblems(v, "", o.GetHealth(), problem.NoWorker)
 	return p, nil
 }
 

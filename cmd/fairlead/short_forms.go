@@ -66,7 +66,8 @@ func expandRate(s string) (string, error) {
 func expandWholeRate(s string) (string, error) {
 	rate, err := expandRate(s)
 	if strings.Contains(s, "/") && strings.Contains(rate, ".") {
-		return "", cli.BadValue("the rate is "+rate+" per second, and must be a whole number per second",
+		return "", cli.BadValue(
+			"the rate is "+rate+" per second, and must be a whole number per second",
 			"round it to a multiple of 1/s, 60/m or 3600/h")
 	}
 	return rate, err

@@ -93,14 +93,16 @@ type change struct {
 func parseChanges(q url.Values) ([]change, error) {
 	n := len(q["tenant"])
 	if n == 0 || n > changesMax || len(q["set"]) != n || len(q["to"]) != n {
-		return nil, invalid(fmt.Sprintf("give tenant, set and to for each of 1 to %d changes", changesMax))
+		return nil, invalid(
+			fmt.Sprintf("give tenant, set and to for each of 1 to %d changes", changesMax))
 	}
 	changes := make([]change, n)
 	for i := range changes {
 		k := slices.IndexFunc(settings(),
 			func(s setting) bool { return string(s.Field) == q["set"][i] })
 		if k < 0 {
-			return nil, invalid("the console cannot change that setting: use fairlead tenant update")
+			return nil, invalid(
+				"the console cannot change that setting: use fairlead tenant update")
 		}
 		c := change{settings()[k], &pb.UpdateTenantRequest{Id: q["tenant"][i]}}
 		x, err := strconv.ParseFloat(q["to"][i], 64)

@@ -95,7 +95,8 @@ func drive(ctx context.Context, moves *controlserver.Moves, cfg migrate.Config, 
 }
 
 func (h *controlHost) handler() http.Handler {
-	mux := mounts.Mux(mounts.Control(h.server, bootstrapper{h.server.Registry(), h}, h.node.settings.Price))
+	mux := mounts.Mux(mounts.Control(h.server, bootstrapper{h.server.Registry(), h},
+		h.node.settings.Price))
 	options := gateway.HandlerOptions()
 	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(&replicaService{
 		name: h.node.cfg.Agent.Name, log: h.log, logger: h.node.logger, recover: h.recoverControl,

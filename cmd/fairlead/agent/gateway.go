@@ -48,8 +48,8 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 	if err != nil {
 		return nil, err
 	}
-	gc.Tenants, gc.Accesses, gc.Tracer = o.tenants, gateway.NewAccesses(o.audit, p.logger), p.settings.Tracer
-	gc.Calls = o.calls
+	gc.Tenants, gc.Accesses = o.tenants, gateway.NewAccesses(o.audit, p.logger)
+	gc.Calls, gc.Tracer = o.calls, p.settings.Tracer
 	r := &gatewayRole{router: o.router}
 	if r.server, err = gateway.New(gc, o.keys); err != nil {
 		return nil, err

@@ -93,7 +93,8 @@ func (p *process) tune(ctx context.Context) (err error) {
 	p.logger.Info("memory budget", "bytes", p.memory.bytes, "from", p.memory.source)
 	p.logger.Info("time zone rules", "version", timezone.Current().String())
 	p.tuning.start(ctx, p.memory.tune)
-	p.admission, err = newAdmission(rejectingRole(p.role), p.settings.Limits.Gateway, p.memory, p.logger)
+	p.admission, err = newAdmission(rejectingRole(p.role), p.settings.Limits.Gateway, p.memory,
+		p.logger)
 	return err
 }
 

@@ -41,7 +41,8 @@ func DefaultBackup() Backup {
 func (b Backup) validate(section string, elsewhere bool) []setting.Fault {
 	c := &setting.Checker{Section: section + "backup."}
 	if b.Target != "" && elsewhere {
-		c.Reject("target", "leave it out, or use the role control", "is set outside the control plane")
+		c.Reject("target", "leave it out, or use the role control",
+			"is set outside the control plane")
 	} else if b.Target != "" {
 		c.Parsed(target.Open("target", b.Target, os.Getenv))
 	}

@@ -37,5 +37,6 @@ func (b BulkLimits) Config() cellserver.BulkLimits {
 }
 
 func (b BulkLimits) check(c *setting.Checker) {
-	setting.Within(c, "bulks-kept-max", b.BulksKeptMax, b.BulksRunningMax, 500, "give at least bulks-running-max")
+	setting.Within(c, "bulks-kept-max", b.BulksKeptMax, b.BulksRunningMax, 500,
+		"give at least bulks-running-max")
 }

@@ -66,7 +66,8 @@ func (r CapacityLimits) check(c *setting.Checker) {
 		setting.Within(c, "memory", r.Memory, memoryMin, bytesMax,
 			"give a size such as 2GiB, or 0 to use the machine's memory")
 	}
-	setting.Within(c, "backlog-jobs-max", r.BacklogJobsMax, 1, jobsMax, "give a number in that range")
+	setting.Within(c, "backlog-jobs-max", r.BacklogJobsMax, 1, jobsMax,
+		"give a number in that range")
 	if r.BacklogBytesMax != 0 {
 		setting.Within(c, "backlog-bytes-max", r.BacklogBytesMax, bytesMin, bytesMax,
 			"give a size such as 4GiB, or 0 for a fraction of the memory")
@@ -81,6 +82,8 @@ func (r CapacityLimits) check(c *setting.Checker) {
 		setting.Within(c, "key-records-max", r.KeyRecordsMax, 1, jobsMax,
 			"give a number in that range, or 0 to derive it from the memory")
 	}
-	setting.Within(c, "retry-key-window", r.RetryKeyWindow, retryKeyWindowMin, keyWindowMax, "give a duration such as 3m")
-	setting.Within(c, "key-window", r.KeyWindow, time.Minute, keyWindowMax, "give a duration such as 24h")
+	setting.Within(c, "retry-key-window", r.RetryKeyWindow, retryKeyWindowMin, keyWindowMax,
+		"give a duration such as 3m")
+	setting.Within(c, "key-window", r.KeyWindow, time.Minute, keyWindowMax,
+		"give a duration such as 24h")
 }

@@ -131,7 +131,8 @@ func DefaultGatewayLimits() GatewayLimits {
 
 func (d GatewayLimits) check(c *setting.Checker) {
 	if d.DecodingBytesMax != 0 {
-		setting.Within(c, "decoding-bytes-max", d.DecodingBytesMax, setting.Size(gateway.DecodingBytesMin), decodingMax,
+		setting.Within(c, "decoding-bytes-max", d.DecodingBytesMax,
+			setting.Size(gateway.DecodingBytesMin), decodingMax,
 			"give a size such as 256MiB, or 0 for a fraction of limits.memory; one request can "+
 				"take 64 MiB")
 	}
@@ -139,21 +140,23 @@ func (d GatewayLimits) check(c *setting.Checker) {
 	setting.Within(c, "request-burst", d.RequestBurst, 1, gateway.RequestRateMax, remedyCount)
 	setting.Within(c, "refusal-rate", d.RefusalRate, 0, gateway.RequestRateMax, remedyCount)
 	if d.LightRate != 0 {
-		setting.Within(c, "light-rate", d.LightRate, setting.Size(gateway.LightRateMin), setting.Size(gateway.LightRateMax),
+		setting.Within(c, "light-rate", d.LightRate, setting.Size(gateway.LightRateMin),
+			setting.Size(gateway.LightRateMax),
 			"give a size such as 4MiB, or 0 for 2 MiB per CPU core")
 	}
 	setting.Within(c, "stream-calls-max", d.StreamCallsMax, 0, gateway.StreamCallsMost, remedyCount)
 	setting.Within(c, "buffered-bytes-per-cell-max", d.BufferedBytesPerCellMax,
 		setting.Size(2*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
 	if d.CellStreamBytesMax != 0 {
-		setting.Within(c, "cell-stream-bytes-max", d.CellStreamBytesMax, 4<<10, cellstream.BytesMost,
-			"give a size such as 16MiB, or 0 for no streams")
+		setting.Within(c, "cell-stream-bytes-max", d.CellStreamBytesMax, 4<<10,
+			cellstream.BytesMost, "give a size such as 16MiB, or 0 for no streams")
 	}
-	setting.Within(c, "cell-stream-tenant-bytes-max", d.CellStreamTenantBytesMax, 4<<10, cellstream.BytesMost,
-		"give a size such as 512KiB")
-	setting.Within(c, "cell-stream-body-bytes-max", d.CellStreamBodyBytesMax, 1<<10, gateway.RequestBytesMax,
-		"give a size such as 64KiB")
-	setting.Within(c, "waiting-requests-max", d.WaitingRequestsMax, waitingPart, openMax, remedyCount)
+	setting.Within(c, "cell-stream-tenant-bytes-max", d.CellStreamTenantBytesMax, 4<<10,
+		cellstream.BytesMost, "give a size such as 512KiB")
+	setting.Within(c, "cell-stream-body-bytes-max", d.CellStreamBodyBytesMax, 1<<10,
+		gateway.RequestBytesMax, "give a size such as 64KiB")
+	setting.Within(c, "waiting-requests-max", d.WaitingRequestsMax, waitingPart, openMax,
+		remedyCount)
 	setting.Within(c, "waiting-bytes-max", d.WaitingBytesMax,
 		setting.Size(waitingPart*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
 	if len(d.TrustedProxies) > proxiesMax {

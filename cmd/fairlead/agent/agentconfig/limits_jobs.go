@@ -90,18 +90,24 @@ func (j JobLimits) check(c *setting.Checker) {
 	const reference = "store larger data elsewhere and pass a reference"
 	setting.Within(c, "payload-bytes-max", j.PayloadBytesMax, 1, admit.PayloadBytesHard, reference)
 	setting.Within(c, "result-bytes-max", j.ResultBytesMax, 1, admit.PayloadBytesHard, reference)
-	setting.Within(c, "attempts-default", j.AttemptsDefault, 1, admit.AttemptsHard, "give a number in that range")
-	setting.Within(c, "retry-delay-min", j.RetryDelayMin, 0, max(0, j.RetryDelayMax), "give at most retry-delay-max")
-	setting.Within(c, "retry-delay-max", j.RetryDelayMax, 0, admit.DelayMax, "give a duration such as 1h")
-	setting.Within(c, "execution-default", j.ExecutionDefault, admit.ExecutionMin, admit.ExecutionMax,
+	setting.Within(c, "attempts-default", j.AttemptsDefault, 1, admit.AttemptsHard,
+		"give a number in that range")
+	setting.Within(c, "retry-delay-min", j.RetryDelayMin, 0, max(0, j.RetryDelayMax),
+		"give at most retry-delay-max")
+	setting.Within(c, "retry-delay-max", j.RetryDelayMax, 0, admit.DelayMax,
 		"give a duration such as 1h")
+	setting.Within(c, "execution-default", j.ExecutionDefault, admit.ExecutionMin,
+		admit.ExecutionMax, "give a duration such as 1h")
 	setting.Within(c, "retention-default", j.RetentionDefault, time.Second, admit.RetentionMax,
 		"give a duration such as 7d")
-	setting.Within(c, "failed-retention-default", j.FailedRetentionDefault, time.Second, admit.RetentionMax,
-		"give a duration such as 14d")
+	setting.Within(c, "failed-retention-default", j.FailedRetentionDefault, time.Second,
+		admit.RetentionMax, "give a duration such as 14d")
 	setting.Within(c, "checkpoint-rate-max", j.CheckpointRateMax, admit.CheckpointBytesMax, 1<<30,
 		"give a size such as 2MiB")
-	setting.Within(c, "log-bytes-max", j.LogBytesMax, 0, admit.LogBytesHard, "give a size such as 8KiB")
-	setting.Within(c, "log-rate-max", j.LogRateMax, admit.LogBytesHard, 1<<30, "give a size such as 2MiB")
-	setting.Within(c, "throttle-max", j.ThrottleMax, 0, admit.RetentionMax, "give a duration such as 24h")
+	setting.Within(c, "log-bytes-max", j.LogBytesMax, 0, admit.LogBytesHard,
+		"give a size such as 8KiB")
+	setting.Within(c, "log-rate-max", j.LogRateMax, admit.LogBytesHard, 1<<30,
+		"give a size such as 2MiB")
+	setting.Within(c, "throttle-max", j.ThrottleMax, 0, admit.RetentionMax,
+		"give a duration such as 24h")
 }

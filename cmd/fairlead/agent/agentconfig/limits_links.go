@@ -56,7 +56,8 @@ func (l LinkLimits) check(c *setting.Checker) {
 	const inRange = "give a number in that range"
 	setting.Within(c, "after-max", l.AfterMax, 1, engine.AfterHard,
 		"make jobs wait for a job batch instead")
-	setting.Within(c, "callback-attempts-max", l.CallbackAttemptsMax, 1, admit.AttemptsHard, inRange)
+	setting.Within(c, "callback-attempts-max", l.CallbackAttemptsMax, 1, admit.AttemptsHard,
+		inRange)
 	networks := func(key string, list []string) {
 		if _, err := callback.ParseNetworks(list); err != nil {
 			c.Reject(key, "give networks such as 10.1.0.0/16, or single addresses", "%v", err)

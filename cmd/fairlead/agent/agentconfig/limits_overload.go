@@ -61,7 +61,8 @@ func (o OverloadLimits) Config() shed.Config {
 func (o OverloadLimits) check(c *setting.Checker) {
 	modes := []string{string(shed.Enforce), string(shed.Observe), string(shed.Off)}
 	c.OneOf("shedding", o.Shedding, modes)
-	setting.Within(c, "shed-after", o.ShedAfter, shed.Interval, time.Hour, "give a duration such as 10s")
+	setting.Within(c, "shed-after", o.ShedAfter, shed.Interval, time.Hour,
+		"give a duration such as 10s")
 	setting.Within(c, "critical-room-percent", o.CriticalRoomPercent, 0, shed.CriticalPercentMax,
 		"give a number such as 1")
 }

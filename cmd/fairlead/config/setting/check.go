@@ -55,7 +55,8 @@ func (c *Checker) OneOf(key, value string, valid []string) {
 func Within[T cmp.Ordered](c *Checker, key string, v, lowest, highest T, remedy string) {
 	text := func(v T) string { return Text(reflect.ValueOf(v)) }
 	inside := v >= lowest && v <= highest // false for NaN
-	c.RejectIf(!inside, key, remedy, "is %s, outside %s to %s", text(v), text(lowest), text(highest))
+	c.RejectIf(!inside, key, remedy, "is %s, outside %s to %s", text(v), text(lowest),
+		text(highest))
 }
 
 // Ranges adds a fault for each value of a section that is outside the range in its field's

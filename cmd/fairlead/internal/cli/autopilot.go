@@ -13,8 +13,8 @@ func AutopilotMode(m *pb.Autopilot) string {
 	return output.Enum(m.GetMode(), "AUTOPILOT_MODE_")
 }
 
-// AutopilotFields describes the autopilot's mode, the spare cells, and at most rowsMax whales and as
-// many proposals.
+// AutopilotFields describes the autopilot's mode, the spare cells, and at most rowsMax whales and
+// as many proposals.
 func AutopilotFields(m *pb.Autopilot, rowsMax int) output.Fields {
 	mode := AutopilotMode(m)
 	if m.GetWhalesAuto() {

@@ -12,8 +12,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
-// InvalidIf returns the error of [cell.Invalidf] if bad is set, and nil otherwise. Combine checks with
-// errors.Join to report all errors, or with cmp.Or to report the first.
+// InvalidIf returns the error of [cell.Invalidf] if bad is set, and nil otherwise. Combine checks
+// with errors.Join to report all errors, or with cmp.Or to report the first.
 func InvalidIf(bad bool, field, remedy, format string, args ...any) error {
 	if !bad {
 		return nil
@@ -21,8 +21,8 @@ func InvalidIf(bad bool, field, remedy, format string, args ...any) error {
 	return cell.Invalidf(field, remedy, format, args...)
 }
 
-// CheckGiven validates the text of a flag if it was given. That includes an empty text, which an unset
-// shell variable leaves.
+// CheckGiven validates the text of a flag if it was given. That includes an empty text, which an
+// unset shell variable leaves.
 func CheckGiven(cmd *cobra.Command, flag string, check func(field, text string) error) error {
 	if !cmd.Flags().Changed(flag) {
 		return nil
@@ -60,7 +60,9 @@ func CheckCellName(field, name string) error {
 }
 
 // CheckCell is the Check of a command that has --cell.
-func CheckCell(cmd *cobra.Command, _ []string) error { return CheckGiven(cmd, "cell", CheckCellName) }
+func CheckCell(cmd *cobra.Command, _ []string) error {
+	return CheckGiven(cmd, "cell", CheckCellName)
+}
 
 // CheckRate validates an amount per second.
 func CheckRate(field string, rate float64) error {

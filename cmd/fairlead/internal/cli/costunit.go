@@ -65,7 +65,8 @@ func (s *Session) cellStatuses(ctx context.Context) func(string) *pb.GetStatusRe
 		if _, ok := known[name]; !ok {
 			ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 			defer cancel()
-			known[name], _ = s.Status.GetStatus(ForCell(ctx, name), &pb.GetStatusRequest{LanesMax: 1})
+			known[name], _ = s.Status.GetStatus(ForCell(ctx, name),
+				&pb.GetStatusRequest{LanesMax: 1})
 		}
 		return known[name]
 	}

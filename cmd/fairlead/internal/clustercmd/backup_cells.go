@@ -138,8 +138,8 @@ func (x *clusterRestore) probe(ctx context.Context, name string) (serving bool, 
 		"another cell with: " + display.Command("backup restore", display.Flag("cell", name)) + " --into CELL"
 	problem := "cell " + name + " is not ready to be rebuilt"
 	err = x.await(ctx, agentsWait, problem, remedy, func() (string, error) {
-		resp, err := restoreCall(ctx, x.session, "check the cell "+name, x.session.Restores.RebuildCell,
-			&pb.RebuildCellRequest{Name: name, DryRun: true})
+		resp, err := restoreCall(ctx, x.session, "check the cell "+name,
+			x.session.Restores.RebuildCell, &pb.RebuildCellRequest{Name: name, DryRun: true})
 		serving = resp.GetServing()
 		return resp.GetWaiting(), err
 	})
@@ -211,7 +211,8 @@ func (x *clusterRestore) awaitMissed(ctx context.Context, r *cellRestore) error 
 	const remedy = "stop all its agents, and repeat the command"
 	problem := "cell " + r.lost + " is not known to be lost"
 	return x.await(ctx, agentsWait, problem, remedy, func() (string, error) {
-		_, err := restoreCall(ctx, x.session, "abandon the cell "+r.lost, x.session.Cells.AbandonCell,
+		_, err := restoreCall(ctx, x.session, "abandon the cell "+r.lost,
+			x.session.Cells.AbandonCell,
 			&pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true})
 		if why := cli.RejectionOf(err); why.GetReason() == "CELL_ALIVE" {
 			return "the control plane has heard from it recently", nil

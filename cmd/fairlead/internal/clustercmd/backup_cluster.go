@@ -108,7 +108,8 @@ func (x *clusterRestore) restoreControl(ctx context.Context) error {
 		a.Notef("Dry run: this would restore %s. Nothing was changed.", what)
 		return printBackup(a, x.session.Out, b)
 	}
-	if err := a.Confirm(ctx, x.session.Yes, "Restore "+what+"? Later changes will be lost."); err != nil {
+	question := "Restore " + what + "? Later changes will be lost."
+	if err := a.Confirm(ctx, a.Yes, question); err != nil {
 		return err
 	}
 	size := f.snapshot.size
@@ -194,8 +195,8 @@ func (x *clusterRestore) newRestore() *cellRestore {
 func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 	r := x.newRestore()
 	for _, tenant := range slices.Compact(slices.Sorted(slices.Values(x.tenants))) {
-		placed, err := restoreCall(ctx, x.session, "find the tenant "+tenant, x.session.Placement.ShowPlacement,
-			&pb.ShowPlacementRequest{Tenant: tenant})
+		placed, err := restoreCall(ctx, x.session, "find the tenant "+tenant,
+			x.session.Placement.ShowPlacement, &pb.ShowPlacementRequest{Tenant: tenant})
 		if err != nil {
 			return err
 		}

@@ -114,8 +114,9 @@ in progress.`,
 		Complete: a.CompleteOne(cli.CellNames),
 		DryRun:   "show the plan without changing anything", Yes: true,
 		Check: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(cellArguments(cmd, args), f.check(), cli.Exclusive(cmd, "dry-run", "wait"),
-				cli.Exclusive(cmd, "dry-run", "watch")); err != nil {
+			err := errors.Join(cellArguments(cmd, args), f.check(),
+				cli.Exclusive(cmd, "dry-run", "wait"), cli.Exclusive(cmd, "dry-run", "watch"))
+			if err != nil {
 				return err
 			}
 			return a.Confirm(cmd.Context(), a.Yes || a.DryRun,

@@ -141,7 +141,8 @@ cluster's certificate authority, so the agent cannot be tricked into joining ano
 		Run: func(ctx context.Context, s *cli.Session) error {
 			resp, err := cli.Call(ctx, s, "create the token", s.Cluster.CreateJoinToken,
 				&pb.CreateJoinTokenRequest{
-					Role: agentRole(role.Value), Cell: a.Cell, Name: name, Lifetime: durationpb.New(lifetime.Value),
+					Role: agentRole(role.Value), Cell: a.Cell, Name: name,
+					Lifetime: durationpb.New(lifetime.Value),
 				})
 			if err != nil {
 				return err

@@ -126,7 +126,8 @@ for confirmation.`,
 		Yes:  true,
 		Cell: logOfCell,
 		Check: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, args)); err != nil {
+			err := errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, args))
+			if err != nil {
 				return err
 			}
 			question := fmt.Sprintf("Remove %s from %s, even if it then cannot survive another "+

@@ -262,10 +262,12 @@ const agentsFileBytesMax = 1 << 20
 
 // ReadAgents reads a YAML list of agents. It reports an unknown key with its line number.
 func ReadAgents(path string) ([]identity.Request, error) {
+	const remedy = `use the form
+agents:
+  - {name: control-1, role: control}
+  - {name: cell-a-1, role: cell, cell: cell-a, hosts: [10.0.0.7]}`
 	bad := func(why string) error {
-		return failure.Usagef("use the form\nagents:\n  - {name: control-1, role: control}\n  - {name: "+
-			"cell-a-1, role: cell, cell: cell-a, hosts: [10.0.0.7]}", "cannot use %s", path).
-			Because(why)
+		return failure.Usagef(remedy, "cannot use %s", path).Because(why)
 	}
 	f, err := os.Open(path)
 	if err != nil {

@@ -225,8 +225,8 @@ func (r *cellRestore) tenantsIn(ctx context.Context, name string) ([]string, err
 	var all []string
 	req := &pb.ShowPlacementRequest{Cell: name, PageSize: cli.PageSizeMax}
 	fetch := func() (*pb.ShowPlacementResponse, error) {
-		return restoreCall(ctx, r.session, "list the tenants of "+name, r.session.Placement.ShowPlacement,
-			req)
+		return restoreCall(ctx, r.session, "list the tenants of "+name,
+			r.session.Placement.ShowPlacement, req)
 	}
 	for resp, err := range cli.Pages(req, fetch) {
 		if err != nil {

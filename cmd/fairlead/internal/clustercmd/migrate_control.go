@@ -55,7 +55,7 @@ func controlCommand(a *cli.App, spec cli.Spec, c *control) *cobra.Command {
 		}
 		return errors.Join(errs...)
 	}
-	return migrationCommand(a, spec, func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
+	run := func(ctx context.Context, s *cli.Session, m *pb.Migration) error {
 		req := &pb.ControlMigrationRequest{
 			Id: m.GetId(), Action: c.action, Why: why, DryRun: s.DryRun,
 		}
@@ -74,7 +74,8 @@ func controlCommand(a *cli.App, spec cli.Spec, c *control) *cobra.Command {
 			}
 		}
 		return runControl(ctx, s, &w, c, m, req)
-	})
+	}
+	return migrationCommand(a, spec, run)
 }
 
 // send makes the request and prints its effects, including what would be lost.

@@ -20,7 +20,8 @@ func (r *cellRestore) planAbandon(ctx context.Context) error {
 	}
 	req := &pb.AbandonCellRequest{Name: r.lost, KeepTenants: true, DryRun: true}
 	plan := func() (err error) {
-		r.loss, err = restoreCall(ctx, r.session, "abandon the cell "+r.lost, r.session.Cells.AbandonCell, req)
+		r.loss, err = restoreCall(ctx, r.session, "abandon the cell "+r.lost,
+			r.session.Cells.AbandonCell, req)
 		return err
 	}
 	if err := plan(); err != nil {
@@ -67,8 +68,8 @@ func (r *cellRestore) followReleased(ctx context.Context) error {
 		return nil
 	}
 	return r.each(ctx, "located", func(ctx context.Context, row *restoreRow) error {
-		resp, err := restoreCall(ctx, r.session, "find "+row.Tenant, r.session.Placement.ShowPlacement,
-			&pb.ShowPlacementRequest{Tenant: row.Tenant})
+		resp, err := restoreCall(ctx, r.session, "find "+row.Tenant,
+			r.session.Placement.ShowPlacement, &pb.ShowPlacementRequest{Tenant: row.Tenant})
 		for _, a := range resp.GetAssignments() {
 			if a.GetCell() != r.lost && a.GetCell() != r.target &&
 				!a.GetSince().AsTime().Before(abandoned.AsTime()) {

@@ -241,7 +241,8 @@ func bulkOutlook(earlier, b *pb.Bulk, took time.Duration) string {
 func printOutcome(s *cli.Session, b *pb.Bulk) error {
 	w := bulkWorkOf(b.GetSpec().GetAction())
 	sum := bulkPart{
-		changed: b.GetChanged(), passed: b.GetPassed(), rejected: b.GetRefused(), rejection: b.GetWaiting(),
+		changed: b.GetChanged(), passed: b.GetPassed(), rejected: b.GetRefused(),
+		rejection: b.GetWaiting(),
 	}
 	if sum.rejection == nil && sum.rejected > 0 {
 		sum.rejection = &pb.Rejection{Message: b.GetRefusal()}

@@ -88,7 +88,8 @@ func (f *bulkFlags) checkSelection(cmd *cobra.Command, args []string, takesIDs b
 	}
 	for _, name := range append(filterNames(), "dry-run", "rate", "detach") {
 		if cmd.Flags().Changed(name) {
-			return failure.Usagef("add --all to select every matching job", "--%s requires --all", name)
+			return failure.Usagef("add --all to select every matching job", "--%s requires --all",
+				name)
 		}
 	}
 	return cli.Arguments(true, "JOB")(cmd, args)
@@ -124,7 +125,8 @@ func bulkWorkOf(action pb.BulkAction) bulkWork {
 		w.verb, w.done, w.defaults, w.step = "retry", "retried", retriedStates(), retryPart
 		w.sum = func(sum bulkPart) proto.Message {
 			return &pb.RetryJobsResponse{
-				Retried: sum.changed, Passed: sum.passed, Refused: sum.rejected, Rejection: sum.rejection,
+				Retried: sum.changed, Passed: sum.passed, Refused: sum.rejected,
+				Rejection: sum.rejection,
 			}
 		}
 	case pb.BulkAction_BULK_ACTION_DELETE:

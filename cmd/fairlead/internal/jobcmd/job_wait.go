@@ -27,7 +27,8 @@ func waitCommand(a *cli.App, spec cli.Spec) *cobra.Command {
 			"maximum time to wait before exiting with code 5 (default: no limit)")
 	}
 	spec.Check = func(cmd *cobra.Command, _ []string) error {
-		return cli.InvalidIf(cmd.Flags().Changed("wait-timeout") && limit.Value <= 0, "--wait-timeout",
+		return cli.InvalidIf(cmd.Flags().Changed("wait-timeout") && limit.Value <= 0,
+			"--wait-timeout",
 			"use a duration such as 10m", "is %v, but must be greater than 0", limit.Value)
 	}
 	spec.Run = func(ctx context.Context, s *cli.Session) error {

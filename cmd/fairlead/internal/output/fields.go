@@ -29,8 +29,8 @@ type Fields struct {
 	blocks       []Block
 }
 
-// Block is a part of a description: a [Text], a [*Table] or further [Fields]. A blank line separates
-// two blocks, and an empty one is omitted.
+// Block is a part of a description: a [Text], a [*Table] or further [Fields]. A blank line
+// separates two blocks, and an empty one is omitted.
 type Block interface {
 	render(wide bool) string
 }

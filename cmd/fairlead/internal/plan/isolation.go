@@ -94,7 +94,8 @@ func (i Isolation) Print(p *output.Printer) error {
 		if s.Tenants != nil {
 			tenants = fmt.Sprintf("%.4g", *s.Tenants)
 		}
-		table.Add(fmt.Sprintf("%d of %d", s.Workers, i.Hand), oneIn(s.Chance), oneIn(s.OrMore), tenants)
+		table.Add(fmt.Sprintf("%d of %d", s.Workers, i.Hand), oneIn(s.Chance), oneIn(s.OrMore),
+			tenants)
 	}
 	return p.Print(desc)
 }

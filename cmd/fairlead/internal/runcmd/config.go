@@ -96,15 +96,12 @@ func agentFaults(l *config.Loaded) []setting.Fault {
 // warnOfVariables warns about environment variables that look like settings but are not, because a
 // typo there would otherwise go unnoticed.
 func warnOfVariables(a *cli.App) {
-	known := []string{config.EnvFile}
-	for _, k := range config.Keys() {
-		known = append(known, k.Env())
-	}
-	sections := config.SectionVariables()
+	known := append([]string{config.EnvFile}, cli.TextsOf(config.Keys(), setting.Key.Env)...)
+	// ReadConfig has already warned about the variables that name a section.
+	expected := append(cli.TextsOf(config.SectionVariables(), setting.Key.Env), known...)
 	for _, pair := range os.Environ() {
 		name, _, _ := strings.Cut(pair, "=")
-		isSection := slices.ContainsFunc(sections, func(s setting.Key) bool { return s.Env() == name })
-		if !strings.HasPrefix(name, setting.EnvPrefix+"_") || slices.Contains(known, name) || isSection {
+		if !strings.HasPrefix(name, setting.EnvPrefix+"_") || slices.Contains(expected, name) {
 			continue
 		}
 		hint := ""

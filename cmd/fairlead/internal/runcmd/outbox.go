@@ -57,7 +57,8 @@ Requires an API key with the submit scope that can act for the rows' tenants.`,
 	cli.AddLogFlags(cmd, "outbox")
 	schema, status := outboxSchemaCommand(a), outboxStatusCommand(a)
 	for _, c := range []*cobra.Command{cmd, status} {
-		cli.SettingFlags(c.Flags(), "outbox")("database", "database `URL`: postgres://USER@HOST/NAME")
+		cli.SettingFlags(c.Flags(), "outbox")("database",
+			"database `URL`: postgres://USER@HOST/NAME")
 	}
 	for _, c := range []*cobra.Command{cmd, schema, status} {
 		cli.SettingFlags(c.Flags(), "outbox")("table", "table `name`, or SCHEMA.NAME")

@@ -101,7 +101,9 @@ func (c *costFlags) request(now time.Time) (*pb.GetCostReportRequest, error) {
 	}, err
 }
 
-func (c *costFlags) report(ctx context.Context, s *cli.Session, req *pb.GetCostReportRequest) error {
+func (c *costFlags) report(
+	ctx context.Context, s *cli.Session, req *pb.GetCostReportRequest,
+) error {
 	format, err := c.format.Resolve(s.Cmd, "", s.Config.Config.Client.Output)
 	if err != nil {
 		return err

@@ -115,7 +115,9 @@ func cellRow(l cli.CellStatus) []any {
 	var running, slots, workers, failed, rejected int64
 	for _, w := range l.Status.GetWorkers() {
 		if !w.GetGone() {
-			running, slots, workers = running+cli.RunningJobs(l.Status, w), slots+w.GetSlots(), workers+1
+			running += cli.RunningJobs(l.Status, w)
+			slots += w.GetSlots()
+			workers++
 		}
 	}
 	for _, f := range l.Status.GetFailures() {

@@ -31,7 +31,8 @@ names.`,
 		Check: func(cmd *cobra.Command, _ []string) (err error) {
 			req.SlotHourMicros, err = givenPrice(cmd)
 			return cmp.Or(err,
-				cli.InvalidIf(req.Days < 1, "--days", "use a number from 1 to 62", "is %d", req.Days))
+				cli.InvalidIf(req.Days < 1, "--days", "use a number from 1 to 62", "is %d",
+					req.Days))
 		},
 		Run: func(ctx context.Context, s *cli.Session) error {
 			c, err := cli.Call(ctx, s, "get the contract", s.Contracts.GetContract, req)

@@ -31,7 +31,8 @@ func (f *pauseFlags) add(cmd *cobra.Command) {
 }
 
 func (f *pauseFlags) check(cmd *cobra.Command, args []string) error {
-	return errors.Join(cli.TenantArgument(cmd, args), cli.CheckGiven(cmd, "operation", cell.CheckID))
+	return errors.Join(cli.TenantArgument(cmd, args),
+		cli.CheckGiven(cmd, "operation", cell.CheckID))
 }
 
 func tenantPauseCommand(a *cli.App) *cobra.Command {

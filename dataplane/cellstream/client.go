@@ -39,7 +39,8 @@ var (
 )
 
 // Limits is the flow control of a stream. A call counts as its size plus 1 KiB until the cell has
-// responded. A call beyond a limit fails immediately with [ErrNotSent].
+// responded. A call beyond a limit fails immediately with [ErrNotSent]. A tenant may also hold no
+// more than it leaves free, so that several heavy tenants cannot crowd out a light one.
 type Limits struct {
 	BytesMax       int64 // for all open calls
 	TenantBytesMax int64 // for one tenant's open calls
@@ -188,8 +189,9 @@ func (c *Client) begin(open *call) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.retired || c.err != nil ||
-		c.bytes.Of(open.tenant)+open.bytes > share || c.bytes.Total()+open.bytes > c.limits.BytesMax {
+	own := c.bytes.Of(open.tenant) + open.bytes
+	free := c.limits.BytesMax - c.bytes.Total() - open.bytes
+	if c.retired || c.err != nil || own > min(share, free) {
 		return false
 	}
 	c.last++

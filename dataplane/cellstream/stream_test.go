@@ -215,6 +215,23 @@ func TestATenantAtItsLimitDelaysNoOther(t *testing.T) {
 	})
 }
 
+func TestHeavyTenantsLeaveCapacityForLightOnes(t *testing.T) {
+	for _, heavy := range []int{8, 64} {
+		for _, size := range []int64{32 << 10, 2 << 20} {
+			c := &Client{limits: DefaultLimits(), calls: map[uint64]*call{}}
+			for i := range 2048 {
+				c.begin(&call{tenant: fmt.Sprint(i % heavy), bytes: size})
+			}
+			if used := c.bytes.Total(); used < c.limits.BytesMax*3/4 {
+				t.Errorf("%d tenants with calls of %d bytes use only %d", heavy, size, used)
+			}
+			if !c.begin(&call{tenant: "light", bytes: 32 << 10}) {
+				t.Errorf("%d tenants with calls of %d bytes fill the stream", heavy, size)
+			}
+		}
+	}
+}
+
 // Whatever the other tenants have queued, a tenant's small message follows at most two pieces of
 // each, and every message arrives intact.
 func TestOutboxTakesTurns(t *testing.T) {

@@ -442,12 +442,10 @@ func (u *upstream) fill(r *http.Request, tenant cell.TenantID) ([]byte, error) {
 				// The last read, which finds the end, needs space too.
 				size = min(int64(max(bodyChunk, 16*len(data))), r.ContentLength+1)
 			}
-			grown := make([]byte, len(data), size)
-			if err := u.reserve(tenant, int64(cap(grown)-cap(data))); err != nil {
+			if err := u.reserve(tenant, size-int64(cap(data))); err != nil {
 				return data, err
 			}
-			copy(grown, data)
-			data = grown
+			data = append(make([]byte, 0, size), data...)
 		}
 		n, err := r.Body.Read(data[len(data):cap(data)])
 		data = data[:len(data)+n]

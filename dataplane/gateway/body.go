@@ -130,7 +130,7 @@ func (in *incoming) decompress(data []byte, lead int) ([]byte, error) {
 	defer z.Release()
 	size := z.Size
 	if size > in.bound {
-		return nil, rejectRequestBytes(size, in.bound)
+		return nil, in.rejectOversized(z)
 	}
 	if err := in.reserve(int64(lead) + size); err != nil {
 		return nil, err
@@ -155,6 +155,19 @@ func (in *incoming) decompress(data []byte, lead int) ([]byte, error) {
 		binary.BigEndian.PutUint32(plain[1:lead], uint32(len(plain)-lead))
 	}
 	return plain, nil
+}
+
+// rejectOversized rejects a body whose gzip trailer exceeds the size limit. A truncated body ends
+// in arbitrary bytes, so only decompressing it up to the limit tells the two cases apart.
+func (in *incoming) rejectOversized(z *compression.Reader) error {
+	return in.runLimited(in.bound, func() error {
+		n, err := io.CopyN(io.Discard, z, in.bound+1)
+		in.seen += n
+		if err != nil {
+			return rejectCompressed(err)
+		}
+		return rejectRequestBytes(z.Size, in.bound)
+	})
 }
 
 // isCompressedMessage reports whether the message in an envelope is compressed. It rejects a second

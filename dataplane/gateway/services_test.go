@@ -76,6 +76,8 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := func(op string) string { return fmt.Sprintf(`{"jobs":[{"operation":%q}]}`, op) }
+	// A gzip header, and the start of an uncompressed block of 65,535 bytes.
+	const storedBlock = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff" + "\x00\xff\xff\x00\x00"
 	gzipped := func(s string) string { return string(compression.Compress([]byte(s))) }
 	const encoding = "Content-Encoding"
 	submitter, reader := tenantKey(cell.PermissionSubmit), tenantKey(cell.PermissionRead)
@@ -103,6 +105,10 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		"an unknown encoding": {body: job("ok"), header: encoding, value: "br", status: 501},
 		"compressed":          {body: gzipped(job("ok")), header: encoding, value: "gzip", status: 200},
 		"not gzip":            {body: job("ok"), header: encoding, value: "gzip", status: 400},
+		"truncated, with last bytes that look like a large size": {
+			body:   storedBlock + strings.Repeat("\x00\x00\x50\x00", 4096),
+			header: encoding, value: "gzip", status: 400,
+		},
 		"too large when decompressed": {
 			body:   gzipped(job(strings.Repeat("x", RequestBytesMax))),
 			header: encoding, value: "gzip", status: 413,

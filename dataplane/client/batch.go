@@ -9,7 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // After lists the jobs and closed batches that must finish before a job runs. They must be in the
@@ -72,8 +72,8 @@ type Followers struct {
 	OnFailure *Job // runs as soon as one finishes without success
 }
 
-func (c *Client) batchService() fairleadv1connect.BatchServiceClient {
-	return fairleadv1connect.NewBatchServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
+func (c *Client) batchService() rpc.BatchServiceClient {
+	return rpc.NewBatchServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
 }
 
 // checkBatchCall validates the tenant and the batch ID before a call is sent.

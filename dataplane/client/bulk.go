@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Changed reports the progress of [Client.CancelAll] or [Client.RetryAll].
@@ -24,7 +24,7 @@ type Changed struct {
 
 // Count returns how many jobs match.
 func (c *Client) Count(ctx context.Context, f Filter) (int64, error) {
-	req := &fairleadv1.CountJobsRequest{Filter: f.message()}
+	req := &pb.CountJobsRequest{Filter: f.message()}
 	for n := int64(0); ; {
 		c.retry.addCalls(1)
 		answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.CountJobs, req)
@@ -50,7 +50,7 @@ func (c *Client) CancelAll(ctx context.Context, f Filter, progress func(Changed)
 	if err := f.checkReleased(); err != nil {
 		return Changed{}, err
 	}
-	req := &fairleadv1.CancelJobsRequest{Filter: f.message()}
+	req := &pb.CancelJobsRequest{Filter: f.message()}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
 		c.retry.addCalls(1)
 		answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.CancelJobs, req)
@@ -78,7 +78,7 @@ func (c *Client) RetryAllWith(
 	if err := f.checkReleased(); err != nil {
 		return Changed{}, err
 	}
-	req := &fairleadv1.RetryJobsRequest{Filter: f.message(), Now: o.Now, DropDeadline: o.DropDeadline}
+	req := &pb.RetryJobsRequest{Filter: f.message(), Now: o.Now, DropDeadline: o.DropDeadline}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
 		c.retry.addCalls(1)
 		answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.RetryJobs, req)
@@ -111,8 +111,8 @@ func changeAll(progress func(Changed), step func(*Changed) (bool, error)) (Chang
 	}
 }
 
-func (f *Filter) message() *fairleadv1.JobFilter {
-	m := &fairleadv1.JobFilter{
+func (f *Filter) message() *pb.JobFilter {
+	m := &pb.JobFilter{
 		States: f.States, Operation: f.Operation, Class: classProto(f.Class), Labels: f.Labels,
 	}
 	m.ErrorContains, m.ErrorGroup = f.ErrorContains, f.ErrorGroup

@@ -16,8 +16,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/ordering"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
@@ -169,7 +169,7 @@ func (cfg Config) check() error {
 // only one, even if it serves many tenants: see [Client.ForTenant].
 type Client struct {
 	conn    *Conn
-	service fairleadv1connect.JobServiceClient
+	service rpc.JobServiceClient
 	retry   *retrier
 	// retryKeys is set if the server may forget generated idempotency keys once retries are over.
 	retryKeys bool
@@ -203,7 +203,7 @@ func New(cfg Config) (*Client, error) {
 		retryKeys: cfg.retryWindow() <= repeatMax, // longer retries need longer-lived keys
 	}
 	c.batches = newCoalescer(cfg.BatchesInFlight, cfg.TenantBatchesInFlight,
-		func(ctx context.Context, as *actingTenant, specs []*fairleadv1.JobSpec) ([]*fairleadv1.SubmitResult, error) {
+		func(ctx context.Context, as *actingTenant, specs []*pb.JobSpec) ([]*pb.SubmitResult, error) {
 			return c.sendBatch(as.context(ctx), specs)
 		})
 	return c, nil
@@ -211,19 +211,19 @@ func New(cfg Config) (*Client, error) {
 
 // jobService wraps the generated client to send submissions over the connection's stream.
 type jobService struct {
-	fairleadv1connect.JobServiceClient
-	submit func(context.Context, *fairleadv1.SubmitBatchRequest) (*fairleadv1.SubmitBatchResponse, error)
+	rpc.JobServiceClient
+	submit func(context.Context, *pb.SubmitBatchRequest) (*pb.SubmitBatchResponse, error)
 }
 
 func newJobService(conn *Conn) jobService {
-	plain := fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	const procedure = fairleadv1connect.JobServiceSubmitBatchProcedure
+	plain := rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	const procedure = rpc.JobServiceSubmitBatchProcedure
 	return jobService{plain, Streamed(conn, procedure, plain.SubmitBatch)}
 }
 
 func (s jobService) SubmitBatch(
-	ctx context.Context, r *fairleadv1.SubmitBatchRequest,
-) (*fairleadv1.SubmitBatchResponse, error) {
+	ctx context.Context, r *pb.SubmitBatchRequest,
+) (*pb.SubmitBatchResponse, error) {
 	return s.submit(ctx, r)
 }
 
@@ -260,7 +260,7 @@ func (c *Client) Submit(ctx context.Context, job Job) (Submitted, error) {
 	return submitted, err
 }
 
-func (c *Client) startSpans(ctx context.Context, specs ...*fairleadv1.JobSpec) tracing.Submission {
+func (c *Client) startSpans(ctx context.Context, specs ...*pb.JobSpec) tracing.Submission {
 	return tracing.StartSubmission(ctx, c.tracer, cmp.Or(c.actingAs.tenant(), c.tenant), specs...)
 }
 
@@ -274,7 +274,7 @@ func singleJobError(e *Error) *Error {
 }
 
 // submit sends a job until it is accepted or retrying cannot help.
-func (c *Client) submit(ctx context.Context, spec *fairleadv1.JobSpec) (Submitted, error) {
+func (c *Client) submit(ctx context.Context, spec *pb.JobSpec) (Submitted, error) {
 	lock, err := c.order.acquire(ctx, cmp.Or(c.actingAs.tenant(), c.tenant), spec)
 	if err != nil {
 		return Submitted{IdempotencyKey: spec.GetIdempotencyKey()}, err
@@ -302,7 +302,7 @@ func (c *Client) submit(ctx context.Context, spec *fairleadv1.JobSpec) (Submitte
 
 // spec returns the wire form of a job. A generated idempotency key is marked as needed only for
 // retries.
-func (c *Client) spec(job *Job) (*fairleadv1.JobSpec, error) {
+func (c *Client) spec(job *Job) (*pb.JobSpec, error) {
 	spec, err := job.spec()
 	if err != nil {
 		return nil, err
@@ -311,7 +311,7 @@ func (c *Client) spec(job *Job) (*fairleadv1.JobSpec, error) {
 	return spec, nil
 }
 
-func submittedOf(spec *fairleadv1.JobSpec, r *fairleadv1.SubmitResult) Submitted {
+func submittedOf(spec *pb.JobSpec, r *pb.SubmitResult) Submitted {
 	return Submitted{
 		ID: r.GetJobId(), State: r.GetState(), Duplicate: r.GetDuplicate(),
 		IdempotencyKey: spec.GetIdempotencyKey(),
@@ -323,14 +323,14 @@ func submittedOf(spec *fairleadv1.JobSpec, r *fairleadv1.SubmitResult) Submitted
 // sendBatch sends one batch with retries. The next batch fills in the meantime, so during an outage
 // all callers share one sequence of retries.
 func (c *Client) sendBatch(
-	ctx context.Context, specs []*fairleadv1.JobSpec,
-) ([]*fairleadv1.SubmitResult, error) {
+	ctx context.Context, specs []*pb.JobSpec,
+) ([]*pb.SubmitResult, error) {
 	most := time.Duration(0)
 	if c.retryKeys {
 		most = repeatMax
 	}
 	answer, err := callFor(ctx, c.retry, c.retry.attemptTimeout, most, c.service.SubmitBatch,
-		&fairleadv1.SubmitBatchRequest{Jobs: specs})
+		&pb.SubmitBatchRequest{Jobs: specs})
 	if err != nil {
 		return nil, err
 	}
@@ -353,7 +353,7 @@ type BatchResult struct {
 // carries that request's error. If a job cannot be encoded, SubmitBatch returns that error and
 // submits nothing.
 func (c *Client) SubmitBatch(ctx context.Context, jobs []Job) ([]BatchResult, error) {
-	specs := make([]*fairleadv1.JobSpec, len(jobs))
+	specs := make([]*pb.JobSpec, len(jobs))
 	results := make([]BatchResult, len(jobs))
 	for i := range jobs {
 		spec, err := c.spec(&jobs[i])
@@ -389,10 +389,10 @@ func (c *Client) SubmitBatch(ctx context.Context, jobs []Job) ([]BatchResult, er
 // sendInOrder sends one request and fills in its results. It leaves out the jobs that would
 // overtake a failed one, and adds new failures to failed.
 func (c *Client) sendInOrder(
-	ctx context.Context, specs []*fairleadv1.JobSpec, results []BatchResult,
+	ctx context.Context, specs []*pb.JobSpec, results []BatchResult,
 	failed *ordering.Failures[error],
 ) error {
-	sent, at := make([]*fairleadv1.JobSpec, 0, len(specs)), make([]int, 0, len(specs))
+	sent, at := make([]*pb.JobSpec, 0, len(specs)), make([]int, 0, len(specs))
 	for i, spec := range specs {
 		if earlier, blocked := failed.Before(spec); blocked {
 			results[i].Err = behind(earlier)
@@ -420,7 +420,7 @@ func (c *Client) sendInOrder(
 }
 
 // batchEnd returns the end index of the request that starts at from.
-func batchEnd(specs []*fairleadv1.JobSpec, from int) int {
+func batchEnd(specs []*pb.JobSpec, from int) int {
 	bytes, to := specBytes(specs[from]), from+1
 	for to < len(specs) && to-from < batchJobsMax && bytes+specBytes(specs[to]) <= batchBytesMax {
 		bytes += specBytes(specs[to])
@@ -440,19 +440,19 @@ func Call[Q, A any](
 
 // Get returns a job with its payload and, if it has one, its result. It returns [ErrNotFound] if
 // the tenant has no such job.
-func (c *Client) Get(ctx context.Context, id string) (*fairleadv1.Job, error) {
+func (c *Client) Get(ctx context.Context, id string) (*pb.Job, error) {
 	if err := checkJobID(id); err != nil {
 		return nil, err
 	}
 	c.retry.addCalls(1)
 	answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.GetJob,
-		&fairleadv1.GetJobRequest{JobId: id})
+		&pb.GetJobRequest{JobId: id})
 	return answer.GetJob(), err
 }
 
 // Filter selects jobs for [Client.List]. The zero value selects all jobs.
 type Filter struct {
-	States    []fairleadv1.JobState
+	States    []pb.JobState
 	Operation string
 	Class     cell.Class
 	PageSize  int // jobs in one request, 1 to 500; 100 when 0
@@ -471,13 +471,13 @@ type Filter struct {
 
 // List yields the tenant's jobs, newest first, without payloads or results. It fetches pages on
 // demand. Iteration stops after an error.
-func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*fairleadv1.Job, error] {
-	return func(yield func(*fairleadv1.Job, error) bool) {
+func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*pb.Job, error] {
+	return func(yield func(*pb.Job, error) bool) {
 		if !utf8.ValidString(f.Operation) {
 			yield(nil, badField("operation", "is not UTF-8", "give the name as it was registered"))
 			return
 		}
-		req := &fairleadv1.ListJobsRequest{
+		req := &pb.ListJobsRequest{
 			States: f.States, Operation: f.Operation, Class: classProto(f.Class),
 			PageSize: clampInt32(int64(f.PageSize)),
 		}
@@ -508,13 +508,13 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*fairleadv1.Job, 
 
 // Cancel cancels an unfinished job and returns the updated job. The boolean is false if the job had
 // already finished on its own. It returns [ErrNotFound] if there is no such job.
-func (c *Client) Cancel(ctx context.Context, id string) (*fairleadv1.Job, bool, error) {
+func (c *Client) Cancel(ctx context.Context, id string) (*pb.Job, bool, error) {
 	if err := checkJobID(id); err != nil {
 		return nil, false, err
 	}
 	c.retry.addCalls(1)
 	answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.CancelJob,
-		&fairleadv1.CancelJobRequest{JobId: id})
+		&pb.CancelJobRequest{JobId: id})
 	return answer.GetJob(), answer.GetCancelled(), err
 }
 
@@ -533,18 +533,18 @@ type RetryOptions struct {
 // It returns [ErrNotFound] if there is no such job, and [ErrNotNow] if the job is unfinished, has
 // succeeded or is past its deadline. The call is not repeated when its answer is lost, since the
 // job may have run again in the meantime: see [Error.Unknown].
-func (c *Client) Retry(ctx context.Context, id string) (*fairleadv1.Job, error) {
+func (c *Client) Retry(ctx context.Context, id string) (*pb.Job, error) {
 	return c.RetryWith(ctx, id, RetryOptions{})
 }
 
 // RetryWith is [Client.Retry] with options.
-func (c *Client) RetryWith(ctx context.Context, id string, o RetryOptions) (*fairleadv1.Job, error) {
+func (c *Client) RetryWith(ctx context.Context, id string, o RetryOptions) (*pb.Job, error) {
 	if err := checkJobID(id); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.retry.attemptTimeout)
 	defer cancel()
-	answer, err := c.service.RetryJob(ctx, &fairleadv1.RetryJobRequest{
+	answer, err := c.service.RetryJob(ctx, &pb.RetryJobRequest{
 		JobId: id, Now: o.Now, DropDeadline: o.DropDeadline,
 	})
 	if err != nil {
@@ -557,14 +557,14 @@ func (c *Client) RetryWith(ctx context.Context, id string, o RetryOptions) (*fai
 // job still waits for its dependencies, its sequence and its turn. A job that is ready or running
 // is returned unchanged, and a finished job is an error. It returns [ErrNotFound] if there is no
 // such job.
-func (c *Client) RunNow(ctx context.Context, id string) (*fairleadv1.Job, error) {
+func (c *Client) RunNow(ctx context.Context, id string) (*pb.Job, error) {
 	if err := checkJobID(id); err != nil {
 		return nil, err
 	}
 	// It is not repeated after a lost response, because that could skip the next backoff too.
 	ctx, cancel := context.WithTimeout(ctx, c.retry.attemptTimeout)
 	defer cancel()
-	answer, err := c.service.RunJobNow(ctx, &fairleadv1.RunJobNowRequest{JobId: id})
+	answer, err := c.service.RunJobNow(ctx, &pb.RunJobNowRequest{JobId: id})
 	if err != nil {
 		return nil, AsError(err)
 	}
@@ -573,11 +573,11 @@ func (c *Client) RunNow(ctx context.Context, id string) (*fairleadv1.Job, error)
 
 // Explain reports why a job is waiting, its queue position and when it can next run. It returns
 // [ErrNotFound] if there is no such job.
-func (c *Client) Explain(ctx context.Context, id string) (*fairleadv1.ExplainJobResponse, error) {
+func (c *Client) Explain(ctx context.Context, id string) (*pb.ExplainJobResponse, error) {
 	if err := checkJobID(id); err != nil {
 		return nil, err
 	}
 	c.retry.addCalls(1)
 	return call(ctx, c.retry, c.retry.attemptTimeout, c.service.ExplainJob,
-		&fairleadv1.ExplainJobRequest{JobId: id})
+		&pb.ExplainJobRequest{JobId: id})
 }

@@ -10,7 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -135,7 +135,7 @@ func AsError(err error) *Error {
 }
 
 // FromRejection returns the error for the item of a batch that was rejected with r.
-func FromRejection(r *fairleadv1.Rejection) *Error {
+func FromRejection(r *pb.Rejection) *Error {
 	var code connect.Code
 	if err := code.UnmarshalText([]byte(r.GetCode())); err != nil {
 		code = connect.CodeUnknown
@@ -151,7 +151,7 @@ func FromRejection(r *fairleadv1.Rejection) *Error {
 
 // mayBeApplied returns false only if a typed rejection, a proxy's rejection or the error code shows
 // that the call had no effect.
-func mayBeApplied(ce *connect.Error, r *fairleadv1.Rejection) bool {
+func mayBeApplied(ce *connect.Error, r *pb.Rejection) bool {
 	if r.GetReason() != "" {
 		return r.GetReason() == rejection.ReasonOutcomeUnknown
 	}

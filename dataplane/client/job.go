@@ -12,11 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Job is a job to submit. Only Operation is required. A zero value selects the server's default;
-// [fairleadv1.JobSpec] documents the defaults and limits.
+// [pb.JobSpec] documents the defaults and limits.
 type Job struct {
 	Operation      string     // the kind of job, which a worker registers a handler for
 	Class          cell.Class // interactive when 0
@@ -51,7 +51,7 @@ type Job struct {
 	Budgets map[string]int32
 	// Rank is the shedding priority, which determines the jobs that an overloaded cell rejects
 	// first. Zero selects the class's default.
-	Rank fairleadv1.Rank
+	Rank pb.Rank
 
 	// BatchID adds the job to an open job batch of the same class. See [Client.CreateBatch].
 	BatchID string
@@ -70,7 +70,7 @@ type Job struct {
 	// it when it starts.
 	UniqueKey string
 	// UniquePolicy is [UniqueKeep] or [UniqueReplace], which debounces together with Delay.
-	UniquePolicy fairleadv1.UniquePolicy
+	UniquePolicy pb.UniquePolicy
 	// DelayMax limits how long replacements postpone the job; ten times Delay when 0.
 	DelayMax time.Duration
 }
@@ -85,7 +85,7 @@ type RetryPolicy struct {
 // Submitted is a job that was accepted durably.
 type Submitted struct {
 	ID             string
-	State          fairleadv1.JobState
+	State          pb.JobState
 	Duplicate      bool   // the job already existed under this idempotency key or unique key
 	IdempotencyKey string // the idempotency key that was sent
 	// Sidelined is set if the job exceeded a rate limit or quota and went to the overflow queue. It
@@ -104,7 +104,7 @@ func NewIdempotencyKey() string { return rand.Text() }
 
 // spec returns the wire form of j, generating an idempotency key if needed. It rejects invalid
 // UTF-8, which would fail a whole batch. The server validates the rest per job.
-func (j *Job) spec() (*fairleadv1.JobSpec, error) {
+func (j *Job) spec() (*pb.JobSpec, error) {
 	payload, err := j.Payload.Proto()
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		}
 		deadline = time.Now().Add(j.DeadlineAfter) // older servers support only Deadline
 	}
-	s := &fairleadv1.JobSpec{
+	s := &pb.JobSpec{
 		Operation:        j.Operation,
 		Class:            classProto(j.Class),
 		Payload:          payload,
@@ -150,13 +150,13 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		DelayMax:         durationProto(j.DelayMax),
 	}
 	for _, k := range j.ConcurrencyKeys {
-		s.ConcurrencyKeys = append(s.ConcurrencyKeys, &fairleadv1.ConcurrencyKey{Key: k.Key, Max: k.Max})
+		s.ConcurrencyKeys = append(s.ConcurrencyKeys, &pb.ConcurrencyKey{Key: k.Key, Max: k.Max})
 	}
 	if s.IdempotencyKey == "" {
 		s.IdempotencyKey = NewIdempotencyKey()
 	}
 	if j.Retry != (RetryPolicy{}) {
-		s.Retry = &fairleadv1.RetryPolicy{
+		s.Retry = &pb.RetryPolicy{
 			AttemptsMax: clampInt32(int64(j.Retry.AttemptsMax)),
 			DelayMin:    durationProto(j.Retry.DelayMin), DelayMax: durationProto(j.Retry.DelayMax),
 		}
@@ -164,7 +164,7 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 	return s, checkText(s)
 }
 
-func checkText(s *fairleadv1.JobSpec) error {
+func checkText(s *pb.JobSpec) error {
 	const remedy = "encode it as UTF-8"
 	switch {
 	case !utf8.ValidString(s.Operation):
@@ -216,7 +216,7 @@ func checkUTF8(field string, texts ...string) error {
 
 // specBytes estimates the encoded size of s from its variable fields plus the largest size of the
 // fixed ones. The estimate is never much too low.
-func specBytes(s *fairleadv1.JobSpec) int {
+func specBytes(s *pb.JobSpec) int {
 	const fixed = 160
 	n := fixed + len(s.Operation) + len(s.IdempotencyKey) + len(s.Traceparent) +
 		len(s.BatchParent) +
@@ -240,14 +240,14 @@ func specBytes(s *fairleadv1.JobSpec) int {
 	return n + len(s.Sequence) + len(s.UniqueKey) + len(s.BatchId)
 }
 
-func classProto(c cell.Class) fairleadv1.Class {
+func classProto(c cell.Class) pb.Class {
 	switch c {
 	case cell.ClassInteractive:
-		return fairleadv1.Class_CLASS_INTERACTIVE
+		return pb.Class_CLASS_INTERACTIVE
 	case cell.ClassBatch:
-		return fairleadv1.Class_CLASS_BATCH
+		return pb.Class_CLASS_BATCH
 	default:
-		return fairleadv1.Class(c) // 0 is unspecified; the server rejects other values
+		return pb.Class(c) // 0 is unspecified; the server rejects other values
 	}
 }
 
@@ -280,15 +280,15 @@ func checkJobID(id string) error {
 }
 
 // Ended reports whether s is a final state.
-func Ended(s fairleadv1.JobState) bool {
+func Ended(s pb.JobState) bool {
 	switch s {
-	case fairleadv1.JobState_JOB_STATE_SUCCEEDED, fairleadv1.JobState_JOB_STATE_FAILED,
-		fairleadv1.JobState_JOB_STATE_CANCELLED,
-		fairleadv1.JobState_JOB_STATE_EXPIRED, fairleadv1.JobState_JOB_STATE_QUARANTINED:
+	case pb.JobState_JOB_STATE_SUCCEEDED, pb.JobState_JOB_STATE_FAILED,
+		pb.JobState_JOB_STATE_CANCELLED,
+		pb.JobState_JOB_STATE_EXPIRED, pb.JobState_JOB_STATE_QUARANTINED:
 		return true
-	case fairleadv1.JobState_JOB_STATE_UNSPECIFIED, fairleadv1.JobState_JOB_STATE_DELAYED,
-		fairleadv1.JobState_JOB_STATE_READY,
-		fairleadv1.JobState_JOB_STATE_LEASED:
+	case pb.JobState_JOB_STATE_UNSPECIFIED, pb.JobState_JOB_STATE_DELAYED,
+		pb.JobState_JOB_STATE_READY,
+		pb.JobState_JOB_STATE_LEASED:
 		return false
 	default:
 		return false

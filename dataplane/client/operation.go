@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Operation defines a kind of job with the payload type P, the result type R and default options.
@@ -33,12 +33,12 @@ func (o Operation[P, R]) Job(payload P) Job {
 
 // Result decodes the result of a job that [Client.Wait] or [Client.Get] returned. It returns an
 // error with the job's state and last error if the job has not succeeded.
-func (o Operation[P, R]) Result(job *fairleadv1.Job) (result R, err error) {
+func (o Operation[P, R]) Result(job *pb.Job) (result R, err error) {
 	switch {
 	case job.GetOperation() != o.Name:
 		return result, fmt.Errorf("job %s has the operation %q, not %q",
 			job.GetId(), job.GetOperation(), o.Name)
-	case job.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED:
+	case job.GetState() != pb.JobState_JOB_STATE_SUCCEEDED:
 		return result, fmt.Errorf("job %s has no result in %v (last error: %q)",
 			job.GetId(), job.GetState(), job.GetError())
 	}

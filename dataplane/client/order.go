@@ -5,16 +5,16 @@ import (
 	"slices"
 	"sync"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/ordering"
 )
 
 // The values of [Job.UniquePolicy].
 const (
 	// UniqueKeep returns the waiting job as a duplicate. It is the default.
-	UniqueKeep = fairleadv1.UniquePolicy_UNIQUE_POLICY_KEEP
+	UniqueKeep = pb.UniquePolicy_UNIQUE_POLICY_KEEP
 	// UniqueReplace cancels the waiting job and accepts the new one.
-	UniqueReplace = fairleadv1.UniquePolicy_UNIQUE_POLICY_REPLACE
+	UniqueReplace = pb.UniquePolicy_UNIQUE_POLICY_REPLACE
 )
 
 // orderLocks lets one call at a time submit to each sequence, in the order of the calls. A call
@@ -43,7 +43,7 @@ type orderLock struct {
 
 // acquire waits until all earlier calls with one of the jobs' keys have ended.
 func (o *orderLocks) acquire(
-	ctx context.Context, tenant string, specs ...*fairleadv1.JobSpec,
+	ctx context.Context, tenant string, specs ...*pb.JobSpec,
 ) (*orderLock, error) {
 	var keys []orderKey
 	for _, spec := range specs {
@@ -128,7 +128,7 @@ func (l *orderLock) release() {
 // behind returns the error of a job that was not sent because an earlier one failed.
 func behind(earlier error) *Error {
 	cause := AsError(earlier)
-	e := FromRejection(ordering.Behind(&fairleadv1.Rejection{
+	e := FromRejection(ordering.Behind(&pb.Rejection{
 		Message: cause.Message, Limit: cause.Limit, Scope: cause.Scope, Value: cause.Value,
 		Bound: cause.Bound,
 	}))

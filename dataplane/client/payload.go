@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell/text/textfile"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // The default content types of payloads.
@@ -112,7 +112,7 @@ func (p Payload) Decode(v any) error {
 
 // Proto returns the wire form of p, or nil for the zero Payload. It returns an *[Error] if p cannot
 // be encoded.
-func (p Payload) Proto() (*fairleadv1.Payload, error) {
+func (p Payload) Proto() (*pb.Payload, error) {
 	switch {
 	case p.err != nil:
 		return nil, p.err
@@ -123,22 +123,22 @@ func (p Payload) Proto() (*fairleadv1.Payload, error) {
 			return nil, badField("payload", "is JSON in an encoding other than UTF-8",
 				"encode it as UTF-8, or send it with Bytes")
 		}
-		return &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: string(p.body)}}, nil
+		return &pb.Payload{Body: &pb.Payload_Json{Json: string(p.body)}}, nil
 	default:
 		if !utf8.ValidString(p.contentType) {
 			return nil, badField("payload.content_type", "is not UTF-8", "give a media type")
 		}
-		return &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: p.body}, ContentType: p.contentType}, nil
+		return &pb.Payload{Body: &pb.Payload_Data{Data: p.body}, ContentType: p.contentType}, nil
 	}
 }
 
 // PayloadOf converts a payload from its wire form. It returns the zero Payload if p is nil or has
 // no body.
-func PayloadOf(p *fairleadv1.Payload) Payload {
+func PayloadOf(p *pb.Payload) Payload {
 	switch body := p.GetBody().(type) {
-	case *fairleadv1.Payload_Json:
+	case *pb.Payload_Json:
 		return Payload{body: []byte(body.Json), contentType: ContentTypeJSON, isJSON: true}
-	case *fairleadv1.Payload_Data:
+	case *pb.Payload_Data:
 		return Bytes(p.GetContentType(), body.Data)
 	default:
 		return Payload{}

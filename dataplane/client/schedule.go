@@ -6,12 +6,12 @@ import (
 	"time"
 	"unicode/utf8"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Schedule submits a job at set times. ID, Job.Operation and either Cron or At are required.
-// [fairleadv1.ScheduleSpec] documents the other fields' defaults and limits.
+// [pb.ScheduleSpec] documents the other fields' defaults and limits.
 type Schedule struct {
 	ID string
 	// Cron is an expression such as "30 2 * * mon-fri", "@daily", "@every 10m", "@every 3d at 09:00"
@@ -22,10 +22,10 @@ type Schedule struct {
 	// Start and End bound the fire times of Cron, and are included. To include a whole day, end at
 	// its 23:59:59.
 	Start, End    time.Time
-	Overlap       fairleadv1.Overlap // skip when 0
-	CatchUp       fairleadv1.CatchUp // one when 0
-	CatchUpWindow time.Duration      // 24 h when 0
-	Spread        time.Duration      // the longest delay of a job after its fire time
+	Overlap       pb.Overlap    // skip when 0
+	CatchUp       pb.CatchUp    // one when 0
+	CatchUpWindow time.Duration // 24 h when 0
+	Spread        time.Duration // the longest delay of a job after its fire time
 	// Job must not have an IdempotencyKey, UniqueKey, NotBefore, Deadline, Traceparent, batch,
 	// dependency or callback.
 	Job Job
@@ -33,7 +33,7 @@ type Schedule struct {
 	Paused bool
 }
 
-func (s *Schedule) spec() (*fairleadv1.ScheduleSpec, error) {
+func (s *Schedule) spec() (*pb.ScheduleSpec, error) {
 	job, err := s.Job.spec()
 	if err != nil {
 		return nil, err
@@ -44,15 +44,15 @@ func (s *Schedule) spec() (*fairleadv1.ScheduleSpec, error) {
 	// Job.spec generates an idempotency key and derives a deadline from DeadlineAfter. Neither
 	// suits a recurring job.
 	job.IdempotencyKey, job.Deadline = s.Job.IdempotencyKey, timeProto(s.Job.Deadline)
-	return &fairleadv1.ScheduleSpec{
+	return &pb.ScheduleSpec{
 		Cron: s.Cron, TimeZone: s.TimeZone, At: timeProto(s.At), StartTime: timeProto(s.Start),
 		EndTime: timeProto(s.End), Overlap: s.Overlap, CatchUp: s.CatchUp,
 		CatchUpWindow: durationProto(s.CatchUpWindow), Spread: durationProto(s.Spread), Job: job,
 	}, nil
 }
 
-func (c *Client) schedules() fairleadv1connect.ScheduleServiceClient {
-	return fairleadv1connect.NewScheduleServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
+func (c *Client) schedules() rpc.ScheduleServiceClient {
+	return rpc.NewScheduleServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
 }
 
 // callSchedule makes a call for c's tenant about the schedule with that id.
@@ -70,52 +70,52 @@ func callSchedule[Q, A any](
 
 // CreateSchedule creates a schedule. It is idempotent, and returns [ErrAlreadyExists] if the ID
 // exists with a different spec.
-func (c *Client) CreateSchedule(ctx context.Context, s Schedule) (*fairleadv1.Schedule, error) {
+func (c *Client) CreateSchedule(ctx context.Context, s Schedule) (*pb.Schedule, error) {
 	return c.createSchedule(ctx, s, false)
 }
 
 // DeclareSchedule creates a schedule, or updates it if its spec differs. An unchanged declaration
 // changes nothing and a pause is always kept, so every instance of an application can call it at
 // startup. If instances declare different specs, the last call wins.
-func (c *Client) DeclareSchedule(ctx context.Context, s Schedule) (*fairleadv1.Schedule, error) {
+func (c *Client) DeclareSchedule(ctx context.Context, s Schedule) (*pb.Schedule, error) {
 	return c.createSchedule(ctx, s, true)
 }
 
 func (c *Client) createSchedule(
 	ctx context.Context, s Schedule, update bool,
-) (*fairleadv1.Schedule, error) {
+) (*pb.Schedule, error) {
 	spec, err := s.spec()
 	if err != nil {
 		return nil, err
 	}
 	answer, err := callSchedule(ctx, c, s.ID, c.schedules().CreateSchedule,
-		&fairleadv1.CreateScheduleRequest{Id: s.ID, Spec: spec, Paused: s.Paused, UpdateExisting: update})
+		&pb.CreateScheduleRequest{Id: s.ID, Spec: spec, Paused: s.Paused, UpdateExisting: update})
 	return answer.GetSchedule(), err
 }
 
 // UpdateSchedule replaces a schedule's spec. Like all calls that name a schedule, it returns
 // [ErrNotFound] if the schedule does not exist.
-func (c *Client) UpdateSchedule(ctx context.Context, s Schedule) (*fairleadv1.Schedule, error) {
+func (c *Client) UpdateSchedule(ctx context.Context, s Schedule) (*pb.Schedule, error) {
 	spec, err := s.spec()
 	if err != nil {
 		return nil, err
 	}
 	answer, err := callSchedule(ctx, c, s.ID, c.schedules().UpdateSchedule,
-		&fairleadv1.UpdateScheduleRequest{Id: s.ID, Spec: spec})
+		&pb.UpdateScheduleRequest{Id: s.ID, Spec: spec})
 	return answer.GetSchedule(), err
 }
 
 // GetSchedule returns a schedule with its next fire times and its recent runs.
-func (c *Client) GetSchedule(ctx context.Context, id string) (*fairleadv1.Schedule, error) {
+func (c *Client) GetSchedule(ctx context.Context, id string) (*pb.Schedule, error) {
 	answer, err := callSchedule(ctx, c, id, c.schedules().GetSchedule,
-		&fairleadv1.GetScheduleRequest{Id: id})
+		&pb.GetScheduleRequest{Id: id})
 	return answer.GetSchedule(), err
 }
 
 // ListSchedules yields the tenant's schedules. Iteration stops after an error.
-func (c *Client) ListSchedules(ctx context.Context) iter.Seq2[*fairleadv1.Schedule, error] {
-	return func(yield func(*fairleadv1.Schedule, error) bool) {
-		for req := (&fairleadv1.ListSchedulesRequest{}); ; {
+func (c *Client) ListSchedules(ctx context.Context) iter.Seq2[*pb.Schedule, error] {
+	return func(yield func(*pb.Schedule, error) bool) {
+		for req := (&pb.ListSchedulesRequest{}); ; {
 			page, err := callSchedule(ctx, c, "", c.schedules().ListSchedules, req)
 			if err != nil {
 				yield(nil, err)
@@ -138,21 +138,21 @@ func (c *Client) ListSchedules(ctx context.Context) iter.Seq2[*fairleadv1.Schedu
 // retried, it may return [ErrNotFound] although it succeeded.
 func (c *Client) DeleteSchedule(ctx context.Context, id string) error {
 	_, err := callSchedule(ctx, c, id, c.schedules().DeleteSchedule,
-		&fairleadv1.DeleteScheduleRequest{Id: id})
+		&pb.DeleteScheduleRequest{Id: id})
 	return err
 }
 
 // PauseSchedule stops a schedule from firing.
-func (c *Client) PauseSchedule(ctx context.Context, id string) (*fairleadv1.Schedule, error) {
+func (c *Client) PauseSchedule(ctx context.Context, id string) (*pb.Schedule, error) {
 	answer, err := callSchedule(ctx, c, id, c.schedules().PauseSchedule,
-		&fairleadv1.PauseScheduleRequest{Id: id})
+		&pb.PauseScheduleRequest{Id: id})
 	return answer.GetSchedule(), err
 }
 
 // ResumeSchedule resumes a schedule at its next fire time. Fire times during the pause are skipped.
-func (c *Client) ResumeSchedule(ctx context.Context, id string) (*fairleadv1.Schedule, error) {
+func (c *Client) ResumeSchedule(ctx context.Context, id string) (*pb.Schedule, error) {
 	answer, err := callSchedule(ctx, c, id, c.schedules().ResumeSchedule,
-		&fairleadv1.ResumeScheduleRequest{Id: id})
+		&pb.ResumeScheduleRequest{Id: id})
 	return answer.GetSchedule(), err
 }
 
@@ -160,7 +160,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, id string) (*fairleadv1.Sch
 // while an earlier job has not ended and the overlap policy is skip or queue.
 func (c *Client) RunSchedule(ctx context.Context, id string, force bool) (string, error) {
 	answer, err := callSchedule(ctx, c, id, c.schedules().RunSchedule,
-		&fairleadv1.RunScheduleRequest{Id: id, Force: force, RequestId: NewIdempotencyKey()})
+		&pb.RunScheduleRequest{Id: id, Force: force, RequestId: NewIdempotencyKey()})
 	return answer.GetJobId(), err
 }
 
@@ -177,7 +177,7 @@ type Backfill struct {
 // running.
 func (c *Client) BackfillSchedule(ctx context.Context, id string, b Backfill) (int64, error) {
 	answer, err := callSchedule(ctx, c, id, c.schedules().BackfillSchedule,
-		&fairleadv1.BackfillScheduleRequest{
+		&pb.BackfillScheduleRequest{
 			Id: id, StartTime: timeProto(b.Start), EndTime: timeProto(b.End), Again: b.Again,
 			RequestId: NewIdempotencyKey(),
 		})
@@ -187,6 +187,6 @@ func (c *Client) BackfillSchedule(ctx context.Context, id string, b Backfill) (i
 // StopBackfill stops a schedule's backfill, if any. Jobs that it submitted are kept.
 func (c *Client) StopBackfill(ctx context.Context, id string) error {
 	_, err := callSchedule(ctx, c, id, c.schedules().BackfillSchedule,
-		&fairleadv1.BackfillScheduleRequest{Id: id, Stop: true})
+		&pb.BackfillScheduleRequest{Id: id, Stop: true})
 	return err
 }

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Bulk is an operation on all jobs that match a filter. The server stores and runs it.
 type Bulk struct {
-	Action fairleadv1.BulkAction
+	Action pb.BulkAction
 	Filter Filter
 	// Priority is the new priority for BULK_ACTION_PRIORITIZE.
 	Priority int32
@@ -29,8 +29,8 @@ type Bulk struct {
 // bulkPollMax is the longest polling interval of WaitBulk.
 const bulkPollMax = time.Second
 
-func (c *Client) bulks() fairleadv1connect.BulkServiceClient {
-	return fairleadv1connect.NewBulkServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
+func (c *Client) bulks() rpc.BulkServiceClient {
+	return rpc.NewBulkServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
 }
 
 // callBulks makes one call of BulkService for the client's tenant.
@@ -46,10 +46,10 @@ func callBulks[Q, A any](
 
 // StartBulk starts a bulk operation and returns once it is durable. The operation continues even if
 // the caller exits.
-func (c *Client) StartBulk(ctx context.Context, b Bulk) (*fairleadv1.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().StartBulk, &fairleadv1.StartBulkRequest{
+func (c *Client) StartBulk(ctx context.Context, b Bulk) (*pb.Bulk, error) {
+	answer, err := callBulks(ctx, c, c.bulks().StartBulk, &pb.StartBulkRequest{
 		Id: cmp.Or(b.ID, "bulk_"+strings.ToLower(rand.Text()[:12])),
-		Spec: &fairleadv1.BulkSpec{
+		Spec: &pb.BulkSpec{
 			Action: b.Action, Filter: b.Filter.message(), Priority: b.Priority, Rate: b.Rate,
 			Now: b.Retry.Now, DropDeadline: b.Retry.DropDeadline,
 		},
@@ -58,28 +58,28 @@ func (c *Client) StartBulk(ctx context.Context, b Bulk) (*fairleadv1.Bulk, error
 }
 
 // GetBulk returns a bulk operation with its progress.
-func (c *Client) GetBulk(ctx context.Context, id string) (*fairleadv1.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().GetBulk, &fairleadv1.GetBulkRequest{Id: id})
+func (c *Client) GetBulk(ctx context.Context, id string) (*pb.Bulk, error) {
+	answer, err := callBulks(ctx, c, c.bulks().GetBulk, &pb.GetBulkRequest{Id: id})
 	return answer.GetBulk(), err
 }
 
 // ListBulks returns running and recently finished bulk operations, newest first.
-func (c *Client) ListBulks(ctx context.Context) ([]*fairleadv1.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().ListBulks, &fairleadv1.ListBulksRequest{})
+func (c *Client) ListBulks(ctx context.Context) ([]*pb.Bulk, error) {
+	answer, err := callBulks(ctx, c, c.bulks().ListBulks, &pb.ListBulksRequest{})
 	return answer.GetBulks(), err
 }
 
 // StopBulk stops a bulk operation without undoing its changes.
-func (c *Client) StopBulk(ctx context.Context, id string) (*fairleadv1.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().StopBulk, &fairleadv1.StopBulkRequest{Id: id})
+func (c *Client) StopBulk(ctx context.Context, id string) (*pb.Bulk, error) {
+	answer, err := callBulks(ctx, c, c.bulks().StopBulk, &pb.StopBulkRequest{Id: id})
 	return answer.GetBulk(), err
 }
 
 // WaitBulk returns a bulk operation once it has finished or been stopped. If progress is not nil,
 // it is called after each poll. Ending ctx does not stop the operation.
 func (c *Client) WaitBulk(
-	ctx context.Context, id string, progress func(*fairleadv1.Bulk),
-) (*fairleadv1.Bulk, error) {
+	ctx context.Context, id string, progress func(*pb.Bulk),
+) (*pb.Bulk, error) {
 	for pause := 20 * time.Millisecond; ; pause = min(2*pause, bulkPollMax) {
 		b, err := c.GetBulk(ctx, id)
 		if err != nil {
@@ -99,9 +99,9 @@ func (c *Client) WaitBulk(
 
 // Failures groups matching jobs by operation and kind of error, largest group first. A filter
 // without states matches failed, expired and quarantined jobs.
-func (c *Client) Failures(ctx context.Context, f Filter) ([]*fairleadv1.FailureGroup, error) {
-	var all []*fairleadv1.FailureGroup
-	for req := (&fairleadv1.GroupFailuresRequest{Filter: f.message()}); ; {
+func (c *Client) Failures(ctx context.Context, f Filter) ([]*pb.FailureGroup, error) {
+	var all []*pb.FailureGroup
+	for req := (&pb.GroupFailuresRequest{Filter: f.message()}); ; {
 		answer, err := callBulks(ctx, c, c.bulks().GroupFailures, req)
 		if err != nil {
 			return nil, err
@@ -116,9 +116,9 @@ func (c *Client) Failures(ctx context.Context, f Filter) ([]*fairleadv1.FailureG
 
 // MergeFailures merges the groups from several BulkService.GroupFailures responses and returns them
 // largest first. It modifies its input.
-func MergeFailures(parts []*fairleadv1.FailureGroup) []*fairleadv1.FailureGroup {
-	var all []*fairleadv1.FailureGroup
-	byID := map[string]*fairleadv1.FailureGroup{}
+func MergeFailures(parts []*pb.FailureGroup) []*pb.FailureGroup {
+	var all []*pb.FailureGroup
+	byID := map[string]*pb.FailureGroup{}
 	for _, part := range parts {
 		g := byID[part.GetId()]
 		if g == nil {
@@ -134,7 +134,7 @@ func MergeFailures(parts []*fairleadv1.FailureGroup) []*fairleadv1.FailureGroup 
 			g.ExampleTenant, g.ExampleError = part.GetExampleTenant(), part.GetExampleError()
 		}
 	}
-	slices.SortFunc(all, func(a, b *fairleadv1.FailureGroup) int {
+	slices.SortFunc(all, func(a, b *pb.FailureGroup) int {
 		return cmp.Or(cmp.Compare(b.GetJobs(), a.GetJobs()), strings.Compare(a.GetId(), b.GetId()))
 	})
 	return all

@@ -15,8 +15,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // A stream counts time in ticks, so that a pause of this process is not mistaken for a silent
@@ -53,19 +53,19 @@ const (
 // itself to send all buffered messages in one write, which Connect does not do. It is safe for
 // concurrent use.
 type stream struct {
-	terms       atomic.Pointer[fairleadv1.StreamTerms] // nil unless it accepts calls
-	replaceable atomic.Bool                            // another may be opened
-	heard       atomic.Bool                            // bytes arrived since the last tick
-	cutOff      chan struct{}                          // signals it to end immediately
-	over        chan struct{}                          // closed when it has ended
+	terms       atomic.Pointer[pb.StreamTerms] // nil unless it accepts calls
+	replaceable atomic.Bool                    // another may be opened
+	heard       atomic.Bool                    // bytes arrived since the last tick
+	cutOff      chan struct{}                  // signals it to end immediately
+	over        chan struct{}                  // closed when it has ended
 
 	mu      sync.Mutex
 	news    sync.Cond // wakes Read
 	out     bytes.Buffer
-	end     error                                    // returned by Read once out is empty
-	open    map[uint64]chan *fairleadv1.CallResponse // unanswered calls; nil if abandoned
-	waiting int                                      // open calls that are not abandoned
-	last    uint64                                   // the last call's id
+	end     error                            // returned by Read once out is empty
+	open    map[uint64]chan *pb.CallResponse // unanswered calls; nil if abandoned
+	waiting int                              // open calls that are not abandoned
+	last    uint64                           // the last call's id
 	watch   streamWatch
 }
 
@@ -82,7 +82,7 @@ type streamWatch struct {
 func newStream() *stream {
 	s := &stream{
 		cutOff: make(chan struct{}, 1), over: make(chan struct{}),
-		open: map[uint64]chan *fairleadv1.CallResponse{},
+		open: map[uint64]chan *pb.CallResponse{},
 	}
 	s.news.L = &s.mu
 	s.pingLocked()
@@ -91,9 +91,9 @@ func newStream() *stream {
 
 // call returns the response to m, or nil if the server definitely did not start the call.
 func (s *stream) call(
-	ctx context.Context, m *fairleadv1.CallRequest,
-) (*fairleadv1.CallResponse, error) {
-	answer := make(chan *fairleadv1.CallResponse, 1)
+	ctx context.Context, m *pb.CallRequest,
+) (*pb.CallResponse, error) {
+	answer := make(chan *pb.CallResponse, 1)
 	if !s.begin(m, answer) {
 		return nil, nil
 	}
@@ -109,7 +109,7 @@ func (s *stream) call(
 	}
 }
 
-func (s *stream) begin(m *fairleadv1.CallRequest, answer chan *fairleadv1.CallResponse) bool {
+func (s *stream) begin(m *pb.CallRequest, answer chan *pb.CallResponse) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.open) >= int(s.terms.Load().GetCredit()) || s.out.Len() >= streamUnsentBytesMax {
@@ -132,16 +132,16 @@ func (s *stream) abandon(id uint64) {
 	if s.open[id] != nil {
 		s.open[id] = nil
 		s.waiting--
-		s.sendLocked(&fairleadv1.CallRequest{Id: id, Cancel: true})
+		s.sendLocked(&pb.CallRequest{Id: id, Cancel: true})
 	}
 }
 
 func (s *stream) pingLocked() {
-	s.sendLocked(&fairleadv1.CallRequest{})
+	s.sendLocked(&pb.CallRequest{})
 	s.watch.asking, s.watch.unproven, s.watch.silent = true, false, 0
 }
 
-func (s *stream) sendLocked(m *fairleadv1.CallRequest) bool {
+func (s *stream) sendLocked(m *pb.CallRequest) bool {
 	if s.end != nil {
 		return false
 	}
@@ -293,7 +293,7 @@ func (s *stream) fail(alive bool) streamEnd {
 // request returns when the stream ends. It ignores errors, because the unary calls that follow will
 // report them.
 func (s *stream) request(ctx context.Context, url string, b *bearer) {
-	url += fairleadv1connect.StreamServiceCallProcedure
+	url += rpc.StreamServiceCallProcedure
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, s)
 	if err != nil {
 		return
@@ -338,7 +338,7 @@ func (s *stream) receive(body io.Reader) {
 			_, _ = in.Peek(1) // the last message: wait for the end, or HTTP/2 would reset the stream
 			return
 		}
-		m := &fairleadv1.CallResponse{}
+		m := &pb.CallResponse{}
 		if proto.Unmarshal(data.Bytes(), m) != nil {
 			return
 		}
@@ -346,7 +346,7 @@ func (s *stream) receive(body io.Reader) {
 	}
 }
 
-func (s *stream) deliver(m *fairleadv1.CallResponse) {
+func (s *stream) deliver(m *pb.CallResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -367,7 +367,7 @@ func (s *stream) deliver(m *fairleadv1.CallResponse) {
 	}
 }
 
-func (s *stream) answerLocked(id uint64, m *fairleadv1.CallResponse) {
+func (s *stream) answerLocked(id uint64, m *pb.CallResponse) {
 	if answer := s.open[id]; answer != nil {
 		answer <- m
 		s.waiting--

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/dataplane/internal/compression"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
@@ -114,7 +114,7 @@ func carriesStreams(c *http.Client) bool {
 // call returns the response to a call, or nil if no stream accepted it.
 func (ss *streams) call(
 	ctx context.Context, procedure string, req proto.Message,
-) (*fairleadv1.CallResponse, error) {
+) (*pb.CallResponse, error) {
 	s := ss.current.Load()
 	if s == nil || ctx.Err() != nil {
 		return nil, nil //nolint:nilerr // the plain call reports it, as it always has
@@ -132,7 +132,7 @@ func (ss *streams) call(
 	if err != nil {
 		return nil, nil //nolint:nilerr // the plain call finds the fault again, and says it
 	}
-	m := &fairleadv1.CallRequest{
+	m := &pb.CallRequest{
 		Procedure: procedure, Body: body, Tenant: ss.bearer.partyOf(ctx).tenant(),
 		AcceptGzip: ss.compressMin > 0,
 	}
@@ -209,7 +209,7 @@ func (ss *streams) close() {
 }
 
 // readAnswer decodes m into answer, or returns the error that the plain call would have.
-func readAnswer(m *fairleadv1.CallResponse, answer proto.Message) (err error) {
+func readAnswer(m *pb.CallResponse, answer proto.Message) (err error) {
 	if r := m.GetRejection(); r != nil {
 		return rejection.New(FromRejection(r).Code, r)
 	}

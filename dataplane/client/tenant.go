@@ -8,8 +8,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -68,11 +68,11 @@ func (p *actingTenant) context(ctx context.Context) context.Context {
 // tenantService makes every call for one tenant. It does not embed the client, so a new API method
 // fails to compile instead of silently acting for the wrong tenant.
 type tenantService struct {
-	next fairleadv1connect.JobServiceClient
+	next rpc.JobServiceClient
 	as   *actingTenant
 }
 
-var _ fairleadv1connect.JobServiceClient = tenantService{}
+var _ rpc.JobServiceClient = tenantService{}
 
 func callAs[Q, A any](
 	ctx context.Context, p *actingTenant, do func(context.Context, *Q) (*A, error), req *Q,
@@ -84,79 +84,79 @@ func callAs[Q, A any](
 }
 
 func (s tenantService) Submit(
-	ctx context.Context, r *fairleadv1.SubmitRequest,
-) (*fairleadv1.SubmitResponse, error) {
+	ctx context.Context, r *pb.SubmitRequest,
+) (*pb.SubmitResponse, error) {
 	return callAs(ctx, s.as, s.next.Submit, r)
 }
 
 func (s tenantService) SubmitBatch(
-	ctx context.Context, r *fairleadv1.SubmitBatchRequest,
-) (*fairleadv1.SubmitBatchResponse, error) {
+	ctx context.Context, r *pb.SubmitBatchRequest,
+) (*pb.SubmitBatchResponse, error) {
 	return callAs(ctx, s.as, s.next.SubmitBatch, r)
 }
 
 func (s tenantService) GetJob(
-	ctx context.Context, r *fairleadv1.GetJobRequest,
-) (*fairleadv1.GetJobResponse, error) {
+	ctx context.Context, r *pb.GetJobRequest,
+) (*pb.GetJobResponse, error) {
 	return callAs(ctx, s.as, s.next.GetJob, r)
 }
 
 func (s tenantService) ListJobs(
-	ctx context.Context, r *fairleadv1.ListJobsRequest,
-) (*fairleadv1.ListJobsResponse, error) {
+	ctx context.Context, r *pb.ListJobsRequest,
+) (*pb.ListJobsResponse, error) {
 	return callAs(ctx, s.as, s.next.ListJobs, r)
 }
 
 func (s tenantService) CancelJob(
-	ctx context.Context, r *fairleadv1.CancelJobRequest,
-) (*fairleadv1.CancelJobResponse, error) {
+	ctx context.Context, r *pb.CancelJobRequest,
+) (*pb.CancelJobResponse, error) {
 	return callAs(ctx, s.as, s.next.CancelJob, r)
 }
 
 func (s tenantService) RetryJob(
-	ctx context.Context, r *fairleadv1.RetryJobRequest,
-) (*fairleadv1.RetryJobResponse, error) {
+	ctx context.Context, r *pb.RetryJobRequest,
+) (*pb.RetryJobResponse, error) {
 	return callAs(ctx, s.as, s.next.RetryJob, r)
 }
 
 func (s tenantService) RunJobNow(
-	ctx context.Context, r *fairleadv1.RunJobNowRequest,
-) (*fairleadv1.RunJobNowResponse, error) {
+	ctx context.Context, r *pb.RunJobNowRequest,
+) (*pb.RunJobNowResponse, error) {
 	return callAs(ctx, s.as, s.next.RunJobNow, r)
 }
 
 func (s tenantService) WaitJob(
-	ctx context.Context, r *fairleadv1.WaitJobRequest,
-) (*fairleadv1.WaitJobResponse, error) {
+	ctx context.Context, r *pb.WaitJobRequest,
+) (*pb.WaitJobResponse, error) {
 	return callAs(ctx, s.as, s.next.WaitJob, r)
 }
 
 func (s tenantService) WaitJobs(
-	ctx context.Context, r *fairleadv1.WaitJobsRequest,
-) (*fairleadv1.WaitJobsResponse, error) {
+	ctx context.Context, r *pb.WaitJobsRequest,
+) (*pb.WaitJobsResponse, error) {
 	return callAs(ctx, s.as, s.next.WaitJobs, r)
 }
 
 func (s tenantService) ExplainJob(
-	ctx context.Context, r *fairleadv1.ExplainJobRequest,
-) (*fairleadv1.ExplainJobResponse, error) {
+	ctx context.Context, r *pb.ExplainJobRequest,
+) (*pb.ExplainJobResponse, error) {
 	return callAs(ctx, s.as, s.next.ExplainJob, r)
 }
 
 func (s tenantService) CountJobs(
-	ctx context.Context, r *fairleadv1.CountJobsRequest,
-) (*fairleadv1.CountJobsResponse, error) {
+	ctx context.Context, r *pb.CountJobsRequest,
+) (*pb.CountJobsResponse, error) {
 	return callAs(ctx, s.as, s.next.CountJobs, r)
 }
 
 func (s tenantService) CancelJobs(
-	ctx context.Context, r *fairleadv1.CancelJobsRequest,
-) (*fairleadv1.CancelJobsResponse, error) {
+	ctx context.Context, r *pb.CancelJobsRequest,
+) (*pb.CancelJobsResponse, error) {
 	return callAs(ctx, s.as, s.next.CancelJobs, r)
 }
 
 func (s tenantService) RetryJobs(
-	ctx context.Context, r *fairleadv1.RetryJobsRequest,
-) (*fairleadv1.RetryJobsResponse, error) {
+	ctx context.Context, r *pb.RetryJobsRequest,
+) (*pb.RetryJobsResponse, error) {
 	return callAs(ctx, s.as, s.next.RetryJobs, r)
 }

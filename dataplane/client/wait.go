@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -48,8 +48,8 @@ func (p *polls) cut(after time.Duration) {
 // If ctx ends, Wait returns an *[Error] that wraps the context's cause. It returns [ErrNotFound] if
 // there is no such job, and [ErrUnavailable] if the server is unreachable for 5 minutes. It
 // survives server restarts and proxies that cut off long requests.
-func (c *Client) Wait(ctx context.Context, id string) (*fairleadv1.Job, error) {
-	var last *fairleadv1.Job
+func (c *Client) Wait(ctx context.Context, id string) (*pb.Job, error) {
+	var last *pb.Job
 	for job, err := range c.Watch(ctx, id) {
 		if err != nil {
 			return nil, err
@@ -61,16 +61,16 @@ func (c *Client) Wait(ctx context.Context, id string) (*fairleadv1.Job, error) {
 
 // Watch yields the job after each failed attempt, at least every 30 seconds in between, and a last
 // time when it finishes. It yields the same errors as [Client.Wait], and iteration stops after one.
-func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*fairleadv1.Job, error] {
-	return func(yield func(*fairleadv1.Job, error) bool) {
+func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*pb.Job, error] {
+	return func(yield func(*pb.Job, error) bool) {
 		if err := checkJobID(id); err != nil {
 			yield(nil, err)
 			return
 		}
-		var answer *fairleadv1.WaitJobResponse
+		var answer *pb.WaitJobResponse
 		var failed int32 // failed attempts yielded so far
 		w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
-			req := &fairleadv1.WaitJobRequest{JobId: id, Timeout: d, FailedAttempts: new(failed)}
+			req := &pb.WaitJobRequest{JobId: id, Timeout: d, FailedAttempts: new(failed)}
 			answer, err = c.service.WaitJob(ctx, req)
 			return answer.GetDone() || answer.GetJob().GetFailedAttempts() > failed, err
 		})

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -22,8 +22,8 @@ const (
 // WaitAll waits for all jobs to finish and returns them in the order of ids, with results but
 // without payloads. It keeps only one request open at a time. It returns the same errors as
 // [Client.Wait]; jobs not yet seen to finish are then nil.
-func (c *Client) WaitAll(ctx context.Context, ids []string) ([]*fairleadv1.Job, error) {
-	jobs, names := make([]*fairleadv1.Job, len(ids)), make([]string, len(ids))
+func (c *Client) WaitAll(ctx context.Context, ids []string) ([]*pb.Job, error) {
+	jobs, names := make([]*pb.Job, len(ids)), make([]string, len(ids))
 	for i, text := range ids {
 		id, err := cell.ParseJobID("job_id", text)
 		if err != nil {
@@ -32,7 +32,7 @@ func (c *Client) WaitAll(ctx context.Context, ids []string) ([]*fairleadv1.Job, 
 		}
 		names[i] = id.String() // the server's canonical form
 	}
-	ended := make(map[string]*fairleadv1.Job, len(ids))
+	ended := make(map[string]*pb.Job, len(ids))
 	var err error
 	for some := range slices.Chunk(names, waitJobsMax) {
 		if err = c.waitSome(ctx, slices.Clone(some), ended); err != nil {
@@ -47,11 +47,11 @@ func (c *Client) WaitAll(ctx context.Context, ids []string) ([]*fairleadv1.Job, 
 
 // waitSome waits for up to waitJobsMax jobs and adds them to ended.
 func (c *Client) waitSome(
-	ctx context.Context, ids []string, ended map[string]*fairleadv1.Job,
+	ctx context.Context, ids []string, ended map[string]*pb.Job,
 ) error {
-	var answer *fairleadv1.WaitJobsResponse
+	var answer *pb.WaitJobsResponse
 	w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
-		answer, err = c.service.WaitJobs(ctx, &fairleadv1.WaitJobsRequest{JobIds: ids, Timeout: d})
+		answer, err = c.service.WaitJobs(ctx, &pb.WaitJobsRequest{JobIds: ids, Timeout: d})
 		return len(answer.GetJobs())+len(answer.GetRejections()) > 0, err
 	})
 	for {

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -34,7 +34,7 @@ func rejectUnknown(u *upstream, agent string) error {
 }
 
 func rejectDeadline(u *upstream, sent bool) error {
-	r := &fairleadv1.Rejection{
+	r := &pb.Rejection{
 		Reason: rejection.ReasonNotApplied, Message: fmt.Sprintf(
 			"the deadline passed while %s had no leader that accepts requests: nothing was done",
 			u.name()),
@@ -49,7 +49,7 @@ func rejectDeadline(u *upstream, sent bool) error {
 
 // rejectOverload blames the cell and not the tenant, because the caller can only retry later.
 func rejectOverload(u *upstream, limit string, value, bound int64) error {
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: reasonCellOverloaded, Limit: limit, Scope: string(cell.ScopeCell), Value: value, Bound: bound,
 		RetryAfter: durationpb.New(gateway.RetryAfter),
 		Message: fmt.Sprintf("%s of %s would be %d at this gateway, but the limit is %d: nothing "+
@@ -59,7 +59,7 @@ func rejectOverload(u *upstream, limit string, value, bound int64) error {
 }
 
 func rejectTenant(tenant cell.TenantID, limit string, value, bound int64) error {
-	return rejection.New(connect.CodeResourceExhausted, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeResourceExhausted, &pb.Rejection{
 		Reason: strings.ToUpper(limit), Limit: limit, Scope: string(cell.ScopeTenant), Value: value, Bound: bound,
 		RetryAfter: durationpb.New(gateway.RetryAfter),
 		Message: fmt.Sprintf("%s of tenant %s would be %d at this gateway, but the limit is %d: "+
@@ -85,7 +85,7 @@ func rejectWaiting(tenant cell.TenantID, limit string, value, bound int64) error
 	if tenant != "" {
 		owner = "tenant " + string(tenant)
 	}
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: rejection.ReasonNotApplied, Limit: limit, Scope: scope, Value: value, Bound: bound,
 		RetryAfter: durationpb.New(gateway.RetryAfter),
 		Message: fmt.Sprintf("%s of %s would be %d, but the limit is %d while a tenant is being "+
@@ -121,7 +121,7 @@ func rejectUnknownCell(t *route.Table, named cell.ID) error {
 	if len(t.Cells()) == 0 {
 		return rejectNoCell(t)
 	}
-	return rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeNotFound, &pb.Rejection{
 		Reason: rejection.ReasonNotFound, Field: wire.HeaderCell,
 		Message: fmt.Sprintf("cell %.128q does not exist: name one of %s", named, cellNames(t)),
 	})
@@ -133,7 +133,7 @@ func rejectNoCell(t *route.Table) error {
 			"this gateway knows of no cell: nothing was done; create one, or wait for the "+
 				"control plane to respond")
 	}
-	return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
 		Reason: rejection.ReasonBadField, Field: wire.HeaderCell,
 		Message: fmt.Sprintf("a platform API key must name a cell: send the header %s with one "+
 			"of %s", wire.HeaderCell, cellNames(t)),

@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -98,11 +98,11 @@ func (c *call) setEpochs(lane route.Lane) {
 // token after the lanes are together again.
 func needsBoth(c *call, lane route.Lane) bool {
 	switch {
-	case c.service == fairleadv1connect.WorkerServiceName,
-		c.procedure == fairleadv1connect.ScheduleServiceCreateScheduleProcedure,
-		c.procedure == fairleadv1connect.JobServiceWaitJobsProcedure:
+	case c.service == rpc.WorkerServiceName,
+		c.procedure == rpc.ScheduleServiceCreateScheduleProcedure,
+		c.procedure == rpc.JobServiceWaitJobsProcedure:
 		return lane.Apart()
-	case c.procedure == fairleadv1connect.JobServiceListJobsProcedure:
+	case c.procedure == rpc.JobServiceListJobsProcedure:
 		return lane.Apart() || mayContinue(c)
 	default:
 		return false
@@ -126,7 +126,7 @@ var errLaneMoved = errors.New("gateway: the lane is in another cell")
 func (f *Forwarder) send(
 	ctx context.Context, c *call, u *upstream, lane route.Lane, w http.ResponseWriter,
 ) (left bool, err error) {
-	if c.procedure != fairleadv1connect.WorkerServiceLeaseProcedure || f.cfg.Changed == nil {
+	if c.procedure != rpc.WorkerServiceLeaseProcedure || f.cfg.Changed == nil {
 		return false, u.once(ctx, c, w)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)

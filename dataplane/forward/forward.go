@@ -20,7 +20,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/dataplane/route"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -224,7 +224,7 @@ func (f *Forwarder) serve(ctx context.Context, w http.ResponseWriter, path strin
 	if err != nil {
 		return err
 	}
-	if path == fairleadv1connect.FleetServiceAssignProcedure {
+	if path == rpc.FleetServiceAssignProcedure {
 		e := &mergeRequest{redirectState: f.newRedirectState(c)}
 		return c.serveMerged(ctx, f.merge[path], e, w)
 	}
@@ -368,7 +368,7 @@ func locate(t *route.Table, c *call) (cell.ID, error) {
 	}
 	// A worker that names no cell must keep working when a second cell appears.
 	if only, ok := t.DefaultCell(); ok &&
-		(len(t.Cells()) == 1 || c.service == fairleadv1connect.WorkerServiceName) {
+		(len(t.Cells()) == 1 || c.service == rpc.WorkerServiceName) {
 		return only.Name, nil
 	}
 	return "", rejectNoCell(t)

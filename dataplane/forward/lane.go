@@ -3,7 +3,7 @@ package forward
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/route"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -21,7 +21,7 @@ var absentRedirect = wire.Redirect{Location: wire.LaneMoved}
 func isAbsent(n wire.Redirect) bool { return n.Class == 0 && n.Location == wire.LaneMoved }
 
 // isLaneRejection reports whether r means that nothing was done because of a migration.
-func isLaneRejection(r *fairleadv1.Rejection) bool {
+func isLaneRejection(r *pb.Rejection) bool {
 	switch r.GetReason() {
 	case reasonMoving, reasonMoved, reasonBehind:
 		return true

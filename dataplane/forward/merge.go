@@ -16,8 +16,8 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -32,22 +32,22 @@ func mergers() map[string]http.Handler {
 	options := connect.WithHandlerOptions(gateway.HandlerOptions()...)
 	pure := connect.WithIdempotency(connect.IdempotencyNoSideEffects)
 	return map[string]http.Handler{
-		fairleadv1connect.JobServiceSubmitBatchProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.JobServiceSubmitBatchProcedure, mergeBatch, options),
-		fairleadv1connect.JobServiceListJobsProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.JobServiceListJobsProcedure, mergeList, options, pure),
-		fairleadv1connect.JobServiceWaitJobProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.JobServiceWaitJobProcedure, followWait, options),
-		fairleadv1connect.JobServiceWaitJobsProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.JobServiceWaitJobsProcedure, mergeWaitJobs, options),
-		fairleadv1connect.ScheduleServiceCreateScheduleProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.ScheduleServiceCreateScheduleProcedure, mergeCreateSchedule, options),
-		fairleadv1connect.WorkerServiceLeaseProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.WorkerServiceLeaseProcedure, mergeLease, options),
-		fairleadv1connect.WorkerServiceReportProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.WorkerServiceReportProcedure, mergeReport, options),
-		fairleadv1connect.FleetServiceAssignProcedure: connect.NewUnaryHandlerSimple(
-			fairleadv1connect.FleetServiceAssignProcedure, assignWorker, options),
+		rpc.JobServiceSubmitBatchProcedure: connect.NewUnaryHandlerSimple(
+			rpc.JobServiceSubmitBatchProcedure, mergeBatch, options),
+		rpc.JobServiceListJobsProcedure: connect.NewUnaryHandlerSimple(
+			rpc.JobServiceListJobsProcedure, mergeList, options, pure),
+		rpc.JobServiceWaitJobProcedure: connect.NewUnaryHandlerSimple(
+			rpc.JobServiceWaitJobProcedure, followWait, options),
+		rpc.JobServiceWaitJobsProcedure: connect.NewUnaryHandlerSimple(
+			rpc.JobServiceWaitJobsProcedure, mergeWaitJobs, options),
+		rpc.ScheduleServiceCreateScheduleProcedure: connect.NewUnaryHandlerSimple(
+			rpc.ScheduleServiceCreateScheduleProcedure, mergeCreateSchedule, options),
+		rpc.WorkerServiceLeaseProcedure: connect.NewUnaryHandlerSimple(
+			rpc.WorkerServiceLeaseProcedure, mergeLease, options),
+		rpc.WorkerServiceReportProcedure: connect.NewUnaryHandlerSimple(
+			rpc.WorkerServiceReportProcedure, mergeReport, options),
+		rpc.FleetServiceAssignProcedure: connect.NewUnaryHandlerSimple(
+			rpc.FleetServiceAssignProcedure, assignWorker, options),
 	}
 }
 
@@ -221,11 +221,11 @@ func isProtocolHeader(name string) bool {
 }
 
 // itemRejection converts the error of a whole call to the rejection of one item.
-func itemRejection(err error) *fairleadv1.Rejection {
+func itemRejection(err error) *pb.Rejection {
 	if r := rejection.From(err); r != nil {
 		return r
 	}
-	return &fairleadv1.Rejection{
+	return &pb.Rejection{
 		Code: connect.CodeUnavailable.String(), Reason: rejection.ReasonOutcomeUnknown,
 		RetryAfter: durationpb.New(gateway.RetryAfter),
 		Message: fmt.Sprintf("the outcome is unknown, repeat the request with the same "+

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // batch is a SubmitBatch during a migration. Each job follows its lane until a cell accepts it or
@@ -16,26 +16,26 @@ import (
 // unknown.
 type batch struct {
 	*mergeRequest
-	jobs    []*fairleadv1.JobSpec
-	results []*fairleadv1.SubmitResult // in the order of jobs
-	pending []int                      // indexes of the jobs that no cell has accepted yet
+	jobs    []*pb.JobSpec
+	results []*pb.SubmitResult // in the order of jobs
+	pending []int              // indexes of the jobs that no cell has accepted yet
 }
 
 // mergeBatch serves a SubmitBatch in which a cell redirected some jobs.
 func mergeBatch(
-	ctx context.Context, req *fairleadv1.SubmitBatchRequest,
-) (*fairleadv1.SubmitBatchResponse, error) {
+	ctx context.Context, req *pb.SubmitBatchRequest,
+) (*pb.SubmitBatchResponse, error) {
 	e, err := mergeRequestOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	b := &batch{mergeRequest: e, jobs: req.GetJobs()}
-	resp, err := decodeFirst[fairleadv1.SubmitBatchRequest, fairleadv1.SubmitBatchResponse](ctx, e)
+	resp, err := decodeFirst[pb.SubmitBatchRequest, pb.SubmitBatchResponse](ctx, e)
 	switch {
 	case err != nil && !isLaneRejection(itemRejection(err)):
 		return nil, gateway.RelayError(err)
 	case err != nil:
-		b.results = make([]*fairleadv1.SubmitResult, len(b.jobs))
+		b.results = make([]*pb.SubmitResult, len(b.jobs))
 		for i := range b.jobs {
 			b.pending = append(b.pending, i)
 		}
@@ -58,7 +58,7 @@ func mergeBatch(
 			break
 		}
 	}
-	return &fairleadv1.SubmitBatchResponse{Results: b.results}, nil
+	return &pb.SubmitBatchResponse{Results: b.results}, nil
 }
 
 // round sends the pending jobs that have a target, one cell at a time. It returns a rejection for
@@ -93,11 +93,11 @@ func (b *batch) round(ctx context.Context) error {
 
 // send sends some jobs to a cell and records their results.
 func (b *batch) send(ctx context.Context, to cell.ID, items []int) {
-	req := &fairleadv1.SubmitBatchRequest{}
+	req := &pb.SubmitBatchRequest{}
 	for _, i := range items {
 		req.Jobs = append(req.Jobs, b.jobs[i])
 	}
-	resp, s, err := callCell[fairleadv1.SubmitBatchRequest, fairleadv1.SubmitBatchResponse](ctx,
+	resp, s, err := callCell[pb.SubmitBatchRequest, pb.SubmitBatchResponse](ctx,
 		b.mergeRequest, to, req, nil)
 	switch {
 	case s.rejected:
@@ -133,21 +133,21 @@ func (b *batch) requeue(by cell.ID, items ...int) {
 // fail gives some jobs the rejection of a whole call.
 func (b *batch) fail(items []int, err error) {
 	for _, i := range items {
-		b.results[i] = &fairleadv1.SubmitResult{Rejection: itemRejection(err)}
+		b.results[i] = &pb.SubmitResult{Rejection: itemRejection(err)}
 	}
 }
 
 // class returns the class of job i. An invalid class counts as interactive, and the cell rejects
 // it.
 func (b *batch) class(i int) cell.Class {
-	if b.jobs[i].GetClass() == fairleadv1.Class_CLASS_BATCH {
+	if b.jobs[i].GetClass() == pb.Class_CLASS_BATCH {
 		return cell.ClassBatch
 	}
 	return cell.ClassInteractive
 }
 
 // reindex rewrites a rejection to use the job's index in the caller's batch.
-func reindex(r *fairleadv1.Rejection, is, was int) {
+func reindex(r *pb.Rejection, is, was int) {
 	if r == nil || is == was {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -21,14 +21,14 @@ const (
 
 // mergeLease serves a Lease by a tenant's own worker when the lanes have moved or are apart.
 func mergeLease(
-	ctx context.Context, req *fairleadv1.LeaseRequest,
-) (*fairleadv1.LeaseResponse, error) {
+	ctx context.Context, req *pb.LeaseRequest,
+) (*pb.LeaseResponse, error) {
 	e, err := mergeRequestOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if e.first != nil {
-		resp, err := decodeFirst[fairleadv1.LeaseRequest, fairleadv1.LeaseResponse](ctx, e)
+		resp, err := decodeFirst[pb.LeaseRequest, pb.LeaseResponse](ctx, e)
 		if err == nil {
 			return resp, nil // the next poll goes to the lane's new home
 		}
@@ -54,13 +54,13 @@ func mergeLease(
 // poll asks the target cells for jobs. Two cells are asked in sequence, alternating which is first.
 // It returns true if all of them redirected the call.
 func (e *mergeRequest) poll(
-	ctx context.Context, to [2]cell.ID, req *fairleadv1.LeaseRequest, until time.Time,
-) (*fairleadv1.LeaseResponse, bool, error) {
+	ctx context.Context, to [2]cell.ID, req *pb.LeaseRequest, until time.Time,
+) (*pb.LeaseResponse, bool, error) {
 	cells := distinct(to[:])
 	if len(cells) > 1 && e.f.alternate.Add(1)%2 == 0 {
 		cells[0], cells[1] = cells[1], cells[0]
 	}
-	var last *fairleadv1.LeaseResponse
+	var last *pb.LeaseResponse
 	var failed error
 	for i, home := range cells {
 		wait := max(time.Until(until), 0)
@@ -71,7 +71,7 @@ func (e *mergeRequest) poll(
 			wait = min(wait, waitApart)
 		}
 		req.Wait = durationpb.New(wait)
-		resp, s, err := callCell[fairleadv1.LeaseRequest, fairleadv1.LeaseResponse](ctx, e, home, req, nil)
+		resp, s, err := callCell[pb.LeaseRequest, pb.LeaseResponse](ctx, e, home, req, nil)
 		switch {
 		case s.rejected:
 			e.markAllRejected(home, to)
@@ -91,7 +91,7 @@ func (e *mergeRequest) poll(
 }
 
 // leaseWait returns how long a Lease waits. An explicit 0 means no wait.
-func leaseWait(req *fairleadv1.LeaseRequest) time.Duration {
+func leaseWait(req *pb.LeaseRequest) time.Duration {
 	if req.GetWait() == nil {
 		return waitLeaseDefault
 	}
@@ -99,7 +99,7 @@ func leaseWait(req *fairleadv1.LeaseRequest) time.Duration {
 }
 
 // classesOf returns the classes that a worker serves.
-func classesOf(req *fairleadv1.LeaseRequest) [2]bool {
+func classesOf(req *pb.LeaseRequest) [2]bool {
 	var out [2]bool
 	for _, c := range cell.Classes() {
 		out[c.Index()] = len(req.GetClasses()) == 0

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -86,8 +86,8 @@ func mayContinue(c *call) bool {
 
 // mergeList serves a ListJobs while the tenant's lanes are moving or apart.
 func mergeList(
-	ctx context.Context, req *fairleadv1.ListJobsRequest,
-) (*fairleadv1.ListJobsResponse, error) {
+	ctx context.Context, req *pb.ListJobsRequest,
+) (*pb.ListJobsResponse, error) {
 	e, err := mergeRequestOf(ctx)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func mergeList(
 	}
 	together := true
 	if e.first != nil {
-		if _, err := decodeFirst[fairleadv1.ListJobsRequest, fairleadv1.ListJobsResponse](ctx, e); err == nil {
+		if _, err := decodeFirst[pb.ListJobsRequest, pb.ListJobsResponse](ctx, e); err == nil {
 			together = false // the cell listed its own jobs and redirected for the rest
 		} else if !isLaneRejection(itemRejection(err)) {
 			return nil, gateway.RelayError(err)
@@ -115,7 +115,7 @@ func mergeList(
 		if err != nil {
 			return nil, err
 		}
-		resp, s, err := callCell[fairleadv1.ListJobsRequest, fairleadv1.ListJobsResponse](ctx, e, to, req, nil)
+		resp, s, err := callCell[pb.ListJobsRequest, pb.ListJobsResponse](ctx, e, to, req, nil)
 		if s.redirect.Location == wire.LaneHere {
 			return resp, err
 		}
@@ -129,10 +129,10 @@ func mergeList(
 
 // page returns page p of a list, with the token for the next page.
 func (e *mergeRequest) page(
-	ctx context.Context, req *fairleadv1.ListJobsRequest, p page,
-) (*fairleadv1.ListJobsResponse, error) {
+	ctx context.Context, req *pb.ListJobsRequest, p page,
+) (*pb.ListJobsResponse, error) {
 	req = proto.CloneOf(req)
-	req.Class, req.PageToken = fairleadv1.Class(p.class), p.token // the enum values match
+	req.Class, req.PageToken = pb.Class(p.class), p.token // the enum values match
 	resp, err := e.list(ctx, req, p.class)
 	if err != nil {
 		return nil, err
@@ -149,14 +149,14 @@ func (e *mergeRequest) page(
 
 // list returns a page of one class's jobs from that class's home.
 func (e *mergeRequest) list(
-	ctx context.Context, req *fairleadv1.ListJobsRequest, class cell.Class,
-) (*fairleadv1.ListJobsResponse, error) {
+	ctx context.Context, req *pb.ListJobsRequest, class cell.Class,
+) (*pb.ListJobsResponse, error) {
 	for {
 		to, err := e.target(ctx, class)
 		if err != nil {
 			return nil, err
 		}
-		resp, s, err := callCell[fairleadv1.ListJobsRequest, fairleadv1.ListJobsResponse](ctx, e, to, req, nil)
+		resp, s, err := callCell[pb.ListJobsRequest, pb.ListJobsResponse](ctx, e, to, req, nil)
 		if s.redirect.Location == wire.LaneHere || err == nil && s.redirect.Class != class &&
 			s.redirect.Class != 0 || err != nil && !s.rejected {
 			return resp, err

@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -19,8 +19,8 @@ import (
 // not say which leases have moved, so every candidate cell gets all that is still pending.
 type report struct {
 	*mergeRequest
-	req     *fairleadv1.ReportRequest
-	resp    *fairleadv1.ReportResponse
+	req     *pb.ReportRequest
+	resp    *pb.ReportResponse
 	tenants []cell.TenantID
 	pending []int // indexes of the outcomes that no cell has accepted yet
 
@@ -43,7 +43,7 @@ const (
 	pendingMoving                         // some outcome may be accepted shortly
 )
 
-func pendingStatusOf(r *fairleadv1.Rejection) pendingStatus {
+func pendingStatusOf(r *pb.Rejection) pendingStatus {
 	switch {
 	case !isLaneRejection(r):
 		return pendingUnknown
@@ -58,8 +58,8 @@ type leaseName struct{ job, token string }
 
 // mergeReport serves a Report whose leases are not all in the cell that it was sent to.
 func mergeReport(
-	ctx context.Context, req *fairleadv1.ReportRequest,
-) (*fairleadv1.ReportResponse, error) {
+	ctx context.Context, req *pb.ReportRequest,
+) (*pb.ReportResponse, error) {
 	e, err := mergeRequestOf(ctx)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func mergeReport(
 	}
 	for _, x := range req.GetExtensions() {
 		if name := (leaseName{x.GetJobId(), x.GetToken()}); r.doubted[name] && !r.revoked[name] {
-			r.resp.Cancels = append(r.resp.Cancels, &fairleadv1.LeaseRef{JobId: x.GetJobId(), Token: x.GetToken()})
+			r.resp.Cancels = append(r.resp.Cancels, &pb.LeaseRef{JobId: x.GetJobId(), Token: x.GetToken()})
 		}
 	}
 	return r.resp, nil
@@ -98,7 +98,7 @@ func (r *report) begin(ctx context.Context) error {
 	if r.first == nil {
 		return r.sendFirst(ctx)
 	}
-	resp, err := decodeFirst[fairleadv1.ReportRequest, fairleadv1.ReportResponse](ctx, r.mergeRequest)
+	resp, err := decodeFirst[pb.ReportRequest, pb.ReportResponse](ctx, r.mergeRequest)
 	switch {
 	case err == nil:
 		// Without HeaderLaneForwarded, a cell cancels the leases that it does not know. That is
@@ -122,7 +122,7 @@ func (r *report) sendFirst(ctx context.Context) error {
 		}
 		cells := distinct(to[:])
 		by := cells[r.f.alternate.Add(1)%uint64(len(cells))]
-		resp, s, err := callCell[fairleadv1.ReportRequest, fairleadv1.ReportResponse](ctx,
+		resp, s, err := callCell[pb.ReportRequest, pb.ReportResponse](ctx,
 			r.mergeRequest, by, r.req, forwardedHeader())
 		if s.rejected {
 			r.markAllRejected(by, to)
@@ -142,7 +142,7 @@ func forwardedHeader() http.Header { return http.Header{wire.HeaderLaneForwarded
 func confirmsForwarded(s upstreamResult) bool { return s.header.Get(wire.HeaderLaneForwarded) == "1" }
 
 // acceptFirst records the first response.
-func (r *report) acceptFirst(by cell.ID, resp *fairleadv1.ReportResponse, sure bool) error {
+func (r *report) acceptFirst(by cell.ID, resp *pb.ReportResponse, sure bool) error {
 	if len(resp.GetResults()) != len(r.req.GetOutcomes()) {
 		return fmt.Errorf("gateway: the cell responded for %d of %d outcomes",
 			len(resp.GetResults()), len(r.req.GetOutcomes()))
@@ -162,7 +162,7 @@ func (r *report) acceptFirst(by cell.ID, resp *fairleadv1.ReportResponse, sure b
 }
 
 // isNotFound reports whether the cell does not know an outcome's job.
-func isNotFound(o *fairleadv1.OutcomeResult) bool {
+func isNotFound(o *pb.OutcomeResult) bool {
 	return o.GetRejection().GetReason() == rejection.ReasonNotFound
 }
 
@@ -260,7 +260,7 @@ func (r *report) isFinal() bool {
 
 // send sends the pending outcomes to a cell, and the extensions unless the cell has had them.
 func (r *report) send(ctx context.Context, to cell.ID) error {
-	req := &fairleadv1.ReportRequest{Session: r.req.GetSession()}
+	req := &pb.ReportRequest{Session: r.req.GetSession()}
 	for _, i := range r.pending {
 		req.Outcomes = append(req.Outcomes, r.req.GetOutcomes()[i])
 	}
@@ -268,7 +268,7 @@ func (r *report) send(ctx context.Context, to cell.ID) error {
 	if extend {
 		req.Extensions = r.req.GetExtensions()
 	}
-	resp, s, err := callCell[fairleadv1.ReportRequest, fairleadv1.ReportResponse](ctx, r.mergeRequest,
+	resp, s, err := callCell[pb.ReportRequest, pb.ReportResponse](ctx, r.mergeRequest,
 		to, req, forwardedHeader())
 	switch {
 	case s.rejected:
@@ -310,7 +310,7 @@ func (r *report) send(ctx context.Context, to cell.ID) error {
 
 // cancel records the leases that a cell canceled. Unless sure is true, the cell may have canceled
 // extensions for leases that it never had. Those count only if no other cell knows them either.
-func (r *report) cancel(refs []*fairleadv1.LeaseRef, sure bool) {
+func (r *report) cancel(refs []*pb.LeaseRef, sure bool) {
 	back := map[leaseName]bool{}
 	for _, ref := range refs {
 		name := leaseName{ref.GetJobId(), ref.GetToken()}

@@ -6,20 +6,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // mergeCreateSchedule creates a schedule while the tenant's lanes are moving or apart. Its ID must
 // be free in both lanes, so it first makes a dry run at the other class's home.
 func mergeCreateSchedule(
-	ctx context.Context, req *fairleadv1.CreateScheduleRequest,
-) (*fairleadv1.CreateScheduleResponse, error) {
+	ctx context.Context, req *pb.CreateScheduleRequest,
+) (*pb.CreateScheduleResponse, error) {
 	e, err := mergeRequestOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	class, other := cell.ClassInteractive, cell.ClassBatch
-	if req.GetSpec().GetJob().GetClass() == fairleadv1.Class_CLASS_BATCH {
+	if req.GetSpec().GetJob().GetClass() == pb.Class_CLASS_BATCH {
 		class, other = other, class
 	}
 	if e.first != nil {
@@ -27,7 +27,7 @@ func mergeCreateSchedule(
 	}
 	probe := proto.CloneOf(req)
 	probe.DryRun = true
-	ask := callCell[fairleadv1.CreateScheduleRequest, fairleadv1.CreateScheduleResponse]
+	ask := callCell[pb.CreateScheduleRequest, pb.CreateScheduleResponse]
 	for {
 		if e.lane().Apart() {
 			to, err := e.target(ctx, other)

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -22,13 +22,13 @@ const (
 
 // followWait serves a redirected WaitJob. Each cell is given the remaining time.
 func followWait(
-	ctx context.Context, req *fairleadv1.WaitJobRequest,
-) (*fairleadv1.WaitJobResponse, error) {
+	ctx context.Context, req *pb.WaitJobRequest,
+) (*pb.WaitJobResponse, error) {
 	e, err := mergeRequestOf(ctx)
 	if err != nil {
 		return nil, err
 	}
-	result, err := decodeFirst[fairleadv1.WaitJobRequest, fairleadv1.WaitJobResponse](ctx, e)
+	result, err := decodeFirst[pb.WaitJobRequest, pb.WaitJobResponse](ctx, e)
 	if err == nil {
 		return result, nil
 	}
@@ -45,7 +45,7 @@ func followWait(
 		rest := proto.CloneOf(req)
 		rest.Timeout = durationpb.New(max(time.Until(until), waitMin))
 		var s upstreamResult
-		result, s, err = callCell[fairleadv1.WaitJobRequest, fairleadv1.WaitJobResponse](ctx, e, to, rest, nil)
+		result, s, err = callCell[pb.WaitJobRequest, pb.WaitJobResponse](ctx, e, to, rest, nil)
 		if !s.rejected && connect.CodeOf(err) == connect.CodeNotFound && e.lane().Apart() {
 			s = upstreamResult{redirect: absentRedirect, rejected: true}
 		}

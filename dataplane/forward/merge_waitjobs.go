@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/dataplane/route"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // waitSlice is how long a WaitJobs waits at one home before it checks the other again.
@@ -19,8 +19,8 @@ const waitSlice = 250 * time.Millisecond
 
 // mergeWaitJobs serves a WaitJobs while the tenant's lanes are moving or apart.
 func mergeWaitJobs(
-	ctx context.Context, req *fairleadv1.WaitJobsRequest,
-) (*fairleadv1.WaitJobsResponse, error) {
+	ctx context.Context, req *pb.WaitJobsRequest,
+) (*pb.WaitJobsResponse, error) {
 	e, err := mergeRequestOf(ctx)
 	if err != nil {
 		return nil, err
@@ -51,13 +51,13 @@ func mergeWaitJobs(
 // stale is true, the lanes have moved since lane was read, so "not found" proves nothing.
 func (e *mergeRequest) waitAtHomes(
 	ctx context.Context, lane route.Lane, ids []string, wait time.Duration,
-) (resp *fairleadv1.WaitJobsResponse, stale bool, err error) {
+) (resp *pb.WaitJobsResponse, stale bool, err error) {
 	interactive, _ := lane.Home(cell.ClassInteractive)
 	batch, _ := lane.Home(cell.ClassBatch)
-	resp = &fairleadv1.WaitJobsResponse{}
+	resp = &pb.WaitJobsResponse{}
 	for _, home := range slices.Compact([]cell.ID{interactive, batch}) {
-		part, s, err := callCell[fairleadv1.WaitJobsRequest, fairleadv1.WaitJobsResponse](ctx, e,
-			home, &fairleadv1.WaitJobsRequest{JobIds: ids, Timeout: durationpb.New(wait)}, nil)
+		part, s, err := callCell[pb.WaitJobsRequest, pb.WaitJobsResponse](ctx, e,
+			home, &pb.WaitJobsRequest{JobIds: ids, Timeout: durationpb.New(wait)}, nil)
 		stale = s.rejected || s.redirect.Epoch > newest(lane)
 		if stale || err != nil {
 			return nil, stale, err

@@ -9,18 +9,18 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // CountRejections tells the tenants' cells about the submissions that this gateway rejected. The
 // counts of a cell that cannot be reached are dropped.
-func (f *Forwarder) CountRejections(ctx context.Context, rows []*fairleadv1.TenantRejections) {
+func (f *Forwarder) CountRejections(ctx context.Context, rows []*pb.TenantRejections) {
 	table := f.cfg.Routes()
 	if table.FeatureLevel() < cell.Level6 { // an older cell would count the call as a rejection
 		return
 	}
-	byCell := map[cell.ID][]*fairleadv1.TenantRejections{}
+	byCell := map[cell.ID][]*pb.TenantRejections{}
 	for _, row := range rows {
 		if id, err := home(table, cell.TenantID(row.GetTenant())); err == nil {
 			byCell[id] = append(byCell[id], row)
@@ -41,14 +41,14 @@ func (f *Forwarder) CountRejections(ctx context.Context, rows []*fairleadv1.Tena
 	}
 }
 
-func (u *upstream) countRejections(ctx context.Context, rows []*fairleadv1.TenantRejections) error {
-	body, err := proto.Marshal(&fairleadv1.CountRejectionsRequest{Rejections: rows})
+func (u *upstream) countRejections(ctx context.Context, rows []*pb.TenantRejections) error {
+	body, err := proto.Marshal(&pb.CountRejectionsRequest{Rejections: rows})
 	if err != nil {
 		return err
 	}
 	// It bypasses the limits on calls in flight, which may be the cause of the rejections.
 	return u.forward(ctx, &call{
-		method: method{procedure: fairleadv1connect.TenancyServiceCountRejectionsProcedure},
+		method: method{procedure: rpc.TenancyServiceCountRejectionsProcedure},
 		verb:   http.MethodPost, header: http.Header{"Content-Type": {"application/proto"}},
 		body: body, began: time.Now(), buffersAll: true,
 	}, nil)

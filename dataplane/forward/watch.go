@@ -19,8 +19,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/dataplane/route"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Source streams route updates.
@@ -29,26 +29,26 @@ type Source interface {
 	// nothing after an error.
 	Watch(
 		ctx context.Context, agent route.Replica, index uint64,
-	) iter.Seq2[*fairleadv1.WatchRoutesResponse, error]
+	) iter.Seq2[*pb.WatchRoutesResponse, error]
 }
 
 // RegistrySource returns a source that calls RegistryService through the clients that dial returns.
 // A client must reject any peer that is not a control agent. The agent's name is empty if only its
 // address is known.
-func RegistrySource(dial func(agent route.Replica) fairleadv1connect.RegistryServiceClient) Source {
+func RegistrySource(dial func(agent route.Replica) rpc.RegistryServiceClient) Source {
 	return registrySource{dial: dial}
 }
 
 type registrySource struct {
-	dial func(route.Replica) fairleadv1connect.RegistryServiceClient
+	dial func(route.Replica) rpc.RegistryServiceClient
 }
 
 // Watch implements [Source].
 func (s registrySource) Watch(
 	ctx context.Context, agent route.Replica, index uint64,
-) iter.Seq2[*fairleadv1.WatchRoutesResponse, error] {
-	return func(yield func(*fairleadv1.WatchRoutesResponse, error) bool) {
-		stream, err := s.dial(agent).WatchRoutes(ctx, &fairleadv1.WatchRoutesRequest{Index: index})
+) iter.Seq2[*pb.WatchRoutesResponse, error] {
+	return func(yield func(*pb.WatchRoutesResponse, error) bool) {
+		stream, err := s.dial(agent).WatchRoutes(ctx, &pb.WatchRoutesRequest{Index: index})
 		if err != nil {
 			yield(nil, err)
 			return
@@ -342,7 +342,7 @@ func (w *Watcher) abandon() {
 	w.table = w.table.Abandon()
 }
 
-func updateOf(m *fairleadv1.WatchRoutesResponse) route.Update {
+func updateOf(m *pb.WatchRoutesResponse) route.Update {
 	u := route.Update{
 		Index: m.GetIndex(), Reset: m.GetReset_(), Complete: m.GetComplete(), KeysRemoved: m.GetKeysRemoved(),
 		Control: replicasOf(m.GetControl()), FeatureLevel: int(m.GetFeatureLevel()),
@@ -432,7 +432,7 @@ func termsOf(named map[string]int64) *tenancy.Terms {
 	return new(known.Onto(tenancy.Terms{}))
 }
 
-func replicasOf(agents []*fairleadv1.Agent) []route.Replica {
+func replicasOf(agents []*pb.Agent) []route.Replica {
 	var out []route.Replica
 	for _, a := range agents {
 		out = append(out, route.Replica{Name: a.GetName(), Address: a.GetApiAddress()})

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -97,7 +97,7 @@ func (g *Gateway) serveAuthorized(
 	}
 	arrived, out := time.Now(), &rejectionWriter{ResponseWriter: w}
 	ctx = context.WithValue(ctx, callerKey{}, &r.caller)
-	if r.path == fairleadv1connect.StreamServiceCallProcedure {
+	if r.path == rpc.StreamServiceCallProcedure {
 		err = g.serveStream(w, r.http(ctx), r.caller, next)
 	} else {
 		err = g.serveLimited(ctx, out, r, next)

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/dataplane/cellstream"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -98,7 +98,7 @@ func (d *agentEndpoint) serve(ctx context.Context, w http.ResponseWriter, peer P
 		}
 		defer leave()
 	}
-	if d.cache != nil && r.path == fairleadv1connect.JobServiceSubmitProcedure {
+	if d.cache != nil && r.path == rpc.JobServiceSubmitProcedure {
 		d.cache.serveForwarded(ctx, w, r, bound, d.next)
 		return
 	}
@@ -157,7 +157,7 @@ func (d *agentEndpoint) notLeader(w http.ResponseWriter, r *http.Request, leader
 		message = fmt.Sprintf("this agent is not the leader, %s is: nothing was done", leader)
 	}
 	// This is not counted as a rejection, because the sender retries at the leader.
-	WriteError(nil, slog.Default(), w, r, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	WriteError(nil, slog.Default(), w, r, rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: rejection.ReasonNotApplied, Message: message, RetryAfter: durationpb.New(time.Second),
 	}))
 }
@@ -167,7 +167,7 @@ func (d *agentEndpoint) reject(w http.ResponseWriter, r *http.Request, err error
 }
 
 func rejectNonAgent() error {
-	return rejection.New(connect.CodeUnauthenticated, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnauthenticated, &pb.Rejection{
 		Reason: rejection.ReasonUnauthenticated,
 		Message: "this endpoint is for the cluster's agents, and the request has no agent " +
 			"certificate: call a gateway with an API key",

@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/dataplane/internal/compression"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -188,7 +188,7 @@ func isCompressedMessage(data []byte, gzip bool) (bool, error) {
 }
 
 func rejectCompressed(err error) error {
-	return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
 		Reason: rejection.ReasonBadField, Field: "body",
 		Message: "the request body cannot be decompressed: send it as gzip, as its headers say, " +
 			"or uncompressed: " + err.Error(),

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -21,10 +21,10 @@ const (
 
 // streamedProcedures lists the calls that are frequent enough to benefit from a stream.
 var streamedProcedures = []string{
-	fairleadv1connect.JobServiceSubmitProcedure,
-	fairleadv1connect.JobServiceSubmitBatchProcedure,
-	fairleadv1connect.WorkerServiceLeaseProcedure,
-	fairleadv1connect.WorkerServiceReportProcedure,
+	rpc.JobServiceSubmitProcedure,
+	rpc.JobServiceSubmitBatchProcedure,
+	rpc.WorkerServiceLeaseProcedure,
+	rpc.WorkerServiceReportProcedure,
 }
 
 // Call is a unary call that arrived on a stream, from an SDK or from a gateway. It belongs to

@@ -14,7 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -24,7 +24,7 @@ import (
 const badKey = "the API key is unknown, revoked or expired: check it, or have an admin create another"
 
 func rejectKey(message string) error {
-	return rejection.New(connect.CodeUnauthenticated, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnauthenticated, &pb.Rejection{
 		Reason: rejection.ReasonUnauthenticated, Message: message,
 	})
 }
@@ -67,7 +67,7 @@ func rejectInternal(procedure string) error {
 // rejectAnonymous rejects an anonymous request beyond its in-flight limit. The caller is unknown,
 // so the limit belongs to the process.
 func rejectAnonymous(procedure string, bound int) error {
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: strings.ToUpper(LimitJoins), Limit: LimitJoins, Value: int64(bound) + 1, Bound: int64(bound),
 		RetryAfter: durationpb.New(time.Second),
 		Message: fmt.Sprintf("%d requests of %s are in flight, which is the maximum that %s "+
@@ -76,7 +76,7 @@ func rejectAnonymous(procedure string, bound int) error {
 }
 
 func rejectContentType(contentType string) error {
-	return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
 		Reason: rejection.ReasonBadField, Field: "Content-Type",
 		Message: fmt.Sprintf("the content type %.80q is not supported: send JSON as "+
 			"application/json", contentType),
@@ -84,7 +84,7 @@ func rejectContentType(contentType string) error {
 }
 
 func rejectRequestBytes(length, bound int64) error {
-	return rejection.New(connect.CodeResourceExhausted, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeResourceExhausted, &pb.Rejection{
 		Reason: strings.ToUpper(LimitRequestBytes), Limit: LimitRequestBytes, Scope: string(cell.ScopeTenant),
 		Value: length, Bound: bound,
 		Message: fmt.Sprintf("the request has at least %d bytes, but the limit is %d: split the "+
@@ -94,7 +94,7 @@ func rejectRequestBytes(length, bound int64) error {
 }
 
 func rejectRate(tenant cell.TenantID, rate int64, level float64, wait time.Duration) error {
-	return rejection.New(connect.CodeResourceExhausted, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeResourceExhausted, &pb.Rejection{
 		Reason: strings.ToUpper(LimitRequestRate), Limit: LimitRequestRate, Scope: string(cell.ScopeTenant),
 		Value: int64(level), Bound: rate, RetryAfter: durationpb.New(wait),
 		Message: fmt.Sprintf("tenant %s exceeded its API rate limit of %d request units per "+
@@ -106,7 +106,7 @@ func rejectRate(tenant cell.TenantID, rate int64, level float64, wait time.Durat
 
 // rejectBadKeys is used when an address sends more invalid keys than can be delayed.
 func rejectBadKeys(rate int64) error {
-	return rejection.New(connect.CodeResourceExhausted, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeResourceExhausted, &pb.Rejection{
 		Reason: strings.ToUpper(LimitBadKeys), Limit: LimitBadKeys, Value: rate + 1, Bound: rate,
 		RetryAfter: durationpb.New(badKeyDelay),
 		Message: fmt.Sprintf("%s, and this address sends more than %d such requests per second (%s)",
@@ -116,7 +116,7 @@ func rejectBadKeys(rate int64) error {
 
 // rejectConnection rejects a request on an excess connection, which is then closed.
 func rejectConnection(limit string, bound int) error {
-	r := &fairleadv1.Rejection{
+	r := &pb.Rejection{
 		Reason: strings.ToUpper(limit), Limit: limit, Value: int64(bound) + 1, Bound: int64(bound),
 		RetryAfter: durationpb.New(time.Second),
 		Message: fmt.Sprintf("%d connections are open, which is the maximum that %s allows: "+
@@ -133,7 +133,7 @@ func rejectConnection(limit string, bound int) error {
 }
 
 func rejectRequestMemory() error {
-	return rejection.New(connect.CodeResourceExhausted, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeResourceExhausted, &pb.Rejection{
 		Reason: strings.ToUpper(LimitRequestMemory), Limit: LimitRequestMemory, Scope: string(cell.ScopeTenant),
 		Value: RequestMemoryMax + 1, Bound: RequestMemoryMax,
 		Message: fmt.Sprintf("the request would take more than %d bytes of memory when decoded: "+
@@ -143,7 +143,7 @@ func rejectRequestMemory() error {
 
 // rejectDecoding rejects a request that got no memory for decoding.
 func rejectDecoding(tenant cell.TenantID, denial *limit.Denial) error {
-	r := &fairleadv1.Rejection{
+	r := &pb.Rejection{
 		Reason: strings.ToUpper(LimitDecodingBytes), Limit: LimitDecodingBytes, Scope: string(cell.ScopeCell),
 		Value: denial.Value, Bound: denial.Bound, RetryAfter: durationpb.New(RetryAfter),
 		Message: fmt.Sprintf("requests of all callers would take %d bytes of memory, but the "+
@@ -170,7 +170,7 @@ func rejectDecodeWork(tenant cell.TenantID, denial *limit.Denial) error {
 	if denial.OverShare || denial.MostWaiters {
 		code, scope, owner = connect.CodeResourceExhausted, cell.ScopeTenant, "tenant "+string(tenant)
 	}
-	return rejection.New(code, &fairleadv1.Rejection{
+	return rejection.New(code, &pb.Rejection{
 		Reason: strings.ToUpper(LimitDecodingTurns), Limit: LimitDecodingTurns, Scope: string(scope),
 		Value: denial.Value, Bound: denial.Bound,
 		RetryAfter: durationpb.New(RetryAfter),
@@ -198,7 +198,7 @@ func rejectRequests(c cell.Caller, bound int) error {
 
 // Denied returns a permission_denied rejection.
 func Denied(reason, message string) error {
-	return rejection.New(connect.CodePermissionDenied, &fairleadv1.Rejection{Reason: reason, Message: message})
+	return rejection.New(connect.CodePermissionDenied, &pb.Rejection{Reason: reason, Message: message})
 }
 
 // shortName returns a procedure's name without its package, such as JobService/Submit.
@@ -280,7 +280,7 @@ const RetryAfter = time.Second
 
 // Unavailable returns an unavailable rejection that asks for a retry after [RetryAfter].
 func Unavailable(reason, message string) error {
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: reason, Message: message, RetryAfter: durationpb.New(RetryAfter),
 	})
 }
@@ -291,7 +291,7 @@ func RejectBody(err error) error {
 	if ce, ok := errors.AsType[*connect.Error](err); ok {
 		return ce
 	}
-	return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
 		Reason: rejection.ReasonBadField, Field: "body",
 		Message: fmt.Sprintf("the request body did not arrive within %v: nothing was done",
 			bodyReadMax),

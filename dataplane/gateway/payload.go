@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // jsonDepthMax limits the nesting of an inline payload to a depth that most languages' parsers
@@ -21,7 +21,7 @@ const jsonDepthMax = 1000
 var errNotJSON = errors.New("not JSON")
 
 // quotePayloads rewrites data, a JSON message of type d, so that the json field of every
-// [fairleadv1.Payload] is a string. An inline value becomes a string of its exact text, so that the
+// [pb.Payload] is a string. An inline value becomes a string of its exact text, so that the
 // worker sees the same numbers and whitespace. It returns data itself if nothing changes.
 //
 // It follows the schema, so a label or payload member that happens to be named json is left alone.
@@ -64,7 +64,7 @@ func holdsPayload(d protoreflect.MessageDescriptor, depth int) bool {
 }
 
 func isPayload(d protoreflect.MessageDescriptor) bool {
-	return d.FullName() == (*fairleadv1.Payload)(nil).ProtoReflect().Descriptor().FullName()
+	return d.FullName() == (*pb.Payload)(nil).ProtoReflect().Descriptor().FullName()
 }
 
 // quoter scans its input once, and starts copying to out only at the first value that it changes.

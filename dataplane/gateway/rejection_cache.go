@@ -15,8 +15,8 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -81,7 +81,7 @@ func newRejectionCache(
 // writes to w.
 func (rc *rejectionCache) before(w *rejectionWriter, r *request, next handlers) handlers {
 	tenant := r.caller.Tenant
-	if r.path != fairleadv1connect.JobServiceSubmitProcedure ||
+	if r.path != rpc.JobServiceSubmitProcedure ||
 		!rc.throttle.isThrottled(time.Now(), tenant) {
 		return next
 	}
@@ -159,7 +159,7 @@ func readCacheKey(w http.ResponseWriter, r *http.Request) (ck cacheKey, ok bool,
 // normalized, and may have several spellings.
 func classAndKey(body []byte, isJSON bool) (class, key string, ok bool) {
 	if !isJSON {
-		var m fairleadv1.SubmitRequest
+		var m pb.SubmitRequest
 		err := proto.Unmarshal(body, &m)
 		return m.GetJob().GetClass().String(), m.GetJob().GetIdempotencyKey(), err == nil
 	}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tally"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -70,8 +70,8 @@ func (x *Refusals) record(r *http.Request, err error) {
 // isJobLookup reports whether the CLI calls a procedure to find a job. The CLI cannot tell whether
 // an API key has a tenant, so it expects the rejection, and then searches all tenants.
 func isJobLookup(procedure string) bool {
-	return procedure == fairleadv1connect.JobServiceGetJobProcedure ||
-		procedure == fairleadv1connect.JobServiceListJobsProcedure
+	return procedure == rpc.JobServiceGetJobProcedure ||
+		procedure == rpc.JobServiceListJobsProcedure
 }
 
 func (x *Refusals) count(reason, message string, tenant cell.TenantID) {
@@ -97,12 +97,12 @@ func (x *Refusals) Totals() map[string]int64 {
 	return maps.Clone(x.totals)
 }
 
-func (x *Refusals) rows() []*fairleadv1.RefusalCount {
+func (x *Refusals) rows() []*pb.RefusalCount {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	var all []*fairleadv1.RefusalCount
+	var all []*pb.RefusalCount
 	for _, r := range x.table.Top(cell.InstantOf(time.Now()), reasonsReported) {
-		all = append(all, &fairleadv1.RefusalCount{
+		all = append(all, &pb.RefusalCount{
 			Reason: r.Name, By: x.by, Count: r.Count, LastTime: timestamppb.New(r.Last.Time()),
 			Tenant: r.Owner, Message: tally.Shorten(r.Text),
 		})
@@ -114,8 +114,8 @@ type refusedKey struct{}
 
 // RefusedFrom returns the recent rejections of the gateway and agent that a status call passed
 // through.
-func RefusedFrom(ctx context.Context) []*fairleadv1.RefusalCount {
-	rows, _ := ctx.Value(refusedKey{}).([]*fairleadv1.RefusalCount)
+func RefusedFrom(ctx context.Context) []*pb.RefusalCount {
+	rows, _ := ctx.Value(refusedKey{}).([]*pb.RefusalCount)
 	return rows
 }
 
@@ -126,7 +126,7 @@ func (x *Refusals) attach(next http.Handler, inside bool) http.Handler {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == fairleadv1connect.StatusServiceGetStatusProcedure {
+		if r.URL.Path == rpc.StatusServiceGetStatusProcedure {
 			rows := x.rows()
 			if inside {
 				rows = append(wire.DecodeRefused(r.Header.Get(wire.HeaderRefused)), rows...)

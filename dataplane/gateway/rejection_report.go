@@ -6,7 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // A cell keeps the statistics of tenants and plans, but never sees the submissions that admission
@@ -49,7 +49,7 @@ func (x *Refusals) countSubmission(tenant cell.TenantID, reason string) {
 // Report passes the rejected submissions to send shortly after they occur, until ctx is done. Each
 // is passed once, whether or not it reaches its cell.
 func (x *Refusals) Report(
-	ctx context.Context, send func(context.Context, []*fairleadv1.TenantRejections),
+	ctx context.Context, send func(context.Context, []*pb.TenantRejections),
 ) {
 	for {
 		select {
@@ -64,10 +64,10 @@ func (x *Refusals) Report(
 		counts := x.unreported
 		x.unreported = nil
 		x.mu.Unlock()
-		rows := make([]*fairleadv1.TenantRejections, 0, len(counts))
+		rows := make([]*pb.TenantRejections, 0, len(counts))
 		for key, n := range counts {
 			rows = append(rows,
-				&fairleadv1.TenantRejections{Tenant: string(key.tenant), Reason: key.reason, Count: n})
+				&pb.TenantRejections{Tenant: string(key.tenant), Reason: key.reason, Count: n})
 		}
 		limited, cancel := context.WithTimeout(ctx, reportTimeout)
 		send(limited, rows)

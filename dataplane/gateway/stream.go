@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -50,7 +50,7 @@ const (
 	streamSpare = 16
 )
 
-type callStream = connect.BidiStream[fairleadv1.CallRequest, fairleadv1.CallResponse]
+type callStream = connect.BidiStream[pb.CallRequest, pb.CallResponse]
 
 // serveStream serves a stream, or returns a rejection. The stream itself grants nothing: each of
 // its calls passes all of the gateway's checks.
@@ -152,7 +152,7 @@ func (s *stream) read(messages *callStream) error {
 	}
 }
 
-func (s *stream) begin(base context.Context, m *fairleadv1.CallRequest) error {
+func (s *stream) begin(base context.Context, m *pb.CallRequest) error {
 	if err := checkCall(m); err != nil {
 		return err
 	}
@@ -168,11 +168,11 @@ func (s *stream) begin(base context.Context, m *fairleadv1.CallRequest) error {
 	return nil
 }
 
-func timeoutOfCall(m *fairleadv1.CallRequest) time.Duration {
+func timeoutOfCall(m *pb.CallRequest) time.Duration {
 	return time.Duration(m.GetTimeoutMs()) * time.Millisecond
 }
 
-func checkCall(m *fairleadv1.CallRequest) error {
+func checkCall(m *pb.CallRequest) error {
 	const remedy = "make a plain call"
 	beyond := func(size, bound int) string {
 		return fmt.Sprintf("has %d bytes, but the limit is %d", size, bound)
@@ -194,7 +194,7 @@ func checkCall(m *fairleadv1.CallRequest) error {
 // disconnected, because calls may be waiting for buffer space.
 func (s *stream) write(messages *callStream) (cause error) {
 	out := http.NewResponseController(s.w)
-	var batch []*fairleadv1.CallResponse
+	var batch []*pb.CallResponse
 	var broken error
 	for {
 		batch, cause = s.ledger.take(batch)
@@ -254,7 +254,7 @@ func rejectStream(callsMax int) error {
 	if callsMax == 0 {
 		cause = "this gateway does not accept streams (" + LimitStreamCalls + " is 0)"
 	}
-	return rejection.New(connect.CodeUnimplemented, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnimplemented, &pb.Rejection{
 		Reason: reasonOf(connect.CodeUnimplemented), Message: cause + ": make plain calls",
 	})
 }
@@ -269,7 +269,7 @@ func rejectMessage(err error) error {
 	case errors.Is(err, io.EOF), code != connect.CodeInvalidArgument && code != connect.CodeInternal:
 		return nil
 	default:
-		return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+		return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
 			Reason: rejection.ReasonBadRequest, Message: "a message cannot be read: " + err.Error(),
 		})
 	}

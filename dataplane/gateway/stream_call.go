@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/tracing"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -26,7 +26,7 @@ import (
 var protoTypeValues, gzipValues = []string{protoType}, []string{"gzip"}
 
 // serve passes a call through the gateway's checks and queues its response.
-func (s *stream) serve(ctx context.Context, m *fairleadv1.CallRequest) {
+func (s *stream) serve(ctx context.Context, m *pb.CallRequest) {
 	id, r := m.GetId(), s.request(m)
 	m.Reset()
 	w := &callWriter{ledger: s.ledger, header: http.Header{}}
@@ -36,7 +36,7 @@ func (s *stream) serve(ctx context.Context, m *fairleadv1.CallRequest) {
 }
 
 // request returns the call in m, with the stream's credentials, address and cell.
-func (s *stream) request(m *fairleadv1.CallRequest) *request {
+func (s *stream) request(m *pb.CallRequest) *request {
 	h := http.Header{"Content-Type": protoTypeValues}
 	if named, ok := s.r.Header[wire.HeaderCell]; ok {
 		h[wire.HeaderCell] = slices.Clip(named)
@@ -134,15 +134,15 @@ func (w *callWriter) run(
 }
 
 // response converts the written response to a message. If it broke off, the outcome is unknown.
-func (w *callWriter) response(complete bool) *fairleadv1.CallResponse {
+func (w *callWriter) response(complete bool) *pb.CallResponse {
 	ok := w.status == 0 || w.status == http.StatusOK
 	if complete && ok && first(w.header, "Content-Type") == protoType {
-		return &fairleadv1.CallResponse{Body: w.body, Gzip: first(w.header, "Content-Encoding") == "gzip"}
+		return &pb.CallResponse{Body: w.body, Gzip: first(w.header, "Content-Encoding") == "gzip"}
 	}
 	if r := rejectionOfBody(w.body); r != nil && complete && !ok {
-		return &fairleadv1.CallResponse{Rejection: r}
+		return &pb.CallResponse{Rejection: r}
 	}
-	return &fairleadv1.CallResponse{Rejection: &fairleadv1.Rejection{
+	return &pb.CallResponse{Rejection: &pb.Rejection{
 		Code: connect.CodeUnavailable.String(), Reason: rejection.ReasonOutcomeUnknown,
 		Message: "the call ended without a response: it may have been applied, so repeat it with " +
 			"the same idempotency key",
@@ -150,14 +150,14 @@ func (w *callWriter) response(complete bool) *fairleadv1.CallResponse {
 }
 
 // rejectionOfBody returns the rejection in a Connect error body, or nil.
-func rejectionOfBody(body []byte) *fairleadv1.Rejection {
+func rejectionOfBody(body []byte) *pb.Rejection {
 	var decoded struct {
 		Details []struct{ Type, Value string }
 	}
 	if json.Unmarshal(body, &decoded) != nil {
 		return nil
 	}
-	r := &fairleadv1.Rejection{}
+	r := &pb.Rejection{}
 	for _, d := range decoded.Details {
 		if d.Type != string(proto.MessageName(r)) {
 			continue

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -25,7 +25,7 @@ type streamLedger struct {
 	open     map[uint64]context.CancelFunc // calls whose responses the writer has not taken
 	last     uint64                        // ID of the last accepted call
 	spare    int                           // remaining allowance of messages that start no call
-	out      []*fairleadv1.CallResponse
+	out      []*pb.CallResponse
 	unsent   int // bytes of responses that have begun but are not written
 	queued   int // the part of unsent that is in out
 	writing  int // the part of unsent that the writer has taken
@@ -82,7 +82,7 @@ func (l *streamLedger) ping() error {
 			return nil
 		}
 	}
-	l.queueLocked(&fairleadv1.CallResponse{Terms: &fairleadv1.StreamTerms{
+	l.queueLocked(&pb.CallResponse{Terms: &pb.StreamTerms{
 		Credit:       uint32(l.credit), //nolint:gosec // validated
 		BodyBytesMax: streamBodyBytesMax, Procedures: streamedProcedures, Gzip: true,
 	}})
@@ -111,7 +111,7 @@ func (l *streamLedger) reserve(n int) {
 }
 
 // respond queues a response for which the given number of bytes was reserved.
-func (l *streamLedger) respond(m *fairleadv1.CallResponse, reserved int) {
+func (l *streamLedger) respond(m *pb.CallResponse, reserved int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	size := max(reserved, len(m.GetBody()))
@@ -119,7 +119,7 @@ func (l *streamLedger) respond(m *fairleadv1.CallResponse, reserved int) {
 	l.queueLocked(m)
 }
 
-func (l *streamLedger) queueLocked(m *fairleadv1.CallResponse) {
+func (l *streamLedger) queueLocked(m *pb.CallResponse) {
 	l.out = append(l.out, m)
 	l.writable.Signal()
 }
@@ -127,8 +127,8 @@ func (l *streamLedger) queueLocked(m *fairleadv1.CallResponse) {
 // take recycles the previous batch and waits for the next one. Once the stream has ended, it
 // returns an empty batch and the reason for closing.
 func (l *streamLedger) take(
-	written []*fairleadv1.CallResponse,
-) ([]*fairleadv1.CallResponse, error) {
+	written []*pb.CallResponse,
+) ([]*pb.CallResponse, error) {
 	clear(written)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -163,7 +163,7 @@ func (l *streamLedger) close(cause error) {
 	}
 	l.closing, l.closeErr = true, cause
 	l.spare += 3 * l.credit // calls in transit, with their pings and cancellations
-	l.queueLocked(&fairleadv1.CallResponse{Closing: &fairleadv1.StreamClosing{LastId: l.last}})
+	l.queueLocked(&pb.CallResponse{Closing: &pb.StreamClosing{LastId: l.last}})
 }
 
 // abandon closes a stream that can no longer be written to, and cancels its calls.

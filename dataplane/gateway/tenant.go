@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -29,7 +29,7 @@ type Tenants interface {
 	Tenant(id cell.TenantID) (parent cell.OrganizationID, epoch cell.Epoch, known bool)
 	// FindTenant asks the control plane, which may create the tenant. Its error is typed, and has
 	// the code not_found for a missing tenant.
-	FindTenant(context.Context, *fairleadv1.FindTenantRequest) (*fairleadv1.FindTenantResponse, error)
+	FindTenant(context.Context, *pb.FindTenantRequest) (*pb.FindTenantResponse, error)
 }
 
 // actFor returns c acting for the tenant that r names, or c unchanged if r needs no name. It
@@ -86,12 +86,12 @@ func (g *Gateway) actFor(ctx context.Context, r *request, c cell.Caller) (cell.C
 // findTenant asks the control plane about a tenant that this gateway does not know.
 func (g *Gateway) findTenant(
 	ctx context.Context, proc wire.Procedure, c cell.Caller, id cell.TenantID,
-) (*fairleadv1.FindTenantResponse, error) {
+) (*pb.FindTenantResponse, error) {
 	if !g.enterLookup(c.Key) {
 		return nil, rejectLookups()
 	}
 	defer g.leaveLookup(c.Key)
-	found, err := g.cfg.Tenants.FindTenant(ctx, &fairleadv1.FindTenantRequest{
+	found, err := g.cfg.Tenants.FindTenant(ctx, &pb.FindTenantRequest{
 		Tenant: string(id), Key: c.Key, Create: proc.CreatesTenant && c.May(cell.PermissionSubmit),
 		OffersWork: true,
 	})
@@ -162,7 +162,7 @@ func rejectOtherTenant(c cell.Caller, id cell.TenantID) error {
 }
 
 func rejectTenantHeader(procedure string) error {
-	return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
 		Reason: rejection.ReasonBadField, Field: wire.HeaderTenant, Message: fmt.Sprintf(
 			"%s does not act for the tenant in the header %s: remove the header",
 			shortName(procedure), wire.HeaderTenant),
@@ -184,13 +184,13 @@ func rejectAbsentTenant(c cell.Caller, id cell.TenantID, why error) error {
 			"an id with the organization's tenant prefix",
 			wire.HeaderTenant, id, c.Organization)
 	}
-	return rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeNotFound, &pb.Rejection{
 		Reason: rejection.ReasonNotFound, Field: wire.HeaderTenant, Message: message,
 	})
 }
 
 func rejectLookups() error {
-	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 		Reason: "TENANT_SEARCHES_MAX", Limit: LimitFinds, Value: lookupsMax + 1, Bound: lookupsMax,
 		RetryAfter: durationpb.New(RetryAfter),
 		Message: fmt.Sprintf("too many requests name tenants that this gateway does not know (%s): "+

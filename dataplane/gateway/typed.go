@@ -9,11 +9,11 @@ import (
 
 	"connectrpc.com/connect"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// typed wraps next so that every error has a [fairleadv1.Rejection]. Connect responds to an
+// typed wraps next so that every error has a [pb.Rejection]. Connect responds to an
 // undecodable request with only a code and a message, before any interceptor runs. Clients need the
 // reason to tell the server's errors from a proxy's.
 //
@@ -105,7 +105,7 @@ func (w *typedWriter) typedError() error {
 		return nil //nolint:nilerr // already typed, or not a Connect error
 	}
 	message := strings.TrimPrefix(body.Message, "unmarshal message: ") // added by Connect
-	return rejection.New(body.Code, &fairleadv1.Rejection{Reason: reasonOf(body.Code), Message: message})
+	return rejection.New(body.Code, &pb.Rejection{Reason: reasonOf(body.Code), Message: message})
 }
 
 // reasonOf returns the reason for an error that Connect or a handler returned without one.

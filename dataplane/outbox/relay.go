@@ -12,7 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -27,8 +27,8 @@ const (
 
 // Submitter is the part of the API that a relay uses.
 type Submitter interface {
-	SubmitBatch(context.Context, *fairleadv1.SubmitBatchRequest) (
-		*fairleadv1.SubmitBatchResponse, error)
+	SubmitBatch(context.Context, *pb.SubmitBatchRequest) (
+		*pb.SubmitBatchResponse, error)
 }
 
 // Options tunes a [Relay].
@@ -201,7 +201,7 @@ func (r *Relay) submit(ctx context.Context, tenant string, rows []row) ([]mark, 
 	var (
 		marks []mark
 		sent  []row
-		req   fairleadv1.SubmitBatchRequest
+		req   pb.SubmitBatchRequest
 	)
 	id, badTenant := cell.ParseTenantID("tenant", tenant)
 	for _, row := range rows {

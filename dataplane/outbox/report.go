@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -20,8 +20,8 @@ const (
 
 // Reporter is the part of the API that [Report] uses.
 type Reporter interface {
-	ReportOutbox(context.Context, *fairleadv1.ReportOutboxRequest) (
-		*fairleadv1.ReportOutboxResponse, error)
+	ReportOutbox(context.Context, *pb.ReportOutboxRequest) (
+		*pb.ReportOutboxResponse, error)
 }
 
 // Report sends a relay's status to the cluster's health summary until ctx is done, and then says
@@ -29,7 +29,7 @@ type Reporter interface {
 // plane is down, and with a release that takes no reports.
 func Report(ctx context.Context, to Reporter, table string, status func() Status) {
 	name := strings.TrimSpace(strings.ToValidUTF8(table[:min(len(table), reportNameMax)], ""))
-	send := func(req *fairleadv1.ReportOutboxRequest) {
+	send := func(req *pb.ReportOutboxRequest) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 		defer cancel()
 		_, _ = to.ReportOutbox(ctx, req)
@@ -39,11 +39,11 @@ func Report(ctx context.Context, to Reporter, table string, status func() Status
 	}
 	for more := true; more; more = client.Pause(ctx, reportEvery) == nil {
 		s := status()
-		req := &fairleadv1.ReportOutboxRequest{Name: name, Unreadable: !s.Readable}
+		req := &pb.ReportOutboxRequest{Name: name, Unreadable: !s.Readable}
 		if s.Counted {
 			req.Pending, req.OldestPending = s.Pending, durationpb.New(s.OldestPending)
 		}
 		send(req)
 	}
-	send(&fairleadv1.ReportOutboxRequest{Name: name, Stopping: true})
+	send(&pb.ReportOutboxRequest{Name: name, Stopping: true})
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/ordering"
 )
 
@@ -67,10 +67,10 @@ type mark struct {
 }
 
 // ParseFunc parses the options column.
-type ParseFunc func(options []byte) (*fairleadv1.JobSpec, error)
+type ParseFunc func(options []byte) (*pb.JobSpec, error)
 
 // job converts the row to a job.
-func (r row) job(parse ParseFunc) (*fairleadv1.JobSpec, error) {
+func (r row) job(parse ParseFunc) (*pb.JobSpec, error) {
 	if r.Bytes > rowBytesMax {
 		return nil, fmt.Errorf("the row has %d bytes, but the limit is %d: pass a reference to "+
 			"the data",
@@ -90,7 +90,7 @@ func (r row) job(parse ParseFunc) (*fairleadv1.JobSpec, error) {
 	}
 	spec.Operation, spec.IdempotencyKey = r.Operation, r.ID
 	if r.Payload != "" {
-		spec.Payload = &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: r.Payload}}
+		spec.Payload = &pb.Payload{Body: &pb.Payload_Json{Json: r.Payload}}
 	}
 	return spec, nil
 }
@@ -115,7 +115,7 @@ func (r row) submitted(jobID string) mark {
 var batchIndexPrefix = regexp.MustCompile(`^jobs\[\d+\]\.`)
 
 // markForResult returns the mark for the server's result for this row.
-func (r row) markForResult(result *fairleadv1.SubmitResult, giveUpAfter time.Duration) mark {
+func (r row) markForResult(result *pb.SubmitResult, giveUpAfter time.Duration) mark {
 	if result.GetRejection() == nil {
 		return r.submitted(result.GetJobId())
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // CheckpointBytesMax limits the encoded size of a checkpoint.
@@ -146,22 +146,22 @@ func RequestYield(ctx context.Context) context.Context {
 // yield the other way.
 type checkpoints struct {
 	session  *session // nil in Execute
-	lease    *fairleadv1.JobLease
+	lease    *pb.JobLease
 	draining <-chan struct{}
 	began    time.Time // when the handler started
 
 	mu       sync.Mutex
-	latest   *fairleadv1.Payload // replaced, never modified
-	stored   *fairleadv1.Payload // equal to latest as a pointer once the cell has it
-	answered chan struct{}       // closed when Checkpoint may return; nil if no call waits
-	polled   time.Time           // when the handler last called ShouldYield
-	stepMax  time.Duration       // the longest time between two such calls
-	asked    bool                // the cell has asked it to yield
-	rejected bool                // the last checkpoint sent was not stored
+	latest   *pb.Payload   // replaced, never modified
+	stored   *pb.Payload   // equal to latest as a pointer once the cell has it
+	answered chan struct{} // closed when Checkpoint may return; nil if no call waits
+	polled   time.Time     // when the handler last called ShouldYield
+	stepMax  time.Duration // the longest time between two such calls
+	asked    bool          // the cell has asked it to yield
+	rejected bool          // the last checkpoint sent was not stored
 }
 
 // begin prepares c for a handler, and returns it.
-func (c *checkpoints) begin(s *session, lease *fairleadv1.JobLease) *checkpoints {
+func (c *checkpoints) begin(s *session, lease *pb.JobLease) *checkpoints {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.session, c.lease, c.draining = s, lease, s.shutdown.draining
@@ -186,7 +186,7 @@ func (c *checkpoints) record(state client.Payload) error {
 			Remedy: "store a small value, such as a cursor or a reference to the data",
 		}
 	}
-	if data, ok := m.GetBody().(*fairleadv1.Payload_Data); ok {
+	if data, ok := m.GetBody().(*pb.Payload_Data); ok {
 		data.Data = bytes.Clone(data.Data) // the handler may reuse its buffer
 	}
 	if c.session != nil && c.lease.GetCheckpointBytesMax() == 0 {
@@ -246,7 +246,7 @@ func (c *checkpoints) reject(why string) {
 
 // state returns the checkpoint that the cell does not have yet, or nil, whether the handler waits
 // for it, and whether the handler can yield.
-func (c *checkpoints) state() (unsent *fairleadv1.Payload, waits, canYield bool) {
+func (c *checkpoints) state() (unsent *pb.Payload, waits, canYield bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.latest != c.stored {
@@ -258,7 +258,7 @@ func (c *checkpoints) state() (unsent *fairleadv1.Payload, waits, canYield bool)
 // extended takes the cell's response to an extension that carried the checkpoint sent, which may be
 // nil. There is no result if the lease is no longer valid.
 func (c *checkpoints) extended(
-	sent *fairleadv1.Payload, result *fairleadv1.CheckpointResult, yield bool,
+	sent *pb.Payload, result *pb.CheckpointResult, yield bool,
 ) {
 	rejection := result.GetRejection()
 	if rejection != nil {
@@ -277,8 +277,8 @@ func (c *checkpoints) extended(
 }
 
 // extension returns the attempt's extension. The caller holds session.mu.
-func (a *attempt) extension() *fairleadv1.Extension {
-	x := &fairleadv1.Extension{
+func (a *attempt) extension() *pb.Extension {
+	x := &pb.Extension{
 		JobId: a.key.job, Token: a.key.token, Progress: a.progress.Load(),
 		Unstarted: a.phase == phaseQueued,
 	}
@@ -294,9 +294,9 @@ func (a *attempt) extension() *fairleadv1.Extension {
 
 // answerCheckpoints passes the response to an extension on to the handlers.
 func answerCheckpoints(
-	chunk []*attempt, req *fairleadv1.ReportRequest, answer *fairleadv1.ReportResponse,
+	chunk []*attempt, req *pb.ReportRequest, answer *pb.ReportResponse,
 ) {
-	results, yields := map[leaseKey]*fairleadv1.CheckpointResult{}, map[leaseKey]bool{}
+	results, yields := map[leaseKey]*pb.CheckpointResult{}, map[leaseKey]bool{}
 	for _, r := range answer.GetCheckpoints() {
 		results[leaseKey{r.GetJobId(), r.GetToken()}] = r
 	}
@@ -311,7 +311,7 @@ func answerCheckpoints(
 
 // extensionChunk returns the attempts at the start of list that fit in one Report, and their
 // extensions. The caller holds session.mu.
-func extensionChunk(list []*attempt) (chunk []*attempt, extensions []*fairleadv1.Extension) {
+func extensionChunk(list []*attempt) (chunk []*attempt, extensions []*pb.Extension) {
 	most := min(len(list), reportExtensionsMax)
 	for n, logs := 0, 0; len(extensions) < most && n < reportCheckpointsMax &&
 		logs < reportLogBytesMax; {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // The defaults and bounds of [Config].
@@ -42,8 +42,8 @@ const (
 // Service is the part of the cell that a worker calls: the generated client, or a cell in the same
 // process.
 type Service interface {
-	Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error)
-	Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error)
+	Lease(ctx context.Context, req *pb.LeaseRequest) (*pb.LeaseResponse, error)
+	Report(ctx context.Context, req *pb.ReportRequest) (*pb.ReportResponse, error)
 }
 
 // Config configures a [Worker]. Only Client or Service is required; a zero value selects a field's

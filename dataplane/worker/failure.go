@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // failureHookTimeout is how long an outcome and its slot wait for [Config.OnFailure].
@@ -47,7 +47,7 @@ func (s *session) notifyExhausted(ctx context.Context, n note) {
 	a := n.attempt
 	failure := a.report.outcome.GetFailure()
 	if s.cfg.OnFailure == nil || failure.GetRetryAfter() == nil ||
-		n.result.GetState() != fairleadv1.JobState_JOB_STATE_FAILED {
+		n.result.GetState() != pb.JobState_JOB_STATE_FAILED {
 		return
 	}
 	err := &attemptError{failure.GetError(), a.report.cause}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // errDraining is returned when a drain interrupts a Lease.
@@ -74,7 +74,7 @@ func (s *session) runLease(ctx, base context.Context, operations []string) {
 }
 
 // nextLease returns the Lease to make now, or nil.
-func (s *session) nextLease(operations []string) *fairleadv1.LeaseRequest {
+func (s *session) nextLease(operations []string) *pb.LeaseRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.ledger.wantsLease() {
@@ -103,7 +103,7 @@ func (s *session) nextLease(operations []string) *fairleadv1.LeaseRequest {
 }
 
 // fullLease returns the periodic Lease of a full worker, or nil if the worker has capacity.
-func (s *session) fullLease(operations []string) *fairleadv1.LeaseRequest {
+func (s *session) fullLease(operations []string) *pb.LeaseRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ledger.room() > 0 {
@@ -113,7 +113,7 @@ func (s *session) fullLease(operations []string) *fairleadv1.LeaseRequest {
 }
 
 // announcementLocked returns a Lease that describes the worker and waits for nothing, or nil.
-func (s *session) announcementLocked(operations []string) *fairleadv1.LeaseRequest {
+func (s *session) announcementLocked(operations []string) *pb.LeaseRequest {
 	if s.ledger.draining || s.ledger.leasing || s.ledger.capacity == 0 {
 		return nil
 	}
@@ -127,11 +127,11 @@ func (s *session) announcementLocked(operations []string) *fairleadv1.LeaseReque
 	return req
 }
 
-func (s *session) leaseRequestLocked(operations []string) *fairleadv1.LeaseRequest {
+func (s *session) leaseRequestLocked(operations []string) *pb.LeaseRequest {
 	s.leaseSeq++
 	s.stats.LeaseCalls++
 	s.announced = s.offerLocked()
-	req := &fairleadv1.LeaseRequest{
+	req := &pb.LeaseRequest{
 		Session:        s.id,
 		Worker:         s.cfg.Name,
 		Operations:     operations,
@@ -146,7 +146,7 @@ func (s *session) leaseRequestLocked(operations []string) *fairleadv1.LeaseReque
 		Group:          int32(s.cfg.Group),
 	}
 	for _, c := range s.cfg.Classes {
-		req.Classes = append(req.Classes, fairleadv1.Class(c)) // the numbers are the same
+		req.Classes = append(req.Classes, pb.Class(c)) // the numbers are the same
 	}
 	return req
 }
@@ -154,8 +154,8 @@ func (s *session) leaseRequestLocked(operations []string) *fairleadv1.LeaseReque
 // lease retries one Lease until it is answered, changing only its wait. It returns errDraining if
 // ctx ends, or the server's rejection if that is final.
 func (s *session) lease(
-	ctx context.Context, c *caller, req *fairleadv1.LeaseRequest,
-) (*fairleadv1.LeaseResponse, error) {
+	ctx context.Context, c *caller, req *pb.LeaseRequest,
+) (*pb.LeaseResponse, error) {
 	for {
 		began, wait := time.Now(), req.GetWait().AsDuration()
 		attempt, cancel := context.WithTimeout(ctx, wait+callTimeout)
@@ -193,7 +193,7 @@ func (s *session) lease(
 // be stuck until their leases expire. Another Lease tells the cell that they are not held, so it
 // releases them without using an attempt. It asks for one job, the minimum, and the worker releases
 // that too.
-func (s *session) lastLease(base context.Context, operations []string) *fairleadv1.LeaseResponse {
+func (s *session) lastLease(base context.Context, operations []string) *pb.LeaseResponse {
 	s.mu.Lock()
 	req := s.leaseRequestLocked(operations)
 	s.mu.Unlock()
@@ -214,7 +214,7 @@ func (s *session) lastLease(base context.Context, operations []string) *fairlead
 }
 
 // leased processes the response to a Lease, which may be nil.
-func (s *session) leased(answer *fairleadv1.LeaseResponse) {
+func (s *session) leased(answer *pb.LeaseResponse) {
 	s.mu.Lock()
 	s.ledger.leasing = false
 	s.grantedLocked(answer.GetLeases())

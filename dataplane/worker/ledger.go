@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -37,7 +37,7 @@ const (
 
 // attempt is one lease that the worker holds.
 type attempt struct {
-	lease    *fairleadv1.JobLease
+	lease    *pb.JobLease
 	key      leaseKey
 	duration time.Duration // how long an extension lasts
 	expires  time.Time     // when the lease ends unless it is extended
@@ -62,12 +62,12 @@ type attempt struct {
 // report is an outcome in its wire form.
 type report struct {
 	verdict Verdict
-	outcome *fairleadv1.Outcome
+	outcome *pb.Outcome
 	bytes   int   // about its size
 	cause   error // the handler's, for the log; may be nil
 }
 
-func reportOf(lease *fairleadv1.JobLease, o Outcome) report {
+func reportOf(lease *pb.JobLease, o Outcome) report {
 	const fixed = 128
 	bytes := fixed + len(o.Error) + len(o.Result.Body()) + len(o.Checkpoint.Body()) + len(o.Log.Text)
 	return report{verdict: o.Verdict, outcome: o.proto(lease), bytes: bytes}
@@ -143,7 +143,7 @@ func (l *ledger) wantsLease() bool {
 
 // grant adds leases and returns how many were new, since a replayed response repeats them. It
 // releases them immediately during a drain or if their operation cannot run here.
-func (l *ledger) grant(leases []*fairleadv1.JobLease, now time.Time, defaultDuration time.Duration) int {
+func (l *ledger) grant(leases []*pb.JobLease, now time.Time, defaultDuration time.Duration) int {
 	n := 0
 	for _, lease := range leases {
 		key := leaseKey{lease.GetJobId(), lease.GetToken()}
@@ -240,7 +240,7 @@ func (l *ledger) settle(batch []*attempt) {
 // amend turns a success whose result the cell rejected into a fatal failure and queues it again. It
 // reports whether it did. Otherwise the lease would expire and the job would rerun with the same
 // result.
-func (l *ledger) amend(a *attempt, why *fairleadv1.Rejection) bool {
+func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 	if a.report.verdict != VerdictSuccess || why.GetReason() != rejection.ReasonBadField {
 		return false
 	}
@@ -257,7 +257,7 @@ func (l *ledger) amend(a *attempt, why *fairleadv1.Rejection) bool {
 
 // revoke records that the cell revoked a lease, and returns the cancel function of its handler if
 // that is running. It ignores finished attempts, which the cell answers when they are reported.
-func (l *ledger) revoke(ref *fairleadv1.LeaseRef) context.CancelCauseFunc {
+func (l *ledger) revoke(ref *pb.LeaseRef) context.CancelCauseFunc {
 	a := l.held[leaseKey{ref.GetJobId(), ref.GetToken()}]
 	if a == nil || a.revoked || a.phase == phaseEnded {
 		return nil
@@ -270,7 +270,7 @@ func (l *ledger) revoke(ref *fairleadv1.LeaseRef) context.CancelCauseFunc {
 }
 
 // recall releases a lease if it has not started, and reports whether it did.
-func (l *ledger) recall(ref *fairleadv1.LeaseRef) bool {
+func (l *ledger) recall(ref *pb.LeaseRef) bool {
 	a := l.held[leaseKey{ref.GetJobId(), ref.GetToken()}]
 	if a == nil || a.revoked || a.phase != phaseQueued {
 		return false
@@ -318,11 +318,11 @@ func (l *ledger) extendable() []*attempt {
 }
 
 // refs names the leases held, for a Lease. The cell frees the slots of all others.
-func (l *ledger) refs() []*fairleadv1.LeaseRef {
-	refs := make([]*fairleadv1.LeaseRef, 0, len(l.held))
+func (l *ledger) refs() []*pb.LeaseRef {
+	refs := make([]*pb.LeaseRef, 0, len(l.held))
 	for _, a := range l.held {
 		if !a.revoked || a.stopping() {
-			refs = append(refs, &fairleadv1.LeaseRef{JobId: a.key.job, Token: a.key.token})
+			refs = append(refs, &pb.LeaseRef{JobId: a.key.job, Token: a.key.token})
 		}
 	}
 	return refs

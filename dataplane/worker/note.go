@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // note is a reported attempt that is to be logged.
 type note struct {
 	attempt *attempt
-	result  *fairleadv1.OutcomeResult // nil if the cell returned no result
+	result  *pb.OutcomeResult // nil if the cell returned no result
 }
 
 // logOutcome logs the outcome of an attempt.
@@ -27,7 +27,7 @@ func (s *session) logOutcome(n note) {
 	case a.report.verdict == VerdictFailure:
 		err := &attemptError{shortened(a.report.outcome.GetFailure().GetError()), a.report.cause}
 		args = append(args, "error", err, "next", nextOf(n.result))
-		if n.result.GetState() == fairleadv1.JobState_JOB_STATE_FAILED {
+		if n.result.GetState() == pb.JobState_JOB_STATE_FAILED {
 			s.log.Error("attempt failed", args...)
 		} else {
 			s.log.Warn("attempt failed", args...)
@@ -60,16 +60,16 @@ func (a *attempt) numbered() string {
 }
 
 // nextOf says what becomes of a job whose attempt failed.
-func nextOf(r *fairleadv1.OutcomeResult) string {
+func nextOf(r *pb.OutcomeResult) string {
 	switch r.GetState() { //nolint:exhaustive // the others are not said, or not by this server
-	case fairleadv1.JobState_JOB_STATE_READY:
+	case pb.JobState_JOB_STATE_READY:
 		return "retried now"
-	case fairleadv1.JobState_JOB_STATE_DELAYED:
+	case pb.JobState_JOB_STATE_DELAYED:
 		if d := r.GetRetryIn(); d != nil {
 			return fmt.Sprintf("retried in %v", d.AsDuration().Round(100*time.Millisecond))
 		}
 		return "retried later"
-	case fairleadv1.JobState_JOB_STATE_FAILED:
+	case pb.JobState_JOB_STATE_FAILED:
 		return "none, the job failed"
 	default:
 		return "unknown"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // The cell's limits on the size of an outcome.
@@ -187,8 +187,8 @@ func successOf(result client.Payload) Outcome {
 }
 
 // proto returns the outcome of the lease l in its wire form.
-func (o Outcome) proto(l *fairleadv1.JobLease) *fairleadv1.Outcome {
-	p := &fairleadv1.Outcome{JobId: l.GetJobId(), Token: l.GetToken()}
+func (o Outcome) proto(l *pb.JobLease) *pb.Outcome {
+	p := &pb.Outcome{JobId: l.GetJobId(), Token: l.GetToken()}
 	if o.RunTime > 0 {
 		p.RunTime = durationpb.New(o.RunTime)
 	}
@@ -197,24 +197,24 @@ func (o Outcome) proto(l *fairleadv1.JobLease) *fairleadv1.Outcome {
 	p.Log, p.LogTruncated = o.Log.Text, o.Log.Truncated
 	switch o.Verdict {
 	case VerdictSuccess:
-		s := &fairleadv1.Success{}
+		s := &pb.Success{}
 		if result, err := o.Result.Proto(); err == nil { // successOf has validated it
 			s.Result = result
 		}
-		p.Result = &fairleadv1.Outcome_Success{Success: s}
+		p.Result = &pb.Outcome_Success{Success: s}
 	case VerdictFailure:
-		f := &fairleadv1.Failure{Error: o.Error, Fatal: o.Fatal}
+		f := &pb.Failure{Error: o.Error, Fatal: o.Fatal}
 		f.TimedOut = o.TimedOut && l.GetLogBytesMax() > 0
 		if o.RetryAfter != nil {
 			f.RetryAfter = durationpb.New(*o.RetryAfter)
 		}
-		p.Result = &fairleadv1.Outcome_Failure{Failure: f}
+		p.Result = &pb.Outcome_Failure{Failure: f}
 	case VerdictRelease:
-		r := &fairleadv1.Release{}
+		r := &pb.Release{}
 		if o.Delay > 0 {
 			r.Delay = durationpb.New(o.Delay)
 		}
-		p.Result = &fairleadv1.Outcome_Release{Release: r}
+		p.Result = &pb.Outcome_Release{Release: r}
 	default:
 		panic(fmt.Sprintf("worker: outcome of job %s has %v", l.GetJobId(), o.Verdict))
 	}

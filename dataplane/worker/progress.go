@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fairlead/fairlead/cell"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Progress reports the progress of ctx's attempt as a fraction from 0 to 1 and a message, which is
@@ -14,11 +14,11 @@ import (
 func Progress(ctx context.Context, fraction float64, text string) {
 	if latest, ok := ctx.Value(progressKey{}).(*progress); ok {
 		p := cell.NewProgress(fraction, text)
-		latest.Store(&fairleadv1.Progress{Fraction: p.Fraction, Text: p.Text})
+		latest.Store(&pb.Progress{Fraction: p.Fraction, Text: p.Text})
 	}
 }
 
 type progressKey struct{}
 
 // progress holds a handler's latest progress report.
-type progress = atomic.Pointer[fairleadv1.Progress]
+type progress = atomic.Pointer[pb.Progress]

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -26,21 +26,21 @@ func newRemote(conn *client.Conn) *remote {
 type remote struct {
 	conn   *client.Conn
 	plain  Service
-	lease  func(context.Context, *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error)
-	report func(context.Context, *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error)
+	lease  func(context.Context, *pb.LeaseRequest) (*pb.LeaseResponse, error)
+	report func(context.Context, *pb.ReportRequest) (*pb.ReportResponse, error)
 }
 
 // Lease implements [Service].
 func (r *remote) Lease(
-	ctx context.Context, req *fairleadv1.LeaseRequest,
-) (*fairleadv1.LeaseResponse, error) {
+	ctx context.Context, req *pb.LeaseRequest,
+) (*pb.LeaseResponse, error) {
 	return r.lease(ctx, req)
 }
 
 // Report implements [Service].
 func (r *remote) Report(
-	ctx context.Context, req *fairleadv1.ReportRequest,
-) (*fairleadv1.ReportResponse, error) {
+	ctx context.Context, req *pb.ReportRequest,
+) (*pb.ReportResponse, error) {
 	if len(req.GetOutcomes()) == 0 {
 		// Extensions are rare, and a short lease could end before a stalled stream is given up.
 		return r.plain.Report(ctx, req)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // runReport reports outcomes, one call at a time, until ctx ends. Several goroutines run it.
@@ -39,7 +39,7 @@ func (s *session) runReport(ctx context.Context) {
 }
 
 // nextReport returns the Report to make now, or nil.
-func (s *session) nextReport() ([]*attempt, *fairleadv1.ReportRequest) {
+func (s *session) nextReport() ([]*attempt, *pb.ReportRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	limit := s.reportsMax()
@@ -49,9 +49,9 @@ func (s *session) nextReport() ([]*attempt, *fairleadv1.ReportRequest) {
 	batch := s.ledger.takeEnded(limit)
 	credit := s.ledger.jobsToRequest(len(batch))
 	s.stats.ReportCalls++
-	req := &fairleadv1.ReportRequest{
+	req := &pb.ReportRequest{
 		Session: s.id, Sequence: s.ledger.reports.open(len(batch), credit), MaxJobs: int32(credit),
-		Outcomes: make([]*fairleadv1.Outcome, len(batch)),
+		Outcomes: make([]*pb.Outcome, len(batch)),
 	}
 	for i, a := range batch {
 		req.Outcomes[i] = a.report.outcome
@@ -76,8 +76,8 @@ func (s *session) reportsMax() int {
 // report retries one Report unchanged until it is answered. It returns an error only if ctx ends. A
 // final rejection ends the run, but the outcomes may still be accepted during the drain.
 func (s *session) report(
-	ctx context.Context, c *caller, req *fairleadv1.ReportRequest,
-) (*fairleadv1.ReportResponse, error) {
+	ctx context.Context, c *caller, req *pb.ReportRequest,
+) (*pb.ReportResponse, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
 		answer, err := s.service.Report(attempt, req)
@@ -102,8 +102,8 @@ func (s *session) report(
 
 // reported processes the response to a Report.
 func (s *session) reported(
-	ctx context.Context, batch []*attempt, req *fairleadv1.ReportRequest,
-	answer *fairleadv1.ReportResponse, err error,
+	ctx context.Context, batch []*attempt, req *pb.ReportRequest,
+	answer *pb.ReportResponse, err error,
 ) {
 	s.mu.Lock()
 	s.ledger.reports.close(req.GetSequence(), len(batch), int(req.GetMaxJobs()))
@@ -138,13 +138,13 @@ func (s *session) reported(
 }
 
 // countLocked adds reported outcomes to the statistics and returns those to log.
-func (s *session) countLocked(batch []*attempt, results []*fairleadv1.OutcomeResult) []note {
+func (s *session) countLocked(batch []*attempt, results []*pb.OutcomeResult) []note {
 	var notes []note
 	for i, a := range batch {
 		if a.revoked { // the cell is expected to reject it
 			continue
 		}
-		var result *fairleadv1.OutcomeResult
+		var result *pb.OutcomeResult
 		if i < len(results) {
 			result = results[i]
 		}
@@ -238,7 +238,7 @@ func (s *session) extendGroup(ctx context.Context, c *caller, list []*attempt, t
 		chunk, extensions := extensionChunk(list)
 		s.mu.Unlock()
 		list = list[len(chunk):]
-		req := &fairleadv1.ReportRequest{Session: s.id, Extensions: extensions}
+		req := &pb.ReportRequest{Session: s.id, Extensions: extensions}
 		sent := time.Now()
 		call, cancel := context.WithTimeout(ctx, timeout)
 		answer, err := s.service.Report(call, req)

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
@@ -233,7 +233,7 @@ func stop(list []context.CancelCauseFunc, cause error) {
 }
 
 // grantedLocked adds granted leases and wakes a slot.
-func (s *session) grantedLocked(leases []*fairleadv1.JobLease) {
+func (s *session) grantedLocked(leases []*pb.JobLease) {
 	s.stats.Leased += int64(s.ledger.grant(leases, time.Now(), s.cfg.LeaseDuration))
 	s.window.holds(len(s.ledger.held))
 	s.applyWindowLocked()
@@ -246,7 +246,7 @@ func (s *session) grantedLocked(leases []*fairleadv1.JobLease) {
 }
 
 // revoke cancels the attempts whose leases the cell revoked.
-func (s *session) revoke(refs []*fairleadv1.LeaseRef) {
+func (s *session) revoke(refs []*pb.LeaseRef) {
 	if len(refs) == 0 {
 		return
 	}
@@ -264,7 +264,7 @@ func (s *session) revoke(refs []*fairleadv1.LeaseRef) {
 }
 
 // recall releases the unstarted jobs that the cell asked for, without using an attempt.
-func (s *session) recall(refs []*fairleadv1.LeaseRef) {
+func (s *session) recall(refs []*pb.LeaseRef) {
 	n := 0
 	s.mu.Lock()
 	for _, ref := range refs {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // Task is one attempt of a job, as passed to a handler. It is read-only.
@@ -69,7 +69,7 @@ type HandlerFunc func(ctx context.Context, task *Task) (client.Payload, error)
 // Middleware wraps every handler of a worker, for example to add tracing, metrics or transactions.
 type Middleware func(next HandlerFunc) HandlerFunc
 
-func taskOf(l *fairleadv1.JobLease) *Task {
+func taskOf(l *pb.JobLease) *Task {
 	t := &Task{
 		ID:               l.GetJobId(),
 		Tenant:           l.GetTenant(),

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -144,7 +144,7 @@ func fromRuneStart(text string) string {
 }
 
 // addTo puts the log in an extension, unless the cell probably has it.
-func (l *taskLog) addTo(x *fairleadv1.Extension) {
+func (l *taskLog) addTo(x *pb.Extension) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.skipped++

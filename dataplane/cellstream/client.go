@@ -98,7 +98,8 @@ func Open(
 
 func upgrade(out io.Writer, in *bufio.Reader, host string) error {
 	_, err := fmt.Fprintf(out,
-		"GET %s HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", Path, host, protocol)
+		"GET %s HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n",
+		Path, host, protocol)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/tlsbatch"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 const (
@@ -50,7 +51,8 @@ type link struct {
 
 // init prepares the link to read from in, which is conn preceded by any bytes already buffered.
 func (l *link) init(conn net.Conn, in io.Reader, recheck Recheck) {
-	l.conn, l.in = conn, bufio.NewReaderSize(activityReader{in, &l.heard}, readBytes)
+	l.conn = conn
+	l.in = bufio.NewReaderSize(limit.ActivityReader{Reader: in, Heard: &l.heard}, readBytes)
 	l.wake, l.ended = make(chan struct{}, 1), make(chan struct{})
 	if c, ok := conn.(*tls.Conn); ok && recheck != nil {
 		l.check = recheck(c.ConnectionState())
@@ -96,12 +98,7 @@ func (l *link) read(receive func(frame) error) error {
 }
 
 // signal wakes the writer.
-func (l *link) signal() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
+func (l *link) signal() { limit.Notify(l.wake) }
 
 func (l *link) controlLocked(k kind, id uint64) {
 	l.out.addControl(k, id)
@@ -183,16 +180,4 @@ func (l *link) watch(ctx context.Context, retire func()) error {
 		}
 	}
 	return errSilent
-}
-
-// activityReader records that bytes have arrived.
-type activityReader struct {
-	io.Reader
-	heard *atomic.Bool
-}
-
-func (r activityReader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	r.heard.Store(true)
-	return n, err
 }

@@ -175,7 +175,8 @@ func (q *FairQueue[K]) grantLocked() {
 		least := q.leastLocked()
 		for _, queue := range q.queues {
 			w := queue[0]
-			if (next == nil || q.beforeLocked(w, next)) && q.fitsLocked(w.key, w.n, w.bound, least) {
+			if (next == nil || q.beforeLocked(w, next)) &&
+				q.fitsLocked(w.key, w.n, w.bound, least) {
 				next = w
 			}
 		}

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -144,7 +145,8 @@ func (c *call) sendPlain(
 	if err != nil {
 		// A rejected certificate aborts the handshake, which the client may consider complete
 		// before the server does. The agent has not read the request then.
-		if !sent.seal(len(c.body) > 0 || c.clientStream) || !c.clientStream && certificateFault(err, r.Name) != "" {
+		if !sent.seal(len(c.body) > 0 || c.clientStream) ||
+			!c.clientStream && certificateFault(err, r.Name) != "" {
 			return outcomeNotSent, "", causeOf(ctx, err)
 		}
 		return outcomeLost, "", causeOf(ctx, err)
@@ -178,10 +180,7 @@ func (c *call) holds(h http.Header) bool {
 
 // causeOf returns the reason why the forwarder canceled the attempt, or else err.
 func causeOf(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
-	}
-	return err
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // requestTo builds the outgoing request for replica r.
@@ -201,7 +200,9 @@ func (c *call) requestTo(ctx context.Context, r *replica, sent *sendTracker) *ht
 		out.Body, out.ContentLength = sent.body(c.plain.Body), -1
 	case len(c.body) > 0:
 		out.ContentLength = int64(len(c.body))
-		out.GetBody = func() (io.ReadCloser, error) { return sent.body(io.NopCloser(bytes.NewReader(c.body))), nil }
+		out.GetBody = func() (io.ReadCloser, error) {
+			return sent.body(io.NopCloser(bytes.NewReader(c.body))), nil
+		}
 		out.Body = sent.body(io.NopCloser(bytes.NewReader(c.body)))
 	default:
 		out.Body = http.NoBody

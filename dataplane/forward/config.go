@@ -119,18 +119,14 @@ func DefaultConfig() Config {
 // Validate returns an error that names every invalid field, or nil.
 func (c Config) Validate() error {
 	var errs []error
-	if c.Routes == nil {
-		errs = append(errs,
-			errors.New("gateway: Routes is nil: give where the routes are kept, such as Watcher.Table"))
-	}
-	if c.Transport == nil {
-		errs = append(errs, errors.New("gateway: Transport is nil: give a way to the other agents"))
-	}
-	positive := func(field string, n int64) {
-		if n < 1 {
-			errs = append(errs, fmt.Errorf("gateway: %s is %d: give 1 or more", field, n))
+	require := func(ok bool, format string, args ...any) {
+		if !ok {
+			errs = append(errs, fmt.Errorf("gateway: "+format, args...))
 		}
 	}
+	positive := func(field string, n int64) { require(n > 0, "%s is %d: give 1 or more", field, n) }
+	require(c.Routes != nil, "Routes is nil: give where the routes are kept, such as Watcher.Table")
+	require(c.Transport != nil, "Transport is nil: give a transport to the other agents")
 	positive("InFlightPerCellMax", int64(c.InFlightPerCellMax))
 	positive("InFlightPerTenantMax", int64(c.InFlightPerTenantMax))
 	positive("ParkedPerCellMax", int64(c.ParkedPerCellMax))
@@ -138,42 +134,22 @@ func (c Config) Validate() error {
 	positive("WaitingPerTenantMax", int64(c.WaitingPerTenantMax))
 	positive("ParkMax", int64(c.ParkMax))
 	positive("ProbeEvery", int64(c.ProbeEvery))
-	if c.BytesPerCellMax < gateway.RequestBytesMax {
-		errs = append(errs,
-			fmt.Errorf("gateway: BytesPerCellMax is %d: give at least the %d that one request may have",
-				c.BytesPerCellMax, gateway.RequestBytesMax))
-	}
-	if c.Stream.BytesMax > cellstream.BytesMost {
-		errs = append(errs, fmt.Errorf("gateway: Stream.BytesMax is %d: give at most %d",
-			c.Stream.BytesMax, cellstream.BytesMost))
-	}
-	errs = append(errs, c.validateWaiting()...)
-	if c.ProbeSilence < c.ProbeEvery {
-		errs = append(errs,
-			fmt.Errorf("gateway: ProbeSilence is %v, below ProbeEvery, %v: give a multiple of it",
-				c.ProbeSilence, c.ProbeEvery))
-	}
+	require(c.BytesPerCellMax >= gateway.RequestBytesMax,
+		"BytesPerCellMax is %d: give at least the %d that one request may have",
+		c.BytesPerCellMax, gateway.RequestBytesMax)
+	require(c.Stream.BytesMax <= cellstream.BytesMost,
+		"Stream.BytesMax is %d: give at most %d", c.Stream.BytesMax, cellstream.BytesMost)
+	require(c.WaitingPerTenantMax <= c.WaitingMax/waitingShare,
+		"WaitingPerTenantMax is %d: give at most a quarter of WaitingMax, %d",
+		c.WaitingPerTenantMax, c.WaitingMax/waitingShare)
+	require(c.WaitingBytesPerTenantMax >= 2*gateway.RequestBytesMax,
+		"WaitingBytesPerTenantMax is %d: give at least the %d that one request's buffer may have",
+		c.WaitingBytesPerTenantMax, 2*gateway.RequestBytesMax)
+	require(c.WaitingBytesPerTenantMax <= c.WaitingBytesMax/waitingShare,
+		"WaitingBytesPerTenantMax is %d: give at most a quarter of WaitingBytesMax, %d",
+		c.WaitingBytesPerTenantMax, c.WaitingBytesMax/waitingShare)
+	require(c.ProbeSilence >= c.ProbeEvery,
+		"ProbeSilence is %v, below ProbeEvery, %v: give a multiple of it",
+		c.ProbeSilence, c.ProbeEvery)
 	return errors.Join(errs...)
-}
-
-// validateWaiting checks that the limits on waiting requests are consistent.
-func (c Config) validateWaiting() []error {
-	var errs []error
-	if c.WaitingPerTenantMax > c.WaitingMax/waitingShare {
-		errs = append(errs,
-			fmt.Errorf("gateway: WaitingPerTenantMax is %d: give at most a quarter of WaitingMax, %d",
-				c.WaitingPerTenantMax, c.WaitingMax/waitingShare))
-	}
-	if c.WaitingBytesPerTenantMax < 2*gateway.RequestBytesMax {
-		errs = append(errs,
-			fmt.Errorf("gateway: WaitingBytesPerTenantMax is %d: give at least the %d that one "+
-				"request's buffer may have",
-				c.WaitingBytesPerTenantMax, 2*gateway.RequestBytesMax))
-	}
-	if c.WaitingBytesPerTenantMax > c.WaitingBytesMax/waitingShare {
-		errs = append(errs,
-			fmt.Errorf("gateway: WaitingBytesPerTenantMax is %d: give at most a quarter of WaitingBytesMax, %d",
-				c.WaitingBytesPerTenantMax, c.WaitingBytesMax/waitingShare))
-	}
-	return errs
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -21,16 +20,15 @@ import (
 const reasonCellOverloaded = "CELL_OVERLOADED"
 
 func rejectNotApplied(u *upstream) error {
-	return gateway.Unavailable(rejection.ReasonNotApplied, fmt.Sprintf(
+	return gateway.Unavailable(rejection.ReasonNotApplied,
 		"%s has no leader that accepts requests (%s): nothing was done, try again",
-		u.name(), u.state()))
+		u.name(), u.state())
 }
 
 func rejectUnknown(u *upstream, agent string) error {
-	return gateway.Unavailable(rejection.ReasonOutcomeUnknown, fmt.Sprintf(
+	return gateway.Unavailable(rejection.ReasonOutcomeUnknown,
 		"%s of %s received the request but was lost before it responded: the outcome is unknown, "+
-			"repeat the request with the same idempotency key",
-		agent, u.name()))
+			"repeat the request with the same idempotency key", agent, u.name())
 }
 
 func rejectDeadline(u *upstream, sent bool) error {
@@ -49,23 +47,18 @@ func rejectDeadline(u *upstream, sent bool) error {
 
 // rejectOverload blames the cell and not the tenant, because the caller can only retry later.
 func rejectOverload(u *upstream, limit string, value, bound int64) error {
-	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
-		Reason: reasonCellOverloaded, Limit: limit, Scope: string(cell.ScopeCell), Value: value, Bound: bound,
-		RetryAfter: durationpb.New(gateway.RetryAfter),
-		Message: fmt.Sprintf("%s of %s would be %d at this gateway, but the limit is %d: nothing "+
-			"was done, try again later",
-			limit, u.name(), value, bound),
-	})
+	r := gateway.Exceeded(limit, cell.ScopeCell, value, bound)
+	r.Reason = reasonCellOverloaded
+	return gateway.Rejectf(connect.CodeUnavailable, r,
+		"%s of %s would be %d at this gateway, but the limit is %d: nothing was done, "+
+			"try again later", limit, u.name(), value, bound)
 }
 
 func rejectTenant(tenant cell.TenantID, limit string, value, bound int64) error {
-	return rejection.New(connect.CodeResourceExhausted, &pb.Rejection{
-		Reason: strings.ToUpper(limit), Limit: limit, Scope: string(cell.ScopeTenant), Value: value, Bound: bound,
-		RetryAfter: durationpb.New(gateway.RetryAfter),
-		Message: fmt.Sprintf("%s of tenant %s would be %d at this gateway, but the limit is %d: "+
-			"wait for requests to complete, or batch them",
-			limit, tenant, value, bound),
-	})
+	r := gateway.Exceeded(limit, cell.ScopeTenant, value, bound)
+	return gateway.Rejectf(connect.CodeResourceExhausted, r,
+		"%s of tenant %s would be %d at this gateway, but the limit is %d: "+
+			"wait for requests to complete, or batch them", limit, tenant, value, bound)
 }
 
 // rejectMoving rejects a request that has waited too long for a migration.
@@ -75,29 +68,27 @@ func rejectMoving(tenant cell.TenantID) error {
 	if tenant != "" {
 		message = fmt.Sprintf("tenant %s: %s", tenant, message)
 	}
-	return gateway.Unavailable(rejection.ReasonNotApplied, message)
+	return gateway.Unavailable(rejection.ReasonNotApplied, "%s", message)
 }
 
 // rejectWaiting rejects a request beyond a waiting limit: the tenant's, or the gateway's if tenant
 // is empty. The scope is the cell in both cases, because the platform caused the migration.
 func rejectWaiting(tenant cell.TenantID, limit string, value, bound int64) error {
-	scope, owner := string(cell.ScopeCell), "this gateway"
+	owner := "this gateway"
 	if tenant != "" {
 		owner = "tenant " + string(tenant)
 	}
-	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
-		Reason: rejection.ReasonNotApplied, Limit: limit, Scope: scope, Value: value, Bound: bound,
-		RetryAfter: durationpb.New(gateway.RetryAfter),
-		Message: fmt.Sprintf("%s of %s would be %d, but the limit is %d while a tenant is being "+
-			"migrated: nothing was done, try again",
-			limit, owner, value, bound),
-	})
+	r := gateway.Exceeded(limit, cell.ScopeCell, value, bound)
+	r.Reason = rejection.ReasonNotApplied
+	return gateway.Rejectf(connect.CodeUnavailable, r,
+		"%s of %s would be %d, but the limit is %d while a tenant is being migrated: "+
+			"nothing was done, try again", limit, owner, value, bound)
 }
 
 func rejectUnplaced(tenant cell.TenantID) error {
-	return gateway.Unavailable(rejection.ReasonUnplaced, fmt.Sprintf(
+	return gateway.Unavailable(rejection.ReasonUnplaced,
 		"tenant %s has no cell: nothing was done; an operator can see why with: %s",
-		tenant, display.Command("placement explain", tenant)))
+		tenant, display.Command("placement explain", tenant))
 }
 
 // rejectHeld rejects a tenant whose cell was abandoned or, if lost is empty, that is held.
@@ -107,14 +98,15 @@ func rejectHeld(tenant cell.TenantID, lost cell.ID) error {
 		why = fmt.Sprintf("was in the lost cell %s and has not been restored yet", lost)
 		command = display.Command("backup restore", display.Flag("cell", string(lost)))
 	}
-	return gateway.Unavailable(rejection.ReasonTenantHeld, fmt.Sprintf(
-		"tenant %s %s: nothing was done; an operator can resolve this with: %s", tenant, why, command))
+	return gateway.Unavailable(rejection.ReasonTenantHeld,
+		"tenant %s %s: nothing was done; an operator can resolve this with: %s",
+		tenant, why, command)
 }
 
 func rejectForeignCell(c cell.Caller, named cell.ID) error {
-	return gateway.Denied(rejection.ReasonNotAllowed, fmt.Sprintf(
+	return gateway.Denied(rejection.ReasonNotAllowed,
 		"API key %s belongs to tenant %s, which is not in cell %.128q: remove the header %s",
-		c.Key, c.Tenant, named, wire.HeaderCell))
+		c.Key, c.Tenant, named, wire.HeaderCell)
 }
 
 func rejectUnknownCell(t *route.Table, named cell.ID) error {
@@ -133,11 +125,9 @@ func rejectNoCell(t *route.Table) error {
 			"this gateway knows of no cell: nothing was done; create one, or wait for the "+
 				"control plane to respond")
 	}
-	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
-		Reason: rejection.ReasonBadField, Field: wire.HeaderCell,
-		Message: fmt.Sprintf("a platform API key must name a cell: send the header %s with one "+
-			"of %s", wire.HeaderCell, cellNames(t)),
-	})
+	return gateway.BadField(wire.HeaderCell,
+		"a platform API key must name a cell: send the header %s with one of %s",
+		wire.HeaderCell, cellNames(t))
 }
 
 // cellNames lists the first few cells.

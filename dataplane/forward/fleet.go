@@ -28,11 +28,9 @@ const (
 
 // assignWorker serves FleetService.Assign. It relays the control plane's response, and responds
 // from the routes if there is none.
-func assignWorker(ctx context.Context, req *pb.AssignRequest) (*pb.AssignResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
+func assignWorker(
+	ctx context.Context, e *mergeRequest, req *pb.AssignRequest,
+) (*pb.AssignResponse, error) {
 	if e.tenant != "" { // tenants cannot load the control plane this way
 		return &pb.AssignResponse{Interval: durationpb.New(tenantInterval)}, nil
 	}
@@ -44,7 +42,8 @@ func assignWorker(ctx context.Context, req *pb.AssignRequest) (*pb.AssignRespons
 	defer cancel()
 	resp, err := callUnary[pb.AssignRequest, pb.AssignResponse](
 		ctx, controlTransport{e}, e.c.procedure, req)
-	if err == nil || connect.CodeOf(err) == connect.CodeInvalidArgument && rejection.From(err) != nil {
+	if err == nil ||
+		connect.CodeOf(err) == connect.CodeInvalidArgument && rejection.From(err) != nil {
 		return resp, gateway.RelayError(err)
 	}
 	return e.f.assignFromRoutes(req)
@@ -75,18 +74,24 @@ func (f *Forwarder) assignFromRoutes(req *pb.AssignRequest) (*pb.AssignResponse,
 		return resp, nil
 	}
 	tenants := f.fallback.tenants(table)
-	cells := slices.DeleteFunc(slices.Clone(table.Cells()), func(c route.Cell) bool { return !eligible(c) })
-	slices.SortStableFunc(cells, func(a, b route.Cell) int { return tenants[b.Name] - tenants[a.Name] })
+	cells := slices.DeleteFunc(slices.Clone(table.Cells()), func(c route.Cell) bool {
+		return !eligible(c)
+	})
+	slices.SortStableFunc(cells, func(a, b route.Cell) int {
+		return tenants[b.Name] - tenants[a.Name]
+	})
 	if len(cells) == 0 {
 		resp.Unassigned, resp.Reason = true, "every cell has a label that the worker lacks"
 		return resp, nil
 	}
-	if empty := slices.IndexFunc(cells, func(c route.Cell) bool { return tenants[c.Name] == 0 }); empty >= 0 {
+	empty := slices.IndexFunc(cells, func(c route.Cell) bool { return tenants[c.Name] == 0 })
+	if empty >= 0 {
 		cells = cells[:max(1, empty)]
 	}
 	turn := int(f.fallback.turns.Add(1) - 1)
 	c := cells[turn%len(cells)]
-	resp.Cell, resp.Reason = string(c.Name), "a gateway chose the cell in place of the control plane"
+	resp.Cell = string(c.Name)
+	resp.Reason = "a gateway chose the cell in place of the control plane"
 	if c.Groups > 0 {
 		resp.Group = int32(turn/len(cells)%c.Groups + 1) //nolint:gosec // at most 64
 	}

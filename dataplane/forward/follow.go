@@ -12,7 +12,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -30,10 +29,11 @@ func follows(c *call) bool {
 // follow sends c to u, and then follows redirects until a cell accepts it. Most responses have no
 // redirect and pass through unchanged. It returns a rejection if no cell accepts the request.
 func (f *Forwarder) follow(ctx context.Context, c *call, u *upstream, w http.ResponseWriter) error {
-	merge := f.merge[c.procedure]
+	_, merges := f.merge[c.procedure]
 	lane, _ := f.cfg.Routes().Lane(c.caller.Tenant)
-	if merge != nil && needsBoth(c, lane) {
-		return c.serveMerged(ctx, merge, &mergeRequest{redirectState: f.newRedirectState(c)}, w)
+	if merges && needsBoth(c, lane) {
+		f.serveMerged(ctx, c, w, &mergeRequest{})
+		return nil
 	}
 	var t redirectState
 	for {
@@ -41,7 +41,8 @@ func (f *Forwarder) follow(ctx context.Context, c *call, u *upstream, w http.Res
 		c.buffersAll = lane.Apart() && c.Follows == wire.FollowID
 		began := time.Now()
 		if left, err := f.send(ctx, c, u, lane, w); left {
-			return c.serveMerged(ctx, merge, &mergeRequest{redirectState: f.newRedirectState(c)}, w)
+			f.serveMerged(ctx, c, w, &mergeRequest{})
+			return nil
 		} else if err != nil || c.response == nil {
 			return err
 		}
@@ -53,10 +54,10 @@ func (f *Forwarder) follow(ctx context.Context, c *call, u *upstream, w http.Res
 			c.response.writeTo(w)
 			return nil
 		}
-		if merge != nil {
-			return c.serveMerged(ctx, merge, &mergeRequest{
-				redirectState: f.newRedirectState(c), first: c.response, firstCell: u.cell, redirect: n,
-			}, w)
+		if merges {
+			e := &mergeRequest{first: c.response, firstCell: u.cell, redirect: n}
+			f.serveMerged(ctx, c, w, e)
+			return nil
 		}
 		if t.f == nil {
 			t = f.newRedirectState(c)
@@ -112,7 +113,7 @@ func needsBoth(c *call, lane route.Lane) bool {
 // notFoundRedirect treats a not_found response as a redirect, because one of the tenant's homes may
 // not know about the other.
 func notFoundRedirect(ctx context.Context, c *call) (wire.Redirect, bool) {
-	_, err := decodeFirst[emptypb.Empty, emptypb.Empty](ctx, &mergeRequest{
+	_, err := decodeFirst[emptypb.Empty](ctx, &mergeRequest{
 		redirectState: redirectState{c: c}, first: c.response,
 	})
 	return absentRedirect, connect.CodeOf(err) == connect.CodeNotFound
@@ -149,7 +150,7 @@ func (f *Forwarder) send(
 func (f *Forwarder) awaitMove(ctx context.Context, lane route.Lane) bool {
 	for {
 		changed := f.cfg.Changed()
-		if now, ok := f.cfg.Routes().Lane(lane.Tenant); ok && !sameHomes(now, lane) {
+		if now, ok := f.cfg.Routes().Lane(lane.Tenant); ok && homesOf(now) != homesOf(lane) {
 			return true
 		}
 		select {
@@ -158,17 +159,6 @@ func (f *Forwarder) awaitMove(ctx context.Context, lane route.Lane) bool {
 			return false
 		}
 	}
-}
-
-// sameHomes reports whether the lanes are in the same cells, regardless of their epochs.
-func sameHomes(a, b route.Lane) bool {
-	for _, class := range cell.Classes() {
-		one, _ := a.Home(class)
-		if other, _ := b.Home(class); one != other {
-			return false
-		}
-	}
-	return true
 }
 
 // bufferedBytesMax limits a response that is buffered because it has a redirect. Such a response
@@ -192,7 +182,9 @@ func bufferResponse(resp *http.Response) (*bufferedResponse, error) {
 	if len(body) > bufferedBytesMax {
 		return nil, fmt.Errorf("gateway: a response about lanes exceeds %d bytes", bufferedBytesMax)
 	}
-	return &bufferedResponse{status: resp.StatusCode, header: resp.Header, trailer: resp.Trailer, body: body}, nil
+	return &bufferedResponse{
+		status: resp.StatusCode, header: resp.Header, trailer: resp.Trailer, body: body,
+	}, nil
 }
 
 // response replays the buffered response for req.
@@ -200,7 +192,8 @@ func (a *bufferedResponse) response(req *http.Request) *http.Response {
 	return &http.Response{
 		Status: http.StatusText(a.status), StatusCode: a.status, Proto: "HTTP/2.0", ProtoMajor: 2,
 		Header: a.header, Trailer: a.trailer,
-		Body: io.NopCloser(bytes.NewReader(a.body)), ContentLength: int64(len(a.body)), Request: req,
+		Body: io.NopCloser(bytes.NewReader(a.body)), ContentLength: int64(len(a.body)),
+		Request: req,
 	}
 }
 

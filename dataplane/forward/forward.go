@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,8 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -45,13 +44,13 @@ type Forwarder struct {
 
 	callers   gateway.CallerCache
 	waiting   waiting       // requests that wait for a migration
+	unplaced  atomic.Int64  // requests that wait for their tenant to get a cell
 	alternate atomic.Uint64 // alternates which of a tenant's two homes is asked first
 	fallback  fallback
 	attempts  struct{ streamed, plain atomic.Int64 } // of the calls that streams can carry
 
 	mu        sync.Mutex            // acquired before an upstream's mutex
 	upstreams map[cell.ID]*upstream // "" for the control plane
-	unplaced  int                   // waiting requests whose tenant has no cell yet
 
 	spawning sync.Mutex // innermost: acquired with an upstream's mutex held
 	closed   bool
@@ -74,14 +73,10 @@ func New(cfg Config) (*Forwarder, error) {
 		return nil, err
 	}
 	f := &Forwarder{
-		cfg: cfg, log: cfg.Log, upstreams: map[cell.ID]*upstream{}, methods: forwardedMethods(),
-		done: make(chan struct{}),
-	}
-	if f.log == nil {
-		f.log = slog.Default()
+		cfg: cfg, log: cmp.Or(cfg.Log, slog.Default()), methods: forwardedMethods(),
+		merge: mergers(), upstreams: map[cell.ID]*upstream{}, done: make(chan struct{}),
 	}
 	f.waiting = waiting{cfg: &f.cfg}
-	f.merge = mergers()
 	if cfg.Decoder != nil {
 		for procedure, h := range f.merge {
 			f.merge[procedure] = cfg.Decoder.Handler(h)
@@ -93,27 +88,16 @@ func New(cfg Config) (*Forwarder, error) {
 // forwardedMethods combines the schema and the procedure table for all public procedures.
 func forwardedMethods() map[string]method {
 	out := map[string]method{}
-	protoregistry.GlobalFiles.RangeFilesByPackage("fairlead.v1", func(file protoreflect.FileDescriptor) bool {
-		for i := range file.Services().Len() {
-			s := file.Services().Get(i)
-			for j := range s.Methods().Len() {
-				m := s.Methods().Get(j)
-				procedure := "/" + string(s.FullName()) + "/" + string(m.Name())
-				n, ok := wire.Lookup(procedure)
-				if !ok || n.Internal() {
-					continue
-				}
-				options, ok := m.Options().(*descriptorpb.MethodOptions)
-				out[procedure] = method{
-					Procedure: n, procedure: procedure, service: string(s.FullName()),
-					cellStreamed: gateway.CellStreamed(procedure),
-					clientStream: m.IsStreamingClient(), serverStream: m.IsStreamingServer(),
-					safe: ok && options.GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS,
-				}
-			}
+	for path, m := range gateway.PublicMethods() {
+		proc, _ := wire.Lookup(path)
+		options, _ := m.Options().(*descriptorpb.MethodOptions)
+		out[path] = method{
+			Procedure: proc, procedure: path, service: string(m.Parent().FullName()),
+			cellStreamed: gateway.CellStreamed(path),
+			clientStream: m.IsStreamingClient(), serverStream: m.IsStreamingServer(),
+			safe: options.GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS,
 		}
-		return true
-	})
+	}
 	return out
 }
 
@@ -225,8 +209,8 @@ func (f *Forwarder) serve(ctx context.Context, w http.ResponseWriter, path strin
 		return err
 	}
 	if path == rpc.FleetServiceAssignProcedure {
-		e := &mergeRequest{redirectState: f.newRedirectState(c)}
-		return c.serveMerged(ctx, f.merge[path], e, w)
+		f.serveMerged(ctx, c, w, &mergeRequest{})
+		return nil
 	}
 	c.follows = follows(c)
 	if !c.follows {
@@ -301,41 +285,23 @@ const control cell.ID = ""
 // find returns the upstream for c. It waits for a tenant that has no cell, because the tenant may
 // just have been created.
 func (f *Forwarder) find(ctx context.Context, c *call) (*upstream, error) {
-	parked := false
-	defer func() {
-		if parked {
-			f.mu.Lock()
-			f.unplaced--
-			f.mu.Unlock()
-		}
-	}()
-	for {
-		table := f.cfg.Routes()
-		id, err := locate(table, c)
-		if err == nil {
-			return f.upstream(table, id)
-		}
-		if !errors.Is(err, errUnplaced) {
-			return nil, err
-		}
-		if time.Since(c.began) >= f.cfg.ParkMax {
-			return nil, rejectUnplaced(c.caller.Tenant)
-		}
-		if !parked {
-			f.mu.Lock()
-			parked = f.unplaced < f.cfg.ParkedPerCellMax
-			if parked {
-				f.unplaced++
-			}
-			f.mu.Unlock()
-			if !parked {
+	table := f.cfg.Routes()
+	id, err := locate(table, c)
+	if errors.Is(err, errUnplaced) {
+		full := f.unplaced.Add(1) > int64(f.cfg.ParkedPerCellMax)
+		defer f.unplaced.Add(-1)
+		for errors.Is(err, errUnplaced) {
+			if full || time.Since(c.began) >= f.cfg.ParkMax || !limit.Sleep(ctx, pollRoutes) {
 				return nil, rejectUnplaced(c.caller.Tenant)
 			}
-		}
-		if !limit.Sleep(ctx, pollRoutes) {
-			return nil, rejectUnplaced(c.caller.Tenant)
+			table = f.cfg.Routes()
+			id, err = locate(table, c)
 		}
 	}
+	if err != nil {
+		return nil, err
+	}
+	return f.upstream(table, id)
 }
 
 // errUnplaced is returned when a tenant has no cell.
@@ -382,7 +348,7 @@ func home(t *route.Table, tenant cell.TenantID) (cell.ID, error) {
 		return "", errUnplaced
 	}
 	if _, ok := t.Cell(l.Cell); !ok {
-		return "", rejectHeld(tenant, l.Cell) // only an operator can end this, so waiting is useless
+		return "", rejectHeld(tenant, l.Cell) // only an operator can end this, so do not wait
 	}
 	return l.Cell, nil
 }

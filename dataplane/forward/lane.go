@@ -22,12 +22,8 @@ func isAbsent(n wire.Redirect) bool { return n.Class == 0 && n.Location == wire.
 
 // isLaneRejection reports whether r means that nothing was done because of a migration.
 func isLaneRejection(r *pb.Rejection) bool {
-	switch r.GetReason() {
-	case reasonMoving, reasonMoved, reasonBehind:
-		return true
-	default:
-		return false
-	}
+	reason := r.GetReason()
+	return reason == reasonMoving || reason == reasonMoved || reason == reasonBehind
 }
 
 // epochsOf returns the value of [wire.HeaderEpochs] for l.
@@ -41,4 +37,12 @@ func epochsOf(l route.Lane) string {
 func newest(l route.Lane) cell.Epoch {
 	_, batch := l.Home(cell.ClassBatch)
 	return max(l.Epoch, batch)
+}
+
+// homesOf returns the cell of each lane, by class index.
+func homesOf(l route.Lane) (homes [2]cell.ID) {
+	for _, class := range cell.Classes() {
+		homes[class.Index()], _ = l.Home(class)
+	}
+	return homes
 }

@@ -3,7 +3,6 @@ package forward
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -29,26 +28,17 @@ import (
 // mergers returns the handlers for procedures that may need several cells, or a modified request
 // after a redirect.
 func mergers() map[string]http.Handler {
-	options := connect.WithHandlerOptions(gateway.HandlerOptions()...)
-	pure := connect.WithIdempotency(connect.IdempotencyNoSideEffects)
-	return map[string]http.Handler{
-		rpc.JobServiceSubmitBatchProcedure: connect.NewUnaryHandlerSimple(
-			rpc.JobServiceSubmitBatchProcedure, mergeBatch, options),
-		rpc.JobServiceListJobsProcedure: connect.NewUnaryHandlerSimple(
-			rpc.JobServiceListJobsProcedure, mergeList, options, pure),
-		rpc.JobServiceWaitJobProcedure: connect.NewUnaryHandlerSimple(
-			rpc.JobServiceWaitJobProcedure, followWait, options),
-		rpc.JobServiceWaitJobsProcedure: connect.NewUnaryHandlerSimple(
-			rpc.JobServiceWaitJobsProcedure, mergeWaitJobs, options),
-		rpc.ScheduleServiceCreateScheduleProcedure: connect.NewUnaryHandlerSimple(
-			rpc.ScheduleServiceCreateScheduleProcedure, mergeCreateSchedule, options),
-		rpc.WorkerServiceLeaseProcedure: connect.NewUnaryHandlerSimple(
-			rpc.WorkerServiceLeaseProcedure, mergeLease, options),
-		rpc.WorkerServiceReportProcedure: connect.NewUnaryHandlerSimple(
-			rpc.WorkerServiceReportProcedure, mergeReport, options),
-		rpc.FleetServiceAssignProcedure: connect.NewUnaryHandlerSimple(
-			rpc.FleetServiceAssignProcedure, assignWorker, options),
-	}
+	all := map[string]http.Handler{}
+	addMerger(all, rpc.JobServiceSubmitBatchProcedure, mergeBatch)
+	addMerger(all, rpc.JobServiceListJobsProcedure, mergeList,
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects))
+	addMerger(all, rpc.JobServiceWaitJobProcedure, followWait)
+	addMerger(all, rpc.JobServiceWaitJobsProcedure, mergeWaitJobs)
+	addMerger(all, rpc.ScheduleServiceCreateScheduleProcedure, mergeCreateSchedule)
+	addMerger(all, rpc.WorkerServiceLeaseProcedure, mergeLease)
+	addMerger(all, rpc.WorkerServiceReportProcedure, mergeReport)
+	addMerger(all, rpc.FleetServiceAssignProcedure, assignWorker)
+	return all
 }
 
 // mergeRequest is a request that a local handler serves by calling cells. It is used by one
@@ -62,28 +52,31 @@ type mergeRequest struct {
 
 type mergeRequestKey struct{}
 
-// mergeRequestOf returns the request that [call.serveMerged] put in the context.
-func mergeRequestOf(ctx context.Context) (*mergeRequest, error) {
-	e, ok := ctx.Value(mergeRequestKey{}).(*mergeRequest)
-	if !ok {
-		return nil, connect.NewError(connect.CodeInternal, errors.New(
-			"internal error: a request reached its merger by an unexpected path"))
+// addMerger registers a handler that gets its mergeRequest from [Forwarder.serveMerged].
+func addMerger[Q, A any](
+	all map[string]http.Handler, procedure string,
+	serve func(context.Context, *mergeRequest, *Q) (*A, error), options ...connect.HandlerOption,
+) {
+	handler := func(ctx context.Context, req *Q) (*A, error) {
+		e, _ := ctx.Value(mergeRequestKey{}).(*mergeRequest) // only serveMerged calls it
+		return serve(ctx, e, req)
 	}
-	return e, nil
+	options = append(gateway.HandlerOptions(), options...)
+	all[procedure] = connect.NewUnaryHandlerSimple(procedure, handler, options...)
 }
 
-// serveMerged serves c with a merge handler.
-func (c *call) serveMerged(
-	ctx context.Context, h http.Handler, e *mergeRequest, w http.ResponseWriter,
-) error {
+// serveMerged serves c with its merge handler.
+func (f *Forwarder) serveMerged(
+	ctx context.Context, c *call, w http.ResponseWriter, e *mergeRequest,
+) {
+	e.redirectState = f.newRedirectState(c)
 	r := c.asRequest(context.WithValue(ctx, mergeRequestKey{}, e))
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(c.body)), int64(len(c.body))
-	h.ServeHTTP(w, r)
-	return nil
+	f.merge[c.procedure].ServeHTTP(w, r)
 }
 
 // decodeFirst decodes the first cell's response.
-func decodeFirst[Q, A any](ctx context.Context, e *mergeRequest) (*A, error) {
+func decodeFirst[A any](ctx context.Context, e *mergeRequest) (*A, error) {
 	contentType := e.c.header.Get("Content-Type")
 	var options []connect.ClientOption
 	switch {
@@ -95,23 +88,22 @@ func decodeFirst[Q, A any](ctx context.Context, e *mergeRequest) (*A, error) {
 	if strings.Contains(contentType, "json") {
 		options = append(options, connect.WithProtoJSON())
 	}
-	return callUnary[Q, A](ctx, replay{e.first}, e.c.procedure, new(Q), options...)
+	resp, err := callUnary[A, A](ctx, e.first, e.c.procedure, new(A), options...) // nothing is sent
+	return resp, gateway.RelayError(err)
 }
 
-// replay is an HTTP client that returns a buffered response.
-type replay struct{ buffered *bufferedResponse }
-
-// Do implements [connect.HTTPClient].
-func (r replay) Do(req *http.Request) (*http.Response, error) {
+// Do implements [connect.HTTPClient] by replaying the response.
+func (a *bufferedResponse) Do(req *http.Request) (*http.Response, error) {
 	if req.Body != nil {
 		_, _ = io.Copy(io.Discard, req.Body) // the body is in memory and unused
 		_ = req.Body.Close()
 	}
-	return r.buffered.response(req), nil
+	return a.response(req), nil
 }
 
 func callUnary[Q, A any](
-	ctx context.Context, transport connect.HTTPClient, procedure string, req *Q, options ...connect.ClientOption,
+	ctx context.Context, transport connect.HTTPClient, procedure string, req *Q,
+	options ...connect.ClientOption,
 ) (*A, error) {
 	resp, err := connect.NewClient[Q, A](transport,
 		"https://cell"+procedure, options...).CallUnary(ctx, connect.NewRequest(req))
@@ -228,7 +220,7 @@ func itemRejection(err error) *pb.Rejection {
 	return &pb.Rejection{
 		Code: connect.CodeUnavailable.String(), Reason: rejection.ReasonOutcomeUnknown,
 		RetryAfter: durationpb.New(gateway.RetryAfter),
-		Message: fmt.Sprintf("the outcome is unknown, repeat the request with the same "+
-			"idempotency key: %v", err),
+		Message: fmt.Sprintf(
+			"the outcome is unknown, repeat the request with the same idempotency key: %v", err),
 	}
 }

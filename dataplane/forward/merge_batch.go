@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/gateway"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // batch is a SubmitBatch during a migration. Each job follows its lane until a cell accepts it or
@@ -23,17 +23,13 @@ type batch struct {
 
 // mergeBatch serves a SubmitBatch in which a cell redirected some jobs.
 func mergeBatch(
-	ctx context.Context, req *pb.SubmitBatchRequest,
+	ctx context.Context, e *mergeRequest, req *pb.SubmitBatchRequest,
 ) (*pb.SubmitBatchResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
 	b := &batch{mergeRequest: e, jobs: req.GetJobs()}
-	resp, err := decodeFirst[pb.SubmitBatchRequest, pb.SubmitBatchResponse](ctx, e)
+	resp, err := decodeFirst[pb.SubmitBatchResponse](ctx, e)
 	switch {
-	case err != nil && !isLaneRejection(itemRejection(err)):
-		return nil, gateway.RelayError(err)
+	case err != nil && !isLaneRejection(rejection.From(err)):
+		return nil, err
 	case err != nil:
 		b.results = make([]*pb.SubmitResult, len(b.jobs))
 		for i := range b.jobs {
@@ -73,19 +69,12 @@ func (b *batch) round(ctx context.Context) error {
 		return err
 	}
 	groups := map[cell.ID][]int{}
-	var left []int
 	for _, i := range b.pending {
-		if home := to[b.class(i).Index()]; home != "" {
-			groups[home] = append(groups[home], i)
-		} else {
-			left = append(left, i)
-		}
+		home := to[b.class(i).Index()]
+		groups[home] = append(groups[home], i)
 	}
-	b.pending = left
-	for n, home := range to {
-		if n > 0 && home == to[0] || len(groups[home]) == 0 {
-			continue
-		}
+	b.pending = groups[""]
+	for _, home := range distinct(to) {
 		b.send(ctx, home, groups[home])
 	}
 	return nil

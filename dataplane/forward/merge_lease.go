@@ -2,14 +2,15 @@ package forward
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/gateway"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 const (
@@ -21,19 +22,12 @@ const (
 
 // mergeLease serves a Lease by a tenant's own worker when the lanes have moved or are apart.
 func mergeLease(
-	ctx context.Context, req *pb.LeaseRequest,
+	ctx context.Context, e *mergeRequest, req *pb.LeaseRequest,
 ) (*pb.LeaseResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
 	if e.first != nil {
-		resp, err := decodeFirst[pb.LeaseRequest, pb.LeaseResponse](ctx, e)
-		if err == nil {
-			return resp, nil // the next poll goes to the lane's new home
-		}
-		if !isLaneRejection(itemRejection(err)) {
-			return nil, gateway.RelayError(err)
+		resp, err := decodeFirst[pb.LeaseResponse](ctx, e)
+		if !isLaneRejection(rejection.From(err)) {
+			return resp, err // the next poll goes to the lane's new home
 		}
 		e.markRejected(e.firstCell, e.redirect.Class)
 	}
@@ -56,7 +50,7 @@ func mergeLease(
 func (e *mergeRequest) poll(
 	ctx context.Context, to [2]cell.ID, req *pb.LeaseRequest, until time.Time,
 ) (*pb.LeaseResponse, bool, error) {
-	cells := distinct(to[:])
+	cells := distinct(to)
 	if len(cells) > 1 && e.f.alternate.Add(1)%2 == 0 {
 		cells[0], cells[1] = cells[1], cells[0]
 	}
@@ -100,10 +94,8 @@ func leaseWait(req *pb.LeaseRequest) time.Duration {
 
 // classesOf returns the classes that a worker serves.
 func classesOf(req *pb.LeaseRequest) [2]bool {
-	var out [2]bool
-	for _, c := range cell.Classes() {
-		out[c.Index()] = len(req.GetClasses()) == 0
-	}
+	all := len(req.GetClasses()) == 0
+	out := [2]bool{all, all}
 	for _, c := range req.GetClasses() {
 		if own := cell.Class(c); own.Valid() { // the enum values match
 			out[own.Index()] = true
@@ -115,13 +107,7 @@ func classesOf(req *pb.LeaseRequest) [2]bool {
 	return out
 }
 
-// distinct removes empty and repeated IDs from a list of at most two cells.
-func distinct(list []cell.ID) []cell.ID {
-	var out []cell.ID
-	for i, id := range list {
-		if id != "" && (i == 0 || id != list[0]) {
-			out = append(out, id)
-		}
-	}
-	return out
+// distinct returns the targets without empty and repeated IDs.
+func distinct(to [2]cell.ID) []cell.ID {
+	return slices.DeleteFunc(slices.Compact(to[:]), func(id cell.ID) bool { return id == "" })
 }

@@ -3,6 +3,8 @@ package forward
 import (
 	"bytes"
 	"context"
+	"regexp"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -30,7 +32,10 @@ type page struct {
 	start string
 }
 
-var classLetters = map[cell.Class]string{0: "-", cell.ClassInteractive: "i", cell.ClassBatch: "b"}
+var (
+	classLetters = []string{0: "-", cell.ClassInteractive: "i", cell.ClassBatch: "b"}
+	pagePattern  = regexp.MustCompile(`^([ib])([-ib])\.([^.]*)\.([^.]*)$`)
+)
 
 // text encodes p as a token. Cells' tokens are base64url, which has no dots.
 func (p page) text() string {
@@ -44,31 +49,14 @@ func parsePage(text string) (page, bool, error) {
 	if !ok {
 		return page{}, false, nil
 	}
-	wrong, _ := rejection.Error(cell.Invalidf("page_token",
-		"pass next_page_token "+
-			"unchanged, or start without one",
-		"does not belong to this list"))
-	classes, tokens, ok := strings.Cut(rest, ".")
-	if !ok || len(classes) != len("ib") {
-		return page{}, true, wrong
+	parts := pagePattern.FindStringSubmatch(rest)
+	if parts == nil || parts[1] == parts[2] {
+		return page{}, true, gateway.BadField("page_token",
+			"page_token does not belong to this list: pass next_page_token unchanged, "+
+				"or start without one")
 	}
-	var p page
-	found := 0
-	for c, letter := range classLetters { // order-free: letters are unique
-		if letter == classes[:1] {
-			p.class = c
-			found++
-		}
-		if letter == classes[1:] {
-			p.then = c
-			found++
-		}
-	}
-	p.token, p.start, ok = strings.Cut(tokens, ".")
-	if !ok || found != len(classes) || p.class == 0 || p.class == p.then || strings.Contains(p.start, ".") {
-		return page{}, true, wrong
-	}
-	return p, true, nil
+	class := func(s string) cell.Class { return cell.Class(slices.Index(classLetters, s)) }
+	return page{class(parts[1]), class(parts[2]), parts[3], parts[4]}, true, nil
 }
 
 // mayContinue reports whether a ListJobs call may have one of this package's tokens. It returns
@@ -86,12 +74,8 @@ func mayContinue(c *call) bool {
 
 // mergeList serves a ListJobs while the tenant's lanes are moving or apart.
 func mergeList(
-	ctx context.Context, req *pb.ListJobsRequest,
+	ctx context.Context, e *mergeRequest, req *pb.ListJobsRequest,
 ) (*pb.ListJobsResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
 	p, ours, err := parsePage(req.GetPageToken())
 	if err != nil {
 		return nil, err
@@ -104,10 +88,10 @@ func mergeList(
 	}
 	together := true
 	if e.first != nil {
-		if _, err := decodeFirst[pb.ListJobsRequest, pb.ListJobsResponse](ctx, e); err == nil {
+		if _, err := decodeFirst[pb.ListJobsResponse](ctx, e); err == nil {
 			together = false // the cell listed its own jobs and redirected for the rest
-		} else if !isLaneRejection(itemRejection(err)) {
-			return nil, gateway.RelayError(err)
+		} else if !isLaneRejection(rejection.From(err)) {
+			return nil, err
 		}
 	}
 	for together && !e.lane().Apart() {
@@ -123,7 +107,8 @@ func mergeList(
 		e.markRejected(to, 0)
 	}
 	return e.page(ctx, req, page{
-		class: cell.ClassInteractive, then: cell.ClassBatch, token: req.GetPageToken(), start: req.GetPageToken(),
+		class: cell.ClassInteractive, then: cell.ClassBatch, token: req.GetPageToken(),
+		start: req.GetPageToken(),
 	})
 }
 

@@ -3,11 +3,11 @@ package forward
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -58,12 +58,8 @@ type leaseName struct{ job, token string }
 
 // mergeReport serves a Report whose leases are not all in the cell that it was sent to.
 func mergeReport(
-	ctx context.Context, req *pb.ReportRequest,
+	ctx context.Context, e *mergeRequest, req *pb.ReportRequest,
 ) (*pb.ReportResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
 	r := &report{
 		mergeRequest: e, req: req, asked: map[cell.ID]pendingStatus{}, extends: map[cell.ID]bool{},
 		named: map[leaseName]bool{}, revoked: map[leaseName]bool{},
@@ -79,7 +75,9 @@ func mergeReport(
 	}
 	for _, x := range req.GetExtensions() {
 		if name := (leaseName{x.GetJobId(), x.GetToken()}); r.doubted[name] && !r.revoked[name] {
-			r.resp.Cancels = append(r.resp.Cancels, &pb.LeaseRef{JobId: x.GetJobId(), Token: x.GetToken()})
+			r.resp.Cancels = append(r.resp.Cancels, &pb.LeaseRef{
+				JobId: x.GetJobId(), Token: x.GetToken(),
+			})
 		}
 	}
 	return r.resp, nil
@@ -98,17 +96,17 @@ func (r *report) begin(ctx context.Context) error {
 	if r.first == nil {
 		return r.sendFirst(ctx)
 	}
-	resp, err := decodeFirst[pb.ReportRequest, pb.ReportResponse](ctx, r.mergeRequest)
+	resp, err := decodeFirst[pb.ReportResponse](ctx, r.mergeRequest)
 	switch {
 	case err == nil:
 		// Without HeaderLaneForwarded, a cell cancels the leases that it does not know. That is
 		// reliable only for a platform worker, whose leases this cell alone has granted.
 		return r.acceptFirst(r.firstCell, resp, r.c.caller.Tenant == "")
-	case isLaneRejection(itemRejection(err)) && r.c.caller.Tenant != "":
+	case isLaneRejection(rejection.From(err)) && r.c.caller.Tenant != "":
 		r.markRejected(r.firstCell, r.redirect.Class)
 		return r.sendFirst(ctx)
 	default:
-		return gateway.RelayError(err)
+		return err
 	}
 }
 
@@ -120,7 +118,7 @@ func (r *report) sendFirst(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		cells := distinct(to[:])
+		cells := distinct(to)
 		by := cells[r.f.alternate.Add(1)%uint64(len(cells))]
 		resp, s, err := callCell[pb.ReportRequest, pb.ReportResponse](ctx,
 			r.mergeRequest, by, r.req, forwardedHeader())
@@ -139,7 +137,9 @@ func (r *report) sendFirst(ctx context.Context) error {
 func forwardedHeader() http.Header { return http.Header{wire.HeaderLaneForwarded: {"1"}} }
 
 // confirmsForwarded reports whether the cell canceled only leases that it had.
-func confirmsForwarded(s upstreamResult) bool { return s.header.Get(wire.HeaderLaneForwarded) == "1" }
+func confirmsForwarded(s upstreamResult) bool {
+	return s.header.Get(wire.HeaderLaneForwarded) == "1"
+}
 
 // acceptFirst records the first response.
 func (r *report) acceptFirst(by cell.ID, resp *pb.ReportResponse, sure bool) error {
@@ -150,7 +150,8 @@ func (r *report) acceptFirst(by cell.ID, resp *pb.ReportResponse, sure bool) err
 	r.resp = resp
 	r.asked[by], r.extends[by] = pendingUnknown, true
 	for i, o := range resp.GetResults() {
-		if v := pendingStatusOf(o.GetRejection()); v != pendingUnknown || r.c.caller.Tenant != "" && isNotFound(o) {
+		v := pendingStatusOf(o.GetRejection())
+		if v != pendingUnknown || r.c.caller.Tenant != "" && isNotFound(o) {
 			r.asked[by] = max(r.asked[by], v)
 			r.pending = append(r.pending, i)
 		}
@@ -220,11 +221,9 @@ func (r *report) homes(lanes []route.Lane) []cell.ID {
 		return out
 	}
 	for _, l := range lanes {
-		for _, class := range cell.Classes() {
-			if home, _ := l.Home(class); !slices.Contains(out, home) {
-				if _, ok := table.Cell(home); ok {
-					out = append(out, home)
-				}
+		for _, home := range homesOf(l) {
+			if _, ok := table.Cell(home); ok && !slices.Contains(out, home) {
+				out = append(out, home)
 			}
 		}
 	}
@@ -242,7 +241,9 @@ func (r *report) unknownEverywhere(homes []cell.ID, lanes []route.Lane) bool {
 	for _, l := range lanes {
 		epoch = max(epoch, newest(l))
 	}
-	elsewhere := slices.ContainsFunc(homes, func(id cell.ID) bool { return r.asked[id] != pendingUnknown })
+	elsewhere := slices.ContainsFunc(homes, func(id cell.ID) bool {
+		return r.asked[id] != pendingUnknown
+	})
 	return len(homes) > 0 && !elsewhere && epoch >= r.redirect.Epoch
 }
 
@@ -255,7 +256,9 @@ func (r *report) isFinal() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(r.pending, func(i int) bool { return !isNotFound(r.resp.GetResults()[i]) })
+	return !slices.ContainsFunc(r.pending, func(i int) bool {
+		return !isNotFound(r.resp.GetResults()[i])
+	})
 }
 
 // send sends the pending outcomes to a cell, and the extensions unless the cell has had them.
@@ -311,22 +314,18 @@ func (r *report) send(ctx context.Context, to cell.ID) error {
 // cancel records the leases that a cell canceled. Unless sure is true, the cell may have canceled
 // extensions for leases that it never had. Those count only if no other cell knows them either.
 func (r *report) cancel(refs []*pb.LeaseRef, sure bool) {
-	back := map[leaseName]bool{}
+	canceled := map[leaseName]bool{}
 	for _, ref := range refs {
 		name := leaseName{ref.GetJobId(), ref.GetToken()}
-		back[name] = true
+		canceled[name] = true
 		if (sure || !r.named[name]) && !r.revoked[name] {
 			r.revoked[name] = true
 			r.resp.Cancels = append(r.resp.Cancels, ref)
 		}
 	}
 	if r.doubted == nil {
-		r.doubted = back
+		r.doubted = canceled
 		return
 	}
-	for name := range r.doubted { // order-free: entries are independent
-		if !back[name] {
-			delete(r.doubted, name)
-		}
-	}
+	maps.DeleteFunc(r.doubted, func(name leaseName, _ bool) bool { return !canceled[name] })
 }

@@ -12,12 +12,8 @@ import (
 // mergeCreateSchedule creates a schedule while the tenant's lanes are moving or apart. Its ID must
 // be free in both lanes, so it first makes a dry run at the other class's home.
 func mergeCreateSchedule(
-	ctx context.Context, req *pb.CreateScheduleRequest,
+	ctx context.Context, e *mergeRequest, req *pb.CreateScheduleRequest,
 ) (*pb.CreateScheduleResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
 	class, other := cell.ClassInteractive, cell.ClassBatch
 	if req.GetSpec().GetJob().GetClass() == pb.Class_CLASS_BATCH {
 		class, other = other, class

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/dataplane/gateway"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -22,17 +21,12 @@ const (
 
 // followWait serves a redirected WaitJob. Each cell is given the remaining time.
 func followWait(
-	ctx context.Context, req *pb.WaitJobRequest,
+	ctx context.Context, e *mergeRequest, req *pb.WaitJobRequest,
 ) (*pb.WaitJobResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
-	result, err := decodeFirst[pb.WaitJobRequest, pb.WaitJobResponse](ctx, e)
+	result, err := decodeFirst[pb.WaitJobResponse](ctx, e)
 	if err == nil {
 		return result, nil
 	}
-	err = gateway.RelayError(err)
 	until := e.c.arrived.Add(waitOf(req.GetTimeout(), waitJobDefault))
 	for by, n := e.firstCell, e.redirect; ; {
 		to, failed := e.next(ctx, by, n)

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/dataplane/route"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -19,12 +18,8 @@ const waitSlice = 250 * time.Millisecond
 
 // mergeWaitJobs serves a WaitJobs while the tenant's lanes are moving or apart.
 func mergeWaitJobs(
-	ctx context.Context, req *pb.WaitJobsRequest,
+	ctx context.Context, e *mergeRequest, req *pb.WaitJobsRequest,
 ) (*pb.WaitJobsResponse, error) {
-	e, err := mergeRequestOf(ctx)
-	if err != nil {
-		return nil, err
-	}
 	until := e.c.arrived.Add(min(waitOf(req.GetTimeout(), waitJobDefault), admit.WaitMax))
 	for {
 		lane, wait := e.lane(), max(time.Until(until), waitMin)
@@ -52,10 +47,9 @@ func mergeWaitJobs(
 func (e *mergeRequest) waitAtHomes(
 	ctx context.Context, lane route.Lane, ids []string, wait time.Duration,
 ) (resp *pb.WaitJobsResponse, stale bool, err error) {
-	interactive, _ := lane.Home(cell.ClassInteractive)
-	batch, _ := lane.Home(cell.ClassBatch)
+	homes := homesOf(lane)
 	resp = &pb.WaitJobsResponse{}
-	for _, home := range slices.Compact([]cell.ID{interactive, batch}) {
+	for _, home := range slices.Compact(homes[:]) {
 		part, s, err := callCell[pb.WaitJobsRequest, pb.WaitJobsResponse](ctx, e,
 			home, &pb.WaitJobsRequest{JobIds: ids, Timeout: durationpb.New(wait)}, nil)
 		stale = s.rejected || s.redirect.Epoch > newest(lane)

@@ -85,7 +85,8 @@ func (u *upstream) due(n int) []*replica {
 	defer u.mu.Unlock()
 	u.syncLocked()
 	l := u.replicaLocked(u.leader)
-	doubt := l == nil || !l.status.Leader || l.unanswered > 0 || u.counts.parked > 0 || n%followersEvery == 0
+	doubt := l == nil || !l.status.Leader || l.unanswered > 0 || u.counts.parked > 0 ||
+		n%followersEvery == 0
 	var out []*replica
 	for _, r := range u.replicas {
 		if r.probing || !doubt && r != l && len(r.inFlight) == 0 {
@@ -102,7 +103,8 @@ func (u *upstream) due(n int) []*replica {
 
 // probe asks r whether it is the leader.
 func (u *upstream) probe(ctx context.Context, r *replica) {
-	limited, cancel := context.WithTimeout(ctx, min(probeTimeout, u.f.cfg.ProbeSilence/unansweredMin))
+	limited, cancel := context.WithTimeout(ctx,
+		min(probeTimeout, u.f.cfg.ProbeSilence/unansweredMin))
 	defer cancel()
 	status, err := fetchStatus(limited, r)
 	now := time.Now()
@@ -137,32 +139,30 @@ func certificateFault(err error, agent string) string {
 	}
 }
 
-func fetchStatus(ctx context.Context, r *replica) (gateway.LeaderStatus, error) {
+func fetchStatus(ctx context.Context, r *replica) (s gateway.LeaderStatus, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet,
-		(&url.URL{Scheme: "https", Host: r.Address, Path: gateway.PathLeader}).String(), http.NoBody)
+		(&url.URL{Scheme: "https", Host: r.Address, Path: gateway.PathLeader}).String(),
+		http.NoBody)
 	if err != nil {
-		return gateway.LeaderStatus{}, fmt.Errorf("gateway: %w", err)
+		return s, err
 	}
 	resp, err := r.probes.RoundTrip(req)
 	if err != nil {
-		return gateway.LeaderStatus{}, fmt.Errorf("gateway: %w", err)
+		return s, err
 	}
 	defer func() { _ = resp.Body.Close() }() // fully read
 	data, err := io.ReadAll(io.LimitReader(resp.Body, statusBytesMax))
 	if err != nil {
-		return gateway.LeaderStatus{}, fmt.Errorf("gateway: %w", err)
+		return s, err
 	}
-	var s gateway.LeaderStatus
 	if resp.StatusCode != http.StatusOK {
-		return gateway.LeaderStatus{}, fmt.Errorf("gateway: %s responded to a probe with %s",
-			r.Name, resp.Status)
+		return s, fmt.Errorf("gateway: %s responded to a probe with %s", r.Name, resp.Status)
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
-		return gateway.LeaderStatus{}, fmt.Errorf("gateway: %w", err)
+		return s, err
 	}
 	if s.Name != r.Name {
-		return gateway.LeaderStatus{}, fmt.Errorf("gateway: the agent at %s is %.40q, not %s",
-			r.Address, s.Name, r.Name)
+		return s, fmt.Errorf("gateway: the agent at %s is %.40q, not %s", r.Address, s.Name, r.Name)
 	}
 	return s, nil
 }

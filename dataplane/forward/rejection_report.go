@@ -35,7 +35,8 @@ func (f *Forwarder) CountRejections(ctx context.Context, rows []*pb.TenantReject
 				err = u.countRejections(ctx, rows)
 			}
 			if err != nil {
-				f.log.DebugContext(ctx, "cannot report rejections", "cell", string(id), "error", err)
+				f.log.DebugContext(ctx, "cannot report rejections",
+					"cell", string(id), "error", err)
 			}
 		})
 	}

@@ -105,7 +105,8 @@ func (c *call) sendOn(
 		return outcomeNotLeader, resp.Header.Get(wire.HeaderLeader), nil
 	}
 	response := bufferedResponse{
-		status: resp.Status, header: resp.Header, trailer: cutTrailers(resp.Header), body: resp.Body,
+		status: resp.Status, header: resp.Header, trailer: cutTrailers(resp.Header),
+		body: resp.Body,
 	}
 	if c.holds(resp.Header) {
 		c.response = new(response)

@@ -181,7 +181,9 @@ func (u *upstream) syncLocked() {
 	}
 	var next []*replica
 	for _, w := range want {
-		i := slices.IndexFunc(u.replicas, func(r *replica) bool { return r.Replica == w && !r.gone })
+		i := slices.IndexFunc(u.replicas, func(r *replica) bool {
+			return r.Replica == w && !r.gone
+		})
 		if i >= 0 {
 			next = append(next, u.replicas[i])
 			continue
@@ -275,8 +277,8 @@ func (u *upstream) markUnreachable(r *replica) {
 	if now.Before(r.backoffUntil) {
 		return // another request has just recorded the failure
 	}
-	r.backoffUntil = now.Add(min(backoffMax, backoffMin<<min(r.failures, 8)))
 	r.failures++
+	r.backoffUntil = now.Add(limit.Backoff(r.failures, backoffMin, backoffMax))
 }
 
 // markServed records that r has served a request.
@@ -318,7 +320,8 @@ func (u *upstream) park() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.counts.parked >= u.f.cfg.ParkedPerCellMax {
-		return rejectOverload(u, LimitParkedPerCell, int64(u.counts.parked)+1, int64(u.f.cfg.ParkedPerCellMax))
+		return rejectOverload(u, LimitParkedPerCell, int64(u.counts.parked)+1,
+			int64(u.f.cfg.ParkedPerCellMax))
 	}
 	u.counts.parked++
 	return nil

@@ -36,19 +36,17 @@ type Source interface {
 // A client must reject any peer that is not a control agent. The agent's name is empty if only its
 // address is known.
 func RegistrySource(dial func(agent route.Replica) rpc.RegistryServiceClient) Source {
-	return registrySource{dial: dial}
+	return registrySource(dial)
 }
 
-type registrySource struct {
-	dial func(route.Replica) rpc.RegistryServiceClient
-}
+type registrySource func(route.Replica) rpc.RegistryServiceClient
 
 // Watch implements [Source].
-func (s registrySource) Watch(
+func (dial registrySource) Watch(
 	ctx context.Context, agent route.Replica, index uint64,
 ) iter.Seq2[*pb.WatchRoutesResponse, error] {
 	return func(yield func(*pb.WatchRoutesResponse, error) bool) {
-		stream, err := s.dial(agent).WatchRoutes(ctx, &pb.WatchRoutesRequest{Index: index})
+		stream, err := dial(agent).WatchRoutes(ctx, &pb.WatchRoutesRequest{Index: index})
 		if err != nil {
 			yield(nil, err)
 			return
@@ -136,9 +134,7 @@ func NewWatcher(cfg WatchConfig) (*Watcher, error) {
 			cfg.KeysStaleMax, KeysStaleMaxDefault)
 	}
 	cfg.KeysStaleMax = cmp.Or(cfg.KeysStaleMax, KeysStaleMaxDefault)
-	if cfg.Log == nil {
-		cfg.Log = slog.Default()
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	w := &Watcher{cfg: cfg, log: cfg.Log, table: route.NewTable(), changed: make(chan struct{})}
 	if err := w.load(); err != nil {
 		return nil, err
@@ -196,16 +192,9 @@ func (w *Watcher) Current() bool {
 // Run keeps the routes current until ctx ends. It watches one control agent at a time, and moves to
 // the next after a failure.
 func (w *Watcher) Run(ctx context.Context) {
-	saver := make(chan struct{})
-	saving, stop := context.WithCancel(ctx)
-	go func() {
-		defer close(saver)
-		w.persist(saving)
-	}()
-	defer func() {
-		stop()
-		<-saver
-	}()
+	var saver sync.WaitGroup
+	saver.Go(func() { w.persist(ctx) })
+	defer saver.Wait()
 	for failures, turn := 0, rand.IntN(1<<16); ctx.Err() == nil; turn++ {
 		agents := w.agents()
 		if len(agents) > 0 {
@@ -214,11 +203,9 @@ func (w *Watcher) Run(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			if heard {
-				failures = 0
-			}
 			switch {
 			case heard:
+				failures = 0
 				w.log.InfoContext(ctx, "now receiving routes from another control agent",
 					"left", agent.Address, "error", err)
 			case failures == len(agents)-1: // every agent has failed once
@@ -227,19 +214,9 @@ func (w *Watcher) Run(ctx context.Context) {
 			}
 		}
 		failures++
-		if !limit.Sleep(ctx, watchDelay(failures)) {
-			return
-		}
+		jittered := rand.N(limit.Backoff(failures, watchDelayMin, watchDelayMax))
+		limit.Sleep(ctx, jittered+time.Millisecond)
 	}
-}
-
-// watchDelay returns the delay after consecutive failures: exponential backoff with full jitter.
-func watchDelay(failures int) time.Duration {
-	bound := watchDelayMin
-	for ; failures > 1 && bound < watchDelayMax; failures-- {
-		bound *= 2
-	}
-	return rand.N(min(bound, watchDelayMax)) + time.Millisecond
 }
 
 // agents returns the control agents in the routes, followed by the configured ones.
@@ -344,8 +321,9 @@ func (w *Watcher) abandon() {
 
 func updateOf(m *pb.WatchRoutesResponse) route.Update {
 	u := route.Update{
-		Index: m.GetIndex(), Reset: m.GetReset_(), Complete: m.GetComplete(), KeysRemoved: m.GetKeysRemoved(),
-		Control: replicasOf(m.GetControl()), FeatureLevel: int(m.GetFeatureLevel()),
+		Index: m.GetIndex(), Reset: m.GetReset_(), Complete: m.GetComplete(),
+		KeysRemoved: m.GetKeysRemoved(),
+		Control:     replicasOf(m.GetControl()), FeatureLevel: int(m.GetFeatureLevel()),
 	}
 	for _, k := range m.GetKeys() {
 		if len(k.GetHash()) != len(route.Hash{}) {
@@ -375,9 +353,9 @@ func updateOf(m *pb.WatchRoutesResponse) route.Update {
 	u.Lanes = slices.Grow(u.Lanes, len(m.GetLanes()))
 	for _, l := range m.GetLanes() {
 		u.Lanes = append(u.Lanes, route.Lane{
-			Tenant: cell.TenantID(l.GetTenant()), Cell: cell.ID(l.GetCell()), Epoch: cell.Epoch(l.GetEpoch()),
-			BatchCell: cell.ID(l.GetBatchCell()), BatchEpoch: cell.Epoch(l.GetBatchEpoch()),
-			Terms:        terms.of(l.GetTerms()),
+			Tenant: cell.TenantID(l.GetTenant()), Cell: cell.ID(l.GetCell()),
+			Epoch: cell.Epoch(l.GetEpoch()), BatchCell: cell.ID(l.GetBatchCell()),
+			BatchEpoch: cell.Epoch(l.GetBatchEpoch()), Terms: terms.of(l.GetTerms()),
 			Organization: cell.OrganizationID(l.GetOrganization()),
 		})
 	}
@@ -393,7 +371,8 @@ func updateOf(m *pb.WatchRoutesResponse) route.Update {
 			Created: created, Dedicated: c.GetDedicated(), WorkerLabels: c.GetWorkerLabels(),
 			Groups: int(c.GetWorkerGroups()),
 			// The enum values match
-			Name: cell.ID(c.GetName()), Phase: route.Phase(c.GetPhase()), Replicas: replicasOf(c.GetReplicas()),
+			Name: cell.ID(c.GetName()), Phase: route.Phase(c.GetPhase()),
+			Replicas: replicasOf(c.GetReplicas()),
 		})
 	}
 	for _, c := range m.GetCellsRemoved() {

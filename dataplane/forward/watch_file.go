@@ -87,7 +87,9 @@ func (w *Watcher) save(later time.Duration) {
 	if !due {
 		return
 	}
-	data := route.Encode(route.Saved{Cluster: w.cfg.Cluster, Heard: cell.InstantOf(heard), Table: table})
+	data := route.Encode(route.Saved{
+		Cluster: w.cfg.Cluster, Heard: cell.InstantOf(heard), Table: table,
+	})
 	if err := atomicfile.Write(w.cfg.Path, data); err != nil {
 		w.log.Error("cannot write the routes file; older routes would be served after a restart",
 			"error", err)

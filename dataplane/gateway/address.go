@@ -30,12 +30,7 @@ func ParseProxies(texts []string) (Proxies, error) {
 
 func (p Proxies) has(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
-	for _, n := range p {
-		if n.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p, func(n netip.Prefix) bool { return n.Contains(a) })
 }
 
 // client returns the [addressKey] of r's client, and whether a trusted proxy reported it. Both
@@ -98,7 +93,8 @@ func forwardedFor(values []string) []string {
 	for _, hop := range splitList(values) {
 		found := ""
 		for pair := range strings.SplitSeq(hop, ";") {
-			if name, value, ok := strings.Cut(strings.TrimSpace(pair), "="); ok && strings.EqualFold(name, "for") {
+			name, value, ok := strings.Cut(strings.TrimSpace(pair), "=")
+			if ok && strings.EqualFold(name, "for") {
 				found = value
 			}
 		}
@@ -113,11 +109,7 @@ func addressKey(ip netip.Addr) netip.Addr {
 	ip = ip.Unmap().WithZone("")
 	if ip.Is6() {
 		const sitePrefixBits = 64
-		p, err := ip.Prefix(sitePrefixBits)
-		if err != nil { // not possible for an address without a zone
-			return ip
-		}
-		return p.Addr()
+		return netip.PrefixFrom(ip, sitePrefixBits).Masked().Addr()
 	}
 	return ip
 }

@@ -10,13 +10,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
-
-	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/dataplane/cellstream"
-	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -28,6 +23,34 @@ const (
 	PathHealth = "/-/health" // readiness, without authentication
 )
 
+// Peer identifies an agent by its certificate.
+type Peer struct {
+	ClusterID string
+	Role      string
+	Name      string
+	Cell      string // only for the cell role
+}
+
+// AgentEndpointConfig configures an [AgentEndpoint].
+type AgentEndpointConfig struct {
+	// Peer returns the agent whose certificate authenticated r, or false if there is none.
+	// Required.
+	Peer func(*http.Request) (Peer, bool)
+	// Leads reports whether this agent is the leader, and the leader's name if it is known. If
+	// Leads is nil, the agent always counts as the leader.
+	Leads func() (leads bool, leader string)
+	// Rates enforces the tenants' rate limits across all gateways. Optional.
+	Rates *Rates
+	// Refusals counts rejections. Optional.
+	Refusals *Refusals
+	// Streams accepts gateways' streams. Optional. Gateways open one only to an agent that sets
+	// [LeaderStatus.Stream].
+	Streams *cellstream.Server
+	// Calls serves the calls on those streams in place of the wrapped handler, which saves an HTTP
+	// request for each. Optional.
+	Calls CallHandler
+}
+
 // AgentEndpoint wraps next with the access checks for calls between agents. It admits only agents
 // whose role may make the request, puts a forwarded request's caller in the context, and limits the
 // body. If only the leader may serve a request, a follower responds with [wire.HeaderNotLeader]
@@ -38,7 +61,7 @@ func AgentEndpoint(cfg AgentEndpointConfig, next http.Handler) (http.Handler, er
 	}
 	d := &agentEndpoint{cfg: cfg, next: handlers{cfg.Refusals.attach(next, true), cfg.Calls}}
 	if cfg.Rates != nil {
-		d.cache = newRejectionCache(&rejectionThrottle{}, cfg.Rates, cfg.Refusals, slog.Default())
+		d.cache = &rejectionCache{&rejectionThrottle{}, cfg.Rates, cfg.Refusals, slog.Default()}
 	}
 	return d, nil
 }
@@ -131,8 +154,8 @@ func (d *agentEndpoint) authorize(peer Peer, r *request) (leader bool, bound int
 	}
 	c, err := d.callers.decode(header)
 	if err != nil {
-		return false, 0, rejectKey(fmt.Sprintf(
-			"agent %s forwarded a request without its caller: %v", peer.Name, err))
+		return false, 0, rejectKey(
+			"agent %s forwarded a request without its caller: %v", peer.Name, err)
 	}
 	err = checkScope(proc, r.path, c)
 	if err == nil && proc.ForTenant && c.Tenant == "" {
@@ -157,9 +180,7 @@ func (d *agentEndpoint) notLeader(w http.ResponseWriter, r *http.Request, leader
 		message = fmt.Sprintf("this agent is not the leader, %s is: nothing was done", leader)
 	}
 	// This is not counted as a rejection, because the sender retries at the leader.
-	WriteError(nil, slog.Default(), w, r, rejection.New(connect.CodeUnavailable, &pb.Rejection{
-		Reason: rejection.ReasonNotApplied, Message: message, RetryAfter: durationpb.New(time.Second),
-	}))
+	WriteError(nil, slog.Default(), w, r, Unavailable(rejection.ReasonNotApplied, "%s", message))
 }
 
 func (d *agentEndpoint) reject(w http.ResponseWriter, r *http.Request, err error) {
@@ -167,17 +188,15 @@ func (d *agentEndpoint) reject(w http.ResponseWriter, r *http.Request, err error
 }
 
 func rejectNonAgent() error {
-	return rejection.New(connect.CodeUnauthenticated, &pb.Rejection{
-		Reason: rejection.ReasonUnauthenticated,
-		Message: "this endpoint is for the cluster's agents, and the request has no agent " +
-			"certificate: call a gateway with an API key",
-	})
+	return rejectKey("this endpoint is for the cluster's agents, and the request has " +
+		"no agent certificate: call a gateway with an API key")
 }
 
 func rejectRole(procedure string, peer Peer, roles []string) error {
-	return Denied(rejection.ReasonNotAllowed, fmt.Sprintf(
+	return Denied(rejection.ReasonNotAllowed,
 		"agent %s has the role %s, but %s is for %s: check which certificate it was given",
-		peer.Name, peer.Role, strings.TrimPrefix(procedure, "/fairlead.v1."), strings.Join(roles, " and ")))
+		peer.Name, peer.Role, strings.TrimPrefix(procedure, "/fairlead.v1."),
+		strings.Join(roles, " and "))
 }
 
 // LeaderStatus is an agent's view of its Raft group's leadership. Agents of different releases
@@ -196,11 +215,7 @@ type LeaderStatus struct {
 // LeaderHandler serves [PathLeader]. Mount it behind [AgentEndpoint].
 func LeaderHandler(status func() LeaderStatus) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		data, err := json.Marshal(status())
-		if err != nil {
-			http.Error(w, "internal error", http.StatusInternalServerError)
-			return
-		}
+		data, _ := json.Marshal(status()) // it has only strings, numbers and booleans
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(data) // the client may have disconnected
 	})

@@ -30,7 +30,9 @@ func (d *agentEndpoint) serveStream(w http.ResponseWriter, r *http.Request, peer
 			if !w.run(ctx, slog.Default(), call, func() { d.serveCall(ctx, w, peer, call) }) {
 				return cellstream.Response{}
 			}
-			return cellstream.Response{Status: max(w.status, http.StatusOK), Header: w.header, Body: w.body}
+			return cellstream.Response{
+				Status: max(w.status, http.StatusOK), Header: w.header, Body: w.body,
+			}
 		})
 	if !errors.Is(err, io.EOF) {
 		slog.DebugContext(r.Context(), "a gateway's stream ended", "agent", peer.Name, "error", err)

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -25,7 +27,8 @@ const (
 // Audit stores the accesses of operators to tenants.
 type Audit interface {
 	// RecordAccess records how often an API key called each method for the tenant.
-	RecordAccess(ctx context.Context, key string, tenant cell.TenantID, calls map[string]int64) error
+	RecordAccess(ctx context.Context, key string, tenant cell.TenantID,
+		calls map[string]int64) error
 }
 
 // Accesses audits the calls that operators' API keys make for tenants. It records the first access
@@ -59,10 +62,10 @@ type accessBatch struct {
 
 // NewAccesses returns an Accesses that writes to audit. A nil log means [slog.Default].
 func NewAccesses(audit Audit, log *slog.Logger) *Accesses {
-	if log == nil {
-		log = slog.Default()
+	log = cmp.Or(log, slog.Default())
+	return &Accesses{
+		audit: audit, log: log, wake: make(chan struct{}, 1), open: map[accessKey]*accessBatch{},
 	}
-	return &Accesses{audit: audit, log: log, wake: make(chan struct{}, 1), open: map[accessKey]*accessBatch{}}
 }
 
 // add notes that c calls procedure for its tenant. It returns a rejection if the call is a mutation
@@ -90,10 +93,7 @@ func (a *Accesses) add(ctx context.Context, c cell.Caller, procedure string, cha
 	if !change {
 		w.calls[method]++
 		a.mu.Unlock()
-		select {
-		case a.wake <- struct{}{}:
-		default:
-		}
+		limit.Notify(a.wake)
 		return nil
 	}
 	w.first, w.until = make(chan struct{}), time.Now().Add(accessWindow)
@@ -181,8 +181,8 @@ func (a *Accesses) flush(ctx context.Context, now time.Time) {
 }
 
 func rejectUnaudited(c cell.Caller) error {
-	return Unavailable(rejection.ReasonNotApplied, fmt.Sprintf(
+	return Unavailable(rejection.ReasonNotApplied,
 		"changes by API key %s for tenant %s must be audited, and the control plane did not "+
 			"accept the record: nothing was done, try again or use one of the tenant's own keys",
-		c.Key, c.Tenant))
+		c.Key, c.Tenant)
 }

@@ -62,6 +62,7 @@ func (s *authLimiter) charge(now time.Time, from netip.Addr) (over, delay bool) 
 		return true, false
 	}
 	over = s.buckets.Take(now, from, 1, s.rate, badKeysBurst*s.rate) > 0
-	delay = over && s.delayed.Total() < badKeysDelayedMax && s.delayed.TryAdd(from, badKeysDelayedPerAddress)
+	delay = over && s.delayed.Total() < badKeysDelayedMax &&
+		s.delayed.TryAdd(from, badKeysDelayedPerAddress)
 	return over, delay
 }

@@ -9,8 +9,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/dataplane/internal/compression"
-	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 const (
@@ -64,11 +62,11 @@ func (in *incoming) read(w http.ResponseWriter, r *http.Request, f framing) (_ [
 // errLonger reports a compressed body that is longer than the size in its gzip trailer.
 var errLonger = errors.New("it is longer than its header says; compress it in one piece")
 
-// fill appends all of src to data. The caller has reserved room bytes; if src has more, fill
+// fill appends all of src to data. If src has more than the bytes already reserved, fill
 // reserves the maximum size of a body. For a compressed body, whose length is declared, check is
 // called periodically and can stop the read. It is nil for other bodies.
 func (in *incoming) fill(
-	data []byte, room int64, src io.Reader, check func([]byte) error,
+	data []byte, reserved int64, src io.Reader, check func([]byte) error,
 ) ([]byte, error) {
 	next := measureStep
 	for {
@@ -81,13 +79,14 @@ func (in *incoming) fill(
 				}
 				return nil, err
 			}
-			if check != nil && int64(len(data)) >= room {
+			if check != nil && int64(len(data)) >= reserved {
 				return nil, errLonger
 			}
-			if room, err = in.grow(int64(len(data)), room); err != nil {
+			if reserved, err = in.grow(int64(len(data)), reserved); err != nil {
 				return nil, err
 			}
-			data = append(append(make([]byte, 0, min(room, growth*int64(cap(data))+bodyStep)), data...), one[0])
+			grown := make([]byte, 0, min(reserved, growth*int64(cap(data))+bodyStep))
+			data = append(append(grown, data...), one[0])
 		}
 		n, err := src.Read(data[len(data):cap(data)])
 		data = data[:len(data)+n]
@@ -109,15 +108,15 @@ func (in *incoming) fill(
 
 // grow extends the reservation, if necessary, for a body with more than length bytes. It returns
 // the new reservation.
-func (in *incoming) grow(length, room int64) (int64, error) {
-	if length < room {
-		return room, nil
+func (in *incoming) grow(length, reserved int64) (int64, error) {
+	if length < reserved {
+		return reserved, nil
 	}
 	maximum := in.bound + envelopeSize
 	if length >= maximum {
-		return room, rejectRequestBytes(length+1, in.bound)
+		return reserved, rejectRequestBytes(length+1, in.bound)
 	}
-	return maximum, in.reserve(maximum - room)
+	return maximum, in.reserve(maximum - reserved)
 }
 
 // decompress returns data decompressed, and updates the envelope in its first lead bytes. It stops
@@ -128,7 +127,7 @@ func (in *incoming) decompress(data []byte, lead int) ([]byte, error) {
 		return nil, rejectCompressed(err)
 	}
 	defer z.Release()
-	size := z.Size
+	size, compressed := z.Size, in.body
 	if size > in.bound {
 		return nil, in.rejectOversized(z)
 	}
@@ -150,6 +149,8 @@ func (in *incoming) decompress(data []byte, lead int) ([]byte, error) {
 		}
 		return nil, err
 	}
+	in.d.bodies.Release(in.tenant, compressed)
+	in.body -= compressed
 	if lead > 0 {
 		plain[0] &^= flagCompressed
 		binary.BigEndian.PutUint32(plain[1:lead], uint32(len(plain)-lead))
@@ -188,9 +189,7 @@ func isCompressedMessage(data []byte, gzip bool) (bool, error) {
 }
 
 func rejectCompressed(err error) error {
-	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
-		Reason: rejection.ReasonBadField, Field: "body",
-		Message: "the request body cannot be decompressed: send it as gzip, as its headers say, " +
-			"or uncompressed: " + err.Error(),
-	})
+	return BadField("body",
+		"the request body cannot be decompressed: send it as gzip, as its headers say, "+
+			"or uncompressed: %v", err)
 }

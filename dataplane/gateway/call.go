@@ -134,7 +134,9 @@ func (h handlers) serve(ctx context.Context, w http.ResponseWriter, r *request, 
 	}
 	plain := r.http(ctx)
 	if bound > 0 {
-		plain.Body = &boundedBody{ReadCloser: http.MaxBytesReader(w, plain.Body, bound), bound: bound}
+		plain.Body = &boundedBody{
+			ReadCloser: http.MaxBytesReader(w, plain.Body, bound), bound: bound,
+		}
 	}
 	h.plain.ServeHTTP(w, plain)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -60,11 +59,11 @@ func (r *Rates) enter(
 }
 
 func rejectCalls(calls, bound int64) error {
-	rejected, _ := rejection.Error(&cell.LimitError{
-		Limit: tenancy.LimitCallsInFlight.String(), Scope: cell.ScopeTenant, Value: calls, Bound: bound,
+	return typedRejection(&cell.LimitError{
+		Limit: tenancy.LimitCallsInFlight.String(), Scope: cell.ScopeTenant, Value: calls,
+		Bound:      bound,
 		RetryAfter: RetryAfter, Remedy: "wait for calls to complete, or batch them",
 	})
-	return rejected
 }
 
 // HitCounter records in a tenant's usage that a limit rejected n calls, or would have rejected them
@@ -105,11 +104,11 @@ const unsentAgeMax = 24 * time.Hour
 // SendHits moves a tenant's counts into the header of a request to its cell.
 func (r *Rates) SendHits(tenant cell.TenantID, h http.Header) {
 	r.mu.Lock()
-	untold := r.unsent[tenant].counts
+	unsent := r.unsent[tenant].counts
 	delete(r.unsent, tenant)
 	r.mu.Unlock()
-	if untold != nil {
-		h.Set(wire.HeaderHits, wire.EncodeHits(untold))
+	if unsent != nil {
+		h.Set(wire.HeaderHits, wire.EncodeHits(unsent))
 	}
 }
 

@@ -13,14 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
-	"github.com/fairlead/fairlead/proto/rejection"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // The limits on the cost of decoding.
@@ -91,15 +86,14 @@ func NewDecoder(cfg DecoderConfig) (*Decoder, error) {
 	cfg.BytesMax = cmp.Or(cfg.BytesMax, DecodingBytesDefault)
 	if cfg.BytesMax < DecodingBytesMin {
 		return nil,
-			fmt.Errorf("gateway: DecoderConfig.BytesMax is %d: give at least %d, which one request may take",
-				cfg.BytesMax, DecodingBytesMin)
+			fmt.Errorf(
+				"gateway: DecoderConfig.BytesMax is %d: give at least %d, "+
+					"which one request may take", cfg.BytesMax, DecodingBytesMin)
 	}
 	if cfg.Terms == nil {
 		cfg.Terms = func(cell.TenantID) tenancy.Terms { return tenancy.Terms{} }
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.Default()
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	bodies := cfg.BytesMax / bodiesShare
 	d := &Decoder{
 		cfg: cfg, requests: map[string]*shape{},
@@ -108,16 +102,11 @@ func NewDecoder(cfg DecoderConfig) (*Decoder, error) {
 		work:   newTenantQueue(int64(max(1, runtime.GOMAXPROCS(0)/2)), decodeWaitMax),
 	}
 	known := shapes{}
-	for procedure, proc := range wire.Procedures() {
-		service, method, _ := strings.Cut(strings.TrimPrefix(procedure, "/"), "/")
-		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + method))
-		if proc.Internal() || err != nil || !strings.HasPrefix(service, "fairlead.") {
-			continue // the health and reflection handlers have their own limits
-		}
-		m, ok := found.(protoreflect.MethodDescriptor)
-		if !ok || m.IsStreamingClient() {
+	for procedure, m := range PublicMethods() { // health and reflection have their own limits
+		if m.IsStreamingClient() {
 			continue
 		}
+		var err error
 		if d.requests[procedure], err = known.of(m.Input()); err != nil {
 			return nil, err
 		}
@@ -128,24 +117,25 @@ func NewDecoder(cfg DecoderConfig) (*Decoder, error) {
 // Handler wraps next with the decoder. It must run behind [Gateway.Handler] or [AgentEndpoint].
 func (d *Decoder) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if d.requests[r.URL.Path] == nil || r.Method != http.MethodPost && r.Method != http.MethodGet {
+		if d.requests[r.URL.Path] == nil ||
+			r.Method != http.MethodPost && r.Method != http.MethodGet {
 			next.ServeHTTP(w, r)
 			return
 		}
 		in := d.begin(r.Context(), r.URL.Path)
 		defer in.release()
 		declared := max(0, r.ContentLength) // already charged on admission
-		r, err := in.prepare(w, r)
+		prepared, err := in.prepare(w, r)
 		if d.cfg.Rates != nil {
 			d.cfg.Rates.charge(time.Now(), in.tenant, in.seen-declared)
 		}
 		if err != nil {
 			// Respond even if the context has ended: a slow body ends it, but the sender still
 			// listens.
-			WriteError(d.cfg.Refusals, d.cfg.Log, w, in.request, err)
+			WriteError(d.cfg.Refusals, d.cfg.Log, w, r, err)
 			return
 		}
-		next.ServeHTTP(w, r)
+		next.ServeHTTP(w, prepared)
 	})
 }
 
@@ -170,7 +160,6 @@ func (d *Decoder) termsOf(tenant cell.TenantID) tenancy.Terms {
 type incoming struct {
 	d         *Decoder
 	ctx       context.Context //nolint:containedctx // lives only as long as the request
-	request   *http.Request
 	shape     *shape
 	tenant    cell.TenantID
 	tenantMax int64 // the tenant's own memory limit; 0 for none
@@ -195,7 +184,6 @@ func (in *incoming) releaseBody() {
 
 // prepare returns r with its body buffered and decompressed, and the memory for decoding reserved.
 func (in *incoming) prepare(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
-	in.request = r
 	if r.Method == http.MethodGet {
 		return r, in.prepareQuery(r)
 	}
@@ -213,15 +201,12 @@ func (in *incoming) prepare(w http.ResponseWriter, r *http.Request) (*http.Reque
 		}
 	}
 	if len(data) <= lead {
-		return withBody(r, &bufferedBody{in: in, data: data}, len(data)), nil
+		return in.withBody(r, data), nil
 	}
 	if compressed {
-		before := in.body
 		if data, err = in.decompress(data, lead); err != nil {
 			return nil, err
 		}
-		in.d.bodies.Release(in.tenant, before)
-		in.body -= before
 		if !f.enveloped {
 			r = r.Clone(r.Context())
 			r.Header.Del("Content-Encoding")
@@ -230,7 +215,7 @@ func (in *incoming) prepare(w http.ResponseWriter, r *http.Request) (*http.Reque
 	if err := in.reserveDecoding(data[lead:]); err != nil {
 		return nil, err
 	}
-	return withBody(r, &bufferedBody{in: in, data: data}, len(data)), nil
+	return in.withBody(r, data), nil
 }
 
 // prepareCall is prepare for a call, whose body has been read already.
@@ -251,8 +236,6 @@ func (in *incoming) prepareCall(c *Call) error {
 			return err
 		}
 		c.Body = plain
-		in.d.bodies.Release(in.tenant, sent)
-		in.body -= sent
 	}
 	return in.reserveDecoding(c.Body)
 }
@@ -305,7 +288,8 @@ func (in *incoming) prepareQuery(r *http.Request) error {
 	in.json = strings.Contains(q.Get("encoding"), "json")
 	if q.Get("base64") == "1" {
 		var err error
-		if data, err = base64.RawURLEncoding.DecodeString(strings.TrimRight(string(data), "=")); err != nil {
+		data, err = base64.RawURLEncoding.DecodeString(strings.TrimRight(string(data), "="))
+		if err != nil {
 			return nil //nolint:nilerr // Connect reports the error
 		}
 	}
@@ -344,15 +328,14 @@ func framingOf(h http.Header) framing {
 type bufferedBody struct {
 	in   *incoming
 	data []byte
-	at   int
 }
 
 // Read implements [io.Reader].
 func (b *bufferedBody) Read(p []byte) (int, error) {
-	n := copy(p, b.data[b.at:])
-	b.at += n
-	if b.at == len(b.data) {
-		b.data, b.at = nil, 0
+	n := copy(p, b.data)
+	b.data = b.data[n:]
+	if len(b.data) == 0 {
+		b.data = nil
 		b.in.releaseBody()
 		if n == 0 {
 			return 0, io.EOF
@@ -364,11 +347,10 @@ func (b *bufferedBody) Read(p []byte) (int, error) {
 // Close implements [io.Closer].
 func (b *bufferedBody) Close() error { return nil }
 
-func withBody(r *http.Request, b *bufferedBody, length int) *http.Request {
-	next := new(http.Request)
-	*next = *r
-	next.Body, next.ContentLength = b, int64(length)
-	return next
+func (in *incoming) withBody(r *http.Request, data []byte) *http.Request {
+	next := *r
+	next.Body, next.ContentLength = &bufferedBody{in: in, data: data}, int64(len(data))
+	return &next
 }
 
 // measureError converts an error from measure to a rejection, and returns other errors unchanged.
@@ -379,10 +361,7 @@ func measureError(err error) error {
 	if errors.Is(err, errCostly) {
 		return rejectRequestMemory()
 	}
-	if refused, ok := rejection.Error(err); ok {
-		return refused
-	}
-	return err
+	return typedRejection(err)
 }
 
 // BodyDeadline limits the time for reading a request body. Call the returned function with the

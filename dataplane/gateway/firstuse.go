@@ -58,7 +58,7 @@ func (g *Gateway) serveFirstUse(
 		default:
 			maps.Copy(w.Header(), response.header)
 			w.WriteHeader(cmp.Or(response.status, http.StatusOK))
-			_, _ = response.WriteTo(w) // the caller may have disconnected
+			_, _ = w.Write(response.body) // the caller may have disconnected
 		}
 	})
 	// The decoder shares memory by tenant. Invented tenants must not multiply a key's share.
@@ -69,14 +69,14 @@ func (g *Gateway) serveFirstUse(
 
 // try offers the request to the control plane and leaves its body unread. It returns the response
 // to a request that is malformed or stores nothing, in the caller's protocol.
-func (u *firstUse) try(r *http.Request) *localResponse {
+func (u *firstUse) try(r *http.Request) *callWriter {
 	var body []byte
 	if held, ok := r.Body.(*bufferedBody); ok {
 		body = held.data
 	}
 	r = r.WithContext(context.WithValue(r.Context(), firstUseKey{}, u))
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	response := &localResponse{header: http.Header{}}
+	response := &callWriter{header: http.Header{}}
 	typed(firstUseHandlers()[r.URL.Path], u.gateway.cfg.Refusals).ServeHTTP(response, r)
 	return response
 }
@@ -126,8 +126,9 @@ func addFirstUse[Q, A any](
 	all map[string]http.Handler, procedure string,
 	wrap func(*Q) *pb.FirstWork, unwrap func(*pb.FirstWorkResponse) *A,
 ) {
-	all[procedure] = connect.NewUnaryHandlerSimple(procedure, func(ctx context.Context, req *Q) (*A, error) {
-		u, _ := ctx.Value(firstUseKey{}).(*firstUse) // only try calls the handlers
-		return cmp.Or(unwrap(u.offer(ctx, wrap(req))), new(A)), nil
-	}, HandlerOptions()...)
+	all[procedure] = connect.NewUnaryHandlerSimple(procedure,
+		func(ctx context.Context, req *Q) (*A, error) {
+			u, _ := ctx.Value(firstUseKey{}).(*firstUse) // only try calls the handlers
+			return cmp.Or(unwrap(u.offer(ctx, wrap(req))), new(A)), nil
+		}, HandlerOptions()...)
 }

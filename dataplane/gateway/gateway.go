@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // Directory looks up valid API keys.
@@ -55,10 +57,7 @@ func New(cfg Config, dir Directory) (*Gateway, error) {
 	if dir == nil {
 		return nil, errors.New("gateway: no directory of API keys")
 	}
-	log := cfg.Log
-	if log == nil {
-		log = slog.Default()
-	}
+	log := cmp.Or(cfg.Log, slog.Default())
 	if cfg.Rates == nil {
 		var err error
 		if cfg.Rates, err = NewRates(RequestRateDefault, RequestBurstDefault, nil); err != nil {
@@ -71,9 +70,11 @@ func New(cfg Config, dir Directory) (*Gateway, error) {
 		authLimiter: authLimiter{rate: int64(cfg.BadKeysPerAddressRate)},
 	}
 	g.firstUseDecoder = sync.OnceValues(func() (*Decoder, error) {
-		return NewDecoder(DecoderConfig{BytesMax: DecodingBytesMin, Refusals: cfg.Refusals, Log: log})
+		return NewDecoder(DecoderConfig{
+			BytesMax: DecodingBytesMin, Refusals: cfg.Refusals, Log: log,
+		})
 	})
-	g.cache = newRejectionCache(&g.throttle, cfg.Rates, g.cfg.Refusals, log)
+	g.cache = &rejectionCache{&g.throttle, cfg.Rates, g.cfg.Refusals, log}
 	return g, nil
 }
 
@@ -129,17 +130,27 @@ func (g *Gateway) authenticate(r *http.Request, from netip.Addr) (cell.Caller, e
 	if err != nil {
 		return cell.Caller{}, err
 	}
-	c, ok := g.dir.Lookup(s.Hash())
-	if d, may := g.dir.(interface{ Current() bool }); !ok && may && !d.Current() {
-		return cell.Caller{}, rejectNoKeys()
+	if c, ok, err := g.lookupKey(s.Hash()); ok || err != nil {
+		return c, err
 	}
-	if !ok {
-		if !g.authLimiter.throttle(r.Context(), from) {
-			return cell.Caller{}, rejectBadKeys(g.authLimiter.rate)
-		}
-		return cell.Caller{}, rejectKey(badKey)
+	if !g.authLimiter.throttle(r.Context(), from) {
+		return cell.Caller{}, rejectBadKeys(g.authLimiter.rate)
 	}
-	return c, nil
+	return cell.Caller{}, rejectKey(badKey)
+}
+
+// lookupKey returns the owner of an API key, or false if the key is invalid. Without recent keys
+// from the control plane, an unknown key may well be valid, so it returns a retryable rejection.
+func (g *Gateway) lookupKey(hash [sha256.Size]byte) (_ cell.Caller, ok bool, err error) {
+	if c, ok := g.dir.Lookup(hash); ok {
+		return c, true, nil
+	}
+	if d, ok := g.dir.(interface{ Current() bool }); ok && !d.Current() {
+		err = Unavailable(rejection.ReasonNotApplied,
+			"this gateway cannot verify API keys because it has not heard from the control plane "+
+				"recently: nothing was done, try again")
+	}
+	return cell.Caller{}, false, err
 }
 
 // inFlightKey identifies an in-flight counter: an API key's total, or its count for one tenant.
@@ -262,8 +273,5 @@ func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // logPath sanitizes an untrusted path for the log.
 func logPath(p string) string {
 	const pathBytesMax = 200
-	if len(p) > pathBytesMax {
-		p = p[:pathBytesMax]
-	}
-	return strings.ToValidUTF8(p, "?")
+	return strings.ToValidUTF8(p[:min(len(p), pathBytesMax)], "?")
 }

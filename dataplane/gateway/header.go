@@ -32,8 +32,8 @@ func CopyHeaders(to, from http.Header) {
 // isEndToEnd reports whether a header may cross a gateway, given the Connection header.
 func isEndToEnd(name string, connection []string) bool {
 	switch name {
-	case "Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization",
-		"Te", "Trailer", "Transfer-Encoding", "Upgrade", "Expect":
+	case "Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate",
+		"Proxy-Authorization", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Expect":
 		return false
 	}
 	for _, list := range connection {

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -112,20 +113,19 @@ func joinPath(path, name string) string {
 
 // unknownField reports an unknown field and suggests the intended name or place.
 func unknownField(d protoreflect.MessageDescriptor, path, name string) error {
-	where := path
-	if where == "" {
-		where = "the request"
-	}
+	where := cmp.Or(path, "the request")
 	if isPayload(d) {
 		return cell.Invalidf(where,
-			`write a document as {"json": ...}, and bytes as {"data": "base64", "contentType": "text/csv"}`,
+			`write a document as {"json": ...}, `+
+				`and bytes as {"data": "base64", "contentType": "text/csv"}`,
 			"has no field %.40q", name)
 	}
 	var known []string
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
 		known = append(known, f.JSONName())
-		if m := f.Message(); m != nil && !f.IsMap() && !f.IsList() && !wellKnown(m) && fieldNamed(m, name) != nil {
+		if m := f.Message(); m != nil && !f.IsMap() && !f.IsList() && !wellKnown(m) &&
+			fieldNamed(m, name) != nil {
 			return cell.Invalidf(where,
 				fmt.Sprintf(`write it as {%q: {%q: ...}}`, f.JSONName(), name),
 				"has no field %.40q", name)

@@ -23,22 +23,13 @@ func (c Local) Do(r *http.Request) (_ *http.Response, err error) {
 			err = fmt.Errorf("the response was cut off: %v", v)
 		}
 	}()
-	w := &localResponse{header: http.Header{}}
+	w := &callWriter{header: http.Header{}}
 	c.Handler.ServeHTTP(w, r)
 	if err := r.Context().Err(); err != nil {
 		return nil, err // the handler may have written nothing, which would look like success
 	}
 	return &http.Response{
-		StatusCode: cmp.Or(w.status, http.StatusOK), Header: w.header, Body: io.NopCloser(&w.Buffer),
+		StatusCode: cmp.Or(w.status, http.StatusOK), Header: w.header,
+		Body: io.NopCloser(bytes.NewReader(w.body)),
 	}, nil
 }
-
-// localResponse is an http.ResponseWriter that buffers the response.
-type localResponse struct {
-	bytes.Buffer
-	header http.Header
-	status int
-}
-
-func (a *localResponse) Header() http.Header    { return a.header }
-func (a *localResponse) WriteHeader(status int) { a.status = cmp.Or(a.status, status) }

@@ -29,14 +29,12 @@ const (
 	costUnknown = 6   // each byte of an unknown field, which is preserved
 )
 
-// itemsMax returns the list fields whose length the handlers limit. A longer list is rejected with
+// itemsMax has the list fields whose length the handlers limit. A longer list is rejected with
 // the handler's own message before any element is decoded.
-func itemsMax() map[protoreflect.FullName]int {
-	return map[protoreflect.FullName]int{
-		"fairlead.v1.SubmitBatchRequest.jobs": admit.BatchMax,
-		"fairlead.v1.WaitJobsRequest.job_ids": admit.WaitJobsMax,
-		"fairlead.v1.ReportRequest.outcomes":  admit.BatchMax,
-	}
+var itemsMax = map[protoreflect.FullName]int{
+	"fairlead.v1.SubmitBatchRequest.jobs": admit.BatchMax,
+	"fairlead.v1.WaitJobsRequest.job_ids": admit.WaitJobsMax,
+	"fairlead.v1.ReportRequest.outcomes":  admit.BatchMax,
 }
 
 // shape is the meter's view of a message type.
@@ -68,9 +66,9 @@ func (m shapes) of(d protoreflect.MessageDescriptor) (*shape, error) {
 		return nil, fmt.Errorf("gateway: no Go type for %s: %w", d.FullName(), err)
 	}
 	const numberMax = 1 << 10 // the API's field numbers are small
-	s := &shape{descriptor: d, bytes: roundUp(int64(reflect.TypeOf(t.Zero().Interface()).Elem().Size()))}
+	size := reflect.TypeOf(t.Zero().Interface()).Elem().Size()
+	s := &shape{descriptor: d, bytes: roundUp(int64(size))}
 	m[d.FullName()] = s
-	maximum := itemsMax()
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
 		if f.Number() > numberMax {
@@ -78,7 +76,7 @@ func (m shapes) of(d protoreflect.MessageDescriptor) (*shape, error) {
 				f.FullName(), f.Number(), numberMax)
 		}
 		p := &fieldShape{
-			field: f, isMap: f.IsMap(), isList: f.IsList(), itemsMax: maximum[f.FullName()],
+			field: f, isMap: f.IsMap(), isList: f.IsList(), itemsMax: itemsMax[f.FullName()],
 			payload: isPayload(d) && f.Name() == "json",
 		}
 		if f.Message() != nil && !f.IsMap() {
@@ -252,7 +250,7 @@ func (m *meter) json(q *quoter, s *shape) error {
 	if q.peek() != '{' { // null, or a timestamp or duration string
 		return q.skip()
 	}
-	return q.each('{', '}', func() error {
+	return q.each('}', func() error {
 		name, err := q.key()
 		if err != nil {
 			return err
@@ -272,9 +270,9 @@ func (m *meter) member(q *quoter, p *fieldShape) error {
 	case p.payload:
 		return m.payload(q)
 	case p.isList && q.peek() == '[':
-		return q.each('[', ']', func() error { return m.single(q, p) })
+		return q.each(']', func() error { return m.single(q, p) })
 	case p.isMap && q.peek() == '{':
-		return q.each('{', '}', func() error {
+		return q.each('}', func() error {
 			from := q.at
 			if _, err := q.key(); err != nil {
 				return err

@@ -27,7 +27,8 @@ var errNotJSON = errors.New("not JSON")
 // It follows the schema, so a label or payload member that happens to be named json is left alone.
 // It only finds where values begin and end, and leaves validation to protojson.
 func quotePayloads(data []byte, d protoreflect.MessageDescriptor) ([]byte, error) {
-	if !holdsPayload(d, 0) || !bytes.Contains(data, []byte(`json"`)) && !bytes.Contains(data, []byte(`\u`)) {
+	if !holdsPayload(d, 0) ||
+		!bytes.Contains(data, []byte(`json"`)) && !bytes.Contains(data, []byte(`\u`)) {
 		return data, nil
 	}
 	q := quoter{in: data}
@@ -56,7 +57,8 @@ func holdsPayload(d protoreflect.MessageDescriptor, depth int) bool {
 	}
 	fields := d.Fields()
 	for i := range fields.Len() {
-		if m := fields.Get(i).Message(); m != nil && !fields.Get(i).IsMap() && holdsPayload(m, depth+1) {
+		f := fields.Get(i)
+		if f.Message() != nil && !f.IsMap() && holdsPayload(f.Message(), depth+1) {
 			return true
 		}
 	}
@@ -83,7 +85,7 @@ func (q *quoter) message(d protoreflect.MessageDescriptor) error {
 		return q.skip()
 	}
 	payload := isPayload(d)
-	return q.each('{', '}', func() error {
+	return q.each('}', func() error {
 		name, err := q.key()
 		if err != nil {
 			return err
@@ -118,7 +120,7 @@ func (q *quoter) list(d protoreflect.MessageDescriptor) error {
 	}
 	before := len(q.path)
 	i := 0
-	return q.each('[', ']', func() error {
+	return q.each(']', func() error {
 		q.path = fmt.Appendf(q.path[:before], "[%d]", i)
 		defer func() { q.path = q.path[:before] }()
 		i++
@@ -175,11 +177,9 @@ func (q *quoter) bad(problem string) error {
 	return fmt.Errorf("%s %s", q.path, problem)
 }
 
-// each reads the members or elements of the object or array at the current position.
-func (q *quoter) each(open, end byte, member func() error) error {
-	if q.peek() != open {
-		return errNotJSON
-	}
+// each reads the members or elements of the object or array at the current position, up to the
+// closing bracket end.
+func (q *quoter) each(end byte, member func() error) error {
 	q.at++
 	q.space()
 	if q.peek() == end {
@@ -236,7 +236,8 @@ func (q *quoter) skip() error {
 		case '{', '[':
 			depth++
 			if depth > jsonDepthMax {
-				return q.bad(fmt.Sprintf("nests deeper than %d (json_depth_max): flatten it, or send it as data",
+				return q.bad(fmt.Sprintf(
+					"nests deeper than %d (json_depth_max): flatten it, or send it as data",
 					jsonDepthMax))
 			}
 			q.at++

@@ -58,7 +58,8 @@ type Rates struct {
 // request_burst. The terms function must not block, and may be nil.
 func NewRates(rate, burst int64, terms func(cell.TenantID) tenancy.Terms) (*Rates, error) {
 	if rate < 1 || burst < 1 || rate > RequestRateMax || burst > RequestRateMax {
-		return nil, fmt.Errorf("gateway: the request rate is %d and its burst %d: give each from 1 to %d",
+		return nil, fmt.Errorf(
+			"gateway: the request rate is %d and its burst %d: give each from 1 to %d",
 			rate, burst, RequestRateMax)
 	}
 	if terms == nil {

@@ -20,15 +20,15 @@ import (
 // without the read scope. A field that is added later is withheld until it is listed here.
 var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 	"fairlead.v1.Job": {
-		"id", "operation", "class", "state", "priority", "not_before", "deadline", "execution_timeout",
-		"cost", "retry", "retention", "create_time", "lease_time", "finish_time", "attempt",
-		"failed_attempts", "lost_attempts", "result_expired", "charged_cost", "preemptible", "wait",
-		"payload_expired",
-		"sidelined", "unique_policy", "delay_max", "replaced_by_job_id",
+		"id", "operation", "class", "state", "priority", "not_before", "deadline",
+		"execution_timeout", "cost", "retry", "retention", "create_time", "lease_time",
+		"finish_time", "attempt", "failed_attempts", "lost_attempts", "result_expired",
+		"charged_cost", "preemptible", "wait", "payload_expired", "sidelined", "unique_policy",
+		"delay_max", "replaced_by_job_id",
 	},
 	"fairlead.v1.JobSpec": {
-		"operation", "class", "priority", "delay", "execution_timeout", "cost", "retry", "retention",
-		"preemptible", "deadline_after", "rank", "unique_policy", "delay_max",
+		"operation", "class", "priority", "delay", "execution_timeout", "cost", "retry",
+		"retention", "preemptible", "deadline_after", "rank", "unique_policy", "delay_max",
 		"keep_log",
 	},
 	"fairlead.v1.JobFilter": {
@@ -52,7 +52,8 @@ func redactionFor(spec connect.Spec) []connect.HandlerOption {
 	if typed && !holdsTenantData(method.Output(), map[protoreflect.FullName]bool{}) {
 		return nil
 	}
-	return []connect.HandlerOption{connect.WithInterceptors(connect.UnaryInterceptorFunc(redacting))}
+	interceptor := connect.UnaryInterceptorFunc(redacting)
+	return []connect.HandlerOption{connect.WithInterceptors(interceptor)}
 }
 
 func holdsTenantData(m protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) bool {
@@ -96,8 +97,8 @@ func echoes(req any, resp proto.Message) bool {
 		sent, stored := req.GetSpec().GetFilter(), resp.GetBulk().GetSpec().GetFilter()
 		return ok && proto.Equal(
 			&pb.JobFilter{
-				Labels: sent.GetLabels(), ErrorContains: sent.GetErrorContains(), ErrorGroup: sent.GetErrorGroup(),
-				IdempotencyKey: sent.GetIdempotencyKey(),
+				Labels: sent.GetLabels(), ErrorContains: sent.GetErrorContains(),
+				ErrorGroup: sent.GetErrorGroup(), IdempotencyKey: sent.GetIdempotencyKey(),
 			},
 			withheldPart(stored))
 	case *pb.CreateBatchResponse:

@@ -71,12 +71,6 @@ type rejectionCache struct {
 	log      *slog.Logger
 }
 
-func newRejectionCache(
-	s *rejectionThrottle, rates *Rates, refusals *Refusals, log *slog.Logger,
-) *rejectionCache {
-	return &rejectionCache{throttle: s, rates: rates, refusals: refusals, log: log}
-}
-
 // before returns next, preceded by the cache if r is a throttled tenant's Submit. The request
 // writes to w.
 func (rc *rejectionCache) before(w *rejectionWriter, r *request, next handlers) handlers {
@@ -115,7 +109,8 @@ func (rc *rejectionCache) submit(
 		WriteError(rc.refusals, rc.log, w, r, RejectBody(err))
 		return
 	}
-	if rejects := rc.rates.rejectsKey; ok && ck.key != "" && rejects != nil && rejects(tenant, ck.key) {
+	if rejects := rc.rates.rejectsKey; ok && ck.key != "" && rejects != nil &&
+		rejects(tenant, ck.key) {
 		ck.key = ""
 	}
 	terms := rc.rates.terms(tenant)
@@ -130,7 +125,9 @@ func (rc *rejectionCache) submit(
 	}
 	next.ServeHTTP(w, r)
 	if ok && w.certain > 0 && w.status == http.StatusTooManyRequests {
-		entry := cachedRejection{until: asked.Add(w.certain), header: w.Header().Clone(), body: w.body}
+		entry := cachedRejection{
+			until: asked.Add(w.certain), header: w.Header().Clone(), body: w.body,
+		}
 		rc.throttle.store(tenant, &terms, ck, entry)
 	}
 }
@@ -149,7 +146,8 @@ func readCacheKey(w http.ResponseWriter, r *http.Request) (ck cacheKey, ok bool,
 		return ck, false, err
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	ck.contentType, ck.acceptEncoding = r.Header.Get("Content-Type"), r.Header.Get("Accept-Encoding")
+	ck.contentType = r.Header.Get("Content-Type")
+	ck.acceptEncoding = r.Header.Get("Accept-Encoding")
 	ck.class, ck.key, ok = classAndKey(body, f.json)
 	size := len(ck.contentType) + len(ck.acceptEncoding) + len(ck.class) + len(ck.key)
 	return ck, ok && size <= cacheKeyBytesMax, nil
@@ -203,7 +201,8 @@ func (s *rejectionThrottle) store(
 	if st == nil {
 		return
 	}
-	if st.cache.entries == nil || st.cache.terms != *terms || len(st.cache.entries) >= cacheEntriesMax {
+	if st.cache.entries == nil || st.cache.terms != *terms ||
+		len(st.cache.entries) >= cacheEntriesMax {
 		st.cache = tenantCache{terms: *terms, entries: map[cacheKey]cachedRejection{}}
 	}
 	st.cache.entries[ck] = k

@@ -152,5 +152,7 @@ func (x *Refusals) Forget(gone func(cell.TenantID) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.table.Forget(func(owner string) bool { return owner != "" && gone(cell.TenantID(owner)) })
-	maps.DeleteFunc(x.unreported, func(k rejectedSubmission, _ int64) bool { return gone(k.tenant) })
+	maps.DeleteFunc(x.unreported, func(k rejectedSubmission, _ int64) bool {
+		return gone(k.tenant)
+	})
 }

@@ -35,10 +35,7 @@ func (x *Refusals) countSubmission(tenant cell.TenantID, reason string) {
 	defer x.mu.Unlock()
 	if x.unreported == nil {
 		x.unreported = map[rejectedSubmission]int64{}
-		select {
-		case x.pending <- struct{}{}:
-		default:
-		}
+		limit.Notify(x.pending)
 	}
 	if key := (rejectedSubmission{tenant, reason}); len(x.unreported) < unreportedMax ||
 		x.unreported[key] > 0 {
@@ -48,9 +45,7 @@ func (x *Refusals) countSubmission(tenant cell.TenantID, reason string) {
 
 // Report passes the rejected submissions to send shortly after they occur, until ctx is done. Each
 // is passed once, whether or not it reaches its cell.
-func (x *Refusals) Report(
-	ctx context.Context, send func(context.Context, []*pb.TenantRejections),
-) {
+func (x *Refusals) Report(ctx context.Context, send func(context.Context, []*pb.TenantRejections)) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -32,7 +32,7 @@ func (g *Gateway) watchKey(
 	if err != nil {
 		return ctx, w, func() {} // the request was not authenticated by an API key
 	}
-	k := &liveKey{dir: g.dir, hash: secret.Hash()}
+	k := &liveKey{gateway: g, hash: secret.Hash()}
 	if !r.proc.LongLived {
 		r.plain = r.http(ctx)
 		r.plain.Body = &liveBody{ReadCloser: r.plain.Body, key: k, checked: time.Now()}
@@ -54,17 +54,14 @@ func (g *Gateway) watchKey(
 
 // liveKey is the API key of an open request.
 type liveKey struct {
-	dir  Directory
-	hash [sha256.Size]byte
+	gateway *Gateway
+	hash    [sha256.Size]byte
 }
 
 // check returns a rejection once the key is invalid or can no longer be verified.
 func (k *liveKey) check() error {
-	if _, ok := k.dir.Lookup(k.hash); ok {
-		return nil
-	}
-	if d, may := k.dir.(interface{ Current() bool }); may && !d.Current() {
-		return rejectNoKeys()
+	if _, ok, err := k.gateway.lookupKey(k.hash); ok || err != nil {
+		return err
 	}
 	return rejectKey("the API key was revoked or expired during the request: use another, or " +
 		"have an admin create one")

@@ -20,7 +20,8 @@ func checkScope(proc wire.Procedure, procedure string, c cell.Caller) error {
 		return nil
 	case !c.May(proc.Scope) && (proc.OrScope == 0 || !c.May(proc.OrScope)) && !mayOperate(proc, c):
 		return rejectScope(procedure, proc, c)
-	case proc.ForTenant && proc.OrScope.OfPlatformOnly() && !c.May(proc.Scope) && c.Tenant != "" && !c.Named:
+	case proc.ForTenant && proc.OrScope.OfPlatformOnly() && !c.May(proc.Scope) && c.Tenant != "" &&
+		!c.Named:
 		return rejectScope(procedure, proc, c) // such a scope counts only on platform keys
 	case proc.Scope.OfPlatformOnly() && c.Tenant != "":
 		return rejectPlatformOnly(procedure, proc, c)
@@ -32,7 +33,8 @@ func checkScope(proc wire.Procedure, procedure string, c cell.Caller) error {
 // mayOperate reports whether c may call the procedure as an operator.
 func mayOperate(proc wire.Procedure, c cell.Caller) bool {
 	ofPlatform := c.Tenant == "" || c.Named
-	return proc.Operators && ofPlatform && (c.May(cell.PermissionOperate) || c.May(cell.PermissionAdmin))
+	return proc.Operators && ofPlatform &&
+		(c.May(cell.PermissionOperate) || c.May(cell.PermissionAdmin))
 }
 
 // requiredScopes names the accepted scopes for an error message.
@@ -74,4 +76,18 @@ func checkService(path string, lookup func(string) (wire.Procedure, bool)) error
 func procedureAt(path string) wire.Procedure {
 	p, _ := wire.Lookup(path)
 	return p
+}
+
+// PublicMethods returns the schemas of Fairlead's procedures by path, apart from internal ones.
+func PublicMethods() map[string]protoreflect.MethodDescriptor {
+	methods := map[string]protoreflect.MethodDescriptor{}
+	for path, proc := range wire.Procedures() {
+		name := protoreflect.FullName(strings.ReplaceAll(path[1:], "/", "."))
+		found, _ := protoregistry.GlobalFiles.FindDescriptorByName(name) // nil if it has no schema
+		m, ok := found.(protoreflect.MethodDescriptor)
+		if ok && !proc.Internal() && strings.HasPrefix(path, "/fairlead.v1.") {
+			methods[path] = m
+		}
+	}
+	return methods
 }

@@ -36,13 +36,13 @@ func secretOf(header string) (Secret, error) {
 	case header == "":
 		return "", rejectKey("the request has no API key: send Authorization: Bearer KEY")
 	case len(header) > authorizationBytes:
-		return "", rejectKey(fmt.Sprintf(
+		return "", rejectKey(
 			"the Authorization header has %d bytes, but the limit is %d (%s): send "+
 				"Authorization: Bearer KEY",
-			len(header), authorizationBytes, LimitAuthorizationSize))
+			len(header), authorizationBytes, LimitAuthorizationSize)
 	case len(header) <= len(bearer) || !strings.EqualFold(header[:len(bearer)], bearer):
-		return "", rejectKey("the Authorization header has no bearer key: send Authorization: " +
-			"Bearer KEY")
+		return "", rejectKey(
+			"the Authorization header has no bearer key: send Authorization: Bearer KEY")
 	}
 	return Secret(strings.TrimSpace(header[len(bearer):])), nil
 }

@@ -90,8 +90,8 @@ func HandlerOptions() []connect.HandlerOption {
 
 // recovered logs a handler's panic and returns an internal error that reveals no details.
 func recovered(ctx context.Context, spec connect.Spec, _ http.Header, value any) error {
-	slog.ErrorContext(ctx, "panic in a handler; please report this line", "procedure", spec.Procedure,
-		"panic", fmt.Sprint(value), "stack", string(debug.Stack()))
+	slog.ErrorContext(ctx, "panic in a handler; please report this line",
+		"procedure", spec.Procedure, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
 	return connect.NewError(connect.CodeInternal, errors.New(
 		"internal error: see the server's log; the request may have been applied"))
 }

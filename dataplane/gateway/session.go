@@ -62,11 +62,8 @@ func (g *Gateway) Authenticate(r *http.Request) ([sha256.Size]byte, error) {
 // Owner returns the owner of the API key with this hash, or a rejection if the key is no longer
 // valid.
 func (g *Gateway) Owner(hash [sha256.Size]byte) (cell.Caller, error) {
-	if c, ok := g.dir.Lookup(hash); ok {
-		return c, nil
-	}
-	if d, may := g.dir.(interface{ Current() bool }); may && !d.Current() {
-		return cell.Caller{}, rejectNoKeys()
+	if c, ok, err := g.lookupKey(hash); ok || err != nil {
+		return c, err
 	}
 	return cell.Caller{}, rejectKey("the API key was revoked or has expired: sign in with another")
 }

@@ -4,11 +4,9 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -80,7 +78,7 @@ func (g *Gateway) serveStream(
 	}
 	defer g.leave(c)
 	s := &stream{
-		g: g, w: w, r: r, next: next, key: liveKey{dir: g.dir, hash: secret.Hash()},
+		g: g, w: w, r: r, next: next, key: liveKey{gateway: g, hash: secret.Hash()},
 		ledger: newStreamLedger(g.cfg.StreamCallsMax), calls: limit.NewPool(),
 	}
 	buffered := *r
@@ -173,18 +171,16 @@ func timeoutOfCall(m *pb.CallRequest) time.Duration {
 }
 
 func checkCall(m *pb.CallRequest) error {
-	const remedy = "make a plain call"
-	beyond := func(size, bound int) string {
-		return fmt.Sprintf("has %d bytes, but the limit is %d", size, bound)
-	}
+	const remedy, tooLong = "make a plain call", "has %d bytes, but the limit is %d"
 	switch {
-	case !slices.Contains(streamedProcedures, m.GetProcedure()):
-		problem := fmt.Sprintf("is %.200q, which cannot be called on a stream", m.GetProcedure())
-		return badMessage("procedure", problem, remedy)
+	case !CellStreamed(m.GetProcedure()):
+		return badMessage("procedure", remedy,
+			"is %.200q, which cannot be called on a stream", m.GetProcedure())
 	case len(m.GetBody()) > streamBodyBytesMax:
-		return badMessage("body", beyond(len(m.GetBody()), streamBodyBytesMax), remedy)
+		return badMessage("body", remedy, tooLong, len(m.GetBody()), streamBodyBytesMax)
 	case len(m.GetTenant()) > streamTenantBytesMax:
-		return badMessage("tenant", beyond(len(m.GetTenant()), streamTenantBytesMax), "give its id")
+		return badMessage("tenant", "give its id", tooLong, len(m.GetTenant()),
+			streamTenantBytesMax)
 	default:
 		return nil
 	}
@@ -264,9 +260,9 @@ func rejectStream(callsMax int) error {
 func rejectMessage(err error) error {
 	switch code := connect.CodeOf(err); {
 	case code == connect.CodeResourceExhausted:
-		return badMessage("body", fmt.Sprintf("has more than %d bytes", streamBodyBytesMax),
-			"make a plain call")
-	case errors.Is(err, io.EOF), code != connect.CodeInvalidArgument && code != connect.CodeInternal:
+		return badMessage("body", "make a plain call", "has more than %d bytes", streamBodyBytesMax)
+	case errors.Is(err, io.EOF),
+		code != connect.CodeInvalidArgument && code != connect.CodeInternal:
 		return nil
 	default:
 		return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
@@ -275,7 +271,6 @@ func rejectMessage(err error) error {
 	}
 }
 
-func badMessage(field, problem, remedy string) error {
-	rejected, _ := rejection.Error(&cell.FieldError{Field: field, Problem: problem, Remedy: remedy})
-	return rejected
+func badMessage(field, remedy, format string, args ...any) error {
+	return typedRejection(cell.Invalidf(field, remedy, format, args...))
 }

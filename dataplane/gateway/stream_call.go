@@ -50,7 +50,7 @@ func (s *stream) request(m *pb.CallRequest) *request {
 	if text := m.GetTraceparent(); text != "" {
 		// The value is encoded again, because invalid header bytes would make a forwarder treat the
 		// cell as unreachable. It is not parsed into ctx, which could have its own span.
-		parsed := tracing.WithParent(context.Background(), text) //nolint:forbidigo // only parsed into
+		parsed := tracing.WithParent(context.Background(), text) //nolint:forbidigo // see above
 		text = tracing.Traceparent(parsed)
 		if text != "" {
 			h[tracing.Header] = []string{text}
@@ -67,7 +67,7 @@ func (s *stream) request(m *pb.CallRequest) *request {
 	return r
 }
 
-// callWriter buffers the response to a call on a stream.
+// callWriter buffers the response to a call on a stream or within this process.
 type callWriter struct {
 	ledger   *streamLedger // limits the buffered responses of an SDK's stream; otherwise nil
 	header   http.Header
@@ -123,7 +123,7 @@ func (w *callWriter) run(
 ) (complete bool) {
 	defer func() {
 		// Handlers abort a response by panicking, and there is no HTTP server here to recover.
-		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // as in net/http
+		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // sentinel
 			log.ErrorContext(ctx, "panic in a handler; please report this line",
 				"procedure", c.Procedure, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
 		}

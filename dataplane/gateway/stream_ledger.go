@@ -2,13 +2,11 @@ package gateway
 
 import (
 	"context"
-	"fmt"
 	"runtime"
 	"sync"
 
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // yieldsMax limits how often the writer waits for more responses before it writes.
@@ -48,14 +46,12 @@ func (l *streamLedger) begin(id uint64, cancel context.CancelFunc) (bool, error)
 	case l.closing:
 		return false, l.spendLocked()
 	case id <= l.last:
-		return false, badMessage("id", fmt.Sprintf("is %d, after %d", id, l.last),
-			"give each call a higher id")
+		return false, badMessage("id", "give each call a higher id", "is %d, after %d", id, l.last)
 	case len(l.open) >= l.credit:
-		rejected, _ := rejection.Error(&cell.LimitError{
+		return false, typedRejection(&cell.LimitError{
 			Limit: LimitStreamCalls, Scope: cell.ScopeTenant, Value: int64(l.credit) + 1,
 			Bound: int64(l.credit), Remedy: "wait for responses, or make plain calls",
 		})
-		return false, rejected
 	}
 	l.open[id], l.last = cancel, id
 	l.spare += 2 // a ping and a cancellation
@@ -67,8 +63,8 @@ func (l *streamLedger) spendLocked() error {
 	if l.spare >= 0 {
 		return nil
 	}
-	return badMessage("id", "sent too many messages that start no call",
-		"send at most one ping and one cancellation for each call")
+	return badMessage("id", "send at most one ping and one cancellation for each call",
+		"sent too many messages that start no call")
 }
 
 func (l *streamLedger) ping() error {
@@ -126,9 +122,7 @@ func (l *streamLedger) queueLocked(m *pb.CallResponse) {
 
 // take recycles the previous batch and waits for the next one. Once the stream has ended, it
 // returns an empty batch and the reason for closing.
-func (l *streamLedger) take(
-	written []*pb.CallResponse,
-) ([]*pb.CallResponse, error) {
+func (l *streamLedger) take(written []*pb.CallResponse) ([]*pb.CallResponse, error) {
 	clear(written)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -40,7 +39,7 @@ func (g *Gateway) actFor(ctx context.Context, r *request, c cell.Caller) (cell.C
 	if proc.Scope == 0 {
 		return c, nil // grpcurl sends the headers of its actual call with its reflection requests
 	}
-	if c.Tenant != "" && c.Epoch == 0 && g.cfg.Tenants != nil { // a person's session has only the id
+	if c.Tenant != "" && c.Epoch == 0 && g.cfg.Tenants != nil { // a session has only the ID
 		_, c.Epoch, _ = g.cfg.Tenants.Tenant(c.Tenant)
 	}
 	if len(r.tenants) == 0 {
@@ -106,9 +105,9 @@ func findError(id cell.TenantID, err error) error {
 	if err == nil || rejection.From(err) != nil {
 		return RelayError(err)
 	}
-	return Unavailable(rejection.ReasonNotApplied, fmt.Sprintf(
+	return Unavailable(rejection.ReasonNotApplied,
 		"this gateway does not know tenant %s, and the control plane does not respond: nothing "+
-			"was done, try again", id))
+			"was done, try again", id)
 }
 
 // enterLookup takes a slot for a lookup, unless the API key holds as many as are free.
@@ -127,19 +126,14 @@ func (g *Gateway) leaveLookup(key string) {
 // namedTenant parses the values of [wire.HeaderTenant].
 func namedTenant(values []string) (cell.TenantID, error) {
 	if len(values) > 1 {
-		return "", badTenant(cell.Invalidf(wire.HeaderTenant, "name one tenant",
+		return "", typedRejection(cell.Invalidf(wire.HeaderTenant, "name one tenant",
 			"appears %d times", len(values)))
 	}
 	id, err := wire.DecodeTenant(values[0])
 	if err != nil {
-		return "", badTenant(err)
+		return "", typedRejection(err)
 	}
 	return id, nil
-}
-
-func badTenant(err error) error {
-	rejected, _ := rejection.Error(err) // always succeeds for a *cell.FieldError
-	return rejected
 }
 
 func rejectNoTenant(procedure string, proc wire.Procedure, c cell.Caller) error {
@@ -147,26 +141,23 @@ func rejectNoTenant(procedure string, proc wire.Procedure, c cell.Caller) error 
 	if c.Organization != "" {
 		owner = "organization " + string(c.Organization)
 	}
-	return Denied(rejection.ReasonTenantMissing, fmt.Sprintf(
+	return Denied(rejection.ReasonTenantMissing,
 		"%s acts for a tenant, but API key %s belongs to %s: name the tenant in the header %s, "+
-			"such as %s: acme (--tenant acme on the command line), or use the tenant's own key "+
-			"with the scope %s",
-		shortName(procedure), c.Key, owner, wire.HeaderTenant, wire.HeaderTenant, requiredScopes(proc)))
+			"such as %s: acme (--tenant acme on the command line), "+
+			"or use the tenant's own key with the scope %s", shortName(procedure), c.Key, owner,
+		wire.HeaderTenant, wire.HeaderTenant, requiredScopes(proc))
 }
 
 func rejectOtherTenant(c cell.Caller, id cell.TenantID) error {
-	return Denied(rejection.ReasonOtherTenant, fmt.Sprintf(
-		"API key %s belongs to tenant %s, but the header %s names %s: remove the header, or use "+
-			"a platform or organization key",
-		c.Key, c.Tenant, wire.HeaderTenant, id))
+	return Denied(rejection.ReasonOtherTenant,
+		"API key %s belongs to tenant %s, but the header %s names %s: remove the header, "+
+			"or use a platform or organization key", c.Key, c.Tenant, wire.HeaderTenant, id)
 }
 
 func rejectTenantHeader(procedure string) error {
-	return rejection.New(connect.CodeInvalidArgument, &pb.Rejection{
-		Reason: rejection.ReasonBadField, Field: wire.HeaderTenant, Message: fmt.Sprintf(
-			"%s does not act for the tenant in the header %s: remove the header",
-			shortName(procedure), wire.HeaderTenant),
-	})
+	return BadField(wire.HeaderTenant,
+		"%s does not act for the tenant in the header %s: remove the header",
+		shortName(procedure), wire.HeaderTenant)
 }
 
 // rejectAbsentTenant rejects a tenant that does not exist or is outside the key's organization,
@@ -179,9 +170,10 @@ func rejectAbsentTenant(c cell.Caller, id cell.TenantID, why error) error {
 		message = r.GetMessage() + " (the header " + wire.HeaderTenant + " names it)"
 	}
 	if c.Organization != "" {
-		message = fmt.Sprintf("the header %s names tenant %s, and organization %s has none of that "+
-			"id: check the id, or create the tenant in it first; first use needs "+
-			"an id with the organization's tenant prefix",
+		message = fmt.Sprintf(
+			"the header %s names tenant %s, and organization %s has none of that id: "+
+				"check the id, or create the tenant in it first; "+
+				"first use needs an id with the organization's tenant prefix",
 			wire.HeaderTenant, id, c.Organization)
 	}
 	return rejection.New(connect.CodeNotFound, &pb.Rejection{
@@ -190,10 +182,7 @@ func rejectAbsentTenant(c cell.Caller, id cell.TenantID, why error) error {
 }
 
 func rejectLookups() error {
-	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
-		Reason: "TENANT_SEARCHES_MAX", Limit: LimitFinds, Value: lookupsMax + 1, Bound: lookupsMax,
-		RetryAfter: durationpb.New(RetryAfter),
-		Message: fmt.Sprintf("too many requests name tenants that this gateway does not know (%s): "+
-			"nothing was done, try again", LimitFinds),
-	})
+	return Rejectf(connect.CodeUnavailable, Exceeded(LimitFinds, "", lookupsMax+1, lookupsMax),
+		"too many requests name tenants that this gateway does not know (%s): "+
+			"nothing was done, try again", LimitFinds)
 }

@@ -53,9 +53,7 @@ type tenantRejections struct {
 
 // delay counts the rejection of a call with the given number of jobs, and waits until it may be
 // sent.
-func (s *rejectionThrottle) delay(
-	ctx context.Context, r *request, arrived time.Time, jobs int64,
-) {
+func (s *rejectionThrottle) delay(ctx context.Context, r *request, arrived time.Time, jobs int64) {
 	tenant := r.caller.Bounded()
 	if tenant == "" {
 		return
@@ -86,7 +84,9 @@ func (s *rejectionThrottle) schedule(
 	}
 	if now.Sub(s.swept) > throttleIdleMax {
 		s.swept = now
-		maps.DeleteFunc(s.tenants, func(_ cell.TenantID, st *tenantRejections) bool { return st.expired(now) })
+		maps.DeleteFunc(s.tenants, func(_ cell.TenantID, st *tenantRejections) bool {
+			return st.expired(now)
+		})
 	}
 	st := s.tenants[tenant]
 	if st == nil || st.expired(now) {
@@ -107,7 +107,9 @@ func (s *rejectionThrottle) schedule(
 	return wait
 }
 
-func (st *tenantRejections) expired(now time.Time) bool { return now.Sub(st.last) > throttleIdleMax }
+func (st *tenantRejections) expired(now time.Time) bool {
+	return now.Sub(st.last) > throttleIdleMax
+}
 
 // rejectionWriter buffers a response that has [wire.HeaderRefusal], and passes all others through.
 // A rejection is thus delayed only after its request has released its slots and memory.

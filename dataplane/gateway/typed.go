@@ -54,7 +54,8 @@ type typedWriter struct {
 
 // WriteHeader implements [http.ResponseWriter].
 func (w *typedWriter) WriteHeader(status int) {
-	if status >= http.StatusBadRequest && strings.HasPrefix(w.Header().Get("Content-Type"), "application/json") {
+	if status >= http.StatusBadRequest &&
+		strings.HasPrefix(w.Header().Get("Content-Type"), "application/json") {
 		w.buffered, w.status = true, status
 		return
 	}
@@ -119,7 +120,8 @@ func reasonOf(code connect.Code) string {
 		return rejection.ReasonOutcomeUnknown
 	case connect.CodeNotFound, connect.CodeAlreadyExists, connect.CodePermissionDenied,
 		connect.CodeResourceExhausted,
-		connect.CodeFailedPrecondition, connect.CodeAborted, connect.CodeUnimplemented, connect.CodeUnauthenticated:
+		connect.CodeFailedPrecondition, connect.CodeAborted, connect.CodeUnimplemented,
+		connect.CodeUnauthenticated:
 		return strings.ToUpper(code.String())
 	default:
 		return rejection.ReasonOutcomeUnknown

@@ -76,36 +76,17 @@ func (c *Client) batchService() rpc.BatchServiceClient {
 	return rpc.NewBatchServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
 }
 
-// checkBatchCall validates the tenant and the batch ID before a call is sent.
-func (c *Client) checkBatchCall(id string) error {
-	if c.actingAs != nil && c.actingAs.fault != nil {
-		return new(*c.actingAs.fault)
-	}
-	return checkUTF8("batch_id", id)
-}
-
-func callBatch[Q any, A interface{ GetBatch() *pb.Batch }](
-	ctx context.Context, c *Client, id string, do func(context.Context, *Q) (A, error), req *Q,
-) (*pb.Batch, error) {
-	if err := c.checkBatchCall(id); err != nil {
-		return nil, err
-	}
-	return Call(c.actingAs.context(ctx), c, func(ctx context.Context, req *Q) (*pb.Batch, error) {
-		answer, err := do(ctx, req)
-		return answer.GetBatch(), err
-	}, req)
-}
-
 // CreateBatch opens a batch. It is idempotent until the batch finishes. It returns
 // [ErrAlreadyExists] if the ID belongs to a finished batch or to one with different settings.
 func (c *Client) CreateBatch(ctx context.Context, b Batch) (*pb.Batch, error) {
 	if err := checkCallback("callback", b.Callback.message()); err != nil {
 		return nil, err
 	}
-	return callBatch(ctx, c, b.ID, c.batchService().CreateBatch, &pb.CreateBatchRequest{
+	answer, err := call(ctx, c, c.batchService().CreateBatch, &pb.CreateBatchRequest{
 		BatchId: b.ID, Class: classProto(b.Class), Retention: durationProto(b.Retention),
 		Callback: b.Callback.message(),
 	})
+	return answer.GetBatch(), err
 }
 
 // CloseBatch closes a batch and submits its follow-up jobs in one step: if one of them is rejected,
@@ -121,68 +102,46 @@ func (c *Client) CloseBatch(ctx context.Context, id string, next Followers) (*pb
 			return nil, err
 		}
 	}
-	return callBatch(ctx, c, id, c.batchService().CloseBatch, &pb.CloseBatchRequest{
+	answer, err := call(ctx, c, c.batchService().CloseBatch, &pb.CloseBatchRequest{
 		BatchId: id, Then: specs[0], OnSuccess: specs[1], OnFailure: specs[2],
 	})
+	return answer.GetBatch(), err
 }
 
 // CancelBatch closes a batch for good, and the server then cancels its unfinished jobs. Use
 // [Client.WaitBatch] to wait for that. A finished batch is returned unchanged.
 func (c *Client) CancelBatch(ctx context.Context, id string) (*pb.Batch, error) {
-	return callBatch(ctx, c, id, c.batchService().CancelBatch, &pb.CancelBatchRequest{BatchId: id})
+	answer, err := call(ctx, c, c.batchService().CancelBatch, &pb.CancelBatchRequest{BatchId: id})
+	return answer.GetBatch(), err
 }
 
 // DeleteBatch deletes a finished batch, and the server then deletes its jobs. It returns
 // [ErrNotNow] until the batch and the jobs that depend on it have finished, and [ErrNotFound] if
 // the batch is already gone.
 func (c *Client) DeleteBatch(ctx context.Context, id string) error {
-	_, err := callBatch(ctx, c, id, c.batchService().DeleteBatch, &pb.DeleteBatchRequest{BatchId: id})
+	_, err := call(ctx, c, c.batchService().DeleteBatch, &pb.DeleteBatchRequest{BatchId: id})
 	return err
 }
 
 // GetBatch returns a batch with its counts and a forecast, or [ErrNotFound].
 func (c *Client) GetBatch(ctx context.Context, id string) (*pb.Batch, error) {
-	return callBatch(ctx, c, id, c.batchService().GetBatch, &pb.GetBatchRequest{BatchId: id})
+	answer, err := call(ctx, c, c.batchService().GetBatch, &pb.GetBatchRequest{BatchId: id})
+	return answer.GetBatch(), err
 }
 
 // ListBatches yields the batches of a class in ID order. Iteration stops after an error.
 func (c *Client) ListBatches(ctx context.Context, class cell.Class) iter.Seq2[*pb.Batch, error] {
-	return func(yield func(*pb.Batch, error) bool) {
-		if err := c.checkBatchCall(""); err != nil {
-			yield(nil, err)
-			return
-		}
-		req, list := &pb.ListBatchesRequest{Class: classProto(class)}, c.batchService().ListBatches
-		for {
-			page, err := Call(c.actingAs.context(ctx), c, list, req)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, b := range page.GetBatches() {
-				if !yield(b, nil) {
-					return
-				}
-			}
-			req.PageToken = page.GetNextPageToken()
-			if req.GetPageToken() == "" {
-				return
-			}
-		}
+	fetch := func(token string) (*pb.ListBatchesResponse, error) {
+		req := &pb.ListBatchesRequest{Class: classProto(class), PageToken: token}
+		return call(ctx, c, c.batchService().ListBatches, req)
 	}
+	return list((*pb.ListBatchesResponse).GetBatches, fetch)
 }
 
 // WaitBatch returns the batch once it is closed and all its jobs have finished. Check its state for
 // the outcome. It returns the same errors as [Client.Wait].
 func (c *Client) WaitBatch(ctx context.Context, id string) (*pb.Batch, error) {
-	var last *pb.Batch
-	for b, err := range c.WatchBatch(ctx, id, pollMax) {
-		if err != nil {
-			return nil, err
-		}
-		last = b
-	}
-	return last, nil
+	return lastOf(c.WatchBatch(ctx, id, pollMax))
 }
 
 // WatchBatch yields the batch immediately, then at the interval every (clamped to between 500 ms
@@ -191,17 +150,13 @@ func (c *Client) WatchBatch(
 	ctx context.Context, id string, every time.Duration,
 ) iter.Seq2[*pb.Batch, error] {
 	return func(yield func(*pb.Batch, error) bool) {
-		if err := c.checkBatchCall(id); err != nil {
-			yield(nil, err)
-			return
-		}
 		var answer *pb.WaitBatchResponse
 		service, first := c.batchService(), true
 		w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
 			if first {
 				d = durationpb.New(time.Millisecond)
 			}
-			answer, err = service.WaitBatch(c.actingAs.context(ctx),
+			answer, err = send(ctx, c, service.WaitBatch,
 				&pb.WaitBatchRequest{BatchId: id, Timeout: d})
 			return first || answer.GetDone(), err
 		})

@@ -2,10 +2,6 @@ package client
 
 import (
 	"context"
-	"time"
-
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -26,8 +22,7 @@ type Changed struct {
 func (c *Client) Count(ctx context.Context, f Filter) (int64, error) {
 	req := &pb.CountJobsRequest{Filter: f.message()}
 	for n := int64(0); ; {
-		c.retry.addCalls(1)
-		answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.CountJobs, req)
+		answer, err := call(ctx, c, c.service.CountJobs, req)
 		if err != nil {
 			return n, err
 		}
@@ -52,8 +47,7 @@ func (c *Client) CancelAll(ctx context.Context, f Filter, progress func(Changed)
 	}
 	req := &pb.CancelJobsRequest{Filter: f.message()}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
-		c.retry.addCalls(1)
-		answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.CancelJobs, req)
+		answer, err := call(ctx, c, c.service.CancelJobs, req)
 		if err != nil {
 			return false, err
 		}
@@ -80,13 +74,13 @@ func (c *Client) RetryAllWith(
 	}
 	req := &pb.RetryJobsRequest{Filter: f.message(), Now: o.Now, DropDeadline: o.DropDeadline}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
-		c.retry.addCalls(1)
-		answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.RetryJobs, req)
+		answer, err := call(ctx, c, c.service.RetryJobs, req)
 		if err != nil {
 			return false, err
 		}
-		sum.Jobs, sum.Passed, sum.Refused = sum.Jobs+answer.GetRetried(), sum.Passed+answer.GetPassed(),
-			sum.Refused+answer.GetRefused()
+		sum.Jobs += answer.GetRetried()
+		sum.Passed += answer.GetPassed()
+		sum.Refused += answer.GetRefused()
 		if r := answer.GetRejection(); r != nil {
 			sum.Why = FromRejection(r)
 		}
@@ -112,26 +106,13 @@ func changeAll(progress func(Changed), step func(*Changed) (bool, error)) (Chang
 }
 
 func (f *Filter) message() *pb.JobFilter {
-	m := &pb.JobFilter{
+	return &pb.JobFilter{
 		States: f.States, Operation: f.Operation, Class: classProto(f.Class), Labels: f.Labels,
+		OlderThan: durationProto(f.OlderThan), NewerThan: durationProto(f.NewerThan),
+		ErrorContains: f.ErrorContains, ErrorGroup: f.ErrorGroup,
+		SubmittedAfter: timeProto(f.SubmittedAfter), SubmittedBefore: timeProto(f.SubmittedBefore),
+		EndedAfter: timeProto(f.EndedAfter), EndedBefore: timeProto(f.EndedBefore),
 	}
-	m.ErrorContains, m.ErrorGroup = f.ErrorContains, f.ErrorGroup
-	m.SubmittedAfter, m.SubmittedBefore = filterTime(f.SubmittedAfter), filterTime(f.SubmittedBefore)
-	m.EndedAfter, m.EndedBefore = filterTime(f.EndedAfter), filterTime(f.EndedBefore)
-	if f.OlderThan != 0 {
-		m.OlderThan = durationpb.New(f.OlderThan)
-	}
-	if f.NewerThan != 0 {
-		m.NewerThan = durationpb.New(f.NewerThan)
-	}
-	return m
-}
-
-func filterTime(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
 }
 
 // checkReleased rejects conditions that an older server would ignore, because it would then change

@@ -6,16 +6,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"iter"
 	"log/slog"
 	"net/http"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/ordering"
@@ -112,17 +109,17 @@ type Config struct {
 }
 
 func (cfg Config) withDefaults() Config {
-	setDefault(&cfg.AttemptTimeout, AttemptTimeoutDefault)
+	cfg.AttemptTimeout = cmp.Or(cfg.AttemptTimeout, AttemptTimeoutDefault)
 	if cfg.AttemptsMax == 0 {
-		setDefault(&cfg.RetryFor, RetryForDefault)
+		cfg.RetryFor = cmp.Or(cfg.RetryFor, RetryForDefault)
 	}
-	setDefault(&cfg.RetryDelayMin, RetryDelayMinDefault)
-	setDefault(&cfg.RetryDelayMax, max(RetryDelayCapDefault, cfg.RetryDelayMin))
-	setDefault(&cfg.RetryRatio, RetryRatioDefault)
-	setDefault(&cfg.RetryFloor, RetryFloorDefault)
-	setDefault(&cfg.RetryBurst, RetryBurstDefault)
-	setDefault(&cfg.BatchesInFlight, BatchesInFlightDefault)
-	setDefault(&cfg.TenantBatchesInFlight, TenantBatchesInFlightDefault)
+	cfg.RetryDelayMin = cmp.Or(cfg.RetryDelayMin, RetryDelayMinDefault)
+	cfg.RetryDelayMax = cmp.Or(cfg.RetryDelayMax, max(RetryDelayCapDefault, cfg.RetryDelayMin))
+	cfg.RetryRatio = cmp.Or(cfg.RetryRatio, RetryRatioDefault)
+	cfg.RetryFloor = cmp.Or(cfg.RetryFloor, RetryFloorDefault)
+	cfg.RetryBurst = cmp.Or(cfg.RetryBurst, RetryBurstDefault)
+	cfg.BatchesInFlight = cmp.Or(cfg.BatchesInFlight, BatchesInFlightDefault)
+	cfg.TenantBatchesInFlight = cmp.Or(cfg.TenantBatchesInFlight, TenantBatchesInFlightDefault)
 	return cfg
 }
 
@@ -135,18 +132,12 @@ func (cfg Config) retryWindow() time.Duration {
 	return 3 * (cfg.RetryFor + cfg.AttemptTimeout)
 }
 
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
-}
-
 func (cfg Config) check() error {
 	const remedy = "leave it 0 for the default"
 	switch {
 	case cfg.AttemptTimeout < 0:
-		return badField("attempt_timeout", fmt.Sprintf("is %v, below 0", cfg.AttemptTimeout), remedy)
+		return badField("attempt_timeout", fmt.Sprintf("is %v, below 0", cfg.AttemptTimeout),
+			remedy)
 	case cfg.RetryFor < 0:
 		return badField("retry_for", fmt.Sprintf("is %v, below 0", cfg.RetryFor), remedy)
 	case cfg.AttemptsMax < 0:
@@ -155,9 +146,11 @@ func (cfg Config) check() error {
 		return badField("retry_delay_min", fmt.Sprintf("is %v, outside 0 to retry_delay_max, %v",
 			cfg.RetryDelayMin, cfg.RetryDelayMax), remedy)
 	case !(cfg.RetryRatio >= 0) || !(cfg.RetryFloor >= 0) || !(cfg.RetryBurst >= 0):
-		return badField("retry_ratio", "or retry_floor or retry_burst is below 0 or not a number", remedy)
+		return badField("retry_ratio", "or retry_floor or retry_burst is below 0 or not a number",
+			remedy)
 	case cfg.BatchesInFlight < 0:
-		return badField("batches_in_flight", fmt.Sprintf("is %d, below 0", cfg.BatchesInFlight), remedy)
+		return badField("batches_in_flight", fmt.Sprintf("is %d, below 0", cfg.BatchesInFlight),
+			remedy)
 	case cfg.TenantBatchesInFlight < 0:
 		return badField("tenant_batches_in_flight", fmt.Sprintf("is %d, below 0",
 			cfg.TenantBatchesInFlight), remedy)
@@ -202,10 +195,12 @@ func New(cfg Config) (*Client, error) {
 		order:     &orderLocks{},
 		retryKeys: cfg.retryWindow() <= repeatMax, // longer retries need longer-lived keys
 	}
-	c.batches = newCoalescer(cfg.BatchesInFlight, cfg.TenantBatchesInFlight,
-		func(ctx context.Context, as *actingTenant, specs []*pb.JobSpec) ([]*pb.SubmitResult, error) {
-			return c.sendBatch(as.context(ctx), specs)
-		})
+	sendAs := func(
+		ctx context.Context, as *actingTenant, specs []*pb.JobSpec,
+	) ([]*pb.SubmitResult, error) {
+		return c.sendBatch(as.context(ctx), specs)
+	}
+	c.batches = newCoalescer(cfg.BatchesInFlight, cfg.TenantBatchesInFlight, sendAs)
 	return c, nil
 }
 
@@ -251,8 +246,8 @@ func (c *Client) Submit(ctx context.Context, job Job) (Submitted, error) {
 	if err != nil {
 		return Submitted{}, err
 	}
-	if c.actingAs != nil && c.actingAs.fault != nil {
-		return Submitted{}, c.actingAs.fault
+	if err := c.actingAs.check(); err != nil {
+		return Submitted{}, err
 	}
 	spans := c.startSpans(ctx, spec)
 	submitted, err := c.submit(ctx, spec)
@@ -322,14 +317,15 @@ func submittedOf(spec *pb.JobSpec, r *pb.SubmitResult) Submitted {
 
 // sendBatch sends one batch with retries. The next batch fills in the meantime, so during an outage
 // all callers share one sequence of retries.
-func (c *Client) sendBatch(
-	ctx context.Context, specs []*pb.JobSpec,
-) ([]*pb.SubmitResult, error) {
+func (c *Client) sendBatch(ctx context.Context, specs []*pb.JobSpec) ([]*pb.SubmitResult, error) {
+	if err := c.actingAs.check(); err != nil {
+		return nil, err
+	}
 	most := time.Duration(0)
 	if c.retryKeys {
 		most = repeatMax
 	}
-	answer, err := callFor(ctx, c.retry, c.retry.attemptTimeout, most, c.service.SubmitBatch,
+	answer, err := callWithRetries(c.actingAs.context(ctx), c.retry, most, c.service.SubmitBatch,
 		&pb.SubmitBatchRequest{Jobs: specs})
 	if err != nil {
 		return nil, err
@@ -427,157 +423,4 @@ func batchEnd(specs []*pb.JobSpec, from int) int {
 		to++
 	}
 	return to
-}
-
-// Call calls do, a method of any generated client, with c's timeouts and retries. The method must
-// be idempotent. Errors are of type *[Error].
-func Call[Q, A any](
-	ctx context.Context, c *Client, do func(context.Context, *Q) (*A, error), req *Q,
-) (*A, error) {
-	c.retry.addCalls(1)
-	return call(ctx, c.retry, c.retry.attemptTimeout, do, req)
-}
-
-// Get returns a job with its payload and, if it has one, its result. It returns [ErrNotFound] if
-// the tenant has no such job.
-func (c *Client) Get(ctx context.Context, id string) (*pb.Job, error) {
-	if err := checkJobID(id); err != nil {
-		return nil, err
-	}
-	c.retry.addCalls(1)
-	answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.GetJob,
-		&pb.GetJobRequest{JobId: id})
-	return answer.GetJob(), err
-}
-
-// Filter selects jobs for [Client.List]. The zero value selects all jobs.
-type Filter struct {
-	States    []pb.JobState
-	Operation string
-	Class     cell.Class
-	PageSize  int // jobs in one request, 1 to 500; 100 when 0
-	// Labels selects jobs that have all of these labels.
-	Labels map[string]string
-	// OlderThan and NewerThan select by the time since submission, on the server's clock. Zero
-	// means no limit.
-	OlderThan, NewerThan time.Duration
-	// ErrorContains is a case-insensitive substring of the last error. ErrorGroup is the ID of a
-	// group returned by [Client.Failures].
-	ErrorContains, ErrorGroup string
-	// These select by submission time and finish time. The After fields are inclusive and the
-	// Before fields exclusive. The zero time means no limit.
-	SubmittedAfter, SubmittedBefore, EndedAfter, EndedBefore time.Time
-}
-
-// List yields the tenant's jobs, newest first, without payloads or results. It fetches pages on
-// demand. Iteration stops after an error.
-func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*pb.Job, error] {
-	return func(yield func(*pb.Job, error) bool) {
-		if !utf8.ValidString(f.Operation) {
-			yield(nil, badField("operation", "is not UTF-8", "give the name as it was registered"))
-			return
-		}
-		req := &pb.ListJobsRequest{
-			States: f.States, Operation: f.Operation, Class: classProto(f.Class),
-			PageSize: clampInt32(int64(f.PageSize)),
-		}
-		m := f.message()
-		req.Labels, req.OlderThan, req.NewerThan = m.GetLabels(), m.GetOlderThan(), m.GetNewerThan()
-		req.ErrorContains, req.ErrorGroup = m.GetErrorContains(), m.GetErrorGroup()
-		req.SubmittedAfter, req.SubmittedBefore = m.GetSubmittedAfter(), m.GetSubmittedBefore()
-		req.EndedAfter, req.EndedBefore = m.GetEndedAfter(), m.GetEndedBefore()
-		for {
-			c.retry.addCalls(1)
-			page, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.ListJobs, req)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, job := range page.GetJobs() {
-				if !yield(job, nil) {
-					return
-				}
-			}
-			if page.GetNextPageToken() == "" {
-				return
-			}
-			req.PageToken = page.GetNextPageToken()
-		}
-	}
-}
-
-// Cancel cancels an unfinished job and returns the updated job. The boolean is false if the job had
-// already finished on its own. It returns [ErrNotFound] if there is no such job.
-func (c *Client) Cancel(ctx context.Context, id string) (*pb.Job, bool, error) {
-	if err := checkJobID(id); err != nil {
-		return nil, false, err
-	}
-	c.retry.addCalls(1)
-	answer, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.CancelJob,
-		&pb.CancelJobRequest{JobId: id})
-	return answer.GetJob(), answer.GetCancelled(), err
-}
-
-// RetryOptions override conditions that a retried job otherwise keeps.
-type RetryOptions struct {
-	// Now skips the job's delay, its dependencies and its schedule's overlap policy. Its own
-	// concurrency keys still apply.
-	Now bool
-	// DropDeadline removes the job's deadline. A job whose deadline has passed needs it.
-	DropDeadline bool
-}
-
-// Retry runs a job again that finished without success, with a fresh set of attempts. The job keeps
-// its delay, deadline, dependencies and concurrency keys; [Client.RetryWith] overrides them.
-//
-// It returns [ErrNotFound] if there is no such job, and [ErrNotNow] if the job is unfinished, has
-// succeeded or is past its deadline. The call is not repeated when its answer is lost, since the
-// job may have run again in the meantime: see [Error.Unknown].
-func (c *Client) Retry(ctx context.Context, id string) (*pb.Job, error) {
-	return c.RetryWith(ctx, id, RetryOptions{})
-}
-
-// RetryWith is [Client.Retry] with options.
-func (c *Client) RetryWith(ctx context.Context, id string, o RetryOptions) (*pb.Job, error) {
-	if err := checkJobID(id); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.retry.attemptTimeout)
-	defer cancel()
-	answer, err := c.service.RetryJob(ctx, &pb.RetryJobRequest{
-		JobId: id, Now: o.Now, DropDeadline: o.DropDeadline,
-	})
-	if err != nil {
-		return nil, AsError(err)
-	}
-	return answer.GetJob(), nil
-}
-
-// RunNow ends a job's wait for its not-before time or its retry backoff, and returns the job. The
-// job still waits for its dependencies, its sequence and its turn. A job that is ready or running
-// is returned unchanged, and a finished job is an error. It returns [ErrNotFound] if there is no
-// such job.
-func (c *Client) RunNow(ctx context.Context, id string) (*pb.Job, error) {
-	if err := checkJobID(id); err != nil {
-		return nil, err
-	}
-	// It is not repeated after a lost response, because that could skip the next backoff too.
-	ctx, cancel := context.WithTimeout(ctx, c.retry.attemptTimeout)
-	defer cancel()
-	answer, err := c.service.RunJobNow(ctx, &pb.RunJobNowRequest{JobId: id})
-	if err != nil {
-		return nil, AsError(err)
-	}
-	return answer.GetJob(), nil
-}
-
-// Explain reports why a job is waiting, its queue position and when it can next run. It returns
-// [ErrNotFound] if there is no such job.
-func (c *Client) Explain(ctx context.Context, id string) (*pb.ExplainJobResponse, error) {
-	if err := checkJobID(id); err != nil {
-		return nil, err
-	}
-	c.retry.addCalls(1)
-	return call(ctx, c.retry, c.retry.attemptTimeout, c.service.ExplainJob,
-		&pb.ExplainJobRequest{JobId: id})
 }

@@ -29,7 +29,7 @@ const (
 	handshakeTimeout = 5 * time.Second
 	idleTimeout      = 90 * time.Second
 	pingAfter        = 15 * time.Second // HTTP/2: silence before a ping
-	pingTimeout      = 5 * time.Second  // HTTP/2: silence after it, before the connection is dropped
+	pingTimeout      = 5 * time.Second  // HTTP/2: silence after it, before disconnecting
 
 	// idleConnsMax is the number of HTTP/1.1 connections kept for reuse.
 	idleConnsMax = 256
@@ -78,7 +78,8 @@ const tokenMask = "****"
 func (t Token) trimmed() (Token, error) {
 	key := strings.Trim(string(t), " \t\r\n\ufeff")
 	if strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", badField("token", "contains characters that no API key has", "give only the key's secret")
+		return "", badField("token", "contains characters that no API key has",
+			"give only the key's secret")
 	}
 	return Token(key), nil
 }
@@ -153,7 +154,7 @@ func Dial(cfg Config) (*Conn, error) {
 	}
 	var as *actingTenant
 	if cfg.Tenant != "" {
-		as = partyOf("tenant", cfg.Tenant)
+		as = parseTenant("tenant", cfg.Tenant)
 		if as.fault != nil {
 			return nil, as.fault
 		}
@@ -208,7 +209,8 @@ func connOptions(compressMin int) []connect.ClientOption {
 		return append(opts, connect.WithAcceptCompression("gzip", nil, nil))
 	}
 	return append(opts, connect.WithSendGzip(), connect.WithCompressMinBytes(compressMin),
-		connect.WithAcceptCompression("gzip", compression.NewDecompressor, compression.NewCompressor))
+		connect.WithAcceptCompression("gzip", compression.NewDecompressor,
+			compression.NewCompressor))
 }
 
 // NewHTTPClient returns an http.Client for addr, which has the form of [Config.Addr]. It uses h2c
@@ -237,12 +239,16 @@ func newHTTPClient(u *url.URL, protocol Protocol, tlsConfig *tls.Config) *http.C
 			IdleConnTimeout:       idleTimeout,
 			DisableCompression:    true, // Connect compresses
 			Protocols:             protocols(u, protocol),
-			HTTP2:                 &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
+
+			HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
 		},
 		// Following a redirect could leak the API key.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return http.ErrUseLastResponse
+		},
 	}
-	if t, ok := c.Transport.(*http.Transport); ok && protocol == ProtocolAuto && t.Protocols.UnencryptedHTTP2() {
+	t, ok := c.Transport.(*http.Transport)
+	if ok && protocol == ProtocolAuto && t.Protocols.UnencryptedHTTP2() {
 		c.Transport = newFallbackTransport(t)
 	}
 	return c
@@ -329,7 +335,7 @@ func newBearer(next *http.Client, token Token, cellName string, as *actingTenant
 
 func (b *bearer) Do(req *http.Request) (*http.Response, error) {
 	b.sign(req.Header)
-	if p := b.partyOf(req.Context()); p != nil && p.header != nil {
+	if p := b.tenantOf(req.Context()); p != nil && p.header != nil {
 		req.Header[headerTenant] = p.header
 	}
 	resp, err := b.next.Do(req)
@@ -349,8 +355,8 @@ func (b *bearer) sign(h http.Header) {
 	}
 }
 
-// partyOf returns the tenant that a call acts for.
-func (b *bearer) partyOf(ctx context.Context) *actingTenant {
+// tenantOf returns the tenant that a call acts for.
+func (b *bearer) tenantOf(ctx context.Context) *actingTenant {
 	if p, ok := ctx.Value(tenantKey{}).(*actingTenant); ok {
 		return p
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -76,37 +75,21 @@ func (e *Error) Unwrap() error { return e.cause }
 
 // Is reports whether target is the sentinel of e's code.
 func (e *Error) Is(target error) bool {
-	kind := kindOf(e.Code)
+	kind := kindByCode[e.Code]
 	return kind != nil && kind == target
 }
 
-func kindOf(code connect.Code) error {
-	switch code {
-	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
-		return ErrInvalid
-	case connect.CodeNotFound:
-		return ErrNotFound
-	case connect.CodeAlreadyExists:
-		return ErrAlreadyExists
-	case connect.CodePermissionDenied:
-		return ErrDenied
-	case connect.CodeUnauthenticated:
-		return ErrUnauthenticated
-	case connect.CodeResourceExhausted:
-		return ErrLimited
-	case connect.CodeUnavailable:
-		return ErrUnavailable
-	case connect.CodeFailedPrecondition:
-		return ErrNotNow
-	case connect.CodeAborted:
-		return ErrAborted
-	case connect.CodeCanceled, connect.CodeUnknown, connect.CodeDeadlineExceeded,
-		connect.CodeUnimplemented, connect.CodeInternal,
-		connect.CodeDataLoss:
-		return nil
-	default:
-		return nil
-	}
+var kindByCode = map[connect.Code]error{
+	connect.CodeInvalidArgument:    ErrInvalid,
+	connect.CodeOutOfRange:         ErrInvalid,
+	connect.CodeNotFound:           ErrNotFound,
+	connect.CodeAlreadyExists:      ErrAlreadyExists,
+	connect.CodePermissionDenied:   ErrDenied,
+	connect.CodeUnauthenticated:    ErrUnauthenticated,
+	connect.CodeResourceExhausted:  ErrLimited,
+	connect.CodeUnavailable:        ErrUnavailable,
+	connect.CodeFailedPrecondition: ErrNotNow,
+	connect.CodeAborted:            ErrAborted,
 }
 
 // AsError converts any error to an *[Error], including the details that the server sent. It returns
@@ -142,10 +125,9 @@ func FromRejection(r *pb.Rejection) *Error {
 	}
 	return &Error{
 		Code: code, Reason: r.GetReason(), Message: r.GetMessage(), Field: r.GetField(),
-		Limit: r.GetLimit(), Scope: r.GetScope(),
-		Value: r.GetValue(), Bound: r.GetBound(), RetryAfter: max(0, r.GetRetryAfter().AsDuration()),
-		ExistingJobID: r.GetExistingJobId(),
-		Unknown:       r.GetReason() == rejection.ReasonOutcomeUnknown,
+		Limit: r.GetLimit(), Scope: r.GetScope(), Value: r.GetValue(), Bound: r.GetBound(),
+		RetryAfter: max(0, r.GetRetryAfter().AsDuration()), ExistingJobID: r.GetExistingJobId(),
+		Unknown: r.GetReason() == rejection.ReasonOutcomeUnknown,
 	}
 }
 
@@ -161,19 +143,9 @@ func mayBeApplied(ce *connect.Error, r *pb.Rejection) bool {
 	if ce.Code() == connect.CodeInvalidArgument && !connect.IsWireError(ce) {
 		return true // a response arrived but could not be decoded
 	}
-	switch ce.Code() {
-	case connect.CodeCanceled, connect.CodeUnknown, connect.CodeDeadlineExceeded,
-		connect.CodeInternal, connect.CodeUnavailable,
-		connect.CodeDataLoss:
-		return true
-	case connect.CodeInvalidArgument, connect.CodeNotFound, connect.CodeAlreadyExists,
-		connect.CodePermissionDenied,
-		connect.CodeResourceExhausted, connect.CodeFailedPrecondition, connect.CodeAborted, connect.CodeOutOfRange,
-		connect.CodeUnimplemented, connect.CodeUnauthenticated:
-		return false
-	default:
-		return true
-	}
+	code := ce.Code()
+	rejected := kindByCode[code] != nil || code == connect.CodeUnimplemented
+	return code == connect.CodeUnavailable || !rejected
 }
 
 // retryAfterDate parses the date form of Retry-After, which only proxies send.
@@ -200,7 +172,9 @@ func codeOfContext(err error) connect.Code {
 // or nil.
 func contextError(ctx context.Context, last *Error, unknown bool) *Error {
 	cause := context.Cause(ctx)
-	e := &Error{Code: codeOfContext(ctx.Err()), Message: cause.Error(), Unknown: unknown, cause: cause}
+	e := &Error{
+		Code: codeOfContext(ctx.Err()), Message: cause.Error(), Unknown: unknown, cause: cause,
+	}
 	if last != nil {
 		e.Message = fmt.Sprintf("%v, after: %v", cause, last)
 		e.RetryAfter, e.Reason, e.Limit, e.Scope, e.Value, e.Bound = last.RetryAfter, last.Reason,
@@ -213,7 +187,7 @@ func contextError(ctx context.Context, last *Error, unknown bool) *Error {
 func badField(field, problem, remedy string) *Error {
 	return &Error{
 		Code: connect.CodeInvalidArgument, Reason: rejection.ReasonBadField, Field: field,
-		Message: strings.Join([]string{field, " ", problem, ": ", remedy}, ""),
+		Message: field + " " + problem + ": " + remedy,
 	}
 }
 

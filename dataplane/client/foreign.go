@@ -69,8 +69,10 @@ func (c foreignDetector) Do(req *http.Request) (*http.Response, error) {
 	broke := err != nil // Connect reports this error
 	if contentType == "application/json" && resp.StatusCode != http.StatusOK &&
 		(broke || isConnectError(start, resp.Header)) {
-		resp.Body = &restored{Reader: io.MultiReader(bytes.NewReader(start), resp.Body), Closer: resp.Body}
-		return resp, nil //nolint:nilerr // Connect finds the fault again, and says it
+		resp.Body = &restored{
+			Reader: io.MultiReader(bytes.NewReader(start), resp.Body), Closer: resp.Body,
+		}
+		return resp, nil //nolint:nilerr // Connect reports the error
 	}
 	_ = resp.Body.Close() // the rest is not needed
 	foreign := &ForeignError{
@@ -112,11 +114,11 @@ func isConnectError(body []byte, h http.Header) bool {
 			return false
 		}
 	}
-	var said struct {
+	var decoded struct {
 		Code string `json:"code"`
 	}
 	var code connect.Code
-	return json.Unmarshal(body, &said) == nil && code.UnmarshalText([]byte(said.Code)) == nil
+	return json.Unmarshal(body, &decoded) == nil && code.UnmarshalText([]byte(decoded.Code)) == nil
 }
 
 func redirectTarget(resp *http.Response) string {

@@ -55,8 +55,8 @@ type Job struct {
 
 	// BatchID adds the job to an open job batch of the same class. See [Client.CreateBatch].
 	BatchID string
-	// BatchParent names the running attempt that adds the job to its own batch, which may be closed.
-	// The method Child of a worker's task sets it.
+	// BatchParent names the running attempt that adds the job to its own batch, which may be
+	// closed. The method Child of a worker's task sets it.
 	BatchParent Token
 	// After lists the job's dependencies.
 	After After
@@ -166,35 +166,34 @@ func (j *Job) spec() (*pb.JobSpec, error) {
 
 func checkText(s *pb.JobSpec) error {
 	const remedy = "encode it as UTF-8"
-	switch {
-	case !utf8.ValidString(s.Operation):
-		return badField("job.operation", "is not UTF-8", remedy)
-	case !utf8.ValidString(s.IdempotencyKey):
-		return badField("job.idempotency_key", "is not UTF-8", remedy)
-	case !utf8.ValidString(s.Traceparent):
-		return badField("job.traceparent", "is not UTF-8", remedy)
-	}
 	for _, k := range s.ConcurrencyKeys {
 		if !utf8.ValidString(k.GetKey()) {
-			return badField("job.concurrency_keys", fmt.Sprintf("has %.64q, which is not UTF-8", k.GetKey()), remedy)
+			return badField("job.concurrency_keys",
+				fmt.Sprintf("has %.64q, which is not UTF-8", k.GetKey()), remedy)
 		}
 	}
 	for name := range s.Resources {
 		if !utf8.ValidString(name) {
-			return badField("job.resources", fmt.Sprintf("has %.64q, which is not UTF-8", name), remedy)
+			return badField("job.resources", fmt.Sprintf("has %.64q, which is not UTF-8", name),
+				remedy)
 		}
 	}
 	for name := range s.Budgets {
 		if !utf8.ValidString(name) {
-			return badField("job.budgets", fmt.Sprintf("has %.64q, which is not UTF-8", name), remedy)
+			return badField("job.budgets", fmt.Sprintf("has %.64q, which is not UTF-8", name),
+				remedy)
 		}
 	}
 	for name, value := range s.Labels {
 		if !utf8.ValidString(name) || !utf8.ValidString(value) {
-			return badField("job.labels", fmt.Sprintf("has %.64q, which is not UTF-8", name), remedy)
+			return badField("job.labels", fmt.Sprintf("has %.64q, which is not UTF-8", name),
+				remedy)
 		}
 	}
 	return cmp.Or(
+		checkUTF8("job.operation", s.GetOperation()),
+		checkUTF8("job.idempotency_key", s.GetIdempotencyKey()),
+		checkUTF8("job.traceparent", s.GetTraceparent()),
 		checkUTF8("job.sequence", s.GetSequence()),
 		checkUTF8("job.unique_key", s.GetUniqueKey()),
 		checkUTF8("job.batch_id", s.GetBatchId()),
@@ -240,16 +239,8 @@ func specBytes(s *pb.JobSpec) int {
 	return n + len(s.Sequence) + len(s.UniqueKey) + len(s.BatchId)
 }
 
-func classProto(c cell.Class) pb.Class {
-	switch c {
-	case cell.ClassInteractive:
-		return pb.Class_CLASS_INTERACTIVE
-	case cell.ClassBatch:
-		return pb.Class_CLASS_BATCH
-	default:
-		return pb.Class(c) // 0 is unspecified; the server rejects other values
-	}
-}
+// classProto relies on equal numbers. 0 is unspecified, and the server rejects unknown values.
+func classProto(c cell.Class) pb.Class { return pb.Class(c) }
 
 func timeProto(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
@@ -269,14 +260,6 @@ func durationProto(d time.Duration) *durationpb.Duration {
 func clampInt32(n int64) int32 {
 	const limit = 1<<31 - 1
 	return int32(max(-limit, min(limit, n)))
-}
-
-// checkJobID rejects only IDs that cannot be encoded. The server validates the format.
-func checkJobID(id string) error {
-	if !utf8.ValidString(id) {
-		return badField("job_id", "is not UTF-8", "use the id that the submission returned")
-	}
-	return nil
 }
 
 // Ended reports whether s is a final state.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"unicode/utf8"
@@ -49,10 +50,7 @@ func JSON(v any) Payload {
 
 // Bytes returns a binary payload. An empty contentType means application/octet-stream.
 func Bytes(contentType string, b []byte) Payload {
-	if contentType == "" {
-		contentType = ContentTypeBytes
-	}
-	return Payload{body: b, contentType: contentType}
+	return Payload{body: b, contentType: cmp.Or(contentType, ContentTypeBytes)}
 }
 
 // Encode returns a Payload as is, a []byte as a binary payload, and any other value as JSON.
@@ -104,7 +102,8 @@ func (p Payload) Decode(v any) error {
 	case p.IsZero():
 		return json.Unmarshal([]byte("null"), v)
 	case !p.isJSON:
-		return badField("payload", fmt.Sprintf("is %.60s, not JSON", p.contentType), "read it with Body")
+		return badField("payload", fmt.Sprintf("is %.60s, not JSON", p.contentType),
+			"read it with Body")
 	default:
 		return json.Unmarshal(p.body, v)
 	}

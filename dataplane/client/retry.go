@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 // Backoff is exponential backoff with full jitter (Brooker, "Exponential Backoff And Jitter",
@@ -24,12 +25,7 @@ type Backoff struct {
 // Next returns the delay after the nth consecutive failure, counting from 1. The delay is at least
 // retryAfter, the wait that the server requested.
 func (b Backoff) Next(n int, retryAfter time.Duration) time.Duration {
-	bound := b.Min
-	for ; n > 1 && bound < b.Max; n-- {
-		bound *= 2
-	}
-	bound = max(1, min(bound, b.Max))
-	return max(0, retryAfter) + rand.N(bound)
+	return max(0, retryAfter) + rand.N(max(1, limit.Backoff(n, b.Min, b.Max)))
 }
 
 // retrier retries calls within a budget. The budget is a token bucket: each new call adds a
@@ -52,8 +48,9 @@ type retrier struct {
 func newRetrier(cfg Config) *retrier {
 	return &retrier{
 		backoff:     Backoff{Min: cfg.RetryDelayMin, Max: cfg.RetryDelayMax},
-		attemptsMax: cfg.AttemptsMax, repeatFor: cfg.RetryFor, attemptTimeout: cfg.AttemptTimeout, log: cfg.Log,
-		ratio: cfg.RetryRatio, floor: cfg.RetryFloor, burst: cfg.RetryBurst, tokens: cfg.RetryBurst, at: time.Now(),
+		attemptsMax: cfg.AttemptsMax, repeatFor: cfg.RetryFor,
+		attemptTimeout: cfg.AttemptTimeout, log: cfg.Log, ratio: cfg.RetryRatio,
+		floor: cfg.RetryFloor, burst: cfg.RetryBurst, tokens: cfg.RetryBurst, at: time.Now(),
 	}
 }
 
@@ -161,11 +158,13 @@ func Transient(e *Error) bool {
 	case connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeNotFound,
 		connect.CodeUnimplemented:
 		return !own
-	case connect.CodeCanceled, connect.CodeUnknown, connect.CodeInternal, connect.CodeInvalidArgument:
+	case connect.CodeCanceled, connect.CodeUnknown, connect.CodeInternal,
+		connect.CodeInvalidArgument:
 		// From a server these codes are permanent, even without a Reason, which earlier releases
 		// omit. Generated locally, they mean a broken connection or an unreadable response.
 		return !own && !wire
-	case connect.CodeAlreadyExists, connect.CodeFailedPrecondition, connect.CodeOutOfRange, connect.CodeDataLoss:
+	case connect.CodeAlreadyExists, connect.CodeFailedPrecondition, connect.CodeOutOfRange,
+		connect.CodeDataLoss:
 		return false
 	default:
 		return false
@@ -176,25 +175,17 @@ func Transient(e *Error) bool {
 // generated idempotency key slightly longer: see JobSpec.retry_key.
 const repeatMax = 150 * time.Second
 
-// call makes a unary call with retries. timeout limits each attempt.
-func call[Q, A any](
-	ctx context.Context, r *retrier, timeout time.Duration, do func(context.Context, Q) (A, error), req Q,
-) (A, error) {
-	return callFor(ctx, r, timeout, 0, do, req)
-}
-
-// callFor is like call, but stops retrying once most has passed since the first attempt that may
-// have been applied. Zero means no limit.
-func callFor[Q, A any](
-	ctx context.Context, r *retrier, timeout, most time.Duration, do func(context.Context, Q) (A, error), req Q,
-) (A, error) {
-	var none A
+// callWithRetries makes a unary call. It stops retrying once most has passed since the first
+// attempt that may have been applied. Zero means no limit.
+func callWithRetries[Q, A any](
+	ctx context.Context, r *retrier, most time.Duration, do method[Q, A], req *Q,
+) (*A, error) {
 	var since time.Time // start of the first attempt with an unknown outcome
 	var last *Error
 	unknown, resent := false, false
 	for tries := r.tries(); ; {
 		began := time.Now()
-		attempt, cancel := context.WithTimeout(ctx, timeout)
+		attempt, cancel := context.WithTimeout(ctx, r.attemptTimeout)
 		answer, err := do(attempt, req)
 		cancel()
 		if err == nil {
@@ -205,7 +196,7 @@ func callFor[Q, A any](
 			unknown, since = true, began
 		}
 		if ctx.Err() != nil {
-			return none, contextError(ctx, last, unknown)
+			return nil, contextError(ctx, last, unknown)
 		}
 		last = e
 		late := most > 0 && unknown && time.Since(since)+e.RetryAfter+r.backoff.Max > most
@@ -216,22 +207,18 @@ func callFor[Q, A any](
 		}
 		if late || !tries.again(ctx, e) {
 			if ctx.Err() != nil {
-				return none, contextError(ctx, e, unknown)
+				return nil, contextError(ctx, e, unknown)
 			}
 			e.Unknown = e.Unknown || resent || unknown && Transient(e)
-			return none, e
+			return nil, e
 		}
 	}
 }
 
 // Pause waits for d. If ctx ends first, it returns the context's cause.
 func Pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
+	if limit.Sleep(ctx, d) {
 		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	return context.Cause(ctx)
 }

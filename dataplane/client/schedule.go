@@ -14,8 +14,8 @@ import (
 // [pb.ScheduleSpec] documents the other fields' defaults and limits.
 type Schedule struct {
 	ID string
-	// Cron is an expression such as "30 2 * * mon-fri", "@daily", "@every 10m", "@every 3d at 09:00"
-	// or "@every 2w on mon,thu at 09:00".
+	// Cron is an expression such as "30 2 * * mon-fri", "@daily", "@every 10m", "@every 3d at
+	// 09:00" or "@every 2w on mon,thu at 09:00".
 	Cron     string
 	TimeZone string    // for Cron, such as Europe/Berlin; UTC when empty
 	At       time.Time // the only fire time
@@ -55,19 +55,6 @@ func (c *Client) schedules() rpc.ScheduleServiceClient {
 	return rpc.NewScheduleServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
 }
 
-// callSchedule makes a call for c's tenant about the schedule with that id.
-func callSchedule[Q, A any](
-	ctx context.Context, c *Client, id string, do func(context.Context, *Q) (*A, error), req *Q,
-) (*A, error) {
-	if c.actingAs != nil && c.actingAs.fault != nil {
-		return nil, new(*c.actingAs.fault)
-	}
-	if !utf8.ValidString(id) {
-		return nil, badField("id", "is not UTF-8", "use letters, digits and . _ : -")
-	}
-	return Call(c.actingAs.context(ctx), c, do, req)
-}
-
 // CreateSchedule creates a schedule. It is idempotent, and returns [ErrAlreadyExists] if the ID
 // exists with a different spec.
 func (c *Client) CreateSchedule(ctx context.Context, s Schedule) (*pb.Schedule, error) {
@@ -88,7 +75,7 @@ func (c *Client) createSchedule(
 	if err != nil {
 		return nil, err
 	}
-	answer, err := callSchedule(ctx, c, s.ID, c.schedules().CreateSchedule,
+	answer, err := call(ctx, c, c.schedules().CreateSchedule,
 		&pb.CreateScheduleRequest{Id: s.ID, Spec: spec, Paused: s.Paused, UpdateExisting: update})
 	return answer.GetSchedule(), err
 }
@@ -100,66 +87,48 @@ func (c *Client) UpdateSchedule(ctx context.Context, s Schedule) (*pb.Schedule, 
 	if err != nil {
 		return nil, err
 	}
-	answer, err := callSchedule(ctx, c, s.ID, c.schedules().UpdateSchedule,
+	answer, err := call(ctx, c, c.schedules().UpdateSchedule,
 		&pb.UpdateScheduleRequest{Id: s.ID, Spec: spec})
 	return answer.GetSchedule(), err
 }
 
 // GetSchedule returns a schedule with its next fire times and its recent runs.
 func (c *Client) GetSchedule(ctx context.Context, id string) (*pb.Schedule, error) {
-	answer, err := callSchedule(ctx, c, id, c.schedules().GetSchedule,
-		&pb.GetScheduleRequest{Id: id})
+	answer, err := call(ctx, c, c.schedules().GetSchedule, &pb.GetScheduleRequest{Id: id})
 	return answer.GetSchedule(), err
 }
 
 // ListSchedules yields the tenant's schedules. Iteration stops after an error.
 func (c *Client) ListSchedules(ctx context.Context) iter.Seq2[*pb.Schedule, error] {
-	return func(yield func(*pb.Schedule, error) bool) {
-		for req := (&pb.ListSchedulesRequest{}); ; {
-			page, err := callSchedule(ctx, c, "", c.schedules().ListSchedules, req)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, s := range page.GetSchedules() {
-				if !yield(s, nil) {
-					return
-				}
-			}
-			req.PageToken = page.GetNextPageToken()
-			if req.GetPageToken() == "" {
-				return
-			}
-		}
+	fetch := func(token string) (*pb.ListSchedulesResponse, error) {
+		return call(ctx, c, c.schedules().ListSchedules, &pb.ListSchedulesRequest{PageToken: token})
 	}
+	return list((*pb.ListSchedulesResponse).GetSchedules, fetch)
 }
 
 // DeleteSchedule deletes a schedule but not its jobs. If a response is lost and the call is
 // retried, it may return [ErrNotFound] although it succeeded.
 func (c *Client) DeleteSchedule(ctx context.Context, id string) error {
-	_, err := callSchedule(ctx, c, id, c.schedules().DeleteSchedule,
-		&pb.DeleteScheduleRequest{Id: id})
+	_, err := call(ctx, c, c.schedules().DeleteSchedule, &pb.DeleteScheduleRequest{Id: id})
 	return err
 }
 
 // PauseSchedule stops a schedule from firing.
 func (c *Client) PauseSchedule(ctx context.Context, id string) (*pb.Schedule, error) {
-	answer, err := callSchedule(ctx, c, id, c.schedules().PauseSchedule,
-		&pb.PauseScheduleRequest{Id: id})
+	answer, err := call(ctx, c, c.schedules().PauseSchedule, &pb.PauseScheduleRequest{Id: id})
 	return answer.GetSchedule(), err
 }
 
 // ResumeSchedule resumes a schedule at its next fire time. Fire times during the pause are skipped.
 func (c *Client) ResumeSchedule(ctx context.Context, id string) (*pb.Schedule, error) {
-	answer, err := callSchedule(ctx, c, id, c.schedules().ResumeSchedule,
-		&pb.ResumeScheduleRequest{Id: id})
+	answer, err := call(ctx, c, c.schedules().ResumeSchedule, &pb.ResumeScheduleRequest{Id: id})
 	return answer.GetSchedule(), err
 }
 
 // RunSchedule submits a schedule's job now and returns its id. Without force it returns [ErrNotNow]
 // while an earlier job has not ended and the overlap policy is skip or queue.
 func (c *Client) RunSchedule(ctx context.Context, id string, force bool) (string, error) {
-	answer, err := callSchedule(ctx, c, id, c.schedules().RunSchedule,
+	answer, err := call(ctx, c, c.schedules().RunSchedule,
 		&pb.RunScheduleRequest{Id: id, Force: force, RequestId: NewIdempotencyKey()})
 	return answer.GetJobId(), err
 }
@@ -176,17 +145,16 @@ type Backfill struct {
 // [Client.GetSchedule] shows the progress. It returns [ErrNotNow] while another backfill is
 // running.
 func (c *Client) BackfillSchedule(ctx context.Context, id string, b Backfill) (int64, error) {
-	answer, err := callSchedule(ctx, c, id, c.schedules().BackfillSchedule,
-		&pb.BackfillScheduleRequest{
-			Id: id, StartTime: timeProto(b.Start), EndTime: timeProto(b.End), Again: b.Again,
-			RequestId: NewIdempotencyKey(),
-		})
+	answer, err := call(ctx, c, c.schedules().BackfillSchedule, &pb.BackfillScheduleRequest{
+		Id: id, StartTime: timeProto(b.Start), EndTime: timeProto(b.End), Again: b.Again,
+		RequestId: NewIdempotencyKey(),
+	})
 	return answer.GetBackfill().GetTotal(), err
 }
 
 // StopBackfill stops a schedule's backfill, if any. Jobs that it submitted are kept.
 func (c *Client) StopBackfill(ctx context.Context, id string) error {
-	_, err := callSchedule(ctx, c, id, c.schedules().BackfillSchedule,
+	_, err := call(ctx, c, c.schedules().BackfillSchedule,
 		&pb.BackfillScheduleRequest{Id: id, Stop: true})
 	return err
 }

@@ -33,21 +33,10 @@ func (c *Client) bulks() rpc.BulkServiceClient {
 	return rpc.NewBulkServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
 }
 
-// callBulks makes one call of BulkService for the client's tenant.
-func callBulks[Q, A any](
-	ctx context.Context, c *Client, do func(context.Context, *Q) (*A, error), req *Q,
-) (*A, error) {
-	if c.actingAs != nil && c.actingAs.fault != nil {
-		return nil, c.actingAs.fault
-	}
-	c.retry.addCalls(1)
-	return call(c.actingAs.context(ctx), c.retry, c.retry.attemptTimeout, do, req)
-}
-
 // StartBulk starts a bulk operation and returns once it is durable. The operation continues even if
 // the caller exits.
 func (c *Client) StartBulk(ctx context.Context, b Bulk) (*pb.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().StartBulk, &pb.StartBulkRequest{
+	answer, err := call(ctx, c, c.bulks().StartBulk, &pb.StartBulkRequest{
 		Id: cmp.Or(b.ID, "bulk_"+strings.ToLower(rand.Text()[:12])),
 		Spec: &pb.BulkSpec{
 			Action: b.Action, Filter: b.Filter.message(), Priority: b.Priority, Rate: b.Rate,
@@ -59,19 +48,19 @@ func (c *Client) StartBulk(ctx context.Context, b Bulk) (*pb.Bulk, error) {
 
 // GetBulk returns a bulk operation with its progress.
 func (c *Client) GetBulk(ctx context.Context, id string) (*pb.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().GetBulk, &pb.GetBulkRequest{Id: id})
+	answer, err := call(ctx, c, c.bulks().GetBulk, &pb.GetBulkRequest{Id: id})
 	return answer.GetBulk(), err
 }
 
 // ListBulks returns running and recently finished bulk operations, newest first.
 func (c *Client) ListBulks(ctx context.Context) ([]*pb.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().ListBulks, &pb.ListBulksRequest{})
+	answer, err := call(ctx, c, c.bulks().ListBulks, &pb.ListBulksRequest{})
 	return answer.GetBulks(), err
 }
 
 // StopBulk stops a bulk operation without undoing its changes.
 func (c *Client) StopBulk(ctx context.Context, id string) (*pb.Bulk, error) {
-	answer, err := callBulks(ctx, c, c.bulks().StopBulk, &pb.StopBulkRequest{Id: id})
+	answer, err := call(ctx, c, c.bulks().StopBulk, &pb.StopBulkRequest{Id: id})
 	return answer.GetBulk(), err
 }
 
@@ -102,7 +91,7 @@ func (c *Client) WaitBulk(
 func (c *Client) Failures(ctx context.Context, f Filter) ([]*pb.FailureGroup, error) {
 	var all []*pb.FailureGroup
 	for req := (&pb.GroupFailuresRequest{Filter: f.message()}); ; {
-		answer, err := callBulks(ctx, c, c.bulks().GroupFailures, req)
+		answer, err := call(ctx, c, c.bulks().GroupFailures, req)
 		if err != nil {
 			return nil, err
 		}

@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -33,7 +34,8 @@ const (
 	// streamUnsentBytesMax limits the send buffer. Further calls are unary, because each unary call
 	// gets its own HTTP/2 flow-control window instead of queueing behind other tenants.
 	streamUnsentBytesMax = 128 << 10
-	// streamKeptBytesMax limits the receive buffer that is kept. It fits a full response to a worker.
+	// streamKeptBytesMax limits the receive buffer that is kept. It fits a full response to a
+	// worker.
 	streamKeptBytesMax = 4 << 20
 	// streamReadBytes is how much is read or sent at a time.
 	streamReadBytes = 32 << 10
@@ -90,9 +92,7 @@ func newStream() *stream {
 }
 
 // call returns the response to m, or nil if the server definitely did not start the call.
-func (s *stream) call(
-	ctx context.Context, m *pb.CallRequest,
-) (*pb.CallResponse, error) {
+func (s *stream) call(ctx context.Context, m *pb.CallRequest) (*pb.CallResponse, error) {
 	answer := make(chan *pb.CallResponse, 1)
 	if !s.begin(m, answer) {
 		return nil, nil
@@ -211,16 +211,11 @@ func (s *stream) retireLocked() bool {
 	return s.waiting == 0
 }
 
-func (s *stream) cut() {
-	select {
-	case s.cutOff <- struct{}{}:
-	default:
-	}
-}
+func (s *stream) cut() { limit.Notify(s.cutOff) }
 
 // run makes the streaming request and returns when it ends, failing any open calls.
 func (s *stream) run(url string, b *bearer) streamEnd {
-	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // it is no one call's
+	ctx, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // shared by calls
 	var receiving sync.WaitGroup
 	receiving.Go(func() {
 		defer s.cut()
@@ -316,7 +311,7 @@ func (s *stream) request(ctx context.Context, url string, b *bearer) {
 
 // receive delivers the responses in body until it ends or is malformed.
 func (s *stream) receive(body io.Reader) {
-	in := bufio.NewReaderSize(activityReader{body, &s.heard}, streamReadBytes)
+	in := bufio.NewReaderSize(limit.ActivityReader{Reader: body, Heard: &s.heard}, streamReadBytes)
 	var envelope [envelopeBytes]byte
 	var data bytes.Buffer
 	for {
@@ -335,7 +330,7 @@ func (s *stream) receive(body io.Reader) {
 			return
 		}
 		if envelope[0] != 0 {
-			_, _ = in.Peek(1) // the last message: wait for the end, or HTTP/2 would reset the stream
+			_, _ = in.Peek(1) // the last message: wait for the end, or HTTP/2 resets the stream
 			return
 		}
 		m := &pb.CallResponse{}
@@ -373,17 +368,4 @@ func (s *stream) answerLocked(id uint64, m *pb.CallResponse) {
 		s.waiting--
 	}
 	delete(s.open, id)
-}
-
-// activityReader records that bytes arrived, so that a large response on a slow link does not count
-// as silence.
-type activityReader struct {
-	io.Reader
-	heard *atomic.Bool
-}
-
-func (h activityReader) Read(p []byte) (int, error) {
-	n, err := h.Reader.Read(p)
-	h.heard.Store(true)
-	return n, err
 }

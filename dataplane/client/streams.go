@@ -117,7 +117,7 @@ func (ss *streams) call(
 ) (*pb.CallResponse, error) {
 	s := ss.current.Load()
 	if s == nil || ctx.Err() != nil {
-		return nil, nil //nolint:nilerr // the plain call reports it, as it always has
+		return nil, nil //nolint:nilerr // the plain call reports the error
 	}
 	terms := s.terms.Load()
 	if !slices.Contains(terms.GetProcedures(), procedure) {
@@ -130,10 +130,10 @@ func (ss *streams) call(
 	}
 	body, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(make([]byte, 0, size), req)
 	if err != nil {
-		return nil, nil //nolint:nilerr // the plain call finds the fault again, and says it
+		return nil, nil //nolint:nilerr // the plain call reports the error
 	}
 	m := &pb.CallRequest{
-		Procedure: procedure, Body: body, Tenant: ss.bearer.partyOf(ctx).tenant(),
+		Procedure: procedure, Body: body, Tenant: ss.bearer.tenantOf(ctx).tenant(),
 		AcceptGzip: ss.compressMin > 0,
 	}
 	if compress {
@@ -221,7 +221,8 @@ func readAnswer(m *pb.CallResponse, answer proto.Message) (err error) {
 		err = proto.Unmarshal(body, answer)
 	}
 	if err != nil {
-		return connect.NewError(connect.CodeInternal, fmt.Errorf("the response cannot be read: %w", err))
+		return connect.NewError(connect.CodeInternal, fmt.Errorf("the response cannot be read: %w",
+			err))
 	}
 	return nil
 }

@@ -9,14 +9,7 @@ import (
 
 // Usage returns the tenant's remaining rate limits, quotas and credit, its rejections, and when the
 // next job of operation will be accepted. The operation may be empty.
-func (c *Client) Usage(
-	ctx context.Context, operation string,
-) (*pb.GetUsageResponse, error) {
-	if c.actingAs != nil && c.actingAs.fault != nil {
-		return nil, new(*c.actingAs.fault)
-	}
+func (c *Client) Usage(ctx context.Context, operation string) (*pb.GetUsageResponse, error) {
 	service := rpc.NewUsageServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
-	c.retry.addCalls(1)
-	return call(c.actingAs.context(ctx), c.retry, c.retry.attemptTimeout, service.GetUsage,
-		&pb.GetUsageRequest{Operation: operation})
+	return call(ctx, c, service.GetUsage, &pb.GetUsageRequest{Operation: operation})
 }

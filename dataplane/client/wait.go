@@ -49,29 +49,26 @@ func (p *polls) cut(after time.Duration) {
 // there is no such job, and [ErrUnavailable] if the server is unreachable for 5 minutes. It
 // survives server restarts and proxies that cut off long requests.
 func (c *Client) Wait(ctx context.Context, id string) (*pb.Job, error) {
-	var last *pb.Job
-	for job, err := range c.Watch(ctx, id) {
-		if err != nil {
-			return nil, err
-		}
-		last = job
+	return lastOf(c.Watch(ctx, id))
+}
+
+// lastOf returns the final value or the error of a watch.
+func lastOf[T any](watch iter.Seq2[*T, error]) (last *T, err error) {
+	for value, failure := range watch {
+		last, err = value, failure
 	}
-	return last, nil
+	return last, err
 }
 
 // Watch yields the job after each failed attempt, at least every 30 seconds in between, and a last
 // time when it finishes. It yields the same errors as [Client.Wait], and iteration stops after one.
 func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*pb.Job, error] {
 	return func(yield func(*pb.Job, error) bool) {
-		if err := checkJobID(id); err != nil {
-			yield(nil, err)
-			return
-		}
 		var answer *pb.WaitJobResponse
 		var failed int32 // failed attempts yielded so far
 		w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
 			req := &pb.WaitJobRequest{JobId: id, Timeout: d, FailedAttempts: new(failed)}
-			answer, err = c.service.WaitJob(ctx, req)
+			answer, err = send(ctx, c, c.service.WaitJob, req)
 			return answer.GetDone() || answer.GetJob().GetFailedAttempts() > failed, err
 		})
 		for {

@@ -46,12 +46,10 @@ func (c *Client) WaitAll(ctx context.Context, ids []string) ([]*pb.Job, error) {
 }
 
 // waitSome waits for up to waitJobsMax jobs and adds them to ended.
-func (c *Client) waitSome(
-	ctx context.Context, ids []string, ended map[string]*pb.Job,
-) error {
+func (c *Client) waitSome(ctx context.Context, ids []string, ended map[string]*pb.Job) error {
 	var answer *pb.WaitJobsResponse
 	w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
-		answer, err = c.service.WaitJobs(ctx, &pb.WaitJobsRequest{JobIds: ids, Timeout: d})
+		answer, err = send(ctx, c, c.service.WaitJobs, &pb.WaitJobsRequest{JobIds: ids, Timeout: d})
 		return len(answer.GetJobs())+len(answer.GetRejections()) > 0, err
 	})
 	for {

@@ -470,6 +470,7 @@ func sdkLayers() []Layer {
 			Path: "dataplane/client", Kind: Edge,
 			May: []string{
 				"cell", "cell/text/textfile", "dataplane/internal/compression", pb, "proto/ordering",
+				"dataplane/internal/limit",
 				rpc, rejection, tracing,
 			},
 		},

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -59,15 +60,11 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.RejoinInterval == 0 {
-		c.RejoinInterval = RejoinIntervalDefault
-	}
+	c.RejoinInterval = cmp.Or(c.RejoinInterval, RejoinIntervalDefault)
 	if c.Seeds == nil {
 		c.Seeds = func() []string { return nil }
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return c
 }
 

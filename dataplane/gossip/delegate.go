@@ -138,10 +138,10 @@ func (levels) Enabled(context.Context, slog.Level) bool { return true }
 func (h levels) Handle(ctx context.Context, r slog.Record) error {
 	text := r.Message
 	level := slog.LevelDebug
-	for prefix, l := range map[string]slog.Level{"[ERR] ": slog.LevelWarn, "[WARN] ": slog.LevelInfo} { // order-free: one applies
-		if strings.HasPrefix(text, prefix) {
-			level = l
-		}
+	if strings.HasPrefix(text, "[ERR] ") {
+		level = slog.LevelWarn
+	} else if strings.HasPrefix(text, "[WARN] ") {
+		level = slog.LevelInfo
 	}
 	if _, after, ok := strings.Cut(text, "] memberlist: "); ok {
 		text = after

@@ -94,13 +94,15 @@ func Open(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip keys: %w", err)
 	}
 	g := &Gossip{
-		cfg: cfg, log: cfg.Logger.With("component", "gossip"), ring: ring, stop: make(chan struct{}),
-		done: make(chan struct{}), members: map[string]entry{},
+		cfg: cfg, log: cfg.Logger.With("component", "gossip"), ring: ring,
+		stop: make(chan struct{}), done: make(chan struct{}), members: map[string]entry{},
 		self: meta{
-			cluster: clusterOf(cfg.Cluster), role: roleOf(cfg.Role), cell: cfg.Cell, api: cfg.APIAddress,
+			cluster: clusterOf(cfg.Cluster), role: roleOf(cfg.Role), cell: cfg.Cell,
+			api:  cfg.APIAddress,
 			keys: fingerprintsOf(ring.GetKeys()), raft: abbreviate(cfg.RaftAddress, cfg.APIAddress),
 		},
-		wanted: slices.Clone(cfg.Keys), unused: map[fingerprint]time.Time{}, rotated: make(chan struct{}, 1),
+		wanted: slices.Clone(cfg.Keys), unused: map[fingerprint]time.Time{},
+		rotated: make(chan struct{}, 1),
 	}
 	if _, err := g.self.encode(); err != nil {
 		return nil, err
@@ -157,10 +159,7 @@ func hostPort(address string) (string, int, error) {
 	if err != nil {
 		return "", 0, fmt.Errorf("gossip listen address %q: its port is not a number", address)
 	}
-	if host == "" {
-		host = "0.0.0.0"
-	}
-	return host, int(port), nil
+	return cmp.Or(host, "0.0.0.0"), int(port), nil
 }
 
 // run periodically rejoins the seeds, advances key rotation and broadcasts load changes.
@@ -196,7 +195,8 @@ func (g *Gossip) rejoin() {
 		}
 	}
 	for _, seed := range g.cfg.Seeds() {
-		if seed == "" || alive[seed] || seed == g.cfg.AdvertiseAddress || seed == g.cfg.ListenAddress {
+		if seed == "" || alive[seed] || seed == g.cfg.AdvertiseAddress ||
+			seed == g.cfg.ListenAddress {
 			continue
 		}
 		if resolvesTo(seed, alive) {
@@ -320,7 +320,8 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 		if m.State != StateAlive || m.Name == g.cfg.Name {
 			continue
 		}
-		if err := g.list.SendToAddress(memberlist.Address{Addr: m.GossipAddress, Name: m.Name}, text); err != nil {
+		to := memberlist.Address{Addr: m.GossipAddress, Name: m.Name}
+		if err := g.list.SendToAddress(to, text); err != nil {
 			g.log.Debug("could not tell an agent that this one is leaving",
 				"agent", m.Name, "error", err)
 		}

@@ -15,7 +15,7 @@ import (
 // key that another lacks, or drops a key that another uses, in whatever order their key files
 // change.
 
-// fingerprint is a key's fingerprint.
+// fingerprint identifies a key without revealing it.
 type fingerprint [4]byte
 
 // fingerprintsMax limits the fingerprints that an agent advertises. A rotation needs only two.
@@ -60,7 +60,9 @@ func nextKeys(
 		use = wanted[0]
 	}
 	for _, k := range has {
-		used := slices.ContainsFunc(others, func(o peerKeys) bool { return len(o.keys) == 0 || o.keys[0] == k })
+		used := slices.ContainsFunc(others, func(o peerKeys) bool {
+			return len(o.keys) == 0 || o.keys[0] == k
+		})
 		if k != use && !used && !slices.Contains(wanted, k) {
 			unused = append(unused, k)
 		}
@@ -94,7 +96,7 @@ func (g *Gossip) Rotate(keys [][]byte) error {
 	return nil
 }
 
-// advanceRotation advances a key rotation. Only settle and join, both called from run, switch or
+// advanceRotation advances a key rotation. Only it and join, both called from run, switch or
 // drop keys.
 func (g *Gossip) advanceRotation(now time.Time) {
 	g.mu.Lock()

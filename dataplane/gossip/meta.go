@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,14 +46,7 @@ func clusterOf(id string) (d [clusterBytes]byte) {
 
 func roles() []string { return []string{"", "control", "cell", "gateway", "standby"} }
 
-func roleOf(name string) byte {
-	for i, r := range roles() {
-		if r == name {
-			return byte(i)
-		}
-	}
-	return 0
-}
+func roleOf(name string) byte { return byte(max(0, slices.Index(roles(), name))) }
 
 func roleName(b byte) string {
 	if rs := roles(); int(b) < len(rs) {
@@ -65,8 +59,8 @@ func roleName(b byte) string {
 func (m meta) encode() ([]byte, error) {
 	if n := metaFixed + 2 + len(m.cell) + len(m.api); n > MetaBytesMax {
 		return nil, cell.Invalidf("gossip meta", "give shorter ones",
-			"has %d bytes including the cell name and API address, but the "+
-				"limit is %d", n, MetaBytesMax)
+			"has %d bytes including the cell name and API address, but the limit is %d",
+			n, MetaBytesMax)
 	}
 	b := append([]byte{metaVersion}, m.cluster[:]...)
 	b = append(b, m.role, byte(max(0, min(m.load, 255))))

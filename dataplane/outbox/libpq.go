@@ -53,7 +53,8 @@ func takeClientParameters(c *pgconn.Config) (ignored []string, err error) {
 		}
 		if !supported {
 			return nil, &cell.FieldError{
-				Field: "outbox.database", Problem: "has a value of " + name + " that the relay cannot honor",
+				Field:   "outbox.database",
+				Problem: "has a value of " + name + " that the relay cannot honor",
 				Remedy: "remove the parameter; name the server with host and verify it with " +
 					"sslmode=verify-full",
 			}

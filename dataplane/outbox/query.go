@@ -79,8 +79,9 @@ func queryLocked[T any](
 		r.rows, err = pgx.CollectRows(rows, scan)
 		return err
 	})
-	batch.Queue(`SELECT current_setting('transaction_read_only') = 'on', clock_timestamp() - now()`).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&readOnly, &r.cost) })
+	const status = `SELECT current_setting('transaction_read_only') = 'on', ` +
+		`clock_timestamp() - now()`
+	batch.Queue(status).QueryRow(func(row pgx.Row) error { return row.Scan(&readOnly, &r.cost) })
 	batch.Queue("COMMIT")
 
 	limited, stop := context.WithTimeout(ctx, timeout.limit())

@@ -92,7 +92,8 @@ func (r *Relay) Run(ctx context.Context) {
 			tenant := round[0]
 			if s, ok := t.begin(time.Now(), tenant); ok {
 				// Canceling a call would leave the outcome of its rows unknown.
-				group.Go(func() { ends <- ended{tenant, r.turn(context.WithoutCancel(ctx), tenant, s)} })
+				detached := context.WithoutCancel(ctx)
+				group.Go(func() { ends <- ended{tenant, r.turn(detached, tenant, s)} })
 			}
 		}
 		select {

@@ -72,8 +72,8 @@ type ParseFunc func(options []byte) (*pb.JobSpec, error)
 // job converts the row to a job.
 func (r row) job(parse ParseFunc) (*pb.JobSpec, error) {
 	if r.Bytes > rowBytesMax {
-		return nil, fmt.Errorf("the row has %d bytes, but the limit is %d: pass a reference to "+
-			"the data",
+		return nil, fmt.Errorf(
+			"the row has %d bytes, but the limit is %d: pass a reference to the data",
 			r.Bytes, rowBytesMax)
 	}
 	if err := cell.CheckID("operation", r.Operation); err != nil {

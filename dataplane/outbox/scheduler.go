@@ -31,7 +31,7 @@ type outcome int
 const (
 	idle       outcome = iota // no row was claimed
 	advanced                  // some rows are done
-	deferred                  // every row waits for something of its own, which says nothing about other rows
+	deferred                  // every row waits for its own dependency; other rows may succeed
 	rejected                  // every row must wait
 	callFailed                // the whole call failed
 )
@@ -46,7 +46,9 @@ type scheduler struct {
 }
 
 func newScheduler(slots int) *scheduler {
-	return &scheduler{slots: slots, tenants: map[string]*tenantState{}, holding: map[string]time.Time{}}
+	return &scheduler{
+		slots: slots, tenants: map[string]*tenantState{}, holding: map[string]time.Time{},
+	}
 }
 
 type tenantState struct {
@@ -113,6 +115,7 @@ func (t *scheduler) end(now time.Time, tenant string, o outcome) {
 		s.failures, s.probe, s.next = s.failures+1, false, now.Add(backoffMin)
 	case rejected, callFailed:
 		s.failures, s.probe = s.failures+1, o == callFailed
-		s.next = now.Add(client.Backoff{Min: backoffMin, Max: backoffMax}.Next(s.failures, backoffMin))
+		backoff := client.Backoff{Min: backoffMin, Max: backoffMax}
+		s.next = now.Add(backoff.Next(s.failures, backoffMin))
 	}
 }

@@ -74,7 +74,8 @@ func (r *Relay) countBacklog(ctx context.Context) {
 			s.Counted = err == nil
 			if s.Counted {
 				c := counts.rows[0]
-				s.Pending, s.Failed, s.Unknown, s.OldestPending = c.Pending, c.Failed, c.Unknown, c.Oldest
+				s.Pending, s.Failed, s.Unknown = c.Pending, c.Failed, c.Unknown
+				s.OldestPending = c.Oldest
 			}
 		})
 		if client.Pause(ctx, max(countEvery, idleShare*counts.cost)) != nil {

@@ -15,7 +15,7 @@ const (
 	refusedMax = 60 * time.Second
 	// remindEvery is how often an outage of the server is logged again.
 	remindEvery = time.Minute
-	// drainRetryMax bounds the time between tries while the worker drains.
+	// drainRetryMax limits the time between tries while the worker drains.
 	drainRetryMax = time.Second
 )
 
@@ -97,16 +97,13 @@ func (c *caller) pause(ctx context.Context, d time.Duration) bool {
 		draining, d = nil, min(d, drainRetryMax)
 	default:
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
-		return true
+	case <-time.After(d):
 	case <-draining:
-		return true
 	case <-ctx.Done():
 		return false
 	}
+	return true
 }
 
 // definite reports whether the server itself rejected this worker. All other errors are retried
@@ -115,7 +112,8 @@ func definite(e *client.Error) bool {
 	if e.Reason == "" {
 		return false
 	}
-	return refusesKey(e) || e.Code == connect.CodeInvalidArgument || e.Code == connect.CodeUnimplemented
+	return refusesKey(e) || e.Code == connect.CodeInvalidArgument ||
+		e.Code == connect.CodeUnimplemented
 }
 
 func refusesKey(e *client.Error) bool {

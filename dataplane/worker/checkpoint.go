@@ -114,7 +114,8 @@ func Iterate[C any](
 		if err := task.checkpoints.record(state); err != nil {
 			return Fatal(err)
 		}
-		// Decoding an unchanged cursor would repeat one step forever if only unexported fields move.
+		// Decoding an unchanged cursor would repeat one step forever if only unexported fields
+		// move.
 		if !bytes.Equal(state.Body(), decoded.Body()) {
 			cursor, decoded = *new(C), state
 			if err := state.Decode(&cursor); err != nil {
@@ -221,12 +222,10 @@ func (c *checkpoints) flush(ctx context.Context) error {
 	answered := c.answered
 	c.mu.Unlock()
 	notify(c.session.checkpointWake)
-	timer := time.NewTimer(checkpointWaitMax)
-	defer timer.Stop()
 	select {
 	case <-answered:
 	case <-ctx.Done():
-	case <-timer.C:
+	case <-time.After(checkpointWaitMax):
 		c.reject("no response in " + checkpointWaitMax.String())
 	}
 	return context.Cause(ctx)
@@ -257,9 +256,7 @@ func (c *checkpoints) state() (unsent *pb.Payload, waits, canYield bool) {
 
 // extended takes the cell's response to an extension that carried the checkpoint sent, which may be
 // nil. There is no result if the lease is no longer valid.
-func (c *checkpoints) extended(
-	sent *pb.Payload, result *pb.CheckpointResult, yield bool,
-) {
+func (c *checkpoints) extended(sent *pb.Payload, result *pb.CheckpointResult, yield bool) {
 	rejection := result.GetRejection()
 	if rejection != nil {
 		c.reject(rejection.GetMessage())
@@ -293,15 +290,13 @@ func (a *attempt) extension() *pb.Extension {
 }
 
 // answerCheckpoints passes the response to an extension on to the handlers.
-func answerCheckpoints(
-	chunk []*attempt, req *pb.ReportRequest, answer *pb.ReportResponse,
-) {
+func answerCheckpoints(chunk []*attempt, req *pb.ReportRequest, answer *pb.ReportResponse) {
 	results, yields := map[leaseKey]*pb.CheckpointResult{}, map[leaseKey]bool{}
 	for _, r := range answer.GetCheckpoints() {
-		results[leaseKey{r.GetJobId(), r.GetToken()}] = r
+		results[keyOf(r)] = r
 	}
 	for _, ref := range answer.GetYields() {
-		yields[leaseKey{ref.GetJobId(), ref.GetToken()}] = true
+		yields[keyOf(ref)] = true
 	}
 	for i, a := range chunk {
 		sent := req.GetExtensions()[i].GetCheckpoint()

@@ -34,12 +34,12 @@ func (n *childTable) start(cmd *exec.Cmd) error {
 	defer n.mu.Unlock()
 	n.own[cmd.Process.Pid] = true
 	if n.watcher != nil {
-		n.tellLocked('+', cmd.Process.Pid)
+		n.sendLocked('+', cmd.Process.Pid)
 	} else if w, err := watch(); err == nil { // jobs also run without a watcher
 		n.own[w.cmd.Process.Pid], n.watcher = false, w
 		for pid, listed := range n.own {
 			if listed {
-				n.tellLocked('+', pid)
+				n.sendLocked('+', pid)
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func (n *childTable) start(cmd *exec.Cmd) error {
 func (n *childTable) wait(cmd *exec.Cmd) error {
 	n.mu.Lock()
 	n.own[cmd.Process.Pid] = false
-	n.tellLocked('-', cmd.Process.Pid)
+	n.sendLocked('-', cmd.Process.Pid)
 	n.mu.Unlock()
 	err := cmd.Wait()
 	n.mu.Lock()
@@ -60,10 +60,10 @@ func (n *childTable) wait(cmd *exec.Cmd) error {
 	return err
 }
 
-// tellLocked sends a process group change to the watcher, if any. An unresponsive watcher is
+// sendLocked sends a process group change to the watcher, if any. An unresponsive watcher is
 // replaced when the next program starts.
-func (n *childTable) tellLocked(change byte, group int) {
-	if n.watcher == nil || n.watcher.say(change, group) == nil {
+func (n *childTable) sendLocked(change byte, group int) {
+	if n.watcher == nil || n.watcher.send(change, group) == nil {
 		return
 	}
 	delete(n.own, n.watcher.cmd.Process.Pid)
@@ -89,8 +89,8 @@ while read -r change group; do
 done
 for group in $all; do kill -s KILL -- "-$group" 2>/dev/null; done`
 
-// watcherPatience bounds how long the watcher may take to read a line.
-const watcherPatience = time.Second
+// watcherTimeout limits how long the watcher may take to read a line.
+const watcherTimeout = time.Second
 
 func watch() (*watcher, error) {
 	in, pipe, err := os.Pipe()
@@ -110,8 +110,8 @@ func watch() (*watcher, error) {
 	return &watcher{cmd: cmd, pipe: pipe}, nil
 }
 
-func (w *watcher) say(change byte, group int) error {
-	if err := w.pipe.SetWriteDeadline(time.Now().Add(watcherPatience)); err != nil {
+func (w *watcher) send(change byte, group int) error {
+	if err := w.pipe.SetWriteDeadline(time.Now().Add(watcherTimeout)); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(w.pipe, "%c %d\n", change, group)

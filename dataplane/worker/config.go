@@ -136,14 +136,10 @@ func (cfg Config) withDefaults() Config {
 	cfg.StopGrace = cmp.Or(cfg.StopGrace, StopGraceDefault)
 	cfg.TimeoutGrace = cmp.Or(cfg.TimeoutGrace, TimeoutGraceDefault)
 	if cfg.Name == "" {
-		cfg.Name = "worker"
-		if host, err := os.Hostname(); err == nil && host != "" {
-			cfg.Name = host
-		}
+		host, _ := os.Hostname() // empty after an error
+		cfg.Name = cmp.Or(host, "worker")
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	return cfg
 }
 

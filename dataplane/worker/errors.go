@@ -14,7 +14,7 @@ var (
 	// ErrLeaseLost is the cause when [Config.StopAtLeaseEnd] is set and the lease could not be
 	// extended in time. Another worker may have the job.
 	ErrLeaseLost = errors.New("lease was lost")
-	// ErrTimedOut is the cause when the attempt ran longer than the job's execution time-out.
+	// ErrTimedOut is the cause when the attempt ran longer than the job's execution timeout.
 	ErrTimedOut = errors.New("execution timeout")
 	// ErrShutdown is the cause when the worker is stopping and the drain timeout has passed. The
 	// job is released without using an attempt.

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -102,20 +103,17 @@ func Exec(cfg ExecConfig) (HandlerFunc, error) {
 	argv := slices.Clone(cfg.Command)
 	switch {
 	case len(argv) > 0 && cfg.Shell != "":
-		return nil, cell.Invalidf("exec", "give one of them",
-			"has both a command and a shell line")
+		return nil, cell.Invalidf("exec", "give one of them", "has both a command and a shell line")
 	case cfg.Shell != "":
 		argv = shellCommand(cfg.Shell)
 	case len(argv) == 0 || argv[0] == "":
-		return nil, &cell.FieldError{Field: "exec", Problem: "names no program", Remedy: "give a command"}
+		return nil, cell.Invalidf("exec", "give a command", "names no program")
 	}
 	if cfg.KillGrace < 0 {
 		return nil, cell.Invalidf("kill_grace", "leave it 0 for 5 s",
 			"is %v, below 0", cfg.KillGrace)
 	}
-	if cfg.KillGrace == 0 {
-		cfg.KillGrace = KillGraceDefault
-	}
+	cfg.KillGrace = cmp.Or(cfg.KillGrace, KillGraceDefault)
 	p := &program{cfg: cfg, argv: argv, env: append(inheritedEnv(os.Environ()), cfg.Env...)}
 	return p.run, nil
 }
@@ -166,17 +164,14 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 		return client.Payload{}, startError(err)
 	}
 	stopped := make(chan struct{})
-	killer := make(chan struct{})
-	go func() {
-		defer close(killer)
-		terminate(ctx, cmd, p.cfg.KillGrace, stopped)
-	}()
+	var killer sync.WaitGroup
+	killer.Go(func() { terminate(ctx, cmd, p.cfg.KillGrace, stopped) })
 	watching, stopWatching := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() { files.watch(watching) })
 	err = waitGroup(cmd, func() {
 		close(stopped)
-		<-killer
+		killer.Wait()
 		output.exited()
 	})
 	output.close()
@@ -189,7 +184,8 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	}
 	out, err := p.result(task.ID, err, stdout, stderr)
 	if err != nil && ctx.Err() == nil && !isOutcomeError(err) && replaced(path, before) {
-		return client.Payload{}, Unable(fmt.Errorf("the program was replaced while it ran: %w", err))
+		return client.Payload{}, Unable(fmt.Errorf("the program was replaced while it ran: %w",
+			err))
 	}
 	return out, files.outcome(cmd.ProcessState.ExitCode(), err)
 }
@@ -222,19 +218,17 @@ func drains(ctx context.Context) bool {
 	if draining == nil {
 		return false
 	}
-	t := time.NewTimer(signalSkew)
-	defer t.Stop()
 	select {
 	case <-draining:
 		return true
-	case <-t.C:
+	case <-time.After(signalSkew):
 		return false
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// suspectsMax bounds the jobs that are remembered for their exit code.
+// suspectsMax limits the jobs that are remembered for their exit code.
 const suspectsMax = 1_000
 
 // missing reports whether an exit code means that the program could not be run. If the program runs
@@ -282,9 +276,8 @@ func (p *program) result(
 	}
 	if stdout.total > ResultBytesHard {
 		return client.Payload{}, Fatal(fmt.Errorf(
-			"standard output has %d bytes, but the limit is %d: store the result elsewhere and "+
-				"print a reference",
-			stdout.total, ResultBytesHard))
+			"standard output has %d bytes, but the limit is %d: "+
+				"store the result elsewhere and print a reference", stdout.total, ResultBytesHard))
 	}
 	return outputPayload(stdout.kept), nil
 }
@@ -314,8 +307,8 @@ func withStderr(err error, stderr *tailBuffer) error {
 		return err
 	}
 	// Keep the tail of standard error, which is the most useful part. clip would keep the head.
-	if room := ErrorBytesMax - len(err.Error()) - len(": "); len(text) > room {
-		text = strings.ToValidUTF8(text[len(text)-max(0, room):], "")
+	if left := ErrorBytesMax - len(err.Error()) - len(": "); len(text) > left {
+		text = strings.ToValidUTF8(text[len(text)-max(0, left):], "")
 	}
 	return fmt.Errorf("%w: %s", err, text)
 }
@@ -346,23 +339,20 @@ func taskEnv(ctx context.Context, task *Task) []string {
 		env = append(env, "FAIRLEAD_BATCH_ID="+task.BatchID,
 			"FAIRLEAD_BATCH_PARENT="+string(task.BatchParent))
 	}
-	if task.Sequence != "" {
-		env = append(env, "FAIRLEAD_SEQUENCE="+task.Sequence)
+	addIfSet := func(name, value string) {
+		if value != "" {
+			env = append(env, name+"="+value)
+		}
 	}
-	if task.Tenant != "" {
-		env = append(env, "FAIRLEAD_TENANT="+task.Tenant)
-	}
+	addIfSet("FAIRLEAD_SEQUENCE", task.Sequence)
+	addIfSet("FAIRLEAD_TENANT", task.Tenant)
+	addIfSet("FAIRLEAD_FIRE_TIME", task.Labels["fairlead.fire-time"])
+	addIfSet("TRACEPARENT", task.Traceparent)
 	if task.Class.Valid() {
-		env = append(env, "FAIRLEAD_CLASS="+task.Class.String())
+		addIfSet("FAIRLEAD_CLASS", task.Class.String())
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		env = append(env, "FAIRLEAD_DEADLINE="+deadline.UTC().Format(time.RFC3339Nano))
-	}
-	if fired := task.Labels["fairlead.fire-time"]; fired != "" {
-		env = append(env, "FAIRLEAD_FIRE_TIME="+fired)
-	}
-	if task.Traceparent != "" {
-		env = append(env, "TRACEPARENT="+task.Traceparent)
+		addIfSet("FAIRLEAD_DEADLINE", deadline.UTC().Format(time.RFC3339Nano))
 	}
 	return env
 }

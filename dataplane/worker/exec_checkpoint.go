@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
 )
 
 const (
@@ -64,14 +66,7 @@ func (f *checkpointFiles) remove() {
 
 // watch keeps the files in step with the task until ctx ends.
 func (f *checkpointFiles) watch(ctx context.Context) {
-	ticker := time.NewTicker(checkpointFileEvery)
-	defer ticker.Stop()
-	for asked := false; f.dir != ""; {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for asked := false; f.dir != "" && client.Pause(ctx, checkpointFileEvery) == nil; {
 		if !f.read() || f.task.ShouldYield() == asked {
 			continue
 		}

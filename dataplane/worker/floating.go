@@ -71,7 +71,7 @@ func (w *Worker) float(base, leasing context.Context, s *session) (end func() er
 		started: make(chan time.Duration, 1), grants: map[leaseKey]*visit{}, interrupt: func() {},
 		request: &pb.AssignRequest{
 			Session: s.id, Worker: s.cfg.Name, Operations: w.operations, Slots: int32(s.cfg.Slots),
-			Labels: s.cfg.Labels,
+			Labels: s.cfg.Labels, Classes: s.classes,
 		},
 		dial: func(cell string) (*client.Conn, error) {
 			if cell == "" {
@@ -81,9 +81,6 @@ func (w *Worker) float(base, leasing context.Context, s *session) (end func() er
 			cfg.Cell = cell // a stream carries one cell's calls, so each visit needs its own
 			return client.Dial(cfg)
 		},
-	}
-	for _, c := range s.cfg.Classes {
-		f.request.Classes = append(f.request.Classes, pb.Class(c))
 	}
 	s.service = f
 	ctx, stop := context.WithCancel(base)
@@ -214,7 +211,9 @@ func (f *floating) Lease(ctx context.Context, req *pb.LeaseRequest) (*pb.LeaseRe
 	f.interrupt = interrupt
 	req.Session, req.Group, req.Floating = v.session, v.group, v.cell != ""
 	held := len(req.GetHeld())
-	req.Held = slices.DeleteFunc(req.GetHeld(), func(r *pb.LeaseRef) bool { return f.awayLocked(r) != nil })
+	req.Held = slices.DeleteFunc(req.GetHeld(), func(r *pb.LeaseRef) bool {
+		return f.awayLocked(r) != nil
+	})
 	if away := int32(held - len(req.GetHeld())); away > 0 {
 		req.Slots, req.Prefetch = req.GetSlots()-away, 0
 	}
@@ -375,7 +374,9 @@ func (f *floating) split(
 }
 
 // sendFormer tries once to deliver outcomes to a former cell, and keeps them for later if it fails.
-func (f *floating) sendFormer(ctx context.Context, v *visit, outcomes []*pb.Outcome) *pb.ReportResponse {
+func (f *floating) sendFormer(
+	ctx context.Context, v *visit, outcomes []*pb.Outcome,
+) *pb.ReportResponse {
 	ctx, cancel := context.WithTimeout(ctx, formerCellTimeout)
 	defer cancel()
 	resp, err := f.send(ctx, v, nil, outcomes)
@@ -394,7 +395,7 @@ func (f *floating) sendFormer(ctx context.Context, v *visit, outcomes []*pb.Outc
 	return resp
 }
 
-// runFormer looks after the former cells until ctx ends.
+// runFormer reports to the former cells until ctx ends.
 func (f *floating) runFormer(ctx context.Context) {
 	const every = 250 * time.Millisecond
 	for away := 0; client.Pause(ctx, every) == nil; {
@@ -470,7 +471,8 @@ func (f *floating) farewell(ctx context.Context, v *visit) {
 		return
 	}
 	req := proto.CloneOf(v.last)
-	req.Leaving, req.Sequence, req.Wait, req.Held = true, req.GetSequence()+1, durationpb.New(0), nil
+	req.Sequence++
+	req.Leaving, req.Wait, req.Held = true, durationpb.New(0), nil
 	for key, of := range f.grants {
 		if of == v {
 			req.Held = append(req.Held, &pb.LeaseRef{JobId: key.job, Token: key.token})

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -47,7 +48,7 @@ type HTTPConfig struct {
 	// AllowPrivate allows loopback and private addresses. Link-local, metadata, multicast and
 	// reserved ones are never connected to.
 	AllowPrivate bool
-	// Timeout bounds one request, 60 s by default; the job's execution time-out bounds it too.
+	// Timeout limits one request, 60 s by default; the job's execution timeout bounds it too.
 	Timeout time.Duration
 }
 
@@ -83,27 +84,22 @@ func HTTP(cfg HTTPConfig) (HandlerFunc, error) {
 	u, err := url.Parse(cfg.URL)
 	switch {
 	case err != nil || u.Host == "":
-		return nil, &cell.FieldError{Field: "url", Problem: "is not a URL", Remedy: "give https://host/path"}
+		return nil, cell.Invalidf("url", "give https://host/path", "is not a URL")
 	case u.Scheme != "https" && u.Scheme != "http":
 		return nil, cell.Invalidf("url", "give https://host/path", "has scheme %.20q", u.Scheme)
 	case u.Scheme == "http" && !cfg.AllowPlain:
 		return nil, cell.Invalidf("url", "use https, or allow plain http",
 			"is plain http, which can be read and changed in transit")
 	case u.User != nil:
-		return nil, cell.Invalidf("url",
-			"put credentials in a "+
-				"header",
-			"contains a user name")
+		return nil, cell.Invalidf("url", "put credentials in a header", "contains a user name")
 	case cfg.Timeout < 0:
 		return nil, cell.Invalidf("timeout", "leave it 0 for 60 s", "is %v, below 0", cfg.Timeout)
 	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = HTTPTimeoutDefault
-	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, HTTPTimeoutDefault)
 	guard := addressGuard{ranges: addressRanges(), allowPrivate: cfg.AllowPrivate}
 	if a, err := netip.ParseAddr(u.Hostname()); err == nil {
 		if err := guard.check(a); err != nil { // fail before the first job
-			return nil, &cell.FieldError{Field: "url", Problem: err.Error(), Remedy: "give a public address"}
+			return nil, cell.Invalidf("url", "give a public address", "%v", err)
 		}
 	}
 	p := &poster{cfg: cfg, url: u, client: guardedClient(guard)}
@@ -131,7 +127,9 @@ func guardedClient(guard addressGuard) *http.Client {
 			MaxIdleConnsPerHost:    64,
 			IdleConnTimeout:        90 * time.Second,
 		},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return http.ErrUseLastResponse
+		},
 	}
 }
 
@@ -201,9 +199,6 @@ func (p *poster) request(ctx context.Context, task *Task) (*http.Request, error)
 		if value != "" {
 			req.Header.Set(name, value)
 		}
-	}
-	if task.Payload.IsZero() {
-		req.Body, req.ContentLength = http.NoBody, 0
 	}
 	set("Content-Type", task.Payload.ContentType())
 	set("Idempotency-Key", task.ID)

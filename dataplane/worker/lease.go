@@ -14,10 +14,10 @@ import (
 // errDraining is returned when a drain interrupts a Lease.
 var errDraining = errors.New("draining")
 
-// pollWaitMin bounds how short polls become behind a proxy that cuts them.
+// pollWaitMin limits how short polls become behind a proxy that cuts them.
 const pollWaitMin = 2 * time.Second
 
-// The bounds of the one Lease that a drain may still make: see [session.lastLease].
+// The limits of the one Lease that a drain may still make: see [session.lastLease].
 const (
 	lastLeaseTimeout = 3 * time.Second // outlasts a busy cell's write or an election
 	lastLeaseWait    = time.Millisecond
@@ -63,11 +63,7 @@ func (s *session) runLease(ctx, base context.Context, operations []string) {
 		// The cell did not hold the call: it is stopping, or counts more leases than this worker
 		// has. Back off to avoid a busy loop.
 		fast++
-		t := time.NewTimer(empty.Next(fast, 0))
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if client.Pause(ctx, empty.Next(fast, 0)) != nil {
 			return
 		}
 	}
@@ -91,13 +87,15 @@ func (s *session) nextLease(operations []string) *pb.LeaseRequest {
 	s.ledger.leasing, s.ledger.stale = true, false
 	req := s.leaseRequestLocked(offer)
 	if trial { // probe with one job whether the operation works again
-		req.Slots, req.Prefetch, req.MaxJobs = int32(min(s.announced.slots, s.ledger.running+1)), 0, 1
+		req.Slots = int32(min(s.announced.slots, s.ledger.running+1))
+		req.Prefetch, req.MaxJobs = 0, 1
 	}
 	if s.window.grown() { // the cell must soon hear that an idle worker's window has shrunk
 		req.Wait = durationpb.New(min(s.pollWait, s.window.idleMax()))
 	}
 	if !more.IsZero() {
-		req.Wait = durationpb.New(max(time.Millisecond, min(req.GetWait().AsDuration(), more.Sub(now))))
+		wait := min(req.GetWait().AsDuration(), more.Sub(now))
+		req.Wait = durationpb.New(max(time.Millisecond, wait))
 	}
 	return req
 }
@@ -131,7 +129,7 @@ func (s *session) leaseRequestLocked(operations []string) *pb.LeaseRequest {
 	s.leaseSeq++
 	s.stats.LeaseCalls++
 	s.announced = s.offerLocked()
-	req := &pb.LeaseRequest{
+	return &pb.LeaseRequest{
 		Session:        s.id,
 		Worker:         s.cfg.Name,
 		Operations:     operations,
@@ -144,11 +142,8 @@ func (s *session) leaseRequestLocked(operations []string) *pb.LeaseRequest {
 		Wait:           durationpb.New(s.pollWait),
 		LeaseDuration:  durationpb.New(s.cfg.LeaseDuration),
 		Group:          int32(s.cfg.Group),
+		Classes:        s.classes,
 	}
-	for _, c := range s.cfg.Classes {
-		req.Classes = append(req.Classes, pb.Class(c)) // the numbers are the same
-	}
-	return req
 }
 
 // lease retries one Lease until it is answered, changing only its wait. It returns errDraining if

@@ -69,7 +69,8 @@ type report struct {
 
 func reportOf(lease *pb.JobLease, o Outcome) report {
 	const fixed = 128
-	bytes := fixed + len(o.Error) + len(o.Result.Body()) + len(o.Checkpoint.Body()) + len(o.Log.Text)
+	bytes := fixed + len(o.Error) + len(o.Result.Body()) + len(o.Checkpoint.Body()) +
+		len(o.Log.Text)
 	return report{verdict: o.Verdict, outcome: o.proto(lease), bytes: bytes}
 }
 
@@ -78,7 +79,7 @@ func reportOf(lease *pb.JobLease, o Outcome) report {
 type ledger struct {
 	capacity int // slots + prefetch
 	held     map[leaseKey]*attempt
-	queue    []*attempt // granted, not started, in the order of the grants; revoked ones are skipped
+	queue    []*attempt // not started, in the order of their grants; revoked ones are skipped
 	ended    []*attempt // to be reported, in the order in which they ended
 
 	running   int
@@ -146,7 +147,7 @@ func (l *ledger) wantsLease() bool {
 func (l *ledger) grant(leases []*pb.JobLease, now time.Time, defaultDuration time.Duration) int {
 	n := 0
 	for _, lease := range leases {
-		key := leaseKey{lease.GetJobId(), lease.GetToken()}
+		key := keyOf(lease)
 		if l.held[key] != nil {
 			continue
 		}
@@ -258,7 +259,7 @@ func (l *ledger) amend(a *attempt, why *pb.Rejection) bool {
 // revoke records that the cell revoked a lease, and returns the cancel function of its handler if
 // that is running. It ignores finished attempts, which the cell answers when they are reported.
 func (l *ledger) revoke(ref *pb.LeaseRef) context.CancelCauseFunc {
-	a := l.held[leaseKey{ref.GetJobId(), ref.GetToken()}]
+	a := l.held[keyOf(ref)]
 	if a == nil || a.revoked || a.phase == phaseEnded {
 		return nil
 	}
@@ -271,7 +272,7 @@ func (l *ledger) revoke(ref *pb.LeaseRef) context.CancelCauseFunc {
 
 // recall releases a lease if it has not started, and reports whether it did.
 func (l *ledger) recall(ref *pb.LeaseRef) bool {
-	a := l.held[leaseKey{ref.GetJobId(), ref.GetToken()}]
+	a := l.held[keyOf(ref)]
 	if a == nil || a.revoked || a.phase != phaseQueued {
 		return false
 	}
@@ -331,12 +332,7 @@ func (l *ledger) refs() []*pb.LeaseRef {
 // drain stops new attempts from starting and releases the queued ones.
 func (l *ledger) drain() {
 	l.draining = true
-	for _, a := range l.queue {
-		if !a.revoked {
-			l.release(a)
-		}
-	}
-	l.queue = nil
+	l.trim(0)
 }
 
 // stoppers returns the cancel functions of all running handlers.

@@ -35,7 +35,8 @@ func (s *session) logOutcome(n note) {
 	case a.report.verdict == VerdictRelease:
 		s.log.Debug("attempt released", args...)
 	default:
-		s.log.Debug("attempt succeeded", append(args, "run_time", a.report.outcome.GetRunTime().AsDuration())...)
+		s.log.Debug("attempt succeeded",
+			append(args, "run_time", a.report.outcome.GetRunTime().AsDuration())...)
 	}
 }
 
@@ -59,9 +60,9 @@ func (a *attempt) numbered() string {
 	return fmt.Sprint(a.lease.GetAttempt())
 }
 
-// nextOf says what becomes of a job whose attempt failed.
+// nextOf describes a job's next step after a failed attempt.
 func nextOf(r *pb.OutcomeResult) string {
-	switch r.GetState() { //nolint:exhaustive // the others are not said, or not by this server
+	switch r.GetState() { //nolint:exhaustive // a failure leads to no other state
 	case pb.JobState_JOB_STATE_READY:
 		return "retried now"
 	case pb.JobState_JOB_STATE_DELAYED:
@@ -76,7 +77,7 @@ func nextOf(r *pb.OutcomeResult) string {
 	}
 }
 
-// errorLogMax bounds an error in a line of the log. The job keeps more of it.
+// errorLogMax limits an error in a line of the log. The job keeps more of it.
 const errorLogMax = 1 << 10
 
 // shortened keeps the start and end of a long text. The start matters most in a stack trace, and
@@ -87,5 +88,5 @@ func shortened(text string) string {
 		return text
 	}
 	const half = errorLogMax / 2
-	return strings.ToValidUTF8(text[:half], "") + " ... " + strings.ToValidUTF8(text[len(text)-half:], "")
+	return strings.ToValidUTF8(text[:half]+" ... "+text[len(text)-half:], "")
 }

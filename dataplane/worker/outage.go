@@ -17,11 +17,11 @@ const (
 
 // outage is an operation that this worker cannot run for now; see [Unable].
 type outage struct {
-	tries  int       // consecutive failed rounds
-	since  time.Time // time of the first failed round
-	judged time.Time // time of the last failed round
-	retry  time.Time // when to lease the operation again, as a probe
-	back   int       // jobs handed back
+	tries    int       // consecutive failed rounds
+	since    time.Time // time of the first failed round
+	failed   time.Time // time of the last failed round
+	retry    time.Time // when to lease the operation again, as a probe
+	released int       // jobs released to other workers
 }
 
 // unable records that an attempt could not run here and releases the operation's queued jobs. It
@@ -36,22 +36,19 @@ func (l *ledger) unable(a *attempt, now time.Time) (o *outage, round bool) {
 		}
 		l.outages[op] = o
 	}
-	o.back++
-	if o.tries > 0 && !a.started.After(o.judged) {
+	o.released++
+	if o.tries > 0 && !a.started.After(o.failed) {
 		return o, false
 	}
-	delay := unableDelayMax
-	if o.tries < 5 {
-		delay = unableDelayMin << o.tries
-	}
+	delay := min(unableDelayMin<<min(o.tries, 5), unableDelayMax)
 	o.tries++
-	o.judged, o.retry = now, now.Add(delay)
+	o.failed, o.retry = now, now.Add(delay)
 	l.stale = true
 	l.queue = slices.DeleteFunc(l.queue, func(q *attempt) bool {
 		if q.revoked || q.lease.GetOperation() != op {
 			return false
 		}
-		o.back++
+		o.released++
 		l.release(q)
 		return true
 	})
@@ -62,7 +59,7 @@ func (l *ledger) unable(a *attempt, now time.Time) (o *outage, round bool) {
 func (l *ledger) able(a *attempt) *outage {
 	op := a.lease.GetOperation()
 	o := l.outages[op]
-	if o == nil || !a.started.After(o.judged) { // an attempt from before the failure proves nothing
+	if o == nil || !a.started.After(o.failed) { // an attempt from before the failure proves nothing
 		return nil
 	}
 	delete(l.outages, op)
@@ -78,7 +75,9 @@ func (l *ledger) out(operation string, now time.Time) bool {
 
 // offers returns the operations to lease now, whether all of them are only being probed, and when
 // the next backoff ends (zero if there is none).
-func (l *ledger) offers(operations []string, now time.Time) (offer []string, trial bool, more time.Time) {
+func (l *ledger) offers(
+	operations []string, now time.Time,
+) (offer []string, trial bool, more time.Time) {
 	if len(l.outages) == 0 {
 		return operations, false, time.Time{}
 	}
@@ -102,7 +101,7 @@ func (l *ledger) offers(operations []string, now time.Time) (offer []string, tri
 func (l *ledger) trying() bool {
 	for _, a := range l.held {
 		if o := l.outages[a.lease.GetOperation()]; o != nil && a.phase != phaseEnded &&
-			(a.phase == phaseQueued || a.started.After(o.judged)) {
+			(a.phase == phaseQueued || a.started.After(o.failed)) {
 			return true
 		}
 	}
@@ -126,7 +125,8 @@ func (s *session) updateOutageLocked(a *attempt, out *Outcome) func() {
 		return func() {
 			s.log.Error("this worker cannot run the operation; releasing its jobs to other "+
 				"workers without spending an attempt, and retrying",
-				append(a.logArgs(), "error", out.Unable, "next_try", wait.Round(time.Millisecond))...)
+				append(a.logArgs(), "error", out.Unable,
+					"next_try", wait.Round(time.Millisecond))...)
 		}
 	case out.Verdict == VerdictRelease: // an interrupted attempt proves nothing
 		return nil
@@ -144,7 +144,7 @@ func (s *session) ableLocked(a *attempt) func() {
 	}
 	return func() {
 		s.log.Info("this worker can run the operation again", "operation", a.lease.GetOperation(),
-			"after", time.Since(o.since).Round(time.Millisecond), "handed_back", o.back)
+			"after", time.Since(o.since).Round(time.Millisecond), "handed_back", o.released)
 		notify(s.leaseWake)
 	}
 }

@@ -24,7 +24,7 @@ const (
 	// ResultBytesHard is the highest result limit of any cell. A larger result fails the job
 	// without being sent.
 	ResultBytesHard = 1 << 20
-	// ErrorBytesMax bounds the text of a failure; the rest is cut off.
+	// ErrorBytesMax limits the text of a failure; the rest is cut off.
 	ErrorBytesMax = 8 << 10
 
 	stackBytesMax = 4 << 10
@@ -61,7 +61,7 @@ type Outcome struct {
 	Fatal      bool           // of a failure: no further attempt
 	RetryAfter *time.Duration // of a failure: see [RetryAfter]
 	Delay      time.Duration  // of a release: how long the job waits before it runs again
-	Unable     string         // of a release: why this worker cannot run such jobs now, see [Unable]
+	Unable     string         // of a release: why this worker cannot run such jobs; see [Unable]
 	RunTime    time.Duration  // how long the handler ran
 	Used       cell.Resources // the usage that the handler reported; see [Use]
 	UsageFault string         // the first error in parsing that usage, if any
@@ -73,7 +73,7 @@ type Outcome struct {
 }
 
 // Execute runs task as a [Worker] would: through middleware, of which the first is the outermost,
-// with the task's execution time-out, and with panics turned into failures. It returns a failure
+// with the task's execution timeout, and with panics turned into failures. It returns a failure
 // when reg has no handler for the task's operation.
 func Execute(ctx context.Context, reg *Registry, task *Task, middleware ...Middleware) Outcome {
 	h := reg.handlers[task.Operation]
@@ -102,7 +102,8 @@ func wrap(h HandlerFunc, middleware []Middleware) HandlerFunc {
 
 // exitedOutcome is the outcome of a handler that called runtime.Goexit.
 var exitedOutcome = Outcome{
-	Verdict: VerdictFailure, Error: "handler ended its goroutine (runtime.Goexit): return an error instead",
+	Verdict: VerdictFailure,
+	Error:   "handler ended its goroutine (runtime.Goexit): return an error instead",
 }
 
 // execute runs h and sets *out once it has returned or panicked. It leaves *out alone when h ends
@@ -122,7 +123,8 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 	defer func() {
 		if p := recover(); p != nil {
 			task.err, _ = p.(error)
-			*out = Outcome{Verdict: VerdictFailure, Error: clip(fmt.Sprintf("panic: %v\n%s", p, panicStack()))}
+			*out = Outcome{Verdict: VerdictFailure, Error: clip(fmt.Sprintf("panic: %v\n%s",
+				p, panicStack()))}
 		}
 		out.RunTime = time.Since(began)
 		if out.Verdict != VerdictSuccess {
@@ -167,7 +169,8 @@ func outcomeOf(result client.Payload, err, cause error, task *Task) Outcome {
 	case errors.Is(cause, ErrTimedOut):
 		return Outcome{Verdict: VerdictFailure, TimedOut: true, Error: clip(fmt.Sprintf(
 			"execution timeout of %v: %v", task.ExecutionTimeout, err))}
-	case errors.Is(cause, ErrShutdown), errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrCancelled):
+	case errors.Is(cause, ErrShutdown), errors.Is(cause, ErrLeaseLost),
+		errors.Is(cause, ErrCancelled):
 		return Outcome{Verdict: VerdictRelease}
 	default:
 		return Outcome{Verdict: VerdictFailure, Error: clip(err.Error())}
@@ -181,7 +184,8 @@ func successOf(result client.Payload) Outcome {
 			"reference", n, ResultBytesHard)
 	}
 	if err != nil {
-		return Outcome{Verdict: VerdictFailure, Fatal: true, Error: clip(fmt.Sprintf("result: %v", err))}
+		return Outcome{Verdict: VerdictFailure, Fatal: true, Error: clip(fmt.Sprintf("result: %v",
+			err))}
 	}
 	return Outcome{Verdict: VerdictSuccess, Result: result}
 }
@@ -197,11 +201,8 @@ func (o Outcome) proto(l *pb.JobLease) *pb.Outcome {
 	p.Log, p.LogTruncated = o.Log.Text, o.Log.Truncated
 	switch o.Verdict {
 	case VerdictSuccess:
-		s := &pb.Success{}
-		if result, err := o.Result.Proto(); err == nil { // successOf has validated it
-			s.Result = result
-		}
-		p.Result = &pb.Outcome_Success{Success: s}
+		result, _ := o.Result.Proto() // successOf has validated it
+		p.Result = &pb.Outcome_Success{Success: &pb.Success{Result: result}}
 	case VerdictFailure:
 		f := &pb.Failure{Error: o.Error, Fatal: o.Fatal}
 		f.TimedOut = o.TimedOut && l.GetLogBytesMax() > 0
@@ -241,8 +242,5 @@ func panicStack() string {
 			}
 		}
 	}
-	if len(s) > stackBytesMax {
-		s = s[:stackBytesMax]
-	}
-	return s
+	return s[:min(len(s), stackBytesMax)]
 }

@@ -22,15 +22,13 @@ func terminate(ctx context.Context, cmd *exec.Cmd, grace time.Duration, stopped 
 	}
 	halted := shutdownSignalsOf(ctx).halted
 	signalGroup(cmd, syscall.SIGTERM)
-	t := time.NewTimer(grace)
-	defer t.Stop()
 	select {
 	case <-stopped:
+		return
 	case <-halted:
-		signalGroup(cmd, syscall.SIGKILL)
-	case <-t.C:
-		signalGroup(cmd, syscall.SIGKILL)
+	case <-time.After(grace):
 	}
+	signalGroup(cmd, syscall.SIGKILL)
 }
 
 // stoppedBySignal reports whether a program died of SIGTERM, SIGINT or SIGHUP, or exited with the

@@ -12,6 +12,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/fairlead/fairlead/dataplane/client"
 )
 
 // reapEvery delays reaping, so that a worker with many short jobs does not scan after each one.
@@ -30,19 +32,13 @@ func ReapOrphans(ctx context.Context) {
 	ended := make(chan os.Signal, 1)
 	signal.Notify(ended, syscall.SIGCHLD)
 	defer signal.Stop(ended)
-	t := time.NewTimer(0) // some may have been there before
-	defer t.Stop()
-	for waiting := true; ; {
+	for {
+		children.reap()
 		select {
-		case <-t.C:
-			waiting = false
-			children.reap()
 		case <-ended:
-			if !waiting {
-				waiting = true
-				t.Reset(reapEvery)
-			}
 		case <-ctx.Done():
+		}
+		if client.Pause(ctx, reapEvery) != nil {
 			return
 		}
 	}

@@ -39,7 +39,7 @@ func (r *Registry) Add(operation string, h HandlerFunc) error {
 			"%q would exceed the limit of %d", operation, OperationsMax)
 	}
 	if h == nil {
-		return &cell.FieldError{Field: "handler", Problem: "of " + operation + " is nil", Remedy: "give a function"}
+		return cell.Invalidf("handler", "give a function", "of %s is nil", operation)
 	}
 	r.handlers[operation] = h
 	return nil
@@ -49,7 +49,9 @@ func (r *Registry) Add(operation string, h HandlerFunc) error {
 func (r *Registry) Operations() []string { return slices.Sorted(maps.Keys(r.handlers)) }
 
 // Handle registers fn for operation: see [HandleResult]. The job has no result.
-func Handle[T any](reg *Registry, operation string, fn func(ctx context.Context, job *Job[T]) error) {
+func Handle[T any](
+	reg *Registry, operation string, fn func(ctx context.Context, job *Job[T]) error,
+) {
 	mustAdd(reg, operation, func(ctx context.Context, task *Task) (client.Payload, error) {
 		job, err := decode[T](task)
 		if err != nil {

@@ -31,16 +31,12 @@ type remote struct {
 }
 
 // Lease implements [Service].
-func (r *remote) Lease(
-	ctx context.Context, req *pb.LeaseRequest,
-) (*pb.LeaseResponse, error) {
+func (r *remote) Lease(ctx context.Context, req *pb.LeaseRequest) (*pb.LeaseResponse, error) {
 	return r.lease(ctx, req)
 }
 
 // Report implements [Service].
-func (r *remote) Report(
-	ctx context.Context, req *pb.ReportRequest,
-) (*pb.ReportResponse, error) {
+func (r *remote) Report(ctx context.Context, req *pb.ReportRequest) (*pb.ReportResponse, error) {
 	if len(req.GetOutcomes()) == 0 {
 		// Extensions are rare, and a short lease could end before a stalled stream is given up.
 		return r.plain.Report(ctx, req)

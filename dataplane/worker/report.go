@@ -232,7 +232,9 @@ func (s *session) extend(ctx context.Context, c *caller, onlyWaiting bool) {
 	}
 }
 
-func (s *session) extendGroup(ctx context.Context, c *caller, list []*attempt, timeout time.Duration) {
+func (s *session) extendGroup(
+	ctx context.Context, c *caller, list []*attempt, timeout time.Duration,
+) {
 	for len(list) > 0 {
 		s.mu.Lock()
 		chunk, extensions := extensionChunk(list)

@@ -37,6 +37,7 @@ type session struct {
 	service     Service
 	handlers    map[string]HandlerFunc // wrapped
 	id          string
+	classes     []pb.Class
 	log         *slog.Logger
 	tracer      trace.Tracer // nil when tracing is off
 	backoff     client.Backoff
@@ -71,7 +72,6 @@ type session struct {
 // slots are the goroutines that run handlers. They are started as they are needed. Guarded by
 // session.mu.
 type slots struct {
-	max     int
 	started int
 	idle    int
 	closed  bool
@@ -83,7 +83,8 @@ type slots struct {
 func newSession(cfg Config, service Service, handlers map[string]HandlerFunc) *session {
 	s := &session{
 		cfg: cfg, service: service, handlers: handlers, id: rand.Text(),
-		backoff: client.Backoff{Min: retryDelayMin, Max: retryDelayMax}, shutdown: newShutdownSignals(),
+		backoff:   client.Backoff{Min: retryDelayMin, Max: retryDelayMax},
+		shutdown:  newShutdownSignals(),
 		leaseWake: make(chan struct{}, 1), reportWake: make(chan struct{}, 1),
 		changed: make(chan struct{}, 1), fatal: make(chan error, 1),
 		pollWait: cfg.PollWait, ledger: newLedger(cfg.Slots + cfg.Prefetch), began: time.Now(),
@@ -95,7 +96,9 @@ func newSession(cfg Config, service Service, handlers map[string]HandlerFunc) *s
 	s.checkpointWake = make(chan struct{}, 1)
 	s.prefetchWake = make(chan struct{}, 1)
 	s.tracer = tracing.Tracer(cfg.Client.TracerProvider)
-	s.slots.max = cfg.Slots
+	for _, c := range cfg.Classes {
+		s.classes = append(s.classes, pb.Class(c)) // the numbers are the same
+	}
 	s.slots.wake = sync.NewCond(&s.mu)
 	return s
 }
@@ -160,7 +163,7 @@ func (s *session) wakeSlotLocked() {
 	case len(s.ledger.queue) == 0:
 	case s.slots.idle > 0:
 		s.slots.wake.Signal()
-	case s.slots.started < s.slots.max:
+	case s.slots.started < s.cfg.Slots:
 		s.slots.started++
 		s.slots.spawn()
 	}

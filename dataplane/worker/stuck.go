@@ -38,7 +38,8 @@ func (l *ledger) markStuck(now time.Time, grace time.Duration, stacks []byte) (s
 		_, _ = fmt.Fprintf(&a.log, "\nThe handler is stuck at:\n%s\n", stackOf(stacks, a.goroutine))
 		unsent, _, _ := a.checkpoints.state()
 		r := reportOf(a.lease, Outcome{
-			Verdict: VerdictFailure, RunTime: now.Sub(a.started), TimedOut: true, Log: a.log.take(true),
+			Verdict: VerdictFailure, RunTime: now.Sub(a.started), TimedOut: true,
+			Log: a.log.take(true),
 			// The cell reads the last words as "the handler is still running".
 			Error: fmt.Sprintf("execution timeout of %v: the handler did not stop", timeout),
 		})

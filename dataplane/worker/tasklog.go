@@ -36,8 +36,9 @@ func (t *Task) Logger() *slog.Logger {
 	l.once.Do(func() {
 		h := slog.Handler(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		if l.also != nil {
-			h = slog.NewMultiHandler(h, l.also.With(
-				"job", t.ID, "tenant", t.Tenant, "operation", t.Operation, "attempt", t.Attempt).Handler())
+			also := l.also.With(
+				"job", t.ID, "tenant", t.Tenant, "operation", t.Operation, "attempt", t.Attempt)
+			h = slog.NewMultiHandler(h, also.Handler())
 		}
 		l.logger = slog.New(h)
 	})

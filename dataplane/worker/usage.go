@@ -1,10 +1,10 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/client"
 )
 
 // ErrNoAttempt is returned by [Use] when its context does not belong to an attempt.
@@ -127,9 +128,7 @@ func (u *usage) addText(text, separators string) {
 func (u *usage) recordError(err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.fault == nil {
-		u.fault = err
-	}
+	u.fault = cmp.Or(u.fault, err)
 }
 
 // addUsageText calls [usage.addText] for ctx's attempt, if there is one.
@@ -165,12 +164,10 @@ func (f usageFile) env() []string {
 
 // read returns the file's text, which is empty if the program removed the file.
 func (f usageFile) read() (string, error) {
-	file, err := os.Open(f.path)
-	if err != nil {
+	text, err := readAtMost(f.path, usageBytesMax+1)
+	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}
-	defer file.Close() //nolint:errcheck // only read
-	text, err := io.ReadAll(io.LimitReader(file, usageBytesMax+1))
 	if err == nil && len(text) > usageBytesMax {
 		err = fmt.Errorf("%s has more than %d bytes", envUsageFile, usageBytesMax)
 	}
@@ -183,15 +180,10 @@ const usagePollInterval = time.Second
 // watch passes the file's complete lines on to lease extensions until stop is called.
 func (f usageFile) watch(ctx context.Context) (stop func()) {
 	u, ok := ctx.Value(usageKey{}).(*usage)
-	done := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a stopping program still counts
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		for ok && f.path != "" {
-			select {
-			case <-done:
-				return
-			case <-time.After(usagePollInterval):
-			}
+		for ok && f.path != "" && client.Pause(ctx, usagePollInterval) == nil {
 			var parsed usage
 			text, _ := f.read() // finish reports errors
 			parsed.addText(text[:strings.LastIndexByte(text, '\n')+1], "\n")
@@ -201,7 +193,7 @@ func (f usageFile) watch(ctx context.Context) (stop func()) {
 		}
 	})
 	return func() {
-		close(done)
+		cancel()
 		watcher.Wait()
 	}
 }
@@ -211,7 +203,7 @@ func (f usageFile) finish(ctx context.Context) {
 	if f.path == "" {
 		return
 	}
-	defer os.Remove(f.path) //nolint:errcheck // the program may have
+	defer os.Remove(f.path) //nolint:errcheck // the program may have removed it
 	text, err := f.read()
 	u, ok := ctx.Value(usageKey{}).(*usage)
 	switch {

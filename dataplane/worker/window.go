@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// windowMax bounds prefetch by time. It is the most that a cell accepts.
+	// windowMax limits prefetch by time. It is the most that a cell accepts.
 	windowMax = 1000
 	// horizonsPerPeriod is the length of one measurement, in units of Config.PrefetchTime. A job
 	// that has waited that long for a slot is overdue.

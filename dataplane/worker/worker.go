@@ -91,7 +91,8 @@ func New(cfg Config, reg *Registry) (*Worker, error) {
 		return nil, reg.overflow
 	}
 	w := &Worker{
-		cfg: cfg, service: cfg.Service, operations: reg.Operations(), handlers: make(map[string]HandlerFunc),
+		cfg: cfg, service: cfg.Service, operations: reg.Operations(),
+		handlers: make(map[string]HandlerFunc),
 	}
 	for op, h := range reg.handlers {
 		w.handlers[op] = wrap(h, cfg.Middleware)

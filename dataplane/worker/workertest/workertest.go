@@ -26,7 +26,7 @@ type run struct {
 	keepLog    bool
 }
 
-// WithTask changes the task before it runs: its attempt, tenant, labels, execution time-out.
+// WithTask changes the task before it runs: its attempt, tenant, labels, execution timeout.
 func WithTask(change func(*worker.Task)) Option { return func(r *run) { change(&r.task) } }
 
 // WithMiddleware wraps the handler, the first outermost, after any middleware of earlier options.
@@ -56,7 +56,8 @@ func WithKeepLog() Option { return func(r *run) { r.keepLog = true } }
 // attempt of an interactive one of tenant "test", unless options say otherwise. The context ends
 // with the test. The outcome's log, if any, also goes to the test's log.
 func Run(
-	tb testing.TB, reg *worker.Registry, operation string, payload client.Payload, options ...Option,
+	tb testing.TB, reg *worker.Registry, operation string, payload client.Payload,
+	options ...Option,
 ) worker.Outcome {
 	tb.Helper()
 	r := &run{
@@ -91,7 +92,9 @@ func Run(
 
 // RunFunc is [Run] for a handler that is in no registry, such as one of [worker.Exec] or
 // [worker.HTTP].
-func RunFunc(tb testing.TB, h worker.HandlerFunc, payload client.Payload, options ...Option) worker.Outcome {
+func RunFunc(
+	tb testing.TB, h worker.HandlerFunc, payload client.Payload, options ...Option,
+) worker.Outcome {
 	tb.Helper()
 	const operation = "test"
 	reg := worker.NewRegistry()

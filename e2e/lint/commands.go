@@ -16,7 +16,7 @@ const commandStart = `fairlead( [a-z][a-z-]*){1,3}( --?[a-z-]+)* `
 func (t *Tree) CheckCommands() []Finding {
 	formatted := regexp.MustCompile(commandStart + `%(\[\d\])?[sv]`)
 	open := regexp.MustCompile(commandStart + `$`)
-	var out []Finding
+	var out findings
 	check := func(e ast.Node, pattern *regexp.Regexp) {
 		if sum, ok := e.(*ast.BinaryExpr); ok {
 			e = sum.Y
@@ -26,25 +26,22 @@ func (t *Tree) CheckCommands() []Finding {
 			return
 		}
 		if text, err := strconv.Unquote(lit.Value); err == nil && pattern.MatchString(text) {
-			out = append(out, Finding{t.at(lit.Pos()), "build the suggested command with display.Command"})
+			out.addf(t.at(lit.Pos()), "build the suggested command with display.Command")
 		}
 	}
-	for _, p := range t.Packages {
-		for _, f := range p.Files {
-			if f.Test || f.Generated || strings.HasPrefix(f.Path, "e2e/") {
-				continue
-			}
-			ast.Inspect(f.Syntax, func(n ast.Node) bool {
-				switch n := n.(type) {
-				case *ast.BasicLit:
-					check(n, formatted)
-				case *ast.BinaryExpr:
-					if _, constant := n.Y.(*ast.BasicLit); n.Op == token.ADD && !constant {
-						check(n.X, open)
-					}
+	for _, f := range t.files() {
+		if f.Test || f.Generated || strings.HasPrefix(f.Path, "e2e/") {
+			continue
+		}
+		for n := range ast.Preorder(f.Syntax) {
+			switch n := n.(type) {
+			case *ast.BasicLit:
+				check(n, formatted)
+			case *ast.BinaryExpr:
+				if _, constant := n.Y.(*ast.BasicLit); n.Op == token.ADD && !constant {
+					check(n.X, open)
 				}
-				return true
-			})
+			}
 		}
 	}
 	return out

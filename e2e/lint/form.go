@@ -1,12 +1,12 @@
 package lint
 
 import (
-	"fmt"
+	"cmp"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -16,14 +16,15 @@ const functionLinesMax = 70
 // vagueNames lists vague package names, which attract unrelated code.
 func vagueNames() []string {
 	return []string{
-		"base", "common", "helper", "helpers", "misc", "models", "shared", "structs", "types", "util", "utils",
+		"base", "common", "helper", "helpers", "misc", "models", "shared", "structs", "types",
+		"util", "utils",
 	}
 }
 
 // CheckDocs checks that every package written by hand has exactly one package doc, in the usual
 // form.
 func (t *Tree) CheckDocs() []Finding {
-	var out []Finding
+	var out findings
 	for _, p := range t.Packages {
 		if p.Generated() {
 			continue
@@ -42,13 +43,12 @@ func (t *Tree) CheckDocs() []Finding {
 		}
 		switch {
 		case len(docs) == 0:
-			out = append(out, Finding{
-				p.Dir, fmt.Sprintf("no package doc: one file says %q, then what it owns and refuses", start+"..."),
-			})
+			out.addf(p.Dir, "no package doc: one file says %q, then what it owns and refuses",
+				start+"...")
 		case len(docs) > 1:
-			out = append(out, Finding{docs[1].Path, "a second package doc; the first is in " + docs[0].Path})
+			out.addf(docs[1].Path, "a second package doc; the first is in %s", docs[0].Path)
 		case !strings.HasPrefix(docs[0].Syntax.Doc.Text(), start):
-			out = append(out, Finding{docs[0].Path, fmt.Sprintf("the package doc starts %q", start)})
+			out.addf(docs[0].Path, "the package doc starts %q", start)
 		}
 	}
 	return out
@@ -57,20 +57,19 @@ func (t *Tree) CheckDocs() []Finding {
 // CheckNames checks that package names are descriptive and unique, so that a name in prose or in an
 // error is unambiguous.
 func (t *Tree) CheckNames() []Finding {
-	var out []Finding
+	var out findings
 	first := map[string]string{}
 	for _, p := range t.Packages {
 		name := p.Name()
 		if slices.Contains(vagueNames(), name) || slices.Contains(vagueNames(), path.Base(p.Dir)) {
-			out = append(out, Finding{p.Dir, "the name says nothing: put each thing where it is used"})
+			out.addf(p.Dir, "the name says nothing: put each thing where it is used")
 		}
 		if name == "main" {
 			continue
 		}
 		if other, ok := first[name]; ok {
-			out = append(out, Finding{
-				p.Dir, fmt.Sprintf("%s is also called %s: package names are unique in the tree", other, name),
-			})
+			out.addf(p.Dir, "%s is also called %s: package names are unique in the tree",
+				other, name)
 			continue
 		}
 		first[name] = p.Dir
@@ -82,27 +81,20 @@ func (t *Tree) CheckNames() []Finding {
 // on a slow one. Sleeps are allowed in synctest bubbles, where time is simulated, and in functions
 // that only bubbles call.
 func (t *Tree) CheckSleeps() []Finding {
-	var out []Finding
+	var out findings
 	for _, p := range t.Packages {
 		bubbled := p.bubbled()
 		for _, f := range p.Files {
-			name := localName(f.Syntax, "time")
-			if !f.Test || name == "" {
+			if !f.Test {
 				continue
 			}
-			ast.Inspect(f.Syntax, func(n ast.Node) bool {
-				sel, ok := n.(*ast.SelectorExpr)
-				if !ok || sel.Sel.Name != "Sleep" || bubbled.hold(sel.Pos()) {
-					return true
+			for n := range ast.Preorder(f.Syntax) {
+				if f.refersTo(n, "time", "Sleep") && !bubbled.contain(n.Pos()) {
+					out.addf(t.at(n.Pos()),
+						"a test sleeps: use testing/synctest, wait for a signal, "+
+							"or poll an observable event with a deadline")
 				}
-				if id, ok := sel.X.(*ast.Ident); ok && id.Name == name {
-					out = append(out, Finding{
-						t.at(sel.Pos()),
-						"a test sleeps: use testing/synctest, wait for a signal, or poll an observable event with a deadline",
-					})
-				}
-				return true
-			})
+			}
 		}
 	}
 	return out
@@ -111,7 +103,7 @@ func (t *Tree) CheckSleeps() []Finding {
 // spans is a set of source ranges.
 type spans []ast.Node
 
-func (s spans) hold(pos token.Pos) bool {
+func (s spans) contain(pos token.Pos) bool {
 	return slices.ContainsFunc(s, func(n ast.Node) bool { return n.Pos() <= pos && pos < n.End() })
 }
 
@@ -119,44 +111,36 @@ func (s spans) hold(pos token.Pos) bool {
 // functions referenced only from such code. It matches by name, so an unrelated use of the same
 // name conservatively excludes a function.
 func (p *Package) bubbled() spans {
-	var handed spans
+	var bubbles spans
 	var helpers []*ast.FuncDecl
 	mentions := map[string][]token.Pos{}
 	for _, f := range p.Files {
 		if !f.Test {
 			continue
 		}
-		pkg := localName(f.Syntax, "testing/synctest")
-		ast.Inspect(f.Syntax, func(n ast.Node) bool {
+		for n := range ast.Preorder(f.Syntax) {
 			switch n := n.(type) {
 			case *ast.FuncDecl:
 				helpers = append(helpers, n)
 			case *ast.Ident:
 				mentions[n.Name] = append(mentions[n.Name], n.Pos())
 			case *ast.CallExpr:
-				sel, ok := n.Fun.(*ast.SelectorExpr)
-				if !ok || sel.Sel.Name != "Test" || len(n.Args) != 2 {
-					return true
-				}
-				if id, ok := sel.X.(*ast.Ident); ok && pkg != "" && id.Name == pkg {
-					handed = append(handed, n.Args[1])
+				if f.refersTo(n.Fun, "testing/synctest", "Test") && len(n.Args) == 2 {
+					bubbles = append(bubbles, n.Args[1])
 				}
 			}
-			return true
-		})
+		}
 	}
 	// Assume that every function is a bubble helper until a reference elsewhere disproves it.
 	for {
-		inside := slices.Clone(handed)
+		inside := slices.Clone(bubbles)
 		for _, h := range helpers {
 			inside = append(inside, h)
 		}
 		kept := slices.DeleteFunc(slices.Clone(helpers), func(h *ast.FuncDecl) bool {
-			others := slices.DeleteFunc(slices.Clone(mentions[h.Name.Name]), func(at token.Pos) bool {
-				return h.Pos() <= at && at < h.End()
-			})
+			others := slices.DeleteFunc(slices.Clone(mentions[h.Name.Name]), spans{h}.contain)
 			return len(others) == 0 ||
-				slices.ContainsFunc(others, func(at token.Pos) bool { return !inside.hold(at) })
+				slices.ContainsFunc(others, func(at token.Pos) bool { return !inside.contain(at) })
 		})
 		if len(kept) == len(helpers) {
 			return inside
@@ -165,39 +149,35 @@ func (p *Package) bubbled() spans {
 	}
 }
 
-// localName returns the name under which the file imports the package, or "".
-func localName(f *ast.File, imported string) string {
-	for _, spec := range f.Imports {
-		if p, err := strconv.Unquote(spec.Path.Value); err != nil || p != imported {
-			continue
-		}
-		if spec.Name != nil {
-			return spec.Name.Name
-		}
-		return path.Base(imported)
+// refersTo reports whether n is one of the named members of an imported package.
+func (f *File) refersTo(n ast.Node, imported string, members ...string) bool {
+	sel, ok := n.(*ast.SelectorExpr)
+	if !ok || !slices.Contains(members, sel.Sel.Name) {
+		return false
 	}
-	return ""
+	return slices.ContainsFunc(f.Syntax.Imports, func(spec *ast.ImportSpec) bool {
+		local := cmp.Or(spec.Name, ast.NewIdent(path.Base(imported)))
+		return importPath(spec) == imported && types.ExprString(sel.X) == local.Name
+	})
 }
 
 // CheckFunctionLength checks functions outside tests and generated code.
 func (t *Tree) CheckFunctionLength() []Finding {
-	var out []Finding
-	for _, p := range t.Packages {
-		for _, f := range p.Files {
-			if f.Test || f.Generated {
+	var out findings
+	for _, f := range t.files() {
+		if f.Test || f.Generated {
+			continue
+		}
+		for _, decl := range f.Syntax.Decls {
+			d, ok := decl.(*ast.FuncDecl)
+			if !ok {
 				continue
 			}
-			for _, decl := range f.Syntax.Decls {
-				d, ok := decl.(*ast.FuncDecl)
-				if !ok {
-					continue
-				}
-				lines := t.Fset.Position(d.End()).Line - t.Fset.Position(d.Pos()).Line + 1
-				if lines > functionLinesMax {
-					out = append(out, Finding{t.at(d.Pos()), fmt.Sprintf(
-						"%s has %d lines, more than %d: keep the branches, move the leaves out",
-						d.Name.Name, lines, functionLinesMax)})
-				}
+			lines := t.Fset.Position(d.End()).Line - t.Fset.Position(d.Pos()).Line + 1
+			if lines > functionLinesMax {
+				out.addf(t.at(d.Pos()),
+					"%s has %d lines, more than %d: keep the branches, move the leaves out",
+					d.Name.Name, lines, functionLinesMax)
 			}
 		}
 	}

@@ -9,25 +9,22 @@ import (
 // CheckHeaders checks that the header of an if or switch statement hides no effect, as in
 // "if page.More = true; ...". Readers skip to the condition and miss it.
 func (t *Tree) CheckHeaders() []Finding {
-	var out []Finding
-	check := func(n ast.Node) bool {
-		var header ast.Stmt
-		switch n := n.(type) {
-		case *ast.IfStmt:
-			header = n.Init
-		case *ast.SwitchStmt:
-			header = n.Init
+	var out findings
+	for _, f := range t.files() {
+		if f.Generated {
+			continue
 		}
-		if header != nil && !isIdiomaticHeader(header) {
-			const text = "the header hides an effect: put that statement on its own line"
-			out = append(out, Finding{t.at(header.Pos()), text})
-		}
-		return true
-	}
-	for _, p := range t.Packages {
-		for _, f := range p.Files {
-			if !f.Generated {
-				ast.Inspect(f.Syntax, check)
+		for n := range ast.Preorder(f.Syntax) {
+			var header ast.Stmt
+			switch n := n.(type) {
+			case *ast.IfStmt:
+				header = n.Init
+			case *ast.SwitchStmt:
+				header = n.Init
+			}
+			if header != nil && !isIdiomaticHeader(header) {
+				out.addf(t.at(header.Pos()),
+					"the header hides an effect: put that statement on its own line")
 			}
 		}
 	}

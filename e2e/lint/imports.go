@@ -2,9 +2,9 @@ package lint
 
 import (
 	"fmt"
+	"go/ast"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -32,17 +32,17 @@ func (t *Tree) CheckUnusedRules(layers []Layer) []Finding {
 		row, _ := rowOf(layers, p.Dir)
 		for _, f := range p.Files {
 			for _, spec := range f.Syntax.Imports {
-				to := strings.TrimPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
+				to := strings.TrimPrefix(importPath(spec), module+"/")
 				arrow := [2]string{row.Path, to}
 				used[arrow] = used[arrow] || !f.Test
 			}
 		}
 	}
-	var out []Finding
+	var out findings
 	for _, row := range layers {
 		for _, to := range row.May {
 			if !used[[2]string{row.Path, to}] {
-				out = append(out, Finding{row.Path, "remove the unused import rule for " + to})
+				out.addf(row.Path, "remove the unused import rule for %s", to)
 			}
 		}
 	}
@@ -52,27 +52,25 @@ func (t *Tree) CheckUnusedRules(layers []Layer) []Finding {
 // CheckLayers checks the table itself against the architecture rules, so that no row allows a
 // forbidden import.
 func CheckLayers(layers []Layer) []Finding {
-	var out []Finding
+	var out findings
 	seen := map[string]bool{}
 	for _, l := range layers {
-		say := func(format string, args ...any) {
-			out = append(out, Finding{"row " + l.Path, fmt.Sprintf(format, args...)})
-		}
+		at := "row " + l.Path
 		if seen[l.Path] {
-			say("a second row for the same package")
+			out.addf(at, "a second row for the same package")
 		}
 		seen[l.Path] = true
 		if len(l.Also) > 0 && (l.Kind != Pure || l.Why == "") {
-			say("Also is for pure packages and needs a Why")
+			out.addf(at, "Also is for pure packages and needs a Why")
 		}
 		for _, to := range l.May {
 			target, ok := rowOf(layers, to)
 			if !ok {
-				say("may import %s, which has no row", to)
+				out.addf(at, "may import %s, which has no row", to)
 				continue
 			}
 			if text := violatedRule(l, target); text != "" {
-				say("may import %s: %s", to, text)
+				out.addf(at, "may import %s: %s", to, text)
 			}
 		}
 	}
@@ -129,14 +127,16 @@ func cycles(layers []Layer) []Finding {
 		}
 		return false
 	}
-	var out []Finding
+	var out findings
 	for _, l := range layers {
 		if reach(l) {
-			out = append(out, Finding{"row " + l.Path, "can reach itself through the table"})
+			out.addf("row "+l.Path, "can reach itself through the table")
 		}
 	}
 	return out
 }
+
+func importPath(spec *ast.ImportSpec) string { return strings.Trim(spec.Path.Value, "\"`") }
 
 func top(dir string) string {
 	first, _, _ := strings.Cut(dir, "/")
@@ -145,27 +145,23 @@ func top(dir string) string {
 
 // CheckImports checks every import of the tree against the table.
 func (t *Tree) CheckImports(layers []Layer) []Finding {
-	var out []Finding
+	var out findings
 	for _, p := range t.Packages {
 		if !slices.Contains(topLevel(), top(p.Dir)) {
-			out = append(out, Finding{p.Dir, "packages live below " + strings.Join(topLevel(), ", ")})
+			out.addf(p.Dir, "packages live below %s", strings.Join(topLevel(), ", "))
 			continue
 		}
 		row, ok := rowOf(layers, p.Dir)
 		if !ok {
-			out = append(out, Finding{p.Dir, fmt.Sprintf(
-				"the package has no row in the import table: add {Path: %q, ...} to Layers in e2e/lint/layers.go",
-				p.Dir)})
+			out.addf(p.Dir,
+				"the package has no row in the import table: add {Path: %q, "+
+					"...} to Layers in e2e/lint/layers.go", p.Dir)
 			continue
 		}
 		for _, f := range p.Files {
 			for _, spec := range f.Syntax.Imports {
-				imported, err := strconv.Unquote(spec.Path.Value)
-				if err != nil {
-					continue // The parser has checked it.
-				}
-				if text := forbidden(layers, row, f, imported); text != "" {
-					out = append(out, Finding{t.at(spec.Pos()), text})
+				if text := forbidden(layers, row, f, importPath(spec)); text != "" {
+					out.addf(t.at(spec.Pos()), "%s", text)
 				}
 			}
 		}
@@ -175,8 +171,8 @@ func (t *Tree) CheckImports(layers []Layer) []Finding {
 
 // forbidden returns why a file in the row's package may not import the path, or "".
 func forbidden(layers []Layer, row Layer, f *File, imported string) string {
-	for _, lib := range sortedKeys(owners()) {
-		if owner := owners()[lib]; strings.HasPrefix(imported, lib) && path.Dir(f.Path) != owner {
+	for lib, owner := range owners() {
+		if strings.HasPrefix(imported, lib) && path.Dir(f.Path) != owner {
 			return fmt.Sprintf("imports %s: only %s talks to it", imported, owner)
 		}
 	}
@@ -185,7 +181,8 @@ func forbidden(layers []Layer, row Layer, f *File, imported string) string {
 		allowed := row.Kind != Pure || f.Test || slices.Contains(pureStd(), imported) ||
 			slices.Contains(row.Also, imported)
 		if !allowed {
-			return fmt.Sprintf("the pure package %s imports %s; what it may import is in e2e/lint/layers.go",
+			return fmt.Sprintf(
+				"the pure package %s imports %s; what it may import is in e2e/lint/layers.go",
 				row.Path, imported)
 		}
 		return ""
@@ -201,10 +198,11 @@ func forbidden(layers []Layer, row Layer, f *File, imported string) string {
 			return fmt.Sprintf("the tests of %s import %s, which is no pure package", row.Path, to)
 		}
 	case f.Test, row.Kind == Wiring, row.Kind == Proof:
-	case to == "cell/text/display": // It imports nothing of ours, and any message may quote user input.
+	case to == "cell/text/display": // It is a leaf, and any message may quote user input.
 	case to == "cell/tenancy": // Like package cell, it is vocabulary that all layers share.
 	case !slices.Contains(row.May, to):
-		return fmt.Sprintf("%s may not import %s; the allowed arrows are in e2e/lint/layers.go", row.Path, to)
+		return fmt.Sprintf("%s may not import %s; the allowed arrows are in e2e/lint/layers.go",
+			row.Path, to)
 	}
 	return ""
 }

@@ -3,7 +3,6 @@ package lint
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"go/ast"
 	"go/build"
@@ -11,7 +10,6 @@ import (
 	"go/token"
 	"go/types"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
 	"path"
@@ -28,7 +26,8 @@ const orderFree = "order-free:"
 func impure() map[string][]string {
 	return map[string][]string{
 		"time": {
-			"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", // The wall clock.
+			// The wall clock.
+			"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick",
 			"Local", "LoadLocation", // The machine's settings and files.
 		},
 		"io":  {"Pipe"}, // Its two ends wait for each other.
@@ -77,7 +76,7 @@ func (e Exports) open(name string) (io.ReadCloser, error) {
 
 // CheckPurity checks the pure packages for violations that the import table cannot detect.
 func (t *Tree) CheckPurity(layers []Layer, exports Exports) []Finding {
-	var out []Finding
+	var out findings
 	imp := importer.ForCompiler(t.Fset, "gc", exports.open)
 	for _, p := range t.Packages {
 		if row, ok := rowOf(layers, p.Dir); !ok || row.Kind != Pure {
@@ -95,11 +94,7 @@ func (t *Tree) CheckPurity(layers []Layer, exports Exports) []Finding {
 		}
 		config := types.Config{Importer: imp}
 		if _, err := config.Check(module+"/"+p.Dir, t.Fset, files, c.info); err != nil {
-			var te types.Error
-			if !errors.As(err, &te) {
-				te.Msg = err.Error()
-			}
-			out = append(out, Finding{p.Dir, "does not compile, so its purity is unknown: " + te.Msg})
+			out.addf(p.Dir, "does not compile, so its purity is unknown: %v", err)
 			continue
 		}
 		for _, f := range files {
@@ -124,13 +119,13 @@ func (t *Tree) built(f *File) bool {
 type purity struct {
 	tree *Tree
 	info *types.Info
-	out  []Finding
+	out  findings
 
 	marks map[int]bool // Lines of the current file with a well-formed mark.
 }
 
-func (c *purity) say(at token.Pos, format string, args ...any) {
-	c.out = append(c.out, Finding{c.tree.at(at), fmt.Sprintf(format, args...)})
+func (c *purity) reportf(at token.Pos, format string, args ...any) {
+	c.out.addf(c.tree.at(at), format, args...)
 }
 
 func (c *purity) file(f *ast.File) {
@@ -138,7 +133,7 @@ func (c *purity) file(f *ast.File) {
 	for _, group := range f.Comments {
 		for _, line := range group.List {
 			if strings.HasPrefix(line.Text, "//go:linkname") {
-				c.say(line.Pos(), "go:linkname reaches what the import table does not allow")
+				c.reportf(line.Pos(), "go:linkname reaches what the import table does not allow")
 			}
 		}
 		_, why, ok := strings.Cut(group.Text(), orderFree)
@@ -146,7 +141,7 @@ func (c *purity) file(f *ast.File) {
 			continue
 		}
 		if strings.TrimSpace(why) == "" {
-			c.say(group.Pos(), "%q needs the reason why the order cannot be seen", orderFree)
+			c.reportf(group.Pos(), "%q needs the reason why the order cannot be seen", orderFree)
 			continue
 		}
 		// A mark holds for its own line and for the one after the comment.
@@ -155,7 +150,7 @@ func (c *purity) file(f *ast.File) {
 	}
 	for _, spec := range f.Imports {
 		if spec.Name != nil && spec.Name.Name == "." {
-			c.say(spec.Pos(), "dot import: where a name comes from must be visible")
+			c.reportf(spec.Pos(), "dot import: where a name comes from must be visible")
 		}
 	}
 	for _, decl := range f.Decls {
@@ -167,7 +162,7 @@ func (c *purity) file(f *ast.File) {
 			c.walk(d, nil, false)
 		case *ast.FuncDecl:
 			if d.Recv == nil && d.Name.Name == "init" {
-				c.say(d.Pos(), "init: wiring is explicit and stands in cmd/fairlead")
+				c.reportf(d.Pos(), "init: wiring is explicit and stands in cmd/fairlead")
 			}
 			marked := d.Doc != nil && strings.Contains(d.Doc.Text(), orderFree)
 			c.walk(d, d.Body, marked)
@@ -193,7 +188,7 @@ func (c *purity) globals(d *ast.GenDecl) {
 			if sentinel && i < len(vs.Values) && c.makesError(vs.Values[i]) {
 				continue
 			}
-			c.say(name.Pos(), "package variable %s: a pure package has no state of its own;"+
+			c.reportf(name.Pos(), "package variable %s: a pure package has no state of its own;"+
 				" use a constant, or a function that returns the value", name.Name)
 		}
 	}
@@ -228,19 +223,19 @@ func (c *purity) member(e ast.Expr) (pkg, name string) {
 // excuses every range in it.
 func (c *purity) walk(root ast.Node, body *ast.BlockStmt, marked bool) {
 	sorted := c.sortedArguments(root)
-	ast.Inspect(root, func(n ast.Node) bool {
+	for n := range ast.Preorder(root) {
 		switch n := n.(type) {
 		case *ast.GoStmt:
-			c.say(n.Pos(), "go statement in a pure package")
+			c.reportf(n.Pos(), "go statement in a pure package")
 		case *ast.SelectStmt:
-			c.say(n.Pos(), "select in a pure package")
+			c.reportf(n.Pos(), "select in a pure package")
 		case *ast.ChanType:
-			c.say(n.Pos(), "channel in a pure package")
+			c.reportf(n.Pos(), "channel in a pure package")
 		case *ast.SendStmt:
-			c.say(n.Pos(), "channel send in a pure package")
+			c.reportf(n.Pos(), "channel send in a pure package")
 		case *ast.UnaryExpr:
 			if n.Op == token.ARROW {
-				c.say(n.Pos(), "channel receive in a pure package")
+				c.reportf(n.Pos(), "channel receive in a pure package")
 			}
 		case *ast.SelectorExpr:
 			c.selector(n)
@@ -248,35 +243,39 @@ func (c *purity) walk(root ast.Node, body *ast.BlockStmt, marked bool) {
 			c.call(n, sorted, marked)
 		case *ast.RangeStmt:
 			if c.isMap(n.X) && !marked && !c.orderless(n, body) {
-				c.say(n.Pos(), "range over a map: iterate in a fixed order (collect the keys and sort them at once,"+
-					" or slices.Sorted(maps.Keys(m))), or say %q", "// "+orderFree+" why the order cannot be seen")
+				c.reportf(n.Pos(),
+					"range over a map: iterate in a fixed order (collect the keys and sort them "+
+						"at once, or slices.Sorted(maps.Keys(m))), or say %q",
+					"// "+orderFree+" why the order cannot be seen")
 			}
 		}
-		return true
-	})
+	}
 }
 
 func (c *purity) selector(n *ast.SelectorExpr) {
 	pkg, name := c.member(n)
 	switch {
 	case slices.Contains(impure()[pkg], name):
-		c.say(n.Pos(), "%s.%s in a pure package: time is an argument, and output is a result", path.Base(pkg), name)
+		c.reportf(n.Pos(), "%s.%s in a pure package: time is an argument, and output is a result",
+			path.Base(pkg), name)
 	case pkg == "math/rand/v2" && !slices.Contains(pureRand(), name):
-		c.say(n.Pos(),
-			"rand.%s draws from the process's seed: use rand.New(rand.NewPCG(seed, stream)) with the caller's", name)
+		c.reportf(n.Pos(),
+			"rand.%s draws from the process's seed: use rand.New(rand.NewPCG(seed, "+
+				"stream)) with the caller's", name)
 	}
 }
 
 func (c *purity) call(n *ast.CallExpr, sorted map[ast.Expr]bool, marked bool) {
 	if id, ok := n.Fun.(*ast.Ident); ok {
-		if b, ok := c.info.Uses[id].(*types.Builtin); ok && (b.Name() == "print" || b.Name() == "println") {
-			c.say(n.Pos(), "%s in a pure package", b.Name())
+		if b, ok := c.info.Uses[id].(*types.Builtin); ok &&
+			(b.Name() == "print" || b.Name() == "println") {
+			c.reportf(n.Pos(), "%s in a pure package", b.Name())
 		}
 	}
 	pkg, name := c.member(n.Fun)
 	unordered := pkg == "maps" && (name == "Keys" || name == "Values" || name == "All")
 	if unordered && !sorted[n] && !marked && !c.marks[c.line(n.Pos())] {
-		c.say(n.Pos(), "maps.%s yields in no order: wrap it in slices.Sorted, or say %q",
+		c.reportf(n.Pos(), "maps.%s yields in no order: wrap it in slices.Sorted, or say %q",
 			name, "// "+orderFree+" why")
 	}
 }
@@ -284,15 +283,14 @@ func (c *purity) call(n *ast.CallExpr, sorted map[ast.Expr]bool, marked bool) {
 // sortedArguments finds the expressions passed directly to slices.Sorted and similar functions.
 func (c *purity) sortedArguments(root ast.Node) map[ast.Expr]bool {
 	out := map[ast.Expr]bool{}
-	ast.Inspect(root, func(n ast.Node) bool {
+	for n := range ast.Preorder(root) {
 		if call, ok := n.(*ast.CallExpr); ok && len(call.Args) > 0 {
 			pkg, name := c.member(call.Fun)
 			if pkg == "slices" && strings.HasPrefix(name, "Sorted") {
 				out[call.Args[0]] = true
 			}
 		}
-		return true
-	})
+	}
 	return out
 }
 
@@ -343,30 +341,28 @@ func (c *purity) orderless(n *ast.RangeStmt, body *ast.BlockStmt) bool {
 	return c.sortsAfter(body, n.End(), into.Name)
 }
 
+var sortFunctions = []string{"Slice", "SliceStable", "Strings", "Ints"}
+
 func (c *purity) sortsAfter(body *ast.BlockStmt, after token.Pos, name string) bool {
-	found := false
-	ast.Inspect(body, func(n ast.Node) bool {
+	for n := range ast.Preorder(body) {
 		call, ok := n.(*ast.CallExpr)
 		if !ok || call.Pos() < after || len(call.Args) == 0 {
-			return true
+			continue
 		}
 		pkg, fun := c.member(call.Fun)
 		sorts := pkg == "slices" && strings.HasPrefix(fun, "Sort") ||
-			pkg == "sort" && slices.Contains([]string{"Slice", "SliceStable", "Strings", "Ints"}, fun)
+			pkg == "sort" && slices.Contains(sortFunctions, fun)
 		if id, ok := call.Args[0].(*ast.Ident); ok && id.Name == name && sorts {
-			found = true
+			return true
 		}
-		return !found
-	})
-	return found
+	}
+	return false
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // CheckTestClocks checks that tests of pure packages do not read the wall clock, so that a failure
 // can be repeated. Files named *bench_test.go measure time and may.
 func (t *Tree) CheckTestClocks(layers []Layer) []Finding {
-	var out []Finding
+	var out findings
 	for _, p := range t.Packages {
 		row, _ := rowOf(layers, p.Dir)
 		for _, f := range p.Files {
@@ -375,10 +371,8 @@ func (t *Tree) CheckTestClocks(layers []Layer) []Finding {
 			}
 			for n := range ast.Preorder(f.Syntax) {
 				sel, ok := n.(*ast.SelectorExpr)
-				if ok && slices.Contains(impure()["time"], sel.Sel.Name) &&
-					types.ExprString(sel.X) == localName(f.Syntax, "time") {
-					text := "a test of a pure package uses time." + sel.Sel.Name
-					out = append(out, Finding{t.at(sel.Pos()), text})
+				if ok && f.refersTo(sel, "time", impure()["time"]...) {
+					out.addf(t.at(sel.Pos()), "a test of a pure package uses time.%s", sel.Sel.Name)
 				}
 			}
 		}

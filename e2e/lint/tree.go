@@ -29,6 +29,13 @@ type Finding struct {
 // String returns the finding as one line, as compilers print theirs.
 func (f Finding) String() string { return f.Pos + ": " + f.Text }
 
+// findings collects the results of a check.
+type findings []Finding
+
+func (f *findings) addf(pos, format string, args ...any) {
+	*f = append(*f, Finding{pos, fmt.Sprintf(format, args...)})
+}
+
 // A File is one parsed Go file.
 type File struct {
 	Path      string // Slash-separated, relative to the module's root.
@@ -68,15 +75,11 @@ type Tree struct {
 // Load parses every Go file below root except test data, hidden folders and nested modules.
 func Load(root string) (*Tree, error) {
 	t := &Tree{Root: root, Fset: token.NewFileSet()}
-	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
+	files := os.DirFS(root)
+	err := fs.WalkDir(files, ".", func(rel string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		rel, err := filepath.Rel(root, name)
-		if err != nil {
-			return err
-		}
-		rel = filepath.ToSlash(rel)
 		if d.IsDir() {
 			if rel != "." && skipped(root, rel) {
 				return fs.SkipDir
@@ -86,7 +89,7 @@ func Load(root string) (*Tree, error) {
 		if path.Ext(rel) != ".go" || !d.Type().IsRegular() {
 			return nil
 		}
-		src, err := os.ReadFile(name)
+		src, err := fs.ReadFile(files, rel)
 		if err != nil {
 			return err
 		}
@@ -101,7 +104,8 @@ func Load(root string) (*Tree, error) {
 // skipped reports whether the go command, too, would leave out the folder.
 func skipped(root, rel string) bool {
 	base := path.Base(rel)
-	if base == "testdata" || base == "vendor" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_") {
+	if base == "testdata" || base == "vendor" || strings.HasPrefix(base, ".") ||
+		strings.HasPrefix(base, "_") {
 		return true
 	}
 	_, err := os.Stat(filepath.Join(root, rel, "go.mod"))
@@ -115,11 +119,11 @@ func (t *Tree) add(rel string, src []byte) error {
 		return err
 	}
 	dir := path.Dir(rel)
-	i := slices.IndexFunc(t.Packages, func(p *Package) bool { return p.Dir == dir })
-	if i < 0 {
-		t.Packages = append(t.Packages, &Package{Dir: dir})
-		slices.SortFunc(t.Packages, func(a, b *Package) int { return strings.Compare(a.Dir, b.Dir) })
-		i = slices.IndexFunc(t.Packages, func(p *Package) bool { return p.Dir == dir })
+	i, found := slices.BinarySearchFunc(t.Packages, dir, func(p *Package, dir string) int {
+		return strings.Compare(p.Dir, dir)
+	})
+	if !found {
+		t.Packages = slices.Insert(t.Packages, i, &Package{Dir: dir})
 	}
 	t.Packages[i].Files = append(t.Packages[i].Files, &File{
 		Path:      rel,
@@ -128,6 +132,14 @@ func (t *Tree) add(rel string, src []byte) error {
 		Syntax:    f,
 	})
 	return nil
+}
+
+// files returns the files of all packages.
+func (t *Tree) files() (all []*File) {
+	for _, p := range t.Packages {
+		all = append(all, p.Files...)
+	}
+	return all
 }
 
 // at returns a position as file:line.

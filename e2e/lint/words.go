@@ -25,12 +25,13 @@ type wordRule struct {
 // wordRules returns the patterns forbidden in committed files. They are written so as not to match
 // themselves.
 func wordRules() []wordRule {
-	hosts := "proxy[.]golang|sum[.]golang|(deb|security|ftp)[.]debian|registry[.]npmjs|pypi|index[.]docker|registry-1[.]docker"
+	hosts := "proxy[.]golang|sum[.]golang|(deb|security|ftp)[.]debian|" +
+		"registry[.]npmjs|pypi|index[.]docker|registry-1[.]docker"
 	return []wordRule{
 		{
 			pattern: regexp.MustCompile(`\b(` + hosts + `)[.](org|io)\b`),
 			hints:   []string{".org", ".io"},
-			text:    "names the host of a package registry: which one a user has is the user's choice",
+			text:    "names the host of a package registry, which is the user's choice",
 		},
 		{
 			pattern: regexp.MustCompile(`(^|[^\w./-])/(root|home/\w+|Users/\w+)/`),
@@ -39,9 +40,8 @@ func wordRules() []wordRule {
 		},
 		{
 			pattern: regexp.MustCompile(`(//|/\*).*\b(TO` + `DO|FIX` + `ME|XX` + `X)\b`),
-			hints:   []string{"DO", "FIX", "XX"},
-			goOnly:  true,
-			text:    "unfinished: finish it, or say in prose what is not done and what happens then",
+			hints:   []string{"DO", "FIX", "XX"}, goOnly: true,
+			text: "unfinished: finish it, or describe what is missing and its effect",
 		},
 	}
 }
@@ -105,18 +105,16 @@ func committed(ctx context.Context, root string) ([]string, error) {
 		return slices.DeleteFunc(names, func(n string) bool { return n == "" }), nil
 	}
 	var names []string
-	err = filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case d.IsDir() && d.Name() == ".git":
 			return fs.SkipDir
-		case !d.Type().IsRegular():
-			return nil
+		case d.Type().IsRegular():
+			names = append(names, name)
 		}
-		rel, err := filepath.Rel(root, name)
-		names = append(names, filepath.ToSlash(rel))
-		return err
+		return nil
 	})
 	return names, err
 }

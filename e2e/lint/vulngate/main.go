@@ -8,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -90,7 +91,9 @@ func read(r io.Reader) (report, error) {
 		return report{}, errNoScan
 	}
 	// The same vulnerability is also reported for its package and its module.
-	maps.DeleteFunc(out.uncalled, func(id string, _ bool) bool { _, ok := out.reached[id]; return ok })
+	for id := range out.reached {
+		delete(out.uncalled, id)
+	}
 	return out, nil
 }
 
@@ -105,15 +108,12 @@ func judge(w io.Writer, r report) bool {
 		} else {
 			fail++
 		}
-		fixed := v.fixed
-		if fixed == "" {
-			fixed = "no release"
-		}
+		fixed := cmp.Or(v.fixed, "no release")
 		fmt.Fprintf(w, "%s %s %s %s (fixed in %s) %s: %s\n", word, id, v.module, v.version,
 			fixed, v.symbol, v.summary)
 	}
-	fmt.Fprintf(w, "%d reached in dependencies, %d in the standard library of this toolchain, %d not called\n",
-		fail, notes, len(r.uncalled))
+	fmt.Fprintf(w, "%d reached in dependencies, %d in the standard library of this toolchain, "+
+		"%d not called\n", fail, notes, len(r.uncalled))
 	return fail == 0
 }
 

@@ -221,8 +221,8 @@ func readAnswer(m *pb.CallResponse, answer proto.Message) (err error) {
 		err = proto.Unmarshal(body, answer)
 	}
 	if err != nil {
-		return connect.NewError(connect.CodeInternal, fmt.Errorf("the response cannot be read: %w",
-			err))
+		return connect.NewError(connect.CodeInternal,
+			fmt.Errorf("the response cannot be read: %w", err))
 	}
 	return nil
 }

@@ -184,8 +184,8 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	}
 	out, err := p.result(task.ID, err, stdout, stderr)
 	if err != nil && ctx.Err() == nil && !isOutcomeError(err) && replaced(path, before) {
-		return client.Payload{}, Unable(fmt.Errorf("the program was replaced while it ran: %w",
-			err))
+		err = fmt.Errorf("the program was replaced while it ran: %w", err)
+		return client.Payload{}, Unable(err)
 	}
 	return out, files.outcome(cmd.ProcessState.ExitCode(), err)
 }

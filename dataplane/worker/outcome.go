@@ -184,8 +184,7 @@ func successOf(result client.Payload) Outcome {
 			"reference", n, ResultBytesHard)
 	}
 	if err != nil {
-		return Outcome{Verdict: VerdictFailure, Fatal: true, Error: clip(fmt.Sprintf("result: %v",
-			err))}
+		return Outcome{Verdict: VerdictFailure, Fatal: true, Error: clip("result: " + err.Error())}
 	}
 	return Outcome{Verdict: VerdictSuccess, Result: result}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -233,22 +234,14 @@ func layouts() []string {
 // date parses a timestamp. Those without a zone count as UTC, since only their differences matter.
 func (c *timeColumn) date(k *clock, s string) (time.Time, error) {
 	s = iso(s)
-	try := func(layout string) (time.Time, error) {
-		t, err := time.Parse(layout, s)
-		if err != nil {
-			return t, errNoDate
-		}
-		c.layout = layout
-		return t, k.zone(strings.Contains(layout, "07"), s)
-	}
-	if c.layout != "" {
-		if t, err := try(c.layout); !errors.Is(err, errNoDate) {
-			return t, err
-		}
+	// The previous layout is tried first, because a column rarely mixes them.
+	if t, err := time.Parse(c.layout, s); c.layout != "" && err == nil {
+		return t, nil
 	}
 	for _, layout := range layouts() {
-		if t, err := try(layout); !errors.Is(err, errNoDate) {
-			return t, err
+		if t, err := time.Parse(layout, s); err == nil {
+			c.layout = layout
+			return t, k.zone(strings.Contains(layout, "07"), s)
 		}
 	}
 	t, err := slashed(s)
@@ -398,41 +391,25 @@ func clocked(s string) (time.Duration, error) {
 	return total, nil
 }
 
+// unitNames lists each unit's names. The first is used in messages.
+var unitNames = map[time.Duration][]string{
+	time.Nanosecond:  {"nanoseconds", "nanosecond", "nanos", "nsec", "ns"},
+	time.Microsecond: {"microseconds", "microsecond", "micros", "usec", "us", "µs", "μs"},
+	time.Millisecond: {"milliseconds", "millisecond", "millis", "msecs", "msec", "ms"},
+	time.Second:      {"seconds", "second", "secs", "sec", "s"},
+	time.Minute:      {"minutes", "minute", "mins", "min"},
+	time.Hour:        {"hours", "hour", "hrs", "hr", "h"},
+	24 * time.Hour:   {"days", "day", "d"},
+}
+
 // unitNamed returns the unit that a word in lower case stands for, 0 for none.
 func unitNamed(word string) time.Duration {
-	switch word {
-	case "ns", "nsec", "nanos", "nanosecond", "nanoseconds":
-		return time.Nanosecond
-	case "us", "µs", "μs", "usec", "micros", "microsecond", "microseconds":
-		return time.Microsecond
-	case "ms", "msec", "msecs", "millis", "millisecond", "milliseconds":
-		return time.Millisecond
-	case "s", "sec", "secs", "second", "seconds":
-		return time.Second
-	case "min", "mins", "minute", "minutes":
-		return time.Minute
-	case "h", "hr", "hrs", "hour", "hours":
-		return time.Hour
-	case "d", "day", "days":
-		return 24 * time.Hour
+	for unit, names := range unitNames { // order-free: names are unique
+		if slices.Contains(names, word) {
+			return unit
+		}
 	}
 	return 0
 }
 
-func unitName(unit time.Duration) string {
-	switch unit {
-	case time.Nanosecond:
-		return "nanoseconds"
-	case time.Microsecond:
-		return "microseconds"
-	case time.Millisecond:
-		return "milliseconds"
-	case time.Second:
-		return "seconds"
-	case time.Minute:
-		return "minutes"
-	case time.Hour:
-		return "hours"
-	}
-	return "days"
-}
+func unitName(unit time.Duration) string { return unitNames[unit][0] }

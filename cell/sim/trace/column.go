@@ -64,21 +64,9 @@ const (
 	mustEnd
 )
 
-// must returns the bit of a field, 0 for those that a job need not have.
-func must(what string) uint8 {
-	switch what {
-	case "arrival":
-		return mustArrival
-	case "tenant":
-		return mustTenant
-	case "run":
-		return mustRun
-	case "start":
-		return mustStart
-	case "end":
-		return mustEnd
-	}
-	return 0
+// required maps those fields to their bits.
+var required = map[string]uint8{
+	"arrival": mustArrival, "tenant": mustTenant, "run": mustRun, "start": mustStart, "end": mustEnd,
 }
 
 // processorsMax limits the processors of a job.

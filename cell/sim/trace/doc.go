@@ -57,8 +57,8 @@
 // processors it had.
 //
 // A token trace is CSV with the columns TIMESTAMP, ContextTokens and GeneratedTokens. It has no
-// tenants: they are drawn from a Zipf distribution from a seed. The cost is the tokens, the service by
-// [TokenRates].
+// tenants: they are drawn from a Zipf distribution from a seed. The cost is the tokens. A job runs
+// for 100 us per context token and 20 ms per generated token.
 //
 // All of them may be compressed with gzip, which is detected by content, like the format.
 package trace

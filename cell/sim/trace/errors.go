@@ -30,30 +30,24 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("%s: %s: %s", at, e.Problem, e.Remedy)
 }
 
-// problem is a field error without a position.
-type problem struct{ problem, remedy string }
-
-func (p *problem) Error() string { return p.problem + ": " + p.remedy }
-
+// wrong returns a field error without a name or a position, which [at] adds.
 func wrong(remedy, format string, args ...any) error {
-	return &problem{problem: fmt.Sprintf(format, args...), remedy: remedy}
+	return cell.Invalidf("", remedy, format, args...)
 }
 
 // at adds a position to a field error.
 func at(form Form, line, column int, field string, err error) error {
 	p := placed(err)
 	return &SyntaxError{
-		Form: form, Line: line, Column: column, Field: field, Problem: p.problem, Remedy: p.remedy,
+		Form: form, Line: line, Column: column, Field: field, Problem: p.Problem, Remedy: p.Remedy,
 	}
 }
 
-// placed converts an error to a problem. A *cell.FieldError keeps its wording.
-func placed(err error) *problem {
-	if p, ok := errors.AsType[*problem](err); ok {
-		return p
-	}
+// placed splits an error into its problem and remedy.
+func placed(err error) cell.FieldError {
 	if f, ok := errors.AsType[*cell.FieldError](err); ok {
-		return &problem{f.Problem, f.Remedy}
+		return *f
 	}
-	return &problem{err.Error(), "see the trace format in fairlead sim run --help"}
+	const remedy = "see the trace format in fairlead sim run --help"
+	return cell.FieldError{Problem: err.Error(), Remedy: remedy}
 }

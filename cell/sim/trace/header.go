@@ -89,7 +89,7 @@ func (x *reading) try(h *header) int {
 	trial := &reading{columns: slices.Concat(x.columns, exported(x, h.names)), sources: map[string]*source{}}
 	tokens, known := 0, 0
 	for _, name := range h.names {
-		if slices.ContainsFunc(tokensHeader, func(t string) bool { return folded(t) == folded(name) }) {
+		if indexOf(tokensHeader, name) >= 0 {
 			tokens++
 		}
 		if trial.source(name).set != nil ||
@@ -131,14 +131,28 @@ func (x *reading) settle(h header) error {
 		seen[s.what] = true
 		x.processors = x.processors || s.what == "processors"
 	}
+	if err := x.absentColumn(h); err != nil {
+		return err
+	}
+	return nil
+}
+
+// absentColumn returns an error for the first mapped column that the header lacks, or nil.
+func (x *reading) absentColumn(h header) *SyntaxError {
 	for _, c := range x.columns {
-		if c.Name != "" &&
-			!slices.ContainsFunc(h.names, func(n string) bool { return folded(n) == folded(c.Name) }) {
-			return at(FormCSV, h.line, 0, "", wrong("it has "+strings.Join(h.names, ", "),
-				"there is no column %.60q for %s", c.Name, c.What))
+		if c.Name != "" && indexOf(h.names, c.Name) < 0 {
+			return &SyntaxError{
+				Form: FormCSV, Line: max(1, h.line), Remedy: "it has " + strings.Join(h.names, ", "),
+				Problem: fmt.Sprintf("there is no column %.60q for %s", c.Name, c.What),
+			}
 		}
 	}
 	return nil
+}
+
+// indexOf returns the position of a column's name, compared as [folded], or -1.
+func indexOf(names []string, name string) int {
+	return slices.IndexFunc(names, func(n string) bool { return folded(n) == folded(name) })
 }
 
 // noHeader returns an error that lists the fields missing from the best candidate line and suggests
@@ -147,15 +161,10 @@ func (x *reading) noHeader(h header) *SyntaxError {
 	for _, name := range h.names {
 		x.source(name)
 	}
-	e := &SyntaxError{Form: FormCSV, Line: max(1, h.line)}
-	for _, c := range x.columns {
-		if c.Name != "" &&
-			!slices.ContainsFunc(h.names, func(n string) bool { return folded(n) == folded(c.Name) }) {
-			e.Problem = fmt.Sprintf("there is no column %.60q for %s", c.Name, c.What)
-			e.Remedy = "it has " + strings.Join(h.names, ", ")
-			return e
-		}
+	if err := x.absentColumn(h); err != nil {
+		return err
 	}
+	e := &SyntaxError{Form: FormCSV, Line: max(1, h.line)}
 	lacking := x.lacking()
 	e.Problem = "no column gives " + strings.Join(lacking, ", nor ")
 	if len(lacking) == 1 {

@@ -56,10 +56,7 @@ func (j *Job) Declared(fallback cell.Cost) cell.Cost {
 
 // Compare orders jobs by arrival, then by id.
 func Compare(a, b *Job) int {
-	if c := cmp.Compare(a.Arrival, b.Arrival); c != 0 {
-		return c
-	}
-	return cmp.Compare(a.ID, b.ID)
+	return cmp.Or(cmp.Compare(a.Arrival, b.Arrival), cmp.Compare(a.ID, b.ID))
 }
 
 // Sort sorts jobs by [Compare].

@@ -52,18 +52,12 @@ type Options struct {
 	// is drawn with a chance proportional to 1/k. Default 20 tenants.
 	Seed    uint64
 	Tenants int
-	// Rates are how long tokens take.
-	Rates TokenRates
 	// Columns maps fields to columns whose names differ from Fairlead's own.
 	Columns []Column
 	// Decimal is the mark before decimals, a point or a comma; 0 takes it from the file, which does
 	// not always tell.
 	Decimal byte
 }
-
-// TokenRates are how long a request runs in a token trace, which has no run times. Defaults: 100 us
-// for each token of the context, 20 ms for each that is generated.
-type TokenRates struct{ Context, Generated time.Duration }
 
 // The default and maximum of Options.Tenants.
 const (

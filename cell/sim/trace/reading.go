@@ -37,7 +37,7 @@ type source struct {
 	time  timeColumn
 	given bool  // mapped by the user or a recognized export
 	text  bool  // see field.isText
-	must  uint8 // see must
+	must  uint8 // see required
 }
 
 func newReading(t *Trace, o Options) *reading {
@@ -66,7 +66,7 @@ func (x *reading) source(name string) *source {
 		s.field = *f
 		s.time.unit = cmp.Or(s.time.unit, time.Millisecond)
 	}
-	s.time.what, s.text, s.must = s.what, s.isText(), must(s.what)
+	s.time.what, s.text, s.must = s.what, s.isText(), required[s.what]
 	switch {
 	case s.set != nil:
 		x.order = append(x.order, s)
@@ -121,8 +121,8 @@ func (r *row) set(s *source, text string) error {
 	err := s.set(r, &s.time, text)
 	if err != nil && s.must == 0 { // the column's name may match by accident
 		p := placed(err)
-		p.remedy += "; --column " + s.what + "= ignores it"
-		return p
+		p.Remedy += "; --column " + s.what + "= ignores it"
+		return &p
 	}
 	return err
 }
@@ -156,16 +156,14 @@ func (x *reading) add(r *row) error {
 		x.service += float64(r.Service)
 		x.busy += float64(r.Service) / float64(r.slots)
 	}
-	if r.traits.Cohort == "" {
-		r.traits.Cohort = r.traits.Tenant
-	}
+	r.traits.Cohort = cmp.Or(r.traits.Cohort, r.traits.Tenant)
 	r.Traits = x.catalogue.Traits(r.traits)
 	return x.t.add(r.Job)
 }
 
 // runLeast returns the value that replaces a run time of 0: its column's resolution.
 func (x *reading) runLeast() time.Duration {
-	x.least = time.Millisecond
+	x.least = cmp.Or(x.least, time.Millisecond)
 	for _, s := range x.order {
 		if s.what == "run" && s.time.least > 0 {
 			x.least = s.time.least
@@ -181,7 +179,8 @@ func (r *row) byProcessors() {
 	if r.processors == 1 {
 		r.traits.Class = cell.ClassInteractive
 	}
-	r.Actual = processorHours(r.Service, r.processors)
+	hours := r.Service.Hours() * float64(r.processors)
+	r.Actual = cell.Cost(min(math.Round(hours*cell.Unit), float64(cell.CostMax)))
 }
 
 // finish makes timestamps relative to the first job, and notes the assumptions and omissions.
@@ -211,13 +210,13 @@ func (x *reading) finish() {
 		t.note("%s", noteSlot)
 	}
 	if x.instant > 0 {
-		t.note(noteInstant, unitName(x.least), x.instant)
+		t.note("jobs that ran for 0 %s, counted as 1: %d", unitName(x.least), x.instant)
 	}
 	if x.steps > 0 {
 		t.note("job steps skipped: %d", x.steps)
 	}
 	if x.unended > 0 {
-		t.note(noteUnended, x.unended)
+		t.note("unfinished jobs skipped: %d", x.unended)
 	}
 	if len(x.unread) > 0 {
 		t.note("ignored columns: %s", strings.Join(x.unread, ", "))
@@ -251,9 +250,3 @@ func (x *reading) howRead(s *source) string {
 	}
 	return ""
 }
-
-// Notes about jobs that were adjusted or skipped.
-const (
-	noteInstant = "jobs that ran for 0 %s, counted as 1: %d"
-	noteUnended = "unfinished jobs skipped: %d"
-)

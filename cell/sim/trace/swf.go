@@ -1,13 +1,11 @@
 package trace
 
 import (
+	"cmp"
 	"io"
-	"math"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/fairlead/fairlead/cell"
 )
 
 // Columns of the Standard Workload Format, from 0.
@@ -27,127 +25,80 @@ const (
 	noteSlot       = "a job takes one slot for its run time; it costs its run time x processors in processor-hours, which it does not declare"
 )
 
-// processorHours returns the cost of a multiprocessor job, in micro-units.
-func processorHours(service time.Duration, processors int64) cell.Cost {
-	return cell.Cost(min(math.Round(service.Hours()*float64(processors)*cell.Unit),
-		float64(cell.CostMax)))
-}
-
 func readSWF(in io.Reader, t *Trace) error {
-	var catalogue Catalogue
-	instant, unknown, more := 0, 0, 0
+	x := newReading(t, Options{})
+	x.must, x.processors, x.least = mustArrival|mustTenant|mustRun, true, time.Second
+	longest := 0
 	err := lines(in, FormSWF, func(line int, text string) error {
-		if comment := strings.IndexByte(text, ';'); comment >= 0 {
-			text = text[:comment]
-		}
+		text, _, _ = strings.Cut(text, ";")
 		if strings.TrimSpace(text) == "" {
 			return nil
 		}
-		j, fields, err := swfJob(line, text)
+		r := x.blank(len(t.Jobs))
+		fields, err := r.parseSWF(line, text)
 		if err != nil {
 			return err
 		}
-		more = max(more, fields-swfColumns)
-		if j.service < 0 {
-			unknown++
-			return nil
-		}
-		if j.service == 0 {
-			instant++
-			j.service = time.Second
-		}
-		traits := Traits{Tenant: "user-" + strconv.FormatInt(j.user, 10), Class: cell.ClassBatch, Operation: "work"}
-		if j.processors == 1 {
-			traits.Class = cell.ClassInteractive
-		}
-		if j.group >= 0 {
-			traits.Organization = "group-" + strconv.FormatInt(j.group, 10)
-		}
-		traits.Cohort = traits.Tenant
-		return t.add(Job{
-			Traits: catalogue.Traits(traits), ID: len(t.Jobs), Arrival: j.submit, Service: j.service,
-			Actual: processorHours(j.service, j.processors),
-		})
+		longest = max(longest, fields)
+		return x.add(&r)
 	})
 	if len(t.Jobs) > 0 && t.Jobs[0].Arrival >= offsetMax { // the submit times count from 1970
 		t.fromFirst()
 	}
-	t.Unit = UnitProcessorHours
-	t.note("%s", noteProcessors)
-	t.note("%s", noteSlot)
-	if instant > 0 {
-		t.note(noteInstant, unitName(time.Second), instant)
-	}
-	if unknown > 0 {
-		t.note(noteUnended, unknown)
-	}
-	if more > 0 {
+	x.finish()
+	if longest > swfColumns {
 		t.note("fields after the %dth are ignored", swfColumns)
 	}
 	return err
 }
 
-// swfRecord is a parsed line.
-type swfRecord struct {
-	submit, service         time.Duration // service is -1 when it is not known
-	processors, user, group int64
-}
-
-// swfJob parses a line and returns its number of fields.
-func swfJob(line int, text string) (j swfRecord, n int, err error) {
-	var fields [swfColumns]string
-	var columns [swfColumns]int
-	rest, column := text, 1
-	for ; ; n++ {
-		trimmed := strings.TrimLeft(rest, " \t\r")
-		column += len(rest) - len(trimmed)
-		if trimmed == "" {
-			break
-		}
-		end := strings.IndexAny(trimmed, " \t\r")
-		if end < 0 {
-			end = len(trimmed)
-		}
-		if n < swfColumns {
-			fields[n], columns[n] = trimmed[:end], column
-		}
-		rest, column = trimmed[end:], column+end
+// parseSWF parses a line and returns its number of fields and its first error.
+func (r *row) parseSWF(line int, text string) (n int, err error) {
+	const remedy = "give -1 for an unknown value"
+	fields := strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == '\t' || c == '\r' })
+	if len(fields) < swfColumns {
+		return 0, at(FormSWF, line, len(text)+1, "",
+			wrong(remedy, "has %d fields instead of %d", len(fields), swfColumns))
 	}
-	if n < swfColumns {
-		return j, n, at(FormSWF, line, column, "", wrong("give -1 for an unknown value",
-			"has %d fields instead of %d", n, swfColumns))
+	fail := func(i int, cause error) {
+		end := 0
+		for _, f := range fields[:i+1] {
+			end += strings.Index(text[end:], f) + len(f)
+		}
+		err = cmp.Or(err, at(FormSWF, line, end-len(fields[i])+1, "field "+strconv.Itoa(i+1), cause))
 	}
-	for i, f := range fields {
+	for i, f := range fields[:swfColumns] {
 		if _, notNumber := strconv.ParseFloat(f, 64); notNumber != nil {
-			return j, n, at(FormSWF, line, columns[i], "field "+strconv.Itoa(i+1),
-				wrong("give -1 for an unknown value", "%.40q is not a number", f))
+			fail(i, wrong(remedy, "%.40q is not a number", f))
 		}
 	}
-	seconds := func(i int, least time.Duration) (d time.Duration) {
-		known, ok := times(fields[i], time.Second)
-		d = known
-		if !ok && least < 0 && strings.HasPrefix(fields[i], "-1") {
-			return -1
-		}
-		if err == nil && (!ok || d > TimeMax) {
-			err = at(FormSWF, line, columns[i], "field "+strconv.Itoa(i+1),
-				wrong("give seconds", "%.40q is not a time", fields[i]))
+	seconds := func(i int) time.Duration {
+		d, ok := times(fields[i], time.Second)
+		if !ok || d > TimeMax {
+			fail(i, wrong("give seconds", "%.40q is not a time", fields[i]))
 		}
 		return d
 	}
 	whole := func(i int) int64 {
-		v, _, _ := strings.Cut(fields[i], ".")
-		number, e := number(v, fields[i], -1, processorsMax)
-		if err == nil && e != nil {
-			err = at(FormSWF, line, columns[i], "field "+strconv.Itoa(i+1), e)
+		digits, _, _ := strings.Cut(fields[i], ".")
+		v, invalid := number(digits, fields[i], -1, processorsMax)
+		if invalid != nil {
+			fail(i, invalid)
 		}
-		return number
+		return v
 	}
-	j.submit, j.service = seconds(swfSubmit, 0), seconds(swfRun, -1)
-	j.processors = whole(swfAllocated)
-	if j.processors < 1 {
-		j.processors = max(1, whole(swfRequested))
+	r.Arrival, r.got = seconds(swfSubmit), mustArrival|mustTenant
+	if !strings.HasPrefix(fields[swfRun], "-1") {
+		r.Service = seconds(swfRun)
+		r.got |= mustRun
 	}
-	j.user, j.group = whole(swfUser), whole(swfGroup)
-	return j, n, err
+	r.processors = whole(swfAllocated)
+	if r.processors < 1 {
+		r.processors = whole(swfRequested)
+	}
+	r.traits.Tenant = "user-" + strconv.FormatInt(whole(swfUser), 10)
+	if group := whole(swfGroup); group >= 0 {
+		r.traits.Organization = "group-" + strconv.FormatInt(group, 10)
+	}
+	return len(fields), err
 }

@@ -1,11 +1,11 @@
 package trace
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"slices"
 	"sort"
 	"strconv"
 	"time"
@@ -19,22 +19,20 @@ var tokensHeader = []string{"TIMESTAMP", "ContextTokens", "GeneratedTokens"}
 // tokensMax limits the tokens of a request on either side.
 const tokensMax = 100_000
 
+// A token trace has no run times, so each token is assumed to take a fixed time.
+const contextTokenTime, generatedTokenTime = 100 * time.Microsecond, 20 * time.Millisecond
+
 // microTokens is a token in micro-units.
 const microTokens cell.Cost = 1_000_000
 
 func readTokens(rows *table, t *Trace, o Options) error {
-	if o.Tenants == 0 {
-		o.Tenants = tenantsDefault
-	}
-	if o.Rates == (TokenRates{}) {
-		o.Rates = TokenRates{Context: 100 * time.Microsecond, Generated: 20 * time.Millisecond}
-	}
+	o.Tenants = cmp.Or(o.Tenants, tenantsDefault)
 	t.Form = FormTokens
 	x := newReading(t, o)
 	x.marks.points = true
 	var places [3]int // of the columns in tokensHeader
 	for i, name := range tokensHeader {
-		places[i] = slices.IndexFunc(rows.header.names, func(n string) bool { return folded(n) == folded(name) })
+		places[i] = indexOf(rows.header.names, name)
 	}
 	deal, when := newZipf(o.Seed, o.Tenants), timeColumn{what: "arrival", name: tokensHeader[0]}
 	for {
@@ -57,7 +55,8 @@ func readTokens(rows *table, t *Trace, o Options) error {
 			}
 			tokens[i] = cell.Cost(n)
 		}
-		service := time.Duration(tokens[0])*o.Rates.Context + time.Duration(tokens[1])*o.Rates.Generated
+		service := time.Duration(tokens[0])*contextTokenTime +
+			time.Duration(tokens[1])*generatedTokenTime
 		if err := t.add(Job{
 			Traits: deal.next(), ID: len(t.Jobs), Arrival: arrival, Service: max(service, time.Microsecond),
 			Actual: max(1, tokens[0]+tokens[1]) * microTokens,
@@ -71,7 +70,7 @@ func readTokens(rows *table, t *Trace, o Options) error {
 		"with tenant k's probability proportional to 1/k", o.Tenants, o.Seed)
 	t.note("a request costs its tokens, which it does not declare, and runs %v for each token of "+
 		"the context and %v for each generated",
-		o.Rates.Context, o.Rates.Generated)
+		contextTokenTime, generatedTokenTime)
 	return nil
 }
 

@@ -15,18 +15,10 @@ const (
 	waitingStep = 2
 )
 
-// stepsOf is how many steps of some pixels a plot has.
-func stepsOf(step int) int { return int(plotWidth/pixel) / step }
-
 // held draws a stacked area of the mean slots that each series holds in each step.
 func (t *timeline) held(run *sim.Run) {
 	t.rect(marginLeft, t.y, plotWidth, slotsHeight, "panel")
-	// In slot-time within each step, by place.
-	sums := make([][]int64, t.palette.places())
-	for i := range sums {
-		sums[i] = make([]int64, stepsOf(heldStep)+1)
-	}
-	gather := newSpread(t, heldStep, sums)
+	gather := newSpread(t, heldStep, t.palette.places())
 	for i := range run.Records {
 		r := &run.Records[i]
 		switch r.State {
@@ -42,13 +34,14 @@ func (t *timeline) held(run *sim.Run) {
 	}
 	gather.finish()
 	bottom := make([]px, gather.steps)
-	for place := range sums {
+	for place := range gather.sums {
 		top := make([]px, gather.steps)
 		for c := range top {
 			whole := int64(gather.edge(c+1)-gather.edge(c)) * int64(run.Slots)
-			top[c] = min(slotsHeight, bottom[c]+scaled(sums[place][c], whole, slotsHeight))
+			top[c] = min(slotsHeight, bottom[c]+scaled(gather.sums[place][c], whole, slotsHeight))
 		}
-		t.path(t.palette.class("f", place), t.between(heldStep, bottom, top), t.palette.label(place))
+		area := between(t.y+slotsHeight, heldStep, bottom, top)
+		t.path(t.palette.class("f", place), area, t.palette.label(place))
 		bottom = top
 	}
 	t.text(marginLeft-10*pixel, t.y+5*pixel, "soft small", anchorEnd, count(run.Slots, "slot"))
@@ -59,9 +52,8 @@ func (t *timeline) held(run *sim.Run) {
 
 // between is the path of the area between two heights above the panel's floor, in steps of some
 // pixels.
-func (t *timeline) between(pixels int, bottom, top []px) string {
+func between(floor px, pixels int, bottom, top []px) string {
 	var b strings.Builder
-	floor := t.y + slotsHeight
 	step := px(pixels) * pixel
 	for c := 0; c < len(top); {
 		if top[c] == bottom[c] {
@@ -96,14 +88,15 @@ func (t *timeline) between(pixels int, bottom, top []px) string {
 type spread struct {
 	t     *timeline
 	steps int
-	sums  [][]int64
+	sums  [][]int64 // slot time, by series and step
 	whole [][]int64 // change in the number of stretches that cover a step wholly
 }
 
-func newSpread(t *timeline, step int, sums [][]int64) *spread {
-	s := &spread{t: t, steps: stepsOf(step), sums: sums, whole: make([][]int64, len(sums))}
-	for i := range s.whole {
-		s.whole[i] = make([]int64, s.steps+1)
+func newSpread(t *timeline, stepPixels, series int) *spread {
+	s := &spread{t: t, steps: int(plotWidth/pixel) / stepPixels}
+	for range series {
+		s.sums = append(s.sums, make([]int64, s.steps+1))
+		s.whole = append(s.whole, make([]int64, s.steps+1))
 	}
 	return s
 }
@@ -173,10 +166,7 @@ func (t *timeline) waiting(run *sim.Run, place int) {
 	if place != allSeries {
 		name, class = cut(t.palette.label(place), stripWidthMax), t.palette.class("f", place)
 	}
-	saved := t.y
-	t.y += stripHeight - slotsHeight // between draws from the floor of the slots
-	d := t.between(waitingStep, make([]px, len(top)), top)
-	t.y = saved
+	d := between(t.y+stripHeight, waitingStep, make([]px, len(top)), top)
 	t.path(class, d, name+" waiting")
 	t.text(marginLeft-10*pixel, t.y+11*pixel, "soft small", anchorEnd, name)
 	t.text(marginLeft-10*pixel, t.y+24*pixel, "soft small", anchorEnd, "waiting")
@@ -188,7 +178,7 @@ func (t *timeline) waiting(run *sim.Run, place int) {
 // queue returns the most jobs that wait at once within each step, and over all.
 func (t *timeline) queue(run *sim.Run, place int) (most []int64, peak int64) {
 	come, gone := t.waitIntervals(run, place)
-	s := newSpread(t, waitingStep, nil)
+	s := newSpread(t, waitingStep, 0)
 	most = make([]int64, s.steps)
 	waiting, i, k := int64(0), 0, 0
 	for c := range most {

@@ -2,6 +2,7 @@ package report
 
 import (
 	"math/bits"
+	"sort"
 	"strconv"
 	"time"
 )
@@ -138,13 +139,8 @@ func roundDurations() []time.Duration {
 // roundDown and roundUp return the nearest round duration that is at most, or at least, d, which is
 // above 0.
 func roundDown(d time.Duration) time.Duration {
-	best := time.Duration(1)
-	for _, at := range roundDurations() {
-		if at <= d {
-			best = at
-		}
-	}
-	return best
+	rounds := roundDurations()
+	return rounds[sort.Search(len(rounds), func(i int) bool { return rounds[i] > d })-1]
 }
 
 func roundUp(d time.Duration) time.Duration {

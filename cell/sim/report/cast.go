@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/fairlead/fairlead/cell/text/display"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim"
 )
@@ -79,6 +81,7 @@ const legendWidthMax = 24
 
 // The shape of a legend.
 const (
+	letterWidth = 67 * pixel / 10 // an estimate
 	legendLine  = 20 * pixel
 	legendRight = pictureWidth - 24*pixel
 )
@@ -87,7 +90,7 @@ const (
 func (c *palette) legend(p *picture, x, y px) px {
 	left, more := x, px(0)
 	for i := range c.places() {
-		end := p.after(x+18*pixel, c.label(i), false)
+		end := x + 18*pixel + px(display.Width(c.label(i)))*letterWidth
 		if end > legendRight && x > left {
 			end -= x - left
 			x = left

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/fairlead/fairlead/cell/text/display"
 )
 
 // Effect is the effect of a policy change on a tenant.
@@ -19,18 +21,7 @@ const (
 	EffectGains Effect = 1
 )
 
-func (v Effect) String() string {
-	switch v {
-	case EffectLoses:
-		return "loses"
-	case EffectGains:
-		return "gains"
-	case EffectSame:
-		return "same"
-	default:
-		return fmt.Sprintf("verdict(%d)", int8(v))
-	}
-}
+func (v Effect) String() string { return [...]string{"loses", "same", "gains"}[v-EffectLoses] }
 
 // Change compares one tenant under two policies.
 type Change struct {
@@ -72,10 +63,8 @@ func Compare(before, after *Summary) *Comparison {
 		}
 	}
 	slices.SortStableFunc(c.Changes, func(x, y Change) int {
-		if r := cmp.Compare(x.order(), y.order()); r != 0 {
-			return r
-		}
-		return cmp.Or(cmp.Compare(y.size(), x.size()), cmp.Compare(x.Before.Name, y.Before.Name))
+		return cmp.Or(cmp.Compare(x.order(), y.order()), cmp.Compare(y.size(), x.size()),
+			cmp.Compare(x.Before.Name, y.Before.Name))
 	})
 	return c
 }
@@ -90,22 +79,11 @@ func judge(before, after *Group) Effect {
 }
 
 func (c *Change) order() int {
-	switch c.Effect {
-	case EffectLoses:
-		return 0
-	case EffectGains:
-		return 1
-	case EffectSame:
-		return 2
-	default:
-		return 3
-	}
+	return slices.Index([]Effect{EffectLoses, EffectGains, EffectSame}, c.Effect)
 }
 
 // size returns the magnitude of the change, for sorting.
-func (c *Change) size() time.Duration {
-	return max(c.Before.Wait.P95-c.After.Wait.P95, c.After.Wait.P95-c.Before.Wait.P95)
-}
+func (c *Change) size() time.Duration { return (c.After.Wait.P95 - c.Before.Wait.P95).Abs() }
 
 // sideMax is the number of losers, and of gainers, that a table lists unless it is wide.
 const sideMax = 10
@@ -158,9 +136,10 @@ func changeCells(b, a *Group) []string {
 func (c *Comparison) reading() string {
 	b, a := c.Before, c.After
 	s := fmt.Sprintf("From %s to %s, %s, %s", plain(b.Policy), plain(a.Policy),
-		verb(c.Gain, "tenant", "gains", "gain"), verb(c.Lose, "", "loses", "lose"))
+		display.Count(c.Gain, "tenant gains", "tenants gain"),
+		display.Count(c.Lose, "loses", "lose"))
 	if c.Stay > 0 {
-		s += ", " + verb(c.Stay, "", "is unchanged", "are unchanged")
+		s += ", " + display.Count(c.Stay, "is unchanged", "are unchanged")
 	}
 	s += fmt.Sprintf(". The slots are busy %s of the time instead of %s.",
 		percent(a.Utilisation), percent(b.Utilisation))
@@ -172,18 +151,6 @@ func (c *Comparison) reading() string {
 		s += fmt.Sprintf(" %s are completed instead of %s.", count(ac, "job"), number(bc))
 	}
 	return s
-}
-
-// verb puts a number before what it does, in the singular or the plural.
-func verb(n int, thing, one, many string) string {
-	subject := number(n)
-	if thing != "" {
-		subject = count(n, thing)
-	}
-	if n == 1 {
-		return subject + " " + one
-	}
-	return subject + " " + many
 }
 
 // loss describes a tenant's loss, by the first of [Compare]'s measures that differs.
@@ -273,14 +240,13 @@ func (c *Comparison) JSON() ([]byte, error) {
 func (c *Comparison) CSV() ([]byte, error) {
 	var b bytes.Buffer
 	w := newTable(&b)
-	write := func(cells ...string) { _ = w.Write(cells) } // writes to a buffer cannot fail
-	write("scenario", "seed", "policy_before", "policy_after", "tenant", "verdict", "jobs",
+	w.add("scenario", "seed", "policy_before", "policy_after", "tenant", "verdict", "jobs",
 		"completed_before", "completed_after",
 		"wait_p50_before_ms", "wait_p50_after_ms", "wait_p95_before_ms", "wait_p95_after_ms",
 		"finished_before_ms", "finished_after_ms")
 	for i := range c.Changes {
 		x, y := &c.Changes[i].Before, &c.Changes[i].After
-		write(c.Before.Scenario, strconv.FormatUint(c.Before.Seed, 10), c.Before.Policy, c.After.Policy,
+		w.add(c.Before.Scenario, strconv.FormatUint(c.Before.Seed, 10), c.Before.Policy, c.After.Policy,
 			x.Name, c.Changes[i].Effect.String(),
 			decimal(x.Jobs), decimal(x.Completed), decimal(y.Completed), ms(x.Wait.P50), ms(y.Wait.P50),
 			ms(x.Wait.P95), ms(y.Wait.P95),

@@ -44,7 +44,7 @@ func Waits(runs []*sim.Run) []byte {
 	for i := range panels {
 		y = p.curves(&panels[i], runs, axis, y)
 		for k, run := range runs {
-			q := ofSorted(panels[i].waits[k])
+			q := quantiles(panels[i].waits[k])
 			facts = append(facts, panels[i].head+" under "+plain(run.Policy)+": "+span(q.P50)+" at p50, "+
 				span(q.P95)+" at p95, "+span(q.Max)+" at most.")
 		}
@@ -163,7 +163,7 @@ func (p *picture) curves(panel *curvePanel, runs []*sim.Run, axis *logAxis, y px
 	}
 	for i, run := range runs {
 		at := y + px(36+i*24)*pixel
-		q := ofSorted(panel.waits[i])
+		q := quantiles(panel.waits[i])
 		pen := penOf(run.Policy, i)
 		p.stroke("line l"+number(pen.colour),
 			"M"+curveTable.String()+" "+(at-4*pixel).String()+"h"+(24*pixel).String(), pen.dash)
@@ -177,14 +177,6 @@ func (p *picture) curves(panel *curvePanel, runs []*sim.Run, axis *logAxis, y px
 		}
 	}
 	return y + curveHeight + 44*pixel
-}
-
-// ofSorted returns the percentiles of sorted durations.
-func ofSorted(sorted []time.Duration) Quantiles {
-	return Quantiles{
-		P50: percentile(sorted, 50), P95: percentile(sorted, 95), P99: percentile(sorted, 99),
-		Max: percentile(sorted, 100),
-	}
 }
 
 // curveGrid draws the axes of a panel whose top is at y.

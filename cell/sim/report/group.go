@@ -61,12 +61,7 @@ func Summarise(run *sim.Run) *Summary {
 }
 
 // Cohort returns the name under which a job is counted: the scenario's label, or else its tenant.
-func Cohort(j *sim.Job) string {
-	if j.Cohort != "" {
-		return j.Cohort
-	}
-	return j.Tenant
-}
+func Cohort(j *sim.Job) string { return cmp.Or(j.Cohort, j.Tenant) }
 
 // Tenant returns the job's tenant.
 func Tenant(j *sim.Job) string { return j.Tenant }

@@ -214,11 +214,8 @@ func TestAreas(t *testing.T) {
 		from := time.Duration(rapid.Int64Range(0, 30_000).Draw(t, "from"))
 		to := from + time.Duration(rapid.Int64Range(1000, 60_000).Draw(t, "length"))
 		tl := newTimeline([]*sim.Run{run}, Cohort, Window{From: from, To: to})
-		sums := make([][]int64, 3)
-		for i := range sums {
-			sums[i] = make([]int64, stepsOf(heldStep)+1)
-		}
-		s := newSpread(tl, heldStep, sums)
+		s := newSpread(tl, heldStep, 3)
+		sums := s.sums
 		want := int64(0)
 		for i := range run.Records {
 			r := &run.Records[i]

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/fairlead/fairlead/cell/text/display"
 )
 
 // reading summarizes the table in prose.
@@ -66,17 +69,11 @@ func (r *Report) cohortReading(light, heavy string) []string {
 // extremes returns the runs in which the light cohort waits least and longest. Ties for best go to
 // the run that finishes the heavy cohort first.
 func extremes(runs []cohortRun) (best, worst cohortRun) {
-	best, worst = runs[0], runs[0]
-	for _, t := range runs[1:] {
-		b, w := best.light.Wait.P95, t.light.Wait.P95
-		if w < b || w == b && t.heavy.Finished < best.heavy.Finished {
-			best = t
-		}
-		if w > worst.light.Wait.P95 {
-			worst = t
-		}
-	}
-	return best, worst
+	byWait := func(a, b cohortRun) int { return cmp.Compare(a.light.Wait.P95, b.light.Wait.P95) }
+	best = slices.MinFunc(runs, func(a, b cohortRun) int {
+		return cmp.Or(byWait(a, b), cmp.Compare(a.heavy.Finished, b.heavy.Finished))
+	})
+	return best, slices.MaxFunc(runs, byWait)
 }
 
 // heavyPays describes the heavy cohort's cost of shortening the light cohort's waits.
@@ -143,8 +140,9 @@ func (r *Report) plainReading() []string {
 		w, before := worstFirst(s.Tenants)[0], worstFirst(first.Tenants)[0]
 		out = append(out, fmt.Sprintf(
 			"Under %s %s of %s less at p95 than under %s, and %s longer; the longest of these waits is %s (%s) instead of %s (%s).",
-			plain(s.Policy), number(less), verb(len(first.Tenants),
-				"tenant", "waits", "wait"), plain(first.Policy), number(longer),
+			plain(s.Policy), number(less),
+			display.Count(len(first.Tenants), "tenant waits", "tenants wait"),
+			plain(first.Policy), number(longer),
 			span(w.Wait.P95), plain(w.Name), span(before.Wait.P95), plain(before.Name),
 		))
 	}

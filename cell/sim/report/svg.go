@@ -2,11 +2,11 @@ package report
 
 import (
 	"encoding/xml"
+	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/arith"
-	"github.com/fairlead/fairlead/cell/text/display"
 )
 
 // px is a length in hundredths of a pixel. Pictures are computed in whole numbers, so that every
@@ -17,17 +17,7 @@ type px int64
 const pixel px = 100
 
 // String returns the length in pixels, with the decimals that it has.
-func (p px) String() string {
-	sign := ""
-	if p < 0 {
-		sign, p = "-", -p
-	}
-	s := sign + strconv.FormatInt(int64(p/pixel), 10)
-	if rest := int(p % pixel); rest > 0 {
-		s += strings.TrimRight("."+strconv.Itoa(rest/10)+strconv.Itoa(rest%10), "0")
-	}
-	return s
-}
+func (p px) String() string { return strconv.FormatFloat(float64(p)/float64(pixel), 'f', -1, 64) }
 
 // scaled returns part / whole of length, rounded down. part is 0 to whole.
 func scaled(part, whole int64, length px) px {
@@ -64,18 +54,14 @@ type picture struct {
 
 // drawing returns the complete document. title and description are for screen readers.
 func (p *picture) drawing(title, description string) []byte {
-	var b strings.Builder
-	w, h := p.width.String(), p.height.String()
-	b.WriteString(`<svg xmlns="http://www.w3.org/2000/svg" width="` + w + `" height="` + h +
-		`" viewBox="0 0 ` + w + " " + h +
-		`" role="img" aria-labelledby="t d">` + "\n")
-	b.WriteString(`<title id="t">` + escaped(title) + "</title>\n" + `<desc id="d">` +
-		escaped(description) + "</desc>\n")
-	b.WriteString("<style>" + style + "</style>\n")
-	b.WriteString(`<rect class="bg" width="` + w + `" height="` + h + `"/>` + "\n")
-	b.WriteString(p.body.String())
-	b.WriteString("</svg>\n")
-	return []byte(b.String())
+	return fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]v" height="%[2]v" `+
+		`viewBox="0 0 %[1]v %[2]v" role="img" aria-labelledby="t d">
+<title id="t">%[3]s</title>
+<desc id="d">%[4]s</desc>
+<style>%[5]s</style>
+<rect class="bg" width="%[1]v" height="%[2]v"/>
+%[6]s</svg>
+`, p.width, p.height, escaped(title), escaped(description), style, p.body.String())
 }
 
 // Text anchors.
@@ -97,9 +83,8 @@ func (p *picture) text(x, y px, class, anchor, s string) {
 }
 
 func (p *picture) rect(x, y, w, h px, class string) {
-	p.body.WriteString(`<rect class="` + class + `" x="` + x.String() + `" y="` + y.String() +
-		`" width="` + w.String() + `" height="` + h.String() +
-		`"/>` + "\n")
+	fmt.Fprintf(&p.body, `<rect class="%s" x="%v" y="%v" width="%v" height="%v"/>`+"\n",
+		class, x, y, w, h)
 }
 
 // path draws d unless it is empty. title is the tooltip.
@@ -120,9 +105,7 @@ func (p *picture) line(x1, y1, x2, y2 px, class string) {
 }
 
 // box is the path of a rectangle.
-func box(x, y, w, h px) string {
-	return "M" + x.String() + " " + y.String() + "h" + w.String() + "v" + h.String() + "h" + (-w).String() + "z"
-}
+func box(x, y, w, h px) string { return fmt.Sprintf("M%v %vh%vv%vh%vz", x, y, w, h, -w) }
 
 // escaped escapes s as XML text and replaces characters that XML forbids.
 func escaped(s string) string {
@@ -130,13 +113,4 @@ func escaped(s string) string {
 	// Writes to a builder cannot fail.
 	_ = xml.EscapeText(&b, []byte(s))
 	return b.String()
-}
-
-// after estimates where a text that starts at x ends.
-func (p *picture) after(x px, s string, bold bool) px {
-	each := 67 * pixel / 10
-	if bold {
-		each = 72 * pixel / 10
-	}
-	return x + px(display.Width(s))*each
 }

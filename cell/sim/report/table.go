@@ -1,7 +1,9 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/sim"
@@ -56,12 +58,7 @@ func About(s *sim.Scenario) string {
 
 func (r *Report) width() int { return width(r.o) }
 
-func width(o Options) int {
-	if o.Width > 0 {
-		return o.Width
-	}
-	return WidthDefault
-}
+func width(o Options) int { return cmp.Or(max(0, o.Width), WidthDefault) }
 
 // labelled reports whether the cohorts are anything else than the tenants.
 func (r *Report) labelled() bool {
@@ -91,83 +88,85 @@ func (r *Report) notes() []string {
 	return all
 }
 
-// A measure is one figure of a column: of a run, or of a group in it.
-type measure[T any] struct {
+// measure is a column of figures about a group.
+type measure struct {
 	head string
-	over string
-	of   func(T) string
-	left bool
+	of   func(*Group) string
 }
 
-// overview compares the policies, one in each row.
+var (
+	waitP95   = measure{"WAIT P95", func(g *Group) string { return span(g.Wait.P95) }}
+	doneAfter = measure{"DONE AFTER", func(g *Group) string { return span(g.Finished) }}
+)
+
+// cell returns the figure, or a dash for a group that is nil or completed no job.
+func (m measure) cell(g *Group) string {
+	if g == nil || g.Completed == 0 {
+		return "-"
+	}
+	return m.of(g)
+}
+
+// overview compares the policies, one in each row. It shows the light cohort's waits and the heavy
+// one's finish time if the scenario has such cohorts, and otherwise the waits of all jobs.
 func (r *Report) overview() *grid {
-	measures := r.measures()
-	g := &grid{columns: []column{{head: "POLICY", left: true}}}
-	for _, m := range measures {
-		g.columns = append(g.columns, column{head: m.head, over: m.over, left: m.left})
-	}
-	for _, s := range r.runs {
-		cells := []string{plain(s.Policy)}
-		for _, m := range measures {
-			cells = append(cells, m.of(s))
+	g := &grid{rows: make([][]string, len(r.runs))}
+	add := func(c column, of func(*Summary) string) {
+		g.columns = append(g.columns, c)
+		for i, s := range r.runs {
+			g.rows[i] = append(g.rows[i], of(s))
 		}
-		g.add(cells...)
 	}
+	cohort := func(c *Group, m measure) {
+		add(column{head: m.head, over: c.heading()}, func(s *Summary) string {
+			return m.cell(find(s.Cohorts, c.Name))
+		})
+	}
+	add(column{head: "POLICY", left: true}, func(s *Summary) string { return plain(s.Policy) })
+	if light, heavy, ok := r.runs[0].contrastingCohorts(); ok {
+		for _, m := range waitMeasures(r.o.Wide) {
+			cohort(light, m)
+		}
+		if r.o.Wide {
+			cohort(heavy, waitP95)
+		}
+		cohort(heavy, doneAfter)
+	} else {
+		r.overall(add)
+	}
+	r.outcomes(add)
 	return g
 }
 
-// measures chooses a run's columns: the light cohort's waits and the heavy one's finish time if the
-// scenario has such cohorts, and otherwise the waits of all jobs and of the slowest tenant.
-func (r *Report) measures() []measure[*Summary] {
-	var ms []measure[*Summary]
-	add := func(over, head string, of func(*Summary) string) {
-		ms = append(ms, measure[*Summary]{head: head, over: over, of: of})
+// addColumn adds a column with one cell for each run.
+type addColumn func(column, func(*Summary) string)
+
+// overall adds the waits of all jobs and of the slowest tenant.
+func (r *Report) overall(add addColumn) {
+	measures := waitMeasures(r.o.Wide)
+	if !r.unfinished() {
+		measures = append(measures, doneAfter)
 	}
-	if light, heavy, ok := r.runs[0].contrastingCohorts(); ok {
-		lightOver, heavyOver := light.heading(), heavy.heading()
-		of := func(name string, f func(*Group) string) func(*Summary) string {
-			return func(s *Summary) string {
-				g := find(s.Cohorts, name)
-				if g == nil || g.Completed == 0 {
-					return "-"
-				}
-				return f(g)
-			}
-		}
-		for _, m := range waitMeasures(r.o.Wide) {
-			add(lightOver, m.head, of(light.Name, m.of))
-		}
-		if r.o.Wide {
-			add(heavyOver, "WAIT P95", of(heavy.Name, func(g *Group) string { return span(g.Wait.P95) }))
-		}
-		add(heavyOver, "DONE AFTER", of(heavy.Name, func(g *Group) string { return span(g.Finished) }))
-	} else {
-		over := fmt.Sprintf("all: %s of %s", count(r.runs[0].All.Jobs, "job"),
-			count(len(r.runs[0].Tenants), "tenant"))
-		for _, m := range waitMeasures(r.o.Wide) {
-			add(over, m.head, func(s *Summary) string { return m.of(&s.All) })
-		}
-		if !r.unfinished() {
-			add(over, "DONE AFTER", func(s *Summary) string { return span(s.All.Finished) })
-		}
-		if len(r.runs[0].Tenants) > 1 {
-			add("tenant that waits longest", "P95", func(s *Summary) string {
-				return span(worstFirst(s.Tenants)[0].Wait.P95)
-			})
-			ms = append(ms, measure[*Summary]{
-				head: "TENANT", over: "tenant that waits longest", left: true,
-				of: func(s *Summary) string { return cut(plain(worstFirst(s.Tenants)[0].Name), nameWidthMax) },
-			})
-		}
+	for _, m := range measures {
+		c := column{head: m.head, over: r.runs[0].All.heading()}
+		add(c, func(s *Summary) string { return m.of(&s.All) })
 	}
-	return append(ms, r.outcomes()...)
+	if len(r.runs[0].Tenants) > 1 {
+		const over = "tenant that waits longest"
+		add(column{head: "P95", over: over}, func(s *Summary) string {
+			return span(worstFirst(s.Tenants)[0].Wait.P95)
+		})
+		add(column{head: "TENANT", over: over, left: true}, func(s *Summary) string {
+			return cut(plain(worstFirst(s.Tenants)[0].Name), nameWidthMax)
+		})
+	}
 }
 
 // nameWidthMax is how much of a name a table shows.
 const nameWidthMax = 32
 
-func waitMeasures(wide bool) []measure[*Group] {
-	ms := []measure[*Group]{
+func waitMeasures(wide bool) []measure {
+	ms := []measure{
 		{head: "WAIT P50", of: func(g *Group) string { return span(g.Wait.P50) }},
 		{head: "P95", of: func(g *Group) string { return span(g.Wait.P95) }},
 		{head: "MAX", of: func(g *Group) string { return span(g.Wait.Max) }},
@@ -175,7 +174,7 @@ func waitMeasures(wide bool) []measure[*Group] {
 	if !wide {
 		return ms
 	}
-	return []measure[*Group]{
+	return []measure{
 		ms[0], ms[1],
 		{head: "P99", of: func(g *Group) string { return span(g.Wait.P99) }},
 		ms[2],
@@ -186,30 +185,18 @@ func waitMeasures(wide bool) []measure[*Group] {
 	}
 }
 
-// outcomes returns the non-empty columns of job outcomes, and the utilization.
-func (r *Report) outcomes() []measure[*Summary] {
-	var ms []measure[*Summary]
-	for _, c := range []struct {
-		head string
-		of   func(*Group) int
-	}{
-		{"REJECTED", func(g *Group) int { return g.Rejected }},
-		{"EXPIRED", func(g *Group) int { return g.Expired }},
-		{"NOT DONE", func(g *Group) int { return g.Running + g.Waiting }},
-		{"PREEMPTED", func(g *Group) int { return g.Preempted }},
-	} {
-		for _, s := range r.runs {
-			if c.of(&s.All) > 0 {
-				ms = append(ms, measure[*Summary]{
-					head: c.head, of: func(s *Summary) string { return number(c.of(&s.All)) },
-				})
-				break
-			}
+// outcomes adds the non-empty columns of job outcomes, and the utilization.
+func (r *Report) outcomes(add addColumn) {
+	outcome := func(head string, of func(*Group) int) {
+		if slices.ContainsFunc(r.runs, func(s *Summary) bool { return of(&s.All) > 0 }) {
+			add(column{head: head}, func(s *Summary) string { return number(of(&s.All)) })
 		}
 	}
-	return append(ms, measure[*Summary]{
-		head: "SLOTS BUSY", of: func(s *Summary) string { return percent(s.Utilisation) },
-	})
+	outcome("REJECTED", func(g *Group) int { return g.Rejected })
+	outcome("EXPIRED", func(g *Group) int { return g.Expired })
+	outcome("NOT DONE", func(g *Group) int { return g.Running + g.Waiting })
+	outcome("PREEMPTED", func(g *Group) int { return g.Preempted })
+	add(column{head: "SLOTS BUSY"}, func(s *Summary) string { return percent(s.Utilisation) })
 }
 
 // heading names a group and what is in it.
@@ -243,11 +230,7 @@ func (r *Report) groups(head string, of func(*Summary) []Group, wide bool) strin
 		for _, s := range r.runs {
 			group := find(of(s), row.Name)
 			for _, m := range measures {
-				if group == nil || group.Completed == 0 {
-					cells = append(cells, "-")
-				} else {
-					cells = append(cells, m.of(group))
-				}
+				cells = append(cells, m.cell(group))
 			}
 		}
 		g.add(cells...)
@@ -259,28 +242,21 @@ func (r *Report) groups(head string, of func(*Summary) []Group, wide bool) strin
 }
 
 // groupMeasures chooses a group's columns. There are fewer when several policies are shown.
-func (r *Report) groupMeasures(wide bool) []measure[*Group] {
-	var ms []measure[*Group]
+func (r *Report) groupMeasures(wide bool) []measure {
+	ms := []measure{waitP95}
 	if len(r.runs) == 1 || wide {
 		ms = waitMeasures(wide && len(r.runs) == 1)
-	} else {
-		ms = []measure[*Group]{{head: "WAIT P95", of: func(g *Group) string { return span(g.Wait.P95) }}}
 	}
 	if !r.unfinished() { // or else it is when the simulation was cut short
-		ms = append(ms, measure[*Group]{head: "DONE AFTER", of: func(g *Group) string { return span(g.Finished) }})
+		ms = append(ms, doneAfter)
 	}
 	if len(r.runs) == 1 || wide || r.unfinished() {
-		ms = append(ms, measure[*Group]{head: "SHARE", of: func(g *Group) string { return percent(100 * g.Share) }})
+		ms = append(ms, measure{"SHARE", func(g *Group) string { return percent(100 * g.Share) }})
 	}
 	return ms
 }
 
 // unfinished reports whether some run ended before its work: then shares differ between policies.
 func (r *Report) unfinished() bool {
-	for _, s := range r.runs {
-		if s.All.Waiting+s.All.Running > 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.runs, func(s *Summary) bool { return s.All.Waiting+s.All.Running > 0 })
 }

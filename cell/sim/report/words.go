@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -93,12 +94,7 @@ func short(n int64) string {
 }
 
 // count writes a number of things: 1 tenant, 19 tenants.
-func count(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return number(n) + " " + thing + "s"
-}
+func count(n int, thing string) string { return display.Count(n, thing, thing+"s") }
 
 // percent writes p percent, with two places.
 func percent(p float64) string { return fmt.Sprintf("%.2f"+nb+"%%", p) }
@@ -113,12 +109,7 @@ func times(a, b time.Duration) string {
 }
 
 // plain returns a name for a terminal or a picture, as [display.Line] does.
-func plain(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return display.Line(s)
-}
+func plain(s string) string { return display.Line(cmp.Or(s, "-")) }
 
 // cut truncates s to width columns, with an ellipsis.
 func cut(s string, width int) string { return display.Cut(s, width) }

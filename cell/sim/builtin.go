@@ -25,14 +25,16 @@ func Builtins() []string {
 
 // Builtin returns the scenario of a name of [Builtins]. It returns a *cell.FieldError for any
 // other.
-func Builtin(name string) (*Scenario, error) {
+func Builtin(name string) (*Scenario, error) { return BuiltinSeeded(name, nil) }
+
+// BuiltinSeeded is like [Builtin], with a seed as in [LoadSeeded].
+func BuiltinSeeded(name string, seed *uint64) (*Scenario, error) {
 	text, err := BuiltinText(name)
 	if err != nil {
 		return nil, err
 	}
-	return LoadScenario(name, text, func(file string) (io.ReadCloser, error) {
-		return scenarios.Open("scenarios/" + file)
-	})
+	open := func(file string) (io.ReadCloser, error) { return scenarios.Open("scenarios/" + file) }
+	return LoadSeeded(name, text, open, seed)
 }
 
 // BuiltinText returns the YAML of one of [Builtins], as a template for a custom scenario. It

@@ -32,15 +32,8 @@ func Check(run *Run) error {
 // checker holds the state of a check.
 type checker struct {
 	run   *Run
-	spans []span
+	spans []Attempt
 	errs  []error
-}
-
-// span is an attempt that occupied a slot.
-type span struct {
-	job        *Job
-	start, end time.Duration
-	slot       int32
 }
 
 func (c *checker) fault(format string, args ...any) {
@@ -58,7 +51,7 @@ func (c *checker) record(r *Record) {
 		if r.State == StateRunning {
 			end = c.run.End
 		}
-		c.spans = append(c.spans, span{job: j, start: r.Start, end: end, slot: r.Slot})
+		c.spans = append(c.spans, Attempt{Job: j, Start: r.Start, End: end, Slot: r.Slot})
 		if r.Start < j.Arrival {
 			c.fault("job %d starts at %v, before it comes at %v", j.ID, r.Start, j.Arrival)
 		}
@@ -96,7 +89,7 @@ func (c *checker) revoked() {
 	counts := map[*Job]int32{}
 	for _, a := range c.run.Revoked {
 		counts[a.Job]++
-		c.spans = append(c.spans, span{job: a.Job, start: a.Start, end: a.End, slot: a.Slot})
+		c.spans = append(c.spans, a)
 		if a.Start < a.Job.Arrival || a.End-a.Start >= a.Job.Service || a.End < a.Start || !a.Job.Preemptible {
 			c.fault("job %d was taken back at %v, having started at %v", a.Job.ID, a.End, a.Start)
 		}
@@ -120,31 +113,27 @@ func (c *checker) revoked() {
 
 // exclusive checks that no slot has two jobs at a time, and that it offers what it runs.
 func (c *checker) exclusive() {
-	slices.SortFunc(c.spans, func(a, b span) int {
-		if a.slot != b.slot {
-			return cmp.Compare(a.slot, b.slot)
-		}
-		if a.start != b.start {
-			return cmp.Compare(a.start, b.start)
-		}
-		return cmp.Compare(a.end, b.end)
+	slices.SortFunc(c.spans, func(a, b Attempt) int {
+		return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.Start, b.Start),
+			cmp.Compare(a.End, b.End))
 	})
 	for i, s := range c.spans {
-		if s.slot < 0 || int(s.slot) >= c.run.Slots {
-			c.fault("job %d runs on slot %d, of %d", s.job.ID, s.slot, c.run.Slots)
+		if s.Slot < 0 || int(s.Slot) >= c.run.Slots {
+			c.fault("job %d runs on slot %d, of %d", s.Job.ID, s.Slot, c.run.Slots)
 			continue
 		}
-		if i > 0 && c.spans[i-1].slot == s.slot && c.spans[i-1].end > s.start {
-			c.fault("slot %d runs job %d until %v and job %d from %v", s.slot, c.spans[i-1].job.ID,
-				c.spans[i-1].end, s.job.ID, s.start)
+		if i > 0 && c.spans[i-1].Slot == s.Slot && c.spans[i-1].End > s.Start {
+			c.fault("slot %d runs job %d until %v and job %d from %v", s.Slot, c.spans[i-1].Job.ID,
+				c.spans[i-1].End, s.Job.ID, s.Start)
 		}
-		w := c.workersOf(s.slot)
-		if len(w.Operations) > 0 && !slices.Contains(w.Operations, s.job.Operation) {
-			c.fault("slot %d runs job %d of operation %s, which it does not offer", s.slot, s.job.ID, s.job.Operation)
+		w := c.workersOf(s.Slot)
+		if len(w.Operations) > 0 && !slices.Contains(w.Operations, s.Job.Operation) {
+			c.fault("slot %d runs job %d of operation %s, which it does not offer",
+				s.Slot, s.Job.ID, s.Job.Operation)
 		}
-		if hand := c.run.Rules.HandOf[s.job.Tenant]; c.run.Rules.HandOf != nil && !w.Group.In(hand) {
+		if hand := c.run.Rules.HandOf[s.Job.Tenant]; c.run.Rules.HandOf != nil && !w.Group.In(hand) {
 			c.fault("slot %d of group %d runs job %d of %s, whose groups are %q",
-				s.slot, w.Group, s.job.ID, s.job.Tenant, cell.FormatWorkerGroups(hand))
+				s.Slot, w.Group, s.Job.ID, s.Job.Tenant, cell.FormatWorkerGroups(hand))
 		}
 	}
 }
@@ -167,7 +156,7 @@ type edge struct {
 }
 
 // edges returns one end of every attempt, in the order of time.
-func (c *checker) edges(of func(*span) time.Duration) []edge {
+func (c *checker) edges(of func(*Attempt) time.Duration) []edge {
 	out := make([]edge, len(c.spans))
 	for i := range c.spans {
 		out[i] = edge{at: of(&c.spans[i]), span: int32(i)}
@@ -196,14 +185,14 @@ func (c *checker) sweep() {
 			n.keyMax[key] = max(n.keyMax[key], k.Max)
 		}
 	}
-	starts := c.edges(func(s *span) time.Duration { return s.start })
-	ends := c.edges(func(s *span) time.Duration { return s.end })
+	starts := c.edges(func(s *Attempt) time.Duration { return s.Start })
+	ends := c.edges(func(s *Attempt) time.Duration { return s.End })
 	for _, e := range starts {
 		for len(ends) > 0 && ends[0].at <= e.at {
-			n.count(c.spans[ends[0].span].job, -1)
+			n.count(c.spans[ends[0].span].Job, -1)
 			ends = ends[1:]
 		}
-		j := c.spans[e.span].job
+		j := c.spans[e.span].Job
 		n.count(j, 1)
 		c.within(e.at, j, &n)
 	}

@@ -42,9 +42,7 @@ func (l *loader) cohort(n *yaml.Node, path string) {
 		key{"organization", func(n *yaml.Node, path string) { c.traits.Organization = l.owner(n, path) }},
 		key{"class", func(n *yaml.Node, path string) {
 			class, err := cell.ParseClass(path, l.text(n, path))
-			if err != nil {
-				l.refuse(n, path, err)
-			}
+			l.check(n, path, err)
 			c.traits.Class = class
 		}},
 		key{"operation", func(n *yaml.Node, path string) { c.traits.Operation = cell.Operation(l.id(n, path)) }},
@@ -144,14 +142,10 @@ func (l *loader) budgets(n *yaml.Node, path string) cell.Units {
 	l.list(n, path, func(n *yaml.Node, path string) {
 		name, units, err := cell.ParseUnit(path, l.text(n, path))
 		numbers[name] = units
-		if err != nil {
-			l.refuse(n, path, err)
-		}
+		l.check(n, path, err)
 	})
 	units, err := cell.NewUnits(path, numbers)
-	if err = cmp.Or(err, units.CheckBudgets(path)); err != nil {
-		l.refuse(n, path, err)
-	}
+	l.check(n, path, cmp.Or(err, units.CheckBudgets(path)))
 	return units
 }
 
@@ -225,30 +219,25 @@ func (c *cohort) generate(seed uint64, index, first int) ([]Job, error) {
 	return jobs, nil
 }
 
-// sortedJobs is the remainder of a sorted list of jobs.
-type sortedJobs []Job
-
-func (c sortedJobs) before(o sortedJobs) bool { return trace.Compare(&c[0], &o[0]) < 0 }
-
-// merge merges lists of jobs that are each sorted by arrival.
-func merge(parts []sortedJobs) []Job {
-	var h heap[sortedJobs]
-	n := 0
-	for _, p := range parts {
-		n += len(p)
-		if len(p) > 0 {
-			h.push(p)
+// merge merges the cohorts' jobs, which are each sorted by arrival and number total in all.
+func merge(parts [][]Job, total int) []Job {
+	if len(parts) == 1 {
+		return parts[0]
+	}
+	var heads timers
+	for i, jobs := range parts {
+		if len(jobs) > 0 {
+			heads.Push(&timer{at: jobs[0].Arrival, id: i})
 		}
 	}
-	if len(h) == 1 {
-		return h[0]
-	}
-	out := make([]Job, 0, n)
-	for len(h) > 0 {
-		p := h.pop()
-		out = append(out, p[0])
-		if len(p) > 1 {
-			h.push(p[1:])
+	out := make([]Job, 0, total)
+	for range total {
+		head := heads.pop()
+		jobs := parts[head.id]
+		out = append(out, jobs[0])
+		if len(jobs) > 1 {
+			head.at, parts[head.id] = jobs[1].Arrival, jobs[1:]
+			heads.Push(head)
 		}
 	}
 	return out

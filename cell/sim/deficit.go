@@ -11,22 +11,21 @@ import (
 // is charged its actual cost, which a real scheduler cannot know. Charges are never corrected, so
 // under-declaring pays. Slots with different operations are different offer sets of one ring.
 type deficit struct {
-	offers []operations
-	keys   *keyCounts
-	ring   *drr.Ring[*flow]
-	flows  map[string]*drr.Flow[*flow]
+	workers []Workers
+	keys    keyCounts
+	ring    *drr.Ring[*waitQueue]
+	flows   map[string]*drr.Flow[*waitQueue]
 }
 
-type flow struct{ waitQueue waitQueue }
-
 func newDeficit(s *Scenario) (*deficit, error) {
-	names := tenantsOf(s)
-	ring, err := drr.New[*flow](drr.Config{Quantum: quantumOf(s), FlowsMax: max(1, len(names))})
+	tenants := s.tenants()
+	quantum := toQuantum(int64(s.meanCost(declared))) // a round is about one job of each tenant
+	ring, err := drr.New[*waitQueue](drr.Config{Quantum: quantum, FlowsMax: max(1, len(tenants))})
 	if err != nil {
 		return nil, err
 	}
 	d := &deficit{
-		offers: offersOf(s), keys: newKeyCounts(), ring: ring, flows: make(map[string]*drr.Flow[*flow], len(names)),
+		workers: s.Workers, keys: keyCounts{}, ring: ring, flows: map[string]*drr.Flow[*waitQueue]{},
 	}
 	for i := range s.Workers {
 		if err := ring.OpenSet(drr.SetID(i)); err != nil {
@@ -40,23 +39,19 @@ func newDeficit(s *Scenario) (*deficit, error) {
 			weights[string(t.Tenant)] = t.Weight
 		}
 	}
-	for _, name := range names {
-		w, ok := weights[name]
+	for _, t := range tenants {
+		w, ok := weights[t.Tenant]
 		if !ok {
 			w = usual
 		}
-		f, err := ring.NewFlow(&flow{waitQueue: waitQueue{keys: d.keys}}, drr.Weight(w))
+		f, err := ring.NewFlow(&waitQueue{keys: d.keys}, drr.Weight(w))
 		if err != nil {
 			return nil, err
 		}
-		d.flows[name] = f
+		d.flows[t.Tenant] = f
 	}
 	return d, nil
 }
-
-// quantumOf returns the mean cost of the scenario's jobs: then a round is about one job of each
-// tenant.
-func quantumOf(s *Scenario) int64 { return toQuantum(int64(s.meanCost(declared))) }
 
 // declared returns the cost that deficit charges for a job.
 func declared(j *Job) cell.Cost { return max(1, j.Declared(j.Charge())) }
@@ -79,16 +74,16 @@ func toQuantum(cost int64) int64 {
 // Arrive implements Dispatcher.
 func (d *deficit) Arrive(_ time.Duration, r *Record) error {
 	f := d.flows[r.Job.Tenant]
-	f.Value.waitQueue.push(r)
+	f.Value.push(r)
 	d.refresh(f)
 	return nil
 }
 
 // refresh activates the flow in exactly the offer sets for which it has a runnable job.
-func (d *deficit) refresh(f *drr.Flow[*flow]) {
-	for i, offered := range d.offers {
+func (d *deficit) refresh(f *drr.Flow[*waitQueue]) {
+	for i := range d.workers {
 		set := drr.SetID(i)
-		switch ready := f.Value.waitQueue.first(offered) != nil; {
+		switch ready := f.Value.first(&d.workers[i]) != nil; {
 		case ready && !f.Active(set):
 			d.ring.Activate(f, set)
 		case !ready && f.Active(set):
@@ -104,10 +99,8 @@ func (d *deficit) Next(_ time.Duration, workers int) (*Record, bool) {
 	if !ok {
 		return nil, false
 	}
-	waitQueue := &f.Value.waitQueue
-	r := waitQueue.take(waitQueue.first(d.offers[workers]))
+	r := f.Value.take(&d.workers[workers])
 	d.ring.Charge(f, set, int64(declared(r.Job)))
-	d.keys.hold(r.Job, 1)
 	d.refresh(f)
 	return r, true
 }
@@ -123,6 +116,6 @@ func (d *deficit) Complete(_ time.Duration, r *Record) {
 // Remove implements Dispatcher.
 func (d *deficit) Remove(_ time.Duration, r *Record) {
 	f := d.flows[r.Job.Tenant]
-	f.Value.waitQueue.removed()
+	f.Value.removed()
 	d.refresh(f)
 }

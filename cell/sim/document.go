@@ -22,13 +22,13 @@ func (d *values) fault(n *yaml.Node, path, remedy, format string, args ...any) {
 	d.Fault(n.Line, path, fmt.Sprintf(format, args...), remedy)
 }
 
-// refuse is like fault for an error from one of package cell's parsers.
-func (d *values) refuse(n *yaml.Node, path string, err error) {
+// check records a parser's error as a fault, unless it is nil.
+func (d *values) check(n *yaml.Node, path string, err error) {
 	if f, ok := errors.AsType[*cell.FieldError](err); ok {
 		d.fault(n, path, f.Remedy, "%s", f.Problem)
-		return
+	} else if err != nil {
+		d.fault(n, path, "correct it", "%v", err)
 	}
-	d.fault(n, path, "correct it", "%v", err)
 }
 
 // object reads the members of an object, resolving YAML aliases.
@@ -95,17 +95,13 @@ func (d *values) duration(n *yaml.Node, path string) time.Duration {
 // owner reads the id of a tenant or an organization, or a concurrency key, which has the same form.
 func (d *values) owner(n *yaml.Node, path string) string {
 	id, err := cell.ParseTenantID(path, d.text(n, path))
-	if err != nil {
-		d.refuse(n, path, err)
-	}
+	d.check(n, path, err)
 	return string(id)
 }
 
 // id reads an identifier.
 func (d *values) id(n *yaml.Node, path string) string {
 	s := d.text(n, path)
-	if err := cell.CheckID(path, s); err != nil {
-		d.refuse(n, path, err)
-	}
+	d.check(n, path, cell.CheckID(path, s))
 	return s
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -36,7 +37,8 @@ type fairlead struct {
 // and the default for tenants that it does not name.
 func newFairlead(s *Scenario, p *policy.File) (*fairlead, error) {
 	cfg := p.Sched
-	tenants, organizations := scenarioPolicies(s, p)
+	active := s.tenants()
+	tenants, organizations := scenarioPolicies(active, p)
 	cfg.LanesMax = max(cfg.LanesMax, 2*len(tenants))
 	if s.Unit != cell.UnitSlotSeconds {
 		cfg.OverrunMin = 0 // as in a leader: run time does not predict cost
@@ -47,7 +49,7 @@ func newFairlead(s *Scenario, p *policy.File) (*fairlead, error) {
 		return nil, err
 	}
 	f := &fairlead{sched: core, records: make([]*Record, len(s.Jobs))}
-	f.notes = caseMismatches(s, p)
+	f.notes = caseMismatches(active, p)
 	f.setBudgets(s, p.Budgets)
 	f.sched.Resize(int64(s.Slots()), int64(s.Slots()))
 	for _, o := range organizations {
@@ -121,15 +123,10 @@ func (f *fairlead) used(j *Job) *cell.Resources {
 
 // caseMismatches lists the policy's tenants that have no jobs but match another tenant except for
 // letter case. Their guarantees would go unused.
-func caseMismatches(s *Scenario, p *policy.File) []string {
-	if len(p.Tenants) == 0 {
-		return nil
-	}
+func caseMismatches(active []*Traits, p *policy.File) []string {
 	jobs, folded := map[string]bool{}, map[string]string{}
-	for i := range s.Jobs {
-		if t := s.Jobs[i].Tenant; !jobs[t] {
-			jobs[t], folded[strings.ToLower(t)] = true, t
-		}
+	for _, t := range active {
+		jobs[t.Tenant], folded[strings.ToLower(t.Tenant)] = true, t.Tenant
 	}
 	var notes []string
 	for _, t := range p.Tenants {
@@ -147,7 +144,9 @@ func (f *fairlead) Notes() []string { return f.notes }
 
 // scenarioPolicies returns the policies of all tenants that have jobs or appear in the policy file.
 // An organization that only jobs name gets the default weight.
-func scenarioPolicies(s *Scenario, p *policy.File) ([]tenancy.TenantPolicy, []tenancy.OrganizationPolicy) {
+func scenarioPolicies(
+	active []*Traits, p *policy.File,
+) ([]tenancy.TenantPolicy, []tenancy.OrganizationPolicy) {
 	tenants, organizations := slices.Clone(p.Tenants), slices.Clone(p.Organizations)
 	known, parents := map[cell.TenantID]bool{}, map[cell.OrganizationID]bool{}
 	for _, t := range tenants {
@@ -156,13 +155,11 @@ func scenarioPolicies(s *Scenario, p *policy.File) ([]tenancy.TenantPolicy, []te
 	for _, o := range organizations {
 		parents[o.Organization] = true
 	}
-	for i := range s.Jobs {
-		j := &s.Jobs[i]
+	for _, j := range active {
 		id := cell.TenantID(j.Tenant)
 		if known[id] {
 			continue
 		}
-		known[id] = true
 		t := p.Default
 		t.Tenant = id
 		if parent := cell.OrganizationID(j.Organization); t.Organization == "" && parent != "" {
@@ -182,15 +179,10 @@ func scenarioPolicies(s *Scenario, p *policy.File) ([]tenancy.TenantPolicy, []te
 // operationsOf returns the operations of the scenario's jobs, sorted.
 func operationsOf(s *Scenario) []cell.Operation {
 	seen := map[cell.Operation]bool{}
-	var out []cell.Operation
 	for i := range s.Jobs {
-		if op := s.Jobs[i].Operation; !seen[op] {
-			seen[op] = true
-			out = append(out, op)
-		}
+		seen[s.Jobs[i].Operation] = true
 	}
-	slices.Sort(out)
-	return out
+	return slices.Sorted(maps.Keys(seen))
 }
 
 // Rules implements Ruled.

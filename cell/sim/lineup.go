@@ -9,7 +9,7 @@ import (
 // waitQueue holds waiting jobs in arrival order, with one line per combination of operation and
 // concurrency keys. A blocked head therefore blocks only jobs that are equally blocked.
 type waitQueue struct {
-	keys  *keyCounts
+	keys  keyCounts
 	lines []*line
 	kinds map[*Traits]*line
 	waits int
@@ -21,7 +21,6 @@ type line struct {
 	tenant    string // owner of the keys; empty if there are none
 	keys      []cell.ConcurrencyKey
 	records   []*Record
-	head      int
 }
 
 // push adds a job at the end of its line.
@@ -56,32 +55,34 @@ func (l *waitQueue) kind(t *Traits) *line {
 
 // first returns the line with the earliest job that the workers offer and no concurrency key
 // blocks, or nil.
-func (l *waitQueue) first(offered operations) *line {
+func (l *waitQueue) first(workers *Workers) *line {
 	if l.waits == 0 {
 		return nil
 	}
 	var best *line
 	for _, k := range l.lines {
 		r := k.peek()
-		if r == nil || !offered.has(k.operation) || !l.keys.free(k.tenant, k.keys) {
+		if r == nil || !workers.offers(k.operation) || !l.keys.free(k.tenant, k.keys) {
 			continue
 		}
-		if best == nil || before(r, best.peek()) {
+		if best == nil || r.place < best.peek().place {
 			best = k
 		}
 	}
 	return best
 }
 
-// take takes the first job out of a line that has one.
-func (l *waitQueue) take(k *line) *Record {
-	r := k.peek()
-	k.records[k.head] = nil
-	k.head++
-	if k.head == len(k.records) {
-		k.records, k.head = k.records[:0], 0
+// take dequeues the first job that the workers can run and holds its concurrency keys. It returns
+// nil if there is none.
+func (l *waitQueue) take(workers *Workers) *Record {
+	k := l.first(workers)
+	if k == nil {
+		return nil
 	}
+	r := k.records[0]
+	k.records = k.records[1:]
 	l.waits--
+	l.keys.hold(r.Job, 1)
 	return r
 }
 
@@ -90,55 +91,23 @@ func (l *waitQueue) removed() { l.waits-- }
 
 // peek returns the line's first job, without those that have expired; nil when there is none.
 func (k *line) peek() *Record {
-	for k.head < len(k.records) && k.records[k.head].State != StateWaiting {
-		k.head++
-	}
-	if k.head == len(k.records) {
-		k.records, k.head = k.records[:0], 0
-		return nil
-	}
-	return k.records[k.head]
-}
-
-// before reports whether a came before b.
-func before(a, b *Record) bool {
-	if a.Job.Arrival != b.Job.Arrival {
-		return a.Job.Arrival < b.Job.Arrival
-	}
-	return a.Job.ID < b.Job.ID
-}
-
-// operations are those that a group of workers offers; nil is all.
-type operations map[cell.Operation]bool
-
-func (o operations) has(name cell.Operation) bool { return o == nil || o[name] }
-
-// offersOf returns the operations of each of the scenario's worker groups.
-func offersOf(s *Scenario) []operations {
-	out := make([]operations, len(s.Workers))
-	for i, w := range s.Workers {
-		if len(w.Operations) == 0 {
-			continue
-		}
-		out[i] = operations{}
-		for _, op := range w.Operations {
-			out[i][op] = true
+	for ; len(k.records) > 0; k.records = k.records[1:] {
+		if r := k.records[0]; r.State == StateWaiting {
+			return r
 		}
 	}
-	return out
+	return nil
 }
 
 // keyCounts counts which concurrency keys are held.
-type keyCounts struct{ held map[tenantKey]int64 }
+type keyCounts map[tenantKey]int64
 
 type tenantKey struct{ tenant, key string }
 
-func newKeyCounts() *keyCounts { return &keyCounts{held: map[tenantKey]int64{}} }
-
 // free reports whether a job of the tenant may hold all of some keys.
-func (k *keyCounts) free(tenant string, keys []cell.ConcurrencyKey) bool {
+func (k keyCounts) free(tenant string, keys []cell.ConcurrencyKey) bool {
 	for _, key := range keys {
-		if k.held[tenantKey{tenant, key.Key}] >= key.Max {
+		if k[tenantKey{tenant, key.Key}] >= key.Max {
 			return false
 		}
 	}
@@ -146,23 +115,8 @@ func (k *keyCounts) free(tenant string, keys []cell.ConcurrencyKey) bool {
 }
 
 // hold adds by to the count of each of the job's concurrency keys.
-func (k *keyCounts) hold(j *Job, by int64) {
+func (k keyCounts) hold(j *Job, by int64) {
 	for _, key := range j.Keys {
-		k.held[tenantKey{j.Tenant, key.Key}] += by
+		k[tenantKey{j.Tenant, key.Key}] += by
 	}
-}
-
-// tenantsOf returns the scenario's tenants in the order of their first jobs.
-func tenantsOf(s *Scenario) []string {
-	seen := map[string]bool{}
-	var out []string
-	last := ""
-	for i := range s.Jobs {
-		if t := s.Jobs[i].Tenant; t != last && !seen[t] {
-			seen[t] = true
-			out = append(out, t)
-		}
-		last = s.Jobs[i].Tenant
-	}
-	return out
 }

@@ -69,12 +69,25 @@ type Opener func(file string) (io.ReadCloser, error)
 //
 // Ids are given cohort by cohort, in a cohort by arrival and then tenant: at the same time jobs come in that order.
 func LoadScenario(name string, text []byte, open Opener) (*Scenario, error) {
+	return LoadSeeded(name, text, open, nil)
+}
+
+// LoadSeeded is like [LoadScenario], but replaces the scenario's seed unless seed is nil. It returns
+// a *cell.FieldError for a seed above 2^63-1, which no scenario file can have.
+func LoadSeeded(name string, text []byte, open Opener, seed *uint64) (*Scenario, error) {
+	if seed != nil && *seed > math.MaxInt64 {
+		return nil, cell.Invalidf("seed", "give a smaller number",
+			"is %d, above %d", *seed, int64(math.MaxInt64))
+	}
 	l := &loader{
 		values: values{document.New(name)}, open: open, s: &Scenario{Name: name, Unit: trace.UnitSlotTime},
 	}
 	l.top = l.Root(text, policy.BytesMax)
 	if l.top != nil {
 		l.read(l.top)
+	}
+	if seed != nil {
+		l.s.Seed = *seed
 	}
 	if len(l.Faults) == 0 {
 		l.build()
@@ -199,9 +212,7 @@ func (l *loader) traceRef(n *yaml.Node, path string) {
 		key{"file", func(n *yaml.Node, path string) { l.trace.file = l.text(n, path) }},
 		key{"form", func(n *yaml.Node, path string) {
 			form, err := trace.ParseForm(path, l.text(n, path))
-			if err != nil {
-				l.refuse(n, path, err)
-			}
+			l.check(n, path, err)
 			l.trace.options.Form = form
 		}},
 		key{"seed", func(n *yaml.Node, path string) {
@@ -215,9 +226,7 @@ func (l *loader) traceRef(n *yaml.Node, path string) {
 		key{"columns", func(n *yaml.Node, path string) {
 			l.list(n, path, func(n *yaml.Node, path string) {
 				c, err := trace.ParseColumn(path, l.text(n, path))
-				if err != nil {
-					l.refuse(n, path, err)
-				}
+				l.check(n, path, err)
 				l.trace.options.Columns = append(l.trace.options.Columns, c)
 			})
 		}},
@@ -230,18 +239,18 @@ func (l *loader) traceRef(n *yaml.Node, path string) {
 // build generates the jobs after the scenario has parsed without errors.
 func (l *loader) build() {
 	if l.trace.file == "" {
-		parts := make([]sortedJobs, len(l.cohorts))
+		parts := make([][]Job, len(l.cohorts))
 		n := 0
 		for i := range l.cohorts {
 			jobs, err := l.cohorts[i].generate(l.s.Seed, i, n)
 			if err != nil {
-				l.refuse(l.top, fmt.Sprintf("cohorts[%d]", i), err)
+				l.check(l.top, fmt.Sprintf("cohorts[%d]", i), err)
 				return
 			}
 			parts[i] = jobs
 			n += len(jobs)
 		}
-		l.s.Jobs = merge(parts)
+		l.s.Jobs = merge(parts, n)
 		return
 	}
 	if l.open == nil {

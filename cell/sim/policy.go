@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -69,37 +70,31 @@ const cappedDefault = 2
 // PolicyNamed returns the policy of a name of [Policies]. It returns a *cell.FieldError for any
 // other.
 func PolicyNamed(name string) (Policy, error) {
-	base, param, hasParam := strings.Cut(name, ":")
-	if base == PolicyCappedRR && hasParam {
-		limit, err := strconv.ParseInt(param, 10, 32)
-		if err != nil || limit < 1 {
+	var limit int64
+	if param, capped := strings.CutPrefix(name, PolicyCappedRR+":"); capped {
+		var err error
+		if limit, err = strconv.ParseInt(param, 10, 32); err != nil || limit < 1 {
 			return Policy{}, cell.Invalidf("policy", "write it as capped-rr:2",
 				"%.40q has no cap above 0", name)
 		}
-		return Policy{
-			Name: name, New: func(s *Scenario) (Dispatcher, error) { return newRotation(s, limit), nil },
-		}, nil
-	}
-	switch name {
-	case PolicyFIFO:
-		return Policy{Name: name, New: func(s *Scenario) (Dispatcher, error) { return newFIFO(s), nil }}, nil
-	case PolicyRR:
-		return Policy{Name: name, New: func(s *Scenario) (Dispatcher, error) { return newRotation(s, 0), nil }}, nil
-	case PolicyCappedRR:
-		return Policy{
-			Name: name, New: func(s *Scenario) (Dispatcher, error) { return newRotation(s, cappedDefault), nil },
-		}, nil
-	case PolicyDRR:
-		return Policy{Name: name, New: func(s *Scenario) (Dispatcher, error) { return newDeficit(s) }}, nil
-	case PolicyFairlead:
-		return Policy{
-			Name: name, New: func(s *Scenario) (Dispatcher, error) { return newFairlead(s, s.policy()) },
-		}, nil
-	default:
+	} else if !slices.Contains(Policies(), name) {
 		return Policy{}, cell.Invalidf("policy",
-			"use "+strings.Join(Policies(), ", ")+", or a policy file",
-			"%.40q is not known", name)
+			"use "+strings.Join(Policies(), ", ")+", or a policy file", "%.40q is not known", name)
 	}
+	return Policy{Name: name, New: func(s *Scenario) (Dispatcher, error) {
+		switch name {
+		case PolicyFIFO:
+			return newRotation(s.Workers, nil, 0), nil
+		case PolicyCappedRR:
+			return newRotation(s.Workers, s.tenants(), cappedDefault), nil
+		case PolicyDRR:
+			return newDeficit(s)
+		case PolicyFairlead:
+			return newFairlead(s, s.policy())
+		default:
+			return newRotation(s.Workers, s.tenants(), limit), nil
+		}
+	}}, nil
 }
 
 // PolicyOf returns the production scheduler with the given name and policy file.

@@ -1,42 +1,45 @@
 package sim
 
-// pool has the free slots, by the group of workers that they belong to.
+import "time"
+
+// pool holds the slots, which are numbered consecutively across worker groups.
 type pool struct {
-	groups []heap[slot]
-	first  []slot // the first slot of each group
-	left   int
-	dry    []bool // scratch for dispatch: groups with no runnable job
+	slots []slot
+	free  []timers // by worker group; all have time 0, so the lowest number is first
+	busy  timers   // by the end of their attempts
 }
 
-// newPool numbers the slots consecutively across groups.
+type slot struct {
+	timer // its id is the slot's number
+	group int
+}
+
 func newPool(workers []Workers) pool {
-	var p pool
-	n := slot(0)
-	for _, w := range workers {
-		p.first = append(p.first, n)
-		var h heap[slot]
+	p := pool{free: make([]timers, len(workers))}
+	for group, w := range workers {
 		for range w.Slots {
-			h.push(n)
-			n++
+			p.slots = append(p.slots, slot{timer{id: len(p.slots)}, group})
 		}
-		p.groups = append(p.groups, h)
 	}
-	p.left = int(n)
+	for i, s := range p.slots {
+		p.free[s.group].Push(&p.slots[i].timer)
+	}
 	return p
 }
 
-// take returns the group's free slot of the lowest number. There must be one.
-func (p *pool) take(group int) slot {
-	p.left--
-	return p.groups[group].pop()
+func (p *pool) idle() int { return len(p.slots) - len(p.busy.Heap) }
+
+// take occupies the group's lowest free slot, which must exist, and returns its number.
+func (p *pool) take(group int, r *Record, until time.Duration) int32 {
+	t := p.free[group].pop()
+	t.at, t.record = until, r
+	p.busy.Push(t)
+	return int32(t.id)
 }
 
-// give makes a slot free.
-func (p *pool) give(s slot) {
-	group := len(p.first) - 1
-	for p.first[group] > s {
-		group--
-	}
-	p.left++
-	p.groups[group].push(s)
+func (p *pool) release(number int32) {
+	s := &p.slots[number]
+	p.busy.Remove(&s.timer)
+	s.at = 0
+	p.free[s.group].Push(&s.timer)
 }

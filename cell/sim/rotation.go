@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/bits"
+	"slices"
 	"time"
 )
 
@@ -9,8 +10,8 @@ import (
 // their first job, and the cursor moves past the tenant last served. With a cap, tenants that have
 // that many running jobs are skipped.
 type rotation struct {
-	offers  []operations
-	keys    *keyCounts
+	workers []Workers
+	keys    keyCounts
 	index   map[string]int
 	tenants []tenant
 	waits   bitmap // tenants with something that waits
@@ -23,16 +24,16 @@ type tenant struct {
 	running   int64
 }
 
-func newRotation(s *Scenario, limit int64) *rotation {
-	names := tenantsOf(s)
+// newRotation gives each of the tenants a queue. Without tenants, all jobs share queue 0, which
+// makes the policy first in, first out.
+func newRotation(workers []Workers, tenants []*Traits, limit int64) *rotation {
+	queues, keys := max(1, len(tenants)), keyCounts{}
 	r := &rotation{
-		offers: offersOf(s), keys: newKeyCounts(), index: make(map[string]int, len(names)),
-		tenants: make([]tenant, len(names)),
-		waits:   newBitmap(len(names)), cap: limit,
+		workers: workers, keys: keys, index: map[string]int{}, waits: newBitmap(queues), cap: limit,
+		tenants: slices.Repeat([]tenant{{waitQueue: waitQueue{keys: keys}}}, queues),
 	}
-	for i, name := range names {
-		r.index[name] = i
-		r.tenants[i].waitQueue.keys = r.keys
+	for i, t := range tenants {
+		r.index[t.Tenant] = i
 	}
 	return r
 }
@@ -50,7 +51,6 @@ func (r *rotation) Arrive(_ time.Duration, rec *Record) error {
 
 // Next implements Dispatcher.
 func (r *rotation) Next(_ time.Duration, workers int) (*Record, bool) {
-	offered := r.offers[workers]
 	// Once around: from the cursor to the end, and from the start to the cursor.
 	for _, part := range [2][2]int{{r.cursor, len(r.tenants)}, {0, r.cursor}} {
 		for i := r.waits.next(part[0]); i < part[1]; i = r.waits.next(i + 1) {
@@ -58,13 +58,11 @@ func (r *rotation) Next(_ time.Duration, workers int) (*Record, bool) {
 			if r.cap > 0 && t.running >= r.cap {
 				continue
 			}
-			k := t.waitQueue.first(offered)
-			if k == nil {
+			rec := t.waitQueue.take(&r.workers[workers])
+			if rec == nil {
 				continue
 			}
-			rec := t.waitQueue.take(k)
 			r.idle(i)
-			r.keys.hold(rec.Job, 1)
 			t.running++
 			r.cursor = (i + 1) % len(r.tenants)
 			return rec, true
@@ -103,17 +101,10 @@ func (b bitmap) clear(i int) { b[i/64] &^= 1 << (i % 64) }
 
 // next returns the least member from i on, or a number beyond all.
 func (b bitmap) next(i int) int {
-	word := i / 64
-	if word >= len(b) {
-		return 64 * len(b)
-	}
-	if rest := b[word] >> (i % 64); rest != 0 {
-		return i + bits.TrailingZeros64(rest)
-	}
-	for word++; word < len(b); word++ {
-		if b[word] != 0 {
-			return 64*word + bits.TrailingZeros64(b[word])
+	for ; i < 64*len(b); i += 64 - i%64 {
+		if rest := b[i/64] >> (i % 64); rest != 0 {
+			return i + bits.TrailingZeros64(rest)
 		}
 	}
-	return 64 * len(b)
+	return i
 }

@@ -54,20 +54,10 @@ const (
 )
 
 func (s State) String() string {
-	switch s {
-	case StateWaiting:
-		return "waiting"
-	case StateRunning:
-		return "running"
-	case StateCompleted:
-		return "completed"
-	case StateRejected:
-		return "rejected"
-	case StateExpired:
-		return "expired"
-	default:
+	if s > StateExpired {
 		return fmt.Sprintf("state(%d)", uint8(s))
 	}
+	return [...]string{"waiting", "running", "completed", "rejected", "expired"}[s]
 }
 
 // Attempt is a preempted run of a job.

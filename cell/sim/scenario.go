@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -49,6 +50,10 @@ type Workers struct {
 	Group cell.WorkerGroup
 }
 
+func (w *Workers) offers(op cell.Operation) bool {
+	return len(w.Operations) == 0 || slices.Contains(w.Operations, op)
+}
+
 // Bounds of a scenario.
 const (
 	SlotsMax   = 100_000
@@ -62,6 +67,19 @@ func (s *Scenario) Slots() int {
 		n += w.Slots
 	}
 	return n
+}
+
+// tenants returns the traits of each tenant's first job, in arrival order.
+func (s *Scenario) tenants() []*Traits {
+	seen := map[string]bool{}
+	var first []*Traits
+	for i := range s.Jobs {
+		if t := s.Jobs[i].Traits; !seen[t.Tenant] {
+			seen[t.Tenant] = true
+			first = append(first, t)
+		}
+	}
+	return first
 }
 
 // Validate returns all errors in s, joined, or nil.

@@ -13,13 +13,9 @@ func TestReseed(t *testing.T) {
 	const text = "workers: {slots: 2}\nseed: 7\ncohorts:\n  - name: a\n    arrivals: {poisson: 20, until: 3s}\n    service: {uniform: [1ms, 2s]}\n"
 	load := func(seed uint64) *sim.Scenario {
 		t.Helper()
-		changed, err := sim.Reseed([]byte(text), seed)
+		s, err := sim.LoadSeeded("drawn", []byte(text), nil, &seed)
 		if err != nil {
 			t.Fatal(err)
-		}
-		s, err := sim.LoadScenario("drawn", changed, nil)
-		if err != nil {
-			t.Fatalf("%v\n%s", err, changed)
 		}
 		return s
 	}
@@ -38,12 +34,12 @@ func TestReseed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		seeded, err := sim.BuiltinSeeded(name, 42)
+		seeded, err := sim.BuiltinSeeded(name, new(uint64(42)))
 		if err != nil || seeded.Seed != 42 || len(seeded.Jobs) != len(plain.Jobs) {
 			t.Errorf("%s with a seed: %v", name, err)
 		}
 	}
-	if _, err := sim.Reseed([]byte(text), math.MaxUint64); err == nil {
+	if _, err := sim.LoadSeeded("s", []byte(text), nil, new(uint64(math.MaxUint64))); err == nil {
 		t.Error("a seed that no text can have is taken")
 	}
 }
@@ -52,12 +48,9 @@ func TestReseed(t *testing.T) {
 func TestReseedReadsWhatLoads(t *testing.T) {
 	const text = "cohorts: [{name: a, arrivals: {at: 0s, jobs: 1}, service: 1s}]\nworkers: {slots: 1}\n"
 	for _, saved := range []string{"\ufeff" + text, "---\n---\n" + text} {
-		changed, err := sim.Reseed([]byte(saved), 7)
-		if err != nil {
-			t.Fatalf("%q: %v", saved, err)
-		}
-		if s, err := sim.LoadScenario("s", changed, nil); err != nil || s.Seed != 7 {
-			t.Errorf("%q became %q: %v", saved, changed, err)
+		s, err := sim.LoadSeeded("s", []byte(saved), nil, new(uint64(7)))
+		if err != nil || s.Seed != 7 {
+			t.Errorf("%q was not reseeded: %v", saved, err)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -46,14 +45,13 @@ type world struct {
 	timed Timed // d, or nil
 	run   *Run
 
-	now         time.Duration
-	next        int // the record that comes next
-	completions heap[completion]
-	expiries    heap[expiry]
-	slots       pool
-	backlog     map[string]int64 // waiting jobs by tenant, where they are bounded
-	done        int
-	progress    Progress
+	now      time.Duration
+	next     int    // the record that comes next
+	expiries timers // deadlines of jobs that wait or have waited
+	slots    pool
+	backlog  map[string]int64 // waiting jobs by tenant, where they are bounded
+	done     int
+	progress Progress
 }
 
 func newWorld(s *Scenario, p Policy, d Dispatcher, progress Progress) *world {
@@ -72,9 +70,7 @@ func newWorld(s *Scenario, p Policy, d Dispatcher, progress Progress) *world {
 		run.Notes = slices.Concat(run.Notes, n.Notes())
 	}
 	w := &world{s: s, d: d, run: run, slots: newPool(s.Workers), backlog: map[string]int64{}, progress: progress}
-	if t, ok := d.(Timed); ok {
-		w.timed = t
-	}
+	w.timed, _ = d.(Timed)
 	return w
 }
 
@@ -82,22 +78,22 @@ func newWorld(s *Scenario, p Policy, d Dispatcher, progress Progress) *world {
 func (w *world) loop() error {
 	wakes := 0
 	for {
-		at, eventful := w.nextEvent()
+		at, eventful := w.nextEvent(), true
 		if w.timed != nil {
 			if wake, ok := w.timed.Wake(w.now); ok && max(wake, w.now+1) < at && w.done < len(w.run.Records) {
 				at, eventful = max(wake, w.now+1), false
 			}
 		}
-		if at == math.MaxInt64 || w.s.Until > 0 && at > w.s.Until {
+		if at == never || w.s.Until > 0 && at > w.s.Until {
 			return nil
 		}
 		wakes++
 		if eventful {
 			wakes = 0
 		}
-		before := w.slots.left
+		before := w.slots.idle()
 		if w.timed != nil {
-			w.timed.Advance(at, w.slots.left)
+			w.timed.Advance(at, w.slots.idle())
 		}
 		w.now = at
 		w.complete()
@@ -111,7 +107,7 @@ func (w *world) loop() error {
 		if err := w.dispatch(); err != nil {
 			return err
 		}
-		if w.slots.left != before {
+		if w.slots.idle() != before {
 			wakes = 0
 		}
 		if wakes > idleWakesMax {
@@ -120,42 +116,24 @@ func (w *world) loop() error {
 	}
 }
 
-// nextEvent returns when something happens by itself next, and whether anything does.
-func (w *world) nextEvent() (time.Duration, bool) {
-	at := int64(math.MaxInt64)
-	for len(w.completions) > 0 && !w.completions[0].valid() {
-		w.completions.pop()
-	}
-	if len(w.completions) > 0 {
-		at = w.completions[0].at
-	}
-	if w.next < len(w.run.Records) {
-		at = min(at, int64(w.run.Records[w.next].Job.Arrival))
-	}
-	for len(w.expiries) > 0 && w.expiries[0].record.State != StateWaiting {
+// nextEvent returns the time of the next completion, arrival or expiry, or never.
+func (w *world) nextEvent() time.Duration {
+	for w.expiries.next() != never && w.expiries.First().record.State != StateWaiting {
 		w.expiries.pop()
 	}
-	if len(w.expiries) > 0 {
-		at = min(at, w.expiries[0].at)
+	at := min(w.slots.busy.next(), w.expiries.next())
+	if w.next < len(w.run.Records) {
+		at = min(at, w.run.Records[w.next].Job.Arrival)
 	}
-	return time.Duration(at), at != math.MaxInt64
-}
-
-// valid reports whether the attempt was not preempted.
-func (c completion) valid() bool {
-	return c.record.State == StateRunning && c.record.Preempted == c.attempt && c.record.Slot == int32(c.slot)
+	return at
 }
 
 func (w *world) complete() {
-	for len(w.completions) > 0 && w.completions[0].at <= int64(w.now) {
-		c := w.completions.pop()
-		if !c.valid() {
-			continue
-		}
-		r := c.record
+	for w.slots.busy.next() <= w.now {
+		r := w.slots.busy.First().record
 		r.End, r.State = w.now, StateCompleted
 		r.Charged += r.Job.Charge()
-		w.slots.give(c.slot)
+		w.slots.release(r.Slot)
 		w.d.Complete(w.now, r)
 		w.ended()
 	}
@@ -164,17 +142,12 @@ func (w *world) complete() {
 func (w *world) arrive() error {
 	for ; w.next < len(w.run.Records) && w.run.Records[w.next].Job.Arrival <= w.now; w.next++ {
 		r := &w.run.Records[w.next]
-		if w.s.BacklogMax > 0 {
-			if w.backlog[r.Job.Tenant] >= w.s.BacklogMax {
-				r.State = StateRejected
-				w.ended()
-				continue
-			}
-			w.backlog[r.Job.Tenant]++
+		if w.s.BacklogMax > 0 && w.backlog[r.Job.Tenant] >= w.s.BacklogMax {
+			r.State = StateRejected
+			w.ended()
+			continue
 		}
-		if r.Job.Deadline > 0 {
-			w.expiries.push(expiry{at: int64(r.Job.Deadline), record: r})
-		}
+		w.queued(r)
 		if err := w.d.Arrive(w.now, r); err != nil {
 			return fmt.Errorf("job %d of %s: %w", r.Job.ID, r.Job.Tenant, err)
 		}
@@ -183,7 +156,7 @@ func (w *world) arrive() error {
 }
 
 func (w *world) expire() {
-	for len(w.expiries) > 0 && w.expiries[0].at <= int64(w.now) {
+	for w.expiries.next() <= w.now {
 		r := w.expiries.pop().record
 		if r.State != StateWaiting {
 			continue
@@ -209,16 +182,11 @@ func (w *world) review() error {
 			return fmt.Errorf("the policy preempts job %d, which is %v", r.Job.ID, r.State)
 		}
 		w.run.Revoked = append(w.run.Revoked, Attempt{Job: r.Job, Start: r.Start, End: w.now, Slot: r.Slot})
-		w.slots.give(slot(r.Slot))
+		w.slots.release(r.Slot)
 		r.Charged += proratedCost(r.Job, w.now-r.Start)
 		r.State, r.Slot, r.Start = StateWaiting, -1, 0
 		r.Preempted++
-		if w.s.BacklogMax > 0 {
-			w.backlog[r.Job.Tenant]++ // it was accepted once: it is not rejected now
-		}
-		if r.Job.Deadline > 0 {
-			w.expiries.push(expiry{at: int64(r.Job.Deadline), record: r})
-		}
+		w.queued(r) // it was accepted once, so it is not rejected now
 	}
 	w.expire()
 	return nil
@@ -234,8 +202,8 @@ func proratedCost(j *Job, ran time.Duration) cell.Cost {
 func (w *world) dispatch() error {
 	// A grant can make a job possible for a group that had none, so all ask again, as in a cell.
 	for {
-		before := w.slots.left
-		if err := w.askGroups(); err != nil || w.slots.left == before || len(w.slots.groups) == 1 {
+		before := w.slots.idle()
+		if err := w.askGroups(); err != nil || w.slots.idle() == before || len(w.s.Workers) == 1 {
 			return err
 		}
 	}
@@ -243,15 +211,11 @@ func (w *world) dispatch() error {
 
 // askGroups lets the groups take turns until each is full or was given nothing.
 func (w *world) askGroups() error {
-	dry := w.slots.dry[:0]
-	for range w.slots.groups {
-		dry = append(dry, false)
-	}
-	w.slots.dry = dry
+	var dry [WorkersMax]bool // groups with no runnable job
 	for again := true; again; {
 		again = false
-		for g := range dry {
-			if dry[g] || len(w.slots.groups[g]) == 0 {
+		for g := range w.slots.free {
+			if dry[g] || len(w.slots.free[g].Heap) == 0 {
 				continue
 			}
 			r, ok := w.d.Next(w.now, g)
@@ -273,15 +237,24 @@ func (w *world) start(r *Record, group int) error {
 		return fmt.Errorf("the policy starts job %d, which is %v and arrives at %v",
 			r.Job.ID, r.State, r.Job.Arrival)
 	}
-	if ops := w.s.Workers[group].Operations; len(ops) > 0 && !slices.Contains(ops, r.Job.Operation) {
+	if !w.s.Workers[group].offers(r.Job.Operation) {
 		return fmt.Errorf("the policy starts job %d of operation %s on workers that do not offer it",
 			r.Job.ID, r.Job.Operation)
 	}
-	at := w.slots.take(group)
-	r.State, r.Slot, r.Start = StateRunning, int32(at), w.now
+	r.State, r.Start = StateRunning, w.now
+	r.Slot = w.slots.take(group, r, w.now+r.Job.Service)
 	w.left(r)
-	w.completions.push(completion{at: int64(w.now + r.Job.Service), record: r, slot: at, attempt: r.Preempted})
 	return nil
+}
+
+// queued records that a job has started to wait.
+func (w *world) queued(r *Record) {
+	if w.s.BacklogMax > 0 {
+		w.backlog[r.Job.Tenant]++
+	}
+	if r.Job.Deadline > 0 {
+		w.expiries.Push(&timer{at: r.Job.Deadline, id: r.Job.ID, record: r})
+	}
 }
 
 // left records that a job has stopped waiting.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,15 +75,12 @@ func runCapture(a *cli.App, cmd *cobra.Command, c *captureFlags) error {
 		req := &pb.CaptureTraceRequest{From: from, To: to, PageSize: cli.PageSizeMax}
 		return writeTrace(cmd.Context(), s, c, req, w)
 	}
-	path := c.out
-	if path == "" {
+	if c.out == "" {
 		return write(a.Out)
 	}
-	if isFolder(path) {
-		if err := os.MkdirAll(path, 0o755); err != nil {
-			return cli.WriteError(path, err)
-		}
-		path = filepath.Join(path, "trace."+c.form.Value)
+	path, err := outputPath(c.out, "trace."+c.form.Value)
+	if err != nil {
+		return err
 	}
 	if err := cli.WriteFileAtomic(path, 0o644, write); err != nil {
 		return err

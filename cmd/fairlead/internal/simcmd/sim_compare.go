@@ -7,7 +7,6 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/report"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
 func simCompareCommand(a *cli.App) *cobra.Command {
@@ -51,14 +50,12 @@ completed jobs, p95 wait, p50 wait, completion time.`,
 				return err
 			}
 			c := report.Compare(sums[0], sums[1])
-			file, err := comparison(c, form, report.Options{
-				Wide: form == string(output.FormatWide), About: report.About(s), Width: a.Width(),
-			})
+			table := func() string { return c.Table(tableOptions(a, s, form)) }
+			files, err := render(s.Name+"-compared", form, c, table)
 			if err != nil {
 				return err
 			}
-			file.name = s.Name + "-compared." + extension(form)
-			return writeOutput(a, out, []simFile{file})
+			return writeOutput(a, out, files)
 		},
 	})
 	f := cmd.Flags()
@@ -69,17 +66,4 @@ completed jobs, p95 wait, p50 wait, completion time.`,
 	f.StringVar(&out, "out", "", "`file` or directory to write to (default: standard output)")
 	cli.CompleteFlag(cmd, "scenario", cli.CompleteWordsAndFiles(sim.Builtins()...))
 	return cmd
-}
-
-func comparison(c *report.Comparison, format string, o report.Options) (f simFile, err error) {
-	switch format {
-	case string(output.FormatTable), string(output.FormatWide):
-		f.text = []byte(c.Table(o))
-	case string(output.FormatJSON), string(output.FormatYAML):
-		f.text, err = c.JSON()
-		f.text, err = rendered(f.text, output.Format(format), err)
-	default:
-		f.text, err = c.CSV()
-	}
-	return f, err
 }

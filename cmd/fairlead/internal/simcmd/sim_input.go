@@ -64,7 +64,7 @@ func loadScenario(a *cli.App, cmd *cobra.Command, name string, in *SimInput) (*s
 	var err error
 	switch {
 	case slices.Contains(sim.Builtins(), name):
-		s, err = builtin(cmd, name, in)
+		s, err = sim.BuiltinSeeded(name, in.givenSeed(cmd))
 	case name == stdinName:
 		s, err = traceScenario(cmd, "stdin", name, a.In, in)
 	case !looksLikeFile(name):
@@ -106,21 +106,24 @@ func isYAML(file string) bool {
 }
 
 func unknownScenario(name string) error {
-	known := sim.Builtins()
-	remedy := "use one of: " + strings.Join(known, ", ") +
-		"; or a file: a scenario's .yaml, or a trace's .csv, .jsonl or .swf"
+	return unknownName("scenario", name, sim.Builtins(),
+		"a file: a scenario's .yaml, or a trace's .csv, .jsonl or .swf")
+}
+
+func unknownName(kind, name string, known []string, alternative string) error {
+	remedy := "use one of: " + cli.CommaList(known) + "; or " + alternative
 	if near, ok := document.Nearest(name, known); ok {
 		remedy = "did you mean " + near + "? U" + remedy[1:]
 	}
-	return failure.Usagef(remedy, "there is no scenario %.60q", name)
+	return failure.Usagef(remedy, "there is no %s %.60q", kind, name)
 }
 
-// builtin returns a built-in scenario, with the seed from --seed if given.
-func builtin(cmd *cobra.Command, name string, in *SimInput) (*sim.Scenario, error) {
+// givenSeed returns nil without --seed.
+func (in *SimInput) givenSeed(cmd *cobra.Command) *uint64 {
 	if cmd.Flags().Changed("seed") {
-		return sim.BuiltinSeeded(name, in.seed)
+		return &in.seed
 	}
-	return sim.Builtin(name)
+	return nil
 }
 
 // ScenarioFile loads a scenario from a YAML file.
@@ -135,13 +138,7 @@ func ScenarioFile(cmd *cobra.Command, file string, in *SimInput) (*sim.Scenario,
 		}
 		return os.Open(name)
 	}
-	s, err := sim.LoadScenario(file, text, open)
-	// Load the original first, so that errors have the file's line numbers.
-	if err == nil && cmd.Flags().Changed("seed") {
-		if text, err = sim.Reseed(text, in.seed); err == nil {
-			s, err = sim.LoadScenario(file, text, open)
-		}
-	}
+	s, err := sim.LoadSeeded(file, text, open, in.givenSeed(cmd))
 	if err != nil {
 		return nil, unusable("the scenario "+file, err)
 	}
@@ -311,22 +308,13 @@ func simPolicy(word string) (sim.Policy, error) {
 		return sim.PolicyNamed(word)
 	}
 	if !looksLikeFile(word) {
-		return sim.Policy{}, unknownPolicy(word)
+		return sim.Policy{}, unknownName("policy", word, sim.Policies(), "a policy file")
 	}
 	file, err := PolicyFile(word)
 	if err != nil {
 		return sim.Policy{}, err
 	}
 	return sim.PolicyOf(word, file), nil
-}
-
-func unknownPolicy(word string) error {
-	known := sim.Policies()
-	remedy := "use one of: " + strings.Join(known, ", ") + "; or a policy file"
-	if near, ok := document.Nearest(word, known); ok {
-		remedy = "did you mean " + near + "? U" + remedy[1:]
-	}
-	return failure.Usagef(remedy, "there is no policy %.60q", word)
 }
 
 // abandoned is the panic value that unwinds a canceled simulation.

@@ -124,7 +124,10 @@ func runSimulation(a *cli.App, cmd *cobra.Command, name string, r *simRun) error
 	if whole {
 		files, err = r.perJobFiles(s, runs, format)
 	} else {
-		files, err = r.summaryFiles(a, s, sums, format)
+		o := tableOptions(a, s, format)
+		o.Tenants, o.Objective = r.tenants, r.objective.Value
+		rep := report.New(sums, o)
+		files, err = render(s.Name, format, rep, rep.Table)
 	}
 	if err != nil {
 		return err
@@ -179,26 +182,36 @@ func (r *simRun) perJobFiles(s *sim.Scenario, runs []*sim.Run, format string) ([
 	return []simFile{{s.Name + "-jobs.csv", b.Bytes()}}, err
 }
 
-// summaryFiles returns the output that summarizes the jobs.
-func (r *simRun) summaryFiles(
-	a *cli.App, s *sim.Scenario, sums []*report.Summary, format string,
-) ([]simFile, error) {
-	rep := report.New(sums, report.Options{
-		Tenants: r.tenants, Objective: r.objective.Value, Wide: format == string(output.FormatWide),
-		About: report.About(s), Width: a.Width(),
-	})
-	var text []byte
-	var err error
+// summary is a report or a comparison.
+type summary interface {
+	JSON() ([]byte, error)
+	CSV() ([]byte, error)
+}
+
+func tableOptions(a *cli.App, s *sim.Scenario, format string) report.Options {
+	return report.Options{
+		Wide: format == string(output.FormatWide), About: report.About(s), Width: a.Width(),
+	}
+}
+
+// render returns a summary as one file in the requested format.
+func render(name, format string, s summary, table func() string) ([]simFile, error) {
 	switch format {
 	case string(output.FormatTable), string(output.FormatWide):
-		text = []byte(rep.Table())
+		return []simFile{{name + ".txt", []byte(table())}}, nil
 	case string(output.FormatJSON), string(output.FormatYAML):
-		text, err = rep.JSON()
-		text, err = rendered(text, output.Format(format), err)
+		text, err := s.JSON()
+		if err != nil {
+			return nil, err
+		}
+		var b bytes.Buffer
+		p := output.Printer{Out: &b, Format: output.Format(format)}
+		err = p.Document(text)
+		return []simFile{{name + "." + format, b.Bytes()}}, err
 	default:
-		text, err = rep.CSV()
+		text, err := s.CSV()
+		return []simFile{{name + "." + format, text}}, err
 	}
-	return []simFile{{s.Name + "." + extension(format), text}}, err
 }
 
 func (r *simRun) charts(folder bool, name string, runs []*sim.Run) []simFile {
@@ -219,34 +232,18 @@ func (r *simRun) charts(folder bool, name string, runs []*sim.Run) []simFile {
 	return files
 }
 
-// rendered converts JSON to the requested format.
-func rendered(text []byte, format output.Format, err error) ([]byte, error) {
-	if err != nil {
-		return nil, err
-	}
-	var b bytes.Buffer
-	p := output.Printer{Out: &b, Format: format}
-	err = p.Document(text)
-	return b.Bytes(), err
-}
-
 // writeOutput writes files to standard output, a file or a directory.
 func writeOutput(a *cli.App, out string, files []simFile) error {
 	for _, f := range files {
-		path := out
-		if isFolder(out) {
-			path = filepath.Join(out, f.name)
-		}
 		if out == "" {
 			if _, err := a.Out.Write(f.text); err != nil {
 				return fmt.Errorf("writing the output: %w", err)
 			}
 			continue
 		}
-		if dir := filepath.Dir(path); isFolder(out) {
-			if err := os.MkdirAll(dir, 0o755); err != nil {
-				return cli.WriteError(dir, err)
-			}
+		path, err := outputPath(out, f.name)
+		if err != nil {
+			return err
 		}
 		if err := os.WriteFile(path, f.text, 0o644); err != nil {
 			return cli.WriteError(path, err)
@@ -256,22 +253,22 @@ func writeOutput(a *cli.App, out string, files []simFile) error {
 	return nil
 }
 
+// outputPath returns the file to write. If out is a directory, it is created and name is used.
+func outputPath(out, name string) (string, error) {
+	if !isFolder(out) {
+		return out, nil
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return "", cli.WriteError(filepath.Clean(out), err)
+	}
+	return filepath.Join(out, name), nil
+}
+
 // isFolder reports whether a path is a directory or ends in a separator.
 func isFolder(path string) bool {
-	if path == "" {
-		return false
-	}
 	if strings.HasSuffix(path, "/") || strings.HasSuffix(path, string(filepath.Separator)) {
 		return true
 	}
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
-}
-
-// extension returns the file extension of a format.
-func extension(format string) string {
-	if format == string(output.FormatTable) || format == string(output.FormatWide) {
-		return "txt"
-	}
-	return format
 }

@@ -7,7 +7,7 @@ const (
 	// smallDataBytes is the part of a payload, result or checkpoint that counts in full.
 	smallDataBytes = 256
 	// bulkDiscount is how many further bytes count as one.
-	bulkDiscount = 16
+	bulkDiscount = 8
 )
 
 // dataCost returns what n opaque bytes count toward the limits of an entry.

@@ -25,8 +25,8 @@ func TestLargePayloadsShareAnEntry(t *testing.T) {
 				t.Fatalf("a light tenant missed an entry because of payloads of %d bytes", size)
 			}
 			after, _ := c.state.Live()
-			if bytes := (after - before - 1) * size; bytes < 128<<10 || bytes > 512<<10 {
-				t.Fatalf("an entry has %d bytes in payloads of %d, want 128 to 512 KiB", bytes, size)
+			if bytes := (after - before - 1) * size; bytes < 96<<10 || bytes > 256<<10 {
+				t.Fatalf("an entry has %d bytes in payloads of %d, want 96 to 256 KiB", bytes, size)
 			}
 		}
 	}

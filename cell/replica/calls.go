@@ -26,9 +26,9 @@ func (r *Replica) Do(ctx context.Context, c *leader.Call) error {
 		return err
 	}
 	r.inbox.calls = append(r.inbox.calls, c)
-	inFlight := r.inbox.inFlight
+	wakes := r.wakesLocked(c)
 	r.inbox.Unlock()
-	if !inFlight {
+	if wakes {
 		r.signal()
 	}
 	began := time.Now()

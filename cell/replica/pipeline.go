@@ -17,6 +17,7 @@ import (
 type pipeline struct {
 	entries []proposed
 	behind  bool // the latest entry was full; see [leader.Leader.Behind]
+	crowd   int  // the latest entry's callers; see crowdSize
 }
 
 type proposed struct {
@@ -140,7 +141,9 @@ func (r *Replica) seal(inFlight *pipeline) (*engine.Entry, cell.Instant) {
 	r.inbox.Lock()
 	calls, abandoned := r.inbox.calls, r.inbox.abandoned
 	r.inbox.calls, r.inbox.abandoned, r.inbox.inFlight = nil, nil, ahead
+	r.inbox.expected = 0
 	r.inbox.Unlock()
+	inFlight.crowd = crowdSize(calls)
 
 	r.mu.Lock()
 	if r.lead == nil { // leadership is lost, and Follow is about to be called

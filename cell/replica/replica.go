@@ -40,6 +40,7 @@ type Replica struct {
 		// inFlight is true while an entry is in flight. The run loop checks the inbox after that
 		// entry, so callers need not wake it.
 		inFlight  bool
+		expected  int // the number of calls that gather waits for, or 0
 		calls     []*leader.Call
 		abandoned []*leader.Call
 	}
@@ -109,7 +110,11 @@ func (r *Replica) run(ctx context.Context) {
 			r.watchClock()
 			r.sampleLoad()
 		case <-inFlight.done():
+			commit := time.Since(inFlight.entries[0].at)
 			r.awaitOldest(entries, &inFlight)
+			if len(inFlight.entries) == 0 && !inFlight.behind {
+				r.gather(inFlight.crowd, commit)
+			}
 		case <-ctx.Done():
 			r.shutDown(entries, &inFlight, context.Cause(ctx))
 			return

@@ -30,7 +30,7 @@ func errorPage(err error) *page {
 		code = connect.CodeInvalidArgument
 	}
 	p := &page{summary: summary{Lead: reason(err), Buttons: []link{{"Go to the overview", Prefix}}}}
-	switch code { //nolint:exhaustive // every other code is the server's trouble
+	switch code { //nolint:exhaustive // the other codes are server errors
 	case connect.CodeInvalidArgument, connect.CodeOutOfRange:
 		p.status, p.Headline = http.StatusBadRequest, "Invalid input."
 	case connect.CodeUnauthenticated:

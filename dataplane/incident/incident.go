@@ -26,8 +26,8 @@ const periodDefault = time.Hour
 func (s *Service) GetIncident(
 	ctx context.Context, req *pb.GetIncidentRequest,
 ) (_ *pb.GetIncidentResponse, err error) {
-	if refusal, bad := rejection.Error(checkPeriod(time.Now(), req)); bad {
-		return nil, refusal
+	if rejected, bad := rejection.Error(checkPeriod(time.Now(), req)); bad {
+		return nil, rejected
 	}
 	ctx, cancel := context.WithTimeout(ctx, TimeMax)
 	defer cancel()

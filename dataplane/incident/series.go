@@ -22,8 +22,8 @@ func (s *Service) GetSeries(
 	if err == nil && slotsWindow != 0 {
 		err = measure.CheckTimelineWindow("slots_window", slotsWindow)
 	}
-	if refusal, bad := rejection.Error(err); bad {
-		return nil, refusal
+	if rejected, bad := rejection.Error(err); bad {
+		return nil, rejected
 	}
 	names, err := s.cells(req.GetCell())
 	if err != nil {
@@ -46,8 +46,8 @@ func (s *Service) ListPlanMeasures(
 	ctx context.Context, req *pb.ListPlanMeasuresRequest,
 ) (*pb.ListPlanMeasuresResponse, error) {
 	window := cmp.Or(req.GetWindow().AsDuration(), time.Hour)
-	if refusal, bad := rejection.Error(measure.CheckWindow("window", window)); bad {
-		return nil, refusal
+	if rejected, bad := rejection.Error(measure.CheckWindow("window", window)); bad {
+		return nil, rejected
 	}
 	names, err := s.cells(req.GetCell())
 	if err != nil {

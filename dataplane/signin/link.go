@@ -44,7 +44,7 @@ func (s *Server) signInByLink(w http.ResponseWriter, r *http.Request) {
 	_, signedOut := s.visitorOf(r)
 	switch {
 	case !ok:
-		s.refuse(w, next, notSignedIn(
+		s.reject(w, next, notSignedIn(
 			"the link has expired or is incomplete: run fairlead console for a new one"))
 	case signedOut == nil && r.Header.Get("Sec-Fetch-Site") == "cross-site":
 		// Another site must not swap a visitor's session for one of its choice.

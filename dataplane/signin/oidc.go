@@ -115,7 +115,7 @@ func (s *Server) goToProvider(w http.ResponseWriter, r *http.Request) {
 func (s *Server) redirect(w http.ResponseWriter, r *http.Request, a attempt, next string) {
 	_, client, err := s.provider.discover(r.Context(), a)
 	if err != nil {
-		s.refuse(w, next, s.providerFailed(r.Context(), connect.CodeUnavailable, err))
+		s.reject(w, next, s.providerFailed(r.Context(), connect.CodeUnavailable, err))
 		return
 	}
 	sealed := s.seal(forAttempt, time.Now().Add(attemptLifetime), []byte(string(a)+" "+next))
@@ -130,7 +130,7 @@ func (s *Server) signInByProvider(w http.ResponseWriter, r *http.Request) {
 	verifier, next, _ := strings.Cut(string(content), " ")
 	a := attempt(verifier)
 	if !ok || !hmac.Equal([]byte(r.FormValue("state")), []byte(a.state())) {
-		s.refuse(w, next, notSignedIn("the sign-in took too long or did not start here: try again"))
+		s.reject(w, next, notSignedIn("the sign-in took too long or did not start here: try again"))
 		return
 	}
 	rejection, remedy := r.FormValue("error"), ""
@@ -143,19 +143,19 @@ func (s *Server) signInByProvider(w http.ResponseWriter, r *http.Request) {
 	}
 	s.setCookie(w, r, cookieAttempt, "", -time.Second)
 	if rejection != "" {
-		s.refuse(w, next, notSignedIn("the identity provider rejected the sign-in: %.300s%s",
+		s.reject(w, next, notSignedIn("the identity provider rejected the sign-in: %.300s%s",
 			strings.TrimSpace(rejection+" "+r.FormValue("error_description")), remedy))
 		return
 	}
 	claims, err := s.provider.redeem(r.Context(), a, r.FormValue("code"))
 	if err != nil {
-		s.refuse(w, next, s.providerFailed(r.Context(), connect.CodeUnauthenticated, err))
+		s.reject(w, next, s.providerFailed(r.Context(), connect.CodeUnauthenticated, err))
 		return
 	}
 	p := s.provider.personOf(claims)
 	if err := s.provider.checkGroups(claims); err != nil {
 		s.cfg.Logger.InfoContext(r.Context(), "sign-in rejected", "name", p.Name, "reason", err)
-		s.refuse(w, next, connect.NewError(connect.CodePermissionDenied, err))
+		s.reject(w, next, connect.NewError(connect.CodePermissionDenied, err))
 		return
 	}
 	if len(p.Groups) == 0 {

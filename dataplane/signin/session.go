@@ -80,7 +80,7 @@ func (s *Server) begin(w http.ResponseWriter, r *http.Request, x session, next s
 	x.expires = time.Now().Add(s.cfg.Lifetime - rand.N(time.Millisecond))
 	c, err := s.identify(x)
 	if err != nil {
-		s.refuse(w, next, err)
+		s.reject(w, next, err)
 		return
 	}
 	p, content := forKey, x.key[:]
@@ -127,7 +127,7 @@ func (s *Server) signedIn(next func(http.ResponseWriter, *http.Request, visitor)
 		case reads && connect.CodeOf(err) == connect.CodeUnauthenticated:
 			console.AskToSignIn(w, r)
 		case err != nil:
-			s.refuse(w, "", err)
+			s.reject(w, "", err)
 		case !reads && !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(v.token)):
 			http.Error(w, "Nothing was changed because the form is from another session. Go back "+
 				"and reload it.",

@@ -168,7 +168,7 @@ func (s *Server) signInByKey(w http.ResponseWriter, r *http.Request) {
 	r.Header.Set("Authorization", "Bearer "+key)
 	hash, err := s.cfg.Gateway.Authenticate(r)
 	if err != nil {
-		s.refuse(w, next, err)
+		s.reject(w, next, err)
 		return
 	}
 	s.begin(w, r, session{key: hash}, next)
@@ -202,16 +202,16 @@ func (s *Server) form(w http.ResponseWriter, status int, next, problem string) {
 	})
 }
 
-// refuse shows the form again, with the reason.
-func (s *Server) refuse(w http.ResponseWriter, next string, err error) {
+// reject shows the form again, with the reason.
+func (s *Server) reject(w http.ResponseWriter, next string, err error) {
 	status, problem := http.StatusUnauthorized, err.Error()
-	if refusal, ok := errors.AsType[*connect.Error](err); ok {
-		problem = refusal.Message()
+	if rejected, ok := errors.AsType[*connect.Error](err); ok {
+		problem = rejected.Message()
 		status = cmp.Or(map[connect.Code]int{
 			connect.CodePermissionDenied:  http.StatusForbidden,
 			connect.CodeResourceExhausted: http.StatusTooManyRequests,
 			connect.CodeUnavailable:       http.StatusServiceUnavailable,
-		}[refusal.Code()], status)
+		}[rejected.Code()], status)
 	}
 	s.form(w, status, next, problem)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -153,7 +153,7 @@ func (h *cellHost) status() gateway.LeaderStatus {
 	}
 }
 
-func (h *cellHost) describe(req *fairleadv1.RegisterRequest) {
+func (h *cellHost) describe(req *pb.RegisterRequest) {
 	req.LogOpen, req.CellIncarnation = h.log.formed(context.Background()), h.fence.incarnation.Load()
 	req.Incarnation = new(h.log.current().Incarnation())
 	term := h.term.Load()

@@ -27,7 +27,7 @@ import (
 	"github.com/fairlead/fairlead/migrate/mover"
 	"github.com/fairlead/fairlead/placement"
 	"github.com/fairlead/fairlead/placement/fleet"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -126,7 +126,7 @@ func (h *controlHost) status() gateway.LeaderStatus {
 	}
 }
 
-func (h *controlHost) describe(req *fairleadv1.RegisterRequest) {
+func (h *controlHost) describe(req *pb.RegisterRequest) {
 	req.LogOpen = h.log.formed(context.Background())
 	req.Incarnation = new(h.log.current().Incarnation())
 	req.Leader, req.Term = h.server.Leads(), h.log.Stats().Term
@@ -173,14 +173,14 @@ func (c certifier) Sign(
 }
 
 // members converts the gossip members for the API.
-func (n *node) members() []*fairleadv1.Member {
-	var all []*fairleadv1.Member
+func (n *node) members() []*pb.Member {
+	var all []*pb.Member
 	for _, m := range n.gossip.Members() {
 		var expires *timestamppb.Timestamp
 		if !m.Expires.IsZero() {
 			expires = timestamppb.New(m.Expires)
 		}
-		all = append(all, &fairleadv1.Member{
+		all = append(all, &pb.Member{
 			Name: m.Name, Role: roleMessage(m.Role), Cell: m.Cell, GossipAddress: m.GossipAddress,
 			ApiAddress: m.APIAddress, State: string(m.State),
 			LoadPercent: int32(m.LoadPercent), CertificateExpireTime: expires,
@@ -201,8 +201,8 @@ const formTimeout = 20 * time.Second
 // Bootstrap implements RegistryService. The log starts with all its initial voters, so that none
 // has to be added while another may be down. The elected leader then creates the cluster's record.
 func (b bootstrapper) Bootstrap(
-	ctx context.Context, req *fairleadv1.BootstrapRequest,
-) (*fairleadv1.BootstrapResponse, error) {
+	ctx context.Context, req *pb.BootstrapRequest,
+) (*pb.BootstrapResponse, error) {
 	h := b.host
 	voters := peersOf(req.GetVoters())
 	if len(voters) == 0 {

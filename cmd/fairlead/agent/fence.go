@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -86,7 +86,7 @@ func (f *cellFence) awaitAnswer(ctx context.Context) {
 }
 
 // learn applies the answer to a registration.
-func (f *cellFence) learn(resp *fairleadv1.RegisterResponse) error {
+func (f *cellFence) learn(resp *pb.RegisterResponse) error {
 	defer f.setAnswered()
 	switch incarnation := resp.GetCellIncarnation(); {
 	case f.isFenced():
@@ -126,9 +126,9 @@ func (h *cellHost) leadUnlessFenced(ctx context.Context) {
 
 // admit lets a replica without a log take part in Raft, unless the control plane knows that it
 // would be counted as a voter whose log it does not have.
-func (n *node) admit(log *replicatedLog, resp *fairleadv1.RegisterResponse) {
+func (n *node) admit(log *replicatedLog, resp *pb.RegisterResponse) {
 	why := resp.GetRaftBarred()
-	if why == "" && resp.GetOrder() == fairleadv1.AgentOrder_AGENT_ORDER_UNSPECIFIED {
+	if why == "" && resp.GetOrder() == pb.AgentOrder_AGENT_ORDER_UNSPECIFIED {
 		log.current().Admit()
 		return
 	}

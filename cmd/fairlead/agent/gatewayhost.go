@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 	"github.com/fairlead/fairlead/dataplane/signin"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -135,5 +135,5 @@ func (h gatewayHost) ready() bool {
 	return hasRoutes && !r.cutOff.Load()
 }
 
-func (gatewayHost) describe(*fairleadv1.RegisterRequest) {}
-func (gatewayHost) load() int                            { return 0 }
+func (gatewayHost) describe(*pb.RegisterRequest) {}
+func (gatewayHost) load() int                    { return 0 }

@@ -22,7 +22,7 @@ import (
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/gossip"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -45,7 +45,7 @@ type roleHost interface {
 	// ready reports whether the role can serve requests.
 	ready() bool
 	// describe adds the role's status to a registration.
-	describe(*fairleadv1.RegisterRequest)
+	describe(*pb.RegisterRequest)
 	// load returns the role's utilization in percent.
 	load() int
 }
@@ -262,14 +262,14 @@ func (n *node) peer(r *http.Request) (gateway.Peer, bool) {
 }
 
 // roleMessage converts a role to the API's enum. A later release's role becomes unspecified.
-func roleMessage(role string) fairleadv1.AgentRole {
-	return fairleadv1.AgentRole(fairleadv1.AgentRole_value["AGENT_ROLE_"+strings.ToUpper(role)])
+func roleMessage(role string) pb.AgentRole {
+	return pb.AgentRole(pb.AgentRole_value["AGENT_ROLE_"+strings.ToUpper(role)])
 }
 
 // registration returns the agent's report to the control plane.
-func (n *node) registration() *fairleadv1.RegisterRequest {
+func (n *node) registration() *pb.RegisterRequest {
 	a := n.cfg.Agent
-	req := &fairleadv1.RegisterRequest{Agent: &fairleadv1.Agent{
+	req := &pb.RegisterRequest{Agent: &pb.Agent{
 		Name: a.Name, Role: roleMessage(a.Role), Cell: a.Cell, ApiAddress: a.APIAddress(), Version: n.cfg.Version,
 		FeatureLevelMax: int32(command.FeatureLevelMax()),
 	}}
@@ -281,7 +281,7 @@ func (n *node) registration() *fairleadv1.RegisterRequest {
 	return req
 }
 
-func (n *node) learn(ctx context.Context, resp *fairleadv1.RegisterResponse) {
+func (n *node) learn(ctx context.Context, resp *pb.RegisterResponse) {
 	if err := n.controls.learn(resp.GetControl()); err != nil {
 		n.logger.Error("cannot write to the state directory", "error", err)
 	}

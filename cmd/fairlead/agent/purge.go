@@ -6,7 +6,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/control/consensus"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -19,11 +19,11 @@ type purger struct {
 
 // PurgeLog implements PurgeService.
 func (p purger) PurgeLog(
-	ctx context.Context, req *fairleadv1.PurgeLogRequest,
-) (*fairleadv1.PurgeLogResponse, error) {
+	ctx context.Context, req *pb.PurgeLogRequest,
+) (*pb.PurgeLogResponse, error) {
 	group := p.group()
 	purged, err := group.Purge(req.GetIndex())
-	resp := &fairleadv1.PurgeLogResponse{Purged: purged}
+	resp := &pb.PurgeLogResponse{Purged: purged}
 	switch {
 	case err != nil:
 	case p.alone != "":

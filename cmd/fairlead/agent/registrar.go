@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/control/identity"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -67,7 +67,7 @@ func (c *controlAddresses) addresses() []string {
 }
 
 // learn replaces the learned addresses, and stores them if they have changed.
-func (c *controlAddresses) learn(agents []*fairleadv1.Agent) error {
+func (c *controlAddresses) learn(agents []*pb.Agent) error {
 	var learned []agentAddress
 	var text []byte
 	for _, a := range agents {
@@ -106,16 +106,16 @@ func (c *controlAddresses) all() []agentAddress {
 // registrar registers the agent with the control plane periodically.
 type registrar struct {
 	client  fairleadv1connect.RegistryServiceClient
-	request func() *fairleadv1.RegisterRequest
-	answer  func(context.Context, *fairleadv1.RegisterResponse)
+	request func() *pb.RegisterRequest
+	answer  func(context.Context, *pb.RegisterResponse)
 	changed chan struct{} // holds a token when the agent's status has changed
 	logger  *slog.Logger
 	known   atomic.Bool // the last registration succeeded
 }
 
 func newRegistrar(
-	transport http.RoundTripper, request func() *fairleadv1.RegisterRequest,
-	answer func(context.Context, *fairleadv1.RegisterResponse), logger *slog.Logger,
+	transport http.RoundTripper, request func() *pb.RegisterRequest,
+	answer func(context.Context, *pb.RegisterResponse), logger *slog.Logger,
 ) *registrar {
 	return &registrar{
 		client: fairleadv1connect.NewRegistryServiceClient(&http.Client{Transport: transport},

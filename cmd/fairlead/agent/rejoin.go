@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -33,25 +33,25 @@ func (n *node) restart(why string, change func() error) {
 }
 
 // obey carries out the control plane's order. log is nil on an agent without one.
-func (n *node) obey(ctx context.Context, log *replicatedLog, resp *fairleadv1.RegisterResponse) {
+func (n *node) obey(ctx context.Context, log *replicatedLog, resp *pb.RegisterResponse) {
 	switch order := resp.GetOrder(); order {
-	case fairleadv1.AgentOrder_AGENT_ORDER_UNSPECIFIED:
-	case fairleadv1.AgentOrder_AGENT_ORDER_TAKE_ROLE:
+	case pb.AgentOrder_AGENT_ORDER_UNSPECIFIED:
+	case pb.AgentOrder_AGENT_ORDER_TAKE_ROLE:
 		if err := n.renewCertificate(ctx); err != nil {
 			n.logger.Warn("standby cannot get the certificate for its role; retrying", "error", err)
 			return
 		}
 		n.restart("the standby was assigned a role", func() error { return nil })
-	case fairleadv1.AgentOrder_AGENT_ORDER_REJOIN, fairleadv1.AgentOrder_AGENT_ORDER_FORM:
+	case pb.AgentOrder_AGENT_ORDER_REJOIN, pb.AgentOrder_AGENT_ORDER_FORM:
 		// With an expired context, a log that has members would look empty and be set aside.
 		if log != nil && !log.formed(context.WithoutCancel(ctx)) {
 			n.restart("the replica has no log and takes a new Raft identity", func() error {
-				return n.reset(log, order == fairleadv1.AgentOrder_AGENT_ORDER_FORM)
+				return n.reset(log, order == pb.AgentOrder_AGENT_ORDER_FORM)
 			})
 		}
-	case fairleadv1.AgentOrder_AGENT_ORDER_SUPERSEDED:
+	case pb.AgentOrder_AGENT_ORDER_SUPERSEDED:
 		n.supersede(log, resp.GetRecoveries())
-	case fairleadv1.AgentOrder_AGENT_ORDER_RECOVER:
+	case pb.AgentOrder_AGENT_ORDER_RECOVER:
 		n.recoverLog(log, resp.GetRecoveries())
 	}
 }
@@ -105,7 +105,7 @@ func (h *controlHost) watchRecoveries(ctx context.Context) {
 // recoverControl makes this agent the control plane's only voter.
 func (h *controlHost) recoverControl(
 	ctx context.Context, dryRun bool,
-) (*fairleadv1.QuorumRecovery, error) {
+) (*pb.QuorumRecovery, error) {
 	n, self := h.node, h.node.cfg.Agent
 	agents := append(n.controls.all(), agentAddress{address: self.APIAddress()})
 	var replicas []fairleadv1connect.ReplicaServiceClient
@@ -130,8 +130,8 @@ func (h *controlHost) recoverControl(
 
 // RecoverLog implements ReplicaService.
 func (r *replicaService) RecoverLog(
-	ctx context.Context, req *fairleadv1.RecoverLogRequest,
-) (*fairleadv1.RecoverLogResponse, error) {
+	ctx context.Context, req *pb.RecoverLogRequest,
+) (*pb.RecoverLogResponse, error) {
 	if r.recover == nil {
 		return nil, r.foreign()
 	}
@@ -139,7 +139,7 @@ func (r *replicaService) RecoverLog(
 	if err != nil {
 		return nil, err
 	}
-	return &fairleadv1.RecoverLogResponse{Plan: plan}, nil
+	return &pb.RecoverLogResponse{Plan: plan}, nil
 }
 
 // lastContact returns how long ago a follower heard from its leader, or nil if that is unknown.

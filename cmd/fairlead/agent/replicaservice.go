@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/control/consensus"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -31,15 +31,15 @@ type replicaService struct {
 	log    *replicatedLog
 	logger *slog.Logger
 	// recover is nil for a cell, whose recovery the control plane records first.
-	recover func(ctx context.Context, dryRun bool) (*fairleadv1.QuorumRecovery, error)
+	recover func(ctx context.Context, dryRun bool) (*pb.QuorumRecovery, error)
 }
 
 var _ fairleadv1connect.ReplicaServiceHandler = (*replicaService)(nil)
 
 // OpenLog implements ReplicaService.
 func (r *replicaService) OpenLog(
-	ctx context.Context, req *fairleadv1.OpenLogRequest,
-) (*fairleadv1.OpenLogResponse, error) {
+	ctx context.Context, req *pb.OpenLogRequest,
+) (*pb.OpenLogResponse, error) {
 	if req.GetCell() != r.cell {
 		return nil, r.foreign()
 	}
@@ -60,7 +60,7 @@ func (r *replicaService) OpenLog(
 		return nil, reject(connect.CodeFailedPrecondition, reasonForeign,
 			"this agent's log has other members: start it with an empty directory")
 	}
-	return &fairleadv1.OpenLogResponse{}, nil
+	return &pb.OpenLogResponse{}, nil
 }
 
 func (r *replicaService) foreign() error {
@@ -68,7 +68,7 @@ func (r *replicaService) foreign() error {
 		fmt.Sprintf("this agent belongs to cell %q", r.cell))
 }
 
-func peersOf(messages []*fairleadv1.Peer) []consensus.Peer {
+func peersOf(messages []*pb.Peer) []consensus.Peer {
 	var peers []consensus.Peer
 	for _, p := range messages {
 		peers = append(peers, consensus.Peer{ID: p.GetName(), Address: p.GetRaftAddress(), Voter: true})
@@ -78,22 +78,22 @@ func peersOf(messages []*fairleadv1.Peer) []consensus.Peer {
 
 // GetLog implements ReplicaService.
 func (r *replicaService) GetLog(
-	ctx context.Context, _ *fairleadv1.GetLogRequest,
-) (*fairleadv1.GetLogResponse, error) {
+	ctx context.Context, _ *pb.GetLogRequest,
+) (*pb.GetLogResponse, error) {
 	peers, err := r.log.Peers(ctx)
 	if err != nil {
 		return nil, r.fail(err)
 	}
 	stats := r.log.Stats()
 	leader, _ := r.log.Leader()
-	resp := &fairleadv1.GetLogResponse{
+	resp := &pb.GetLogResponse{
 		Open: len(peers) > 0, Name: r.name, Leader: leader, Leads: stats.Leader, Term: stats.Term,
 		LastIndex: stats.LastIndex, LastTerm: stats.LastTerm, LastContact: lastContact(stats),
 		Incarnation: r.log.current().Incarnation(),
 		CommitIndex: stats.CommitIndex, SnapshotIndex: stats.SnapshotIndex, AppliedIndex: stats.AppliedIndex,
 	}
 	for _, p := range peers {
-		m := &fairleadv1.Peer{
+		m := &pb.Peer{
 			Name: p.ID, RaftAddress: p.Address, Voter: p.Voter, Leader: p.Leader, LastIndex: p.LastIndex,
 			Incarnation: p.Incarnation,
 		}
@@ -107,20 +107,20 @@ func (r *replicaService) GetLog(
 
 // ChangePeer implements ReplicaService.
 func (r *replicaService) ChangePeer(
-	ctx context.Context, req *fairleadv1.ChangePeerRequest,
-) (*fairleadv1.ChangePeerResponse, error) {
+	ctx context.Context, req *pb.ChangePeerRequest,
+) (*pb.ChangePeerResponse, error) {
 	p := consensus.Peer{ID: req.GetPeer().GetName(), Address: req.GetPeer().GetRaftAddress()}
 	p.Incarnation = req.GetPeer().GetIncarnation()
 	var err error
 	switch req.GetChange() {
-	case fairleadv1.PeerChange_PEER_CHANGE_ADD_NON_VOTER:
+	case pb.PeerChange_PEER_CHANGE_ADD_NON_VOTER:
 		err = r.log.AddPeer(ctx, p)
-	case fairleadv1.PeerChange_PEER_CHANGE_ADD_VOTER:
+	case pb.PeerChange_PEER_CHANGE_ADD_VOTER:
 		p.Voter = true
 		err = r.log.AddPeer(ctx, p)
-	case fairleadv1.PeerChange_PEER_CHANGE_REMOVE:
+	case pb.PeerChange_PEER_CHANGE_REMOVE:
 		err = r.log.RemovePeer(ctx, p.ID, int(req.GetVotersMin()))
-	case fairleadv1.PeerChange_PEER_CHANGE_UNSPECIFIED:
+	case pb.PeerChange_PEER_CHANGE_UNSPECIFIED:
 		fallthrough
 	default:
 		return nil, reject(connect.CodeInvalidArgument, rejection.ReasonBadField, fmt.Sprintf(
@@ -129,22 +129,22 @@ func (r *replicaService) ChangePeer(
 	if err != nil {
 		return nil, r.fail(err)
 	}
-	return &fairleadv1.ChangePeerResponse{}, nil
+	return &pb.ChangePeerResponse{}, nil
 }
 
 // Lead implements ReplicaService.
 func (r *replicaService) Lead(
-	ctx context.Context, req *fairleadv1.LeadRequest,
-) (*fairleadv1.LeadResponse, error) {
+	ctx context.Context, req *pb.LeadRequest,
+) (*pb.LeadResponse, error) {
 	if err := r.log.Transfer(ctx, req.GetName()); err != nil {
 		return nil, r.fail(err)
 	}
-	return &fairleadv1.LeadResponse{}, nil
+	return &pb.LeadResponse{}, nil
 }
 
 // Save implements ReplicaService.
 func (r *replicaService) Save(
-	ctx context.Context, _ *fairleadv1.SaveRequest, stream *connect.ServerStream[fairleadv1.SaveResponse],
+	ctx context.Context, _ *pb.SaveRequest, stream *connect.ServerStream[pb.SaveResponse],
 ) error {
 	if err := r.log.Save(ctx, saveWriter{stream}); err != nil {
 		return r.fail(err)
@@ -157,13 +157,13 @@ const saveChunkBytes = 256 << 10
 
 // saveWriter writes to the response stream of Save.
 type saveWriter struct {
-	stream *connect.ServerStream[fairleadv1.SaveResponse]
+	stream *connect.ServerStream[pb.SaveResponse]
 }
 
 // Write implements io.Writer.
 func (w saveWriter) Write(b []byte) (int, error) {
 	for piece := range slices.Chunk(b, saveChunkBytes) {
-		if err := w.stream.Send(&fairleadv1.SaveResponse{Data: piece}); err != nil {
+		if err := w.stream.Send(&pb.SaveResponse{Data: piece}); err != nil {
 			return 0, err
 		}
 	}
@@ -194,5 +194,5 @@ func (r *replicaService) fail(err error) error {
 }
 
 func reject(code connect.Code, reason, message string) error {
-	return rejection.New(code, &fairleadv1.Rejection{Reason: reason, Message: message})
+	return rejection.New(code, &pb.Rejection{Reason: reason, Message: message})
 }

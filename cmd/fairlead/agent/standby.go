@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 const (
@@ -32,7 +32,7 @@ func (h standbyHost) handler() http.Handler {
 	return mux
 }
 
-func (h standbyHost) describe(req *fairleadv1.RegisterRequest) {
+func (h standbyHost) describe(req *pb.RegisterRequest) {
 	req.Labels = h.node.cfg.Agent.Labels
 }
 
@@ -68,7 +68,7 @@ func (n *node) renewCertificate(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	resp, err := n.registrar.client.RenewCertificate(ctx,
-		&fairleadv1.RenewCertificateRequest{Certificate: n.store.Certificate()})
+		&pb.RenewCertificateRequest{Certificate: n.store.Certificate()})
 	if err == nil {
 		return n.store.Install(resp.GetCertificate(), resp.GetAuthorityKey())
 	}

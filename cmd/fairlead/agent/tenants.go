@@ -6,7 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/forward"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -34,8 +34,8 @@ func (t remoteTenants) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch
 
 // FindTenant implements gateway.Tenants.
 func (t remoteTenants) FindTenant(
-	ctx context.Context, req *fairleadv1.FindTenantRequest,
-) (*fairleadv1.FindTenantResponse, error) {
+	ctx context.Context, req *pb.FindTenantRequest,
+) (*pb.FindTenantResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	return t.control.FindTenant(ctx, req)
@@ -45,7 +45,7 @@ func (t remoteTenants) FindTenant(
 func (t remoteTenants) RecordAccess(
 	ctx context.Context, key string, tenant cell.TenantID, calls map[string]int64,
 ) error {
-	_, err := t.control.RecordAccess(ctx, &fairleadv1.RecordAccessRequest{
+	_, err := t.control.RecordAccess(ctx, &pb.RecordAccessRequest{
 		Key: key, Tenant: string(tenant), Calls: calls,
 	})
 	return err

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -128,11 +128,11 @@ func (c *Cluster) of(role string) []Agent {
 // Without a leader, it returns the replicas and [ErrNoLeader].
 func Leader(
 	ctx context.Context, admin *client.Conn, cell string, timeout time.Duration,
-) (string, *fairleadv1.ListPeersResponse, error) {
+) (string, *pb.ListPeersResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	service := fairleadv1connect.NewClusterServiceClient(admin.HTTP, admin.URL, admin.Options...)
-	resp, err := service.ListPeers(ctx, &fairleadv1.ListPeersRequest{Cell: cell})
+	resp, err := service.ListPeers(ctx, &pb.ListPeersRequest{Cell: cell})
 	if err != nil {
 		return "", nil, err
 	}

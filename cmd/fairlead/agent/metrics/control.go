@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement/fleet"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // unplacedMax caps the count of unplaced tenants, to keep a scrape short.
@@ -22,13 +22,13 @@ type Control struct {
 	Log  func() Log
 	View func() ControlView
 	// Health returns nil unless the replica leads.
-	Health func() *fairleadv1.Health
+	Health func() *pb.Health
 	// Healing may be nil.
 	Healing func() (groups []controlserver.GroupHealth, standbys int)
 	// Survey returns nil until the leader's autopilot has surveyed the cluster.
 	Survey func() *reconcile.Survey
 	// Backups returns nil if no backups are scheduled. It may be nil.
-	Backups func() *fairleadv1.GetBackupStatusResponse
+	Backups func() *pb.GetBackupStatusResponse
 	// Fleet returns the floating workers and their moves, or nil if they are unknown.
 	Fleet func() (*fleet.Status, int64)
 }
@@ -62,11 +62,7 @@ func (c *Control) write(w writer) {
 	}
 	w.gauge("fairlead_control_tenants_unplaced", float64(unplaced),
 		"Tenants without a cell, counted up to 1,000.")
-	recovering := 0.0
-	if view.Recovery().Active {
-		recovering = 1
-	}
-	w.gauge("fairlead_control_recovering", recovering,
+	w.flag("fairlead_control_recovering", view.Recovery().Active,
 		"1 while a restored control plane waits for cells to report their tenants.")
 	w.gauge("fairlead_control_tenants_held", float64(view.HoldsLen()),
 		"Tenants that are held for the operator's decision after a restore.")
@@ -93,7 +89,7 @@ func (c *Control) write(w writer) {
 	}
 }
 
-func writeBackups(w writer, status *fairleadv1.GetBackupStatusResponse) {
+func writeBackups(w writer, status *pb.GetBackupStatusResponse) {
 	if status == nil {
 		return
 	}

@@ -232,7 +232,7 @@ func transient(err error) bool {
 	if _, answered := errors.AsType[*cli.UnhealthyError](err); answered || early {
 		return true
 	}
-	switch connect.CodeOf(err) { //nolint:exhaustive // every other code is a refusal
+	switch connect.CodeOf(err) { //nolint:exhaustive // the other codes are rejections
 	case connect.CodeUnavailable:
 		_, mismatch := errors.AsType[*identity.MismatchError](err)
 		return !mismatch

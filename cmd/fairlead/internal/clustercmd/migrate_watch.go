@@ -134,7 +134,7 @@ func (g goal) problem(m *pb.Migration) error {
 
 // hintNextStep suggests what to do with a migration that has settled.
 func hintNextStep(a *cli.App, m *pb.Migration) {
-	switch m.GetState() { //nolint:exhaustive // in every other state control goes on by itself, or nothing is left to do
+	switch m.GetState() { //nolint:exhaustive // the other states need no action
 	case pb.MigrationState_MIGRATION_STATE_CUT_OVER:
 		a.Hintf("%s, or %s", suggestMigrate("complete", m, display.Switch("dry-run")),
 			suggestMigrate("reverse", m))

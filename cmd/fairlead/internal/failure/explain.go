@@ -17,7 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -60,7 +60,7 @@ func Explain(err error) *Problem {
 	case isConnect:
 		explainConnect(p, call, ce)
 	case isSDK:
-		explainConnect(p, call, rejection.New(sdk.Code, &fairleadv1.Rejection{
+		explainConnect(p, call, rejection.New(sdk.Code, &pb.Rejection{
 			Reason: sdk.Reason, Message: sdk.Message, Field: sdk.Field,
 		}))
 	case errors.Is(err, context.DeadlineExceeded):
@@ -164,7 +164,7 @@ func tenantSource(call *Call) string {
 // explainUnavailable distinguishes the sources of an unavailable error: a failed connection,
 // another server such as a proxy, a server that has no leader or lost the outcome, and a server
 // that sheds load. Only the last is a rejection.
-func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *fairleadv1.Rejection) {
+func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *pb.Rejection) {
 	foreign, isForeign := errors.AsType[*client.ForeignError](ce)
 	switch {
 	case RightScheme(ce) != "":
@@ -222,7 +222,7 @@ func untrusted(err error) bool {
 
 // OfRejection returns the exit code for a rejected item of a batch, as if it had been submitted
 // alone.
-func OfRejection(r *fairleadv1.Rejection) Code {
+func OfRejection(r *pb.Rejection) Code {
 	var code connect.Code
 	if err := code.UnmarshalText([]byte(r.GetCode())); err != nil {
 		return Refused
@@ -263,7 +263,7 @@ func fieldFlag(field string) string {
 	return cmp.Or(irregular[name], "--"+strings.ReplaceAll(name, "_", "-"))
 }
 
-func fieldRemedy(r *fairleadv1.Rejection) string {
+func fieldRemedy(r *pb.Rejection) string {
 	switch {
 	// No other value would help.
 	case r.GetField() == "", strings.Contains(r.GetMessage(), "fairlead cluster upgrade"):
@@ -278,7 +278,7 @@ func fieldRemedy(r *fairleadv1.Rejection) string {
 	return "change " + fieldFlag(r.GetField())
 }
 
-func rejectedRemedy(call *Call, r *fairleadv1.Rejection) string {
+func rejectedRemedy(call *Call, r *pb.Rejection) string {
 	switch {
 	case r.GetExistingJobId() != "":
 		return "use another --idempotency-key, or see the job that has this key with: " +
@@ -290,7 +290,7 @@ func rejectedRemedy(call *Call, r *fairleadv1.Rejection) string {
 	}
 }
 
-func retryAdvice(r *fairleadv1.Rejection) string {
+func retryAdvice(r *pb.Rejection) string {
 	d := r.GetRetryAfter().AsDuration()
 	if d > time.Hour {
 		return "try again in " + display.Duration(d)
@@ -310,7 +310,7 @@ func unauthenticatedRemedy(call *Call) string {
 		"create another with: fairlead key create"
 }
 
-func deniedRemedy(call *Call, r *fairleadv1.Rejection) string {
+func deniedRemedy(call *Call, r *pb.Rejection) string {
 	switch {
 	case call.Identity == "":
 		return "pass an API key with --token or FAIRLEAD_TOKEN"

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // AppendMessage appends m to b as JSON. It uses protojson's mapping, omits unset fields, orders
@@ -46,7 +46,7 @@ func (e *encoder) message(m protoreflect.Message, indent string) error {
 		e.b = append(e.b, bytes.TrimSpace(text)...)
 		return nil
 	}
-	payload, isPayload := m.Interface().(*fairleadv1.Payload)
+	payload, isPayload := m.Interface().(*pb.Payload)
 	fields := setFields(m)
 	return e.block('{', '}', len(fields), indent, func(i int, inner string) error {
 		f := fields[i]

@@ -7,7 +7,8 @@ import (
 )
 
 // Call calls do, a method of any generated client, with c's timeouts and retries. The method must
-// be idempotent. Errors are of type *[Error].
+// be idempotent. Errors are of type *[Error]. The call acts for the tenant of do's connection, even
+// if c comes from [Client.ForTenant].
 func Call[Q, A any](
 	ctx context.Context, c *Client, do func(context.Context, *Q) (*A, error), req *Q,
 ) (*A, error) {

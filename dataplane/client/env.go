@@ -32,8 +32,8 @@ func ConfigFromEnvAs(devKey string) (Config, error) {
 	if path := os.Getenv("FAIRLEAD_TOKEN_FILE"); cfg.Token == "" && path != "" {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			return Config{}, badField("FAIRLEAD_TOKEN_FILE", fmt.Sprintf("cannot be read (%v)",
-				err),
+			return Config{}, badField("FAIRLEAD_TOKEN_FILE",
+				fmt.Sprintf("cannot be read (%v)", err),
 				"name a file that contains the API key").because(err)
 		}
 		cfg.Token = Token(textfile.Decode(text))

@@ -2,8 +2,6 @@ package placement_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,57 +12,26 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that
-// start with # are prose, others are commands, one on each line, and what they print follows a line
-// of four dashes.
+// TestScripts runs the scripts in testdata. The commands are:
 //
-//	cell C compute[/jobs[/bytes]] [dedicated] [forming|cordoned|draining] [groups=N hand=N] [key:value ...]      a cell, or another state of one
-//	tenant T[*N] [of=O] [use=C[@FROM-TO]] [jobs=N] [bytes=N] [limited=DAYS] [days=N] [require=key:value,...] [apart=G] [min=C] [cell=C]
-//	       [reserve=C] [home=C] [age=D]       tenants that used C slots in the hours FROM to TO of the last day and a tenth of it at others
-//	moving T TARGET [age=D] [ended]           a move under way, or ended
-//	set KEY VALUE                             the configuration
-//	place T | placeall | rebalance | evacuate C | check | whales | loads | settle          settle carries the last plan out
+//	cell C compute[/jobs[/bytes]] [dedicated] [forming|cordoned|draining] [groups=N hand=N]
+//	    [key:value ...]
+//	                                a cell, or another state of one
+//	tenant T[*N] [of=O] [use=C[@FROM-TO]] [jobs=N] [bytes=N] [limited=DAYS] [days=N]
+//	    [require=key:value,...] [apart=G] [min=C] [cell=C] [reserve=C] [home=C] [age=D]
+//	                                tenants that used C slots in the hours FROM to TO of the last
+//	                                day and a tenth of it at others
+//	moving T TARGET [age=D] [ended]
+//	                                a move under way, or ended
+//	set KEY VALUE                   the configuration
+//	place T | placeall | rebalance | evacuate C | check | whales | loads | settle
+//	                                settle carries the last plan out
 func TestScripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scripts: %v", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"),
-			func(t *testing.T) { runScript(t, file) })
-	}
-}
-
-func runScript(t *testing.T, file string) {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &script{t: t, cfg: placement.DefaultConfig()}
-	var out []string
-	for block := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
-		head, want, _ := strings.Cut(block+"\n", "----\n")
-		var got strings.Builder
-		for line := range strings.Lines(head) {
-			line = strings.TrimSpace(line)
-			if line != "" && !strings.HasPrefix(line, "#") {
-				got.WriteString(s.run(strings.Fields(line)))
-			}
-		}
-		if got.String() != want && !testenv.Rewrite() {
-			t.Errorf("%s: after\n%sgot\n%swant\n%s", file, head, got.String(), want)
-		}
-		if got.Len() > 0 {
-			head += "----\n" + got.String()
-		}
-		out = append(out, head)
-	}
-	if testenv.Rewrite() {
-		if err := os.WriteFile(file, []byte(strings.Join(out, "\n")), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	testenv.RunScripts(t, func(t *testing.T) testenv.Interpreter {
+		s := &script{t: t, cfg: placement.DefaultConfig()}
+		run := func(command string) string { return s.run(strings.Fields(command)) }
+		return func(b testenv.Block) string { return b.Run(run) }
+	})
 }
 
 type script struct {

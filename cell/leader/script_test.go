@@ -3,8 +3,6 @@ package leader
 import (
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,74 +16,47 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs the scripts in testdata. A script has comments and commands. The expected output
-// follows "----" and ends at an empty line:
+// TestScripts runs the scripts in testdata. The commands are:
 //
-//	cell [fifo] [parts=3:2] [lend=100:100] [borrow=100:100] [lend_after=0s] [preempt_after=0s] [capacity=I:B] [quantum=1000] [sessions=N] [unit=tokens] [level=N]
-//	organization NAME [weight=1] [reserve=I:B] [limit=R]                      rates are in slots, or units of cost a second
-//	tenant NAME [org=NAME] [weight=1] [reserve=I:B] [limit=R] [credit=MAX:REFILL:EXTRA] [running=N] [starts=N/120s] [jobs=N] [hand=1,2]
-//	worker NAME slots=N [prefetch=N] [ops=a,b] [classes=batch] [tenant=NAME] [lease=30s] [group=N] [deaf] [reports] [prompt] [host=NAME]
-//	       [insists]
-//	submit TENANT [N] [class=batch] [op=a] [run=1s] [cost=N] [priority=N] [deadline=10s] [delay=1s] [key=K] [fails=N] [crashes] [attempts=N]
-//	       [keys=k:1,l:2] [preemptible] [tokens=N]
-//	run 10s [order|times|counts|seconds]   what started since the last run: in order, with times, or how much by tenant
-//	kill|drain|deaf|hear|abandon WORKER    lose WORKER on|off    answers get lost
-//	regroup WORKER group=N                 it belongs to another group from its next poll on
-//	cancel|retry|state|explain|holders JOB late JOB success      an outcome with the token it had when it ran first
-//	lost [applied]                         the next entry gets lost
-//	restart [after=1h]                     a new leader from a snapshot, after nobody led for a while
-//	use                                    what the classes hold
-//	jobs TENANT                            its jobs by state
-//	charged TENANT                         what its lanes were charged
-//	standing TENANT                        where it stands with its promises, and what it holds
-//	estimate TENANT OP                     what its jobs of an operation are expected to cost
-//	trim                                   forgets what started so far
+//	cell [fifo] [parts=3:2] [lend=100:100] [borrow=100:100] [lend_after=0s] [preempt_after=0s]
+//	    [capacity=I:B] [quantum=1000] [sessions=N] [unit=tokens] [level=N]
+//	organization NAME [weight=1] [reserve=I:B] [limit=R]
+//	                                rates are in slots, or units of cost a second
+//	tenant NAME [org=NAME] [weight=1] [reserve=I:B] [limit=R] [credit=MAX:REFILL:EXTRA]
+//	    [running=N] [starts=N/120s] [jobs=N] [hand=1,2]
+//	worker NAME slots=N [prefetch=N] [ops=a,b] [classes=batch] [tenant=NAME] [lease=30s] [group=N]
+//	    [deaf] [reports] [prompt] [host=NAME] [insists]
+//	submit TENANT [N] [class=batch] [op=a] [run=1s] [cost=N] [priority=N] [deadline=10s]
+//	    [delay=1s] [key=K] [fails=N] [crashes] [attempts=N] [keys=k:1,l:2] [preemptible]
+//	    [tokens=N]
+//	run 10s [order|times|counts|seconds]
+//	                                what started since the last run: in order, with times, or how
+//	                                much by tenant
+//	kill|drain|deaf|hear|abandon WORKER
+//	lose WORKER on|off              drop its responses
+//	regroup WORKER group=N          it belongs to another group from its next poll on
+//	cancel|retry|state|explain|holders JOB
+//	late JOB success                an outcome with the token it had when it ran first
+//	lost [applied]                  the next entry gets lost
+//	restart [after=1h]              a new leader from a snapshot, after a time without a leader
+//	use                             the slots in use by class
+//	jobs TENANT                     its jobs by state
+//	charged TENANT                  what its lanes were charged
+//	standing TENANT                 its reservation, limit and slots in use
+//	estimate TENANT OP              what its jobs of an operation are expected to cost
+//	trim                            forgets what started so far
 func TestScripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatal("no scripts", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) { runScript(t, file) })
-	}
-}
-
-func runScript(t *testing.T, file string) {
-	t.Helper()
-	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &script{t: t}
-	var out strings.Builder
-	blocks := strings.Split(strings.TrimRight(string(data), "\n"), "\n\n")
-	for i, block := range blocks {
-		if i > 0 {
-			out.WriteString("\n")
-		}
-		commands, want, ok := strings.Cut(block+"\n", "----\n")
-		if !ok {
-			out.WriteString(block + "\n")
-			continue
-		}
-		got := s.run(commands)
-		if got != want && !testenv.Rewrite() {
-			t.Errorf("%s:\n%s---- gives\n%swant\n%s", file, commands, got, want)
-		}
-		out.WriteString(commands + "----\n" + got)
-	}
-	if testenv.Rewrite() && out.String() != string(data) {
-		if err := os.WriteFile(file, []byte(out.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	testenv.RunScripts(t, func(t *testing.T) testenv.Interpreter {
+		s := &script{t: t}
+		return func(b testenv.Block) string { return b.Run(s.run) }
+	})
 }
 
 type script struct {
 	t     *testing.T
 	w     *simulation
-	shown int                     // how many starts were told
-	epoch cell.Epoch              // of the policy told last
+	shown int                     // the number of starts already printed
+	epoch cell.Epoch              // of the latest policy
 	first map[string]engine.Token // tokens of first attempts
 }
 
@@ -96,27 +67,17 @@ type args struct {
 	set   map[string]string
 }
 
-func (s *script) run(commands string) string {
+func (s *script) run(command string) string {
 	s.t.Helper()
-	var out strings.Builder
-	for line := range strings.Lines(commands) {
-		line = strings.TrimSpace(line)
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
-		}
-		a := args{t: s.t, set: map[string]string{}}
-		for word := range strings.FieldsSeq(line) {
-			if name, value, ok := strings.Cut(word, "="); ok {
-				a.set[name] = value
-			} else {
-				a.words = append(a.words, word)
-			}
-		}
-		if text := s.do(a); text != "" {
-			out.WriteString(strings.TrimRight(text, "\n") + "\n")
+	a := args{t: s.t, set: map[string]string{}}
+	for word := range strings.FieldsSeq(command) {
+		if name, value, ok := strings.Cut(word, "="); ok {
+			a.set[name] = value
+		} else {
+			a.words = append(a.words, word)
 		}
 	}
-	return out.String()
+	return strings.TrimRight(s.do(a), "\n")
 }
 
 func (a args) word(i int) string {

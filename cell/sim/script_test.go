@@ -2,8 +2,6 @@ package sim_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,50 +10,19 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs testdata/*.txt. Blank lines separate a script's blocks. Lines that start with #
-// are comments, the first other line is a command, and the expected output follows "----".
+// TestScripts runs the scripts in testdata. Each block has one command. The commands are:
 //
-//	scenario         the YAML that follows is the scenario from now on; prints how many jobs it has
-//	run POLICY       simulates it, and prints each job in the order of the starts: when, on which slot, whose and which, and its wait
-//	order POLICY     simulates it, and prints the tenants of the jobs in the order of their starts
+//	scenario                        the YAML that follows is the scenario from now on; prints how
+//	                                many jobs it has
+//	run POLICY                      simulates it, and prints each job in the order of the starts:
+//	                                when, on which slot, whose and which, and its wait
+//	order POLICY                    simulates it, and prints the tenants of the jobs in the order
+//	                                of their starts
 func TestScripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scripts: %v", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			s := &script{t: t}
-			var out []string
-			for block := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
-				head, want, _ := strings.Cut(block+"\n", "----\n")
-				command := head
-				for strings.HasPrefix(command, "#") {
-					_, command, _ = strings.Cut(command, "\n")
-				}
-				command = strings.TrimSpace(command)
-				if command == "" {
-					out = append(out, strings.TrimRight(block, "\n"))
-					continue
-				}
-				got := s.run(command)
-				want = strings.TrimSpace(want)
-				if got != want && !testenv.Rewrite() {
-					t.Errorf("%s\ngot:\n%s\nwant:\n%s", command, got, want)
-				}
-				out = append(out, strings.TrimRight(head, "\n")+"\n----\n"+got)
-			}
-			if testenv.Rewrite() {
-				if err := os.WriteFile(file, []byte(strings.Join(out, "\n\n")+"\n"), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
-		})
-	}
+	testenv.RunScripts(t, func(t *testing.T) testenv.Interpreter {
+		s := &script{t: t}
+		return func(b testenv.Block) string { return s.run(strings.Join(b.Commands, "\n")) }
+	})
 }
 
 // script is the state of a running script.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,75 +18,43 @@ import (
 // casesVar raises it.
 const variations, variationsMax = 2, 10
 
-// TestScripts runs the scenarios in testdata. A block has prose, commands, and their expected
-// output between ---- and an empty line. It first runs with each variable's lowest value and the
-// written names. It then runs with random values, and with names that sort differently. The output
-// must be the same.
+// TestScripts runs the scripts in testdata. A block first runs with each variable's lowest value
+// and the written names. It then runs with random values, and with names that sort differently. The
+// output must be the same. The commands are:
 //
-//	vary N=5..50 r=10ms..2s       variables: $N and $r stand for a value of the range below
-//	cell [fifo] [parts=3:2] [lend=100:100] [borrow=100:100] [after=0s:0s] [preempt=0s:0s] [burst=1s:10s] [quantum=N]
-//	org NAME [weight=1] [reserve=0:2.5] [limit=3]      rates are in slots; reserve is interactive:batch
-//	tenant NAME [org=NAME] [weight=1] [reserve=0:2.5] [limit=3] [credit=max:refill:extra] [running=N] [starts=N/120s] [jobs=N]
-//	       [hand=1,2]
-//	worker NAME slots=N [prefetch=N] [ops=a,b] [classes=batch] [tenant=NAME] [lease=30s] [stops=1s] [group=N]
-//	submit TENANT [N] [class=batch] [op=a] [run=1s] [cost=N|run] [priority=N] [deadline=10s] [delay=1s] [key=k:2,l:5] [preemptible]
-//	       [fails=N] [kills] [attempts=N] [idem=K]
+//	vary N=5..50 r=10ms..2s         variables: $N and $r stand for a value of the range below
+//	cell [fifo] [parts=3:2] [lend=100:100] [borrow=100:100] [after=0s:0s] [preempt=0s:0s]
+//	    [burst=1s:10s] [quantum=N]
+//	org NAME [weight=1] [reserve=0:2.5] [limit=3]
+//	                                rates are in slots; reserve is interactive:batch
+//	tenant NAME [org=NAME] [weight=1] [reserve=0:2.5] [limit=3] [credit=max:refill:extra]
+//	    [running=N] [starts=N/120s] [jobs=N] [hand=1,2]
+//	worker NAME slots=N [prefetch=N] [ops=a,b] [classes=batch] [tenant=NAME] [lease=30s]
+//	    [stops=1s] [group=N]
+//	submit TENANT [N] [class=batch] [op=a] [run=1s] [cost=N|run] [priority=N] [deadline=10s]
+//	    [delay=1s] [key=k:2,l:5] [preemptible] [fails=N] [kills] [attempts=N] [idem=K]
 //	run 10s [restarts=1s] [order|firstN|times|counts|seconds]
-//	                              what started since the last run. restarts is how often a new leader begins from a snapshot meanwhile.
-//	                              Times may be sums and products: 60s+3*$r
-//	want wait JOB <= 2*$r         nothing when it is true. Of a job its wait; of a TENANT, or TENANT/key, in the last run its share in
-//	                              percent, its slot time, the count of its starts, the most that ran at once; now what is running, or
-//	                              waits, or succeeded; of a CLASS what it held
+//	                                what started since the last run. restarts is how often a new
+//	                                leader begins from a snapshot meanwhile. Times may be sums and
+//	                                products: 60s+3*$r
+//	want wait JOB <= 2*$r           prints nothing on success. A job has a wait. A TENANT or
+//	                                TENANT/key has, for the last run, a share in percent, slot
+//	                                time, a count of starts and peak concurrency, and current
+//	                                counts of running, waiting and succeeded jobs. A CLASS has the
+//	                                slots that it held.
 //	kill|drain|deaf|hear WORKER
-//	lose [applied]                the next entry gets lost, or is in the log unknown to its leader
-//	commit 10ms                   how long an entry takes
-//	restart                       a new leader from a snapshot
+//	lose [applied]                  the next entry gets lost, or is in the log unknown to its
+//	                                leader
+//	commit 10ms                     how long an entry takes
+//	restart                         a new leader from a snapshot
 //	cancel|retry|state|why JOB
 //	check JOB STATE [attempts=N] [failed=N] [lost=N] [charged=1s]
-//	                              nothing when it is so
-//	use                           what the classes hold
+//	                                prints nothing on success
+//	use                             the slots in use by class
 func TestScripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatal("no scripts", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) { runScript(t, file) })
-	}
-}
-
-func runScript(t *testing.T, file string) {
-	t.Helper()
-	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var out []string
-	for block := range strings.SplitSeq(strings.TrimSpace(string(data)), "\n\n") {
-		head, want, _ := strings.Cut(block+"\n", "----\n")
-		var commands []string
-		for line := range strings.SplitSeq(strings.TrimSpace(head), "\n") {
-			if !strings.HasPrefix(line, "#") && line != "" {
-				commands = append(commands, line)
-			}
-		}
-		if len(commands) == 0 {
-			out = append(out, strings.TrimSpace(head))
-			continue
-		}
-		title, _, _ := strings.Cut(block, "\n")
-		got := runBlock(t, title, commands)
-		want = strings.TrimSpace(want)
-		if got != want && !testenv.Rewrite() {
-			t.Errorf("%s: %s\ngot:\n%s\nwant:\n%s", file, title, got, want)
-		}
-		out = append(out, strings.TrimSpace(head)+"\n----\n"+got)
-	}
-	if testenv.Rewrite() {
-		if err := os.WriteFile(file, []byte(strings.Join(out, "\n\n")+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	testenv.RunScripts(t, func(t *testing.T) testenv.Interpreter {
+		return func(b testenv.Block) string { return runBlock(t, b.Title, b.Commands) }
+	})
 }
 
 // runBlock runs all variations of a block, and returns the first one's output.

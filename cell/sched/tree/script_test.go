@@ -2,8 +2,6 @@ package tree_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,70 +13,32 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs testdata/*.txt. Blank lines separate a script's blocks. Lines that start with #
-// are comments, other lines are commands, and the expected output follows "----". Rates are in
-// units per second, and a server serves 1,000.
+// TestScripts runs the scripts in testdata. Rates are in units per second, and a server serves
+// 1,000. The commands are:
 //
 //	organization ID [weight=W] [reservation=R] [limit=R]
 //	tenant ID [of=ORGANIZATION] [weight=W] [reservation=R] [limit=R] [credit=MAX,REFILL,EXTRA]
 //	activate|deactivate TENANT...
-//	next N cost=C [every=D]     the next N turns, at the same time or one after each D: whose and by which tier
-//	serve D cost=C              what one server serves in a time, by tenant and tier, per second
-//	settle TENANT TIER DELTA    correct what was charged
-//	time D                      nothing is polled meanwhile
-//	standing TENANT             everything that decides its turn
-//	wake                        when something changes by time alone
+//	next N cost=C [every=D]         the next N turns, at the same time or one after each D: whose
+//	                                and by which tier
+//	serve D cost=C                  what one server serves in a time, by tenant and tier, per
+//	                                second
+//	settle TENANT TIER DELTA        correct what was charged
+//	time D                          advance the clock without polling
+//	standing TENANT                 everything that decides its turn
+//	wake                            the time of the next timer
 func TestScripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scripts: %v", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) { runScript(t, file) })
-	}
-}
-
-func runScript(t *testing.T, file string) {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := newSimulation(t, 1000)
-	var out []string
-	for block := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
-		head, want, _ := strings.Cut(block+"\n", "----\n")
-		var got []string
-		commands := false
-		for line := range strings.Lines(head) {
-			line = strings.TrimSpace(line)
-			if line == "" || strings.HasPrefix(line, "#") {
-				continue
-			}
-			commands = true
-			if s := w.command(line); s != "" {
-				got = append(got, s)
-			}
+	testenv.RunScripts(t, func(t *testing.T) testenv.Interpreter {
+		w := newSimulation(t, 1000)
+		run := func(command string) string {
+			output := w.command(command)
 			if err := w.tree.Check(); err != nil {
-				t.Fatalf("%s: %v", line, err)
+				t.Fatalf("%s: %v", command, err)
 			}
+			return output
 		}
-		if !commands {
-			out = append(out, strings.TrimSpace(head))
-			continue
-		}
-		printed := strings.Join(got, "\n")
-		want = strings.TrimSpace(want)
-		if printed != want && !testenv.Rewrite() {
-			t.Errorf("%s\ngot:\n%s\nwant:\n%s", head, printed, want)
-		}
-		out = append(out, strings.TrimSpace(head+"----\n"+printed))
-	}
-	if testenv.Rewrite() {
-		if err := os.WriteFile(file, []byte(strings.Join(out, "\n\n")+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+		return func(b testenv.Block) string { return b.Run(run) }
+	})
 }
 
 // command executes one line and returns its output.

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // want fails unless the job is in the state.
@@ -322,12 +323,6 @@ func TestRetentionFreesMemory(t *testing.T) {
 			}
 		}
 	}
-	heap := func() uint64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
 	apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7}})
 	round := func(i int) {
 		x.number(i)
@@ -344,11 +339,11 @@ func TestRetentionFreesMemory(t *testing.T) {
 	for i := range 500 {
 		round(i)
 	}
-	before := heap()
+	before := testenv.LiveHeap()
 	for i := range 5000 {
 		round(500 + i)
 	}
-	if after := heap(); after > before+2<<20 {
+	if after := testenv.LiveHeap(); after > before+2<<20 {
 		t.Errorf("the heap went from %d to %d bytes over 5,000 jobs of 10,000 bytes", before, after)
 	}
 	if n := x.s.Count(engine.Failed); n > 11 {

@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // fakeLeader has the lanes that a test gives it, all of the class batch.
@@ -320,14 +321,6 @@ func TestPagesListTheWorstFirst(t *testing.T) {
 	}
 }
 
-func heap() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // pools are emptied by the second
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
-
 // Both are measured on the heap. The busy tenants have none of the shared memory for detail.
 func TestATenantTakesLessThan1KiB(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -349,9 +342,9 @@ func TestATenantTakesLessThan1KiB(t *testing.T) {
 			f.pass(c.every)
 		}
 		w := f.c.OfTenant("tenant-0").Window(time.Hour).Coverage
-		with := heap()
+		with := testenv.LiveHeap()
 		f.c.byID, f.c.tenants = nil, nil
-		each := (with - heap()) / tenants
+		each := (with - testenv.LiveHeap()) / tenants
 		t.Logf("%s: %d bytes a tenant, quantiles within %.2f, %v of the hour unknown",
 			name, each, w.RelativeError, w.Unknown)
 		if each >= 1024 || each < tenantBytes || c.detail > 0 && w.RelativeError > relativeError {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // benchScheduler is a cell in a steady state: each turn grants a job, settles it, drops it and adds it again.
@@ -152,7 +153,7 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 	most := map[string]float64{"never had a job": 500, "had one": 500}
 	for name, had := range map[string]bool{"never had a job": false, "had one": true} {
 		t.Run(name, func(t *testing.T) {
-			before := heapBytes()
+			before := testenv.LiveHeap()
 			m := newBenchScheduler(t, 0, 0, nil)
 			for n := range 100 {
 				p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: 1000}
@@ -179,7 +180,7 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 				m.Observe(p.Tenant, "a", 20_000)
 				m.Drop(g.Item.ID)
 			}
-			bytes := (heapBytes() - before) / tenants
+			bytes := float64(testenv.LiveHeap()-before) / tenants
 			runtime.KeepAlive(m)
 			t.Logf("%.0f bytes for each tenant", bytes)
 			if bytes > most[name] {
@@ -187,13 +188,6 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 			}
 		})
 	}
-}
-
-func heapBytes() float64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return float64(m.HeapAlloc)
 }
 
 func BenchmarkNext(b *testing.B) {

@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // throng is a desk at which thousands of tenants wait for the operation "many", a job each.
@@ -232,7 +233,7 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 	}{"plain": {false, 155}, "a key each": {true, 720}} {
 		t.Run(name, func(t *testing.T) {
 			m := newBenchScheduler(t, 1, 0, nil)
-			before := heapBytes()
+			before := testenv.LiveHeap()
 			var stats runtime.MemStats
 			for n := range uint64(jobs) {
 				it := Item{ID: id(100 + n), Lane: laneOf("tenant0"), Operation: "a", Seq: 100 + n}
@@ -249,7 +250,7 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 					}
 				}
 			}
-			each := (heapBytes() - before) / jobs
+			each := float64(testenv.LiveHeap()-before) / jobs
 			t.Logf("%.0f bytes for each job", each)
 			if each > c.jobMax {
 				t.Errorf("that is more than %.0f", c.jobMax)
@@ -257,7 +258,7 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 			for n := range uint64(jobs) {
 				m.Remove(id(100 + n))
 			}
-			if left := (heapBytes() - before) / jobs; !c.keyed && left > 3 {
+			if left := float64(testenv.LiveHeap()-before) / jobs; !c.keyed && left > 3 {
 				t.Errorf("%.0f bytes stay for each job that is gone", left)
 			}
 			runtime.KeepAlive(m)

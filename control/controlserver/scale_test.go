@@ -27,6 +27,7 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/route"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -43,7 +44,7 @@ func BenchmarkMillionTenants(b *testing.B) {
 	}
 	peak := watchMemory(b.Context())
 	runPlatform(b, tenants-newcomers, state.CellsMax, func(step string, took time.Duration) {
-		live := liveHeap() >> 20
+		live := testenv.LiveHeap() >> 20
 		b.Logf("%s took %v; %d MiB are live", step, took.Round(time.Millisecond), live)
 		b.ReportMetric(took.Seconds(), step+"-s")
 		b.ReportMetric(float64(live), step+"-live-MiB")
@@ -69,19 +70,12 @@ func watchMemory(ctx context.Context) *atomic.Uint64 {
 // TestManyTenants is a small BenchmarkMillionTenants, with the same memory limit per tenant.
 func TestManyTenants(t *testing.T) {
 	const tenants, cells, bytesMax = 6000, 6, 2000
-	before := liveHeap()
+	before := testenv.LiveHeap()
 	runPlatform(t, tenants, cells, func(step string, _ time.Duration) {
-		if each := (liveHeap() - before) / tenants; each > bytesMax {
+		if each := (testenv.LiveHeap() - before) / tenants; each > bytesMax {
 			t.Errorf("after %s a tenant uses %d bytes, want at most %d", step, each, bytesMax)
 		}
 	})
-}
-
-func liveHeap() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
 }
 
 const (

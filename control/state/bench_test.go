@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -17,12 +18,6 @@ import (
 // restoring a snapshot.
 func BenchmarkTenants(b *testing.B) {
 	const tenants = 100_000
-	heap := func() float64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return float64(m.HeapAlloc)
-	}
 	replay := func(b *testing.B) *State {
 		s := New()
 		apply := func(c command.Command) {
@@ -45,11 +40,11 @@ func BenchmarkTenants(b *testing.B) {
 	}
 	b.Run("replay", func(b *testing.B) {
 		var s *State
-		before := heap()
+		before := testenv.LiveHeap()
 		for b.Loop() {
 			s = replay(b)
 		}
-		b.ReportMetric((heap()-before)/tenants, "B/tenant")
+		b.ReportMetric(float64(testenv.LiveHeap()-before)/tenants, "B/tenant")
 		runtime.KeepAlive(s)
 	})
 	b.Run("restore", func(b *testing.B) {

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // forest builds a tree of depth 3 with n backlogged tenants, ten per organization. Half have a
@@ -139,13 +140,13 @@ func BenchmarkIdle(b *testing.B) {
 		for i := range ids {
 			ids[i] = tenantID(i)
 		}
-		withIDs := heapBytes()
+		withIDs := testenv.LiveHeap()
 		for _, id := range ids {
 			if _, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}, func(cell.Class) *int { return nil }); err != nil {
 				b.Fatal(err)
 			}
 		}
-		fresh := heapBytes()
+		fresh := testenv.LiveHeap()
 		for _, id := range ids {
 			for _, class := range cell.Classes() {
 				l := tr.Tenant(id).Lane(class)
@@ -153,16 +154,9 @@ func BenchmarkIdle(b *testing.B) {
 				tr.Deactivate(l, 0)
 			}
 		}
-		used := heapBytes()
+		used := testenv.LiveHeap()
 		b.ReportMetric(float64(fresh-withIDs)/n, "B/fresh")
 		b.ReportMetric(float64(used-withIDs)/n, "B/used")
 		runtime.KeepAlive(tr)
 	}
-}
-
-func heapBytes() uint64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return m.HeapAlloc
 }

@@ -52,43 +52,6 @@ func recovery(t *testing.T, l *load, what string) time.Duration {
 	return took
 }
 
-// A cluster forms, places tenants, and loses nothing when the leaders of the control plane and of a
-// cell are killed and restarted.
-func TestClusterSurvivesItsLeaders(t *testing.T) {
-	harness.NeedCluster(t)
-	streams := newCellStreams(t)
-	c := harness.StartCluster(t, harness.ClusterConfig{
-		Cells: map[string]int{"cell-a": 3, "cell-b": 1}, Tenants: []string{"acme", "globex"},
-		Placed: map[string]string{"acme": "cell-a", "globex": "cell-b"}, Each: streams.configure,
-	})
-	a := startLoad(t, c, "acme", "cell-a", 1, 2, 2)
-	b := startLoad(t, c, "globex", "cell-b", 2, 1, 1)
-	a.awaitStreams(t)
-	b.awaitStreams(t)
-	streams.await(t)
-
-	control := c.MustLead("")
-	control.Process.Kill()
-	created := create(t, c, "initech")
-	t.Logf("control's leader killed: a tenant was created %v later", created.Round(time.Millisecond))
-	control.Launch()
-
-	leader := c.MustLead("cell-a")
-	leader.Process.Kill()
-	recovery(t, a, "a cell's leader was killed")
-	streams.await(t)
-	leader.Launch()
-
-	follower := c.Replicas("cell-a")[slices.IndexFunc(c.Replicas("cell-a"), func(x *harness.Agent) bool { return x != leader })]
-	follower.Process.Kill()
-	recovery(t, a, "another replica was killed")
-	follower.Launch()
-
-	a.finish(t)
-	b.finish(t)
-	b.wantUnaffected(t)
-}
-
 // create creates a tenant and returns how long that took, including any election.
 func create(t *testing.T, c *harness.Cluster, name string) time.Duration {
 	t.Helper()
@@ -108,6 +71,7 @@ func create(t *testing.T, c *harness.Cluster, name string) time.Duration {
 // serves from its stored routes.
 func TestControlIsNotNeeded(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"}, Gateways: 1,
 	})

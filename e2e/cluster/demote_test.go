@@ -16,6 +16,7 @@ import (
 // and no caller is affected. A tenant that does not fit stays where it is.
 func TestDemotion(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale"}, Env: hasty(),
 	})

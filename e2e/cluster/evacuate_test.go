@@ -13,6 +13,7 @@ import (
 // affected.
 func TestEvacuation(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 1, "cell-b": 1}, Tenants: []string{"acme"}, Env: hasty(),
 	})

@@ -14,6 +14,7 @@ import (
 
 func TestStatusNamesDeadAgentsAndSilentLeaders(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 3, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
 	})

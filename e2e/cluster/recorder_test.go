@@ -18,6 +18,7 @@ import (
 
 func TestHistorySurvivesItsLeader(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	placed := map[string]string{"acme": "cell-a", "globex": "cell-b"}
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 3, "cell-b": 1},

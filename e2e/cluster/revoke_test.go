@@ -19,6 +19,7 @@ import (
 // revoked when the control plane is restored from an earlier backup.
 func TestRevokedKeysStopWorking(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{"cell-a": 1}, Gateways: 2, Tenants: []string{"acme"}})
 	var key struct {
 		Secret string `json:"secret"`

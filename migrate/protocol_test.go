@@ -55,15 +55,15 @@ type message struct {
 type protocolState struct {
 	r     Record
 	cells [2][2]modelLane // source and target, by Class.Index
-	view  [2][2]modelLane // what the driver saw last
+	view  [2][2]modelLane // the driver's latest observation
 	seen  [2]bool         // whether it did
 	prove [2]uint32
-	truth [2]jobs // what was accepted, by anybody
+	truth [2]jobs // the jobs that either cell accepted
 	late  []message
 	// The remaining allowance of each limit.
 	faults, operators int
 	blind             bool   // digests are not compared
-	bad               string // what is wrong with it
+	bad               string // the violated invariant, if any
 }
 
 func newProtocolState(l limits) protocolState {
@@ -283,7 +283,7 @@ func (w *protocolState) next(now cell.Instant, x mutation) []message {
 			var left bool
 			m.chunk, left = w.at(c.From, c.Class).export(from, w.r.Attempt)
 			if !left {
-				w.view[side(c.To)] = w.cells[side(c.To)] // the driver looks where it stands
+				w.view[side(c.To)] = w.cells[side(c.To)] // the driver refreshes its view
 				w.view[side(c.From)] = w.cells[side(c.From)]
 				continue
 			}

@@ -138,7 +138,7 @@ type monthSimulation struct {
 	t      *testing.T
 	random *rand.Rand
 	at     cell.Instant
-	use    []float64 // of each tenant, at its peak
+	use    []float64 // each tenant's peak usage
 	peak   []int
 	cool   map[cell.TenantID]cell.Instant // when it last moved
 	began  []placement.Move

@@ -46,7 +46,7 @@ func labelled(n int) []engine.Label {
 // invalid one.
 type edge struct {
 	field      string
-	words      []string // that the refusal says
+	words      []string // expected in the error message
 	at, beyond func(*admit.Job)
 }
 

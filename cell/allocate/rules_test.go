@@ -22,7 +22,7 @@ type actor struct {
 type ruleModel struct {
 	capacity, now, virtual float64
 	top                    []*actor
-	order                  map[*actor]float64 // by organization, nil for the top: where its order stands
+	order                  map[*actor]float64 // virtual time by organization; nil is the root
 }
 
 // burst is short, so that the steady state is reached soon.

@@ -24,7 +24,7 @@ func TestBatchesShareMemory(t *testing.T) {
 				for i := range admit.BatchMax - round {
 					job := &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(fmt.Sprintf("[%d,%d,%d]", caller, round, i))}
 					if i%7 == 3 {
-						job.Cost = -1 // its place is taken by the next one
+						job.Cost = -1 // the next job takes its position
 					}
 					req.Jobs = append(req.Jobs, job)
 				}

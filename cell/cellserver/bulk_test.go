@@ -160,7 +160,7 @@ func TestRetryJobs(t *testing.T) {
 				if r.GetLimit() != "backlog_jobs_max" || r.GetRetryAfter() == nil || resp.GetNextPageToken() == "" || resp.GetRetried() != 4 {
 					t.Errorf("refused with %v", resp)
 				}
-				fail(4) // makes room, and they have failed again
+				fail(4) // frees capacity; these jobs have now failed twice
 			}
 			token = resp.GetNextPageToken()
 			if token == "" {

@@ -33,7 +33,7 @@ var (
 // entryOutcome is the scripted result of proposing an entry.
 type entryOutcome struct {
 	dropped bool  // it is not applied
-	err     error // what its proposer is told
+	err     error // returned to the proposer
 }
 
 // fakeLog applies entries one by one in its own goroutine. Tests can delay or fail them.
@@ -46,8 +46,8 @@ type fakeLog struct {
 	held     chan struct{}  // closed when entries may go on; nil when nothing holds them
 	outcomes []entryOutcome // of the next entries
 	entries  [][]byte       // proposed, whatever became of them
-	index    uint64         // of the last one applied
-	deposed  error          // what Verify returns
+	index    uint64         // last applied index
+	deposed  error          // returned by Verify
 }
 
 type fakeProposal struct {

@@ -248,7 +248,7 @@ func TestHoldsAreShort(t *testing.T) {
 	if _, err := n.WriteTo(&p); err != nil {
 		t.Fatal(err)
 	}
-	slices.Sort(p.took) // of so many, some lose their processor
+	slices.Sort(p.took) // the OS preempts some of the many pieces
 	if most := p.took[len(p.took)*3/4]; most >= replica.LongHold {
 		t.Errorf("a snapshot holds the lock for %v for each of its %d pieces", most, len(p.took))
 	}
@@ -317,7 +317,7 @@ func BenchmarkHolds(b *testing.B) {
 	})
 	const tries = 5
 	for _, l := range c.looks(last) {
-		if l.name != "snapshot" { // of its many pieces one always loses its processor: see TestHoldsAreShort
+		if l.name != "snapshot" { // the OS always preempts one of its pieces; see TestHoldsAreShort
 			tell(l.name, tries, l.ask)
 		}
 	}

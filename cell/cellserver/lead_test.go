@@ -41,7 +41,7 @@ func TestLeadFollowLead(t *testing.T) {
 		})
 		synctest.Wait()
 		w.Follow()
-		w.Follow() // it does already
+		w.Follow() // already a follower
 		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
 		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
@@ -53,7 +53,7 @@ func TestLeadFollowLead(t *testing.T) {
 		if w.Leading() {
 			t.Error("the replica is still the leader")
 		}
-		time.Sleep(9 * time.Second) // most of the lease passes while nobody leads
+		time.Sleep(9 * time.Second) // most of the lease passes without a leader
 		if err := w.Lead(w.log); err != nil {
 			t.Fatal(err)
 		}

@@ -48,7 +48,7 @@ func TestForeignEntryDeposes(t *testing.T) {
 		}
 		inFlight := inBackground(submit)
 		synctest.Wait()
-		inbox := inBackground(submit) // comes while the entry is in flight
+		inbox := inBackground(submit) // arrives while the entry is in flight
 		synctest.Wait()
 		parsed, err := cell.ParseJobID("id", id)
 		if err != nil {

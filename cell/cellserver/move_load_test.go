@@ -21,8 +21,8 @@ import (
 type load struct {
 	p    *pair
 	mu   sync.Mutex
-	ids  map[string]string           // of each key
-	of   map[string]fairleadv1.Class // of each job
+	ids  map[string]string           // job IDs by idempotency key
+	of   map[string]fairleadv1.Class // classes by job ID
 	done map[string]int              // how often the end of each job was accepted
 	stop chan struct{}
 	// The number of calls that were rejected because of their lane.
@@ -82,7 +82,7 @@ func (l *load) workUntilStopped(t *testing.T, at int, session string) {
 				t.Errorf("lease: %v", err)
 			}
 			time.Sleep(time.Millisecond)
-			sequence-- // what it was granted it is given again
+			sequence-- // a repeated call returns the same grants
 			continue
 		}
 		for _, lease := range resp.GetLeases() {

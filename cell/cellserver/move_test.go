@@ -30,8 +30,8 @@ const nowhere = "job_00000000-0000-7000-8000-000000000000"
 type pair struct {
 	t     *testing.T
 	cells [2]*testCell
-	home  [2]int    // of each class's lane
-	epoch [2]uint64 // of each class's lane
+	home  [2]int    // by class
+	epoch [2]uint64 // by class
 	move  *fairleadv1.Move
 	pause time.Duration // how long a fence lasts at least
 	// compared counts how often a copy came with both cells' digests.
@@ -258,7 +258,7 @@ func TestMove(t *testing.T) {
 		third := b.submit(b.acme, job(batch, "third"))
 
 		p.compared = 0
-		p.copy(batch, 0) // what changes in a lane that was filled is tracked from its opening on
+		p.copy(batch, 0) // a filled lane tracks changes from the time it opens
 		if p.compared != 1 {
 			t.Errorf("%d exports included digests while the lane was open", p.compared)
 		}

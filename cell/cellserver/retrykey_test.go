@@ -35,7 +35,7 @@ func TestRetryKeyWindow(t *testing.T) {
 				w.RaiseLevel(c.level)
 				spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k", RetryKey: c.retry}
 				id := w.submit(w.acme, spec)
-				time.Sleep(c.holds + time.Hour) // while the job lives, the key stands
+				time.Sleep(c.holds + time.Hour) // the key is kept while the job is live
 				if again := w.submit(w.acme, spec); again != id {
 					t.Errorf("repeated while it lives, %s is %s", id, again)
 				}

@@ -166,7 +166,7 @@ func TestPlanScheduleIsNotTheTenants(t *testing.T) {
 		}
 		wantRejection(t, "its id", w.trySchedule(w.acme, "plan/t", cronSpec("@daily", 0)),
 			connect.CodeInvalidArgument, "BAD_FIELD", "id")
-		w.newSchedule(w.acme, "s", cronSpec("@yearly", 0)) // neither the name nor the limit is taken
+		w.newSchedule(w.acme, "s", cronSpec("@yearly", 0)) // the plan uses neither the name nor the limit
 		if _, err := w.Schedules().RunSchedule(w.acme, &pb.RunScheduleRequest{Id: id}); err != nil {
 			t.Error(err)
 		}

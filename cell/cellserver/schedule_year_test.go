@@ -74,7 +74,7 @@ type year struct {
 	skew   atomic.Int64
 	kinds  []yearKind
 	random *rand.Rand
-	own    [2]*fakeLog // of cells that were started again, to be closed
+	own    [2]*fakeLog // logs of restarted cells, to be closed
 	faults map[string]int
 
 	mu   sync.Mutex

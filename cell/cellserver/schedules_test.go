@@ -126,7 +126,7 @@ func TestSchedulePayloadIsEncrypted(t *testing.T) {
 		spec.Job.Payload = jsonPayload(`"` + secretText + `"`)
 		w.newSchedule(w.acme, "s", spec)
 		time.Sleep(61 * time.Second)
-		w.newSchedule(w.acme, "s", spec) // which is refused unless it reads back the same
+		w.newSchedule(w.acme, "s", spec) // rejected unless the stored spec is identical
 		if got := w.leaseOne(w.worker, "w", "op").GetPayload(); got.GetJson() != `"`+secretText+`"` {
 			t.Errorf("the worker got %v", got)
 		}

@@ -235,7 +235,7 @@ func TestAppliedAndUnknown(t *testing.T) {
 		w := startCell(t, nil)
 		w.log.next(entryOutcome{err: errUnclear})
 		spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}
-		first := w.submit(w.acme, spec) // it was applied: this is the truth
+		first := w.submit(w.acme, spec) // the entry was applied
 		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec})
 		if err != nil || again.GetJobId() != first || !again.GetDuplicate() {
 			t.Errorf("%v, %v", again, err)
@@ -347,7 +347,7 @@ func TestClose(t *testing.T) {
 		_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
 		wantRejection(t, "a wait afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id})
-		wantRejection(t, "a look afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "") // what is here may be old
+		wantRejection(t, "a look afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "") // the local state may be stale
 		_, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 		wantRejection(t, "explain afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
@@ -582,7 +582,7 @@ func TestDiskNearlyFull(t *testing.T) {
 
 		free.Store(replica.DiskFreeMinDefault - 1)
 		look()
-		fail.Store(true) // who cannot tell changes nothing
+		fail.Store(true) // a failed probe changes nothing
 		look()
 		_, single := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 		_, batch := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{{Operation: "op"}}})
@@ -626,7 +626,7 @@ func TestDiskNearlyFull(t *testing.T) {
 		look()
 		look()
 
-		missing.Store(3) // the log could not set aside what it needs
+		missing.Store(3) // the log could not reserve enough space
 		look()
 		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
 		r := wantRejection(t, "submit", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")

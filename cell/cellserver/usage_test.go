@@ -219,7 +219,7 @@ func TestUsageSurvivesSnapshotsAndMoves(t *testing.T) {
 		p.cells[1].promise(policy)
 		p.fence(batch)
 		p.copy(batch, 0)
-		p.cells[1] = p.cells[1].restarted() // with usage that it has imported and not taken over yet
+		p.cells[1] = p.cells[1].restarted() // its imported usage is not yet in effect
 		p.commit(batch)
 		source, target := p.cells[0], p.cells[1]
 		target.wantFlood("half", batch, 50)

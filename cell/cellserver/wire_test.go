@@ -237,7 +237,7 @@ func TestPayloadExactnessProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		doc := anyJSON(t, 3)
 		want := doc
-		if strings.HasPrefix(doc, `"`) { // a string stands for the text of the document
+		if strings.HasPrefix(doc, `"`) { // a string holds the document's text
 			doc = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(doc) + `"`
 		}
 		payload, result, err := w.journey(ctx, doc)

@@ -420,7 +420,7 @@ func TestLateOutcomes(t *testing.T) {
 				w := startCell(t, func(cfg *cellserver.Config) { cfg.Leader.Level = level })
 				id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 				l := w.leaseOne(w.worker, "away", "op")
-				time.Sleep(time.Minute) // the worker goes on, and nobody hears of it
+				time.Sleep(time.Minute) // the worker keeps running without contacting the cell
 				w.wantState(w.acme, id, engine.Ready)
 				if taken {
 					w.leaseOne(w.worker, "another", "op")

@@ -103,9 +103,9 @@ func TestJudge(t *testing.T) {
 
 // member is a replica with independent clocks.
 type member struct {
-	off    time.Duration // what it was set wrong by
+	off    time.Duration // the wall clock's error
 	drift  time.Duration // a second
-	origin time.Duration // of its steady clock
+	origin time.Duration // the start of the monotonic clock
 	clock  Clock
 	jury   Jury
 }
@@ -122,7 +122,7 @@ func (m *member) read(at time.Duration) Reading {
 func TestLogOfManyClocks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		count := rapid.SampledFrom([]int{1, 3, 5}).Draw(t, "replicas")
-		honest := count/2 + 1 // of one alone, too: then nothing is wrong but how it starts
+		honest := count/2 + 1 // a single member can only start with a wrong clock
 		members := make([]member, count)
 		wrong := rapid.Int64Range(-int64(48*time.Hour), int64(48*time.Hour))
 		for i := range members {
@@ -136,12 +136,12 @@ func TestLogOfManyClocks(t *testing.T) {
 		leader := -1
 		for second := range 600 {
 			at := time.Duration(second) * time.Second
-			if second%10 == 0 { // first somebody's clock is set, then all are compared
+			if second%10 == 0 { // set one clock, then compare all
 				if honest < count && rapid.IntRange(0, 3).Draw(t, "set") == 0 {
 					i := rapid.IntRange(honest, count-1).Draw(t, "whose")
 					members[i].off = time.Duration(wrong.Draw(t, "to"))
 				}
-				if leader >= 0 { // it seals an entry before it hears
+				if leader >= 0 { // the leader seals an entry before the comparison
 					log = max(log, members[leader].clock.Now(members[leader].read(at)))
 				}
 				compare(members, at)

@@ -231,7 +231,7 @@ func goldenFacts() map[string]engine.Fact {
 		"cancel-routed":   &engine.CancelFact{ID: id, Tenant: "acme", Charged: 88, Epoch: 13},
 		"retry-routed":    &engine.RetryFact{ID: id, Tenant: "acme", Epoch: 14},
 		"policy-whole":    &engine.PolicyFact{Policy: dealt},
-		"policy-promised": &engine.PolicyFact{Policy: promised}, // of before there were hands
+		"policy-promised": &engine.PolicyFact{Policy: promised}, // predates shuffle shards
 		"organization": &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
 			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2_000_000, 5_000_000}, Limit: 20_000_000, Epoch: 4,
 		}},
@@ -487,7 +487,7 @@ func zeroField(v reflect.Value, path string) string {
 		return path
 	}
 	if v.Type() == reflect.TypeFor[tenancy.Terms]() {
-		return "" // one that came later is written as the others
+		return "" // later fields use the common encoding
 	}
 	if v.Type() == reflect.TypeFor[*engine.Links]() {
 		return "" // no job has all of them: see TestLinksAgainstModel
@@ -796,7 +796,7 @@ func TestEntryRoundTrip(t *testing.T) {
 			}
 		}
 		whole := engine.AppendEntry(nil, got)
-		for i := range b { // nothing else refers to what it was decoded from
+		for i := range b { // the decoded value must not alias the buffer
 			b[i] = 0xee
 		}
 		if !bytes.Equal(engine.AppendEntry(nil, got), whole) {
@@ -828,7 +828,7 @@ func TestRecordShorter(t *testing.T) {
 		kind, body := whole[3], whole[8:]
 		got, err := engine.DecodeEntry(withRecord(kind, append(slices.Clone(body), "a later version's field"...)))
 		if name != goldenWholeOf(facts, name) {
-			continue // what a later version appends stands behind every field of this one
+			continue // later versions append their fields at the end
 		}
 		if err != nil || !reflect.DeepEqual(got.Facts, []engine.Fact{f}) {
 			t.Errorf("%s with an unknown field at its end: %+v, %v", name, got, err)

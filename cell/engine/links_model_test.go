@@ -32,7 +32,7 @@ type naiveBatch struct {
 type naiveLinks struct {
 	jobs    []*naiveJob
 	batches map[string]*naiveBatch
-	posts   map[string]int // by what they tell of
+	posts   map[string]int // counts by subject
 }
 
 func (m *naiveLinks) job(id cell.JobID) *naiveJob {
@@ -184,7 +184,7 @@ func (r *linkRun) move() {
 	r.epoch += 3
 	to.must(siteStage(r.epoch - 2))
 	r.copyTo(to)
-	r.step() // what changes now is copied over what is there
+	r.step() // these changes overwrite the copied records
 	r.must(siteMode(cell.ModeFenced, r.epoch-1, 0))
 	r.copyTo(to)
 	var sums [2][32]byte

@@ -47,7 +47,7 @@ func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newModelRun(t, seen)
 		for _, word := range rapid.SliceOfN(rapid.Uint64(), perCase, perCase).Draw(t, "commands") {
-			if word != 0 { // which is what a failing case shrinks to
+			if word != 0 { // failing cases shrink to 0
 				r.command(mix(word))
 			}
 		}
@@ -116,9 +116,9 @@ type modelRun struct {
 	recent  []cell.JobID // jobs that were submitted, present or not
 	tokens  []engine.OutcomeFact
 
-	inspector inspector // of a
+	inspector inspector // inspects a
 
-	snapshot *engine.Snapshot // of b
+	snapshot *engine.Snapshot // taken from b
 	bytes    []byte
 	pieces   int
 	hash     [32]byte
@@ -241,7 +241,7 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 	r.ids++
 	f := &engine.SubmitFact{Tenant: modelTenant(d.n(2)), Class: cell.Class(1 + d.n(2))}
 	if d.one(20) {
-		f.Tenant = modelTenant(2 + d.n(2)) // one there is not, and one that comes late
+		f.Tenant = modelTenant(2 + d.n(2)) // an unknown tenant, or one that is created later
 	}
 	f.ID[0], f.ID[14], f.ID[15] = byte(f.Class), byte(r.ids>>8), byte(r.ids)
 	if d.one(50) {
@@ -348,7 +348,7 @@ func (r *modelRun) grant(d *dice) *engine.GrantFact {
 }
 
 func (r *modelRun) outcome(d *dice) *engine.OutcomeFact {
-	if len(r.tokens) > 0 && d.one(6) { // a report that comes again, soon or late
+	if len(r.tokens) > 0 && d.one(6) { // a duplicate report
 		f := r.tokens[d.n(uint64(len(r.tokens)))]
 		return &f
 	}

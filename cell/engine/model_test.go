@@ -31,7 +31,7 @@ type model struct {
 	keys            []*modelKey
 	// The effects of the current entry.
 	woken, expired, finished []cell.JobID
-	seen                     map[string]int // how often what happened
+	seen                     map[string]int // event counts
 }
 
 type modelEstimate struct {

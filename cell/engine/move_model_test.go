@@ -77,13 +77,13 @@ type replicas struct {
 	disk memoryDisk // has the payloads of b
 
 	a, b      *engine.State
-	inspector inspector // of a
+	inspector inspector // inspects a
 	index     uint64
-	snapshot  *engine.Snapshot // of b
+	snapshot  *engine.Snapshot // taken from b
 	bytes     []byte
 	hash      [32]byte
 	since     [][]byte
-	credit    cell.Cost // what the tenant may have left of it here, at most
+	credit    cell.Cost // upper bound on the tenant's credit in this cell
 }
 
 // ledgerJob records the responses about a job of the migrating tenant.
@@ -123,7 +123,7 @@ type moveRun struct {
 	ids    uint64
 	jobs   []*ledgerJob
 	byID   map[cell.JobID]*ledgerJob
-	orders [2][]cell.JobID // of acceptance, by class
+	orders [2][]cell.JobID // jobs in acceptance order, by class
 
 	objects [2]map[string]ledgerObject // by class
 }
@@ -352,7 +352,7 @@ func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 		}
 		return
 	}
-	r.apply(c, &engine.Entry{}) // what is said is of the state's time
+	r.apply(c, &engine.Entry{}) // advances the state's time
 	pre, done := r.cells[c].a.Precheck(f, engine.Extra{})
 	res := r.do(c, f)
 	if done && !errors.Is(pre.Err, res.Err) && errorText(pre.Err) != errorText(res.Err) {
@@ -527,7 +527,7 @@ func (r *moveRun) begin(class int, d *dice) {
 	v := r.lanes[class]
 	v.number, v.attempt = v.number+10+class, 1
 	r.stage(class)
-	r.mode(v.home, class, cell.ModeStaged, v.epoch) // what cannot be
+	r.mode(v.home, class, cell.ModeStaged, v.epoch) // an invalid transition
 	if d.one(2) {
 		epoch := max(r.lanes[0].epoch, r.lanes[1].epoch)
 		r.must(v.home, &engine.PolicyFact{Policy: r.policy(movedTenant, epoch)})
@@ -616,7 +616,7 @@ func (r *moveRun) copying(class int, d *dice) {
 		v.epoch += 2
 		r.mustMode(v.home, class, cell.ModeOpen, v.epoch)
 		r.seen["open again"]++
-	case d.one(60): // another tracking: what the cursor follows is lost
+	case d.one(60): // tracking restarts, which invalidates the cursor
 		late := v.move()
 		late.Attempt++
 		r.must(v.home, &engine.TrackFact{Lane: laneOf(class), Move: late})
@@ -664,7 +664,7 @@ func (r *moveRun) fenced(class int, d *dice) {
 		v.phase = driveCopy
 		return
 	}
-	if d.one(10) { // the cell did not hear of what was between
+	if d.one(10) { // the cell missed the intermediate steps
 		v.epoch += 2
 		r.mustMode(v.home, class, cell.ModeFenced, v.epoch)
 		r.seen["fenced again"]++
@@ -804,7 +804,7 @@ func (r *moveRun) compare(class int) {
 		if stored, _ := x.b.Digest(laneOf(class)); stored != digests[c] {
 			r.t.Fatalf("cell %d has another digest when its payloads are on disk", c)
 		}
-		for i := range 8 { // of 256: which ones differs from time to time
+		for i := range 8 { // a varying sample of the 256
 			bucket := int(r.ids+uint64(i)*37) % engine.Buckets
 			if r.bucket(c, class, bucket) != digests[c].Buckets[bucket] {
 				r.t.Fatalf("cell %d kept another digest than its records have", c)

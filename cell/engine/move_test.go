@@ -341,7 +341,7 @@ func TestPolicyOpensAgain(t *testing.T) {
 
 // TestLaneErrors checks the error for every lane mode and caller epoch.
 func TestLaneErrors(t *testing.T) {
-	for m, want := range map[cell.Mode][4]error{ // of epochs 0, 4, 5 and 6
+	for m, want := range map[cell.Mode][4]error{ // for epochs 0, 4, 5 and 6
 		cell.ModeOpen:      {nil, engine.ErrLaneMoved, nil, nil},
 		cell.ModeFenced:    {engine.ErrLaneMoving, engine.ErrLaneMoving, engine.ErrLaneMoving, engine.ErrLaneMoving},
 		cell.ModeStaged:    {engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneBehind},
@@ -576,7 +576,7 @@ func TestDigestDetectsEveryChange(t *testing.T) {
 	if whole(b) != was {
 		t.Fatal("the copies differ")
 	}
-	id := b.submit("") // what the other does not have
+	id := b.submit("") // a job that the other cell lacks
 	now := whole(b)
 	if now.Sum == was.Sum {
 		t.Fatal("a job more, and the same digest")

@@ -27,7 +27,7 @@ type orderedJob struct {
 
 	id                       cell.JobID
 	operation                cell.Operation
-	state                    engine.JobState // Delayed stands for Ready too
+	state                    engine.JobState // Delayed includes Ready
 	started, replaced        bool
 	first, wakeAt, expiresAt cell.Instant
 	failures                 int

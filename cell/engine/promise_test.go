@@ -41,7 +41,7 @@ func TestPreemptKeepsPlaceAndAttempt(t *testing.T) {
 		x.must(x.lease())
 		late := x.outcome(engine.OutcomeSuccess)
 		preempt := x.outcome(engine.OutcomePreempt)
-		preempt.WakeAt = x.now + 50*second // it does not wait, whatever is said
+		preempt.WakeAt = x.now + 50*second // ignored: a preempted job does not wait
 		x.must(preempt)
 		j := x.want(engine.Ready)
 		if j.Seq != before.Seq || j.Created != before.Created || j.Failed != 0 || j.Lost != 0 || j.Crashes != 0 || j.WakeAt != 0 {
@@ -100,7 +100,7 @@ func TestConcurrencyBound(t *testing.T) {
 	x.wantBound("other", 2, 0)
 	x.keyed(3, cell.ConcurrencyKey{Key: "k", Max: 3})
 	x.must(&engine.CancelFact{ID: first, Tenant: "acme"})
-	x.must(&engine.RetryFact{ID: first, Tenant: "acme"}) // which is no acceptance
+	x.must(&engine.RetryFact{ID: first, Tenant: "acme"}) // a retry does not count as an acceptance
 	x.wantBound("k", 3, 0)
 	x.wantBound("other", 2, 0)
 }

@@ -590,7 +590,7 @@ func TestRetryWithoutItsKey(t *testing.T) {
 	})
 	t.Run("free", func(t *testing.T) {
 		x := run(t, func(*fixture) {})
-		x.pass(x.now + 3600*second) // it holds for as long as the job lives
+		x.pass(x.now + 3600*second) // the key is kept while the job is live
 		if r := x.do(x.submission()); !r.Duplicate || r.JobID != x.id {
 			t.Errorf("the idempotency key does not map to the retried job: %+v", r)
 		}

@@ -100,7 +100,7 @@ func (c *crowd) apply(facts ...engine.Fact) int {
 
 // churn does one of everything to jobs all over the state.
 func (c *crowd) churn(round uint64) int {
-	i := round * 7919 * 10 // of the last digit 0, which were ended
+	i := round * 7919 * 10 // jobs whose number ends in 0 have finished
 	at := func(digit uint64) uint64 { return (i + digit) % c.size }
 	c.now += second / 50
 	return c.apply(
@@ -141,7 +141,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 		if piece := len(b) - before; piece > 128<<10+1024 { // and a record
 			t.Fatalf("a piece has %d bytes", piece)
 		}
-		for range 5 { // of 20 ms each: no longer in all than ended jobs are kept
+		for range 5 { // 20 ms each, which stays within the retention
 			taken += c.churn(rounds)
 			rounds++
 		}
@@ -149,7 +149,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 	if !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
-	if uint64(taken) < 9*rounds || rounds < size/200 { // of 10 facts, nearly all must have been possible, or it proves little
+	if uint64(taken) < 9*rounds || rounds < size/200 { // the test proves little unless nearly all facts were valid
 		t.Errorf("only %d facts were accepted in %d entries", taken, rounds)
 	}
 	if more, err := n.Next(nil); len(more) > 0 || !errors.Is(err, io.EOF) {
@@ -311,13 +311,13 @@ func BenchmarkRestore100k(b *testing.B) {
 // TestTrimIsBounded lowers the limit of a lane with many finished jobs. No single entry may discard
 // them all.
 func TestTrimIsBounded(t *testing.T) {
-	c := newCrowd(t, 100_000) // of which 5,000 have ended in each of two lanes
+	c := newCrowd(t, 100_000) // two lanes have 5,000 finished jobs each
 	l := engine.DefaultLimits()
 	l.FinishedJobsMax = 10
 	c.apply(&engine.LimitsFact{Limits: l})
 	lane := c.s.Lane(cell.Lane{Tenant: crowdTenant(4), Class: cell.ClassBatch})
 	for i, want := range []int64{5000 + 1 - 4096, 10, 10} {
-		id := uint64(4 + 20*i) // of the first tenant, ready
+		id := uint64(4 + 20*i) // a ready job of the first tenant
 		c.apply(&engine.CancelFact{ID: crowdID(id), Tenant: crowdTenant(id)})
 		var kept int64
 		for st := engine.Succeeded; st <= engine.Quarantined; st++ {

@@ -213,7 +213,7 @@ func TestLoneFlood(t *testing.T) {
 		weight  cell.Weight
 		payload []byte
 		keyed   bool
-		least   float64 // of the cell's room
+		least   float64 // minimum share of the cell's capacity
 		of      func(*engine.State) (used, capacity int64)
 	}{
 		"jobs":       {1000, nil, false, 0.65, liveJobs},
@@ -307,7 +307,7 @@ func TestFloodOfTenants(t *testing.T) {
 	limits := engine.DefaultLimits()
 	for _, c := range []struct {
 		resource
-		one int64 // of a job
+		one int64 // the size of one job
 	}{
 		{resource{limit: "jobs", capacity: limits.LiveJobsMax, floor: floorRecords()}, 1},
 		{resource{limit: "keys", capacity: limits.KeyRecordsMax, floor: floorRecords()}, 1},

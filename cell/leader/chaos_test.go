@@ -131,7 +131,7 @@ func (c *chaosRun) step() {
 		n = rng.IntN(40)
 	}
 	if c.gentle && (n >= 24 && n < 26 || n == 34) {
-		n = 20 // no deaths, nobody deaf
+		n = 20 // no worker dies or stops extending
 	}
 	switch {
 	case n < 20:
@@ -223,7 +223,7 @@ func (c *chaosRun) retry(p *plan) {
 			p.ended--
 		}
 	}
-	if c.loseEntry > 0 { // it may have been applied though nobody knows
+	if c.loseEntry > 0 { // a lost entry may have been applied
 		p.ended = -1000
 	}
 }
@@ -313,7 +313,7 @@ func (c *chaosRun) job() job {
 func (c *chaosRun) settle() {
 	w := c.simulation
 	w.loseEntry = 0
-	for _, name := range []cell.TenantID{"a", "b", "c", "d"} { // what starves by its limit, or has no weight, would take long
+	for _, name := range []cell.TenantID{"a", "b", "c", "d"} { // limited and zero-weight tenants would drain too slowly
 		c.epoch++
 		w.tenant(tenancy.TenantPolicy{Tenant: name, Weight: 1000, RunningMax: 15, Epoch: c.epoch})
 	}
@@ -338,7 +338,7 @@ func (c *chaosRun) settle() {
 			w.tb.Fatalf("the submission of %s was never answered", p.name)
 		}
 		if p.result.Err != nil || p.result.JobID != p.id {
-			continue // refused, or its key stands for another
+			continue // rejected, or a duplicate of another job
 		}
 		j := w.state.Job(p.id)
 		if j == nil && (w.state.Limits().FinishedJobsMax < 1000 || w.replaced[p.id]) {

@@ -30,7 +30,7 @@ type incident struct {
 type stream struct {
 	policy tenancy.TenantPolicy
 	spec   engine.Spec
-	slots  float64 // that they would keep busy
+	slots  float64 // demand in slots
 }
 
 const (

@@ -42,7 +42,7 @@ type operationsTrial struct {
 	rt    *rapid.T
 	cell  *backlogCell
 	bound int
-	jobs  []cell.JobID // all that were taken
+	jobs  []cell.JobID // all accepted jobs
 	live  map[cell.JobID]cell.Operation
 }
 

@@ -109,7 +109,7 @@ func TestRedelivery(t *testing.T) {
 				t.Errorf("the repeated outcome gives %+v", res)
 			}
 			between(c)
-			c.poll(2, 1, 1, had[1]) // the report's answer was seen, and what it carried is not held
+			c.poll(2, 1, 1, had[1]) // the report's response arrived, but its leases are not held
 			if j := c.state.Job(r.Report.Leases[0].JobID); j.Lost != 0 || j.State == engine.Leased && j.Lease.Sequence != 2 {
 				t.Errorf("a lease that the worker does not hold is %v after call %d", j.State, j.Lease.Sequence)
 			}

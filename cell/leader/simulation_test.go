@@ -58,7 +58,7 @@ type simulation struct {
 	steps   int
 	reasons map[Reason]int // why jobs waited at rest
 	watch   func(*engine.Entry)
-	twin    *twin // of which it is a side; nil of a simulation alone
+	twin    *twin // nil unless the simulation is one of a pair
 	side    int
 	// The grant times of each tenant's jobs since its start rate last changed, and that rate.
 	grants map[cell.TenantID][]cell.Instant
@@ -74,7 +74,7 @@ type plan struct {
 	run      time.Duration
 	failures int           // attempts that fail before one succeeds
 	failed   int           // attempts that have failed
-	crashes  bool          // it takes its worker down
+	crashes  bool          // the job crashes its worker
 	step     time.Duration // it iterates in steps of this length
 	uses     *cell.Resources
 	// throttle, if set, returns the Retry-After with which its destination answers now, or 0.
@@ -83,7 +83,7 @@ type plan struct {
 	result   engine.Result // of its submission
 	answered bool
 	started  cell.Instant // when it first ran
-	done     int          // outcomes of success that were taken
+	done     int          // accepted success reports
 	ended    int          // ends since the last retry
 	running  int
 }
@@ -96,7 +96,7 @@ type start struct {
 
 const (
 	rankDone   = iota // completions
-	rankArrive        // whatever else comes in
+	rankArrive        // all other arrivals
 	rankCommit
 )
 
@@ -456,10 +456,10 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 	private := s.private()
 	keeps := w.cfg.Sched.Bulkheads[0].LendAfter+w.cfg.Sched.Bulkheads[1].LendAfter > 0
 	if keeps && !private && s.freeLeases(false) <= 0 {
-		return false // what would wait there for a slot is given only where no long job is before it
+		return false // jobs are not prefetched behind a long job
 	}
 	if j.Spec.Sidelined && !private && (keeps || s.freeLeases(false) <= 0) {
-		return false // it takes only a free slot that is kept for nobody
+		return false // the job needs a free, unreserved slot
 	}
 	if j.State != engine.Ready || x.Reason == ReasonStopping || j.Lane.Mode != cell.ModeOpen || j.Spec.Deadline != 0 && j.Spec.Deadline <= w.now {
 		return false
@@ -619,7 +619,7 @@ func (w *simulation) send(s *Submit, plans []*plan) {
 		for i, p := range plans {
 			r := c.Submit.Results[i]
 			if errors.Is(r.Err, engine.ErrJobIDTaken) && w.state.Job(p.id) != nil {
-				r = engine.Result{JobID: p.id, Duplicate: true} // a repetition of one without a key that had been taken
+				r = engine.Result{JobID: p.id, Duplicate: true} // a retry of an accepted job without an idempotency key
 			}
 			p.result, p.answered = r, true
 		}

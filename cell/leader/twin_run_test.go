@@ -114,7 +114,7 @@ func (x *twin) retry(p *plan) {
 			p.ended--
 		}
 	})
-	if !x.gentle { // it may have been applied though nobody knows
+	if !x.gentle { // a lost entry may have been applied
 		p.ended = -1000
 	}
 }
@@ -194,7 +194,7 @@ func (x *twin) checkPlan(p *plan) {
 		x.tb.Fatalf("the submission of %s was never answered", p.name)
 	}
 	if p.result.Err != nil || p.result.JobID != p.id {
-		return // refused, or its key stands for another
+		return // rejected, or a duplicate of another job
 	}
 	side := x.homes[p.lane()].side
 	if x.sides[1-side].state.Job(p.id) != nil {

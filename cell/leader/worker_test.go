@@ -22,13 +22,13 @@ type worker struct {
 	prefetch int
 	duration time.Duration
 	every    time.Duration // between extensions; 0 for a third of the duration
-	wait     time.Duration // of a poll
+	wait     time.Duration // poll timeout
 	loseCall float64       // how likely an answer is to get lost
-	noPolls  bool          // it asks for jobs in reports only, after the first poll
-	deaf     bool          // it does not extend leases, though it runs on
-	prompt   bool          // it stops what it is told to stop, rather than running it to its end
+	noPolls  bool          // after the first poll, asks for jobs only in reports
+	deaf     bool          // keeps running without extending leases
+	prompt   bool          // stops cancelled jobs instead of finishing them
 	polite   bool          // when it drains it waits for its last poll, rather than giving it up
-	insists  bool          // it polls every ten seconds though it has no room
+	insists  bool          // polls every ten seconds even without free slots
 
 	alive, draining bool
 	seq, reportSeq  int64
@@ -45,10 +45,10 @@ type attempt struct {
 	plan     *plan
 	started  bool
 	stopped  bool // the cell said so
-	aborted  bool // it was, before its end
+	aborted  bool // stopped before completion
 	began    cell.Instant
 	outcome  *Outcome
-	cursor   time.Duration // how far an iterating job has come
+	cursor   time.Duration // an iterating job's progress
 	asked    bool          // to yield
 	reported bool          // in the unanswered report
 }
@@ -198,7 +198,7 @@ func (k *worker) take(leases []Leased) {
 	}
 	live := 0
 	for _, a := range k.held {
-		if a.outcome == nil { // the cell may have taken an outcome whose answer is lost
+		if a.outcome == nil { // the cell may have accepted an outcome whose response was lost
 			live++
 		}
 	}

@@ -375,7 +375,7 @@ func TestInventedNamesEvictNoOthers(t *testing.T) {
 	if ops := f.class().Operations; len(ops) != 2 || ops[1].Name != "invoice.export" {
 		t.Errorf("the summary has %d operations", len(ops))
 	}
-	for range 30 { // names that left the last day make room
+	for range 30 { // names older than a day are evicted
 		f.run("hog", "new", 0, 0)
 		f.pass(time.Hour)
 	}

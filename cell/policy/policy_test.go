@@ -171,7 +171,7 @@ func FuzzParse(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, o := range got.Organizations {
-			o.Reservation, o.Limit = [2]cell.Rate{}, 0 // theirs come once their tenants are known, or the capacity may be passed on the way
+			o.Reservation, o.Limit = [2]cell.Rate{}, 0 // set after the tenants, to stay within the capacity at every step
 			if err := s.SetOrganization(o); err != nil {
 				t.Fatal(err)
 			}

@@ -146,7 +146,7 @@ func TestShuffleShardsAllocateNothing(t *testing.T) {
 
 // TestIdleTenantsAreSmall measures the memory of an idle tenant, with and without earlier jobs.
 func TestIdleTenantsAreSmall(t *testing.T) {
-	const tenants = 100_000 // with few, what they share counts
+	const tenants = 100_000 // enough to amortize shared memory
 	if testing.Short() {
 		t.Skip("it takes seconds")
 	}

@@ -409,11 +409,11 @@ func TestBudgetChangesLive(t *testing.T) {
 	p.fund("db", "10", ops("x"))
 	wide := p.submit(1, work("b", "x", "db=8"), time.Second)
 	p.pass(500 * ms)
-	p.expect(map[string]int{"b": 0}) // what ran before the budget counts
+	p.expect(map[string]int{"b": 0}) // jobs that started before the budget existed count
 	p.fund("db", "4", ops("x"))
 	p.submit(4, work("c", "x"), time.Second)
 	p.pass(time.Second)
-	p.expect(map[string]int{"b": 0, "c": 4}) // what no longer fits at all is in nobody's way
+	p.expect(map[string]int{"b": 0, "c": 4}) // a job that can never fit blocks no other
 	if why, _ := p.Explain(p.now, wide); why.Reason != ReasonBudget || why.Budget.Units != 8 {
 		t.Errorf("%+v", why)
 	}
@@ -646,7 +646,7 @@ func BenchmarkBudgetGrant(b *testing.B) {
 					ask.Now += 1000
 					if g, ok := p.Next(ask); ok {
 						if limit != "none" {
-							p.Next(ask) // the next free slot finds no room
+							p.Next(ask) // a slot is free, but the budget is exhausted
 						}
 						p.Drop(g.Item.ID)
 						_, _ = p.Add(g.Item)

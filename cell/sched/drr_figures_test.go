@@ -207,7 +207,7 @@ func tickets(cost func() int64, b, c int64) []*piece {
 func TestNineHundredTickets(t *testing.T) {
 	for name, c := range map[string]struct {
 		cost   func() int64
-		before int // of A's tickets that may start between B's arrival and B's start
+		before int // A's tickets that may start while B waits
 	}{
 		"as much as the quantum": {func() int64 { return 1_000 }, 1},
 		"five times the quantum": {func() int64 { return 5_000 }, 1},

@@ -24,9 +24,9 @@ type pair struct {
 	maxima     []int64
 	keys       []int // how many a job has
 	without    []string
-	crews      []cell.WorkerGroup // of workers; nil for none
-	hands      []uint64           // of tenants; nil for none
-	moves      int                // of strands, in a call; 0 is the usual
+	crews      []cell.WorkerGroup // the workers' groups, or nil
+	hands      []uint64           // the tenants' shuffle shards, or nil
+	moves      int                // key groups moved per call; 0 means the default
 }
 
 // settle calls the scheduler until it has no deferred work.

@@ -26,9 +26,9 @@ type model struct {
 	groups  map[OfferID]cell.WorkerGroup
 	workers map[OfferID]int
 	starts  map[cell.TenantID][]cell.Instant
-	bounds  map[string]bound // of keys, by tenant and name
+	bounds  map[string]bound // concurrency limits by tenant and key
 	tenants map[cell.TenantID]tenancy.TenantPolicy
-	ready   map[readiness]cell.Instant // when a class last had something to run for an offer
+	ready   map[readiness]cell.Instant // when a class last had a runnable job for an offer
 	short   [2]cell.Instant
 	// Lanes that are suspended.
 	suspended map[cell.Lane]bool

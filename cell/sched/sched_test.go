@@ -280,7 +280,7 @@ func TestOffersEvicted(t *testing.T) {
 	if got := d.open("newer"); got != offers[7] {
 		t.Errorf("the wrong offer was evicted: %d", got)
 	}
-	d.check() // a lane was active in what was taken
+	d.check() // a lane was active in the evicted set
 	if got := d.rest(offers[7], 5); got != "" {
 		t.Errorf("an offer of other operations was given %s", got)
 	}
@@ -324,7 +324,7 @@ func TestOffersOfGroups(t *testing.T) {
 	if err != nil || other != offers[0] {
 		t.Fatalf("a worker without a group after 63 offers: %v, %v", other, err)
 	}
-	d.check() // the lane was active in what was taken
+	d.check() // the lane was active in the evicted set
 	if got := d.rest(other, 5); got != "" {
 		t.Errorf("a worker without a group was given %s", got)
 	}

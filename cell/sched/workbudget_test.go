@@ -240,7 +240,7 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 				if c.keyed {
 					it.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprint(n), Max: 1}}
 				}
-				m.Advance(m.now + 1000) // each comes by itself
+				m.Advance(m.now + 1000) // jobs arrive one at a time
 				m.add(it)
 				if n%step == 0 && n >= jobs*3/4 {
 					was := stats.TotalAlloc

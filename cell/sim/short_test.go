@@ -18,13 +18,13 @@ type beside struct {
 	short     time.Duration
 	tenants   int
 	every     time.Duration // between a tenant's short jobs, on average
-	lasts     time.Duration // they come for so long
-	begins    time.Duration // when others begin: what comes before is not looked at
+	lasts     time.Duration // the duration of the arrivals
+	begins    time.Duration // the start of the other load and of the measurement
 	others    func(job func(tenant string, run time.Duration))
 	class     cell.Class    // of the others; batch when 0
 	rush      int           // jobs of 0.1 s that one more tenant has in the other class, all at once
-	p95       time.Duration // what the short ones may wait
-	usedLeast float64       // of the slots, while others have work
+	p95       time.Duration // the limit on the short jobs' wait
+	usedLeast float64       // minimum utilization while others have work
 }
 
 func (b *beside) scenario() *Scenario {
@@ -57,7 +57,7 @@ func (b *beside) scenario() *Scenario {
 // outcome holds the short jobs' waits and the other tenants' service.
 type outcome struct {
 	p50, p95, most, done time.Duration
-	used                 float64 // of the slots' time until the others were done
+	used                 float64 // utilization until the others finished
 }
 
 func (b *beside) outcome(t *testing.T, file policy.File) outcome {

@@ -22,8 +22,8 @@ type cluster struct {
 	net    *fakeNet
 	dir    string
 	voters []Peer
-	change func(*Config) // of every replica
-	size   int           // of a proposal
+	change func(*Config) // applied to every replica
+	size   int           // bytes per proposal
 	number atomic.Uint64 // the last number that was proposed
 
 	mu       sync.Mutex

@@ -104,7 +104,7 @@ func (c heldConn) Read(b []byte) (int, error) {
 // fakeTransport is one replica's endpoint in a fakeNet.
 type fakeTransport struct {
 	net      *fakeNet
-	name     string // what its certificate would say
+	name     string // the name in its certificate
 	address  string
 	incoming chan net.Conn
 	once     sync.Once

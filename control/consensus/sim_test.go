@@ -49,7 +49,7 @@ type simReplica struct {
 	id    string
 	group *Group
 
-	latency        atomic.Int64 // of a write to the disk
+	latency        atomic.Int64 // per disk write
 	restoreLatency atomic.Int64
 	// unchecked is set when the replica has lost power or was damaged on purpose.
 	unchecked atomic.Bool

@@ -20,7 +20,7 @@ import (
 // Bootstrapping needs a control agent's certificate, creates the first API key once, and is safe to
 // retry.
 func TestBootstrapOnce(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *cluster) { // which has bootstrapped
+	inCluster(t, func(t *testing.T, c *cluster) { // already bootstrapped
 		ask := func(role command.Role, b byte) (*fairleadv1.BootstrapResponse, error) {
 			return c.Registry().Bootstrap(asPeer(t.Context(), role, "control-1", ""),
 				&fairleadv1.BootstrapRequest{AdminKeyHash: bytes.Repeat([]byte{b}, 32)})

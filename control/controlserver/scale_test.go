@@ -87,7 +87,7 @@ const (
 // fake.
 type platform struct {
 	*Server
-	Dialer // of which only Tenancy is called
+	Dialer // only Tenancy is called
 
 	tenants int
 	cells   []*countingCell

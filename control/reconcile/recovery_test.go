@@ -383,7 +383,7 @@ func TestRecoveryOfALaterCell(t *testing.T) {
 		c.migrate("a", "c")
 		c.restore(backup, running)
 		c.settle()
-		if !running { // a new control plane has to be told of the cell
+		if !running { // a new control plane does not know the cell
 			c.wantHeld(command.HoldStranded)
 			c.createCell("c")
 			c.settle()

@@ -47,7 +47,7 @@ func TestDeleteTenant(t *testing.T) {
 		}
 		e.Stage = command.StagePurged
 		do(command.AdvanceDeletion{Tenant: "a", Epoch: d.Epoch, Erasure: e, Time: 9100})
-		e.Stage = command.StageClosed // of a deposed leader
+		e.Stage = command.StageClosed // sent by a deposed leader
 		if late := do(command.AdvanceDeletion{
 			Tenant: "a", Epoch: d.Epoch, Erasure: e, Time: 9100,
 		}); !late.Repeated {

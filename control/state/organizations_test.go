@@ -171,7 +171,7 @@ func TestNesting(t *testing.T) {
 // shrink.
 func TestCapacity(t *testing.T) {
 	rate := func(n int) *cell.Rate { return new(cell.Rate(n)) }
-	capacity := [2]cell.Rate{50, 500} // of which group's 400 are reserved
+	capacity := [2]cell.Rate{50, 500} // group reserves 400 of this
 	for name, c := range map[string]struct {
 		command command.Command
 		field   string

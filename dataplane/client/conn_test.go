@@ -24,7 +24,7 @@ func TestAuthorityAndCell(t *testing.T) {
 		headers <- r.Header.Clone()
 		w.Header().Set("Content-Type", "application/proto")
 	}))
-	s.Config.ErrorLog = log.New(io.Discard, "", 0) // of callers that do not trust it
+	s.Config.ErrorLog = log.New(io.Discard, "", 0) // hides the handshake errors of distrusting clients
 	s.StartTLS()
 	defer s.Close()
 	pool := x509.NewCertPool()

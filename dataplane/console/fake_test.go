@@ -29,7 +29,7 @@ type fakeAPI struct {
 	texts   map[string]string        // replace the markup in the fields with these names
 	answers map[string]proto.Message // by the method's name; nil for unavailable
 	changes []proto.Message          // requests with side effects
-	tenants []string                 // that calls were made for
+	tenants []string                 // the tenants named in calls
 }
 
 func (f *fakeAPI) answer(method string, m proto.Message) {

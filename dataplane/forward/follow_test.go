@@ -278,7 +278,7 @@ func (l *load) check() {
 	there := map[string]int{}
 	for _, class := range cell.Classes() {
 		_, ln := l.owner(lane(class))
-		places := map[string]int{} // of the last job of each batch
+		places := map[string]int{} // the position of each batch's last job
 		for _, j := range ln.jobs {
 			there[j.id]++
 			var n, k, i int

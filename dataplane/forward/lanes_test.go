@@ -43,7 +43,7 @@ type fakeJobCell struct {
 	w       *migratingCluster
 	id      cell.ID
 	lanes   map[cell.Lane]*fakeLane
-	unaware bool // of wire.HeaderLaneForwarded
+	unaware bool // ignores wire.HeaderLaneForwarded
 	calls   int
 	reports []*fairleadv1.ReportRequest
 }

@@ -244,7 +244,7 @@ func TestExecRefusesBadConfig(t *testing.T) {
 // A program reports its usage in a temporary file. An invalid report does not fail the job.
 func TestExecUsage(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	t.Setenv(envUsageFile, "/the/worker's/own") // which is not the program's
+	t.Setenv(envUsageFile, "/the/worker's/own") // the program must not inherit it
 	for name, c := range map[string]struct {
 		line    string
 		verdict Verdict

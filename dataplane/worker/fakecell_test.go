@@ -27,7 +27,7 @@ type fakeCell struct {
 	calls      int
 	jobs       map[string]*fakeJob
 	ready      []*fakeJob
-	wake       chan struct{} // closed when there may be something to lease
+	wake       chan struct{} // closed when a job may be available
 	session    *fakeSession
 	violations []string
 	emptyNow   bool     // Leases do not wait
@@ -45,7 +45,7 @@ const (
 )
 
 type fakeJob struct {
-	lease    *fairleadv1.JobLease // as it will be granted; the token is set then
+	lease    *fairleadv1.JobLease // the token is set when it is granted
 	attempts int
 	leased   bool
 	expires  time.Time
@@ -133,7 +133,7 @@ func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fa
 	switch {
 	case req.GetSequence() < s.leaseSeq: // abandoned by the worker, and overtaken in transit
 		return nil, connect.NewError(connect.CodeAborted, fmt.Errorf("lease %d came after %d", req.GetSequence(), s.leaseSeq))
-	case req.GetSequence() > s.leaseSeq: // those between never arrived
+	case req.GetSequence() > s.leaseSeq: // the calls in between were lost
 		s.leaseSeq, s.leaseAnswer = req.GetSequence(), nil
 		c.reconcileLocked(s, req)
 	}

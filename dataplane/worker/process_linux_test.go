@@ -63,7 +63,7 @@ func victim(ctx context.Context) error {
 	if !poll(func() bool { pids = descendants(os.Getpid()); return len(pids) == 3*3+1 }) { // and the watcher
 		return fmt.Errorf("there are %d processes", len(pids))
 	}
-	children.starting.Lock() // waits until the watcher has been told of every program
+	children.starting.Lock() // waits until the watcher knows every program
 	fmt.Fprintln(os.Stdout, strings.Trim(fmt.Sprint(pids), "[]"))
 	select {}
 }

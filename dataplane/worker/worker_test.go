@@ -213,7 +213,7 @@ func lossyRun(t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drai
 	if len(got.violations) > 0 {
 		return strings.Join(got.violations, "; ")
 	}
-	if got.freed > mid.freed { // the drain's last Lease may free what was granted to the one cut short
+	if got.freed > mid.freed { // the drain's last Lease may free the grants of the interrupted one
 		return fmt.Sprintf("%d leases had to be freed by the cell", got.freed)
 	}
 	for id, n := range runs {

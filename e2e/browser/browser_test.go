@@ -35,7 +35,7 @@ const waitTimeout = 2 * time.Minute
 var findFaults string
 
 func TestMain(m *testing.M) {
-	if err := os.Chdir("../.."); err != nil { // the harness builds the module that it stands in
+	if err := os.Chdir("../.."); err != nil { // the harness builds the module of the working directory
 		panic(err)
 	}
 	os.Exit(harness.Main(m, nil))

@@ -28,7 +28,7 @@ func TestDemotion(t *testing.T) {
 	m.migrateAndComplete(dedicated)
 	before := m.now()
 
-	const need, little, enough = 1, 1, 4 // of which less than three quarters may be filled
+	const need, little, enough = 1, 1, 4 // a pool may be filled to less than three quarters
 	m.retry("say what whale needs", func(ctx context.Context) error {
 		_, err := fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...).
 			UpdateTenant(ctx, &fairleadv1.UpdateTenantRequest{Id: "whale", Placement: &fairleadv1.PlacementRules{ComputeMin: need}})

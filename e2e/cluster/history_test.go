@@ -34,8 +34,8 @@ type callInput struct {
 
 // callOutput is an operation's output.
 type callOutput struct {
-	unknown bool   // it may have taken effect, then or later
-	refused bool   // it certainly did not, because of the job's state: a stale token, a terminal state
+	unknown bool   // the call may have taken effect, then or later
+	refused bool   // rejected because of a stale token or a terminal state
 	absent  bool   // there was no such job
 	job     string // the job's id
 	state   string // live, succeeded or cancelled; of get

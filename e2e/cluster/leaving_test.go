@@ -31,7 +31,7 @@ func markedFiles(t *testing.T, c *harness.Cluster, marker string) (found []strin
 	t.Helper()
 	err := filepath.WalkDir(c.Dir(""), func(path string, d fs.DirEntry, err error) error {
 		var data []byte
-		if err == nil && d.Type().IsRegular() && d.Name() != "reserve" { // which is never written
+		if err == nil && d.Type().IsRegular() && d.Name() != "reserve" { // the reserve is never written
 			data, err = os.ReadFile(path)
 		}
 		if bytes.Contains(data, []byte(marker)) {

@@ -50,11 +50,11 @@ type load struct {
 
 	history *history
 	seed    uint64
-	pools   []worker.Service // of each cell that it has workers in
+	pools   []worker.Service // one for each cell with workers
 	running context.Context  //nolint:containedctx // of the callers, which outlive the call that starts them
 
 	calls, errs atomic.Int64 // of submissions and reads
-	fatal       atomic.Int64 // of these, errors that no caller would repeat the call after
+	fatal       atomic.Int64 // the errors that are not retryable
 
 	mu    sync.Mutex
 	acked map[string]string // key to id

@@ -58,7 +58,7 @@ func (u *upgrade) lead(name string) {
 		if leader, err := u.c.Leader(a.Cell); err == nil && leader == a {
 			return true
 		}
-		_, _ = u.c.TryCLI(nil, args...) // a replica that is not up to date is not taken yet
+		_, _ = u.c.TryCLI(nil, args...) // fails while the replica lags
 		return false
 	})
 }
@@ -70,7 +70,7 @@ func (u *upgrade) records(cellName string) [][]byte {
 	const saveTimeout = 60 * time.Second
 	harness.Eventually(u.t, saveTimeout, "a state is saved", func() bool {
 		_, err := u.c.TryCLI(nil, "cluster", "snapshot", "save", file, "--cell", cellName)
-		return err == nil // control may have begun to lead just now, and has yet to hear who leads the cell
+		return err == nil // a new control plane leader may not know the cell's leader yet
 	})
 	f, err := os.Open(file)
 	if err != nil {
@@ -81,7 +81,7 @@ func (u *upgrade) records(cellName string) [][]byte {
 	if _, err := consensus.ReadSaved(&state, f); err != nil {
 		u.t.Fatal(err)
 	}
-	const headBytes, header, end = 5, 1, 5 // of the snapshot's format: a kind, and a length in four bytes
+	const headBytes, header, end = 5, 1, 5 // a record starts with its kind and a four-byte length
 	var all [][]byte
 	for b := state.Bytes(); len(b) >= headBytes; {
 		n := headBytes + int(binary.LittleEndian.Uint32(b[1:]))
@@ -158,7 +158,7 @@ func TestUpgradeAndBack(t *testing.T) {
 	}
 
 	globex := startLoad(t, c, "globex", "cell-a", 8, 2, 2)
-	u.run(released, some...) // the upgrade is taken back
+	u.run(released, some...) // rolls back the upgrade
 	u.run("", all...)
 	c.CLI(nil, "cluster", "upgrade", "--level", level, "--yes")
 	recovery(t, globex, "the level was raised")

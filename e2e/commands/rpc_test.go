@@ -90,7 +90,7 @@ type fault struct {
 	code   connect.Code
 	reason string
 	field  string
-	words  []string // that the message says: the value and the bound
+	words  []string // expected in the message: the value and the limit
 }
 
 // submitWith returns a call that submits a valid job after change has modified it.

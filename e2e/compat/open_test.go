@@ -298,7 +298,7 @@ func devStarts(t *testing.T, release string) {
 		t.Fatal(err)
 	}
 	u := newUser(t, a.Addr(), "", nil)
-	u.rec.Keys = rec.Keys // which the directory knows
+	u.rec.Keys = rec.Keys // the API keys that the directory contains
 	u.submit("acme", "new", nil)
 	u.finish("new", object{"success": object{}})
 	u.finish("waiting", object{"success": object{}})

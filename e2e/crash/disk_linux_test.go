@@ -26,7 +26,7 @@ type disk struct {
 	at    string // where it is mounted
 	back  string // the backing directory
 	trash string // removed files that a power cut brings back
-	lies  bool   // it answers every sync at once and does nothing
+	lies  bool   // acknowledges syncs without syncing
 
 	server *fuse.Server
 

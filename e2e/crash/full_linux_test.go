@@ -20,7 +20,7 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-const exitStorage = 74 // of a process whose log's disk failed
+const exitStorage = 74 // the exit code after a disk failure
 
 // fillingPayload is the 16 KiB payload of the jobs that fill a disk.
 var fillingPayload = bytes.Repeat([]byte("payload "), 2<<10)

@@ -36,7 +36,7 @@ type cluster struct {
 	t       *testing.T
 	ctx     context.Context //nolint:containedctx // of the whole test: it ends early enough to clean up
 	compose []string        // the command
-	root    string          // of the tree
+	root    string          // the repository's root
 	project string
 	image   string
 	port    string

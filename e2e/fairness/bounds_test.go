@@ -42,7 +42,7 @@ func (b *bounds) max(h heldKey) int64 {
 
 func (b *bounds) check(r *rig) error {
 	if r.cfg.Sched.Policy == sched.PolicyFIFO {
-		return nil // it knows no caps: it is there to be compared with
+		return nil // the baseline policy enforces no caps
 	}
 	held := map[heldKey]int64{}
 	r.state.Jobs(func(j *engine.Job) bool {

@@ -53,7 +53,7 @@ type churn struct {
 	*simulation
 
 	t       *rapid.T
-	groups  int // of workers; 0 for none
+	groups  int // the number of worker groups
 	refused int
 }
 

@@ -47,8 +47,8 @@ type lost int
 
 const (
 	lostNot     lost = iota
-	lostWhole        // it is in no log
-	lostApplied      // it is, but its leader does not know
+	lostWhole        // the entry is not in the log
+	lostApplied      // the entry is in the log, but its leader does not know
 )
 
 // plan holds a job's scripted behavior and its results.
@@ -61,7 +61,7 @@ type plan struct {
 	run    time.Duration
 	used   *cell.Resources // the usage that its worker reports
 	fails  int             // attempts that fail before one succeeds
-	kills  bool            // it takes its worker down
+	kills  bool            // the job crashes its worker
 	at     cell.Instant
 	began  cell.Instant // when it ran first
 	result engine.Result

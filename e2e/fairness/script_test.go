@@ -84,7 +84,7 @@ type script struct {
 	t      *testing.T
 	rng    *rand.Rand
 	seed   uint64
-	values map[string]string // of variables
+	values map[string]string // by variable name
 	other  map[string]string // names that the cell sees, by the names as written
 	named  map[string]int    // jobs so far, by tenant
 	jobs   map[string]*plan

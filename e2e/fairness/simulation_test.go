@@ -28,11 +28,11 @@ type simulation struct {
 	orgs  map[cell.OrganizationID]*limit
 	seq   uint64
 	jobs  map[cell.JobID]*job
-	waits map[cell.JobID]*job // of jobs: those that wait
+	waits map[cell.JobID]*job // the waiting jobs
 	runs  map[cell.JobID]*run // running jobs
 	past  []*run              // finished jobs
 	woken cell.Instant
-	stop  time.Duration // how long a job that is taken back needs to stop
+	stop  time.Duration // the time that a preempted job takes to stop
 	// granted is called with each grant, and check whenever nothing more can be granted.
 	granted func(*run)
 	check   func()

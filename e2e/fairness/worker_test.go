@@ -23,7 +23,7 @@ type worker struct {
 	stops    time.Duration // how long a revoked attempt takes to stop
 	alive    bool
 	draining bool
-	deaf     bool // it extends nothing, though it runs on
+	deaf     bool // keeps running without extending leases
 
 	polls, reports, seen int64 // sequences: its polls', its reports', and its last answered report's
 	poll, report         *leader.Call

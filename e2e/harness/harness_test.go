@@ -38,7 +38,7 @@ func TestSpawn(t *testing.T) {
 	if len(lines) > 0 {
 		t.Fatalf("a line without its end arrived: %q", <-lines)
 	}
-	p.Kill() // of a process that is gone: nothing
+	p.Kill() // killing an exited process is a no-op
 }
 
 // The exit code and the output of a failed role explain the failure.

@@ -20,9 +20,9 @@ import (
 const (
 	tenant     = cell.TenantID("whale")
 	operation  = cell.Operation("count")
-	keysCount  = 40 // that the applications use, again and again
+	keysCount  = 40 // idempotency keys that the applications reuse
 	creditMax  = cell.Cost(1000)
-	jobsAtOnce = 60 // that may wait in a cell
+	jobsAtOnce = 60 // the limit on a cell's backlog
 )
 
 // simulation has a control plane, two cells, gateways, applications, workers and two competing
@@ -33,7 +33,7 @@ type simulation struct {
 	now cell.Instant
 
 	control *state.State
-	index   uint64 // of control's log
+	index   uint64 // in the control plane's log
 	cells   map[cell.ID]*node
 	names   []cell.ID
 	gates   [2]gateway

@@ -35,7 +35,7 @@ type kills struct {
 	*rig
 	ids       []string     // acknowledged IDs, by idempotency key
 	finished  sync.Map     // for each job id, the attempt whose success the server accepted
-	successes atomic.Int64 // that it accepted
+	successes atomic.Int64 // accepted by the server
 }
 
 func (k *kills) run(loops int) {

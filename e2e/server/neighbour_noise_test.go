@@ -171,7 +171,7 @@ func (t *tenant) together(ctx context.Context, n int, f func(context.Context) er
 
 // nearSnapshot fills the log nearly to its first snapshot, so that a short run has one too.
 func (t *tenant) nearSnapshot(ctx context.Context) error {
-	const jobs = 800 // of 64 KiB; a snapshot is due at 64 MiB
+	const jobs = 800 // 64 KiB each; a snapshot is due at 64 MiB
 	_, err := t.submitBatch(ctx, min(jobs, t.args.JobsMax/100), unoffered, largePayload())
 	return err
 }

@@ -36,7 +36,7 @@ type workerArgs struct {
 // execution is one run of a handler. Times are unix nanoseconds.
 type execution struct {
 	Tenant string `json:"t"`
-	N      int    `json:"n"` // which job of the tenant's
+	N      int    `json:"n"` // the job's number within its tenant
 	Start  int64  `json:"s"`
 	End    int64  `json:"e"`
 }

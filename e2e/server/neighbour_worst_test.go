@@ -53,7 +53,7 @@ func runQuietWorkerRole(ctx context.Context, text json.RawMessage) error {
 // trial is the size of one comparison.
 type trial struct {
 	length time.Duration // of the noise
-	jobs   int           // that a noise prepares at most
+	jobs   int           // the most jobs that a noisy tenant prepares
 	memory int64
 }
 
@@ -124,7 +124,7 @@ func compareServers(b *testing.B, t trial, names ...string) {
 	b.Helper()
 	const (
 		turns   = 12
-		calmMax = 2 * time.Second // of a turn: enough to compare with, however long the noise lasts
+		calmMax = 2 * time.Second // per turn; enough for a baseline
 	)
 	calm, noisy := startSite(b, t, nil), startSite(b, t, names)
 	for range turns {

@@ -72,7 +72,7 @@ type exchanged struct {
 	procedure
 	tenant            string // empty unless the call acted for one
 	began             time.Time
-	request, response proto.Message // of a stream, all messages merged
+	request, response proto.Message // a stream's messages are merged
 	err               error
 }
 

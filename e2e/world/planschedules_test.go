@@ -18,7 +18,7 @@ const (
 func planScheduleGenerators() []*generator {
 	spec := func(s *step) *pb.ScheduleSpec {
 		spec := s.schedule()
-		spec.Job.Operation = plainOperation // which a worker takes, whoever the tenant is
+		spec.Job.Operation = plainOperation // workers offer it for every tenant
 		return spec
 	}
 	return []*generator{

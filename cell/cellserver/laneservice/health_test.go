@@ -114,7 +114,7 @@ func checkWindows(t *rapid.T, got *pb.LaneHealth, all []happening, began, now ce
 	if w := (&pb.LaneHealth{Window: durationpb.New(HealthWindow), Windows: want}); len(all) < waitSamples && !proto.Equal(got, w) || len(got.GetWindows()) != len(want) {
 		t.Fatalf("got %v, want %v", got, w)
 	}
-	for i, w := range got.GetWindows() { // of more than are kept the waits are a sample, and nothing else
+	for i, w := range got.GetWindows() { // beyond the limit, only the waits are sampled
 		want[i].WaitP99 = w.GetWaitP99()
 		if !proto.Equal(w, want[i]) {
 			t.Fatalf("window %d: got %v, want %v", i, w, want[i])

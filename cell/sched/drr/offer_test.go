@@ -68,7 +68,7 @@ func randomOffers(rng *rand.Rand) offers {
 		o.uses = append(o.uses, u)
 		used |= u
 	}
-	o.uses[0] |= (1<<len(o.servers) - 1) &^ used // every set is somebody's
+	o.uses[0] |= (1<<len(o.servers) - 1) &^ used // every set has a user
 	return o
 }
 

@@ -62,7 +62,7 @@ func seedlings(tb testing.TB, n int) *tree.Tree[int] {
 	for i := range n {
 		p := tenancy.TenantPolicy{Tenant: tenantID(i), Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i/10)), Weight: cell.Weight(1000 * (1 + i%4)), Epoch: 1}
 		if i%2 == 0 {
-			p.Reservation[1] = 5_000 // half of what is served
+			p.Reservation[1] = 5_000 // half of the capacity
 		}
 		if i%4 == 1 {
 			p.Limit = 3_000 // less than its share

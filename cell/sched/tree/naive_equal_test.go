@@ -212,7 +212,7 @@ func (w *pair) next(t *rapid.T) {
 	w.tree.Charge(pick, set, c)
 	w.model.charge(want, set, c)
 	w.granted = append(w.granted, grant{pick, set, c})
-	if rapid.IntRange(0, 3).Draw(t, "last") == 0 { // it was the lane's last
+	if rapid.IntRange(0, 3).Draw(t, "last") == 0 { // the lane's last job
 		w.tree.Deactivate(pick.Lane, set)
 		want.lane.active[set] = false
 		w.model.refresh()

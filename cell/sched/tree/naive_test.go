@@ -42,7 +42,7 @@ type reserve struct {
 
 	rate  func() cell.Rate
 	waits func(drr.SetID) bool         // whether its node waits for its turn in a set
-	floor func(drr.SetID) cell.Instant // what R counts as at least while it does
+	floor func(drr.SetID) cell.Instant // the lower bound of R in that case
 }
 
 // branch is an organization.
@@ -52,7 +52,7 @@ type branch struct {
 	limit    cell.Instant // L
 	flows    [2]*flow
 	inner    [2]*rounds
-	joined   map[virtualID]bool // it waits for its turn: nothing of its own is in the way
+	joined   map[virtualID]bool // queued, and not blocked by its own limits
 	// floors are the lower bounds of the tags inside the organization, since it became runnable.
 	floors map[virtualID]cell.Instant
 }
@@ -77,7 +77,7 @@ type leaf struct {
 	class  int
 	flow   *flow
 	active map[drr.SetID]bool
-	joined map[drr.SetID]bool // it waits for its turn: nothing of its tenant's is in the way
+	joined map[drr.SetID]bool // queued, and not blocked by its tenant's limits
 }
 
 func newNaive(cfg tree.Config) *naive {

@@ -96,7 +96,7 @@ func TestSetThatFellBehindStillReserves(t *testing.T) {
 		w.tree.Deactivate(w.lane(x), 1)
 	}
 	x.start()
-	w.run(4 * time.Second) // until a, which lags by two bursts, has come as far
+	w.run(4 * time.Second) // until a, which lags by two bursts, has caught up
 	w.wants(w.rates(20*time.Second), 0.01, map[string]float64{"a": 400, "x": 100})
 }
 

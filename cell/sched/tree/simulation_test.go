@@ -15,7 +15,7 @@ import (
 // claim is a tenant of figure D, with its demand and expected share in cost per second.
 type claim struct {
 	id           string
-	ops, cost    float64 // offered per second, and units each; ops 0 for always something, below 0 for nothing
+	ops, cost    float64 // jobs per second (0 is unlimited, negative is none), and units per job
 	reservation  float64
 	weight       float64
 	organization string

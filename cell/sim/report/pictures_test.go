@@ -17,7 +17,7 @@ const picturesFolder = "../../../docs/pictures"
 // The documentation's pictures match the simulator's output. Run make pictures to redraw them.
 func TestPictures(t *testing.T) {
 	for name, p := range map[string]struct {
-		scenario string // one that comes with the simulator, or a file beside the pictures
+		scenario string // a built-in scenario, or a file next to the pictures
 		policies []string
 		draw     func([]*sim.Run) []byte
 	}{

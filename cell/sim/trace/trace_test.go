@@ -213,7 +213,7 @@ var fromStart = trace.Options{Columns: []trace.Column{{What: "arrival", Name: "a
 // TestRoundTrip writes any jobs in both forms and reads them back.
 func TestRoundTrip(t *testing.T) {
 	name := rapid.StringMatching(`[a-z][a-z0-9.:_-]{0,6}`)
-	owner := rapid.Custom(func(t *rapid.T) string { // also what CSV quotes, and spreadsheets run
+	owner := rapid.Custom(func(t *rapid.T) string { // includes CSV quoting and spreadsheet formulas
 		id, err := cell.ParseTenantID("tenant", rapid.StringMatching(`[a-zö@|"'=+-][a-zö@|/",;' ]{0,6}[a-z"]`).Draw(t, "id"))
 		if err != nil {
 			return name.Draw(t, "plain id")

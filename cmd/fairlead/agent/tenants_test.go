@@ -37,7 +37,7 @@ func TestTenantsByTheirIDs(t *testing.T) {
 	var mu sync.Mutex
 	jobs := map[string]string{} // by tenant
 	for _, id := range ids {
-		for i := range 10 { // the first calls come at once
+		for i := range 10 { // the first calls are concurrent
 			wg.Go(func() {
 				got, err := app.ForTenant(id).SubmitBatch(t.Context(), []client.Job{{Operation: "op", IdempotencyKey: "k"}})
 				if err != nil || got[0].Err != nil {

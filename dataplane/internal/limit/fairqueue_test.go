@@ -17,7 +17,7 @@ import (
 // capacity. A tenant that holds nothing gets an equal share immediately, however many others are
 // greedy.
 func TestFairQueueLeavesCapacityForNewcomers(t *testing.T) {
-	done, cancel := context.WithCancel(t.Context()) // so that nobody waits
+	done, cancel := context.WithCancel(t.Context()) // so that no call blocks
 	cancel()
 	rapid.Check(t, func(t *rapid.T) {
 		const total = 1 << 20

@@ -111,7 +111,7 @@ func TestJobIDRoundTrip(t *testing.T) {
 	})
 }
 
-func TestParseJobIDRefuses(t *testing.T) {
+func TestParseJobIDRejects(t *testing.T) {
 	good := cell.JobID{1, 2, 3, 15: 4}.String()
 	cases := map[string]string{
 		"nothing":           "",

@@ -96,7 +96,7 @@ func TestTenantIDProperties(t *testing.T) {
 	})
 }
 
-func TestUnescapeIDRefuses(t *testing.T) {
+func TestUnescapeIDRejects(t *testing.T) {
 	for _, s := range []string{"%", "50%", "a%2", "100%off", "%zz", "%%41"} {
 		_, err := cell.UnescapeID("Fairlead-Tenant", s)
 		fieldError(t, err, "Fairlead-Tenant")

@@ -180,7 +180,7 @@ func step(t *rapid.T, r *Record, e Event) {
 	*r = next
 }
 
-func TestApplyRefuses(t *testing.T) {
+func TestApplyRejects(t *testing.T) {
 	fencing := at(t, Ramping, Fencing, AtSource)
 	for name, c := range map[string]struct {
 		r    Record

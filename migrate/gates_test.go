@@ -44,7 +44,7 @@ func TestReverseWaitsForTheSourcesPolicy(t *testing.T) {
 	}
 }
 
-func TestHoldDespiteOtherGatesThatComeAndGo(t *testing.T) {
+func TestHoldDespiteOtherFlappingGates(t *testing.T) {
 	w := reach(t, DefaultOptions(), inState(Ready))
 	w.o.Source.Needed = []cell.Operation{"export"}
 	began := w.now

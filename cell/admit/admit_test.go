@@ -176,7 +176,7 @@ func edges() map[string]edge {
 
 // A job at a limit is accepted. A job beyond it is rejected with an error that names the field and
 // the limit.
-func TestSpecAtItsBounds(t *testing.T) {
+func TestSpecAtItsLimits(t *testing.T) {
 	for name, e := range edges() {
 		s := admit.Job{Spec: engine.Spec{Operation: "op"}}
 		e.at(&s)
@@ -284,7 +284,7 @@ func TestDefaults(t *testing.T) {
 }
 
 // The bounds on calls, each at it and one beyond.
-func TestCallsAtTheirBounds(t *testing.T) {
+func TestCallsAtTheirLimits(t *testing.T) {
 	bad := func(name string, err error, words ...string) {
 		t.Helper()
 		fault(t, name, err, "f", words...)

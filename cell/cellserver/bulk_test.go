@@ -174,7 +174,7 @@ func TestRetryJobs(t *testing.T) {
 	})
 }
 
-func TestBulkRefused(t *testing.T) {
+func TestBulkRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		labels := map[string]string{}

@@ -381,7 +381,7 @@ func TestFailureGroupsArePaged(t *testing.T) {
 
 // Steps share entries with grants and outcomes of the same jobs. Each job finishes once, and the
 // scheduler stays consistent with the state.
-func TestBulkBesideWorkers(t *testing.T) {
+func TestBulkWhileWorkersRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 400
 		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Rate = 1000 })

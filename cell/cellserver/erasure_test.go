@@ -211,7 +211,7 @@ func TestCloseTenantThatWasNeverHere(t *testing.T) {
 	})
 }
 
-func TestWholeListEndsItsPagesByBytes(t *testing.T) {
+func TestFullListPagesAreLimitedInBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, payload := startCell(t, nil), `"`+strings.Repeat("x", 60_000)+`"`
 		for range 40 {

@@ -59,7 +59,7 @@ func TestSlotsArePricedAndLoggedFromLevel4(t *testing.T) {
 	}
 }
 
-func TestHistoryRefusesBadRequests(t *testing.T) {
+func TestHistoryRejectsBadRequests(t *testing.T) {
 	h := openRecorded(t, cell.Level4).History()
 	for field, req := range map[string]*fairleadv1.GetCostReportRequest{
 		"slot_hour_micros": {SlotHourMicros: -1},

@@ -210,7 +210,7 @@ func TestBatchLife(t *testing.T) {
 	})
 }
 
-func TestLinksRefused(t *testing.T) {
+func TestLinksRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) {
 			newFakeReceivers(t).configure(c)

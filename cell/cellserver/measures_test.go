@@ -125,7 +125,7 @@ func TestNewLeaderStatesItsGap(t *testing.T) {
 	})
 }
 
-func TestMeasuresRefuse(t *testing.T) {
+func TestMeasuresReject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Measure.Off = true })
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})

@@ -63,7 +63,7 @@ func TestPaused(t *testing.T) {
 }
 
 // New jobs get an error that clients do not retry. A duplicate of an existing job still succeeds.
-func TestPausedRefuses(t *testing.T) {
+func TestPausedRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		spec := func(op, key string) *fairleadv1.JobSpec {

@@ -75,7 +75,7 @@ func TestStatusShowsRecentFailures(t *testing.T) {
 
 // The counts include invalid jobs, exceeded limits, items of batched calls and the gateways' own
 // rejections.
-func TestEveryRefusalCounts(t *testing.T) {
+func TestEveryRejectionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
 		w := startCell(t, func(c *cellserver.Config) {
@@ -163,8 +163,8 @@ func TestSlotHolders(t *testing.T) {
 	})
 }
 
-// TestWorkerThatEnded is not counted as one that runs jobs, and is named as the last that did.
-func TestWorkerThatEnded(t *testing.T) {
+// TestExitedWorker is not counted as one that runs jobs, and is named as the last that did.
+func TestExitedWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		ctx, end := context.WithCancel(w.worker)

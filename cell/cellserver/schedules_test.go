@@ -134,7 +134,7 @@ func TestSchedulePayloadIsEncrypted(t *testing.T) {
 	})
 }
 
-func TestScheduleRefusals(t *testing.T) {
+func TestScheduleRejections(t *testing.T) {
 	w := startCell(t, withSchedules)
 	for field, change := range map[string]func(*pb.ScheduleSpec){
 		"cron":      func(s *pb.ScheduleSpec) { s.Cron = "0 0 30 2 *" },
@@ -243,7 +243,7 @@ func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 	})
 }
 
-func TestRefusedSchedulesHoldUpNoOtherTenant(t *testing.T) {
+func TestRejectedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, withSchedules)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})

@@ -72,7 +72,7 @@ func TestKeysAndResources(t *testing.T) {
 	})
 }
 
-func TestKeysAndResourcesRefused(t *testing.T) {
+func TestKeysAndResourcesRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		for field, job := range map[string]*fairleadv1.JobSpec{
@@ -374,7 +374,7 @@ func TestCaptureTraceWhileJobsGo(t *testing.T) {
 	})
 }
 
-func TestCaptureTraceRefused(t *testing.T) {
+func TestCaptureTraceRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		now := w.Now()
@@ -395,7 +395,7 @@ func TestCaptureTraceRefused(t *testing.T) {
 }
 
 // Explanations, status reads and captures run concurrently with submissions and workers.
-func TestReadersBesideWriters(t *testing.T) {
+func TestConcurrentReadersAndWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		w.promise(tenancy.TenantPolicy{Tenant: "acme", RunningMax: 2, Limit: 3_000_000})

@@ -276,7 +276,7 @@ func TestLostEntryEndsPolls(t *testing.T) {
 
 // If the state rejects a sealed entry, its calls get an unknown outcome that reveals nothing of
 // other calls, and the leader is rebuilt.
-func TestStateThatRefuses(t *testing.T) {
+func TestStateRejectsAGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})

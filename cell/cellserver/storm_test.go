@@ -11,7 +11,7 @@ import (
 
 // The gateway relies on RefusesKey alone, so it must be false for an idempotency key that has a
 // job, gets one from the entry in flight, or would be accepted now.
-func TestRefusesKeyOnlyWhereTheLeaderWould(t *testing.T) {
+func TestRejectsKeyOnlyWhereTheLeaderWould(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		terms := map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}

@@ -94,7 +94,7 @@ func TestFailingJobsAreReportedUntilTheyRecover(t *testing.T) {
 	})
 }
 
-func TestOneFailingTenantShowsBesideHealthyOnes(t *testing.T) {
+func TestOneFailingTenantShowsAmongHealthyOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
 		w.finishJobs(w.globex, 60, "")

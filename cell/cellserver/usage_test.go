@@ -79,7 +79,7 @@ func TestHeadersLeaveOutOtherOperations(t *testing.T) {
 	}
 }
 
-func TestFloodsGetExactlyTheBound(t *testing.T) {
+func TestFloodsGetExactlyTheLimit(t *testing.T) {
 	term := func(term tenancy.Term, n int64) (p tenancy.TenantPolicy) {
 		p.Terms.Set(term, n)
 		return p
@@ -147,7 +147,7 @@ func TestUsageCountsOperations(t *testing.T) {
 	})
 }
 
-func TestJobsThatAreRefusedSpendNoQuota(t *testing.T) {
+func TestRejectedJobsSpendNoQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		p := tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=25,per=hour,zone=Asia/Kolkata"}

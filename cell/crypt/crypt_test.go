@@ -23,7 +23,7 @@ func ringOf(masters ...string) *Ring {
 
 func keyOf(r *Ring) *Key { return must(r.Unwrap("acme", must(r.Wrap("acme", "")))) }
 
-func TestParseRingRefuses(t *testing.T) {
+func TestParseRingRejects(t *testing.T) {
 	for _, text := range []string{"", "# only a comment", "c2hvcnQ=", master(1) + "\nhunter2"} {
 		if _, err := ParseRing([]byte(text)); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v", text, err)
@@ -52,7 +52,7 @@ func TestRotationKeepsTheDataKey(t *testing.T) {
 	}
 }
 
-func TestOpenRefusesEveryChange(t *testing.T) {
+func TestOpenRejectsEveryChange(t *testing.T) {
 	r := ringOf(master(1))
 	k, data := keyOf(r), []byte("the payload")
 	var all [][]byte

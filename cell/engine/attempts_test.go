@@ -176,7 +176,7 @@ func TestSuccessStoresNoHistory(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLatestErrorIsWhole(t *testing.T) {
+func TestOnlyTheLatestErrorIsKeptInFull(t *testing.T) {
 	x := historySite(t, func(*engine.Limits) {})
 	f := linked(1, nil)
 	f.Spec.Retry.AttemptsMax = 9

@@ -429,7 +429,7 @@ func TestGoldenEntries(t *testing.T) {
 }
 
 // Every kind of fact must have golden bytes.
-func TestGoldenIsWhole(t *testing.T) {
+func TestGoldenIsComplete(t *testing.T) {
 	seen := map[byte]bool{}
 	for _, f := range goldenFacts() {
 		seen[engine.AppendEntry(nil, &engine.Entry{Facts: []engine.Fact{f}})[3]] = true
@@ -852,7 +852,7 @@ func TestRecordShorter(t *testing.T) {
 	}
 }
 
-func TestEntryRefused(t *testing.T) {
+func TestEntryRejected(t *testing.T) {
 	varint := func(v uint64) []byte { return binary.AppendUvarint(nil, v) }
 	id := make([]byte, 16)
 	cases := map[string][]byte{

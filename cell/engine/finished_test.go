@@ -81,8 +81,8 @@ func TestSmallTenantKeepsItsFinishedJobs(t *testing.T) {
 	}
 }
 
-// TestEndedTerms overrides the cell's per-lane limits with lower and higher limits for one tenant.
-func TestEndedTerms(t *testing.T) {
+// TestTenantLimitsOnFinishedJobs overrides the cell's per-lane limits with lower and higher limits for one tenant.
+func TestTenantLimitsOnFinishedJobs(t *testing.T) {
 	for name, c := range map[string]struct {
 		term       tenancy.Term
 		value      int64

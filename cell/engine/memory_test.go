@@ -37,9 +37,9 @@ func (c *crowd) submitPlain(from, to uint64) {
 	}
 }
 
-// TestMemoryIsGivenBack ends a backlog but for one job in a thousand, which must keep no more than
+// TestMemoryIsReleased ends a backlog but for one job in a thousand, which must keep no more than
 // their own memory.
-func TestMemoryIsGivenBack(t *testing.T) {
+func TestMemoryIsReleased(t *testing.T) {
 	const jobs, spared = 50_000, 1000
 	c := newCrowd(t, 0)
 	before := heapBytes()
@@ -113,7 +113,7 @@ func TestRestoreParallel(t *testing.T) {
 }
 
 // A key stands for one job, also in a snapshot whose checksum fits.
-func TestRestoreRefusesAKeyOfTwoJobs(t *testing.T) {
+func TestRestoreRejectsAKeyOfTwoJobs(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		a, b := newCrowd(t, 0), newCrowd(t, 0)
 		first, second := a.submission(4), a.submission(8)

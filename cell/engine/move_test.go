@@ -292,7 +292,7 @@ func leftovers(t testing.TB) *site {
 }
 
 // A partly copied lane cannot be opened.
-func TestOpensWhole(t *testing.T) {
+func TestPartlyCopiedLaneCannotOpen(t *testing.T) {
 	x := newSite(t, fixtureLimits())
 	x.must(siteStage(2))
 	if r := x.do(siteStage(2)); !r.Duplicate || r.Index != 1 {
@@ -493,7 +493,7 @@ func TestCopyEndsWithTheAccount(t *testing.T) {
 }
 
 // An invalid import is rejected and changes nothing.
-func TestImportRefused(t *testing.T) {
+func TestImportRejected(t *testing.T) {
 	a := newSite(t, fixtureLimits())
 	a.must(&engine.PolicyFact{Policy: sitePolicy()})
 	a.run(a.submit("k"))

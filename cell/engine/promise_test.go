@@ -79,7 +79,7 @@ func (x *fixture) wantBound(key string, bound, held int64) {
 
 // If jobs give different limits for one concurrency key, the last accepted limit applies until all
 // of them have finished.
-func TestConcurrencyBound(t *testing.T) {
+func TestConcurrencyKeyLimit(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	x.wantBound("k", 0, 0)
 	x.keyed(1, cell.ConcurrencyKey{Key: "k", Max: 5}, cell.ConcurrencyKey{Key: "other", Max: 2})

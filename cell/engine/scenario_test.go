@@ -464,7 +464,7 @@ func TestDroppedCannotRetry(t *testing.T) {
 
 // Backlog limits are exact, and one tenant's full lane affects no other
 // (triggerdotdev/trigger.dev#3558).
-func TestBacklogBounds(t *testing.T) {
+func TestBacklogLimits(t *testing.T) {
 	limits := fixtureLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 10_000, 1<<30, 10_000
 	x := newFixture(t, limits)
@@ -493,7 +493,7 @@ func TestBacklogBounds(t *testing.T) {
 	x.limited(&engine.RetryFact{ID: x.id, Tenant: "acme"}, "backlog_jobs_max", cell.ScopeLane, 501, 500)
 }
 
-func TestByteAndCellBounds(t *testing.T) {
+func TestByteAndCellLimits(t *testing.T) {
 	limits := fixtureLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 3, 4000, 2
 	x := newFixture(t, limits)

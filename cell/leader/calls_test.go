@@ -9,9 +9,9 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// TestOneCallBesideFloods queues many large calls, and then a small call of another tenant. The
+// TestSmallCallOvertakesFloods queues many large calls, and then a small call of another tenant. The
 // small call must be in the next entry, or in one of the next few if very many tenants flood.
-func TestOneCallBesideFloods(t *testing.T) {
+func TestSmallCallOvertakesFloods(t *testing.T) {
 	for _, flood := range []struct{ tenants, calls, entries int }{{1, 200, 1}, {24, 20, 1}, {200, 5, 10}} {
 		t.Run(fmt.Sprintf("tenants=%d", flood.tenants), func(t *testing.T) {
 			c := newRoomCell(t, engine.DefaultLimits())
@@ -49,9 +49,9 @@ func TestOneCallBesideFloods(t *testing.T) {
 	}
 }
 
-// TestEntriesAreSmallBesideOthers submits a large batch. It fills whole entries while its tenant is
+// TestEntriesShrinkUnderContention submits a large batch. It fills whole entries while its tenant is
 // alone, and only part of each until other tenants have been idle for a while.
-func TestEntriesAreSmallBesideOthers(t *testing.T) {
+func TestEntriesShrinkUnderContention(t *testing.T) {
 	c := newRoomCell(t, engine.DefaultLimits())
 	for _, id := range []cell.TenantID{"noisy", "quiet"} {
 		c.tenant(id, "", cell.WeightDefault)
@@ -82,9 +82,9 @@ func TestEntriesAreSmallBesideOthers(t *testing.T) {
 	}
 }
 
-// TestLargeJobsGiveWay submits large jobs while another tenant submits one small job per entry.
+// TestLargeJobsYieldToSmallOnes submits large jobs while another tenant submits one small job per entry.
 // Only every second entry has a large job, and every entry has a small one.
-func TestLargeJobsGiveWay(t *testing.T) {
+func TestLargeJobsYieldToSmallOnes(t *testing.T) {
 	c := newRoomCell(t, engine.DefaultLimits())
 	for _, id := range []cell.TenantID{"noisy", "quiet"} {
 		c.tenant(id, "", cell.WeightDefault)

@@ -187,7 +187,7 @@ func TestNewcomers(t *testing.T) {
 }
 
 // After several floods, a new tenant's ordinary submission in each class is accepted in full.
-func TestNewcomersHaveRoomToBegin(t *testing.T) {
+func TestNewTenantsHaveCapacity(t *testing.T) {
 	limits := roomLimits()
 	limits.LiveJobsMax, limits.KeyRecordsMax = 32_000, 32_000
 	c := newRoomCell(t, limits)

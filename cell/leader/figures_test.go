@@ -78,7 +78,7 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 // With one bulk tenant beside nineteen quiet ones, FIFO matches its reference figures, and fair
 // waits are no longer than round robin's at equal utilization. With bulk jobs five times as long,
 // quiet tenants wait less than in round robin, because slot time is shared.
-func TestBulkBesideQuiet(t *testing.T) {
+func TestBulkAndQuietTenants(t *testing.T) {
 	cases := map[string]struct {
 		policy sched.Policy
 		run    time.Duration
@@ -348,9 +348,9 @@ func TestFullBacklogGivesARetryDelay(t *testing.T) {
 	}
 }
 
-// TestJobsThatTakeNoTime floods a cell with jobs that finish immediately. Although they cost almost
+// TestFloodOfInstantJobs floods a cell with jobs that finish immediately. Although they cost almost
 // nothing, another tenant's job must start soon.
-func TestJobsThatTakeNoTime(t *testing.T) {
+func TestFloodOfInstantJobs(t *testing.T) {
 	for name, failures := range map[string]int{"succeed": 0, "fail": 2} {
 		t.Run(name, func(t *testing.T) {
 			w := newSimulation(t, testConfig(), engine.DefaultLimits(), 1)

@@ -84,7 +84,7 @@ func (m *shunt) report(le Leased, epochs Epochs, outcome bool) *Report {
 }
 
 // A fenced lane rejects every kind of request, item by item, and other lanes are unaffected.
-func TestFencedLaneTakesNothing(t *testing.T) {
+func TestFencedLaneAcceptsNothing(t *testing.T) {
 	m := newShunt(t)
 	p := m.one(time.Second)
 	le := m.hold()
@@ -315,7 +315,7 @@ func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
 
 // A job finishes in another cell while a local worker still runs it. The worker is told to stop
 // only once the lane returns.
-func TestEndedElsewhere(t *testing.T) {
+func TestJobFinishedInAnotherCell(t *testing.T) {
 	m, n := newShunt(t), &shunt{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
 	p := m.one(time.Hour)
 	le := m.hold()

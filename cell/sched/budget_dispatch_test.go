@@ -444,7 +444,7 @@ func TestAJobWiderThanTheShareBlocksNoOthers(t *testing.T) {
 }
 
 // Only a job that could start causes a preemption.
-func TestNoSlotIsTakenBackForAJobWithoutUnits(t *testing.T) {
+func TestNoPreemptionForAJobWithoutBudget(t *testing.T) {
 	p := newPlant(t, func(c *Config) { c.Bulkheads[0].PreemptAfter = 100 * ms })
 	p.hire(3, "sms", "x")
 	p.fund("sms", "1/m", ops("sms"))

@@ -156,7 +156,7 @@ func TestSeeds(t *testing.T) {
 }
 
 // An invalid scenario is rejected with the problem and its position.
-func TestLoadRefuses(t *testing.T) {
+func TestLoadRejects(t *testing.T) {
 	const cohort = "workers: [{slots: 1}]\ncohorts:\n  - "
 	for name, c := range map[string]struct {
 		text string
@@ -286,8 +286,8 @@ func TestBuiltins(t *testing.T) {
 	}
 }
 
-// TestSimulateRefuses has scenarios and policies that cannot be simulated.
-func TestSimulateRefuses(t *testing.T) {
+// TestSimulateRejects has scenarios and policies that cannot be simulated.
+func TestSimulateRejects(t *testing.T) {
 	fine := func() *sim.Scenario {
 		return load(t, "workers: [{slots: 1}]\ncohorts: [{name: a, arrivals: {at: 0s, jobs: 2}, service: 1ms}]\n")
 	}

@@ -76,8 +76,8 @@ func TestPauses(t *testing.T) {
 	})
 }
 
-// TestPausesRefused covers an invalid part, too many pauses, and malformed text.
-func TestPausesRefused(t *testing.T) {
+// TestPausesRejected covers an invalid part, too many pauses, and malformed text.
+func TestPausesRejected(t *testing.T) {
 	var all Pauses
 	for i := range PausesMax {
 		var err error

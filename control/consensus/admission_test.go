@@ -49,7 +49,7 @@ func TestReplicaAtADeadVotersAddressIsNotThatVoter(t *testing.T) {
 	}
 }
 
-func TestReplicaThatLostItsLogAnswersNobody(t *testing.T) {
+func TestReplicaThatLostItsLogRejectsAllPeers(t *testing.T) {
 	c := newCluster(t, func(cfg *Config) { cfg.AwaitAdmission = true }, "a", "b", "c")
 	acked := c.propose(3)
 	c.converge(acked)

@@ -554,7 +554,7 @@ func TestDialChoosesTheProtocol(t *testing.T) {
 	}
 }
 
-func TestDialRefuses(t *testing.T) {
+func TestDialRejects(t *testing.T) {
 	for name, tt := range map[string]struct {
 		cfg  Config
 		want string

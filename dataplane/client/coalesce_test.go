@@ -11,7 +11,7 @@ import (
 )
 
 // Callers that submit in a loop share one round trip. They do not fall into groups that take turns.
-func TestCallersThatComeBackShareTheNextBatch(t *testing.T) {
+func TestReturningCallersShareTheNextBatch(t *testing.T) {
 	const callers, rounds = 64, 100
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()

@@ -59,7 +59,7 @@ func TestCallsNameTheirTenant(t *testing.T) {
 	}
 }
 
-func TestForTenantRefuses(t *testing.T) {
+func TestForTenantRejects(t *testing.T) {
 	c := direct(t, newFakeServer(), Config{})
 	for _, id := range []string{"", " acme", "a\nb", "gr\xf6\xdfe"} {
 		as := c.ForTenant(id)

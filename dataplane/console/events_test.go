@@ -55,7 +55,7 @@ func TestStreamSendsChangesAndOutlivesAnOutage(t *testing.T) {
 	})
 }
 
-func TestTenantsTakeNobodysStreams(t *testing.T) {
+func TestTenantsCannotExhaustOthersStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, api := New(Config{StreamsMax: 8}), &fakeAPI{}
 		defer c.Close()

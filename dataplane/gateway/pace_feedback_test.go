@@ -30,7 +30,7 @@ func TestFeedbackFindsTheShortestPauses(t *testing.T) {
 	}
 }
 
-func TestOneSlowSubmissionPausesNobody(t *testing.T) {
+func TestOneSlowSubmissionPausesNoTenant(t *testing.T) {
 	f, now := latencyFeedback{budget: LightLatencyDefault}, time.Unix(1e9, 0)
 	for range 10 {
 		now = now.Add(feedbackExpiry + time.Second)

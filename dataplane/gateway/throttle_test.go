@@ -84,7 +84,7 @@ func (d *throttledGateway) hits() map[string]int64 {
 	return got
 }
 
-func TestStormIsPaced(t *testing.T) {
+func TestRepeatedRejectionsAreThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, end := newThrottledGateway(t), time.Now().Add(4*time.Second)
 		var refusals atomic.Int64

@@ -123,7 +123,7 @@ func TestMarks(t *testing.T) {
 }
 
 // However many tenants fail, and though their calls never end, a new tenant gets a turn at once.
-func TestFailingTenantsLeaveRoom(t *testing.T) {
+func TestFailingTenantsLeaveCapacity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		turns := newScheduler(rapid.IntRange(2, 16).Draw(t, "slots"))
 		now := time.Unix(1e9, 0)

@@ -223,7 +223,7 @@ func TestExecLeavesNoProcesses(t *testing.T) {
 	}
 }
 
-func TestExecRefusesBadConfig(t *testing.T) {
+func TestExecRejectsBadConfig(t *testing.T) {
 	for name, tt := range map[string]struct {
 		cfg  ExecConfig
 		want string

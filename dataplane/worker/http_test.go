@@ -46,7 +46,7 @@ func TestAddressGuard(t *testing.T) {
 	}
 }
 
-func TestHTTPRefusesBadConfig(t *testing.T) {
+func TestHTTPRejectsBadConfig(t *testing.T) {
 	for name, tt := range map[string]struct {
 		cfg  HTTPConfig
 		want string

@@ -126,7 +126,7 @@ func TestTypedHandlers(t *testing.T) {
 	}
 }
 
-func TestRegistryRefuses(t *testing.T) {
+func TestRegistryRejects(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before int // operations registered already: op-0 and on
 		op     string

@@ -289,7 +289,7 @@ func TestExecNotFoundCodes(t *testing.T) {
 }
 
 // A service manager also signals the programs, possibly before the worker.
-func TestExecEndedWithItsWorker(t *testing.T) {
+func TestExecExitsWithItsWorker(t *testing.T) {
 	for name, tt := range map[string]struct {
 		line    string
 		drains  bool

@@ -78,7 +78,7 @@ func TestUse(t *testing.T) {
 	}
 }
 
-func TestUseRefuses(t *testing.T) {
+func TestUseRejects(t *testing.T) {
 	if err := Use(t.Context(), "tokens", 1); !errors.Is(err, ErrNoAttempt) {
 		t.Error(err)
 	}

@@ -462,7 +462,7 @@ func TestCheckWords(t *testing.T) {
 	expect(t, found, "docs/a.md:2: names a path")
 }
 
-func TestLoadLeavesOutWhatGoDoes(t *testing.T) {
+func TestLoadSkipsFilesThatGoIgnores(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"cell/a.go", "cell/testdata/b.go", ".tools/c.go", "_old/d.go", "nested/e.go", "nested/go.mod"} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {

@@ -42,7 +42,7 @@ func TestPeriodsFollowTheWallClock(t *testing.T) {
 	}
 }
 
-func TestUnknownZonesAreRefused(t *testing.T) {
+func TestUnknownZonesAreRejected(t *testing.T) {
 	for _, name := range []tenancy.Quotas{"Mars/Base", "Local", "Europe", "+01:00"} {
 		if timezone.Check("quotas", "jobs=1,per=day,zone="+name) == nil {
 			t.Errorf("%s was accepted as a time zone", name)

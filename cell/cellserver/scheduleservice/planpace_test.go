@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestPlansArePacedOnlyBesideCallersAndWhileOnTime(t *testing.T) {
+func TestPlansArePacedOnlyUnderLoadAndWhileOnTime(t *testing.T) {
 	var p planPacer
 	now := time.Unix(1000, 0)
 	if p.paced(now, pacerMemory) {

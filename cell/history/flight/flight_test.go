@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-func TestEventsComeBackAndDamageIsFound(t *testing.T) {
+func TestEventsRoundTripAndCorruptionIsDetected(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sources := append(rapid.SliceOfN(rapid.Make[Source](), 1, 3).Draw(t, "sources"), Source{})
 		var b Builder

@@ -38,7 +38,7 @@ func (w *recordedCell) waits(tenant cell.TenantID) (all []string) {
 	return all
 }
 
-func TestWaitsAreCountedOnceWhereverACrashComes(t *testing.T) {
+func TestWaitsAreCountedOnceAfterAnyCrash(t *testing.T) {
 	for crashAt := range 7 {
 		run(t, func(t *testing.T, w *recordedCell) {
 			long, late, cancelled := w.job("acme"), w.job("acme"), w.job("acme")

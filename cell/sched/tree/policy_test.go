@@ -116,8 +116,8 @@ func (w *simulation) set(p tenancy.TenantPolicy) error {
 	return err
 }
 
-// TestFullTreeRefuses: the bounds on tenants and organizations hold for new ones only.
-func TestFullTreeRefuses(t *testing.T) {
+// TestFullTreeRejects: the bounds on tenants and organizations hold for new ones only.
+func TestFullTreeRejects(t *testing.T) {
 	cfg := tree.DefaultConfig()
 	cfg.LanesMax, cfg.OrganizationsMax = 5, 1
 	tr, err := tree.New[int](cfg)

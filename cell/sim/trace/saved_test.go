@@ -31,9 +31,9 @@ func columns(t *testing.T, said ...string) []trace.Column {
 	return out
 }
 
-// TestSavedByPeople reads the same two jobs as spreadsheets, databases and people write them.
+// TestCommonExportFormats reads the same two jobs as spreadsheets, databases and people write them.
 // Assumptions and omissions are reported.
-func TestSavedByPeople(t *testing.T) {
+func TestCommonExportFormats(t *testing.T) {
 	const want = "0s acme 1.5s, 250ms globex 120.5ms"
 	for name, c := range map[string]struct {
 		text    string

@@ -138,7 +138,7 @@ func TestForms(t *testing.T) {
 }
 
 // An invalid trace is rejected with the problem and its position.
-func TestRefused(t *testing.T) {
+func TestRejected(t *testing.T) {
 	const head = "arrival_ms,tenant,service_ms,class,cost,keys,deadline_ms,job\n"
 	swf := func(fields string) string { return "; comment\n" + fields + "\n" }
 	for name, c := range map[string]struct {

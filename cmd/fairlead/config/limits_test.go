@@ -14,7 +14,7 @@ import (
 )
 
 // Sizes accept the usual units, and ambiguous sizes are rejected.
-func TestSizesAsPeopleWriteThem(t *testing.T) {
+func TestSizeFormats(t *testing.T) {
 	for s, want := range map[string]setting.Size{
 		"65536": 65536, "64KiB": 64 << 10, "64 kib": 64 << 10, "64kB": 64_000, "512MiB": 512 << 20, "1GB": 1e9, "1.5GiB": 3 << 29, "2TiB": 2 << 40,
 		"2_000_000": 2_000_000, "1e6": 1e6, "7B": 7, "0": 0, "9223372036854775807": 1<<63 - 1,
@@ -37,7 +37,7 @@ func TestSizesAsPeopleWriteThem(t *testing.T) {
 }
 
 // Digits may be grouped as in YAML and Go, both in a file and in the environment.
-func TestNumbersAsPeopleWriteThem(t *testing.T) {
+func TestNumberFormats(t *testing.T) {
 	isolate(t)
 	file := write(t, "x.yaml", "dev:\n  limits:\n    backlog-jobs-max: 3_000_000\n    payload-bytes-max: 1MiB\n    backlog-bytes-max: 1073741824\n")
 	t.Setenv("FAIRLEAD_DEV_LIMITS_KEY_RECORDS_MAX", "4_000_000")
@@ -82,7 +82,7 @@ func TestEveryLimitHasABound(t *testing.T) {
 }
 
 // A role rejects limits that do not apply to it, and every limit applies to some role.
-func TestARoleTakesItsLimitsOnly(t *testing.T) {
+func TestRoleAcceptsOnlyItsLimits(t *testing.T) {
 	isolate(t)
 	a := goodAgent()
 	a.Limits.Jobs.PayloadBytesMax = 1 << 20

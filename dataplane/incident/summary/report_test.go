@@ -13,7 +13,7 @@ import (
 
 const began = cell.Instant(500_000 * time.Hour)
 
-func TestWhatIsNotRecordedIsNotCalledFine(t *testing.T) {
+func TestMissingHistoryIsNotReportedAsHealthy(t *testing.T) {
 	for _, c := range []struct {
 		missing        time.Duration
 		off, witnessed bool

@@ -51,7 +51,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestReadRefusesWhatIsNoReport(t *testing.T) {
+func TestReadRejectsInvalidReports(t *testing.T) {
 	if _, err := read(strings.NewReader("")); !errors.Is(err, errNoScan) {
 		t.Errorf("empty input: %v, want %v", err, errNoScan)
 	}

@@ -68,7 +68,7 @@ func TestScan(t *testing.T) {
 	}
 }
 
-func TestScanRefuses(t *testing.T) {
+func TestScanRejects(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "file", "none/", "hollow/a/", "good/a/1")
 	for name, tc := range map[string]struct {

@@ -11,8 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// mutation is a way in which the protocol could have been built wrongly. The explorer has to find
-// what each of them breaks.
+// mutation is a deliberate bug in the protocol. The explorer must find a violation for each.
 type mutation uint8
 
 const (

@@ -70,8 +70,7 @@ func choose(n, k int) *big.Rat {
 	return new(big.Rat).SetInt(new(big.Int).Binomial(int64(n), int64(k)))
 }
 
-// TestOverlapOfFiveInAHundred: two tenants share none with 77 %, one with 21 %, two or more with
-// under 2 %.
+// Two tenants share no group with a probability of 77 %, one with 21 %, and more with under 2 %.
 func TestOverlapOfFiveInAHundred(t *testing.T) {
 	p, err := placement.Overlap(100, 5)
 	if err != nil {

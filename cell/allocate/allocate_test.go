@@ -13,7 +13,8 @@ import (
 
 const unit cell.Rate = 1_000_000
 
-// promised is the claims of the published example: reservations of 8,400 in a capacity of 12,000.
+// promised returns the claims of the published example, which reserve 8,400 of a capacity of
+// 12,000.
 func promised(demands ...cell.Rate) []allocate.Claim {
 	return []allocate.Claim{
 		{Name: "alder", Demand: demands[0], Reservation: 3_600 * unit, Weight: 3000},

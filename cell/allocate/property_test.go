@@ -261,7 +261,7 @@ func TestBorrowedByWeight(t *testing.T) {
 	})
 }
 
-// TestScaleDoesNotMatter: ten times everything is ten times every share, up to rounding.
+// Multiplying all inputs by ten multiplies every share by ten, up to rounding.
 func TestScaleDoesNotMatter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawInput(t, 1_000_000, true)

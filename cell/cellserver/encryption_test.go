@@ -111,7 +111,8 @@ func TestEncryptedOnEveryWay(t *testing.T) {
 	}
 }
 
-// Idempotency keys of before the data key still stand, and later bodies are hashed with the key.
+// Idempotency keys that predate the data key still work, and later bodies are hashed with the data
+// key.
 func TestIdempotencyAcrossEncryption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)

@@ -186,7 +186,7 @@ func TestPayloadExactness(t *testing.T) {
 	}
 }
 
-// anyJSON draws the text of a document, with white space wherever it may stand.
+// anyJSON draws a JSON document with white space wherever it is allowed.
 func anyJSON(t *rapid.T, depth int) string {
 	space := func() string { return rapid.SampledFrom([]string{"", "", " ", "\n\t", "\r "}).Draw(t, "space") }
 	kind := rapid.IntRange(0, 6).Draw(t, "kind")

@@ -64,7 +64,7 @@ func TestLeaseAndReport(t *testing.T) {
 	})
 }
 
-// Each kind of outcome, and where the job stands after it.
+// Each kind of outcome leaves the job in the expected state.
 func TestOutcomes(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome func(*fairleadv1.JobLease) *fairleadv1.Outcome
@@ -113,7 +113,7 @@ func release(r *fairleadv1.Release) func(*fairleadv1.JobLease) *fairleadv1.Outco
 	return func(l *fairleadv1.JobLease) *fairleadv1.Outcome { return released(l, r) }
 }
 
-// An outcome that is at fault is refused alone, with its place in the report; the rest counts.
+// An invalid outcome is rejected with its index in the report. The other outcomes are applied.
 func TestReportAnswersPerOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)

@@ -112,7 +112,7 @@ func TestRestoreParallel(t *testing.T) {
 	}
 }
 
-// A key stands for one job, also in a snapshot whose checksum fits.
+// An idempotency key must map to one job, even in a snapshot with a valid checksum.
 func TestRestoreRejectsAKeyOfTwoJobs(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		a, b := newCrowd(t, 0), newCrowd(t, 0)

@@ -287,7 +287,7 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 	return f
 }
 
-// pick returns a job to do something to: one of the present ones, mostly.
+// pick returns a random job, which usually exists.
 func (r *modelRun) pick(d *dice) cell.JobID {
 	switch {
 	case len(r.model.jobs) > 0 && !d.one(8):

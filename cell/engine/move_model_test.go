@@ -266,7 +266,7 @@ func (r *moveRun) command(d *dice) {
 	}
 }
 
-// traffic does something that callers and workers do, mostly where the lane is.
+// traffic performs a random action of a caller or worker, usually in the lane's home cell.
 func (r *moveRun) traffic(d *dice) {
 	class := int(d.n(2))
 	v := r.lanes[class]

@@ -70,7 +70,7 @@ func (x *fixture) number(i int) {
 	x.key = fmt.Sprintf("key-%d", i)
 }
 
-// TestLateResult refuses the result of a worker whose job was given to another meanwhile
+// A worker's result is rejected once its job has been granted to another worker
 // (contribsys/faktory_worker_node#163).
 func TestLateResult(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
@@ -452,7 +452,7 @@ func TestFinishedOfCell(t *testing.T) {
 	}
 }
 
-// TestDroppedCannotRetry refuses to run a job again whose payload is gone.
+// A job whose payload was dropped cannot be retried.
 func TestDroppedCannotRetry(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	tableRows()["failed and dropped"](x)
@@ -482,7 +482,7 @@ func TestBacklogLimits(t *testing.T) {
 	other = x.submission()
 	other.Tenant = "globex"
 	x.must(other)
-	// A place that becomes free is taken by one.
+	// Freed capacity admits exactly one job.
 	x.number(0)
 	x.must(&engine.CancelFact{ID: x.id, Tenant: "acme"})
 	x.number(502)

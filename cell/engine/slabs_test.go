@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// backlog is a state with shelves beside one without. Both get the same entries.
+// backlog holds one state with slabs and one without. Both get the same entries.
 type backlog struct {
 	t             *testing.T
 	d             *rand.Rand

@@ -86,7 +86,7 @@ func (c *crowd) outcome(i uint64, attempt int32, k engine.OutcomeKind) *engine.O
 	return &engine.OutcomeFact{ID: crowdID(i), Token: engine.Token{Epoch: 1, Attempt: attempt, Nonce: i}, Kind: k, Charged: 7}
 }
 
-// apply applies facts as one entry and returns how many were taken.
+// apply applies facts as one entry and returns the number accepted.
 func (c *crowd) apply(facts ...engine.Fact) int {
 	c.index++
 	taken := 0

@@ -23,7 +23,7 @@ const (
 	start = 1000 * second
 )
 
-// fixture drives one state by facts, one entry each, and keeps the model beside it.
+// fixture applies facts to a state and to its model, one fact per entry.
 type fixture struct {
 	t     testing.TB
 	s     *engine.State
@@ -120,7 +120,7 @@ func (x *fixture) outcome(k engine.OutcomeKind) *engine.OutcomeFact {
 	return f
 }
 
-// must applies a fact that has to be taken.
+// must applies a fact that must be accepted.
 func (x *fixture) must(f engine.Fact) {
 	x.t.Helper()
 	if r := x.do(f); r.Err != nil || r.Duplicate {

@@ -78,7 +78,7 @@ func (c *backlogCell) tenant(id cell.TenantID, organization cell.OrganizationID,
 	}
 }
 
-// submit submits n jobs and returns how many were taken, and the last refusal.
+// submit submits n jobs, and returns the number accepted and the last rejection.
 func (c *backlogCell) submit(lane cell.Lane, n int, payload []byte, keyed bool) (int, error) {
 	c.tb.Helper()
 	s := c.submission(lane, n, payload, keyed)
@@ -205,8 +205,8 @@ func TestNewTenantsHaveCapacity(t *testing.T) {
 	}
 }
 
-// TestLoneFlood lets one tenant fill the cell: it gets most of it, and leaves a fifth, whatever its
-// weight and in however many classes it floods.
+// A single flooding tenant gets most of the cell but leaves a fifth free, regardless of its weight
+// and the number of classes that it floods.
 func TestLoneFlood(t *testing.T) {
 	limits := roomLimits()
 	for name, c := range map[string]struct {

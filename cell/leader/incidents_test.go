@@ -149,7 +149,7 @@ func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
 	}
 }
 
-// pass lets time go by with a round of the measures in each second, as a server does.
+// pass advances the clock and samples the statistics every second, as a server does.
 func (x *incident) pass(d time.Duration) {
 	for range d / time.Second {
 		x.runFor(time.Second)
@@ -157,7 +157,7 @@ func (x *incident) pass(d time.Duration) {
 	}
 }
 
-// period lets the cell recover, for the tail of an incident must not change its verdict.
+// period lets the cell recover, because an incident's tail must not change its diagnosis.
 func (x *incident) period() measure.Attainment {
 	x.pass(90 * time.Second)
 	search := measure.Search{Size: 100}

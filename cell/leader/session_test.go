@@ -137,8 +137,8 @@ func TestRepeatedInOneEntry(t *testing.T) {
 	}
 }
 
-// Reports in flight overtake each other. Each is given jobs of its own, and the same again when it
-// is repeated: at once, later, or to a new leader.
+// Concurrent reports may be reordered. Each is granted different jobs, and gets the same jobs again
+// when it is repeated immediately, later or to a new leader.
 func TestReportsInFlight(t *testing.T) {
 	c := newCellOfOne(t, nil)
 	c.jobs(9)

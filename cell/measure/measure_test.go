@@ -287,7 +287,7 @@ func TestShareAgainstEntitlement(t *testing.T) {
 	f.c.Watch(batch("acme"))
 	f.c.Watch(batch("hog"))
 	f.pass(200 * time.Second)
-	// Of 10 slots acme is entitled to its 4 and to half of the rest.
+	// acme is entitled to its 4 of the 10 slots, and to half of the rest.
 	for id, want := range map[cell.TenantID]string{"acme": "200 1400 200 800", "hog": "1800 600 0 0"} {
 		w := f.c.OfTenant(id).Window(time.Hour).Classes[1].Total
 		if got := fmt.Sprintf("%.0f %.0f %.0f %.0f",

@@ -340,7 +340,7 @@ func (m *model) before(a, b Item) bool {
 	return a.Seq < b.Seq
 }
 
-// grantable reports whether some offer with workers would be given something.
+// grantable reports whether any offer with workers would be granted a job.
 func (m *model) grantable(at cell.Instant) bool {
 	for offer := range m.offers {
 		for class := range 2 {

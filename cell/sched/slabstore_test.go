@@ -33,8 +33,8 @@ func backlogItem(n int) Item {
 	return it
 }
 
-// TestSlabsDoNotChangeBehavior runs a scheduler beside one that has no shelves, with a backlog that
-// rises and falls.
+// TestSlabsDoNotChangeBehavior compares schedulers with and without slabs, while the backlog grows
+// and shrinks.
 func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	d := rand.New(rand.NewPCG(1, 2))
 	with, without := backlogScheduler(t), backlogScheduler(t)

@@ -32,7 +32,8 @@ func location(tb testing.TB, name string) *time.Location {
 		"Asia/Kathmandu":      "<+0545>-5:45",
 		"Australia/Lord_Howe": "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0",
 	}[name]
-	// RFC 8536: a header that counts one type and one byte of names, then those. It stands twice.
+	// RFC 8536: a header that declares one type and one byte of names, followed by both. The block
+	// appears twice.
 	block := "TZif2" + strings.Repeat("\x00", 15+4*4) + "\x00\x00\x00\x01\x00\x00\x00\x01" +
 		strings.Repeat("\x00", 6+1)
 	zone, err := time.LoadLocationFromTZData(name, []byte(block+block+"\n"+rule+"\n"))

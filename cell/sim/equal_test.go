@@ -362,8 +362,8 @@ policy:
 	}
 	for _, c := range []struct {
 		cohort string
-		// Of 2 slots for batch a job of 50 ms: with equal weights the median of 200 is the 200th of
-		// all 400, with weights of 3 to 1 ash's is the 133rd and elm's the 267th.
+		// Jobs of 50 ms share 2 batch slots. With equal weights, the median of a tenant's 200 jobs
+		// is the 200th of all 400. With weights of 3 to 1, ash's is the 133rd and elm's the 267th.
 		before, after time.Duration
 	}{
 		{"ash", 4975 * ms, 3325 * ms},

@@ -71,8 +71,8 @@ cohorts:
 	}
 }
 
-// TestCreditLasts has a tenant spend a bucket of 180,000 cpu_ms at 600 a second beside one that
-// always wants more: it lasts 300 s.
+// A credit of 180,000 cpu_ms lasts 300 s when it is spent at 600 a second against a backlogged
+// competitor.
 func TestCreditLasts(t *testing.T) {
 	s := load(t, `
 unit: cpu_ms

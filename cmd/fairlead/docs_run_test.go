@@ -86,8 +86,8 @@ var exampleServer = []manual.Example{
 	{At: "worker", Lang: "sh", Mark: "eventually", Text: "fairlead worker list\n", Output: "echo"},
 }
 
-// TestDocsRun runs each page's examples in order, in one shell and an empty directory, as a reader
-// would who pastes them.
+// TestDocsRun runs each page's examples in order, in one shell and an empty directory, as if a
+// reader pasted them.
 func TestDocsRun(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {

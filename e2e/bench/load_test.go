@@ -78,7 +78,7 @@ func (l load) used() time.Duration {
 // background load, and long compared with starting 64 callers.
 const sliceTime = 250 * time.Millisecond
 
-// compare lets two loads take turns until each had d, after a turn that does not count.
+// compare alternates two loads until each has run for d, after a warm-up turn.
 func compare(tb testing.TB, a, b load, d time.Duration) (of, to loadResult) {
 	tb.Helper()
 	slice := min(sliceTime, d)

@@ -250,7 +250,7 @@ func TestInterruptedDemo(t *testing.T) {
 	gone(t, d)
 }
 
-// TestKilledDemo: its processes end by themselves, and take the state directory with them.
+// The processes of a killed demo exit and remove the state directory.
 func TestKilledDemo(t *testing.T) {
 	t.Parallel()
 	d := under(t)
@@ -300,7 +300,7 @@ type clusterReport struct {
 // clusterTimeout bounds a demo of a cluster, whose own bounds on each of its steps end it before.
 const clusterTimeout = 8 * time.Minute
 
-// TestDemoOfACluster: leaders are killed, and nothing that was accepted is lost.
+// The demo kills leaders, and loses no accepted job.
 func TestDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	d := start(t, "--cluster", "-o", "json")
@@ -336,7 +336,7 @@ func TestDemoOfACluster(t *testing.T) {
 	gone(t, d)
 }
 
-// TestKilledDemoOfACluster: its processes end by themselves, and take the folder with them.
+// The processes of a killed cluster demo exit and remove its directory.
 func TestKilledDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()

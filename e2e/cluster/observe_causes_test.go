@@ -151,7 +151,7 @@ func (s scene) checkNames(job string) {
 	}
 }
 
-// stallMove has the workers in the new cell already, and an operator who switches late.
+// stallMove delays a migration's cutover while the workers are already in the new cell.
 func (s scene) stallMove() {
 	harness.Eventually(s.t, 30*time.Second, "a migration that is ready", func() bool {
 		return strings.Contains(s.CLI(nil, "migrate", "status", "move", "-o=json"), "STATE_READY")

@@ -104,8 +104,8 @@ func finishAll(t *testing.T, workers fairleadv1connect.WorkerServiceClient) (fin
 	}
 }
 
-// TestFullDisk fills the disk with jobs, and then to the last byte with something else. The server
-// starts on it, takes the outcome of every job, and then new jobs.
+// TestFullDisk fills the disk with jobs, and the remaining bytes with another file. The server must
+// start, accept every job's outcome, and then accept new jobs.
 func TestFullDisk(t *testing.T) {
 	harness.NeedFull(t, "it waits for snapshots to free disk space")
 	t.Parallel()

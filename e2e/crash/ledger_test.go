@@ -27,7 +27,7 @@ type ending struct {
 	full   bool // result is known
 }
 
-// applied is an outcome that the server acknowledged as taken.
+// applied is an outcome that the server accepted.
 type applied struct {
 	Job    string `json:"job"`
 	Token  string `json:"token"`
@@ -79,7 +79,7 @@ func (l *ledger) acknowledged(e *entry, id string) {
 	}
 }
 
-// took notes that an outcome was acknowledged as taken: no other one may ever be.
+// took records an accepted outcome. The server must never accept another one for the job.
 func (l *ledger) took(a applied) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

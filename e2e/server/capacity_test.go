@@ -125,7 +125,7 @@ func fillCell(t *testing.T, s *harness.Server, payload []byte, batch int) int {
 
 const quietJobs = 20
 
-// serves submits jobs as another tenant, which has to be taken at once.
+// serves submits jobs as another tenant. They must be accepted immediately.
 func serves(t *testing.T, s *harness.Server) {
 	t.Helper()
 	jobs := make([]client.Job, quietJobs)

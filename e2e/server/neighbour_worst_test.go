@@ -99,8 +99,8 @@ func (t trial) withOverrides(tb testing.TB) trial {
 	return t
 }
 
-// TestHostileTenantsCauseNoRejections lets one tenant for each kind of noise do its worst, all at
-// the same time: another tenant's submissions are all taken, and its jobs run.
+// TestHostileTenantsCauseNoRejections runs every kind of noisy tenant at once. Another tenant's
+// jobs must all be accepted and run.
 func TestHostileTenantsCauseNoRejections(t *testing.T) {
 	harness.NeedFull(t, "it floods a server")
 	size := trial{length: time.Second, jobs: 2_000, memory: memory}

@@ -116,7 +116,7 @@ func (w *simulation) set(p tenancy.TenantPolicy) error {
 	return err
 }
 
-// TestFullTreeRejects: the bounds on tenants and organizations hold for new ones only.
+// The limits on the number of tenants and organizations apply only to new ones.
 func TestFullTreeRejects(t *testing.T) {
 	cfg := tree.DefaultConfig()
 	cfg.LanesMax, cfg.OrganizationsMax = 5, 1

@@ -215,7 +215,7 @@ func TestTiesAreBrokenByID(t *testing.T) {
 	}
 }
 
-// TestOrganizationAndTenantOfTheSameID: the tie between them is broken by the tenants' ids.
+// Tenant IDs break a tie between an organization and a tenant with the same ID.
 func TestOrganizationAndTenantOfTheSameID(t *testing.T) {
 	w := newSimulation(t, 1000)
 	w.organization(organization("m", 1, 0, 0))

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestWeightsLevelByLevel: an organization has its weight however many tenants it has.
+// An organization's weight does not depend on its number of tenants.
 func TestWeightsLevelByLevel(t *testing.T) {
 	w := newSimulation(t, 1200)
 	w.organization(organization("m", 1, 0, 0))

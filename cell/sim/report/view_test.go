@@ -93,7 +93,7 @@ func TestTwelveSmallTenants(t *testing.T) {
 	}
 }
 
-// A tenant whose jobs do not end misses any objective, and one whose jobs were refused does not.
+// A tenant whose jobs never finish breaches any SLO. A tenant whose jobs were rejected does not.
 func TestViewCountsUnfinishedJobs(t *testing.T) {
 	run := done(of{"served", 100, ms}, of{"starved", 100, ms}, of{"refused", 100, ms})
 	for i := range run.Records {

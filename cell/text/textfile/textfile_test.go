@@ -28,7 +28,7 @@ func saved(text string) map[string][]byte {
 	return out
 }
 
-// TestDecode: a text is the same however it was saved, whole and byte by byte.
+// A text decodes identically from every encoding, whether it is read at once or byte by byte.
 func TestDecode(t *testing.T) {
 	for _, text := range []string{"", "{}", "id;größe\r\nacme;日本 🚢\n", "a: b"} {
 		for form, b := range saved(text) {

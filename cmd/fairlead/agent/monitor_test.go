@@ -129,7 +129,7 @@ func TestProfilesAreForThisMachine(t *testing.T) {
 	}
 }
 
-// crowdedCell returns a cell in which each tenant has submitted a job of an operation of its own.
+// crowdedCell returns a cell in which each tenant has submitted a job with a distinct operation.
 func crowdedCell(t *testing.T, tenants int) *metrics.Cell {
 	t.Helper()
 	type tenantKey struct{}

@@ -17,8 +17,8 @@ import (
 
 const childCommand = "child"
 
-// TestMain lets the test binary be a child. It prints a line, runs until it is told to end, and
-// then appends its name to a file, if it is given one.
+// TestMain lets the test binary act as a child process. The child prints a line, runs until it is
+// stopped, and then appends its name to an optional file.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 2 || os.Args[1] != childCommand {
 		os.Exit(m.Run())

@@ -102,8 +102,7 @@ func TestFairQueueOrder(t *testing.T) {
 	})
 }
 
-// Of two tenants that both want more than there is, each has every other turn, however many of one
-// wait.
+// Two backlogged tenants alternate, however many waiters each has.
 func TestFairQueueAlternates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewFairQueue[cell.TenantID](1, time.Second)

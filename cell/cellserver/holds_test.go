@@ -23,6 +23,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -213,9 +214,7 @@ func (c *crowd) longest(f func() error) replica.Hold {
 // lock for over a millisecond. The best of several tries counts, because a busy machine preempts
 // the holder.
 func TestHoldsAreShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it makes a large cell")
-	}
+	testenv.NeedFull(t, "it fills a cell with 300,000 jobs")
 	c := newCrowd(t)
 	last := c.fill(300_000, c.now.Add(time.Hour))
 	var log *fakeLog

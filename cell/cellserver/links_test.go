@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/webhook"
 )
@@ -256,8 +257,10 @@ func TestLinksRejected(t *testing.T) {
 		if len(page.GetBatches()) != 1 || page.GetBatches()[0].GetId() != "closed" || page.GetNextPageToken() != "open" {
 			t.Errorf("the first page is %v", page)
 		}
-		time.Sleep(25 * time.Hour) // the open one was left alone
-		w.createBatch(&pb.CreateBatchRequest{BatchId: "third"})
+		if testenv.Full() { // a virtual day takes seconds
+			time.Sleep(25 * time.Hour) // the idle open batch expires
+			w.createBatch(&pb.CreateBatchRequest{BatchId: "third"})
+		}
 
 		old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
 		_, err = old.Batches().CreateBatch(old.acme, &pb.CreateBatchRequest{BatchId: "b"})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -80,6 +81,7 @@ func memoryPerJob(tb testing.TB, jobs uint64, add func(*handlerCell)) (live, sca
 }
 
 func TestMemoryOfBacklogs(t *testing.T) {
+	testenv.NeedFull(t, "it submits 20,000 jobs of each kind")
 	for _, c := range backlogs {
 		t.Run(c.name, func(t *testing.T) {
 			each, _ := memoryPerJob(t, 20_000, c.add)

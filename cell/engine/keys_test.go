@@ -10,12 +10,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // TestKeysAtFullRate submits 20,000 jobs a second, which have retry-only idempotency keys and
 // finish immediately. The cell must keep only one window of keys, in no more memory than it
 // accounts for. Time is virtual, and the window is a 60th of the real one.
-func TestKeysAtFullRate(t *testing.T) { keysAtFullRate(t, 3*time.Second, 5) }
+func TestKeysAtFullRate(t *testing.T) { keysAtFullRate(t, 3*time.Second, testenv.Size(2, 5)) }
 
 // BenchmarkKeysAtFullRate is TestKeysAtFullRate with the real window. With -benchtime 1x it runs
 // for over two windows.

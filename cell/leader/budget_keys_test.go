@@ -7,9 +7,11 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 func TestFullKeyTableLiftsNoLimit(t *testing.T) {
+	testenv.NeedFull(t, "it fills a budget's key table")
 	const extra = 50
 	w := meteredSimulation(t, "1/m per key")
 	w.worker("one", 64, 0).start()

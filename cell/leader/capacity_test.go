@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // backlogCell is a leader and its state without workers, so accepted jobs stay in the backlog.
@@ -161,7 +162,7 @@ func TestNewcomers(t *testing.T) {
 				lanes = append(lanes, cell.Lane{Tenant: id, Class: class})
 			}
 		}
-		for range rapid.IntRange(1, 30).Draw(rt, "waves") {
+		for range rapid.IntRange(1, testenv.Size(6, 30)).Draw(rt, "waves") {
 			lane := rapid.SampledFrom(lanes).Draw(rt, "lane")
 			payload := rapid.SampledFrom(payloads).Draw(rt, "payload")
 			n := rapid.SampledFrom([]int{100, 1000, 4000}).Draw(rt, "jobs")

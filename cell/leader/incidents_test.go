@@ -62,10 +62,7 @@ func plants() []plant {
 // TestPlantedIncidents wants the cause, and the neighbour's name, right in 95 % of the incidents
 // that broke the victim's objective.
 func TestPlantedIncidents(t *testing.T) {
-	each, right := 2, 0
-	if testenv.Full() {
-		each = 50
-	}
+	each, right := testenv.Size(1, 50), 0
 	for kind, p := range plants() {
 		want, got := cause.Diagnosis{Cause: p.want}, map[cause.Diagnosis]int{}
 		if p.want == cause.Neighbour {

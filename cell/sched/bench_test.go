@@ -146,10 +146,8 @@ func TestShuffleShardsAllocateNothing(t *testing.T) {
 
 // TestIdleTenantsAreSmall measures the memory of an idle tenant, with and without earlier jobs.
 func TestIdleTenantsAreSmall(t *testing.T) {
+	testenv.NeedFull(t, "it creates 100,000 tenants")
 	const tenants = 100_000 // enough to amortize shared memory
-	if testing.Short() {
-		t.Skip("it takes seconds")
-	}
 	most := map[string]float64{"never had a job": 500, "had one": 500}
 	for name, had := range map[string]bool{"never had a job": false, "had one": true} {
 		t.Run(name, func(t *testing.T) {

@@ -226,6 +226,7 @@ func TestOpeningMissesNoQueue(t *testing.T) {
 // TestBacklogGrowsInSmallSteps measures the bytes allocated for each few jobs of a flood, and the
 // final memory per waiting job.
 func TestBacklogGrowsInSmallSteps(t *testing.T) {
+	testenv.NeedFull(t, "it queues 200,000 jobs")
 	const jobs, step, stepMax = 200_000, 100, 900 << 10 // a list of all would take more
 	for name, c := range map[string]struct {
 		keyed  bool

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/manual"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // examplePrelude defines the helpers of a page's shell. The server takes any free port, which
@@ -93,7 +93,7 @@ func TestDocsRun(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the commands have tests of their own")
 	}
-	harness.NeedFull(t, "it builds and runs every example")
+	testenv.NeedFull(t, "it builds and runs every example")
 	for file, text := range handWrittenPages(t) {
 		all, _ := manual.Examples(file, text)
 		all = slices.DeleteFunc(all, func(e manual.Example) bool {

@@ -23,7 +23,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
-	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -64,7 +63,7 @@ func TestScripts(t *testing.T) {
 		}
 		dir = ""
 	}
-	all := testenv.Full() || testenv.Rewrite() || harness.Named()
+	all := testenv.Full() || testenv.Rewrite() || testenv.Named()
 	testscript.Run(t, testscript.Params{
 		Dir:           dir,
 		Files:         files,

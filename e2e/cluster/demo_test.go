@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // demoTimeout bounds one demo of these on a busy machine.
@@ -124,7 +125,7 @@ func TestDemo(t *testing.T) {
 }
 
 func TestDemoTextOutput(t *testing.T) {
-	harness.NeedFull(t, "it runs a whole demo")
+	testenv.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
 	d := start(t, "--bulk-jobs", "20", "--service", "10", "--slots", "2", "--quiet-tenants", "2")
 	d.end(t, 0)
@@ -164,7 +165,7 @@ func folder(t *testing.T) string {
 }
 
 func TestDemoOfAFolder(t *testing.T) {
-	harness.NeedFull(t, "it runs a whole demo")
+	testenv.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
 	d := start(t, "--dir", folder(t))
 	d.end(t, 0)
@@ -177,7 +178,7 @@ func TestDemoOfAFolder(t *testing.T) {
 
 // TestDemoWithAProgram runs a program that records its input and fails on one file.
 func TestDemoWithAProgram(t *testing.T) {
-	harness.NeedFull(t, "it runs a whole demo")
+	testenv.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
 	harness.NeedSignals(t) // a POSIX system
 	log := filepath.Join(t.TempDir(), "log")

@@ -51,7 +51,7 @@ func TestScripts(t *testing.T) {
 		Deadline: time.Now().Add(scriptMax),
 		Setup: func(e *testscript.Env) error {
 			name := strings.TrimPrefix(filepath.Base(e.WorkDir), "script-")
-			if !testenv.Full() && !harness.Named() && !slices.Contains(sample, name) {
+			if !testenv.Full() && !testenv.Named() && !slices.Contains(sample, name) {
 				e.T().Skip("it is not in the sample: name it with -run, or set FAIRLEAD_FULL=1")
 			}
 			e.Setenv("PATH", filepath.Dir(binary)+string(os.PathListSeparator)+e.Getenv("PATH"))

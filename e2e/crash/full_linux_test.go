@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -107,7 +108,7 @@ func finishAll(t *testing.T, workers fairleadv1connect.WorkerServiceClient) (fin
 // TestFullDisk fills the disk with jobs, and the remaining bytes with another file. The server must
 // start, accept every job's outcome, and then accept new jobs.
 func TestFullDisk(t *testing.T) {
-	harness.NeedFull(t, "it waits for snapshots to free disk space")
+	testenv.NeedFull(t, "it waits for snapshots to free disk space")
 	t.Parallel()
 	disk := smallDisk(t, "192m")
 	server := harness.NewServer(t, harness.Config{

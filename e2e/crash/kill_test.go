@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // TestKilledServerLosesNothing kills the server repeatedly under load. No acknowledged job is lost
@@ -54,7 +55,7 @@ func TestKilledServerLosesNothing(t *testing.T) {
 // TestTerminatedServerLosesNothing stops the server under load. It exits cleanly and in time, and
 // loses nothing.
 func TestTerminatedServerLosesNothing(t *testing.T) {
-	harness.NeedFull(t, "it restarts a server under load")
+	testenv.NeedFull(t, "it restarts a server under load")
 	t.Parallel()
 	harness.NeedSignals(t)
 	seed := newSeed(t)

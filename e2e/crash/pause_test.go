@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -17,7 +18,7 @@ import (
 // every lease is renewed in full: a late outcome is accepted, and an unreported job is retried only
 // after one more lease duration.
 func TestPausedServerGivesGrace(t *testing.T) {
-	harness.NeedFull(t, "it takes a quarter of a minute, most of it a pause")
+	testenv.NeedFull(t, "it takes a quarter of a minute, most of it a pause")
 	t.Parallel()
 	harness.NeedSignals(t)
 	const (

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // TestPowerCutLosesNothing cuts the power repeatedly under load. Unsynced data is lost, but every
@@ -42,7 +43,7 @@ func TestPowerCutLosesNothing(t *testing.T) {
 // TestPowerCutShowsMissingSyncs is the test of the test: on a disk whose sync does nothing, jobs
 // that were acknowledged are gone after a power cut.
 func TestPowerCutShowsMissingSyncs(t *testing.T) {
-	harness.NeedFull(t, "it restarts a server under load")
+	testenv.NeedFull(t, "it restarts a server under load")
 	disk := newDisk(t, true)
 	server := harness.NewServer(t, harness.Config{Dir: disk.at, Tenants: tenants()})
 	server.Start()

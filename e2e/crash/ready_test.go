@@ -59,7 +59,7 @@ func preload(t *testing.T, server *harness.Server, tenant string, n int) []strin
 // restart to the first answered request. The fastest of up to twelve starts counts. On a busy
 // machine the bound grows with the time that accepting the jobs took.
 func TestReadyAgainWithManyJobs(t *testing.T) {
-	harness.NeedFull(t, "it builds a large backlog")
+	testenv.NeedFull(t, "it builds a large backlog")
 	jobs := 100_000
 	if !testenv.Full() {
 		jobs = 10_000

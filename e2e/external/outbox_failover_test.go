@@ -13,12 +13,13 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // Two databases behind one address stand for the old and the new primary. The old one becomes
 // read-only and keeps its connections.
 func TestFailover(t *testing.T) {
-	harness.NeedFull(t, "it starts another PostgreSQL")
+	testenv.NeedFull(t, "it starts another PostgreSQL")
 	t.Parallel()
 	w := newOutboxFixture(t, startPostgres(t))
 	w.exec("CREATE DATABASE old_primary")

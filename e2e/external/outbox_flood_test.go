@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // A flood finds statistics which say that no row is pending. The relay still must not scan the
 // table for each batch, nor read the large rows that do not fit into one.
 func TestFloodIsReadOnce(t *testing.T) {
-	harness.NeedFull(t, "it fills a database of its own")
+	testenv.NeedFull(t, "it fills a database of its own")
 	t.Parallel()
 	w := newOutboxFixture(t, startPostgres(t))
 	const flood, large, blocksEach = 30_000, 40, 80

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 func TestOutbox(t *testing.T) {
@@ -30,7 +31,7 @@ func TestOutbox(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "commits out of order" {
-				harness.NeedFull(t, "each case starts a server")
+				testenv.NeedFull(t, "each case starts a server")
 			}
 			test(t, newOutboxFixture(t, pg))
 		})
@@ -207,7 +208,7 @@ const insertUnlessBehind = insertRows + `
 
 // While an application writes, one of two relays, the server and the database die in turn.
 func TestKillsMakeOneJobForEachRow(t *testing.T) {
-	harness.NeedFull(t, "it kills relay, server and database in turn")
+	testenv.NeedFull(t, "it kills relay, server and database in turn")
 	t.Parallel()
 	loops, err := strconv.Atoi(cmp.Or(os.Getenv("FAIRLEAD_KILL_LOOPS"), "3"))
 	must(t, err)

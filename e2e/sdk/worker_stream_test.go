@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -164,7 +165,7 @@ func (r *rig) workKey() (string, client.Token) {
 
 // Whatever becomes of its stream, a Go worker runs each job once, and its drain leaves no lease.
 func TestWorkerStream(t *testing.T) {
-	harness.NeedFull(t, "it runs thousands of jobs")
+	testenv.NeedFull(t, "it runs thousands of jobs")
 	t.Parallel()
 	shared := newRig(t, "go")
 	_, own := shared.workKey()

@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 const (
@@ -31,7 +32,7 @@ func TestFlood(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.payload == nil {
-				harness.NeedFull(t, "it takes very many jobs to fill the cell")
+				testenv.NeedFull(t, "it takes very many jobs to fill the cell")
 			}
 			env := []string{memoryEnv(budget)}
 			if c.payload != nil { // the default would take gigabytes of disk
@@ -66,7 +67,7 @@ func TestFlood(t *testing.T) {
 // TestLessMemory restarts a cell with too little memory for its backlog. It rejects new jobs until
 // workers have drained it.
 func TestLessMemory(t *testing.T) {
-	harness.NeedFull(t, "it fills and empties a cell of 512 MiB")
+	testenv.NeedFull(t, "it fills and empties a cell of 512 MiB")
 	s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(budget)}})
 	s.Start()
 	taken := fillCell(t, s, make([]byte, 1000), 500) // larger payloads would stay on disk

@@ -86,7 +86,7 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 // TestWaitsStayWithinARound makes one job of each of many tenants ready at once during a flood,
 // and checks every wait.
 func TestWaitsStayWithinARound(t *testing.T) {
-	harness.NeedFull(t, "it floods a server")
+	testenv.NeedFull(t, "it floods a server")
 	crowd := 100
 	if testenv.Full() {
 		crowd = 400

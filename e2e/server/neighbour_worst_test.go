@@ -102,7 +102,7 @@ func (t trial) withOverrides(tb testing.TB) trial {
 // TestHostileTenantsCauseNoRejections runs every kind of noisy tenant at once. Another tenant's
 // jobs must all be accepted and run.
 func TestHostileTenantsCauseNoRejections(t *testing.T) {
-	harness.NeedFull(t, "it floods a server")
+	testenv.NeedFull(t, "it floods a server")
 	size := trial{length: time.Second, jobs: 2_000, memory: memory}
 	if testenv.Full() {
 		size.length = 4 * time.Second

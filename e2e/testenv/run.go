@@ -24,6 +24,18 @@ func Size[T any](sample, full T) T {
 	return sample
 }
 
+// Named reports whether tests were selected with -run. A selected test should run even if it is not
+// in the sample.
+func Named() bool { return flag.Lookup("test.run").Value.String() != "" }
+
+// NeedFull skips a long test, unless FAIRLEAD_FULL is set or -run selects it.
+func NeedFull(tb testing.TB, why string) {
+	tb.Helper()
+	if !Full() && !Named() {
+		tb.Skipf("%s: set %s=1, as .ci/run does", why, FullVariable)
+	}
+}
+
 // FixSeed gives rapid the same cases in every run, so that a new case cannot fail an unrelated
 // change. Pass -rapid.seed to try others. Call FixSeed from TestMain.
 func FixSeed() { setDefault("rapid.seed", fixedSeed) }

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-type heaped struct {
+type heapItem struct {
 	value int
 	in    bool
 	at    int32
@@ -16,14 +16,14 @@ type heaped struct {
 
 type byValue struct{}
 
-func (byValue) Before(a, b *heaped) bool { return a.value < b.value }
-func (byValue) Index(x *heaped) *int32   { return &x.at }
+func (byValue) Before(a, b *heapItem) bool { return a.value < b.value }
+func (byValue) Index(x *heapItem) *int32   { return &x.at }
 
 // After any insertions, updates and removals, a heap has the right items, with the smallest first.
 func TestHeap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var h cell.Heap[*heaped, byValue]
-		var all [24]heaped
+		var h cell.Heap[*heapItem, byValue]
+		var all [24]heapItem
 		for step := range 100 {
 			x := &all[rapid.IntRange(0, len(all)-1).Draw(t, "which")]
 			x.value, x.in = rapid.IntRange(-9, 9).Draw(t, "value"), step%4 != 0

@@ -27,7 +27,7 @@ func (h *Health) each(change func(*HealthWindow)) {
 // latest changes the latest window alone.
 func (h *Health) latest(change func(*HealthWindow)) { change(&h.Windows[0]) }
 
-func badly(n int64) func(*HealthWindow) { return func(w *HealthWindow) { w.EndedBadly = n } }
+func withFailures(n int64) func(*HealthWindow) { return func(w *HealthWindow) { w.EndedBadly = n } }
 
 func ended(n int64) func(*HealthWindow) { return func(w *HealthWindow) { w.Ended = n } }
 
@@ -52,45 +52,45 @@ func TestHealthGates(t *testing.T) {
 		want  GateResult
 		says  string
 	}{
-		"as many errors as may be": {GateErrors, false, func(_, now *Health) { now.each(badly(5)) }, Pass, "0.5 and 0.5 % of the attempts"},
-		"one more":                 {GateErrors, false, func(_, now *Health) { now.each(badly(6)) }, Fail, "0.6 and 0.6 % of the attempts"},
-		"one more while apart":     {GateErrors, true, func(_, now *Health) { now.each(badly(6)) }, Fail, "against 0.0 % before"},
+		"as many errors as may be": {GateErrors, false, func(_, now *Health) { now.each(withFailures(5)) }, Pass, "0.5 and 0.5 % of the attempts"},
+		"one more":                 {GateErrors, false, func(_, now *Health) { now.each(withFailures(6)) }, Fail, "0.6 and 0.6 % of the attempts"},
+		"one more while apart":     {GateErrors, true, func(_, now *Health) { now.each(withFailures(6)) }, Fail, "against 0.0 % before"},
 		"one more in one window": {GateErrors, false, func(_, now *Health) {
-			now.latest(badly(600))
+			now.latest(withFailures(600))
 		}, Pass, "0.0 and 60.0 %"},
 		"as many errors more as may be": {GateErrors, false, func(before, now *Health) {
-			before.each(badly(1))
-			now.each(badly(6))
+			before.each(withFailures(1))
+			now.each(withFailures(6))
 		}, Pass, "against 0.1 % before"},
 		"one more than that": {GateErrors, false, func(before, now *Health) {
-			before.each(badly(1))
-			now.each(badly(7))
+			before.each(withFailures(1))
+			now.each(withFailures(7))
 		}, Fail, ""},
 		"errors that chance brings": {GateErrors, false, func(before, now *Health) {
-			before.each(badly(200))
-			now.each(badly(240))
+			before.each(withFailures(200))
+			now.each(withFailures(240))
 		}, Pass, ""},
 		"errors that it does not": {GateErrors, false, func(before, now *Health) {
-			before.each(badly(200))
-			now.each(badly(260))
+			before.each(withFailures(200))
+			now.each(withFailures(260))
 		}, Fail, ""},
 		"four of few": {GateErrors, false, func(_, now *Health) {
 			now.each(ended(20))
-			now.each(badly(4))
+			now.each(withFailures(4))
 		}, Pass, ""},
 		"five of few": {GateErrors, false, func(_, now *Health) {
 			now.each(ended(20))
-			now.each(badly(5))
+			now.each(withFailures(5))
 		}, Fail, ""},
 		"too few attempts": {GateErrors, false, func(_, now *Health) {
 			now.latest(ended(19))
-			now.each(badly(19))
+			now.each(withFailures(19))
 		}, Warn, "too few attempts of interactive to judge (19 of 20 in 10s at whale)"},
-		"too few before":           {GateErrors, false, func(before, now *Health) { before.latest(ended(19)); now.each(badly(900)) }, Warn, "19 of 20 in 10s at pool"},
-		"a new leader at home":     {GateErrors, false, func(before, now *Health) { *before = Health{}; now.each(badly(900)) }, Warn, "too few windows of interactive to judge (0 of 2 at pool)"},
+		"too few before":           {GateErrors, false, func(before, now *Health) { before.latest(ended(19)); now.each(withFailures(900)) }, Warn, "19 of 20 in 10s at pool"},
+		"a new leader at home":     {GateErrors, false, func(before, now *Health) { *before = Health{}; now.each(withFailures(900)) }, Warn, "too few windows of interactive to judge (0 of 2 at pool)"},
 		"a new leader":             {GateErrors, false, func(_, now *Health) { *now = Health{} }, Warn, "too few windows of interactive to judge (0 of 2 at whale)"},
-		"one window":               {GateErrors, false, func(_, now *Health) { now.each(badly(900)); now.Known = 1 }, Warn, "1 of 2 at whale"},
-		"windows of two lengths":   {GateErrors, false, func(_, now *Health) { now.each(badly(900)); now.Window = time.Second }, Warn, "cannot be compared"},
+		"one window":               {GateErrors, false, func(_, now *Health) { now.each(withFailures(900)); now.Known = 1 }, Warn, "1 of 2 at whale"},
+		"windows of two lengths":   {GateErrors, false, func(_, now *Health) { now.each(withFailures(900)); now.Window = time.Second }, Warn, "cannot be compared"},
 		"a wait as long as may be": {GateStart, false, func(_, now *Health) { now.each(waiting(1500 * time.Millisecond)) }, Pass, "waited 1.5s and 1.5s (p99)"},
 		"a longer one":             {GateStart, false, func(_, now *Health) { now.each(waiting(1501 * time.Millisecond)) }, Fail, "against 1s before"},
 		"a longer one once":        {GateStart, false, func(_, now *Health) { now.latest(waiting(time.Hour)) }, Pass, ""},
@@ -257,7 +257,7 @@ func TestBaselineIsWaitedFor(t *testing.T) {
 
 // Transient breaches do not reset a lasting one.
 func TestBreachOutlastsOthers(t *testing.T) {
-	w := observed(t, cell.ClassBatch, func(_, now *Health) { now.each(badly(100)) })
+	w := observed(t, cell.ClassBatch, func(_, now *Health) { now.each(withFailures(100)) })
 	i := cell.ClassBatch.Index()
 	began := w.now
 	for w.now.Sub(began) < time.Minute {

@@ -269,7 +269,7 @@ func (w *protocolState) check() {
 // next returns the driver's next actions, without display fields.
 func (w *protocolState) next(now cell.Instant, x mutation) []message {
 	var out []message
-	for _, e := range append(Next(w.r, w.observed(), now, explorerConfig()), w.wrong(x)...) {
+	for _, e := range append(Next(w.r, w.observed(), now, explorerConfig()), w.faultyEffects(x)...) {
 		if p, ok := e.(Propose); ok && (p.Event.Kind == EventGates || p.Event.Kind == EventProgress) {
 			continue
 		}
@@ -292,9 +292,9 @@ func (w *protocolState) next(now cell.Instant, x mutation) []message {
 	return out
 }
 
-// wrong returns the extra actions of a faulty protocol without new epochs, which opens an unfenced
+// faultyEffects returns the extra actions of a faulty protocol without new epochs, which opens an unfenced
 // lane.
-func (w *protocolState) wrong(x mutation) []Effect {
+func (w *protocolState) faultyEffects(x mutation) []Effect {
 	c := w.r.Order[0]
 	if l := &w.r.Lanes[c.Index()]; x == noEpochBump && l.Phase == AtSource && l.FencedAt != 0 &&
 		w.view[0][c.Index()].mode == cell.ModeFenced {

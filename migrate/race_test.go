@@ -29,7 +29,7 @@ type race struct {
 	moved   bool // a commit was applied
 }
 
-func (g *race) say(format string, args ...any) { g.log = append(g.log, fmt.Sprintf(format, args...)) }
+func (g *race) logf(format string, args ...any) { g.log = append(g.log, fmt.Sprintf(format, args...)) }
 
 // as runs f with a driver's knowledge in place of the world's.
 func (g *race) as(i int, f func()) {
@@ -57,10 +57,10 @@ func (g *race) drive(i int, calm bool) {
 			m.attempt, m.generation = d.r.Attempt, d.r.Generation
 			switch n := g.rng.IntN(20); {
 			case calm || n < 14:
-				g.say("%d: %s", i, describe(m.effect))
+				g.logf("%d: %s", i, describe(m.effect))
 				g.arrive(m, true)
 			case n < 16:
-				g.say("%d, not answered: %s", i, describe(m.effect))
+				g.logf("%d, not answered: %s", i, describe(m.effect))
 				g.arrive(m, false)
 			case n < 19 && len(g.late) < 8:
 				g.late = append(g.late, m)
@@ -102,7 +102,7 @@ func (g *race) step() {
 		if g.rng.IntN(3) > 0 {
 			g.late = append(append([]message(nil), g.late[:i]...), g.late[i+1:]...)
 		}
-		g.say("arrives: %s of attempt %d", describe(m.effect), m.attempt)
+		g.logf("arrives: %s of attempt %d", describe(m.effect), m.attempt)
 		g.arrive(m, false)
 	case n < 10:
 		id := [2]cell.ID{modelSource, modelTarget}[g.rng.IntN(2)]
@@ -111,7 +111,7 @@ func (g *race) step() {
 		g.operate()
 	case g.rng.IntN(60) == 0 && !g.r.committed():
 		g.cells[0][g.rng.IntN(2)].tracker = 0
-		g.say("the source loses its tracking")
+		g.logf("the source loses its tracking")
 	}
 }
 
@@ -128,7 +128,7 @@ func (g *race) operate() {
 	e := kinds[g.rng.IntN(len(kinds))]
 	e.Attempt = g.r.Attempt
 	m := message{effect: Propose{Event: e}, attempt: g.r.Attempt, generation: g.r.Generation}
-	g.say("operator: %s", e.Kind)
+	g.logf("operator: %s", e.Kind)
 	if g.rng.IntN(2) == 0 && len(g.late) < 8 {
 		g.late = append(g.late, m)
 		return

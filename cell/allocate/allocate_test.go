@@ -38,7 +38,7 @@ func mustAllocate(t fataler, capacity cell.Rate, claims []allocate.Claim, organi
 	return p
 }
 
-func of(shares []allocate.Share, field func(allocate.Share) cell.Rate) []cell.Rate {
+func ratesOf(shares []allocate.Share, field func(allocate.Share) cell.Rate) []cell.Rate {
 	got := make([]cell.Rate, len(shares))
 	for i, s := range shares {
 		got[i] = field(s)
@@ -67,20 +67,20 @@ func equal(t *testing.T, what string, got []cell.Rate, want ...cell.Rate) {
 // TestReservationBorrow checks the reservations, borrowing and shortfall of the published example.
 func TestReservationBorrow(t *testing.T) {
 	p := mustAllocate(t, 12_000*unit, promised(5_400*unit, 4_050*unit, 2_700*unit))
-	equal(t, "reserved", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Reserved }), units(3_600, 3_000, 1_800)...)
-	equal(t, "entitled", of(p.Claims, entitled), units(5_400, 4_200, 2_400)...)
-	equal(t, "first pass", of(p.Claims, func(s allocate.Share) cell.Rate { return s.First }), units(5_400, 4_050, 2_400)...)
-	equal(t, "final", of(p.Claims, final), units(5_400, 4_050, 2_550)...)
-	equal(t, "borrowed", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Borrowed }), units(1_800, 1_050, 750)...)
-	equal(t, "short", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Short }), units(0, 0, 150)...)
+	equal(t, "reserved", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.Reserved }), units(3_600, 3_000, 1_800)...)
+	equal(t, "entitled", ratesOf(p.Claims, entitled), units(5_400, 4_200, 2_400)...)
+	equal(t, "first pass", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.First }), units(5_400, 4_050, 2_400)...)
+	equal(t, "final", ratesOf(p.Claims, final), units(5_400, 4_050, 2_550)...)
+	equal(t, "borrowed", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.Borrowed }), units(1_800, 1_050, 750)...)
+	equal(t, "short", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.Short }), units(0, 0, 150)...)
 	equal(t, "demand, deficit, reserved, pool, given, idle",
 		[]cell.Rate{p.Demand, p.Deficit, p.Reserved, p.Pool, p.Given, p.Idle}, units(12_150, 150, 8_400, 3_600, 12_000, 0)...)
 }
 
 func TestUnlimitedDemand(t *testing.T) {
 	p := mustAllocate(t, 12_000*unit, promised(allocate.Unlimited, allocate.Unlimited, allocate.Unlimited))
-	equal(t, "final", of(p.Claims, final), units(5_400, 4_200, 2_400)...)
-	equal(t, "first pass", of(p.Claims, entitled), units(5_400, 4_200, 2_400)...)
+	equal(t, "final", ratesOf(p.Claims, final), units(5_400, 4_200, 2_400)...)
+	equal(t, "first pass", ratesOf(p.Claims, entitled), units(5_400, 4_200, 2_400)...)
 	if p.Demand != allocate.Unlimited || p.Deficit != 0 || p.Claims[0].Short != 0 {
 		t.Errorf("demand %d, deficit %d, short %d of unlimited demands", p.Demand, p.Deficit, p.Claims[0].Short)
 	}
@@ -90,7 +90,7 @@ func TestUnlimitedDemand(t *testing.T) {
 // 2,571.43.
 func TestReservationsShrink(t *testing.T) {
 	p := mustAllocate(t, 6_000*unit, promised(allocate.Unlimited, allocate.Unlimited, allocate.Unlimited))
-	equal(t, "final", of(p.Claims, final), 2_571_428_571, 2_142_857_143, 1_285_714_286)
+	equal(t, "final", ratesOf(p.Claims, final), 2_571_428_571, 2_142_857_143, 1_285_714_286)
 	equal(t, "pool, idle", []cell.Rate{p.Pool, p.Idle}, 0, 0)
 }
 
@@ -111,8 +111,8 @@ func TestWeightedMaxMin(t *testing.T) {
 	}
 	equal(t, "max-min", maxmin, units(50, 375, 200, 375)...)
 	p := mustAllocate(t, 1_000*unit, claims)
-	equal(t, "weighted", of(p.Claims, final), units(50, 150, 200, 600)...)
-	equal(t, "first pass", of(p.Claims, func(s allocate.Share) cell.Rate { return s.First }), units(50, 125, 200, 500)...)
+	equal(t, "weighted", ratesOf(p.Claims, final), units(50, 150, 200, 600)...)
+	equal(t, "first pass", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.First }), units(50, 125, 200, 500)...)
 }
 
 // TestOrganizations has two organizations and a tenant without one. By hand: 10,000 of capacity;
@@ -132,13 +132,13 @@ func TestOrganizations(t *testing.T) {
 	p := mustAllocate(t, 10_000*unit, claims,
 		allocate.Organization{Name: "acme", Weight: 1000, Reservation: 4_000 * unit},
 		allocate.Organization{Name: "globex", Weight: 2000, Limit: 3_000 * unit})
-	equal(t, "organizations", of(p.Organizations, final), units(6_500, 3_000)...)
-	equal(t, "organizations borrowed", of(p.Organizations, func(s allocate.Share) cell.Rate { return s.Borrowed }), units(2_500, 3_000)...)
-	equal(t, "organizations limited", of(p.Organizations, func(s allocate.Share) cell.Rate { return s.Limited }), units(0, 2_100)...)
-	equal(t, "final", of(p.Claims, final), units(1_375, 2_375, 2_750, 100, 2_900, 500)...)
-	equal(t, "entitled", of(p.Claims, entitled), units(1_000, 2_000, 2_000, 1_000, 1_000, 3_000)...)
-	equal(t, "first pass", of(p.Claims, func(s allocate.Share) cell.Rate { return s.First }), units(1_000, 2_000, 2_000, 100, 1_000, 500)...)
-	equal(t, "short", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Short }), units(0, 0, 0, 0, 2_100, 0)...)
+	equal(t, "organizations", ratesOf(p.Organizations, final), units(6_500, 3_000)...)
+	equal(t, "organizations borrowed", ratesOf(p.Organizations, func(s allocate.Share) cell.Rate { return s.Borrowed }), units(2_500, 3_000)...)
+	equal(t, "organizations limited", ratesOf(p.Organizations, func(s allocate.Share) cell.Rate { return s.Limited }), units(0, 2_100)...)
+	equal(t, "final", ratesOf(p.Claims, final), units(1_375, 2_375, 2_750, 100, 2_900, 500)...)
+	equal(t, "entitled", ratesOf(p.Claims, entitled), units(1_000, 2_000, 2_000, 1_000, 1_000, 3_000)...)
+	equal(t, "first pass", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.First }), units(1_000, 2_000, 2_000, 100, 1_000, 500)...)
+	equal(t, "short", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.Short }), units(0, 0, 0, 0, 2_100, 0)...)
 }
 
 // When the capacity is half of the reservations, those of organizations and tenants shrink by the
@@ -154,14 +154,14 @@ func TestNestedReservationsShrink(t *testing.T) {
 	p := mustAllocate(t, 1_000*unit, claims,
 		allocate.Organization{Name: "acme", Weight: 1000, Reservation: 1_000 * unit}, allocate.Organization{Name: "globex", Weight: 1000})
 	// acme's 500 cover a's 300; the other 200 are divided equally between a and b.
-	equal(t, "final", of(p.Claims, final), units(400, 100, 200, 300, 0)...)
-	equal(t, "reserved", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Reserved }), units(300, 0, 200, 300, 0)...)
+	equal(t, "final", ratesOf(p.Claims, final), units(400, 100, 200, 300, 0)...)
+	equal(t, "reserved", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.Reserved }), units(300, 0, 200, 300, 0)...)
 }
 
 // A tenant that wants less than its shrunken reservation has all of it, and the others shrink less.
 func TestSmallDemandKeepsItsShrunkenReservation(t *testing.T) {
 	p := mustAllocate(t, 3_000*unit, promised(600*unit, allocate.Unlimited, allocate.Unlimited))
-	equal(t, "final", of(p.Claims, final), units(600, 1_500, 900)...)
+	equal(t, "final", ratesOf(p.Claims, final), units(600, 1_500, 900)...)
 }
 
 // Claims of weight zero share only the leftover capacity, equally. Their reservations count in
@@ -176,10 +176,10 @@ func TestWeightZero(t *testing.T) {
 		}
 	}
 	p := mustAllocate(t, 100*unit, claims(allocate.Unlimited))
-	equal(t, "all wanted", of(p.Claims, final), units(70, 0, 0, 30)...)
+	equal(t, "all wanted", ratesOf(p.Claims, final), units(70, 0, 0, 30)...)
 	p = mustAllocate(t, 100*unit, claims(20*unit))
-	equal(t, "50 left", of(p.Claims, final), units(20, 20, 10, 50)...)
-	equal(t, "first pass", of(p.Claims, entitled), units(70, 0, 0, 30)...)
+	equal(t, "50 left", ratesOf(p.Claims, final), units(20, 20, 10, 50)...)
+	equal(t, "first pass", ratesOf(p.Claims, entitled), units(70, 0, 0, 30)...)
 }
 
 func TestLimits(t *testing.T) {
@@ -188,8 +188,8 @@ func TestLimits(t *testing.T) {
 		{Name: "b", Demand: allocate.Unlimited, Limit: 300 * unit, Weight: 1000},
 		{Name: "c", Demand: 100 * unit, Weight: 1000},
 	})
-	equal(t, "final", of(p.Claims, final), units(200, 300, 100)...)
-	equal(t, "limited", of(p.Claims, func(s allocate.Share) cell.Rate { return s.Limited }), units(700, 0, 0)...)
+	equal(t, "final", ratesOf(p.Claims, final), units(200, 300, 100)...)
+	equal(t, "limited", ratesOf(p.Claims, func(s allocate.Share) cell.Rate { return s.Limited }), units(700, 0, 0)...)
 	equal(t, "demand, deficit, idle", []cell.Rate{p.Demand, p.Deficit, p.Idle}, units(1_300, 0, 400)...)
 }
 
@@ -197,7 +197,7 @@ func TestNobody(t *testing.T) {
 	p := mustAllocate(t, 5*unit, nil)
 	equal(t, "idle, demand", []cell.Rate{p.Idle, p.Demand}, 5*unit, 0)
 	p = mustAllocate(t, 0, promised(unit, unit, unit), allocate.Organization{Name: "empty", Reservation: unit})
-	equal(t, "final", of(p.Claims, final), 0, 0, 0)
+	equal(t, "final", ratesOf(p.Claims, final), 0, 0, 0)
 	if shares, err := allocate.HardSplit(unit, nil); err != nil || len(shares) != 0 {
 		t.Errorf("hard split without claims: %v, %v", shares, err)
 	}

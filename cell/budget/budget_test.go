@@ -15,8 +15,8 @@ const (
 	step               = 5 * time.Millisecond
 )
 
-// site is a cell whose jobs all take the same units, and wait in one line.
-type site struct {
+// simCell is a cell whose jobs all take the same units, and wait in one line.
+type simCell struct {
 	meter   Meter
 	version int
 	units   int64
@@ -33,7 +33,7 @@ type cluster struct {
 	t       *testing.T
 	limit   cell.BudgetLimit
 	now     cell.Instant
-	sites   []*site
+	sites   []*simCell
 	divider Divider
 	parts   []Part
 	version int
@@ -48,14 +48,14 @@ func newCluster(t *testing.T, limit string, cells int) *cluster {
 	}
 	c := &cluster{t: t, limit: l, now: begin, version: 1}
 	for i := range cells {
-		c.sites = append(c.sites, &site{units: 1, weight: cell.WeightDefault})
+		c.sites = append(c.sites, &simCell{units: 1, weight: cell.WeightDefault})
 		c.parts = append(c.parts, Part{Cell: cell.ID(fmt.Sprint(i))})
 	}
 	return c
 }
 
-// tell sends the committed shares. Those for a cell that is cut off may arrive at any later time.
-func (c *cluster) tell() map[cell.ID]Use {
+// sendShares sends the committed shares. Those for a cell that is cut off may arrive at any later time.
+func (c *cluster) sendShares() map[cell.ID]Use {
 	uses := map[cell.ID]Use{}
 	for i, s := range c.sites {
 		version, share := c.version, c.parts[i].Share
@@ -81,11 +81,11 @@ func (c *cluster) tell() map[cell.ID]Use {
 
 func (c *cluster) seconds(n int) {
 	for range n {
-		parts := c.divider.Divide(c.limit.Units, c.parts, c.tell())
+		parts := c.divider.Divide(c.limit.Units, c.parts, c.sendShares())
 		if !slices.Equal(parts, c.parts) {
 			c.parts = parts
 			c.version++
-			c.tell()
+			c.sendShares()
 		}
 		for range time.Second / step {
 			c.now = c.now.Add(step)
@@ -97,7 +97,7 @@ func (c *cluster) seconds(n int) {
 	}
 }
 
-func (c *cluster) serve(s *site) {
+func (c *cluster) serve(s *simCell) {
 	s.meter.Advance(c.now)
 	for ; len(s.ends) > 0 && s.ends[0] <= c.now; s.ends = s.ends[1:] {
 		s.meter.Hold(-s.units)
@@ -177,7 +177,7 @@ func TestNeverAboveTheLimit(t *testing.T) {
 			s.cutOff, s.waiting = false, 2
 		}
 		c.seconds(120)
-		if slices.ContainsFunc(c.sites, func(s *site) bool { return s.waiting > 0 }) {
+		if slices.ContainsFunc(c.sites, func(s *simCell) bool { return s.waiting > 0 }) {
 			t.Errorf("seed %d: jobs are stuck with the parts %v", seed, c.parts)
 		}
 	}

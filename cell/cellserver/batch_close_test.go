@@ -23,7 +23,7 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
 				policy.Tenant = "acme"
-				w.promise(policy)
+				w.storePolicy(policy)
 				w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 				before := w.hash()
 				req := &pb.CloseBatchRequest{
@@ -51,7 +51,7 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, job := startCell(t, atLevel7), &pb.JobSpec{Operation: "op"}
-		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1})) // a burst of two
+		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1})) // a burst of two
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", Then: job, OnSuccess: job, OnFailure: job})
 		_, err := w.offer(w.acme, job)

@@ -147,7 +147,7 @@ func TestRetryJobs(t *testing.T) {
 		if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: cancelled}); err != nil {
 			t.Fatal(err)
 		}
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", BacklogJobsMax: 4})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", BacklogJobsMax: 4})
 		retried, refused, token := int64(0), 0, ""
 		for range 20 {
 			resp, err := w.Jobs().RetryJobs(w.acme, &fairleadv1.RetryJobsRequest{PageToken: token})

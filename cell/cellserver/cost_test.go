@@ -20,14 +20,14 @@ const costBatch = 500
 
 // handlerCell is a cell behind its Connect handlers, without network or disk.
 type handlerCell struct {
-	*crowd
+	*largeCell
 	mux *http.ServeMux
 	log *fakeLog
 }
 
 func newHandlerCell(tb testing.TB) *handlerCell {
 	tb.Helper()
-	d := &handlerCell{crowd: newCrowd(tb), mux: http.NewServeMux()}
+	d := &handlerCell{largeCell: newLargeCell(tb), mux: http.NewServeMux()}
 	d.tenant("acme")
 	d.flush()
 	d.s.RaiseLevel(cell.Level4)

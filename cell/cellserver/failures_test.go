@@ -17,7 +17,7 @@ import (
 func (w *testCell) smallTenants(n int) (callers []context.Context) {
 	for i := range n {
 		id := cell.TenantID(fmt.Sprint("small-", i))
-		w.promise(tenancy.TenantPolicy{Tenant: id})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: id})
 		callers = append(callers, as(w.t.Context(), application(id)))
 	}
 	return callers

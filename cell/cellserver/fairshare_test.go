@@ -21,7 +21,7 @@ import (
 // openOrganization opens n tenants of the organization crowd, and returns their callers.
 func (w *testCell) openOrganization(n int) (callers []context.Context) {
 	w.t.Helper()
-	crowd := tenancy.OrganizationPolicy{Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1}
+	largeCell := tenancy.OrganizationPolicy{Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1}
 	var tenants []tenancy.TenantPolicy
 	for i := range n {
 		id := cell.TenantID(fmt.Sprint("crowd-", i))
@@ -29,7 +29,7 @@ func (w *testCell) openOrganization(n int) (callers []context.Context) {
 			tenancy.TenantPolicy{Tenant: id, Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1})
 		callers = append(callers, as(w.t.Context(), application(id)))
 	}
-	if err := w.Configure(w.t.Context(), []tenancy.OrganizationPolicy{crowd}, tenants); err != nil {
+	if err := w.Configure(w.t.Context(), []tenancy.OrganizationPolicy{largeCell}, tenants); err != nil {
 		w.t.Fatal(err)
 	}
 	return callers
@@ -42,8 +42,8 @@ func TestHungReceiverDelaysOnlyItsOrganization(t *testing.T) {
 			f.configure(c)
 			c.Links.PostsMax = 32
 		})
-		crowd := w.openOrganization(41)
-		for _, tenant := range crowd[1:] {
+		largeCell := w.openOrganization(41)
+		for _, tenant := range largeCell[1:] {
 			w.endWithCallback(tenant, "slow")
 		}
 		time.Sleep(time.Second)
@@ -52,7 +52,7 @@ func TestHungReceiverDelaysOnlyItsOrganization(t *testing.T) {
 
 		// Once the receiver is known to be slow, it does not delay its own organization either.
 		time.Sleep(45 * time.Second)
-		w.endWithCallback(crowd[0], "fast")
+		w.endWithCallback(largeCell[0], "fast")
 		f.wantPosts("fast", 2)
 	})
 }

@@ -27,8 +27,8 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// crowd fills a cell with jobs by applying log entries before it has a leader.
-type crowd struct {
+// largeCell fills a cell with jobs by applying log entries before it has a leader.
+type largeCell struct {
 	t     testing.TB
 	s     *cellnode.Node
 	now   cell.Instant
@@ -37,7 +37,7 @@ type crowd struct {
 	facts []engine.Fact
 }
 
-func newCrowd(t testing.TB) *crowd {
+func newLargeCell(t testing.TB) *largeCell {
 	t.Helper()
 	cfg := cellserver.DefaultConfig("cell-1")
 	cfg.Caller = callerFrom
@@ -45,30 +45,30 @@ func newCrowd(t testing.TB) *crowd {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crowd{t: t, s: s, now: s.Now()}
+	c := &largeCell{t: t, s: s, now: s.Now()}
 	c.add(&engine.LimitsFact{Limits: cfg.Leader.Limits})
 	return c
 }
 
-func (c *crowd) add(f engine.Fact) {
+func (c *largeCell) add(f engine.Fact) {
 	c.facts = append(c.facts, f)
 	if len(c.facts) == 1000 {
 		c.flush()
 	}
 }
 
-func (c *crowd) flush() {
+func (c *largeCell) flush() {
 	c.index++
 	c.s.Apply(c.index, engine.AppendEntry(nil, &engine.Entry{Time: c.now, Facts: c.facts}))
 	c.facts = c.facts[:0]
 }
 
-func (c *crowd) tenant(id cell.TenantID) {
+func (c *largeCell) tenant(id cell.TenantID) {
 	c.add(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
 }
 
 // job submits a job that must be accepted.
-func (c *crowd) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
+func (c *largeCell) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
 	c.ids++
 	f := &engine.SubmitFact{
 		Tenant: id, Class: cell.ClassBatch,
@@ -89,7 +89,7 @@ func (c *crowd) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
 
 // fill adds n jobs. Most are ready in one lane, and the rest are delayed, finished, limited by
 // their own concurrency key, or spread over many tenants. It returns the lane's last job.
-func (c *crowd) fill(n int, soon cell.Instant) cell.JobID {
+func (c *largeCell) fill(n int, soon cell.Instant) cell.JobID {
 	for _, id := range []cell.TenantID{"flood", "keyed", "late", "deadlines", "acme"} {
 		c.tenant(id)
 	}
@@ -130,7 +130,7 @@ func (c *crowd) fill(n int, soon cell.Instant) cell.JobID {
 }
 
 // lead makes the cell serve on a log that syncs each entry to a disk, as a real one does.
-func (c *crowd) lead() *fakeLog {
+func (c *largeCell) lead() *fakeLog {
 	c.t.Helper()
 	f, err := os.Create(filepath.Join(c.t.TempDir(), "log"))
 	if err != nil {
@@ -163,8 +163,8 @@ type look struct {
 	ask  func() error
 }
 
-// looks returns the read-only calls to make on a crowded cell.
-func (c *crowd) looks(last cell.JobID) []look {
+// readCalls returns the read-only calls to make on a crowded cell.
+func (c *largeCell) readCalls(last cell.JobID) []look {
 	s, ctx := c.s, c.t.Context()
 	flood := as(ctx, application("flood"))
 	of := func(_ any, err error) error { return err }
@@ -201,7 +201,7 @@ func (c *crowd) looks(last cell.JobID) []look {
 }
 
 // longest returns the longest hold of the cell's lock while f ran, and the holder if it was long.
-func (c *crowd) longest(f func() error) replica.Hold {
+func (c *largeCell) longest(f func() error) replica.Hold {
 	c.t.Helper()
 	c.s.Stats().TakeLongestHold()
 	if err := f(); err != nil {
@@ -215,14 +215,14 @@ func (c *crowd) longest(f func() error) replica.Hold {
 // the holder.
 func TestHoldsAreShort(t *testing.T) {
 	testenv.NeedFull(t, "it fills a cell with 300,000 jobs")
-	c := newCrowd(t)
+	c := newLargeCell(t)
 	last := c.fill(300_000, c.now.Add(time.Hour))
 	var log *fakeLog
 	began := time.Now()
 	if h := c.longest(func() error { log = c.lead(); return nil }); h.Took > time.Since(began)/2 {
 		t.Errorf("beginning to lead holds the lock for %v at once", h.Took)
 	}
-	for _, l := range c.looks(last) {
+	for _, l := range c.readCalls(last) {
 		if l.name == "snapshot" {
 			continue // see below
 		}
@@ -256,7 +256,7 @@ func TestHoldsAreShort(t *testing.T) {
 
 // checkRenewal loses an entry, and checks that the slow rebuild of the scheduler releases the lock
 // between steps.
-func (c *crowd) checkRenewal(log *fakeLog) {
+func (c *largeCell) checkRenewal(log *fakeLog) {
 	c.t.Helper()
 	acme := as(c.t.Context(), application("acme"))
 	submit := func() error {
@@ -285,7 +285,7 @@ func (c *crowd) checkRenewal(log *fakeLog) {
 
 // pieces notes for how long the lock was held for each piece of a snapshot.
 type pieces struct {
-	of   *crowd
+	of   *largeCell
 	took []time.Duration
 }
 
@@ -297,7 +297,7 @@ func (p *pieces) Write(b []byte) (int, error) {
 // BenchmarkHolds reports the longest hold of the cell's lock for each kind of work, as the best of
 // a few tries where possible. FAIRLEAD_HOLD_JOBS sets the number of jobs.
 func BenchmarkHolds(b *testing.B) {
-	c := newCrowd(b)
+	c := newLargeCell(b)
 	last := c.fill(holdJobs(), c.now.Add(time.Hour))
 	runtime.GC()
 	tell := func(name string, tries int, f func() error) {
@@ -315,7 +315,7 @@ func BenchmarkHolds(b *testing.B) {
 		return nil
 	})
 	const tries = 5
-	for _, l := range c.looks(last) {
+	for _, l := range c.readCalls(last) {
 		if l.name != "snapshot" { // the OS always preempts one of its pieces; see TestHoldsAreShort
 			tell(l.name, tries, l.ask)
 		}
@@ -347,7 +347,7 @@ func BenchmarkHolds(b *testing.B) {
 }
 
 // pause pauses a tenant, and resumes it.
-func (c *crowd) pause(tenant cell.TenantID) error {
+func (c *largeCell) pause(tenant cell.TenantID) error {
 	all, err := tenancy.NewPauses("pauses", []tenancy.Pause{{Since: c.now}})
 	for _, pauses := range []tenancy.Pauses{all, ""} {
 		c.ids++
@@ -360,7 +360,7 @@ func (c *crowd) pause(tenant cell.TenantID) error {
 }
 
 // digest has a lane tracked, and waits for its digest.
-func (c *crowd) digest(tenant string) error {
+func (c *largeCell) digest(tenant string) error {
 	const batch = fairleadv1.Class_CLASS_BATCH
 	move := &fairleadv1.Move{Migration: "mig", Attempt: 1}
 	ctx, lanes := c.t.Context(), c.s.Lanes()
@@ -374,7 +374,7 @@ func (c *crowd) digest(tenant string) error {
 }
 
 // lease makes each worker lease the given number of jobs, with the shortest lease duration.
-func (c *crowd) lease(workers, slots int32) error {
+func (c *largeCell) lease(workers, slots int32) error {
 	ctx := as(c.t.Context(), platformWorker())
 	for i := range workers {
 		session := fmt.Sprint("worker-", i, "-of-", slots)
@@ -392,7 +392,7 @@ func (c *crowd) lease(workers, slots int32) error {
 }
 
 // lose waits until no lease is left.
-func (c *crowd) lose() error {
+func (c *largeCell) lose() error {
 	return c.await(func() (bool, error) {
 		st, err := c.s.Status().GetStatus(c.t.Context(), &fairleadv1.GetStatusRequest{})
 		return st.GetJobs().GetLeased() == 0, err
@@ -400,7 +400,7 @@ func (c *crowd) lose() error {
 }
 
 // await polls a condition ten times a second until it holds.
-func (c *crowd) await(so func() (bool, error)) error {
+func (c *largeCell) await(so func() (bool, error)) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -427,7 +427,7 @@ func holdJobs() int {
 // call at most once a millisecond, relative to the latency without them. FAIRLEAD_HOLD_JOBS sets
 // the number of jobs in the cell.
 func BenchmarkNeighbour(b *testing.B) {
-	c := newCrowd(b)
+	c := newLargeCell(b)
 	last := c.fill(holdJobs(), c.now.Add(time.Hour))
 	c.lead()
 	runtime.GC()
@@ -445,7 +445,7 @@ func BenchmarkNeighbour(b *testing.B) {
 		slices.Sort(took)
 		return took[count/2].Seconds(), took[count*99/100].Seconds()
 	}
-	for _, l := range c.looks(last) {
+	for _, l := range c.readCalls(last) {
 		b.Run(l.name, func(b *testing.B) {
 			var with, without [2]float64
 			for b.Loop() {

@@ -187,8 +187,8 @@ func (m *mover) classes() []fairleadv1.Class {
 	return classes
 }
 
-// meanwhile advances the time, may inject a fault, and copies the changes.
-func (m *mover) meanwhile(c fairleadv1.Class) {
+// advanceAndCopy advances the time, may inject a fault, and copies the changes.
+func (m *mover) advanceAndCopy(c fairleadv1.Class) {
 	time.Sleep(time.Duration(m.random.IntN(20)) * time.Millisecond)
 	if m.renew && m.random.IntN(2) == 0 {
 		w := m.pair.cells[m.random.IntN(2)]
@@ -207,26 +207,26 @@ func (m *mover) there(again bool) {
 			p.epoch[at(c)]++
 		}
 		p.stage(c)
-		m.meanwhile(c)
+		m.advanceAndCopy(c)
 	}
 	for _, c := range m.classes() {
 		for m.random.IntN(2) == 0 {
-			m.meanwhile(c)
+			m.advanceAndCopy(c)
 			p.fence(c)
-			m.meanwhile(c)
+			m.advanceAndCopy(c)
 			p.epoch[at(c)]++
 			p.set(p.owner(c), c, fairleadv1.LaneMode_LANE_MODE_OPEN)
 		}
-		m.meanwhile(c)
+		m.advanceAndCopy(c)
 		p.pause = time.Duration(m.random.IntN(5)) * time.Millisecond
 		p.switchOver(c)
-		m.meanwhile(c)
+		m.advanceAndCopy(c)
 	}
 }
 
 func (m *mover) back() {
 	for _, c := range m.classes() {
-		m.meanwhile(c)
+		m.advanceAndCopy(c)
 		m.pair.switchOver(c)
 		m.pair.leave(c)
 	}

@@ -138,7 +138,7 @@ func TestRejectionStopsTheRestOfTheSequence(t *testing.T) {
 		w := startCell(t, keepingConditions)
 		policy := policyWith("acme", nil)
 		policy.BacklogBytesMax = 20_000
-		w.promise(policy)
+		w.storePolicy(policy)
 		invalid, large, known := inSequence("a"), inSequence("b"), inSequence("b")
 		invalid.Operation, known.IdempotencyKey = "not valid", "k"
 		large.Payload = jsonPayload(`"` + strings.Repeat("x", 10_000) + `"`)
@@ -182,7 +182,7 @@ func TestMovingLaneRedirectsWholeSequences(t *testing.T) {
 func TestUniqueJobIsKeptUntilItStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
-		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}))
+		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}))
 		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc"}
 		r := append(w.submitList(job, job, job, job), w.submitList(job, job)...)
 		for i, x := range r {

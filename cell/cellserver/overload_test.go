@@ -23,7 +23,7 @@ func (w *testCell) offer(who context.Context, job *pb.JobSpec) (*pb.SubmitRespon
 	return w.Jobs().Submit(who, &pb.SubmitRequest{Job: job})
 }
 
-func (w *testCell) pile(who context.Context, jobs int) {
+func (w *testCell) fillBacklog(who context.Context, jobs int) {
 	w.t.Helper()
 	for range jobs {
 		w.submit(who, &pb.JobSpec{Operation: "op"})
@@ -65,7 +65,7 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 			w.submit(w.acme, keyed)
 			percent.Store(100)
 			time.Sleep(9 * time.Second)
-			w.pile(w.acme, 200)
+			w.fillBacklog(w.acme, 200)
 			time.Sleep(time.Minute)
 
 			index := w.status().GetLog().GetIndex()
@@ -84,7 +84,7 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 			}
 			w.submit(w.acme, keyed)
 			w.submit(w.acme, &pb.JobSpec{Operation: "op", Rank: pb.Rank_RANK_CRITICAL})
-			w.pile(w.globex, 50)
+			w.fillBacklog(w.globex, 50)
 
 			percent.Store(0)
 			time.Sleep(32 * time.Second)
@@ -102,15 +102,15 @@ func TestOnlySharedWaitsAreOverload(t *testing.T) {
 				t.Fatalf("%s: %+v", when, st)
 			}
 		}
-		w.pile(w.acme, 200)
+		w.fillBacklog(w.acme, 200)
 		w.runJobs(30)
 		want(false, "one tenant's backlog")
 		for range 15 {
-			w.pile(w.globex, 1)
+			w.fillBacklog(w.globex, 1)
 			w.runJobs(3)
 			want(false, "a quiet tenant beside it")
 		}
-		w.pile(w.globex, 100)
+		w.fillBacklog(w.globex, 100)
 		time.Sleep(time.Minute)
 		want(false, "without workers")
 		w.runJobs(40)
@@ -123,8 +123,8 @@ func TestLastCapacityIsForCriticalJobs(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 100 })
 		for i := range 9 {
 			tenant := cell.TenantID(fmt.Sprint("t", i))
-			w.promise(tenancy.TenantPolicy{Tenant: tenant})
-			w.pile(as(t.Context(), application(tenant)), 11)
+			w.storePolicy(tenancy.TenantPolicy{Tenant: tenant})
+			w.fillBacklog(as(t.Context(), application(tenant)), 11)
 		}
 		_, err := w.offer(w.acme, &pb.JobSpec{Operation: "op"})
 		wantRejection(t, "the last place", err, connect.CodeUnavailable, "CELL_OVERLOADED", "")
@@ -146,7 +146,7 @@ func TestDeadlineAtAdmission(t *testing.T) {
 				t.Errorf("%s: %v, %v", what, r, err)
 			}
 		}
-		w.pile(w.acme, 110)
+		w.fillBacklog(w.acme, 110)
 		want(w.acme, false, "before any job has started", within(1))
 		w.runJobs(10)
 		keyed := within(80)
@@ -154,7 +154,7 @@ func TestDeadlineAtAdmission(t *testing.T) {
 		want(w.acme, true, "behind 100 s of work", keyed)
 
 		terms := map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineRefuse}
-		w.promise(policyWith("acme", terms))
+		w.storePolicy(policyWith("acme", terms))
 		_, err := w.offer(w.acme, within(80))
 		wantRejection(t, "by policy", err, connect.CodeFailedPrecondition, "DEADLINE_UNREACHABLE", "deadline")
 		want(w.acme, false, "a repeated key", keyed)
@@ -165,9 +165,9 @@ func TestDeadlineAtAdmission(t *testing.T) {
 		want(w.acme, false, "with a head start", urgent)
 
 		terms[tenancy.TermObserve] = 1 << tenancy.LimitDeadline
-		w.promise(policyWith("acme", terms))
+		w.storePolicy(policyWith("acme", terms))
 		want(w.acme, true, "observed", within(80))
-		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineAccept}))
+		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineAccept}))
 		want(w.acme, false, "unchecked", within(80))
 	})
 }

@@ -34,7 +34,7 @@ func TestPaused(t *testing.T) {
 		waiting := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "export"})
 		other := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		since := cell.InstantOf(time.Now())
-		w.promise(paused(t, tenancy.Pause{Operation: "export", Since: since}))
+		w.storePolicy(paused(t, tenancy.Pause{Operation: "export", Since: since}))
 		time.Sleep(3 * time.Second)
 		w.Follow()
 		if err := w.Lead(w.log); err != nil {
@@ -55,7 +55,7 @@ func TestPaused(t *testing.T) {
 		if r := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")}}).GetResults()[0]; r.GetRejection() != nil {
 			t.Errorf("the outcome of %s, which ran: %v", running, r)
 		}
-		w.promise(tenancy.TenantPolicy{Tenant: "acme"})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme"})
 		if got := w.leaseOne(w.worker, "u", "export"); got.GetJobId() != waiting {
 			t.Errorf("granted %v", got)
 		}
@@ -70,7 +70,7 @@ func TestPausedRejects(t *testing.T) {
 			return &fairleadv1.JobSpec{Operation: op, IdempotencyKey: key, Class: fairleadv1.Class_CLASS_BATCH}
 		}
 		id := w.submit(w.acme, spec("export", "k"))
-		w.promise(paused(t, tenancy.Pause{Class: cell.ClassBatch, Operation: "export", Refuse: true, Since: cell.InstantOf(time.Now())}, tenancy.Pause{Class: cell.ClassInteractive}))
+		w.storePolicy(paused(t, tenancy.Pause{Class: cell.ClassBatch, Operation: "export", Refuse: true, Since: cell.InstantOf(time.Now())}, tenancy.Pause{Class: cell.ClassInteractive}))
 		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec("export", "other")})
 		r := wantRejection(t, "a new job", err, connect.CodeFailedPrecondition, "PAUSED", "")
 		if r.GetScope() != "tenant" || r.GetRetryAfter().AsDuration() != time.Minute || !strings.Contains(r.GetMessage(), "an operator paused export in batch of tenant acme") {
@@ -102,7 +102,7 @@ func TestPausedIsRecalled(t *testing.T) {
 		if r := w.report(w.worker, extend); len(leases) != 3 || len(r.GetRecalls()) != 0 {
 			t.Fatalf("%d leases, and %v", len(leases), r)
 		}
-		w.promise(paused(t, tenancy.Pause{Operation: "export"}))
+		w.storePolicy(paused(t, tenancy.Pause{Operation: "export"}))
 		r := w.report(w.worker, extend)
 		if len(r.GetRecalls()) != 2 || len(r.GetCancels()) != 0 || r.GetRecalls()[1].GetToken() != leases[1].GetToken() {
 			t.Fatalf("answered %v", r)

@@ -70,7 +70,7 @@ func TestFailuresAreKeptForTwoWeeksByDefault(t *testing.T) {
 		w.runOne("op", false)
 		p := tenancy.TenantPolicy{Tenant: "acme"}
 		p.Terms.Set(tenancy.TermRetention, 3600)
-		w.promise(p)
+		w.storePolicy(p)
 		limited := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.runOne("op", false)
 
@@ -114,7 +114,7 @@ func TestFollowUpJobFindsAllResults(t *testing.T) {
 func TestKeptResultsCountAgainstTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, smallRetention)
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", BacklogBytesMax: 30 << 10})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", BacklogBytesMax: 30 << 10})
 		inputs := w.finishLarge(10, &pb.JobSpec{Operation: "op", Retention: durationpb.New(time.Minute)})
 		merge := w.submit(w.acme, &pb.JobSpec{Operation: "merge", After: &pb.After{JobIds: inputs}})
 		time.Sleep(2 * time.Minute)

@@ -52,7 +52,7 @@ func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 					w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 					cancelled := w.submit(w.acme, job())
 					w.mustCancelJob(cancelled)
-					w.promise(smallLimits(1 + r.Int64N(2))[name])
+					w.storePolicy(smallLimits(1 + r.Int64N(2))[name])
 					for range r.IntN(3) {
 						_, _ = w.offer(w.acme, job())
 					}
@@ -69,7 +69,7 @@ func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 					case err == nil:
 						return
 					case strings.Contains(err.Error(), "alone exceed"):
-						w.promise(policyWith("acme", nil))
+						w.storePolicy(policyWith("acme", nil))
 					case wait != nil:
 						w.cancelAll(w.acme, nil, func() {})
 						offset.Add(int64(wait.AsDuration()))
@@ -88,7 +88,7 @@ func TestRuleQuotaRenewsAfterAWrongClock(t *testing.T) {
 	for r := range eachSeed(t, 8) {
 		synctest.Test(t, func(t *testing.T) {
 			w, offset := openWithWallClock(t)
-			w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=2,per=day"})
+			w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=2,per=day"})
 			useUp := func() (accepted int) {
 				for range 4 {
 					if second(w.offer(w.acme, &pb.JobSpec{Operation: "op"})) == nil {

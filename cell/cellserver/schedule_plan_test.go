@@ -95,28 +95,28 @@ func TestPlanScheduleFollowsItsDefinition(t *testing.T) {
 		p := onPlan(t, "acme", d)
 		p.PlanJoined = cell.Instant(nowNanos())
 		time.Sleep(6 * time.Minute) // the cell hears of the new member late
-		w.promise(p)
+		w.storePolicy(p)
 		time.Sleep(10 * time.Minute)
 		w.wantFired("1 00:30", "1 00:40")
 
 		d = edited(d, func(d *schedulespec.Definition) { d.Paused = true })
-		w.promise(onPlan(t, "acme", d))
+		w.storePolicy(onPlan(t, "acme", d))
 		time.Sleep(20 * time.Minute)
 		d = edited(d, func(d *schedulespec.Definition) { d.Paused = false })
 		time.Sleep(10 * time.Minute) // and of the end of the pause
-		w.promise(onPlan(t, "acme", d))
+		w.storePolicy(onPlan(t, "acme", d))
 		time.Sleep(time.Minute)
 		w.wantFired("1 00:30", "1 00:40", "1 01:10")
 
 		d = edited(d, func(d *schedulespec.Definition) { d.Spec.Cron = "13 * * * *" })
 		time.Sleep(2 * time.Minute) // and of the edit
-		w.promise(onPlan(t, "acme", d))
+		w.storePolicy(onPlan(t, "acme", d))
 		time.Sleep(time.Minute)
 		if s := w.scheduleStatus(w.acme, "plan/s"); s.GetSkipped() != 2 || s.GetMissed() != 0 {
 			t.Error(s)
 		}
 
-		w.promise(onPlan(t, "acme"))
+		w.storePolicy(onPlan(t, "acme"))
 		list, err := w.Schedules().ListSchedules(w.acme, &pb.ListSchedulesRequest{})
 		_, gone := w.Schedules().GetSchedule(w.acme, &pb.GetScheduleRequest{Id: "plan/s"})
 		if err != nil || len(list.GetSchedules()) > 0 || connect.CodeOf(gone) != connect.CodeNotFound {
@@ -138,7 +138,7 @@ func TestPlanScheduleUsesTheTenantsZone(t *testing.T) {
 		p := onPlan(t, "acme", d)
 		for i, zone := range []tenancy.TimeZone{"", "America/New_York", "Asia/Tokyo"} {
 			p.TimeZone = zone
-			w.promise(p)
+			w.storePolicy(p)
 			leapTo(1, 10+40*i)
 		}
 		// New York's 1 January is not repeated, and Tokyo's 3 January is not left out.
@@ -155,7 +155,7 @@ func TestPlanScheduleIsNotTheTenants(t *testing.T) {
 		w := startCell(t, withLevel6)
 		p := onPlan(t, "acme", definition("@hourly"))
 		p.Terms.Set(tenancy.TermSchedulesMax, 1)
-		w.promise(p)
+		w.storePolicy(p)
 		const id = "plan/s"
 		_, update := w.Schedules().UpdateSchedule(w.acme,
 			&pb.UpdateScheduleRequest{Id: id, Spec: cronSpec("@daily", 0)})
@@ -178,21 +178,21 @@ func TestPlanScheduleWaitsForAPausedOrFullTenant(t *testing.T) {
 		w, leapTo := openLeaping(t)
 		p := onPlan(t, "acme", definition("@hourly"))
 		p.BacklogBytesMax = 1
-		w.promise(p)
+		w.storePolicy(p)
 		synctest.Wait()
 		leapTo(1, 1)
 		if s := w.scheduleStatus(w.acme, "plan/s"); !strings.Contains(s.GetRefusal(), "backlog_bytes_max") {
 			t.Errorf("in a full lane: %v", s)
 		}
 		p.BacklogBytesMax = 0
-		w.promise(p)
+		w.storePolicy(p)
 		time.Sleep(time.Minute)
 		p.Pauses, _ = tenancy.NewPauses("", []tenancy.Pause{{Since: cell.Instant(nowNanos())}})
-		w.promise(p)
+		w.storePolicy(p)
 		leapTo(1, 4)
 		w.wantFired("1 01:00")
 		p.Pauses = ""
-		w.promise(p)
+		w.storePolicy(p)
 		time.Sleep(time.Minute)
 		w.wantFired("1 01:00", "1 04:00")
 	})
@@ -203,13 +203,13 @@ func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 		w := startCell(t, withLevel6)
 		p := onPlan(t, "acme", definition("*/2 * * * *"))
 		p.Pauses, _ = tenancy.NewPauses("", []tenancy.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
-		w.promise(p)
+		w.storePolicy(p)
 		time.Sleep(5 * time.Minute)
 		if due := stateOf(w.Node).NextDue(engine.DuePlanSchedule); due.Time().Before(time.Now()) {
 			t.Errorf("the plan schedule has been due since %v", due.Time())
 		}
 		p.Pauses = ""
-		w.promise(p)
+		w.storePolicy(p)
 		time.Sleep(time.Second)
 		w.wantFired("1 00:04")
 	})

@@ -139,8 +139,8 @@ func (y *year) crash(i int) {
 	}
 }
 
-// leap advances the clock by hours, and returns while the due schedules are still firing.
-func (y *year) leap(d time.Duration) {
+// skipAhead advances the clock by hours, and returns while the due schedules are still firing.
+func (y *year) skipAhead(d time.Duration) {
 	y.skew.Add(int64(d))
 	for _, w := range y.cells {
 		w.ScheduleService.Wake()
@@ -173,12 +173,12 @@ func (y *year) step() {
 	case 0, 1:
 		fault = "crash"
 		w.log.next(entryOutcome{err: errUnclear})
-		y.leap(d)
+		y.skipAhead(d)
 		y.crash(y.home[at(class)])
 	case 2, 3:
 		fault = "failover"
 		w.log.next(entryOutcome{dropped: y.random.IntN(2) == 0, err: errUnclear})
-		y.leap(d)
+		y.skipAhead(d)
 		w.Follow()
 		if w.Lead(w.log) != nil {
 			y.t.Fatal("the replica did not become the leader again")
@@ -189,15 +189,15 @@ func (y *year) step() {
 		y.epoch[at(class)]++
 		y.stage(class)
 		y.copy(class, 0)
-		y.leap(d)
+		y.skipAhead(d)
 		y.switchOver(class)
 		y.leave(class)
 	case 5:
 		fault = "clock set back"
-		y.leap(d)
-		y.leap(-d / 2)
+		y.skipAhead(d)
+		y.skipAhead(-d / 2)
 	default:
-		y.leap(d)
+		y.skipAhead(d)
 	}
 	y.faults[fault]++
 	y.settle()

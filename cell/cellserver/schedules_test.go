@@ -180,7 +180,7 @@ func TestScheduleRejections(t *testing.T) {
 
 func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 	w := startCell(t, withSchedules)
-	w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSchedulesMax: 5}))
+	w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSchedulesMax: 5}))
 	var calls sync.WaitGroup
 	for i := range 64 {
 		spec := cronSpec("@yearly", 0)
@@ -246,7 +246,7 @@ func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 func TestRejectedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, withSchedules)
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		for i := range 2 * 4 * scheduleservice.FiringLanesMax {
 			w.newSchedule(w.acme, fmt.Sprint("s", i), cronSpec("* * * * *", pb.Overlap_OVERLAP_ALLOW))
@@ -261,7 +261,7 @@ func TestRejectedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 		if status := w.scheduleStatus(w.acme, "s0"); !strings.Contains(status.GetRefusal(), "quota") {
 			t.Errorf("the refused one: %v", status)
 		}
-		w.promise(tenancy.TenantPolicy{Tenant: "acme"})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme"})
 		time.Sleep(30 * time.Second)
 		if status := w.scheduleStatus(w.acme, "s0"); status.GetSubmitted() != 1 || status.GetRefusal() != "" {
 			t.Errorf("without the quota: %v", status)

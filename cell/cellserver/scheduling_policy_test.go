@@ -22,8 +22,8 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// promise stores one tenant's policy in the cell.
-func (w *testCell) promise(p tenancy.TenantPolicy) {
+// storePolicy stores one tenant's policy in the cell.
+func (w *testCell) storePolicy(p tenancy.TenantPolicy) {
 	w.t.Helper()
 	p.Weight, p.Epoch = cell.WeightDefault, 2
 	if err := w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
@@ -133,7 +133,7 @@ func TestExplainBounds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startCell(t, nil)
 				c.policy.Tenant = "acme"
-				w.promise(c.policy)
+				w.storePolicy(c.policy)
 				job := c.job
 				if job == nil {
 					job = &fairleadv1.JobSpec{}
@@ -398,7 +398,7 @@ func TestCaptureTraceRejected(t *testing.T) {
 func TestConcurrentReadersAndWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", RunningMax: 2, Limit: 3_000_000})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", RunningMax: 2, Limit: 3_000_000})
 		first := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		calls := []func() error{
 			func() error {

@@ -17,7 +17,7 @@ import (
 func TestShuffleShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", Groups: 1<<63 | 1<<3})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Groups: 1<<63 | 1<<3})
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		ask := func(group int32) []*fairleadv1.JobLease {
 			return w.lease(w.worker, &fairleadv1.LeaseRequest{

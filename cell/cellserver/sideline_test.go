@@ -24,8 +24,8 @@ func overflowing(tenant cell.TenantID) tenancy.TenantPolicy {
 func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		w.promise(overflowing("acme"))
-		w.pile(w.acme, 1)
+		w.storePolicy(overflowing("acme"))
+		w.fillBacklog(w.acme, 1)
 		excess := &pb.JobSpec{Operation: "op", IdempotencyKey: "k", Priority: 1000}
 		id := w.submit(w.acme, excess)
 		w.runJobs(1)
@@ -41,8 +41,8 @@ func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 		if r, err := w.offer(w.acme, excess); r.GetJobId() != id || !r.GetSidelined() {
 			t.Errorf("repeated within the rate: %v, %v", r, err)
 		}
-		w.pile(w.acme, 1)
-		w.pile(w.globex, 2)
+		w.fillBacklog(w.acme, 1)
+		w.fillBacklog(w.globex, 2)
 		order := w.runJobs(2)
 		if x := w.explain(id); x.GetReason() != pb.WaitReason_WAIT_REASON_SIDELINED {
 			t.Errorf("explained as %v", x)
@@ -70,7 +70,7 @@ func TestSidelineIsBounded(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, p := startCell(t, nil), overflowing("acme")
 			bound(&p)
-			w.promise(p)
+			w.storePolicy(p)
 			jobs := slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 30)
 			_, err := w.Jobs().SubmitBatch(w.acme, &pb.SubmitBatchRequest{Jobs: jobs})
 			if got := w.status().GetJobs().GetSidelined(); got != 9 {
@@ -79,7 +79,7 @@ func TestSidelineIsBounded(t *testing.T) {
 			_, err = w.offer(w.acme, jobs[0])
 			wantRejection(t, name, err, connect.CodeResourceExhausted, "SIDELINE_JOBS_MAX", "")
 			time.Sleep(time.Second)
-			w.pile(w.acme, 1)
+			w.fillBacklog(w.acme, 1)
 		})
 	}
 }
@@ -88,8 +88,8 @@ func TestOverflowLeavesHalfOfTheCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 1000 })
 		flood := &pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 500)}
-		w.promise(overflowing("acme"))
-		w.promise(overflowing("globex"))
+		w.storePolicy(overflowing("acme"))
+		w.storePolicy(overflowing("globex"))
 		_, first := w.Jobs().SubmitBatch(w.acme, flood)
 		_, second := w.Jobs().SubmitBatch(w.globex, flood)
 		if got := w.status().GetJobs().GetReady(); got != 500 {

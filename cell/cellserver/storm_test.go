@@ -15,7 +15,7 @@ func TestRejectsKeyOnlyWhereTheLeaderWould(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		terms := map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}
-		w.promise(policyWith("acme", terms))
+		w.storePolicy(policyWith("acme", terms))
 		want := func(refused bool, key, when string) {
 			t.Helper()
 			if w.RefusesKey("acme", key) != refused {
@@ -38,10 +38,10 @@ func TestRejectsKeyOnlyWhereTheLeaderWould(t *testing.T) {
 		want(true, "new", "just before the next job is due")
 		time.Sleep(time.Millisecond)
 		want(false, "new", "when the next job is due")
-		w.pile(w.acme, 1)
+		w.fillBacklog(w.acme, 1)
 		want(true, "new", "beyond the rate again")
 		terms[tenancy.TermOverflow] = tenancy.OverflowSideline
-		w.promise(policyWith("acme", terms))
+		w.storePolicy(policyWith("acme", terms))
 		want(false, "new", "where it would be sidelined")
 		if w.RefusesKey("globex", "new") || w.RefusesKey("nobody", "new") {
 			t.Error("a tenant without a rate is refused")

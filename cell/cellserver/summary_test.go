@@ -145,7 +145,7 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 		want    string
 	}{
 		"quota": {allow, func(w *testCell) {
-			w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
+			w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		}, "quota"},
 		"deleted budget": {allow, func(w *testCell) {
 			if _, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{Version: 2}); err != nil {
@@ -168,7 +168,7 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 			<-time.After(12 * time.Minute)
 			w.failover()
 			p := w.wantProblem(problem.StalledSchedules, c.want)
-			w.promise(paused(t, tenancy.Pause{Operation: "other"}))
+			w.storePolicy(paused(t, tenancy.Pause{Operation: "other"}))
 			if name != "quota" { // the new policy has no quota
 				w.wantProblem(problem.StalledSchedules, "|schedule sync ")
 			}
@@ -209,7 +209,7 @@ func TestAnOperatorsPauseIsNotAStall(t *testing.T) {
 		w.newSchedule(w.acme, "sync", &pb.ScheduleSpec{
 			Cron: "@every 1m", Job: &pb.JobSpec{Operation: "op"},
 		})
-		w.promise(paused(t, tenancy.Pause{Operation: "op"}))
+		w.storePolicy(paused(t, tenancy.Pause{Operation: "op"}))
 		<-time.After(12 * time.Minute)
 		w.wantProblem(problem.StalledSchedules, "")
 	})
@@ -249,7 +249,7 @@ func TestRejectionsAndPlansAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
 		w.finishJobs(w.acme, 2, "")
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=1,per=month"})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=1,per=month"})
 		w.finishJobs(w.acme, 1, "")
 		for range 100 {
 			w.wantProblem(problem.Rejections, "")

@@ -13,7 +13,7 @@ func TestTenantsAreListedWithTheirLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
 		last := w.smallTenants(150)[149] // beyond the first step of a scan
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=10,per=month"})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=10,per=month"})
 		w.finishJobs(w.acme, 3, "")
 		w.finishJobs(w.acme, 1, "no")
 		w.finishJobs(last, 2, "no")

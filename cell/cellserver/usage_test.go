@@ -104,7 +104,7 @@ func TestFloodsGetExactlyTheLimit(t *testing.T) {
 		t.Run(c.limit.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startCell(t, nil)
-				w.promise(c.policy)
+				w.storePolicy(c.policy)
 				w.wantFlood("a", batch, c.bound)
 				w.wantHits(c.limit.String(), "refuse", all-c.bound)
 				before := w.hash()
@@ -117,7 +117,7 @@ func TestFloodsGetExactlyTheLimit(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startCell(t, nil)
 				c.policy.Terms.Set(tenancy.TermObserve, 1<<c.limit)
-				w.promise(c.policy)
+				w.storePolicy(c.policy)
 				w.wantFlood("a", batch, all)
 				w.wantHits(c.limit.String(), "observe", all-c.bound)
 				o := w.status().GetObserved()
@@ -135,7 +135,7 @@ func TestUsageCountsOperations(t *testing.T) {
 		w := startCell(t, nil)
 		p := tenancy.TenantPolicy{Tenant: "acme"}
 		p.Terms.Set(tenancy.TermOperationsMax, 1)
-		w.promise(p)
+		w.storePolicy(p)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
 		for op, limit := range map[cell.Operation]string{"": "", "op": "", "other": "operations_max"} {
 			u, err := w.Usage().GetUsage(w.acme, &pb.GetUsageRequest{Operation: string(op)})
@@ -152,7 +152,7 @@ func TestRejectedJobsSpendNoQuota(t *testing.T) {
 		w := startCell(t, nil)
 		p := tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=25,per=hour,zone=Asia/Kolkata"}
 		p.Terms.Set(tenancy.TermSubmitRate, 10)
-		w.promise(p)
+		w.storePolicy(p)
 		w.wantFlood("burst", batch, 20)
 		<-time.After(time.Minute)
 		w.wantFlood("rest", interactive, 5)
@@ -170,7 +170,7 @@ func TestRejectedJobsSpendNoQuota(t *testing.T) {
 func TestQuotaCountsRealCost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "cost=10,per=day"})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "cost=10,per=day"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Cost: 1})
 		lease := w.leaseOne(w.worker, "s", "op")
 		<-time.After(3 * time.Second)
@@ -183,7 +183,7 @@ func TestQuotaCountsRealCost(t *testing.T) {
 func TestQuotaSidelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline"})
+		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline"})
 		w.wantFlood("a", batch, floods*floodJobs)
 		w.wantHits("quota", "sideline", floods*floodJobs-50)
 		if job := w.job(w.acme, w.submit(w.acme, &pb.JobSpec{Operation: "op"})); !job.GetSidelined() {
@@ -211,12 +211,12 @@ func TestUsageSurvivesSnapshotsAndMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
 		policy := tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=292,per=month"}
-		p.cells[0].promise(policy)
+		p.cells[0].storePolicy(policy)
 		p.cells[0].wantFlood("before", batch, 192)
 		p.cells[0] = p.cells[0].restarted()
 		p.stage(batch)
 		p.stage(interactive)
-		p.cells[1].promise(policy)
+		p.cells[1].storePolicy(policy)
 		p.fence(batch)
 		p.copy(batch, 0)
 		p.cells[1] = p.cells[1].restarted() // its imported usage is not yet in effect

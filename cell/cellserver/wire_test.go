@@ -107,9 +107,9 @@ func (w *httpCell) post(ctx context.Context, name, procedure, body string, into 
 	return json.Unmarshal(b, into)
 }
 
-// journey sends a JSON document verbatim through a job's whole life, as curl would. It returns the
+// roundTripJob sends a JSON document verbatim through a job's whole life, as curl would. It returns the
 // worker's payload and the application's result.
-func (w *httpCell) journey(ctx context.Context, doc string) (payload, result string, err error) {
+func (w *httpCell) roundTripJob(ctx context.Context, doc string) (payload, result string, err error) {
 	var accepted struct{ JobID string }
 	if err := w.post(ctx, "acme", fairleadv1connect.JobServiceSubmitProcedure, `{"job":{"operation":"op","payload":{"json":`+doc+`}}}`, &accepted); err != nil {
 		return "", "", err
@@ -153,7 +153,7 @@ func TestPayloadExactness(t *testing.T) {
 		"{\"a\" :\t1 ,\n \"b\":[ 1,2 ]\r\n}", `{"a":"\u00e9\ud83d\ude00\/\\\"\b"}`, `{"a":1,"a":2,"":3}`, `{"json":{"json":"}"},"data":"AAE="}`,
 		`["é😀 ", "` + "\u2028" + `<&>"]`, `{"lone":"\ud800"}`, `[` + strings.Repeat(`[`, 900) + strings.Repeat(`]`, 900) + `]`,
 	} {
-		payload, result, err := w.journey(t.Context(), doc)
+		payload, result, err := w.roundTripJob(t.Context(), doc)
 		if err != nil || payload != doc || result != doc {
 			t.Errorf("%.80s arrived as %.80s and %.80s, %v", doc, payload, result, err)
 		}
@@ -240,7 +240,7 @@ func TestPayloadExactnessProperty(t *testing.T) {
 		if strings.HasPrefix(doc, `"`) { // a string holds the document's text
 			doc = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(doc) + `"`
 		}
-		payload, result, err := w.journey(ctx, doc)
+		payload, result, err := w.roundTripJob(ctx, doc)
 		if err != nil || payload != want || result != want {
 			t.Fatalf("%s arrived as %s and %s, %v", want, payload, result, err)
 		}

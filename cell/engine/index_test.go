@@ -8,9 +8,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// tides calls step for each change of a number of things that rises and falls, twice. The second
+// growAndShrink calls step for each change of a number of things that rises and falls, twice. The second
 // rise begins with a few left over from the first.
-func tides(d *rand.Rand, most int, step func(rise bool), turn func()) {
+func growAndShrink(d *rand.Rand, most int, step func(rise bool), turn func()) {
 	n := 0
 	for _, target := range []int{most, 3, most / 3, 0} {
 		for n != target {
@@ -42,7 +42,7 @@ func TestKeyRunsAreAList(t *testing.T) {
 		var q keyRuns
 		var want []uint64
 		var last uint64
-		tides(d, 3000, func(rise bool) {
+		growAndShrink(d, 3000, func(rise bool) {
 			if !rise {
 				i := []int{0, d.IntN(len(want)), len(want) - 1}[d.IntN(1+int(seed%3))]
 				q.take(want[i])
@@ -88,7 +88,7 @@ func TestTimersFireInOrder(t *testing.T) {
 	var jobs []*Job
 	var seq uint64
 	spec := (&Spec{}).Kept()
-	tides(d, 5*1024, func(rise bool) {
+	growAndShrink(d, 5*1024, func(rise bool) {
 		seq++
 		if !rise {
 			h.remove(takeAny(d, &jobs))

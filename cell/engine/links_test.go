@@ -113,7 +113,7 @@ func TestBatchRetention(t *testing.T) {
 		t.Fatalf("the batch is removed %v after its last job, want 60 s", at.Sub(x.now))
 	}
 	x.now += 60 * second
-	x.refused(linked(2, &engine.Links{Batch: "b"}), engine.ErrBatchUnknown)
+	x.mustReject(linked(2, &engine.Links{Batch: "b"}), engine.ErrBatchUnknown)
 	x.must(create)
 	x.must(&engine.RetryFact{ID: job.ID, Tenant: "acme"})
 	x.run(job.ID)
@@ -172,8 +172,8 @@ func TestPostLife(t *testing.T) {
 		t.Fatalf("a callback was granted, or is not due: %+v", r)
 	}
 	x.must(&engine.PostFact{ID: post.ID, Error: "503", WakeAt: x.now + second})
-	x.refused(&engine.PostFact{ID: post.ID}, engine.ErrLeaseStale)
-	x.refused(&engine.PostFact{ID: f.ID, Attempt: 1}, engine.ErrLeaseStale)
+	x.mustReject(&engine.PostFact{ID: post.ID}, engine.ErrLeaseStale)
+	x.mustReject(&engine.PostFact{ID: f.ID, Attempt: 1}, engine.ErrLeaseStale)
 	if x.s.Posting() {
 		t.Fatal("the webhook is due during its backoff")
 	}

@@ -295,9 +295,9 @@ func (r *moveRun) traffic(d *dice) {
 	}
 }
 
-// heard records a rejection and reports whether it is a lane error. A lane that is not open must
+// checkResult records a rejection and reports whether it is a lane error. A lane that is not open must
 // reject every fact.
-func (r *moveRun) heard(c, class int, epoch cell.Epoch, res engine.Result) bool {
+func (r *moveRun) checkResult(c, class int, epoch cell.Epoch, res engine.Result) bool {
 	r.t.Helper()
 	l := r.cells[c].a.Lane(laneOf(class))
 	switch {
@@ -358,7 +358,7 @@ func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 	if done && !errors.Is(pre.Err, res.Err) && errorText(pre.Err) != errorText(res.Err) {
 		r.t.Fatalf("predicted %+v, got %+v", pre, res)
 	}
-	if r.heard(c, class, epoch, res) || res.Err != nil || res.Duplicate {
+	if r.checkResult(c, class, epoch, res) || res.Err != nil || res.Duplicate {
 		return
 	}
 	l := &ledgerJob{id: f.ID, lane: class, live: true}
@@ -395,7 +395,7 @@ func (r *moveRun) grant(c, class int, d *dice) {
 		Token: engine.Token{Nonce: d.n(1 << 30)}, Session: "s", Charged: cell.Cost(d.n(100)),
 		Waited: engine.PackWait(&cell.WaitParts{time.Duration(j.Seq % 2)}),
 	}})
-	if r.heard(c, class, 0, res) {
+	if r.checkResult(c, class, 0, res) {
 		return
 	}
 	if res.Err != nil {
@@ -434,7 +434,7 @@ func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *dice) {
 	j := r.cells[c].a.Job(l.id)
 	leased := j != nil && j.State == engine.Leased && j.Lease.Token == l.token
 	res := r.do(c, f)
-	if j == nil || r.heard(c, class, epoch, res) {
+	if j == nil || r.checkResult(c, class, epoch, res) {
 		return
 	}
 	if leased != (res.Err == nil && !res.Duplicate) {
@@ -450,7 +450,7 @@ func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
 	switch d.n(3) {
 	case 0:
 		if j := r.pick(c, class, d, engine.Delayed, engine.Ready, engine.Leased); j != nil {
-			r.heard(c, class, epoch, r.do(c, &engine.CancelFact{ID: j.ID, Tenant: movedTenant, Charged: 3, Epoch: epoch}))
+			r.checkResult(c, class, epoch, r.do(c, &engine.CancelFact{ID: j.ID, Tenant: movedTenant, Charged: 3, Epoch: epoch}))
 		}
 	case 1:
 		j := r.pick(c, class, d, engine.Failed, engine.Cancelled, engine.Expired, engine.Quarantined)
@@ -463,14 +463,14 @@ func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
 		if errorText(pre.Err) != errorText(res.Err) {
 			r.t.Fatalf("retry: predicted %v, got %v", pre.Err, res.Err)
 		}
-		if !r.heard(c, class, epoch, res) && res.Err == nil {
+		if !r.checkResult(c, class, epoch, res) && res.Err == nil {
 			r.byID[j.ID].live = true
 		}
 	default:
 		if j := r.pick(c, class, d, engine.Leased); j != nil {
-			r.heard(c, class, 0, r.do(c, &engine.ChargeFact{ID: j.ID, Token: j.Lease.Token, Charged: cell.Cost(d.n(300))}))
+			r.checkResult(c, class, 0, r.do(c, &engine.ChargeFact{ID: j.ID, Token: j.Lease.Token, Charged: cell.Cost(d.n(300))}))
 			state := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 1+j.Seq%3)}
-			r.heard(c, class, 0, r.do(c, &engine.CheckpointFact{ID: j.ID, Token: j.Lease.Token, State: state}))
+			r.checkResult(c, class, 0, r.do(c, &engine.CheckpointFact{ID: j.ID, Token: j.Lease.Token, State: state}))
 		}
 	}
 }
@@ -678,7 +678,7 @@ func (r *moveRun) fenced(class int, d *dice) {
 	if r.lanes[1-class].home != v.home || d.one(2) {
 		v.share = 1000
 	}
-	r.hand(class, v.home, 1-v.home, cell.ModeStandby)
+	r.transferLane(class, v.home, 1-v.home, cell.ModeStandby)
 	r.seen["committed"]++
 	v.home, v.phase, v.chunks = 1-v.home, driveMoved, nil
 	if r.lanes[1-class].home != v.home {
@@ -687,8 +687,8 @@ func (r *moveRun) fenced(class int, d *dice) {
 	r.seen[fmt.Sprintf("moved to %d", v.home)]++
 }
 
-// hand gives the lane from one cell to the other, and watches the tenant's credit.
-func (r *moveRun) hand(class, from, to int, leaves cell.Mode) {
+// transferLane gives the lane from one cell to the other, and watches the tenant's credit.
+func (r *moveRun) transferLane(class, from, to int, leaves cell.Mode) {
 	v := r.lanes[class]
 	had, there := r.creditOf(from), r.creditOf(to)
 	other := r.cells[to].a.Lane(laneOf(1 - class))
@@ -732,7 +732,7 @@ func (r *moveRun) giveBack(class int, d *dice) {
 	if r.lanes[1-class].home == v.home { // the other class stays for now
 		v.share = int32(d.n(3)) * 500
 	}
-	r.hand(class, v.home, 1-v.home, cell.ModeTombstone)
+	r.transferLane(class, v.home, 1-v.home, cell.ModeTombstone)
 	v.home = 1 - v.home
 	r.seen["reversed"]++
 	r.do(v.home, &engine.TrackFact{Lane: laneOf(class), Move: v.move(), Off: true})

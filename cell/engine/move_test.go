@@ -60,8 +60,8 @@ func (x *site) must(f engine.Fact) engine.Result {
 	return r
 }
 
-// refused applies a fact that must be rejected and may change only the index.
-func (x *site) refused(f engine.Fact, target error) engine.Result {
+// mustReject applies a fact that must be rejected and may change only the index.
+func (x *site) mustReject(f engine.Fact, target error) engine.Result {
 	x.t.Helper()
 	x.entry(&engine.Entry{})
 	before := snapshotOf(x.t, x.s)
@@ -510,10 +510,10 @@ func TestImportRejected(t *testing.T) {
 		return &f
 	}
 	b := newSite(t, fixtureLimits())
-	b.refused(&good, engine.ErrTenantUnknown)
+	b.mustReject(&good, engine.ErrTenantUnknown)
 	b.must(siteStage(2))
-	b.refused(with(func(f *engine.ImportFact) { f.Move.Attempt++ }), engine.ErrMoveStale)
-	if r := b.refused(with(func(f *engine.ImportFact) { f.Begin.Change++; f.End.Change++ }), engine.ErrCursor); r.Cursor != (engine.Cursor{}) {
+	b.mustReject(with(func(f *engine.ImportFact) { f.Move.Attempt++ }), engine.ErrMoveStale)
+	if r := b.mustReject(with(func(f *engine.ImportFact) { f.Begin.Change++; f.End.Change++ }), engine.ErrCursor); r.Cursor != (engine.Cursor{}) {
 		t.Errorf("the cursor is %+v", r.Cursor)
 	}
 	for n := range records.Bytes {
@@ -526,11 +526,11 @@ func TestImportRejected(t *testing.T) {
 			}
 		}
 	}
-	b.refused(with(func(f *engine.ImportFact) { f.Records = append(slices.Clone(records.Bytes), 99, 0, 0, 0, 0) }), engine.ErrFormat)
+	b.mustReject(with(func(f *engine.ImportFact) { f.Records = append(slices.Clone(records.Bytes), 99, 0, 0, 0, 0) }), engine.ErrFormat)
 	b.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
 	taken := &engine.SubmitFact{ID: id, Tenant: "globex", Class: cell.ClassBatch}
 	b.must(taken)
-	b.refused(&good, engine.ErrJobIDTaken)
+	b.mustReject(&good, engine.ErrJobIDTaken)
 	for name, change := range map[string]func(*engine.Limits){
 		"backlog_jobs_max": func(l *engine.Limits) { l.LiveJobsMax = 1 }, "backlog_bytes_max": func(l *engine.Limits) { l.LiveBytesMax = 600 },
 		"key_records_max": func(l *engine.Limits) { l.KeyRecordsMax = 1 }, "finished_cell_bytes_max": func(l *engine.Limits) { l.FinishedCellBytesMax = 5 },
@@ -549,9 +549,9 @@ func TestImportRejected(t *testing.T) {
 	c := newSite(t, fixtureLimits())
 	c.must(siteStage(2))
 	c.must(&good)
-	c.refused(&good, engine.ErrCursor)
+	c.mustReject(&good, engine.ErrCursor)
 	c.must(siteWipe(1))
-	c.refused(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: next, End: next}, engine.ErrLaneFilled)
+	c.mustReject(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: next, End: next}, engine.ErrLaneFilled)
 	if r := c.must(siteWipe(1000)); r.Left != 0 || c.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
 		t.Errorf("%d records are left", r.Left)
 	}

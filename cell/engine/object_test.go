@@ -40,7 +40,7 @@ func (r *moveRun) object(d *dice) {
 	}
 	res := r.do(c, f)
 	switch {
-	case r.heard(c, class, 0, res):
+	case r.checkResult(c, class, 0, res):
 	case errors.Is(res.Err, engine.ErrObjectChanged) != (f.Was != was):
 		r.t.Fatalf("%s at version %d, written for %d: %v", f.ID, was, f.Was, res.Err)
 	case res.Err != nil:

@@ -47,7 +47,7 @@ func TestPreemptKeepsPlaceAndAttempt(t *testing.T) {
 		if j.Seq != before.Seq || j.Created != before.Created || j.Failed != 0 || j.Lost != 0 || j.Crashes != 0 || j.WakeAt != 0 {
 			t.Errorf("%+v was %+v", j, before)
 		}
-		x.refused(late, engine.ErrLeaseStale)
+		x.mustReject(late, engine.ErrLeaseStale)
 	}
 	if held := x.s.Tenant("acme").Held(); held != 0 {
 		t.Errorf("the tenant holds %d", held)
@@ -241,13 +241,13 @@ func TestResourcesAddUp(t *testing.T) {
 func TestOrganization(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	tenant := &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Epoch: 7}}
-	x.refused(tenant, engine.ErrOrganizationUnknown)
+	x.mustReject(tenant, engine.ErrOrganizationUnknown)
 	o := tenancy.OrganizationPolicy{Organization: "holding", Weight: 2000, Reservation: [2]cell.Rate{1, 2}, Limit: 9, Epoch: 3}
 	x.must(&engine.OrganizationFact{Policy: o})
 	x.must(tenant)
 	stale := o
 	stale.Epoch = 2
-	x.refused(&engine.OrganizationFact{Policy: stale}, engine.ErrPolicyStale)
+	x.mustReject(&engine.OrganizationFact{Policy: stale}, engine.ErrPolicyStale)
 	account := cell.OrganizationAccount{Lanes: [2]cell.LaneAccount{{Rounds: 2, Deficit: -9, Ahead: 5}, {}}, LimitTag: start}
 	x.index++
 	x.s.Apply(x.index, &engine.Entry{OrganizationAccounts: []engine.OrganizationAccountFact{

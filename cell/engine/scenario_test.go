@@ -32,8 +32,8 @@ func (x *fixture) want(state engine.JobState) *engine.Job {
 	return j
 }
 
-// refused checks that applying f fails with an error that matches target.
-func (x *fixture) refused(f engine.Fact, target error) engine.Result {
+// mustReject checks that applying f fails with an error that matches target.
+func (x *fixture) mustReject(f engine.Fact, target error) engine.Result {
 	x.t.Helper()
 	before := x.s.Hash()
 	r := x.do(f)
@@ -79,10 +79,10 @@ func TestLateResult(t *testing.T) {
 	late := x.outcome(engine.OutcomeSuccess)
 	x.must(x.outcome(engine.OutcomeCrash))
 	x.must(x.lease())
-	x.refused(late, engine.ErrLeaseStale)
+	x.mustReject(late, engine.ErrLeaseStale)
 	x.want(engine.Leased)
 	x.must(x.outcome(engine.OutcomeSuccess))
-	x.refused(late, engine.ErrLeaseStale)
+	x.mustReject(late, engine.ErrLeaseStale)
 	if x.want(engine.Succeeded).Attempt != 2 {
 		t.Error("the attempts were not counted")
 	}
@@ -95,7 +95,7 @@ func TestRescueAfterCompletion(t *testing.T) {
 		x.waiting(0, 0)
 		x.must(x.lease())
 		x.must(x.outcome(engine.OutcomeSuccess))
-		x.refused(x.outcome(rescue), engine.ErrLeaseStale)
+		x.mustReject(x.outcome(rescue), engine.ErrLeaseStale)
 		x.want(engine.Succeeded)
 	}
 }
@@ -743,8 +743,8 @@ func TestTimeNeverGoesBack(t *testing.T) {
 func TestOtherTenantsJob(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	x.waiting(0, 0)
-	x.refused(&engine.CancelFact{ID: x.id, Tenant: "globex"}, engine.ErrJobUnknown)
-	x.refused(&engine.RetryFact{ID: x.id, Tenant: "globex"}, engine.ErrJobUnknown)
+	x.mustReject(&engine.CancelFact{ID: x.id, Tenant: "globex"}, engine.ErrJobUnknown)
+	x.mustReject(&engine.RetryFact{ID: x.id, Tenant: "globex"}, engine.ErrJobUnknown)
 	if x.s.JobOf("globex", x.id) != nil || x.s.JobOf("", x.id) != nil || x.s.JobOf("acme", x.id) == nil {
 		t.Error("a job is not its tenant's alone")
 	}

@@ -11,7 +11,7 @@ import (
 // restarts must not use those units before the control plane has divided the budget again.
 func TestRestartedSourceCountsUnitsOfMovedJobs(t *testing.T) {
 	w := budgetSimulation(t, "2", 1)
-	m := &shunt{
+	m := &manualMigration{
 		simulation: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch},
 		move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
 	}

@@ -11,7 +11,7 @@ import (
 // A restore or a rollback adopts the leases of workers that are already connected. Their slots must
 // still count as busy.
 func TestReopenedLaneLeavesTheHeldSlotFree(t *testing.T) {
-	m := newShunt(t)
+	m := newManualMigration(t)
 	m.cfg.Sched = sched.DefaultConfig()
 	m.restart()
 	for range 20 {

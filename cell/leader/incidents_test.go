@@ -17,7 +17,7 @@ import (
 // incident is a healthy cell of random size and load, into which a test injects a problem for one
 // tenant. The leader's statistics for the period determine the cause.
 type incident struct {
-	*shunt
+	*manualMigration
 
 	slots   float64
 	load    float64       // the part of the slots that is used while all is well
@@ -98,7 +98,7 @@ func newIncident(t *testing.T, seed uint64) *incident {
 	}
 	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
 	w.unchecked = true
-	x := &incident{shunt: &shunt{
+	x := &incident{manualMigration: &manualMigration{
 		simulation: w, t: t, lane: cell.Lane{Tenant: victim, Class: cell.Classes()[w.rng.IntN(2)]},
 		move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
 	}}
@@ -168,11 +168,11 @@ func (x *incident) burst() {
 	x.sendJobs(x.streams[0], x.slots*x.between(10, 40)/x.usual.Seconds(), x.usual)
 }
 
-func (x *incident) flood() { x.swell(x.streams[:1], x.slots*x.between(0.9, 2)/x.streams[0].slots) }
+func (x *incident) flood() { x.scaleLoad(x.streams[:1], x.slots*x.between(0.9, 2)/x.streams[0].slots) }
 
-func (x *incident) growth() { x.swell(x.streams, x.between(1.3, 2)/x.load) }
+func (x *incident) growth() { x.scaleLoad(x.streams, x.between(1.3, 2)/x.load) }
 
-func (x *incident) swell(streams []*stream, by float64) {
+func (x *incident) scaleLoad(streams []*stream, by float64) {
 	for _, s := range streams {
 		s.slots *= by
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// shunt is a simulation whose lane of tenant a can be moved by hand.
-type shunt struct {
+// manualMigration is a simulation whose lane of tenant a can be moved by hand.
+type manualMigration struct {
 	*simulation
 
 	t     *testing.T
@@ -20,19 +20,19 @@ type shunt struct {
 	epoch cell.Epoch
 }
 
-func newShunt(t *testing.T) *shunt {
+func newManualMigration(t *testing.T) *manualMigration {
 	t.Helper()
 	w := newSimulation(t, testConfig(), engine.DefaultLimits(), 1)
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	w.tenant(tenancy.TenantPolicy{Tenant: "b", Weight: 1000})
 	w.run(w.now)
-	return &shunt{
+	return &manualMigration{
 		simulation: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch}, move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
 	}
 }
 
 // do makes a call and completes it immediately.
-func (m *shunt) do(c *Call) *Call {
+func (m *manualMigration) do(c *Call) *Call {
 	m.t.Helper()
 	done := false
 	m.call(c, func() { done = true })
@@ -43,7 +43,7 @@ func (m *shunt) do(c *Call) *Call {
 	return c
 }
 
-func (m *shunt) mode(mode cell.Mode) {
+func (m *manualMigration) mode(mode cell.Mode) {
 	m.t.Helper()
 	m.epoch++
 	c := m.do(&Call{Move: &Move{Fact: &engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: m.epoch, Move: m.move}}})
@@ -52,7 +52,7 @@ func (m *shunt) mode(mode cell.Mode) {
 	}
 }
 
-func (m *shunt) one(run time.Duration) *plan {
+func (m *manualMigration) one(run time.Duration) *plan {
 	m.t.Helper()
 	p := m.submit(job{plan: plan{tenant: m.lane.Tenant, class: m.lane.Class, run: run}})[0]
 	m.run(m.now)
@@ -60,7 +60,7 @@ func (m *shunt) one(run time.Duration) *plan {
 }
 
 // hold grants the lane's next job to a worker that never reports.
-func (m *shunt) hold() Leased {
+func (m *manualMigration) hold() Leased {
 	m.t.Helper()
 	c := m.do(&Call{Poll: &Poll{
 		Session: SessionID{Name: "by hand"}, Worker: "by hand", Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true}, Slots: 4, Sequence: 1,
@@ -72,7 +72,7 @@ func (m *shunt) hold() Leased {
 	return c.Poll.Leases[0]
 }
 
-func (m *shunt) report(le Leased, epochs Epochs, outcome bool) *Report {
+func (m *manualMigration) report(le Leased, epochs Epochs, outcome bool) *Report {
 	m.t.Helper()
 	r := &Report{Session: SessionID{Name: "by hand"}, Epochs: epochs}
 	if outcome {
@@ -85,7 +85,7 @@ func (m *shunt) report(le Leased, epochs Epochs, outcome bool) *Report {
 
 // A fenced lane rejects every kind of request, item by item, and other lanes are unaffected.
 func TestFencedLaneAcceptsNothing(t *testing.T) {
-	m := newShunt(t)
+	m := newManualMigration(t)
 	p := m.one(time.Second)
 	le := m.hold()
 	m.one(time.Second)
@@ -144,7 +144,7 @@ func TestFencedLaneAcceptsNothing(t *testing.T) {
 func TestFenceStopsTheTime(t *testing.T) {
 	for name, elect := range map[string]bool{"same leader": false, "new leader": true} {
 		t.Run(name, func(t *testing.T) {
-			m := newShunt(t)
+			m := newManualMigration(t)
 			p := m.one(time.Second)
 			m.hold()
 			m.runFor(9 * time.Second)
@@ -169,7 +169,7 @@ func TestFenceStopsTheTime(t *testing.T) {
 // An open lane redirects callers with an older epoch, and serves those with its own or a newer one.
 func TestEpochs(t *testing.T) {
 	for ahead, want := range map[int]error{-1: engine.ErrLaneMoved, 0: nil, 1: nil} {
-		m := newShunt(t)
+		m := newManualMigration(t)
 		p := m.one(time.Hour)
 		le := m.hold()
 		m.mode(cell.ModeFenced)
@@ -192,7 +192,7 @@ func TestEpochs(t *testing.T) {
 // A lease migrates with its lane. The source neither revokes nor extends it, and counts its slot as
 // busy until the worker stops.
 func TestLeaseLeaves(t *testing.T) {
-	m := newShunt(t)
+	m := newManualMigration(t)
 	p := m.one(time.Hour)
 	le := m.hold()
 	m.mode(cell.ModeFenced)
@@ -224,7 +224,7 @@ func TestLeaseLeaves(t *testing.T) {
 // A lane's mode change is sealed alone, ahead of earlier calls. Their requests for that lane are
 // then rejected.
 func TestModeChangesAreSealedFirst(t *testing.T) {
-	m := newShunt(t)
+	m := newManualMigration(t)
 	var sizes []int
 	m.watch = func(e *engine.Entry) { sizes = append(sizes, len(e.Facts)) }
 	before := m.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}}, job{plan: plan{tenant: "b", class: cell.ClassBatch}})
@@ -239,7 +239,7 @@ func TestModeChangesAreSealedFirst(t *testing.T) {
 
 // Predict estimates the wait behind a lane's backlog, whether or not the lane is open.
 func TestPredict(t *testing.T) {
-	m := newShunt(t)
+	m := newManualMigration(t)
 	if d := m.lead.Predict(m.lane); d != 0 {
 		t.Errorf("%v in a cell without workers", d)
 	}
@@ -264,7 +264,7 @@ func TestPredict(t *testing.T) {
 
 // Imports that each fill an entry alternate with other calls, so that neither starves.
 func TestCopiesTakeTurns(t *testing.T) {
-	m := newShunt(t)
+	m := newManualMigration(t)
 	m.lead.cfg.EntryBytesMax, m.lead.cfg.CallBytesPerEntry = 1000, 500
 	m.lead.cfg.EntryBytesAloneMax = 1000
 	var kinds string
@@ -295,7 +295,7 @@ func TestCopiesTakeTurns(t *testing.T) {
 }
 
 // copyTo copies the lane's remaining changes to the other cell.
-func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
+func (m *manualMigration) copyTo(n *manualMigration, from engine.Cursor) engine.Cursor {
 	m.t.Helper()
 	for {
 		records, _, next, err := m.state.Export(m.lane, from, 1000, 1000)
@@ -316,7 +316,7 @@ func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
 // A job finishes in another cell while a local worker still runs it. The worker is told to stop
 // only once the lane returns.
 func TestJobFinishedInAnotherCell(t *testing.T) {
-	m, n := newShunt(t), &shunt{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
+	m, n := newManualMigration(t), &manualMigration{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
 	p := m.one(time.Hour)
 	le := m.hold()
 	n.lane, n.move, n.epoch = m.lane, m.move, 100
@@ -348,7 +348,7 @@ func TestJobFinishedInAnotherCell(t *testing.T) {
 
 // The target stores a backlog compactly, so the leader sees copies of the imported jobs.
 func TestEveryJobOfAnImportedBacklogRuns(t *testing.T) {
-	m, n := newShunt(t), &shunt{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
+	m, n := newManualMigration(t), &manualMigration{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
 	const each = 150
 	var jobs []job
 	for _, notBefore := range []cell.Instant{0, m.now.Add(time.Second)} {

@@ -20,7 +20,7 @@ func TestIncidentIgnoresWorkersOfOtherOperations(t *testing.T) {
 			}
 			w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 			w.unchecked = true
-			x := &incident{shunt: &shunt{simulation: w, t: t, lane: cell.Lane{Tenant: victim, Class: class}}}
+			x := &incident{manualMigration: &manualMigration{simulation: w, t: t, lane: cell.Lane{Tenant: victim, Class: class}}}
 			x.usual = time.Second
 			w.worker("export", 8, 0).start()
 			mail := w.worker("mail", 32, 0)

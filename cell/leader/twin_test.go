@@ -175,8 +175,8 @@ func (x *twin) owner(lane cell.Lane) (*chaosRun, Epochs) {
 	return x.sides[h.side], known
 }
 
-// told updates a gateway's route after a redirect.
-func (x *twin) told(lane cell.Lane) {
+// updateRoute updates a gateway's route after a redirect.
+func (x *twin) updateRoute(lane cell.Lane) {
 	h := x.homes[lane]
 	h.staleSide, h.stale = h.side, h.epoch
 	x.redirected++
@@ -227,7 +227,7 @@ func (x *twin) sendTo(lane cell.Lane, s *Submit, plans []*plan) {
 			p.result, p.answered = r, true
 		}
 		if len(of) > 0 {
-			x.told(lane)
+			x.updateRoute(lane)
 			to.after(x.soon(), rankArrive, func() { x.sendTo(lane, again, of) })
 		}
 	})
@@ -273,7 +273,7 @@ func (x *twin) forward(k *worker, r *Report, o *Outcome, result *engine.Result, 
 		c := &Call{Report: &Report{Session: r.Session, Epochs: known, Outcomes: []Outcome{*o}}}
 		to.call(c, func() {
 			if c.Err != nil || isLane(c.Report.Results[0].Err) {
-				x.told(lane)
+				x.updateRoute(lane)
 				x.forward(k, r, o, result, done)
 				return
 			}
@@ -291,7 +291,7 @@ func (x *twin) extend(k *worker, r *Report, answer *Call, ref LeaseRef, done fun
 		c := &Call{Report: &Report{Session: r.Session, Epochs: known, Extensions: []LeaseRef{ref}}}
 		to.call(c, func() {
 			if c.Err != nil || len(c.Report.Elsewhere) > 0 {
-				x.told(lane)
+				x.updateRoute(lane)
 				x.extend(k, r, answer, ref, done)
 				return
 			}

@@ -70,13 +70,13 @@ func (k *worker) start() *worker {
 	k.ask()
 	k.beat()
 	if k.insists {
-		k.insist()
+		k.keepPolling()
 	}
 	return k
 }
 
-// insist announces the worker's operations every ten seconds, even while it is full.
-func (k *worker) insist() {
+// keepPolling announces the worker's operations every ten seconds, even while it is full.
+func (k *worker) keepPolling() {
 	k.w.after(10*time.Second, rankArrive, func() {
 		if !k.alive {
 			return
@@ -88,7 +88,7 @@ func (k *worker) insist() {
 			k.sendPoll(1)
 			k.wait = wait
 		}
-		k.insist()
+		k.keepPolling()
 	})
 }
 

@@ -81,12 +81,12 @@ func (p *plant) fund(id, limit string, operations map[string]int32, reserved ...
 	if err != nil {
 		p.tb.Fatal(err)
 	}
-	p.unfund(id)
+	p.removeBudget(id)
 	p.shares = append(p.shares, budget.Share{Budget: b, Units: b.Limit.Units})
 	p.SetBudgets(p.shares)
 }
 
-func (p *plant) unfund(id string) {
+func (p *plant) removeBudget(id string) {
 	p.shares = slices.DeleteFunc(p.shares, func(s budget.Share) bool { return string(s.ID) == id })
 }
 
@@ -417,7 +417,7 @@ func TestBudgetChangesLive(t *testing.T) {
 	if why, _ := p.Explain(p.now, wide); why.Reason != ReasonBudget || why.Budget.Units != 8 {
 		t.Errorf("%+v", why)
 	}
-	p.unfund("db")
+	p.removeBudget("db")
 	p.SetBudgets(p.shares)
 	p.pass(ms)
 	p.expect(map[string]int{"b": 1})

@@ -14,9 +14,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// diary drives a scheduler at random and keeps a naive log: at every step of the clock it looks at
+// waitModel drives a scheduler at random and keeps a naive log: at every step of the clock it looks at
 // every job that waits, every worker and every lease.
-type diary struct {
+type waitModel struct {
 	*Scheduler
 
 	t       *testing.T
@@ -61,7 +61,7 @@ func TestWaitsEqualTheLog(t *testing.T) {
 	var seen cell.WaitParts
 	for seed := range workloads {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			d := &diary{t: t, rng: rand.New(rand.NewPCG(seed, 1)), seen: &seen}
+			d := &waitModel{t: t, rng: rand.New(rand.NewPCG(seed, 1)), seen: &seen}
 			d.begin()
 			for range 400 {
 				oneOf(d.rng, d.add, d.add, d.next, d.next, d.next, d.end, d.pass, d.pass, d.change)()
@@ -75,7 +75,7 @@ func TestWaitsEqualTheLog(t *testing.T) {
 	}
 }
 
-func (d *diary) must(err error) {
+func (d *waitModel) must(err error) {
 	d.t.Helper()
 	if err != nil {
 		d.t.Fatal(err)
@@ -86,12 +86,12 @@ const diaryTenants = 9 // more than there are columns
 
 func tenantNumbered(n int) cell.TenantID { return cell.TenantID(fmt.Sprint("t", n)) }
 
-func (d *diary) anyLane() cell.Lane {
+func (d *waitModel) anyLane() cell.Lane {
 	n := d.rng.IntN(oneOf(d.rng, 2, diaryTenants))
 	return cell.Lane{Tenant: tenantNumbered(n), Class: cell.Classes()[d.rng.IntN(2)]}
 }
 
-func (d *diary) begin() {
+func (d *waitModel) begin() {
 	cfg := DefaultConfig()
 	cfg.Policy = oneOf(d.rng, PolicyFairlead, PolicyFairlead, PolicyFairlead, PolicyFIFO)
 	cfg.Bulkheads[0].LendAfter = oneOf(d.rng, 0, time.Millisecond, 5*time.Second)
@@ -107,13 +107,13 @@ func (d *diary) begin() {
 	d.hire()
 }
 
-func (d *diary) setOrganization() {
+func (d *waitModel) setOrganization() {
 	d.must(d.SetOrganization(tenancy.OrganizationPolicy{
 		Organization: "o", Weight: cell.WeightDefault, Limit: oneOf[cell.Rate](d.rng, 0, 2e5, 5e5),
 	}))
 }
 
-func (d *diary) setTenant(name cell.TenantID) {
+func (d *waitModel) setTenant(name cell.TenantID) {
 	p := tenancy.TenantPolicy{
 		Tenant: name, Weight: cell.WeightDefault, Groups: oneOf[uint64](d.rng, 0, 0, 0, 0, 1, 3),
 		Organization: oneOf[cell.OrganizationID](d.rng, "", "o"),
@@ -132,7 +132,7 @@ func (d *diary) setTenant(name cell.TenantID) {
 	d.must(d.SetTenant(p))
 }
 
-func (d *diary) hire() {
+func (d *waitModel) hire() {
 	w := &diaryWorker{
 		operations: oneOf(d.rng, [][]cell.Operation{{"x"}, {"y"}, {"x", "y"}}...),
 		group:      oneOf[cell.WorkerGroup](d.rng, 0, 0, 0, 1, 2), slots: 1 + d.rng.Int64N(4),
@@ -144,12 +144,12 @@ func (d *diary) hire() {
 	d.staff(w, w.slots)
 }
 
-func (d *diary) staff(w *diaryWorker, slots int64) {
+func (d *waitModel) staff(w *diaryWorker, slots int64) {
 	d.Staff(w.ask.Offer, w.ask.Classes, slots, slots)
 	d.Resize(d.bulkheads.slots+slots, d.bulkheads.capacity+slots)
 }
 
-func (d *diary) change() {
+func (d *waitModel) change() {
 	switch d.rng.IntN(8) {
 	case 0:
 		d.hire()
@@ -172,7 +172,7 @@ func (d *diary) change() {
 	}
 }
 
-func (d *diary) add() {
+func (d *waitModel) add() {
 	d.seq++
 	it := Item{
 		ID: id(d.seq), Seq: d.seq, Lane: d.anyLane(), Operation: oneOf[cell.Operation](d.rng, "x", "y"),
@@ -185,7 +185,7 @@ func (d *diary) add() {
 	d.offerJob(it)
 }
 
-func (d *diary) offerJob(it Item) {
+func (d *waitModel) offerJob(it Item) {
 	added, err := d.Add(it)
 	d.must(err)
 	if !added {
@@ -199,7 +199,7 @@ func (d *diary) offerJob(it Item) {
 	}
 }
 
-func (d *diary) next() {
+func (d *waitModel) next() {
 	w := oneOf(d.rng, d.workers...)
 	if w.held == w.slots {
 		return
@@ -211,7 +211,7 @@ func (d *diary) next() {
 	}
 }
 
-func (d *diary) end() {
+func (d *waitModel) end() {
 	if len(d.leased) == 0 {
 		return
 	}
@@ -228,7 +228,7 @@ func (d *diary) end() {
 	d.leased = slices.Delete(d.leased, i, i+1)
 }
 
-func (d *diary) pass() {
+func (d *waitModel) pass() {
 	d.Advance(d.now)
 	step := time.Duration(1 + d.rng.Int64N(oneOf[int64](d.rng, 500, 1e7, 1e9)))
 	micros := int64(d.now.Add(step)/1000 - d.now/1000)
@@ -254,7 +254,7 @@ func (d *diary) pass() {
 }
 
 // workersOf returns the workers that can run a job, and those of them that have a slot for it.
-func (d *diary) workersOf(it *Item) (all, free []*diaryWorker) {
+func (d *waitModel) workersOf(it *Item) (all, free []*diaryWorker) {
 	for _, w := range d.workers {
 		dealt := d.fifoTenant != nil || w.group.In(d.tree.Tenant(it.Lane.Tenant).Groups())
 		if dealt && w.ask.Classes[it.Lane.Class.Index()] && slices.Contains(w.operations, it.Operation) {
@@ -268,7 +268,7 @@ func (d *diary) workersOf(it *Item) (all, free []*diaryWorker) {
 }
 
 // reasonFor derives a reason from Explain's inputs, without the wait accumulators.
-func (d *diary) reasonFor(it *Item) cell.WaitPart {
+func (d *waitModel) reasonFor(it *Item) cell.WaitPart {
 	j := d.job(it.ID)
 	if j.parked {
 		return cell.WaitStopping
@@ -301,7 +301,7 @@ func (d *diary) reasonFor(it *Item) cell.WaitPart {
 	return min(part, room)
 }
 
-func (d *diary) inTheWay(it *Item) []diaryLease {
+func (d *waitModel) inTheWay(it *Item) []diaryLease {
 	var theirs, class []diaryLease
 	all, free := d.workersOf(it)
 	for _, le := range d.leased {
@@ -321,7 +321,7 @@ func (d *diary) inTheWay(it *Item) []diaryLease {
 	return class
 }
 
-func (d *diary) compare(job cell.JobID, got *cell.Wait) {
+func (d *waitModel) compare(job cell.JobID, got *cell.Wait) {
 	p := d.pages[job]
 	delete(d.pages, job)
 	want, slots := p.parts, p.parts[waitSlots]
@@ -345,7 +345,7 @@ func (d *diary) compare(job cell.JobID, got *cell.Wait) {
 }
 
 // finish compares the jobs that still wait, and checks for leaked state.
-func (d *diary) finish() {
+func (d *waitModel) finish() {
 	d.must(d.Check())
 	for job := range d.pages {
 		w, _ := d.Waited(job)

@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// throng is a desk at which thousands of tenants wait for the operation "many", a job each.
-type throng struct {
+// manyTenants is a desk at which thousands of tenants wait for the operation "many", a job each.
+type manyTenants struct {
 	*desk
 
 	ids []cell.JobID
@@ -23,9 +23,9 @@ type throng struct {
 
 const throngSize = 5000
 
-func newThrong(t *testing.T) *throng {
+func newManyTenants(t *testing.T) *manyTenants {
 	t.Helper()
-	x := &throng{desk: newDesk(t, nil)}
+	x := &manyTenants{desk: newDesk(t, nil)}
 	for n := range throngSize {
 		p := tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault}
 		if n == throngSize-1 {
@@ -38,21 +38,21 @@ func newThrong(t *testing.T) *throng {
 }
 
 // openAll opens an offer set and adds every lane to it.
-func (x *throng) openAll(operations ...cell.Operation) OfferID {
+func (x *manyTenants) openAll(operations ...cell.Operation) OfferID {
 	offer := x.open(operations...)
 	x.awaitOpening()
 	return offer
 }
 
 // fillPlaces leaves no place for another offer set but that of one without workers.
-func (x *throng) fillPlaces() {
+func (x *manyTenants) fillPlaces() {
 	for n := range OffersMax - 2 {
 		x.open(cell.Operation(fmt.Sprint("other", n)))
 	}
 }
 
 // states returns all that is known of each tenant's queue, in the scheduler and in the tree.
-func (x *throng) states() []any {
+func (x *manyTenants) states() []any {
 	type state struct {
 		sets, active uint64
 		length       length
@@ -85,51 +85,51 @@ func (x *throng) states() []any {
 // at each instant as a leader does for an entry. It counts the tenants that an instant has changed.
 func TestWorkOfAnInstantIsBounded(t *testing.T) {
 	const most = 1024
-	for name, c := range map[string]struct{ prepare, cause func(*throng) }{
-		"the first worker": {cause: func(x *throng) { x.open("many") }},
+	for name, c := range map[string]struct{ prepare, cause func(*manyTenants) }{
+		"the first worker": {cause: func(x *manyTenants) { x.open("many") }},
 		"a place is taken over": {
-			prepare: func(x *throng) {
+			prepare: func(x *manyTenants) {
 				old := x.openAll("many")
 				x.fillPlaces()
 				x.Leave(old)
 			},
-			cause: func(x *throng) { x.open("new") },
+			cause: func(x *manyTenants) { x.open("new") },
 		},
 		"slots are kept": {
-			prepare: func(x *throng) {
+			prepare: func(x *manyTenants) {
 				x.openAll("many")
 				for _, q := range x.operation("many").queues {
 					x.SetEstimate(q.lane.owner.node.ID(), "many", cell.Estimate{Mean: 1000, Samples: 20})
 				}
 			},
-			cause: func(x *throng) { x.openShort(1, quick) },
+			cause: func(x *manyTenants) { x.openShort(1, quick) },
 		},
 		"the first job of an operation ends": {
-			prepare: func(x *throng) {
+			prepare: func(x *manyTenants) {
 				x.offer = x.openAll("many")
 				x.operation("many").tried = true
 				for _, q := range x.operation("many").queues {
 					x.setLength(q, quiet)
 				}
 			},
-			cause: func(x *throng) {
+			cause: func(x *manyTenants) {
 				g, _ := x.Next(x.ask(x.offer))
 				x.Ran(g.Item.ID, time.Millisecond)
 			},
 		},
 		"a budget is deleted": {
-			prepare: func(x *throng) {
+			prepare: func(x *manyTenants) {
 				limit := cell.BudgetLimit{Units: 10}
 				x.SetBudgets([]budget.Share{{Budget: cell.Budget{ID: "b", Limit: limit}, Units: 10}})
 				for _, q := range x.operation("many").queues {
 					x.registerClaim(q, x.budgets.all[0])
 				}
 			},
-			cause: func(x *throng) { x.SetBudgets(nil) },
+			cause: func(x *manyTenants) { x.SetBudgets(nil) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := newThrong(t)
+			x := newManyTenants(t)
 			if c.prepare != nil {
 				c.prepare(x)
 			}
@@ -165,7 +165,7 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 // TestOpeningInPiecesDecidesTheSame compares with an offer set that all enter at once. The tenant
 // that enters last has a reservation, and so the first turn.
 func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
-	whole, pieces := newThrong(t), newThrong(t)
+	whole, pieces := newManyTenants(t), newManyTenants(t)
 	whole.work.refiled = math.MaxInt
 	offer := whole.open("many")
 	pieces.open("many")
@@ -185,7 +185,7 @@ func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
 func TestOpeningMissesNoQueue(t *testing.T) {
 	for seed := range uint64(10) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		x := &throng{desk: newDesk(t, nil)}
+		x := &manyTenants{desk: newDesk(t, nil)}
 		x.fillPlaces()
 		names := []cell.Operation{"a", "b", "c"}
 		offer, lane := x.open("a"), func() cell.Lane {

@@ -99,7 +99,7 @@ policy:
   classes: {interactive: {nominal: 2, lend_after: 0s, preempt_after: 500ms}, batch: {nominal: 2, lend_after: 0s}}
 `)
 	run := simulate(t, s, "fairlead")
-	if waits := of(run, "quiet", (*sim.Record).Wait); last(waits) != 500*ms {
+	if waits := cohortValues(run, "quiet", (*sim.Record).Wait); last(waits) != 500*ms {
 		t.Errorf("quiet jobs wait %v", waits)
 	}
 	if len(run.Revoked) != 2 {

@@ -36,7 +36,7 @@ func TestSimulatorEqualsCell(t *testing.T) {
 			s.Jobs[i].Preemptible = false // in a cell the slot is free when the worker has stopped, here at once
 		}
 		s.Policy = drawPolicy(t)
-		deal(t, s)
+		drawShuffleShards(t, s)
 		p, err := sim.PolicyNamed("fairlead")
 		if err != nil {
 			t.Fatal(err)
@@ -358,7 +358,7 @@ policy:
 		if err != nil {
 			t.Fatal(err)
 		}
-		return median(of(run, cohort, (*sim.Record).Wait))
+		return median(cohortValues(run, cohort, (*sim.Record).Wait))
 	}
 	for _, c := range []struct {
 		cohort string

@@ -45,8 +45,8 @@ func load(t testing.TB, text string) *sim.Scenario {
 	return s
 }
 
-// of returns the sorted values of a cohort's completed jobs, or of all jobs if cohort is empty.
-func of(run *sim.Run, cohort string, what func(*sim.Record) time.Duration) []time.Duration {
+// cohortValues returns the sorted values of a cohort's completed jobs, or of all jobs if cohort is empty.
+func cohortValues(run *sim.Run, cohort string, what func(*sim.Record) time.Duration) []time.Duration {
 	var out []time.Duration
 	for i := range run.Records {
 		if r := &run.Records[i]; r.State == sim.StateCompleted && (cohort == "" || r.Job.Cohort == cohort) {
@@ -80,7 +80,7 @@ func utilisation(run *sim.Run) int {
 			service += run.Records[i].Job.Service
 		}
 	}
-	finished := last(of(run, "", end))
+	finished := last(cohortValues(run, "", end))
 	return int(math.Round(float64(service) / (float64(run.Slots) * float64(finished)) * 10_000))
 }
 
@@ -91,10 +91,10 @@ const ms = time.Millisecond
 func TestQuietIsProtected(t *testing.T) {
 	s := builtin(t, "quiet-and-bulk-500ms")
 	run := simulate(t, s, "fairlead")
-	waits := of(run, "quiet", (*sim.Record).Wait)
-	p95, most, finished, used := rank(waits, 0.95), last(waits), last(of(run, "bulk", end)), utilisation(run)
+	waits := cohortValues(run, "quiet", (*sim.Record).Wait)
+	p95, most, finished, used := rank(waits, 0.95), last(waits), last(cohortValues(run, "bulk", end)), utilisation(run)
 	t.Logf("quiet p95 %v, max %v, bulk finished %v, utilisation %d", p95, most, finished, used)
-	if len(of(run, "", end)) != 476 || p95 > 200*ms || most > 200*ms || finished > 27_000*ms || used < 9600 {
+	if len(cohortValues(run, "", end)) != 476 || p95 > 200*ms || most > 200*ms || finished > 27_000*ms || used < 9600 {
 		t.Error("want at most 200 ms, 200 ms and 27 s, and at least 9600")
 	}
 	p := *s.Policy
@@ -103,7 +103,7 @@ func TestQuietIsProtected(t *testing.T) {
 	}
 	s.Policy = &p
 	run = simulate(t, s, "fairlead")
-	if finished, used := last(of(run, "bulk", end)), utilisation(run); finished != 26_000*ms || used != 9981 {
+	if finished, used := last(cohortValues(run, "bulk", end)), utilisation(run); finished != 26_000*ms || used != 9981 {
 		t.Errorf("with lend_after 0 the bulk finishes at %v, utilisation %d", finished, used)
 	}
 }
@@ -125,11 +125,11 @@ func TestQuietAndBulk(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			run := simulate(t, builtin(t, c.scenario), c.policy)
-			waits := of(run, "quiet", (*sim.Record).Wait)
-			if n := len(of(run, "", end)); n != 476 || len(waits) != 76 {
+			waits := cohortValues(run, "quiet", (*sim.Record).Wait)
+			if n := len(cohortValues(run, "", end)); n != 476 || len(waits) != 76 {
 				t.Fatalf("%d jobs completed, %d of them quiet", n, len(waits))
 			}
-			p95, most, finished, used := rank(waits, 0.95), last(waits), last(of(run, "bulk", end)), utilisation(run)
+			p95, most, finished, used := rank(waits, 0.95), last(waits), last(cohortValues(run, "bulk", end)), utilisation(run)
 			if p95 != c.p95 || most != c.most || finished != c.finished || used != c.used {
 				t.Errorf("quiet p95 %v, max %v, bulk finished %v, utilisation %d; want %v, %v, %v, %d",
 					p95, most, finished, used, c.p95, c.most, c.finished, c.used)
@@ -149,7 +149,7 @@ func TestThreeHundred(t *testing.T) {
 	} {
 		run := simulate(t, builtin(t, "three-hundred"), policy)
 		for tenant, w := range want {
-			l := of(run, tenant, (*sim.Record).Latency)
+			l := cohortValues(run, tenant, (*sim.Record).Latency)
 			if got := [2]time.Duration{median(l), last(l)}; got != w {
 				t.Errorf("%s: %s has median and maximum %v, want %v", policy, tenant, got, w)
 			}
@@ -165,7 +165,7 @@ func TestBacklogBound(t *testing.T) {
 	s := builtin(t, "three-hundred-weighted")
 	for policy, want := range map[string][2]time.Duration{"drr": {30 * ms, 123 * ms}, "fairlead": {30 * ms, 123 * ms}} {
 		run := simulate(t, s, policy)
-		e, f := of(run, "enterprise", (*sim.Record).Latency), of(run, "free", (*sim.Record).Latency)
+		e, f := cohortValues(run, "enterprise", (*sim.Record).Latency), cohortValues(run, "free", (*sim.Record).Latency)
 		if len(e) != 61 || len(f) != 200 {
 			t.Fatalf("%s: %d and %d jobs completed", policy, len(e), len(f))
 		}
@@ -185,7 +185,7 @@ func TestMaskedPercentile(t *testing.T) {
 		t.Skip("a million jobs")
 	}
 	run := simulate(t, builtin(t, "masked-percentile"), "fifo")
-	fleet, cedar := of(run, "", (*sim.Record).Latency), of(run, "cedar", (*sim.Record).Latency)
+	fleet, cedar := cohortValues(run, "", (*sim.Record).Latency), cohortValues(run, "cedar", (*sim.Record).Latency)
 	if len(fleet) != 1_000_000 || len(cedar) != 10_000 {
 		t.Fatalf("%d operations, %d of cedar", len(fleet), len(cedar))
 	}
@@ -221,7 +221,7 @@ func TestExport(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s.Workers[0].Slots = c.slots
 			run := simulate(t, s, c.policy)
-			wait, done := last(of(run, "others", (*sim.Record).Wait)), last(of(run, "export", end))
+			wait, done := last(cohortValues(run, "others", (*sim.Record).Wait)), last(cohortValues(run, "export", end))
 			if c.policy == "fifo" && wait != c.wait || wait > c.wait || done != c.done || run.End > c.end {
 				t.Errorf("others wait up to %v, the export is done at %v, all at %v", wait, done, run.End)
 			}
@@ -243,7 +243,7 @@ cohorts:
 `)
 	s.Policy = builtin(t, "three-hundred").Policy // of one class
 	run := simulate(t, s, "fairlead")
-	wait, done := last(of(run, "others", (*sim.Record).Wait)), last(of(run, "export", end))
+	wait, done := last(cohortValues(run, "others", (*sim.Record).Wait)), last(cohortValues(run, "export", end))
 	if wait > 50*ms || done > 801*time.Second || done < 799*time.Second {
 		t.Errorf("others wait up to %v, the export is done at %v", wait, done)
 	}

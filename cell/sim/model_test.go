@@ -96,8 +96,8 @@ func drawPolicy(t *rapid.T) *policy.File {
 	return &p
 }
 
-// deal puts workers into groups, and gives tenants hands of them, in half of the scenarios.
-func deal(t *rapid.T, s *sim.Scenario) {
+// drawShuffleShards puts workers into groups, and gives tenants hands of them, in half of the scenarios.
+func drawShuffleShards(t *rapid.T, s *sim.Scenario) {
 	if rapid.Bool().Draw(t, "no groups") {
 		return
 	}
@@ -125,7 +125,7 @@ func TestShuffleShards(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)
 		s.Policy = drawPolicy(t)
-		deal(t, s)
+		drawShuffleShards(t, s)
 		p, err := sim.PolicyNamed("fairlead")
 		if err != nil {
 			t.Fatal(err)
@@ -376,7 +376,7 @@ policy:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if wait := median(of(run, "short", (*sim.Record).Wait)); wait > time.Second {
+	if wait := median(cohortValues(run, "short", (*sim.Record).Wait)); wait > time.Second {
 		t.Errorf("short jobs wait %v", wait)
 	}
 }

@@ -51,7 +51,7 @@ func TestReplay(t *testing.T) {
 			var worst []time.Duration
 			for _, policy := range []string{"fifo", "drr", "fairlead"} {
 				run := simulate(t, s, policy)
-				waits := of(run, "", (*sim.Record).Wait)
+				waits := cohortValues(run, "", (*sim.Record).Wait)
 				if len(waits) != c.jobs {
 					t.Errorf("%s: %d of %d jobs completed", policy, len(waits), c.jobs)
 				}

@@ -190,11 +190,11 @@ func TestJoinRejected(t *testing.T) {
 			"has 100 gossip keys",
 		},
 		"a readable secret": {
-			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { plant(t, cfg.Dir, "x", 0o644) },
+			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { writeWithMode(t, cfg.Dir, "x", 0o644) },
 			"other users can read",
 		},
 		"a broken secret": {
-			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { plant(t, cfg.Dir, "x", 0o600) },
+			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { writeWithMode(t, cfg.Dir, "x", 0o600) },
 			"delete it and join again",
 		},
 	} {
@@ -218,7 +218,7 @@ func answer(change func(*fairleadv1.JoinResponse)) func(*testing.T, *fakeRegistr
 	return func(_ *testing.T, f *fakeRegistry, _ *JoinConfig) { f.change = change }
 }
 
-func plant(t *testing.T, dir, text string, mode os.FileMode) {
+func writeWithMode(t *testing.T, dir, text string, mode os.FileMode) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, KeyFile), []byte(text), mode); err != nil {
 		t.Fatal(err)

@@ -167,7 +167,7 @@ func (c *cluster) do(a Action) {
 	}
 }
 
-func say(a Action) string {
+func formatAction(a Action) string {
 	voters := func(rs []command.Replica) string {
 		var names []string
 		for _, r := range rs {
@@ -443,7 +443,7 @@ func (c *cluster) voters(id cell.ID, names []string) {
 func (c *cluster) print(do bool) string {
 	var out []string
 	for _, a := range c.step() {
-		out = append(out, say(a))
+		out = append(out, formatAction(a))
 		if do {
 			c.do(a)
 		}

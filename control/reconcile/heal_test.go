@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// ward is a model of the control plane's Raft group and its agents.
-type ward struct {
+// groupModel is a model of the control plane's Raft group and its agents.
+type groupModel struct {
 	state   *state.State
 	now     cell.Instant
 	seen    Observed
@@ -24,8 +24,8 @@ type ward struct {
 	serial  int
 }
 
-func newWard() *ward {
-	w := &ward{
+func newGroupModel() *groupModel {
+	w := &groupModel{
 		state: state.New(), now: cell.Instant(time.Hour), group: Group{Wanted: 3},
 		seen: Observed{Agents: map[command.AgentName]Seen{}}, running: map[command.AgentName]Seen{},
 	}
@@ -36,13 +36,13 @@ func newWard() *ward {
 	return w
 }
 
-func (w *ward) apply(c command.Command) {
+func (w *groupModel) apply(c command.Command) {
 	if r := w.state.Apply(w.state.Index()+1, c); r.Refused != nil {
 		panic(r.Refused)
 	}
 }
 
-func (w *ward) start(role command.Role, seen Seen) command.AgentName {
+func (w *groupModel) start(role command.Role, seen Seen) command.AgentName {
 	w.serial++
 	name := command.AgentName(fmt.Sprint("agent-", w.serial))
 	w.apply(command.RegisterAgent{Time: w.now, Agent: command.Agent{
@@ -53,13 +53,13 @@ func (w *ward) start(role command.Role, seen Seen) command.AgentName {
 	return name
 }
 
-func (w *ward) empty(name command.AgentName) {
+func (w *groupModel) empty(name command.AgentName) {
 	w.serial++
 	w.running[name] = Seen{Incarnation: fmt.Sprint(w.serial)}
 }
 
 // step advances the clock and performs one repair.
-func (w *ward) step(t *rapid.T) Cure {
+func (w *groupModel) step(t *rapid.T) Cure {
 	const tick = 5 * time.Second
 	cfg := DefaultConfig()
 	cfg.ReplaceAfter = time.Minute
@@ -113,7 +113,7 @@ func (w *ward) step(t *rapid.T) Cure {
 // Agents die or lose their disks at random moments, also in the middle of a replacement.
 func TestHealEndsWithThreeVoters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWard()
+		w := newGroupModel()
 		for range rapid.IntRange(1, 5).Draw(t, "faults") {
 			m := rapid.SampledFrom(w.group.Members).Draw(t, "victim")
 			delete(w.running, m.Name)
@@ -138,7 +138,7 @@ func TestHealEndsWithThreeVoters(t *testing.T) {
 }
 
 func TestStandbysHonorLabelsAndHosts(t *testing.T) {
-	w := newWard()
+	w := newGroupModel()
 	plain := w.start(command.RoleStandby, Seen{Standby: true})
 	w.start(command.RoleStandby, Seen{Standby: true, Labels: "residency=us"})
 	eu := w.start(command.RoleStandby, Seen{Standby: true, Labels: "rack=1 residency=eu"})

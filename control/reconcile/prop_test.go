@@ -184,7 +184,7 @@ func settles(t *rapid.T, c *cluster) {
 		actions := c.step()
 		pending := 0
 		for _, a := range actions {
-			what := say(a)
+			what := formatAction(a)
 			if u, ok := a.(Unplaceable); ok {
 				what += fmt.Sprint(u.Tried.Cells) // another cell may fit
 			}
@@ -210,7 +210,7 @@ func settles(t *rapid.T, c *cluster) {
 func TestCellsAreIndependent(t *testing.T) {
 	about := func(actions []Action, id cell.ID) (said []string) {
 		for _, a := range actions {
-			what := say(a)
+			what := formatAction(a)
 			if strings.Contains(what, "-log "+string(id)+" ") ||
 				strings.Contains(what, "-peer "+string(id)+" ") ||
 				strings.Contains(what, "voters "+string(id)+" ") {

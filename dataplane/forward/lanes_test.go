@@ -196,8 +196,8 @@ func set(ctx context.Context, name, value string) {
 	info.ResponseHeader().Set(name, value)
 }
 
-// say sets the redirect header and returns the rejection.
-func say(ctx context.Context, what, class string, epoch cell.Epoch) *connect.Error {
+// rejectWithRedirect sets the redirect header and returns the rejection.
+func rejectWithRedirect(ctx context.Context, what, class string, epoch cell.Epoch) *connect.Error {
 	set(ctx, wire.HeaderLane, fmt.Sprintf("%s;%s;%d", what, class, epoch))
 	code := connect.CodeUnavailable
 	if what == "moved" {
@@ -214,7 +214,7 @@ func (c *fakeJobCell) submit(
 		l.Class = cell.ClassBatch
 	}
 	if what, epoch := c.redirectHint(l, known[l.Class.Index()]); what != "" {
-		return nil, say(ctx, what, l.Class.String(), epoch)
+		return nil, rejectWithRedirect(ctx, what, l.Class.String(), epoch)
 	}
 	if spec.GetOperation() == "bad" {
 		return nil, rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
@@ -279,7 +279,7 @@ func (c *fakeJobCell) find(ctx context.Context, id string) (*fakeJob, *connect.E
 		}
 		i := slices.IndexFunc(ln.jobs, func(j *fakeJob) bool { return j.id == id })
 		if what, epoch := c.redirectHint(l, known[class.Index()]); i >= 0 && what != "" {
-			return nil, say(ctx, what, class.String(), epoch)
+			return nil, rejectWithRedirect(ctx, what, class.String(), epoch)
 		}
 		if i >= 0 {
 			return ln.jobs[i], nil
@@ -365,9 +365,9 @@ func (c *fakeJobCell) ListJobs(
 		wanted := req.GetClass() == 0 || cell.Class(req.GetClass()) == class
 		switch {
 		case what == "moving" && wanted:
-			return nil, say(ctx, what, class.String(), epoch)
+			return nil, rejectWithRedirect(ctx, what, class.String(), epoch)
 		case what != "":
-			refusal = say(ctx, what, class.String(), epoch)
+			refusal = rejectWithRedirect(ctx, what, class.String(), epoch)
 		case wanted:
 			open++
 			all = append(all, c.lanes[l].jobs...)
@@ -455,7 +455,7 @@ func (c *fakeJobCell) Report(
 	}
 	resp := &fairleadv1.ReportResponse{}
 	notices := func(j *fakeJob, what string, epoch cell.Epoch) *fairleadv1.Rejection {
-		r := rejection.From(say(ctx, what, "any", epoch))
+		r := rejection.From(rejectWithRedirect(ctx, what, "any", epoch))
 		if tenant == "" {
 			set(ctx, wire.HeaderLaneTenants, string(j.lane.Tenant))
 		}

@@ -172,15 +172,15 @@ func TestALongJobOutlivesTheServersAbsence(t *testing.T) {
 	})
 }
 
-// cutting aborts calls that exceed its timeout, as proxies do.
-type cutting struct {
+// timeoutProxy aborts calls that exceed its timeout, as proxies do.
+type timeoutProxy struct {
 	*fakeCell
 
 	after time.Duration
 	cuts  int
 }
 
-func (p *cutting) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (p *timeoutProxy) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.after)
 	defer cancel()
 	answer, err := p.fakeCell.Lease(ctx, req)
@@ -194,7 +194,7 @@ func (p *cutting) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fai
 func TestPollsBecomeShorterThanAProxyAllows(t *testing.T) {
 	for _, after := range []time.Duration{3 * time.Second, 10 * time.Second, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			c := &cutting{fakeCell: newFakeCell(), after: after}
+			c := &timeoutProxy{fakeCell: newFakeCell(), after: after}
 			r := start(t, c, Config{}, noop)
 			time.Sleep(10 * time.Minute)
 			calls := r.worker.Stats().LeaseCalls

@@ -138,7 +138,7 @@ func logAlone(tb testing.TB, callers int) load {
 	tb.Helper()
 	cfg := consensus.DefaultConfig(filepath.Join(tb.TempDir(), "log"), "log-1")
 	cfg.Logger = slog.New(slog.DiscardHandler)
-	g, err := consensus.Open(cfg, nothing{})
+	g, err := consensus.Open(cfg, noopMachine{})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -6,22 +6,22 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 )
 
-// nothing is a no-op state machine.
-type nothing struct{}
+// noopMachine is a no-op state machine.
+type noopMachine struct{}
 
-var _ consensus.StateMachine = nothing{}
+var _ consensus.StateMachine = noopMachine{}
 
 // Apply implements consensus.StateMachine.
-func (nothing) Apply(uint64, []byte) any { return nil }
+func (noopMachine) Apply(uint64, []byte) any { return nil }
 
 // Snapshot implements consensus.StateMachine.
-func (nothing) Snapshot() (consensus.Snapshot, error) { return nothing{}, nil }
+func (noopMachine) Snapshot() (consensus.Snapshot, error) { return noopMachine{}, nil }
 
 // Restore implements consensus.StateMachine.
-func (nothing) Restore(io.Reader) error { return nil }
+func (noopMachine) Restore(io.Reader) error { return nil }
 
 // WriteTo implements consensus.Snapshot.
-func (nothing) WriteTo(io.Writer) (int64, error) { return 0, nil }
+func (noopMachine) WriteTo(io.Writer) (int64, error) { return 0, nil }
 
 // Release implements consensus.Snapshot.
-func (nothing) Release() {}
+func (noopMachine) Release() {}

@@ -127,7 +127,7 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("the status says %v, %v", s.GetDisk(), err)
 	}
 	server.Kill()
-	other := brim(t, disk)
+	other := takeFreeSpace(t, disk)
 	server.Start()
 	finished := finishAll(t, fairleadv1connect.NewWorkerServiceClient(worker.HTTP, worker.URL, worker.Options...))
 	if finished != accepted {
@@ -147,8 +147,8 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// brim writes a file that fills the disk.
-func brim(t *testing.T, dir string) string {
+// takeFreeSpace writes a file that fills the disk.
+func takeFreeSpace(t *testing.T, dir string) string {
 	t.Helper()
 	path := filepath.Join(dir, "other")
 	file, err := os.Create(path)

@@ -75,14 +75,14 @@ func registry() *worker.Registry {
 	return reg
 }
 
-// witness forwards calls and reports the outcomes that the server accepted.
-type witness struct {
+// outcomeRecorder forwards calls and reports the outcomes that the server accepted.
+type outcomeRecorder struct {
 	worker.Service
 	took func(applied)
 }
 
 // Report implements worker.Service.
-func (w witness) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (w outcomeRecorder) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
 	answer, err := w.Service.Report(ctx, req)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (w witness) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fa
 func newWorker(conn *client.Conn, reports int, took func(applied)) (*worker.Worker, error) {
 	service := worker.Connect(conn)
 	return worker.New(worker.Config{
-		Service: witness{Service: service, took: took}, Slots: 6, Prefetch: 3, LeaseDuration: worker.LeaseDurationMin,
+		Service: outcomeRecorder{Service: service, took: took}, Slots: 6, Prefetch: 3, LeaseDuration: worker.LeaseDurationMin,
 		PollWait: 2 * time.Second, ReportsInFlight: reports, Logger: slog.New(slog.DiscardHandler),
 	}, registry())
 }

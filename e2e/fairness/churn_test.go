@@ -41,8 +41,8 @@ func anythingChanges(t *rapid.T, w *simulation, groups int) {
 			if asked > 5 {
 				break
 			}
-			if why, ok := w.s.Explain(w.now, id); !ok || w.true(j, why) != nil {
-				t.Fatalf("at %v: %+v waits because of %v: %v: %+v", w.now.Sub(epoch), j.Item, why.Reason, w.true(j, why), why)
+			if why, ok := w.s.Explain(w.now, id); !ok || w.checkReason(j, why) != nil {
+				t.Fatalf("at %v: %+v waits because of %v: %v: %+v", w.now.Sub(epoch), j.Item, why.Reason, w.checkReason(j, why), why)
 			}
 		}
 	}

@@ -27,13 +27,13 @@ func TestSlotsAreHeldBackAndLent(t *testing.T) {
 			b.LendablePercent = rapid.SampledFrom([]int64{100, 100, 50, 0}).Draw(t, "lendable")
 			b.BorrowMaxPercent = rapid.SampledFrom([]int64{100, 100, 30, 0}).Draw(t, "borrow")
 		}
-		x := &lendingWorld{simulation: newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed")), t: t}
+		x := &lendingSimulation{simulation: newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed")), t: t}
 		x.pool(rapid.IntRange(1, 10).Draw(t, "slots"), "op")
 		x.lenders = [2]lender{{epoch}, {epoch}}
 		for _, class := range cell.Classes() {
 			id := cell.TenantID("of-" + class.String())
 			x.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
-			x.come(cell.Lane{Tenant: id, Class: class}, rapid.IntRange(1, 80).Draw(t, "pause"), rapid.IntRange(1, 30).Draw(t, "run"))
+			x.submitBursts(cell.Lane{Tenant: id, Class: class}, rapid.IntRange(1, 80).Draw(t, "pause"), rapid.IntRange(1, 30).Draw(t, "run"))
 		}
 		x.granted = x.checkInvariants
 		x.check = x.rest
@@ -41,25 +41,25 @@ func TestSlotsAreHeldBackAndLent(t *testing.T) {
 	})
 }
 
-type lendingWorld struct {
+type lendingSimulation struct {
 	*simulation
 
 	t       *rapid.T
 	lenders [2]lender
 }
 
-// come submits a few jobs at intervals.
-func (x *lendingWorld) come(lane cell.Lane, pause, most int) {
+// submitBursts submits a few jobs at intervals.
+func (x *lendingSimulation) submitBursts(lane cell.Lane, pause, most int) {
 	for range x.rng.IntN(8) {
 		j := &job{run: time.Duration(1+x.rng.IntN(most)) * time.Millisecond}
 		j.Lane, j.Cost = lane, honest(j.run)
 		x.add(j)
 		x.lenders[lane.Class.Index()].last = x.now
 	}
-	x.at(x.now.Add(time.Duration(1+x.rng.IntN(pause))*time.Millisecond), rankArrive, func() { x.come(lane, pause, most) })
+	x.at(x.now.Add(time.Duration(1+x.rng.IntN(pause))*time.Millisecond), rankArrive, func() { x.submitBursts(lane, pause, most) })
 }
 
-func (x *lendingWorld) waiting(i int) bool {
+func (x *lendingSimulation) waiting(i int) bool {
 	for _, j := range x.waits { // order-free: any will do
 		if j.Lane.Class.Index() == i {
 			return true
@@ -69,7 +69,7 @@ func (x *lendingWorld) waiting(i int) bool {
 }
 
 // lendsFrom returns when a class starts lending, or false if it never does while it has jobs.
-func (x *lendingWorld) lendsFrom(i int) (cell.Instant, bool) {
+func (x *lendingSimulation) lendsFrom(i int) (cell.Instant, bool) {
 	after := x.cfg.Bulkheads[i].LendAfter
 	switch {
 	case after == 0:
@@ -82,7 +82,7 @@ func (x *lendingWorld) lendsFrom(i int) (cell.Instant, bool) {
 }
 
 // most returns how many slots a class may have while the other lends or not.
-func (x *lendingWorld) most(i int, lent bool) int64 {
+func (x *lendingSimulation) most(i int, lent bool) int64 {
 	own, other := x.nominal(i), x.nominal(1-i)
 	kept := other
 	if lent {
@@ -92,7 +92,7 @@ func (x *lendingWorld) most(i int, lent bool) int64 {
 }
 
 // checkInvariants runs at every grant.
-func (x *lendingWorld) checkInvariants(r *run) {
+func (x *lendingSimulation) checkInvariants(r *run) {
 	i := r.job.Lane.Class.Index()
 	at, ok := x.lendsFrom(1 - i)
 	if n, most := x.uses(i), x.most(i, ok && at <= x.now); n > most {
@@ -102,7 +102,7 @@ func (x *lendingWorld) checkInvariants(r *run) {
 }
 
 // rest runs after each dispatch.
-func (x *lendingWorld) rest() {
+func (x *lendingSimulation) rest() {
 	if err := x.held(); err != nil {
 		x.t.Fatalf("at %v: %v", x.now.Sub(epoch), err)
 	}

@@ -33,7 +33,7 @@ func TestReasonsAreTrue(t *testing.T) {
 				if !ok {
 					t.Fatalf("at %v: %+v waits and is not known", w.now.Sub(epoch), j.Item)
 				}
-				if err := w.true(j, why); err != nil {
+				if err := w.checkReason(j, why); err != nil {
 					t.Fatalf("at %v: %+v waits because of %v: %v: %+v", w.now.Sub(epoch), j.Item, why.Reason, err, why)
 				}
 			}
@@ -42,8 +42,8 @@ func TestReasonsAreTrue(t *testing.T) {
 	})
 }
 
-// true checks one answer.
-func (w *simulation) true(j *job, why sched.Why) error {
+// checkReason checks one answer.
+func (w *simulation) checkReason(j *job, why sched.Why) error {
 	a, wake := w.books[j.Lane.Tenant], w.s.Wake(w.now)
 	fails := func(wrong bool, format string, args ...any) error {
 		if wrong {

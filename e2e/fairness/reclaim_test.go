@@ -37,7 +37,7 @@ func TestClassReclaimsItsSlots(t *testing.T) {
 		for _, class := range cell.Classes() {
 			id := cell.TenantID("of-" + class.String())
 			w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
-			b.come(cell.Lane{Tenant: id, Class: class}, preempts)
+			b.submitBursts(cell.Lane{Tenant: id, Class: class}, preempts)
 		}
 		w.check = b.checkInvariants
 		w.revoking = b.revoking
@@ -53,14 +53,14 @@ type backAndForth struct {
 	below         [2]cell.Instant // since when the class has had work and less than its own; 0 while it has not
 }
 
-func (b *backAndForth) come(lane cell.Lane, preemptible bool) {
+func (b *backAndForth) submitBursts(lane cell.Lane, preemptible bool) {
 	w := b.w
 	for range 1 + w.rng.IntN(30) {
 		j := &job{run: time.Duration(1+w.rng.Int64N(int64(b.longest)/1e6)) * time.Millisecond}
 		j.Lane, j.Cost, j.Preemptible = lane, honest(j.run), preemptible
 		w.add(j)
 	}
-	w.at(w.now.Add(time.Duration(w.rng.Int64N(3*int64(b.longest)))), rankArrive, func() { b.come(lane, preemptible) })
+	w.at(w.now.Add(time.Duration(w.rng.Int64N(3*int64(b.longest)))), rankArrive, func() { b.submitBursts(lane, preemptible) })
 }
 
 func (b *backAndForth) waiting(i int) int64 {

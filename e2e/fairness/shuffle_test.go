@@ -28,7 +28,7 @@ func (w *simulation) assignShards(t *rapid.T, groups int) {
 		if rapid.Bool().Draw(t, "other") {
 			ops = append(ops, "other")
 		}
-		w.crew(cell.WorkerGroup(g+1), rapid.IntRange(1, 3).Draw(t, "slots"), ops...)
+		w.groupPool(cell.WorkerGroup(g+1), rapid.IntRange(1, 3).Draw(t, "slots"), ops...)
 	}
 	for i := range len(w.books) { // mixed names them by their numbers
 		p := w.books[cell.TenantID(fmt.Sprintf("tenant-%d", i))].policy
@@ -96,8 +96,8 @@ func (w *simulation) others(t *rapid.T, hands []uint64, crowded bool) map[uint64
 	return others
 }
 
-// spoiled returns the groups in which the poison tenant has slots.
-func (w *simulation) spoiled() uint64 {
+// poisonedGroups returns the groups in which the poison tenant has slots.
+func (w *simulation) poisonedGroups() uint64 {
 	groups := uint64(0)
 	for _, r := range w.runs { // order-free: a set
 		if r.job.Lane.Tenant == "poison" {
@@ -123,13 +123,13 @@ func TestShardsOfTwoOfEight(t *testing.T) {
 		slots := rapid.IntRange(1, 3).Draw(t, "slots")
 		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		for g := range groups {
-			w.crew(cell.WorkerGroup(g+1), slots, "op")
+			w.groupPool(cell.WorkerGroup(g+1), slots, "op")
 		}
 		w.poison(poison)
 		w.runFor(time.Millisecond)
 		others := w.others(t, without(hands, poison), true)
 		w.runFor(3 * time.Second)
-		if got := w.spoiled(); got != poison || w.books["poison"].held != int64(2*slots) {
+		if got := w.poisonedGroups(); got != poison || w.books["poison"].held != int64(2*slots) {
 			t.Fatalf("the poison tenant holds %d slots in groups %s", w.books["poison"].held, cell.FormatWorkerGroups(got))
 		}
 		longest := time.Duration(0)
@@ -175,7 +175,7 @@ func TestPoisonStaysInItsShard(t *testing.T) {
 		slots := map[cell.WorkerGroup]int{}
 		for g := range cell.WorkerGroup(groups) {
 			slots[g+1] = rapid.IntRange(1, 3).Draw(t, "slots")
-			w.crew(g+1, slots[g+1], "op")
+			w.groupPool(g+1, slots[g+1], "op")
 		}
 		assignShards := func() uint64 {
 			return rapid.Uint64Range(1, 1<<groups-1).Draw(t, "hand")
@@ -220,7 +220,7 @@ func TestPoisonStaysInItsShard(t *testing.T) {
 				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs", cell.FormatWorkerGroups(shuffleShard), q.waited, bound, q.served)
 			}
 		}
-		if got := w.spoiled(); got != poison {
+		if got := w.poisonedGroups(); got != poison {
 			t.Fatalf("the poison tenant has slots in groups %s, not %s", cell.FormatWorkerGroups(got), cell.FormatWorkerGroups(poison))
 		}
 		other := assignShards()
@@ -229,7 +229,7 @@ func TestPoisonStaysInItsShard(t *testing.T) {
 		w.runFor(500 * time.Millisecond)
 		// If other tenants are backlogged it may get nothing there, because a new shard does not
 		// cancel its debt.
-		if got := w.spoiled(); got&^(poison|other) != 0 || got != poison|other && !crowded && len(list) < 3 {
+		if got := w.poisonedGroups(); got&^(poison|other) != 0 || got != poison|other && !crowded && len(list) < 3 {
 			t.Fatalf("the poison tenant has slots in groups %s, after it held %s and %s", cell.FormatWorkerGroups(got),
 				cell.FormatWorkerGroups(poison), cell.FormatWorkerGroups(other))
 		}

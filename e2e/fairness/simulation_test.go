@@ -133,10 +133,12 @@ func quickConfig() sched.Config {
 }
 
 // pool adds workers that offer these operations.
-func (w *simulation) pool(slots int, ops ...cell.Operation) *pool { return w.crew(0, slots, ops...) }
+func (w *simulation) pool(slots int, ops ...cell.Operation) *pool {
+	return w.groupPool(0, slots, ops...)
+}
 
-// crew is like pool, for the workers of a group.
-func (w *simulation) crew(group cell.WorkerGroup, slots int, ops ...cell.Operation) *pool {
+// groupPool is like pool, for the workers of a group.
+func (w *simulation) groupPool(group cell.WorkerGroup, slots int, ops ...cell.Operation) *pool {
 	slices.Sort(ops)
 	offer, err := w.s.Open(ops, group)
 	if err != nil {

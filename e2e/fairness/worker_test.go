@@ -66,8 +66,8 @@ func (k *worker) extendLeases() {
 	})
 }
 
-// room returns the worker's free capacity after it has reported its finished jobs.
-func (k *worker) room() int {
+// freeCapacity returns the worker's free capacity after it has reported its finished jobs.
+func (k *worker) freeCapacity() int {
 	if k.draining {
 		return 0
 	}
@@ -81,7 +81,7 @@ func (k *worker) room() int {
 }
 
 func (k *worker) ask() {
-	if !k.alive || k.poll != nil || k.room() <= 0 {
+	if !k.alive || k.poll != nil || k.freeCapacity() <= 0 {
 		return
 	}
 	k.polls++
@@ -91,7 +91,7 @@ func (k *worker) ask() {
 func (k *worker) sendPoll() {
 	p := &leader.Poll{
 		Session: k.id, Worker: k.id.Name, Operations: k.ops, Group: k.group, Classes: k.classes, Slots: int64(k.slots), Prefetch: int64(k.prefetch),
-		Sequence: k.polls, ReportSequence: k.seen, Want: max(1, k.room()), Until: k.r.now.Add(20 * time.Second), LeaseDuration: k.lease,
+		Sequence: k.polls, ReportSequence: k.seen, Want: max(1, k.freeCapacity()), Until: k.r.now.Add(20 * time.Second), LeaseDuration: k.lease,
 	}
 	for _, a := range k.held {
 		p.Held = append(p.Held, a.ref())
@@ -195,7 +195,7 @@ func (k *worker) send() {
 }
 
 func (k *worker) sendReport() {
-	rep := &leader.Report{Session: k.id, Sequence: k.reports, Want: max(0, k.room())}
+	rep := &leader.Report{Session: k.id, Sequence: k.reports, Want: max(0, k.freeCapacity())}
 	// Simultaneous outcomes are reported in slot order.
 	held := slices.Clone(k.held)
 	slices.SortStableFunc(held, func(a, b *attempt) int { return a.slot - b.slot })

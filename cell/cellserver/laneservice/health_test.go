@@ -17,8 +17,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// happening is one measured event.
-type happening struct {
+// measuredEvent is one measured event.
+type measuredEvent struct {
 	at    cell.Instant
 	kind  engine.OutcomeKind // 0 for a grant
 	wait  time.Duration
@@ -50,11 +50,11 @@ func TestHealthWindows(t *testing.T) {
 		began := cell.Instant(rapid.Int64Range(1e9, 1e12).Draw(t, "began"))
 		h.follow(lane, began, 0)
 		m := h[lane.ID]
-		all := []happening{{at: began}}
+		all := []measuredEvent{{at: began}}
 		now := began
 		for range rapid.IntRange(0, 300).Draw(t, "entries") {
 			now = now.Add(time.Duration(rapid.SampledFrom([]int{0, 1, 100, 900, 3000, 15_000, 60_000}).Draw(t, "pause")) * time.Millisecond)
-			x := happening{at: now, kind: engine.OutcomeKind(rapid.IntRange(0, int(engine.OutcomePreempt)).Draw(t, "kind"))}
+			x := measuredEvent{at: now, kind: engine.OutcomeKind(rapid.IntRange(0, int(engine.OutcomePreempt)).Draw(t, "kind"))}
 			x.wait, x.ready = time.Duration(rapid.IntRange(0, 5000).Draw(t, "wait")), rapid.Int64Range(0, 9).Draw(t, "ready")
 			all = append(all, x)
 			if x.kind == 0 {
@@ -77,7 +77,7 @@ func TestHealthWindows(t *testing.T) {
 	})
 }
 
-func checkWindows(t *rapid.T, got *pb.LaneHealth, all []happening, began, now cell.Instant) {
+func checkWindows(t *rapid.T, got *pb.LaneHealth, all []measuredEvent, began, now cell.Instant) {
 	var want []*pb.LaneWindow
 	for end := now - now%cell.Instant(healthSlice); len(want) < 2; end = end.Add(-HealthWindow) {
 		from := end.Add(-HealthWindow)

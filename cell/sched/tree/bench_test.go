@@ -16,9 +16,9 @@ import (
 // forest builds a tree of depth 3 with n backlogged tenants, ten per organization. Half have a
 // reservation, a quarter a limit, and an eighth credit. They are shuffled and run, so that the
 // tree's order is unrelated to the memory layout.
-func forest(tb testing.TB, n int) (*tree.Tree[int], *clockwork) {
+func forest(tb testing.TB, n int) (*tree.Tree[int], *dispatcher) {
 	tb.Helper()
-	tr := seedlings(tb, n)
+	tr := treeWithTenants(tb, n)
 	lanes := make([]*tree.Lane[int], n)
 	for i := range lanes {
 		lanes[i] = tr.Tenant(tenantID(i)).Lane(cell.ClassBatch)
@@ -28,7 +28,7 @@ func forest(tb testing.TB, n int) (*tree.Tree[int], *clockwork) {
 	for _, l := range lanes {
 		tr.Activate(l, 0)
 	}
-	c := &clockwork{now: 1e18, rng: rng, step: int64(22e8) / int64(n)}
+	c := &dispatcher{now: 1e18, rng: rng, step: int64(22e8) / int64(n)}
 	for range 2 * n {
 		c.dispatch(tb, tr, false)
 	}
@@ -37,7 +37,7 @@ func forest(tb testing.TB, n int) (*tree.Tree[int], *clockwork) {
 
 func tenantID(i int) cell.TenantID { return cell.TenantID(fmt.Sprintf("tenant-%07d", i)) }
 
-func seedlings(tb testing.TB, n int) *tree.Tree[int] {
+func treeWithTenants(tb testing.TB, n int) *tree.Tree[int] {
 	tb.Helper()
 	cfg := tree.DefaultConfig()
 	cfg.LanesMax = 4 << 20
@@ -77,8 +77,8 @@ func seedlings(tb testing.TB, n int) *tree.Tree[int] {
 	return tr
 }
 
-// clockwork dispatches on a virtual clock.
-type clockwork struct {
+// dispatcher dispatches on a virtual clock.
+type dispatcher struct {
 	now     cell.Instant
 	rng     *rand.Rand
 	step    int64
@@ -87,7 +87,7 @@ type clockwork struct {
 }
 
 // dispatch grants one job; when the lane's last it is, it gets the next at once.
-func (c *clockwork) dispatch(tb testing.TB, tr *tree.Tree[int], last bool) {
+func (c *dispatcher) dispatch(tb testing.TB, tr *tree.Tree[int], last bool) {
 	c.now += cell.Instant(c.step)
 	p, ok := tr.Next(c.now, cell.ClassBatch, 0)
 	if !ok {

@@ -55,7 +55,7 @@ func TestPictures(t *testing.T) {
 				runs = append(runs, simulated(t, s, policy))
 			}
 			drawing := p.draw(runs)
-			if err := sound(drawing); err != nil {
+			if err := checkSVG(drawing); err != nil {
 				t.Error(err)
 			}
 			same(t, filepath.Join(picturesFolder, name+".svg"), drawing)

@@ -27,7 +27,7 @@ func TestPicturesAreSound(t *testing.T) {
 		for name, drawing := range map[string][]byte{
 			"timeline": report.Timeline(runs, w), "waits": report.Waits(runs), "shares": report.Shares(runs, w),
 		} {
-			if err := sound(drawing); err != nil {
+			if err := checkSVG(drawing); err != nil {
 				t.Fatalf("%s: %v\n%.3000s", name, err, drawing)
 			}
 		}
@@ -71,8 +71,8 @@ func anyNamedRun(t *rapid.T) *sim.Run {
 	return run
 }
 
-// sound returns a picture's defects.
-func sound(drawing []byte) error {
+// checkSVG returns a picture's defects.
+func checkSVG(drawing []byte) error {
 	d := xml.NewDecoder(bytes.NewReader(drawing))
 	var width, height float64
 	var open map[string]string // the text that is being read

@@ -9,8 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/trace"
 )
 
-// told formats each job's arrival, tenant and duration.
-func told(tr *trace.Trace) string {
+// formatJobs formats each job's arrival, tenant and duration.
+func formatJobs(tr *trace.Trace) string {
 	var out []string
 	for _, j := range tr.Jobs {
 		out = append(out, fmt.Sprintf("%v %s %v", j.Arrival, j.Tenant, j.Service))
@@ -82,7 +82,7 @@ func TestCommonExportFormats(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr := read(t, c.text, trace.Options{Columns: columns(t, c.columns...)})
-			if got := told(tr); got != want || !strings.Contains(strings.Join(tr.Notes, "\n"), c.note) {
+			if got := formatJobs(tr); got != want || !strings.Contains(strings.Join(tr.Notes, "\n"), c.note) {
 				t.Errorf("%s; %q\nwant %s; %s", got, tr.Notes, want, c.note)
 			}
 		})
@@ -99,7 +99,7 @@ func TestSacct(t *testing.T) {
 44|sim|kim|geo|2026-11-03T08:05:00|2026-11-03T08:05:00|Unknown|00:10:00|RUNNING|32|
 `
 	tr := read(t, text, trace.Options{})
-	if got, want := told(tr), "0s ada 26h3m4s, 10s kim 1s"; got != want || tr.Form != trace.FormSacct || tr.Unit != trace.UnitProcessorHours {
+	if got, want := formatJobs(tr), "0s ada 26h3m4s, 10s kim 1s"; got != want || tr.Form != trace.FormSacct || tr.Unit != trace.UnitProcessorHours {
 		t.Errorf("%s in %s: %s; want %s", tr.Form, tr.Unit, got, want)
 	}
 	if j := tr.Jobs[0]; j.Organization != "bio" || j.Class.String() != "batch" || j.Actual != 208_408_889 {
@@ -111,7 +111,7 @@ func TestSacct(t *testing.T) {
 			t.Errorf("%q does not contain %q", notes, want)
 		}
 	}
-	if got := told(read(t, text, trace.Options{Columns: columns(t, "tenant=Account")})); !strings.Contains(got, "0s bio") {
+	if got := formatJobs(read(t, text, trace.Options{Columns: columns(t, "tenant=Account")})); !strings.Contains(got, "0s bio") {
 		t.Errorf("by account: %s", got)
 	}
 }
@@ -155,7 +155,7 @@ func TestTwoReadings(t *testing.T) {
 				}
 			}
 			if c.want != "" {
-				if got := told(read(t, c.text, c.decided)); got != c.want {
+				if got := formatJobs(read(t, c.text, c.decided)); got != c.want {
 					t.Errorf("decided: %s, want %s", got, c.want)
 				}
 			}

@@ -52,7 +52,7 @@ type plain struct {
 	Cost, Actual               cell.Cost
 }
 
-func plainly(jobs []trace.Job) []plain {
+func toPlain(jobs []trace.Job) []plain {
 	out := make([]plain, len(jobs))
 	for i, j := range jobs {
 		out[i] = plain{*j.Traits, j.ID, j.Arrival, j.Service, j.Deadline, j.Cost, j.Actual}
@@ -121,7 +121,7 @@ func TestForms(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr := read(t, c.text, trace.Options{})
-			if got := plainly(tr.Jobs); tr.Form != c.form || tr.Unit != c.unit || !reflect.DeepEqual(got, c.want) {
+			if got := toPlain(tr.Jobs); tr.Form != c.form || tr.Unit != c.unit || !reflect.DeepEqual(got, c.want) {
 				t.Errorf("form %s, unit %s:\n%+v\nwant\n%+v", tr.Form, tr.Unit, got, c.want)
 			}
 			var packed bytes.Buffer
@@ -130,7 +130,7 @@ func TestForms(t *testing.T) {
 				t.Fatal(err)
 			}
 			z.Close()
-			if got := plainly(read(t, packed.String(), trace.Options{Form: c.form}).Jobs); !reflect.DeepEqual(got, c.want) {
+			if got := toPlain(read(t, packed.String(), trace.Options{Form: c.form}).Jobs); !reflect.DeepEqual(got, c.want) {
 				t.Errorf("packed: %+v", got)
 			}
 		})
@@ -257,7 +257,7 @@ func TestRoundTrip(t *testing.T) {
 			})
 		}
 		trace.Sort(jobs)
-		want = plainly(jobs)
+		want = toPlain(jobs)
 		for form, write := range map[trace.Form]func(*bytes.Buffer) error{
 			trace.FormCSV:   func(b *bytes.Buffer) error { return trace.WriteCSV(b, jobs) },
 			trace.FormJSONL: func(b *bytes.Buffer) error { return trace.WriteJSONL(b, jobs) },
@@ -271,7 +271,7 @@ func TestRoundTrip(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%s", err, text)
 			}
-			if got := plainly(tr.Jobs); tr.Form != form || !reflect.DeepEqual(got, want) {
+			if got := toPlain(tr.Jobs); tr.Form != form || !reflect.DeepEqual(got, want) {
 				t.Fatalf("%s: %+v\nwant %+v\n%s", form, got, want, text)
 			}
 		}
@@ -294,15 +294,15 @@ func FuzzRead(f *testing.F) {
 			return
 		}
 		if !slices.IsSortedFunc(tr.Jobs, func(a, b trace.Job) int { return trace.Compare(&a, &b) }) || tr.Slots < 1 {
-			t.Fatalf("%d slots, %+v", tr.Slots, plainly(tr.Jobs))
+			t.Fatalf("%d slots, %+v", tr.Slots, toPlain(tr.Jobs))
 		}
 		var b bytes.Buffer
 		if err := trace.WriteCSV(&b, tr.Jobs); err != nil {
 			t.Fatal(err)
 		}
 		again, err := trace.Read(&b, fromStart)
-		if err != nil || !reflect.DeepEqual(plainly(again.Jobs), plainly(tr.Jobs)) {
-			t.Fatalf("%v\n%+v\n%+v", err, plainly(tr.Jobs), plainly(again.Jobs))
+		if err != nil || !reflect.DeepEqual(toPlain(again.Jobs), toPlain(tr.Jobs)) {
+			t.Fatalf("%v\n%+v\n%+v", err, toPlain(tr.Jobs), toPlain(again.Jobs))
 		}
 	})
 }

@@ -181,9 +181,7 @@ func TestBacklogBound(t *testing.T) {
 
 // TestMaskedPercentile has a fleet whose 99th percentile is well and one tenant's is not.
 func TestMaskedPercentile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a million jobs")
-	}
+	testenv.NeedFull(t, "it simulates a million jobs")
 	run := simulate(t, builtin(t, "masked-percentile"), "fifo")
 	fleet, cedar := cohortValues(run, "", (*sim.Record).Latency), cohortValues(run, "cedar", (*sim.Record).Latency)
 	if len(fleet) != 1_000_000 || len(cedar) != 10_000 {

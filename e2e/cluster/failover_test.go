@@ -17,6 +17,7 @@ const failoverMax = 20 * time.Second
 // No job is lost, the gateway returns to its streams, and the other cell is unaffected.
 func TestFailoverTimes(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	streams := newCellStreams(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 3, "cell-b": 1}, Tenants: []string{"acme", "globex"},

@@ -76,7 +76,7 @@ type GatewayLimits struct {
 	// cost more CPU. 0 disables these streams.
 	CellStreamBytesMax setting.Size `mapstructure:"cell-stream-bytes-max" role:"control,gateway"`
 	// CellStreamTenantBytesMax is the same limit for one tenant. Platform workers together may use
-	// a quarter of the stream.
+	// a quarter of the stream. Neither may hold more of it than they leave free.
 	CellStreamTenantBytesMax setting.Size `mapstructure:"cell-stream-tenant-bytes-max" role:"control,gateway"`
 	// CellStreamBodyBytesMax limits the body of a call on such a stream. A larger one is sent as a
 	// separate HTTP request.

@@ -27,8 +27,8 @@ Logs are in %s.
 
 // report begins the report of the scene that flag selects, with commands to try on its cluster.
 func (s *clusterDemo) report(flag string, commands ...string) clusterReport {
-	usage := fmt.Sprintf(
-		"Run fairlead demo %s --keep to leave the cluster running and experiment with it.\n", flag)
+	usage := fmt.Sprintf("Run %s to leave the cluster running and experiment with it.\n",
+		display.Command("demo "+flag+" --keep"))
 	if c := s.cluster; s.config.Keep {
 		usage = fmt.Sprintf(keptUsage, c.Addr(), display.ShellWord(c.CAFile()),
 			display.ShellWord(c.AdminKeyFile()), strings.Join(commands, "\n  fairlead "),

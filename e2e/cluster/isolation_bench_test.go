@@ -8,28 +8,36 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // BenchmarkIsolation measures isolation across cells with default settings and 12 floating workers
 // of 4 slots. Each scene has its own cluster, and all run at once for about three minutes.
 func BenchmarkIsolation(b *testing.B) {
 	harness.NeedCluster(b)
-	scenes := []func(*fleetScene) map[string]float64{
-		(*fleetScene).pulse, (*fleetScene).reserved, (*fleetScene).share,
-		(*fleetScene).mixedWhale, (*fleetScene).shortWhale,
+	scenes := []sceneSpec{
+		{play: (*fleetScene).pulse},
+		{play: (*fleetScene).reserved},
+		{play: (*fleetScene).share},
+		{play: (*fleetScene).mixedWhale},
+		{play: (*fleetScene).shortWhale},
+		{play: (*fleetScene).oneByOne, oneWorker: true},
+		{play: (*fleetScene).placement, env: []string{"FAIRLEAD_AGENT_DEMAND_HOUR=30s"}},
 	}
 	var clusters []*fleetScene
-	for range scenes {
-		clusters = append(clusters, newFleetScene(b))
+	for _, scene := range scenes {
+		clusters = append(clusters, newFleetScene(b, scene.env))
 	}
 	results := make([]map[string]float64, len(scenes))
 	var all sync.WaitGroup
@@ -42,6 +50,12 @@ func BenchmarkIsolation(b *testing.B) {
 			b.ReportMetric(value, unit)
 		}
 	}
+}
+
+type sceneSpec struct {
+	play      func(*fleetScene) map[string]float64
+	oneWorker bool     // of 16 slots in cell-b, instead of the fleet
+	env       []string // of the control plane
 }
 
 // fleetScene is a cluster of two pooled cells and a spare, with a record of every job. Times are in
@@ -65,7 +79,7 @@ type sceneJob struct {
 	run, sent, started float64 // started is infinite while the job waits
 }
 
-func newFleetScene(b *testing.B) *fleetScene {
+func newFleetScene(b *testing.B, env []string) *fleetScene {
 	b.Helper()
 	s := &fleetScene{b: b, clients: map[string]*client.Client{}}
 	placed := map[string]string{"whale": "cell-a", "neighbor": "cell-a"}
@@ -77,6 +91,11 @@ func newFleetScene(b *testing.B) *fleetScene {
 	s.cluster = harness.StartCluster(b, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1, dedicated: 1},
 		Dedicated: []string{dedicated}, Tenants: tenants, Placed: placed,
+		Each: func(a *harness.Agent) {
+			if a.Role == launch.RoleControl {
+				a.Env = append(a.Env, env...)
+			}
+		},
 	})
 	for _, id := range tenants {
 		s.clients[id] = s.cluster.Client(id)
@@ -85,7 +104,7 @@ func newFleetScene(b *testing.B) *fleetScene {
 	return s
 }
 
-func (s *fleetScene) run(scene func(*fleetScene) map[string]float64) map[string]float64 {
+func (s *fleetScene) run(scene sceneSpec) map[string]float64 {
 	ctx, stop := context.WithCancel(s.b.Context())
 	defer s.tasks.Wait()
 	defer stop()
@@ -93,9 +112,13 @@ func (s *fleetScene) run(scene func(*fleetScene) map[string]float64) map[string]
 	registry := worker.NewRegistry()
 	s.check(registry.Add("notify", s.handle))
 	s.check(registry.Add("export", s.handle))
-	for range 12 {
+	workers, slots, settings := 12, 4, s.cluster.ClientConfig("worker")
+	if scene.oneWorker {
+		workers, slots, settings.Cell = 1, 16, "cell-b"
+	}
+	for range workers {
 		w, err := worker.New(worker.Config{
-			Client: s.cluster.ClientConfig("worker"), Slots: 4, DrainTimeout: -1,
+			Client: settings, Slots: slots, DrainTimeout: -1,
 			Logger: slog.New(slog.DiscardHandler),
 		}, registry)
 		if err != nil {
@@ -104,7 +127,7 @@ func (s *fleetScene) run(scene func(*fleetScene) map[string]float64) map[string]
 		}
 		s.tasks.Go(func() { s.check(w.Run(ctx)) })
 	}
-	return scene(s)
+	return scene.play(s)
 }
 
 func (s *fleetScene) check(err error) {
@@ -262,4 +285,57 @@ func (s *fleetScene) shortWhale() map[string]float64 {
 	s.sleepUntil(cutover + 10)
 	_, after := s.measure("flood", cutover)
 	return map[string]float64{"whale-slots-before": before, "whale-slots-after": after}
+}
+
+// oneByOne floods an idle cell with single jobs. Quiet tenants arrive afterwards.
+func (s *fleetScene) oneByOne() map[string]float64 {
+	s.sleepUntil(5)
+	for range 100 {
+		s.submit("flood", s.small[0], 1, 30)
+	}
+	began := s.now()
+	for i := range 120 {
+		s.submit("short", s.small[1+i%10], 1, 0.1)
+		s.sleepUntil(s.now() + rand.ExpFloat64()/2)
+	}
+	wait, _ := s.measure("short", began)
+	_, flood := s.measure("flood", began)
+	return map[string]float64{"one-by-one-p95-s": wait, "one-by-one-flood-slots": flood}
+}
+
+// placement creates 200 tenants, moves an idle one, and reads the demand of one that holds a slot.
+func (s *fleetScene) placement() map[string]float64 {
+	conn, metrics := s.cluster.Conn("admin"), map[string]float64{}
+	tenants := fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	placement := fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	for i := range 200 {
+		_, err := tenants.CreateTenant(s.ctx, &pb.CreateTenantRequest{Id: fmt.Sprint("new-", i)})
+		s.check(err)
+	}
+	s.cli("tenant", "update", "neighbor", "--running-max", "1")
+	s.submit("other", "neighbor", 20, 20)
+	s.submit("short", "whale", 2, 0.1)
+	s.sleepUntil(30)
+	s.cli("tenant", "update", "whale", "--cell", dedicated)
+	request := &pb.PlanMigrationRequest{Tenant: "whale", Target: dedicated}
+	plan, err := s.whale.client.PlanMigration(s.ctx, request)
+	s.check(err)
+	for _, step := range plan.GetSteps() {
+		if step.GetState() < pb.MigrationState_MIGRATION_STATE_CUT_OVER {
+			metrics["idle-move-plan-s"] += step.GetTime().AsDuration().Seconds()
+		}
+	}
+	metrics["idle-move-s"] = s.moveWhale() - 30
+	s.sleepUntil(170)
+	shown, err := placement.ShowPlacement(s.ctx, &pb.ShowPlacementRequest{PageSize: 500})
+	s.check(err)
+	for _, a := range shown.GetAssignments() {
+		if a.GetTenant() == "neighbor" {
+			metrics["one-slot-demand"] = a.GetDemand().GetCompute()
+		}
+		if strings.HasPrefix(a.GetTenant(), "new-") && a.GetClass() == pb.Class_CLASS_BATCH {
+			metrics["new-tenants-"+a.GetCell()]++
+		}
+	}
+	return metrics
 }

@@ -20,7 +20,7 @@ func goodAgent() agentconfig.Agent {
 	return a
 }
 
-// TestAgentFaults: each key is checked, every fault is told with its key, and all of them at once.
+// Every key is validated, and all errors are reported together with their keys.
 func TestAgentFaults(t *testing.T) {
 	isolate(t)
 	for name, c := range map[string]struct {
@@ -117,7 +117,7 @@ func hosts(n int, port string) []string {
 	return list
 }
 
-// TestAgentDerived: what is not set follows from what is.
+// Unset values are derived from the values that are set.
 func TestAgentDerived(t *testing.T) {
 	a := goodAgent()
 	if a.APIAddress() != "cell-a-1:7700" || a.RaftAddress() != "cell-a-1:7701" || a.GossipAddress() != "cell-a-1:7702" {
@@ -143,7 +143,7 @@ func TestAgentDerived(t *testing.T) {
 	}
 }
 
-// TestAgentReload: for each key by itself, it changes while the agent runs, or is named as one that may not.
+// Each key either changes on reload or is reported as requiring a restart.
 func TestAgentReload(t *testing.T) {
 	base := goodAgent()
 	for _, k := range config.Keys() {

@@ -69,7 +69,7 @@ var defaultLimits = sync.OnceValue(func() map[string]string {
 	return limits
 })
 
-// samples are values of each type that differ from the defaults, as they stand in a file and in a variable.
+// samples are non-default values of each type, as written in a file and in an environment variable.
 func sample(k setting.Key, n int) string {
 	if value, isLimit := defaultLimits()[k.Path]; isLimit {
 		if _, err := cell.ParseDuration(value); err == nil && value != "0" {
@@ -97,7 +97,8 @@ func sample(k setting.Key, n int) string {
 	}
 }
 
-// TestEveryKeyFromEverySource: each key can be set by a file, by its variable over that, and by a flag over both, and says so.
+// Each key can be set by a file, a variable and a flag, in rising precedence, and reports its
+// source.
 func TestEveryKeyFromEverySource(t *testing.T) {
 	for _, k := range config.Keys() {
 		t.Run(k.Path, func(t *testing.T) {
@@ -144,7 +145,7 @@ func TestEveryKeyFromEverySource(t *testing.T) {
 	}
 }
 
-// TestFilesAreRead: whatever stands in a file, reading ends with a configuration or with faults that name the file.
+// Reading any file yields either a configuration or errors that name the file.
 func TestFilesAreRead(t *testing.T) {
 	isolate(t)
 	var names []string
@@ -207,7 +208,7 @@ func TestFileFaults(t *testing.T) {
 	}
 }
 
-// TestSecretsAreMasked: a token shows in no format.
+// No output format shows a token.
 func TestSecretsAreMasked(t *testing.T) {
 	c := config.Client{Token: "flk_secret"}
 	for _, format := range []string{"%v", "%+v", "%#v", "%s", "%q"} {
@@ -217,7 +218,7 @@ func TestSecretsAreMasked(t *testing.T) {
 	}
 }
 
-// TestDurationsRoundTrip: what is written is read as the same.
+// A formatted duration parses to the same value.
 func TestDurationsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := time.Duration(rapid.Int64Range(-1<<62, 1<<62).Draw(t, "d"))
@@ -261,7 +262,7 @@ func TestParseURL(t *testing.T) {
 	}
 }
 
-// TestFaultsAreAllReported: a struct with everything wrong has a fault for each of it.
+// Every invalid field of a struct gets an error.
 func TestFaultsAreAllReported(t *testing.T) {
 	for name, tc := range map[string]struct {
 		faults []setting.Fault

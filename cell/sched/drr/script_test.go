@@ -3,8 +3,6 @@ package drr_test
 import (
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,8 +12,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// TestScripts runs testdata/*.txt. A script is blocks, with blank lines between them: lines that start with # are
-// prose, a line is a command, and what it prints follows a line of four dashes.
+// TestScripts runs the scripts in testdata. The commands are:
 //
 //	queue quantum=N          a new queue; costs and the quantum are in units of a million micro-units
 //	weight FLOW W            give a flow a weight
@@ -28,43 +25,10 @@ import (
 //	account FLOW             the flow's standing
 //	forget FLOW              remove a flow with its items
 func TestScripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scripts: %v", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			s := &script{}
-			var out []string
-			for block := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
-				head, want, _ := strings.Cut(block+"\n", "----\n")
-				command := head
-				for strings.HasPrefix(command, "#") {
-					_, command, _ = strings.Cut(command, "\n")
-				}
-				command = strings.TrimSpace(command)
-				if command == "" {
-					out = append(out, strings.TrimRight(block, "\n"))
-					continue
-				}
-				got := s.run(command)
-				want = strings.TrimSpace(want)
-				if got != want && !testenv.Rewrite() {
-					t.Errorf("%s\ngot:\n%s\nwant:\n%s", command, got, want)
-				}
-				out = append(out, strings.TrimRight(head, "\n")+"\n----\n"+got)
-			}
-			if testenv.Rewrite() {
-				if err := os.WriteFile(file, []byte(strings.Join(out, "\n\n")+"\n"), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
-		})
-	}
+	testenv.RunScripts(t, func(*testing.T) testenv.Interpreter {
+		s := &script{}
+		return func(b testenv.Block) string { return b.Run(s.run) }
+	})
 }
 
 // script is the state of a running script.

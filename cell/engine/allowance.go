@@ -90,9 +90,10 @@ func (s *State) reclaimDisk(l *Lane) {
 	s.trim(l)
 }
 
-// weightedMemory returns the memory of the lane's finished jobs, with failed ones discounted.
+// weightedMemory returns the memory of the lane's finished jobs, with failed ones discounted. Logs
+// and long errors count in full, because a job can be retried without them.
 func (l *Lane) weightedMemory() int64 {
-	failed := l.tiers[tierFailed].footprint.Memory
+	failed := max(0, l.tiers[tierFailed].footprint.Memory-l.finishedDetails)
 	return l.retained.Memory - failed + failed/failedParts
 }
 

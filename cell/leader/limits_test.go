@@ -162,6 +162,21 @@ func TestFailuresOutlastOtherTenantsResults(t *testing.T) {
 	}
 }
 
+func TestLongErrorsDoNotDisplaceSmallerTenantsResults(t *testing.T) {
+	c := newSizedCell(t, 8<<20, largeDisk)
+	c.mustSubmit(30, sizedJob{tenant: 1})
+	result := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 32<<10)}
+	c.work(func(Leased) Outcome { return Outcome{Kind: engine.OutcomeSuccess, Result: result} })
+	for range 6 {
+		c.mustSubmit(100, sizedJob{payload: 4 << 10})
+		c.work(distinctErrors(engine.OutcomeFatal, 8000))
+	}
+	if e := c.state.Evictions(); e != (engine.Evictions{}) {
+		t.Errorf("evicted %+v, want only shorter errors", e)
+	}
+	c.must(c.state.Check())
+}
+
 func TestTenantsShareTheDisk(t *testing.T) {
 	c := newSizedCell(t, 8<<20, 0) // the disk allowance equals that of memory
 	c.flood(sizedJob{payload: 32 << 10})

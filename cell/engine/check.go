@@ -214,29 +214,24 @@ func (c *checker) organizations() {
 		for _, l := range t.lanes {
 			if o := sums[t.organization]; o != nil {
 				o.add(l.liveJobs, l.liveBytes, l.Keys())
+				o.held.Add(l.Held(), 1)
 			}
 		}
 	}
 	for o, want := range sums { // order-free: faults of each
-		if o.liveJobs != want.liveJobs || o.liveBytes != want.liveBytes || o.keys != want.keys {
-			c.fault("organization %q counts %d jobs of %d bytes and %d keys, its lanes have %d of %d and %d",
-				o.Policy.Organization, o.liveJobs, o.liveBytes, o.keys, want.liveJobs, want.liveBytes, want.keys)
+		if o.liveJobs != want.liveJobs || o.liveBytes != want.liveBytes || o.keys != want.keys ||
+			o.held != want.held {
+			c.fault("an organization counts %+v, its lanes come to %+v", *o, *want)
 		}
 	}
 }
 
 // estimates checks that a tenant's estimates are listed once each.
 func (c *checker) estimates(t *Tenant) {
-	listed := 0
-	var older *estimate
-	for e := t.estimates.oldest; e != nil; older, e = e, e.newer {
-		if e.older != older || t.estimates.byOperation[e.operation] != e {
-			c.fault("the estimate of %q of tenant %q is out of place", e.operation, t.Policy.Tenant)
+	for i, e := range t.estimates {
+		if t.estimates.index(e.operation) != i {
+			c.fault("tenant %q has two estimates of %q", t.Policy.Tenant, e.operation)
 		}
-		listed++
-	}
-	if listed != len(t.estimates.byOperation) || t.estimates.newest != older {
-		c.fault("tenant %q lists %d estimates of %d", t.Policy.Tenant, listed, len(t.estimates.byOperation))
 	}
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -86,15 +87,13 @@ func (s *State) inherit(l *Lane, in *inherited, thousandths int32) {
 		t.starts.keep(kept)
 	}
 	for _, e := range in.estimates {
-		if have := t.estimates.byOperation[e.operation]; have == nil {
-			t.estimates.set(e.operation, e.estimate)
-		} else if e.estimate.Samples > have.value.Samples {
-			have.value = e.estimate
+		if i := t.estimates.index(e.operation); i < 0 {
+			t.estimates = append(t.estimates, e)
+		} else if e.estimate.Samples > t.estimates[i].estimate.Samples {
+			t.estimates[i] = e
 		}
 	}
-	for len(t.estimates.byOperation) > s.limits.estimates() {
-		t.estimates.forget(t.estimates.oldest)
-	}
+	t.estimates = t.estimates.latest(s.limits.estimates())
 }
 
 // union merges two sorted multisets, keeping the higher count of each value. A start that is
@@ -148,8 +147,6 @@ func (s *State) exportTenant(l *Lane) inherited {
 	if l.Mode == cell.ModeFenced {
 		in.account = l.atFence
 	}
-	for op, e := range t.Estimates {
-		in.estimates = append(in.estimates, operationEstimate{op, e})
-	}
+	in.estimates = slices.Clone(t.estimates)
 	return in
 }

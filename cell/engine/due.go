@@ -69,44 +69,42 @@ func (s *State) NextDue(kind ObjectKind) cell.Instant {
 	return s.due[kind][0].objects[0].Due
 }
 
-// DueObjects calls yield for the objects of a kind in open lanes that are due by until, until yield
-// returns false. Every lane's earliest object comes before any lane's second, so a busy lane delays
-// no other. Otherwise the order is only roughly by time.
-func (s *State) DueObjects(kind ObjectKind, until cell.Instant, yield func(*Object) bool) {
-	// Each lane's heap is walked from the root, skipping subtrees whose root is not due.
-	type walk struct {
-		objects []*Object
-		next    []int
+// DueLanes calls yield for every open lane that has an object of a kind due by until, roughly in
+// the order of their times, until it returns false. Unless it was stopped, it returns when the
+// first object of any other lane is due, and 0 for never.
+func (s *State) DueLanes(kind ObjectKind, until cell.Instant, yield func(*Lane) bool) cell.Instant {
+	queues := s.due[kind]
+	return walkDue(len(queues), until,
+		func(i int) cell.Instant { return queues[i].objects[0].Due },
+		func(i int) bool { return yield(queues[i].objects[0].Lane) })
+}
+
+// DueObjects calls yield for the lane's objects of a kind that are due by until, roughly in the
+// order of their times, until it returns false.
+func (l *Lane) DueObjects(kind ObjectKind, until cell.Instant, yield func(*Object) bool) {
+	if l.objects == nil {
+		return
 	}
-	step := func(w *walk) bool {
-		at := w.next[0]
-		w.next = w.next[1:]
-		for child := 2*at + 1; child <= 2*at+2 && child < len(w.objects); child++ {
-			if w.objects[child].Due <= until {
-				w.next = append(w.next, child)
-			}
-		}
-		return yield(w.objects[at])
-	}
-	var walks []*walk
-	lanes := s.due[kind]
-	for next := []int{0}; len(next) > 0; next = next[1:] {
-		at := next[0]
-		if at >= len(lanes) || lanes[at].objects[0].Due > until {
-			continue
-		}
-		w := &walk{objects: lanes[at].objects, next: []int{0}}
-		if !step(w) {
-			return
-		}
-		walks, next = append(walks, w), append(next, 2*at+1, 2*at+2)
-	}
-	for ; len(walks) > 0; walks = walks[1:] {
-		if w := walks[0]; len(w.next) > 0 {
-			if !step(w) {
-				return
-			}
-			walks = append(walks, w)
+	objects := l.objects.due[kind].objects
+	walkDue(len(objects), until,
+		func(i int) cell.Instant { return objects[i].Due },
+		func(i int) bool { return yield(objects[i]) })
+}
+
+// walkDue visits the due entries of a binary heap breadth first, until visit returns false. It
+// returns the earliest time that it saw after until.
+func walkDue(
+	size int, until cell.Instant, due func(int) cell.Instant, visit func(int) bool,
+) (next cell.Instant) {
+	for queue := []int{0}; len(queue) > 0 && queue[0] < size; queue = queue[1:] {
+		switch i := queue[0]; {
+		case due(i) > until:
+			next = min(cmp.Or(next, due(i)), due(i))
+		case !visit(i):
+			return next
+		default:
+			queue = append(queue, 2*i+1, 2*i+2)
 		}
 	}
+	return next
 }

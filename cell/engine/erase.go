@@ -59,7 +59,7 @@ func (s *State) applyErase(f *EraseFact, a *Applied) Result {
 	s.flushChanges()
 	s.touchTenant(t)
 	s.setPolicy(t, &tenancy.TenantPolicy{Tenant: f.Tenant, Epoch: f.Epoch})
-	t.Account, t.Usage, t.estimates, t.spending = cell.TenantAccount{}, nil, estimates{}, nil
+	t.Account, t.Usage, t.estimates, t.spending = cell.TenantAccount{}, nil, nil, nil
 	for _, l := range t.lanes {
 		s.setMode(l, cell.ModeTombstone, f.Epoch, Erasure())
 		s.resetLane(l)

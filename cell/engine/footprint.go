@@ -206,11 +206,10 @@ func (s *State) setError(j *Job, text string) {
 	s.count(j, 1)
 }
 
-// footprints compares the footprints of the cell and its organizations with those of the lanes.
+// footprints compares the footprints of the cell with those of the lanes.
 func (c *checker) footprints() {
 	s := c.state
 	var held, evictable, inactive Footprint
-	members := map[*Organization]Footprint{}
 	for _, l := range s.lanes {
 		held.Add(l.Held(), 1)
 		if l.isOpen() {
@@ -218,18 +217,9 @@ func (c *checker) footprints() {
 		} else {
 			inactive.Add(l.retained, 1)
 		}
-		sum := members[l.Tenant.organization]
-		sum.Add(l.Held(), 1)
-		members[l.Tenant.organization] = sum
 	}
 	if held != s.held || evictable != s.evictable || inactive != s.inactive {
 		c.fault("the cell counts footprints %v, %v and %v, its lanes have %v, %v and %v",
 			s.held, s.evictable, s.inactive, held, evictable, inactive)
-	}
-	for _, o := range s.organizationList {
-		if o.held != members[o] {
-			c.fault("organization %q counts footprint %v, its lanes have %v",
-				o.Policy.Organization, o.held, members[o])
-		}
 	}
 }

@@ -105,15 +105,17 @@ func (l *Lane) List(before uint64, yield func(*Job) bool) {
 // behind returns how many of the lane's jobs are numbered above seq.
 func (l *Lane) behind(seq uint64) int64 {
 	n := l.list.Behind(seq)
-	for first, b := range l.slabStore.All {
-		if first > seq {
-			n += int64(b.live)
-			continue
-		}
-		for at := len(b.jobs) - 1; b.jobs[at].seq > seq; at-- {
-			if !b.jobs[at].taken {
-				n++
-			}
+	slabs := l.slabStore.CursorBefore(math.MaxUint64)
+	b := slabs.Previous()
+	for ; b != nil && b.firstSeq() > seq; b = slabs.Previous() {
+		n += int64(b.live)
+	}
+	if b == nil {
+		return n
+	}
+	for at := len(b.jobs) - 1; b.jobs[at].seq > seq; at-- {
+		if !b.jobs[at].taken {
+			n++
 		}
 	}
 	return n

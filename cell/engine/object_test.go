@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -66,8 +65,7 @@ func objectsOf(l *engine.Lane) map[string]ledgerObject {
 	return all
 }
 
-// checkObjects compares the owners' objects with the ledger. Only open lanes have due objects, and
-// lanes take turns.
+// checkObjects compares the owners' objects with the ledger. Only open lanes have due objects.
 func (r *moveRun) checkObjects() {
 	const until = 3
 	var want [2][]string
@@ -84,13 +82,11 @@ func (r *moveRun) checkObjects() {
 	}
 	for c, x := range r.cells {
 		var got []string
-		x.a.DueObjects(engine.ObjectSchedule, until, func(o *engine.Object) bool {
-			class := o.Lane.ID.Class.String()
-			first := !slices.ContainsFunc(got, func(s string) bool { return strings.HasPrefix(s, class) })
-			if first && len(got) > 1 {
-				r.t.Fatalf("the first of %s comes after %v", class, got)
-			}
-			got = append(got, class+"/"+o.ID)
+		x.a.DueLanes(engine.ObjectSchedule, until, func(l *engine.Lane) bool {
+			l.DueObjects(engine.ObjectSchedule, until, func(o *engine.Object) bool {
+				got = append(got, l.ID.Class.String()+"/"+o.ID)
+				return true
+			})
 			return true
 		})
 		slices.Sort(got)

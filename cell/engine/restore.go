@@ -198,7 +198,7 @@ func (rs *restorer) tenant(r *tenantRecord) {
 	case t == nil:
 		rs.contradiction("tenant %q has accounts and no lanes", r.tenant)
 		return
-	case t.Account != cell.TenantAccount{} || len(t.starts.at) > 0 || t.estimates.oldest != nil:
+	case t.Account != cell.TenantAccount{} || len(t.starts.at) > 0 || len(t.estimates) > 0:
 		rs.contradiction("tenant %q has accounts twice", r.tenant)
 		return
 	case len(r.starts) > startsKept(t):
@@ -210,11 +210,11 @@ func (rs *restorer) tenant(r *tenantRecord) {
 		*t.openAccount(x.account, nil) = budget.NewWindow(x.starts)
 	}
 	for _, e := range r.estimates {
-		if t.estimates.byOperation[e.operation] != nil {
+		if t.estimates.index(e.operation) >= 0 {
 			rs.contradiction("tenant %q has two estimates of %q", r.tenant, e.operation)
 			return
 		}
-		t.estimates.set(e.operation, e.estimate)
+		t.estimates = append(t.estimates, e)
 	}
 }
 

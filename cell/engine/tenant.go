@@ -73,16 +73,16 @@ func (t *Tenant) Starts() []cell.Instant { return t.starts.list() }
 
 // Estimate returns the expected cost of the tenant's jobs of an operation.
 func (t *Tenant) Estimate(op cell.Operation) cell.Estimate {
-	if e := t.estimates.byOperation[op]; e != nil {
-		return e.value
+	if i := t.estimates.index(op); i >= 0 {
+		return t.estimates[i].estimate
 	}
 	return cell.Estimate{}
 }
 
 // Estimates yields the tenant's cost estimates, least recently updated first.
 func (t *Tenant) Estimates(yield func(cell.Operation, cell.Estimate) bool) {
-	for e := t.estimates.oldest; e != nil; e = e.newer {
-		if !yield(e.operation, e.value) {
+	for _, e := range t.estimates {
+		if !yield(e.operation, e.estimate) {
 			return
 		}
 	}
@@ -99,7 +99,11 @@ func (s *State) started(t *Tenant) {
 // learn updates an operation's estimate with a job's actual cost.
 func (s *State) learn(t *Tenant, op cell.Operation, cost cell.Cost) {
 	s.touchTenant(t)
-	t.estimates.observe(op, cost, s.limits.estimates())
+	updated := operationEstimate{op, t.Estimate(op).Observe(cost)}
+	if i := t.estimates.index(op); i >= 0 {
+		t.estimates = slices.Delete(t.estimates, i, i+1)
+	}
+	t.estimates = append(t.estimates.latest(s.limits.estimates()-1), updated)
 }
 
 // Tenants returns every tenant, ordered by its id.
@@ -145,69 +149,18 @@ func (r *starts) list() []cell.Instant {
 	return append(slices.Clone(r.at[r.first:]), r.at[:r.first]...)
 }
 
-// estimates is an LRU cache of a tenant's per-operation cost estimates.
-type estimates struct {
-	byOperation    map[cell.Operation]*estimate
-	oldest, newest *estimate
+// estimates holds a tenant's cost estimates, least recently updated first. There are at most
+// estimatesHard, so they are searched linearly.
+type estimates []operationEstimate
+
+// index returns the position of an operation's estimate, or -1. Busy operations are found first.
+func (es estimates) index(op cell.Operation) int {
+	i := len(es) - 1
+	for i >= 0 && es[i].operation != op {
+		i--
+	}
+	return i
 }
 
-// estimate is the expected cost of one operation.
-type estimate struct {
-	operation    cell.Operation
-	value        cell.Estimate
-	older, newer *estimate
-}
-
-// observe records a cost, and evicts the least recently observed operations beyond kept.
-func (es *estimates) observe(op cell.Operation, cost cell.Cost, kept int) {
-	e := es.byOperation[op]
-	if e == nil {
-		e = es.set(op, cell.Estimate{})
-	} else if e != es.newest {
-		es.unlink(e)
-		es.push(e)
-	}
-	e.value = e.value.Observe(cost)
-	for len(es.byOperation) > kept {
-		es.forget(es.oldest)
-	}
-}
-
-// set adds an estimate as the most recent.
-func (es *estimates) set(op cell.Operation, value cell.Estimate) *estimate {
-	if es.byOperation == nil {
-		es.byOperation = map[cell.Operation]*estimate{}
-	}
-	e := &estimate{operation: op, value: value}
-	es.byOperation[op] = e
-	es.push(e)
-	return e
-}
-
-func (es *estimates) forget(e *estimate) {
-	es.unlink(e)
-	delete(es.byOperation, e.operation)
-}
-
-func (es *estimates) push(e *estimate) {
-	e.older, e.newer = es.newest, nil
-	if es.newest != nil {
-		es.newest.newer = e
-	} else {
-		es.oldest = e
-	}
-	es.newest = e
-}
-
-func (es *estimates) unlink(e *estimate) {
-	if e.older != nil {
-		e.older.newer = e.newer
-	} else {
-		es.oldest = e.newer
-	}
-	if e.newer != nil {
-		e.newer.older = e.older
-	} else {
-		es.newest = e.older
-	}
-}
+// latest discards all but the n most recently updated estimates.
+func (es estimates) latest(n int) estimates { return slices.Delete(es, 0, max(0, len(es)-n)) }

@@ -72,10 +72,13 @@ func (s *Service) runBulks(ctx context.Context) {
 func (s *Service) dueBulk() (b *storedBulk, release func(), idle time.Duration) {
 	s.replica.View(func(v replica.View) {
 		now, looked := max(s.replica.Now(), v.State.Time()), 0
-		v.State.DueObjects(engine.ObjectBulk, now, func(o *engine.Object) bool {
-			release = s.locks.try(o.Lane.ID.Tenant)
+		v.State.DueLanes(engine.ObjectBulk, now, func(l *engine.Lane) bool {
+			release = s.locks.try(l.ID.Tenant)
 			if release != nil {
-				b = storedBulkOf(o)
+				l.DueObjects(engine.ObjectBulk, now, func(o *engine.Object) bool {
+					b = storedBulkOf(o)
+					return false
+				})
 			}
 			looked++
 			return b == nil && looked < listPiece

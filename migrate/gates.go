@@ -147,12 +147,12 @@ func (d *inputs) reaches(name string, id cell.ID) (g Gate, ok bool) {
 
 func (d *inputs) logsGate() Gate {
 	for _, id := range []cell.ID{d.r.Source, d.r.Target} {
-		if p99 := d.o.Cell(d.r, id).CommitP99; p99 > d.cfg.CommitMax {
+		if p99 := d.o.Cell(d.r, id).CommitP99; p99 > commitMax {
 			return gate(GateLogs, false, "the log of %s commits in %s (p99), above %s",
-				id, seconds(p99), seconds(d.cfg.CommitMax))
+				id, seconds(p99), seconds(commitMax))
 		}
 	}
-	return gate(GateLogs, true, "both commit in less than %s (p99)", seconds(d.cfg.CommitMax))
+	return gate(GateLogs, true, "both commit in less than %s (p99)", seconds(commitMax))
 }
 
 func (d *inputs) sourceGate() Gate {
@@ -256,17 +256,17 @@ func (d *inputs) lagGate() Gate {
 			return gate(GateLag, false, "jobs of %s are still to be copied", c)
 		case !src.LagKnown:
 			return gate(GateLag, false, "the lag of %s is not known yet", c)
-		case src.LagTime > d.cfg.LagTimeMax:
+		case src.LagTime > lagTimeMax:
 			return gate(GateLag, false, "%s is %s behind, above %s",
-				c, seconds(src.LagTime), seconds(d.cfg.LagTimeMax))
+				c, seconds(src.LagTime), seconds(lagTimeMax))
 		}
 		records, bytes = records+src.LagRecords, bytes+src.LagBytes
 	}
 	switch {
-	case records > d.cfg.LagRecordsMax:
-		return gate(GateLag, false, "%d changes behind, above %d", records, d.cfg.LagRecordsMax)
-	case bytes > d.cfg.LagBytesMax:
-		return gate(GateLag, false, "%d bytes behind, above %d", bytes, d.cfg.LagBytesMax)
+	case records > lagRecordsMax:
+		return gate(GateLag, false, "%d changes behind, above %d", records, lagRecordsMax)
+	case bytes > lagBytesMax:
+		return gate(GateLag, false, "%d bytes behind, above %d", bytes, lagBytesMax)
 	}
 	return gate(GateLag, true, "%d changes and %d bytes behind", records, bytes)
 }
@@ -417,9 +417,9 @@ func (d *inputs) reverseGate() Gate {
 				"%s no longer has changes of %s: rollback is impossible", d.r.Target, c)
 		case !dst.LagKnown:
 			return gate(GateReverseLag, false, "the source's lag for %s is not known yet", c)
-		case dst.LagTime > d.cfg.ReverseLagMax:
+		case dst.LagTime > reverseLagMax:
 			return gate(GateReverseLag, false, "the source is %s behind for %s, above %s",
-				seconds(dst.LagTime), c, seconds(d.cfg.ReverseLagMax))
+				seconds(dst.LagTime), c, seconds(reverseLagMax))
 		}
 	}
 	return gate(GateReverseLag, true, "the source is following")
@@ -436,9 +436,9 @@ func (d *inputs) reverseDigestGate() Gate {
 		if d.lane(c).Owner != d.r.Target {
 			continue
 		}
-		if lag := d.seen(d.r.Target, c).LagRecords; lag > reverseLag*d.cfg.LagRecordsMax {
+		if lag := d.seen(d.r.Target, c).LagRecords; lag > reverseLag*lagRecordsMax {
 			return gate(GateLag, false, "the source is %d changes behind for %s, above %d",
-				lag, c, reverseLag*d.cfg.LagRecordsMax)
+				lag, c, reverseLag*lagRecordsMax)
 		}
 		for _, id := range []cell.ID{d.r.Source, d.r.Target} {
 			if done := d.seen(id, c).DigestDone; done < Whole {

@@ -38,7 +38,7 @@ func (d *inputs) healthGates(c cell.Class) []Gate {
 		class: c, source: d.r.Source, target: d.r.Target, before: d.seen(d.r.Source, c).Health,
 		now: d.seen(d.r.Target, c).Health, part: int64(max(part, 1)),
 	}
-	return []Gate{x.errors(d.cfg), x.start(d.cfg), x.rate(d.cfg)}
+	return []Gate{x.errors(), x.start(), x.rate()}
 }
 
 // unknown returns a warning and true if the cells' windows are too few or not comparable.
@@ -102,9 +102,9 @@ func (h *Health) all(is func(HealthWindow) bool) bool {
 }
 
 // errors compares the failure rates.
-func (x *healthComparison) errors(cfg Config) Gate {
+func (x *healthComparison) errors() Gate {
 	ended := func(w HealthWindow) int64 { return w.Ended }
-	if g, few := x.few(GateErrors, "attempts", cfg.AttemptsMin, ended); few {
+	if g, few := x.few(GateErrors, "attempts", attemptsMin, ended); few {
 		return g
 	}
 	attempts := float64(x.before.sum(ended))
@@ -113,7 +113,7 @@ func (x *healthComparison) errors(cfg Config) Gate {
 		n := float64(w.Ended)
 		chance := errorsChance * math.Sqrt(share*(1-share)*(1/n+1/attempts))
 		more := float64(w.EndedBadly) - share*n
-		return more > n*max(float64(cfg.ErrorsMax)/Whole, chance) && more >= errorsLeast
+		return more > n*max(float64(errorsMax)/Whole, chance) && more >= errorsLeast
 	})
 	percent := func(w HealthWindow) float64 { return percentAll * float64(w.EndedBadly) / float64(w.Ended) }
 	w := x.now.Windows
@@ -125,21 +125,21 @@ func (x *healthComparison) errors(cfg Config) Gate {
 
 // start compares start latencies. It passes if both cells were backlogged, because latency then
 // reflects the backlog's size.
-func (x *healthComparison) start(cfg Config) Gate {
+func (x *healthComparison) start() Gate {
 	if g, unknown := x.unknown(GateStart); unknown {
 		return g
 	}
-	if x.waited(cfg) {
+	if x.waited() {
 		return gate(GateStart, true,
 			"%s was backlogged in both cells, so its grant rates are compared", x.class)
 	}
-	if g, few := x.few(GateStart, "starts", cfg.StartsMin, func(w HealthWindow) int64 { return w.Waits }); few {
+	if g, few := x.few(GateStart, "starts", startsMin, func(w HealthWindow) int64 { return w.Waits }); few {
 		return g
 	}
 	before := max(x.before.Windows[0].WaitP99, x.before.Windows[1].WaitP99)
 	worse := x.now.all(func(w HealthWindow) bool {
-		return w.WaitP99 > before+cfg.StartSlack &&
-			float64(w.WaitP99)*float64(x.part)/Whole > float64(before)*float64(cfg.StartPercentMax)/percentAll
+		return w.WaitP99 > before+startSlack &&
+			float64(w.WaitP99)*float64(x.part)/Whole > float64(before)*float64(startPercentMax)/percentAll
 	})
 	w := x.now.Windows
 	g := gate(GateStart, !worse,
@@ -157,29 +157,29 @@ func started(w HealthWindow) int64 { return w.Started }
 
 // waited reports whether both cells were constantly backlogged, so that the grant rate depends on
 // the cell.
-func (x *healthComparison) waited(cfg Config) bool {
-	waiting := func(w HealthWindow) bool { return w.ReadyLeast >= cfg.ReadyMin }
+func (x *healthComparison) waited() bool {
+	waiting := func(w HealthWindow) bool { return w.ReadyLeast >= readyMin }
 	return x.before.all(waiting) && x.now.all(waiting)
 }
 
 // rate compares the grant rates.
-func (x *healthComparison) rate(cfg Config) Gate {
+func (x *healthComparison) rate() Gate {
 	if g, unknown := x.unknown(GateRate); unknown {
 		return g
 	}
-	if !x.waited(cfg) {
+	if !x.waited() {
 		return gate(GateRate, true,
 			"%s was not backlogged in both cells, so its grant rate equals its arrival rate",
 			x.class)
 	}
-	if then := x.before.sum(started); then < HealthWindows*cfg.StartsMin {
+	if then := x.before.sum(started); then < HealthWindows*startsMin {
 		return warn(GateRate, "too few starts of %s to judge (%d of %d at %s)",
-			x.class, then, HealthWindows*cfg.StartsMin, x.source)
+			x.class, then, HealthWindows*startsMin, x.source)
 	}
 	before := perSecond(x.before.sum(started), HealthWindows*x.before.Window.Seconds())
 	rate := func(w HealthWindow) float64 { return perSecond(w.Started, x.now.Window.Seconds()) }
 	slower := x.now.all(func(w HealthWindow) bool {
-		return rate(w) < before*float64(cfg.RatePercentMin)/percentAll*float64(x.part)/Whole
+		return rate(w) < before*float64(ratePercentMin)/percentAll*float64(x.part)/Whole
 	})
 	w := x.now.Windows
 	return gate(GateRate, !slower,

@@ -329,8 +329,7 @@ func TestHealthOfEquals(t *testing.T) {
 			w.WaitP99 -= time.Duration(rapid.Int64Range(0, int64(w.WaitP99)).Draw(t, "shorter"))
 			w.Started += rapid.Int64Range(0, 1e6).Draw(t, "more")
 		})
-		cfg := DefaultConfig()
-		for _, g := range []Gate{x.errors(cfg), x.start(cfg), x.rate(cfg)} {
+		for _, g := range []Gate{x.errors(), x.start(), x.rate()} {
 			if g.Verdict == Fail || len(g.Evidence) > EvidenceMax {
 				t.Fatalf("%+v of %+v", g, x)
 			}

@@ -154,7 +154,7 @@ func (d *planner) lookAt(id cell.ID) {
 
 // progress proposes a progress checkpoint if nothing else is proposed.
 func (d *planner) progress() {
-	every := d.cfg.ProgressEvery
+	every := progressEvery
 	if d.r.State >= CutOver {
 		every *= restingProgress
 	}
@@ -286,7 +286,7 @@ func (d *planner) pass(gates []Gate, e Event) {
 
 // keepGates records the gates if the set of failing ones has changed.
 func (d *planner) keepGates(gates []Gate) {
-	if sameFailures(gates, d.r.Gates) || d.now.Sub(d.r.GatesAt) < d.cfg.ProgressEvery {
+	if sameFailures(gates, d.r.Gates) || d.now.Sub(d.r.GatesAt) < progressEvery {
 		return
 	}
 	d.propose(Event{Kind: EventGates, Gates: gates})

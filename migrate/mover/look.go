@@ -290,23 +290,8 @@ func (d *driver) progressLocked(r *migrate.Record, now time.Time) *migrate.Progr
 // classMessage returns a class in its wire form, which uses the same numbers.
 func classMessage(c cell.Class) fairleadv1.Class { return fairleadv1.Class(c) }
 
-// modeMessage returns a mode in its wire form, or unspecified for an invalid mode.
-func modeMessage(m cell.Mode) fairleadv1.LaneMode {
-	switch m {
-	case cell.ModeOpen:
-		return fairleadv1.LaneMode_LANE_MODE_OPEN
-	case cell.ModeFenced:
-		return fairleadv1.LaneMode_LANE_MODE_FENCED
-	case cell.ModeStaged:
-		return fairleadv1.LaneMode_LANE_MODE_STAGED
-	case cell.ModeStandby:
-		return fairleadv1.LaneMode_LANE_MODE_STANDBY
-	case cell.ModeTombstone:
-		return fairleadv1.LaneMode_LANE_MODE_TOMBSTONE
-	default:
-		return fairleadv1.LaneMode_LANE_MODE_UNSPECIFIED
-	}
-}
+// modeMessage returns a mode in its wire form, which reserves 0 for none.
+func modeMessage(m cell.Mode) fairleadv1.LaneMode { return fairleadv1.LaneMode(m) + 1 }
 
 // modeOf converts a mode from its wire form. It returns false if the cell has no such lane.
 func modeOf(m fairleadv1.LaneMode) (cell.Mode, bool) {

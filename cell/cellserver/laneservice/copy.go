@@ -166,23 +166,17 @@ func (h Lanes) ImportLane(
 func (h Lanes) DigestLane(
 	ctx context.Context, req *fairleadv1.DigestLaneRequest,
 ) (*fairleadv1.DigestLaneResponse, error) {
-	s := h.service
-	var resp *fairleadv1.DigestLaneResponse
-	m, err := parseLaneRef(req)
-	bucket, badBucket := intInRange("bucket", req.GetBucket(), 0, engine.Buckets)
-	if err = cmp.Or(err, badBucket); err == nil {
-		err = s.replica.Read(ctx, func() (err error) {
-			resp, err = s.digest(ctx, m, bucket)
-			return err
-		})
-	}
-	if err != nil {
-		return nil, s.server.Fail(ctx, err)
-	}
-	return resp, nil
+	return serveRead(ctx, h.service, req, h.service.digest)
 }
 
-func (s *Service) digest(ctx context.Context, m laneRef, bucket int) (*fairleadv1.DigestLaneResponse, error) {
+func (s *Service) digest(
+	ctx context.Context, req *fairleadv1.DigestLaneRequest,
+) (*fairleadv1.DigestLaneResponse, error) {
+	m, badLane := parseLaneRef(req)
+	bucket, badBucket := intInRange("bucket", req.GetBucket(), 0, engine.Buckets)
+	if err := cmp.Or(badLane, badBucket); err != nil {
+		return nil, err
+	}
 	if bucket > 0 {
 		return s.bucket(ctx, m, bucket-1)
 	}

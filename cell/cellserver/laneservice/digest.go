@@ -1,8 +1,8 @@
 package laneservice
 
 import (
-	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -203,38 +203,39 @@ const recentJobAge = 7 * 24 * time.Hour
 // scanOperations scans all of a tenant's jobs and schedules in short steps.
 func (s *Service) scanOperations(ctx context.Context, tenant cell.TenantID) operationSet {
 	n := operationSet{at: time.Now()}
-	seen := map[cell.Operation]bool{}
+	seen := map[string]bool{}
 	since := s.replica.Now().Add(-recentJobAge)
-	for before, more := uint64(0), true; more && ctx.Err() == nil; {
-		more = false
-		steps := 0
-		var last uint64
-		s.replica.View(func(v replica.View) {
-			v.State.List(tenant, before, func(j *engine.Job) bool {
-				// Jobs with the same sequence number stay in one step.
-				if steps >= DigestScanStep && j.Seq != last {
-					more = true
-					return false
-				}
-				steps++
-				last = j.Seq
-				// The cell posts webhooks itself, so no worker offers their operation.
-				if !j.IsPost() && (!j.State.Ended() || j.Finished >= since) {
-					seen[j.Spec.Operation] = true
-				}
-				return true
-			})
+	for _, class := range cell.Classes() {
+		s.scanJobs(ctx, cell.Lane{Tenant: tenant, Class: class}, func(j *engine.Job) {
+			// The cell posts webhooks itself, so no worker offers their operation.
+			if !j.IsPost() && (!j.State.Ended() || j.Finished >= since) {
+				seen[string(j.Spec.Operation)] = true
+			}
 		})
-		before = last
 	}
 	for _, op := range s.scheduledOperations(ctx, tenant) {
-		seen[op] = true
+		seen[string(op)] = true
 	}
-	for op := range seen { // order-free: they are sorted below
-		n.operations = append(n.operations, string(op))
-	}
-	slices.SortFunc(n.operations, cmp.Compare[string])
+	n.operations = slices.Sorted(maps.Keys(seen))
 	return n
+}
+
+// scanJobs visits a lane's jobs until ctx is done. It pauses between steps and copies no job,
+// because both cells repeat it throughout a migration.
+func (s *Service) scanJobs(ctx context.Context, id cell.Lane, visit func(*engine.Job)) {
+	var before uint64
+	_ = s.replica.Search(ctx, func(v replica.View) (more bool, _ error) {
+		steps := 0
+		if l := v.State.Lane(id); l != nil {
+			l.Scan(before, false, func(j *engine.Job) bool {
+				visit(j)
+				before = j.Seq
+				steps++
+				return steps < laneSteps
+			})
+		}
+		return steps == laneSteps, nil
+	})
 }
 
 // scheduledOperations returns the operation of each of a tenant's schedules, paused ones included.

@@ -15,15 +15,7 @@ import (
 func (h Tenancy) ListLanes(
 	ctx context.Context, req *fairleadv1.ListLanesRequest,
 ) (*fairleadv1.ListLanesResponse, error) {
-	var resp *fairleadv1.ListLanesResponse
-	err := h.service.replica.Read(ctx, func() (err error) {
-		resp, err = h.listLanes(ctx, req)
-		return err
-	})
-	if err != nil {
-		return nil, h.service.server.Fail(ctx, err)
-	}
-	return resp, nil
+	return serveRead(ctx, h.service, req, h.listLanes)
 }
 
 func (h Tenancy) listLanes(

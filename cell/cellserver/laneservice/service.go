@@ -81,3 +81,17 @@ func (s *Service) restoring(state *engine.State) (install func()) {
 		s.digests.forgetAll()
 	}
 }
+
+// serveRead answers a request with a linearizable read. Its error is an API error.
+func serveRead[Req, Resp any](
+	ctx context.Context, s *Service, req Req, read func(context.Context, Req) (*Resp, error),
+) (resp *Resp, err error) {
+	err = s.replica.Read(ctx, func() (err error) {
+		resp, err = read(ctx, req)
+		return err
+	})
+	if err != nil {
+		return nil, s.server.Fail(ctx, err)
+	}
+	return resp, nil
+}

@@ -83,15 +83,7 @@ func organizationOf(m *fairleadv1.OrganizationPromise) tenancy.OrganizationPolic
 func (h Tenancy) MeasureDemand(
 	ctx context.Context, req *fairleadv1.MeasureDemandRequest,
 ) (*fairleadv1.MeasureDemandResponse, error) {
-	var resp *fairleadv1.MeasureDemandResponse
-	err := h.service.replica.Read(ctx, func() (err error) {
-		resp, err = h.measure(ctx, req)
-		return err
-	})
-	if err != nil {
-		return nil, h.service.server.Fail(ctx, err)
-	}
-	return resp, nil
+	return serveRead(ctx, h.service, req, h.measure)
 }
 
 func (h Tenancy) measure(

@@ -12,7 +12,6 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
 const (
@@ -195,7 +194,7 @@ func (s *Service) planInstances(id cell.TenantID) (objects []scheduleObject, _ e
 			}
 		}
 	})
-	all, err := schedulespec.DecodePlan(definitions)
+	all, err := s.plans.decode(definitions)
 	for _, d := range all.GetSchedules() {
 		name, class := placeOf(d)
 		exists := func(o scheduleObject) bool { return o.id == name && o.lane.Class == class }

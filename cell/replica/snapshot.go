@@ -55,6 +55,11 @@ func (r *Replica) CheckSnapshot(snapshot io.Reader) error {
 	return err
 }
 
+// StoredBytes estimates the size of a snapshot of the current state.
+func (r *Replica) StoredBytes() int64 {
+	return Query(r, func(v View) int64 { return v.State.Footprint().Disk })
+}
+
 // Snapshot marks the current state, so that it can be written while Apply continues.
 func (r *Replica) Snapshot() (*Snapshot, error) {
 	r.mu.Lock()

@@ -136,6 +136,7 @@ func (g *Group) start(sm StateMachine) error {
 	}
 	if b, ok := sm.(Borrower); ok {
 		g.files.lendTo(b)
+		g.snapshots.borrower = b
 	}
 	won := func() {}
 	if g.cfg.Transport != nil {

@@ -35,6 +35,8 @@ type Borrower interface {
 	UseLog(openEntry func(index uint64) (io.ReaderAt, error), fail func(error))
 	// RestoreFile is called instead of Restore. It takes ownership of file unless it fails.
 	RestoreFile(r io.Reader, file File) error
+	// StoredBytes estimates the size of the next snapshot. It may be called at any time.
+	StoredBytes() int64
 }
 
 // BorrowerSnapshot is a snapshot of a [Borrower].

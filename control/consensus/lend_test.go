@@ -156,3 +156,36 @@ func TestReplayReadsLittleAhead(t *testing.T) {
 		})
 	})
 }
+
+func (b *borrowingLedger) StoredBytes() int64 { return 0 }
+
+// sizedBorrower reports a fixed size.
+type sizedBorrower struct {
+	Borrower
+
+	bytes int64
+}
+
+func (b sizedBorrower) StoredBytes() int64 { return b.bytes }
+
+func TestBacklogIsNotCopiedToFreeLittle(t *testing.T) {
+	const logged = 1000
+	for name, c := range map[string]struct {
+		stored      int64
+		rested      time.Duration
+		short, want bool
+	}{
+		"a backlog":         {stored: 900, rested: time.Minute},
+		"a drained backlog": {stored: 100, rested: time.Minute, want: true},
+		"a full disk":       {stored: 900, rested: time.Minute, short: true, want: true},
+		"an hour later":     {stored: 900, rested: time.Hour, want: true},
+	} {
+		s := &snapshotter{borrower: sizedBorrower{bytes: c.stored}}
+		s.init(Config{SnapshotPause: time.Minute}, &snapshotStore{reserve: &reserve{}}, 0)
+		s.store.reserve.short.Store(c.short)
+		s.rested.Store(new(time.Now().Add(-c.rested)))
+		if got := s.untidy(logged); got != c.want {
+			t.Errorf("%s: a snapshot is due: %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -40,6 +40,7 @@ type snapshotter struct {
 	trailingBytes int64
 	store         *snapshotStore
 	sizes         *entrySizes
+	borrower      Borrower // nil if the state machine is not one
 	barrier       func() error
 	wake          chan struct{}   // capacity one: a snapshot is due
 	requests      chan chan error // SnapshotNow
@@ -127,8 +128,13 @@ func (s *snapshotter) untidy(applied int64) bool {
 	if r.short.Load() {
 		pause /= tidyHurry
 	}
-	return applied > s.base.Load() && s.next(applied) >= r.min && !s.paused.Load() &&
-		time.Since(*s.rested.Load()) >= pause
+	rested, files := time.Since(*s.rested.Load()), s.next(applied)
+	if applied <= s.base.Load() || files < r.min || s.paused.Load() || rested < pause {
+		return false
+	}
+	// Copying a large backlog would keep the disk busy for a minute and free little.
+	return s.borrower == nil || r.short.Load() || rested >= tidyPauseMax ||
+		s.borrower.StoredBytes() <= files/2
 }
 
 // rest starts the delay after a snapshot. before is the upper bound that was estimated for its

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -129,6 +130,9 @@ func evictFile(path string) error {
 // measureNeighbor reports a neighbor's submit p99 before and during some work.
 func measureNeighbor(b *testing.B, c *harness.Cluster, work func()) {
 	b.Helper()
+	// The neighbor shares this small process with the worker, whose payloads would otherwise cause
+	// dozens of garbage collections a second.
+	defer debug.SetGCPercent(debug.SetGCPercent(2000))
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, stop := context.WithCancel(b.Context())

@@ -19,6 +19,8 @@ const (
 	// Failed jobs count for 1/failedParts of their memory when lanes are compared, so that they
 	// outlast other lanes' results without displacing all of them.
 	failedParts = 16
+	// That discount covers about what a retry needs, so logs and long errors count in full.
+	discountedJobBytesMax = 2 << 10
 
 	// The payload of a succeeded job is spent: no attempt will read it, yet every snapshot and
 	// backup copies it. Below spentPayloadBytesMin, dropping it saves too little.
@@ -90,10 +92,10 @@ func (s *State) reclaimDisk(l *Lane) {
 	s.trim(l)
 }
 
-// weightedMemory returns the memory of the lane's finished jobs, with failed ones discounted. Logs
-// and long errors count in full, because a job can be retried without them.
+// weightedMemory returns the memory of the lane's finished jobs, with failed ones discounted.
 func (l *Lane) weightedMemory() int64 {
-	failed := max(0, l.tiers[tierFailed].footprint.Memory-l.finishedDetails)
+	t := &l.tiers[tierFailed]
+	failed := min(t.footprint.Memory, t.jobs*discountedJobBytesMax)
 	return l.retained.Memory - failed + failed/failedParts
 }
 

@@ -14,7 +14,8 @@ func TestBudgetLimits(t *testing.T) {
 		" 5000  tokens / 10m": "5000 tokens/10m", "9/24h": "9/d",
 		"":     "is not a valid limit",
 		"1/":   "is not a valid limit",
-		"1/0s": "is not a valid limit", "0.5/s": "is not a valid limit", "0/s": "outside 1 to", "5/100ms": "outside 1s to 24h",
+		"1/0s": "is not a valid limit", "0.5/s": "is not a valid limit", "0/s": "outside 1 to",
+		"5/100ms":      "outside 1s to 24h",
 		"5 per second": "names its units",
 	} {
 		l, err := cell.ParseBudgetLimit("limit", text)

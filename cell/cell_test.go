@@ -19,7 +19,8 @@ import (
 func fieldError(t testing.TB, err error, field string) {
 	t.Helper()
 	var e *cell.FieldError
-	if !errors.As(err, &e) || e.Field != field || e.Problem == "" || e.Remedy == "" || len(err.Error()) > 300 {
+	if !errors.As(err, &e) || e.Field != field || e.Problem == "" || e.Remedy == "" ||
+		len(err.Error()) > 300 {
 		t.Errorf("got %v, want an error about %s", err, field)
 	}
 }
@@ -62,7 +63,9 @@ func TestCheckID(t *testing.T) {
 			}
 			if !c.ok {
 				fieldError(t, err, "job.operation")
-				if err != nil && (strings.ContainsAny(err.Error(), "\n\x00\x1b") || !utf8.ValidString(err.Error())) {
+				if err != nil &&
+					(strings.ContainsAny(err.Error(), "\n\x00\x1b") ||
+						!utf8.ValidString(err.Error())) {
 					t.Errorf("the error contains unprintable input: %q", err)
 				}
 			}
@@ -71,7 +74,8 @@ func TestCheckID(t *testing.T) {
 				t.Errorf("operation %q, %v", op, err)
 			}
 			// A valid identifier is accepted unchanged as a tenant id.
-			if tenant, err := cell.ParseTenantID("f", c.id); c.ok && (err != nil || string(tenant) != c.id) {
+			tenant, err := cell.ParseTenantID("f", c.id)
+			if c.ok && (err != nil || string(tenant) != c.id) {
 				t.Errorf("tenant %q, %v", tenant, err)
 			}
 		})
@@ -96,7 +100,8 @@ func TestJobIDRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		id := cell.JobID(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "id"))
 		s := id.String()
-		if len(s) != 40 || !strings.HasPrefix(s, cell.JobIDPrefix) || strings.ToLower(s) != s || cell.CheckID("f", s) != nil {
+		if len(s) != 40 || !strings.HasPrefix(s, cell.JobIDPrefix) || strings.ToLower(s) != s ||
+			cell.CheckID("f", s) != nil {
 			t.Fatalf("got %q", s)
 		}
 		got, err := cell.ParseJobID("job_id", s)
@@ -201,7 +206,8 @@ func TestWeightRoundTrip(t *testing.T) {
 
 func TestCheckCost(t *testing.T) {
 	for c, ok := range map[int64]bool{
-		0: true, 1: true, int64(cell.CostMax): true, int64(cell.CostMax) + 1: false, -1: false, math.MinInt64: false, math.MaxInt64: false,
+		0: true, 1: true, int64(cell.CostMax): true, int64(cell.CostMax) + 1: false, -1: false,
+		math.MinInt64: false, math.MaxInt64: false,
 	} {
 		err := cell.CheckCost("job.cost", c)
 		if ok && err != nil {
@@ -236,7 +242,9 @@ func TestClass(t *testing.T) {
 			t.Errorf("%v: listed %v, valid %v", c, listed, c.Valid())
 		}
 	}
-	for _, s := range []string{"", "Batch", "batch ", "system", "class(3)", strings.Repeat("x", 1<<20), "\xff"} {
+	for _, s := range []string{
+		"", "Batch", "batch ", "system", "class(3)", strings.Repeat("x", 1<<20), "\xff",
+	} {
 		_, err := cell.ParseClass("class", s)
 		fieldError(t, err, "class")
 	}
@@ -272,7 +280,9 @@ func TestPermission(t *testing.T) {
 	if !slices.Equal(platform, []string{"operate", "admin"}) {
 		t.Errorf("platform-only permissions = %v, want operate and admin", platform)
 	}
-	for _, s := range []string{"", "Admin", "admin ", "admin,read", "*", strings.Repeat("x", 1<<20)} {
+	for _, s := range []string{
+		"", "Admin", "admin ", "admin,read", "*", strings.Repeat("x", 1<<20),
+	} {
 		_, err := cell.ParsePermission("scope", s)
 		fieldError(t, err, "scope")
 	}
@@ -297,8 +307,12 @@ func TestCallerDeniesByDefault(t *testing.T) {
 			t.Errorf("no caller has the permission %v", p)
 		}
 	}
-	bound := cell.Caller{Permissions: []cell.Permission{cell.PermissionWork}, Operations: []cell.Operation{"a", "b"}}
-	for op, want := range map[cell.Operation]bool{"a": true, "b": true, "c": false, "": false, "A": false} {
+	bound := cell.Caller{
+		Permissions: []cell.Permission{cell.PermissionWork}, Operations: []cell.Operation{"a", "b"},
+	}
+	for op, want := range map[cell.Operation]bool{
+		"a": true, "b": true, "c": false, "": false, "A": false,
+	} {
 		if bound.MayLease(op) != want {
 			t.Errorf("%q: %v", op, !want)
 		}
@@ -315,7 +329,9 @@ func TestInstant(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		i := cell.Instant(rapid.Int64().Draw(t, "instant"))
-		if got := cell.InstantOf(i.Time()); got != i && i < math.MaxInt64/1_000_000_000*1_000_000_000 && i > math.MinInt64/1_000_000_000*1_000_000_000 {
+		got := cell.InstantOf(i.Time())
+		if got != i && i < math.MaxInt64/1_000_000_000*1_000_000_000 &&
+			i > math.MinInt64/1_000_000_000*1_000_000_000 {
 			t.Fatalf("%d became %d", i, got)
 		}
 		if i != 0 && i.Time().Location() != time.UTC {
@@ -328,13 +344,19 @@ func TestInstant(t *testing.T) {
 		}
 	})
 	for name, c := range map[string]struct{ got, want int64 }{
-		"a far deadline":       {int64(cell.InstantOf(time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC))), math.MaxInt64},
-		"the year 1":           {int64(cell.InstantOf(time.Date(1, 1, 1, 0, 0, 0, 1, time.UTC))), math.MinInt64},
-		"the last and more":    {int64(cell.Instant(math.MaxInt64 - 1).Add(2)), math.MaxInt64},
-		"the first and less":   {int64(cell.Instant(math.MinInt64 + 1).Add(-2)), math.MinInt64},
-		"the furthest apart":   {int64(cell.Instant(math.MaxInt64).Sub(-1)), math.MaxInt64},
-		"the other way round":  {int64(cell.Instant(math.MinInt64).Sub(1)), math.MinInt64},
-		"the least difference": {int64(cell.Instant(math.MinInt64).Sub(math.MaxInt64)), math.MinInt64},
+		"a far deadline": {
+			int64(cell.InstantOf(time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC))), math.MaxInt64,
+		},
+		"the year 1": {
+			int64(cell.InstantOf(time.Date(1, 1, 1, 0, 0, 0, 1, time.UTC))), math.MinInt64,
+		},
+		"the last and more":   {int64(cell.Instant(math.MaxInt64 - 1).Add(2)), math.MaxInt64},
+		"the first and less":  {int64(cell.Instant(math.MinInt64 + 1).Add(-2)), math.MinInt64},
+		"the furthest apart":  {int64(cell.Instant(math.MaxInt64).Sub(-1)), math.MaxInt64},
+		"the other way round": {int64(cell.Instant(math.MinInt64).Sub(1)), math.MinInt64},
+		"the least difference": {
+			int64(cell.Instant(math.MinInt64).Sub(math.MaxInt64)), math.MinInt64,
+		},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: got %d, want %d", name, c.got, c.want)
@@ -348,12 +370,17 @@ func TestInstant(t *testing.T) {
 
 func TestErrors(t *testing.T) {
 	limit := &cell.LimitError{
-		Limit: "backlog_jobs_max", Scope: cell.ScopeLane, Value: 501, Bound: 500, RetryAfter: time.Second, Remedy: "wait until waiting jobs have run",
+		Limit: "backlog_jobs_max", Scope: cell.ScopeLane, Value: 501, Bound: 500,
+		RetryAfter: time.Second, Remedy: "wait until waiting jobs have run",
 	}
-	if got, want := limit.Error(), "backlog_jobs_max of the lane would be 501, but the limit is 500: wait until waiting jobs have run"; got != want {
+	got := limit.Error()
+	want := "backlog_jobs_max of the lane would be 501, but the limit is 500: wait until waiting jobs have run"
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	field := &cell.FieldError{Field: "job.cost", Problem: "is -1, outside 0 to 5", Remedy: "give more"}
+	field := &cell.FieldError{
+		Field: "job.cost", Problem: "is -1, outside 0 to 5", Remedy: "give more",
+	}
 	if got, want := field.Error(), "job.cost is -1, outside 0 to 5: give more"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -42,7 +42,8 @@ func FuzzErrorPattern(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		got := cell.ErrorPattern(text)
-		if !utf8.ValidString(got) || strings.Contains(got, "\n") || len(got) > 4*cell.ErrorPatternBytesMax {
+		if !utf8.ValidString(got) || strings.Contains(got, "\n") ||
+			len(got) > 4*cell.ErrorPatternBytesMax {
 			t.Errorf("%q has the pattern %q", text, got)
 		}
 	})

@@ -12,7 +12,8 @@ func checkReadBack[T comparable](
 	t.Helper()
 	if v, err := parse(text); err == nil {
 		if again, err := parse(write(v)); err != nil || again != v {
-			t.Errorf("%q is %v, written as %q and read back as %v, %v", text, v, write(v), again, err)
+			t.Errorf("%q is %v, written as %q and read back as %v, %v",
+				text, v, write(v), again, err)
 		}
 	}
 }
@@ -32,7 +33,9 @@ func FuzzValues(f *testing.F) {
 		checkReadBack(t, text, ofField(ParseClass), Class.String)
 		checkReadBack(t, text, ofField(ParsePermission), Permission.String)
 		checkReadBack(t, text, ofField(UnescapeID), EscapeID)
-		checkReadBack(t, text, ofField(ParseTenantID), func(id TenantID) string { return string(id) })
+		checkReadBack(t, text, ofField(ParseTenantID), func(id TenantID) string {
+			return string(id)
+		})
 		_, _ = ParseCount(text) // it has no written form
 	})
 }

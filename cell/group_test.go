@@ -10,12 +10,16 @@ import (
 )
 
 func TestWorkerGroups(t *testing.T) {
-	for hand, want := range map[uint64]string{0: "", 1: "1", 1<<3 | 1: "1 and 4", 1<<63 | 1<<3 | 2: "2, 4 and 64"} {
+	for hand, want := range map[uint64]string{
+		0: "", 1: "1", 1<<3 | 1: "1 and 4", 1<<63 | 1<<3 | 2: "2, 4 and 64",
+	} {
 		if got := cell.FormatWorkerGroups(hand); got != want {
 			t.Errorf("%b is %q, not %q", hand, got, want)
 		}
 	}
-	for n, ok := range map[int64]bool{-1: false, 0: true, 1: true, 64: true, 65: false, 256: false} {
+	for n, ok := range map[int64]bool{
+		-1: false, 0: true, 1: true, 64: true, 65: false, 256: false,
+	} {
 		g, err := cell.CheckWorkerGroup("group", n)
 		if (err == nil) != ok || ok && int64(g) != n {
 			t.Errorf("%d: %d, %v", n, g, err)

@@ -54,7 +54,9 @@ func TestParseTenantID(t *testing.T) {
 				return
 			}
 			fieldError(t, err, "id")
-			if err != nil && (strings.ContainsAny(err.Error(), "\n\x00\x1b\u202e\u200f") || !utf8.ValidString(err.Error())) {
+			if err != nil &&
+				(strings.ContainsAny(err.Error(), "\n\x00\x1b\u202e\u200f") ||
+					!utf8.ValidString(err.Error())) {
 				t.Errorf("the error contains unprintable input: %q", err)
 			}
 		})
@@ -64,7 +66,9 @@ func TestParseTenantID(t *testing.T) {
 // anyText draws ordinary characters, and now and then bytes that are none.
 func anyText(t *rapid.T) string {
 	return rapid.OneOf(rapid.String(), rapid.StringMatching(`[a-z0-9@|/ %,ö́̈-]{1,20}`),
-		rapid.Map(rapid.SliceOfN(rapid.Byte(), 0, 20), func(b []byte) string { return string(b) })).Draw(t, "id")
+		rapid.Map(rapid.SliceOfN(rapid.Byte(), 0, 20), func(b []byte) string {
+			return string(b)
+		})).Draw(t, "id")
 }
 
 func TestTenantIDProperties(t *testing.T) {
@@ -87,7 +91,8 @@ func TestTenantIDProperties(t *testing.T) {
 			return
 		}
 		again, err := cell.ParseTenantID("f", string(id))
-		if err != nil || again != id || !norm.NFC.IsNormalString(string(id)) || len(id) > cell.IDBytesMax {
+		if err != nil || again != id || !norm.NFC.IsNormalString(string(id)) ||
+			len(id) > cell.IDBytesMax {
 			t.Fatalf("%q is %q and then %q, %v", s, id, again, err)
 		}
 		if other, err := cell.ParseTenantID("f", norm.NFD.String(s)); err == nil && other != id {

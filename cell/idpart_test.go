@@ -31,7 +31,8 @@ func TestIDPart(t *testing.T) {
 }
 
 func TestPausesOfAllTenantsAreIndependent(t *testing.T) {
-	own, _ := tenancy.NewPauses("", []tenancy.Pause{{Operation: "mail", Refuse: true}, {Class: cell.ClassBatch}})
+	own, _ := tenancy.NewPauses("",
+		[]tenancy.Pause{{Operation: "mail", Refuse: true}, {Class: cell.ClassBatch}})
 	all, _ := tenancy.NewPauses("", []tenancy.Pause{{Operation: "mail", AllTenants: true}})
 	both := own.Join(all)
 	if !both.Valid() || both.Len() != 3 || both.Level() != cell.Level6 {
@@ -40,7 +41,8 @@ func TestPausesOfAllTenantsAreIndependent(t *testing.T) {
 	if both.Own() != own || both.WithoutOperation("mail") != own {
 		t.Errorf("the tenant's own pauses changed: %q", both.Own())
 	}
-	if p, ok := both.Without(0, "mail", false).Of(cell.ClassInteractive, "mail"); !ok || !p.AllTenants {
+	p, ok := both.Without(0, "mail", false).Of(cell.ClassInteractive, "mail")
+	if !ok || !p.AllTenants {
 		t.Error("resuming the tenant lifted the pause of all tenants")
 	}
 }

@@ -118,7 +118,9 @@ func checkLosses(w protocolState) string {
 		delays = []int{0, 1, 2, 3, 4}
 	}
 	for _, id := range []cell.ID{modelSource, modelTarget} {
-		for _, l := range []loss{{cell: id}, {cell: id, discardCopy: true}, {cell: id, both: true}} {
+		for _, l := range []loss{
+			{cell: id}, {cell: id, discardCopy: true}, {cell: id, both: true},
+		} {
 			for _, delay := range delays {
 				if why := endsAfterLoss(w, l, delay); why != "" {
 					return fmt.Sprintf("after %+v: %s", l, why)

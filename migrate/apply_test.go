@@ -38,8 +38,8 @@ func golden(t *testing.T, name, got string) {
 func declared(t testing.TB) Record {
 	t.Helper()
 	r, err := New(Declaration{
-		ID: "m1", Tenant: "acme", Source: "pool", Target: "whale", Reason: "operator", Actor: "key_1", Options: DefaultOptions(),
-		Epochs: [2]cell.Epoch{3, 3}, Now: 1000,
+		ID: "m1", Tenant: "acme", Source: "pool", Target: "whale", Reason: "operator",
+		Actor: "key_1", Options: DefaultOptions(), Epochs: [2]cell.Epoch{3, 3}, Now: 1000,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,9 @@ func at(t testing.TB, s State, batch, interactive Phase) Record {
 	t.Helper()
 	r := declared(t)
 	r.State = s
-	for c, p := range map[cell.Class]Phase{cell.ClassBatch: batch, cell.ClassInteractive: interactive} {
+	for c, p := range map[cell.Class]Phase{
+		cell.ClassBatch: batch, cell.ClassInteractive: interactive,
+	} {
 		l := &r.Lanes[c.Index()]
 		l.Phase, l.Owner = p, r.ownerIn(p)
 		if s >= Provisioned {
@@ -102,13 +104,15 @@ func TestTable(t *testing.T) {
 					switch {
 					case err == nil:
 						l := next.Lanes[cell.ClassBatch.Index()]
-						fmt.Fprintf(&b, "    %s: %s, batch %s at %s epoch %d\n", k, next.State, l.Phase, l.Owner, l.Epoch)
+						fmt.Fprintf(&b, "    %s: %s, batch %s at %s epoch %d\n",
+							k, next.State, l.Phase, l.Owner, l.Epoch)
 						if err := next.Check(); err != nil && !skips(&r, k) {
 							t.Error(err)
 						}
 					case !errors.As(err, &refused):
 						t.Errorf("%s in %s: %v", k, s, err)
-					case !strings.Contains(refused.Why, "is not allowed") && !strings.Contains(refused.Why, "has finished"):
+					case !strings.Contains(refused.Why, "is not allowed") &&
+						!strings.Contains(refused.Why, "has finished"):
 						fmt.Fprintf(&b, "    %s is refused: %s\n", k, refused.Why)
 					}
 				}
@@ -129,7 +133,10 @@ func TestGraph(t *testing.T) { golden(t, "machine.md", "# The machine of a migra
 // The invariants hold for any sequence of events.
 func TestApplyProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r, err := New(Declaration{ID: "m", Tenant: "t", Source: "a", Target: "b", Options: DefaultOptions(), Epochs: [2]cell.Epoch{1, 2}, Now: 1})
+		r, err := New(Declaration{
+			ID: "m", Tenant: "t", Source: "a", Target: "b", Options: DefaultOptions(),
+			Epochs: [2]cell.Epoch{1, 2}, Now: 1,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +144,8 @@ func TestApplyProperties(t *testing.T) {
 			k := Kind(rapid.IntRange(0, int(EventEnd)+1).Draw(t, "kind"))
 			if rapid.IntRange(0, 3).Draw(t, "forward") > 0 { // otherwise few events would be accepted
 				k = rapid.SampledFrom([]Kind{
-					EventPass, EventFence, EventCommit, EventActivate, EventObserved, EventReverseFence, EventReverseCommit, EventReverseActivate, EventResume,
+					EventPass, EventFence, EventCommit, EventActivate, EventObserved,
+					EventReverseFence, EventReverseCommit, EventReverseActivate, EventResume,
 				}).Draw(t, "way")
 			}
 			e := eventOf(&r, k, rapid.SampledFrom([]cell.Class{0, 1, 2, 1, 2, 3}).Draw(t, "class"))
@@ -164,13 +172,15 @@ func step(t *rapid.T, r *Record, e Event) {
 		t.Fatalf("after %s: %v", e.Kind, err)
 	}
 	if next.Generation != before.Generation+1 || len(next.Notes) > NotesMax {
-		t.Fatalf("generation %d after %d, %d notes", next.Generation, before.Generation, len(next.Notes))
+		t.Fatalf("generation %d after %d, %d notes",
+			next.Generation, before.Generation, len(next.Notes))
 	}
 	for i := range next.Lanes {
 		a, b := &before.Lanes[i], &next.Lanes[i]
 		switch {
 		case b.Epoch < a.Epoch, b.Owner != a.Owner && b.Epoch == a.Epoch, b.Staged < a.Staged:
-			t.Fatalf("%s: the epoch went from %d to %d, staged from %d to %d", e.Kind, a.Epoch, b.Epoch, a.Staged, b.Staged)
+			t.Fatalf("%s: the epoch went from %d to %d, staged from %d to %d",
+				e.Kind, a.Epoch, b.Epoch, a.Staged, b.Staged)
 		case b.Owner != a.Owner && a.Phase != Fencing && a.Phase != ReverseFencing:
 			t.Fatalf("%s: a class in the phase %s has another owner", e.Kind, a.Phase)
 		case a.Phase == Fencing && b.Phase == AtSource && b.Epoch == a.Epoch:
@@ -188,20 +198,49 @@ func TestApplyRejects(t *testing.T) {
 		kind Kind
 		want string
 	}{
-		"another attempt":   {fencing, func(_ *Record, e *Event) { e.Attempt++ }, EventCommit, ErrAttempt.Error()},
-		"no fence position": {fencing, func(_ *Record, e *Event) { e.Position = 0 }, EventCommit, "no fence position"},
-		"no digest":         {fencing, func(_ *Record, e *Event) { e.Digest = [32]byte{} }, EventCommit, "no digest"},
+		"another attempt": {
+			fencing, func(_ *Record, e *Event) { e.Attempt++ }, EventCommit, ErrAttempt.Error(),
+		},
+		"no fence position": {
+			fencing, func(_ *Record, e *Event) { e.Position = 0 }, EventCommit, "no fence position",
+		},
+		"no digest": {
+			fencing, func(_ *Record, e *Event) { e.Digest = [32]byte{} }, EventCommit, "no digest",
+		},
 		"a failed gate": {fencing, func(_ *Record, e *Event) {
 			e.Gates = []Gate{{Name: GateTarget, Verdict: Fail, Evidence: "it is down"}}
 		}, EventCommit, "it is down"},
-		"held":           {fencing, func(r *Record, _ *Event) { r.Held = "operator" }, EventCommit, "held: operator"},
-		"no class":       {fencing, func(_ *Record, e *Event) { e.Class = 0 }, EventCommit, "is not a valid class"},
-		"no gates":       {at(t, Ramping, AtSource, AtSource), func(_ *Record, e *Event) { e.Gates = nil }, EventFence, "have not passed"},
-		"by hand":        {at(t, Ramping, AtSource, AtSource), func(r *Record, _ *Event) { r.Options.Manual = true }, EventFence, "waits for an operator"},
-		"out of order":   {at(t, Ramping, AtSource, AtSource), func(_ *Record, e *Event) { e.Class = cell.ClassInteractive }, EventFence, "batch comes first"},
-		"past the point": {at(t, Ramping, Moved, AtSource), func(*Record, *Event) {}, EventAbort, "use reverse"},
-		"before it":      {at(t, Ramping, AtSource, AtSource), func(*Record, *Event) {}, EventReverse, "use abort"},
-		"too many":       {at(t, Seeding, AtSource, AtSource), func(r *Record, _ *Event) { r.Retries = AttemptsMax }, EventRestart, "resume it first"},
+		"held": {
+			fencing, func(r *Record, _ *Event) { r.Held = "operator" }, EventCommit,
+			"held: operator",
+		},
+		"no class": {
+			fencing, func(_ *Record, e *Event) { e.Class = 0 }, EventCommit, "is not a valid class",
+		},
+		"no gates": {
+			at(t, Ramping, AtSource, AtSource), func(_ *Record, e *Event) { e.Gates = nil },
+			EventFence, "have not passed",
+		},
+		"by hand": {
+			at(t, Ramping, AtSource, AtSource),
+			func(r *Record, _ *Event) { r.Options.Manual = true }, EventFence,
+			"waits for an operator",
+		},
+		"out of order": {
+			at(t, Ramping, AtSource, AtSource),
+			func(_ *Record, e *Event) { e.Class = cell.ClassInteractive }, EventFence,
+			"batch comes first",
+		},
+		"past the point": {
+			at(t, Ramping, Moved, AtSource), func(*Record, *Event) {}, EventAbort, "use reverse",
+		},
+		"before it": {
+			at(t, Ramping, AtSource, AtSource), func(*Record, *Event) {}, EventReverse, "use abort",
+		},
+		"too many": {
+			at(t, Seeding, AtSource, AtSource),
+			func(r *Record, _ *Event) { r.Retries = AttemptsMax }, EventRestart, "resume it first",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := eventOf(&c.r, c.kind, cell.ClassBatch)
@@ -229,7 +268,8 @@ func TestApplyTurns(t *testing.T) {
 	e.Floor = [2]cell.Epoch{9, 0}
 	next, err := r.Apply(e)
 	if err != nil || next.Lanes[0].Staged != 10 || next.Lanes[1].Staged != 4 {
-		t.Errorf("%v: staged at %d and %d, not above what the cells have seen", err, next.Lanes[0].Staged, next.Lanes[1].Staged)
+		t.Errorf("%v: staged at %d and %d, not above what the cells have seen",
+			err, next.Lanes[0].Staged, next.Lanes[1].Staged)
 	}
 	next.State = Ramping
 	fenced, err := next.Apply(eventOf(&next, EventFence, cell.ClassBatch))
@@ -239,16 +279,22 @@ func TestApplyTurns(t *testing.T) {
 }
 
 func TestNew(t *testing.T) {
-	good := Declaration{ID: "m", Tenant: "t", Source: "a", Target: "b", Options: DefaultOptions(), Now: 1}
+	good := Declaration{
+		ID: "m", Tenant: "t", Source: "a", Target: "b", Options: DefaultOptions(), Now: 1,
+	}
 	for name, c := range map[string]struct {
 		edit  func(*Declaration)
 		field string
 	}{
-		"itself":     {func(d *Declaration) { d.Target = "a" }, "target"},
-		"no id":      {func(d *Declaration) { d.ID = "" }, "id"},
-		"one class":  {func(d *Declaration) { d.Order = [2]cell.Class{1, 1} }, "order"},
-		"long pause": {func(d *Declaration) { d.Options.PauseMax = time.Minute }, "options.pause_max"},
-		"slow":       {func(d *Declaration) { d.Options.BytesPerSecond = 1 }, "options.bytes_per_second"},
+		"itself":    {func(d *Declaration) { d.Target = "a" }, "target"},
+		"no id":     {func(d *Declaration) { d.ID = "" }, "id"},
+		"one class": {func(d *Declaration) { d.Order = [2]cell.Class{1, 1} }, "order"},
+		"long pause": {
+			func(d *Declaration) { d.Options.PauseMax = time.Minute }, "options.pause_max",
+		},
+		"slow": {
+			func(d *Declaration) { d.Options.BytesPerSecond = 1 }, "options.bytes_per_second",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := good
@@ -277,7 +323,10 @@ func TestSplit(t *testing.T) {
 		}
 		a, b := Split(p, rapid.IntRange(0, Whole).Draw(t, "thousandths"))
 		sums(t, p, a, b)
-		r := Record{Source: "a", Target: "b", State: Ramping, Lanes: [2]Lane{{Phase: AtSource, Owner: "a"}, {Phase: Observing, Owner: "b"}}}
+		r := Record{
+			Source: "a", Target: "b", State: Ramping,
+			Lanes: [2]Lane{{Phase: AtSource, Owner: "a"}, {Phase: Observing, Owner: "b"}},
+		}
 		a, b, toSource, toTarget := r.Policies(p)
 		sums(t, p, a, b)
 		if !toSource || !toTarget || a.Reservation[1] != 0 || b.Reservation[0] != 0 {
@@ -291,11 +340,13 @@ func policy(t *rapid.T) tenancy.TenantPolicy {
 		return cell.Rate(rapid.SampledFrom([]int64{0, 1, 2, 3, 1e6, 7e6 + 1}).Draw(t, name))
 	}
 	p := tenancy.TenantPolicy{
-		Tenant: "t", Weight: 1000, Reservation: [2]cell.Rate{rate("r0"), rate("r1")}, Limit: rate("limit"), RunningMax: int64(rate("running")) % 1000,
-		Epoch: 1,
+		Tenant: "t", Weight: 1000, Reservation: [2]cell.Rate{rate("r0"), rate("r1")},
+		Limit: rate("limit"), RunningMax: int64(rate("running")) % 1000, Epoch: 1,
 	}
 	if rapid.Bool().Draw(t, "credit") {
-		p.Credit = tenancy.Credit{Max: cell.Cost(rate("max")), Refill: rate("refill"), Extra: rate("extra")}
+		p.Credit = tenancy.Credit{
+			Max: cell.Cost(rate("max")), Refill: rate("refill"), Extra: rate("extra"),
+		}
 	}
 	if rapid.Bool().Draw(t, "starts") {
 		p.Starts = tenancy.StartRate{Jobs: rapid.Int64Range(1, 5).Draw(t, "jobs"), Per: time.Minute}
@@ -315,9 +366,12 @@ func sums(t *rapid.T, p, a, b tenancy.TenantPolicy) {
 		}
 		return x > 0 && y > 0 && x+y <= max(whole, 2)
 	}
-	ok := bound(int64(p.Limit), int64(a.Limit), int64(b.Limit)) && bound(p.RunningMax, a.RunningMax, b.RunningMax) &&
-		bound(p.Starts.Jobs, a.Starts.Jobs, b.Starts.Jobs) && a.Credit.Max+b.Credit.Max <= p.Credit.Max &&
-		a.Credit.Extra+b.Credit.Extra <= p.Credit.Extra && a.Credit.Refill+b.Credit.Refill <= p.Credit.Refill
+	ok := bound(int64(p.Limit), int64(a.Limit), int64(b.Limit)) &&
+		bound(p.RunningMax, a.RunningMax, b.RunningMax) &&
+		bound(p.Starts.Jobs, a.Starts.Jobs, b.Starts.Jobs) &&
+		a.Credit.Max+b.Credit.Max <= p.Credit.Max &&
+		a.Credit.Extra+b.Credit.Extra <= p.Credit.Extra &&
+		a.Credit.Refill+b.Credit.Refill <= p.Credit.Refill
 	for i := range p.Reservation {
 		ok = ok && a.Reservation[i]+b.Reservation[i] <= p.Reservation[i]
 	}

@@ -20,16 +20,28 @@ func TestCanaryOutcome(t *testing.T) {
 		reversed, held bool
 		seconds        int
 	}{
-		"only finished jobs":       {every: never, seconds: 30},
-		"a trickle":                {every: 10 * time.Second, seconds: 30},
-		"a job per second":         {every: time.Second, seconds: 100},
-		"a slow backlog":           {every: 20 * time.Second, ready: 5, running: 1, slots: 1, seconds: 30},
-		"no slots":                 {every: never, ready: 5, running: 1, reversed: true, seconds: 40},
-		"others hold every slot":   {every: never, ready: 5, slots: 8, reversed: true, seconds: 40},
-		"starts have ceased":       {every: never, granted: 3, ready: 5, slots: 8, reversed: true, seconds: 40},
-		"a short canary":           {evacuation: true, every: never, ready: 5, reversed: true, seconds: 40},
-		"behind its own long jobs": {every: 90 * time.Second, ready: 5, running: 8, slots: 8, seconds: 90},
-		"behind very long jobs":    {every: 15 * time.Minute, ready: 5, running: 8, slots: 8, held: true, seconds: 902},
+		"only finished jobs": {every: never, seconds: 30},
+		"a trickle":          {every: 10 * time.Second, seconds: 30},
+		"a job per second":   {every: time.Second, seconds: 100},
+		"a slow backlog": {
+			every: 20 * time.Second, ready: 5, running: 1, slots: 1, seconds: 30,
+		},
+		"no slots": {
+			every: never, ready: 5, running: 1, reversed: true, seconds: 40,
+		},
+		"others hold every slot": {every: never, ready: 5, slots: 8, reversed: true, seconds: 40},
+		"starts have ceased": {
+			every: never, granted: 3, ready: 5, slots: 8, reversed: true, seconds: 40,
+		},
+		"a short canary": {
+			evacuation: true, every: never, ready: 5, reversed: true, seconds: 40,
+		},
+		"behind its own long jobs": {
+			every: 90 * time.Second, ready: 5, running: 8, slots: 8, seconds: 90,
+		},
+		"behind very long jobs": {
+			every: 15 * time.Minute, ready: 5, running: 8, slots: 8, held: true, seconds: 902,
+		},
 	} {
 		options := DefaultOptions()
 		if c.evacuation {
@@ -51,7 +63,8 @@ func TestCanaryOutcome(t *testing.T) {
 			w.round(&Plan{})
 			held = held || w.r.Held != ""
 		}
-		if (w.r.State == Reversing) != c.reversed || held != c.held || int(took.Seconds()) != c.seconds {
+		if (w.r.State == Reversing) != c.reversed || held != c.held ||
+			int(took.Seconds()) != c.seconds {
 			t.Errorf("%s: %s after %v with held=%v, want %+v", name, w.r.State, took, held, c)
 		}
 	}

@@ -56,7 +56,8 @@ func modelRules(from, to cell.Mode) int {
 		from == cell.ModeStandby && to == cell.ModeOpen:
 		return 1
 	case from == cell.ModeFenced && to == cell.ModeStandby,
-		to == cell.ModeTombstone && (from == cell.ModeStaged || from == cell.ModeStandby || from == cell.ModeFenced):
+		to == cell.ModeTombstone &&
+			(from == cell.ModeStaged || from == cell.ModeStandby || from == cell.ModeFenced):
 		return 2
 	default:
 		return 0
@@ -65,7 +66,8 @@ func modelRules(from, to cell.Mode) int {
 
 func (l *modelLane) setMode(to cell.Mode, epoch cell.Epoch, attempt uint32, equalOpens bool) {
 	same := epoch == l.epoch && attempt == l.attempt
-	if !l.known || to == l.mode && same || epoch < l.epoch || epoch == l.epoch && !same && !equalOpens {
+	if !l.known || to == l.mode && same || epoch < l.epoch ||
+		epoch == l.epoch && !same && !equalOpens {
 		return
 	}
 	rule := modelRules(l.mode, to)
@@ -73,7 +75,8 @@ func (l *modelLane) setMode(to cell.Mode, epoch cell.Epoch, attempt uint32, equa
 		return
 	}
 	from := l.mode
-	if to == cell.ModeOpen && from == cell.ModeStaged && (attempt != l.attempt || l.cursor.Seeded != SeededAll || l.wiping) {
+	if to == cell.ModeOpen && from == cell.ModeStaged &&
+		(attempt != l.attempt || l.cursor.Seeded != SeededAll || l.wiping) {
 		return
 	}
 	l.before = l.epoch
@@ -112,7 +115,8 @@ func (l *modelLane) stage(epoch cell.Epoch, attempt uint32) {
 	case !l.known:
 	case l.content != jobs{} || l.mode == cell.ModeStandby || serves && l.attempt != 0:
 		return
-	case epoch < l.epoch, epoch == l.epoch && (attempt != l.attempt || l.mode != cell.ModeStaged || !l.wiping):
+	case epoch < l.epoch,
+		epoch == l.epoch && (attempt != l.attempt || l.mode != cell.ModeStaged || !l.wiping):
 		return
 	}
 	*l = modelLane{known: true, mode: cell.ModeStaged, epoch: epoch, attempt: attempt}
@@ -149,7 +153,8 @@ func (l *modelLane) export(from Cursor, attempt uint32) (chunk, bool) {
 }
 
 func (l *modelLane) importChunk(c chunk, attempt uint32) {
-	if !l.known || l.attempt != attempt || l.mode != cell.ModeStaged && l.mode != cell.ModeStandby || l.cursor != c.begin || l.wiping {
+	if !l.known || l.attempt != attempt ||
+		l.mode != cell.ModeStaged && l.mode != cell.ModeStandby || l.cursor != c.begin || l.wiping {
 		return
 	}
 	for i := range c.content {
@@ -161,7 +166,8 @@ func (l *modelLane) importChunk(c chunk, attempt uint32) {
 }
 
 func (l *modelLane) wipe(attempt uint32) {
-	if !l.known || l.mode != cell.ModeTombstone && (l.mode != cell.ModeStaged || l.attempt > attempt) {
+	if !l.known ||
+		l.mode != cell.ModeTombstone && (l.mode != cell.ModeStaged || l.attempt > attempt) {
 		return
 	}
 	l.content, l.changed, l.cursor = jobs{}, [modelJobs]uint64{}, Cursor{}
@@ -188,8 +194,9 @@ func (l *modelLane) see() LaneSeen {
 		return LaneSeen{}
 	}
 	s := LaneSeen{
-		Known: true, Mode: l.mode, Epoch: l.epoch, Fence: l.fence, Tracked: l.tracker != 0, Change: l.change, Cursor: l.cursor,
-		DigestDone: Whole, DigestChange: l.change, LagKnown: true,
+		Known: true, Mode: l.mode, Epoch: l.epoch, Fence: l.fence, Tracked: l.tracker != 0,
+		Change: l.change, Cursor: l.cursor, DigestDone: Whole,
+		DigestChange: l.change, LagKnown: true,
 	}
 	if l.attempt != 0 {
 		s.Move = cell.Move{Migration: "m", Attempt: l.attempt}
@@ -211,5 +218,6 @@ func (l *modelLane) String() string {
 	if !l.known {
 		return "-"
 	}
-	return fmt.Sprintf("%s@%d/%d %v c%d cur%v t%d", l.mode, l.epoch, l.attempt, l.content, l.change, l.cursor, l.tracker)
+	return fmt.Sprintf("%s@%d/%d %v c%d cur%v t%d",
+		l.mode, l.epoch, l.attempt, l.content, l.change, l.cursor, l.tracker)
 }

@@ -92,7 +92,8 @@ func (e *explorer) path(at int32) []string {
 func (w *protocolState) String() string {
 	return fmt.Sprintf("[%s %s/%s a%d e%d,%d held=%q | a: %v, %v | b: %v, %v]",
 		w.r.State, w.r.Lanes[0].Phase, w.r.Lanes[1].Phase, w.r.Attempt,
-		w.r.Lanes[0].Epoch, w.r.Lanes[1].Epoch, w.r.Held, &w.cells[0][0], &w.cells[0][1], &w.cells[1][0], &w.cells[1][1])
+		w.r.Lanes[0].Epoch, w.r.Lanes[1].Epoch, w.r.Held, &w.cells[0][0], &w.cells[0][1],
+		&w.cells[1][0], &w.cells[1][1])
 }
 
 // driver performs the actions of Next in order. A call may be delayed or lose its response, and

@@ -15,16 +15,22 @@ func TestGatesIgnoreJobsThatNoSlotWouldStart(t *testing.T) {
 		needed            []cell.Operation
 		want              GateResult
 	}{
-		"all are paused":                      {blocked: 50, want: Pass},
-		"only the tenant's workers run them":  {unserved: 50, want: Pass},
-		"one could start":                     {blocked: 30, unserved: 19, want: Fail},
-		"the target has lost a needed worker": {unserved: 50, needed: []cell.Operation{"x"}, want: Fail},
+		"all are paused":                     {blocked: 50, want: Pass},
+		"only the tenant's workers run them": {unserved: 50, want: Pass},
+		"one could start":                    {blocked: 30, unserved: 19, want: Fail},
+		"the target has lost a needed worker": {
+			unserved: 50, needed: []cell.Operation{"x"}, want: Fail,
+		},
 	} {
 		w := reach(t, DefaultOptions(), inPhase(cell.ClassBatch, Observing))
 		w.now = w.now.Add(time.Minute)
 		w.o.Target.Slots, w.o.Source.Needed, w.r.Lanes[i].Wait = 8, c.needed, time.Second
 		l := &w.o.Target.Lanes[i]
-		l.Granted, l.Ready, l.Blocked, l.Unserved, l.PredictedWait = 0, 50, c.blocked, c.unserved, time.Hour
+		l.Granted = 0
+		l.Ready = 50
+		l.Blocked = c.blocked
+		l.Unserved = c.unserved
+		l.PredictedWait = time.Hour
 		d := &inputs{r: &w.r, o: &w.o, now: w.now, cfg: w.cfg}
 		if g := d.grantsGate(cell.ClassBatch); g.Verdict != c.want {
 			t.Errorf("%s: %+v", name, g)
@@ -54,7 +60,8 @@ func TestHoldDespiteOtherFlappingGates(t *testing.T) {
 		w.o.NoteStall(w.r, w.now, w.cfg)
 		w.round(&Plan{})
 	}
-	if took := w.now.Sub(began); !strings.HasPrefix(w.r.Held, HeldGate) || took < 5*time.Minute || took > 6*time.Minute {
+	took := w.now.Sub(began)
+	if !strings.HasPrefix(w.r.Held, HeldGate) || took < 5*time.Minute || took > 6*time.Minute {
 		t.Errorf("after %v the hold is %q", took, w.r.Held)
 	}
 }

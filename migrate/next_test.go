@@ -15,7 +15,9 @@ func reach(t *testing.T, options Options, is func(*simulator) bool) *simulator {
 	t.Helper()
 	r := declared(t)
 	r.Options = options
-	w := newSimulator(PlanInput{Record: r, Config: Config{}.WithDefaults(), Now: cell.Instant(time.Hour)})
+	w := newSimulator(PlanInput{
+		Record: r, Config: Config{}.WithDefaults(), Now: cell.Instant(time.Hour),
+	})
 	for range planRounds {
 		if is(w) {
 			return w
@@ -26,7 +28,9 @@ func reach(t *testing.T, options Options, is func(*simulator) bool) *simulator {
 	return nil
 }
 
-func inState(s State) func(*simulator) bool { return func(w *simulator) bool { return w.r.State == s } }
+func inState(s State) func(*simulator) bool {
+	return func(w *simulator) bool { return w.r.State == s }
+}
 
 func inPhase(c cell.Class, p Phase) func(*simulator) bool {
 	return func(w *simulator) bool { return w.r.Lanes[c.Index()].Phase == p }
@@ -62,7 +66,9 @@ func has(effects []Effect, want Effect) bool { return slices.Contains(effects, w
 func TestNextProposes(t *testing.T) {
 	batch := cell.ClassBatch
 	i := batch.Index()
-	ready := func(w *simulator) bool { return w.r.State == Ramping && w.r.Lanes[i].Phase == AtSource }
+	ready := func(w *simulator) bool {
+		return w.r.State == Ramping && w.r.Lanes[i].Phase == AtSource
+	}
 	for name, c := range map[string]struct {
 		at   func(*simulator) bool
 		edit func(*simulator)
@@ -70,23 +76,48 @@ func TestNextProposes(t *testing.T) {
 		why  string // part of the event's reason, or of the wait's
 	}{
 		"a fence when all gates are passed": {ready, func(*simulator) {}, EventFence, ""},
-		"no fence with a lag":               {ready, func(w *simulator) { w.o.Source.Lanes[i].LagRecords = 1e6 }, EventGates, ""},
-		"no fence with an unknown lag":      {ready, func(w *simulator) { w.o.Source.Lanes[i].LagKnown = false }, EventGates, ""},
-		"no fence without workers":          {ready, func(w *simulator) { w.o.Source.Needed = []cell.Operation{"x"} }, EventGates, ""},
-		"no fence with slow logs":           {ready, func(w *simulator) { w.o.Target.CommitP99 = time.Minute }, EventGates, ""},
-		"no fence against control's gates":  {ready, func(w *simulator) { w.o.Gates = []Gate{{"capacity", Fail, "full"}} }, EventGates, ""},
-		"no fence with an old policy":       {ready, func(w *simulator) { w.o.Source.PolicyEpoch = 9 }, EventGates, ""},
-		"no fence before a digest is there": {ready, func(w *simulator) { w.o.Target.Lanes[i].DigestDone = 999 }, EventGates, ""},
-		"a hold after too many fences":      {ready, func(w *simulator) { w.r.Lanes[i].Fences = 3 }, EventHold, HeldFences},
-		"a restart when changes are lost":   {ready, func(w *simulator) { w.o.Source.Lanes[i].Broken = true }, EventRestart, HeldBroken},
+		"no fence with a lag": {
+			ready, func(w *simulator) { w.o.Source.Lanes[i].LagRecords = 1e6 }, EventGates, "",
+		},
+		"no fence with an unknown lag": {
+			ready, func(w *simulator) { w.o.Source.Lanes[i].LagKnown = false }, EventGates, "",
+		},
+		"no fence without workers": {
+			ready, func(w *simulator) { w.o.Source.Needed = []cell.Operation{"x"} }, EventGates, "",
+		},
+		"no fence with slow logs": {
+			ready, func(w *simulator) { w.o.Target.CommitP99 = time.Minute }, EventGates, "",
+		},
+		"no fence against control's gates": {
+			ready,
+			func(w *simulator) { w.o.Gates = []Gate{{"capacity", Fail, "full"}} }, EventGates, "",
+		},
+		"no fence with an old policy": {
+			ready, func(w *simulator) { w.o.Source.PolicyEpoch = 9 }, EventGates, "",
+		},
+		"no fence before a digest is there": {
+			ready, func(w *simulator) { w.o.Target.Lanes[i].DigestDone = 999 }, EventGates, "",
+		},
+		"a hold after too many fences": {
+			ready, func(w *simulator) { w.r.Lanes[i].Fences = 3 }, EventHold, HeldFences,
+		},
+		"a restart when changes are lost": {
+			ready, func(w *simulator) { w.o.Source.Lanes[i].Broken = true },
+			EventRestart, HeldBroken,
+		},
 		"a hold when that was too often": {ready, func(w *simulator) {
 			w.o.Source.Lanes[i].Broken, w.r.Retries = true, AttemptsMax
 		}, EventHold, HeldAttempts},
 		"a hold when a cell is away": {inState(Seeding), func(w *simulator) {
 			w.o.Target.Reachable, w.o.Target.Since = false, w.now.Add(-time.Minute)
 		}, EventHold, HeldUnreachable},
-		"an end of that hold":     {inState(Seeding), func(w *simulator) { w.r.Held = HeldUnreachable + "b" }, EventResume, ""},
-		"no end of an operator's": {inState(Seeding), func(w *simulator) { w.r.Held = "operator" }, 0, "operator"},
+		"an end of that hold": {
+			inState(Seeding), func(w *simulator) { w.r.Held = HeldUnreachable + "b" },
+			EventResume, "",
+		},
+		"no end of an operator's": {
+			inState(Seeding), func(w *simulator) { w.r.Held = "operator" }, 0, "operator",
+		},
 		"a hold when it never catches up": {inState(CatchingUp), func(w *simulator) {
 			w.o.Source.Lanes[i].LagTime, w.now = time.Minute, w.now.Add(time.Hour)
 		}, EventHold, HeldLag},
@@ -94,12 +125,22 @@ func TestNextProposes(t *testing.T) {
 			w.o.Source.Lanes[i].DigestDone, w.o.Target.Lanes[i].DigestDone = Whole, Whole
 			w.o.Target.Lanes[i].Digest[0]++
 		}, EventRestart, HeldDigest},
-		"an un-fence when it is held":    {inPhase(batch, Fencing), func(w *simulator) { w.r.Held = "operator" }, EventUnfence, "held"},
-		"an un-fence when it takes long": {inPhase(batch, Fencing), func(w *simulator) { w.now = w.now.Add(3 * time.Second) }, EventUnfence, "2s"},
-		"an activation, although held":   {inPhase(batch, Committed), opened("operator"), EventActivate, ""},
+		"an un-fence when it is held": {
+			inPhase(batch, Fencing), func(w *simulator) { w.r.Held = "operator" },
+			EventUnfence, "held",
+		},
+		"an un-fence when it takes long": {
+			inPhase(batch, Fencing), func(w *simulator) { w.now = w.now.Add(3 * time.Second) },
+			EventUnfence, "2s",
+		},
+		"an activation, although held": {
+			inPhase(batch, Committed), opened("operator"), EventActivate, "",
+		},
 		"no moved class without a canary": {inPhase(batch, Observing), func(w *simulator) {
 			w.o.Target.Lanes[i].Granted, w.r.GatesAt = 1, w.now
-			w.do(SetMode{Cell: w.r.Source, Class: batch, Mode: cell.ModeStandby, Epoch: w.r.Lanes[i].Epoch})
+			w.do(SetMode{
+				Cell: w.r.Source, Class: batch, Mode: cell.ModeStandby, Epoch: w.r.Lanes[i].Epoch,
+			})
 		}, 0, "granted 100 times"},
 		"a restart when digests of a copy differ": {inState(Shadowing), func(w *simulator) {
 			w.o.Target.Lanes[i].Compared = Comparison{Known: true, Change: 7, From: [32]byte{1}}
@@ -114,14 +155,27 @@ func TestNextProposes(t *testing.T) {
 			w.o.Source.Lanes[i].Cursor.Change++
 		}, EventHold, HeldDigest},
 		"no hold while it is the same": {inState(CutOver), func(w *simulator) {
-			w.o.Source.Lanes[i].Compared = Comparison{Known: true, Change: 7, From: [32]byte{1}, To: [32]byte{1}}
+			w.o.Source.Lanes[i].Compared = Comparison{
+				Known: true, Change: 7, From: [32]byte{1}, To: [32]byte{1},
+			}
 			w.o.Source.Lanes[i].Cursor.Change++
 		}, 0, "rollback window"},
-		"a note of a breach":               {inPhase(batch, Observing), idle(false), EventGates, ""},
-		"a reverse when it lasts":          {inPhase(batch, Observing), idle(true), EventReverse, GateGrants},
-		"the next when the window is over": {inState(CutOver), func(w *simulator) { w.now = w.now.Add(25 * time.Hour) }, EventComplete, "window"},
-		"nothing before":                   {inState(CutOver), func(*simulator) {}, 0, "rollback window"},
-		"no end before all is wiped":       {inState(Draining), func(w *simulator) { w.o.Source.Lanes[i].Records = 9 }, 0, "delay"},
+		"a note of a breach": {
+			inPhase(batch, Observing), idle(false), EventGates, "",
+		},
+		"a reverse when it lasts": {
+			inPhase(batch, Observing), idle(true), EventReverse, GateGrants,
+		},
+		"the next when the window is over": {
+			inState(CutOver), func(w *simulator) { w.now = w.now.Add(25 * time.Hour) },
+			EventComplete, "window",
+		},
+		"nothing before": {
+			inState(CutOver), func(*simulator) {}, 0, "rollback window",
+		},
+		"no end before all is wiped": {
+			inState(Draining), func(w *simulator) { w.o.Source.Lanes[i].Records = 9 }, 0, "delay",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := reach(t, DefaultOptions(), c.at)
@@ -176,12 +230,18 @@ func idle(known bool) func(*simulator) {
 // epoch.
 func TestNextClears(t *testing.T) {
 	for name, left := range map[string]LaneSeen{
-		"staged by another":    {Known: true, Mode: cell.ModeStaged, Epoch: 7, Move: cell.Move{Migration: "old", Attempt: 3}, Records: 5},
-		"a full tombstone":     {Known: true, Mode: cell.ModeTombstone, Epoch: 7, Records: 5},
-		"a charged tombstone":  {Known: true, Mode: cell.ModeTombstone, Epoch: 7, Charged: 5},
-		"open and charged":     {Known: true, Mode: cell.ModeOpen, Epoch: 7, Charged: 5},
-		"open and never used":  {Known: true, Mode: cell.ModeOpen, Epoch: 7},
-		"fenced and forgotten": {Known: true, Mode: cell.ModeFenced, Epoch: 7, Move: cell.Move{Migration: "old", Attempt: 3}},
+		"staged by another": {
+			Known: true, Mode: cell.ModeStaged, Epoch: 7,
+			Move: cell.Move{Migration: "old", Attempt: 3}, Records: 5,
+		},
+		"a full tombstone":    {Known: true, Mode: cell.ModeTombstone, Epoch: 7, Records: 5},
+		"a charged tombstone": {Known: true, Mode: cell.ModeTombstone, Epoch: 7, Charged: 5},
+		"open and charged":    {Known: true, Mode: cell.ModeOpen, Epoch: 7, Charged: 5},
+		"open and never used": {Known: true, Mode: cell.ModeOpen, Epoch: 7},
+		"fenced and forgotten": {
+			Known: true, Mode: cell.ModeFenced, Epoch: 7,
+			Move: cell.Move{Migration: "old", Attempt: 3},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := reach(t, DefaultOptions(), inState(Admitted))
@@ -231,7 +291,8 @@ func TestNextKeepsHome(t *testing.T) {
 		if w.r, err = w.r.Apply(Event{Kind: EventAbort, Attempt: 1, Time: w.now}); err != nil {
 			t.Fatal(err)
 		}
-		if want := (SetMode{Cell: w.r.Source, Class: batch, Mode: cell.ModeOpen, Epoch: fence + 1}); !has(w.next(), want) {
+		want := (SetMode{Cell: w.r.Source, Class: batch, Mode: cell.ModeOpen, Epoch: fence + 1})
+		if !has(w.next(), want) {
 			t.Errorf("%v does not have %v", w.next(), want)
 		}
 		for range 50 {
@@ -271,9 +332,11 @@ func TestNextReverses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 100 {
-		gone := w.r.Lanes[first.Index()].Phase == Returned && w.o.Target.Lanes[first.Index()].Mode == cell.ModeStandby
+		gone := w.r.Lanes[first.Index()].Phase == Returned &&
+			w.o.Target.Lanes[first.Index()].Mode == cell.ModeStandby
 		if fenced := w.r.Lanes[second.Index()].Phase == ReverseFencing; fenced && !gone {
-			t.Fatalf("%s is fenced while %s is %s at the target", second, first, w.o.Target.Lanes[first.Index()].Mode)
+			t.Fatalf("%s is fenced while %s is %s at the target",
+				second, first, w.o.Target.Lanes[first.Index()].Mode)
 		}
 		w.round(&Plan{})
 	}
@@ -281,8 +344,10 @@ func TestNextReverses(t *testing.T) {
 		t.Fatalf("the migration is %s, want Aborted: %v", w.r.State, w.next())
 	}
 	for i := range w.r.Lanes {
-		if a, b := w.o.Source.Lanes[i], w.o.Target.Lanes[i]; a.Mode != cell.ModeOpen || b.Mode != cell.ModeTombstone || b.Records != 0 {
-			t.Errorf("%s at the source, %s with %d records at the target", a.Mode, b.Mode, b.Records)
+		a, b := w.o.Source.Lanes[i], w.o.Target.Lanes[i]
+		if a.Mode != cell.ModeOpen || b.Mode != cell.ModeTombstone || b.Records != 0 {
+			t.Errorf("%s at the source, %s with %d records at the target",
+				a.Mode, b.Mode, b.Records)
 		}
 	}
 }
@@ -293,9 +358,11 @@ func TestNextAfterRestore(t *testing.T) {
 	const ahead = 1000
 	batch := cell.ClassBatch
 	for name, is := range map[string]func(*simulator) bool{
-		"seeding": inState(Seeding), "ready": inState(Ready), "cut over": inState(CutOver), "committed": inPhase(batch, Committed),
+		"seeding": inState(Seeding), "ready": inState(Ready), "cut over": inState(CutOver),
+		"committed": inPhase(batch, Committed),
 		"observing": inPhase(batch, Observing), "committed and open": func(w *simulator) bool {
-			return w.r.Lanes[batch.Index()].Phase == Committed && w.o.Target.Lanes[batch.Index()].Mode == cell.ModeOpen
+			return w.r.Lanes[batch.Index()].Phase == Committed &&
+				w.o.Target.Lanes[batch.Index()].Mode == cell.ModeOpen
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -307,8 +374,11 @@ func TestNextAfterRestore(t *testing.T) {
 				w.round(&Plan{})
 			}
 			for i := range w.r.Lanes {
-				if l := w.o.Target.Lanes[i]; w.r.State != Released || l.Mode != cell.ModeOpen || l.Epoch != w.r.Lanes[i].Epoch {
-					t.Fatalf("%s: %s at %d, not at %d: %v", w.r.State, l.Mode, l.Epoch, w.r.Lanes[i].Epoch, w.next())
+				l := w.o.Target.Lanes[i]
+				if w.r.State != Released || l.Mode != cell.ModeOpen ||
+					l.Epoch != w.r.Lanes[i].Epoch {
+					t.Fatalf("%s: %s at %d, not at %d: %v",
+						w.r.State, l.Mode, l.Epoch, w.r.Lanes[i].Epoch, w.next())
 				}
 			}
 		})
@@ -342,16 +412,22 @@ func TestNextNeverSilent(t *testing.T) {
 func TestPlan(t *testing.T) {
 	in := PlanInput{Record: declared(t), Now: cell.Instant(time.Hour)}
 	for _, s := range []*CellSeen{&in.Observed.Source, &in.Observed.Target} {
-		s.Reachable, s.At, s.CommitP50, s.CommitP99 = true, in.Now, 2*time.Millisecond, 9*time.Millisecond
+		s.Reachable = true
+		s.At = in.Now
+		s.CommitP50 = 2 * time.Millisecond
+		s.CommitP99 = 9 * time.Millisecond
 	}
 	in.Observed.Gates = []Gate{{"capacity", Pass, "40 % of pool"}}
 	for i := range in.Observed.Source.Lanes {
-		in.Observed.Source.Lanes[i] = LaneSeen{Known: true, Epoch: 3, Jobs: 100_000, Records: 120_000, Bytes: 64 << 20}
+		in.Observed.Source.Lanes[i] = LaneSeen{
+			Known: true, Epoch: 3, Jobs: 100_000, Records: 120_000, Bytes: 64 << 20,
+		}
 	}
 	var b strings.Builder
 	show := func(name string) {
 		p := MakePlan(in)
-		fmt.Fprintf(&b, "%s: %d jobs, %d bytes, copied in %s, a pause of %s\n", name, p.Jobs, p.Bytes, p.CopyTime, p.Pause)
+		fmt.Fprintf(&b, "%s: %d jobs, %d bytes, copied in %s, a pause of %s\n",
+			name, p.Jobs, p.Bytes, p.CopyTime, p.Pause)
 		for _, g := range p.Gates {
 			fmt.Fprintf(&b, "    %s %s: %s\n", g.Verdict, g.Name, g.Evidence)
 		}
@@ -363,7 +439,8 @@ func TestPlan(t *testing.T) {
 			if s.Class != 0 {
 				class = " " + s.Class.String()
 			}
-			fmt.Fprintf(&b, "    %s%s, %s: %s\n        then %s\n", s.State, class, s.Time, s.Text, s.Undo)
+			fmt.Fprintf(&b, "    %s%s, %s: %s\n        then %s\n",
+				s.State, class, s.Time, s.Text, s.Undo)
 		}
 	}
 	show("by itself")

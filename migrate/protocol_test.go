@@ -101,7 +101,9 @@ func side(id cell.ID) int {
 	return 0
 }
 
-func (w *protocolState) at(id cell.ID, c cell.Class) *modelLane { return &w.cells[side(id)][c.Index()] }
+func (w *protocolState) at(id cell.ID, c cell.Class) *modelLane {
+	return &w.cells[side(id)][c.Index()]
+}
 
 func (w *protocolState) observed() Observed {
 	var o Observed
@@ -232,7 +234,8 @@ func (w *protocolState) checkRecord(before *Record, e Event, x mutation) {
 		case src.mode != cell.ModeFenced:
 			w.fail("committed while the lane is %s at %s", src.mode, b.Owner)
 		case src.content != dst.content:
-			w.fail("committed with %v at %s and %v at %s", src.content, b.Owner, dst.content, l.Owner)
+			w.fail("committed with %v at %s and %v at %s",
+				src.content, b.Owner, dst.content, l.Owner)
 		}
 	}
 }
@@ -269,8 +272,10 @@ func (w *protocolState) check() {
 // next returns the driver's next actions, without display fields.
 func (w *protocolState) next(now cell.Instant, x mutation) []message {
 	var out []message
-	for _, e := range append(Next(w.r, w.observed(), now, explorerConfig()), w.faultyEffects(x)...) {
-		if p, ok := e.(Propose); ok && (p.Event.Kind == EventGates || p.Event.Kind == EventProgress) {
+	for _, e := range append(Next(w.r, w.observed(), now, explorerConfig()),
+		w.faultyEffects(x)...) {
+		p, ok := e.(Propose)
+		if ok && (p.Event.Kind == EventGates || p.Event.Kind == EventProgress) {
 			continue
 		}
 		if _, ok := e.(Wait); ok {
@@ -292,8 +297,8 @@ func (w *protocolState) next(now cell.Instant, x mutation) []message {
 	return out
 }
 
-// faultyEffects returns the extra actions of a faulty protocol without new epochs, which opens an unfenced
-// lane.
+// faultyEffects returns the extra actions of a faulty protocol without new epochs, which opens an
+// unfenced lane.
 func (w *protocolState) faultyEffects(x mutation) []Effect {
 	c := w.r.Order[0]
 	if l := &w.r.Lanes[c.Index()]; x == noEpochBump && l.Phase == AtSource && l.FencedAt != 0 &&

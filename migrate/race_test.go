@@ -29,7 +29,9 @@ type race struct {
 	moved   bool // a commit was applied
 }
 
-func (g *race) logf(format string, args ...any) { g.log = append(g.log, fmt.Sprintf(format, args...)) }
+func (g *race) logf(format string, args ...any) {
+	g.log = append(g.log, fmt.Sprintf(format, args...))
+}
 
 // as runs f with a driver's knowledge in place of the world's.
 func (g *race) as(i int, f func()) {

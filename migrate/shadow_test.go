@@ -19,25 +19,37 @@ func TestShadow(t *testing.T) {
 			w.o.Source.Lanes[i].Front[0], w.o.Target.Lanes[i].Front[0] = "job_1", "job_1"
 		}, Pass, Pass},
 		"another order": {func(w *simulator) {
-			w.o.Source.Lanes[i].Front, w.o.Target.Lanes[i].Front = [FrontMax]string{"job_1", "job_2"}, [FrontMax]string{"job_2", "job_1"}
+			w.o.Source.Lanes[i].Front = [FrontMax]string{"job_1", "job_2"}
+			w.o.Target.Lanes[i].Front = [FrontMax]string{"job_2", "job_1"}
 		}, Warn, Pass},
-		"one job fewer": {func(w *simulator) { w.o.Source.Lanes[i].Front[0] = "job_1" }, Warn, Pass},
+		"one job fewer": {
+			func(w *simulator) { w.o.Source.Lanes[i].Front[0] = "job_1" }, Warn, Pass,
+		},
 		"of two changes": {func(w *simulator) {
 			w.o.Source.Lanes[i].Front[0] = "job_1"
 			w.o.Source.Lanes[i].Change++
 		}, Pass, Pass},
-		"a longer wait":               {func(w *simulator) { w.o.Target.Lanes[i].PredictedWait = time.Minute }, Pass, Warn},
-		"one that is not much longer": {func(w *simulator) { w.o.Target.Lanes[i].PredictedWait = time.Second }, Pass, Pass},
+		"a longer wait": {
+			func(w *simulator) { w.o.Target.Lanes[i].PredictedWait = time.Minute }, Pass, Warn,
+		},
+		"one that is not much longer": {
+			func(w *simulator) { w.o.Target.Lanes[i].PredictedWait = time.Second }, Pass, Pass,
+		},
 		"one that was long at home too": {func(w *simulator) {
-			w.o.Source.Lanes[i].PredictedWait, w.o.Target.Lanes[i].PredictedWait = time.Hour, time.Hour
+			w.o.Source.Lanes[i].PredictedWait = time.Hour
+			w.o.Target.Lanes[i].PredictedWait = time.Hour
 		}, Pass, Pass},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := reach(t, DefaultOptions(), inState(Shadowing))
 			for at := range w.o.Source.Lanes { // both are known as of one change
-				w.o.Source.Lanes[at].DigestDone, w.o.Source.Lanes[at].DigestChange = Whole, w.o.Source.Lanes[at].Change
-				w.o.Target.Lanes[at].DigestDone, w.o.Target.Lanes[at].DigestChange = Whole, w.o.Source.Lanes[at].Change
-				w.o.Target.Lanes[at].Cursor = Cursor{Seeded: SeededAll, Change: w.o.Source.Lanes[at].Change}
+				w.o.Source.Lanes[at].DigestDone, w.o.Source.Lanes[at].DigestChange = Whole,
+					w.o.Source.Lanes[at].Change
+				w.o.Target.Lanes[at].DigestDone, w.o.Target.Lanes[at].DigestChange = Whole,
+					w.o.Source.Lanes[at].Change
+				w.o.Target.Lanes[at].Cursor = Cursor{
+					Seeded: SeededAll, Change: w.o.Source.Lanes[at].Change,
+				}
 				w.o.Target.Lanes[at].Digest = w.o.Source.Lanes[at].Digest
 			}
 			c.edit(w)
@@ -54,7 +66,9 @@ func TestShadow(t *testing.T) {
 			if of(GateOrder) != c.order || of(GateWait) != c.wait {
 				t.Errorf("%v", gates)
 			}
-			if slices.ContainsFunc(gates, func(g Gate) bool { return g.Verdict == Fail && (g.Name == GateOrder || g.Name == GateWait) }) {
+			if slices.ContainsFunc(gates, func(g Gate) bool {
+				return g.Verdict == Fail && (g.Name == GateOrder || g.Name == GateWait)
+			}) {
 				t.Errorf("a shadow gate blocks the migration: %v", gates)
 			}
 		})

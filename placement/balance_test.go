@@ -30,7 +30,8 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 	for seed := range uint64(4) {
 		random := rand.New(rand.NewPCG(seed, 12))
 		spec := &clusterSpec{
-			cfg: placement.DefaultConfig(), cells: pooled(40, placement.Load{Compute: 100 * cell.Unit}),
+			cfg:   placement.DefaultConfig(),
+			cells: pooled(40, placement.Load{Compute: 100 * cell.Unit}),
 		}
 		spec.cfg.MovesMax, spec.cfg.MoveBytesMax = 100, 1<<40
 		spec.tenants = mandelbrot(random, 2000, 15, 1.2, 2200*cell.Unit)
@@ -62,8 +63,10 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 		hashing += hashed / 4
 		if atOnce > 1.3 || math.Abs(plan.ImbalanceAfter-atOnce) > 1e-9 ||
 			inTurn.ImbalanceBefore > hashed || inTurn.ImbalanceAfter > inTurn.ImbalanceBefore*1.02 {
-			t.Errorf("seed %d: hashed %.2f, at once %.2f (%.2f), in turn %.2f, levelled %.2f by %d moves", seed,
-				hashed, atOnce, plan.ImbalanceAfter, inTurn.ImbalanceBefore, inTurn.ImbalanceAfter, len(inTurn.Decisions))
+			t.Errorf("seed %d: hashed %.2f, at once %.2f (%.2f), in turn %.2f, levelled %.2f by %d moves",
+				seed,
+				hashed, atOnce, plan.ImbalanceAfter, inTurn.ImbalanceBefore, inTurn.ImbalanceAfter,
+				len(inTurn.Decisions))
 		}
 		if found := slices.DeleteFunc(s.Check(),
 			func(f placement.Finding) bool {
@@ -84,7 +87,8 @@ func TestTenThousandTenantsInTwoHundredCells(t *testing.T) {
 	var plan placement.Plan
 	took := testing.Benchmark(func(b *testing.B) {
 		for range b.N {
-			plan = placement.NewSnapshot(placement.DefaultConfig(), now, cells, tenants, nil).PlaceAll()
+			plan = placement.NewSnapshot(placement.DefaultConfig(), now, cells,
+				tenants, nil).PlaceAll()
 		}
 	})
 	if each := time.Duration(took.NsPerOp()); each > 2*time.Minute {
@@ -107,7 +111,8 @@ func TestPeakHoursAreSpread(t *testing.T) {
 	}
 	for i := range 24 {
 		spec.tenants = append(spec.tenants, placement.Tenant{
-			ID: cell.TenantID(fmt.Sprintf("t%02d", i)), Profile: used(4, 0, 0, i%3*8, i%3*8+8, 0, 1),
+			ID:      cell.TenantID(fmt.Sprintf("t%02d", i)),
+			Profile: used(4, 0, 0, i%3*8, i%3*8+8, 0, 1),
 		})
 	}
 	s := spec.snapshot()
@@ -116,7 +121,9 @@ func TestPeakHoursAreSpread(t *testing.T) {
 		if in[d.Target] == nil {
 			in[d.Target] = map[int]int{}
 		}
-		i := slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool { return o.ID == d.Tenant })
+		i := slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool {
+			return o.ID == d.Tenant
+		})
 		in[d.Target][i%3]++
 	}
 	for id, shifts := range in {
@@ -224,7 +231,9 @@ func (m *monthSimulation) finish() {
 }
 
 func (m *monthSimulation) tenant(id cell.TenantID) *placement.Tenant {
-	return &m.tenants[slices.IndexFunc(m.tenants, func(t placement.Tenant) bool { return t.ID == id })]
+	return &m.tenants[slices.IndexFunc(m.tenants, func(t placement.Tenant) bool {
+		return t.ID == id
+	})]
 }
 
 func (m *monthSimulation) place() {
@@ -244,7 +253,9 @@ func (m *monthSimulation) rebalance() {
 		t := m.tenant(d.Tenant)
 		share := func(id cell.ID) float64 {
 			loads := s.Loads()
-			return loads[slices.IndexFunc(loads, func(l placement.CellLoad) bool { return l.Cell == id })].Share
+			return loads[slices.IndexFunc(loads, func(l placement.CellLoad) bool {
+				return l.Cell == id
+			})].Share
 		}
 		was := max(share(d.Source), share(d.Target))
 		s.Assume(d)
@@ -263,7 +274,9 @@ func (m *monthSimulation) rebalance() {
 			func(v placement.Move) bool { return v.Tenant == t.ID && v.Ended == 0 }) {
 			m.t.Fatalf("%v is on its way already", d)
 		}
-		v := placement.Move{Tenant: t.ID, Source: t.Home, Target: d.Target, Bytes: d.Bytes, Since: m.at}
+		v := placement.Move{
+			Tenant: t.ID, Source: t.Home, Target: d.Target, Bytes: d.Bytes, Since: m.at,
+		}
 		m.moves, m.began = append(m.moves, v), append(m.began, v)
 		m.moved++
 	}

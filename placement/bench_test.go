@@ -72,7 +72,8 @@ func largeCluster(home bool) ([]placement.Cell, []placement.Tenant) {
 	cells := pooled(200, placement.Load{Compute: 100_000_000, Jobs: 1_000_000, Bytes: 10 << 30})
 	tenants := zipf(random, 10_000, 0.4, 200*50_000_000)
 	if home {
-		plan := placement.NewSnapshot(placement.DefaultConfig(), now, cells, tenants, nil).PlaceAll()
+		plan := placement.NewSnapshot(placement.DefaultConfig(), now, cells,
+			tenants, nil).PlaceAll()
 		at := map[cell.TenantID]cell.ID{}
 		for _, d := range plan.Decisions {
 			at[d.Tenant] = d.Target

@@ -48,7 +48,8 @@ func TestStoredNumbersAreStable(t *testing.T) {
 func fieldError(t *testing.T, what string, err error, field string) {
 	t.Helper()
 	bad, ok := errors.AsType[*cell.FieldError](err)
-	if !ok || bad.Field != field || bad.Problem == "" || bad.Remedy == "" || len(err.Error()) > 500 {
+	if !ok || bad.Field != field || bad.Problem == "" || bad.Remedy == "" ||
+		len(err.Error()) > 500 {
 		t.Errorf("%.50q: got %v, want an error about %s", what, err, field)
 	}
 }
@@ -64,7 +65,9 @@ func TestRules(t *testing.T) {
 	}{
 		"none": {},
 		"all": {
-			rules: placement.Rules{Require: many[1:], Apart: "g", ComputeMin: cell.RateMax, Cell: "c"},
+			rules: placement.Rules{
+				Require: many[1:], Apart: "g", ComputeMin: cell.RateMax, Cell: "c",
+			},
 		},
 		"too many": {rules: placement.Rules{Require: many}, field: "rules.require"},
 		"out of order": {
@@ -78,7 +81,8 @@ func TestRules(t *testing.T) {
 			}, field: "rules.require",
 		},
 		"no key": {
-			rules: placement.Rules{Require: []placement.Label{{Value: "v"}}}, field: "rules.require",
+			rules: placement.Rules{Require: []placement.Label{{Value: "v"}}},
+			field: "rules.require",
 		},
 		"a key of many bytes": {
 			rules: placement.Rules{
@@ -86,7 +90,8 @@ func TestRules(t *testing.T) {
 			}, field: "rules.require",
 		},
 		"no value": {
-			rules: placement.Rules{Require: []placement.Label{{Key: "k"}}}, field: "rules.require.k",
+			rules: placement.Rules{Require: []placement.Label{{Key: "k"}}},
+			field: "rules.require.k",
 		},
 		"a value of many bytes": {
 			rules: placement.Rules{
@@ -103,7 +108,9 @@ func TestRules(t *testing.T) {
 		},
 		"a group of two words": {rules: placement.Rules{Apart: "a b"}, field: "rules.apart"},
 		"a cell of two words":  {rules: placement.Rules{Cell: "a b"}, field: "rules.cell"},
-		"less than nothing":    {rules: placement.Rules{ComputeMin: -1}, field: "rules.compute_min"},
+		"less than nothing": {
+			rules: placement.Rules{ComputeMin: -1}, field: "rules.compute_min",
+		},
 		"more than there is": {
 			rules: placement.Rules{ComputeMin: cell.RateMax + 1}, field: "rules.compute_min",
 		},

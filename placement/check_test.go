@@ -67,13 +67,16 @@ func TestCheckMatchesBruteForce(t *testing.T) {
 		}
 		spec.cfg.TenantsMax = pick(random, 3, 6, 100)
 		for i := range spec.cells {
-			spec.cells[i].Labels = []placement.Label{{Key: "zone", Value: pick(random, "1", "2", "2")}}
+			spec.cells[i].Labels = []placement.Label{{
+				Key: "zone", Value: pick(random, "1", "2", "2"),
+			}}
 		}
 		for i := range 2 + random.IntN(7) {
 			tenant := placement.Tenant{
 				ID: cell.TenantID(fmt.Sprintf("t%d", i)), Home: pick(random, spec.cells...).ID,
 			}
-			tenant.Profile = profile(random.Float64()*5*cell.Unit, random.IntN(24), random.Float64())
+			tenant.Profile = profile(random.Float64()*5*cell.Unit, random.IntN(24),
+				random.Float64())
 			if random.IntN(4) == 0 {
 				tenant.Rules.Apart = pick(random, "g1", "g2")
 			}
@@ -84,7 +87,9 @@ func TestCheckMatchesBruteForce(t *testing.T) {
 		}
 		found := spec.snapshot().Check()
 		for _, c := range spec.cells {
-			lost := slices.ContainsFunc(found, func(f placement.Finding) bool { return f.Lost == c.ID })
+			lost := slices.ContainsFunc(found, func(f placement.Finding) bool {
+				return f.Lost == c.ID
+			})
 			survives := spec.survives(c)
 			if lost == survives {
 				t.Fatalf("seed %d: the loss of %s: survives %t, found\n%s",
@@ -112,7 +117,9 @@ func validPlacement(t *testing.T, seed uint64) (*clusterSpec, *rand.Rand) {
 		cells: pooled(8, placement.Load{Compute: 10 * cell.Unit, Jobs: 1000, Bytes: 10 << 30}),
 	}
 	for i := range spec.cells {
-		spec.cells[i].Labels = []placement.Label{{Key: "residency", Value: []string{"eu", "us"}[i%2]}}
+		spec.cells[i].Labels = []placement.Label{{
+			Key: "residency", Value: []string{"eu", "us"}[i%2],
+		}}
 	}
 	spec.tenants = zipf(random, 60+random.IntN(60), 0.7, cell.Rate(20+random.IntN(20))*cell.Unit)
 	for i := range spec.tenants {
@@ -134,7 +141,9 @@ func validPlacement(t *testing.T, seed uint64) (*clusterSpec, *rand.Rand) {
 		if d.Target == "" {
 			t.Fatalf("seed %d: %v", seed, d)
 		}
-		i := slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool { return o.ID == d.Tenant })
+		i := slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool {
+			return o.ID == d.Tenant
+		})
 		spec.tenants[i].Home = d.Target
 	}
 	return spec, random
@@ -148,11 +157,13 @@ func TestCheckFindsInjectedViolations(t *testing.T) {
 			spec.tenants[i].Home = ""
 			return placement.Finding{Tenant: spec.tenants[i].ID}
 		}},
-		placement.FindingUnknownCell: {func(spec *clusterSpec, random *rand.Rand) placement.Finding {
-			i := random.IntN(len(spec.tenants))
-			spec.tenants[i].Home = "gone"
-			return placement.Finding{Tenant: spec.tenants[i].ID, Cell: "gone"}
-		}},
+		placement.FindingUnknownCell: {
+			func(spec *clusterSpec, random *rand.Rand) placement.Finding {
+				i := random.IntN(len(spec.tenants))
+				spec.tenants[i].Home = "gone"
+				return placement.Finding{Tenant: spec.tenants[i].ID, Cell: "gone"}
+			},
+		},
 		placement.FindingCapacity: {func(spec *clusterSpec, random *rand.Rand) placement.Finding {
 			i := random.IntN(len(spec.tenants))
 			spec.tenants[i].Profile = profile(10.5*cell.Unit, random.IntN(24), 0)
@@ -165,44 +176,48 @@ func TestCheckFindsInjectedViolations(t *testing.T) {
 			spec.cells[c].Capacity.Compute = 0
 			return placement.Finding{Cell: spec.cells[c].ID}
 		}},
-		placement.FindingFailureReserve: {func(spec *clusterSpec, random *rand.Rand) placement.Finding {
-			// The tenant fits only in its current cell, where it is alone.
-			i := random.IntN(len(spec.tenants))
-			home := spec.tenants[i].Home
-			for j := range spec.tenants {
-				if spec.tenants[j].Home == home && i != j {
-					spec.tenants[j].Home = spec.cells[(slices.IndexFunc(spec.cells, func(c placement.Cell) bool { return c.ID == home })+2)%8].ID
-					spec.tenants[j].Rules.Apart = ""
+		placement.FindingFailureReserve: {
+			func(spec *clusterSpec, random *rand.Rand) placement.Finding {
+				// The tenant fits only in its current cell, where it is alone.
+				i := random.IntN(len(spec.tenants))
+				home := spec.tenants[i].Home
+				for j := range spec.tenants {
+					if spec.tenants[j].Home == home && i != j {
+						spec.tenants[j].Home = spec.cells[(slices.IndexFunc(spec.cells,
+							func(c placement.Cell) bool { return c.ID == home })+2)%8].ID
+						spec.tenants[j].Rules.Apart = ""
+					}
 				}
-			}
-			spec.tenants[i].Rules.Apart = ""
-			spec.tenants[i].Profile = profile(9.995*cell.Unit, 12, 1)
-			for _, c := range spec.cells {
-				if c.ID != home {
-					spec.tenants = append(spec.tenants, placement.Tenant{
-						ID: "filler-" + cell.TenantID(c.ID), Home: c.ID,
-						Rules: placement.Rules{ComputeMin: cell.Unit / 10},
-					})
+				spec.tenants[i].Rules.Apart = ""
+				spec.tenants[i].Profile = profile(9.995*cell.Unit, 12, 1)
+				for _, c := range spec.cells {
+					if c.ID != home {
+						spec.tenants = append(spec.tenants, placement.Tenant{
+							ID: "filler-" + cell.TenantID(c.ID), Home: c.ID,
+							Rules: placement.Rules{ComputeMin: cell.Unit / 10},
+						})
+					}
 				}
-			}
-			return placement.Finding{Tenant: spec.tenants[i].ID, Lost: home, Cell: home}
-		}, func(spec *clusterSpec, random *rand.Rand) placement.Finding {
-			i := random.IntN(len(spec.tenants))
-			home := spec.tenants[i].Home
-			for c := range spec.cells {
-				if spec.cells[c].ID != home {
-					spec.cells[c].Phase = placement.PhaseCordoned
+				return placement.Finding{Tenant: spec.tenants[i].ID, Lost: home, Cell: home}
+			}, func(spec *clusterSpec, random *rand.Rand) placement.Finding {
+				i := random.IntN(len(spec.tenants))
+				home := spec.tenants[i].Home
+				for c := range spec.cells {
+					if spec.cells[c].ID != home {
+						spec.cells[c].Phase = placement.PhaseCordoned
+					}
 				}
-			}
-			return placement.Finding{Tenant: spec.tenants[i].ID, Lost: home, Cell: home}
-		}},
+				return placement.Finding{Tenant: spec.tenants[i].ID, Lost: home, Cell: home}
+			},
+		},
 		placement.FindingResidency: {func(spec *clusterSpec, random *rand.Rand) placement.Finding {
 			i := random.IntN(len(spec.tenants))
 			spec.tenants[i].Rules.Require = []placement.Label{{Key: "residency", Value: "mars"}}
 			return placement.Finding{Tenant: spec.tenants[i].ID, Cell: spec.tenants[i].Home}
 		}, func(spec *clusterSpec, random *rand.Rand) placement.Finding {
 			i := random.IntN(len(spec.tenants))
-			spec.tenants[i].Rules.Cell = spec.cells[(slices.IndexFunc(spec.cells, func(c placement.Cell) bool { return c.ID == spec.tenants[i].Home })+1)%8].ID
+			spec.tenants[i].Rules.Cell = spec.cells[(slices.IndexFunc(spec.cells,
+				func(c placement.Cell) bool { return c.ID == spec.tenants[i].Home })+1)%8].ID
 			return placement.Finding{Tenant: spec.tenants[i].ID, Cell: spec.tenants[i].Home}
 		}, func(spec *clusterSpec, random *rand.Rand) placement.Finding {
 			// The only cell with a label.
@@ -218,25 +233,30 @@ func TestCheckFindsInjectedViolations(t *testing.T) {
 				Tenant: spec.tenants[i].ID, Lost: spec.cells[c].ID, Cell: spec.cells[c].ID,
 			}
 		}},
-		placement.FindingAntiAffinity: {func(spec *clusterSpec, random *rand.Rand) placement.Finding {
-			i, j := random.IntN(len(spec.tenants)/2), len(spec.tenants)/2+random.IntN(len(spec.tenants)/2)
-			spec.tenants[i].Rules, spec.tenants[j].Rules = placement.Rules{Apart: "planted"}, placement.Rules{Apart: "planted"}
-			spec.tenants[j].Home = spec.tenants[i].Home
-			return placement.Finding{
-				Tenant: max(spec.tenants[i].ID, spec.tenants[j].ID), Cell: spec.tenants[i].Home,
-			}
-		}, func(spec *clusterSpec, random *rand.Rand) placement.Finding {
-			// A tenant of the group in every cell.
-			var last placement.Finding
-			for _, c := range spec.cells {
-				i := slices.IndexFunc(spec.tenants, func(t placement.Tenant) bool {
-					return t.Rules.Apart != "everywhere"
-				})
-				spec.tenants[i].Home, spec.tenants[i].Rules = c.ID, placement.Rules{Apart: "everywhere"}
-				last = placement.Finding{Tenant: spec.tenants[i].ID, Lost: c.ID, Cell: c.ID}
-			}
-			return last
-		}},
+		placement.FindingAntiAffinity: {
+			func(spec *clusterSpec, random *rand.Rand) placement.Finding {
+				i := random.IntN(len(spec.tenants) / 2)
+				j := len(spec.tenants)/2 + random.IntN(len(spec.tenants)/2)
+				spec.tenants[i].Rules = placement.Rules{Apart: "planted"}
+				spec.tenants[j].Rules = placement.Rules{Apart: "planted"}
+				spec.tenants[j].Home = spec.tenants[i].Home
+				return placement.Finding{
+					Tenant: max(spec.tenants[i].ID, spec.tenants[j].ID), Cell: spec.tenants[i].Home,
+				}
+			}, func(spec *clusterSpec, random *rand.Rand) placement.Finding {
+				// A tenant of the group in every cell.
+				var last placement.Finding
+				for _, c := range spec.cells {
+					i := slices.IndexFunc(spec.tenants, func(t placement.Tenant) bool {
+						return t.Rules.Apart != "everywhere"
+					})
+					spec.tenants[i].Home = c.ID
+					spec.tenants[i].Rules = placement.Rules{Apart: "everywhere"}
+					last = placement.Finding{Tenant: spec.tenants[i].ID, Lost: c.ID, Cell: c.ID}
+				}
+				return last
+			},
+		},
 		placement.FindingBlastRadius: {func(spec *clusterSpec, _ *rand.Rand) placement.Finding {
 			most, at := 0, cell.ID("")
 			for _, l := range spec.snapshot().Loads() {
@@ -266,7 +286,8 @@ func TestCheckFindsInjectedViolations(t *testing.T) {
 			for _, l := range spec.snapshot().Loads() {
 				for range most - l.Tenants {
 					spec.tenants = append(spec.tenants, placement.Tenant{
-						ID: cell.TenantID(fmt.Sprintf("filler-%d", len(spec.tenants))), Home: l.Cell,
+						ID:   cell.TenantID(fmt.Sprintf("filler-%d", len(spec.tenants))),
+						Home: l.Cell,
 					})
 				}
 			}
@@ -284,7 +305,8 @@ func TestCheckFindsInjectedViolations(t *testing.T) {
 		for _, kind := range slices.Sorted(maps.Keys(plants)) {
 			for n, plant := range plants[kind] {
 				spec := &clusterSpec{
-					cfg: base.cfg, cells: slices.Clone(base.cells), tenants: slices.Clone(base.tenants),
+					cfg: base.cfg, cells: slices.Clone(base.cells),
+					tenants: slices.Clone(base.tenants),
 				}
 				want := plant(spec, random)
 				want.Kind = kind
@@ -310,7 +332,9 @@ func TestReserveCoversAnyLoss(t *testing.T) {
 			cfg: placement.DefaultConfig(), cells: pooled(3+random.IntN(4), placement.Load{}),
 		}
 		for i := range spec.cells {
-			spec.cells[i].Capacity = placement.Load{Compute: cell.Rate(5+random.IntN(10)) * cell.Unit}
+			spec.cells[i].Capacity = placement.Load{
+				Compute: cell.Rate(5+random.IntN(10)) * cell.Unit,
+			}
 			spec.cells[i].Labels = []placement.Label{
 				{Key: "zone", Value: pick(random, "1", "2", "2", "2")},
 			}

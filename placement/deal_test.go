@@ -25,8 +25,10 @@ func TestDealIsStable(t *testing.T) {
 		{"zeta", "cell-1", 64, 63, 0xfffffff7ffffffff},
 		{"zeta", "cell-1", 5, 1, 0x4},
 	} {
-		if got := placement.Deal(placement.HandSeed(c.tenant, c.in), c.groups, c.hand); got != c.want {
-			t.Errorf("%s in %s, %d of %d: %#x, want %#x", c.tenant, c.in, c.hand, c.groups, got, c.want)
+		got := placement.Deal(placement.HandSeed(c.tenant, c.in), c.groups, c.hand)
+		if got != c.want {
+			t.Errorf("%s in %s, %d of %d: %#x, want %#x",
+				c.tenant, c.in, c.hand, c.groups, got, c.want)
 		}
 	}
 }
@@ -53,7 +55,9 @@ func TestDealEdgeCases(t *testing.T) {
 }
 
 // chiSquaredMax returns the mean plus six standard deviations.
-func chiSquaredMax(freedom int) float64 { return float64(freedom) + 6*math.Sqrt(2*float64(freedom)) }
+func chiSquaredMax(freedom int) float64 {
+	return float64(freedom) + 6*math.Sqrt(2*float64(freedom))
+}
 
 // All 28 shards of 2 groups out of 8 are about equally likely.
 func TestDealIsUniform(t *testing.T) {

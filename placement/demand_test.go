@@ -241,7 +241,8 @@ func TestMeterLosesNothing(t *testing.T) {
 		var spent []int64 // by hour, prorated
 		for at < now.Add(5*time.Hour) {
 			next := at.Add(time.Duration(1 + random.Int64N(int64(4*time.Minute))))
-			if hour := cell.Instant(placement.HourMax.Of(at)+1) * cell.Instant(time.Hour); next > hour {
+			hour := cell.Instant(placement.HourMax.Of(at)+1) * cell.Instant(time.Hour)
+			if next > hour {
 				next = hour // a reading at each full hour, so that hours can be summed apart
 			}
 			rate := random.Int64N(20 * cell.Unit)
@@ -271,7 +272,9 @@ func TestMeterLosesNothing(t *testing.T) {
 func TestLoadArithmetic(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 15))
 	load := func() placement.Load {
-		n := func() int64 { return random.Int64N(pick(random, 1, 1000, int64(placement.AmountMax))) }
+		n := func() int64 {
+			return random.Int64N(pick(random, 1, 1000, int64(placement.AmountMax)))
+		}
 		return placement.Load{Compute: cell.Rate(n()), Jobs: n(), Bytes: n()}
 	}
 	for range 1000 {
@@ -304,7 +307,8 @@ func TestLoadArithmetic(t *testing.T) {
 	if got := compute(1).Scale(nothing / nothing); got != (placement.Load{}) {
 		t.Errorf("multiplying by NaN: %v", got)
 	}
-	if got := (placement.Load{Compute: 1_500_000, Bytes: 3}).String(); got != "compute 1.5, bytes 3" {
+	got := (placement.Load{Compute: 1_500_000, Bytes: 3}).String()
+	if got != "compute 1.5, bytes 3" {
 		t.Errorf("got %q", got)
 	}
 }

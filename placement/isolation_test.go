@@ -215,7 +215,8 @@ func TestInFlight(t *testing.T) {
 		running := rapid.Int64Range(0, 1_000_000).Draw(t, "running")
 		each := time.Duration(rapid.Int64Range(int64(time.Millisecond), int64(time.Hour)).Draw(t,
 			"each"))
-		if got := placement.InFlight(placement.Ceiling(running, each), each); got > running*million {
+		got := placement.InFlight(placement.Ceiling(running, each), each)
+		if got > running*million {
 			t.Fatalf("the highest rate under a cap of %d has %d millionths in flight", running, got)
 		}
 	})

@@ -39,7 +39,8 @@ func anyClusterSpec(random *rand.Rand) *clusterSpec {
 			ID: cell.ID(fmt.Sprintf("cell-%d", i)), Kind: placement.KindPooled,
 			Phase: placement.PhaseOpen,
 			Capacity: placement.Load{
-				Compute: cell.Rate(5+random.IntN(10)) * cell.Unit, Jobs: int64(50 + random.IntN(100)),
+				Compute: cell.Rate(5+random.IntN(10)) * cell.Unit,
+				Jobs:    int64(50 + random.IntN(100)),
 			},
 			Labels: []placement.Label{{Key: "residency", Value: pick(random, "eu", "us")}},
 		}
@@ -69,7 +70,9 @@ func anyClusterSpec(random *rand.Rand) *clusterSpec {
 		t := pick(random, spec.tenants...)
 		target := pick(random, spec.cells...).ID
 		if t.Home != "" && t.Home != target &&
-			!slices.ContainsFunc(spec.moves, func(m placement.Move) bool { return m.Tenant == t.ID }) {
+			!slices.ContainsFunc(spec.moves, func(m placement.Move) bool {
+				return m.Tenant == t.ID
+			}) {
 			spec.moves = append(spec.moves, placement.Move{
 				Tenant: t.ID, Source: t.Home, Target: target, Bytes: t.Bytes, Since: now,
 			})
@@ -102,7 +105,8 @@ func anyTenant(random *rand.Rand, i int, cells []placement.Cell) placement.Tenan
 		t.Reserved = cell.Rate(random.IntN(2 * cell.Unit))
 	}
 	if random.IntN(3) > 0 {
-		t.Home, t.Since = pick(random, cells...).ID, now.Add(-time.Duration(random.IntN(100))*time.Hour)
+		t.Home = pick(random, cells...).ID
+		t.Since = now.Add(-time.Duration(random.IntN(100)) * time.Hour)
 	}
 	return t
 }
@@ -227,7 +231,9 @@ func (spec *clusterSpec) filter(t placement.Tenant, c placement.Cell) modelResul
 
 func (spec *clusterSpec) owns(t placement.Tenant, c placement.Cell, in []placement.Tenant) bool {
 	mine := t.Rules.Cell == c.ID ||
-		slices.Contains(c.Labels, placement.Label{Key: placement.LabelTenant, Value: string(t.ID)}) ||
+		slices.Contains(c.Labels, placement.Label{
+			Key: placement.LabelTenant, Value: string(t.ID),
+		}) ||
 		t.Organization != "" &&
 			slices.Contains(c.Labels, placement.Label{
 				Key: placement.LabelOrganization, Value: string(t.Organization),
@@ -237,7 +243,9 @@ func (spec *clusterSpec) owns(t placement.Tenant, c placement.Cell, in []placeme
 	})
 }
 
-func (spec *clusterSpec) tooManyOf(t placement.Tenant, c placement.Cell, in []placement.Tenant) bool {
+func (spec *clusterSpec) tooManyOf(
+	t placement.Tenant, c placement.Cell, in []placement.Tenant,
+) bool {
 	if t.Organization == "" || c.Kind != placement.KindPooled || len(spec.allowed(t)) < 2 {
 		return false
 	}
@@ -278,7 +286,9 @@ func (spec *clusterSpec) capacity(c placement.Cell) placement.Load {
 }
 
 // score is the sum of the parts as they are documented.
-func (spec *clusterSpec) score(t placement.Tenant, c placement.Cell, settled placement.Day) float64 {
+func (spec *clusterSpec) score(
+	t placement.Tenant, c placement.Cell, settled placement.Day,
+) float64 {
 	capacity, mine := spec.capacity(c), spec.demand(t)
 	size, share := mine.Peak().Dominant(capacity), settled.Dominant(capacity)
 	after := settled.Add(mine).Dominant(capacity)
@@ -312,11 +322,14 @@ func TestPlaceMatchesBruteForce(t *testing.T) {
 		for _, tenant := range spec.tenants {
 			d := s.Place(tenant)
 			if len(d.Candidates) != len(spec.cells) {
-				t.Fatalf("seed %d: %d candidates of %d cells", seed, len(d.Candidates), len(spec.cells))
+				t.Fatalf("seed %d: %d candidates of %d cells",
+					seed, len(d.Candidates), len(spec.cells))
 			}
 			best, score := math.Inf(-1), math.Inf(-1)
 			for n, c := range d.Candidates {
-				i := slices.IndexFunc(spec.cells, func(o placement.Cell) bool { return o.ID == c.Cell })
+				i := slices.IndexFunc(spec.cells, func(o placement.Cell) bool {
+					return o.ID == c.Cell
+				})
 				want := spec.filter(tenant, spec.cells[i])
 				filter, _, _ := strings.Cut(c.Rejected, ":")
 				if filter == "failure reserve" && want.filter == "" && spec.cfg.FailureReserve {
@@ -382,7 +395,8 @@ func TestPruningKeepsTheBestCell(t *testing.T) {
 		for _, o := range d.Others {
 			others += o.Cells
 		}
-		if len(d.Candidates)+others != len(spec.cells) || len(d.Candidates) > placement.CandidatesMax {
+		if len(d.Candidates)+others != len(spec.cells) ||
+			len(d.Candidates) > placement.CandidatesMax {
 			t.Fatalf("%d candidates and %d others of %d cells",
 				len(d.Candidates), others, len(spec.cells))
 		}
@@ -492,7 +506,9 @@ func TestPlansKeepTheRules(t *testing.T) {
 					continue
 				}
 				moves, bytes = moves+1, bytes+d.Bytes
-				during.moves = append(during.moves, placement.Move{Tenant: d.Tenant, Target: d.Target})
+				during.moves = append(during.moves, placement.Move{
+					Tenant: d.Tenant, Target: d.Target,
+				})
 				if d.Reason == placement.ReasonRebalance && d.Text == "" {
 					t.Fatalf("seed %d: no reason\n%v", seed, d)
 				}
@@ -500,7 +516,8 @@ func TestPlansKeepTheRules(t *testing.T) {
 			before := len(spec.moves)
 			if len(plan.Decisions) > 0 && plan.Decisions[0].Reason != placement.ReasonEvacuate &&
 				moves > 0 && moves+before > 3 {
-				t.Fatalf("seed %d: %d new and %d running moves, want at most 3 in total", seed, moves, before)
+				t.Fatalf("seed %d: %d new and %d running moves, want at most 3 in total",
+					seed, moves, before)
 			}
 			moved += moves
 			if bytes > 1<<30 && plan.Decisions[0].Reason != placement.ReasonEvacuate {

@@ -285,7 +285,9 @@ func used(use, jobs, bytes float64, from, to, limited, days int) placement.Profi
 
 func (s *script) moving(f []string) {
 	t := s.find(f[0])
-	m := placement.Move{Tenant: t.ID, Source: t.Home, Target: cell.ID(f[1]), Bytes: t.Bytes, Since: now}
+	m := placement.Move{
+		Tenant: t.ID, Source: t.Home, Target: cell.ID(f[1]), Bytes: t.Bytes, Since: now,
+	}
 	for _, word := range f[2:] {
 		if d, ok := strings.CutPrefix(word, "age="); ok {
 			m.Since = now.Add(-s.duration(d))

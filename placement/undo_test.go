@@ -91,7 +91,8 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 		for range 1 + random.IntN(8) {
 			was := mutableState(s)
 			before = append(before, was)
-			tenant, target := &s.tenants[random.IntN(len(s.tenants))], s.cells[random.IntN(len(s.cells))].ID
+			tenant := &s.tenants[random.IntN(len(s.tenants))]
+			target := s.cells[random.IntN(len(s.cells))].ID
 			s.PlaceAll()
 			s.Rebalance()
 			s.Check()
@@ -183,7 +184,9 @@ func TestScoreStaysBelowItsBound(t *testing.T) {
 func TestMoveIsUndone(t *testing.T) {
 	s := small(rand.New(rand.NewPCG(1, 9)))
 	was := mutableState(s)
-	d, undo := s.move(0, ReasonRebalance, constraints{except: none, reserve: true, keep: 4, stay: none})
+	d, undo := s.move(0, ReasonRebalance, constraints{
+		except: none, reserve: true, keep: 4, stay: none,
+	})
 	undo()
 	if now := mutableState(s); now != was {
 		t.Errorf("%v left\n%s\nof\n%s", d, now, was)

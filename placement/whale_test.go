@@ -61,7 +61,9 @@ func TestWhaleDoesNotFlap(t *testing.T) {
 			continue // until it has enough history
 		}
 		for _, d := range s.Rebalance().Decisions {
-			tenant := &spec.tenants[slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool { return o.ID == d.Tenant })]
+			tenant := &spec.tenants[slices.IndexFunc(spec.tenants, func(o placement.Tenant) bool {
+				return o.ID == d.Tenant
+			})]
 			tenant.Home, tenant.Since = d.Target, at
 			if tenant.ID == "whale" && d.Reason != placement.ReasonRebalance {
 				changes = append(changes, change{hour / 24, d.Reason})
@@ -91,7 +93,8 @@ func TestSmallTenantIsNoWhale(t *testing.T) {
 		"over midnight and longer": {use: 3, from: 20, to: 24, want: placement.VerdictWatch},
 	} {
 		spec := &clusterSpec{
-			cfg: placement.DefaultConfig(), cells: pooled(2, placement.Load{Compute: 20 * cell.Unit}),
+			cfg:   placement.DefaultConfig(),
+			cells: pooled(2, placement.Load{Compute: 20 * cell.Unit}),
 		}
 		others := 8.0
 		if c.use < 3 && c.use > 1.5 {

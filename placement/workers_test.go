@@ -31,7 +31,9 @@ func TestNewTenantsAvoidCellsWithoutWorkers(t *testing.T) {
 			cfg.FailureReserve = c.staffed.Capacity == placement.Load{}
 			s := placement.NewSnapshot(cfg, 1, cells, nil, nil)
 			for i := range 10 {
-				d := s.Place(placement.Tenant{ID: cell.TenantID(fmt.Sprint("t", i)), Rules: c.rules})
+				d := s.Place(placement.Tenant{
+					ID: cell.TenantID(fmt.Sprint("t", i)), Rules: c.rules,
+				})
 				if d.Target != c.want {
 					t.Fatalf("want %s, got\n%s", c.want, d)
 				}

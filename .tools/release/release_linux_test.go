@@ -45,8 +45,14 @@ func TestRelease(t *testing.T) {
 		{"true", ". */completions/fairlead.bash && complete -p fairlead", "__start_fairlead"},
 		{"type groff", "groff -man -Tascii -P-cbu */man/fairlead-job-submit.1", "--payload-file"},
 		{"type dpkg", "dpkg --contents *.deb", "./usr/lib/systemd/system/fairlead-agent@.service"},
-		{"type dpkg", "dpkg-deb -R *.deb d && cd d && md5sum -c DEBIAN/md5sums", "bin/fairlead: OK"},
-		{"type skopeo", "skopeo --insecure-policy copy --all oci-archive:$(ls *.tar) dir:i", "Writing"},
+		{
+			"type dpkg", "dpkg-deb -R *.deb d && cd d && md5sum -c DEBIAN/md5sums",
+			"bin/fairlead: OK",
+		},
+		{
+			"type skopeo",
+			"skopeo --insecure-policy copy --all oci-archive:$(ls *.tar) dir:i", "Writing",
+		},
 	} {
 		if _, err := output(t.Context(), first.out, nil, "bash", "-c", tc.needs); err != nil {
 			t.Logf("left out: %s", tc.script)

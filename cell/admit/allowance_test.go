@@ -30,7 +30,8 @@ func offer(a *admit.Allowance, d admit.Demand) admit.Hit {
 // and not earlier. An observed rate limit flags the same jobs.
 func TestRateIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		rate, burst := rapid.Int64Range(1, 1000).Draw(t, "rate"), rapid.Int64Range(1, 9).Draw(t, "burst")
+		rate := rapid.Int64Range(1, 1000).Draw(t, "rate")
+		burst := rapid.Int64Range(1, 9).Draw(t, "burst")
 		var p tenancy.TenantPolicy
 		p.Terms.Set(tenancy.TermSubmitRate, rate)
 		p.Terms.Set(tenancy.TermSubmitBurst, burst)
@@ -44,7 +45,8 @@ func TestRateIsExact(t *testing.T) {
 			a.Advance(now)
 			observer.Advance(now)
 			hit := offer(a, oneJob)
-			if seen := offer(observer, oneJob); (seen.Action == admit.Observed) != (hit.Err != nil) {
+			seen := offer(observer, oneJob)
+			if (seen.Action == admit.Observed) != (hit.Err != nil) {
 				t.Fatalf("enforced: %v, observed: %v", hit, seen)
 			}
 			if hit.Err == nil {
@@ -59,7 +61,8 @@ func TestRateIsExact(t *testing.T) {
 			for early, want := range map[time.Duration]bool{0: true, 2 * time.Microsecond: false} {
 				probe.Resume(now.Add(hit.Err.RetryAfter-early), new(a.Usage()), false)
 				if got := offer(probe, oneJob).Err == nil; got != want || n < burst {
-					t.Fatalf("job %d, %v before %v: accepted is %v", n, early, hit.Err.RetryAfter, got)
+					t.Fatalf("job %d, %v before %v: accepted is %v",
+						n, early, hit.Err.RetryAfter, got)
 				}
 			}
 		}
@@ -85,7 +88,8 @@ func TestRatePerMinuteIsNotRounded(t *testing.T) {
 func TestJobAboveTheBurstIsPaidOff(t *testing.T) {
 	var p tenancy.TenantPolicy
 	p.Terms.Set(tenancy.TermSubmitCostRate, cell.Unit)
-	a, large := admit.NewAllowance(&p, nil), admit.Demand{Class: cell.ClassBatch, Cost: 60 * cell.Unit}
+	a := admit.NewAllowance(&p, nil)
+	large := admit.Demand{Class: cell.ClassBatch, Cost: 60 * cell.Unit}
 	a.Advance(newYear)
 	first := offer(a, large)
 	a.Advance(newYear.Add(time.Second))
@@ -95,8 +99,10 @@ func TestJobAboveTheBurstIsPaidOff(t *testing.T) {
 }
 
 func TestQuotasOfOneMeterEscalate(t *testing.T) {
-	a := admit.NewAllowance(&tenancy.TenantPolicy{Quotas: "jobs=1,per=day,mode=observe jobs=3,per=day " +
-		"jobs=2,per=day,overflow=sideline jobs=0,per=hour,operation=other"}, nil)
+	a := admit.NewAllowance(&tenancy.TenantPolicy{
+		Quotas: "jobs=1,per=day,mode=observe jobs=3,per=day " +
+			"jobs=2,per=day,overflow=sideline jobs=0,per=hour,operation=other",
+	}, nil)
 	for day := range 2 {
 		a.Advance(newYear.Add(time.Duration(day) * 24 * time.Hour))
 		for want := range admit.Refused + 1 {
@@ -118,12 +124,16 @@ func TestQuotaIsExactAcrossMoves(t *testing.T) {
 		submit := func(class, jobs int) {
 			a := admit.NewAllowance(&p, nil)
 			a.Resume(newYear, cells[home[class]], home[0] != home[1])
-			for ; jobs > 0 && offer(a, admit.Demand{Class: cell.Classes()[class]}).Err == nil; jobs-- {
+			for ; jobs > 0 && offer(a, admit.Demand{
+				Class: cell.Classes()[class],
+			}).Err == nil; jobs-- {
 				accepted++
 			}
 			cells[home[class]] = new(a.Usage())
 		}
-		move := func(class, to int) { cells[to], home[class] = cells[to].Merged(cells[home[class]]), to }
+		move := func(class, to int) {
+			cells[to], home[class] = cells[to].Merged(cells[home[class]]), to
+		}
 		for range 12 {
 			either := rapid.IntRange(0, 1)
 			submit(either.Draw(t, "class"), rapid.IntRange(0, 9).Draw(t, "jobs"))

@@ -24,7 +24,8 @@ func TestMonthsEndOnTheBillingDay(t *testing.T) {
 		begins := func(at time.Time) bool {
 			return at.Day() == day || at.Day() < day && at.AddDate(0, 0, 1).Day() == 1
 		}
-		for at := time.Date(2027, 1, 1, 0, 0, 0, 0, zone); at.Year() < 2029; at = at.AddDate(0, 0, 1) {
+		for at := time.Date(2027, 1, 1, 0, 0, 0, 0, zone); at.Year() < 2029; at = at.AddDate(0,
+			0, 1) {
 			end := at.AddDate(0, 0, 1)
 			for !begins(end) {
 				end = end.AddDate(0, 0, 1)
@@ -35,7 +36,8 @@ func TestMonthsEndOnTheBillingDay(t *testing.T) {
 			}
 			used = submitAt(billedOn(int64(day)), at, used)
 			last := PeriodEnd(cell.InstantOf(at.AddDate(0, 0, 1))-1, tenancy.PeriodMonth, day, zone)
-			if c := used.Counts[0]; c.Until != cell.InstantOf(end) || last != c.Until || c.Used[1] != jobs {
+			c := used.Counts[0]
+			if c.Until != cell.InstantOf(end) || last != c.Until || c.Used[1] != jobs {
 				t.Fatalf("day %d at %v: %+v, want %d jobs until %v", day, at, c, jobs, end)
 			}
 		}
@@ -73,7 +75,8 @@ func TestChangeOfTheBillingDay(t *testing.T) {
 			q.advance(now, &u)
 			got, full := q.standing(now, &u.Counts[0]),
 				q.check(now, &u.Counts[0], Demand{Class: cell.ClassBatch}, false)
-			if got.Used != want || got.Reset != left || (full != nil) != c.kept || c.kept && full.RetryAfter != left {
+			if got.Used != want || got.Reset != left || (full != nil) != c.kept ||
+				c.kept && full.RetryAfter != left {
 				t.Errorf("%s: %+v and %+v, want %d used for %v", name, got, full, want, left)
 			}
 		}

@@ -26,17 +26,25 @@ func submitAt(p *tenancy.TenantPolicy, now time.Time, used *engine.Usage) *engin
 func TestZoneChangesLengthenAPeriodByADayAtMost(t *testing.T) {
 	const day = 24 * time.Hour
 	may := time.Date(2026, time.May, 1, 0, 0, 0, 0, time.UTC)
-	for per, length := range map[string]time.Duration{"hour": time.Hour, "day": day, "month": 31 * day} {
-		for _, zones := range [][]string{{"9h"}, {"-11h"}, {"14h", "-12h"}, {"5h30m", "0h", "-11h"}} {
+	for per, length := range map[string]time.Duration{
+		"hour": time.Hour, "day": day, "month": 31 * day,
+	} {
+		for _, zones := range [][]string{
+			{"9h"}, {"-11h"}, {"14h", "-12h"}, {"5h30m", "0h", "-11h"},
+		} {
 			policy := func(zone string) *tenancy.TenantPolicy {
-				return &tenancy.TenantPolicy{Quotas: tenancy.Quotas("jobs=1,per=" + per + ",zone=" + zone)}
+				return &tenancy.TenantPolicy{
+					Quotas: tenancy.Quotas("jobs=1,per=" + per + ",zone=" + zone),
+				}
 			}
 			used := submitAt(policy("0h"), may, nil)
 			// Change the zone just before each end of the period, for as long as that extends it.
 			for i := range 200 {
 				before := used.Counts[0]
-				used = submitAt(policy(zones[i%len(zones)]), before.Until.Time().Add(-time.Minute), used)
-				if after := used.Counts[0]; after.Until < before.Until || after.Since != before.Since {
+				used = submitAt(policy(zones[i%len(zones)]),
+					before.Until.Time().Add(-time.Minute), used)
+				after := used.Counts[0]
+				if after.Until < before.Until || after.Since != before.Since {
 					t.Fatalf("per %s, zones %v: the period ended early: %+v", per, zones, after)
 				}
 			}
@@ -52,8 +60,9 @@ func TestOverlongStoredPeriodEnds(t *testing.T) {
 		return time.Date(2026, month, day, 0, 0, 0, 0, time.UTC)
 	}
 	stored := &engine.Usage{Counts: []engine.QuotaCount{{
-		Meter: tenancy.Meter{Unit: tenancy.QuotaJobs, Per: tenancy.PeriodMonth}, Used: [2]int64{0, 100},
-		Since: cell.InstantOf(at(time.May, 2)), Until: cell.InstantOf(at(time.July, 1)),
+		Meter: tenancy.Meter{Unit: tenancy.QuotaJobs, Per: tenancy.PeriodMonth},
+		Used:  [2]int64{0, 100}, Since: cell.InstantOf(at(time.May, 2)),
+		Until: cell.InstantOf(at(time.July, 1)),
 	}}}
 	used := submitAt(&tenancy.TenantPolicy{Quotas: "jobs=100,per=month"}, at(time.June, 2), stored)
 	if got := used.Counts[0].Used; got != [2]int64{0, 1} {

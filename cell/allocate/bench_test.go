@@ -14,11 +14,13 @@ func BenchmarkAllocate(b *testing.B) {
 			claims := make([]allocate.Claim, n)
 			for i := range claims {
 				claims[i] = allocate.Claim{
-					Name: fmt.Sprint(i), Demand: cell.Rate(i%997) * unit, Reservation: cell.Rate(i%13) * unit, Weight: cell.Weight(1000 + i%7),
+					Name: fmt.Sprint(i), Demand: cell.Rate(i%997) * unit,
+					Reservation: cell.Rate(i%13) * unit, Weight: cell.Weight(1000 + i%7),
 				}
 			}
 			for b.Loop() {
-				if _, err := allocate.Allocate(min(cell.Rate(n)*100*unit, cell.RateMax), claims, nil); err != nil {
+				_, err := allocate.Allocate(min(cell.Rate(n)*100*unit, cell.RateMax), claims, nil)
+				if err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -23,12 +23,14 @@ type input struct {
 func drawInput(t *rapid.T, scale int64, organizations bool) input {
 	in := input{capacity: cell.Rate(rapid.Int64Range(0, 3*scale).Draw(t, "capacity"))}
 	rate := rapid.OneOf(rapid.Just[int64](0), rapid.Int64Range(0, scale))
-	weight := rapid.OneOf(rapid.SampledFrom([]int64{0, 1, 1000, 1000, 2000, int64(cell.WeightMax)}), rapid.Int64Range(1, 10_000))
+	weight := rapid.OneOf(rapid.SampledFrom([]int64{0, 1, 1000, 1000, 2000, int64(cell.WeightMax)}),
+		rapid.Int64Range(1, 10_000))
 	parents := []string{""}
 	if organizations {
 		for i := range rapid.IntRange(0, 3).Draw(t, "organizations") {
 			in.organizations = append(in.organizations, allocate.Organization{
-				Name: fmt.Sprintf("o%d", i), Weight: cell.Weight(weight.Draw(t, "organization's weight")),
+				Name:   fmt.Sprintf("o%d", i),
+				Weight: cell.Weight(weight.Draw(t, "organization's weight")),
 			})
 			parents = append(parents, fmt.Sprintf("o%d", i))
 		}
@@ -37,7 +39,8 @@ func drawInput(t *rapid.T, scale int64, organizations bool) input {
 	for i := range rapid.IntRange(1, 7).Draw(t, "claims") {
 		c := allocate.Claim{
 			Name: fmt.Sprintf("t%d", i), Organization: rapid.SampledFrom(parents).Draw(t, "parent"),
-			Demand: allocate.Unlimited, Weight: cell.Weight(weight.Draw(t, "weight")), Reservation: cell.Rate(rate.Draw(t, "reservation")),
+			Demand: allocate.Unlimited, Weight: cell.Weight(weight.Draw(t, "weight")),
+			Reservation: cell.Rate(rate.Draw(t, "reservation")),
 		}
 		if rapid.IntRange(0, 3).Draw(t, "unlimited") > 0 {
 			c.Demand = cell.Rate(rate.Draw(t, "demand"))
@@ -54,7 +57,8 @@ func drawInput(t *rapid.T, scale int64, organizations bool) input {
 			o.Reservation = reserved[o.Name] + cell.Rate(rate.Draw(t, "surplus"))
 		}
 		if rapid.IntRange(0, 3).Draw(t, "organization limited") == 0 {
-			o.Limit = max(o.Reservation, reserved[o.Name]+1) + cell.Rate(rate.Draw(t, "organization's limit"))
+			o.Limit = max(o.Reservation, reserved[o.Name]+1) +
+				cell.Rate(rate.Draw(t, "organization's limit"))
 		}
 	}
 	return in
@@ -120,7 +124,9 @@ func (in input) organizationWants(i int) cell.Rate {
 // beside demand, and the columns add up.
 func TestPlanIsWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		in := drawInput(t, rapid.SampledFrom([]int64{10, 10_000, 12_000_000_000, int64(cell.RateMax) / 8}).Draw(t, "scale"), true)
+		in := drawInput(t, rapid.SampledFrom([]int64{
+			10, 10_000, 12_000_000_000, int64(cell.RateMax) / 8,
+		}).Draw(t, "scale"), true)
 		p := in.plan(t)
 		var total, want cell.Rate
 		for i, c := range in.claims {
@@ -129,7 +135,8 @@ func TestPlanIsWhole(t *testing.T) {
 			if s.Final < 0 || s.Final > wants(c) {
 				t.Fatalf("claim %d of %+v gets %d", i, c, s.Final)
 			}
-			if s.Final != s.Reserved+s.Borrowed || s.First > s.Entitled || s.First > wants(c) || s.First < s.Reserved || s.Borrowed < 0 ||
+			if s.Final != s.Reserved+s.Borrowed || s.First > s.Entitled || s.First > wants(c) ||
+				s.First < s.Reserved || s.Borrowed < 0 ||
 				s.Reserved > c.Reservation {
 				t.Fatalf("claim %d: %+v", i, s)
 			}
@@ -156,11 +163,13 @@ func TestPlanIsWhole(t *testing.T) {
 				!endless && s.Final+s.Short+s.Limited != demand:
 				t.Fatalf("organization %d: %+v do not add up to %d", i, s, demand)
 			}
-			if s.Final != sum || s.Final != s.Reserved+s.Borrowed || s.Final > in.organizationWants(i) || s.Borrowed < 0 {
+			if s.Final != sum || s.Final != s.Reserved+s.Borrowed ||
+				s.Final > in.organizationWants(i) || s.Borrowed < 0 {
 				t.Fatalf("organization %d: %+v, its tenants have %d", i, s, sum)
 			}
 		}
-		if total != min(in.capacity, want) || p.Given != total || p.Given+p.Idle != p.Capacity || p.Reserved+p.Pool != p.Capacity {
+		if total != min(in.capacity, want) || p.Given != total || p.Given+p.Idle != p.Capacity ||
+			p.Reserved+p.Pool != p.Capacity {
 			t.Fatalf("%d given, capacity %d, wanted %d: %+v", total, in.capacity, want, p)
 		}
 	})
@@ -189,7 +198,8 @@ func TestReservationsHold(t *testing.T) {
 		}
 		short := needed > in.capacity
 		if p.Pool > 0 && short || p.Reserved != min(needed, in.capacity) {
-			t.Fatalf("reservations need %d of %d: %d reserved, pool %d", needed, in.capacity, p.Reserved, p.Pool)
+			t.Fatalf("reservations need %d of %d: %d reserved, pool %d",
+				needed, in.capacity, p.Reserved, p.Pool)
 		}
 		factor := 0.0
 		see := func(what string, s allocate.Share, want, reservation cell.Rate) {
@@ -236,8 +246,10 @@ func TestBorrowedByWeight(t *testing.T) {
 					}
 					// b's weighted share is at least a's, allowing one micro-unit for rounding.
 					wa, wb := float64(max(a.weight, 1)), float64(max(b.weight, 1))
-					if a.weight == 0 && b.weight > 0 || float64(a.borrowed-1)/wa > float64(b.borrowed+1)/wb+1e-9 {
-						t.Fatalf("%s borrows %d by weight %d, %s, which wants more, %d by %d", a.name, a.borrowed, a.weight, b.name, b.borrowed, b.weight)
+					if a.weight == 0 && b.weight > 0 ||
+						float64(a.borrowed-1)/wa > float64(b.borrowed+1)/wb+1e-9 {
+						t.Fatalf("%s borrows %d by weight %d, %s, which wants more, %d by %d",
+							a.name, a.borrowed, a.weight, b.name, b.borrowed, b.weight)
 					}
 				}
 			}
@@ -245,7 +257,8 @@ func TestBorrowedByWeight(t *testing.T) {
 		var top []sibling
 		for i, o := range in.organizations {
 			s := p.Organizations[i]
-			top = append(top, sibling{o.Name, o.Weight, s.Borrowed, s.Final < in.organizationWants(i)})
+			top = append(top,
+				sibling{o.Name, o.Weight, s.Borrowed, s.Final < in.organizationWants(i)})
 		}
 		for _, parent := range append([]allocate.Organization{{}}, in.organizations...) {
 			var level []sibling
@@ -271,7 +284,8 @@ func TestScaleDoesNotMatter(t *testing.T) {
 		q := large.plan(t)
 		for i := range p.Claims {
 			if d := q.Claims[i].Final - p.Claims[i].Final*factor; d > 4*factor || d < -4*factor {
-				t.Fatalf("claim %d: %d became %d at %d times the scale", i, p.Claims[i].Final, q.Claims[i].Final, factor)
+				t.Fatalf("claim %d: %d became %d at %d times the scale",
+					i, p.Claims[i].Final, q.Claims[i].Final, factor)
 			}
 		}
 	})
@@ -306,7 +320,8 @@ func TestOrderDoesNotMatter(t *testing.T) {
 		q := mustAllocate(t, in.capacity, order, in.organizations...)
 		for i, c := range in.claims {
 			for j, d := range order {
-				if a, b := p.Claims[i].Final, q.Claims[j].Final; c.Name == d.Name && (a-b > 2 || b-a > 2) {
+				a, b := p.Claims[i].Final, q.Claims[j].Final
+				if c.Name == d.Name && (a-b > 2 || b-a > 2) {
 					t.Fatalf("%s gets %d or %d", c.Name, a, b)
 				}
 			}
@@ -354,7 +369,8 @@ func TestEqualsGreedy(t *testing.T) {
 		}
 		for i := range got {
 			if d := got[i] - float64(p.Claims[i].Final); math.Abs(d) > 2 {
-				t.Fatalf("claim %d of %+v: %.0f, planned %d of %d", i, in.claims, got[i], p.Claims[i].Final, in.capacity)
+				t.Fatalf("claim %d of %+v: %.0f, planned %d of %d",
+					i, in.claims, got[i], p.Claims[i].Final, in.capacity)
 			}
 		}
 	})

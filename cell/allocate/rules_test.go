@@ -52,7 +52,9 @@ func (w *ruleModel) update(a, parent *actor) bool {
 func next(siblings []*actor) *actor {
 	var best *actor
 	for _, a := range siblings {
-		if a.runnable && (best == nil || a.weight > 0 && best.weight == 0 || (a.weight > 0) == (best.weight > 0) && a.share < best.share) {
+		if a.runnable &&
+			(best == nil || a.weight > 0 && best.weight == 0 ||
+				(a.weight > 0) == (best.weight > 0) && a.share < best.share) {
 			best = a
 		}
 	}
@@ -149,13 +151,19 @@ func newRuleModel(in input) (*ruleModel, []*actor) {
 		if in.below(o.Name) == nil {
 			continue
 		}
-		a := &actor{weight: float64(o.Weight), reservation: float64(o.Reservation), limit: float64(in.organizations[i].Limit)}
+		a := &actor{
+			weight: float64(o.Weight), reservation: float64(o.Reservation),
+			limit: float64(in.organizations[i].Limit),
+		}
 		parents[o.Name] = a
 		w.top = append(w.top, a)
 	}
 	var all []*actor
 	for _, c := range in.claims {
-		a := &actor{weight: float64(c.Weight), reservation: float64(c.Reservation), limit: float64(c.Limit), demand: float64(c.Demand)}
+		a := &actor{
+			weight: float64(c.Weight), reservation: float64(c.Reservation), limit: float64(c.Limit),
+			demand: float64(c.Demand),
+		}
 		if c.Demand < 0 {
 			a.demand = math.Inf(1)
 		}
@@ -213,7 +221,8 @@ func TestEqualsTheRules(t *testing.T) {
 		for i, a := range actors {
 			got, want := a.got/measured, float64(p.Claims[i].Final)/fine
 			if math.Abs(got-want) > 0.01*float64(in.capacity)+0.5 {
-				t.Errorf("claim %d: %.2f units a second, planned %.2f of %d: %+v", i, got, want, in.capacity, in)
+				t.Errorf("claim %d: %.2f units a second, planned %.2f of %d: %+v",
+					i, got, want, in.capacity, in)
 			}
 		}
 	})

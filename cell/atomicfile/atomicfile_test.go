@@ -10,7 +10,8 @@ import (
 func TestFailedReplaceKeepsTheOldContent(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	path := filepath.Join(dir, "file")
-	if err := errors.Join(MakeDir(dir), Write(path, []byte("first")), Write(path, []byte("old"))); err != nil {
+	if err := errors.Join(MakeDir(dir), Write(path, []byte("first")),
+		Write(path, []byte("old"))); err != nil {
 		t.Fatal(err)
 	}
 	interrupted := errors.New("interrupted")

@@ -54,7 +54,8 @@ func newCluster(t *testing.T, limit string, cells int) *cluster {
 	return c
 }
 
-// sendShares sends the committed shares. Those for a cell that is cut off may arrive at any later time.
+// sendShares sends the committed shares. Those for a cell that is cut off may arrive at any later
+// time.
 func (c *cluster) sendShares() map[cell.ID]Use {
 	uses := map[cell.ID]Use{}
 	for i, s := range c.sites {
@@ -137,7 +138,8 @@ func (c *cluster) expect(seconds int, want ...int64) {
 	c.seconds(seconds)
 	for i, n := range want {
 		if got := c.sites[i].started; got < n*9/10 || got > n*11/10 {
-			c.t.Errorf("cell %d has started %d units, want about %d; the parts are %v", i, got, n, c.parts)
+			c.t.Errorf("cell %d has started %d units, want about %d; the parts are %v",
+				i, got, n, c.parts)
 		}
 	}
 }
@@ -163,7 +165,9 @@ func TestNeverAboveTheLimit(t *testing.T) {
 				s.meter.Restore(old.window.Starts(), 0)
 				s.meter.Hold(old.held)
 			case 3:
-				r.Shuffle(len(c.late), func(a, b int) { c.late[a], c.late[b] = c.late[b], c.late[a] })
+				r.Shuffle(len(c.late), func(a, b int) {
+					c.late[a], c.late[b] = c.late[b], c.late[a]
+				})
 				for _, deliver := range c.late {
 					deliver()
 				}

@@ -17,10 +17,16 @@ func TestExcessIsSubtractedFromOtherShares(t *testing.T) {
 		most  int64 // the largest safe share of cell b
 	}{
 		"a limit lowered from 100": {
-			40, []Part{{"a", 38, 95}, {"b", 2, 5}}, map[cell.ID]Use{"a": {Used: 50}, "b": waiting}, 0,
+			40,
+			[]Part{{"a", 38, 95}, {"b", 2, 5}},
+			map[cell.ID]Use{"a": {Used: 50}, "b": waiting},
+			0,
 		},
 		"both cells are above their shares": {
-			40, []Part{{"a", 20, 50}, {"b", 20, 50}}, map[cell.ID]Use{"a": {Used: 30}, "b": {Used: 30}}, 10,
+			40,
+			[]Part{{"a", 20, 50}, {"b", 20, 50}},
+			map[cell.ID]Use{"a": {Used: 30}, "b": {Used: 30}},
+			10,
 		},
 		"running jobs moved to another cell": {
 			2, []Part{{"a", 0, 0}, {"b", 2, 2}}, map[cell.ID]Use{"a": {Used: 2}, "b": waiting}, 0,
@@ -50,8 +56,8 @@ func TestNoShareAllowsAStartAboveTheLimit(t *testing.T) {
 			parts = append(parts, Part{id, share, share + rapid.Int64Range(0, 20).Draw(t, "held")})
 			if rapid.Bool().Draw(t, "answers") {
 				uses[id] = Use{
-					Used: rapid.Int64Range(0, 60).Draw(t, "used"), Jobs: rapid.Int64Range(0, 9).Draw(t, "jobs"),
-					NextUnits: 1,
+					Used: rapid.Int64Range(0, 60).Draw(t, "used"),
+					Jobs: rapid.Int64Range(0, 9).Draw(t, "jobs"), NextUnits: 1,
 				}
 			}
 		}

@@ -43,10 +43,14 @@ func TestGuard(t *testing.T) {
 				"fd00:ec2::254 ff02::1 ::ffff:10.0.0.1 ::10.0.0.1 64:ff9b::a00:1 64:ff9b:1::1 2002:a00:1:: 2001::1",
 		},
 		"in dev": {
-			callback.Guard{Allow: callback.Local()}, "127.0.0.1 ::1 172.17.0.2 8.8.8.8", "169.254.169.254 fd00:ec2::254",
+			callback.Guard{Allow: callback.Local()},
+			"127.0.0.1 ::1 172.17.0.2 8.8.8.8",
+			"169.254.169.254 fd00:ec2::254",
 		},
 		"as an operator says": {
-			callback.Guard{Allow: networks(t, "10.1.0.0/16"), Deny: networks(t, "10.1.2.3", "8.8.0.0/16")},
+			callback.Guard{
+				Allow: networks(t, "10.1.0.0/16"), Deny: networks(t, "10.1.2.3", "8.8.0.0/16"),
+			},
 			"10.1.2.4 8.9.0.1", "10.1.2.3 10.2.0.1 8.8.8.8 ::ffff:8.8.8.8 64:ff9b::808:808",
 		},
 	} {
@@ -74,7 +78,8 @@ func TestCheck(t *testing.T) {
 		{"https://example.com", "whsec_" + secret + "!", "c.secret"},
 	} {
 		field := ""
-		if fault, ok := errors.AsType[*cell.FieldError](callback.Guard{}.Check("c", c[0], c[1])); ok {
+		fault, ok := errors.AsType[*cell.FieldError](callback.Guard{}.Check("c", c[0], c[1]))
+		if ok {
 			field = fault.Field
 		}
 		if field != c[2] {
@@ -90,7 +95,9 @@ func post(t *testing.T, cfg callback.Config, url string) callback.Outcome {
 	}
 	p := callback.New(cfg)
 	defer p.Close()
-	return p.Post(t.Context(), callback.Post{ID: "job_1", URL: url, Secret: secret, Body: []byte("{}")})
+	return p.Post(t.Context(), callback.Post{
+		ID: "job_1", URL: url, Secret: secret, Body: []byte("{}"),
+	})
 }
 
 // The resolver and the dialer are fakes, so no connection is made.
@@ -112,7 +119,8 @@ func TestOnlyCheckedAddressesAreDialed(t *testing.T) {
 				return nil, errors.New("no route from 10.9.9.9")
 			},
 		}, "https://inner.example/hook")
-		if !slices.Equal(dialed, want) || o.Fatal != (want == nil) || o.Error == "" || strings.Contains(o.Error, "10.") {
+		if !slices.Equal(dialed, want) || o.Fatal != (want == nil) || o.Error == "" ||
+			strings.Contains(o.Error, "10.") {
 			t.Errorf("%s: dialed %v, %+v", resolved, dialed, o)
 		}
 	}
@@ -144,10 +152,15 @@ func TestPost(t *testing.T) {
 	}
 	cfg := callback.Config{Guard: callback.Guard{Allow: callback.Local()}}
 	for path, want := range map[string]callback.Outcome{
-		"/ok":    {},
-		"/busy":  {Error: "the receiver responded with 429 Too Many Requests", RetryAfter: 2 * time.Minute, Throttled: true},
-		"/gone":  {Error: "the receiver responded with 410 Gone", Fatal: true},
-		"/moved": {Error: "the receiver responded with 307 Temporary Redirect, and redirects are not followed"},
+		"/ok": {},
+		"/busy": {
+			Error: "the receiver responded with 429 Too Many Requests", RetryAfter: 2 * time.Minute,
+			Throttled: true,
+		},
+		"/gone": {Error: "the receiver responded with 410 Gone", Fatal: true},
+		"/moved": {
+			Error: "the receiver responded with 307 Temporary Redirect, and redirects are not followed",
+		},
 	} {
 		if got := post(t, cfg, receiver.URL+path); got != want {
 			t.Errorf("%s: %+v, want %+v", path, got, want)
@@ -167,7 +180,8 @@ func TestCredentialsReachOnlyTheReceiver(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		unknown := webhook.NewSecret()
 		for _, known := range []string{secret, second} {
-			if err := webhook.VerifyAny(r.Header, []string{unknown, known}, time.Now(), body); err != nil {
+			err := webhook.VerifyAny(r.Header, []string{unknown, known}, time.Now(), body)
+			if err != nil {
 				t.Error(err)
 			}
 		}
@@ -178,10 +192,13 @@ func TestCredentialsReachOnlyTheReceiver(t *testing.T) {
 		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
 	}))
 	defer receiver.Close()
-	p := callback.New(callback.Config{Guard: callback.Guard{Allow: callback.Local()}, Timeout: time.Minute})
+	p := callback.New(callback.Config{
+		Guard: callback.Guard{Allow: callback.Local()}, Timeout: time.Minute,
+	})
 	defer p.Close()
 	o := p.Post(t.Context(), callback.Post{
-		ID: "job_1", URL: receiver.URL, Secret: secret, SecondSecret: second, Authorization: authorization,
+		ID: "job_1", URL: receiver.URL, Secret: secret, SecondSecret: second,
+		Authorization: authorization,
 	})
 	if requests.Load() != 1 || o.Error == "" || strings.Contains(o.Error, "sesame") {
 		t.Errorf("%+v after %d requests", o, requests.Load())

@@ -18,7 +18,8 @@ func FuzzAddresses(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		networks, err := callback.ParseNetworks([]string{text})
-		if err == nil && (callback.Guard{Allow: networks, Deny: networks}).Allows(networks[0].Addr()) {
+		if err == nil &&
+			(callback.Guard{Allow: networks, Deny: networks}).Allows(networks[0].Addr()) {
 			t.Errorf("%q is denied, and allowed", text)
 		}
 		var g callback.Guard

@@ -38,18 +38,22 @@ func TestVerdict(t *testing.T) {
 		demands []float64 // the late lane's first
 		want    cause.Cause
 	}{
-		"before this leader":      {cell.WaitUnknown, 0, []float64{9}, cause.Unknown},
-		"fenced":                  {cell.WaitSuspended, 0, []float64{9}, cause.Move},
-		"paused during a fault":   {cell.WaitPaused, 0.5, []float64{9}, cause.OwnLimit},
-		"not offered":             {cell.WaitNoWorker, 0, []float64{9}, cause.NoWorker},
-		"nobody asks":             {cell.WaitUnasked, 0, []float64{9}, cause.Fault},
-		"slots are lost":          {cell.WaitNeighbours, 0.2, []float64{2, 2}, cause.Fault},
-		"within its share":        {cell.WaitNeighbours, 0.1, []float64{1, 9}, cause.Neighbour},
-		"alone":                   {cell.WaitOwnJobs, 0, []float64{9}, cause.OwnVolume},
-		"like everybody":          {cell.WaitNeighbours, 0, []float64{3.3, 3, 3}, cause.TooFewWorkers},
+		"before this leader":    {cell.WaitUnknown, 0, []float64{9}, cause.Unknown},
+		"fenced":                {cell.WaitSuspended, 0, []float64{9}, cause.Move},
+		"paused during a fault": {cell.WaitPaused, 0.5, []float64{9}, cause.OwnLimit},
+		"not offered":           {cell.WaitNoWorker, 0, []float64{9}, cause.NoWorker},
+		"nobody asks":           {cell.WaitUnasked, 0, []float64{9}, cause.Fault},
+		"slots are lost":        {cell.WaitNeighbours, 0.2, []float64{2, 2}, cause.Fault},
+		"within its share":      {cell.WaitNeighbours, 0.1, []float64{1, 9}, cause.Neighbour},
+		"alone":                 {cell.WaitOwnJobs, 0, []float64{9}, cause.OwnVolume},
+		"like everybody": {
+			cell.WaitNeighbours, 0, []float64{3.3, 3, 3}, cause.TooFewWorkers,
+		},
 		"one of two floods":       {cell.WaitNeighbours, 0, []float64{9, 9, 1}, cause.OwnVolume},
 		"a bit more, alone short": {cell.WaitNeighbours, 0, []float64{1.5, 1, 1}, cause.OwnVolume},
-		"a bit more, all short":   {cell.WaitNeighbours, 0, []float64{3, 2, 2}, cause.TooFewWorkers},
+		"a bit more, all short": {
+			cell.WaitNeighbours, 0, []float64{3, 2, 2}, cause.TooFewWorkers,
+		},
 	} {
 		var w cell.Wait
 		var e cause.Evidence
@@ -81,13 +85,16 @@ func TestLongJobsAreBlamed(t *testing.T) {
 	for n := range 100 {
 		w := cell.Wait{Parts: cell.WaitParts{cell.WaitNeighbours: 10 * time.Second}}
 		short := cell.TenantID(fmt.Sprint("short", n%3))
-		w.Neighbours[0] = cell.Neighbour{Tenant: short, Time: 9 * time.Second, Run: time.Millisecond}
+		w.Neighbours[0] = cell.Neighbour{
+			Tenant: short, Time: 9 * time.Second, Run: time.Millisecond,
+		}
 		w.Neighbours[1] = cell.Neighbour{Tenant: "long", Time: time.Second, Run: time.Minute}
 		e.Add(&w, time.Second)
 	}
 	var period cause.Tally
 	period.Add(divide(t, 0, 1, 9).Diagnosis(0, &e), 100)
-	if got := period.Diagnosis(); got != (cause.Diagnosis{Cause: cause.Neighbour, Neighbour: "long"}) {
+	got := period.Diagnosis()
+	if got != (cause.Diagnosis{Cause: cause.Neighbour, Neighbour: "long"}) {
 		t.Errorf("the verdict is %v", got)
 	}
 	period.Add(cause.Diagnosis{Cause: cause.Fault}, 101)

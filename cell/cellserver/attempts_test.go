@@ -30,7 +30,8 @@ func (w *testCell) wantAttempts(id string, want ...string) {
 	w.t.Helper()
 	var got []string
 	for _, a := range w.attempts(id) {
-		got = append(got, strings.TrimPrefix(a.GetOutcome().String(), "ATTEMPT_OUTCOME_")+" "+a.GetLog())
+		got = append(got,
+			strings.TrimPrefix(a.GetOutcome().String(), "ATTEMPT_OUTCOME_")+" "+a.GetLog())
 	}
 	if fmt.Sprintf("%q", got) != fmt.Sprintf("%q", want) {
 		w.t.Errorf("the attempts are %q, want %q", got, want)
@@ -39,19 +40,24 @@ func (w *testCell) wantAttempts(id string, want ...string) {
 
 func (w *testCell) endWithLog(o *pb.Outcome, log string) *pb.OutcomeResult {
 	o.Log = log
-	return w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{o}}).GetResults()[0]
+	return w.report(w.worker, &pb.ReportRequest{
+		Session: "s", Outcomes: []*pb.Outcome{o},
+	}).GetResults()[0]
 }
 
 func (w *testCell) extendWithLog(l *pb.JobLease, log string) {
 	w.report(w.worker, &pb.ReportRequest{
-		Session: "s", Extensions: []*pb.Extension{{JobId: l.GetJobId(), Token: l.GetToken(), Log: log}},
+		Session:    "s",
+		Extensions: []*pb.Extension{{JobId: l.GetJobId(), Token: l.GetToken(), Log: log}},
 	})
 }
 
 func TestLogIsProtectedLikeAPayload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level6 })
+		w := startCell(t, func(c *cellserver.Config) {
+			c.MasterKeys, c.Leader.Level = ring, cell.Level6
+		})
 		w.mustGiveKey(ring, "")
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", KeepLog: true})
 		l := w.leaseOne(w.worker, "s", "op")
@@ -68,7 +74,8 @@ func TestLogIsProtectedLikeAPayload(t *testing.T) {
 		w.wantAttempts(id, "FAILED "+secretText, "SUCCEEDED "+secretText+"!")
 
 		first := w.job(w.acme, id).GetAttempts()[0]
-		if first.GetLog() != "" || int(first.GetLogBytes()) != len(secretText) || first.GetError() != "no" ||
+		if first.GetLog() != "" || int(first.GetLogBytes()) != len(secretText) ||
+			first.GetError() != "no" ||
 			first.GetWorker() != "s" || first.GetStartTime() == nil {
 			t.Errorf("without include_logs: %v", first)
 		}
@@ -85,12 +92,15 @@ func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 	for _, outcome := range []string{"LOST", "TIMED_OUT", "CANCELLED"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, atLevel6)
-			id := w.submit(w.acme, &pb.JobSpec{Operation: "op", ExecutionTimeout: durationpb.New(90 * time.Second)})
+			id := w.submit(w.acme, &pb.JobSpec{
+				Operation: "op", ExecutionTimeout: durationpb.New(90 * time.Second),
+			})
 			l := w.leaseOne(w.worker, "s", "op")
 			w.extendWithLog(l, "step 1")
 			time.Sleep(time.Second)
 			w.wantAttempts(id, "RUNNING step 1")
-			if d := w.job(w.acme, id).GetAttempts()[0].GetDuration().AsDuration(); d != time.Second {
+			d := w.job(w.acme, id).GetAttempts()[0].GetDuration().AsDuration()
+			if d != time.Second {
 				t.Errorf("attempt duration = %v, want 1s", d)
 			}
 			switch outcome {
@@ -102,7 +112,8 @@ func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 					w.extendWithLog(l, "")
 				}
 			default:
-				if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: id}); err != nil {
+				_, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: id})
+				if err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -128,9 +139,12 @@ func TestLongLogKeepsItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
 		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
-		w.endWithLog(failed(w.leaseOne(w.worker, "s", "op"), &pb.Failure{}), strings.Repeat("€", 5000)+"end")
-		if a := w.attempts(id)[0]; a.GetLog() != strings.Repeat("€", 2729)+"end" || !a.GetLogTruncated() {
-			t.Errorf("%d bytes from %.20q, truncated %v", a.GetLogBytes(), a.GetLog(), a.GetLogTruncated())
+		w.endWithLog(failed(w.leaseOne(w.worker, "s", "op"), &pb.Failure{}),
+			strings.Repeat("€", 5000)+"end")
+		a := w.attempts(id)[0]
+		if a.GetLog() != strings.Repeat("€", 2729)+"end" || !a.GetLogTruncated() {
+			t.Errorf("%d bytes from %.20q, truncated %v",
+				a.GetLogBytes(), a.GetLog(), a.GetLogTruncated())
 		}
 	})
 }
@@ -162,7 +176,8 @@ func TestLogsBeyondALimitAreDropped(t *testing.T) {
 				l := w.leaseOne(w.worker, "s", "op")
 				r := w.endWithLog(failed(l, &pb.Failure{Error: "no"}), log)
 				a := w.attempts(l.GetJobId())[0]
-				if r.GetRejection() != nil || a.GetError() != "no" || a.GetLogDropped() == (a.GetLog() == log) {
+				if r.GetRejection() != nil || a.GetError() != "no" ||
+					a.GetLogDropped() == (a.GetLog() == log) {
 					t.Fatalf("%s: the result is %v, and the attempt %.200v", name, r, a.String())
 				}
 				if !a.GetLogDropped() {
@@ -189,7 +204,8 @@ func TestLogsNeedLevel6(t *testing.T) {
 		w.wantAttempts(id, "FAILED ")
 		for j := range stateOf(w.Node).Jobs {
 			if l.GetLogBytesMax() != 0 || j.HistoryBytes() != 0 {
-				t.Errorf("the limit is %d, and the history has %d bytes", l.GetLogBytesMax(), j.HistoryBytes())
+				t.Errorf("the limit is %d, and the history has %d bytes",
+					l.GetLogBytesMax(), j.HistoryBytes())
 			}
 		}
 	})

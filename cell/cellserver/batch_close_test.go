@@ -28,9 +28,11 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 				before := w.hash()
 				req := &pb.CloseBatchRequest{
 					BatchId: "b", Then: &pb.JobSpec{Operation: "then"},
-					OnSuccess: &pb.JobSpec{Operation: "good"}, OnFailure: &pb.JobSpec{Operation: "bad"},
+					OnSuccess: &pb.JobSpec{Operation: "good"},
+					OnFailure: &pb.JobSpec{Operation: "bad"},
 				}
-				if _, err := w.Batches().CloseBatch(w.acme, req); connect.CodeOf(err) != connect.CodeResourceExhausted {
+				_, err := w.Batches().CloseBatch(w.acme, req)
+				if connect.CodeOf(err) != connect.CodeResourceExhausted {
 					t.Fatalf("three follow-up jobs where two fit: %v", err)
 				}
 				if w.hash() != before {
@@ -38,7 +40,9 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 				}
 				req.OnFailure = nil // the rejected call used up nothing, so two still fit
 				for range 2 {
-					if b := w.closeBatch(req); b.GetThenJobId() == "" || b.GetOnSuccessJobId() == "" || b.GetCloseTime() == nil {
+					b := w.closeBatch(req)
+					if b.GetThenJobId() == "" || b.GetOnSuccessJobId() == "" ||
+						b.GetCloseTime() == nil {
 						t.Errorf("the batch is %v", b)
 					}
 				}
@@ -51,7 +55,8 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, job := startCell(t, atLevel7), &pb.JobSpec{Operation: "op"}
-		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1})) // a burst of two
+		// a burst of two
+		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1}))
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", Then: job, OnSuccess: job, OnFailure: job})
 		_, err := w.offer(w.acme, job)
@@ -65,7 +70,9 @@ func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 func TestAFinishedBatchIsNotReturnedAsNew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level4 })
-		nightly := &pb.CreateBatchRequest{BatchId: "nightly", Retention: durationpb.New(24 * time.Minute)}
+		nightly := &pb.CreateBatchRequest{
+			BatchId: "nightly", Retention: durationpb.New(24 * time.Minute),
+		}
 		w.createBatch(nightly)
 		w.createBatch(nightly)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", BatchId: "nightly"})
@@ -73,7 +80,8 @@ func TestAFinishedBatchIsNotReturnedAsNew(t *testing.T) {
 		w.runOne("op", true)
 		time.Sleep(23 * time.Minute)
 		_, err := w.Batches().CreateBatch(w.acme, nightly)
-		wantRejection(t, "the next night", err, connect.CodeAlreadyExists, "BATCH_FINISHED", "batch_id")
+		wantRejection(t, "the next night", err, connect.CodeAlreadyExists,
+			"BATCH_FINISHED", "batch_id")
 		time.Sleep(2 * time.Minute)
 		resp, err := w.Batches().CreateBatch(w.acme, nightly)
 		if err != nil || resp.GetDuplicate() || resp.GetBatch().GetCounts().GetTotal() != 0 {

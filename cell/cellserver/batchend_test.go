@@ -55,7 +55,9 @@ func TestRunningJobAddsToItsBatch(t *testing.T) {
 
 		first := a.leaseOne(a.worker, "w", "parent")
 		child := a.submit(a.acme, childOf(first, "one"))
-		a.report(a.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{released(first, &pb.Release{})}})
+		a.report(a.worker, &pb.ReportRequest{
+			Session: "w", Outcomes: []*pb.Outcome{released(first, &pb.Release{})},
+		})
 		a.wantRejected(childOf(first, "late"), precondition, "BATCH_PARENT", "")
 		second := a.leaseOne(a.worker, "w", "parent")
 		a.wantRejected(childOf(first, "late"), precondition, "BATCH_PARENT", "")
@@ -82,7 +84,9 @@ func TestRunningJobAddsToItsBatch(t *testing.T) {
 		job.After = &pb.After{JobIds: []string{child}}
 		b.submit(b.acme, job)
 
-		b.report(b.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{succeeded(second, "1")}})
+		b.report(b.worker, &pb.ReportRequest{
+			Session: "w", Outcomes: []*pb.Outcome{succeeded(second, "1")},
+		})
 		b.wantRejected(childOf(second, "late"), precondition, "BATCH_PARENT", "")
 		b.runOne("child", true)
 		b.wantBatch("b", pb.BatchState_BATCH_STATE_CLOSED, 3)
@@ -125,7 +129,9 @@ func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 			var added error
 			calls := []func() error{
 				func() error {
-					w.report(w.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{succeeded(l, "1")}})
+					w.report(w.worker, &pb.ReportRequest{
+						Session: "w", Outcomes: []*pb.Outcome{succeeded(l, "1")},
+					})
 					return nil
 				},
 				func() error {
@@ -140,7 +146,8 @@ func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 			if added == nil {
 				w.wantBatch("b", pb.BatchState_BATCH_STATE_CLOSED, 2)
 			} else {
-				wantRejection(t, "the child", added, connect.CodeFailedPrecondition, "BATCH_PARENT", "")
+				wantRejection(t, "the child", added, connect.CodeFailedPrecondition,
+					"BATCH_PARENT", "")
 				w.wantBatch("b", pb.BatchState_BATCH_STATE_SUCCEEDED, 1)
 			}
 			w.sound()
@@ -166,7 +173,9 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 			c.Bulk.Rate = 10
 		})
 		a, b := p.cells[0], p.cells[1]
-		a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch, Callback: callbackTo("app")})
+		a.createBatch(&pb.CreateBatchRequest{
+			BatchId: "b", Class: batch, Callback: callbackTo("app"),
+		})
 		member := &pb.JobSpec{Operation: "row", Class: batch, BatchId: "b"}
 		for range jobs {
 			a.submit(a.acme, member)
@@ -181,20 +190,25 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 		a.runOne("row", true)
 		running := a.leaseOne(a.worker, "w", "row")
 		remove := func(w *testCell, dryRun bool) (*pb.DeleteBatchResponse, error) {
-			return w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{BatchId: "b", DryRun: dryRun})
+			return w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{
+				BatchId: "b", DryRun: dryRun,
+			})
 		}
 		_, err := remove(a, true)
 		wantRejection(t, "an unfinished batch", err, precondition, "BATCH_IN_USE", "")
 		_, err = a.Batches().CancelBatch(a.globex, &pb.CancelBatchRequest{BatchId: "b"})
 		wantRejection(t, "another tenant's batch", err, connect.CodeNotFound, "NOT_FOUND", "")
-		dry, err := a.Batches().CancelBatch(a.acme, &pb.CancelBatchRequest{BatchId: "b", DryRun: true})
+		dry, err := a.Batches().CancelBatch(a.acme, &pb.CancelBatchRequest{
+			BatchId: "b", DryRun: true,
+		})
 		if err != nil || dry.GetBulk() != nil || dry.GetBatch().GetCancelTime() != nil {
 			t.Fatalf("a dry run: %v, %v", dry, err)
 		}
 
 		bulk := a.cancelBatch("b").GetBulk().GetId()
 		if again := a.cancelBatch("b").GetBulk().GetId(); again != bulk {
-			t.Errorf("a repeated call returned the bulk operation %s, want the existing %s", again, bulk)
+			t.Errorf("a repeated call returned the bulk operation %s, want the existing %s",
+				again, bulk)
 		}
 		a.wantRejected(childOf(running, ""), precondition, "BATCH_CANCELLED", "")
 		time.Sleep(time.Second)
@@ -205,13 +219,15 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 		}
 		p.switchOver(interactive)
 		if again := a.cancelBatch("b").GetBulk().GetId(); again != bulk {
-			t.Errorf("with the lanes in different cells, a repeated call returned %s, want %s", again, bulk)
+			t.Errorf("with the lanes in different cells, a repeated call returned %s, want %s",
+				again, bulk)
 		}
 		p.switchOver(batch)
 		b.wantBulkDone(bulk, jobs-1)
 		b.wantBatch("b", pb.BatchState_BATCH_STATE_CANCELLED, jobs)
 		b.wantState(b.acme, closed.GetOnSuccessJobId(), engine.Cancelled)
-		if body := receivers.wantPosts("app", 1)[0]; !strings.Contains(body, `"state":"cancelled"`) {
+		body := receivers.wantPosts("app", 1)[0]
+		if !strings.Contains(body, `"state":"cancelled"`) {
 			t.Errorf("the webhook is %s", body)
 		}
 		_, err = b.Jobs().RetryJob(b.acme, &pb.RetryJobRequest{JobId: running.GetJobId()})
@@ -255,7 +271,8 @@ func TestCancelAndDeleteBatchWhileLanesAreApart(t *testing.T) {
 				// A gateway tries the tenant's other cell after not_found.
 				_, err := other.Bulks().GetBulk(other.acme, &pb.GetBulkRequest{Id: bulk})
 				wantRejection(t, "the other cell", err, connect.CodeNotFound, "NOT_FOUND", "")
-				deleted, err := home.Batches().DeleteBatch(home.acme, &pb.DeleteBatchRequest{BatchId: "b"})
+				deleted, err := home.Batches().DeleteBatch(home.acme,
+					&pb.DeleteBatchRequest{BatchId: "b"})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -272,7 +289,9 @@ func TestCancelBatchRacesWithSubmissions(t *testing.T) {
 		w := startCell(t, newFakeReceivers(t).configureLevel6)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		submit := func() error {
-			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "row", BatchId: "b"}})
+			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{
+				Job: &pb.JobSpec{Operation: "row", BatchId: "b"},
+			})
 			return err
 		}
 		var accepted int64
@@ -298,10 +317,12 @@ func TestBatchAndWebhookFeaturesNeedLevel6(t *testing.T) {
 		w := startCell(t, newFakeReceivers(t).configure)
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
-		w.wantRejected(childOf(w.leaseOne(w.worker, "w", "parent"), ""), precondition, "FEATURE_LEVEL", "")
+		w.wantRejected(childOf(w.leaseOne(w.worker, "w", "parent"), ""), precondition,
+			"FEATURE_LEVEL", "")
 		hook := callbackTo("app")
 		hook.Authorization = "Bearer a"
-		w.wantRejected(&pb.JobSpec{Operation: "op", Callback: hook}, precondition, "FEATURE_LEVEL", "")
+		w.wantRejected(&pb.JobSpec{Operation: "op", Callback: hook}, precondition,
+			"FEATURE_LEVEL", "")
 		_, err := w.Batches().CancelBatch(w.acme, &pb.CancelBatchRequest{BatchId: "b"})
 		wantRejection(t, "cancel", err, precondition, "FEATURE_LEVEL", "")
 		_, err = w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{BatchId: "b"})
@@ -316,7 +337,9 @@ func TestWebhookCredentialsMoveAndStayHidden(t *testing.T) {
 		p := openPair(t, receivers.configureLevel6)
 		a, b := p.cells[0], p.cells[1]
 		hook := callbackTo("private")
-		hook.Secret, hook.SecondSecret, hook.Authorization = "retired-"+linkSecret, linkSecret, linkAuthorization
+		hook.Secret = "retired-" + linkSecret
+		hook.SecondSecret = linkSecret
+		hook.Authorization = linkAuthorization
 		a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch, Callback: hook})
 		a.submit(a.acme, &pb.JobSpec{Operation: "op", Class: batch, BatchId: "b", Callback: hook})
 		closed := a.closeBatch(&pb.CloseBatchRequest{BatchId: "b"})

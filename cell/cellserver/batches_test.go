@@ -22,7 +22,10 @@ func TestBatchesShareMemory(t *testing.T) {
 			for round := range 5 {
 				req := &fairleadv1.SubmitBatchRequest{}
 				for i := range admit.BatchMax - round {
-					job := &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(fmt.Sprintf("[%d,%d,%d]", caller, round, i))}
+					job := &fairleadv1.JobSpec{
+						Operation: "op",
+						Payload:   jsonPayload(fmt.Sprintf("[%d,%d,%d]", caller, round, i)),
+					}
 					if i%7 == 3 {
 						job.Cost = -1 // the next job takes its position
 					}

@@ -16,7 +16,8 @@ func TestIdempotencyKeyOfAnEarlierBatch(t *testing.T) {
 		w := startCell(t, newFakeReceivers(t).configureLevel6)
 		row := func(key string) *pb.JobSpec {
 			return &pb.JobSpec{
-				Operation: "row", BatchId: "r", IdempotencyKey: key, Retention: durationpb.New(time.Minute),
+				Operation: "row", BatchId: "r", IdempotencyKey: key,
+				Retention: durationpb.New(time.Minute),
 			}
 		}
 		wantEarlier := func() {
@@ -28,7 +29,8 @@ func TestIdempotencyKeyOfAnEarlierBatch(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.cancelBatch("r")
 		time.Sleep(5 * time.Second)
-		if _, err := w.Batches().DeleteBatch(w.acme, &pb.DeleteBatchRequest{BatchId: "r"}); err != nil {
+		if _, err := w.Batches().DeleteBatch(w.acme,
+			&pb.DeleteBatchRequest{BatchId: "r"}); err != nil {
 			t.Fatal(err)
 		}
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "r"})
@@ -63,7 +65,9 @@ func TestChildCannotWaitBehindItsBatch(t *testing.T) {
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "parent", BatchId: "b"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "head", Sequence: "z"})
-		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", Then: &pb.JobSpec{Operation: "then", Sequence: "z"}})
+		w.closeBatch(&pb.CloseBatchRequest{
+			BatchId: "b", Then: &pb.JobSpec{Operation: "then", Sequence: "z"},
+		})
 		w.submit(w.acme, &pb.JobSpec{
 			Operation: "later", Sequence: "y", After: &pb.After{BatchIds: []string{"b"}},
 		})

@@ -23,7 +23,10 @@ func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		spec := func(key string, retry bool) *fairleadv1.JobSpec {
-			return &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: key, RetryKey: retry, Traceparent: "00-1", Delay: durationpb.New(time.Hour)}
+			return &fairleadv1.JobSpec{
+				Operation: "op", IdempotencyKey: key, RetryKey: retry, Traceparent: "00-1",
+				Delay: durationpb.New(time.Hour),
+			}
 		}
 		ids := map[string]string{}
 		for level := cell.Level1; level <= cell.Level3; level++ {
@@ -35,13 +38,15 @@ func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 			for key, id := range ids {
 				for _, retry := range []bool{true, false} {
 					if again := w.submit(w.acme, spec(key, retry)); again != id {
-						t.Errorf("%s, repeated at level %d with retry_key %v, is another job", key, level, retry)
+						t.Errorf("%s, repeated at level %d with retry_key %v, is another job",
+							key, level, retry)
 					}
 				}
 				other := spec(key, true)
 				other.Operation = "other"
 				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: other})
-				wantRejection(t, key+" for another body", err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+				wantRejection(t, key+" for another body", err, connect.CodeAlreadyExists,
+					"KEY_TAKEN", "idempotency_key")
 			}
 		}
 	})
@@ -50,12 +55,18 @@ func TestKeysOutliveTheFeatureLevel(t *testing.T) {
 // A repeated submission is a duplicate even if its trace context and clock-derived times differ.
 func TestDuplicatesIgnoreTraceAndClock(t *testing.T) {
 	same := map[string]func(*fairleadv1.JobSpec){
-		"traceparent":    func(j *fairleadv1.JobSpec) { j.Traceparent = "00-2" },
-		"not_before":     func(j *fairleadv1.JobSpec) { j.NotBefore = timestamppb.New(time.Now().Add(2 * time.Hour)) },
-		"delay":          func(j *fairleadv1.JobSpec) { j.Delay = durationpb.New(2 * time.Hour) },
-		"deadline":       func(j *fairleadv1.JobSpec) { j.Deadline = timestamppb.New(time.Now().Add(10 * time.Hour)) },
-		"deadline_after": func(j *fairleadv1.JobSpec) { j.DeadlineAfter = durationpb.New(10 * time.Hour) },
-		"retry_key":      func(j *fairleadv1.JobSpec) { j.RetryKey = true },
+		"traceparent": func(j *fairleadv1.JobSpec) { j.Traceparent = "00-2" },
+		"not_before": func(j *fairleadv1.JobSpec) {
+			j.NotBefore = timestamppb.New(time.Now().Add(2 * time.Hour))
+		},
+		"delay": func(j *fairleadv1.JobSpec) { j.Delay = durationpb.New(2 * time.Hour) },
+		"deadline": func(j *fairleadv1.JobSpec) {
+			j.Deadline = timestamppb.New(time.Now().Add(10 * time.Hour))
+		},
+		"deadline_after": func(j *fairleadv1.JobSpec) {
+			j.DeadlineAfter = durationpb.New(10 * time.Hour)
+		},
+		"retry_key": func(j *fairleadv1.JobSpec) { j.RetryKey = true },
 	}
 	changes := maps.Clone(same)
 	maps.Copy(changes, map[string]func(*fairleadv1.JobSpec){
@@ -63,19 +74,24 @@ func TestDuplicatesIgnoreTraceAndClock(t *testing.T) {
 		"operation": func(j *fairleadv1.JobSpec) { j.Operation = "other" },
 		"labels":    func(j *fairleadv1.JobSpec) { j.Labels = map[string]string{"a": "b"} },
 		"priority":  func(j *fairleadv1.JobSpec) { j.Priority = 7 },
-		"retry":     func(j *fairleadv1.JobSpec) { j.Retry = &fairleadv1.RetryPolicy{AttemptsMax: 2} },
+		"retry": func(j *fairleadv1.JobSpec) {
+			j.Retry = &fairleadv1.RetryPolicy{AttemptsMax: 2}
+		},
 	})
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		w.RaiseLevel(cell.Level3)
-		first := &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("1"), Traceparent: "00-1", IdempotencyKey: "k"}
+		first := &fairleadv1.JobSpec{
+			Operation: "op", Payload: jsonPayload("1"), Traceparent: "00-1", IdempotencyKey: "k",
+		}
 		id := w.submit(w.acme, first)
 		for name, change := range changes {
 			spec := proto.CloneOf(first)
 			change(spec)
 			resp, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec})
 			if same[name] == nil {
-				wantRejection(t, name, err, connect.CodeAlreadyExists, "KEY_TAKEN", "idempotency_key")
+				wantRejection(t, name, err, connect.CodeAlreadyExists, "KEY_TAKEN",
+					"idempotency_key")
 			} else if err != nil || resp.GetJobId() != id || !resp.GetDuplicate() {
 				t.Errorf("with another %s: %v, %v", name, resp, err)
 			}
@@ -88,9 +104,12 @@ func TestDeadlineAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		for name, wrong := range map[string]*timestamppb.Timestamp{
-			"none": nil, "behind": timestamppb.New(time.Now().Add(-time.Hour)), "ahead": timestamppb.New(time.Now().Add(time.Hour)),
+			"none": nil, "behind": timestamppb.New(time.Now().Add(-time.Hour)),
+			"ahead": timestamppb.New(time.Now().Add(time.Hour)),
 		} {
-			id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Deadline: wrong, DeadlineAfter: durationpb.New(time.Minute)})
+			id := w.submit(w.acme, &fairleadv1.JobSpec{
+				Operation: "op", Deadline: wrong, DeadlineAfter: durationpb.New(time.Minute),
+			})
 			time.Sleep(59 * time.Second)
 			w.wantState(w.acme, id, engine.Ready)
 			time.Sleep(2 * time.Second)
@@ -98,7 +117,10 @@ func TestDeadlineAfter(t *testing.T) {
 				t.Errorf("%s: it waits after its deadline", name)
 			}
 		}
-		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(-1)}})
-		wantRejection(t, "negative", err, connect.CodeInvalidArgument, "BAD_FIELD", "job.deadline_after")
+		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(-1)},
+		})
+		wantRejection(t, "negative", err, connect.CodeInvalidArgument, "BAD_FIELD",
+			"job.deadline_after")
 	})
 }

@@ -18,10 +18,12 @@ import (
 // shareReserved gives the cell two budgets, of which globex has reserved 3 of the 10 units of db.
 func (w *testCell) shareReserved() *pb.BudgetUse {
 	w.t.Helper()
-	resp, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{Version: 1, Shares: []*pb.BudgetShare{
-		{Id: "db", Limit: "10", Share: 10, Reservations: map[string]int32{"globex": 3}},
-		{Id: "sms", Limit: "10/s", Share: 10},
-	}})
+	resp, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{
+		Version: 1, Shares: []*pb.BudgetShare{
+			{Id: "db", Limit: "10", Share: 10, Reservations: map[string]int32{"globex": 3}},
+			{Id: "sms", Limit: "10/s", Share: 10},
+		},
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -36,7 +38,9 @@ func TestJobsNameOnlyTheirTenantsBudgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
 		w.shareReserved()
-		policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, Budgets: "db"}
+		policy := tenancy.TenantPolicy{
+			Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, Budgets: "db",
+		}
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 			t.Fatal(err)
 		}
@@ -45,12 +49,15 @@ func TestJobsNameOnlyTheirTenantsBudgets(t *testing.T) {
 		w.submit(w.globex, naming("db", 10))
 		w.submit(w.globex, naming("sms", 1))
 		for what, spec := range map[string]*pb.JobSpec{
-			"an unlisted budget": naming("sms", 1), "another tenant's reserved units": naming("db", 8),
+			"an unlisted budget":              naming("sms", 1),
+			"another tenant's reserved units": naming("db", 8),
 		} {
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: spec})
-			wantRejection(t, what, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "budgets")
+			wantRejection(t, what, err, connect.CodeInvalidArgument,
+				rejection.ReasonBadField, "budgets")
 			err = w.trySchedule(w.acme, "nightly", &pb.ScheduleSpec{Cron: "0 0 * * *", Job: spec})
-			wantRejection(t, what, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "spec.job.budgets")
+			wantRejection(t, what, err, connect.CodeInvalidArgument, rejection.ReasonBadField,
+				"spec.job.budgets")
 		}
 	})
 }
@@ -67,20 +74,24 @@ func TestBudgetHoldersAreNamed(t *testing.T) {
 			var parts []string
 			for _, h := range holders {
 				parts = append(parts, fmt.Sprintf("%q %d %d %d %v",
-					h.GetTenant(), h.GetUnits(), h.GetJobs(), h.GetUnitsKept(), h.GetOldestJobId() == hog))
+					h.GetTenant(), h.GetUnits(), h.GetJobs(), h.GetUnitsKept(),
+					h.GetOldestJobId() == hog))
 			}
 			return strings.Join(parts, ", ")
 		}
 		const all = `"acme" 7 1 0 true, "globex" 0 0 3 false`
-		if use := w.shareReserved(); text(use.GetHolders()) != all || use.GetUsed() != 10 || use.GetKept() != 3 {
+		use := w.shareReserved()
+		if text(use.GetHolders()) != all || use.GetUsed() != 10 || use.GetKept() != 3 {
 			t.Errorf("the cell reports %v", use)
 		}
 		operator := application("globex")
-		operator.Named, operator.Permissions = true, append(operator.Permissions, cell.PermissionOperate)
+		operator.Named, operator.Permissions = true,
+			append(operator.Permissions, cell.PermissionOperate)
 		for want, caller := range map[string]cell.Caller{
 			all: operator, `"globex" 0 0 3 false, "" 7 1 0 false`: application("globex"),
 		} {
-			x, err := w.Jobs().ExplainJob(as(t.Context(), caller), &pb.ExplainJobRequest{JobId: waiting})
+			x, err := w.Jobs().ExplainJob(as(t.Context(), caller),
+				&pb.ExplainJobRequest{JobId: waiting})
 			if got := text(x.GetBudgetHolders()); got != want {
 				t.Errorf("holders are %s (%v), want %s", got, err, want)
 			}

@@ -20,7 +20,9 @@ import (
 func (w *testCell) count(who context.Context, f *fairleadv1.JobFilter) (n int64) {
 	w.t.Helper()
 	for token := ""; ; {
-		resp, err := w.Jobs().CountJobs(who, &fairleadv1.CountJobsRequest{Filter: f, PageToken: token})
+		resp, err := w.Jobs().CountJobs(who, &fairleadv1.CountJobsRequest{
+			Filter: f, PageToken: token,
+		})
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -33,10 +35,14 @@ func (w *testCell) count(who context.Context, f *fairleadv1.JobFilter) (n int64)
 }
 
 // cancelAll cancels call by call, and calls between after each.
-func (w *testCell) cancelAll(who context.Context, f *fairleadv1.JobFilter, between func()) (n int64) {
+func (w *testCell) cancelAll(
+	who context.Context, f *fairleadv1.JobFilter, between func(),
+) (n int64) {
 	w.t.Helper()
 	for token := ""; ; between() {
-		resp, err := w.Jobs().CancelJobs(who, &fairleadv1.CancelJobsRequest{Filter: f, PageToken: token})
+		resp, err := w.Jobs().CancelJobs(who, &fairleadv1.CancelJobsRequest{
+			Filter: f, PageToken: token,
+		})
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -81,7 +87,8 @@ func TestCancelJobs(t *testing.T) {
 		want := int64(0)
 		for i := range 60 {
 			spec := &fairleadv1.JobSpec{
-				Operation: []string{"export", "op"}[i%2], Class: fairleadv1.Class(1 + i/2%2), Labels: map[string]string{"batch": fmt.Sprint(i % 3), "x": ""},
+				Operation: []string{"export", "op"}[i%2], Class: fairleadv1.Class(1 + i/2%2),
+				Labels: map[string]string{"batch": fmt.Sprint(i % 3), "x": ""},
 			}
 			w.submit(w.acme, spec)
 			w.submit(w.globex, spec)
@@ -90,10 +97,12 @@ func TestCancelJobs(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		young := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "export", Labels: map[string]string{"batch": "1"}})
+		young := w.submit(w.acme, &fairleadv1.JobSpec{
+			Operation: "export", Labels: map[string]string{"batch": "1"},
+		})
 		f := &fairleadv1.JobFilter{
-			States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_READY}, Operation: "export", Labels: map[string]string{"batch": "1"},
-			OlderThan: durationpb.New(30 * time.Second),
+			States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_READY}, Operation: "export",
+			Labels: map[string]string{"batch": "1"}, OlderThan: durationpb.New(30 * time.Second),
 		}
 		if n := w.count(w.acme, f); n != want {
 			t.Errorf("%d match, want %d", n, want)
@@ -106,7 +115,9 @@ func TestCancelJobs(t *testing.T) {
 		var late []string
 		n := w.cancelAll(w.acme, f, func() {
 			for _, c := range cell.Classes() {
-				late = append(late, w.submit(w.acme, &fairleadv1.JobSpec{Operation: "export", Class: wire.Class(c), Labels: f.GetLabels()}))
+				late = append(late, w.submit(w.acme, &fairleadv1.JobSpec{
+					Operation: "export", Class: wire.Class(c), Labels: f.GetLabels(),
+				}))
 			}
 			time.Sleep(time.Minute) // they are old enough by now, too
 		})
@@ -136,7 +147,12 @@ func TestRetryJobs(t *testing.T) {
 			t.Helper()
 			for range n {
 				l := w.leaseOne(w.worker, "s", "op")
-				w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{failed(l, &fairleadv1.Failure{Error: "no", Fatal: true})}})
+				w.report(w.worker, &fairleadv1.ReportRequest{
+					Session: "s",
+					Outcomes: []*fairleadv1.Outcome{
+						failed(l, &fairleadv1.Failure{Error: "no", Fatal: true}),
+					},
+				})
 			}
 		}
 		for range 10 {
@@ -144,7 +160,8 @@ func TestRetryJobs(t *testing.T) {
 		}
 		fail(10)
 		cancelled := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: cancelled}); err != nil {
+		_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: cancelled})
+		if err != nil {
 			t.Fatal(err)
 		}
 		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", BacklogJobsMax: 4})
@@ -157,7 +174,8 @@ func TestRetryJobs(t *testing.T) {
 			retried += resp.GetRetried()
 			if r := resp.GetRejection(); r != nil {
 				refused++
-				if r.GetLimit() != "backlog_jobs_max" || r.GetRetryAfter() == nil || resp.GetNextPageToken() == "" || resp.GetRetried() != 4 {
+				if r.GetLimit() != "backlog_jobs_max" || r.GetRetryAfter() == nil ||
+					resp.GetNextPageToken() == "" || resp.GetRetried() != 4 {
 					t.Errorf("refused with %v", resp)
 				}
 				fail(4) // frees capacity; these jobs have now failed twice
@@ -182,7 +200,11 @@ func TestBulkRejected(t *testing.T) {
 			labels[fmt.Sprint(i)] = ""
 		}
 		for field, req := range map[string]*fairleadv1.CancelJobsRequest{
-			"filter.states":     {Filter: &fairleadv1.JobFilter{States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_FAILED}}},
+			"filter.states": {
+				Filter: &fairleadv1.JobFilter{
+					States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_FAILED},
+				},
+			},
 			"filter.states[0]":  {Filter: &fairleadv1.JobFilter{States: []fairleadv1.JobState{99}}},
 			"filter.class":      {Filter: &fairleadv1.JobFilter{Class: 9}},
 			"filter.operation":  {Filter: &fairleadv1.JobFilter{Operation: "a b"}},
@@ -193,7 +215,8 @@ func TestBulkRejected(t *testing.T) {
 			_, err := w.Jobs().CancelJobs(w.acme, req)
 			wantRejection(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
 		}
-		if _, err := w.Jobs().CancelJobs(t.Context(), &fairleadv1.CancelJobsRequest{}); connect.CodeOf(err) != connect.CodeUnauthenticated {
+		_, err := w.Jobs().CancelJobs(t.Context(), &fairleadv1.CancelJobsRequest{})
+		if connect.CodeOf(err) != connect.CodeUnauthenticated {
 			t.Errorf("without a caller: %v", err)
 		}
 	})

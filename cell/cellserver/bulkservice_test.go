@@ -93,15 +93,20 @@ func (w *testCell) failWith(operation, text string) string {
 
 func TestBulkIsPacedAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Retention = time.Hour })
+		w := startCell(t, func(c *cellserver.Config) {
+			storesBulks(c)
+			c.Bulk.Retention = time.Hour
+		})
 		w.fillBoth(100)
 		other := w.submit(w.globex, &pb.JobSpec{Operation: "op"})
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 10})
-		if b := w.bulkAfter(3*time.Second, id); b.GetMatched() != 100 || b.GetChanged() < 28 || b.GetChanged() > 31 {
+		if b := w.bulkAfter(3*time.Second, id); b.GetMatched() != 100 || b.GetChanged() < 28 ||
+			b.GetChanged() > 31 {
 			t.Errorf("after 3 s at 10 a second: %v", b)
 		}
 		_, err := w.Bulks().StopBulk(w.globex, &pb.StopBulkRequest{Id: id})
-		wantRejection(t, "another tenant's stop", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		wantRejection(t, "another tenant's stop", err, connect.CodeNotFound,
+			rejection.ReasonNotFound, "")
 		stopped, err := w.Bulks().StopBulk(w.acme, &pb.StopBulkRequest{Id: id})
 		if err != nil {
 			t.Fatal(err)
@@ -117,7 +122,8 @@ func TestBulkIsPacedAndStops(t *testing.T) {
 		w.wantState(w.globex, other, engine.Ready)
 		time.Sleep(w.Config().Bulk.Retention)
 		_, err = w.Bulks().GetBulk(w.acme, &pb.GetBulkRequest{Id: rest})
-		wantRejection(t, "after its retention", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		wantRejection(t, "after its retention", err, connect.CodeNotFound,
+			rejection.ReasonNotFound, "")
 	})
 }
 
@@ -130,11 +136,15 @@ func TestBulksTakeTurns(t *testing.T) {
 			w.submit(w.globex, &pb.JobSpec{Operation: "op"})
 		}
 		large := w.beginBulk(&pb.BulkSpec{Action: bulkCancel})
-		if _, err := w.Bulks().StartBulk(w.globex, &pb.StartBulkRequest{Spec: &pb.BulkSpec{Action: bulkCancel}}); err != nil {
+		_, err := w.Bulks().StartBulk(w.globex, &pb.StartBulkRequest{
+			Spec: &pb.BulkSpec{Action: bulkCancel},
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 		b := w.bulkAfter(time.Second, large)
-		if n := w.count(w.globex, inStates(engine.Cancelled)); n != 20 || b.GetChanged() < 60 || b.GetChanged() > 80 {
+		n := w.count(w.globex, inStates(engine.Cancelled))
+		if n != 20 || b.GetChanged() < 60 || b.GetChanged() > 80 {
 			t.Errorf("after 1 s at 100 a second: %d and %v", n, b)
 		}
 	})
@@ -146,7 +156,9 @@ func TestBulkOutlivesItsLeader(t *testing.T) {
 		w := startCell(t, storesBulks)
 		w.fillBoth(200)
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 20})
-		for _, f := range []entryOutcome{{dropped: true, err: errDropped}, {err: errUnclear}, {dropped: true, err: errUnclear}} {
+		for _, f := range []entryOutcome{
+			{dropped: true, err: errDropped}, {err: errUnclear}, {dropped: true, err: errUnclear},
+		} {
 			w.log.next(f)
 			time.Sleep(1500 * time.Millisecond)
 			w.Follow()
@@ -182,7 +194,8 @@ func TestBulkMovesWithItsTenant(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			p.switchOver(order[0])
-			if b := p.owner(interactive).bulkAfter(time.Minute, id); b.GetWaiting().GetReason() != "MOVING" {
+			b := p.owner(interactive).bulkAfter(time.Minute, id)
+			if b.GetWaiting().GetReason() != "MOVING" {
 				t.Errorf("while the lanes are apart: %v", b)
 			}
 			p.switchOver(order[1])
@@ -201,7 +214,8 @@ func TestBulkAtAFullBacklog(t *testing.T) {
 		w.fillBoth(20)
 		bound := func(jobs, bytes int64, epoch cell.Epoch) {
 			err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{
-				Tenant: "acme", Weight: cell.WeightDefault, Epoch: epoch, BacklogJobsMax: jobs, BacklogBytesMax: bytes,
+				Tenant: "acme", Weight: cell.WeightDefault, Epoch: epoch, BacklogJobsMax: jobs,
+				BacklogBytesMax: bytes,
 			}})
 			if err != nil {
 				t.Fatal(err)
@@ -211,7 +225,8 @@ func TestBulkAtAFullBacklog(t *testing.T) {
 		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkCancel}), 20)
 		bound(3, 0, 3)
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkRetryAll, Filter: inStates(engine.Cancelled)})
-		if b := w.bulkAfter(time.Minute, id); b.GetChanged() != 3 || b.GetWaiting().GetLimit() != "backlog_jobs_max" {
+		b := w.bulkAfter(time.Minute, id)
+		if b.GetChanged() != 3 || b.GetWaiting().GetLimit() != "backlog_jobs_max" {
 			t.Errorf("with a full backlog: %v", b)
 		}
 		bound(0, 0, 4)
@@ -228,17 +243,24 @@ func TestBulkPrioritizeAndDelete(t *testing.T) {
 		vip := map[string]string{"vip": "1"}
 		spec := &pb.JobSpec{Operation: "op", Labels: vip, IdempotencyKey: "k"}
 		urgent := w.submit(w.acme, spec)
-		late := w.submit(w.acme, &pb.JobSpec{Operation: "op", Labels: vip, Delay: durationpb.New(time.Hour)})
-		raise := &pb.BulkSpec{Action: bulkPrioritize, Priority: 60, Filter: &pb.JobFilter{Labels: vip}}
+		late := w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", Labels: vip, Delay: durationpb.New(time.Hour),
+		})
+		raise := &pb.BulkSpec{
+			Action: bulkPrioritize, Priority: 60, Filter: &pb.JobFilter{Labels: vip},
+		}
 		w.wantBulkDone(w.beginBulk(raise), 2)
-		if b := w.wantBulkDone(w.beginBulk(raise), 0); b.GetPassed() != 2 || w.job(w.acme, late).GetPriority() != 60 {
+		b := w.wantBulkDone(w.beginBulk(raise), 0)
+		if b.GetPassed() != 2 || w.job(w.acme, late).GetPriority() != 60 {
 			t.Errorf("again: %v", b)
 		}
 		lease := w.leaseOne(w.worker, "w", "op")
 		if lease.GetJobId() != urgent {
 			t.Errorf("%s runs first, want %s", lease.GetJobId(), urgent)
 		}
-		w.report(w.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{succeeded(lease, "1")}})
+		w.report(w.worker, &pb.ReportRequest{
+			Session: "w", Outcomes: []*pb.Outcome{succeeded(lease, "1")},
+		})
 		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkDelete}), 1)
 		_, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: urgent})
 		wantRejection(t, "a deleted job", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
@@ -251,7 +273,10 @@ func TestBulkPrioritizeAndDelete(t *testing.T) {
 
 func TestBulkLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.RunningMax, c.Bulk.KeptMax = 2, 3 })
+		w := startCell(t, func(c *cellserver.Config) {
+			storesBulks(c)
+			c.Bulk.RunningMax, c.Bulk.KeptMax = 2, 3
+		})
 		w.fillBoth(50)
 		slow := &pb.BulkSpec{Action: bulkCancel, Rate: 1}
 		start := func(id string, spec *pb.BulkSpec) error {
@@ -263,8 +288,10 @@ func TestBulkLimits(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		wantRejection(t, "a third", start("c", slow), connect.CodeResourceExhausted, "BULKS_RUNNING_MAX", "")
-		wantRejection(t, "another spec", start("a", &pb.BulkSpec{Action: bulkDelete}), connect.CodeAlreadyExists,
+		wantRejection(t, "a third", start("c", slow), connect.CodeResourceExhausted,
+			"BULKS_RUNNING_MAX", "")
+		wantRejection(t, "another spec", start("a", &pb.BulkSpec{Action: bulkDelete}),
+			connect.CodeAlreadyExists,
 			rejection.ReasonAlreadyExists, "id")
 		for _, ids := range [][2]string{{"b", "c"}, {"c", "d"}} {
 			if _, err := w.Bulks().StopBulk(w.acme, &pb.StopBulkRequest{Id: ids[0]}); err != nil {
@@ -290,7 +317,9 @@ func TestBulkBadInput(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level3 })
 		now, later := timestamppb.Now(), &pb.JobFilter{}
 		later.ProtoReflect().SetUnknown([]byte{0xf8, 0x07, 1})
-		cancel := func(f *pb.JobFilter) *pb.BulkSpec { return &pb.BulkSpec{Action: bulkCancel, Filter: f} }
+		cancel := func(f *pb.JobFilter) *pb.BulkSpec {
+			return &pb.BulkSpec{Action: bulkCancel, Filter: f}
+		}
 		for _, c := range []struct {
 			field string
 			spec  *pb.BulkSpec
@@ -301,13 +330,22 @@ func TestBulkBadInput(t *testing.T) {
 			{"rate", &pb.BulkSpec{Action: bulkCancel, Rate: -1}},
 			{"filter.states", &pb.BulkSpec{Action: bulkDelete, Filter: inStates(engine.Ready)}},
 			{"filter", cancel(later)},
-			{"filter", cancel(&pb.JobFilter{Labels: map[string]string{"a": strings.Repeat("x", bulkservice.SpecBytesMax)}})},
+			{
+				"filter",
+				cancel(&pb.JobFilter{
+					Labels: map[string]string{"a": strings.Repeat("x", bulkservice.SpecBytesMax)},
+				}),
+			},
 			{"filter.error_group", cancel(&pb.JobFilter{ErrorGroup: "timeout"})},
-			{"filter.error_contains", cancel(&pb.JobFilter{ErrorContains: strings.Repeat("x", 257)})},
+			{
+				"filter.error_contains",
+				cancel(&pb.JobFilter{ErrorContains: strings.Repeat("x", 257)}),
+			},
 			{"filter.ended_before", cancel(&pb.JobFilter{EndedAfter: now, EndedBefore: now})},
 		} {
 			_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: c.spec})
-			wantRejection(t, c.field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "spec."+c.field)
+			wantRejection(t, c.field, err, connect.CodeInvalidArgument, rejection.ReasonBadField,
+				"spec."+c.field)
 		}
 		_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: cancel(nil)})
 		wantRejection(t, "below level 4", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
@@ -331,7 +369,8 @@ func TestSearchAndGroupFailures(t *testing.T) {
 			t.Fatal(resp, err)
 		}
 		g := resp.GetGroups()[0]
-		if g.GetJobs() != 4 || g.GetPattern() != "Order <n> not found" || g.GetExampleJobId() != last ||
+		if g.GetJobs() != 4 || g.GetPattern() != "Order <n> not found" ||
+			g.GetExampleJobId() != last ||
 			g.GetLastTime().AsTime().Sub(g.GetFirstTime().AsTime()) != time.Minute {
 			t.Errorf("the largest group: %v", g)
 		}
@@ -341,15 +380,20 @@ func TestSearchAndGroupFailures(t *testing.T) {
 			0: {SubmittedBefore: then, ErrorContains: "503"},
 		} {
 			listed, err := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{
-				Operation: f.GetOperation(), ErrorContains: f.GetErrorContains(), ErrorGroup: f.GetErrorGroup(),
-				SubmittedAfter: f.GetSubmittedAfter(), SubmittedBefore: f.GetSubmittedBefore(),
-				EndedAfter: f.GetEndedAfter(), EndedBefore: f.GetEndedBefore(),
+				Operation: f.GetOperation(), ErrorContains: f.GetErrorContains(),
+				ErrorGroup: f.GetErrorGroup(), SubmittedAfter: f.GetSubmittedAfter(),
+				SubmittedBefore: f.GetSubmittedBefore(), EndedAfter: f.GetEndedAfter(),
+				EndedBefore: f.GetEndedBefore(),
 			})
-			if n := w.count(w.acme, f); err != nil || n != want || int64(len(listed.GetJobs())) != want {
-				t.Errorf("%v: %d counted, %d listed, want %d; %v", f, n, len(listed.GetJobs()), want, err)
+			n := w.count(w.acme, f)
+			if err != nil || n != want || int64(len(listed.GetJobs())) != want {
+				t.Errorf("%v: %d counted, %d listed, want %d; %v",
+					f, n, len(listed.GetJobs()), want, err)
 			}
 		}
-		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkRetryAll, Filter: &pb.JobFilter{ErrorGroup: g.GetId()}}), 4)
+		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{
+			Action: bulkRetryAll, Filter: &pb.JobFilter{ErrorGroup: g.GetId()},
+		}), 4)
 	})
 }
 
@@ -359,7 +403,9 @@ func TestFailureGroupsArePaged(t *testing.T) {
 		w := startCell(t, nil)
 		const kinds = bulkservice.FailureGroupsMax + 5
 		for i := range kinds {
-			w.submit(w.acme, &pb.JobSpec{Operation: fmt.Sprint("op", i), DeadlineAfter: durationpb.New(time.Second)})
+			w.submit(w.acme, &pb.JobSpec{
+				Operation: fmt.Sprint("op", i), DeadlineAfter: durationpb.New(time.Second),
+			})
 		}
 		time.Sleep(time.Minute)
 		seen := map[string]bool{}

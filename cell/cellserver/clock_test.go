@@ -26,10 +26,18 @@ func TestLogAheadOfTheClock(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.log.index = 1000
-		in := func(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(time.Now().Add(d)) }
-		delayed := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Delay: durationpb.New(time.Minute)})
-		appointed := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", NotBefore: in(2 * time.Hour)})
-		dying := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Deadline: in(10 * time.Minute)})
+		in := func(d time.Duration) *timestamppb.Timestamp {
+			return timestamppb.New(time.Now().Add(d))
+		}
+		delayed := w.submit(w.acme, &fairleadv1.JobSpec{
+			Operation: "op", Delay: durationpb.New(time.Minute),
+		})
+		appointed := w.submit(w.acme, &fairleadv1.JobSpec{
+			Operation: "op", NotBefore: in(2 * time.Hour),
+		})
+		dying := w.submit(w.acme, &fairleadv1.JobSpec{
+			Operation: "op", Deadline: in(10 * time.Minute),
+		})
 
 		time.Sleep(59 * time.Second)
 		w.wantState(w.acme, delayed, engine.Delayed)
@@ -59,7 +67,9 @@ func TestClockSetWhileLeading(t *testing.T) {
 				})
 				running := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 				l := w.leaseOne(w.worker, "s", "op")
-				appointed := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", NotBefore: timestamppb.New(time.Now().Add(time.Hour))})
+				appointed := w.submit(w.acme, &fairleadv1.JobSpec{
+					Operation: "op", NotBefore: timestamppb.New(time.Now().Add(time.Hour)),
+				})
 				off.Store(int64(time.Hour))
 				time.Sleep(2 * time.Second)
 				want := engine.Ready
@@ -67,11 +77,15 @@ func TestClockSetWhileLeading(t *testing.T) {
 					want = engine.Delayed
 				}
 				w.wantState(w.acme, appointed, want)
-				w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")}})
+				w.report(w.worker, &fairleadv1.ReportRequest{
+					Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")},
+				})
 				w.wantState(w.acme, running, engine.Succeeded)
 
 				off.Store(0) // and back: nothing waits for the hour that was
-				later := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Delay: durationpb.New(10 * time.Second)})
+				later := w.submit(w.acme, &fairleadv1.JobSpec{
+					Operation: "op", Delay: durationpb.New(10 * time.Second),
+				})
 				time.Sleep(13 * time.Second)
 				w.wantState(w.acme, later, engine.Ready)
 			})

@@ -93,7 +93,9 @@ func (d *handlerCell) submit(keyed bool, changes ...func(*fairleadv1.JobSpec)) {
 // drain leases a batch of jobs and reports their success.
 func (d *handlerCell) drain() {
 	ctx := as(d.t.Context(), platformWorker())
-	poll := &fairleadv1.LeaseRequest{Session: "worker-1", Operations: []string{"report.render"}, Slots: 50}
+	poll := &fairleadv1.LeaseRequest{
+		Session: "worker-1", Operations: []string{"report.render"}, Slots: 50,
+	}
 	for left := costBatch; left > 0; {
 		var got fairleadv1.LeaseResponse
 		d.call(ctx, fairleadv1connect.WorkerServiceLeaseProcedure, poll, &got)
@@ -102,7 +104,8 @@ func (d *handlerCell) drain() {
 			report.Outcomes = append(report.Outcomes, succeeded(l, "1"))
 			left--
 		}
-		d.call(ctx, fairleadv1connect.WorkerServiceReportProcedure, report, &fairleadv1.ReportResponse{})
+		d.call(ctx, fairleadv1connect.WorkerServiceReportProcedure, report,
+			&fairleadv1.ReportResponse{})
 	}
 }
 

@@ -14,11 +14,15 @@ import (
 )
 
 func afterBatch(sequence string) *pb.JobSpec {
-	return &pb.JobSpec{Operation: "later", Sequence: sequence, After: &pb.After{BatchIds: []string{"b"}}}
+	return &pb.JobSpec{
+		Operation: "later", Sequence: sequence, After: &pb.After{BatchIds: []string{"b"}},
+	}
 }
 
 func afterJob(sequence, id string) *pb.JobSpec {
-	return &pb.JobSpec{Operation: "later", Sequence: sequence, After: &pb.After{JobIds: []string{id}}}
+	return &pb.JobSpec{
+		Operation: "later", Sequence: sequence, After: &pb.After{JobIds: []string{id}},
+	}
 }
 
 // openWithParent returns a cell in which the closed batch b has one running job.
@@ -41,7 +45,8 @@ func TestChildCannotDeadlockASequence(t *testing.T) {
 		w.submit(w.acme, afterBatch("middle"))
 		w.submit(w.acme, afterJob("indirect", w.submit(w.acme, afterBatch(""))))
 		w.submit(w.acme, afterBatch("other"))
-		w.submit(w.acme, afterJob("across", w.submit(w.acme, &pb.JobSpec{Operation: "x", Sequence: "other"})))
+		w.submit(w.acme,
+			afterJob("across", w.submit(w.acme, &pb.JobSpec{Operation: "x", Sequence: "other"})))
 		child := childOf(parent, "")
 		for _, child.Sequence = range []string{"middle", "indirect", "across"} {
 			w.wantRejected(child, connect.CodeInvalidArgument, "BAD_FIELD", "job.sequence")
@@ -89,7 +94,8 @@ func TestDeadlockIsReported(t *testing.T) {
 			t.Errorf("the problem is %v, and the head %s", p, head)
 		}
 		for _, id := range []string{head, child} {
-			if m := w.explain(id).GetMessage(); !strings.Contains(m, "deadlock") || !strings.Contains(m, child) {
+			m := w.explain(id).GetMessage()
+			if !strings.Contains(m, "deadlock") || !strings.Contains(m, child) {
 				t.Errorf("%s: %s", id, m)
 			}
 		}

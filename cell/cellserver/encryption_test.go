@@ -68,7 +68,10 @@ func (w *testCell) wantNoSecret() {
 // plaintext.
 func TestEncryptedOnEveryWay(t *testing.T) {
 	for _, sent := range []*fairleadv1.Payload{
-		{Body: &fairleadv1.Payload_Json{Json: `"` + secretText + `"`}, ContentType: "application/json"},
+		{
+			Body:        &fairleadv1.Payload_Json{Json: `"` + secretText + `"`},
+			ContentType: "application/json",
+		},
 		{Body: &fairleadv1.Payload_Data{Data: []byte(secretText)}, ContentType: "text/plain"},
 		{Body: &fairleadv1.Payload_Data{}, ContentType: "application/octet-stream"},
 		nil,
@@ -82,7 +85,9 @@ func TestEncryptedOnEveryWay(t *testing.T) {
 					t.Errorf("%s has %v (%v), want %v", what, got, err, sent)
 				}
 			}
-			spec := &fairleadv1.JobSpec{Operation: "op", Payload: sent, Labels: map[string]string{"a": "b"}}
+			spec := &fairleadv1.JobSpec{
+				Operation: "op", Payload: sent, Labels: map[string]string{"a": "b"},
+			}
 			id, other := w.submit(w.acme, spec), w.submit(w.acme, spec)
 			l := w.leaseOne(w.worker, "s", "op")
 			same("a lease", l.GetPayload(), nil)
@@ -103,7 +108,9 @@ func TestEncryptedOnEveryWay(t *testing.T) {
 			w = w.restored(bytes.NewReader(w.saved()))
 			same("a job", w.job(w.acme, id).GetPayload(), nil)
 			same("a job's result", w.job(w.acme, id).GetResult(), nil)
-			ended, err := w.Jobs().WaitJobs(w.acme, &fairleadv1.WaitJobsRequest{JobIds: []string{id}})
+			ended, err := w.Jobs().WaitJobs(w.acme, &fairleadv1.WaitJobsRequest{
+				JobIds: []string{id},
+			})
 			same("an awaited result", ended.GetJobs()[0].GetResult(), err)
 			list, err := w.Jobs().ListJobs(w.acme, &fairleadv1.ListJobsRequest{Whole: true})
 			same("a listed result", list.GetJobs()[1].GetResult(), err)
@@ -118,7 +125,9 @@ func TestIdempotencyAcrossEncryption(t *testing.T) {
 		ring := ringOf(t, 1)
 		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ring })
 		spec := func(key, body string) *fairleadv1.JobSpec {
-			return &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: key, Payload: jsonPayload(body)}
+			return &fairleadv1.JobSpec{
+				Operation: "op", IdempotencyKey: key, Payload: jsonPayload(body),
+			}
 		}
 		before := w.submit(w.acme, spec("before", "1"))
 		w.mustGiveKey(ring, "")
@@ -152,7 +161,9 @@ func TestEncryptedTenantMoves(t *testing.T) {
 		})
 		stage := &fairleadv1.StageLaneRequest{
 			Move: p.move, Class: batch, Epoch: 1,
-			Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Weight: 1000, Epoch: 1, DataKey: string(k)},
+			Tenant: &fairleadv1.TenantPromise{
+				Tenant: "acme", Weight: 1000, Epoch: 1, DataKey: string(k),
+			},
 		}
 		if _, err := startEmptyCell(t, nil).Lanes().StageLane(t.Context(), stage); err == nil {
 			t.Error("a cell without the master key is staged")
@@ -196,12 +207,14 @@ func TestDataKeyIsGuarded(t *testing.T) {
 		if err := lacking.Restore(bytes.NewReader(w.saved())); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := lacking.CheckDataKeys(t.Context()); !errors.As(r.Err, new(*crypt.MissingError)) {
+		r, err := lacking.CheckDataKeys(t.Context())
+		if !errors.As(r.Err, new(*crypt.MissingError)) {
 			t.Errorf("a replica without the master key reports %+v, %v", r, err)
 		}
 
 		// Closing drops the key before any job is removed.
-		if w.job(w.acme, id).GetPayload().GetJson() != "1" || !bytes.Contains(w.saved(), []byte(k)) {
+		if w.job(w.acme, id).GetPayload().GetJson() != "1" ||
+			!bytes.Contains(w.saved(), []byte(k)) {
 			t.Fatal("the rewrapped key is not in use")
 		}
 		resp, err := w.Erasure().CloseTenant(t.Context(),

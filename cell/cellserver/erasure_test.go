@@ -88,7 +88,8 @@ func TestEraseAtEveryStepOfAMove(t *testing.T) {
 			}
 			done := source.leaseOne(source.worker, "s1", secretMarker)
 			source.report(source.worker, &fairleadv1.ReportRequest{
-				Session: "s1", Outcomes: []*fairleadv1.Outcome{succeeded(done, `"`+secretMarker+`"`)},
+				Session:  "s1",
+				Outcomes: []*fairleadv1.Outcome{succeeded(done, `"`+secretMarker+`"`)},
 			})
 			running := source.leaseOne(source.worker, "s2", secretMarker)
 			source.submit(source.acme, markedJob(fairleadv1.Class_CLASS_INTERACTIVE, 0))
@@ -101,8 +102,10 @@ func TestEraseAtEveryStepOfAMove(t *testing.T) {
 			}
 			p.cells[1].erase()
 			stop := source.report(source.worker, &fairleadv1.ReportRequest{
-				Session:    "s2",
-				Extensions: []*fairleadv1.Extension{{JobId: running.GetJobId(), Token: running.GetToken()}},
+				Session: "s2",
+				Extensions: []*fairleadv1.Extension{{
+					JobId: running.GetJobId(), Token: running.GetToken(),
+				}},
 			})
 			if len(stop.GetCancels()) != 1 {
 				t.Errorf("step %d: want one cancellation for the worker, got %v", last, stop)
@@ -126,7 +129,8 @@ func (w *testCell) wantErased(move *fairleadv1.Move) {
 	})
 	wantRejection(w.t, "an import", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
 	_, err = w.Lanes().StageLane(ctx, &fairleadv1.StageLaneRequest{
-		Move: move, Class: batch, Epoch: 3, Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Epoch: 3},
+		Move: move, Class: batch, Epoch: 3,
+		Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Epoch: 3},
 	})
 	wantRejection(w.t, "staging", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
 	if w.Configure(ctx, nil, []tenancy.TenantPolicy{{Tenant: "acme", Epoch: 3}}) == nil {
@@ -154,7 +158,9 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 		}
 		first := run()
 		w.erase()
-		successor := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}
+		successor := tenancy.TenantPolicy{
+			Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2,
+		}
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{successor}); err != nil {
 			t.Fatal(err)
 		}
@@ -179,7 +185,8 @@ func TestDeletedTenantsKeysDoNotReachItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := startEmptyCell(t, nil)
 		successor := tenancy.TenantPolicy{
-			Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2, PredecessorEpoch: erasedAt,
+			Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2,
+			PredecessorEpoch: erasedAt,
 		}
 		if err := first.Configure(t.Context(), nil, []tenancy.TenantPolicy{successor}); err != nil {
 			t.Fatal(err)
@@ -190,7 +197,8 @@ func TestDeletedTenantsKeysDoNotReachItsSuccessor(t *testing.T) {
 		for _, w := range []*testCell{first, first.restored(bytes.NewReader(first.saved()))} {
 			ctx := as(t.Context(), old)
 			_, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: markedJob(batch, 2)})
-			wantRejection(t, "a submission", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+			wantRejection(t, "a submission", err, connect.CodeNotFound,
+				rejection.ReasonNotFound, "")
 			_, err = w.Jobs().GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id})
 			wantRejection(t, "a read", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
 			_, err = w.Workers().Lease(as(t.Context(), oldWorker),

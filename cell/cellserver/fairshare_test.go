@@ -21,15 +21,20 @@ import (
 // openOrganization opens n tenants of the organization crowd, and returns their callers.
 func (w *testCell) openOrganization(n int) (callers []context.Context) {
 	w.t.Helper()
-	largeCell := tenancy.OrganizationPolicy{Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1}
+	largeCell := tenancy.OrganizationPolicy{
+		Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1,
+	}
 	var tenants []tenancy.TenantPolicy
 	for i := range n {
 		id := cell.TenantID(fmt.Sprint("crowd-", i))
 		tenants = append(tenants,
-			tenancy.TenantPolicy{Tenant: id, Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1})
+			tenancy.TenantPolicy{
+				Tenant: id, Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1,
+			})
 		callers = append(callers, as(w.t.Context(), application(id)))
 	}
-	if err := w.Configure(w.t.Context(), []tenancy.OrganizationPolicy{largeCell}, tenants); err != nil {
+	err := w.Configure(w.t.Context(), []tenancy.OrganizationPolicy{largeCell}, tenants)
+	if err != nil {
 		w.t.Fatal(err)
 	}
 	return callers
@@ -77,7 +82,8 @@ func TestSchedulesDelayOnlyTheirOrganization(t *testing.T) {
 		}
 		release()
 		time.Sleep(time.Second)
-		last := as(t.Context(), application(cell.TenantID(fmt.Sprint("crowd-", scheduleservice.FiringLanesMax))))
+		last := as(t.Context(),
+			application(cell.TenantID(fmt.Sprint("crowd-", scheduleservice.FiringLanesMax))))
 		if n := w.scheduleStatus(last, "s").GetSubmitted(); n != 1 {
 			t.Errorf("a tenant of the organization has %d jobs, want 1", n)
 		}
@@ -109,7 +115,8 @@ func TestAPausedTenantsSchedulesWriteNothing(t *testing.T) {
 				before := len(w.log.proposed())
 				time.Sleep(30*time.Second + time.Millisecond)
 				status := w.scheduleStatus(w.acme, "s0")
-				if n := len(w.log.proposed()) - before; n > 0 || !strings.Contains(status.GetRefusal(), "paused") {
+				n := len(w.log.proposed()) - before
+				if n > 0 || !strings.Contains(status.GetRefusal(), "paused") {
 					t.Errorf("%d entries were written; the status is %v", n, status)
 				}
 				if pause.Operation != "" {
@@ -142,7 +149,9 @@ func TestEditsKeepARunThatWaitsForItsSpread(t *testing.T) {
 		spec.Cron = "9 * * * *"
 		_, paused := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: "s"})
 		_, resumed := w.Schedules().ResumeSchedule(w.acme, &pb.ResumeScheduleRequest{Id: "s"})
-		_, updated := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{Id: "s", Spec: spec})
+		_, updated := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{
+			Id: "s", Spec: spec,
+		})
 		time.Sleep(6 * time.Minute)
 		if status := w.scheduleStatus(w.acme, "s"); status.GetSubmitted() != 1 {
 			t.Errorf("the status is %v (%v, %v, %v)", status, paused, resumed, updated)

@@ -172,15 +172,22 @@ func as(ctx context.Context, c cell.Caller) context.Context {
 
 // application returns the caller for a tenant's application.
 func application(tenant cell.TenantID) cell.Caller {
-	return cell.Caller{Key: "key_" + string(tenant), Tenant: tenant, Permissions: []cell.Permission{cell.PermissionSubmit, cell.PermissionRead}}
+	return cell.Caller{
+		Key: "key_" + string(tenant), Tenant: tenant,
+		Permissions: []cell.Permission{cell.PermissionSubmit, cell.PermissionRead},
+	}
 }
 
 func platformWorker(ops ...cell.Operation) cell.Caller {
-	return cell.Caller{Key: "key_work", Permissions: []cell.Permission{cell.PermissionWork}, Operations: ops}
+	return cell.Caller{
+		Key: "key_work", Permissions: []cell.Permission{cell.PermissionWork}, Operations: ops,
+	}
 }
 
 func tenantWorker(tenant cell.TenantID) cell.Caller {
-	return cell.Caller{Key: "key_own", Tenant: tenant, Permissions: []cell.Permission{cell.PermissionWork}}
+	return cell.Caller{
+		Key: "key_own", Tenant: tenant, Permissions: []cell.Permission{cell.PermissionWork},
+	}
 }
 
 // testCell is a cell that serves on a fake log, with the tenants acme and globex.
@@ -197,7 +204,8 @@ func startCell(t *testing.T, change func(*cellserver.Config)) *testCell {
 	t.Helper()
 	w := startEmptyCell(t, change)
 	err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{
-		{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}, {Tenant: "globex", Weight: cell.WeightDefault, Epoch: 1},
+		{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1},
+		{Tenant: "globex", Weight: cell.WeightDefault, Epoch: 1},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -223,8 +231,8 @@ func startEmptyCell(t *testing.T, change func(*cellserver.Config)) *testCell {
 		t.Fatal(err)
 	}
 	w := &testCell{
-		Node: s, t: t, log: newFakeLog(s.Apply), acme: as(t.Context(), application("acme")), globex: as(t.Context(), application("globex")),
-		worker: as(t.Context(), platformWorker()),
+		Node: s, t: t, log: newFakeLog(s.Apply), acme: as(t.Context(), application("acme")),
+		globex: as(t.Context(), application("globex")), worker: as(t.Context(), platformWorker()),
 	}
 	if err := s.Lead(w.log); err != nil {
 		t.Fatal(err)
@@ -275,7 +283,9 @@ func (w *testCell) lease(ctx context.Context, req *fairleadv1.LeaseRequest) []*f
 }
 
 // leaseOne polls once and expects exactly one lease.
-func (w *testCell) leaseOne(ctx context.Context, session string, ops ...string) *fairleadv1.JobLease {
+func (w *testCell) leaseOne(
+	ctx context.Context, session string, ops ...string,
+) *fairleadv1.JobLease {
 	w.t.Helper()
 	got := w.lease(ctx, &fairleadv1.LeaseRequest{Session: session, Operations: ops, Slots: 1})
 	if len(got) != 1 {
@@ -284,7 +294,9 @@ func (w *testCell) leaseOne(ctx context.Context, session string, ops ...string) 
 	return got[0]
 }
 
-func (w *testCell) report(ctx context.Context, req *fairleadv1.ReportRequest) *fairleadv1.ReportResponse {
+func (w *testCell) report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) *fairleadv1.ReportResponse {
 	w.t.Helper()
 	resp, err := w.Workers().Report(ctx, req)
 	if err != nil {
@@ -296,16 +308,23 @@ func (w *testCell) report(ctx context.Context, req *fairleadv1.ReportRequest) *f
 // succeeded, failed and released are outcomes of a lease.
 func succeeded(l *fairleadv1.JobLease, json string) *fairleadv1.Outcome {
 	return &fairleadv1.Outcome{
-		JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{Result: jsonPayload(json)}},
+		JobId: l.GetJobId(), Token: l.GetToken(),
+		Result: &fairleadv1.Outcome_Success{
+			Success: &fairleadv1.Success{Result: jsonPayload(json)},
+		},
 	}
 }
 
 func failed(l *fairleadv1.JobLease, f *fairleadv1.Failure) *fairleadv1.Outcome {
-	return &fairleadv1.Outcome{JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Failure{Failure: f}}
+	return &fairleadv1.Outcome{
+		JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Failure{Failure: f},
+	}
 }
 
 func released(l *fairleadv1.JobLease, r *fairleadv1.Release) *fairleadv1.Outcome {
-	return &fairleadv1.Outcome{JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Release{Release: r}}
+	return &fairleadv1.Outcome{
+		JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Release{Release: r},
+	}
 }
 
 func jsonPayload(json string) *fairleadv1.Payload {
@@ -318,7 +337,8 @@ func wantRejection(
 ) *fairleadv1.Rejection {
 	t.Helper()
 	r := rejection.From(err)
-	if err == nil || connect.CodeOf(err) != code || r.GetReason() != reason || r.GetField() != field || r.GetMessage() == "" {
+	if err == nil || connect.CodeOf(err) != code || r.GetReason() != reason ||
+		r.GetField() != field || r.GetMessage() == "" {
 		t.Errorf("%s: %v with %v, want %v %s of the field %q", what, err, r, code, reason, field)
 	}
 	return r

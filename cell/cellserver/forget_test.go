@@ -58,7 +58,9 @@ func TestDeletionClearsStatistics(t *testing.T) {
 			t.Errorf("the status shows %s, and OnErase received %v", shown(), told)
 		}
 
-		successor := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}
+		successor := tenancy.TenantPolicy{
+			Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2,
+		}
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{successor}); err != nil {
 			t.Fatal(err)
 		}

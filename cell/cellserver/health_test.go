@@ -25,7 +25,9 @@ func (w *testCell) runBusy(seconds int) {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Class: batch})
 		}
 		time.Sleep(500 * time.Millisecond)
-		leases := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "w", Operations: []string{"op"}, Slots: 5})
+		leases := w.lease(w.worker, &fairleadv1.LeaseRequest{
+			Session: "w", Operations: []string{"op"}, Slots: 5,
+		})
 		if len(leases) != 5 {
 			w.t.Fatalf("%d leases", len(leases))
 		}
@@ -35,7 +37,8 @@ func (w *testCell) runBusy(seconds int) {
 			case 0:
 				r.Outcomes = append(r.Outcomes, failed(l, &fairleadv1.Failure{Fatal: true}))
 			case 1:
-				r.Outcomes = append(r.Outcomes, released(l, &fairleadv1.Release{Delay: durationpb.New(time.Hour)}))
+				r.Outcomes = append(r.Outcomes,
+					released(l, &fairleadv1.Release{Delay: durationpb.New(time.Hour)}))
 			default:
 				r.Outcomes = append(r.Outcomes, succeeded(l, "1"))
 			}
@@ -51,7 +54,8 @@ func (w *testCell) wantHealth(what string, windows int, readyLeast int64) {
 	want := &fairleadv1.LaneHealth{Window: durationpb.New(laneservice.HealthWindow)}
 	for range windows {
 		want.Windows = append(want.Windows, &fairleadv1.LaneWindow{
-			Ended: 20, EndedBadly: 5, Started: 25, Waits: 25, WaitP99: durationpb.New(500 * time.Millisecond), ReadyLeast: readyLeast,
+			Ended: 20, EndedBadly: 5, Started: 25, Waits: 25,
+			WaitP99: durationpb.New(500 * time.Millisecond), ReadyLeast: readyLeast,
 		})
 	}
 	// Not through GetLanes, which would discount the jobs that no worker offers.
@@ -68,10 +72,13 @@ func TestLaneHealth(t *testing.T) {
 		p := openPair(t, nil)
 		a, b := p.cells[0], p.cells[1]
 		for i := range 7 {
-			a.submit(a.acme, &fairleadv1.JobSpec{Operation: "rare", Class: batch, IdempotencyKey: fmt.Sprint(i)})
+			a.submit(a.acme, &fairleadv1.JobSpec{
+				Operation: "rare", Class: batch, IdempotencyKey: fmt.Sprint(i),
+			})
 		}
 		a.runBusy(3)
-		if h := a.laneView(batch).GetHealth(); h != nil || a.health(cell.ClassBatch) != nil || a.health(cell.ClassInteractive) != nil {
+		h := a.laneView(batch).GetHealth()
+		if h != nil || a.health(cell.ClassBatch) != nil || a.health(cell.ClassInteractive) != nil {
 			t.Errorf("a lane that is not migrating reports health: %v", h)
 		}
 		p.stage(batch)
@@ -90,7 +97,10 @@ func TestLaneHealth(t *testing.T) {
 		p.copy(batch, 0)
 		p.switchOver(batch)
 		b.wantHealth("opened just now", 0, 0)
-		if got := len(b.lease(b.worker, &fairleadv1.LeaseRequest{Session: "x", Operations: []string{"rare"}, Slots: 2})); got != 2 {
+		got := len(b.lease(b.worker, &fairleadv1.LeaseRequest{
+			Session: "x", Operations: []string{"rare"}, Slots: 2,
+		}))
+		if got != 2 {
 			t.Errorf("%d leases", got)
 		}
 		b.runBusy(12)

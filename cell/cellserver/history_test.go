@@ -24,7 +24,8 @@ func openRecorded(t *testing.T, level int) *testCell {
 		c.Leader.Level, c.ReplicateSlots = level, true
 		c.Recorder = recorder.Open(recorder.Config{
 			Dir: t.TempDir(), Events: bound, Sums: bound, Logger: c.Logger,
-			Objectives: tenancy.DefaultObjectives(), Free: func() (int64, error) { return 1 << 40, nil },
+			Objectives: tenancy.DefaultObjectives(),
+			Free:       func() (int64, error) { return 1 << 40, nil },
 		})
 		t.Cleanup(c.Recorder.Close)
 	})
@@ -43,9 +44,12 @@ func TestSlotsArePricedAndLoggedFromLevel4(t *testing.T) {
 				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(leases[0], "1")},
 			})
 			r, err := w.History().GetCostReport(t.Context(),
-				&fairleadv1.GetCostReportRequest{From: timestamppb.New(w.Stats().Started()), SlotHourMicros: 3600})
+				&fairleadv1.GetCostReportRequest{
+					From: timestamppb.New(w.Stats().Started()), SlotHourMicros: 3600,
+				})
 			if sum := r.GetTotal(); err != nil || sum.GetDirectMicros() != 5 ||
-				sum.GetPerOnTimeJobMicros() != 20 || r.GetCells()[0].GetUnrecorded().AsDuration() != 0 {
+				sum.GetPerOnTimeJobMicros() != 20 ||
+				r.GetCells()[0].GetUnrecorded().AsDuration() != 0 {
 				t.Errorf("level %d: %v, %v", level, r, err)
 			}
 			logged := slices.ContainsFunc(w.log.proposed(), func(b []byte) bool {
@@ -71,5 +75,6 @@ func TestHistoryRejectsBadRequests(t *testing.T) {
 		wantRejection(t, field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, field)
 	}
 	_, err := h.ReadRecorder(t.Context(), &fairleadv1.ReadRecorderRequest{PageToken: "AAAA"})
-	wantRejection(t, "token", err, connect.CodeInvalidArgument, rejection.ReasonBadField, "page_token")
+	wantRejection(t, "token", err, connect.CodeInvalidArgument,
+		rejection.ReasonBadField, "page_token")
 }

@@ -64,7 +64,9 @@ func (c *largeCell) flush() {
 }
 
 func (c *largeCell) tenant(id cell.TenantID) {
-	c.add(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
+	c.add(&engine.PolicyFact{
+		Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1},
+	})
 }
 
 // job submits a job that must be accepted.
@@ -98,14 +100,18 @@ func (c *largeCell) fill(n int, soon cell.Instant) cell.JobID {
 		last = c.job("flood", nil)
 	}
 	for i := range n / 10 {
-		c.job("keyed", func(sp *engine.Spec) { sp.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprint("user-", i), Max: 1}} })
+		c.job("keyed", func(sp *engine.Spec) {
+			sp.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprint("user-", i), Max: 1}}
+		})
 	}
 	for range n * 15 / 100 {
 		c.job("late", func(sp *engine.Spec) { sp.NotBefore = soon })
 	}
 	c.tenant("inventive")
 	for i := range c.s.Config().Leader.OperationsMax {
-		c.job("inventive", func(sp *engine.Spec) { sp.Operation = cell.Operation(fmt.Sprint("op-", i)) })
+		c.job("inventive", func(sp *engine.Spec) {
+			sp.Operation = cell.Operation(fmt.Sprint("op-", i))
+		})
 	}
 	for range n / 20 {
 		c.job("deadlines", func(sp *engine.Spec) { sp.Deadline = soon.Add(time.Second) })
@@ -171,17 +177,34 @@ func (c *largeCell) readCalls(last cell.JobID) []look {
 	failed := []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_FAILED}
 	all := []look{
 		{"job explain", func() error {
-			return of(s.Jobs().ExplainJob(flood, &fairleadv1.ExplainJobRequest{JobId: last.String()}))
+			return of(s.Jobs().ExplainJob(flood, &fairleadv1.ExplainJobRequest{
+				JobId: last.String(),
+			}))
 		}},
-		{"job get", func() error { return of(s.Jobs().GetJob(flood, &fairleadv1.GetJobRequest{JobId: last.String()})) }},
-		{"job list", func() error { return of(s.Jobs().ListJobs(flood, &fairleadv1.ListJobsRequest{PageSize: 500})) }},
-		{"job list, no such state", func() error { return of(s.Jobs().ListJobs(flood, &fairleadv1.ListJobsRequest{States: failed})) }},
-		{"job list, no such operation", func() error { return of(s.Jobs().ListJobs(flood, &fairleadv1.ListJobsRequest{Operation: "none"})) }},
-		{"status", func() error { return of(s.Status().GetStatus(ctx, &fairleadv1.GetStatusRequest{})) }},
-		{"capture", func() error { return of(s.Status().CaptureTrace(ctx, &fairleadv1.CaptureTraceRequest{})) }},
-		{"demand", func() error { return of(s.Tenancy().MeasureDemand(ctx, &fairleadv1.MeasureDemandRequest{})) }},
+		{"job get", func() error {
+			return of(s.Jobs().GetJob(flood, &fairleadv1.GetJobRequest{JobId: last.String()}))
+		}},
+		{"job list", func() error {
+			return of(s.Jobs().ListJobs(flood, &fairleadv1.ListJobsRequest{PageSize: 500}))
+		}},
+		{"job list, no such state", func() error {
+			return of(s.Jobs().ListJobs(flood, &fairleadv1.ListJobsRequest{States: failed}))
+		}},
+		{"job list, no such operation", func() error {
+			return of(s.Jobs().ListJobs(flood, &fairleadv1.ListJobsRequest{Operation: "none"}))
+		}},
+		{"status", func() error {
+			return of(s.Status().GetStatus(ctx, &fairleadv1.GetStatusRequest{}))
+		}},
+		{"capture", func() error {
+			return of(s.Status().CaptureTrace(ctx, &fairleadv1.CaptureTraceRequest{}))
+		}},
+		{"demand", func() error {
+			return of(s.Tenancy().MeasureDemand(ctx, &fairleadv1.MeasureDemandRequest{}))
+		}},
 		{"objectives", func() error {
-			return of(s.Measures().ListObjectives(ctx, &fairleadv1.ListObjectivesRequest{PageSize: 500}))
+			return of(s.Measures().ListObjectives(ctx,
+				&fairleadv1.ListObjectivesRequest{PageSize: 500}))
 		}},
 		{"snapshot", func() error {
 			n, err := s.Snapshot()
@@ -193,8 +216,12 @@ func (c *largeCell) readCalls(last cell.JobID) []look {
 	}
 	for _, id := range []cell.TenantID{"flood", "keyed", "late", "done-1"} {
 		all = append(all,
-			look{"tenant explain " + string(id), func() error { return of(s.ExplainTenant(ctx, id)) }},
-			look{"lanes of " + string(id), func() error { return of(s.Lanes().GetLanes(ctx, &fairleadv1.GetLanesRequest{Tenant: string(id)})) }},
+			look{"tenant explain " + string(id), func() error {
+				return of(s.ExplainTenant(ctx, id))
+			}},
+			look{"lanes of " + string(id), func() error {
+				return of(s.Lanes().GetLanes(ctx, &fairleadv1.GetLanesRequest{Tenant: string(id)}))
+			}},
 		)
 	}
 	return all
@@ -260,7 +287,9 @@ func (c *largeCell) checkRenewal(log *fakeLog) {
 	c.t.Helper()
 	acme := as(c.t.Context(), application("acme"))
 	submit := func() error {
-		_, err := c.s.Jobs().Submit(acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+		_, err := c.s.Jobs().Submit(acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		return err
 	}
 	// The holder can lose its processor, so the best of several tries counts.
@@ -278,7 +307,8 @@ func (c *largeCell) checkRenewal(log *fakeLog) {
 			return
 		}
 		if tries == 5 {
-			c.t.Fatalf("of %v after a lost entry, %s held the lock for %v at once", took, h.Name, h.Took)
+			c.t.Fatalf("of %v after a lost entry, %s held the lock for %v at once",
+				took, h.Name, h.Took)
 		}
 	}
 }
@@ -364,11 +394,16 @@ func (c *largeCell) digest(tenant string) error {
 	const batch = fairleadv1.Class_CLASS_BATCH
 	move := &fairleadv1.Move{Migration: "mig", Attempt: 1}
 	ctx, lanes := c.t.Context(), c.s.Lanes()
-	if _, err := lanes.TrackLane(ctx, &fairleadv1.TrackLaneRequest{Move: move, Tenant: tenant, Class: batch}); err != nil {
+	_, err := lanes.TrackLane(ctx, &fairleadv1.TrackLaneRequest{
+		Move: move, Tenant: tenant, Class: batch,
+	})
+	if err != nil {
 		return err
 	}
 	return c.await(func() (bool, error) {
-		d, err := lanes.DigestLane(ctx, &fairleadv1.DigestLaneRequest{Move: move, Tenant: tenant, Class: batch})
+		d, err := lanes.DigestLane(ctx, &fairleadv1.DigestLaneRequest{
+			Move: move, Tenant: tenant, Class: batch,
+		})
 		return len(d.GetDigest()) > 0, err
 	})
 }
@@ -380,7 +415,8 @@ func (c *largeCell) lease(workers, slots int32) error {
 		session := fmt.Sprint("worker-", i, "-of-", slots)
 		for held := int32(0); held < slots; {
 			resp, err := c.s.Workers().Lease(ctx, &fairleadv1.LeaseRequest{
-				Session: session, Operations: []string{"report.render"}, Slots: slots, MaxJobs: slots - held, LeaseDuration: durationpb.New(5 * time.Second),
+				Session: session, Operations: []string{"report.render"}, Slots: slots,
+				MaxJobs: slots - held, LeaseDuration: durationpb.New(5 * time.Second),
 			})
 			if err != nil {
 				return err
@@ -437,7 +473,10 @@ func BenchmarkNeighbour(b *testing.B) {
 		var took []time.Duration
 		for range count {
 			began := time.Now()
-			if _, err := c.s.Jobs().Submit(acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}}); err != nil {
+			_, err := c.s.Jobs().Submit(acme, &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "op"},
+			})
+			if err != nil {
 				b.Fatal(err)
 			}
 			took = append(took, time.Since(began))
@@ -470,7 +509,8 @@ func BenchmarkNeighbour(b *testing.B) {
 				callers.Wait()
 				after50, after99 := submissions()
 				with[0], with[1] = with[0]+p50, with[1]+p99
-				without[0], without[1] = without[0]+(before50+after50)/2, without[1]+(before99+after99)/2
+				without[0], without[1] = without[0]+(before50+after50)/2,
+					without[1]+(before99+after99)/2
 			}
 			b.ReportMetric(with[0]/without[0], "x-median")
 			b.ReportMetric(with[1]/without[1], "x-p99")

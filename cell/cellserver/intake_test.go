@@ -14,8 +14,11 @@ func TestJobIDs(t *testing.T) {
 	for range 1000 {
 		id := newJobID(at)
 		u := uuid.UUID(id)
-		if sec, nsec := u.Time().UnixTime(); u.Version() != 7 || u.Variant() != uuid.RFC4122 || sec != 1_800_000_000 || nsec/1e6 != 123 {
-			t.Fatalf("%v: version %d, variant %v, time %d.%09d", id, u.Version(), u.Variant(), sec, nsec)
+		sec, nsec := u.Time().UnixTime()
+		if u.Version() != 7 || u.Variant() != uuid.RFC4122 || sec != 1_800_000_000 ||
+			nsec/1e6 != 123 {
+			t.Fatalf("%v: version %d, variant %v, time %d.%09d",
+				id, u.Version(), u.Variant(), sec, nsec)
 		}
 		if seen[id] {
 			t.Fatalf("%v twice", id)

@@ -30,29 +30,40 @@ func TestLaneCallsAreChecked(t *testing.T) {
 	}
 	calls := map[string]func(laneRequest) error{
 		"track": func(r laneRequest) error {
-			_, err := h.TrackLane(t.Context(), &fairleadv1.TrackLaneRequest{Move: r.move, Tenant: r.tenant, Class: r.class})
+			_, err := h.TrackLane(t.Context(), &fairleadv1.TrackLaneRequest{
+				Move: r.move, Tenant: r.tenant, Class: r.class,
+			})
 			return err
 		},
 		"export": func(r laneRequest) error {
-			_, err := h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Move: r.move, Tenant: r.tenant, Class: r.class})
+			_, err := h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{
+				Move: r.move, Tenant: r.tenant, Class: r.class,
+			})
 			return err
 		},
 		"import": func(r laneRequest) error {
-			_, err := h.ImportLane(t.Context(), &fairleadv1.ImportLaneRequest{Move: r.move, Tenant: r.tenant, Class: r.class})
+			_, err := h.ImportLane(t.Context(), &fairleadv1.ImportLaneRequest{
+				Move: r.move, Tenant: r.tenant, Class: r.class,
+			})
 			return err
 		},
 		"mode": func(r laneRequest) error {
 			_, err := h.SetLaneMode(t.Context(), &fairleadv1.SetLaneModeRequest{
-				Move: r.move, Tenant: r.tenant, Class: r.class, Mode: fairleadv1.LaneMode_LANE_MODE_FENCED, Epoch: 2,
+				Move: r.move, Tenant: r.tenant, Class: r.class,
+				Mode: fairleadv1.LaneMode_LANE_MODE_FENCED, Epoch: 2,
 			})
 			return err
 		},
 		"digest": func(r laneRequest) error {
-			_, err := h.DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{Move: r.move, Tenant: r.tenant, Class: r.class})
+			_, err := h.DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{
+				Move: r.move, Tenant: r.tenant, Class: r.class,
+			})
 			return err
 		},
 		"wipe": func(r laneRequest) error {
-			_, err := h.WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{Move: r.move, Tenant: r.tenant, Class: r.class})
+			_, err := h.WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{
+				Move: r.move, Tenant: r.tenant, Class: r.class,
+			})
 			return err
 		},
 	}
@@ -64,29 +75,49 @@ func TestLaneCallsAreChecked(t *testing.T) {
 			"move.migration": {&fairleadv1.Move{Attempt: 1}, "acme", batch},
 			"move.attempt":   {&fairleadv1.Move{Migration: "m1"}, "acme", batch},
 		} {
-			wantRejection(t, name+" without "+field, call(r), connect.CodeInvalidArgument, "BAD_FIELD", field)
+			wantRejection(t, name+" without "+field, call(r), connect.CodeInvalidArgument,
+				"BAD_FIELD", field)
 		}
-		wantRejection(t, name+" of no tenant here", call(laneRequest{good, "nobody", batch}), connect.CodeNotFound, "NOT_FOUND", "")
+		wantRejection(t, name+" of no tenant here", call(laneRequest{good, "nobody", batch}),
+			connect.CodeNotFound, "NOT_FOUND", "")
 	}
 	for field, err := range map[string]error{
-		"bytes_max": second(h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Move: good, Tenant: "acme", Class: batch, BytesMax: 1<<20 + 1})),
+		"bytes_max": second(h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{
+			Move: good, Tenant: "acme", Class: batch, BytesMax: 1<<20 + 1,
+		})),
 		"records": second(h.ImportLane(t.Context(), &fairleadv1.ImportLaneRequest{
-			Move: good, Tenant: "acme", Class: batch, Records: make([]byte, cellserver.ImportBytesMax+1),
+			Move: good, Tenant: "acme", Class: batch,
+			Records: make([]byte, cellserver.ImportBytesMax+1),
 		})),
-		"records_max": second(h.WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{Move: good, Tenant: "acme", Class: batch, RecordsMax: 5001})),
-		"bucket":      second(h.DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{Move: good, Tenant: "acme", Class: batch, Bucket: 257})),
-		"mode":        second(h.SetLaneMode(t.Context(), &fairleadv1.SetLaneModeRequest{Move: good, Tenant: "acme", Class: batch, Mode: 9})),
+		"records_max": second(h.WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{
+			Move: good, Tenant: "acme", Class: batch, RecordsMax: 5001,
+		})),
+		"bucket": second(h.DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{
+			Move: good, Tenant: "acme", Class: batch, Bucket: 257,
+		})),
+		"mode": second(h.SetLaneMode(t.Context(), &fairleadv1.SetLaneModeRequest{
+			Move: good, Tenant: "acme", Class: batch, Mode: 9,
+		})),
 		"share": second(h.SetLaneMode(t.Context(), &fairleadv1.SetLaneModeRequest{
-			Move: good, Tenant: "acme", Class: batch, Mode: fairleadv1.LaneMode_LANE_MODE_FENCED, Share: 1001,
+			Move: good, Tenant: "acme", Class: batch,
+			Mode: fairleadv1.LaneMode_LANE_MODE_FENCED, Share: 1001,
 		})),
-		"tenant.tenant": second(h.StageLane(t.Context(), &fairleadv1.StageLaneRequest{Move: good, Class: batch})),
+		"tenant.tenant": second(h.StageLane(t.Context(), &fairleadv1.StageLaneRequest{
+			Move: good, Class: batch,
+		})),
 	} {
 		wantRejection(t, field, err, connect.CodeInvalidArgument, "BAD_FIELD", field)
 	}
 	for reason, err := range map[string]error{
-		"NOT_TRACKED": second(h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Tenant: "acme", Class: batch, Move: good})),
-		"WRONG_MODE":  second(h.WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{Tenant: "acme", Class: batch, Move: good})),
-		"MOVE_STALE":  second(h.DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{Tenant: "acme", Class: batch, Move: good})),
+		"NOT_TRACKED": second(h.ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{
+			Tenant: "acme", Class: batch, Move: good,
+		})),
+		"WRONG_MODE": second(h.WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{
+			Tenant: "acme", Class: batch, Move: good,
+		})),
+		"MOVE_STALE": second(h.DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{
+			Tenant: "acme", Class: batch, Move: good,
+		})),
 	} {
 		wantRejection(t, reason, err, connect.CodeFailedPrecondition, reason, "")
 	}
@@ -103,48 +134,70 @@ func TestLaneCallsAreRepeated(t *testing.T) {
 			a.submit(a.acme, job(batch, fmt.Sprint(i)))
 		}
 		stage := &fairleadv1.StageLaneRequest{
-			Move: p.move, Class: batch, Epoch: 1, Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Organization: "org", Weight: 1, Epoch: 1},
+			Move: p.move, Class: batch, Epoch: 1,
+			Tenant: &fairleadv1.TenantPromise{
+				Tenant: "acme", Organization: "org", Weight: 1, Epoch: 1,
+			},
 			Organization: &fairleadv1.OrganizationPromise{Organization: "org", Weight: 1, Epoch: 1},
 		}
 		first, err := b.Lanes().StageLane(t.Context(), stage)
 		again, errAgain := b.Lanes().StageLane(t.Context(), stage)
-		if err != nil || errAgain != nil || first.GetIndex() == 0 || first.GetIndex() != again.GetIndex() {
+		if err != nil || errAgain != nil || first.GetIndex() == 0 ||
+			first.GetIndex() != again.GetIndex() {
 			t.Fatalf("staged %v, %v, and again %v, %v", first, err, again, errAgain)
 		}
 		p.track(batch)
-		x, err := a.Lanes().ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Move: p.move, Tenant: "acme", Class: batch, BytesMax: 1000})
+		x, err := a.Lanes().ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{
+			Move: p.move, Tenant: "acme", Class: batch, BytesMax: 1000,
+		})
 		if err != nil || x.GetSeedLeft() == 0 || len(x.GetRecords()) < 1000 {
 			t.Fatalf("%v, %v", x, err)
 		}
-		request := &fairleadv1.ImportLaneRequest{Move: p.move, Tenant: "acme", Class: batch, Records: x.GetRecords(), Next: x.GetNext()}
+		request := &fairleadv1.ImportLaneRequest{
+			Move: p.move, Tenant: "acme", Class: batch, Records: x.GetRecords(), Next: x.GetNext(),
+		}
 		for i := range 2 {
 			y, err := b.Lanes().ImportLane(t.Context(), request)
-			if err != nil || y.GetApplied() != (i == 0) || !proto.Equal(y.GetCursor(), x.GetNext()) {
+			if err != nil || y.GetApplied() != (i == 0) ||
+				!proto.Equal(y.GetCursor(), x.GetNext()) {
 				t.Fatalf("import %d: %v, %v, after %v", i, y, err, x.GetNext())
 			}
 		}
 		broken := proto.CloneOf(request)
-		broken.Cursor, broken.Records = x.GetNext(), broken.GetRecords()[:len(broken.GetRecords())-1]
-		wantRejection(t, "a chunk that was cut off", second(b.Lanes().ImportLane(t.Context(), broken)), connect.CodeFailedPrecondition, "BAD_RECORDS", "")
+		broken.Cursor, broken.Records = x.GetNext(),
+			broken.GetRecords()[:len(broken.GetRecords())-1]
+		wantRejection(t, "a chunk that was cut off",
+			second(b.Lanes().ImportLane(t.Context(), broken)), connect.CodeFailedPrecondition,
+			"BAD_RECORDS", "")
 		late := &fairleadv1.Move{Migration: "m2", Attempt: 1}
 		for name, err := range map[string]error{
-			"export": second(a.Lanes().ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{Move: late, Tenant: "acme", Class: batch})),
+			"export": second(a.Lanes().ExportLane(t.Context(), &fairleadv1.ExportLaneRequest{
+				Move: late, Tenant: "acme", Class: batch,
+			})),
 			"import": second(b.Lanes().ImportLane(t.Context(), &fairleadv1.ImportLaneRequest{
 				Move: late, Tenant: "acme", Class: batch, Cursor: x.GetNext(), Next: x.GetNext(),
 			})),
-			"digest": second(b.Lanes().DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{Move: late, Tenant: "acme", Class: batch})),
-			"wipe":   second(b.Lanes().WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{Move: late, Tenant: "acme", Class: batch})),
+			"digest": second(b.Lanes().DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{
+				Move: late, Tenant: "acme", Class: batch,
+			})),
+			"wipe": second(b.Lanes().WipeLane(t.Context(), &fairleadv1.WipeLaneRequest{
+				Move: late, Tenant: "acme", Class: batch,
+			})),
 		} {
-			wantRejection(t, name+" of another move", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
+			wantRejection(t, name+" of another move", err, connect.CodeFailedPrecondition,
+				"MOVE_STALE", "")
 		}
-		prove, err := a.Lanes().ProveLane(t.Context(), &fairleadv1.ProveLaneRequest{Move: p.move, Tenant: "acme", Token: 77})
+		prove, err := a.Lanes().ProveLane(t.Context(), &fairleadv1.ProveLaneRequest{
+			Move: p.move, Tenant: "acme", Token: 77,
+		})
 		if err != nil || prove.GetToken() != 77 || prove.GetIndex() == 0 {
 			t.Errorf("proof: %v, %v", prove, err)
 		}
 		p.copy(batch, 0)
 		fenced := p.fence(batch)
 		repeated := p.set(a, batch, fairleadv1.LaneMode_LANE_MODE_FENCED)
-		if fenced.GetIndex() == 0 || fenced.GetIndex() != repeated.GetIndex() || fenced.GetLane().GetFenceIndex() != fenced.GetIndex() {
+		if fenced.GetIndex() == 0 || fenced.GetIndex() != repeated.GetIndex() ||
+			fenced.GetLane().GetFenceIndex() != fenced.GetIndex() {
 			t.Errorf("fenced %v, and again %v", fenced, repeated)
 		}
 	})
@@ -158,23 +211,30 @@ func TestLaneRecords(t *testing.T) {
 		a := p.cells[0]
 		want := map[string]bool{}
 		for i := range 3 * laneservice.DigestScanStep / 2 {
-			want[a.submit(a.acme, &fairleadv1.JobSpec{Operation: []string{"x", "y"}[i%2], Class: batch})] = true
+			want[a.submit(a.acme, &fairleadv1.JobSpec{
+				Operation: []string{"x", "y"}[i%2], Class: batch,
+			})] = true
 		}
 		a.submit(a.acme, &fairleadv1.JobSpec{Operation: "z"})
-		a.lease(a.worker, &fairleadv1.LeaseRequest{Session: "w", Operations: []string{"y", "q"}, Slots: 1})
+		a.lease(a.worker, &fairleadv1.LeaseRequest{
+			Session: "w", Operations: []string{"y", "q"}, Slots: 1,
+		})
 		p.stage(batch)
 		p.copy(batch, 0)
 		p.wantEqual(batch)
 		got := map[string]string{}
 		for i, w := range p.cells {
 			for bucket := int32(1); bucket <= engine.Buckets; bucket++ {
-				resp, err := w.Lanes().DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{Move: p.move, Tenant: "acme", Class: batch, Bucket: bucket})
+				resp, err := w.Lanes().DigestLane(t.Context(), &fairleadv1.DigestLaneRequest{
+					Move: p.move, Tenant: "acme", Class: batch, Bucket: bucket,
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
 				for _, r := range resp.GetRecords() {
 					before, seen := got[r.GetId()]
-					if now := fmt.Sprintf("%s %x", r.GetKind(), r.GetDigest()); seen != (i == 1) || i == 1 && now != before || !want[r.GetId()] {
+					now := fmt.Sprintf("%s %x", r.GetKind(), r.GetDigest())
+					if seen != (i == 1) || i == 1 && now != before || !want[r.GetId()] {
 						t.Errorf("cell %d, bucket %d: %v, before %q", i, bucket, r, before)
 					} else {
 						got[r.GetId()] = now
@@ -195,14 +255,16 @@ func TestLaneRecords(t *testing.T) {
 		if got := resp.GetOperationsOffered(); !slices.Equal(got, []string{"q", "y"}) {
 			t.Errorf("offered: %v", got)
 		}
-		if resp.GetSlots() < 1 || resp.GetSlotsUsed() != 1 || resp.GetPolicyEpoch() != 1 || resp.GetIndex() == 0 || len(resp.GetLanes()) != 2 {
+		if resp.GetSlots() < 1 || resp.GetSlotsUsed() != 1 || resp.GetPolicyEpoch() != 1 ||
+			resp.GetIndex() == 0 || len(resp.GetLanes()) != 2 {
 			t.Errorf("%v", resp)
 		}
 		a.submit(a.acme, &fairleadv1.JobSpec{Operation: "q"})
 		time.Sleep(2 * laneservice.OperationsAgeMax)
 		var needed []string
 		for range 2 { // the first asks for it to be looked up again
-			resp, err := a.Lanes().GetLanes(t.Context(), &fairleadv1.GetLanesRequest{Tenant: "acme"})
+			resp, err := a.Lanes().GetLanes(t.Context(),
+				&fairleadv1.GetLanesRequest{Tenant: "acme"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -224,7 +286,9 @@ func TestMoveThroughNewLeaders(t *testing.T) {
 			t.Helper()
 			for _, w := range p.cells {
 				w.Follow()
-				if _, err := w.Lanes().GetLanes(t.Context(), &fairleadv1.GetLanesRequest{Tenant: "acme"}); connect.CodeOf(err) != connect.CodeUnavailable {
+				_, err := w.Lanes().GetLanes(t.Context(),
+					&fairleadv1.GetLanesRequest{Tenant: "acme"})
+				if connect.CodeOf(err) != connect.CodeUnavailable {
 					t.Errorf("a follower returned %v", err)
 				}
 				if err := w.Lead(w.log); err != nil {
@@ -244,15 +308,21 @@ func TestMoveThroughNewLeaders(t *testing.T) {
 		anew()
 		p.fence(batch)
 		anew()
-		wantRejection(t, "a submission", second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})), connect.CodeUnavailable, "MOVING", "")
+		wantRejection(t, "a submission",
+			second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})),
+			connect.CodeUnavailable, "MOVING", "")
 		time.Sleep(time.Hour) // no lease ends while it is fenced
 		anew()
 		p.copy(batch, 0)
 		p.wantEqual(batch)
 		p.commit(batch)
 		anew()
-		wantRejection(t, "a submission", second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})), connect.CodeFailedPrecondition, "MOVED", "")
-		resp := b.report(b.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
+		wantRejection(t, "a submission",
+			second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(batch, "x")})),
+			connect.CodeFailedPrecondition, "MOVED", "")
+		resp := b.report(b.worker, &fairleadv1.ReportRequest{
+			Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
+		})
 		if r := resp.GetResults()[0].GetRejection(); r != nil {
 			t.Errorf("the lease that moved: %v", r)
 		}
@@ -283,7 +353,9 @@ func TestUnfence(t *testing.T) {
 		p.fence(batch)
 		polled := make(chan []*fairleadv1.JobLease, 1)
 		go func() {
-			resp, _ := a.Workers().Lease(a.worker, &fairleadv1.LeaseRequest{Session: "w2", Operations: []string{"op"}, Slots: 1})
+			resp, _ := a.Workers().Lease(a.worker, &fairleadv1.LeaseRequest{
+				Session: "w2", Operations: []string{"op"}, Slots: 1,
+			})
 			polled <- resp.GetLeases()
 		}()
 		time.Sleep(time.Second)
@@ -297,7 +369,9 @@ func TestUnfence(t *testing.T) {
 		if got := <-polled; len(got) != 1 || got[0].GetJobId() != waits {
 			t.Errorf("leases after the fence: %v", got)
 		}
-		a.report(a.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
+		a.report(a.worker, &fairleadv1.ReportRequest{
+			Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
+		})
 		a.wantState(a.acme, id, engine.Succeeded)
 		p.copy(batch, 0)
 		p.wantEqual(batch)
@@ -319,7 +393,8 @@ func TestMigrationWithoutCapacity(t *testing.T) {
 		p.stage(batch)
 		free.Store(0)
 		time.Sleep(2 * shed.Interval)
-		wantRejection(t, "an import", second(b.Lanes().ImportLane(t.Context(), &fairleadv1.ImportLaneRequest{Move: p.move, Tenant: "acme", Class: batch})),
+		wantRejection(t, "an import", second(b.Lanes().ImportLane(t.Context(),
+			&fairleadv1.ImportLaneRequest{Move: p.move, Tenant: "acme", Class: batch})),
 			connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 		free.Store(1 << 40)
 		time.Sleep(2 * shed.Interval)
@@ -328,16 +403,24 @@ func TestMigrationWithoutCapacity(t *testing.T) {
 		submit := func(c fairleadv1.Class) error {
 			return second(a.Jobs().Submit(a.acme, &fairleadv1.SubmitRequest{Job: job(c, "x")}))
 		}
-		wantRejection(t, "a submission while it drains", submit(batch), connect.CodeUnavailable, "CELL_DRAINING", "")
+		wantRejection(t, "a submission while it drains", submit(batch), connect.CodeUnavailable,
+			"CELL_DRAINING", "")
 		p.fence(batch)
 		wantRejection(t, "one to the fence", submit(batch), connect.CodeUnavailable, "MOVING", "")
 		p.copy(batch, 0)
 		p.commit(batch)
-		wantRejection(t, "one to a lane that has left", submit(batch), connect.CodeFailedPrecondition, "MOVED", "")
-		wantRejection(t, "one to the other", submit(interactive), connect.CodeUnavailable, "CELL_DRAINING", "")
-		wantRejection(t, "a retry", second(a.Jobs().RetryJob(a.acme, &fairleadv1.RetryJobRequest{JobId: id})), connect.CodeFailedPrecondition, "MOVED", "")
-		resp, err := a.Jobs().SubmitBatch(a.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{job(batch, "x"), job(interactive, "x")}})
-		if err != nil || resp.GetResults()[0].GetRejection().GetReason() != "MOVED" || resp.GetResults()[1].GetRejection().GetReason() != "CELL_DRAINING" {
+		wantRejection(t, "one to a lane that has left", submit(batch),
+			connect.CodeFailedPrecondition, "MOVED", "")
+		wantRejection(t, "one to the other", submit(interactive), connect.CodeUnavailable,
+			"CELL_DRAINING", "")
+		wantRejection(t, "a retry",
+			second(a.Jobs().RetryJob(a.acme, &fairleadv1.RetryJobRequest{JobId: id})),
+			connect.CodeFailedPrecondition, "MOVED", "")
+		resp, err := a.Jobs().SubmitBatch(a.acme, &fairleadv1.SubmitBatchRequest{
+			Jobs: []*fairleadv1.JobSpec{job(batch, "x"), job(interactive, "x")},
+		})
+		if err != nil || resp.GetResults()[0].GetRejection().GetReason() != "MOVED" ||
+			resp.GetResults()[1].GetRejection().GetReason() != "CELL_DRAINING" {
 			t.Errorf("a batch: %v, %v", resp, err)
 		}
 	})
@@ -348,7 +431,8 @@ func TestMigrationWithoutCapacity(t *testing.T) {
 func (p *pair) apart() []string {
 	var ids []string
 	for i := range 7 {
-		ids = append(ids, p.cells[0].submit(p.cells[0].acme, job([]fairleadv1.Class{interactive, batch}[i%2], fmt.Sprint(i))))
+		ids = append(ids, p.cells[0].submit(p.cells[0].acme,
+			job([]fairleadv1.Class{interactive, batch}[i%2], fmt.Sprint(i))))
 	}
 	for _, c := range []fairleadv1.Class{interactive, batch} {
 		p.stage(c)
@@ -384,7 +468,9 @@ func TestPagesOfLanesThatMet(t *testing.T) {
 		for size := int32(1); size <= 4; size++ {
 			seen := map[string]bool{}
 			for token := ""; ; {
-				resp, err := b.Jobs().ListJobs(b.acme, &fairleadv1.ListJobsRequest{PageSize: size, PageToken: token})
+				resp, err := b.Jobs().ListJobs(b.acme, &fairleadv1.ListJobsRequest{
+					PageSize: size, PageToken: token,
+				})
 				if err != nil || len(resp.GetJobs()) > int(size) {
 					t.Fatalf("a page of %d: %v, %v", size, resp, err)
 				}
@@ -416,7 +502,9 @@ func capturedIn(t *testing.T, w *testCell, size int32) map[string]bool {
 	t.Helper()
 	seen := map[string]bool{}
 	for token := ""; ; {
-		resp, err := w.Status().CaptureTrace(t.Context(), &fairleadv1.CaptureTraceRequest{PageSize: size, PageToken: token})
+		resp, err := w.Status().CaptureTrace(t.Context(), &fairleadv1.CaptureTraceRequest{
+			PageSize: size, PageToken: token,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -445,7 +533,9 @@ func TestDemandOfLanesThatMoved(t *testing.T) {
 		run := func(w *testCell) {
 			lease := w.leaseOne(w.worker, "w1", "op")
 			time.Sleep(time.Second)
-			w.report(w.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
+			w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
+			})
 		}
 		use := func(w *testCell) *fairleadv1.TenantUse {
 			resp, err := w.Tenancy().MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{})
@@ -462,11 +552,14 @@ func TestDemandOfLanesThatMoved(t *testing.T) {
 		want := func(what string, w *testCell, jobs, charged int64) {
 			t.Helper()
 			u := use(w)
-			if u.GetJobs() != jobs || u.GetChargedBatch() < charged || u.GetChargedBatch() > charged+charged/100+1 {
+			if u.GetJobs() != jobs || u.GetChargedBatch() < charged ||
+				u.GetChargedBatch() > charged+charged/100+1 {
 				t.Errorf("%s: %v, want %d jobs and %d charged", what, u, jobs, charged)
 			}
 			resp, err := w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
-			if err != nil || resp.GetJobs().GetReady() != jobs || (len(resp.GetLanes()) > 0) != (jobs > 0) || resp.GetClasses()[1].GetReady() != jobs {
+			if err != nil || resp.GetJobs().GetReady() != jobs ||
+				(len(resp.GetLanes()) > 0) != (jobs > 0) ||
+				resp.GetClasses()[1].GetReady() != jobs {
 				t.Errorf("%s: %v, %v", what, resp, err)
 			}
 		}

@@ -24,7 +24,8 @@ func TestLeadFollowLead(t *testing.T) {
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		lease := func() (*fairleadv1.LeaseResponse, error) {
 			return w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
-				Session: "s", Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(0), LeaseDuration: durationpb.New(10 * time.Second),
+				Session: "s", Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(0),
+				LeaseDuration: durationpb.New(10 * time.Second),
 			})
 		}
 		held, err := lease()
@@ -36,7 +37,9 @@ func TestLeadFollowLead(t *testing.T) {
 			return err
 		})
 		poll := inBackground(func() error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute),
+			})
 			return err
 		})
 		synctest.Wait()
@@ -44,8 +47,11 @@ func TestLeadFollowLead(t *testing.T) {
 		w.Follow() // already a follower
 		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
 		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
-		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		wantRejection(t, "a submission to a follower", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
+		wantRejection(t, "a submission to a follower", err, connect.CodeUnavailable,
+			"NOT_APPLIED", "")
 		var ce *connect.Error
 		if !errors.As(err, &ce) || ce.Meta().Get(wire.HeaderNotLeader) == "" {
 			t.Errorf("the error does not redirect the gateway: %v", ce.Meta())
@@ -80,15 +86,26 @@ func TestFormerLeaderServesNoCalls(t *testing.T) {
 		const unknown = "job_00000000-0000-7000-8000-000000000000"
 		w.log.loseLeadership(errors.New("another leads"))
 		reads := map[string]func() error{
-			"get":         func() error { _, err := w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id}); return err },
-			"get unknown": func() error { _, err := w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: unknown}); return err },
-			"list":        func() error { _, err := w.Jobs().ListJobs(w.acme, &fairleadv1.ListJobsRequest{}); return err },
+			"get": func() error {
+				_, err := w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id})
+				return err
+			},
+			"get unknown": func() error {
+				_, err := w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: unknown})
+				return err
+			},
+			"list": func() error {
+				_, err := w.Jobs().ListJobs(w.acme, &fairleadv1.ListJobsRequest{})
+				return err
+			},
 			"explain": func() error {
 				_, err := w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 				return err
 			},
 			"wait": func() error {
-				_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id, Timeout: durationpb.New(time.Second)})
+				_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{
+					JobId: id, Timeout: durationpb.New(time.Second),
+				})
 				return err
 			},
 			"measure": func() error {
@@ -105,11 +122,15 @@ func TestFormerLeaderServesNoCalls(t *testing.T) {
 				return err
 			},
 			"a key that is taken": func() error {
-				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "other", IdempotencyKey: "k"}})
+				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+					Job: &fairleadv1.JobSpec{Operation: "other", IdempotencyKey: "k"},
+				})
 				return err
 			},
 			"a key that is repeated": func() error {
-				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}})
+				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+					Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"},
+				})
 				return err
 			},
 		}
@@ -127,9 +148,12 @@ func TestTenancy(t *testing.T) {
 		w := startCell(t, nil)
 		h := w.Tenancy()
 		if _, err := h.Configure(t.Context(), &fairleadv1.ConfigureRequest{
-			Organizations: []*fairleadv1.OrganizationPromise{{Organization: "org", Weight: 1000, Epoch: 1}},
+			Organizations: []*fairleadv1.OrganizationPromise{{
+				Organization: "org", Weight: 1000, Epoch: 1,
+			}},
 			Tenants: []*fairleadv1.TenantPromise{
-				{Tenant: "zeta", Weight: 1000, Epoch: 1}, {Tenant: "beta", Organization: "org", Weight: 1000, RunningMax: 3, Epoch: 1},
+				{Tenant: "zeta", Weight: 1000, Epoch: 1},
+				{Tenant: "beta", Organization: "org", Weight: 1000, RunningMax: 3, Epoch: 1},
 			},
 		}); err != nil {
 			t.Fatal(err)
@@ -137,7 +161,9 @@ func TestTenancy(t *testing.T) {
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		var names []string
 		for after, more := "", true; more; {
-			page, err := h.MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{PageSize: 1, After: after})
+			page, err := h.MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{
+				PageSize: 1, After: after,
+			})
 			if err != nil || len(page.GetTenants()) != 1 {
 				t.Fatalf("%v, %v", page, err)
 			}
@@ -157,26 +183,41 @@ func TestTenancy(t *testing.T) {
 		}
 
 		submit := func() error {
-			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "op"},
+			})
 			return err
 		}
 		drain := func(on bool) {
 			t.Helper()
-			if _, err := h.Configure(t.Context(), &fairleadv1.ConfigureRequest{Draining: &on}); err != nil {
+			_, err := h.Configure(t.Context(), &fairleadv1.ConfigureRequest{Draining: &on})
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
 		drain(true)
-		wantRejection(t, "a submission to a draining cell", submit(), connect.CodeUnavailable, "CELL_DRAINING", "")
+		wantRejection(t, "a submission to a draining cell", submit(), connect.CodeUnavailable,
+			"CELL_DRAINING", "")
 		drain(false)
 		if err := submit(); err != nil {
 			t.Error(err)
 		}
-		_, err = h.Configure(t.Context(), &fairleadv1.ConfigureRequest{Tenants: make([]*fairleadv1.TenantPromise, laneservice.PoliciesMax+1)})
-		wantRejection(t, "too many at once", err, connect.CodeInvalidArgument, "BAD_FIELD", "tenants")
-		_, err = h.MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{PageSize: laneservice.TenantPageMax + 1})
-		wantRejection(t, "a page that is too large", err, connect.CodeInvalidArgument, "BAD_FIELD", "page_size")
-		_, err = h.Configure(t.Context(), &fairleadv1.ConfigureRequest{Tenants: []*fairleadv1.TenantPromise{{Tenant: "beta", Organization: "none", Weight: 1000, Epoch: 2}}})
-		wantRejection(t, "a tenant whose organization is not known", err, connect.CodeInvalidArgument, "BAD_FIELD", "organization")
+		_, err = h.Configure(t.Context(), &fairleadv1.ConfigureRequest{
+			Tenants: make([]*fairleadv1.TenantPromise, laneservice.PoliciesMax+1),
+		})
+		wantRejection(t, "too many at once", err, connect.CodeInvalidArgument,
+			"BAD_FIELD", "tenants")
+		_, err = h.MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{
+			PageSize: laneservice.TenantPageMax + 1,
+		})
+		wantRejection(t, "a page that is too large", err, connect.CodeInvalidArgument,
+			"BAD_FIELD", "page_size")
+		_, err = h.Configure(t.Context(), &fairleadv1.ConfigureRequest{
+			Tenants: []*fairleadv1.TenantPromise{{
+				Tenant: "beta", Organization: "none", Weight: 1000, Epoch: 2,
+			}},
+		})
+		wantRejection(t, "a tenant whose organization is not known", err,
+			connect.CodeInvalidArgument, "BAD_FIELD", "organization")
 	})
 }

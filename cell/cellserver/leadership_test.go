@@ -32,7 +32,9 @@ func TestForeignEntryDeposes(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		poll := inBackground(func() error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute),
+			})
 			return err
 		})
 		wait := inBackground(func() error {
@@ -43,7 +45,9 @@ func TestForeignEntryDeposes(t *testing.T) {
 		release := w.log.hold()
 		w.log.next(entryOutcome{dropped: true, err: errUnclear})
 		submit := func() error {
-			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}})
+			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"},
+			})
 			return err
 		}
 		inFlight := inBackground(submit)
@@ -58,7 +62,8 @@ func TestForeignEntryDeposes(t *testing.T) {
 		wantRejection(t, "the entry's", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
 		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
-		wantRejection(t, "one that came after", submit(), connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "one that came after", submit(), connect.CodeUnavailable,
+			"NOT_APPLIED", "")
 		// The entry in flight is in the log, so it is applied after all.
 		w.log.index++
 		entries := w.log.proposed()
@@ -73,7 +78,9 @@ func TestForeignEntryDeposes(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.sound()
-		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}})
+		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"},
+		})
 		if err != nil || !again.GetDuplicate() {
 			t.Errorf("repeated call: %v, %v", again, err)
 		}
@@ -106,7 +113,8 @@ func TestRestoreUnderALeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: before})
-		wantRejection(t, "a read before it leads again", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a read before it leads again", err, connect.CodeUnavailable,
+			"NOT_APPLIED", "")
 		w.Follow()
 		if err := w.Lead(w.log); err != nil {
 			t.Fatal(err)
@@ -151,16 +159,24 @@ func TestPartOfABatchIsUnknown(t *testing.T) {
 func TestDemandOverAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Weight: cell.WeightDefault, BacklogJobsMax: 1, Epoch: 2}}); err != nil {
+		err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{
+			Tenant: "acme", Weight: cell.WeightDefault, BacklogJobsMax: 1, Epoch: 2,
+		}})
+		if err != nil {
 			t.Fatal(err)
 		}
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		if _, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}}); connect.CodeOf(err) != connect.CodeResourceExhausted {
+		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
+		if connect.CodeOf(err) != connect.CodeResourceExhausted {
 			t.Errorf("a job beyond the limit: %v", err)
 		}
 		l := w.leaseOne(w.worker, "s", "op")
 		time.Sleep(3 * time.Second)
-		w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")}})
+		w.report(w.worker, &fairleadv1.ReportRequest{
+			Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")},
+		})
 		measure := func() *fairleadv1.TenantUse {
 			resp, err := w.Tenancy().MeasureDemand(t.Context(), &fairleadv1.MeasureDemandRequest{})
 			if err != nil {
@@ -169,7 +185,8 @@ func TestDemandOverAFailover(t *testing.T) {
 			return resp.GetTenants()[0]
 		}
 		before := measure()
-		if charged := before.GetChargedInteractive() + before.GetChargedBatch(); charged < 3e6 || before.GetLimited() != 1 || before.GetTenant() != "acme" {
+		charged := before.GetChargedInteractive() + before.GetChargedBatch()
+		if charged < 3e6 || before.GetLimited() != 1 || before.GetTenant() != "acme" {
 			t.Errorf("acme has used %v", before)
 		}
 		w.Follow()
@@ -230,6 +247,7 @@ func TestProposer(t *testing.T) {
 		}
 		twin.Proposer++
 		w.Apply(w.log.index+1, engine.AppendEntry(nil, twin))
-		wantRejection(t, "the call in flight", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "the call in flight", <-inFlight, connect.CodeUnavailable,
+			"OUTCOME_UNKNOWN", "")
 	})
 }

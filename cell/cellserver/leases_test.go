@@ -47,13 +47,13 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 		le.Checkpoint = p
 		leases = append(leases, le)
 		want.Leases = append(want.Leases, &fairleadv1.JobLease{
-			JobId: le.JobID.String(), Token: "0.0.7", Tenant: "acme", Operation: "op", LogBytesMax: 8 << 10,
-			Class: fairleadv1.Class_CLASS_BATCH, Attempt: 3, AttemptsMax: 9, AttemptsFailed: 2,
-			Payload: convert.PayloadTo(&p), Labels: cellserver.LabelsTo(labels), Traceparent: "trace",
-			CreateTime: timestamppb.New(at), NotBefore: timestamppb.New(at.Add(1)),
-			Deadline: timestamppb.New(at.Add(2)), ExecutionTimeout: durationpb.New(time.Hour),
-			LeaseDuration: durationpb.New(le.Duration), Checkpoint: convert.PayloadTo(&p), CheckpointBytesMax: 16 << 10,
-			Sequence: "ledger",
+			JobId: le.JobID.String(), Token: "0.0.7", Tenant: "acme", Operation: "op",
+			LogBytesMax: 8 << 10, Class: fairleadv1.Class_CLASS_BATCH, Attempt: 3, AttemptsMax: 9,
+			AttemptsFailed: 2, Payload: convert.PayloadTo(&p), Labels: cellserver.LabelsTo(labels),
+			Traceparent: "trace", CreateTime: timestamppb.New(at),
+			NotBefore: timestamppb.New(at.Add(1)), Deadline: timestamppb.New(at.Add(2)),
+			ExecutionTimeout: durationpb.New(time.Hour), LeaseDuration: durationpb.New(le.Duration),
+			Checkpoint: convert.PayloadTo(&p), CheckpointBytesMax: 16 << 10, Sequence: "ledger",
 		})
 	}
 	whole := want.GetLeases()[0].ProtoReflect()
@@ -88,8 +88,11 @@ func TestPackedFromLevel4(t *testing.T) {
 		w.RaiseLevel(level)
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload("17")})
 		all := w.log.proposed()
-		content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte("17")}}
-		if packed := bytes.Contains(all[len(all)-1], content.Pack()); packed != (level == cell.Level4) {
+		content := engine.Parts{
+			Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte("17")},
+		}
+		packed := bytes.Contains(all[len(all)-1], content.Pack())
+		if packed != (level == cell.Level4) {
 			t.Errorf("level %d: packed is %v", level, packed)
 		}
 	}

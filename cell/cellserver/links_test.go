@@ -75,7 +75,8 @@ func (f *fakeReceivers) serve(conn net.Conn) {
 	case r.Host == "slow" && r.URL.Path == "/hook":
 		_, _ = io.Copy(io.Discard, conn)
 	case throttled:
-		fmt.Fprint(conn, "HTTP/1.1 429 No\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+		fmt.Fprint(conn,
+			"HTTP/1.1 429 No\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
 	case r.Host == "down":
 		fmt.Fprint(conn, "HTTP/1.1 503 No\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
 	default:
@@ -144,7 +145,9 @@ func TestBatchLife(t *testing.T) {
 		receivers := newFakeReceivers(t)
 		p := openPair(t, receivers.configure)
 		a, b := p.cells[0], p.cells[1]
-		a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch, Callback: callbackTo("app")})
+		a.createBatch(&pb.CreateBatchRequest{
+			BatchId: "b", Class: batch, Callback: callbackTo("app"),
+		})
 		for range 4 {
 			a.submit(a.acme, &pb.JobSpec{Operation: "row", Class: batch, BatchId: "b"})
 		}
@@ -171,7 +174,8 @@ func TestBatchLife(t *testing.T) {
 		}
 		a.wantState(a.acme, closed.GetOnFailureJobId(), engine.Ready)
 		x, _ := a.Jobs().ExplainJob(a.acme, &pb.ExplainJobRequest{JobId: closed.GetThenJobId()})
-		if x.GetReason() != pb.WaitReason_WAIT_REASON_AFTER || !strings.Contains(x.GetMessage(), "batch b (2 of 4") {
+		if x.GetReason() != pb.WaitReason_WAIT_REASON_AFTER ||
+			!strings.Contains(x.GetMessage(), "batch b (2 of 4") {
 			t.Errorf("explained as %v", x)
 		}
 		wait := func(w *testCell) <-chan error {
@@ -201,7 +205,8 @@ func TestBatchLife(t *testing.T) {
 			t.Errorf("the payload is %v", l.GetPayload())
 		}
 		b.wantState(b.acme, closed.GetOnSuccessJobId(), engine.Cancelled)
-		if body := receivers.wantPosts("app", 1)[0]; !strings.Contains(body, `"total":4,"succeeded":3,"failed":1`) {
+		body := receivers.wantPosts("app", 1)[0]
+		if !strings.Contains(body, `"total":4,"succeeded":3,"failed":1`) {
 			t.Errorf("the callback is %s", body)
 		}
 		p.check()
@@ -231,30 +236,56 @@ func TestLinksRejected(t *testing.T) {
 			code          connect.Code
 			reason, field string
 		}{
-			"no batch":         {&pb.JobSpec{BatchId: "none"}, connect.CodeNotFound, "NOT_FOUND", ""},
-			"closed":           {&pb.JobSpec{BatchId: "closed"}, precondition, "BATCH_CLOSED", ""},
-			"other class":      {&pb.JobSpec{BatchId: "open", Class: batch}, precondition, "BATCH_CLASS", ""},
-			"after its own":    {&pb.JobSpec{BatchId: "open", After: &pb.After{BatchIds: []string{"open"}}}, precondition, "BATCH_OPEN", ""},
-			"another tenant's": {&pb.JobSpec{After: &pb.After{JobIds: []string{foreign}}}, connect.CodeNotFound, "NOT_FOUND", ""},
-			"another class's":  {&pb.JobSpec{Class: batch, After: &pb.After{JobIds: []string{own}}}, connect.CodeNotFound, "NOT_FOUND", ""},
-			"too many":         {&pb.JobSpec{After: &pb.After{JobIds: []string{own, own, own}}}, invalid, "BAD_FIELD", "job.after"},
-			"no id":            {&pb.JobSpec{BatchId: "~x"}, invalid, "BAD_FIELD", "job.batch_id"},
-			"private":          {&pb.JobSpec{Callback: callbackTo("10.0.0.1")}, invalid, "BAD_FIELD", "job.callback.url"},
+			"no batch": {
+				&pb.JobSpec{BatchId: "none"}, connect.CodeNotFound, "NOT_FOUND", "",
+			},
+			"closed": {&pb.JobSpec{BatchId: "closed"}, precondition, "BATCH_CLOSED", ""},
+			"other class": {
+				&pb.JobSpec{BatchId: "open", Class: batch}, precondition, "BATCH_CLASS", "",
+			},
+			"after its own": {
+				&pb.JobSpec{BatchId: "open", After: &pb.After{BatchIds: []string{"open"}}},
+				precondition, "BATCH_OPEN", "",
+			},
+			"another tenant's": {
+				&pb.JobSpec{After: &pb.After{JobIds: []string{foreign}}}, connect.CodeNotFound,
+				"NOT_FOUND", "",
+			},
+			"another class's": {
+				&pb.JobSpec{Class: batch, After: &pb.After{JobIds: []string{own}}},
+				connect.CodeNotFound, "NOT_FOUND", "",
+			},
+			"too many": {
+				&pb.JobSpec{After: &pb.After{JobIds: []string{own, own, own}}}, invalid,
+				"BAD_FIELD", "job.after",
+			},
+			"no id": {&pb.JobSpec{BatchId: "~x"}, invalid, "BAD_FIELD", "job.batch_id"},
+			"private": {
+				&pb.JobSpec{Callback: callbackTo("10.0.0.1")}, invalid, "BAD_FIELD",
+				"job.callback.url",
+			},
 		} {
 			c.job.Operation = "op"
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: c.job})
 			wantRejection(t, name, err, c.code, c.reason, c.field)
 		}
-		_, err := w.Batches().CreateBatch(w.acme, &pb.CreateBatchRequest{BatchId: "open", Class: batch})
-		wantRejection(t, "an id of the other class", err, connect.CodeAlreadyExists, "BATCH_TAKEN", "")
-		_, err = w.Batches().CloseBatch(w.acme, &pb.CloseBatchRequest{BatchId: "closed", Then: &pb.JobSpec{Operation: "two"}})
+		_, err := w.Batches().CreateBatch(w.acme, &pb.CreateBatchRequest{
+			BatchId: "open", Class: batch,
+		})
+		wantRejection(t, "an id of the other class", err, connect.CodeAlreadyExists,
+			"BATCH_TAKEN", "")
+		_, err = w.Batches().CloseBatch(w.acme, &pb.CloseBatchRequest{
+			BatchId: "closed", Then: &pb.JobSpec{Operation: "two"},
+		})
 		wantRejection(t, "a second follower", err, connect.CodeAlreadyExists, "BATCH_TAKEN", "")
 		_, err = w.Batches().GetBatch(w.globex, &pb.GetBatchRequest{BatchId: "open"})
 		wantRejection(t, "another tenant's batch", err, connect.CodeNotFound, "NOT_FOUND", "")
 		_, err = w.Batches().CreateBatch(w.acme, &pb.CreateBatchRequest{BatchId: "third"})
-		wantRejection(t, "one batch too many", err, connect.CodeResourceExhausted, "BATCHES_MAX", "")
+		wantRejection(t, "one batch too many", err, connect.CodeResourceExhausted,
+			"BATCHES_MAX", "")
 		page, _ := w.Batches().ListBatches(w.acme, &pb.ListBatchesRequest{PageSize: 1})
-		if len(page.GetBatches()) != 1 || page.GetBatches()[0].GetId() != "closed" || page.GetNextPageToken() != "open" {
+		if len(page.GetBatches()) != 1 || page.GetBatches()[0].GetId() != "closed" ||
+			page.GetNextPageToken() != "open" {
 			t.Errorf("the first page is %v", page)
 		}
 		if testenv.Full() { // a virtual day takes seconds
@@ -274,11 +305,18 @@ func TestFailureCancelsDependents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, newFakeReceivers(t).configure)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "first"})
-		second := w.submit(w.acme, &pb.JobSpec{Operation: "second", After: &pb.After{JobIds: []string{first}}})
-		third := w.submit(w.acme, &pb.JobSpec{Operation: "third", After: &pb.After{JobIds: []string{second}}})
-		w.submit(w.acme, &pb.JobSpec{Operation: "tidy", After: &pb.After{JobIds: []string{third}, RunOnFailure: true}})
+		second := w.submit(w.acme, &pb.JobSpec{
+			Operation: "second", After: &pb.After{JobIds: []string{first}},
+		})
+		third := w.submit(w.acme, &pb.JobSpec{
+			Operation: "third", After: &pb.After{JobIds: []string{second}},
+		})
+		w.submit(w.acme, &pb.JobSpec{
+			Operation: "tidy", After: &pb.After{JobIds: []string{third}, RunOnFailure: true},
+		})
 		w.runOne("first", false)
-		if j := w.wantState(w.acme, third, engine.Cancelled); j.GetError() != "not run: "+second+" ended as cancelled" {
+		j := w.wantState(w.acme, third, engine.Cancelled)
+		if j.GetError() != "not run: "+second+" ended as cancelled" {
 			t.Errorf("its error is %q", j.GetError())
 		}
 		w.runOne("tidy", true)
@@ -322,8 +360,11 @@ func TestSlowReceiverDelaysOnlyItself(t *testing.T) {
 		}
 		receivers.wantPosts("slow", 10) // the other half of the cell's places is for tenants with none
 		w.endWithCallback(w.acme, "slow")
-		_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "op", Callback: callbackTo("x")}})
-		wantRejection(t, "one callback too many", err, connect.CodeResourceExhausted, "CALLBACKS_WAITING_MAX", "")
+		_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{
+			Job: &pb.JobSpec{Operation: "op", Callback: callbackTo("x")},
+		})
+		wantRejection(t, "one callback too many", err, connect.CodeResourceExhausted,
+			"CALLBACKS_WAITING_MAX", "")
 		w.submit(w.acme, &pb.JobSpec{Operation: "plain"})
 		w.runOne("plain", true)
 		(&pair{t: t, cells: [2]*testCell{w, w}}).check()
@@ -354,7 +395,9 @@ func TestCallbackIsRetried(t *testing.T) {
 		})
 		w.endWithCallback(w.acme, "down")
 		receivers.wantPosts("down", 1)
-		list, _ := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{Operation: string(engine.CallbackOperation)})
+		list, _ := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{
+			Operation: string(engine.CallbackOperation),
+		})
 		if strings.Contains(list.String(), linkSecret) {
 			t.Error("the secret is shown")
 		}
@@ -380,7 +423,9 @@ func TestCallbackIsRetried(t *testing.T) {
 func TestCallbacksLeaveHalfOfTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, newFakeReceivers(t).configure)
-		policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogJobsMax: 10}
+		policy := tenancy.TenantPolicy{
+			Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogJobsMax: 10,
+		}
 		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 			t.Fatal(err)
 		}
@@ -388,7 +433,8 @@ func TestCallbacksLeaveHalfOfTheBacklog(t *testing.T) {
 		for range 10 {
 			req.Jobs = append(req.Jobs, &pb.JobSpec{Operation: "op", Callback: callbackTo("down")})
 		}
-		if _, err := w.Jobs().SubmitBatch(w.acme, req); err != nil || stateOf(w.Node).JobCount() != 5 {
+		_, err := w.Jobs().SubmitBatch(w.acme, req)
+		if err != nil || stateOf(w.Node).JobCount() != 5 {
 			t.Fatalf("%d jobs are accepted: %v", stateOf(w.Node).JobCount(), err)
 		}
 		for range 5 {

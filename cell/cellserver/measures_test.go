@@ -46,11 +46,14 @@ func TestStarvedTenantIsBroken(t *testing.T) {
 		}
 		time.Sleep(7 * time.Second)
 		own := w.tenantMeasures(w.acme)
-		if l := own.GetLanes()[0]; !l.GetObjective().GetNow().GetBroken() || len(l.GetMissed()) != 1 ||
+		l := own.GetLanes()[0]
+		if !l.GetObjective().GetNow().GetBroken() || len(l.GetMissed()) != 1 ||
 			l.GetMissed()[0].GetCause() != "neighbour" || strings.Contains(own.String(), "globex") {
 			t.Errorf("the tenant sees %v", own)
 		}
-		for p, want := range map[cell.Permission]int{cell.PermissionRead: 0, cell.PermissionOperate: 3} {
+		for p, want := range map[cell.Permission]int{
+			cell.PermissionRead: 0, cell.PermissionOperate: 3,
+		} {
 			who := as(t.Context(), cell.Caller{
 				Tenant: "acme", Named: true, Permissions: []cell.Permission{p},
 			})
@@ -65,7 +68,8 @@ func TestStarvedTenantIsBroken(t *testing.T) {
 		req := &pb.ListObjectivesRequest{PageSize: 1}
 		for _, want := range []string{"acme", "globex"} {
 			page, err := w.Measures().ListObjectives(t.Context(), req)
-			if err != nil || page.GetObjectives()[0].GetTenant() != want || page.GetTotalSize() != 2 {
+			if err != nil || page.GetObjectives()[0].GetTenant() != want ||
+				page.GetTotalSize() != 2 {
 				t.Fatalf("the page of %s: %v, %v", want, page, err)
 			}
 			req.PageToken = page.GetNextPageToken()
@@ -89,7 +93,8 @@ func TestJobsThatNeverStartAreMeasured(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second)
-			if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: cancelled}); err != nil {
+			_, err = w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: cancelled})
+			if err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
@@ -134,12 +139,15 @@ func TestMeasuresReject(t *testing.T) {
 		_, err := h.GetTenantMeasures(w.acme, &pb.GetTenantMeasuresRequest{})
 		wantRejection(t, "off", err, connect.CodeFailedPrecondition, "MEASURES_OFF", "")
 		for field, err := range map[string]error{
-			"window":     second(h.GetCellMeasures(ctx, &pb.GetCellMeasuresRequest{Window: odd})),
-			"page_size":  second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{PageSize: 501})),
-			"page_token": second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{PageToken: "abcd"})),
-			"class":      second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{Class: 7})),
+			"window":    second(h.GetCellMeasures(ctx, &pb.GetCellMeasuresRequest{Window: odd})),
+			"page_size": second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{PageSize: 501})),
+			"page_token": second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{
+				PageToken: "abcd",
+			})),
+			"class": second(h.ListObjectives(ctx, &pb.ListObjectivesRequest{Class: 7})),
 		} {
-			wantRejection(t, field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, field)
+			wantRejection(t, field, err, connect.CodeInvalidArgument,
+				rejection.ReasonBadField, field)
 		}
 	})
 }
@@ -157,7 +165,8 @@ func TestMeasuresFollowAMove(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			a := here.tenantMeasures(here.acme).GetLanes()[1]
 			b := away.tenantMeasures(away.acme).GetLanes()[1]
-			if a.GetObjective().GetOverdue() != 1 || b.GetObjective().GetReady() != 0 || !b.GetElsewhere() {
+			if a.GetObjective().GetOverdue() != 1 || b.GetObjective().GetReady() != 0 ||
+				!b.GetElsewhere() {
 				t.Errorf("its cell has %v, the other %v", a, b)
 			}
 			return a.GetObjective().GetNow()
@@ -167,7 +176,8 @@ func TestMeasuresFollowAMove(t *testing.T) {
 		}
 		p.switchOver(batch)
 		check(to, from)
-		if c := to.tenantMeasures(to.acme).GetCoverage(); c.GetUnknown().AsDuration() != 3*time.Minute {
+		c := to.tenantMeasures(to.acme).GetCoverage()
+		if c.GetUnknown().AsDuration() != 3*time.Minute {
 			t.Errorf("two minutes after the move: %v", c)
 		}
 	})

@@ -26,12 +26,16 @@ var backlogs = []struct {
 	{"waiting", func(d *handlerCell) { d.submit(true) }, 540},
 	{
 		"delayed",
-		func(d *handlerCell) { d.submit(true, func(j *pb.JobSpec) { j.Delay = durationpb.New(time.Hour) }) },
+		func(d *handlerCell) {
+			d.submit(true, func(j *pb.JobSpec) { j.Delay = durationpb.New(time.Hour) })
+		},
 		580,
 	},
 	{"retrying", func(d *handlerCell) {
 		year := durationpb.New(365 * 24 * time.Hour)
-		d.submit(true, func(j *pb.JobSpec) { j.Retry = &pb.RetryPolicy{DelayMin: year, DelayMax: year} })
+		d.submit(true, func(j *pb.JobSpec) {
+			j.Retry = &pb.RetryPolicy{DelayMin: year, DelayMax: year}
+		})
 		d.fail()
 	}, 700},
 }

@@ -40,7 +40,9 @@ func TestNeededOperationsAreThoseOfPlatformWorkers(t *testing.T) {
 		if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: typo}); err != nil {
 			t.Fatal(err)
 		}
-		w.newSchedule(w.acme, "yearly", &pb.ScheduleSpec{Cron: "0 0 1 6 *", Job: &pb.JobSpec{Operation: "report"}})
+		w.newSchedule(w.acme, "yearly", &pb.ScheduleSpec{
+			Cron: "0 0 1 6 *", Job: &pb.JobSpec{Operation: "report"},
+		})
 		w.pollOnce(tenantWorker("acme"), "own", "private")
 		w.pollOnce(platformWorker(), "platform", "export", "report", "unused")
 
@@ -53,7 +55,10 @@ func TestNeededOperationsAreThoseOfPlatformWorkers(t *testing.T) {
 
 func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 	limited := &pb.ShareBudgetsRequest{
-		Version: 1, Shares: []*pb.BudgetShare{{Id: "db", Limit: "1", Share: 1, Operations: map[string]int32{"op": 1}}},
+		Version: 1,
+		Shares: []*pb.BudgetShare{{
+			Id: "db", Limit: "1", Share: 1, Operations: map[string]int32{"op": 1},
+		}},
 	}
 	paused, _ := tenancy.NewPauses("", []tenancy.Pause{{Since: 1}})
 	for name, c := range map[string]struct {
@@ -68,7 +73,10 @@ func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 		"a budget":     {budgets: limited, blocked: 19},
 		"no worker":    {job: &pb.JobSpec{Operation: "other"}, unserved: 20},
 		"a key": {
-			job: &pb.JobSpec{Operation: "op", ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}}}, blocked: 19,
+			job: &pb.JobSpec{
+				Operation: "op", ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}},
+			},
+			blocked: 19,
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -78,7 +86,9 @@ func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{c.policy}); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := w.Tenancy().ShareBudgets(t.Context(), cmp.Or(c.budgets, &pb.ShareBudgetsRequest{})); err != nil {
+			_, err := w.Tenancy().ShareBudgets(t.Context(),
+				cmp.Or(c.budgets, &pb.ShareBudgetsRequest{}))
+			if err != nil {
 				t.Fatal(err)
 			}
 			spec := cmp.Or(c.job, &pb.JobSpec{Operation: "op"})
@@ -94,11 +104,13 @@ func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 				v = w.laneView(batch)
 			}
 			if v.GetJobsBlocked() != c.blocked || v.GetJobsUnserved() != c.unserved {
-				t.Errorf("%s: %d blocked and %d unserved", name, v.GetJobsBlocked(), v.GetJobsUnserved())
+				t.Errorf("%s: %d blocked and %d unserved",
+					name, v.GetJobsBlocked(), v.GetJobsUnserved())
 			}
 			least := v.GetHealth().GetWindows()[0].GetReadyLeast()
 			if least != v.GetJobsReady()-c.blocked-c.unserved {
-				t.Errorf("%s: the health gates see %d of %d ready jobs", name, least, v.GetJobsReady())
+				t.Errorf("%s: the health gates see %d of %d ready jobs",
+					name, least, v.GetJobsReady())
 			}
 		})
 	}
@@ -119,7 +131,8 @@ func TestTenantAtEndedBytesLimitMoves(t *testing.T) {
 				w.submit(w.acme, job(batch, fmt.Sprint("k", n)))
 				result := `"` + strings.Repeat("x", 2000) + `"`
 				w.report(w.worker, &pb.ReportRequest{
-					Session: "s", Outcomes: []*pb.Outcome{succeeded(w.leaseOne(w.worker, "s", "op"), result)},
+					Session:  "s",
+					Outcomes: []*pb.Outcome{succeeded(w.leaseOne(w.worker, "s", "op"), result)},
 				})
 			}
 		}
@@ -136,7 +149,9 @@ func TestTenantAtEndedBytesLimitMoves(t *testing.T) {
 }
 
 func TestUnreadableKeyStopsOnlyItsTenant(t *testing.T) {
-	for name, ring := range map[string]*crypt.Ring{"another master key": ringOf(t, 2), "none": nil} {
+	for name, ring := range map[string]*crypt.Ring{
+		"another master key": ringOf(t, 2), "none": nil,
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startCell(t, func(c *cellserver.Config) { c.MasterKeys = ringOf(t, 1) })
@@ -147,10 +162,12 @@ func TestUnreadableKeyStopsOnlyItsTenant(t *testing.T) {
 				w.Config().MasterKeys = ring
 				w = w.restored(bytes.NewReader(w.saved()))
 				other := w.submit(w.globex, &pb.JobSpec{Operation: "op"})
-				if got := w.pollOnce(platformWorker(), "s", "op"); len(got) != 1 || got[0].GetJobId() != other {
+				got := w.pollOnce(platformWorker(), "s", "op")
+				if len(got) != 1 || got[0].GetJobId() != other {
 					t.Errorf("leases are %v, want only the other tenant's job", got)
 				}
-				if got := w.laneView(interactive).GetJobsLeased() + w.laneView(batch).GetJobsLeased(); got != 0 {
+				if got := w.laneView(interactive).GetJobsLeased() +
+					w.laneView(batch).GetJobsLeased(); got != 0 {
 					t.Errorf("%d unreadable jobs were leased", got)
 				}
 				_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: secret})
@@ -166,7 +183,8 @@ func TestUnreadableKeyStopsOnlyItsTenant(t *testing.T) {
 				}
 
 				w.mustGiveKey(ringOf(t, 2, 1), key) // the control plane still has the old master key
-				if l := w.leaseOne(w.worker, "t", "op"); !strings.Contains(l.GetPayload().GetJson(), secretText) {
+				l := w.leaseOne(w.worker, "t", "op")
+				if !strings.Contains(l.GetPayload().GetJson(), secretText) {
 					t.Errorf("after the key was rewrapped: %v", l)
 				}
 			})

@@ -30,7 +30,9 @@ type load struct {
 }
 
 // retryElsewhere calls a cell and follows its redirects until the result is not a lane error.
-func (l *load) retryElsewhere(t *testing.T, what string, first int, call func(*testCell) *fairleadv1.Rejection) {
+func (l *load) retryElsewhere(
+	t *testing.T, what string, first int, call func(*testCell) *fairleadv1.Rejection,
+) {
 	for i, cell := 0, first; ; i++ {
 		r := call(l.p.cells[cell])
 		l.mu.Lock()
@@ -75,7 +77,8 @@ func (l *load) workUntilStopped(t *testing.T, at int, session string) {
 	w := l.p.cells[at]
 	for sequence := int64(1); ; sequence++ {
 		resp, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
-			Session: session, Operations: []string{"op"}, Slots: 2, Sequence: sequence, Wait: durationpb.New(20 * time.Millisecond),
+			Session: session, Operations: []string{"op"}, Slots: 2, Sequence: sequence,
+			Wait: durationpb.New(20 * time.Millisecond),
 		})
 		if err != nil {
 			if connect.CodeOf(err) != connect.CodeUnavailable {
@@ -103,14 +106,17 @@ func (l *load) runJob(t *testing.T, at int, session string, lease *fairleadv1.Jo
 	time.Sleep(3 * time.Millisecond)
 	w := l.p.cells[at]
 	resp, err := w.Workers().Report(w.worker, &fairleadv1.ReportRequest{
-		Session: session, Extensions: []*fairleadv1.Extension{{JobId: lease.GetJobId(), Token: lease.GetToken()}},
+		Session:    session,
+		Extensions: []*fairleadv1.Extension{{JobId: lease.GetJobId(), Token: lease.GetToken()}},
 	})
 	if err != nil && connect.CodeOf(err) != connect.CodeUnavailable || len(resp.GetCancels()) > 0 {
 		t.Errorf("the extension of %v: %v, %v", lease.GetJobId(), resp, err)
 	}
 	time.Sleep(3 * time.Millisecond)
 	l.retryElsewhere(t, "report", at, func(w *testCell) *fairleadv1.Rejection {
-		resp, err := w.Workers().Report(w.worker, &fairleadv1.ReportRequest{Session: session, Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
+		resp, err := w.Workers().Report(w.worker, &fairleadv1.ReportRequest{
+			Session: session, Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
+		})
 		if err != nil {
 			return rejection.From(err)
 		}
@@ -132,8 +138,8 @@ func TestMoveUnderLoad(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := openPair(t, nil)
 				l := &load{
-					p: p, ids: map[string]string{}, of: map[string]fairleadv1.Class{}, done: map[string]int{}, refused: map[string]int{},
-					stop: make(chan struct{}),
+					p: p, ids: map[string]string{}, of: map[string]fairleadv1.Class{},
+					done: map[string]int{}, refused: map[string]int{}, stop: make(chan struct{}),
 				}
 				l.runAll(t, rand.New(rand.NewPCG(seed, 1)), seed%2 == 1)
 				l.check(t)
@@ -152,7 +158,8 @@ func (l *load) runAll(t *testing.T, random *rand.Rand, renew bool) {
 				c := []fairleadv1.Class{interactive, batch}[k%2]
 				l.submitKeyed(t, c, fmt.Sprintf("%d-%d", i, k))
 				time.Sleep(5 * time.Millisecond)
-				l.submitKeyed(t, c, fmt.Sprintf("%d-%d", i, k/3*2+k%2)) // another one of the class, mostly again
+				// another one of the class, mostly again
+				l.submitKeyed(t, c, fmt.Sprintf("%d-%d", i, k/3*2+k%2))
 			}
 		})
 	}
@@ -183,7 +190,9 @@ type mover struct {
 
 func (m *mover) classes() []fairleadv1.Class {
 	classes := []fairleadv1.Class{interactive, batch}
-	m.random.Shuffle(len(classes), func(i, j int) { classes[i], classes[j] = classes[j], classes[i] })
+	m.random.Shuffle(len(classes), func(i, j int) {
+		classes[i], classes[j] = classes[j], classes[i]
+	})
 	return classes
 }
 
@@ -237,7 +246,9 @@ func (p *pair) leave(c fairleadv1.Class) {
 	p.t.Helper()
 	p.set(p.other(c), c, fairleadv1.LaneMode_LANE_MODE_TOMBSTONE)
 	for {
-		resp, err := p.other(c).Lanes().WipeLane(p.t.Context(), &fairleadv1.WipeLaneRequest{Move: p.move, Tenant: "acme", Class: c, RecordsMax: 7})
+		resp, err := p.other(c).Lanes().WipeLane(p.t.Context(), &fairleadv1.WipeLaneRequest{
+			Move: p.move, Tenant: "acme", Class: c, RecordsMax: 7,
+		})
 		if err != nil {
 			p.t.Fatal(err)
 		}
@@ -245,7 +256,10 @@ func (p *pair) leave(c fairleadv1.Class) {
 			break
 		}
 	}
-	if _, err := p.owner(c).Lanes().TrackLane(p.t.Context(), &fairleadv1.TrackLaneRequest{Move: p.move, Tenant: "acme", Class: c, Off: true}); err != nil {
+	_, err := p.owner(c).Lanes().TrackLane(p.t.Context(), &fairleadv1.TrackLaneRequest{
+		Move: p.move, Tenant: "acme", Class: c, Off: true,
+	})
+	if err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -270,7 +284,9 @@ func (l *load) check(t *testing.T) {
 		l.p.copy(c, 0)
 		l.p.wantEqual(c)
 		view := l.p.owner(c).laneView(c)
-		if got := view.GetJobsEnded(); int(got) != len(l.ids)/2 || view.GetJobsLeased()+view.GetJobsReady()+view.GetJobsDelayed() != 0 {
+		got := view.GetJobsEnded()
+		if int(got) != len(l.ids)/2 ||
+			view.GetJobsLeased()+view.GetJobsReady()+view.GetJobsDelayed() != 0 {
 			t.Errorf("%v: %v of %d jobs", c, view, len(l.ids)/2)
 		}
 	}

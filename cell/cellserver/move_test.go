@@ -41,7 +41,8 @@ type pair struct {
 func openPair(t *testing.T, change func(*cellserver.Config)) *pair {
 	t.Helper()
 	p := &pair{
-		t: t, cells: [2]*testCell{startCell(t, change), startEmptyCell(t, func(c *cellserver.Config) {
+		t: t,
+		cells: [2]*testCell{startCell(t, change), startEmptyCell(t, func(c *cellserver.Config) {
 			c.Cell = "cell-2"
 			if change != nil {
 				change(c)
@@ -66,7 +67,9 @@ func (p *pair) stage(c fairleadv1.Class) {
 	p.t.Helper()
 	_, err := p.other(c).Lanes().StageLane(p.t.Context(), &fairleadv1.StageLaneRequest{
 		Move: p.move, Class: c, Epoch: p.epoch[at(c)],
-		Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Weight: int64(cell.WeightDefault), Epoch: 1},
+		Tenant: &fairleadv1.TenantPromise{
+			Tenant: "acme", Weight: int64(cell.WeightDefault), Epoch: 1,
+		},
 	})
 	if err != nil {
 		p.t.Fatal(err)
@@ -76,7 +79,10 @@ func (p *pair) stage(c fairleadv1.Class) {
 
 func (p *pair) track(c fairleadv1.Class) {
 	p.t.Helper()
-	if _, err := p.owner(c).Lanes().TrackLane(p.t.Context(), &fairleadv1.TrackLaneRequest{Move: p.move, Tenant: "acme", Class: c}); err != nil {
+	_, err := p.owner(c).Lanes().TrackLane(p.t.Context(), &fairleadv1.TrackLaneRequest{
+		Move: p.move, Tenant: "acme", Class: c,
+	})
+	if err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -101,12 +107,15 @@ func (p *pair) copy(c fairleadv1.Class, chunk int32) *fairleadv1.ExportLaneRespo
 	p.t.Helper()
 	from, to := p.owner(c).Lanes(), p.other(c).Lanes()
 	for cursor := p.other(c).laneView(c).GetCursor(); ; {
-		x, err := from.ExportLane(p.t.Context(), &fairleadv1.ExportLaneRequest{Move: p.move, Tenant: "acme", Class: c, Cursor: cursor, BytesMax: chunk})
+		x, err := from.ExportLane(p.t.Context(), &fairleadv1.ExportLaneRequest{
+			Move: p.move, Tenant: "acme", Class: c, Cursor: cursor, BytesMax: chunk,
+		})
 		if err != nil {
 			p.t.Fatal(err)
 		}
 		y, err := to.ImportLane(p.t.Context(), &fairleadv1.ImportLaneRequest{
-			Move: p.move, Tenant: "acme", Class: c, Records: x.GetRecords(), Cursor: cursor, Next: x.GetNext(),
+			Move: p.move, Tenant: "acme", Class: c, Records: x.GetRecords(), Cursor: cursor,
+			Next: x.GetNext(),
 		})
 		if err != nil || !y.GetApplied() {
 			p.t.Fatalf("import: %v, %v", y, err)
@@ -118,14 +127,17 @@ func (p *pair) copy(c fairleadv1.Class, chunk int32) *fairleadv1.ExportLaneRespo
 				p.t.Errorf("%v: the digests differ as of change %d", c, cursor.GetChange())
 			}
 		}
-		if x.GetSeedLeft() == 0 && x.GetChangesLeft() == 0 && cursor.GetSeeded() == engine.SeededAll {
+		if x.GetSeedLeft() == 0 && x.GetChangesLeft() == 0 &&
+			cursor.GetSeeded() == engine.SeededAll {
 			return x
 		}
 	}
 }
 
 // set logs a mode at the class's present epoch.
-func (p *pair) set(w *testCell, c fairleadv1.Class, mode fairleadv1.LaneMode) *fairleadv1.SetLaneModeResponse {
+func (p *pair) set(
+	w *testCell, c fairleadv1.Class, mode fairleadv1.LaneMode,
+) *fairleadv1.SetLaneModeResponse {
 	p.t.Helper()
 	resp, err := w.Lanes().SetLaneMode(p.t.Context(), &fairleadv1.SetLaneModeRequest{
 		Move: p.move, Tenant: "acme", Class: c, Mode: mode, Epoch: p.epoch[at(c)], Share: 500,
@@ -146,7 +158,9 @@ func (p *pair) fence(c fairleadv1.Class) *fairleadv1.SetLaneModeResponse {
 func (p *pair) wholeDigest(w *testCell, c fairleadv1.Class) ([]byte, uint64) {
 	p.t.Helper()
 	for {
-		resp, err := w.Lanes().DigestLane(p.t.Context(), &fairleadv1.DigestLaneRequest{Move: p.move, Tenant: "acme", Class: c})
+		resp, err := w.Lanes().DigestLane(p.t.Context(), &fairleadv1.DigestLaneRequest{
+			Move: p.move, Tenant: "acme", Class: c,
+		})
 		if err != nil {
 			p.t.Fatal(err)
 		}
@@ -168,7 +182,9 @@ func (p *pair) wantEqual(c fairleadv1.Class) {
 	for bucket := int32(1); bucket <= engine.Buckets; bucket++ {
 		var records [2][]*fairleadv1.LaneRecord
 		for i, w := range p.cells {
-			resp, err := w.Lanes().DigestLane(p.t.Context(), &fairleadv1.DigestLaneRequest{Move: p.move, Tenant: "acme", Class: c, Bucket: bucket})
+			resp, err := w.Lanes().DigestLane(p.t.Context(), &fairleadv1.DigestLaneRequest{
+				Move: p.move, Tenant: "acme", Class: c, Bucket: bucket,
+			})
 			if err != nil {
 				p.t.Fatal(err)
 			}
@@ -178,7 +194,8 @@ func (p *pair) wantEqual(c fairleadv1.Class) {
 			p.t.Errorf("bucket %d:\n%v\n%v", bucket, records[0], records[1])
 		}
 	}
-	p.t.Errorf("%v: the digests differ: %x of change %d, %x of change %d", c, a, changeA, b, changeB)
+	p.t.Errorf("%v: the digests differ: %x of change %d, %x of change %d",
+		c, a, changeA, b, changeB)
 }
 
 // commit makes the other cell the home of a fenced lane.
@@ -198,14 +215,19 @@ func (p *pair) switchOver(c fairleadv1.Class) {
 	time.Sleep(p.pause)
 	p.copy(c, 0)
 	p.wantEqual(c)
-	if view := p.other(c).laneView(c); view.GetCursor().GetChange() != fenced.GetLane().GetChange() || view.GetCursor().GetSeeded() != engine.SeededAll {
-		p.t.Errorf("%v: applied to %v, fenced at change %d", c, view.GetCursor(), fenced.GetLane().GetChange())
+	view := p.other(c).laneView(c)
+	if view.GetCursor().GetChange() != fenced.GetLane().GetChange() ||
+		view.GetCursor().GetSeeded() != engine.SeededAll {
+		p.t.Errorf("%v: applied to %v, fenced at change %d",
+			c, view.GetCursor(), fenced.GetLane().GetChange())
 	}
 	p.commit(c)
 }
 
 func job(c fairleadv1.Class, key string) *fairleadv1.JobSpec {
-	return &fairleadv1.JobSpec{Operation: "op", Class: c, IdempotencyKey: key, Payload: jsonPayload(`"` + key + `"`)}
+	return &fairleadv1.JobSpec{
+		Operation: "op", Class: c, IdempotencyKey: key, Payload: jsonPayload(`"` + key + `"`),
+	}
 }
 
 // A lane migrates and returns. Once it is fenced, the source rejects every call for it with its
@@ -221,7 +243,9 @@ func TestMove(t *testing.T) {
 		if lease.GetJobId() != quick {
 			t.Fatalf("leased %v", lease)
 		}
-		a.report(a.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
+		a.report(a.worker, &fairleadv1.ReportRequest{
+			Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
+		})
 		lease = a.leaseOne(a.worker, "w1", "op")
 		p.stage(batch)
 		p.copy(batch, 0)
@@ -243,7 +267,8 @@ func TestMove(t *testing.T) {
 		p.wantEqual(batch)
 		p.commit(batch)
 		p.wantGone(a, first, lease, connect.CodeFailedPrecondition, "MOVED", "moved;batch;3")
-		if _, err := a.Jobs().GetJob(a.acme, &fairleadv1.GetJobRequest{JobId: nowhere}); errorHeader(err) != "moved;any;3" {
+		_, err := a.Jobs().GetJob(a.acme, &fairleadv1.GetJobRequest{JobId: nowhere})
+		if errorHeader(err) != "moved;any;3" {
 			t.Errorf("a job that is nowhere: %v with %q", err, errorHeader(err))
 		}
 		b.wantState(b.acme, first, engine.Leased)
@@ -251,7 +276,10 @@ func TestMove(t *testing.T) {
 		if got := b.submit(b.acme, job(batch, "second")); got != second {
 			t.Errorf("a migrated job's idempotency key maps to %s, want %s", got, second)
 		}
-		if resp := b.report(b.worker, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}}); resp.GetResults()[0].GetRejection() != nil {
+		resp := b.report(b.worker, &fairleadv1.ReportRequest{
+			Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
+		})
+		if resp.GetResults()[0].GetRejection() != nil {
 			t.Errorf("the lease that moved: %v", resp)
 		}
 		b.wantState(b.acme, first, engine.Succeeded)
@@ -303,7 +331,9 @@ func connectAs(err error, ce **connect.Error) bool {
 
 // wantGone checks that a cell rejects every call for the batch lane, its job and its lease, and
 // changes nothing.
-func (p *pair) wantGone(w *testCell, id string, lease *fairleadv1.JobLease, code connect.Code, reason, header string) {
+func (p *pair) wantGone(
+	w *testCell, id string, lease *fairleadv1.JobLease, code connect.Code, reason, header string,
+) {
 	p.t.Helper()
 	before := w.laneView(batch)
 	j := w.Jobs()
@@ -312,15 +342,30 @@ func (p *pair) wantGone(w *testCell, id string, lease *fairleadv1.JobLease, code
 			_, err := j.Submit(w.acme, &fairleadv1.SubmitRequest{Job: job(batch, "late")})
 			return err
 		},
-		"get":    func() error { _, err := j.GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id}); return err },
-		"cancel": func() error { _, err := j.CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id}); return err },
-		"retry":  func() error { _, err := j.RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: id}); return err },
-		"wait":   func() error { _, err := j.WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id}); return err },
+		"get": func() error {
+			_, err := j.GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id})
+			return err
+		},
+		"cancel": func() error {
+			_, err := j.CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
+			return err
+		},
+		"retry": func() error {
+			_, err := j.RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: id})
+			return err
+		},
+		"wait": func() error {
+			_, err := j.WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
+			return err
+		},
 		"explain": func() error {
 			_, err := j.ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 			return err
 		},
-		"list": func() error { _, err := j.ListJobs(w.acme, &fairleadv1.ListJobsRequest{Class: batch}); return err },
+		"list": func() error {
+			_, err := j.ListJobs(w.acme, &fairleadv1.ListJobsRequest{Class: batch})
+			return err
+		},
 	}
 	for name, call := range calls {
 		err := call()
@@ -329,7 +374,9 @@ func (p *pair) wantGone(w *testCell, id string, lease *fairleadv1.JobLease, code
 			p.t.Errorf("%s: the header is %q, want %q", name, got, header)
 		}
 	}
-	resp, err := j.SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{job(batch, "later"), job(interactive, "quick")}})
+	resp, err := j.SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{
+		Jobs: []*fairleadv1.JobSpec{job(batch, "later"), job(interactive, "quick")},
+	})
 	if err != nil || resp.GetResults()[0].GetRejection().GetReason() != reason {
 		p.t.Errorf("a batch: %v, %v", resp, err)
 	}
@@ -337,11 +384,15 @@ func (p *pair) wantGone(w *testCell, id string, lease *fairleadv1.JobLease, code
 		Session: "w1", Outcomes: []*fairleadv1.Outcome{failed(lease, &fairleadv1.Failure{})},
 		Extensions: []*fairleadv1.Extension{{JobId: lease.GetJobId(), Token: lease.GetToken()}},
 	})
-	if got := rep.GetResults()[0].GetRejection().GetReason(); got != reason || len(rep.GetCancels()) > 0 {
+	got := rep.GetResults()[0].GetRejection().GetReason()
+	if got != reason || len(rep.GetCancels()) > 0 {
 		p.t.Errorf("an outcome and an extension: %v", rep)
 	}
 	after := w.laneView(batch)
-	before.OldestWait, after.OldestWait, before.PredictedWait, after.PredictedWait = nil, nil, nil, nil
+	before.OldestWait = nil
+	after.OldestWait = nil
+	before.PredictedWait = nil
+	after.PredictedWait = nil
 	if before.String() != after.String() {
 		p.t.Errorf("the lane changed from\n%v to\n%v", before, after)
 	}

@@ -28,7 +28,10 @@ func tell(ctx context.Context, epochs string, call func(context.Context) error) 
 		info.RequestHeader().Set(wire.HeaderEpochs, epochs)
 	}
 	err := call(ctx)
-	return told{lane: info.ResponseHeader().Get(wire.HeaderLane), tenants: info.ResponseHeader().Get(wire.HeaderLaneTenants), err: err}
+	return told{
+		lane:    info.ResponseHeader().Get(wire.HeaderLane),
+		tenants: info.ResponseHeader().Get(wire.HeaderLaneTenants), err: err,
+	}
 }
 
 // The redirect depends on the gateway's epoch. Every protocol sends it in the response headers,
@@ -37,7 +40,10 @@ func TestMoveOnTheWire(t *testing.T) {
 	for name, opts := range protocols() {
 		t.Run(name, func(t *testing.T) {
 			w := serve(t)
-			p := &pair{t: t, cells: [2]*testCell{w.testCell, startEmptyCell(t, nil)}, epoch: [2]uint64{4, 4}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}
+			p := &pair{
+				t: t, cells: [2]*testCell{w.testCell, startEmptyCell(t, nil)},
+				epoch: [2]uint64{4, 4}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1},
+			}
 			jobs, workers := w.jobs("acme", opts...), w.workers("worker", opts...)
 			id := w.submit(w.acme, job(batch, "first"))
 			lease := w.leaseOne(w.worker, "w1", "op")
@@ -48,7 +54,9 @@ func TestMoveOnTheWire(t *testing.T) {
 				}
 			}
 			both := func(ctx context.Context) error {
-				resp, err := jobs.SubmitBatch(ctx, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{job(interactive, "i"), job(batch, "b")}})
+				resp, err := jobs.SubmitBatch(ctx, &fairleadv1.SubmitBatchRequest{
+					Jobs: []*fairleadv1.JobSpec{job(interactive, "i"), job(batch, "b")},
+				})
 				if err == nil && resp.GetResults()[0].GetRejection() != nil {
 					err = fmt.Errorf("the lane that is here: %v", resp)
 				}
@@ -68,7 +76,10 @@ func TestMoveOnTheWire(t *testing.T) {
 			}
 			report := func(ctx context.Context) error {
 				resp, err := workers.Report(ctx, &fairleadv1.ReportRequest{
-					Session: "w1", Extensions: []*fairleadv1.Extension{{JobId: lease.GetJobId(), Token: lease.GetToken()}},
+					Session: "w1",
+					Extensions: []*fairleadv1.Extension{{
+						JobId: lease.GetJobId(), Token: lease.GetToken(),
+					}},
 				})
 				if err == nil && len(resp.GetCancels()) > 0 {
 					err = fmt.Errorf("the lease is taken back: %v", resp)
@@ -76,7 +87,9 @@ func TestMoveOnTheWire(t *testing.T) {
 				return err
 			}
 			outcome := func(ctx context.Context) error {
-				resp, err := workers.Report(ctx, &fairleadv1.ReportRequest{Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")}})
+				resp, err := workers.Report(ctx, &fairleadv1.ReportRequest{
+					Session: "w1", Outcomes: []*fairleadv1.Outcome{succeeded(lease, "1")},
+				})
 				if err == nil && resp.GetResults()[0].GetRejection() == nil {
 					err = fmt.Errorf("it was taken: %v", resp)
 				}
@@ -84,26 +97,36 @@ func TestMoveOnTheWire(t *testing.T) {
 			}
 			poll := func(ctx context.Context) error {
 				_, err := workers.Lease(ctx, &fairleadv1.LeaseRequest{
-					Session: "w1", Operations: []string{"op"}, Slots: 1, Sequence: 7, Wait: durationpb.New(0),
-					Held: []*fairleadv1.LeaseRef{{JobId: lease.GetJobId(), Token: lease.GetToken()}},
+					Session: "w1", Operations: []string{"op"}, Slots: 1, Sequence: 7,
+					Wait: durationpb.New(0),
+					Held: []*fairleadv1.LeaseRef{{
+						JobId: lease.GetJobId(), Token: lease.GetToken(),
+					}},
 				})
 				return err
 			}
-			want := func(what, epochs string, call func(context.Context) error, reason, lane, tenants string) {
+			want := func(
+				what, epochs string, call func(context.Context) error, reason, lane, tenants string,
+			) {
 				t.Helper()
 				got := tell(t.Context(), epochs, call)
-				if r := rejection.From(got.err); r.GetReason() != reason || (got.err == nil) != (reason == "") || got.lane != lane || got.tenants != tenants {
-					t.Errorf("%s: %v with %v, redirect %q for %q; want %s, redirect %q for %q", what, got.err, r, got.lane, got.tenants, reason, lane, tenants)
+				r := rejection.From(got.err)
+				if r.GetReason() != reason || (got.err == nil) != (reason == "") ||
+					got.lane != lane || got.tenants != tenants {
+					t.Errorf("%s: %v with %v, redirect %q for %q; want %s, redirect %q for %q",
+						what, got.err, r, got.lane, got.tenants, reason, lane, tenants)
 				}
 			}
-			want("an epoch of a lane that never moved", "9,9", submit(interactive, "never"), "", "", "")
+			want("an epoch of a lane that never moved", "9,9",
+				submit(interactive, "never"), "", "", "")
 			want("an epoch that is none", "9", submit(interactive, "none"), "BAD_FIELD", "", "")
 			want("a job that is nowhere", "", get(nowhere), "NOT_FOUND", "", "")
 			p.stage(batch)
 			p.copy(batch, 0)
 
 			p.fence(batch) // at epoch 5
-			want("a submission to the fence", "4,4", submit(batch, "x"), "MOVING", "moving;batch;5", "")
+			want("a submission to the fence", "4,4", submit(batch, "x"), "MOVING",
+				"moving;batch;5", "")
 			want("a batch", "4,4", both, "", "moving;batch;5", "")
 			want("a list", "4,4", list(0), "MOVING", "moving;batch;5", "")
 			want("a list of the other class", "4,4", list(interactive), "", "", "")
@@ -113,8 +136,10 @@ func TestMoveOnTheWire(t *testing.T) {
 
 			p.copy(batch, 0)
 			p.commit(batch) // at epoch 6
-			want("a submission to the old home", "4,4", submit(batch, "x"), "MOVED", "moved;batch;6", "")
-			want("one that the old home is behind of", "4,7", submit(batch, "x"), "BEHIND", "behind;batch;6", "")
+			want("a submission to the old home", "4,4", submit(batch, "x"), "MOVED",
+				"moved;batch;6", "")
+			want("one that the old home is behind of", "4,7", submit(batch, "x"), "BEHIND",
+				"behind;batch;6", "")
 			want("a batch", "4,6", both, "", "moved;batch;6", "")
 			want("a list", "4,6", list(0), "", "moved;batch;6", "")
 			want("a list of the class", "4,6", list(batch), "MOVED", "moved;batch;6", "")
@@ -141,10 +166,15 @@ func TestMoveOnTheWire(t *testing.T) {
 // that never had the job does not revoke the lease either.
 func TestOrphanedLeases(t *testing.T) {
 	w := serve(t)
-	p := &pair{t: t, cells: [2]*testCell{w.testCell, startEmptyCell(t, nil)}, epoch: [2]uint64{1, 1}, move: &fairleadv1.Move{Migration: "m1", Attempt: 1}}
+	p := &pair{
+		t: t, cells: [2]*testCell{w.testCell, startEmptyCell(t, nil)}, epoch: [2]uint64{1, 1},
+		move: &fairleadv1.Move{Migration: "m1", Attempt: 1},
+	}
 	w.submit(w.acme, job(batch, "first"))
 	lease := w.leaseOne(w.worker, "w1", "op")
-	report := func(forwarded string, lease *fairleadv1.JobLease) (*fairleadv1.ReportResponse, connect.CallInfo) {
+	report := func(
+		forwarded string, lease *fairleadv1.JobLease,
+	) (*fairleadv1.ReportResponse, connect.CallInfo) {
 		t.Helper()
 		ctx, info := connect.NewClientContext(t.Context())
 		if forwarded != "" {
@@ -169,13 +199,16 @@ func TestOrphanedLeases(t *testing.T) {
 	if resp.GetResults()[0].GetRejection().GetReason() != "MOVED" || len(resp.GetCancels()) > 0 {
 		t.Errorf("wiped job: got %v, want MOVED and no cancellation", resp)
 	}
-	if lane, tenants := info.ResponseHeader().Get(wire.HeaderLane), info.ResponseHeader().Get(wire.HeaderLaneTenants); lane != "moved;batch;3" || tenants != "acme" {
+	lane := info.ResponseHeader().Get(wire.HeaderLane)
+	tenants := info.ResponseHeader().Get(wire.HeaderLaneTenants)
+	if lane != "moved;batch;3" || tenants != "acme" {
 		t.Errorf("unexpected redirect %q for %q", lane, tenants)
 	}
 	foreign := &fairleadv1.JobLease{JobId: nowhere, Token: lease.GetToken()}
 	for _, forwarded := range []string{"", "1"} {
 		resp, info := report(forwarded, foreign)
-		if resp.GetResults()[0].GetRejection().GetReason() != "NOT_FOUND" || (len(resp.GetCancels()) > 0) != (forwarded == "") {
+		if resp.GetResults()[0].GetRejection().GetReason() != "NOT_FOUND" ||
+			(len(resp.GetCancels()) > 0) != (forwarded == "") {
 			t.Errorf("unknown job, forwarded %q: %v", forwarded, resp)
 		}
 		if got := info.ResponseHeader().Get(wire.HeaderLaneForwarded); got != forwarded {
@@ -193,7 +226,9 @@ func TestOwnWorkersFollow(t *testing.T) {
 		own := as(t.Context(), tenantWorker("acme"))
 		poll := func() <-chan error {
 			return inBackground(func() error {
-				resp, err := w.Workers().Lease(own, &fairleadv1.LeaseRequest{Session: "own", Operations: []string{"op"}, Slots: 1})
+				resp, err := w.Workers().Lease(own, &fairleadv1.LeaseRequest{
+					Session: "own", Operations: []string{"op"}, Slots: 1,
+				})
 				if err == nil && len(resp.GetLeases()) > 0 {
 					err = fmt.Errorf("leases: %v", resp)
 				}
@@ -214,14 +249,16 @@ func TestOwnWorkersFollow(t *testing.T) {
 			if c == batch && err != nil {
 				t.Errorf("a poll while a lane leaves: %v", err)
 			} else if c == interactive {
-				wantRejection(t, "a poll while the last lane leaves", err, connect.CodeFailedPrecondition, "MOVED", "")
+				wantRejection(t, "a poll while the last lane leaves", err,
+					connect.CodeFailedPrecondition, "MOVED", "")
 			}
 			if took := time.Since(began); took > time.Second {
 				t.Errorf("%v: the poll was answered after %v", c, took)
 			}
 		}
 		err := <-poll()
-		wantRejection(t, "a poll where no lane is", err, connect.CodeFailedPrecondition, "MOVED", "")
+		wantRejection(t, "a poll where no lane is", err,
+			connect.CodeFailedPrecondition, "MOVED", "")
 		if got := errorHeader(err); got != "moved;any;3" {
 			t.Errorf("unexpected redirect %q", got)
 		}

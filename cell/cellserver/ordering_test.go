@@ -59,7 +59,8 @@ func TestSequenceLife(t *testing.T) {
 		urgent.Priority = 1000
 		r := a.submitList(inSequence("s"), inSequence("s"), urgent)
 		first, second, third := r[0].GetJobId(), r[1].GetJobId(), r[2].GetJobId()
-		if r[0].GetState() != pb.JobState_JOB_STATE_READY || r[1].GetState() != pb.JobState_JOB_STATE_DELAYED {
+		if r[0].GetState() != pb.JobState_JOB_STATE_READY ||
+			r[1].GetState() != pb.JobState_JOB_STATE_DELAYED {
 			t.Errorf("accepted as %v", r)
 		}
 		l := a.wantNext("w1", first)
@@ -67,8 +68,11 @@ func TestSequenceLife(t *testing.T) {
 			j.GetConcurrencyKeys() != nil || j.GetNotBefore() != nil {
 			t.Errorf("the lease is %v, and the job %v", l, j)
 		}
-		a.finish("w1", failed(l, &pb.Failure{Error: "ledger is locked", RetryAfter: durationpb.New(time.Minute)}))
-		if x := a.explain(third); x.GetReason() != pb.WaitReason_WAIT_REASON_SEQUENCE || x.GetPosition() != 3 ||
+		a.finish("w1", failed(l, &pb.Failure{
+			Error: "ledger is locked", RetryAfter: durationpb.New(time.Minute),
+		}))
+		x := a.explain(third)
+		if x.GetReason() != pb.WaitReason_WAIT_REASON_SEQUENCE || x.GetPosition() != 3 ||
 			x.GetKey() != "s" || !slices.Equal(x.GetHolders(), []string{first}) ||
 			!strings.Contains(x.GetMessage(), "ledger is locked") {
 			t.Errorf("explained as %v", x)
@@ -99,7 +103,9 @@ func TestCancelledHeadHoldsItsSequenceUntilItStops(t *testing.T) {
 		w := startCell(t, keepingConditions)
 		full := inSequence("s")
 		for i := range cell.ConcurrencyKeysMax {
-			full.ConcurrencyKeys = append(full.ConcurrencyKeys, &pb.ConcurrencyKey{Key: fmt.Sprint(i), Max: 9})
+			full.ConcurrencyKeys = append(full.ConcurrencyKeys, &pb.ConcurrencyKey{
+				Key: fmt.Sprint(i), Max: 9,
+			})
 		}
 		head, next := w.submit(w.acme, full), w.submit(w.acme, inSequence("s"))
 		l := w.wantNext("w1", head)
@@ -152,10 +158,12 @@ func TestRejectionStopsTheRestOfTheSequence(t *testing.T) {
 			reasons = append(reasons, x.GetRejection().GetReason())
 		}
 		const behind = ordering.ReasonEarlierRejected
-		if !slices.Equal(reasons, []string{"", "BAD_FIELD", "BACKLOG_BYTES_MAX", behind, behind, "", "", ""}) {
+		if !slices.Equal(reasons,
+			[]string{"", "BAD_FIELD", "BACKLOG_BYTES_MAX", behind, behind, "", "", ""}) {
 			t.Fatalf("the reasons are %q", reasons)
 		}
-		if r[3].GetRejection().GetRetryAfter() != nil || r[4].GetRejection().GetRetryAfter() == nil {
+		if r[3].GetRejection().GetRetryAfter() != nil ||
+			r[4].GetRejection().GetRetryAfter() == nil {
 			t.Errorf("only a job behind a temporary rejection may be retried: %v", r[3:5])
 		}
 	})
@@ -171,7 +179,9 @@ func TestMovingLaneRedirectsWholeSequences(t *testing.T) {
 		invalid := inSequence("a")
 		invalid.Operation = ""
 		r := p.cells[0].submitList(invalid, inSequence("a"), inSequence("b"), inSequence("b"))
-		for i, want := range []string{"BAD_FIELD", ordering.ReasonEarlierRejected, "MOVING", "MOVING"} {
+		for i, want := range []string{
+			"BAD_FIELD", ordering.ReasonEarlierRejected, "MOVING", "MOVING",
+		} {
 			if got := r[i].GetRejection().GetReason(); got != want {
 				t.Errorf("job %d got %q, want %s", i, got, want)
 			}
@@ -182,7 +192,9 @@ func TestMovingLaneRedirectsWholeSequences(t *testing.T) {
 func TestUniqueJobIsKeptUntilItStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
-		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}))
+		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{
+			tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2,
+		}))
 		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc"}
 		r := append(w.submitList(job, job, job, job), w.submitList(job, job)...)
 		for i, x := range r {
@@ -211,10 +223,12 @@ func TestReplacementsShareAnEntry(t *testing.T) {
 		}
 		old := w.wantState(w.acme, r[1].GetJobId(), engine.Cancelled)
 		if got[0].GetJobId() != r[2].GetJobId() || old.GetReplacedByJobId() != r[2].GetJobId() ||
-			r[2].GetReplacedJobId() != old.GetId() || old.GetRetention().AsDuration() != engine.ReplacedRetention {
+			r[2].GetReplacedJobId() != old.GetId() ||
+			old.GetRetention().AsDuration() != engine.ReplacedRetention {
 			t.Errorf("%v started after %v; a replaced job is %v", got[0], r, old)
 		}
-		w.wantRetryRejected(&pb.RetryJobRequest{JobId: old.GetId()}, cellserver.ReasonWrongState, "")
+		w.wantRetryRejected(&pb.RetryJobRequest{JobId: old.GetId()},
+			cellserver.ReasonWrongState, "")
 		w.checkInvariants()
 	})
 }
@@ -223,7 +237,9 @@ func TestReplacementsShareAnEntry(t *testing.T) {
 func TestConstantReplacementsStarveNoJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
-		job := func() *pb.JobSpec { return &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace} }
+		job := func() *pb.JobSpec {
+			return &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace}
+		}
 		polled := inBackground(func() error { w.wantGranted("w", 1); return nil })
 		synctest.Wait()
 		release := w.log.hold()
@@ -245,7 +261,8 @@ func TestDebouncingEndsAtTenDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
 		job := &pb.JobSpec{
-			Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(3 * time.Second),
+			Operation: "op", UniqueKey: "doc", UniquePolicy: replace,
+			Delay: durationpb.New(3 * time.Second),
 		}
 		var last string
 		for range 15 {
@@ -275,13 +292,15 @@ func TestOrderingFieldsAreChecked(t *testing.T) {
 			{
 				"delay_max",
 				&pb.JobSpec{
-					UniqueKey: "u", UniquePolicy: replace, DelayMax: durationpb.New(time.Second), Delay: minute,
+					UniqueKey: "u", UniquePolicy: replace,
+					DelayMax: durationpb.New(time.Second), Delay: minute,
 				},
 			},
 		} {
 			c.job.Operation = "op"
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: c.job})
-			wantRejection(t, c.job.String(), err, connect.CodeInvalidArgument, "BAD_FIELD", "job."+c.field)
+			wantRejection(t, c.job.String(), err, connect.CodeInvalidArgument,
+				"BAD_FIELD", "job."+c.field)
 		}
 		old := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 		_, err := old.Jobs().Submit(old.acme, &pb.SubmitRequest{Job: inSequence("s")})

@@ -36,7 +36,9 @@ func (w *testCell) runJobs(jobs int) (ids []string) {
 	for range jobs {
 		l := w.leaseOne(w.worker, "s", "op")
 		time.Sleep(time.Second)
-		w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{succeeded(l, "1")}})
+		w.report(w.worker, &pb.ReportRequest{
+			Session: "s", Outcomes: []*pb.Outcome{succeeded(l, "1")},
+		})
 		ids = append(ids, l.GetJobId())
 	}
 	return ids
@@ -56,9 +58,13 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 			var percent atomic.Int64
 			w := startCell(t, func(c *cellserver.Config) {
 				if signal == "memory" {
-					c.Memory = func() replica.Memory { return replica.Memory{Live: percent.Load() << 30, Budget: 100 << 30} }
+					c.Memory = func() replica.Memory {
+						return replica.Memory{Live: percent.Load() << 30, Budget: 100 << 30}
+					}
 				} else {
-					c.Disk = func() (replica.Disk, error) { return replica.Disk{Free: (102 - percent.Load()) * 100 << 20}, nil }
+					c.Disk = func() (replica.Disk, error) {
+						return replica.Disk{Free: (102 - percent.Load()) * 100 << 20}, nil
+					}
 				}
 			})
 			keyed := &pb.JobSpec{Operation: "op", IdempotencyKey: "k"}
@@ -76,7 +82,8 @@ func TestOverloadShedsTheFloodAlone(t *testing.T) {
 				t.Errorf("shed with %v", r)
 			}
 			st := w.status()
-			if o := st.GetOverload(); o.GetCause() != signal || o.GetShedJobs()["interactive"] != 1 {
+			o := st.GetOverload()
+			if o.GetCause() != signal || o.GetShedJobs()["interactive"] != 1 {
 				t.Errorf("unexpected status: %v", o)
 			}
 			if st.GetLog().GetIndex() != index {
@@ -138,7 +145,9 @@ func TestDeadlineAtAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		within := func(seconds int64) *pb.JobSpec {
-			return &pb.JobSpec{Operation: "op", DeadlineAfter: &durationpb.Duration{Seconds: seconds}}
+			return &pb.JobSpec{
+				Operation: "op", DeadlineAfter: &durationpb.Duration{Seconds: seconds},
+			}
 		}
 		want := func(who context.Context, warned bool, what string, job *pb.JobSpec) {
 			t.Helper()
@@ -156,7 +165,8 @@ func TestDeadlineAtAdmission(t *testing.T) {
 		terms := map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineRefuse}
 		w.storePolicy(policyWith("acme", terms))
 		_, err := w.offer(w.acme, within(80))
-		wantRejection(t, "by policy", err, connect.CodeFailedPrecondition, "DEADLINE_UNREACHABLE", "deadline")
+		wantRejection(t, "by policy", err, connect.CodeFailedPrecondition,
+			"DEADLINE_UNREACHABLE", "deadline")
 		want(w.acme, false, "a repeated key", keyed)
 		want(w.acme, false, "with time enough", within(130))
 		want(w.globex, false, "another tenant", within(5))
@@ -167,7 +177,9 @@ func TestDeadlineAtAdmission(t *testing.T) {
 		terms[tenancy.TermObserve] = 1 << tenancy.LimitDeadline
 		w.storePolicy(policyWith("acme", terms))
 		want(w.acme, true, "observed", within(80))
-		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineAccept}))
+		w.storePolicy(policyWith("acme", map[tenancy.Term]int64{
+			tenancy.TermDeadlinePolicy: tenancy.DeadlineAccept,
+		}))
 		want(w.acme, false, "unchecked", within(80))
 	})
 }

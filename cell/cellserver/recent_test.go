@@ -33,17 +33,27 @@ func (w *testCell) status() *fairleadv1.GetStatusResponse {
 func TestStatusShowsRecentFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) {
-			c.Memory = func() replica.Memory { return replica.Memory{Used: 1 << 20, Budget: 1 << 30, Source: "the cgroup"} }
+			c.Memory = func() replica.Memory {
+				return replica.Memory{Used: 1 << 20, Budget: 1 << 30, Source: "the cgroup"}
+			}
 		})
 		time.Sleep(time.Minute)
 		for i := range 12 {
-			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "export", Retry: &fairleadv1.RetryPolicy{AttemptsMax: int32(1 + i%2)}})
+			w.submit(w.acme, &fairleadv1.JobSpec{
+				Operation: "export", Retry: &fairleadv1.RetryPolicy{AttemptsMax: int32(1 + i%2)},
+			})
 		}
-		leases := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"export"}, Slots: 12})
+		leases := w.lease(w.worker, &fairleadv1.LeaseRequest{
+			Session: "s", Operations: []string{"export"}, Slots: 12,
+		})
 		req := &fairleadv1.ReportRequest{Session: "s"}
 		for i, l := range leases {
 			o := &fairleadv1.Outcome{JobId: l.GetJobId(), Token: l.GetToken()}
-			o.Result = &fairleadv1.Outcome_Failure{Failure: &fairleadv1.Failure{Error: fmt.Sprintf("order %d has no address", 100_000+i)}}
+			o.Result = &fairleadv1.Outcome_Failure{
+				Failure: &fairleadv1.Failure{
+					Error: fmt.Sprintf("order %d has no address", 100_000+i),
+				},
+			}
 			if i == 0 {
 				o.Result = &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}}
 			}
@@ -55,15 +65,20 @@ func TestStatusShowsRecentFailures(t *testing.T) {
 		st := w.status()
 		a := st.GetActivity()
 		failed := int64(len(leases) - 1)
-		if a.GetWindow().AsDuration() != time.Minute || a.GetSubmitted() != 12 || a.GetStarted() != int64(len(leases)) || a.GetSucceeded() != 1 ||
+		if a.GetWindow().AsDuration() != time.Minute || a.GetSubmitted() != 12 ||
+			a.GetStarted() != int64(len(leases)) || a.GetSucceeded() != 1 ||
 			a.GetAttemptsFailed() != failed || a.GetRetried() == 0 || a.GetRetried() == failed {
 			t.Errorf("%d leases, and the activity is %v", len(leases), a)
 		}
-		if f := st.GetFailures(); len(f) != 1 || f[0].GetCount() != failed || f[0].GetOperation() != "export" || f[0].GetTenant() != "acme" ||
+		f := st.GetFailures()
+		if len(f) != 1 || f[0].GetCount() != failed || f[0].GetOperation() != "export" ||
+			f[0].GetTenant() != "acme" ||
 			!strings.Contains(f[0].GetError(), "has no address") {
 			t.Errorf("the failures are %v", f)
 		}
-		if m := st.GetMemory(); m.GetUsedBytes() != 1<<20 || m.GetBudgetBytes() != 1<<30 || m.GetBudgetSource() != "the cgroup" {
+		m := st.GetMemory()
+		if m.GetUsedBytes() != 1<<20 || m.GetBudgetBytes() != 1<<30 ||
+			m.GetBudgetSource() != "the cgroup" {
 			t.Errorf("the memory is %v", m)
 		}
 		time.Sleep(time.Hour)
@@ -86,13 +101,17 @@ func TestEveryRejectionCounts(t *testing.T) {
 				return replica.Disk{Free: 1 << 40}, nil
 			}
 			c.Refused = func(context.Context) []*fairleadv1.RefusalCount {
-				return []*fairleadv1.RefusalCount{{Reason: "REQUEST_RATE", By: "gateway", Count: 99}}
+				return []*fairleadv1.RefusalCount{{
+					Reason: "REQUEST_RATE", By: "gateway", Count: 99,
+				}}
 			}
 		})
 		bad := &fairleadv1.JobSpec{Operation: "no such name!"}
 		good := &fairleadv1.JobSpec{Operation: "op"}
 		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: bad})
-		_, errBatch := w.Jobs().SubmitBatch(w.globex, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{bad, good, bad}})
+		_, errBatch := w.Jobs().SubmitBatch(w.globex, &fairleadv1.SubmitBatchRequest{
+			Jobs: []*fairleadv1.JobSpec{bad, good, bad},
+		})
 		full.Store(true)
 		time.Sleep(2 * shed.Interval)
 		_, errFull := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: good})
@@ -103,7 +122,9 @@ func TestEveryRejectionCounts(t *testing.T) {
 		for _, r := range w.status().GetRefusals() {
 			got[r.GetReason()] = r
 		}
-		if r := got["BAD_FIELD"]; r.GetCount() != 3 || r.GetTenant() != "" || r.GetBy() != "cell" || !strings.Contains(r.GetMessage(), "operation") {
+		r := got["BAD_FIELD"]
+		if r.GetCount() != 3 || r.GetTenant() != "" || r.GetBy() != "cell" ||
+			!strings.Contains(r.GetMessage(), "operation") {
 			t.Errorf("bad fields: %v", r)
 		}
 		if r := got["DISK_FREE_BYTES_MIN"]; r.GetCount() != 1 || r.GetTenant() != "acme" {
@@ -123,12 +144,20 @@ func TestSlotHolders(t *testing.T) {
 			c.Leader.Sched.Bulkheads[0].LendAfter, c.Leader.Sched.Bulkheads[1].LendAfter = 0, 0
 		})
 		for range 6 {
-			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "export", Class: fairleadv1.Class_CLASS_BATCH})
+			w.submit(w.acme, &fairleadv1.JobSpec{
+				Operation: "export", Class: fairleadv1.Class_CLASS_BATCH,
+			})
 		}
-		if n := len(w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"export"}, Slots: 4, LeaseDuration: durationpb.New(time.Hour)})); n != 4 {
+		n := len(w.lease(w.worker, &fairleadv1.LeaseRequest{
+			Session: "s", Operations: []string{"export"}, Slots: 4,
+			LeaseDuration: durationpb.New(time.Hour),
+		}))
+		if n != 4 {
 			t.Fatalf("%d leases", n)
 		}
-		waiting := w.submit(w.globex, &fairleadv1.JobSpec{Operation: "export", Class: fairleadv1.Class_CLASS_BATCH})
+		waiting := w.submit(w.globex, &fairleadv1.JobSpec{
+			Operation: "export", Class: fairleadv1.Class_CLASS_BATCH,
+		})
 		explain := func(ctx context.Context) *fairleadv1.ExplainJobResponse {
 			x, err := w.Jobs().ExplainJob(ctx, &fairleadv1.ExplainJobRequest{JobId: waiting})
 			if err != nil {
@@ -137,14 +166,20 @@ func TestSlotHolders(t *testing.T) {
 			return x
 		}
 		x := explain(w.globex)
-		if h := x.GetSlotHolders(); x.GetSlots() != 4 || len(h) != 1 || h[0].GetTenant() != "" || h[0].GetOperation() != "" || h[0].GetSlots() != 4 {
+		h := x.GetSlotHolders()
+		if x.GetSlots() != 4 || len(h) != 1 || h[0].GetTenant() != "" ||
+			h[0].GetOperation() != "" || h[0].GetSlots() != 4 {
 			t.Errorf("the tenant sees %v", x)
 		}
 		if !strings.HasPrefix(x.GetMessage(), "all 4 slots for export are taken") {
 			t.Errorf("wrong explanation: %s", x.GetMessage())
 		}
-		operator := as(t.Context(), cell.Caller{Key: "key_op", Tenant: "globex", Permissions: []cell.Permission{cell.PermissionRead, cell.PermissionOperate}})
-		if h := explain(operator).GetSlotHolders(); len(h) != 1 || h[0].GetTenant() != "acme" || h[0].GetOperation() != "export" || h[0].GetSlots() != 4 {
+		operator := as(t.Context(), cell.Caller{
+			Key: "key_op", Tenant: "globex",
+			Permissions: []cell.Permission{cell.PermissionRead, cell.PermissionOperate},
+		})
+		if h := explain(operator).GetSlotHolders(); len(h) != 1 || h[0].GetTenant() != "acme" ||
+			h[0].GetOperation() != "export" || h[0].GetSlots() != 4 {
 			t.Errorf("an operator sees %v", h)
 		}
 		look := func() *fairleadv1.LaneStanding {
@@ -157,7 +192,8 @@ func TestSlotHolders(t *testing.T) {
 		before := look()
 		time.Sleep(10 * time.Second)
 		after := look()
-		if got := after.GetSlotTime().AsDuration() - before.GetSlotTime().AsDuration(); got != 40*time.Second || after.GetSlotsHeld() != 4 {
+		got := after.GetSlotTime().AsDuration() - before.GetSlotTime().AsDuration()
+		if got != 40*time.Second || after.GetSlotsHeld() != 4 {
 			t.Errorf("4 slots were held for %v in 10 s", got)
 		}
 	})
@@ -169,7 +205,9 @@ func TestExitedWorker(t *testing.T) {
 		w := startCell(t, nil)
 		ctx, end := context.WithCancel(w.worker)
 		poll := inBackground(func() error {
-			_, err := w.Workers().Lease(ctx, &fairleadv1.LeaseRequest{Session: "s", Worker: "box-1", Operations: []string{"op"}, Slots: 4})
+			_, err := w.Workers().Lease(ctx, &fairleadv1.LeaseRequest{
+				Session: "s", Worker: "box-1", Operations: []string{"op"}, Slots: 4,
+			})
 			return err
 		})
 		time.Sleep(3 * time.Second)
@@ -186,7 +224,8 @@ func TestExitedWorker(t *testing.T) {
 			t.Errorf("after its end: %v", st.GetWorkers())
 		}
 		x, err := w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
-		if err != nil || x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_NO_WORKER || x.GetWorkers() != 0 ||
+		if err != nil || x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_NO_WORKER ||
+			x.GetWorkers() != 0 ||
 			!strings.Contains(x.GetMessage(), `worker "box-1" did, and was last seen`) {
 			t.Errorf("wrong explanation: %v, %v", x, err)
 		}

@@ -28,7 +28,8 @@ func (w *testCell) finishLarge(n int, job *pb.JobSpec) (ids []string) {
 	w.t.Helper()
 	for range n {
 		ids = append(ids, w.submit(w.acme, job))
-		done := succeeded(w.leaseOne(w.worker, "w", job.GetOperation()), `"`+strings.Repeat("x", 4<<10)+`"`)
+		done := succeeded(w.leaseOne(w.worker, "w", job.GetOperation()),
+			`"`+strings.Repeat("x", 4<<10)+`"`)
 		w.report(w.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{done}})
 	}
 	return ids
@@ -37,7 +38,8 @@ func (w *testCell) finishLarge(n int, job *pb.JobSpec) (ids []string) {
 // retained counts the jobs that the cell still has with their payloads and results.
 func (w *testCell) retained(ids ...string) (n int) {
 	for _, id := range ids {
-		if resp, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: id}); err == nil && !resp.GetJob().GetResultExpired() {
+		resp, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: id})
+		if err == nil && !resp.GetJob().GetResultExpired() {
 			n++
 		}
 	}
@@ -66,7 +68,9 @@ func TestFailuresAreKeptForTwoWeeksByDefault(t *testing.T) {
 		success := w.finishLarge(1, &pb.JobSpec{Operation: "op"})[0]
 		failure := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.runOne("op", false)
-		explicit := w.submit(w.acme, &pb.JobSpec{Operation: "op", Retention: durationpb.New(day24h)})
+		explicit := w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", Retention: durationpb.New(day24h),
+		})
 		w.runOne("op", false)
 		p := tenancy.TenantPolicy{Tenant: "acme"}
 		p.Terms.Set(tenancy.TermRetention, 3600)
@@ -89,7 +93,9 @@ func TestFollowUpJobFindsAllResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, smallRetention)
 		a, b := p.cells[0], p.cells[1]
-		a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch, Retention: durationpb.New(time.Minute)})
+		a.createBatch(&pb.CreateBatchRequest{
+			BatchId: "b", Class: batch, Retention: durationpb.New(time.Minute),
+		})
 		rows := a.finishLarge(40, &pb.JobSpec{
 			Operation: "op", Class: batch, BatchId: "b", Retention: durationpb.New(time.Minute),
 		})
@@ -115,7 +121,9 @@ func TestKeptResultsCountAgainstTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, smallRetention)
 		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", BacklogBytesMax: 30 << 10})
-		inputs := w.finishLarge(10, &pb.JobSpec{Operation: "op", Retention: durationpb.New(time.Minute)})
+		inputs := w.finishLarge(10, &pb.JobSpec{
+			Operation: "op", Retention: durationpb.New(time.Minute),
+		})
 		merge := w.submit(w.acme, &pb.JobSpec{Operation: "merge", After: &pb.After{JobIds: inputs}})
 		time.Sleep(2 * time.Minute)
 		w = w.restarted()
@@ -123,7 +131,8 @@ func TestKeptResultsCountAgainstTheBacklog(t *testing.T) {
 			t.Fatalf("%d of %d results are left for the job that runs after them", n, len(inputs))
 		}
 		_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "op"}})
-		r := wantRejection(t, "a job beyond the backlog", err, connect.CodeResourceExhausted, "BACKLOG_BYTES_MAX", "")
+		r := wantRejection(t, "a job beyond the backlog", err, connect.CodeResourceExhausted,
+			"BACKLOG_BYTES_MAX", "")
 		if !strings.Contains(r.GetMessage(), "results") {
 			t.Errorf("the rejection does not mention the results: %s", r.GetMessage())
 		}

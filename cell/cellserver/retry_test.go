@@ -77,16 +77,21 @@ func TestRetryKeepsDelay(t *testing.T) {
 func TestRetryKeepsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
-		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(time.Minute)})
+		id := w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", DeadlineAfter: durationpb.New(time.Minute),
+		})
 		w.mustCancelJob(id)
 		if j := w.mustRetryJob(&pb.RetryJobRequest{JobId: id}); j.GetDeadline() == nil {
 			t.Error("the deadline is gone")
 		}
 		time.Sleep(2 * time.Minute)
-		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id, Now: true}, "RETRY_CONDITION", "drop_deadline")
+		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id, Now: true}, "RETRY_CONDITION",
+			"drop_deadline")
 		w.mustRetryJob(&pb.RetryJobRequest{JobId: id, DropDeadline: true})
 
-		early := w.submit(w.acme, &pb.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(time.Minute)})
+		early := w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", DeadlineAfter: durationpb.New(time.Minute),
+		})
 		w.mustCancelJob(early)
 		w.mustRetryJob(&pb.RetryJobRequest{JobId: early, DropDeadline: true})
 		time.Sleep(2 * time.Minute)
@@ -100,11 +105,13 @@ func TestRetryBelowLevel6DropsNothingSilently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 		id := w.submit(w.acme, &pb.JobSpec{
-			Operation: "op", Delay: durationpb.New(time.Hour), DeadlineAfter: durationpb.New(2 * time.Hour),
+			Operation: "op", Delay: durationpb.New(time.Hour),
+			DeadlineAfter: durationpb.New(2 * time.Hour),
 		})
 		w.mustCancelJob(id)
 		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id}, "RETRY_CONDITION", "now")
-		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id, Now: true, DropDeadline: true}, "FEATURE_LEVEL", "")
+		w.wantRetryRejected(&pb.RetryJobRequest{JobId: id, Now: true, DropDeadline: true},
+			"FEATURE_LEVEL", "")
 		w.mustRetryJob(&pb.RetryJobRequest{JobId: id, Now: true})
 		w.wantState(w.acme, id, engine.Ready)
 		time.Sleep(3 * time.Hour)
@@ -118,9 +125,13 @@ func TestRetryBelowLevel6DropsNothingSilently(t *testing.T) {
 func TestRetryKeepsDependencies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
-		first := w.submit(w.acme, &pb.JobSpec{Operation: "first", Retention: durationpb.New(time.Minute)})
+		first := w.submit(w.acme, &pb.JobSpec{
+			Operation: "first", Retention: durationpb.New(time.Minute),
+		})
 		after := func(anyEnd bool) *pb.JobSpec {
-			return &pb.JobSpec{Operation: "op", After: &pb.After{JobIds: []string{first}, RunOnFailure: anyEnd}}
+			return &pb.JobSpec{
+				Operation: "op", After: &pb.After{JobIds: []string{first}, RunOnFailure: anyEnd},
+			}
 		}
 		cleanup, next := w.submit(w.acme, after(true)), w.submit(w.acme, after(false))
 		w.runOne("first", false)
@@ -159,7 +170,8 @@ func TestRetryKeepsOverlapPolicy(t *testing.T) {
 				w := startCell(t, keepingConditions)
 				spec := cronSpec("* * * * *", c.overlap)
 				for _, key := range []string{"a", "b", "c", "d"}[:c.keys] {
-					spec.Job.ConcurrencyKeys = append(spec.Job.ConcurrencyKeys, &pb.ConcurrencyKey{Key: key, Max: 9})
+					spec.Job.ConcurrencyKeys = append(spec.Job.ConcurrencyKeys,
+						&pb.ConcurrencyKey{Key: key, Max: 9})
 				}
 				w.newSchedule(w.acme, "sync", spec)
 				time.Sleep(time.Second)
@@ -168,13 +180,17 @@ func TestRetryKeepsOverlapPolicy(t *testing.T) {
 					w.mustCancelJob(w.scheduleStatus(w.acme, "sync").GetRuns()[0].GetJobId())
 				}
 				cancelled := &pb.JobFilter{States: []pb.JobState{pb.JobState_JOB_STATE_CANCELLED}}
-				resp, err := w.Jobs().RetryJobs(w.acme, &pb.RetryJobsRequest{Filter: cancelled, Now: c.now})
+				resp, err := w.Jobs().RetryJobs(w.acme, &pb.RetryJobsRequest{
+					Filter: cancelled, Now: c.now,
+				})
 				if err != nil || resp.GetRetried() != 5 {
 					t.Fatalf("%v, %v", resp, err)
 				}
 				for left := 5; left > 0; left -= c.running {
 					for _, l := range w.wantGranted("w", c.running) {
-						w.report(w.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{succeeded(l, "1")}})
+						w.report(w.worker, &pb.ReportRequest{
+							Session: "w", Outcomes: []*pb.Outcome{succeeded(l, "1")},
+						})
 					}
 				}
 				w.checkInvariants()
@@ -189,14 +205,16 @@ func TestRetryWaitsForTheOldHandler(t *testing.T) {
 		"a leader change": func(w *testCell, _ *pb.JobLease) { w.failover() },
 		"a poll that omits the lease": func(w *testCell, _ *pb.JobLease) { // as the workers of 0.6.0 do
 			w.lease(w.worker, &pb.LeaseRequest{
-				Session: "old", Operations: []string{"other"}, Slots: 2, Sequence: 2, Wait: durationpb.New(time.Second),
+				Session: "old", Operations: []string{"other"}, Slots: 2, Sequence: 2,
+				Wait: durationpb.New(time.Second),
 			})
 		},
 		"a handler that is slow to stop": func(w *testCell, old *pb.JobLease) {
 			for range 10 {
 				<-time.After(10 * time.Second)
 				w.report(w.worker, &pb.ReportRequest{
-					Session: "old", Extensions: []*pb.Extension{{JobId: old.GetJobId(), Token: old.GetToken()}},
+					Session:    "old",
+					Extensions: []*pb.Extension{{JobId: old.GetJobId(), Token: old.GetToken()}},
 				})
 			}
 		},
@@ -205,17 +223,23 @@ func TestRetryWaitsForTheOldHandler(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startCell(t, keepingConditions)
 				keyed := func() *pb.JobSpec {
-					return &pb.JobSpec{Operation: "op", ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}}}
+					return &pb.JobSpec{
+						Operation: "op", ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}},
+					}
 				}
 				id := w.submit(w.acme, keyed())
 				w.submit(w.acme, keyed())
-				old := w.lease(w.worker, &pb.LeaseRequest{Session: "old", Operations: []string{"op"}, Slots: 1, Sequence: 1})[0]
+				old := w.lease(w.worker, &pb.LeaseRequest{
+					Session: "old", Operations: []string{"op"}, Slots: 1, Sequence: 1,
+				})[0]
 				w.mustCancelJob(id)
 				w.mustRetryJob(&pb.RetryJobRequest{JobId: id, Now: true})
 				interfere(w, old)
 				w.wantGranted("new", 0)
 				w.checkInvariants()
-				w.report(w.worker, &pb.ReportRequest{Session: "old", Outcomes: []*pb.Outcome{released(old, &pb.Release{})}})
+				w.report(w.worker, &pb.ReportRequest{
+					Session: "old", Outcomes: []*pb.Outcome{released(old, &pb.Release{})},
+				})
 				w.wantGranted("new", 1)
 			})
 		})
@@ -227,7 +251,8 @@ func TestRetryWaitsForTheOldHandlerAfterAMigration(t *testing.T) {
 		p := openPair(t, keepingConditions)
 		a, b := p.cells[0], p.cells[1]
 		id := a.submit(a.acme, &pb.JobSpec{
-			Operation: "op", Class: batch, ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}},
+			Operation: "op", Class: batch,
+			ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: "k", Max: 1}},
 		})
 		a.wantGranted("old", 1)
 		a.mustCancelJob(id)
@@ -252,7 +277,9 @@ func TestRetryRejectsReportsOfEarlierAttempts(t *testing.T) {
 			w.mustCancelJob(id)
 			w.mustRetryJob(&pb.RetryJobRequest{JobId: id})
 			late := failed(old, &pb.Failure{Fatal: true, Error: "late"})
-			resp := w.report(w.worker, &pb.ReportRequest{Session: "old", Outcomes: []*pb.Outcome{late}})
+			resp := w.report(w.worker, &pb.ReportRequest{
+				Session: "old", Outcomes: []*pb.Outcome{late},
+			})
 			if got := resp.GetResults()[0].GetRejection().GetReason(); got != "LEASE_STALE" {
 				t.Errorf("level %d: the late report is answered with %q", level, got)
 			}
@@ -264,17 +291,21 @@ func TestRetryRejectsReportsOfEarlierAttempts(t *testing.T) {
 func TestBulkRetryOverrides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, keepingConditions)
-		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", DeadlineAfter: durationpb.New(time.Second)})
+		id := w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", DeadlineAfter: durationpb.New(time.Second),
+		})
 		time.Sleep(time.Minute)
 		start := func(name string, spec *pb.BulkSpec) (*pb.Bulk, error) {
-			if _, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Id: name, Spec: spec}); err != nil {
+			_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Id: name, Spec: spec})
+			if err != nil {
 				return nil, err
 			}
 			time.Sleep(time.Minute)
 			resp, err := w.Bulks().GetBulk(w.acme, &pb.GetBulkRequest{Id: name})
 			return resp.GetBulk(), err
 		}
-		if b, err := start("plain", &pb.BulkSpec{Action: bulkRetryAll}); err != nil || b.GetRefused() != 1 {
+		if b, err := start("plain", &pb.BulkSpec{Action: bulkRetryAll}); err != nil ||
+			b.GetRefused() != 1 {
 			t.Errorf("without the override: %v, %v", b, err)
 		}
 		b, err := start("drop", &pb.BulkSpec{Action: bulkRetryAll, DropDeadline: true})
@@ -283,7 +314,8 @@ func TestBulkRetryOverrides(t *testing.T) {
 		}
 		w.wantState(w.acme, id, engine.Ready)
 		_, err = start("cancel", &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL, Now: true})
-		wantRejection(t, "now in a cancellation", err, connect.CodeInvalidArgument, "BAD_FIELD", "spec.now")
+		wantRejection(t, "now in a cancellation", err, connect.CodeInvalidArgument,
+			"BAD_FIELD", "spec.now")
 	})
 }
 
@@ -294,7 +326,8 @@ func TestRetryBudgetOfABacklog(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, nil)
 			job := &pb.JobSpec{Operation: "op", Class: batch, Retry: &pb.RetryPolicy{
-				AttemptsMax: 2, DelayMin: durationpb.New(time.Second), DelayMax: durationpb.New(time.Second),
+				AttemptsMax: 2, DelayMin: durationpb.New(time.Second),
+				DelayMax: durationpb.New(time.Second),
 			}}
 			for range failEvery + 1 {
 				w.submitList(slices.Repeat([]*pb.JobSpec{job}, 150)...)

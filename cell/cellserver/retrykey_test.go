@@ -39,7 +39,8 @@ func TestRetryKeyWindow(t *testing.T) {
 				if again := w.submit(w.acme, spec); again != id {
 					t.Errorf("repeated while it lives, %s is %s", id, again)
 				}
-				if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id}); err != nil {
+				_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
+				if err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(c.holds - time.Second)
@@ -61,7 +62,9 @@ func TestRepeatedAfterItsDeadline(t *testing.T) {
 		w := startCell(t, nil)
 		deadline := timestamppb.New(time.Now().Add(time.Minute))
 		submit := func(operation, key string) (*fairleadv1.SubmitResponse, error) {
-			job := &fairleadv1.JobSpec{Operation: operation, IdempotencyKey: key, Deadline: deadline}
+			job := &fairleadv1.JobSpec{
+				Operation: operation, IdempotencyKey: key, Deadline: deadline,
+			}
 			return w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: job})
 		}
 		first, err := submit("op", "k")

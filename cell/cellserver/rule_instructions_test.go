@@ -127,7 +127,8 @@ func TestRuleBulkCancelStartsNoFollowUpOfLateChildren(t *testing.T) {
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", OnFailure: &pb.JobSpec{Operation: "op"}})
 		parent := w.leaseOne(w.worker, "p", "parent")
 		w.submit(w.acme, &pb.JobSpec{
-			Operation: "child", BatchId: "b", BatchParent: parent.GetJobId() + ":" + parent.GetToken(),
+			Operation: "child", BatchId: "b",
+			BatchParent: parent.GetJobId() + ":" + parent.GetToken(),
 		})
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 10})
 		w.wantGranted("s", 0)
@@ -179,7 +180,9 @@ func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
 						failed(l, &pb.Failure{Fatal: true}), released(l, &pb.Release{}),
 						released(l, &pb.Release{Delay: durationpb.New(time.Second)})))
 				case n == 7:
-					_, _ = w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: oneOf(r, versions...)})
+					_, _ = w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{
+						JobId: oneOf(r, versions...),
+					})
 				case n == 8:
 					resp, err := w.Jobs().RetryJobs(w.acme, &pb.RetryJobsRequest{})
 					if err != nil || resp.GetRefused() > 0 {
@@ -209,9 +212,11 @@ func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
 			w := startCell(t, atLevel7)
 			var last, burst, due time.Time
 			for range 25 {
-				now, delay := time.Now(), time.Duration(oneOf(r, 1, 2, 2, 2, 2, 2, 2, 2, 30))*time.Second
+				now := time.Now()
+				delay := time.Duration(oneOf(r, 1, 2, 2, 2, 2, 2, 2, 2, 30)) * time.Second
 				id := w.submit(w.acme, &pb.JobSpec{
-					Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(delay),
+					Operation: "op", UniqueKey: "doc", UniquePolicy: replace,
+					Delay: durationpb.New(delay),
 				})
 				if now.Sub(last) >= delay {
 					burst = now
@@ -268,7 +273,8 @@ func TestRuleSequenceWaitsForATimedOutHandler(t *testing.T) {
 				}
 				started, waited := len(w.poll("idle")) > 0, time.Since(began)
 				if started && waited < waitMax || waited > waitMax+time.Minute {
-					t.Fatalf("%v after the head began, another attempt started: %v", waited, started)
+					t.Fatalf("%v after the head began, another attempt started: %v",
+						waited, started)
 				}
 				if started {
 					return

@@ -101,7 +101,8 @@ func TestRuleLeasesIgnoreTheWallClock(t *testing.T) {
 			began := time.Now()
 			for w.job(w.acme, id).GetState() == pb.JobState_JOB_STATE_LEASED {
 				if r.IntN(8) == 0 {
-					offset.Add(int64(oneOf(r, -time.Hour, 2*time.Hour, 3*time.Second, -time.Minute)))
+					offset.Add(int64(oneOf(r, -time.Hour, 2*time.Hour,
+						3*time.Second, -time.Minute)))
 				}
 				if alive {
 					w.extend("s", l)
@@ -126,7 +127,9 @@ func TestRuleHistoryKeepsFailuresFirst(t *testing.T) {
 				kept := w.attempts(id)
 				// The first attempt and the running one take two of the places.
 				for _, log := range logs[max(0, len(logs)-engine.AttemptsKept+2):] {
-					if !slices.ContainsFunc(kept, func(a *pb.Attempt) bool { return a.GetLog() == log }) {
+					if !slices.ContainsFunc(kept, func(a *pb.Attempt) bool {
+						return a.GetLog() == log
+					}) {
 						t.Fatalf("attempt %d has displaced %s", n+1, log)
 					}
 				}

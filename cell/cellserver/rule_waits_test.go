@@ -46,7 +46,8 @@ func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 					job := func() *pb.JobSpec {
 						return &pb.JobSpec{
 							Operation: oneOf(r, "a", "b", "c"), Cost: 1,
-							Payload: jsonPayload(`"` + strings.Repeat("x", oneOf(r, 1, 3000, 5000)) + `"`),
+							Payload: jsonPayload(`"` +
+								strings.Repeat("x", oneOf(r, 1, 3000, 5000)) + `"`),
 						}
 					}
 					w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
@@ -57,12 +58,17 @@ func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 						_, _ = w.offer(w.acme, job())
 					}
 					single := job()
-					closing := &pb.CloseBatchRequest{BatchId: "b", Then: job(), OnSuccess: job(), OnFailure: job()}
-					closeBatch := func() error { return second(w.Batches().CloseBatch(w.acme, closing)) }
+					closing := &pb.CloseBatchRequest{
+						BatchId: "b", Then: job(), OnSuccess: job(), OnFailure: job(),
+					}
+					closeBatch := func() error {
+						return second(w.Batches().CloseBatch(w.acme, closing))
+					}
 					call := oneOf(r, closeBatch, closeBatch,
 						func() error { return second(w.offer(w.acme, single)) },
 						func() error {
-							return second(w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: cancelled}))
+							return second(w.Jobs().RetryJob(w.acme,
+								&pb.RetryJobRequest{JobId: cancelled}))
 						})
 					err := call()
 					switch wait := rejection.From(err).GetRetryAfter(); {
@@ -123,7 +129,8 @@ func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
 	for r := range eachSeed(t, 16) {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, atLevel7)
-			spec := cronSpec("@every 10s", oneOf(r, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE))
+			spec := cronSpec("@every 10s",
+				oneOf(r, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE))
 			backoff := durationpb.New(24 * time.Hour)
 			spec.Job.Retry = &pb.RetryPolicy{DelayMin: backoff, DelayMax: backoff}
 			w.newSchedule(w.acme, "s", spec)
@@ -138,7 +145,9 @@ func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
 			steps := []func(){
 				func() { w.finish("s", failed(old, &pb.Failure{})) },
 				func() {
-					_, err := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{Id: "s", Spec: spec})
+					_, err := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{
+						Id: "s", Spec: spec,
+					})
 					if err != nil {
 						t.Fatal(err)
 					}

@@ -29,7 +29,9 @@ import (
 func scansTenants(c *cellserver.Config) { c.Leader.Level = cell.Level6 }
 
 func (w *testCell) onCall() context.Context {
-	return as(w.t.Context(), cell.Caller{Key: "key_ops", Permissions: []cell.Permission{cell.PermissionOperate}})
+	return as(w.t.Context(), cell.Caller{
+		Key: "key_ops", Permissions: []cell.Permission{cell.PermissionOperate},
+	})
 }
 
 // searchPages pages through a search as a gateway does.
@@ -61,10 +63,12 @@ func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 		w, random := startCell(t, scansTenants), rand.New(rand.NewPCG(1, 2))
 		var all []*pb.Job
 		for round := range 12 {
-			ctx, req := []context.Context{w.acme, w.globex}[random.IntN(2)], &pb.SubmitBatchRequest{}
+			ctx := []context.Context{w.acme, w.globex}[random.IntN(2)]
+			req := &pb.SubmitBatchRequest{}
 			for i := range 1 + random.IntN(450) {
 				req.Jobs = append(req.Jobs, &pb.JobSpec{
-					Operation: fmt.Sprint("op", random.IntN(3)), Class: pb.Class(1 + random.IntN(9)/8),
+					Operation:      fmt.Sprint("op", random.IntN(3)),
+					Class:          pb.Class(1 + random.IntN(9)/8),
 					IdempotencyKey: fmt.Sprint("key-", round, "-", i),
 				})
 			}
@@ -128,7 +132,8 @@ func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 			w.failWith("op", "Öl "+strings.Repeat("x", 1+i%30)+" "+strings.Repeat("Y", 1+i/30))
 		}
 		req := &pb.ScanCellRequest{
-			Kind: pb.ScanKind_SCAN_KIND_FAILURES, Limit: 1, Filter: &pb.JobFilter{ErrorContains: "öL X"},
+			Kind: pb.ScanKind_SCAN_KIND_FAILURES, Limit: 1,
+			Filter: &pb.JobFilter{ErrorContains: "öL X"},
 		}
 		groups := map[string]int64{}
 		for pieces := 1; pieces <= 2; pieces++ {
@@ -142,7 +147,8 @@ func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 			}
 			if pieces == 1 {
 				_, err = startCell(t, scansTenants).Scans().ScanCell(w.onCall(), req)
-				wantRejection(t, "another replica's position", err, connect.CodeAborted, cellserver.ReasonChanged, "")
+				wantRejection(t, "another replica's position", err, connect.CodeAborted,
+					cellserver.ReasonChanged, "")
 			}
 		}
 		if n := slices.Max(slices.Collect(maps.Values(groups))); len(groups) != kinds || n != 1 {
@@ -172,7 +178,9 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 		w.fillBoth(1000)
 		var last context.Context
 		for i := range small {
-			p := tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", i)), Weight: cell.WeightDefault, Epoch: 1}
+			p := tenancy.TenantPolicy{
+				Tenant: cell.TenantID(fmt.Sprint("t", i)), Weight: cell.WeightDefault, Epoch: 1,
+			}
 			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
 				t.Fatal(err)
 			}
@@ -184,7 +192,10 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 			w.beginBulk(&pb.BulkSpec{Action: bulkPrioritize, Priority: 1, Rate: 1})
 		}
 		start := &pb.ChangeCellBulkRequest{
-			Id: "all", Spec: &pb.BulkSpec{Action: bulkCancel, Filter: &pb.JobFilter{Operation: "op"}, Rate: 20},
+			Id: "all",
+			Spec: &pb.BulkSpec{
+				Action: bulkCancel, Filter: &pb.JobFilter{Operation: "op"}, Rate: 20,
+			},
 		}
 		for range 2 {
 			if b := w.changeAll(start); b.GetTenants() != small+1 {
@@ -195,7 +206,8 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 		b := w.changeAll(&pb.ChangeCellBulkRequest{Id: "all", Stop: true})
 		time.Sleep(time.Minute)
 		large := w.count(w.acme, inStates(engine.Cancelled))
-		if b.GetBulk().GetState() != pb.BulkState_BULK_STATE_STOPPED || b.GetTenantsUnfinished() != 0 ||
+		if b.GetBulk().GetState() != pb.BulkState_BULK_STATE_STOPPED ||
+			b.GetTenantsUnfinished() != 0 ||
 			b.GetBulk().GetChanged() != small+large || large == 0 || large == 1000 {
 			t.Errorf("%v, with %d of the large tenant's jobs", b, large)
 		}
@@ -210,7 +222,8 @@ func TestSelectionChangesOnlyItsJobs(t *testing.T) {
 		job := &pb.JobSpec{Operation: "op"}
 		a, b, kept := w.submit(w.acme, job), w.submit(w.globex, job), w.submit(w.acme, job)
 		w.changeAll(&pb.ChangeCellBulkRequest{
-			Id: "some", Spec: &pb.BulkSpec{Action: bulkCancel, Filter: &pb.JobFilter{JobIds: []string{a, b}}},
+			Id:   "some",
+			Spec: &pb.BulkSpec{Action: bulkCancel, Filter: &pb.JobFilter{JobIds: []string{a, b}}},
 		})
 		if ids := w.wantBulkDone("some", 1).GetSpec().GetFilter().GetJobIds(); len(ids) > 0 {
 			t.Errorf("acme can read the operator's selection: %v", ids)
@@ -240,7 +253,8 @@ func TestRunNow(t *testing.T) {
 		run(second, true, engine.Delayed)
 		run(second, false, engine.Delayed)
 		_, err := w.Jobs().RunJobNow(w.globex, &pb.RunJobNowRequest{JobId: first})
-		wantRejection(t, "another tenant's job", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		wantRejection(t, "another tenant's job", err, connect.CodeNotFound,
+			rejection.ReasonNotFound, "")
 		run(first, true, engine.Ready)
 		run(first, false, engine.Ready)
 		w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{
@@ -257,11 +271,13 @@ func TestRunNow(t *testing.T) {
 		run(third, true, engine.Delayed)
 		run(other, true, engine.Ready)
 		w.report(w.worker, &pb.ReportRequest{
-			Session: "t", Outcomes: []*pb.Outcome{succeeded(w.leaseOne(w.worker, "t", "other"), "1")},
+			Session:  "t",
+			Outcomes: []*pb.Outcome{succeeded(w.leaseOne(w.worker, "t", "other"), "1")},
 		})
 		w.wantState(w.acme, third, engine.Ready)
 		_, err = w.Jobs().RunJobNow(w.acme, &pb.RunJobNowRequest{JobId: other})
-		wantRejection(t, "a finished job", err, connect.CodeFailedPrecondition, cellserver.ReasonWrongState, "")
+		wantRejection(t, "a finished job", err, connect.CodeFailedPrecondition,
+			cellserver.ReasonWrongState, "")
 	})
 }
 

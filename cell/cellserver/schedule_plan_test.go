@@ -51,25 +51,32 @@ func definition(cron string) *schedulespec.Definition {
 	spec := cronSpec(cron, pb.Overlap_OVERLAP_ALLOW)
 	spec.Spread, spec.Job.Retention = durationpb.New(time.Second), durationpb.New(7*24*time.Hour)
 	return &schedulespec.Definition{
-		Id: "s", Spec: spec, Generation: 1, Created: nowNanos(), Updated: nowNanos(), Since: nowNanos(),
+		Id: "s", Spec: spec, Generation: 1, Created: nowNanos(), Updated: nowNanos(),
+		Since: nowNanos(),
 	}
 }
 
 // edited returns a copy of a definition with a change that takes effect now.
-func edited(d *schedulespec.Definition, change func(*schedulespec.Definition)) *schedulespec.Definition {
+func edited(
+	d *schedulespec.Definition, change func(*schedulespec.Definition),
+) *schedulespec.Definition {
 	d = proto.CloneOf(d)
 	d.Updated, d.Since = nowNanos(), nowNanos()
 	change(d)
 	return d
 }
 
-func onPlan(t *testing.T, tenant cell.TenantID, all ...*schedulespec.Definition) tenancy.TenantPolicy {
+func onPlan(
+	t *testing.T, tenant cell.TenantID, all ...*schedulespec.Definition,
+) tenancy.TenantPolicy {
 	t.Helper()
 	stored, err := schedulespec.EncodePlan(&pb.StoredPlanSchedules{Plan: "pro", Schedules: all})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault, Epoch: 2, PlanSchedules: stored}
+	return tenancy.TenantPolicy{
+		Tenant: tenant, Weight: cell.WeightDefault, Epoch: 2, PlanSchedules: stored,
+	}
 }
 
 // wantFired checks the fire times of all of acme's jobs, given as the day and the time in UTC.
@@ -119,7 +126,8 @@ func TestPlanScheduleFollowsItsDefinition(t *testing.T) {
 		w.storePolicy(onPlan(t, "acme"))
 		list, err := w.Schedules().ListSchedules(w.acme, &pb.ListSchedulesRequest{})
 		_, gone := w.Schedules().GetSchedule(w.acme, &pb.GetScheduleRequest{Id: "plan/s"})
-		if err != nil || len(list.GetSchedules()) > 0 || connect.CodeOf(gone) != connect.CodeNotFound {
+		if err != nil || len(list.GetSchedules()) > 0 ||
+			connect.CodeOf(gone) != connect.CodeNotFound {
 			t.Errorf("after its deletion: %v, %v, %v", list, err, gone)
 		}
 		leapTo(2, 3)
@@ -144,7 +152,8 @@ func TestPlanScheduleUsesTheTenantsZone(t *testing.T) {
 		// New York's 1 January is not repeated, and Tokyo's 3 January is not left out.
 		w.wantFired("1 08:00", "2 14:00", "3 00:00", "4 00:00")
 		got, err := w.Schedules().GetSchedule(w.acme, &pb.GetScheduleRequest{Id: "plan/s"})
-		if x := got.GetSchedule(); x.GetPlan() != "pro" || x.GetSpec().GetTimeZone() != "Asia/Tokyo" {
+		x := got.GetSchedule()
+		if x.GetPlan() != "pro" || x.GetSpec().GetTimeZone() != "Asia/Tokyo" {
 			t.Error(x, err)
 		}
 	})
@@ -162,7 +171,8 @@ func TestPlanScheduleIsNotTheTenants(t *testing.T) {
 		_, pause := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: id})
 		_, remove := w.Schedules().DeleteSchedule(w.acme, &pb.DeleteScheduleRequest{Id: id})
 		for _, err := range []error{update, pause, remove} {
-			wantRejection(t, "a change", err, connect.CodeFailedPrecondition, cellserver.ReasonWrongState, "")
+			wantRejection(t, "a change", err, connect.CodeFailedPrecondition,
+				cellserver.ReasonWrongState, "")
 		}
 		wantRejection(t, "its id", w.trySchedule(w.acme, "plan/t", cronSpec("@daily", 0)),
 			connect.CodeInvalidArgument, "BAD_FIELD", "id")
@@ -181,7 +191,8 @@ func TestPlanScheduleWaitsForAPausedOrFullTenant(t *testing.T) {
 		w.storePolicy(p)
 		synctest.Wait()
 		leapTo(1, 1)
-		if s := w.scheduleStatus(w.acme, "plan/s"); !strings.Contains(s.GetRefusal(), "backlog_bytes_max") {
+		s := w.scheduleStatus(w.acme, "plan/s")
+		if !strings.Contains(s.GetRefusal(), "backlog_bytes_max") {
 			t.Errorf("in a full lane: %v", s)
 		}
 		p.BacklogBytesMax = 0
@@ -202,7 +213,8 @@ func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, withLevel6)
 		p := onPlan(t, "acme", definition("*/2 * * * *"))
-		p.Pauses, _ = tenancy.NewPauses("", []tenancy.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
+		p.Pauses, _ = tenancy.NewPauses("",
+			[]tenancy.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
 		w.storePolicy(p)
 		time.Sleep(5 * time.Minute)
 		if due := stateOf(w.Node).NextDue(engine.DuePlanSchedule); due.Time().Before(time.Now()) {
@@ -240,10 +252,11 @@ func TestPlanScheduleSurvivesAStalePolicy(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		var fired []int
 		p.cells[1].View(func(v replica.View) {
-			v.State.Lane(cell.Lane{Tenant: "acme", Class: cell.ClassBatch}).List(0, func(j *engine.Job) bool {
-				fired = append(fired, fireTimeOf(&j.Spec.Content).Minute())
-				return true
-			})
+			v.State.Lane(cell.Lane{Tenant: "acme", Class: cell.ClassBatch}).List(0,
+				func(j *engine.Job) bool {
+					fired = append(fired, fireTimeOf(&j.Spec.Content).Minute())
+					return true
+				})
 		})
 		slices.Sort(fired)
 		if !slices.Equal(fired, []int{10, 20, 30, 40}) {
@@ -253,7 +266,8 @@ func TestPlanScheduleSurvivesAStalePolicy(t *testing.T) {
 }
 
 func fireTimeOf(content *engine.Content) time.Time {
-	fired, _ := time.Parse(time.RFC3339, cellserver.LabelsTo(content.Parts().Labels)[schedule.LabelFireTime])
+	fired, _ := time.Parse(time.RFC3339,
+		cellserver.LabelsTo(content.Parts().Labels)[schedule.LabelFireTime])
 	return fired
 }
 
@@ -269,7 +283,8 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 		d.Spec.Spread = nil
 		policies := slices.Repeat([]tenancy.TenantPolicy{onPlan(t, "", d)}, tenants)
 		for i := range policies {
-			policies[i].Tenant, policies[i].TimeZone = cell.TenantID(fmt.Sprint("t", i)), zones[i%len(zones)]
+			policies[i].Tenant = cell.TenantID(fmt.Sprint("t", i))
+			policies[i].TimeZone = zones[i%len(zones)]
 		}
 		for chunk := range slices.Chunk(policies, 200) {
 			if err := w.Configure(t.Context(), nil, chunk); err != nil {
@@ -291,14 +306,16 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 		w.View(func(v replica.View) {
 			for _, p := range policies {
 				var got []string
-				v.State.Tenant(p.Tenant).Lane(cell.ClassInteractive).List(0, func(j *engine.Job) bool {
-					fired := fireTimeOf(&j.Spec.Content)
-					got = append(got, fired.In(timezone.Find(string(p.TimeZone))).Format("2 15:04"))
-					if p.TimeZone == "" {
-						byMinute[min(j.Created.Time().Sub(fired)/time.Minute, 4)]++
-					}
-					return true
-				})
+				v.State.Tenant(p.Tenant).Lane(cell.ClassInteractive).List(0,
+					func(j *engine.Job) bool {
+						fired := fireTimeOf(&j.Spec.Content)
+						got = append(got,
+							fired.In(timezone.Find(string(p.TimeZone))).Format("2 15:04"))
+						if p.TimeZone == "" {
+							byMinute[min(j.Created.Time().Sub(fired)/time.Minute, 4)]++
+						}
+						return true
+					})
 				slices.Sort(got)
 				if !slices.Equal(got, []string{"1 09:00", "2 09:00"}) && !t.Failed() {
 					t.Errorf("%s in %q fired at %q", p.Tenant, p.TimeZone, got)
@@ -342,14 +359,17 @@ func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		declare("a")
 		if !proto.Equal(before, w.scheduleStatus(w.acme, "s")) {
-			t.Errorf("an unchanged declaration changed %v to %v", before, w.scheduleStatus(w.acme, "s"))
+			t.Errorf("an unchanged declaration changed %v to %v",
+				before, w.scheduleStatus(w.acme, "s"))
 		}
 		created, updated := declare("b")
-		if after := w.scheduleStatus(w.acme, "s"); created != 0 || updated != 1 || after.GetGeneration() != 2 ||
+		after := w.scheduleStatus(w.acme, "s")
+		if created != 0 || updated != 1 || after.GetGeneration() != 2 ||
 			!proto.Equal(after.GetNextTimes()[0], before.GetNextTimes()[0]) {
 			t.Errorf("%d calls created it and %d updated it: %v", created, updated, after)
 		}
-		if _, err := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: "s"}); err != nil {
+		_, err := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: "s"})
+		if err != nil {
 			t.Fatal(err)
 		}
 		declare("c")
@@ -362,7 +382,8 @@ func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 func TestLocalIntervalNeedsLevel6(t *testing.T) {
 	w := startCell(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
 	spec := cronSpec("@every 2d at 09:00", 0)
-	wantRejection(t, "at level 5", w.trySchedule(w.acme, "s", spec), connect.CodeInvalidArgument, "BAD_FIELD",
+	wantRejection(t, "at level 5", w.trySchedule(w.acme, "s", spec),
+		connect.CodeInvalidArgument, "BAD_FIELD",
 		"spec.cron")
 	w.RaiseLevel(cell.Level6)
 	w.newSchedule(w.acme, "s", spec)

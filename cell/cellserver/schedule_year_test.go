@@ -63,7 +63,9 @@ func yearKinds(begin, end time.Time) []yearKind {
 		at("30 1 * * sun", "America/New_York", 1, 30, sunday),
 		at("30 2 * * sun", "America/New_York", 2, 30, sunday),
 		at("@monthly", "Asia/Kathmandu", 0, 0, func(t time.Time) bool { return t.Day() == 1 }),
-		at("0 0 L * *", "UTC", 0, 0, func(t time.Time) bool { return t.AddDate(0, 0, 1).Day() == 1 }),
+		at("0 0 L * *", "UTC", 0, 0, func(t time.Time) bool {
+			return t.AddDate(0, 0, 1).Day() == 1
+		}),
 		every,
 	}
 }
@@ -237,8 +239,9 @@ func TestAYearOfSchedules(t *testing.T) {
 				CatchUpWindow: durationpb.New(7 * 24 * time.Hour),
 				Spread:        durationpb.New(time.Duration(i%3) * 10 * time.Minute),
 				Job: &pb.JobSpec{
-					Operation: "op", Class: pb.Class(1 + i%2), DeadlineAfter: durationpb.New(time.Second),
-					Retention: durationpb.New(time.Second),
+					Operation: "op", Class: pb.Class(1 + i%2),
+					DeadlineAfter: durationpb.New(time.Second),
+					Retention:     durationpb.New(time.Second),
 				},
 			})
 		}
@@ -248,7 +251,8 @@ func TestAYearOfSchedules(t *testing.T) {
 		total := 0
 		for i, n := range y.jobs {
 			if k := y.kinds[i%len(y.kinds)]; n != len(k.times) {
-				t.Fatalf("schedule %d (%s in %s): %d jobs, want %d", i, k.cron, k.zone, n, len(k.times))
+				t.Fatalf("schedule %d (%s in %s): %d jobs, want %d",
+					i, k.cron, k.zone, n, len(k.times))
 			}
 			total += n
 		}

@@ -59,9 +59,11 @@ func TestScheduleNumbersAreTheAPIs(t *testing.T) {
 	got := []any{
 		pb.Overlap(schedule.OverlapSkip), pb.Overlap(schedule.OverlapQueue),
 		pb.Overlap(schedule.OverlapAllow), pb.Overlap(schedule.OverlapCancel),
-		pb.CatchUp(schedule.CatchUpNone), pb.CatchUp(schedule.CatchUpOne), pb.CatchUp(schedule.CatchUpAll),
+		pb.CatchUp(schedule.CatchUpNone), pb.CatchUp(schedule.CatchUpOne),
+		pb.CatchUp(schedule.CatchUpAll),
 		pb.RunKind(schedule.KindScheduled), pb.RunKind(schedule.KindManual),
-		pb.RunKind(schedule.KindBackfill), pb.RunKind(schedule.KindSkipped), pb.RunKind(schedule.KindMissed),
+		pb.RunKind(schedule.KindBackfill), pb.RunKind(schedule.KindSkipped),
+		pb.RunKind(schedule.KindMissed),
 	}
 	const want = "[OVERLAP_SKIP OVERLAP_QUEUE OVERLAP_ALLOW OVERLAP_CANCEL CATCH_UP_NONE CATCH_UP_ONE " +
 		"CATCH_UP_ALL RUN_KIND_SCHEDULED RUN_KIND_MANUAL RUN_KIND_BACKFILL RUN_KIND_SKIPPED RUN_KIND_MISSED]"
@@ -87,14 +89,18 @@ func TestScheduleSubmitsItsJob(t *testing.T) {
 		}
 
 		// The outcome outlives the job.
-		if _, err := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: "s"}); err != nil {
+		if _, err := w.Schedules().PauseSchedule(w.acme,
+			&pb.PauseScheduleRequest{Id: "s"}); err != nil {
 			t.Fatal(err)
 		}
 		l := w.leaseOne(w.worker, "w", "op")
-		w.report(w.worker, &pb.ReportRequest{Session: "w", Sequence: 1, Outcomes: []*pb.Outcome{succeeded(l, "1")}})
+		w.report(w.worker, &pb.ReportRequest{
+			Session: "w", Sequence: 1, Outcomes: []*pb.Outcome{succeeded(l, "1")},
+		})
 		time.Sleep(3 * time.Minute)
 		status := w.scheduleStatus(w.acme, "s")
-		if status.GetSubmitted() != 2 || status.GetRuns()[0].GetState() != convert.StateTo(engine.Succeeded) {
+		if status.GetSubmitted() != 2 ||
+			status.GetRuns()[0].GetState() != convert.StateTo(engine.Succeeded) {
 			t.Error(status)
 		}
 		_, err := w.Schedules().GetSchedule(w.globex, &pb.GetScheduleRequest{Id: "s"})
@@ -108,7 +114,9 @@ func TestQueuedFireTimeFollowsItsJobAtOnce(t *testing.T) {
 		w.newSchedule(w.acme, "s", cronSpec("@every 1m", pb.Overlap_OVERLAP_QUEUE))
 		time.Sleep(150 * time.Second)
 		before := w.scheduleStatus(w.acme, "s")
-		_, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: before.GetRuns()[0].GetJobId()})
+		_, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{
+			JobId: before.GetRuns()[0].GetJobId(),
+		})
 		time.Sleep(firingDelay)
 		after := w.scheduleStatus(w.acme, "s")
 		if before.GetSubmitted() != 1 || before.GetWaitTime() == nil || after.GetSubmitted() != 2 {
@@ -120,14 +128,17 @@ func TestQueuedFireTimeFollowsItsJobAtOnce(t *testing.T) {
 func TestSchedulePayloadIsEncrypted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := ringOf(t, 1)
-		w := startCell(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level4 })
+		w := startCell(t, func(c *cellserver.Config) {
+			c.MasterKeys, c.Leader.Level = ring, cell.Level4
+		})
 		w.mustGiveKey(ring, "")
 		spec := cronSpec("@every 1m", 0)
 		spec.Job.Payload = jsonPayload(`"` + secretText + `"`)
 		w.newSchedule(w.acme, "s", spec)
 		time.Sleep(61 * time.Second)
 		w.newSchedule(w.acme, "s", spec) // rejected unless the stored spec is identical
-		if got := w.leaseOne(w.worker, "w", "op").GetPayload(); got.GetJson() != `"`+secretText+`"` {
+		got := w.leaseOne(w.worker, "w", "op").GetPayload()
+		if got.GetJson() != `"`+secretText+`"` {
 			t.Errorf("the worker got %v", got)
 		}
 		w.wantNoSecret()
@@ -137,14 +148,18 @@ func TestSchedulePayloadIsEncrypted(t *testing.T) {
 func TestScheduleRejections(t *testing.T) {
 	w := startCell(t, withSchedules)
 	for field, change := range map[string]func(*pb.ScheduleSpec){
-		"cron":      func(s *pb.ScheduleSpec) { s.Cron = "0 0 30 2 *" },
-		"at":        func(s *pb.ScheduleSpec) { s.Cron, s.At = "", timestamppb.New(time.Unix(9, 0)) },
+		"cron": func(s *pb.ScheduleSpec) { s.Cron = "0 0 30 2 *" },
+		"at": func(s *pb.ScheduleSpec) {
+			s.Cron, s.At = "", timestamppb.New(time.Unix(9, 0))
+		},
 		"time_zone": func(s *pb.ScheduleSpec) { s.TimeZone = "Local" },
 		"overlap":   func(s *pb.ScheduleSpec) { s.Overlap = 9 },
 		"catch_up":  func(s *pb.ScheduleSpec) { s.CatchUp = -1 },
 		"spread":    func(s *pb.ScheduleSpec) { s.Spread = durationpb.New(25 * time.Hour) },
 
-		"catch_up_window":     func(s *pb.ScheduleSpec) { s.CatchUpWindow = durationpb.New(time.Second) },
+		"catch_up_window": func(s *pb.ScheduleSpec) {
+			s.CatchUpWindow = durationpb.New(time.Second)
+		},
 		"job.operation":       func(s *pb.ScheduleSpec) { s.Job = nil },
 		"job.idempotency_key": func(s *pb.ScheduleSpec) { s.Job.IdempotencyKey = "k" },
 		"job.payload.json":    func(s *pb.ScheduleSpec) { s.Job.Payload = jsonPayload("{") },
@@ -158,17 +173,20 @@ func TestScheduleRejections(t *testing.T) {
 	} {
 		spec := cronSpec("@yearly", 0)
 		change(spec)
-		wantRejection(t, field, w.trySchedule(w.acme, "s", spec), connect.CodeInvalidArgument, "BAD_FIELD",
+		wantRejection(t, field, w.trySchedule(w.acme, "s", spec),
+			connect.CodeInvalidArgument, "BAD_FIELD",
 			"spec."+field)
 	}
 	w.newSchedule(w.acme, "s", cronSpec("@yearly", 0))
 	w.newSchedule(w.acme, "s", cronSpec("@yearly", 0))
 	other := cronSpec("@yearly", 0)
 	other.Job.Class = batch
-	wantRejection(t, "in the other lane", w.trySchedule(w.acme, "s", other), connect.CodeAlreadyExists,
+	wantRejection(t, "in the other lane", w.trySchedule(w.acme, "s", other),
+		connect.CodeAlreadyExists,
 		"ALREADY_EXISTS", "")
 	_, err := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{Id: "s", Spec: other})
-	wantRejection(t, "another class", err, connect.CodeInvalidArgument, "BAD_FIELD", "spec.job.class")
+	wantRejection(t, "another class", err, connect.CodeInvalidArgument, "BAD_FIELD",
+		"spec.job.class")
 	_, err = w.Schedules().UpdateSchedule(w.acme,
 		&pb.UpdateScheduleRequest{Id: "s", Spec: cronSpec("@daily", 0), Generation: 7})
 	wantRejection(t, "another generation", err, connect.CodeAborted, "CHANGED", "")
@@ -212,7 +230,8 @@ func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 	}
 	wantRejection(t, "one more", w.trySchedule(w.acme, "u", cronSpec("@yearly", 0)),
 		connect.CodeResourceExhausted, "SCHEDULES_MAX", "")
-	if _, err := w.Schedules().DeleteSchedule(w.acme, &pb.DeleteScheduleRequest{Id: ids[0]}); err != nil {
+	_, err := w.Schedules().DeleteSchedule(w.acme, &pb.DeleteScheduleRequest{Id: ids[0]})
+	if err != nil {
 		t.Fatal(err)
 	}
 	w.newSchedule(w.acme, "u", cronSpec("@yearly", 0))
@@ -249,7 +268,8 @@ func TestRejectedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		for i := range 2 * 4 * scheduleservice.FiringLanesMax {
-			w.newSchedule(w.acme, fmt.Sprint("s", i), cronSpec("* * * * *", pb.Overlap_OVERLAP_ALLOW))
+			w.newSchedule(w.acme, fmt.Sprint("s", i),
+				cronSpec("* * * * *", pb.Overlap_OVERLAP_ALLOW))
 		}
 		spec := cronSpec("", 0)
 		spec.At = timestamppb.New(time.Now().Add(61 * time.Second))
@@ -258,12 +278,14 @@ func TestRejectedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 		if status := w.scheduleStatus(w.globex, "s"); status.GetSubmitted() != 1 {
 			t.Errorf("the other tenant's: %v", status)
 		}
-		if status := w.scheduleStatus(w.acme, "s0"); !strings.Contains(status.GetRefusal(), "quota") {
+		status := w.scheduleStatus(w.acme, "s0")
+		if !strings.Contains(status.GetRefusal(), "quota") {
 			t.Errorf("the refused one: %v", status)
 		}
 		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme"})
 		time.Sleep(30 * time.Second)
-		if status := w.scheduleStatus(w.acme, "s0"); status.GetSubmitted() != 1 || status.GetRefusal() != "" {
+		if status := w.scheduleStatus(w.acme, "s0"); status.GetSubmitted() != 1 ||
+			status.GetRefusal() != "" {
 			t.Errorf("without the quota: %v", status)
 		}
 	})

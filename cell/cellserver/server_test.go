@@ -29,11 +29,15 @@ import (
 func mutations() map[string]func(w *testCell, l *fairleadv1.JobLease, id string) error {
 	return map[string]func(w *testCell, l *fairleadv1.JobLease, id string) error{
 		"submit": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
-			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "new", IdempotencyKey: "k"}})
+			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "new", IdempotencyKey: "k"},
+			})
 			return err
 		},
 		"batch": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
-			_, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{{Operation: "new"}, {Operation: ""}}})
+			_, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{
+				Jobs: []*fairleadv1.JobSpec{{Operation: "new"}, {Operation: ""}},
+			})
 			return err
 		},
 		"cancel": func(w *testCell, _ *fairleadv1.JobLease, id string) error {
@@ -45,15 +49,20 @@ func mutations() map[string]func(w *testCell, l *fairleadv1.JobLease, id string)
 			return err
 		},
 		"lease": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "t", Operations: []string{"op"}, Slots: 1})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "t", Operations: []string{"op"}, Slots: 1,
+			})
 			return err
 		},
 		"report": func(w *testCell, l *fairleadv1.JobLease, _ string) error {
-			_, err := w.Workers().Report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)}})
+			_, err := w.Workers().Report(w.worker, &fairleadv1.ReportRequest{
+				Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)},
+			})
 			return err
 		},
 		"configure": func(w *testCell, _ *fairleadv1.JobLease, _ string) error {
-			return w.asCall(w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "new", Weight: 1, Epoch: 1}}))
+			return w.asCall(w.Configure(w.t.Context(), nil,
+				[]tenancy.TenantPolicy{{Tenant: "new", Weight: 1, Epoch: 1}}))
 		},
 	}
 }
@@ -73,7 +82,8 @@ func (w *testCell) prepare(name string) (*fairleadv1.JobLease, string) {
 	l := w.leaseOne(w.worker, "s", "op")
 	id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 	if name == "retry" {
-		if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id}); err != nil {
+		_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
+		if err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -121,7 +131,9 @@ func TestGroupCommit(t *testing.T) {
 		release := w.log.hold()
 		before := len(w.log.proposed())
 		first := inBackground(func() error {
-			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "op"},
+			})
 			return err
 		})
 		synctest.Wait()
@@ -133,7 +145,9 @@ func TestGroupCommit(t *testing.T) {
 				if i%2 == 1 {
 					ctx = w.globex
 				}
-				_, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+				_, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{
+					Job: &fairleadv1.JobSpec{Operation: "op"},
+				})
 				errs <- err
 			}()
 		}
@@ -166,7 +180,9 @@ func TestGrantSharesTheEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		done := inBackground(func() error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 1,
+			})
 			return err
 		})
 		synctest.Wait()
@@ -185,9 +201,11 @@ func TestLostEntry(t *testing.T) {
 		is     entryOutcome
 		reason string
 	}{
-		"not applied":         {entryOutcome{dropped: true, err: errDropped}, "NOT_APPLIED"},
-		"unknown, not there":  {entryOutcome{dropped: true, err: errUnclear}, "OUTCOME_UNKNOWN"},
-		"not applied, folded": {entryOutcome{dropped: true, err: fmt.Errorf("the log: %w", errDropped)}, "NOT_APPLIED"},
+		"not applied":        {entryOutcome{dropped: true, err: errDropped}, "NOT_APPLIED"},
+		"unknown, not there": {entryOutcome{dropped: true, err: errUnclear}, "OUTCOME_UNKNOWN"},
+		"not applied, folded": {
+			entryOutcome{dropped: true, err: fmt.Errorf("the log: %w", errDropped)}, "NOT_APPLIED",
+		},
 	} {
 		for name, call := range mutations() {
 			synctest.Test(t, func(t *testing.T) {
@@ -195,8 +213,10 @@ func TestLostEntry(t *testing.T) {
 				l, id := w.prepare(name)
 				before := w.hash()
 				w.log.next(c.is)
-				r := wantRejection(t, kind+" "+name, call(w, l, id), connect.CodeUnavailable, c.reason, "")
-				if r.GetRetryAfter().AsDuration() <= 0 || strings.Contains(r.GetMessage(), "nobody knows") {
+				r := wantRejection(t, kind+" "+name, call(w, l, id),
+					connect.CodeUnavailable, c.reason, "")
+				if r.GetRetryAfter().AsDuration() <= 0 ||
+					strings.Contains(r.GetMessage(), "nobody knows") {
 					t.Errorf("%s %s: %v", kind, name, r)
 				}
 				if w.hash() != before {
@@ -207,7 +227,9 @@ func TestLostEntry(t *testing.T) {
 					t.Errorf("%s %s again: %v", kind, name, err)
 				}
 				if name != "report" {
-					resp := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)}})
+					resp := w.report(w.worker, &fairleadv1.ReportRequest{
+						Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)},
+					})
 					if resp.GetResults()[0].GetRejection() != nil {
 						t.Errorf("%s %s: the lease is lost: %v", kind, name, resp)
 					}
@@ -250,14 +272,19 @@ func TestLostEntryEndsPolls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		poll := inBackground(func() error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"none"}, Slots: 1,
+				Wait: durationpb.New(time.Minute),
+			})
 			return err
 		})
 		synctest.Wait()
 		release := w.log.hold()
 		w.log.next(entryOutcome{dropped: true, err: errDropped})
 		submit := func() error {
-			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "op"},
+			})
 			return err
 		}
 		first := inBackground(submit)
@@ -289,18 +316,26 @@ func TestStateRejectsAGrant(t *testing.T) {
 		w.log.index++
 		w.Update(func(v replica.View) {
 			v.State.Apply(w.log.index, &engine.Entry{
-				Time: cell.InstantOf(time.Now()), Facts: []engine.Fact{&engine.CancelFact{Tenant: "acme", ID: parsed}},
+				Time:  cell.InstantOf(time.Now()),
+				Facts: []engine.Fact{&engine.CancelFact{Tenant: "acme", ID: parsed}},
 			})
 		})
 		other := inBackground(func() error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "t", Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "t", Operations: []string{"none"}, Slots: 1,
+				Wait: durationpb.New(time.Minute),
+			})
 			return err
 		})
 		synctest.Wait()
-		if got := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1}); len(got) != 0 {
+		got := w.lease(w.worker, &fairleadv1.LeaseRequest{
+			Session: "s", Operations: []string{"op"}, Slots: 1,
+		})
+		if len(got) != 0 {
 			t.Errorf("leased %v", got)
 		}
-		wantRejection(t, "another worker's poll", <-other, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "another worker's poll", <-other, connect.CodeUnavailable,
+			"NOT_APPLIED", "")
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		w.leaseOne(w.worker, "s", "op")
 		w.sound()
@@ -314,7 +349,10 @@ func TestClose(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "waits"})
 		poll := inBackground(func() error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"none"}, Slots: 1, Wait: durationpb.New(time.Minute)})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"none"}, Slots: 1,
+				Wait: durationpb.New(time.Minute),
+			})
 			return err
 		})
 		wait := inBackground(func() error {
@@ -324,7 +362,9 @@ func TestClose(t *testing.T) {
 		synctest.Wait()
 		release := w.log.hold()
 		submit := func() error {
-			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "op"},
+			})
 			return err
 		}
 		inFlight := inBackground(submit)
@@ -339,15 +379,18 @@ func TestClose(t *testing.T) {
 		if err := errors.Join(<-closed, <-inFlight); err != nil {
 			t.Error(err)
 		}
-		wantRejection(t, "what was not in flight", <-inbox, connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "what was not in flight", <-inbox, connect.CodeUnavailable,
+			"NOT_APPLIED", "")
 		wantRejection(t, "the poll", <-poll, connect.CodeUnavailable, "NOT_APPLIED", "")
 		wantRejection(t, "the wait", <-wait, connect.CodeUnavailable, "NOT_APPLIED", "")
 		began := time.Now()
-		wantRejection(t, "a submission afterwards", submit(), connect.CodeUnavailable, "NOT_APPLIED", "")
+		wantRejection(t, "a submission afterwards", submit(), connect.CodeUnavailable,
+			"NOT_APPLIED", "")
 		_, err := w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id})
 		wantRejection(t, "a wait afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().GetJob(w.acme, &fairleadv1.GetJobRequest{JobId: id})
-		wantRejection(t, "a look afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "") // the local state may be stale
+		// the local state may be stale
+		wantRejection(t, "a look afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Jobs().ExplainJob(w.acme, &fairleadv1.ExplainJobRequest{JobId: id})
 		wantRejection(t, "explain afterwards", err, connect.CodeUnavailable, "NOT_APPLIED", "")
 		_, err = w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
@@ -362,14 +405,17 @@ func TestClose(t *testing.T) {
 // A cell that closes while an entry's outcome is unknown does not report "not applied".
 func TestCloseOverALostEntry(t *testing.T) {
 	for reason, is := range map[string]entryOutcome{
-		"OUTCOME_UNKNOWN": {dropped: true, err: errUnclear}, "NOT_APPLIED": {dropped: true, err: errDropped},
+		"OUTCOME_UNKNOWN": {dropped: true, err: errUnclear},
+		"NOT_APPLIED":     {dropped: true, err: errDropped},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, nil)
 			release := w.log.hold()
 			w.log.next(is)
 			submit := func() error {
-				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+				_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+					Job: &fairleadv1.JobSpec{Operation: "op"},
+				})
 				return err
 			}
 			inFlight := inBackground(submit)
@@ -406,9 +452,11 @@ func TestBeforeLead(t *testing.T) {
 		change func(*cellserver.Config)
 		word   string
 	}{
-		"no caller":  {func(c *cellserver.Config) { c.Caller = nil }, "caller"},
-		"no name":    {func(c *cellserver.Config) { c.Cell = "" }, "cell"},
-		"bad limits": {func(c *cellserver.Config) { c.Admit.PayloadBytesMax = 2 << 20 }, "payload_bytes_max"},
+		"no caller": {func(c *cellserver.Config) { c.Caller = nil }, "caller"},
+		"no name":   {func(c *cellserver.Config) { c.Cell = "" }, "cell"},
+		"bad limits": {
+			func(c *cellserver.Config) { c.Admit.PayloadBytesMax = 2 << 20 }, "payload_bytes_max",
+		},
 	} {
 		bad := cfg
 		c.change(&bad)
@@ -427,7 +475,8 @@ func TestSnapshotWhileServing(t *testing.T) {
 		var ids []string
 		for i := range n {
 			ids = append(ids, w.submit(w.acme, &fairleadv1.JobSpec{
-				Operation: "op", IdempotencyKey: fmt.Sprint("k", i), Payload: jsonPayload(`"` + strings.Repeat("x", 900) + `"`),
+				Operation: "op", IdempotencyKey: fmt.Sprint("k", i),
+				Payload: jsonPayload(`"` + strings.Repeat("x", 900) + `"`),
 			}))
 		}
 		l := w.leaseOne(w.worker, "s", "op")
@@ -444,7 +493,8 @@ func TestSnapshotWhileServing(t *testing.T) {
 		writes := 0
 		written, err := snapshot.WriteTo(writerFunc(func(p []byte) (int, error) {
 			writes++
-			if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: ids[n-writes]}); err != nil {
+			_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: ids[n-writes]})
+			if err != nil {
 				t.Error(err)
 			}
 			w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
@@ -463,7 +513,9 @@ func TestSnapshotWhileServing(t *testing.T) {
 			t.Errorf("restored another state: %x, want %x", got, marked)
 		}
 		again.wantState(again.acme, ids[n-1], engine.Ready)
-		resp := again.report(again.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)}})
+		resp := again.report(again.worker, &fairleadv1.ReportRequest{
+			Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)},
+		})
 		if resp.GetResults()[0].GetRejection() != nil {
 			t.Errorf("the lease did not survive: %v", resp)
 		}
@@ -486,7 +538,9 @@ func (w *testCell) restored(snapshot *bytes.Reader) *testCell {
 	if err := s.Restore(snapshot); err != nil {
 		w.t.Fatal(err)
 	}
-	again := &testCell{Node: s, t: w.t, log: newFakeLog(s.Apply), acme: w.acme, globex: w.globex, worker: w.worker}
+	again := &testCell{
+		Node: s, t: w.t, log: newFakeLog(s.Apply), acme: w.acme, globex: w.globex, worker: w.worker,
+	}
 	again.log.index = 1_000_000 // past whatever the snapshot holds
 	if err := s.Lead(again.log); err != nil {
 		w.t.Fatal(err)
@@ -514,7 +568,8 @@ func TestSnapshotFailures(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := snapshot.WriteTo(writerFunc(func([]byte) (int, error) { return 0, full })); !errors.Is(err, full) {
+			_, err = snapshot.WriteTo(writerFunc(func([]byte) (int, error) { return 0, full }))
+			if !errors.Is(err, full) {
 				t.Errorf("%v", err)
 			}
 			snapshot.Release()
@@ -534,7 +589,8 @@ func TestSnapshotFailures(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := s.Restore(bytes.NewReader(out.Bytes()[:cut])); !errors.Is(err, engine.ErrSnapshot) {
+			err = s.Restore(bytes.NewReader(out.Bytes()[:cut]))
+			if !errors.Is(err, engine.ErrSnapshot) {
 				t.Fatalf("cut at %d: %v", cut, err)
 			}
 		}
@@ -584,22 +640,32 @@ func TestDiskNearlyFull(t *testing.T) {
 		look()
 		fail.Store(true) // a failed probe changes nothing
 		look()
-		_, single := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		_, batch := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{{Operation: "op"}}})
+		_, single := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
+		_, batch := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{
+			Jobs: []*fairleadv1.JobSpec{{Operation: "op"}},
+		})
 		for name, err := range map[string]error{"submit": single, "batch": batch} {
 			r := wantRejection(t, name, err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
-			if r.GetLimit() != "disk_free_bytes_min" || r.GetScope() != "cell" || r.GetBound() != replica.DiskFreeMinDefault || r.GetValue() != replica.DiskFreeMinDefault-1 ||
+			if r.GetLimit() != "disk_free_bytes_min" || r.GetScope() != "cell" ||
+				r.GetBound() != replica.DiskFreeMinDefault ||
+				r.GetValue() != replica.DiskFreeMinDefault-1 ||
 				r.GetRetryAfter().AsDuration() <= 0 {
 				t.Errorf("%s: %v", name, r)
 			}
 		}
-		if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: cancelled}); err != nil {
+		if _, err := w.Jobs().CancelJob(w.acme,
+			&fairleadv1.CancelJobRequest{JobId: cancelled}); err != nil {
 			t.Errorf("cancel: %v", err)
 		}
 		_, err := w.Jobs().RetryJob(w.acme, &fairleadv1.RetryJobRequest{JobId: cancelled})
 		wantRejection(t, "retry", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
-		resp := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", MaxJobs: 1, Outcomes: []*fairleadv1.Outcome{success(l)}})
-		if resp.GetResults()[0].GetRejection() != nil || len(resp.GetLeases()) != 1 || resp.GetLeases()[0].GetJobId() != ready {
+		resp := w.report(w.worker, &fairleadv1.ReportRequest{
+			Session: "s", MaxJobs: 1, Outcomes: []*fairleadv1.Outcome{success(l)},
+		})
+		if resp.GetResults()[0].GetRejection() != nil || len(resp.GetLeases()) != 1 ||
+			resp.GetLeases()[0].GetJobId() != ready {
 			t.Errorf("report: %v", resp)
 		}
 		fail.Store(false)
@@ -628,10 +694,14 @@ func TestDiskNearlyFull(t *testing.T) {
 
 		missing.Store(3) // the log could not reserve enough space
 		look()
-		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+		_, err = w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		r := wantRejection(t, "submit", err, connect.CodeUnavailable, "DISK_FREE_BYTES_MIN", "")
 		status, err := w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
-		if d := status.GetDisk(); err != nil || !d.GetFull() || d.GetFreeBytes() != replica.DiskFreeMinDefault || d.GetFreeBytesMin() != r.GetBound() || d.GetReservedBytes() != 7 {
+		d := status.GetDisk()
+		if err != nil || !d.GetFull() || d.GetFreeBytes() != replica.DiskFreeMinDefault ||
+			d.GetFreeBytesMin() != r.GetBound() || d.GetReservedBytes() != 7 {
 			t.Errorf("unexpected status: %v, %v", status.GetDisk(), err)
 		}
 	})
@@ -641,16 +711,22 @@ func TestDiskNearlyFull(t *testing.T) {
 func TestBacklogLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Weight: 1000, BacklogJobsMax: 2, Epoch: 1}}); err != nil {
+		err := w.Configure(t.Context(), nil,
+			[]tenancy.TenantPolicy{{Tenant: "acme", Weight: 1000, BacklogJobsMax: 2, Epoch: 1}})
+		if err != nil {
 			t.Fatal(err)
 		}
-		resp, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{{Operation: "op"}, {Operation: "op"}, {Operation: "op"}}})
+		resp, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{
+			Jobs: []*fairleadv1.JobSpec{{Operation: "op"}, {Operation: "op"}, {Operation: "op"}},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		r := resp.GetResults()[2].GetRejection()
-		if r.GetCode() != "resource_exhausted" || r.GetLimit() != "backlog_jobs_max" || r.GetScope() != "lane" || r.GetValue() != 3 || r.GetBound() != 2 ||
-			r.GetReason() != "BACKLOG_JOBS_MAX" || r.GetRetryAfter().AsDuration() <= 0 || resp.GetResults()[1].GetRejection() != nil {
+		if r.GetCode() != "resource_exhausted" || r.GetLimit() != "backlog_jobs_max" ||
+			r.GetScope() != "lane" || r.GetValue() != 3 || r.GetBound() != 2 ||
+			r.GetReason() != "BACKLOG_JOBS_MAX" || r.GetRetryAfter().AsDuration() <= 0 ||
+			resp.GetResults()[1].GetRejection() != nil {
 			t.Errorf("%v", resp)
 		}
 		w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
@@ -666,7 +742,8 @@ func TestCallerGoneOutcomeUnknown(t *testing.T) {
 		defer cancel()
 		spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}
 		_, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: spec})
-		wantRejection(t, "the caller's deadline", err, connect.CodeDeadlineExceeded, "OUTCOME_UNKNOWN", "")
+		wantRejection(t, "the caller's deadline", err, connect.CodeDeadlineExceeded,
+			"OUTCOME_UNKNOWN", "")
 		release()
 		again, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec})
 		if err != nil || !again.GetDuplicate() {

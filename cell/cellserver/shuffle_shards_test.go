@@ -21,7 +21,8 @@ func TestShuffleShards(t *testing.T) {
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		ask := func(group int32) []*fairleadv1.JobLease {
 			return w.lease(w.worker, &fairleadv1.LeaseRequest{
-				Session: "s" + string('0'+group), Operations: []string{"op"}, Slots: 1, Group: group, Wait: durationpb.New(0),
+				Session: "s" + string('0'+group), Operations: []string{"op"}, Slots: 1,
+				Group: group, Wait: durationpb.New(0),
 			})
 		}
 		for _, group := range []int32{0, 1, 63} {
@@ -30,15 +31,19 @@ func TestShuffleShards(t *testing.T) {
 			}
 		}
 		x := w.explain(id)
-		if x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_NO_WORKER || !strings.Contains(x.GetMessage(), "4 and 64") || x.GetWorkers() != 0 {
+		if x.GetReason() != fairleadv1.WaitReason_WAIT_REASON_NO_WORKER ||
+			!strings.Contains(x.GetMessage(), "4 and 64") || x.GetWorkers() != 0 {
 			t.Errorf("%v", x)
 		}
 		if got := ask(64); len(got) != 1 || got[0].GetJobId() != id {
 			t.Errorf("a worker of group 64 was given %v", got)
 		}
 		for _, group := range []int32{-1, 65} {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Operations: []string{"op"}, Slots: 1, Group: group})
-			wantRejection(t, "a group that is none", err, connect.CodeInvalidArgument, "BAD_FIELD", "group")
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Operations: []string{"op"}, Slots: 1, Group: group,
+			})
+			wantRejection(t, "a group that is none", err, connect.CodeInvalidArgument,
+				"BAD_FIELD", "group")
 		}
 	})
 }

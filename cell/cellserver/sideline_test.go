@@ -17,7 +17,8 @@ import (
 // overflowing is the policy of a tenant whose jobs beyond one a second are sidelined.
 func overflowing(tenant cell.TenantID) tenancy.TenantPolicy {
 	return policyWith(tenant, map[tenancy.Term]int64{
-		tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 1, tenancy.TermOverflow: tenancy.OverflowSideline,
+		tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 1,
+		tenancy.TermOverflow: tenancy.OverflowSideline,
 	})
 }
 
@@ -64,7 +65,9 @@ func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 
 func TestSidelineIsBounded(t *testing.T) {
 	for name, bound := range map[string]func(*tenancy.TenantPolicy){
-		"own bound":       func(p *tenancy.TenantPolicy) { p.Terms.Set(tenancy.TermSidelineJobsMax, 9) },
+		"own bound": func(p *tenancy.TenantPolicy) {
+			p.Terms.Set(tenancy.TermSidelineJobsMax, 9)
+		},
 		"half of backlog": func(p *tenancy.TenantPolicy) { p.BacklogJobsMax = 20 },
 	} {
 		synctest.Test(t, func(t *testing.T) {

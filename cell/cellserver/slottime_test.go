@@ -34,7 +34,8 @@ func TestOneHeldSlotIsMeasuredAsOne(t *testing.T) {
 				time.Sleep(time.Second)
 				want += time.Second
 				if got := slotTime(); (got - want).Abs() > 50*time.Millisecond {
-					t.Fatalf("job %d, second %d: the slot time is %v, want %v", job, second, got, want)
+					t.Fatalf("job %d, second %d: the slot time is %v, want %v",
+						job, second, got, want)
 				}
 			}
 			outcomes := []*fairleadv1.Outcome{succeeded(lease, "1")}

@@ -23,7 +23,9 @@ func TestRejectsKeyOnlyWhereTheLeaderWould(t *testing.T) {
 			}
 		}
 		want(false, "new", "before any job")
-		w.submit(w.acme, &pb.JobSpec{Operation: "op", IdempotencyKey: "a", Class: pb.Class_CLASS_BATCH})
+		w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", IdempotencyKey: "a", Class: pb.Class_CLASS_BATCH,
+		})
 		want(false, "new", "with room for one")
 		release := w.log.hold()
 		go func() { _, _ = w.offer(w.acme, &pb.JobSpec{Operation: "op", IdempotencyKey: "b"}) }()

@@ -30,7 +30,8 @@ func (w *testCell) wantProblem(kind pb.ProblemKind, want string) *pb.Problem {
 	if want == "" && len(found) == 0 {
 		return nil
 	}
-	if want == "" || len(found) != 1 || !strings.Contains(found[0].Summary+"|"+found[0].Detail, want) {
+	if want == "" || len(found) != 1 ||
+		!strings.Contains(found[0].Summary+"|"+found[0].Detail, want) {
 		w.t.Fatalf("%v, want %q", found, want)
 	}
 	return found[0]
@@ -63,17 +64,21 @@ func (w *testCell) finishJobs(who context.Context, n int, message string) (last 
 func TestFailingJobsAreReportedUntilTheyRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
-		last := w.finishJobs(w.acme, 50, "Traceback (most recent call last):\n  File x\nKeyError: 'to'")
+		last := w.finishJobs(w.acme, 50,
+			"Traceback (most recent call last):\n  File x\nKeyError: 'to'")
 		w.failover()
-		p := w.wantProblem(problem.FailingJobs, "for acme: 50 of 50 attempts failed.|KeyError: 'to'")
-		if p.Severity != problem.Critical || p.Command != "fairlead job logs "+last+" --tenant acme" {
+		p := w.wantProblem(problem.FailingJobs,
+			"for acme: 50 of 50 attempts failed.|KeyError: 'to'")
+		if p.Severity != problem.Critical ||
+			p.Command != "fairlead job logs "+last+" --tenant acme" {
 			t.Error(p)
 		}
 		w.finishJobs(w.globex, 3, "secret of globex")
 		w.wantProblem(problem.FailingJobs, "acme and 1 other tenant: 53 of 53")
 		part, err := w.Situation().GetSituation(t.Context(),
 			&pb.GetSituationRequest{List: &pb.ListProblemsRequest{}})
-		if p := part.GetHealth().GetProblems(); len(p) != 2 || p[0].Total != 50 || p[1].Total != 3 ||
+		if p := part.GetHealth().GetProblems(); len(p) != 2 || p[0].Total != 50 ||
+			p[1].Total != 3 ||
 			p[1].Severity != problem.Critical {
 			t.Error(p, err)
 		}
@@ -88,7 +93,8 @@ func TestFailingJobsAreReportedUntilTheyRecover(t *testing.T) {
 		w.wantProblem(problem.FailingJobs, "")
 
 		series, err := w.Situation().GetCellSeries(t.Context(), &pb.GetCellSeriesRequest{})
-		if p := series.GetPoints(); err != nil || len(p) != 1 || p[0].Failed != 53 || p[0].Succeeded != 23 {
+		if p := series.GetPoints(); err != nil || len(p) != 1 || p[0].Failed != 53 ||
+			p[0].Succeeded != 23 {
 			t.Error(series, err)
 		}
 	})
@@ -148,7 +154,8 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 			w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		}, "quota"},
 		"deleted budget": {allow, func(w *testCell) {
-			if _, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{Version: 2}); err != nil {
+			_, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{Version: 2})
+			if err != nil {
 				w.t.Fatal(err)
 			}
 		}, "does not exist"},
@@ -172,10 +179,12 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 			if name != "quota" { // the new policy has no quota
 				w.wantProblem(problem.StalledSchedules, "|schedule sync ")
 			}
-			if p.Command != "fairlead schedule get sync --tenant acme" || len(w.ownHealth(w.globex).Problems) > 0 {
+			if p.Command != "fairlead schedule get sync --tenant acme" ||
+				len(w.ownHealth(w.globex).Problems) > 0 {
 				t.Error(p)
 			}
-			if _, err := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: "sync"}); err != nil {
+			_, err := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: "sync"})
+			if err != nil {
 				t.Fatal(err)
 			}
 			w.wantProblem(problem.StalledSchedules, "")
@@ -249,7 +258,9 @@ func TestRejectionsAndPlansAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
 		w.finishJobs(w.acme, 2, "")
-		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=1,per=month"})
+		w.storePolicy(tenancy.TenantPolicy{
+			Tenant: "acme", Plan: "free", Quotas: "jobs=1,per=month",
+		})
 		w.finishJobs(w.acme, 1, "")
 		for range 100 {
 			w.wantProblem(problem.Rejections, "")

@@ -13,7 +13,9 @@ func TestTenantsAreListedWithTheirLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, atLevel6)
 		last := w.smallTenants(150)[149] // beyond the first step of a scan
-		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=10,per=month"})
+		w.storePolicy(tenancy.TenantPolicy{
+			Tenant: "acme", Plan: "free", Quotas: "jobs=10,per=month",
+		})
 		w.finishJobs(w.acme, 3, "")
 		w.finishJobs(w.acme, 1, "no")
 		w.finishJobs(last, 2, "no")
@@ -24,7 +26,8 @@ func TestTenantsAreListedWithTheirLoad(t *testing.T) {
 		w.leaseOne(w.worker, "w", "op")
 		<-time.After(3 * time.Second)
 		list := func(q *pb.TenantQuery) *pb.TenantPage {
-			resp, err := w.Situation().GetSituation(t.Context(), &pb.GetSituationRequest{Tenants: q})
+			resp, err := w.Situation().GetSituation(t.Context(),
+				&pb.GetSituationRequest{Tenants: q})
 			if err != nil {
 				t.Fatal(err)
 			}

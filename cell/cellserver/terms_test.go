@@ -23,16 +23,21 @@ func TestTermsReachTheState(t *testing.T) {
 		for _, info := range tenancy.AllTerms() {
 			want.Set(info.Term, info.Max)
 		}
-		promise := &fairleadv1.TenantPromise{Tenant: "acme", Weight: 1000, Epoch: 2, Terms: want.ByName()}
+		promise := &fairleadv1.TenantPromise{
+			Tenant: "acme", Weight: 1000, Epoch: 2, Terms: want.ByName(),
+		}
 		configure := func() error {
-			_, err := w.Tenancy().Configure(t.Context(), &fairleadv1.ConfigureRequest{Tenants: []*fairleadv1.TenantPromise{promise}})
+			_, err := w.Tenancy().Configure(t.Context(), &fairleadv1.ConfigureRequest{
+				Tenants: []*fairleadv1.TenantPromise{promise},
+			})
 			return err
 		}
 		if err := configure(); err != nil {
 			t.Fatal(err)
 		}
 		w.View(func(v replica.View) {
-			if got := v.State.Tenant("acme").Policy.Terms; got != want || v.Leader.Level() != cell.Level7 {
+			got := v.State.Tenant("acme").Policy.Terms
+			if got != want || v.Leader.Level() != cell.Level7 {
 				t.Errorf("the state has %v, want %v; the level is %d", got, want, v.Leader.Level())
 			}
 		})
@@ -47,7 +52,9 @@ func TestTermsReachTheState(t *testing.T) {
 // after a failover.
 func TestPayloadTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := startCell(t, func(c *cellserver.Config) { c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 100, 100 })
+		w := startCell(t, func(c *cellserver.Config) {
+			c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 100, 100
+		})
 		epoch := cell.Epoch(1)
 		set := func(payload, result int64) {
 			t.Helper()
@@ -63,19 +70,27 @@ func TestPayloadTerms(t *testing.T) {
 		bounded := func(what string, payload, result int) {
 			t.Helper()
 			spec := func(n int) *fairleadv1.SubmitRequest {
-				return &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(text(n))}}
+				return &fairleadv1.SubmitRequest{
+					Job: &fairleadv1.JobSpec{Operation: "op", Payload: jsonPayload(text(n))},
+				}
 			}
 			_, err := w.Jobs().Submit(w.acme, spec(payload+1))
-			wantRejection(t, what+": a payload above", err, connect.CodeInvalidArgument, rejection.ReasonBadField, "job.payload")
+			wantRejection(t, what+": a payload above", err, connect.CodeInvalidArgument,
+				rejection.ReasonBadField, "job.payload")
 			if _, err := w.Jobs().Submit(w.acme, spec(payload)); err != nil {
 				t.Errorf("%s: a payload at the bound: %v", what, err)
 			}
 			l := w.leaseOne(w.worker, "s", "op")
-			above := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text(result+1))}})
-			if got := above.GetResults()[0].GetRejection().GetField(); got != "outcomes[0].success.result" {
+			above := w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text(result+1))},
+			})
+			got := above.GetResults()[0].GetRejection().GetField()
+			if got != "outcomes[0].success.result" {
 				t.Errorf("%s: a result above is answered %v", what, above)
 			}
-			at := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text(result))}})
+			at := w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text(result))},
+			})
 			if at.GetResults()[0].GetRejection() != nil {
 				t.Errorf("%s: a result at the bound is answered %v", what, at)
 			}
@@ -96,11 +111,15 @@ func TestPayloadTerms(t *testing.T) {
 // Jobs with the largest payloads and results fit into log entries, also during a migration.
 func TestLargestJobsMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openPair(t, func(c *cellserver.Config) { c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 1<<20, 1<<20 })
+		p := openPair(t, func(c *cellserver.Config) {
+			c.Admit.PayloadBytesMax, c.Admit.ResultBytesMax = 1<<20, 1<<20
+		})
 		w, text := p.owner(batch), `"`+strings.Repeat("x", 1<<20-2)+`"`
 		var specs []*fairleadv1.JobSpec
 		for range 3 {
-			specs = append(specs, &fairleadv1.JobSpec{Operation: "op", Class: batch, Payload: jsonPayload(text)})
+			specs = append(specs, &fairleadv1.JobSpec{
+				Operation: "op", Class: batch, Payload: jsonPayload(text),
+			})
 		}
 		resp, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: specs})
 		if err != nil {
@@ -108,7 +127,9 @@ func TestLargestJobsMove(t *testing.T) {
 		}
 		for range specs {
 			l := w.leaseOne(w.worker, "s", "op")
-			r := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text)}})
+			r := w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, text)},
+			})
 			if r.GetResults()[0].GetRejection() != nil {
 				t.Error(r)
 			}
@@ -117,7 +138,8 @@ func TestLargestJobsMove(t *testing.T) {
 		p.copy(batch, 1<<20)
 		p.switchOver(batch)
 		for _, r := range resp.GetResults() {
-			if j := p.owner(batch).job(w.acme, r.GetJobId()); j.GetPayload().GetJson() != text || j.GetResult().GetJson() != text {
+			j := p.owner(batch).job(w.acme, r.GetJobId())
+			if j.GetPayload().GetJson() != text || j.GetResult().GetJson() != text {
 				t.Errorf("%s has a different payload, in state %v", r.GetJobId(), j.GetState())
 			}
 		}

@@ -20,7 +20,8 @@ func TestReadsOmitTrimmedEncryptedResults(t *testing.T) {
 		result := `"` + strings.Repeat("x", 60_000) + `"`
 		var ids []string
 		for range 4 {
-			ids = append(ids, w.submit(w.acme, &pb.JobSpec{Operation: "op", Payload: jsonPayload("1")}))
+			ids = append(ids,
+				w.submit(w.acme, &pb.JobSpec{Operation: "op", Payload: jsonPayload("1")}))
 			outcome := succeeded(w.leaseOne(w.worker, "s", "op"), result)
 			w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{outcome}})
 		}
@@ -34,7 +35,8 @@ func TestReadsOmitTrimmedEncryptedResults(t *testing.T) {
 				}
 			}
 			if err != nil || len(jobs) != len(ids) || trimmed == 0 || trimmed == len(ids) {
-				t.Errorf("%s returns %d jobs, %d of them trimmed: %v", call, len(jobs), trimmed, err)
+				t.Errorf("%s returns %d jobs, %d of them trimmed: %v",
+					call, len(jobs), trimmed, err)
 			}
 		}
 		waited, err := w.Jobs().WaitJobs(w.acme, &pb.WaitJobsRequest{JobIds: ids})

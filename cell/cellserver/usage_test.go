@@ -30,7 +30,8 @@ func (w *testCell) floodWith(name string, class pb.Class) int64 {
 		callers.Go(func() {
 			for i := range floodJobs {
 				_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{
-					Operation: "op", Class: class, Cost: cell.Unit, Payload: jsonPayload(`"12345678"`),
+					Operation: "op", Class: class, Cost: cell.Unit,
+					Payload:        jsonPayload(`"12345678"`),
 					IdempotencyKey: fmt.Sprintf("%s-%02d-%d", name, caller, i),
 				}})
 				switch code := connect.CodeOf(err); {
@@ -74,7 +75,8 @@ func (w *testCell) wantHits(limit, action string, count int64) {
 func TestHeadersLeaveOutOtherOperations(t *testing.T) {
 	exports := admit.Standing{Quota: &tenancy.Quota{Meter: tenancy.Meter{Operation: "export"}}}
 	jobs := []*pb.JobSpec{{Operation: "mail"}, {Operation: "export"}}
-	if cellserver.Concerns(exports, jobs[:1]) || !cellserver.Concerns(exports, jobs) || !cellserver.Concerns(admit.Standing{}, jobs) {
+	if cellserver.Concerns(exports, jobs[:1]) || !cellserver.Concerns(exports, jobs) ||
+		!cellserver.Concerns(admit.Standing{}, jobs) {
 		t.Error("want every rate, and a quota only with a job that it counts")
 	}
 }
@@ -137,7 +139,9 @@ func TestUsageCountsOperations(t *testing.T) {
 		p.Terms.Set(tenancy.TermOperationsMax, 1)
 		w.storePolicy(p)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
-		for op, limit := range map[cell.Operation]string{"": "", "op": "", "other": "operations_max"} {
+		for op, limit := range map[cell.Operation]string{
+			"": "", "op": "", "other": "operations_max",
+		} {
 			u, err := w.Usage().GetUsage(w.acme, &pb.GetUsageRequest{Operation: string(op)})
 			if err != nil || u.GetLimitedBy() != limit || len(u.GetLimits()) != 2 ||
 				u.GetLimits()[0].GetLeft() != 1 || u.GetLimits()[1].GetUsed() != 1 {
@@ -183,10 +187,13 @@ func TestQuotaCountsRealCost(t *testing.T) {
 func TestQuotaSidelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline"})
+		w.storePolicy(tenancy.TenantPolicy{
+			Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline",
+		})
 		w.wantFlood("a", batch, floods*floodJobs)
 		w.wantHits("quota", "sideline", floods*floodJobs-50)
-		if job := w.job(w.acme, w.submit(w.acme, &pb.JobSpec{Operation: "op"})); !job.GetSidelined() {
+		job := w.job(w.acme, w.submit(w.acme, &pb.JobSpec{Operation: "op"}))
+		if !job.GetSidelined() {
 			t.Errorf("beyond the quota: %v", job)
 		}
 	})

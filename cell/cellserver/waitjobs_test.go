@@ -75,7 +75,9 @@ func TestProgressIsTheLeaseHolders(t *testing.T) {
 			},
 		} {
 			x := &pb.Extension{JobId: id, Token: lease.GetToken(), Progress: c.sent}
-			w.report(w.worker, &pb.ReportRequest{Session: c.session, Extensions: []*pb.Extension{x}})
+			w.report(w.worker, &pb.ReportRequest{
+				Session: c.session, Extensions: []*pb.Extension{x},
+			})
 			got := w.job(w.acme, id).GetProgress()
 			if got.GetFraction() != c.fraction || got.GetText() != c.text {
 				t.Errorf("after %v by %s: %v", c.sent, c.session, got)

@@ -27,37 +27,52 @@ func TestLeaseAndReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{
-			Operation: "op", Class: fairleadv1.Class_CLASS_BATCH, Payload: jsonPayload("[1]"), Labels: map[string]string{"a": "b"}, Traceparent: "00-1",
+			Operation: "op", Class: fairleadv1.Class_CLASS_BATCH, Payload: jsonPayload("[1]"),
+			Labels: map[string]string{"a": "b"}, Traceparent: "00-1",
 			ExecutionTimeout: durationpb.New(time.Minute),
 		})
 		time.Sleep(time.Second)
 		j0 := w.job(w.acme, id)
 		l := w.leaseOne(w.worker, "s", "op", "other")
-		if l.GetJobId() != id || l.GetTenant() != "acme" || l.GetOperation() != "op" || l.GetClass() != fairleadv1.Class_CLASS_BATCH ||
-			l.GetPayload().GetJson() != "[1]" || l.GetAttempt() != 1 || l.GetLabels()["a"] != "b" || l.GetTraceparent() != "00-1" ||
-			l.GetExecutionTimeout().AsDuration() != time.Minute || l.GetLeaseDuration().AsDuration() != 30*time.Second || l.GetToken() == "" ||
-			l.GetAttemptsMax() != j0.GetRetry().GetAttemptsMax() || l.GetAttemptsFailed() != 0 || !l.GetCreateTime().AsTime().Equal(time.Now().Add(-time.Second)) {
+		if l.GetJobId() != id || l.GetTenant() != "acme" || l.GetOperation() != "op" ||
+			l.GetClass() != fairleadv1.Class_CLASS_BATCH ||
+			l.GetPayload().GetJson() != "[1]" || l.GetAttempt() != 1 || l.GetLabels()["a"] != "b" ||
+			l.GetTraceparent() != "00-1" ||
+			l.GetExecutionTimeout().AsDuration() != time.Minute ||
+			l.GetLeaseDuration().AsDuration() != 30*time.Second || l.GetToken() == "" ||
+			l.GetAttemptsMax() != j0.GetRetry().GetAttemptsMax() || l.GetAttemptsFailed() != 0 ||
+			!l.GetCreateTime().AsTime().Equal(time.Now().Add(-time.Second)) {
 			t.Errorf("%v", l)
 		}
 		j := w.wantState(w.acme, id, engine.Leased)
-		if j.GetWorker() != "s" || j.GetAttempt() != 1 || !j.GetLeaseTime().AsTime().Equal(time.Now()) {
+		if j.GetWorker() != "s" || j.GetAttempt() != 1 ||
+			!j.GetLeaseTime().AsTime().Equal(time.Now()) {
 			t.Errorf("%v", j)
 		}
 		time.Sleep(time.Second)
 		o := succeeded(l, `{"done": true}`)
 		o.RunTime = durationpb.New(time.Second)
-		resp := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{o}})
-		if len(resp.GetResults()) != 1 || resp.GetResults()[0].GetRejection() != nil || resp.GetResults()[0].GetState() != convert.StateTo(engine.Succeeded) {
+		resp := w.report(w.worker, &fairleadv1.ReportRequest{
+			Session: "s", Outcomes: []*fairleadv1.Outcome{o},
+		})
+		if len(resp.GetResults()) != 1 || resp.GetResults()[0].GetRejection() != nil ||
+			resp.GetResults()[0].GetState() != convert.StateTo(engine.Succeeded) {
 			t.Errorf("%v", resp)
 		}
 		j = w.wantState(w.acme, id, engine.Succeeded)
-		if j.GetResult().GetJson() != `{"done": true}` || j.GetChargedCost() != 1_000_000 || !j.GetFinishTime().AsTime().Equal(time.Now()) {
+		if j.GetResult().GetJson() != `{"done": true}` || j.GetChargedCost() != 1_000_000 ||
+			!j.GetFinishTime().AsTime().Equal(time.Now()) {
 			t.Errorf("%v", j)
 		}
 		// Repeating the outcome gives the same response. A different outcome for the lease is
 		// stale.
-		again := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{o, failed(l, &fairleadv1.Failure{Error: "no"})}})
-		if r := again.GetResults(); r[0].GetRejection() != nil || r[0].GetState() != convert.StateTo(engine.Succeeded) || r[1].GetRejection().GetCode() != "aborted" ||
+		again := w.report(w.worker, &fairleadv1.ReportRequest{
+			Session:  "s",
+			Outcomes: []*fairleadv1.Outcome{o, failed(l, &fairleadv1.Failure{Error: "no"})},
+		})
+		r := again.GetResults()
+		if r[0].GetRejection() != nil || r[0].GetState() != convert.StateTo(engine.Succeeded) ||
+			r[1].GetRejection().GetCode() != "aborted" ||
 			r[1].GetRejection().GetReason() != "LEASE_STALE" {
 			t.Errorf("again: %v", again)
 		}
@@ -73,25 +88,43 @@ func TestOutcomes(t *testing.T) {
 		text    string
 		wake    time.Duration
 	}{
-		"success":              {func(l *fairleadv1.JobLease) *fairleadv1.Outcome { return succeeded(l, "null") }, engine.Succeeded, 0, "", 0},
-		"success, no result":   {success, engine.Succeeded, 0, "", 0},
-		"failure, put off":     {failure(&fairleadv1.Failure{Error: "why", RetryAfter: durationpb.New(time.Hour)}), engine.Delayed, 1, "why", time.Hour},
-		"fatal":                {failure(&fairleadv1.Failure{Error: "why", Fatal: true}), engine.Failed, 1, "why", 0},
-		"release":              {release(&fairleadv1.Release{}), engine.Ready, 0, "", 0},
-		"release, put off":     {release(&fairleadv1.Release{Delay: durationpb.New(time.Minute)}), engine.Delayed, 0, "", time.Minute},
-		"failure, put off 1 y": {failure(&fairleadv1.Failure{RetryAfter: durationpb.New(365 * 24 * time.Hour)}), engine.Delayed, 1, "", 365 * 24 * time.Hour},
+		"success": {
+			func(l *fairleadv1.JobLease) *fairleadv1.Outcome { return succeeded(l, "null") },
+			engine.Succeeded, 0, "", 0,
+		},
+		"success, no result": {success, engine.Succeeded, 0, "", 0},
+		"failure, put off": {
+			failure(&fairleadv1.Failure{Error: "why", RetryAfter: durationpb.New(time.Hour)}),
+			engine.Delayed, 1, "why", time.Hour,
+		},
+		"fatal": {
+			failure(&fairleadv1.Failure{Error: "why", Fatal: true}), engine.Failed, 1, "why", 0,
+		},
+		"release": {release(&fairleadv1.Release{}), engine.Ready, 0, "", 0},
+		"release, put off": {
+			release(&fairleadv1.Release{Delay: durationpb.New(time.Minute)}), engine.Delayed, 0,
+			"", time.Minute,
+		},
+		"failure, put off 1 y": {
+			failure(&fairleadv1.Failure{RetryAfter: durationpb.New(365 * 24 * time.Hour)}),
+			engine.Delayed, 1, "", 365 * 24 * time.Hour,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, nil)
 			id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 			l := w.leaseOne(w.worker, "s", "op")
-			resp := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{c.outcome(l)}})
+			resp := w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "s", Outcomes: []*fairleadv1.Outcome{c.outcome(l)},
+			})
 			r := resp.GetResults()[0]
-			if r.GetRejection() != nil || r.GetState() != convert.StateTo(c.want) || r.GetRetryIn().AsDuration() != c.wake {
+			if r.GetRejection() != nil || r.GetState() != convert.StateTo(c.want) ||
+				r.GetRetryIn().AsDuration() != c.wake {
 				t.Errorf("%s: %v, want %v, again in %v", name, r, c.want, c.wake)
 			}
 			j := w.wantState(w.acme, id, c.want)
-			if j.GetFailedAttempts() != c.failed || j.GetError() != c.text || j.GetLostAttempts() != 0 {
+			if j.GetFailedAttempts() != c.failed || j.GetError() != c.text ||
+				j.GetLostAttempts() != 0 {
 				t.Errorf("%s: %v", name, j)
 			}
 			if c.wake > 0 && !j.GetNotBefore().AsTime().Equal(time.Now().Add(c.wake)) {
@@ -102,7 +135,10 @@ func TestOutcomes(t *testing.T) {
 }
 
 func success(l *fairleadv1.JobLease) *fairleadv1.Outcome {
-	return &fairleadv1.Outcome{JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}}}
+	return &fairleadv1.Outcome{
+		JobId: l.GetJobId(), Token: l.GetToken(),
+		Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
+	}
 }
 
 func failure(f *fairleadv1.Failure) func(*fairleadv1.JobLease) *fairleadv1.Outcome {
@@ -122,7 +158,9 @@ func TestReportAnswersPerOutcome(t *testing.T) {
 		for range n {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		}
-		leases = w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: n})
+		leases = w.lease(w.worker, &fairleadv1.LeaseRequest{
+			Session: "s", Operations: []string{"op"}, Slots: n,
+		})
 		if len(leases) != n {
 			t.Fatalf("%d leases", len(leases))
 		}
@@ -132,19 +170,26 @@ func TestReportAnswersPerOutcome(t *testing.T) {
 			return o
 		}
 		big := strings.Repeat("x", 64<<10)
-		got := w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{
-			success(leases[0]),
-			with(1, func(o *fairleadv1.Outcome) { o.Token = "not a token" }),
-			with(2, func(o *fairleadv1.Outcome) { o.Token = "1.1.1" }),
-			with(3, func(o *fairleadv1.Outcome) { o.JobId = "*" }),
-			with(4, func(o *fairleadv1.Outcome) { o.Result = nil }),
-			with(5, func(o *fairleadv1.Outcome) { o.RunTime = durationpb.New(-1) }),
-			succeeded(leases[6], `"`+big+`"`),
-			succeeded(leases[7], `{`),
-			failed(leases[8], &fairleadv1.Failure{RetryAfter: durationpb.New(366 * 24 * time.Hour)}),
-			{JobId: "job_01890000-0000-7000-8000-000000000000", Token: leases[0].GetToken(), Result: success(leases[0]).GetResult()},
-			success(leases[1]),
-		}}).GetResults()
+		got := w.report(w.worker, &fairleadv1.ReportRequest{
+			Session: "s", Outcomes: []*fairleadv1.Outcome{
+				success(leases[0]),
+				with(1, func(o *fairleadv1.Outcome) { o.Token = "not a token" }),
+				with(2, func(o *fairleadv1.Outcome) { o.Token = "1.1.1" }),
+				with(3, func(o *fairleadv1.Outcome) { o.JobId = "*" }),
+				with(4, func(o *fairleadv1.Outcome) { o.Result = nil }),
+				with(5, func(o *fairleadv1.Outcome) { o.RunTime = durationpb.New(-1) }),
+				succeeded(leases[6], `"`+big+`"`),
+				succeeded(leases[7], `{`),
+				failed(leases[8], &fairleadv1.Failure{
+					RetryAfter: durationpb.New(366 * 24 * time.Hour),
+				}),
+				{
+					JobId: "job_01890000-0000-7000-8000-000000000000", Token: leases[0].GetToken(),
+					Result: success(leases[0]).GetResult(),
+				},
+				success(leases[1]),
+			},
+		}).GetResults()
 		want := []struct{ code, reason, field, word string }{
 			{},
 			{"invalid_argument", "BAD_FIELD", "outcomes[1].token", "pass the lease's token"},
@@ -163,7 +208,8 @@ func TestReportAnswersPerOutcome(t *testing.T) {
 		}
 		for i, c := range want {
 			r := got[i].GetRejection()
-			if r.GetCode() != c.code || r.GetReason() != c.reason || r.GetField() != c.field || !strings.Contains(r.GetMessage(), c.word) {
+			if r.GetCode() != c.code || r.GetReason() != c.reason || r.GetField() != c.field ||
+				!strings.Contains(r.GetMessage(), c.word) {
 				t.Errorf("outcome %d: %v, want %v", i, got[i], c)
 			}
 			if c.code == "" && got[i].GetState() != convert.StateTo(engine.Succeeded) {
@@ -192,31 +238,101 @@ func TestWorkersBadInput(t *testing.T) {
 			field  string
 			word   string
 		}{
-			"no operations":       {w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = nil }, "operations", "1 to 2000"},
-			"2001 operations":     {w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = make([]string, 2001) }, "operations", "1 to 2000"},
-			"operation, empty":    {w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = []string{"op", ""} }, "operations[1]", "empty"},
-			"operation, star":     {w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = []string{"*"} }, "operations[0]", "128"},
-			"operation of no key": {bounded, func(r *fairleadv1.LeaseRequest) { r.Operations = []string{"op", "secret"} }, "operations[1]", "secret"},
-			"slots":               {w.worker, func(r *fairleadv1.LeaseRequest) { r.Slots = 1001 }, "slots", "1 to 1000"},
-			"slots, negative":     {w.worker, func(r *fairleadv1.LeaseRequest) { r.Slots = -1 }, "slots", "1 to 1000"},
-			"prefetch":            {w.worker, func(r *fairleadv1.LeaseRequest) { r.Prefetch = 1001 }, "prefetch", "0 to 1000"},
-			"prefetch, negative":  {w.worker, func(r *fairleadv1.LeaseRequest) { r.Prefetch = -1 }, "prefetch", "0 to 1000"},
-			"max jobs":            {w.worker, func(r *fairleadv1.LeaseRequest) { r.MaxJobs = 1001 }, "max_jobs", "1 to 1000"},
-			"max jobs, negative":  {w.worker, func(r *fairleadv1.LeaseRequest) { r.MaxJobs = -1 }, "max_jobs", "1 to 1000"},
-			"session":             {w.worker, func(r *fairleadv1.LeaseRequest) { r.Session = "a b" }, "session", "128"},
-			"worker":              {w.worker, func(r *fairleadv1.LeaseRequest) { r.Worker = strings.Repeat("x", 129) }, "worker", "128"},
-			"class":               {w.worker, func(r *fairleadv1.LeaseRequest) { r.Classes = []fairleadv1.Class{1, 9} }, "classes[1]", "9"},
-			"wait":                {w.worker, func(r *fairleadv1.LeaseRequest) { r.Wait = durationpb.New(61 * time.Second) }, "wait", "1m0s"},
-			"wait, negative":      {w.worker, func(r *fairleadv1.LeaseRequest) { r.Wait = durationpb.New(-1) }, "wait", "negative"},
-			"lease, short":        {w.worker, func(r *fairleadv1.LeaseRequest) { r.LeaseDuration = durationpb.New(time.Second) }, "lease_duration", "5s to 1h"},
-			"lease, long":         {w.worker, func(r *fairleadv1.LeaseRequest) { r.LeaseDuration = durationpb.New(2 * time.Hour) }, "lease_duration", "5s to 1h"},
-			"held, id":            {w.worker, func(r *fairleadv1.LeaseRequest) { r.Held = []*fairleadv1.LeaseRef{{JobId: "x"}} }, "held[0].job_id", "job_"},
-			"held, token":         {w.worker, func(r *fairleadv1.LeaseRequest) { r.Held = []*fairleadv1.LeaseRef{{JobId: id, Token: "x.y.z"}} }, "held[0].token", "token"},
+			"no operations": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = nil },
+				"operations", "1 to 2000",
+			},
+			"2001 operations": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = make([]string, 2001) },
+				"operations", "1 to 2000",
+			},
+			"operation, empty": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = []string{"op", ""} },
+				"operations[1]", "empty",
+			},
+			"operation, star": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Operations = []string{"*"} },
+				"operations[0]", "128",
+			},
+			"operation of no key": {
+				bounded,
+				func(r *fairleadv1.LeaseRequest) { r.Operations = []string{"op", "secret"} },
+				"operations[1]", "secret",
+			},
+			"slots": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Slots = 1001 }, "slots", "1 to 1000",
+			},
+			"slots, negative": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Slots = -1 }, "slots", "1 to 1000",
+			},
+			"prefetch": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Prefetch = 1001 },
+				"prefetch", "0 to 1000",
+			},
+			"prefetch, negative": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Prefetch = -1 },
+				"prefetch", "0 to 1000",
+			},
+			"max jobs": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.MaxJobs = 1001 },
+				"max_jobs", "1 to 1000",
+			},
+			"max jobs, negative": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.MaxJobs = -1 },
+				"max_jobs", "1 to 1000",
+			},
+			"session": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Session = "a b" }, "session", "128",
+			},
+			"worker": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Worker = strings.Repeat("x", 129) },
+				"worker", "128",
+			},
+			"class": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Classes = []fairleadv1.Class{1, 9} },
+				"classes[1]", "9",
+			},
+			"wait": {
+				w.worker,
+				func(r *fairleadv1.LeaseRequest) { r.Wait = durationpb.New(61 * time.Second) },
+				"wait", "1m0s",
+			},
+			"wait, negative": {
+				w.worker, func(r *fairleadv1.LeaseRequest) { r.Wait = durationpb.New(-1) },
+				"wait", "negative",
+			},
+			"lease, short": {
+				w.worker,
+				func(r *fairleadv1.LeaseRequest) { r.LeaseDuration = durationpb.New(time.Second) },
+				"lease_duration", "5s to 1h",
+			},
+			"lease, long": {
+				w.worker,
+				func(r *fairleadv1.LeaseRequest) {
+					r.LeaseDuration = durationpb.New(2 * time.Hour)
+				},
+				"lease_duration", "5s to 1h",
+			},
+			"held, id": {
+				w.worker,
+				func(r *fairleadv1.LeaseRequest) { r.Held = []*fairleadv1.LeaseRef{{JobId: "x"}} },
+				"held[0].job_id", "job_",
+			},
+			"held, token": {
+				w.worker,
+				func(r *fairleadv1.LeaseRequest) {
+					r.Held = []*fairleadv1.LeaseRef{{JobId: id, Token: "x.y.z"}}
+				},
+				"held[0].token", "token",
+			},
 		} {
-			req := &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(0)}
+			req := &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(0),
+			}
 			c.change(req)
 			_, err := w.Workers().Lease(c.ctx, req)
-			if r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
+			r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field)
+			if !strings.Contains(r.GetMessage(), c.word) {
 				t.Errorf("%s: %v does not contain %q", name, r, c.word)
 			}
 		}
@@ -225,14 +341,28 @@ func TestWorkersBadInput(t *testing.T) {
 			field string
 			word  string
 		}{
-			"501 outcomes": {&fairleadv1.ReportRequest{Outcomes: make([]*fairleadv1.Outcome, 501)}, "outcomes", "1 to 500"},
-			"max jobs":     {&fairleadv1.ReportRequest{MaxJobs: 1001}, "max_jobs", "0 to 1000"},
-			"session":      {&fairleadv1.ReportRequest{Session: "*"}, "session", "128"},
-			"extension":    {&fairleadv1.ReportRequest{Extensions: []*fairleadv1.Extension{{JobId: id, Token: "1.1"}}}, "extensions[0].token", "token"},
-			"extension id": {&fairleadv1.ReportRequest{Extensions: []*fairleadv1.Extension{{JobId: "x", Token: "1.1.1"}}}, "extensions[0].job_id", "job_"},
+			"501 outcomes": {
+				&fairleadv1.ReportRequest{Outcomes: make([]*fairleadv1.Outcome, 501)},
+				"outcomes", "1 to 500",
+			},
+			"max jobs": {&fairleadv1.ReportRequest{MaxJobs: 1001}, "max_jobs", "0 to 1000"},
+			"session":  {&fairleadv1.ReportRequest{Session: "*"}, "session", "128"},
+			"extension": {
+				&fairleadv1.ReportRequest{
+					Extensions: []*fairleadv1.Extension{{JobId: id, Token: "1.1"}},
+				},
+				"extensions[0].token", "token",
+			},
+			"extension id": {
+				&fairleadv1.ReportRequest{
+					Extensions: []*fairleadv1.Extension{{JobId: "x", Token: "1.1.1"}},
+				},
+				"extensions[0].job_id", "job_",
+			},
 		} {
 			_, err := w.Workers().Report(w.worker, c.req)
-			if r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field); !strings.Contains(r.GetMessage(), c.word) {
+			r := wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", c.field)
+			if !strings.Contains(r.GetMessage(), c.word) {
 				t.Errorf("%s: %v does not contain %q", name, r, c.word)
 			}
 		}
@@ -244,16 +374,22 @@ func TestWorkersBadInput(t *testing.T) {
 func TestPollWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		for wait, want := range map[*durationpb.Duration]time.Duration{nil: 20 * time.Second, durationpb.New(0): 0, durationpb.New(time.Minute): time.Minute} {
+		for wait, want := range map[*durationpb.Duration]time.Duration{
+			nil: 20 * time.Second, durationpb.New(0): 0, durationpb.New(time.Minute): time.Minute,
+		} {
 			began := time.Now()
-			got := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Wait: wait})
+			got := w.lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 1, Wait: wait,
+			})
 			if took := time.Since(began); len(got) != 0 || took < want || took > want+time.Second {
 				t.Errorf("%d leases after %v, want none after %v", len(got), took, want)
 			}
 		}
 		var got []*fairleadv1.JobLease
 		done := inBackground(func() error {
-			resp, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1})
+			resp, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 1,
+			})
 			got = resp.GetLeases()
 			return err
 		})
@@ -261,16 +397,22 @@ func TestPollWaits(t *testing.T) {
 		wantBlocked(t, "a poll without jobs", done)
 		began := time.Now()
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		if err := <-done; err != nil || len(got) != 1 || got[0].GetJobId() != id || time.Since(began) != 0 {
+		err := <-done
+		if err != nil || len(got) != 1 || got[0].GetJobId() != id || time.Since(began) != 0 {
 			t.Errorf("%v, %v after %v", got, err, time.Since(began))
 		}
 		// A session that the cell names may report under that name.
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		resp, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Operations: []string{"op"}, MaxJobs: 1})
+		resp, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+			Operations: []string{"op"}, MaxJobs: 1,
+		})
 		if err != nil || resp.GetSession() == "" || len(resp.GetLeases()) != 1 {
 			t.Fatalf("%v, %v", resp, err)
 		}
-		r := w.report(w.worker, &fairleadv1.ReportRequest{Session: resp.GetSession(), Outcomes: []*fairleadv1.Outcome{success(resp.GetLeases()[0])}})
+		r := w.report(w.worker, &fairleadv1.ReportRequest{
+			Session:  resp.GetSession(),
+			Outcomes: []*fairleadv1.Outcome{success(resp.GetLeases()[0])},
+		})
 		if r.GetResults()[0].GetRejection() != nil {
 			t.Errorf("%v", r)
 		}
@@ -282,7 +424,10 @@ func TestPollReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		poll := func() error {
-			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(time.Minute)})
+			_, err := w.Workers().Lease(w.worker, &fairleadv1.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 1,
+				Wait: durationpb.New(time.Minute),
+			})
 			return err
 		}
 		first := inBackground(poll)
@@ -306,7 +451,10 @@ func TestPollAbandoned(t *testing.T) {
 			w := startCell(t, nil)
 			ctx, leave := context.WithCancel(w.worker)
 			done := inBackground(func() error {
-				_, err := w.Workers().Lease(ctx, &fairleadv1.LeaseRequest{Session: "gone", Operations: []string{"op"}, Slots: 3, Wait: durationpb.New(time.Minute)})
+				_, err := w.Workers().Lease(ctx, &fairleadv1.LeaseRequest{
+					Session: "gone", Operations: []string{"op"}, Slots: 3,
+					Wait: durationpb.New(time.Minute),
+				})
 				return err
 			})
 			synctest.Wait()
@@ -314,7 +462,9 @@ func TestPollAbandoned(t *testing.T) {
 			if inFlight {
 				release := w.log.hold()
 				accepted := inBackground(func() error {
-					resp, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+					resp, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+						Job: &fairleadv1.JobSpec{Operation: "op"},
+					})
 					id = resp.GetJobId()
 					return err
 				})
@@ -351,20 +501,28 @@ func TestRedelivery(t *testing.T) {
 		for range 2 {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		}
-		poll := &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Sequence: 1}
+		poll := &fairleadv1.LeaseRequest{
+			Session: "s", Operations: []string{"op"}, Slots: 1, Sequence: 1,
+		}
 		first := w.lease(w.worker, poll)
 		again := w.lease(w.worker, poll)
 		if len(first) != 1 || len(again) != 1 || !proto.Equal(first[0], again[0]) {
 			t.Fatalf("%v then %v", first, again)
 		}
-		report := &fairleadv1.ReportRequest{Session: "s", Sequence: 1, MaxJobs: 1, Outcomes: []*fairleadv1.Outcome{success(first[0])}}
+		report := &fairleadv1.ReportRequest{
+			Session: "s", Sequence: 1, MaxJobs: 1,
+			Outcomes: []*fairleadv1.Outcome{success(first[0])},
+		}
 		a, b := w.report(w.worker, report), w.report(w.worker, report)
 		if len(a.GetLeases()) != 1 || !proto.Equal(a, b) {
 			t.Fatalf("%v then %v", a, b)
 		}
 		// A later poll that does not list the report's leases releases them.
-		next := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1, Sequence: 2, ReportSequence: 1})
-		if len(next) != 1 || next[0].GetJobId() != a.GetLeases()[0].GetJobId() || next[0].GetToken() == a.GetLeases()[0].GetToken() {
+		next := w.lease(w.worker, &fairleadv1.LeaseRequest{
+			Session: "s", Operations: []string{"op"}, Slots: 1, Sequence: 2, ReportSequence: 1,
+		})
+		if len(next) != 1 || next[0].GetJobId() != a.GetLeases()[0].GetJobId() ||
+			next[0].GetToken() == a.GetLeases()[0].GetToken() {
 			t.Errorf("%v after %v", next, a.GetLeases())
 		}
 	})
@@ -377,7 +535,10 @@ func TestExtensionsAndExpiry(t *testing.T) {
 		w := startCell(t, nil)
 		kept := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		a := w.leaseOne(w.worker, "a", "op")
-		extension := &fairleadv1.ReportRequest{Session: "a", Extensions: []*fairleadv1.Extension{{JobId: a.GetJobId(), Token: a.GetToken()}}}
+		extension := &fairleadv1.ReportRequest{
+			Session:    "a",
+			Extensions: []*fairleadv1.Extension{{JobId: a.GetJobId(), Token: a.GetToken()}},
+		}
 		for range 4 {
 			time.Sleep(25 * time.Second)
 			if resp := w.report(w.worker, extension); len(resp.GetCancels()) != 0 {
@@ -387,14 +548,19 @@ func TestExtensionsAndExpiry(t *testing.T) {
 		w.wantState(w.acme, kept, engine.Leased)
 		time.Sleep(31 * time.Second)
 		synctest.Wait()
-		if j := w.job(w.acme, kept); j.GetState() == convert.StateTo(engine.Leased) || j.GetLostAttempts() != 1 || j.GetFailedAttempts() != 0 {
+		j := w.job(w.acme, kept)
+		if j.GetState() == convert.StateTo(engine.Leased) || j.GetLostAttempts() != 1 ||
+			j.GetFailedAttempts() != 0 {
 			t.Errorf("after its lease: %v", j)
 		}
 		resp := w.report(w.worker, extension)
-		if c := resp.GetCancels(); len(c) != 1 || c[0].GetJobId() != kept || c[0].GetToken() != a.GetToken() {
+		c := resp.GetCancels()
+		if len(c) != 1 || c[0].GetJobId() != kept || c[0].GetToken() != a.GetToken() {
 			t.Errorf("%v", resp)
 		}
-		late := w.report(w.worker, &fairleadv1.ReportRequest{Session: "a", Outcomes: []*fairleadv1.Outcome{success(a)}})
+		late := w.report(w.worker, &fairleadv1.ReportRequest{
+			Session: "a", Outcomes: []*fairleadv1.Outcome{success(a)},
+		})
 		if late.GetResults()[0].GetRejection().GetReason() != "LEASE_STALE" {
 			t.Errorf("a late outcome: %v", late)
 		}
@@ -403,7 +569,8 @@ func TestExtensionsAndExpiry(t *testing.T) {
 			t.Errorf("%v", b)
 		}
 		// The worker learns of a running job's cancellation from its next report.
-		if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: kept}); err != nil {
+		_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: kept})
+		if err != nil {
 			t.Fatal(err)
 		}
 		if c := w.report(w.worker, &fairleadv1.ReportRequest{Session: "b"}).GetCancels(); len(c) != 1 || c[0].GetToken() != b.GetToken() {
@@ -427,15 +594,22 @@ func TestLateOutcomes(t *testing.T) {
 				}
 				counts := level >= cell.Level3 && !taken
 				held := []*fairleadv1.Extension{{JobId: l.GetJobId(), Token: l.GetToken()}}
-				resp := w.report(w.worker, &fairleadv1.ReportRequest{Session: "away", Extensions: held})
+				resp := w.report(w.worker, &fairleadv1.ReportRequest{
+					Session: "away", Extensions: held,
+				})
 				if (len(resp.GetCancels()) == 0) != counts {
 					t.Errorf("level %d, taken %v: %v", level, taken, resp)
 				}
-				resp = w.report(w.worker, &fairleadv1.ReportRequest{Session: "away", Outcomes: []*fairleadv1.Outcome{success(l)}})
+				resp = w.report(w.worker, &fairleadv1.ReportRequest{
+					Session: "away", Outcomes: []*fairleadv1.Outcome{success(l)},
+				})
 				if (resp.GetResults()[0].GetRejection() == nil) != counts {
 					t.Errorf("level %d, taken %v: %v", level, taken, resp)
 				}
-				if j := w.job(w.acme, id); counts && (j.GetState() != convert.StateTo(engine.Succeeded) || j.GetLostAttempts() != 0) {
+				j := w.job(w.acme, id)
+				if counts &&
+					(j.GetState() != convert.StateTo(engine.Succeeded) ||
+						j.GetLostAttempts() != 0) {
 					t.Errorf("%v", j)
 				}
 			})
@@ -450,7 +624,10 @@ func TestTenantsOwnWorker(t *testing.T) {
 		w := startCell(t, nil)
 		own := as(t.Context(), tenantWorker("acme"))
 		w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
-		if got := w.lease(own, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 9, Wait: durationpb.New(0)}); len(got) != 0 {
+		got := w.lease(own, &fairleadv1.LeaseRequest{
+			Session: "s", Operations: []string{"op"}, Slots: 9, Wait: durationpb.New(0),
+		})
+		if len(got) != 0 {
 			t.Errorf("leased %v", got)
 		}
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
@@ -458,15 +635,19 @@ func TestTenantsOwnWorker(t *testing.T) {
 		if l.GetJobId() != id || l.GetTenant() != "acme" {
 			t.Errorf("leased %v", l)
 		}
-		report := &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)}}
-		if r := w.report(w.worker, report).GetResults()[0]; r.GetRejection().GetReason() != "LEASE_STALE" {
+		report := &fairleadv1.ReportRequest{
+			Session: "s", Outcomes: []*fairleadv1.Outcome{success(l)},
+		}
+		r := w.report(w.worker, report).GetResults()[0]
+		if r.GetRejection().GetReason() != "LEASE_STALE" {
 			t.Errorf("the platform's outcome: %v", r)
 		}
 		// Another tenant's worker learns neither the job's state nor that it exists.
 		theirs := w.report(as(t.Context(), tenantWorker("globex")), report).GetResults()[0]
 		report.Outcomes[0].JobId = "job_01890000-0000-7000-8000-000000000000"
 		nobodys := w.report(as(t.Context(), tenantWorker("globex")), report).GetResults()[0]
-		if theirs.GetRejection().GetReason() != "NOT_FOUND" || theirs.GetState() != 0 || !proto.Equal(theirs, nobodys) {
+		if theirs.GetRejection().GetReason() != "NOT_FOUND" || theirs.GetState() != 0 ||
+			!proto.Equal(theirs, nobodys) {
 			t.Errorf("another tenant's outcome: %v, of a job that never was: %v", theirs, nobodys)
 		}
 		w.wantState(w.acme, id, engine.Leased)
@@ -479,17 +660,25 @@ func TestWaitJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
-		wait := func(ctx context.Context, timeout *durationpb.Duration) (*fairleadv1.WaitJobResponse, error) {
+		wait := func(
+			ctx context.Context, timeout *durationpb.Duration,
+		) (*fairleadv1.WaitJobResponse, error) {
 			return w.Jobs().WaitJob(ctx, &fairleadv1.WaitJobRequest{JobId: id, Timeout: timeout})
 		}
-		for timeout, want := range map[*durationpb.Duration]time.Duration{nil: time.Minute, durationpb.New(time.Second): time.Second} {
+		for timeout, want := range map[*durationpb.Duration]time.Duration{
+			nil: time.Minute, durationpb.New(time.Second): time.Second,
+		} {
 			began := time.Now()
 			resp, err := wait(w.acme, timeout)
-			if err != nil || resp.GetDone() || resp.GetJob().GetState() != convert.StateTo(engine.Ready) || time.Since(began) != want {
+			if err != nil || resp.GetDone() ||
+				resp.GetJob().GetState() != convert.StateTo(engine.Ready) ||
+				time.Since(began) != want {
 				t.Errorf("%v, %v after %v", resp, err, time.Since(began))
 			}
 		}
-		for name, d := range map[string]*durationpb.Duration{"61 s": durationpb.New(61 * time.Second), "negative": durationpb.New(-1)} {
+		for name, d := range map[string]*durationpb.Duration{
+			"61 s": durationpb.New(61 * time.Second), "negative": durationpb.New(-1),
+		} {
 			_, err := wait(w.acme, d)
 			wantRejection(t, name, err, connect.CodeInvalidArgument, "BAD_FIELD", "timeout")
 		}
@@ -520,7 +709,9 @@ func TestWaitJob(t *testing.T) {
 		if len(answers) > 0 {
 			t.Error("a wait ended with the lease")
 		}
-		w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "7")}})
+		w.report(w.worker, &fairleadv1.ReportRequest{
+			Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "7")},
+		})
 		for range n {
 			if resp := <-answers; !resp.GetDone() || resp.GetJob().GetResult().GetJson() != "7" {
 				t.Errorf("%v", resp)
@@ -542,11 +733,18 @@ func TestWaitJob(t *testing.T) {
 func TestWaitForFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startCell(t, nil)
-		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Retry: &fairleadv1.RetryPolicy{AttemptsMax: 3, DelayMin: durationpb.New(time.Second)}})
+		id := w.submit(w.acme, &fairleadv1.JobSpec{
+			Operation: "op",
+			Retry: &fairleadv1.RetryPolicy{
+				AttemptsMax: 3, DelayMin: durationpb.New(time.Second),
+			},
+		})
 		wait := func(known *int32) func() (*fairleadv1.WaitJobResponse, error) {
 			var got *fairleadv1.WaitJobResponse
 			done := inBackground(func() (err error) {
-				got, err = w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{JobId: id, FailedAttempts: known})
+				got, err = w.Jobs().WaitJob(w.acme, &fairleadv1.WaitJobRequest{
+					JobId: id, FailedAttempts: known,
+				})
 				return err
 			})
 			synctest.Wait()
@@ -557,13 +755,20 @@ func TestWaitForFailures(t *testing.T) {
 			told, end := wait(&n), wait(nil)
 			var l *fairleadv1.JobLease
 			for l == nil {
-				if leases := w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, MaxJobs: 1, Slots: 1}); len(leases) > 0 {
+				leases := w.lease(w.worker, &fairleadv1.LeaseRequest{
+					Session: "s", Operations: []string{"op"}, MaxJobs: 1, Slots: 1,
+				})
+				if len(leases) > 0 {
 					l = leases[0]
 				}
 			}
-			w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{failed(l, &fairleadv1.Failure{Error: "no disk"})}})
+			w.report(w.worker, &fairleadv1.ReportRequest{
+				Session:  "s",
+				Outcomes: []*fairleadv1.Outcome{failed(l, &fairleadv1.Failure{Error: "no disk"})},
+			})
 			got, err := told()
-			if err != nil || got.GetJob().GetFailedAttempts() != n+1 || got.GetJob().GetError() != "no disk" || got.GetDone() != (n == 2) {
+			if err != nil || got.GetJob().GetFailedAttempts() != n+1 ||
+				got.GetJob().GetError() != "no disk" || got.GetDone() != (n == 2) {
 				t.Errorf("attempt %d: %v, %v after %v", n+1, got, err, time.Since(began))
 			}
 			if got, err := wait(&n)(); err != nil || got.GetJob().GetFailedAttempts() != n+1 {
@@ -584,13 +789,17 @@ func TestWaitEndsWithEveryEnd(t *testing.T) {
 		want engine.JobState
 	}{
 		"cancelled": {&fairleadv1.JobSpec{Operation: "op"}, func(w *testCell, id string) {
-			if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id}); err != nil {
+			_, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: id})
+			if err != nil {
 				w.t.Error(err)
 			}
 		}, engine.Cancelled},
 		"failed": {&fairleadv1.JobSpec{Operation: "op"}, func(w *testCell, _ string) {
 			l := w.leaseOne(w.worker, "s", "op")
-			w.report(w.worker, &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{failed(l, &fairleadv1.Failure{Fatal: true})}})
+			w.report(w.worker, &fairleadv1.ReportRequest{
+				Session:  "s",
+				Outcomes: []*fairleadv1.Outcome{failed(l, &fairleadv1.Failure{Fatal: true})},
+			})
 		}, engine.Failed},
 		"expired": {&fairleadv1.JobSpec{Operation: "op"}, nil, engine.Expired},
 	} {
@@ -611,7 +820,8 @@ func TestWaitEndsWithEveryEnd(t *testing.T) {
 			if c.end != nil {
 				c.end(w, id)
 			}
-			if err := <-done; err != nil || !got.GetDone() || got.GetJob().GetState() != convert.StateTo(c.want) {
+			err := <-done
+			if err != nil || !got.GetDone() || got.GetJob().GetState() != convert.StateTo(c.want) {
 				t.Errorf("%s: %v, %v", name, got, err)
 			}
 		})
@@ -630,8 +840,12 @@ func TestStatus(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		w.submit(w.globex, &fairleadv1.JobSpec{Operation: "op"})
-		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"}})
-		_, taken := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "xx", IdempotencyKey: "k"}})
+		_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k"},
+		})
+		_, taken := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "xx", IdempotencyKey: "k"},
+		})
 		if err := errors.Join(err); err != nil || taken == nil {
 			t.Fatalf("%v, %v", err, taken)
 		}
@@ -640,23 +854,31 @@ func TestStatus(t *testing.T) {
 			t.Fatal(err)
 		}
 		jobs := st.GetJobs()
-		if st.GetCell() != "cell-1" || st.GetPolicy() != "fairlead" || jobs.GetReady() != 4 || jobs.GetLeased() != 1 || st.GetAcceptedTotal() != 5 ||
-			st.GetFinishedTotal() != 0 || st.GetRejectedTotal() != 1 || st.GetLog().GetIndex() != 7 || st.GetLog().GetSnapshotIndex() != 5 ||
+		if st.GetCell() != "cell-1" || st.GetPolicy() != "fairlead" || jobs.GetReady() != 4 ||
+			jobs.GetLeased() != 1 || st.GetAcceptedTotal() != 5 ||
+			st.GetFinishedTotal() != 0 || st.GetRejectedTotal() != 1 ||
+			st.GetLog().GetIndex() != 7 || st.GetLog().GetSnapshotIndex() != 5 ||
 			st.GetLog().GetBytesSinceSnapshot() != 300 || st.GetBacklogBytes() == 0 {
 			t.Errorf("%v", st)
 		}
-		if len(st.GetWorkers()) != 1 || st.GetWorkers()[0].GetHeld() != 1 || st.GetWorkers()[0].GetSlots() != 1 || len(st.GetClasses()) != 2 {
+		if len(st.GetWorkers()) != 1 || st.GetWorkers()[0].GetHeld() != 1 ||
+			st.GetWorkers()[0].GetSlots() != 1 || len(st.GetClasses()) != 2 {
 			t.Errorf("%v", st)
 		}
-		if l := st.GetLanes(); len(l) != 2 || l[0].GetTenant() != "acme" || l[0].GetOldestWait().AsDuration() != 2*time.Second || l[0].GetReady() != 3 || l[0].GetLeased() != 1 {
+		l := st.GetLanes()
+		if len(l) != 2 || l[0].GetTenant() != "acme" ||
+			l[0].GetOldestWait().AsDuration() != 2*time.Second || l[0].GetReady() != 3 ||
+			l[0].GetLeased() != 1 {
 			t.Errorf("%v", l)
 		}
-		if st, err = w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{LanesMax: 1}); err != nil || len(st.GetLanes()) != 1 {
+		st, err = w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{LanesMax: 1})
+		if err != nil || len(st.GetLanes()) != 1 {
 			t.Errorf("%v, %v", st, err)
 		}
 		for _, n := range []int32{-1, 501} {
 			_, err := w.Status().GetStatus(t.Context(), &fairleadv1.GetStatusRequest{LanesMax: n})
-			wantRejection(t, fmt.Sprint(n), err, connect.CodeInvalidArgument, "BAD_FIELD", "lanes_max")
+			wantRejection(t, fmt.Sprint(n), err, connect.CodeInvalidArgument,
+				"BAD_FIELD", "lanes_max")
 		}
 	})
 }

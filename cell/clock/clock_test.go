@@ -79,20 +79,24 @@ func TestJudge(t *testing.T) {
 		want   Status
 		off    time.Duration
 	}{
-		"alone":                       {1, nil, Right, 0},
-		"three that agree":            {3, []time.Duration{s, -s}, Right, 0},
-		"the odd one out":             {3, []time.Duration{-60 * s, -61 * s}, Wrong, 60 * s},
-		"behind":                      {3, []time.Duration{60 * s, 61 * s}, Wrong, -61 * s},
-		"another is odd":              {3, []time.Duration{0, 60 * s}, Right, 0},
-		"one away, one agrees":        {3, []time.Duration{s}, Right, 0},
-		"one away, one disagrees":     {3, []time.Duration{60 * s}, Unknown, 0},
-		"nobody answers":              {3, nil, Unknown, 0},
-		"all differ":                  {3, []time.Duration{60 * s, -60 * s}, Unknown, 0},
-		"two that disagree":           {2, []time.Duration{60 * s}, Unknown, 0},
-		"as far as they may be":       {3, []time.Duration{-SkewMax, -60 * s}, Right, 0},
-		"further than they may be":    {3, []time.Duration{-SkewMax - 1, -SkewMax - 1}, Wrong, SkewMax + 1},
-		"two of five are odd":         {5, []time.Duration{60 * s, 0, s, 90 * s}, Right, 0},
-		"in a minority of two":        {5, []time.Duration{0, 60 * s, 61 * s, 62 * s}, Wrong, -61 * s},
+		"alone":                   {1, nil, Right, 0},
+		"three that agree":        {3, []time.Duration{s, -s}, Right, 0},
+		"the odd one out":         {3, []time.Duration{-60 * s, -61 * s}, Wrong, 60 * s},
+		"behind":                  {3, []time.Duration{60 * s, 61 * s}, Wrong, -61 * s},
+		"another is odd":          {3, []time.Duration{0, 60 * s}, Right, 0},
+		"one away, one agrees":    {3, []time.Duration{s}, Right, 0},
+		"one away, one disagrees": {3, []time.Duration{60 * s}, Unknown, 0},
+		"nobody answers":          {3, nil, Unknown, 0},
+		"all differ":              {3, []time.Duration{60 * s, -60 * s}, Unknown, 0},
+		"two that disagree":       {2, []time.Duration{60 * s}, Unknown, 0},
+		"as far as they may be":   {3, []time.Duration{-SkewMax, -60 * s}, Right, 0},
+		"further than they may be": {
+			3, []time.Duration{-SkewMax - 1, -SkewMax - 1}, Wrong, SkewMax + 1,
+		},
+		"two of five are odd": {5, []time.Duration{60 * s, 0, s, 90 * s}, Right, 0},
+		"in a minority of two": {
+			5, []time.Duration{0, 60 * s, 61 * s, 62 * s}, Wrong, -61 * s,
+		},
 		"drifting apart on two sides": {3, []time.Duration{-4 * s, 4 * s}, Right, 0},
 	} {
 		if v, off := Judge(c.voters, c.others); v != c.want || off != c.off {
@@ -111,7 +115,10 @@ type member struct {
 }
 
 func (m *member) read(at time.Duration) Reading {
-	r := Reading{Wall: start.Add(at + m.off + time.Duration(at.Seconds()*float64(m.drift))), Steady: m.origin + at}
+	r := Reading{
+		Wall:   start.Add(at + m.off + time.Duration(at.Seconds()*float64(m.drift))),
+		Steady: m.origin + at,
+	}
 	r.Doubted = m.jury.Doubts(r)
 	return r
 }
@@ -126,8 +133,10 @@ func TestLogOfManyClocks(t *testing.T) {
 		members := make([]member, count)
 		wrong := rapid.Int64Range(-int64(48*time.Hour), int64(48*time.Hour))
 		for i := range members {
-			members[i].origin = time.Duration(rapid.IntRange(0, 1e6).Draw(t, "origin")) * time.Second
-			members[i].drift = time.Duration(rapid.IntRange(-100, 100).Draw(t, "drift")) * time.Microsecond
+			members[i].origin = time.Duration(rapid.IntRange(0, 1e6).Draw(t,
+				"origin")) * time.Second
+			members[i].drift = time.Duration(rapid.IntRange(-100, 100).Draw(t,
+				"drift")) * time.Microsecond
 			if i >= honest {
 				members[i].off = time.Duration(wrong.Draw(t, "off"))
 			}

@@ -25,7 +25,8 @@ func keyOf(r *Ring) *Key { return must(r.Unwrap("acme", must(r.Wrap("acme", ""))
 
 func TestParseRingRejects(t *testing.T) {
 	for _, text := range []string{"", "# only a comment", "c2hvcnQ=", master(1) + "\nhunter2"} {
-		if _, err := ParseRing([]byte(text)); err == nil || strings.Contains(err.Error(), "hunter2") {
+		_, err := ParseRing([]byte(text))
+		if err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

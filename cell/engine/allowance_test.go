@@ -55,12 +55,14 @@ func TestEvictionsAreReplicatedAndMigrated(t *testing.T) {
 				source.copyTo(target)
 				restarted.attemptRandomJob(n)
 				var err error
-				restarted.s, err = engine.Restore(limits, bytes.NewReader(snapshotOf(t, restarted.s)))
+				restarted.s, err = engine.Restore(limits,
+					bytes.NewReader(snapshotOf(t, restarted.s)))
 				if err != nil {
 					t.Fatal(err)
 				}
 			}
-			if source.s.Evictions() == (engine.Evictions{}) || source.s.Hash() != restarted.s.Hash() {
+			if source.s.Evictions() == (engine.Evictions{}) ||
+				source.s.Hash() != restarted.s.Hash() {
 				t.Errorf("want evictions and equal replicas; evicted %+v", source.s.Evictions())
 			}
 			for name, x := range map[string]*site{"restart": restarted, "migration": target} {
@@ -97,7 +99,9 @@ func TestImportChecksAllowances(t *testing.T) {
 		} {
 			target := newSite(t, limits)
 			target.must(siteStage(2))
-			r := target.do(&engine.ImportFact{Lane: siteLane, Move: siteMove, End: end, Records: records.Bytes})
+			r := target.do(&engine.ImportFact{
+				Lane: siteLane, Move: siteMove, End: end, Records: records.Bytes,
+			})
 			limit, ok := errors.AsType[*cell.LimitError](r.Err)
 			if !ok || !strings.Contains(limit.Remedy, name) {
 				t.Errorf("%d bytes of %s: got %v", size, name, r.Err)

@@ -52,11 +52,14 @@ func (r *attemptsRun) step(tenant cell.TenantID) {
 		last.Outcome, last.Ran, last.Log = engine.AttemptRunning, 0, engine.Log{}
 		r.must(&engine.GrantFact{ID: r.id, Lease: engine.Lease{Token: j.Lease.Token}, Resume: true})
 	case j.State == engine.Ready:
-		lease := engine.Lease{Worker: fmt.Sprint("w", r.d.IntN(2)), Token: engine.Token{Nonce: r.d.Uint64()}}
+		lease := engine.Lease{
+			Worker: fmt.Sprint("w", r.d.IntN(2)), Token: engine.Token{Nonce: r.d.Uint64()},
+		}
 		r.must(&engine.GrantFact{ID: r.id, Lease: lease})
 		r.tokens = append(r.tokens, r.s.Job(r.id).Lease.Token)
 		r.all = append(r.all, engine.Attempt{
-			Number: int32(len(r.tokens)), Outcome: engine.AttemptRunning, Worker: lease.Worker, Started: r.now,
+			Number: int32(len(r.tokens)), Outcome: engine.AttemptRunning,
+			Worker: lease.Worker, Started: r.now,
 		})
 	case j.State == engine.Leased:
 		r.outcome(j.Lease.Token)
@@ -75,13 +78,15 @@ func (r *attemptsRun) outcome(token engine.Token) {
 		last.Outcome = engine.AttemptSucceeded
 	}
 	f.Kind = map[engine.AttemptOutcome]engine.OutcomeKind{
-		engine.AttemptSucceeded: engine.OutcomeSuccess, engine.AttemptReleased: engine.OutcomeRelease,
-		engine.AttemptLost: engine.OutcomeLoss, engine.AttemptCrashed: engine.OutcomeCrash,
+		engine.AttemptSucceeded: engine.OutcomeSuccess,
+		engine.AttemptReleased:  engine.OutcomeRelease,
+		engine.AttemptLost:      engine.OutcomeLoss, engine.AttemptCrashed: engine.OutcomeCrash,
 		engine.AttemptPreempted: engine.OutcomePreempt,
 	}[last.Outcome]
 	if f.Kind == engine.OutcomeNone {
 		f.Kind, f.Error = engine.OutcomeFailure, []string{"", "refused", "no route"}[r.d.IntN(3)]
-		f.TimedOut, f.Throttled = last.Outcome == engine.AttemptTimedOut, last.Outcome == engine.AttemptThrottled
+		f.TimedOut = last.Outcome == engine.AttemptTimedOut
+		f.Throttled = last.Outcome == engine.AttemptThrottled
 	}
 	last.Ran, last.Error = f.Ran, f.Error
 	r.must(f)
@@ -124,7 +129,9 @@ func keptAttempts(all []engine.Attempt, keepFailures bool) []engine.Attempt {
 		}
 	}
 	kept := slices.Clone(all[1 : len(all)-1])
-	slices.SortStableFunc(kept, func(a, b engine.Attempt) int { return rank[a.Outcome] - rank[b.Outcome] })
+	slices.SortStableFunc(kept, func(a, b engine.Attempt) int {
+		return rank[a.Outcome] - rank[b.Outcome]
+	})
 	kept = append(kept[len(kept)-engine.AttemptsKept+2:], all[0], all[len(all)-1])
 	slices.SortFunc(kept, func(a, b engine.Attempt) int { return int(a.Number - b.Number) })
 	return kept
@@ -154,11 +161,14 @@ func TestAttemptsModel(t *testing.T) {
 					t.Fatalf("seed %d: the snapshot is another state: %v", seed, err)
 				}
 			}
-			if j := s.Job(f.ID); !keepFailures && (j.State == engine.Leased || j.State == engine.Succeeded) {
+			j := s.Job(f.ID)
+			if !keepFailures && (j.State == engine.Leased || j.State == engine.Succeeded) {
 				continue // its last attempt is not stored, and is shown by the current rule
 			}
-			if got := attemptsText(s.Job(f.ID).Attempts()); got != attemptsText(want) || s.Check() != nil {
-				t.Fatalf("seed %d, step %d: %v\ngot\n%swant\n%s", seed, i, s.Check(), got, attemptsText(want))
+			got := attemptsText(s.Job(f.ID).Attempts())
+			if got != attemptsText(want) || s.Check() != nil {
+				t.Fatalf("seed %d, step %d: %v\ngot\n%swant\n%s",
+					seed, i, s.Check(), got, attemptsText(want))
 			}
 		}
 		longest = max(longest, len(r.all))
@@ -171,7 +181,8 @@ func TestAttemptsModel(t *testing.T) {
 func TestSuccessStoresNoHistory(t *testing.T) {
 	x := historySite(t, func(*engine.Limits) {})
 	j := x.s.Job(x.finish(nil, engine.OutcomeSuccess))
-	if all := j.Attempts(); j.HistoryBytes() != 0 || len(all) != 1 || all[0].Outcome != engine.AttemptSucceeded {
+	all := j.Attempts()
+	if j.HistoryBytes() != 0 || len(all) != 1 || all[0].Outcome != engine.AttemptSucceeded {
 		t.Errorf("%d bytes for %v", j.HistoryBytes(), all)
 	}
 }
@@ -185,7 +196,8 @@ func TestOnlyTheLatestErrorIsKeptInFull(t *testing.T) {
 	for _, brief := range []bool{false, true, true} {
 		x.must(&engine.GrantFact{ID: f.ID})
 		x.must(&engine.OutcomeFact{
-			ID: f.ID, Token: x.s.Job(f.ID).Lease.Token, Kind: engine.OutcomeFailure, Error: long, Brief: brief,
+			ID: f.ID, Token: x.s.Job(f.ID).Lease.Token, Kind: engine.OutcomeFailure,
+			Error: long, Brief: brief,
 		})
 	}
 	for i, most := range []int{2 << 10, 128, len(long)} {
@@ -203,7 +215,9 @@ func TestOldLogsGoBeforePayloads(t *testing.T) {
 	var ids []cell.JobID
 	for range 60 {
 		id := x.finish(nil, engine.OutcomeFatal)
-		x.must(&engine.LogFact{ID: id, Token: x.s.Job(id).Lease.Token, Log: logOf(strings.Repeat("x", 8<<10))})
+		x.must(&engine.LogFact{
+			ID: id, Token: x.s.Job(id).Lease.Token, Log: logOf(strings.Repeat("x", 8<<10)),
+		})
 		ids = append(ids, id)
 	}
 	for i, id := range ids {
@@ -222,8 +236,10 @@ func TestOldLogsGoBeforePayloads(t *testing.T) {
 
 // The model tests compare frozen jobs with others. This one has the fields that they leave empty.
 func TestFrozenJobKeepsEveryField(t *testing.T) {
-	if n := reflect.TypeFor[engine.Progress]().NumField() + reflect.TypeFor[engine.Metering]().NumField() +
-		reflect.TypeFor[engine.Lease]().NumField(); n != 34 {
+	n := reflect.TypeFor[engine.Progress]().NumField() +
+		reflect.TypeFor[engine.Metering]().NumField() +
+		reflect.TypeFor[engine.Lease]().NumField()
+	if n != 34 {
 		t.Errorf("there are %d fields: add the new one to frozenFields and to this test", n)
 	}
 	var snapshots [2][]byte
@@ -237,14 +253,14 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 		f.Spec.Retry.AttemptsMax = 9
 		x.must(f)
 		x.must(&engine.GrantFact{ID: f.ID, Units: "\x01a\x02", Lease: engine.Lease{
-			Session: "s", Worker: "w", Sequence: 3, Duration: 4, Charged: 5, Channel: engine.ChannelReport,
-			Tier: 2, Waited: "\x01\x02",
+			Session: "s", Worker: "w", Sequence: 3, Duration: 4, Charged: 5,
+			Channel: engine.ChannelReport, Tier: 2, Waited: "\x01\x02",
 		}})
 		token := x.s.Job(f.ID).Lease.Token
 		x.must(&engine.CheckpointFact{ID: f.ID, Token: token, State: logOf("page 3").Text})
 		x.must(&engine.OutcomeFact{
-			ID: f.ID, Token: token, Kind: engine.OutcomeFailure, Error: "slow down", Throttled: true,
-			Used: &cell.Resources{7}, Ran: 8, Charged: 9, WakeAt: x.now + second,
+			ID: f.ID, Token: token, Kind: engine.OutcomeFailure, Error: "slow down",
+			Throttled: true, Used: &cell.Resources{7}, Ran: 8, Charged: 9, WakeAt: x.now + second,
 		})
 		x.must(&engine.LogFact{ID: f.ID, Token: token, Log: logOf("429")})
 		j := x.s.Job(f.ID)

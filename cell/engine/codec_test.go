@@ -35,11 +35,16 @@ func goldenFacts() map[string]engine.Fact {
 	token := engine.Token{Epoch: 7, Attempt: 3, Nonce: 0xdeadbeefcafe}
 	spec := engine.Spec{
 		Operation: "invoice.export",
-		Key:       "order-17", NotBefore: 1_700_000_000_000_000_001, Deadline: 1_800_000_000_000_000_002,
-		ExecutionTimeout: 90 * time.Second, Cost: 123_456, Retry: engine.Retry{AttemptsMax: 25, DelayMin: time.Second, DelayMax: time.Hour},
+		Key:       "order-17", NotBefore: 1_700_000_000_000_000_001,
+		Deadline: 1_800_000_000_000_000_002, ExecutionTimeout: 90 * time.Second, Cost: 123_456,
+		Retry: engine.Retry{AttemptsMax: 25, DelayMin: time.Second, DelayMax: time.Hour},
 		Content: engine.Parts{
-			Payload:     engine.Payload{Kind: engine.PayloadData, ContentType: "text/csv", Data: []byte("a,b\n")},
-			Labels:      []engine.Label{{Name: "team", Value: "billing"}, {Name: "zone", Value: ""}},
+			Payload: engine.Payload{
+				Kind: engine.PayloadData, ContentType: "text/csv", Data: []byte("a,b\n"),
+			},
+			Labels: []engine.Label{
+				{Name: "team", Value: "billing"}, {Name: "zone", Value: ""},
+			},
 			Traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
 		}.Pack(),
 		Retention:  24 * time.Hour,
@@ -61,8 +66,9 @@ func goldenFacts() map[string]engine.Fact {
 	perKey := sms
 	perKey.Limit.Scope, perKey.Limit.Unpaced, perKey.Reservations = cell.BudgetPerKey, true, ""
 	limits := engine.Limits{
-		LiveJobsMax: 1, LiveBytesMax: 2, FinishedBytesMax: 3, FinishedJobsMax: 4, KeyRecordsMax: 5, KeyWindow: 6, CrashesMax: 7,
-		ErrorBytesMax: 8, TimersPerEntryMax: 9, FinishedCellBytesMax: 10,
+		LiveJobsMax: 1, LiveBytesMax: 2, FinishedBytesMax: 3, FinishedJobsMax: 4, KeyRecordsMax: 5,
+		KeyWindow: 6, CrashesMax: 7, ErrorBytesMax: 8, TimersPerEntryMax: 9,
+		FinishedCellBytesMax: 10,
 	}
 	wholeLimits := limits
 	wholeLimits.EstimatesMax = 11
@@ -80,17 +86,19 @@ func goldenFacts() map[string]engine.Fact {
 	retained := withGoldenLinks(budgeted)
 	retained.Retry.FailedRetentionSeconds = 39
 	lease := engine.Lease{
-		Token: token, Session: "session-1", Worker: "host/4711", Channel: engine.ChannelReport, Sequence: 12, Duration: 30 * time.Second,
-		Charged: 99, Private: true,
+		Token: token, Session: "session-1", Worker: "host/4711", Channel: engine.ChannelReport,
+		Sequence: 12, Duration: 30 * time.Second, Charged: 99, Private: true,
 	}
 	wholeLease := lease
 	wholeLease.Tier = 3
 	waitedLease := wholeLease
 	waitedLease.Waited = engine.PackWait(&cell.WaitParts{cell.WaitKey: time.Second})
 	promised := tenancy.TenantPolicy{
-		Tenant: "acme", Organization: "holding", Weight: 2500, Reservation: [2]cell.Rate{1_000_000, 2_500_000}, Limit: 9_000_000,
-		Credit: tenancy.Credit{Max: 18_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 12,
-		Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 30, Epoch: 9,
+		Tenant: "acme", Organization: "holding", Weight: 2500,
+		Reservation: [2]cell.Rate{1_000_000, 2_500_000}, Limit: 9_000_000,
+		Credit:     tenancy.Credit{Max: 18_000_000_000, Refill: 100_000_000, Extra: 600_000_000},
+		RunningMax: 12, Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute},
+		BacklogJobsMax: 1000, BacklogBytesMax: 1 << 30, Epoch: 9,
 	}
 	dealt := promised
 	dealt.Groups = 1<<63 | 1<<3 | 1
@@ -114,7 +122,8 @@ func goldenFacts() map[string]engine.Fact {
 	headroom, reset := *chunk, encrypted
 	headroom.Headroom, reset.QuotaResets, reset.Budgets = true, "resets", "sms"
 	planned := reset
-	planned.Plan, planned.TimeZone, planned.PlanSchedules, planned.PlanJoined = "pro", "UTC", "s", 39
+	planned.Plan, planned.TimeZone, planned.PlanSchedules, planned.PlanJoined = "pro",
+		"UTC", "s", 39
 	successor := planned
 	successor.PredecessorEpoch = 17
 	maps.Copy(facts, map[string]engine.Fact{
@@ -130,11 +139,13 @@ func goldenFacts() map[string]engine.Fact {
 
 		"import-level6": &headroom,
 		"policy-level6": &engine.PolicyFact{Policy: reset},
-		"stage-level6":  &engine.StageFact{Lane: stage.Lane, Policy: reset, Move: stage.Move, Epoch: 31},
+		"stage-level6": &engine.StageFact{
+			Lane: stage.Lane, Policy: reset, Move: stage.Move, Epoch: 31,
+		},
 		"limits-level6": &engine.LimitsFact{Limits: tieredLimits},
 		"submit-level6": &engine.SubmitFact{
-			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: retained,
-			Epoch: 11, Packed: true,
+			ID: id, Tenant: "acme", Class: cell.ClassBatch,
+			BodyHash: [16]byte{1, 15: 2}, Spec: retained, Epoch: 11, Packed: true,
 		},
 		"retry-level6": &engine.RetryFact{
 			ID: id, Tenant: "acme", Epoch: 14, KeepConditions: true,
@@ -149,8 +160,9 @@ func goldenFacts() map[string]engine.Fact {
 			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{
 				Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`),
 			},
-			Error: "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9,
-			Epoch: 12, Throttled: true, TimedOut: true, Brief: true, Progressed: true,
+			Error: "429", WakeAt: 6, Charged: 77,
+			Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
+			TimedOut: true, Brief: true, Progressed: true,
 		},
 
 		"limits-history-level6":    &engine.LimitsFact{Limits: historyLimits},
@@ -165,40 +177,57 @@ func goldenFacts() map[string]engine.Fact {
 			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{
 				Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`),
 			},
-			Error: "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9,
-			Epoch: 12, Throttled: true,
+			Error: "429", WakeAt: 6, Charged: 77,
+			Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
 			TimedOut: true, Brief: true,
 		},
 		"log-level6": &engine.LogFact{ID: id, Token: token, Log: engine.Log{
-			Text:      engine.Payload{Kind: engine.PayloadData, ContentType: "x/y", Data: []byte("line")},
+			Text: engine.Payload{
+				Kind: engine.PayloadData, ContentType: "x/y", Data: []byte("line"),
+			},
 			Truncated: true, Dropped: true,
 		}},
 
 		"policy-encrypted": &engine.PolicyFact{Policy: encrypted},
-		"stage-encrypted":  &engine.StageFact{Lane: stage.Lane, Policy: encrypted, Move: stage.Move, Epoch: 31},
-		"erase":            &engine.EraseFact{Tenant: "acme", Epoch: 38},
+		"stage-encrypted": &engine.StageFact{
+			Lane: stage.Lane, Policy: encrypted, Move: stage.Move, Epoch: 31,
+		},
+		"erase": &engine.EraseFact{Tenant: "acme", Epoch: 38},
 
 		"policy-metered": &engine.PolicyFact{Policy: metered},
-		"stage-metered":  &engine.StageFact{Lane: stage.Lane, Policy: metered, Move: stage.Move, Epoch: 31},
-		"policy-paused":  &engine.PolicyFact{Policy: paused},
-		"stage-paused":   &engine.StageFact{Lane: stage.Lane, Policy: paused, Move: stage.Move, Epoch: 31},
+		"stage-metered": &engine.StageFact{
+			Lane: stage.Lane, Policy: metered, Move: stage.Move, Epoch: 31,
+		},
+		"policy-paused": &engine.PolicyFact{Policy: paused},
+		"stage-paused": &engine.StageFact{
+			Lane: stage.Lane, Policy: paused, Move: stage.Move, Epoch: 31,
+		},
 		"policy-limited": &engine.PolicyFact{Policy: limited},
-		"stage-limited":  &engine.StageFact{Lane: stage.Lane, Policy: limited, Move: stage.Move, Epoch: 31},
-		"submit-brief":   &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: brief, Epoch: 11},
+		"stage-limited": &engine.StageFact{
+			Lane: stage.Lane, Policy: limited, Move: stage.Move, Epoch: 31,
+		},
+		"submit-brief": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2},
+			Spec: brief, Epoch: 11,
+		},
 		"submit-sidelined": &engine.SubmitFact{
-			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: lower,
-			Epoch: 11, Packed: true,
+			ID: id, Tenant: "acme", Class: cell.ClassBatch,
+			BodyHash: [16]byte{1, 15: 2}, Spec: lower, Epoch: 11, Packed: true,
 		},
 		"submit-linked": &engine.SubmitFact{
 			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2},
 			Spec: withGoldenLinks(lower), Epoch: 11, Packed: true,
 		},
 		"batch": &engine.BatchFact{
-			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35, Callback: goldenCallback(),
+			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35,
+			Callback: goldenCallback(),
 		},
 		"batch-level6": &engine.BatchFact{
-			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35, Cancel: true, Delete: true,
-			Callback: engine.Callback{URL: "u", Secret: "s", AttemptsMax: 3, Authorization: "a", SecondSecret: "t"},
+			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35,
+			Cancel: true, Delete: true,
+			Callback: engine.Callback{
+				URL: "u", Secret: "s", AttemptsMax: 3, Authorization: "a", SecondSecret: "t",
+			},
 		},
 		"post": &engine.PostFact{ID: id, Attempt: 36, Error: "e", WakeAt: 37},
 		"submit-budgeted": &engine.SubmitFact{
@@ -206,66 +235,96 @@ func goldenFacts() map[string]engine.Fact {
 			Spec: withGoldenLinks(budgeted), Epoch: 11, Packed: true,
 		},
 		"budgets": &engine.BudgetsFact{
-			Version: budget.Version{Restores: 1, Changes: 2}, Shares: []budget.Share{{Budget: sms, Units: 40}},
+			Version: budget.Version{Restores: 1, Changes: 2},
+			Shares:  []budget.Share{{Budget: sms, Units: 40}},
 		},
 		"budgets-level6": &engine.BudgetsFact{
-			Version: budget.Version{Restores: 1, Changes: 2}, Shares: []budget.Share{{Budget: perKey, Units: 40}},
+			Version: budget.Version{Restores: 1, Changes: 2},
+			Shares:  []budget.Share{{Budget: perKey, Units: 40}},
 		},
-		"spend-level6": &engine.SpendFact{ID: id, Token: token, Units: "llm=9", Learned: &cell.Resources{7, 6, 5, 4, 3, 2, 1}},
-		"stop-level6":  &engine.BudgetStopFact{Budget: "llm", Until: 38},
-		"post-level6":  &engine.PostFact{ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true},
+		"spend-level6": &engine.SpendFact{
+			ID: id, Token: token, Units: "llm=9", Learned: &cell.Resources{7, 6, 5, 4, 3, 2, 1},
+		},
+		"stop-level6": &engine.BudgetStopFact{Budget: "llm", Until: 38},
+		"post-level6": &engine.PostFact{
+			ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true,
+		},
 		"grant-level6": &engine.GrantFact{ID: id, Lease: waitedLease, Resume: true, Units: "llm=8"},
 		"outcome-level6": &engine.OutcomeFact{
-			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
-			Error: "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
+			ID: id, Token: token, Kind: engine.OutcomeFailure,
+			Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
+			Error:  "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1},
+			Ran: 9, Epoch: 12, Throttled: true,
 		},
 		"submit-packed": &engine.SubmitFact{
-			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: brief,
-			Epoch: 11, Packed: true,
+			ID: id, Tenant: "acme", Class: cell.ClassBatch,
+			BodyHash: [16]byte{1, 15: 2}, Spec: brief, Epoch: 11, Packed: true,
 		},
-		"submit-routed": &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: whole, Epoch: 11},
+		"submit-routed": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2},
+			Spec: whole, Epoch: 11,
+		},
 		"outcome-routed": &engine.OutcomeFact{
-			ID: id, Token: token, Kind: engine.OutcomePreempt, Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
-			Error: "no luck", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9 * time.Millisecond, Epoch: 12,
+			ID: id, Token: token, Kind: engine.OutcomePreempt,
+			Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
+			Error:  "no luck", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1},
+			Ran: 9 * time.Millisecond, Epoch: 12,
 		},
 		"cancel-routed":   &engine.CancelFact{ID: id, Tenant: "acme", Charged: 88, Epoch: 13},
 		"retry-routed":    &engine.RetryFact{ID: id, Tenant: "acme", Epoch: 14},
 		"policy-whole":    &engine.PolicyFact{Policy: dealt},
 		"policy-promised": &engine.PolicyFact{Policy: promised}, // predates shuffle shards
 		"organization": &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
-			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2_000_000, 5_000_000}, Limit: 20_000_000, Epoch: 4,
+			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2_000_000, 5_000_000},
+			Limit: 20_000_000, Epoch: 4,
 		}},
 		"organization-whole": &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
-			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2, 5}, Limit: 20, Epoch: 4,
-			Divided: true, Share: tenancy.OrganizationShare{Limit: 9, Reservation: [2]cell.Rate{1, 3}},
+			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2, 5},
+			Limit: 20, Epoch: 4, Divided: true,
+			Share: tenancy.OrganizationShare{Limit: 9, Reservation: [2]cell.Rate{1, 3}},
 		}},
 		"limits-whole": &engine.LimitsFact{Limits: wholeLimits},
 		"limits-turns": &engine.LimitsFact{Limits: turnLimits},
-		"submit-whole": &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: whole},
-		"outcome-whole": &engine.OutcomeFact{
-			ID: id, Token: token, Kind: engine.OutcomePreempt, Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
-			Error: "no luck", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9 * time.Millisecond,
+		"submit-whole": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch,
+			BodyHash: [16]byte{1, 15: 2}, Spec: whole,
 		},
-		"outcome-cpu":   &engine.OutcomeFact{ID: id, Token: token, Kind: engine.OutcomeSuccess, Charged: 77, Used: &cell.Resources{600_000}},
+		"outcome-whole": &engine.OutcomeFact{
+			ID: id, Token: token, Kind: engine.OutcomePreempt,
+			Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
+			Error:  "no luck", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1},
+			Ran: 9 * time.Millisecond,
+		},
+		"outcome-cpu": &engine.OutcomeFact{
+			ID: id, Token: token, Kind: engine.OutcomeSuccess, Charged: 77,
+			Used: &cell.Resources{600_000},
+		},
 		"grant-whole":   &engine.GrantFact{ID: id, Lease: wholeLease},
 		"grant-resumed": &engine.GrantFact{ID: id, Lease: wholeLease, Resume: true},
 		"grant-packed":  &engine.GrantFact{ID: id, Lease: waitedLease, Resume: true},
 		"policy": &engine.PolicyFact{Policy: tenancy.TenantPolicy{
 			Tenant: "acme", Weight: 2500, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 30, Epoch: 9,
 		}},
-		"limits":       &engine.LimitsFact{Limits: limits},
-		"submit":       &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: spec},
+		"limits": &engine.LimitsFact{Limits: limits},
+		"submit": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch,
+			BodyHash: [16]byte{1, 15: 2}, Spec: spec,
+		},
 		"submit-least": &engine.SubmitFact{ID: id, Tenant: "a", Class: cell.ClassInteractive},
 		"outcome": &engine.OutcomeFact{
-			ID: id, Token: token, Kind: engine.OutcomeSuccess, Result: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"n":1}`)},
-			Charged: 77,
+			ID: id, Token: token, Kind: engine.OutcomeSuccess,
+			Result: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"n":1}`)}, Charged: 77,
 		},
-		"outcome-failure": &engine.OutcomeFact{ID: id, Token: token, Kind: engine.OutcomeFailure, Error: "connexion refusée", WakeAt: 5},
-		"cancel":          &engine.CancelFact{ID: id, Tenant: "acme", Charged: 88},
-		"retry":           &engine.RetryFact{ID: id, Tenant: "acme"},
-		"grant":           &engine.GrantFact{ID: id, Lease: lease},
+		"outcome-failure": &engine.OutcomeFact{
+			ID: id, Token: token, Kind: engine.OutcomeFailure,
+			Error: "connexion refusée", WakeAt: 5,
+		},
+		"cancel": &engine.CancelFact{ID: id, Tenant: "acme", Charged: 88},
+		"retry":  &engine.RetryFact{ID: id, Tenant: "acme"},
+		"grant":  &engine.GrantFact{ID: id, Lease: lease},
 		"checkpoint-level6": &engine.CheckpointFact{
-			ID: id, Token: token, State: engine.Payload{Kind: engine.PayloadData, ContentType: "x/y", Data: []byte{7}},
+			ID: id, Token: token,
+			State: engine.Payload{Kind: engine.PayloadData, ContentType: "x/y", Data: []byte{7}},
 		},
 		"charge": &engine.ChargeFact{ID: id, Token: token, Charged: 1 << 40},
 	})
@@ -276,7 +335,8 @@ func goldenFacts() map[string]engine.Fact {
 // bytes.
 func goldenTerms() (terms tenancy.Terms) {
 	for _, t := range []tenancy.Term{
-		tenancy.TermKeysMax, tenancy.TermEndedJobsMax, tenancy.TermEndedBytesMax, tenancy.TermPayloadBytesMax, tenancy.TermResultBytesMax, tenancy.TermRequestRate,
+		tenancy.TermKeysMax, tenancy.TermEndedJobsMax, tenancy.TermEndedBytesMax,
+		tenancy.TermPayloadBytesMax, tenancy.TermResultBytesMax, tenancy.TermRequestRate,
 		tenancy.TermRequestBurst, tenancy.TermDecodingBytesMax,
 	} {
 		terms.Set(t, 1000+int64(t))
@@ -291,10 +351,12 @@ func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 	return map[string]engine.Fact{
 		"stage": &engine.StageFact{Lane: lane, Policy: policy, Move: move, Epoch: 31},
 		"track": &engine.TrackFact{Lane: lane, Move: move, Off: true},
-		"mode":  &engine.ModeFact{Lane: lane, Mode: cell.ModeStandby, Epoch: 32, Move: move, Share: 500},
+		"mode": &engine.ModeFact{
+			Lane: lane, Mode: cell.ModeStandby, Epoch: 32, Move: move, Share: 500,
+		},
 		"import": &engine.ImportFact{
-			Lane: lane, Move: move, Begin: engine.Cursor{Seeded: 1, Change: 2}, End: engine.Cursor{Seeded: engine.SeededAll, Change: 3},
-			Records: []byte{1, 2, 3},
+			Lane: lane, Move: move, Begin: engine.Cursor{Seeded: 1, Change: 2},
+			End: engine.Cursor{Seeded: engine.SeededAll, Change: 3}, Records: []byte{1, 2, 3},
 		},
 		"delete":   &engine.DeleteFact{ID: cell.JobID{1}, Tenant: "acme"},
 		"run-now":  &engine.RunNowFact{ID: cell.JobID{1}, Tenant: "acme"},
@@ -303,8 +365,8 @@ func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 		"wipe":  &engine.WipeFact{Lane: lane, Move: move, Max: 1000},
 		"prove": &engine.ProveFact{Tenant: "acme", Move: move, Token: 0xfeed},
 		"object": &engine.ObjectFact{
-			Lane: lane, Epoch: 33, Kind: engine.ObjectBulk, ID: "b", Was: 5, Due: 6, Data: []byte{7},
-			Delete: true,
+			Lane: lane, Epoch: 33, Kind: engine.ObjectBulk, ID: "b", Was: 5, Due: 6,
+			Data: []byte{7}, Delete: true,
 		},
 	}
 }
@@ -314,8 +376,10 @@ func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
 	for _, suffix := range []string{
 		"-allowances-level7",
-		"-level7", "-plan-level6", "-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
-		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole",
+		"-level7", "-plan-level6", "-history-level6", "-level6", "-budgeted",
+		"-linked", "-sidelined",
+		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed",
+		"-turns", "-whole",
 	} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
@@ -326,7 +390,8 @@ func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 
 func goldenAccount() engine.AccountFact {
 	return engine.AccountFact{
-		Lane: cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, Account: cell.LaneAccount{Rounds: 4, Deficit: -1_000_000},
+		Lane:    cell.Lane{Tenant: "acme", Class: cell.ClassBatch},
+		Account: cell.LaneAccount{Rounds: 4, Deficit: -1_000_000},
 	}
 }
 
@@ -337,11 +402,17 @@ func goldenAccounts() *engine.Entry {
 	return &engine.Entry{
 		Time: 1, Accounts: []engine.AccountFact{goldenAccount(), whole},
 		TenantAccounts: []engine.TenantAccountFact{{Tenant: "acme", Account: cell.TenantAccount{
-			LimitTag: 1_700_000_000_000_000_001, CreditTag: 1_700_000_000_000_000_002, Credit: 18_000_000, CreditAt: 1_700_000_000_000_000_003,
+			LimitTag: 1_700_000_000_000_000_001, CreditTag: 1_700_000_000_000_000_002,
+			Credit: 18_000_000, CreditAt: 1_700_000_000_000_000_003,
 		}}},
-		OrganizationAccounts: []engine.OrganizationAccountFact{{Organization: "holding", Account: cell.OrganizationAccount{
-			Lanes: [2]cell.LaneAccount{{Rounds: 1, Deficit: -2, Ahead: 3}, {Rounds: 4, Deficit: -5, Ahead: -6}}, LimitTag: 7,
-		}}},
+		OrganizationAccounts: []engine.OrganizationAccountFact{{
+			Organization: "holding", Account: cell.OrganizationAccount{
+				Lanes: [2]cell.LaneAccount{
+					{Rounds: 1, Deficit: -2, Ahead: 3}, {Rounds: 4, Deficit: -5, Ahead: -6},
+				},
+				LimitTag: 7,
+			},
+		}},
 	}
 }
 
@@ -352,18 +423,26 @@ func goldenEntries() map[string]*engine.Entry {
 		"entry-account":  {Time: 1, Accounts: []engine.AccountFact{goldenAccount()}},
 		"accounts":       goldenAccounts(),
 		"entry-usage": {Time: 1, Usages: []engine.UsageFact{{Tenant: "acme", Usage: engine.Usage{
-			Jobs: engine.Bucket{Taken: 1, Burst: 2, At: 3}, Cost: engine.Bucket{Taken: 4, Burst: 5, At: 6},
+			Jobs: engine.Bucket{Taken: 1, Burst: 2, At: 3},
+			Cost: engine.Bucket{Taken: 4, Burst: 5, At: 6},
 			Counts: []engine.QuotaCount{{
-				Meter: tenancy.Meter{Unit: tenancy.QuotaBytes, Per: tenancy.PeriodDay, Operation: "export"},
+				Meter: tenancy.Meter{
+					Unit: tenancy.QuotaBytes, Per: tenancy.PeriodDay, Operation: "export",
+				},
 				Until: 7, Used: [2]int64{10, 11}, Agreed: [2]int64{8, 9},
 				Since: 6, Settled: [2]int64{4, 5},
 			}},
 		}}}},
 	}
-	whole := &engine.Entry{Time: 1_700_000_000_000_000_000, Accounts: []engine.AccountFact{goldenAccount(), goldenAccount()}}
+	whole := &engine.Entry{
+		Time:     1_700_000_000_000_000_000,
+		Accounts: []engine.AccountFact{goldenAccount(), goldenAccount()},
+	}
 	facts := goldenFacts()
 	for _, name := range sortedKeys(facts) {
-		entries["fact-"+name] = &engine.Entry{Time: 1_700_000_000_000_000_000, Facts: []engine.Fact{facts[name]}}
+		entries["fact-"+name] = &engine.Entry{
+			Time: 1_700_000_000_000_000_000, Facts: []engine.Fact{facts[name]},
+		}
 		if goldenAtFirst(name) {
 			whole.Facts = append(whole.Facts, facts[name])
 		}
@@ -376,7 +455,8 @@ func goldenEntries() map[string]*engine.Entry {
 func goldenAtFirst(name string) bool {
 	later := []string{
 		"submit-budgeted", "budgets",
-		"organization", "outcome-cpu", "policy-promised", "stage", "track", "mode", "import", "wipe", "prove", "submit-brief", "policy-limited", "stage-limited",
+		"organization", "outcome-cpu", "policy-promised", "stage", "track", "mode", "import",
+		"wipe", "prove", "submit-brief", "policy-limited", "stage-limited",
 		"policy-paused", "stage-paused", "grant-resumed", "submit-packed", "grant-packed",
 		"erase", "policy-encrypted", "stage-encrypted",
 		"submit-sidelined", "policy-metered", "stage-metered", "object",
@@ -398,7 +478,9 @@ func golden(t *testing.T, name string, now []byte) []byte {
 		for line := range slices.Chunk(now, 64) {
 			fmt.Fprintf(&b, "%x\n", line)
 		}
-		text, err = []byte(b.String()), errors.Join(os.MkdirAll(filepath.Dir(file), 0o750), os.WriteFile(file, []byte(b.String()), 0o600))
+		text = []byte(b.String())
+		err = errors.Join(os.MkdirAll(filepath.Dir(file), 0o750),
+			os.WriteFile(file, []byte(b.String()), 0o600))
 	}
 	if err != nil {
 		t.Fatalf("%v: run the test with -rewrite to add it", err)
@@ -450,10 +532,12 @@ func TestGoldenIsComplete(t *testing.T) {
 			t.Errorf("%s is not set in the golden fact", zero)
 		}
 	}
-	if zero := zeroField(reflect.ValueOf(goldenAccounts().TenantAccounts[0]), "account"); zero != "" {
+	zero := zeroField(reflect.ValueOf(goldenAccounts().TenantAccounts[0]), "account")
+	if zero != "" {
 		t.Errorf("%s is not set in the golden account", zero)
 	}
-	if zero := zeroField(reflect.ValueOf(goldenAccounts().OrganizationAccounts[0]), "account"); zero != "" {
+	if zero := zeroField(reflect.ValueOf(goldenAccounts().OrganizationAccounts[0]),
+		"account"); zero != "" {
 		t.Errorf("%s is not set in the golden account", zero)
 	}
 }
@@ -497,7 +581,8 @@ func zeroField(v reflect.Value, path string) string {
 		return zeroField(v.Elem(), path)
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			if zero := zeroField(v.Index(i), fmt.Sprintf("%s[%d]", path, i)); zero != "" && v.Type().Elem().Kind() != reflect.Uint8 &&
+			zero := zeroField(v.Index(i), fmt.Sprintf("%s[%d]", path, i))
+			if zero != "" && v.Type().Elem().Kind() != reflect.Uint8 &&
 				v.Type().Elem() != reflect.TypeFor[engine.Label]() {
 				return zero
 			}
@@ -514,7 +599,9 @@ func goldenState(t testing.TB) *engine.State {
 	delete(rows, "failed and dropped")
 	delete(rows, "failed, its key with another") // time passes in it, so that the waiting jobs would expire
 	delete(rows, "forgotten, its key standing")
-	for _, later := range []string{"ready after a loss", "ready after a crash", "delayed after a loss"} {
+	for _, later := range []string{
+		"ready after a loss", "ready after a crash", "delayed after a loss",
+	} {
 		delete(rows, later) // its bytes are older
 	}
 	x.must(&engine.LimitsFact{Limits: goldenLimits()})
@@ -561,7 +648,9 @@ func TestGoldenSnapshot(t *testing.T) {
 	first.Unlearn()
 	dealt := goldenWhole(t)
 	dealt.Apply(dealt.Index()+1, &engine.Entry{Facts: []engine.Fact{goldenFacts()["policy-whole"]}})
-	states := map[string]*engine.State{"snapshot": first, "snapshot-whole": goldenWhole(t), "snapshot-dealt": dealt}
+	states := map[string]*engine.State{
+		"snapshot": first, "snapshot-whole": goldenWhole(t), "snapshot-dealt": dealt,
+	}
 	for name, s := range states {
 		for st := engine.Delayed; st <= engine.Quarantined; st++ {
 			if s.Count(st) == 0 {
@@ -601,7 +690,11 @@ func goldenWhole(t testing.TB) *engine.State {
 	}
 	l := s.Limits()
 	l.EstimatesMax = 2
-	apply(&engine.Entry{Facts: []engine.Fact{facts["organization"], facts["policy-promised"], &engine.LimitsFact{Limits: l}}})
+	apply(&engine.Entry{
+		Facts: []engine.Fact{
+			facts["organization"], facts["policy-promised"], &engine.LimitsFact{Limits: l},
+		},
+	})
 	for _, op := range []cell.Operation{"a", "b", "c"} {
 		whole, ok := facts["submit-whole"].(*engine.SubmitFact)
 		if !ok {
@@ -610,13 +703,19 @@ func goldenWhole(t testing.TB) *engine.State {
 		f := *whole
 		id++
 		f.ID[0], f.Spec.Key, f.Spec.Operation, f.Spec.NotBefore = 200+id, "", op, 0
-		grant := &engine.GrantFact{ID: f.ID, Lease: engine.Lease{Token: engine.Token{Nonce: 5}, Session: "s", Worker: "w", Charged: 9, Tier: 1}}
+		grant := &engine.GrantFact{
+			ID: f.ID,
+			Lease: engine.Lease{
+				Token: engine.Token{Nonce: 5}, Session: "s", Worker: "w", Charged: 9, Tier: 1,
+			},
+		}
 		apply(&engine.Entry{Facts: []engine.Fact{&f, grant}})
 		if op == "a" {
 			continue
 		}
 		apply(&engine.Entry{Facts: []engine.Fact{&engine.OutcomeFact{
-			ID: f.ID, Token: s.Job(f.ID).Lease.Token, Kind: engine.OutcomeFailure, Error: "no", Charged: 1000, Used: &cell.Resources{5, 6: 7}, Ran: time.Second,
+			ID: f.ID, Token: s.Job(f.ID).Lease.Token, Kind: engine.OutcomeFailure, Error: "no",
+			Charged: 1000, Used: &cell.Resources{5, 6: 7}, Ran: time.Second,
 		}}})
 	}
 	accounts := goldenAccounts()
@@ -638,10 +737,14 @@ func drawFact(t *rapid.T) engine.Fact {
 	var id cell.JobID
 	copy(id[:], rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "id"))
 	token := engine.Token{
-		Epoch: cell.Epoch(rapid.Uint64().Draw(t, "epoch")), Attempt: i32.Draw(t, "attempt"), Nonce: rapid.Uint64().Draw(t, "nonce"),
+		Epoch: cell.Epoch(rapid.Uint64().Draw(t, "epoch")), Attempt: i32.Draw(t, "attempt"),
+		Nonce: rapid.Uint64().Draw(t, "nonce"),
 	}
 	payload := func() engine.Payload {
-		return engine.Payload{Kind: engine.PayloadKind(rapid.IntRange(0, 2).Draw(t, "kind")), ContentType: text.Draw(t, "type"), Data: data("data")}
+		return engine.Payload{
+			Kind:        engine.PayloadKind(rapid.IntRange(0, 2).Draw(t, "kind")),
+			ContentType: text.Draw(t, "type"), Data: data("data"),
+		}
 	}
 	tenant := cell.TenantID(text.Draw(t, "tenant"))
 	cost := cell.Cost(num.Draw(t, "cost"))
@@ -658,33 +761,52 @@ func drawFact(t *rapid.T) engine.Fact {
 		return &v
 	}
 	epoch := cell.Epoch(rapid.Uint64Range(0, 3).Draw(t, "routed"))
-	lane := cell.Lane{Tenant: tenant, Class: cell.Class(rapid.IntRange(1, 2).Draw(t, "lane's class"))}
-	move := cell.Move{Migration: cell.MigrationID(text.Draw(t, "migration")), Attempt: rapid.Uint32().Draw(t, "of the migration")}
+	lane := cell.Lane{
+		Tenant: tenant, Class: cell.Class(rapid.IntRange(1, 2).Draw(t, "lane's class")),
+	}
+	move := cell.Move{
+		Migration: cell.MigrationID(text.Draw(t, "migration")),
+		Attempt:   rapid.Uint32().Draw(t, "of the migration"),
+	}
 	cursor := func() engine.Cursor {
-		return engine.Cursor{Seeded: rapid.Uint64().Draw(t, "seeded"), Change: rapid.Uint64().Draw(t, "change")}
+		return engine.Cursor{
+			Seeded: rapid.Uint64().Draw(t, "seeded"), Change: rapid.Uint64().Draw(t, "change"),
+		}
 	}
 	switch rapid.IntRange(1, 15).Draw(t, "fact") {
 	case 10:
-		return &engine.StageFact{Lane: lane, Policy: tenancy.TenantPolicy{Tenant: tenant, RunningMax: num.Draw(t, "running"), Groups: 1}, Move: move, Epoch: epoch}
+		return &engine.StageFact{
+			Lane: lane,
+			Policy: tenancy.TenantPolicy{
+				Tenant: tenant, RunningMax: num.Draw(t, "running"), Groups: 1,
+			},
+			Move: move, Epoch: epoch,
+		}
 	case 11:
 		return &engine.TrackFact{Lane: lane, Move: move, Off: rapid.Bool().Draw(t, "off")}
 	case 12:
 		return &engine.ModeFact{
-			Lane: lane, Mode: cell.Mode(rapid.IntRange(0, 4).Draw(t, "mode")), Epoch: epoch, Move: move, Share: i32.Draw(t, "share"),
+			Lane: lane, Mode: cell.Mode(rapid.IntRange(0, 4).Draw(t, "mode")), Epoch: epoch,
+			Move: move, Share: i32.Draw(t, "share"),
 		}
 	case 13:
-		return &engine.ImportFact{Lane: lane, Move: move, Begin: cursor(), End: cursor(), Records: data("records")}
+		return &engine.ImportFact{
+			Lane: lane, Move: move, Begin: cursor(), End: cursor(), Records: data("records"),
+		}
 	case 14:
 		return &engine.WipeFact{Lane: lane, Move: move, Max: int(i32.Draw(t, "most"))}
 	case 15:
 		return &engine.ProveFact{Tenant: tenant, Move: move, Token: token.Nonce}
 	case 1:
 		f := &engine.PolicyFact{Policy: tenancy.TenantPolicy{
-			Tenant: tenant, Weight: cell.Weight(num.Draw(t, "weight")), BacklogJobsMax: num.Draw(t, "jobs"), BacklogBytesMax: num.Draw(t, "bytes"),
+			Tenant: tenant, Weight: cell.Weight(num.Draw(t, "weight")),
+			BacklogJobsMax: num.Draw(t, "jobs"), BacklogBytesMax: num.Draw(t, "bytes"),
 			Epoch: token.Epoch,
 		}}
 		if p := &f.Policy; rapid.Bool().Draw(t, "promises") {
-			p.Organization, p.Limit, p.RunningMax = cell.OrganizationID(text.Draw(t, "organization")), rate("limit"), num.Draw(t, "running")
+			p.Organization = cell.OrganizationID(text.Draw(t, "organization"))
+			p.Limit = rate("limit")
+			p.RunningMax = num.Draw(t, "running")
 			p.Reservation = [2]cell.Rate{rate("reservation"), rate("reservation")}
 			p.Credit = tenancy.Credit{Max: cost, Refill: rate("refill"), Extra: rate("extra")}
 			p.Starts = tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(at)}
@@ -692,33 +814,46 @@ func drawFact(t *rapid.T) engine.Fact {
 			for _, info := range tenancy.AllTerms() {
 				p.Terms.Set(info.Term, max(0, num.Draw(t, "term")))
 			}
-			p.Pauses = rapid.SampledFrom([]tenancy.Pauses{"", "", "0 1 -7 \n", "1 0 5 x\n2 1 6 y\n"}).Draw(t, "pauses")
+			p.Pauses = rapid.SampledFrom([]tenancy.Pauses{
+				"", "", "0 1 -7 \n", "1 0 5 x\n2 1 6 y\n",
+			}).Draw(t, "pauses")
 		}
 		return f
 	case 2:
-		f := &engine.SubmitFact{ID: id, Tenant: tenant, Class: cell.Class(rapid.IntRange(1, 2).Draw(t, "class")), BodyHash: [16]byte(id), Epoch: epoch}
+		f := &engine.SubmitFact{
+			ID: id, Tenant: tenant, Class: cell.Class(rapid.IntRange(1, 2).Draw(t, "class")),
+			BodyHash: [16]byte(id), Epoch: epoch,
+		}
 		f.Spec = engine.Spec{
 			Operation: cell.Operation(text.Draw(t, "op")), Key: text.Draw(t, "key"),
-			NotBefore: at, Deadline: -at, ExecutionTimeout: time.Duration(num.Draw(t, "time-out")), Cost: cost,
-			Retry:      engine.Retry{AttemptsMax: i32.Draw(t, "max"), DelayMin: time.Duration(num.Draw(t, "min")), DelayMax: time.Duration(at)},
+			NotBefore: at, Deadline: -at,
+			ExecutionTimeout: time.Duration(num.Draw(t, "time-out")), Cost: cost,
+			Retry: engine.Retry{
+				AttemptsMax: i32.Draw(t, "max"), DelayMin: time.Duration(num.Draw(t, "min")),
+				DelayMax: time.Duration(at),
+			},
 			Retention:  time.Duration(num.Draw(t, "retention")),
 			Scheduling: cell.Scheduling{Priority: i32.Draw(t, "priority")},
 		}
 		parts := engine.Parts{Payload: payload(), Traceparent: text.Draw(t, "trace")}
 		for range rapid.IntRange(0, 3).Draw(t, "labels") {
-			parts.Labels = append(parts.Labels, engine.Label{Name: text.Draw(t, "name"), Value: text.Draw(t, "value")})
+			parts.Labels = append(parts.Labels, engine.Label{
+				Name: text.Draw(t, "name"), Value: text.Draw(t, "value"),
+			})
 		}
 		f.Spec.Content, f.Packed = parts.Pack(), rapid.Bool().Draw(t, "packed")
 		for range rapid.IntRange(0, 3).Draw(t, "keys") {
-			f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{Key: text.Draw(t, "key"), Max: num.Draw(t, "max")})
+			f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{
+				Key: text.Draw(t, "key"), Max: num.Draw(t, "max"),
+			})
 		}
 		f.Spec.Resources, f.Spec.Preemptible = resources(), rapid.Bool().Draw(t, "preemptible")
 		return f
 	case 3:
 		return &engine.OutcomeFact{
-			ID: id, Token: token, Kind: engine.OutcomeKind(rapid.IntRange(1, 7).Draw(t, "outcome")), Result: payload(),
-			Error: text.Draw(t, "error"), WakeAt: at, Charged: cost, Used: resources(), Ran: time.Duration(cost),
-			Epoch: epoch,
+			ID: id, Token: token, Kind: engine.OutcomeKind(rapid.IntRange(1, 7).Draw(t, "outcome")),
+			Result: payload(), Error: text.Draw(t, "error"), WakeAt: at, Charged: cost,
+			Used: resources(), Ran: time.Duration(cost), Epoch: epoch,
 		}
 	case 4:
 		return &engine.CancelFact{ID: id, Tenant: tenant, Charged: cost, Epoch: epoch}
@@ -726,20 +861,27 @@ func drawFact(t *rapid.T) engine.Fact {
 		return &engine.RetryFact{ID: id, Tenant: tenant, Epoch: epoch}
 	case 6:
 		return &engine.GrantFact{ID: id, Lease: engine.Lease{
-			Token: token, Session: text.Draw(t, "session"), Worker: text.Draw(t, "worker"), Channel: engine.Channel(rapid.Byte().Draw(t, "channel")),
-			Sequence: num.Draw(t, "sequence"), Duration: time.Duration(num.Draw(t, "duration")), Charged: cost, Private: rapid.Bool().Draw(t, "private"),
-			Tier: rapid.Byte().Draw(t, "tier"), Waited: engine.Waited(rapid.String().Draw(t, "waited")),
+			Token: token, Session: text.Draw(t, "session"), Worker: text.Draw(t, "worker"),
+			Channel:  engine.Channel(rapid.Byte().Draw(t, "channel")),
+			Sequence: num.Draw(t, "sequence"), Duration: time.Duration(num.Draw(t, "duration")),
+			Charged: cost, Private: rapid.Bool().Draw(t, "private"),
+			Tier:   rapid.Byte().Draw(t, "tier"),
+			Waited: engine.Waited(rapid.String().Draw(t, "waited")),
 		}, Resume: rapid.Bool().Draw(t, "resume")}
 	case 7:
 		return &engine.ChargeFact{ID: id, Token: token, Charged: cost}
 	case 8:
 		return &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
-			Organization: cell.OrganizationID(tenant), Weight: cell.Weight(cost), Reservation: [2]cell.Rate{rate("reservation"), rate("reservation")},
-			Limit: rate("limit"), Epoch: token.Epoch,
+			Organization: cell.OrganizationID(tenant), Weight: cell.Weight(cost),
+			Reservation: [2]cell.Rate{rate("reservation"), rate("reservation")},
+			Limit:       rate("limit"), Epoch: token.Epoch,
 		}}
 	default:
 		l := engine.DefaultLimits()
-		l.LiveJobsMax, l.KeyWindow, l.CrashesMax, l.ErrorBytesMax = num.Draw(t, "live"), time.Duration(at), i32.Draw(t, "crashes"), int(i32.Draw(t, "error"))
+		l.LiveJobsMax = num.Draw(t, "live")
+		l.KeyWindow = time.Duration(at)
+		l.CrashesMax = i32.Draw(t, "crashes")
+		l.ErrorBytesMax = int(i32.Draw(t, "error"))
 		l.EstimatesMax = int(i32.Draw(t, "estimates"))
 		return &engine.LimitsFact{Limits: l}
 	}
@@ -747,7 +889,8 @@ func drawFact(t *rapid.T) engine.Fact {
 
 func drawLaneAccount(t *rapid.T) cell.LaneAccount {
 	return cell.LaneAccount{
-		Rounds: rapid.Int64().Draw(t, "rounds"), Deficit: rapid.Int64().Draw(t, "deficit"), Ahead: time.Duration(rapid.Int64().Draw(t, "ahead")),
+		Rounds: rapid.Int64().Draw(t, "rounds"), Deficit: rapid.Int64().Draw(t, "deficit"),
+		Ahead: time.Duration(rapid.Int64().Draw(t, "ahead")),
 	}
 }
 
@@ -759,26 +902,35 @@ func TestEntryRoundTrip(t *testing.T) {
 		}
 		for range rapid.IntRange(0, 3).Draw(t, "accounts") {
 			e.Accounts = append(e.Accounts, engine.AccountFact{
-				Lane:    cell.Lane{Tenant: cell.TenantID(rapid.String().Draw(t, "tenant")), Class: cell.Class(rapid.IntRange(1, 2).Draw(t, "class"))},
+				Lane: cell.Lane{
+					Tenant: cell.TenantID(rapid.String().Draw(t, "tenant")),
+					Class:  cell.Class(rapid.IntRange(1, 2).Draw(t, "class")),
+				},
 				Account: drawLaneAccount(t),
 			})
 		}
 		for range rapid.IntRange(0, 2).Draw(t, "tenant accounts") {
 			e.TenantAccounts = append(e.TenantAccounts, engine.TenantAccountFact{
-				Tenant: cell.TenantID(rapid.String().Draw(t, "tenant")), Account: cell.TenantAccount{
-					LimitTag: cell.Instant(rapid.Int64().Draw(t, "limit")), CreditTag: cell.Instant(rapid.Int64().Draw(t, "tag")),
-					Credit: cell.Cost(rapid.Int64().Draw(t, "credit")), CreditAt: cell.Instant(rapid.Int64().Draw(t, "at")),
+				Tenant: cell.TenantID(rapid.String().Draw(t, "tenant")),
+				Account: cell.TenantAccount{
+					LimitTag:  cell.Instant(rapid.Int64().Draw(t, "limit")),
+					CreditTag: cell.Instant(rapid.Int64().Draw(t, "tag")),
+					Credit:    cell.Cost(rapid.Int64().Draw(t, "credit")),
+					CreditAt:  cell.Instant(rapid.Int64().Draw(t, "at")),
 				},
 			})
 		}
 		for range rapid.IntRange(0, 2).Draw(t, "organization accounts") {
 			e.OrganizationAccounts = append(e.OrganizationAccounts, engine.OrganizationAccountFact{
-				Organization: cell.OrganizationID(rapid.String().Draw(t, "organization")), Account: cell.OrganizationAccount{
-					Lanes: [2]cell.LaneAccount{drawLaneAccount(t), drawLaneAccount(t)}, LimitTag: cell.Instant(rapid.Int64().Draw(t, "limit")),
+				Organization: cell.OrganizationID(rapid.String().Draw(t, "organization")),
+				Account: cell.OrganizationAccount{
+					Lanes:    [2]cell.LaneAccount{drawLaneAccount(t), drawLaneAccount(t)},
+					LimitTag: cell.Instant(rapid.Int64().Draw(t, "limit")),
 				},
 			})
 		}
-		if e.Empty() != (len(e.Facts)+len(e.Accounts)+len(e.TenantAccounts)+len(e.OrganizationAccounts) == 0) {
+		if e.Empty() != (len(e.Facts)+len(e.Accounts)+len(e.TenantAccounts)+
+			len(e.OrganizationAccounts) == 0) {
 			t.Errorf("empty: %v", e.Empty())
 		}
 		prefix := []byte("before")
@@ -810,7 +962,8 @@ func TestEntryTruncated(t *testing.T) {
 	for name, e := range goldenEntries() {
 		b := engine.AppendEntry(nil, e)
 		for n := range b {
-			if got, err := engine.DecodeEntry(b[:n]); !errors.Is(err, engine.ErrFormat) || got != nil {
+			got, err := engine.DecodeEntry(b[:n])
+			if !errors.Is(err, engine.ErrFormat) || got != nil {
 				t.Errorf("%s cut off at %d of %d: %+v, %v", name, n, len(b), got, err)
 			}
 		}
@@ -826,7 +979,8 @@ func TestRecordShorter(t *testing.T) {
 	for name, f := range facts {
 		whole := engine.AppendEntry(nil, &engine.Entry{Facts: []engine.Fact{f}})
 		kind, body := whole[3], whole[8:]
-		got, err := engine.DecodeEntry(withRecord(kind, append(slices.Clone(body), "a later version's field"...)))
+		got, err := engine.DecodeEntry(withRecord(kind,
+			append(slices.Clone(body), "a later version's field"...)))
 		if name != goldenWholeOf(facts, name) {
 			continue // later versions append their fields at the end
 		}
@@ -834,7 +988,8 @@ func TestRecordShorter(t *testing.T) {
 			t.Errorf("%s with an unknown field at its end: %+v, %v", name, got, err)
 		}
 		for n := range body {
-			if err := decodeError(withRecord(kind, body[:n])); err != nil && !errors.Is(err, engine.ErrFormat) {
+			err := decodeError(withRecord(kind, body[:n]))
+			if err != nil && !errors.Is(err, engine.ErrFormat) {
 				t.Errorf("%s of %d bytes: %v", name, n, err)
 			}
 		}
@@ -864,19 +1019,28 @@ func TestEntryRejected(t *testing.T) {
 		"fewer records than said":    {1, 0, 2, 5, 0, 0, 0, 0},
 		"more records than said":     {1, 0, 0, 5, 0, 0, 0, 0},
 		"a record longer than there": {1, 0, 1, 5, 0xff, 0xff, 0xff, 0xff},
-		"a number too long":          {1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0},
-		"a text longer than there":   withRecord(5, append(slices.Clone(id), varint(math.MaxUint64)...)),
-		"a text of 4 GiB":            withRecord(5, append(slices.Clone(id), varint(4<<30)...)),
-		"half an id":                 withRecord(5, id[:8]),
-		"a job of no class":          withRecord(2, append(slices.Clone(id), 0, 3)),
-		"labels without end": withRecord(2, slices.Concat(id, []byte{1, 'a', 1}, id, []byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},
+		"a number too long": {
+			1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0,
+		},
+		"a text longer than there": withRecord(5,
+			append(slices.Clone(id), varint(math.MaxUint64)...)),
+		"a text of 4 GiB":   withRecord(5, append(slices.Clone(id), varint(4<<30)...)),
+		"half an id":        withRecord(5, id[:8]),
+		"a job of no class": withRecord(2, append(slices.Clone(id), 0, 3)),
+		"labels without end": withRecord(2, slices.Concat(id, []byte{1, 'a', 1}, id,
+			[]byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},
 			varint(1<<40))),
-		"an unknown outcome kind": withRecord(3, slices.Concat(id, []byte{1, 2}, id[:8], []byte{8})),
-		"an unknown payload kind": withRecord(3, slices.Concat(id, []byte{1, 2}, id[:8], []byte{1, 3})),
-		"a truth that is neither": withRecord(6, slices.Concat(id, []byte{1, 2}, id[:8], []byte{0, 0, 1, 0, 0, 0, 2})),
-		"an attempt out of range": withRecord(7, slices.Concat(id, []byte{1}, binary.AppendVarint(nil, 1<<31))),
-		"an account of no class":  withRecord(100, []byte{1, 'a', 9}),
-		"a channel out of a byte": withRecord(6, slices.Concat(id, []byte{1, 2}, id[:8], []byte{0, 0}, varint(256))),
+		"an unknown outcome kind": withRecord(3,
+			slices.Concat(id, []byte{1, 2}, id[:8], []byte{8})),
+		"an unknown payload kind": withRecord(3,
+			slices.Concat(id, []byte{1, 2}, id[:8], []byte{1, 3})),
+		"a truth that is neither": withRecord(6,
+			slices.Concat(id, []byte{1, 2}, id[:8], []byte{0, 0, 1, 0, 0, 0, 2})),
+		"an attempt out of range": withRecord(7,
+			slices.Concat(id, []byte{1}, binary.AppendVarint(nil, 1<<31))),
+		"an account of no class": withRecord(100, []byte{1, 'a', 9}),
+		"a channel out of a byte": withRecord(6,
+			slices.Concat(id, []byte{1, 2}, id[:8], []byte{0, 0}, varint(256))),
 	}
 	for name, b := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -901,17 +1065,21 @@ func TestSnapshotFlipped(t *testing.T) {
 	x.must(x.lease())
 	x.must(x.outcome(engine.OutcomeFatal))
 	x.id[0] = 2
-	x.do(&engine.SubmitFact{ID: x.id, Tenant: "globex", Class: cell.ClassInteractive, Spec: engine.Spec{Key: "other"}})
+	x.do(&engine.SubmitFact{
+		ID: x.id, Tenant: "globex", Class: cell.ClassInteractive, Spec: engine.Spec{Key: "other"},
+	})
 	b := snapshotOf(t, x.s)
 	for i := range b {
 		for bit := range 8 {
 			flipped := slices.Clone(b)
 			flipped[i] ^= 1 << bit
-			if s, err := engine.Restore(fixtureLimits(), bytes.NewReader(flipped)); s != nil || !errors.Is(err, engine.ErrSnapshot) {
+			s, err := engine.Restore(fixtureLimits(), bytes.NewReader(flipped))
+			if s != nil || !errors.Is(err, engine.ErrSnapshot) {
 				t.Fatalf("bit %d of byte %d of %d flipped: %v", bit, i, len(b), err)
 			}
 		}
-		if s, err := engine.Restore(fixtureLimits(), bytes.NewReader(b[:i])); s != nil || !errors.Is(err, engine.ErrSnapshot) {
+		s, err := engine.Restore(fixtureLimits(), bytes.NewReader(b[:i]))
+		if s != nil || !errors.Is(err, engine.ErrSnapshot) {
 			t.Fatalf("cut off at %d of %d: %v", i, len(b), err)
 		}
 	}
@@ -949,7 +1117,8 @@ func sealSnapshot(records []record) []byte {
 		add(r.kind, r.body)
 	}
 	end := binary.AppendUvarint(nil, uint64(len(records)))
-	add(5, binary.LittleEndian.AppendUint32(end, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))))
+	add(5, binary.LittleEndian.AppendUint32(end,
+		crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))))
 	return b
 }
 
@@ -958,10 +1127,13 @@ func sealSnapshot(records []record) []byte {
 func TestSnapshotContradicts(t *testing.T) {
 	s := goldenState(t)
 	base := splitSnapshot(snapshotOf(t, s))
-	if got, err := engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(base))); err != nil || got.Hash() != s.Hash() {
+	got, err := engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(base)))
+	if err != nil || got.Hash() != s.Hash() {
 		t.Fatalf("a split and reassembled snapshot does not restore the state: %v", err)
 	}
-	index := func(kind byte) int { return slices.IndexFunc(base, func(r record) bool { return r.kind == kind }) }
+	index := func(kind byte) int {
+		return slices.IndexFunc(base, func(r record) bool { return r.kind == kind })
+	}
 	cases := map[string]struct {
 		records []record
 		want    error
@@ -975,7 +1147,11 @@ func TestSnapshotContradicts(t *testing.T) {
 		"an unknown kind":     {append(slices.Clone(base), record{77, nil}), engine.ErrFormat},
 		"a header of nothing": {append([]record{{1, nil}}, base[1:]...), engine.ErrSnapshot},
 		"a job of nothing":    {append(slices.Clone(base), record{3, nil}), engine.ErrFormat},
-		"another policy":      {append(slices.Clone(base), record{2, []byte{1, 4, 'a', 'c', 'm', 'e', 2}}), engine.ErrFormat}, // no account
+		// no account
+		"another policy": {
+			append(slices.Clone(base), record{2, []byte{1, 4, 'a', 'c', 'm', 'e', 2}}),
+			engine.ErrFormat,
+		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -1014,7 +1190,9 @@ func FuzzDecodeEntry(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Apply(1, &engine.Entry{Facts: []engine.Fact{&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme"}}}})
+		s.Apply(1, &engine.Entry{
+			Facts: []engine.Fact{&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme"}}},
+		})
 		s.Apply(2, e)
 		s.Apply(3, again)
 		if err := s.Check(); err != nil {
@@ -1033,10 +1211,12 @@ func FuzzRestore(f *testing.F) {
 	f.Add(snapshotOf(f, x.s))
 	f.Add(snapshotOf(f, goldenMoved(f)))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, b := range [][]byte{b, sealSnapshot(splitSnapshot(b))} { // a checksum that fits lets the fuzzer in
+		// a checksum that fits lets the fuzzer in
+		for _, b := range [][]byte{b, sealSnapshot(splitSnapshot(b))} {
 			s, err := engine.Restore(fixtureLimits(), bytes.NewReader(b))
 			if err != nil {
-				if s != nil || !errors.Is(err, engine.ErrSnapshot) && !errors.Is(err, engine.ErrFormat) {
+				if s != nil ||
+					!errors.Is(err, engine.ErrSnapshot) && !errors.Is(err, engine.ErrFormat) {
 					t.Fatalf("got %v", err)
 				}
 				continue

@@ -34,7 +34,9 @@ func TestContent(t *testing.T) {
 			Data:        bytes.Repeat([]byte{7}, rapid.IntRange(0, 20_000).Draw(t, "bytes")),
 		}}
 		for _, name := range rapid.SliceOfNDistinct(text, 0, 4, rapid.ID).Draw(t, "names") {
-			want.Labels = append(want.Labels, engine.Label{Name: name, Value: text.Draw(t, "value")})
+			want.Labels = append(want.Labels, engine.Label{
+				Name: name, Value: text.Draw(t, "value"),
+			})
 		}
 		c := want.Pack()
 		if got := c.Parts(); !reflect.DeepEqual(got, want) || c.Traceparent() != want.Traceparent {
@@ -71,7 +73,9 @@ func TestPackedJobs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for name, b := range map[string][]byte{"export": export.Bytes, "snapshot": snapshotOf(t, x.s)} {
+		for name, b := range map[string][]byte{
+			"export": export.Bytes, "snapshot": snapshotOf(t, x.s),
+		} {
 			if bytes.Contains(b, f.Spec.Content) != packed {
 				t.Errorf("packed is %v, and the %s is %x", packed, name, b)
 			}

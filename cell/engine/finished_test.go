@@ -21,7 +21,9 @@ type ends struct {
 func (x *ends) apply(facts ...engine.Fact) {
 	x.t.Helper()
 	x.index++
-	for _, r := range x.state.Apply(x.index, &engine.Entry{Time: 1_800_000_000e9, Facts: facts}).Results {
+	for _, r := range x.state.Apply(x.index, &engine.Entry{
+		Time: 1_800_000_000e9, Facts: facts,
+	}).Results {
 		if r.Err != nil {
 			x.t.Fatal(r.Err)
 		}
@@ -34,11 +36,13 @@ func (x *ends) end(tenant cell.TenantID, n int) {
 		x.ids++
 		var id cell.JobID
 		binary.BigEndian.PutUint64(id[:], x.ids)
-		x.apply(&engine.SubmitFact{ID: id, Tenant: tenant, Class: cell.ClassBatch, Spec: engine.Spec{
-			Operation: "op", Retention: time.Hour, Content: engine.Parts{
-				Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 1024)},
-			}.Pack(),
-		}}, &engine.CancelFact{ID: id, Tenant: tenant})
+		x.apply(&engine.SubmitFact{
+			ID: id, Tenant: tenant, Class: cell.ClassBatch, Spec: engine.Spec{
+				Operation: "op", Retention: time.Hour, Content: engine.Parts{
+					Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 1024)},
+				}.Pack(),
+			},
+		}, &engine.CancelFact{ID: id, Tenant: tenant})
 	}
 }
 
@@ -54,7 +58,9 @@ func TestSmallTenantKeepsItsFinishedJobs(t *testing.T) {
 	x := &ends{t: t, state: s}
 	floods := []cell.TenantID{"f1", "f2", "f3", "f4", "f5"}
 	for _, id := range append(floods, "modest") {
-		x.apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
+		x.apply(&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1},
+		})
 	}
 	x.end("modest", 20)
 	for range 20 {
@@ -81,7 +87,8 @@ func TestSmallTenantKeepsItsFinishedJobs(t *testing.T) {
 	}
 }
 
-// TestTenantLimitsOnFinishedJobs overrides the cell's per-lane limits with lower and higher limits for one tenant.
+// TestTenantLimitsOnFinishedJobs overrides the cell's per-lane limits with lower and higher limits
+// for one tenant.
 func TestTenantLimitsOnFinishedJobs(t *testing.T) {
 	for name, c := range map[string]struct {
 		term       tenancy.Term
@@ -115,7 +122,8 @@ func TestTenantLimitsOnFinishedJobs(t *testing.T) {
 				}
 			}
 			if kept != c.kept || full != c.full {
-				t.Errorf("%d ended jobs of %d bytes are kept, %d whole; want %d and %d", kept, bytes, full, c.kept, c.full)
+				t.Errorf("%d ended jobs of %d bytes are kept, %d whole; want %d and %d",
+					kept, bytes, full, c.kept, c.full)
 			}
 		})
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// growAndShrink calls step for each change of a number of things that rises and falls, twice. The second
-// rise begins with a few left over from the first.
+// growAndShrink calls step for each change of a number of things that rises and falls, twice. The
+// second rise begins with a few left over from the first.
 func growAndShrink(d *rand.Rand, most int, step func(rise bool), turn func()) {
 	n := 0
 	for _, target := range []int{most, 3, most / 3, 0} {
@@ -105,7 +105,8 @@ func TestTimersFireInOrder(t *testing.T) {
 		}
 		room := h.Cap()
 		if h.Len() != len(jobs) || room > 4*len(jobs)+8 {
-			t.Errorf("the heap has %d timers and capacity %d, for %d jobs", h.Len(), room, len(jobs))
+			t.Errorf("the heap has %d timers and capacity %d, for %d jobs",
+				h.Len(), room, len(jobs))
 		}
 	})
 }

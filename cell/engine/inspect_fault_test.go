@@ -42,11 +42,18 @@ func TestInspectionFinds(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			facts := []Fact{&PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault}}}
+			facts := []Fact{
+				&PolicyFact{
+					Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault},
+				},
+			}
 			for i := range byte(10) {
 				facts = append(facts, &SubmitFact{
 					ID: cell.JobID{i + 1}, Tenant: "acme", Class: cell.ClassInteractive,
-					Spec: Spec{Operation: "op", Key: string('a' + rune(i)), Retention: time.Duration(i+1) * time.Hour},
+					Spec: Spec{
+						Operation: "op", Key: string('a' + rune(i)),
+						Retention: time.Duration(i+1) * time.Hour,
+					},
 				})
 			}
 			for i := range byte(4) {

@@ -33,10 +33,17 @@ func BenchmarkInspect(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	facts := []engine.Fact{&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault}}}
+	facts := []engine.Fact{
+		&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault},
+		},
+	}
 	const jobs = 100_000
 	for i := range jobs {
-		f := &engine.SubmitFact{Tenant: "acme", Class: cell.ClassBatch, Spec: engine.Spec{Operation: "op", Key: fmt.Sprint(i), Retention: time.Hour}}
+		f := &engine.SubmitFact{
+			Tenant: "acme", Class: cell.ClassBatch,
+			Spec: engine.Spec{Operation: "op", Key: fmt.Sprint(i), Retention: time.Hour},
+		}
 		binary.BigEndian.PutUint64(f.ID[:], uint64(i)+1)
 		facts = append(facts, f)
 	}

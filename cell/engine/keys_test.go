@@ -47,7 +47,10 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 				binary.BigEndian.PutUint64(id[:], n)
 				e.Facts = append(e.Facts, &engine.SubmitFact{
 					ID: id, Tenant: "a", Class: cell.ClassBatch,
-					Spec: engine.Spec{Operation: "op", Key: strconv.FormatUint(n, 10), KeyWindow: window, Retention: step},
+					Spec: engine.Spec{
+						Operation: "op", Key: strconv.FormatUint(n, 10), KeyWindow: window,
+						Retention: step,
+					},
 				}, &engine.CancelFact{ID: id, Tenant: "a"})
 			}
 			for i, r := range s.Apply(index, e).Results {
@@ -68,7 +71,8 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 		each := (heapBytes() - before) / s.Keys()
 		t.Logf("after window %d: %d keys stand, at %d bytes each", i+1, s.Keys(), each)
 		if each > engine.KeyBytes*5/4 {
-			t.Errorf("an idempotency key uses %d bytes, but is accounted as %d", each, engine.KeyBytes)
+			t.Errorf("an idempotency key uses %d bytes, but is accounted as %d",
+				each, engine.KeyBytes)
 		}
 	}
 	if err := s.Check(); err != nil {

@@ -121,7 +121,8 @@ type linkRun struct {
 
 func newLinkRun(t *testing.T, seed uint64, seen map[string]int) *linkRun {
 	limits := engine.DefaultLimits()
-	limits.TimersPerEntryMax, limits.FinishedJobsMax = 1+int(seed%3), []int64{1, 4, 1000, 1000}[seed%4]
+	limits.TimersPerEntryMax = 1 + int(seed%3)
+	limits.FinishedJobsMax = []int64{1, 4, 1000, 1000}[seed%4]
 	r := &linkRun{
 		site: newSite(t, limits), random: rand.New(rand.NewPCG(seed, 1)), limits: limits, epoch: 1,
 		model: naiveLinks{batches: map[string]*naiveBatch{}, posts: map[string]int{}},
@@ -260,7 +261,9 @@ func (r *linkRun) links() (k engine.Links, accepted bool) {
 // with a stale token or to another batch, and whether the model accepts it.
 func (r *linkRun) childLinks(parent *naiveJob) (k engine.Links, accepted bool) {
 	token := r.s.Job(parent.id).Lease.Token
-	k = engine.Links{Batch: parent.links.Batch, Parent: &engine.Parent{Job: parent.id, Token: token}}
+	k = engine.Links{
+		Batch: parent.links.Batch, Parent: &engine.Parent{Job: parent.id, Token: token},
+	}
 	switch r.random.IntN(8) {
 	case 0:
 		k.Parent.Token.Attempt--
@@ -370,7 +373,8 @@ func (r *linkRun) act() {
 func (r *linkRun) drain() {
 	for entries := 0; r.busy(); entries++ {
 		if entries == 5000 {
-			r.t.Fatalf("no rest after %d entries; a timer is due in %v", entries, r.s.NextTimer().Sub(r.now))
+			r.t.Fatalf("no rest after %d entries; a timer is due in %v",
+				entries, r.s.NextTimer().Sub(r.now))
 		}
 		// Each move sets the clock back, so steps alone need never reach the timer.
 		r.now = max(r.now, r.s.NextTimer()-1)
@@ -407,7 +411,8 @@ func (r *linkRun) compare() {
 			posts[j.Spec.Content.Parts().Labels[0].Value]++
 		}
 	}
-	if fmt.Sprint(posts) != fmt.Sprint(r.model.posts) || l.ObjectCount(engine.ObjectBatch) != len(r.model.batches) {
+	if fmt.Sprint(posts) != fmt.Sprint(r.model.posts) ||
+		l.ObjectCount(engine.ObjectBatch) != len(r.model.batches) {
 		r.t.Fatalf("callbacks %v, in the model %v; %d objects", posts, r.model.posts,
 			l.ObjectCount(engine.ObjectBatch))
 	}
@@ -422,7 +427,8 @@ func TestLinksAgainstModel(t *testing.T) {
 	}
 	unseen := func(what string) bool { return seen[what] == 0 }
 	const seedsMax = 64 // further seeds run only until each rare case has occurred
-	for seed := uint64(0); seed < linkSeeds() || seed < seedsMax && slices.ContainsFunc(wanted, unseen); seed++ {
+	for seed := uint64(0); seed < linkSeeds() ||
+		seed < seedsMax && slices.ContainsFunc(wanted, unseen); seed++ {
 		r := newLinkRun(t, seed, seen)
 		for range 150 {
 			r.act()
@@ -479,7 +485,9 @@ func TestDeletedBatchLeavesItsID(t *testing.T) {
 	create := &engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour}
 	remove := &engine.BatchFact{Lane: siteLane, ID: "b", Delete: true}
 	member := linked(1, &engine.Links{Batch: "b"})
-	waiter := linked(2, &engine.Links{After: []engine.Dependency{{Batch: "b"}}, When: engine.WhenEnded})
+	waiter := linked(2, &engine.Links{
+		After: []engine.Dependency{{Batch: "b"}}, When: engine.WhenEnded,
+	})
 	for i, step := range []struct {
 		fact engine.Fact
 		want error
@@ -503,7 +511,8 @@ func TestDeletedBatchLeavesItsID(t *testing.T) {
 		}
 	}
 	r.move()
-	if b, ok := r.s.Lane(siteLane).Batch("b"); !ok || b.Jobs != 0 || b.Failures() != 0 || b.Closed != 0 {
+	b, ok := r.s.Lane(siteLane).Batch("b")
+	if !ok || b.Jobs != 0 || b.Failures() != 0 || b.Closed != 0 {
 		t.Errorf("the new batch is %+v", b)
 	}
 }

@@ -24,7 +24,9 @@ func linkSeeds() uint64 {
 
 // linked returns the submission of the n-th job.
 func linked(n int, k *engine.Links) *engine.SubmitFact {
-	f := &engine.SubmitFact{ID: cell.JobID{0: 2}, Tenant: "acme", Class: cell.ClassBatch, Packed: true}
+	f := &engine.SubmitFact{
+		ID: cell.JobID{0: 2}, Tenant: "acme", Class: cell.ClassBatch, Packed: true,
+	}
 	binary.BigEndian.PutUint64(f.ID[8:], uint64(n))
 	f.Spec = engine.Spec{
 		Operation: "op", Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Hour, Links: k,
@@ -67,12 +69,14 @@ func TestReleaseIsBounded(t *testing.T) {
 	x.entry(&engine.Entry{Facts: facts})
 	x.run(first)
 	x.run(other)
-	if j := x.s.Job(linked(0, nil).ID); j.State != engine.Ready || x.s.Count(engine.Ready) > waiters/2 {
+	j := x.s.Job(linked(0, nil).ID)
+	if j.State != engine.Ready || x.s.Count(engine.Ready) > waiters/2 {
 		t.Fatalf("the other job's waiter is %v, with %d ready", j.State, x.s.Count(engine.Ready))
 	}
 	for x.s.Count(engine.Delayed) > 0 {
 		x.now = x.s.NextTimer()
-		if a := x.entry(&engine.Entry{}); len(a.Woken) == 0 || len(a.Woken) > x.s.Limits().TimersPerEntryMax {
+		a := x.entry(&engine.Entry{})
+		if len(a.Woken) == 0 || len(a.Woken) > x.s.Limits().TimersPerEntryMax {
 			t.Fatalf("an entry woke %d", len(a.Woken))
 		}
 	}
@@ -139,8 +143,10 @@ func TestBatchPace(t *testing.T) {
 			x.run(linked(next, nil).ID)
 			next++
 		}
-		if b, _ := x.s.Lane(siteLane).Batch("b"); b.Pace(x.now) < phase.least || b.Pace(x.now) > phase.most {
-			t.Errorf("after %d jobs the pace is %v, want %v to %v", next, b.Pace(x.now), phase.least, phase.most)
+		b, _ := x.s.Lane(siteLane).Batch("b")
+		if b.Pace(x.now) < phase.least || b.Pace(x.now) > phase.most {
+			t.Errorf("after %d jobs the pace is %v, want %v to %v",
+				next, b.Pace(x.now), phase.least, phase.most)
 		}
 	}
 }
@@ -148,8 +154,12 @@ func TestBatchPace(t *testing.T) {
 func TestPostLife(t *testing.T) {
 	const awkward = "a \"quoted\" \\ line\n\x01 of größe"
 	x := linkSite(t)
-	f := linked(1, &engine.Links{Callback: engine.Callback{URL: "https://a.example:8/x?y", AttemptsMax: 2}})
-	f.Spec.Content = engine.Parts{Labels: []engine.Label{{Name: "a", Value: `"`}, {Name: "b"}}}.Pack()
+	f := linked(1, &engine.Links{
+		Callback: engine.Callback{URL: "https://a.example:8/x?y", AttemptsMax: 2},
+	})
+	f.Spec.Content = engine.Parts{
+		Labels: []engine.Label{{Name: "a", Value: `"`}, {Name: "b"}},
+	}.Pack()
 	x.must(f)
 	x.must(&engine.GrantFact{ID: f.ID})
 	x.must(&engine.OutcomeFact{
@@ -183,11 +193,14 @@ func TestPostLife(t *testing.T) {
 		t.Fatal("the webhook is not due after its backoff")
 	}
 	states := []engine.JobState{
-		x.must(&engine.PostFact{ID: post.ID, Attempt: 1, Error: "503", WakeAt: x.now + second}).State,
+		x.must(&engine.PostFact{
+			ID: post.ID, Attempt: 1, Error: "503", WakeAt: x.now + second,
+		}).State,
 		x.must(&engine.RetryFact{ID: post.ID, Tenant: "acme"}).State,
 		x.must(&engine.PostFact{ID: post.ID, Attempt: 2}).State,
 	}
-	if want := []engine.JobState{engine.Failed, engine.Delayed, engine.Succeeded}; !slices.Equal(states, want) ||
+	want := []engine.JobState{engine.Failed, engine.Delayed, engine.Succeeded}
+	if !slices.Equal(states, want) ||
 		x.s.JobCount() != 2 {
 		t.Errorf("states %v, want %v; %d jobs", states, want, x.s.JobCount())
 	}
@@ -198,13 +211,16 @@ func FuzzLinks(f *testing.F) {
 	k := &engine.Links{Batch: "b", After: []engine.Dependency{{Job: cell.JobID{1}}, {Batch: "c"}}}
 	k.Callback = engine.Callback{URL: "http://a", Secret: "s", AttemptsMax: 1}
 	f.Add("b", make([]byte, 220), engine.AppendEntry(nil, &engine.Entry{Facts: []engine.Fact{
-		&engine.BatchFact{Lane: siteLane, ID: "c"}, &engine.BatchFact{Lane: siteLane, ID: "c", Close: true},
+		&engine.BatchFact{Lane: siteLane, ID: "c"},
+		&engine.BatchFact{Lane: siteLane, ID: "c", Close: true},
 		linked(1, k), &engine.PostFact{ID: cell.JobID{1}, Error: "e"},
 	}}))
 	f.Add("~"+cell.JobID{1}.String(), []byte{5}, []byte{})
 	f.Fuzz(func(t *testing.T, id string, data, entry []byte) {
 		x := linkSite(t)
-		x.do(&engine.ObjectFact{Lane: siteLane, Kind: engine.ObjectBatch, ID: id, Data: data, Due: start + 1})
+		x.do(&engine.ObjectFact{
+			Lane: siteLane, Kind: engine.ObjectBatch, ID: id, Data: data, Due: start + 1,
+		})
 		if e, err := engine.DecodeEntry(entry); err == nil {
 			x.entry(e)
 		}
@@ -268,7 +284,9 @@ func runLinked(b *testing.B, jobs int, k *engine.Links) (took []time.Duration) {
 	apply(&engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour}, gate)
 	each(func(n int) engine.Fact { return linked(n, k) })
 	apply(&engine.GrantFact{ID: gate.ID})
-	apply(&engine.OutcomeFact{ID: gate.ID, Token: x.s.Job(gate.ID).Lease.Token, Kind: engine.OutcomeSuccess})
+	apply(&engine.OutcomeFact{
+		ID: gate.ID, Token: x.s.Job(gate.ID).Lease.Token, Kind: engine.OutcomeSuccess,
+	})
 	for x.s.Count(engine.Delayed) > 0 {
 		apply()
 	}

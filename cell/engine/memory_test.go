@@ -27,8 +27,9 @@ func (c *crowd) submitPlain(from, to uint64) {
 			e.Facts = append(e.Facts, &engine.SubmitFact{
 				ID: crowdID(from), Tenant: "acme", Class: cell.ClassBatch, Packed: true,
 				Spec: engine.Spec{
-					Operation: "report.render", Key: fmt.Sprintf("%026d", from), KeyWindow: time.Minute,
-					Content: content, Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Minute,
+					Operation: "report.render", Key: fmt.Sprintf("%026d", from),
+					KeyWindow: time.Minute, Content: content, Retry: engine.Retry{AttemptsMax: 3},
+					Retention: time.Minute,
 				},
 			})
 		}
@@ -95,7 +96,9 @@ func TestRestoreParallel(t *testing.T) {
 			task()
 		}
 	}
-	for name, parallel := range map[string]func(...func()){"at once": atOnce, "backwards": backwards} {
+	for name, parallel := range map[string]func(...func()){
+		"at once": atOnce, "backwards": backwards,
+	} {
 		in := iotest.HalfReader(bytes.NewReader(whole))
 		s, err := restoreParallel(in, parallel)
 		if err != nil {
@@ -105,7 +108,8 @@ func TestRestoreParallel(t *testing.T) {
 			t.Errorf("%s: another state: %v", name, err)
 		}
 	}
-	broken := io.MultiReader(bytes.NewReader(whole[:len(whole)/8]), iotest.ErrReader(io.ErrClosedPipe))
+	broken := io.MultiReader(bytes.NewReader(whole[:len(whole)/8]),
+		iotest.ErrReader(io.ErrClosedPipe))
 	_, err := restoreParallel(broken, atOnce)
 	if !errors.Is(err, engine.ErrSnapshot) || !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("a reader that fails: %v", err)

@@ -64,17 +64,23 @@ func TestModel(t *testing.T) {
 		}
 	}
 	if len(missing) > 0 {
-		t.Errorf("the commands never led to: %s\nthey led to: %v", strings.Join(missing, ", "), seen)
+		t.Errorf("the commands never led to: %s\nthey led to: %v",
+			strings.Join(missing, ", "), seen)
 	}
 }
 
 // modelCoverage lists the cases that the random commands must reach.
 func modelCoverage() []string {
 	return []string{
-		"trimmed for the cell", "woken", "expired", "forgotten", "dropped", "key expired", "key lost on retry", "key retaken on retry", "snapshot restored",
-		"snapshot of several pieces", "succeeded", "failed", "cancelled", "quarantined", "duplicate submit",
-		"duplicate outcome", "stale", "key taken", "tenant unknown", "policy stale", "job unknown", "id taken",
-		"backlog_jobs_max lane", "backlog_bytes_max lane", "backlog_jobs_max cell", "backlog_bytes_max cell", "key_records_max cell", "concurrency key gone", "concurrency bound changed",
+		"trimmed for the cell", "woken", "expired", "forgotten", "dropped", "key expired",
+		"key lost on retry", "key retaken on retry", "snapshot restored",
+		"snapshot of several pieces", "succeeded", "failed", "cancelled", "quarantined",
+		"duplicate submit",
+		"duplicate outcome", "stale", "key taken", "tenant unknown", "policy stale",
+		"job unknown", "id taken",
+		"backlog_jobs_max lane", "backlog_bytes_max lane", "backlog_jobs_max cell",
+		"backlog_bytes_max cell", "key_records_max cell", "concurrency key gone",
+		"concurrency bound changed",
 		"estimate forgotten", "start forgotten", "preempted", "organization unknown",
 	}
 }
@@ -93,7 +99,8 @@ type dice struct{ word uint64 }
 
 func (d *dice) n(n uint64) uint64 {
 	v := d.word % n
-	d.word = d.word/n*0x9e3779b97f4a7c15 + 0x632be59bd9b4e019 // the rest of the word, spread again: it must not run out
+	// the rest of the word, spread again: it must not run out
+	d.word = d.word/n*0x9e3779b97f4a7c15 + 0x632be59bd9b4e019
 	d.word ^= d.word >> 29
 	return v
 }
@@ -127,13 +134,17 @@ type modelRun struct {
 
 func modelLimits() engine.Limits {
 	return engine.Limits{
-		LiveJobsMax: 11, LiveBytesMax: 16_000, FinishedBytesMax: 8_000, FinishedJobsMax: 9, FinishedCellBytesMax: 13_000, KeyRecordsMax: 8,
-		KeyWindow: 20 * time.Second, CrashesMax: 3, ErrorBytesMax: 40, TimersPerEntryMax: 4,
+		LiveJobsMax: 11, LiveBytesMax: 16_000, FinishedBytesMax: 8_000, FinishedJobsMax: 9,
+		FinishedCellBytesMax: 13_000, KeyRecordsMax: 8, KeyWindow: 20 * time.Second, CrashesMax: 3,
+		ErrorBytesMax: 40, TimersPerEntryMax: 4,
 	}
 }
 
 func newModelRun(t *rapid.T, seen map[string]int) *modelRun {
-	r := &modelRun{t: t, seen: seen, model: newModel(modelLimits(), seen), now: cell.Instant(1000 * time.Second)}
+	r := &modelRun{
+		t: t, seen: seen, model: newModel(modelLimits(), seen),
+		now: cell.Instant(1000 * time.Second),
+	}
 	for _, s := range []**engine.State{&r.a, &r.b} {
 		var err error
 		if *s, err = engine.New(modelLimits()); err != nil {
@@ -143,7 +154,8 @@ func newModelRun(t *rapid.T, seen map[string]int) *modelRun {
 	r.a.ShelveAll() // and b does not: replicas may differ in that
 	for i := range 2 {
 		r.entry.Facts = append(r.entry.Facts, &engine.PolicyFact{Policy: tenancy.TenantPolicy{
-			Tenant: modelTenant(uint64(i)), Weight: 1000, BacklogJobsMax: 6, BacklogBytesMax: 11_000, Epoch: 3,
+			Tenant: modelTenant(uint64(i)), Weight: 1000, BacklogJobsMax: 6,
+			BacklogBytesMax: 11_000, Epoch: 3,
 		}})
 	}
 	r.seal()
@@ -193,18 +205,29 @@ func (r *modelRun) command(d *dice) {
 
 // account makes an account of each kind.
 func (r *modelRun) account(d *dice) {
-	at := cell.LaneAccount{Rounds: int64(d.n(9)), Deficit: int64(d.n(99)) - 50, Ahead: time.Duration(d.n(3))}
+	at := cell.LaneAccount{
+		Rounds: int64(d.n(9)), Deficit: int64(d.n(99)) - 50, Ahead: time.Duration(d.n(3)),
+	}
 	e := &r.entry
 	switch d.n(3) {
 	case 0:
-		e.Accounts = append(e.Accounts, engine.AccountFact{Lane: cell.Lane{Tenant: modelTenant(d.n(3)), Class: cell.Class(1 + d.n(2))}, Account: at})
+		e.Accounts = append(e.Accounts, engine.AccountFact{
+			Lane:    cell.Lane{Tenant: modelTenant(d.n(3)), Class: cell.Class(1 + d.n(2))},
+			Account: at,
+		})
 	case 1:
-		e.TenantAccounts = append(e.TenantAccounts, engine.TenantAccountFact{Tenant: modelTenant(d.n(3)), Account: cell.TenantAccount{
-			LimitTag: cell.Instant(d.n(3)), CreditTag: cell.Instant(d.n(3)), Credit: cell.Cost(d.n(9)), CreditAt: cell.Instant(d.n(3)),
-		}})
+		e.TenantAccounts = append(e.TenantAccounts, engine.TenantAccountFact{
+			Tenant: modelTenant(d.n(3)), Account: cell.TenantAccount{
+				LimitTag: cell.Instant(d.n(3)), CreditTag: cell.Instant(d.n(3)),
+				Credit: cell.Cost(d.n(9)), CreditAt: cell.Instant(d.n(3)),
+			},
+		})
 	default:
 		e.OrganizationAccounts = append(e.OrganizationAccounts, engine.OrganizationAccountFact{
-			Organization: modelOrganization(d.n(3)), Account: cell.OrganizationAccount{Lanes: [2]cell.LaneAccount{1: at}, LimitTag: cell.Instant(d.n(3))},
+			Organization: modelOrganization(d.n(3)),
+			Account: cell.OrganizationAccount{
+				Lanes: [2]cell.LaneAccount{1: at}, LimitTag: cell.Instant(d.n(3)),
+			},
 		})
 	}
 }
@@ -216,9 +239,12 @@ func modelOrganization(i uint64) cell.OrganizationID {
 // rare generates the facts that change limits and policies.
 func (r *modelRun) rare(d *dice) {
 	if d.one(6) {
-		r.entry.Facts = append(r.entry.Facts, &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
-			Organization: modelOrganization(1), Weight: cell.Weight(d.n(3000)), Epoch: cell.Epoch(d.n(5)),
-		}})
+		r.entry.Facts = append(r.entry.Facts, &engine.OrganizationFact{
+			Policy: tenancy.OrganizationPolicy{
+				Organization: modelOrganization(1), Weight: cell.Weight(d.n(3000)),
+				Epoch: cell.Epoch(d.n(5)),
+			},
+		})
 		return
 	}
 	if d.one(3) {
@@ -231,9 +257,11 @@ func (r *modelRun) rare(d *dice) {
 		return
 	}
 	r.entry.Facts = append(r.entry.Facts, &engine.PolicyFact{Policy: tenancy.TenantPolicy{
-		Tenant: modelTenant([]uint64{0, 1, 3}[d.n(3)]), Weight: cell.Weight(d.n(3000)), BacklogJobsMax: 5 + int64(d.n(4)),
-		BacklogBytesMax: int64(d.n(2)) * 13_000, Epoch: cell.Epoch(2 + d.n(4)), Organization: modelOrganization(max(d.n(8), 5) - 5),
-		Starts: tenancy.StartRate{Jobs: int64(d.n(6)) - 1, Per: time.Second}, RunningMax: int64(d.n(3)),
+		Tenant: modelTenant([]uint64{0, 1, 3}[d.n(3)]), Weight: cell.Weight(d.n(3000)),
+		BacklogJobsMax: 5 + int64(d.n(4)), BacklogBytesMax: int64(d.n(2)) * 13_000,
+		Epoch: cell.Epoch(2 + d.n(4)), Organization: modelOrganization(max(d.n(8), 5) - 5),
+		Starts:     tenancy.StartRate{Jobs: int64(d.n(6)) - 1, Per: time.Second},
+		RunningMax: int64(d.n(3)),
 	}})
 }
 
@@ -248,7 +276,9 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 		f.ID = r.pick(d)
 	}
 	f.Spec = engine.Spec{
-		Operation: cell.Operation([]string{"op", "op", "mail", "pdf", "dun"}[d.n(5)]), Retry: engine.Retry{AttemptsMax: int32(d.n(4)) - 1}, Retention: time.Duration([]int64{0, 3e9, 30e9, 1 << 62}[d.n(4)]),
+		Operation:  cell.Operation([]string{"op", "op", "mail", "pdf", "dun"}[d.n(5)]),
+		Retry:      engine.Retry{AttemptsMax: int32(d.n(4)) - 1},
+		Retention:  time.Duration([]int64{0, 3e9, 30e9, 1 << 62}[d.n(4)]),
 		Scheduling: cell.Scheduling{Preemptible: d.one(5)},
 	}
 	if k := d.n(10); k > 4 {
@@ -261,7 +291,10 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 	f.Packed = r.index%2 == 0
 	if size := []int{0, 40, 600, 2500}[d.n(4)]; size > 0 {
 		f.Spec.Content = engine.Parts{
-			Payload: engine.Payload{Kind: engine.PayloadData, ContentType: "text/plain", Data: bytes.Repeat([]byte{'p'}, size)},
+			Payload: engine.Payload{
+				Kind: engine.PayloadData, ContentType: "text/plain",
+				Data: bytes.Repeat([]byte{'p'}, size),
+			},
 		}.Pack()
 	}
 	if d.one(4) {
@@ -274,9 +307,13 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 		setLabels(&f.Spec, []engine.Label{{Name: "a", Value: "b"}, {Name: "c", Value: "dd"}})
 	}
 	if d.one(3) {
-		f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{Key: []string{"x", "y", "z"}[d.n(3)], Max: int64(1 + d.n(3))})
+		f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{
+			Key: []string{"x", "y", "z"}[d.n(3)], Max: int64(1 + d.n(3)),
+		})
 		if d.one(3) {
-			f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{Key: []string{"x", "y", "z"}[d.n(3)], Max: int64(1 + d.n(3))})
+			f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{
+				Key: []string{"x", "y", "z"}[d.n(3)], Max: int64(1 + d.n(3)),
+			})
 		}
 	}
 	if d.one(8) {
@@ -341,9 +378,9 @@ func (r *modelRun) grant(d *dice) *engine.GrantFact {
 		return &engine.GrantFact{ID: f.ID, Lease: engine.Lease{Token: f.Token}, Resume: true}
 	}
 	return &engine.GrantFact{ID: r.pickState(d, engine.Ready), Lease: engine.Lease{
-		Token: engine.Token{Nonce: d.n(4)}, Session: "s", Worker: "w", Channel: engine.ChannelLease, Sequence: int64(d.n(9)),
-		Duration: 30 * time.Second, Charged: cell.Cost(d.n(5000)), Private: d.one(6),
-		Tier: uint8(d.n(5)),
+		Token: engine.Token{Nonce: d.n(4)}, Session: "s", Worker: "w", Channel: engine.ChannelLease,
+		Sequence: int64(d.n(9)), Duration: 30 * time.Second, Charged: cell.Cost(d.n(5000)),
+		Private: d.one(6), Tier: uint8(d.n(5)),
 	}}
 }
 
@@ -353,18 +390,23 @@ func (r *modelRun) outcome(d *dice) *engine.OutcomeFact {
 		return &f
 	}
 	f := engine.OutcomeFact{
-		ID: r.pickState(d, engine.Leased), Kind: engine.OutcomeKind(1 + d.n(7)), Charged: cell.Cost(d.n(9000)),
+		ID: r.pickState(d, engine.Leased), Kind: engine.OutcomeKind(1 + d.n(7)),
+		Charged: cell.Cost(d.n(9000)),
 	}
 	f.Token = r.token(d, f.ID)
 	switch f.Kind {
 	case engine.OutcomeSuccess:
 		if size := d.n(3) * 700; size > 0 {
-			f.Result = engine.Payload{Kind: engine.PayloadData, ContentType: "x/y", Data: bytes.Repeat([]byte{'r'}, int(size))}
+			f.Result = engine.Payload{
+				Kind: engine.PayloadData, ContentType: "x/y",
+				Data: bytes.Repeat([]byte{'r'}, int(size)),
+			}
 		}
 	case engine.OutcomeFailure, engine.OutcomeFatal:
 		f.Error = strings.Repeat("é", int(d.n(40)))
 		f.Error = f.Error[:len(f.Error)/4*4]
-	case engine.OutcomeNone, engine.OutcomeRelease, engine.OutcomeLoss, engine.OutcomeCrash, engine.OutcomePreempt:
+	case engine.OutcomeNone, engine.OutcomeRelease, engine.OutcomeLoss, engine.OutcomeCrash,
+		engine.OutcomePreempt:
 	}
 	if d.one(3) {
 		f.Ran = time.Duration(d.n(9)) - 2
@@ -451,7 +493,8 @@ func (r *modelRun) precheck(e *engine.Entry) {
 	twin.estimates = map[cell.TenantID][]modelEstimate{}
 	twin.concurrency = map[modelConcurrency]int64{}
 	want := twin.fact(e.Facts[0])
-	if early.JobID != want.JobID || early.Duplicate != want.Duplicate || errorText(early.Err) != errorText(want.Err) {
+	if early.JobID != want.JobID || early.Duplicate != want.Duplicate ||
+		errorText(early.Err) != errorText(want.Err) {
 		r.t.Fatalf("%T: Precheck returned %+v, but Apply %+v", e.Facts[0], early, want)
 	}
 }
@@ -463,13 +506,16 @@ func (r *modelRun) same(e *engine.Entry, got engine.Applied, want []engine.Resul
 	}
 	for i, g := range got.Results {
 		w := want[i]
-		if g.JobID != w.JobID || g.State != w.State || g.Duplicate != w.Duplicate || (g.Err != nil) != (w.Err != nil) ||
+		if g.JobID != w.JobID || g.State != w.State || g.Duplicate != w.Duplicate ||
+			(g.Err != nil) != (w.Err != nil) ||
 			g.Err != nil && errorText(g.Err) != errorText(w.Err) {
-			r.t.Fatalf("entry %d, fact %d, %T %+v\ngot  %+v\nwant %+v", r.index, i, e.Facts[i], e.Facts[i], g, w)
+			r.t.Fatalf("entry %d, fact %d, %T %+v\ngot  %+v\nwant %+v",
+				r.index, i, e.Facts[i], e.Facts[i], g, w)
 		}
 	}
 	for name, lists := range map[string][2][]cell.JobID{
-		"woken": {ids(got.Woken), r.model.woken}, "expired": {ids(got.Expired), r.model.expired}, "ended": {ids(got.Ended), r.model.finished},
+		"woken": {ids(got.Woken), r.model.woken}, "expired": {ids(got.Expired), r.model.expired},
+		"ended": {ids(got.Ended), r.model.finished},
 	} {
 		if !slices.Equal(lists[0], lists[1]) {
 			r.t.Fatalf("entry %d: %s got %v, want %v", r.index, name, lists[0], lists[1])
@@ -520,13 +566,16 @@ func (r *modelRun) compare() {
 		}
 	}
 	accepted, ended := r.a.Totals()
-	if accepted != r.model.accepted || ended != r.model.ended || r.a.Time() != r.model.time || r.a.Index() != r.index {
-		r.t.Fatalf("after entry %d: accepted %d, ended %d, time %d; want %d, %d, %d", r.index, accepted, ended, r.a.Time(),
+	if accepted != r.model.accepted || ended != r.model.ended || r.a.Time() != r.model.time ||
+		r.a.Index() != r.index {
+		r.t.Fatalf("after entry %d: accepted %d, ended %d, time %d; want %d, %d, %d",
+			r.index, accepted, ended, r.a.Time(),
 			r.model.accepted, r.model.ended, r.model.time)
 	}
 	liveJobs, liveBytes := r.model.live(nil)
 	if j, b := r.a.Live(); j != liveJobs || b != liveBytes {
-		r.t.Fatalf("after entry %d: %d live jobs of %d bytes; want %d of %d", r.index, j, b, liveJobs, liveBytes)
+		r.t.Fatalf("after entry %d: %d live jobs of %d bytes; want %d of %d",
+			r.index, j, b, liveJobs, liveBytes)
 	}
 	states := map[engine.JobState]int64{}
 	for _, j := range r.model.jobs {
@@ -546,7 +595,8 @@ func (r *modelRun) compare() {
 	for st := engine.Delayed; st <= engine.Quarantined; st++ {
 		total += r.a.Count(st)
 		if r.a.Count(st) != states[st] {
-			r.t.Fatalf("after entry %d: %d jobs are %v, want %d", r.index, r.a.Count(st), st, states[st])
+			r.t.Fatalf("after entry %d: %d jobs are %v, want %d",
+				r.index, r.a.Count(st), st, states[st])
 		}
 	}
 	if total != int64(len(r.model.jobs)) {
@@ -559,12 +609,16 @@ func (r *modelRun) compare() {
 func (r *modelRun) compareLanes() {
 	for _, l := range r.a.Lanes() {
 		jobs, bytes := r.model.live(&l.ID)
-		if j, b := l.Live(); j != jobs || b != bytes || l.Charged != r.model.charged[l.ID] || l.Tenant.Policy != r.model.policies[l.ID.Tenant] {
-			r.t.Fatalf("after entry %d: lane %v has %d jobs of %d bytes, charged %d; want %d of %d, charged %d", r.index, l.ID, j, b, l.Charged,
+		j, b := l.Live()
+		if j != jobs || b != bytes || l.Charged != r.model.charged[l.ID] ||
+			l.Tenant.Policy != r.model.policies[l.ID.Tenant] {
+			r.t.Fatalf("after entry %d: lane %v has %d jobs of %d bytes, charged %d; want %d of %d, charged %d",
+				r.index, l.ID, j, b, l.Charged,
 				jobs, bytes, r.model.charged[l.ID])
 		}
 		if want := r.model.accounts[l.ID]; l.Account != want {
-			r.t.Fatalf("after entry %d: lane %v has the account %+v, want %+v", r.index, l.ID, l.Account, want)
+			r.t.Fatalf("after entry %d: lane %v has the account %+v, want %+v",
+				r.index, l.ID, l.Account, want)
 		}
 		var listed, want []cell.JobID
 		r.a.List(l.ID.Tenant, 0, func(j *engine.Job) bool {
@@ -600,23 +654,28 @@ func (r *modelRun) compareTenants() {
 				r.t.Fatalf("after entry %d: %q has two estimates of %q", r.index, id, op)
 			}
 		}
-		if t.Account != m.tenantAccounts[id] || t.Held() != held || !slices.Equal(t.Starts(), m.starts[id]) ||
+		if t.Account != m.tenantAccounts[id] || t.Held() != held ||
+			!slices.Equal(t.Starts(), m.starts[id]) ||
 			!slices.Equal(estimates, m.estimates[id]) {
-			r.t.Fatalf("after entry %d: %q stands at %+v, holds %d, started at %v, is estimated at %v; want %+v, %d, %v, %v", r.index, id, t.Account,
-				t.Held(), t.Starts(), estimates, m.tenantAccounts[id], held, m.starts[id], m.estimates[id])
+			r.t.Fatalf("after entry %d: %q stands at %+v, holds %d, started at %v, is estimated at %v; want %+v, %d, %v, %v",
+				r.index, id, t.Account,
+				t.Held(), t.Starts(), estimates, m.tenantAccounts[id], held, m.starts[id],
+				m.estimates[id])
 		}
 		for _, key := range []string{"x", "y", "z"} {
 			k := modelConcurrency{id, key}
 			bound, held, ok := t.Concurrency(key)
 			live, wantHeld := m.carrying(k)
 			if ok != (live > 0) || ok && (bound != m.concurrency[k] || held != wantHeld) {
-				r.t.Fatalf("after entry %d: key %q of %q has %d of %d held, %v; want %d of %d of %d live jobs", r.index, key, id, held, bound, ok,
+				r.t.Fatalf("after entry %d: key %q of %q has %d of %d held, %v; want %d of %d of %d live jobs",
+					r.index, key, id, held, bound, ok,
 					wantHeld, m.concurrency[k], live)
 			}
 		}
 	}
 	if got := r.a.Organizations(); len(got) != len(m.organizations) {
-		r.t.Fatalf("after entry %d: %d organizations, want %d", r.index, len(got), len(m.organizations))
+		r.t.Fatalf("after entry %d: %d organizations, want %d",
+			r.index, len(got), len(m.organizations))
 	}
 	for id, o := range m.organizations {
 		if got := r.a.Organization(id); got.Policy != o.Policy || got.Account != o.Account {
@@ -628,9 +687,11 @@ func (r *modelRun) compareTenants() {
 // view is a job as a caller sees it.
 func view(j *engine.Job) modelJob {
 	return modelJob{
-		ID: j.ID, Seq: j.Seq, Lane: j.Lane.ID, Spec: j.Spec.Whole(), BodyHash: j.BodyHash, State: j.State, Created: j.Created, LeasedAt: j.LeasedAt,
-		Finished: j.Finished, WakeAt: j.WakeAt, Attempt: j.Attempt, Failed: j.Failed, Lost: j.Lost, Crashes: j.Crashes, Lease: j.Lease,
-		LastOutcome: j.LastOutcome, Result: j.Result, Dropped: j.Dropped, Error: j.Error, Charged: j.Charged, Used: j.Metering().Used, Ran: j.Ran,
+		ID: j.ID, Seq: j.Seq, Lane: j.Lane.ID, Spec: j.Spec.Whole(), BodyHash: j.BodyHash,
+		State: j.State, Created: j.Created, LeasedAt: j.LeasedAt, Finished: j.Finished,
+		WakeAt: j.WakeAt, Attempt: j.Attempt, Failed: j.Failed, Lost: j.Lost, Crashes: j.Crashes,
+		Lease: j.Lease, LastOutcome: j.LastOutcome, Result: j.Result, Dropped: j.Dropped,
+		Error: j.Error, Charged: j.Charged, Used: j.Metering().Used, Ran: j.Ran,
 	}
 }
 

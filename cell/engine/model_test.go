@@ -80,10 +80,13 @@ type modelKey struct {
 
 func newModel(limits engine.Limits, seen map[string]int) *model {
 	return &model{
-		limits: limits, seen: seen, policies: map[cell.TenantID]tenancy.TenantPolicy{}, charged: map[cell.Lane]cell.Cost{},
-		accounts: map[cell.Lane]cell.LaneAccount{}, tenantAccounts: map[cell.TenantID]cell.TenantAccount{},
-		organizations: map[cell.OrganizationID]*engine.Organization{}, starts: map[cell.TenantID][]cell.Instant{},
-		estimates: map[cell.TenantID][]modelEstimate{}, concurrency: map[modelConcurrency]int64{},
+		limits: limits, seen: seen, policies: map[cell.TenantID]tenancy.TenantPolicy{},
+		charged: map[cell.Lane]cell.Cost{}, accounts: map[cell.Lane]cell.LaneAccount{},
+		tenantAccounts: map[cell.TenantID]cell.TenantAccount{},
+		organizations:  map[cell.OrganizationID]*engine.Organization{},
+		starts:         map[cell.TenantID][]cell.Instant{},
+		estimates:      map[cell.TenantID][]modelEstimate{},
+		concurrency:    map[modelConcurrency]int64{},
 	}
 }
 
@@ -160,7 +163,8 @@ func (m *model) carry(j *modelJob, accepted bool) {
 func (m *model) observe(tenant cell.TenantID, op cell.Operation, cost cell.Cost) {
 	list := m.estimates[tenant]
 	e := modelEstimate{operation: op}
-	if i := slices.IndexFunc(list, func(e modelEstimate) bool { return e.operation == op }); i >= 0 {
+	i := slices.IndexFunc(list, func(e modelEstimate) bool { return e.operation == op })
+	if i >= 0 {
 		e = list[i]
 		list = slices.Delete(list, i, i+1)
 	}
@@ -272,7 +276,8 @@ func (m *model) key(lane cell.Lane, key string) *modelKey {
 
 func modelBytes(s *engine.Spec) int64 {
 	p := s.Content.Parts()
-	n := 512 + len(p.Payload.Data) + len(p.Payload.ContentType) + len(s.Operation) + len(s.Key) + len(p.Traceparent)
+	n := 512 + len(p.Payload.Data) + len(p.Payload.ContentType) + len(s.Operation) + len(s.Key) +
+		len(p.Traceparent)
 	for _, l := range p.Labels {
 		n += len(l.Name + l.Value)
 	}
@@ -306,20 +311,34 @@ func (m *model) room(lane cell.Lane, bytes int64) error {
 	cellJobs, cellBytes := m.live(nil)
 	switch {
 	case laneJobs+1 > jobsMax:
-		return &cell.LimitError{Limit: "backlog_jobs_max", Scope: cell.ScopeLane, Value: laneJobs + 1, Bound: jobsMax}
+		return &cell.LimitError{
+			Limit: "backlog_jobs_max", Scope: cell.ScopeLane, Value: laneJobs + 1, Bound: jobsMax,
+		}
 	case laneBytes+bytes > bytesMax:
-		return &cell.LimitError{Limit: "backlog_bytes_max", Scope: cell.ScopeLane, Value: laneBytes + bytes, Bound: bytesMax}
+		return &cell.LimitError{
+			Limit: "backlog_bytes_max", Scope: cell.ScopeLane, Value: laneBytes + bytes,
+			Bound: bytesMax,
+		}
 	case cellJobs+1 > m.limits.LiveJobsMax:
-		return &cell.LimitError{Limit: "backlog_jobs_max", Scope: cell.ScopeCell, Value: cellJobs + 1, Bound: m.limits.LiveJobsMax}
+		return &cell.LimitError{
+			Limit: "backlog_jobs_max", Scope: cell.ScopeCell, Value: cellJobs + 1,
+			Bound: m.limits.LiveJobsMax,
+		}
 	case cellBytes+bytes > m.limits.LiveBytesMax:
-		return &cell.LimitError{Limit: "backlog_bytes_max", Scope: cell.ScopeCell, Value: cellBytes + bytes, Bound: m.limits.LiveBytesMax}
+		return &cell.LimitError{
+			Limit: "backlog_bytes_max", Scope: cell.ScopeCell, Value: cellBytes + bytes,
+			Bound: m.limits.LiveBytesMax,
+		}
 	}
 	return nil
 }
 
 func (m *model) keyRoom() error {
 	if n := int64(len(m.keys)) + 1; n > m.limits.KeyRecordsMax {
-		return &cell.LimitError{Limit: "key_records_max", Scope: cell.ScopeCell, Value: n, Bound: m.limits.KeyRecordsMax}
+		return &cell.LimitError{
+			Limit: "key_records_max", Scope: cell.ScopeCell, Value: n,
+			Bound: m.limits.KeyRecordsMax,
+		}
 	}
 	return nil
 }
@@ -332,7 +351,9 @@ func (m *model) submit(f *engine.SubmitFact) engine.Result {
 	if f.Spec.Key != "" {
 		if k := m.key(lane, f.Spec.Key); k != nil {
 			if k.body != f.BodyHash {
-				return engine.Result{JobID: k.job, Err: &engine.KeyTakenError{Key: k.key, JobID: k.job}}
+				return engine.Result{
+					JobID: k.job, Err: &engine.KeyTakenError{Key: k.key, JobID: k.job},
+				}
 			}
 			r := engine.Result{JobID: k.job, Duplicate: true}
 			if j := m.job(k.job); j != nil {
@@ -353,8 +374,8 @@ func (m *model) submit(f *engine.SubmitFact) engine.Result {
 	}
 	m.accepted++
 	j := &modelJob{
-		ID: f.ID, Seq: m.accepted, Lane: lane, Spec: f.Spec, BodyHash: f.BodyHash, State: engine.Ready, Created: m.time,
-		WakeAt: f.Spec.NotBefore,
+		ID: f.ID, Seq: m.accepted, Lane: lane, Spec: f.Spec, BodyHash: f.BodyHash,
+		State: engine.Ready, Created: m.time, WakeAt: f.Spec.NotBefore,
 	}
 	if f.Spec.NotBefore > m.time {
 		j.State = engine.Delayed
@@ -374,7 +395,8 @@ func (m *model) grant(f *engine.GrantFact) engine.Result {
 	}
 	if f.Resume {
 		lost := j.LastOutcome == engine.OutcomeLoss || j.LastOutcome == engine.OutcomeCrash
-		if j.State != engine.Ready && j.State != engine.Delayed || !lost || j.Lease.Token != f.Lease.Token {
+		if j.State != engine.Ready && j.State != engine.Delayed || !lost ||
+			j.Lease.Token != f.Lease.Token {
 			return engine.Result{JobID: j.ID, State: j.State, Err: engine.ErrLeaseStale}
 		}
 		j.Lost--
@@ -385,7 +407,9 @@ func (m *model) grant(f *engine.GrantFact) engine.Result {
 		return engine.Result{JobID: j.ID, State: j.State}
 	}
 	if j.State != engine.Ready {
-		return engine.Result{JobID: j.ID, State: j.State, Err: &engine.StateError{JobID: j.ID, State: j.State}}
+		return engine.Result{
+			JobID: j.ID, State: j.State, Err: &engine.StateError{JobID: j.ID, State: j.State},
+		}
 	}
 	j.State, j.LeasedAt, j.LastOutcome = engine.Leased, m.time, engine.OutcomeNone
 	j.Attempt++
@@ -457,7 +481,8 @@ func (m *model) outcome(f *engine.OutcomeFact) engine.Result {
 		if !j.Lease.Private {
 			m.observe(j.Lane.Tenant, j.Spec.Operation, f.Charged)
 		}
-	case engine.OutcomeNone, engine.OutcomeRelease, engine.OutcomeLoss, engine.OutcomeCrash, engine.OutcomePreempt:
+	case engine.OutcomeNone, engine.OutcomeRelease, engine.OutcomeLoss, engine.OutcomeCrash,
+		engine.OutcomePreempt:
 	}
 	if text := f.Error; text != "" {
 		for len(text) > m.limits.ErrorBytesMax {
@@ -529,7 +554,9 @@ func (m *model) retry(f *engine.RetryFact) engine.Result {
 	case j.Spec.Key == "":
 	case k == nil:
 		m.seen["key retaken on retry"]++
-		m.keys = append(m.keys, &modelKey{lane: j.Lane, key: j.Spec.Key, body: j.BodyHash, job: j.ID})
+		m.keys = append(m.keys, &modelKey{
+			lane: j.Lane, key: j.Spec.Key, body: j.BodyHash, job: j.ID,
+		})
 	case k.job == j.ID:
 		k.end, k.expires, k.brief = 0, 0, false
 	default:
@@ -582,7 +609,8 @@ func (m *model) kept(lane cell.Lane) (ended []*modelJob, bytes int64) {
 	for _, j := range m.jobs {
 		if j.Lane == lane && j.State.Ended() {
 			ended = append(ended, j)
-			bytes += modelBytes(&j.Spec) + int64(len(j.Result.Data)+len(j.Result.ContentType)+len(j.Error))
+			bytes += modelBytes(&j.Spec) +
+				int64(len(j.Result.Data)+len(j.Result.ContentType)+len(j.Error))
 		}
 	}
 	slices.SortFunc(ended, func(a, b *modelJob) int { return int(a.end) - int(b.end) })
@@ -621,7 +649,8 @@ func (m *model) trim(lane cell.Lane) {
 			ended, _ = m.kept(most)
 		}
 		whole := slices.IndexFunc(ended, func(j *modelJob) bool { return !j.Dropped })
-		if !over && whole >= 0 && ended[whole].Spec.Content.PayloadBytes()+len(ended[whole].Result.Data) >= 512 {
+		if !over && whole >= 0 &&
+			ended[whole].Spec.Content.PayloadBytes()+len(ended[whole].Result.Data) >= 512 {
 			m.seen["dropped"]++
 			ended[whole].Dropped = true
 			setPayloadBytes(&ended[whole].Spec, 0)
@@ -715,7 +744,8 @@ func errorText(err error) string {
 	case err == nil:
 		return ""
 	case errors.As(err, &limit):
-		return fmt.Sprintf("%s of the %s: %d of %d", limit.Limit, limit.Scope, limit.Value, limit.Bound)
+		return fmt.Sprintf("%s of the %s: %d of %d",
+			limit.Limit, limit.Scope, limit.Value, limit.Bound)
 	case errors.As(err, &taken):
 		return fmt.Sprintf("key %s taken by %v", taken.Key, taken.JobID)
 	case errors.As(err, &state):

@@ -28,7 +28,8 @@ func TestMoves(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		r := newMoveRun(t, seen)
-		for _, word := range rapid.SliceOfN(rapid.Uint64(), commands, commands).Draw(t, "commands") {
+		for _, word := range rapid.SliceOfN(rapid.Uint64(), commands, commands).Draw(t,
+			"commands") {
 			if word != 0 {
 				r.command(mix(word))
 			}
@@ -38,8 +39,10 @@ func TestMoves(t *testing.T) {
 		return
 	}
 	want := []string{
-		"copied", "import repeated", "fenced", "unfenced", "committed", "reversed", "released", "aborted", "snapshot restored", "moved to 0", "moved to 1",
-		"refused moving", "refused moved", "refused behind", "job gone", "key gone", "key alone", "dropped", "apart", "late outcome taken", "cursor lost",
+		"copied", "import repeated", "fenced", "unfenced", "committed", "reversed", "released",
+		"aborted", "snapshot restored", "moved to 0", "moved to 1",
+		"refused moving", "refused moved", "refused behind", "job gone", "key gone", "key alone",
+		"dropped", "apart", "late outcome taken", "cursor lost",
 		"snapshot while fenced", "snapshot while tracked", "snapshot while filled", "credit split",
 		"fenced again", "open again", "object gone",
 	}
@@ -50,7 +53,8 @@ func TestMoves(t *testing.T) {
 		}
 	}
 	if len(missing) > 0 {
-		t.Errorf("the commands never led to: %s\nthey led to: %v", strings.Join(missing, ", "), seen)
+		t.Errorf("the commands never led to: %s\nthey led to: %v",
+			strings.Join(missing, ", "), seen)
 	}
 }
 
@@ -66,8 +70,9 @@ const creditMax = 1_000_000
 
 func moveLimits() engine.Limits {
 	return engine.Limits{
-		LiveJobsMax: 1000, LiveBytesMax: 1 << 20, FinishedBytesMax: 6000, FinishedJobsMax: 8, FinishedCellBytesMax: 20_000, KeyRecordsMax: 2000,
-		KeyWindow: 20 * time.Second, CrashesMax: 2, ErrorBytesMax: 200, TimersPerEntryMax: 10, EstimatesMax: 3,
+		LiveJobsMax: 1000, LiveBytesMax: 1 << 20, FinishedBytesMax: 6000, FinishedJobsMax: 8,
+		FinishedCellBytesMax: 20_000, KeyRecordsMax: 2000, KeyWindow: 20 * time.Second,
+		CrashesMax: 2, ErrorBytesMax: 200, TimersPerEntryMax: 10, EstimatesMax: 3,
 		AttemptHistory: true,
 	}
 }
@@ -129,7 +134,10 @@ type moveRun struct {
 }
 
 func newMoveRun(t *rapid.T, seen map[string]int) *moveRun {
-	r := &moveRun{t: t, seen: seen, now: start, byID: map[cell.JobID]*ledgerJob{}, lanes: [2]*driver{{epoch: 1}, {epoch: 1}}}
+	r := &moveRun{
+		t: t, seen: seen, now: start, byID: map[cell.JobID]*ledgerJob{},
+		lanes: [2]*driver{{epoch: 1}, {epoch: 1}},
+	}
 	r.objects = [2]map[string]ledgerObject{{}, {}}
 	for i := range r.cells {
 		limits := moveLimits()
@@ -156,7 +164,8 @@ func newMoveRun(t *rapid.T, seen map[string]int) *moveRun {
 
 func (*moveRun) policy(tenant cell.TenantID, epoch cell.Epoch) tenancy.TenantPolicy {
 	return tenancy.TenantPolicy{
-		Tenant: tenant, Weight: 1000, Epoch: epoch, Credit: tenancy.Credit{Max: creditMax}, Starts: tenancy.StartRate{Jobs: 4, Per: time.Minute},
+		Tenant: tenant, Weight: 1000, Epoch: epoch, Credit: tenancy.Credit{Max: creditMax},
+		Starts: tenancy.StartRate{Jobs: 4, Per: time.Minute},
 	}
 }
 
@@ -186,11 +195,13 @@ func (r *moveRun) apply(c int, e *engine.Entry) engine.Applied {
 		x.since = append(x.since, b)
 	}
 	if x.index%hashEvery == 0 && x.a.Hash() != x.b.Hash() {
-		r.t.Fatalf("the replicas of cell %d are different states after entry %d: %T", c, x.index, e.Facts)
+		r.t.Fatalf("the replicas of cell %d are different states after entry %d: %T",
+			c, x.index, e.Facts)
 	}
 	for i := range got[0].Results {
 		if errorText(got[0].Results[i].Err) != errorText(got[1].Results[i].Err) {
-			r.t.Fatalf("%T: %v in one replica, %v in the other", e.Facts[i], got[0].Results[i].Err, got[1].Results[i].Err)
+			r.t.Fatalf("%T: %v in one replica, %v in the other",
+				e.Facts[i], got[0].Results[i].Err, got[1].Results[i].Err)
 		}
 	}
 	for _, j := range got[0].Ended {
@@ -240,7 +251,9 @@ func (r *moveRun) must(c int, f engine.Fact) engine.Result {
 	return res
 }
 
-func laneOf(class int) cell.Lane { return cell.Lane{Tenant: movedTenant, Class: cell.Class(class + 1)} }
+func laneOf(class int) cell.Lane {
+	return cell.Lane{Tenant: movedTenant, Class: cell.Class(class + 1)}
+}
 
 func (d *driver) move() cell.Move {
 	return cell.Move{Migration: cell.MigrationID(fmt.Sprintf("m%d", d.number)), Attempt: d.attempt}
@@ -295,8 +308,8 @@ func (r *moveRun) traffic(d *dice) {
 	}
 }
 
-// checkResult records a rejection and reports whether it is a lane error. A lane that is not open must
-// reject every fact.
+// checkResult records a rejection and reports whether it is a lane error. A lane that is not open
+// must reject every fact.
 func (r *moveRun) checkResult(c, class int, epoch cell.Epoch, res engine.Result) bool {
 	r.t.Helper()
 	l := r.cells[c].a.Lane(laneOf(class))
@@ -308,8 +321,10 @@ func (r *moveRun) checkResult(c, class int, epoch cell.Epoch, res engine.Result)
 	case errors.Is(res.Err, engine.ErrLaneBehind):
 		r.seen["refused behind"]++
 	default:
-		if res.Err == nil && (l.Mode != cell.ModeOpen || l.Epoch != 0 && epoch != 0 && epoch < l.Epoch) {
-			r.t.Fatalf("cell %d: a lane that is %v at epoch %d accepted a fact of epoch %d", c, l.Mode, l.Epoch, epoch)
+		if res.Err == nil &&
+			(l.Mode != cell.ModeOpen || l.Epoch != 0 && epoch != 0 && epoch < l.Epoch) {
+			r.t.Fatalf("cell %d: a lane that is %v at epoch %d accepted a fact of epoch %d",
+				c, l.Mode, l.Epoch, epoch)
 		}
 		return false
 	}
@@ -322,12 +337,17 @@ func (r *moveRun) checkResult(c, class int, epoch cell.Epoch, res engine.Result)
 func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 	r.ids++
 	f := &engine.SubmitFact{Tenant: movedTenant, Class: cell.Class(class + 1), Epoch: epoch}
-	f.ID = cell.JobID{0: byte(r.ids * 37), 13: byte(r.ids >> 16), 14: byte(r.ids >> 8), 15: byte(r.ids)}
+	f.ID = cell.JobID{
+		0: byte(r.ids * 37), 13: byte(r.ids >> 16), 14: byte(r.ids >> 8), 15: byte(r.ids),
+	}
 	f.Packed = r.ids%2 == 0
 	f.Spec = engine.Spec{
-		Operation: cell.Operation([]string{"a", "b", "c", "d"}[d.n(4)]), Retry: engine.Retry{AttemptsMax: 2}, Retention: time.Duration(1+d.n(40)) * time.Second,
+		Operation: cell.Operation([]string{"a", "b", "c", "d"}[d.n(4)]),
+		Retry:     engine.Retry{AttemptsMax: 2}, Retention: time.Duration(1+d.n(40)) * time.Second,
 		Content: engine.Parts{
-			Payload: engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{byte(r.ids)}, int(d.n(900)))},
+			Payload: engine.Payload{
+				Kind: engine.PayloadData, Data: bytes.Repeat([]byte{byte(r.ids)}, int(d.n(900))),
+			},
 		}.Pack(),
 	}
 	if d.one(2) {
@@ -344,7 +364,9 @@ func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 		f.Spec.Deadline = r.now + cell.Instant(1+d.n(20))*second
 	}
 	if d.one(3) {
-		f.Spec.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprintf("c%d", d.n(3)), Max: int64(1 + d.n(4))}}
+		f.Spec.Keys = []cell.ConcurrencyKey{{
+			Key: fmt.Sprintf("c%d", d.n(3)), Max: int64(1 + d.n(4)),
+		}}
 	}
 	if r.cells[c].a.Tenant(movedTenant) == nil {
 		if res := r.do(c, f); !errors.Is(res.Err, engine.ErrTenantUnknown) {
@@ -421,15 +443,20 @@ func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *dice) {
 	}
 	l := known[d.n(uint64(len(known)))]
 	f := &engine.OutcomeFact{
-		ID: l.id, Token: l.token, Kind: engine.OutcomeKind(1 + d.n(7)), Charged: cell.Cost(d.n(200)), Epoch: epoch, WakeAt: r.now + cell.Instant(d.n(3))*second,
+		ID: l.id, Token: l.token, Kind: engine.OutcomeKind(1 + d.n(7)),
+		Charged: cell.Cost(d.n(200)), Epoch: epoch, WakeAt: r.now + cell.Instant(d.n(3))*second,
 	}
 	if f.Kind == engine.OutcomeSuccess {
-		f.Result = engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{9}, int(d.n(800)))}
+		f.Result = engine.Payload{
+			Kind: engine.PayloadData, Data: bytes.Repeat([]byte{9}, int(d.n(800))),
+		}
 	} else if f.Kind <= engine.OutcomeFatal {
 		f.Error = strings.Repeat("e", int(d.n(3))*90)
 	}
 	if d.one(2) {
-		defer r.do(c, &engine.LogFact{ID: l.id, Token: l.token, Log: logOf(strings.Repeat("l", 1+int(d.n(900))))})
+		defer r.do(c, &engine.LogFact{
+			ID: l.id, Token: l.token, Log: logOf(strings.Repeat("l", 1+int(d.n(900)))),
+		})
 	}
 	j := r.cells[c].a.Job(l.id)
 	leased := j != nil && j.State == engine.Leased && j.Lease.Token == l.token
@@ -450,10 +477,13 @@ func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
 	switch d.n(3) {
 	case 0:
 		if j := r.pick(c, class, d, engine.Delayed, engine.Ready, engine.Leased); j != nil {
-			r.checkResult(c, class, epoch, r.do(c, &engine.CancelFact{ID: j.ID, Tenant: movedTenant, Charged: 3, Epoch: epoch}))
+			r.checkResult(c, class, epoch, r.do(c, &engine.CancelFact{
+				ID: j.ID, Tenant: movedTenant, Charged: 3, Epoch: epoch,
+			}))
 		}
 	case 1:
-		j := r.pick(c, class, d, engine.Failed, engine.Cancelled, engine.Expired, engine.Quarantined)
+		j := r.pick(c, class, d, engine.Failed, engine.Cancelled, engine.Expired,
+			engine.Quarantined)
 		if j == nil {
 			return
 		}
@@ -468,9 +498,12 @@ func (r *moveRun) other(c, class int, epoch cell.Epoch, d *dice) {
 		}
 	default:
 		if j := r.pick(c, class, d, engine.Leased); j != nil {
-			r.checkResult(c, class, 0, r.do(c, &engine.ChargeFact{ID: j.ID, Token: j.Lease.Token, Charged: cell.Cost(d.n(300))}))
+			r.checkResult(c, class, 0, r.do(c, &engine.ChargeFact{
+				ID: j.ID, Token: j.Lease.Token, Charged: cell.Cost(d.n(300)),
+			}))
 			state := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 1+j.Seq%3)}
-			r.checkResult(c, class, 0, r.do(c, &engine.CheckpointFact{ID: j.ID, Token: j.Lease.Token, State: state}))
+			r.checkResult(c, class, 0,
+				r.do(c, &engine.CheckpointFact{ID: j.ID, Token: j.Lease.Token, State: state}))
 		}
 	}
 }
@@ -483,9 +516,17 @@ func (r *moveRun) account(c, class int, d *dice) {
 		return
 	}
 	left := r.creditOf(c)
-	a := cell.TenantAccount{LimitTag: r.now, CreditTag: r.now, Credit: left - cell.Cost(d.n(uint64(max(left, 1))))/10, CreditAt: r.now}
+	a := cell.TenantAccount{
+		LimitTag: r.now, CreditTag: r.now, Credit: left - cell.Cost(d.n(uint64(max(left, 1))))/10,
+		CreditAt: r.now,
+	}
 	r.apply(c, &engine.Entry{
-		Accounts:       []engine.AccountFact{{Lane: l.ID, Account: cell.LaneAccount{Rounds: int64(d.n(9)), Deficit: int64(d.n(99)), Ahead: time.Duration(d.n(9))}}},
+		Accounts: []engine.AccountFact{{
+			Lane: l.ID,
+			Account: cell.LaneAccount{
+				Rounds: int64(d.n(9)), Deficit: int64(d.n(99)), Ahead: time.Duration(d.n(9)),
+			},
+		}},
 		TenantAccounts: []engine.TenantAccountFact{{Tenant: movedTenant, Account: a}},
 	})
 	x.credit -= left - a.Credit
@@ -533,7 +574,8 @@ func (r *moveRun) begin(class int, d *dice) {
 		r.must(v.home, &engine.PolicyFact{Policy: r.policy(movedTenant, epoch)})
 		r.must(1-v.home, &engine.PolicyFact{Policy: r.policy(movedTenant, epoch)})
 	}
-	if l := r.cells[1-v.home].a.Lane(laneOf(1 - class)); l.Mode == cell.ModeOpen && r.lanes[1-class].home == v.home {
+	l := r.cells[1-v.home].a.Lane(laneOf(1 - class))
+	if l.Mode == cell.ModeOpen && r.lanes[1-class].home == v.home {
 		r.t.Fatal("a policy opened a lane that is elsewhere")
 	}
 }
@@ -541,7 +583,9 @@ func (r *moveRun) begin(class int, d *dice) {
 func (r *moveRun) stage(class int) {
 	v := r.lanes[class]
 	v.epoch++
-	f := &engine.StageFact{Lane: laneOf(class), Policy: r.policy(movedTenant, 1), Move: v.move(), Epoch: v.epoch}
+	f := &engine.StageFact{
+		Lane: laneOf(class), Policy: r.policy(movedTenant, 1), Move: v.move(), Epoch: v.epoch,
+	}
 	res := r.must(1-v.home, f)
 	if again := r.do(1-v.home, f); !again.Duplicate || again.Index != res.Index {
 		r.t.Fatalf("staged again: %+v, at first %+v", again, res)
@@ -556,7 +600,8 @@ func (r *moveRun) copyChunk(class int, d *dice) bool {
 	v := r.lanes[class]
 	source, target := r.cells[v.home], r.cells[1-v.home]
 	from := target.a.Lane(laneOf(class)).Cursor
-	chunk, count, next, err := source.b.Export(laneOf(class), from, 1+int(d.n(3000)), 1+int(d.n(20)))
+	chunk, count, next, err := source.b.Export(laneOf(class), from,
+		1+int(d.n(3000)), 1+int(d.n(20)))
 	if err != nil {
 		r.t.Fatalf("export after %+v: %v", from, err)
 	}
@@ -571,7 +616,9 @@ func (r *moveRun) copyChunk(class int, d *dice) bool {
 	r.seen["job gone"] += kinds[3]
 	r.seen["key gone"] += kinds[4]
 	r.seen["object gone"] += kinds[8]
-	f := &engine.ImportFact{Lane: laneOf(class), Move: v.move(), Begin: from, End: next, Records: records}
+	f := &engine.ImportFact{
+		Lane: laneOf(class), Move: v.move(), Begin: from, End: next, Records: records,
+	}
 	if res := r.must(1-v.home, f); res.Cursor != next {
 		r.t.Fatalf("imported up to %+v, the cursor is %+v", next, res.Cursor)
 	}
@@ -588,13 +635,17 @@ func (r *moveRun) copyChunk(class int, d *dice) bool {
 // mode asks for a mode twice: the second time must be answered like the first.
 func (r *moveRun) mode(c, class int, m cell.Mode, epoch cell.Epoch) engine.Result {
 	v := r.lanes[class]
-	f := &engine.ModeFact{Lane: laneOf(class), Mode: m, Epoch: epoch, Move: v.move(), Share: v.share}
+	f := &engine.ModeFact{
+		Lane: laneOf(class), Mode: m, Epoch: epoch, Move: v.move(), Share: v.share,
+	}
 	res := r.do(c, f)
 	if res.Err != nil {
 		return res
 	}
 	before := r.cells[c].a.Tenant(movedTenant).Account
-	if again := r.do(c, f); !again.Duplicate || again.Index != res.Index || r.cells[c].a.Tenant(movedTenant).Account != before {
+	again := r.do(c, f)
+	if !again.Duplicate || again.Index != res.Index ||
+		r.cells[c].a.Tenant(movedTenant).Account != before {
 		r.t.Fatalf("%v again: %+v, at first %+v", m, again, res)
 	}
 	return res
@@ -626,7 +677,8 @@ func (r *moveRun) copying(class int, d *dice) {
 			r.must(v.home, &engine.TrackFact{Lane: laneOf(class), Move: v.move()})
 			return
 		}
-		if _, _, _, err := r.cells[v.home].a.Export(laneOf(class), from, 1000, 1000); !errors.Is(err, engine.ErrCursorLost) {
+		_, _, _, err := r.cells[v.home].a.Export(laneOf(class), from, 1000, 1000)
+		if !errors.Is(err, engine.ErrCursorLost) {
 			r.t.Fatalf("export after a change of tracking: %v", err)
 		}
 		r.seen["cursor lost"]++
@@ -698,7 +750,8 @@ func (r *moveRun) transferLane(class, from, to int, leaves cell.Mode) {
 	r.mustMode(to, class, cell.ModeOpen, v.epoch)
 	r.mustMode(from, class, leaves, v.epoch)
 	if got := r.creditOf(from) + r.creditOf(to); got != had+there {
-		r.t.Fatalf("credit of %d (source) and %d (target) totals %d after moving %d thousandths", had, there, got, v.share)
+		r.t.Fatalf("credit of %d (source) and %d (target) totals %d after moving %d thousandths",
+			had, there, got, v.share)
 	}
 	if v.share > 0 && v.share < 1000 {
 		r.seen["credit split"]++
@@ -742,12 +795,17 @@ func (r *moveRun) giveBack(class int, d *dice) {
 // wipe deletes the copy left in the other cell.
 func (r *moveRun) wipe(class int, d *dice) {
 	v := r.lanes[class]
-	res := r.do(1-v.home, &engine.WipeFact{Lane: laneOf(class), Move: v.move(), Max: 1 + int(d.n(6))})
+	res := r.do(1-v.home, &engine.WipeFact{
+		Lane: laneOf(class), Move: v.move(), Max: 1 + int(d.n(6)),
+	})
 	if res.Err != nil {
 		r.t.Fatal(res.Err)
 	}
 	if res.Left > 0 {
-		f := &engine.StageFact{Lane: laneOf(class), Policy: r.policy(movedTenant, 1), Move: v.move(), Epoch: v.epoch + 1}
+		f := &engine.StageFact{
+			Lane: laneOf(class), Policy: r.policy(movedTenant, 1), Move: v.move(),
+			Epoch: v.epoch + 1,
+		}
 		if res := r.do(1-v.home, f); !errors.Is(res.Err, engine.ErrLaneFilled) {
 			r.t.Fatalf("staged over %d records: %v", res.Left, res.Err)
 		}
@@ -817,11 +875,13 @@ func (r *moveRun) compare(class int) {
 	if digests[0].Sum != digests[1].Sum {
 		r.t.Fatal("the lanes are equal, and their digests are not")
 	}
-	source, target := r.cells[r.lanes[class].home].a.Lane(laneOf(class)), r.cells[1-r.lanes[class].home].a.Lane(laneOf(class))
+	source := r.cells[r.lanes[class].home].a.Lane(laneOf(class))
+	target := r.cells[1-r.lanes[class].home].a.Lane(laneOf(class))
 	if target.Cursor != (engine.Cursor{Seeded: engine.SeededAll, Change: source.Change}) {
 		r.t.Fatalf("all is copied up to %+v, of change %d", target.Cursor, source.Change)
 	}
-	if jobs, changes := r.cells[r.lanes[class].home].a.ExportLeft(laneOf(class), target.Cursor); jobs != 0 || changes != 0 {
+	jobs, changes := r.cells[r.lanes[class].home].a.ExportLeft(laneOf(class), target.Cursor)
+	if jobs != 0 || changes != 0 {
 		r.t.Fatalf("all is copied, and %d jobs and %d changes are left", jobs, changes)
 	}
 }
@@ -883,7 +943,8 @@ func (r *moveRun) check() {
 		}
 	}
 	total := r.creditOf(0) + r.creditOf(1)
-	if r.cells[0].a.Tenant(movedTenant) != nil && r.cells[1].a.Tenant(movedTenant) == nil && total > creditMax {
+	if r.cells[0].a.Tenant(movedTenant) != nil && r.cells[1].a.Tenant(movedTenant) == nil &&
+		total > creditMax {
 		r.t.Fatalf("%d of credit", total)
 	}
 }

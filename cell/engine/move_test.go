@@ -83,7 +83,8 @@ var (
 
 func sitePolicy() tenancy.TenantPolicy {
 	return tenancy.TenantPolicy{
-		Tenant: "acme", Weight: 1000, Epoch: 1, Credit: tenancy.Credit{Max: 1000}, Starts: tenancy.StartRate{Jobs: 5, Per: time.Minute},
+		Tenant: "acme", Weight: 1000, Epoch: 1, Credit: tenancy.Credit{Max: 1000},
+		Starts: tenancy.StartRate{Jobs: 5, Per: time.Minute},
 	}
 }
 
@@ -98,8 +99,13 @@ func siteMode(m cell.Mode, epoch cell.Epoch, share int32) *engine.ModeFact {
 func (x *site) submit(key string) cell.JobID {
 	x.t.Helper()
 	x.ids++
-	f := &engine.SubmitFact{ID: cell.JobID{0: 1, 13: byte(x.ids >> 16), 14: byte(x.ids >> 8), 15: byte(x.ids)}, Tenant: "acme", Class: cell.ClassBatch}
-	f.Spec = engine.Spec{Operation: "op", Key: key, Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Hour}
+	f := &engine.SubmitFact{
+		ID:     cell.JobID{0: 1, 13: byte(x.ids >> 16), 14: byte(x.ids >> 8), 15: byte(x.ids)},
+		Tenant: "acme", Class: cell.ClassBatch,
+	}
+	f.Spec = engine.Spec{
+		Operation: "op", Key: key, Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Hour,
+	}
 	x.must(f)
 	return f.ID
 }
@@ -107,8 +113,12 @@ func (x *site) submit(key string) cell.JobID {
 // run runs a job to success.
 func (x *site) run(id cell.JobID) {
 	x.t.Helper()
-	x.must(&engine.GrantFact{ID: id, Lease: engine.Lease{Token: engine.Token{Nonce: 1}, Session: "s", Charged: 1}})
-	x.must(&engine.OutcomeFact{ID: id, Token: x.s.Job(id).Lease.Token, Kind: engine.OutcomeSuccess, Charged: 10})
+	x.must(&engine.GrantFact{
+		ID: id, Lease: engine.Lease{Token: engine.Token{Nonce: 1}, Session: "s", Charged: 1},
+	})
+	x.must(&engine.OutcomeFact{
+		ID: id, Token: x.s.Job(id).Lease.Token, Kind: engine.OutcomeSuccess, Charged: 10,
+	})
 }
 
 // copyTo copies all that is to be copied of the lane.
@@ -123,7 +133,9 @@ func (x *site) copyTo(to *site) {
 		if next == from {
 			return
 		}
-		to.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes})
+		to.must(&engine.ImportFact{
+			Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes,
+		})
 	}
 }
 
@@ -150,7 +162,9 @@ func laneIn(t testing.TB, m cell.Mode) *site {
 	switch m {
 	case cell.ModeStaged:
 		x.must(siteStage(5))
-		x.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, End: engine.Cursor{Seeded: engine.SeededAll}})
+		x.must(&engine.ImportFact{
+			Lane: siteLane, Move: siteMove, End: engine.Cursor{Seeded: engine.SeededAll},
+		})
 		return x
 	case cell.ModeTombstone:
 		x.must(siteStage(4))
@@ -174,7 +188,9 @@ func TestModeTable(t *testing.T) {
 	var b strings.Builder
 	other := cell.Move{Migration: "n", Attempt: 1}
 	later := cell.Move{Migration: "m", Attempt: 2}
-	modes := []cell.Mode{cell.ModeOpen, cell.ModeFenced, cell.ModeStaged, cell.ModeStandby, cell.ModeTombstone}
+	modes := []cell.Mode{
+		cell.ModeOpen, cell.ModeFenced, cell.ModeStaged, cell.ModeStandby, cell.ModeTombstone,
+	}
 	for _, from := range modes {
 		for _, to := range modes {
 			fmt.Fprintf(&b, "%v -> %v\n", from, to)
@@ -200,8 +216,11 @@ func TestModeTable(t *testing.T) {
 				case r.Err == nil:
 					answer = "done"
 				}
-				if want := r.Err == nil; want != (l.Mode == to && l.Epoch == c.epoch && l.Move == c.move) || r.Err == nil && r.Index != x.index && !r.Duplicate {
-					t.Errorf("%v to %v at %d: %+v, and it is %v at %d", from, to, c.epoch, r, l.Mode, l.Epoch)
+				want := r.Err == nil
+				if want != (l.Mode == to && l.Epoch == c.epoch && l.Move == c.move) ||
+					r.Err == nil && r.Index != x.index && !r.Duplicate {
+					t.Errorf("%v to %v at %d: %+v, and it is %v at %d",
+						from, to, c.epoch, r, l.Mode, l.Epoch)
 				}
 				fmt.Fprintf(&b, "\t%-26s %s\n", c.name, answer)
 			}
@@ -218,7 +237,8 @@ func TestModeTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b.String() != string(want) {
-		t.Errorf("the table differs from %s: run with -rewrite and read the difference\n%s", path, b.String())
+		t.Errorf("the table differs from %s: run with -rewrite and read the difference\n%s",
+			path, b.String())
 	}
 }
 
@@ -230,12 +250,24 @@ func TestStageTable(t *testing.T) {
 		want  error
 		mode  bool // a *ModeError
 	}{
-		"a tenant that is not known":    {func() *site { return newSite(t, fixtureLimits()) }, 1, nil, false},
-		"at no epoch":                   {func() *site { return newSite(t, fixtureLimits()) }, 0, engine.ErrMoveStale, false},
-		"over one that left":            {func() *site { return laneIn(t, cell.ModeTombstone) }, 6, nil, false},
-		"over one that left then":       {func() *site { return laneIn(t, cell.ModeTombstone) }, 5, nil, false},
-		"over one that left later":      {func() *site { return laneIn(t, cell.ModeTombstone) }, 4, engine.ErrMoveStale, false},
-		"over one staged before, empty": {func() *site { return laneIn(t, cell.ModeStaged) }, 5, nil, false},
+		"a tenant that is not known": {
+			func() *site { return newSite(t, fixtureLimits()) }, 1, nil, false,
+		},
+		"at no epoch": {
+			func() *site { return newSite(t, fixtureLimits()) }, 0, engine.ErrMoveStale, false,
+		},
+		"over one that left": {
+			func() *site { return laneIn(t, cell.ModeTombstone) }, 6, nil, false,
+		},
+		"over one that left then": {
+			func() *site { return laneIn(t, cell.ModeTombstone) }, 5, nil, false,
+		},
+		"over one that left later": {
+			func() *site { return laneIn(t, cell.ModeTombstone) }, 4, engine.ErrMoveStale, false,
+		},
+		"over one staged before, empty": {
+			func() *site { return laneIn(t, cell.ModeStaged) }, 5, nil, false,
+		},
 		"over one that a later has": {func() *site {
 			x := laneIn(t, cell.ModeTombstone)
 			f := siteStage(5)
@@ -243,18 +275,31 @@ func TestStageTable(t *testing.T) {
 			x.must(f)
 			return x
 		}, 5, engine.ErrMoveStale, false},
-		"over an open one, never used":   {func() *site { return laneIn(t, cell.ModeOpen) }, 6, nil, false},
-		"over an open one, at its epoch": {func() *site { return laneIn(t, cell.ModeOpen) }, 5, engine.ErrMoveStale, false},
+		"over an open one, never used": {
+			func() *site { return laneIn(t, cell.ModeOpen) }, 6, nil, false,
+		},
+		"over an open one, at its epoch": {
+			func() *site { return laneIn(t, cell.ModeOpen) }, 5, engine.ErrMoveStale, false,
+		},
 		"over an open one in use": {func() *site {
 			x := laneIn(t, cell.ModeOpen)
 			x.submit("")
 			return x
 		}, 6, nil, true},
-		"over a fenced one":     {func() *site { return laneIn(t, cell.ModeFenced) }, 6, nil, true},
-		"over one on standby":   {func() *site { return laneIn(t, cell.ModeStandby) }, 6, nil, true},
-		"over what was left":    {func() *site { return leftovers(t) }, 9, engine.ErrLaneFilled, false},
-		"over what is left yet": {func() *site { x := leftovers(t); x.must(siteWipe(1)); return x }, 9, engine.ErrLaneFilled, false},
-		"over what was wiped":   {func() *site { x := leftovers(t); x.must(siteWipe(9)); return x }, 9, nil, false},
+		"over a fenced one": {func() *site { return laneIn(t, cell.ModeFenced) }, 6, nil, true},
+		"over one on standby": {
+			func() *site { return laneIn(t, cell.ModeStandby) }, 6, nil, true,
+		},
+		"over what was left": {
+			func() *site { return leftovers(t) }, 9, engine.ErrLaneFilled, false,
+		},
+		"over what is left yet": {
+			func() *site { x := leftovers(t); x.must(siteWipe(1)); return x }, 9,
+			engine.ErrLaneFilled, false,
+		},
+		"over what was wiped": {
+			func() *site { x := leftovers(t); x.must(siteWipe(9)); return x }, 9, nil, false,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := c.site()
@@ -270,7 +315,10 @@ func TestStageTable(t *testing.T) {
 			if !errors.Is(r.Err, c.want) {
 				t.Fatalf("got %v, want %v", r.Err, c.want)
 			}
-			if l := x.s.Lane(siteLane); c.want == nil && (l.Mode != cell.ModeStaged || l.Epoch != c.epoch || l.Cursor != engine.Cursor{} || l.Charged != 0) {
+			l := x.s.Lane(siteLane)
+			if c.want == nil &&
+				(l.Mode != cell.ModeStaged || l.Epoch != c.epoch || l.Cursor != engine.Cursor{} ||
+					l.Charged != 0) {
 				t.Errorf("staged: %+v", l)
 			}
 		})
@@ -325,7 +373,8 @@ func TestPolicyOpensAgain(t *testing.T) {
 	}
 	p.Epoch = 61
 	a := x.entry(&engine.Entry{Facts: []engine.Fact{&engine.PolicyFact{Policy: p}}})
-	if other.Mode != cell.ModeOpen || x.s.Lane(siteLane).Mode != cell.ModeOpen || len(a.Lanes) != 2 {
+	if other.Mode != cell.ModeOpen || x.s.Lane(siteLane).Mode != cell.ModeOpen ||
+		len(a.Lanes) != 2 {
 		t.Fatalf("assigned again, they are %v and %v", other.Mode, x.s.Lane(siteLane).Mode)
 	}
 	l := x.s.Lane(siteLane)
@@ -342,22 +391,34 @@ func TestPolicyOpensAgain(t *testing.T) {
 // TestLaneErrors checks the error for every lane mode and caller epoch.
 func TestLaneErrors(t *testing.T) {
 	for m, want := range map[cell.Mode][4]error{ // for epochs 0, 4, 5 and 6
-		cell.ModeOpen:      {nil, engine.ErrLaneMoved, nil, nil},
-		cell.ModeFenced:    {engine.ErrLaneMoving, engine.ErrLaneMoving, engine.ErrLaneMoving, engine.ErrLaneMoving},
-		cell.ModeStaged:    {engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneBehind},
-		cell.ModeStandby:   {engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneBehind},
-		cell.ModeTombstone: {engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneBehind},
+		cell.ModeOpen: {nil, engine.ErrLaneMoved, nil, nil},
+		cell.ModeFenced: {
+			engine.ErrLaneMoving, engine.ErrLaneMoving, engine.ErrLaneMoving, engine.ErrLaneMoving,
+		},
+		cell.ModeStaged: {
+			engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneBehind,
+		},
+		cell.ModeStandby: {
+			engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneBehind,
+		},
+		cell.ModeTombstone: {
+			engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneMoved, engine.ErrLaneBehind,
+		},
 	} {
 		x := laneIn(t, m)
 		for i, epoch := range []cell.Epoch{0, 4, 5, 6} {
-			f := &engine.SubmitFact{ID: cell.JobID{byte(i + 1)}, Tenant: "acme", Class: cell.ClassBatch, Epoch: epoch}
+			f := &engine.SubmitFact{
+				ID: cell.JobID{byte(i + 1)}, Tenant: "acme", Class: cell.ClassBatch, Epoch: epoch,
+			}
 			r, _ := x.s.Precheck(f, engine.Extra{})
 			got := x.do(f)
 			if !errors.Is(got.Err, want[i]) || errorText(got.Err) != errorText(r.Err) {
 				t.Errorf("%v, epoch %d: got %v, but predicted %v", m, epoch, got.Err, r.Err)
 			}
 			var lane *engine.LaneError
-			if want[i] != nil && (!errors.As(got.Err, &lane) || lane.Epoch != 5 || lane.Mode != m || lane.Lane != siteLane) {
+			if want[i] != nil &&
+				(!errors.As(got.Err, &lane) || lane.Epoch != 5 || lane.Mode != m ||
+					lane.Lane != siteLane) {
 				t.Errorf("%v, epoch %d: %+v", m, epoch, lane)
 			}
 		}
@@ -373,14 +434,18 @@ func TestNothingOfAFencedLane(t *testing.T) {
 	x.must(siteMode(cell.ModeFenced, 2, 0))
 	before := x.s.NextTimer()
 	x.now += 10 * cell.Instant(time.Hour)
-	a := x.entry(&engine.Entry{Accounts: []engine.AccountFact{{Lane: siteLane, Account: cell.LaneAccount{Rounds: 9}}}})
+	a := x.entry(&engine.Entry{
+		Accounts: []engine.AccountFact{{Lane: siteLane, Account: cell.LaneAccount{Rounds: 9}}},
+	})
 	l := x.s.Lane(siteLane)
-	if before != 0 || len(a.Ended)+len(a.Woken) > 0 || l.Count(engine.Succeeded) != 1 || l.Keys() != 1 || l.Account != (cell.LaneAccount{}) {
+	if before != 0 || len(a.Ended)+len(a.Woken) > 0 || l.Count(engine.Succeeded) != 1 ||
+		l.Keys() != 1 || l.Account != (cell.LaneAccount{}) {
 		t.Errorf("timer %d, %+v, %d keys, account %+v", before, a, l.Keys(), l.Account)
 	}
 	x.must(siteMode(cell.ModeOpen, 3, 0))
 	if l.Count(engine.Succeeded) != 0 || l.Keys() != 0 {
-		t.Errorf("open again, it has %d jobs that ended and %d keys past their time", l.Count(engine.Succeeded), l.Keys())
+		t.Errorf("open again, it has %d jobs that ended and %d keys past their time",
+			l.Count(engine.Succeeded), l.Keys())
 	}
 }
 
@@ -391,12 +456,18 @@ func TestInheritance(t *testing.T) {
 		x.now += second
 		x.run(x.submit(""))
 		x.entry(&engine.Entry{
-			Accounts:       []engine.AccountFact{{Lane: siteLane, Account: cell.LaneAccount{Rounds: 3, Deficit: -7}}},
-			TenantAccounts: []engine.TenantAccountFact{{Tenant: "acme", Account: cell.TenantAccount{LimitTag: 5, CreditTag: 6, Credit: 600, CreditAt: 7}}},
+			Accounts: []engine.AccountFact{{
+				Lane: siteLane, Account: cell.LaneAccount{Rounds: 3, Deficit: -7},
+			}},
+			TenantAccounts: []engine.TenantAccountFact{{
+				Tenant:  "acme",
+				Account: cell.TenantAccount{LimitTag: 5, CreditTag: 6, Credit: 600, CreditAt: 7},
+			}},
 		})
 	})
 	from, to := a.s.Tenant("acme"), b.s.Tenant("acme")
-	if to.Account.Credit != 600 || from.Account.Credit != 0 || to.Account.LimitTag != 5 || to.Account.CreditTag != 6 {
+	if to.Account.Credit != 600 || from.Account.Credit != 0 || to.Account.LimitTag != 5 ||
+		to.Account.CreditTag != 6 {
 		t.Errorf("moving all credit: %+v remains, %+v arrived", from.Account, to.Account)
 	}
 	if got := to.Starts(); !slices.Equal(got, []cell.Instant{start, start + second}) {
@@ -405,7 +476,8 @@ func TestInheritance(t *testing.T) {
 	if e := to.Estimate("op"); e != from.Estimate("op") || e.Samples != 2 {
 		t.Errorf("estimate %+v, was %+v", e, from.Estimate("op"))
 	}
-	if l := b.s.Lane(siteLane); l.Charged != a.s.Lane(siteLane).Charged || l.Account.Rounds != 3 || l.Account.Deficit != -7 {
+	l := b.s.Lane(siteLane)
+	if l.Charged != a.s.Lane(siteLane).Charged || l.Account.Rounds != 3 || l.Account.Deficit != -7 {
 		t.Errorf("the lane's account is %+v", l.Account)
 	}
 	// Back again with a half, while nothing else of the tenant is at the first.
@@ -414,7 +486,8 @@ func TestInheritance(t *testing.T) {
 	a.must(siteMode(cell.ModeOpen, 6, 500))
 	b.must(siteMode(cell.ModeTombstone, 6, 500))
 	if from.Account.Credit != 300 || to.Account.Credit != 300 { // its interactive lane never left
-		t.Errorf("credit after returning half of 600 = %d and %d, want 300 each", from.Account.Credit, to.Account.Credit)
+		t.Errorf("credit after returning half of 600 = %d and %d, want 300 each",
+			from.Account.Credit, to.Account.Credit)
 	}
 }
 
@@ -426,10 +499,15 @@ func TestSpentWhileFenced(t *testing.T) {
 	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
 	a.must(siteMode(cell.ModeFenced, 3, 0))
 	a.copyTo(b)
-	a.entry(&engine.Entry{TenantAccounts: []engine.TenantAccountFact{{Tenant: "acme", Account: cell.TenantAccount{Credit: 700, CreditAt: start}}}})
+	a.entry(&engine.Entry{
+		TenantAccounts: []engine.TenantAccountFact{{
+			Tenant: "acme", Account: cell.TenantAccount{Credit: 700, CreditAt: start},
+		}},
+	})
 	b.must(siteMode(cell.ModeOpen, 4, 400))
 	a.must(siteMode(cell.ModeStandby, 4, 400))
-	if got, left := b.s.Tenant("acme").Account.Credit, a.s.Tenant("acme").Account.Credit; got != 400 || left != 300 {
+	got, left := b.s.Tenant("acme").Account.Credit, a.s.Tenant("acme").Account.Credit
+	if got != 400 || left != 300 {
 		t.Errorf("%d of the credit moved and %d is left, want 400 and 300", got, left)
 	}
 }
@@ -452,7 +530,8 @@ func TestTrackedDeletions(t *testing.T) {
 		x.must(&engine.CancelFact{ID: f.ID, Tenant: "acme"})
 		x.now += second
 		x.entry(&engine.Entry{})
-		restored, rerr := engine.Restore(fixtureLimits(), strings.NewReader(string(snapshotOf(t, x.s))))
+		restored, rerr := engine.Restore(fixtureLimits(),
+			strings.NewReader(string(snapshotOf(t, x.s))))
 		if rerr != nil || restored.Hash() != x.s.Hash() {
 			t.Fatalf("restored: %v", rerr)
 		}
@@ -478,13 +557,17 @@ func TestCopyEndsWithTheAccount(t *testing.T) {
 		for range 2 {
 			a.run(a.submit(fmt.Sprint(a.ids)))
 		}
-		for to := b.s.Lane(siteLane); to.Cursor != (engine.Cursor{Seeded: engine.SeededAll, Change: a.s.Lane(siteLane).Change}); {
+		for to := b.s.Lane(siteLane); to.Cursor != (engine.Cursor{
+			Seeded: engine.SeededAll, Change: a.s.Lane(siteLane).Change,
+		}); {
 			begin := to.Cursor
 			records, _, next, err := a.s.Export(siteLane, begin, 1<<16, steps)
 			if err != nil {
 				t.Fatal(err)
 			}
-			b.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: begin, End: next, Records: records.Bytes})
+			b.must(&engine.ImportFact{
+				Lane: siteLane, Move: siteMove, Begin: begin, End: next, Records: records.Bytes,
+			})
 		}
 		if got, want := b.s.Lane(siteLane).Charged, a.s.Lane(siteLane).Charged; got != want {
 			t.Errorf("%d records at a time: charged %v, not %v", steps, got, want)
@@ -513,36 +596,49 @@ func TestImportRejected(t *testing.T) {
 	b.mustReject(&good, engine.ErrTenantUnknown)
 	b.must(siteStage(2))
 	b.mustReject(with(func(f *engine.ImportFact) { f.Move.Attempt++ }), engine.ErrMoveStale)
-	if r := b.mustReject(with(func(f *engine.ImportFact) { f.Begin.Change++; f.End.Change++ }), engine.ErrCursor); r.Cursor != (engine.Cursor{}) {
+	r := b.mustReject(with(func(f *engine.ImportFact) { f.Begin.Change++; f.End.Change++ }),
+		engine.ErrCursor)
+	if r.Cursor != (engine.Cursor{}) {
 		t.Errorf("the cursor is %+v", r.Cursor)
 	}
 	for n := range records.Bytes {
 		if n > 0 && n != len(records.Bytes) {
-			if r := b.do(with(func(f *engine.ImportFact) { f.Records = records.Bytes[:n] })); r.Err == nil { // cut between records, it is a whole chunk
+			// cut between records, it is a whole chunk
+			r := b.do(with(func(f *engine.ImportFact) { f.Records = records.Bytes[:n] }))
+			if r.Err == nil {
 				b = newSite(t, fixtureLimits())
 				b.must(siteStage(2))
-			} else if !errors.Is(r.Err, engine.ErrFormat) || b.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
+			} else if !errors.Is(r.Err, engine.ErrFormat) ||
+				b.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
 				t.Fatalf("%d bytes of %d: %v", n, len(records.Bytes), r.Err)
 			}
 		}
 	}
-	b.mustReject(with(func(f *engine.ImportFact) { f.Records = append(slices.Clone(records.Bytes), 99, 0, 0, 0, 0) }), engine.ErrFormat)
+	b.mustReject(with(func(f *engine.ImportFact) {
+		f.Records = append(slices.Clone(records.Bytes), 99, 0, 0, 0, 0)
+	}), engine.ErrFormat)
 	b.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
 	taken := &engine.SubmitFact{ID: id, Tenant: "globex", Class: cell.ClassBatch}
 	b.must(taken)
 	b.mustReject(&good, engine.ErrJobIDTaken)
 	for name, change := range map[string]func(*engine.Limits){
-		"backlog_jobs_max": func(l *engine.Limits) { l.LiveJobsMax = 1 }, "backlog_bytes_max": func(l *engine.Limits) { l.LiveBytesMax = 600 },
-		"key_records_max": func(l *engine.Limits) { l.KeyRecordsMax = 1 }, "finished_cell_bytes_max": func(l *engine.Limits) { l.FinishedCellBytesMax = 5 },
+		"backlog_jobs_max":        func(l *engine.Limits) { l.LiveJobsMax = 1 },
+		"backlog_bytes_max":       func(l *engine.Limits) { l.LiveBytesMax = 600 },
+		"key_records_max":         func(l *engine.Limits) { l.KeyRecordsMax = 1 },
+		"finished_cell_bytes_max": func(l *engine.Limits) { l.FinishedCellBytesMax = 5 },
 	} {
 		l := fixtureLimits()
 		change(&l)
 		c := newSite(t, l)
 		c.must(siteStage(2))
-		c.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
+		c.must(&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1},
+		})
 		c.must(&engine.SubmitFact{ID: cell.JobID{9}, Tenant: "globex", Class: cell.ClassBatch})
 		var limit *cell.LimitError
-		if r := c.do(&good); !errors.As(r.Err, &limit) || limit.Limit != name || limit.Scope != cell.ScopeCell || c.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
+		r := c.do(&good)
+		if !errors.As(r.Err, &limit) || limit.Limit != name || limit.Scope != cell.ScopeCell ||
+			c.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
 			t.Errorf("%s: %v", name, r.Err)
 		}
 	}
@@ -551,7 +647,8 @@ func TestImportRejected(t *testing.T) {
 	c.must(&good)
 	c.mustReject(&good, engine.ErrCursor)
 	c.must(siteWipe(1))
-	c.mustReject(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: next, End: next}, engine.ErrLaneFilled)
+	c.mustReject(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: next, End: next},
+		engine.ErrLaneFilled)
 	if r := c.must(siteWipe(1000)); r.Left != 0 || c.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
 		t.Errorf("%d records are left", r.Left)
 	}
@@ -588,7 +685,9 @@ func TestDigestDetectsEveryChange(t *testing.T) {
 		}
 		differ++
 		records, _ := b.s.BucketRecords(siteLane, i, 0, 1000)
-		if !slices.ContainsFunc(records, func(r engine.RecordDigest) bool { return !r.Key && r.ID == id.String() }) {
+		if !slices.ContainsFunc(records, func(r engine.RecordDigest) bool {
+			return !r.Key && r.ID == id.String()
+		}) {
 			t.Errorf("bucket %d differs, and has %+v", i, records)
 		}
 	}
@@ -610,7 +709,10 @@ func TestModeCost(t *testing.T) {
 				for _, m := range []cell.Mode{cell.ModeFenced, cell.ModeOpen} {
 					index++
 					epoch++
-					if r := s.Apply(index, &engine.Entry{Time: start, Facts: []engine.Fact{siteMode(m, epoch, 0)}}).Results[0]; r.Err != nil {
+					r := s.Apply(index, &engine.Entry{
+						Time: start, Facts: []engine.Fact{siteMode(m, epoch, 0)},
+					}).Results[0]
+					if r.Err != nil {
 						b.Fatal(r.Err)
 					}
 				}
@@ -619,7 +721,8 @@ func TestModeCost(t *testing.T) {
 	}
 	few, many := cost(1000), cost(100_000)
 	if many > 20*few {
-		t.Errorf("fencing and opening takes %d ns with 1,000 jobs, but %d ns with 100,000", few, many)
+		t.Errorf("fencing and opening takes %d ns with 1,000 jobs, but %d ns with 100,000",
+			few, many)
 	}
 }
 
@@ -630,7 +733,12 @@ func filledLane(t testing.TB, limits engine.Limits, jobs int) *engine.State {
 	p.Starts = tenancy.StartRate{}
 	facts := []engine.Fact{&engine.PolicyFact{Policy: p}}
 	for i := range jobs {
-		f := &engine.SubmitFact{ID: cell.JobID{0: 1, 12: byte(i >> 24), 13: byte(i >> 16), 14: byte(i >> 8), 15: byte(i)}, Tenant: "acme", Class: cell.ClassBatch}
+		f := &engine.SubmitFact{
+			ID: cell.JobID{
+				0: 1, 12: byte(i >> 24), 13: byte(i >> 16), 14: byte(i >> 8), 15: byte(i),
+			},
+			Tenant: "acme", Class: cell.ClassBatch,
+		}
 		f.Spec = engine.Spec{Operation: "op", Retention: time.Hour, Content: engine.Parts{
 			Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"n":1}`)},
 		}.Pack()}
@@ -659,7 +767,9 @@ func filledLane(t testing.TB, limits engine.Limits, jobs int) *engine.State {
 func BenchmarkMove(b *testing.B) {
 	limits := engine.DefaultLimits()
 	a := filledLane(b, limits, 200_000)
-	a.Apply(2, &engine.Entry{Time: start, Facts: []engine.Fact{&engine.TrackFact{Lane: siteLane, Move: siteMove}}})
+	a.Apply(2, &engine.Entry{
+		Time: start, Facts: []engine.Fact{&engine.TrackFact{Lane: siteLane, Move: siteMove}},
+	})
 	for b.Loop() {
 		to := newState(b, limits)
 		to.Apply(1, &engine.Entry{Time: start, Facts: []engine.Fact{siteStage(2)}})
@@ -674,8 +784,11 @@ func BenchmarkMove(b *testing.B) {
 				break
 			}
 			bytes += len(records.Bytes)
-			f := &engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes}
-			if r := to.Apply(index, &engine.Entry{Time: start, Facts: []engine.Fact{f}}).Results[0]; r.Err != nil {
+			f := &engine.ImportFact{
+				Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes,
+			}
+			r := to.Apply(index, &engine.Entry{Time: start, Facts: []engine.Fact{f}}).Results[0]
+			if r.Err != nil {
 				b.Fatal(r.Err)
 			}
 		}
@@ -697,8 +810,12 @@ func goldenMoved(t testing.TB) *engine.State {
 	})
 	b.submit("there")
 	x := a
-	for i, m := range []cell.Mode{cell.ModeFenced, cell.ModeStaged, cell.ModeStandby, cell.ModeTombstone} {
-		lane := cell.Lane{Tenant: cell.TenantID(fmt.Sprintf("t%d", i)), Class: cell.ClassInteractive}
+	for i, m := range []cell.Mode{
+		cell.ModeFenced, cell.ModeStaged, cell.ModeStandby, cell.ModeTombstone,
+	} {
+		lane := cell.Lane{
+			Tenant: cell.TenantID(fmt.Sprintf("t%d", i)), Class: cell.ClassInteractive,
+		}
 		p := sitePolicy()
 		p.Tenant = lane.Tenant
 		if m == cell.ModeStaged || m == cell.ModeTombstone {
@@ -707,8 +824,12 @@ func goldenMoved(t testing.TB) *engine.State {
 			x.must(&engine.PolicyFact{Policy: p})
 			x.must(&engine.TrackFact{Lane: lane, Move: siteMove})
 			for n := range 3 {
-				f := &engine.SubmitFact{ID: cell.JobID{8, byte(i), byte(n)}, Tenant: lane.Tenant, Class: lane.Class}
-				f.Spec = engine.Spec{Operation: "op", Key: fmt.Sprint(n), Retention: time.Duration(n) * time.Second}
+				f := &engine.SubmitFact{
+					ID: cell.JobID{8, byte(i), byte(n)}, Tenant: lane.Tenant, Class: lane.Class,
+				}
+				f.Spec = engine.Spec{
+					Operation: "op", Key: fmt.Sprint(n), Retention: time.Duration(n) * time.Second,
+				}
 				x.must(f)
 			}
 			x.must(&engine.CancelFact{ID: cell.JobID{8, byte(i), 0}, Tenant: lane.Tenant})
@@ -742,12 +863,16 @@ func TestMovedGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := restored.Check(); err != nil || restored.Hash() != s.Hash() || string(now) != string(old) {
+	err = restored.Check()
+	if err != nil || restored.Hash() != s.Hash() || string(now) != string(old) {
 		t.Errorf("the old bytes restore to another state: %v", err)
 	}
 	records := splitSnapshot(old)
 	for kind, n := range map[byte]int{9: 5, 10: 3} {
-		if got := len(slices.DeleteFunc(slices.Clone(records), func(r record) bool { return r.kind != kind })); got < n {
+		got := len(slices.DeleteFunc(slices.Clone(records), func(r record) bool {
+			return r.kind != kind
+		}))
+		if got < n {
 			t.Errorf("%d records of kind %d", got, kind)
 		}
 	}
@@ -770,10 +895,12 @@ func TestTotals(t *testing.T) {
 	})
 	accepted, ended := b.s.Totals()
 	if accepted != 5 || ended != 0 || b.s.Passed() != 5 {
-		t.Errorf("the last number is %d, %d of them passed by, and %d ended", accepted, b.s.Passed(), ended)
+		t.Errorf("the last number is %d, %d of them passed by, and %d ended",
+			accepted, b.s.Passed(), ended)
 	}
 	b.run(b.submit(""))
 	if accepted, ended := b.s.Totals(); accepted != 6 || ended != 1 || b.s.Passed() != 5 {
-		t.Errorf("the last number is %d, %d of them passed by, and %d ended", accepted, b.s.Passed(), ended)
+		t.Errorf("the last number is %d, %d of them passed by, and %d ended",
+			accepted, b.s.Passed(), ended)
 	}
 }

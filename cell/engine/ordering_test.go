@@ -57,7 +57,9 @@ func (r *orderRun) submit() {
 	now := r.now + 1
 	for range 1 + r.random.IntN(3) {
 		r.ids++
-		f := ordered(r.ids, engine.Ordering{Sequence: []string{"", "a", "a", "b"}[r.random.IntN(4)]})
+		f := ordered(r.ids, engine.Ordering{
+			Sequence: []string{"", "a", "a", "b"}[r.random.IntN(4)],
+		})
 		k := f.Spec.Links
 		if k.Sequence == "" || r.random.IntN(3) == 0 {
 			k.Unique, k.Replace = fmt.Sprint("u", r.random.IntN(2)), r.random.IntN(2) == 0
@@ -69,7 +71,8 @@ func (r *orderRun) submit() {
 		if r.random.IntN(8) == 0 {
 			f.Spec.Deadline = now + 50*second
 		}
-		f.Spec.Operation, f.Spec.Priority = []cell.Operation{"x", "y"}[r.random.IntN(2)], r.random.Int32N(2)
+		f.Spec.Operation = []cell.Operation{"x", "y"}[r.random.IntN(2)]
+		f.Spec.Priority = r.random.Int32N(2)
 		facts, want = append(facts, f), append(want, r.accept(f, now))
 	}
 	for i, got := range r.step(facts...).Results {
@@ -82,8 +85,8 @@ func (r *orderRun) submit() {
 
 func (r *orderRun) accept(f *engine.SubmitFact, now cell.Instant) engine.Result {
 	j := &orderedJob{
-		Ordering: f.Spec.Links.Ordering, id: f.ID, operation: f.Spec.Operation, state: engine.Delayed,
-		first: now, wakeAt: f.Spec.NotBefore, expiresAt: f.Spec.Deadline,
+		Ordering: f.Spec.Links.Ordering, id: f.ID, operation: f.Spec.Operation,
+		state: engine.Delayed, first: now, wakeAt: f.Spec.NotBefore, expiresAt: f.Spec.Deadline,
 	}
 	result := engine.Result{JobID: j.id}
 	if old := r.waiting(j); old != nil && !j.Replace {
@@ -135,7 +138,8 @@ func (r *orderRun) advance(j *orderedJob) {
 func (r *orderRun) retry(j *orderedJob) {
 	notBefore := r.s.Job(j.id).Spec.NotBefore
 	err := r.step(&engine.RetryFact{
-		ID: j.id, Tenant: "acme", KeepConditions: true, Overrides: engine.RetryOverrides{DropDeadline: true},
+		ID: j.id, Tenant: "acme", KeepConditions: true,
+		Overrides: engine.RetryOverrides{DropDeadline: true},
 	}).Results[0].Err
 	if refused := j.replaced || !j.started && r.waiting(j) != nil; refused != (err != nil) {
 		r.t.Fatalf("retrying %+v: %v", j, err)
@@ -187,7 +191,10 @@ func TestOrderingAgainstModel(t *testing.T) {
 			case n < 6:
 				r.advance(r.jobs[r.random.IntN(len(r.jobs))])
 			default: // the oldest unfinished job, so that sequences move
-				r.advance(r.jobs[max(0, slices.IndexFunc(r.jobs, func(j *orderedJob) bool { return !j.state.Ended() }))])
+				r.advance(r.jobs[max(0,
+					slices.IndexFunc(r.jobs, func(j *orderedJob) bool {
+						return !j.state.Ended()
+					}))])
 			}
 			r.disturb()
 			r.now += second / 1000 // a move sets the clock back
@@ -207,7 +214,9 @@ func TestImportKeepsThePlacesOfRetriedJobs(t *testing.T) {
 	r := newLinkRun(t, 2, map[string]int{})
 	o := engine.Ordering{Sequence: "s"}
 	a, b, c := ordered(1, o), ordered(2, o), ordered(3, o)
-	r.step(a, b, &engine.CancelFact{ID: a.ID, Tenant: "acme"}, &engine.RetryFact{ID: a.ID, Tenant: "acme"})
+	r.step(a, b, &engine.CancelFact{ID: a.ID, Tenant: "acme"}, &engine.RetryFact{
+		ID: a.ID, Tenant: "acme",
+	})
 	r.move()
 	r.step(c)
 	for _, f := range []*engine.SubmitFact{b, a, c} {
@@ -231,7 +240,8 @@ func TestRepeatedSubmissionReplacesNothing(t *testing.T) {
 	if x.s.Job(old.ID) != nil {
 		t.Error("the replaced job outlived its retention")
 	}
-	if r := x.do(repeat); !r.Duplicate || r.JobID != old.ID || x.s.Job(newer.ID).State != engine.Ready {
+	r := x.do(repeat)
+	if !r.Duplicate || r.JobID != old.ID || x.s.Job(newer.ID).State != engine.Ready {
 		t.Errorf("the repeat got %+v, and the newer job is %v", r, x.s.Job(newer.ID).State)
 	}
 }
@@ -261,7 +271,9 @@ func TestReplacedJobsSpareTheHistory(t *testing.T) {
 // payload and an idempotency key as in submitPlain.
 func sequencedBytes(tb testing.TB, jobs, sequences uint64) uint64 {
 	c := newCrowd(tb, 0)
-	content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)}}.Pack()
+	content := engine.Parts{
+		Payload: engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)},
+	}.Pack()
 	before := heapBytes()
 	for n := uint64(0); n < jobs; {
 		e := engine.Entry{Time: c.now}

@@ -44,7 +44,8 @@ func TestPreemptKeepsPlaceAndAttempt(t *testing.T) {
 		preempt.WakeAt = x.now + 50*second // ignored: a preempted job does not wait
 		x.must(preempt)
 		j := x.want(engine.Ready)
-		if j.Seq != before.Seq || j.Created != before.Created || j.Failed != 0 || j.Lost != 0 || j.Crashes != 0 || j.WakeAt != 0 {
+		if j.Seq != before.Seq || j.Created != before.Created || j.Failed != 0 || j.Lost != 0 ||
+			j.Crashes != 0 || j.WakeAt != 0 {
 			t.Errorf("%+v was %+v", j, before)
 		}
 		x.mustReject(late, engine.ErrLeaseStale)
@@ -122,7 +123,8 @@ func TestStarts(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	rate := func(jobs int64) {
 		x.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{
-			Tenant: "acme", Weight: 1000, Starts: tenancy.StartRate{Jobs: jobs, Per: time.Minute}, Epoch: 7,
+			Tenant: "acme", Weight: 1000,
+			Starts: tenancy.StartRate{Jobs: jobs, Per: time.Minute}, Epoch: 7,
 		}})
 	}
 	want := func(seconds ...cell.Instant) {
@@ -198,7 +200,9 @@ func TestEstimates(t *testing.T) {
 			}
 		}
 	}
-	for _, kind := range []engine.OutcomeKind{engine.OutcomeRelease, engine.OutcomeLoss, engine.OutcomeCrash, engine.OutcomePreempt} {
+	for _, kind := range []engine.OutcomeKind{
+		engine.OutcomeRelease, engine.OutcomeLoss, engine.OutcomeCrash, engine.OutcomePreempt,
+	} {
 		run("a", kind, 100, false)
 	}
 	run("a", engine.OutcomeSuccess, 100, true)
@@ -231,7 +235,8 @@ func TestResourcesAddUp(t *testing.T) {
 	g.Used = &cell.Resources{400_000, 6: 1}
 	x.must(g)
 	for _, s := range []*engine.State{x.s, x.restored()} {
-		if used := s.Job(x.id).Metering().Used; used == nil || *used != (cell.Resources{1_000_000, 7, 6: 1}) {
+		used := s.Job(x.id).Metering().Used
+		if used == nil || *used != (cell.Resources{1_000_000, 7, 6: 1}) {
 			t.Errorf("wrong resource usage: %v", used)
 		}
 	}
@@ -240,15 +245,23 @@ func TestResourcesAddUp(t *testing.T) {
 // The state rejects a tenant of an unknown organization, and a stale organization record.
 func TestOrganization(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
-	tenant := &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Epoch: 7}}
+	tenant := &engine.PolicyFact{
+		Policy: tenancy.TenantPolicy{
+			Tenant: "acme", Organization: "holding", Weight: 1000, Epoch: 7,
+		},
+	}
 	x.mustReject(tenant, engine.ErrOrganizationUnknown)
-	o := tenancy.OrganizationPolicy{Organization: "holding", Weight: 2000, Reservation: [2]cell.Rate{1, 2}, Limit: 9, Epoch: 3}
+	o := tenancy.OrganizationPolicy{
+		Organization: "holding", Weight: 2000, Reservation: [2]cell.Rate{1, 2}, Limit: 9, Epoch: 3,
+	}
 	x.must(&engine.OrganizationFact{Policy: o})
 	x.must(tenant)
 	stale := o
 	stale.Epoch = 2
 	x.mustReject(&engine.OrganizationFact{Policy: stale}, engine.ErrPolicyStale)
-	account := cell.OrganizationAccount{Lanes: [2]cell.LaneAccount{{Rounds: 2, Deficit: -9, Ahead: 5}, {}}, LimitTag: start}
+	account := cell.OrganizationAccount{
+		Lanes: [2]cell.LaneAccount{{Rounds: 2, Deficit: -9, Ahead: 5}, {}}, LimitTag: start,
+	}
 	x.index++
 	x.s.Apply(x.index, &engine.Entry{OrganizationAccounts: []engine.OrganizationAccountFact{
 		{Organization: "holding", Account: account}, {Organization: "nobody", Account: account},
@@ -267,12 +280,16 @@ func TestSnapshotWithoutItsParts(t *testing.T) {
 	base := splitSnapshot(snapshotOf(t, goldenWhole(t)))
 	for kind, want := range map[byte]error{6: nil, 7: engine.ErrSnapshot, 8: engine.ErrSnapshot} {
 		i := slices.IndexFunc(base, func(r record) bool { return r.kind == kind })
-		without := slices.DeleteFunc(slices.Clone(base), func(r record) bool { return r.kind == kind })
-		if _, err := engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(without))); !errors.Is(err, want) {
+		without := slices.DeleteFunc(slices.Clone(base), func(r record) bool {
+			return r.kind == kind
+		})
+		_, err := engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(without)))
+		if !errors.Is(err, want) {
 			t.Errorf("without records of kind %d: %v", kind, err)
 		}
 		twice := slices.Insert(slices.Clone(base), i+1, base[i])
-		if _, err := engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(twice))); !errors.Is(err, engine.ErrSnapshot) {
+		_, err = engine.Restore(fixtureLimits(), bytes.NewReader(sealSnapshot(twice)))
+		if !errors.Is(err, engine.ErrSnapshot) {
 			t.Errorf("with a record of kind %d twice: %v", kind, err)
 		}
 	}

@@ -69,7 +69,9 @@ func TestEvictionOrder(t *testing.T) {
 		"by age alone before level 6": {false, 15, 0, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := tieredSite(t, func(l *engine.Limits) { l.TieredRetention, l.FinishedJobsMax = c.tiered, 20 })
+			x := tieredSite(t, func(l *engine.Limits) {
+				l.TieredRetention, l.FinishedJobsMax = c.tiered, 20
+			})
 			for range c.failures {
 				x.finish(nil, engine.OutcomeFatal)
 			}
@@ -78,8 +80,10 @@ func TestEvictionOrder(t *testing.T) {
 					t.Fatal("a result is evicted before its caller can read it")
 				}
 			}
-			if f, s := x.s.Count(engine.Failed), x.s.Count(engine.Succeeded); f != c.failed || s != c.succeeded {
-				t.Errorf("%d failures and %d successes are kept, want %d and %d", f, s, c.failed, c.succeeded)
+			f, s := x.s.Count(engine.Failed), x.s.Count(engine.Succeeded)
+			if f != c.failed || s != c.succeeded {
+				t.Errorf("%d failures and %d successes are kept, want %d and %d",
+					f, s, c.failed, c.succeeded)
 			}
 		})
 	}
@@ -171,7 +175,8 @@ func (r *linkRun) neededJobs() map[cell.JobID]cell.JobID {
 		}
 		for _, d := range dependent.links.After {
 			for _, j := range r.model.jobs {
-				if (j.id == d.Job || d.Batch != "" && j.links.Batch == d.Batch) && r.s.Job(j.id) != nil {
+				if (j.id == d.Job || d.Batch != "" && j.links.Batch == d.Batch) &&
+					r.s.Job(j.id) != nil {
 					needed[j.id] = dependent.id
 				}
 			}

@@ -59,7 +59,8 @@ func (x *fixture) limited(f engine.Fact, limit string, scope cell.Scope, value, 
 	x.t.Helper()
 	r := x.do(f)
 	var e *cell.LimitError
-	if !errors.As(r.Err, &e) || e.Limit != limit || e.Scope != scope || e.Value != value || e.Bound != bound || e.RetryAfter <= 0 || e.Remedy == "" {
+	if !errors.As(r.Err, &e) || e.Limit != limit || e.Scope != scope || e.Value != value ||
+		e.Bound != bound || e.RetryAfter <= 0 || e.Remedy == "" {
 		x.t.Fatalf("%T: %+v, want %s of the %s at %d of %d", f, r, limit, scope, value, bound)
 	}
 }
@@ -90,7 +91,9 @@ func TestLateResult(t *testing.T) {
 
 // TestRescueAfterCompletion declares a lease lost that ended before (riverqueue/river#1302).
 func TestRescueAfterCompletion(t *testing.T) {
-	for _, rescue := range []engine.OutcomeKind{engine.OutcomeCrash, engine.OutcomeLoss, engine.OutcomeRelease, engine.OutcomeFailure} {
+	for _, rescue := range []engine.OutcomeKind{
+		engine.OutcomeCrash, engine.OutcomeLoss, engine.OutcomeRelease, engine.OutcomeFailure,
+	} {
 		x := newFixture(t, fixtureLimits())
 		x.waiting(0, 0)
 		x.must(x.lease())
@@ -106,15 +109,19 @@ func TestCrashSpendsNoAttempt(t *testing.T) {
 	f := x.submission()
 	f.Spec.Retry.AttemptsMax = 1
 	x.must(f)
-	for _, k := range []engine.OutcomeKind{engine.OutcomeCrash, engine.OutcomeLoss, engine.OutcomeRelease, engine.OutcomeCrash} {
+	for _, k := range []engine.OutcomeKind{
+		engine.OutcomeCrash, engine.OutcomeLoss, engine.OutcomeRelease, engine.OutcomeCrash,
+	} {
 		x.must(x.lease())
 		x.must(x.outcome(k))
 		x.want(engine.Ready)
 	}
 	x.must(x.lease())
 	x.must(x.outcome(engine.OutcomeFailure))
-	if j := x.want(engine.Failed); j.Failed != 1 || j.Lost != 3 || j.Crashes != 2 || j.Attempt != 5 {
-		t.Errorf("failed %d, lost %d, crashes %d of %d attempts", j.Failed, j.Lost, j.Crashes, j.Attempt)
+	j := x.want(engine.Failed)
+	if j.Failed != 1 || j.Lost != 3 || j.Crashes != 2 || j.Attempt != 5 {
+		t.Errorf("failed %d, lost %d, crashes %d of %d attempts",
+			j.Failed, j.Lost, j.Crashes, j.Attempt)
 	}
 }
 
@@ -162,7 +169,9 @@ func TestCancelRacesCompletion(t *testing.T) {
 		x := newFixture(t, fixtureLimits())
 		x.waiting(0, 0)
 		x.must(x.lease())
-		facts := []engine.Fact{&engine.CancelFact{ID: x.id, Tenant: "acme"}, x.outcome(engine.OutcomeSuccess)}
+		facts := []engine.Fact{
+			&engine.CancelFact{ID: x.id, Tenant: "acme"}, x.outcome(engine.OutcomeSuccess),
+		}
 		if !cancelFirst {
 			facts[0], facts[1] = facts[1], facts[0]
 		}
@@ -172,7 +181,8 @@ func TestCancelRacesCompletion(t *testing.T) {
 		}
 		if cancelFirst {
 			x.want(engine.Cancelled)
-			if r := a.Results[1]; !errors.Is(r.Err, engine.ErrLeaseStale) || r.State != engine.Cancelled {
+			r := a.Results[1]
+			if !errors.Is(r.Err, engine.ErrLeaseStale) || r.State != engine.Cancelled {
 				t.Errorf("the completion returned %+v", r)
 			}
 		} else {
@@ -188,7 +198,10 @@ func TestCancelRacesCompletion(t *testing.T) {
 // hibiken/asynq#842).
 func TestKeyAfterWindow(t *testing.T) {
 	for name, end := range map[string]func(*fixture){
-		"succeeded": func(x *fixture) { x.must(x.lease()); x.must(x.outcome(engine.OutcomeSuccess)) },
+		"succeeded": func(x *fixture) {
+			x.must(x.lease())
+			x.must(x.outcome(engine.OutcomeSuccess))
+		},
 		"failed":    func(x *fixture) { x.must(x.lease()); x.must(x.outcome(engine.OutcomeFatal)) },
 		"cancelled": func(x *fixture) { x.must(&engine.CancelFact{ID: x.id, Tenant: "acme"}) },
 		"quarantined": func(x *fixture) {
@@ -257,7 +270,8 @@ func TestKeysOfLanes(t *testing.T) {
 	// Two submissions of one key in one entry.
 	f, g := x.submission(), x.submission()
 	f.Spec.Key, g.Spec.Key, f.ID[0], g.ID[0] = "both", "both", 20, 21
-	if a := x.entry(f, g); a.Results[0].Err != nil || !a.Results[1].Duplicate || a.Results[1].JobID != f.ID {
+	a := x.entry(f, g)
+	if a.Results[0].Err != nil || !a.Results[1].Duplicate || a.Results[1].JobID != f.ID {
 		t.Errorf("got %+v", a.Results)
 	}
 }
@@ -268,9 +282,13 @@ func TestDeadline(t *testing.T) {
 		make func(*fixture)
 		want engine.JobState
 	}{
-		"delayed":              {func(x *fixture) { x.waiting(start+30*second, at) }, engine.Expired},
-		"ready":                {func(x *fixture) { x.waiting(0, at) }, engine.Expired},
-		"leased never expires": {func(x *fixture) { x.waiting(0, at); x.must(x.lease()) }, engine.Leased},
+		"delayed": {
+			func(x *fixture) { x.waiting(start+30*second, at) }, engine.Expired,
+		},
+		"ready": {func(x *fixture) { x.waiting(0, at) }, engine.Expired},
+		"leased never expires": {
+			func(x *fixture) { x.waiting(0, at); x.must(x.lease()) }, engine.Leased,
+		},
 		"back from a lease": {func(x *fixture) {
 			x.waiting(0, at)
 			x.must(x.lease())
@@ -284,10 +302,14 @@ func TestDeadline(t *testing.T) {
 			f.WakeAt = at + second
 			x.must(f)
 		}, engine.Expired},
-		"passed when submitted":   {func(x *fixture) { x.waiting(0, start-second) }, engine.Expired},
+		"passed when submitted": {
+			func(x *fixture) { x.waiting(0, start-second) }, engine.Expired,
+		},
 		"passed before the Epoch": {func(x *fixture) { x.waiting(0, -5) }, engine.Expired},
-		"passed on a delayed job": {func(x *fixture) { x.waiting(start+second, start-second) }, engine.Expired},
-		"at the wake-up":          {func(x *fixture) { x.waiting(at, at) }, engine.Expired},
+		"passed on a delayed job": {
+			func(x *fixture) { x.waiting(start+second, start-second) }, engine.Expired,
+		},
+		"at the wake-up": {func(x *fixture) { x.waiting(at, at) }, engine.Expired},
 		"of a lease that succeeds": {func(x *fixture) {
 			x.waiting(0, at)
 			x.must(x.lease())
@@ -330,10 +352,17 @@ func TestRetentionFreesMemory(t *testing.T) {
 		f := x.submission()
 		setPayloadBytes(&f.Spec, 10_000)
 		f.Spec.Retention = time.Second
-		apply(f, x.lease(), &engine.OutcomeFact{ID: x.id, Token: engine.Token{Epoch: 7, Attempt: 1, Nonce: 9}, Kind: engine.OutcomeFatal})
-		for attempt := int32(2); attempt < 5; attempt++ { // tried again and again, which must not pile up either
+		apply(f, x.lease(), &engine.OutcomeFact{
+			ID: x.id, Token: engine.Token{Epoch: 7, Attempt: 1, Nonce: 9},
+			Kind: engine.OutcomeFatal,
+		})
+		// tried again and again, which must not pile up either
+		for attempt := int32(2); attempt < 5; attempt++ {
 			apply(&engine.RetryFact{ID: x.id, Tenant: "acme"}, x.lease(),
-				&engine.OutcomeFact{ID: x.id, Token: engine.Token{Epoch: 7, Attempt: attempt, Nonce: 9}, Kind: engine.OutcomeFatal})
+				&engine.OutcomeFact{
+					ID: x.id, Token: engine.Token{Epoch: 7, Attempt: attempt, Nonce: 9},
+					Kind: engine.OutcomeFatal,
+				})
 		}
 	}
 	for i := range 500 {
@@ -419,7 +448,9 @@ func TestDropped(t *testing.T) {
 // When two tenants' results fill the cell, only the tenant that retains more loses any.
 func TestFinishedOfCell(t *testing.T) {
 	limits := fixtureLimits()
-	limits.FinishedBytesMax, limits.FinishedJobsMax, limits.FinishedCellBytesMax = 50_000, 1000, 60_000
+	limits.FinishedBytesMax = 50_000
+	limits.FinishedJobsMax = 1000
+	limits.FinishedCellBytesMax = 60_000
 	x := newFixture(t, limits)
 	run := func(i int, tenant cell.TenantID) {
 		x.number(i)
@@ -457,7 +488,8 @@ func TestDroppedCannotRetry(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	tableRows()["failed and dropped"](x)
 	var e *engine.StateError
-	if r := x.do(&engine.RetryFact{ID: x.id, Tenant: "acme"}); !errors.As(r.Err, &e) || !strings.Contains(e.Error(), "dropped") {
+	r := x.do(&engine.RetryFact{ID: x.id, Tenant: "acme"})
+	if !errors.As(r.Err, &e) || !strings.Contains(e.Error(), "dropped") {
 		t.Errorf("got %+v", r)
 	}
 }
@@ -468,7 +500,9 @@ func TestBacklogLimits(t *testing.T) {
 	limits := fixtureLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 10_000, 1<<30, 10_000
 	x := newFixture(t, limits)
-	x.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogJobsMax: 500}})
+	x.must(&engine.PolicyFact{
+		Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogJobsMax: 500},
+	})
 	for i := range 500 {
 		x.number(i)
 		x.must(x.submission())
@@ -490,14 +524,17 @@ func TestBacklogLimits(t *testing.T) {
 	x.number(503)
 	x.limited(x.submission(), "backlog_jobs_max", cell.ScopeLane, 501, 500)
 	x.number(0)
-	x.limited(&engine.RetryFact{ID: x.id, Tenant: "acme"}, "backlog_jobs_max", cell.ScopeLane, 501, 500)
+	x.limited(&engine.RetryFact{ID: x.id, Tenant: "acme"}, "backlog_jobs_max",
+		cell.ScopeLane, 501, 500)
 }
 
 func TestByteAndCellLimits(t *testing.T) {
 	limits := fixtureLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 3, 4000, 2
 	x := newFixture(t, limits)
-	x.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogBytesMax: 2000}})
+	x.must(&engine.PolicyFact{
+		Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogBytesMax: 2000},
+	})
 	f := x.submission()
 	setPayloadBytes(&f.Spec, 2001-f.Spec.Bytes()+2) // one too many
 	want := engine.NeverFits("backlog_bytes_max", 2001, 2000)
@@ -543,7 +580,10 @@ func TestPrecheckExtra(t *testing.T) {
 		"cell jobs":  {engine.Extra{CellJobs: 20}, "backlog_jobs_max"},
 		"cell bytes": {engine.Extra{CellBytes: 100_000}, "backlog_bytes_max"},
 		"keys":       {engine.Extra{Keys: 50}, "key_records_max"},
-		"just room":  {engine.Extra{LaneJobs: 19, CellJobs: 19, Keys: 49, LaneBytes: 100_000 - f.Spec.Bytes()}, ""},
+		"just room": {
+			engine.Extra{LaneJobs: 19, CellJobs: 19, Keys: 49, LaneBytes: 100_000 - f.Spec.Bytes()},
+			"",
+		},
 	} {
 		r, done := x.s.Precheck(f, c.extra)
 		var e *cell.LimitError
@@ -608,7 +648,8 @@ func TestRetryWithoutItsKey(t *testing.T) {
 		x.must(&engine.LimitsFact{Limits: l})
 		x.number(1)
 		x.must(x.submission())
-		x.limited(&engine.RetryFact{ID: first, Tenant: "acme"}, "key_records_max", cell.ScopeCell, 2, 1)
+		x.limited(&engine.RetryFact{ID: first, Tenant: "acme"}, "key_records_max",
+			cell.ScopeCell, 2, 1)
 	})
 }
 
@@ -620,8 +661,12 @@ func TestExtremes(t *testing.T) {
 			x := newFixture(t, fixtureLimits())
 			f := x.submission()
 			f.Spec.NotBefore, f.Spec.Retention = cell.Instant(v), time.Duration(w)
-			f.Spec.Cost, f.Spec.Priority, f.Spec.ExecutionTimeout = cell.Cost(v), math.MinInt32, time.Duration(w)
-			f.Spec.Retry = engine.Retry{AttemptsMax: math.MinInt32, DelayMin: time.Duration(v), DelayMax: time.Duration(w)}
+			f.Spec.Cost = cell.Cost(v)
+			f.Spec.Priority = math.MinInt32
+			f.Spec.ExecutionTimeout = time.Duration(w)
+			f.Spec.Retry = engine.Retry{
+				AttemptsMax: math.MinInt32, DelayMin: time.Duration(v), DelayMax: time.Duration(w),
+			}
 			x.do(f)
 			g := x.lease()
 			g.Lease.Charged, g.Lease.Duration, g.Lease.Sequence = cell.Cost(v), time.Duration(v), w
@@ -632,7 +677,8 @@ func TestExtremes(t *testing.T) {
 			x.do(o)
 			x.do(&engine.CancelFact{ID: x.id, Tenant: "acme", Charged: cell.Cost(w)})
 			x.do(&engine.PolicyFact{Policy: tenancy.TenantPolicy{
-				Tenant: "acme", Weight: cell.Weight(v), BacklogJobsMax: w, BacklogBytesMax: v, Epoch: math.MaxUint64,
+				Tenant: "acme", Weight: cell.Weight(v), BacklogJobsMax: w, BacklogBytesMax: v,
+				Epoch: math.MaxUint64,
 			}})
 			x.number(2)
 			x.do(x.submission())
@@ -655,7 +701,8 @@ func TestExtremes(t *testing.T) {
 	if _, err := engine.New(engine.Limits{}); err == nil || strings.Count(err.Error(), "\n") != 8 {
 		t.Errorf("limits of 0: %v", err)
 	}
-	if x.s.Lane(cell.Lane{Tenant: "acme"}) != nil || x.s.Lane(cell.Lane{Tenant: "acme", Class: 9}) != nil {
+	if x.s.Lane(cell.Lane{Tenant: "acme"}) != nil ||
+		x.s.Lane(cell.Lane{Tenant: "acme", Class: 9}) != nil {
 		t.Error("a lane of no class")
 	}
 }
@@ -714,14 +761,18 @@ func TestTimersPerEntry(t *testing.T) {
 
 // TestErrorText cuts long texts between characters.
 func TestErrorText(t *testing.T) {
-	for _, text := range []string{strings.Repeat("é", 51), "x" + strings.Repeat("é", 51), strings.Repeat("日", 40), strings.Repeat("a", 200)} {
+	for _, text := range []string{
+		strings.Repeat("é", 51), "x" + strings.Repeat("é", 51), strings.Repeat("日", 40),
+		strings.Repeat("a", 200),
+	} {
 		x := newFixture(t, fixtureLimits())
 		x.waiting(0, 0)
 		x.must(x.lease())
 		f := x.outcome(engine.OutcomeFatal)
 		f.Error = text
 		x.must(f)
-		if e := x.want(engine.Failed).Error; len(e) > 100 || len(e) < 97 || !utf8.ValidString(e) || !strings.HasPrefix(text, e) {
+		e := x.want(engine.Failed).Error
+		if len(e) > 100 || len(e) < 97 || !utf8.ValidString(e) || !strings.HasPrefix(text, e) {
 			t.Errorf("%q became %q", text, e)
 		}
 	}
@@ -745,7 +796,8 @@ func TestOtherTenantsJob(t *testing.T) {
 	x.waiting(0, 0)
 	x.mustReject(&engine.CancelFact{ID: x.id, Tenant: "globex"}, engine.ErrJobUnknown)
 	x.mustReject(&engine.RetryFact{ID: x.id, Tenant: "globex"}, engine.ErrJobUnknown)
-	if x.s.JobOf("globex", x.id) != nil || x.s.JobOf("", x.id) != nil || x.s.JobOf("acme", x.id) == nil {
+	if x.s.JobOf("globex", x.id) != nil || x.s.JobOf("", x.id) != nil ||
+		x.s.JobOf("acme", x.id) == nil {
 		t.Error("a job is not its tenant's alone")
 	}
 	x.s.List("globex", 0, func(j *engine.Job) bool {
@@ -778,14 +830,21 @@ func TestListPages(t *testing.T) {
 }
 
 func TestToken(t *testing.T) {
-	for _, token := range []engine.Token{{}, {1, 2, 3}, {math.MaxUint64, math.MaxInt32, math.MaxUint64}} {
+	for _, token := range []engine.Token{
+		{}, {1, 2, 3}, {math.MaxUint64, math.MaxInt32, math.MaxUint64},
+	} {
 		if got, err := engine.ParseToken("token", token.String()); err != nil || got != token {
 			t.Errorf("%v: got %v, %v", token, got, err)
 		}
 	}
-	for _, s := range []string{"", ".", "..", "1.2", "1.2.3.4", "g.0.0", "1.80000000.1", "-1.1.1", "1.2.10000000000000000", "1.2.3 ", strings.Repeat("1", 5000)} {
+	for _, s := range []string{
+		"", ".", "..", "1.2", "1.2.3.4", "g.0.0", "1.80000000.1", "-1.1.1", "1.2.10000000000000000",
+		"1.2.3 ", strings.Repeat("1", 5000),
+	} {
 		var e *cell.FieldError
-		if got, err := engine.ParseToken("lease.token", s); !errors.As(err, &e) || e.Field != "lease.token" || got != (engine.Token{}) || len(err.Error()) > 300 {
+		got, err := engine.ParseToken("lease.token", s)
+		if !errors.As(err, &e) || e.Field != "lease.token" || got != (engine.Token{}) ||
+			len(err.Error()) > 300 {
 			t.Errorf("%.30q: got %v, %v", s, got, err)
 		}
 	}
@@ -793,7 +852,8 @@ func TestToken(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	for st := range engine.JobState(12) {
-		if strings.HasPrefix(st.String(), "state(") == st.Valid() || st.Valid() && st.Ended() != (st >= engine.Succeeded) {
+		if strings.HasPrefix(st.String(), "state(") == st.Valid() ||
+			st.Valid() && st.Ended() != (st >= engine.Succeeded) {
 			t.Errorf("state %d is called %v", uint8(st), st)
 		}
 	}

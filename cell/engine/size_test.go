@@ -25,7 +25,9 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 	before := heapBytes()
 	for i := range tenants {
 		id := cell.TenantID(fmt.Sprint("tenant-", i))
-		c.apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
+		c.apply(&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1},
+		})
 	}
 	each := (heapBytes() - before) / tenants
 	t.Logf("an idle tenant takes %d bytes", each)

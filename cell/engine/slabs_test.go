@@ -126,8 +126,8 @@ func (b *backlog) compare() {
 	}
 }
 
-// TestSlabsDoNotChangeBehavior grows and shrinks a backlog during snapshots and inspections. Each round
-// continues from the previous round's restored state.
+// TestSlabsDoNotChangeBehavior grows and shrinks a backlog during snapshots and inspections. Each
+// round continues from the previous round's restored state.
 func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	b := &backlog{
 		t: t, d: rand.New(rand.NewPCG(1, 2)), with: newCrowd(t, 0).s, without: newCrowd(t, 0).s,

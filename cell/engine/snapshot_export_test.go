@@ -69,7 +69,8 @@ func TestIndexRejectsDamage(t *testing.T) {
 		flipped := slices.Clone(snapshot)
 		flipped[at] ^= 4
 		for _, damaged := range [][]byte{snapshot[:at], flipped} {
-			if _, err := engine.IndexSnapshot(bytes.NewReader(damaged)); !errors.Is(err, engine.ErrSnapshot) {
+			_, err := engine.IndexSnapshot(bytes.NewReader(damaged))
+			if !errors.Is(err, engine.ErrSnapshot) {
 				t.Fatalf("%d bytes, damaged at %d: %v", len(damaged), at, err)
 			}
 		}

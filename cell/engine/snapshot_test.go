@@ -37,7 +37,9 @@ func newCrowd(t testing.TB, n uint64) *crowd {
 	}
 	c := &crowd{t: t, s: s, now: start, size: n}
 	for i := range uint64(4) {
-		c.apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: crowdTenant(i), Weight: 1000, Epoch: 1}})
+		c.apply(&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{Tenant: crowdTenant(i), Weight: 1000, Epoch: 1},
+		})
 	}
 	for from := uint64(0); from < n; from += 1000 {
 		var facts []engine.Fact
@@ -60,14 +62,18 @@ func crowdTenant(i uint64) cell.TenantID {
 }
 
 func (c *crowd) submission(i uint64) *engine.SubmitFact {
-	f := &engine.SubmitFact{ID: crowdID(i), Tenant: crowdTenant(i), Class: cell.ClassBatch, Spec: engine.Spec{
-		Operation: "op", Key: "key-" + crowdID(i).String(), Content: engine.Parts{
-			Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"invoice":4711}`)},
-		}.Pack(),
-		Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Minute,
-	}}
+	f := &engine.SubmitFact{
+		ID: crowdID(i), Tenant: crowdTenant(i), Class: cell.ClassBatch, Spec: engine.Spec{
+			Operation: "op", Key: "key-" + crowdID(i).String(), Content: engine.Parts{
+				Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"invoice":4711}`)},
+			}.Pack(),
+			Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Minute,
+		},
+	}
 	if i%3 == 0 {
-		f.Spec.Keys = []cell.ConcurrencyKey{{Key: "customer-" + string(rune('a'+i%1000)), Max: int64(1 + i%5)}}
+		f.Spec.Keys = []cell.ConcurrencyKey{{
+			Key: "customer-" + string(rune('a'+i%1000)), Max: int64(1 + i%5),
+		}}
 	}
 	switch i % 10 {
 	case 2:
@@ -79,11 +85,17 @@ func (c *crowd) submission(i uint64) *engine.SubmitFact {
 }
 
 func (c *crowd) grant(i uint64) *engine.GrantFact {
-	return &engine.GrantFact{ID: crowdID(i), Lease: engine.Lease{Token: engine.Token{Nonce: i}, Session: "s", Worker: "w", Charged: 5}}
+	return &engine.GrantFact{
+		ID:    crowdID(i),
+		Lease: engine.Lease{Token: engine.Token{Nonce: i}, Session: "s", Worker: "w", Charged: 5},
+	}
 }
 
 func (c *crowd) outcome(i uint64, attempt int32, k engine.OutcomeKind) *engine.OutcomeFact {
-	return &engine.OutcomeFact{ID: crowdID(i), Token: engine.Token{Epoch: 1, Attempt: attempt, Nonce: i}, Kind: k, Charged: 7}
+	return &engine.OutcomeFact{
+		ID: crowdID(i), Token: engine.Token{Epoch: 1, Attempt: attempt, Nonce: i},
+		Kind: k, Charged: 7,
+	}
 }
 
 // apply applies facts as one entry and returns the number accepted.
@@ -108,12 +120,27 @@ func (c *crowd) churn(round uint64) int {
 		&engine.RetryFact{ID: crowdID(at(0)), Tenant: crowdTenant(at(0))},
 		c.outcome(at(1), 1, engine.OutcomeSuccess),
 		c.grant(at(4)),
-		&engine.ChargeFact{ID: crowdID(at(4)), Token: engine.Token{Epoch: 1, Attempt: 1, Nonce: at(4)}, Charged: 50},
+		&engine.ChargeFact{
+			ID:    crowdID(at(4)),
+			Token: engine.Token{Epoch: 1, Attempt: 1, Nonce: at(4)}, Charged: 50,
+		},
 		c.outcome(at(4), 1, engine.OutcomeFailure),
 		&engine.CancelFact{ID: crowdID(at(5)), Tenant: crowdTenant(at(5))},
-		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: crowdTenant(round), Weight: cell.Weight(round), Epoch: 1}},
-		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: cell.TenantID("new-" + crowdID(round).String()), Epoch: 1}},
-		&engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{Organization: cell.OrganizationID("new-" + crowdID(round%99).String())}},
+		&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{
+				Tenant: crowdTenant(round), Weight: cell.Weight(round), Epoch: 1,
+			},
+		},
+		&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{
+				Tenant: cell.TenantID("new-" + crowdID(round).String()), Epoch: 1,
+			},
+		},
+		&engine.OrganizationFact{
+			Policy: tenancy.OrganizationPolicy{
+				Organization: cell.OrganizationID("new-" + crowdID(round%99).String()),
+			},
+		},
 	)
 }
 
@@ -149,7 +176,8 @@ func TestSnapshotWhileApplying(t *testing.T) {
 	if !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
-	if uint64(taken) < 9*rounds || rounds < size/200 { // the test proves little unless nearly all facts were valid
+	// the test proves little unless nearly all facts were valid
+	if uint64(taken) < 9*rounds || rounds < size/200 {
 		t.Errorf("only %d facts were accepted in %d entries", taken, rounds)
 	}
 	if more, err := n.Next(nil); len(more) > 0 || !errors.Is(err, io.EOF) {
@@ -245,7 +273,8 @@ func BenchmarkApplyLifecycle(b *testing.B) {
 	const batch = 50
 	c := newCrowd(b, 0)
 	var encoded []byte
-	for i := uint64(0); b.Loop(); i++ { // an iteration is one job, from its submission to the end of its retention and its key's window
+	// an iteration is one job, from its submission to the end of its retention and its key's window
+	for i := uint64(0); b.Loop(); i++ {
 		if i%batch != 0 {
 			continue
 		}
@@ -253,7 +282,8 @@ func BenchmarkApplyLifecycle(b *testing.B) {
 		e := engine.Entry{Time: c.now}
 		for j := i; j < i+batch; j++ {
 			k := 4 + 10*j
-			e.Facts = append(e.Facts, c.submission(k), c.grant(k), c.outcome(k, 1, engine.OutcomeSuccess))
+			e.Facts = append(e.Facts, c.submission(k), c.grant(k),
+				c.outcome(k, 1, engine.OutcomeSuccess))
 		}
 		encoded = engine.AppendEntry(encoded[:0], &e)
 		c.decoded(encoded, 3*batch)

@@ -15,7 +15,8 @@ const importBytesMax = 3 << 20
 
 func TestEveryBudgetKeyMigrates(t *testing.T) {
 	const now = cell.Instant(1_800_000_000 * time.Second)
-	lane, move := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, cell.Move{Migration: "m", Attempt: 1}
+	lane := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}
+	move := cell.Move{Migration: "m", Attempt: 1}
 	policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}
 	apply := func(s *State, f Fact) {
 		t.Helper()
@@ -56,9 +57,13 @@ func TestEveryBudgetKeyMigrates(t *testing.T) {
 		if err != nil || len(records.Bytes) == 0 || len(records.Bytes) > importBytesMax {
 			t.Fatalf("exported %d bytes: %v", len(records.Bytes), err)
 		}
-		apply(target, &ImportFact{Lane: lane, Move: move, Begin: from, End: next, Records: records.Bytes})
+		apply(target, &ImportFact{
+			Lane: lane, Move: move, Begin: from, End: next, Records: records.Bytes,
+		})
 	}
-	apply(target, &ModeFact{Lane: lane, Mode: cell.ModeOpen, Epoch: 4, Move: move, Share: wholeShare})
+	apply(target, &ModeFact{
+		Lane: lane, Mode: cell.ModeOpen, Epoch: 4, Move: move, Share: wholeShare,
+	})
 
 	units := int64(0)
 	for _, w := range target.Tenant("acme").Spending {

@@ -20,7 +20,9 @@ func (d *memoryDisk) reset() {
 	d.files, d.hashed = map[uint64][]byte{}, map[cell.Lane][]engine.DigestPayload{}
 }
 
-func (d *memoryDisk) apply(s *engine.State, index uint64, e *engine.Entry, b []byte) engine.Applied {
+func (d *memoryDisk) apply(
+	s *engine.State, index uint64, e *engine.Entry, b []byte,
+) engine.Applied {
 	if d.files == nil {
 		d.reset()
 	}
@@ -93,14 +95,16 @@ func TestStubStandsForItsContent(t *testing.T) {
 			spec := x.s.Job(f.ID).Spec.Whole()
 			stub := spec.Content
 			if len(stub) > 100 || spec.Bytes() != f.Spec.Bytes() || !stub.HasLabel(labels[0]) ||
-				stub.PayloadBytes() != want.PayloadBytes() || stub.DataBytes() != len(payload.Data) {
+				stub.PayloadBytes() != want.PayloadBytes() ||
+				stub.DataBytes() != len(payload.Data) {
 				t.Errorf("%s: the stub %q does not describe its content", name, stub)
 			}
 			if !bytes.Equal(disk.fill(stub.Expand()), want) {
 				t.Errorf("%s: the stub expands to another content", name)
 			}
 			if got, ok := stub.Within(e.Logged); ok != packed || ok && !bytes.Equal(got, want) {
-				t.Errorf("%s, packed %v: Within returned %d bytes and %v", name, packed, len(got), ok)
+				t.Errorf("%s, packed %v: Within returned %d bytes and %v",
+					name, packed, len(got), ok)
 			}
 		}
 	}

@@ -36,7 +36,8 @@ type fixture struct {
 
 func fixtureLimits() engine.Limits {
 	return engine.Limits{
-		LiveJobsMax: 20, LiveBytesMax: 100_000, FinishedBytesMax: 4000, FinishedJobsMax: 5, FinishedCellBytesMax: 100_000, KeyRecordsMax: 50, KeyWindow: 100 * time.Second,
+		LiveJobsMax: 20, LiveBytesMax: 100_000, FinishedBytesMax: 4000, FinishedJobsMax: 5,
+		FinishedCellBytesMax: 100_000, KeyRecordsMax: 50, KeyWindow: 100 * time.Second,
 		CrashesMax: 3, ErrorBytesMax: 100, TimersPerEntryMax: 100,
 	}
 }
@@ -47,9 +48,14 @@ func newFixture(t testing.TB, limits engine.Limits, tenants ...cell.TenantID) *f
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &fixture{t: t, s: s, model: newModel(limits, map[string]int{}), now: start, id: cell.JobID{15: 1}, key: "k"}
+	x := &fixture{
+		t: t, s: s, model: newModel(limits, map[string]int{}), now: start,
+		id: cell.JobID{15: 1}, key: "k",
+	}
 	for _, tenant := range append([]cell.TenantID{"acme", "globex"}, tenants...) {
-		x.do(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: tenant, Weight: 1000, Epoch: 7}})
+		x.do(&engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{Tenant: tenant, Weight: 1000, Epoch: 7},
+		})
 	}
 	return x
 }
@@ -70,7 +76,8 @@ func (x *fixture) entry(facts ...engine.Fact) engine.Applied {
 	}
 	for i, g := range got.Results {
 		w := want[i]
-		if g.JobID != w.JobID || g.State != w.State || g.Duplicate != w.Duplicate || errorText(g.Err) != errorText(w.Err) {
+		if g.JobID != w.JobID || g.State != w.State || g.Duplicate != w.Duplicate ||
+			errorText(g.Err) != errorText(w.Err) {
 			x.t.Fatalf("%T: got %+v, want the model's %+v", facts[i], g, w)
 		}
 	}
@@ -103,7 +110,9 @@ func (x *fixture) submission() *engine.SubmitFact {
 }
 
 func (x *fixture) lease() *engine.GrantFact {
-	return &engine.GrantFact{ID: x.id, Lease: engine.Lease{Token: engine.Token{Nonce: 9}, Session: "s", Charged: 10}}
+	return &engine.GrantFact{
+		ID: x.id, Lease: engine.Lease{Token: engine.Token{Nonce: 9}, Session: "s", Charged: 10},
+	}
 }
 
 func (x *fixture) outcome(k engine.OutcomeKind) *engine.OutcomeFact {
@@ -269,17 +278,27 @@ func tableCommands() commandSet {
 	c.leases()
 	for _, tenant := range []cell.TenantID{"acme", "globex"} {
 		by := " by " + string(tenant)
-		c.fact("cancel"+by, func(x *fixture) engine.Fact { return &engine.CancelFact{ID: x.id, Tenant: tenant, Charged: 20} })
-		c.fact("retry"+by, func(x *fixture) engine.Fact { return &engine.RetryFact{ID: x.id, Tenant: tenant} })
+		c.fact("cancel"+by, func(x *fixture) engine.Fact {
+			return &engine.CancelFact{ID: x.id, Tenant: tenant, Charged: 20}
+		})
+		c.fact("retry"+by, func(x *fixture) engine.Fact {
+			return &engine.RetryFact{ID: x.id, Tenant: tenant}
+		})
 	}
 	c.fact("policy", func(*fixture) engine.Fact {
 		return &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: 5, Epoch: 8}}
 	})
 	c.fact("policy of an organization there is not", func(*fixture) engine.Fact {
-		return &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 5, Epoch: 8}}
+		return &engine.PolicyFact{
+			Policy: tenancy.TenantPolicy{
+				Tenant: "acme", Organization: "holding", Weight: 5, Epoch: 8,
+			},
+		}
 	})
 	c.fact("organization", func(*fixture) engine.Fact {
-		return &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{Organization: "holding", Weight: 5, Epoch: 1}}
+		return &engine.OrganizationFact{
+			Policy: tenancy.OrganizationPolicy{Organization: "holding", Weight: 5, Epoch: 1},
+		}
 	})
 	c.fact("limits", func(*fixture) engine.Fact {
 		l := fixtureLimits()
@@ -287,7 +306,8 @@ func tableCommands() commandSet {
 		return &engine.LimitsFact{Limits: l}
 	})
 	for name, wait := range map[string]cell.Instant{
-		"wait 10 s for the wake-up": 10, "wait 20 s for the deadline": 20, "wait 60 s for the retention": 60, "wait 101 s for the key": 101,
+		"wait 10 s for the wake-up": 10, "wait 20 s for the deadline": 20,
+		"wait 60 s for the retention": 60, "wait 101 s for the key": 101,
 	} {
 		c[name] = func(x *fixture) string {
 			a := x.pass(x.now + wait*second)
@@ -319,7 +339,9 @@ func (c commandSet) submissions() {
 func (c commandSet) leases() {
 	c.fact("grant", func(x *fixture) engine.Fact { return x.lease() })
 	c.fact("resume", func(x *fixture) engine.Fact {
-		return &engine.GrantFact{ID: x.id, Lease: engine.Lease{Token: x.outcome(engine.OutcomeLoss).Token}, Resume: true}
+		return &engine.GrantFact{
+			ID: x.id, Lease: engine.Lease{Token: x.outcome(engine.OutcomeLoss).Token}, Resume: true,
+		}
 	})
 	for k := engine.OutcomeSuccess; k <= engine.OutcomePreempt; k++ {
 		c.fact(k.String(), func(x *fixture) engine.Fact { return x.outcome(k) })
@@ -370,9 +392,12 @@ func outcomeText(r engine.Result) string {
 func tableView(x *fixture) string {
 	var b strings.Builder
 	if j := x.s.Job(x.id); j != nil {
-		fmt.Fprintf(&b, "%v attempt=%d failed=%d lost=%d crashes=%d last=%q charged=%d", j.State, j.Attempt, j.Failed, j.Lost, j.Crashes,
+		fmt.Fprintf(&b, "%v attempt=%d failed=%d lost=%d crashes=%d last=%q charged=%d",
+			j.State, j.Attempt, j.Failed, j.Lost, j.Crashes,
 			j.LastOutcome, j.Charged)
-		for name, at := range map[string]cell.Instant{"created": j.Created, "finished": j.Finished} {
+		for name, at := range map[string]cell.Instant{
+			"created": j.Created, "finished": j.Finished,
+		} {
 			if at < 0 || at > x.now || name == "finished" && (at != 0) != j.State.Ended() {
 				x.t.Errorf("%s is %d", name, at)
 			}
@@ -439,7 +464,8 @@ func TestTable(t *testing.T) {
 		}
 	}
 	if testenv.Rewrite() {
-		if err := os.WriteFile(file, []byte(strings.TrimPrefix(b.String(), "\n")), 0o600); err != nil {
+		err := os.WriteFile(file, []byte(strings.TrimPrefix(b.String(), "\n")), 0o600)
+		if err != nil {
 			t.Fatal(err)
 		}
 		return

@@ -20,7 +20,9 @@ func TestCountsEqualALog(t *testing.T) {
 		var failures []cell.Instant
 		now := start
 		for range rapid.IntRange(1, 60).Draw(t, "events") {
-			now = now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, time.Minute, time.Hour}).Draw(t, "pause"))
+			now = now.Add(rapid.SampledFrom([]time.Duration{
+				0, time.Second, time.Minute, time.Hour,
+			}).Draw(t, "pause"))
 			if rapid.Bool().Draw(t, "fails") {
 				f.Fail(now, Failure{Tenant: "acme", Name: "op", First: true})
 				failures = append(failures, now)
@@ -36,7 +38,8 @@ func TestCountsEqualALog(t *testing.T) {
 			for _, x := range f.Of(now, "acme", finished) {
 				got += x.Failed
 			}
-			if got != want || len(f.Of(now, "globex", finished)) > 0 || want == 0 && len(f.tenants) > 0 {
+			if got != want || len(f.Of(now, "globex", finished)) > 0 ||
+				want == 0 && len(f.tenants) > 0 {
 				t.Fatalf("%d failures, want %d; %d tenants", got, want, len(f.tenants))
 			}
 		}

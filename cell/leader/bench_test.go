@@ -34,7 +34,9 @@ func newBenchCell(b *testing.B, tenants int) *benchCell {
 	}
 	p := &Policy{}
 	for i := range tenants {
-		p.Policies = append(p.Policies, tenancy.TenantPolicy{Tenant: tenantName(i), Weight: 1000, Epoch: 1})
+		p.Policies = append(p.Policies, tenancy.TenantPolicy{
+			Tenant: tenantName(i), Weight: 1000, Epoch: 1,
+		})
 	}
 	c.lead.Enqueue(&Call{Policy: p})
 	c.drive()
@@ -69,9 +71,12 @@ func (c *benchCell) item(tenant int, keyed bool) engine.SubmitFact {
 		Tenant: tenantName(tenant), Class: cell.ClassBatch,
 		Spec: engine.Spec{
 			Operation: "report.render", Content: engine.Parts{
-				Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"order":123456789}`)},
+				Payload: engine.Payload{
+					Kind: engine.PayloadJSON, Data: []byte(`{"order":123456789}`),
+				},
 			}.Pack(),
-			Retry: engine.Retry{AttemptsMax: 5, DelayMin: time.Second, DelayMax: time.Minute}, Retention: time.Hour,
+			Retry:     engine.Retry{AttemptsMax: 5, DelayMin: time.Second, DelayMax: time.Minute},
+			Retention: time.Hour,
 		},
 	}
 	binary.BigEndian.PutUint64(f.ID[8:], c.ids)
@@ -130,8 +135,10 @@ func BenchmarkOpenPolls(b *testing.B) {
 			c := newBenchCell(b, 20)
 			poll := func(n int, sequence int64) *Poll {
 				p := &Poll{
-					Session: SessionID{Name: fmt.Sprint("worker-", n)}, Worker: "worker", Operations: []cell.Operation{"report.render"},
-					Classes: [2]bool{true, true}, Slots: 1, Want: 1, Sequence: sequence, Until: c.now.Add(24 * time.Hour), LeaseDuration: time.Hour,
+					Session: SessionID{Name: fmt.Sprint("worker-", n)}, Worker: "worker",
+					Operations: []cell.Operation{"report.render"}, Classes: [2]bool{true, true},
+					Slots: 1, Want: 1, Sequence: sequence, Until: c.now.Add(24 * time.Hour),
+					LeaseDuration: time.Hour,
 				}
 				c.lead.Enqueue(&Call{Poll: p})
 				return p
@@ -147,7 +154,11 @@ func BenchmarkOpenPolls(b *testing.B) {
 				first := open[0]
 				le := first.Leases[0]
 				c.lead.Enqueue(&Call{Report: &Report{
-					Session: first.Session, Outcomes: []Outcome{{JobID: le.JobID, Token: le.Token, Kind: engine.OutcomeSuccess, RunTime: 1000}},
+					Session: first.Session,
+					Outcomes: []Outcome{{
+						JobID: le.JobID, Token: le.Token,
+						Kind: engine.OutcomeSuccess, RunTime: 1000,
+					}},
 				}})
 				open = append(open[1:], first)
 				again := *first
@@ -184,8 +195,9 @@ func newDrain(b *testing.B, jobs int) *drain {
 	for i := range d.sessions {
 		d.sessions[i] = SessionID{Name: fmt.Sprintf("worker-%d", i)}
 		p := &Poll{
-			Session: d.sessions[i], Worker: "worker", Operations: []cell.Operation{"report.render"}, Classes: [2]bool{true, true},
-			Slots: 32, Prefetch: 32, Want: 64, Sequence: 1, Until: c.now.Add(time.Minute), LeaseDuration: time.Minute,
+			Session: d.sessions[i], Worker: "worker", Operations: []cell.Operation{"report.render"},
+			Classes: [2]bool{true, true}, Slots: 32, Prefetch: 32, Want: 64, Sequence: 1,
+			Until: c.now.Add(time.Minute), LeaseDuration: time.Minute,
 		}
 		c.lead.Enqueue(&Call{Poll: p})
 		c.drive()
@@ -201,9 +213,15 @@ func (d *drain) run() {
 		for i := range d.sessions {
 			d.sequence[i]++
 			n := min(32, len(d.held[i]))
-			r := &Report{Session: d.sessions[i], Sequence: d.sequence[i], Want: 32, Outcomes: make([]Outcome, n)}
+			r := &Report{
+				Session: d.sessions[i], Sequence: d.sequence[i], Want: 32,
+				Outcomes: make([]Outcome, n),
+			}
 			for k, le := range d.held[i][:n] {
-				r.Outcomes[k] = Outcome{JobID: le.JobID, Token: le.Token, Kind: engine.OutcomeSuccess, RunTime: time.Millisecond}
+				r.Outcomes[k] = Outcome{
+					JobID: le.JobID, Token: le.Token, Kind: engine.OutcomeSuccess,
+					RunTime: time.Millisecond,
+				}
 			}
 			d.held[i] = d.held[i][n:]
 			done += n
@@ -233,9 +251,14 @@ func BenchmarkFence(b *testing.B) {
 				c.lead.Enqueue(&Call{Submit: s})
 				c.drive()
 			}
-			f := engine.ModeFact{Lane: cell.Lane{Tenant: tenantName(0), Class: cell.ClassBatch}, Move: cell.Move{Migration: "m", Attempt: 1}, Epoch: 1}
+			f := engine.ModeFact{
+				Lane: cell.Lane{Tenant: tenantName(0), Class: cell.ClassBatch},
+				Move: cell.Move{Migration: "m", Attempt: 1}, Epoch: 1,
+			}
 			for b.Loop() {
-				for _, f.Mode = range []cell.Mode{cell.ModeFenced, cell.ModeStandby, cell.ModeOpen} {
+				for _, f.Mode = range []cell.Mode{
+					cell.ModeFenced, cell.ModeStandby, cell.ModeOpen,
+				} {
 					f.Epoch++
 					m := &Move{Fact: &f}
 					c.lead.Enqueue(&Call{Move: m})

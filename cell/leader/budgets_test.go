@@ -61,7 +61,9 @@ func TestBudgetHoldsThroughLeaders(t *testing.T) {
 				t.Fatalf("seed %d: the budget is exceeded at %v", seed, w.since(w.now))
 			}
 		}
-		w.commit = func() time.Duration { return time.Duration(w.rng.Int64N(int64(3 * time.Millisecond))) }
+		w.commit = func() time.Duration {
+			return time.Duration(w.rng.Int64N(int64(3 * time.Millisecond)))
+		}
 		w.loseEntry = 0.005
 		w.worker("one", 8, 2).start()
 		w.worker("two", 8, 2).start()

@@ -9,10 +9,12 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// TestSmallCallOvertakesFloods queues many large calls, and then a small call of another tenant. The
-// small call must be in the next entry, or in one of the next few if very many tenants flood.
+// TestSmallCallOvertakesFloods queues many large calls, and then a small call of another tenant.
+// The small call must be in the next entry, or in one of the next few if very many tenants flood.
 func TestSmallCallOvertakesFloods(t *testing.T) {
-	for _, flood := range []struct{ tenants, calls, entries int }{{1, 200, 1}, {24, 20, 1}, {200, 5, 10}} {
+	for _, flood := range []struct{ tenants, calls, entries int }{
+		{1, 200, 1}, {24, 20, 1}, {200, 5, 10},
+	} {
 		t.Run(fmt.Sprintf("tenants=%d", flood.tenants), func(t *testing.T) {
 			c := newRoomCell(t, engine.DefaultLimits())
 			lane := func(tenant string) cell.Lane {
@@ -49,14 +51,15 @@ func TestSmallCallOvertakesFloods(t *testing.T) {
 	}
 }
 
-// TestEntriesShrinkUnderContention submits a large batch. It fills whole entries while its tenant is
-// alone, and only part of each until other tenants have been idle for a while.
+// TestEntriesShrinkUnderContention submits a large batch. It fills whole entries while its tenant
+// is alone, and only part of each until other tenants have been idle for a while.
 func TestEntriesShrinkUnderContention(t *testing.T) {
 	c := newRoomCell(t, engine.DefaultLimits())
 	for _, id := range []cell.TenantID{"noisy", "quiet"} {
 		c.tenant(id, "", cell.WeightDefault)
 	}
-	noisy, quiet := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}, cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
+	noisy := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}
+	quiet := cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
 	// full returns the number of jobs in a batch's first entry.
 	full := func() int64 {
 		before, _ := c.state.Live()
@@ -82,14 +85,15 @@ func TestEntriesShrinkUnderContention(t *testing.T) {
 	}
 }
 
-// TestLargeJobsYieldToSmallOnes submits large jobs while another tenant submits one small job per entry.
-// Only every second entry has a large job, and every entry has a small one.
+// TestLargeJobsYieldToSmallOnes submits large jobs while another tenant submits one small job per
+// entry. Only every second entry has a large job, and every entry has a small one.
 func TestLargeJobsYieldToSmallOnes(t *testing.T) {
 	c := newRoomCell(t, engine.DefaultLimits())
 	for _, id := range []cell.TenantID{"noisy", "quiet"} {
 		c.tenant(id, "", cell.WeightDefault)
 	}
-	noisy, quiet := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}, cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
+	noisy := cell.Lane{Tenant: "noisy", Class: cell.ClassBatch}
+	quiet := cell.Lane{Tenant: "quiet", Class: cell.ClassBatch}
 	c.do(&Call{Submit: c.submission(quiet, 1, nil, false)})
 	const large = 20
 	batch := &Call{Submit: c.submission(noisy, large, make([]byte, 512<<10), false)}

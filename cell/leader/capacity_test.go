@@ -65,11 +65,19 @@ func (c *backlogCell) entry() []*Call {
 	return append(done, more...)
 }
 
-func (c *backlogCell) tenant(id cell.TenantID, organization cell.OrganizationID, weight cell.Weight) {
+func (c *backlogCell) tenant(
+	id cell.TenantID, organization cell.OrganizationID, weight cell.Weight,
+) {
 	c.tb.Helper()
-	p := &Policy{Policies: []tenancy.TenantPolicy{{Tenant: id, Organization: organization, Weight: weight, Epoch: 1}}}
+	p := &Policy{
+		Policies: []tenancy.TenantPolicy{{
+			Tenant: id, Organization: organization, Weight: weight, Epoch: 1,
+		}},
+	}
 	if organization != "" {
-		p.Organizations = []tenancy.OrganizationPolicy{{Organization: organization, Weight: cell.WeightDefault, Epoch: 1}}
+		p.Organizations = []tenancy.OrganizationPolicy{{
+			Organization: organization, Weight: cell.WeightDefault, Epoch: 1,
+		}}
 	}
 	c.do(&Call{Policy: p})
 	for _, r := range p.Results {
@@ -104,7 +112,10 @@ func (c *backlogCell) submission(lane cell.Lane, n int, payload []byte, keyed bo
 		for b := range 8 {
 			id[b] = byte(c.ids >> (8 * b))
 		}
-		f := engine.SubmitFact{ID: id, Tenant: lane.Tenant, Class: lane.Class, Spec: engine.Spec{Operation: "op", Retention: 24 * time.Hour}}
+		f := engine.SubmitFact{
+			ID: id, Tenant: lane.Tenant, Class: lane.Class,
+			Spec: engine.Spec{Operation: "op", Retention: 24 * time.Hour},
+		}
 		f.Spec.Content = content
 		if keyed {
 			f.Spec.Key = fmt.Sprint(c.ids)
@@ -135,7 +146,8 @@ func (c *backlogCell) checkHoldings(t testing.TB, lane cell.Lane) {
 	})
 	want.parent = organization != ""
 	c.lead.draft.reset(c.now, c.now, 0)
-	if have := c.lead.held(l, c.lead.laneState(lane), c.state.Organization(organization)); have != want {
+	have := c.lead.held(l, c.lead.laneState(lane), c.state.Organization(organization))
+	if have != want {
 		t.Errorf("%v holds %+v, its jobs come to %+v", lane, have, want)
 	}
 }
@@ -156,8 +168,10 @@ func TestNewcomers(t *testing.T) {
 		var lanes []cell.Lane
 		for i := range rapid.IntRange(1, 12).Draw(rt, "floods") {
 			id := cell.TenantID(fmt.Sprintf("flood-%d", i))
-			organization := rapid.SampledFrom([]cell.OrganizationID{"", "acme"}).Draw(rt, "organization")
-			c.tenant(id, organization, rapid.SampledFrom([]cell.Weight{0, 100, 1000, 1e6}).Draw(rt, "weight"))
+			organization := rapid.SampledFrom([]cell.OrganizationID{"", "acme"}).Draw(rt,
+				"organization")
+			c.tenant(id, organization,
+				rapid.SampledFrom([]cell.Weight{0, 100, 1000, 1e6}).Draw(rt, "weight"))
 			for _, class := range cell.Classes() {
 				lanes = append(lanes, cell.Lane{Tenant: id, Class: class})
 			}
@@ -167,7 +181,10 @@ func TestNewcomers(t *testing.T) {
 			payload := rapid.SampledFrom(payloads).Draw(rt, "payload")
 			n := rapid.SampledFrom([]int{100, 1000, 4000}).Draw(rt, "jobs")
 			_, err := c.submit(lane, n, payload, rapid.Bool().Draw(rt, "keyed"))
-			if limit := (*cell.LimitError)(nil); err != nil && (!errors.As(err, &limit) || limit.Scope != cell.ScopeLane || limit.Value <= limit.Bound) {
+			limit := (*cell.LimitError)(nil)
+			if err != nil &&
+				(!errors.As(err, &limit) || limit.Scope != cell.ScopeLane ||
+					limit.Value <= limit.Bound) {
 				rt.Fatalf("%v got %v, want a lane limit error", lane, err)
 			}
 		}
@@ -176,7 +193,9 @@ func TestNewcomers(t *testing.T) {
 		c.tenant("member", "acme", cell.WeightDefault)
 		for _, id := range []cell.TenantID{"new", "member"} {
 			for _, class := range cell.Classes() {
-				if _, err := c.submit(cell.Lane{Tenant: id, Class: class}, 1, make([]byte, 64<<10), true); err != nil {
+				_, err := c.submit(cell.Lane{Tenant: id, Class: class}, 1,
+					make([]byte, 64<<10), true)
+				if err != nil {
 					rt.Fatalf("%v of %v: %v", class, id, err)
 				}
 			}
@@ -195,12 +214,16 @@ func TestNewTenantsHaveCapacity(t *testing.T) {
 	for i := range 6 {
 		flood := cell.TenantID(fmt.Sprintf("flood-%d", i))
 		c.tenant(flood, "", cell.WeightDefault)
-		c.do(&Call{Submit: c.submission(cell.Lane{Tenant: flood, Class: cell.ClassBatch}, 30_000, nil, false)})
+		c.do(&Call{
+			Submit: c.submission(cell.Lane{Tenant: flood, Class: cell.ClassBatch},
+				30_000, nil, false),
+		})
 	}
 	c.tenant("new", "", cell.WeightDefault)
 	for _, class := range cell.Classes() {
 		const ordinary = 32_000 / reserveParts / ordinaryParts
-		if n, err := c.submit(cell.Lane{Tenant: "new", Class: class}, ordinary, nil, true); n != ordinary {
+		n, err := c.submit(cell.Lane{Tenant: "new", Class: class}, ordinary, nil, true)
+		if n != ordinary {
 			t.Errorf("%v: %d of %d jobs were accepted: %v", class, n, ordinary, err)
 		}
 	}
@@ -225,8 +248,10 @@ func TestLoneFlood(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cl := newRoomCell(t, limits)
 			cl.tenant("a", "", c.weight)
-			first, _ := cl.submit(cell.Lane{Tenant: "a", Class: cell.ClassBatch}, 6000, c.payload, c.keyed)
-			second, _ := cl.submit(cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, 6000, c.payload, c.keyed)
+			first, _ := cl.submit(cell.Lane{Tenant: "a", Class: cell.ClassBatch}, 6000,
+				c.payload, c.keyed)
+			second, _ := cl.submit(cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, 6000,
+				c.payload, c.keyed)
 			used, capacity := c.of(cl.state)
 			if share := float64(used) / float64(capacity); share < c.least || share > 0.8 {
 				t.Errorf("the tenant holds %.3f of the cell's capacity", share)
@@ -251,7 +276,9 @@ func TestKeysOfATenant(t *testing.T) {
 		t.Fatalf("%d of 9 jobs were accepted: %v", n, err)
 	}
 	n, err := c.submit(lane, 3, nil, true)
-	if limit := (*cell.LimitError)(nil); n != 1 || !errors.As(err, &limit) || limit.Limit != "keys_max" || limit.Value != 11 || limit.Bound != 10 {
+	limit := (*cell.LimitError)(nil)
+	if n != 1 || !errors.As(err, &limit) || limit.Limit != "keys_max" || limit.Value != 11 ||
+		limit.Bound != 10 {
 		t.Errorf("%d of 3 jobs were accepted: %v", n, err)
 	}
 	if n, err := c.submit(lane, 3, nil, false); n != 3 || err != nil {
@@ -287,7 +314,8 @@ func TestKeysOfASteadyTenant(t *testing.T) {
 			c.do(&Call{Bulk: end})
 		}
 		if (refused == 0) != all {
-			t.Errorf("at %d jobs a second %d are refused, and %d keys are kept", rate, refused, c.state.Keys())
+			t.Errorf("at %d jobs a second %d are refused, and %d keys are kept",
+				rate, refused, c.state.Keys())
 		}
 	}
 }
@@ -329,13 +357,19 @@ func TestFloodOfTenants(t *testing.T) {
 // full.
 func TestFloorOfNewcomers(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		r := resource{limit: "jobs", capacity: rapid.Int64Range(10_000, 3_000_000).Draw(rt, "capacity"), floor: floorRecords()}
+		r := resource{
+			limit: "jobs", capacity: rapid.Int64Range(10_000, 3_000_000).Draw(rt, "capacity"),
+			floor: floorRecords(),
+		}
 		one := rapid.Int64Range(1, 10).Draw(rt, "one")
 		if rapid.Bool().Draw(rt, "bytes") {
-			r.capacity, r.floor, one = r.capacity<<10, floorBytes(), rapid.Int64Range(1500, 70_000).Draw(rt, "job")
+			r.capacity = r.capacity << 10
+			r.floor = floorBytes()
+			one = rapid.Int64Range(1500, 70_000).Draw(rt, "job")
 		}
 		reserve := r.capacity / reserveParts
-		weights := rapid.SliceOfN(rapid.SampledFrom([]cell.Weight{0, 100, 1000, 1e6}), 1, 8).Draw(rt, "weights")
+		weights := rapid.SliceOfN(rapid.SampledFrom([]cell.Weight{0, 100, 1000, 1e6}), 1,
+			8).Draw(rt, "weights")
 		for n := range rapid.IntRange(0, 300).Draw(rt, "floods") {
 			r.take(one, weights[n%len(weights)])
 		}

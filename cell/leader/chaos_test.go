@@ -15,7 +15,8 @@ import (
 )
 
 // simulations is the number of random simulations per test. Each uses its index as its seed.
-var simulations = flag.Uint64("simulations", testenv.Size[uint64](4, 12), "how many random simulations to run")
+var simulations = flag.Uint64("simulations", testenv.Size[uint64](4, 12),
+	"how many random simulations to run")
 
 // TestNothingLost injects lost responses and entries, abandoned polls, dying and draining workers,
 // and leader restarts. Every accepted job must finish once, no success may count twice, and every
@@ -56,7 +57,9 @@ func chaos(t *testing.T, seed uint64, gentle bool) *simulation {
 	cfg.Sched.Quantum = 1000 * (1 + rng.Int64N(50))
 	for i := range cfg.Sched.Bulkheads {
 		b := &cfg.Sched.Bulkheads[i]
-		b.NominalParts, b.LendablePercent, b.BorrowMaxPercent = 1+rng.Int64N(5), 50*rng.Int64N(3), 100-50*rng.Int64N(2)
+		b.NominalParts = 1 + rng.Int64N(5)
+		b.LendablePercent = 50 * rng.Int64N(3)
+		b.BorrowMaxPercent = 100 - 50*rng.Int64N(2)
 		if rng.IntN(2) == 0 {
 			b.LendAfter = time.Duration(rng.IntN(3000)) * time.Millisecond
 		}
@@ -77,8 +80,8 @@ func chaos(t *testing.T, seed uint64, gentle bool) *simulation {
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
 	}
 	c := &chaosRun{
-		simulation: w, rng: rng, gentle: gentle, unordered: seed%3 != 1, lossy: 0.2 * float64(rng.IntN(3)),
-		ops: []cell.Operation{"op", "pdf", "mail"},
+		simulation: w, rng: rng, gentle: gentle, unordered: seed%3 != 1,
+		lossy: 0.2 * float64(rng.IntN(3)), ops: []cell.Operation{"op", "pdf", "mail"},
 	}
 	if seed%2 == 1 {
 		c.deal = rand.New(rand.NewPCG(seed, 3))
@@ -169,7 +172,8 @@ func (c *chaosRun) policy(tenant cell.TenantID) tenancy.TenantPolicy {
 	rng := c.rng
 	c.epoch++
 	p := tenancy.TenantPolicy{
-		Tenant: tenant, Weight: cell.Weight(1000 * rng.IntN(4)), BacklogJobsMax: 40 * rng.Int64N(3), Epoch: c.epoch,
+		Tenant: tenant, Weight: cell.Weight(1000 * rng.IntN(4)),
+		BacklogJobsMax: 40 * rng.Int64N(3), Epoch: c.epoch,
 	}
 	if c.deal != nil {
 		p.Groups = uint64(c.deal.IntN(4)) // none, one or both of two groups
@@ -191,7 +195,9 @@ func (c *chaosRun) policy(tenant cell.TenantID) tenancy.TenantPolicy {
 		p.RunningMax = 1 + rng.Int64N(5)
 	}
 	if rng.IntN(5) == 0 {
-		p.Starts = tenancy.StartRate{Jobs: 1 + rng.Int64N(4), Per: time.Duration(1+rng.IntN(5)) * time.Second}
+		p.Starts = tenancy.StartRate{
+			Jobs: 1 + rng.Int64N(4), Per: time.Duration(1+rng.IntN(5)) * time.Second,
+		}
 	}
 	return p
 }
@@ -204,9 +210,13 @@ func (c *chaosRun) configure() {
 		return
 	}
 	c.epoch++
-	p := tenancy.OrganizationPolicy{Organization: "holding", Weight: cell.Weight(rng.IntN(3000)), Epoch: c.epoch}
+	p := tenancy.OrganizationPolicy{
+		Organization: "holding", Weight: cell.Weight(rng.IntN(3000)), Epoch: c.epoch,
+	}
 	if rng.IntN(2) == 0 {
-		p.Reservation = [2]cell.Rate{cell.Rate(rng.Int64N(4 * cell.Unit)), cell.Rate(rng.Int64N(4 * cell.Unit))}
+		p.Reservation = [2]cell.Rate{
+			cell.Rate(rng.Int64N(4 * cell.Unit)), cell.Rate(rng.Int64N(4 * cell.Unit)),
+		}
 	}
 	if rng.IntN(2) == 0 {
 		p.Limit = cell.Unit/2 + cell.Rate(rng.Int64N(9*cell.Unit))
@@ -263,8 +273,10 @@ func (c *chaosRun) job() job {
 	rng, now := c.rng, c.now
 	j := job{
 		plan: plan{
-			tenant: []cell.TenantID{"a", "b", "c", "d"}[rng.IntN(4)], class: cell.Classes()[rng.IntN(2)],
-			run: time.Duration(rng.IntN(3000)) * time.Millisecond, crashes: rng.IntN(40) == 0 && !c.gentle,
+			tenant:  []cell.TenantID{"a", "b", "c", "d"}[rng.IntN(4)],
+			class:   cell.Classes()[rng.IntN(2)],
+			run:     time.Duration(rng.IntN(3000)) * time.Millisecond,
+			crashes: rng.IntN(40) == 0 && !c.gentle,
 		},
 		spec: engine.Spec{
 			Operation: c.ops[rng.IntN(3)], Cost: cell.Cost(rng.IntN(100_000)),
@@ -273,7 +285,9 @@ func (c *chaosRun) job() job {
 	}
 	if rng.IntN(5) == 0 {
 		j.failures = rng.IntN(4)
-		j.spec.Retry = engine.Retry{AttemptsMax: 1 + rng.Int32N(3), DelayMin: time.Millisecond, DelayMax: time.Second}
+		j.spec.Retry = engine.Retry{
+			AttemptsMax: 1 + rng.Int32N(3), DelayMin: time.Millisecond, DelayMax: time.Second,
+		}
 	}
 	if rng.IntN(5) == 0 {
 		j.spec.NotBefore = now.Add(time.Duration(rng.IntN(5000)) * time.Millisecond)
@@ -284,7 +298,9 @@ func (c *chaosRun) job() job {
 	j.spec.Preemptible = rng.IntN(2) == 0
 	j.spec.Sidelined = j.spec.Priority < 12
 	for rng.IntN(3) == 0 && len(j.spec.Keys) < 2 {
-		key := cell.ConcurrencyKey{Key: fmt.Sprint("k", len(j.spec.Keys), rng.IntN(3)), Max: 1 + rng.Int64N(3)}
+		key := cell.ConcurrencyKey{
+			Key: fmt.Sprint("k", len(j.spec.Keys), rng.IntN(3)), Max: 1 + rng.Int64N(3),
+		}
 		j.spec.Keys = append(j.spec.Keys, key)
 	}
 	if rng.IntN(3) == 0 {
@@ -313,7 +329,8 @@ func (c *chaosRun) job() job {
 func (c *chaosRun) settle() {
 	w := c.simulation
 	w.loseEntry = 0
-	for _, name := range []cell.TenantID{"a", "b", "c", "d"} { // limited and zero-weight tenants would drain too slowly
+	// limited and zero-weight tenants would drain too slowly
+	for _, name := range []cell.TenantID{"a", "b", "c", "d"} {
 		c.epoch++
 		w.tenant(tenancy.TenantPolicy{Tenant: name, Weight: 1000, RunningMax: 15, Epoch: c.epoch})
 	}
@@ -352,7 +369,8 @@ func (c *chaosRun) settle() {
 			w.tb.Errorf("%s is %v: %s", p.name, j.State, x.Message)
 		}
 		if int(j.Failed) > p.failed {
-			w.tb.Errorf("%s failed %d times, and %d attempts are counted as failed", p.name, p.failed, j.Failed)
+			w.tb.Errorf("%s failed %d times, and %d attempts are counted as failed",
+				p.name, p.failed, j.Failed)
 		}
 		if j.Attempt == 0 && j.Charged != 0 {
 			w.tb.Errorf("%s never ran, and is charged %d", p.name, j.Charged)

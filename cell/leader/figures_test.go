@@ -35,7 +35,10 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 	w.run(w.now)
 	var jobs []job
 	for range 400 {
-		jobs = append(jobs, job{plan: plan{tenant: "bulk", class: cell.ClassBatch, run: run}, spec: engine.Spec{Cost: 100_000}})
+		jobs = append(jobs, job{
+			plan: plan{tenant: "bulk", class: cell.ClassBatch, run: run},
+			spec: engine.Spec{Cost: 100_000},
+		})
 	}
 	var quiet []*plan
 	w.at(epoch, rankArrive, func() { w.submit(jobs...) })
@@ -43,7 +46,8 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 		w.at(epoch.Add(time.Duration(at)*time.Millisecond), rankArrive, func() {
 			for _, n := range names[1:] {
 				quiet = append(quiet, w.submit(job{
-					plan: plan{tenant: n, class: cell.ClassBatch, run: 100 * time.Millisecond}, spec: engine.Spec{Cost: 100_000},
+					plan: plan{tenant: n, class: cell.ClassBatch, run: 100 * time.Millisecond},
+					spec: engine.Spec{Cost: 100_000},
 				})...)
 			}
 		})
@@ -85,9 +89,15 @@ func TestBulkAndQuietTenants(t *testing.T) {
 		want   result
 	}{
 		"fifo 100 ms": {sched.PolicyFIFO, 100 * time.Millisecond, result{4900, 5000, 5000, 99.17}},
-		"fair 100 ms": {sched.PolicyFairlead, 100 * time.Millisecond, result{200, 200, 6000, 99.17}},
-		"fifo 500 ms": {sched.PolicyFIFO, 500 * time.Millisecond, result{24_900, 25_000, 25_000, 99.81}},
-		"fair 500 ms": {sched.PolicyFairlead, 500 * time.Millisecond, result{500, 500, 26_400, 98.67}},
+		"fair 100 ms": {
+			sched.PolicyFairlead, 100 * time.Millisecond, result{200, 200, 6000, 99.17},
+		},
+		"fifo 500 ms": {
+			sched.PolicyFIFO, 500 * time.Millisecond, result{24_900, 25_000, 25_000, 99.81},
+		},
+		"fair 500 ms": {
+			sched.PolicyFairlead, 500 * time.Millisecond, result{500, 500, 26_400, 98.67},
+		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -118,7 +128,9 @@ func TestQuietWaitsOneRound(t *testing.T) {
 		}
 		w.run(w.now)
 		flood := func(tenant cell.TenantID, n int) {
-			jobs := slices.Repeat([]job{{plan: plan{tenant: tenant, class: cell.ClassBatch, run: 100 * time.Millisecond}}}, n)
+			jobs := slices.Repeat([]job{{
+				plan: plan{tenant: tenant, class: cell.ClassBatch, run: 100 * time.Millisecond},
+			}}, n)
 			w.submit(jobs...)
 		}
 		for _, n := range []cell.TenantID{"a", "b", "c", "d", "e"}[:loud] {
@@ -128,12 +140,16 @@ func TestQuietWaitsOneRound(t *testing.T) {
 		var quiet []*plan
 		for range 20 {
 			w.runFor(time.Duration(500+w.rng.IntN(1000)) * time.Millisecond)
-			quiet = append(quiet, w.submit(job{plan: plan{tenant: "quiet", class: cell.ClassBatch, run: 100 * time.Millisecond}})...)
+			quiet = append(quiet, w.submit(job{
+				plan: plan{tenant: "quiet", class: cell.ClassBatch, run: 100 * time.Millisecond},
+			})...)
 		}
 		w.runFor(5 * time.Second)
 		for _, p := range quiet {
-			if wait, most := p.started.Sub(p.at), time.Duration(1+loud)*100*time.Millisecond; p.started == 0 || wait > most {
-				t.Errorf("with %d loud tenants %s waited %v, more than %v", loud, p.name, wait, most)
+			wait, most := p.started.Sub(p.at), time.Duration(1+loud)*100*time.Millisecond
+			if p.started == 0 || wait > most {
+				t.Errorf("with %d loud tenants %s waited %v, more than %v",
+					loud, p.name, wait, most)
 			}
 		}
 	}
@@ -145,12 +161,18 @@ func TestOverrunIsCharged(t *testing.T) {
 	for name, c := range map[string]struct {
 		cost cell.Cost
 		run  time.Duration
-	}{"under": {10_000, 100 * time.Second}, "over": {500_000_000, 3 * time.Second}, "unknown": {0, 20 * time.Second}} {
+	}{
+		"under": {10_000, 100 * time.Second}, "over": {500_000_000, 3 * time.Second},
+		"unknown": {0, 20 * time.Second},
+	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSimulation(t, testConfig(), engine.DefaultLimits(), 3)
 			w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 			w.run(w.now)
-			p := w.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}, spec: engine.Spec{Cost: c.cost}})[0]
+			p := w.submit(job{
+				plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run},
+				spec: engine.Spec{Cost: c.cost},
+			})[0]
 			w.worker("w", 1, 0).start()
 			w.run(w.now)
 			for ran := time.Second; ran < c.run; ran += time.Second {
@@ -161,10 +183,13 @@ func TestOverrunIsCharged(t *testing.T) {
 				}
 			}
 			w.runFor(2 * time.Second)
-			if got, want := w.state.Job(p.id).Charged, cell.Cost(c.run.Microseconds()); got != want {
+			got, want := w.state.Job(p.id).Charged, cell.Cost(c.run.Microseconds())
+			if got != want {
 				t.Errorf("final charge = %d, want %d", got, want)
 			}
-			if got := w.state.Lane(cell.Lane{Tenant: "a", Class: cell.ClassBatch}).Charged; got != w.state.Job(p.id).Charged {
+			if got := w.state.Lane(cell.Lane{
+				Tenant: "a", Class: cell.ClassBatch,
+			}).Charged; got != w.state.Job(p.id).Charged {
 				t.Errorf("the lane was charged %d", got)
 			}
 		})
@@ -185,7 +210,10 @@ func TestUnderDeclaring(t *testing.T) {
 					cost /= 10
 				}
 				w.run(w.now)
-				j := job{plan: plan{tenant: n, class: cell.ClassBatch, run: 500 * time.Millisecond}, spec: engine.Spec{Cost: cost}}
+				j := job{
+					plan: plan{tenant: n, class: cell.ClassBatch, run: 500 * time.Millisecond},
+					spec: engine.Spec{Cost: cost},
+				}
 				w.submit(slices.Repeat([]job{j}, 1500)...)
 			}
 			w.worker("w", 4, 0).start()
@@ -199,7 +227,8 @@ func TestUnderDeclaring(t *testing.T) {
 			for _, s := range w.starts {
 				used[s.plan.tenant] += s.plan.run
 			}
-			if share := used["liar"].Seconds() / (used["liar"] + used["honest"]).Seconds(); share > 0.51 {
+			share := used["liar"].Seconds() / (used["liar"] + used["honest"]).Seconds()
+			if share > 0.51 {
 				t.Errorf("the liar got %.1f %% of the time", 100*share)
 			} else {
 				t.Logf("the liar got %.2f %%", 100*share)
@@ -218,13 +247,17 @@ func TestDebtShrinks(t *testing.T) {
 	w.worker("w", 1, 0).start()
 	w.run(w.now)
 	submit := func(tenant cell.TenantID, n int, run time.Duration) {
-		w.submit(slices.Repeat([]job{{plan: plan{tenant: tenant, class: cell.ClassBatch, run: run}}}, n)...)
+		w.submit(slices.Repeat([]job{{
+			plan: plan{tenant: tenant, class: cell.ClassBatch, run: run},
+		}}, n)...)
 		w.run(w.now)
 	}
 	submit("a", 1, 30*time.Second)
 	submit("a", 1, time.Second)
 	submit("b", 300, time.Second)
-	rounds := func() int64 { return w.state.Lane(cell.Lane{Tenant: "a", Class: cell.ClassBatch}).Account.Rounds }
+	rounds := func() int64 {
+		return w.state.Lane(cell.Lane{Tenant: "a", Class: cell.ClassBatch}).Account.Rounds
+	}
 	w.runFor(31 * time.Second)
 	w.restart()
 	w.runFor(time.Second)
@@ -264,22 +297,30 @@ func TestBackOff(t *testing.T) {
 		failed  int32
 		ceiling time.Duration
 	}{
-		"first":       {engine.Retry{DelayMin: time.Second, DelayMax: time.Hour}, 0, time.Second},
-		"fifth":       {engine.Retry{DelayMin: time.Second, DelayMax: time.Hour}, 4, 16 * time.Second},
-		"at the most": {engine.Retry{DelayMin: time.Second, DelayMax: time.Minute}, 10, time.Minute},
-		"far beyond":  {engine.Retry{DelayMin: time.Hour, DelayMax: 24 * time.Hour}, 1 << 30, 24 * time.Hour},
-		"none":        {engine.Retry{}, 3, 0},
-		"none first":  {engine.Retry{DelayMax: time.Minute}, 0, 0},
+		"first": {engine.Retry{DelayMin: time.Second, DelayMax: time.Hour}, 0, time.Second},
+		"fifth": {
+			engine.Retry{DelayMin: time.Second, DelayMax: time.Hour}, 4, 16 * time.Second,
+		},
+		"at the most": {
+			engine.Retry{DelayMin: time.Second, DelayMax: time.Minute}, 10, time.Minute,
+		},
+		"far beyond": {
+			engine.Retry{DelayMin: time.Hour, DelayMax: 24 * time.Hour}, 1 << 30, 24 * time.Hour,
+		},
+		"none":       {engine.Retry{}, 3, 0},
+		"none first": {engine.Retry{DelayMax: time.Minute}, 0, 0},
 	} {
 		l.laneState(lane.ID).retries = retriesMax
 		var least, most time.Duration = c.ceiling, 0
 		for range 50 {
 			d := l.backOff(&engine.Job{
-				Lane: lane, Spec: (&engine.Spec{Retry: c.retry}).Kept(), Progress: &engine.Progress{Failed: c.failed},
+				Lane: lane, Spec: (&engine.Spec{Retry: c.retry}).Kept(),
+				Progress: &engine.Progress{Failed: c.failed},
 			})
 			least, most = min(least, d), max(most, d)
 		}
-		if least < 0 || most > c.ceiling || c.ceiling > 0 && (least > c.ceiling/4 || most < c.ceiling*3/4) {
+		if least < 0 || most > c.ceiling ||
+			c.ceiling > 0 && (least > c.ceiling/4 || most < c.ceiling*3/4) {
 			t.Errorf("%s: waits are %v to %v, of a ceiling of %v", name, least, most, c.ceiling)
 		}
 	}
@@ -295,11 +336,17 @@ func TestRetryBudget(t *testing.T) {
 		}
 		w.run(w.now)
 		if contended {
-			w.submit(slices.Repeat([]job{{plan: plan{tenant: "good", class: cell.ClassBatch, run: time.Second}}}, 2000)...)
+			w.submit(slices.Repeat([]job{{
+				plan: plan{tenant: "good", class: cell.ClassBatch, run: time.Second},
+			}}, 2000)...)
 		}
 		j := job{
 			plan: plan{tenant: "bad", class: cell.ClassBatch, run: time.Millisecond, failures: 50},
-			spec: engine.Spec{Retry: engine.Retry{AttemptsMax: 50, DelayMin: time.Millisecond, DelayMax: time.Millisecond}},
+			spec: engine.Spec{
+				Retry: engine.Retry{
+					AttemptsMax: 50, DelayMin: time.Millisecond, DelayMax: time.Millisecond,
+				},
+			},
 		}
 		w.submit(slices.Repeat([]job{j}, 50)...)
 		w.worker("w", 4, 0).start()
@@ -330,7 +377,9 @@ func TestFullBacklogGivesARetryDelay(t *testing.T) {
 		"slow, bytes": {600 * 700, time.Second, 4 * time.Second, 15 * time.Second},
 	} {
 		w := newSimulation(t, testConfig(), engine.DefaultLimits(), 5)
-		w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, BacklogJobsMax: 600, BacklogBytesMax: c.bytes})
+		w.tenant(tenancy.TenantPolicy{
+			Tenant: "a", Weight: cell.WeightDefault, BacklogJobsMax: 600, BacklogBytesMax: c.bytes,
+		})
 		w.run(w.now)
 		w.worker("w", 4, 0).start()
 		j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}}
@@ -360,7 +409,10 @@ func TestFloodOfInstantJobs(t *testing.T) {
 			w.run(w.now)
 			jobs := make([]job, 5000)
 			for i := range jobs {
-				jobs[i].plan = plan{tenant: "noisy", class: cell.ClassBatch, run: time.Microsecond, failures: failures}
+				jobs[i].plan = plan{
+					tenant: "noisy", class: cell.ClassBatch, run: time.Microsecond,
+					failures: failures,
+				}
 				jobs[i].spec.Retry = engine.Retry{AttemptsMax: 9}
 			}
 			w.submit(jobs...)
@@ -370,7 +422,9 @@ func TestFloodOfInstantJobs(t *testing.T) {
 			quiet := w.submit(job{plan: plan{tenant: "quiet", class: cell.ClassBatch}})[0]
 			before := len(w.starts)
 			w.runFor(time.Minute)
-			first := slices.IndexFunc(w.starts[before:], func(s start) bool { return s.plan == quiet })
+			first := slices.IndexFunc(w.starts[before:], func(s start) bool {
+				return s.plan == quiet
+			})
 			if turn := 2 * sched.AttemptsPerRound; first < 0 || first > turn {
 				t.Errorf("%d jobs of the flood started before it, not %d at most", first, turn)
 			}

@@ -67,8 +67,8 @@ func TestStepsAreSmall(t *testing.T) {
 	}
 }
 
-// TestFirstPollWithManyTenants polls without waiting for an operation that has more tenants than one hold
-// of the lock adds to an offer set.
+// TestFirstPollWithManyTenants polls without waiting for an operation that has more tenants than
+// one hold of the lock adds to an offer set.
 func TestFirstPollWithManyTenants(t *testing.T) {
 	state := waitingState(t, 300, 30_000)
 	now := state.Time()
@@ -112,7 +112,8 @@ func BenchmarkFill(b *testing.B) {
 			}
 			runtime.GC()
 			runtime.ReadMemStats(&after)
-			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/float64(c.tenants+c.jobs), "B-each")
+			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/float64(c.tenants+c.jobs),
+				"B-each")
 			runtime.KeepAlive(l)
 		})
 	}

@@ -27,7 +27,9 @@ func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
 	if w.runningOf("flood") != 2 {
 		t.Fatalf("the flood runs %d jobs, want 2", w.runningOf("flood"))
 	}
-	p := w.submitMany(1, plan{tenant: "reserved", run: time.Hour}, engine.Spec{Operation: "other"})[0]
+	p := w.submitMany(1, plan{tenant: "reserved", run: time.Hour}, engine.Spec{
+		Operation: "other",
+	})[0]
 	w.runFor(5 * time.Second)
 	if p.started == 0 || flood[2].started != p.started {
 		t.Errorf("the reserved job starts at %v, and the held job at %v",
@@ -46,7 +48,8 @@ func TestInstantJobsKeepUpBesideLongOnes(t *testing.T) {
 			w.worker(fmt.Sprint("w", i), 4, 2).start()
 		}
 		instant := func() *plan {
-			return w.submitMany(1, plan{tenant: "quiet", run: 100 * time.Microsecond}, engine.Spec{})[0]
+			return w.submitMany(1, plan{tenant: "quiet", run: 100 * time.Microsecond},
+				engine.Spec{})[0]
 		}
 		for range 20 {
 			instant()
@@ -60,7 +63,8 @@ func TestInstantJobsKeepUpBesideLongOnes(t *testing.T) {
 			jobs = append(jobs, instant())
 			w.runFor(4 * time.Millisecond)
 			if i == 500 {
-				newcomer = w.submitMany(1, plan{tenant: "newcomer", run: time.Millisecond}, engine.Spec{})[0]
+				newcomer = w.submitMany(1, plan{tenant: "newcomer", run: time.Millisecond},
+					engine.Spec{})[0]
 			}
 		}
 		w.runFor(time.Minute)

@@ -56,8 +56,8 @@ func (k *worker) iterate(a *attempt) {
 	}
 	a.aborted, p.running, k.running = true, p.running-1, k.running-1
 	a.outcome = &Outcome{
-		JobID: p.id, Token: a.leased.Token, Kind: engine.OutcomeRelease, RunTime: w.now.Sub(a.began),
-		Checkpoint: a.checkpoint(),
+		JobID: p.id, Token: a.leased.Token, Kind: engine.OutcomeRelease,
+		RunTime: w.now.Sub(a.began), Checkpoint: a.checkpoint(),
 	}
 	k.fill()
 	k.send(k.freed())
@@ -192,7 +192,9 @@ func TestYieldsEndAtTheFairShare(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := handlersSimulation(t, 1)
-			w.organization(tenancy.OrganizationPolicy{Organization: "O", Weight: cell.WeightDefault})
+			w.organization(tenancy.OrganizationPolicy{
+				Organization: "O", Weight: cell.WeightDefault,
+			})
 			for _, p := range c.tenants {
 				w.runFor(time.Second)
 				w.tenant(p)
@@ -235,9 +237,13 @@ func TestCheckpointsHaveLimits(t *testing.T) {
 	w.runFor(time.Second)
 	w.submitMany(2, plan{tenant: "A", run: time.Hour}, engine.Spec{})
 	w.runFor(time.Second)
-	full := engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{1}, admit.CheckpointBytesMax)}
+	full := engine.Payload{
+		Kind: engine.PayloadData, Data: bytes.Repeat([]byte{1}, admit.CheckpointBytesMax),
+	}
 	store := func() Checkpoint {
-		r := &Report{Session: k.id, Checkpoints: []Checkpoint{{LeaseRef: k.held[0].ref(), State: full}}}
+		r := &Report{
+			Session: k.id, Checkpoints: []Checkpoint{{LeaseRef: k.held[0].ref(), State: full}},
+		}
 		w.call(&Call{Report: r}, nil)
 		w.runFor(5 * time.Millisecond)
 		return r.Checkpoints[0]
@@ -264,7 +270,9 @@ func TestCheckpointsHaveLimits(t *testing.T) {
 	}
 	a := k.held[0]
 	a.aborted, a.plan.running, k.running = true, 0, 0
-	a.outcome = &Outcome{JobID: a.plan.id, Token: a.leased.Token, Kind: engine.OutcomeRelease, Delay: time.Hour}
+	a.outcome = &Outcome{
+		JobID: a.plan.id, Token: a.leased.Token, Kind: engine.OutcomeRelease, Delay: time.Hour,
+	}
 	w.runFor(5 * time.Second)
 	if got := limitOf(store()); got != "backlog_bytes_max" {
 		t.Errorf("a second job's checkpoint beyond the overdraft: %s", got)
@@ -282,14 +290,16 @@ func TestHungHandlersTimeOut(t *testing.T) {
 	}
 	w.runFor(time.Minute)
 	for _, p := range hung {
-		if j := w.state.Job(p.id); j.State != engine.Failed || !strings.Contains(j.Error, "timeout of 1s") {
+		j := w.state.Job(p.id)
+		if j.State != engine.Failed || !strings.Contains(j.Error, "timeout of 1s") {
 			t.Errorf("%s is %v: %s", p.name, j.State, j.Error)
 		}
 	}
 	other := w.submitMany(1, plan{tenant: "B", run: time.Millisecond}, spec)[0]
 	w.runFor(time.Minute)
 	if len(old.held) != 4 || w.state.Job(other.id).State != engine.Ready {
-		t.Errorf("the hung worker holds %d jobs, and B's is %v", len(old.held), w.state.Job(other.id).State)
+		t.Errorf("the hung worker holds %d jobs, and B's is %v",
+			len(old.held), w.state.Job(other.id).State)
 	}
 	w.runFor(10 * time.Minute)
 	if other.done != 1 {
@@ -321,7 +331,9 @@ func TestCancelledHandlerKeepsItsSlot(t *testing.T) {
 func TestLostWorkerIsNotATimeout(t *testing.T) {
 	w := handlersSimulation(t, 1, "A")
 	k := w.sdkWorker("w", 1)
-	p := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{ExecutionTimeout: 2 * time.Second})[0]
+	p := w.submitMany(1, plan{tenant: "A", run: time.Hour}, engine.Spec{
+		ExecutionTimeout: 2 * time.Second,
+	})[0]
 	w.runFor(time.Second)
 	k.kill()
 	w.runFor(time.Minute)
@@ -338,16 +350,22 @@ func TestOnlyCrashingJobsAreQuarantined(t *testing.T) {
 		for i := range 1 + seed%3 {
 			w.sdkWorker(fmt.Sprint("w", i), 8)
 		}
-		healthy := []time.Duration{time.Second, 5 * time.Second, 20 * time.Second, 3 * time.Minute}[seed/3%4]
+		healthy := []time.Duration{
+			time.Second, 5 * time.Second, 20 * time.Second, 3 * time.Minute,
+		}[seed/3%4]
 		for range 3 {
 			w.submitMany(20, plan{tenant: "B", run: healthy}, engine.Spec{})
-			w.submitMany(1, plan{tenant: "A", run: time.Duration(1 + w.rng.Int64N(3e9)), crashes: true}, engine.Spec{})
+			w.submitMany(1,
+				plan{tenant: "A", run: time.Duration(1 + w.rng.Int64N(3e9)), crashes: true},
+				engine.Spec{})
 			w.runFor(time.Duration(seed/12) * 5 * time.Minute)
 		}
 		w.runFor(10*time.Minute + 30*healthy)
 		for _, p := range w.order {
-			if j := w.state.Job(p.id); p.crashes && j.State != engine.Quarantined || !p.crashes && p.done != 1 {
-				t.Errorf("seed %d: %s is %v, lost %d, crashes %d", seed, p.name, j.State, j.Lost, j.Crashes)
+			j := w.state.Job(p.id)
+			if p.crashes && j.State != engine.Quarantined || !p.crashes && p.done != 1 {
+				t.Errorf("seed %d: %s is %v, lost %d, crashes %d",
+					seed, p.name, j.State, j.Lost, j.Crashes)
 			}
 		}
 		worst = max(worst, w.crashed)

@@ -142,7 +142,9 @@ func (x *incident) arrive(s *stream) {
 func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
 	for range int(n) {
 		ran := time.Duration(float64(run) * x.between(0.5, 1.5))
-		x.submit(job{plan: plan{tenant: s.policy.Tenant, class: x.lane.Class, run: ran}, spec: s.spec})
+		x.submit(job{
+			plan: plan{tenant: s.policy.Tenant, class: x.lane.Class, run: ran}, spec: s.spec,
+		})
 	}
 }
 
@@ -168,7 +170,9 @@ func (x *incident) burst() {
 	x.sendJobs(x.streams[0], x.slots*x.between(10, 40)/x.usual.Seconds(), x.usual)
 }
 
-func (x *incident) flood() { x.scaleLoad(x.streams[:1], x.slots*x.between(0.9, 2)/x.streams[0].slots) }
+func (x *incident) flood() {
+	x.scaleLoad(x.streams[:1], x.slots*x.between(0.9, 2)/x.streams[0].slots)
+}
 
 func (x *incident) growth() { x.scaleLoad(x.streams, x.between(1.3, 2)/x.load) }
 
@@ -215,7 +219,9 @@ func (x *incident) longJobs() {
 
 // longJobsAndDecoy adds a tenant with many more jobs than the culprit, which are harmless.
 func (x *incident) longJobsAndDecoy() {
-	x.after(x.seconds(3, 10), rankArrive, func() { x.sendJobs(x.streams[1], 30*x.slots, x.usual/4) })
+	x.after(x.seconds(3, 10), rankArrive, func() {
+		x.sendJobs(x.streams[1], 30*x.slots, x.usual/4)
+	})
 	x.longJobs()
 }
 

@@ -31,7 +31,8 @@ func TestFullOfKeys(t *testing.T) {
 			first := c.ids + 1
 			refused := func(want string) {
 				t.Helper()
-				if _, err := c.submit(lane, 100, nil, true); !strings.Contains(fmt.Sprint(err), want) {
+				_, err := c.submit(lane, 100, nil, true)
+				if !strings.Contains(fmt.Sprint(err), want) {
 					t.Errorf("%v does not contain %q", err, want)
 				}
 			}
@@ -42,7 +43,8 @@ func TestFullOfKeys(t *testing.T) {
 				t.Fatalf("%v is not cancelled", job)
 			}
 			c.now = c.now.Add(time.Hour)
-			refused(fmt.Sprintf("the next idempotency key expires in %v", limits.KeyWindow-time.Hour))
+			refused(fmt.Sprintf("the next idempotency key expires in %v",
+				limits.KeyWindow-time.Hour))
 		})
 	}
 }

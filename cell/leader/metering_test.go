@@ -35,13 +35,19 @@ func (w *simulation) failOver() {
 	}
 }
 
-func usedTokens(n int64) *cell.Resources { return &cell.Resources{cell.ResourceTokens: n * cell.Unit} }
+func usedTokens(n int64) *cell.Resources {
+	return &cell.Resources{cell.ResourceTokens: n * cell.Unit}
+}
 
 func TestUsageSettlesThroughLeaders(t *testing.T) {
 	const limit = "10000 tokens/h"
 	w := meteredSimulation(t, limit)
 	k := w.worker("one", 1, 0).start()
-	p := w.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch, run: 20 * time.Second, uses: usedTokens(250)}})[0]
+	p := w.submit(job{
+		plan: plan{
+			tenant: "a", class: cell.ClassBatch, run: 20 * time.Second, uses: usedTokens(250),
+		},
+	})[0]
 	w.runFor(time.Second)
 	expect := func(want int64) {
 		t.Helper()
@@ -52,7 +58,8 @@ func TestUsageSettlesThroughLeaders(t *testing.T) {
 	report := func(total int64) {
 		x := LeaseRef{JobID: p.id, Token: w.state.Job(p.id).Lease.Token}
 		w.call(&Call{Report: &Report{
-			Session: k.id, Extensions: []LeaseRef{x}, Used: map[LeaseRef]*cell.Resources{x: usedTokens(total)},
+			Session: k.id, Extensions: []LeaseRef{x},
+			Used: map[LeaseRef]*cell.Resources{x: usedTokens(total)},
 		}}, func() {})
 		w.runFor(time.Millisecond)
 		expect(total)
@@ -111,7 +118,9 @@ func TestRetryNeedsItsBudgets(t *testing.T) {
 	p := w.submit(j)[0]
 	w.runFor(time.Millisecond)
 	w.call(&Call{Cancel: &Cancel{Tenant: "a", JobID: p.id}}, func() {})
-	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Budgets: tenancy.None, Epoch: 9})
+	w.tenant(tenancy.TenantPolicy{
+		Tenant: "a", Weight: cell.WeightDefault, Budgets: tenancy.None, Epoch: 9,
+	})
 	w.runFor(time.Millisecond)
 	x := &Retry{Tenant: "a", JobID: p.id}
 	w.call(&Call{Retry: x}, func() {})

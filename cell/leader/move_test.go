@@ -27,7 +27,8 @@ func newManualMigration(t *testing.T) *manualMigration {
 	w.tenant(tenancy.TenantPolicy{Tenant: "b", Weight: 1000})
 	w.run(w.now)
 	return &manualMigration{
-		simulation: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch}, move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
+		simulation: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch},
+		move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
 	}
 }
 
@@ -46,7 +47,9 @@ func (m *manualMigration) do(c *Call) *Call {
 func (m *manualMigration) mode(mode cell.Mode) {
 	m.t.Helper()
 	m.epoch++
-	c := m.do(&Call{Move: &Move{Fact: &engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: m.epoch, Move: m.move}}})
+	c := m.do(&Call{
+		Move: &Move{Fact: &engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: m.epoch, Move: m.move}},
+	})
 	if err := c.Move.Result.Err; err != nil {
 		m.t.Fatal(err)
 	}
@@ -63,8 +66,9 @@ func (m *manualMigration) one(run time.Duration) *plan {
 func (m *manualMigration) hold() Leased {
 	m.t.Helper()
 	c := m.do(&Call{Poll: &Poll{
-		Session: SessionID{Name: "by hand"}, Worker: "by hand", Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true}, Slots: 4, Sequence: 1,
-		Want: 1, Until: m.now.Add(time.Second), LeaseDuration: 10 * time.Second,
+		Session: SessionID{Name: "by hand"}, Worker: "by hand", Operations: []cell.Operation{"op"},
+		Classes: [2]bool{true, true}, Slots: 4, Sequence: 1, Want: 1, Until: m.now.Add(time.Second),
+		LeaseDuration: 10 * time.Second,
 	}})
 	if len(c.Poll.Leases) != 1 {
 		m.t.Fatalf("granted %+v", c.Poll.Leases)
@@ -93,15 +97,21 @@ func TestFencedLaneAcceptsNothing(t *testing.T) {
 	m.mode(cell.ModeFenced)
 	items := []engine.SubmitFact{
 		{ID: m.newID(), Tenant: "a", Class: cell.ClassBatch, Spec: engine.Spec{Operation: "op"}},
-		{ID: m.newID(), Tenant: "a", Class: cell.ClassInteractive, Spec: engine.Spec{Operation: "op"}},
+		{
+			ID: m.newID(), Tenant: "a", Class: cell.ClassInteractive,
+			Spec: engine.Spec{Operation: "op"},
+		},
 		{ID: m.newID(), Tenant: "b", Class: cell.ClassBatch, Spec: engine.Spec{Operation: "op"}},
 	}
 	for i := range items {
-		m.plans[items[i].ID] = &plan{id: items[i].ID, name: "by hand", tenant: items[i].Tenant, class: items[i].Class}
+		m.plans[items[i].ID] = &plan{
+			id: items[i].ID, name: "by hand", tenant: items[i].Tenant, class: items[i].Class,
+		}
 	}
 	s := m.do(&Call{Submit: &Submit{Items: items}}).Submit
 	for i, want := range []bool{true, false, false} {
-		if err := s.Results[i].Err; errors.Is(err, engine.ErrLaneMoving) != want || !want && err != nil {
+		err := s.Results[i].Err
+		if errors.Is(err, engine.ErrLaneMoving) != want || !want && err != nil {
 			t.Errorf("submission %d: %v", i, err)
 		}
 	}
@@ -175,14 +185,23 @@ func TestEpochs(t *testing.T) {
 		m.mode(cell.ModeFenced)
 		m.mode(cell.ModeOpen)
 		known := Epochs{0, cell.Epoch(int(m.epoch) + ahead)}
-		f := engine.SubmitFact{ID: m.newID(), Tenant: "a", Class: cell.ClassBatch, Spec: engine.Spec{Operation: "op"}}
+		f := engine.SubmitFact{
+			ID: m.newID(), Tenant: "a", Class: cell.ClassBatch, Spec: engine.Spec{Operation: "op"},
+		}
 		for name, err := range map[string]error{
-			"submit": m.do(&Call{Submit: &Submit{Items: []engine.SubmitFact{f}, Epochs: known}}).Submit.Results[0].Err,
-			"cancel": m.do(&Call{Cancel: &Cancel{Tenant: "a", JobID: p.id, Epochs: known}}).Cancel.Result.Err,
-			"retry":  m.do(&Call{Retry: &Retry{Tenant: "a", JobID: p.id, Epochs: known}}).Retry.Result.Err,
+			"submit": m.do(&Call{
+				Submit: &Submit{Items: []engine.SubmitFact{f}, Epochs: known},
+			}).Submit.Results[0].Err,
+			"cancel": m.do(&Call{
+				Cancel: &Cancel{Tenant: "a", JobID: p.id, Epochs: known},
+			}).Cancel.Result.Err,
+			"retry": m.do(&Call{
+				Retry: &Retry{Tenant: "a", JobID: p.id, Epochs: known},
+			}).Retry.Result.Err,
 			"report": m.report(le, known, true).Results[0].Err,
 		} {
-			if lane := errors.As(err, new(*engine.LaneError)); lane != (want != nil) || want != nil && !errors.Is(err, want) {
+			lane := errors.As(err, new(*engine.LaneError))
+			if lane != (want != nil) || want != nil && !errors.Is(err, want) {
 				t.Errorf("%s at an epoch %d ahead: %v, not %v", name, ahead, err, want)
 			}
 		}
@@ -216,7 +235,8 @@ func TestLeaseLeaves(t *testing.T) {
 	// The lane returns. The lease gets a full grace period and finishes here.
 	m.mode(cell.ModeOpen)
 	m.runFor(9 * time.Second)
-	if r := m.report(le, Epochs{}, true); r.Results[0].Err != nil || m.state.Job(p.id).State != engine.Succeeded {
+	r := m.report(le, Epochs{}, true)
+	if r.Results[0].Err != nil || m.state.Job(p.id).State != engine.Succeeded {
 		t.Errorf("its end: %v", r.Results[0].Err)
 	}
 }
@@ -227,7 +247,9 @@ func TestModeChangesAreSealedFirst(t *testing.T) {
 	m := newManualMigration(t)
 	var sizes []int
 	m.watch = func(e *engine.Entry) { sizes = append(sizes, len(e.Facts)) }
-	before := m.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}}, job{plan: plan{tenant: "b", class: cell.ClassBatch}})
+	before := m.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}}, job{
+		plan: plan{tenant: "b", class: cell.ClassBatch},
+	})
 	m.mode(cell.ModeFenced)
 	if !errors.Is(before[0].result.Err, engine.ErrLaneMoving) || before[1].result.Err != nil {
 		t.Errorf("asked before: %v and %v", before[0].result.Err, before[1].result.Err)
@@ -248,7 +270,10 @@ func TestPredict(t *testing.T) {
 	m.worker("w", 4, 0).start()
 	var jobs []job
 	for range 44 {
-		jobs = append(jobs, job{plan: plan{tenant: "a", class: cell.ClassBatch, run: time.Minute}, spec: engine.Spec{Operation: "op", Cost: cell.Unit}})
+		jobs = append(jobs, job{
+			plan: plan{tenant: "a", class: cell.ClassBatch, run: time.Minute},
+			spec: engine.Spec{Operation: "op", Cost: cell.Unit},
+		})
 	}
 	m.submit(jobs...)
 	m.run(m.now)
@@ -277,14 +302,18 @@ func TestCopiesTakeTurns(t *testing.T) {
 		}
 	}
 	for range 4 {
-		f := engine.ImportFact{Lane: m.lane, Move: m.move, End: engine.Cursor{Seeded: 1}, Records: make([]byte, 950)}
+		f := engine.ImportFact{
+			Lane: m.lane, Move: m.move, End: engine.Cursor{Seeded: 1}, Records: make([]byte, 950),
+		}
 		m.call(&Call{Move: &Move{Fact: &f}}, nil)
 	}
 	for range 4 {
 		m.submit(job{
 			plan: plan{tenant: "a", class: cell.ClassInteractive},
 			spec: engine.Spec{Operation: "op", Content: engine.Parts{
-				Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 900*bulkDiscount)},
+				Payload: engine.Payload{
+					Kind: engine.PayloadData, Data: make([]byte, 900*bulkDiscount),
+				},
 			}.Pack()},
 		})
 	}
@@ -305,7 +334,9 @@ func (m *manualMigration) copyTo(n *manualMigration, from engine.Cursor) engine.
 		if next == from {
 			return from
 		}
-		f := engine.ImportFact{Lane: m.lane, Move: m.move, Begin: from, End: next, Records: records.Bytes}
+		f := engine.ImportFact{
+			Lane: m.lane, Move: m.move, Begin: from, End: next, Records: records.Bytes,
+		}
 		if err := n.do(&Call{Move: &Move{Fact: &f}}).Move.Result.Err; err != nil {
 			m.t.Fatal(err)
 		}
@@ -316,12 +347,20 @@ func (m *manualMigration) copyTo(n *manualMigration, from engine.Cursor) engine.
 // A job finishes in another cell while a local worker still runs it. The worker is told to stop
 // only once the lane returns.
 func TestJobFinishedInAnotherCell(t *testing.T) {
-	m, n := newManualMigration(t), &manualMigration{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
+	m := newManualMigration(t)
+	n := &manualMigration{
+		simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t,
+	}
 	p := m.one(time.Hour)
 	le := m.hold()
 	n.lane, n.move, n.epoch = m.lane, m.move, 100
-	stage := engine.StageFact{Lane: m.lane, Policy: m.state.Tenant("a").Policy, Move: m.move, Epoch: n.epoch}
-	calls := []*Call{n.do(&Call{Move: &Move{Fact: &stage}}), m.do(&Call{Move: &Move{Fact: &engine.TrackFact{Lane: m.lane, Move: m.move}}})}
+	stage := engine.StageFact{
+		Lane: m.lane, Policy: m.state.Tenant("a").Policy, Move: m.move, Epoch: n.epoch,
+	}
+	calls := []*Call{
+		n.do(&Call{Move: &Move{Fact: &stage}}),
+		m.do(&Call{Move: &Move{Fact: &engine.TrackFact{Lane: m.lane, Move: m.move}}}),
+	}
 	for _, c := range calls {
 		if r := &c.Move.Result; r.Err != nil {
 			t.Fatal(r.Err)
@@ -348,7 +387,10 @@ func TestJobFinishedInAnotherCell(t *testing.T) {
 
 // The target stores a backlog compactly, so the leader sees copies of the imported jobs.
 func TestEveryJobOfAnImportedBacklogRuns(t *testing.T) {
-	m, n := newManualMigration(t), &manualMigration{simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t}
+	m := newManualMigration(t)
+	n := &manualMigration{
+		simulation: newSimulation(t, testConfig(), engine.DefaultLimits(), 2), t: t,
+	}
 	const each = 150
 	var jobs []job
 	for _, notBefore := range []cell.Instant{0, m.now.Add(time.Second)} {

@@ -51,7 +51,8 @@ func (o *operationsTrial) submit() {
 	s := o.cell.submission(lane, rapid.IntRange(1, 4).Draw(o.rt, "jobs"), nil, false)
 	for i := range s.Items {
 		spec := &s.Items[i].Spec
-		spec.Operation = cell.Operation(fmt.Sprint("op-", rapid.IntRange(0, 7).Draw(o.rt, "operation")))
+		spec.Operation = cell.Operation(fmt.Sprint("op-",
+			rapid.IntRange(0, 7).Draw(o.rt, "operation")))
 		if rapid.Bool().Draw(o.rt, "delayed") {
 			spec.NotBefore = o.cell.now + 1e12
 		}
@@ -90,7 +91,8 @@ func (o *operationsTrial) judge(id cell.JobID, op cell.Operation, err error) boo
 	}
 	limit, ok := errors.AsType[*cell.LimitError](err)
 	if !ok || limit.Limit != "operations_max" || limit.Value != int64(len(with)) {
-		o.rt.Fatalf("adding %s to the operations %v with a limit of %d: %v", op, o.live, o.bound, err)
+		o.rt.Fatalf("adding %s to the operations %v with a limit of %d: %v",
+			op, o.live, o.bound, err)
 	}
 	return false
 }

@@ -17,7 +17,9 @@ import (
 func TestPipeline(t *testing.T) {
 	var ahead uint64
 	for seed := range *simulations {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { ahead += busySimulation(t, seed).ahead })
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			ahead += busySimulation(t, seed).ahead
+		})
 	}
 	if ahead < 20**simulations && !t.Failed() {
 		t.Errorf("only %d entries were sealed ahead", ahead)
@@ -33,7 +35,9 @@ func busySimulation(t *testing.T, seed uint64) *simulation {
 	cfg.EntryBytesAloneMax = 600
 	cfg.GrantsPerEntryMax, cfg.EntriesAheadMax = 1+rng.IntN(6), 1+rng.IntN(15)
 	w := newSimulation(t, cfg, engine.DefaultLimits(), seed)
-	millis := func(below int) time.Duration { return time.Duration(rng.IntN(below)) * time.Millisecond }
+	millis := func(below int) time.Duration {
+		return time.Duration(rng.IntN(below)) * time.Millisecond
+	}
 	w.commit = func() time.Duration { return time.Millisecond + millis(2) }
 	c := &chaosRun{
 		simulation: w, rng: rng, gentle: seed%2 == 0, unordered: seed%5 != 4,
@@ -107,7 +111,8 @@ func TestAFloodNeverHasBothEntries(t *testing.T) {
 		}
 		w.runFor(time.Second)
 		if live, _ := w.state.Live(); live < 10 || (w.ahead == 0) != others {
-			t.Errorf("with other tenants: %v; %d jobs, %d entries sealed ahead", others, live, w.ahead)
+			t.Errorf("with other tenants: %v; %d jobs, %d entries sealed ahead",
+				others, live, w.ahead)
 		}
 	}
 }

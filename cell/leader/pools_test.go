@@ -20,14 +20,21 @@ func TestIncidentIgnoresWorkersOfOtherOperations(t *testing.T) {
 			}
 			w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 			w.unchecked = true
-			x := &incident{manualMigration: &manualMigration{simulation: w, t: t, lane: cell.Lane{Tenant: victim, Class: class}}}
+			x := &incident{
+				manualMigration: &manualMigration{
+					simulation: w, t: t, lane: cell.Lane{Tenant: victim, Class: class},
+				},
+			}
 			x.usual = time.Second
 			w.worker("export", 8, 0).start()
 			mail := w.worker("mail", 32, 0)
 			mail.offer = []cell.Operation{"mail"}
 			mail.start()
 			streamOf := func(tenant cell.TenantID) *stream {
-				s := &stream{policy: tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault}, slots: 3}
+				s := &stream{
+					policy: tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault},
+					slots:  3,
+				}
 				w.tenant(s.policy)
 				return s
 			}
@@ -60,7 +67,8 @@ func checkParties(t *testing.T, x *measure.Incident) {
 	t.Helper()
 	for _, p := range x.Holders {
 		if p.Lane.Tenant == "mailer" || p.Entitled > 8 {
-			t.Errorf("%s is listed as a holder of the 8 slots, with a share of %.1f", p.Lane, p.Entitled)
+			t.Errorf("%s is listed as a holder of the 8 slots, with a share of %.1f",
+				p.Lane, p.Entitled)
 		}
 	}
 }
@@ -79,7 +87,8 @@ func TestIncidentFiguresAddUp(t *testing.T) {
 			sum += p.Now.Late
 		}
 		if got.Over != over || len(got.Affected) != 1 || sum != got.Late {
-			t.Errorf("over: %t, %d lanes with %d of %d late jobs", got.Over, len(got.Affected), sum, got.Late)
+			t.Errorf("over: %t, %d lanes with %d of %d late jobs",
+				got.Over, len(got.Affected), sum, got.Late)
 		}
 	}
 	k := x.worker("first", 4, 0)

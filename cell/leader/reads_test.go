@@ -29,8 +29,10 @@ func (w *simulation) checkReads() {
 		l.Credit(w.now, id)
 		for i, c := range cell.Classes() {
 			lane := t.Lane(c)
-			if next := x.Next[i]; next.Position > 1 && !next.Estimated && next.Reason == ReasonOwnQueue {
-				w.tb.Fatalf("at %v: the next job of %v is at position %d", w.since(w.now), lane.ID, next.Position)
+			next := x.Next[i]
+			if next.Position > 1 && !next.Estimated && next.Reason == ReasonOwnQueue {
+				w.tb.Fatalf("at %v: the next job of %v is at position %d",
+					w.since(w.now), lane.ID, next.Position)
 			}
 			live, _ := lane.Live()
 			finished, _ := lane.Finished()
@@ -56,7 +58,8 @@ func (w *simulation) readJob(j *engine.Job) {
 	x, ok := w.lead.Explain(w.now, j.Lane.ID.Tenant, j.ID)
 	if !ok || x.Message == "" || (x.Reason == ReasonEnded) != j.State.Ended() ||
 		(x.Reason == ReasonRunning) != (j.State == engine.Leased) {
-		w.tb.Fatalf("at %v: %v is %v because of %v: %s", w.since(w.now), j.ID, j.State, x.Reason, x.Message)
+		w.tb.Fatalf("at %v: %v is %v because of %v: %s",
+			w.since(w.now), j.ID, j.State, x.Reason, x.Message)
 	}
 	w.lead.Waited(j)
 	w.lead.Progress(j.ID)
@@ -93,8 +96,10 @@ func TestExplainBehindJobsThatWaitForABudget(t *testing.T) {
 		reason   Reason
 		position int64
 	}{2: {ReasonBudget, 2}, 4: {ReasonClassSlots, 1}, 5: {ReasonOwnQueue, 2}} {
-		if x, _ := w.lead.Explain(w.now, "a", plans[i].id); x.Reason != want.reason || x.Position != want.position {
-			t.Errorf("job %d waits at position %d because of %v: %s", i, x.Position, x.Reason, x.Message)
+		x, _ := w.lead.Explain(w.now, "a", plans[i].id)
+		if x.Reason != want.reason || x.Position != want.position {
+			t.Errorf("job %d waits at position %d because of %v: %s",
+				i, x.Position, x.Reason, x.Message)
 		}
 	}
 }
@@ -108,7 +113,10 @@ func TestReadsWithAllFeatures(t *testing.T) {
 			cfg.Level, limits.FinishedJobsMax = cell.Level6, 2+10*int64(seed%2)
 			w := newSimulation(t, cfg, limits, seed)
 			w.idleAllowed = true
-			c := &chaosRun{simulation: w, rng: rand.New(rand.NewPCG(seed, 4)), ops: []cell.Operation{"op", "op", "pdf"}}
+			c := &chaosRun{
+				simulation: w, rng: rand.New(rand.NewPCG(seed, 4)),
+				ops: []cell.Operation{"op", "op", "pdf"},
+			}
 			w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 			for _, name := range twinTenants() {
 				w.tenant(c.policy(name))
@@ -131,9 +139,13 @@ func (c *chaosRun) submitWithFeatures() {
 	j.tenant, j.class = earlier.tenant, earlier.class
 	switch c.rng.IntN(4) {
 	case 0:
-		j.spec.Links = &engine.Links{After: []engine.Dependency{{Job: earlier.id}}, When: engine.When(c.rng.IntN(2))}
+		j.spec.Links = &engine.Links{
+			After: []engine.Dependency{{Job: earlier.id}}, When: engine.When(c.rng.IntN(2)),
+		}
 	case 1:
-		c.call(&Call{Cancel: &Cancel{Tenant: earlier.tenant, JobID: earlier.id}}, func() { c.retry(earlier) })
+		c.call(&Call{Cancel: &Cancel{Tenant: earlier.tenant, JobID: earlier.id}}, func() {
+			c.retry(earlier)
+		})
 	default:
 		j.spec.Budgets = "sms=1"
 	}

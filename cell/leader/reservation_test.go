@@ -16,7 +16,10 @@ func TestCapacityLowered(t *testing.T) {
 	cfg.Sched.Bulkheads[0].Capacity = 5 * cell.Unit
 	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	reserve := func(tenant cell.TenantID, slots cell.Rate, epoch cell.Epoch) error {
-		p := w.tenant(tenancy.TenantPolicy{Tenant: tenant, Weight: 1000, Reservation: [2]cell.Rate{slots * cell.Unit}, Epoch: epoch})
+		p := w.tenant(tenancy.TenantPolicy{
+			Tenant: tenant, Weight: 1000,
+			Reservation: [2]cell.Rate{slots * cell.Unit}, Epoch: epoch,
+		})
 		w.run(w.now)
 		return p.Results[0].Err
 	}
@@ -44,7 +47,9 @@ func TestCapacityLowered(t *testing.T) {
 // A job of a new operation that declares no cost is charged for its declared resources.
 func TestDeclaredResources(t *testing.T) {
 	cfg := testConfig()
-	cfg.Costing = cell.Costing{Whole: 4 * cell.Unit, Capacity: cell.Resources{cell.ResourceTokens: 1000 * cell.Unit}}
+	cfg.Costing = cell.Costing{
+		Whole: 4 * cell.Unit, Capacity: cell.Resources{cell.ResourceTokens: 1000 * cell.Unit},
+	}
 	w := newSimulation(t, cfg, engine.DefaultLimits(), 1)
 	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	w.run(w.now)
@@ -52,20 +57,33 @@ func TestDeclaredResources(t *testing.T) {
 	// A quarter of the cell's tokens per second costs a quarter of a second of its capacity.
 	needs := cell.Resources{cell.ResourceTokens: 250 * cell.Unit}
 	plans := w.submit(
-		job{plan: plan{tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond, uses: &needs}, spec: engine.Spec{Operation: "op", Resources: &needs}},
-		job{plan: plan{tenant: "a", class: cell.ClassInteractive, run: 10 * time.Millisecond}, spec: engine.Spec{Operation: "op", Cost: 77}},
+		job{
+			plan: plan{
+				tenant: "a", class: cell.ClassBatch, run: 10 * time.Millisecond, uses: &needs,
+			},
+			spec: engine.Spec{Operation: "op", Resources: &needs},
+		},
+		job{
+			plan: plan{tenant: "a", class: cell.ClassInteractive, run: 10 * time.Millisecond},
+			spec: engine.Spec{Operation: "op", Cost: 77},
+		},
 	)
 	w.run(w.now)
 	for i, want := range []cell.Cost{cell.Unit, 77} {
-		if j := w.state.Job(plans[i].id); j.Charged != want || j.Lease.Tier != uint8(tree.TierShared) {
-			t.Errorf("job %d is charged %d at its start, by tier %d; want %d", i, j.Charged, j.Lease.Tier, want)
+		j := w.state.Job(plans[i].id)
+		if j.Charged != want || j.Lease.Tier != uint8(tree.TierShared) {
+			t.Errorf("job %d is charged %d at its start, by tier %d; want %d",
+				i, j.Charged, j.Lease.Tier, want)
 		}
 	}
 	w.runFor(time.Second)
 	// In the end each is charged the greatest part that it took of anything: tokens, or the time.
 	for i, want := range []cell.Cost{cell.Unit, 10_000} {
-		if j := w.state.Job(plans[i].id); j.Charged != want || j.Ran != 10*time.Millisecond || (j.Metering().Used != nil) != (i == 0) {
-			t.Errorf("job %d is charged %d, ran %v and used %v; want it charged %d", i, j.Charged, j.Ran, j.Metering().Used, want)
+		j := w.state.Job(plans[i].id)
+		if j.Charged != want || j.Ran != 10*time.Millisecond ||
+			(j.Metering().Used != nil) != (i == 0) {
+			t.Errorf("job %d is charged %d, ran %v and used %v; want it charged %d",
+				i, j.Charged, j.Ran, j.Metering().Used, want)
 		}
 	}
 }
@@ -85,7 +103,8 @@ func TestPlainTenantsLogNoAccounts(t *testing.T) {
 	for range 50 {
 		for _, tenant := range []cell.TenantID{"a", "b"} {
 			w.submit(job{
-				plan: plan{tenant: tenant, class: cell.ClassBatch, run: 5 * time.Millisecond}, spec: engine.Spec{Operation: "op", Cost: 5000},
+				plan: plan{tenant: tenant, class: cell.ClassBatch, run: 5 * time.Millisecond},
+				spec: engine.Spec{Operation: "op", Cost: 5000},
 			})
 		}
 		w.runFor(20 * time.Millisecond)

@@ -183,11 +183,14 @@ func (s *script) cell(a args) {
 	if len(a.words) > 1 && a.has("fifo") {
 		cfg.Sched.Policy = sched.PolicyFIFO
 	}
-	parts, lend, borrow := a.pair("parts", [2]int64{3, 2}), a.pair("lend", [2]int64{100, 100}), a.pair("borrow", [2]int64{100, 100})
+	parts := a.pair("parts", [2]int64{3, 2})
+	lend := a.pair("lend", [2]int64{100, 100})
+	borrow := a.pair("borrow", [2]int64{100, 100})
 	for i := range cfg.Sched.Bulkheads {
 		b := &cfg.Sched.Bulkheads[i]
 		b.NominalParts, b.LendablePercent, b.BorrowMaxPercent = parts[i], lend[i], borrow[i]
-		b.LendAfter, b.PreemptAfter = a.duration(a.text("lend_after", "0s")), a.duration(a.text("preempt_after", "0s"))
+		b.LendAfter = a.duration(a.text("lend_after", "0s"))
+		b.PreemptAfter = a.duration(a.text("preempt_after", "0s"))
 	}
 	capacity := a.pair("capacity", [2]int64{})
 	for i := range cfg.Sched.Bulkheads {
@@ -211,20 +214,24 @@ func (s *script) configure(a args) string {
 	var p *Policy
 	if a.word(0) == "organization" {
 		p = s.w.organization(tenancy.OrganizationPolicy{
-			Organization: cell.OrganizationID(a.word(1)), Weight: cell.Weight(1000 * a.float(a.text("weight", "1"))), Reservation: a.rates("reserve"),
-			Limit: a.rate(a.text("limit", "0")), Epoch: s.epoch,
+			Organization: cell.OrganizationID(a.word(1)),
+			Weight:       cell.Weight(1000 * a.float(a.text("weight", "1"))),
+			Reservation:  a.rates("reserve"), Limit: a.rate(a.text("limit", "0")), Epoch: s.epoch,
 		})
 	} else {
 		t := tenancy.TenantPolicy{
 			Tenant: cell.TenantID(a.word(1)), Organization: cell.OrganizationID(a.text("org", "")),
-			Weight: cell.Weight(1000 * a.float(a.text("weight", "1"))), Reservation: a.rates("reserve"), Limit: a.rate(a.text("limit", "0")),
+			Weight:      cell.Weight(1000 * a.float(a.text("weight", "1"))),
+			Reservation: a.rates("reserve"), Limit: a.rate(a.text("limit", "0")),
 			RunningMax: a.int("running", 0), BacklogJobsMax: a.int("jobs", 0), Epoch: s.epoch,
 		}
 		for group := range strings.SplitSeq(a.text("hand", "0"), ",") {
 			t.Groups |= cell.WorkerGroup(a.float(group)).Bit()
 		}
 		if c := strings.Split(a.text("credit", "0:0:0"), ":"); len(c) == 3 {
-			t.Credit = tenancy.Credit{Max: cell.Cost(a.rate(c[0])), Refill: a.rate(c[1]), Extra: a.rate(c[2])}
+			t.Credit = tenancy.Credit{
+				Max: cell.Cost(a.rate(c[0])), Refill: a.rate(c[1]), Extra: a.rate(c[2]),
+			}
 		}
 		if n, per, ok := strings.Cut(a.text("starts", ""), "/"); ok {
 			t.Starts = tenancy.StartRate{Jobs: int64(a.float(n)), Per: a.duration(per)}
@@ -274,7 +281,8 @@ func (s *script) standing(a args) string {
 		if learned != scheduled {
 			s.t.Errorf("the state has learned %+v, and the scheduler %+v", learned, scheduled)
 		}
-		return fmt.Sprintf("%v from %d", time.Duration(learned.Mean)*time.Microsecond, learned.Samples)
+		return fmt.Sprintf("%v from %d",
+			time.Duration(learned.Mean)*time.Microsecond, learned.Samples)
 	case "charged":
 		var sums []string
 		for _, c := range cell.Classes() {
@@ -303,7 +311,8 @@ func (s *script) standing(a args) string {
 			fmt.Fprintf(&out, "\n%v is %v ahead of its %v", c, st.Own.Ahead, st.Own.Reservation)
 		}
 		if st.Organization.Rounds > 0 {
-			fmt.Fprintf(&out, "\n%v of %s owes %d rounds", c, t.Policy.Organization, st.Organization.Rounds)
+			fmt.Fprintf(&out, "\n%v of %s owes %d rounds",
+				c, t.Policy.Organization, st.Organization.Rounds)
 		}
 	}
 	st := x.Standing.Lanes[0].Tree
@@ -311,10 +320,12 @@ func (s *script) standing(a args) string {
 		fmt.Fprintf(&out, "\nlimited until %v", w.since(st.LimitedUntil))
 	}
 	if st.OrganizationLimitedUntil > w.now {
-		fmt.Fprintf(&out, "\n%s limited until %v", t.Policy.Organization, w.since(st.OrganizationLimitedUntil))
+		fmt.Fprintf(&out, "\n%s limited until %v",
+			t.Policy.Organization, w.since(st.OrganizationLimitedUntil))
 	}
 	if t.Policy.Credit.Max > 0 {
-		fmt.Fprintf(&out, "\ncredit %s, spendable %v", cell.FormatUnits(int64(st.Credit)), st.Spendable)
+		fmt.Fprintf(&out, "\ncredit %s, spendable %v",
+			cell.FormatUnits(int64(st.Credit)), st.Spendable)
 	}
 	for _, k := range x.Standing.Keys {
 		fmt.Fprintf(&out, "\nkey %s holds %d of %d, %d wait", k.Key, k.Held, k.Max, k.Waiting)
@@ -353,8 +364,8 @@ func (s *script) submit(a args) string {
 	w := s.w
 	j := job{
 		plan: plan{
-			tenant: cell.TenantID(a.word(1)), class: class, run: a.duration(a.text("run", "1s")), failures: int(a.int("fails", 0)),
-			crashes: a.has("crashes"),
+			tenant: cell.TenantID(a.word(1)), class: class, run: a.duration(a.text("run", "1s")),
+			failures: int(a.int("fails", 0)), crashes: a.has("crashes"),
 		},
 		spec: engine.Spec{
 			Operation: cell.Operation(a.text("op", "op")), Cost: cell.Cost(a.int("cost", 0)),
@@ -367,7 +378,9 @@ func (s *script) submit(a args) string {
 	j.spec.Preemptible = a.has("preemptible")
 	for key := range strings.SplitSeq(a.text("keys", ""), ",") {
 		if name, most, ok := strings.Cut(key, ":"); ok {
-			j.spec.Keys = append(j.spec.Keys, cell.ConcurrencyKey{Key: name, Max: int64(a.float(most))})
+			j.spec.Keys = append(j.spec.Keys, cell.ConcurrencyKey{
+				Key: name, Max: int64(a.float(most)),
+			})
 		}
 	}
 	if n := a.int("tokens", 0); n > 0 {
@@ -419,7 +432,8 @@ func (s *script) started(how string, starts []start) string {
 		seconds[string(x.plan.tenant)] += x.plan.run.Seconds()
 		switch how {
 		case "times":
-			words = append(words, fmt.Sprintf("%s %s %s\n", s.w.since(x.at), x.plan.name, x.worker.id.Name))
+			words = append(words,
+				fmt.Sprintf("%s %s %s\n", s.w.since(x.at), x.plan.name, x.worker.id.Name))
 		case "order":
 			words = append(words, x.plan.name+" ")
 		}
@@ -503,7 +517,8 @@ func (s *script) job(a args) string {
 		result = &x.Result
 	case "late":
 		r := &Report{
-			Session: SessionID{Name: "late"}, Outcomes: []Outcome{{JobID: p.id, Token: s.first[p.name], Kind: engine.OutcomeSuccess}},
+			Session:  SessionID{Name: "late"},
+			Outcomes: []Outcome{{JobID: p.id, Token: s.first[p.name], Kind: engine.OutcomeSuccess}},
 		}
 		w.call(&Call{Report: r}, nil)
 		w.run(w.now)
@@ -526,7 +541,8 @@ func (s *script) job(a args) string {
 		if j == nil {
 			return "forgotten"
 		}
-		return fmt.Sprintf("%v: %d attempts, %d failed, %d lost, %d crashes, charged %v", j.State, j.Attempt, j.Failed, j.Lost, j.Crashes,
+		return fmt.Sprintf("%v: %d attempts, %d failed, %d lost, %d crashes, charged %v",
+			j.State, j.Attempt, j.Failed, j.Lost, j.Crashes,
 			time.Duration(j.Charged)*time.Microsecond)
 	}
 	w.run(w.now)

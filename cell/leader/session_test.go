@@ -41,8 +41,9 @@ func (c *cellOfOne) jobs(n int) {
 // poll hands in a poll of session s, and returns it once nothing is left to do.
 func (c *cellOfOne) poll(sequence, reports int64, want int, held ...Leased) *Call {
 	p := &Poll{
-		Session: SessionID{Name: "s"}, Worker: "w", Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true}, Slots: 3, Sequence: sequence,
-		ReportSequence: reports, Want: want, Until: c.now.Add(20 * time.Second), LeaseDuration: 30 * time.Second,
+		Session: SessionID{Name: "s"}, Worker: "w", Operations: []cell.Operation{"op"},
+		Classes: [2]bool{true, true}, Slots: 3, Sequence: sequence, ReportSequence: reports,
+		Want: want, Until: c.now.Add(20 * time.Second), LeaseDuration: 30 * time.Second,
 	}
 	for _, le := range held {
 		p.Held = append(p.Held, LeaseRef{JobID: le.JobID, Token: le.Token})
@@ -56,7 +57,9 @@ func (c *cellOfOne) poll(sequence, reports int64, want int, held ...Leased) *Cal
 func (c *cellOfOne) report(sequence int64, want int, done ...Leased) *Call {
 	r := &Report{Session: SessionID{Name: "s"}, Sequence: sequence, Want: want}
 	for _, le := range done {
-		r.Outcomes = append(r.Outcomes, Outcome{JobID: le.JobID, Token: le.Token, Kind: engine.OutcomeSuccess})
+		r.Outcomes = append(r.Outcomes, Outcome{
+			JobID: le.JobID, Token: le.Token, Kind: engine.OutcomeSuccess,
+		})
 	}
 	x := &Call{Report: r}
 	c.call(x, nil)
@@ -93,8 +96,10 @@ func TestRedelivery(t *testing.T) {
 			c.jobs(3)
 			first := c.poll(1, 0, 2)
 			between(c)
-			if again := c.poll(1, 0, 2); len(first.Poll.Leases) != 2 || !same(first.Poll.Leases, again.Poll.Leases) {
-				t.Fatalf("a poll carried %d leases, and repeated %d others", len(first.Poll.Leases), len(again.Poll.Leases))
+			if again := c.poll(1, 0, 2); len(first.Poll.Leases) != 2 ||
+				!same(first.Poll.Leases, again.Poll.Leases) {
+				t.Fatalf("a poll carried %d leases, and repeated %d others",
+					len(first.Poll.Leases), len(again.Poll.Leases))
 			}
 			had := first.Poll.Leases
 			r := c.report(1, 1, had[0])
@@ -103,15 +108,18 @@ func TestRedelivery(t *testing.T) {
 			again := c.report(1, 1, had[0])
 			c.run(c.now)
 			if len(r.Report.Leases) != 1 || !same(r.Report.Leases, again.Report.Leases) {
-				t.Fatalf("a report carried %d leases, and repeated %d others", len(r.Report.Leases), len(again.Report.Leases))
+				t.Fatalf("a report carried %d leases, and repeated %d others",
+					len(r.Report.Leases), len(again.Report.Leases))
 			}
 			if res := again.Report.Results[0]; !res.Duplicate || res.Err != nil {
 				t.Errorf("the repeated outcome gives %+v", res)
 			}
 			between(c)
 			c.poll(2, 1, 1, had[1]) // the report's response arrived, but its leases are not held
-			if j := c.state.Job(r.Report.Leases[0].JobID); j.Lost != 0 || j.State == engine.Leased && j.Lease.Sequence != 2 {
-				t.Errorf("a lease that the worker does not hold is %v after call %d", j.State, j.Lease.Sequence)
+			j := c.state.Job(r.Report.Leases[0].JobID)
+			if j.Lost != 0 || j.State == engine.Leased && j.Lease.Sequence != 2 {
+				t.Errorf("a lease that the worker does not hold is %v after call %d",
+					j.State, j.Lease.Sequence)
 			}
 			if n := len(c.lead.sessions[SessionID{Name: "s"}].held); n != 2 {
 				t.Errorf("the session holds %d", n)
@@ -177,8 +185,9 @@ func TestReportRefillsTheSlotsThatItFrees(t *testing.T) {
 			var had []Leased
 			for range tt.outcomes {
 				p := &Poll{
-					Session: SessionID{Name: "s"}, Operations: []cell.Operation{"op"}, Slots: 20, Want: 1,
-					Classes: [2]bool{true, true}, Until: c.now.Add(time.Second), LeaseDuration: time.Minute,
+					Session: SessionID{Name: "s"}, Operations: []cell.Operation{"op"},
+					Slots: 20, Want: 1, Classes: [2]bool{true, true}, Until: c.now.Add(time.Second),
+					LeaseDuration: time.Minute,
 				}
 				c.call(&Call{Poll: p}, nil)
 				c.run(c.now)
@@ -201,7 +210,8 @@ func TestReportRefillsTheSlotsThatItFrees(t *testing.T) {
 func TestOvertaken(t *testing.T) {
 	c := newCellOfOne(t, nil)
 	newer := c.poll(5, 0, 1)
-	if older := c.poll(4, 0, 1); !older.done || !errors.Is(older.Err, ErrPollReplaced) || newer.done {
+	older := c.poll(4, 0, 1)
+	if !older.done || !errors.Is(older.Err, ErrPollReplaced) || newer.done {
 		t.Errorf("the older poll: %v; the newer is over: %v", older.Err, newer.done)
 	}
 	c.jobs(3)
@@ -228,8 +238,9 @@ func TestAbandoned(t *testing.T) {
 		after    time.Duration
 		state    engine.JobState
 	}{
-		"without a sequence": {0, 0, engine.Ready}, "not repeated yet": {1, 4 * time.Second, engine.Leased},
-		"not repeated soon": {1, 6 * time.Second, engine.Ready},
+		"without a sequence": {0, 0, engine.Ready},
+		"not repeated yet":   {1, 4 * time.Second, engine.Leased},
+		"not repeated soon":  {1, 6 * time.Second, engine.Ready},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newCellOfOne(t, nil)
@@ -237,8 +248,10 @@ func TestAbandoned(t *testing.T) {
 			p := w.poll(c.sequence, 0, 1)
 			w.lead.Abandon(p)
 			w.runFor(c.after)
-			if j := w.state.Job(p.Poll.Leases[0].JobID); j.State != c.state || j.Lost != 0 || c.state == engine.Ready && j.Charged != 0 {
-				t.Errorf("the job is %v, with %d lost attempts and a charge of %d", j.State, j.Lost, j.Charged)
+			j := w.state.Job(p.Poll.Leases[0].JobID)
+			if j.State != c.state || j.Lost != 0 || c.state == engine.Ready && j.Charged != 0 {
+				t.Errorf("the job is %v, with %d lost attempts and a charge of %d",
+					j.State, j.Lost, j.Charged)
 			}
 		})
 	}
@@ -250,8 +263,9 @@ func TestSessionsBounded(t *testing.T) {
 	c := newCellOfOne(t, func(cfg *Config) { cfg.SessionsMax, cfg.TenantSessionsMax = 5, 2 })
 	open := func(tenant cell.TenantID, name string) *cell.LimitError {
 		x := &Call{Poll: &Poll{
-			Session: SessionID{Tenant: tenant, Name: name}, Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true}, Slots: 1e9,
-			Prefetch: 1e9, Want: 1, Until: c.now.Add(time.Second), LeaseDuration: time.Second,
+			Session: SessionID{Tenant: tenant, Name: name}, Operations: []cell.Operation{"op"},
+			Classes: [2]bool{true, true}, Slots: 1e9, Prefetch: 1e9, Want: 1,
+			Until: c.now.Add(time.Second), LeaseDuration: time.Second,
 		}}
 		c.call(x, nil)
 		c.run(c.now)
@@ -264,7 +278,9 @@ func TestSessionsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := open("a", "more"); err == nil || err.Limit != "tenant_sessions_max" || err.Scope != cell.ScopeTenant || err.Bound != 2 {
+	err := open("a", "more")
+	if err == nil || err.Limit != "tenant_sessions_max" || err.Scope != cell.ScopeTenant ||
+		err.Bound != 2 {
 		t.Errorf("a tenant's third session: %v", err)
 	}
 	for n := range 3 {
@@ -272,7 +288,8 @@ func TestSessionsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := open("", "more"); err == nil || err.Limit != "sessions_max" || err.Scope != cell.ScopeCell || err.Bound != 5 {
+	err = open("", "more")
+	if err == nil || err.Limit != "sessions_max" || err.Scope != cell.ScopeCell || err.Bound != 5 {
 		t.Errorf("the sixth session: %v", err)
 	}
 	if got, most := c.lead.room, 3*c.cfg.SessionLeasesMax; got != most {
@@ -300,7 +317,8 @@ func TestPolicies(t *testing.T) {
 		return tenancy.TenantPolicy{Tenant: "a", Weight: w, Epoch: epoch}
 	}
 	r := set(policy(5, 2000), policy(3, 9000), policy(5, 2000), policy(6, 3000))
-	if r[0].Err != nil || !errors.Is(r[1].Err, engine.ErrPolicyStale) || !r[2].Duplicate || r[3].Err != nil {
+	if r[0].Err != nil || !errors.Is(r[1].Err, engine.ErrPolicyStale) || !r[2].Duplicate ||
+		r[3].Err != nil {
 		t.Errorf("%+v", r)
 	}
 	if got := c.state.Tenant("a").Policy; got != policy(6, 3000) {
@@ -310,7 +328,9 @@ func TestPolicies(t *testing.T) {
 		t.Error("a negative weight was accepted")
 	}
 	// A new tenant's first job may arrive together with its policy.
-	c.lead.Enqueue(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{{Tenant: "new", Weight: 1000, Epoch: 1}}}})
+	c.lead.Enqueue(&Call{
+		Policy: &Policy{Policies: []tenancy.TenantPolicy{{Tenant: "new", Weight: 1000, Epoch: 1}}},
+	})
 	p := c.submit(job{plan: plan{tenant: "new", class: cell.ClassBatch}})[0]
 	c.run(c.now)
 	if p.result.Err != nil {
@@ -340,7 +360,8 @@ func TestRetryBesideAnEnd(t *testing.T) {
 		t.Errorf("the retry gives %+v", retry.Result)
 	}
 	if leases, waiting := c.lead.leases.len(), c.lead.sched.Len(); leases != 1 || waiting != 0 {
-		t.Errorf("%d leases and %d waiting jobs are left, want only the cancelled attempt", leases, waiting)
+		t.Errorf("%d leases and %d waiting jobs are left, want only the cancelled attempt",
+			leases, waiting)
 	}
 }
 
@@ -358,19 +379,25 @@ func TestWake(t *testing.T) {
 		}
 		return c.lead.Wake()
 	}
-	c.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}}, job{plan: plan{tenant: "a", class: cell.ClassBatch}})
+	c.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}}, job{
+		plan: plan{tenant: "a", class: cell.ClassBatch},
+	})
 	if at := step(); at > c.now || at == 0 {
 		t.Errorf("half of a call is sealed, and it wakes at %v", at)
 	}
 	c.pump()
-	c.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch}, spec: engine.Spec{NotBefore: c.now.Add(time.Hour)}})
+	c.submit(job{
+		plan: plan{tenant: "a", class: cell.ClassBatch},
+		spec: engine.Spec{NotBefore: c.now.Add(time.Hour)},
+	})
 	c.pump()
 	if at := c.lead.Wake(); at != c.now.Add(time.Hour) {
 		t.Errorf("a job is delayed by an hour, and it wakes at %v", at)
 	}
 	c.lead.Enqueue(&Call{Poll: &Poll{
-		Session: SessionID{Name: "s"}, Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true}, Slots: 9, Want: 9,
-		Until: c.now.Add(2 * time.Hour), LeaseDuration: time.Minute,
+		Session: SessionID{Name: "s"}, Operations: []cell.Operation{"op"},
+		Classes: [2]bool{true, true}, Slots: 9, Want: 9, Until: c.now.Add(2 * time.Hour),
+		LeaseDuration: time.Minute,
 	}})
 	if at := step(); at > c.now || at == 0 {
 		t.Errorf("one of two is granted, and it wakes at %v", at)

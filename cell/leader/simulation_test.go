@@ -156,7 +156,8 @@ func newSimulation(tb testing.TB, cfg Config, limits engine.Limits, seed uint64)
 		tb: tb, cfg: cfg, rng: rand.New(rand.NewPCG(seed, 1)), state: state, now: epoch,
 		commit: func() time.Duration { return 0 },
 		plans:  map[cell.JobID]*plan{}, names: map[string]*plan{}, named: map[cell.TenantID]int{},
-		reasons: map[Reason]int{}, grants: map[cell.TenantID][]cell.Instant{}, rated: map[cell.TenantID]tenancy.StartRate{},
+		reasons: map[Reason]int{}, grants: map[cell.TenantID][]cell.Instant{},
+		rated: map[cell.TenantID]tenancy.StartRate{},
 	}
 	w.elect()
 	return w
@@ -228,7 +229,8 @@ func (w *simulation) pump() {
 			w.wakeAt = w.lead.Wake()
 			if w.wakeAt != 0 && w.wakeAt <= w.now || len(w.lead.calls) > 0 {
 				if w.wakeAt > w.now || w.wakeAt == 0 {
-					w.tb.Fatalf("%d calls wait, and the leader wants to be woken at %d", len(w.lead.calls), w.wakeAt)
+					w.tb.Fatalf("%d calls wait, and the leader wants to be woken at %d",
+						len(w.lead.calls), w.wakeAt)
 				}
 				continue
 			}
@@ -355,22 +357,28 @@ func (w *simulation) checkBounds(e *engine.Entry, a engine.Applied) {
 			continue
 		}
 		t := j.Lane.Tenant
-		if s := w.lead.sessions[SessionID{Name: j.Lease.Session}]; !j.Lease.Private && (s == nil || !s.group.In(t.Policy.Groups)) {
-			w.tb.Fatalf("at %v: %s was granted to %+v, outside its shuffle shard %b", w.since(w.now), j.ID, s, t.Policy.Groups)
+		s := w.lead.sessions[SessionID{Name: j.Lease.Session}]
+		if !j.Lease.Private && (s == nil || !s.group.In(t.Policy.Groups)) {
+			w.tb.Fatalf("at %v: %s was granted to %+v, outside its shuffle shard %b",
+				w.since(w.now), j.ID, s, t.Policy.Groups)
 		}
 		if most := t.Policy.RunningMax; most > 0 && t.Held() > most {
-			w.tb.Fatalf("at %v: tenant %s holds %d of %d", w.since(w.now), t.Policy.Tenant, t.Held(), most)
+			w.tb.Fatalf("at %v: tenant %s holds %d of %d",
+				w.since(w.now), t.Policy.Tenant, t.Held(), most)
 		}
 		for _, k := range j.Spec.Keys {
 			if bound, held, _ := t.Concurrency(k.Key); held > bound {
-				w.tb.Fatalf("at %v: key %s of tenant %s holds %d of %d", w.since(w.now), k.Key, t.Policy.Tenant, held, bound)
+				w.tb.Fatalf("at %v: key %s of tenant %s holds %d of %d",
+					w.since(w.now), k.Key, t.Policy.Tenant, held, bound)
 			}
 		}
 		w.grants[t.Policy.Tenant] = append(w.grants[t.Policy.Tenant], w.state.Time())
 		at := w.grants[t.Policy.Tenant]
-		if r := t.Policy.Starts; r.Jobs > 0 && int64(len(at)) > r.Jobs && w.rated[t.Policy.Tenant] == r {
+		r := t.Policy.Starts
+		if r.Jobs > 0 && int64(len(at)) > r.Jobs && w.rated[t.Policy.Tenant] == r {
 			if before := at[int64(len(at))-1-r.Jobs]; w.state.Time().Sub(before) < r.Per {
-				w.tb.Fatalf("at %v: tenant %s starts %d jobs within %v", w.since(w.now), t.Policy.Tenant, r.Jobs+1, w.state.Time().Sub(before))
+				w.tb.Fatalf("at %v: tenant %s starts %d jobs within %v",
+					w.since(w.now), t.Policy.Tenant, r.Jobs+1, w.state.Time().Sub(before))
 			}
 		}
 	}
@@ -430,20 +438,24 @@ func (w *simulation) checkIdle() {
 		}
 		lane := j.Lane.ID
 		x, ok := w.lead.Explain(w.now, lane.Tenant, j.ID)
-		if !ok || x.Reason == 0 || x.Reason == ReasonEnded || x.Message == "" || (x.Reason == ReasonRunning) != (j.State == engine.Leased) {
+		if !ok || x.Reason == 0 || x.Reason == ReasonEnded || x.Message == "" ||
+			(x.Reason == ReasonRunning) != (j.State == engine.Leased) {
 			w.tb.Fatalf("%v is %v because of %v: %s", j.ID, j.State, x.Reason, x.Message)
 		}
 		w.reasons[x.Reason]++
 		for _, c := range open {
 			s := c.session
-			if !s.classes[lane.Class.Index()] || !slices.Contains(s.operations, j.Spec.Operation) || s.private() && s.id.Tenant != lane.Tenant {
+			if !s.classes[lane.Class.Index()] || !slices.Contains(s.operations, j.Spec.Operation) ||
+				s.private() && s.id.Tenant != lane.Tenant {
 				continue
 			}
-			if !s.private() && w.cfg.Sched.Policy != sched.PolicyFIFO && !s.group.In(j.Lane.Tenant.Policy.Groups) {
+			if !s.private() && w.cfg.Sched.Policy != sched.PolicyFIFO &&
+				!s.group.In(j.Lane.Tenant.Policy.Groups) {
 				continue
 			}
 			if w.free(j, x, s) {
-				w.tb.Fatalf("at %v: %v waits although %q could take it: %s", w.since(w.now), j.ID, s.id.Name, x.Message)
+				w.tb.Fatalf("at %v: %v waits although %q could take it: %s",
+					w.since(w.now), j.ID, s.id.Name, x.Message)
 			}
 		}
 		return true
@@ -461,7 +473,8 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 	if j.Spec.Sidelined && !private && (keeps || s.freeLeases(false) <= 0) {
 		return false // the job needs a free, unreserved slot
 	}
-	if j.State != engine.Ready || x.Reason == ReasonStopping || j.Lane.Mode != cell.ModeOpen || j.Spec.Deadline != 0 && j.Spec.Deadline <= w.now {
+	if j.State != engine.Ready || x.Reason == ReasonStopping || j.Lane.Mode != cell.ModeOpen ||
+		j.Spec.Deadline != 0 && j.Spec.Deadline <= w.now {
 		return false
 	}
 	if !private && x.Class.HeldBack > 0 {
@@ -473,7 +486,8 @@ func (w *simulation) free(j *engine.Job, x Explanation, s *session) bool {
 	}
 	t := j.Lane.Tenant
 	standing, _ := w.lead.sched.ExplainTenant(w.now, t.Policy.Tenant)
-	if p := t.Policy; p.RunningMax > 0 && standing.Held >= p.RunningMax || standing.NextStart > w.now {
+	p := t.Policy
+	if p.RunningMax > 0 && standing.Held >= p.RunningMax || standing.NextStart > w.now {
 		return false
 	}
 	for _, k := range j.Spec.Keys {
@@ -619,7 +633,8 @@ func (w *simulation) send(s *Submit, plans []*plan) {
 		for i, p := range plans {
 			r := c.Submit.Results[i]
 			if errors.Is(r.Err, engine.ErrJobIDTaken) && w.state.Job(p.id) != nil {
-				r = engine.Result{JobID: p.id, Duplicate: true} // a retry of an accepted job without an idempotency key
+				// a retry of an accepted job without an idempotency key
+				r = engine.Result{JobID: p.id, Duplicate: true}
 			}
 			p.result, p.answered = r, true
 		}

@@ -97,13 +97,15 @@ type sizedJob struct {
 // submit submits n jobs, and returns the number accepted and the last rejection.
 func (c *sizedCell) submit(n int, job sizedJob) (accepted int, err error) {
 	payload := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, job.payload)}
-	f := engine.SubmitFact{Tenant: tenantName(job.tenant), Class: cell.ClassBatch, Spec: engine.Spec{
-		Operation: "report.render", Content: engine.Parts{Payload: payload}.Pack(),
-		Retention: 24 * time.Hour, Retry: engine.Retry{
-			AttemptsMax: 20, FailedRetentionSeconds: 14 * 24 * 3600,
-			DelayMin: time.Minute, DelayMax: time.Minute,
+	f := engine.SubmitFact{
+		Tenant: tenantName(job.tenant), Class: cell.ClassBatch, Spec: engine.Spec{
+			Operation: "report.render", Content: engine.Parts{Payload: payload}.Pack(),
+			Retention: 24 * time.Hour, Retry: engine.Retry{
+				AttemptsMax: 20, FailedRetentionSeconds: 14 * 24 * 3600,
+				DelayMin: time.Minute, DelayMax: time.Minute,
+			},
 		},
-	}}
+	}
 	if job.interactive {
 		f.Class = cell.ClassInteractive
 	}
@@ -111,7 +113,9 @@ func (c *sizedCell) submit(n int, job sizedJob) (accepted int, err error) {
 		f.Spec.KeyWindow = c.lead.cfg.RetryKeyWindow
 	}
 	if job.webhook {
-		f.Spec.Links = &engine.Links{Callback: engine.Callback{URL: "https://a.test", AttemptsMax: 20}}
+		f.Spec.Links = &engine.Links{
+			Callback: engine.Callback{URL: "https://a.test", AttemptsMax: 20},
+		}
 	}
 	s := &Submit{}
 	for range n {

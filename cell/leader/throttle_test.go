@@ -85,7 +85,12 @@ func TestRetryAfterOfSomeJobsDoesNotSlowTheRest(t *testing.T) {
 	for _, c := range []struct {
 		rejected         int
 		delay, headStart time.Duration
-	}{{5, time.Second, 0}, {5, time.Second, 40 * time.Second}, {20, time.Second, 0}, {30, time.Hour, 0}} {
+	}{
+		{5, time.Second, 0},
+		{5, time.Second, 40 * time.Second},
+		{20, time.Second, 0},
+		{30, time.Hour, 0},
+	} {
 		t.Run(fmt.Sprint(c.rejected, c.delay, c.headStart), func(t *testing.T) {
 			eachDestination(t, func(_ *testing.T, w *simulation) {
 				w.submit(providerCalls(c.rejected, "a", alwaysRetryAfter(c.delay))...)
@@ -176,7 +181,8 @@ func TestThrottleFindsTheProvidersRate(t *testing.T) {
 			}
 			w.submit(jobs...)
 			w.wantSucceeded(int64(len(jobs)), time.Duration(2*len(jobs)/perSecond)*time.Second)
-			t.Logf("budget %q, %d/s: %d of %d calls rejected", limit, perSecond, rejected, len(w.starts))
+			t.Logf("budget %q, %d/s: %d of %d calls rejected",
+				limit, perSecond, rejected, len(w.starts))
 			if 5*rejected > len(w.starts) {
 				t.Error("more than a fifth of the calls were rejected")
 			}
@@ -242,7 +248,9 @@ func TestResumeEndsAPause(t *testing.T) {
 }
 
 func TestResumeEndsADebtForLaterLeadersToo(t *testing.T) {
-	for _, limit := range []string{"1000 tokens/h", "1000 tokens/h per tenant", "1000 tokens/h unpaced"} {
+	for _, limit := range []string{
+		"1000 tokens/h", "1000 tokens/h per tenant", "1000 tokens/h unpaced",
+	} {
 		for _, failOverFirst := range []bool{false, true} {
 			w := meteredSimulation(t, limit)
 			w.worker("one", 1, 0).start()

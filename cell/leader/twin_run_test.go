@@ -35,14 +35,18 @@ func runTwins(t *testing.T, gentle bool) {
 				x.runFor(time.Duration(x.rng.IntN(1200)) * time.Millisecond)
 			}
 			x.settle()
-			opened, unfenced, reversed, released = opened+x.opened, unfenced+x.unfenced, reversed+x.reversed, released+x.released
+			opened = opened + x.opened
+			unfenced = unfenced + x.unfenced
+			reversed = reversed + x.reversed
+			released = released + x.released
 			redirected, inherited = redirected+x.redirected, inherited+x.inherited
 			moving += x.sides[0].reasons[ReasonMoving] + x.sides[1].reasons[ReasonMoving]
 		})
 	}
 	t.Logf("%d lanes moved with %d leases, %d did not, %d came back, %d were let go; %d calls were sent on; %d jobs waited for it",
 		opened, inherited, unfenced, reversed, released, redirected, moving)
-	if seeds >= 6 && !t.Failed() && min(opened, unfenced, reversed, released, redirected, inherited, moving) == 0 {
+	if seeds >= 6 && !t.Failed() &&
+		min(opened, unfenced, reversed, released, redirected, inherited, moving) == 0 {
 		t.Error("the run did not cover every case")
 	}
 }
@@ -100,7 +104,10 @@ func (x *twin) confirm(lane cell.Lane) {
 	if x.moves[lane] != nil {
 		return
 	}
-	m := &move{t: x, lane: lane, from: h.side, to: 1 - h.side, name: cell.Move{Migration: cell.MigrationID(fmt.Sprint("m", x.next())), Attempt: 1}}
+	m := &move{
+		t: x, lane: lane, from: h.side, to: 1 - h.side,
+		name: cell.Move{Migration: cell.MigrationID(fmt.Sprint("m", x.next())), Attempt: 1},
+	}
 	x.moves[lane] = m
 	h.epoch = x.next()
 	m.mode(h.side, cell.ModeOpen, h.epoch, m.end)
@@ -108,7 +115,9 @@ func (x *twin) confirm(lane cell.Lane) {
 
 func (x *twin) retry(p *plan) {
 	to, known := x.side(p.lane())
-	c := &Call{Retry: &Retry{Tenant: p.tenant, JobID: p.id, Overrides: p.overrides(), Epochs: known}}
+	c := &Call{
+		Retry: &Retry{Tenant: p.tenant, JobID: p.id, Overrides: p.overrides(), Epochs: known},
+	}
 	to.call(c, func() {
 		if c.Err == nil && c.Retry.Result.Err == nil {
 			p.ended--
@@ -145,7 +154,9 @@ func (x *twin) setPolicy(p tenancy.TenantPolicy) {
 func (x *twin) settle() {
 	x.tb.Helper()
 	for _, name := range twinTenants() {
-		x.setPolicy(tenancy.TenantPolicy{Tenant: name, Weight: 1000, RunningMax: 15, Epoch: x.next()})
+		x.setPolicy(tenancy.TenantPolicy{
+			Tenant: name, Weight: 1000, RunningMax: 15, Epoch: x.next(),
+		})
 	}
 	for _, s := range x.sides {
 		s.loseEntry = 0
@@ -208,7 +219,8 @@ func (x *twin) checkPlan(p *plan) {
 		e, _ := x.sides[side].lead.Explain(x.sides[side].now, p.tenant, p.id)
 		x.tb.Errorf("%s is %v: %s", p.name, j.State, e.Message)
 	case int(j.Failed) > p.failed:
-		x.tb.Errorf("%s failed %d times, and %d attempts are counted as failed", p.name, p.failed, j.Failed)
+		x.tb.Errorf("%s failed %d times, and %d attempts are counted as failed",
+			p.name, p.failed, j.Failed)
 	case x.gentle && j.Lost > 0:
 		x.tb.Errorf("%d leases of %s expired", j.Lost, p.name)
 	case p.done > 1 && p.ended > 0:

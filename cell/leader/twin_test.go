@@ -16,7 +16,8 @@ import (
 )
 
 // twins is how many pairs of simulations each test runs; a seed is the number of its pair.
-var twins = flag.Uint64("twins", testenv.Size[uint64](2, 6), "how many pairs of simulations with moving lanes to run")
+var twins = flag.Uint64("twins", testenv.Size[uint64](2, 6),
+	"how many pairs of simulations with moving lanes to run")
 
 // twin is two simulated cells on one clock. Lanes migrate between them under load, with rollbacks
 // and changes of leader. It plays minimal versions of the gateway, the control plane and the mover.
@@ -55,7 +56,10 @@ type move struct {
 
 func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
 	t.Helper()
-	x := &twin{tb: t, rng: rand.New(rand.NewPCG(seed, 7)), homes: map[cell.Lane]*home{}, moves: map[cell.Lane]*move{}, gentle: gentle}
+	x := &twin{
+		tb: t, rng: rand.New(rand.NewPCG(seed, 7)), homes: map[cell.Lane]*home{},
+		moves: map[cell.Lane]*move{}, gentle: gentle,
+	}
 	for i := range x.sides {
 		cfg := testConfig()
 		if seed%4 >= 2 {
@@ -77,7 +81,9 @@ func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
 		w := newSimulation(t, cfg, limits, seed*2+uint64(i))
 		w.twin, w.side = x, i
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
-		x.sides[i] = &chaosRun{simulation: w, rng: x.rng, gentle: gentle, ops: []cell.Operation{"op", "pdf", "mail"}}
+		x.sides[i] = &chaosRun{
+			simulation: w, rng: x.rng, gentle: gentle, ops: []cell.Operation{"op", "pdf", "mail"},
+		}
 		if !gentle {
 			x.sides[i].lossy = 0.1 * float64(x.rng.IntN(3))
 			x.sides[i].loseEntries(0.01 * float64(x.rng.IntN(2)))
@@ -328,10 +334,17 @@ func (x *twin) start(lane cell.Lane) {
 	m.staged = x.next()
 	x.moves[lane] = m
 	x.ask(m.to, func() *Call {
-		return &Call{Move: &Move{Fact: &engine.StageFact{Lane: lane, Policy: m.policy, Move: m.name, Epoch: m.staged}}}
+		return &Call{
+			Move: &Move{
+				Fact: &engine.StageFact{
+					Lane: lane, Policy: m.policy, Move: m.name, Epoch: m.staged,
+				},
+			},
+		}
 	}, func(r *engine.Result) {
 		if r.Err != nil { // its tenant does not fit
-			if isLane(r.Err) || errors.Is(r.Err, engine.ErrLaneFilled) || errors.Is(r.Err, engine.ErrMoveStale) {
+			if isLane(r.Err) || errors.Is(r.Err, engine.ErrLaneFilled) ||
+				errors.Is(r.Err, engine.ErrMoveStale) {
 				m.fatal("staged: %v", r.Err)
 			}
 			delete(x.moves, lane)
@@ -343,7 +356,8 @@ func (x *twin) start(lane cell.Lane) {
 
 func (m *move) fatal(format string, args ...any) {
 	m.t.tb.Helper()
-	m.t.tb.Fatalf("at %v: %v of %v from %d to %d: %s", m.t.sides[0].since(m.t.sides[0].now), m.name, m.lane, m.from, m.to, fmt.Sprintf(format, args...))
+	m.t.tb.Fatalf("at %v: %v of %v from %d to %d: %s", m.t.sides[0].since(m.t.sides[0].now), m.name,
+		m.lane, m.from, m.to, fmt.Sprintf(format, args...))
 }
 
 func (m *move) track(side int, off bool, then func()) {
@@ -371,10 +385,17 @@ func (m *move) copy(from, to int, then func(all bool)) {
 	}
 	begin := m.cursor
 	m.t.ask(to, func() *Call {
-		return &Call{Move: &Move{Fact: &engine.ImportFact{Lane: m.lane, Move: m.name, Begin: begin, End: next, Records: records.Bytes}}}
+		return &Call{
+			Move: &Move{
+				Fact: &engine.ImportFact{
+					Lane: m.lane, Move: m.name, Begin: begin, End: next, Records: records.Bytes,
+				},
+			},
+		}
 	}, func(r *engine.Result) {
 		switch {
-		case errors.Is(r.Err, engine.ErrCursor) && r.Cursor == next: // a repetition of one that had been applied
+		// a repetition of one that had been applied
+		case errors.Is(r.Err, engine.ErrCursor) && r.Cursor == next:
 		case r.Err != nil:
 			m.fatal("imported from %+v to %+v, at %+v: %v", begin, next, r.Cursor, r.Err)
 		}
@@ -397,7 +418,13 @@ func (m *move) copyAll(from, to int, then func()) {
 
 func (m *move) mode(side int, mode cell.Mode, epoch cell.Epoch, then func()) {
 	m.t.ask(side, func() *Call {
-		return &Call{Move: &Move{Fact: &engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: epoch, Move: m.name, Share: 500}}}
+		return &Call{
+			Move: &Move{
+				Fact: &engine.ModeFact{
+					Lane: m.lane, Mode: mode, Epoch: epoch, Move: m.name, Share: 500,
+				},
+			},
+		}
 	}, func(r *engine.Result) {
 		if r.Err != nil {
 			m.fatal("%v at %d: %v", mode, epoch, r.Err)
@@ -411,7 +438,8 @@ func (m *move) seed() {
 	m.copyAll(m.from, m.to, func() {
 		m.rounds--
 		if m.rounds > 0 {
-			m.t.sides[m.from].after(time.Duration(m.t.rng.IntN(800))*time.Millisecond, rankArrive, m.seed)
+			m.t.sides[m.from].after(time.Duration(m.t.rng.IntN(800))*time.Millisecond,
+				rankArrive, m.seed)
 			return
 		}
 		m.fence(m.from, m.to, m.decide)
@@ -476,7 +504,8 @@ func (m *move) follow() {
 	m.copyAll(m.to, m.from, func() {
 		m.rounds--
 		if m.rounds > 0 {
-			x.sides[m.from].after(time.Duration(x.rng.IntN(2000))*time.Millisecond, rankArrive, m.follow)
+			x.sides[m.from].after(time.Duration(x.rng.IntN(2000))*time.Millisecond,
+				rankArrive, m.follow)
 			return
 		}
 		if x.rng.IntN(3) > 0 {
@@ -512,7 +541,9 @@ func (m *move) drained(side int, then func()) {
 	left := false
 	state := x.sides[side].state
 	state.Jobs(func(j *engine.Job) bool {
-		left = left || j.Lane.ID == m.lane && j.State == engine.Leased && j.Lease.Token.Epoch < x.homes[m.lane].epoch
+		left = left ||
+			j.Lane.ID == m.lane && j.State == engine.Leased &&
+				j.Lease.Token.Epoch < x.homes[m.lane].epoch
 		return !left
 	})
 	if left {
@@ -524,7 +555,11 @@ func (m *move) drained(side int, then func()) {
 
 func (m *move) wipe(side int, then func()) {
 	m.t.ask(side, func() *Call {
-		return &Call{Move: &Move{Fact: &engine.WipeFact{Lane: m.lane, Move: m.name, Max: 1 + m.t.rng.IntN(40)}}}
+		return &Call{
+			Move: &Move{
+				Fact: &engine.WipeFact{Lane: m.lane, Move: m.name, Max: 1 + m.t.rng.IntN(40)},
+			},
+		}
 	}, func(r *engine.Result) {
 		switch {
 		case r.Err != nil:

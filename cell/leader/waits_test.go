@@ -26,19 +26,23 @@ func TestLoggedWaits(t *testing.T) {
 			"4", "submit A delay=2s\nrun 3s\nworker w", cell.WaitParts{cell.WaitNoWorker: s},
 		},
 		"a delay ends while nobody leads": {
-			"4", "submit A delay=2s\nrestart after=5s\nworker w", cell.WaitParts{cell.WaitUnknown: 3 * s},
+			"4", "submit A delay=2s\nrestart after=5s\nworker w",
+			cell.WaitParts{cell.WaitUnknown: 3 * s},
 		},
 		"its own worker is busy": {
 			"4", "submit A\nsubmit A priority=5 run=2s\nworker w tenant=A",
 			cell.WaitParts{cell.WaitOwnJobs: 2 * s},
 		},
-		"a retry begins another wait": {"4", "submit A fails=1\nrun 2s\nworker w", cell.WaitParts{}},
-		"a short wait":                {"4", "submit A\nrun 99ms\nworker w", cell.WaitParts{}},
-		"older replicas":              {"3", "submit A\nrun 2s\nworker w", cell.WaitParts{}},
+		"a retry begins another wait": {
+			"4", "submit A fails=1\nrun 2s\nworker w", cell.WaitParts{},
+		},
+		"a short wait":   {"4", "submit A\nrun 99ms\nworker w", cell.WaitParts{}},
+		"older replicas": {"3", "submit A\nrun 2s\nworker w", cell.WaitParts{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &script{t: t}
-			x.run("cell level=" + c.level + "\ntenant A\ntenant B\n" + c.script + "\nrun 10s\nrestart")
+			x.run("cell level=" + c.level + "\ntenant A\ntenant B\n" + c.script +
+				"\nrun 10s\nrestart")
 			j := x.w.state.Job(x.w.names["A1"].id)
 			if got := x.w.lead.Waited(j); !j.State.Ended() || got != (cell.Wait{Parts: c.want}) {
 				t.Errorf("%v after %v, want %v", j.State, got, c.want)
@@ -58,7 +62,9 @@ func TestWaitSoFar(t *testing.T) {
 		submit A 2 run=1m
 		run 8s`)
 	want := cell.Wait{
-		Parts: cell.WaitParts{cell.WaitOwnJobs: 2 * time.Second, cell.WaitNeighbours: 6 * time.Second},
+		Parts: cell.WaitParts{
+			cell.WaitOwnJobs: 2 * time.Second, cell.WaitNeighbours: 6 * time.Second,
+		},
 		Neighbours: [...]cell.Neighbour{
 			{Tenant: "B", Time: 4 * time.Second, Run: 8 * time.Second},
 			{Tenant: "C", Time: 2 * time.Second, Run: 8 * time.Second},

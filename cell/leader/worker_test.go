@@ -58,8 +58,9 @@ func (w *simulation) worker(name string, slots, prefetch int) *worker {
 		name += "-there" // sessions are one worker's in all cells
 	}
 	k := &worker{
-		w: w, id: SessionID{Name: name}, offer: []cell.Operation{"op"}, classes: [2]bool{true, true}, slots: slots, prefetch: prefetch,
-		duration: 30 * time.Second, wait: 20 * time.Second,
+		w: w, id: SessionID{Name: name}, offer: []cell.Operation{"op"},
+		classes: [2]bool{true, true}, slots: slots, prefetch: prefetch, duration: 30 * time.Second,
+		wait: 20 * time.Second,
 	}
 	w.workers = append(w.workers, k)
 	return k
@@ -123,8 +124,10 @@ func (k *worker) ask() {
 
 func (k *worker) sendPoll(want int) {
 	p := &Poll{
-		Session: k.id, Worker: k.id.Name, Operations: k.offer, Group: k.group, Classes: k.classes, Slots: int64(k.slots), Prefetch: int64(k.prefetch),
-		Sequence: k.seq, ReportSequence: k.reportSeen, Want: want, Until: k.w.now.Add(k.wait), LeaseDuration: k.duration,
+		Session: k.id, Worker: k.id.Name, Operations: k.offer, Group: k.group, Classes: k.classes,
+		Slots: int64(k.slots), Prefetch: int64(k.prefetch), Sequence: k.seq,
+		ReportSequence: k.reportSeen, Want: want, Until: k.w.now.Add(k.wait),
+		LeaseDuration: k.duration,
 	}
 	for _, a := range k.held {
 		p.Held = append(p.Held, a.ref())
@@ -252,7 +255,10 @@ func (k *worker) begin(a *attempt) {
 			return
 		}
 		k.running--
-		o := Outcome{JobID: p.id, Token: a.leased.Token, Kind: engine.OutcomeSuccess, RunTime: max(1, w.now.Sub(began)), Used: p.uses}
+		o := Outcome{
+			JobID: p.id, Token: a.leased.Token, Kind: engine.OutcomeSuccess,
+			RunTime: max(1, w.now.Sub(began)), Used: p.uses,
+		}
 		if p.failures > 0 {
 			p.failures--
 			p.failed++
@@ -307,8 +313,8 @@ func (k *worker) send(want int) {
 func (k *worker) sendReport() {
 	r := k.report
 	c := &Call{Report: &Report{
-		Session: r.Session, Sequence: r.Sequence, Want: r.Want, Outcomes: r.Outcomes, Extensions: r.Extensions,
-		Handlers: r.Handlers, Checkpoints: slices.Clone(r.Checkpoints),
+		Session: r.Session, Sequence: r.Sequence, Want: r.Want, Outcomes: r.Outcomes,
+		Extensions: r.Extensions, Handlers: r.Handlers, Checkpoints: slices.Clone(r.Checkpoints),
 	}}
 	k.w.call(c, func() {
 		if k.w.twin != nil {
@@ -323,7 +329,8 @@ func (k *worker) reported(r *Report, c *Call) {
 	w := k.w
 	if c.Err == nil {
 		for i, o := range c.Report.Outcomes {
-			if res := c.Report.Results[i]; res.Err == nil && !res.Duplicate && o.Kind == engine.OutcomeSuccess {
+			res := c.Report.Results[i]
+			if res.Err == nil && !res.Duplicate && o.Kind == engine.OutcomeSuccess {
 				w.plans[o.JobID].done++
 			}
 		}
@@ -404,7 +411,9 @@ func (k *worker) drain() {
 func (k *worker) handBack() {
 	for _, a := range k.held {
 		if !a.started && a.outcome == nil {
-			a.outcome = &Outcome{JobID: a.leased.JobID, Token: a.leased.Token, Kind: engine.OutcomeRelease}
+			a.outcome = &Outcome{
+				JobID: a.leased.JobID, Token: a.leased.Token, Kind: engine.OutcomeRelease,
+			}
 		}
 	}
 	k.send(0)

@@ -10,7 +10,9 @@ import (
 )
 
 // demandAfter gives a tenant a lane, and returns the class's total demand after the next round.
-func (f *fakeLeader) demandAfter(id cell.TenantID, s LaneSample, d time.Duration) (sum OperationDemand) {
+func (f *fakeLeader) demandAfter(
+	id cell.TenantID, s LaneSample, d time.Duration,
+) (sum OperationDemand) {
 	f.lanes[id] = s
 	f.c.Watch(batch(id))
 	f.pass(d)
@@ -39,7 +41,8 @@ func TestGradualFloodLeavesNoPeak(t *testing.T) {
 	}
 	got := f.demandAfter("acme", LaneSample{}, time.Second)
 	for jobs := range int64(12) {
-		got = f.demandAfter("flood", LaneSample{Running: jobs, RunningFor: 5 * time.Second}, time.Second)
+		got = f.demandAfter("flood",
+			LaneSample{Running: jobs, RunningFor: 5 * time.Second}, time.Second)
 	}
 	if math.Round(got.Peak) != 3 {
 		t.Errorf("the peak is %.1f, want acme's 3", got.Peak)
@@ -49,7 +52,8 @@ func TestGradualFloodLeavesNoPeak(t *testing.T) {
 func TestOrganizationReservationCoversItsTenants(t *testing.T) {
 	f := newLeader(nil)
 	s := LaneSample{Running: 5, Organization: &tenancy.OrganizationPolicy{
-		Organization: "group", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{0, 6 * cell.Unit},
+		Organization: "group", Weight: cell.WeightDefault,
+		Reservation: [2]cell.Rate{0, 6 * cell.Unit},
 	}}
 	f.demandAfter("acme", s, time.Second)
 	if got := f.demandAfter("globex", s, time.Second); got.Reserved != 6 || got.Shared != 4 {

@@ -102,7 +102,8 @@ func TestWindowsEqualALog(t *testing.T) {
 		for _, length := range Windows() {
 			for _, s := range []*Snapshot{f.c.OfTenant("acme"), f.c.OfCell()} {
 				w := s.Window(length)
-				if covered := w.To.Sub(w.From) + w.Unknown; covered < length || covered > length*5/4 {
+				covered := w.To.Sub(w.From) + w.Unknown
+				if covered < length || covered > length*5/4 {
 					t.Fatalf("the window of %v accounts for %v", length, covered)
 				}
 				var waits []time.Duration
@@ -126,7 +127,8 @@ func checkWindow(t *rapid.T, w *Window, waits []time.Duration) {
 		t.Fatalf("%d jobs, %d on time, are counted as %+v", n, onTime, total)
 	}
 	for _, p := range []int64{1, 50, 99, 100} {
-		if got := total.Wait.Percentile(p); n > 0 && !near(got, waits[(p*n-1)/100], w.RelativeError) {
+		got := total.Wait.Percentile(p)
+		if n > 0 && !near(got, waits[(p*n-1)/100], w.RelativeError) {
 			t.Fatalf("p%d is %v, want %v within %v", p, got, waits[(p*n-1)/100], w.RelativeError)
 		}
 	}
@@ -164,7 +166,8 @@ func TestMaskedTenant(t *testing.T) {
 	if !near(all, 196*ms, 0.01) || !near(cedar, 1840*ms, 0.01) {
 		t.Errorf("p99 of the cell is %v, of cedar %v", all, cedar)
 	}
-	if got := f.class().Now; got != (Views{994_000, 6000, 1, 1}) || !f.standing("cedar").Now.Broken {
+	got := f.class().Now
+	if got != (Views{994_000, 6000, 1, 1}) || !f.standing("cedar").Now.Broken {
 		t.Errorf("the views are %+v", got)
 	}
 }
@@ -260,8 +263,10 @@ func TestSlotsWanted(t *testing.T) {
 		"flood":          {[]LaneSample{steady, steady, flood}, 10, 10, 1, 0},
 		"reserved flood": {[]LaneSample{steady, steady, reserved}, 10, 23, 1, 0},
 		"own limit":      {[]LaneSample{queue(2, 1e6, cell.WaitKey)}, 10, 2, 0, 0},
-		"nobody offers":  {[]LaneSample{steady, queue(0, 1e6, cell.WaitNoWorker)}, 10, 2, 0, time.Minute},
-		"from zero":      {[]LaneSample{queue(0, 1, cell.WaitNoWorker)}, 0, 1, 0, time.Minute},
+		"nobody offers": {
+			[]LaneSample{steady, queue(0, 1e6, cell.WaitNoWorker)}, 10, 2, 0, time.Minute,
+		},
+		"from zero": {[]LaneSample{queue(0, 1, cell.WaitNoWorker)}, 0, 1, 0, time.Minute},
 	} {
 		f := newLeader(nil)
 		f.slots = c.slots
@@ -272,7 +277,8 @@ func TestSlotsWanted(t *testing.T) {
 		}
 		f.pass(4 * time.Minute)
 		g := f.class()
-		if g.SlotsWanted != c.want || g.TenantsNoisy != c.noisy || g.OldestQuietWait != c.quietWait {
+		if g.SlotsWanted != c.want || g.TenantsNoisy != c.noisy ||
+			g.OldestQuietWait != c.quietWait {
 			t.Errorf("%s: %d wanted, %d noisy, quiet wait %v; want %d, %d, %v", name,
 				g.SlotsWanted, g.TenantsNoisy, g.OldestQuietWait, c.want, c.noisy, c.quietWait)
 		}
@@ -288,7 +294,9 @@ func TestShareAgainstEntitlement(t *testing.T) {
 	f.c.Watch(batch("hog"))
 	f.pass(200 * time.Second)
 	// acme is entitled to its 4 of the 10 slots, and to half of the rest.
-	for id, want := range map[cell.TenantID]string{"acme": "200 1400 200 800", "hog": "1800 600 0 0"} {
+	for id, want := range map[cell.TenantID]string{
+		"acme": "200 1400 200 800", "hog": "1800 600 0 0",
+	} {
 		w := f.c.OfTenant(id).Window(time.Hour).Classes[1].Total
 		if got := fmt.Sprintf("%.0f %.0f %.0f %.0f",
 			w.Delivered, w.Entitled, w.ReservationDelivered, w.ReservationDue); got != want {
@@ -334,10 +342,13 @@ func TestATenantTakesLessThan1KiB(t *testing.T) {
 		const tenants = 200
 		f := newLeader(func(cfg *Config) { cfg.DetailBytes = c.detail })
 		random := rand.New(rand.NewPCG(1, 2))
-		spread := func() time.Duration { return time.Duration(1e8 * math.Exp(random.NormFloat64())) }
+		spread := func() time.Duration {
+			return time.Duration(1e8 * math.Exp(random.NormFloat64()))
+		}
 		for range time.Hour / c.every {
 			for i := range tenants * c.jobs {
-				f.run(cell.TenantID(fmt.Sprint("tenant-", i%tenants)), "invoice.export", spread(), spread())
+				f.run(cell.TenantID(fmt.Sprint("tenant-", i%tenants)), "invoice.export",
+					spread(), spread())
 			}
 			f.pass(c.every)
 		}
@@ -370,7 +381,8 @@ func TestInventedNamesEvictNoOthers(t *testing.T) {
 	hog := f.c.OfTenant("hog").Window(time.Hour).Classes[1]
 	if bytes := f.c.byID["hog"].bytes(); hog.Total.Submitted != names || bytes > 4096 ||
 		len(hog.Operations) != TenantOperationsMax+1 || len(hog.Total.Refused) != ReasonsMax+1 {
-		t.Errorf("%d jobs of %d operations in %d bytes", hog.Total.Submitted, len(hog.Operations), bytes)
+		t.Errorf("%d jobs of %d operations in %d bytes",
+			hog.Total.Submitted, len(hog.Operations), bytes)
 	}
 	if ops := f.class().Operations; len(ops) != 2 || ops[1].Name != "invoice.export" {
 		t.Errorf("the summary has %d operations", len(ops))
@@ -379,7 +391,8 @@ func TestInventedNamesEvictNoOthers(t *testing.T) {
 		f.run("hog", "new", 0, 0)
 		f.pass(time.Hour)
 	}
-	if ops := f.c.OfTenant("hog").Window(time.Hour).Classes[1].Operations; ops[0].Operation != "new" {
+	ops := f.c.OfTenant("hog").Window(time.Hour).Classes[1].Operations
+	if ops[0].Operation != "new" {
 		t.Errorf("a day later the operation is %s", ops[0].Operation)
 	}
 }

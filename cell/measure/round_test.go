@@ -29,7 +29,8 @@ func TestRoundIsLightUnderTheLock(t *testing.T) {
 				before := *done
 				more = step()
 				if *done-before > pieceTenants {
-					t.Fatalf("one step took %d tenants, want at most %d", *done-before, pieceTenants)
+					t.Fatalf("one step took %d tenants, want at most %d",
+						*done-before, pieceTenants)
 				}
 			}
 		})

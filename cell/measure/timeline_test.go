@@ -31,7 +31,8 @@ func TestAFloodIsNamedAndItsWaitsAreKeptApart(t *testing.T) {
 		f.run("acme", "op", 7*time.Millisecond, time.Millisecond)
 		f.pass(time.Second)
 		status, _ := f.c.StatusOf("hooli")
-		if want := ready > 0; (status == Flooding) != want || (len(f.c.Situation().Floods) == 1) != want {
+		want := ready > 0
+		if (status == Flooding) != want || (len(f.c.Situation().Floods) == 1) != want {
 			t.Errorf("with %d jobs, the status is %d", ready, status)
 		}
 		use := f.lastUse(time.Hour)

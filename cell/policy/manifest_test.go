@@ -70,9 +70,12 @@ func TestExamplePlans(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for id, want := range map[cell.TenantID][2]int64{"f": {10, 20}, "s": {100, 300}, "e": {1e3, 7}} {
+	for id, want := range map[cell.TenantID][2]int64{
+		"f": {10, 20}, "s": {100, 300}, "e": {1e3, 7},
+	} {
 		terms := f.TenantPolicy(id).Terms
-		if terms.Of(tenancy.TermSubmitRate) != want[0] || terms.Of(tenancy.TermSubmitBurst) != want[1] {
+		if terms.Of(tenancy.TermSubmitRate) != want[0] ||
+			terms.Of(tenancy.TermSubmitBurst) != want[1] {
 			t.Errorf("%s has %v", id, terms.ByName())
 		}
 	}

@@ -31,25 +31,39 @@ func TestExample(t *testing.T) {
 	want := Default()
 	want.Sched.Quantum, want.Sched.CostDefault, want.Sched.OverrunMin = 10_000_000, 50_000_000, 0
 	want.Sched.Bulkheads[0].PreemptAfter, want.Sched.Bulkheads[0].Burst = 2*time.Second, time.Second
-	want.Sched.Bulkheads[0].Capacity, want.Sched.Bulkheads[1].Capacity = 3_000_000_000, 9_000_000_000
+	want.Sched.Bulkheads[0].Capacity = 3_000_000_000
+	want.Sched.Bulkheads[1].Capacity = 9_000_000_000
 	want.Costing = cell.Costing{
 		ByUnit: true, Unit: cell.ResourceCPU, Whole: 12_000_000_000,
-		Capacity: cell.Resources{cell.ResourceCPU: 12_000_000_000, cell.ResourceMemory: 68_000_000_000_000},
+		Capacity: cell.Resources{
+			cell.ResourceCPU: 12_000_000_000, cell.ResourceMemory: 68_000_000_000_000,
+		},
 	}
 	want.Organizations = []tenancy.OrganizationPolicy{
-		{Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{0, 7_200_000_000}, Limit: 10_000_000_000, Epoch: 1},
+		{
+			Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{0, 7_200_000_000},
+			Limit: 10_000_000_000, Epoch: 1,
+		},
 	}
 	want.Tenants = []tenancy.TenantPolicy{
 		{
-			Tenant: "alder", Organization: "acme", Weight: 3000, Reservation: [2]cell.Rate{0, 3_600_000_000}, Limit: 8_000_000_000,
-			Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 40,
-			Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 100_000, BacklogBytesMax: 1 << 30, Epoch: 1,
+			Tenant: "alder", Organization: "acme", Weight: 3000,
+			Reservation: [2]cell.Rate{0, 3_600_000_000}, Limit: 8_000_000_000,
+			Credit: tenancy.Credit{
+				Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000,
+			},
+			RunningMax: 40, Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute},
+			BacklogJobsMax: 100_000, BacklogBytesMax: 1 << 30, Epoch: 1,
 			Terms: tenancy.TermValues{
 				tenancy.TermPayloadBytesMax - 1: 1 << 18, tenancy.TermResultBytesMax - 1: 1 << 18,
-				tenancy.TermBatchObjectivePPM - 1: 990_000, tenancy.TermBatchObjectiveMillis - 1: 30_000,
+				tenancy.TermBatchObjectivePPM - 1:    990_000,
+				tenancy.TermBatchObjectiveMillis - 1: 30_000,
 			}.Terms(),
 		},
-		{Tenant: "birch", Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{500_000_000, 3_000_000_000}, Epoch: 1},
+		{
+			Tenant: "birch", Organization: "acme", Weight: 2000,
+			Reservation: [2]cell.Rate{500_000_000, 3_000_000_000}, Epoch: 1,
+		},
 		{Tenant: "cedar", Weight: 1000, Reservation: [2]cell.Rate{0, 1_800_000_000}, Epoch: 1},
 	}
 	want.Default.RunningMax = 20
@@ -71,8 +85,9 @@ func TestExample(t *testing.T) {
 // Omitted fields get their defaults.
 func TestDefaults(t *testing.T) {
 	for name, text := range map[string]string{
-		"nothing": "", "a comment": "# nothing\n", "a document": "---\n", "empty sections": "cost:\nclasses:\n  batch:\norganizations:\ntenants: []\ndefault: {}\n",
-		"slot time": "cost: {unit: slot_seconds}",
+		"nothing": "", "a comment": "# nothing\n", "a document": "---\n",
+		"empty sections": "cost:\nclasses:\n  batch:\norganizations:\ntenants: []\ndefault: {}\n",
+		"slot time":      "cost: {unit: slot_seconds}",
 	} {
 		got, err := Parse("p", []byte(text))
 		if err != nil || !reflect.DeepEqual(got, Default()) {
@@ -120,20 +135,24 @@ func TestFaults(t *testing.T) {
 
 func TestTooLarge(t *testing.T) {
 	text := strings.Repeat("#", BytesMax) + "\n"
-	if _, err := Parse("p", []byte(text)); err == nil || !strings.Contains(err.Error(), "the limit is 16777216") {
+	_, err := Parse("p", []byte(text))
+	if err == nil || !strings.Contains(err.Error(), "the limit is 16777216") {
 		t.Error(err)
 	}
 }
 
 func TestParseUnits(t *testing.T) {
 	for s, want := range map[string]int64{
-		"0": 0, "1": 1_000_000, "0.6": 600_000, ".5": 500_000, "3_600.25": 3_600_250_000, "0.000001": 1, "1.2500000": 1_250_000, "-2.5": -2_500_000, "007": 7_000_000,
+		"0": 0, "1": 1_000_000, "0.6": 600_000, ".5": 500_000, "3_600.25": 3_600_250_000,
+		"0.000001": 1, "1.2500000": 1_250_000, "-2.5": -2_500_000, "007": 7_000_000,
 	} {
 		if got, err := cell.ParseUnits(s); err != nil || got != want {
 			t.Errorf("%s is %d, %v", s, got, err)
 		}
 	}
-	for _, s := range []string{"", "-", ".", "one", "0.0000001", "99999999999999", "1.2.3", "∞", ".inf", "1 2", "--1"} {
+	for _, s := range []string{
+		"", "-", ".", "one", "0.0000001", "99999999999999", "1.2.3", "∞", ".inf", "1 2", "--1",
+	} {
 		if got, err := cell.ParseUnits(s); err == nil {
 			t.Errorf("%q is read as %d", s, got)
 		}
@@ -171,7 +190,8 @@ func FuzzParse(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, o := range got.Organizations {
-			o.Reservation, o.Limit = [2]cell.Rate{}, 0 // set after the tenants, to stay within the capacity at every step
+			// set after the tenants, to stay within the capacity at every step
+			o.Reservation, o.Limit = [2]cell.Rate{}, 0
 			if err := s.SetOrganization(o); err != nil {
 				t.Fatal(err)
 			}
@@ -201,9 +221,12 @@ default: {groups: [7]}
 	if err != nil {
 		t.Fatal(err)
 	}
-	for tenant, want := range map[cell.TenantID]uint64{"alder": 1<<63 | 1<<3 | 1, "birch": 0, "cedar": 0, "fir": 1 << 6} {
+	for tenant, want := range map[cell.TenantID]uint64{
+		"alder": 1<<63 | 1<<3 | 1, "birch": 0, "cedar": 0, "fir": 1 << 6,
+	} {
 		if p := got.TenantPolicy(tenant); p.Groups != want {
-			t.Errorf("%s holds %s, not %s", tenant, cell.FormatWorkerGroups(p.Groups), cell.FormatWorkerGroups(want))
+			t.Errorf("%s holds %s, not %s",
+				tenant, cell.FormatWorkerGroups(p.Groups), cell.FormatWorkerGroups(want))
 		}
 	}
 }

@@ -30,8 +30,12 @@ func TestGather(t *testing.T) {
 		answered, waiting, arriving []*leader.Call
 		commit, want                time.Duration
 	}{
-		"a few tenants' flood causes no wait": {answered: submissionsOf(3, 500), commit: time.Second},
-		"a waiting worker prevents the wait":  {answered: crowd, waiting: report, commit: time.Second},
+		"a few tenants' flood causes no wait": {
+			answered: submissionsOf(3, 500), commit: time.Second,
+		},
+		"a waiting worker prevents the wait": {
+			answered: crowd, waiting: report, commit: time.Second,
+		},
 		"a full inbox prevents the wait": {
 			answered: crowd, waiting: submissionsOf(1, gatherCallsMax), commit: time.Second,
 		},
@@ -42,9 +46,12 @@ func TestGather(t *testing.T) {
 			answered: crowd, arriving: report, commit: time.Second, want: arrival,
 		},
 		"a fast disk shortens the wait": {
-			answered: crowd, arriving: crowd[:35], commit: time.Millisecond, want: 2 * time.Millisecond,
+			answered: crowd, arriving: crowd[:35], commit: time.Millisecond,
+			want: 2 * time.Millisecond,
 		},
-		"a stalled disk does not extend it": {answered: crowd, commit: time.Second, want: gatherTimeMax},
+		"a stalled disk does not extend it": {
+			answered: crowd, commit: time.Second, want: gatherTimeMax,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

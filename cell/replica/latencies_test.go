@@ -19,7 +19,9 @@ func TestLatencies(t *testing.T) {
 		var all []latency
 		for range rapid.IntRange(1, 3*latencySamples).Draw(t, "calls") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 50).Draw(t, "pause")) * time.Millisecond)
-			all = append(all, latency{at: now, took: time.Duration(rapid.IntRange(1, 1000).Draw(t, "took"))})
+			all = append(all, latency{
+				at: now, took: time.Duration(rapid.IntRange(1, 1000).Draw(t, "took")),
+			})
 			c.add(now, all[len(all)-1].took)
 		}
 		var want []time.Duration
@@ -45,8 +47,10 @@ func TestLatencies(t *testing.T) {
 			of      time.Duration
 			percent int
 		}{{p50, 50}, {p99, 99}} {
-			if atMost, less := below(q.of); 100*atMost < q.percent*len(want) || 100*less >= q.percent*len(want) {
-				t.Fatalf("%v is no p%d: %d of %d are at most that, %d less", q.of, q.percent, atMost, len(want), less)
+			atMost, less := below(q.of)
+			if 100*atMost < q.percent*len(want) || 100*less >= q.percent*len(want) {
+				t.Fatalf("%v is no p%d: %d of %d are at most that, %d less",
+					q.of, q.percent, atMost, len(want), less)
 			}
 		}
 		seen := rapid.IntRange(0, len(all)+5).Draw(t, "seen")
@@ -58,7 +62,8 @@ func TestLatencies(t *testing.T) {
 			}
 		}
 		if noted, got := c.slow(uint64(seen), after); noted != uint64(len(all)) || got != slow { //nolint:gosec // small
-			t.Fatalf("%d of %d slower than %v after %d, not %d of %d", got, noted, after, seen, slow, len(all))
+			t.Fatalf("%d of %d slower than %v after %d, not %d of %d",
+				got, noted, after, seen, slow, len(all))
 		}
 	})
 }

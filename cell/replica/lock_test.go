@@ -21,7 +21,8 @@ func TestASearchRests(t *testing.T) {
 		if err != nil || left != 0 {
 			t.Fatalf("%d steps are left: %v", left, err)
 		}
-		if busy := float64(steps*stepTime) / float64(time.Since(began)); busy < 0.45 || busy > 0.55 {
+		busy := float64(steps*stepTime) / float64(time.Since(began))
+		if busy < 0.45 || busy > 0.55 {
 			t.Errorf("the busy fraction is %.2f, want about 0.5", busy)
 		}
 	})

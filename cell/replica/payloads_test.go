@@ -85,7 +85,9 @@ func (d *diskRig) submission(size int, packed bool) *engine.SubmitFact {
 	binary.BigEndian.PutUint64(f.ID[:], uint64(len(d.want)+1))
 	// Payloads repeat, so that equal ones meet in an entry.
 	data := bytes.Repeat([]byte{byte(len(d.want) / 3)}, size)
-	f.Spec.Content = engine.Parts{Payload: engine.Payload{Kind: engine.PayloadData, Data: data}}.Pack()
+	f.Spec.Content = engine.Parts{
+		Payload: engine.Payload{Kind: engine.PayloadData, Data: data},
+	}.Pack()
 	f.Spec.Operation, f.Spec.Retention = "op", 2*time.Second
 	d.want[f.ID] = f.Spec.Content
 	return f
@@ -247,7 +249,8 @@ func TestWaitingJobsTakeLittleMemory(t *testing.T) {
 		each := (liveHeap() - before) / c.jobs
 		t.Logf("%d jobs of %d bytes take %d bytes each", c.jobs, c.size, each)
 		if each > bytesMax || d.state.JobCount() != c.jobs {
-			t.Errorf("the state has %d jobs, and each may take %d bytes", d.state.JobCount(), bytesMax)
+			t.Errorf("the state has %d jobs, and each may take %d bytes",
+				d.state.JobCount(), bytesMax)
 		}
 	}
 }

@@ -22,7 +22,9 @@ func TestKeysMakeAStateLarge(t *testing.T) {
 		t.Error("an empty cell is not checked at once")
 	}
 	for i := range fullCheckRecordsMax {
-		id := c.job("acme", func(sp *engine.Spec) { sp.Key, sp.Retention = fmt.Sprint(i), time.Second })
+		id := c.job("acme", func(sp *engine.Spec) {
+			sp.Key, sp.Retention = fmt.Sprint(i), time.Second
+		})
 		c.add(&engine.CancelFact{ID: id, Tenant: "acme"})
 	}
 	c.flush()
@@ -83,7 +85,9 @@ func (c *crowd) flush() {
 }
 
 func (c *crowd) tenant(id cell.TenantID) {
-	c.add(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
+	c.add(&engine.PolicyFact{
+		Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1},
+	})
 }
 
 // job submits a job that must be accepted.

@@ -50,7 +50,9 @@ func TestDebtOutlivesARestart(t *testing.T) {
 
 // A tenant and an organization that have reached their limits are still limited in a new scheduler.
 func TestAccountsOutliveARestart(t *testing.T) {
-	organization := tenancy.OrganizationPolicy{Organization: "o", Weight: 1000, Limit: 2 * cell.Unit}
+	organization := tenancy.OrganizationPolicy{
+		Organization: "o", Weight: 1000, Limit: 2 * cell.Unit,
+	}
 	tenant := tenancy.TenantPolicy{Tenant: "a", Organization: "o", Weight: 1000, Limit: cell.Unit}
 	set := func(d *desk) {
 		if err := errors.Join(d.SetOrganization(organization), d.SetTenant(tenant)); err != nil {
@@ -62,7 +64,8 @@ func TestAccountsOutliveARestart(t *testing.T) {
 	old.add(Item{Lane: laneOf("a"), Cost: 60 * cell.Cost(cell.Unit)})
 	old.rest(old.offer, 1)
 	d := newDesk(t, nil)
-	if d.RestoreTenant("a", cell.TenantAccount{}) || d.RestoreOrganization("o", cell.OrganizationAccount{}) {
+	if d.RestoreTenant("a", cell.TenantAccount{}) ||
+		d.RestoreOrganization("o", cell.OrganizationAccount{}) {
 		t.Error("accounts of an unknown tenant were restored")
 	}
 	set(d)
@@ -76,13 +79,15 @@ func TestAccountsOutliveARestart(t *testing.T) {
 	}
 	tenant.Limit = 0
 	set(d)
-	if w, _ := d.Explain(d.now, waits); w.Reason != ReasonOrganizationLimit || w.Next != 1020*second {
+	w, _ := d.Explain(d.now, waits)
+	if w.Reason != ReasonOrganizationLimit || w.Next != 1020*second {
 		t.Errorf("%+v", w)
 	}
 	if got, _ := d.OrganizationAccount("o"); got.LimitTag != o.LimitTag {
 		t.Errorf("%+v, not %+v", got, o)
 	}
-	if d.TenantAccount("nobody") != (cell.TenantAccount{}) || d.LaneAccount(laneOf("nobody")) != (cell.LaneAccount{}) {
+	if d.TenantAccount("nobody") != (cell.TenantAccount{}) ||
+		d.LaneAccount(laneOf("nobody")) != (cell.LaneAccount{}) {
 		t.Error("an unknown tenant has an account")
 	}
 }
@@ -90,12 +95,15 @@ func TestAccountsOutliveARestart(t *testing.T) {
 // Estimates follow observations, and the least recently observed one is evicted.
 func TestEstimates(t *testing.T) {
 	d := newDesk(t, nil)
-	if d.Observe("a", "op", 5) || d.SetEstimate("a", "op", cell.Estimate{}) || d.Estimate("a", "op") != (cell.Estimate{}) {
+	if d.Observe("a", "op", 5) || d.SetEstimate("a", "op", cell.Estimate{}) ||
+		d.Estimate("a", "op") != (cell.Estimate{}) {
 		t.Error("an estimate was stored for an unknown tenant")
 	}
 	d.weight("a", cell.WeightDefault)
 	for n := range EstimatesMax {
-		d.SetEstimate("a", cell.Operation(fmt.Sprint("op", n)), cell.Estimate{Mean: cell.Cost(n), Samples: 1})
+		d.SetEstimate("a", cell.Operation(fmt.Sprint("op", n)), cell.Estimate{
+			Mean: cell.Cost(n), Samples: 1,
+		})
 	}
 	d.Observe("a", "op0", 100)
 	if got := d.Estimate("a", "op0"); got != (cell.Estimate{Mean: 50, Samples: 2}) {
@@ -105,7 +113,8 @@ func TestEstimates(t *testing.T) {
 	if d.Estimate("a", "op1") != (cell.Estimate{}) || d.Estimate("a", "op2") == (cell.Estimate{}) {
 		t.Error("not the one that was observed the longest ago is forgotten")
 	}
-	if d.Estimate("a", "another") != (cell.Estimate{Mean: 7, Samples: 1}) || d.Estimate("a", "op0").Samples != 2 {
+	if d.Estimate("a", "another") != (cell.Estimate{Mean: 7, Samples: 1}) ||
+		d.Estimate("a", "op0").Samples != 2 {
 		t.Error("the latest observation was evicted")
 	}
 	d.add(Item{Lane: laneOf("a"), Cost: 1})
@@ -119,11 +128,15 @@ func TestEstimates(t *testing.T) {
 // TestKeyBounds covers a concurrency key's limit that is set by a job that is not waiting.
 func TestKeyBounds(t *testing.T) {
 	d := newDesk(t, nil)
-	key := func(most int64) []cell.ConcurrencyKey { return []cell.ConcurrencyKey{{Key: "k", Max: most}} }
+	key := func(most int64) []cell.ConcurrencyKey {
+		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
+	}
 	for range 4 {
 		d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(1)}})
 	}
-	if got := d.rest(d.offer, 5); got != "a1" || d.KeyHeld("a", "k") != 1 || d.KeyHeld("a", "l") != 0 || d.KeyHeld("b", "k") != 0 {
+	got := d.rest(d.offer, 5)
+	if got != "a1" || d.KeyHeld("a", "k") != 1 || d.KeyHeld("a", "l") != 0 ||
+		d.KeyHeld("b", "k") != 0 {
 		t.Errorf("%q", got)
 	}
 	d.Bound("a", key(3)[0], 9)
@@ -142,7 +155,9 @@ func TestKeyBounds(t *testing.T) {
 // A revoked job keeps the concurrency limit that a later job had set, until it runs again.
 func TestKeyBoundOutlivesARevocation(t *testing.T) {
 	d := newDesk(t, nil)
-	key := func(most int64) []cell.ConcurrencyKey { return []cell.ConcurrencyKey{{Key: "k", Max: most}} }
+	key := func(most int64) []cell.ConcurrencyKey {
+		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
+	}
 	first := Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(2)}}
 	d.add(first)
 	d.rest(d.offer, 1)
@@ -203,7 +218,8 @@ func TestFirstAndOldest(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	d := newDesk(t, nil)
 	var field *cell.FieldError
-	if added, err := d.Add(Item{ID: id(1), Lane: laneOf("nobody")}); added || !errors.As(err, &field) || field.Field != "tenant" {
+	added, err := d.Add(Item{ID: id(1), Lane: laneOf("nobody")})
+	if added || !errors.As(err, &field) || field.Field != "tenant" {
 		t.Errorf("a job of an unknown tenant: %v %v", added, err)
 	}
 	d.add(Item{Lane: laneOf("a")})
@@ -212,7 +228,10 @@ func TestRefusals(t *testing.T) {
 	if added, err := d.Add(moved); added || !errors.As(err, &field) || field.Field != "job" {
 		t.Errorf("a job that is held in another lane: %v %v", added, err)
 	}
-	for name, h := range map[string]Held{"held twice": {Job: id(1), Lane: laneOf("a")}, "nobody's": {Job: id(2), Lane: laneOf("nobody")}} {
+	for name, h := range map[string]Held{
+		"held twice": {Job: id(1), Lane: laneOf("a")},
+		"nobody's":   {Job: id(2), Lane: laneOf("nobody")},
+	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
 				if recover() == nil {
@@ -228,7 +247,9 @@ func TestRefusals(t *testing.T) {
 // TestCapacityAfterwards fills a scheduler with more than it can do, and bounds it then.
 func TestCapacityAfterwards(t *testing.T) {
 	d := newDesk(t, nil)
-	p := tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Reservation: [2]cell.Rate{0, 10 * cell.Unit}}
+	p := tenancy.TenantPolicy{
+		Tenant: "a", Weight: 1000, Reservation: [2]cell.Rate{0, 10 * cell.Unit},
+	}
 	d.policy(p)
 	d.BoundCapacity([2]cell.Rate{0, 5 * cell.Unit})
 	p.Weight = 2000
@@ -247,19 +268,25 @@ func TestConfig(t *testing.T) {
 		t.Error(err)
 	}
 	for name, change := range map[string]func(*Config){
-		"interactive.nominal":          func(c *Config) { c.Bulkheads[0].NominalParts = 0 },
-		"batch.lendable_percent":       func(c *Config) { c.Bulkheads[1].LendablePercent = 101 },
-		"batch.borrow_max_percent":     func(c *Config) { c.Bulkheads[1].BorrowMaxPercent = -1 },
-		"interactive.lend_after":       func(c *Config) { c.Bulkheads[0].LendAfter = -1 },
-		"interactive.preempt_after":    func(c *Config) { c.Bulkheads[0].PreemptAfter = WaitMax + 1 },
-		"batch.capacity":               func(c *Config) { c.Bulkheads[1].Capacity = cell.RateMax + 1 },
-		"batch.burst":                  func(c *Config) { c.Bulkheads[1].Burst = time.Microsecond },
-		"policy":                       func(c *Config) { c.Policy = 2 },
-		"cost.default":                 func(c *Config) { c.CostDefault = 0 },
-		"overrun_min":                  func(c *Config) { c.OverrunMin = -1 },
-		"quantum":                      func(c *Config) { c.Quantum = 1 },
-		"lanes_max":                    func(c *Config) { c.LanesMax = 1 },
-		"interactive.nominal is -9223": func(c *Config) { c.Bulkheads[0].NominalParts = math.MinInt64 },
+		"interactive.nominal":      func(c *Config) { c.Bulkheads[0].NominalParts = 0 },
+		"batch.lendable_percent":   func(c *Config) { c.Bulkheads[1].LendablePercent = 101 },
+		"batch.borrow_max_percent": func(c *Config) { c.Bulkheads[1].BorrowMaxPercent = -1 },
+		"interactive.lend_after":   func(c *Config) { c.Bulkheads[0].LendAfter = -1 },
+		"interactive.preempt_after": func(c *Config) {
+			c.Bulkheads[0].PreemptAfter = WaitMax + 1
+		},
+		"batch.capacity": func(c *Config) {
+			c.Bulkheads[1].Capacity = cell.RateMax + 1
+		},
+		"batch.burst":  func(c *Config) { c.Bulkheads[1].Burst = time.Microsecond },
+		"policy":       func(c *Config) { c.Policy = 2 },
+		"cost.default": func(c *Config) { c.CostDefault = 0 },
+		"overrun_min":  func(c *Config) { c.OverrunMin = -1 },
+		"quantum":      func(c *Config) { c.Quantum = 1 },
+		"lanes_max":    func(c *Config) { c.LanesMax = 1 },
+		"interactive.nominal is -9223": func(c *Config) {
+			c.Bulkheads[0].NominalParts = math.MinInt64
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig()
@@ -286,18 +313,24 @@ func TestConfig(t *testing.T) {
 // TestCheckFinds breaks each of Check's invariants in turn.
 func TestCheckFinds(t *testing.T) {
 	for name, damage := range map[string]func(*desk){
-		"is both queued and held":            func(d *desk) { d.jobs.get(id(3)).lease = d.jobs.get(id(1)).lease },
-		"neither waits nor is held":          func(d *desk) { d.jobs.get(id(3)).group = nil },
-		"jobs wait, and":                     func(d *desk) { d.waiting++ },
-		"live, ending leases":                func(d *desk) { d.bulkheads.used[1]-- },
-		"1 leases, not 2":                    func(d *desk) { d.tenantOf("a").held++ },
-		"is carried by 1 leases":             func(d *desk) { d.tenantOf("a").keys["k"].held++ },
-		"references, and":                    func(d *desk) { d.tenantOf("a").keys["k"].refs++ },
-		"and capped is":                      func(d *desk) { d.tenantOf("b").caps.capped = false },
-		"and paced is":                       func(d *desk) { d.tenantOf("b").caps.paced = false },
-		"waits for key k (0 of 1 held)":      func(d *desk) { d.tenantOf("a").keys["k"].held = 0 },
-		"offers a job that key k blocks":     func(d *desk) { d.queueTop("c").keys[0] = d.tenantOf("a").keys["k"] },
-		"queues for set 0":                   func(d *desk) { d.tenantOf("c").lanes[1].offered[0]++ },
+		"is both queued and held": func(d *desk) {
+			d.jobs.get(id(3)).lease = d.jobs.get(id(1)).lease
+		},
+		"neither waits nor is held":     func(d *desk) { d.jobs.get(id(3)).group = nil },
+		"jobs wait, and":                func(d *desk) { d.waiting++ },
+		"live, ending leases":           func(d *desk) { d.bulkheads.used[1]-- },
+		"1 leases, not 2":               func(d *desk) { d.tenantOf("a").held++ },
+		"is carried by 1 leases":        func(d *desk) { d.tenantOf("a").keys["k"].held++ },
+		"references, and":               func(d *desk) { d.tenantOf("a").keys["k"].refs++ },
+		"and capped is":                 func(d *desk) { d.tenantOf("b").caps.capped = false },
+		"and paced is":                  func(d *desk) { d.tenantOf("b").caps.paced = false },
+		"waits for key k (0 of 1 held)": func(d *desk) { d.tenantOf("a").keys["k"].held = 0 },
+		"offers a job that key k blocks": func(d *desk) {
+			d.queueTop("c").keys[0] = d.tenantOf("a").keys["k"]
+		},
+		"queues for set 0": func(d *desk) {
+			d.tenantOf("c").lanes[1].offered[0]++
+		},
 		"is not among the lanes":             func(d *desk) { d.tenantOf("c").lanes[1].at = 99 },
 		"fall due":                           func(d *desk) { d.leases.due = nil },
 		"leases due: the element at 1":       func(d *desk) { d.leases.due[1].dueAt = 0 },
@@ -306,7 +339,10 @@ func TestCheckFinds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDesk(t, nil)
-			d.policy(tenancy.TenantPolicy{Tenant: "b", Weight: 1000, RunningMax: 1, Starts: tenancy.StartRate{Jobs: 1, Per: time.Hour}})
+			d.policy(tenancy.TenantPolicy{
+				Tenant: "b", Weight: 1000, RunningMax: 1,
+				Starts: tenancy.StartRate{Jobs: 1, Per: time.Hour},
+			})
 			key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
 			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
 			d.add(Item{Lane: laneOf("b")})
@@ -334,8 +370,8 @@ func TestLeaseRecords(t *testing.T) {
 	d.rest(d.offer, 1)
 	h, ok := d.Held(id(1))
 	if want := (Held{
-		Job: id(1), Lane: laneOf("a"), Operation: "op", Seq: 1, Tier: tree.TierShared, Offer: d.offer, Offered: true, Charged: 70_000,
-		Granted:    1000 * second,
+		Job: id(1), Lane: laneOf("a"), Operation: "op", Seq: 1, Tier: tree.TierShared,
+		Offer: d.offer, Offered: true, Charged: 70_000, Granted: 1000 * second,
 		Scheduling: cell.Scheduling{Preemptible: true},
 	}); !ok || fmt.Sprint(h) != fmt.Sprint(want) {
 		t.Errorf("%+v, not %+v", h, want)

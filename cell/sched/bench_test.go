@@ -11,7 +11,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// benchScheduler is a cell in a steady state: each turn grants a job, settles it, drops it and adds it again.
+// benchScheduler is a cell in a steady state: each turn grants a job, settles it, drops it and adds
+// it again.
 type benchScheduler struct {
 	*Scheduler
 
@@ -20,9 +21,11 @@ type benchScheduler struct {
 	seq uint64
 }
 
-// newBenchScheduler creates tenants with one job each. A quarter have a reservation, a quarter a limit that
-// is never reached, and a quarter an organization.
-func newBenchScheduler(t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKey) *benchScheduler {
+// newBenchScheduler creates tenants with one job each. A quarter have a reservation, a quarter a
+// limit that is never reached, and a quarter an organization.
+func newBenchScheduler(
+	t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKey,
+) *benchScheduler {
 	t.Helper()
 	s, err := New(DefaultConfig(), 1000*second)
 	if err != nil {
@@ -34,15 +37,22 @@ func newBenchScheduler(t testing.TB, tenants, organizations int, keys []cell.Con
 	}
 	s.Resize(1000, 1000)
 	s.Staff(offer, [2]bool{true, true}, 1000, 1000)
-	m := &benchScheduler{Scheduler: s, t: t, ask: Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}}}
+	m := &benchScheduler{
+		Scheduler: s, t: t,
+		ask: Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}},
+	}
 	for n := range organizations {
-		p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: cell.Weight(1000 + n)}
+		p := tenancy.OrganizationPolicy{
+			Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: cell.Weight(1000 + n),
+		}
 		if err := s.SetOrganization(p); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for n := range tenants {
-		p := tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("tenant", n)), Weight: cell.WeightDefault}
+		p := tenancy.TenantPolicy{
+			Tenant: cell.TenantID(fmt.Sprint("tenant", n)), Weight: cell.WeightDefault,
+		}
 		switch n % 4 {
 		case 0:
 			p.Reservation[1] = 1000
@@ -59,8 +69,8 @@ func newBenchScheduler(t testing.TB, tenants, organizations int, keys []cell.Con
 		}
 		m.seq++
 		m.add(Item{
-			ID: id(m.seq), Lane: cell.Lane{Tenant: p.Tenant, Class: cell.ClassBatch}, Operation: []cell.Operation{"a", "b", "c"}[n%3],
-			Seq: m.seq, Created: 1000 * second,
+			ID: id(m.seq), Lane: cell.Lane{Tenant: p.Tenant, Class: cell.ClassBatch},
+			Operation: []cell.Operation{"a", "b", "c"}[n%3], Seq: m.seq, Created: 1000 * second,
 			Scheduling: cell.Scheduling{Keys: keys},
 		})
 	}
@@ -154,14 +164,17 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 			before := testenv.LiveHeap()
 			m := newBenchScheduler(t, 0, 0, nil)
 			for n := range 100 {
-				p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: 1000}
+				p := tenancy.OrganizationPolicy{
+					Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: 1000,
+				}
 				if err := m.SetOrganization(p); err != nil {
 					t.Fatal(err)
 				}
 			}
 			for n := range tenants {
 				p := tenancy.TenantPolicy{
-					Tenant: cell.TenantID(fmt.Sprint("tenant", n)), Weight: 1000, Organization: cell.OrganizationID(fmt.Sprint("o", n%100)),
+					Tenant: cell.TenantID(fmt.Sprint("tenant", n)), Weight: 1000,
+					Organization: cell.OrganizationID(fmt.Sprint("o", n%100)),
 				}
 				if err := m.SetTenant(p); err != nil {
 					t.Fatal(err)
@@ -169,7 +182,9 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 				if !had {
 					continue
 				}
-				m.add(Item{ID: id(uint64(n)), Lane: laneOf(p.Tenant), Operation: "a", Seq: uint64(n)})
+				m.add(Item{
+					ID: id(uint64(n)), Lane: laneOf(p.Tenant), Operation: "a", Seq: uint64(n),
+				})
 				g, ok := m.Next(m.ask)
 				if !ok {
 					t.Fatal("nothing runs")
@@ -206,7 +221,8 @@ func BenchmarkBlocked(b *testing.B) {
 	for _, blocked := range []int{10, 100_000} {
 		b.Run(fmt.Sprintf("blocked=%d", blocked), func(b *testing.B) {
 			m := newBenchScheduler(b, 0, 0, nil)
-			if err := m.SetTenant(tenancy.TenantPolicy{Tenant: "p", Weight: cell.WeightDefault}); err != nil {
+			err := m.SetTenant(tenancy.TenantPolicy{Tenant: "p", Weight: cell.WeightDefault})
+			if err != nil {
 				b.Fatal(err)
 			}
 			for n := range blocked {
@@ -219,8 +235,8 @@ func BenchmarkBlocked(b *testing.B) {
 				for _, keys := range [][]cell.ConcurrencyKey{own, {{Key: "k", Max: 1}}} {
 					m.seq++
 					m.add(Item{
-						ID: id(m.seq), Lane: laneOf("p"), Operation: "a", Seq: m.seq, Created: 1000 * second,
-						Scheduling: cell.Scheduling{Keys: keys},
+						ID: id(m.seq), Lane: laneOf("p"), Operation: "a", Seq: m.seq,
+						Created: 1000 * second, Scheduling: cell.Scheduling{Keys: keys},
 					})
 				}
 			}
@@ -240,7 +256,9 @@ func BenchmarkSuspend(b *testing.B) {
 			lane := cell.Lane{Tenant: "tenant1", Class: cell.ClassBatch}
 			for range n {
 				m.seq++
-				m.add(Item{ID: id(m.seq), Lane: lane, Operation: "a", Seq: m.seq, Created: 1000 * second})
+				m.add(Item{
+					ID: id(m.seq), Lane: lane, Operation: "a", Seq: m.seq, Created: 1000 * second,
+				})
 			}
 			for b.Loop() {
 				m.Suspend(lane)
@@ -261,7 +279,9 @@ func BenchmarkKept(b *testing.B) {
 			}
 			for range 999 {
 				m.seq++
-				m.Hold(Held{Job: id(m.seq), Lane: laneOf("tenant1"), Operation: "long", Granted: m.ask.Now})
+				m.Hold(Held{
+					Job: id(m.seq), Lane: laneOf("tenant1"), Operation: "long", Granted: m.ask.Now,
+				})
 				m.Adopt(id(m.seq), m.ask.Offer, m.ask.Classes)
 			}
 			m.turn()

@@ -29,7 +29,8 @@ type plant struct {
 	runs    map[cell.JobID]time.Duration
 	running []run
 	started []run
-	// ended, if set, reports an attempt's usage or throttling, and returns whether the job runs again.
+	// ended, if set, reports an attempt's usage or throttling, and returns whether the job runs
+	// again.
 	ended  func(run) bool
 	checks bool // all invariants after every step
 }
@@ -299,7 +300,9 @@ func TestBudgetShares(t *testing.T) {
 			p.submit(2000, work("b", "sms"), 20*ms)
 		}, map[string]int{"c": 11}},
 		"own workers have a share": {func(p *plant) {
-			own := &shift{tenant: "a", operations: []cell.Operation{"own"}, classes: [2]bool{true, true}}
+			own := &shift{
+				tenant: "a", operations: []cell.Operation{"own"}, classes: [2]bool{true, true},
+			}
 			own.slots, p.crews = 50, append(p.crews, own)
 			p.submit(1000, work("a", "own", "sms=1"), 20*ms)
 			p.submit(1000, work("b", "sms"), 20*ms)
@@ -330,7 +333,8 @@ func TestBudgetShares(t *testing.T) {
 			c.setUp(p)
 			p.pass(10 * time.Second)
 			p.expect(c.want)
-			if p.count("rare") > 0 != (p.count("slow") > 0) || p.count("slow") > 0 && p.count("b") < 300 {
+			if p.count("rare") > 0 != (p.count("slow") > 0) ||
+				p.count("slow") > 0 && p.count("b") < 300 {
 				t.Errorf("%d rare jobs and %d others started", p.count("rare"), p.count("b"))
 			}
 		})
@@ -356,7 +360,8 @@ func codesBehindGreetings(tb testing.TB, greetings int, sender cell.TenantID) []
 			waits = append(waits, r.at.Sub(r.Created))
 		}
 	}
-	if rate := float64(len(p.started)) / p.now.Sub(1000*second).Seconds(); len(waits) != 200 || rate < 98 {
+	rate := float64(len(p.started)) / p.now.Sub(1000*second).Seconds()
+	if len(waits) != 200 || rate < 98 {
 		tb.Fatalf("%d of 200 codes have started, and %.1f messages a second", len(waits), rate)
 	}
 	slices.Sort(waits)
@@ -463,7 +468,9 @@ func TestNoPreemptionForAJobWithoutBudget(t *testing.T) {
 }
 
 func TestJobsOfBudgetsAreNotPrefetched(t *testing.T) {
-	p := newPlant(t, func(c *Config) { c.Bulkheads[0].StartWithin, c.Bulkheads[1].StartWithin = 0, 0 })
+	p := newPlant(t, func(c *Config) {
+		c.Bulkheads[0].StartWithin, c.Bulkheads[1].StartWithin = 0, 0
+	})
 	w := p.hire(1, "sms", "x")
 	p.Resize(1, 9)
 	p.fund("sms", "1/s", ops("sms"))
@@ -512,7 +519,8 @@ func TestOwnWorkersCannotPauseASharedBudget(t *testing.T) {
 	for i := range 10 {
 		tenant := []cell.TenantID{"a", "b"}[i%2]
 		id := p.submit(1, work(tenant, "own"), time.Hour)
-		if _, ok := p.NextPrivate(p.now, tenant, []cell.Operation{"own"}, [2]bool{true, true}); !ok {
+		_, ok := p.NextPrivate(p.now, tenant, []cell.Operation{"own"}, [2]bool{true, true})
+		if !ok {
 			t.Fatal("the tenant's own worker gets nothing")
 		}
 		p.Rejected(id, 0, time.Minute)
@@ -549,7 +557,9 @@ func TestBudgetsAtRandom(t *testing.T) {
 			})
 			p.hire(1+r.IntN(8), "x", "y", "z")
 			p.hire(1+r.IntN(3), "x")
-			own := &shift{tenant: "a", operations: []cell.Operation{"z"}, classes: [2]bool{true, true}}
+			own := &shift{
+				tenant: "a", operations: []cell.Operation{"z"}, classes: [2]bool{true, true},
+			}
 			own.slots, p.crews = r.IntN(2), append(p.crews, own)
 			p.fund("db", "6", ops("y=2"))
 			p.fund("sms", "30/s", ops("x", "y=3"))
@@ -587,7 +597,8 @@ func (p *plant) disturb(r *rand.Rand) {
 	case 4:
 		p.policy(tenancy.TenantPolicy{
 			Tenant: tenant, Weight: cell.Weight(1000 * r.IntN(3)), RunningMax: r.Int64N(3),
-			Limit: cell.Rate(r.IntN(2) * 900_000), Reservation: [2]cell.Rate{0, cell.Rate(r.IntN(2) * 1e5)},
+			Limit:       cell.Rate(r.IntN(2) * 900_000),
+			Reservation: [2]cell.Rate{0, cell.Rate(r.IntN(2) * 1e5)},
 		})
 	case 5:
 		s := &p.shares[r.IntN(len(p.shares))]
@@ -607,18 +618,22 @@ func (p *plant) disturb(r *rand.Rand) {
 	default:
 		named := []cell.Units{"", "", "sms=1", "sms=20", "db=1", "db=6\nsms=5"}[r.IntN(6)]
 		it := work(tenant, []cell.Operation{"x", "y", "z"}[r.IntN(3)], named)
-		it.Lane.Class, it.Priority, it.Sidelined = cell.Classes()[r.IntN(2)], r.Int32N(3), r.IntN(12) == 0
+		it.Lane.Class = cell.Classes()[r.IntN(2)]
+		it.Priority = r.Int32N(3)
+		it.Sidelined = r.IntN(12) == 0
 		if r.IntN(4) == 0 {
 			it.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprint(r.IntN(2)), Max: 1}}
 		}
 		if r.IntN(8) == 0 {
 			it.Deadline = p.now.Add(200 * ms)
 		}
-		p.submit(1+r.IntN(4), it, []time.Duration{ms, 50 * ms, 400 * ms, 3 * time.Second}[r.IntN(4)])
+		p.submit(1+r.IntN(4), it,
+			[]time.Duration{ms, 50 * ms, 400 * ms, 3 * time.Second}[r.IntN(4)])
 	}
 }
 
-// BenchmarkCodesBehindGreetings reports waits on the virtual clock. FAIRLEAD_BUDGET_JOBS is the backlog.
+// BenchmarkCodesBehindGreetings reports waits on the virtual clock. FAIRLEAD_BUDGET_JOBS is the
+// backlog.
 func BenchmarkCodesBehindGreetings(b *testing.B) {
 	greetings, _ := strconv.Atoi(cmp.Or(os.Getenv("FAIRLEAD_BUDGET_JOBS"), "500000"))
 	for b.Loop() {

@@ -22,7 +22,8 @@ func reservedPlant(t *testing.T, limit string) *plant {
 	p := newPlant(t, nil)
 	p.checks = true
 	for _, id := range []cell.TenantID{"a", "b"} {
-		if err := p.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}); err != nil {
+		err := p.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -50,7 +51,8 @@ func TestReservedUnitsStayWithTheirTenant(t *testing.T) {
 			p.submit(5, work("b", "op", "db=1"), 24*time.Hour)
 			p.pass(time.Second)
 			if p.startsOf("a") != c.started || p.startsOf("b") < 3 {
-				t.Errorf("a started %d jobs and b %d, want %d and 3", p.startsOf("a"), p.startsOf("b"), c.started)
+				t.Errorf("a started %d jobs and b %d, want %d and 3",
+					p.startsOf("a"), p.startsOf("b"), c.started)
 			}
 		})
 	}

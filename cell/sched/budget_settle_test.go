@@ -50,13 +50,15 @@ func (c tokenLoad) run(t *testing.T, seed uint64) (least, most, ratio float64) {
 	for range 20 * periods { // as lease extensions do
 		p.pass(3 * time.Second)
 		for _, r := range p.running {
-			p.Spend(r.ID, tokens(uses[r.ID]*float64(p.now-r.at)/float64(r.until-r.at)), StageRunning)
+			p.Spend(r.ID,
+				tokens(uses[r.ID]*float64(p.now-r.at)/float64(r.until-r.at)), StageRunning)
 		}
 	}
 	for _, r := range p.started { // the provider sees a run's tokens evenly over its time
 		shares[r.Lane.Tenant] += uses[r.ID]
 		for i := range 10 {
-			if step := int((r.at.Sub(began) + r.until.Sub(r.at)*time.Duration(i)/10) / (10 * time.Second)); step < len(seen) {
+			step := int((r.at.Sub(began) + r.until.Sub(r.at)*time.Duration(i)/10) / (10 * time.Second))
+			if step < len(seen) {
 				seen[step] += uses[r.ID] / 10
 			}
 		}
@@ -82,7 +84,8 @@ func TestTokenBudgetFollowsUse(t *testing.T) {
 		"declared maximum": {100_000, 100 * time.Microsecond, "llm=50000"},
 	} {
 		least, most, ratio := c.run(t, 1)
-		t.Logf("%s: %.0f%% to %.0f%% of the limit, shares within %.1f%%", name, 100*least, 100*most, 100*(ratio-1))
+		t.Logf("%s: %.0f%% to %.0f%% of the limit, shares within %.1f%%",
+			name, 100*least, 100*most, 100*(ratio-1))
 		if least < 0.85 || most > 1.1 || ratio > 1.1 {
 			t.Errorf("%s misses the target", name)
 		}
@@ -181,7 +184,9 @@ func TestSlotTimeCountsWhenCostIsTokens(t *testing.T) {
 	p.submit(1000, work("idle", "agent"), 2*time.Second)
 	p.submit(1000, work("busy", "agent"), time.Second)
 	p.ended = func(r run) bool {
-		cost := map[cell.TenantID]cell.Cost{"idle": cell.Unit, "busy": 50_000 * cell.Unit}[r.Lane.Tenant]
+		cost := map[cell.TenantID]cell.Cost{
+			"idle": cell.Unit, "busy": 50_000 * cell.Unit,
+		}[r.Lane.Tenant]
 		p.Settle(r.ID, cost)
 		p.Observe(r.Lane.Tenant, r.Operation, cost)
 		return false

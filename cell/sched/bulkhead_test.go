@@ -37,7 +37,8 @@ func TestNominal(t *testing.T) {
 		"thousands":              {[2]int64{1, 999}, 1000, [2]int64{1, 999}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := bulkheadsOf(c.parts, [2]int64{100, 100}, [2]int64{}, c.slots, c.slots).nominal; got != c.want {
+			got := bulkheadsOf(c.parts, [2]int64{100, 100}, [2]int64{}, c.slots, c.slots).nominal
+			if got != c.want {
 				t.Errorf("%v, not %v", got, c.want)
 			}
 		})
@@ -51,17 +52,39 @@ func TestMayTake(t *testing.T) {
 		room       int64
 		want       [2]bool
 	}{
-		"empty":                              {[2]int64{100, 100}, [2]int64{0, 0}, 10, [2]bool{true, true}},
-		"batch borrows all that is lent":     {[2]int64{100, 100}, [2]int64{0, 9}, 10, [2]bool{true, true}},
-		"no room is nobody's":                {[2]int64{100, 100}, [2]int64{0, 10}, 10, [2]bool{false, false}},
-		"what is not lent stays free":        {[2]int64{0, 100}, [2]int64{0, 7}, 10, [2]bool{true, false}},
-		"and what is used of it is not lent": {[2]int64{0, 100}, [2]int64{2, 7}, 10, [2]bool{true, false}},
-		"a third is lent":                    {[2]int64{34, 100}, [2]int64{0, 7}, 10, [2]bool{true, true}},
-		"but no more":                        {[2]int64{34, 100}, [2]int64{0, 8}, 10, [2]bool{true, false}},
-		"its own is its own":                 {[2]int64{0, 0}, [2]int64{2, 6}, 10, [2]bool{true, true}},
-		"both at their own":                  {[2]int64{0, 0}, [2]int64{3, 7}, 10, [2]bool{false, false}},
-		"jobs beyond slots count":            {[2]int64{0, 100}, [2]int64{0, 7}, 30, [2]bool{true, false}},
-		"jobs beyond slots":                  {[2]int64{100, 100}, [2]int64{0, 29}, 30, [2]bool{true, true}},
+		"empty": {
+			[2]int64{100, 100}, [2]int64{0, 0}, 10, [2]bool{true, true},
+		},
+		"batch borrows all that is lent": {
+			[2]int64{100, 100}, [2]int64{0, 9}, 10, [2]bool{true, true},
+		},
+		"no room is nobody's": {
+			[2]int64{100, 100}, [2]int64{0, 10}, 10, [2]bool{false, false},
+		},
+		"what is not lent stays free": {
+			[2]int64{0, 100}, [2]int64{0, 7}, 10, [2]bool{true, false},
+		},
+		"and what is used of it is not lent": {
+			[2]int64{0, 100}, [2]int64{2, 7}, 10, [2]bool{true, false},
+		},
+		"a third is lent": {
+			[2]int64{34, 100}, [2]int64{0, 7}, 10, [2]bool{true, true},
+		},
+		"but no more": {
+			[2]int64{34, 100}, [2]int64{0, 8}, 10, [2]bool{true, false},
+		},
+		"its own is its own": {
+			[2]int64{0, 0}, [2]int64{2, 6}, 10, [2]bool{true, true},
+		},
+		"both at their own": {
+			[2]int64{0, 0}, [2]int64{3, 7}, 10, [2]bool{false, false},
+		},
+		"jobs beyond slots count": {
+			[2]int64{0, 100}, [2]int64{0, 7}, 30, [2]bool{true, false},
+		},
+		"jobs beyond slots": {
+			[2]int64{100, 100}, [2]int64{0, 29}, 30, [2]bool{true, true},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := bulkheadsOf([2]int64{3, 7}, c.lend, c.used, 10, c.room)
@@ -77,10 +100,11 @@ func TestOrder(t *testing.T) {
 		used  [2]int64
 		first cell.Class
 	}{
-		"tie":                        {[2]int64{0, 0}, cell.ClassInteractive},
-		"tie in use":                 {[2]int64{3, 7}, cell.ClassInteractive},
-		"batch below its own":        {[2]int64{3, 6}, cell.ClassBatch},
-		"interactive below its own":  {[2]int64{2, 0}, cell.ClassBatch}, // both are below: 2 of 3 against none
+		"tie":                 {[2]int64{0, 0}, cell.ClassInteractive},
+		"tie in use":          {[2]int64{3, 7}, cell.ClassInteractive},
+		"batch below its own": {[2]int64{3, 6}, cell.ClassBatch},
+		// both are below: 2 of 3 against none
+		"interactive below its own":  {[2]int64{2, 0}, cell.ClassBatch},
 		"least used of both":         {[2]int64{1, 6}, cell.ClassInteractive},
 		"borrowers by use":           {[2]int64{6, 8}, cell.ClassBatch},
 		"the owner before borrowers": {[2]int64{2, 8}, cell.ClassInteractive},
@@ -99,8 +123,11 @@ func TestOrder(t *testing.T) {
 // held, and borrows any idle slot that it may.
 func TestBulkheadsHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		draw := func(name string, least, most int64) int64 { return rapid.Int64Range(least, most).Draw(t, name) }
-		parts, lend := [2]int64{draw("p", 1, 9), draw("p", 1, 9)}, [2]int64{10 * draw("l", 0, 10), 10 * draw("l", 0, 10)}
+		draw := func(name string, least, most int64) int64 {
+			return rapid.Int64Range(least, most).Draw(t, name)
+		}
+		parts := [2]int64{draw("p", 1, 9), draw("p", 1, 9)}
+		lend := [2]int64{10 * draw("l", 0, 10), 10 * draw("l", 0, 10)}
 		slots := draw("slots", 2, 40)
 		b := bulkheadsOf(parts, lend, [2]int64{}, slots, slots+draw("beyond", 0, 40))
 		if n := b.nominal; n[0] < 1 || n[1] < 1 || n[0]+n[1] != slots {

@@ -41,10 +41,14 @@ func serveAll(t *testing.T, d *desk, jobs []*piece, servers int) int64 {
 		ask := d.ask(d.offer)
 		ask.Now = ask.Now.Add(time.Duration(now) * time.Millisecond)
 		d.Advance(ask.Now)
-		running = slices.DeleteFunc(running, func(p *piece) bool { return p.end <= now && d.Drop(p.id) })
+		running = slices.DeleteFunc(running, func(p *piece) bool {
+			return p.end <= now && d.Drop(p.id)
+		})
 		for ; i < len(jobs) && jobs[i].at <= now; i++ {
 			p := jobs[i]
-			p.id = d.add(Item{Lane: laneOf(cell.TenantID(p.tenant)), Created: ask.Now, Cost: cell.Cost(p.cost)})
+			p.id = d.add(Item{
+				Lane: laneOf(cell.TenantID(p.tenant)), Created: ask.Now, Cost: cell.Cost(p.cost),
+			})
 			byID[p.id] = p
 		}
 		for len(running) < servers {
@@ -95,9 +99,11 @@ func TestNoisyNeighbour(t *testing.T) {
 		byTime                  bool
 		p95, most, done, length int64
 	}{
-		"100 ms, unit cost":    {bulk: 100, p95: 200, most: 200, done: 6_000, length: 6_000},
-		"500 ms, unit cost":    {bulk: 500, p95: 500, most: 500, done: 26_000, length: 26_000},
-		"500 ms, cost by time": {bulk: 500, byTime: true, p95: 400, most: 500, done: 26_300, length: 26_300},
+		"100 ms, unit cost": {bulk: 100, p95: 200, most: 200, done: 6_000, length: 6_000},
+		"500 ms, unit cost": {bulk: 500, p95: 500, most: 500, done: 26_000, length: 26_000},
+		"500 ms, cost by time": {
+			bulk: 500, byTime: true, p95: 400, most: 500, done: 26_300, length: 26_300,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var jobs []*piece
@@ -118,7 +124,8 @@ func TestNoisyNeighbour(t *testing.T) {
 			}
 			d := figureDesk(t, unit)
 			last := serveAll(t, d, jobs, 8)
-			quiet := latencies(jobs, func(p *piece) int64 { return p.started }, func(t string) bool { return t != "bulk" })
+			quiet := latencies(jobs, func(p *piece) int64 { return p.started },
+				func(t string) bool { return t != "bulk" })
 			bulk := latencies(jobs, func(p *piece) int64 { return p.end }, only("bulk"))
 			p95, most, done := quiet[72], quiet[75], bulk[399]
 			if p95 != c.p95 || most != c.most || done != c.done || last != c.length {
@@ -143,7 +150,9 @@ func TestThreeHundredJobs(t *testing.T) {
 		}
 	}
 	serveAll(t, d, jobs, 4)
-	for tenant, want := range map[string][2]int64{"acme": {32, 56}, "globex": {24, 44}, "bulk": {168, 300}} {
+	for tenant, want := range map[string][2]int64{
+		"acme": {32, 56}, "globex": {24, 44}, "bulk": {168, 300},
+	} {
 		l := latencies(jobs, func(p *piece) int64 { return p.end }, only(tenant))
 		if got := [2]int64{l[len(l)/2], l[len(l)-1]}; got != want {
 			t.Errorf("%s: median and max %v ms, want %v", tenant, got, want)
@@ -193,7 +202,8 @@ func tickets(cost func() int64, b, c int64) []*piece {
 			name string
 			at   int64
 		}{{"B", b}, {"C", c}} {
-			if before := (i - 1) * all / 900; other.at > before && other.at <= at || i == 0 && other.at == 0 {
+			before := (i - 1) * all / 900
+			if other.at > before && other.at <= at || i == 0 && other.at == 0 {
 				add(other.name, other.at)
 			}
 		}
@@ -217,7 +227,9 @@ func TestNineHundredTickets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for at := int64(60_000); at < 1_200_000; at += 97_000 {
 				d := figureDesk(t, quantumTickets)
-				for _, tenant := range []string{"A", "B", "C", "D", "E", "F", "G", "H", "I", "J", "K"} {
+				for _, tenant := range []string{
+					"A", "B", "C", "D", "E", "F", "G", "H", "I", "J", "K",
+				} {
 					d.weight(cell.TenantID(tenant), cell.WeightDefault)
 				}
 				jobs := tickets(c.cost, at, at+1)
@@ -236,7 +248,8 @@ func TestNineHundredTickets(t *testing.T) {
 						}
 					}
 					if before > c.before {
-						t.Errorf("%s arrives at %d and starts after %d of A's tickets, at most %d", other, p.at, before, c.before)
+						t.Errorf("%s arrives at %d and starts after %d of A's tickets, at most %d",
+							other, p.at, before, c.before)
 					}
 				}
 				// Four servers handle 902 tickets of eight seconds each. None is idle after the

@@ -33,11 +33,15 @@ func bursts(bulk int) []*burst {
 	return jobs
 }
 
-// serve runs the jobs on eight slots, millisecond after millisecond: completions, then arrivals, then dispatch.
+// serve runs the jobs on eight slots, millisecond after millisecond: completions, then arrivals,
+// then dispatch.
 func serve(t *testing.T, s *Scheduler, jobs []*burst) {
 	t.Helper()
 	for tenant := range 20 {
-		if err := s.SetTenant(tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", tenant)), Weight: cell.WeightDefault}); err != nil {
+		err := s.SetTenant(tenancy.TenantPolicy{
+			Tenant: cell.TenantID(fmt.Sprint("t", tenant)), Weight: cell.WeightDefault,
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -65,7 +69,9 @@ func serve(t *testing.T, s *Scheduler, jobs []*burst) {
 				continue
 			}
 			it := Item{ID: id(uint64(n + 1)), Operation: "op", Seq: uint64(n + 1), Created: now}
-			it.Lane = cell.Lane{Tenant: cell.TenantID(fmt.Sprint("t", j.tenant)), Class: cell.ClassInteractive}
+			it.Lane = cell.Lane{
+				Tenant: cell.TenantID(fmt.Sprint("t", j.tenant)), Class: cell.ClassInteractive,
+			}
 			if j.tenant == 0 {
 				it.Lane.Class = cell.ClassBatch
 			}
@@ -83,7 +89,8 @@ func serve(t *testing.T, s *Scheduler, jobs []*burst) {
 			running++
 		}
 		if running < 8 && s.Takeable() != 0 {
-			t.Fatalf("at %d ms only %d of 8 slots are busy, although a job is runnable", ms, running)
+			t.Fatalf("at %d ms only %d of 8 slots are busy, although a job is runnable",
+				ms, running)
 		}
 	}
 	if err := s.Check(); err != nil {
@@ -104,8 +111,12 @@ func TestBursts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig()
-			cfg.Bulkheads[0] = Bulkhead{NominalParts: 7, LendablePercent: 100, BorrowMaxPercent: 100, LendAfter: c.after}
-			cfg.Bulkheads[1] = Bulkhead{NominalParts: 1, LendablePercent: 100, BorrowMaxPercent: 100, LendAfter: c.after}
+			cfg.Bulkheads[0] = Bulkhead{
+				NominalParts: 7, LendablePercent: 100, BorrowMaxPercent: 100, LendAfter: c.after,
+			}
+			cfg.Bulkheads[1] = Bulkhead{
+				NominalParts: 1, LendablePercent: 100, BorrowMaxPercent: 100, LendAfter: c.after,
+			}
 			s, err := New(cfg, 1000*second)
 			if err != nil {
 				t.Fatal(err)
@@ -125,7 +136,8 @@ func TestBursts(t *testing.T) {
 			slices.Sort(waits)
 			use := fmt.Sprintf("%.2f", 100*float64(busy)/float64(8*last))
 			if waits[72] != c.p95 || waits[75] != c.most || bulk != c.end || use != c.use {
-				t.Errorf("quiet p95 %d, max %d; bulk finished %d; use %s %%; not %+v", waits[72], waits[75], bulk, use, c)
+				t.Errorf("quiet p95 %d, max %d; bulk finished %d; use %s %%; not %+v",
+					waits[72], waits[75], bulk, use, c)
 			}
 		})
 	}

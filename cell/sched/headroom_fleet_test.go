@@ -48,7 +48,8 @@ func TestSuspendedLaneHoldsNoReservedSlots(t *testing.T) {
 	d.check()
 	d.Resume(laneOf("gold"))
 	if resumed := d.ReservedIdle(); suspended != 0 || resumed != 4 {
-		t.Errorf("%d slots are held while suspended and %d afterward, want 0 and 4", suspended, resumed)
+		t.Errorf("%d slots are held while suspended and %d afterward, want 0 and 4",
+			suspended, resumed)
 	}
 }
 
@@ -65,6 +66,7 @@ func TestSlotsAreHeldForArrivingShortJobs(t *testing.T) {
 	d.check()
 	d.JoinFleet(d.now+600*second, 48, 0)
 	if got := d.grantAll(); got < 4 {
-		t.Errorf("the backlog got only %d more slots after the announced load failed to arrive", got)
+		t.Errorf("the backlog got only %d more slots after the announced load failed to arrive",
+			got)
 	}
 }

@@ -151,7 +151,8 @@ func TestSlowBacklogsLeaveASlotWhileOthersArrive(t *testing.T) {
 			p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
 			p.hire(16, "export", "mail")
 			for i := range floods {
-				p.submit(3000/floods, work(cell.TenantID(fmt.Sprint("loud", i)), "export"), time.Second)
+				p.submit(3000/floods,
+					work(cell.TenantID(fmt.Sprint("loud", i)), "export"), time.Second)
 			}
 			p.pass(5500 * ms)
 			wait := p.quietWaits(int(time.Minute/gap), gap)

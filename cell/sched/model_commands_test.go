@@ -28,9 +28,12 @@ func (p *pair) add(t *rapid.T) {
 	}
 	for range rapid.SampledFrom(p.keys).Draw(t, "keys") {
 		key := cell.ConcurrencyKey{
-			Key: rapid.SampledFrom([]string{"k", "l", "m", "n"}).Draw(t, "key"), Max: rapid.SampledFrom(p.maxima).Draw(t, "max"),
+			Key: rapid.SampledFrom([]string{"k", "l", "m", "n"}).Draw(t, "key"),
+			Max: rapid.SampledFrom(p.maxima).Draw(t, "max"),
 		}
-		if !slices.ContainsFunc(it.Keys, func(k cell.ConcurrencyKey) bool { return k.Key == key.Key }) {
+		if !slices.ContainsFunc(it.Keys, func(k cell.ConcurrencyKey) bool {
+			return k.Key == key.Key
+		}) {
 			it.Keys = append(it.Keys, key)
 		}
 	}
@@ -46,7 +49,9 @@ func (p *pair) add(t *rapid.T) {
 
 // forget drops late jobs that the scheduler has thrown out.
 func (p *pair) forget() {
-	p.waiting = slices.DeleteFunc(p.waiting, func(it Item) bool { return p.late(it) && !p.s.Waits(it.ID) })
+	p.waiting = slices.DeleteFunc(p.waiting, func(it Item) bool {
+		return p.late(it) && !p.s.Waits(it.ID)
+	})
 	p.unbind()
 }
 
@@ -73,10 +78,12 @@ func (p *pair) next(t *rapid.T, offer OfferID, classes [2]bool) {
 		return
 	}
 	if g.Item.Lane.Class.Index() != want {
-		t.Fatalf("class %v, not %v: %v used of %v", g.Item.Lane.Class, cell.Classes()[want], p.used(), p.nominals())
+		t.Fatalf("class %v, not %v: %v used of %v",
+			g.Item.Lane.Class, cell.Classes()[want], p.used(), p.nominals())
 	}
 	if !p.serves(offer, g.Item) {
-		t.Fatalf("a worker of group %d is granted %+v, whose tenant holds %b", p.groups[offer], g.Item, p.policyOf(g.Item.Lane.Tenant).Groups)
+		t.Fatalf("a worker of group %d is granted %+v, whose tenant holds %b",
+			p.groups[offer], g.Item, p.policyOf(g.Item.Lane.Tenant).Groups)
 	}
 	if best, found := p.best(g.Item.Lane, p.offers[offer]); !found || best.ID != g.Item.ID {
 		t.Fatalf("granted %+v ahead of %+v", g.Item, best)
@@ -111,7 +118,13 @@ func (p *pair) start(t *rapid.T, g Grant, h Held) {
 		t.Fatalf("%v does not wait", g.Item.ID)
 	}
 	it := p.waiting[i]
-	h.Job, h.Lane, h.Operation, h.Keys, h.Seq, h.Granted, h.Preemptible = it.ID, it.Lane, it.Operation, it.Keys, it.Seq, p.now, it.Preemptible
+	h.Job = it.ID
+	h.Lane = it.Lane
+	h.Operation = it.Operation
+	h.Keys = it.Keys
+	h.Seq = it.Seq
+	h.Granted = p.now
+	h.Preemptible = it.Preemptible
 	p.waiting = slices.Delete(p.waiting, i, i+1)
 	p.held = append(p.held, h)
 	if jobs := int(p.tenants[it.Lane.Tenant].Starts.Jobs); jobs > 0 && p.cfg.Policy != PolicyFIFO {
@@ -180,7 +193,9 @@ func (p *pair) settleOne(t *rapid.T) {
 	if h == nil {
 		return
 	}
-	total := rapid.SampledFrom([]cell.Cost{0, 1, h.Charged / 2, 10 * h.Charged, cell.CostMax}).Draw(t, "total")
+	total := rapid.SampledFrom([]cell.Cost{
+		0, 1, h.Charged / 2, 10 * h.Charged, cell.CostMax,
+	}).Draw(t, "total")
 	p.s.Settle(h.Job, total)
 	if !h.Private {
 		h.Charged = min(total, cell.CostMax)
@@ -230,7 +245,8 @@ func (p *pair) overruns(t *rapid.T) {
 		i := slices.IndexFunc(p.held, func(h Held) bool { return h.Job == o.Job })
 		h := &p.held[i]
 		ran := cell.Cost(p.now.Sub(h.Granted).Microseconds())
-		if h.Private || p.stopped[h.Job] || p.suspended[h.Lane] || ran < h.Charged || ran < cell.Cost(p.cfg.OverrunMin.Microseconds()) {
+		if h.Private || p.stopped[h.Job] || p.suspended[h.Lane] || ran < h.Charged ||
+			ran < cell.Cost(p.cfg.OverrunMin.Microseconds()) {
 			t.Fatalf("%+v is charged %d though it has run for %d", h, o.Total, ran)
 		}
 		want := max(1, h.Charged)
@@ -293,7 +309,8 @@ func (p *pair) time(t *rapid.T) {
 			t.Fatalf("Wake = %d, but %d leases must be revoked now", wake, need)
 		}
 	}
-	p.now += cell.Instant(rapid.SampledFrom([]int{0, 1, 10, 100, 500, 1000, 2500}).Draw(t, "ms")) * 1_000_000
+	p.now += cell.Instant(rapid.SampledFrom([]int{0, 1, 10, 100, 500, 1000, 2500}).Draw(t,
+		"ms")) * 1_000_000
 	if !was && p.grantable(p.now) && (wake == 0 || wake > p.now) {
 		t.Fatalf("Wake = %d, but a job is runnable at %d", wake, p.now)
 	}
@@ -314,18 +331,23 @@ func (p *pair) check(t *rapid.T) {
 		t.Fatal(err)
 	}
 	if p.s.Len() != len(p.waiting) || len(p.s.leases.all) != len(p.held) {
-		t.Fatalf("%d wait and %d are held, not %d and %d", p.s.Len(), len(p.s.leases.all), len(p.waiting), len(p.held))
+		t.Fatalf("%d wait and %d are held, not %d and %d",
+			p.s.Len(), len(p.s.leases.all), len(p.waiting), len(p.held))
 	}
 	for _, it := range p.waiting {
 		w, ok := p.s.Explain(p.now, it.ID)
-		if want := p.reason(it, p.now); !ok || want != 0 && w.Reason != want || want == 0 && w.Reason < ReasonOwnQueue {
+		want := p.reason(it, p.now)
+		if !ok || want != 0 && w.Reason != want || want == 0 && w.Reason < ReasonOwnQueue {
 			t.Fatalf("%+v waits for %v, not %v", it, w.Reason, want)
 		}
-		if fifo := p.cfg.Policy == PolicyFIFO; w.Reason == ReasonNoOffer && (w.Elsewhere != p.elsewhere(it.Operation) ||
+		fifo := p.cfg.Policy == PolicyFIFO
+		if w.Reason == ReasonNoOffer && (w.Elsewhere != p.elsewhere(it.Operation) ||
 			!fifo && w.Groups != p.policyOf(it.Lane.Tenant).Groups) {
 			t.Fatalf("%+v: %+v", it, w)
 		}
-		if w.Reason == ReasonConcurrencyKey && (w.Value != p.keyHeld(it.Lane.Tenant, w.Key) || w.Value < w.Bound || int64(len(w.Holders)) != w.Value) {
+		if w.Reason == ReasonConcurrencyKey &&
+			(w.Value != p.keyHeld(it.Lane.Tenant, w.Key) || w.Value < w.Bound ||
+				int64(len(w.Holders)) != w.Value) {
 			t.Fatalf("%+v", w)
 		}
 	}
@@ -339,7 +361,8 @@ func (p *pair) check(t *rapid.T) {
 	}
 	for _, h := range p.held {
 		got, ok := p.s.Held(h.Job)
-		if !ok || got.Charged != h.Charged || got.Private != h.Private || got.Granted != h.Granted || got.Lane != h.Lane {
+		if !ok || got.Charged != h.Charged || got.Private != h.Private ||
+			got.Granted != h.Granted || got.Lane != h.Lane {
 			t.Fatalf("%+v, not %+v", got, h)
 		}
 	}
@@ -365,7 +388,9 @@ func (p *pair) check(t *rapid.T) {
 	for offer := range p.offers {
 		takeable := false
 		for class := range 2 {
-			takeable = takeable || p.workers[offer] > 0 && p.mayTake(class, offer, p.now) && p.anyReady(class, offer, p.now)
+			takeable = takeable ||
+				p.workers[offer] > 0 && p.mayTake(class, offer, p.now) &&
+					p.anyReady(class, offer, p.now)
 		}
 		if got := p.s.Takeable()>>offer&1 == 1; got != takeable {
 			t.Fatalf("Takeable for offer %d = %v, want %v", offer, got, takeable)
@@ -395,7 +420,9 @@ func (p *pair) open(t *rapid.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if had := p.offers[offer]; had != nil && (!slices.Equal(had, ops) || p.groups[offer] != group && p.cfg.Policy != PolicyFIFO) {
+	had := p.offers[offer]
+	if had != nil &&
+		(!slices.Equal(had, ops) || p.groups[offer] != group && p.cfg.Policy != PolicyFIFO) {
 		t.Fatalf("%v of group %d are the offer of %v of group %d", ops, group, had, p.groups[offer])
 	}
 	p.offers[offer], p.groups[offer] = ops, group
@@ -425,14 +452,19 @@ func (p *pair) anyOffer(t *rapid.T) (OfferID, bool) {
 
 func (p *pair) policy(t *rapid.T) {
 	tenant := tenancy.TenantPolicy{
-		Tenant: p.anyTenant(t), Weight: rapid.SampledFrom([]cell.Weight{0, 1, 1000, 5000, cell.WeightMax}).Draw(t, "weight"),
+		Tenant: p.anyTenant(t),
+		Weight: rapid.SampledFrom([]cell.Weight{0, 1, 1000, 5000, cell.WeightMax}).Draw(t,
+			"weight"),
 		RunningMax: rapid.SampledFrom([]int64{0, 0, 1, 2, 4}).Draw(t, "running"), Groups: p.hand(t),
 	}
 	for range rapid.SampledFrom([]int{0, 0, 0, 1, 2}).Draw(t, "pauses") {
 		var err error
 		tenant.Pauses, err = tenant.Pauses.With("pauses", tenancy.Pause{
-			Class:     rapid.SampledFrom([]cell.Class{0, cell.ClassInteractive, cell.ClassBatch}).Draw(t, "paused class"),
-			Operation: rapid.SampledFrom([]cell.Operation{"", "x", "y"}).Draw(t, "paused operation"),
+			Class: rapid.SampledFrom([]cell.Class{
+				0, cell.ClassInteractive, cell.ClassBatch,
+			}).Draw(t, "paused class"),
+			Operation: rapid.SampledFrom([]cell.Operation{"", "x", "y"}).Draw(t,
+				"paused operation"),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -464,7 +496,9 @@ func (p *pair) restart(t *rapid.T) {
 	offers, groups, workers := p.offers, p.groups, p.workers
 	p.groups = map[OfferID]cell.WorkerGroup{}
 	p.s, p.began, p.ending, p.stopped = s, p.now, nil, map[cell.JobID]bool{}
-	p.offers, p.workers, p.bounds = map[OfferID][]cell.Operation{}, map[OfferID]int{}, map[string]bound{}
+	p.offers = map[OfferID][]cell.Operation{}
+	p.workers = map[OfferID]int{}
+	p.bounds = map[string]bound{}
 	p.ready, p.short = map[readiness]cell.Instant{}, [2]cell.Instant{}
 	for _, tenant := range tenantNames() {
 		if err := s.SetTenant(p.tenants[tenant]); err != nil {

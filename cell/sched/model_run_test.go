@@ -45,8 +45,9 @@ func (p *pair) anyTenant(t *rapid.T) cell.TenantID {
 // TestModel runs random commands against the model.
 func TestModel(t *testing.T) {
 	all := pair{
-		names: tenantNames(), operations: []cell.Operation{"x", "y", "z", "nobody's"}, kinds: []cell.Class{cell.ClassInteractive, cell.ClassBatch},
-		maxima: []int64{1, 1, 2, 3}, keys: []int{0, 1, 1, 2, 3, 4},
+		names: tenantNames(), operations: []cell.Operation{"x", "y", "z", "nobody's"},
+		kinds: []cell.Class{cell.ClassInteractive, cell.ClassBatch}, maxima: []int64{1, 1, 2, 3},
+		keys: []int{0, 1, 1, 2, 3, 4},
 	}
 	t.Run("fairlead", func(t *testing.T) {
 		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, all) })
@@ -57,7 +58,8 @@ func TestModel(t *testing.T) {
 	// Tenants with hands, and workers in groups.
 	t.Run("hands", func(t *testing.T) {
 		dealt := all
-		dealt.crews, dealt.hands = []cell.WorkerGroup{0, 1, 2, 3, 64}, []uint64{0, 1, 2, 3, 5, 1 << 63, 1<<63 | 2, math.MaxUint64}
+		dealt.crews = []cell.WorkerGroup{0, 1, 2, 3, 64}
+		dealt.hands = []uint64{0, 1, 2, 3, 5, 1 << 63, 1<<63 | 2, math.MaxUint64}
 		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, dealt) })
 		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFIFO, dealt) })
 		dealt.operations, dealt.keys = []cell.Operation{"x"}, []int{0}
@@ -66,8 +68,12 @@ func TestModel(t *testing.T) {
 	// One tenant's jobs of one operation, which share keys with more than one place.
 	t.Run("keys", func(t *testing.T) {
 		one := pair{
-			names: []cell.TenantID{"a"}, operations: []cell.Operation{"x"}, kinds: []cell.Class{cell.ClassBatch}, maxima: []int64{2, 2, 3},
-			keys: []int{1, 2, 3}, without: []string{"private", "open", "leave", "resize", "settle", "stop", "overruns", "preempt", "policy", "restart"},
+			names: []cell.TenantID{"a"}, operations: []cell.Operation{"x"},
+			kinds: []cell.Class{cell.ClassBatch}, maxima: []int64{2, 2, 3}, keys: []int{1, 2, 3},
+			without: []string{
+				"private", "open", "leave", "resize", "settle", "stop", "overruns", "preempt",
+				"policy", "restart",
+			},
 		}
 		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, one) })
 		one.moves = 1
@@ -76,8 +82,9 @@ func TestModel(t *testing.T) {
 	// Jobs without keys, that take slots of each other's class.
 	t.Run("bulkheads", func(t *testing.T) {
 		two := pair{
-			names: []cell.TenantID{"a", "b"}, operations: []cell.Operation{"x", "x", "x", "y"}, kinds: all.kinds, maxima: []int64{1},
-			keys: []int{0, 0, 0, 1}, without: []string{"private", "leave", "settle", "restart", "remove", "again"},
+			names: []cell.TenantID{"a", "b"}, operations: []cell.Operation{"x", "x", "x", "y"},
+			kinds: all.kinds, maxima: []int64{1}, keys: []int{0, 0, 0, 1},
+			without: []string{"private", "leave", "settle", "restart", "remove", "again"},
 		}
 		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, two) })
 	})
@@ -88,18 +95,24 @@ func runModel(t *rapid.T, policy Policy, draws pair) {
 	cfg.Policy = policy
 	for i := range cfg.Bulkheads {
 		after := func(name string) time.Duration {
-			return rapid.SampledFrom([]time.Duration{0, 0, 200 * time.Millisecond, 1500 * time.Millisecond}).Draw(t, name)
+			return rapid.SampledFrom([]time.Duration{
+				0, 0, 200 * time.Millisecond, 1500 * time.Millisecond,
+			}).Draw(t, name)
 		}
 		cfg.Bulkheads[i] = Bulkhead{
-			NominalParts: int64(rapid.IntRange(1, 5).Draw(t, "parts")), LendablePercent: int64(50 * rapid.IntRange(0, 2).Draw(t, "lend")),
-			BorrowMaxPercent: rapid.SampledFrom([]int64{100, 100, 50, 0}).Draw(t, "borrow"), LendAfter: after("lend after"), PreemptAfter: after("preempt"),
+			NominalParts:     int64(rapid.IntRange(1, 5).Draw(t, "parts")),
+			LendablePercent:  int64(50 * rapid.IntRange(0, 2).Draw(t, "lend")),
+			BorrowMaxPercent: rapid.SampledFrom([]int64{100, 100, 50, 0}).Draw(t, "borrow"),
+			LendAfter:        after("lend after"), PreemptAfter: after("preempt"),
 		}
 	}
 	p := &draws
 	p.model = &model{
-		cfg: cfg, offers: map[OfferID][]cell.Operation{}, groups: map[OfferID]cell.WorkerGroup{}, workers: map[OfferID]int{}, starts: map[cell.TenantID][]cell.Instant{},
-		bounds: map[string]bound{}, tenants: map[cell.TenantID]tenancy.TenantPolicy{}, ready: map[readiness]cell.Instant{},
-		stopped: map[cell.JobID]bool{}, suspended: map[cell.Lane]bool{}, now: 1000 * second, began: 1000 * second,
+		cfg: cfg, offers: map[OfferID][]cell.Operation{}, groups: map[OfferID]cell.WorkerGroup{},
+		workers: map[OfferID]int{}, starts: map[cell.TenantID][]cell.Instant{},
+		bounds: map[string]bound{}, tenants: map[cell.TenantID]tenancy.TenantPolicy{},
+		ready: map[readiness]cell.Instant{}, stopped: map[cell.JobID]bool{},
+		suspended: map[cell.Lane]bool{}, now: 1000 * second, began: 1000 * second,
 	}
 	s, err := New(cfg, p.now)
 	if err != nil {
@@ -111,7 +124,9 @@ func runModel(t *rapid.T, policy Policy, draws pair) {
 	}
 	s.slabIndex.heapJobs = 1 // so that these short queues have shelves
 	for _, tenant := range tenantNames() {
-		p.set(t, tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault, Groups: p.hand(t)})
+		p.set(t, tenancy.TenantPolicy{
+			Tenant: tenant, Weight: cell.WeightDefault, Groups: p.hand(t),
+		})
 	}
 	p.commands(t)
 }
@@ -122,7 +137,9 @@ func (p *pair) commands(t *rapid.T) {
 		"add2": p.add,
 		"next": func(t *rapid.T) {
 			if offer, ok := p.anyOffer(t); ok && p.workers[offer] > 0 {
-				p.next(t, offer, [2]bool{rapid.IntRange(0, 3).Draw(t, "i") > 0, rapid.IntRange(0, 3).Draw(t, "b") > 0})
+				p.next(t, offer, [2]bool{
+					rapid.IntRange(0, 3).Draw(t, "i") > 0, rapid.IntRange(0, 3).Draw(t, "b") > 0,
+				})
 			}
 		},
 		"all": func(t *rapid.T) {

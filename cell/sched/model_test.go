@@ -84,7 +84,8 @@ func (m *model) unbind() {
 func (m *model) keyHeld(tenant cell.TenantID, key string) int64 {
 	n := int64(0)
 	for _, h := range m.held {
-		if h.Lane.Tenant == tenant && slices.ContainsFunc(h.Keys, func(k cell.ConcurrencyKey) bool { return k.Key == key }) {
+		if h.Lane.Tenant == tenant &&
+			slices.ContainsFunc(h.Keys, func(k cell.ConcurrencyKey) bool { return k.Key == key }) {
 			n++
 		}
 	}
@@ -275,7 +276,9 @@ func (m *model) look() {
 func (m *model) classes() [2]int {
 	n, used := m.nominals(), m.used()
 	below := [2]bool{used[0] < n[0], used[1] < n[1]}
-	share := [2]float64{float64(used[0]) / float64(max(1, n[0])), float64(used[1]) / float64(max(1, n[1]))}
+	share := [2]float64{
+		float64(used[0]) / float64(max(1, n[0])), float64(used[1]) / float64(max(1, n[1])),
+	}
 	if below[1] && !below[0] || below[0] == below[1] && share[1] < share[0]-1e-12 {
 		return [2]int{1, 0}
 	}
@@ -289,7 +292,8 @@ func (m *model) best(lane cell.Lane, operations []cell.Operation) (Item, bool) {
 	found := false
 	for _, it := range m.waiting {
 		own := it.Lane == lane || m.cfg.Policy == PolicyFIFO && it.Lane.Class == lane.Class
-		if own && m.blocked(it, m.now) == 0 && slices.Contains(operations, it.Operation) && (!found || m.before(it, best)) {
+		if own && m.blocked(it, m.now) == 0 && slices.Contains(operations, it.Operation) &&
+			(!found || m.before(it, best)) {
 			best, found = it, true
 		}
 	}
@@ -311,10 +315,11 @@ func (m *model) front(lane cell.Lane) []cell.JobID {
 	taken := map[string]int64{}
 	var ids []cell.JobID
 	for _, it := range waiting {
-		full := m.cfg.Policy != PolicyFIFO && slices.ContainsFunc(it.Keys, func(k cell.ConcurrencyKey) bool {
-			name := keyName(lane.Tenant, k.Key)
-			return m.keyHeld(lane.Tenant, k.Key)+taken[name] >= m.bounds[name].max
-		})
+		full := m.cfg.Policy != PolicyFIFO && slices.ContainsFunc(it.Keys,
+			func(k cell.ConcurrencyKey) bool {
+				name := keyName(lane.Tenant, k.Key)
+				return m.keyHeld(lane.Tenant, k.Key)+taken[name] >= m.bounds[name].max
+			})
 		if full {
 			continue
 		}
@@ -369,7 +374,8 @@ func (m *model) claims(owner int) (int64, []cell.JobID) {
 			outstanding++
 			continue
 		}
-		if h.Preemptible && h.Offered && !m.suspended[h.Lane] && (h.Tier == tree.TierShared || h.Tier == tree.TierCredit) &&
+		if h.Preemptible && h.Offered && !m.suspended[h.Lane] &&
+			(h.Tier == tree.TierShared || h.Tier == tree.TierCredit) &&
 			m.workers[h.Offer] > 0 && m.anyReady(owner, h.Offer, m.now) {
 			may = append(may, h)
 		}
@@ -380,7 +386,8 @@ func (m *model) claims(owner int) (int64, []cell.JobID) {
 		}
 		return int(int64(b.Seq) - int64(a.Seq))
 	})
-	need := min(n[owner]-used[owner]-outstanding, used[1-owner]-n[1-owner]-outstanding, m.couldRun(owner)-outstanding)
+	need := min(n[owner]-used[owner]-outstanding, used[1-owner]-n[1-owner]-outstanding,
+		m.couldRun(owner)-outstanding)
 	var ids []cell.JobID
 	for _, h := range may {
 		ids = append(ids, h.Job)
@@ -415,7 +422,8 @@ func (m *model) nextDue() cell.Instant {
 	at := cell.Instant(math.MaxInt64)
 	for _, h := range m.held {
 		if !h.Private && !m.stopped[h.Job] && h.Charged < cell.CostMax && !m.suspended[h.Lane] {
-			at = min(at, h.Granted.Add(max(m.cfg.OverrunMin, time.Duration(h.Charged)*time.Microsecond)))
+			at = min(at,
+				h.Granted.Add(max(m.cfg.OverrunMin, time.Duration(h.Charged)*time.Microsecond)))
 		}
 	}
 	return at

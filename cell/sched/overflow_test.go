@@ -60,7 +60,8 @@ func TestSidelineAgainstAModel(t *testing.T) {
 		may := func(it Item) bool {
 			id := it.Lane.Tenant
 			return it.Operation == "op" && (len(it.Keys) == 0 || x.KeyHeld(id, "k") == 0) &&
-				(id == "free" && free.Pauses == "" || id == "capped" && !suspended && x.HeldBy(id) < 2)
+				(id == "free" && free.Pauses == "" ||
+					id == "capped" && !suspended && x.HeldBy(id) < 2)
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"": func(*rapid.T) { x.must(x.Check()) },
@@ -68,7 +69,9 @@ func TestSidelineAgainstAModel(t *testing.T) {
 				for _, n := range rapid.SliceOfN(rapid.IntRange(0, 23), 1, 4).Draw(t, "jobs") {
 					keys := []cell.ConcurrencyKey{{Key: "k", Max: 1}}[:n>>1&1]
 					it := x.add([]cell.TenantID{"free", "capped"}[n>>2&1],
-						[]cell.Operation{"op", "other"}[n>>4], cell.Scheduling{Sidelined: n&1 == 0, Keys: keys})
+						[]cell.Operation{"op", "other"}[n>>4], cell.Scheduling{
+							Sidelined: n&1 == 0, Keys: keys,
+						})
 					waiting[it.ID] = it
 				}
 			},
@@ -93,7 +96,8 @@ func TestSidelineAgainstAModel(t *testing.T) {
 					}
 				}
 				g, ok := x.Next(x.ask)
-				if ok != (len(runnable) > 0) || ok && (!runnable[g.Item.ID] || g.Item.Sidelined == others) {
+				if ok != (len(runnable) > 0) ||
+					ok && (!runnable[g.Item.ID] || g.Item.Sidelined == others) {
 					t.Fatalf("granted %+v, %v of %v", g.Item, ok, runnable)
 				}
 				delete(waiting, g.Item.ID)

@@ -33,7 +33,10 @@ func TestPositions(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := s.SetTenant(tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}); err != nil {
+			err = s.SetTenant(tenancy.TenantPolicy{
+				Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1,
+			})
+			if err != nil {
 				t.Fatal(err)
 			}
 			var operations []cell.Operation
@@ -47,7 +50,8 @@ func TestPositions(t *testing.T) {
 			var all []*job
 			for i := range uint64(jobs) {
 				it := Item{
-					Lane: cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, Operation: operations[rng.IntN(len(operations))], Seq: i + 1,
+					Lane:      cell.Lane{Tenant: "acme", Class: cell.ClassBatch},
+					Operation: operations[rng.IntN(len(operations))], Seq: i + 1,
 					Created: cell.Instant(i) * 1e9,
 				}
 				binary.BigEndian.PutUint64(it.ID[:], i+1)
@@ -55,7 +59,9 @@ func TestPositions(t *testing.T) {
 					it.Priority = rng.Int32N(c.priorities)
 				}
 				if c.keys > 0 && i%3 > 0 {
-					it.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprint("key-", rng.IntN(c.keys)), Max: 100_000}}
+					it.Keys = []cell.ConcurrencyKey{{
+						Key: fmt.Sprint("key-", rng.IntN(c.keys)), Max: 100_000,
+					}}
 				}
 				if _, err := s.Add(it); err != nil {
 					t.Fatal(err)
@@ -78,8 +84,10 @@ func TestPositions(t *testing.T) {
 				}
 				p, ok := s.Place(id)
 				near := float64(want-p.Position) <= off*jobs && float64(p.Position-want) <= off*jobs
-				if !ok || !p.Estimated && p.Position != want || p.Estimated && (!near || want < samplesMax/10) {
-					t.Errorf("%v is at position %d, but reported at %d (estimated: %v)", id, want, p.Position, p.Estimated)
+				if !ok || !p.Estimated && p.Position != want ||
+					p.Estimated && (!near || want < samplesMax/10) {
+					t.Errorf("%v is at position %d, but reported at %d (estimated: %v)",
+						id, want, p.Position, p.Estimated)
 				}
 				if p.Estimated {
 					estimated++

@@ -128,7 +128,9 @@ func (d *desk) rest(offer OfferID, most int) string {
 	return strings.Join(names, " ")
 }
 
-func laneOf(tenant cell.TenantID) cell.Lane { return cell.Lane{Tenant: tenant, Class: cell.ClassBatch} }
+func laneOf(tenant cell.TenantID) cell.Lane {
+	return cell.Lane{Tenant: tenant, Class: cell.ClassBatch}
+}
 
 // TestLaneOrder has the order inside a lane: priority as seconds of head start, then the deadline,
 // then the order of acceptance.
@@ -143,13 +145,17 @@ func TestLaneOrder(t *testing.T) {
 		items []Item
 		want  string
 	}{
-		"acceptance":                {[]Item{at(0, 0, 0), at(0, 0, 0), at(0, 0, 0)}, "j1 j2 j3"},
-		"priority":                  {[]Item{at(0, 0, 0), at(0, 1, 0), at(0, 2, 0)}, "j3 j2 j1"},
-		"age against a head start":  {[]Item{at(5, 10, 0), at(0, 0, 0), at(20, 10, 0)}, "j1 j2 j3"},
-		"negative priority":         {[]Item{at(0, -10, 0), at(5, 0, 0), at(20, 0, 0)}, "j2 j1 j3"},
-		"equal heads: deadline":     {[]Item{at(0, 0, 0), at(0, 0, 9000*second), at(0, 0, 8000*second)}, "j3 j2 j1"},
-		"deadline is after age":     {[]Item{at(0, 0, 0), at(1, 0, 8000*second)}, "j1 j2"},
-		"equal in all: acceptance":  {[]Item{at(0, 5, 9000*second), at(5, 10, 9000*second)}, "j1 j2"},
+		"acceptance":               {[]Item{at(0, 0, 0), at(0, 0, 0), at(0, 0, 0)}, "j1 j2 j3"},
+		"priority":                 {[]Item{at(0, 0, 0), at(0, 1, 0), at(0, 2, 0)}, "j3 j2 j1"},
+		"age against a head start": {[]Item{at(5, 10, 0), at(0, 0, 0), at(20, 10, 0)}, "j1 j2 j3"},
+		"negative priority":        {[]Item{at(0, -10, 0), at(5, 0, 0), at(20, 0, 0)}, "j2 j1 j3"},
+		"equal heads: deadline": {
+			[]Item{at(0, 0, 0), at(0, 0, 9000*second), at(0, 0, 8000*second)}, "j3 j2 j1",
+		},
+		"deadline is after age": {[]Item{at(0, 0, 0), at(1, 0, 8000*second)}, "j1 j2"},
+		"equal in all: acceptance": {
+			[]Item{at(0, 5, 9000*second), at(5, 10, 9000*second)}, "j1 j2",
+		},
 		"the highest priority ages": {[]Item{at(0, 1<<31-1, 0), at(0, -1<<31, 0)}, "j1 j2"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -161,8 +167,11 @@ func TestLaneOrder(t *testing.T) {
 				}
 				for n, it := range c.items {
 					p, ok := d.Place(id(uint64(n + 1)))
-					if want := int64(slices.Index(strings.Fields(c.want), d.names[id(uint64(n+1))]) + 1); !ok || p.Position != want {
-						t.Errorf("job %d, %+v, is at position %d, want %d", n+1, it, p.Position, want)
+					want := int64(slices.Index(strings.Fields(c.want), d.names[id(uint64(n+1))]) +
+						1)
+					if !ok || p.Position != want {
+						t.Errorf("job %d, %+v, is at position %d, want %d",
+							n+1, it, p.Position, want)
 					}
 				}
 				if got := d.rest(d.offer, 10); got != c.want {
@@ -177,7 +186,9 @@ func TestLaneOrder(t *testing.T) {
 func TestBlockedHeads(t *testing.T) {
 	d := newDesk(t, nil)
 	for n := range 1000 {
-		d.add(Item{Lane: laneOf("a"), Operation: "gpu", Scheduling: cell.Scheduling{Priority: 1000}})
+		d.add(Item{
+			Lane: laneOf("a"), Operation: "gpu", Scheduling: cell.Scheduling{Priority: 1000},
+		})
 		d.add(Item{Lane: laneOf(cell.TenantID(fmt.Sprint("x", n))), Operation: "gpu"})
 	}
 	d.add(Item{Lane: laneOf("a")})
@@ -265,7 +276,8 @@ func TestOffersEvicted(t *testing.T) {
 		offers = append(offers, d.open(cell.Operation(fmt.Sprint("n", n))))
 	}
 	var limit *cell.LimitError
-	if _, err := d.Open([]cell.Operation{"more"}, 0); !errors.As(err, &limit) || limit.Limit != "offer_sets_max" || limit.Bound != OffersMax {
+	_, err := d.Open([]cell.Operation{"more"}, 0)
+	if !errors.As(err, &limit) || limit.Limit != "offer_sets_max" || limit.Bound != OffersMax {
 		t.Fatalf("the offer beyond the last: %v", err)
 	}
 	if _, err := d.Change(offers[9], []cell.Operation{"more"}, 0); err != nil {
@@ -309,10 +321,15 @@ func TestOffersOfGroups(t *testing.T) {
 		}
 	}
 	var limit *cell.LimitError
-	if _, err := d.Open([]cell.Operation{"op"}, 0); !errors.As(err, &limit) || limit.Limit != "offer_sets_max" || !strings.Contains(limit.Remedy, "groups") {
+	_, err := d.Open([]cell.Operation{"op"}, 0)
+	if !errors.As(err, &limit) || limit.Limit != "offer_sets_max" ||
+		!strings.Contains(limit.Remedy, "groups") {
 		t.Fatalf("a worker without a group after 64 offers: %v", err)
 	}
-	if err := d.SetTenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Groups: 1<<63 | 1}); err != nil {
+	err = d.SetTenant(tenancy.TenantPolicy{
+		Tenant: "a", Weight: cell.WeightDefault, Groups: 1<<63 | 1,
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	d.add(Item{Lane: laneOf("a"), Operation: "op"})
@@ -374,7 +391,8 @@ func TestLanesBounded(t *testing.T) {
 		d.weight(tenant, 1000)
 	}
 	var limit *cell.LimitError
-	if err := d.SetTenant(tenancy.TenantPolicy{Tenant: "c", Weight: 1000}); !errors.As(err, &limit) || limit.Limit != "lanes_max" || limit.Scope != cell.ScopeCell {
+	err := d.SetTenant(tenancy.TenantPolicy{Tenant: "c", Weight: 1000})
+	if !errors.As(err, &limit) || limit.Limit != "lanes_max" || limit.Scope != cell.ScopeCell {
 		t.Errorf("a tenant too many: %v", err)
 	}
 }
@@ -387,7 +405,8 @@ func TestNextPrivate(t *testing.T) {
 	d.add(Item{Lane: cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, Deadline: 1})
 	var got []string
 	for {
-		g, ok := d.NextPrivate(second, "a", []cell.Operation{"none", "op", "own"}, [2]bool{true, true})
+		g, ok := d.NextPrivate(second, "a", []cell.Operation{"none", "op", "own"},
+			[2]bool{true, true})
 		if !ok {
 			break
 		}

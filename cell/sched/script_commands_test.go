@@ -30,7 +30,9 @@ func (s *script) grants(w words) string {
 }
 
 func (s *script) grant(by string, beyond bool) (Grant, bool) {
-	g, ok := s.Next(Ask{Now: s.now, Offer: s.offers[by], Classes: [2]bool{true, true}, Beyond: beyond})
+	g, ok := s.Next(Ask{
+		Now: s.now, Offer: s.offers[by], Classes: [2]bool{true, true}, Beyond: beyond,
+	})
 	if ok {
 		s.started[s.names[g.Item.ID]] = s.now
 	}
@@ -40,7 +42,8 @@ func (s *script) grant(by string, beyond bool) (Grant, bool) {
 func (s *script) private(w words) string {
 	var got []string
 	for range max(1, number("0"+w.at(1))) {
-		g, ok := s.NextPrivate(s.now, cell.TenantID(w.at(0)), []cell.Operation{"op"}, [2]bool{true, true})
+		g, ok := s.NextPrivate(s.now, cell.TenantID(w.at(0)), []cell.Operation{"op"},
+			[2]bool{true, true})
 		if !ok {
 			got = append(got, "-")
 			break
@@ -59,7 +62,8 @@ func (s *script) end(w words) string {
 		}
 		s.Settle(s.ids[name], cell.Cost(ran.Microseconds()))
 		if ran > 0 {
-			s.Observe(s.items[name].Lane.Tenant, s.items[name].Operation, cell.Cost(ran.Microseconds()))
+			s.Observe(s.items[name].Lane.Tenant, s.items[name].Operation,
+				cell.Cost(ran.Microseconds()))
 			s.Ran(s.ids[name], ran)
 		}
 		if !s.Drop(s.ids[name]) {
@@ -115,7 +119,8 @@ func (s *script) hold(w words) string {
 	it := s.item(w, w.at(1))
 	at := s.now.Add(-duration(w.text("ago", "0s")))
 	s.Hold(Held{
-		Job: it.ID, Lane: it.Lane, Operation: it.Operation, Seq: it.Seq, Granted: at, Charged: 10_000,
+		Job: it.ID, Lane: it.Lane, Operation: it.Operation, Seq: it.Seq, Granted: at,
+		Charged:    10_000,
 		Scheduling: cell.Scheduling{Keys: it.Keys, Preemptible: it.Preemptible},
 	})
 	s.Adopt(it.ID, s.offers[""], [2]bool{true, true})
@@ -182,7 +187,8 @@ func (s *script) namesOf(ids []cell.JobID) string {
 func (s *script) overrun(words) string {
 	var out []string
 	for _, o := range s.Overruns(s.now, 100) {
-		out = append(out, fmt.Sprintf("%s is charged %v", s.names[o.Job], time.Duration(o.Total)*time.Microsecond))
+		out = append(out, fmt.Sprintf("%s is charged %v",
+			s.names[o.Job], time.Duration(o.Total)*time.Microsecond))
 	}
 	return strings.Join(out, "\n")
 }
@@ -192,7 +198,8 @@ func (s *script) why(w words) string {
 	if !ok {
 		return "it does not wait"
 	}
-	out := fmt.Sprintf("%v: position %d of its lane, %d tenants", y.Reason, y.Place.Position, y.Place.Tenants)
+	out := fmt.Sprintf("%v: position %d of its lane, %d tenants",
+		y.Reason, y.Place.Position, y.Place.Tenants)
 	if y.Groups != 0 {
 		out += ", of groups " + cell.FormatWorkerGroups(y.Groups)
 	}
@@ -244,7 +251,8 @@ func (s *script) standing(words) string {
 		if x.RunningMax > 0 {
 			line += fmt.Sprintf(" of %d", x.RunningMax)
 		}
-		line += fmt.Sprintf(", charged %v", time.Duration(x.Lanes[0].Charged+x.Lanes[1].Charged)*time.Microsecond)
+		line += fmt.Sprintf(", charged %v",
+			time.Duration(x.Lanes[0].Charged+x.Lanes[1].Charged)*time.Microsecond)
 		if x.Rate.Jobs > 0 {
 			line += fmt.Sprintf(", %d of %d started within %v", x.Starts, x.Rate.Jobs, x.Rate.Per)
 		}

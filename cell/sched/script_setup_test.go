@@ -15,13 +15,16 @@ func (s *script) cell(w words) string {
 	if w.has("fifo") {
 		cfg.Policy = PolicyFIFO
 	}
-	parts, lend, borrow := pairOf(w, "parts", "1:1", number), pairOf(w, "lend", "100:100", number), pairOf(w, "borrow", "100:100", number)
+	parts := pairOf(w, "parts", "1:1", number)
+	lend := pairOf(w, "lend", "100:100", number)
+	borrow := pairOf(w, "borrow", "100:100", number)
 	after, preempt := pairOf(w, "after", "0s:0s", duration), pairOf(w, "preempt", "0s:0s", duration)
 	capacity, within := pairOf(w, "capacity", "0:0", rate), pairOf(w, "within", "0s:0s", duration)
 	for i := range cfg.Bulkheads {
 		cfg.Bulkheads[i] = Bulkhead{
-			NominalParts: parts[i], LendablePercent: lend[i], BorrowMaxPercent: borrow[i], LendAfter: after[i], PreemptAfter: preempt[i],
-			Capacity: capacity[i], StartWithin: within[i],
+			NominalParts: parts[i], LendablePercent: lend[i], BorrowMaxPercent: borrow[i],
+			LendAfter: after[i], PreemptAfter: preempt[i], Capacity: capacity[i],
+			StartWithin: within[i],
 		}
 	}
 	cfg.Quantum = duration(w.text("quantum", "10ms")).Microseconds()
@@ -33,8 +36,9 @@ func (s *script) cell(w words) string {
 		s.t.Fatal(err)
 	}
 	*s = script{
-		Scheduler: sched, t: s.t, now: s.now, counts: map[string]int{}, ids: map[string]cell.JobID{}, names: map[cell.JobID]string{},
-		items: map[string]Item{}, offers: map[string]OfferID{}, started: map[string]cell.Instant{},
+		Scheduler: sched, t: s.t, now: s.now, counts: map[string]int{},
+		ids: map[string]cell.JobID{}, names: map[cell.JobID]string{}, items: map[string]Item{},
+		offers: map[string]OfferID{}, started: map[string]cell.Instant{},
 	}
 	s.worker(words{list: []string{"", "op"}})
 	return s.slots(w)
@@ -82,9 +86,10 @@ func handOf(text string) uint64 {
 
 func (s *script) tenantPolicy(w words) string {
 	p := tenancy.TenantPolicy{
-		Tenant: cell.TenantID(w.at(0)), Organization: cell.OrganizationID(w.text("of", "")), Weight: cell.Weight(1000 * number(w.text("weight", "1"))),
-		Reservation: pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")), RunningMax: number(w.text("running", "0")),
-		Groups: handOf(w.text("hand", "0")),
+		Tenant: cell.TenantID(w.at(0)), Organization: cell.OrganizationID(w.text("of", "")),
+		Weight:      cell.Weight(1000 * number(w.text("weight", "1"))),
+		Reservation: pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")),
+		RunningMax: number(w.text("running", "0")), Groups: handOf(w.text("hand", "0")),
 	}
 	if parts, ok := w.named["pause"]; ok {
 		for part := range strings.SplitSeq(parts, ",") {
@@ -120,8 +125,9 @@ func pausedToo(t *testing.T, ps tenancy.Pauses, part string, now cell.Instant) t
 
 func (s *script) organization(w words) string {
 	return problem(s.SetOrganization(tenancy.OrganizationPolicy{
-		Organization: cell.OrganizationID(w.at(0)), Weight: cell.Weight(1000 * number(w.text("weight", "1"))),
-		Reservation: pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")),
+		Organization: cell.OrganizationID(w.at(0)),
+		Weight:       cell.Weight(1000 * number(w.text("weight", "1"))),
+		Reservation:  pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")),
 	}))
 }
 
@@ -160,7 +166,8 @@ func (s *script) item(w words, name string) Item {
 		}
 	}
 	if s.tree.Tenant(it.Lane.Tenant) == nil {
-		if err := s.SetTenant(tenancy.TenantPolicy{Tenant: it.Lane.Tenant, Weight: cell.WeightDefault}); err != nil {
+		err := s.SetTenant(tenancy.TenantPolicy{Tenant: it.Lane.Tenant, Weight: cell.WeightDefault})
+		if err != nil {
 			s.t.Fatal(err)
 		}
 	}

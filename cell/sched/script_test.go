@@ -118,11 +118,16 @@ func (s *script) run(line string) string {
 	name := w.list[0]
 	w.list = w.list[1:]
 	commands := map[string]func(words) string{
-		"cell": s.cell, "tenant": s.tenantPolicy, "organization": s.organization, "worker": s.worker, "gone": s.gone, "slots": s.slots,
+		"cell": s.cell, "tenant": s.tenantPolicy, "organization": s.organization,
+		"worker": s.worker, "gone": s.gone, "slots": s.slots,
 		"staff": s.staff, "add": s.addJobs,
-		"next": s.grants, "private": s.private, "run": s.work, "end": s.end, "drop": s.drop, "remove": s.remove, "again": s.again, "hold": s.hold,
-		"suspend": s.suspendLane, "resume": s.resumeLane, "front": s.frontOf, "forecast": s.forecast,
-		"stop": s.stop, "spare": s.spare, "after": s.after, "wake": s.wakeAt, "preempt": s.revoke, "overruns": s.overrun, "why": s.why, "use": s.use, "tenants": s.standing,
+		"next": s.grants, "private": s.private, "run": s.work, "end": s.end, "drop": s.drop,
+		"remove": s.remove, "again": s.again, "hold": s.hold,
+		"suspend": s.suspendLane, "resume": s.resumeLane, "front": s.frontOf,
+		"forecast": s.forecast,
+		"stop":     s.stop, "spare": s.spare, "after": s.after, "wake": s.wakeAt,
+		"preempt":  s.revoke,
+		"overruns": s.overrun, "why": s.why, "use": s.use, "tenants": s.standing,
 	}
 	if commands[name] == nil {
 		s.t.Fatalf("unknown command %q", line)

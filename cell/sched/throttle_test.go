@@ -18,7 +18,8 @@ func TestThrottlesAtRandom(t *testing.T) {
 		p.checks = true
 		p.hire(4, "call", "plain")
 		p.crews = append(p.crews, &shift{
-			tenant: "a", operations: []cell.Operation{"call"}, classes: [2]bool{true, true}, slots: 1,
+			tenant: "a", operations: []cell.Operation{"call"},
+			classes: [2]bool{true, true}, slots: 1,
 		})
 		p.fund("shops", "20/s per key", nil)
 		down, retries := true, map[cell.JobID]int32{}

@@ -14,8 +14,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// waitModel drives a scheduler at random and keeps a naive log: at every step of the clock it looks at
-// every job that waits, every worker and every lease.
+// waitModel drives a scheduler at random and keeps a naive log: at every step of the clock it looks
+// at every job that waits, every worker and every lease.
 type waitModel struct {
 	*Scheduler
 
@@ -64,7 +64,8 @@ func TestWaitsEqualTheLog(t *testing.T) {
 			d := &waitModel{t: t, rng: rand.New(rand.NewPCG(seed, 1)), seen: &seen}
 			d.begin()
 			for range 400 {
-				oneOf(d.rng, d.add, d.add, d.next, d.next, d.next, d.end, d.pass, d.pass, d.change)()
+				oneOf(d.rng, d.add, d.add, d.next, d.next, d.next, d.end, d.pass,
+					d.pass, d.change)()
 			}
 			d.finish()
 		})
@@ -175,8 +176,9 @@ func (d *waitModel) change() {
 func (d *waitModel) add() {
 	d.seq++
 	it := Item{
-		ID: id(d.seq), Seq: d.seq, Lane: d.anyLane(), Operation: oneOf[cell.Operation](d.rng, "x", "y"),
-		Created: d.now, Cost: oneOf[cell.Cost](d.rng, 0, 1e6),
+		ID: id(d.seq), Seq: d.seq, Lane: d.anyLane(),
+		Operation: oneOf[cell.Operation](d.rng, "x", "y"), Created: d.now,
+		Cost: oneOf[cell.Cost](d.rng, 0, 1e6),
 	}
 	for range oneOf(d.rng, 0, 0, 1, 2) {
 		key := cell.ConcurrencyKey{Key: oneOf(d.rng, "k", "l", "m"), Max: 1 + d.rng.Int64N(2)}
@@ -257,7 +259,8 @@ func (d *waitModel) pass() {
 func (d *waitModel) workersOf(it *Item) (all, free []*diaryWorker) {
 	for _, w := range d.workers {
 		dealt := d.fifoTenant != nil || w.group.In(d.tree.Tenant(it.Lane.Tenant).Groups())
-		if dealt && w.ask.Classes[it.Lane.Class.Index()] && slices.Contains(w.operations, it.Operation) {
+		if dealt && w.ask.Classes[it.Lane.Class.Index()] &&
+			slices.Contains(w.operations, it.Operation) {
 			all = append(all, w)
 			if w.held < w.slots && d.workerPoolOf(w.ask.Offer, w.ask.Classes).admits() == long {
 				free = append(free, w)
@@ -335,7 +338,8 @@ func (d *waitModel) compare(job cell.JobID, got *cell.Wait) {
 		d.t.Fatalf("%+v waited %v:\n got %v\nwant %v", p.item, d.now.Sub(p.ready), got.Parts, want)
 	}
 	for _, n := range got.Neighbours {
-		if most := portion(slots+want[cell.WaitHeldBack], p.others[n.Tenant], p.all); n.Time > most {
+		most := portion(slots+want[cell.WaitHeldBack], p.others[n.Tenant], p.all)
+		if n.Time > most {
 			d.t.Fatalf("%+v is blamed for more than the %v that it caused", n, most)
 		}
 	}

@@ -27,7 +27,9 @@ func newManyTenants(t *testing.T) *manyTenants {
 	t.Helper()
 	x := &manyTenants{desk: newDesk(t, nil)}
 	for n := range throngSize {
-		p := tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault}
+		p := tenancy.TenantPolicy{
+			Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault,
+		}
 		if n == throngSize-1 {
 			p.Reservation[1] = 1e6
 		}
@@ -68,7 +70,9 @@ func (x *manyTenants) states() []any {
 			continue
 		}
 		q := j.group.queue
-		st := state{sets: q.sets, active: q.lane.active, length: q.length, shared: q.shared, own: q.own}
+		st := state{
+			sets: q.sets, active: q.lane.active, length: q.length, shared: q.shared, own: q.own,
+		}
 		st.claimed = q.claim != nil
 		if st.claimed {
 			st.booked = q.claim.attributed
@@ -99,7 +103,9 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 			prepare: func(x *manyTenants) {
 				x.openAll("many")
 				for _, q := range x.operation("many").queues {
-					x.SetEstimate(q.lane.owner.node.ID(), "many", cell.Estimate{Mean: 1000, Samples: 20})
+					x.SetEstimate(q.lane.owner.node.ID(), "many", cell.Estimate{
+						Mean: 1000, Samples: 20,
+					})
 				}
 			},
 			cause: func(x *manyTenants) { x.openShort(1, quick) },
@@ -120,7 +126,9 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 		"a budget is deleted": {
 			prepare: func(x *manyTenants) {
 				limit := cell.BudgetLimit{Units: 10}
-				x.SetBudgets([]budget.Share{{Budget: cell.Budget{ID: "b", Limit: limit}, Units: 10}})
+				x.SetBudgets([]budget.Share{{
+					Budget: cell.Budget{ID: "b", Limit: limit}, Units: 10,
+				}})
 				for _, q := range x.operation("many").queues {
 					x.registerClaim(q, x.budgets.all[0])
 				}
@@ -149,7 +157,8 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 				if changed > most {
 					t.Fatalf("one instant has changed %d of %d tenants", changed, throngSize)
 				}
-				if at := x.Wake(x.now); changed > 0 && at > x.now && at.Sub(x.now) <= time.Millisecond {
+				at := x.Wake(x.now)
+				if changed > 0 && at > x.now && at.Sub(x.now) <= time.Millisecond {
 					x.Advance(at)
 				}
 				before = after
@@ -171,7 +180,8 @@ func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
 	pieces.open("many")
 	for pieces.offers.opening != 0 {
 		if g, ok := pieces.Next(pieces.ask(offer)); ok || pieces.Takeable() != 0 {
-			t.Fatalf("%v is granted, or %b takeable, before all have entered", g.Item.ID, pieces.Takeable())
+			t.Fatalf("%v is granted, or %b takeable, before all have entered",
+				g.Item.ID, pieces.Takeable())
 		}
 		pieces.Advance(pieces.Wake(pieces.now))
 	}
@@ -201,7 +211,9 @@ func TestOpeningMissesNoQueue(t *testing.T) {
 					t.Fatal(err)
 				}
 			case 1:
-				x.policy(tenancy.TenantPolicy{Tenant: lane().Tenant, Weight: 1000, Groups: rng.Uint64N(2)})
+				x.policy(tenancy.TenantPolicy{
+					Tenant: lane().Tenant, Weight: 1000, Groups: rng.Uint64N(2),
+				})
 			case 2:
 				x.openShort(1+OffersMax-2, quiet)
 			case 3:
@@ -282,7 +294,8 @@ func TestSharedMarksKeepWaitsExact(t *testing.T) {
 	for n := range jobs {
 		w, _ := d.Waited(id(uint64(n + 1)))
 		off := (w.Parts[cell.WaitNoWorker] - time.Duration(max(0, jobs/2-n))*apart).Abs()
-		if w.Parts.Total() != time.Duration(jobs-n)*apart || off > time.Duration(n/checkpointPart)*apart {
+		if w.Parts.Total() != time.Duration(jobs-n)*apart ||
+			off > time.Duration(n/checkpointPart)*apart {
 			t.Fatalf("job %d has waited %v", n, w.Parts)
 		}
 	}

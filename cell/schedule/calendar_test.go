@@ -55,14 +55,16 @@ func calendar(tb testing.TB, expression, zone string) Calendar {
 func TestFireTimes(t *testing.T) {
 	for name, c := range map[string]struct{ cron, zone, after, want string }{
 		"a time that spring leaves out": {
-			"30 2 * * *", "Europe/Berlin", "2027-03-27 12:00 +0100", "03-28 03:00 +0200, 03-29 02:30 +0200",
+			"30 2 * * *", "Europe/Berlin", "2027-03-27 12:00 +0100",
+			"03-28 03:00 +0200, 03-29 02:30 +0200",
 		},
 		"several that it leaves out fire once": {
 			"*/20 2,3 * * *", "Europe/Berlin", "2027-03-27 12:00 +0100",
 			"03-28 03:00 +0200, 03-28 03:20 +0200",
 		},
 		"a time that autumn repeats": {
-			"30 2 * * *", "Europe/Berlin", "2027-10-30 12:00 +0200", "10-31 02:30 +0200, 11-01 02:30 +0100",
+			"30 2 * * *", "Europe/Berlin", "2027-10-30 12:00 +0200",
+			"10-31 02:30 +0200, 11-01 02:30 +0100",
 		},
 		"asked within the repeated hour": {
 			"30 2 * * *", "Europe/Berlin", "2027-10-31 02:10 +0100", "11-01 02:30 +0100",
@@ -76,22 +78,32 @@ func TestFireTimes(t *testing.T) {
 			"03-14 01:30 -0500, 03-14 03:30 -0400",
 		},
 		"no midnight": {
-			"@daily", "America/Sao_Paulo", "2018-11-03 12:00 -0300", "11-04 01:00 -0200, 11-05 00:00 -0200",
+			"@daily", "America/Sao_Paulo", "2018-11-03 12:00 -0300",
+			"11-04 01:00 -0200, 11-05 00:00 -0200",
 		},
 		"half an hour is left out": {
 			"15 2 * * *", "Australia/Lord_Howe", "2027-10-02 12:00 +1030", "10-03 02:30 +1100",
 		},
 		"the last day of a leap year": {
-			"0 12 * * *", "Europe/Berlin", "2040-12-30 13:00 +0100", "12-31 12:00 +0100, 01-01 12:00 +0100",
+			"0 12 * * *", "Europe/Berlin", "2040-12-30 13:00 +0100",
+			"12-31 12:00 +0100, 01-01 12:00 +0100",
 		},
-		"29 February after 2096": {"0 0 29 2 *", "UTC", "2096-03-01 00:00 +0000", "02-29 00:00 +0000"},
-		"Thursday in capitals":   {"0 9 * * THU", "UTC", "2027-01-01 00:00 +0000", "01-07 09:00 +0000"},
+		"29 February after 2096": {
+			"0 0 29 2 *", "UTC", "2096-03-01 00:00 +0000", "02-29 00:00 +0000",
+		},
+		"Thursday in capitals": {
+			"0 9 * * THU", "UTC", "2027-01-01 00:00 +0000", "01-07 09:00 +0000",
+		},
 		"either day, as in crontab": {
 			"0 0 13 * fri", "UTC", "2027-01-07 00:00 +0000", "01-08 00:00 +0000, 01-13 00:00 +0000",
 		},
-		"the last day":      {"0 0 L * *", "UTC", "2027-02-01 00:00 +0000", "02-28 00:00 +0000"},
-		"the last Friday":   {"0 0 * * fri#L", "UTC", "2027-01-01 00:00 +0000", "01-29 00:00 +0000"},
-		"the second Monday": {"0 0 * * mon#2", "UTC", "2027-01-01 00:00 +0000", "01-11 00:00 +0000"},
+		"the last day": {"0 0 L * *", "UTC", "2027-02-01 00:00 +0000", "02-28 00:00 +0000"},
+		"the last Friday": {
+			"0 0 * * fri#L", "UTC", "2027-01-01 00:00 +0000", "01-29 00:00 +0000",
+		},
+		"the second Monday": {
+			"0 0 * * mon#2", "UTC", "2027-01-01 00:00 +0000", "01-11 00:00 +0000",
+		},
 		"the nearest weekday": {
 			"0 0 15W * *", "UTC", "2027-05-01 00:00 +0000", "05-14 00:00 +0000, 06-15 00:00 +0000",
 		},
@@ -117,7 +129,8 @@ func TestFireTimes(t *testing.T) {
 func TestAYearAgreesWithTheLocalClock(t *testing.T) {
 	const step = 15 * time.Minute
 	for _, zone := range []string{
-		"Europe/Berlin", "America/Santiago", "America/Havana", "Australia/Lord_Howe", "Asia/Kathmandu",
+		"Europe/Berlin", "America/Santiago", "America/Havana", "Australia/Lord_Howe",
+		"Asia/Kathmandu",
 	} {
 		for expression, matches := range map[string]func(time.Time) bool{
 			"0 0 * * *":       func(t time.Time) bool { return t.Hour() == 0 && t.Minute() == 0 },
@@ -146,7 +159,8 @@ func TestAYearAgreesWithTheLocalClock(t *testing.T) {
 				got = append(got, at)
 			}
 			if !slices.Equal(got, want) {
-				t.Errorf("%s in %s: %d fire times, and %d by the model", expression, zone, len(got), len(want))
+				t.Errorf("%s in %s: %d fire times, and %d by the model",
+					expression, zone, len(got), len(want))
 			}
 		}
 	}

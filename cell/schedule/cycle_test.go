@@ -120,10 +120,12 @@ func TestDayFieldsCombineAsInVixieCron(t *testing.T) {
 func TestDayBoundsCoverEveryDay(t *testing.T) {
 	for _, name := range zoneNames {
 		zone := location(t, name)
-		for day := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC); day.Year() == 2027; day = day.AddDate(0, 0, 1) {
+		for day := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC); day.Year() == 2027; day = day.AddDate(0,
+			0, 1) {
 			start, end := DayStart(day, zone), DayEnd(day, zone)
 			if start.Day() != day.Day() || end.Day() != day.Day() ||
-				start.Add(-time.Second).Day() == day.Day() || end.Add(time.Second).Day() == day.Day() {
+				start.Add(-time.Second).Day() == day.Day() ||
+				end.Add(time.Second).Day() == day.Day() {
 				t.Fatalf("%s: from %v to %v", name, start, end)
 			}
 		}
@@ -134,7 +136,8 @@ func TestDayBoundsCoverEveryDay(t *testing.T) {
 func TestRezoneKeepsOneRunPerDate(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		now := instant(t, "2027-03-10 00:00 +0000")
-		daily := calendar(t, fmt.Sprintf("30 %d * * *", rapid.IntRange(0, 22).Draw(r, "hour")), "UTC")
+		daily := calendar(t,
+			fmt.Sprintf("30 %d * * *", rapid.IntRange(0, 22).Draw(r, "hour")), "UTC")
 		s := Schedule{Rule: Rule{
 			Calendar: daily, Overlap: OverlapAllow, CatchUp: CatchUpOne, Window: WindowDefault,
 		}}

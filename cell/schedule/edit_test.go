@@ -21,12 +21,19 @@ func TestARunThatWaitsForItsSpreadSurvives(t *testing.T) {
 		skipped int64
 		fired   []int
 	}{
-		"a brief pause": {func(s *fakeCell) { s.Pause(); s.runUntil(13); s.Resume(s.now) }, 0, []int{10, 20, 30}},
-		"a long pause":  {func(s *fakeCell) { s.Pause(); s.runUntil(26); s.Resume(s.now) }, 2, []int{30}},
-		"another zone": {
-			func(s *fakeCell) { s.retime(calendar(t, "*/10 * * * *", "Europe/Berlin")) }, 0, []int{10, 20, 30},
+		"a brief pause": {
+			func(s *fakeCell) { s.Pause(); s.runUntil(13); s.Resume(s.now) }, 0, []int{10, 20, 30},
 		},
-		"other times": {func(s *fakeCell) { s.retime(calendar(t, "11,31 * * * *", "UTC")) }, 0, []int{10, 31}},
+		"a long pause": {
+			func(s *fakeCell) { s.Pause(); s.runUntil(26); s.Resume(s.now) }, 2, []int{30},
+		},
+		"another zone": {
+			func(s *fakeCell) { s.retime(calendar(t, "*/10 * * * *", "Europe/Berlin")) }, 0,
+			[]int{10, 20, 30},
+		},
+		"other times": {
+			func(s *fakeCell) { s.retime(calendar(t, "11,31 * * * *", "UTC")) }, 0, []int{10, 31},
+		},
 		"other times while paused": {func(s *fakeCell) {
 			s.Pause()
 			s.retime(calendar(t, "11,31 * * * *", "UTC"))
@@ -47,7 +54,9 @@ func TestARunThatWaitsForItsSpreadSurvives(t *testing.T) {
 // The model counts the fire times of whichever calendar is in force as each minute passes.
 func TestEveryFireTimeIsAccountedFor(t *testing.T) {
 	var calendars []Calendar
-	for _, cron := range []string{"*/10 * * * *", "*/5 * * * *", "3,17,41 * * * *", "@every 7m", "@hourly"} {
+	for _, cron := range []string{
+		"*/10 * * * *", "*/5 * * * *", "3,17,41 * * * *", "@every 7m", "@hourly",
+	} {
 		calendars = append(calendars, calendar(t, cron, "UTC"))
 	}
 	rapid.Check(t, func(r *rapid.T) {

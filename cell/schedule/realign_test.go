@@ -24,7 +24,8 @@ func TestRealignFollowsNewZoneRules(t *testing.T) {
 		s.Start(schedule.Firing{Time: s.Next, Kind: schedule.KindScheduled}, cell.JobID{1})
 		want := s.Next.Add(-shift)
 		s.Calendar = calendar(shift)
-		if changed := s.Realign(created); changed != (shift != 0) || s.Next != want || s.Realign(created) {
+		changed := s.Realign(created)
+		if changed != (shift != 0) || s.Next != want || s.Realign(created) {
 			t.Errorf("shifted by %v: next is %v, want %v", shift, s.Next.Time(), want.Time())
 		}
 	}

@@ -13,12 +13,14 @@ func TestSpreadEndsBeforeEveryNextFireTime(t *testing.T) {
 	load := &Load{}
 	rapid.Check(t, func(r *rapid.T) {
 		expression := rapid.SampledFrom([]string{
-			"*/5 9-17 * * *", "0,5 9 * * *", "0 0,2,4,6,8,10,12,14,16,18,20,23 * * *", "0 1,4 * * *",
+			"*/5 9-17 * * *", "0,5 9 * * *",
+			"0 0,2,4,6,8,10,12,14,16,18,20,23 * * *", "0 1,4 * * *",
 			"30 2,3 * * *", "0 9 * * mon,tue", "@every 7m",
 		}).Draw(r, "cron")
 		var s Schedule
 		s.Calendar, s.Spread = calendar(t, expression, "Europe/Berlin"), SpreadMax
-		now, seed := minute(rapid.IntRange(0, 7*24*60).Draw(r, "now")), rapid.Uint64().Draw(r, "seed")
+		now := minute(rapid.IntRange(0, 7*24*60).Draw(r, "now"))
+		seed := rapid.Uint64().Draw(r, "seed")
 		if rapid.Bool().Draw(r, "plan") {
 			s.FixOffset(now, seed)
 		} else {

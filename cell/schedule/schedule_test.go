@@ -86,9 +86,11 @@ func TestOverlap(t *testing.T) {
 		cancels         int
 		fired           []int
 	}{
-		"skip":                  {OverlapSkip, CatchUpAll, 4, 0, 0, []int{10, 40}},
-		"allow":                 {OverlapAllow, CatchUpOne, 0, 0, 0, []int{10, 20, 30, 40, 50, 60}},
-		"cancel":                {OverlapCancel, CatchUpOne, 0, 0, 5, []int{10, 20, 30, 40, 50, 60}},
+		"skip":  {OverlapSkip, CatchUpAll, 4, 0, 0, []int{10, 40}},
+		"allow": {OverlapAllow, CatchUpOne, 0, 0, 0, []int{10, 20, 30, 40, 50, 60}},
+		"cancel": {
+			OverlapCancel, CatchUpOne, 0, 0, 5, []int{10, 20, 30, 40, 50, 60},
+		},
 		"queue all":             {OverlapQueue, CatchUpAll, 0, 0, 0, []int{10, 20, 30}},
 		"queue the latest":      {OverlapQueue, CatchUpOne, 0, 3, 0, []int{10, 30, 60}},
 		"queue and no catch-up": {OverlapQueue, CatchUpNone, 0, 3, 0, []int{10, 30, 60}},
@@ -172,7 +174,8 @@ func TestManualRunsHeedOverlap(t *testing.T) {
 		f, err := s.Manual(s.now, false)
 		_, forced := s.Manual(s.now, true)
 		cancels := len(f.Cancel) == 1
-		if errors.Is(err, ErrRunning) != refused || forced != nil || cancels != (overlap == OverlapCancel) {
+		if errors.Is(err, ErrRunning) != refused || forced != nil ||
+			cancels != (overlap == OverlapCancel) {
 			t.Errorf("overlap %d: %v, %v; forced: %v", overlap, f, err, forced)
 		}
 	}
@@ -206,7 +209,8 @@ func TestNoFireTimeGetsTwoJobs(t *testing.T) {
 				r.Fatalf("%d runs and %d spans", len(s.Runs), len(s.Fired))
 			}
 		}
-		if distinct := slices.Compact(slices.Sorted(slices.Values(s.fired))); len(distinct) != len(s.fired) {
+		distinct := slices.Compact(slices.Sorted(slices.Values(s.fired)))
+		if len(distinct) != len(s.fired) {
 			r.Fatalf("doubled: %v", s.fired)
 		}
 	})

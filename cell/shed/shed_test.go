@@ -40,7 +40,8 @@ func (d *testShedder) submit(n int, j Job) (shed int) {
 
 func job(tenant cell.TenantID, rank Rank) Job {
 	return Job{
-		Tenant: tenant, Weight: cell.WeightDefault, Class: cell.ClassInteractive, Rank: rank, Bytes: 600,
+		Tenant: tenant, Weight: cell.WeightDefault, Class: cell.ClassInteractive,
+		Rank: rank, Bytes: 600,
 	}
 }
 

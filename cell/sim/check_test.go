@@ -44,28 +44,71 @@ policy:
 		harm func(*sim.Run)
 		says string
 	}{
-		"too early":           {func(run *sim.Run) { move(find(run, "d"), -time.Hour, 0) }, "before it comes"},
-		"too late":            {func(run *sim.Run) { move(find(run, "b"), time.Hour, 1) }, "past its deadline"},
-		"too short":           {func(run *sim.Run) { find(run, "d").End-- }, "of 10ms"},
-		"for less":            {func(run *sim.Run) { find(run, "d").Charged-- }, "was charged"},
-		"another's slot":      {func(run *sim.Run) { r := find(run, "b"); move(r, time.Hour, 0) }, "does not offer"},
-		"another's group":     {func(run *sim.Run) { run.Rules.HandOf["b"] = 1<<4 | 1 }, `of b, whose groups are "1 and 5"`},
-		"no slot":             {func(run *sim.Run) { find(run, "d").Slot = 3 }, "on slot 3, of 3"},
-		"one slot for two":    {func(run *sim.Run) { run.Records[0].Slot, run.Records[2].Slot = 2, 2 }, "slot 2 runs job"},
-		"more than slots":     {func(run *sim.Run) { run.Slots = 1 }, "jobs run on 1 slots"},
-		"more of a key":       {func(run *sim.Run) { move(&run.Records[5], -10*ms, 2) }, "hold the key db"},
-		"more of a class":     {func(run *sim.Run) { run.Rules.ClassMax[1] = 1 }, "batch jobs run, of at most 1"},
-		"more of a tenant":    {func(run *sim.Run) { run.Rules.RunningMaxOf["b"] = 1 }, "jobs of b run, of at most 1"},
-		"more of any tenant":  {func(run *sim.Run) { run.Rules.RunningMax = 1; delete(run.Rules.RunningMaxOf, "b") }, "jobs of b run, of at most 1"},
-		"twice":               {func(run *sim.Run) { run.Records = append(run.Records, run.Records[0]) }, "has two records"},
-		"rejected and ran":    {func(run *sim.Run) { state(run, sim.StateRejected).Start = 1 }, "is rejected and has slot"},
-		"rejected, charged":   {func(run *sim.Run) { state(run, sim.StateRejected).Charged = 1 }, "was rejected, charged 1"},
-		"expired on a slot":   {func(run *sim.Run) { state(run, sim.StateExpired).Slot = 1 }, "is expired and has slot 1"},
-		"expired too soon":    {func(run *sim.Run) { state(run, sim.StateExpired).Job = find(run, "a").Job }, "has expired, with its deadline at 0s"},
-		"no state":            {func(run *sim.Run) { run.Records[0].State = 9 }, "is state(9)"},
-		"taken back, unseen":  {func(run *sim.Run) { run.Revoked = nil }, "by its record, and 0 times by the attempts"},
-		"taken back too late": {func(run *sim.Run) { run.Revoked[0].End += time.Hour }, "was taken back at"},
-		"still running":       {func(run *sim.Run) { r := find(run, "d"); r.State, r.End = sim.StateRunning, 0 }, "is still running after"},
+		"too early": {
+			func(run *sim.Run) { move(find(run, "d"), -time.Hour, 0) }, "before it comes",
+		},
+		"too late": {
+			func(run *sim.Run) { move(find(run, "b"), time.Hour, 1) }, "past its deadline",
+		},
+		"too short": {func(run *sim.Run) { find(run, "d").End-- }, "of 10ms"},
+		"for less":  {func(run *sim.Run) { find(run, "d").Charged-- }, "was charged"},
+		"another's slot": {
+			func(run *sim.Run) { r := find(run, "b"); move(r, time.Hour, 0) }, "does not offer",
+		},
+		"another's group": {
+			func(run *sim.Run) { run.Rules.HandOf["b"] = 1<<4 | 1 },
+			`of b, whose groups are "1 and 5"`,
+		},
+		"no slot": {func(run *sim.Run) { find(run, "d").Slot = 3 }, "on slot 3, of 3"},
+		"one slot for two": {
+			func(run *sim.Run) { run.Records[0].Slot, run.Records[2].Slot = 2, 2 },
+			"slot 2 runs job",
+		},
+		"more than slots": {func(run *sim.Run) { run.Slots = 1 }, "jobs run on 1 slots"},
+		"more of a key": {
+			func(run *sim.Run) { move(&run.Records[5], -10*ms, 2) }, "hold the key db",
+		},
+		"more of a class": {
+			func(run *sim.Run) { run.Rules.ClassMax[1] = 1 }, "batch jobs run, of at most 1",
+		},
+		"more of a tenant": {
+			func(run *sim.Run) { run.Rules.RunningMaxOf["b"] = 1 }, "jobs of b run, of at most 1",
+		},
+		"more of any tenant": {
+			func(run *sim.Run) { run.Rules.RunningMax = 1; delete(run.Rules.RunningMaxOf, "b") },
+			"jobs of b run, of at most 1",
+		},
+		"twice": {
+			func(run *sim.Run) { run.Records = append(run.Records, run.Records[0]) },
+			"has two records",
+		},
+		"rejected and ran": {
+			func(run *sim.Run) { state(run, sim.StateRejected).Start = 1 },
+			"is rejected and has slot",
+		},
+		"rejected, charged": {
+			func(run *sim.Run) { state(run, sim.StateRejected).Charged = 1 },
+			"was rejected, charged 1",
+		},
+		"expired on a slot": {
+			func(run *sim.Run) { state(run, sim.StateExpired).Slot = 1 },
+			"is expired and has slot 1",
+		},
+		"expired too soon": {
+			func(run *sim.Run) { state(run, sim.StateExpired).Job = find(run, "a").Job },
+			"has expired, with its deadline at 0s",
+		},
+		"no state": {func(run *sim.Run) { run.Records[0].State = 9 }, "is state(9)"},
+		"taken back, unseen": {
+			func(run *sim.Run) { run.Revoked = nil }, "by its record, and 0 times by the attempts",
+		},
+		"taken back too late": {
+			func(run *sim.Run) { run.Revoked[0].End += time.Hour }, "was taken back at",
+		},
+		"still running": {
+			func(run *sim.Run) { r := find(run, "d"); r.State, r.End = sim.StateRunning, 0 },
+			"is still running after",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, err := sim.PolicyNamed("fairlead")
@@ -139,7 +182,8 @@ cohorts:
 			t.Errorf("job %d is charged %d", r.Job.ID, r.Charged)
 		}
 	}
-	if run.End != 25*time.Second || count[sim.StateCompleted] != 4 || count[sim.StateRunning] != 2 || count[sim.StateWaiting] != 6 {
+	if run.End != 25*time.Second || count[sim.StateCompleted] != 4 ||
+		count[sim.StateRunning] != 2 || count[sim.StateWaiting] != 6 {
 		t.Errorf("at %v: %v", run.End, count)
 	}
 }

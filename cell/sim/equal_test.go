@@ -33,7 +33,8 @@ func TestSimulatorEqualsCell(t *testing.T) {
 		s := drawScenario(t)
 		s.BacklogMax = 0
 		for i := range s.Jobs {
-			s.Jobs[i].Preemptible = false // in a cell the slot is free when the worker has stopped, here at once
+			// in a cell the slot is free when the worker has stopped, here at once
+			s.Jobs[i].Preemptible = false
 		}
 		s.Policy = drawPolicy(t)
 		drawShuffleShards(t, s)
@@ -52,7 +53,9 @@ func TestSimulatorEqualsCell(t *testing.T) {
 			if granted != (r.State == sim.StateCompleted) || granted && at != r.Start {
 				t.Fatalf("job %d of %s is %v and starts at %v in the simulator; in the cell at %v, %v\nin the simulator:%s\nin the cell:%s",
 					i, r.Job.Tenant, r.State, r.Start, at, granted,
-					listed(s, dispatched(run), func(i int) time.Duration { return run.Records[i].Start }),
+					listed(s, dispatched(run), func(i int) time.Duration {
+						return run.Records[i].Start
+					}),
 					listed(s, want.order, func(i int) time.Duration { return want.at[i] }))
 			}
 		}
@@ -131,11 +134,18 @@ func newCell(t *rapid.T, s *sim.Scenario) *leaderCell {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &leaderCell{t: t, s: s, state: state, lead: lead, now: began, got: grants{at: map[int]time.Duration{}}}
-	scenarioPolicies := &leader.Policy{Organizations: slices.Clone(s.Policy.Organizations), Policies: slices.Clone(s.Policy.Tenants)}
+	c := &leaderCell{
+		t: t, s: s, state: state, lead: lead, now: began, got: grants{at: map[int]time.Duration{}},
+	}
+	scenarioPolicies := &leader.Policy{
+		Organizations: slices.Clone(s.Policy.Organizations),
+		Policies:      slices.Clone(s.Policy.Tenants),
+	}
 	for i := range s.Jobs {
 		id := cell.TenantID(s.Jobs[i].Tenant)
-		if !slices.ContainsFunc(scenarioPolicies.Policies, func(p tenancy.TenantPolicy) bool { return p.Tenant == id }) {
+		if !slices.ContainsFunc(scenarioPolicies.Policies, func(p tenancy.TenantPolicy) bool {
+			return p.Tenant == id
+		}) {
 			scenarioPolicies.Policies = append(scenarioPolicies.Policies, s.Policy.TenantPolicy(id))
 		}
 	}
@@ -156,7 +166,10 @@ func newCell(t *rapid.T, s *sim.Scenario) *leaderCell {
 		if len(w.Operations) == 0 {
 			w.Operations = all
 		}
-		k := &session{id: leader.SessionID{Name: fmt.Sprintf("w%d", i)}, w: w, runs: make([]*running, w.Slots)}
+		k := &session{
+			id: leader.SessionID{Name: fmt.Sprintf("w%d", i)}, w: w,
+			runs: make([]*running, w.Slots),
+		}
 		c.sessions = append(c.sessions, k)
 	}
 	c.ask() // the workers are there before the first job: the order in a round is that of the coming
@@ -191,7 +204,10 @@ func (c *leaderCell) play() grants {
 			}
 		}
 		c.state.Jobs(func(j *engine.Job) bool {
-			live = live || !j.State.Ended() && (j.Spec.Deadline > 0 || offered(c.s, string(j.Lane.ID.Tenant), j.Spec.Operation))
+			live = live ||
+				!j.State.Ended() &&
+					(j.Spec.Deadline > 0 ||
+						offered(c.s, string(j.Lane.ID.Tenant), j.Spec.Operation))
 			return true
 		})
 		if !live {
@@ -218,7 +234,8 @@ func (c *leaderCell) report() {
 				continue
 			}
 			r.Outcomes = append(r.Outcomes, leader.Outcome{
-				JobID: x.lease.JobID, Token: x.lease.Token, Kind: engine.OutcomeSuccess, RunTime: c.s.Jobs[x.place].Service,
+				JobID: x.lease.JobID, Token: x.lease.Token, Kind: engine.OutcomeSuccess,
+				RunTime: c.s.Jobs[x.place].Service,
 			})
 			k.runs[slot] = nil
 		}
@@ -269,8 +286,10 @@ func (c *leaderCell) ask() {
 		}
 		k.seq++
 		p := &leader.Poll{
-			Session: k.id, Worker: k.id.Name, Operations: k.w.Operations, Group: k.w.Group, Classes: [2]bool{true, true}, Slots: int64(k.w.Slots),
-			Sequence: k.seq, ReportSequence: k.seq, Want: want, Held: held, Until: c.now.Add(time.Hour), LeaseDuration: time.Hour,
+			Session: k.id, Worker: k.id.Name, Operations: k.w.Operations, Group: k.w.Group,
+			Classes: [2]bool{true, true}, Slots: int64(k.w.Slots), Sequence: k.seq,
+			ReportSequence: k.seq, Want: want, Held: held, Until: c.now.Add(time.Hour),
+			LeaseDuration: time.Hour,
 		}
 		k.poll = &leader.Call{Poll: p, Owner: k}
 		c.lead.Enqueue(k.poll)
@@ -372,8 +391,10 @@ policy:
 	} {
 		before, after := wait(cell.WeightDefault, c.cohort), wait(3*cell.WeightDefault, c.cohort)
 		t.Logf("%s: %v, then %v", c.cohort, before, after)
-		if before < c.before-100*ms || before > c.before+100*ms || after < c.after-100*ms || after > c.after+100*ms {
-			t.Errorf("%s: the median wait is %v, then %v; want about %v and %v", c.cohort, before, after, c.before, c.after)
+		if before < c.before-100*ms || before > c.before+100*ms || after < c.after-100*ms ||
+			after > c.after+100*ms {
+			t.Errorf("%s: the median wait is %v, then %v; want about %v and %v",
+				c.cohort, before, after, c.before, c.after)
 		}
 		if c.cohort == "alone" && before != after {
 			t.Errorf("a tenant alone in its class waits %v, then %v", before, after)

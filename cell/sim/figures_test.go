@@ -45,11 +45,15 @@ func load(t testing.TB, text string) *sim.Scenario {
 	return s
 }
 
-// cohortValues returns the sorted values of a cohort's completed jobs, or of all jobs if cohort is empty.
-func cohortValues(run *sim.Run, cohort string, what func(*sim.Record) time.Duration) []time.Duration {
+// cohortValues returns the sorted values of a cohort's completed jobs, or of all jobs if cohort is
+// empty.
+func cohortValues(
+	run *sim.Run, cohort string, what func(*sim.Record) time.Duration,
+) []time.Duration {
 	var out []time.Duration
 	for i := range run.Records {
-		if r := &run.Records[i]; r.State == sim.StateCompleted && (cohort == "" || r.Job.Cohort == cohort) {
+		r := &run.Records[i]
+		if r.State == sim.StateCompleted && (cohort == "" || r.Job.Cohort == cohort) {
 			out = append(out, what(r))
 		}
 	}
@@ -92,9 +96,13 @@ func TestQuietIsProtected(t *testing.T) {
 	s := builtin(t, "quiet-and-bulk-500ms")
 	run := simulate(t, s, "fairlead")
 	waits := cohortValues(run, "quiet", (*sim.Record).Wait)
-	p95, most, finished, used := rank(waits, 0.95), last(waits), last(cohortValues(run, "bulk", end)), utilisation(run)
+	p95 := rank(waits, 0.95)
+	most := last(waits)
+	finished := last(cohortValues(run, "bulk", end))
+	used := utilisation(run)
 	t.Logf("quiet p95 %v, max %v, bulk finished %v, utilisation %d", p95, most, finished, used)
-	if len(cohortValues(run, "", end)) != 476 || p95 > 200*ms || most > 200*ms || finished > 27_000*ms || used < 9600 {
+	if len(cohortValues(run, "", end)) != 476 || p95 > 200*ms || most > 200*ms ||
+		finished > 27_000*ms || used < 9600 {
 		t.Error("want at most 200 ms, 200 ms and 27 s, and at least 9600")
 	}
 	p := *s.Policy
@@ -116,12 +124,18 @@ func TestQuietAndBulk(t *testing.T) {
 		p95, most, finished time.Duration
 		used                int
 	}{
-		"100 ms, fifo":   {"quiet-and-bulk-100ms", "fifo", 4900 * ms, 5000 * ms, 5000 * ms, 9917},
-		"100 ms, rr":     {"quiet-and-bulk-100ms", "rr", 200 * ms, 200 * ms, 6000 * ms, 9917},
-		"100 ms, capped": {"quiet-and-bulk-100ms", "capped-rr", 200 * ms, 200 * ms, 20_800 * ms, 2861},
-		"500 ms, fifo":   {"quiet-and-bulk-500ms", "fifo", 24_900 * ms, 25_000 * ms, 25_000 * ms, 9981},
-		"500 ms, rr":     {"quiet-and-bulk-500ms", "rr", 500 * ms, 500 * ms, 26_000 * ms, 9981},
-		"500 ms, capped": {"quiet-and-bulk-500ms", "capped-rr", 200 * ms, 300 * ms, 100_200 * ms, 2590},
+		"100 ms, fifo": {"quiet-and-bulk-100ms", "fifo", 4900 * ms, 5000 * ms, 5000 * ms, 9917},
+		"100 ms, rr":   {"quiet-and-bulk-100ms", "rr", 200 * ms, 200 * ms, 6000 * ms, 9917},
+		"100 ms, capped": {
+			"quiet-and-bulk-100ms", "capped-rr", 200 * ms, 200 * ms, 20_800 * ms, 2861,
+		},
+		"500 ms, fifo": {
+			"quiet-and-bulk-500ms", "fifo", 24_900 * ms, 25_000 * ms, 25_000 * ms, 9981,
+		},
+		"500 ms, rr": {"quiet-and-bulk-500ms", "rr", 500 * ms, 500 * ms, 26_000 * ms, 9981},
+		"500 ms, capped": {
+			"quiet-and-bulk-500ms", "capped-rr", 200 * ms, 300 * ms, 100_200 * ms, 2590,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run := simulate(t, builtin(t, c.scenario), c.policy)
@@ -129,7 +143,10 @@ func TestQuietAndBulk(t *testing.T) {
 			if n := len(cohortValues(run, "", end)); n != 476 || len(waits) != 76 {
 				t.Fatalf("%d jobs completed, %d of them quiet", n, len(waits))
 			}
-			p95, most, finished, used := rank(waits, 0.95), last(waits), last(cohortValues(run, "bulk", end)), utilisation(run)
+			p95 := rank(waits, 0.95)
+			most := last(waits)
+			finished := last(cohortValues(run, "bulk", end))
+			used := utilisation(run)
 			if p95 != c.p95 || most != c.most || finished != c.finished || used != c.used {
 				t.Errorf("quiet p95 %v, max %v, bulk finished %v, utilisation %d; want %v, %v, %v, %d",
 					p95, most, finished, used, c.p95, c.most, c.finished, c.used)
@@ -141,11 +158,20 @@ func TestQuietAndBulk(t *testing.T) {
 // TestThreeHundred has the published medians and maxima of three hundred jobs at once, exactly.
 func TestThreeHundred(t *testing.T) {
 	for policy, want := range map[string]map[string][2]time.Duration{
-		"fifo": {"acme": {104 * ms, 300 * ms}, "globex": {168 * ms, 280 * ms}, "bulk": {152 * ms, 300 * ms}},
-		"rr":   {"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms}},
-		"drr":  {"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms}},
+		"fifo": {
+			"acme": {104 * ms, 300 * ms}, "globex": {168 * ms, 280 * ms},
+			"bulk": {152 * ms, 300 * ms},
+		},
+		"rr": {
+			"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms},
+		},
+		"drr": {
+			"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms},
+		},
 		// The production scheduler equals round robin, since all jobs are the same.
-		"fairlead": {"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms}},
+		"fairlead": {
+			"acme": {32 * ms, 56 * ms}, "globex": {24 * ms, 44 * ms}, "bulk": {168 * ms, 300 * ms},
+		},
 	} {
 		run := simulate(t, builtin(t, "three-hundred"), policy)
 		for tenant, w := range want {
@@ -163,9 +189,12 @@ func TestThreeHundred(t *testing.T) {
 // Two tenants submit 239 and 61 jobs. Only the one above the backlog limit is rejected.
 func TestBacklogBound(t *testing.T) {
 	s := builtin(t, "three-hundred-weighted")
-	for policy, want := range map[string][2]time.Duration{"drr": {30 * ms, 123 * ms}, "fairlead": {30 * ms, 123 * ms}} {
+	for policy, want := range map[string][2]time.Duration{
+		"drr": {30 * ms, 123 * ms}, "fairlead": {30 * ms, 123 * ms},
+	} {
 		run := simulate(t, s, policy)
-		e, f := cohortValues(run, "enterprise", (*sim.Record).Latency), cohortValues(run, "free", (*sim.Record).Latency)
+		e := cohortValues(run, "enterprise", (*sim.Record).Latency)
+		f := cohortValues(run, "free", (*sim.Record).Latency)
 		if len(e) != 61 || len(f) != 200 {
 			t.Fatalf("%s: %d and %d jobs completed", policy, len(e), len(f))
 		}
@@ -183,7 +212,8 @@ func TestBacklogBound(t *testing.T) {
 func TestMaskedPercentile(t *testing.T) {
 	testenv.NeedFull(t, "it simulates a million jobs")
 	run := simulate(t, builtin(t, "masked-percentile"), "fifo")
-	fleet, cedar := cohortValues(run, "", (*sim.Record).Latency), cohortValues(run, "cedar", (*sim.Record).Latency)
+	fleet := cohortValues(run, "", (*sim.Record).Latency)
+	cedar := cohortValues(run, "cedar", (*sim.Record).Latency)
 	if len(fleet) != 1_000_000 || len(cedar) != 10_000 {
 		t.Fatalf("%d operations, %d of cedar", len(fleet), len(cedar))
 	}
@@ -212,16 +242,25 @@ func TestExport(t *testing.T) {
 		slots           int
 		wait, done, end time.Duration
 	}{
-		"fifo":                        {"fifo", 200, 500 * time.Second, 500 * time.Second, 800*time.Second + 40*ms},
-		"fifo with twice the workers": {"fifo", 400, 250 * time.Second, 250 * time.Second, 800*time.Second + 40*ms},
-		"drr":                         {"drr", 200, 50 * ms, 800 * time.Second, 800*time.Second + 40*ms},
+		"fifo": {
+			"fifo", 200, 500 * time.Second, 500 * time.Second, 800*time.Second + 40*ms,
+		},
+		"fifo with twice the workers": {
+			"fifo", 400, 250 * time.Second, 250 * time.Second, 800*time.Second + 40*ms,
+		},
+		"drr": {
+			"drr", 200, 50 * ms, 800 * time.Second, 800*time.Second + 40*ms,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s.Workers[0].Slots = c.slots
 			run := simulate(t, s, c.policy)
-			wait, done := last(cohortValues(run, "others", (*sim.Record).Wait)), last(cohortValues(run, "export", end))
-			if c.policy == "fifo" && wait != c.wait || wait > c.wait || done != c.done || run.End > c.end {
-				t.Errorf("others wait up to %v, the export is done at %v, all at %v", wait, done, run.End)
+			wait := last(cohortValues(run, "others", (*sim.Record).Wait))
+			done := last(cohortValues(run, "export", end))
+			if c.policy == "fifo" && wait != c.wait || wait > c.wait || done != c.done ||
+				run.End > c.end {
+				t.Errorf("others wait up to %v, the export is done at %v, all at %v",
+					wait, done, run.End)
 			}
 			if n := len(run.Records); n != 3_200_000 {
 				t.Errorf("%d jobs", n)
@@ -241,7 +280,8 @@ cohorts:
 `)
 	s.Policy = builtin(t, "three-hundred").Policy // of one class
 	run := simulate(t, s, "fairlead")
-	wait, done := last(cohortValues(run, "others", (*sim.Record).Wait)), last(cohortValues(run, "export", end))
+	wait := last(cohortValues(run, "others", (*sim.Record).Wait))
+	done := last(cohortValues(run, "export", end))
 	if wait > 50*ms || done > 801*time.Second || done < 799*time.Second {
 		t.Errorf("others wait up to %v, the export is done at %v", wait, done)
 	}

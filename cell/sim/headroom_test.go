@@ -79,7 +79,8 @@ func turnsLong(short int, mode sched.Isolation) func(*floodScene) {
 func oneByOne(g *floodScene) {
 	g.s.Workers = group(16)
 	for i := range 10 {
-		g.file.Tenants = append(g.file.Tenants, g.file.TenantPolicy(cell.TenantID(fmt.Sprint("quiet", i))))
+		g.file.Tenants = append(g.file.Tenants,
+			g.file.TenantPolicy(cell.TenantID(fmt.Sprint("quiet", i))))
 	}
 	for i := range 100 {
 		g.job("flood", "loud", cell.ClassBatch, 0.01*float64(i), 30)
@@ -119,7 +120,9 @@ func reservedSlots(at float64) func(*floodScene) {
 }
 
 // runFloods returns the quiet tenants' p95 wait and the flood's mean duration over several seeds.
-func runFloods(t *testing.T, build func(*floodScene), seeds int, off bool) (p95, took time.Duration) {
+func runFloods(
+	t *testing.T, build func(*floodScene), seeds int, off bool,
+) (p95, took time.Duration) {
 	t.Helper()
 	var waits []time.Duration
 	for seed := range seeds {
@@ -129,7 +132,9 @@ func runFloods(t *testing.T, build func(*floodScene), seeds int, off bool) (p95,
 		if off {
 			g.file.Sched.Isolation = sched.IsolationOff
 		}
-		slices.SortStableFunc(g.s.Jobs, func(a, b Job) int { return cmp.Compare(a.Arrival, b.Arrival) })
+		slices.SortStableFunc(g.s.Jobs, func(a, b Job) int {
+			return cmp.Compare(a.Arrival, b.Arrival)
+		})
 		for i := range g.s.Jobs {
 			g.s.Jobs[i].ID = i + 1
 		}
@@ -175,7 +180,8 @@ func TestQuietTenantsStartSoon(t *testing.T) {
 			t.Logf("%s: p95 %v and flood %v; with isolation off %v and %v",
 				name, p95, took, p95Off, tookOff)
 			if p95 > time.Second || p95Off <= time.Second {
-				t.Errorf("p95 wait is %v, and %v without headroom; want 1s between them", p95, p95Off)
+				t.Errorf("p95 wait is %v, and %v without headroom; want 1s between them",
+					p95, p95Off)
 			}
 			if c.before > 0 && took.Seconds() > 1.03*c.before {
 				t.Errorf("the flood takes %v, over 3%% more than %v s", took, c.before)

@@ -72,13 +72,17 @@ policy: # the lines of faults in it count from the file's start
 // TestLoad loads a scenario that uses every field, and checks the result.
 func TestLoad(t *testing.T) {
 	s := load(t, everything)
-	if s.Name != "everything" || s.Summary != "every word that there is" || s.Seed != 5 || s.Unit != "tokens" || s.BacklogMax != 100 || s.Until != time.Minute {
+	if s.Name != "everything" || s.Summary != "every word that there is" || s.Seed != 5 ||
+		s.Unit != "tokens" || s.BacklogMax != 100 || s.Until != time.Minute {
 		t.Errorf("%+v", s)
 	}
-	if want := []sim.Workers{{Slots: 2, Operations: []cell.Operation{"mail", "pdf"}}, {Slots: 3, Group: 64}}; !reflect.DeepEqual(s.Workers, want) || s.Slots() != 5 {
+	if want := []sim.Workers{
+		{Slots: 2, Operations: []cell.Operation{"mail", "pdf"}}, {Slots: 3, Group: 64},
+	}; !reflect.DeepEqual(s.Workers, want) || s.Slots() != 5 {
 		t.Errorf("workers %+v", s.Workers)
 	}
-	if len(s.Policy.Tenants) != 1 || s.Policy.Tenants[0].Weight != 3000 || s.Policy.Tenants[0].Groups != 1<<63|2 {
+	if len(s.Policy.Tenants) != 1 || s.Policy.Tenants[0].Weight != 3000 ||
+		s.Policy.Tenants[0].Groups != 1<<63|2 {
 		t.Errorf("policy %+v", s.Policy.Tenants)
 	}
 	cohorts := map[string][]sim.Job{}
@@ -90,25 +94,30 @@ func TestLoad(t *testing.T) {
 		t.Fatalf("%d named jobs", len(named))
 	}
 	want := sim.Traits{
-		Tenant: "elm", Organization: "trees", Class: cell.ClassInteractive, Operation: "mail", Cohort: "named",
+		Tenant: "elm", Organization: "trees", Class: cell.ClassInteractive, Operation: "mail",
+		Cohort: "named",
 		Scheduling: cell.Scheduling{
 			Priority:    -2,
 			Preemptible: true,
 			Keys:        []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
 		},
 	}
-	if j := named[13]; !reflect.DeepEqual(*j.Traits, want) || j.Arrival != 22*time.Second || j.Service != 6*ms || j.Actual != 3_000_000 ||
+	j := named[13]
+	if !reflect.DeepEqual(*j.Traits, want) || j.Arrival != 22*time.Second || j.Service != 6*ms ||
+		j.Actual != 3_000_000 ||
 		j.Cost != 1_500_000 || j.Deadline != 27*time.Second || j.ID != 13 {
 		t.Errorf("the last named job is %+v of %+v", j, *j.Traits)
 	}
-	if a, b := named[1], named[2]; a.Tenant != "ash" || b.Tenant != "elm" || a.Arrival != 0 || b.Arrival != 0 {
+	a, b := named[1], named[2]
+	if a.Tenant != "ash" || b.Tenant != "elm" || a.Arrival != 0 || b.Arrival != 0 {
 		t.Errorf("simultaneous jobs are not ordered by tenant: %+v, %+v", a, b)
 	}
 	counted := cohorts["counted"]
 	count := map[time.Duration]int{}
 	for i, j := range counted {
 		count[j.Service]++
-		if j.Arrival != time.Duration(i/12)*500*ms || j.Tenant != fmt.Sprintf("oak-%02d", i%12+1) || j.Cost < 10 || j.Cost > 20 || j.Class != cell.ClassBatch {
+		if j.Arrival != time.Duration(i/12)*500*ms || j.Tenant != fmt.Sprintf("oak-%02d", i%12+1) ||
+			j.Cost < 10 || j.Cost > 20 || j.Class != cell.ClassBatch {
 			t.Errorf("counted job %d is %+v of %+v", i, j, *j.Traits)
 		}
 	}
@@ -138,7 +147,9 @@ func TestLoad(t *testing.T) {
 
 // The seed determines the workload, and changing one cohort does not affect the others.
 func TestSeeds(t *testing.T) {
-	one, again, other := load(t, everything), load(t, everything), load(t, strings.Replace(everything, "seed: 5", "seed: 6", 1))
+	one := load(t, everything)
+	again := load(t, everything)
+	other := load(t, strings.Replace(everything, "seed: 5", "seed: 6", 1))
 	if !reflect.DeepEqual(one, again) || reflect.DeepEqual(one.Jobs, other.Jobs) {
 		t.Error("the seed does not determine the workload")
 	}
@@ -150,7 +161,8 @@ func TestSeeds(t *testing.T) {
 		}
 		return out
 	}
-	if more := load(t, strings.Replace(everything, "rate: 2,", "rate: 3,", 1)); !slices.Equal(alone(one), alone(more)) {
+	more := load(t, strings.Replace(everything, "rate: 2,", "rate: 3,", 1))
+	if !slices.Equal(alone(one), alone(more)) {
 		t.Error("one cohort's jobs depend on another cohort")
 	}
 }
@@ -162,56 +174,154 @@ func TestLoadRejects(t *testing.T) {
 		text string
 		says string
 	}{
-		"empty":              {"", "s.yaml:1: cohorts are missing"},
-		"no YAML":            {"a: [", "s.yaml:1: did not find expected node content"},
-		"a list":             {"- a", "s.yaml:1: is not a mapping"},
-		"nothing to do":      {"workers: [{slots: 1}]", "s.yaml:1: cohorts are missing"},
-		"nobody to do it":    {"cohorts: [{name: a, arrivals: {at: 0s}, service: 1ms}]", "workers are missing"},
-		"unknown":            {"seed: 1\nworker: [{slots: 1}]\n", "s.yaml:2: worker is not a known key: did you mean workers?"},
-		"unknown below":      {cohort + "{name: a, arrival: {at: 0s}, service: 1ms}", "s.yaml:3: cohorts[0].arrival is not a known key: did you mean arrivals?"},
-		"twice":              {"seed: 1\nseed: 2\n", "s.yaml:2: seed appears twice"},
-		"seed":               {"seed: -1\n", `s.yaml:1: seed is "-1", outside 0 to 9223372036854775807`},
-		"slots":              {"workers: [{slots: 0}]\n", `workers[0].slots is "0", outside 1 to 100000`},
-		"no slots":           {"workers: [{operations: [a]}]\n", "s.yaml:1: workers[0].slots is missing"},
-		"operation":          {"workers: [{slots: 1, operations: [a b]}]\n", `workers[0].operations[0] "a b" has " " at byte 1`},
-		"group":              {"workers: [{slots: 1, group: 65}]\n", `s.yaml:1: workers[0].group is "65", outside 1 to 64`},
-		"no name":            {cohort + "{arrivals: {at: 0s}, service: 1ms}", "cohorts[0].name is missing"},
-		"no arrivals":        {cohort + "{name: a, service: 1ms}", "cohorts[0].arrivals are missing"},
-		"no service":         {cohort + "{name: a, arrivals: {at: 0s}}", "cohorts[0].service is missing"},
-		"no actual":          {cohort + "{name: a, arrivals: {at: 0s}, service: {per_unit: 1ms}}", "cohorts[0].actual is missing, but the run time is derived from it"},
-		"class":              {cohort + "{name: a, class: system, arrivals: {at: 0s}, service: 1ms}", `cohorts[0].class "system" is not a class`},
-		"tenants":            {cohort + "{name: a, tenants: {count: 3}, arrivals: {at: 0s}, service: 1ms}", "cohorts[0].tenants have no prefix or no count"},
-		"keys":               {cohort + "{name: a, keys: [{key: db}], arrivals: {at: 0s}, service: 1ms}", "cohorts[0].keys[0] has no key or no max"},
-		"too many keys":      {cohort + "{name: a, keys: [" + strings.Repeat("{key: a, max: 1},", 5) + "], arrivals: {at: 0s}, service: 1ms}", "are 5, but the limit is 4"},
-		"truth":              {cohort + "{name: a, preemptible: maybe, arrivals: {at: 0s}, service: 1ms}", `preemptible is "maybe"`},
-		"time":               {cohort + "{name: a, arrivals: {at: soon}, service: 1ms}", `s.yaml:3: cohorts[0].arrivals.at is "soon", which is not a duration`},
-		"no pattern":         {cohort + "{name: a, arrivals: {jobs: 3}, service: 1ms}", "has 0 patterns"},
-		"two patterns":       {cohort + "{name: a, arrivals: {at: 0s, rate: 3}, service: 1ms}", "has 2 patterns"},
-		"endless":            {cohort + "{name: a, arrivals: {rate: 3}, service: 1ms}", "ends before it begins"},
-		"never":              {cohort + "{name: a, arrivals: {every: 0s, until: 1s}, service: 1ms}", "arrivals.every is 0"},
-		"ramp":               {cohort + "{name: a, arrivals: {ramp: [1], until: 1s}, service: 1ms}", "arrivals.ramp is not two rates"},
-		"rate":               {cohort + "{name: a, arrivals: {rate: nan, until: 1s}, service: 1ms}", `rate is "nan"`},
-		"too many":           {cohort + "{name: a, arrivals: {rate: 1000000, until: 1h}, service: 1ms}", "use fewer jobs"},
-		"service of nothing": {cohort + "{name: a, arrivals: {at: 0s}, service: 0}", "service is 0"},
-		"two services":       {cohort + "{name: a, arrivals: {at: 0s}, service: {uniform: [1ms, 2ms], per_unit: 1ms}}", "is not one value"},
-		"uniform":            {cohort + "{name: a, arrivals: {at: 0s}, service: {uniform: [2ms, 1ms]}}", "is not two numbers in order"},
-		"lognormal":          {cohort + "{name: a, arrivals: {at: 0s}, service: {lognormal: {sigma: 1}}}", "has no median"},
-		"mix":                {cohort + "{name: a, arrivals: {at: 0s}, service: {mix: [{of: 1}]}}", "has no of or no value"},
-		"cost":               {cohort + "{name: a, arrivals: {at: 0s}, service: 1ms, cost: 1.5}", `cost is "1.5", outside 1`},
-		"policy":             {"seed: 1\npolicy:\n  tenants:\n    - {id: a, wait: 3}\nworkers: [{slots: 1}]\n", "s.yaml:4: tenants[0].wait is not a known key"},
-		"policy in a line":   {"seed: 1\npolicy: {quantums: 3}\nworkers: [{slots: 1}]\n", "s.yaml:2: quantums is not a known key"},
-		"no such policy":     {"policy: other.yaml\n", "policy cannot be read: file does not exist"},
-		"policy of a file":   {"policy: bad.yaml\n", "bad.yaml:1: quantums is not a known key"},
-		"no such trace":      {"trace: {file: other.csv}\n", "trace.file cannot be opened: file does not exist"},
-		"trace of nothing":   {"trace: {form: csv}\n", "trace.file is missing"},
-		"form":               {"trace: {file: day.csv, form: xml}\n", `trace.form "xml" is not a trace format`},
-		"bad trace":          {"trace: {file: bad.csv}\n", "bad.csv:2: arrival_ms"},
-		"both":               {cohort + "{name: a, arrivals: {at: 0s}, service: 1ms}\ntrace: {file: day.csv}\n", "trace cannot be combined with cohorts"},
-		"all at once":        {"seed: x\nuntil: y\n", "s.yaml:2: until"},
+		"empty":         {"", "s.yaml:1: cohorts are missing"},
+		"no YAML":       {"a: [", "s.yaml:1: did not find expected node content"},
+		"a list":        {"- a", "s.yaml:1: is not a mapping"},
+		"nothing to do": {"workers: [{slots: 1}]", "s.yaml:1: cohorts are missing"},
+		"nobody to do it": {
+			"cohorts: [{name: a, arrivals: {at: 0s}, service: 1ms}]", "workers are missing",
+		},
+		"unknown": {
+			"seed: 1\nworker: [{slots: 1}]\n",
+			"s.yaml:2: worker is not a known key: did you mean workers?",
+		},
+		"unknown below": {
+			cohort + "{name: a, arrival: {at: 0s}, service: 1ms}",
+			"s.yaml:3: cohorts[0].arrival is not a known key: did you mean arrivals?",
+		},
+		"twice": {"seed: 1\nseed: 2\n", "s.yaml:2: seed appears twice"},
+		"seed": {
+			"seed: -1\n", `s.yaml:1: seed is "-1", outside 0 to 9223372036854775807`,
+		},
+		"slots": {
+			"workers: [{slots: 0}]\n", `workers[0].slots is "0", outside 1 to 100000`,
+		},
+		"no slots": {
+			"workers: [{operations: [a]}]\n", "s.yaml:1: workers[0].slots is missing",
+		},
+		"operation": {
+			"workers: [{slots: 1, operations: [a b]}]\n",
+			`workers[0].operations[0] "a b" has " " at byte 1`,
+		},
+		"group": {
+			"workers: [{slots: 1, group: 65}]\n",
+			`s.yaml:1: workers[0].group is "65", outside 1 to 64`,
+		},
+		"no name": {
+			cohort + "{arrivals: {at: 0s}, service: 1ms}", "cohorts[0].name is missing",
+		},
+		"no arrivals": {
+			cohort + "{name: a, service: 1ms}", "cohorts[0].arrivals are missing",
+		},
+		"no service": {
+			cohort + "{name: a, arrivals: {at: 0s}}", "cohorts[0].service is missing",
+		},
+		"no actual": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: {per_unit: 1ms}}",
+			"cohorts[0].actual is missing, but the run time is derived from it",
+		},
+		"class": {
+			cohort + "{name: a, class: system, arrivals: {at: 0s}, service: 1ms}",
+			`cohorts[0].class "system" is not a class`,
+		},
+		"tenants": {
+			cohort + "{name: a, tenants: {count: 3}, arrivals: {at: 0s}, service: 1ms}",
+			"cohorts[0].tenants have no prefix or no count",
+		},
+		"keys": {
+			cohort + "{name: a, keys: [{key: db}], arrivals: {at: 0s}, service: 1ms}",
+			"cohorts[0].keys[0] has no key or no max",
+		},
+		"too many keys": {
+			cohort + "{name: a, keys: [" + strings.Repeat("{key: a, max: 1},", 5) +
+				"], arrivals: {at: 0s}, service: 1ms}",
+			"are 5, but the limit is 4",
+		},
+		"truth": {
+			cohort + "{name: a, preemptible: maybe, arrivals: {at: 0s}, service: 1ms}",
+			`preemptible is "maybe"`,
+		},
+		"time": {
+			cohort + "{name: a, arrivals: {at: soon}, service: 1ms}",
+			`s.yaml:3: cohorts[0].arrivals.at is "soon", which is not a duration`,
+		},
+		"no pattern": {
+			cohort + "{name: a, arrivals: {jobs: 3}, service: 1ms}", "has 0 patterns",
+		},
+		"two patterns": {
+			cohort + "{name: a, arrivals: {at: 0s, rate: 3}, service: 1ms}", "has 2 patterns",
+		},
+		"endless": {
+			cohort + "{name: a, arrivals: {rate: 3}, service: 1ms}", "ends before it begins",
+		},
+		"never": {
+			cohort + "{name: a, arrivals: {every: 0s, until: 1s}, service: 1ms}",
+			"arrivals.every is 0",
+		},
+		"ramp": {
+			cohort + "{name: a, arrivals: {ramp: [1], until: 1s}, service: 1ms}",
+			"arrivals.ramp is not two rates",
+		},
+		"rate": {
+			cohort + "{name: a, arrivals: {rate: nan, until: 1s}, service: 1ms}", `rate is "nan"`,
+		},
+		"too many": {
+			cohort + "{name: a, arrivals: {rate: 1000000, until: 1h}, service: 1ms}",
+			"use fewer jobs",
+		},
+		"service of nothing": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: 0}", "service is 0",
+		},
+		"two services": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: {uniform: [1ms, 2ms], per_unit: 1ms}}",
+			"is not one value",
+		},
+		"uniform": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: {uniform: [2ms, 1ms]}}",
+			"is not two numbers in order",
+		},
+		"lognormal": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: {lognormal: {sigma: 1}}}",
+			"has no median",
+		},
+		"mix": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: {mix: [{of: 1}]}}",
+			"has no of or no value",
+		},
+		"cost": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: 1ms, cost: 1.5}",
+			`cost is "1.5", outside 1`,
+		},
+		"policy": {
+			"seed: 1\npolicy:\n  tenants:\n    - {id: a, wait: 3}\nworkers: [{slots: 1}]\n",
+			"s.yaml:4: tenants[0].wait is not a known key",
+		},
+		"policy in a line": {
+			"seed: 1\npolicy: {quantums: 3}\nworkers: [{slots: 1}]\n",
+			"s.yaml:2: quantums is not a known key",
+		},
+		"no such policy": {
+			"policy: other.yaml\n", "policy cannot be read: file does not exist",
+		},
+		"policy of a file": {"policy: bad.yaml\n", "bad.yaml:1: quantums is not a known key"},
+		"no such trace": {
+			"trace: {file: other.csv}\n", "trace.file cannot be opened: file does not exist",
+		},
+		"trace of nothing": {"trace: {form: csv}\n", "trace.file is missing"},
+		"form": {
+			"trace: {file: day.csv, form: xml}\n", `trace.form "xml" is not a trace format`,
+		},
+		"bad trace": {"trace: {file: bad.csv}\n", "bad.csv:2: arrival_ms"},
+		"both": {
+			cohort + "{name: a, arrivals: {at: 0s}, service: 1ms}\ntrace: {file: day.csv}\n",
+			"trace cannot be combined with cohorts",
+		},
+		"all at once": {"seed: x\nuntil: y\n", "s.yaml:2: until"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := sim.LoadScenario("s.yaml", []byte(c.text), files(map[string]string{
-				"bad.yaml": "quantums: 3\n", "day.csv": "arrival_ms,tenant,service_ms\n0,a,1\n", "bad.csv": "arrival_ms,tenant,service_ms\nx,a,1\n",
+				"bad.yaml": "quantums: 3\n", "day.csv": "arrival_ms,tenant,service_ms\n0,a,1\n",
+				"bad.csv": "arrival_ms,tenant,service_ms\nx,a,1\n",
 			}))
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%v\nwant: %s", err, c.says)
@@ -219,7 +329,8 @@ func TestLoadRejects(t *testing.T) {
 		})
 	}
 	_, err := sim.LoadScenario("s.yaml", []byte("seed: x\nuntil: y\n"), nil)
-	if e, ok := errors.AsType[*document.FaultsError](err); !ok || len(e.Faults) != 2 || e.Faults[0].Line != 1 || e.Faults[0].Field != "seed" {
+	e, ok := errors.AsType[*document.FaultsError](err)
+	if !ok || len(e.Faults) != 2 || e.Faults[0].Line != 1 || e.Faults[0].Field != "seed" {
 		t.Errorf("%v", err)
 	}
 	if _, err := sim.LoadScenario("s.yaml", []byte("trace: {file: day.csv}\n"), nil); err == nil {
@@ -227,16 +338,20 @@ func TestLoadRejects(t *testing.T) {
 	}
 }
 
-// TestReferences reads a trace and a policy that a scenario names, and a scenario that is written as JSON.
+// TestReferences reads a trace and a policy that a scenario names, and a scenario that is written
+// as JSON.
 func TestReferences(t *testing.T) {
 	open := files(map[string]string{
-		"day.csv": "arrival_ms,tenant,service_ms\n0,a,40\n50,a,39\n100,b,1\n", "p.yaml": "tenants: [{id: a, weight: 2}]\n",
+		"day.csv": "arrival_ms,tenant,service_ms\n0,a,40\n50,a,39\n100,b,1\n",
+		"p.yaml":  "tenants: [{id: a, weight: 2}]\n",
 	})
-	s, err := sim.LoadScenario("day", []byte(`{"trace": {"file": "day.csv"}, "policy": "p.yaml", "until": "1s"}`), open)
+	s, err := sim.LoadScenario("day",
+		[]byte(`{"trace": {"file": "day.csv"}, "policy": "p.yaml", "until": "1s"}`), open)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(s.Jobs) != 3 || s.Name != "day" || s.Slots() != 1 || len(s.Notes) != 1 || s.Policy.Tenants[0].Weight != 2000 {
+	if len(s.Jobs) != 3 || s.Name != "day" || s.Slots() != 1 || len(s.Notes) != 1 ||
+		s.Policy.Tenants[0].Weight != 2000 {
 		t.Errorf("%+v", s)
 	}
 	s, err = sim.LoadScenario("day", []byte(`{"workers": [{"slots": 7}], "trace": {"file": "day.csv"}, "policy": {"quantum": 3000}, "seed": 1}`), open)
@@ -248,7 +363,10 @@ func TestReferences(t *testing.T) {
 // A trace without tenants gets them from its own seed, or else from the scenario's, in any order of
 // fields.
 func TestTraceSeed(t *testing.T) {
-	open := files(map[string]string{"t.csv": "TIMESTAMP,ContextTokens,GeneratedTokens\n" + strings.Repeat("2023-11-16 18:15:46,1,1\n", 100)})
+	open := files(map[string]string{
+		"t.csv": "TIMESTAMP,ContextTokens,GeneratedTokens\n" +
+			strings.Repeat("2023-11-16 18:15:46,1,1\n", 100),
+	})
 	tenants := func(text string) (out []string) {
 		s, err := sim.LoadScenario("t", []byte(text), open)
 		if err != nil {
@@ -259,8 +377,10 @@ func TestTraceSeed(t *testing.T) {
 		}
 		return out
 	}
-	before, after := tenants("seed: 3\ntrace: {file: t.csv}\n"), tenants("trace: {file: t.csv}\nseed: 3\n")
-	own, other := tenants("trace: {file: t.csv, seed: 3}\nseed: 4\n"), tenants("trace: {file: t.csv}\nseed: 4\n")
+	before := tenants("seed: 3\ntrace: {file: t.csv}\n")
+	after := tenants("trace: {file: t.csv}\nseed: 3\n")
+	own := tenants("trace: {file: t.csv, seed: 3}\nseed: 4\n")
+	other := tenants("trace: {file: t.csv}\nseed: 4\n")
 	if !slices.Equal(before, after) || !slices.Equal(before, own) || slices.Equal(before, other) {
 		t.Errorf("%v\n%v\n%v\n%v", before, after, own, other)
 	}
@@ -281,7 +401,8 @@ func TestBuiltins(t *testing.T) {
 		}
 	}
 	var f *cell.FieldError
-	if _, err := sim.Builtin("../load"); !errors.As(err, &f) || sim.BuiltinSummary("../load") != "" {
+	_, err := sim.Builtin("../load")
+	if !errors.As(err, &f) || sim.BuiltinSummary("../load") != "" {
 		t.Errorf("%v", err)
 	}
 }
@@ -289,7 +410,8 @@ func TestBuiltins(t *testing.T) {
 // TestSimulateRejects has scenarios and policies that cannot be simulated.
 func TestSimulateRejects(t *testing.T) {
 	fine := func() *sim.Scenario {
-		return load(t, "workers: [{slots: 1}]\ncohorts: [{name: a, arrivals: {at: 0s, jobs: 2}, service: 1ms}]\n")
+		return load(t,
+			"workers: [{slots: 1}]\ncohorts: [{name: a, arrivals: {at: 0s, jobs: 2}, service: 1ms}]\n")
 	}
 	fifo, err := sim.PolicyNamed("fifo")
 	if err != nil {
@@ -316,14 +438,17 @@ func TestSimulateRejects(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	for _, name := range []string{"", "lifo", "capped-rr:", "capped-rr:0", "capped-rr:x", "fifo:2"} {
+	for _, name := range []string{
+		"", "lifo", "capped-rr:", "capped-rr:0", "capped-rr:x", "fifo:2",
+	} {
 		var f *cell.FieldError
 		if _, err := sim.PolicyNamed(name); !errors.As(err, &f) || f.Field != "policy" {
 			t.Errorf("policy %q: %v", name, err)
 		}
 	}
 	done := 0
-	s := load(t, "workers: [{slots: 9}]\ncohorts: [{name: a, arrivals: {at: 0s, jobs: 10000}, service: 1ms}]\n")
+	s := load(t,
+		"workers: [{slots: 9}]\ncohorts: [{name: a, arrivals: {at: 0s, jobs: 10000}, service: 1ms}]\n")
 	if _, err := sim.Simulate(s, fifo, func(n, all int) {
 		if n <= done || all != 10_000 {
 			t.Errorf("%d of %d after %d", n, all, done)
@@ -344,7 +469,8 @@ func TestPolicyForUnknownTenant(t *testing.T) {
 			t.Fatal(err)
 		}
 		run, err := sim.Simulate(s, p, nil)
-		if err != nil || len(run.Notes) != want || want > 0 && !strings.Contains(run.Notes[0], "Acme, which has no jobs; acme has jobs") {
+		if err != nil || len(run.Notes) != want ||
+			want > 0 && !strings.Contains(run.Notes[0], "Acme, which has no jobs; acme has jobs") {
 			t.Errorf("%s: %q, %v", policy, run.Notes, err)
 		}
 	}

@@ -23,7 +23,9 @@ func drawScenario(t *rapid.T) *sim.Scenario {
 	for range rapid.IntRange(0, 2).Draw(t, "groups") {
 		w := sim.Workers{Slots: rapid.IntRange(1, 3).Draw(t, "slots")}
 		if rapid.Bool().Draw(t, "picky") {
-			w.Operations = []cell.Operation{cell.Operation(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "offers"))}
+			w.Operations = []cell.Operation{
+				cell.Operation(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "offers")),
+			}
 		}
 		s.Workers = append(s.Workers, w)
 	}
@@ -34,9 +36,12 @@ func drawScenario(t *rapid.T) *sim.Scenario {
 	var kinds []*sim.Traits
 	for i := range rapid.IntRange(1, 6).Draw(t, "kinds") {
 		k := &sim.Traits{
-			Tenant:    fmt.Sprintf("t%d", rapid.IntRange(0, 3).Draw(t, "tenant")),
-			Class:     rapid.SampledFrom([]cell.Class{cell.ClassInteractive, cell.ClassBatch}).Draw(t, "class"),
-			Operation: cell.Operation(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "operation")), Cohort: fmt.Sprintf("c%d", i),
+			Tenant: fmt.Sprintf("t%d", rapid.IntRange(0, 3).Draw(t, "tenant")),
+			Class: rapid.SampledFrom([]cell.Class{
+				cell.ClassInteractive, cell.ClassBatch,
+			}).Draw(t, "class"),
+			Operation: cell.Operation(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "operation")),
+			Cohort:    fmt.Sprintf("c%d", i),
 			Scheduling: cell.Scheduling{
 				Priority:    int32(rapid.IntRange(-1, 1).Draw(t, "priority")),
 				Preemptible: rapid.Bool().Draw(t, "preemptible"),
@@ -45,15 +50,20 @@ func drawScenario(t *rapid.T) *sim.Scenario {
 		if k.Tenant == "t0" {
 			k.Organization = "o"
 		}
-		for _, name := range rapid.SampledFrom([][]string{nil, nil, {"x"}, {"x", "y"}}).Draw(t, "keys") {
-			k.Keys = append(k.Keys, cell.ConcurrencyKey{Key: name, Max: int64(len(name) + len(k.Tenant)%2)})
+		for _, name := range rapid.SampledFrom([][]string{nil, nil, {"x"}, {"x", "y"}}).Draw(t,
+			"keys") {
+			k.Keys = append(k.Keys, cell.ConcurrencyKey{
+				Key: name, Max: int64(len(name) + len(k.Tenant)%2),
+			})
 		}
 		kinds = append(kinds, k)
 	}
 	for i := range rapid.IntRange(1, 60).Draw(t, "jobs") {
 		j := sim.Job{
-			Traits: rapid.SampledFrom(kinds).Draw(t, "kind"), ID: i, Arrival: time.Duration(rapid.IntRange(0, 60).Draw(t, "arrival")) * ms,
-			Service: time.Duration(rapid.IntRange(1, 20).Draw(t, "service")) * ms, Cost: cell.Cost(rapid.IntRange(0, 20_000).Draw(t, "cost")),
+			Traits: rapid.SampledFrom(kinds).Draw(t, "kind"), ID: i,
+			Arrival: time.Duration(rapid.IntRange(0, 60).Draw(t, "arrival")) * ms,
+			Service: time.Duration(rapid.IntRange(1, 20).Draw(t, "service")) * ms,
+			Cost:    cell.Cost(rapid.IntRange(0, 20_000).Draw(t, "cost")),
 		}
 		if rapid.IntRange(0, 4).Draw(t, "due") == 0 {
 			j.Deadline = j.Arrival + time.Duration(rapid.IntRange(1, 40).Draw(t, "deadline"))*ms
@@ -76,7 +86,9 @@ func drawPolicy(t *rapid.T) *policy.File {
 		b.LendAfter = rapid.SampledFrom([]time.Duration{0, 5 * ms, 30 * ms}).Draw(t, "lend after")
 		b.PreemptAfter = rapid.SampledFrom([]time.Duration{0, 0, 3 * ms}).Draw(t, "preempt after")
 	}
-	p.Organizations = []tenancy.OrganizationPolicy{{Organization: "o", Weight: cell.WeightDefault, Epoch: 1}}
+	p.Organizations = []tenancy.OrganizationPolicy{{
+		Organization: "o", Weight: cell.WeightDefault, Epoch: 1,
+	}}
 	for i := range 3 {
 		x := p.Default
 		x.Tenant = cell.TenantID(fmt.Sprintf("t%d", i))
@@ -88,15 +100,19 @@ func drawPolicy(t *rapid.T) *policy.File {
 		x.Limit = rapid.SampledFrom([]cell.Rate{0, 0, 500_000}).Draw(t, "limit")
 		if x.Limit == 0 {
 			x.Reservation[1] = rapid.SampledFrom([]cell.Rate{0, 400_000}).Draw(t, "reservation")
-			x.Credit = rapid.SampledFrom([]tenancy.Credit{{}, {Max: 50_000, Refill: 100_000, Extra: 500_000}}).Draw(t, "credit")
+			x.Credit = rapid.SampledFrom([]tenancy.Credit{
+				{}, {Max: 50_000, Refill: 100_000, Extra: 500_000},
+			}).Draw(t, "credit")
 		}
-		x.Starts = rapid.SampledFrom([]tenancy.StartRate{{}, {}, {Jobs: 2, Per: 10 * ms}}).Draw(t, "starts")
+		x.Starts = rapid.SampledFrom([]tenancy.StartRate{{}, {}, {Jobs: 2, Per: 10 * ms}}).Draw(t,
+			"starts")
 		p.Tenants = append(p.Tenants, x)
 	}
 	return &p
 }
 
-// drawShuffleShards puts workers into groups, and gives tenants hands of them, in half of the scenarios.
+// drawShuffleShards puts workers into groups, and gives tenants hands of them, in half of the
+// scenarios.
 func drawShuffleShards(t *rapid.T, s *sim.Scenario) {
 	if rapid.Bool().Draw(t, "no groups") {
 		return
@@ -140,8 +156,10 @@ func TestShuffleShards(t *testing.T) {
 		for i := range run.Records {
 			r := &run.Records[i]
 			ends := r.State != sim.StateWaiting && r.State != sim.StateRunning
-			if may := offered(s, r.Job.Tenant, r.Job.Operation); ends != (may || r.Job.Deadline > 0 || r.State == sim.StateRejected) {
-				t.Fatalf("job %d of %s ended as %v; offered in its shuffle shard: %v", r.Job.ID, r.Job.Tenant, r.State, may)
+			may := offered(s, r.Job.Tenant, r.Job.Operation)
+			if ends != (may || r.Job.Deadline > 0 || r.State == sim.StateRejected) {
+				t.Fatalf("job %d of %s ended as %v; offered in its shuffle shard: %v",
+					r.Job.ID, r.Job.Tenant, r.State, may)
 			}
 		}
 	})
@@ -172,8 +190,10 @@ func TestRandomScenarios(t *testing.T) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			for i := range run.Records {
-				if r := &run.Records[i]; r.State == sim.StateWaiting || r.State == sim.StateRunning {
-					t.Fatalf("%s: in the end job %d of %s is %v", name, r.Job.ID, r.Job.Tenant, r.State)
+				r := &run.Records[i]
+				if r.State == sim.StateWaiting || r.State == sim.StateRunning {
+					t.Fatalf("%s: in the end job %d of %s is %v",
+						name, r.Job.ID, r.Job.Tenant, r.State)
 				}
 			}
 			again, err := sim.Simulate(s, p, nil)
@@ -209,7 +229,8 @@ func TestWorkConserving(t *testing.T) {
 			}
 			for _, at := range times {
 				if r := couldRun(run, at); r != nil {
-					t.Fatalf("%s: at %v job %d of %s waits while it could run", name, at, r.Job.ID, r.Job.Tenant)
+					t.Fatalf("%s: at %v job %d of %s waits while it could run",
+						name, at, r.Job.ID, r.Job.Tenant)
 				}
 			}
 		}
@@ -231,7 +252,8 @@ func couldRun(run *sim.Run, at time.Duration) *sim.Record {
 	free := func(j *sim.Job) bool {
 		slot := 0
 		for _, w := range run.Workers {
-			if (len(w.Operations) == 0 || slices.Contains(w.Operations, j.Operation)) && slices.Contains(busy[slot:slot+w.Slots], false) {
+			if (len(w.Operations) == 0 || slices.Contains(w.Operations, j.Operation)) &&
+				slices.Contains(busy[slot:slot+w.Slots], false) {
 				return true
 			}
 			slot += w.Slots
@@ -240,8 +262,12 @@ func couldRun(run *sim.Run, at time.Duration) *sim.Record {
 	}
 	for i := range run.Records {
 		r := &run.Records[i]
-		waits := r.Job.Arrival <= at && (r.State == sim.StateCompleted && r.Start > at || r.State == sim.StateExpired && r.Job.Deadline > at)
-		blocked := slices.ContainsFunc(r.Job.Keys, func(k cell.ConcurrencyKey) bool { return held[r.Job.Tenant+"/"+k.Key] >= k.Max })
+		waits := r.Job.Arrival <= at &&
+			(r.State == sim.StateCompleted && r.Start > at ||
+				r.State == sim.StateExpired && r.Job.Deadline > at)
+		blocked := slices.ContainsFunc(r.Job.Keys, func(k cell.ConcurrencyKey) bool {
+			return held[r.Job.Tenant+"/"+k.Key] >= k.Max
+		})
 		if waits && !blocked && free(r.Job) {
 			return r
 		}
@@ -254,8 +280,11 @@ func couldRun(run *sim.Run, at time.Duration) *sim.Record {
 func TestReferencesEqualModels(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)
-		s.Workers = s.Workers[len(s.Workers)-1:] // one group: whose turn it is between groups is not the model's business
-		for name, limit := range map[string]int{"fifo": -1, "rr": 1000, "capped-rr": 2, "capped-rr:1": 1} {
+		// one group: whose turn it is between groups is not the model's business
+		s.Workers = s.Workers[len(s.Workers)-1:]
+		for name, limit := range map[string]int{
+			"fifo": -1, "rr": 1000, "capped-rr": 2, "capped-rr:1": 1,
+		} {
 			p, err := sim.PolicyNamed(name)
 			if err != nil {
 				t.Fatal(err)
@@ -296,7 +325,8 @@ func naive(s *sim.Scenario, limit int) map[int]time.Duration {
 		}
 		running := func(is func(*sim.Job) bool) (n int) {
 			for i := range s.Jobs {
-				if at, ok := starts[s.Jobs[i].ID]; ok && now < at+s.Jobs[i].Service && is(&s.Jobs[i]) {
+				at, ok := starts[s.Jobs[i].ID]
+				if ok && now < at+s.Jobs[i].Service && is(&s.Jobs[i]) {
 					n++
 				}
 			}
@@ -323,7 +353,10 @@ func naive(s *sim.Scenario, limit int) map[int]time.Duration {
 				j := &s.Jobs[i]
 				blocked := slices.ContainsFunc(j.Keys, func(k cell.ConcurrencyKey) bool {
 					return int64(running(func(o *sim.Job) bool {
-						return o.Tenant == j.Tenant && slices.ContainsFunc(o.Keys, func(x cell.ConcurrencyKey) bool { return x.Key == k.Key })
+						return o.Tenant == j.Tenant &&
+							slices.ContainsFunc(o.Keys, func(x cell.ConcurrencyKey) bool {
+								return x.Key == k.Key
+							})
 					})) >= k.Max
 				})
 				if waits(j) && !blocked && (tenant == "" || j.Tenant == tenant) {

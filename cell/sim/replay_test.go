@@ -41,7 +41,9 @@ func TestReplay(t *testing.T) {
 		jobs, tenants int
 	}{
 		"a machine of 1993": {"NASA-iPSC-1993-3.1-cln.swf.gz", trace.Options{}, 18_239, 69},
-		"a language model":  {"AzureLLMInferenceTrace_conv.csv.gz", trace.Options{Tenants: 20, Seed: 1}, 19_366, 20},
+		"a language model": {
+			"AzureLLMInferenceTrace_conv.csv.gz", trace.Options{Tenants: 20, Seed: 1}, 19_366, 20,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := replay(t, c.file, c.options)
@@ -56,7 +58,8 @@ func TestReplay(t *testing.T) {
 					t.Errorf("%s: %d of %d jobs completed", policy, len(waits), c.jobs)
 				}
 				t.Logf("%-8s %d slots, waits: median %v, p95 %v, p99 %v, max %v; done at %v",
-					policy, run.Slots, median(waits), rank(waits, 0.95), rank(waits, 0.99), last(waits), run.End)
+					policy, run.Slots, median(waits), rank(waits, 0.95), rank(waits, 0.99),
+					last(waits), run.End)
 				worst = append(worst, rank(waits, 0.95))
 			}
 			if worst[0] == 0 {
@@ -135,7 +138,8 @@ func BenchmarkSimulate(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(len(s.Jobs)), "ns/job")
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(len(s.Jobs)),
+				"ns/job")
 		})
 	}
 }

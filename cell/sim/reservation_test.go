@@ -52,18 +52,27 @@ cohorts:
 		scenario *sim.Scenario
 		want     [3]float64
 	}{
-		"as offered":             {builtin(t, "reservation-and-borrow"), [3]float64{5400, 4050, 2550}},
-		"unlimited":              {scenario(12, [3]int{6000, 3000, 5000}), [3]float64{5400, 4200, 2400}},
-		"below what is reserved": {scenario(6, [3]int{6000, 3000, 5000}), [3]float64{2571, 2143, 1286}},
+		"as offered": {
+			builtin(t, "reservation-and-borrow"), [3]float64{5400, 4050, 2550},
+		},
+		"unlimited": {
+			scenario(12, [3]int{6000, 3000, 5000}), [3]float64{5400, 4200, 2400},
+		},
+		"below what is reserved": {
+			scenario(6, [3]int{6000, 3000, 5000}), [3]float64{2571, 2143, 1286},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run := simulate(t, c.scenario, "fairlead")
-			for _, span := range [][2]time.Duration{{0, 4 * time.Second}, {4 * time.Second, 8 * time.Second}} {
+			for _, span := range [][2]time.Duration{
+				{0, 4 * time.Second}, {4 * time.Second, 8 * time.Second},
+			} {
 				got := rates(run, span[0], span[1])
 				for i, tenant := range []string{"alder", "birch", "cedar"} {
 					off := got[tenant]/c.want[i] - 1
 					if math.Abs(off) > 0.005 {
-						t.Errorf("%s gets %.1f a second between %v and %v, not %.0f", tenant, got[tenant], span[0], span[1], c.want[i])
+						t.Errorf("%s gets %.1f a second between %v and %v, not %.0f",
+							tenant, got[tenant], span[0], span[1], c.want[i])
 					}
 				}
 			}
@@ -92,7 +101,11 @@ policy:
 	for _, c := range []struct {
 		from, to time.Duration
 		ash      float64
-	}{{0, 10 * time.Second, 6300}, {10 * time.Second, 295 * time.Second, 6300}, {305 * time.Second, 400 * time.Second, 6000}} {
+	}{
+		{0, 10 * time.Second, 6300},
+		{10 * time.Second, 295 * time.Second, 6300},
+		{305 * time.Second, 400 * time.Second, 6000},
+	} {
 		got := rates(run, c.from, c.to)["ash"]
 		t.Logf("%v to %v: %.1f", c.from, c.to, got)
 		if math.Abs(got/c.ash-1) > 0.005 {

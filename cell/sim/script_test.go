@@ -88,7 +88,8 @@ func started(run *sim.Run) []string {
 	})
 	var out []string
 	for _, a := range all {
-		out = append(out, fmt.Sprintf("%v slot %d %s %d %s", a.Start, a.Slot, a.Job.Tenant, a.Job.ID, a.says))
+		out = append(out,
+			fmt.Sprintf("%v slot %d %s %d %s", a.Start, a.Slot, a.Job.Tenant, a.Job.ID, a.says))
 	}
 	return append(out, never...)
 }

@@ -33,15 +33,20 @@ func (b *beside) scenario() *Scenario {
 	class := cmp.Or(b.class, cell.ClassBatch)
 	b.others(func(tenant string, run time.Duration) {
 		s.Jobs = append(s.Jobs, Job{
-			Traits: &Traits{Tenant: tenant, Class: class, Operation: "export"}, Service: run, Arrival: b.begins,
+			Traits: &Traits{Tenant: tenant, Class: class, Operation: "export"}, Service: run,
+			Arrival: b.begins,
 		})
 	})
 	rush := &Traits{Tenant: "rush", Class: cell.Classes()[1-class.Index()], Operation: "resize"}
 	for range b.rush {
-		s.Jobs = append(s.Jobs, Job{Traits: rush, Service: 100 * time.Millisecond, Arrival: b.begins})
+		s.Jobs = append(s.Jobs, Job{
+			Traits: rush, Service: 100 * time.Millisecond, Arrival: b.begins,
+		})
 	}
 	for n := range b.tenants {
-		traits := &Traits{Tenant: fmt.Sprint("quiet", n), Class: cell.Classes()[n%2], Operation: "thumbnail"}
+		traits := &Traits{
+			Tenant: fmt.Sprint("quiet", n), Class: cell.Classes()[n%2], Operation: "thumbnail",
+		}
 		for at := time.Duration(0); at < b.lasts; {
 			at += time.Duration(rng.ExpFloat64() * float64(b.every))
 			s.Jobs = append(s.Jobs, Job{Traits: traits, Service: b.short, Arrival: at})
@@ -109,8 +114,8 @@ func group(slots int) []Workers { return []Workers{{Slots: slots}} }
 // rule, short jobs wait as long as long ones run.
 func TestShortJobsStartSoon(t *testing.T) {
 	thumbnails := beside{
-		short: 100 * time.Millisecond, tenants: 10, every: 10 * time.Second, lasts: 300 * time.Second, begins: 10 * time.Second,
-		p95: time.Second, usedLeast: 0.7,
+		short: 100 * time.Millisecond, tenants: 10, every: 10 * time.Second,
+		lasts: 300 * time.Second, begins: 10 * time.Second, p95: time.Second, usedLeast: 0.7,
 	}
 	cases := map[string]func(b *beside){}
 	for _, slots := range []int{4, 8, 32, 200} {
@@ -123,12 +128,18 @@ func TestShortJobsStartSoon(t *testing.T) {
 	}
 	cases["15 s jobs beside 10 min jobs"] = func(b *beside) {
 		b.workers, b.others = group(8), flood(8, 15, 600*time.Second)
-		b.short, b.tenants, b.every, b.lasts, b.begins, b.p95 = 15*time.Second, 4, 400*time.Second, 2*time.Hour, 500*time.Second, 30*time.Second
+		b.short = 15 * time.Second
+		b.tenants = 4
+		b.every = 400 * time.Second
+		b.lasts = 2 * time.Hour
+		b.begins = 500 * time.Second
+		b.p95 = 30 * time.Second
 	}
 	cases["one in twenty is long"] = func(b *beside) {
 		b.workers, b.others = group(8), func(job func(string, time.Duration)) {
 			for n := range 2000 {
-				job("bulk", []time.Duration{100 * time.Millisecond, 30 * time.Second}[min(1, n%20/19)])
+				job("bulk",
+					[]time.Duration{100 * time.Millisecond, 30 * time.Second}[min(1, n%20/19)])
 			}
 		}
 	}
@@ -138,20 +149,28 @@ func TestShortJobsStartSoon(t *testing.T) {
 		b.begins = 100 * time.Second
 	}
 	cases["two kinds of workers"] = func(b *beside) {
-		b.workers = []Workers{{Slots: 8, Operations: []cell.Operation{"export", "thumbnail"}}, {Slots: 24, Operations: []cell.Operation{"other"}}}
+		b.workers = []Workers{
+			{Slots: 8, Operations: []cell.Operation{"export", "thumbnail"}},
+			{Slots: 24, Operations: []cell.Operation{"other"}},
+		}
 		b.others, b.usedLeast = flood(8, 20, 15*time.Second), 0.7/4
 	}
 	cases["fifty tenants' jobs of one operation"] = func(b *beside) {
 		b.workers, b.others = group(8), func(job func(string, time.Duration)) {
 			for n := range 50 * 6 {
-				job(fmt.Sprint("busy", n%50), []time.Duration{time.Second, 15 * time.Second}[min(1, n/100)])
+				job(fmt.Sprint("busy", n%50),
+					[]time.Duration{time.Second, 15 * time.Second}[min(1, n/100)])
 			}
 		}
 	}
 	for _, class := range cell.Classes() {
 		for _, slots := range []int{4, 8} {
-			cases[fmt.Sprintf("%d slots, long jobs in %v and a rush of short ones in the other", slots, class)] = func(b *beside) {
-				b.workers, b.others, b.class, b.rush = group(slots), flood(slots, 10, 15*time.Second), class, slots*2500
+			cases[fmt.Sprintf("%d slots, long jobs in %v and a rush of short ones in the other",
+				slots, class)] = func(b *beside) {
+				b.workers = group(slots)
+				b.others = flood(slots, 10, 15*time.Second)
+				b.class = class
+				b.rush = slots * 2500
 			}
 		}
 	}
@@ -164,13 +183,17 @@ func TestShortJobsStartSoon(t *testing.T) {
 			b := thumbnails
 			change(&b)
 			got, without := b.outcome(t, policy.Default()), b.outcome(t, off)
-			t.Logf("waits p50 %v, p95 %v, most %v, %.0f %% used, done after %v", got.p50, got.p95, got.most, 100*got.used, got.done)
-			t.Logf("without: p50 %v, p95 %v, most %v, %.0f %% used, done after %v", without.p50, without.p95, without.most, 100*without.used, without.done)
+			t.Logf("waits p50 %v, p95 %v, most %v, %.0f %% used, done after %v",
+				got.p50, got.p95, got.most, 100*got.used, got.done)
+			t.Logf("without: p50 %v, p95 %v, most %v, %.0f %% used, done after %v",
+				without.p50, without.p95, without.most, 100*without.used, without.done)
 			if got.p95 > b.p95 || got.used < b.usedLeast {
-				t.Errorf("short jobs wait %v at p95, of at most %v, and %.2f of the slots are used, of %.2f at least", got.p95, b.p95, got.used, b.usedLeast)
+				t.Errorf("short jobs wait %v at p95, of at most %v, and %.2f of the slots are used, of %.2f at least",
+					got.p95, b.p95, got.used, b.usedLeast)
 			}
 			if without.p95 <= b.p95 {
-				t.Errorf("without slots that are kept they wait %v, which shows nothing", without.p95)
+				t.Errorf("without slots that are kept they wait %v, which shows nothing",
+					without.p95)
 			}
 		})
 	}

@@ -25,8 +25,10 @@ func TestNineHundredTickets(t *testing.T) {
 		}
 		// No ticket of A starts while another tenant's ticket is waiting.
 		for k := range run.Records {
-			if a := &run.Records[k]; a.Job.Tenant == "A" && a.Start >= r.Job.Arrival && a.Start < r.Start {
-				t.Errorf("ticket %d of %s arrives at %v and starts at %v; one of A's starts at %v", r.Job.ID, r.Job.Tenant, r.Job.Arrival, r.Start, a.Start)
+			a := &run.Records[k]
+			if a.Job.Tenant == "A" && a.Start >= r.Job.Arrival && a.Start < r.Start {
+				t.Errorf("ticket %d of %s arrives at %v and starts at %v; one of A's starts at %v",
+					r.Job.ID, r.Job.Tenant, r.Job.Arrival, r.Start, a.Start)
 				break
 			}
 		}
@@ -37,7 +39,8 @@ func TestNineHundredTickets(t *testing.T) {
 	if at, waiting := idle(run); waiting {
 		t.Errorf("a slot is free at %v while a ticket waits", at)
 	}
-	if fifo := simulate(t, builtin(t, "nine-hundred-tickets"), "fifo"); fifo.End < run.End-time.Minute {
+	fifo := simulate(t, builtin(t, "nine-hundred-tickets"), "fifo")
+	if fifo.End < run.End-time.Minute {
 		t.Errorf("first in first out is done at %v, and this at %v", fifo.End, run.End)
 	}
 }
@@ -52,7 +55,8 @@ func idle(run *sim.Run) (time.Duration, bool) {
 	var changes []change
 	for i := range run.Records {
 		r := &run.Records[i]
-		changes = append(changes, change{r.Job.Arrival, 0, 1}, change{r.Start, 1, -1}, change{r.End, -1, 0})
+		changes = append(changes, change{r.Job.Arrival, 0, 1}, change{r.Start, 1, -1},
+			change{r.End, -1, 0})
 	}
 	slices.SortFunc(changes, func(a, b change) int { return int(a.at - b.at) })
 	busy, waiting := 0, 0
@@ -107,7 +111,8 @@ policy:
 	for policy, want := range map[string]float64{"drr": 3, "fairlead": 1} {
 		got := rates(simulate(t, s, policy), 0, s.Until)
 		if ratio := got["under"] / got["honest"]; math.Abs(ratio/want-1) > 0.005 {
-			t.Errorf("under %s, underdeclaring yields %.4f times the share, want %.0f", policy, ratio, want)
+			t.Errorf("under %s, underdeclaring yields %.4f times the share, want %.0f",
+				policy, ratio, want)
 		}
 	}
 }

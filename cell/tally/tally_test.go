@@ -50,7 +50,8 @@ func TestAFloodEvictsNoOtherTenant(t *testing.T) {
 	table, now := tally.NewTable(10*time.Minute, most), start
 	for i := range 20_000 {
 		now += cell.Instant(time.Millisecond)
-		table.Add(now, "export", "new trouble "+strings.Repeat("x", i%1000)+strings.Repeat("y", i/1000), "flood")
+		table.Add(now, "export",
+			"new trouble "+strings.Repeat("x", i%1000)+strings.Repeat("y", i/1000), "flood")
 		if i%1000 == 0 {
 			table.Add(now, "export", "disk is full", "quiet")
 			table.Add(now, "mail", "refused", fmt.Sprint("tenant-", i))
@@ -77,14 +78,21 @@ func TestAFloodEvictsNoOtherTenant(t *testing.T) {
 
 // TestErrorGrouping checks which errors are grouped together.
 func TestErrorGrouping(t *testing.T) {
-	trace := "exit status 1: Traceback (most recent call last):\n" + strings.Repeat("  frame\n", 1000)
+	trace := "exit status 1: Traceback (most recent call last):\n" +
+		strings.Repeat("  frame\n", 1000)
 	for name, c := range map[string]struct {
 		a, b string
 		same bool
 	}{
-		"ids":           {"order 4711001 not found", "order 88 not found in 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44", false},
-		"numbers":       {"order 4711001 not found", "order 4711002 not found", true},
-		"uuids":         {"no 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44", "no 11fe83c0-0001-4c11-8a77-cc9b5e1f0a99", true},
+		"ids": {
+			"order 4711001 not found",
+			"order 88 not found in 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44", false,
+		},
+		"numbers": {"order 4711001 not found", "order 4711002 not found", true},
+		"uuids": {
+			"no 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44",
+			"no 11fe83c0-0001-4c11-8a77-cc9b5e1f0a99", true,
+		},
 		"durations":     {"timed out after 1.5s", "timed out after 12.25s", true},
 		"exit codes":    {"exit status 1", "exit status 127", false},
 		"HTTP":          {"the service answered 502", "the service answered 503", false},
@@ -106,7 +114,8 @@ func TestErrorGrouping(t *testing.T) {
 func TestShorten(t *testing.T) {
 	long := "exit status 1: " + strings.Repeat("  File \"größe.py\"\n", 400) + "KeyError: 'name'"
 	short := tally.Shorten(long)
-	if len(short) > 250 || !strings.HasPrefix(short, "exit status 1: File") || !strings.HasSuffix(short, "KeyError: 'name'") || strings.Contains(short, "\n") {
+	if len(short) > 250 || !strings.HasPrefix(short, "exit status 1: File") ||
+		!strings.HasSuffix(short, "KeyError: 'name'") || strings.Contains(short, "\n") {
 		t.Errorf("the shortened text is %q (%d bytes)", short, len(short))
 	}
 	if got := tally.Shorten(" a\r\n\tb "); got != "a b" {

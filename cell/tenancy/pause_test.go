@@ -16,15 +16,18 @@ func TestPauses(t *testing.T) {
 		class cell.Class
 		op    cell.Operation
 	}
-	classes, operations := []cell.Class{0, cell.ClassInteractive, cell.ClassBatch}, []cell.Operation{"", "a", "a.b", "c"}
+	classes := []cell.Class{0, cell.ClassInteractive, cell.ClassBatch}
+	operations := []cell.Operation{"", "a", "a.b", "c"}
 	rapid.Check(t, func(t *rapid.T) {
 		var ps Pauses
 		model := map[part]Pause{}
 		t.Repeat(map[string]func(*rapid.T){
 			"pause": func(t *rapid.T) {
 				p := Pause{
-					Class: rapid.SampledFrom(classes).Draw(t, "class"), Operation: rapid.SampledFrom(operations).Draw(t, "operation"),
-					Refuse: rapid.Bool().Draw(t, "refuse"), Since: cell.Instant(rapid.Int64().Draw(t, "since")),
+					Class:     rapid.SampledFrom(classes).Draw(t, "class"),
+					Operation: rapid.SampledFrom(operations).Draw(t, "operation"),
+					Refuse:    rapid.Bool().Draw(t, "refuse"),
+					Since:     cell.Instant(rapid.Int64().Draw(t, "since")),
 				}
 				var err error
 				if ps, err = ps.With("pauses", p); err != nil {
@@ -36,7 +39,10 @@ func TestPauses(t *testing.T) {
 				model[part{p.Class, p.Operation}] = p
 			},
 			"resume": func(t *rapid.T) {
-				x := part{rapid.SampledFrom(classes).Draw(t, "class"), rapid.SampledFrom(operations).Draw(t, "operation")}
+				x := part{
+					rapid.SampledFrom(classes).Draw(t, "class"),
+					rapid.SampledFrom(operations).Draw(t, "operation"),
+				}
 				accept := rapid.Bool().Draw(t, "accept")
 				ps = ps.Without(x.class, x.op, accept)
 				p, there := model[x]
@@ -47,7 +53,8 @@ func TestPauses(t *testing.T) {
 				}
 			},
 			"": func(t *rapid.T) {
-				if !ps.Valid() || ps.check() != nil || ps.Len() != len(model) || (ps == "") != (len(model) == 0) {
+				if !ps.Valid() || ps.check() != nil || ps.Len() != len(model) ||
+					(ps == "") != (len(model) == 0) {
 					t.Fatalf("%q has %d, of %d", ps, ps.Len(), len(model))
 				}
 				for p := range ps.All() {
@@ -55,7 +62,8 @@ func TestPauses(t *testing.T) {
 						t.Fatalf("%+v, not %+v", p, model)
 					}
 				}
-				if again, err := NewPauses("pauses", slices.Collect(ps.All())); again != ps || err != nil {
+				again, err := NewPauses("pauses", slices.Collect(ps.All()))
+				if again != ps || err != nil {
 					t.Fatalf("%q round-trips as %q, %v", ps, again, err)
 				}
 				for _, c := range cell.Classes() {
@@ -66,8 +74,10 @@ func TestPauses(t *testing.T) {
 							paused, refused = paused || ok, refused || p.Refuse
 						}
 						_, isPaused := ps.Of(c, op)
-						if p, isRefused := ps.Refusing(c, op); isPaused != paused || isRefused != refused || isRefused && !p.Refuse {
-							t.Fatalf("%v %s: paused %v, refused %v (%+v), of %+v", c, op, isPaused, isRefused, p, model)
+						p, isRefused := ps.Refusing(c, op)
+						if isPaused != paused || isRefused != refused || isRefused && !p.Refuse {
+							t.Fatalf("%v %s: paused %v, refused %v (%+v), of %+v",
+								c, op, isPaused, isRefused, p, model)
 						}
 					}
 				}
@@ -81,14 +91,19 @@ func TestPausesRejected(t *testing.T) {
 	var all Pauses
 	for i := range PausesMax {
 		var err error
-		if all, err = all.With("pauses", Pause{Operation: cell.Operation("op" + strings.Repeat("x", i))}); err != nil {
+		all, err = all.With("pauses", Pause{
+			Operation: cell.Operation("op" + strings.Repeat("x", i)),
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	if same, err := all.With("pauses", Pause{Operation: "op"}); same != all || err != nil {
 		t.Errorf("an existing pause: %v", err)
 	}
-	for name, p := range map[string]Pause{"one too many": {Operation: "y"}, "a class": {Class: 3}, "an operation": {Operation: "a b"}} {
+	for name, p := range map[string]Pause{
+		"one too many": {Operation: "y"}, "a class": {Class: 3}, "an operation": {Operation: "a b"},
+	} {
 		ps := all
 		if name != "one too many" {
 			ps = ""
@@ -100,7 +115,10 @@ func TestPausesRejected(t *testing.T) {
 	if _, err := NewPauses("pauses", []Pause{{}, {}}); err == nil {
 		t.Error("NewPauses accepted a duplicate")
 	}
-	for _, text := range []Pauses{"x", "0 0 1 a", "3 0 1 a\n", "0 4 1 a\n", "0 0 01 a\n", "0 0 1 b\n0 0 1 a\n", "0 0 1 a\n0 0 1 a\n", "\n"} {
+	for _, text := range []Pauses{
+		"x", "0 0 1 a", "3 0 1 a\n", "0 4 1 a\n", "0 0 01 a\n", "0 0 1 b\n0 0 1 a\n",
+		"0 0 1 a\n0 0 1 a\n", "\n",
+	} {
 		if text.Valid() {
 			t.Errorf("%q passes", text)
 		}

@@ -11,10 +11,10 @@ func TestPlansCarryTheWholePolicy(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		plan := rapid.Make[TenantPolicy]().Draw(t, "plan")
 		own := TenantPolicy{
-			Tenant: plan.Tenant, Organization: plan.Organization, Groups: plan.Groups, Plan: plan.Plan,
-			Pauses: plan.Pauses, DataKey: plan.DataKey, Epoch: plan.Epoch, QuotaResets: plan.QuotaResets,
-			PlanSchedules: plan.PlanSchedules, PlanJoined: plan.PlanJoined,
-			PredecessorEpoch: plan.PredecessorEpoch,
+			Tenant: plan.Tenant, Organization: plan.Organization, Groups: plan.Groups,
+			Plan: plan.Plan, Pauses: plan.Pauses, DataKey: plan.DataKey, Epoch: plan.Epoch,
+			QuotaResets: plan.QuotaResets, PlanSchedules: plan.PlanSchedules,
+			PlanJoined: plan.PlanJoined, PredecessorEpoch: plan.PredecessorEpoch,
 		}
 		if got := own.Inherit(&plan, 0); got != plan {
 			t.Fatalf("inherits %+v", got)
@@ -31,7 +31,8 @@ func TestPlansCarryTheWholePolicy(t *testing.T) {
 func FuzzSetting(f *testing.F) {
 	for _, text := range []string{
 		"", "0", "none", "7", "-1", "2.5", "1.5KiB", "1d12h", "2/120s", "max=6,extra=1", "99.9%,1m",
-		"jobs=1, per=day cost=2,per=hour", "sideline", "warn", "quota,keys_max", "all", "Asia/Tokyo",
+		"jobs=1, per=day cost=2,per=hour", "sideline", "warn", "quota,keys_max",
+		"all", "Asia/Tokyo",
 	} {
 		f.Add(text)
 	}

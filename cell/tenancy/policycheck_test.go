@@ -37,35 +37,77 @@ func fieldsOf(t testing.TB, err error) []string {
 
 func TestTenantPolicyCheck(t *testing.T) {
 	good := tenancy.TenantPolicy{
-		Weight: 1000, Reservation: [2]cell.Rate{1, 3_600_000_000}, Limit: 3_600_000_001, RunningMax: 7,
-		Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute},
+		Weight: 1000, Reservation: [2]cell.Rate{1, 3_600_000_000},
+		Limit: 3_600_000_001, RunningMax: 7,
+		Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000},
+		Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute},
 	}
 	for name, c := range map[string]struct {
 		change func(*tenancy.TenantPolicy)
 		fields []string
 	}{
-		"good":                    {func(*tenancy.TenantPolicy) {}, nil},
-		"nothing":                 {func(p *tenancy.TenantPolicy) { *p = tenancy.TenantPolicy{} }, nil},
-		"weight":                  {func(p *tenancy.TenantPolicy) { p.Weight = -1 }, []string{"weight"}},
-		"negative reservation":    {func(p *tenancy.TenantPolicy) { p.Reservation[0] = -1 }, []string{"reservation_interactive"}},
-		"huge reservation":        {func(p *tenancy.TenantPolicy) { p.Reservation[1] = cell.RateMax + 1 }, []string{"reservation_batch"}},
-		"negative limit":          {func(p *tenancy.TenantPolicy) { p.Limit = -1 }, []string{"limit"}},
-		"limit below":             {func(p *tenancy.TenantPolicy) { p.Limit-- }, []string{"limit"}},
-		"no limit":                {func(p *tenancy.TenantPolicy) { p.Limit = 0 }, nil},
-		"credit without max":      {func(p *tenancy.TenantPolicy) { p.Credit.Max = 0 }, []string{"credit.max"}},
-		"credit without extra":    {func(p *tenancy.TenantPolicy) { p.Credit.Extra = 0 }, []string{"credit.extra"}},
-		"credit, no refill":       {func(p *tenancy.TenantPolicy) { p.Credit.Refill = 0 }, nil},
-		"credit, huge":            {func(p *tenancy.TenantPolicy) { p.Credit.Max = tenancy.CreditMax + 1 }, []string{"credit.max"}},
-		"no credit":               {func(p *tenancy.TenantPolicy) { p.Credit = tenancy.Credit{} }, nil},
-		"running max":             {func(p *tenancy.TenantPolicy) { p.RunningMax = -1 }, []string{"running_max"}},
-		"starts without a length": {func(p *tenancy.TenantPolicy) { p.Starts.Per = 0 }, []string{"starts.per"}},
-		"starts without jobs":     {func(p *tenancy.TenantPolicy) { p.Starts.Jobs = 0 }, []string{"starts.jobs"}},
-		"too many starts":         {func(p *tenancy.TenantPolicy) { p.Starts.Jobs = tenancy.StartsMax + 1 }, []string{"starts.jobs"}},
-		"starts a year":           {func(p *tenancy.TenantPolicy) { p.Starts.Per = 365 * 24 * time.Hour }, []string{"starts.per"}},
-		"backlog":                 {func(p *tenancy.TenantPolicy) { p.BacklogJobsMax = -1 }, []string{"backlog_jobs_max"}},
+		"good": {func(*tenancy.TenantPolicy) {}, nil},
+		"nothing": {
+			func(p *tenancy.TenantPolicy) { *p = tenancy.TenantPolicy{} }, nil,
+		},
+		"weight": {
+			func(p *tenancy.TenantPolicy) { p.Weight = -1 }, []string{"weight"},
+		},
+		"negative reservation": {
+			func(p *tenancy.TenantPolicy) { p.Reservation[0] = -1 },
+			[]string{"reservation_interactive"},
+		},
+		"huge reservation": {
+			func(p *tenancy.TenantPolicy) { p.Reservation[1] = cell.RateMax + 1 },
+			[]string{"reservation_batch"},
+		},
+		"negative limit": {
+			func(p *tenancy.TenantPolicy) { p.Limit = -1 }, []string{"limit"},
+		},
+		"limit below": {func(p *tenancy.TenantPolicy) { p.Limit-- }, []string{"limit"}},
+		"no limit":    {func(p *tenancy.TenantPolicy) { p.Limit = 0 }, nil},
+		"credit without max": {
+			func(p *tenancy.TenantPolicy) { p.Credit.Max = 0 }, []string{"credit.max"},
+		},
+		"credit without extra": {
+			func(p *tenancy.TenantPolicy) { p.Credit.Extra = 0 }, []string{"credit.extra"},
+		},
+		"credit, no refill": {func(p *tenancy.TenantPolicy) { p.Credit.Refill = 0 }, nil},
+		"credit, huge": {
+			func(p *tenancy.TenantPolicy) { p.Credit.Max = tenancy.CreditMax + 1 },
+			[]string{"credit.max"},
+		},
+		"no credit": {
+			func(p *tenancy.TenantPolicy) { p.Credit = tenancy.Credit{} }, nil,
+		},
+		"running max": {
+			func(p *tenancy.TenantPolicy) { p.RunningMax = -1 }, []string{"running_max"},
+		},
+		"starts without a length": {
+			func(p *tenancy.TenantPolicy) { p.Starts.Per = 0 }, []string{"starts.per"},
+		},
+		"starts without jobs": {
+			func(p *tenancy.TenantPolicy) { p.Starts.Jobs = 0 }, []string{"starts.jobs"},
+		},
+		"too many starts": {
+			func(p *tenancy.TenantPolicy) { p.Starts.Jobs = tenancy.StartsMax + 1 },
+			[]string{"starts.jobs"},
+		},
+		"starts a year": {
+			func(p *tenancy.TenantPolicy) { p.Starts.Per = 365 * 24 * time.Hour },
+			[]string{"starts.per"},
+		},
+		"backlog": {
+			func(p *tenancy.TenantPolicy) { p.BacklogJobsMax = -1 }, []string{"backlog_jobs_max"},
+		},
 		"all at once": {func(p *tenancy.TenantPolicy) {
-			*p = tenancy.TenantPolicy{Weight: -1, Limit: -1, RunningMax: -1, Credit: tenancy.Credit{Refill: -1}, Starts: tenancy.StartRate{Jobs: 1}, BacklogBytesMax: -1}
-		}, []string{"weight", "limit", "credit.refill", "running_max", "starts.per", "backlog_bytes_max"}},
+			*p = tenancy.TenantPolicy{
+				Weight: -1, Limit: -1, RunningMax: -1, Credit: tenancy.Credit{Refill: -1},
+				Starts: tenancy.StartRate{Jobs: 1}, BacklogBytesMax: -1,
+			}
+		}, []string{
+			"weight", "limit", "credit.refill", "running_max", "starts.per", "backlog_bytes_max",
+		}},
 	} {
 		p := good
 		c.change(&p)
@@ -82,14 +124,39 @@ func TestOrganizationPolicyCheck(t *testing.T) {
 		own    []string
 		below  []string
 	}{
-		"nothing promised":  {tenancy.OrganizationPolicy{}, [2]cell.Rate{5, 6}, nil, nil},
-		"exactly":           {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{5, 6}, Limit: 12}, [2]cell.Rate{5, 6}, nil, nil},
-		"one class only":    {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{0, 6}}, [2]cell.Rate{5, 6}, nil, nil},
-		"too little of two": {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}}, [2]cell.Rate{5, 6}, nil, []string{"reservation_interactive", "reservation_batch"}},
-		"limit at the sum":  {tenancy.OrganizationPolicy{Limit: 11}, [2]cell.Rate{5, 6}, nil, []string{"limit"}},
-		"limit of nothing":  {tenancy.OrganizationPolicy{Limit: 1}, [2]cell.Rate{}, nil, nil},
-		"limit below own":   {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}, Limit: 8}, [2]cell.Rate{}, []string{"limit"}, nil},
-		"weight":            {tenancy.OrganizationPolicy{Weight: cell.WeightMax + 1}, [2]cell.Rate{}, []string{"weight"}, nil},
+		"nothing promised": {tenancy.OrganizationPolicy{}, [2]cell.Rate{5, 6}, nil, nil},
+		"exactly": {
+			tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{5, 6}, Limit: 12},
+			[2]cell.Rate{5, 6},
+			nil, nil,
+		},
+		"one class only": {
+			tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{0, 6}},
+			[2]cell.Rate{5, 6},
+			nil, nil,
+		},
+		"too little of two": {
+			tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}},
+			[2]cell.Rate{5, 6},
+			nil,
+			[]string{"reservation_interactive", "reservation_batch"},
+		},
+		"limit at the sum": {
+			tenancy.OrganizationPolicy{Limit: 11}, [2]cell.Rate{5, 6}, nil, []string{"limit"},
+		},
+		"limit of nothing": {tenancy.OrganizationPolicy{Limit: 1}, [2]cell.Rate{}, nil, nil},
+		"limit below own": {
+			tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}, Limit: 8},
+			[2]cell.Rate{},
+			[]string{"limit"},
+			nil,
+		},
+		"weight": {
+			tenancy.OrganizationPolicy{Weight: cell.WeightMax + 1},
+			[2]cell.Rate{},
+			[]string{"weight"},
+			nil,
+		},
 	} {
 		if got := fieldsOf(t, c.policy.Check()); !reflect.DeepEqual(got, c.own) {
 			t.Errorf("%s: faults in %v, want %v", name, got, c.own)
@@ -104,8 +171,12 @@ func TestOrganizationPolicyCheck(t *testing.T) {
 func TestNestingIsOneRule(t *testing.T) {
 	rate := rapid.Map(rapid.IntRange(0, 6), func(n int) cell.Rate { return cell.Rate(n) * 500_000 })
 	rapid.Check(t, func(rt *rapid.T) {
-		two := func(name string) [2]cell.Rate { return [2]cell.Rate{rate.Draw(rt, name), rate.Draw(rt, name)} }
-		o := tenancy.OrganizationPolicy{Organization: "acme", Reservation: two("organization"), Limit: rate.Draw(rt, "limit")}
+		two := func(name string) [2]cell.Rate {
+			return [2]cell.Rate{rate.Draw(rt, name), rate.Draw(rt, name)}
+		}
+		o := tenancy.OrganizationPolicy{
+			Organization: "acme", Reservation: two("organization"), Limit: rate.Draw(rt, "limit"),
+		}
 		others := two("others")
 		if o.CheckReserved(others) != nil {
 			return // not a state that there is
@@ -114,7 +185,8 @@ func TestNestingIsOneRule(t *testing.T) {
 		sum := [2]cell.Rate{others[0] + p.Reservation[0], others[1] + p.Reservation[1]}
 		within, reserved := p.CheckWithin(o, others), o.CheckReserved(sum)
 		if (within == nil) != (reserved == nil) {
-			rt.Fatalf("%+v beside %v in %+v: the tenant's check returns %v, the organization's %v", p, others, o, within, reserved)
+			rt.Fatalf("%+v beside %v in %+v: the tenant's check returns %v, the organization's %v",
+				p, others, o, within, reserved)
 		}
 		fieldsOf(t, within)
 	})
@@ -126,9 +198,12 @@ func TestParseRate(t *testing.T) {
 		want cell.Rate
 		text string // "" for a fault
 	}{
-		"none": {0, 0, "0"}, "whole": {3600, 3_600_000_000, "3600"}, "a part": {0.6, 600_000, "0.6"}, "the least": {0.000001, 1, "0.000001"},
-		"rounded": {0.1234567, 123_457, "0.123457"}, "the most": {1e6, cell.RateMax, "1000000"}, "too small": {1e-9, 0, ""},
-		"negative": {-1, 0, ""}, "too large": {1e6 + 1, 0, ""}, "endless": {math.Inf(1), 0, ""}, "no number": {math.NaN(), 0, ""},
+		"none": {0, 0, "0"}, "whole": {3600, 3_600_000_000, "3600"},
+		"a part": {0.6, 600_000, "0.6"}, "the least": {0.000001, 1, "0.000001"},
+		"rounded": {0.1234567, 123_457, "0.123457"}, "the most": {1e6, cell.RateMax, "1000000"},
+		"too small": {1e-9, 0, ""},
+		"negative":  {-1, 0, ""}, "too large": {1e6 + 1, 0, ""}, "endless": {math.Inf(1), 0, ""},
+		"no number": {math.NaN(), 0, ""},
 	} {
 		got, err := cell.ParseRate("limit", c.f)
 		if c.text == "" {
@@ -157,8 +232,11 @@ func TestParseRate(t *testing.T) {
 }
 
 func TestParseResources(t *testing.T) {
-	got, err := cell.ParseResources("resources", map[string]float64{"cpu_ms": 0.6, "tokens": 812, "calls": 0})
-	if err != nil || got != (cell.Resources{cell.ResourceCPU: 600_000, cell.ResourceTokens: 812_000_000}) {
+	got, err := cell.ParseResources("resources", map[string]float64{
+		"cpu_ms": 0.6, "tokens": 812, "calls": 0,
+	})
+	if err != nil ||
+		got != (cell.Resources{cell.ResourceCPU: 600_000, cell.ResourceTokens: 812_000_000}) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if m := got.Map(); !reflect.DeepEqual(m, map[string]float64{"cpu_ms": 0.6, "tokens": 812}) {
@@ -196,7 +274,8 @@ func TestUnitName(t *testing.T) {
 func fieldError(t testing.TB, err error, field string) {
 	t.Helper()
 	var e *cell.FieldError
-	if !errors.As(err, &e) || e.Field != field || e.Problem == "" || e.Remedy == "" || len(err.Error()) > 300 {
+	if !errors.As(err, &e) || e.Field != field || e.Problem == "" || e.Remedy == "" ||
+		len(err.Error()) > 300 {
 		t.Errorf("got %v, want an error about %s", err, field)
 	}
 }

@@ -27,7 +27,9 @@ func FuzzParseQuotas(f *testing.F) {
 }
 
 func FuzzParseTerm(f *testing.F) {
-	for _, seed := range []string{"1_000", "2.5", "64KiB", "refuse", "all", "quota, keys_max", "-1"} {
+	for _, seed := range []string{
+		"1_000", "2.5", "64KiB", "refuse", "all", "quota, keys_max", "-1",
+	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -28,7 +28,9 @@ func TestSubmitRateSetting(t *testing.T) {
 			t.Errorf("%s: got %s at level %d, %v; want %v", text, got, level, err, want)
 		}
 	}
-	for _, text := range []string{"100/day", "1/2h", "1/0s", "1/1500ms", "1/", "/m", "-1/m", "0.5"} {
+	for _, text := range []string{
+		"100/day", "1/2h", "1/0s", "1/1500ms", "1/", "/m", "-1/m", "0.5",
+	} {
 		_, err := tenancy.ParseSubmitRate("rate", text)
 		if fe, ok := errors.AsType[*cell.FieldError](err); !ok || fe.Remedy == "" {
 			t.Errorf("%s: got %v, want a field error with a remedy", text, err)

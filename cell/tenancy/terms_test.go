@@ -41,7 +41,9 @@ func TestTermsKeepTheirNumbersAndNames(t *testing.T) {
 // Each term is accepted at its limit. Beyond the limit, the error names the term.
 func TestTermsAtTheirBounds(t *testing.T) {
 	for _, info := range tenancy.AllTerms() {
-		for n, good := range map[int64]bool{0: true, 1: true, info.Max: true, info.Max + 1: false, -1: false} {
+		for n, good := range map[int64]bool{
+			0: true, 1: true, info.Max: true, info.Max + 1: false, -1: false,
+		} {
 			p := tenancy.TenantPolicy{Weight: 1}
 			p.Terms.Set(info.Term, n)
 			fe, refused := errors.AsType[*cell.FieldError](p.Check())
@@ -107,7 +109,8 @@ func TestTermsAsMessages(t *testing.T) {
 		}
 	})
 	c, err := tenancy.ParseTerms("terms", map[string]int64{"keys_max": 0, "key_max": 1})
-	if fe, ok := errors.AsType[*cell.FieldError](err); !ok || fe.Field != "terms" || !strings.Contains(fe.Error(), "decoding_bytes_max") {
+	fe, ok := errors.AsType[*cell.FieldError](err)
+	if !ok || fe.Field != "terms" || !strings.Contains(fe.Error(), "decoding_bytes_max") {
 		t.Errorf("an unknown name: %v", err)
 	}
 	if !reflect.DeepEqual(c, tenancy.TermChanges{new(int64)}) {

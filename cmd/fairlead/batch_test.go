@@ -26,7 +26,9 @@ func TestBatchFromAPipe(t *testing.T) {
 	from, to := io.Pipe()
 	a.In = from
 	code := make(chan failure.Code, 1)
-	go func() { code <- a.execute(ctx, []string{"job", "submit", "ok", "--batch-file", "-", "-o", "name"}) }()
+	go func() {
+		code <- a.execute(ctx, []string{"job", "submit", "ok", "--batch-file", "-", "-o", "name"})
+	}()
 	for n := range 3 {
 		if _, err := fmt.Fprintf(to, "{\"priority\": %d}\n{}\n", n); err != nil {
 			t.Fatal(err)
@@ -38,7 +40,9 @@ func TestBatchFromAPipe(t *testing.T) {
 	if err := to.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-code; got != failure.OK || strings.Count(out.String(), "job_") != 6 || d.count("SubmitBatch") != 3 {
+	got := <-code
+	if got != failure.OK || strings.Count(out.String(), "job_") != 6 ||
+		d.count("SubmitBatch") != 3 {
 		t.Errorf("exit code %d after %d calls: %s %s", got, d.count("SubmitBatch"), out, talk)
 	}
 }
@@ -63,7 +67,8 @@ func TestBatchOutlastsAProxy(t *testing.T) {
 	t.Cleanup(proxy.Close)
 	t.Setenv("FAIRLEAD_ADDR", proxy.URL)
 	a, out, talk := fakeApp(strings.Repeat("{}\n", 1200))
-	code := a.execute(t.Context(), []string{"job", "submit", "ok", "--batch-file", "-", "-o", "name"})
+	code := a.execute(t.Context(),
+		[]string{"job", "submit", "ok", "--batch-file", "-", "-o", "name"})
 	stored := strings.Count(d.run("acme", "job", "list", "-o", "name"), "job_")
 	if code != failure.OK || strings.Count(out.String(), "job_") != 1200 || stored != 1200 {
 		t.Errorf("exit code %d, %d jobs: %s", code, stored, talk)
@@ -83,7 +88,8 @@ func TestBatchReportsProgress(t *testing.T) {
 		now = now.Add(cli.ProgressLogInterval)
 		return now
 	}
-	a.execute(t.Context(), []string{"job", "submit", "ok", "--batch-file", "jobs.jsonl", "--request-timeout", "4s"})
+	a.execute(t.Context(),
+		[]string{"job", "submit", "ok", "--batch-file", "jobs.jsonl", "--request-timeout", "4s"})
 	const want = `2 of 3 jobs accepted, 0 lines rejected; line 4 is waiting and will be resent in ` +
 		`\S+: backlog_jobs_max`
 	if !regexp.MustCompile(want).MatchString(talk.String()) {
@@ -93,7 +99,9 @@ func TestBatchReportsProgress(t *testing.T) {
 
 // The reason for a long pause is printed even if the last update was recent.
 func TestProgressBeforeAPause(t *testing.T) {
-	for pause, shown := range map[time.Duration]bool{0: false, time.Second: false, cli.ProgressLogInterval: true} {
+	for pause, shown := range map[time.Duration]bool{
+		0: false, time.Second: false, cli.ProgressLogInterval: true,
+	} {
 		a, _, talk := fakeApp("")
 		now := time.Now()
 		a.Now = func() time.Time { return now }
@@ -117,7 +125,8 @@ func TestMissingPayloadIsReported(t *testing.T) {
 	}{{[]string{"job", "submit", "x"}, true}, {[]string{"job", "submit", "x", "-"}, false}} {
 		a, _, talk := fakeApp(`{"a": 1}`)
 		a.Interactive = true
-		if code := a.execute(t.Context(), tt.args); code != 0 || strings.Contains(talk.String(), "has no payload") != tt.told {
+		code := a.execute(t.Context(), tt.args)
+		if code != 0 || strings.Contains(talk.String(), "has no payload") != tt.told {
 			t.Errorf("%q: exit code %d: %s", tt.args, code, talk)
 		}
 	}

@@ -34,7 +34,9 @@ type fakeControl struct {
 	got     atomic.Pointer[fairleadv1.BootstrapRequest]
 }
 
-func (f *fakeControl) Bootstrap(_ context.Context, req *fairleadv1.BootstrapRequest) (*fairleadv1.BootstrapResponse, error) {
+func (f *fakeControl) Bootstrap(
+	_ context.Context, req *fairleadv1.BootstrapRequest,
+) (*fairleadv1.BootstrapResponse, error) {
 	f.got.Store(req)
 	return &fairleadv1.BootstrapResponse{ClusterId: "fl-test", Created: f.asked.Add(1) == 1}, nil
 }
@@ -44,7 +46,11 @@ func (f *fakeControl) Bootstrap(_ context.Context, req *fairleadv1.BootstrapRequ
 func startControl(t *testing.T) (*fakeControl, string) {
 	t.Helper()
 	a, _, talk := fakeApp("")
-	if code := a.execute(t.Context(), []string{"cluster", "prepare", "--dir", "pki", "--agent", "control-1=control", "--agent", "gateway-1=gateway"}); code != failure.OK {
+	code := a.execute(t.Context(), []string{
+		"cluster", "prepare", "--dir", "pki", "--agent", "control-1=control",
+		"--agent", "gateway-1=gateway",
+	})
+	if code != failure.OK {
 		t.Fatalf("exit code %d: %s", code, talk)
 	}
 	store, err := identity.Load(filepath.Join("pki", "control-1"))
@@ -75,21 +81,26 @@ func TestBootstrap(t *testing.T) {
 	inEmptyDir(t)
 	f, address := startControl(t)
 	args := []string{
-		"cluster", "bootstrap", "--control", address, "--voter", "control-1=control-1:7701", "--tls-dir", filepath.Join("pki", "control-1"),
+		"cluster", "bootstrap", "--control", address, "--voter", "control-1=control-1:7701",
+		"--tls-dir", filepath.Join("pki", "control-1"),
 		"--admin-key-file", filepath.Join("pki", "admin.key"),
 	}
 	a, out, talk := fakeApp("")
-	if code := a.execute(t.Context(), args); code != failure.OK || !strings.Contains(out.String(), "fl-test") || strings.Contains(talk.String(), "before") {
+	if code := a.execute(t.Context(), args); code != failure.OK ||
+		!strings.Contains(out.String(), "fl-test") || strings.Contains(talk.String(), "before") {
 		t.Fatalf("exit code %d: %s%s", code, out, talk)
 	}
 	req := f.got.Load()
-	if v := req.GetVoters(); len(v) != 1 || v[0].GetName() != "control-1" || v[0].GetRaftAddress() != "control-1:7701" || len(req.GetAdminKeyHash()) != 32 {
+	v := req.GetVoters()
+	if len(v) != 1 || v[0].GetName() != "control-1" || v[0].GetRaftAddress() != "control-1:7701" ||
+		len(req.GetAdminKeyHash()) != 32 {
 		t.Errorf("it asked for %v", req)
 	}
 	f.unready.Store(2)
 	a, out, talk = fakeApp("")
 	code := a.execute(t.Context(), append(args, "--wait", "-o", "name"))
-	if code != failure.OK || out.String() != "fl-test\n" || !strings.Contains(talk.String(), "is already bootstrapped") {
+	if code != failure.OK || out.String() != "fl-test\n" ||
+		!strings.Contains(talk.String(), "is already bootstrapped") {
 		t.Fatalf("exit code %d: %s%s", code, out, talk)
 	}
 	if !strings.Contains(talk.String(), "responded with 503 no leader") {
@@ -109,14 +120,22 @@ func TestHealth(t *testing.T) {
 		env  map[string]string
 		want failure.Code
 	}{
-		"by the cluster's certificates": {args: []string{"--addr", "https://" + address, "--tls-dir", "pki/gateway-1"}},
-		"by the authority":              {args: []string{"--addr", "https://" + address, "--ca-file", "pki/ca.crt"}},
-		"without the authority":         {args: []string{"--addr", "https://" + address}, want: failure.Unreachable},
+		"by the cluster's certificates": {
+			args: []string{"--addr", "https://" + address, "--tls-dir", "pki/gateway-1"},
+		},
+		"by the authority": {
+			args: []string{"--addr", "https://" + address, "--ca-file", "pki/ca.crt"},
+		},
+		"without the authority": {
+			args: []string{"--addr", "https://" + address}, want: failure.Unreachable,
+		},
 		"as configured": {env: map[string]string{
-			"FAIRLEAD_AGENT_NAME": "control-1", "FAIRLEAD_AGENT_ROLE": "control", "FAIRLEAD_AGENT_LISTEN": ":" + port, "FAIRLEAD_AGENT_TLS_DIR": "pki/control-1",
+			"FAIRLEAD_AGENT_NAME": "control-1", "FAIRLEAD_AGENT_ROLE": "control",
+			"FAIRLEAD_AGENT_LISTEN": ":" + port, "FAIRLEAD_AGENT_TLS_DIR": "pki/control-1",
 		}},
 		"as another": {want: failure.Denied, env: map[string]string{
-			"FAIRLEAD_AGENT_NAME": "gateway-1", "FAIRLEAD_AGENT_ROLE": "gateway", "FAIRLEAD_AGENT_LISTEN": ":" + port, "FAIRLEAD_AGENT_TLS_DIR": "pki/gateway-1",
+			"FAIRLEAD_AGENT_NAME": "gateway-1", "FAIRLEAD_AGENT_ROLE": "gateway",
+			"FAIRLEAD_AGENT_LISTEN": ":" + port, "FAIRLEAD_AGENT_TLS_DIR": "pki/gateway-1",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,15 +143,18 @@ func TestHealth(t *testing.T) {
 				t.Setenv(key, value)
 			}
 			a, out, talk := fakeApp("")
-			if code := a.execute(t.Context(), append([]string{"health"}, c.args...)); code != c.want {
+			code := a.execute(t.Context(), append([]string{"health"}, c.args...))
+			if code != c.want {
 				t.Errorf("exit code %d, want %d: %s%s", code, c.want, out, talk)
 			}
 		})
 	}
 	f.unready.Store(1)
 	a, _, talk := fakeApp("")
-	code := a.execute(t.Context(), []string{"health", "--addr", "https://" + address, "--ca-file", "pki/ca.crt"})
-	if code != failure.Unreachable || !strings.Contains(talk.String(), "responded with 503 no leader") {
+	code := a.execute(t.Context(),
+		[]string{"health", "--addr", "https://" + address, "--ca-file", "pki/ca.crt"})
+	if code != failure.Unreachable ||
+		!strings.Contains(talk.String(), "responded with 503 no leader") {
 		t.Errorf("an agent that does not serve: exit code %d: %s", code, talk)
 	}
 }
@@ -140,7 +162,8 @@ func TestHealth(t *testing.T) {
 // At a terminal, any answer but yes declines, including the end of the input.
 func TestConfirm(t *testing.T) {
 	for answer, want := range map[string]failure.Code{
-		"y\n": failure.OK, "YES\n": failure.OK, " yes": failure.OK, "n\n": failure.Refused, "\n": failure.Refused, "": failure.Refused, "yesterday\n": failure.Refused,
+		"y\n": failure.OK, "YES\n": failure.OK, " yes": failure.OK, "n\n": failure.Refused,
+		"\n": failure.Refused, "": failure.Refused, "yesterday\n": failure.Refused,
 	} {
 		a, _, talk := fakeApp(answer)
 		a.Interactive = true
@@ -190,10 +213,12 @@ func TestAgentReloads(t *testing.T) {
 		write("agent: [\n")
 		signals <- syscall.SIGHUP
 		logged.await(t)
-		write(strings.ReplaceAll(good, "control-1", "control-2") + "  log-level: debug\n  listen: :8800\n")
+		write(strings.ReplaceAll(good, "control-1", "control-2") +
+			"  log-level: debug\n  listen: :8800\n")
 		signals <- syscall.SIGHUP
 		next := <-run.Reload
-		if next.Control[0] != "control-2:7700" || next.LogLevel != "debug" || next.Listen != agentconfig.DefaultAgentListen {
+		if next.Control[0] != "control-2:7700" || next.LogLevel != "debug" ||
+			next.Listen != agentconfig.DefaultAgentListen {
 			t.Errorf("it changes to %+v", next)
 		}
 		if !run.Logger.Enabled(ctx, slog.LevelDebug) {
@@ -201,7 +226,8 @@ func TestAgentReloads(t *testing.T) {
 		}
 		return nil
 	}
-	if code := a.execute(t.Context(), []string{"agent", "--config", "agent.yaml"}); code != failure.OK {
+	code := a.execute(t.Context(), []string{"agent", "--config", "agent.yaml"})
+	if code != failure.OK {
 		t.Errorf("exit code %d: %s", code, talk)
 	}
 	if all := logged.String(); !strings.Contains(all, "key=agent.listen") {
@@ -217,16 +243,25 @@ func TestAgentEnds(t *testing.T) {
 		code failure.Code
 		want string
 	}{
-		"no certificate": {&identity.FileError{Path: "x/ca.crt", Problem: "cannot be read"}, failure.Usage, "fairlead cluster prepare"},
-		"a port":         {errors.New("listen tcp :7700: bind: address already in use"), failure.Failed, "--raft-listen"},
-		"anything":       {errors.New("boom"), failure.Failed, "boom"},
+		"no certificate": {
+			&identity.FileError{Path: "x/ca.crt", Problem: "cannot be read"}, failure.Usage,
+			"fairlead cluster prepare",
+		},
+		"a port": {
+			errors.New("listen tcp :7700: bind: address already in use"), failure.Failed,
+			"--raft-listen",
+		},
+		"anything": {errors.New("boom"), failure.Failed, "boom"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, _, talk := fakeApp("")
 			a.Hangups = func() (<-chan os.Signal, func()) { return nil, func() {} }
 			a.ServeAgent = func(context.Context, agent.ClusterConfig) error { return c.err }
-			code := a.execute(t.Context(), []string{"agent", "--name", "gateway-1", "--role", "gateway", "--control", "control-1:7700"})
-			if code != c.code || !strings.Contains(talk.String(), c.want) || !strings.Contains(talk.String(), "the agent gateway-1 stopped") {
+			code := a.execute(t.Context(), []string{
+				"agent", "--name", "gateway-1", "--role", "gateway", "--control", "control-1:7700",
+			})
+			if code != c.code || !strings.Contains(talk.String(), c.want) ||
+				!strings.Contains(talk.String(), "the agent gateway-1 stopped") {
 				t.Errorf("exit code %d: %s", code, talk)
 			}
 		})
@@ -260,7 +295,9 @@ func TestWaitsAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	cancel(failure.ErrInterrupted)
-	if got := <-code; got != failure.Interrupted || !strings.Contains(talk.String(), "The operation continues. Keep waiting with") {
+	got := <-code
+	if got != failure.Interrupted ||
+		!strings.Contains(talk.String(), "The operation continues. Keep waiting with") {
 		t.Errorf("exit code %d: %s", got, talk)
 	}
 }
@@ -279,7 +316,9 @@ func TestProgress(t *testing.T) {
 		now = now.Add(cli.ProgressLogInterval)
 		return now
 	}
-	if code := a.execute(t.Context(), []string{"cluster", "snapshot", "save", "x.snap"}); code != failure.OK || !strings.Contains(talk.String(), "\r\x1b[Ksave the state of control: 5B") {
+	code := a.execute(t.Context(), []string{"cluster", "snapshot", "save", "x.snap"})
+	if code != failure.OK ||
+		!strings.Contains(talk.String(), "\r\x1b[Ksave the state of control: 5B") {
 		t.Errorf("exit code %d: %q", code, talk)
 	}
 }

@@ -20,7 +20,9 @@ func migrating(t *testing.T) *fakeServer {
 	t.Setenv("FAIRLEAD_ADDR", f.URL)
 	t.Setenv("FAIRLEAD_TOKEN", "flk_admin")
 	a, _, talk := fakeApp("")
-	if code := a.execute(t.Context(), []string{"migrate", "start", "acme", "--to", "cell-b", "--rollback-window", "24h"}); code != failure.OK {
+	code := a.execute(t.Context(),
+		[]string{"migrate", "start", "acme", "--to", "cell-b", "--rollback-window", "24h"})
+	if code != failure.OK {
 		t.Fatalf("exit code %d: %s", code, talk)
 	}
 	return f
@@ -35,13 +37,18 @@ func TestMigrationIsDrawn(t *testing.T) {
 	a, out, talk := fakeApp("")
 	a.Interactive = true
 	find := []string{"migrate", "status", "acme", "--watch", "--interval", "10ms"}
-	if code := a.execute(t.Context(), find); code != failure.OK || !strings.Contains(out.String(), "cut-over") {
+	code := a.execute(t.Context(), find)
+	if code != failure.OK || !strings.Contains(out.String(), "cut-over") {
 		t.Fatalf("exit code %d: %s%s", code, out, talk)
 	}
 	for _, want := range []string{
-		"acme: cell-a -> cell-b, seeding\n", "  copy               ████████████░░░░░░░░░░░░  50 %  10000 of 20000 jobs, 17MiB, 8MiB/s, 4.0s left\n", "\x1b[9A\r\x1b[J",
-		"  switch batch       ██████░░░░░░░░░░░░░░░░░░  25 %  fenced\n", "  switch interactive ████████████████████████ 100 %  served by cell-b, paused for 38ms\n",
-		"  release            ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  can be reversed", "Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse --tenant acme",
+		"acme: cell-a -> cell-b, seeding\n",
+		"  copy               ████████████░░░░░░░░░░░░  50 %  10000 of 20000 jobs, 17MiB, 8MiB/s, 4.0s left\n",
+		"\x1b[9A\r\x1b[J",
+		"  switch batch       ██████░░░░░░░░░░░░░░░░░░  25 %  fenced\n",
+		"  switch interactive ████████████████████████ 100 %  served by cell-b, paused for 38ms\n",
+		"  release            ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  can be reversed",
+		"Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse --tenant acme",
 	} {
 		if !strings.Contains(talk.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, talk)
@@ -54,12 +61,14 @@ func TestEvacuationIsDrawn(t *testing.T) {
 	migrating(t)
 	a, out, talk := fakeApp("")
 	a.Interactive = true
-	code := a.execute(t.Context(), []string{"cell", "evacuate", "cell-a", "--yes", "--watch", "--interval", "10ms"})
+	code := a.execute(t.Context(),
+		[]string{"cell", "evacuate", "cell-a", "--yes", "--watch", "--interval", "10ms"})
 	if code != failure.OK || !strings.Contains(out.String(), "by migration") {
 		t.Fatalf("exit code %d: %s%s", code, out, talk)
 	}
 	for _, want := range []string{
-		"\r\x1b[Jcell-a: cordoned, 3 tenants left; migrating: acme declared\n", "  acme               ░░░░░░░░░░░░░░░░░░░░░░░░   3 %  to cell-b, declared\n", "\x1b[2A",
+		"\r\x1b[Jcell-a: cordoned, 3 tenants left; migrating: acme declared\n",
+		"  acme               ░░░░░░░░░░░░░░░░░░░░░░░░   3 %  to cell-b, declared\n", "\x1b[2A",
 	} {
 		if !strings.Contains(talk.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, talk)
@@ -73,10 +82,14 @@ func TestWatchSurvivesAnElection(t *testing.T) {
 	for name, tc := range map[string]struct {
 		step time.Duration // per reading of the clock
 		want failure.Code
-	}{"an election": {time.Millisecond, failure.OK}, "an outage": {clustercmd.FollowOutageMax, failure.Unreachable}} {
+	}{
+		"an election": {time.Millisecond, failure.OK},
+		"an outage":   {clustercmd.FollowOutageMax, failure.Unreachable},
+	} {
 		t.Run(name, func(t *testing.T) {
 			f.mu.Lock()
-			f.moves.all[0].State, f.moves.ill = fairleadv1.MigrationState_MIGRATION_STATE_CATCHING_UP, 0
+			f.moves.all[0].State = fairleadv1.MigrationState_MIGRATION_STATE_CATCHING_UP
+			f.moves.ill = 0
 			f.mu.Unlock()
 			a, _, talk := fakeApp("")
 			now, began := fakeTime, false
@@ -89,8 +102,10 @@ func TestWatchSurvivesAnElection(t *testing.T) {
 				}
 				return now
 			}
-			code := a.execute(t.Context(), []string{"migrate", "status", "acme", "--watch", "--interval", "10ms"})
-			if code != tc.want || !strings.Contains(talk.String(), "the control plane has no leader") {
+			code := a.execute(t.Context(),
+				[]string{"migrate", "status", "acme", "--watch", "--interval", "10ms"})
+			if code != tc.want ||
+				!strings.Contains(talk.String(), "the control plane has no leader") {
 				t.Errorf("exit code %d: %s", code, talk)
 			}
 		})
@@ -111,11 +126,14 @@ func TestReverseAsks(t *testing.T) {
 		a, _, talk := fakeApp(answer)
 		a.Interactive = true
 		code := a.execute(t.Context(), []string{"migrate", "reverse", "acme"})
-		if code != want || !strings.HasPrefix(talk.String(), "both classes go back; nothing is lost\nMove acme back? [y/N] ") {
+		if code != want ||
+			!strings.HasPrefix(talk.String(),
+				"both classes go back; nothing is lost\nMove acme back? [y/N] ") {
 			t.Errorf("%q ends with %d: %s", answer, code, talk)
 		}
 		f.mu.Lock()
-		if reversing := f.moves.all[0].GetState() == fairleadv1.MigrationState_MIGRATION_STATE_REVERSING; reversing != (want == failure.OK) {
+		reversing := f.moves.all[0].GetState() == fairleadv1.MigrationState_MIGRATION_STATE_REVERSING
+		if reversing != (want == failure.OK) {
 			t.Errorf("%q: reversing %v", answer, reversing)
 		}
 		f.mu.Unlock()
@@ -133,7 +151,8 @@ func TestAnInterruptLeavesTheMigration(t *testing.T) {
 	a, _, talk := fakeApp("")
 	code := make(chan failure.Code, 1)
 	go func() {
-		code <- a.execute(ctx, []string{"migrate", "start", "acme", "--to", "cell-b", "--wait", "--interval", "10ms"})
+		code <- a.execute(ctx,
+			[]string{"migrate", "start", "acme", "--to", "cell-b", "--wait", "--interval", "10ms"})
 	}()
 	bound, stop := context.WithTimeout(t.Context(), awaitMax)
 	defer stop()
@@ -141,7 +160,10 @@ func TestAnInterruptLeavesTheMigration(t *testing.T) {
 		t.Fatal(err)
 	}
 	cancel(failure.ErrInterrupted)
-	if got := <-code; got != failure.Interrupted || !strings.Contains(talk.String(), "Keep waiting with: fairlead migrate status --tenant acme --watch") {
+	got := <-code
+	if got != failure.Interrupted ||
+		!strings.Contains(talk.String(),
+			"Keep waiting with: fairlead migrate status --tenant acme --watch") {
 		t.Errorf("exit code %d: %s", got, talk)
 	}
 	if !strings.Contains(talk.String(), "held: lag") {

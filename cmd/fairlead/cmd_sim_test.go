@@ -30,10 +30,12 @@ func TestSimProgress(t *testing.T) {
 				now = now.Add(cli.ProgressLogInterval)
 				return now
 			}
-			if code := a.execute(t.Context(), []string{"sim", "run", "crowd.yaml", "--policy", "fifo"}); code != failure.OK {
+			code := a.execute(t.Context(), []string{"sim", "run", "crowd.yaml", "--policy", "fifo"})
+			if code != failure.OK {
 				t.Fatalf("exit code %d:\n%s", code, talk)
 			}
-			if !strings.Contains(talk.String(), "crowd under fifo: 4096 of 20000 jobs, 20 %") || strings.Contains(talk.String(), "\r") != talks {
+			if !strings.Contains(talk.String(), "crowd under fifo: 4096 of 20000 jobs, 20 %") ||
+				strings.Contains(talk.String(), "\r") != talks {
 				t.Errorf("wrong progress output: %q", talk)
 			}
 			if !strings.HasPrefix(out.String(), "crowd; 20,000 jobs on 100 slots\n") {
@@ -52,7 +54,8 @@ func TestSimInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(failure.ErrInterrupted)
 	a, out, talk := fakeApp("")
-	if code := a.execute(ctx, []string{"sim", "run", "crowd.yaml", "--policy", "fifo"}); code != failure.Interrupted || out.Len() > 0 {
+	code := a.execute(ctx, []string{"sim", "run", "crowd.yaml", "--policy", "fifo"})
+	if code != failure.Interrupted || out.Len() > 0 {
 		t.Errorf("exit code %d, with %q and %q", code, out, talk)
 	}
 }

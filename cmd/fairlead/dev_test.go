@@ -98,7 +98,9 @@ type injectedRejection struct {
 // reject makes the next n calls of a method fail.
 func (d *devServer) reject(method string, n int64, code connect.Code, reason string) {
 	r := &injectedRejection{
-		err: rejection.New(code, &fairleadv1.Rejection{Reason: reason, Message: "injected by the test"}),
+		err: rejection.New(code, &fairleadv1.Rejection{
+			Reason: reason, Message: "injected by the test",
+		}),
 	}
 	r.left.Store(n)
 	d.rejections.Store(method, r)
@@ -238,10 +240,12 @@ func (d *devServer) failAttempt(operation, message string) {
 		d.tb.Fatalf("leased %v: %v", leased, err)
 	}
 	lease := leased.GetLeases()[0]
-	_, err = workers.Report(d.tb.Context(), &fairleadv1.ReportRequest{Outcomes: []*fairleadv1.Outcome{{
-		JobId: lease.GetJobId(), Token: lease.GetToken(),
-		Result: &fairleadv1.Outcome_Failure{Failure: &fairleadv1.Failure{Error: message}},
-	}}})
+	_, err = workers.Report(d.tb.Context(), &fairleadv1.ReportRequest{
+		Outcomes: []*fairleadv1.Outcome{{
+			JobId: lease.GetJobId(), Token: lease.GetToken(),
+			Result: &fairleadv1.Outcome_Failure{Failure: &fairleadv1.Failure{Error: message}},
+		}},
+	})
 	if err != nil {
 		d.tb.Fatal(err)
 	}

@@ -215,7 +215,8 @@ func exampleCommand(t *testing.T, e manual.Example, saved string) string {
 	case "eventually":
 		return fmt.Sprintf("eventually '%s'", saved)
 	case "run":
-		return fmt.Sprintf("file '%s' %s\n%s >'%[1]s.log' 2>&1", saved, programs[e.Lang].file, shell)
+		return fmt.Sprintf("file '%s' %s\n%s >'%[1]s.log' 2>&1",
+			saved, programs[e.Lang].file, shell)
 	default:
 		return fmt.Sprintf("file '%s' '%s'", saved, e.Mark)
 	}

@@ -44,7 +44,8 @@ func checkoutFiles(t *testing.T, pattern string) map[string]string {
 		case err != nil:
 			return err
 		case entry.IsDir():
-			if slices.Contains([]string{".git", ".venv", "venv", "bin", "node_modules"}, entry.Name()) {
+			if slices.Contains([]string{".git", ".venv", "venv", "bin", "node_modules"},
+				entry.Name()) {
 				return fs.SkipDir
 			}
 		case matches.MatchString(file):
@@ -88,7 +89,8 @@ func commands(text string) [][]string {
 	endCommand := func() {
 		endWord()
 		for i, arg := range args {
-			if arg == "fairlead" || arg == "./cmd/fairlead" || arg == "cli" && i > 1 && args[i-1] == "--rm" {
+			if arg == "fairlead" || arg == "./cmd/fairlead" ||
+				arg == "cli" && i > 1 && args[i-1] == "--rm" {
 				all = append(all, args[i+1:])
 				break
 			}
@@ -129,7 +131,8 @@ func checkCommand(args []string, whole bool) error {
 		return fmt.Errorf("%s has no command %s", cmd.CommandPath(), rest[0])
 	}
 	err = cmd.ParseFlags(rest)
-	if _, missing := errors.AsType[*pflag.ValueRequiredError](err); err != nil && !errors.Is(err, pflag.ErrHelp) && (whole || !missing) {
+	_, missing := errors.AsType[*pflag.ValueRequiredError](err)
+	if err != nil && !errors.Is(err, pflag.ErrHelp) && (whole || !missing) {
 		return err
 	}
 	if whole {
@@ -153,7 +156,8 @@ func TestDocsNameCommands(t *testing.T) {
 				}
 			}
 		}
-		for _, span := range codeSpan.FindAllStringSubmatch(strings.ReplaceAll(rest, "\n", " "), -1) {
+		for _, span := range codeSpan.FindAllStringSubmatch(strings.ReplaceAll(rest, "\n", " "),
+			-1) {
 			for _, args := range commands(brackets.Replace(span[1])) {
 				if err := checkCommand(args, false); err != nil {
 					t.Errorf("%s: `%s`: %v", file, span[1], err)
@@ -191,7 +195,8 @@ func TestDocsDescribeThePresent(t *testing.T) {
 // TestDocsAreIndexed keeps every page within two clicks of the README.
 func TestDocsAreIndexed(t *testing.T) {
 	pages := checkoutFiles(t, `^(README|docs/.*)\.md$`)
-	reachable := slices.Concat(linksOf(indexPage, pages[indexPage]), []string{"README.md", indexPage})
+	reachable := slices.Concat(linksOf(indexPage, pages[indexPage]),
+		[]string{"README.md", indexPage})
 	for file := range pages {
 		if !slices.Contains(reachable, file) {
 			t.Errorf("%s does not link to %s", indexPage, file)
@@ -236,7 +241,8 @@ func TestDocsLink(t *testing.T) {
 			check(file, link)
 		}
 	}
-	for file, text := range checkoutFiles(t, `\.(go|proto|py|ts|md|html|tmpl|ya?ml|json)$|^Makefile$`) {
+	for file, text := range checkoutFiles(t,
+		`\.(go|proto|py|ts|md|html|tmpl|ya?ml|json)$|^Makefile$`) {
 		if strings.HasSuffix(file, "_test.go") {
 			continue // tests make up paths
 		}

@@ -26,7 +26,8 @@ func (c *fakeCluster) AbandonCell(
 		Deletions: []string{"initech"},
 	}
 	if !req.GetDryRun() {
-		one.Phase, one.AbandonTime = fairleadv1.CellPhase_CELL_PHASE_ABANDONED, timestamppb.New(fakeTime)
+		one.Phase = fairleadv1.CellPhase_CELL_PHASE_ABANDONED
+		one.AbandonTime = timestamppb.New(fakeTime)
 		if !req.GetKeepTenants() {
 			one.Tenants = 0
 		}

@@ -42,49 +42,84 @@ func (c *fakeMigrations) findLocked(id, tenant string) (*fairleadv1.Migration, e
 	return nil, missing("migration of " + id + tenant)
 }
 
-func (c *fakeMigrations) PlanMigration(_ context.Context, req *fairleadv1.PlanMigrationRequest) (*fairleadv1.PlanMigrationResponse, error) {
+func (c *fakeMigrations) PlanMigration(
+	_ context.Context, req *fairleadv1.PlanMigrationRequest,
+) (*fairleadv1.PlanMigrationResponse, error) {
 	r := &fairleadv1.PlanMigrationResponse{
-		Tenant: req.GetTenant(), Source: "cell-a", Target: cmp.Or(req.GetTarget(), "cell-best"), Jobs: 20_000, Bytes: 34 << 20,
-		CopyTime: durationpb.New(12 * time.Second), Pause: durationpb.New(40 * time.Millisecond),
+		Tenant: req.GetTenant(), Source: "cell-a", Target: cmp.Or(req.GetTarget(), "cell-best"),
+		Jobs: 20_000, Bytes: 34 << 20, CopyTime: durationpb.New(12 * time.Second),
+		Pause: durationpb.New(40 * time.Millisecond),
 		Gates: []*fairleadv1.Gate{
-			{Name: "capacity", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_PASS, Evidence: "compute 12/s of 100/s: 12 %"},
-			{Name: "workers", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_WARN, Evidence: "1 worker offers mail.send"},
+			{
+				Name: "capacity", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_PASS,
+				Evidence: "compute 12/s of 100/s: 12 %",
+			},
+			{
+				Name: "workers", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_WARN,
+				Evidence: "1 worker offers mail.send",
+			},
 		},
 		Steps: []*fairleadv1.PlannedStep{
-			{State: fairleadv1.MigrationState_MIGRATION_STATE_ADMITTED, Text: "Reserve room for it in cell-b.", Undo: "abort"},
-			{State: fairleadv1.MigrationState_MIGRATION_STATE_SEEDING, Text: "Copy 20000 jobs.", Undo: "abort; the copy is wiped", Time: durationpb.New(12 * time.Second)},
 			{
-				State: fairleadv1.MigrationState_MIGRATION_STATE_RAMPING, Class: fairleadv1.Class_CLASS_BATCH, Text: "Stop batch, copy the rest, give it to cell-b.", Undo: "reverse",
+				State: fairleadv1.MigrationState_MIGRATION_STATE_ADMITTED,
+				Text:  "Reserve room for it in cell-b.", Undo: "abort",
+			},
+			{
+				State: fairleadv1.MigrationState_MIGRATION_STATE_SEEDING, Text: "Copy 20000 jobs.",
+				Undo: "abort; the copy is wiped", Time: durationpb.New(12 * time.Second),
+			},
+			{
+				State: fairleadv1.MigrationState_MIGRATION_STATE_RAMPING,
+				Class: fairleadv1.Class_CLASS_BATCH,
+				Text:  "Stop batch, copy the rest, give it to cell-b.", Undo: "reverse",
 				Time: durationpb.New(40 * time.Millisecond),
 			},
-			{State: fairleadv1.MigrationState_MIGRATION_STATE_RAMPING, Class: fairleadv1.Class_CLASS_BATCH, Text: "Watch batch.", Undo: "reverse"},
-			{State: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER, Text: "Follow from cell-a for 24 h.", Undo: "reverse"},
+			{
+				State: fairleadv1.MigrationState_MIGRATION_STATE_RAMPING,
+				Class: fairleadv1.Class_CLASS_BATCH, Text: "Watch batch.", Undo: "reverse",
+			},
+			{
+				State: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
+				Text:  "Follow from cell-a for 24 h.", Undo: "reverse",
+			},
 		},
 	}
 	if req.GetTenant() == "crowded" {
-		r.Gates[0].Verdict, r.Gates[0].Evidence = fairleadv1.GateVerdict_GATE_VERDICT_FAIL, "compute 92/s of 100/s: 92 %, of at most 70 %"
+		r.Gates[0].Verdict = fairleadv1.GateVerdict_GATE_VERDICT_FAIL
+		r.Gates[0].Evidence = "compute 92/s of 100/s: 92 %, of at most 70 %"
 		r.Blockers = []string{"capacity: compute 92/s of 100/s: 92 %, of at most 70 %"}
 	}
 	return r, nil
 }
 
-func (c *fakeMigrations) StartMigration(_ context.Context, req *fairleadv1.StartMigrationRequest) (*fairleadv1.StartMigrationResponse, error) {
+func (c *fakeMigrations) StartMigration(
+	_ context.Context, req *fairleadv1.StartMigrationRequest,
+) (*fairleadv1.StartMigrationResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
 	if m, err := c.findLocked("", req.GetTenant()); err == nil && !moveview.Ended(m) {
 		if req.GetTarget() != m.GetTarget() {
-			return nil, refused("%s moves to %s already, by %s", m.GetTenant(), m.GetTarget(), m.GetId())
+			return nil, refused("%s moves to %s already, by %s",
+				m.GetTenant(), m.GetTarget(), m.GetId())
 		}
 		return &fairleadv1.StartMigrationResponse{Migration: proto.CloneOf(m)}, nil
 	}
 	m := &fairleadv1.Migration{
-		Id: fmt.Sprintf("mig-%d", len(c.all)+1), Tenant: req.GetTenant(), Source: "cell-a", Target: cmp.Or(req.GetTarget(), "cell-best"),
-		State: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, Attempt: 1, Reason: cmp.Or(req.GetReason(), "operator"), Actor: "key_1",
-		CreateTime: timestamppb.New(fakeTime), EnterTime: timestamppb.New(fakeTime), Options: req.GetOptions(), Generation: 1,
-		Progress: &fairleadv1.MigrationProgress{}, NextStep: "capacity is proved", Undo: "abort: nothing is lost",
+		Id: fmt.Sprintf("mig-%d", len(c.all)+1), Tenant: req.GetTenant(), Source: "cell-a",
+		Target: cmp.Or(req.GetTarget(), "cell-best"),
+		State:  fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, Attempt: 1,
+		Reason: cmp.Or(req.GetReason(), "operator"), Actor: "key_1",
+		CreateTime: timestamppb.New(fakeTime), EnterTime: timestamppb.New(fakeTime),
+		Options: req.GetOptions(), Generation: 1, Progress: &fairleadv1.MigrationProgress{},
+		NextStep: "capacity is proved", Undo: "abort: nothing is lost",
 	}
-	for _, class := range []fairleadv1.Class{fairleadv1.Class_CLASS_BATCH, fairleadv1.Class_CLASS_INTERACTIVE} {
-		m.Lanes = append(m.Lanes, &fairleadv1.MigrationLane{Class: class, Phase: fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE, Owner: "cell-a", Epoch: 1})
+	for _, class := range []fairleadv1.Class{
+		fairleadv1.Class_CLASS_BATCH, fairleadv1.Class_CLASS_INTERACTIVE,
+	} {
+		m.Lanes = append(m.Lanes, &fairleadv1.MigrationLane{
+			Class: class, Phase: fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE,
+			Owner: "cell-a", Epoch: 1,
+		})
 	}
 	c.noteLocked(m, "key_1", "declared", "")
 	c.all = append(c.all, m)
@@ -92,15 +127,21 @@ func (c *fakeMigrations) StartMigration(_ context.Context, req *fairleadv1.Start
 }
 
 func (c *fakeMigrations) noteLocked(m *fairleadv1.Migration, actor, what, why string) {
-	m.Events = append(m.Events, &fairleadv1.MigrationEvent{Time: timestamppb.New(fakeTime), Actor: actor, What: what, Why: why, Attempt: m.GetAttempt(), Epoch: m.GetLanes()[0].GetEpoch()})
+	m.Events = append(m.Events, &fairleadv1.MigrationEvent{
+		Time: timestamppb.New(fakeTime), Actor: actor, What: what, Why: why,
+		Attempt: m.GetAttempt(), Epoch: m.GetLanes()[0].GetEpoch(),
+	})
 }
 
-func (c *fakeMigrations) GetMigration(_ context.Context, req *fairleadv1.GetMigrationRequest) (*fairleadv1.GetMigrationResponse, error) {
+func (c *fakeMigrations) GetMigration(
+	_ context.Context, req *fairleadv1.GetMigrationRequest,
+) (*fairleadv1.GetMigrationResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
 	if c.ill > 0 {
 		c.ill--
-		return nil, connect.NewError(connect.CodeUnavailable, fmt.Errorf("the control plane has no leader"))
+		return nil, connect.NewError(connect.CodeUnavailable,
+			fmt.Errorf("the control plane has no leader"))
 	}
 	m, err := c.findLocked(req.GetId(), req.GetTenant())
 	if err != nil {
@@ -120,8 +161,11 @@ func (c *fakeMigrations) stepLocked(m *fairleadv1.Migration) {
 	before := m.GetState()
 	switch m.GetState() { //nolint:exhaustive // every other state is a step on
 	case fairleadv1.MigrationState_MIGRATION_STATE_SEEDING:
-		g.JobsTotal, g.JobsCopied, g.BytesCopied, g.BytesPerSecond = 20_000, g.GetJobsCopied()+10_000, g.GetBytesCopied()+17<<20, 8<<20
-		g.TimeLeft, g.LagTime, g.LagRecords = durationpb.New(4*time.Second), durationpb.New(200*time.Millisecond), 12
+		g.JobsTotal, g.JobsCopied, g.BytesCopied, g.BytesPerSecond = 20_000,
+			g.GetJobsCopied()+10_000, g.GetBytesCopied()+17<<20, 8<<20
+		g.TimeLeft = durationpb.New(4 * time.Second)
+		g.LagTime = durationpb.New(200 * time.Millisecond)
+		g.LagRecords = 12
 		if g.GetJobsCopied() < g.GetJobsTotal() {
 			break
 		}
@@ -135,7 +179,9 @@ func (c *fakeMigrations) stepLocked(m *fairleadv1.Migration) {
 		}
 	case fairleadv1.MigrationState_MIGRATION_STATE_RAMPING:
 		c.rampLocked(m)
-	case fairleadv1.MigrationState_MIGRATION_STATE_DRAINING, fairleadv1.MigrationState_MIGRATION_STATE_ABORTING, fairleadv1.MigrationState_MIGRATION_STATE_REVERSING:
+	case fairleadv1.MigrationState_MIGRATION_STATE_DRAINING,
+		fairleadv1.MigrationState_MIGRATION_STATE_ABORTING,
+		fairleadv1.MigrationState_MIGRATION_STATE_REVERSING:
 		m.State++
 		m.EndTime = timestamppb.New(fakeTime)
 	case fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER:
@@ -149,7 +195,8 @@ func (c *fakeMigrations) stepLocked(m *fairleadv1.Migration) {
 	m.Generation++
 	if m.GetState() != before {
 		why := ""
-		if m.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_ABORTED && m.GetTenant() == "unlucky" {
+		if m.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_ABORTED &&
+			m.GetTenant() == "unlucky" {
 			why = "cell-b lost its disk"
 		}
 		c.noteLocked(m, "control", moveview.State(before)+" -> "+moveview.State(m.GetState()), why)
@@ -163,12 +210,14 @@ func (c *fakeMigrations) rampLocked(m *fairleadv1.Migration) {
 		case fairleadv1.LanePhase_LANE_PHASE_MOVED:
 			if i == len(m.GetLanes())-1 {
 				m.State++
-			} else if m.GetOptions().GetManual() && m.GetLanes()[i+1].GetPhase() == fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE {
+			} else if m.GetOptions().GetManual() &&
+				m.GetLanes()[i+1].GetPhase() == fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE {
 				return
 			}
 			continue
 		case fairleadv1.LanePhase_LANE_PHASE_FENCING:
-			l.Owner, l.Epoch, l.Pause = m.GetTarget(), l.GetEpoch()+1, durationpb.New(38*time.Millisecond)
+			l.Owner, l.Epoch, l.Pause = m.GetTarget(), l.GetEpoch()+1,
+				durationpb.New(38*time.Millisecond)
 		default:
 		}
 		l.Phase++
@@ -176,14 +225,18 @@ func (c *fakeMigrations) rampLocked(m *fairleadv1.Migration) {
 	}
 }
 
-func (c *fakeMigrations) ListMigrations(_ context.Context, req *fairleadv1.ListMigrationsRequest) (*fairleadv1.ListMigrationsResponse, error) {
+func (c *fakeMigrations) ListMigrations(
+	_ context.Context, req *fairleadv1.ListMigrationsRequest,
+) (*fairleadv1.ListMigrationsResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
 	var some []*fairleadv1.Migration
 	for _, kept := range slices.Backward(c.all) {
 		m := proto.CloneOf(kept)
 		m.Events = nil
-		if (!req.GetLive() || !moveview.Ended(m)) && (req.GetCell() == "" || req.GetCell() == m.GetSource() || req.GetCell() == m.GetTarget()) {
+		if (!req.GetLive() || !moveview.Ended(m)) &&
+			(req.GetCell() == "" || req.GetCell() == m.GetSource() ||
+				req.GetCell() == m.GetTarget()) {
 			some = append(some, m)
 		}
 	}
@@ -191,7 +244,9 @@ func (c *fakeMigrations) ListMigrations(_ context.Context, req *fairleadv1.ListM
 	return &fairleadv1.ListMigrationsResponse{Migrations: page, NextPageToken: next}, err
 }
 
-func (c *fakeMigrations) ControlMigration(_ context.Context, req *fairleadv1.ControlMigrationRequest) (*fairleadv1.ControlMigrationResponse, error) {
+func (c *fakeMigrations) ControlMigration(
+	_ context.Context, req *fairleadv1.ControlMigrationRequest,
+) (*fairleadv1.ControlMigrationResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
 	m, err := c.findLocked(req.GetId(), req.GetTenant())
@@ -229,8 +284,10 @@ func controlFake(m *fairleadv1.Migration, req *fairleadv1.ControlMigrationReques
 		return "it copies at most that fast", nil
 	case fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH:
 		for _, l := range m.GetLanes() {
-			if l.GetPhase() == fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE && (req.GetClass() == 0 || req.GetClass() == l.GetClass()) {
-				m.State, l.Phase = fairleadv1.MigrationState_MIGRATION_STATE_RAMPING, fairleadv1.LanePhase_LANE_PHASE_FENCING
+			if l.GetPhase() == fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE &&
+				(req.GetClass() == 0 || req.GetClass() == l.GetClass()) {
+				m.State = fairleadv1.MigrationState_MIGRATION_STATE_RAMPING
+				l.Phase = fairleadv1.LanePhase_LANE_PHASE_FENCING
 				return cli.ClassText(l.GetClass()) + " may be switched", nil
 			}
 		}
@@ -259,7 +316,9 @@ func controlFake(m *fairleadv1.Migration, req *fairleadv1.ControlMigrationReques
 }
 
 // DiffMigration returns two pages.
-func (c *fakeMigrations) DiffMigration(_ context.Context, req *fairleadv1.DiffMigrationRequest) (*fairleadv1.DiffMigrationResponse, error) {
+func (c *fakeMigrations) DiffMigration(
+	_ context.Context, req *fairleadv1.DiffMigrationRequest,
+) (*fairleadv1.DiffMigrationResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
 	m, err := c.findLocked(req.GetId(), req.GetTenant())
@@ -272,7 +331,10 @@ func (c *fakeMigrations) DiffMigration(_ context.Context, req *fairleadv1.DiffMi
 		if req.GetAfterBucket() == 0 {
 			r.NextBucket = 128
 		}
-		r.Differences = []*fairleadv1.Difference{{Kind: "job", Id: fmt.Sprintf("job_%d", req.GetAfterBucket()), Problem: "missing at target"}}
+		r.Differences = []*fairleadv1.Difference{{
+			Kind: "job", Id: fmt.Sprintf("job_%d", req.GetAfterBucket()),
+			Problem: "missing at target",
+		}}
 	}
 	return r, nil
 }

@@ -8,8 +8,8 @@ import (
 
 func fakeHeldTenant(id string, resolving bool) *fairleadv1.HeldTenant {
 	return &fairleadv1.HeldTenant{
-		Id: id, Reason: fairleadv1.HoldReason_HOLD_REASON_UNKNOWN, Cells: []string{"cell-a"}, Jobs: 1200,
-		Resolving: resolving,
+		Id: id, Reason: fairleadv1.HoldReason_HOLD_REASON_UNKNOWN,
+		Cells: []string{"cell-a"}, Jobs: 1200, Resolving: resolving,
 	}
 }
 
@@ -31,11 +31,15 @@ func (c *fakeCluster) GetRecovery(
 func (c *fakeCluster) AdoptTenant(
 	_ context.Context, req *fairleadv1.AdoptTenantRequest,
 ) (*fairleadv1.AdoptTenantResponse, error) {
-	return &fairleadv1.AdoptTenantResponse{Tenant: fakeHeldTenant(req.GetId(), !req.GetDryRun())}, nil
+	return &fairleadv1.AdoptTenantResponse{
+		Tenant: fakeHeldTenant(req.GetId(), !req.GetDryRun()),
+	}, nil
 }
 
 func (c *fakeCluster) DeleteHeldTenant(
 	_ context.Context, req *fairleadv1.DeleteHeldTenantRequest,
 ) (*fairleadv1.DeleteHeldTenantResponse, error) {
-	return &fairleadv1.DeleteHeldTenantResponse{Tenant: fakeHeldTenant(req.GetId(), !req.GetDryRun())}, nil
+	return &fairleadv1.DeleteHeldTenantResponse{
+		Tenant: fakeHeldTenant(req.GetId(), !req.GetDryRun()),
+	}, nil
 }

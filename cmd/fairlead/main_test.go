@@ -15,7 +15,8 @@ import (
 
 // TestInterruptible sends this process a signal, which cancels the context with its cause.
 func TestInterruptible(t *testing.T) {
-	guard := make(chan os.Signal, 2) // so that a late signal never meets the default, which ends the process
+	// so that a late signal never meets the default, which ends the process
+	guard := make(chan os.Signal, 2)
 	signal.Notify(guard, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(guard)
 	for _, first := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
@@ -37,7 +38,9 @@ func TestInterruptible(t *testing.T) {
 		}
 		stop()
 	}
-	ctx, stop := interruptible(t.Context(), func() { t.Error("the process exited without a signal") })
+	ctx, stop := interruptible(t.Context(), func() {
+		t.Error("the process exited without a signal")
+	})
 	stop()
 	if ctx.Err() == nil {
 		t.Error("the context outlives its stop")

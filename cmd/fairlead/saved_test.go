@@ -26,7 +26,9 @@ func TestFileEncodings(t *testing.T) {
 		text string
 		read read
 	}{
-		"key": {"flk_abcdefghijklmnop\n", func(path string) (any, error) { return cli.ReadToken(path) }},
+		"key": {"flk_abcdefghijklmnop\n", func(path string) (any, error) {
+			return cli.ReadToken(path)
+		}},
 		"secret": {"a join token\n", func(path string) (any, error) {
 			text, err := identity.ReadSecret(path)
 			return strings.TrimSpace(string(text)), err
@@ -38,23 +40,31 @@ func TestFileEncodings(t *testing.T) {
 			}
 			return l.Config, nil
 		}},
-		"policy": {"quantum: 3000\ntenants:\n  - {id: acme, weight: 2}\n", func(path string) (any, error) {
-			return simcmd.PolicyFile(path)
-		}},
-		"plan": {"capacity: 12\ntenants:\n  - {name: größe, demand: 3}\n", func(path string) (any, error) {
-			text, err := os.ReadFile(path)
-			if err != nil {
-				return nil, err
-			}
-			return plan.Parse("plan.yaml", text, false)
-		}},
-		"agents": {"agents:\n  - {name: control-1, role: control}\n", func(path string) (any, error) {
-			return clustercmd.ReadAgents(path)
-		}},
+		"policy": {
+			"quantum: 3000\ntenants:\n  - {id: acme, weight: 2}\n", func(path string) (any, error) {
+				return simcmd.PolicyFile(path)
+			},
+		},
+		"plan": {
+			"capacity: 12\ntenants:\n  - {name: größe, demand: 3}\n",
+			func(path string) (any, error) {
+				text, err := os.ReadFile(path)
+				if err != nil {
+					return nil, err
+				}
+				return plan.Parse("plan.yaml", text, false)
+			},
+		},
+		"agents": {
+			"agents:\n  - {name: control-1, role: control}\n", func(path string) (any, error) {
+				return clustercmd.ReadAgents(path)
+			},
+		},
 		"scenario": {
 			"policy:\n  quantum: 3000\nworkers: [{slots: 1}]\ncohorts: [{name: a, arrivals: {at: 0s}, service: 1ms}]\n",
 			func(path string) (any, error) {
-				return simcmd.ScenarioFile(simcmd.SimRunCommand(newApp().App), path, &simcmd.SimInput{})
+				return simcmd.ScenarioFile(simcmd.SimRunCommand(newApp().App), path,
+					&simcmd.SimInput{})
 			},
 		},
 	} {

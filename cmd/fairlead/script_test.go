@@ -93,7 +93,9 @@ func TestScripts(t *testing.T) {
 }
 
 // command makes a command of a script from a function that wants at least n arguments.
-func command(n int, run func(ts *testscript.TestScript, s *script, args []string) error) func(*testscript.TestScript, bool, []string) {
+func command(
+	n int, run func(ts *testscript.TestScript, s *script, args []string) error,
+) func(*testscript.TestScript, bool, []string) {
 	return func(ts *testscript.TestScript, neg bool, args []string) {
 		s, ok := ts.Value(scriptKey{}).(*script)
 		if !ok || neg || len(args) < n {
@@ -190,7 +192,8 @@ func awaitCalls(_ *testscript.TestScript, s *script, args []string) error {
 	return s.calls.awaitCalls(ctx, args[0], n)
 }
 
-// writeCredentials writes a dev credentials file for the server into a directory, with another mode or address if they are given.
+// writeCredentials writes a dev credentials file for the server into a directory, with another mode
+// or address if they are given.
 func writeCredentials(ts *testscript.TestScript, s *script, args []string) error {
 	c := s.dev.agent.Credentials()
 	c.Addr = s.dev.URL

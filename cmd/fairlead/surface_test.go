@@ -24,7 +24,8 @@ func surface(root *cobra.Command) []string {
 	var all []string
 	flags := func(of string) func(*pflag.Flag) {
 		return func(f *pflag.Flag) {
-			others := slices.Concat(f.Annotations[annotationAliases], f.Annotations[annotationFormerNames])
+			others := slices.Concat(f.Annotations[annotationAliases],
+				f.Annotations[annotationFormerNames])
 			for _, name := range append(others, f.Name) {
 				line := of + " --" + name
 				if f.Shorthand != "" {
@@ -81,7 +82,8 @@ func TestSurfaceStays(t *testing.T) {
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		if !slices.Contains(now, line) && !slices.Contains(now, resolveAliases(root, line)) {
-			t.Errorf("%q is gone, and users of the last release may have it in their scripts: keep it, deprecated", line)
+			t.Errorf("%q is gone, and users of the last release may have it in their scripts: keep it, deprecated",
+				line)
 		}
 	}
 }

@@ -48,7 +48,9 @@ func eachTarget(t *testing.T, test func(*testing.T, backup.Catalog)) {
 		"directory": t.TempDir() + "/new", "bucket": "s3://backups/a/b?endpoint=" + server.URL,
 	} {
 		t.Run(name, func(t *testing.T) {
-			store, err := target.Open("target", location, func(key string) string { return env[key] })
+			store, err := target.Open("target", location, func(key string) string {
+				return env[key]
+			})
 			must(t, err)
 			test(t, backup.Catalog{Store: store})
 		})
@@ -59,7 +61,9 @@ func eachTarget(t *testing.T, test func(*testing.T, backup.Catalog)) {
 func manifest(of string, at time.Time, gap bool) *pb.Backup {
 	b := &pb.Backup{
 		Id: backup.NewID(of, at), ClusterId: of, StartTime: timestamppb.New(at), Scheduled: true,
-		Files: []*pb.BackupFile{{Name: backup.ControlFile}, {Name: backup.CellFile("a"), Cell: "a"}},
+		Files: []*pb.BackupFile{
+			{Name: backup.ControlFile}, {Name: backup.CellFile("a"), Cell: "a"},
+		},
 	}
 	if gap {
 		b.Gaps = []*pb.BackupGap{{Cell: "b", Reason: "<down>"}}
@@ -97,7 +101,9 @@ func TestFilesAreVerified(t *testing.T) {
 		if !errors.Is(err, broken) || !errors.Is(read(), fs.ErrNotExist) {
 			t.Fatalf("a failed write returned %v, and reading it %v", err, read())
 		}
-		for _, damaged := range [][]byte{data[1:], append(slices.Clone(data), 0), bytes.ToUpper(data)} {
+		for _, damaged := range [][]byte{
+			data[1:], append(slices.Clone(data), 0), bytes.ToUpper(data),
+		} {
 			put(t, c, b.GetId(), f.GetName(), damaged)
 			if !errors.Is(read(), backup.ErrDamaged) {
 				t.Errorf("%d wrong bytes: %v", len(damaged), read())
@@ -157,7 +163,8 @@ func TestPruneDeletesOnlyItsOwnExpiredBackups(t *testing.T) {
 		}
 		slices.Sort(names)
 		want := []string{
-			at("other", -2*7*24), at(cluster, 0), at("other", 2), at(cluster, 23), at(cluster, 24), "notes",
+			at("other", -2*7*24), at(cluster, 0), at("other", 2), at(cluster, 23),
+			at(cluster, 24), "notes",
 		}
 		if got := slices.Compact(names); len(kept) != 2 || !slices.Equal(got, want) {
 			t.Errorf("kept %d, and the target has %q, want %q", len(kept), got, want)
@@ -187,7 +194,8 @@ func TestRetentionKeepsACopyOfEveryCell(t *testing.T) {
 			t.Fatalf("want those of six hours and one for each day: %v", all)
 		}
 	}
-	if oldest := all[len(all)-1]; oldest.GetId() != backup.NewID(cluster, midnight.Add(60*time.Hour)) {
+	oldest := all[len(all)-1]
+	if oldest.GetId() != backup.NewID(cluster, midnight.Add(60*time.Hour)) {
 		t.Errorf("the oldest backup is %s, not the last complete one", oldest.GetId())
 	}
 }

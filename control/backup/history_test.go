@@ -51,11 +51,17 @@ func TestChoosingAHistory(t *testing.T) {
 		running                        int
 		candidates, lineage, ambiguous []int
 	}{
-		"two real restores":        {timeline{0: {1}, 2: {3}, 4: {5}}, 4, []int{5}, []int{5, 3, 1}, nil},
-		"no backup since restore":  {timeline{0: {1, 2}}, 3, []int{2}, []int{2, 1}, nil},
-		"the rehearsal wrote last": {timeline{0: {1, 3}, 2: {4, 5}}, 0, []int{5, 3}, []int{3, 1}, nil},
-		"production wrote last":    {timeline{0: {1, 5}, 2: {4}}, 2, []int{5, 4}, []int{4, 1}, nil},
-		"a restore after both":     {timeline{0: {1, 3}, 2: {4}, 5: {6}}, 5, []int{6}, []int{6}, []int{4, 3}},
+		"two real restores": {
+			timeline{0: {1}, 2: {3}, 4: {5}}, 4, []int{5}, []int{5, 3, 1}, nil,
+		},
+		"no backup since restore": {timeline{0: {1, 2}}, 3, []int{2}, []int{2, 1}, nil},
+		"the rehearsal wrote last": {
+			timeline{0: {1, 3}, 2: {4, 5}}, 0, []int{5, 3}, []int{3, 1}, nil,
+		},
+		"production wrote last": {timeline{0: {1, 5}, 2: {4}}, 2, []int{5, 4}, []int{4, 1}, nil},
+		"a restore after both": {
+			timeline{0: {1, 3}, 2: {4}, 5: {6}}, 5, []int{6}, []int{6}, []int{4, 3},
+		},
 	} {
 		all := c.target.backups()
 		lineage, ambiguous := restoredAt(c.running).Lineage(all)
@@ -90,12 +96,20 @@ func TestHistoriesExpireSeparately(t *testing.T) {
 		running, now int
 		kept         []int
 	}{
-		"a rehearsal leaves production alone": {timeline{0: {1, 3, 4}, 2: {5, 900}}, 2, 900, []int{900, 4, 3, 1}},
-		"even before its next backup":         {timeline{0: {1, 898}, 899: {900}}, 899, 900, []int{900, 898, 1}},
-		"each has its own daily backup":       {timeline{0: {25, 26, 40}, 2: {24}}, 0, 40, []int{40, 25, 24}},
-		"a finished rehearsal expires":        {timeline{0: {900}, 2: {3, 4}}, 0, 900, []int{900}},
-		"a predecessor expires":               {timeline{0: {1, 800}, 801: {900}}, 801, 900, []int{900, 800}},
-		"but not before it is replaced":       {timeline{0: {1}}, 899, 900, []int{1}},
+		"a rehearsal leaves production alone": {
+			timeline{0: {1, 3, 4}, 2: {5, 900}}, 2, 900, []int{900, 4, 3, 1},
+		},
+		"even before its next backup": {
+			timeline{0: {1, 898}, 899: {900}}, 899, 900, []int{900, 898, 1},
+		},
+		"each has its own daily backup": {
+			timeline{0: {25, 26, 40}, 2: {24}}, 0, 40, []int{40, 25, 24},
+		},
+		"a finished rehearsal expires": {timeline{0: {900}, 2: {3, 4}}, 0, 900, []int{900}},
+		"a predecessor expires": {
+			timeline{0: {1, 800}, 801: {900}}, 801, 900, []int{900, 800},
+		},
+		"but not before it is replaced": {timeline{0: {1}}, 899, 900, []int{1}},
 	} {
 		all := keep.SetExpiry(c.target.backups(), restoredAt(c.running), hour(c.now))
 		kept := slices.DeleteFunc(all, func(b *pb.Backup) bool {

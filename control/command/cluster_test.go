@@ -34,7 +34,9 @@ func clusterCorpus() map[string]Command {
 			Capacity: placement.Load{Compute: 8_000_000, Jobs: 100_000, Bytes: 1 << 30}, Groups: 8,
 			Hand: 2, Time: 4,
 		},
-		"create-cell-least": CreateCell{Cell: "c", Kind: placement.KindDedicated, Replicas: 1, Time: 4},
+		"create-cell-least": CreateCell{
+			Cell: "c", Kind: placement.KindDedicated, Replicas: 1, Time: 4,
+		},
 		"update-cell": UpdateCell{
 			Cell: "eu-1", Labels: &labels, Capacity: &placement.Load{Compute: 1, Jobs: 2, Bytes: 3},
 			Groups: new(4), Hand: new(1), Time: 5,
@@ -68,7 +70,8 @@ func clusterCorpus() map[string]Command {
 		},
 		"assign-least": Assign{Tenant: "acme", Cell: "eu-1", Time: 10},
 		"create-join-token": CreateJoinToken{
-			Hash: token, Role: RoleCell, Cell: "eu-1", Name: "a", Expires: 3_600_000_000_011, Time: 11,
+			Hash: token, Role: RoleCell, Cell: "eu-1", Name: "a",
+			Expires: 3_600_000_000_011, Time: 11,
 		},
 		"create-join-token-least": CreateJoinToken{
 			Hash: token, Role: RoleGateway, Expires: 12, Time: 11,
@@ -104,7 +107,9 @@ func clusterCorpus() map[string]Command {
 		"update-tenant-rules": UpdateTenant{
 			Tenant: "acme", Time: 1, Rules: &placement.Rules{Require: labels[:1], Apart: "rivals"},
 		},
-		"update-tenant-rules-to-none": UpdateTenant{Tenant: "acme", Time: 1, Rules: &placement.Rules{}},
+		"update-tenant-rules-to-none": UpdateTenant{
+			Tenant: "acme", Time: 1, Rules: &placement.Rules{},
+		},
 	}
 }
 
@@ -126,9 +131,12 @@ func anyClusterCommand(t *rapid.T) Command {
 	copy(hash[:], rapid.SliceOfN(rapid.Byte(), 32, 32).Draw(t, "hash"))
 	var labels []placement.Label
 	for range rapid.IntRange(0, 3).Draw(t, "labels") {
-		labels = append(labels, placement.Label{Key: str.Draw(t, "key"), Value: str.Draw(t, "value")})
+		labels = append(labels, placement.Label{
+			Key: str.Draw(t, "key"), Value: str.Draw(t, "value"),
+		})
 	}
-	switch Type(rapid.IntRange(int(TypeOf(CreateCluster{})), int(TypeOf(Restored{}))).Draw(t, "type")) {
+	switch Type(rapid.IntRange(int(TypeOf(CreateCluster{})), int(TypeOf(Restored{}))).Draw(t,
+		"type")) {
 	case TypeOf(CreateCluster{}):
 		return CreateCluster{str.Draw(t, "id"), at}
 	case TypeOf(SetFeatureLevel{}):
@@ -146,7 +154,8 @@ func anyClusterCommand(t *rapid.T) Command {
 		}
 	case TypeOf(SetCellPhase{}):
 		return SetCellPhase{
-			id, placement.Phase(rapid.Uint8().Draw(t, "phase")), at, rapid.Bool().Draw(t, "evacuate"),
+			id, placement.Phase(rapid.Uint8().Draw(t, "phase")), at,
+			rapid.Bool().Draw(t, "evacuate"),
 		}
 	case TypeOf(SetCellVoters{}):
 		c := SetCellVoters{Cell: id, Generation: unsigned.Draw(t, "generation"), Time: at}
@@ -269,7 +278,9 @@ func TestPartsRejected(t *testing.T) {
 		"another type": appendVarint(nil, 5, 1),
 		"later kind":   appendVarint(nil, 2, 1<<20),
 	} {
-		_, err := Decode(encodeEnvelope(envelope{typ: TypeOf(CreateCell{}), version: 1, body: body}))
+		_, err := Decode(encodeEnvelope(envelope{
+			typ: TypeOf(CreateCell{}), version: 1, body: body,
+		}))
 		if _, ok := errors.AsType[*UnknownError](err); !ok {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -317,7 +328,9 @@ func TestGoldenDetails(t *testing.T) {
 }
 
 func TestDetailIsTruncated(t *testing.T) {
-	c := RegisterAgent{Agent: Agent{Name: "a", Role: RoleGateway, Version: strings.Repeat("é", 1000)}}
+	c := RegisterAgent{
+		Agent: Agent{Name: "a", Role: RoleGateway, Version: strings.Repeat("é", 1000)},
+	}
 	if d := Detail(c); len(d) > DetailBytesMax || !utf8.ValidString(d) ||
 		!strings.HasSuffix(d, " ...") {
 		t.Errorf("%d bytes: %q", len(d), d)
@@ -411,9 +424,12 @@ func TestCheckCluster(t *testing.T) {
 		"update cell, nothing":      {UpdateCell{Cell: "c", Time: 1}, "request"},
 		"update cell, no name":      {UpdateCell{Time: 1}, "name"},
 		"update cell, hand":         {UpdateCell{Cell: "c", Hand: new(65), Time: 1}, "hand"},
-		"update cell, groups":       {UpdateCell{Cell: "c", Groups: new(-1), Time: 1}, "worker_groups"},
+		"update cell, groups": {
+			UpdateCell{Cell: "c", Groups: new(-1), Time: 1}, "worker_groups",
+		},
 		"update cell, labels": {
-			UpdateCell{Cell: "c", Labels: &[]placement.Label{{Key: "", Value: "x"}}, Time: 1}, "labels",
+			UpdateCell{Cell: "c", Labels: &[]placement.Label{{Key: "", Value: "x"}}, Time: 1},
+			"labels",
 		},
 		"update cell, capacity": {
 			UpdateCell{Cell: "c", Capacity: &placement.Load{Jobs: -1}, Time: 1}, "capacity.jobs",
@@ -424,7 +440,8 @@ func TestCheckCluster(t *testing.T) {
 		"phase 0":      {SetCellPhase{Cell: "c", Time: 1}, "phase"},
 		"voters, none": {withVoters(func(c *SetCellVoters) { c.Voters = nil }), "voters"},
 		"voters, many": {
-			withVoters(func(c *SetCellVoters) { c.Voters = make([]Replica, VotersMax+1) }), "voters",
+			withVoters(func(c *SetCellVoters) { c.Voters = make([]Replica, VotersMax+1) }),
+			"voters",
 		},
 		"voters, twice": {
 			withVoters(func(c *SetCellVoters) { c.Voters[1].Name = "a" }), "voters[1]",
@@ -448,9 +465,13 @@ func TestCheckCluster(t *testing.T) {
 		"assign, escapes": {
 			withAssign(func(c *Assign) { c.Decision = "\x1b[2J" }), "decision",
 		},
-		"assign, no text":          {withAssign(func(c *Assign) { c.Decision = "\xff" }), "decision"},
-		"agent, no name":           {withAgent(func(a *Agent) { a.Name = "" }), "name"},
-		"agent, role":              {withAgent(func(a *Agent) { a.Role = RoleStandby + 1 }), "role"},
+		"assign, no text": {
+			withAssign(func(c *Assign) { c.Decision = "\xff" }), "decision",
+		},
+		"agent, no name": {withAgent(func(a *Agent) { a.Name = "" }), "name"},
+		"agent, role": {
+			withAgent(func(a *Agent) { a.Role = RoleStandby + 1 }), "role",
+		},
 		"agent, role 0":            {withAgent(func(a *Agent) { a.Role = 0 }), "role"},
 		"agent, no cell":           {withAgent(func(a *Agent) { a.Cell = "" }), "cell"},
 		"agent, gateway in a cell": {withAgent(func(a *Agent) { a.Role = RoleGateway }), "cell"},
@@ -475,7 +496,8 @@ func TestCheckCluster(t *testing.T) {
 			withToken(func(c *CreateJoinToken) { c.Expires = c.Time }), "lifetime",
 		},
 		"token, a day": {
-			withToken(func(c *CreateJoinToken) { c.Expires = c.Time.Add(JoinTokenLifetimeMax) }), "",
+			withToken(func(c *CreateJoinToken) { c.Expires = c.Time.Add(JoinTokenLifetimeMax) }),
+			"",
 		},
 		"token, more": {
 			withToken(func(c *CreateJoinToken) {
@@ -523,10 +545,12 @@ func TestCheckCluster(t *testing.T) {
 			"placement.compute_min",
 		},
 		"tenant, rules' cell": {
-			UpdateTenant{Tenant: "a", Time: 1, Rules: &placement.Rules{Cell: "*"}}, "placement.cell",
+			UpdateTenant{Tenant: "a", Time: 1, Rules: &placement.Rules{Cell: "*"}},
+			"placement.cell",
 		},
 		"tenant, apart": {
-			UpdateTenant{Tenant: "a", Time: 1, Rules: &placement.Rules{Apart: "*"}}, "placement.apart",
+			UpdateTenant{Tenant: "a", Time: 1, Rules: &placement.Rules{Apart: "*"}},
+			"placement.apart",
 		},
 	} {
 		err := Check(c.command)

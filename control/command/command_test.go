@@ -78,7 +78,8 @@ func corpus() map[string]Command {
 		},
 		"update-tenant-terms": UpdateTenant{
 			Tenant: "acme", Terms: tenancy.TermChanges{
-				tenancy.TermKeysMax - 1: new(int64(0)), tenancy.TermRequestRate - 1: new(int64(300)),
+				tenancy.TermKeysMax - 1:     new(int64(0)),
+				tenancy.TermRequestRate - 1: new(int64(300)),
 			}, Time: 4,
 		},
 		"create-tenant-first-use": CreateTenant{
@@ -107,7 +108,8 @@ func corpus() map[string]Command {
 			},
 		},
 		"pause-tenant": PauseTenant{
-			Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", Refuse: true, Time: 4,
+			Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export",
+			Refuse: true, Time: 4,
 		},
 		"pause-operation":    PauseOperation{Operation: "invoice.export", Time: 4},
 		"resume-operation":   ResumeOperation{Operation: "invoice.export", Time: 4},
@@ -182,9 +184,9 @@ func corpus() map[string]Command {
 			Organization: "g", Limit: new(cell.Rate(1)), Time: 1, Capacity: [2]cell.Rate{2, 3},
 		},
 		"create-key": CreateKey{
-			Key: "key_1", Tenant: "acme", Permissions: []cell.Permission{1, 2, 3}, Description: "ci",
-			Operations: []cell.Operation{"a.b", "c"}, Hash: [32]byte{0: 1, 31: 255}, Time: 5,
-			Expires: 6,
+			Key: "key_1", Tenant: "acme", Permissions: []cell.Permission{1, 2, 3},
+			Description: "ci", Operations: []cell.Operation{"a.b", "c"},
+			Hash: [32]byte{0: 1, 31: 255}, Time: 5, Expires: 6,
 		},
 		"create-key-platform": CreateKey{Key: "key_2", Permissions: []cell.Permission{5}, Time: 5},
 		"create-key-organization": CreateKey{
@@ -276,7 +278,8 @@ func anyCommand(t *rapid.T) Command {
 				Reservation:     [2]cell.Rate{rate("interactive"), rate("batch")},
 				Limit:           rate("limit"),
 				Credit: tenancy.Credit{
-					Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra"),
+					Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"),
+					Extra: rate("extra"),
 				},
 				RunningMax: num.Draw(t, "running"),
 				Starts: tenancy.StartRate{
@@ -290,7 +293,8 @@ func anyCommand(t *rapid.T) Command {
 			Organization: maybe(t, rapid.Just(organization)),
 			Set:          tenancy.Settings(rapid.Uint16().Draw(t, "set")) & storedSettings(),
 		}
-		c.Values = c.Values.Inherit(new(rapid.Make[tenancy.TenantPolicy]().Draw(t, "values")), ^c.Set)
+		c.Values = c.Values.Inherit(new(rapid.Make[tenancy.TenantPolicy]().Draw(t, "values")),
+			^c.Set)
 		return c
 	case 4:
 		return CreateOrganization{
@@ -314,7 +318,8 @@ func anyCommand(t *rapid.T) Command {
 			Time: at, Expires: cell.Instant(num.Draw(t, "expires")), Organization: organization,
 		}
 		for range rapid.IntRange(0, 3).Draw(t, "permissions") {
-			c.Permissions = append(c.Permissions, cell.Permission(rapid.Uint8().Draw(t, "permission")))
+			c.Permissions = append(c.Permissions,
+				cell.Permission(rapid.Uint8().Draw(t, "permission")))
 		}
 		for range rapid.IntRange(0, 3).Draw(t, "operations") {
 			c.Operations = append(c.Operations, cell.Operation(str.Draw(t, "operation")))
@@ -327,11 +332,14 @@ func anyCommand(t *rapid.T) Command {
 }
 
 // maybe draws a value or nil.
-func maybe[T any](t *rapid.T, of *rapid.Generator[T]) *T { return rapid.Ptr(of, true).Draw(t, "maybe") }
+func maybe[T any](t *rapid.T, of *rapid.Generator[T]) *T {
+	return rapid.Ptr(of, true).Draw(t, "maybe")
+}
 
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := rapid.OneOf(rapid.Custom(anyCommand), rapid.Custom(anyMigrationCommand)).Draw(t, "command")
+		c := rapid.OneOf(rapid.Custom(anyCommand), rapid.Custom(anyMigrationCommand)).Draw(t,
+			"command")
 		data := Encode(c)
 		got, err := Decode(data)
 		if err != nil || !reflect.DeepEqual(got, c) {
@@ -359,7 +367,8 @@ func TestDecodeRejects(t *testing.T) {
 		want error
 	}{
 		"later type": {
-			encode(envelope{typ: 999, version: 1, body: body}), &UnknownError{Type: 999, Version: 1},
+			encode(envelope{typ: 999, version: 1, body: body}),
+			&UnknownError{Type: 999, Version: 1},
 		},
 		"later type, ignorable": {
 			encode(envelope{typ: 999, version: 1, ignore: true}),
@@ -469,7 +478,8 @@ func TestCheck(t *testing.T) {
 			withTenant(func(c *CreateTenant) { c.Values.BacklogJobsMax = -1 }), "backlog_jobs_max",
 		},
 		"tenant, bytes": {
-			withTenant(func(c *CreateTenant) { c.Values.BacklogBytesMax = -1 }), "backlog_bytes_max",
+			withTenant(func(c *CreateTenant) { c.Values.BacklogBytesMax = -1 }),
+			"backlog_bytes_max",
 		},
 		"tenant, no time":   {withTenant(func(c *CreateTenant) { c.Time = 0 }), "time"},
 		"update":            {corpus()["update-tenant"], ""},
@@ -591,7 +601,8 @@ func TestCheck(t *testing.T) {
 			CreateKey{Key: "k", Permissions: []cell.Permission{1}, Time: 1}, "",
 		},
 		"organization's key": {
-			CreateKey{Key: "k", Organization: "o|1", Permissions: []cell.Permission{1, 2}, Time: 1}, "",
+			CreateKey{Key: "k", Organization: "o|1", Permissions: []cell.Permission{1, 2}, Time: 1},
+			"",
 		},
 		"organization's worker": {
 			CreateKey{Key: "k", Organization: "o", Permissions: []cell.Permission{3}, Time: 1},
@@ -599,24 +610,29 @@ func TestCheck(t *testing.T) {
 		},
 		"key of two": {
 			CreateKey{
-				Key: "k", Organization: "o", Tenant: "t", Permissions: []cell.Permission{1}, Time: 1,
+				Key: "k", Organization: "o", Tenant: "t",
+				Permissions: []cell.Permission{1}, Time: 1,
 			}, "organization",
 		},
 		"access": {
-			RecordAccess{Tenant: "größe", Calls: []Calls{{"GetJob", 3}, {"ListJobs", 1}}, Time: 1}, "",
+			RecordAccess{Tenant: "größe", Calls: []Calls{{"GetJob", 3}, {"ListJobs", 1}}, Time: 1},
+			"",
 		},
 		"access, nothing": {RecordAccess{Tenant: "t", Time: 1}, "calls"},
 		"access, out of order": {
-			RecordAccess{Tenant: "t", Calls: []Calls{{"ListJobs", 1}, {"GetJob", 3}}, Time: 1}, "calls",
+			RecordAccess{Tenant: "t", Calls: []Calls{{"ListJobs", 1}, {"GetJob", 3}}, Time: 1},
+			"calls",
 		},
 		"platform's work key": {
 			CreateKey{Key: "k", Permissions: []cell.Permission{3}, Time: 1}, "",
 		},
 		"key, star operation": {
-			withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "*"} }), "operations[1]",
+			withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "*"} }),
+			"operations[1]",
 		},
 		"key, operation twice": {
-			withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "a"} }), "operations[1]",
+			withKey(func(c *CreateKey) { c.Operations = []cell.Operation{"a", "a"} }),
+			"operations[1]",
 		},
 		"key, many operations": {
 			withKey(func(c *CreateKey) { c.Operations = make([]cell.Operation, OperationsMax+1) }),

@@ -50,10 +50,12 @@ func migrationCorpus() map[string]Command {
 		"advance-migration-gates": advance(migrate.Event{
 			Kind: migrate.EventGates, Gates: gates, Why: "lag",
 		}),
-		"advance-migration-progress": advance(migrate.Event{Kind: migrate.EventProgress, Progress: &migrate.Progress{
-			JobsTotal: 1, JobsCopied: 2, BytesCopied: 3, LagRecords: 4, LagBytes: 5, LagTime: 6,
-			BytesPerSecond: 7, Throttled: true, At: 8,
-		}}),
+		"advance-migration-progress": advance(migrate.Event{
+			Kind: migrate.EventProgress, Progress: &migrate.Progress{
+				JobsTotal: 1, JobsCopied: 2, BytesCopied: 3, LagRecords: 4, LagBytes: 5, LagTime: 6,
+				BytesPerSecond: 7, Throttled: true, At: 8,
+			},
+		}),
 		"advance-migration-no-progress": advance(migrate.Event{
 			Kind: migrate.EventProgress, Progress: &migrate.Progress{},
 		}),
@@ -67,7 +69,8 @@ func migrationCorpus() map[string]Command {
 			Kind: migrate.EventThrottle, BytesPerSecond: 1 << 20,
 		}),
 		"audited-migration": Audited{
-			Actor: "key_1", Command: advance(migrate.Event{Kind: migrate.EventAbort, Why: `not "now"`}),
+			Actor:   "key_1",
+			Command: advance(migrate.Event{Kind: migrate.EventAbort, Why: `not "now"`}),
 		},
 		"forget-migration": ForgetMigration{ID: "m_1", Time: 21},
 	}
@@ -139,7 +142,9 @@ func anyMigrationCommand(t *rapid.T) Command {
 }
 
 func TestCheckMigration(t *testing.T) {
-	start := func(change func(*StartMigration)) Command { return modified("start-migration", change) }
+	start := func(change func(*StartMigration)) Command {
+		return modified("start-migration", change)
+	}
 	gates := func(change func(*migrate.Event)) Command {
 		return modified("advance-migration-gates", func(c *AdvanceMigration) {
 			c.Event.Gates = append([]migrate.Gate{}, c.Event.Gates...)
@@ -165,7 +170,8 @@ func TestCheckMigration(t *testing.T) {
 			start(func(c *StartMigration) { c.Options.PauseMax = 0 }), "options.pause_max",
 		},
 		"no bytes": {
-			start(func(c *StartMigration) { c.Options.BytesPerSecond = 0 }), "options.bytes_per_second",
+			start(func(c *StartMigration) { c.Options.BytesPerSecond = 0 }),
+			"options.bytes_per_second",
 		},
 		"canary": {
 			start(func(c *StartMigration) { c.Options.CanaryJobs = -1 }), "options.canary_jobs",
@@ -174,7 +180,8 @@ func TestCheckMigration(t *testing.T) {
 			start(func(c *StartMigration) { c.Options.CanaryTime = -1 }), "options.canary_time",
 		},
 		"window": {
-			start(func(c *StartMigration) { c.Options.RollbackWindow = -1 }), "options.rollback_window",
+			start(func(c *StartMigration) { c.Options.RollbackWindow = -1 }),
+			"options.rollback_window",
 		},
 		"one class": {start(func(c *StartMigration) { c.Order[1] = c.Order[0] }), "order"},
 		"no class":  {start(func(c *StartMigration) { c.Order[1] = 0 }), "order"},
@@ -211,7 +218,8 @@ func TestCheckMigration(t *testing.T) {
 		},
 		"event, why": {
 			AdvanceMigration{
-				ID: "m", Event: migrate.Event{Kind: migrate.EventAbort, Why: longest + "x", Time: 1},
+				ID:    "m",
+				Event: migrate.Event{Kind: migrate.EventAbort, Why: longest + "x", Time: 1},
 			}, "why",
 		},
 		"progress": {
@@ -234,7 +242,8 @@ func TestCheckMigration(t *testing.T) {
 			gates(func(e *migrate.Event) { e.Gates[1].Verdict = 0 }), "gates[1].verdict",
 		},
 		"gate, long evidence": {
-			gates(func(e *migrate.Event) { e.Gates[0].Evidence = longest + "x" }), "gates[0].evidence",
+			gates(func(e *migrate.Event) { e.Gates[0].Evidence = longest + "x" }),
+			"gates[0].evidence",
 		},
 		"gate, two lines": {
 			gates(func(e *migrate.Event) { e.Gates[0].Evidence = "a\nb" }), "gates[0].evidence",
@@ -275,19 +284,24 @@ func TestUnknownMigrationFieldsAreRejected(t *testing.T) {
 		typ  Type
 		body []byte
 	}{
-		"later class":   {TypeOf(StartMigration{}), appendVarint(nil, 8, 3)},
-		"later option":  {TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 8, 1))},
-		"huge priority": {TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 7, 1<<40))},
+		"later class":  {TypeOf(StartMigration{}), appendVarint(nil, 8, 3)},
+		"later option": {TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 8, 1))},
+		"huge priority": {
+			TypeOf(StartMigration{}), appendBytes(nil, 7, appendVarint(nil, 7, 1<<40)),
+		},
 		"later kind":    {TypeOf(AdvanceMigration{}), event(appendVarint(nil, 1, 300))},
 		"huge attempt":  {TypeOf(AdvanceMigration{}), event(appendVarint(nil, 2, 1<<40))},
 		"event's class": {TypeOf(AdvanceMigration{}), event(appendVarint(nil, 6, 3))},
 		"short digest":  {TypeOf(AdvanceMigration{}), event(appendBytes(nil, 9, []byte{1}))},
-		"later in gate": {TypeOf(AdvanceMigration{}), event(appendBytes(nil, 11, appendVarint(nil, 4, 1)))},
+		"later in gate": {
+			TypeOf(AdvanceMigration{}), event(appendBytes(nil, 11, appendVarint(nil, 4, 1))),
+		},
 		"huge verdict": {
 			TypeOf(AdvanceMigration{}), event(appendBytes(nil, 11, appendVarint(nil, 2, 1<<9))),
 		},
 		"text, a number": {
-			TypeOf(AdvanceMigration{}), event(appendBytes(nil, 12, appendBytes(nil, 1, []byte("x")))),
+			TypeOf(AdvanceMigration{}),
+			event(appendBytes(nil, 12, appendBytes(nil, 1, []byte("x")))),
 		},
 		"later, progress": {
 			TypeOf(AdvanceMigration{}), event(appendBytes(nil, 12, appendVarint(nil, 10, 1))),

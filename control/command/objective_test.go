@@ -11,7 +11,9 @@ import (
 func TestObjectivesNeedLevel4(t *testing.T) {
 	create := CreateTenant{Tenant: "an id that needs level 3"}
 	create.Values.Terms.Set(tenancy.TermBatchObjectivePPM, 1)
-	remove := UpdateTenant{Terms: tenancy.TermChanges{tenancy.TermBatchObjectivePPM - 1: new(int64)}}
+	remove := UpdateTenant{
+		Terms: tenancy.TermChanges{tenancy.TermBatchObjectivePPM - 1: new(int64)},
+	}
 	for name, level := range map[string]func() (int, string){
 		"set": create.level, "remove": remove.level,
 	} {

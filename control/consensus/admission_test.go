@@ -73,7 +73,8 @@ func TestReplicaThatLostItsLogRejectsAllPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	wiped.group.Admit()
-	if err := c.leader().group.AddPeer(t.Context(), Peer{ID: wiped.id, Address: wiped.id}); err != nil {
+	err := c.leader().group.AddPeer(t.Context(), Peer{ID: wiped.id, Address: wiped.id})
+	if err != nil {
 		t.Fatal(err)
 	}
 	c.converge(acked)

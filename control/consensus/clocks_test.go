@@ -44,7 +44,8 @@ func TestWrongClockDoesNotLead(t *testing.T) {
 	}
 	odd := c.replicas["a"].group
 	s := odd.Clocks()
-	if !s.Wrong || (s.Ahead-time.Hour).Abs() > time.Minute || len(s.Peers) != 2 || !odd.DoubtsClock() {
+	if !s.Wrong || (s.Ahead-time.Hour).Abs() > time.Minute || len(s.Peers) != 2 ||
+		!odd.DoubtsClock() {
 		t.Errorf("the replica's own status is %+v", s)
 	}
 	off["a"].Store(0)

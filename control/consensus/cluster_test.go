@@ -474,7 +474,8 @@ func TestSnapshotOverAGap(t *testing.T) {
 	c.converge(acked)
 	c.converge(acked) // the first number may have come inside a snapshot; this one is an entry
 	if at := again.group.Stats().SnapshotIndex; at < last-8 {
-		t.Errorf("the newest snapshot of the replica that was behind is of %d, want one from the leader", at)
+		t.Errorf("the newest snapshot of the replica that was behind is of %d, want one from the leader",
+			at)
 	}
 	first, err := again.group.files.guard.FirstIndex()
 	if err != nil || first <= last-8 {
@@ -523,7 +524,9 @@ func TestReplacedReplica(t *testing.T) {
 		})
 	}
 	for range 2 {
-		c.try("remove", func() error { return c.leader().group.RemovePeer(t.Context(), lost.id, 3) })
+		c.try("remove", func() error {
+			return c.leader().group.RemovePeer(t.Context(), lost.id, 3)
+		})
 	}
 	c.checkVoters("a", "b", "c", "d", lost.id)
 	if n := c.leader().group.Stats().Voters; n != 3 {
@@ -550,7 +553,8 @@ func (c *cluster) try(what string, do func() error) {
 			return
 		}
 		// On a busy machine leadership moves, and heartbeats are late.
-		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrQuorum) {
+		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknown) &&
+			!errors.Is(err, ErrQuorum) {
 			c.t.Fatalf("%s: %v", what, err)
 		}
 	}
@@ -712,13 +716,15 @@ func (c *cluster) diverge(id string, entries int) {
 	}
 	term, err := readNumber(f.votes, keyCurrentTerm)
 	last, lastErr := f.log.LastIndex()
-	if err := errors.Join(err, lastErr, f.guard.SetUint64([]byte(keyCurrentTerm), term+1)); err != nil {
+	err = errors.Join(err, lastErr, f.guard.SetUint64([]byte(keyCurrentTerm), term+1))
+	if err != nil {
 		c.t.Fatal(err)
 	}
 	var tail []*raft.Log
 	for i := range uint64(entries) {
 		entry := &raft.Log{
-			Index: last + 1 + i, Term: term + 1, Type: raft.LogCommand, Data: ledgerEntry(1<<40+i, 10),
+			Index: last + 1 + i, Term: term + 1, Type: raft.LogCommand,
+			Data: ledgerEntry(1<<40+i, 10),
 		}
 		tail = append(tail, entry)
 	}

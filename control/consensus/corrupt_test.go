@@ -148,7 +148,8 @@ func TestDamageIsRejectedOrHarmless(t *testing.T) {
 			data[at] ^= 1 << rapid.IntRange(0, 7).Draw(rt, "bit")
 			writeFile(t, path, data)
 		case "zero":
-			clear(data[at:min(len(data), at+rapid.SampledFrom([]int{1, 8, 512, 4096}).Draw(rt, "bytes"))])
+			clear(data[at:min(len(data),
+				at+rapid.SampledFrom([]int{1, 8, 512, 4096}).Draw(rt, "bytes"))])
 			writeFile(t, path, data)
 		case "cut":
 			writeFile(t, path, data[:at])
@@ -171,7 +172,8 @@ func TestDamageIsRejectedOrHarmless(t *testing.T) {
 				return changed == votesName && name != votesName
 			})
 			if len(differ) > 0 {
-				rt.Fatalf("%s of %s at %d: refused (%v), but changed %v", kind, name, at, err, differ)
+				rt.Fatalf("%s of %s at %d: refused (%v), but changed %v",
+					kind, name, at, err, differ)
 			}
 		}
 	})

@@ -180,7 +180,9 @@ func startChild(
 }
 
 // checkLedger opens the directory and checks that it has every acknowledged number.
-func checkLedger(t *testing.T, dir string, acked map[uint64]bool, proposedMax uint64) (applied int) {
+func checkLedger(
+	t *testing.T, dir string, acked map[uint64]bool, proposedMax uint64,
+) (applied int) {
 	t.Helper()
 	l := newLedger()
 	g := openGroup(t, crashConfig(dir), l)

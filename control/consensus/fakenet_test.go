@@ -72,7 +72,9 @@ func (n *fakeNet) heal(address string) {
 }
 
 // connect makes both ends of a connection.
-func (n *fakeNet) connect(from, to string) (near, far net.Conn, listener *fakeTransport, err error) {
+func (n *fakeNet) connect(
+	from, to string,
+) (near, far net.Conn, listener *fakeTransport, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	listener = n.at[to]

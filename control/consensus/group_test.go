@@ -202,7 +202,8 @@ func TestProposalsKeepTheirOrder(t *testing.T) {
 	for i, p := range proposals {
 		result, index, err := p.Wait(testContext(t))
 		if err != nil || result != uint64(i+1) || index <= last {
-			t.Fatalf("proposal %d: result %v index %d (after %d) error %v", i, result, index, last, err)
+			t.Fatalf("proposal %d: result %v index %d (after %d) error %v",
+				i, result, index, last, err)
 		}
 		last = index
 	}
@@ -369,7 +370,8 @@ func TestFirstStartCanBeInterrupted(t *testing.T) {
 				func(err error) { t.Error(err) }); err != nil {
 				t.Fatal(err)
 			}
-			if err := errors.Join(f.guard.SetUint64([]byte(keyCurrentTerm), 1), f.close()); err != nil {
+			err := errors.Join(f.guard.SetUint64([]byte(keyCurrentTerm), 1), f.close())
+			if err != nil {
 				t.Fatal(err)
 			}
 		},

@@ -70,7 +70,8 @@ func newTestGuard(t *testing.T, s *fakeStore, deadline time.Duration, onFatal fu
 	if err := p.watch(dir); err != nil {
 		t.Fatal(err)
 	}
-	return newGuard(s, s, m, p, openReserve(dir, 64<<10, quietConfig(dir).Logger), deadline, onFatal)
+	return newGuard(s, s, m, p, openReserve(dir, 64<<10, quietConfig(dir).Logger),
+		deadline, onFatal)
 }
 
 func testEntry(index uint64) *raft.Log {
@@ -203,7 +204,8 @@ func TestEntriesHaveChecksums(t *testing.T) {
 			if err := s.GetLog(1, &stored); err != nil {
 				t.Fatal(err)
 			}
-			stored.Data, stored.Extensions = slices.Clone(stored.Data), slices.Clone(stored.Extensions)
+			stored.Data, stored.Extensions = slices.Clone(stored.Data),
+				slices.Clone(stored.Extensions)
 			damage(&stored)
 			at := stored.Index
 			stored.Index = 1
@@ -226,7 +228,8 @@ func TestMissingEntryDiffersFromEndOfLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, index := range []uint64{4, 8} {
-		if err := g.GetLog(index, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) || fatal != 0 {
+		err := g.GetLog(index, new(raft.Log))
+		if !errors.Is(err, raft.ErrLogNotFound) || fatal != 0 {
 			t.Fatalf("entry %d, outside: %v", index, err)
 		}
 	}
@@ -375,8 +378,10 @@ func TestProposalErrors(t *testing.T) {
 		from error
 		want []error
 	}{
-		"not leader":    {raft.ErrNotLeader, []error{ErrNotApplied, ErrNotLeader}},
-		"transfer":      {raft.ErrLeadershipTransferInProgress, []error{ErrNotApplied, ErrNotLeader}},
+		"not leader": {raft.ErrNotLeader, []error{ErrNotApplied, ErrNotLeader}},
+		"transfer": {
+			raft.ErrLeadershipTransferInProgress, []error{ErrNotApplied, ErrNotLeader},
+		},
 		"enqueue":       {raft.ErrEnqueueTimeout, []error{ErrNotApplied}},
 		"restore":       {raft.ErrAbortedByRestore, []error{ErrUnknown}},
 		"lost":          {raft.ErrLeadershipLost, []error{ErrUnknown}},

@@ -96,7 +96,9 @@ func TestRecoverFromOneReplica(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(kept, votesName)); err != nil {
 				t.Errorf("the superseded log was not kept: %v", err)
 			}
-			c.await("b is added", func() bool { return c.leader().group.AddPeer(t.Context(), p) == nil })
+			c.await("b is added", func() bool {
+				return c.leader().group.AddPeer(t.Context(), p) == nil
+			})
 			c.converge(acked)
 		})
 	}

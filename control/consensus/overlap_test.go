@@ -43,7 +43,8 @@ func TestEntryIsSentDuringLeadersWriteAndCommittedAfterIt(t *testing.T) {
 		// A round of heartbeats gives Raft the time to commit.
 		if leader.group.Verify(t.Context()) == nil {
 			if got := leader.group.Stats().CommitIndex; got > before.LastIndex {
-				t.Errorf("%d voters: entry %d was committed before the leader had it", len(ids), got)
+				t.Errorf("%d voters: entry %d was committed before the leader had it",
+					len(ids), got)
 			}
 		}
 		release()
@@ -118,7 +119,8 @@ func TestStoreWaitsForBackgroundWriteAndReportsItsFailure(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g, s := blockedGuard(t, 3)
 				s.err, g.stable = fault, newFakeStore() // so that only the log can block
-				if err := errors.Join(g.StoreLog(testEntry(1)), g.GetLog(1, &raft.Log{})); err != nil {
+				err := errors.Join(g.StoreLog(testEntry(1)), g.GetLog(1, &raft.Log{}))
+				if err != nil {
 					t.Fatal(err)
 				}
 				waited, err := waitsForDisk(s, func() error { return call(g) })

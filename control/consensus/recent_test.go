@@ -42,7 +42,8 @@ func TestRecentEntriesChangeNoRead(t *testing.T) {
 			var got, want raft.Log
 			gotErr, wantErr := cached.GetLog(index, &got), plain.GetLog(index, &want)
 			if !errors.Is(gotErr, wantErr) || !reflect.DeepEqual(got, want) {
-				t.Fatalf("entry %d has term %d, %v; want term %d, %v", index, got.Term, gotErr, want.Term, wantErr)
+				t.Fatalf("entry %d has term %d, %v; want term %d, %v",
+					index, got.Term, gotErr, want.Term, wantErr)
 			}
 		}
 	})

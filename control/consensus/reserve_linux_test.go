@@ -141,7 +141,8 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 		g := openGroup(t, cfg, s)
 		accepted := fillDisk(t, g)
 		if accepted < 500 {
-			t.Errorf("round %d: a 48 MiB disk accepted %d jobs of 16 KiB, want at least 500", round, accepted)
+			t.Errorf("round %d: a 48 MiB disk accepted %d jobs of 16 KiB, want at least 500",
+				round, accepted)
 		}
 		closeGroup(t, g)
 		other := takeFreeSpace(t, disk)
@@ -156,7 +157,9 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 		if s.count() != 0 {
 			t.Errorf("round %d: %d jobs are left", round, s.count())
 		}
-		awaitStats(t, g, "the log has its reserve back", func(Stats) bool { return missing(t, g) == 0 })
+		awaitStats(t, g, "the log has its reserve back", func(Stats) bool {
+			return missing(t, g) == 0
+		})
 		if err := os.Remove(other); err != nil {
 			t.Fatal(err)
 		}

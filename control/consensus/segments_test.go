@@ -241,7 +241,8 @@ func TestSegmentFilesAreAccountedFor(t *testing.T) {
 		if err := os.Rename(last, last+".away"); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := openTestSegments(t, dir, progress{LastIndex: 40}); !errors.Is(err, ErrCorrupt) {
+		_, _, err := openTestSegments(t, dir, progress{LastIndex: 40})
+		if !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("opened: %v", err)
 		}
 		if err := os.Rename(last+".away", last); err != nil {
@@ -270,7 +271,8 @@ func TestTornFillOfASegment(t *testing.T) {
 			copies++
 		}}
 		index := uint64(1)
-		for ; copies < 2; index++ { // the second segment's: the first one's write also has the file's header
+		// the second segment's: the first one's write also has the file's header
+		for ; copies < 2; index++ {
 			if err := log.StoreLog(sizedEntry(index, size)); err != nil {
 				t.Fatal(err)
 			}
@@ -287,7 +289,8 @@ func TestTornFillOfASegment(t *testing.T) {
 					defer closeBoth()
 					end, err := log.LastIndex()
 					if err != nil || (end != last && end != last-1) {
-						t.Fatalf("the log ends at %d, %v, want %d or the one before", end, err, last)
+						t.Fatalf("the log ends at %d, %v, want %d or the one before",
+							end, err, last)
 					}
 					for next := end + 1; next <= end+20; next++ {
 						if err := log.StoreLog(sizedEntry(next, size)); err != nil {

@@ -81,7 +81,9 @@ func TestSnapshotsFollowBytes(t *testing.T) {
 		t.Fatalf("below the threshold: %+v", stats)
 	}
 	propose(t, g, data)
-	stats := awaitStats(t, g, "a snapshot of 256 KiB", func(s Stats) bool { return s.Snapshots == 1 })
+	stats := awaitStats(t, g, "a snapshot of 256 KiB", func(s Stats) bool {
+		return s.Snapshots == 1
+	})
 	if stats.SnapshotBytes < 256<<10 || stats.SnapshotAt != stats.SnapshotBytes {
 		t.Fatalf("after a snapshot larger than the threshold: %+v", stats)
 	}

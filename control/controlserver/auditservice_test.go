@@ -13,12 +13,16 @@ func TestListAuditIncludesRetainedRecords(t *testing.T) {
 	const changes = 5
 	r := start(t)
 	for i := range changes {
-		req := &pb.CreateOrganizationRequest{Id: fmt.Sprint("o", i), TenantPrefix: fmt.Sprint("o", i, "-")}
+		req := &pb.CreateOrganizationRequest{
+			Id: fmt.Sprint("o", i), TenantPrefix: fmt.Sprint("o", i, "-"),
+		}
 		if _, err := r.groups.CreateOrganization(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
 	}
-	routine := command.RecordAccess{Tenant: "acme", Calls: []command.Calls{{Method: "GetJob", Count: 1}}, Time: 1}
+	routine := command.RecordAccess{
+		Tenant: "acme", Calls: []command.Calls{{Method: "GetJob", Count: 1}}, Time: 1,
+	}
 	for range state.AuditMax {
 		if _, err := r.proposeAs(t.Context(), actorControl, routine); err != nil {
 			t.Fatal(err)
@@ -32,7 +36,8 @@ func TestListAuditIncludesRetainedRecords(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, record := range resp.GetRecords() {
-				if record.GetAction() == "create-organization" && len(record.GetPreviousHash()) > 0 {
+				if record.GetAction() == "create-organization" &&
+					len(record.GetPreviousHash()) > 0 {
 					got++
 				}
 				if record.GetSequence() == resp.GetFirstSequence() {

@@ -59,11 +59,13 @@ func TestSlowBackupsDoNotOverlap(t *testing.T) {
 		second := <-starts
 		if stamp := download.GetStartTime().AsTime(); second.Sub(first) < duration ||
 			!stamp.Equal(second) {
-			t.Errorf("backups started at %v and %v, the second with the time %v", first, second, stamp)
+			t.Errorf("backups started at %v and %v, the second with the time %v",
+				first, second, stamp)
 		}
 		third, fourth := <-starts, <-starts
 		if third.Sub(second) < duration || fourth.Sub(third) <= duration {
-			t.Errorf("after the download at %v, backups started at %v and %v", second, third, fourth)
+			t.Errorf("after the download at %v, backups started at %v and %v",
+				second, third, fourth)
 		}
 		schedule.Wait()
 	})

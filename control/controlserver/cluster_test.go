@@ -185,7 +185,8 @@ func (g *fakeGroup) Restore(_ context.Context, r io.Reader) (consensus.SavedInfo
 		return consensus.SavedInfo{}, err
 	}
 	if err := g.machine.CheckSnapshot(bytes.NewReader(data)); err != nil {
-		return consensus.SavedInfo{}, errors.Join(consensus.ErrNotApplied, consensus.ErrCorrupt, err)
+		return consensus.SavedInfo{}, errors.Join(consensus.ErrNotApplied,
+			consensus.ErrCorrupt, err)
 	}
 	var amended bytes.Buffer
 	if err := g.machine.AmendSnapshot(&amended, bytes.NewReader(data)); err != nil {
@@ -591,7 +592,9 @@ func (c *cluster) openCell(id cell.ID, capacity float64, labels map[string]strin
 
 func (c *cluster) tenantIn(id string, rules *fairleadv1.PlacementRules) *fairleadv1.Tenant {
 	c.t.Helper()
-	a, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{Id: id, Placement: rules})
+	a, err := c.Tenants().CreateTenant(c.ctx, &fairleadv1.CreateTenantRequest{
+		Id: id, Placement: rules,
+	})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -601,7 +604,8 @@ func (c *cluster) tenantIn(id string, rules *fairleadv1.PlacementRules) *fairlea
 
 func (c *cluster) bootstrap() {
 	c.t.Helper()
-	_, err := c.Registry().Bootstrap(asPeer(c.t.Context(), command.RoleControl, "control-1", ""), &fairleadv1.BootstrapRequest{
+	_, err := c.Registry().Bootstrap(asPeer(c.t.Context(), command.RoleControl, "control-1",
+		""), &fairleadv1.BootstrapRequest{
 		AdminKeyHash: bytes.Repeat([]byte{7}, 32),
 	})
 	if err != nil {
@@ -627,7 +631,9 @@ func TestCellsFormAndAcceptTenants(t *testing.T) {
 		east := c.openCell("east", 100, map[string]string{"zone": "east"})
 		west := c.openCell("west", 100, map[string]string{"zone": "west"})
 		for id, zone := range map[string]string{"ash": "east", "elm": "west"} {
-			got := c.tenantIn(id, &fairleadv1.PlacementRules{Require: map[string]string{"zone": zone}})
+			got := c.tenantIn(id, &fairleadv1.PlacementRules{
+				Require: map[string]string{"zone": zone},
+			})
 			if got.GetCell() != zone || got.GetEpoch() == 0 {
 				t.Errorf("%v", got)
 			}

@@ -31,7 +31,8 @@ func TestOutboxReports(t *testing.T) {
 		}
 	}
 	want(0, &pb.ReportOutboxRequest{Pending: 3, OldestPending: durationpb.New(time.Minute)}, "")
-	want(0, &pb.ReportOutboxRequest{Pending: 3, OldestPending: durationpb.New(time.Hour)}, "3 rows are pending")
+	want(0, &pb.ReportOutboxRequest{Pending: 3, OldestPending: durationpb.New(time.Hour)},
+		"3 rows are pending")
 	want(0, &pb.ReportOutboxRequest{Unreadable: true}, "cannot read")
 	want(0, &pb.ReportOutboxRequest{}, "")
 	want(3*time.Minute, nil, "no relay has reported")

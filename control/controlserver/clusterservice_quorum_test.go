@@ -23,13 +23,15 @@ func TestPlanRecovery(t *testing.T) {
 		logs        logs
 		named, want string
 	}{
-		"nobody":                  {nil, "", reasonNoSurvivor},
-		"a later term wins":       {logs{log("a", 1, 9), log("b", 2, 5)}, "", "b"},
-		"a longer log wins":       {logs{log("a", 2, 9), log("b", 2, 5)}, "", "a"},
-		"an equal log by name":    {logs{log("a", 2, 5), log("b", 2, 5)}, "b", "b"},
-		"a shorter log by name":   {logs{log("a", 2, 9), log("b", 2, 5)}, "b", reasonNoSurvivor},
-		"a leader":                {logs{led}, "", reasonQuorumIntact},
-		"a majority":              {logs{log("a", 1, 5), log("b", 1, 5), log("c", 1, 5)}, "", reasonQuorumIntact},
+		"nobody":                {nil, "", reasonNoSurvivor},
+		"a later term wins":     {logs{log("a", 1, 9), log("b", 2, 5)}, "", "b"},
+		"a longer log wins":     {logs{log("a", 2, 9), log("b", 2, 5)}, "", "a"},
+		"an equal log by name":  {logs{log("a", 2, 5), log("b", 2, 5)}, "b", "b"},
+		"a shorter log by name": {logs{log("a", 2, 9), log("b", 2, 5)}, "b", reasonNoSurvivor},
+		"a leader":              {logs{led}, "", reasonQuorumIntact},
+		"a majority": {
+			logs{log("a", 1, 5), log("b", 1, 5), log("c", 1, 5)}, "", reasonQuorumIntact,
+		},
 		"a namesake has no votes": {logs{log("a", 1, 5), log("b", 1, 5), rejoined}, "", "a"},
 	} {
 		plan, err := chooseSurvivor(c.logs, c.named)

@@ -93,7 +93,9 @@ func TestDiffMigration(t *testing.T) {
 			other := maps.Clone(records)
 			edit(other)
 			east.set(func() { east.held = heldRecords{records: records, change: 7} })
-			west.set(func() { west.held = heldRecords{records: other, change: change, filled: true} })
+			west.set(func() {
+				west.held = heldRecords{records: other, change: change, filled: true}
+			})
 		}
 		diff := func() (found []string, last *fairleadv1.DiffMigrationResponse) {
 			t.Helper()
@@ -144,7 +146,8 @@ func TestPlanMigration(t *testing.T) {
 			return migrate.CellSeen{Reachable: true, CommitP99: m.GetCommitP99().AsDuration()}
 		}
 		index := c.machine.View().Index()
-		p, err := c.Migrations().PlanMigration(c.ctx, &fairleadv1.PlanMigrationRequest{Tenant: "ash"})
+		p, err := c.Migrations().PlanMigration(c.ctx,
+			&fairleadv1.PlanMigrationRequest{Tenant: "ash"})
 		if err != nil || p.GetSource() != "east" || p.GetTarget() != "west" ||
 			len(p.GetGates()) == 0 || c.machine.View().Index() != index {
 			t.Errorf("%v, %v", p, err)

@@ -27,7 +27,8 @@ func TestFirstUseRateIsPerKey(t *testing.T) {
 	for o.takeToken(now, "flood", FirstUseRateDefault) == nil {
 		created++
 	}
-	if err := o.takeToken(now, "other", FirstUseRateDefault); err != nil || created != FirstUseBurst {
+	err := o.takeToken(now, "other", FirstUseRateDefault)
+	if err != nil || created != FirstUseBurst {
 		t.Errorf("another key after %d tenants: %v", created, err)
 	}
 	if err := o.takeToken(now.Add(time.Second), "flood", FirstUseRateDefault); err != nil {
@@ -61,7 +62,9 @@ func floodWithTenants(t *testing.T, organization string, cells int) {
 		command.CreateOrganization{
 			Organization: "reseller", TenantPrefix: "reseller-", Time: c.instant(),
 		},
-		command.CreateKey{Key: "key_other", Hash: [32]byte{1}, Permissions: submit, Time: c.instant()},
+		command.CreateKey{
+			Key: "key_other", Hash: [32]byte{1}, Permissions: submit, Time: c.instant(),
+		},
 		command.CreateKey{
 			Key: "key_flood", Hash: [32]byte{2}, Permissions: submit, Time: c.instant(),
 			Organization: cell.OrganizationID(organization),

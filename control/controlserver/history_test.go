@@ -160,7 +160,9 @@ func TestAuditShowsTermsInWords(t *testing.T) {
 			{cell.Level4, "payload_bytes_max=1024 overflow=2"},
 			{cell.Level5, "payload_bytes_max=1KiB overflow=sideline"},
 		} {
-			_, err := c.propose(c.ctx, command.SetFeatureLevel{Level: step.level, Time: c.instant()})
+			_, err := c.propose(c.ctx, command.SetFeatureLevel{
+				Level: step.level, Time: c.instant(),
+			})
 			_, updated := c.Tenants().UpdateTenant(c.ctx, &fairleadv1.UpdateTenantRequest{
 				Id: "ash", Terms: map[string]int64{"overflow": 2, "payload_bytes_max": 1024},
 			})

@@ -43,7 +43,8 @@ func TestBootstrapOnce(t *testing.T) {
 		}
 		g, err := c.Cluster().GetCluster(c.ctx, &fairleadv1.GetClusterRequest{})
 		if err != nil || g.GetClusterId() != "cluster-x" || g.GetFeatureLevel() != 1 ||
-			int(g.GetFeatureLevelMax()) != command.FeatureLevelMax() || g.GetLeader() != "control-1" {
+			int(g.GetFeatureLevelMax()) != command.FeatureLevelMax() ||
+			g.GetLeader() != "control-1" {
 			t.Errorf("%v, %v", g, err)
 		}
 	})
@@ -143,7 +144,8 @@ func TestJoin(t *testing.T) {
 		}
 		late := c.token(command.RoleGateway, "", "")
 		<-time.After(time.Hour)
-		if _, err := join(late, "g3", "csr"); rejection.From(err).GetReason() != "JOIN_TOKEN_INVALID" {
+		_, err = join(late, "g3", "csr")
+		if rejection.From(err).GetReason() != "JOIN_TOKEN_INVALID" {
 			t.Error(err)
 		}
 		// An agent that has been silent for an hour may be replaced.
@@ -302,7 +304,8 @@ func TestFeatureLevel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if level, least := (clusterService{c.Server}).commonLevel(r); level != command.FeatureLevelMax() || least != "control-1" {
+		level, least := (clusterService{c.Server}).commonLevel(r)
+		if level != command.FeatureLevelMax() || least != "control-1" {
 			t.Errorf("%d of %s", level, least)
 		}
 		if a, err := c.Cluster().SetFeatureLevel(c.ctx,

@@ -24,7 +24,8 @@ func newDirectServer(t *testing.T) (*Server, *fakePolicyStore) {
 	t.Helper()
 	m := NewMachine()
 	received := newFakePolicyStore()
-	s, err := newSingle(Config{Log: slog.New(slog.DiscardHandler)}, &fakeLog{machine: m}, received, m)
+	s, err := newSingle(Config{Log: slog.New(slog.DiscardHandler)},
+		&fakeLog{machine: m}, received, m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -120,7 +120,8 @@ func TestOverRaft(t *testing.T) {
 				t.Errorf("round %d: the key is gone", round)
 			}
 		}
-		a, err := s.Tenants().CreateTenant(t.Context(), request("round-"+string(rune('0'+round)), 1))
+		a, err := s.Tenants().CreateTenant(t.Context(),
+			request("round-"+string(rune('0'+round)), 1))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -102,17 +102,24 @@ func TestStartMigration(t *testing.T) {
 				"tenant",
 			},
 			"no tenant": {
-				&fairleadv1.StartMigrationRequest{Tenant: "elm", Target: "west"}, "NOT_FOUND", "tenant",
+				&fairleadv1.StartMigrationRequest{Tenant: "elm", Target: "west"},
+				"NOT_FOUND", "tenant",
 			},
 			"no cell": {
-				&fairleadv1.StartMigrationRequest{Tenant: "oak", Target: "south"}, "NOT_FOUND", "cell",
+				&fairleadv1.StartMigrationRequest{Tenant: "oak", Target: "south"},
+				"NOT_FOUND", "cell",
 			},
 			"where it is": {
-				&fairleadv1.StartMigrationRequest{Tenant: "oak", Target: "east"}, "BAD_FIELD", "target",
+				&fairleadv1.StartMigrationRequest{Tenant: "oak", Target: "east"},
+				"BAD_FIELD", "target",
 			},
-			"too long": {&fairleadv1.StartMigrationRequest{Tenant: "oak", Target: "west", Options: &fairleadv1.MigrationOptions{
-				PauseMax: durationpb.New(time.Minute),
-			}}, "BAD_FIELD", "options.pause_max"},
+			"too long": {
+				&fairleadv1.StartMigrationRequest{
+					Tenant: "oak", Target: "west", Options: &fairleadv1.MigrationOptions{
+						PauseMax: durationpb.New(time.Minute),
+					},
+				}, "BAD_FIELD", "options.pause_max",
+			},
 		} {
 			if ask.req.GetTenant() == "oak" {
 				if _, ok := c.machine.View().Tenant("oak"); !ok {
@@ -133,7 +140,8 @@ func TestStartMigration(t *testing.T) {
 			&fairleadv1.GetMigrationRequest{Tenant: "ash"})
 		byID, err2 := c.Migrations().GetMigration(c.ctx,
 			&fairleadv1.GetMigrationRequest{Id: first.GetId()})
-		if err != nil || err2 != nil || byTenant.GetMigration().GetId() != byID.GetMigration().GetId() {
+		if err != nil || err2 != nil ||
+			byTenant.GetMigration().GetId() != byID.GetMigration().GetId() {
 			t.Errorf("%v, %v, %v, %v", byTenant, err, byID, err2)
 		}
 		_, err = c.Migrations().GetMigration(c.ctx,
@@ -182,7 +190,8 @@ func TestListMigrations(t *testing.T) {
 		}
 		c.drive(m, want[0], migrate.Event{Kind: migrate.EventAbort},
 			migrate.Event{Kind: migrate.EventEnd})
-		l, err := c.Migrations().ListMigrations(c.ctx, &fairleadv1.ListMigrationsRequest{Live: true})
+		l, err := c.Migrations().ListMigrations(c.ctx,
+			&fairleadv1.ListMigrationsRequest{Live: true})
 		if err != nil || len(l.GetMigrations()) != 4 || len(m.Live()) != 4 {
 			t.Errorf("%v, %v", l, err)
 		}
@@ -208,7 +217,9 @@ func TestControlMigration(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		m := c.moves()
 		id := c.startMove("ash", "west").GetId()
-		ask := func(action fairleadv1.MigrationAction, dry bool) (*fairleadv1.ControlMigrationResponse, *fairleadv1.Rejection) {
+		ask := func(
+			action fairleadv1.MigrationAction, dry bool,
+		) (*fairleadv1.ControlMigrationResponse, *fairleadv1.Rejection) {
 			t.Helper()
 			before := c.machine.View().Index()
 			a, err := c.Migrations().ControlMigration(c.ctx, &fairleadv1.ControlMigrationRequest{
@@ -243,7 +254,8 @@ func TestControlMigration(t *testing.T) {
 		if reported() {
 			t.Errorf("the health summary has the resumed migration: %v", c.Health())
 		}
-		if a, _ := ask(throttle, false); a.GetMigration().GetOptions().GetBytesPerSecond() != 1<<20 {
+		a, _ := ask(throttle, false)
+		if a.GetMigration().GetOptions().GetBytesPerSecond() != 1<<20 {
 			t.Errorf("%v", a)
 		}
 		for action, word := range map[fairleadv1.MigrationAction]string{
@@ -317,7 +329,8 @@ func TestApart(t *testing.T) {
 			homes[1].Epoch); table.lanes["ash"] != want || homes[0].Epoch >= homes[1].Epoch {
 			t.Errorf("%q, not %q", table.lanes["ash"], want)
 		}
-		show, err := c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{Cell: "west"})
+		show, err := c.Placement().ShowPlacement(c.ctx,
+			&fairleadv1.ShowPlacementRequest{Cell: "west"})
 		if err != nil || len(show.GetAssignments()) != 2 ||
 			show.GetAssignments()[0].GetCell() != "east" ||
 			show.GetAssignments()[1].GetCell() != "west" {
@@ -415,9 +428,10 @@ func TestDriveEndsWithLeadership(t *testing.T) {
 		if err == nil {
 			t.Error("proposed in another leadership")
 		}
-		_, err = (&Moves{c.Server, c.leadership.Load()}).Propose(c.ctx, r.ID, r.Generation, migrate.Event{
-			Kind: migrate.EventPass, Attempt: 1, Gates: passed(),
-		})
+		_, err = (&Moves{c.Server, c.leadership.Load()}).Propose(c.ctx, r.ID,
+			r.Generation, migrate.Event{
+				Kind: migrate.EventPass, Attempt: 1, Gates: passed(),
+			})
 		if err != nil {
 			t.Error(err)
 		}
@@ -429,7 +443,9 @@ func TestEvacuationMigrates(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		m := c.moves()
 		east := c.dialer.cell("east")
-		east.set(func() { east.use["ash"] = &fairleadv1.TenantUse{Tenant: "ash", Jobs: 1, Bytes: 10} })
+		east.set(func() {
+			east.use["ash"] = &fairleadv1.TenantUse{Tenant: "ash", Jobs: 1, Bytes: 10}
+		})
 		_, err := c.CellService().EvacuateCell(c.ctx,
 			&fairleadv1.EvacuateCellRequest{Name: "east", DryRun: true})
 		if err != nil ||
@@ -437,7 +453,8 @@ func TestEvacuationMigrates(t *testing.T) {
 			t.Errorf("%v, and %d migrations", err, len(m.Live()))
 		}
 		for range 2 {
-			a, err := c.CellService().EvacuateCell(c.ctx, &fairleadv1.EvacuateCellRequest{Name: "east"})
+			a, err := c.CellService().EvacuateCell(c.ctx,
+				&fairleadv1.EvacuateCellRequest{Name: "east"})
 			if live := m.Live(); err != nil || len(live) != 1 || live[0].Tenant != "ash" ||
 				live[0].Target != "west" || live[0].Reason != "evacuate" {
 				t.Errorf("%v, %v: %+v", a, err, live)
@@ -485,7 +502,8 @@ func TestCapacityGate(t *testing.T) {
 			2.41: {migrate.Fail, migrate.Warn}, 3: {migrate.Fail, migrate.Warn},
 		})
 		untested := placement.NewSnapshot(placement.DefaultConfig(), 1, nil, nil, nil)
-		if g := reconcile.CapacityGate(c.machine.View(), untested, &comes); g.Verdict != migrate.Fail {
+		g := reconcile.CapacityGate(c.machine.View(), untested, &comes)
+		if g.Verdict != migrate.Fail {
 			t.Errorf("%+v", g)
 		}
 		if g := reconcile.CapacityGate(c.machine.View(), untested,

@@ -110,7 +110,8 @@ func TestPhases(t *testing.T) {
 			synctest.Wait()
 			if got.GetPhase() != step.phase || rejection.From(err).GetReason() != step.reason ||
 				east.now().draining != step.draining {
-				t.Errorf("step %d: %v, %v, draining %v", i, got.GetPhase(), err, east.now().draining)
+				t.Errorf("step %d: %v, %v, draining %v",
+					i, got.GetPhase(), err, east.now().draining)
 			}
 		}
 		east.set(func() { east.fail = connect.NewError(connect.CodeUnavailable, errors.New("no")) })
@@ -154,7 +155,8 @@ func TestPlanAndApply(t *testing.T) {
 		_, err = c.Placement().ApplyPlacement(c.ctx, &fairleadv1.ApplyPlacementRequest{
 			Index: plan.GetPlan().GetIndex(),
 		})
-		if connect.CodeOf(err) != connect.CodeAborted || rejection.From(err).GetReason() != "STALE" {
+		if connect.CodeOf(err) != connect.CodeAborted ||
+			rejection.From(err).GetReason() != "STALE" {
 			t.Error(err)
 		}
 		// No cell fits the tenant, so the leader's loop cannot place it before the plan does.
@@ -168,8 +170,10 @@ func TestPlanAndApply(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a, err = c.Placement().ApplyPlacement(c.ctx, &fairleadv1.ApplyPlacementRequest{PlaceOnly: true})
-		if err != nil || a.GetApplied() != 1 || a.GetPlan().GetDecisions()[0].GetTarget() != "east" {
+		a, err = c.Placement().ApplyPlacement(c.ctx,
+			&fairleadv1.ApplyPlacementRequest{PlaceOnly: true})
+		if err != nil || a.GetApplied() != 1 ||
+			a.GetPlan().GetDecisions()[0].GetTarget() != "east" {
 			t.Errorf("%v, %v", a, err)
 		}
 		check, err := c.Placement().CheckPlacement(c.ctx, &fairleadv1.CheckPlacementRequest{})
@@ -221,7 +225,8 @@ func TestShowAndExplain(t *testing.T) {
 			seen[9] != "t4 CLASS_BATCH" {
 			t.Errorf("%v", seen)
 		}
-		one, err := c.Placement().ShowPlacement(c.ctx, &fairleadv1.ShowPlacementRequest{Tenant: "t3"})
+		one, err := c.Placement().ShowPlacement(c.ctx,
+			&fairleadv1.ShowPlacementRequest{Tenant: "t3"})
 		if err != nil || len(one.GetAssignments()) != 2 || len(one.GetCells()) != 1 ||
 			one.GetCells()[0].GetTenants() != 5 {
 			t.Errorf("%v, %v", one, err)
@@ -723,7 +728,8 @@ func TestNotLeading(t *testing.T) {
 			return err
 		},
 		"CreateCell": func(ctx context.Context) error {
-			_, err := follower.CellService().CreateCell(ctx, &fairleadv1.CreateCellRequest{Name: "c"})
+			_, err := follower.CellService().CreateCell(ctx,
+				&fairleadv1.CreateCellRequest{Name: "c"})
 			return err
 		},
 		"ShowPlacement": func(ctx context.Context) error {
@@ -942,7 +948,8 @@ func TestCellRejections(t *testing.T) {
 		}
 		got := second(c.CellService().UpdateCell(c.ctx, &fairleadv1.UpdateCellRequest{
 			Name: "east", SetLabels: true, Labels: map[string]string{"a": "b"},
-			Capacity: &fairleadv1.Load{Compute: 7}, WorkerGroups: new(int32(4)), Hand: new(int32(2)),
+			Capacity: &fairleadv1.Load{Compute: 7}, WorkerGroups: new(int32(4)),
+			Hand: new(int32(2)),
 		}))
 		a, err := c.CellService().GetCell(c.ctx, &fairleadv1.GetCellRequest{Name: "east"})
 		if got != nil || err != nil || a.GetCell().GetLabels()["a"] != "b" ||

@@ -48,7 +48,10 @@ func TestOrganizationLifecycle(t *testing.T) {
 	u, err := r.groups.UpdateOrganization(t.Context(), &fairleadv1.UpdateOrganizationRequest{
 		Id: "group", Weight: new(2.5), ReservationInteractive: new(1.0), ReservationBatch: new(0.0),
 	})
-	want.Weight, want.ReservationInteractive, want.ReservationBatch, want.UpdateTime = 2.5, 1, 0, wire.Time(r.instant())
+	want.Weight = 2.5
+	want.ReservationInteractive = 1
+	want.ReservationBatch = 0
+	want.UpdateTime = wire.Time(r.instant())
 	if err != nil || !proto.Equal(u.GetOrganization(), want) {
 		t.Errorf("updated %v, %v", u, err)
 	}
@@ -128,7 +131,9 @@ func TestTenantSettings(t *testing.T) {
 		t.Errorf("the cell received %+v", got)
 	}
 	r.create(t, "loner")
-	l, err := r.tenants.ListTenants(t.Context(), &fairleadv1.ListTenantsRequest{Organization: "group"})
+	l, err := r.tenants.ListTenants(t.Context(), &fairleadv1.ListTenantsRequest{
+		Organization: "group",
+	})
 	if err != nil || len(l.GetTenants()) != 1 || l.GetTenants()[0].GetId() != "alder" {
 		t.Errorf("listed %v, %v", l, err)
 	}
@@ -326,9 +331,12 @@ func TestAccumulatedChangesReachTheCell(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, received := newDirectServer(t)
-				if err := s.ApplyPolicy(t.Context(), objectsOf([]tenancy.OrganizationPolicy{org("o", 100, 101), org("p", 40, 0)}, []tenancy.TenantPolicy{
+				err := s.ApplyPolicy(t.Context(), objectsOf([]tenancy.OrganizationPolicy{
+					org("o", 100, 101), org("p", 40, 0),
+				}, []tenancy.TenantPolicy{
 					tenant("a", "o", 40), tenant("b", "o", 60), tenant("c", "p", 40),
-				})); err != nil {
+				}))
+				if err != nil {
 					t.Fatal(err)
 				}
 				received.set(errors.New("no leader"))
@@ -354,8 +362,10 @@ func TestAccumulatedChangesReachTheCell(t *testing.T) {
 				for _, p := range c.tenants {
 					commit(command.UpdateTenant{
 						Tenant: p.Tenant, Organization: &p.Organization, Time: 1,
-						Set:    1 << tenancy.SettingReservationBatch,
-						Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, p.Reservation[1]}},
+						Set: 1 << tenancy.SettingReservationBatch,
+						Values: tenancy.TenantPolicy{
+							Reservation: [2]cell.Rate{0, p.Reservation[1]},
+						},
 					})
 				}
 				if len(c.organizations) == 0 {
@@ -468,12 +478,15 @@ func TestPolicyFile(t *testing.T) {
 	}
 	r.told.set(errors.New("no leader"))
 	tenants[2].Reservation[1], tenants[0].Weight = 20, 2
-	if err := r.ApplyPolicy(t.Context(), objectsOf(groups, tenants)); !errors.Is(err, errCellBehind) {
+	err = r.ApplyPolicy(t.Context(), objectsOf(groups, tenants))
+	if !errors.Is(err, errCellBehind) {
 		t.Error(err)
 	}
 }
 
-func objectsOf(parents []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) []policy.Object {
+func objectsOf(
+	parents []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy,
+) []policy.Object {
 	var all []policy.Object
 	for _, o := range parents {
 		f, id := tenancy.OrganizationSettings.Format(o.Values()), string(o.Organization)

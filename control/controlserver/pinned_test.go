@@ -17,7 +17,8 @@ func TestPlanMigrationReportsAPin(t *testing.T) {
 		for tenant, want := range map[string]bool{"ash": false, "oak": true} {
 			p, err := c.Migrations().PlanMigration(c.ctx,
 				&fairleadv1.PlanMigrationRequest{Tenant: tenant, Target: "west"})
-			got := strings.Contains(strings.Join(p.GetBlockers(), "\n"), "placement rules exclude west")
+			got := strings.Contains(strings.Join(p.GetBlockers(), "\n"),
+				"placement rules exclude west")
 			if err != nil || got != want {
 				t.Errorf("%s: blockers %q, error %v", tenant, p.GetBlockers(), err)
 			}

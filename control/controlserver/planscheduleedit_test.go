@@ -87,7 +87,9 @@ func TestPlanScheduleFollowsMembership(t *testing.T) {
 			p.GetTimeZone() != "Asia/Tokyo" {
 			t.Errorf("after joining at %d: %v", joined, p)
 		}
-		c.check(c.Plans().PausePlanSchedule(c.ctx, &pb.PausePlanScheduleRequest{Plan: "pro", Id: "s"}))
+		c.check(c.Plans().PausePlanSchedule(c.ctx, &pb.PausePlanScheduleRequest{
+			Plan: "pro", Id: "s",
+		}))
 		declare := newPlanSchedule("s", 1)
 		declare.UpdateExisting = true
 		c.check(c.Plans().CreatePlanSchedule(c.ctx, declare))
@@ -119,7 +121,8 @@ func TestPlanSchedulesAreLimitedUnderConcurrency(t *testing.T) {
 		var calls sync.WaitGroup
 		for i := range 2 * tenancy.PlanSchedulesMax {
 			calls.Go(func() {
-				_, err := c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule(fmt.Sprint("s", i), 0))
+				_, err := c.Plans().CreatePlanSchedule(c.ctx,
+					newPlanSchedule(fmt.Sprint("s", i), 0))
 				if err != nil && rejection.From(err).GetField() != "plan" {
 					t.Error(err)
 				}

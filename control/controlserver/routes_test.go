@@ -157,7 +157,9 @@ func drawCommand(r *rand.Rand) command.Command {
 			}}
 		},
 		func() command.Command {
-			return command.ForgetAgent{Name: command.AgentName(fmt.Sprint("a", r.IntN(5))), Time: at}
+			return command.ForgetAgent{
+				Name: command.AgentName(fmt.Sprint("a", r.IntN(5))), Time: at,
+			}
 		},
 		func() command.Command { return command.CreateCluster{ID: "c", Time: at} },
 		func() command.Command {
@@ -274,7 +276,8 @@ func TestRouteUpdatesAddUpToTheTable(t *testing.T) {
 			}
 		}
 		if len(hub.steps) == 0 || tables[0].resets > 20 {
-			t.Fatalf("seed %d: %d steps, %d times everything", seed, len(hub.steps), tables[0].resets)
+			t.Fatalf("seed %d: %d steps, %d times everything",
+				seed, len(hub.steps), tables[0].resets)
 		}
 	}
 }
@@ -383,14 +386,17 @@ func TestWatchAtFollower(t *testing.T) {
 		}
 		var mu sync.Mutex
 		got, beats := newTable(), 0
-		w := &watch{routes: follower.routes, current: follower.fresh.current, leads: follower.fresh.leads, send: func(m *fairleadv1.WatchRoutesResponse) error {
-			mu.Lock()
-			defer mu.Unlock()
-			if rowsOf(m) == 0 && !m.GetReset_() {
-				beats++
-			}
-			return got.take(m)
-		}}
+		w := &watch{
+			routes: follower.routes, current: follower.fresh.current, leads: follower.fresh.leads,
+			send: func(m *fairleadv1.WatchRoutesResponse) error {
+				mu.Lock()
+				defer mu.Unlock()
+				if rowsOf(m) == 0 && !m.GetReset_() {
+					beats++
+				}
+				return got.take(m)
+			},
+		}
 		ended := make(chan error, 1)
 		go func() { ended <- w.run(t.Context()) }()
 		c.openCell("east", 100, nil)
@@ -430,12 +436,14 @@ func TestWatchAtFollower(t *testing.T) {
 			t.Error(err)
 		}
 		group.setLeaderContact("", 0)
-		if err := follower.fresh.current(t.Context()); rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
+		err = follower.fresh.current(t.Context())
+		if rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
 			t.Error(err)
 		}
 		group.lead()
 		group.failWith(errors.New("partitioned"))
-		if err := follower.fresh.current(t.Context()); rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
+		err = follower.fresh.current(t.Context())
+		if rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
 			t.Error(err)
 		}
 		group.failWith(nil)
@@ -569,7 +577,8 @@ func TestJournalAfterRestore(t *testing.T) {
 	}
 	p := m.latest.Load()
 	if names, ok := p.journal.since(4); !ok || len(names) != 5 ||
-		names[0] != (journalEntry{5, touchCell, "c4"}) || p.planIndex != 9 || p.placementVersion != 9 {
+		names[0] != (journalEntry{5, touchCell, "c4"}) || p.planIndex != 9 ||
+		p.placementVersion != 9 {
 		t.Errorf("%v, %v, %+v", names, ok, p)
 	}
 	if names, ok := p.journal.since(9); !ok || len(names) != 0 {

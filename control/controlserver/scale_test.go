@@ -104,7 +104,8 @@ func runPlatform(tb testing.TB, tenants, cells int, done func(step string, took 
 	p.clock.Store(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano())
 	for i := range cells {
 		p.cells = append(p.cells, &countingCell{
-			platform: p, number: i, name: cell.ID(fmt.Sprintf("cell-%04d", i)), told: map[int64]int{},
+			platform: p, number: i, name: cell.ID(fmt.Sprintf("cell-%04d", i)),
+			told: map[int64]int{},
 		})
 	}
 	var err, errWatcher error
@@ -136,7 +137,10 @@ func runPlatform(tb testing.TB, tenants, cells int, done func(step string, took 
 	}{
 		{"create", p.create},
 		{"configure", p.configure},
-		{"routes", func(ctx context.Context) error { close(created); return p.checkRoutes(ctx, 100) }},
+		{"routes", func(ctx context.Context) error {
+			close(created)
+			return p.checkRoutes(ctx, 100)
+		}},
 		{"day", p.recordDay},
 		{"measure", p.measureHour},
 		{"place-first", func(ctx context.Context) error { return p.place(ctx, 0, 1) }},

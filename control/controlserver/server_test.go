@@ -110,7 +110,9 @@ func (f *fakePolicyStore) Configure(
 }
 
 // reserved sums the reservations of an organization's tenants, except for one.
-func (f *fakePolicyStore) reserved(id cell.OrganizationID, except cell.TenantID) (sum [2]cell.Rate) {
+func (f *fakePolicyStore) reserved(
+	id cell.OrganizationID, except cell.TenantID,
+) (sum [2]cell.Rate) {
 	for _, p := range f.policies {
 		if p.Organization == id && p.Tenant != except && id != "" {
 			sum[0], sum[1] = sum[0]+p.Reservation[0], sum[1]+p.Reservation[1]
@@ -276,7 +278,9 @@ func TestTenantsAlike(t *testing.T) {
 	}
 	// The decomposed Unicode form names the same tenant.
 	r.clock.move(time.Second)
-	_, err := r.tenants.CreateTenant(t.Context(), &fairleadv1.CreateTenantRequest{Id: "Gro\u0308ße|1"})
+	_, err := r.tenants.CreateTenant(t.Context(), &fairleadv1.CreateTenantRequest{
+		Id: "Gro\u0308ße|1",
+	})
 	if connect.CodeOf(err) != connect.CodeAlreadyExists {
 		t.Errorf("creating the decomposed ID: got %v, want AlreadyExists", err)
 	}
@@ -379,7 +383,10 @@ func TestRejections(t *testing.T) {
 		}
 	}
 	listTenants := func(req *fairleadv1.ListTenantsRequest) func(context.Context) error {
-		return func(ctx context.Context) error { _, err := r.tenants.ListTenants(ctx, req); return err }
+		return func(ctx context.Context) error {
+			_, err := r.tenants.ListTenants(ctx, req)
+			return err
+		}
 	}
 	createKey := func(req *fairleadv1.CreateKeyRequest) func(context.Context) error {
 		return func(ctx context.Context) error { _, err := r.keys.CreateKey(ctx, req); return err }
@@ -455,10 +462,12 @@ func TestRejections(t *testing.T) {
 		"get unknown": {getTenant("nobody"), notFound, "NOT_FOUND", "tenant"},
 		"get nothing": {getTenant(""), bad, "BAD_FIELD", "id"},
 		"huge page": {
-			listTenants(&fairleadv1.ListTenantsRequest{PageSize: 501}), bad, "BAD_FIELD", "page_size",
+			listTenants(&fairleadv1.ListTenantsRequest{PageSize: 501}), bad,
+			"BAD_FIELD", "page_size",
 		},
 		"negative page": {
-			listTenants(&fairleadv1.ListTenantsRequest{PageSize: -1}), bad, "BAD_FIELD", "page_size",
+			listTenants(&fairleadv1.ListTenantsRequest{PageSize: -1}), bad,
+			"BAD_FIELD", "page_size",
 		},
 		"made-up token": {
 			listTenants(&fairleadv1.ListTenantsRequest{PageToken: "acme"}), bad, "BAD_FIELD",
@@ -538,7 +547,8 @@ func TestRejections(t *testing.T) {
 			revokeKey(admin.GetId()), connect.CodeFailedPrecondition, "LAST_ADMIN", "id",
 		},
 		"keys of an unknown": {
-			listKeys(&fairleadv1.ListKeysRequest{Tenant: "nobody"}), notFound, "NOT_FOUND", "tenant",
+			listKeys(&fairleadv1.ListKeysRequest{Tenant: "nobody"}), notFound,
+			"NOT_FOUND", "tenant",
 		},
 		"keys, huge page": {
 			listKeys(&fairleadv1.ListKeysRequest{PageSize: 1000}), bad, "BAD_FIELD", "page_size",
@@ -566,7 +576,8 @@ func TestRejections(t *testing.T) {
 		}
 	}
 	after := r.machine.View()
-	if got, want := slices.Collect(after.Tenants("")), slices.Collect(before.Tenants("")); !reflect.DeepEqual(got, want) {
+	got, want := slices.Collect(after.Tenants("")), slices.Collect(before.Tenants(""))
+	if !reflect.DeepEqual(got, want) {
 		t.Errorf("tenants %v after rejections, %v before", got, want)
 	}
 	if got, want := len(slices.Collect(after.Keys(""))), len(slices.Collect(before.Keys(""))); got != want {

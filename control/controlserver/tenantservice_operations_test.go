@@ -26,21 +26,26 @@ func TestOperationPauseIsSentInPieces(t *testing.T) {
 		east := c.planAtLevel(cell.Level6)
 		const tenants, busy = 2*policiesPerCall + 1, "t999"
 		for i := range tenants {
-			c.check(c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{Id: fmt.Sprint("t", i)}))
+			c.check(c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{
+				Id: fmt.Sprint("t", i),
+			}))
 		}
 		east.set(func() { east.use[busy] = &pb.TenantUse{Tenant: busy, Jobs: 1} })
 		<-time.After(measureInterval(c.cfg.Reconcile.Placement.Hour) + time.Second)
 		east.set(func() { east.latency = pauseConfirmTimeout / 10 }) // it takes four or five calls
 		pending := make(chan []string, 1)
 		go func() {
-			resp, err := c.Tenants().PauseOperation(c.ctx, &pb.PauseOperationRequest{Operation: "op"})
+			resp, err := c.Tenants().PauseOperation(c.ctx,
+				&pb.PauseOperationRequest{Operation: "op"})
 			if err != nil {
 				t.Error(err)
 			}
 			pending <- resp.GetPendingCells()
 		}()
 		synctest.Wait()
-		c.check(c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{Id: "t0", Weight: new(2.0)}))
+		c.check(c.Tenants().UpdateTenant(c.ctx, &pb.UpdateTenantRequest{
+			Id: "t0", Weight: new(2.0),
+		}))
 		if n := east.pausedTenants(); n == tenants || len(east.tenant(busy).GetPauses()) == 0 {
 			t.Errorf("another change waited for %d tenants, and the busy one has %v",
 				n, east.tenant(busy))

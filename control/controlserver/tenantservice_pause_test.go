@@ -75,7 +75,8 @@ func TestPauseTenant(t *testing.T) {
 		t.Errorf("the cell received %q", p.Pauses)
 	}
 	for field, req := range map[string]*fairleadv1.PauseTenantRequest{
-		"pauses": {Id: "acme", Class: 258}, "operation": {Id: "acme", Operation: "a b"}, "id": {Id: ""},
+		"pauses":    {Id: "acme", Class: 258},
+		"operation": {Id: "acme", Operation: "a b"}, "id": {Id: ""},
 	} {
 		_, err := r.tenants.PauseTenant(t.Context(),
 			req)

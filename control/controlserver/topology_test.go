@@ -43,8 +43,9 @@ func (d localDialer) Configure(
 	var organizations []tenancy.OrganizationPolicy
 	for _, m := range r.GetOrganizations() {
 		organizations = append(organizations, tenancy.OrganizationPolicy{
-			Organization: cell.OrganizationID(m.GetOrganization()), Weight: cell.Weight(m.GetWeight()),
-			Limit: cell.Rate(m.GetLimit()), Epoch: cell.Epoch(m.GetEpoch()),
+			Organization: cell.OrganizationID(m.GetOrganization()),
+			Weight:       cell.Weight(m.GetWeight()), Limit: cell.Rate(m.GetLimit()),
+			Epoch: cell.Epoch(m.GetEpoch()),
 			Reservation: [2]cell.Rate{
 				cell.Rate(m.GetReservationInteractive()), cell.Rate(m.GetReservationBatch()),
 			},
@@ -83,7 +84,9 @@ func (localDialer) CheckFirstWork(
 }
 
 func TestOnlyCellKeepsTheTextOfItsErrors(t *testing.T) {
-	want := &cell.FieldError{Field: "limit", Problem: "is too low", Remedy: "raise it: see the plan"}
+	want := &cell.FieldError{
+		Field: "limit", Problem: "is too low", Remedy: "raise it: see the plan",
+	}
 	rejected, _ := rejection.Error(want)
 	got, ok := errors.AsType[*cell.FieldError](topology{onlyCell: onlyCell}.policyError(rejected))
 	if !ok || got.Error() != want.Error() {

@@ -90,7 +90,8 @@ func TestLoad(t *testing.T) {
 		"a bad gossip key":   {put(GossipFile, []byte("\nabc\n")), start, "in line 2"},
 		"an authority's key": {put(CAKeyFile, key(ca)), start, ""},
 		"another authority's key": {
-			put(CAKeyFile, key(newCA(t, "fl-one"))), start, "the key matches none of the certificates",
+			put(CAKeyFile, key(newCA(t, "fl-one"))), start,
+			"the key matches none of the certificates",
 		},
 		"a large file": {
 			put(CAFile, bytes.Repeat([]byte("a"), fileBytesMax+1)), start,
@@ -112,7 +113,8 @@ func TestLoad(t *testing.T) {
 				}
 				return
 			}
-			if fe, ok := errors.AsType[*FileError](err); !ok || !strings.Contains(fe.Error(), c.want) {
+			fe, ok := errors.AsType[*FileError](err)
+			if !ok || !strings.Contains(fe.Error(), c.want) {
 				t.Errorf("%v, want %s", err, c.want)
 			}
 		})
@@ -153,8 +155,10 @@ func TestWrite(t *testing.T) {
 
 func TestGossipKeys(t *testing.T) {
 	keys := [][]byte{NewGossipKey(), NewGossipKey()}
-	got, err := ParseGossipKeys(append([]byte("# the first encrypts\n\n"), FormatGossipKeys(keys)...))
-	if err != nil || len(got) != 2 || !bytes.Equal(got[0], keys[0]) || !bytes.Equal(got[1], keys[1]) {
+	got, err := ParseGossipKeys(append([]byte("# the first encrypts\n\n"),
+		FormatGossipKeys(keys)...))
+	if err != nil || len(got) != 2 || !bytes.Equal(got[0], keys[0]) ||
+		!bytes.Equal(got[1], keys[1]) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if _, err := ParseGossipKeys(FormatGossipKeys(make([][]byte, gossipKeysMax+1))); err == nil {
@@ -171,7 +175,8 @@ func TestRequest(t *testing.T) {
 		want string
 	}{
 		"good": {
-			Request{Identity: ok, Hosts: []string{"cell-a-1", "10.0.0.7", "::1", "*.example.com"}}, "",
+			Request{Identity: ok, Hosts: []string{"cell-a-1", "10.0.0.7", "::1", "*.example.com"}},
+			"",
 		},
 		"no role": {Request{Identity: Identity{Name: "a"}}, "role"},
 		"no name": {Request{Identity: Identity{Role: RoleControl}}, "name"},
@@ -181,7 +186,8 @@ func TestRequest(t *testing.T) {
 		},
 		"a slash": {Request{Identity: Identity{Role: RoleGateway, Name: "a/b"}}, "name"},
 		"another's": {
-			Request{Identity: Identity{ClusterID: "fl-two", Role: RoleControl, Name: "a"}}, "cluster",
+			Request{Identity: Identity{ClusterID: "fl-two", Role: RoleControl, Name: "a"}},
+			"cluster",
 		},
 		"an odd cluster": {
 			Request{Identity: Identity{ClusterID: "FL", Role: RoleControl, Name: "a"}}, "cluster",

@@ -18,7 +18,8 @@ func FuzzCredentials(f *testing.F) {
 		_, gossip := ParseGossipKeys([]byte(text))
 		_, key := parseKey([]byte(text))
 		_, authorities := parseAuthorities([]byte(text))
-		if err := errors.Join(token, gossip, key, authorities); strings.Contains(err.Error(), secret) {
+		err := errors.Join(token, gossip, key, authorities)
+		if strings.Contains(err.Error(), secret) {
 			t.Error(err)
 		}
 	})

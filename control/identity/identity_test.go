@@ -152,7 +152,9 @@ func TestServerRejects(t *testing.T) {
 	ca, other := newCA(t, "fl-one"), newCA(t, "fl-two")
 	same := newCA(t, "fl-one") // another CA that claims the same cluster
 	server := agent(t, ca, RoleCell, "cell-a-1", "cell-a")
-	port := server.ServerTLS(Expect{Role: RoleGateway}, Expect{Role: RoleControl, Name: "control-1"})
+	port := server.ServerTLS(Expect{Role: RoleGateway}, Expect{
+		Role: RoleControl, Name: "control-1",
+	})
 	gateway := agent(t, ca, RoleGateway, "gateway-1", "")
 	good := gateway.ClientTLS(Expect{})
 	insecure := func(change func(*tls.Config)) *tls.Config {
@@ -181,7 +183,8 @@ func TestServerRejects(t *testing.T) {
 		"another cluster":   {show(agent(t, other, RoleGateway, "gateway-1", "")), "authority"},
 		"no certificate":    {insecure(func(*tls.Config) {}), "didn't provide a certificate"},
 		"TLS 1.2": {
-			insecure(func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }), "unsupported versions",
+			insecure(func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }),
+			"unsupported versions",
 		},
 		"a forged cluster": {
 			show(forge(t, gateway, ca, uri("fairlead://fl-two/gateway/gateway-1"))),
@@ -201,7 +204,8 @@ func TestServerRejects(t *testing.T) {
 			show(forge(t, gateway, ca, uri("fairlead://fl-one/admin/gateway-1"))), "the identity",
 		},
 		"a query": {
-			show(forge(t, gateway, ca, uri("fairlead://fl-one/gateway/gateway-1?a=b"))), "the identity",
+			show(forge(t, gateway, ca, uri("fairlead://fl-one/gateway/gateway-1?a=b"))),
+			"the identity",
 		},
 		"expired": {
 			show(forge(t, gateway, ca, func(c *x509.Certificate) {
@@ -224,7 +228,9 @@ func TestServerRejects(t *testing.T) {
 			})), "2 URIs",
 		},
 		"the authority itself": {insecure(func(c *tls.Config) {
-			c.Certificates = []tls.Certificate{{Certificate: [][]byte{ca.cert.Raw}, PrivateKey: ca.key}}
+			c.Certificates = []tls.Certificate{{
+				Certificate: [][]byte{ca.cert.Raw}, PrivateKey: ca.key,
+			}}
 		}), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -268,7 +274,8 @@ func TestClientRejects(t *testing.T) {
 	}{
 		"the one meant": {server.ServerTLS(), ""},
 		"another name": {
-			anybody(agent(t, ca, RoleCell, "cell-a-2", "cell-a")), "the name cell-a-2, not cell-a-1",
+			anybody(agent(t, ca, RoleCell, "cell-a-2", "cell-a")),
+			"the name cell-a-2, not cell-a-1",
 		},
 		"another cell": {
 			anybody(agent(t, ca, RoleCell, "cell-a-1", "cell-b")), "the cell cell-b, not cell-a",
@@ -277,7 +284,9 @@ func TestClientRejects(t *testing.T) {
 			anybody(agent(t, ca, RoleControl, "cell-a-1", "")), "the role control, not cell",
 		},
 		"another authority": {anybody(agent(t, same, RoleCell, "cell-a-1", "cell-a")), "authority"},
-		"another cluster":   {anybody(agent(t, other, RoleCell, "cell-a-1", "cell-a")), "authority"},
+		"another cluster": {
+			anybody(agent(t, other, RoleCell, "cell-a-1", "cell-a")), "authority",
+		},
 		"a forged cluster": {
 			anybody(forge(t, server, ca, uri("fairlead://fl-two/cell/cell-a-1/cell-a"))),
 			"the cluster fl-two",
@@ -419,7 +428,9 @@ func TestReloadAuthority(t *testing.T) {
 	before, after := newCA(t, "fl-one"), newCA(t, "fl-one")
 	dir := agentDir(t, before, Request{Identity: Identity{Role: RoleControl, Name: "control-1"}})
 	s := storeAt(t, dir, start)
-	newerDir := agentDir(t, after, Request{Identity: Identity{Role: RoleGateway, Name: "gateway-1"}})
+	newerDir := agentDir(t, after, Request{
+		Identity: Identity{Role: RoleGateway, Name: "gateway-1"},
+	})
 	newer := storeAt(t, newerDir, start)
 	if server, _ := connectTLS(t, s.ServerTLS(), newer.ClientTLS(Expect{})); server == nil {
 		t.Fatal("another authority's agent is let in")

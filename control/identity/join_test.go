@@ -68,7 +68,8 @@ func joinFixture(t *testing.T) (*fakeRegistry, JoinConfig) {
 		t.Fatal(err)
 	}
 	f := &fakeRegistry{
-		ca: ca, token: newToken(t, ca.Fingerprint()), gossip: [][]byte{NewGossipKey(), NewGossipKey()},
+		ca: ca, token: newToken(t, ca.Fingerprint()),
+		gossip: [][]byte{NewGossipKey(), NewGossipKey()},
 	}
 	return f, JoinConfig{
 		Dir: t.TempDir(), Control: []string{serveJoins(t, f, ca, RoleControl)}, Token: f.token,
@@ -179,7 +180,8 @@ func TestJoinRejected(t *testing.T) {
 			"unknown authority",
 		},
 		"no certificate": {
-			answer(func(r *fairleadv1.JoinResponse) { r.Certificate = nil }), "no certificate in PEM",
+			answer(func(r *fairleadv1.JoinResponse) { r.Certificate = nil }),
+			"no certificate in PEM",
 		},
 		"odd keys": {
 			answer(func(r *fairleadv1.JoinResponse) { r.GossipKeys = [][]byte{{1}} }),
@@ -190,11 +192,15 @@ func TestJoinRejected(t *testing.T) {
 			"has 100 gossip keys",
 		},
 		"a readable secret": {
-			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { writeWithMode(t, cfg.Dir, "x", 0o644) },
+			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) {
+				writeWithMode(t, cfg.Dir, "x", 0o644)
+			},
 			"other users can read",
 		},
 		"a broken secret": {
-			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) { writeWithMode(t, cfg.Dir, "x", 0o600) },
+			func(t *testing.T, _ *fakeRegistry, cfg *JoinConfig) {
+				writeWithMode(t, cfg.Dir, "x", 0o600)
+			},
 			"delete it and join again",
 		},
 	} {
@@ -232,7 +238,8 @@ func TestJoinEnds(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cause := errors.New("enough")
 	cancel(cause)
-	if _, err := Join(ctx, cfg); !errors.Is(err, cause) && connect.CodeOf(err) != connect.CodeCanceled {
+	_, err := Join(ctx, cfg)
+	if !errors.Is(err, cause) && connect.CodeOf(err) != connect.CodeCanceled {
 		t.Errorf("%v", err)
 	}
 }
@@ -277,7 +284,9 @@ func TestPeerOf(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := make(chan Identity, 1)
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(
+		w http.ResponseWriter, r *http.Request,
+	) {
 		id, ok := PeerOf(r)
 		if !ok {
 			w.WriteHeader(http.StatusTeapot)

@@ -11,7 +11,9 @@ func TestPrepareRenewsOldCertificates(t *testing.T) {
 	now := time.Now()
 	cfg := PrepareConfig{
 		Dir: t.TempDir(), AdminSecret: func() string { return "secret" },
-		Agents: []Request{{Identity: Identity{Role: RoleGateway, Name: "g"}, Hosts: []string{"a.example"}}},
+		Agents: []Request{{
+			Identity: Identity{Role: RoleGateway, Name: "g"}, Hosts: []string{"a.example"},
+		}},
 	}
 	if _, err := Prepare(cfg, now.AddDate(0, -13, 0)); err != nil {
 		t.Fatal(err)

@@ -83,7 +83,8 @@ func TestPrepare(t *testing.T) {
 	}
 	before := contents(t, dir)
 	if before[AdminKeyFile] != "flk_secret\n" || before[ClusterFile] != "cluster: "+cluster+"\n" {
-		t.Errorf("%s: %q, %s: %q", AdminKeyFile, before[AdminKeyFile], ClusterFile, before[ClusterFile])
+		t.Errorf("%s: %q, %s: %q",
+			AdminKeyFile, before[AdminKeyFile], ClusterFile, before[ClusterFile])
 	}
 	// missing files are recreated
 	if err := os.Remove(filepath.Join(dir, "gateway-1", GossipFile)); err != nil {

@@ -9,7 +9,9 @@ import (
 
 func TestRecheck(t *testing.T) {
 	ca := newCA(t, "fl-one")
-	request := Request{Identity: Identity{Role: RoleGateway, Name: "gateway-1"}, Hosts: []string{"127.0.0.1"}}
+	request := Request{
+		Identity: Identity{Role: RoleGateway, Name: "gateway-1"}, Hosts: []string{"127.0.0.1"},
+	}
 	peer := agent(t, ca, RoleCell, "cell-a-1", "cell-a")
 	stateOf := func(s *Store) tls.ConnectionState {
 		leaf, err := x509.ParseCertificate(s.current.Load().cert.Certificate[0])
@@ -29,7 +31,9 @@ func TestRecheck(t *testing.T) {
 		}
 	}
 	later := func(s *Store) { s.now = func() time.Time { return start.Add(2 * time.Second) } }
-	expiring := forge(t, peer, ca, func(c *x509.Certificate) { c.NotAfter = start.Add(time.Second) })
+	expiring := forge(t, peer, ca, func(c *x509.Certificate) {
+		c.NotAfter = start.Add(time.Second)
+	})
 	for name, tt := range map[string]struct {
 		peer         *Store
 		change       func(*Store)
@@ -38,7 +42,9 @@ func TestRecheck(t *testing.T) {
 		"nothing changes":                {peer, later, false, false},
 		"the peer's certificate expires": {expiring, later, false, true},
 		"the own certificate is rotated": {peer, func(s *Store) { reissue(s, ca) }, true, false},
-		"the authority is replaced":      {peer, func(s *Store) { reissue(s, newCA(t, "fl-one")) }, false, true},
+		"the authority is replaced": {
+			peer, func(s *Store) { reissue(s, newCA(t, "fl-one")) }, false, true,
+		},
 	} {
 		s := storeAt(t, agentDir(t, ca, request), start)
 		check := s.Recheck(stateOf(tt.peer))

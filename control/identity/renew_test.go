@@ -21,8 +21,8 @@ func newRenewals(t *testing.T) *renewals {
 	cfg := PrepareConfig{Dir: r.dir, AdminSecret: func() string { return "secret" }}
 	for _, role := range []Role{RoleControl, RoleGateway, RoleStandby} {
 		cfg.Agents = append(cfg.Agents, Request{
-			Identity: Identity{Role: role, Name: string(role)}, Hosts: []string{"a.example", "10.0.0.7"},
-			Lifetime: 2 * time.Minute,
+			Identity: Identity{Role: role, Name: string(role)},
+			Hosts:    []string{"a.example", "10.0.0.7"}, Lifetime: 2 * time.Minute,
 		})
 	}
 	_, err := Prepare(cfg, r.now)
@@ -59,14 +59,16 @@ func TestRenewalOutlivesTheProvisionedCertificate(t *testing.T) {
 		}
 		r.now = gateway.RenewAt()
 		// The control agent's own certificate has expired by the second round.
-		cert, err := r.open("control").Reissue(gateway.Certificate(), gateway.Identity(), gateway.Identity())
+		cert, err := r.open("control").Reissue(gateway.Certificate(), gateway.Identity(),
+			gateway.Identity())
 		r.must(err)
 		r.must(gateway.Install(cert, nil))
 	}
 	r.must(WritePublic(filepath.Join(r.dir, "gateway", CertFile), provisioned)) // as if read-only
 	r.must(gateway.Reload())
 	for _, s := range []*Store{gateway, r.open("gateway")} {
-		if s.Expires().Sub(r.now) != 2*time.Minute || !s.Covers("a.example") || !s.Covers("10.0.0.7") {
+		if s.Expires().Sub(r.now) != 2*time.Minute || !s.Covers("a.example") ||
+			!s.Covers("10.0.0.7") {
 			t.Errorf("the certificate expires at %v, or lost its hosts", s.Expires())
 		}
 	}
@@ -110,7 +112,8 @@ func TestStandbyKeepsItsRoleUntilItsStateIsLost(t *testing.T) {
 	key, err := control.CA().Key()
 	r.must(err)
 	r.must(standby.Install(cert, key))
-	if s := r.open("standby"); s.Identity() != as || s.CA() == nil || s.Provisioned().Role != RoleStandby {
+	s := r.open("standby")
+	if s.Identity() != as || s.CA() == nil || s.Provisioned().Role != RoleStandby {
 		t.Errorf("the assigned standby is %v", s.Identity())
 	}
 	r.must(os.RemoveAll(filepath.Join(r.dir, "standby-state")))

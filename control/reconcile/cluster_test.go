@@ -317,10 +317,12 @@ func (c *cluster) command(t *testing.T, line string) string {
 		}
 	case "tenant":
 		for _, n := range names {
-			c.apply(command.CreateTenant{Tenant: cell.TenantID(n), Time: c.now, Rules: placement.Rules{
-				Require: labels(given["require"]), Cell: cell.ID(given["only"]),
-				ComputeMin: cell.Rate(number("compute", 1) * cell.Unit),
-			}})
+			c.apply(command.CreateTenant{
+				Tenant: cell.TenantID(n), Time: c.now, Rules: placement.Rules{
+					Require: labels(given["require"]), Cell: cell.ID(given["only"]),
+					ComputeMin: cell.Rate(number("compute", 1) * cell.Unit),
+				},
+			})
 		}
 	case "time":
 		d, err := time.ParseDuration(names[0])
@@ -391,8 +393,8 @@ func nextEvent(r migrate.Record, to string, now cell.Instant) (migrate.Event, bo
 	for _, k := range kinds {
 		for _, class := range []cell.Class{0, cell.ClassBatch, cell.ClassInteractive} {
 			e := migrate.Event{
-				Kind: k, Class: class, Attempt: r.Attempt, Time: now, Position: 1, Digest: [32]byte{1},
-				Gates: []migrate.Gate{{Name: "lag", Verdict: migrate.Pass}},
+				Kind: k, Class: class, Attempt: r.Attempt, Time: now, Position: 1,
+				Digest: [32]byte{1}, Gates: []migrate.Gate{{Name: "lag", Verdict: migrate.Pass}},
 			}
 			if _, err := r.Apply(e); err == nil {
 				return e, true
@@ -437,7 +439,9 @@ func (c *cluster) voters(id cell.ID, names []string) {
 			voters = append(voters, r)
 		}
 	}
-	c.apply(command.SetCellVoters{Cell: id, Voters: voters, Generation: row.Generation, Time: c.now})
+	c.apply(command.SetCellVoters{
+		Cell: id, Voters: voters, Generation: row.Generation, Time: c.now,
+	})
 }
 
 func (c *cluster) print(do bool) string {
@@ -458,8 +462,10 @@ func (c *cluster) standing(id cell.ID) string {
 	for _, s := range Standings(c.view(), c.seen, c.now, c.cfg) {
 		if s.Cell == id {
 			home, _ := c.view().Cell(id)
-			return fmt.Sprintf("%s %v tenants=%d last seen %v ago silent=%v lost=%v leader=%q lost voters=%v bare voters=%v missing=%d", s.Cell, home.Phase,
-				home.Tenants, c.now.Sub(s.LastSeen), s.Silent, s.Lost, s.Leader, s.VotersLost, s.VotersBare, s.Missing)
+			return fmt.Sprintf("%s %v tenants=%d last seen %v ago silent=%v lost=%v leader=%q lost voters=%v bare voters=%v missing=%d",
+				s.Cell, home.Phase,
+				home.Tenants, c.now.Sub(s.LastSeen), s.Silent, s.Lost, s.Leader, s.VotersLost,
+				s.VotersBare, s.Missing)
 		}
 	}
 	return "no such cell"

@@ -19,16 +19,24 @@ func TestJudgePurge(t *testing.T) {
 		done    bool
 		former  names
 	}{
-		"all":                 {answers: []PurgeAnswer{said("a", true, "a", "b"), said("b", true)}, done: true},
-		"no leader":           {answers: []PurgeAnswer{said("a", true), said("b", true)}},
-		"one is not purged":   {answers: []PurgeAnswer{said("a", true, "a", "b"), said("b", false)}},
-		"one has no record":   {answers: []PurgeAnswer{said("a", true, "a", "b")}},
-		"an old leader's few": {answers: []PurgeAnswer{said("a", true, "a"), said("b", true, "a", "b", "c")}},
+		"all": {
+			answers: []PurgeAnswer{said("a", true, "a", "b"), said("b", true)}, done: true,
+		},
+		"no leader": {answers: []PurgeAnswer{said("a", true), said("b", true)}},
+		"one is not purged": {
+			answers: []PurgeAnswer{said("a", true, "a", "b"), said("b", false)},
+		},
+		"one has no record": {answers: []PurgeAnswer{said("a", true, "a", "b")}},
+		"an old leader's few": {
+			answers: []PurgeAnswer{said("a", true, "a"), said("b", true, "a", "b", "c")},
+		},
 		"one was removed": {
-			answers: []PurgeAnswer{said("a", true, "a"), said("b", false)}, done: true, former: names{"b"},
+			answers: []PurgeAnswer{said("a", true, "a"), said("b", false)}, done: true,
+			former: names{"b"},
 		},
 	} {
-		if p := JudgePurge(c.answers); p.Done() != c.done || !reflect.DeepEqual(p.Former, c.former) {
+		p := JudgePurge(c.answers)
+		if p.Done() != c.done || !reflect.DeepEqual(p.Former, c.former) {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}

@@ -31,7 +31,9 @@ func newGroupModel() *groupModel {
 	}
 	for range 3 {
 		name := w.start(command.RoleControl, Seen{LogOpen: true})
-		w.group.Members = append(w.group.Members, Member{Name: name, Address: string(name) + ":1", Voter: true})
+		w.group.Members = append(w.group.Members, Member{
+			Name: name, Address: string(name) + ":1", Voter: true,
+		})
 	}
 	return w
 }
@@ -143,7 +145,9 @@ func TestStandbysHonorLabelsAndHosts(t *testing.T) {
 	w.start(command.RoleStandby, Seen{Standby: true, Labels: "residency=us"})
 	eu := w.start(command.RoleStandby, Seen{Standby: true, Labels: "rack=1 residency=eu"})
 	labels := []placement.Label{{Key: "residency", Value: "eu"}}
-	for taken, want := range map[string][]command.AgentName{"": {eu, plain}, string(eu) + ":2": {plain, eu}} {
+	for taken, want := range map[string][]command.AgentName{
+		"": {eu, plain}, string(eu) + ":2": {plain, eu},
+	} {
 		got := Standbys(w.state.View(), w.seen, labels, []string{taken}, 3, w.now, DefaultConfig())
 		if !slices.Equal(got, want) {
 			t.Errorf("beside %q, the standbys are %v, want %v", taken, got, want)

@@ -78,7 +78,8 @@ func event(t *rapid.T, c *cluster) {
 		})
 	case 11:
 		for m := range c.view().LiveMigrations() {
-			if to := rapid.SampledFrom([]string{"", "released", "aborted"}).Draw(t, "to"); to != "" {
+			to := rapid.SampledFrom([]string{"", "released", "aborted"}).Draw(t, "to")
+			if to != "" {
 				if e, ok := nextEvent(m.Record, to, c.now); ok {
 					_ = c.try(command.AdvanceMigration{ID: m.ID, Expect: m.Generation, Event: e})
 				}
@@ -159,7 +160,8 @@ func allowed(t *rapid.T, c *cluster, a Action) {
 		row, _ := c.view().Cell(a.Cell)
 		if says := c.up[a.Agent.Name]; a.Agent.LogOpen || says.LogOpen || row.Reformed ||
 			len(a.Voters) != row.Replicas {
-			t.Fatalf("%+v gets initial voters although it reports %+v, in cell %+v", a.Agent, says, row)
+			t.Fatalf("%+v gets initial voters although it reports %+v, in cell %+v",
+				a.Agent, says, row)
 		}
 		there(t, c, a.Agent)
 	case AddPeer:
@@ -173,7 +175,8 @@ func allowed(t *rapid.T, c *cluster, a Action) {
 
 func there(t *rapid.T, c *cluster, a state.Agent) {
 	if seen, ok := c.seen.Agents[a.Name]; !ok || c.now.Sub(seen.At) > c.cfg.SeenMax {
-		t.Fatalf("%s gets an action, but was last seen at %d and it is now %d", a.Name, seen.At, c.now)
+		t.Fatalf("%s gets an action, but was last seen at %d and it is now %d",
+			a.Name, seen.At, c.now)
 	}
 }
 
@@ -340,11 +343,13 @@ func TestConfig(t *testing.T) {
 // The default hour changes no setting. A shorter one scales the settings that are measured in
 // hours.
 func TestConfigWithHour(t *testing.T) {
-	if got := DefaultConfig().WithHour(placement.HourMax); !reflect.DeepEqual(got, DefaultConfig()) {
+	if got := DefaultConfig().WithHour(placement.HourMax); !reflect.DeepEqual(got,
+		DefaultConfig()) {
 		t.Errorf("%+v", got)
 	}
 	got, want := DefaultConfig().WithHour(placement.HourLength(2*time.Second)), DefaultConfig()
-	want.Placement.Hour, want.Placement.CoolDown = placement.HourLength(2*time.Second), 12*time.Second
+	want.Placement.Hour = placement.HourLength(2 * time.Second)
+	want.Placement.CoolDown = 12 * time.Second
 	want.Whales.Options.RollbackWindow = 48 * time.Second
 	want.Whales.Options.CanaryJobs, want.Whales.Options.CanaryTime = 10, 2*time.Second
 	if !reflect.DeepEqual(got, want) || got.Validate() != nil {

@@ -68,8 +68,8 @@ func (c *recoveryCluster) createCell(id cell.ID) {
 	c.t.Helper()
 	name := command.AgentName(id)
 	c.commit(command.RegisterAgent{Time: c.tick(), Agent: command.Agent{
-		Name: name, Role: command.RoleCell, Cell: id, APIAddress: "host:1", FeatureLevelMax: cell.Level6,
-		LogOpen: c.cells[id] != nil,
+		Name: name, Role: command.RoleCell, Cell: id, APIAddress: "host:1",
+		FeatureLevelMax: cell.Level6, LogOpen: c.cells[id] != nil,
 	}})
 	c.commit(command.CreateCell{Cell: id, Kind: placement.KindPooled, Replicas: 1, Time: c.tick()})
 	c.commit(command.SetCellVoters{
@@ -84,7 +84,9 @@ func (c *recoveryCluster) createCell(id cell.ID) {
 
 func (c *recoveryCluster) apply(id cell.ID, f engine.Fact) error {
 	s := c.cells[id]
-	return s.Apply(s.Index()+1, &engine.Entry{Time: c.tick(), Facts: []engine.Fact{f}}).Results[0].Err
+	return s.Apply(s.Index()+1, &engine.Entry{
+		Time: c.tick(), Facts: []engine.Fact{f},
+	}).Results[0].Err
 }
 
 func (c *recoveryCluster) policy() tenancy.TenantPolicy {
@@ -108,9 +110,12 @@ func (c *recoveryCluster) open(id cell.ID, p tenancy.TenantPolicy) {
 	c.must(c.apply(id, &engine.PolicyFact{Policy: p}))
 	for _, class := range cell.Classes() {
 		job := cell.JobID{0: 1, 14: byte(c.now >> 8), 15: byte(c.now)}
-		c.must(c.apply(id, &engine.SubmitFact{ID: job, Tenant: acme, Class: class, Spec: engine.Spec{
-			Operation: "op", Content: (&engine.Parts{}).Pack(), Retry: engine.Retry{AttemptsMax: 1},
-		}}))
+		c.must(c.apply(id, &engine.SubmitFact{
+			ID: job, Tenant: acme, Class: class, Spec: engine.Spec{
+				Operation: "op", Content: (&engine.Parts{}).Pack(),
+				Retry: engine.Retry{AttemptsMax: 1},
+			},
+		}))
 	}
 }
 
@@ -124,7 +129,9 @@ func (c *recoveryCluster) erase(epoch cell.Epoch, wipe bool) {
 		c.must(c.apply(id, &engine.EraseFact{Tenant: acme, Epoch: epoch}))
 		for _, class := range cell.Classes() {
 			if wipe {
-				c.must(c.apply(id, &engine.WipeFact{Lane: acmeLane(class), Move: engine.Erasure(), Max: 9}))
+				c.must(c.apply(id, &engine.WipeFact{
+					Lane: acmeLane(class), Move: engine.Erasure(), Max: 9,
+				}))
 			}
 		}
 	}
@@ -137,7 +144,9 @@ func (c *recoveryCluster) migration(from, to cell.ID) (steps []func()) {
 	p := c.policy()
 	mode := func(id cell.ID, class cell.Class, m cell.Mode, above cell.Epoch) func() {
 		return func() {
-			c.must(c.apply(id, &engine.ModeFact{Lane: acmeLane(class), Mode: m, Epoch: p.Epoch + above, Move: c.move}))
+			c.must(c.apply(id, &engine.ModeFact{
+				Lane: acmeLane(class), Mode: m, Epoch: p.Epoch + above, Move: c.move,
+			}))
 		}
 	}
 	copyLane := func(class cell.Class) func() {
@@ -146,13 +155,17 @@ func (c *recoveryCluster) migration(from, to cell.ID) (steps []func()) {
 			at := c.cells[to].Lane(l).Cursor
 			records, _, next, err := c.cells[from].Export(l, at, 1<<20, 100)
 			c.must(err)
-			c.must(c.apply(to, &engine.ImportFact{Lane: l, Move: c.move, Begin: at, End: next, Records: records.Bytes}))
+			c.must(c.apply(to, &engine.ImportFact{
+				Lane: l, Move: c.move, Begin: at, End: next, Records: records.Bytes,
+			}))
 		}
 	}
 	order := migrate.DefaultOrder()
 	for _, class := range order {
 		steps = append(steps, func() {
-			c.must(c.apply(to, &engine.StageFact{Lane: acmeLane(class), Policy: p, Move: c.move, Epoch: p.Epoch + 1}))
+			c.must(c.apply(to, &engine.StageFact{
+				Lane: acmeLane(class), Policy: p, Move: c.move, Epoch: p.Epoch + 1,
+			}))
 			c.must(c.apply(from, &engine.TrackFact{Lane: acmeLane(class), Move: c.move}))
 		}, copyLane(class))
 	}
@@ -212,7 +225,9 @@ func (c *recoveryCluster) survey() (copies []Copy, answered []cell.ID, complete 
 			for i, class := range cell.Classes() {
 				l := t.Lane(class)
 				jobs, _ := l.Live()
-				x.Lanes[i] = LaneCopy{l.Mode, l.Erased(), l.Epoch, l.Move, l.Tracking(), jobs, l.Left()}
+				x.Lanes[i] = LaneCopy{
+					l.Mode, l.Erased(), l.Epoch, l.Move, l.Tracking(), jobs, l.Left(),
+				}
 			}
 			copies = append(copies, x)
 		}
@@ -263,7 +278,9 @@ func (c *recoveryCluster) repair(r Repair) {
 	open := &engine.ModeFact{Lane: l, Mode: cell.ModeOpen, Epoch: r.Epoch, Move: r.Move}
 	switch r.Kind {
 	case RepairMode:
-		c.must(c.apply(r.Cell, &engine.ModeFact{Lane: l, Mode: r.Mode, Epoch: r.Epoch, Move: r.Move}))
+		c.must(c.apply(r.Cell, &engine.ModeFact{
+			Lane: l, Mode: r.Mode, Epoch: r.Epoch, Move: r.Move,
+		}))
 	case RepairWipe:
 		c.must(c.apply(r.Cell, &engine.WipeFact{Lane: l, Move: r.Move, Max: 9}))
 	case RepairUntrack:
@@ -272,8 +289,12 @@ func (c *recoveryCluster) repair(r Repair) {
 		if c.apply(r.Cell, open) != nil {
 			c.must(errors.Join(
 				c.apply(r.Cell, &engine.WipeFact{Lane: l, Move: r.Move, Max: 9}),
-				c.apply(r.Cell, &engine.StageFact{Lane: l, Policy: c.policy(), Move: r.Move, Epoch: r.Epoch - 1}),
-				c.apply(r.Cell, &engine.ImportFact{Lane: l, Move: r.Move, End: engine.Cursor{Seeded: engine.SeededAll}}),
+				c.apply(r.Cell, &engine.StageFact{
+					Lane: l, Policy: c.policy(), Move: r.Move, Epoch: r.Epoch - 1,
+				}),
+				c.apply(r.Cell, &engine.ImportFact{
+					Lane: l, Move: r.Move, End: engine.Cursor{Seeded: engine.SeededAll},
+				}),
 				c.apply(r.Cell, open)))
 		}
 	}
@@ -287,8 +308,10 @@ func (c *recoveryCluster) wantServed(jobs int64) {
 	v := c.state.View()
 	m, moved := v.MigrationOf(acme)
 	moving, homes := moved && !m.Done(), v.Homes(acme)
-	if v.Recovery().Active || v.HoldsLen() > 0 || homes[0].Cell == "" || moving != (homes[0].Cell != homes[1].Cell) {
-		c.t.Fatalf("the recovery is %+v with %d holds, and the homes are %v", v.Recovery(), v.HoldsLen(), homes)
+	if v.Recovery().Active || v.HoldsLen() > 0 || homes[0].Cell == "" ||
+		moving != (homes[0].Cell != homes[1].Cell) {
+		c.t.Fatalf("the recovery is %+v with %d holds, and the homes are %v",
+			v.Recovery(), v.HoldsLen(), homes)
 	}
 	for _, a := range homes {
 		for id, s := range c.cells {
@@ -296,7 +319,8 @@ func (c *recoveryCluster) wantServed(jobs int64) {
 			switch record, _ := v.Cell(id); {
 			case id == a.Cell:
 				if l.CheckLane(a.Epoch) != nil || l.Left() != jobs || l.Tracked != goesBack {
-					c.t.Errorf("%v in its home %s is %v with %d records", a.Lane, id, l.Mode, l.Left())
+					c.t.Errorf("%v in its home %s is %v with %d records",
+						a.Lane, id, l.Mode, l.Left())
 				}
 			case l == nil || record.Phase == placement.PhaseAbandoned:
 			case goesBack:
@@ -314,7 +338,8 @@ func (c *recoveryCluster) wantServed(jobs int64) {
 func (c *recoveryCluster) wantHeld(reason command.HoldReason) {
 	c.t.Helper()
 	h, _ := c.state.View().Hold(acme)
-	if err := c.try(command.CreateTenant{Tenant: acme, Time: c.tick()}); h.Reason != reason || err == nil {
+	err := c.try(command.CreateTenant{Tenant: acme, Time: c.tick()})
+	if h.Reason != reason || err == nil {
 		c.t.Fatalf("the hold is %+v, want the reason %d; creating the tenant: %v", h, reason, err)
 	}
 	for _, id := range h.Cells {
@@ -333,9 +358,12 @@ func (c *recoveryCluster) resolve(erase bool) {
 	c.settle()
 }
 
-// The backup is from before the tenant, before the migration or during it. The cells are at any step.
+// The backup is from before the tenant, before the migration or during it. The cells are at any
+// step.
 func TestRecoveryAtEveryStepOfAMigration(t *testing.T) {
-	for _, backupAge := range []string{"before the tenant", "before the migration", "during the migration"} {
+	for _, backupAge := range []string{
+		"before the tenant", "before the migration", "during the migration",
+	} {
 		for _, down := range []cell.ID{"", "a", "b"} {
 			for last := range 17 {
 				t.Run(fmt.Sprint(backupAge, "/down ", down, "/step ", last), func(t *testing.T) {
@@ -345,15 +373,17 @@ func TestRecoveryAtEveryStepOfAMigration(t *testing.T) {
 					backups["before the migration"] = c.save()
 					epoch := c.policy().Epoch
 					c.commit(command.StartMigration{
-						ID: c.move.Migration, Tenant: acme, Source: "a", Target: "b", Reason: "operator",
-						Actor: "key_1", Options: migrate.DefaultOptions(), Order: migrate.DefaultOrder(),
+						ID: c.move.Migration, Tenant: acme, Source: "a", Target: "b",
+						Reason: "operator", Actor: "key_1", Options: migrate.DefaultOptions(),
+						Order:  migrate.DefaultOrder(),
 						Expect: [2]cell.Epoch{epoch, epoch}, Time: c.tick(),
 					})
 					backups["during the migration"] = c.save()
 					for _, step := range c.migration("a", "b")[:last] {
 						step()
 					}
-					for range 2 { // the second time, the cells have epochs of a restore that the backup lacks
+					// the second time, the cells have epochs of a restore that the backup lacks
+					for range 2 {
 						c.restore(backups[backupAge], false)
 						c.down[down] = true
 						c.settle()
@@ -403,7 +433,8 @@ func TestRecoveryWithALostCell(t *testing.T) {
 		c.restore(backup, true)
 		c.down["b"] = true
 		c.settle()
-		if err := c.try(command.CreateTenant{Tenant: "other", Time: c.tick()}); !errors.Is(err, state.ErrRecovering) {
+		err := c.try(command.CreateTenant{Tenant: "other", Time: c.tick()})
+		if !errors.Is(err, state.ErrRecovering) {
 			t.Errorf("creating a tenant while a cell has not answered: %v", err)
 		}
 		c.commit(command.AbandonCell{Cell: "b", Time: c.tick()})
@@ -427,7 +458,9 @@ func TestRecoveryKeepsADeletedTenantDeleted(t *testing.T) {
 			if successorIn != "" {
 				for _, e := range d.Erasures {
 					e.Stage = command.StagePurged
-					c.commit(command.AdvanceDeletion{Tenant: acme, Epoch: d.Epoch, Erasure: e, Time: c.tick()})
+					c.commit(command.AdvanceDeletion{
+						Tenant: acme, Epoch: d.Epoch, Erasure: e, Time: c.tick(),
+					})
 				}
 				c.createTenant(successorIn)
 			}
@@ -437,7 +470,8 @@ func TestRecoveryKeepsADeletedTenantDeleted(t *testing.T) {
 				_, exists := c.state.View().Tenant(acme)
 				deleting := len(Erasures(c.state.View())) > 0
 				if exists || deleting != (successorIn == "") {
-					t.Fatalf("running %v, successor in %q: exists %v, deleting %v", running, successorIn, exists, deleting)
+					t.Fatalf("running %v, successor in %q: exists %v, deleting %v",
+						running, successorIn, exists, deleting)
 				}
 				if successorIn != "" { // the old record, with its API keys, must not get this data
 					c.wantHeld(command.HoldUnknown)
@@ -460,7 +494,9 @@ func TestANewTenantNeverGetsAnUnknownTenantsData(t *testing.T) {
 		c.erase(d.Epoch, true)
 		for _, e := range d.Erasures {
 			e.Stage = command.StagePurged
-			c.commit(command.AdvanceDeletion{Tenant: acme, Epoch: d.Epoch, Erasure: e, Time: c.tick()})
+			c.commit(command.AdvanceDeletion{
+				Tenant: acme, Epoch: d.Epoch, Erasure: e, Time: c.tick(),
+			})
 		}
 		c.createTenant("a")
 		c.wantServed(1)
@@ -497,7 +533,8 @@ func TestRecoveryAdoptsTheNewestOfTwoOpenCopies(t *testing.T) {
 	c.resolve(true)
 	c.wantServed(1)
 	if c.state.View().Homes(acme)[0].Cell != "b" || c.policy().DataKey != p.DataKey {
-		t.Errorf("the homes are %v, and the data key is %q", c.state.View().Homes(acme), c.policy().DataKey)
+		t.Errorf("the homes are %v, and the data key is %q",
+			c.state.View().Homes(acme), c.policy().DataKey)
 	}
 }
 

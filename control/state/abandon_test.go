@@ -68,7 +68,8 @@ func TestAbandonCellKeepsTenantsUntilRepeated(t *testing.T) {
 	s := clusterState(t)
 	before := snapshotOf(t, s.View())
 	keep := command.AbandonCell{Cell: "eu", KeepTenants: true, Time: 9000}
-	if r := commit(t, s, keep); r.Cell.Tenants != 2 || r.Cell.Serves() || !commit(t, s, keep).Repeated {
+	if r := commit(t, s, keep); r.Cell.Tenants != 2 || r.Cell.Serves() ||
+		!commit(t, s, keep).Repeated {
 		t.Fatalf("abandoned as %+v", r.Cell)
 	}
 	if agents := slices.Collect(s.View().AgentsOf("eu")); len(agents) > 0 {

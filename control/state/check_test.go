@@ -170,7 +170,8 @@ func (s *State) checkHomes() []string {
 		}
 		if of != v.Homes(t.ID()) ||
 			of[0].Cell != "" &&
-				(t.Policy.Epoch != max(of[0].Epoch, of[1].Epoch) || t.Policy.Groups != of[0].Groups) {
+				(t.Policy.Epoch != max(of[0].Epoch, of[1].Epoch) ||
+					t.Policy.Groups != of[0].Groups) {
 			say("%+v of %+v", of, t.Policy)
 		}
 		_, moving := v.liveOf(t.ID())
@@ -269,7 +270,8 @@ func (s *State) checkCluster() []string {
 	hash, next := b.Before, b.First
 	records := v.mustAudit(0)
 	for _, r := range slices.Backward(records) {
-		if r.Sequence != next || r.Hash != r.Chain(hash) || r.Time > v.Clock() || r.Index > v.Index() {
+		if r.Sequence != next || r.Hash != r.Chain(hash) || r.Time > v.Clock() ||
+			r.Index > v.Index() {
 			say("record %+v of the audit, where %d is expected", r, next)
 		}
 		hash, next = r.Hash, next+1

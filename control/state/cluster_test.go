@@ -151,7 +151,8 @@ func TestClusterByCommand(t *testing.T) {
 		"level again":     {command.SetFeatureLevel{Level: 1, Time: 9}, "same", ""},
 		"restored":        {command.Restored{Time: 9}, "ok", ""},
 		"cell, fresh": {
-			command.CreateCell{Cell: "ap", Kind: placement.KindPooled, Replicas: 1, Time: 9}, "ok", "",
+			command.CreateCell{Cell: "ap", Kind: placement.KindPooled, Replicas: 1, Time: 9},
+			"ok", "",
 		},
 		"cell again":               {again, "same", ""},
 		"another cell of the name": {other, "exists", "new"},
@@ -199,7 +200,8 @@ func TestClusterByCommand(t *testing.T) {
 			assign("b", "eu", func(c *command.Assign) { c.CellGeneration = 2 }), "ok", "",
 		},
 		"assign, stale generation": {
-			assign("b", "eu", func(c *command.Assign) { c.CellGeneration = 1 }), "stale", "cell of eu",
+			assign("b", "eu", func(c *command.Assign) { c.CellGeneration = 1 }),
+			"stale", "cell of eu",
 		},
 		"assign, has a home": {assign("a", "eu", plain), "stale", "assignment of a"},
 		"assign, at its epoch": {
@@ -340,7 +342,8 @@ func TestAssignmentEpochs(t *testing.T) {
 		Tenant: "a", Cell: "us", Expect: 2, Decision: "moved", Time: 2600,
 	})
 	want := Assignment{
-		Lane: cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, Cell: "us", Epoch: 3, Since: 2600,
+		Lane: cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, Cell: "us",
+		Epoch: 3, Since: 2600,
 	}
 	if r.Refused != nil || r.Assignment != want || r.Tenant.Policy.Epoch != 3 ||
 		r.Tenant.Policy.Groups != 0 {
@@ -383,8 +386,10 @@ func TestRestored(t *testing.T) {
 		}
 	}
 	for old := range before.Organizations("") {
-		if now, _ := after.Organization(old.ID()); now.Policy.Epoch != old.Policy.Epoch+EpochsPerRestore {
-			t.Errorf("organization %s is at %d after %d", old.ID(), now.Policy.Epoch, old.Policy.Epoch)
+		now, _ := after.Organization(old.ID())
+		if now.Policy.Epoch != old.Policy.Epoch+EpochsPerRestore {
+			t.Errorf("organization %s is at %d after %d",
+				old.ID(), now.Policy.Epoch, old.Policy.Epoch)
 		}
 	}
 	for old := range before.Assignments("") {
@@ -538,7 +543,9 @@ func TestClusterOrder(t *testing.T) {
 func TestGoldenSnapshotWithCluster(t *testing.T) {
 	got := restoreGolden(t, "snapshot-v1-cluster.hex", clusterState(t))
 	if r := apply(t, got, 1000,
-		command.Assign{Tenant: "a", Cell: "eu", Expect: 2, Groups: 1, Time: 5000}); r.Refused != nil {
+		command.Assign{
+			Tenant: "a", Cell: "eu", Expect: 2, Groups: 1, Time: 5000,
+		}); r.Refused != nil {
 		t.Errorf("the restored state has lost where tenants are: %v", r.Refused)
 	}
 }
@@ -609,7 +616,8 @@ func TestRestoreRejectsWithCluster(t *testing.T) {
 			record(recordCluster, text(nil, 1, "x"))),
 		"cluster, no id": slices.Concat(head, record(recordCluster, number(nil, 2, 1))),
 		"cluster, level": slices.Concat(head,
-			record(recordCluster, number(text(nil, 1, "x"), 3, uint64(command.FeatureLevelMax())+1))),
+			record(recordCluster,
+				number(text(nil, 1, "x"), 3, uint64(command.FeatureLevelMax())+1))),
 		"cell twice":        slices.Concat(head, home, home),
 		"cell, later field": slices.Concat(head, record(recordCell, number(nil, 99, 1))),
 		"cell, label":       slices.Concat(head, record(recordCell, text(nil, 5, "\xff"))),
@@ -658,7 +666,8 @@ func TestClusterIsBounded(t *testing.T) {
 	}{
 		"cells": {CellsMax, "cells_max", func(i int, at cell.Instant) command.Command {
 			return command.CreateCell{
-				Cell: cell.ID(fmt.Sprintf("c%d", i)), Kind: placement.KindPooled, Replicas: 1, Time: at,
+				Cell: cell.ID(fmt.Sprintf("c%d", i)), Kind: placement.KindPooled,
+				Replicas: 1, Time: at,
 			}
 		}, func() command.Command { return command.DeleteCell{Cell: "c7", Time: 1} }},
 		"agents": {AgentsMax, "agents_max", func(i int, at cell.Instant) command.Command {
@@ -731,7 +740,8 @@ func TestAuditIsBounded(t *testing.T) {
 			dropped = s.View().mustAudit(0)[0].Hash
 		}
 	}
-	if b := s.View().mustAuditBounds(); b != (AuditBounds{First: 4, Last: most + 3, Before: dropped}) {
+	b := s.View().mustAuditBounds()
+	if b != (AuditBounds{First: 4, Last: most + 3, Before: dropped}) {
 		t.Errorf("%+v", b)
 	}
 	if wrong := s.check(); len(wrong) > 0 {
@@ -756,11 +766,13 @@ func TestAuditChain(t *testing.T) {
 		t.Fatal("the chain does not hold")
 	}
 	for name, change := range map[string]func(*AuditRecord){
-		"sequence": func(r *AuditRecord) { r.Sequence++ },
-		"time":     func(r *AuditRecord) { r.Time++ }, "actor": func(r *AuditRecord) { r.Actor = "x" },
-		"action":  func(r *AuditRecord) { r.Action = "" },
-		"subject": func(r *AuditRecord) { r.Subject += "x" },
-		"detail":  func(r *AuditRecord) { r.Detail = "" }, "index": func(r *AuditRecord) { r.Index-- },
+		"sequence":   func(r *AuditRecord) { r.Sequence++ },
+		"time":       func(r *AuditRecord) { r.Time++ },
+		"actor":      func(r *AuditRecord) { r.Actor = "x" },
+		"action":     func(r *AuditRecord) { r.Action = "" },
+		"subject":    func(r *AuditRecord) { r.Subject += "x" },
+		"detail":     func(r *AuditRecord) { r.Detail = "" },
+		"index":      func(r *AuditRecord) { r.Index-- },
 		"moved text": func(r *AuditRecord) { r.Action, r.Subject = r.Action+"u", r.Subject[1:] },
 	} {
 		other := r
@@ -827,7 +839,8 @@ func TestCostsDoNotGrow(t *testing.T) {
 			index++
 			if i%2 == 0 {
 				s.Apply(index, command.Assign{
-					Tenant: cell.TenantID(fmt.Sprintf("t%07d", i)), Cell: "eu", Groups: 1, Time: 3000,
+					Tenant: cell.TenantID(fmt.Sprintf("t%07d", i)), Cell: "eu",
+					Groups: 1, Time: 3000,
 				})
 			}
 		}
@@ -857,6 +870,7 @@ func TestCostsDoNotGrow(t *testing.T) {
 	fewAssign, fewList := cost(200)
 	manyAssign, manyList := cost(5_000)
 	if manyAssign > 2*fewAssign+50 || manyList > 2*fewList+50 {
-		t.Errorf("assigning takes %v allocations with many tenants and %v with few, listing %v and %v", manyAssign, fewAssign, manyList, fewList)
+		t.Errorf("assigning takes %v allocations with many tenants and %v with few, listing %v and %v",
+			manyAssign, fewAssign, manyList, fewList)
 	}
 }

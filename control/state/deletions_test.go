@@ -74,7 +74,8 @@ func TestDeleteEveryTenant(t *testing.T) {
 			t.Fatal(r.Refused)
 		}
 	}
-	if v := s.View(); v.TenantsLen()+v.assignments.Len()+v.profiles.Len()+v.decisions.Len()+v.unplaced.Len() > 0 {
+	v := s.View()
+	if v.TenantsLen()+v.assignments.Len()+v.profiles.Len()+v.decisions.Len()+v.unplaced.Len() > 0 {
 		t.Errorf("rows are left: %v", v.counts())
 	}
 }

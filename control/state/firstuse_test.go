@@ -30,7 +30,9 @@ func TestTenantPrefixesDoNotOverlap(t *testing.T) {
 		"acme-us-": true, "other/": true, "": true,
 	} {
 		for _, c := range []command.Command{
-			command.Declare{Organizations: []command.MemberSpec{{ID: "other", TenantPrefix: prefix}}, Time: 1},
+			command.Declare{
+				Organizations: []command.MemberSpec{{ID: "other", TenantPrefix: prefix}}, Time: 1,
+			},
 			command.UpdateOrganization{Organization: "other", TenantPrefix: new(""), Time: 1},
 			command.UpdateOrganization{Organization: "other", TenantPrefix: &prefix, Time: 1},
 		} {
@@ -41,7 +43,9 @@ func TestTenantPrefixesDoNotOverlap(t *testing.T) {
 			}
 		}
 	}
-	for id, want := range map[cell.TenantID]cell.OrganizationID{"acme-eu-1": "acme", "acme-eu": ""} {
+	for id, want := range map[cell.TenantID]cell.OrganizationID{
+		"acme-eu-1": "acme", "acme-eu": "",
+	} {
 		if o, _ := s.View().PrefixOwner(id); o.ID() != want {
 			t.Errorf("the prefix of %s is owned by %q", id, o.ID())
 		}
@@ -52,7 +56,9 @@ func TestRoutineRecordsEvictNoOperatorActions(t *testing.T) {
 	const most, rounds = 150, 400
 	s := New()
 	s.auditMax = most
-	key := command.CreateKey{Key: "key_app", Permissions: []cell.Permission{cell.PermissionSubmit}, Time: 1}
+	key := command.CreateKey{
+		Key: "key_app", Permissions: []cell.Permission{cell.PermissionSubmit}, Time: 1,
+	}
 	key.Hash[0] = 1
 	if err := applyAs(s, "admin", key); err != nil {
 		t.Fatal(err)
@@ -61,8 +67,12 @@ func TestRoutineRecordsEvictNoOperatorActions(t *testing.T) {
 	for i := range rounds {
 		id := cell.TenantID(fmt.Sprint("made-up-", i))
 		for _, c := range []command.Command{
-			command.CreateTenant{Tenant: id, FirstUse: command.FirstUse{Key: key.Key, TenantsMax: rounds}, Time: 1},
-			command.RecordAccess{Tenant: id, Calls: []command.Calls{{Method: "GetJob", Count: 1}}, Time: 1},
+			command.CreateTenant{
+				Tenant: id, FirstUse: command.FirstUse{Key: key.Key, TenantsMax: rounds}, Time: 1,
+			},
+			command.RecordAccess{
+				Tenant: id, Calls: []command.Calls{{Method: "GetJob", Count: 1}}, Time: 1,
+			},
 		} {
 			for _, each := range slices.Compact([]*State{s, replica}) {
 				if err := applyAs(each, "key_app", c); err != nil {

@@ -87,7 +87,8 @@ func TestRevokedKeysStayRevoked(t *testing.T) {
 					key(command.KeyID(fmt.Sprintf("k%d", names)), tenant, permission)(now, 0))
 			case "revoke":
 				k := rapid.SampledFrom(keys).Draw(t, "key")
-				if r := apply(t, s, index, command.RevokeKey{Key: k.ID, Time: now}); r.Refused == nil {
+				r := apply(t, s, index, command.RevokeKey{Key: k.ID, Time: now})
+				if r.Refused == nil {
 					revoked[k.Hash] = true
 				}
 			case "save":
@@ -159,7 +160,8 @@ func TestRestoreIntoANewCluster(t *testing.T) {
 	fresh := New()
 	apply(t, fresh, 1, command.CreateCluster{ID: "c", Time: 5000})
 	apply(t, fresh, 2, key("k-new-admin", "", cell.PermissionAdmin)(5000, 0))
-	apply(t, fresh, 300, key("k-new-ops", "", cell.PermissionOperate)(5000, 0)) // later than the old cluster's
+	// later than the old cluster's
+	apply(t, fresh, 300, key("k-new-ops", "", cell.PermissionOperate)(5000, 0))
 	s, kept := restoreBackup(t, save(t, old), fresh, 5001)
 	if want := (Kept{Admins: 1, Unknown: 3}); kept != want {
 		t.Errorf("kept %+v, want %+v", kept, want)

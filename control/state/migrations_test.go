@@ -155,7 +155,8 @@ func TestMigrationByCommand(t *testing.T) {
 			"stale", "cell of eu",
 		},
 		"start, no hand": {
-			start("old", func(c *command.StartMigration) { back(c); c.Groups = 0 }), "bad", "groups",
+			start("old", func(c *command.StartMigration) { back(c); c.Groups = 0 }),
+			"bad", "groups",
 		},
 		"start, options": {
 			start("old", func(c *command.StartMigration) { back(c); c.Options.PauseMax = 1 }),
@@ -459,7 +460,8 @@ func TestMigrationAudit(t *testing.T) {
 			Gates: []migrate.Gate{{Name: "valid", Verdict: migrate.Pass}},
 		}
 		c := command.AdvanceMigration{ID: "m1", Expect: m.Generation, Event: e}
-		if r := apply(t, s, s.Index()+1, command.Audited{Actor: actor, Command: c}); r.Refused != nil {
+		r := apply(t, s, s.Index()+1, command.Audited{Actor: actor, Command: c})
+		if r.Refused != nil {
 			t.Fatal(r.Refused)
 		}
 		for _, r := range s.View().mustAudit(0) {
@@ -691,7 +693,8 @@ func TestRestoreRejectsWithMigrations(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := again.restoreRecord(&reader{}, recordMigration, body); !errors.Is(err, ErrSnapshot) {
+		err = again.restoreRecord(&reader{}, recordMigration, body)
+		if !errors.Is(err, ErrSnapshot) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -775,7 +778,8 @@ func TestAssignAfterAbort(t *testing.T) {
 	}
 	c.Expect = homes[1].Epoch
 	if r := apply(t, s, s.Index()+1, c); r.Refused != nil ||
-		r.Assignment.Epoch != homes[1].Epoch+1 || s.View().Homes("a")[1].Epoch != r.Assignment.Epoch {
+		r.Assignment.Epoch != homes[1].Epoch+1 ||
+		s.View().Homes("a")[1].Epoch != r.Assignment.Epoch {
 		t.Errorf("%+v", r)
 	}
 }

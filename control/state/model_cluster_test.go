@@ -129,7 +129,8 @@ func (m *model) applyCell(c command.Command) string {
 		fresh := Cell{
 			ID: id, Kind: create.Kind, Phase: placement.PhaseForming, Replicas: create.Replicas,
 			Labels: create.Labels, Capacity: create.Capacity,
-			Groups: create.Groups, Hand: create.Hand, Generation: 1, Created: m.clock, Updated: m.clock,
+			Groups: create.Groups, Hand: create.Hand, Generation: 1, Created: m.clock,
+			Updated: m.clock,
 		}
 		if ok && row.same(fresh) && row.Created == create.Time {
 			return "same"
@@ -409,7 +410,8 @@ func drawCluster(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) co
 		}
 	case 2, 3:
 		c := command.SetCellVoters{Cell: id, Generation: likely(m.cells[id].Generation), Time: at}
-		for _, n := range []command.AgentName{"a", "b", "c"}[:max(1, m.cells[id].Replicas-rapid.IntRange(0, 3).Draw(t, "fewer")/3)] {
+		for _, n := range []command.AgentName{"a", "b", "c"}[:max(1,
+			m.cells[id].Replicas-rapid.IntRange(0, 3).Draw(t, "fewer")/3)] {
 			c.Voters = append(c.Voters, command.Replica{
 				Name: n, RaftAddress: rapid.SampledFrom([]string{"", "h:1"}).Draw(t, "address"),
 			})
@@ -451,7 +453,8 @@ func drawCluster(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) co
 			Cell: id, Hour: int64(rapid.IntRange(0, 60).Draw(t, "hour")), Time: at,
 		}
 		for _, id := range slices.Sorted(slices.Values(rapid.SliceOfNDistinct(
-			rapid.SampledFrom([]cell.TenantID{"a", "ab", "none"}), 1, 2, func(id cell.TenantID) cell.TenantID { return id }).Draw(t, "of"))) {
+			rapid.SampledFrom([]cell.TenantID{"a", "ab", "none"}), 1, 2,
+			func(id cell.TenantID) cell.TenantID { return id }).Draw(t, "of"))) {
 			c.Samples = append(c.Samples, command.TenantSample{
 				Tenant: id, Sample: placement.Sample{
 					Average: load, P95: load, Limited: int64(small.Draw(t, "limited")),

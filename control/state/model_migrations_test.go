@@ -55,7 +55,8 @@ func (m *model) used(c command.RecordDemand, s command.TenantSample) (placement.
 	m.rows[row.ID] = row
 	sum := s.Sample
 	if there.Hour == c.Hour {
-		sum.Average, sum.P95, sum.Limited = sum.Average.Add(there.Average), sum.P95.Add(there.P95), sum.Limited+there.Limited
+		sum.Average, sum.P95, sum.Limited = sum.Average.Add(there.Average), sum.P95.Add(there.P95),
+			sum.Limited+there.Limited
 	}
 	return sum, true
 }
@@ -185,7 +186,9 @@ func (m *model) start(index uint64, c command.StartMigration) string {
 	if err != nil {
 		return "bad"
 	}
-	m.rows[c.ID] = Migration{Record: record, Number: index, Groups: [2]uint64{of[0].Groups, c.Groups}}
+	m.rows[c.ID] = Migration{
+		Record: record, Number: index, Groups: [2]uint64{of[0].Groups, c.Groups},
+	}
 	return "ok"
 }
 
@@ -197,7 +200,9 @@ func possible(r migrate.Record, at cell.Instant) []migrate.Event {
 			e := migrate.Event{
 				Kind: k, Class: class, Attempt: r.Attempt, Time: at, Actor: command.ActorControl,
 				Why: "why", Position: 7, Change: 8, Digest: [32]byte{9},
-				Gates:          []migrate.Gate{{Name: "lag", Verdict: migrate.Pass, Evidence: "none"}},
+				Gates: []migrate.Gate{{
+					Name: "lag", Verdict: migrate.Pass, Evidence: "none",
+				}},
 				Progress:       &migrate.Progress{JobsCopied: 1, At: at},
 				BytesPerSecond: migrate.BytesPerSecondMin, Floor: [2]cell.Epoch{3, 0},
 			}
@@ -214,7 +219,8 @@ func forward(k migrate.Kind) bool {
 	switch k {
 	case migrate.EventPass, migrate.EventFence, migrate.EventCommit, migrate.EventActivate,
 		migrate.EventObserved, migrate.EventReverseFence,
-		migrate.EventReverseCommit, migrate.EventReverseActivate, migrate.EventComplete, migrate.EventEnd, migrate.EventResume:
+		migrate.EventReverseCommit, migrate.EventReverseActivate, migrate.EventComplete,
+		migrate.EventEnd, migrate.EventResume:
 		return true
 	case migrate.EventHold, migrate.EventProgress, migrate.EventGates, migrate.EventUnfence,
 		migrate.EventAllow, migrate.EventThrottle,
@@ -245,11 +251,13 @@ func drawMigration(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) 
 	case kind <= 6 && len(live) > 0:
 		row := m.rows[rapid.SampledFrom(live).Draw(t, "live")]
 		event := migrate.Event{
-			Kind: migrate.Kind(rapid.IntRange(1, 20).Draw(t, "event")), Attempt: uint32(kind), Time: at,
+			Kind:    migrate.Kind(rapid.IntRange(1, 20).Draw(t, "event")),
+			Attempt: uint32(kind), Time: at,
 		}
 		if all := possible(row.Record, at); len(all) > 0 && kind <= 5 {
 			if onward := slices.DeleteFunc(slices.Clone(all),
-				func(e migrate.Event) bool { return !forward(e.Kind) }); len(onward) > 0 && kind > 1 {
+				func(e migrate.Event) bool { return !forward(e.Kind) }); len(onward) > 0 &&
+				kind > 1 {
 				all = onward
 			}
 			event = rapid.SampledFrom(all).Draw(t, "possible")

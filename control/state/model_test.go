@@ -55,7 +55,8 @@ func (m *model) fit() bool {
 				return false
 			}
 		}
-		if p.Limit != 0 && (p.Limit <= sum[0]+sum[1] || p.Limit < p.Reservation[0]+p.Reservation[1]) {
+		if p.Limit != 0 &&
+			(p.Limit <= sum[0]+sum[1] || p.Limit < p.Reservation[0]+p.Reservation[1]) {
 			return false
 		}
 	}
@@ -137,7 +138,10 @@ func (m *model) apply(index uint64, c command.Command) string {
 		}
 		t.Policy.Epoch = 1
 		if old, ok := m.tenants[c.Tenant]; ok {
-			t.Created, t.Updated, t.Policy.Epoch, t.Policy.Groups = old.Created, old.Updated, old.Policy.Epoch, old.Policy.Groups
+			t.Created = old.Created
+			t.Updated = old.Updated
+			t.Policy.Epoch = old.Policy.Epoch
+			t.Policy.Groups = old.Policy.Groups
 			t.Policy.Pauses = old.Policy.Pauses
 			if t.Equal(old) && old.Created == c.Time {
 				return "same"
@@ -356,8 +360,11 @@ func draw(t *rapid.T, m *model) command.Command {
 			Values: tenancy.TenantPolicy{Weight: weight.Draw(t, "weight")},
 		}
 		if rapid.Bool().Draw(t, "promised") {
-			c.Values.Reservation, c.Values.Limit = rates(), rapid.SampledFrom([]cell.Rate{0, 12}).Draw(t, "limit")
-			c.Organization, c.Rules = rapid.SampledFrom([]cell.OrganizationID{"", organization}).Draw(t, "parent"), rules
+			c.Values.Reservation = rates()
+			c.Values.Limit = rapid.SampledFrom([]cell.Rate{0, 12}).Draw(t, "limit")
+			c.Organization = rapid.SampledFrom([]cell.OrganizationID{"", organization}).Draw(t,
+				"parent")
+			c.Rules = rules
 		}
 		return c
 	case 11:
@@ -391,7 +398,8 @@ func draw(t *rapid.T, m *model) command.Command {
 		}
 	case 8:
 		c := command.CreateKey{
-			Key: id, Tenant: rapid.SampledFrom([]cell.TenantID{"", tenant}).Draw(t, "owner"), Time: at,
+			Key:    id,
+			Tenant: rapid.SampledFrom([]cell.TenantID{"", tenant}).Draw(t, "owner"), Time: at,
 			Hash: hashOf(rapid.SampledFrom([]string{"1", "2", "3", "4"}).Draw(t, "hash")),
 		}
 		if c.Tenant == "" && rapid.Bool().Draw(t, "organized") {
@@ -424,13 +432,14 @@ func TestModel(t *testing.T) {
 // Most commands migrate tenants, while cells are added and removed.
 func TestModelOfMigrations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		checkAgainstModel(t, prelude(), rapid.IntRange(30, 80).Draw(t, "commands"), func(t *rapid.T, m *model) command.Command {
-			at := cell.Instant(rapid.IntRange(0, 20).Draw(t, "time"))
-			if rapid.IntRange(0, 9).Draw(t, "other") > 0 {
-				return drawMigration(t, m, "a", at)
-			}
-			return drawCluster(t, m, "a", at)
-		})
+		checkAgainstModel(t, prelude(), rapid.IntRange(30, 80).Draw(t, "commands"),
+			func(t *rapid.T, m *model) command.Command {
+				at := cell.Instant(rapid.IntRange(0, 20).Draw(t, "time"))
+				if rapid.IntRange(0, 9).Draw(t, "other") > 0 {
+					return drawMigration(t, m, "a", at)
+				}
+				return drawCluster(t, m, "a", at)
+			})
 	})
 }
 

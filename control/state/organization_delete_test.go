@@ -33,8 +33,9 @@ func TestDeleteOrganization(t *testing.T) {
 		t.Error("an organization with tenants was deleted")
 	}
 	do(command.CreateKey{
-		Key: "key_alone", Organization: "alone", Permissions: []cell.Permission{cell.PermissionRead},
-		Hash: [32]byte{0: 77, 31: 77}, Time: 1300,
+		Key: "key_alone", Organization: "alone",
+		Permissions: []cell.Permission{cell.PermissionRead},
+		Hash:        [32]byte{0: 77, 31: 77}, Time: 1300,
 	})
 	if !inUse("alone") {
 		t.Error("an organization with an active API key was deleted")

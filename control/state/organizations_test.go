@@ -118,7 +118,8 @@ func TestNesting(t *testing.T) {
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 1000}},
 		}, ""},
 		"tenant to no such": {
-			command.UpdateTenant{Tenant: "a", Organization: org("none"), Time: 1}, "organization none",
+			command.UpdateTenant{Tenant: "a", Organization: org("none"), Time: 1},
+			"organization none",
 		},
 		"new tenant in no such": {
 			command.CreateTenant{Tenant: "c", Organization: "none", Time: 1}, "organization none",
@@ -131,7 +132,9 @@ func TestNesting(t *testing.T) {
 			Tenant: "c", Organization: "group", Time: 1,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 100}},
 		}, ""},
-		"an organization again": {command.CreateOrganization{Organization: "group", Time: 1}, "exists"},
+		"an organization again": {
+			command.CreateOrganization{Organization: "group", Time: 1}, "exists",
+		},
 		"no such organization": {
 			command.UpdateOrganization{Organization: "none", Limit: rate(1), Time: 1},
 			"organization none",
@@ -198,7 +201,8 @@ func TestCapacity(t *testing.T) {
 		}, ""},
 		"out of its organization": {
 			command.UpdateTenant{
-				Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1, Capacity: capacity,
+				Tenant: "a", Organization: new(cell.OrganizationID("")), Time: 1,
+				Capacity: capacity,
 			}, "",
 		},
 		"out of it, and more": {command.UpdateTenant{
@@ -262,7 +266,8 @@ func TestOrganizationEpochs(t *testing.T) {
 	})
 	want := Organization{
 		Policy: tenancy.OrganizationPolicy{
-			Organization: "group", Weight: 1, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Epoch: 2,
+			Organization: "group", Weight: 1, Reservation: [2]cell.Rate{0, 400},
+			Limit: 900, Epoch: 2,
 		},
 		DisplayName: "G", Created: 1100, Updated: 3000, Reserved: [2]cell.Rate{0, 300},
 	}

@@ -41,7 +41,9 @@ func (n naivePlans) draw(t *rapid.T) command.Declare {
 		n.values[id] = values.Draw(t, id)
 		p, given, _ := tenancy.AllSettings.Parse(n.values[id])
 		if id == "p" || id == "q" {
-			plan := command.PlanSpec{ID: tenancy.PlanID(id), Policy: p, Default: pick("", "y") != ""}
+			plan := command.PlanSpec{
+				ID: tenancy.PlanID(id), Policy: p, Default: pick("", "y") != "",
+			}
 			c.Plans = append(c.Plans, plan)
 			continue
 		}

@@ -176,7 +176,8 @@ func TestStateByCommand(t *testing.T) {
 			}
 			switch c.command.(type) {
 			case command.CreateOrganization, command.UpdateOrganization:
-				if got, ok := after.Organization(r.Organization.ID()); !ok || got != r.Organization {
+				got, ok := after.Organization(r.Organization.ID())
+				if !ok || got != r.Organization {
 					t.Errorf("the response is %+v, the table has %+v", r.Organization, got)
 				}
 			case command.CreateTenant, command.UpdateTenant:
@@ -188,7 +189,8 @@ func TestStateByCommand(t *testing.T) {
 				if !ok || got.Revoked != r.Key.Revoked || got.Hash != r.Key.Hash {
 					t.Errorf("the response is %+v, the table has %+v", r.Key, got)
 				}
-				if _, revokes := c.command.(command.RevokeKey); revokes && got.LiveAt(s.head.clock) {
+				_, revokes := c.command.(command.RevokeKey)
+				if revokes && got.LiveAt(s.head.clock) {
 					t.Error("the revoked key is still live")
 				}
 			default: // TestClusterByCommand has the others
@@ -322,7 +324,8 @@ func TestOrderAndPages(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ got, want []command.KeyID }{
 		"all": {
-			ids(v.Keys("")), []command.KeyID{"k-admin", "k-expired", "k-live", "k-ops", "k-revoked"},
+			ids(v.Keys("")),
+			[]command.KeyID{"k-admin", "k-expired", "k-live", "k-ops", "k-revoked"},
 		},
 		"all after":       {ids(v.Keys("k-live")), []command.KeyID{"k-ops", "k-revoked"}},
 		"all after a gap": {ids(v.Keys("k-f")), []command.KeyID{"k-live", "k-ops", "k-revoked"}},
@@ -363,7 +366,9 @@ func TestLiveAt(t *testing.T) {
 			}
 		}
 	}
-	k := Key{ID: "k", Tenant: "t", Permissions: []cell.Permission{3}, Operations: []cell.Operation{"o"}}
+	k := Key{
+		ID: "k", Tenant: "t", Permissions: []cell.Permission{3}, Operations: []cell.Operation{"o"},
+	}
 	if c := k.Caller(); c.Key != "k" || c.Tenant != "t" || !c.MayLease("o") || c.MayLease("p") {
 		t.Errorf("%+v", c)
 	}

@@ -30,10 +30,15 @@ func appendFrame(b []byte, f frame) []byte {
 func TestEncodingIsStable(t *testing.T) {
 	h := http.Header{"K": {"v"}}
 	for want, data := range map[string]encoded{
-		goldenRequest:  encodeRequest(&Request{Procedure: "/p", Tenant: "t", Header: h, Body: []byte("body")}, 5),
-		goldenResponse: encodeResponse(Response{Status: http.StatusOK, Header: h, Body: []byte("ok")}),
+		goldenRequest: encodeRequest(&Request{
+			Procedure: "/p", Tenant: "t", Header: h, Body: []byte("body"),
+		}, 5),
+		goldenResponse: encodeResponse(Response{
+			Status: http.StatusOK, Header: h, Body: []byte("ok"),
+		}),
 	} {
-		if got := appendFrame(nil, frame{kind: kindLast, id: 1, data: data.joined()}); string(got) != want {
+		got := appendFrame(nil, frame{kind: kindLast, id: 1, data: data.joined()})
+		if string(got) != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -55,8 +60,10 @@ func FuzzFrames(f *testing.F) {
 	control := func(k kind, id uint64) []byte { return appendFrame(nil, frame{kind: k, id: id}) }
 	piece := appendFrame(nil, frame{kind: kindPiece, id: 2, data: []byte{0}})
 	for _, seed := range [][]byte{
-		[]byte(goldenRequest), []byte(goldenResponse + goldenResponse), []byte("\x03\xff\xff\xff\xff12345678"),
-		slices.Concat(piece, control(kindCancel, 2), control(kindHeartbeat, 0), piece, control(kindLast, 2)),
+		[]byte(goldenRequest), []byte(goldenResponse + goldenResponse),
+		[]byte("\x03\xff\xff\xff\xff12345678"),
+		slices.Concat(piece, control(kindCancel, 2), control(kindHeartbeat, 0), piece,
+			control(kindLast, 2)),
 		slices.Concat(control(kindClosing, 0), control(kindRefused, 1), control(99, 2)),
 	} {
 		f.Add(seed)
@@ -83,7 +90,8 @@ func FuzzFrames(f *testing.F) {
 func fuzzSession(t *testing.T, data []byte) {
 	t.Helper()
 	n := &session{
-		pool: limit.NewPool(), partial: map[uint64]assembly{}, open: map[uint64]context.CancelFunc{},
+		pool: limit.NewPool(), partial: map[uint64]assembly{},
+		open: map[uint64]context.CancelFunc{},
 		handler: func(ctx context.Context, _ *Request) Response {
 			<-ctx.Done()
 			return Response{}

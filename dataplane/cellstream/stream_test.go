@@ -155,16 +155,21 @@ func TestCallsOfAnySizeGetTheirOwnResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Limits{BytesMost, BytesMost, BytesMost}, newHolder().serve, nil)
 		var calls sync.WaitGroup
-		for i, size := range []int{0, 1, 200, pieceBytes - 40, pieceBytes, 3 * pieceBytes, 1 << 20} {
+		for i, size := range []int{
+			0, 1, 200, pieceBytes - 40, pieceBytes, 3 * pieceBytes, 1 << 20,
+		} {
 			for tenant := range 3 {
 				calls.Go(func() {
 					req := &Request{
-						Tenant: fmt.Sprint(tenant), Header: http.Header{"A": {"1", ""}, "B": {fmt.Sprint(i)}},
-						Body: bytes.Repeat([]byte{byte(10*i + tenant)}, size),
+						Tenant: fmt.Sprint(tenant),
+						Header: http.Header{"A": {"1", ""}, "B": {fmt.Sprint(i)}},
+						Body:   bytes.Repeat([]byte{byte(10*i + tenant)}, size),
 					}
 					resp, err := r.Call(t.Context(), req)
-					if err != nil || !bytes.Equal(resp.Body, req.Body) || !reflect.DeepEqual(resp.Header, req.Header) {
-						t.Errorf("%d bytes: got %d with %v, %v", size, len(resp.Body), resp.Header, err)
+					if err != nil || !bytes.Equal(resp.Body, req.Body) ||
+						!reflect.DeepEqual(resp.Header, req.Header) {
+						t.Errorf("%d bytes: got %d with %v, %v",
+							size, len(resp.Body), resp.Header, err)
 					}
 				})
 			}
@@ -197,9 +202,11 @@ func TestWaitingCallsShareAWrite(t *testing.T) {
 func TestATenantAtItsLimitDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, body := newHolder(), make([]byte, 900)
-		r := newRig(t, Limits{BytesMax: 10 << 10, TenantBytesMax: 4 << 10, BodyBytesMax: 1000}, h.serve, nil)
+		r := newRig(t,
+			Limits{BytesMax: 10 << 10, TenantBytesMax: 4 << 10, BodyBytesMax: 1000}, h.serve, nil)
 		first, second := r.start(t.Context(), "held", body), r.start(t.Context(), "held", body)
-		wantResult(t, "a call beyond the tenant's limit", r.start(t.Context(), "held", body), ErrNotSent)
+		wantResult(t, "a call beyond the tenant's limit",
+			r.start(t.Context(), "held", body), ErrNotSent)
 		wantResult(t, "another tenant's call", r.start(t.Context(), "other", body), nil)
 		wantResult(t, "a large call", r.start(t.Context(), "other", make([]byte, 1001)), ErrNotSent)
 		close(h.release)
@@ -211,7 +218,8 @@ func TestATenantAtItsLimitDelaysNoOther(t *testing.T) {
 		for i := range 5 {
 			r.start(t.Context(), fmt.Sprint(i), body)
 		}
-		wantResult(t, "a call beyond the stream's limit", r.start(t.Context(), "last", body), ErrNotSent)
+		wantResult(t, "a call beyond the stream's limit",
+			r.start(t.Context(), "last", body), ErrNotSent)
 	})
 }
 
@@ -239,8 +247,11 @@ func TestOutboxTakesTurns(t *testing.T) {
 		var o outbox
 		sent, tenantOf := map[uint64][]byte{}, map[uint64]int{}
 		for id := range uint64(rapid.IntRange(0, 20).Draw(t, "messages")) {
-			size := rapid.SampledFrom([]int{1, 300, pieceBytes, pieceBytes + 1, 5 * pieceBytes}).Draw(t, "size")
-			sent[id], tenantOf[id] = bytes.Repeat([]byte{byte(id)}, size), rapid.IntRange(0, 3).Draw(t, "tenant")
+			size := rapid.SampledFrom([]int{
+				1, 300, pieceBytes, pieceBytes + 1, 5 * pieceBytes,
+			}).Draw(t, "size")
+			sent[id] = bytes.Repeat([]byte{byte(id)}, size)
+			tenantOf[id] = rapid.IntRange(0, 3).Draw(t, "tenant")
 			o.add(fmt.Sprint(tenantOf[id]), &message{id: id, rest: encoded{body: sent[id]}})
 		}
 		const light = 100
@@ -284,7 +295,8 @@ func TestABrokenStreamTellsSentCallsFromUnsentOnes(t *testing.T) {
 		wantResult(t, "a queued call", queued, ErrNotSent)
 		wantResult(t, "a later call", r.start(t.Context(), "late", nil), ErrNotSent)
 		if <-r.ran == nil || h.started.Load() != 1 || h.ended.Load() == nil {
-			t.Errorf("%d calls started, and the held one ended with %v", h.started.Load(), h.ended.Load())
+			t.Errorf("%d calls started, and the held one ended with %v",
+				h.started.Load(), h.ended.Load())
 		}
 	})
 }
@@ -296,7 +308,8 @@ func TestGivingUpReachesTheHandler(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		sent := r.start(ctx, "held", nil)
 		release := r.wire.hold()
-		half, queued := r.start(ctx, "large", make([]byte, 2*writeBytes)), r.start(ctx, "queued", nil)
+		half := r.start(ctx, "large", make([]byte, 2*writeBytes))
+		queued := r.start(ctx, "queued", nil)
 		cancel()
 		wantResult(t, "a sent call", sent, context.Canceled)
 		wantResult(t, "a half-written call", half, ErrNotSent)
@@ -343,7 +356,8 @@ func TestOnlyASilentPeerEndsALongPoll(t *testing.T) {
 		}
 		r.wire.hold()
 		began := time.Now()
-		if err := <-r.served; !errors.Is(err, errSilent) || time.Since(began) > (silentTicks+1)*tick {
+		err := <-r.served
+		if !errors.Is(err, errSilent) || time.Since(began) > (silentTicks+1)*tick {
 			t.Errorf("the stream ended after %v with %v", time.Since(began), err)
 		}
 		wantUnknown(t, poll)
@@ -362,7 +376,8 @@ func TestShutdownLeavesNoCallInDoubt(t *testing.T) {
 		inTransit, stopped := r.start(t.Context(), "late", nil), make(chan error, 1)
 		go func() { r.server.Shutdown(t.Context()); stopped <- nil }()
 		synctest.Wait()
-		wantResult(t, "a call after the announcement", r.start(t.Context(), "later", nil), ErrNotSent)
+		wantResult(t, "a call after the announcement",
+			r.start(t.Context(), "later", nil), ErrNotSent)
 		release()
 		wantResult(t, "a call in transit", inTransit, ErrNotSent)
 		if len(stopped) > 0 {
@@ -412,7 +427,8 @@ func TestCertificatesAreCheckedWhileOpen(t *testing.T) {
 
 func TestAHandlerThatBreaksOffIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, DefaultLimits(), func(context.Context, *Request) Response { return Response{} }, nil)
+		r := newRig(t, DefaultLimits(),
+			func(context.Context, *Request) Response { return Response{} }, nil)
 		wantUnknown(t, r.start(t.Context(), "a", nil))
 		if !r.Accepts() {
 			t.Error("one call ended the stream")

@@ -19,8 +19,12 @@ func (echo) Submit(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.Subm
 	return &fairleadv1.SubmitResponse{JobId: "job-1"}, nil
 }
 
-func (echo) SubmitBatch(_ context.Context, req *fairleadv1.SubmitBatchRequest) (*fairleadv1.SubmitBatchResponse, error) {
-	answer := &fairleadv1.SubmitBatchResponse{Results: make([]*fairleadv1.SubmitResult, len(req.GetJobs()))}
+func (echo) SubmitBatch(
+	_ context.Context, req *fairleadv1.SubmitBatchRequest,
+) (*fairleadv1.SubmitBatchResponse, error) {
+	answer := &fairleadv1.SubmitBatchResponse{
+		Results: make([]*fairleadv1.SubmitResult, len(req.GetJobs())),
+	}
 	for i := range answer.Results {
 		answer.Results[i] = &fairleadv1.SubmitResult{JobId: "job-1"}
 	}
@@ -31,7 +35,9 @@ func (echo) SubmitBatch(_ context.Context, req *fairleadv1.SubmitBatchRequest) (
 func BenchmarkSubmit(b *testing.B) {
 	url := serve(b, echo{}, nil)
 	payload := JSON(map[string]string{"invoice": "2026-11-0001"})
-	spec, err := (&Job{Operation: "op", Payload: payload, IdempotencyKey: NewIdempotencyKey()}).spec()
+	spec, err := (&Job{
+		Operation: "op", Payload: payload, IdempotencyKey: NewIdempotencyKey(),
+	}).spec()
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -11,7 +11,9 @@ import (
 func TestATenantsLimitLeavesTheBudgetToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRetrier(Config{RetryBurst: 1, RetryFloor: 0.001}.withDefaults())
-		limit := &Error{Code: connect.CodeResourceExhausted, Scope: "tenant", RetryAfter: time.Second}
+		limit := &Error{
+			Code: connect.CodeResourceExhausted, Scope: "tenant", RetryAfter: time.Second,
+		}
 		away := &Error{Code: connect.CodeUnavailable}
 		for i, e := range []*Error{limit, limit, away, away} {
 			if got := r.tries().again(t.Context(), e); got != (i < 3) {

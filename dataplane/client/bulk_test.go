@@ -29,12 +29,16 @@ func (f *fakeBulk) take(token string, m *fairleadv1.JobFilter) (int64, string) {
 	return n, ""
 }
 
-func (f *fakeBulk) CountJobs(_ context.Context, req *fairleadv1.CountJobsRequest) (*fairleadv1.CountJobsResponse, error) {
+func (f *fakeBulk) CountJobs(
+	_ context.Context, req *fairleadv1.CountJobsRequest,
+) (*fairleadv1.CountJobsResponse, error) {
 	n, next := f.take(req.GetPageToken(), req.GetFilter())
 	return &fairleadv1.CountJobsResponse{Jobs: n, NextPageToken: next}, nil
 }
 
-func (f *fakeBulk) CancelJobs(_ context.Context, req *fairleadv1.CancelJobsRequest) (*fairleadv1.CancelJobsResponse, error) {
+func (f *fakeBulk) CancelJobs(
+	_ context.Context, req *fairleadv1.CancelJobsRequest,
+) (*fairleadv1.CancelJobsResponse, error) {
 	if f.fail != nil && req.GetPageToken() != "" {
 		return nil, f.fail
 	}
@@ -42,11 +46,15 @@ func (f *fakeBulk) CancelJobs(_ context.Context, req *fairleadv1.CancelJobsReque
 	return &fairleadv1.CancelJobsResponse{Cancelled: n, Passed: 1, NextPageToken: next}, nil
 }
 
-func (f *fakeBulk) RetryJobs(_ context.Context, req *fairleadv1.RetryJobsRequest) (*fairleadv1.RetryJobsResponse, error) {
+func (f *fakeBulk) RetryJobs(
+	_ context.Context, req *fairleadv1.RetryJobsRequest,
+) (*fairleadv1.RetryJobsResponse, error) {
 	n, next := f.take(req.GetPageToken(), req.GetFilter())
 	resp := &fairleadv1.RetryJobsResponse{Retried: n, NextPageToken: next}
 	if req.GetPageToken() != "" {
-		resp.Rejection = &fairleadv1.Rejection{Code: "resource_exhausted", Limit: "backlog_jobs_max"}
+		resp.Rejection = &fairleadv1.Rejection{
+			Code: "resource_exhausted", Limit: "backlog_jobs_max",
+		}
 	}
 	return resp, nil
 }
@@ -55,12 +63,17 @@ func (f *fakeBulk) RetryJobs(_ context.Context, req *fairleadv1.RetryJobsRequest
 func TestBulk(t *testing.T) {
 	f := &fakeBulk{}
 	c := &Client{service: f, retry: newRetrier(Config{AttemptsMax: 1}.withDefaults())}
-	chosen := Filter{Operation: "op", Class: cell.ClassBatch, Labels: map[string]string{"batch": "7"}, OlderThan: time.Hour}
+	chosen := Filter{
+		Operation: "op", Class: cell.ClassBatch, Labels: map[string]string{"batch": "7"},
+		OlderThan: time.Hour,
+	}
 	f.left = 8
 	if n, err := c.Count(t.Context(), chosen); n != 8 || err != nil {
 		t.Errorf("counted %d, %v", n, err)
 	}
-	if m := f.filter; m.GetOperation() != "op" || m.GetClass() != 2 || m.GetLabels()["batch"] != "7" || m.GetOlderThan().AsDuration() != time.Hour || m.GetNewerThan() != nil {
+	m := f.filter
+	if m.GetOperation() != "op" || m.GetClass() != 2 || m.GetLabels()["batch"] != "7" ||
+		m.GetOlderThan().AsDuration() != time.Hour || m.GetNewerThan() != nil {
 		t.Errorf("asked for %v", m)
 	}
 	f.left = 8
@@ -74,7 +87,8 @@ func TestBulk(t *testing.T) {
 		t.Errorf("cancelled %+v, %v", sum, err)
 	}
 	f.left = 100
-	if sum, err = c.RetryAll(t.Context(), Filter{}, nil); err != nil || sum.Jobs != 6 || !errors.Is(sum.Why, ErrLimited) {
+	sum, err = c.RetryAll(t.Context(), Filter{}, nil)
+	if err != nil || sum.Jobs != 6 || !errors.Is(sum.Why, ErrLimited) {
 		t.Errorf("retried %+v, %v", sum, err)
 	}
 }

@@ -35,12 +35,16 @@ func TestSubmitsShareBatches(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newFakeServer()
-				s.before = func(context.Context, int, []*fairleadv1.JobSpec) error { time.Sleep(time.Second); return nil }
+				s.before = func(context.Context, int, []*fairleadv1.JobSpec) error {
+					time.Sleep(time.Second)
+					return nil
+				}
 				c := direct(t, s, Config{BatchesInFlight: tt.inFlight})
 				var wg sync.WaitGroup
 				submit := func() {
 					wg.Go(func() {
-						if got, err := c.Submit(t.Context(), Job{Operation: "op"}); err != nil || got.ID == "" || got.IdempotencyKey == "" {
+						got, err := c.Submit(t.Context(), Job{Operation: "op"})
+						if err != nil || got.ID == "" || got.IdempotencyKey == "" {
 							t.Errorf("Submit = %+v, %v", got, err)
 						}
 					})
@@ -53,7 +57,8 @@ func TestSubmitsShareBatches(t *testing.T) {
 					submit()
 				}
 				wg.Wait()
-				if got := slices.Sorted(slices.Values(s.sizes())); !slices.Equal(got, tt.want) || s.most != tt.inFlight || len(s.order) != 700 {
+				got := slices.Sorted(slices.Values(s.sizes()))
+				if !slices.Equal(got, tt.want) || s.most != tt.inFlight || len(s.order) != 700 {
 					t.Errorf("batches %v, %d at once, %d jobs", got, s.most, len(s.order))
 				}
 			})
@@ -64,13 +69,19 @@ func TestSubmitsShareBatches(t *testing.T) {
 func TestBatchesAreBoundedInBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
-		s.before = func(context.Context, int, []*fairleadv1.JobSpec) error { time.Sleep(time.Second); return nil }
+		s.before = func(context.Context, int, []*fairleadv1.JobSpec) error {
+			time.Sleep(time.Second)
+			return nil
+		}
 		c := direct(t, s, Config{})
 		var wg sync.WaitGroup
 		for i, bytes := range []int{0, 400 << 10, 400 << 10, 400 << 10, 3 << 20, 10} {
 			wg.Go(func() {
 				time.Sleep(time.Duration(i) * time.Millisecond)
-				if _, err := c.Submit(t.Context(), Job{Operation: "op", Payload: Bytes("", make([]byte, bytes))}); err != nil {
+				_, err := c.Submit(t.Context(), Job{
+					Operation: "op", Payload: Bytes("", make([]byte, bytes)),
+				})
+				if err != nil {
 					t.Error(err)
 				}
 			})
@@ -106,7 +117,10 @@ func TestCancellingOneLeavesTheOthers(t *testing.T) {
 				}
 				_, err := c.Submit(ctx, Job{Operation: "op"})
 				e := AsError(err)
-				if giveUp == 0 && err != nil || giveUp > 0 && (!errors.Is(err, cause) || e.Code != connect.CodeCanceled || e.Unknown != wantUnknown) {
+				if giveUp == 0 && err != nil ||
+					giveUp > 0 &&
+						(!errors.Is(err, cause) || e.Code != connect.CodeCanceled ||
+							e.Unknown != wantUnknown) {
 					t.Errorf("after %v: %v", giveUp, err)
 				}
 			})
@@ -127,7 +141,10 @@ func TestCancellingOneLeavesTheOthers(t *testing.T) {
 func TestCloseCancelsCallsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
-		s.before = func(ctx context.Context, _ int, _ []*fairleadv1.JobSpec) error { <-ctx.Done(); return ctx.Err() }
+		s.before = func(ctx context.Context, _ int, _ []*fairleadv1.JobSpec) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
 		c := direct(t, s, Config{AttemptTimeout: time.Hour})
 		var wg sync.WaitGroup
 		for i := range 3 {
@@ -227,15 +244,16 @@ func TestOutageLosesNoSubmission(t *testing.T) {
 		}
 		wg.Wait()
 		if len(s.order) != callers*each || time.Since(back) > RetryDelayMaxDefault+time.Second {
-			t.Errorf("%d jobs for %d submissions, %v after the server was back", len(s.order), callers*each, time.Since(back))
+			t.Errorf("%d jobs for %d submissions, %v after the server was back",
+				len(s.order), callers*each, time.Since(back))
 		}
 	})
 }
 
 func reject(code connect.Code, reason string, retryAfter time.Duration) *fairleadv1.Rejection {
 	r := &fairleadv1.Rejection{
-		Code: code.String(), Reason: reason, Message: "no", Field: "job.x", Limit: "backlog_jobs_max", Scope: "lane", Value: 2, Bound: 1,
-		ExistingJobId: "job-7",
+		Code: code.String(), Reason: reason, Message: "no", Field: "job.x",
+		Limit: "backlog_jobs_max", Scope: "lane", Value: 2, Bound: 1, ExistingJobId: "job-7",
 	}
 	if retryAfter > 0 {
 		r.RetryAfter = durationpb.New(retryAfter)
@@ -256,38 +274,72 @@ func TestRetriedErrors(t *testing.T) {
 		atLeast time.Duration
 		unknown bool
 	}{
-		"works":   {calls: 1},
-		"invalid": {reject: reject(connect.CodeInvalidArgument, "BAD_FIELD", 0), times: 1, want: ErrInvalid, calls: 1},
-		"exists":  {reject: reject(connect.CodeAlreadyExists, "ALREADY_EXISTS", 0), times: 1, want: ErrAlreadyExists, calls: 1},
-		"denied":  {fail: rejection.New(connect.CodePermissionDenied, &fairleadv1.Rejection{Reason: "SCOPE_MISSING"}), times: 1, want: ErrDenied, calls: 1},
+		"works": {calls: 1},
+		"invalid": {
+			reject: reject(connect.CodeInvalidArgument, "BAD_FIELD", 0), times: 1,
+			want: ErrInvalid, calls: 1,
+		},
+		"exists": {
+			reject: reject(connect.CodeAlreadyExists, "ALREADY_EXISTS", 0), times: 1,
+			want: ErrAlreadyExists, calls: 1,
+		},
+		"denied": {
+			fail: rejection.New(connect.CodePermissionDenied, &fairleadv1.Rejection{
+				Reason: "SCOPE_MISSING",
+			}),
+			times: 1, want: ErrDenied, calls: 1,
+		},
 		"unauthenticated": {
-			fail: rejection.New(connect.CodeUnauthenticated, &fairleadv1.Rejection{Reason: rejection.ReasonUnauthenticated}), times: 1,
-			want: ErrUnauthenticated, calls: 1,
+			fail: rejection.New(connect.CodeUnauthenticated, &fairleadv1.Rejection{
+				Reason: rejection.ReasonUnauthenticated,
+			}),
+			times: 1, want: ErrUnauthenticated, calls: 1,
 		},
-		"unauthenticated by a proxy": {fail: connect.NewError(connect.CodeUnauthenticated, errors.New("no")), times: 5, calls: 6},
-		"limited":                    {reject: reject(connect.CodeResourceExhausted, "BACKLOG", 3*time.Second), times: 2, calls: 3, atLeast: 6 * time.Second},
-		"limited for ever":           {reject: reject(connect.CodeResourceExhausted, "SIZE", 0), times: 1, want: ErrLimited, calls: 1},
+		"unauthenticated by a proxy": {
+			fail:  connect.NewError(connect.CodeUnauthenticated, errors.New("no")),
+			times: 5, calls: 6,
+		},
+		"limited": {
+			reject: reject(connect.CodeResourceExhausted, "BACKLOG", 3*time.Second), times: 2,
+			calls: 3, atLeast: 6 * time.Second,
+		},
+		"limited for ever": {
+			reject: reject(connect.CodeResourceExhausted, "SIZE", 0), times: 1,
+			want: ErrLimited, calls: 1,
+		},
 		"limited too long": {
-			reject: reject(connect.CodeResourceExhausted, "BACKLOG", time.Minute), times: 1, timeout: 10 * time.Second, want: ErrLimited, calls: 1,
+			reject: reject(connect.CodeResourceExhausted, "BACKLOG", time.Minute), times: 1,
+			timeout: 10 * time.Second, want: ErrLimited, calls: 1,
 		},
-		"overloaded": {fail: rejection.New(connect.CodeUnavailable, reject(connect.CodeUnavailable, "SHED", 2*time.Second)), times: 2, calls: 3, atLeast: 4 * time.Second},
-		"away":       {fail: connect.NewError(connect.CodeUnavailable, errors.New("refused")), times: 5, calls: 6},
+		"overloaded": {
+			fail: rejection.New(connect.CodeUnavailable,
+				reject(connect.CodeUnavailable, "SHED", 2*time.Second)),
+			times: 2, calls: 3, atLeast: 4 * time.Second,
+		},
+		"away": {
+			fail:  connect.NewError(connect.CodeUnavailable, errors.New("refused")),
+			times: 5, calls: 6,
+		},
 		"away for good": {
-			fail: connect.NewError(connect.CodeUnavailable, errors.New("refused")), times: 1000, want: ErrUnavailable, atLeast: RetryForDefault, unknown: true,
+			fail: connect.NewError(connect.CodeUnavailable, errors.New("refused")), times: 1000,
+			want: ErrUnavailable, atLeast: RetryForDefault, unknown: true,
 		},
 		"away, so many times": {
-			fail: connect.NewError(connect.CodeUnavailable, errors.New("refused")), times: 1000, cfg: Config{AttemptsMax: 12}, want: ErrUnavailable,
-			calls: 12, unknown: true,
+			fail: connect.NewError(connect.CodeUnavailable, errors.New("refused")), times: 1000,
+			cfg: Config{AttemptsMax: 12}, want: ErrUnavailable, calls: 12, unknown: true,
 		},
 		"limited beyond the time": {
-			reject: reject(connect.CodeResourceExhausted, "QUOTA", RetryForDefault+1), times: 1, want: ErrLimited, calls: 1,
+			reject: reject(connect.CodeResourceExhausted, "QUOTA", RetryForDefault+1), times: 1,
+			want: ErrLimited, calls: 1,
 		},
 		"away, once only": {
-			fail: connect.NewError(connect.CodeUnavailable, errors.New("refused")), times: 1000, cfg: Config{AttemptsMax: 1}, want: ErrUnavailable,
-			calls: 1, unknown: true,
+			fail: connect.NewError(connect.CodeUnavailable, errors.New("refused")), times: 1000,
+			cfg: Config{AttemptsMax: 1}, want: ErrUnavailable, calls: 1, unknown: true,
 		},
 		"certainly not applied": {
-			fail:  rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied}),
+			fail: rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+				Reason: rejection.ReasonNotApplied,
+			}),
 			times: 1000, cfg: Config{AttemptsMax: 2}, want: ErrUnavailable, calls: 2,
 		},
 		"no answer": {fail: context.DeadlineExceeded, times: 2, calls: 3},
@@ -326,14 +378,20 @@ func TestRetriedErrors(t *testing.T) {
 				if got := len(s.sizes()); tt.calls > 0 && got != tt.calls {
 					t.Errorf("%d calls, want %d", got, tt.calls)
 				}
-				if took := time.Since(began); took < tt.atLeast || took > RetryForDefault && tt.cfg.AttemptsMax == 0 || tt.timeout > 0 && took > 0 {
+				took := time.Since(began)
+				if took < tt.atLeast || took > RetryForDefault && tt.cfg.AttemptsMax == 0 ||
+					tt.timeout > 0 && took > 0 {
 					t.Errorf("took %v", took)
 				}
 				if e := AsError(err); err != nil && e.Unknown != tt.unknown {
 					t.Errorf("unknown %v: %v", e.Unknown, err)
 				}
-				if e := AsError(err); tt.reject != nil && err != nil && (e.Field != "job.x" || e.Limit != "backlog_jobs_max" || e.Scope != "lane" ||
-					e.Value != 2 || e.Bound != 1 || e.ExistingJobID != "job-7" || e.Reason != tt.reject.GetReason() || e.Message != "no") {
+				e := AsError(err)
+				if tt.reject != nil &&
+					err != nil && (e.Field != "job.x" || e.Limit != "backlog_jobs_max" ||
+					e.Scope != "lane" ||
+					e.Value != 2 || e.Bound != 1 || e.ExistingJobID != "job-7" ||
+					e.Reason != tt.reject.GetReason() || e.Message != "no") {
 					t.Errorf("error %+v", e)
 				}
 			})
@@ -348,10 +406,14 @@ func TestRetryBudget(t *testing.T) {
 		s.before = func(context.Context, int, []*fairleadv1.JobSpec) error {
 			return connect.NewError(connect.CodeUnavailable, errors.New("x"))
 		}
-		c := direct(t, s, Config{RetryFloor: 0.001, RetryBurst: 5, RetryDelayMin: time.Microsecond, RetryDelayMax: time.Microsecond})
+		c := direct(t, s, Config{
+			RetryFloor: 0.001, RetryBurst: 5, RetryDelayMin: time.Microsecond,
+			RetryDelayMax: time.Microsecond,
+		})
 		const fresh = 1000
 		for range fresh {
-			if _, err := c.Submit(t.Context(), Job{Operation: "op"}); !errors.Is(err, ErrUnavailable) {
+			_, err := c.Submit(t.Context(), Job{Operation: "op"})
+			if !errors.Is(err, ErrUnavailable) {
 				t.Fatal(err)
 			}
 		}
@@ -370,7 +432,8 @@ func TestBackoff(t *testing.T) {
 			d := b.Next(n, time.Second)
 			least, most = min(least, d), max(most, d)
 		}
-		if least < time.Second || most >= time.Second+bound || most < time.Second+bound/2 || least > time.Second+bound/2 {
+		if least < time.Second || most >= time.Second+bound || most < time.Second+bound/2 ||
+			least > time.Second+bound/2 {
 			t.Errorf("try %d: %v to %v, bound %v", n, least, most, bound)
 		}
 	}
@@ -387,7 +450,9 @@ func TestSubmitBatch(t *testing.T) {
 		}
 		s.before = func(_ context.Context, n int, _ []*fairleadv1.JobSpec) error {
 			if n == 2 {
-				return rejection.New(connect.CodePermissionDenied, &fairleadv1.Rejection{Reason: "SCOPE_MISSING"})
+				return rejection.New(connect.CodePermissionDenied, &fairleadv1.Rejection{
+					Reason: "SCOPE_MISSING",
+				})
 			}
 			return nil
 		}
@@ -398,7 +463,8 @@ func TestSubmitBatch(t *testing.T) {
 		}
 		jobs[7].Operation, jobs[8].IdempotencyKey = "bad", "k0"
 		results, err := c.SubmitBatch(t.Context(), jobs)
-		if !errors.Is(err, ErrDenied) || len(results) != 1200 || !slices.Equal(s.sizes(), []int{500, 500, 200}) {
+		if !errors.Is(err, ErrDenied) || len(results) != 1200 ||
+			!slices.Equal(s.sizes(), []int{500, 500, 200}) {
 			t.Fatalf("%v, %d results, batches %v", err, len(results), s.sizes())
 		}
 		for i, r := range results {
@@ -411,15 +477,19 @@ func TestSubmitBatch(t *testing.T) {
 				if !errors.Is(r.Err, ErrDenied) {
 					t.Errorf("%d: %+v", i, r)
 				}
-			case r.Err != nil || r.ID == "" || r.Duplicate != (i == 8) || r.IdempotencyKey != jobs[i].IdempotencyKey:
+			case r.Err != nil || r.ID == "" || r.Duplicate != (i == 8) ||
+				r.IdempotencyKey != jobs[i].IdempotencyKey:
 				t.Errorf("%d: %+v", i, r)
 			}
 		}
 		jobs[3].Payload = JSON(func() {})
-		if _, err := c.SubmitBatch(t.Context(), jobs); !errors.Is(err, ErrInvalid) || !strings.HasPrefix(err.Error(), "jobs[3]: ") || len(s.sizes()) != 3 {
+		_, err = c.SubmitBatch(t.Context(), jobs)
+		if !errors.Is(err, ErrInvalid) || !strings.HasPrefix(err.Error(), "jobs[3]: ") ||
+			len(s.sizes()) != 3 {
 			t.Errorf("invalid payload: %v after %d calls", err, len(s.sizes()))
 		}
-		if results, err := c.SubmitBatch(t.Context(), nil); err != nil || len(results) != 0 || len(s.sizes()) != 3 {
+		if results, err := c.SubmitBatch(t.Context(), nil); err != nil || len(results) != 0 ||
+			len(s.sizes()) != 3 {
 			t.Errorf("nothing: %v, %v", results, err)
 		}
 	})
@@ -443,7 +513,8 @@ func TestInvalidTextFailsOnlyItsJob(t *testing.T) {
 		t.Run(field, func(t *testing.T) {
 			s := newFakeServer()
 			_, err := direct(t, s, Config{}).Submit(t.Context(), job)
-			if e := AsError(err); !errors.Is(err, ErrInvalid) || e.Field != field || e.Unknown || len(s.sizes()) != 0 {
+			e := AsError(err)
+			if !errors.Is(err, ErrInvalid) || e.Field != field || e.Unknown || len(s.sizes()) != 0 {
 				t.Errorf("Submit = %v", err)
 			}
 		})
@@ -478,14 +549,17 @@ func TestFollowing(t *testing.T) {
 			}
 			break
 		}
-		if _, err := c.Get(t.Context(), "job-x"); !errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid) {
+		_, err := c.Get(t.Context(), "job-x")
+		if !errors.Is(err, ErrNotFound) || errors.Is(err, ErrInvalid) {
 			t.Errorf("Get = %v", err)
 		}
-		if job, ok, err := c.Cancel(t.Context(), "job-1"); err != nil || !ok || job.GetId() != "job-1" {
+		job, ok, err := c.Cancel(t.Context(), "job-1")
+		if err != nil || !ok || job.GetId() != "job-1" {
 			t.Errorf("Cancel = %v, %v, %v", job, ok, err)
 		}
 		// A retry whose answer is lost is not repeated.
-		if _, err := c.Retry(t.Context(), "job-1"); !errors.Is(err, ErrUnavailable) || !AsError(err).Unknown || s.polls != 1 {
+		_, err = c.Retry(t.Context(), "job-1")
+		if !errors.Is(err, ErrUnavailable) || !AsError(err).Unknown || s.polls != 1 {
 			t.Errorf("Retry = %v after %d calls", err, s.polls)
 		}
 	})
@@ -498,13 +572,18 @@ func TestPayloads(t *testing.T) {
 		contentType string
 		isJSON      bool
 	}{
-		"none":                   {},
-		"with a byte order mark": {JSON(json.RawMessage("\uFEFF{}\n")), "{}", ContentTypeJSON, true},
-		"value":                  {JSON(map[string]int{"a": 1}), `{"a":1}`, ContentTypeJSON, true},
-		"exact text":             {JSON(json.RawMessage(`{ "n": 9007199254740993, "b":"<" }`)), `{ "n": 9007199254740993, "b":"<" }`, ContentTypeJSON, true},
-		"bytes":                  {Bytes("text/csv", []byte("a,b")), "a,b", "text/csv", false},
-		"plain bytes":            {Bytes("", []byte{0xff}), "\xff", ContentTypeBytes, false},
-		"no bytes":               {Bytes("", nil), "", ContentTypeBytes, false},
+		"none": {},
+		"with a byte order mark": {
+			JSON(json.RawMessage("\uFEFF{}\n")), "{}", ContentTypeJSON, true,
+		},
+		"value": {JSON(map[string]int{"a": 1}), `{"a":1}`, ContentTypeJSON, true},
+		"exact text": {
+			JSON(json.RawMessage(`{ "n": 9007199254740993, "b":"<" }`)),
+			`{ "n": 9007199254740993, "b":"<" }`, ContentTypeJSON, true,
+		},
+		"bytes":       {Bytes("text/csv", []byte("a,b")), "a,b", "text/csv", false},
+		"plain bytes": {Bytes("", []byte{0xff}), "\xff", ContentTypeBytes, false},
+		"no bytes":    {Bytes("", nil), "", ContentTypeBytes, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, err := tt.p.Proto()
@@ -512,7 +591,8 @@ func TestPayloads(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := PayloadOf(p)
-			if string(got.Body()) != tt.body || got.ContentType() != tt.contentType || got.IsJSON() != tt.isJSON || got.IsZero() != tt.p.IsZero() {
+			if string(got.Body()) != tt.body || got.ContentType() != tt.contentType ||
+				got.IsJSON() != tt.isJSON || got.IsZero() != tt.p.IsZero() {
 				t.Errorf("the round trip returned %+v", got)
 			}
 		})
@@ -559,15 +639,18 @@ func TestDialRejects(t *testing.T) {
 		cfg  Config
 		want string
 	}{
-		"empty":             {Config{}, "addr is empty"},
-		"scheme":            {Config{Addr: "ftp://x"}, `addr has scheme "ftp"`},
-		"user":              {Config{Addr: "https://u:p@x"}, "addr has a user"},
-		"nonsense":          {Config{Addr: "https://"}, "is not an address"},
-		"key over plain":    {Config{Addr: "http://example.com", Token: "k"}, "plain http to another machine"},
+		"empty":    {Config{}, "addr is empty"},
+		"scheme":   {Config{Addr: "ftp://x"}, `addr has scheme "ftp"`},
+		"user":     {Config{Addr: "https://u:p@x"}, "addr has a user"},
+		"nonsense": {Config{Addr: "https://"}, "is not an address"},
+		"key over plain": {
+			Config{Addr: "http://example.com", Token: "k"}, "plain http to another machine",
+		},
 		"negative attempts": {Config{Addr: "x", AttemptsMax: -1}, "attempts_max is -1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := New(tt.cfg); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), tt.want) {
+			_, err := New(tt.cfg)
+			if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("New = %v, want %q", err, tt.want)
 			}
 		})
@@ -583,7 +666,10 @@ func TestDialRejects(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if want := map[string]string{"tls": "https://example.com:443", "loopback": "http://[::1]:7070"}[name]; want != "" && conn.URL != want {
+			want := map[string]string{
+				"tls": "https://example.com:443", "loopback": "http://[::1]:7070",
+			}[name]
+			if want != "" && conn.URL != want {
 				t.Errorf("URL %s", conn.URL)
 			}
 		})
@@ -596,7 +682,9 @@ func TestRedirectsAreNotFollowed(t *testing.T) {
 	other := serve(t, newFakeServer(), func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { hits++ })
 	})
-	url := serve(t, newFakeServer(), func(http.Handler) http.Handler { return http.RedirectHandler(other, http.StatusTemporaryRedirect) })
+	url := serve(t, newFakeServer(), func(http.Handler) http.Handler {
+		return http.RedirectHandler(other, http.StatusTemporaryRedirect)
+	})
 	c, err := New(Config{Addr: url, Token: "key", AttemptsMax: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -614,7 +702,9 @@ func TestTokenIsMasked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range []string{
-		fmt.Sprint(cfg.Token), fmt.Sprintf("%v %+v %#v %q %x %s", cfg, cfg, cfg.Token, cfg.Token, cfg.Token, cfg.Token), string(text),
+		fmt.Sprint(cfg.Token),
+		fmt.Sprintf("%v %+v %#v %q %x %s", cfg, cfg, cfg.Token, cfg.Token, cfg.Token, cfg.Token),
+		string(text),
 	} {
 		if strings.Contains(s, "secret") || strings.Contains(s, fmt.Sprintf("%x", "secret")) {
 			t.Errorf("printed: %s", s)
@@ -625,32 +715,41 @@ func TestTokenIsMasked(t *testing.T) {
 func TestSpec(t *testing.T) {
 	now := time.Now()
 	job := Job{
-		Operation: "op", Class: cell.ClassBatch, Payload: JSON(1), IdempotencyKey: "k", Priority: -time.Minute, NotBefore: now, Deadline: now,
-		ExecutionTimeout: time.Hour, Cost: 7, Retry: RetryPolicy{AttemptsMax: 3, DelayMin: time.Second}, Labels: map[string]string{"a": "b"},
-		Retention: time.Hour, Traceparent: "tp", Delay: time.Second, ConcurrencyKeys: []cell.ConcurrencyKey{{Key: "account-17", Max: 2}},
-		Resources: map[string]float64{"cpu_ms": 0.6}, Preemptible: true,
+		Operation: "op", Class: cell.ClassBatch, Payload: JSON(1), IdempotencyKey: "k",
+		Priority: -time.Minute, NotBefore: now, Deadline: now, ExecutionTimeout: time.Hour, Cost: 7,
+		Retry:  RetryPolicy{AttemptsMax: 3, DelayMin: time.Second},
+		Labels: map[string]string{"a": "b"}, Retention: time.Hour, Traceparent: "tp",
+		Delay:           time.Second,
+		ConcurrencyKeys: []cell.ConcurrencyKey{{Key: "account-17", Max: 2}},
+		Resources:       map[string]float64{"cpu_ms": 0.6}, Preemptible: true,
 	}
 	s, err := job.spec()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.GetClass() != fairleadv1.Class_CLASS_BATCH || s.GetPriority() != -60 || !s.GetNotBefore().AsTime().Equal(now) || s.GetPayload().GetJson() != "1" ||
-		s.GetRetry().GetAttemptsMax() != 3 || s.GetRetry().DelayMax != nil || s.GetDelay().AsDuration() != time.Second || s.GetCost() != 7 {
+	if s.GetClass() != fairleadv1.Class_CLASS_BATCH || s.GetPriority() != -60 ||
+		!s.GetNotBefore().AsTime().Equal(now) || s.GetPayload().GetJson() != "1" ||
+		s.GetRetry().GetAttemptsMax() != 3 || s.GetRetry().DelayMax != nil ||
+		s.GetDelay().AsDuration() != time.Second || s.GetCost() != 7 {
 		t.Errorf("spec %v", s)
 	}
 	keys := s.GetConcurrencyKeys()
-	if len(keys) != 1 || keys[0].GetKey() != "account-17" || keys[0].GetMax() != 2 || s.GetResources()["cpu_ms"] != 0.6 || !s.GetPreemptible() {
+	if len(keys) != 1 || keys[0].GetKey() != "account-17" || keys[0].GetMax() != 2 ||
+		s.GetResources()["cpu_ms"] != 0.6 || !s.GetPreemptible() {
 		t.Errorf("spec %v", s)
 	}
 	relative, err := (&Job{DeadlineAfter: time.Minute}).spec()
-	if left := time.Until(relative.GetDeadline().AsTime()); err != nil || relative.GetDeadlineAfter().AsDuration() != time.Minute || left > time.Minute || left < 50*time.Second {
+	left := time.Until(relative.GetDeadline().AsTime())
+	if err != nil || relative.GetDeadlineAfter().AsDuration() != time.Minute ||
+		left > time.Minute || left < 50*time.Second {
 		t.Errorf("spec %v, %v", relative, err)
 	}
 	if size := specBytes(s); size < proto.Size(s) {
 		t.Errorf("%d bytes, counted as %d", proto.Size(s), size)
 	}
 	empty, err := (&Job{}).spec()
-	if err != nil || empty.Retry != nil || empty.Deadline != nil || empty.Payload != nil || cell.CheckID("key", empty.GetIdempotencyKey()) != nil {
+	if err != nil || empty.Retry != nil || empty.Deadline != nil || empty.Payload != nil ||
+		cell.CheckID("key", empty.GetIdempotencyKey()) != nil {
 		t.Errorf("spec %v, %v", empty, err)
 	}
 }
@@ -692,8 +791,8 @@ func TestOwnKeysAreMarked(t *testing.T) {
 	}
 }
 
-// A submission that may have been applied is not repeated once the server may have forgotten its key,
-// however long the server asks to wait.
+// A submission that may have been applied is not repeated once the server may have forgotten its
+// key, however long the server asks to wait.
 func TestRetriesEndBeforeTheKeyExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
@@ -705,7 +804,8 @@ func TestRetriesEndBeforeTheKeyExpires(t *testing.T) {
 				return connect.NewError(connect.CodeUnavailable, errors.New("the answer is lost"))
 			}
 			return rejection.New(connect.CodeResourceExhausted, &fairleadv1.Rejection{
-				Reason: "REQUEST_RATE", Limit: "request_rate", RetryAfter: durationpb.New(40 * time.Second),
+				Reason: "REQUEST_RATE", Limit: "request_rate",
+				RetryAfter: durationpb.New(40 * time.Second),
 			})
 		}
 		_, err := direct(t, s, Config{AttemptsMax: 10}).Submit(t.Context(), Job{Operation: "op"})
@@ -732,7 +832,8 @@ func TestSpeaksProtobuf(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.Submit(t.Context(), Job{Operation: "op"}); err != nil || !slices.Equal(types, []string{"application/proto"}) {
+	_, err = c.Submit(t.Context(), Job{Operation: "op"})
+	if err != nil || !slices.Equal(types, []string{"application/proto"}) {
 		t.Errorf("the client sent the content types %v: %v", types, err)
 	}
 }

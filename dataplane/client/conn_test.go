@@ -31,7 +31,9 @@ func TestAuthorityAndCell(t *testing.T) {
 	pool.AddCert(s.Certificate())
 	dir := t.TempDir()
 	file := filepath.Join(dir, "ca.crt")
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o600); err != nil {
+	err := os.WriteFile(file,
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o600)
+	if err != nil {
 		t.Fatal(err)
 	}
 	call := func(cfg client.Config) error {
@@ -41,16 +43,20 @@ func TestAuthorityAndCell(t *testing.T) {
 			return err
 		}
 		defer conn.Close()
-		_, err = fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, conn.Options...).GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
+		_, err = fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL,
+			conn.Options...).GetStatus(t.Context(), &fairleadv1.GetStatusRequest{})
 		return err
 	}
 	for name, cfg := range map[string]client.Config{
-		"a pool": {RootCAs: pool}, "a file": {CAFile: file}, "both": {RootCAs: pool, CAFile: file}, "with a cell": {CAFile: file, Cell: "cell-7"},
+		"a pool": {RootCAs: pool}, "a file": {CAFile: file}, "both": {RootCAs: pool, CAFile: file},
+		"with a cell": {CAFile: file, Cell: "cell-7"},
 	} {
 		if err := call(cfg); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if header := <-headers; header.Get("Fairlead-Cell") != cfg.Cell || header.Get("Authorization") != "Bearer secret" {
+		header := <-headers
+		if header.Get("Fairlead-Cell") != cfg.Cell ||
+			header.Get("Authorization") != "Bearer secret" {
 			t.Errorf("%s: the cell or the token is missing", name)
 		}
 	}

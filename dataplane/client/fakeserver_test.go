@@ -53,7 +53,9 @@ func (s *fakeServer) enter(n int) int {
 	return len(s.batches)
 }
 
-func (s *fakeServer) SubmitBatch(ctx context.Context, req *fairleadv1.SubmitBatchRequest) (*fairleadv1.SubmitBatchResponse, error) {
+func (s *fakeServer) SubmitBatch(
+	ctx context.Context, req *fairleadv1.SubmitBatchRequest,
+) (*fairleadv1.SubmitBatchResponse, error) {
 	n := s.enter(len(req.GetJobs()))
 	defer func() {
 		s.mu.Lock()
@@ -97,11 +99,17 @@ func (s *fakeServer) apply(specs []*fairleadv1.JobSpec) *fairleadv1.SubmitBatchR
 	return answer
 }
 
-func (s *fakeServer) GetJob(_ context.Context, req *fairleadv1.GetJobRequest) (*fairleadv1.GetJobResponse, error) {
-	return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{Reason: rejection.ReasonNotFound, Message: "no job " + req.GetJobId()})
+func (s *fakeServer) GetJob(
+	_ context.Context, req *fairleadv1.GetJobRequest,
+) (*fairleadv1.GetJobResponse, error) {
+	return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{
+		Reason: rejection.ReasonNotFound, Message: "no job " + req.GetJobId(),
+	})
 }
 
-func (s *fakeServer) ListJobs(_ context.Context, req *fairleadv1.ListJobsRequest) (*fairleadv1.ListJobsResponse, error) {
+func (s *fakeServer) ListJobs(
+	_ context.Context, req *fairleadv1.ListJobsRequest,
+) (*fairleadv1.ListJobsResponse, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from := 0
@@ -121,7 +129,9 @@ func (s *fakeServer) ListJobs(_ context.Context, req *fairleadv1.ListJobsRequest
 	return answer, nil
 }
 
-func (s *fakeServer) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest) (*fairleadv1.WaitJobResponse, error) {
+func (s *fakeServer) WaitJob(
+	ctx context.Context, req *fairleadv1.WaitJobRequest,
+) (*fairleadv1.WaitJobResponse, error) {
 	s.mu.Lock()
 	s.polls++
 	done := s.polls == s.doneAt
@@ -138,15 +148,21 @@ func (s *fakeServer) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest
 	return &fairleadv1.WaitJobResponse{Job: &fairleadv1.Job{Id: req.GetJobId()}, Done: done}, nil
 }
 
-func (s *fakeServer) RetryJob(context.Context, *fairleadv1.RetryJobRequest) (*fairleadv1.RetryJobResponse, error) {
+func (s *fakeServer) RetryJob(
+	context.Context, *fairleadv1.RetryJobRequest,
+) (*fairleadv1.RetryJobResponse, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.polls++
 	return nil, connect.NewError(connect.CodeUnavailable, errors.New("gone"))
 }
 
-func (s *fakeServer) CancelJob(_ context.Context, req *fairleadv1.CancelJobRequest) (*fairleadv1.CancelJobResponse, error) {
-	return &fairleadv1.CancelJobResponse{Job: &fairleadv1.Job{Id: req.GetJobId()}, Cancelled: true}, nil
+func (s *fakeServer) CancelJob(
+	_ context.Context, req *fairleadv1.CancelJobRequest,
+) (*fairleadv1.CancelJobResponse, error) {
+	return &fairleadv1.CancelJobResponse{
+		Job: &fairleadv1.Job{Id: req.GetJobId()}, Cancelled: true,
+	}, nil
 }
 
 func (s *fakeServer) sizes() []int {
@@ -169,7 +185,9 @@ func direct(t *testing.T, s *fakeServer, cfg Config) *Client {
 }
 
 // serve starts h over HTTP/1.1 and h2c on loopback and returns its URL.
-func serve(tb testing.TB, h fairleadv1connect.JobServiceHandler, wrap func(http.Handler) http.Handler) string {
+func serve(
+	tb testing.TB, h fairleadv1connect.JobServiceHandler, wrap func(http.Handler) http.Handler,
+) string {
 	tb.Helper()
 	mux := http.NewServeMux()
 	mux.Handle(fairleadv1connect.NewJobServiceHandler(h, connect.WithCompressMinBytes(1<<20)))

@@ -28,18 +28,36 @@ func foreignAnswers() map[string]struct {
 	html := map[string]string{"Content-Type": "text/html", "Server": "nginx/1.24"}
 	asJSON := map[string]string{"Content-Type": "application/json; charset=utf-8"}
 	return map[string]answer{
-		"no key":     {401, html, "<html><head><title>401 Authorization Required</title>", `401 Unauthorized from nginx/1.24 (401 Authorization Required)`, false},
-		"forbidden":  {403, asJSON, `{"message": "Forbidden"}`, `403 Forbidden ({"message": "Forbidden"})`, false},
-		"no route":   {404, map[string]string{"Content-Type": "text/plain"}, "default backend - 404\n", `404 Not Found (default backend - 404)`, false},
-		"too large":  {413, html, "", "413 Request Entity Too Large from nginx", false},
-		"too often":  {429, map[string]string{"Retry-After": "3600"}, "", "429 Too Many Requests", false},
+		"no key": {
+			401, html, "<html><head><title>401 Authorization Required</title>",
+			`401 Unauthorized from nginx/1.24 (401 Authorization Required)`, false,
+		},
+		"forbidden": {
+			403, asJSON, `{"message": "Forbidden"}`,
+			`403 Forbidden ({"message": "Forbidden"})`, false,
+		},
+		"no route": {
+			404,
+			map[string]string{"Content-Type": "text/plain"},
+			"default backend - 404\n",
+			`404 Not Found (default backend - 404)`, false,
+		},
+		"too large": {413, html, "", "413 Request Entity Too Large from nginx", false},
+		"too often": {
+			429, map[string]string{"Retry-After": "3600"}, "", "429 Too Many Requests", false,
+		},
 		"not ours":   {400, asJSON, `{"code": 3, "message": "bad"}`, "400 Bad Request", false},
 		"broken":     {500, html, "", "500 Internal Server Error", true},
 		"no backend": {502, html, "", "502 Bad Gateway", true},
 		"starting":   {503, nil, "upstream connect error", "503 Service Unavailable", true},
 		"cut":        {504, html, "", "504 Gateway Timeout", true},
-		"login":      {302, map[string]string{"Location": "https://login.example.com/in?secret=1"}, "", "302 Found to https://login.example.com/in and", false},
-		"a page":     {200, html, "<title>Welcome\x1b[2J</title>", `(Welcome [2J)`, true},
+		"login": {
+			302,
+			map[string]string{"Location": "https://login.example.com/in?secret=1"},
+			"",
+			"302 Found to https://login.example.com/in and", false,
+		},
+		"a page": {200, html, "<title>Welcome\x1b[2J</title>", `(Welcome [2J)`, true},
 	}
 }
 
@@ -64,20 +82,24 @@ func TestProxyErrorsAreRetried(t *testing.T) {
 					fmt.Fprint(w, tt.body)
 				})
 			})
-			c, err := New(Config{Addr: url, RetryDelayMin: time.Microsecond, RetryDelayMax: time.Millisecond})
+			c, err := New(Config{
+				Addr: url, RetryDelayMin: time.Microsecond, RetryDelayMax: time.Millisecond,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
 			times = 5
-			if _, err := c.Submit(t.Context(), Job{Operation: "op"}); err != nil || calls.Load() != 6 || len(s.order) != 1 {
+			_, err = c.Submit(t.Context(), Job{Operation: "op"})
+			if err != nil || calls.Load() != 6 || len(s.order) != 1 {
 				t.Errorf("Submit = %v after %d calls, %d jobs", err, calls.Load(), len(s.order))
 			}
 			times = 1 << 60
 			c.retry.repeatFor = 5 * time.Millisecond
 			_, err = c.Submit(t.Context(), Job{Operation: "op"})
 			foreign := (*ForeignError)(nil)
-			if !errors.Is(err, ErrUnavailable) || !errors.As(err, &foreign) || foreign.Status != tt.status || !strings.Contains(err.Error(), tt.want) ||
+			if !errors.Is(err, ErrUnavailable) || !errors.As(err, &foreign) ||
+				foreign.Status != tt.status || !strings.Contains(err.Error(), tt.want) ||
 				strings.Contains(err.Error(), "secret") {
 				t.Errorf("Submit = %v, want %s", err, tt.want)
 			}

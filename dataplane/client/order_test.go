@@ -23,7 +23,8 @@ func limitedOnce(keys ...string) func(*fairleadv1.JobSpec) *fairleadv1.Rejection
 		}
 		keys = slices.Delete(keys, at, at+1)
 		return &fairleadv1.Rejection{
-			Code: "resource_exhausted", Reason: "SUBMIT_RATE", RetryAfter: durationpb.New(3 * time.Second),
+			Code: "resource_exhausted", Reason: "SUBMIT_RATE",
+			RetryAfter: durationpb.New(3 * time.Second),
 		}
 	}
 }
@@ -49,7 +50,10 @@ func TestCallsOfASequenceTakeTurns(t *testing.T) {
 		for _, call := range []func(){
 			func() { _, _ = c.Submit(t.Context(), job("1", "a")) },
 			func() { _, _ = c.Submit(short, job("gave up", "a")) },
-			func() { _, _ = c.SubmitBatch(t.Context(), []Job{job("2", "a"), job("3", "b"), job("4", "a")}) },
+			func() {
+				_, _ = c.SubmitBatch(t.Context(),
+					[]Job{job("2", "a"), job("3", "b"), job("4", "a")})
+			},
 			func() { _, _ = c.Submit(t.Context(), job("5", "b")) },
 			func() { _, _ = c.Submit(t.Context(), job("0", "c")) },
 		} {
@@ -63,7 +67,8 @@ func TestCallsOfASequenceTakeTurns(t *testing.T) {
 			}
 		}
 		if len(s.jobs) != 6 || len(c.order.queues) != 0 {
-			t.Errorf("%d jobs were accepted, and %d queues are left", len(s.jobs), len(c.order.queues))
+			t.Errorf("%d jobs were accepted, and %d queues are left",
+				len(s.jobs), len(c.order.queues))
 		}
 	})
 }
@@ -79,7 +84,8 @@ func TestAbandonedRequestStillHoldsItsSequence(t *testing.T) {
 		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		_, _ = c.Submit(short, Job{Operation: "op", Sequence: "a"})
-		if got, err := c.Submit(t.Context(), Job{Operation: "op", Sequence: "a"}); got.ID != "job-1" {
+		got, err := c.Submit(t.Context(), Job{Operation: "op", Sequence: "a"})
+		if got.ID != "job-1" {
 			t.Errorf("the second job is %q: %v", got.ID, err)
 		}
 	})
@@ -91,16 +97,20 @@ func TestLaterRequestsLeaveOutFailedSequences(t *testing.T) {
 		s.judge = limitedOnce(fmt.Sprint(batchJobsMax - 2))
 		jobs := make([]Job, batchJobsMax+2)
 		for i := range jobs {
-			jobs[i] = Job{Operation: "op", IdempotencyKey: fmt.Sprint(i), Sequence: fmt.Sprint(i % 2)}
+			jobs[i] = Job{
+				Operation: "op", IdempotencyKey: fmt.Sprint(i), Sequence: fmt.Sprint(i % 2),
+			}
 		}
 		results, err := direct(t, s, Config{}).SubmitBatch(t.Context(), jobs)
 		if err != nil {
 			t.Fatal(err)
 		}
 		behind, other := results[batchJobsMax].Err, results[batchJobsMax+1].Err
-		if !errors.Is(behind, ErrAborted) || AsError(behind).RetryAfter != 3*time.Second || other != nil ||
+		if !errors.Is(behind, ErrAborted) || AsError(behind).RetryAfter != 3*time.Second ||
+			other != nil ||
 			len(s.jobs) != batchJobsMax {
-			t.Errorf("%d jobs were accepted, and the last two got %v and %v", len(s.jobs), behind, other)
+			t.Errorf("%d jobs were accepted, and the last two got %v and %v",
+				len(s.jobs), behind, other)
 		}
 	})
 }

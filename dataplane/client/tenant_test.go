@@ -33,7 +33,9 @@ func TestCallsNameTheirTenant(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for id, header := range map[string]string{own: own, "größe|50%": "gr%C3%B6%C3%9Fe|50%25", "a,b": "a%2Cb"} {
+		for id, header := range map[string]string{
+			own: own, "größe|50%": "gr%C3%B6%C3%9Fe|50%25", "a,b": "a%2Cb",
+		} {
 			as := c
 			if id != own {
 				as = c.ForTenant("other").ForTenant(id)
@@ -141,7 +143,8 @@ func TestTenantsTakeTurns(t *testing.T) {
 		c.batches.mu.Lock()
 		defer c.batches.mu.Unlock()
 		if b := c.batches; len(b.queues)+len(b.ready)+len(b.running)+b.inFlight != 0 {
-			t.Errorf("left over: %d queues, %d turns, %d in flight", len(b.queues), len(b.ready), b.inFlight)
+			t.Errorf("left over: %d queues, %d turns, %d in flight",
+				len(b.queues), len(b.ready), b.inFlight)
 		}
 	})
 }

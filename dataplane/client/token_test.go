@@ -38,7 +38,8 @@ func TestTokenIsTrimmed(t *testing.T) {
 
 func TestMalformedTokenIsRejectedAtOnce(t *testing.T) {
 	_, err := client.Dial(client.Config{Addr: "http://127.0.0.1:1", Token: "hunter2\nmore"})
-	if err == nil || !strings.Contains(err.Error(), "token") || strings.Contains(err.Error(), "hunter2") {
+	if err == nil || !strings.Contains(err.Error(), "token") ||
+		strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("got %v, want an error that names the field but not its value", err)
 	}
 }

@@ -12,7 +12,9 @@ import (
 func TestRatesAreWaitedForAndQuotasAreNot(t *testing.T) {
 	transient := map[string]bool{"submit_rate": true, "quota_share": true, "quota": false}
 	for limit, want := range transient {
-		e := &client.Error{Code: connect.CodeResourceExhausted, Limit: limit, RetryAfter: time.Second}
+		e := &client.Error{
+			Code: connect.CodeResourceExhausted, Limit: limit, RetryAfter: time.Second,
+		}
 		if got := client.Transient(e); got != want {
 			t.Errorf("a refusal for %s is repeated: %v", limit, got)
 		}

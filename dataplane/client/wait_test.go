@@ -28,7 +28,9 @@ type slowJob struct {
 	cuts  int
 }
 
-func (s *slowJob) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest) (*fairleadv1.WaitJobResponse, error) {
+func (s *slowJob) WaitJob(
+	ctx context.Context, req *fairleadv1.WaitJobRequest,
+) (*fairleadv1.WaitJobResponse, error) {
 	s.polls++
 	now := time.Now()
 	until := now.Add(req.GetTimeout().AsDuration())
@@ -51,9 +53,12 @@ func (s *slowJob) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest) (
 		return nil, ctx.Err()
 	}
 	now = time.Now()
-	failed := len(slices.DeleteFunc(slices.Clone(s.fails), func(t time.Time) bool { return t.After(now) }))
+	failed := len(slices.DeleteFunc(slices.Clone(s.fails), func(t time.Time) bool {
+		return t.After(now)
+	}))
 	return &fairleadv1.WaitJobResponse{
-		Job: &fairleadv1.Job{Id: req.GetJobId(), FailedAttempts: int32(failed)}, Done: !now.Before(s.ends),
+		Job:  &fairleadv1.Job{Id: req.GetJobId(), FailedAttempts: int32(failed)},
+		Done: !now.Before(s.ends),
 	}, nil
 }
 
@@ -68,23 +73,28 @@ func TestWaitOutlastsProxies(t *testing.T) {
 		err      error
 		pollsMax int // in an hour
 	}{
-		"none":                   {0, nil, 145},
-		"60 s":                   {time.Minute, gatewayTimeout(), 145},
-		"30 s":                   {30 * time.Second, gatewayTimeout(), 145},
-		"10 s":                   {10 * time.Second, gatewayTimeout(), 480},
-		"10 s, connection reset": {10 * time.Second, connect.NewError(connect.CodeUnavailable, errors.New("EOF")), 480},
-		"1 s":                    {time.Second, gatewayTimeout(), 6000},
+		"none": {0, nil, 145},
+		"60 s": {time.Minute, gatewayTimeout(), 145},
+		"30 s": {30 * time.Second, gatewayTimeout(), 145},
+		"10 s": {10 * time.Second, gatewayTimeout(), 480},
+		"10 s, connection reset": {
+			10 * time.Second, connect.NewError(connect.CodeUnavailable, errors.New("EOF")), 480,
+		},
+		"1 s": {time.Second, gatewayTimeout(), 6000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &slowJob{ends: time.Now().Add(time.Hour)}
 				if tt.cut > 0 {
-					s.proxy = func(began time.Time) (time.Time, error) { return began.Add(tt.cut), tt.err }
+					s.proxy = func(began time.Time) (time.Time, error) {
+						return began.Add(tt.cut), tt.err
+					}
 				}
 				c := direct(t, newFakeServer(), Config{})
 				c.service = s
 				job, err := c.Wait(t.Context(), "job-1")
-				if late := time.Since(s.ends); err != nil || job.GetId() != "job-1" || late < 0 || late > 200*time.Millisecond {
+				late := time.Since(s.ends)
+				if err != nil || job.GetId() != "job-1" || late < 0 || late > 200*time.Millisecond {
 					t.Errorf("Wait = %v, %v, %v after the end", job, err, late)
 				}
 				if s.polls > tt.pollsMax || s.cuts > s.polls/6+1 {
@@ -106,11 +116,30 @@ func TestWaitEnds(t *testing.T) {
 		took     time.Duration
 		text     string
 	}{
-		"away for 4 minutes":  {away: 4 * time.Minute, err: gatewayTimeout(), took: 10 * time.Minute},
-		"away for good":       {away: time.Hour, err: gatewayTimeout(), want: ErrUnavailable, took: 5*time.Minute + 50*time.Second, text: "unreachable for 5m"},
-		"no leader":           {away: 8 * time.Minute, err: rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied}), took: 10 * time.Minute},
-		"forgotten":           {away: time.Hour, err: rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{Reason: rejection.ReasonNotFound}), want: ErrNotFound, took: time.Minute},
-		"the caller gives up": {patience: 90 * time.Second, want: context.DeadlineExceeded, took: 90 * time.Second},
+		"away for 4 minutes": {
+			away: 4 * time.Minute, err: gatewayTimeout(), took: 10 * time.Minute,
+		},
+		"away for good": {
+			away: time.Hour, err: gatewayTimeout(), want: ErrUnavailable,
+			took: 5*time.Minute + 50*time.Second, text: "unreachable for 5m",
+		},
+		"no leader": {
+			away: 8 * time.Minute,
+			err: rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+				Reason: rejection.ReasonNotApplied,
+			}),
+			took: 10 * time.Minute,
+		},
+		"forgotten": {
+			away: time.Hour,
+			err: rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{
+				Reason: rejection.ReasonNotFound,
+			}),
+			want: ErrNotFound, took: time.Minute,
+		},
+		"the caller gives up": {
+			patience: 90 * time.Second, want: context.DeadlineExceeded, took: 90 * time.Second,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -136,7 +165,8 @@ func TestWaitEnds(t *testing.T) {
 					defer cancel()
 				}
 				_, err := c.Wait(ctx, "job-1")
-				if took := time.Since(began); !errors.Is(err, tt.want) || took < tt.took || took > tt.took+10*time.Second {
+				took := time.Since(began)
+				if !errors.Is(err, tt.want) || took < tt.took || took > tt.took+10*time.Second {
 					t.Errorf("Wait = %v after %v", err, took)
 				}
 				if err != nil && !strings.Contains(err.Error(), tt.text) {
@@ -154,7 +184,9 @@ func TestWatch(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				s := &slowJob{ends: began.Add(10 * time.Minute), old: old}
-				for _, after := range []time.Duration{time.Second, 2 * time.Minute, 2*time.Minute + 1, 5 * time.Minute} {
+				for _, after := range []time.Duration{
+					time.Second, 2 * time.Minute, 2*time.Minute + 1, 5 * time.Minute,
+				} {
 					s.fails = append(s.fails, began.Add(after))
 				}
 				c := direct(t, newFakeServer(), Config{})
@@ -165,13 +197,15 @@ func TestWatch(t *testing.T) {
 						t.Fatal(err)
 					}
 					for ; seen < int(job.GetFailedAttempts()); seen++ {
-						if late := time.Since(s.fails[seen]); late > time.Millisecond && !old || late > pollMax {
+						late := time.Since(s.fails[seen])
+						if late > time.Millisecond && !old || late > pollMax {
 							t.Errorf("failure %d was reported %v late", seen+1, late)
 						}
 					}
 				}
 				if seen != len(s.fails) || time.Since(s.ends) != 0 {
-					t.Errorf("%d failures were reported, %v after the end", seen, time.Since(s.ends))
+					t.Errorf("%d failures were reported, %v after the end",
+						seen, time.Since(s.ends))
 				}
 				for _, err := range c.Watch(t.Context(), "job-1") {
 					if err != nil {

@@ -44,10 +44,13 @@ func FuzzPages(f *testing.F) {
 	broken := regexp.MustCompile(`<x-evil|ZgotmplZ| style="| (x|y|width|height)="[^\d"][^"]*%"`)
 	f.Fuzz(func(t *testing.T, seed uint64, query string) {
 		api := &fakeAPI{random: rand.New(rand.NewPCG(seed, uint64(len(query))))}
-		as := []Caller{api.caller("", "admin"), api.caller("", "operate"), api.caller(markup, "read")}
+		as := []Caller{
+			api.caller("", "admin"), api.caller("", "operate"), api.caller(markup, "read"),
+		}
 		for _, path := range paths() {
 			status, body := serve(c, request(t, as[seed%3], http.MethodGet, path+"?"+query))
-			if bad := broken.FindString(body); bad != "" || status == http.StatusInternalServerError {
+			bad := broken.FindString(body)
+			if bad != "" || status == http.StatusInternalServerError {
 				t.Errorf("%s: status %d, with %q", path, status, bad)
 			}
 			if len(api.changes) > 0 {
@@ -119,7 +122,8 @@ func TestBadInputChangesNothing(t *testing.T) {
 		"jobs?action=cancel&scope=all&class=bulk", "jobs?action=cancel&scope=all&label=x",
 		"jobs?action=cancel&scope=all&operation=%zz", "jobs?action=cancel&scope=all&state=failed",
 		"jobs?action=retry&scope=all&from=yesterday", "jobs?action=retry&scope=all&from=-1h",
-		"jobs?action=retry&scope=all&from=1h&time=started", "jobs?action=retry&scope=all&state=failed,",
+		"jobs?action=retry&scope=all&from=1h&time=started",
+		"jobs?action=retry&scope=all&state=failed,",
 		"pause-operation",
 	} {
 		status, _ := serve(c, request(t, api.caller("", "admin"), http.MethodPost, "do/"+target))
@@ -195,8 +199,12 @@ func TestWorkersPageSaysWhetherTheyAreEnough(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
 	api.answer("GetStatus", &pb.GetStatusResponse{Workers: []*pb.WorkerStatus{{Slots: 8}}})
 	for want, o := range map[string]*pb.GetOverviewResponse{
-		"There are enough workers": {Verdict: &pb.Verdict{State: pb.VerdictState_VERDICT_STATE_KEPT}},
-		"hooli holds":              {Incidents: []*pb.Incident{{Summary: "hooli holds the slots."}}},
+		"There are enough workers": {
+			Verdict: &pb.Verdict{State: pb.VerdictState_VERDICT_STATE_KEPT},
+		},
+		"hooli holds": {
+			Incidents: []*pb.Incident{{Summary: "hooli holds the slots."}},
+		},
 	} {
 		o.Cells = []*pb.CellOverview{{Cell: "a"}}
 		api.answer("GetOverview", o)
@@ -216,7 +224,8 @@ func TestTenantPageShowsJobsOutsideTheSLO(t *testing.T) {
 	})
 	_, body := serve(c, request(t, api.caller("acme", "read"), http.MethodGet, "tenant"))
 	for _, want := range []string{
-		"2 are delayed or in the overflow queue", "Including delayed and overflow jobs", "operation=export is used up",
+		"2 are delayed or in the overflow queue", "Including delayed and overflow jobs",
+		"operation=export is used up",
 	} {
 		if !strings.Contains(body, want) {
 			t.Errorf("no %q in %s", want, body)

@@ -21,7 +21,8 @@ func TestStackTraces(t *testing.T) {
 		{"plain", "boom\n  at most 3 items", "boom", "boom\n  at most 3 items"},
 		{"Python", traceback, "ValueError: order 7 not found", "#\nValueError: order 7 not found"},
 		{
-			"program", "exit status 1: " + traceback, "exit status 1: ValueError: order 7 not found",
+			"program", "exit status 1: " + traceback,
+			"exit status 1: ValueError: order 7 not found",
 			"exit status 1: #\nValueError: order 7 not found",
 		},
 		{
@@ -34,11 +35,13 @@ func TestStackTraces(t *testing.T) {
 			"KeyError: 'a'", "KeyError: 'a'\n#",
 		},
 		{
-			"Go", "panic: boom\n\ngoroutine 1 [running]:\nmain.secret(0x1)\n\t/srv/secret.go:12 +0x1d\nbye",
+			"Go",
+			"panic: boom\n\ngoroutine 1 [running]:\nmain.secret(0x1)\n\t/srv/secret.go:12 +0x1d\nbye",
 			"panic: boom", "panic: boom\n\n#\nbye",
 		},
 		{
-			"Node.js", "Error: boom\n    at secret (/srv/a.js:1:2)\n    at async /srv/secret.js:3:4",
+			"Node.js",
+			"Error: boom\n    at secret (/srv/a.js:1:2)\n    at async /srv/secret.js:3:4",
 			"Error: boom", "Error: boom\n#",
 		},
 		{"Java", "Boom\n\tat a.Secret.run(Secret.java:3)\n\t... 4 more", "Boom", "Boom\n#"},
@@ -77,7 +80,8 @@ func TestTenantPagesAreForCustomers(t *testing.T) {
 		api.answer("GetContract", &pb.GetContractResponse{}) // the server words it for customers
 		for _, path := range paths() {
 			target := path + "?logs=1&q=abcd&action=retry&scope=all"
-			_, body := serve(c, request(t, api.caller("acme", "read", "submit"), http.MethodGet, target))
+			_, body := serve(c,
+				request(t, api.caller("acme", "read", "submit"), http.MethodGet, target))
 			if found := leak.FindString(body); found != "" {
 				t.Fatalf("%s has %q:\n%s", path, found, body)
 			}

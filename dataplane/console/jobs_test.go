@@ -55,16 +55,21 @@ func TestBulkActionIsTheOneShown(t *testing.T) {
 			query string
 			want  *pb.BulkSpec
 		}{
-			{"action=retry&scope=all&state=failed,delayed&error=x&time=finished&from=1h&job=a", &pb.BulkSpec{
-				Action: pb.BulkAction_BULK_ACTION_RETRY,
-				Filter: &pb.JobFilter{
-					States: failed, ErrorContains: "x", EndedAfter: timestamppb.New(time.Now().Add(-time.Hour)),
+			{
+				"action=retry&scope=all&state=failed,delayed&error=x&time=finished&from=1h&job=a",
+				&pb.BulkSpec{
+					Action: pb.BulkAction_BULK_ACTION_RETRY,
+					Filter: &pb.JobFilter{
+						States: failed, ErrorContains: "x",
+						EndedAfter: timestamppb.New(time.Now().Add(-time.Hour)),
+					},
 				},
-			}},
+			},
 			{"action=run-now&scope=selected&operation=mail&job=a&job=b", &pb.BulkSpec{
 				Action: pb.BulkAction_BULK_ACTION_RUN_NOW,
 				Filter: &pb.JobFilter{
-					States: []pb.JobState{pb.JobState_JOB_STATE_DELAYED}, JobIds: []string{"a", "b"},
+					States: []pb.JobState{pb.JobState_JOB_STATE_DELAYED},
+					JobIds: []string{"a", "b"},
 				},
 			}},
 		} {
@@ -104,7 +109,8 @@ func TestPagesNameCellsThatDidNotAnswer(t *testing.T) {
 		api.answer(method, answer)
 	}
 	for _, target := range []string{
-		"", "jobs", "failures", "schedules", "batches", "bulks", "bulk?id=a", "plans", "find?q=abcd",
+		"", "jobs", "failures", "schedules", "batches", "bulks", "bulk?id=a",
+		"plans", "find?q=abcd",
 		"do/jobs?action=retry&scope=all", "problems",
 	} {
 		_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, target))
@@ -129,9 +135,11 @@ func TestSearchLeadsOnlyToACertainMatch(t *testing.T) {
 		tenants *pb.ShowPlacementResponse
 		want    string
 	}{
-		"one job":         {&pb.SearchJobsResponse{Jobs: one}, tenants(), jobURL("acme", "job_1")},
-		"two jobs":        {&pb.SearchJobsResponse{Jobs: append(one, job)}, tenants(), ""},
-		"a cell is down":  {&pb.SearchJobsResponse{Jobs: one, Gaps: []*pb.SearchGap{{}}}, tenants(), ""},
+		"one job":  {&pb.SearchJobsResponse{Jobs: one}, tenants(), jobURL("acme", "job_1")},
+		"two jobs": {&pb.SearchJobsResponse{Jobs: append(one, job)}, tenants(), ""},
+		"a cell is down": {
+			&pb.SearchJobsResponse{Jobs: one, Gaps: []*pb.SearchGap{{}}}, tenants(), "",
+		},
 		"job and tenant":  {&pb.SearchJobsResponse{Jobs: one}, tenants("hoo"), ""},
 		"one prefix":      {nil, tenants("hooli", "hooli"), href("tenant", "tenant", "hooli")},
 		"two prefixes":    {nil, tenants("hooli", "hoover"), ""},
@@ -142,7 +150,8 @@ func TestSearchLeadsOnlyToACertainMatch(t *testing.T) {
 		api.answer("SearchJobs", c.jobs)
 		api.answer("ShowPlacement", c.tenants)
 		api.answer("ExplainTenant", nil)
-		New(Config{}).ServeHTTP(w, request(t, api.caller("", "operate"), http.MethodGet, "find?q=hoo"))
+		New(Config{}).ServeHTTP(w,
+			request(t, api.caller("", "operate"), http.MethodGet, "find?q=hoo"))
 		if got := w.Header().Get("Location"); got != c.want || w.Code >= http.StatusBadRequest {
 			t.Errorf("%s: status %d, to %q", name, w.Code, got)
 		}

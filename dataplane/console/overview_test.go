@@ -19,7 +19,8 @@ var htmlTag = regexp.MustCompile(`<[^>]*>`)
 // textOf returns the text of an admin's page.
 func textOf(t *testing.T, api *fakeAPI, target string) string {
 	t.Helper()
-	status, body := serve(New(Config{}), request(t, api.caller("", "admin"), http.MethodGet, target))
+	status, body := serve(New(Config{}),
+		request(t, api.caller("", "admin"), http.MethodGet, target))
 	if status != http.StatusOK {
 		t.Fatalf("%s: status %d: %s", target, status, body)
 	}
@@ -85,7 +86,8 @@ func TestFiguresIgnoreTheMinuteThatHasJustBegun(t *testing.T) {
 	api := &fakeAPI{}
 	api.answer("GetSeries", series)
 	text := textOf(t, api, "?window=1h")
-	if !strings.Contains(text, "Failed attempts 50 %") || !strings.Contains(text, "Throughput 30 ") {
+	if !strings.Contains(text, "Failed attempts 50 %") ||
+		!strings.Contains(text, "Throughput 30 ") {
 		t.Error(text)
 	}
 	if strings.Contains(text, "no data") {

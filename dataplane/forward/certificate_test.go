@@ -33,7 +33,9 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 		w.fwd.cfg.Transport = func(gateway.Peer) http.RoundTripper {
 			rt := w.transport(t, nil)
 			// as agents do
-			rt.TLSClientConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			rt.TLSClientConfig.GetClientCertificate = func(
+				*tls.CertificateRequestInfo,
+			) (*tls.Certificate, error) {
 				leaf, err := x509.ParseCertificate(cert.Certificate[0])
 				return nil, errors.Join(err, x509.CertificateInvalidError{
 					Cert: leaf, Reason: x509.Expired,
@@ -41,7 +43,8 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 			}
 			return rt
 		}
-		if text := submit(w); !strings.Contains(text, "the certificate of this gateway has expired") {
+		text := submit(w)
+		if !strings.Contains(text, "the certificate of this gateway has expired") {
 			t.Error(text)
 		}
 	})

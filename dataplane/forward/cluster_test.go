@@ -75,7 +75,8 @@ func (a *fakeAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	dead, hung, slow, lose, leads := a.dead, a.hung, a.slow, a.lose, a.leads
 	status := gateway.LeaderStatus{
-		Name: a.name, Open: true, Leader: a.leads, LeaderName: a.leader, Term: a.term, Stream: a.stream,
+		Name: a.name, Open: true, Leader: a.leads, LeaderName: a.leader, Term: a.term,
+		Stream: a.stream,
 	}
 	serve := a.serve
 	a.mu.Unlock()
@@ -141,9 +142,11 @@ func newTestCluster(t *testing.T, cells map[cell.ID]int, change func(*Config)) *
 		})
 		tenant := cell.TenantID("t-" + id)
 		u.Lanes = append(u.Lanes, route.Lane{Tenant: tenant, Cell: id, Epoch: 1})
-		tc.dir[gateway.Secret(tenant)] = cell.Caller{Key: "key-" + string(id), Tenant: tenant, Permissions: []cell.Permission{
-			cell.PermissionSubmit, cell.PermissionRead, cell.PermissionWork,
-		}}
+		tc.dir[gateway.Secret(tenant)] = cell.Caller{
+			Key: "key-" + string(id), Tenant: tenant, Permissions: []cell.Permission{
+				cell.PermissionSubmit, cell.PermissionRead, cell.PermissionWork,
+			},
+		}
 	}
 	tc.table, tc.changed = route.NewTable().Apply(u), make(chan struct{})
 	cfg := DefaultConfig()
@@ -174,7 +177,9 @@ func newTestCluster(t *testing.T, cells map[cell.ID]int, change func(*Config)) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	tc.gateway = open(t, tc.dir, func(c *gateway.Config) { c.RequestsPerKeyMax = 100_000 }).Handler(mux)
+	tc.gateway = open(t, tc.dir, func(c *gateway.Config) {
+		c.RequestsPerKeyMax = 100_000
+	}).Handler(mux)
 	return tc
 }
 

@@ -183,7 +183,8 @@ func (l *load) operation(id string) string {
 // batch submits valid and invalid jobs of both classes, and checks that each result belongs to its
 // job.
 func (l *load) batch(
-	ctx context.Context, service fairleadv1connect.JobServiceClient, rng *rand.Rand, operation string,
+	ctx context.Context, service fairleadv1connect.JobServiceClient, rng *rand.Rand,
+	operation string,
 ) error {
 	req := &fairleadv1.SubmitBatchRequest{}
 	for i := range 1 + rng.IntN(20) {
@@ -285,12 +286,14 @@ func (l *load) check() {
 			if parts, _ := fmt.Sscanf(j.operation, "op-%d-%d-%d", &n, &k, &i); parts == 3 {
 				name := fmt.Sprintf("%d-%d", n, k)
 				if i < places[name] {
-					l.t.Errorf("%s comes after the batch's %d in its lane", j.operation, places[name])
+					l.t.Errorf("%s comes after the batch's %d in its lane",
+						j.operation, places[name])
 				}
 				places[name] = i
 			}
 			if l.accepted[j.id] != j.operation || l.reported[j.id] != j.done || j.taken > 1 {
-				l.t.Errorf("%+v: accepted as %q, reported %v", j, l.accepted[j.id], l.reported[j.id])
+				l.t.Errorf("%+v: accepted as %q, reported %v",
+					j, l.accepted[j.id], l.reported[j.id])
 			}
 		}
 	}
@@ -345,7 +348,9 @@ func TestFencedTooLong(t *testing.T) {
 			w := newMigratingCluster(t, nil)
 			defer w.close()
 			s := w.jobService(options...)
-			first, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")})
+			first, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{
+				Job: spec(batchClass, "x"),
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -387,9 +392,11 @@ func TestFencedTooLong(t *testing.T) {
 				cancel()
 			}
 			// In a multi-job request, the other lane's jobs are accepted.
-			resp, err := s.SubmitBatch(t.Context(), &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{
-				spec(batchClass, "x"), spec(interactive, "y"), spec(batchClass, "z"),
-			}})
+			resp, err := s.SubmitBatch(t.Context(), &fairleadv1.SubmitBatchRequest{
+				Jobs: []*fairleadv1.JobSpec{
+					spec(batchClass, "x"), spec(interactive, "y"), spec(batchClass, "z"),
+				},
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -496,7 +503,9 @@ func TestJobMissingFromBothCells(t *testing.T) {
 			w.fence(lane(cell.ClassBatch))
 			w.commitLane(lane(cell.ClassBatch), "b", 0, 0)
 			w.updates.Wait()
-			there, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")})
+			there, err := s.Submit(t.Context(), &fairleadv1.SubmitRequest{
+				Job: spec(batchClass, "x"),
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -566,7 +575,9 @@ func TestWaitingBounds(t *testing.T) {
 			limits := map[string]int{}
 			for range n {
 				wg.Go(func() {
-					s := fairleadv1connect.NewJobServiceClient(gatewayClient{w: w.testCluster, key: key}, "https://gateway")
+					s := fairleadv1connect.NewJobServiceClient(gatewayClient{
+						w: w.testCluster, key: key,
+					}, "https://gateway")
 					began := time.Now()
 					_, err := s.Submit(t.Context(),
 						&fairleadv1.SubmitRequest{Job: spec(interactive, "x")})
@@ -728,7 +739,8 @@ func TestPageToken(t *testing.T) {
 		"fl1.", "fl1.ib", "fl1.ib.", "fl1.ii..", "fl1.-b..", "fl1.i..", "fl1.ibb..", "fl1.xy..",
 		"fl1.ib.a.b.c",
 	} {
-		if _, ours, err := parsePage(text); !ours || rejection.From(err).GetField() != "page_token" {
+		_, ours, err := parsePage(text)
+		if !ours || rejection.From(err).GetField() != "page_token" {
 			t.Errorf("%q: %v, %v", text, ours, err)
 		}
 	}
@@ -802,7 +814,9 @@ func forgotten(t *testing.T, name string, moves int) {
 	t.Helper()
 	w := newMigratingCluster(t, nil)
 	defer w.close()
-	j, err := w.jobService().Submit(t.Context(), &fairleadv1.SubmitRequest{Job: spec(batchClass, "x")})
+	j, err := w.jobService().Submit(t.Context(), &fairleadv1.SubmitRequest{
+		Job: spec(batchClass, "x"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -815,9 +829,11 @@ func forgotten(t *testing.T, name string, moves int) {
 	ln.jobs = nil
 	want := map[int]time.Duration{1: 5 * time.Second, 2: 0}[moves]
 	began := time.Now()
-	resp, err := w.workerService("platform", "a").Report(t.Context(), &fairleadv1.ReportRequest{Session: "s", Outcomes: []*fairleadv1.Outcome{
-		{JobId: j.GetJobId(), Token: "a.1", Result: &fairleadv1.Outcome_Success{}},
-	}})
+	resp, err := w.workerService("platform", "a").Report(t.Context(), &fairleadv1.ReportRequest{
+		Session: "s", Outcomes: []*fairleadv1.Outcome{
+			{JobId: j.GetJobId(), Token: "a.1", Result: &fairleadv1.Outcome_Success{}},
+		},
+	})
 	if err != nil || resp.GetResults()[0].GetRejection().GetReason() != rejection.ReasonNotFound ||
 		time.Since(began) != want {
 		t.Errorf("%s: %v, %v after %v", name, resp, err, time.Since(began))

@@ -18,7 +18,9 @@ func TestWatcherReportsDeletedTenants(t *testing.T) {
 		w := newWatcher(t, newControl(), "", func(c *WatchConfig) {
 			c.Forget = func(g func(cell.TenantID) bool) { gone = g }
 		})
-		first := route.Update{Index: 1, Reset: true, Complete: true, Lanes: []route.Lane{acme, globex}}
+		first := route.Update{
+			Index: 1, Reset: true, Complete: true, Lanes: []route.Lane{acme, globex},
+		}
 		if err := w.apply(first); err != nil {
 			t.Fatal(err)
 		}

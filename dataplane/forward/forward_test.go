@@ -363,7 +363,8 @@ func TestDeposedLeaderFinishesRequests(t *testing.T) {
 			}
 		})
 		time.Sleep(time.Hour)
-		if got := tc.do(tc.request(t.Context(), "t-a", submit)); !strings.Contains(got.body, "mine") {
+		got := tc.do(tc.request(t.Context(), "t-a", submit))
+		if !strings.Contains(got.body, "mine") {
 			t.Errorf("%+v", got)
 		}
 	})
@@ -404,7 +405,8 @@ func TestHungCellDoesNotAffectOthers(t *testing.T) {
 		if got.status != http.StatusTooManyRequests || got.limit != LimitInFlightPerTenant {
 			t.Errorf("a request above the tenant's limit: %+v", got)
 		}
-		other := tc.request(t.Context(), "platform", fairleadv1connect.StatusServiceGetStatusProcedure)
+		other := tc.request(t.Context(), "platform",
+			fairleadv1connect.StatusServiceGetStatusProcedure)
 		other.Header.Set(wire.HeaderCell, "a")
 		got = tc.do(other)
 		if got.status != http.StatusServiceUnavailable || got.reason != "CELL_OVERLOADED" ||
@@ -421,7 +423,9 @@ func TestHungCellDoesNotAffectOthers(t *testing.T) {
 func TestBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, map[cell.ID]int{"a": 1}, func(c *Config) {
-			c.InFlightPerTenantMax, c.ParkedPerCellMax, c.BytesPerCellMax = 5, 3, gateway.RequestBytesMax
+			c.InFlightPerTenantMax = 5
+			c.ParkedPerCellMax = 3
+			c.BytesPerCellMax = gateway.RequestBytesMax
 		})
 		defer tc.close()
 		tc.dir["t-x"] = cell.Caller{
@@ -498,7 +502,9 @@ func TestUnplaced(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 		time.AfterFunc(time.Second, func() {
-			tc.update(route.Update{Index: 2, Lanes: []route.Lane{{Tenant: "new", Cell: "a", Epoch: 1}}})
+			tc.update(route.Update{
+				Index: 2, Lanes: []route.Lane{{Tenant: "new", Cell: "a", Epoch: 1}},
+			})
 		})
 		if got := tc.do(tc.request(t.Context(), "new", submit)); got.status != http.StatusOK ||
 			got.took > 2*time.Second {
@@ -514,11 +520,14 @@ func TestFollowsRoutes(t *testing.T) {
 		defer tc.close()
 		tc.do(tc.request(t.Context(), "t-a", submit))
 		tc.update(route.Update{Index: 2, Lanes: []route.Lane{{Tenant: "t-a", Cell: "b", Epoch: 2}}})
-		if got := tc.do(tc.request(t.Context(), "t-a", submit)); !strings.Contains(got.body, "b-1") {
+		got := tc.do(tc.request(t.Context(), "t-a", submit))
+		if !strings.Contains(got.body, "b-1") {
 			t.Errorf("%+v", got)
 		}
 		tc.mu.Lock()
-		tc.agents["b-2"] = &fakeAgent{name: "b-2", leads: true, term: 2, serve: tc.agents["b-1"].serve}
+		tc.agents["b-2"] = &fakeAgent{
+			name: "b-2", leads: true, term: 2, serve: tc.agents["b-1"].serve,
+		}
 		tc.mu.Unlock()
 		tc.update(route.Update{
 			Index: 3, Cells: []route.Cell{

@@ -48,7 +48,9 @@ func platformKey(ps ...cell.Permission) cell.Caller {
 }
 
 func withKey(s gateway.Secret) connect.ClientOption {
-	return connect.WithInterceptors(connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+	return connect.WithInterceptors(connect.UnaryInterceptorFunc(func(
+		next connect.UnaryFunc,
+	) connect.UnaryFunc {
 		return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 			r.Header().Set("Authorization", "Bearer "+string(s))
 			return next(ctx, r)

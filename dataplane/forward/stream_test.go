@@ -51,7 +51,8 @@ func (w *tlsCluster) awaitStream(t *testing.T, agent string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, plain := w.fwd.Attempts(); plain == before && strings.HasPrefix(got.GetJobId(), agent) {
+		_, plain := w.fwd.Attempts()
+		if plain == before && strings.HasPrefix(got.GetJobId(), agent) {
 			return
 		}
 	}
@@ -78,9 +79,12 @@ func TestStreamsCarryEveryProtocol(t *testing.T) {
 		defer cancel()
 		ctx, info := connect.NewClientContext(ctx)
 		text := strings.Repeat("x", 40<<10) // several pieces, and a compressed response
-		got, err := w.jobs(t, opts...).Submit(ctx, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: text}})
+		got, err := w.jobs(t, opts...).Submit(ctx, &pb.SubmitRequest{
+			Job: &pb.JobSpec{Operation: text},
+		})
 		if err != nil || got.GetJobId() != text || info.ResponseHeader().Get("Ratelimit") != "1,1" {
-			t.Errorf("%s: %d bytes with %v, %v", name, len(got.GetJobId()), info.ResponseHeader(), err)
+			t.Errorf("%s: %d bytes with %v, %v",
+				name, len(got.GetJobId()), info.ResponseHeader(), err)
 		}
 		_, err = w.jobs(t, opts...).Submit(t.Context(), &pb.SubmitRequest{})
 		if r := rejection.From(err); r.GetReason() != rejection.ReasonNotApplied ||
@@ -208,7 +212,9 @@ func TestAStoppedCellsStreamDelaysNoOtherCell(t *testing.T) {
 					defer open.Add(-1)
 					_ = new(cellstream.Server).Serve(hijacker{httptest.NewRecorder(), far, in}, r,
 						func(context.Context, *cellstream.Request) cellstream.Response {
-							return cellstream.Response{Status: http.StatusOK, Body: []byte("streamed")}
+							return cellstream.Response{
+								Status: http.StatusOK, Body: []byte("streamed"),
+							}
 						})
 				}()
 				return near, nil

@@ -302,11 +302,13 @@ func (w *tlsCluster) start(t *testing.T, name string) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{Peer: peerOf, Leads: func() (bool, string) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.leads, s.leader
-	}, Streams: &s.streams, Calls: gateway.NewServices(s, s, decoder, nil)}, decoder.Handler(mux))
+	h, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{
+		Peer: peerOf, Leads: func() (bool, string) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.leads, s.leader
+		}, Streams: &s.streams, Calls: gateway.NewServices(s, s, decoder, nil),
+	}, decoder.Handler(mux))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -346,7 +348,9 @@ type bearerStream struct{}
 
 func (bearerStream) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc { return next }
 
-func (bearerStream) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (bearerStream) WrapStreamingClient(
+	next connect.StreamingClientFunc,
+) connect.StreamingClientFunc {
 	return func(ctx context.Context, s connect.Spec) connect.StreamingClientConn {
 		conn := next(ctx, s)
 		conn.RequestHeader().Set("Authorization", "Bearer platform")
@@ -365,8 +369,9 @@ func TestThroughTLS(t *testing.T) {
 	w := newTLSCluster(t)
 	for name, opts := range map[string][]connect.ClientOption{
 		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
-		"grpc-web": {connect.WithGRPCWeb()},
-		"gzip":     {connect.WithSendGzip()}, "grpc gzip": {connect.WithGRPC(), connect.WithSendGzip()},
+		"grpc-web":  {connect.WithGRPCWeb()},
+		"gzip":      {connect.WithSendGzip()},
+		"grpc gzip": {connect.WithGRPC(), connect.WithSendGzip()},
 	} {
 		big := strings.Repeat("x", 1<<20)
 		got, err := w.jobs(t, opts...).Submit(t.Context(), &fairleadv1.SubmitRequest{
@@ -437,12 +442,16 @@ func TestUnappliedCallIsRetriedOverTLS(t *testing.T) {
 func TestLostOverTLS(t *testing.T) {
 	w := newTLSCluster(t)
 	other := 0
-	w.servers["a-2"].submit = func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+	w.servers["a-2"].submit = func(
+		context.Context, *fairleadv1.SubmitRequest,
+	) (*fairleadv1.SubmitResponse, error) {
 		other++
 		return &fairleadv1.SubmitResponse{}, nil
 	}
 	in := make(chan struct{})
-	w.servers["a-1"].submit = func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+	w.servers["a-1"].submit = func(
+		ctx context.Context, _ *fairleadv1.SubmitRequest,
+	) (*fairleadv1.SubmitResponse, error) {
 		close(in)
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -473,7 +482,9 @@ func TestDeposedAndHungOverTLS(t *testing.T) {
 	t.Parallel()
 	w := newTLSCluster(t)
 	in := make(chan struct{})
-	w.servers["a-1"].submit = func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+	w.servers["a-1"].submit = func(
+		ctx context.Context, _ *fairleadv1.SubmitRequest,
+	) (*fairleadv1.SubmitResponse, error) {
 		close(in)
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -550,7 +561,8 @@ func TestClientStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 100 {
-		if err := stream.Send(&fairleadv1.RestoreSnapshotRequest{Data: make([]byte, 64<<10)}); err != nil && !errors.Is(err, io.EOF) {
+		err := stream.Send(&fairleadv1.RestoreSnapshotRequest{Data: make([]byte, 64<<10)})
+		if err != nil && !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
 	}
@@ -585,14 +597,18 @@ func TestWorkerSurvivesFailover(t *testing.T) {
 			w := newTLSCluster(t)
 			first, second := w.servers["a-1"], w.servers["a-2"]
 			group := make(chan int32, 100)
-			first.lease = func(ctx context.Context, r *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+			first.lease = func(
+				ctx context.Context, r *fairleadv1.LeaseRequest,
+			) (*fairleadv1.LeaseResponse, error) {
 				group <- r.GetGroup()
 				first.lead(false, "a-2", 2)
 				second.lead(true, "a-2", 2)
 				return nil, fall(ctx, first)
 			}
 			granted := make(chan struct{})
-			second.lease = func(ctx context.Context, r *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+			second.lease = func(
+				ctx context.Context, r *fairleadv1.LeaseRequest,
+			) (*fairleadv1.LeaseResponse, error) {
 				select {
 				case <-granted:
 					<-ctx.Done()
@@ -600,9 +616,11 @@ func TestWorkerSurvivesFailover(t *testing.T) {
 				default:
 					close(granted)
 				}
-				return &fairleadv1.LeaseResponse{Session: r.GetSession(), Leases: []*fairleadv1.JobLease{{
-					JobId: "j1", Token: "t1", Tenant: "acme", Operation: "op", Attempt: 1,
-				}}}, nil
+				return &fairleadv1.LeaseResponse{
+					Session: r.GetSession(), Leases: []*fairleadv1.JobLease{{
+						JobId: "j1", Token: "t1", Tenant: "acme", Operation: "op", Attempt: 1,
+					}},
+				}, nil
 			}
 			ran := make(chan struct{})
 			reg := worker.NewRegistry()

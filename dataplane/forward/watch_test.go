@@ -106,7 +106,9 @@ func fullTable(index uint64) []*fairleadv1.WatchRoutesResponse {
 	return []*fairleadv1.WatchRoutesResponse{
 		{
 			Index: index, Reset_: true,
-			Keys: []*fairleadv1.KeyRoute{keyRoute("s1", "key_1"), {Id: "odd", Hash: []byte("short")}},
+			Keys: []*fairleadv1.KeyRoute{
+				keyRoute("s1", "key_1"), {Id: "odd", Hash: []byte("short")},
+			},
 		},
 		{
 			Index: index, Complete: true, Keys: []*fairleadv1.KeyRoute{keyRoute("s2", "key_2")},
@@ -367,7 +369,8 @@ func TestBadFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Heard = cell.InstantOf(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)) // the start time of a synctest bubble
+	// the start time of a synctest bubble
+	s.Heard = cell.InstantOf(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))
 	encode := func(change func(*route.Saved)) []byte {
 		s := s
 		change(&s)
@@ -444,7 +447,8 @@ func TestKeysThatAreNotKnownYet(t *testing.T) {
 	r.Header.Set("Authorization", "Bearer flk_"+strings.Repeat("A", 43))
 	w := httptest.NewRecorder()
 	g.Handler(http.NotFoundHandler()).ServeHTTP(w, r)
-	if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "NOT_APPLIED") {
+	if w.Code != http.StatusServiceUnavailable ||
+		!strings.Contains(w.Body.String(), "NOT_APPLIED") {
 		t.Errorf("%d: %s", w.Code, w.Body)
 	}
 }
@@ -452,5 +456,7 @@ func TestKeysThatAreNotKnownYet(t *testing.T) {
 // unloadedDirectory is a directory that has not been loaded yet.
 type unloadedDirectory struct{}
 
-func (unloadedDirectory) Lookup([sha256.Size]byte) (cell.Caller, bool) { return cell.Caller{}, false }
-func (unloadedDirectory) Current() bool                                { return false }
+func (unloadedDirectory) Lookup([sha256.Size]byte) (cell.Caller, bool) {
+	return cell.Caller{}, false
+}
+func (unloadedDirectory) Current() bool { return false }

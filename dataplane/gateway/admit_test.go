@@ -35,7 +35,8 @@ func TestOrderOfChecks(t *testing.T) {
 			{submit, "good", RequestBytesMax + 1, "REQUEST_BYTES_MAX"},
 			{submit, "good", 2, rejection.ReasonBadField},
 		} {
-			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, c.path, unreadableBody{t})
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, c.path,
+				unreadableBody{t})
 			r.Header.Set("Authorization", "Bearer "+c.key)
 			r.Header.Set("Content-Type", "text/plain")
 			r.ContentLength = c.length

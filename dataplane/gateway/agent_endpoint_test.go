@@ -127,7 +127,9 @@ func TestAgentEndpointMatrix(t *testing.T) {
 // A malformed caller header is rejected for every role.
 func TestAgentEndpointBadCaller(t *testing.T) {
 	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer},
-		http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the request reached the handler") }))
+		http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			t.Error("the request reached the handler")
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +202,9 @@ func TestNotLeader(t *testing.T) {
 // The body size limit also applies between agents.
 func TestAgentEndpointBody(t *testing.T) {
 	all := tenantKey(cell.Permissions()...)
-	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(
+		w http.ResponseWriter, r *http.Request,
+	) {
 		if _, err := io.ReadAll(r.Body); err == nil {
 			t.Error("a body without an end was read to its end")
 		}

@@ -136,7 +136,8 @@ func post(
 	}
 	switch {
 	case f.enveloped && status != "0":
-		return status, string(data) + resp.Header.Get("Grpc-Message") + resp.Trailer.Get("Grpc-Message")
+		return status, string(data) + resp.Header.Get("Grpc-Message") +
+			resp.Trailer.Get("Grpc-Message")
 	case !f.enveloped && resp.StatusCode != http.StatusOK:
 		return resp.Status, string(data)
 	}
@@ -209,7 +210,8 @@ func TestBatchesAreCountedInEveryProtocol(t *testing.T) {
 			}
 			code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed,
 				marshal(t, f, jobs(501)))
-			if code != "3" && code != "400 Bad Request" || !strings.Contains(text, "more than 500") {
+			if code != "3" && code != "400 Bad Request" ||
+				!strings.Contains(text, "more than 500") {
 				t.Errorf("%s: 501 jobs: %q, %.200q", name, code, text)
 			}
 		}

@@ -5,7 +5,8 @@ import "testing"
 func TestEveryCreatingProcedureChecksItsWork(t *testing.T) {
 	for procedure, n := range permissions {
 		if checked := firstUseHandlers()[procedure] != nil; checked != n.CreatesTenant {
-			t.Errorf("%s: creates tenants %v, has a handler %v", procedure, n.CreatesTenant, checked)
+			t.Errorf("%s: creates tenants %v, has a handler %v",
+				procedure, n.CreatesTenant, checked)
 		}
 	}
 }

@@ -25,7 +25,8 @@ func TestDeletedTenantsAreForgotten(t *testing.T) {
 	if rows := refusals.rows(); len(rows) != 1 || rows[0].GetTenant() != "globex" {
 		t.Errorf("the rejections are %v", rows)
 	}
-	if rates.take(now, "acme", wire.Procedure{}, 0) != nil || rates.take(now, "globex", wire.Procedure{}, 0) == nil {
+	if rates.take(now, "acme", wire.Procedure{}, 0) != nil ||
+		rates.take(now, "globex", wire.Procedure{}, 0) == nil {
 		t.Errorf("the wrong tenant's requests still count")
 	}
 }

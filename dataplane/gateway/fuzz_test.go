@@ -52,7 +52,8 @@ func FuzzBodies(f *testing.F) {
 	f.Add(uint8(2), false, []byte("\x00\x00\x00\x00\x06\x0a\x04\x0a\x02op"))
 	decoder := newDecoder(f)
 	f.Fuzz(func(t *testing.T, kind uint8, gzipped bool, body []byte) {
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, submit, bytes.NewReader(body))
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, submit,
+			bytes.NewReader(body))
 		r.Header.Set("Content-Type", types[int(kind)%len(types)])
 		if gzipped {
 			r.Header.Set("Content-Encoding", "gzip")

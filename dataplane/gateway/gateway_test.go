@@ -84,7 +84,8 @@ func platformKey(ps ...cell.Permission) cell.Caller {
 
 // serveJobs starts a server like the real one, with submissions answered by submit.
 func serveJobs(
-	t *testing.T, g *Gateway, submit func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error),
+	t *testing.T, g *Gateway,
+	submit func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error),
 ) *httptest.Server {
 	t.Helper()
 	mux, err := Mux(nil, Mounted(fairleadv1connect.NewJobServiceHandler(fakeJobs{submit: submit},
@@ -102,7 +103,9 @@ func serveJobs(
 }
 
 func withKey(s Secret) connect.ClientOption {
-	return connect.WithInterceptors(connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+	return connect.WithInterceptors(connect.UnaryInterceptorFunc(func(
+		next connect.UnaryFunc,
+	) connect.UnaryFunc {
 		return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 			r.Header().Set("Authorization", "Bearer "+string(s))
 			return next(ctx, r)
@@ -214,7 +217,8 @@ func answered(rule access.Rule, procedure string, c *cell.Caller, named string) 
 	}
 	tenants := fakeTenants{"acme": "group", "globex": ""}
 	if strings.Contains(procedure, "/Submit") || strings.HasSuffix(procedure, "/CreateBatch") ||
-		strings.HasSuffix(procedure, "/CreateSchedule") && c != nil && c.May(cell.PermissionSubmit) {
+		strings.HasSuffix(procedure, "/CreateSchedule") && c != nil &&
+			c.May(cell.PermissionSubmit) {
 		tenants["new"] = "" // its first job creates it
 	}
 	return rule.Answer(c, cell.TenantID(named), tenants)
@@ -284,7 +288,8 @@ func checkMatrix(t *testing.T) {
 			if got := codeIn(t, w.Body.Bytes()); got != want.String() {
 				t.Errorf("%s by %s: %s, want %v", procedure, name, got, want)
 			}
-			if want == connect.CodeUnauthenticated && w.Header().Get("WWW-Authenticate") != "Bearer" {
+			if want == connect.CodeUnauthenticated &&
+				w.Header().Get("WWW-Authenticate") != "Bearer" {
 				t.Errorf("%s by %s: WWW-Authenticate is missing", procedure, name)
 			}
 		}
@@ -328,7 +333,9 @@ func codeIn(t *testing.T, body []byte) string {
 // A path without a row in the procedure table is rejected for every API key.
 func TestDenyByDefault(t *testing.T) {
 	g := open(t, fakeDirectory{"s": platformKey(cell.Permissions()...)}, nil)
-	next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the request reached the handler") })
+	next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the request reached the handler")
+	})
 	for _, path := range []string{
 		"/", "/fairlead.v1.JobService/Sumbit", "/fairlead.v1.JobService/Submit/",
 		"//fairlead.v1.JobService/Submit",
@@ -356,10 +363,11 @@ func TestRejectionsHaveARemedy(t *testing.T) {
 		"reader":   tenantKey(cell.PermissionRead, cell.PermissionWork),
 		"platform": platformKey(cell.PermissionSubmit),
 	}, nil)
-	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		t.Error("the request reached the handler")
-		return &fairleadv1.SubmitResponse{}, nil
-	})
+	s := serveJobs(t, g,
+		func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			t.Error("the request reached the handler")
+			return &fairleadv1.SubmitResponse{}, nil
+		})
 	cases := map[string]struct {
 		key    Secret
 		code   connect.Code
@@ -407,15 +415,16 @@ func TestRejectionsHaveARemedy(t *testing.T) {
 // An admitted request reaches the handler intact, with its caller, in every protocol.
 func TestCallerReachesTheHandler(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
-	s := serveJobs(t, g, func(ctx context.Context, r *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		c, ok := CallerFrom(ctx)
-		if !ok {
-			return nil, errors.New("no caller")
-		}
-		return &fairleadv1.SubmitResponse{
-			JobId: string(c.Tenant) + " " + r.GetJob().GetOperation(),
-		}, nil
-	})
+	s := serveJobs(t, g,
+		func(ctx context.Context, r *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			c, ok := CallerFrom(ctx)
+			if !ok {
+				return nil, errors.New("no caller")
+			}
+			return &fairleadv1.SubmitResponse{
+				JobId: string(c.Tenant) + " " + r.GetJob().GetOperation(),
+			}, nil
+		})
 	for name, opts := range map[string][]connect.ClientOption{
 		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
 		"grpc-web": {connect.WithGRPCWeb()},
@@ -443,14 +452,15 @@ func TestRequestsPerKey(t *testing.T) {
 		Key: "key_o", Tenant: "other", Permissions: []cell.Permission{cell.PermissionSubmit},
 	}}, func(c *Config) { c.RequestsPerKeyMax = bound })
 	entered, release := make(chan struct{}), make(chan struct{})
-	s := serveJobs(t, g, func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		if c, _ := CallerFrom(ctx); c.Tenant == "other" {
+	s := serveJobs(t, g,
+		func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			if c, _ := CallerFrom(ctx); c.Tenant == "other" {
+				return &fairleadv1.SubmitResponse{}, nil
+			}
+			entered <- struct{}{}
+			<-release
 			return &fairleadv1.SubmitResponse{}, nil
-		}
-		entered <- struct{}{}
-		<-release
-		return &fairleadv1.SubmitResponse{}, nil
-	})
+		})
 	client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, withKey("s"))
 	var wg sync.WaitGroup
 	for range bound {
@@ -530,9 +540,10 @@ func TestJoinIsBounded(t *testing.T) {
 // An oversized body gets a typed error, with or without a Content-Length.
 func TestRequestBytes(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
-	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		return &fairleadv1.SubmitResponse{}, nil
-	})
+	s := serveJobs(t, g,
+		func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			return &fairleadv1.SubmitResponse{}, nil
+		})
 	send := func(body io.Reader) (status int, answer []byte) {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
 			s.URL+fairleadv1connect.JobServiceSubmitProcedure, body)
@@ -583,9 +594,10 @@ func TestRequestBytes(t *testing.T) {
 
 func TestContentType(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
-	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		return &fairleadv1.SubmitResponse{JobId: "job_1"}, nil
-	})
+	s := serveJobs(t, g,
+		func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			return &fairleadv1.SubmitResponse{JobId: "job_1"}, nil
+		})
 	for contentType, want := range map[string]int{
 		"application/json":                  http.StatusOK,
 		"application/json; charset=UTF-8":   http.StatusOK,
@@ -627,7 +639,8 @@ func TestHealth(t *testing.T) {
 		t.Fatal(err)
 	}
 	for status, want := range map[grpchealth.Status]string{
-		grpchealth.StatusServing: "STATUS_SERVING", grpchealth.StatusNotServing: "STATUS_NOT_SERVING",
+		grpchealth.StatusServing:    "STATUS_SERVING",
+		grpchealth.StatusNotServing: "STATUS_NOT_SERVING",
 	} {
 		checker.SetStatus("fairlead.v1.JobService", status)
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
@@ -670,12 +683,14 @@ func TestPanic(t *testing.T) {
 	var log bytes.Buffer
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
-	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		panic("the inner detail")
-	})
+	s := serveJobs(t, g,
+		func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			panic("the inner detail")
+		})
 	client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, withKey("s"))
 	_, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{})
-	if connect.CodeOf(err) != connect.CodeInternal || strings.Contains(err.Error(), "inner detail") {
+	if connect.CodeOf(err) != connect.CodeInternal ||
+		strings.Contains(err.Error(), "inner detail") {
 		t.Errorf("%v", err)
 	}
 	s.Close()
@@ -693,9 +708,10 @@ func TestSecretIsMasked(t *testing.T) {
 	g := open(t, fakeDirectory{
 		secret: tenantKey(cell.PermissionSubmit),
 	}, func(c *Config) { c.Log = logger })
-	s := serveJobs(t, g, func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		return &fairleadv1.SubmitResponse{}, nil
-	})
+	s := serveJobs(t, g,
+		func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			return &fairleadv1.SubmitResponse{}, nil
+		})
 	for _, key := range []Secret{secret, secret + "x"} {
 		client := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, withKey(key))
 		_, err := client.Submit(t.Context(), &fairleadv1.SubmitRequest{})

@@ -76,7 +76,9 @@ func TestFaults(t *testing.T) {
 			&fairleadv1.ListJobsRequest{}, `{"states": ["failed"]}`,
 			`states is ["failed"]: give a list of JOB_STATE_DELAYED or `,
 		},
-		"no JSON":        {submit, `{"job": {},}`, `the body is not JSON: syntax error (line 1:12)`},
+		"no JSON": {
+			submit, `{"job": {},}`, `the body is not JSON: syntax error (line 1:12)`,
+		},
 		"not one field":  {submit, `{"job": {}, "job": {}}`, `duplicate field "job"`},
 		"no object":      {submit, `[]`, `unexpected token [`},
 		"two of a union": {submit, `{"job": {"payload": {"json": "1", "data": "MQ=="}}}`, `oneof`},
@@ -95,7 +97,9 @@ func TestFaults(t *testing.T) {
 func TestInvalidValueNamesItsField(t *testing.T) {
 	var check func(d protoreflect.MessageDescriptor, path string, wrap func(string) string, depth int)
 	root := (&fairleadv1.SubmitBatchRequest{}).ProtoReflect().Descriptor()
-	check = func(d protoreflect.MessageDescriptor, path string, wrap func(string) string, depth int) {
+	check = func(
+		d protoreflect.MessageDescriptor, path string, wrap func(string) string, depth int,
+	) {
 		for i := range d.Fields().Len() {
 			f := d.Fields().Get(i)
 			at := joinPath(path, f.JSONName())
@@ -114,7 +118,8 @@ func TestInvalidValueNamesItsField(t *testing.T) {
 			}
 			if m := f.Message(); m != nil && !f.IsMap() && !wellKnown(m) && depth < 3 {
 				if f.IsList() {
-					check(m, at+"[0]", func(s string) string { return within("[" + s + "]") }, depth+1)
+					check(m, at+"[0]",
+						func(s string) string { return within("[" + s + "]") }, depth+1)
 				} else {
 					check(m, at, within, depth+1)
 				}

@@ -34,7 +34,11 @@ func TestExcessConnectionsGetAnError(t *testing.T) {
 				"a": tenantKey(cell.PermissionRead),
 			}, func(c *Config) { c.ConnectionsMax = 1 })
 			s := httptest.NewUnstartedServer(nil)
-			s.Config = Server(g.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "served") })))
+			s.Config = Server(g.Handler(http.HandlerFunc(func(
+				w http.ResponseWriter, _ *http.Request,
+			) {
+				_, _ = io.WriteString(w, "served")
+			})))
 			s.Listener = g.Listener(s.Listener)
 			s.EnableHTTP2 = true
 			if tt.tls {
@@ -109,10 +113,12 @@ func TestClientsBehindProxies(t *testing.T) {
 		},
 		"a proxy that says nothing": {remote: "10.1.1.1:9", want: "10.1.1.1"},
 		"two proxies": {
-			remote: "10.1.1.1:9", plain: "203.0.113.1, 10.2.2.2", want: "203.0.113.1", forwarded: true,
+			remote: "10.1.1.1:9", plain: "203.0.113.1, 10.2.2.2", want: "203.0.113.1",
+			forwarded: true,
 		},
 		"made up": {
-			remote: "10.1.1.1:9", plain: "1.2.3.4, 203.0.113.1", want: "203.0.113.1", forwarded: true,
+			remote: "10.1.1.1:9", plain: "1.2.3.4, 203.0.113.1", want: "203.0.113.1",
+			forwarded: true,
 		},
 		"no address": {
 			remote: "10.1.1.1:9", plain: "203.0.113.1, unknown", want: "10.1.1.1",
@@ -130,7 +136,8 @@ func TestClientsBehindProxies(t *testing.T) {
 			want: "203.0.113.1", forwarded: true,
 		},
 		"both disagree": {
-			remote: "10.1.1.1:9", plain: "203.0.113.1", standard: "for=203.0.113.2", want: "10.1.1.1",
+			remote: "10.1.1.1:9", plain: "203.0.113.1", standard: "for=203.0.113.2",
+			want: "10.1.1.1",
 		},
 		"all are trusted": {
 			remote: "10.1.1.1:9", plain: "10.7.7.7, 10.2.2.2", want: "10.7.7.7", forwarded: true,

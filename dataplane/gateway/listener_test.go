@@ -60,7 +60,9 @@ func TestConnectionLimits(t *testing.T) {
 		},
 		"a site of ipv6": {
 			10, 1, []step{
-				{"[2001:db8::1]:1", true}, {"[2001:db8::2]:1", false}, {"[2001:db8:0:1::1]:1", true},
+				{"[2001:db8::1]:1", true},
+				{"[2001:db8::2]:1", false},
+				{"[2001:db8:0:1::1]:1", true},
 			},
 		},
 		"ipv4 in ipv6": {10, 1, []step{{"[::ffff:192.0.2.1]:1", true}, {"192.0.2.1:2", false}}},
@@ -114,7 +116,8 @@ func TestConnectionLimits(t *testing.T) {
 			}
 			wg.Wait()
 			if l.open != 0 || l.rejected != 0 || l.perIP.Len() != 0 {
-				t.Errorf("%d open, %d rejected, %v by address at the end", l.open, l.rejected, l.perIP)
+				t.Errorf("%d open, %d rejected, %v by address at the end",
+					l.open, l.rejected, l.perIP)
 			}
 		})
 	}

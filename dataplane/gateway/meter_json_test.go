@@ -14,7 +14,8 @@ import (
 // This is TestMeasureCoversDecoding for JSON. It is excluded under the race detector, which adds
 // allocations.
 func TestMeasureCoversJSON(t *testing.T) {
-	batch, report := requests(t)["fairlead.v1.JobService.SubmitBatch"], requests(t)["fairlead.v1.WorkerService.Report"]
+	batch := requests(t)["fairlead.v1.JobService.SubmitBatch"]
+	report := requests(t)["fairlead.v1.WorkerService.Report"]
 	many := func(s string) string { return strings.Repeat(s+",", 20_000) + s }
 	for name, tt := range map[string]struct {
 		shape *shape
@@ -23,7 +24,8 @@ func TestMeasureCoversJSON(t *testing.T) {
 	}{
 		"empty jobs": {batch, `{"jobs":[` + many(`{}`) + `]}`, &fairleadv1.SubmitBatchRequest{}},
 		"one label each": {
-			batch, `{"jobs":[` + many(`{"labels":{"":""}}`) + `]}`, &fairleadv1.SubmitBatchRequest{},
+			batch, `{"jobs":[` + many(`{"labels":{"":""}}`) + `]}`,
+			&fairleadv1.SubmitBatchRequest{},
 		},
 		"payloads": {
 			batch, `{"jobs":[` + many(`{"payload":{"json":1}}`) + `]}`,

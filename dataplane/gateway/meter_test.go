@@ -28,7 +28,9 @@ func requests(t *testing.T) map[string]*shape {
 	t.Helper()
 	out := map[string]*shape{}
 	known := shapes{}
-	protoregistry.GlobalFiles.RangeFilesByPackage("fairlead.v1", func(f protoreflect.FileDescriptor) bool {
+	protoregistry.GlobalFiles.RangeFilesByPackage("fairlead.v1", func(
+		f protoreflect.FileDescriptor,
+	) bool {
 		for i := range f.Services().Len() {
 			methods := f.Services().Get(i).Methods()
 			for j := range methods.Len() {
@@ -61,7 +63,8 @@ func flood(r *rand.Rand, s *shape, n, depth int) []byte {
 			value = bytes.Repeat([]byte{1}, r.IntN(9))
 		case p != nil && !p.isMap && p.message == nil &&
 			p.field.Kind() != protoreflect.StringKind && p.field.Kind() != protoreflect.BytesKind:
-			data = protowire.AppendVarint(protowire.AppendTag(data, number, protowire.VarintType), 1)
+			data = protowire.AppendVarint(protowire.AppendTag(data, number, protowire.VarintType),
+				1)
 			continue
 		}
 		data = protowire.AppendBytes(protowire.AppendTag(data, number, protowire.BytesType), value)
@@ -88,7 +91,8 @@ func TestMeasureCoversDecoding(t *testing.T) {
 							protowire.BytesType), nil)
 						one := protowire.AppendBytes(protowire.AppendTag(nil, p.field.Number(),
 							protowire.BytesType), inner)
-						bodies[string(p.field.Name()+"."+q.field.Name())] = bytes.Repeat(one, 20_000)
+						bodies[string(p.field.Name()+"."+q.field.Name())] = bytes.Repeat(one,
+							20_000)
 					}
 				}
 			}

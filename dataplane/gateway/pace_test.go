@@ -151,7 +151,8 @@ func TestFloodsLeaveTimeToOthers(t *testing.T) {
 				light := length * time.Duration(4<<20/(c.decoded+paceUnit)) / 200 // of 5 ms each
 				if want := max(light, time.Duration(c.parallel)*length/4); beside > want*11/10 ||
 					beside < want/2 {
-					t.Errorf("with a competitor, the tenant was served for %v, want about %v", beside, want)
+					t.Errorf("with a competitor, the tenant was served for %v, want about %v",
+						beside, want)
 				}
 				wg.Wait()
 			})
@@ -276,7 +277,8 @@ func TestOccasionalBatchesDoNotWait(t *testing.T) {
 		time.Sleep(time.Second)
 		var all []time.Duration
 		for range 20 {
-			took, _ := p.send(ctx, "modest", fairleadv1connect.JobServiceSubmitBatchProcedure, 100<<10)
+			took, _ := p.send(ctx, "modest",
+				fairleadv1connect.JobServiceSubmitBatchProcedure, 100<<10)
 			all = append(all, took)
 			time.Sleep(200 * time.Millisecond)
 		}

@@ -20,18 +20,24 @@ func TestLongCallsYieldBetweenPieces(t *testing.T) {
 	}{"two searches": {2, piece}, "many searches": {32, piece}, "bulk changes": {2, 0}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pacer := NewPacer(PacerConfig{LightRate: 4 << 20, Log: slog.New(slog.DiscardHandler)})
+				pacer := NewPacer(PacerConfig{
+					LightRate: 4 << 20, Log: slog.New(slog.DiscardHandler),
+				})
 				// as on two cores
 				pacer.heavy, pacer.large = newTenantQueue(128<<10, paceWaitMax), newTenantQueue(1,
 					paceWaitMax)
-				p := &pacedServer{handler: pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-					caller, _ := CallerFrom(r.Context())
-					for i := 0; caller.Tenant == "searcher" && i < pieces &&
-						r.Context().Err() == nil; i++ {
-						time.Sleep(piece)
-						Yield(r.Context(), c.rest)
-					}
-				}))}
+				p := &pacedServer{
+					handler: pacer.Handler(http.HandlerFunc(func(
+						_ http.ResponseWriter, r *http.Request,
+					) {
+						caller, _ := CallerFrom(r.Context())
+						for i := 0; caller.Tenant == "searcher" && i < pieces &&
+							r.Context().Err() == nil; i++ {
+							time.Sleep(piece)
+							Yield(r.Context(), c.rest)
+						}
+					})),
+				}
 				p.send(t.Context(), "quiet", list, 0)
 				ctx, stop := context.WithCancel(t.Context())
 				var searchers sync.WaitGroup

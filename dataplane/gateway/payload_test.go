@@ -56,8 +56,10 @@ func TestPayloadKeepsItsText(t *testing.T) {
 				}
 			}
 			var batch fairleadv1.SubmitBatchRequest
-			if err := decode(fmt.Sprintf(`{"jobs":[{"payload":{"json":%s}},{},{"payload":{"json":"1"}},{"payload":{"json":%s}}]}`, raw, raw),
-				&batch); err != nil {
+			err := decode(fmt.Sprintf(`{"jobs":[{"payload":{"json":%s}},{},{"payload":{"json":"1"}},{"payload":{"json":%s}}]}`,
+				raw, raw),
+				&batch)
+			if err != nil {
 				t.Fatal(err)
 			}
 			if j := batch.GetJobs(); len(j) != 4 || j[0].GetPayload().GetJson() != raw ||
@@ -115,10 +117,12 @@ func TestBadJSONIsNamed(t *testing.T) {
 		"no value": {
 			`{"job":{"payload":{"json":}}}`, "job.payload.json is not JSON: there is no value",
 		},
-		"cut off outside":  {`{"job":{"payload":{"json":[]`, "the body is not JSON"},
-		"bad number":       {`{"job":{"payload":{"json":01}}}`, "job.payload.json is not JSON"},
-		"bad word":         {`{"job":{"payload":{"json":[NaN]}}}`, "job.payload.json is not JSON"},
-		"single quotes":    {`{"job":{"payload":{"json":{'a':1}}}}`, "job.payload.json is not JSON"},
+		"cut off outside": {`{"job":{"payload":{"json":[]`, "the body is not JSON"},
+		"bad number":      {`{"job":{"payload":{"json":01}}}`, "job.payload.json is not JSON"},
+		"bad word":        {`{"job":{"payload":{"json":[NaN]}}}`, "job.payload.json is not JSON"},
+		"single quotes": {
+			`{"job":{"payload":{"json":{'a':1}}}}`, "job.payload.json is not JSON",
+		},
 		"comma":            {`{"job":{"payload":{"json":[1,]}}}`, "job.payload.json is not JSON"},
 		"crossed brackets": {`{"job":{"payload":{"json":[1}}}`, "job.payload.json is not JSON"},
 		"not utf-8": {
@@ -198,7 +202,8 @@ func TestAnyDocumentSurvives(t *testing.T) {
 		jobs := make([]string, len(raws))
 		for i := range raws {
 			raws[i] = docOf(t, 3)
-			jobs[i] = `{"labels":{"json":"l"},"payload":{"json":` + raws[i] + `,"contentType":"x"},"operation":"o"}`
+			jobs[i] = `{"labels":{"json":"l"},"payload":{"json":` + raws[i] +
+				`,"contentType":"x"},"operation":"o"}`
 		}
 		var m fairleadv1.SubmitBatchRequest
 		if err := decode(`{"jobs":[`+strings.Join(jobs, ",")+`]}`, &m); err != nil {

@@ -10,13 +10,14 @@ import (
 )
 
 func TestSweepKeepsEachBucketsRate(t *testing.T) {
-	r, _ := NewRates(RequestRateDefault, RequestBurstDefault, func(id cell.TenantID) (ts tenancy.Terms) {
-		if id == "slow" {
-			ts.Set(tenancy.TermRequestRate, 1)
-			ts.Set(tenancy.TermRequestBurst, 1000)
-		}
-		return ts
-	})
+	r, _ := NewRates(RequestRateDefault, RequestBurstDefault,
+		func(id cell.TenantID) (ts tenancy.Terms) {
+			if id == "slow" {
+				ts.Set(tenancy.TermRequestRate, 1)
+				ts.Set(tenancy.TermRequestBurst, 1000)
+			}
+			return ts
+		})
 	const seconds = 600
 	passed := 0
 	for i := range seconds {
@@ -32,11 +33,12 @@ func TestSweepKeepsEachBucketsRate(t *testing.T) {
 }
 
 func TestSweepForgetsIdleTenants(t *testing.T) {
-	r, _ := NewRates(RequestRateDefault, RequestBurstDefault, func(cell.TenantID) (ts tenancy.Terms) {
-		all, _ := tenancy.FormLimits.Parse("observe", "all")
-		ts.Set(tenancy.TermObserve, all)
-		return ts
-	})
+	r, _ := NewRates(RequestRateDefault, RequestBurstDefault,
+		func(cell.TenantID) (ts tenancy.Terms) {
+			all, _ := tenancy.FormLimits.Parse("observe", "all")
+			ts.Set(tenancy.TermObserve, all)
+			return ts
+		})
 	if _, err := r.admit("idle", wire.Procedure{}, 0); err != nil || r.observed.Len() != 1 {
 		t.Fatal(err, r.observed)
 	}

@@ -30,7 +30,8 @@ func TestRedaction(t *testing.T) {
 	payload := &pb.Payload{Body: &pb.Payload_Json{Json: secret}}
 	retried := &pb.RetryJobResponse{Job: &pb.Job{
 		Id: "job", Payload: payload, Result: payload, Error: secret, IdempotencyKey: secret,
-		Progress: &pb.Progress{Text: secret}, CallbackUrl: secret, Traceparent: secret, Worker: secret,
+		Progress: &pb.Progress{Text: secret}, CallbackUrl: secret,
+		Traceparent: secret, Worker: secret,
 	}}
 	if revealed(t, &pb.RetryJobRequest{}, retried) || retried.GetJob().GetId() != "job" {
 		t.Errorf("RetryJob returns %v", retried)
@@ -48,8 +49,11 @@ func TestRedaction(t *testing.T) {
 	// These also show that the calls above left the shared objects unchanged.
 	create := &pb.CreateBatchRequest{Callback: &pb.Callback{Url: secret}}
 	if !revealed(t, create, &pb.CreateBatchResponse{Batch: batch}) ||
-		!revealed(t, &pb.StartBulkRequest{Spec: bulk.GetSpec()}, &pb.StartBulkResponse{Bulk: bulk}) ||
-		!revealed(t, &pb.CreateScheduleRequest{Spec: spec}, &pb.CreateScheduleResponse{Schedule: schedule}) {
+		!revealed(t, &pb.StartBulkRequest{Spec: bulk.GetSpec()},
+			&pb.StartBulkResponse{Bulk: bulk}) ||
+		!revealed(t, &pb.CreateScheduleRequest{Spec: spec}, &pb.CreateScheduleResponse{
+			Schedule: schedule,
+		}) {
 		t.Error("a response withholds the caller's own input")
 	}
 }

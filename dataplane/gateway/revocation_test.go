@@ -203,10 +203,11 @@ func TestRevocationEndsStreams(t *testing.T) {
 func TestRevocationEndsSlowBodies(t *testing.T) {
 	t.Parallel()
 	dir := &revocableDirectory{keys: fakeDirectory{"gone": tenantKey(cell.PermissionSubmit)}}
-	s := serveJobs(t, open(t, dir, nil), func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
-		t.Error("a job was submitted with a revoked key")
-		return nil, errors.New("no")
-	})
+	s := serveJobs(t, open(t, dir, nil),
+		func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			t.Error("a job was submitted with a revoked key")
+			return nil, errors.New("no")
+		})
 	body, rest := io.Pipe()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
 		s.URL+fairleadv1connect.JobServiceSubmitProcedure, body)

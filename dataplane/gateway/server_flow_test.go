@@ -31,8 +31,10 @@ func TestUnreadBodiesDoNotBlockTheConnection(t *testing.T) {
 		listener.conns <- far
 
 		transport := &http.Transport{
-			Protocols:   new(http.Protocols),
-			DialContext: func(context.Context, string, string) (net.Conn, error) { return near, nil },
+			Protocols: new(http.Protocols),
+			DialContext: func(context.Context, string, string) (net.Conn, error) {
+				return near, nil
+			},
 		}
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -99,12 +99,16 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		"a bad content type": {
 			body: job("ok"), header: "Content-Type", value: "text/plain", status: 400,
 		},
-		"a missing scope":     {body: job("ok"), caller: &reader, status: 403},
-		"an invalid caller":   {body: job("ok"), header: wire.HeaderCaller, value: "-", status: 401},
+		"a missing scope": {body: job("ok"), caller: &reader, status: 403},
+		"an invalid caller": {
+			body: job("ok"), header: wire.HeaderCaller, value: "-", status: 401,
+		},
 		"an agent that lost":  {body: job("ok"), follower: true, status: 503},
 		"an unknown encoding": {body: job("ok"), header: encoding, value: "br", status: 501},
-		"compressed":          {body: gzipped(job("ok")), header: encoding, value: "gzip", status: 200},
-		"not gzip":            {body: job("ok"), header: encoding, value: "gzip", status: 400},
+		"compressed": {
+			body: gzipped(job("ok")), header: encoding, value: "gzip", status: 200,
+		},
+		"not gzip": {body: job("ok"), header: encoding, value: "gzip", status: 400},
 		"truncated, with last bytes that look like a large size": {
 			body:   storedBlock + strings.Repeat("\x00\x00\x50\x00", 4096),
 			header: encoding, value: "gzip", status: 400,
@@ -127,15 +131,18 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		plain, streamed := httptest.NewRecorder(), httptest.NewRecorder()
 		h.ServeHTTP(plain, r)
 		endpoint, _ := h.(*agentEndpoint)
-		endpoint.serveCall(t.Context(), streamed, Peer{Role: wire.RoleGateway, Name: "gateway-1"}, call)
+		endpoint.serveCall(t.Context(), streamed,
+			Peer{Role: wire.RoleGateway, Name: "gateway-1"}, call)
 		for _, w := range []*httptest.ResponseRecorder{plain, streamed} {
 			w.Header().Del("Accept-Encoding") // the encodings that Connect offers for requests
 			w.Header().Del("Content-Length")
 		}
 		if plain.Code != tt.status || streamed.Code != tt.status ||
-			!reflect.DeepEqual(plain.Header(), streamed.Header()) || stable(plain) != stable(streamed) {
+			!reflect.DeepEqual(plain.Header(), streamed.Header()) ||
+			stable(plain) != stable(streamed) {
 			t.Errorf("%s, plain and streamed:\n%d %v %.400s\n%d %v %.400s", name,
-				plain.Code, plain.Header(), plain.Body, streamed.Code, streamed.Header(), streamed.Body)
+				plain.Code, plain.Header(), plain.Body, streamed.Code,
+				streamed.Header(), streamed.Body)
 		}
 		if decoder.bodies.Used() != 0 || decoder.memory.Used() != 0 {
 			t.Errorf("%s: memory is still reserved", name)
@@ -163,7 +170,8 @@ func TestOnlyGatewaysOpenStreamsAndOnlyForStreamedProcedures(t *testing.T) {
 		}
 	}
 	w, call := httptest.NewRecorder(), &Call{
-		Procedure: rpc.LaneServiceWipeLaneProcedure, Header: http.Header{"Content-Type": {protoType}},
+		Procedure: rpc.LaneServiceWipeLaneProcedure,
+		Header:    http.Header{"Content-Type": {protoType}},
 	}
 	endpoint, _ := h.(*agentEndpoint)
 	endpoint.serveCall(t.Context(), w, Peer{Role: wire.RoleControl},

@@ -42,7 +42,11 @@ func BenchmarkDecoder(b *testing.B) {
 				b.Fatal(err)
 			}
 			g.cfg.Rates.rate, g.cfg.Rates.burst = RequestRateMax, RequestRateMax
-			h := g.Handler(newDecoder(b).Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })))
+			h := g.Handler(newDecoder(b).Handler(http.HandlerFunc(func(
+				_ http.ResponseWriter, r *http.Request,
+			) {
+				_, _ = io.Copy(io.Discard, r.Body)
+			})))
 			b.ReportAllocs()
 			for b.Loop() {
 				r := httptest.NewRequestWithContext(b.Context(), http.MethodPost,

@@ -52,7 +52,8 @@ func newStreamRig(t *testing.T, change func(*Config)) *streamRig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.cfg.Calls = NewServices(r, fairleadv1connect.UnimplementedWorkerServiceHandler{}, decoder, nil)
+	g.cfg.Calls = NewServices(r,
+		fairleadv1connect.UnimplementedWorkerServiceHandler{}, decoder, nil)
 	gw := g.Handler(decoder.Handler(mux))
 	r.server = Server(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		r.serve(w, req, gw)

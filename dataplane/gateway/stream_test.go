@@ -283,7 +283,8 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 					r.accept(c, "acme", "plain")
 					time.Sleep(time.Second)
 				}
-				if took := time.Since(began); took != calls*time.Second || r.plain.Load() != calls+2 {
+				took := time.Since(began)
+				if took != calls*time.Second || r.plain.Load() != calls+2 {
 					t.Errorf("%d plain calls in %v", r.plain.Load(), took)
 				}
 				if n := r.opened.Load(); n > 4 || (n == 0) != (tt.client != nil) {
@@ -342,7 +343,8 @@ func TestCallsOutliveTheirStream(t *testing.T) {
 				failed.Store(true)
 				r.accept(c, "acme", "lost")
 				if took := time.Since(began); took > tt.within || r.times("lost") != tt.times {
-					t.Errorf("the call took %v, and reached the cell %d times", took, r.times("lost"))
+					t.Errorf("the call took %v, and reached the cell %d times",
+						took, r.times("lost"))
 				}
 				failed.Store(false)
 				for range 7 {
@@ -385,7 +387,9 @@ func TestAStreamedCallCarriesItsTrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 		r := newStreamRig(t, nil)
-		c := r.client("acme", func(c *client.Config) { c.TracerProvider = noop.NewTracerProvider() })
+		c := r.client("acme", func(c *client.Config) {
+			c.TracerProvider = noop.NewTracerProvider()
+		})
 		r.set(func() {
 			r.before = func(ctx context.Context, _ cell.TenantID) error {
 				info, _ := wire.CallInfoFrom(ctx)
@@ -436,7 +440,8 @@ func TestAStreamEndsWithItsKey(t *testing.T) {
 		synctest.Wait()
 		r.revoked.Store(true)
 		_, err := r.submit(c, "acme", "late")
-		if !errors.Is(err, client.ErrUnauthenticated) || r.times("late") > 0 || r.plain.Load() != 2 {
+		if !errors.Is(err, client.ErrUnauthenticated) || r.times("late") > 0 ||
+			r.plain.Load() != 2 {
 			t.Errorf("after the revocation: %v, with %d plain calls", err, r.plain.Load())
 		}
 		time.Sleep(keyCheckEvery)
@@ -461,7 +466,8 @@ func TestShutdownEndsStreamsAfterTheirCalls(t *testing.T) {
 		time.AfterFunc(100*time.Millisecond, release)
 		began := time.Now()
 		caller.Go(func() {
-			if err := r.server.Shutdown(t.Context()); err != nil || time.Since(began) > 2*time.Second {
+			err := r.server.Shutdown(t.Context())
+			if err != nil || time.Since(began) > 2*time.Second {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}
 		})
@@ -514,7 +520,8 @@ func TestLargeCallsArePlainAndAnswersMayBeCompressed(t *testing.T) {
 		c := r.client("acme", func(c *client.Config) { c.CompressBytesMin = tt.compressMin })
 		key := strings.Repeat("k", 2*compressBytesMin)
 		got, err := c.Submit(t.Context(), client.Job{
-			Operation: "op", IdempotencyKey: key, Payload: client.JSON(strings.Repeat("p", tt.payload)),
+			Operation: "op", IdempotencyKey: key,
+			Payload: client.JSON(strings.Repeat("p", tt.payload)),
 		})
 		if err != nil || got.ID != "acme/"+key || r.plain.Load() != 2+tt.plain {
 			t.Errorf("%.20s, %v, after %d plain calls", got.ID, err, r.plain.Load())

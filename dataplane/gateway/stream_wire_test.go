@@ -53,7 +53,8 @@ func answersIn(t *testing.T, data []byte) map[uint64]*fairleadv1.CallResponse {
 	answers := map[uint64]*fairleadv1.CallResponse{}
 	for len(data) > 0 && data[0] == 0 {
 		end, m := envelopeSize+binary.BigEndian.Uint32(data[1:]), &fairleadv1.CallResponse{}
-		if err := proto.Unmarshal(data[envelopeSize:end], m); err != nil || answers[m.GetId()] != nil {
+		err := proto.Unmarshal(data[envelopeSize:end], m)
+		if err != nil || answers[m.GetId()] != nil {
 			t.Fatalf("%v: %v, or it is answered twice", m, err)
 		}
 		data = data[end:]
@@ -130,7 +131,9 @@ func TestHeadersOfAStreamedCall(t *testing.T) {
 		}))
 		r.Header.Set(wire.HeaderCell, "cell-a")
 		r.Header.Set(wire.HeaderCaller, "made up")
-		g.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r.Header })).
+		g.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			got = r.Header
+		})).
 			ServeHTTP(httptest.NewRecorder(), r)
 		if got.Get(tracing.Header) != want || got.Get(wire.HeaderCell) != "cell-a" ||
 			got.Get(wire.HeaderCaller) != "" || got.Get("Connect-Timeout-Ms") != "1500" {
@@ -210,7 +213,9 @@ func FuzzStream(f *testing.F) {
 	for _, procedure := range append(slices.Clone(streamedProcedures), "/") {
 		f.Add(enveloped(f,
 			&fairleadv1.CallRequest{Id: 7, Procedure: procedure, Body: []byte("\x0a\x00")},
-			&fairleadv1.CallRequest{Id: 8, Procedure: procedure, Tenant: "globex", Traceparent: "00-"}))
+			&fairleadv1.CallRequest{
+				Id: 8, Procedure: procedure, Tenant: "globex", Traceparent: "00-",
+			}))
 	}
 	for _, data := range []string{
 		"", "\x00\xff\xff\xff\xff", "\x01\x00\x00\x00\x01x", "\x02\x00\x00\x00\x02{}",
@@ -219,7 +224,9 @@ func FuzzStream(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var passed atomic.Int64
-		g := open(t, streamKeys, func(c *Config) { c.Tenants = fakeTenants{"acme": "", "globex": ""} })
+		g := open(t, streamKeys, func(c *Config) {
+			c.Tenants = fakeTenants{"acme": "", "globex": ""}
+		})
 		w := httptest.NewRecorder()
 		g.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			c, _ := CallerFrom(r.Context())

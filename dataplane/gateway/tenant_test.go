@@ -100,7 +100,8 @@ func TestAccesses(t *testing.T) {
 			return a.add(t.Context(), operator, fairleadv1connect.JobServiceGetJobProcedure, false)
 		}
 		cancel := func() error {
-			return a.add(t.Context(), operator, fairleadv1connect.JobServiceCancelJobProcedure, true)
+			return a.add(t.Context(), operator,
+				fairleadv1connect.JobServiceCancelJobProcedure, true)
 		}
 		expect := func(when string, records int, gets, cancels int64) {
 			t.Helper()

@@ -103,7 +103,8 @@ func TestRepeatedRejectionsAreThrottled(t *testing.T) {
 		if _, took := d.submit("globex", ""); took > 0 {
 			t.Errorf("another tenant's rejection took %v", took)
 		}
-		if _, took := d.submit("acme", "", "Connect-Timeout-Ms", "100"); took != 50*time.Millisecond {
+		_, took := d.submit("acme", "", "Connect-Timeout-Ms", "100")
+		if took != 50*time.Millisecond {
 			t.Errorf("a caller that waits for 100 ms was held for %v", took)
 		}
 		callers.Wait()
@@ -140,7 +141,8 @@ func TestEarlyRejectionOnlyRepeatsTheLeader(t *testing.T) {
 		want(true, "acme", "")
 		d.terms.Set(tenancy.TermSubmitRate, 1000)
 		want(false, "acme", "")
-		if got := d.hits(); !maps.Equal(got, map[string]int64{"submit_rate": 3}) || len(d.hits()) > 0 {
+		got := d.hits()
+		if !maps.Equal(got, map[string]int64{"submit_rate": 3}) || len(d.hits()) > 0 {
 			t.Errorf("the cell received %v", got)
 		}
 	})
@@ -218,12 +220,14 @@ func TestHeldRejectionInEveryProtocol(t *testing.T) {
 			return nil, rejectCalls(2, 1)
 		})
 	protocols := []connect.ClientOption{
-		connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON(), connect.WithClientOptions(),
+		connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON(),
+		connect.WithClientOptions(),
 	}
 	for i := range cacheAfter + 3*len(protocols) {
 		c := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, withKey("k"), protocols[i%4])
 		_, err := c.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{}})
-		if connect.CodeOf(err) != connect.CodeResourceExhausted || rejection.From(err).GetBound() != 1 {
+		if connect.CodeOf(err) != connect.CodeResourceExhausted ||
+			rejection.From(err).GetBound() != 1 {
 			t.Fatalf("call %d: %v", i, err)
 		}
 	}
@@ -236,7 +240,8 @@ func FuzzStormDecoders(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		var m fairleadv1.SubmitRequest
 		_, key, ok := classAndKey([]byte(text), true)
-		if ok && protojson.Unmarshal([]byte(text), &m) == nil && m.GetJob().GetIdempotencyKey() != key {
+		if ok && protojson.Unmarshal([]byte(text), &m) == nil &&
+			m.GetJob().GetIdempotencyKey() != key {
 			t.Errorf("the key was read as %q", key)
 		}
 		if jobs, certain := parseRefusal(text); jobs < 0 || certain < 0 || certain > cacheAgeMax {

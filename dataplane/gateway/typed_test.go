@@ -45,7 +45,9 @@ func rejectionIn(t *testing.T, body []byte) *fairleadv1.Rejection {
 // Every rejection has a reason, which is how clients distinguish it from a proxy's error.
 func TestRejectionsAreTyped(t *testing.T) {
 	g := open(t, fakeDirectory{"s": tenantKey(cell.PermissionSubmit)}, nil)
-	s := serveJobs(t, g, func(_ context.Context, r *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+	s := serveJobs(t, g, func(
+		_ context.Context, r *fairleadv1.SubmitRequest,
+	) (*fairleadv1.SubmitResponse, error) {
 		switch r.GetJob().GetOperation() {
 		case "ok":
 			return &fairleadv1.SubmitResponse{JobId: "job_1"}, nil

@@ -27,8 +27,9 @@ func config(net *fakeNetwork, n int) Config { return configAt(net, n, n) }
 // configAt returns the configuration of agent n at another agent's address.
 func configAt(net *fakeNetwork, n, at int) Config {
 	return Config{
-		Cluster: "c-1", Name: fmt.Sprintf("agent-%d", n), Role: "cell", Cell: "cell-1", APIAddress: fmt.Sprintf("10.0.0.%d:8000", at),
-		Keys: [][]byte{secret(1)}, Seeds: func() []string { return []string{address(1), address(2)} },
+		Cluster: "c-1", Name: fmt.Sprintf("agent-%d", n), Role: "cell", Cell: "cell-1",
+		APIAddress: fmt.Sprintf("10.0.0.%d:8000", at), Keys: [][]byte{secret(1)},
+		Seeds:     func() []string { return []string{address(1), address(2)} },
 		Transport: net.open(address(at)), Logger: slog.New(slog.DiscardHandler),
 	}
 }
@@ -109,7 +110,8 @@ func TestMembers(t *testing.T) {
 		defer settle()
 		gs := startAll(t, newNetwork(), 5)
 		want := Member{
-			Name: "agent-3", Role: "cell", Cell: "cell-1", GossipAddress: address(3), APIAddress: "10.0.0.3:8000", State: StateAlive,
+			Name: "agent-3", Role: "cell", Cell: "cell-1", GossipAddress: address(3),
+			APIAddress: "10.0.0.3:8000", State: StateAlive,
 		}
 		if got := member(gs[4], 3); got != want {
 			t.Errorf("%v", got)
@@ -118,9 +120,13 @@ func TestMembers(t *testing.T) {
 			t.Errorf("%s", gs[2].Address())
 		}
 		gs[2].SetLoad(70)
-		within(t, 30*time.Second, "the load is known", func() bool { return member(gs[4], 3).LoadPercent == 70 })
+		within(t, 30*time.Second, "the load is known", func() bool {
+			return member(gs[4], 3).LoadPercent == 70
+		})
 		gs[2].SetLoad(1000)
-		within(t, 30*time.Second, "a large load is known", func() bool { return member(gs[4], 3).LoadPercent == 255 })
+		within(t, 30*time.Second, "a large load is known", func() bool {
+			return member(gs[4], 3).LoadPercent == 255
+		})
 		stop(t, gs...)
 	})
 }
@@ -136,7 +142,8 @@ func TestDeadAndLeft(t *testing.T) {
 		}
 		stop(t, gs[3])
 		within(t, 2*time.Minute, "one dead and one left", func() bool {
-			return alive(gs[0], 1, 2, 3) && member(gs[0], 5).State == StateDead && member(gs[0], 4).State == StateLeft
+			return alive(gs[0], 1, 2, 3) && member(gs[0], 5).State == StateDead &&
+				member(gs[0], 4).State == StateLeft
 		})
 		stop(t, gs[:3]...)
 	})
@@ -148,7 +155,10 @@ func TestPartitionHeals(t *testing.T) {
 	for name, c := range map[string]struct {
 		every time.Duration
 		heals bool
-	}{"seeds are asked again": {RejoinIntervalDefault, true}, "seeds are asked once": {24 * time.Hour, false}} {
+	}{
+		"seeds are asked again": {RejoinIntervalDefault, true},
+		"seeds are asked once":  {24 * time.Hour, false},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				defer settle()
@@ -160,7 +170,9 @@ func TestPartitionHeals(t *testing.T) {
 					gs = append(gs, start(t, cfg))
 				}
 				together := func() bool {
-					return !slices.ContainsFunc(gs, func(g *Gossip) bool { return !alive(g, 1, 2, 3, 4) })
+					return !slices.ContainsFunc(gs, func(g *Gossip) bool {
+						return !alive(g, 1, 2, 3, 4)
+					})
 				}
 				within(t, time.Minute, "all see all", together)
 				// One seed is on each side: 1 and 3 against 2 and 4.
@@ -195,7 +207,8 @@ func TestRestartedElsewhere(t *testing.T) {
 		again := start(t, cfg)
 		within(t, 5*time.Minute, "it is known at its new address", func() bool {
 			m := member(gs[2], 4)
-			return m.State == StateAlive && m.GossipAddress == address(44) && m.APIAddress == cfg.APIAddress && alive(again, 1, 2, 3, 4)
+			return m.State == StateAlive && m.GossipAddress == address(44) &&
+				m.APIAddress == cfg.APIAddress && alive(again, 1, 2, 3, 4)
 		})
 		stop(t, append(gs[:3], again)...)
 	})
@@ -213,7 +226,8 @@ func TestRestartedInPlace(t *testing.T) {
 		again := start(t, cfg)
 		within(t, time.Minute, "it is known as it is now", func() bool {
 			m := member(gs[2], 4)
-			return m.State == StateAlive && m.APIAddress == cfg.APIAddress && alive(again, 1, 2, 3, 4)
+			return m.State == StateAlive && m.APIAddress == cfg.APIAddress &&
+				alive(again, 1, 2, 3, 4)
 		})
 		stop(t, append(gs[:3], again)...)
 	})
@@ -248,7 +262,9 @@ func rotate(t *testing.T, rounds [][][]byte, fresh []byte) {
 				t.Fatalf("%s agent-%d sees %v", when, i+1, g.Members())
 			}
 			for _, other := range gs { // all agents can decrypt its messages
-				if !slices.ContainsFunc(other.ring.GetKeys(), func(k []byte) bool { return bytes.Equal(k, g.ring.GetPrimaryKey()) }) {
+				if !slices.ContainsFunc(other.ring.GetKeys(), func(k []byte) bool {
+					return bytes.Equal(k, g.ring.GetPrimaryKey())
+				}) {
 					t.Fatalf("%s agent-%d uses a key that another lacks", when, i+1)
 				}
 			}
@@ -266,7 +282,9 @@ func rotate(t *testing.T, rounds [][][]byte, fresh []byte) {
 		}
 	}
 	within(t, 2*time.Minute, "only the new key is left", func() bool {
-		return !slices.ContainsFunc(gs, func(g *Gossip) bool { return !slices.EqualFunc(g.ring.GetKeys(), [][]byte{fresh}, bytes.Equal) })
+		return !slices.ContainsFunc(gs, func(g *Gossip) bool {
+			return !slices.EqualFunc(g.ring.GetKeys(), [][]byte{fresh}, bytes.Equal)
+		})
 	})
 	together("in the end")
 	late := start(t, config(net, 5)) // it has the old key only
@@ -277,7 +295,9 @@ func rotate(t *testing.T, rounds [][][]byte, fresh []byte) {
 	if err := late.Rotate([][]byte{fresh}); err != nil {
 		t.Fatal(err)
 	}
-	within(t, time.Minute, "with the new key it is in", func() bool { return alive(gs[0], 1, 2, 3, 4, 5) })
+	within(t, time.Minute, "with the new key it is in", func() bool {
+		return alive(gs[0], 1, 2, 3, 4, 5)
+	})
 	for name, keys := range map[string][][]byte{"none": nil, "short": {fresh, []byte("short")}} {
 		if err := gs[0].Rotate(keys); err == nil {
 			t.Errorf("%s: Rotate accepted the keys", name)
@@ -299,7 +319,9 @@ func TestRestartDuringRotation(t *testing.T) {
 		cfg := config(net, 4)
 		cfg.Keys = [][]byte{secret(2), secret(1)}
 		late := start(t, cfg)
-		within(t, time.Minute, "it is in", func() bool { return alive(gs[0], 1, 2, 3, 4) && alive(late, 1, 2, 3, 4) })
+		within(t, time.Minute, "it is in", func() bool {
+			return alive(gs[0], 1, 2, 3, 4) && alive(late, 1, 2, 3, 4)
+		})
 		time.Sleep(5 * time.Minute)
 		if !alive(gs[0], 1, 2, 3, 4) {
 			t.Errorf("a member disappeared again: %v", gs[0].Members())
@@ -313,7 +335,8 @@ func TestRestartDuringRotation(t *testing.T) {
 func TestKeysOfEarlierReleases(t *testing.T) {
 	old, fresh := fingerprintOf(secret(1)), fingerprintOf(secret(2))
 	both := []fingerprint{old, fresh}
-	silent, ready := peerKeys{agent: "silent"}, peerKeys{agent: "ready", keys: []fingerprint{fresh, old}}
+	silent := peerKeys{agent: "silent"}
+	ready := peerKeys{agent: "ready", keys: []fingerprint{fresh, old}}
 	for name, c := range map[string]struct {
 		others []peerKeys
 		use    fingerprint
@@ -365,7 +388,10 @@ func TestOtherCluster(t *testing.T) {
 
 // Metadata round-trips, and its size is checked before memberlist would panic.
 func TestMeta(t *testing.T) {
-	m := meta{cluster: clusterOf("c"), role: roleOf("gateway"), load: 99, cell: "x", api: "host.example:8000"}
+	m := meta{
+		cluster: clusterOf("c"), role: roleOf("gateway"), load: 99, cell: "x",
+		api: "host.example:8000",
+	}
 	released, err := m.encode() // like an agent that advertises no keys
 	if err != nil {
 		t.Fatal(err)
@@ -374,7 +400,8 @@ func TestMeta(t *testing.T) {
 	if got, err := decodeMeta(released); err != nil || !same(got, m) {
 		t.Errorf("decoding an earlier version: %v, %v", got, err)
 	}
-	m.keys, m.expires = fingerprintsOf([][]byte{secret(1), secret(2)}), time.Unix(500_000*secondsPerHour, 0)
+	m.keys = fingerprintsOf([][]byte{secret(1), secret(2)})
+	m.expires = time.Unix(500_000*secondsPerHour, 0)
 	b, err := m.encode()
 	if err != nil {
 		t.Fatal(err)
@@ -454,10 +481,15 @@ func TestNamedSeedsAreFoundAmongMembers(t *testing.T) {
 // A limited number of dead agents are remembered for a day.
 func TestForget(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	g := &Gossip{members: map[string]entry{"alive": {Member: Member{Name: "alive", State: StateAlive}}}}
+	g := &Gossip{
+		members: map[string]entry{"alive": {Member: Member{Name: "alive", State: StateAlive}}},
+	}
 	for i := range deadMax + 10 {
 		name := fmt.Sprintf("dead-%04d", i)
-		g.members[name] = entry{Member: Member{Name: name, State: StateDead}, since: now.Add(time.Duration(i) * time.Second)}
+		g.members[name] = entry{
+			Member: Member{Name: name, State: StateDead},
+			since:  now.Add(time.Duration(i) * time.Second),
+		}
 	}
 	g.forget(now)
 	if _, ok := g.members["dead-0009"]; ok || len(g.members) != deadMax+1 {

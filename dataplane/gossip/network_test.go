@@ -32,7 +32,8 @@ func (n *fakeNetwork) open(address string) *fakeTransport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	t := &fakeTransport{
-		net: n, addr: netip.MustParseAddrPort(address), packets: make(chan *memberlist.Packet, 1024), streams: make(chan net.Conn, 64),
+		net: n, addr: netip.MustParseAddrPort(address),
+		packets: make(chan *memberlist.Packet, 1024), streams: make(chan net.Conn, 64),
 	}
 	n.nodes[address] = t
 	return t
@@ -64,7 +65,9 @@ func (t *fakeTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	now := time.Now()
 	if to := t.net.reach(t.addr.String(), addr); to != nil {
 		select {
-		case to.packets <- &memberlist.Packet{Buf: append([]byte(nil), b...), From: net.UDPAddrFromAddrPort(t.addr), Timestamp: now}:
+		case to.packets <- &memberlist.Packet{
+			Buf: append([]byte(nil), b...), From: net.UDPAddrFromAddrPort(t.addr), Timestamp: now,
+		}:
 		default:
 		}
 	}

@@ -18,7 +18,9 @@ import (
 
 // No part of a password appears in errors or logs, whatever its syntax.
 func FuzzPasswordStaysHidden(f *testing.F) {
-	for _, middle := range []string{"", "@", "/", "?a=", "#", "%", " ", "@h/", ":", "\n", "=", "%40"} {
+	for _, middle := range []string{
+		"", "@", "/", "?a=", "#", "%", " ", "@h/", ":", "\n", "=", "%40",
+	} {
 		f.Add(middle)
 	}
 	f.Fuzz(func(t *testing.T, middle string) {
@@ -27,7 +29,8 @@ func FuzzPasswordStaysHidden(f *testing.F) {
 		}
 		const part = "31337"
 		for _, scheme := range []string{"postgres://", "postgresql+psycopg://", ""} {
-			cfg, err := parseDatabase(scheme + "app:" + part + middle + part + "@db/shop?sslmode=disable")
+			cfg, err := parseDatabase(scheme + "app:" + part + middle + part +
+				"@db/shop?sslmode=disable")
 			shown := fmt.Sprint(err)
 			if err == nil {
 				c := cfg.ConnConfig
@@ -103,18 +106,30 @@ func TestMarks(t *testing.T) {
 		state string
 		sent  bool
 	}{
-		"invalid":                 {rejected(fresh, "invalid_argument", ""), stateFailed, false},
-		"invalid in doubt":        {rejected(inDoubt, "invalid_argument", ""), stateUnknown, true},
-		"missing":                 {rejected(row{Tries: 9, AgeSeconds: 60}, "not_found", ""), statePending, false},
-		"missing after an outage": {rejected(row{Tries: 1, AgeSeconds: 1e5}, "not_found", ""), statePending, false},
-		"missing for long":        {rejected(row{Tries: 9, AgeSeconds: 1e5}, "not_found", ""), stateFailed, false},
-		"limited for long":        {rejected(row{Tries: 9, AgeSeconds: 1e5}, "resource_exhausted", ""), statePending, false},
-		"limited":                 {rejected(fresh, "resource_exhausted", ""), statePending, false},
-		"limited in doubt":        {rejected(inDoubt, "resource_exhausted", ""), statePending, true},
-		"edited":                  {rejected(inDoubt, "already_exists", "job_1"), stateSubmitted, true},
-		"answer lost":             {broke(fresh, io.ErrUnexpectedEOF), statePending, true},
-		"no server":               {broke(fresh, dial), statePending, false},
-		"no server in doubt":      {broke(inDoubt, dial), statePending, true},
+		"invalid":          {rejected(fresh, "invalid_argument", ""), stateFailed, false},
+		"invalid in doubt": {rejected(inDoubt, "invalid_argument", ""), stateUnknown, true},
+		"missing": {
+			rejected(row{Tries: 9, AgeSeconds: 60}, "not_found", ""), statePending, false,
+		},
+		"missing after an outage": {
+			rejected(row{Tries: 1, AgeSeconds: 1e5}, "not_found", ""), statePending, false,
+		},
+		"missing for long": {
+			rejected(row{Tries: 9, AgeSeconds: 1e5}, "not_found", ""), stateFailed, false,
+		},
+		"limited for long": {
+			rejected(row{Tries: 9, AgeSeconds: 1e5}, "resource_exhausted", ""), statePending, false,
+		},
+		"limited": {rejected(fresh, "resource_exhausted", ""), statePending, false},
+		"limited in doubt": {
+			rejected(inDoubt, "resource_exhausted", ""), statePending, true,
+		},
+		"edited": {
+			rejected(inDoubt, "already_exists", "job_1"), stateSubmitted, true,
+		},
+		"answer lost":        {broke(fresh, io.ErrUnexpectedEOF), statePending, true},
+		"no server":          {broke(fresh, dial), statePending, false},
+		"no server in doubt": {broke(inDoubt, dial), statePending, true},
 	} {
 		if tc.got.State != tc.state || tc.got.Sent != tc.sent {
 			t.Errorf("%s: got %+v, want %s and sent %v", name, tc.got, tc.state, tc.sent)
@@ -127,7 +142,8 @@ func TestFailingTenantsLeaveCapacity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		turns := newScheduler(rapid.IntRange(2, 16).Draw(t, "slots"))
 		now := time.Unix(1e9, 0)
-		failing := rapid.SliceOfDistinct(rapid.StringMatching("[0-9]+"), rapid.ID).Draw(t, "failing")
+		failing := rapid.SliceOfDistinct(rapid.StringMatching("[0-9]+"), rapid.ID).Draw(t,
+			"failing")
 		for _, tenant := range turns.order(now, failing) {
 			turns.begin(now, tenant)
 			turns.end(now, tenant, callFailed)

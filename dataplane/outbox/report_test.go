@@ -31,7 +31,8 @@ func TestReportsContinueAfterErrorsAndAnnounceAStop(t *testing.T) {
 		Report(ctx, &got, strings.Repeat("t", 200), func() Status {
 			return Status{Readable: true, Counted: true, Pending: 3, OldestPending: time.Hour}
 		})
-		if len(got) != 3 || got[1].GetOldestPending().AsDuration() != time.Hour || got[1].GetUnreadable() ||
+		if len(got) != 3 || got[1].GetOldestPending().AsDuration() != time.Hour ||
+			got[1].GetUnreadable() ||
 			len(got[1].GetName()) != reportNameMax || !got[2].GetStopping() {
 			t.Error(got)
 		}

@@ -26,12 +26,15 @@ func hashOf(n int) route.Hash {
 func key(n int) route.Key {
 	return route.Key{Hash: hashOf(n), Caller: cell.Caller{
 		Key: fmt.Sprintf("key_%d", n), Tenant: cell.TenantID(fmt.Sprintf("t%d", n)),
-		Permissions: []cell.Permission{cell.PermissionSubmit, cell.PermissionRead}, Operations: []cell.Operation{"a", "b.c"},
+		Permissions: []cell.Permission{cell.PermissionSubmit, cell.PermissionRead},
+		Operations:  []cell.Operation{"a", "b.c"},
 	}}
 }
 
 func lane(n int, home string, epoch uint64) route.Lane {
-	return route.Lane{Tenant: cell.TenantID(fmt.Sprintf("t%d", n)), Cell: cell.ID(home), Epoch: cell.Epoch(epoch)}
+	return route.Lane{
+		Tenant: cell.TenantID(fmt.Sprintf("t%d", n)), Cell: cell.ID(home), Epoch: cell.Epoch(epoch),
+	}
 }
 
 // split is a tenant whose batch lane is elsewhere, or of another epoch.
@@ -45,9 +48,15 @@ func split(n int, home string, epoch uint64, batch string, batchEpoch uint64) ro
 func whole() *route.Table {
 	return route.NewTable().Apply(route.Update{
 		Index: 10, Reset: true, Complete: true,
-		Keys: []route.Key{key(1), key(2), {Hash: hashOf(3), Caller: cell.Caller{Key: "key_3"}, Expires: 500}}, Lanes: []route.Lane{lane(1, "b", 3), lane(2, "a", 4)},
+		Keys: []route.Key{
+			key(1), key(2), {Hash: hashOf(3), Caller: cell.Caller{Key: "key_3"}, Expires: 500},
+		},
+		Lanes: []route.Lane{lane(1, "b", 3), lane(2, "a", 4)},
 		Cells: []route.Cell{
-			{Name: "b", Phase: route.PhaseOpen, Replicas: []route.Replica{{"b-2", "h2:1"}, {"b-1", "h1:1"}}},
+			{
+				Name: "b", Phase: route.PhaseOpen,
+				Replicas: []route.Replica{{"b-2", "h2:1"}, {"b-1", "h1:1"}},
+			},
 			{Name: "a", Phase: route.PhaseDraining, Replicas: []route.Replica{{"a-1", "h3:1"}}},
 		},
 		Control: []route.Replica{{"c-2", "h5:1"}, {"c-1", "h4:1"}}, FeatureLevel: 1,
@@ -56,8 +65,10 @@ func whole() *route.Table {
 
 func TestTable(t *testing.T) {
 	tab := whole()
-	if tab.Index() != 10 || !tab.Known() || tab.FeatureLevel() != 1 || tab.Keys() != 3 || tab.Tenants() != 2 {
-		t.Errorf("%d %v %d %d %d", tab.Index(), tab.Known(), tab.FeatureLevel(), tab.Keys(), tab.Tenants())
+	if tab.Index() != 10 || !tab.Known() || tab.FeatureLevel() != 1 || tab.Keys() != 3 ||
+		tab.Tenants() != 2 {
+		t.Errorf("%d %v %d %d %d",
+			tab.Index(), tab.Known(), tab.FeatureLevel(), tab.Keys(), tab.Tenants())
 	}
 	if c, ok := tab.Lookup(hashOf(1), 0); !ok || c.Tenant != "t1" || !c.May(cell.PermissionRead) {
 		t.Errorf("%v %v", c, ok)
@@ -99,19 +110,21 @@ func TestExpiry(t *testing.T) {
 func TestImmutable(t *testing.T) {
 	old := whole()
 	next := old.Apply(route.Update{
-		Index: 11, KeysRemoved: []string{"key_1"}, Lanes: []route.Lane{lane(1, "a", 5)}, TenantsRemoved: []cell.TenantID{"t2"},
-		CellsRemoved: []cell.ID{"b"}, FeatureLevel: 2,
+		Index: 11, KeysRemoved: []string{"key_1"}, Lanes: []route.Lane{lane(1, "a", 5)},
+		TenantsRemoved: []cell.TenantID{"t2"}, CellsRemoved: []cell.ID{"b"}, FeatureLevel: 2,
 	})
 	if _, ok := old.Lookup(hashOf(1), 0); !ok {
 		t.Error("the old generation lost a key")
 	}
-	if l, _ := old.Lane("t1"); l.Cell != "b" || old.Tenants() != 2 || len(old.Cells()) != 2 || old.FeatureLevel() != 1 {
+	l, _ := old.Lane("t1")
+	if l.Cell != "b" || old.Tenants() != 2 || len(old.Cells()) != 2 || old.FeatureLevel() != 1 {
 		t.Error("the old generation has changed")
 	}
 	if _, ok := next.Lookup(hashOf(1), 0); ok {
 		t.Error("a revoked key lives")
 	}
-	if l, _ := next.Lane("t1"); l.Cell != "a" || next.Tenants() != 1 || len(next.Cells()) != 1 || next.FeatureLevel() != 2 {
+	if l, _ := next.Lane("t1"); l.Cell != "a" || next.Tenants() != 1 || len(next.Cells()) != 1 ||
+		next.FeatureLevel() != 2 {
 		t.Errorf("%v %d %v", l, next.Tenants(), next.Cells())
 	}
 	if _, ok := next.Lane("t2"); ok {
@@ -128,13 +141,18 @@ func TestNeverBack(t *testing.T) {
 	if got := tab.Apply(route.Update{Index: 10}); got != tab {
 		t.Error("a heartbeat of the same index made a generation")
 	}
-	if got := tab.Apply(route.Update{Index: 12}); got.Index() != 12 || got.Content() != tab.Content() {
+	got := tab.Apply(route.Update{Index: 12})
+	if got.Index() != 12 || got.Content() != tab.Content() {
 		t.Errorf("a heartbeat: index %d, content %d", got.Index(), got.Content())
 	}
-	if l, _ := tab.Apply(route.Update{Index: 11, Lanes: []route.Lane{lane(1, "a", 2)}}).Lane("t1"); l.Cell != "b" || l.Epoch != 3 {
+	l, _ := tab.Apply(route.Update{Index: 11, Lanes: []route.Lane{lane(1, "a", 2)}}).Lane("t1")
+	if l.Cell != "b" || l.Epoch != 3 {
 		t.Errorf("an older epoch: %v", l)
 	}
-	again := tab.Apply(route.Update{Index: 4, Reset: true, Complete: true, Lanes: []route.Lane{lane(1, "a", 2), lane(5, "a", 1)}})
+	again := tab.Apply(route.Update{
+		Index: 4, Reset: true, Complete: true,
+		Lanes: []route.Lane{lane(1, "a", 2), lane(5, "a", 1)},
+	})
 	if l, _ := again.Lane("t1"); l.Cell != "b" || again.Index() != 4 || again.Tenants() != 2 {
 		t.Errorf("after a reset: %v at %d with %d", l, again.Index(), again.Tenants())
 	}
@@ -146,7 +164,9 @@ func TestNeverBack(t *testing.T) {
 // A reset is atomic.
 func TestBeginning(t *testing.T) {
 	tab := whole()
-	half := tab.Apply(route.Update{Index: 20, Reset: true, Keys: []route.Key{key(7)}}).Apply(route.Update{Index: 20, Keys: []route.Key{key(8)}})
+	half := tab.Apply(route.Update{
+		Index: 20, Reset: true, Keys: []route.Key{key(7)},
+	}).Apply(route.Update{Index: 20, Keys: []route.Key{key(8)}})
 	if _, ok := half.Lookup(hashOf(7), 0); ok || half.Index() != 10 || !half.Beginning() {
 		t.Error("half a beginning has an effect")
 	}
@@ -163,11 +183,13 @@ func TestBeginning(t *testing.T) {
 		t.Errorf("index %d", all.Index())
 	}
 	back := half.Abandon()
-	if back.Beginning() || back.Apply(route.Update{Index: 21, KeysRemoved: []string{"key_1"}}).Keys() != 2 {
+	if back.Beginning() ||
+		back.Apply(route.Update{Index: 21, KeysRemoved: []string{"key_1"}}).Keys() != 2 {
 		t.Error("an abandoned update is still in effect")
 	}
 	// Changes without a base table are ignored, because the other entries are unknown.
-	if got := route.NewTable().Apply(route.Update{Index: 5, Keys: []route.Key{key(1)}}); got.Keys() != 0 || got.Known() || got.Index() != 0 {
+	got := route.NewTable().Apply(route.Update{Index: 5, Keys: []route.Key{key(1)}})
+	if got.Keys() != 0 || got.Known() || got.Index() != 0 {
 		t.Errorf("%d keys, known %v", got.Keys(), got.Known())
 	}
 }
@@ -183,24 +205,36 @@ func TestKeyReplaced(t *testing.T) {
 	}
 	other := key(50)
 	other.Hash = hashOf(77)
-	tab = tab.Apply(route.Update{Index: 12, Keys: []route.Key{other}}).Apply(route.Update{Index: 13, KeysRemoved: []string{"key_1"}})
+	tab = tab.Apply(route.Update{Index: 12, Keys: []route.Key{other}}).Apply(route.Update{
+		Index: 13, KeysRemoved: []string{"key_1"},
+	})
 	if c, ok := tab.Lookup(hashOf(77), 0); !ok || c.Key != "key_50" || tab.Keys() != 3 {
 		t.Errorf("%v %v, %d keys", c, ok, tab.Keys())
 	}
 }
 
 func TestCodec(t *testing.T) {
-	apart := whole().Apply(route.Update{Index: 11, Lanes: []route.Lane{split(2, "a", 4, "b", 6), split(7, "a", 4, "a", 6), lane(8, "a", 4)}})
+	apart := whole().Apply(route.Update{
+		Index: 11,
+		Lanes: []route.Lane{split(2, "a", 4, "b", 6), split(7, "a", 4, "a", 6), lane(8, "a", 4)},
+	})
 	owned := apart.Apply(route.Update{
 		Index: 12, FeatureLevel: cell.Level3,
-		Keys:  []route.Key{{Hash: hashOf(9), Caller: cell.Caller{Key: "key_9", Organization: "größe|1"}}},
-		Lanes: []route.Lane{{Tenant: "org/acme", Cell: "a", Epoch: 1, Organization: "größe|1"}, lane(9, "a", 1)},
+		Keys: []route.Key{{
+			Hash: hashOf(9), Caller: cell.Caller{Key: "key_9", Organization: "größe|1"},
+		}},
+		Lanes: []route.Lane{
+			{Tenant: "org/acme", Cell: "a", Epoch: 1, Organization: "größe|1"}, lane(9, "a", 1),
+		},
 	})
-	all := map[string]*route.Table{"empty": route.NewTable(), "whole": whole(), "apart": apart, "owned": owned}
+	all := map[string]*route.Table{
+		"empty": route.NewTable(), "whole": whole(), "apart": apart, "owned": owned,
+	}
 	for name, tab := range all {
 		data := route.Encode(route.Saved{Cluster: "c1", Heard: 12345, Table: tab})
 		s, err := route.Decode(data)
-		if err != nil || s.Cluster != "c1" || s.Heard != 12345 || s.Table.Index() != tab.Index() || !s.Table.Known() {
+		if err != nil || s.Cluster != "c1" || s.Heard != 12345 || s.Table.Index() != tab.Index() ||
+			!s.Table.Known() {
 			t.Fatalf("%s: %v %v", name, s, err)
 		}
 		if again := route.Encode(s); !slices.Equal(again, data) {
@@ -212,7 +246,9 @@ func TestCodec(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, ok := s.Table.Lookup(hashOf(1), 0)
-	if k := key(1).Caller; !ok || c.Key != k.Key || !slices.Equal(c.Permissions, k.Permissions) || !slices.Equal(c.Operations, k.Operations) {
+	k := key(1).Caller
+	if !ok || c.Key != k.Key || !slices.Equal(c.Permissions, k.Permissions) ||
+		!slices.Equal(c.Operations, k.Operations) {
 		t.Errorf("%v", c)
 	}
 	if _, ok := s.Table.Lookup(hashOf(3), 600); ok {
@@ -222,20 +258,26 @@ func TestCodec(t *testing.T) {
 		t.Fatal(err)
 	}
 	l, _ := s.Table.Lane("org/acme")
-	if c, _ := s.Table.Lookup(hashOf(9), 0); c.Organization != "größe|1" || l.Organization != "größe|1" {
+	if c, _ := s.Table.Lookup(hashOf(9), 0); c.Organization != "größe|1" ||
+		l.Organization != "größe|1" {
 		t.Errorf("the file forgot organizations: %v, %v", c, l)
 	}
 	// It resumes at the stored index.
-	if next := s.Table.Apply(route.Update{Index: 13, KeysRemoved: []string{"key_2"}}); next.Keys() != 3 {
+	next := s.Table.Apply(route.Update{Index: 13, KeysRemoved: []string{"key_2"}})
+	if next.Keys() != 3 {
 		t.Errorf("%d keys", next.Keys())
 	}
 }
 
 // Every corrupt byte and every wrong length is detected.
 func TestDamage(t *testing.T) {
-	owner := route.Update{Index: 11, FeatureLevel: cell.Level3, Lanes: []route.Lane{{Tenant: "t2", Cell: "a", Epoch: 5, Organization: "o"}}}
+	owner := route.Update{
+		Index: 11, FeatureLevel: cell.Level3,
+		Lanes: []route.Lane{{Tenant: "t2", Cell: "a", Epoch: 5, Organization: "o"}},
+	}
 	for _, tab := range []*route.Table{
-		whole(), whole().Apply(owner), whole().Apply(route.Update{Index: 11, Lanes: []route.Lane{split(2, "a", 4, "b", 6)}}),
+		whole(), whole().Apply(owner),
+		whole().Apply(route.Update{Index: 11, Lanes: []route.Lane{split(2, "a", 4, "b", 6)}}),
 	} {
 		damage(t, route.Encode(route.Saved{Cluster: "c1", Heard: 12345, Table: tab}))
 	}
@@ -276,13 +318,17 @@ func TestOldFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if l, ok := s.Table.Lane("t2"); !ok || l != lane(2, "a", 4) || s.Table.Tenants() != 2 || s.Table.Keys() != 3 {
+	l, ok := s.Table.Lane("t2")
+	if !ok || l != lane(2, "a", 4) || s.Table.Tenants() != 2 || s.Table.Keys() != 3 {
 		t.Errorf("%v %v", l, ok)
 	}
-	together := s.Table.Apply(route.Update{Index: 11, Lanes: []route.Lane{split(2, "a", 4, "b", 6)}}).
+	together := s.Table.Apply(route.Update{
+		Index: 11, Lanes: []route.Lane{split(2, "a", 4, "b", 6)},
+	}).
 		Apply(route.Update{Index: 12, Lanes: []route.Lane{split(2, "b", 7, "b", 7)}})
 	for name, tab := range map[string]*route.Table{"whole": whole(), "read": s.Table} {
-		if got := route.Encode(route.Saved{Cluster: "c1", Heard: 12345, Table: tab}); !slices.Equal(got, data) {
+		got := route.Encode(route.Saved{Cluster: "c1", Heard: 12345, Table: tab})
+		if !slices.Equal(got, data) {
 			t.Errorf("%s is written as %x", name, got)
 		}
 	}
@@ -333,7 +379,9 @@ func (n *naive) apply(u route.Update) {
 	}
 	for _, l := range u.Lanes {
 		n.tenants[l.Tenant] = true
-		now := map[cell.Class]home{cell.ClassInteractive: {l.Cell, l.Epoch}, cell.ClassBatch: {l.Cell, l.Epoch}}
+		now := map[cell.Class]home{
+			cell.ClassInteractive: {l.Cell, l.Epoch}, cell.ClassBatch: {l.Cell, l.Epoch},
+		}
 		if l.BatchCell != "" {
 			now[cell.ClassBatch] = home{l.BatchCell, l.BatchEpoch}
 		}
@@ -346,7 +394,10 @@ func (n *naive) apply(u route.Update) {
 }
 
 func (n *naive) clone() naive {
-	return naive{index: n.index, keys: maps.Clone(n.keys), tenants: maps.Clone(n.tenants), homes: maps.Clone(n.homes)}
+	return naive{
+		index: n.index, keys: maps.Clone(n.keys), tenants: maps.Clone(n.tenants),
+		homes: maps.Clone(n.homes),
+	}
 }
 
 // A table matches the model after any updates and after a reload, and old generations never change.
@@ -354,17 +405,22 @@ func TestAgainstMaps(t *testing.T) {
 	const universe = 600
 	rng := rand.New(rand.NewPCG(1, 2))
 	tab := route.NewTable().Apply(route.Update{Reset: true, Complete: true})
-	model := naive{keys: map[string]route.Key{}, tenants: map[cell.TenantID]bool{}, homes: map[cell.Lane]home{}}
+	model := naive{
+		keys: map[string]route.Key{}, tenants: map[cell.TenantID]bool{},
+		homes: map[cell.Lane]home{},
+	}
 	var kept *route.Table
 	var keptModel naive
 	check := func(tab *route.Table, m naive) {
 		t.Helper()
 		if tab.Index() != m.index || tab.Keys() != len(m.keys) || tab.Tenants() != len(m.tenants) {
-			t.Fatalf("index %d and %d, keys %d and %d, tenants %d and %d", tab.Index(), m.index, tab.Keys(), len(m.keys), tab.Tenants(), len(m.tenants))
+			t.Fatalf("index %d and %d, keys %d and %d, tenants %d and %d",
+				tab.Index(), m.index, tab.Keys(), len(m.keys), tab.Tenants(), len(m.tenants))
 		}
 		for n := range universe {
 			c, ok := tab.Lookup(hashOf(n), 0)
-			if _, want := m.keys[fmt.Sprintf("key_%d", n)]; ok != want || ok && c.Key != fmt.Sprintf("key_%d", n) {
+			_, want := m.keys[fmt.Sprintf("key_%d", n)]
+			if ok != want || ok && c.Key != fmt.Sprintf("key_%d", n) {
 				t.Fatalf("key %d: %v, want %v", n, ok, want)
 			}
 			id := cell.TenantID(fmt.Sprintf("t%d", n))
@@ -375,7 +431,8 @@ func TestAgainstMaps(t *testing.T) {
 			cells := map[cell.ID]bool{}
 			for _, class := range cell.Classes() {
 				at, epoch := l.Home(class)
-				if want := m.homes[cell.Lane{Tenant: id, Class: class}]; at != want.cell || epoch != want.epoch {
+				want := m.homes[cell.Lane{Tenant: id, Class: class}]
+				if at != want.cell || epoch != want.epoch {
 					t.Fatalf("lane %d %v: %v at %d, want %v", n, class, at, epoch, want)
 				}
 				cells[at] = true
@@ -399,7 +456,8 @@ func TestAgainstMaps(t *testing.T) {
 			default:
 				l := lane(n, string(rune('a'+rng.IntN(3))), rng.Uint64N(5))
 				if rng.IntN(2) == 0 {
-					l.BatchCell, l.BatchEpoch = cell.ID(rune('a'+rng.IntN(3))), cell.Epoch(rng.Uint64N(5))
+					l.BatchCell = cell.ID(rune('a' + rng.IntN(3)))
+					l.BatchEpoch = cell.Epoch(rng.Uint64N(5))
 				}
 				u.Lanes = append(u.Lanes, l)
 			}
@@ -452,11 +510,15 @@ func TestTermsAreKept(t *testing.T) {
 		if err != nil || !slices.Equal(route.Encode(s), data) {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if got := s.Table.Terms("t2"); got != *lanes[0].Terms || s.Table.Terms("t1") != (tenancy.Terms{}) || s.Table.Terms("none") != (tenancy.Terms{}) {
+		got := s.Table.Terms("t2")
+		if got != *lanes[0].Terms || s.Table.Terms("t1") != (tenancy.Terms{}) ||
+			s.Table.Terms("none") != (tenancy.Terms{}) {
 			t.Errorf("%s: %v", name, got)
 		}
 		damage(t, data)
-		if got := s.Table.Apply(route.Update{Index: 12, Lanes: []route.Lane{lane(2, "a", 4)}}).Terms("t2"); got != (tenancy.Terms{}) {
+		if got := s.Table.Apply(route.Update{
+			Index: 12, Lanes: []route.Lane{lane(2, "a", 4)},
+		}).Terms("t2"); got != (tenancy.Terms{}) {
 			t.Errorf("%s: the removed terms are still %v", name, got)
 		}
 	}

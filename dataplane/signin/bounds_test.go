@@ -14,7 +14,9 @@ func TestBodiesAreBounded(t *testing.T) {
 	s := newTestSite(t, nil).servers[0]
 	upload := "--b\r\nContent-Disposition: form-data; name=f; filename=f\r\n\r\n" +
 		strings.Repeat("x", 4*formBytesMax)
-	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut} {
+	for _, method := range []string{
+		http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut,
+	} {
 		for _, path := range []string{pathSignIn, PathLink, pathSignOut} {
 			for _, kind := range []string{
 				"multipart/form-data; boundary=b", "application/x-www-form-urlencoded",

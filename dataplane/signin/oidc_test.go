@@ -52,7 +52,8 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
 		out = object{
-			"issuer": issuer, "authorization_endpoint": issuer + "/auth", "jwks_uri": issuer + "/keys",
+			"issuer": issuer, "authorization_endpoint": issuer + "/auth",
+			"jwks_uri":       issuer + "/keys",
 			"token_endpoint": issuer + "/token", "userinfo_endpoint": issuer + "/me",
 			"id_token_signing_alg_values_supported": []string{"EdDSA"},
 			"scopes_supported":                      strings.Fields(cmp.Or(p.offered, "groups")),
@@ -132,19 +133,23 @@ func TestOpenIDConnect(t *testing.T) {
 		want     string
 	}{
 		"one group as text": {with("groups", "sre"), in + "[operate]@: ok"},
-		"scopes add up":     {with("groups", []any{"g", "cn=l", "sre"}), in + "[operate admin]@: ok"},
-		"tenants do not":    {with("groups", []any{"g", "a"}), in + "[read]@acme: permission_denied"},
-		"no known group":    {with("groups", []any{"SRE", 7, object{}}), "403 form"},
-		"unverified email":  {with("email_verified", false), "200 /console/cells as u-1 "},
-		"user info":         {later(object{"groups": "sre"}), in + "[operate]"},
-		"another's info":    {later(object{"groups": "sre", "sub": "u-2"}), refused},
-		"another audience":  {with("aud", "wiki"), refused},
-		"another issuer":    {with("iss", "other"), refused},
-		"another nonce":     {with("nonce", "x"), refused},
-		"another key":       {&fakeProvider{otherKey: true}, refused},
-		"expired":           {with("exp", 1), refused},
-		"another state":     {answers("state"), refused},
-		"another code":      {answers("code"), refused},
+		"scopes add up": {
+			with("groups", []any{"g", "cn=l", "sre"}), in + "[operate admin]@: ok",
+		},
+		"tenants do not": {
+			with("groups", []any{"g", "a"}), in + "[read]@acme: permission_denied",
+		},
+		"no known group":   {with("groups", []any{"SRE", 7, object{}}), "403 form"},
+		"unverified email": {with("email_verified", false), "200 /console/cells as u-1 "},
+		"user info":        {later(object{"groups": "sre"}), in + "[operate]"},
+		"another's info":   {later(object{"groups": "sre", "sub": "u-2"}), refused},
+		"another audience": {with("aud", "wiki"), refused},
+		"another issuer":   {with("iss", "other"), refused},
+		"another nonce":    {with("nonce", "x"), refused},
+		"another key":      {&fakeProvider{otherKey: true}, refused},
+		"expired":          {with("exp", 1), refused},
+		"another state":    {answers("state"), refused},
+		"another code":     {answers("code"), refused},
 		"denied": {
 			answers("error"), refused + "the identity provider rejected the sign-in: x",
 		},

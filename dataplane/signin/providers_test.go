@@ -14,7 +14,9 @@ func providerMock(name string) *fakeProvider {
 		// It advertises the realm's scopes, and accepts only the client's.
 		"keycloak": {
 			offered: standard + " groups roles", accepted: standard + " roles",
-			claims: object{"email_verified": true, "realm_access": object{"roles": []string{"sre"}}},
+			claims: object{
+				"email_verified": true, "realm_access": object{"roles": []string{"sre"}},
+			},
 		},
 		// It has no groups scope and no email_verified, and its user info has no groups.
 		"entra": {
@@ -59,7 +61,9 @@ func TestProviders(t *testing.T) {
 	)
 	tooMany := object{
 		"groups": nil, "_claim_names": object{"groups": "src1"},
-		"_claim_sources": object{"src1": object{"endpoint": "https://graph.invalid/getMemberObjects"}},
+		"_claim_sources": object{
+			"src1": object{"endpoint": "https://graph.invalid/getMemberObjects"},
+		},
 	}
 	for name, c := range map[string]struct {
 		groupsClaim, scopes string
@@ -69,9 +73,11 @@ func TestProviders(t *testing.T) {
 		"keycloak":                    {want: in},
 		"keycloak with roles":         {"realm_access.roles", "email roles", nil, nil, in},
 		"keycloak with a wrong scope": {scopes: "groups", want: "console.oidc.scopes"},
-		"keycloak unverified":         {"email", "", object{"email_verified": false}, nil, unverified},
-		"entra":                       {want: in},
-		"entra overage":               {claims: tooMany, want: overage},
+		"keycloak unverified": {
+			"email", "", object{"email_verified": false}, nil, unverified,
+		},
+		"entra":         {want: in},
+		"entra overage": {claims: tooMany, want: overage},
 		"entra overage as a flag": {
 			claims: object{"groups": nil, "hasgroups": true}, want: overage,
 		},

@@ -24,7 +24,8 @@ const (
 func TestASessionHasItsKeysPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ts := newTestSite(t, nil)
-		ts.want(ts.visit("/console/jobs?state=ready", nil), "200 form for /console/jobs?state=ready: ")
+		ts.want(ts.visit("/console/jobs?state=ready", nil),
+			"200 form for /console/jobs?state=ready: ")
 		ts.want(ts.signIn("wrong"), "401 form")
 		ts.want(ts.signIn("worker"), "403 form for /console/: this API key cannot use the console")
 		ts.want(ts.signIn(strings.Repeat("x", formBytesMax)), "400")
@@ -112,7 +113,8 @@ func TestSigningOutEndsOneSessionEverywhere(t *testing.T) {
 func TestForgettingSignOutsRevivesNone(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := &signOuts{of: map[string][]int64{}}
-		ended := rapid.SliceOfN(rapid.Int64Range(1, 1e6), 2*signOutsPerOwner, -1).Draw(t, "sessions")
+		ended := rapid.SliceOfN(rapid.Int64Range(1, 1e6), 2*signOutsPerOwner, -1).Draw(t,
+			"sessions")
 		for _, s := range ended {
 			o.merge([]*pb.SignOuts{{Owner: "a", Sessions: []int64{s}}})
 		}

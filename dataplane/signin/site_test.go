@@ -109,7 +109,8 @@ func (ts *testSite) RoundTrip(r *http.Request) (*http.Response, error) {
 // visit gets a path, or posts a form to it, and returns the last answer's status and text.
 func (ts *testSite) visit(path string, form url.Values, header ...string) string {
 	method := map[bool]string{true: http.MethodGet, false: http.MethodPost}[form == nil]
-	r := must(http.NewRequestWithContext(ts.t.Context(), method, site+strings.TrimPrefix(path, site),
+	r := must(http.NewRequestWithContext(ts.t.Context(), method,
+		site+strings.TrimPrefix(path, site),
 		strings.NewReader(form.Encode())))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if header != nil {

@@ -98,7 +98,8 @@ func BenchmarkDrainBacklog(b *testing.B) {
 		b.Fatal(err)
 	}
 	w, err := New(Config{
-		Client: client.Config{Addr: serve(b, c)}, Slots: 64, Prefetch: 64, Logger: slog.New(slog.DiscardHandler), DrainTimeout: time.Second,
+		Client: client.Config{Addr: serve(b, c)}, Slots: 64, Prefetch: 64,
+		Logger: slog.New(slog.DiscardHandler), DrainTimeout: time.Second,
 	}, reg)
 	if err != nil {
 		b.Fatal(err)

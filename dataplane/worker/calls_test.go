@@ -41,17 +41,22 @@ func (i *ingress) answer() error {
 	if code == 0 {
 		return nil
 	}
-	return connect.NewError(code, errors.New("HTTP status 4xx")) // untyped, like Connect's error for a proxy's response
+	// untyped, like Connect's error for a proxy's response
+	return connect.NewError(code, errors.New("HTTP status 4xx"))
 }
 
-func (i *ingress) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (i *ingress) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	if err := i.answer(); err != nil {
 		return nil, err
 	}
 	return i.fakeCell.Lease(ctx, req)
 }
 
-func (i *ingress) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (i *ingress) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	if err := i.answer(); err != nil {
 		return nil, err
 	}
@@ -67,11 +72,12 @@ func TestAnIngressIsNotTheServer(t *testing.T) {
 				c := &ingress{fakeCell: newFakeCell()}
 				c.add(5, nil)
 				var ran atomic.Int64
-				r := start(t, c, Config{Slots: 5}, func(context.Context, *Task) (client.Payload, error) {
-					ran.Add(1)
-					time.Sleep(10 * time.Second)
-					return client.Payload{}, nil
-				})
+				r := start(t, c, Config{Slots: 5},
+					func(context.Context, *Task) (client.Payload, error) {
+						ran.Add(1)
+						time.Sleep(10 * time.Second)
+						return client.Payload{}, nil
+					})
 				time.Sleep(5 * time.Second)
 				c.code.Store(uint32(code))
 				time.Sleep(10 * time.Minute) // the handlers have ended, the leases have run out
@@ -118,10 +124,11 @@ func TestARotatedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(1, nil)
-		r := start(t, c, Config{PollWait: time.Second}, func(context.Context, *Task) (client.Payload, error) {
-			time.Sleep(10 * time.Second)
-			return client.Payload{}, nil
-		})
+		r := start(t, c, Config{PollWait: time.Second},
+			func(context.Context, *Task) (client.Payload, error) {
+				time.Sleep(10 * time.Second)
+				return client.Payload{}, nil
+			})
 		for range 5 {
 			time.Sleep(5 * time.Second)
 			c.refuseAll(connect.CodeUnauthenticated)
@@ -144,17 +151,18 @@ func TestALongJobOutlivesTheServersAbsence(t *testing.T) {
 		c := newFakeCell()
 		c.add(3, nil)
 		causes := 0
-		r := start(t, c, Config{Slots: 1, Prefetch: 2}, func(ctx context.Context, task *Task) (client.Payload, error) {
-			if task.ID != "job-0000" {
+		r := start(t, c, Config{Slots: 1, Prefetch: 2},
+			func(ctx context.Context, task *Task) (client.Payload, error) {
+				if task.ID != "job-0000" {
+					return client.Payload{}, nil
+				}
+				select {
+				case <-time.After(5 * time.Minute):
+				case <-ctx.Done():
+					causes++
+				}
 				return client.Payload{}, nil
-			}
-			select {
-			case <-time.After(5 * time.Minute):
-			case <-ctx.Done():
-				causes++
-			}
-			return client.Payload{}, nil
-		})
+			})
 		time.Sleep(time.Second)
 		c.setFault(func(string, int) fault { return faultRequest })
 		time.Sleep(3 * time.Minute)
@@ -180,7 +188,9 @@ type timeoutProxy struct {
 	cuts  int
 }
 
-func (p *timeoutProxy) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (p *timeoutProxy) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.after)
 	defer cancel()
 	answer, err := p.fakeCell.Lease(ctx, req)
@@ -198,7 +208,9 @@ func TestPollsBecomeShorterThanAProxyAllows(t *testing.T) {
 			r := start(t, c, Config{}, noop)
 			time.Sleep(10 * time.Minute)
 			calls := r.worker.Stats().LeaseCalls
-			if most := int64(10*time.Minute/after) * 2; after < PollWaitDefault && (calls > most || c.cuts > int(calls)/3+1) || after > PollWaitDefault && c.cuts > 0 {
+			most := int64(10*time.Minute/after) * 2
+			if after < PollWaitDefault && (calls > most || c.cuts > int(calls)/3+1) ||
+				after > PollWaitDefault && c.cuts > 0 {
 				t.Errorf("a proxy that allows %v cut %d of %d polls", after, c.cuts, calls)
 			}
 			before := time.Now()
@@ -223,7 +235,9 @@ func TestAnIngressOverHTTP(t *testing.T) {
 			mux.Handle(fairleadv1connect.NewWorkerServiceHandler(c))
 			var calls atomic.Int64
 			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if calls.Add(1) <= 2 || r.URL.Path == fairleadv1connect.WorkerServiceReportProcedure && calls.Load() <= 5 {
+				if calls.Add(1) <= 2 ||
+					r.URL.Path == fairleadv1connect.WorkerServiceReportProcedure &&
+						calls.Load() <= 5 {
 					w.Header().Set("Location", "/login")
 					http.Error(w, "<html>not here</html>", status)
 					return
@@ -239,7 +253,8 @@ func TestAnIngressOverHTTP(t *testing.T) {
 				t.Fatal(err)
 			}
 			w, err := New(Config{
-				Client: client.Config{Addr: s.URL, Protocol: client.ProtocolHTTP1, Token: "key"}, Logger: slog.New(slog.DiscardHandler),
+				Client: client.Config{Addr: s.URL, Protocol: client.ProtocolHTTP1, Token: "key"},
+				Logger: slog.New(slog.DiscardHandler),
 			}, reg)
 			if err != nil {
 				t.Fatal(err)

@@ -35,13 +35,17 @@ func (c *checkpointCell) resume(leases []*fairleadv1.JobLease) {
 	}
 }
 
-func (c *checkpointCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (c *checkpointCell) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	resp, err := c.fakeCell.Lease(ctx, req)
 	c.resume(resp.GetLeases())
 	return resp, err
 }
 
-func (c *checkpointCell) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (c *checkpointCell) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	if c.down.Load() {
 		return nil, errLost()
 	}
@@ -56,10 +60,14 @@ func (c *checkpointCell) Report(ctx context.Context, req *fairleadv1.ReportReque
 	for _, x := range req.GetExtensions() {
 		if x.GetCheckpoint() != nil {
 			c.stored.Store(x.GetCheckpoint())
-			resp.Checkpoints = append(resp.Checkpoints, &fairleadv1.CheckpointResult{JobId: x.GetJobId(), Token: x.GetToken()})
+			resp.Checkpoints = append(resp.Checkpoints, &fairleadv1.CheckpointResult{
+				JobId: x.GetJobId(), Token: x.GetToken(),
+			})
 		}
 		if x.GetCanYield() && c.ask.Load() {
-			resp.Yields = append(resp.Yields, &fairleadv1.LeaseRef{JobId: x.GetJobId(), Token: x.GetToken()})
+			resp.Yields = append(resp.Yields, &fairleadv1.LeaseRef{
+				JobId: x.GetJobId(), Token: x.GetToken(),
+			})
 		}
 	}
 	return resp, err
@@ -69,16 +77,21 @@ func TestCheckpointWaitsForTheCellButNotForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &checkpointCell{fakeCell: newFakeCell()}
 		c.add(1, nil)
-		r := start(t, c, Config{Slots: 1}, func(ctx context.Context, task *Task) (client.Payload, error) {
+		r := start(t, c, Config{Slots: 1}, func(
+			ctx context.Context, task *Task,
+		) (client.Payload, error) {
 			began := time.Now()
-			if err := task.Checkpoint(ctx, 1); err != nil || c.stored.Load().GetJson() != "1" || time.Since(began) > 0 {
+			err := task.Checkpoint(ctx, 1)
+			if err != nil || c.stored.Load().GetJson() != "1" || time.Since(began) > 0 {
 				t.Errorf("after %v, stored %v: %v", time.Since(began), c.stored.Load(), err)
 			}
-			if err := task.Checkpoint(ctx, strings.Repeat("x", CheckpointBytesMax)); !errors.As(err, new(*cell.FieldError)) {
+			err = task.Checkpoint(ctx, strings.Repeat("x", CheckpointBytesMax))
+			if !errors.As(err, new(*cell.FieldError)) {
 				t.Errorf("an oversized checkpoint: %v", err)
 			}
 			c.down.Store(true)
-			if err := task.Checkpoint(ctx, 2); err != nil || time.Since(began) != checkpointWaitMax {
+			err = task.Checkpoint(ctx, 2)
+			if err != nil || time.Since(began) != checkpointWaitMax {
 				t.Errorf("in an outage, after %v: %v", time.Since(began), err)
 			}
 			c.down.Store(false)
@@ -98,16 +111,18 @@ func TestIterateYieldsToTheCellAndToADrain(t *testing.T) {
 		c := &checkpointCell{fakeCell: newFakeCell()}
 		c.add(1, nil)
 		var steps, attempts atomic.Int32
-		r := start(t, c, Config{Slots: 1}, func(ctx context.Context, task *Task) (client.Payload, error) {
-			attempts.Add(1)
-			return client.Payload{}, Iterate(ctx, task, 0, func(_ context.Context, i int32) (int32, bool, error) {
-				time.Sleep(time.Second)
-				if steps.Add(1) != i+1 {
-					t.Errorf("step %d is out of order", i)
-				}
-				return i + 1, false, nil
+		r := start(t, c, Config{Slots: 1},
+			func(ctx context.Context, task *Task) (client.Payload, error) {
+				attempts.Add(1)
+				return client.Payload{}, Iterate(ctx, task, 0,
+					func(_ context.Context, i int32) (int32, bool, error) {
+						time.Sleep(time.Second)
+						if steps.Add(1) != i+1 {
+							t.Errorf("step %d is out of order", i)
+						}
+						return i + 1, false, nil
+					})
 			})
-		})
 		time.Sleep(10500 * time.Millisecond)
 		c.ask.Store(true)
 		time.Sleep(2 * time.Second)
@@ -116,8 +131,10 @@ func TestIterateYieldsToTheCellAndToADrain(t *testing.T) {
 		}
 		began := time.Now()
 		mustStop(t, r)
-		if got := c.stored.Load().GetJson(); time.Since(began) > time.Second || got != strconv.Itoa(int(steps.Load())) {
-			t.Errorf("the drain took %v and stored %s of %d steps", time.Since(began), got, steps.Load())
+		got := c.stored.Load().GetJson()
+		if time.Since(began) > time.Second || got != strconv.Itoa(int(steps.Load())) {
+			t.Errorf("the drain took %v and stored %s of %d steps",
+				time.Since(began), got, steps.Load())
 		}
 		if st := r.worker.Stats(); st.Released != 2 || st.Failed != 0 {
 			t.Errorf("stats %+v", st)
@@ -130,14 +147,17 @@ func TestStuckHandlersCostTheirSlotsAndThenTheWorker(t *testing.T) {
 		c, socket := newFakeCell(), make(chan struct{})
 		defer close(socket)
 		hang := func() {
-			c.add(1, func(_ int, l *fairleadv1.JobLease) { l.ExecutionTimeout = durationpb.New(time.Second) })
+			c.add(1, func(_ int, l *fairleadv1.JobLease) {
+				l.ExecutionTimeout = durationpb.New(time.Second)
+			})
 			time.Sleep(15 * time.Second)
 		}
 		var once sync.Once
 		r := start(t, c, Config{Slots: 4}, func(context.Context, *Task) (client.Payload, error) {
 			name := goroutineName()
 			once.Do(func() {
-				if stack := stackOf(allStacks(), name); !strings.Contains(stack, "checkpoint_test.go") {
+				stack := stackOf(allStacks(), name)
+				if !strings.Contains(stack, "checkpoint_test.go") {
 					t.Errorf("the handler's stack is %s", stack)
 				}
 			})
@@ -149,7 +169,8 @@ func TestStuckHandlersCostTheirSlotsAndThenTheWorker(t *testing.T) {
 			time.Sleep(PollWaitDefault)
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if st := r.worker.Stats(); st.Stuck != stuck || st.Failed != 1 || c.session.capacity != capacity {
+			st := r.worker.Stats()
+			if st.Stuck != stuck || st.Failed != 1 || c.session.capacity != capacity {
 				t.Errorf("offers %d, stats %+v", c.session.capacity, st)
 			}
 		}
@@ -184,7 +205,8 @@ func TestHTTPContinuesFromItsCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	task := &Task{Operation: "op", LastCheckpoint: client.Bytes("", []byte("1"))}
-	if out := Execute(RequestYield(t.Context()), reg, task); out.Verdict != VerdictRelease || string(out.Checkpoint.Body()) != "2" {
+	out := Execute(RequestYield(t.Context()), reg, task)
+	if out.Verdict != VerdictRelease || string(out.Checkpoint.Body()) != "2" {
 		t.Errorf("asked to yield: %+v", out)
 	}
 	if out := Execute(t.Context(), reg, task); string(out.Result.Body()) != "done" {

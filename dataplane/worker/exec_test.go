@@ -22,8 +22,8 @@ import (
 
 func execTask(payload client.Payload) *Task {
 	return &Task{
-		ID: "job_1", Tenant: "acme", Operation: "op", Class: cell.ClassBatch, Payload: payload, Attempt: 3, Traceparent: "00-aa-bb-01",
-		ExecutionTimeout: time.Minute,
+		ID: "job_1", Tenant: "acme", Operation: "op", Class: cell.ClassBatch, Payload: payload,
+		Attempt: 3, Traceparent: "00-aa-bb-01", ExecutionTimeout: time.Minute,
 	}
 }
 
@@ -48,21 +48,50 @@ func TestExecOutcomes(t *testing.T) {
 		body    string
 		content string
 	}{
-		"JSON result": {line: "cat", payload: client.JSON([]int{1, 2}), body: "[1,2]", content: client.ContentTypeJSON},
-		"JSON with a line end": {
-			line: `echo '{"n": 9007199254740993}'`, body: `{"n": 9007199254740993}`, content: client.ContentTypeJSON,
+		"JSON result": {
+			line: "cat", payload: client.JSON([]int{1, 2}), body: "[1,2]",
+			content: client.ContentTypeJSON,
 		},
-		"text":                {line: "echo hello", body: "hello\n", content: "text/plain; charset=utf-8"},
-		"bytes":               {line: `printf '\377\376'`, body: "\xff\xfe", content: client.ContentTypeBytes},
-		"no result":           {line: "true"},
-		"unread input":        {line: "exit 0", payload: client.Bytes("", make([]byte, 1<<20))},
-		"at the bound":        {line: "head -c 1048576 /dev/zero", body: strings.Repeat("\x00", ResultBytesHard), content: "text/plain; charset=utf-8"},
-		"failure":             {line: "echo bad >&2; echo out; exit 3", want: Outcome{Verdict: VerdictFailure, Error: "exit status 3: bad"}},
-		"failure, no text":    {line: "exit 4", want: Outcome{Verdict: VerdictFailure, Error: "exit status 4"}},
-		"temporary":           {line: "exit 75", want: Outcome{Verdict: VerdictFailure, Error: "exit status 75"}},
-		"fatal":               {line: "echo no >&2; exit 100", want: Outcome{Verdict: VerdictFailure, Fatal: true, Error: "exit status 100: no"}},
-		"killed":              {line: "kill -9 $$", want: Outcome{Verdict: VerdictFailure, Error: "signal: killed"}},
-		"result is too large": {line: "head -c 1048577 /dev/zero", want: Outcome{Verdict: VerdictFailure, Fatal: true, Error: "standard output has 1048577 bytes, but the limit is 1048576: store the result elsewhere and print a reference"}},
+		"JSON with a line end": {
+			line: `echo '{"n": 9007199254740993}'`, body: `{"n": 9007199254740993}`,
+			content: client.ContentTypeJSON,
+		},
+		"text": {
+			line: "echo hello", body: "hello\n", content: "text/plain; charset=utf-8",
+		},
+		"bytes": {
+			line: `printf '\377\376'`, body: "\xff\xfe", content: client.ContentTypeBytes,
+		},
+		"no result":    {line: "true"},
+		"unread input": {line: "exit 0", payload: client.Bytes("", make([]byte, 1<<20))},
+		"at the bound": {
+			line: "head -c 1048576 /dev/zero", body: strings.Repeat("\x00", ResultBytesHard),
+			content: "text/plain; charset=utf-8",
+		},
+		"failure": {
+			line: "echo bad >&2; echo out; exit 3",
+			want: Outcome{Verdict: VerdictFailure, Error: "exit status 3: bad"},
+		},
+		"failure, no text": {
+			line: "exit 4", want: Outcome{Verdict: VerdictFailure, Error: "exit status 4"},
+		},
+		"temporary": {
+			line: "exit 75", want: Outcome{Verdict: VerdictFailure, Error: "exit status 75"},
+		},
+		"fatal": {
+			line: "echo no >&2; exit 100",
+			want: Outcome{Verdict: VerdictFailure, Fatal: true, Error: "exit status 100: no"},
+		},
+		"killed": {
+			line: "kill -9 $$", want: Outcome{Verdict: VerdictFailure, Error: "signal: killed"},
+		},
+		"result is too large": {
+			line: "head -c 1048577 /dev/zero",
+			want: Outcome{
+				Verdict: VerdictFailure, Fatal: true,
+				Error: "standard output has 1048577 bytes, but the limit is 1048576: store the result elsewhere and print a reference",
+			},
+		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -70,20 +99,26 @@ func TestExecOutcomes(t *testing.T) {
 			if tt.want.Verdict == 0 {
 				tt.want.Verdict = VerdictSuccess
 			}
-			if got.Verdict != tt.want.Verdict || got.Error != tt.want.Error || got.Fatal != tt.want.Fatal {
+			if got.Verdict != tt.want.Verdict || got.Error != tt.want.Error ||
+				got.Fatal != tt.want.Fatal {
 				t.Errorf("outcome %+v, want %+v", got, tt.want)
 			}
 			if string(got.Result.Body()) != tt.body || got.Result.ContentType() != tt.content {
-				t.Errorf("result %s %.100q, want %s %.100q", got.Result.ContentType(), got.Result.Body(), tt.content, tt.body)
+				t.Errorf("result %s %.100q, want %s %.100q",
+					got.Result.ContentType(), got.Result.Body(), tt.content, tt.body)
 			}
 		})
 	}
 }
 
 func TestExecKeepsTheEndOfStderr(t *testing.T) {
-	got := runShell(t.Context(), t, "head -c 100000 /dev/zero | tr '\\0' x >&2; echo the end >&2; exit 1", execTask(client.Payload{}))
-	if len(got.Error) > ErrorBytesMax || !strings.HasPrefix(got.Error, "exit status 1: xxx") || !strings.HasSuffix(got.Error, "the end") {
-		t.Errorf("%d bytes: %.40q ... %q", len(got.Error), got.Error, got.Error[max(0, len(got.Error)-20):])
+	got := runShell(t.Context(), t,
+		"head -c 100000 /dev/zero | tr '\\0' x >&2; echo the end >&2; exit 1",
+		execTask(client.Payload{}))
+	if len(got.Error) > ErrorBytesMax || !strings.HasPrefix(got.Error, "exit status 1: xxx") ||
+		!strings.HasSuffix(got.Error, "the end") {
+		t.Errorf("%d bytes: %.40q ... %q",
+			len(got.Error), got.Error, got.Error[max(0, len(got.Error)-20):])
 	}
 }
 
@@ -107,14 +142,16 @@ func TestExecEnvironment(t *testing.T) {
 		env[name] = value
 	}
 	for name, want := range map[string]string{
-		"FAIRLEAD_JOB_ID": "job_1", "FAIRLEAD_OPERATION": "op", "FAIRLEAD_TENANT": "acme", "FAIRLEAD_CLASS": "batch", "FAIRLEAD_ATTEMPT": "3",
+		"FAIRLEAD_JOB_ID": "job_1", "FAIRLEAD_OPERATION": "op", "FAIRLEAD_TENANT": "acme",
+		"FAIRLEAD_CLASS": "batch", "FAIRLEAD_ATTEMPT": "3",
 		"TRACEPARENT": "00-aa-bb-01", "KEPT": "yes", "ADDED": "1",
 	} {
 		if env[name] != want {
 			t.Errorf("%s=%q, want %q", name, env[name], want)
 		}
 	}
-	if at, err := time.Parse(time.RFC3339, env["FAIRLEAD_DEADLINE"]); err != nil || time.Until(at) > time.Hour || time.Until(at) < time.Minute {
+	at, err := time.Parse(time.RFC3339, env["FAIRLEAD_DEADLINE"])
+	if err != nil || time.Until(at) > time.Hour || time.Until(at) < time.Minute {
 		t.Errorf("FAIRLEAD_DEADLINE=%q", env["FAIRLEAD_DEADLINE"])
 	}
 	if _, ok := env["FAIRLEAD_TOKEN"]; ok || strings.Contains(string(out.Body()), "secret") {
@@ -132,13 +169,17 @@ wait`
 
 // family starts familyScript and waits for its processes. It returns their IDs and the attempt's
 // eventual outcome.
-func family(ctx context.Context, t *testing.T, how string, grace time.Duration) ([]int, <-chan error) {
+func family(
+	ctx context.Context, t *testing.T, how string, grace time.Duration,
+) ([]int, <-chan error) {
 	t.Helper()
 	pipe := filepath.Join(t.TempDir(), "pids")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h, err := Exec(ExecConfig{Command: []string{"/bin/sh", "-c", familyScript, "sh", pipe, how}, KillGrace: grace})
+	h, err := Exec(ExecConfig{
+		Command: []string{"/bin/sh", "-c", familyScript, "sh", pipe, how}, KillGrace: grace,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -228,8 +269,11 @@ func TestExecRejectsBadConfig(t *testing.T) {
 		cfg  ExecConfig
 		want string
 	}{
-		"nothing":       {ExecConfig{}, "exec names no program"},
-		"both":          {ExecConfig{Command: []string{"true"}, Shell: "true"}, "has both a command and a shell line"},
+		"nothing": {ExecConfig{}, "exec names no program"},
+		"both": {
+			ExecConfig{Command: []string{"true"}, Shell: "true"},
+			"has both a command and a shell line",
+		},
 		"no name":       {ExecConfig{Command: []string{"", "x"}}, "exec names no program"},
 		"negative wait": {ExecConfig{Shell: "true", KillGrace: -1}, "kill_grace is -1ns"},
 	} {
@@ -251,18 +295,46 @@ func TestExecUsage(t *testing.T) {
 		want    cell.Resources
 		fault   string
 	}{
-		"told":          {`echo tokens=812 >"$FAIRLEAD_USAGE_FILE"; echo cpu_ms=0.6 >>"$FAIRLEAD_USAGE_FILE"`, VerdictSuccess, cell.Resources{cell.ResourceTokens: 812_000_000, cell.ResourceCPU: 600_000}, ""},
-		"told, failed":  {`echo calls=1 >"$FAIRLEAD_USAGE_FILE"; exit 1`, VerdictFailure, cell.Resources{cell.ResourceCalls: 1_000_000}, ""},
-		"told, killed":  {`echo calls=1 >"$FAIRLEAD_USAGE_FILE"; kill -9 $$`, VerdictFailure, cell.Resources{cell.ResourceCalls: 1_000_000}, ""},
-		"nothing":       {"true", VerdictSuccess, cell.Resources{}, ""},
-		"removed":       {`rm "$FAIRLEAD_USAGE_FILE"`, VerdictSuccess, cell.Resources{}, ""},
-		"no resource":   {`echo gpu=1 >"$FAIRLEAD_USAGE_FILE"`, VerdictSuccess, cell.Resources{}, `"gpu" is not a resource`},
-		"far too much":  {`head -c 70000 /dev/zero >"$FAIRLEAD_USAGE_FILE"`, VerdictSuccess, cell.Resources{}, "more than 65536 bytes"},
-		"is a stranger": {`stat -c %a "$FAIRLEAD_USAGE_FILE" 2>/dev/null | grep -v 600 | sed 's/.*/calls=1/' >"$FAIRLEAD_USAGE_FILE"`, VerdictSuccess, cell.Resources{}, ""},
+		"told": {
+			`echo tokens=812 >"$FAIRLEAD_USAGE_FILE"; echo cpu_ms=0.6 >>"$FAIRLEAD_USAGE_FILE"`,
+			VerdictSuccess,
+			cell.Resources{cell.ResourceTokens: 812_000_000, cell.ResourceCPU: 600_000},
+			"",
+		},
+		"told, failed": {
+			`echo calls=1 >"$FAIRLEAD_USAGE_FILE"; exit 1`, VerdictFailure,
+			cell.Resources{cell.ResourceCalls: 1_000_000},
+			"",
+		},
+		"told, killed": {
+			`echo calls=1 >"$FAIRLEAD_USAGE_FILE"; kill -9 $$`, VerdictFailure,
+			cell.Resources{cell.ResourceCalls: 1_000_000},
+			"",
+		},
+		"nothing": {"true", VerdictSuccess, cell.Resources{}, ""},
+		"removed": {`rm "$FAIRLEAD_USAGE_FILE"`, VerdictSuccess, cell.Resources{}, ""},
+		"no resource": {
+			`echo gpu=1 >"$FAIRLEAD_USAGE_FILE"`, VerdictSuccess,
+			cell.Resources{},
+			`"gpu" is not a resource`,
+		},
+		"far too much": {
+			`head -c 70000 /dev/zero >"$FAIRLEAD_USAGE_FILE"`, VerdictSuccess,
+			cell.Resources{},
+			"more than 65536 bytes",
+		},
+		"is a stranger": {
+			`stat -c %a "$FAIRLEAD_USAGE_FILE" 2>/dev/null | grep -v 600 | sed 's/.*/calls=1/' >"$FAIRLEAD_USAGE_FILE"`,
+			VerdictSuccess,
+			cell.Resources{},
+			"",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := runShell(t.Context(), t, c.line, execTask(client.Payload{}))
-			if out.Verdict != c.verdict || out.Used != c.want || (out.UsageFault == "") != (c.fault == "") || !strings.Contains(out.UsageFault, c.fault) {
+			if out.Verdict != c.verdict || out.Used != c.want ||
+				(out.UsageFault == "") != (c.fault == "") ||
+				!strings.Contains(out.UsageFault, c.fault) {
 				t.Errorf("%+v", out)
 			}
 		})
@@ -272,7 +344,8 @@ func TestExecUsage(t *testing.T) {
 		t.Errorf("%d files are left, %v", len(left), err)
 	}
 	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "nowhere")) // the program runs all the same
-	if out := runShell(t.Context(), t, `test -z "$FAIRLEAD_USAGE_FILE"`, execTask(client.Payload{})); out.Verdict != VerdictSuccess {
+	out := runShell(t.Context(), t, `test -z "$FAIRLEAD_USAGE_FILE"`, execTask(client.Payload{}))
+	if out.Verdict != VerdictSuccess {
 		t.Errorf("%+v", out)
 	}
 }
@@ -283,10 +356,16 @@ func TestExecCheckpointsAndYields(t *testing.T) {
 		line, last, stored string
 		verdict            Verdict
 	}{
-		"yields when asked": {count + `until [ -e "$FAIRLEAD_YIELD_FILE" ]; do sleep 0.05; done; exit 99`, "6\n", "7\n", VerdictRelease},
+		"yields when asked": {
+			count + `until [ -e "$FAIRLEAD_YIELD_FILE" ]; do sleep 0.05; done; exit 99`, "6\n",
+			"7\n", VerdictRelease,
+		},
 		"fails":             {count + "exit 1", "", "1\n", VerdictFailure},
 		"has no checkpoint": {"exit 99", "", "", VerdictFailure},
-		"writes too much":   {`head -c 20000 /dev/zero >"$FAIRLEAD_CHECKPOINT_FILE"; exit 99`, "6", "", VerdictFailure},
+		"writes too much": {
+			`head -c 20000 /dev/zero >"$FAIRLEAD_CHECKPOINT_FILE"; exit 99`, "6",
+			"", VerdictFailure,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			task := execTask(client.Payload{})

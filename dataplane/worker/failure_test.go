@@ -24,7 +24,9 @@ func TestFailuresKeepTheirCauses(t *testing.T) {
 		"last attempt": {func() error { return io.EOF }, true, true},
 		"throttled":    {func() error { return RetryAfter(io.EOF, time.Second) }, true, false},
 		"panic":        {func() error { panic(io.EOF) }, false, false},
-		"joined fatal": {func() error { return errors.Join(io.ErrNoProgress, Fatal(io.EOF)) }, false, true},
+		"joined fatal": {
+			func() error { return errors.Join(io.ErrNoProgress, Fatal(io.EOF)) }, false, true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
@@ -37,7 +39,9 @@ func TestFailuresKeepTheirCauses(t *testing.T) {
 				return a
 			}
 			s := newSession(Config{
-				Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: watch})),
+				Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{
+					ReplaceAttr: watch,
+				})),
 				OnFailure: func(_ context.Context, f Failure) {
 					got = f
 					panic("a broken hook")
@@ -56,13 +60,15 @@ func TestFailuresKeepTheirCauses(t *testing.T) {
 			if !errors.Is(got.Err, io.EOF) || got.Final != c.final || task.LastAttempt != c.last {
 				t.Errorf("the hook got %+v", got)
 			}
-			a, result := &attempt{lease: lease, report: reportOf(lease, out)}, &fairleadv1.OutcomeResult{}
+			a := &attempt{lease: lease, report: reportOf(lease, out)}
+			result := &fairleadv1.OutcomeResult{}
 			a.report.cause = task.err
 			if c.final {
 				result.State = fairleadv1.JobState_JOB_STATE_FAILED
 			}
 			s.logOutcome(note{a, result})
-			if !errors.Is(logged, io.EOF) || strings.Contains(log.String(), "level=ERROR") != c.final {
+			if !errors.Is(logged, io.EOF) ||
+				strings.Contains(log.String(), "level=ERROR") != c.final {
 				t.Errorf("the log has %s", &log)
 			}
 		})

@@ -82,7 +82,8 @@ func (c *fakeCell) add(n int, change func(i int, l *fairleadv1.JobLease)) {
 	for i := range n {
 		id := fmt.Sprintf("job-%04d", len(c.jobs))
 		l := &fairleadv1.JobLease{
-			JobId: id, Tenant: "acme", Operation: "op", Class: fairleadv1.Class_CLASS_BATCH, ExecutionTimeout: durationpb.New(time.Hour),
+			JobId: id, Tenant: "acme", Operation: "op", Class: fairleadv1.Class_CLASS_BATCH,
+			ExecutionTimeout: durationpb.New(time.Hour),
 		}
 		if change != nil {
 			change(i, l)
@@ -107,18 +108,24 @@ func (c *fakeCell) faultLocked(call string) fault {
 	return c.fault(call, c.calls)
 }
 
-func errLost() error { return connect.NewError(connect.CodeUnavailable, fmt.Errorf("connection lost")) }
+func errLost() error {
+	return connect.NewError(connect.CodeUnavailable, fmt.Errorf("connection lost"))
+}
 
 func (c *fakeCell) sessionLocked(id string) *fakeSession {
 	if c.session == nil || c.session.id != id {
-		c.session = &fakeSession{id: id, grants: make(map[string]grantedBy), seen: make(map[string]int64)}
+		c.session = &fakeSession{
+			id: id, grants: make(map[string]grantedBy), seen: make(map[string]int64),
+		}
 		c.session.replies = make(map[int64]*fairleadv1.ReportResponse)
 	}
 	return c.session
 }
 
 // Lease implements worker.proto.
-func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (c *fakeCell) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refuse != nil {
@@ -132,7 +139,8 @@ func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fa
 	s.capacity = int(req.GetSlots() + req.GetPrefetch())
 	switch {
 	case req.GetSequence() < s.leaseSeq: // abandoned by the worker, and overtaken in transit
-		return nil, connect.NewError(connect.CodeAborted, fmt.Errorf("lease %d came after %d", req.GetSequence(), s.leaseSeq))
+		return nil, connect.NewError(connect.CodeAborted,
+			fmt.Errorf("lease %d came after %d", req.GetSequence(), s.leaseSeq))
 	case req.GetSequence() > s.leaseSeq: // the calls in between were lost
 		s.leaseSeq, s.leaseAnswer = req.GetSequence(), nil
 		c.reconcileLocked(s, req)
@@ -140,7 +148,8 @@ func (c *fakeCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fa
 	deadline := time.NewTimer(req.GetWait().AsDuration())
 	defer deadline.Stop()
 	for s.leaseAnswer == nil {
-		leases := c.grantLocked(s, cmp.Or(int(req.GetMaxJobs()), s.capacity), grantedBy{lease: req.GetSequence()}, req.GetLeaseDuration().AsDuration())
+		leases := c.grantLocked(s, cmp.Or(int(req.GetMaxJobs()), s.capacity),
+			grantedBy{lease: req.GetSequence()}, req.GetLeaseDuration().AsDuration())
 		if len(leases) > 0 || c.emptyNow {
 			s.leaseAnswer = &fairleadv1.LeaseResponse{Leases: leases, Session: s.id}
 			break
@@ -176,7 +185,8 @@ func (c *fakeCell) reconcileLocked(s *fakeSession, req *fairleadv1.LeaseRequest)
 		named[ref.GetToken()] = true
 	}
 	for token, g := range s.grants {
-		delivered := g.lease > 0 && g.lease < req.GetSequence() || g.report > 0 && g.report <= req.GetReportSequence()
+		delivered := g.lease > 0 && g.lease < req.GetSequence() ||
+			g.report > 0 && g.report <= req.GetReportSequence()
 		if delivered && !named[token] && g.job.leased && g.job.lease.GetToken() == token {
 			g.job.freed++
 			c.freeLocked(s, g.job)
@@ -191,10 +201,14 @@ func (c *fakeCell) freeLocked(s *fakeSession, j *fakeJob) {
 	c.wakeLocked()
 }
 
-func (c *fakeCell) grantLocked(s *fakeSession, most int, by grantedBy, duration time.Duration) []*fairleadv1.JobLease {
+func (c *fakeCell) grantLocked(
+	s *fakeSession, most int, by grantedBy, duration time.Duration,
+) []*fairleadv1.JobLease {
 	var leases []*fairleadv1.JobLease
 	for len(leases) < most && len(s.grants) < s.capacity {
-		i := slices.IndexFunc(c.ready, func(j *fakeJob) bool { return c.offered == nil || slices.Contains(c.offered, j.lease.GetOperation()) })
+		i := slices.IndexFunc(c.ready, func(j *fakeJob) bool {
+			return c.offered == nil || slices.Contains(c.offered, j.lease.GetOperation())
+		})
 		if i < 0 {
 			break
 		}
@@ -216,14 +230,18 @@ func (c *fakeCell) grantLocked(s *fakeSession, most int, by grantedBy, duration 
 
 func cloneLease(l *fairleadv1.JobLease) *fairleadv1.JobLease {
 	return &fairleadv1.JobLease{
-		JobId: l.GetJobId(), Token: l.GetToken(), Tenant: l.GetTenant(), Operation: l.GetOperation(), Class: l.GetClass(),
-		Payload: l.GetPayload(), Attempt: l.GetAttempt(), Labels: l.GetLabels(), ExecutionTimeout: l.GetExecutionTimeout(),
-		LeaseDuration: l.GetLeaseDuration(), Traceparent: l.GetTraceparent(), AttemptsMax: l.GetAttemptsMax(), AttemptsFailed: l.GetAttemptsFailed(),
+		JobId: l.GetJobId(), Token: l.GetToken(), Tenant: l.GetTenant(),
+		Operation: l.GetOperation(), Class: l.GetClass(), Payload: l.GetPayload(),
+		Attempt: l.GetAttempt(), Labels: l.GetLabels(), ExecutionTimeout: l.GetExecutionTimeout(),
+		LeaseDuration: l.GetLeaseDuration(), Traceparent: l.GetTraceparent(),
+		AttemptsMax: l.GetAttemptsMax(), AttemptsFailed: l.GetAttemptsFailed(),
 	}
 }
 
 // Report implements worker.proto.
-func (c *fakeCell) Report(_ context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (c *fakeCell) Report(
+	_ context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refuse != nil {
@@ -256,14 +274,18 @@ func (c *fakeCell) Report(_ context.Context, req *fairleadv1.ReportRequest) (*fa
 	return answer, nil
 }
 
-func (c *fakeCell) applyLocked(s *fakeSession, req *fairleadv1.ReportRequest) *fairleadv1.ReportResponse {
+func (c *fakeCell) applyLocked(
+	s *fakeSession, req *fairleadv1.ReportRequest,
+) *fairleadv1.ReportResponse {
 	answer := &fairleadv1.ReportResponse{}
 	if len(req.GetOutcomes()) > reportOutcomesMax {
-		c.violations = append(c.violations, fmt.Sprintf("%d outcomes in a report", len(req.GetOutcomes())))
+		c.violations = append(c.violations,
+			fmt.Sprintf("%d outcomes in a report", len(req.GetOutcomes())))
 	}
 	for _, o := range req.GetOutcomes() {
 		if first, ok := s.seen[o.GetToken()]; ok {
-			c.violations = append(c.violations, fmt.Sprintf("%s answered for in reports %d and %d", o.GetToken(), first, req.GetSequence()))
+			c.violations = append(c.violations, fmt.Sprintf("%s answered for in reports %d and %d",
+				o.GetToken(), first, req.GetSequence()))
 		}
 		s.seen[o.GetToken()] = req.GetSequence()
 		answer.Results = append(answer.Results, c.outcomeLocked(s, o))
@@ -274,7 +296,9 @@ func (c *fakeCell) applyLocked(s *fakeSession, req *fairleadv1.ReportRequest) *f
 		if j.leased && j.lease.GetToken() == e.GetToken() {
 			j.expires = time.Now().Add(j.lease.GetLeaseDuration().AsDuration())
 		} else {
-			answer.Cancels = append(answer.Cancels, &fairleadv1.LeaseRef{JobId: e.GetJobId(), Token: e.GetToken()})
+			answer.Cancels = append(answer.Cancels, &fairleadv1.LeaseRef{
+				JobId: e.GetJobId(), Token: e.GetToken(),
+			})
 		}
 	}
 	answer.Leases = c.grantLocked(s, int(req.GetMaxJobs()), grantedBy{report: req.GetSequence()}, 0)
@@ -284,7 +308,9 @@ func (c *fakeCell) applyLocked(s *fakeSession, req *fairleadv1.ReportRequest) *f
 func (c *fakeCell) outcomeLocked(s *fakeSession, o *fairleadv1.Outcome) *fairleadv1.OutcomeResult {
 	j := c.jobs[o.GetJobId()]
 	if !j.leased || j.lease.GetToken() != o.GetToken() {
-		return &fairleadv1.OutcomeResult{Rejection: &fairleadv1.Rejection{Code: "aborted", Reason: "LEASE_GONE"}}
+		return &fairleadv1.OutcomeResult{
+			Rejection: &fairleadv1.Rejection{Code: "aborted", Reason: "LEASE_GONE"},
+		}
 	}
 	j.outcomes = append(j.outcomes, o)
 	if o.GetRelease() != nil {

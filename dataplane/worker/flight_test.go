@@ -77,7 +77,8 @@ func TestShortAnswersOpenNoLease(t *testing.T) {
 			})
 		time.Sleep(20 * roundTrip)
 		if st := r.worker.Stats(); st.LeaseCalls > 2 || st.ReportCalls < 10 {
-			t.Errorf("%d Leases and %d Reports, want at most 2 and at least 10", st.LeaseCalls, st.ReportCalls)
+			t.Errorf("%d Leases and %d Reports, want at most 2 and at least 10",
+				st.LeaseCalls, st.ReportCalls)
 		}
 		mustStop(t, r)
 	})

@@ -26,17 +26,21 @@ func TestIterateYieldsBeforeItsTimeout(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &checkpointCell{fakeCell: newFakeCell()}
-			c.add(1, func(_ int, l *fairleadv1.JobLease) { l.ExecutionTimeout = durationpb.New(timeout) })
+			c.add(1, func(_ int, l *fairleadv1.JobLease) {
+				l.ExecutionTimeout = durationpb.New(timeout)
+			})
 			step := func(_ context.Context, i int) (int, bool, error) {
 				time.Sleep(tt.step)
 				return i + tt.stride, i == 100, nil
 			}
-			r := start(t, c, Config{}, func(ctx context.Context, task *Task) (client.Payload, error) {
-				return client.Payload{}, Iterate(ctx, task, 0, step)
-			})
+			r := start(t, c, Config{},
+				func(ctx context.Context, task *Task) (client.Payload, error) {
+					return client.Payload{}, Iterate(ctx, task, 0, step)
+				})
 			time.Sleep(15 * time.Minute)
 			mustStop(t, r)
-			if st := r.worker.Stats(); (st.Failed > 0) != tt.timesOut || st.Failed+st.Succeeded == 0 {
+			st := r.worker.Stats()
+			if (st.Failed > 0) != tt.timesOut || st.Failed+st.Succeeded == 0 {
 				t.Errorf("%s: stats %+v", name, st)
 			}
 		})

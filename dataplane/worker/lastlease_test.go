@@ -48,7 +48,8 @@ func TestDrainReleasesUndeliveredLeases(t *testing.T) {
 			err := r.stop()
 			took, leased := time.Since(began), c.tally().leased
 			if err != nil || took != tt.took || leased != tt.leased {
-				t.Errorf("%s: the drain took %v, left %d leases and returned %v", name, took, leased, err)
+				t.Errorf("%s: the drain took %v, left %d leases and returned %v",
+					name, took, leased, err)
 			}
 		})
 	}

@@ -15,16 +15,24 @@ func TestWantsLease(t *testing.T) {
 		change func(l *ledger)
 		want   bool
 	}{
-		"nothing held":                     {want: true},
-		"some room":                        {held: 2, want: true},
-		"no capacity":                      {held: 3},
-		"one is open":                      {change: func(l *ledger) { l.leasing = true }},
-		"draining":                         {change: func(l *ledger) { l.draining = true }},
-		"a Report will ask":                {held: 2, ended: 1},
-		"a Report asks":                    {held: 2, change: func(l *ledger) { l.reports.open(0, 1) }},
-		"a Report does not ask":            {held: 2, change: func(l *ledger) { l.reports.open(0, 0) }, want: true},
-		"the last Report brought nothing":  {held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true},
-		"nothing, but no capacity is left": {held: 3, ended: 1, change: func(l *ledger) { l.starved = true }},
+		"nothing held":      {want: true},
+		"some room":         {held: 2, want: true},
+		"no capacity":       {held: 3},
+		"one is open":       {change: func(l *ledger) { l.leasing = true }},
+		"draining":          {change: func(l *ledger) { l.draining = true }},
+		"a Report will ask": {held: 2, ended: 1},
+		"a Report asks": {held: 2, change: func(l *ledger) {
+			l.reports.open(0, 1)
+		}},
+		"a Report does not ask": {
+			held: 2, change: func(l *ledger) { l.reports.open(0, 0) }, want: true,
+		},
+		"the last Report brought nothing": {
+			held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true,
+		},
+		"nothing, but no capacity is left": {held: 3, ended: 1, change: func(l *ledger) {
+			l.starved = true
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLedger(3)
@@ -76,10 +84,12 @@ func TestRevokedLeasesAreReported(t *testing.T) {
 // A recalled job is released if it has not started, and otherwise continues.
 func TestRecall(t *testing.T) {
 	l := newLedger(3)
-	l.grant([]*fairleadv1.JobLease{{JobId: "a"}, {JobId: "b"}, {JobId: "c"}}, time.Time{}, time.Minute)
+	l.grant([]*fairleadv1.JobLease{{JobId: "a"}, {JobId: "b"}, {JobId: "c"}},
+		time.Time{}, time.Minute)
 	running := l.next(time.Time{})
 	for id, want := range map[string]bool{"a": false, "b": true, "none": false} {
-		if l.recall(&fairleadv1.LeaseRef{JobId: id}) != want || l.recall(&fairleadv1.LeaseRef{JobId: id}) {
+		if l.recall(&fairleadv1.LeaseRef{JobId: id}) != want ||
+			l.recall(&fairleadv1.LeaseRef{JobId: id}) {
 			t.Errorf("%s was handed back: %v", id, !want)
 		}
 	}

@@ -69,7 +69,8 @@ func TestUnable(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w, err := New(Config{Service: offering{c}, Slots: 4, Logger: log.logger(slog.LevelInfo)}, reg)
+		w, err := New(Config{Service: offering{c}, Slots: 4, Logger: log.logger(slog.LevelInfo)},
+			reg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +98,8 @@ func TestUnable(t *testing.T) {
 			}
 		}
 		c.mu.Unlock()
-		if log.count("cannot run the operation") != 1 || log.count("can run the operation again") != 0 {
+		if log.count("cannot run the operation") != 1 ||
+			log.count("can run the operation again") != 0 {
 			t.Errorf("log:\n%s", log.lines.String())
 		}
 		set(false)
@@ -112,7 +114,9 @@ func TestUnable(t *testing.T) {
 // offering is a cell that grants jobs of the operations that are offered only.
 type offering struct{ *fakeCell }
 
-func (o offering) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (o offering) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	o.offer(req.GetOperations())
 	return o.fakeCell.Lease(ctx, req)
 }
@@ -124,13 +128,14 @@ func TestOperationRecoversWithLongJobs(t *testing.T) {
 		c.add(20, nil)
 		var broken atomic.Bool
 		broken.Store(true)
-		r := start(t, c, Config{Slots: 8, Prefetch: -1}, func(ctx context.Context, _ *Task) (client.Payload, error) {
-			if broken.Load() {
-				return client.Payload{}, Unable(errors.New("no such program"))
-			}
-			time.Sleep(time.Hour)
-			return client.Payload{}, ctx.Err()
-		})
+		r := start(t, c, Config{Slots: 8, Prefetch: -1},
+			func(ctx context.Context, _ *Task) (client.Payload, error) {
+				if broken.Load() {
+					return client.Payload{}, Unable(errors.New("no such program"))
+				}
+				time.Sleep(time.Hour)
+				return client.Payload{}, ctx.Err()
+			})
 		time.Sleep(time.Minute)
 		broken.Store(false)
 		time.Sleep(unableDelayMax + 2*ableAfter)
@@ -175,7 +180,10 @@ func TestFailedAttemptsAreLogged(t *testing.T) {
 			if log.count("attempt failed") != 1 || log.count("attempt succeeded") != successes {
 				t.Errorf("log:\n%s", log.lines.String())
 			}
-			for _, want := range []string{"job=job-0001 tenant=acme operation=op attempt=\"2 of 5\"", `error="the disk\nis very `, `full"`} {
+			for _, want := range []string{
+				"job=job-0001 tenant=acme operation=op attempt=\"2 of 5\"",
+				`error="the disk\nis very `, `full"`,
+			} {
 				if log.count(want) != 1 {
 					t.Errorf("no %q in the log:\n%s", want, log.lines.String())
 				}
@@ -189,10 +197,11 @@ func TestHalt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(3, nil)
-		r := start(t, c, Config{Slots: 3, DrainTimeout: time.Hour}, func(ctx context.Context, _ *Task) (client.Payload, error) {
-			<-ctx.Done()
-			return client.Payload{}, context.Cause(ctx)
-		})
+		r := start(t, c, Config{Slots: 3, DrainTimeout: time.Hour},
+			func(ctx context.Context, _ *Task) (client.Payload, error) {
+				<-ctx.Done()
+				return client.Payload{}, context.Cause(ctx)
+			})
 		synctest.Wait()
 		r.cancel()
 		time.Sleep(time.Minute)

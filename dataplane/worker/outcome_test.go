@@ -26,15 +26,31 @@ func TestVerdicts(t *testing.T) {
 		err    error
 		want   Outcome
 	}{
-		"no result":            {want: Outcome{Verdict: VerdictSuccess}},
-		"error":                {err: boom, want: Outcome{Verdict: VerdictFailure, Error: "boom"}},
-		"fatal":                {err: Fatal(boom), want: Outcome{Verdict: VerdictFailure, Error: "boom", Fatal: true}},
-		"fatal, wrapped":       {err: fmt.Errorf("x: %w", Fatal(boom)), want: Outcome{Verdict: VerdictFailure, Error: "x: boom", Fatal: true}},
-		"fatal nil":            {err: Fatal(nil), want: Outcome{Verdict: VerdictFailure, Error: "unspecified error", Fatal: true}},
-		"retry after":          {err: RetryAfter(boom, minute), want: Outcome{Verdict: VerdictFailure, Error: "boom", RetryAfter: &minute}},
-		"snooze":               {err: Snooze(minute), want: Outcome{Verdict: VerdictRelease, Delay: minute}},
+		"no result": {want: Outcome{Verdict: VerdictSuccess}},
+		"error":     {err: boom, want: Outcome{Verdict: VerdictFailure, Error: "boom"}},
+		"fatal": {
+			err: Fatal(boom), want: Outcome{Verdict: VerdictFailure, Error: "boom", Fatal: true},
+		},
+		"fatal, wrapped": {
+			err:  fmt.Errorf("x: %w", Fatal(boom)),
+			want: Outcome{Verdict: VerdictFailure, Error: "x: boom", Fatal: true},
+		},
+		"fatal nil": {
+			err:  Fatal(nil),
+			want: Outcome{Verdict: VerdictFailure, Error: "unspecified error", Fatal: true},
+		},
+		"retry after": {
+			err:  RetryAfter(boom, minute),
+			want: Outcome{Verdict: VerdictFailure, Error: "boom", RetryAfter: &minute},
+		},
+		"snooze": {
+			err: Snooze(minute), want: Outcome{Verdict: VerdictRelease, Delay: minute},
+		},
 		"snooze into the past": {err: Snooze(-minute), want: Outcome{Verdict: VerdictRelease}},
-		"own cancellation":     {err: context.Canceled, want: Outcome{Verdict: VerdictFailure, Error: "context canceled"}},
+		"own cancellation": {
+			err:  context.Canceled,
+			want: Outcome{Verdict: VerdictFailure, Error: "context canceled"},
+		},
 		"result too large": {
 			result: client.Bytes("", make([]byte, ResultBytesHard+1)),
 			want: Outcome{
@@ -44,17 +60,22 @@ func TestVerdicts(t *testing.T) {
 		},
 		"result without JSON form": {
 			result: client.JSON(make(chan int)),
-			want: Outcome{Verdict: VerdictFailure, Fatal: true, Error: "result: invalid_argument: payload cannot be encoded as JSON: " +
-				"json: unsupported type: chan int: give a value that encoding/json accepts"},
+			want: Outcome{
+				Verdict: VerdictFailure, Fatal: true,
+				Error: "result: invalid_argument: payload cannot be encoded as JSON: " +
+					"json: unsupported type: chan int: give a value that encoding/json accepts",
+			},
 		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			got := outcomeOf(tt.result, tt.err, nil, &Task{})
-			if (got.RetryAfter == nil) != (tt.want.RetryAfter == nil) || got.RetryAfter != nil && *got.RetryAfter != *tt.want.RetryAfter {
+			if (got.RetryAfter == nil) != (tt.want.RetryAfter == nil) ||
+				got.RetryAfter != nil && *got.RetryAfter != *tt.want.RetryAfter {
 				t.Errorf("RetryAfter %v, want %v", got.RetryAfter, tt.want.RetryAfter)
 			}
-			if got.Verdict != tt.want.Verdict || got.Error != tt.want.Error || got.Fatal != tt.want.Fatal || got.Delay != tt.want.Delay {
+			if got.Verdict != tt.want.Verdict || got.Error != tt.want.Error ||
+				got.Fatal != tt.want.Fatal || got.Delay != tt.want.Delay {
 				t.Errorf("outcome %+v, want %+v", got, tt.want)
 			}
 			p := got.proto(cloneLease(nil)) // every verdict has a wire form
@@ -86,9 +107,17 @@ func TestTypedHandlers(t *testing.T) {
 	HandleResult(reg, "double", func(_ context.Context, job *Job[invoice]) (invoice, error) {
 		return invoice{2 * job.Args.Number}, nil
 	})
-	HandleResult(reg, "exact", func(_ context.Context, job *Job[json.RawMessage]) (json.RawMessage, error) { return job.Args, nil })
-	HandleResult(reg, "bytes", func(_ context.Context, job *Job[[]byte]) ([]byte, error) { return append(job.Args, '!'), nil })
-	HandleResult(reg, "payload", func(_ context.Context, job *Job[client.Payload]) (client.Payload, error) { return job.Args, nil })
+	HandleResult(reg, "exact",
+		func(_ context.Context, job *Job[json.RawMessage]) (json.RawMessage, error) {
+			return job.Args, nil
+		})
+	HandleResult(reg, "bytes", func(_ context.Context, job *Job[[]byte]) ([]byte, error) {
+		return append(job.Args, '!'), nil
+	})
+	HandleResult(reg, "payload",
+		func(_ context.Context, job *Job[client.Payload]) (client.Payload, error) {
+			return job.Args, nil
+		})
 	Handle(reg, "none", func(_ context.Context, job *Job[*invoice]) error {
 		if job.Args != nil {
 			return errors.New("no payload decodes as null")
@@ -102,22 +131,34 @@ func TestTypedHandlers(t *testing.T) {
 		want    string // body of the result, or the failure
 		content string
 	}{
-		"struct":          {"double", client.JSON(invoice{21}), `{"number":42}`, client.ContentTypeJSON},
-		"exact text":      {"exact", client.JSON(json.RawMessage(large)), large, client.ContentTypeJSON},
-		"bytes":           {"bytes", client.Bytes("text/csv", []byte("a,b")), "a,b!", client.ContentTypeBytes},
-		"text of JSON":    {"bytes", client.JSON([]int{1}), "[1]!", client.ContentTypeBytes},
-		"any payload":     {"payload", client.Bytes("text/csv", []byte("a,b")), "a,b", "text/csv"},
-		"nothing":         {"none", client.Payload{}, "", ""},
-		"does not fit":    {"double", client.JSON("x"), "payload does not fit worker.invoice", ""},
-		"not JSON":        {"double", client.Bytes("text/csv", nil), "payload is text/csv, not JSON", ""},
-		"unknown":         {"other", client.Payload{}, "no handler for operation other", ""},
-		"is not overread": {"exact", client.JSON(json.RawMessage(`{"n":1} x`)), "payload is not a JSON document", ""},
+		"struct": {
+			"double", client.JSON(invoice{21}), `{"number":42}`, client.ContentTypeJSON,
+		},
+		"exact text": {
+			"exact", client.JSON(json.RawMessage(large)), large, client.ContentTypeJSON,
+		},
+		"bytes": {
+			"bytes", client.Bytes("text/csv", []byte("a,b")), "a,b!", client.ContentTypeBytes,
+		},
+		"text of JSON": {"bytes", client.JSON([]int{1}), "[1]!", client.ContentTypeBytes},
+		"any payload":  {"payload", client.Bytes("text/csv", []byte("a,b")), "a,b", "text/csv"},
+		"nothing":      {"none", client.Payload{}, "", ""},
+		"does not fit": {"double", client.JSON("x"), "payload does not fit worker.invoice", ""},
+		"not JSON": {
+			"double", client.Bytes("text/csv", nil), "payload is text/csv, not JSON", "",
+		},
+		"unknown": {"other", client.Payload{}, "no handler for operation other", ""},
+		"is not overread": {
+			"exact", client.JSON(json.RawMessage(`{"n":1} x`)),
+			"payload is not a JSON document", "",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := Execute(t.Context(), reg, &Task{Operation: tt.op, Payload: tt.payload})
 			if got.Verdict == VerdictSuccess {
 				if string(got.Result.Body()) != tt.want || got.Result.ContentType() != tt.content {
-					t.Errorf("result %s %q, want %s %q", got.Result.ContentType(), got.Result.Body(), tt.content, tt.want)
+					t.Errorf("result %s %q, want %s %q",
+						got.Result.ContentType(), got.Result.Body(), tt.content, tt.want)
 				}
 			} else if !strings.Contains(got.Error, tt.want) || tt.want == "" || got.Fatal {
 				t.Errorf("outcome %+v, want %q", got, tt.want)
@@ -142,7 +183,9 @@ func TestRegistryRejects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			reg := NewRegistry()
 			for i := range tt.before {
-				Handle(reg, fmt.Sprintf("op-%d", i), func(context.Context, *Job[int]) error { return nil })
+				Handle(reg, fmt.Sprintf("op-%d", i), func(context.Context, *Job[int]) error {
+					return nil
+				})
 			}
 			if err := reg.Add(tt.op, tt.h); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("Add = %v, want %q", err, tt.want)
@@ -162,7 +205,10 @@ func TestMiddlewareIsOutermostFirst(t *testing.T) {
 		}
 	}
 	reg := NewRegistry()
-	Handle(reg, "op", func(context.Context, *Job[any]) error { trace = append(trace, "handler"); return nil })
+	Handle(reg, "op", func(context.Context, *Job[any]) error {
+		trace = append(trace, "handler")
+		return nil
+	})
 	Execute(t.Context(), reg, &Task{Operation: "op"}, mark("a"), mark("b"))
 	if got := strings.Join(trace, " "); got != "a b handler" {
 		t.Errorf("ran %s", got)
@@ -183,7 +229,8 @@ func TestExecuteTimesOut(t *testing.T) {
 			return ctx.Err()
 		})
 		got := Execute(t.Context(), reg, &Task{Operation: "op", ExecutionTimeout: time.Second})
-		if got.Error != "execution timeout of 1s: context deadline exceeded" || got.RunTime != time.Second {
+		if got.Error != "execution timeout of 1s: context deadline exceeded" ||
+			got.RunTime != time.Second {
 			t.Errorf("outcome %+v", got)
 		}
 	})

@@ -63,7 +63,8 @@ func TestPrefetchFollowsThePaceOfJobs(t *testing.T) {
 				time.Sleep(85 * time.Millisecond)
 				st := r.worker.Stats()
 				if st.Prefetch != tt.want || c.capacity() != 8+tt.want || st.Released > 0 {
-					t.Errorf("want prefetch %d; announced capacity %d, %+v", tt.want, c.capacity(), st)
+					t.Errorf("want prefetch %d; announced capacity %d, %+v",
+						tt.want, c.capacity(), st)
 				}
 				mustStop(t, r)
 			})

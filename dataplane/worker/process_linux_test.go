@@ -60,7 +60,8 @@ func victim(ctx context.Context) error {
 		go func() { _, _ = h(ctx, execTask(client.Payload{})) }()
 	}
 	var pids []int
-	if !poll(func() bool { pids = descendants(os.Getpid()); return len(pids) == 3*3+1 }) { // and the watcher
+	// and the watcher
+	if !poll(func() bool { pids = descendants(os.Getpid()); return len(pids) == 3*3+1 }) {
 		return fmt.Errorf("there are %d processes", len(pids))
 	}
 	children.starting.Lock() // waits until the watcher knows every program
@@ -149,7 +150,8 @@ func reaper(ctx context.Context) error {
 	for range 8 {
 		group.Go(func() {
 			for range 5 {
-				if _, err := h(ctx, execTask(client.Payload{})); err == nil || err.Error() != "exit status 3" {
+				_, err := h(ctx, execTask(client.Payload{}))
+				if err == nil || err.Error() != "exit status 3" {
 					mu.Lock()
 					wrong = append(wrong, fmt.Errorf("a program ended with %w", err))
 					mu.Unlock()
@@ -206,21 +208,27 @@ func TestExecUnable(t *testing.T) {
 		{"half written", write("\x7fELF\x02", 0o755), "exec format error"},
 		{"without its interpreter", write("#!/no/such/shell\n", 0o755), "no such file"},
 		{"there again", write(script, 0o755), ""},
-		{"a folder", func(t *testing.T) { _ = os.Remove(file); _ = os.Mkdir(file, 0o755) }, "is a directory"},
+		{
+			"a folder", func(t *testing.T) { _ = os.Remove(file); _ = os.Mkdir(file, 0o755) },
+			"is a directory",
+		},
 		{"gone", func(*testing.T) { _ = os.Remove(file) }, "no such file"},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			step.do(t)
 			out := Execute(t.Context(), reg, execTask(client.Payload{}))
-			if step.unable == "" && (out.Verdict != VerdictSuccess || string(out.Result.Body()) != "done\n") ||
-				step.unable != "" && (out.Verdict != VerdictRelease || !strings.Contains(out.Unable, step.unable)) {
+			if step.unable == "" &&
+				(out.Verdict != VerdictSuccess || string(out.Result.Body()) != "done\n") ||
+				step.unable != "" &&
+					(out.Verdict != VerdictRelease || !strings.Contains(out.Unable, step.unable)) {
 				t.Errorf("%+v", out)
 			}
 		})
 	}
 	t.Run("written over while it runs", func(t *testing.T) {
 		write("#!/bin/sh\necho 'exit 1' >>$0\n", 0o755)(t)
-		if out := Execute(t.Context(), reg, execTask(client.Payload{})); out.Verdict != VerdictRelease || !strings.Contains(out.Unable, "replaced while it ran") {
+		out := Execute(t.Context(), reg, execTask(client.Payload{}))
+		if out.Verdict != VerdictRelease || !strings.Contains(out.Unable, "replaced while it ran") {
 			t.Errorf("%+v", out)
 		}
 		if out := Execute(t.Context(), reg, execTask(client.Payload{})); out.Verdict == VerdictSuccess {
@@ -237,7 +245,8 @@ func TestExecUnable(t *testing.T) {
 		if _, err := io.WriteString(f, script); err != nil {
 			t.Fatal(err)
 		}
-		if out := Execute(t.Context(), reg, execTask(client.Payload{})); !strings.Contains(out.Unable, "text file busy") {
+		out := Execute(t.Context(), reg, execTask(client.Payload{}))
+		if !strings.Contains(out.Unable, "text file busy") {
 			t.Errorf("%+v", out)
 		}
 	})
@@ -245,11 +254,15 @@ func TestExecUnable(t *testing.T) {
 
 func TestStartError(t *testing.T) {
 	for err, unable := range map[error]bool{
-		syscall.EMFILE: true, syscall.ENFILE: true, syscall.EAGAIN: true, syscall.ENOMEM: true, syscall.EACCES: true, syscall.EIO: true,
+		syscall.EMFILE: true, syscall.ENFILE: true, syscall.EAGAIN: true, syscall.ENOMEM: true,
+		syscall.EACCES: true, syscall.EIO: true,
 		syscall.E2BIG: false, errors.New("environment variable contains NUL"): false,
 	} {
-		out := outcomeOf(client.Payload{}, startError(&os.PathError{Op: "fork/exec", Path: "x", Err: err}), nil, execTask(client.Payload{}))
-		if (out.Verdict == VerdictRelease) != unable || (out.Unable != "") != unable || errors.Is(startError(err), ErrUnable) != unable {
+		out := outcomeOf(client.Payload{},
+			startError(&os.PathError{Op: "fork/exec", Path: "x", Err: err}), nil,
+			execTask(client.Payload{}))
+		if (out.Verdict == VerdictRelease) != unable || (out.Unable != "") != unable ||
+			errors.Is(startError(err), ErrUnable) != unable {
 			t.Errorf("%v: %+v", err, out)
 		}
 	}
@@ -258,7 +271,9 @@ func TestStartError(t *testing.T) {
 // A shell's exit code for a missing program uses no attempt, unless the program runs for other
 // jobs.
 func TestExecNotFoundCodes(t *testing.T) {
-	h, err := Exec(ExecConfig{Shell: `case $FAIRLEAD_JOB_ID in good) ;; bad) no-such-program ;; worse) "" ;; esac`})
+	h, err := Exec(ExecConfig{
+		Shell: `case $FAIRLEAD_JOB_ID in good) ;; bad) no-such-program ;; worse) "" ;; esac`,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,7 +327,8 @@ func TestExecExitsWithItsWorker(t *testing.T) {
 			if tt.drains {
 				time.AfterFunc(100*time.Millisecond, func() { close(e.draining) })
 			}
-			out := runShell(context.WithValue(t.Context(), shutdownKey{}, e), t, tt.line, execTask(client.Payload{}))
+			out := runShell(context.WithValue(t.Context(), shutdownKey{}, e), t, tt.line,
+				execTask(client.Payload{}))
 			if out.Verdict != tt.verdict {
 				t.Errorf("%+v", out)
 			}

@@ -55,10 +55,14 @@ func TestWhichOutcomesHaveALog(t *testing.T) {
 			map[string]string{labelKeepLog: "true"},
 			true,
 		},
-		"asked":   {func(_ context.Context, task *Task) error { task.KeepLog(); return nil }, nil, true},
+		"asked": {
+			func(_ context.Context, task *Task) error { task.KeepLog(); return nil }, nil, true,
+		},
 		"failure": {func(context.Context, *Task) error { return errors.New("no") }, nil, true},
 		"panic":   {func(context.Context, *Task) error { panic("no") }, nil, true},
-		"timeout": {func(ctx context.Context, _ *Task) error { <-ctx.Done(); return ctx.Err() }, nil, true},
+		"timeout": {
+			func(ctx context.Context, _ *Task) error { <-ctx.Done(); return ctx.Err() }, nil, true,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			reg := NewRegistry()
@@ -66,7 +70,9 @@ func TestWhichOutcomesHaveALog(t *testing.T) {
 				Logger(ctx).Debug("connecting", "host", "db-1")
 				return client.Payload{}, c.end(ctx, task)
 			})
-			out := Execute(t.Context(), reg, &Task{Operation: "op", Labels: c.labels, ExecutionTimeout: time.Minute})
+			out := Execute(t.Context(), reg, &Task{
+				Operation: "op", Labels: c.labels, ExecutionTimeout: time.Minute,
+			})
 			if strings.HasSuffix(out.Log.Text, "msg=connecting host=db-1\n") != c.kept ||
 				out.TimedOut != (name == "timeout") {
 				t.Errorf("%s: %+v", name, out)
@@ -115,13 +121,16 @@ func TestHungHandlerDeliversItsLog(t *testing.T) {
 	for _, bytesMax := range []int32{LogBytesDefault, 0} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &logCell{fakeCell: newFakeCell(), bytesMax: bytesMax}
-			c.add(1, func(_ int, l *fairleadv1.JobLease) { l.ExecutionTimeout = durationpb.New(40 * time.Second) })
-			free := make(chan struct{})
-			r := start(t, c, Config{Slots: 4}, func(_ context.Context, task *Task) (client.Payload, error) {
-				fmt.Fprint(task.LogWriter(), "locking")
-				<-free
-				return client.Payload{}, nil
+			c.add(1, func(_ int, l *fairleadv1.JobLease) {
+				l.ExecutionTimeout = durationpb.New(40 * time.Second)
 			})
+			free := make(chan struct{})
+			r := start(t, c, Config{Slots: 4},
+				func(_ context.Context, task *Task) (client.Payload, error) {
+					fmt.Fprint(task.LogWriter(), "locking")
+					<-free
+					return client.Payload{}, nil
+				})
 			time.Sleep(2 * time.Minute)
 			c.guard.Lock()
 			outcome := c.last // a release follows once the handler returns
@@ -138,7 +147,8 @@ func TestHungHandlerDeliversItsLog(t *testing.T) {
 			}
 			// It is sent once because it changed, and once more in case the leader has.
 			if fmt.Sprint(c.extended) != "[locking locking]" || !timedOut ||
-				!strings.HasPrefix(log, "locking\nThe handler is stuck at") || !strings.Contains(log, "tasklog_test.go") {
+				!strings.HasPrefix(log, "locking\nThe handler is stuck at") ||
+				!strings.Contains(log, "tasklog_test.go") {
 				t.Errorf("the extensions had %q, and the outcome is %v", c.extended, outcome)
 			}
 		})
@@ -149,11 +159,12 @@ func TestCancelledHandlerDeliversItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &logCell{fakeCell: newFakeCell(), bytesMax: LogBytesDefault}
 		c.add(1, nil)
-		r := start(t, c, Config{Slots: 1}, func(ctx context.Context, task *Task) (client.Payload, error) {
-			<-ctx.Done()
-			fmt.Fprint(task.LogWriter(), "rolled back")
-			return client.Payload{}, nil
-		})
+		r := start(t, c, Config{Slots: 1},
+			func(ctx context.Context, task *Task) (client.Payload, error) {
+				<-ctx.Done()
+				fmt.Fprint(task.LogWriter(), "rolled back")
+				return client.Payload{}, nil
+			})
 		time.Sleep(time.Second)
 		c.cancel("job-0000")
 		time.Sleep(time.Minute)
@@ -169,9 +180,11 @@ func TestHTTPLogsAFailedResponse(t *testing.T) {
 		http.Error(w, "no such invoice"+strings.Repeat(".", 1<<20), http.StatusInternalServerError)
 	}))
 	defer s.Close()
-	got := post(t, HTTPConfig{URL: s.URL + "/secret", AllowPlain: true, AllowPrivate: true}, postTask())
+	got := post(t,
+		HTTPConfig{URL: s.URL + "/secret", AllowPlain: true, AllowPrivate: true}, postTask())
 	status, body, _ := strings.Cut(got.Log.Text, "\n")
-	if !strings.Contains(status, "500 Internal Server Error after") || strings.Contains(status, "secret") ||
+	if !strings.Contains(status, "500 Internal Server Error after") ||
+		strings.Contains(status, "secret") ||
 		!strings.HasPrefix(body, "no such invoice") || strings.Contains(got.Error, "invoice") {
 		t.Errorf("the log is %.200q, and the error %q", got.Log.Text, got.Error)
 	}

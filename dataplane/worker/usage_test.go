@@ -36,7 +36,8 @@ func TestUse(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if err := Use(context.WithValue(ctx, t, 1), "cpu_ms", 0.6); err != nil { // a derived context works too
+		// a derived context works too
+		if err := Use(context.WithValue(ctx, t, 1), "cpu_ms", 0.6); err != nil {
 			t.Error(err)
 		}
 	}
@@ -53,16 +54,20 @@ func TestUse(t *testing.T) {
 		if out.Used != want || out.UsageFault != "" {
 			t.Errorf("%s: used %v, %q", name, out.Used, out.UsageFault)
 		}
-		if got := out.proto(cloneLease(nil)).GetResources(); !reflect.DeepEqual(got, map[string]float64{"tokens": 812, "cpu_ms": 0.6}) {
+		got := out.proto(cloneLease(nil)).GetResources()
+		if !reflect.DeepEqual(got, map[string]float64{"tokens": 812, "cpu_ms": 0.6}) {
 			t.Errorf("%s: reported %v", name, got)
 		}
 	}
-	if out := attemptOf(t, func(context.Context, *Task) (client.Payload, error) { return client.Payload{}, nil }); out.Used != (cell.Resources{}) ||
+	if out := attemptOf(t, func(context.Context, *Task) (client.Payload, error) {
+		return client.Payload{}, nil
+	}); out.Used != (cell.Resources{}) ||
 		out.proto(cloneLease(nil)).GetResources() != nil {
 		t.Errorf("nothing is %v", out.Used)
 	}
 	// Middleware can report usage on a handler's behalf.
-	out := attemptOf(t, func(context.Context, *Task) (client.Payload, error) { return client.Payload{}, nil },
+	out := attemptOf(t,
+		func(context.Context, *Task) (client.Payload, error) { return client.Payload{}, nil },
 		func(next HandlerFunc) HandlerFunc {
 			return func(ctx context.Context, task *Task) (client.Payload, error) {
 				defer func() {
@@ -91,8 +96,11 @@ func TestUseRejects(t *testing.T) {
 			amount   float64
 			field    string
 		}{
-			"another resource": {"gpu_ms", 1, "resources"}, "negative": {"tokens", -1, "resources.tokens"}, "no number": {"tokens", math.NaN(), "resources.tokens"},
-			"too much": {"calls", 2e9, "resources.calls"}, "too much in all": {"tokens", 1e9, "resources.tokens"},
+			"another resource": {"gpu_ms", 1, "resources"},
+			"negative":         {"tokens", -1, "resources.tokens"},
+			"no number":        {"tokens", math.NaN(), "resources.tokens"},
+			"too much":         {"calls", 2e9, "resources.calls"},
+			"too much in all":  {"tokens", 1e9, "resources.tokens"},
 		} {
 			fe, ok := errors.AsType[*cell.FieldError](Use(ctx, c.resource, c.amount))
 			if !ok || fe.Field != c.field {
@@ -113,20 +121,37 @@ func TestTell(t *testing.T) {
 		want             cell.Resources
 		fault            string
 	}{
-		"nothing":        {"", "\n", cell.Resources{}, ""},
-		"lines":          {"tokens=812\n\n cpu_ms = 0.6 \ntokens=1\n", "\n", cell.Resources{cell.ResourceTokens: 813_000_000, cell.ResourceCPU: 600_000}, ""},
-		"a list":         {"tokens=812, calls=3", ",", cell.Resources{cell.ResourceTokens: 812_000_000, cell.ResourceCalls: 3_000_000}, ""},
-		"carriage":       {"tokens=1\r\n", "\n", cell.Resources{cell.ResourceTokens: 1_000_000}, ""},
-		"no amount":      {"tokens\ncalls=1", "\n", cell.Resources{cell.ResourceCalls: 1_000_000}, `"tokens" is not a resource and an amount`},
-		"no number":      {"tokens=many\nxpu=1", "\n", cell.Resources{}, `"tokens=many"`},
-		"no resource":    {"xpu=1", "\n", cell.Resources{}, `"xpu" is not a resource`},
-		"out of bounds":  {"calls=-1", "\n", cell.Resources{}, "calls is -1"},
-		"something else": {strings.Repeat("\xff", 500), "\n", cell.Resources{}, "is not a resource and an amount"},
+		"nothing": {"", "\n", cell.Resources{}, ""},
+		"lines": {
+			"tokens=812\n\n cpu_ms = 0.6 \ntokens=1\n", "\n",
+			cell.Resources{cell.ResourceTokens: 813_000_000, cell.ResourceCPU: 600_000},
+			"",
+		},
+		"a list": {
+			"tokens=812, calls=3", ",",
+			cell.Resources{cell.ResourceTokens: 812_000_000, cell.ResourceCalls: 3_000_000},
+			"",
+		},
+		"carriage": {
+			"tokens=1\r\n", "\n", cell.Resources{cell.ResourceTokens: 1_000_000}, "",
+		},
+		"no amount": {
+			"tokens\ncalls=1", "\n",
+			cell.Resources{cell.ResourceCalls: 1_000_000},
+			`"tokens" is not a resource and an amount`,
+		},
+		"no number":     {"tokens=many\nxpu=1", "\n", cell.Resources{}, `"tokens=many"`},
+		"no resource":   {"xpu=1", "\n", cell.Resources{}, `"xpu" is not a resource`},
+		"out of bounds": {"calls=-1", "\n", cell.Resources{}, "calls is -1"},
+		"something else": {
+			strings.Repeat("\xff", 500), "\n", cell.Resources{}, "is not a resource and an amount",
+		},
 	} {
 		var u usage
 		u.addText(c.text, c.separators)
 		used, err := u.take()
-		if used != c.want || (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {
+		if used != c.want || (err == nil) != (c.fault == "") ||
+			err != nil && !strings.Contains(err.Error(), c.fault) {
 			t.Errorf("%s: %v, %v", name, used, err)
 		}
 	}

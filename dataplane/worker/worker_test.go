@@ -99,7 +99,8 @@ func TestRunsEveryJob(t *testing.T) {
 					t.Errorf("tally %+v", got)
 				}
 				st := r.worker.Stats()
-				if st.Succeeded != 800 || st.Leased != 800 || st.Refused+st.Lost+st.Cancelled+st.Unreported != 0 {
+				if st.Succeeded != 800 || st.Leased != 800 ||
+					st.Refused+st.Lost+st.Cancelled+st.Unreported != 0 {
 					t.Errorf("stats %+v", st)
 				}
 				if most := r.worker.cfg.Slots + r.worker.cfg.Prefetch; c.session.heldMax > most {
@@ -115,10 +116,11 @@ func TestBusyWorkerFetchesWithReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(1000, nil)
-		r := start(t, c, Config{Slots: 8, Prefetch: 8}, func(context.Context, *Task) (client.Payload, error) {
-			time.Sleep(5 * time.Millisecond)
-			return client.Payload{}, nil
-		})
+		r := start(t, c, Config{Slots: 8, Prefetch: 8},
+			func(context.Context, *Task) (client.Payload, error) {
+				time.Sleep(5 * time.Millisecond)
+				return client.Payload{}, nil
+			})
 		for c.tally().done < 1000 {
 			time.Sleep(time.Millisecond)
 		}
@@ -154,7 +156,9 @@ func TestEveryLeaseIsReportedOnce(t *testing.T) {
 	})
 }
 
-func lossyRun(t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drainAfter time.Duration) string {
+func lossyRun(
+	t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drainAfter time.Duration,
+) string {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	var mu sync.Mutex
 	draw := func(n int) int {
@@ -170,7 +174,9 @@ func lossyRun(t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drai
 		}
 		return []fault{faultRequest, faultReply}[draw(2)]
 	}
-	slow := slowCell{fakeCell: c, travel: func() { time.Sleep(time.Duration(draw(4)) * time.Millisecond) }}
+	slow := slowCell{fakeCell: c, travel: func() {
+		time.Sleep(time.Duration(draw(4)) * time.Millisecond)
+	}}
 	runs := make(map[string]int)
 	h := func(_ context.Context, task *Task) (client.Payload, error) {
 		n := draw(5)
@@ -233,11 +239,12 @@ func TestRunsInTheOrderGranted(t *testing.T) {
 		c := newFakeCell()
 		var order []string
 		c.add(20, nil)
-		r := start(t, c, Config{Slots: 1, Prefetch: 7}, func(_ context.Context, task *Task) (client.Payload, error) {
-			order = append(order, task.ID)
-			time.Sleep(time.Millisecond)
-			return client.Payload{}, nil
-		})
+		r := start(t, c, Config{Slots: 1, Prefetch: 7},
+			func(_ context.Context, task *Task) (client.Payload, error) {
+				order = append(order, task.ID)
+				time.Sleep(time.Millisecond)
+				return client.Payload{}, nil
+			})
 		time.Sleep(time.Second)
 		mustStop(t, r)
 		if len(order) != 20 || !slices.IsSorted(order) {
@@ -286,10 +293,11 @@ func TestExtendsItsLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(3, nil)
-		r := start(t, c, Config{Slots: 1, Prefetch: 2}, func(ctx context.Context, _ *Task) (client.Payload, error) {
-			time.Sleep(5 * time.Minute)
-			return client.Payload{}, ctx.Err()
-		})
+		r := start(t, c, Config{Slots: 1, Prefetch: 2},
+			func(ctx context.Context, _ *Task) (client.Payload, error) {
+				time.Sleep(5 * time.Minute)
+				return client.Payload{}, ctx.Err()
+			})
 		for range 14 * 60 {
 			time.Sleep(time.Second)
 			c.mu.Lock()
@@ -375,22 +383,29 @@ func TestCauses(t *testing.T) {
 			provoke: func(c *fakeCell, _ *running) { c.cancel("job-0000") }, reported: "nothing",
 		},
 		"lease lost": {
-			cfg: Config{StopAtLeaseEnd: true}, cause: ErrLeaseLost, result: context.Canceled, after: 30 * time.Second, slack: 5 * time.Second,
-			provoke: func(c *fakeCell, _ *running) { c.setFault(func(string, int) fault { return faultRequest }) }, reported: "nothing",
+			cfg: Config{StopAtLeaseEnd: true}, cause: ErrLeaseLost, result: context.Canceled,
+			after: 30 * time.Second, slack: 5 * time.Second,
+			provoke: func(c *fakeCell, _ *running) {
+				c.setFault(func(string, int) fault { return faultRequest })
+			},
+			reported: "nothing",
 		},
 		"timed out": {
 			cause: ErrTimedOut, result: errors.New("interrupted"), after: time.Hour,
-			provoke: func(*fakeCell, *running) {}, reported: "failure: execution timeout of 1h0m0s: interrupted",
+			provoke:  func(*fakeCell, *running) {},
+			reported: "failure: execution timeout of 1h0m0s: interrupted",
 		},
 		"timed out, but done": {
-			cause: ErrTimedOut, after: time.Hour, provoke: func(*fakeCell, *running) {}, reported: "success",
+			cause: ErrTimedOut, after: time.Hour, provoke: func(*fakeCell, *running) {},
+			reported: "success",
 		},
 		"shut down": {
 			cause: ErrShutdown, result: errors.New("interrupted"), after: 30 * time.Second,
 			provoke: func(_ *fakeCell, r *running) { r.cancel() }, reported: "release",
 		},
 		"shut down, but done": {
-			cause: ErrShutdown, after: 30 * time.Second, provoke: func(_ *fakeCell, r *running) { r.cancel() }, reported: "success",
+			cause: ErrShutdown, after: 30 * time.Second,
+			provoke: func(_ *fakeCell, r *running) { r.cancel() }, reported: "success",
 		},
 		"shut down, but hopeless": {
 			cause: ErrShutdown, result: Fatal(errors.New("bad")), after: 30 * time.Second,
@@ -448,17 +463,18 @@ func TestCellForgetsTheSession(t *testing.T) {
 		c.add(4, nil)
 		var mu sync.Mutex
 		causes := 0
-		r := start(t, c, Config{Slots: 2, Prefetch: 2}, func(ctx context.Context, task *Task) (client.Payload, error) {
-			if task.Attempt == 1 {
-				<-ctx.Done()
-				mu.Lock()
-				defer mu.Unlock()
-				if errors.Is(context.Cause(ctx), ErrCancelled) {
-					causes++
+		r := start(t, c, Config{Slots: 2, Prefetch: 2},
+			func(ctx context.Context, task *Task) (client.Payload, error) {
+				if task.Attempt == 1 {
+					<-ctx.Done()
+					mu.Lock()
+					defer mu.Unlock()
+					if errors.Is(context.Cause(ctx), ErrCancelled) {
+						causes++
+					}
 				}
-			}
-			return client.Payload{}, nil
-		})
+				return client.Payload{}, nil
+			})
 		synctest.Wait()
 		c.restart()
 		c.mu.Lock()
@@ -485,12 +501,21 @@ func TestDrain(t *testing.T) {
 		released  int
 		abandoned bool
 	}{
-		"idle":                   {cfg: Config{Slots: 2}, wantTook: lastLeaseWait},
-		"lets running jobs end":  {cfg: Config{Slots: 2, Prefetch: 3}, runs: 20 * time.Second, wantTook: 20 * time.Second, done: 2, released: 3},
-		"hands back what is new": {cfg: Config{Slots: 1, Prefetch: 9, DrainTimeout: -1}, runs: time.Second, wantTook: time.Second, done: 1, released: 9},
+		"idle": {cfg: Config{Slots: 2}, wantTook: lastLeaseWait},
+		"lets running jobs end": {
+			cfg: Config{Slots: 2, Prefetch: 3}, runs: 20 * time.Second, wantTook: 20 * time.Second,
+			done: 2, released: 3,
+		},
+		"hands back what is new": {
+			cfg: Config{Slots: 1, Prefetch: 9, DrainTimeout: -1}, runs: time.Second,
+			wantTook: time.Second, done: 1, released: 9,
+		},
 		"gives up": {
-			cfg: Config{Slots: 2, Prefetch: 1, DrainTimeout: 5 * time.Second, StopGrace: 2 * time.Second}, runs: time.Hour,
-			wantTook: 7 * time.Second, wantErr: ErrAbandoned, released: 3, abandoned: true,
+			cfg: Config{
+				Slots: 2, Prefetch: 1, DrainTimeout: 5 * time.Second, StopGrace: 2 * time.Second,
+			},
+			runs: time.Hour, wantTook: 7 * time.Second, wantErr: ErrAbandoned, released: 3,
+			abandoned: true,
 		},
 	}
 	for name, tt := range tests {
@@ -514,7 +539,8 @@ func TestDrain(t *testing.T) {
 					t.Errorf("took %v, want %v", took, tt.wantTook)
 				}
 				got := c.tally()
-				if got.done != tt.done || got.released != tt.released || got.leased != 0 || len(got.violations) > 0 {
+				if got.done != tt.done || got.released != tt.released || got.leased != 0 ||
+					len(got.violations) > 0 {
 					t.Errorf("tally %+v", got)
 				}
 				if after := r.worker.Stats().Leased; after != before {
@@ -531,14 +557,16 @@ func TestDrainWithoutACell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(3, nil)
-		r := start(t, c, Config{Slots: 3, StopGrace: 4 * time.Second}, func(context.Context, *Task) (client.Payload, error) {
-			time.Sleep(time.Second)
-			return client.Payload{}, nil
-		})
+		r := start(t, c, Config{Slots: 3, StopGrace: 4 * time.Second},
+			func(context.Context, *Task) (client.Payload, error) {
+				time.Sleep(time.Second)
+				return client.Payload{}, nil
+			})
 		synctest.Wait()
 		c.setFault(func(string, int) fault { return faultRequest })
 		began := time.Now()
-		if err := r.stop(); !errors.Is(err, ErrUnreported) || !strings.HasSuffix(err.Error(), ": 3") {
+		err := r.stop()
+		if !errors.Is(err, ErrUnreported) || !strings.HasSuffix(err.Error(), ": 3") {
 			t.Errorf("Run = %v, want %v: 3", err, ErrUnreported)
 		}
 		if took := time.Since(began); took > 6*time.Second {
@@ -578,7 +606,8 @@ func TestPermanentRejectionEndsTheWorker(t *testing.T) {
 				time.Sleep(15 * time.Second) // the present poll ends, the next is refused
 				select {
 				case <-r.done:
-					if e := client.AsError(r.err); !tt.ends || e.Code != tt.code || e.Reason != "TEST" {
+					if e := client.AsError(r.err); !tt.ends || e.Code != tt.code ||
+						e.Reason != "TEST" {
 						t.Errorf("Run = %v", r.err)
 					}
 				default:
@@ -600,24 +629,27 @@ func TestBadHandlersKeepTheirSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(60, nil)
-		r := start(t, c, Config{Slots: 2, Prefetch: 2}, func(_ context.Context, task *Task) (client.Payload, error) {
-			switch task.ID[len(task.ID)-1] % 3 {
-			case 0:
-				panic("boom " + task.ID)
-			case 1:
-				runtime.Goexit()
-			}
-			return client.Payload{}, nil
-		})
+		r := start(t, c, Config{Slots: 2, Prefetch: 2},
+			func(_ context.Context, task *Task) (client.Payload, error) {
+				switch task.ID[len(task.ID)-1] % 3 {
+				case 0:
+					panic("boom " + task.ID)
+				case 1:
+					runtime.Goexit()
+				}
+				return client.Payload{}, nil
+			})
 		synctest.Wait()
 		if got := c.tally(); got.done != 60 || len(got.violations) > 0 {
 			t.Errorf("tally %+v", got)
 		}
-		if got := c.outcomeOf("job-0000").GetFailure().GetError(); !strings.HasPrefix(got, "panic: boom job-0000\n") ||
+		got := c.outcomeOf("job-0000").GetFailure().GetError()
+		if !strings.HasPrefix(got, "panic: boom job-0000\n") ||
 			!strings.Contains(got, "worker_test.go") || strings.Contains(got, "debug.Stack") {
 			t.Errorf("panic reported as %q", got)
 		}
-		if got := c.outcomeOf("job-0001").GetFailure().GetError(); !strings.Contains(got, "Goexit") {
+		if got := c.outcomeOf("job-0001").GetFailure().GetError(); !strings.Contains(got,
+			"Goexit") {
 			t.Errorf("Goexit reported as %q", got)
 		}
 		mustStop(t, r)
@@ -633,18 +665,29 @@ func TestConfigIsChecked(t *testing.T) {
 		reg  *Registry
 		want string
 	}{
-		"no server":      {Config{}, reg, "addr is empty"},
-		"no handlers":    {Config{Service: service}, NewRegistry(), "registry has no handler"},
-		"slots":          {Config{Service: service, Slots: -1}, reg, "slots is -1"},
-		"reports":        {Config{Service: service, ReportsInFlight: 9}, reg, "reports_in_flight is 9"},
-		"prefetch time":  {Config{Service: service, PrefetchTime: -1}, reg, "prefetch_time is -1ns"},
-		"prefetch":       {Config{Service: service, Prefetch: SlotsMax + 1}, reg, "prefetch is 1001"},
-		"lease duration": {Config{Service: service, LeaseDuration: time.Second}, reg, "lease_duration is 1s"},
-		"poll":           {Config{Service: service, PollWait: time.Hour}, reg, "poll_wait is 1h"},
-		"name":           {Config{Service: service, Name: strings.Repeat("x", 200)}, reg, "name is longer than"},
+		"no server":   {Config{}, reg, "addr is empty"},
+		"no handlers": {Config{Service: service}, NewRegistry(), "registry has no handler"},
+		"slots":       {Config{Service: service, Slots: -1}, reg, "slots is -1"},
+		"reports": {
+			Config{Service: service, ReportsInFlight: 9}, reg, "reports_in_flight is 9",
+		},
+		"prefetch time": {
+			Config{Service: service, PrefetchTime: -1}, reg, "prefetch_time is -1ns",
+		},
+		"prefetch": {
+			Config{Service: service, Prefetch: SlotsMax + 1}, reg, "prefetch is 1001",
+		},
+		"lease duration": {
+			Config{Service: service, LeaseDuration: time.Second}, reg, "lease_duration is 1s",
+		},
+		"poll": {Config{Service: service, PollWait: time.Hour}, reg, "poll_wait is 1h"},
+		"name": {
+			Config{Service: service, Name: strings.Repeat("x", 200)}, reg, "name is longer than",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := New(tt.cfg, tt.reg); err == nil || !strings.Contains(err.Error(), tt.want) {
+			_, err := New(tt.cfg, tt.reg)
+			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("New = %v, want %q", err, tt.want)
 			}
 		})
@@ -674,7 +717,9 @@ func TestReportsAreBoundedInBytes(t *testing.T) {
 	l := newLedger(100)
 	var leases []*fairleadv1.JobLease
 	for i := range 100 {
-		leases = append(leases, &fairleadv1.JobLease{JobId: fmt.Sprint(i), Token: "t", LeaseDuration: durationpb.New(time.Second)})
+		leases = append(leases, &fairleadv1.JobLease{
+			JobId: fmt.Sprint(i), Token: "t", LeaseDuration: durationpb.New(time.Second),
+		})
 	}
 	if n := l.grant(leases, time.Time{}, time.Second); n != 100 {
 		t.Fatalf("granted %d", n)
@@ -702,11 +747,15 @@ func TestReportsAreBoundedInBytes(t *testing.T) {
 // Over a real connection with either HTTP version, polls are cancelled and no goroutine or
 // connection leaks.
 func TestOverHTTP(t *testing.T) {
-	for name, protocol := range map[string]client.Protocol{"h2c": client.ProtocolHTTP2, "http1": client.ProtocolHTTP1} {
+	for name, protocol := range map[string]client.Protocol{
+		"h2c": client.ProtocolHTTP2, "http1": client.ProtocolHTTP1,
+	} {
 		t.Run(name, func(t *testing.T) {
 			const jobs = 300
 			c := newFakeCell()
-			c.fault = func(call string, n int) fault { return []fault{faultNone, faultNone, faultReply}[n%3] }
+			c.fault = func(call string, n int) fault {
+				return []fault{faultNone, faultNone, faultReply}[n%3]
+			}
 			left := make(chan struct{}, jobs)
 			reg := NewRegistry()
 			HandleResult(reg, "op", func(_ context.Context, job *Job[invoice]) (invoice, error) {
@@ -714,7 +763,8 @@ func TestOverHTTP(t *testing.T) {
 				return invoice{job.Args.Number + 1}, nil
 			})
 			w, err := New(Config{
-				Client: client.Config{Addr: serve(t, c), Protocol: protocol, Token: "key"}, Slots: 8, Logger: slog.New(slog.DiscardHandler),
+				Client: client.Config{Addr: serve(t, c), Protocol: protocol, Token: "key"},
+				Slots:  8, Logger: slog.New(slog.DiscardHandler),
 			}, reg)
 			if err != nil {
 				t.Fatal(err)
@@ -724,7 +774,9 @@ func TestOverHTTP(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- w.Run(ctx) }()
 			c.add(jobs, func(_ int, l *fairleadv1.JobLease) {
-				l.Payload = &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: `{"number": 9007199254740992}`}}
+				l.Payload = &fairleadv1.Payload{
+					Body: &fairleadv1.Payload_Json{Json: `{"number": 9007199254740992}`},
+				}
 			})
 			for range jobs {
 				<-left
@@ -736,7 +788,8 @@ func TestOverHTTP(t *testing.T) {
 			if got := c.tally(); got.done != jobs || len(got.violations) > 0 || got.leased > 0 {
 				t.Errorf("tally %+v", got)
 			}
-			if got := c.outcomeOf("job-0007").GetSuccess().GetResult().GetJson(); got != `{"number":9007199254740993}` {
+			got := c.outcomeOf("job-0007").GetSuccess().GetResult().GetJson()
+			if got != `{"number":9007199254740993}` {
 				t.Errorf("result %s", got)
 			}
 		})
@@ -750,13 +803,17 @@ type slowCell struct {
 	travel func() // sleeps
 }
 
-func (c slowCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (c slowCell) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	c.travel()
 	defer c.travel()
 	return c.fakeCell.Lease(ctx, req)
 }
 
-func (c slowCell) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (c slowCell) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	c.travel()
 	defer c.travel()
 	return c.fakeCell.Report(ctx, req)

@@ -93,7 +93,8 @@ func newMatrix(t *testing.T, config func(key string) client.Config) *matrix {
 	t.Cleanup(admin.Close)
 	t.Cleanup(own.Close)
 	m := &matrix{
-		t: t, config: config("admin"), rules: Rules(t), jobs: rpc.NewJobServiceClient(own.HTTP, own.URL),
+		t: t, config: config("admin"), rules: Rules(t),
+		jobs: rpc.NewJobServiceClient(own.HTTP, own.URL),
 	}
 	must(rpc.NewOrganizationServiceClient(admin.HTTP, admin.URL).
 		CreateOrganization(t.Context(), &pb.CreateOrganizationRequest{Id: "group"}))
@@ -123,10 +124,13 @@ func (m *matrix) createKeys(keys rpc.KeyServiceClient) {
 	}
 	add := func(owner string, c cell.Caller, scopes ...string) {
 		for _, scope := range scopes {
-			req := &pb.CreateKeyRequest{Tenant: string(c.Tenant), Organization: string(c.Organization)}
+			req := &pb.CreateKeyRequest{
+				Tenant: string(c.Tenant), Organization: string(c.Organization),
+			}
 			c.Permissions = nil
 			for name := range strings.SplitSeq(scope, ",") {
-				req.Scopes = append(req.Scopes, pb.Scope(pb.Scope_value["SCOPE_"+strings.ToUpper(name)]))
+				req.Scopes = append(req.Scopes,
+					pb.Scope(pb.Scope_value["SCOPE_"+strings.ToUpper(name)]))
 				c.Permissions = append(c.Permissions, must(cell.ParsePermission("scope", name)))
 			}
 			key := must(keys.CreateKey(ctx, req))
@@ -141,22 +145,26 @@ func (m *matrix) createKeys(keys rpc.KeyServiceClient) {
 func (m *matrix) run(addr string) {
 	dial := func(who string, named cell.TenantID) *client.Conn {
 		cfg := m.config
-		cfg.Addr, cfg.Token, cfg.Tenant = addr, client.Token(m.identities[who].secret), string(named)
+		cfg.Addr = addr
+		cfg.Token = client.Token(m.identities[who].secret)
+		cfg.Tenant = string(named)
 		conn := must(client.Dial(cfg))
 		m.t.Cleanup(conn.Close)
 		return conn
 	}
 	newest := dial("tenant read", "")
-	harness.Eventually(m.t, time.Minute, "the gateway knows the newest API key and tenant", func() bool {
-		_, err := m.call(newest, rpc.JobServiceListJobsProcedure)
-		return err == nil
-	})
+	harness.Eventually(m.t, time.Minute, "the gateway knows the newest API key and tenant",
+		func() bool {
+			_, err := m.call(newest, rpc.JobServiceListJobsProcedure)
+			return err == nil
+		})
 	for _, who := range slices.Sorted(maps.Keys(m.identities)) {
 		m.tryStream(dial(who, ""), who)
 		for _, named := range []cell.TenantID{"", "acme", "globex"} {
 			conn := dial(who, named)
 			for _, procedure := range slices.Sorted(maps.Keys(m.rules)) {
-				if surprise := m.try(conn, procedure, m.identities[who].caller, named); surprise != "" {
+				surprise := m.try(conn, procedure, m.identities[who].caller, named)
+				if surprise != "" {
 					m.t.Errorf("%s by %s for %q: %s", procedure, who, named, surprise)
 				}
 			}

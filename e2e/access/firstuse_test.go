@@ -50,7 +50,9 @@ func testFirstUse(t *testing.T, config client.Config) {
 	t.Helper()
 	admin := must(client.Dial(config))
 	t.Cleanup(admin.Close)
-	t.Run("only accepted work", func(t *testing.T) { platform{t, config, admin}.testAcceptedWork() })
+	t.Run("only accepted work", func(t *testing.T) {
+		platform{t, config, admin}.testAcceptedWork()
+	})
 	t.Run("organizations", func(t *testing.T) { platform{t, config, admin}.testPrefixes() })
 	t.Run("reused id", func(t *testing.T) { platform{t, config, admin}.testReusedID() })
 	t.Run("limit per key", func(t *testing.T) { platform{t, config, admin}.testKeyLimit() })
@@ -59,7 +61,9 @@ func testFirstUse(t *testing.T, config client.Config) {
 // newKey returns a function that connects with a new API key on behalf of a tenant.
 func (p platform) newKey(organization string) func(tenant string) *client.Conn {
 	key := must(rpc.NewKeyServiceClient(p.admin.HTTP, p.admin.URL).CreateKey(p.t.Context(),
-		&pb.CreateKeyRequest{Organization: organization, Scopes: []pb.Scope{pb.Scope_SCOPE_SUBMIT}}))
+		&pb.CreateKeyRequest{
+			Organization: organization, Scopes: []pb.Scope{pb.Scope_SCOPE_SUBMIT},
+		}))
 	dial := func(tenant string) *client.Conn {
 		cfg := p.config
 		cfg.Token, cfg.Tenant = client.Token(key.GetSecret()), tenant
@@ -69,13 +73,16 @@ func (p platform) newKey(organization string) func(tenant string) *client.Conn {
 	}
 	conn := dial("nobody")
 	harness.Eventually(p.t, time.Minute, "the gateway knows the key", func() bool {
-		_, err := rpc.NewUsageServiceClient(conn.HTTP, conn.URL).GetUsage(p.t.Context(), &pb.GetUsageRequest{})
+		_, err := rpc.NewUsageServiceClient(conn.HTTP, conn.URL).GetUsage(p.t.Context(),
+			&pb.GetUsageRequest{})
 		return connect.CodeOf(err) == connect.CodeNotFound
 	})
 	return dial
 }
 
-func (p platform) submit(conn *client.Conn, job *pb.JobSpec, options ...connect.ClientOption) error {
+func (p platform) submit(
+	conn *client.Conn, job *pb.JobSpec, options ...connect.ClientOption,
+) error {
 	jobs := rpc.NewJobServiceClient(conn.HTTP, conn.URL, options...)
 	_, err := jobs.Submit(p.t.Context(), &pb.SubmitRequest{Job: job})
 	return err
@@ -90,7 +97,8 @@ func (p platform) exists(tenant string) bool {
 func (p platform) testAcceptedWork() {
 	t, ctx, as := p.t, p.t.Context(), p.newKey("")
 	must(rpc.NewPlanServiceClient(p.admin.HTTP, p.admin.URL).CreatePlan(ctx, &pb.CreatePlanRequest{
-		Id: "free", Default: true, Settings: map[string]string{"quotas": "jobs=0,per=day,operation=paid"},
+		Id: "free", Default: true,
+		Settings: map[string]string{"quotas": "jobs=0,per=day,operation=paid"},
 	}))
 	valid, old := &pb.JobSpec{Operation: "op"}, as("old")
 	if err := p.submit(old, valid); err != nil {
@@ -101,12 +109,16 @@ func (p platform) testAcceptedWork() {
 		{Operation: "not valid"},
 		{Operation: "paid"},
 		{Operation: "op", BatchId: "none"},
-		{Operation: "op", After: &pb.After{JobIds: []string{"0194f5a2-7b3c-7def-8123-456789abcdef"}}},
+		{
+			Operation: "op",
+			After:     &pb.After{JobIds: []string{"0194f5a2-7b3c-7def-8123-456789abcdef"}},
+		},
 		{Operation: "op", Budgets: map[string]int32{"none": 1}},
 		{Operation: "op", Payload: &pb.Payload{Body: &pb.Payload_Data{Data: make([]byte, 2<<20)}}},
 	}
 	for i, option := range []connect.ClientOption{
-		connect.WithClientOptions(), connect.WithProtoJSON(), connect.WithGRPC(), connect.WithSendGzip(),
+		connect.WithClientOptions(), connect.WithProtoJSON(), connect.WithGRPC(),
+		connect.WithSendGzip(),
 	} {
 		id := fmt.Sprint("new-", i)
 		conn := as(id)
@@ -120,7 +132,8 @@ func (p platform) testAcceptedWork() {
 		resp := must(rpc.NewJobServiceClient(conn.HTTP, conn.URL, option).
 			SubmitBatch(ctx, &pb.SubmitBatchRequest{Jobs: invalid[1:]}))
 		accepted := func(r *pb.SubmitResult) bool { return r.GetRejection() == nil }
-		if len(resp.GetResults()) != len(invalid)-1 || slices.ContainsFunc(resp.GetResults(), accepted) {
+		if len(resp.GetResults()) != len(invalid)-1 ||
+			slices.ContainsFunc(resp.GetResults(), accepted) {
 			t.Errorf("the results of invalid jobs: %v", resp)
 		}
 		schedules := rpc.NewScheduleServiceClient(conn.HTTP, conn.URL, option)
@@ -132,8 +145,10 @@ func (p platform) testAcceptedWork() {
 		})
 		_, badBatch := rpc.NewBatchServiceClient(conn.HTTP, conn.URL, option).
 			CreateBatch(ctx, &pb.CreateBatchRequest{})
-		if len(dry.GetSchedule().GetStatus().GetNextTimes()) == 0 || badSchedule == nil || badBatch == nil {
-			t.Errorf("the dry run: %v; the invalid schedule: %v; the batch: %v", dry, badSchedule, badBatch)
+		if len(dry.GetSchedule().GetStatus().GetNextTimes()) == 0 || badSchedule == nil ||
+			badBatch == nil {
+			t.Errorf("the dry run: %v; the invalid schedule: %v; the batch: %v",
+				dry, badSchedule, badBatch)
 		}
 		if p.exists(id) {
 			t.Errorf("dry runs and rejected requests created %s", id)
@@ -153,7 +168,8 @@ func (p platform) testPrefixes() {
 	group, application := p.newKey("group"), p.newKey("")
 	rejected := func(as func(string) *client.Conn, tenant string) {
 		t.Helper()
-		if err := p.submit(as(tenant), job); connect.CodeOf(err) != connect.CodeNotFound || p.exists(tenant) {
+		err := p.submit(as(tenant), job)
+		if connect.CodeOf(err) != connect.CodeNotFound || p.exists(tenant) {
 			t.Errorf("first use of %s: %v", tenant, err)
 		}
 	}

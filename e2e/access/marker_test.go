@@ -49,7 +49,8 @@ func (m *matrix) searchForMarker(dial func(who string, named cell.TenantID) *cli
 					}
 					found[procedure] = true
 					if !caller.May(cell.PermissionRead) {
-						m.t.Errorf("%s by %s over %s reveals the marker: %.200s", procedure, who, name, response)
+						m.t.Errorf("%s by %s over %s reveals the marker: %.200s",
+							procedure, who, name, response)
 					}
 				}
 			}
@@ -77,7 +78,8 @@ func (m *matrix) plant(
 	ctx, id := m.t.Context(), fmt.Sprintf("id-%d", m.planted)
 	job := &pb.JobSpec{
 		Operation: "op", Payload: &pb.Payload{Body: &pb.Payload_Json{Json: `"` + marker + `"`}},
-		Labels: map[string]string{"label": marker}, ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: marker, Max: 1}},
+		Labels:          map[string]string{"label": marker},
+		ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: marker, Max: 1}},
 	}
 	must(rpc.NewScheduleServiceClient(owner.HTTP, owner.URL).CreateSchedule(ctx,
 		&pb.CreateScheduleRequest{Id: id, Spec: &pb.ScheduleSpec{Cron: "0 0 29 2 *", Job: job}}))
@@ -99,7 +101,8 @@ func (m *matrix) plant(
 		"filter": {"operation": "none"},
 		"spec": {"cron": "0 0 29 2 *", "job": {"operation": "op"}, "action": "BULK_ACTION_RETRY"}}`,
 		id, jobID, other)
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(fields), request); err != nil {
+	err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(fields), request)
+	if err != nil {
 		m.t.Fatal(err)
 	}
 	return request
@@ -135,7 +138,8 @@ func (m *matrix) transports(
 	}
 	carried, id := ask(&pb.CallRequest{}).GetTerms().GetProcedures(), uint64(0)
 	all = map[string]transport{
-		"Connect": unary(), "JSON": unary(connect.WithProtoJSON()), "gRPC": unary(connect.WithGRPC()),
+		"Connect": unary(), "JSON": unary(connect.WithProtoJSON()),
+		"gRPC": unary(connect.WithGRPC()),
 		"a stream": func(procedure string, request proto.Message) string {
 			if !slices.Contains(carried, procedure) {
 				return ""

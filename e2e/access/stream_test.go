@@ -38,13 +38,16 @@ func (m *matrix) tryStream(conn *client.Conn, who string) {
 		for _, procedure := range procedures {
 			id++
 			var got connect.Code
-			r := ask(&pb.CallRequest{Id: id, Procedure: procedure, Tenant: string(named)}).GetRejection()
+			r := ask(&pb.CallRequest{
+				Id: id, Procedure: procedure, Tenant: string(named),
+			}).GetRejection()
 			if r != nil {
 				got = rejectionCode(rejection.New(client.FromRejection(r).Code, r))
 			}
 			want := m.rules[procedure].Answer(caller, named, tenants)
 			if got != want || r.GetReason() == rejection.ReasonOutcomeUnknown {
-				m.t.Errorf("%s on a stream by %s for %q: want %v, got %v", procedure, who, named, want, r)
+				m.t.Errorf("%s on a stream by %s for %q: want %v, got %v",
+					procedure, who, named, want, r)
 			}
 		}
 	}

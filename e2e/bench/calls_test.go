@@ -37,7 +37,9 @@ func (s *server) both(tb testing.TB) func() time.Duration {
 	return func() time.Duration { return cpuTime() + s.cpu(tb) }
 }
 
-func (s *server) service(tb testing.TB, addr string, p client.Protocol) fairleadv1connect.JobServiceClient {
+func (s *server) service(
+	tb testing.TB, addr string, p client.Protocol,
+) fairleadv1connect.JobServiceClient {
 	tb.Helper()
 	conn, err := client.Dial(client.Config{Addr: addr, Token: s.TenantKey, Protocol: p})
 	if err != nil {

@@ -11,8 +11,9 @@ import (
 
 // The published figures use the defaults of these flags.
 var (
-	flagRounds  = flag.Int("speed.rounds", 5, "how often everything is measured")
-	flagTime    = flag.Duration("speed.time", 2*time.Second, "how long each side of a comparison is measured in each round")
+	flagRounds = flag.Int("speed.rounds", 5, "how often everything is measured")
+	flagTime   = flag.Duration("speed.time", 2*time.Second,
+		"how long each side of a comparison is measured in each round")
 	flagOnly    = flag.String("speed.only", "", "measure only what matches this regular expression")
 	flagProfile = flag.String("speed.profile", "", "where BenchmarkProfile keeps its profiles")
 )

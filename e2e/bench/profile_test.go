@@ -51,12 +51,16 @@ func profiledWorkloads() []profiledWorkload {
 	}
 	const h2c, http1 = client.ProtocolHTTP2, client.ProtocolHTTP1
 	return []profiledWorkload{
-		repeated("submit-h2c", func(tb testing.TB, s *server) load { return s.submit(tb, s.API, h2c) }),
+		repeated("submit-h2c", func(tb testing.TB, s *server) load {
+			return s.submit(tb, s.API, h2c)
+		}),
 		repeated("submit-http1", func(tb testing.TB, s *server) load {
 			return s.submit(tb, s.API, http1)
 		}),
 		repeated("sdk-h2c", func(tb testing.TB, s *server) load { return s.coalesced(tb, h2c) }),
-		repeated("sdk-http1", func(tb testing.TB, s *server) load { return s.coalesced(tb, http1) }),
+		repeated("sdk-http1", func(tb testing.TB, s *server) load {
+			return s.coalesced(tb, http1)
+		}),
 		repeated("tenants", func(tb testing.TB, s *server) load { return s.spread(tb, false) }),
 		repeated("batch", func(tb testing.TB, s *server) load { return s.batches(tb, callers) }),
 		{"backlog", func(tb testing.TB, s *server) func() float64 {
@@ -78,7 +82,8 @@ func (w profiledWorkload) profile(tb testing.TB, dir string) profile {
 	before := s.ask(tb, profileStart+path)
 	p := profile{name: w.name, jobs: run()}
 	p.cpu = s.ask(tb, profileStop) - before
-	cmd := exec.CommandContext(tb.Context(), "go", "tool", "pprof", "-traces", "-sample_index=0", path)
+	cmd := exec.CommandContext(tb.Context(), "go", "tool", "pprof", "-traces",
+		"-sample_index=0", path)
 	cmd.Stderr = os.Stderr
 	traces, err := cmd.Output()
 	if err != nil {

@@ -50,7 +50,9 @@ type readyLine struct {
 // serve runs an agent and an echo server until standard input closes. Each input line requests the
 // CPU time so far.
 func serve(ctx context.Context, dir string) (err error) {
-	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
+	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{
+		Level: slog.LevelError,
+	})))
 	cfg := agent.DefaultConfig(dir, "127.0.0.1:0")
 	cfg.SampleTenants, cfg.Logger = []string{tenant}, slog.Default()
 	if rate, err := strconv.ParseInt(os.Getenv(refusalRateEnv), 10, 64); err == nil {
@@ -102,7 +104,8 @@ type echo struct {
 // Submit implements fairleadv1connect.JobServiceHandler.
 func (echo) Submit(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 	return &fairleadv1.SubmitResponse{
-		JobId: "job_0190a0e0-0000-7000-8000-000000000000", State: fairleadv1.JobState_JOB_STATE_READY,
+		JobId: "job_0190a0e0-0000-7000-8000-000000000000",
+		State: fairleadv1.JobState_JOB_STATE_READY,
 	}, nil
 }
 

@@ -68,7 +68,9 @@ func readingOf(of, to loadResult) reading {
 // measureAll runs all rounds of the measurements that match only.
 func measureAll(tb testing.TB, sc scale, only *regexp.Regexp) *table {
 	tb.Helper()
-	ms := slices.DeleteFunc(measurements(), func(m measurement) bool { return !only.MatchString(m.name) })
+	ms := slices.DeleteFunc(measurements(), func(m measurement) bool {
+		return !only.MatchString(m.name)
+	})
 	for range sc.rounds {
 		for i := range ms {
 			m := &ms[i]
@@ -87,9 +89,12 @@ func measureAll(tb testing.TB, sc scale, only *regexp.Regexp) *table {
 }
 
 func measurements() []measurement {
-	one := func(name, of, to, metric string, target float64, round func(testing.TB, scale) reading) measurement {
+	one := func(
+		name, of, to, metric string, target float64, round func(testing.TB, scale) reading,
+	) measurement {
 		return measurement{
-			name: name, rows: []row{{name: of, limit: to, unit: perSecond, metric: metric, target: target}},
+			name:  name,
+			rows:  []row{{name: of, limit: to, unit: perSecond, metric: metric, target: target}},
 			round: func(tb testing.TB, sc scale) []reading { return []reading{round(tb, sc)} },
 		}
 	}
@@ -106,22 +111,33 @@ func measurements() []measurement {
 		}
 	}
 	return []measurement{
-		one("submit-h2c", "submit, a call each, h2c", "echo, h2c", "submit-h2c/echo", 0.6, calls(client.ProtocolHTTP2)),
-		one("submit-http1", "submit, a call each, HTTP/1.1", "echo, HTTP/1.1", "submit-http1/echo", 0.5, calls(client.ProtocolHTTP1)),
-		one("sdk-h2c", "submit, SDK, h2c", "echo, h2c", "sdk-h2c/echo", 2, coalesced(client.ProtocolHTTP2)),
-		one("sdk-http1", "submit, SDK, HTTP/1.1", "echo, HTTP/1.1", "sdk-http1/echo", 1.5, coalesced(client.ProtocolHTTP1)),
+		one("submit-h2c", "submit, a call each, h2c", "echo, h2c", "submit-h2c/echo", 0.6,
+			calls(client.ProtocolHTTP2)),
+		one("submit-http1", "submit, a call each, HTTP/1.1", "echo, HTTP/1.1", "submit-http1/echo",
+			0.5, calls(client.ProtocolHTTP1)),
+		one("sdk-h2c", "submit, SDK, h2c", "echo, h2c", "sdk-h2c/echo", 2,
+			coalesced(client.ProtocolHTTP2)),
+		one("sdk-http1", "submit, SDK, HTTP/1.1", "echo, HTTP/1.1", "sdk-http1/echo", 1.5,
+			coalesced(client.ProtocolHTTP1)),
 		one("tenants-stream", "submit, SDK, 64 tenants", "one tenant", "tenants/one", 0.8,
 			measureTenants(false)),
 		one("tenants-plain", "the same by plain calls", "one tenant", "tenants-plain/one", 0,
 			measureTenants(true)),
 		one("batch", "jobs in batches of 500", "group commit", "batch/commit", 0.6, measureBatches),
 		one("log", "the log alone", "group commit", "log/commit", 0, measureLog),
-		one("backlog", "backlog, leased to reported", "echo, h2c", "backlog/echo", 2.5, measureBacklog),
+		one("backlog", "backlog, leased to reported", "echo, h2c", "backlog/echo", 2.5,
+			measureBacklog),
 		{
 			name: "start", round: measureStarts,
 			rows: []row{
-				{name: "submit to start, p50", limit: "0.5 ms + 6 fdatasync", unit: seconds, metric: "start-p50/limit", target: -1},
-				{name: "submit to start, p99", limit: "5 ms", unit: seconds, metric: "start-p99/5ms", target: -1},
+				{
+					name: "submit to start, p50", limit: "0.5 ms + 6 fdatasync", unit: seconds,
+					metric: "start-p50/limit", target: -1,
+				},
+				{
+					name: "submit to start, p99", limit: "5 ms", unit: seconds,
+					metric: "start-p99/5ms", target: -1,
+				},
 			},
 		},
 	}

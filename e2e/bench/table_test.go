@@ -84,7 +84,11 @@ func (r *row) cpu() (of, to string) {
 		}
 		return ""
 	}
-	return text(func(x reading) time.Duration { return x.cpuOf }), text(func(x reading) time.Duration { return x.cpuTo })
+	return text(func(x reading) time.Duration { return x.cpuOf }), text(func(
+		x reading,
+	) time.Duration {
+		return x.cpuTo
+	})
 }
 
 // table holds the results of a run.
@@ -95,14 +99,16 @@ func (t *table) print(out io.Writer) {
 	say := func(format string, args ...any) {
 		_, _ = fmt.Fprintf(w, format, args...) // there is nowhere to report a failure
 	}
-	say("\n%s, %s/%s, %d cores\n\n", runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
+	say("\n%s, %s/%s, %d cores\n\n",
+		runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 	say("what\t\tcpu\tlimit\t\tcpu\tratio\tmin..max\ttarget\t\n")
 	for i := range t.rows {
 		r := &t.rows[i]
 		target, verdict := r.verdict()
 		all := r.sorted(ratio)
 		cpuOf, cpuTo := r.cpu()
-		say("%s\t%s\t%s\t%s\t%s\t%s\t%.2f\t%.2f..%.2f\t%s\t%s\n", r.name, r.unit.format(r.of()), cpuOf, r.limit, r.unit.format(r.to()), cpuTo,
+		say("%s\t%s\t%s\t%s\t%s\t%s\t%.2f\t%.2f..%.2f\t%s\t%s\n",
+			r.name, r.unit.format(r.of()), cpuOf, r.limit, r.unit.format(r.to()), cpuTo,
 			r.ratio(), all[0], all[len(all)-1], target, verdict)
 	}
 	_ = w.Flush() // as above

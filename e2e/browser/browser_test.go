@@ -184,7 +184,8 @@ func (t *tab) checkCommands() {
 			continue
 		}
 		t.commands[line] = true
-		help, err := exec.CommandContext(t.ctx, harness.Binary(t), append(args[1:], "--help")...).Output()
+		help, err := exec.CommandContext(t.ctx, harness.Binary(t),
+			append(args[1:], "--help")...).Output()
 		t.must(err)
 		for _, want := range append(flagName.FindAllString(line, -1), strings.Join(args, " ")) {
 			if !regexp.MustCompile(want + `\s`).Match(help) {

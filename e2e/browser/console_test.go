@@ -44,7 +44,8 @@ func startScenario(t *testing.T) scenario {
 	n.signIn(n.cluster.ClientConfig("admin"))
 	n.await("#cells tbody tr", "of 8")
 	n.inspect("quiet")
-	background(t, n.cluster.ClientConfig("admin"), "demo", "flood", "--cell", "cell-a", "--job", "10s")
+	background(t, n.cluster.ClientConfig("admin"), "demo", "flood",
+		"--cell", "cell-a", "--job", "10s")
 	return n
 }
 
@@ -175,7 +176,8 @@ func (n scenario) lookAtOddNames() {
 		"key", "create", "--tenant", oddName, "--scope", "submit", "-o", "json")), &key))
 	harness.Eventually(n, waitTimeout, "the new tenant submits", func() bool {
 		_, err := n.cluster.TryCLI(
-			[]string{"FAIRLEAD_TOKEN_FILE=", "FAIRLEAD_TOKEN=" + key.Secret}, "job", "submit", "echo",
+			[]string{"FAIRLEAD_TOKEN_FILE=", "FAIRLEAD_TOKEN=" + key.Secret}, "job",
+			"submit", "echo",
 			"--delay", "1h", "--payload", fmt.Sprintf("%q", oddName), "--label", "by=<img src=x>")
 		return err == nil
 	})
@@ -249,7 +251,8 @@ func (n scenario) migrateTenant() {
 }
 
 func (n scenario) useALivePage() {
-	// A part that differs from the server's is replaced by the next update, unless it has the focus.
+	// A part that differs from the server's is replaced by the next update, unless it has the
+	// focus.
 	n.open("tenant?tenant=acme")
 	eval[string](n.tab, `document.querySelector("#jobs a").focus();
 		for (const h of document.querySelectorAll("#jobs h2, #policy h2")) h.textContent = "old"`)

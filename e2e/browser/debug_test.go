@@ -121,12 +121,14 @@ func (n badDeploy) populate() {
 	for _, tenant := range []string{"globex-" + longName, "globex", "acme"} {
 		id := map[bool]string{true: "march", false: longName}[tenant == "acme"]
 		n.as(tenant, "batch", "create", id)
-		n.as(tenant, "schedule", "create", id, "echo", "--cron", "0 3 1 1 *", "--timezone", "Asia/Tokyo")
+		n.as(tenant, "schedule", "create", id, "echo", "--cron", "0 3 1 1 *",
+			"--timezone", "Asia/Tokyo")
 		jobs := []*pb.JobSpec{{Operation: "echo", BatchId: id}}
 		for i := range 4 {
 			jobs = append(jobs, &pb.JobSpec{Operation: "echo"}, &pb.JobSpec{
 				Operation: "invoice.export", BatchId: id, Retry: &pb.RetryPolicy{AttemptsMax: 2},
-				IdempotencyKey: fmt.Sprint("order-", i, "-", tenant), Sequence: fmt.Sprint("account-", i),
+				IdempotencyKey: fmt.Sprint("order-", i, "-", tenant),
+				Sequence:       fmt.Sprint("account-", i),
 			})
 		}
 		n.submit(tenant, jobs)
@@ -207,7 +209,8 @@ func (n badDeploy) lookAsAcme() {
 	for _, page := range []string{"Failures", "Schedules", "Batches", "Bulk operations"} {
 		n.press(".sub a", page)
 		n.inspect("customer-" + strings.ToLower(strings.Fields(page)[0]))
-		if found := forOperators.FindString(eval[string](n.tab, "document.body.outerHTML")); found != "" {
+		found := forOperators.FindString(eval[string](n.tab, "document.body.outerHTML"))
+		if found != "" {
 			n.Errorf("%s has %q", page, found)
 		}
 	}

@@ -48,7 +48,8 @@ func (l load) trickle(tenants []string) {
 		ticks := time.Tick(100 * time.Millisecond)
 		for i := 0; l.Context().Err() == nil; i++ {
 			l.submit(tenants[i%len(tenants)], 1, &pb.JobSpec{
-				Operation: "echo", Labels: map[string]string{"echo_delay": fmt.Sprint(150+i*i%400, "ms")},
+				Operation: "echo",
+				Labels:    map[string]string{"echo_delay": fmt.Sprint(150+i*i%400, "ms")},
 			})
 			<-ticks
 		}
@@ -69,7 +70,8 @@ func (l load) flood() {
 func (t *tab) onFirstScreen(width, height int64, selector string) {
 	t.Helper()
 	run(t, chromedp.EmulateViewport(width, height))
-	bottom := eval[float64](t, `document.querySelector(%q).getBoundingClientRect().bottom`, selector)
+	bottom := eval[float64](t,
+		`document.querySelector(%q).getBoundingClientRect().bottom`, selector)
 	if bottom <= 0 || bottom > float64(height) {
 		t.Errorf("%s ends at %.0f on a screen of %d by %d", selector, bottom, width, height)
 	}

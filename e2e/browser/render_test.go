@@ -35,8 +35,9 @@ func BenchmarkFirstRender(b *testing.B) {
 	t.signIn(server.ClientConfig("admin"))
 	pages := map[string]string{
 		"signin": "signin", "overview": "", "tenants": "tenants", "tenant": "tenant?tenant=t0",
-		"jobs": "jobs?tenant=t0", "job": "job?tenant=t0&id=" + job, "contract": "contract?tenant=t0",
-		"cells": "cells", "placement": "placement", "workers": "workers", "incident": "incident",
+		"jobs": "jobs?tenant=t0", "job": "job?tenant=t0&id=" + job,
+		"contract": "contract?tenant=t0",
+		"cells":    "cells", "placement": "placement", "workers": "workers", "incident": "incident",
 		"audit": "audit", "all-jobs": "jobs", "failures": "failures", "schedules": "schedules",
 		"batches": "batches", "bulks": "bulks", "plans": "plans", "search": "find?q=t1",
 		"tenants-by-wait": "tenants?order=wait", "tenants-by-name": "tenants?order=tenant",
@@ -66,12 +67,15 @@ func populate(t *tab, server *harness.Server, n int) string {
 	for i := range jobs {
 		group.Go(func() error {
 			id := fmt.Sprint("t", i)
-			if _, err := creator.CreateTenant(t.Context(), &pb.CreateTenantRequest{Id: id}); err != nil {
+			_, err := creator.CreateTenant(t.Context(), &pb.CreateTenantRequest{Id: id})
+			if err != nil {
 				return err
 			}
 			ctx, call := connect.NewClientContext(t.Context())
 			call.RequestHeader().Set("Fairlead-Tenant", id)
-			got, err := submitter.Submit(ctx, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "echo"}})
+			got, err := submitter.Submit(ctx, &pb.SubmitRequest{
+				Job: &pb.JobSpec{Operation: "echo"},
+			})
 			jobs[i] = got.GetJobId()
 			return err
 		})

@@ -21,8 +21,9 @@ const lostJobs = 20
 func newLoss(t *testing.T) *restoreFixture {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Control: 1, Cells: map[string]int{pool: 1, rescueCell: 1}, Tenants: []string{"acme", "globex"},
-		Placed: map[string]string{"acme": pool, "globex": pool},
+		Control: 1, Cells: map[string]int{pool: 1, rescueCell: 1},
+		Tenants: []string{"acme", "globex"},
+		Placed:  map[string]string{"acme": pool, "globex": pool},
 	})
 	r := &restoreFixture{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
 	c.CLI(nil, "tenant", "update", "acme", "--cell", "")
@@ -64,7 +65,8 @@ func TestAbandonTheTargetInTheRollbackWindow(t *testing.T) {
 	m.start(rescueCell)
 	m.cutOver()
 	r.Replicas(rescueCell)[0].Process.Kill()
-	r.want(r.try("migrate", "reverse", "--tenant", "acme", "--yes"), "exit status 4", "cell abandon")
+	r.want(r.try("migrate", "reverse", "--tenant", "acme", "--yes"),
+		"exit status 4", "cell abandon")
 	r.abandon(rescueCell)
 	m.until(fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
 	if _, err := r.Client("acme").Submit(t.Context(), rescuedJob(0)); err != nil {

@@ -64,7 +64,11 @@ func (p *probe) run(ctx context.Context, jobs fairleadv1connect.JobServiceClient
 	for n := 0; ctx.Err() == nil; n++ {
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 		begin := time.Now()
-		_, err := jobs.Submit(call, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: operation, IdempotencyKey: fmt.Sprintf("%s-%d", name, n)}})
+		_, err := jobs.Submit(call, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{
+				Operation: operation, IdempotencyKey: fmt.Sprintf("%s-%d", name, n),
+			},
+		})
 		cancel()
 		if err == nil {
 			p.mu.Lock()
@@ -99,13 +103,16 @@ type backlogMove struct {
 }
 
 // times returns the neighbour's latency during the copy, relative to that before or after it.
-func (b *backlogMove) times() float64 { return float64(b.while) / float64(max(b.before, b.after, 1)) }
+func (b *backlogMove) times() float64 {
+	return float64(b.while) / float64(max(b.before, b.after, 1))
+}
 
 // moveBacklog moves a tenant with many waiting jobs, and checks that all of them arrive.
 func moveBacklog(tb testing.TB) backlogMove {
 	tb.Helper()
 	c := harness.StartCluster(tb, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale", "quiet"}, Env: hasty(), Each: isolateSource(tb),
+		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
+		Tenants: []string{"whale", "quiet"}, Env: hasty(), Each: isolateSource(tb),
 	})
 	const jobsUsual, batch, writers = 20_000, 500, 4
 	out := backlogMove{jobs: numberOf(tb, jobsEnv, jobsUsual)}
@@ -139,18 +146,22 @@ func moveBacklog(tb testing.TB) backlogMove {
 	options := quick()
 	options.CanaryJobs = new(int64) // the jobs must keep waiting, which would fail a canary
 	m.startWith(dedicated, options)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_SHADOWING, fairleadv1.MigrationState_MIGRATION_STATE_READY,
-		fairleadv1.MigrationState_MIGRATION_STATE_RAMPING, fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
+	m.until(fairleadv1.MigrationState_MIGRATION_STATE_SHADOWING,
+		fairleadv1.MigrationState_MIGRATION_STATE_READY,
+		fairleadv1.MigrationState_MIGRATION_STATE_RAMPING,
+		fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
 	out.copied = time.Since(begin)
 	out.while, n = p.take()
-	tb.Logf("%d jobs copied in %v; neighbour's submissions meanwhile: p99 %v of %d", out.jobs, out.copied.Round(time.Millisecond), out.while, n)
+	tb.Logf("%d jobs copied in %v; neighbour's submissions meanwhile: p99 %v of %d",
+		out.jobs, out.copied.Round(time.Millisecond), out.while, n)
 	m.cutOver()
 	out.pauses = m.pauses
 	tb.Logf("cut over after %v; pauses %v", time.Since(begin).Round(time.Millisecond), m.pauses)
 	p.take()
 	harness.Pause(tb, quietTime)
 	out.after, n = p.take()
-	tb.Logf("neighbour's submissions after it: p99 %v of %d; %.2f times while it was copied", out.after, n, out.times())
+	tb.Logf("neighbour's submissions after it: p99 %v of %d; %.2f times while it was copied",
+		out.after, n, out.times())
 	stop()
 	running.Wait()
 
@@ -185,8 +196,9 @@ func attend(ctx context.Context, tb testing.TB, c *harness.Cluster, cellName str
 	workers := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	for n := int64(1); ctx.Err() == nil; n++ {
 		_, _ = workers.Lease(ctx, &fairleadv1.LeaseRequest{ // the loop retries
-			Session: "attendant", Worker: "attendant", Operations: []string{operation}, Classes: []fairleadv1.Class{fairleadv1.Class_CLASS_INTERACTIVE},
-			Slots: 1, Sequence: n, Wait: durationpb.New(time.Second),
+			Session: "attendant", Worker: "attendant", Operations: []string{operation},
+			Classes: []fairleadv1.Class{fairleadv1.Class_CLASS_INTERACTIVE}, Slots: 1, Sequence: n,
+			Wait: durationpb.New(time.Second),
 		})
 	}
 }
@@ -203,8 +215,11 @@ func fill(tb testing.TB, jobs fairleadv1connect.JobServiceClient, count, batch, 
 				req := &fairleadv1.SubmitBatchRequest{}
 				for n := from; n < min(count, from+batch); n++ {
 					req.Jobs = append(req.Jobs, &fairleadv1.JobSpec{
-						Operation: operation, Class: fairleadv1.Class_CLASS_BATCH, IdempotencyKey: fmt.Sprintf("backlog-%d", n),
-						Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: payload}},
+						Operation: operation, Class: fairleadv1.Class_CLASS_BATCH,
+						IdempotencyKey: fmt.Sprintf("backlog-%d", n),
+						Payload: &fairleadv1.Payload{
+							Body: &fairleadv1.Payload_Json{Json: payload},
+						},
 					})
 				}
 				for {
@@ -239,7 +254,8 @@ func waiting(tb testing.TB, c *harness.Cluster, tenant, cellName string) int64 {
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(tb.Context(), moveTimeout)
 	defer cancel()
-	resp, err := fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, conn.Options...).GetStatus(ctx, &fairleadv1.GetStatusRequest{})
+	resp, err := fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL,
+		conn.Options...).GetStatus(ctx, &fairleadv1.GetStatusRequest{})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -41,13 +41,15 @@ func BenchmarkBackup(b *testing.B) {
 		slices.Sort(all)
 		return all[len(all)*99/100].Seconds() * 1000
 	}
-	b.Logf("p99 is %.2f ms, and %.2f ms during a backup of %v", p99(usual), p99(during), time.Since(end))
+	b.Logf("p99 is %.2f ms, and %.2f ms during a backup of %v",
+		p99(usual), p99(during), time.Since(end))
 	b.ReportMetric(p99(usual), "usual-p99-ms")
 	b.ReportMetric(p99(during)/p99(usual), "p99-ratio")
 
 	loseDisks(b, c, c.Replicas(pool))
 	began, peak := time.Now(), int64(0)
-	restore := harness.Start(b, "restore", adminCommand(b, admin, "backup", "restore", "--yes", "--cell", pool))
+	restore := harness.Start(b, "restore",
+		adminCommand(b, admin, "backup", "restore", "--yes", "--cell", pool))
 	for ; restore.Running(); harness.Pause(b, 50*time.Millisecond) {
 		now, _ := restore.PeakMemory()
 		peak = max(peak, now)
@@ -70,7 +72,10 @@ func fillBacklog(b *testing.B, c *client.Client, n int) {
 			jobs := make([]client.Job, min(batch, n-from))
 			for i := range jobs {
 				payload := fmt.Sprintf(`{"id":%d,"note":%q}`, from+i, strings.Repeat("x", 80))
-				jobs[i] = client.Job{Operation: "op", Class: cell.ClassBatch, Payload: client.Bytes("application/json", []byte(payload))}
+				jobs[i] = client.Job{
+					Operation: "op", Class: cell.ClassBatch,
+					Payload: client.Bytes("application/json", []byte(payload)),
+				}
 			}
 			_, err := c.SubmitBatch(b.Context(), jobs)
 			return err

@@ -46,7 +46,8 @@ func adminCommand(tb testing.TB, cfg client.Config, args ...string) *exec.Cmd {
 	tb.Helper()
 	cmd := exec.CommandContext(tb.Context(), harness.Binary(tb), args...)
 	cmd.Dir = tb.TempDir()
-	cmd.Env = append(slices.Clone(bucketEnv), "FAIRLEAD_ADDR="+cfg.Addr, "FAIRLEAD_CA_FILE="+cfg.CAFile,
+	cmd.Env = append(slices.Clone(bucketEnv), "FAIRLEAD_ADDR="+cfg.Addr,
+		"FAIRLEAD_CA_FILE="+cfg.CAFile,
 		"FAIRLEAD_TOKEN="+string(cfg.Token))
 	return cmd
 }
@@ -88,7 +89,8 @@ func wantServed(t *testing.T, c *client.Client, jobs int64) {
 	})
 	got, err := c.Submit(t.Context(), rescuedJob(0))
 	if n != jobs || err != nil || got.Duplicate != (jobs > 0) {
-		t.Fatalf("the tenant has %d jobs, want %d; submitting the first again: %+v, %v", n, jobs, got, err)
+		t.Fatalf("the tenant has %d jobs, want %d; submitting the first again: %+v, %v",
+			n, jobs, got, err)
 	}
 	job, err := c.Get(t.Context(), got.ID)
 	if err != nil {
@@ -129,8 +131,9 @@ func startBackedUp(t *testing.T, replicas int) (*harness.Cluster, client.Config)
 	t.Parallel() // it mostly waits for the control plane to miss a cell
 	target, _ := startBucket(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Control: 1, Cells: map[string]int{pool: replicas, rescueCell: 1}, Tenants: []string{"acme", "globex"},
-		Placed: map[string]string{"acme": pool, "globex": rescueCell},
+		Control: 1, Cells: map[string]int{pool: replicas, rescueCell: 1},
+		Tenants: []string{"acme", "globex"},
+		Placed:  map[string]string{"acme": pool, "globex": rescueCell},
 		Each: func(a *harness.Agent) {
 			if a.Role == launch.RoleControl {
 				a.Env = append(slices.Clone(bucketEnv), "FAIRLEAD_AGENT_BACKUP_TARGET="+target)
@@ -152,10 +155,12 @@ func TestRunbookLostCell(t *testing.T) {
 	loseDisks(t, c, c.Replicas(pool))
 	runAdmin(t, admin, "backup create", "is partial", "exit status 1")
 	harness.Eventually(t, moveTimeout, "the cell is abandoned", func() bool {
-		return strings.HasSuffix(runAdmin(t, admin, "cell abandon --keep-tenants --yes "+pool), succeeded)
+		return strings.HasSuffix(runAdmin(t, admin, "cell abandon --keep-tenants --yes "+pool),
+			succeeded)
 	})
 	wantHeld(t, c.Conn("acme"))
-	runAdmin(t, admin, "backup restore --yes --cell "+pool, "restored\n", "started empty\n", succeeded)
+	runAdmin(t, admin, "backup restore --yes --cell "+pool, "restored\n",
+		"started empty\n", succeeded)
 	wantServed(t, c.Client("acme"), rescuedJobs)
 	wantServed(t, c.Client("globex"), rescuedJobs+1)
 	runAdmin(t, admin, "backup restore --yes --cell "+pool, "restored before\n", succeeded)
@@ -165,7 +170,8 @@ func TestRunbookLostCell(t *testing.T) {
 func TestRunbookLostCellIntoAnother(t *testing.T) {
 	c, admin := startBackedUp(t, 1)
 	c.Replicas(pool)[0].Process.Kill()
-	runAdmin(t, admin, "backup restore --yes --into "+rescueCell+" --cell "+pool, "Deleted "+pool, succeeded)
+	runAdmin(t, admin, "backup restore --yes --into "+rescueCell+" --cell "+pool,
+		"Deleted "+pool, succeeded)
 	wantServed(t, c.Client("acme"), rescuedJobs)
 }
 
@@ -175,7 +181,8 @@ func TestRunbookLostControlPlane(t *testing.T) {
 	submitRescued(t, c.Client("acme"), rescuedJobs, rescuedJobs+1)
 	loseDisks(t, c, c.Agents(launch.RoleControl))
 	c.Bootstrap()
-	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane", "held", succeeded)
+	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane",
+		"held", succeeded)
 	wantServed(t, c.Client("acme"), rescuedJobs+1)
 	asLate := admin
 	asLate.Tenant = "late"
@@ -194,7 +201,8 @@ func TestRunbookLostEverything(t *testing.T) {
 	c.Prepare()
 	loseDisks(t, c, c.Agents(""))
 	c.Bootstrap()
-	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane", "restored\n", succeeded)
+	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane",
+		"restored\n", succeeded)
 	for _, tenant := range []string{"acme", "globex"} {
 		wantServed(t, c.Client(tenant), rescuedJobs)
 	}
@@ -224,12 +232,14 @@ func TestRunbookLostServer(t *testing.T) {
 	target, bucket := startBucket(t)
 	s := harness.NewServer(t, harness.Config{
 		Tenants: []string{"acme", "globex"},
-		Env:     append(slices.Clone(bucketEnv), "FAIRLEAD_DEV_BACKUP_TARGET="+target, "FAIRLEAD_DEV_BACKUP_INTERVAL=1s"),
+		Env: append(slices.Clone(bucketEnv), "FAIRLEAD_DEV_BACKUP_TARGET="+target,
+			"FAIRLEAD_DEV_BACKUP_INTERVAL=1s"),
 	})
 	s.Start()
 	admin, acme, conn := s.ClientConfig("admin"), s.Client("acme"), s.Conn("admin")
 	submitRescued(t, acme, 0, rescuedJobs)
-	submitted, backups := time.Now(), fairleadv1connect.NewBackupServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	submitted := time.Now()
+	backups := fairleadv1connect.NewBackupServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	var status *fairleadv1.GetBackupStatusResponse
 	await := func(what string, done func() bool) {
 		harness.Eventually(t, moveTimeout, what, func() bool {
@@ -237,7 +247,9 @@ func TestRunbookLostServer(t *testing.T) {
 			return done()
 		})
 	}
-	await("a scheduled backup has the jobs", func() bool { return status.GetNewestTime().AsTime().After(submitted) })
+	await("a scheduled backup has the jobs", func() bool {
+		return status.GetNewestTime().AsTime().After(submitted)
+	})
 	submitRescued(t, acme, rescuedJobs, rescuedJobs+1)
 	restoreAcme := "backup restore --yes --tenant acme " + status.GetNewestId()
 	runAdmin(t, admin, restoreAcme, "--overwrite", "exit status 4")
@@ -245,12 +257,15 @@ func TestRunbookLostServer(t *testing.T) {
 	wantServed(t, acme, rescuedJobs)
 	runAdmin(t, admin, "tenant delete globex --yes", "Last backup expires", succeeded)
 
-	runAdmin(t, admin, "cluster recover --cell cell-1 --yes", "with fairlead backup", "exit status 4")
+	runAdmin(t, admin, "cluster recover --cell cell-1 --yes", "with fairlead backup",
+		"exit status 4")
 
 	local := t.TempDir()
 	runAdmin(t, admin, "backup create --target "+local, succeeded)
 	bucket.Close()
-	await("the failure is reported", func() bool { return status.GetLastError() != "" && status.GetStale() })
+	await("the failure is reported", func() bool {
+		return status.GetLastError() != "" && status.GetStale()
+	})
 	runAdmin(t, admin, "status", "There is no recent complete backup.", "backup list")
 	wantServed(t, acme, rescuedJobs)
 	s.Kill()
@@ -279,12 +294,17 @@ func interruptAndResume(t *testing.T, admin client.Config, restore string) {
 		t.Fatal(err)
 	}
 	forward, chunks := httputil.NewSingleHostReverseProxy(server), make(chan int64, 100)
-	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(
+		w http.ResponseWriter, r *http.Request,
+	) {
 		if r.URL.Path == fairleadv1connect.RestoreServiceImportRestoreProcedure {
 			chunks <- r.ContentLength
 			if len(chunks) == 2 {
-				denied := &fairleadv1.Rejection{Reason: rejection.ReasonNotAllowed, Message: "interrupted"}
-				_ = connect.NewErrorWriter().Write(w, r, rejection.New(connect.CodePermissionDenied, denied))
+				denied := &fairleadv1.Rejection{
+					Reason: rejection.ReasonNotAllowed, Message: "interrupted",
+				}
+				_ = connect.NewErrorWriter().Write(w, r,
+					rejection.New(connect.CodePermissionDenied, denied))
 				return
 			}
 		}
@@ -300,7 +320,8 @@ func interruptAndResume(t *testing.T, admin client.Config, restore string) {
 	runAdmin(t, admin, restore, "run the same command to resume", "exit status")
 	runAdmin(t, admin, restore, "restored\n", succeeded)
 	if first, _, resumed := <-chunks, <-chunks, <-chunks; resumed > first/2 {
-		t.Errorf("the first chunk had %d bytes, and the resumed restore began with %d", first, resumed)
+		t.Errorf("the first chunk had %d bytes, and the resumed restore began with %d",
+			first, resumed)
 	}
 }
 

@@ -43,7 +43,9 @@ func TestBatchesMove(t *testing.T) {
 	waits := make(chan error, 2)
 	for _, class := range cell.Classes() {
 		m.retry("create a batch", func(ctx context.Context) error { // once the cell knows the level
-			_, err := app.CreateBatch(ctx, client.Batch{ID: class.String(), Class: class, Callback: tell})
+			_, err := app.CreateBatch(ctx, client.Batch{
+				ID: class.String(), Class: class, Callback: tell,
+			})
 			return err
 		})
 		go func() {
@@ -57,11 +59,14 @@ func TestBatchesMove(t *testing.T) {
 		must(app.CreateBatch(ctx, client.Batch{ID: id + "-2", Class: class}))
 		member, err := app.Submit(ctx, client.Job{Operation: "op", Class: class, BatchID: id})
 		must(nil, err)
-		closed, err := app.CloseBatch(ctx, id, client.Followers{OnSuccess: &client.Job{Operation: "next"}})
+		closed, err := app.CloseBatch(ctx, id, client.Followers{
+			OnSuccess: &client.Job{Operation: "next"},
+		})
 		must(nil, err)
 		_, _, err = app.Cancel(ctx, member.ID)
 		must(nil, errors.Join(err, <-waits))
-		if next, err := app.Wait(ctx, closed.GetOnSuccessJobId()); next.GetState() != pb.JobState_JOB_STATE_CANCELLED {
+		next, err := app.Wait(ctx, closed.GetOnSuccessJobId())
+		if next.GetState() != pb.JobState_JOB_STATE_CANCELLED {
 			t.Errorf("%s: the follower is %v, %v", id, next, err)
 		}
 		var listed []string
@@ -80,7 +85,8 @@ func TestBatchesMove(t *testing.T) {
 	for j, err := range app.List(ctx, client.Filter{Operation: "fairlead.callback"}) {
 		must(nil, err)
 		posts++
-		if j, err = app.Wait(ctx, j.GetId()); !strings.Contains(j.GetError(), "callback-allow-networks") {
+		j, err = app.Wait(ctx, j.GetId())
+		if !strings.Contains(j.GetError(), "callback-allow-networks") {
 			t.Errorf("the callback is %v, %v", j, err)
 		}
 	}
@@ -102,7 +108,8 @@ func (m *moves) switchOne(target string, class pb.Class) {
 	m.until(pb.MigrationState_MIGRATION_STATE_READY)
 	m.retry("switch a class", func(ctx context.Context) error {
 		_, err := m.client.ControlMigration(ctx, &pb.ControlMigrationRequest{
-			Tenant: m.tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH, Class: class, Why: "a test",
+			Tenant: m.tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH,
+			Class: class, Why: "a test",
 		})
 		return err
 	})

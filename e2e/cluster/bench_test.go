@@ -46,5 +46,6 @@ func report(b *testing.B, name string, times []time.Duration, percent int) {
 	b.Helper()
 	const all, millisecond = 100, 1000
 	slices.Sort(times)
-	b.ReportMetric(float64(times[(len(times)*percent+all-1)/all-1].Microseconds())/millisecond, name)
+	b.ReportMetric(float64(times[(len(times)*percent+all-1)/all-1].Microseconds())/millisecond,
+		name)
 }

@@ -45,7 +45,8 @@ func (p *provider) greet(tenant string, n int) {
 	jobs := slices.Repeat([]client.Job{{Operation: "sms", Class: cell.ClassBatch}}, n)
 	for some := range slices.Chunk(jobs, 500) {
 		results, err := sender.SubmitBatch(p.tb.Context(), some)
-		if err != nil || slices.ContainsFunc(results, func(r client.BatchResult) bool { return r.Err != nil }) {
+		if err != nil ||
+			slices.ContainsFunc(results, func(r client.BatchResult) bool { return r.Err != nil }) {
 			p.tb.Fatalf("not all greetings were accepted: %v", err)
 		}
 	}
@@ -63,7 +64,9 @@ func (p *provider) work() (stop func()) {
 		return client.Payload{}, nil
 	})
 	for _, name := range []string{"cell-a", "cell-b"} {
-		w, made := worker.New(worker.Config{Client: p.ClientConfig("worker"), Cell: name, Slots: 16}, reg)
+		w, made := worker.New(worker.Config{
+			Client: p.ClientConfig("worker"), Cell: name, Slots: 16,
+		}, reg)
 		if err != nil || made != nil {
 			p.tb.Fatal(err, made)
 		}
@@ -90,7 +93,9 @@ func (p *provider) await(tenant string, more int) {
 		return n
 	}
 	want := count() + more
-	harness.Eventually(p.tb, time.Minute, "messages of "+tenant, func() bool { return count() >= want })
+	harness.Eventually(p.tb, time.Minute, "messages of "+tenant, func() bool {
+		return count() >= want
+	})
 }
 
 // granted returns when the jobs that have run were leased, by the cells' logs.
@@ -142,7 +147,8 @@ func TestBudgetHoldsOverCellsAndLeaders(t *testing.T) {
 	}
 	stop()
 	times := p.granted()
-	if most := busiestSecond(times); err != nil || most > 100 || len(times) < 350 || len(times) > 10_000 {
+	most := busiestSecond(times)
+	if err != nil || most > 100 || len(times) < 350 || len(times) > 10_000 {
 		t.Errorf("%d messages, %d of them in one second; the code: %v", len(times), most, err)
 	}
 }

@@ -27,7 +27,9 @@ func TestWrongClockInACell(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"},
 		Binaries: map[string]string{"cell-a-1": binary, "cell-a-2": binary, "cell-a-3": binary},
-		Each:     func(a *harness.Agent) { a.Env = append(a.Env, "CLOCK_OFF_FILE="+filepath.Join(dir, a.Name)) },
+		Each: func(a *harness.Agent) {
+			a.Env = append(a.Env, "CLOCK_OFF_FILE="+filepath.Join(dir, a.Name))
+		},
 	})
 	const timeout = 60 * time.Second
 	leads := func(not ...string) (leader *harness.Agent) {

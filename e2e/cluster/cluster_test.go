@@ -60,7 +60,8 @@ func create(t *testing.T, c *harness.Cluster, name string) time.Duration {
 	harness.Eventually(t, createTimeout, "the tenant "+name+" is created", func() bool {
 		_, err := c.TryCLI(nil, "tenant", "create", name)
 		if err != nil {
-			_, err = c.TryCLI(nil, "tenant", "get", name) // it may have been created by the call that failed
+			// it may have been created by the call that failed
+			_, err = c.TryCLI(nil, "tenant", "get", name)
 		}
 		return err == nil
 	})
@@ -103,7 +104,9 @@ type fault struct {
 }
 
 func anyAgent(r *rand.Rand, c *harness.Cluster) *harness.Agent {
-	agents := slices.DeleteFunc(c.Agents(""), func(a *harness.Agent) bool { return a.Role == "gateway" })
+	agents := slices.DeleteFunc(c.Agents(""), func(a *harness.Agent) bool {
+		return a.Role == "gateway"
+	})
 	return agents[r.IntN(len(agents))]
 }
 
@@ -145,7 +148,8 @@ func faults() []fault {
 		{"cut one way", func(_ *testing.T, r *rand.Rand, c *harness.Cluster) func() {
 			a := anyAgent(r, c)
 			for _, other := range c.Agents("") {
-				// A leader that only the gateways cannot reach stays one: its tenants wait until the link is back.
+				// A leader that only the gateways cannot reach stays one: its tenants wait until
+				// the link is back.
 				if other != a && other.Role != "gateway" && r.IntN(2) == 0 {
 					a.Host.Refuse(other.Host)
 				}
@@ -162,8 +166,9 @@ func TestFaults(t *testing.T) {
 	t.Parallel()
 	network := harness.NewNetwork(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Cells: map[string]int{"cell-a": 3, "cell-b": 1}, Tenants: []string{"acme", "globex"}, Network: network,
-		Placed: map[string]string{"acme": "cell-a", "globex": "cell-b"},
+		Cells: map[string]int{"cell-a": 3, "cell-b": 1}, Tenants: []string{"acme", "globex"},
+		Network: network,
+		Placed:  map[string]string{"acme": "cell-a", "globex": "cell-b"},
 	})
 	seed := uint64(numberOf(t, seedEnv, 1))
 	random := rand.New(rand.NewPCG(seed, 0))

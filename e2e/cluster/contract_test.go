@@ -36,7 +36,8 @@ func TestContractsAndSessions(t *testing.T) {
 	for _, name := range []string{"cell-a", "cell-b"} {
 		c.CLI(nil, "cell", "update", name, "--capacity-compute", "50")
 	}
-	quote := c.CLI(nil, "tenant", "quote", "--reservation", "batch=20", "--objective", "batch=95%,3m")
+	quote := c.CLI(nil, "tenant", "quote", "--reservation", "batch=20",
+		"--objective", "batch=95%,3m")
 	if !strings.Contains(quote, "even if any one cell is lost") {
 		t.Errorf("the quote: %s", quote)
 	}

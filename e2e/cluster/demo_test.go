@@ -93,17 +93,23 @@ func decode(t *testing.T, text []byte, v any) {
 
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	d := start(t, "-o", "json", "--bulk-jobs", "120", "--service", "50ms", "--slots", "4", "--quiet-tenants", "6")
+	d := start(t, "-o", "json", "--bulk-jobs", "120", "--service", "50ms", "--slots", "4",
+		"--quiet-tenants", "6")
 	d.end(t, 0)
 	var r demoReport
 	decode(t, d.out.Bytes(), &r)
-	if r.Jobs == nil || r.Jobs.Accepted == nil || r.Jobs.Completed == nil || r.Jobs.Lost == nil || r.Policies == nil {
+	if r.Jobs == nil || r.Jobs.Accepted == nil || r.Jobs.Completed == nil || r.Jobs.Lost == nil ||
+		r.Policies == nil {
 		t.Fatalf("fields are missing:\n%s", &d.out)
 	}
-	if want := 2 * (120 + 6*4); *r.Jobs.Accepted != want || *r.Jobs.Completed != want || *r.Jobs.Lost != 0 {
-		t.Errorf("%d accepted, %d completed and %d lost, of %d", *r.Jobs.Accepted, *r.Jobs.Completed, *r.Jobs.Lost, want)
+	want := 2 * (120 + 6*4)
+	if *r.Jobs.Accepted != want || *r.Jobs.Completed != want || *r.Jobs.Lost != 0 {
+		t.Errorf("%d accepted, %d completed and %d lost, of %d",
+			*r.Jobs.Accepted, *r.Jobs.Completed, *r.Jobs.Lost, want)
 	}
-	for name, p := range map[string]*policy{"fifo": r.Policies.FIFO, "fairlead": r.Policies.Fairlead} {
+	for name, p := range map[string]*policy{
+		"fifo": r.Policies.FIFO, "fairlead": r.Policies.Fairlead,
+	} {
 		if p == nil || p.QuietWaitMS == nil || p.BulkFinishedMS == nil || p.JobsPerSecond == nil {
 			t.Fatalf("%s lacks fields:\n%s", name, &d.out)
 		}
@@ -114,12 +120,14 @@ func TestDemo(t *testing.T) {
 		if *q.P50 <= 0 || *q.P50 > *q.P95 || *q.P95 > *q.Max {
 			t.Errorf("%s: the quantiles are not in order:\n%s", name, &d.out)
 		}
-		// 120 jobs of at least 37.5 ms in 4 slots take more than a second, and no slot runs two jobs at once.
+		// 120 jobs of at least 37.5 ms in 4 slots take more than a second, and no slot runs two
+		// jobs at once.
 		if *p.BulkFinishedMS < 1125 || *p.JobsPerSecond <= 0 || *p.JobsPerSecond > 4/0.0375 {
 			t.Errorf("%s: the bulk cannot have finished so soon:\n%s", name, &d.out)
 		}
 	}
-	if fifo, fair := *r.Policies.FIFO.QuietWaitMS.P95, *r.Policies.Fairlead.QuietWaitMS.P95; fair >= fifo {
+	fifo, fair := *r.Policies.FIFO.QuietWaitMS.P95, *r.Policies.Fairlead.QuietWaitMS.P95
+	if fair >= fifo {
 		t.Errorf("quiet tenants' p95 wait is %.0f ms through Fairlead, %.0f ms without", fair, fifo)
 	}
 }
@@ -151,7 +159,8 @@ func folder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, content := range map[string]string{
-		"acme/1": "one\ntwo\n", "acme/deep/er/2": "three\n", "acme/3": "", "two words/1": "four\n", "acme/.hidden": "x", "loose": "x",
+		"acme/1": "one\ntwo\n", "acme/deep/er/2": "three\n", "acme/3": "", "two words/1": "four\n",
+		"acme/.hidden": "x", "loose": "x",
 	} {
 		at := filepath.Join(dir, filepath.FromSlash(name))
 		if err := os.MkdirAll(filepath.Dir(at), 0o750); err != nil {
@@ -169,7 +178,10 @@ func TestDemoOfAFolder(t *testing.T) {
 	t.Parallel()
 	d := start(t, "--dir", folder(t))
 	d.end(t, 0)
-	for _, want := range []string{"acme  ", "two words  ", "For example, acme/1 returned: 2 lines, 8 bytes", "1 hidden", "1 files outside any tenant's folder"} {
+	for _, want := range []string{
+		"acme  ", "two words  ", "For example, acme/1 returned: 2 lines, 8 bytes", "1 hidden",
+		"1 files outside any tenant's folder",
+	} {
 		if !strings.Contains(d.out.String(), want) {
 			t.Errorf("the answer lacks %q:\n%s", want, &d.out)
 		}
@@ -182,7 +194,8 @@ func TestDemoWithAProgram(t *testing.T) {
 	t.Parallel()
 	harness.NeedSignals(t) // a POSIX system
 	log := filepath.Join(t.TempDir(), "log")
-	program := `x=$(wc -l) && echo "$FAIRLEAD_FILE" $x >> '` + log + `'; case $FAIRLEAD_FILE in */3) echo "cannot do this one" >&2; exit 7;; esac`
+	program := `x=$(wc -l) && echo "$FAIRLEAD_FILE" $x >> '` + log +
+		`'; case $FAIRLEAD_FILE in */3) echo "cannot do this one" >&2; exit 7;; esac`
 	dir := folder(t)
 	d := start(t, "--dir", dir, "-o", "json", "--exec", program)
 	d.end(t, 1)
@@ -212,11 +225,15 @@ func TestDemoWithAProgram(t *testing.T) {
 	if r.Jobs.Accepted != 8 || r.Jobs.Completed != 6 || r.Jobs.Failed != 2 || r.Jobs.Lost != 0 {
 		t.Errorf("the jobs are %+v", r.Jobs)
 	}
-	for name, p := range map[string]folderPolicy{"fifo": r.Policies.FIFO, "fairlead": r.Policies.Fairlead} {
-		if len(p.Tenants) != 2 || p.Tenants[0].Tenant != "acme" || p.Tenants[0].Files != 3 || p.Tenants[0].Bytes != 14 || p.Tenants[0].Failed != 1 || p.Tenants[1].Failed != 0 {
+	for name, p := range map[string]folderPolicy{
+		"fifo": r.Policies.FIFO, "fairlead": r.Policies.Fairlead,
+	} {
+		if len(p.Tenants) != 2 || p.Tenants[0].Tenant != "acme" || p.Tenants[0].Files != 3 ||
+			p.Tenants[0].Bytes != 14 || p.Tenants[0].Failed != 1 || p.Tenants[1].Failed != 0 {
 			t.Errorf("%s: the tenants are %+v", name, p.Tenants)
 		}
-		if len(p.Failures) != 1 || p.Failures[0].File != "acme/3" || !strings.Contains(p.Failures[0].Error, "exit status 7: cannot do this one") {
+		if len(p.Failures) != 1 || p.Failures[0].File != "acme/3" ||
+			!strings.Contains(p.Failures[0].Error, "exit status 7: cannot do this one") {
 			t.Errorf("%s: the failures are %+v", name, p.Failures)
 		}
 	}
@@ -224,7 +241,9 @@ func TestDemoWithAProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"acme/1 2\n", "acme/deep/er/2 1\n", "acme/3 0\n", "two words/1 1\n"} {
+	for _, want := range []string{
+		"acme/1 2\n", "acme/deep/er/2 1\n", "acme/3 0\n", "two words/1 1\n",
+	} {
 		if got := strings.Count(string(said), filepath.Join(dir, want)); got != 2 {
 			t.Errorf("the program was run %d times for %q:\n%s", got, want, said)
 		}
@@ -236,7 +255,9 @@ func under(t *testing.T) *demo {
 	t.Helper()
 	harness.NeedSignals(t)
 	d := start(t, "--bulk-jobs", "400", "--service", "1s")
-	harness.Eventually(t, demoTimeout, "the demo runs jobs", func() bool { return strings.Contains(d.Output(), "slots busy") })
+	harness.Eventually(t, demoTimeout, "the demo runs jobs", func() bool {
+		return strings.Contains(d.Output(), "slots busy")
+	})
 	return d
 }
 
@@ -256,7 +277,9 @@ func TestKilledDemo(t *testing.T) {
 	t.Parallel()
 	d := under(t)
 	d.Kill()
-	harness.Eventually(t, demoTimeout, "the state directory is removed", func() bool { return len(d.left(t)) == 0 })
+	harness.Eventually(t, demoTimeout, "the state directory is removed", func() bool {
+		return len(d.left(t)) == 0
+	})
 	gone(t, d)
 }
 
@@ -270,7 +293,8 @@ func gone(t *testing.T, d *demo) {
 			t.Fatal(err)
 		}
 		for _, at := range environments {
-			if text, err := os.ReadFile(at); err == nil && bytes.Contains(text, []byte("TMPDIR="+d.tmp)) {
+			text, err := os.ReadFile(at)
+			if err == nil && bytes.Contains(text, []byte("TMPDIR="+d.tmp)) {
 				return false
 			}
 		}
@@ -317,7 +341,8 @@ func TestDemoOfACluster(t *testing.T) {
 	}
 	var r clusterReport
 	decode(t, d.out.Bytes(), &r)
-	if r.Jobs == nil || r.Jobs.Accepted == nil || r.Jobs.Completed == nil || r.Jobs.Lost == nil || r.Jobs.Errors == nil || r.Formed == nil {
+	if r.Jobs == nil || r.Jobs.Accepted == nil || r.Jobs.Completed == nil || r.Jobs.Lost == nil ||
+		r.Jobs.Errors == nil || r.Formed == nil {
 		t.Fatalf("fields are missing:\n%s", &d.out)
 	}
 	if n := r.Jobs; *n.Accepted == 0 || *n.Accepted != *n.Completed || *n.Lost != 0 {
@@ -327,11 +352,13 @@ func TestDemoOfACluster(t *testing.T) {
 		t.Fatalf("the failovers are:\n%s", &d.out)
 	}
 	for _, f := range r.Failovers {
-		if f.Killed == "" || f.Leader == "" || f.Killed == f.Leader || f.NewLeader == nil || *f.NewLeader <= 0 || len(f.Tenants) != 2 {
+		if f.Killed == "" || f.Leader == "" || f.Killed == f.Leader || f.NewLeader == nil ||
+			*f.NewLeader <= 0 || len(f.Tenants) != 2 {
 			t.Errorf("the failover of %s is:\n%s", f.Log, &d.out)
 		}
 	}
-	if len(r.Tenants) != 2 || r.Tenants[1].Cell != "cell-b" || r.Tenants[1].Errors == nil || *r.Tenants[1].Errors != 0 {
+	if len(r.Tenants) != 2 || r.Tenants[1].Cell != "cell-b" || r.Tenants[1].Errors == nil ||
+		*r.Tenants[1].Errors != 0 {
 		t.Errorf("the tenants are:\n%s", &d.out)
 	}
 	gone(t, d)
@@ -343,9 +370,13 @@ func TestKilledDemoOfACluster(t *testing.T) {
 	t.Parallel()
 	harness.NeedSignals(t)
 	d := start(t, "--cluster")
-	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool { return strings.Contains(d.Output(), "forming the cluster") })
+	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool {
+		return strings.Contains(d.Output(), "forming the cluster")
+	})
 	d.Kill()
-	harness.Eventually(t, demoTimeout, "the folder is removed", func() bool { return len(d.left(t)) == 0 })
+	harness.Eventually(t, demoTimeout, "the folder is removed", func() bool {
+		return len(d.left(t)) == 0
+	})
 	gone(t, d)
 }
 
@@ -355,7 +386,9 @@ func TestInterruptedDemoOfACluster(t *testing.T) {
 	t.Parallel()
 	harness.NeedSignals(t)
 	d := start(t, "--cluster")
-	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool { return strings.Contains(d.Output(), "forming the cluster") })
+	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool {
+		return strings.Contains(d.Output(), "forming the cluster")
+	})
 	if code := d.Terminate(demoTimeout); code != 130 {
 		t.Errorf("the exit code is %d", code)
 	}
@@ -414,14 +447,18 @@ func TestDemoOfAWhale(t *testing.T) {
 	var r whaleReport
 	decode(t, d.out.Bytes(), &r)
 	m := r.Migration
-	if r.Jobs == nil || m == nil || m.Lost == nil || m.Twice == nil || m.ClientErrors == nil || m.Pause == nil || m.Pause.P50 == nil || m.Pause.P99 == nil ||
-		r.Neighbours == nil || r.Neighbours.Before == nil || r.Neighbours.During == nil || r.Neighbours.After == nil {
+	if r.Jobs == nil || m == nil || m.Lost == nil || m.Twice == nil || m.ClientErrors == nil ||
+		m.Pause == nil || m.Pause.P50 == nil || m.Pause.P99 == nil ||
+		r.Neighbours == nil || r.Neighbours.Before == nil || r.Neighbours.During == nil ||
+		r.Neighbours.After == nil {
 		t.Fatalf("fields are missing:\n%s", &d.out)
 	}
-	if m.State != "cut_over" || !r.Returned || r.SpareFree <= 0 || *m.Lost != 0 || *m.Twice != 0 || *m.ClientErrors != 0 || *r.Jobs.Accepted == 0 || *r.Jobs.Accepted != *r.Jobs.Completed {
+	if m.State != "cut_over" || !r.Returned || r.SpareFree <= 0 || *m.Lost != 0 || *m.Twice != 0 ||
+		*m.ClientErrors != 0 || *r.Jobs.Accepted == 0 || *r.Jobs.Accepted != *r.Jobs.Completed {
 		t.Errorf("it ended as:\n%s", &d.out)
 	}
-	if m.Reason != "whale" || m.Actor != "control" || r.After <= 0 || !strings.Contains(r.Detected, " consecutive hours (the whale threshold is 6) (hours of ") {
+	if m.Reason != "whale" || m.Actor != "control" || r.After <= 0 ||
+		!strings.Contains(r.Detected, " consecutive hours (the whale threshold is 6) (hours of ") {
 		t.Errorf("the control plane did not detect the whale from its usage:\n%s", &d.out)
 	}
 	for _, period := range []string{"before", "during", "after"} {

@@ -18,7 +18,8 @@ func TestDemotion(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale"}, Env: hasty(),
+		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
+		Tenants: []string{"whale"}, Env: hasty(),
 	})
 	whale := startLoad(t, c, "whale", pool, 11, 2, 2)
 	whale.workAt(t, c, dedicated, 2)
@@ -31,18 +32,25 @@ func TestDemotion(t *testing.T) {
 	const need, little, enough = 1, 1, 4 // a pool may be filled to less than three quarters
 	m.retry("say what whale needs", func(ctx context.Context) error {
 		_, err := fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...).
-			UpdateTenant(ctx, &fairleadv1.UpdateTenantRequest{Id: "whale", Placement: &fairleadv1.PlacementRules{ComputeMin: need}})
+			UpdateTenant(ctx, &fairleadv1.UpdateTenantRequest{
+				Id: "whale", Placement: &fairleadv1.PlacementRules{ComputeMin: need},
+			})
 		return err
 	})
 	m.tested(pool, little)
-	if plan, code := m.plan(pool); code != exitBlocked || !strings.Contains(plan, "capacity") || !strings.Contains(plan, "FAIL") {
+	plan, code := m.plan(pool)
+	if code != exitBlocked || !strings.Contains(plan, "capacity") ||
+		!strings.Contains(plan, "FAIL") {
 		t.Errorf("plan for a pool that is too small: exit code %d\n%s", code, plan)
 	}
-	if now := m.now(); now.GetId() != before.GetId() || now.GetGeneration() != before.GetGeneration() || homeOf(t, placements, "whale") != dedicated {
+	now := m.now()
+	if now.GetId() != before.GetId() || now.GetGeneration() != before.GetGeneration() ||
+		homeOf(t, placements, "whale") != dedicated {
 		t.Errorf("a blocked plan changed the migration from %v to %v", before, now)
 	}
 	m.tested(pool, enough)
-	if plan, code := m.plan(pool); code != 0 || strings.Contains(plan, "FAIL") || !strings.Contains(plan, "would be filled to") {
+	if plan, code := m.plan(pool); code != 0 || strings.Contains(plan, "FAIL") ||
+		!strings.Contains(plan, "would be filled to") {
 		t.Errorf("plan for a pool that is large enough: exit code %d\n%s", code, plan)
 	}
 	m.migrateAndComplete(pool)
@@ -62,7 +70,9 @@ func (m *moves) migrateAndComplete(target string) {
 	options := quick()
 	options.CanaryJobs = new(int64)
 	m.retry("start a migration to "+target, func(ctx context.Context) error {
-		_, err := m.client.StartMigration(ctx, &fairleadv1.StartMigrationRequest{Tenant: m.tenant, Target: target, Options: options})
+		_, err := m.client.StartMigration(ctx, &fairleadv1.StartMigrationRequest{
+			Tenant: m.tenant, Target: target, Options: options,
+		})
 		return err
 	})
 	m.cutOver()
@@ -76,7 +86,9 @@ func (m *moves) tested(cellName string, compute float64) {
 	conn := m.c.Conn("admin")
 	cells := fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	m.retry("say what "+cellName+" was tested for", func(ctx context.Context) error {
-		_, err := cells.UpdateCell(ctx, &fairleadv1.UpdateCellRequest{Name: cellName, Capacity: &fairleadv1.Load{Compute: compute}})
+		_, err := cells.UpdateCell(ctx, &fairleadv1.UpdateCellRequest{
+			Name: cellName, Capacity: &fairleadv1.Load{Compute: compute},
+		})
 		return err
 	})
 }
@@ -87,7 +99,8 @@ const exitBlocked = 3
 // plan returns the output and the exit code of fairlead migrate plan.
 func (m *moves) plan(target string) (text string, code int) {
 	m.tb.Helper()
-	text, err := m.c.TryCLI(nil, "migrate", "plan", "--tenant", m.tenant, "--to", target, "-o", "table")
+	text, err := m.c.TryCLI(nil, "migrate", "plan", "--tenant", m.tenant,
+		"--to", target, "-o", "table")
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return text, exit.ExitCode()
 	}

@@ -22,11 +22,14 @@ func TestDiskOfALeader(t *testing.T) {
 	if err != nil {
 		t.Skip("disks are made to fail by strace, which is not installed")
 	}
-	c := harness.StartCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"}})
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme"},
+	})
 	l := startLoad(t, c, "acme", "cell-a", 5, 2, 2)
 	for _, inject := range []string{"fdatasync,fsync:error=EIO", "fdatasync,fsync:error=ENOSPC"} {
 		leader := c.MustLead("cell-a")
-		tracer := harness.Start(t, "strace", exec.CommandContext(t.Context(), strace, "-f", "-q", "-p", strconv.Itoa(leader.Process.PID()),
+		tracer := harness.Start(t, "strace", exec.CommandContext(t.Context(), strace, "-f", "-q",
+			"-p", strconv.Itoa(leader.Process.PID()),
 			"-e", "trace=fdatasync,fsync", "-e", "inject="+inject, "-o", "/dev/null"))
 		const failTimeout = 60 * time.Second
 		code, err := leader.Process.Wait(failTimeout)

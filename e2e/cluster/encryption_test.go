@@ -113,7 +113,8 @@ func runEchoJobs(b *testing.B, s *harness.Server, count, size int) time.Duration
 	jobs, conn := dialJobs(b, s.ClientConfig("acme")), s.Conn("worker")
 	workers := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	spec := &fairleadv1.JobSpec{
-		Operation: "echo", Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: make([]byte, size)}},
+		Operation: "echo",
+		Payload:   &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: make([]byte, size)}},
 	}
 	began := time.Now()
 	var submitting sync.WaitGroup

@@ -27,7 +27,9 @@ func TestEvacuation(t *testing.T) {
 	l := startLoad(t, c, "acme", home, 9, 2, 2)
 	l.workAt(t, c, other, 2)
 	const before = 20
-	harness.Eventually(t, moveTimeout, "jobs are submitted", func() bool { return l.calls.Load() > before })
+	harness.Eventually(t, moveTimeout, "jobs are submitted", func() bool {
+		return l.calls.Load() > before
+	})
 
 	m := newMoves(t, c, "acme")
 	cells := fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
@@ -35,7 +37,8 @@ func TestEvacuation(t *testing.T) {
 		_, err := cells.EvacuateCell(ctx, &fairleadv1.EvacuateCellRequest{Name: home})
 		return err
 	})
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER, fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
+	m.until(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
+		fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 	if now := homeOf(t, placements, "acme"); now != other {
 		t.Errorf("acme is in %s, want %s", now, other)
 	}
@@ -46,7 +49,9 @@ func TestEvacuation(t *testing.T) {
 }
 
 // homeOf returns the cell of a tenant's interactive lane.
-func homeOf(t *testing.T, placements fairleadv1connect.PlacementServiceClient, tenant string) string {
+func homeOf(
+	t *testing.T, placements fairleadv1connect.PlacementServiceClient, tenant string,
+) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 	defer cancel()

@@ -43,10 +43,13 @@ func TestFailoverTimes(t *testing.T) {
 		leader.Launch()
 		leader.Healthy()
 	}
-	for what, times := range map[string][]time.Duration{"a cell of three": cells, "control": control} {
+	for what, times := range map[string][]time.Duration{
+		"a cell of three": cells, "control": control,
+	} {
 		slices.Sort(times)
 		const percent, p99 = 100, 99
-		t.Logf("%s, %d failovers: p50 %v, p99 %v", what, len(times), times[len(times)/2].Round(time.Millisecond),
+		t.Logf("%s, %d failovers: p50 %v, p99 %v",
+			what, len(times), times[len(times)/2].Round(time.Millisecond),
 			times[(len(times)*p99-1)/percent].Round(time.Millisecond))
 		if worst := times[len(times)-1]; worst > failoverMax {
 			t.Errorf("%s was unavailable for %v, want at most %v", what, worst, failoverMax)

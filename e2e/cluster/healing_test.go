@@ -49,18 +49,23 @@ func (w *healingCluster) destroy(a *harness.Agent) {
 }
 
 // whole waits until a group has exactly three responding voters that all satisfy ok.
-func (w *healingCluster) whole(cellName string, ok func(*fairleadv1.Peer) bool) (peers []*fairleadv1.Peer) {
+func (w *healingCluster) whole(
+	cellName string, ok func(*fairleadv1.Peer) bool,
+) (peers []*fairleadv1.Peer) {
 	w.t.Helper()
-	harness.Eventually(w.t, healTimeout, fmt.Sprintf("group %q has three voters", cellName), func() bool {
-		harness.Pause(w.t, 100*time.Millisecond)
-		_, resp, err := launch.Leader(w.t.Context(), w.admin, cellName, callTimeout)
-		peers = resp.GetPeers()
-		return err == nil && len(peers) == 3 && !slices.ContainsFunc(peers, func(p *fairleadv1.Peer) bool {
-			return !p.GetVoter() || p.GetLastContact() == nil ||
-				p.GetLastContact().AsDuration() > time.Second ||
-				p.GetLastIndex() < resp.GetCommitIndex()-min(resp.GetCommitIndex(), 64) || !ok(p)
+	harness.Eventually(w.t, healTimeout, fmt.Sprintf("group %q has three voters", cellName),
+		func() bool {
+			harness.Pause(w.t, 100*time.Millisecond)
+			_, resp, err := launch.Leader(w.t.Context(), w.admin, cellName, callTimeout)
+			peers = resp.GetPeers()
+			return err == nil &&
+				len(peers) == 3 && !slices.ContainsFunc(peers, func(p *fairleadv1.Peer) bool {
+				return !p.GetVoter() || p.GetLastContact() == nil ||
+					p.GetLastContact().AsDuration() > time.Second ||
+					p.GetLastIndex() < resp.GetCommitIndex()-min(resp.GetCommitIndex(), 64) ||
+					!ok(p)
+			})
 		})
-	})
 	return peers
 }
 
@@ -92,7 +97,9 @@ func (w *healingCluster) replace(cellName, name string) {
 
 // The runbook for one lost disk: the agent restarts empty, or a standby replaces it.
 func TestOneLostDiskHeals(t *testing.T) {
-	w := newHealingCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1})
+	w := newHealingCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1,
+	})
 	l := startLoad(t, w.Cluster, "acme", pool, 1, 1, 1)
 	w.settle(pool)
 	w.replace(pool, w.Replicas(pool)[0].Name)
@@ -108,7 +115,9 @@ func TestOneLostDiskHeals(t *testing.T) {
 }
 
 func TestCellFromStandbys(t *testing.T) {
-	w := newHealingCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 1}, Standbys: 3})
+	w := newHealingCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1}, Standbys: 3,
+	})
 	for _, a := range w.Agents(launch.RoleStandby) {
 		a.Healthy()
 	}
@@ -140,7 +149,8 @@ func (w *healingCluster) loseQuorum(cellName string, agents []*harness.Agent, fl
 	harness.Eventually(t, healTimeout, "the survivor has lost its leader", func() bool {
 		harness.Pause(t, 250*time.Millisecond)
 		_, err := w.TryCLI(nil, args...)
-		return err != nil && strings.Contains(err.Error(), "The latest accepted writes may be missing")
+		return err != nil &&
+			strings.Contains(err.Error(), "The latest accepted writes may be missing")
 	})
 	expireCertificates(t, w.Cluster, agents)
 	w.Prepare()
@@ -148,7 +158,8 @@ func (w *healingCluster) loseQuorum(cellName string, agents []*harness.Agent, fl
 	agents[1].Launch()
 	agents[2].Launch()
 	w.whole(cellName, rejoinedPeer)
-	if kept, _ := filepath.Glob(filepath.Join(w.Dir(agents[1].Name), "*.superseded-*")); len(kept) != 1 {
+	kept, _ := filepath.Glob(filepath.Join(w.Dir(agents[1].Name), "*.superseded-*"))
+	if len(kept) != 1 {
 		t.Errorf("the fenced replica kept %v", kept)
 	}
 	harness.Eventually(t, healTimeout, "tenants are served and can be created", func() bool {

@@ -22,16 +22,17 @@ func TestStatusNamesDeadAgentsAndSilentLeaders(t *testing.T) {
 		t.Helper()
 		var out string
 		defer func() { t.Log(out) }()
-		harness.Eventually(t, time.Minute, "top says "+strings.Join(patterns, " and "), func() bool {
-			harness.Pause(t, 500*time.Millisecond)
-			out, _ = c.TryCLI(nil, "top")
-			for _, pattern := range patterns {
-				if !regexp.MustCompile(pattern).MatchString(out) {
-					return false
+		harness.Eventually(t, time.Minute, "top says "+strings.Join(patterns, " and "),
+			func() bool {
+				harness.Pause(t, 500*time.Millisecond)
+				out, _ = c.TryCLI(nil, "top")
+				for _, pattern := range patterns {
+					if !regexp.MustCompile(pattern).MatchString(out) {
+						return false
+					}
 				}
-			}
-			return true
-		})
+				return true
+			})
 	}
 	sees(`\A✓ `)
 	control, replica := c.MustLead(""), c.MustLead("cell-a")

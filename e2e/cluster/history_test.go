@@ -23,7 +23,9 @@ const (
 	verbGet
 )
 
-func (v verb) String() string { return [...]string{"submit", "grant", "succeed", "cancel", "get"}[v] }
+func (v verb) String() string {
+	return [...]string{"submit", "grant", "succeed", "cancel", "get"}[v]
+}
 
 // callInput is an operation's input.
 type callInput struct {
@@ -200,7 +202,9 @@ func (h *history) note(client int, call int64, in callInput, out callOutput) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Call: call, Output: out, Return: end})
+	h.ops = append(h.ops, porcupine.Operation{
+		ClientId: client, Input: in, Call: call, Output: out, Return: end,
+	})
 }
 
 // checkTimeout bounds the search. A history that it leaves undecided fails the test: nothing was
@@ -222,7 +226,8 @@ func (h *history) check(tb testing.TB) {
 			continue
 		}
 		for _, op := range partition {
-			tb.Logf("%12d to %19d  client %d: %v -> %+v", op.Call, op.Return, op.ClientId, op.Input, op.Output)
+			tb.Logf("%12d to %19d  client %d: %v -> %+v",
+				op.Call, op.Return, op.ClientId, op.Input, op.Output)
 		}
 	}
 	_ = info
@@ -239,29 +244,77 @@ func TestHistoryModel(t *testing.T) {
 	}
 	submit := op{0, 10, callInput{verb: verbSubmit, key: key}, callOutput{job: "j"}}
 	grant := func(at int64, token string) op {
-		return op{at, at + 5, callInput{verb: verbGrant, key: key, token: token}, callOutput{job: "j"}}
+		return op{
+			at, at + 5, callInput{verb: verbGrant, key: key, token: token}, callOutput{job: "j"},
+		}
 	}
 	succeed := func(at int64, token string, out callOutput) op {
 		return op{at, at + 5, callInput{verb: verbSucceed, key: key, token: token}, out}
 	}
 	get := func(at int64, state string) op {
-		return op{at, at + 5, callInput{verb: verbGet, key: key}, callOutput{job: "j", state: state}}
+		return op{
+			at, at + 5, callInput{verb: verbGet, key: key}, callOutput{job: "j", state: state},
+		}
 	}
 	for name, c := range map[string]struct {
 		ops  []op
 		want bool
 	}{
-		"a life":                   {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), get(40, "succeeded")}, true},
-		"a second job for the key": {[]op{submit, {20, 30, callInput{verb: verbSubmit, key: key}, callOutput{job: "k"}}}, false},
-		"lost":                     {[]op{submit, {20, 30, callInput{verb: verbGet, key: key}, callOutput{absent: true}}}, false},
-		"a stale read":             {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), get(40, "live")}, false},
-		"a stale token accepted":   {[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{})}, false},
-		"a stale token refused":    {[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{refused: true})}, true},
-		"two ends":                 {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), {40, 45, callInput{verb: verbCancel, key: key}, callOutput{}}}, false},
-		"run after the end":        {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), grant(40, "2")}, false},
-		"unknown, and it did":      {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}), get(40, "succeeded")}, true},
-		"unknown, and it did not":  {[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}), get(40, "live")}, true},
-		"unknown submission found": {[]op{{0, 10, callInput{verb: verbSubmit, key: key}, callOutput{unknown: true}}, get(20, "live")}, true},
+		"a life": {
+			[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), get(40, "succeeded")},
+			true,
+		},
+		"a second job for the key": {
+			[]op{submit, {20, 30, callInput{verb: verbSubmit, key: key}, callOutput{job: "k"}}},
+			false,
+		},
+		"lost": {
+			[]op{submit, {20, 30, callInput{verb: verbGet, key: key}, callOutput{absent: true}}},
+			false,
+		},
+		"a stale read": {
+			[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), get(40, "live")}, false,
+		},
+		"a stale token accepted": {
+			[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{})}, false,
+		},
+		"a stale token refused": {
+			[]op{
+				submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{refused: true}),
+			},
+			true,
+		},
+		"two ends": {
+			[]op{
+				submit, grant(20, "1"), succeed(30, "1", callOutput{}),
+				{40, 45, callInput{verb: verbCancel, key: key}, callOutput{}},
+			},
+			false,
+		},
+		"run after the end": {
+			[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), grant(40, "2")}, false,
+		},
+		"unknown, and it did": {
+			[]op{
+				submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}),
+				get(40, "succeeded"),
+			},
+			true,
+		},
+		"unknown, and it did not": {
+			[]op{
+				submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}),
+				get(40, "live"),
+			},
+			true,
+		},
+		"unknown submission found": {
+			[]op{
+				{0, 10, callInput{verb: verbSubmit, key: key}, callOutput{unknown: true}},
+				get(20, "live"),
+			},
+			true,
+		},
 	} {
 		h := newHistory()
 		for i, o := range c.ops {
@@ -269,7 +322,9 @@ func TestHistoryModel(t *testing.T) {
 			if o.out.unknown {
 				end = 1 << 62
 			}
-			h.ops = append(h.ops, porcupine.Operation{ClientId: i, Input: o.in, Call: o.call, Output: o.out, Return: end})
+			h.ops = append(h.ops, porcupine.Operation{
+				ClientId: i, Input: o.in, Call: o.call, Output: o.out, Return: end,
+			})
 		}
 		if got := porcupine.CheckOperations(model(), h.ops); got != c.want {
 			t.Errorf("%s: the model says %v", name, got)

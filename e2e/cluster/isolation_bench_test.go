@@ -171,7 +171,8 @@ func (s *fleetScene) submit(group, tenant string, n int, mean float64) {
 	for range n {
 		job.Labels = map[string]string{"n": strconv.Itoa(len(s.jobs))}
 		jobs = append(jobs, job)
-		s.jobs = append(s.jobs, &sceneJob{group, mean * (0.5 + rand.Float64()), s.now(), math.Inf(1)})
+		s.jobs = append(s.jobs,
+			&sceneJob{group, mean * (0.5 + rand.Float64()), s.now(), math.Inf(1)})
 	}
 	s.mu.Unlock()
 	for chunk := range slices.Chunk(jobs, 200) {

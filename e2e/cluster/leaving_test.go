@@ -102,7 +102,9 @@ func echoReport(leased *fairleadv1.LeaseResponse) *fairleadv1.ReportRequest {
 	for _, l := range leased.GetLeases() {
 		report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
 			JobId: l.GetJobId(), Token: l.GetToken(),
-			Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{Result: l.GetPayload()}},
+			Result: &fairleadv1.Outcome_Success{
+				Success: &fairleadv1.Success{Result: l.GetPayload()},
+			},
 		})
 	}
 	return report
@@ -118,7 +120,10 @@ func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 		Tenants: []string{"whale", "quiet"},
 	})
 	admin := c.ClientConfig("admin")
-	env := []string{"FAIRLEAD_ADDR=" + admin.Addr, "FAIRLEAD_TOKEN=" + string(admin.Token), "FAIRLEAD_CA_FILE=" + c.CAFile()}
+	env := []string{
+		"FAIRLEAD_ADDR=" + admin.Addr, "FAIRLEAD_TOKEN=" + string(admin.Token),
+		"FAIRLEAD_CA_FILE=" + c.CAFile(),
+	}
 	neighbour := startLoad(t, c, "quiet", pool, 1, 1, 1)
 	accepted := submitMarked(t, c, "whale")
 	echoMarked(t, c, pool)
@@ -147,7 +152,8 @@ func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 	var d *fairleadv1.Deletion
 	receipt := func(what string, holds func() bool) {
 		harness.Eventually(t, moveTimeout, what, func() bool {
-			resp, err := deletions.GetDeletion(t.Context(), &fairleadv1.GetDeletionRequest{Id: "whale"})
+			resp, err := deletions.GetDeletion(t.Context(),
+				&fairleadv1.GetDeletionRequest{Id: "whale"})
 			d = resp.GetDeletion()
 			return err == nil && holds()
 		})

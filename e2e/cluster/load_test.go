@@ -63,14 +63,20 @@ type load struct {
 }
 
 // startLoad begins with so many submitters and workers.
-func startLoad(tb testing.TB, c *harness.Cluster, tenant, cellName string, seed uint64, submitters, workers int) *load {
+func startLoad(
+	tb testing.TB, c *harness.Cluster, tenant, cellName string, seed uint64,
+	submitters, workers int,
+) *load {
 	tb.Helper()
 	return startLoadIn(tb, c, newHistory(), tenant, cellName, seed, submitters, workers)
 }
 
 // startLoadIn is startLoad for tenants that share a cell. Their workers run each other's jobs, so
 // they share a history. Call end on all of its loads before calling finish on any.
-func startLoadIn(tb testing.TB, c *harness.Cluster, h *history, tenant, cellName string, seed uint64, submitters, workers int) *load {
+func startLoadIn(
+	tb testing.TB, c *harness.Cluster, h *history, tenant, cellName string, seed uint64,
+	submitters, workers int,
+) *load {
 	tb.Helper()
 	dial := func(key string) *client.Conn {
 		cfg := c.ClientConfig(key)
@@ -158,7 +164,9 @@ func (l *load) count(err error) {
 		return
 	}
 	l.errs.Add(1)
-	if code := connect.CodeOf(err); code != connect.CodeUnavailable && code != connect.CodeDeadlineExceeded && code != connect.CodeAborted {
+	code := connect.CodeOf(err)
+	if code != connect.CodeUnavailable && code != connect.CodeDeadlineExceeded &&
+		code != connect.CodeAborted {
 		l.fatal.Add(1)
 	}
 }
@@ -238,8 +246,10 @@ func (l *load) get(ctx context.Context, caller int, key, id string) {
 
 func stateOf(s fairleadv1.JobState) string {
 	names := map[fairleadv1.JobState]string{
-		fairleadv1.JobState_JOB_STATE_DELAYED: "live", fairleadv1.JobState_JOB_STATE_READY: "live", fairleadv1.JobState_JOB_STATE_LEASED: "live",
-		fairleadv1.JobState_JOB_STATE_SUCCEEDED: "succeeded", fairleadv1.JobState_JOB_STATE_CANCELLED: "cancelled",
+		fairleadv1.JobState_JOB_STATE_DELAYED: "live", fairleadv1.JobState_JOB_STATE_READY: "live",
+		fairleadv1.JobState_JOB_STATE_LEASED:    "live",
+		fairleadv1.JobState_JOB_STATE_SUCCEEDED: "succeeded",
+		fairleadv1.JobState_JOB_STATE_CANCELLED: "cancelled",
 	}
 	return cmp.Or(names[s], s.String()) // no other belongs into a history
 }
@@ -275,8 +285,8 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 	defer cancel()
 	call := l.history.now()
 	resp, err := at.Lease(ctx, &fairleadv1.LeaseRequest{
-		Worker: fmt.Sprint(caller), Operations: []string{operation}, Slots: 8, MaxJobs: 8, Wait: durationpb.New(200 * time.Millisecond),
-		LeaseDuration: durationpb.New(leaseDuration),
+		Worker: fmt.Sprint(caller), Operations: []string{operation}, Slots: 8, MaxJobs: 8,
+		Wait: durationpb.New(200 * time.Millisecond), LeaseDuration: durationpb.New(leaseDuration),
 	})
 	if err != nil {
 		return 0
@@ -286,9 +296,12 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 		if key := j.GetLabels()[keyLabel]; key != "" && !strings.HasPrefix(key, probePrefix) {
 			checkPayload(l.tb, j.GetPayload(), key, storedBytes)
 		}
-		l.noteRun(caller, call, callInput{verb: verbGrant, key: j.GetLabels()[keyLabel], token: j.GetToken()}, callOutput{job: j.GetJobId()})
+		l.noteRun(caller, call,
+			callInput{verb: verbGrant, key: j.GetLabels()[keyLabel], token: j.GetToken()},
+			callOutput{job: j.GetJobId()})
 		report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
-			JobId: j.GetJobId(), Token: j.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
+			JobId: j.GetJobId(), Token: j.GetToken(),
+			Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
 		})
 	}
 	if len(report.Outcomes) == 0 {
@@ -305,7 +318,8 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 			continue // any lost lease expires
 		}
 		out.job = j.GetJobId()
-		l.noteRun(caller, call, callInput{verb: verbSucceed, key: j.GetLabels()[keyLabel], token: j.GetToken()}, out)
+		l.noteRun(caller, call,
+			callInput{verb: verbSucceed, key: j.GetLabels()[keyLabel], token: j.GetToken()}, out)
 	}
 	return len(report.Outcomes)
 }
@@ -360,20 +374,22 @@ func (l *load) finish(tb testing.TB) {
 		left[k] = true
 	}
 	const finishTimeout = 90 * time.Second // orphaned leases must expire first
-	harness.Eventually(tb, finishTimeout, fmt.Sprintf("all %d accepted jobs of %s have ended", len(keys), l.tenant), func() bool {
-		for _, at := range l.pools {
-			l.workOnce(ctx, at, 9999)
-		}
-		for k := range left {
-			state, err := l.recordGet(ctx, k)
-			if err != nil || state == "live" {
-				return false
+	harness.Eventually(tb, finishTimeout,
+		fmt.Sprintf("all %d accepted jobs of %s have ended", len(keys), l.tenant), func() bool {
+			for _, at := range l.pools {
+				l.workOnce(ctx, at, 9999)
 			}
-			delete(left, k)
-		}
-		return true
-	})
-	tb.Logf("%s: %d jobs accepted, none lost; %d of %d calls failed", l.tenant, len(keys), l.errs.Load(), l.calls.Load())
+			for k := range left {
+				state, err := l.recordGet(ctx, k)
+				if err != nil || state == "live" {
+					return false
+				}
+				delete(left, k)
+			}
+			return true
+		})
+	tb.Logf("%s: %d jobs accepted, none lost; %d of %d calls failed",
+		l.tenant, len(keys), l.errs.Load(), l.calls.Load())
 	l.history.check(tb)
 }
 

@@ -16,7 +16,9 @@ func TestMembershipHeals(t *testing.T) {
 	if numberOf(t, roundsEnv, 0) == 0 {
 		t.Skipf("it takes two minutes: set %s", roundsEnv)
 	}
-	c := harness.StartCluster(t, harness.ClusterConfig{Cells: map[string]int{"cell-b": 1}, Network: harness.NewNetwork(t)})
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Cells: map[string]int{"cell-b": 1}, Network: harness.NewNetwork(t),
+	})
 	away := c.Agent("cell-b-1")
 	others := slices.DeleteFunc(c.Agents(""), func(a *harness.Agent) bool { return a == away })
 	state := func() string {

@@ -45,15 +45,18 @@ type moves struct {
 func newMoves(tb testing.TB, c *harness.Cluster, tenant string) *moves {
 	tb.Helper()
 	conn := c.Conn("admin")
-	return &moves{tb: tb, c: c, tenant: tenant, within: moveTimeout, client: fairleadv1connect.NewMigrationServiceClient(conn.HTTP, conn.URL, conn.Options...)}
+	return &moves{
+		tb: tb, c: c, tenant: tenant, within: moveTimeout,
+		client: fairleadv1connect.NewMigrationServiceClient(conn.HTTP, conn.URL, conn.Options...),
+	}
 }
 
 // whaleCluster is a pool with a whale and a neighbour in it, and an empty dedicated cell.
 func whaleCluster(tb testing.TB, network *harness.Network, replicas int) *harness.Cluster {
 	tb.Helper()
 	return harness.StartCluster(tb, harness.ClusterConfig{
-		Cells: map[string]int{pool: replicas, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale", "quiet"}, Network: network,
-		Env: hasty(),
+		Cells: map[string]int{pool: replicas, dedicated: 1}, Dedicated: []string{dedicated},
+		Tenants: []string{"whale", "quiet"}, Network: network, Env: hasty(),
 	})
 }
 
@@ -63,7 +66,10 @@ func hasty() []string { return []string{"FAIRLEAD_AGENT_WIPE_DELAY=1s"} }
 // quick makes the canary short and leaves the end of the rollback window to the test.
 func quick() *fairleadv1.MigrationOptions {
 	jobs := int64(5)
-	return &fairleadv1.MigrationOptions{CanaryJobs: &jobs, CanaryTime: durationpb.New(500 * time.Millisecond), RollbackWindow: durationpb.New(time.Hour)}
+	return &fairleadv1.MigrationOptions{
+		CanaryJobs: &jobs, CanaryTime: durationpb.New(500 * time.Millisecond),
+		RollbackWindow: durationpb.New(time.Hour),
+	}
 }
 
 func (m *moves) start(target string) {
@@ -84,7 +90,9 @@ func (m *moves) startWith(target string, options *fairleadv1.MigrationOptions) {
 func (m *moves) act(a fairleadv1.MigrationAction) {
 	m.tb.Helper()
 	m.retry(a.String(), func(ctx context.Context) error {
-		_, err := m.client.ControlMigration(ctx, &fairleadv1.ControlMigrationRequest{Tenant: m.tenant, Action: a, Why: "a test"})
+		_, err := m.client.ControlMigration(ctx, &fairleadv1.ControlMigrationRequest{
+			Tenant: m.tenant, Action: a, Why: "a test",
+		})
 		return err
 	})
 }
@@ -183,7 +191,8 @@ func TestMigrationUnderLoad(t *testing.T) {
 	quiet.finish(t)
 	quiet.wantUnaffected(t)
 	slices.Sort(m.pauses)
-	t.Logf("pauses of a class: p50 %v, p99 %v of %d", m.pauses[len(m.pauses)/2], m.pauses[len(m.pauses)*99/100], len(m.pauses))
+	t.Logf("pauses of a class: p50 %v, p99 %v of %d",
+		m.pauses[len(m.pauses)/2], m.pauses[len(m.pauses)*99/100], len(m.pauses))
 	for _, p := range m.pauses {
 		if p <= 0 || p > 2*time.Second {
 			t.Errorf("a class took nothing for %v", p)
@@ -212,7 +221,8 @@ func TestMigrationSurvivesKills(t *testing.T) {
 		delay := time.Duration(random.IntN(2500)) * time.Millisecond
 		harness.Pause(t, delay)
 		victim.Process.Kill()
-		t.Logf("round %d: %s killed %v after the start from %s to %s", round, victim.Name, delay.Round(time.Millisecond), home, other)
+		t.Logf("round %d: %s killed %v after the start from %s to %s",
+			round, victim.Name, delay.Round(time.Millisecond), home, other)
 		victim.Launch()
 		if random.IntN(3) == 0 {
 			m.undo()
@@ -248,17 +258,20 @@ func (m *moves) undo() {
 	m.tb.Helper()
 	m.retry("abort or reverse", func(ctx context.Context) error {
 		_, err := m.client.ControlMigration(ctx, &fairleadv1.ControlMigrationRequest{
-			Tenant: m.tenant, Action: fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT, Why: "a test",
+			Tenant: m.tenant,
+			Action: fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT, Why: "a test",
 		})
 		if err == nil {
 			return nil
 		}
 		_, err = m.client.ControlMigration(ctx, &fairleadv1.ControlMigrationRequest{
-			Tenant: m.tenant, Action: fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE, Why: "a test",
+			Tenant: m.tenant,
+			Action: fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE, Why: "a test",
 		})
 		return err
 	})
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED, fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
+	m.until(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED,
+		fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
 }
 
 // A source that is suspended during the fence accepts nothing when it resumes. Calls in flight are
@@ -271,7 +284,9 @@ func TestMigrationWithSuspendedSource(t *testing.T) {
 	whale.workAt(t, c, dedicated, 2)
 	m := newMoves(t, c, "whale")
 	m.start(dedicated)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_READY, fairleadv1.MigrationState_MIGRATION_STATE_RAMPING, fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
+	m.until(fairleadv1.MigrationState_MIGRATION_STATE_READY,
+		fairleadv1.MigrationState_MIGRATION_STATE_RAMPING,
+		fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
 	source := c.MustLead(pool)
 	source.Process.Pause()
 	harness.Pause(t, time.Duration(numberOf(t, standstillEnv, 6))*time.Second)
@@ -287,7 +302,8 @@ func TestGatewayThatMissedTheMove(t *testing.T) {
 	t.Parallel()
 	network := harness.NewNetwork(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale"}, Network: network, Gateways: 2, Env: hasty(),
+		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
+		Tenants: []string{"whale"}, Network: network, Gateways: 2, Env: hasty(),
 	})
 	whale := startLoad(t, c, "whale", pool, 8, 1, 1)
 	whale.workAt(t, c, dedicated, 1)
@@ -307,7 +323,10 @@ func TestGatewayThatMissedTheMove(t *testing.T) {
 	cfg.Addr = "https://" + late.API()
 	stale := dialJobs(t, cfg)
 	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
-	job := &fairleadv1.JobSpec{Operation: operation, IdempotencyKey: probePrefix + "stale", Labels: map[string]string{keyLabel: probePrefix + "stale"}}
+	job := &fairleadv1.JobSpec{
+		Operation: operation, IdempotencyKey: probePrefix + "stale",
+		Labels: map[string]string{keyLabel: probePrefix + "stale"},
+	}
 	resp, err := stale.Submit(ctx, &fairleadv1.SubmitRequest{Job: job})
 	cancel()
 	t.Logf("a gateway that does not know of the move answers: %v, %v", resp.GetJobId(), err)

@@ -35,7 +35,8 @@ func TestEachCause(t *testing.T) {
 		Placed: map[string]string{
 			"own-volume": "a", "own-limit": "a", "no-worker": "a", "peer0": "a", "move": "a",
 			"unknown-operation": "a",
-			"neighbour":         "b", "hog": "b", "too-few-workers": "c", "peer1": "c", "peer2": "c", "fault": "d",
+			"neighbour":         "b", "hog": "b", "too-few-workers": "c", "peer1": "c",
+			"peer2": "c", "fault": "d",
 		},
 	}
 	for tenant, cell := range cfg.Placed {

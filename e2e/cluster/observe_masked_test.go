@@ -110,7 +110,9 @@ func TestMaskedTenantInTheAPI(t *testing.T) {
 			return own != nil && is(own.GetLanes()[0])
 		})
 	}
-	await("the target", func(l *pb.LaneMeasures) bool { return l.GetObjective().GetPercent() == 99 })
+	await("the target", func(l *pb.LaneMeasures) bool {
+		return l.GetObjective().GetPercent() == 99
+	})
 	submitCopies(t, c.Conn("far"), "page", 1)
 	maskCedar(t, c)
 	ended := time.Now()
@@ -132,11 +134,13 @@ func TestMaskedTenantInTheAPI(t *testing.T) {
 		v.GetJobsOnTime() < 9900 || v.GetTenantsBroken() != 1 {
 		t.Error("cedar is not masked in the view by jobs, or not shown in that by tenants")
 	}
-	if !strings.HasPrefix(strings.Split(list, "\n")[1], "cedar") || !strings.Contains(list, "cell-b") {
+	if !strings.HasPrefix(strings.Split(list, "\n")[1], "cedar") ||
+		!strings.Contains(list, "cell-b") {
 		t.Error("the list does not begin with cedar, or lacks a cell")
 	}
 	_, err := cedar.ListObjectives(t.Context(), &pb.ListObjectivesRequest{})
-	if connect.CodeOf(err) != connect.CodePermissionDenied || strings.Contains(own.String(), "bulk") {
+	if connect.CodeOf(err) != connect.CodePermissionDenied ||
+		strings.Contains(own.String(), "bulk") {
 		t.Errorf("cedar's key learns of others: %v, %v", err, own)
 	}
 

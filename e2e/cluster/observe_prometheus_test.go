@@ -151,7 +151,8 @@ func documentedQueries(t *testing.T, file, key string) []string {
 	var root yaml.Node
 	noError(t, yaml.Unmarshal(text, &root))
 	fill := strings.NewReplacer(
-		"$cell", ".+", "$class", ".+", "$__rate_interval", "1m", "<<.LabelMatchers>>", `cell="cell-a"`,
+		"$cell", ".+", "$class", ".+", "$__rate_interval", "1m", "<<.LabelMatchers>>",
+		`cell="cell-a"`,
 		"<<.Series>>", "fairlead_fleet_slots_wanted")
 	var queries []string
 	var walk func(*yaml.Node)
@@ -191,7 +192,8 @@ func serveOperation(t *testing.T, c *harness.Cluster, operation string) {
 func runJobs(t *testing.T, c *client.Client, rounds int) {
 	t.Helper()
 	for range rounds {
-		results, err := c.SubmitBatch(t.Context(), slices.Repeat([]client.Job{{Operation: "quick"}}, 50))
+		results, err := c.SubmitBatch(t.Context(),
+			slices.Repeat([]client.Job{{Operation: "quick"}}, 50))
 		noError(t, err)
 		_, err = c.Wait(t.Context(), results[len(results)-1].ID)
 		noError(t, err)
@@ -202,7 +204,9 @@ func runJobs(t *testing.T, c *client.Client, rounds int) {
 // and the alert does.
 func TestMaskedTenantFiresItsAlert(t *testing.T) {
 	needPrometheus(t)
-	targets := []string{freeAddress(t), freeAddress(t), freeAddress(t), freeAddress(t), freeAddress(t)}
+	targets := []string{
+		freeAddress(t), freeAddress(t), freeAddress(t), freeAddress(t), freeAddress(t),
+	}
 	p, launched := startPrometheus(t, targets), 0
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 3}, Tenants: []string{"alder", "cedar"},

@@ -44,7 +44,10 @@ func TestTraceCrossesEveryProcess(t *testing.T) {
 		operation, trace, method string
 		submit, work             []string
 	}{
-		{"program", strings.Repeat("a", 32), "Submit", nil, []string{"--exec", "echo $TRACEPARENT"}},
+		{
+			"program", strings.Repeat("a", 32), "Submit", nil,
+			[]string{"--exec", "echo $TRACEPARENT"},
+		},
 		{
 			"service", strings.Repeat("b", 32), "SubmitBatch",
 			[]string{"--batch-file", batch},

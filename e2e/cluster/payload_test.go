@@ -30,11 +30,14 @@ func payloadOf(key string, size int) *fairleadv1.Payload {
 func checkPayload(tb testing.TB, got *fairleadv1.Payload, key string, size int) {
 	tb.Helper()
 	if got.GetJson() != payloadOf(key, size).GetJson() {
-		tb.Errorf("job %q has a wrong payload of %d bytes: %.60q", key, len(got.GetJson()), got.GetJson())
+		tb.Errorf("job %q has a wrong payload of %d bytes: %.60q",
+			key, len(got.GetJson()), got.GetJson())
 	}
 }
 
-func dialWorkers(tb testing.TB, c *harness.Cluster, cellName string) fairleadv1connect.WorkerServiceClient {
+func dialWorkers(
+	tb testing.TB, c *harness.Cluster, cellName string,
+) fairleadv1connect.WorkerServiceClient {
 	tb.Helper()
 	cfg := c.ClientConfig("worker")
 	cfg.Cell = cellName
@@ -68,7 +71,9 @@ func damageLog(t *testing.T, w *healingCluster, a *harness.Agent, text string) {
 // standby replaces the replica.
 func TestDamagedPayloadHeals(t *testing.T) {
 	const key, exitStorage = "a-payload-to-damage", 74
-	w := newHealingCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1})
+	w := newHealingCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1,
+	})
 	_, err := dialJobs(t, w.ClientConfig("acme")).Submit(t.Context(), &fairleadv1.SubmitRequest{
 		Job: &fairleadv1.JobSpec{
 			Operation: operation, Payload: payloadOf(key, storedBytes),
@@ -104,7 +109,8 @@ func TestDamagedPayloadHeals(t *testing.T) {
 		t.Errorf("the damaged payload counts as %d failed attempts", failed)
 	}
 	code, err := damaged.Process.Wait(callTimeout)
-	if output := damaged.Process.Output(); code != exitStorage || !strings.Contains(output, "checksum") {
+	output := damaged.Process.Output()
+	if code != exitStorage || !strings.Contains(output, "checksum") {
 		t.Errorf("the damaged replica ended with %d, %v:\n%s", code, err, output)
 	}
 	w.whole(pool, func(p *fairleadv1.Peer) bool { return p.GetName() != damaged.Name })

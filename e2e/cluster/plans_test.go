@@ -28,7 +28,8 @@ func wantPayloadBound(tb testing.TB, c *harness.Cluster, tenant string, bound in
 	tb.Helper()
 	large := client.Job{Operation: "op", Payload: client.Bytes("text/plain", make([]byte, 1000))}
 	_, err := c.Client(tenant).Submit(tb.Context(), large)
-	if !strings.Contains(fmt.Sprint(err), fmt.Sprintf("the limit is %d (payload_bytes_max)", bound)) {
+	if !strings.Contains(fmt.Sprint(err),
+		fmt.Sprintf("the limit is %d (payload_bytes_max)", bound)) {
 		tb.Errorf("%s: %v; want the bound %d", tenant, err, bound)
 	}
 }

@@ -84,7 +84,8 @@ func (f *firings) work(b *testing.B, config client.Config, cellName string) {
 	worker.Handle(handlers, "digest", func(_ context.Context, j *worker.Job[any]) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if first, ok := f.jobs[j.Tenant]; ok && first != j.ID || j.Labels[schedule.LabelFireTime] == "" {
+		first, ok := f.jobs[j.Tenant]
+		if ok && first != j.ID || j.Labels[schedule.LabelFireTime] == "" {
 			f.doubled++
 		}
 		f.jobs[j.Tenant] = j.ID
@@ -128,7 +129,8 @@ func BenchmarkPlanSchedule(b *testing.B) {
 	began = time.Now()
 	besideNeighbour(b, c, "creating", func() {
 		c.CLI(nil, "schedule", "create", "digest", "digest", "--plan", "pro", "--at", "1s",
-			"--class", "batch", "--spread", fmt.Sprint(numberOf(b, "FAIRLEAD_SPREAD_SECONDS", 10), "s"))
+			"--class", "batch",
+			"--spread", fmt.Sprint(numberOf(b, "FAIRLEAD_SPREAD_SECONDS", 10), "s"))
 		b.ReportMetric(time.Since(began).Seconds(), "create-s")
 	})
 	besideNeighbour(b, c, "firing", func() {

@@ -45,10 +45,13 @@ func floodGateways(t *testing.T, c *harness.Cluster, tenant, name string) int64 
 	for caller := range 64 {
 		callers.Go(func() {
 			for sent := 0; sent < 2; {
-				_, err := doors[caller%len(doors)].Submit(t.Context(), &pb.SubmitRequest{Job: &pb.JobSpec{
-					Operation: "op", Cost: cell.Unit, IdempotencyKey: fmt.Sprint(name, caller, sent),
-					Payload: &pb.Payload{Body: &pb.Payload_Json{Json: `"12345678"`}},
-				}})
+				_, err := doors[caller%len(doors)].Submit(t.Context(), &pb.SubmitRequest{
+					Job: &pb.JobSpec{
+						Operation: "op", Cost: cell.Unit,
+						IdempotencyKey: fmt.Sprint(name, caller, sent),
+						Payload:        &pb.Payload{Body: &pb.Payload_Json{Json: `"12345678"`}},
+					},
+				})
 				switch {
 				case err == nil:
 					accepted.Add(1)
@@ -101,8 +104,10 @@ func TestLimitsAreExactThroughThreeGateways(t *testing.T) {
 	}
 	update("rate", "--submit-rate 1 --submit-burst 20")
 	began := time.Now()
-	if n := floodGateways(t, c, "rate", "first"); n < 20 || n > 20+int64(time.Since(began).Seconds()) {
-		t.Errorf("a rate limit of 1 with a burst of 20 admitted %d jobs in %v", n, time.Since(began))
+	n := floodGateways(t, c, "rate", "first")
+	if n < 20 || n > 20+int64(time.Since(began).Seconds()) {
+		t.Errorf("a rate limit of 1 with a burst of 20 admitted %d jobs in %v",
+			n, time.Since(began))
 	}
 
 	killed := c.MustLead("cell-a")
@@ -147,7 +152,9 @@ func idleWorker(t *testing.T, c *harness.Cluster, cellName string) (stop func())
 		for client.Pause(ctx, 100*time.Millisecond) == nil {
 			call, info := connect.NewClientContext(ctx)
 			info.RequestHeader().Set("Fairlead-Cell", cellName)
-			_, _ = workers.Lease(call, &pb.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 1})
+			_, _ = workers.Lease(call, &pb.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 1,
+			})
 		}
 	})
 	return func() {

@@ -22,7 +22,9 @@ func TestQuotaResetDuringAMigration(t *testing.T) {
 	submit := func(jobs int) {
 		t.Helper()
 		for range jobs {
-			_, err := c.Client("acme").Submit(t.Context(), client.Job{Operation: operation, Delay: time.Hour})
+			_, err := c.Client("acme").Submit(t.Context(), client.Job{
+				Operation: operation, Delay: time.Hour,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}

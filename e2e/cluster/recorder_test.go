@@ -52,7 +52,8 @@ func TestHistorySurvivesItsLeader(t *testing.T) {
 		t.Errorf("the report of both cells: %v", &r)
 	}
 	c.MustLead("cell-b").Process.Kill()
-	if out, err := c.TryCLI(nil, cost...); !strings.Contains(fmt.Sprint(out, err), "is missing cell-b") {
+	out, err := c.TryCLI(nil, cost...)
+	if !strings.Contains(fmt.Sprint(out, err), "is missing cell-b") {
 		t.Errorf("without cell-b: %s, %v", out, err)
 	}
 }

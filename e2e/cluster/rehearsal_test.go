@@ -67,7 +67,8 @@ func TestRehearsalIsNotMistakenForProduction(t *testing.T) {
 	createBackup(t, admin)
 
 	lose()
-	runAdmin(t, admin, restore+s.Dir(), "overlapping histories", production.GetId(), "exit status 2")
+	runAdmin(t, admin, restore+s.Dir(), "overlapping histories", production.GetId(),
+		"exit status 2")
 	runAdmin(t, admin, restore+s.Dir()+" "+production.GetId(), succeeded)
 	s.Start()
 	wantServed(t, acme, 20)

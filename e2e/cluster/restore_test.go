@@ -29,7 +29,9 @@ const rescueCell, rescuedJobs = "cell-b", 400
 
 // restore runs the command and returns its output.
 func (r *restoreFixture) restore(flags ...string) string {
-	args := append([]string{"cluster", "snapshot", "restore", r.file, "--cell", rescueCell, "--yes"}, flags...)
+	args := append([]string{
+		"cluster", "snapshot", "restore", r.file, "--cell", rescueCell, "--yes",
+	}, flags...)
 	return fmt.Sprint(r.TryCLI(nil, args...))
 }
 
@@ -52,9 +54,12 @@ func (r *restoreFixture) wantJobs(tenant string, want int64) {
 // rescuedJob returns a job for a backup. Every fourth has a payload that stays on disk, and those
 // make a restore take several chunks.
 func rescuedJob(i int) client.Job {
-	job := client.Job{Operation: "op", Class: cell.Classes()[i%2], IdempotencyKey: fmt.Sprint("key-", i)}
+	job := client.Job{
+		Operation: "op", Class: cell.Classes()[i%2], IdempotencyKey: fmt.Sprint("key-", i),
+	}
 	if i%8 < 2 {
-		job.Payload = client.JSON(json.RawMessage(payloadOf(job.IdempotencyKey, storedBytes).GetJson()))
+		job.Payload = client.JSON(json.RawMessage(payloadOf(job.IdempotencyKey,
+			storedBytes).GetJson()))
 	}
 	return job
 }
@@ -100,13 +105,15 @@ func TestRestoreOfALostCell(t *testing.T) {
 	r.want(r.onceMissed("--lost", pool, "--tenant", "acme"), "restored\n<nil>")
 	r.wantJobs("acme", rescuedJobs)
 	for i, duplicate := range map[int]bool{0: true, 1: true, rescuedJobs: false} {
-		if got, err := r.Client("acme").Submit(t.Context(), rescuedJob(i)); err != nil || got.Duplicate != duplicate {
+		got, err := r.Client("acme").Submit(t.Context(), rescuedJob(i))
+		if err != nil || got.Duplicate != duplicate {
 			t.Errorf("key %d again: %+v, %v", i, got, err)
 		}
 	}
 
 	r.interruptInPlace()
-	r.want(r.restore("--lost", pool, "--rest-empty"), "restored before\n", "restored\n", "started empty\n<nil>")
+	r.want(r.restore("--lost", pool, "--rest-empty"), "restored before\n", "restored\n",
+		"started empty\n<nil>")
 	r.wantJobs("acme", rescuedJobs+1)
 	r.wantJobs("globex", rescuedJobs)
 	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != rescueCell+"\n" {
@@ -120,7 +127,9 @@ func TestRestoreOfALostCell(t *testing.T) {
 	}
 	defer conn.Close()
 	leased, err := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...).
-		Lease(t.Context(), &fairleadv1.LeaseRequest{Session: "w", Operations: []string{"op"}, Slots: 1})
+		Lease(t.Context(), &fairleadv1.LeaseRequest{
+			Session: "w", Operations: []string{"op"}, Slots: 1,
+		})
 	if err != nil || len(leased.GetLeases()) == 0 {
 		t.Errorf("restored jobs do not run: %v, %v", leased, err)
 	}
@@ -193,10 +202,14 @@ func (r *restoreFixture) interruptInPlace() {
 	r.t.Helper()
 	conn, ctx := r.Conn("admin"), r.t.Context()
 	restores := fairleadv1connect.NewRestoreServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	spec := &fairleadv1.RestoreSpec{Tenant: "globex", Cell: rescueCell, LostCell: pool, SavedTime: timestamppb.Now()}
+	spec := &fairleadv1.RestoreSpec{
+		Tenant: "globex", Cell: rescueCell, LostCell: pool, SavedTime: timestamppb.Now(),
+	}
 	begin := func(empty bool) *fairleadv1.Move {
 		r.t.Helper()
-		resp, err := restores.BeginRestore(ctx, &fairleadv1.BeginRestoreRequest{Spec: spec, File: "f", Empty: empty})
+		resp, err := restores.BeginRestore(ctx, &fairleadv1.BeginRestoreRequest{
+			Spec: spec, File: "f", Empty: empty,
+		})
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -223,7 +236,8 @@ func TestBulkFollowsItsTenant(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale"},
+		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
+		Tenants: []string{"whale"},
 		Each: func(a *harness.Agent) {
 			if a.Cell == pool { // so that the old cell cannot finish it
 				a.Env = append(a.Env, "FAIRLEAD_AGENT_LIMITS_BULK_RATE=2")
@@ -237,7 +251,9 @@ func TestBulkFollowsItsTenant(t *testing.T) {
 	if _, err := whale.SubmitBatch(t.Context(), jobs); err != nil {
 		t.Fatal(err)
 	}
-	b, err := whale.StartBulk(t.Context(), client.Bulk{Action: fairleadv1.BulkAction_BULK_ACTION_CANCEL})
+	b, err := whale.StartBulk(t.Context(), client.Bulk{
+		Action: fairleadv1.BulkAction_BULK_ACTION_CANCEL,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -245,7 +261,8 @@ func TestBulkFollowsItsTenant(t *testing.T) {
 	m := newMoves(t, c, "whale")
 	m.start(dedicated)
 	m.cutOver()
-	if b, err = whale.WaitBulk(t.Context(), b.GetId(), nil); err != nil || b.GetChanged() != rescuedJobs {
+	b, err = whale.WaitBulk(t.Context(), b.GetId(), nil)
+	if err != nil || b.GetChanged() != rescuedJobs {
 		t.Errorf("%v, %v", b, err)
 	}
 }

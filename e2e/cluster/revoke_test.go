@@ -20,14 +20,18 @@ import (
 func TestRevokedKeysStopWorking(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
-	c := harness.StartCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{"cell-a": 1}, Gateways: 2, Tenants: []string{"acme"}})
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"cell-a": 1}, Gateways: 2, Tenants: []string{"acme"},
+	})
 	var key struct {
 		Secret string `json:"secret"`
 		Key    struct {
 			ID string `json:"id"`
 		} `json:"key"`
 	}
-	if err := json.Unmarshal([]byte(c.CLI(nil, "key", "create", "--tenant", "acme", "--scope", "work,read", "-o", "json")), &key); err != nil || key.Secret == "" {
+	err := json.Unmarshal([]byte(c.CLI(nil, "key", "create", "--tenant", "acme",
+		"--scope", "work,read", "-o", "json")), &key)
+	if err != nil || key.Secret == "" {
 		t.Fatalf("%+v, %v", key, err)
 	}
 	backup := filepath.Join(t.TempDir(), "control.snap")
@@ -42,8 +46,10 @@ func TestRevokedKeysStopWorking(t *testing.T) {
 			return err
 		}
 		defer conn.Close()
-		_, err = fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...).Lease(t.Context(), &fairleadv1.LeaseRequest{
-			Session: gateway, Sequence: 1, Operations: []string{"op"}, Slots: 1, Wait: durationpb.New(30 * time.Second),
+		_, err = fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL,
+			conn.Options...).Lease(t.Context(), &fairleadv1.LeaseRequest{
+			Session: gateway, Sequence: 1, Operations: []string{"op"}, Slots: 1,
+			Wait: durationpb.New(30 * time.Second),
 		})
 		return err
 	}

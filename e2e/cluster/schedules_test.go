@@ -86,7 +86,9 @@ func TestSchedulesInACluster(t *testing.T) {
 		s.TimeZone = "Asia/Tokyo"
 		must(whale.UpdateSchedule(ctx, s))
 		must(whale.PauseSchedule(ctx, s.ID))
-		must(whale.BackfillSchedule(ctx, s.ID, client.Backfill{Start: time.Now().AddDate(-2, 0, 0)}))
+		must(whale.BackfillSchedule(ctx, s.ID, client.Backfill{
+			Start: time.Now().AddDate(-2, 0, 0),
+		}))
 		must(nil, whale.StopBackfill(ctx, s.ID))
 		must(whale.RunSchedule(ctx, s.ID, true))
 		must(whale.ResumeSchedule(ctx, s.ID))
@@ -96,7 +98,8 @@ func TestSchedulesInACluster(t *testing.T) {
 			listed++
 		}
 		must(nil, whale.DeleteSchedule(ctx, s.ID))
-		if _, err := whale.GetSchedule(ctx, s.ID); !errors.Is(err, client.ErrNotFound) || listed != 3 {
+		_, err = whale.GetSchedule(ctx, s.ID)
+		if !errors.Is(err, client.ErrNotFound) || listed != 3 {
 			t.Errorf("%d were listed, and after the deletion: %v", listed, err)
 		}
 	}

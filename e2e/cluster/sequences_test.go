@@ -76,8 +76,8 @@ func newSequenceRun(tb testing.TB, jobs int, sequenced bool) *sequenceRun {
 		tb: tb, jobs: jobs, sequences: sequences, sequenced: sequenced,
 		succeeded: make([]bool, jobs), latest: make([]int, sequences),
 		c: harness.StartCluster(tb, harness.ClusterConfig{
-			Control: 1, Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
-			Tenants: []string{"whale"},
+			Control: 1, Cells: map[string]int{pool: 3, dedicated: 1},
+			Dedicated: []string{dedicated}, Tenants: []string{"whale"},
 		}),
 	}
 }
@@ -134,7 +134,8 @@ func (r *sequenceRun) awaitCopy(m *moves, began time.Time) {
 		defer r.mu.Unlock()
 		if time.Since(logged) > 10*time.Second {
 			logged = time.Now()
-			r.tb.Logf("%d %% after %.1f s in %v", 100*r.finished/r.jobs, time.Since(began).Seconds(), state)
+			r.tb.Logf("%d %% after %.1f s in %v",
+				100*r.finished/r.jobs, time.Since(began).Seconds(), state)
 		}
 		return state == fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER
 	})
@@ -174,7 +175,9 @@ func (r *sequenceRun) submit(ctx context.Context, part int, moved <-chan struct{
 		}
 		job := client.Job{
 			Operation: operation, Payload: client.JSON(n),
-			Retry: client.RetryPolicy{DelayMin: 10 * time.Millisecond, DelayMax: 50 * time.Millisecond},
+			Retry: client.RetryPolicy{
+				DelayMin: 10 * time.Millisecond, DelayMax: 50 * time.Millisecond,
+			},
 		}
 		if r.sequenced {
 			job.Sequence = "account-" + strconv.Itoa(n%r.sequences)
@@ -250,7 +253,9 @@ type mortal struct {
 
 var errKilled = errors.New("the worker was killed")
 
-func (m *mortal) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (m *mortal) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	if m.dead.Load() {
 		return nil, errKilled
 	}

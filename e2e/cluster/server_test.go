@@ -32,7 +32,8 @@ func fairlead(t *testing.T, env []string, words string) *exec.Cmd {
 func startServer(t *testing.T, dir, flags string) *singleServer {
 	t.Helper()
 	s := &singleServer{t: t}
-	cmd := fairlead(t, nil, "server -o json --listen 127.0.0.1:0 --metrics-listen off --dir "+dir+" "+flags)
+	cmd := fairlead(t, nil,
+		"server -o json --listen 127.0.0.1:0 --metrics-listen off --dir "+dir+" "+flags)
 	ready := make(chan error, 1)
 	cmd.Stdout = launch.Lines(func(line []byte) { ready <- json.Unmarshal(line, s) })
 	s.process = harness.Start(t, "server", cmd)
@@ -82,7 +83,8 @@ func TestServerNeedsNoPreparation(t *testing.T) {
 		t.Errorf("the job's result is %q", out)
 	}
 	worker.Kill()
-	mustFail(t, s.command("tenant list --ca-fingerprint "+strings.Repeat("0", 64)), "does not match")
+	mustFail(t, s.command("tenant list --ca-fingerprint "+strings.Repeat("0", 64)),
+		"does not match")
 	mustOutput(t, fairlead(t, []string{"FAIRLEAD_SERVER_DIR=" + dir}, "health"))
 	mustFail(t, fairlead(t, nil, "server grow --yes --dir "+dir), "another process is using")
 	s.process.Kill()
@@ -104,7 +106,8 @@ func TestServerNeedsNoPreparation(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, key := range []string{s.AdminKey, string(added)} {
-		if out := mustOutput(t, plain.command("tenant list -o name --token "+key)); !strings.Contains(out, "acme") {
+		out := mustOutput(t, plain.command("tenant list -o name --token "+key))
+		if !strings.Contains(out, "acme") {
 			t.Errorf("the tenants are %q", out)
 		}
 	}
@@ -115,7 +118,8 @@ func TestServerGrowsIntoACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	c := launch.Cluster{
-		Dir: t.TempDir(), Binary: harness.Binary(t), Agents: launch.Agents(3, map[string]int{"cell-1": 3}, 1),
+		Dir: t.TempDir(), Binary: harness.Binary(t),
+		Agents: launch.Agents(3, map[string]int{"cell-1": 3}, 1),
 	}
 	dir := c.Path("server")
 	s := startServer(t, dir, "")
@@ -159,7 +163,8 @@ func TestServerGrowsIntoACluster(t *testing.T) {
 	if _, err := c.Run(t.Context(), nil, "cluster", "get"); err != nil {
 		t.Errorf("the admin key in the cluster's directory: %v", err)
 	}
-	if out := mustOutput(t, s.command("cluster peers -o yaml")); strings.Count(out, "127.0.0.1:") != 3 {
+	out := mustOutput(t, s.command("cluster peers -o yaml"))
+	if strings.Count(out, "127.0.0.1:") != 3 {
 		t.Errorf("a control agent has no address:\n%s", out)
 	}
 

@@ -153,9 +153,10 @@ func TestClusterReturnsWithNewAddresses(t *testing.T) {
 	c.Agent("gateway-1").Serves(c.ClientConfig("acme").Token)
 	admin := c.Conn("admin")
 	for _, a := range append(c.Agents(launch.RoleControl), c.Replicas("cell-a")...) {
-		harness.Eventually(t, time.Minute, "the new address of "+a.Name+" is recorded", func() bool {
-			_, peers, _ := launch.Leader(t.Context(), admin, a.Cell, time.Minute)
-			return strings.Contains(peers.String(), a.RaftAddress())
-		})
+		harness.Eventually(t, time.Minute, "the new address of "+a.Name+" is recorded",
+			func() bool {
+				_, peers, _ := launch.Leader(t.Context(), admin, a.Cell, time.Minute)
+				return strings.Contains(peers.String(), a.RaftAddress())
+			})
 	}
 }

@@ -51,7 +51,8 @@ func (s cellStreams) await(t *testing.T) {
 
 func (s cellStreams) counts(t *testing.T) map[string]float64 {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.metrics+"/metrics", nil)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet,
+		"http://"+s.metrics+"/metrics", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

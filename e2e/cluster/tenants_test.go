@@ -25,7 +25,8 @@ func TestOneKeyForAllTenants(t *testing.T) {
 		},
 	})
 	create := []string{"key", "create", "--scope", "submit,read", "-o", "json"}
-	if _, err := c.TryCLI(nil, create...); err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 3") {
+	_, err := c.TryCLI(nil, create...)
+	if err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 3") {
 		t.Errorf("below the level: %v", err)
 	}
 	c.CLI(nil, "cluster", "upgrade", "--level", "3", "--yes")
@@ -36,7 +37,8 @@ func TestOneKeyForAllTenants(t *testing.T) {
 		var key struct {
 			Secret client.Token `json:"secret"`
 		}
-		if err := json.Unmarshal([]byte(c.CLI(nil, append(create, flags...)...)), &key); err != nil {
+		err := json.Unmarshal([]byte(c.CLI(nil, append(create, flags...)...)), &key)
+		if err != nil {
 			t.Fatal(err)
 		}
 		cfg := c.ClientConfig("admin")
@@ -56,21 +58,26 @@ func TestOneKeyForAllTenants(t *testing.T) {
 	}
 	app, group := with(), with("--organization", "group|größe")
 	jobs := map[string]string{}
-	for id, cl := range map[string]*client.Client{"acme": app, "auth0|5f7c": app, "Größe, 1%": group} {
+	for id, cl := range map[string]*client.Client{
+		"acme": app, "auth0|5f7c": app, "Größe, 1%": group,
+	} {
 		got, err := cl.ForTenant(id).Submit(t.Context(), client.Job{Operation: "op"})
 		if err != nil {
 			t.Fatalf("%s: %v", id, err)
 		}
 		jobs[id] = got.ID
 	}
-	if _, err := group.ForTenant("acme").Get(t.Context(), jobs["acme"]); !errors.Is(err, client.ErrNotFound) {
+	_, err = group.ForTenant("acme").Get(t.Context(), jobs["acme"])
+	if !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("another organization's tenant: %v", err)
 	}
-	if _, err := app.ForTenant("acme").Get(t.Context(), jobs["auth0|5f7c"]); !errors.Is(err, client.ErrNotFound) {
+	_, err = app.ForTenant("acme").Get(t.Context(), jobs["auth0|5f7c"])
+	if !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("another tenant's job: %v", err)
 	}
 	operator := c.Client("admin")
-	if _, ok, err := operator.ForTenant("acme").Cancel(t.Context(), jobs["acme"]); !ok || err != nil {
+	_, ok, err := operator.ForTenant("acme").Cancel(t.Context(), jobs["acme"])
+	if !ok || err != nil {
 		t.Errorf("an operator cancels: %v, %v", ok, err)
 	}
 	if audit := c.CLI(nil, "audit", "list", "-o", "wide"); !strings.Contains(audit, "CancelJob=1") {
@@ -78,7 +85,9 @@ func TestOneKeyForAllTenants(t *testing.T) {
 	}
 
 	c.MustLead("").Process.Kill()
-	for id, cl := range map[string]*client.Client{"acme": app, "auth0|5f7c": app, "Größe, 1%": group} {
+	for id, cl := range map[string]*client.Client{
+		"acme": app, "auth0|5f7c": app, "Größe, 1%": group,
+	} {
 		if _, err := cl.ForTenant(id).Submit(t.Context(), client.Job{Operation: "op"}); err != nil {
 			t.Errorf("%s without control: %v", id, err)
 		}

@@ -18,7 +18,8 @@ func TestTermsNeedTheFeatureLevel(t *testing.T) {
 		BootstrapFlags: []string{"--upgrade=false"},
 	})
 	limit := []string{"tenant", "update", "acme", "--payload-bytes-max", "100"}
-	if _, err := c.TryCLI(nil, limit...); err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 2") {
+	_, err := c.TryCLI(nil, limit...)
+	if err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 2") {
 		t.Errorf("below the level: %v", err)
 	}
 	c.CLI(nil, "cluster", "upgrade", "--level", "2", "--yes")
@@ -26,7 +27,8 @@ func TestTermsNeedTheFeatureLevel(t *testing.T) {
 	bounded := func(when string) {
 		t.Helper()
 		large := client.Job{Operation: "op", Payload: client.Bytes("text/plain", make([]byte, 101))}
-		if _, err := c.Client("acme").Submit(t.Context(), large); err == nil || !strings.Contains(err.Error(), "the limit is 100 (payload_bytes_max)") {
+		_, err := c.Client("acme").Submit(t.Context(), large)
+		if err == nil || !strings.Contains(err.Error(), "the limit is 100 (payload_bytes_max)") {
 			t.Errorf("%s: a payload above the tenant's bound gives %v", when, err)
 		}
 	}

@@ -72,10 +72,18 @@ func addVariedState(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 			Error:      "busy",
 			RetryAfter: hour,
 		}}},
-		"fatal": {Result: &fairleadv1.Outcome_Failure{Failure: &fairleadv1.Failure{Error: "no such customer", Fatal: true}}},
-		"back":  {Result: &fairleadv1.Outcome_Release{Release: &fairleadv1.Release{Delay: hour}}},
+		"fatal": {
+			Result: &fairleadv1.Outcome_Failure{
+				Failure: &fairleadv1.Failure{Error: "no such customer", Fatal: true},
+			},
+		},
+		"back": {Result: &fairleadv1.Outcome_Release{Release: &fairleadv1.Release{Delay: hour}}},
 		"done": {
-			Result:  &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{Result: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: "[1]"}}}},
+			Result: &fairleadv1.Outcome_Success{
+				Success: &fairleadv1.Success{
+					Result: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: "[1]"}},
+				},
+			},
 			RunTime: durationpb.New(time.Second), Resources: map[string]float64{"cpu_ms": 12.5},
 		},
 		"held": nil,
@@ -97,7 +105,8 @@ func addVariedState(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 		if outcome == nil {
 			continue
 		}
-		outcome.JobId, outcome.Token = leased.GetLeases()[0].GetJobId(), leased.GetLeases()[0].GetToken()
+		outcome.JobId = leased.GetLeases()[0].GetJobId()
+		outcome.Token = leased.GetLeases()[0].GetToken()
 		reported, err := workers.Report(t.Context(),
 			&fairleadv1.ReportRequest{Outcomes: []*fairleadv1.Outcome{outcome}})
 		if err != nil || reported.GetResults()[0].GetRejection() != nil {

@@ -53,7 +53,8 @@ func (s *inProcess) start(tb testing.TB) *agent.Agent {
 		cfg := agent.DefaultConfig(filepath.Join(s.dir, "state"), "127.0.0.1:0")
 		cfg.SampleTenants = []string{"acme", "globex"}
 		cfg.Logger = slog.New(slog.DiscardHandler)
-		s.agent, s.err = agent.Start(context.WithoutCancel(tb.Context()), cfg) // it outlives the test that starts it
+		// it outlives the test that starts it
+		s.agent, s.err = agent.Start(context.WithoutCancel(tb.Context()), cfg)
 	})
 	if s.err != nil {
 		tb.Fatal(s.err)

@@ -34,7 +34,8 @@ type answer struct {
 // send makes a raw HTTP request.
 func send(tb testing.TB, method, path string, header http.Header, body []byte) answer {
 	tb.Helper()
-	r, err := http.NewRequestWithContext(tb.Context(), method, shared.start(tb).Addr()+path, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(tb.Context(), method, shared.start(tb).Addr()+path,
+		bytes.NewReader(body))
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -105,35 +106,99 @@ func TestBadBytes(t *testing.T) {
 		body              []byte
 		words             []string
 	}{
-		"empty body":            {submit, jsonType, nil, []string{"empty", "{}"}},
-		"no object":             {submit, jsonType, []byte(`[]`), []string{"SubmitRequest"}},
-		"cut off":               {submit, jsonType, []byte(`{"job": {"operation": "op"`), []string{"not JSON"}},
-		"two bodies":            {submit, jsonType, []byte(`{}{}`), []string{"not JSON"}},
-		"unknown field":         {submit, jsonType, []byte(`{"job": {"operatoin": "op"}}`), []string{`"operatoin"`}},
-		"unknown, outermost":    {submit, jsonType, []byte(`{"jobs": {"operation": "op"}}`), []string{`"jobs"`}},
-		"tenant in a message":   {submit, jsonType, []byte(`{"tenant": "globex", "job": {"operation": "op"}}`), []string{`"tenant"`}},
-		"wrong type":            {submit, jsonType, []byte(`{"job": {"operation": 7}}`), []string{"operation", "7"}},
-		"a float for a number":  {submit, jsonType, []byte(`{"job": {"operation": "op", "cost": 1.5}}`), []string{"cost", "1.5"}},
-		"NaN for a number":      {submit, jsonType, []byte(`{"job": {"operation": "op", "cost": "NaN"}}`), []string{"cost"}},
-		"a number beyond int64": {submit, jsonType, []byte(`{"job": {"operation": "op", "cost": 9223372036854775808}}`), []string{"cost"}},
-		"beyond int32":          {submit, jsonType, []byte(`{"job": {"operation": "op", "priority": 2147483648}}`), []string{"priority"}},
-		"a time that is none":   {submit, jsonType, []byte(`{"job": {"operation": "op", "deadline": "tomorrow"}}`), []string{"tomorrow"}},
-		"a word for a duration": {submit, jsonType, []byte(`{"job": {"operation": "op", "delay": "1h"}}`), []string{"1h"}},
-		"an unknown class":      {submit, jsonType, []byte(`{"job": {"operation": "op", "class": "URGENT"}}`), []string{"class", "URGENT"}},
-		"twice the same":        {submit, jsonType, []byte(`{"job": {"operation": "a", "operation": "b"}}`), []string{"operation"}},
-		"json and data":         {submit, jsonType, []byte(`{"job": {"operation": "op", "payload": {"json": 1, "data": "AA=="}}}`), []string{"Payload", "data"}},
-		"bad base64":            {submit, jsonType, []byte(`{"job": {"operation": "op", "payload": {"data": "***"}}}`), []string{"data"}},
-		"payload, cut off":      {submit, jsonType, []byte(`{"job": {"operation": "op", "payload": {"json": {"a": [1, }}}}`), []string{"payload"}},
-		"payload, no number":    {submit, jsonType, []byte(`{"job": {"operation": "op", "payload": {"json": 01}}}`), []string{"payload.json", "JSON"}},
+		"empty body": {submit, jsonType, nil, []string{"empty", "{}"}},
+		"no object":  {submit, jsonType, []byte(`[]`), []string{"SubmitRequest"}},
+		"cut off": {
+			submit, jsonType, []byte(`{"job": {"operation": "op"`), []string{"not JSON"},
+		},
+		"two bodies": {submit, jsonType, []byte(`{}{}`), []string{"not JSON"}},
+		"unknown field": {
+			submit, jsonType, []byte(`{"job": {"operatoin": "op"}}`), []string{`"operatoin"`},
+		},
+		"unknown, outermost": {
+			submit, jsonType, []byte(`{"jobs": {"operation": "op"}}`), []string{`"jobs"`},
+		},
+		"tenant in a message": {
+			submit, jsonType, []byte(`{"tenant": "globex", "job": {"operation": "op"}}`),
+			[]string{`"tenant"`},
+		},
+		"wrong type": {
+			submit, jsonType, []byte(`{"job": {"operation": 7}}`), []string{"operation", "7"},
+		},
+		"a float for a number": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "cost": 1.5}}`),
+			[]string{"cost", "1.5"},
+		},
+		"NaN for a number": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "cost": "NaN"}}`),
+			[]string{"cost"},
+		},
+		"a number beyond int64": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "cost": 9223372036854775808}}`),
+			[]string{"cost"},
+		},
+		"beyond int32": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "priority": 2147483648}}`),
+			[]string{"priority"},
+		},
+		"a time that is none": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "deadline": "tomorrow"}}`),
+			[]string{"tomorrow"},
+		},
+		"a word for a duration": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "delay": "1h"}}`), []string{"1h"},
+		},
+		"an unknown class": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "class": "URGENT"}}`),
+			[]string{"class", "URGENT"},
+		},
+		"twice the same": {
+			submit, jsonType, []byte(`{"job": {"operation": "a", "operation": "b"}}`),
+			[]string{"operation"},
+		},
+		"json and data": {
+			submit, jsonType,
+			[]byte(`{"job": {"operation": "op", "payload": {"json": 1, "data": "AA=="}}}`),
+			[]string{"Payload", "data"},
+		},
+		"bad base64": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "payload": {"data": "***"}}}`),
+			[]string{"data"},
+		},
+		"payload, cut off": {
+			submit, jsonType,
+			[]byte(`{"job": {"operation": "op", "payload": {"json": {"a": [1, }}}}`),
+			[]string{"payload"},
+		},
+		"payload, no number": {
+			submit, jsonType, []byte(`{"job": {"operation": "op", "payload": {"json": 01}}}`),
+			[]string{"payload.json", "JSON"},
+		},
 		"payload, too deep": {
-			submit, jsonType, []byte(`{"job": {"operation": "op", "payload": {"json": ` + strings.Repeat("[", 1001) + strings.Repeat("]", 1001) + `}}}`),
+			submit, jsonType,
+			[]byte(`{"job": {"operation": "op", "payload": {"json": ` + strings.Repeat("[", 1001) +
+				strings.Repeat("]", 1001) + `}}}`),
 			[]string{"payload.json", "1000", "json_depth_max"},
 		},
-		"bad UTF-8, operation": {submit, jsonType, []byte("{\"job\": {\"operation\": \"\xff\xfe\"}}"), []string{"UTF-8"}},
-		"bad UTF-8, payload":   {submit, jsonType, []byte("{\"job\": {\"operation\": \"op\", \"payload\": {\"json\": [\"\xff\"]}}}"), []string{"payload.json", "UTF-8"}},
-		"bad UTF-8, proto":     {submit, "application/proto", protoBadUTF8, []string{"UTF-8", "SubmitRequest"}},
-		"garbage, proto":       {submit, "application/proto", []byte{0xff, 0xff, 0xff}, []string{"SubmitRequest"}},
-		"NaN without quotes":   {fairleadv1connect.TenantServiceCreateTenantProcedure, jsonType, []byte(`{"id": "t", "weight": NaN}`), []string{"NaN"}},
+		"bad UTF-8, operation": {
+			submit, jsonType, []byte("{\"job\": {\"operation\": \"\xff\xfe\"}}"), []string{"UTF-8"},
+		},
+		"bad UTF-8, payload": {
+			submit, jsonType,
+			[]byte("{\"job\": {\"operation\": \"op\", \"payload\": {\"json\": [\"\xff\"]}}}"),
+			[]string{"payload.json", "UTF-8"},
+		},
+		"bad UTF-8, proto": {
+			submit, "application/proto", protoBadUTF8, []string{"UTF-8", "SubmitRequest"},
+		},
+		"garbage, proto": {
+			submit, "application/proto", []byte{0xff, 0xff, 0xff}, []string{"SubmitRequest"},
+		},
+		"NaN without quotes": {
+			fairleadv1connect.TenantServiceCreateTenantProcedure, jsonType,
+			[]byte(`{"id": "t", "weight": NaN}`),
+			[]string{"NaN"},
+		},
 	} {
 		key := "acme"
 		if strings.Contains(c.path, "Tenant") {
@@ -153,8 +218,10 @@ func TestBadBytes(t *testing.T) {
 		}
 	}
 	// Protobuf's JSON allows NaN, so the weight's own range check must reject it.
-	a := send(t, http.MethodPost, fairleadv1connect.TenantServiceCreateTenantProcedure, headers(t, "admin", jsonType), []byte(`{"id": "t", "weight": "NaN"}`))
-	if a.code != "invalid_argument" || a.reason != "BAD_FIELD" || a.field != "weight" || !strings.Contains(a.message, "0 to 1000000") {
+	a := send(t, http.MethodPost, fairleadv1connect.TenantServiceCreateTenantProcedure,
+		headers(t, "admin", jsonType), []byte(`{"id": "t", "weight": "NaN"}`))
+	if a.code != "invalid_argument" || a.reason != "BAD_FIELD" || a.field != "weight" ||
+		!strings.Contains(a.message, "0 to 1000000") {
 		t.Errorf("a weight of NaN: %s", a.body)
 	}
 	if after := books(t); after != before {
@@ -179,25 +246,68 @@ func TestBadRequests(t *testing.T) {
 		code, reason  string
 		field, phrase string
 	}{
-		"curl's own type": {http.MethodPost, submit, headers(t, "acme", "application/x-www-form-urlencoded"), body, 400, "invalid_argument", "BAD_FIELD", "Content-Type", "application/json"},
-		"no type":         {http.MethodPost, submit, headers(t, "acme", ""), body, 400, "invalid_argument", "BAD_FIELD", "Content-Type", "application/json"},
-		"XML":             {http.MethodPost, submit, headers(t, "acme", "text/xml"), body, 400, "invalid_argument", "BAD_FIELD", "Content-Type", "text/xml"},
-		"no key":          {http.MethodPost, submit, headers(t, "", jsonType), body, 401, "unauthenticated", "UNAUTHENTICATED", "", "key"},
-		"garbage":         {http.MethodPost, submit, with(headers(t, "", jsonType), "Authorization", "Bearer ***, \u00ff"), body, 401, "unauthenticated", "UNAUTHENTICATED", "", ""},
-		"basic":           {http.MethodPost, submit, with(headers(t, "", jsonType), "Authorization", "Basic Zm9vOmJhcg=="), body, 401, "unauthenticated", "UNAUTHENTICATED", "", "Bearer"},
-		"bearer of all":   {http.MethodPost, submit, with(headers(t, "", jsonType), "Authorization", "Bearer *"), body, 401, "unauthenticated", "UNAUTHENTICATED", "", ""},
-		"no such call":    {http.MethodPost, "/fairlead.v1.JobService/Sumbit", headers(t, "acme", jsonType), body, 403, "permission_denied", "NOT_ALLOWED", "", "JobService/Submit"},
-		"no such path":    {http.MethodPost, "/", headers(t, "acme", jsonType), body, 403, "permission_denied", "NOT_ALLOWED", "", "JobService/Submit"},
-		"time-out, word":  {http.MethodPost, submit, with(headers(t, "acme", jsonType), "Connect-Timeout-Ms", "soon"), body, 400, "invalid_argument", "BAD_REQUEST", "", "soon"},
-		"compressed, not": {http.MethodPost, submit, with(headers(t, "acme", jsonType), "Content-Encoding", "gzip"), body, 400, "invalid_argument", "BAD_FIELD", "body", "gzip"},
-		"compressed, how": {http.MethodPost, submit, with(headers(t, "acme", jsonType), "Content-Encoding", "brotli"), body, 501, "unimplemented", "UNIMPLEMENTED", "", "brotli"},
+		"curl's own type": {
+			http.MethodPost, submit, headers(t, "acme", "application/x-www-form-urlencoded"), body,
+			400, "invalid_argument", "BAD_FIELD", "Content-Type", "application/json",
+		},
+		"no type": {
+			http.MethodPost, submit, headers(t, "acme", ""), body, 400, "invalid_argument",
+			"BAD_FIELD", "Content-Type", "application/json",
+		},
+		"XML": {
+			http.MethodPost, submit, headers(t, "acme", "text/xml"), body, 400, "invalid_argument",
+			"BAD_FIELD", "Content-Type", "text/xml",
+		},
+		"no key": {
+			http.MethodPost, submit, headers(t, "", jsonType), body, 401, "unauthenticated",
+			"UNAUTHENTICATED", "", "key",
+		},
+		"garbage": {
+			http.MethodPost, submit,
+			with(headers(t, "", jsonType), "Authorization", "Bearer ***, \u00ff"), body, 401,
+			"unauthenticated", "UNAUTHENTICATED", "", "",
+		},
+		"basic": {
+			http.MethodPost, submit,
+			with(headers(t, "", jsonType), "Authorization", "Basic Zm9vOmJhcg=="), body, 401,
+			"unauthenticated", "UNAUTHENTICATED", "", "Bearer",
+		},
+		"bearer of all": {
+			http.MethodPost, submit, with(headers(t, "", jsonType), "Authorization", "Bearer *"),
+			body, 401, "unauthenticated", "UNAUTHENTICATED", "", "",
+		},
+		"no such call": {
+			http.MethodPost, "/fairlead.v1.JobService/Sumbit", headers(t, "acme", jsonType), body,
+			403, "permission_denied", "NOT_ALLOWED", "", "JobService/Submit",
+		},
+		"no such path": {
+			http.MethodPost, "/", headers(t, "acme", jsonType), body, 403, "permission_denied",
+			"NOT_ALLOWED", "", "JobService/Submit",
+		},
+		"time-out, word": {
+			http.MethodPost, submit,
+			with(headers(t, "acme", jsonType), "Connect-Timeout-Ms", "soon"), body, 400,
+			"invalid_argument", "BAD_REQUEST", "", "soon",
+		},
+		"compressed, not": {
+			http.MethodPost, submit, with(headers(t, "acme", jsonType), "Content-Encoding", "gzip"),
+			body, 400, "invalid_argument", "BAD_FIELD", "body", "gzip",
+		},
+		"compressed, how": {
+			http.MethodPost, submit,
+			with(headers(t, "acme", jsonType), "Content-Encoding", "brotli"), body, 501,
+			"unimplemented", "UNIMPLEMENTED", "", "brotli",
+		},
 		"above 4 MiB": {
-			http.MethodPost, submit, headers(t, "acme", jsonType), bytes.Repeat([]byte(" "), 4<<20+1), 413, "resource_exhausted", "REQUEST_BYTES_MAX", "", "4194304",
+			http.MethodPost, submit, headers(t, "acme", jsonType),
+			bytes.Repeat([]byte(" "), 4<<20+1), 413, "resource_exhausted",
+			"REQUEST_BYTES_MAX", "", "4194304",
 		},
 		"PUT": {http.MethodPut, submit, headers(t, "acme", jsonType), body, 405, "", "", "", ""},
 	} {
 		a := send(t, c.method, c.path, c.header, c.body)
-		if a.status != c.status || a.code != c.code || a.reason != c.reason || a.field != c.field || !strings.Contains(a.message, c.phrase) {
+		if a.status != c.status || a.code != c.code || a.reason != c.reason || a.field != c.field ||
+			!strings.Contains(a.message, c.phrase) {
 			t.Errorf("%s: %d %s", name, a.status, a.body)
 		}
 		if a.status == http.StatusUnauthorized && a.header.Get("WWW-Authenticate") != "Bearer" {
@@ -211,12 +321,15 @@ func TestBadRequests(t *testing.T) {
 			continue
 		}
 		got := send(t, http.MethodGet, procedure+query, headers(t, keyFor(procedure), ""), nil)
-		refused := got.status == http.StatusMethodNotAllowed && got.header.Get("Allow") == http.MethodPost
+		refused := got.status == http.StatusMethodNotAllowed &&
+			got.header.Get("Allow") == http.MethodPost
 		if !refused && got.reason != "NOT_ALLOWED" { // the reason for agent-only procedures
 			t.Errorf("GET %s: %d %s", procedure, got.status, got.body)
 		}
 	}
-	a := send(t, http.MethodGet, fairleadv1connect.JobServiceListJobsProcedure+"?connect=v1&encoding=json&message=%7B%7D", headers(t, "acme", ""), nil)
+	a := send(t, http.MethodGet,
+		fairleadv1connect.JobServiceListJobsProcedure+"?connect=v1&encoding=json&message=%7B%7D",
+		headers(t, "acme", ""), nil)
 	if a.status != http.StatusOK {
 		t.Errorf("a list by GET: %d %s", a.status, a.body)
 	}
@@ -228,15 +341,17 @@ func TestBadRequests(t *testing.T) {
 // procedures lists the API's procedures from its schema.
 func procedures() []string {
 	var out []string
-	protoregistry.GlobalFiles.RangeFilesByPackage("fairlead.v1", func(f protoreflect.FileDescriptor) bool {
-		for i := range f.Services().Len() {
-			s := f.Services().Get(i)
-			for j := range s.Methods().Len() {
-				out = append(out, "/"+string(s.FullName())+"/"+string(s.Methods().Get(j).Name()))
+	protoregistry.GlobalFiles.RangeFilesByPackage("fairlead.v1",
+		func(f protoreflect.FileDescriptor) bool {
+			for i := range f.Services().Len() {
+				s := f.Services().Get(i)
+				for j := range s.Methods().Len() {
+					out = append(out,
+						"/"+string(s.FullName())+"/"+string(s.Methods().Get(j).Name()))
+				}
 			}
-		}
-		return true
-	})
+			return true
+		})
 	return out
 }
 
@@ -258,9 +373,16 @@ func keyFor(procedure string) string {
 // FuzzProcedures posts arbitrary bytes to each procedure, in each encoding, with an authorized API
 // key. The response must be well formed and never an internal error.
 func FuzzProcedures(f *testing.F) {
-	forms := []string{jsonType, "application/proto", "application/grpc", "application/grpc+json", "application/grpc-web", "application/connect+json"}
+	forms := []string{
+		jsonType, "application/proto", "application/grpc", "application/grpc+json",
+		"application/grpc-web", "application/connect+json",
+	}
 	for i := range procedures() {
-		for _, body := range []string{"", "{}", `{"job":{"operation":"op"}}`, `{"jobId":"job_01890000-0000-7000-8000-000000000000"}`, `{"operations":["a"],"outcomes":[{}]}`} {
+		for _, body := range []string{
+			"", "{}", `{"job":{"operation":"op"}}`,
+			`{"jobId":"job_01890000-0000-7000-8000-000000000000"}`,
+			`{"operations":["a"],"outcomes":[{}]}`,
+		} {
 			f.Add(uint8(i), uint8(0), []byte(body)) //nolint:gosec // a handful
 		}
 		f.Add(uint8(i), uint8(1), []byte("\x0a\x04\x0a\x02op"))                     //nolint:gosec // as above
@@ -273,7 +395,8 @@ func FuzzProcedures(f *testing.F) {
 	all := procedures()
 	f.Fuzz(func(t *testing.T, procedure, form uint8, body []byte) {
 		p, contentType := all[int(procedure)%len(all)], forms[int(form)%len(forms)]
-		if p == fairleadv1connect.KeyServiceRevokeKeyProcedure && bytes.Contains(body, []byte("key_dev-")) {
+		if p == fairleadv1connect.KeyServiceRevokeKeyProcedure &&
+			bytes.Contains(body, []byte("key_dev-")) {
 			t.Skip("it may revoke the key that it is made with")
 		}
 		h := headers(t, keyFor(p), contentType)
@@ -283,12 +406,18 @@ func FuzzProcedures(f *testing.F) {
 		// The gRPC specification also uses Internal for a malformed frame.
 		const grpcUnknown, grpcInternal = "2", "13"
 		switch {
-		case a.status == http.StatusInternalServerError, a.code == "internal", a.code == "unknown", a.grpcStatus == grpcUnknown:
-			t.Errorf("%s as %s with %q: %d, gRPC status %s, %s", p, contentType, body, a.status, a.grpcStatus, a.body)
-		case a.status != http.StatusOK && a.status != http.StatusUnsupportedMediaType && !a.isConnectError && a.grpcStatus == "":
-			t.Errorf("%s as %s with %q: %d without a word: %s", p, contentType, body, a.status, a.body)
-		case a.grpcStatus == grpcInternal && !strings.Contains(a.grpcMessage, "protocol error") && !strings.Contains(a.grpcMessage, "envelope"):
-			t.Errorf("%s as %s with %q: gRPC status %s: %s", p, contentType, body, a.grpcStatus, a.grpcMessage)
+		case a.status == http.StatusInternalServerError, a.code == "internal", a.code == "unknown",
+			a.grpcStatus == grpcUnknown:
+			t.Errorf("%s as %s with %q: %d, gRPC status %s, %s",
+				p, contentType, body, a.status, a.grpcStatus, a.body)
+		case a.status != http.StatusOK && a.status != http.StatusUnsupportedMediaType &&
+			!a.isConnectError && a.grpcStatus == "":
+			t.Errorf("%s as %s with %q: %d without a word: %s",
+				p, contentType, body, a.status, a.body)
+		case a.grpcStatus == grpcInternal && !strings.Contains(a.grpcMessage, "protocol error") &&
+			!strings.Contains(a.grpcMessage, "envelope"):
+			t.Errorf("%s as %s with %q: gRPC status %s: %s",
+				p, contentType, body, a.grpcStatus, a.grpcMessage)
 		}
 	})
 }

@@ -16,19 +16,28 @@ import (
 func TestRevokedWorkerGetsNoJob(t *testing.T) {
 	t.Parallel()
 	admin := as(t, "admin")
-	key, err := admin.CreateKey(t.Context(), &fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_WORK}})
+	key, err := admin.CreateKey(t.Context(), &fairleadv1.CreateKeyRequest{
+		Tenant: "acme", Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_WORK},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	worker := dial(t, client.Token(key.GetSecret()))
-	poll := &fairleadv1.LeaseRequest{Session: "revoked", Sequence: 1, Operations: []string{"revoked.op"}, Slots: 1, Wait: durationpb.New(30 * time.Second)}
+	poll := &fairleadv1.LeaseRequest{
+		Session: "revoked", Sequence: 1, Operations: []string{"revoked.op"}, Slots: 1,
+		Wait: durationpb.New(30 * time.Second),
+	}
 	ended := make(chan error, 1)
 	go func() {
 		_, err := worker.Lease(t.Context(), poll)
 		ended <- err
 	}()
-	time.AfterFunc(300*time.Millisecond, func() { // the poll is open by then; if it is not, it is refused at once, as it should be
-		if _, err := admin.RevokeKey(t.Context(), &fairleadv1.RevokeKeyRequest{Id: key.GetKey().GetId()}); err != nil {
+	// the poll is open by then; if it is not, it is refused at once, as it should be
+	time.AfterFunc(300*time.Millisecond, func() {
+		_, err := admin.RevokeKey(t.Context(), &fairleadv1.RevokeKeyRequest{
+			Id: key.GetKey().GetId(),
+		})
+		if err != nil {
 			t.Error(err)
 		}
 	})

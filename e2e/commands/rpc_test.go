@@ -29,7 +29,8 @@ type api struct {
 
 func protocols() map[string][]connect.ClientOption {
 	return map[string][]connect.ClientOption{
-		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()}, "grpc json": {connect.WithGRPC(), connect.WithProtoJSON()},
+		"connect": nil, "json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()},
+		"grpc json": {connect.WithGRPC(), connect.WithProtoJSON()},
 	}
 }
 
@@ -42,8 +43,10 @@ func dial(t *testing.T, key client.Token, opts ...connect.ClientOption) api {
 	t.Cleanup(conn.Close)
 	opts = append(slices.Clone(conn.Options), opts...)
 	return api{
-		fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, opts...), fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, opts...),
-		fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...), fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, opts...),
+		fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, opts...),
+		fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, opts...),
+		fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...),
+		fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, opts...),
 		fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, opts...),
 	}
 }
@@ -96,9 +99,12 @@ type fault struct {
 // submitWith returns a call that submits a valid job after change has modified it.
 func submitWith(field string, change func(*fairleadv1.JobSpec), words ...string) fault {
 	return fault{
-		as: "acme", code: connect.CodeInvalidArgument, reason: "BAD_FIELD", field: "job." + field, words: words,
+		as: "acme", code: connect.CodeInvalidArgument, reason: "BAD_FIELD",
+		field: "job." + field, words: words,
 		call: func(ctx context.Context, c api) error {
-			job := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "bad-input", Payload: document("1")}
+			job := &fairleadv1.JobSpec{
+				Operation: "op", IdempotencyKey: "bad-input", Payload: document("1"),
+			}
 			change(job)
 			_, err := c.Submit(ctx, &fairleadv1.SubmitRequest{Job: job})
 			return err
@@ -124,53 +130,101 @@ func badJobs() map[string]fault {
 	}
 	type spec = fairleadv1.JobSpec
 	return map[string]fault{
-		"payload above its bound":   submitWith("payload", func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 64<<10-1) + `"`) }, "65537", "65536"),
-		"payload above a MiB":       submitWith("payload", func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 1<<20) + `"`) }, "65536"),
-		"payload that is no JSON":   submitWith("payload.json", func(s *spec) { s.Payload = document(`{"a":`) }, "JSON"),
-		"payload, empty text":       submitWith("payload.json", func(s *spec) { s.Payload = document("") }, "JSON"),
-		"JSON with a type":          submitWith("payload.content_type", func(s *spec) { s.Payload.ContentType = "text/plain" }, "text/plain"),
-		"operation, empty":          submitWith("operation", func(s *spec) { s.Operation = "" }, "empty", "128"),
-		"operation, star":           submitWith("operation", func(s *spec) { s.Operation = "*" }, `"*"`),
-		"operation, long":           submitWith("operation", func(s *spec) { s.Operation = strings.Repeat("x", 129) }, "129", "128"),
-		"key, blank":                submitWith("idempotency_key", func(s *spec) { s.IdempotencyKey = " *" }, `" *"`),
-		"key, long":                 submitWith("idempotency_key", func(s *spec) { s.IdempotencyKey = strings.Repeat("x", 129) }, "129", "128"),
-		"cost, negative":            submitWith("cost", func(s *spec) { s.Cost = -1 }, "-1", "0 to 1000000000000"),
-		"cost, huge":                submitWith("cost", func(s *spec) { s.Cost = math.MaxInt64 }, "0 to 1000000000000"),
-		"delay and not before":      submitWith("delay", func(s *spec) { s.Delay, s.NotBefore = durationpb.New(time.Hour), in(time.Hour) }, "not_before"),
-		"delay, a year and a day":   submitWith("delay", func(s *spec) { s.Delay = durationpb.New(366 * day) }, "365 days"),
-		"delay, negative":           submitWith("delay", func(s *spec) { s.Delay = durationpb.New(-1) }, "negative"),
-		"not before, too far":       submitWith("not_before", func(s *spec) { s.NotBefore = in(366 * day) }, "365 days"),
-		"not before, 1960":          submitWith("not_before", func(s *spec) { s.NotBefore = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
-		"deadline, past":            submitWith("deadline", func(s *spec) { s.Deadline = in(-time.Minute) }, "passed", "ago"),
-		"deadline, 1960":            submitWith("deadline", func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
-		"deadline, the year 3000":   submitWith("deadline", func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: 32503680000} }, "2262"),
-		"deadline before the start": submitWith("deadline", func(s *spec) { s.Deadline, s.NotBefore = in(time.Hour), in(2*time.Hour) }, "not_before"),
-		"priority, high":            submitWith("priority", func(s *spec) { s.Priority = 86_401 }, "86401", "-86400 to 86400"),
-		"priority, low":             submitWith("priority", func(s *spec) { s.Priority = math.MinInt32 }, "-86400 to 86400"),
-		"17 labels":                 submitWith("labels", func(s *spec) { s.Labels = labels(17) }, "17", "16"),
-		"label, long name":          submitWith("labels", func(s *spec) { s.Labels = map[string]string{strings.Repeat("x", 65): ""} }, "65", "64"),
-		"label, long value":         submitWith("labels.a", func(s *spec) { s.Labels = map[string]string{"a": strings.Repeat("x", 257)} }, "257", "256"),
-		"label, star":               submitWith("labels", func(s *spec) { s.Labels = map[string]string{"*": ""} }, `"*"`),
-		"label, escape sequence":    submitWith("labels.a", func(s *spec) { s.Labels = map[string]string{"a": "\x1b[2J"} }, "control"),
-		"retention, 31 days":        submitWith("retention", func(s *spec) { s.Retention = durationpb.New(31 * day) }, "744h", "720h"),
-		"retention, a moment":       submitWith("retention", func(s *spec) { s.Retention = durationpb.New(1) }, "1ns", "1s"),
-		"time-out, 25 h":            submitWith("execution_timeout", func(s *spec) { s.ExecutionTimeout = durationpb.New(25 * time.Hour) }, "25h", "24h"),
-		"attempts, 101":             submitWith("retry.attempts_max", func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: 101} }, "101", "1 to 100"),
-		"attempts, negative":        submitWith("retry.attempts_max", func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: -1} }, "-1", "1 to 100"),
+		"payload above its bound": submitWith("payload",
+			func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 64<<10-1) + `"`) },
+			"65537", "65536"),
+		"payload above a MiB": submitWith("payload",
+			func(s *spec) { s.Payload = document(`"` + strings.Repeat("x", 1<<20) + `"`) },
+			"65536"),
+		"payload that is no JSON": submitWith("payload.json",
+			func(s *spec) { s.Payload = document(`{"a":`) }, "JSON"),
+		"payload, empty text": submitWith("payload.json",
+			func(s *spec) { s.Payload = document("") }, "JSON"),
+		"JSON with a type": submitWith("payload.content_type",
+			func(s *spec) { s.Payload.ContentType = "text/plain" }, "text/plain"),
+		"operation, empty": submitWith("operation", func(s *spec) { s.Operation = "" },
+			"empty", "128"),
+		"operation, star": submitWith("operation",
+			func(s *spec) { s.Operation = "*" }, `"*"`),
+		"operation, long": submitWith("operation",
+			func(s *spec) { s.Operation = strings.Repeat("x", 129) }, "129", "128"),
+		"key, blank": submitWith("idempotency_key",
+			func(s *spec) { s.IdempotencyKey = " *" }, `" *"`),
+		"key, long": submitWith("idempotency_key",
+			func(s *spec) { s.IdempotencyKey = strings.Repeat("x", 129) }, "129", "128"),
+		"cost, negative": submitWith("cost", func(s *spec) { s.Cost = -1 }, "-1",
+			"0 to 1000000000000"),
+		"cost, huge": submitWith("cost", func(s *spec) { s.Cost = math.MaxInt64 },
+			"0 to 1000000000000"),
+		"delay and not before": submitWith("delay",
+			func(s *spec) { s.Delay, s.NotBefore = durationpb.New(time.Hour), in(time.Hour) },
+			"not_before"),
+		"delay, a year and a day": submitWith("delay",
+			func(s *spec) { s.Delay = durationpb.New(366 * day) }, "365 days"),
+		"delay, negative": submitWith("delay",
+			func(s *spec) { s.Delay = durationpb.New(-1) }, "negative"),
+		"not before, too far": submitWith("not_before",
+			func(s *spec) { s.NotBefore = in(366 * day) }, "365 days"),
+		"not before, 1960": submitWith("not_before",
+			func(s *spec) { s.NotBefore = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
+		"deadline, past": submitWith("deadline",
+			func(s *spec) { s.Deadline = in(-time.Minute) }, "passed", "ago"),
+		"deadline, 1960": submitWith("deadline",
+			func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: -1e8} }, "1970"),
+		"deadline, the year 3000": submitWith("deadline",
+			func(s *spec) { s.Deadline = &timestamppb.Timestamp{Seconds: 32503680000} }, "2262"),
+		"deadline before the start": submitWith("deadline",
+			func(s *spec) { s.Deadline, s.NotBefore = in(time.Hour), in(2*time.Hour) },
+			"not_before"),
+		"priority, high": submitWith("priority", func(s *spec) { s.Priority = 86_401 },
+			"86401", "-86400 to 86400"),
+		"priority, low": submitWith("priority",
+			func(s *spec) { s.Priority = math.MinInt32 }, "-86400 to 86400"),
+		"17 labels": submitWith("labels",
+			func(s *spec) { s.Labels = labels(17) }, "17", "16"),
+		"label, long name": submitWith("labels",
+			func(s *spec) { s.Labels = map[string]string{strings.Repeat("x", 65): ""} },
+			"65", "64"),
+		"label, long value": submitWith("labels.a",
+			func(s *spec) { s.Labels = map[string]string{"a": strings.Repeat("x", 257)} },
+			"257", "256"),
+		"label, star": submitWith("labels",
+			func(s *spec) { s.Labels = map[string]string{"*": ""} }, `"*"`),
+		"label, escape sequence": submitWith("labels.a",
+			func(s *spec) { s.Labels = map[string]string{"a": "\x1b[2J"} }, "control"),
+		"retention, 31 days": submitWith("retention",
+			func(s *spec) { s.Retention = durationpb.New(31 * day) }, "744h", "720h"),
+		"retention, a moment": submitWith("retention",
+			func(s *spec) { s.Retention = durationpb.New(1) }, "1ns", "1s"),
+		"time-out, 25 h": submitWith("execution_timeout",
+			func(s *spec) { s.ExecutionTimeout = durationpb.New(25 * time.Hour) }, "25h", "24h"),
+		"attempts, 101": submitWith("retry.attempts_max",
+			func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: 101} },
+			"101", "1 to 100"),
+		"attempts, negative": submitWith("retry.attempts_max",
+			func(s *spec) { s.Retry = &fairleadv1.RetryPolicy{AttemptsMax: -1} }, "-1", "1 to 100"),
 		"back-off, inverted": submitWith("retry.delay_min", func(s *spec) {
-			s.Retry = &fairleadv1.RetryPolicy{DelayMin: durationpb.New(time.Hour), DelayMax: durationpb.New(time.Minute)}
+			s.Retry = &fairleadv1.RetryPolicy{
+				DelayMin: durationpb.New(time.Hour), DelayMax: durationpb.New(time.Minute),
+			}
 		}, "1h", "1m"),
-		"class, unknown":    submitWith("class", func(s *spec) { s.Class = 7 }, "7", "interactive"),
-		"traceparent, long": submitWith("traceparent", func(s *spec) { s.Traceparent = strings.Repeat("0", 129) }, "129", "128"),
+		"class, unknown": submitWith("class", func(s *spec) { s.Class = 7 }, "7", "interactive"),
+		"traceparent, long": submitWith("traceparent",
+			func(s *spec) { s.Traceparent = strings.Repeat("0", 129) }, "129", "128"),
 		"content type, long": submitWith("payload.content_type", func(s *spec) {
-			s.Payload = &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{}, ContentType: strings.Repeat("x", 129)}
+			s.Payload = &fairleadv1.Payload{
+				Body: &fairleadv1.Payload_Data{}, ContentType: strings.Repeat("x", 129),
+			}
 		}, "129", "128"),
 	}
 }
 
 // invalidCall describes an invalid field in a call other than Submit.
 func invalidCall(as, field string, call func(context.Context, api) error, words ...string) fault {
-	return fault{as: as, call: call, code: connect.CodeInvalidArgument, reason: "BAD_FIELD", field: field, words: words}
+	return fault{
+		as: as, call: call, code: connect.CodeInvalidArgument, reason: "BAD_FIELD",
+		field: field, words: words,
+	}
 }
 
 func badCalls() map[string]fault {
@@ -194,34 +248,59 @@ func badCalls() map[string]fault {
 		return func(c ctx, a api) error { _, err := a.Report(c, r); return err }
 	}
 	many := slices.Repeat([]*job{{Operation: "op"}}, 501)
-	large := slices.Repeat([]*job{{Operation: "op", Payload: document(`"` + strings.Repeat("x", 60_000) + `"`)}}, 75)
+	large := slices.Repeat([]*job{{
+		Operation: "op", Payload: document(`"` + strings.Repeat("x", 60_000) + `"`),
+	}}, 75)
 	op := []string{"op"}
 	return map[string]fault{
 		"batch of 501": invalidCall("acme", "jobs", batch(many), "more than 500", "1 to 500"),
 		"batch of 0":   invalidCall("acme", "jobs", batch(nil), "1 to 500"),
 		"batch above 4 MiB": {
-			as: "acme", call: batch(large), code: connect.CodeResourceExhausted, reason: "REQUEST_BYTES_MAX", words: []string{"4194304"},
+			as: "acme", call: batch(large), code: connect.CodeResourceExhausted,
+			reason: "REQUEST_BYTES_MAX", words: []string{"4194304"},
 		},
-		"page of 501":  invalidCall("acme", "page_size", list(&fairleadv1.ListJobsRequest{PageSize: 501}), "501", "1 to 500"),
-		"page of -1":   invalidCall("acme", "page_size", list(&fairleadv1.ListJobsRequest{PageSize: -1}), "-1", "1 to 500"),
-		"page token":   invalidCall("acme", "page_token", list(&fairleadv1.ListJobsRequest{PageToken: "*"}), "next_page_token"),
-		"list, state":  invalidCall("acme", "states[0]", list(&fairleadv1.ListJobsRequest{States: []fairleadv1.JobState{99}}), "99"),
-		"list, filter": invalidCall("acme", "operation", list(&fairleadv1.ListJobsRequest{Operation: "*"}), "128"),
+		"page of 501": invalidCall("acme", "page_size",
+			list(&fairleadv1.ListJobsRequest{PageSize: 501}), "501", "1 to 500"),
+		"page of -1": invalidCall("acme", "page_size",
+			list(&fairleadv1.ListJobsRequest{PageSize: -1}), "-1", "1 to 500"),
+		"page token": invalidCall("acme", "page_token",
+			list(&fairleadv1.ListJobsRequest{PageToken: "*"}), "next_page_token"),
+		"list, state": invalidCall("acme", "states[0]",
+			list(&fairleadv1.ListJobsRequest{States: []fairleadv1.JobState{99}}), "99"),
+		"list, filter": invalidCall("acme", "operation",
+			list(&fairleadv1.ListJobsRequest{Operation: "*"}), "128"),
 		"wait of 61 s": invalidCall("acme", "timeout", func(c ctx, a api) error {
-			_, err := a.WaitJob(c, &fairleadv1.WaitJobRequest{JobId: "job_01890000-0000-7000-8000-000000000000", Timeout: durationpb.New(61 * time.Second)})
+			_, err := a.WaitJob(c, &fairleadv1.WaitJobRequest{
+				JobId:   "job_01890000-0000-7000-8000-000000000000",
+				Timeout: durationpb.New(61 * time.Second),
+			})
 			return err
 		}, "1m1s", "1m0s"),
-		"lease of nothing":  invalidCall("worker", "operations", lease(&fairleadv1.LeaseRequest{}), "1 to 2000"),
-		"lease of star":     invalidCall("worker", "operations[0]", lease(&fairleadv1.LeaseRequest{Operations: []string{"*"}}), "128"),
-		"slots":             invalidCall("worker", "slots", lease(&fairleadv1.LeaseRequest{Operations: op, Slots: 1001}), "1001", "1 to 1000"),
-		"lease of a second": invalidCall("worker", "lease_duration", lease(&fairleadv1.LeaseRequest{Operations: op, LeaseDuration: durationpb.New(time.Second)}), "5s"),
-		"poll of 61 s":      invalidCall("worker", "wait", lease(&fairleadv1.LeaseRequest{Operations: op, Wait: durationpb.New(61 * time.Second)}), "1m0s"),
-		"session":           invalidCall("worker", "session", lease(&fairleadv1.LeaseRequest{Operations: op, Session: "*"}), "128"),
+		"lease of nothing": invalidCall("worker", "operations",
+			lease(&fairleadv1.LeaseRequest{}), "1 to 2000"),
+		"lease of star": invalidCall("worker", "operations[0]",
+			lease(&fairleadv1.LeaseRequest{Operations: []string{"*"}}), "128"),
+		"slots": invalidCall("worker", "slots",
+			lease(&fairleadv1.LeaseRequest{Operations: op, Slots: 1001}), "1001", "1 to 1000"),
+		"lease of a second": invalidCall("worker", "lease_duration", lease(&fairleadv1.LeaseRequest{
+			Operations: op, LeaseDuration: durationpb.New(time.Second),
+		}), "5s"),
+		"poll of 61 s": invalidCall("worker", "wait", lease(&fairleadv1.LeaseRequest{
+			Operations: op, Wait: durationpb.New(61 * time.Second),
+		}), "1m0s"),
+		"session": invalidCall("worker", "session",
+			lease(&fairleadv1.LeaseRequest{Operations: op, Session: "*"}), "128"),
 		"held token": invalidCall("worker", "held[0].token", lease(&fairleadv1.LeaseRequest{
-			Operations: op, Held: []*fairleadv1.LeaseRef{{JobId: "job_01890000-0000-7000-8000-000000000000", Token: "*"}},
+			Operations: op,
+			Held: []*fairleadv1.LeaseRef{{
+				JobId: "job_01890000-0000-7000-8000-000000000000", Token: "*",
+			}},
 		}), "token"),
-		"501 outcomes": invalidCall("worker", "outcomes", report(&fairleadv1.ReportRequest{Outcomes: slices.Repeat([]*fairleadv1.Outcome{{}}, 501)}), "1 to 500"),
-		"extension": invalidCall("worker", "extensions[0].job_id", report(&fairleadv1.ReportRequest{Extensions: []*fairleadv1.Extension{{JobId: "1"}}}),
+		"501 outcomes": invalidCall("worker", "outcomes", report(&fairleadv1.ReportRequest{
+			Outcomes: slices.Repeat([]*fairleadv1.Outcome{{}}, 501),
+		}), "1 to 500"),
+		"extension": invalidCall("worker", "extensions[0].job_id",
+			report(&fairleadv1.ReportRequest{Extensions: []*fairleadv1.Extension{{JobId: "1"}}}),
 			"job_"),
 		"lanes": invalidCall("admin", "lanes_max", func(c ctx, a api) error {
 			_, err := a.GetStatus(c, &fairleadv1.GetStatusRequest{LanesMax: 501})
@@ -242,35 +321,61 @@ func badAdministration() map[string]fault {
 		return func(c ctx, a api) error { _, err := a.CreateKey(c, r); return err }
 	}
 	revoke := func(id string) func(ctx, api) error {
-		return func(c ctx, a api) error { _, err := a.RevokeKey(c, &fairleadv1.RevokeKeyRequest{Id: id}); return err }
+		return func(c ctx, a api) error {
+			_, err := a.RevokeKey(c, &fairleadv1.RevokeKeyRequest{Id: id})
+			return err
+		}
 	}
 	submit := []fairleadv1.Scope{fairleadv1.Scope_SCOPE_SUBMIT}
 	m := map[string]fault{
-		"tenant, blank":     invalidCall("admin", "id", create(&fairleadv1.CreateTenantRequest{Id: " a"}), "white space"),
-		"tenant, long":      invalidCall("admin", "id", create(&fairleadv1.CreateTenantRequest{Id: strings.Repeat("a", 129)}), "128"),
-		"tenant, empty":     invalidCall("admin", "id", create(&fairleadv1.CreateTenantRequest{}), "empty"),
-		"tenant, backlog":   invalidCall("admin", "backlog_jobs_max", create(&fairleadv1.CreateTenantRequest{Id: "t", BacklogJobsMax: -1}), "-1"),
-		"tenant, escape":    invalidCall("admin", "display_name", create(&fairleadv1.CreateTenantRequest{Id: "t", DisplayName: "\x1b"})),
-		"key of control":    invalidCall("admin", "tenant", key(&fairleadv1.CreateKeyRequest{Tenant: "a\x07", Scopes: submit}), "control character"),
-		"key of no scope":   invalidCall("admin", "scopes", key(&fairleadv1.CreateKeyRequest{Tenant: "acme"})),
-		"key, no such":      invalidCall("admin", "scopes[0]", key(&fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: []fairleadv1.Scope{77}}), "77"),
-		"key of no time":    invalidCall("admin", "lifetime", key(&fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: submit, Lifetime: durationpb.New(0)})),
-		"revoke star":       invalidCall("admin", "id", revoke("*"), "128"),
-		"revoke nothing":    invalidCall("admin", "id", revoke(""), "empty"),
-		"revoke a stranger": {as: "admin", call: revoke("key_nobody"), code: connect.CodeNotFound, reason: "NOT_FOUND", field: "key"},
+		"tenant, blank": invalidCall("admin", "id",
+			create(&fairleadv1.CreateTenantRequest{Id: " a"}), "white space"),
+		"tenant, long": invalidCall("admin", "id",
+			create(&fairleadv1.CreateTenantRequest{Id: strings.Repeat("a", 129)}), "128"),
+		"tenant, empty": invalidCall("admin", "id",
+			create(&fairleadv1.CreateTenantRequest{}), "empty"),
+		"tenant, backlog": invalidCall("admin", "backlog_jobs_max",
+			create(&fairleadv1.CreateTenantRequest{Id: "t", BacklogJobsMax: -1}), "-1"),
+		"tenant, escape": invalidCall("admin", "display_name",
+			create(&fairleadv1.CreateTenantRequest{Id: "t", DisplayName: "\x1b"})),
+		"key of control": invalidCall("admin", "tenant",
+			key(&fairleadv1.CreateKeyRequest{Tenant: "a\x07", Scopes: submit}),
+			"control character"),
+		"key of no scope": invalidCall("admin", "scopes",
+			key(&fairleadv1.CreateKeyRequest{Tenant: "acme"})),
+		"key, no such": invalidCall("admin", "scopes[0]",
+			key(&fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: []fairleadv1.Scope{77}}),
+			"77"),
+		"key of no time": invalidCall("admin", "lifetime", key(&fairleadv1.CreateKeyRequest{
+			Tenant: "acme", Scopes: submit, Lifetime: durationpb.New(0),
+		})),
+		"revoke star":    invalidCall("admin", "id", revoke("*"), "128"),
+		"revoke nothing": invalidCall("admin", "id", revoke(""), "empty"),
+		"revoke a stranger": {
+			as: "admin", call: revoke("key_nobody"), code: connect.CodeNotFound,
+			reason: "NOT_FOUND", field: "key",
+		},
 		"tenant twice": {
-			as: "admin", call: create(&fairleadv1.CreateTenantRequest{Id: "acme"}), code: connect.CodeAlreadyExists, reason: "ALREADY_EXISTS", field: "id",
+			as: "admin", call: create(&fairleadv1.CreateTenantRequest{Id: "acme"}),
+			code: connect.CodeAlreadyExists, reason: "ALREADY_EXISTS", field: "id",
 		},
 		"update a stranger": {
-			as: "admin", call: update(&fairleadv1.UpdateTenantRequest{Id: "nobody", Weight: new(1.0)}), code: connect.CodeNotFound, reason: "NOT_FOUND", field: "tenant",
+			as:   "admin",
+			call: update(&fairleadv1.UpdateTenantRequest{Id: "nobody", Weight: new(1.0)}),
+			code: connect.CodeNotFound, reason: "NOT_FOUND", field: "tenant",
 		},
 		"key of a stranger": {
-			as: "admin", call: key(&fairleadv1.CreateKeyRequest{Tenant: "nobody", Scopes: submit}), code: connect.CodeNotFound, reason: "NOT_FOUND", field: "tenant",
+			as: "admin", call: key(&fairleadv1.CreateKeyRequest{Tenant: "nobody", Scopes: submit}),
+			code: connect.CodeNotFound, reason: "NOT_FOUND", field: "tenant",
 		},
 	}
-	for name, w := range map[string]float64{"NaN": math.NaN(), "infinity": math.Inf(1), "-infinity": math.Inf(-1), "-1": -1, "1e9": 1e9} {
-		m["create, weight "+name] = invalidCall("admin", "weight", create(&fairleadv1.CreateTenantRequest{Id: "t", Weight: &w}), "0 to 1000000")
-		m["update, weight "+name] = invalidCall("admin", "weight", update(&fairleadv1.UpdateTenantRequest{Id: "acme", Weight: &w}), "0 to 1000000")
+	for name, w := range map[string]float64{
+		"NaN": math.NaN(), "infinity": math.Inf(1), "-infinity": math.Inf(-1), "-1": -1, "1e9": 1e9,
+	} {
+		m["create, weight "+name] = invalidCall("admin", "weight",
+			create(&fairleadv1.CreateTenantRequest{Id: "t", Weight: &w}), "0 to 1000000")
+		m["update, weight "+name] = invalidCall("admin", "weight",
+			update(&fairleadv1.UpdateTenantRequest{Id: "acme", Weight: &w}), "0 to 1000000")
 	}
 	return m
 }
@@ -287,8 +392,10 @@ func TestBadInputByRPC(t *testing.T) {
 			for name, f := range table {
 				err := f.call(t.Context(), callers[f.as])
 				r := rejection.From(err)
-				if connect.CodeOf(err) != f.code || r.GetCode() != f.code.String() || r.GetReason() != f.reason || r.GetField() != f.field {
-					t.Errorf("%s by %s: %v, %v, want %v %s of %q", name, protocol, err, r, f.code, f.reason, f.field)
+				if connect.CodeOf(err) != f.code || r.GetCode() != f.code.String() ||
+					r.GetReason() != f.reason || r.GetField() != f.field {
+					t.Errorf("%s by %s: %v, %v, want %v %s of %q",
+						name, protocol, err, r, f.code, f.reason, f.field)
 				}
 				if !strings.Contains(r.GetMessage(), ": ") {
 					t.Errorf("%s by %s: %q has no remedy", name, protocol, r.GetMessage())
@@ -309,15 +416,21 @@ func TestBadInputByRPC(t *testing.T) {
 // SubmitBatch rejects only the invalid jobs. An unknown operation is valid.
 func TestBatchByRPC(t *testing.T) {
 	for protocol, opts := range protocols() {
-		resp, err := as(t, "acme", opts...).SubmitBatch(t.Context(), &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{
-			{Operation: "nobody.has-heard:of_it." + strings.Repeat("x", 100)}, {Operation: "op", Cost: -5}, {Operation: "9"},
-		}})
+		resp, err := as(t, "acme", opts...).SubmitBatch(t.Context(), &fairleadv1.SubmitBatchRequest{
+			Jobs: []*fairleadv1.JobSpec{
+				{Operation: "nobody.has-heard:of_it." + strings.Repeat("x", 100)},
+				{Operation: "op", Cost: -5},
+				{Operation: "9"},
+			},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		r := resp.GetResults()
-		if r[0].GetRejection() != nil || r[2].GetRejection() != nil || r[1].GetRejection().GetField() != "jobs[1].cost" ||
-			r[1].GetRejection().GetCode() != "invalid_argument" || r[1].GetRejection().GetReason() != "BAD_FIELD" {
+		if r[0].GetRejection() != nil || r[2].GetRejection() != nil ||
+			r[1].GetRejection().GetField() != "jobs[1].cost" ||
+			r[1].GetRejection().GetCode() != "invalid_argument" ||
+			r[1].GetRejection().GetReason() != "BAD_FIELD" {
 			t.Errorf("%s: %v", protocol, resp)
 		}
 	}
@@ -328,7 +441,10 @@ func TestBatchByRPC(t *testing.T) {
 func TestKeyTakenByRPC(t *testing.T) {
 	for protocol, opts := range protocols() {
 		c := as(t, "acme", opts...)
-		job := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "taken-" + strings.ReplaceAll(protocol, " ", "-"), Payload: document(`{"n":1}`)}
+		job := &fairleadv1.JobSpec{
+			Operation: "op", IdempotencyKey: "taken-" + strings.ReplaceAll(protocol, " ", "-"),
+			Payload: document(`{"n":1}`),
+		}
 		first, err := c.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: job})
 		if err != nil {
 			t.Fatal(err)
@@ -340,8 +456,10 @@ func TestKeyTakenByRPC(t *testing.T) {
 		job.Payload = document(`{"n": 1}`) // other text is another body
 		_, err = c.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: job})
 		r := rejection.From(err)
-		if connect.CodeOf(err) != connect.CodeAlreadyExists || r.GetReason() != "KEY_TAKEN" || r.GetField() != "idempotency_key" ||
-			r.GetExistingJobId() != first.GetJobId() || !strings.Contains(r.GetMessage(), first.GetJobId()) {
+		if connect.CodeOf(err) != connect.CodeAlreadyExists || r.GetReason() != "KEY_TAKEN" ||
+			r.GetField() != "idempotency_key" ||
+			r.GetExistingJobId() != first.GetJobId() ||
+			!strings.Contains(r.GetMessage(), first.GetJobId()) {
 			t.Errorf("%s: %v, %v", protocol, err, r)
 		}
 	}
@@ -350,7 +468,9 @@ func TestKeyTakenByRPC(t *testing.T) {
 // Another tenant's job gets the same error as a job that never existed. A malformed ID is invalid
 // input.
 func TestOtherTenantsJobByRPC(t *testing.T) {
-	theirs, err := as(t, "globex").Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+	theirs, err := as(t, "globex").Submit(t.Context(), &fairleadv1.SubmitRequest{
+		Job: &fairleadv1.JobSpec{Operation: "op"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -379,19 +499,28 @@ func TestOtherTenantsJobByRPC(t *testing.T) {
 			},
 		} {
 			a, b := call(theirs.GetJobId()), call("job_01890000-0000-7000-8000-000000000000")
-			if connect.CodeOf(a) != connect.CodeNotFound || rejection.From(a).GetReason() != "NOT_FOUND" || a.Error() != b.Error() {
-				t.Errorf("%s by %s: %v for another tenant's job, %v for a missing one", name, protocol, a, b)
+			if connect.CodeOf(a) != connect.CodeNotFound ||
+				rejection.From(a).GetReason() != "NOT_FOUND" || a.Error() != b.Error() {
+				t.Errorf("%s by %s: %v for another tenant's job, %v for a missing one",
+					name, protocol, a, b)
 			}
-			for _, id := range []string{"", "*", "job_*", "../job", theirs.GetJobId() + "0", strings.Repeat("x", 5000)} {
+			for _, id := range []string{
+				"", "*", "job_*", "../job", theirs.GetJobId() + "0", strings.Repeat("x", 5000),
+			} {
 				err := call(id)
-				if r := rejection.From(err); connect.CodeOf(err) != connect.CodeInvalidArgument || r.GetField() != "job_id" || !strings.Contains(r.GetMessage(), "UUID") ||
+				r := rejection.From(err)
+				if connect.CodeOf(err) != connect.CodeInvalidArgument || r.GetField() != "job_id" ||
+					!strings.Contains(r.GetMessage(), "UUID") ||
 					len(r.GetMessage()) > 500 {
 					t.Errorf("%s of %.40q by %s: %v", name, id, protocol, err)
 				}
 			}
 		}
 		list, err := c.ListJobs(t.Context(), &fairleadv1.ListJobsRequest{PageSize: 500})
-		if err != nil || slices.ContainsFunc(list.GetJobs(), func(j *fairleadv1.Job) bool { return j.GetId() == theirs.GetJobId() }) {
+		if err != nil ||
+			slices.ContainsFunc(list.GetJobs(), func(j *fairleadv1.Job) bool {
+				return j.GetId() == theirs.GetJobId()
+			}) {
 			t.Errorf("%s lists another's job, or %v", protocol, err)
 		}
 	}
@@ -402,25 +531,38 @@ func TestOtherTenantsJobByRPC(t *testing.T) {
 func TestKeysByRPC(t *testing.T) {
 	admin := as(t, "admin")
 	for protocol, opts := range protocols() {
-		made, err := admin.CreateKey(t.Context(), &fairleadv1.CreateKeyRequest{Tenant: "acme", Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_READ}})
+		made, err := admin.CreateKey(t.Context(), &fairleadv1.CreateKeyRequest{
+			Tenant: "acme", Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_READ},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c := dial(t, client.Token(made.GetSecret()), opts...)
-		list := func(c api) error { _, err := c.ListJobs(t.Context(), &fairleadv1.ListJobsRequest{}); return err }
+		list := func(c api) error {
+			_, err := c.ListJobs(t.Context(), &fairleadv1.ListJobsRequest{})
+			return err
+		}
 		if err := list(c); err != nil {
 			t.Errorf("%s: %v", protocol, err)
 		}
-		_, err = c.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
-		denied(t, protocol, err, connect.CodePermissionDenied, "SCOPE_MISSING", "submit", "read", made.GetKey().GetId())
+		_, err = c.Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
+		denied(t, protocol, err, connect.CodePermissionDenied, "SCOPE_MISSING", "submit", "read",
+			made.GetKey().GetId())
 		_, err = c.Lease(t.Context(), &fairleadv1.LeaseRequest{Operations: []string{"op"}})
 		denied(t, protocol, err, connect.CodePermissionDenied, "SCOPE_MISSING", "work")
 		_, err = c.ListTenants(t.Context(), &fairleadv1.ListTenantsRequest{})
 		denied(t, protocol, err, connect.CodePermissionDenied, "SCOPE_MISSING", "admin")
-		_, err = as(t, "worker", opts...).Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+		_, err = as(t, "worker", opts...).Submit(t.Context(), &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{Operation: "op"},
+		})
 		denied(t, protocol, err, connect.CodePermissionDenied, "SCOPE_MISSING", "submit")
 
-		if _, err := admin.RevokeKey(t.Context(), &fairleadv1.RevokeKeyRequest{Id: made.GetKey().GetId()}); err != nil {
+		_, err = admin.RevokeKey(t.Context(), &fairleadv1.RevokeKeyRequest{
+			Id: made.GetKey().GetId(),
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 		revoked := list(c) // at once: the answer to the revocation was the last moment
@@ -428,13 +570,17 @@ func TestKeysByRPC(t *testing.T) {
 		stranger := list(dial(t, "flk_nobody", opts...))
 		denied(t, protocol, stranger, connect.CodeUnauthenticated, "UNAUTHENTICATED", "unknown")
 		if revoked.Error() != stranger.Error() {
-			t.Errorf("%s: a revoked key gets %v, but an unknown key %v", protocol, revoked, stranger)
+			t.Errorf("%s: a revoked key gets %v, but an unknown key %v",
+				protocol, revoked, stranger)
 		}
-		denied(t, protocol, list(dial(t, "", opts...)), connect.CodeUnauthenticated, "UNAUTHENTICATED")
+		denied(t, protocol, list(dial(t, "", opts...)), connect.CodeUnauthenticated,
+			"UNAUTHENTICATED")
 	}
 }
 
-func denied(t *testing.T, protocol string, err error, code connect.Code, reason string, words ...string) {
+func denied(
+	t *testing.T, protocol string, err error, code connect.Code, reason string, words ...string,
+) {
 	t.Helper()
 	r := rejection.From(err)
 	if connect.CodeOf(err) != code || r.GetReason() != reason {
@@ -451,21 +597,36 @@ func denied(t *testing.T, protocol string, err error, code connect.Code, reason 
 func TestReportAndDeadlineByRPC(t *testing.T) {
 	for protocol, opts := range protocols() {
 		c := as(t, "worker", opts...)
-		resp, err := c.Report(t.Context(), &fairleadv1.ReportRequest{Outcomes: []*fairleadv1.Outcome{
-			{JobId: "job_01890000-0000-7000-8000-000000000000", Token: "no token", Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}}},
-			{JobId: "job_01890000-0000-7000-8000-000000000000", Token: "1.1.1"},
-			{JobId: "job_01890000-0000-7000-8000-000000000000", Token: "1.1.1", Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}}},
-		}})
+		resp, err := c.Report(t.Context(), &fairleadv1.ReportRequest{
+			Outcomes: []*fairleadv1.Outcome{
+				{
+					JobId: "job_01890000-0000-7000-8000-000000000000", Token: "no token",
+					Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
+				},
+				{JobId: "job_01890000-0000-7000-8000-000000000000", Token: "1.1.1"},
+				{
+					JobId: "job_01890000-0000-7000-8000-000000000000", Token: "1.1.1",
+					Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
+				},
+			},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, want := range []struct{ code, field string }{{"invalid_argument", "outcomes[0].token"}, {"invalid_argument", "outcomes[1].result"}, {"not_found", ""}} {
-			if r := resp.GetResults()[i].GetRejection(); r.GetCode() != want.code || r.GetField() != want.field {
+		for i, want := range []struct{ code, field string }{
+			{"invalid_argument", "outcomes[0].token"},
+			{"invalid_argument", "outcomes[1].result"},
+			{"not_found", ""},
+		} {
+			r := resp.GetResults()[i].GetRejection()
+			if r.GetCode() != want.code || r.GetField() != want.field {
 				t.Errorf("%s: outcome %d: %v", protocol, i, r)
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		_, err = c.Lease(ctx, &fairleadv1.LeaseRequest{Operations: []string{"nobody.submits-this"}, Wait: durationpb.New(30 * time.Second)})
+		_, err = c.Lease(ctx, &fairleadv1.LeaseRequest{
+			Operations: []string{"nobody.submits-this"}, Wait: durationpb.New(30 * time.Second),
+		})
 		cancel()
 		if connect.CodeOf(err) != connect.CodeDeadlineExceeded {
 			t.Errorf("%s: a poll past its deadline: %v", protocol, err)

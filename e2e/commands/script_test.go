@@ -74,7 +74,9 @@ func TestScripts(t *testing.T) {
 }
 
 // command makes a command of a script from a function that wants at least n arguments.
-func command(n int, run func(ts *testscript.TestScript, args []string) error) func(*testscript.TestScript, bool, []string) {
+func command(
+	n int, run func(ts *testscript.TestScript, args []string) error,
+) func(*testscript.TestScript, bool, []string) {
 	return func(ts *testscript.TestScript, neg bool, args []string) {
 		if neg || len(args) < n {
 			ts.Fatalf("the command wants %d arguments and no !", n)
@@ -119,7 +121,8 @@ func ready(ts *testscript.TestScript, args []string) error {
 			}
 			defer conn.Close()
 			ts.Setenv("ADDR", creds.Addr)
-			_, err = fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, conn.Options...).GetStatus(ctx, &fairleadv1.GetStatusRequest{})
+			_, err = fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL,
+				conn.Options...).GetStatus(ctx, &fairleadv1.GetStatusRequest{})
 			return err
 		}
 		return errors.New("there is no admin key")
@@ -236,7 +239,8 @@ func gone(ts *testscript.TestScript, args []string) error {
 			return nil
 		}
 		// A zombie process has exited too.
-		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && strings.Contains(string(stat), ") Z ") {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		if err == nil && strings.Contains(string(stat), ") Z ") {
 			return nil
 		}
 		return fmt.Errorf("process %d still runs", pid)
@@ -251,8 +255,12 @@ func target(ts *testscript.TestScript, args []string) error {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		_, _ = io.Copy(w, r.Body) // a caller that is gone is not missed
 	})
-	mux.HandleFunc("POST /refuse", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "never", http.StatusUnprocessableEntity) })
-	mux.HandleFunc("POST /break", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "broken", http.StatusInternalServerError) })
+	mux.HandleFunc("POST /refuse", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "never", http.StatusUnprocessableEntity)
+	})
+	mux.HandleFunc("POST /break", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "broken", http.StatusInternalServerError)
+	})
 	s := httptest.NewServer(mux)
 	ts.Defer(s.Close)
 	ts.Setenv(args[0], s.URL)

@@ -163,7 +163,8 @@ func open(t *testing.T, keys map[string]string, control *stored, cells map[strin
 		return door.Handler(mux)
 	}
 	o.control = serve(
-		gateway.Mounted(fairleadv1connect.NewOrganizationServiceHandler(server.Organizations(), options...)),
+		gateway.Mounted(fairleadv1connect.NewOrganizationServiceHandler(server.Organizations(),
+			options...)),
 		gateway.Mounted(fairleadv1connect.NewTenantServiceHandler(server.Tenants(), options...)),
 		gateway.Mounted(fairleadv1connect.NewKeyServiceHandler(server.Keys(), options...)),
 		gateway.Mounted(fairleadv1connect.NewPlacementServiceHandler(server.Placement(),

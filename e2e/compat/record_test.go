@@ -111,7 +111,9 @@ func (u *user) ask(cellName, key, call string, body object) {
 		u.t.Fatal(err)
 	}
 	u.rec.Asked = append(u.rec.Asked,
-		recordedCall{Key: key, Cell: cellName, Call: call, Body: text, Status: status, Answer: answer})
+		recordedCall{
+			Key: key, Cell: cellName, Call: call, Body: text, Status: status, Answer: answer,
+		})
 }
 
 func (u *user) submit(key, operation string, more object) string {
@@ -264,7 +266,8 @@ func (u *user) recordKeys(cellName, key string) {
 	u.ask(cellName, key, "JobService/Submit", object{"job": object{
 		"operation": "brief", "retention": "1s", "idempotencyKey": keyOfRetry, "retryKey": true,
 	}})
-	if last := u.rec.Asked[len(u.rec.Asked)-1]; !strings.Contains(string(last.Answer), "duplicate") {
+	last := u.rec.Asked[len(u.rec.Asked)-1]
+	if !strings.Contains(string(last.Answer), "duplicate") {
 		u.t.Fatalf("the key of a retry has ended before it was asked for: %s", last.Answer)
 	}
 }
@@ -295,7 +298,9 @@ func (u *user) createPolicies() {
 	}})
 	u.do("admin", "TenantService/UpdateTenant",
 		object{"id": "acme", "terms": object{"payload_bytes_max": "131072", "keys_max": "5000"}})
-	u.do("admin", "TenantService/UpdateTenant", object{"id": "acme", "terms": object{"keys_max": "0"}})
+	u.do("admin", "TenantService/UpdateTenant", object{
+		"id": "acme", "terms": object{"keys_max": "0"},
+	})
 	for _, k := range []object{
 		{
 			"tenant": "alder", "scopes": []string{"SCOPE_SUBMIT", "SCOPE_READ"},

@@ -178,7 +178,9 @@ func differences(at string, want, got any) []string {
 	case []any:
 		items, ok := got.([]any)
 		if !ok || len(items) != len(want) {
-			return []string{at + " has another number of items: " + short(got) + ", was " + short(want)}
+			return []string{
+				at + " has another number of items: " + short(got) + ", was " + short(want),
+			}
 		}
 		var all []string
 		for i, value := range want {

@@ -40,7 +40,8 @@ func (l *load) audit(rng *rand.Rand, sample int) {
 	for _, e := range acked {
 		job := listed[e.id]
 		if job == nil {
-			l.t.Errorf("job %s of key %s was acknowledged and is lost", e.id, nameOf(e.tenant, e.key))
+			l.t.Errorf("job %s of key %s was acknowledged and is lost",
+				e.id, nameOf(e.tenant, e.key))
 			continue
 		}
 		if before[e] || client.Ended(job.GetState()) {
@@ -94,6 +95,7 @@ func (l *load) auditAll(rng *rand.Rand) {
 	}
 	n := status.GetJobs()
 	if got := n.GetSucceeded() + n.GetCancelled(); got != int64(len(acked)) {
-		l.t.Errorf("%d jobs were acknowledged; of the server's %d succeeded and %d are cancelled", len(acked), n.GetSucceeded(), n.GetCancelled())
+		l.t.Errorf("%d jobs were acknowledged; of the server's %d succeeded and %d are cancelled",
+			len(acked), n.GetSucceeded(), n.GetCancelled())
 	}
 }

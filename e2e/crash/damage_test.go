@@ -32,7 +32,9 @@ func TestDamagedLogStopsTheServer(t *testing.T) {
 		t.Fatalf("a server on a damaged log: %v", err)
 	}
 	output := server.Process().Output()
-	for _, want := range []string{filepath.Join(server.Dir(), "cell-1"), "corrupt", "nothing was deleted"} {
+	for _, want := range []string{
+		filepath.Join(server.Dir(), "cell-1"), "corrupt", "nothing was deleted",
+	} {
 		if !strings.Contains(output, want) {
 			t.Errorf("the output does not say %q:\n%s", want, output)
 		}

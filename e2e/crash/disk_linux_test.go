@@ -357,7 +357,9 @@ func (n *node) remove(name string) syscall.Errno {
 	if err := os.Rename(filepath.Join(n.path(), name), kept); err != nil {
 		return fs.ToErrno(err)
 	}
-	n.note("the removal of "+name+" from", func() error { return renameAt(unix.AT_FDCWD, kept, int(dir.Fd()), name) })
+	n.note("the removal of "+name+" from", func() error {
+		return renameAt(unix.AT_FDCWD, kept, int(dir.Fd()), name)
+	})
 	return 0
 }
 

@@ -43,7 +43,10 @@ func smallDisk(t *testing.T, size string) string {
 // submitUntilFull submits until the disk is full, and returns the number of accepted jobs.
 func submitUntilFull(t *testing.T, jobs fairleadv1connect.JobServiceClient) (accepted int) {
 	t.Helper()
-	payload := &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: fillingPayload}, ContentType: "application/octet-stream"}
+	payload := &fairleadv1.Payload{
+		Body:        &fairleadv1.Payload_Data{Data: fillingPayload},
+		ContentType: "application/octet-stream",
+	}
 	batch := &fairleadv1.SubmitBatchRequest{}
 	for range 100 {
 		batch.Jobs = append(batch.Jobs, &fairleadv1.JobSpec{Operation: "op", Payload: payload})
@@ -61,7 +64,8 @@ func submitUntilFull(t *testing.T, jobs fairleadv1connect.JobServiceClient) (acc
 		if err == nil && r == nil {
 			continue
 		}
-		if r.GetCode() != connect.CodeUnavailable.String() || r.GetLimit() != "disk_free_bytes_min" ||
+		if r.GetCode() != connect.CodeUnavailable.String() ||
+			r.GetLimit() != "disk_free_bytes_min" ||
 			!strings.Contains(r.GetMessage(), "too little disk space") {
 			t.Fatalf("the full disk is answered %v, %v", err, r)
 		}
@@ -89,7 +93,8 @@ func finishAll(t *testing.T, workers fairleadv1connect.WorkerServiceClient) (fin
 				t.Fatalf("%s has a wrong payload", l.GetJobId())
 			}
 			report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
-				JobId: l.GetJobId(), Token: l.GetToken(), Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
+				JobId: l.GetJobId(), Token: l.GetToken(),
+				Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{}},
 			})
 		}
 		answer, err := workers.Report(t.Context(), report)
@@ -119,7 +124,8 @@ func TestFullDisk(t *testing.T) {
 	})
 	server.Start()
 	acme, worker := server.Conn("acme"), server.Conn("worker")
-	accepted := submitUntilFull(t, fairleadv1connect.NewJobServiceClient(acme.HTTP, acme.URL, acme.Options...))
+	accepted := submitUntilFull(t,
+		fairleadv1connect.NewJobServiceClient(acme.HTTP, acme.URL, acme.Options...))
 	if accepted < 1000 {
 		t.Errorf("a disk of 192 MiB took %d jobs of 16 KiB", accepted)
 	}
@@ -129,7 +135,8 @@ func TestFullDisk(t *testing.T) {
 	server.Kill()
 	other := takeFreeSpace(t, disk)
 	server.Start()
-	finished := finishAll(t, fairleadv1connect.NewWorkerServiceClient(worker.HTTP, worker.URL, worker.Options...))
+	finished := finishAll(t,
+		fairleadv1connect.NewWorkerServiceClient(worker.HTTP, worker.URL, worker.Options...))
 	if finished != accepted {
 		t.Errorf("%d of %d jobs were finished on the full disk", finished, accepted)
 	}
@@ -170,8 +177,10 @@ func takeFreeSpace(t *testing.T, dir string) string {
 // stop acknowledging calls, and exit with the reason.
 func TestStateDirectoryGone(t *testing.T) {
 	for name, take := range map[string]func(disk, dir string) error{
-		"deleted":   func(_, dir string) error { return os.RemoveAll(dir) },
-		"unmounted": func(disk, _ string) error { return syscall.Unmount(disk, syscall.MNT_DETACH) },
+		"deleted": func(_, dir string) error { return os.RemoveAll(dir) },
+		"unmounted": func(disk, _ string) error {
+			return syscall.Unmount(disk, syscall.MNT_DETACH)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := smallDisk(t, "256m")
@@ -183,7 +192,9 @@ func TestStateDirectoryGone(t *testing.T) {
 			submit := func() error {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
-				_, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: "op"}})
+				_, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{
+					Job: &fairleadv1.JobSpec{Operation: "op"},
+				})
 				return err
 			}
 			if err := submit(); err != nil {
@@ -196,7 +207,8 @@ func TestStateDirectoryGone(t *testing.T) {
 				t.Error("a job was acknowledged that no restart can find")
 			}
 			code, err := server.Process().Wait(10 * time.Second)
-			if err != nil || code != exitStorage || !strings.Contains(server.Process().Output(), "the state directory is gone") {
+			if err != nil || code != exitStorage ||
+				!strings.Contains(server.Process().Output(), "the state directory is gone") {
 				t.Errorf("exit code %d, %v, output:\n%s", code, err, server.Process().Output())
 			}
 		})

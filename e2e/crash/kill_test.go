@@ -49,7 +49,8 @@ func TestKilledServerLosesNothing(t *testing.T) {
 	acked, taken := l.books.counts()
 	slices.Sort(ready)
 	t.Logf("%d kills: %d jobs acknowledged, %d repeated submissions acknowledged, %d calls of unknown outcome, %d outcomes acknowledged to workers; "+
-		"ready again after %v (median), %v (longest)", loops, acked, l.books.repeats, l.unknown.Load(), taken, ready[loops/2], ready[loops-1])
+		"ready again after %v (median), %v (longest)", loops, acked, l.books.repeats,
+		l.unknown.Load(), taken, ready[loops/2], ready[loops-1])
 }
 
 // TestTerminatedServerLosesNothing stops the server under load. It exits cleanly and in time, and
@@ -85,9 +86,10 @@ func TestTerminatedServerLosesNothing(t *testing.T) {
 func (l *load) awaitTraffic(rng *rand.Rand) {
 	l.t.Helper()
 	acked, taken := l.books.counts()
-	harness.Eventually(l.t, 30*time.Second, "submissions, also on a stream, and outcomes are in flight", func() bool {
-		a, t := l.books.counts()
-		return a > acked+5 && t > taken+5 && l.streaming()
-	})
+	harness.Eventually(l.t, 30*time.Second,
+		"submissions, also on a stream, and outcomes are in flight", func() bool {
+			a, t := l.books.counts()
+			return a > acked+5 && t > taken+5 && l.streaming()
+		})
 	harness.Pause(l.t, time.Duration(rng.IntN(400_000))*time.Microsecond)
 }

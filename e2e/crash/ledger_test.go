@@ -48,7 +48,10 @@ type ledger struct {
 }
 
 func newLedger(t *testing.T) *ledger {
-	return &ledger{t: t, byKey: map[string]*entry{}, byID: map[string]*entry{}, applied: map[string]applied{}, over: map[string]bool{}}
+	return &ledger{
+		t: t, byKey: map[string]*entry{}, byID: map[string]*entry{}, applied: map[string]applied{},
+		over: map[string]bool{},
+	}
 }
 
 func nameOf(tenant, key string) string { return tenant + "/" + key }
@@ -67,13 +70,15 @@ func (l *ledger) acknowledged(e *entry, id string) {
 	switch {
 	case e.id == "":
 		if other := l.byID[id]; other != nil {
-			l.t.Errorf("job %s has two idempotency keys, %s and %s", id, nameOf(other.tenant, other.key), nameOf(e.tenant, e.key))
+			l.t.Errorf("job %s has two idempotency keys, %s and %s",
+				id, nameOf(other.tenant, other.key), nameOf(e.tenant, e.key))
 		}
 		e.id = id
 		l.byID[id] = e
 		l.acked = append(l.acked, e)
 	case e.id != id:
-		l.t.Errorf("the idempotency key %s maps to both %s and %s", nameOf(e.tenant, e.key), e.id, id)
+		l.t.Errorf("the idempotency key %s maps to both %s and %s",
+			nameOf(e.tenant, e.key), e.id, id)
 	default:
 		l.repeats++
 	}
@@ -108,13 +113,17 @@ func (l *ledger) recordFinished(e *entry, job *fairleadv1.Job, full bool) {
 		l.t.Errorf("job %s had ended and is %v now", e.id, state)
 		return
 	}
-	seen := ending{state: state, finish: job.GetFinishTime().AsTime().UnixNano(), result: job.GetResult().GetJson(), full: full}
+	seen := ending{
+		state: state, finish: job.GetFinishTime().AsTime().UnixNano(),
+		result: job.GetResult().GetJson(), full: full,
+	}
 	switch {
 	case e.end == nil:
 		e.end = &seen
 		l.over[e.id] = true
 	case e.end.state != seen.state || e.end.finish != seen.finish:
-		l.t.Errorf("job %s had ended as %v at %d and has now as %v at %d", e.id, e.end.state, e.end.finish, seen.state, seen.finish)
+		l.t.Errorf("job %s had ended as %v at %d and has now as %v at %d",
+			e.id, e.end.state, e.end.finish, seen.state, seen.finish)
 	case e.end.full && full && e.end.result != seen.result:
 		l.t.Errorf("job %s had the result %s and has %s now", e.id, e.end.result, seen.result)
 	}
@@ -135,7 +144,8 @@ func (l *ledger) checkLocked(e *entry) error {
 			return fmt.Errorf("job %s: %w", e.id, err)
 		}
 		if taken && a.Result != e.end.result {
-			return fmt.Errorf("job %s has the result %s; the one that was acknowledged is %s", e.id, e.end.result, a.Result)
+			return fmt.Errorf("job %s has the result %s; the one that was acknowledged is %s",
+				e.id, e.end.result, a.Result)
 		}
 		return nil
 	case fairleadv1.JobState_JOB_STATE_CANCELLED:
@@ -146,8 +156,10 @@ func (l *ledger) checkLocked(e *entry) error {
 			return fmt.Errorf("job %s is cancelled; its outcome had been acknowledged", e.id)
 		}
 		return nil
-	case fairleadv1.JobState_JOB_STATE_UNSPECIFIED, fairleadv1.JobState_JOB_STATE_DELAYED, fairleadv1.JobState_JOB_STATE_READY,
-		fairleadv1.JobState_JOB_STATE_LEASED, fairleadv1.JobState_JOB_STATE_FAILED, fairleadv1.JobState_JOB_STATE_EXPIRED,
+	case fairleadv1.JobState_JOB_STATE_UNSPECIFIED, fairleadv1.JobState_JOB_STATE_DELAYED,
+		fairleadv1.JobState_JOB_STATE_READY,
+		fairleadv1.JobState_JOB_STATE_LEASED, fairleadv1.JobState_JOB_STATE_FAILED,
+		fairleadv1.JobState_JOB_STATE_EXPIRED,
 		fairleadv1.JobState_JOB_STATE_QUARANTINED:
 		return fmt.Errorf("job %s ended as %v", e.id, e.end.state)
 	default:

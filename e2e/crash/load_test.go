@@ -61,7 +61,8 @@ func startLoad(t *testing.T, server *harness.Server, seed uint64) *load {
 	t.Helper()
 	l := &load{
 		t: t, server: server, books: newLedger(t), seed: seed, clients: map[string]*client.Client{},
-		raw: map[string]fairleadv1connect.JobServiceClient{}, stop: make(chan struct{}), worked: make(chan error, 1),
+		raw: map[string]fairleadv1connect.JobServiceClient{}, stop: make(chan struct{}),
+		worked: make(chan error, 1),
 	}
 	l.workerConn = server.Conn("worker")
 	w, err := newWorker(l.workerConn, worker.ReportsInFlightDefault, l.books.took)
@@ -80,14 +81,18 @@ func startLoad(t *testing.T, server *harness.Server, seed uint64) *load {
 			t.Fatal(err)
 		}
 		conn := server.Conn(tenant)
-		l.clients[tenant], l.raw[tenant] = c, fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+		l.clients[tenant] = c
+		l.raw[tenant] = fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	}
 	// Only now: the submitters read the clients of all tenants.
 	part := uint64(100)
 	for _, tenant := range tenants() {
 		for _, submit := range []submit{l.submitBySDK, l.submitByCall, l.submitByBatch} {
 			part++
-			s := &submitter{load: l, tenant: tenant, name: fmt.Sprint(part), rng: source(seed, part), submit: submit}
+			s := &submitter{
+				load: l, tenant: tenant, name: fmt.Sprint(part),
+				rng: source(seed, part), submit: submit,
+			}
 			l.submitters.Go(s.run)
 		}
 	}
@@ -102,14 +107,15 @@ func (l *load) streaming() bool {
 // spawnWorker starts a worker in a separate process.
 func (l *load) spawnWorker() {
 	cfg := l.server.ClientConfig("worker")
-	l.process = harness.Spawn(l.t, workerRole, workerArgs{Addr: cfg.Addr, Token: string(cfg.Token)}, func(line []byte) {
-		var a applied
-		if err := json.Unmarshal(line, &a); err != nil {
-			l.t.Errorf("a worker printed %q: %v", line, err)
-			return
-		}
-		l.books.took(a)
-	})
+	l.process = harness.Spawn(l.t, workerRole, workerArgs{Addr: cfg.Addr, Token: string(cfg.Token)},
+		func(line []byte) {
+			var a applied
+			if err := json.Unmarshal(line, &a); err != nil {
+				l.t.Errorf("a worker printed %q: %v", line, err)
+				return
+			}
+			l.books.took(a)
+		})
 }
 
 // killWorker kills the worker process, and starts another.
@@ -161,9 +167,12 @@ func (l *load) explain() {
 	ctx := l.t.Context()
 	for _, tenant := range tenants() {
 		explained := 0
-		for job, err := range l.clients[tenant].List(ctx, client.Filter{States: []fairleadv1.JobState{
-			fairleadv1.JobState_JOB_STATE_DELAYED, fairleadv1.JobState_JOB_STATE_READY, fairleadv1.JobState_JOB_STATE_LEASED,
-		}}) {
+		for job, err := range l.clients[tenant].List(ctx, client.Filter{
+			States: []fairleadv1.JobState{
+				fairleadv1.JobState_JOB_STATE_DELAYED, fairleadv1.JobState_JOB_STATE_READY,
+				fairleadv1.JobState_JOB_STATE_LEASED,
+			},
+		}) {
 			explained++
 			if err != nil || explained > 5 {
 				break
@@ -199,9 +208,12 @@ func (l *load) submitByCall(ctx context.Context, entries []*entry) ([]string, er
 		if err != nil {
 			return nil, err
 		}
-		answer, err := l.raw[e.tenant].Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
-			Operation: j.Operation, Payload: body, IdempotencyKey: j.IdempotencyKey, Retry: e.policy(),
-		}})
+		answer, err := l.raw[e.tenant].Submit(ctx, &fairleadv1.SubmitRequest{
+			Job: &fairleadv1.JobSpec{
+				Operation: j.Operation, Payload: body, IdempotencyKey: j.IdempotencyKey,
+				Retry: e.policy(),
+			},
+		})
 		if err != nil {
 			return nil, client.AsError(err)
 		}
@@ -241,7 +253,9 @@ func (e *entry) job() client.Job {
 
 // policy is the retry policy of job in its wire form: all ways to submit have to mean the same job.
 func (e *entry) policy() *fairleadv1.RetryPolicy {
-	return &fairleadv1.RetryPolicy{DelayMin: durationOf(retryDelay), DelayMax: durationOf(retryDelay)}
+	return &fairleadv1.RetryPolicy{
+		DelayMin: durationOf(retryDelay), DelayMax: durationOf(retryDelay),
+	}
 }
 
 // submitter is one of a tenant's clients.
@@ -333,7 +347,8 @@ func (s *submitter) shouldRetry(ctx context.Context, call string, err error) boo
 	}
 	e := client.AsError(err)
 	if !slices.Contains([]connect.Code{
-		connect.CodeUnavailable, connect.CodeDeadlineExceeded, connect.CodeCanceled, connect.CodeUnknown, connect.CodeInternal,
+		connect.CodeUnavailable, connect.CodeDeadlineExceeded, connect.CodeCanceled,
+		connect.CodeUnknown, connect.CodeInternal,
 	}, e.Code) {
 		s.t.Errorf("%s was refused: %v", call, err)
 		return false

@@ -31,7 +31,8 @@ func TestPausedServerGivesGrace(t *testing.T) {
 	server.Start()
 	c := server.Client("acme")
 	for i := range jobs {
-		if _, err := c.Submit(t.Context(), client.Job{Operation: operation, Payload: client.JSON(i)}); err != nil {
+		_, err := c.Submit(t.Context(), client.Job{Operation: operation, Payload: client.JSON(i)})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -63,7 +64,8 @@ func TestPausedServerGivesGrace(t *testing.T) {
 	}
 	for i, r := range answer.GetResults() {
 		if r.GetRejection() != nil || r.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED {
-			t.Errorf("an outcome %v after the pause was answered with %v", late, answer.GetResults()[i])
+			t.Errorf("an outcome %v after the pause was answered with %v",
+				late, answer.GetResults()[i])
 		}
 	}
 	for _, le := range leases[1:] {
@@ -72,7 +74,8 @@ func TestPausedServerGivesGrace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if job.GetLostAttempts() != 0 || job.GetAttempt() != 1 {
-			t.Errorf("job %s has attempt %d, %d lost", job.GetId(), job.GetAttempt(), job.GetLostAttempts())
+			t.Errorf("job %s has attempt %d, %d lost",
+				job.GetId(), job.GetAttempt(), job.GetLostAttempts())
 		}
 	}
 	// This job was never reported.
@@ -84,24 +87,29 @@ func TestPausedServerGivesGrace(t *testing.T) {
 		return job.GetState() == fairleadv1.JobState_JOB_STATE_READY && job.GetLostAttempts() == 1
 	})
 	if after := time.Since(resumed); after < lease {
-		t.Errorf("the silent lease was over %v after the pause, before its grace of %v", after, lease)
+		t.Errorf("the silent lease was over %v after the pause, before its grace of %v",
+			after, lease)
 	}
 }
 
 // leaseAll leases the given number of jobs in a separate worker session.
-func leaseAll(t *testing.T, service fairleadv1connect.WorkerServiceClient, jobs int, d time.Duration) []*fairleadv1.JobLease {
+func leaseAll(
+	t *testing.T, service fairleadv1connect.WorkerServiceClient, jobs int, d time.Duration,
+) []*fairleadv1.JobLease {
 	t.Helper()
 	var leases []*fairleadv1.JobLease
 	req := &fairleadv1.LeaseRequest{
-		Session: "by-hand", Worker: "by-hand", Operations: []string{operation}, Slots: int32(jobs), LeaseDuration: durationOf(d),
-		Wait: durationOf(10 * time.Second),
+		Session: "by-hand", Worker: "by-hand", Operations: []string{operation}, Slots: int32(jobs),
+		LeaseDuration: durationOf(d), Wait: durationOf(10 * time.Second),
 	}
 	for len(leases) < jobs {
 		req = proto.CloneOf(req)
 		req.Sequence++
 		req.Held = nil
 		for _, le := range leases {
-			req.Held = append(req.Held, &fairleadv1.LeaseRef{JobId: le.GetJobId(), Token: le.GetToken()})
+			req.Held = append(req.Held, &fairleadv1.LeaseRef{
+				JobId: le.GetJobId(), Token: le.GetToken(),
+			})
 		}
 		answer, err := service.Lease(t.Context(), req)
 		if err != nil {

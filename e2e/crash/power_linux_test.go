@@ -36,7 +36,8 @@ func TestPowerCutLosesNothing(t *testing.T) {
 	l.finish()
 	l.auditAll(rng)
 	acked, taken := l.books.counts()
-	t.Logf("%d power cuts: %d jobs acknowledged, %d outcomes acknowledged to workers", loops, acked, taken)
+	t.Logf("%d power cuts: %d jobs acknowledged, %d outcomes acknowledged to workers",
+		loops, acked, taken)
 	server.Kill()
 }
 
@@ -55,7 +56,8 @@ func TestPowerCutShowsMissingSyncs(t *testing.T) {
 	server.Kill()
 	disk.cut()
 	server.Start()
-	if _, err := server.Client("acme").Get(t.Context(), job.ID); !errors.Is(err, client.ErrNotFound) {
+	_, err = server.Client("acme").Get(t.Context(), job.ID)
+	if !errors.Is(err, client.ErrNotFound) {
 		t.Errorf("reading a job that no disk has: %v", err)
 	}
 	server.Kill()
@@ -114,8 +116,11 @@ func TestDiskForgets(t *testing.T) {
 		t.Error("nothing was lost")
 	}
 	t.Logf("cut in %v", time.Since(began))
-	for name, want := range map[string]string{"kept": "old text", "removed": "here", "target": "before"} {
-		if got, err := os.ReadFile(filepath.Join(disk.at, name)); err != nil || string(got) != want {
+	for name, want := range map[string]string{
+		"kept": "old text", "removed": "here", "target": "before",
+	} {
+		got, err := os.ReadFile(filepath.Join(disk.at, name))
+		if err != nil || string(got) != want {
 			t.Errorf("%s is %q, not %q: %v", name, got, want, err)
 		}
 	}

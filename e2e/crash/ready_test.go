@@ -27,7 +27,9 @@ func preload(t *testing.T, server *harness.Server, tenant string, n int) []strin
 				for i := range jobs {
 					jobs[i] = client.Job{
 						Operation: operation, IdempotencyKey: fmt.Sprintf("preload-%d", from+i),
-						Payload: client.JSON(map[string]any{"order": from + i, "customer": "c-99", "currency": "EUR"}),
+						Payload: client.JSON(map[string]any{
+							"order": from + i, "customer": "c-99", "currency": "EUR",
+						}),
 					}
 				}
 				results, err := c.SubmitBatch(t.Context(), jobs)

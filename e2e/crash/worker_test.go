@@ -58,7 +58,9 @@ func registry() *worker.Registry {
 	by := rand.Text()
 	var executions atomic.Int64
 	reg := worker.NewRegistry()
-	worker.HandleResult(reg, operation, func(ctx context.Context, job *worker.Job[payload]) (result, error) {
+	worker.HandleResult(reg, operation, func(
+		ctx context.Context, job *worker.Job[payload],
+	) (result, error) {
 		n := executions.Add(1)
 		timer := time.NewTimer(time.Duration(job.Args.TakesMS) * time.Millisecond)
 		defer timer.Stop()
@@ -82,7 +84,9 @@ type outcomeRecorder struct {
 }
 
 // Report implements worker.Service.
-func (w outcomeRecorder) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (w outcomeRecorder) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	answer, err := w.Service.Report(ctx, req)
 	if err != nil {
 		return nil, err
@@ -90,7 +94,9 @@ func (w outcomeRecorder) Report(ctx context.Context, req *fairleadv1.ReportReque
 	for i, r := range answer.GetResults() {
 		o := req.GetOutcomes()[i]
 		if success := o.GetSuccess(); success != nil && r.GetRejection() == nil {
-			w.took(applied{Job: o.GetJobId(), Token: o.GetToken(), Result: success.GetResult().GetJson()})
+			w.took(applied{
+				Job: o.GetJobId(), Token: o.GetToken(), Result: success.GetResult().GetJson(),
+			})
 		}
 	}
 	return answer, nil
@@ -101,8 +107,9 @@ func (w outcomeRecorder) Report(ctx context.Context, req *fairleadv1.ReportReque
 func newWorker(conn *client.Conn, reports int, took func(applied)) (*worker.Worker, error) {
 	service := worker.Connect(conn)
 	return worker.New(worker.Config{
-		Service: outcomeRecorder{Service: service, took: took}, Slots: 6, Prefetch: 3, LeaseDuration: worker.LeaseDurationMin,
-		PollWait: 2 * time.Second, ReportsInFlight: reports, Logger: slog.New(slog.DiscardHandler),
+		Service: outcomeRecorder{Service: service, took: took}, Slots: 6, Prefetch: 3,
+		LeaseDuration: worker.LeaseDurationMin, PollWait: 2 * time.Second, ReportsInFlight: reports,
+		Logger: slog.New(slog.DiscardHandler),
 	}, registry())
 }
 

@@ -22,21 +22,27 @@ func TestImageRunsAServer(t *testing.T) {
 	}
 	t.Parallel()
 	dir := t.TempDir()
-	k := &fakeKubelet{t: t, name: strings.ToLower(filepath.Base(filepath.Dir(dir))), containers: map[string]string{}}
+	k := &fakeKubelet{
+		t: t, name: strings.ToLower(filepath.Base(filepath.Dir(dir))),
+		containers: map[string]string{},
+	}
 	t.Cleanup(k.clean)
 	must(t, os.MkdirAll(dir+"/bin/run-make-image-first/volumes/data", 0o755))
 	run(t, "cp", harness.Binary(t), dir+"/bin/run-make-image-first/fairlead")
 	run(t, "cp", "Dockerfile", dir)
 	run(t, "docker", "build", "--quiet", "--tag", k.name, dir)
-	id := run(t, "docker", "run", "--detach", "--network=none", "--read-only", "--volume=/data", k.name)
+	id := run(t, "docker", "run", "--detach", "--network=none", "--read-only",
+		"--volume=/data", k.name)
 	k.containers["server"] = id
 	harness.Eventually(t, patience, "the image's health check passes", func() bool {
 		_, err := try(t, "docker", "exec", id, "/fairlead", "health")
 		return err == nil && strings.Contains(run(t, "docker", "logs", id), "--wait")
 	})
-	connect := strings.Fields(find(`(--ca-fingerprint \S+ --token \S+)`, run(t, "docker", "logs", id)))
+	connect := strings.Fields(find(`(--ca-fingerprint \S+ --token \S+)`,
+		run(t, "docker", "logs", id)))
 	inside := func(args ...string) string {
-		command := append([]string{"exec", id, "/fairlead", "--addr=https://localhost:7700"}, connect...)
+		command := append([]string{"exec", id, "/fairlead", "--addr=https://localhost:7700"},
+			connect...)
 		return run(t, "docker", append(command, args...)...)
 	}
 	if out := inside("version"); !strings.Contains(out, "(embedded)") {

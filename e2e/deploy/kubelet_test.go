@@ -197,7 +197,8 @@ func (k *fakeKubelet) await(pod string, probe *core.Probe) {
 		ctx, cancel := context.WithTimeout(k.t.Context(), 5*time.Second)
 		defer cancel()
 		if tcp := probe.TCPSocket; tcp != nil {
-			conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(ip, tcp.Port.String()))
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp",
+				net.JoinHostPort(ip, tcp.Port.String()))
 			return err == nil && conn.Close() == nil
 		}
 		get := probe.HTTPGet

@@ -67,7 +67,8 @@ func TestObjectsFitTogether(t *testing.T) {
 	objects := manifests(t, t.TempDir(), agents+`1e3=cell/007 No=gateway --namespace=123
 		--monitoring-namespace=on --storage-class=true --worker-image=example.com:5000/app:1`)
 	for _, o := range objects[1:] {
-		if faults := validation.IsDNS1123Label(o.GetName()); faults != nil || o.GetNamespace() != "123" {
+		faults := validation.IsDNS1123Label(o.GetName())
+		if faults != nil || o.GetNamespace() != "123" {
 			t.Errorf("%s in namespace %q: %v", o.GetName(), o.GetNamespace(), faults)
 		}
 	}
@@ -79,7 +80,9 @@ func TestObjectsFitTogether(t *testing.T) {
 		pods[name], selectors[name] = d.Spec.Template, d.Spec.Selector
 		scaler := all[*autoscaling.HorizontalPodAutoscaler](objects)[name].Spec
 		metric, env := scaler.Metrics[0].External, d.Spec.Template.Spec.Containers[0].Env
-		slots := core.EnvVar{Name: "FAIRLEAD_WORKER_SLOTS", Value: metric.Target.AverageValue.String()}
+		slots := core.EnvVar{
+			Name: "FAIRLEAD_WORKER_SLOTS", Value: metric.Target.AverageValue.String(),
+		}
 		if !slices.Contains(env, slots) || scaler.ScaleTargetRef.Name != name ||
 			metric.Metric.Name != "fairlead_fleet_slots_wanted" {
 			t.Errorf("%s is not scaled by the fleet's metric and its own slots", name)
@@ -148,7 +151,9 @@ func admits(objects []meta.Object, from, to endpoint, port int) bool {
 			return p.Protocol == nil && p.Port.IntValue() == port
 		}
 		isPeer := func(peer networking.NetworkPolicyPeer) bool {
-			return selects(peer.NamespaceSelector, labels.Set{core.LabelMetadataName: from.namespace}) ||
+			return selects(peer.NamespaceSelector, labels.Set{
+				core.LabelMetadataName: from.namespace,
+			}) ||
 				from.namespace == p.Namespace && selects(peer.PodSelector, from.labels)
 		}
 		for _, rule := range p.Spec.Ingress {

@@ -18,7 +18,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// The steps are those of docs/operate/kubernetes.md: apply, give the workers a key, replace a lost disk.
+// The steps are those of docs/operate/kubernetes.md: apply, give the workers a key, replace a lost
+// disk.
 func TestPodsFormACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	if runtime.GOOS != "linux" {
@@ -44,7 +45,8 @@ func TestPodsFormACluster(t *testing.T) {
 	operate(k, "tenant create acme")
 	token := secretOf(t, operate(k, "key create --scope work -o json"))
 	k.objects = append(k.objects, &core.Secret{
-		ObjectMeta: meta.ObjectMeta{Name: "worker-key"}, Data: map[string][]byte{"token": []byte(token)},
+		ObjectMeta: meta.ObjectMeta{Name: "worker-key"},
+		Data:       map[string][]byte{"token": []byte(token)},
 	})
 	application := secretOf(t, operate(k, "key create --scope submit,read -o json"))
 	submit := "job submit echo --tenant acme --payload 4242 --token " + application
@@ -88,7 +90,8 @@ func bootstrap(k *fakeKubelet) {
 	for _, job := range all[*batch.Job](k.objects) {
 		pod := job.Spec.Template
 		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
-			for n := int32(0); run(k.t, "docker", "wait", k.start("bootstrap", pod, c)) != "0"; n++ {
+			for n := int32(0); run(k.t, "docker", "wait",
+				k.start("bootstrap", pod, c)) != "0"; n++ {
 				if n == *job.Spec.BackoffLimit {
 					k.t.Fatalf("the job's container %s keeps failing", c.Name)
 				}

@@ -71,7 +71,8 @@ func newCluster(t *testing.T) *cluster {
 	c.needDocker()
 	c.build()
 	if bounded && time.Until(deadline) < timeNeeded {
-		t.Skipf("building the image left less than %v of the test's time: give more with -timeout", timeNeeded)
+		t.Skipf("building the image left less than %v of the test's time: give more with -timeout",
+			timeNeeded)
 	}
 	return c
 }
@@ -93,7 +94,8 @@ func (c *cluster) needDocker() {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, callTimeout)
 	defer cancel()
-	if out, err := c.output(ctx, "docker", "version", "--format", "{{.Server.Os}}"); err != nil || strings.TrimSpace(out) != "linux" {
+	out, err := c.output(ctx, "docker", "version", "--format", "{{.Server.Os}}")
+	if err != nil || strings.TrimSpace(out) != "linux" {
 		c.t.Skipf("no engine for Linux containers answers: %v %s", err, out)
 	}
 }
@@ -124,7 +126,9 @@ func (c *cluster) build() {
 		}
 		c.t.Fatalf("building fairlead: %v\n%s", err, out)
 	}
-	c.t.Cleanup(func() { _, _ = c.output(context.WithoutCancel(c.ctx), "docker", "rmi", "-f", c.image) })
+	c.t.Cleanup(func() {
+		_, _ = c.output(context.WithoutCancel(c.ctx), "docker", "rmi", "-f", c.image)
+	})
 	c.run("docker", "build", "-q", "-t", c.image, "-f", filepath.Join(c.root, "Dockerfile"), dir)
 }
 
@@ -135,7 +139,8 @@ func (c *cluster) output(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = c.root
 	cmd.Env = []string{
-		"FAIRLEAD_IMAGE=" + c.image, "FAIRLEAD_PORT=" + c.port, "FAIRLEAD_DEMAND_HOUR=" + c.demandHour,
+		"FAIRLEAD_IMAGE=" + c.image, "FAIRLEAD_PORT=" + c.port,
+		"FAIRLEAD_DEMAND_HOUR=" + c.demandHour,
 		"COMPOSE_HTTP_TIMEOUT=300", "COMPOSE_PROFILES=", // flags name the file and the project
 	}
 	out, err := launch.Output(cmd)
@@ -180,7 +185,8 @@ func (c *cluster) do(args ...string) string {
 }
 
 func (c *cluster) composed(args ...string) []string {
-	return slices.Concat(c.compose, []string{"-p", c.project, "-f", filepath.Join(c.root, "docker-compose.yml")}, args)
+	return slices.Concat(c.compose,
+		[]string{"-p", c.project, "-f", filepath.Join(c.root, "docker-compose.yml")}, args)
 }
 
 // cli runs the command line inside the cluster's network, as the README does.
@@ -192,7 +198,8 @@ func (c *cluster) cli(args ...string) string {
 // submit submits a job of a tenant, waits for it, and returns how it is shown.
 func (c *cluster) submit(tenant, payload string) string {
 	c.t.Helper()
-	return c.cli("--token-file", "/pki/keys/"+tenant+".key", "job", "submit", "echo", "--payload", payload, "--wait", "--wait-timeout", "2m")
+	return c.cli("--token-file", "/pki/keys/"+tenant+".key", "job", "submit", "echo",
+		"--payload", payload, "--wait", "--wait-timeout", "2m")
 }
 
 // up starts the stopped services. It waits for the workers, which start last.
@@ -220,7 +227,8 @@ func (c *cluster) healthy(names ...string) {
 	for _, name := range names {
 		id := strings.TrimSpace(c.do("ps", "-q", name))
 		c.eventually(name+" is healthy", func() bool {
-			out, err := c.output(c.ctx, "docker", "inspect", "--format", "{{.State.Health.Status}}", id)
+			out, err := c.output(c.ctx, "docker", "inspect",
+				"--format", "{{.State.Health.Status}}", id)
 			return err == nil && strings.TrimSpace(out) == "healthy"
 		})
 	}
@@ -240,7 +248,8 @@ func (c *cluster) config(keyFile string) client.Config {
 		c.t.Fatal(err)
 	}
 	return client.Config{
-		Addr: "https://127.0.0.1:" + c.port, CAFile: filepath.Join(c.pki, "ca.crt"), Token: client.Token(strings.TrimSpace(string(text))),
+		Addr: "https://127.0.0.1:" + c.port, CAFile: filepath.Join(c.pki, "ca.crt"),
+		Token: client.Token(strings.TrimSpace(string(text))),
 	}
 }
 
@@ -253,10 +262,11 @@ func (c *cluster) leader(cellName, other string) string {
 	}
 	defer conn.Close()
 	var found string
-	c.eventually(fmt.Sprintf("the log of %q is led by another than %q", cellName, other), func() bool {
-		found, _, err = launch.Leader(c.ctx, conn, cellName, callTimeout)
-		return err == nil && found != other
-	})
+	c.eventually(fmt.Sprintf("the log of %q is led by another than %q", cellName, other),
+		func() bool {
+			found, _, err = launch.Leader(c.ctx, conn, cellName, callTimeout)
+			return err == nil && found != other
+		})
 	return found
 }
 
@@ -287,7 +297,10 @@ func (c *cluster) load() *load {
 		defer close(l.ended)
 		for n := 0; client.Pause(ctx, 50*time.Millisecond) == nil; n++ {
 			one, cancel := context.WithTimeout(c.ctx, waitTimeout)
-			job, err := cl.Submit(one, client.Job{Operation: "echo", Payload: client.JSON(json.RawMessage(fmt.Sprintf(`{"n":%d}`, n)))})
+			job, err := cl.Submit(one, client.Job{
+				Operation: "echo",
+				Payload:   client.JSON(json.RawMessage(fmt.Sprintf(`{"n":%d}`, n))),
+			})
 			cancel()
 			l.mu.Lock()
 			if err == nil {
@@ -311,7 +324,9 @@ func (l *load) accepted() int {
 func (c *cluster) more(l *load, n int) {
 	c.t.Helper()
 	want := l.accepted() + n
-	c.eventually(fmt.Sprintf("%d more jobs are accepted", n), func() bool { return l.accepted() >= want })
+	c.eventually(fmt.Sprintf("%d more jobs are accepted", n), func() bool {
+		return l.accepted() >= want
+	})
 }
 
 // completed waits until every accepted job has succeeded.
@@ -319,7 +334,9 @@ func (c *cluster) completed(l *load) {
 	c.t.Helper()
 	c.eventually("every accepted job has succeeded", func() bool {
 		succeeded := map[string]bool{}
-		filter := client.Filter{States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_SUCCEEDED}, PageSize: 500}
+		filter := client.Filter{
+			States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_SUCCEEDED}, PageSize: 500,
+		}
 		for job, err := range l.client.List(c.ctx, filter) {
 			if err != nil {
 				return false
@@ -346,7 +363,8 @@ func TestCompose(t *testing.T) {
 		t.Fatalf("the cells are %q", out)
 	}
 	c.copyKeys()
-	c.healthy("control-1", "control-2", "control-3", "cell-a-1", "cell-a-2", "cell-a-3", "cell-b-1", "gateway-1")
+	c.healthy("control-1", "control-2", "control-3", "cell-a-1", "cell-a-2", "cell-a-3",
+		"cell-b-1", "gateway-1")
 
 	l := c.load()
 	c.more(l, 20)

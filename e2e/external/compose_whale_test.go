@@ -36,7 +36,8 @@ func TestWhaleLoop(t *testing.T) {
 	c.flood(whale, 16_000)
 	c.eventually("the whale is in the spare", func() bool {
 		resp, err := migrations.GetMigration(c.ctx, &pb.GetMigrationRequest{Tenant: whale})
-		return err == nil && resp.GetMigration().GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER
+		return err == nil &&
+			resp.GetMigration().GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER
 	})
 	cutover := time.Now()
 	c.eventually("the whale has all workers but one for each pooled cell", func() bool {

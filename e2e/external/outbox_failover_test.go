@@ -145,7 +145,8 @@ func startProxy(t *testing.T, port int, edit func([]byte) []byte) *proxy {
 	p := &proxy{address: listener.Addr().String()}
 	forward := func(client net.Conn, generation int64) {
 		defer client.Close()
-		server, err := new(net.Dialer).DialContext(t.Context(), "tcp", fmt.Sprint("127.0.0.1:", port))
+		server, err := new(net.Dialer).DialContext(t.Context(), "tcp",
+			fmt.Sprint("127.0.0.1:", port))
 		if err != nil {
 			return
 		}

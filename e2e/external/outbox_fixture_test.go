@@ -108,7 +108,8 @@ func (w *outboxFixture) audit(tenant string) {
 	own := "tenant = '" + tenant + "'"
 	w.untilNone(own + " AND state = 'pending'")
 	jobs := map[string]bool{}
-	for job, err := range w.server.Client(tenant).List(w.t.Context(), client.Filter{PageSize: 500}) {
+	for job, err := range w.server.Client(tenant).List(w.t.Context(),
+		client.Filter{PageSize: 500}) {
 		must(w.t, err)
 		jobs[job.GetIdempotencyKey()+" "+job.GetId()] = true
 	}

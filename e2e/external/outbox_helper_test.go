@@ -17,7 +17,9 @@ func goHelper(t *testing.T, w *outboxFixture) {
 	w.relay()
 	ctx := t.Context()
 	row := func(payload any) client.OutboxRow {
-		op := client.Operation[any, any]{Name: "mail", Class: cell.ClassBatch, Priority: time.Minute}
+		op := client.Operation[any, any]{
+			Name: "mail", Class: cell.ClassBatch, Priority: time.Minute,
+		}
 		job := op.Job(payload)
 		job.DeadlineAfter, job.Labels = time.Hour, map[string]string{"a": "b"}
 		return client.OutboxRow{Tenant: "acme", Job: job}

@@ -52,7 +52,9 @@ func sequencesKeepTheirOrder(t *testing.T, w *outboxFixture) {
 // other new job fields pass through the table.
 func blockedSequence(t *testing.T, w *outboxFixture) {
 	insert := func(job client.Job) {
-		_, err := client.InsertOutbox(t.Context(), w.db.Exec, client.OutboxRow{Tenant: "acme", Job: job})
+		_, err := client.InsertOutbox(t.Context(), w.db.Exec, client.OutboxRow{
+			Tenant: "acme", Job: job,
+		})
 		must(t, err)
 	}
 	insert(client.Job{Operation: "first", Sequence: "blocked", BatchID: "later"})
@@ -60,7 +62,8 @@ func blockedSequence(t *testing.T, w *outboxFixture) {
 		insert(client.Job{Operation: "behind", Sequence: "blocked"})
 	}
 	insert(client.Job{Operation: "free", Sequence: "other", Callback: client.Callback{
-		URL: "https://example.com/hook", Secret: "0123456789abcdef", SecondSecret: "fedcba9876543210",
+		URL: "https://example.com/hook", Secret: "0123456789abcdef",
+		SecondSecret:  "fedcba9876543210",
 		Authorization: "Bearer x",
 	}})
 	for range 3 {
@@ -79,7 +82,8 @@ func blockedSequence(t *testing.T, w *outboxFixture) {
 	}
 	w.cli("batch", "create", "later", "--tenant=acme")
 	w.untilNone("state = 'pending'")
-	head, err := w.server.Client("acme").Explain(t.Context(), w.column("job_id", "operation = 'behind'")[0])
+	head, err := w.server.Client("acme").Explain(t.Context(),
+		w.column("job_id", "operation = 'behind'")[0])
 	must(t, err)
 	if !slices.Equal(head.GetHolders(), w.column("job_id", "operation = 'first'")) {
 		t.Errorf("a later row is explained as %v", head)

@@ -22,8 +22,9 @@ func TestOutbox(t *testing.T) {
 	t.Parallel()
 	pg := startPostgres(t)
 	for name, test := range map[string]func(*testing.T, *outboxFixture){
-		"commits out of order": commitsOutOfOrder, "bad rows": badRows, "noisy tenants": noisyTenants,
-		"lost marks": lostMarks, "long outage": longOutage, "mistakes": mistakes,
+		"commits out of order": commitsOutOfOrder, "bad rows": badRows,
+		"noisy tenants": noisyTenants,
+		"lost marks":    lostMarks, "long outage": longOutage, "mistakes": mistakes,
 		"spent quota": spentQuota, "hidden rows": hiddenRows, "missing batch": missingBatch,
 		"silent connections": silentConnections, "serializable": serializableDefault,
 		"monitoring": monitoring, "Go helper": goHelper,
@@ -44,7 +45,8 @@ func commitsOutOfOrder(t *testing.T, w *outboxFixture) {
 	must(t, err)
 	defer slow.Rollback(t.Context()) //nolint:errcheck // committed, unless the test failed
 	const payload = `{"z": 9007199254740993,  "a": "größer 🙂"}`
-	_, err = slow.Exec(t.Context(), `INSERT INTO fairlead_outbox (tenant, operation, payload, options)
+	_, err = slow.Exec(t.Context(),
+		`INSERT INTO fairlead_outbox (tenant, operation, payload, options)
 		VALUES ('acme', 'slow', $1, '{"delay": "10m", "labels": {"a": "b"}}')`, payload)
 	must(t, err)
 	w.exec("BEGIN; INSERT INTO fairlead_outbox (tenant, operation) VALUES ('acme', 'no'); ROLLBACK")
@@ -52,7 +54,8 @@ func commitsOutOfOrder(t *testing.T, w *outboxFixture) {
 	w.audit("acme")
 	must(t, slow.Commit(t.Context()))
 	w.audit("acme")
-	job, err := w.server.Client("acme").Get(t.Context(), w.column("job_id", "operation = 'slow'")[0])
+	job, err := w.server.Client("acme").Get(t.Context(),
+		w.column("job_id", "operation = 'slow'")[0])
 	must(t, err)
 	if job.GetPayload().GetJson() != payload || job.GetLabels()["a"] != "b" {
 		t.Errorf("the job differs from its row: %v", job)
@@ -85,7 +88,8 @@ func badRows(t *testing.T, w *outboxFixture) {
 	w.untilNone("state = 'submitted'")
 	failed := w.column("error", "state = 'failed'")
 	for want := range bad {
-		if all := strings.Join(failed, "\n"); len(failed) != len(bad) || !strings.Contains(all, want) {
+		all := strings.Join(failed, "\n")
+		if len(failed) != len(bad) || !strings.Contains(all, want) {
 			t.Fatalf("want %d errors, one with %q:\n%s", len(bad), want, all)
 		}
 	}
@@ -193,7 +197,8 @@ func mistakes(t *testing.T, w *outboxFixture) {
 	} {
 		cmd := w.command("outbox", arg)
 		out, _ := cmd.CombinedOutput()
-		if got := cmd.ProcessState.ExitCode(); got != want || strings.Contains(string(out), password) {
+		got := cmd.ProcessState.ExitCode()
+		if got != want || strings.Contains(string(out), password) {
 			t.Errorf("%s: exit code %d, want %d and no password:\n%s", arg, got, want, out)
 		}
 	}
@@ -222,7 +227,8 @@ func TestKillsMakeOneJobForEachRow(t *testing.T) {
 		w.exec(insertRows, tenant, 1)
 		writers.Go(func() {
 			for client.Pause(ctx, 10*time.Millisecond) == nil {
-				_, _ = w.db.Exec(t.Context(), insertUnlessBehind, tenant, 3) // the audit checks the committed rows
+				// the audit checks the committed rows
+				_, _ = w.db.Exec(t.Context(), insertUnlessBehind, tenant, 3)
 			}
 		})
 	}
@@ -235,7 +241,8 @@ func TestKillsMakeOneJobForEachRow(t *testing.T) {
 			func() { w.pg.crash(); w.pg.start(); w.db.Reset() },
 		} {
 			// Each kill hits while rows flow.
-			lately := "state = 'submitted' AND marked_at > '" + time.Now().Format(time.RFC3339Nano) + "'"
+			lately := "state = 'submitted' AND marked_at > '" +
+				time.Now().Format(time.RFC3339Nano) + "'"
 			harness.Eventually(t, patience, "rows flow", func() bool { return w.count(lately) > 0 })
 			harness.Pause(t, rand.N(20*time.Millisecond))
 			kill()

@@ -87,7 +87,9 @@ func (l *level) charge(r *run) {
 func (l *level) check(quantum float64) error {
 	for a, x := range l.flows { // order-free: every pair is looked at
 		for b, y := range l.flows { // order-free: every pair is looked at
-			if gap, most := x.charged/x.weight-y.charged/y.weight, 2*quantum+x.largest/x.weight+y.largest/y.weight; gap > most {
+			gap := x.charged/x.weight - y.charged/y.weight
+			most := 2*quantum + x.largest/x.weight + y.largest/y.weight
+			if gap > most {
 				return fmt.Errorf("%s is %.0f ahead of %s, more than %.0f", a, gap, b, most)
 			}
 		}

@@ -23,7 +23,9 @@ type heldKey struct {
 }
 
 func newBounds() bounds {
-	return bounds{tenants: map[cell.TenantID]int64{}, keys: map[heldKey]int64{}, held: map[heldKey]int64{}}
+	return bounds{
+		tenants: map[cell.TenantID]int64{}, keys: map[heldKey]int64{}, held: map[heldKey]int64{},
+	}
 }
 
 // submitted notes the bounds of a job's keys: the latest holds for all.
@@ -58,7 +60,8 @@ func (b *bounds) check(r *rig) error {
 	b.held = held
 	for h, n := range held {
 		if most := b.max(h); most > 0 && n > most && n > before[h] {
-			return fmt.Errorf("%s holds %d with the key %q, of at most %d", h.tenant, n, h.key, most)
+			return fmt.Errorf("%s holds %d with the key %q, of at most %d",
+				h.tenant, n, h.key, most)
 		}
 	}
 	return nil

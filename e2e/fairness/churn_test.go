@@ -42,7 +42,8 @@ func anythingChanges(t *rapid.T, w *simulation, groups int) {
 				break
 			}
 			if why, ok := w.s.Explain(w.now, id); !ok || w.checkReason(j, why) != nil {
-				t.Fatalf("at %v: %+v waits because of %v: %v: %+v", w.now.Sub(epoch), j.Item, why.Reason, w.checkReason(j, why), why)
+				t.Fatalf("at %v: %+v waits because of %v: %v: %+v",
+					w.now.Sub(epoch), j.Item, why.Reason, w.checkReason(j, why), why)
 			}
 		}
 	}
@@ -84,20 +85,27 @@ func (c *churn) tenant() {
 		return
 	}
 	p := tenancy.TenantPolicy{
-		Tenant: id, Epoch: a.policy.Epoch + 1, Weight: []cell.Weight{0, 500, 1000, 4000}[c.rng.IntN(4)],
-		Reservation: [2]cell.Rate{c.rate(300), c.rate(300)}, Limit: c.rate(4000), RunningMax: int64(c.rng.IntN(3) * c.rng.IntN(4)),
+		Tenant: id, Epoch: a.policy.Epoch + 1,
+		Weight:      []cell.Weight{0, 500, 1000, 4000}[c.rng.IntN(4)],
+		Reservation: [2]cell.Rate{c.rate(300), c.rate(300)}, Limit: c.rate(4000),
+		RunningMax: int64(c.rng.IntN(3) * c.rng.IntN(4)),
 	}
 	if n := c.rng.IntN(4); n < 3 {
 		p.Organization = cell.OrganizationID(fmt.Sprintf("org-%d", n))
 	}
 	if c.rng.IntN(3) == 0 {
-		p.Starts = tenancy.StartRate{Jobs: 1 + c.rng.Int64N(20), Per: time.Duration(1+c.rng.IntN(50)) * time.Millisecond}
+		p.Starts = tenancy.StartRate{
+			Jobs: 1 + c.rng.Int64N(20), Per: time.Duration(1+c.rng.IntN(50)) * time.Millisecond,
+		}
 	}
 	if c.groups > 0 {
 		p.Groups = c.shuffleShard(c.groups)
 	}
 	if c.rng.IntN(3) == 0 {
-		p.Credit = tenancy.Credit{Max: 1 + cell.Cost(c.rng.IntN(100_000)), Refill: c.rate(100), Extra: 1000 * (1 + cell.Rate(c.rng.IntN(1000)))}
+		p.Credit = tenancy.Credit{
+			Max: 1 + cell.Cost(c.rng.IntN(100_000)), Refill: c.rate(100),
+			Extra: 1000 * (1 + cell.Rate(c.rng.IntN(1000))),
+		}
 	}
 	if err := c.s.SetTenant(p); err != nil {
 		c.refused++
@@ -108,8 +116,9 @@ func (c *churn) tenant() {
 
 func (c *churn) organization() {
 	p := tenancy.OrganizationPolicy{
-		Organization: cell.OrganizationID(fmt.Sprintf("org-%d", c.rng.IntN(3))), Weight: []cell.Weight{0, 500, 1000, 4000}[c.rng.IntN(4)],
-		Reservation: [2]cell.Rate{c.rate(900), c.rate(900)}, Limit: c.rate(4000), Epoch: 1,
+		Organization: cell.OrganizationID(fmt.Sprintf("org-%d", c.rng.IntN(3))),
+		Weight:       []cell.Weight{0, 500, 1000, 4000}[c.rng.IntN(4)],
+		Reservation:  [2]cell.Rate{c.rate(900), c.rate(900)}, Limit: c.rate(4000), Epoch: 1,
 	}
 	if err := c.s.SetOrganization(p); err != nil {
 		c.refused++

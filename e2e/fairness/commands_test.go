@@ -79,12 +79,17 @@ func (s *script) cell(a args) {
 		cfg.Sched.Policy = sched.PolicyFIFO
 	}
 	cfg.Sched.Quantum = a.int("quantum", cfg.Sched.Quantum)
-	parts, lend, borrow := a.pair("parts", "3:2"), a.pair("lend", "100:100"), a.pair("borrow", "100:100")
-	after, preempt, burst := a.pair("after", "0s:0s"), a.pair("preempt", "0s:0s"), a.pair("burst", "1s:10s")
+	parts := a.pair("parts", "3:2")
+	lend := a.pair("lend", "100:100")
+	borrow := a.pair("borrow", "100:100")
+	after := a.pair("after", "0s:0s")
+	preempt := a.pair("preempt", "0s:0s")
+	burst := a.pair("burst", "1s:10s")
 	for i := range cfg.Sched.Bulkheads {
 		cfg.Sched.Bulkheads[i] = sched.Bulkhead{
-			NominalParts: integer(s.t, parts[i]), LendablePercent: integer(s.t, lend[i]), BorrowMaxPercent: integer(s.t, borrow[i]),
-			LendAfter: duration(s.t, after[i]), PreemptAfter: duration(s.t, preempt[i]), Burst: duration(s.t, burst[i]),
+			NominalParts: integer(s.t, parts[i]), LendablePercent: integer(s.t, lend[i]),
+			BorrowMaxPercent: integer(s.t, borrow[i]), LendAfter: duration(s.t, after[i]),
+			PreemptAfter: duration(s.t, preempt[i]), Burst: duration(s.t, burst[i]),
 		}
 	}
 	s.r = newRig(s.t, cfg, s.seed)
@@ -110,7 +115,8 @@ func (s *script) organization(a args) string {
 	s.t.Helper()
 	reserve := a.pair("reserve", "0:0")
 	return s.submitPolicies(&leader.Policy{Organizations: []tenancy.OrganizationPolicy{{
-		Organization: cell.OrganizationID(s.name(a.word(1))), Weight: s.weight(a), Limit: s.slots(a.text("limit", "0")),
+		Organization: cell.OrganizationID(s.name(a.word(1))), Weight: s.weight(a),
+		Limit:       s.slots(a.text("limit", "0")),
 		Reservation: [2]cell.Rate{s.slots(reserve[0]), s.slots(reserve[1])}, Epoch: 1,
 	}}})
 }
@@ -119,16 +125,20 @@ func (s *script) tenant(a args) string {
 	s.t.Helper()
 	reserve := a.pair("reserve", "0:0")
 	p := tenancy.TenantPolicy{
-		Tenant: cell.TenantID(s.name(a.word(1))), Organization: cell.OrganizationID(s.name(a.text("org", ""))), Weight: s.weight(a),
-		Reservation: [2]cell.Rate{s.slots(reserve[0]), s.slots(reserve[1])}, Limit: s.slots(a.text("limit", "0")),
-		RunningMax: a.int("running", 0), BacklogJobsMax: a.int("jobs", 0), Epoch: 1,
+		Tenant:       cell.TenantID(s.name(a.word(1))),
+		Organization: cell.OrganizationID(s.name(a.text("org", ""))), Weight: s.weight(a),
+		Reservation: [2]cell.Rate{s.slots(reserve[0]), s.slots(reserve[1])},
+		Limit:       s.slots(a.text("limit", "0")), RunningMax: a.int("running", 0),
+		BacklogJobsMax: a.int("jobs", 0), Epoch: 1,
 	}
 	for group := range strings.SplitSeq(a.text("hand", "0"), ",") {
 		p.Groups |= cell.WorkerGroup(integer(s.t, group)).Bit()
 	}
 	if text, ok := a.set["credit"]; ok {
 		v := strings.Split(text, ":")
-		p.Credit = tenancy.Credit{Max: cell.Cost(s.slots(v[0])), Refill: s.slots(v[1]), Extra: s.slots(v[2])}
+		p.Credit = tenancy.Credit{
+			Max: cell.Cost(s.slots(v[0])), Refill: s.slots(v[1]), Extra: s.slots(v[2]),
+		}
 	}
 	if jobs, per, ok := strings.Cut(a.text("starts", ""), "/"); ok {
 		p.Starts = tenancy.StartRate{Jobs: integer(s.t, jobs), Per: duration(s.t, per)}
@@ -161,9 +171,13 @@ func (s *script) submitPolicies(p *leader.Policy) string {
 func (s *script) worker(a args) {
 	s.t.Helper()
 	k := &worker{
-		r: s.r, id: leader.SessionID{Name: a.word(1), Tenant: cell.TenantID(s.name(a.text("tenant", "")))}, classes: [2]bool{true, true},
-		slots: int(a.int("slots", 1)), prefetch: int(a.int("prefetch", 0)), lease: a.duration("lease", "30s"), stops: a.duration("stops", "0s"),
-		group: cell.WorkerGroup(a.int("group", 0)),
+		r: s.r,
+		id: leader.SessionID{
+			Name: a.word(1), Tenant: cell.TenantID(s.name(a.text("tenant", ""))),
+		},
+		classes: [2]bool{true, true}, slots: int(a.int("slots", 1)),
+		prefetch: int(a.int("prefetch", 0)), lease: a.duration("lease", "30s"),
+		stops: a.duration("stops", "0s"), group: cell.WorkerGroup(a.int("group", 0)),
 	}
 	for op := range strings.SplitSeq(a.text("ops", "op"), ",") {
 		k.ops = append(k.ops, cell.Operation(s.name(op)))
@@ -192,7 +206,8 @@ func (s *script) submit(a args) string {
 	for _, p := range plans {
 		switch {
 		case p.result.Err != nil:
-			refused[strings.ReplaceAll(p.result.Err.Error(), p.result.JobID.String(), s.nameOf(p.result.JobID))]++
+			refused[strings.ReplaceAll(p.result.Err.Error(), p.result.JobID.String(),
+				s.nameOf(p.result.JobID))]++
 		case p.result.Duplicate && p.result.JobID != p.id:
 			refused["the same as "+s.nameOf(p.result.JobID)]++
 		}
@@ -212,11 +227,13 @@ func (s *script) plan(a args) *plan {
 	}
 	s.named[a.word(1)]++
 	p := &plan{
-		name: a.word(1) + strconv.Itoa(s.named[a.word(1)]), tenant: cell.TenantID(s.name(a.word(1))), class: class,
-		run: a.duration("run", "1s"), fails: int(a.int("fails", 0)), kills: a.has("kills"),
+		name:   a.word(1) + strconv.Itoa(s.named[a.word(1)]),
+		tenant: cell.TenantID(s.name(a.word(1))), class: class, run: a.duration("run", "1s"),
+		fails: int(a.int("fails", 0)), kills: a.has("kills"),
 		spec: engine.Spec{
 			Operation: cell.Operation(s.name(a.text("op", "op"))), Key: a.text("idem", ""),
-			Retention: 1000 * time.Hour, Retry: engine.Retry{AttemptsMax: int32(a.int("attempts", 3))},
+			Retention: 1000 * time.Hour,
+			Retry:     engine.Retry{AttemptsMax: int32(a.int("attempts", 3))},
 			Scheduling: cell.Scheduling{
 				Priority:    int32(a.int("priority", 0)),
 				Preemptible: a.has("preemptible"),
@@ -239,7 +256,9 @@ func (s *script) plan(a args) *plan {
 	if text := a.text("key", ""); text != "" {
 		for k := range strings.SplitSeq(text, ",") {
 			name, most, _ := strings.Cut(k, ":")
-			p.spec.Keys = append(p.spec.Keys, cell.ConcurrencyKey{Key: name, Max: integer(s.t, most)})
+			p.spec.Keys = append(p.spec.Keys, cell.ConcurrencyKey{
+				Key: name, Max: integer(s.t, most),
+			})
 		}
 	}
 	s.jobs[p.name] = p
@@ -339,14 +358,17 @@ func (s *script) state(a args, p *plan) string {
 	if j == nil {
 		return "forgotten"
 	}
-	text := fmt.Sprintf("%v: %d attempts, %d failed, %d lost, %d crashes, charged %v", j.State, j.Attempt, j.Failed, j.Lost, j.Crashes,
+	text := fmt.Sprintf("%v: %d attempts, %d failed, %d lost, %d crashes, charged %v",
+		j.State, j.Attempt, j.Failed, j.Lost, j.Crashes,
 		time.Duration(j.Charged)*time.Microsecond)
 	if a.word(0) != "check" {
 		return text
 	}
 	if j.State.String() != a.word(2) || int64(j.Attempt) != a.int("attempts", int64(j.Attempt)) ||
-		int64(j.Failed) != a.int("failed", int64(j.Failed)) || int64(j.Lost) != a.int("lost", int64(j.Lost)) ||
-		int64(j.Charged) != a.duration("charged", (time.Duration(j.Charged)*time.Microsecond).String()).Microseconds() {
+		int64(j.Failed) != a.int("failed", int64(j.Failed)) ||
+		int64(j.Lost) != a.int("lost", int64(j.Lost)) ||
+		int64(j.Charged) != a.duration("charged",
+			(time.Duration(j.Charged)*time.Microsecond).String()).Microseconds() {
 		return p.name + " is " + text
 	}
 	return ""

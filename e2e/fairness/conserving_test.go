@@ -39,7 +39,8 @@ func mixed(t *rapid.T, cfg sched.Config) *simulation {
 		}
 		if rapid.IntRange(0, 4).Draw(t, "starts") == 0 {
 			c.policy.Starts = tenancy.StartRate{
-				Jobs: rapid.Int64Range(1, 20).Draw(t, "jobs"), Per: time.Duration(rapid.IntRange(1, 100).Draw(t, "per")) * time.Millisecond,
+				Jobs: rapid.Int64Range(1, 20).Draw(t, "jobs"),
+				Per:  time.Duration(rapid.IntRange(1, 100).Draw(t, "per")) * time.Millisecond,
 			}
 		}
 		if rapid.IntRange(0, 3).Draw(t, "credit") == 0 {
@@ -73,7 +74,9 @@ func (w *simulation) flood(t *rapid.T, c *claimant) {
 			}
 			for k := range keyed {
 				if w.rng.IntN(2) == 0 {
-					j.Keys = append(j.Keys, cell.ConcurrencyKey{Key: fmt.Sprint("key-", k), Max: int64(1 + k)})
+					j.Keys = append(j.Keys, cell.ConcurrencyKey{
+						Key: fmt.Sprint("key-", k), Max: int64(1 + k),
+					})
 				}
 			}
 			w.add(j)
@@ -104,7 +107,9 @@ func TestNoSlotIdles(t *testing.T) {
 
 // idle fails the test when a job waits though a slot is free for it.
 func (w *simulation) idle(t *rapid.T) {
-	free := slices.DeleteFunc(slices.Clone(w.pools), func(p *pool) bool { return p.busy >= p.slots })
+	free := slices.DeleteFunc(slices.Clone(w.pools), func(p *pool) bool {
+		return p.busy >= p.slots
+	})
 	if len(free) == 0 {
 		return
 	}
@@ -114,7 +119,8 @@ func (w *simulation) idle(t *rapid.T) {
 		}
 		if w.hardCap(j) == "" {
 			why, _ := w.s.Explain(w.now, j.ID)
-			t.Fatalf("at %v: %+v waits despite a free slot, with the reason %v", w.now.Sub(epoch), j.Item, why)
+			t.Fatalf("at %v: %+v waits despite a free slot, with the reason %v",
+				w.now.Sub(epoch), j.Item, why)
 		}
 	}
 }
@@ -127,7 +133,8 @@ func (w *simulation) hardCap(j *job) string {
 		return "class"
 	case p.RunningMax > 0 && a.held >= p.RunningMax:
 		return "running"
-	case p.Starts.Jobs > 0 && int64(len(a.starts)) >= p.Starts.Jobs && w.now.Sub(a.starts[int64(len(a.starts))-p.Starts.Jobs]) < p.Starts.Per:
+	case p.Starts.Jobs > 0 && int64(len(a.starts)) >= p.Starts.Jobs &&
+		w.now.Sub(a.starts[int64(len(a.starts))-p.Starts.Jobs]) < p.Starts.Per:
 		return "starts"
 	}
 	for _, k := range j.Keys {

@@ -20,11 +20,14 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 		extra := cell.Rate(rapid.Int64Range(100, 900).Draw(t, "extra")) * 1000
 		lasts := time.Duration(rapid.Int64Range(200, 800).Draw(t, "lasts")) * time.Millisecond
 		refill := extra / cell.Rate(rapid.Int64Range(20, 200).Draw(t, "refill"))
-		c := tenancy.Credit{Max: cell.Cost(due(extra, lasts).Microseconds()), Refill: refill, Extra: extra}
+		c := tenancy.Credit{
+			Max: cell.Cost(due(extra, lasts).Microseconds()), Refill: refill, Extra: extra,
+		}
 		load := &workload{slots: slots, class: cell.ClassBatch}
 		for _, id := range []cell.TenantID{"a", "b", "spender"} {
 			x := &claimant{
-				policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: time.Millisecond, most: 3 * time.Millisecond, declares: honest,
+				policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: time.Millisecond,
+				most: 3 * time.Millisecond, declares: honest,
 			}
 			if id == "spender" {
 				x.policy.Credit = c
@@ -45,14 +48,18 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 		load.start(w)
 		most := load.longest()
 		w.runFor(lasts + 2*time.Second)
-		// The job that empties the bucket begins when the ones before it are paid, as soon as a slot frees.
-		if over := empty.Sub(epoch); empty == 0 || over > lasts+most || over < lasts-2*due(slot, most)*time.Duration(slot)/time.Duration(extra) {
+		// The job that empties the bucket begins when the ones before it are paid, as soon as a
+		// slot frees.
+		over := empty.Sub(epoch)
+		if empty == 0 || over > lasts+most ||
+			over < lasts-2*due(slot, most)*time.Duration(slot)/time.Duration(extra) {
 			t.Fatalf("its credit was spent at %v, of %v", over, lasts)
 		}
 		// After that it gets the refill, and the remainder starts at most one job.
 		refilled := cell.Cost(due(refill, w.now.Sub(empty)).Microseconds())
 		if spent < c.Max || spent > c.Max+refilled+2*honest(most) {
-			t.Fatalf("the tenant spent %v, with %v in its bucket and %v refilled", spent, c.Max, refilled)
+			t.Fatalf("the tenant spent %v, with %v in its bucket and %v refilled",
+				spent, c.Max, refilled)
 		}
 	})
 }
@@ -62,8 +69,10 @@ func TestCreditOfALoneTenantStays(t *testing.T) {
 	w := newSimulation(t, quickConfig(), 1)
 	w.pool(4, "op")
 	load := &workload{slots: 4, class: cell.ClassBatch, tenants: []*claimant{{
-		policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Credit: tenancy.Credit{Max: 10_000_000, Extra: slot}}, least: time.Millisecond,
-		most: time.Millisecond, declares: honest,
+		policy: tenancy.TenantPolicy{
+			Tenant: "a", Weight: 1000, Credit: tenancy.Credit{Max: 10_000_000, Extra: slot},
+		},
+		least: time.Millisecond, most: time.Millisecond, declares: honest,
 	}}}
 	w.granted = func(r *run) {
 		if r.tier != tree.TierShared {

@@ -40,7 +40,8 @@ func TestReappliedPoliciesChangeNothing(t *testing.T) {
 			for i < min(len(once), len(again)) && once[i] == again[i] {
 				i++
 			}
-			t.Fatalf("the runs have %d and %d grants, and differ at number %d", len(once), len(again), i)
+			t.Fatalf("the runs have %d and %d grants, and differ at number %d",
+				len(once), len(again), i)
 		}
 	})
 }
@@ -58,9 +59,11 @@ func TestEditsApplyToTheBacklog(t *testing.T) {
 		load.start(w)
 		w.runFor(time.Second)
 		for _, c := range load.tenants {
-			c.policy.Weight = rapid.SampledFrom([]cell.Weight{500, 1000, 2000, 4000}).Draw(t, "weight")
+			c.policy.Weight = rapid.SampledFrom([]cell.Weight{500, 1000, 2000, 4000}).Draw(t,
+				"weight")
 			if c.policy.Limit > 0 {
-				c.policy.Limit = max(c.policy.Reservation[load.class.Index()], c.policy.Limit*cell.Rate(rapid.IntRange(1, 8).Draw(t, "limit"))/4)
+				c.policy.Limit = max(c.policy.Reservation[load.class.Index()],
+					c.policy.Limit*cell.Rate(rapid.IntRange(1, 8).Draw(t, "limit"))/4)
 			}
 			w.tenant(c.policy)
 		}
@@ -77,8 +80,10 @@ func TestEditsApplyToTheBacklog(t *testing.T) {
 		const period = 4 * time.Second
 		w.runFor(period)
 		for _, c := range load.tenants {
-			got, want := w.served(from, w.now, of(c.policy.Tenant)), due(plan[c.policy.Tenant], period)
-			if off := (got - want).Abs(); off > max(time.Duration(tolerance*float64(want)), load.slack(w, c)) {
+			got := w.served(from, w.now, of(c.policy.Tenant))
+			want := due(plan[c.policy.Tenant], period)
+			off := (got - want).Abs()
+			if off > max(time.Duration(tolerance*float64(want)), load.slack(w, c)) {
 				t.Errorf("%s has %v of %v", c.policy.Tenant, got, want)
 			}
 		}

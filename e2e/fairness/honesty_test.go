@@ -24,9 +24,12 @@ func TestUnderstatedCostGainsNothing(t *testing.T) {
 		}
 		w.pool(slots, ops...)
 		percent := rapid.SampledFrom([]int64{1, 10, 50, 300, 1000}).Draw(t, "percent")
-		a := &claimant{policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, declares: func(run time.Duration) cell.Cost {
-			return max(1, honest(run)*cell.Cost(percent)/100)
-		}}
+		a := &claimant{
+			policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000},
+			declares: func(run time.Duration) cell.Cost {
+				return max(1, honest(run)*cell.Cost(percent)/100)
+			},
+		}
 		b := &claimant{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
 		for _, c := range []*claimant{a, b} {
 			c.least = time.Duration(rapid.Int64Range(500, 8000).Draw(t, "least")) * time.Microsecond
@@ -61,11 +64,13 @@ func TestUnderstatedBurstsGainLittle(t *testing.T) {
 			w.learnCosts = c.learnCosts
 			w.pool(4, "op")
 			a := &claimant{
-				policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, least: 4 * time.Millisecond, most: 4 * time.Millisecond,
+				policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000},
+				least:  4 * time.Millisecond, most: 4 * time.Millisecond,
 				declares: func(run time.Duration) cell.Cost { return honest(run) / 10 },
 			}
 			b := &claimant{
-				policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, least: 4 * time.Millisecond, most: 4 * time.Millisecond, declares: honest,
+				policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000},
+				least:  4 * time.Millisecond, most: 4 * time.Millisecond, declares: honest,
 			}
 			w.tenant(a.policy)
 			w.tenant(b.policy)
@@ -84,7 +89,8 @@ func TestUnderstatedBurstsGainLittle(t *testing.T) {
 			w.runFor(time.Second)
 			from := w.now
 			w.runFor(10 * time.Second)
-			if got := float64(w.served(from, w.now, of("a"))) / float64(w.now.Sub(from)); got > c.most {
+			got := float64(w.served(from, w.now, of("a"))) / float64(w.now.Sub(from))
+			if got > c.most {
 				t.Fatalf("a has %.2f slots", got)
 			}
 		})
@@ -103,7 +109,10 @@ func TestNewcomerStarvesNoTenant(t *testing.T) {
 		length := time.Duration(rapid.IntRange(1, 8).Draw(t, "length")) * time.Millisecond
 		tenth := func(d time.Duration) cell.Cost { return max(1, honest(d)/10) }
 		for _, id := range []cell.TenantID{"a", "b"} {
-			c := &claimant{policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: length, most: length, declares: tenth}
+			c := &claimant{
+				policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: length, most: length,
+				declares: tenth,
+			}
 			w.tenant(c.policy)
 			think := time.Duration(rapid.Int64Range(1, 100).Draw(t, "think")) * time.Microsecond
 			var again func()
@@ -117,7 +126,10 @@ func TestNewcomerStarvesNoTenant(t *testing.T) {
 			}
 		}
 		w.runFor(time.Second)
-		newcomer := &claimant{policy: tenancy.TenantPolicy{Tenant: "c", Weight: 1000}, least: length, most: length, declares: honest}
+		newcomer := &claimant{
+			policy: tenancy.TenantPolicy{Tenant: "c", Weight: 1000}, least: length, most: length,
+			declares: honest,
+		}
 		w.tenant(newcomer.policy)
 		for range 2 * slots {
 			newcomer.replace(w, cell.ClassBatch)
@@ -125,7 +137,8 @@ func TestNewcomerStarvesNoTenant(t *testing.T) {
 		bound := 30 * length
 		w.granted = func(r *run) {
 			if wait := w.now.Sub(r.ready); r.job.Lane.Tenant != "c" && wait > bound {
-				t.Fatalf("%s waited %v after a new tenant arrived, want at most %v", r.job.Lane.Tenant, wait, bound)
+				t.Fatalf("%s waited %v after a new tenant arrived, want at most %v",
+					r.job.Lane.Tenant, wait, bound)
 			}
 		}
 		w.runFor(time.Second)

@@ -23,17 +23,21 @@ func TestSlotsAreHeldBackAndLent(t *testing.T) {
 		for i := range cfg.Bulkheads {
 			b := &cfg.Bulkheads[i]
 			b.NominalParts = rapid.Int64Range(1, 5).Draw(t, "parts")
-			b.LendAfter = time.Duration(rapid.SampledFrom([]int{0, 1, 10, 40}).Draw(t, "lend after")) * time.Millisecond
+			b.LendAfter = time.Duration(rapid.SampledFrom([]int{0, 1, 10, 40}).Draw(t,
+				"lend after")) * time.Millisecond
 			b.LendablePercent = rapid.SampledFrom([]int64{100, 100, 50, 0}).Draw(t, "lendable")
 			b.BorrowMaxPercent = rapid.SampledFrom([]int64{100, 100, 30, 0}).Draw(t, "borrow")
 		}
-		x := &lendingSimulation{simulation: newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed")), t: t}
+		x := &lendingSimulation{
+			simulation: newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed")), t: t,
+		}
 		x.pool(rapid.IntRange(1, 10).Draw(t, "slots"), "op")
 		x.lenders = [2]lender{{epoch}, {epoch}}
 		for _, class := range cell.Classes() {
 			id := cell.TenantID("of-" + class.String())
 			x.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
-			x.submitBursts(cell.Lane{Tenant: id, Class: class}, rapid.IntRange(1, 80).Draw(t, "pause"), rapid.IntRange(1, 30).Draw(t, "run"))
+			x.submitBursts(cell.Lane{Tenant: id, Class: class},
+				rapid.IntRange(1, 80).Draw(t, "pause"), rapid.IntRange(1, 30).Draw(t, "run"))
 		}
 		x.granted = x.checkInvariants
 		x.check = x.rest
@@ -56,7 +60,9 @@ func (x *lendingSimulation) submitBursts(lane cell.Lane, pause, most int) {
 		x.add(j)
 		x.lenders[lane.Class.Index()].last = x.now
 	}
-	x.at(x.now.Add(time.Duration(1+x.rng.IntN(pause))*time.Millisecond), rankArrive, func() { x.submitBursts(lane, pause, most) })
+	x.at(x.now.Add(time.Duration(1+x.rng.IntN(pause))*time.Millisecond), rankArrive, func() {
+		x.submitBursts(lane, pause, most)
+	})
 }
 
 func (x *lendingSimulation) waiting(i int) bool {
@@ -117,13 +123,15 @@ func (x *lendingSimulation) rest() {
 		n, at := x.uses(i), cell.Instant(0)
 		from, ok := x.lendsFrom(1 - i)
 		if n < x.most(i, ok && from <= x.now) {
-			x.t.Fatalf("at %v: a slot is idle although %v has jobs and only %d of %d slots", x.now.Sub(epoch), c, n, x.most(i, ok && from <= x.now))
+			x.t.Fatalf("at %v: a slot is idle although %v has jobs and only %d of %d slots",
+				x.now.Sub(epoch), c, n, x.most(i, ok && from <= x.now))
 		}
 		if ok && from > x.now && n < x.most(i, true) {
 			at = from
 		}
 		if wake := x.s.Wake(x.now); at != 0 && (wake == 0 || wake > at) {
-			x.t.Fatalf("at %v: %v may have a slot at %v, and the scheduler wants to be woken at %v", x.now.Sub(epoch), c, at.Sub(epoch),
+			x.t.Fatalf("at %v: %v may have a slot at %v, and the scheduler wants to be woken at %v",
+				x.now.Sub(epoch), c, at.Sub(epoch),
 				wake.Sub(epoch))
 		}
 	}

@@ -34,7 +34,8 @@ func TestReasonsAreTrue(t *testing.T) {
 					t.Fatalf("at %v: %+v waits and is not known", w.now.Sub(epoch), j.Item)
 				}
 				if err := w.checkReason(j, why); err != nil {
-					t.Fatalf("at %v: %+v waits because of %v: %v: %+v", w.now.Sub(epoch), j.Item, why.Reason, err, why)
+					t.Fatalf("at %v: %+v waits because of %v: %v: %+v",
+						w.now.Sub(epoch), j.Item, why.Reason, err, why)
 				}
 			}
 		}
@@ -53,23 +54,30 @@ func (w *simulation) checkReason(j *job, why sched.Why) error {
 	}
 	timed := func(at cell.Instant) error {
 		if off := why.Next.Sub(at).Abs(); off > 2*time.Microsecond {
-			return fmt.Errorf("it ends at %v, but its reason ends at %v", at.Sub(epoch), why.Next.Sub(epoch))
+			return fmt.Errorf("it ends at %v, but its reason ends at %v",
+				at.Sub(epoch), why.Next.Sub(epoch))
 		}
-		return fails(wake == 0 || wake > why.Next, "the scheduler wants to be woken at %v", wake.Sub(epoch))
+		return fails(wake == 0 || wake > why.Next, "the scheduler wants to be woken at %v",
+			wake.Sub(epoch))
 	}
 	switch why.Reason {
 	case sched.ReasonNoOffer:
-		elsewhere := slices.ContainsFunc(w.pools, func(p *pool) bool { return slices.Contains(p.ops, j.Operation) })
-		return fails(w.offered(j) || why.Elsewhere != elsewhere || why.Groups != a.policy.Groups, "workers offer it, or its shard differs")
+		elsewhere := slices.ContainsFunc(w.pools, func(p *pool) bool {
+			return slices.Contains(p.ops, j.Operation)
+		})
+		return fails(w.offered(j) || why.Elsewhere != elsewhere || why.Groups != a.policy.Groups,
+			"workers offer it, or its shard differs")
 	case sched.ReasonConcurrencyKey:
 		for _, k := range j.Keys {
 			if k.Key == why.Key {
-				return fails(a.keys[k.Key] < k.Max || why.Value != a.keys[k.Key] || why.Bound != k.Max, "%d of %d are held", a.keys[k.Key], k.Max)
+				return fails(a.keys[k.Key] < k.Max || why.Value != a.keys[k.Key] ||
+					why.Bound != k.Max, "%d of %d are held", a.keys[k.Key], k.Max)
 			}
 		}
 		return fmt.Errorf("it has no such key")
 	case sched.ReasonRunningCap:
-		return fails(a.held < a.policy.RunningMax || why.Value != a.held || why.Bound != a.policy.RunningMax, "%d are held", a.held)
+		return fails(a.held < a.policy.RunningMax || why.Value != a.held ||
+			why.Bound != a.policy.RunningMax, "%d are held", a.held)
 	case sched.ReasonStartRate:
 		s := a.policy.Starts
 		if s.Jobs == 0 || int64(len(a.starts)) < s.Jobs {
@@ -95,7 +103,8 @@ func (w *simulation) checkReason(j *job, why sched.Why) error {
 	case sched.ReasonClassSlots, sched.ReasonReservation, sched.ReasonTurn, sched.ReasonNext:
 		return fails(w.mayTake(j.Lane.Class.Index()) && w.free(j), "a slot is free for it")
 	// Nothing is preempted, idle slots are lent immediately, and no lane migrates or is paused.
-	case sched.ReasonStopping, sched.ReasonHeldBack, sched.ReasonKept, sched.ReasonSuspended, sched.ReasonPaused,
+	case sched.ReasonStopping, sched.ReasonHeldBack, sched.ReasonKept, sched.ReasonSuspended,
+		sched.ReasonPaused,
 		sched.ReasonThrottled,
 		sched.ReasonBudget:
 		return fmt.Errorf("it cannot be in its way here")

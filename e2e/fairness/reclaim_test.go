@@ -23,9 +23,11 @@ func TestClassReclaimsItsSlots(t *testing.T) {
 		for i := range cfg.Bulkheads {
 			b := &cfg.Bulkheads[i]
 			b.NominalParts = rapid.Int64Range(1, 5).Draw(t, "parts")
-			b.LendAfter = time.Duration(rapid.IntRange(0, 1).Draw(t, "lend after")*rapid.IntRange(1, 50).Draw(t, "ms")) * time.Millisecond
+			b.LendAfter = time.Duration(rapid.IntRange(0, 1).Draw(t, "lend after")*rapid.IntRange(1,
+				50).Draw(t, "ms")) * time.Millisecond
 			if preempts {
-				b.PreemptAfter = time.Duration(rapid.IntRange(1, 20).Draw(t, "preempt after")) * time.Millisecond
+				b.PreemptAfter = time.Duration(rapid.IntRange(1, 20).Draw(t,
+					"preempt after")) * time.Millisecond
 			}
 		}
 		w := newSimulation(t, cfg, rapid.Uint64().Draw(t, "seed"))
@@ -50,7 +52,8 @@ type backAndForth struct {
 	w             *simulation
 	t             *rapid.T
 	longest, stop time.Duration
-	below         [2]cell.Instant // since when the class has had work and less than its own; 0 while it has not
+	// since when the class has had work and less than its own; 0 while it has not
+	below [2]cell.Instant
 }
 
 func (b *backAndForth) submitBursts(lane cell.Lane, preemptible bool) {
@@ -60,7 +63,9 @@ func (b *backAndForth) submitBursts(lane cell.Lane, preemptible bool) {
 		j.Lane, j.Cost, j.Preemptible = lane, honest(j.run), preemptible
 		w.add(j)
 	}
-	w.at(w.now.Add(time.Duration(w.rng.Int64N(3*int64(b.longest)))), rankArrive, func() { b.submitBursts(lane, preemptible) })
+	w.at(w.now.Add(time.Duration(w.rng.Int64N(3*int64(b.longest)))), rankArrive, func() {
+		b.submitBursts(lane, preemptible)
+	})
 }
 
 func (b *backAndForth) waiting(i int) int64 {
@@ -96,7 +101,8 @@ func (b *backAndForth) checkInvariants() {
 			b.below[i] = w.now
 		}
 		if late := w.now.Sub(b.below[i]); late > b.bound(i) {
-			b.t.Fatalf("at %v: %v has had %d of its %d slots for %v with %d jobs waiting, limit %v", w.now.Sub(epoch), c, u.Used, u.Nominal, late,
+			b.t.Fatalf("at %v: %v has had %d of its %d slots for %v with %d jobs waiting, limit %v",
+				w.now.Sub(epoch), c, u.Used, u.Nominal, late,
 				b.waiting(i), b.bound(i))
 		}
 	}
@@ -118,9 +124,11 @@ func (b *backAndForth) revoking(named []*run, stopping int64) {
 	}
 	switch {
 	case victim.Used-n < victim.Nominal:
-		b.t.Fatalf("%d of %d slots were preempted, although the class owns %d", n, victim.Used, victim.Nominal)
+		b.t.Fatalf("%d of %d slots were preempted, although the class owns %d",
+			n, victim.Used, victim.Nominal)
 	case n > owner.Nominal-owner.Used:
-		b.t.Fatalf("%d slots were preempted for a class that uses %d of its %d", n, owner.Used, owner.Nominal)
+		b.t.Fatalf("%d slots were preempted for a class that uses %d of its %d",
+			n, owner.Used, owner.Nominal)
 	case n > b.waiting(1-i):
 		b.t.Fatalf("%d slots were preempted for %d waiting jobs", n, b.waiting(1-i))
 	}
@@ -138,11 +146,19 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 		w.pool(2*half, "op")
 		own := rapid.IntRange(1, half).Draw(t, "reserved slots")
 		w.tenant(tenancy.TenantPolicy{Tenant: "owner", Weight: 1000})
-		w.tenant(tenancy.TenantPolicy{Tenant: "victim", Weight: 1000, Reservation: [2]cell.Rate{0, cell.Rate(own) * slot}})
-		w.tenant(tenancy.TenantPolicy{Tenant: "other", Weight: rapid.SampledFrom([]cell.Weight{100, 1000, 5000}).Draw(t, "weight")})
+		w.tenant(tenancy.TenantPolicy{
+			Tenant: "victim", Weight: 1000, Reservation: [2]cell.Rate{0, cell.Rate(own) * slot},
+		})
+		w.tenant(tenancy.TenantPolicy{
+			Tenant: "other",
+			Weight: rapid.SampledFrom([]cell.Weight{100, 1000, 5000}).Draw(t, "weight"),
+		})
 		length := 30 * time.Millisecond
 		for _, id := range []cell.TenantID{"victim", "other"} {
-			c := &claimant{policy: tenancy.TenantPolicy{Tenant: id}, least: length, most: length, declares: honest}
+			c := &claimant{
+				policy: tenancy.TenantPolicy{Tenant: id}, least: length, most: length,
+				declares: honest,
+			}
 			for range 4 * half {
 				j := c.job(w, cell.ClassBatch)
 				j.Preemptible = true
@@ -161,8 +177,10 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 					continue
 				}
 				for _, o := range w.runs { // order-free: any will do
-					if o.job.Lane.Class == cell.ClassBatch && o.tier != tree.TierReserved && o.job.Preemptible && !gone[o] && !o.stopping {
-						t.Fatalf("%s lost a reserved slot while %s kept a borrowed one", r.job.Lane.Tenant, o.job.Lane.Tenant)
+					if o.job.Lane.Class == cell.ClassBatch && o.tier != tree.TierReserved &&
+						o.job.Preemptible && !gone[o] && !o.stopping {
+						t.Fatalf("%s lost a reserved slot while %s kept a borrowed one",
+							r.job.Lane.Tenant, o.job.Lane.Tenant)
 					}
 				}
 			}
@@ -176,7 +194,8 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 		w.runFor(900 * time.Millisecond)
 		got, want := w.served(from, w.now, of("victim")), due(cell.Rate(own)*slot, w.now.Sub(from))
 		if got < want-3*length {
-			t.Fatalf("after the owner reclaimed its slots, the tenant got %v of its reserved %v", got, want)
+			t.Fatalf("after the owner reclaimed its slots, the tenant got %v of its reserved %v",
+				got, want)
 		}
 	})
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// reservationCheck checks that a backlogged tenant is charged at its reserved rate over every interval. Its
-// tag is at most X behind (see waits_test.go) and one job ahead, so over a time t it is charged at
-// least r (t - X) - M. Other tenants' overruns are charged only when known, so one job per slot may
-// be that late. If its organization has a limit, each of the organization's jobs blocks it for its
-// cost at that rate, which adds one job and one overrun per slot.
+// reservationCheck checks that a backlogged tenant is charged at its reserved rate over every
+// interval. Its tag is at most X behind (see waits_test.go) and one job ahead, so over a time t it
+// is charged at least r (t - X) - M. Other tenants' overruns are charged only when known, so one
+// job per slot may be that late. If its organization has a limit, each of the organization's jobs
+// blocks it for its cost at that rate, which adds one job and one overrun per slot.
 type reservationCheck struct {
 	rate    float64 // in slots
 	late    float64 // X, in microseconds
@@ -49,9 +49,13 @@ func TestReservationsAreDelivered(t *testing.T) {
 			c.demand = 0
 			switch r := c.policy.Reservation[load.class.Index()]; {
 			case r > 0:
-				watched[c.policy.Tenant] = &reservationCheck{rate: float64(r) / float64(slot), most: float64(c.most.Microseconds())}
+				watched[c.policy.Tenant] = &reservationCheck{
+					rate: float64(r) / float64(slot), most: float64(c.most.Microseconds()),
+				}
 			case rapid.Bool().Draw(t, "credit"):
-				c.policy.Credit = tenancy.Credit{Max: 5_000_000, Refill: slot / 10, Extra: cell.Rate(load.slots) * slot}
+				c.policy.Credit = tenancy.Credit{
+					Max: 5_000_000, Refill: slot / 10, Extra: cell.Rate(load.slots) * slot,
+				}
 			default:
 				c.declares = func(run time.Duration) cell.Cost { return honest(run) / 10 }
 			}
@@ -74,7 +78,8 @@ func TestReservationsAreDelivered(t *testing.T) {
 		w.check = func() {
 			for id, p := range watched { // order-free: each for itself
 				if short, ok := p.check(w.now); !ok {
-					t.Fatalf("at %v: %s is %.0f us short of its reservation, more than %.0f late and a job", w.now.Sub(epoch), id, short, p.late)
+					t.Fatalf("at %v: %s is %.0f us short of its reservation, more than %.0f late and a job",
+						w.now.Sub(epoch), id, short, p.late)
 				}
 			}
 		}
@@ -114,7 +119,10 @@ func (l *workload) blocked(c *claimant) float64 {
 
 // borrow floods the other class, which then borrows all that it can.
 func (l *workload) borrow(w *simulation, run time.Duration) {
-	b := &claimant{policy: tenancy.TenantPolicy{Tenant: "borrower", Weight: 1000}, least: run, most: run, declares: honest}
+	b := &claimant{
+		policy: tenancy.TenantPolicy{Tenant: "borrower", Weight: 1000}, least: run, most: run,
+		declares: honest,
+	}
 	w.tenant(b.policy)
 	for range 2 * l.slots {
 		b.replace(w, cell.ClassInteractive)

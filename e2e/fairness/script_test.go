@@ -73,7 +73,8 @@ func runBlock(t *testing.T, title string, commands []string) string {
 		if seed == 0 {
 			answer = got
 		} else if got != answer {
-			t.Errorf("%s\nanswers otherwise with %v:\n%s\nthan as it is written:\n%s", title, s.values, got, answer)
+			t.Errorf("%s\nanswers otherwise with %v:\n%s\nthan as it is written:\n%s",
+				title, s.values, got, answer)
 		}
 	}
 	return answer
@@ -96,8 +97,8 @@ type script struct {
 
 func newScript(t *testing.T, seed uint64) *script {
 	return &script{
-		t: t, rng: rand.New(rand.NewPCG(seed, 11)), seed: seed, values: map[string]string{}, other: map[string]string{},
-		named: map[string]int{}, jobs: map[string]*plan{},
+		t: t, rng: rand.New(rand.NewPCG(seed, 11)), seed: seed, values: map[string]string{},
+		other: map[string]string{}, named: map[string]int{}, jobs: map[string]*plan{},
 	}
 }
 
@@ -140,7 +141,8 @@ func (s *script) vary(ranges []string) {
 			continue
 		}
 		a, b := duration(s.t, least), duration(s.t, most)
-		s.values[name] = (a + time.Duration(s.rng.Int64N(int64((b-a)/time.Millisecond)+1))*time.Millisecond).String()
+		s.values[name] = (a +
+			time.Duration(s.rng.Int64N(int64((b-a)/time.Millisecond)+1))*time.Millisecond).String()
 	}
 }
 
@@ -150,7 +152,8 @@ func (s *script) name(written string) string {
 		return written
 	}
 	if s.other[written] == "" {
-		s.other[written] = fmt.Sprintf("%c%d-%s", 'a'+s.rng.IntN(26), s.rng.IntN(10), strings.ToLower(written))
+		s.other[written] = fmt.Sprintf("%c%d-%s",
+			'a'+s.rng.IntN(26), s.rng.IntN(10), strings.ToLower(written))
 	}
 	return s.other[written]
 }

@@ -15,11 +15,21 @@ import (
 // sets as possible, while B uses one of each. Both get half.
 func TestSpreadingGainsNothing(t *testing.T) {
 	for _, c := range []struct{ keys, operations, sets int }{
-		{1, 1, 1}, {20, 1, 1}, {1000, 1, 1}, {1, 20, 1}, {1, 1000, 1}, {1, 1, 2}, {1, 1, 20}, {1, 1, 60}, {1000, 1000, 20}, {20, 20, 60},
+		{1, 1, 1},
+		{20, 1, 1},
+		{1000, 1, 1},
+		{1, 20, 1},
+		{1, 1000, 1},
+		{1, 1, 2},
+		{1, 1, 20},
+		{1, 1, 60},
+		{1000, 1000, 20},
+		{20, 20, 60},
 	} {
-		t.Run(fmt.Sprintf("keys=%d/operations=%d/sets=%d", c.keys, c.operations, c.sets), func(t *testing.T) {
-			cases(t, 1, func(t *rapid.T) { spread(t, c.keys, c.operations, c.sets) })
-		})
+		t.Run(fmt.Sprintf("keys=%d/operations=%d/sets=%d", c.keys, c.operations, c.sets),
+			func(t *testing.T) {
+				cases(t, 1, func(t *rapid.T) { spread(t, c.keys, c.operations, c.sets) })
+			})
 	}
 }
 

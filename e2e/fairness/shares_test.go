@@ -31,8 +31,10 @@ func TestSharesEqualPlan(t *testing.T) {
 		for _, c := range load.tenants {
 			id := c.policy.Tenant
 			got, want := w.served(epoch.Add(4*time.Second), w.now, of(id)), due(plan[id], period)
-			if off := (got - want).Abs(); off > max(time.Duration(tolerance*float64(want)), load.slack(w, c)) {
-				t.Errorf("%s has %v of %v: %+.2f %%, slack %v; plan %v", id, got, want, 100*float64(got-want)/float64(want), load.slack(w, c), plan)
+			off := (got - want).Abs()
+			if off > max(time.Duration(tolerance*float64(want)), load.slack(w, c)) {
+				t.Errorf("%s has %v of %v: %+.2f %%, slack %v; plan %v",
+					id, got, want, 100*float64(got-want)/float64(want), load.slack(w, c), plan)
 			}
 		}
 	})
@@ -62,14 +64,16 @@ func (l *workload) slack(w *simulation, c *claimant) time.Duration {
 	apart := func(max, weight float64) float64 {
 		worst := 0.0
 		for _, o := range l.tenants {
-			worst = maxf(worst, 2*float64(w.cfg.Quantum)+max/weight+float64(o.most.Microseconds())/(float64(o.policy.Weight)/1000))
+			worst = maxf(worst, 2*float64(w.cfg.Quantum)+max/weight+
+				float64(o.most.Microseconds())/(float64(o.policy.Weight)/1000))
 		}
 		return worst
 	}
 	micros := own * apart(float64(c.most.Microseconds()), own)
 	for _, o := range l.orgs {
 		if o.Organization == c.policy.Organization {
-			micros += float64(o.Weight) / 1000 * apart(float64(l.longest().Microseconds()), float64(o.Weight)/1000)
+			micros += float64(o.Weight) / 1000 * apart(float64(l.longest().Microseconds()),
+				float64(o.Weight)/1000)
 		}
 	}
 	return time.Duration(micros)*time.Microsecond + 4*c.most
@@ -101,7 +105,10 @@ func TestFigureD(t *testing.T) {
 			{"birch", 3000, 4050, 2000, 1500 * time.Microsecond},
 			{"cedar", 1800, 2700, 1000, 600 * time.Microsecond},
 		} {
-			c := &claimant{policy: tenancy.TenantPolicy{Tenant: x.id, Weight: x.weight}, least: x.run, most: x.run, declares: honest}
+			c := &claimant{
+				policy: tenancy.TenantPolicy{Tenant: x.id, Weight: x.weight}, least: x.run,
+				most: x.run, declares: honest,
+			}
 			c.policy.Reservation[1] = cell.Rate(x.reservation * 1000) // a cpu_ms is a slot's millisecond
 			if !endless {
 				c.demand = cell.Rate(x.demand * 1000)
@@ -133,7 +140,8 @@ func TestFigureD(t *testing.T) {
 			for i, x := range load.tenants {
 				got := float64(w.served(from, w.now, of(x.policy.Tenant)).Microseconds()) / 1000 / w.now.Sub(from).Seconds()
 				if off := got/c.want[i] - 1; off < -tolerance || off > tolerance {
-					t.Errorf("%s has %.0f cpu_ms a second, not %.0f", x.policy.Tenant, got, c.want[i])
+					t.Errorf("%s has %.0f cpu_ms a second, not %.0f",
+						x.policy.Tenant, got, c.want[i])
 				}
 			}
 		})

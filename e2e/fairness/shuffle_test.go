@@ -63,7 +63,9 @@ const endless = 1000 * time.Hour
 
 // poison floods the cell with jobs that never end, as many as could take every slot twice.
 func (w *simulation) poison(shuffleShard uint64) {
-	w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: shuffleShard})
+	w.tenant(tenancy.TenantPolicy{
+		Tenant: "poison", Weight: cell.WeightDefault, Groups: shuffleShard,
+	})
 	for range 2 * w.slots() {
 		j := &job{run: endless}
 		j.Lane, j.Cost = cell.Lane{Tenant: "poison", Class: cell.ClassBatch}, 1000
@@ -76,7 +78,10 @@ func (w *simulation) others(t *rapid.T, hands []uint64, crowded bool) map[uint64
 	others := map[uint64]*quiet{}
 	for i, shuffleShard := range hands {
 		q := &quiet{claimant: &claimant{
-			policy:   tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%02d", i)), Weight: cell.WeightDefault, Groups: shuffleShard},
+			policy: tenancy.TenantPolicy{
+				Tenant: cell.TenantID(fmt.Sprintf("tenant-%02d", i)), Weight: cell.WeightDefault,
+				Groups: shuffleShard,
+			},
 			declares: honest,
 		}}
 		q.least = time.Duration(rapid.Int64Range(1000, 4000).Draw(t, "least")) * time.Microsecond
@@ -130,16 +135,19 @@ func TestShardsOfTwoOfEight(t *testing.T) {
 		others := w.others(t, without(hands, poison), true)
 		w.runFor(3 * time.Second)
 		if got := w.poisonedGroups(); got != poison || w.books["poison"].held != int64(2*slots) {
-			t.Fatalf("the poison tenant holds %d slots in groups %s", w.books["poison"].held, cell.FormatWorkerGroups(got))
+			t.Fatalf("the poison tenant holds %d slots in groups %s",
+				w.books["poison"].held, cell.FormatWorkerGroups(got))
 		}
 		longest := time.Duration(0)
 		for _, q := range others { // order-free: the longest
 			longest = max(longest, q.most)
 		}
-		bound := shardBound(w, 2*(groups-1), slots, longest) // each group is in seven hands, of two tenants each
-		for shuffleShard, q := range others {                // order-free: each for itself
+		// each group is in seven hands, of two tenants each
+		bound := shardBound(w, 2*(groups-1), slots, longest)
+		for shuffleShard, q := range others { // order-free: each for itself
 			if bits.OnesCount64(shuffleShard&^poison) == 0 || q.served == 0 || q.waited > bound {
-				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs", cell.FormatWorkerGroups(shuffleShard), q.waited, bound, q.served)
+				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs",
+					cell.FormatWorkerGroups(shuffleShard), q.waited, bound, q.served)
 			}
 		}
 
@@ -150,7 +158,8 @@ func TestShardsOfTwoOfEight(t *testing.T) {
 		lost := w.others(t, []uint64{0}, false)
 		w.runFor(time.Second)
 		if w.books["poison"].held != w.slots() || lost[0].served != 0 {
-			t.Fatalf("without groups the poison tenant holds %d of %d slots, and %d jobs of another have run", w.books["poison"].held, w.slots(), lost[0].served)
+			t.Fatalf("without groups the poison tenant holds %d of %d slots, and %d jobs of another have run",
+				w.books["poison"].held, w.slots(), lost[0].served)
 		}
 	})
 }
@@ -217,11 +226,13 @@ func TestPoisonStaysInItsShard(t *testing.T) {
 				bound = min(bound, shardBound(w, holders, slots[g], longest))
 			}
 			if q.served == 0 || q.waited > bound {
-				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs", cell.FormatWorkerGroups(shuffleShard), q.waited, bound, q.served)
+				t.Fatalf("the tenant of groups %s waited up to %v of at most %v, for %d jobs",
+					cell.FormatWorkerGroups(shuffleShard), q.waited, bound, q.served)
 			}
 		}
 		if got := w.poisonedGroups(); got != poison {
-			t.Fatalf("the poison tenant has slots in groups %s, not %s", cell.FormatWorkerGroups(got), cell.FormatWorkerGroups(poison))
+			t.Fatalf("the poison tenant has slots in groups %s, not %s",
+				cell.FormatWorkerGroups(got), cell.FormatWorkerGroups(poison))
 		}
 		other := assignShards()
 		held := w.books["poison"].held
@@ -229,12 +240,15 @@ func TestPoisonStaysInItsShard(t *testing.T) {
 		w.runFor(500 * time.Millisecond)
 		// If other tenants are backlogged it may get nothing there, because a new shard does not
 		// cancel its debt.
-		if got := w.poisonedGroups(); got&^(poison|other) != 0 || got != poison|other && !crowded && len(list) < 3 {
-			t.Fatalf("the poison tenant has slots in groups %s, after it held %s and %s", cell.FormatWorkerGroups(got),
+		got := w.poisonedGroups()
+		if got&^(poison|other) != 0 || got != poison|other && !crowded && len(list) < 3 {
+			t.Fatalf("the poison tenant has slots in groups %s, after it held %s and %s",
+				cell.FormatWorkerGroups(got),
 				cell.FormatWorkerGroups(poison), cell.FormatWorkerGroups(other))
 		}
 		if free := other &^ poison; free == 0 && w.books["poison"].held != held {
-			t.Fatalf("the poison tenant held %d slots, and holds %d without a new group", held, w.books["poison"].held)
+			t.Fatalf("the poison tenant held %d slots, and holds %d without a new group",
+				held, w.books["poison"].held)
 		}
 	})
 }

@@ -115,8 +115,9 @@ func newSimulation(tb tester, cfg sched.Config, seed uint64) *simulation {
 		tb.Fatalf("%v", err)
 	}
 	return &simulation{
-		clock: clock{now: epoch}, tb: tb, cfg: cfg, s: s, rng: rand.New(rand.NewPCG(seed, 3)), books: map[cell.TenantID]*account{},
-		orgs: map[cell.OrganizationID]*limit{}, jobs: map[cell.JobID]*job{}, waits: map[cell.JobID]*job{}, runs: map[cell.JobID]*run{},
+		clock: clock{now: epoch}, tb: tb, cfg: cfg, s: s, rng: rand.New(rand.NewPCG(seed, 3)),
+		books: map[cell.TenantID]*account{}, orgs: map[cell.OrganizationID]*limit{},
+		jobs: map[cell.JobID]*job{}, waits: map[cell.JobID]*job{}, runs: map[cell.JobID]*run{},
 	}
 }
 
@@ -126,7 +127,8 @@ func quickConfig() sched.Config {
 	cfg.Quantum, cfg.CostDefault = 1000, 1000
 	for i := range cfg.Bulkheads {
 		cfg.Bulkheads[i] = sched.Bulkhead{
-			NominalParts: 1, LendablePercent: 100, BorrowMaxPercent: 100, Burst: 50 * time.Millisecond,
+			NominalParts: 1, LendablePercent: 100, BorrowMaxPercent: 100,
+			Burst: 50 * time.Millisecond,
 		}
 	}
 	return cfg
@@ -206,7 +208,9 @@ func (w *simulation) recordPolicy(p tenancy.TenantPolicy) {
 		a.limit.setRate(w.now, p.Limit)
 		return
 	}
-	w.books[p.Tenant] = &account{policy: p, keys: map[string]int64{}, limit: newLimit(p.Limit), org: w.orgs[p.Organization]}
+	w.books[p.Tenant] = &account{
+		policy: p, keys: map[string]int64{}, limit: newLimit(p.Limit), org: w.orgs[p.Organization],
+	}
 }
 
 // add queues a job with a declared cost and an actual run time.
@@ -281,7 +285,8 @@ func (w *simulation) turn() {
 	if w.woken != 0 && w.woken <= w.now {
 		w.loops++
 		if w.loops > 1000 || w.woken != before && w.loops > 2000 {
-			w.tb.Fatalf("at %v the scheduler asks to wake at %v, and never becomes idle", w.now.Sub(epoch), w.woken.Sub(epoch))
+			w.tb.Fatalf("at %v the scheduler asks to wake at %v, and never becomes idle",
+				w.now.Sub(epoch), w.woken.Sub(epoch))
 		}
 		w.woken = w.now + 1
 		return
@@ -351,14 +356,16 @@ func (w *simulation) count(r *run, by int64) {
 		}
 		if s := a.policy.Starts; s.Jobs > 0 && int64(len(a.starts)) > s.Jobs {
 			if first := a.starts[int64(len(a.starts))-1-s.Jobs]; w.now.Sub(first) < s.Per {
-				w.tb.Fatalf("%s starts %d jobs in %v, of at most %d in %v", a.policy.Tenant, s.Jobs+1, w.now.Sub(first), s.Jobs, s.Per)
+				w.tb.Fatalf("%s starts %d jobs in %v, of at most %d in %v",
+					a.policy.Tenant, s.Jobs+1, w.now.Sub(first), s.Jobs, s.Per)
 			}
 		}
 	}
 	for _, k := range r.job.Keys {
 		a.keys[k.Key] += by
 		if by > 0 && a.keys[k.Key] > k.Max {
-			w.tb.Fatalf("%s holds %d with the key %s, of at most %d", a.policy.Tenant, a.keys[k.Key], k.Key, k.Max)
+			w.tb.Fatalf("%s holds %d with the key %s, of at most %d",
+				a.policy.Tenant, a.keys[k.Key], k.Key, k.Max)
 		}
 	}
 }
@@ -427,7 +434,8 @@ func (w *simulation) held() error {
 	}
 	for i, c := range cell.Classes() {
 		if u := w.s.Use(c); u.Used != used[i] || u.Nominal != w.nominal(i) {
-			return fmt.Errorf("%v holds %d of its own %d, and %d run of %d", c, u.Used, u.Nominal, used[i], w.nominal(i))
+			return fmt.Errorf("%v holds %d of its own %d, and %d run of %d",
+				c, u.Used, u.Nominal, used[i], w.nominal(i))
 		}
 	}
 	for id, a := range w.books { // order-free: each for itself

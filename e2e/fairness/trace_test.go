@@ -64,7 +64,8 @@ func bothDrive(t *rapid.T, p policy.File) {
 		x, y := &run.Records[i], r.order[i]
 		ran := x.State == sim.StateCompleted
 		if ran != (y.began != 0) || ran && y.began.Sub(epoch) != x.Start {
-			t.Fatalf("job %d of %s starts at %v in the simulator (%v) and at %v in the cell", i, x.Job.Tenant, x.Start, x.State, r.since(y.began))
+			t.Fatalf("job %d of %s starts at %v in the simulator (%v) and at %v in the cell",
+				i, x.Job.Tenant, x.Start, x.State, r.since(y.began))
 		}
 	}
 	if got, want := cellOrder(r), simOrder(run); !slices.Equal(got, want) {
@@ -85,23 +86,30 @@ func drawTrace(t *rapid.T, p policy.File) *sim.Scenario {
 	}
 	at := time.Duration(0)
 	for range rapid.IntRange(1, 15).Draw(t, "arrivals") {
-		at += time.Duration(rapid.SampledFrom([]int{0, 0, 1, 7, 50, 400}).Draw(t, "after")) * time.Millisecond
+		at += time.Duration(rapid.SampledFrom([]int{0, 0, 1, 7, 50, 400}).Draw(t,
+			"after")) * time.Millisecond
 		traits := &sim.Traits{
-			Tenant:    rapid.SampledFrom([]string{"a", "b", "c", "d", "nobody"}).Draw(t, "tenant"),
-			Class:     rapid.SampledFrom([]cell.Class{cell.ClassInteractive, cell.ClassBatch}).Draw(t, "class"),
-			Operation: rapid.SampledFrom([]cell.Operation{"op", "op", "other"}).Draw(t, "operation"),
+			Tenant: rapid.SampledFrom([]string{"a", "b", "c", "d", "nobody"}).Draw(t, "tenant"),
+			Class: rapid.SampledFrom([]cell.Class{
+				cell.ClassInteractive, cell.ClassBatch,
+			}).Draw(t, "class"),
+			Operation: rapid.SampledFrom([]cell.Operation{"op", "op", "other"}).Draw(t,
+				"operation"),
 			Scheduling: cell.Scheduling{
 				Priority: rapid.SampledFrom([]int32{0, 0, 0, 1}).Draw(t, "priority"),
 			},
 		}
 		traits.Organization = string(p.TenantPolicy(cell.TenantID(traits.Tenant)).Organization)
 		if rapid.IntRange(0, 2).Draw(t, "keyed") == 0 {
-			traits.Keys = []cell.ConcurrencyKey{{Key: rapid.SampledFrom([]string{"k", "l"}).Draw(t, "key"), Max: 2}}
+			traits.Keys = []cell.ConcurrencyKey{{
+				Key: rapid.SampledFrom([]string{"k", "l"}).Draw(t, "key"), Max: 2,
+			}}
 		}
 		traits.Cohort = traits.Tenant
 		j := sim.Job{
 			Traits: traits, Arrival: at,
-			Service: time.Duration(rapid.SampledFrom([]int{1, 4, 10, 25, 60, 1500}).Draw(t, "service")) * time.Millisecond,
+			Service: time.Duration(rapid.SampledFrom([]int{1, 4, 10, 25, 60, 1500}).Draw(t,
+				"service")) * time.Millisecond,
 		}
 		if rapid.Bool().Draw(t, "declares") {
 			j.Cost = cell.Cost(rapid.Int64Range(1, 100_000).Draw(t, "cost"))
@@ -111,7 +119,8 @@ func drawTrace(t *rapid.T, p policy.File) *sim.Scenario {
 			j.Actual = cell.Cost(rapid.Int64Range(1, 1000).Draw(t, "actual")) * 1_000_000
 		}
 		if rapid.IntRange(0, 9).Draw(t, "due") == 0 {
-			j.Deadline = at + time.Duration(rapid.IntRange(1, 100).Draw(t, "deadline"))*time.Millisecond
+			j.Deadline = at +
+				time.Duration(rapid.IntRange(1, 100).Draw(t, "deadline"))*time.Millisecond
 		}
 		for range rapid.IntRange(1, 8).Draw(t, "jobs") {
 			j.ID = len(s.Jobs)
@@ -130,7 +139,9 @@ func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
 	policyCall := &leader.Policy{Organizations: p.Organizations, Policies: slices.Clone(p.Tenants)}
 	for _, j := range s.Jobs {
 		id := cell.TenantID(j.Tenant)
-		if !slices.ContainsFunc(policyCall.Policies, func(t tenancy.TenantPolicy) bool { return t.Tenant == id }) {
+		if !slices.ContainsFunc(policyCall.Policies, func(t tenancy.TenantPolicy) bool {
+			return t.Tenant == id
+		}) {
 			policyCall.Policies = append(policyCall.Policies, p.TenantPolicy(id))
 		}
 	}
@@ -147,7 +158,8 @@ func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
 	}
 	slices.Sort(ops)
 	k := &worker{
-		r: r, id: leader.SessionID{Name: "w"}, ops: slices.Compact(ops), classes: [2]bool{true, true}, slots: s.Slots(), lease: time.Hour,
+		r: r, id: leader.SessionID{Name: "w"}, ops: slices.Compact(ops),
+		classes: [2]bool{true, true}, slots: s.Slots(), lease: time.Hour,
 	}
 	k.start()
 	r.run(0)
@@ -159,7 +171,9 @@ func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
 		}
 		r.at(epoch.Add(at), rankArrive, func() { r.submit(together...) })
 	}
-	for i := 0; i < 1000 && (len(r.order) < len(s.Jobs) || slices.ContainsFunc(r.order, func(p *plan) bool { return p.ended == 0 })); i++ {
+	for i := 0; i < 1000 &&
+		(len(r.order) < len(s.Jobs) ||
+			slices.ContainsFunc(r.order, func(p *plan) bool { return p.ended == 0 })); i++ {
 		r.run(time.Second)
 	}
 	if len(r.order) != len(s.Jobs) {
@@ -170,7 +184,8 @@ func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
 
 func planOf(j *sim.Job, c cell.Costing) *plan {
 	p := &plan{
-		name: fmt.Sprint(j.Tenant, j.ID), tenant: cell.TenantID(j.Tenant), class: j.Class, run: j.Service,
+		name: fmt.Sprint(j.Tenant, j.ID), tenant: cell.TenantID(j.Tenant),
+		class: j.Class, run: j.Service,
 		spec: engine.Spec{
 			Operation: j.Operation, Cost: j.Cost, Retention: 1000 * time.Hour,
 			Retry:      engine.Retry{AttemptsMax: 1},

@@ -35,7 +35,9 @@ func (q *quiet) ask(x *simulation, class cell.Class, think time.Duration) {
 	j.done = func(r *run) {
 		q.served++
 		q.waited = max(q.waited, r.at.Sub(r.ready))
-		x.at(x.now.Add(think+time.Duration(x.rng.Int64N(20e6))), rankArrive, func() { q.ask(x, class, think) })
+		x.at(x.now.Add(think+time.Duration(x.rng.Int64N(20e6))), rankArrive, func() {
+			q.ask(x, class, think)
+		})
 	}
 	x.add(j)
 }
@@ -48,7 +50,9 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 		for _, c := range load.tenants {
 			c.demand = 0
 			if rapid.IntRange(0, 4).Draw(t, "credit") == 0 {
-				c.policy.Credit = tenancy.Credit{Max: 2_000_000, Refill: slot / 50, Extra: slot / 20}
+				c.policy.Credit = tenancy.Credit{
+					Max: 2_000_000, Refill: slot / 50, Extra: slot / 20,
+				}
 			}
 		}
 		q := &quiet{claimant: load.tenants[0]}
@@ -76,7 +80,8 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 		q.ask(w, load.class, think)
 		w.runFor(4 * time.Second)
 		if q.served == 0 || q.waited > bound {
-			t.Fatalf("the longest wait is %v, want at most %v; %d jobs were served", q.waited, bound, q.served)
+			t.Fatalf("the longest wait is %v, want at most %v; %d jobs were served",
+				q.waited, bound, q.served)
 		}
 	})
 }
@@ -86,7 +91,9 @@ func (l *workload) waitBound(w *simulation, q *quiet) time.Duration {
 	i := l.class.Index()
 	longest := max(l.longest(), q.most)
 	m := float64(longest.Microseconds())
-	slots, b, quantum := float64(l.slots), float64(w.cfg.Bulkheads[i].Burst.Microseconds()), float64(w.cfg.Quantum)
+	slots := float64(l.slots)
+	b := float64(w.cfg.Bulkheads[i].Burst.Microseconds())
+	quantum := float64(w.cfg.Quantum)
 	reserved, spends, jobs := 0.0, 0.0, 0.0
 	whole := map[cell.OrganizationID]bool{}
 	for _, o := range l.orgs {

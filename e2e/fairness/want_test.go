@@ -73,7 +73,8 @@ func (s *script) measure(what, of string) float64 {
 			if j == nil || !match(p) {
 				continue
 			}
-			if what == "succeeded" && j.State == engine.Succeeded || what == "waits" && (j.State == engine.Ready || j.State == engine.Delayed) {
+			if what == "succeeded" && j.State == engine.Succeeded ||
+				what == "waits" && (j.State == engine.Ready || j.State == engine.Delayed) {
 				n++
 			}
 		}
@@ -89,7 +90,8 @@ func (s *script) measure(what, of string) float64 {
 	case "most":
 		return float64(s.most(match))
 	case "share":
-		return 100 * float64(s.time(match)) / max(1, float64(s.time(func(*plan) bool { return true })))
+		return 100 * float64(s.time(match)) / max(1,
+			float64(s.time(func(*plan) bool { return true })))
 	default:
 		s.t.Fatalf("nothing is called %q", what)
 		return 0
@@ -102,7 +104,10 @@ func (s *script) matcher(of string) func(*plan) bool {
 	id := cell.TenantID(s.name(tenant))
 	return func(p *plan) bool {
 		return p.tenant == id &&
-			(key == "" || slices.ContainsFunc(p.spec.Keys, func(k cell.ConcurrencyKey) bool { return k.Key == key }))
+			(key == "" ||
+				slices.ContainsFunc(p.spec.Keys, func(k cell.ConcurrencyKey) bool {
+					return k.Key == key
+				}))
 	}
 }
 

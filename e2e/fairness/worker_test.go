@@ -90,8 +90,10 @@ func (k *worker) ask() {
 
 func (k *worker) sendPoll() {
 	p := &leader.Poll{
-		Session: k.id, Worker: k.id.Name, Operations: k.ops, Group: k.group, Classes: k.classes, Slots: int64(k.slots), Prefetch: int64(k.prefetch),
-		Sequence: k.polls, ReportSequence: k.seen, Want: max(1, k.freeCapacity()), Until: k.r.now.Add(20 * time.Second), LeaseDuration: k.lease,
+		Session: k.id, Worker: k.id.Name, Operations: k.ops, Group: k.group, Classes: k.classes,
+		Slots: int64(k.slots), Prefetch: int64(k.prefetch), Sequence: k.polls,
+		ReportSequence: k.seen, Want: max(1, k.freeCapacity()),
+		Until: k.r.now.Add(20 * time.Second), LeaseDuration: k.lease,
 	}
 	for _, a := range k.held {
 		p.Held = append(p.Held, a.ref())
@@ -122,11 +124,14 @@ func (k *worker) take(leases []leader.Leased) {
 		if slices.ContainsFunc(k.held, func(o *attempt) bool { return o.ref() == a.ref() }) {
 			continue
 		}
-		if !slices.Contains(k.ops, le.Spec.Operation) || !k.classes[le.Lane.Class.Index()] || k.id.Tenant != "" && k.id.Tenant != le.Lane.Tenant {
+		if !slices.Contains(k.ops, le.Spec.Operation) || !k.classes[le.Lane.Class.Index()] ||
+			k.id.Tenant != "" && k.id.Tenant != le.Lane.Tenant {
 			k.r.tb.Fatalf("%s was given %s of %v", k.id.Name, le.Spec.Operation, le.Lane)
 		}
-		if shuffleShard := k.r.state.Tenant(le.Lane.Tenant).Policy.Groups; k.id.Tenant == "" && !k.group.In(shuffleShard) {
-			k.r.tb.Fatalf("%s of group %d was given a job of %s, whose groups are %s", k.id.Name, k.group, le.Lane.Tenant, cell.FormatWorkerGroups(shuffleShard))
+		shuffleShard := k.r.state.Tenant(le.Lane.Tenant).Policy.Groups
+		if k.id.Tenant == "" && !k.group.In(shuffleShard) {
+			k.r.tb.Fatalf("%s of group %d was given a job of %s, whose groups are %s",
+				k.id.Name, k.group, le.Lane.Tenant, cell.FormatWorkerGroups(shuffleShard))
 		}
 		k.held = append(k.held, a)
 	}
@@ -139,7 +144,9 @@ func (k *worker) fill() {
 		if a.running || a.outcome != nil {
 			continue
 		}
-		for a.slot = 0; slices.ContainsFunc(k.held, func(o *attempt) bool { return o.running && o.slot == a.slot }); {
+		for a.slot = 0; slices.ContainsFunc(k.held, func(o *attempt) bool {
+			return o.running && o.slot == a.slot
+		}); {
 			a.slot++
 		}
 		if a.slot >= k.slots || !k.alive {
@@ -173,7 +180,10 @@ func (k *worker) begin(a *attempt) {
 func (k *worker) end(a *attempt, kind engine.OutcomeKind) {
 	s := &k.r.starts[a.start]
 	a.running, s.end = false, k.r.now
-	o := &leader.Outcome{JobID: a.leased.JobID, Token: a.leased.Token, Kind: kind, RunTime: max(1, k.r.now.Sub(s.at)), Used: a.plan.used}
+	o := &leader.Outcome{
+		JobID: a.leased.JobID, Token: a.leased.Token, Kind: kind,
+		RunTime: max(1, k.r.now.Sub(s.at)), Used: a.plan.used,
+	}
 	if kind == engine.OutcomeFailure {
 		o.Error = "it failed"
 	}
@@ -246,7 +256,9 @@ func (k *worker) reported(rep *leader.Report) {
 func (k *worker) stop(a *attempt) {
 	a.told = true
 	if !a.running {
-		a.outcome = &leader.Outcome{JobID: a.leased.JobID, Token: a.leased.Token, Kind: engine.OutcomeRelease}
+		a.outcome = &leader.Outcome{
+			JobID: a.leased.JobID, Token: a.leased.Token, Kind: engine.OutcomeRelease,
+		}
 		return
 	}
 	k.r.after(k.stops, rankEnd, func() {
@@ -276,7 +288,9 @@ func (k *worker) drain() {
 	}
 	for _, a := range k.held {
 		if !a.running && a.outcome == nil {
-			a.outcome = &leader.Outcome{JobID: a.leased.JobID, Token: a.leased.Token, Kind: engine.OutcomeRelease}
+			a.outcome = &leader.Outcome{
+				JobID: a.leased.JobID, Token: a.leased.Token, Kind: engine.OutcomeRelease,
+			}
 		}
 	}
 	k.send()

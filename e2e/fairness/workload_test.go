@@ -44,7 +44,8 @@ func drawWorkload(t *rapid.T) *workload {
 		if left < slot/10 || !rapid.Bool().Draw(t, "reserves") {
 			return 0
 		}
-		r := rapid.Int64Range(int64(slot/20), max(int64(slot/20), int64(left)/parts)).Draw(t, "reservation") / 1000 * 1000
+		r := rapid.Int64Range(int64(slot/20), max(int64(slot/20), int64(left)/parts)).Draw(t,
+			"reservation") / 1000 * 1000
 		left -= cell.Rate(r)
 		return cell.Rate(r)
 	}
@@ -52,18 +53,26 @@ func drawWorkload(t *rapid.T) *workload {
 		return rapid.SampledFrom([]cell.Weight{500, 1000, 1000, 2000, 3000}).Draw(t, "weight")
 	}
 	for i := range rapid.IntRange(0, 3).Draw(t, "organizations") {
-		w.orgs = append(w.orgs, tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprintf("org-%d", i)), Weight: weight()})
+		w.orgs = append(w.orgs, tenancy.OrganizationPolicy{
+			Organization: cell.OrganizationID(fmt.Sprintf("org-%d", i)), Weight: weight(),
+		})
 	}
 	below := make([]cell.Rate, len(w.orgs))
 	for i := range rapid.IntRange(2, 7).Draw(t, "tenants") {
-		c := &claimant{policy: tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%d", i)), Weight: weight()}, declares: honest}
+		c := &claimant{
+			policy: tenancy.TenantPolicy{
+				Tenant: cell.TenantID(fmt.Sprintf("tenant-%d", i)), Weight: weight(),
+			},
+			declares: honest,
+		}
 		c.policy.Reservation[w.class.Index()] = reserve(3)
 		if n := rapid.IntRange(-1, len(w.orgs)-1).Draw(t, "of"); n >= 0 {
 			c.policy.Organization = w.orgs[n].Organization
 			below[n] += c.policy.Reservation[w.class.Index()]
 		}
 		if rapid.IntRange(0, 3).Draw(t, "limited") == 0 {
-			c.policy.Limit = c.policy.Reservation[w.class.Index()] + cell.Rate(rapid.Int64Range(200, 3000).Draw(t, "limit"))*1000
+			c.policy.Limit = c.policy.Reservation[w.class.Index()] +
+				cell.Rate(rapid.Int64Range(200, 3000).Draw(t, "limit"))*1000
 		}
 		c.least = time.Duration(rapid.Int64Range(500, 4000).Draw(t, "least")) * time.Microsecond
 		c.most = c.least * time.Duration(rapid.Int64Range(1, 3).Draw(t, "spread"))
@@ -82,7 +91,8 @@ func drawWorkload(t *rapid.T) *workload {
 			o.Reservation[w.class.Index()] = reserve(2)
 		}
 		if rapid.IntRange(0, 3).Draw(t, "limited") == 0 {
-			o.Limit = max(below[i], o.Reservation[w.class.Index()]) + cell.Rate(rapid.Int64Range(200, 3000).Draw(t, "limit"))*1000
+			o.Limit = max(below[i], o.Reservation[w.class.Index()]) +
+				cell.Rate(rapid.Int64Range(200, 3000).Draw(t, "limit"))*1000
 		}
 	}
 	return w
@@ -100,13 +110,15 @@ func (l *workload) plan(t tester) map[cell.TenantID]cell.Rate {
 			demand = allocate.Unlimited
 		}
 		claims = append(claims, allocate.Claim{
-			Name: string(c.policy.Tenant), Organization: string(c.policy.Organization), Demand: demand, Reservation: c.policy.Reservation[i],
-			Limit: c.policy.Limit, Weight: c.policy.Weight,
+			Name: string(c.policy.Tenant), Organization: string(c.policy.Organization),
+			Demand: demand, Reservation: c.policy.Reservation[i], Limit: c.policy.Limit,
+			Weight: c.policy.Weight,
 		})
 	}
 	for _, o := range l.orgs {
 		orgs = append(orgs, allocate.Organization{
-			Name: string(o.Organization), Reservation: o.Reservation[i], Limit: o.Limit, Weight: o.Weight,
+			Name: string(o.Organization), Reservation: o.Reservation[i], Limit: o.Limit,
+			Weight: o.Weight,
 		})
 	}
 	p, err := allocate.Allocate(cell.Rate(l.slots)*slot, claims, orgs)
@@ -158,5 +170,6 @@ func (c *claimant) replace(x *simulation, class cell.Class) {
 func (c *claimant) arrive(x *simulation, class cell.Class) {
 	j := c.job(x, class)
 	x.add(j)
-	x.at(x.now.Add(time.Duration(float64(j.run)*float64(slot)/float64(c.demand))), rankArrive, func() { c.arrive(x, class) })
+	x.at(x.now.Add(time.Duration(float64(j.run)*float64(slot)/float64(c.demand))), rankArrive,
+		func() { c.arrive(x, class) })
 }

@@ -73,7 +73,8 @@ func TestServer(t *testing.T) {
 func TestServerThatEnds(t *testing.T) {
 	s := NewServer(t, Config{Tenants: []string{"acme"}, Policy: "no-such-policy"})
 	s.Launch()
-	if _, err := s.Ready(); !errors.Is(err, ErrEnded) || !strings.Contains(err.Error(), "no-such-policy") {
+	_, err := s.Ready()
+	if !errors.Is(err, ErrEnded) || !strings.Contains(err.Error(), "no-such-policy") {
 		t.Fatalf("got %v, want ErrEnded and the invalid policy's name", err)
 	}
 }

@@ -12,7 +12,8 @@ func TestNetworkCutsAndHeals(t *testing.T) {
 	// A connection that is refused has reached the host; one that is cut off hangs.
 	reaches := func(from, to *Host) bool {
 		cmd := from.Command(exec.CommandContext(t.Context(), "ip", "-V"))
-		cmd.Args = append(cmd.Args[:4], "bash", "-c", "timeout 0.5 bash -c ': > /dev/tcp/"+to.IP+"/9'")
+		cmd.Args = append(cmd.Args[:4], "bash", "-c",
+			"timeout 0.5 bash -c ': > /dev/tcp/"+to.IP+"/9'")
 		err := cmd.Run()
 		exit, ok := err.(*exec.ExitError) //nolint:errorlint // nothing wraps it
 		return ok && exit.ExitCode() == 1

@@ -112,42 +112,74 @@ func TestCheckLayers(t *testing.T) {
 			{Path: "cmd/fairlead", Kind: Wiring},
 		}},
 		"edges of two folders": {
-			rows: []Layer{{Path: "cell/a", Kind: Edge, May: []string{"dataplane/b"}}, {Path: "dataplane/b", Kind: Edge}},
+			rows: []Layer{
+				{Path: "cell/a", Kind: Edge, May: []string{"dataplane/b"}},
+				{Path: "dataplane/b", Kind: Edge},
+			},
 			want: []string{"row cell/a: .*edges of different folders"},
 		},
 		"pure on edge": {
-			rows: []Layer{{Path: "cell", Kind: Pure, May: []string{"cell/b"}}, {Path: "cell/b", Kind: Edge}},
+			rows: []Layer{
+				{Path: "cell", Kind: Pure, May: []string{"cell/b"}}, {Path: "cell/b", Kind: Edge},
+			},
 			want: []string{"pure packages only"},
 		},
 		"pure on wire": {
-			rows: []Layer{{Path: "cell", Kind: Pure, May: []string{"proto/x"}}, {Path: "proto/x", Kind: Wire}},
+			rows: []Layer{
+				{Path: "cell", Kind: Pure, May: []string{"proto/x"}}, {Path: "proto/x", Kind: Wire},
+			},
 			want: []string{"pure packages only"},
 		},
 		"simulator on edge": {
-			rows: []Layer{{Path: "cell/sim", Kind: Simulation, May: []string{"cell/b"}}, {Path: "cell/b", Kind: Edge}},
+			rows: []Layer{
+				{Path: "cell/sim", Kind: Simulation, May: []string{"cell/b"}},
+				{Path: "cell/b", Kind: Edge},
+			},
 			want: []string{"simulator runs pure"},
 		},
 		"up into control": {
-			rows: []Layer{{Path: "cell", Kind: Pure, May: []string{"control/c"}}, {Path: "control/c", Kind: Pure}},
+			rows: []Layer{
+				{Path: "cell", Kind: Pure, May: []string{"control/c"}},
+				{Path: "control/c", Kind: Pure},
+			},
 			want: []string{"up into control"},
 		},
 		"on wiring": {
-			rows: []Layer{{Path: "cell/b", Kind: Edge, May: []string{"cmd/x"}}, {Path: "cmd/...", Kind: Wiring}},
+			rows: []Layer{
+				{Path: "cell/b", Kind: Edge, May: []string{"cmd/x"}},
+				{Path: "cmd/...", Kind: Wiring},
+			},
 			want: []string{"only cmd, e2e and tests"},
 		},
-		"wire on vocabulary": {rows: []Layer{{Path: "cell", Kind: Pure}, {Path: "proto/x", Kind: Wire, May: []string{"cell"}}}},
+		"wire on vocabulary": {
+			rows: []Layer{
+				{Path: "cell", Kind: Pure}, {Path: "proto/x", Kind: Wire, May: []string{"cell"}},
+			},
+		},
 		"wire on edge": {
-			rows: []Layer{{Path: "cell/b", Kind: Edge}, {Path: "proto/x", Kind: Wire, May: []string{"cell/b"}}},
+			rows: []Layer{
+				{Path: "cell/b", Kind: Edge},
+				{Path: "proto/x", Kind: Wire, May: []string{"cell/b"}},
+			},
 			want: []string{"the wire knows the vocabulary only"},
 		},
 		"no such row": {
 			rows: []Layer{{Path: "cell", Kind: Pure, May: []string{"cel/drr"}}},
 			want: []string{"cel/drr, which has no row"},
 		},
-		"two rows":           {rows: []Layer{{Path: "cell", Kind: Pure}, {Path: "cell", Kind: Edge}}, want: []string{"second row"}},
-		"Also without a why": {rows: []Layer{{Path: "cell", Kind: Pure, Also: []string{"os"}}}, want: []string{"needs a Why"}},
+		"two rows": {
+			rows: []Layer{{Path: "cell", Kind: Pure}, {Path: "cell", Kind: Edge}},
+			want: []string{"second row"},
+		},
+		"Also without a why": {
+			rows: []Layer{{Path: "cell", Kind: Pure, Also: []string{"os"}}},
+			want: []string{"needs a Why"},
+		},
 		"cycle": {
-			rows: []Layer{{Path: "cell/a", Kind: Pure, May: []string{"cell/b"}}, {Path: "cell/b", Kind: Pure, May: []string{"cell/a"}}},
+			rows: []Layer{
+				{Path: "cell/a", Kind: Pure, May: []string{"cell/b"}},
+				{Path: "cell/b", Kind: Pure, May: []string{"cell/a"}},
+			},
 			want: []string{"row cell/a: can reach itself", "row cell/b: can reach itself"},
 		},
 	}
@@ -162,37 +194,120 @@ func TestCheckImports(t *testing.T) {
 		imports []string
 		want    []string
 	}{
-		"pure, allowed":            {"cell/sched/a.go", []string{"time", module + "/cell", module + "/cell/sched/drr"}, nil},
-		"pure on os":               {"cell/a.go", []string{"os"}, []string{`cell/a.go:2: .*imports os`}},
-		"pure on sync":             {"cell/engine/a.go", []string{"sync"}, []string{"imports sync"}},
-		"pure on context":          {"migrate/a.go", []string{"context"}, []string{"imports context"}},
-		"pure on net":              {"dataplane/route/a.go", []string{"net"}, []string{"imports net"}},
-		"pure on a library":        {"cell/a.go", []string{"github.com/google/uuid"}, []string{"imports github.com/google/uuid"}},
-		"pure on the wrong pure":   {"cell/sched/drr/a.go", []string{module + "/cell/sched"}, []string{"cell/sched/drr may not import cell/sched"}},
-		"pure test on os":          {"cell/a_test.go", []string{"os"}, nil},
-		"pure test on edge":        {"cell/a_test.go", []string{module + "/cell/cellserver"}, []string{"no pure package"}},
-		"pure test on pure":        {"cell/a_test.go", []string{module + "/cell/engine", module + "/cell"}, nil},
-		"btree in control/state":   {"control/state/a.go", []string{"github.com/google/btree"}, nil},
-		"protowire in the engine":  {"cell/engine/a.go", []string{"google.golang.org/protobuf/encoding/protowire"}, nil},
-		"protowire elsewhere":      {"cell/a.go", []string{"google.golang.org/protobuf/encoding/protowire"}, []string{"protowire"}},
-		"edge on another edge":     {"cell/cellserver/a.go", []string{module + "/dataplane/gateway"}, []string{"may not import dataplane/gateway"}},
-		"edge test on an edge":     {"cell/cellserver/a_test.go", []string{module + "/dataplane/worker"}, nil},
-		"edge on os":               {"cell/cellserver/a.go", []string{"os", "net/http", "sync"}, nil},
-		"edge up into control":     {"dataplane/gateway/a.go", []string{module + "/control/state"}, []string{"may not import control/state"}},
-		"cmd on anything":          {"cmd/fairlead/a.go", []string{module + "/cell/cellserver", module + "/control/consensus"}, nil},
-		"below cmd":                {"cmd/fairlead/dev/a.go", []string{module + "/cell/cellserver"}, nil},
-		"sim on pure":              {"cell/sim/a.go", []string{module + "/cell/sched", "os"}, nil},
-		"sim on edge":              {"cell/sim/a.go", []string{module + "/cell/cellserver"}, []string{"cell/sim may not import"}},
-		"sim's test on edge":       {"cell/sim/a_test.go", []string{module + "/cell/cellserver"}, []string{"no pure package"}},
-		"proof on edge":            {"e2e/crash/a.go", []string{module + "/cell/cellserver"}, nil},
-		"raft by its owner":        {"control/consensus/a.go", []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal"}, nil},
-		"raft elsewhere":           {"cell/cellserver/a.go", []string{"github.com/hashicorp/raft"}, []string{"only control/consensus"}},
-		"raft-boltdb in cmd":       {"cmd/fairlead/a.go", []string{"github.com/hashicorp/raft-boltdb/v2"}, []string{"only control/consensus"}},
-		"raft-wal in a test":       {"e2e/crash/a_test.go", []string{"github.com/hashicorp/raft-wal"}, []string{"only control/consensus"}},
-		"memberlist by its owner":  {"dataplane/gossip/a.go", []string{"github.com/hashicorp/memberlist"}, nil},
-		"memberlist elsewhere":     {"dataplane/gateway/a.go", []string{"github.com/hashicorp/memberlist"}, []string{"only dataplane/gossip"}},
-		"a package without a row":  {"cell/novel/a.go", nil, []string{`cell/novel: .*add \{Path: "cell/novel".* Layers in e2e/lint/layers.go`}},
-		"a folder that is not one": {"internal/x/a.go", nil, []string{"internal/x: packages live below"}},
+		"pure, allowed": {
+			"cell/sched/a.go", []string{"time", module + "/cell", module + "/cell/sched/drr"}, nil,
+		},
+		"pure on os": {
+			"cell/a.go", []string{"os"}, []string{`cell/a.go:2: .*imports os`},
+		},
+		"pure on sync": {
+			"cell/engine/a.go", []string{"sync"}, []string{"imports sync"},
+		},
+		"pure on context": {
+			"migrate/a.go", []string{"context"}, []string{"imports context"},
+		},
+		"pure on net": {
+			"dataplane/route/a.go", []string{"net"}, []string{"imports net"},
+		},
+		"pure on a library": {
+			"cell/a.go",
+			[]string{"github.com/google/uuid"},
+			[]string{"imports github.com/google/uuid"},
+		},
+		"pure on the wrong pure": {
+			"cell/sched/drr/a.go",
+			[]string{module + "/cell/sched"},
+			[]string{"cell/sched/drr may not import cell/sched"},
+		},
+		"pure test on os": {"cell/a_test.go", []string{"os"}, nil},
+		"pure test on edge": {
+			"cell/a_test.go", []string{module + "/cell/cellserver"}, []string{"no pure package"},
+		},
+		"pure test on pure": {
+			"cell/a_test.go", []string{module + "/cell/engine", module + "/cell"}, nil,
+		},
+		"btree in control/state": {
+			"control/state/a.go", []string{"github.com/google/btree"}, nil,
+		},
+		"protowire in the engine": {
+			"cell/engine/a.go", []string{"google.golang.org/protobuf/encoding/protowire"}, nil,
+		},
+		"protowire elsewhere": {
+			"cell/a.go",
+			[]string{"google.golang.org/protobuf/encoding/protowire"},
+			[]string{"protowire"},
+		},
+		"edge on another edge": {
+			"cell/cellserver/a.go",
+			[]string{module + "/dataplane/gateway"},
+			[]string{"may not import dataplane/gateway"},
+		},
+		"edge test on an edge": {
+			"cell/cellserver/a_test.go", []string{module + "/dataplane/worker"}, nil,
+		},
+		"edge on os": {
+			"cell/cellserver/a.go", []string{"os", "net/http", "sync"}, nil,
+		},
+		"edge up into control": {
+			"dataplane/gateway/a.go",
+			[]string{module + "/control/state"},
+			[]string{"may not import control/state"},
+		},
+		"cmd on anything": {
+			"cmd/fairlead/a.go",
+			[]string{module + "/cell/cellserver", module + "/control/consensus"},
+			nil,
+		},
+		"below cmd": {
+			"cmd/fairlead/dev/a.go", []string{module + "/cell/cellserver"}, nil,
+		},
+		"sim on pure": {"cell/sim/a.go", []string{module + "/cell/sched", "os"}, nil},
+		"sim on edge": {
+			"cell/sim/a.go",
+			[]string{module + "/cell/cellserver"},
+			[]string{"cell/sim may not import"},
+		},
+		"sim's test on edge": {
+			"cell/sim/a_test.go",
+			[]string{module + "/cell/cellserver"},
+			[]string{"no pure package"},
+		},
+		"proof on edge": {"e2e/crash/a.go", []string{module + "/cell/cellserver"}, nil},
+		"raft by its owner": {
+			"control/consensus/a.go",
+			[]string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal"},
+			nil,
+		},
+		"raft elsewhere": {
+			"cell/cellserver/a.go",
+			[]string{"github.com/hashicorp/raft"},
+			[]string{"only control/consensus"},
+		},
+		"raft-boltdb in cmd": {
+			"cmd/fairlead/a.go",
+			[]string{"github.com/hashicorp/raft-boltdb/v2"},
+			[]string{"only control/consensus"},
+		},
+		"raft-wal in a test": {
+			"e2e/crash/a_test.go",
+			[]string{"github.com/hashicorp/raft-wal"},
+			[]string{"only control/consensus"},
+		},
+		"memberlist by its owner": {
+			"dataplane/gossip/a.go", []string{"github.com/hashicorp/memberlist"}, nil,
+		},
+		"memberlist elsewhere": {
+			"dataplane/gateway/a.go",
+			[]string{"github.com/hashicorp/memberlist"},
+			[]string{"only dataplane/gossip"},
+		},
+		"a package without a row": {
+			"cell/novel/a.go", nil,
+			[]string{`cell/novel: .*add \{Path: "cell/novel".* Layers in e2e/lint/layers.go`},
+		},
+		"a folder that is not one": {
+			"internal/x/a.go", nil, []string{"internal/x: packages live below"},
+		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -208,7 +323,8 @@ func TestCheckImports(t *testing.T) {
 }
 
 func TestCheckPurity(t *testing.T) {
-	exports, err := LoadExports(t.Context(), ".", "errors", "fmt", "maps", "io", "math/rand/v2", "slices", "sort", "time")
+	exports, err := LoadExports(t.Context(), ".", "errors", "fmt", "maps", "io", "math/rand/v2",
+		"slices", "sort", "time")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,38 +335,57 @@ func TestCheckPurity(t *testing.T) {
 		src  string
 		want []string
 	}{
-		"go":         {"func f() { go f() }", []string{"x.go:9: go statement"}},
-		"select":     {"func f() { select {} }", []string{"select"}},
-		"channel":    {"func f(c chan int) { }", []string{"channel in"}},
-		"send":       {"func f[C chan int](c C) { c <- 1 }", []string{"channel in", "channel send"}},
-		"receive":    {"func f() { var c <-chan int; <-c }", []string{"channel in", "channel receive"}},
+		"go":      {"func f() { go f() }", []string{"x.go:9: go statement"}},
+		"select":  {"func f() { select {} }", []string{"select"}},
+		"channel": {"func f(c chan int) { }", []string{"channel in"}},
+		"send": {
+			"func f[C chan int](c C) { c <- 1 }", []string{"channel in", "channel send"},
+		},
+		"receive": {
+			"func f() { var c <-chan int; <-c }", []string{"channel in", "channel receive"},
+		},
 		"now":        {"func f() time.Time { return time.Now() }", []string{"time.Now"}},
 		"now, value": {"func f() func() time.Time { return time.Now }", []string{"time.Now"}},
-		"since":      {"func f(t time.Time) time.Duration { return time.Since(t) }", []string{"time.Since"}},
-		"timer":      {"func f() { time.NewTimer(1).Stop() }", []string{"time.NewTimer"}},
-		"zone":       {"func f(t time.Time) time.Time { return t.In(time.Local) }", []string{"time.Local"}},
-		"shadow":     {"type c struct{ Now int }\nfunc f(time c) int { return time.Now }", nil},
-		"print":      {"func f() { fmt.Println() }", []string{"fmt.Println"}},
-		"pipe":       {"func f() { io.Pipe() }", []string{"io.Pipe"}},
-		"builtin":    {"func f() { println() }", []string{"println"}},
-		"own print":  {"func println() {}\nfunc f() { println() }", nil},
-		"rand":       {"func f() int { return rand.IntN(3) }", []string{"rand.IntN"}},
-		"seeded":     {"func f(s uint64) int { return rand.New(rand.NewPCG(s, 0)).IntN(3) }", nil},
-		"init":       {"func init() {}", []string{"init: "}},
-		"method":     {"type T int\nfunc (T) init() {}", nil},
-		"global":     {"var table = []int{1}", []string{"package variable table"}},
-		"globals":    {"var a, b int", []string{"variable a", "variable b"}},
-		"sentinel":   {"var ErrX = errors.New(\"x\")\nvar errY = fmt.Errorf(\"y: %w\", ErrX)", nil},
-		"no error":   {"var ErrX = 3\nvar ErrY error", []string{"variable ErrX", "variable ErrY"}},
-		"assertion":  {"type T int\nfunc (T) Error() string { return \"\" }\nvar _ error = T(0)", nil},
-		"linkname":   {"//go:linkname f time.now\nfunc f() {}", []string{"linkname"}},
-		"local var":  {"func f() int { var x int; return x }", nil},
+		"since": {
+			"func f(t time.Time) time.Duration { return time.Since(t) }", []string{"time.Since"},
+		},
+		"timer": {"func f() { time.NewTimer(1).Stop() }", []string{"time.NewTimer"}},
+		"zone": {
+			"func f(t time.Time) time.Time { return t.In(time.Local) }", []string{"time.Local"},
+		},
+		"shadow":    {"type c struct{ Now int }\nfunc f(time c) int { return time.Now }", nil},
+		"print":     {"func f() { fmt.Println() }", []string{"fmt.Println"}},
+		"pipe":      {"func f() { io.Pipe() }", []string{"io.Pipe"}},
+		"builtin":   {"func f() { println() }", []string{"println"}},
+		"own print": {"func println() {}\nfunc f() { println() }", nil},
+		"rand":      {"func f() int { return rand.IntN(3) }", []string{"rand.IntN"}},
+		"seeded":    {"func f(s uint64) int { return rand.New(rand.NewPCG(s, 0)).IntN(3) }", nil},
+		"init":      {"func init() {}", []string{"init: "}},
+		"method":    {"type T int\nfunc (T) init() {}", nil},
+		"global":    {"var table = []int{1}", []string{"package variable table"}},
+		"globals":   {"var a, b int", []string{"variable a", "variable b"}},
+		"sentinel":  {"var ErrX = errors.New(\"x\")\nvar errY = fmt.Errorf(\"y: %w\", ErrX)", nil},
+		"no error":  {"var ErrX = 3\nvar ErrY error", []string{"variable ErrX", "variable ErrY"}},
+		"assertion": {
+			"type T int\nfunc (T) Error() string { return \"\" }\nvar _ error = T(0)", nil,
+		},
+		"linkname":  {"//go:linkname f time.now\nfunc f() {}", []string{"linkname"}},
+		"local var": {"func f() int { var x int; return x }", nil},
 
-		"range":          {"func f(m map[int]int) (s int) { for k := range m { s = k }; return }", []string{"range over a map"}},
-		"range, named":   {"type M map[int]int\nfunc f(m M) (s int) { for _, v := range m { s = v }; return }", []string{"range over a map"}},
-		"range, generic": {"func f[M ~map[int]int](m M) (s int) { for k := range m { s = k }; return }", []string{"range over a map"}},
-		"range, slice":   {"func f(m []int) (s int) { for k := range m { s = k }; return }", nil},
-		"range, count":   {"func f(m map[int]int) (s int) { for range m { s++ }; return }", nil},
+		"range": {
+			"func f(m map[int]int) (s int) { for k := range m { s = k }; return }",
+			[]string{"range over a map"},
+		},
+		"range, named": {
+			"type M map[int]int\nfunc f(m M) (s int) { for _, v := range m { s = v }; return }",
+			[]string{"range over a map"},
+		},
+		"range, generic": {
+			"func f[M ~map[int]int](m M) (s int) { for k := range m { s = k }; return }",
+			[]string{"range over a map"},
+		},
+		"range, slice": {"func f(m []int) (s int) { for k := range m { s = k }; return }", nil},
+		"range, count": {"func f(m map[int]int) (s int) { for range m { s++ }; return }", nil},
 		"range, marked": {
 			"func f(m map[int]int) (s int) {\n// order-free: a sum is commutative.\nfor _, v := range m { s += v }\nreturn }", nil,
 		},
@@ -267,10 +402,12 @@ func TestCheckPurity(t *testing.T) {
 			[]string{"range over a map"},
 		},
 		"range, sorted": {
-			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; slices.Sort(s); return }", nil,
+			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; slices.Sort(s); return }",
+			nil,
 		},
 		"range, sorted by sort": {
-			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; sort.Ints(s); return }", nil,
+			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; sort.Ints(s); return }",
+			nil,
 		},
 		"range, searched": {
 			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; sort.SearchInts(s, 1); return }",
@@ -288,10 +425,18 @@ func TestCheckPurity(t *testing.T) {
 			"func f(m map[int]int) func() int { return func() (s int) { for k := range m { s = k }; return } }",
 			[]string{"range over a map"},
 		},
-		"keys":           {"func f(m map[int]int) []int { return slices.Collect(maps.Keys(m)) }", []string{"maps.Keys"}},
-		"keys, ranged":   {"func f(m map[int]int) (s int) { for k := range maps.Keys(m) { s = k }; return }", []string{"maps.Keys"}},
-		"values, sorted": {"func f(m map[int]int) []int { return slices.Sorted(maps.Values(m)) }", nil},
-		"broken":         {"func f() { undefined() }", []string{"does not compile"}},
+		"keys": {
+			"func f(m map[int]int) []int { return slices.Collect(maps.Keys(m)) }",
+			[]string{"maps.Keys"},
+		},
+		"keys, ranged": {
+			"func f(m map[int]int) (s int) { for k := range maps.Keys(m) { s = k }; return }",
+			[]string{"maps.Keys"},
+		},
+		"values, sorted": {
+			"func f(m map[int]int) []int { return slices.Sorted(maps.Values(m)) }", nil,
+		},
+		"broken": {"func f() { undefined() }", []string{"does not compile"}},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -301,7 +446,10 @@ func TestCheckPurity(t *testing.T) {
 	}
 	t.Run("tests and edges are free", func(t *testing.T) {
 		const src = "package x\nfunc f(c chan int) { go f(c) }"
-		tree := treeOf(t, map[string]string{"cell/cellserver/x.go": src, "cell/sched/drr/x.go": "package drr", "cell/sched/drr/x_test.go": src})
+		tree := treeOf(t, map[string]string{
+			"cell/cellserver/x.go": src, "cell/sched/drr/x.go": "package drr",
+			"cell/sched/drr/x_test.go": src,
+		})
 		expect(t, tree.CheckPurity(Layers(), exports))
 	})
 }
@@ -311,18 +459,60 @@ func TestCheckDocs(t *testing.T) {
 		sources map[string]string
 		want    []string
 	}{
-		"one":       {map[string]string{"cell/a.go": "// Package cell is.\npackage cell", "cell/b.go": "package cell"}, nil},
-		"none":      {map[string]string{"cell/a.go": "package cell"}, []string{"cell: no package doc"}},
-		"two":       {map[string]string{"cell/a.go": "// Package cell is.\npackage cell", "cell/b.go": "// Package cell was.\npackage cell"}, []string{"cell/b.go: a second"}},
-		"detached":  {map[string]string{"cell/a.go": "// Package cell is.\n\npackage cell"}, []string{"no package doc"}},
-		"other":     {map[string]string{"cell/a.go": "// The cell is.\npackage cell"}, []string{`starts "Package cell "`}},
-		"prefix":    {map[string]string{"cell/a.go": "// Package cells are.\npackage cell"}, []string{"starts"}},
-		"command":   {map[string]string{"cmd/fairlead/a.go": "// Command fairlead runs.\npackage main"}, nil},
-		"main":      {map[string]string{"cmd/fairlead/a.go": "// Package main runs.\npackage main"}, []string{`starts "Command fairlead "`}},
-		"generated": {map[string]string{"proto/a.go": "// Code generated by x. DO NOT EDIT.\n\npackage proto"}, nil},
-		"in a test": {map[string]string{"cell/a.go": "package cell", "cell/a_test.go": "// Package cell is.\npackage cell"}, []string{"no package doc"}},
-		"all tests": {map[string]string{"e2e/crash/a_test.go": "// Package crash kills.\npackage crash"}, nil},
-		"external":  {map[string]string{"e2e/crash/a_test.go": "// Package crash kills.\npackage crash_test"}, nil},
+		"one": {
+			map[string]string{
+				"cell/a.go": "// Package cell is.\npackage cell", "cell/b.go": "package cell",
+			},
+			nil,
+		},
+		"none": {
+			map[string]string{"cell/a.go": "package cell"}, []string{"cell: no package doc"},
+		},
+		"two": {
+			map[string]string{
+				"cell/a.go": "// Package cell is.\npackage cell",
+				"cell/b.go": "// Package cell was.\npackage cell",
+			},
+			[]string{"cell/b.go: a second"},
+		},
+		"detached": {
+			map[string]string{"cell/a.go": "// Package cell is.\n\npackage cell"},
+			[]string{"no package doc"},
+		},
+		"other": {
+			map[string]string{"cell/a.go": "// The cell is.\npackage cell"},
+			[]string{`starts "Package cell "`},
+		},
+		"prefix": {
+			map[string]string{"cell/a.go": "// Package cells are.\npackage cell"},
+			[]string{"starts"},
+		},
+		"command": {
+			map[string]string{"cmd/fairlead/a.go": "// Command fairlead runs.\npackage main"}, nil,
+		},
+		"main": {
+			map[string]string{"cmd/fairlead/a.go": "// Package main runs.\npackage main"},
+			[]string{`starts "Command fairlead "`},
+		},
+		"generated": {
+			map[string]string{
+				"proto/a.go": "// Code generated by x. DO NOT EDIT.\n\npackage proto",
+			},
+			nil,
+		},
+		"in a test": {
+			map[string]string{
+				"cell/a.go": "package cell", "cell/a_test.go": "// Package cell is.\npackage cell",
+			},
+			[]string{"no package doc"},
+		},
+		"all tests": {
+			map[string]string{"e2e/crash/a_test.go": "// Package crash kills.\npackage crash"}, nil,
+		},
+		"external": {
+			map[string]string{"e2e/crash/a_test.go": "// Package crash kills.\npackage crash_test"},
+			nil,
+		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) { expect(t, treeOf(t, c.sources).CheckDocs(), c.want...) })
@@ -344,7 +534,8 @@ func TestCheckNames(t *testing.T) {
 		"e2e/helpers/a_test.go": "package helpers_test",
 	})
 	expect(t, tree.CheckNames(),
-		"cell/util: the name", "control/types: the name", "dataplane/cell: cell is also called cell", "e2e/helpers: the name")
+		"cell/util: the name", "control/types: the name",
+		"dataplane/cell: cell is also called cell", "e2e/helpers: the name")
 }
 
 func TestCheckCommands(t *testing.T) {
@@ -364,7 +555,8 @@ func TestCheckSleeps(t *testing.T) {
 		"cell/c_test.go": "package cell\nfunc i(time c) { time.Sleep(1) }",
 		"cell/d_test.go": "package cell\nimport \"time\"\nvar s = time.Sleep",
 	})
-	expect(t, tree.CheckSleeps(), "cell/a_test.go:3: a test sleeps", "cell/b_test.go:3", "cell/d_test.go:3")
+	expect(t, tree.CheckSleeps(), "cell/a_test.go:3: a test sleeps", "cell/b_test.go:3",
+		"cell/d_test.go:3")
 }
 
 // TestCheckSleepsInBubbles separates sleeps in a synctest bubble from sleeps that are real for at
@@ -375,12 +567,30 @@ func TestCheckSleepsInBubbles(t *testing.T) {
 		src  string
 		want []string
 	}{
-		"in a bubble":   {"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { time.Sleep(1) }) }", nil},
-		"beside it":     {"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) {}); time.Sleep(1) }", []string{"a_test.go:3: a test sleeps"}},
-		"named":         {"func TestA(t *testing.T) { synctest.Test(t, inner) }\nfunc inner(t *testing.T) { time.Sleep(1) }", nil},
-		"not synctest":  {"func TestA(t *testing.T) { other.Test(t, func(t *testing.T) { time.Sleep(1) }) }", []string{"a test sleeps"}},
-		"helper":        {"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { one() }) }\nfunc one() { two() }\nfunc two() { time.Sleep(1) }", nil},
-		"method":        {"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { T(1).nap() }) }\ntype T int\nfunc (T) nap() { time.Sleep(1) }", nil},
+		"in a bubble": {
+			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { time.Sleep(1) }) }",
+			nil,
+		},
+		"beside it": {
+			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) {}); time.Sleep(1) }",
+			[]string{"a_test.go:3: a test sleeps"},
+		},
+		"named": {
+			"func TestA(t *testing.T) { synctest.Test(t, inner) }\nfunc inner(t *testing.T) { time.Sleep(1) }",
+			nil,
+		},
+		"not synctest": {
+			"func TestA(t *testing.T) { other.Test(t, func(t *testing.T) { time.Sleep(1) }) }",
+			[]string{"a test sleeps"},
+		},
+		"helper": {
+			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { one() }) }\nfunc one() { two() }\nfunc two() { time.Sleep(1) }",
+			nil,
+		},
+		"method": {
+			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { T(1).nap() }) }\ntype T int\nfunc (T) nap() { time.Sleep(1) }",
+			nil,
+		},
 		"helper unused": {"func one() { time.Sleep(1) }", []string{"a test sleeps"}},
 		"helper of both": {
 			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { one() }) }\nfunc one() { two() }\nfunc two() { time.Sleep(1) }\n" +
@@ -389,13 +599,16 @@ func TestCheckSleepsInBubbles(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			expect(t, treeOf(t, map[string]string{"cell/a_test.go": header + c.src}).CheckSleeps(), c.want...)
+			expect(t, treeOf(t, map[string]string{"cell/a_test.go": header + c.src}).CheckSleeps(),
+				c.want...)
 		})
 	}
 }
 
 func TestCheckFunctionLength(t *testing.T) {
-	body := func(lines int) string { return "package cell\nfunc f() {" + strings.Repeat("\n", lines-1) + "}" }
+	body := func(lines int) string {
+		return "package cell\nfunc f() {" + strings.Repeat("\n", lines-1) + "}"
+	}
 	tree := treeOf(t, map[string]string{
 		"cell/a.go":      body(functionLinesMax),
 		"cell/b.go":      body(functionLinesMax + 1),
@@ -422,8 +635,11 @@ func TestCheckText(t *testing.T) {
 		name, text string
 		want       []string
 	}{
-		"clean":        {"README.md", "See https://go.dev and /var/lib/fairlead.\n", nil},
-		"proxy":        {"Makefile", "all:\n\tGOPROXY=https://proxy.golang" + ".org\n", []string{"Makefile:2: names the host"}},
+		"clean": {"README.md", "See https://go.dev and /var/lib/fairlead.\n", nil},
+		"proxy": {
+			"Makefile", "all:\n\tGOPROXY=https://proxy.golang" + ".org\n",
+			[]string{"Makefile:2: names the host"},
+		},
 		"sums":         {"a.go", "// sum.golang" + ".org", []string{"host"}},
 		"debian":       {"Dockerfile", "deb http://deb.debian" + ".org", []string{"host"}},
 		"path":         {"a.md", "in /ro" + "ot/src", []string{"a.md:1: names a path"}},
@@ -437,7 +653,9 @@ func TestCheckText(t *testing.T) {
 		"binary":       {"a.bin", "\x00/ro" + "ot/", nil},
 	}
 	for name, c := range cases {
-		t.Run(name, func(t *testing.T) { expect(t, checkText(wordRules(), c.name, []byte(c.text)), c.want...) })
+		t.Run(name, func(t *testing.T) {
+			expect(t, checkText(wordRules(), c.name, []byte(c.text)), c.want...)
+		})
 	}
 }
 
@@ -464,7 +682,10 @@ func TestCheckWords(t *testing.T) {
 
 func TestLoadSkipsFilesThatGoIgnores(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range []string{"cell/a.go", "cell/testdata/b.go", ".tools/c.go", "_old/d.go", "nested/e.go", "nested/go.mod"} {
+	for _, name := range []string{
+		"cell/a.go", "cell/testdata/b.go", ".tools/c.go", "_old/d.go", "nested/e.go",
+		"nested/go.mod",
+	} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -476,7 +697,8 @@ func TestLoadSkipsFilesThatGoIgnores(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(tree.Packages) != 1 || tree.Packages[0].Dir != "cell" || len(tree.Packages[0].Files) != 1 {
+	if len(tree.Packages) != 1 || tree.Packages[0].Dir != "cell" ||
+		len(tree.Packages[0].Files) != 1 {
 		t.Fatalf("packages = %+v, want cell with one file", tree.Packages)
 	}
 	if _, err := Root(dir); err == nil {

@@ -20,7 +20,8 @@ func TestSDKModulesHaveNoImportCycles(t *testing.T) {
 		var visit func(path []string, name string)
 		visit = func(path []string, name string) {
 			if i := slices.Index(path, name); i >= 0 {
-				t.Errorf("import cycle in %s: %s -> %s", files, strings.Join(path[i:], " -> "), name)
+				t.Errorf("import cycle in %s: %s -> %s",
+					files, strings.Join(path[i:], " -> "), name)
 			}
 			if visited[name] {
 				return

@@ -19,7 +19,8 @@ func TestSecurityNamesEveryFuzzTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	listed, dir := map[string]bool{}, ""
-	for _, test := range namedTest.FindAllStringSubmatch(readText(t, root, "e2e/lint/security.md"), -1) {
+	for _, test := range namedTest.FindAllStringSubmatch(readText(t, root, "e2e/lint/security.md"),
+		-1) {
 		dir = cmp.Or(test[1], dir)
 		listed[dir+"."+test[2]] = true
 	}

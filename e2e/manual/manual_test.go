@@ -20,7 +20,8 @@ func TestMatches(t *testing.T) {
 		{"sample", "acme waited 20 ms and moved", true},
 		{"sample", "acme waited 20 ms and failed", false},
 	} {
-		all, _ := manual.Examples("page", block("run", "")+block(tc.mark, "acme waited 1.5s ... moved"))
+		all, _ := manual.Examples("page",
+			block("run", "")+block(tc.mark, "acme waited 1.5s ... moved"))
 		if got := all[0].Matches(tc.printed); got != tc.want {
 			t.Errorf("%s matches %q: got %v", tc.mark, tc.printed, got)
 		}

@@ -23,8 +23,9 @@ type driver struct {
 // config shortens the migration's waits.
 func config() migrate.Config {
 	return migrate.Config{
-		ReadyTime: 100 * time.Millisecond, LookEvery: 200 * time.Millisecond, FenceDelay: 300 * time.Millisecond, WipeDelay: time.Second,
-		ShadowMax: time.Second, WindowTime: time.Second, StallTime: time.Hour, UnreachableMax: 10 * time.Second,
+		ReadyTime: 100 * time.Millisecond, LookEvery: 200 * time.Millisecond,
+		FenceDelay: 300 * time.Millisecond, WipeDelay: time.Second, ShadowMax: time.Second,
+		WindowTime: time.Second, StallTime: time.Hour, UnreachableMax: 10 * time.Second,
 	}.WithDefaults()
 }
 
@@ -73,13 +74,16 @@ func (d *driver) do(e migrate.Effect) {
 	case migrate.Look:
 		d.readLanes(e.Cell)
 	case migrate.Prove:
-		if _, err := w.call(e.Cell, &engine.ProveFact{Tenant: tenant, Move: move, Token: 1}); err == nil {
+		_, err := w.call(e.Cell, &engine.ProveFact{Tenant: tenant, Move: move, Token: 1})
+		if err == nil {
 			d.seen(e.Cell).Proved = r.Attempt
 		}
 	case migrate.Stage:
 		t, _ := w.control.View().Tenant(tenant)
 		_, policy, _, _ := r.Policies(t.Policy)
-		_, _ = w.call(r.Target, &engine.StageFact{Lane: lane(e.Class), Policy: policy, Move: move, Epoch: e.Epoch})
+		_, _ = w.call(r.Target, &engine.StageFact{
+			Lane: lane(e.Class), Policy: policy, Move: move, Epoch: e.Epoch,
+		})
 		d.readLanes(r.Target)
 	case migrate.Track:
 		_, _ = w.call(e.Cell, &engine.TrackFact{Lane: lane(e.Class), Move: move, Off: e.Off})
@@ -87,14 +91,18 @@ func (d *driver) do(e migrate.Effect) {
 	case migrate.Copy:
 		d.copy(e, lane(e.Class))
 	case migrate.SetMode:
-		_, _ = w.call(e.Cell, &engine.ModeFact{Lane: lane(e.Class), Mode: e.Mode, Epoch: e.Epoch, Move: move, Share: e.Share})
+		_, _ = w.call(e.Cell, &engine.ModeFact{
+			Lane: lane(e.Class), Mode: e.Mode, Epoch: e.Epoch, Move: move, Share: e.Share,
+		})
 		d.readLanes(e.Cell)
 	case migrate.Digest:
 		for !w.cells[e.Cell].state.AdvanceDigest(lane(e.Class), 1000) {
 		}
 		d.readLanes(e.Cell)
 	case migrate.Wipe:
-		_, _ = w.call(e.Cell, &engine.WipeFact{Lane: lane(e.Class), Move: move, Max: 1 + w.r.IntN(20)})
+		_, _ = w.call(e.Cell, &engine.WipeFact{
+			Lane: lane(e.Class), Move: move, Max: 1 + w.r.IntN(20),
+		})
 		d.readLanes(e.Cell)
 	case migrate.Wait:
 	default:
@@ -120,14 +128,17 @@ func (d *driver) copy(e migrate.Copy, lane cell.Lane) {
 		if err != nil {
 			break
 		}
-		_, err = w.call(e.To, &engine.ImportFact{Lane: lane, Move: d.record.Move(), Begin: begin, End: next, Records: records.Bytes})
+		_, err = w.call(e.To, &engine.ImportFact{
+			Lane: lane, Move: d.record.Move(), Begin: begin, End: next, Records: records.Bytes,
+		})
 		if err != nil || next == begin {
 			break
 		}
 		if x := compare(from.state, to.state, lane, next); x.Known {
 			w.compared++
 			if x.From != x.To {
-				w.t.Fatalf("%v has %x at %s and %x at %s, as of change %d", lane, x.From, e.From, x.To, e.To, x.Change)
+				w.t.Fatalf("%v has %x at %s and %x at %s, as of change %d",
+					lane, x.From, e.From, x.To, e.To, x.Change)
 			}
 			compared = x
 		}
@@ -192,8 +203,9 @@ func seenOf(st *engine.State, l, other *engine.Lane) migrate.LaneSeen {
 	live, bytes := l.Live()
 	ended, _ := l.Finished()
 	seen := migrate.LaneSeen{
-		Known: true, Mode: l.Mode, Epoch: l.Epoch, Move: l.Move, Fence: l.Fence, Tracked: l.Tracked, Change: l.Change,
-		Cursor: migrate.Cursor(l.Cursor), Records: live + ended + l.Keys(), Charged: l.Charged, Jobs: live, Ready: l.Count(engine.Ready), Bytes: bytes,
+		Known: true, Mode: l.Mode, Epoch: l.Epoch, Move: l.Move, Fence: l.Fence, Tracked: l.Tracked,
+		Change: l.Change, Cursor: migrate.Cursor(l.Cursor), Records: live + ended + l.Keys(),
+		Charged: l.Charged, Jobs: live, Ready: l.Count(engine.Ready), Bytes: bytes,
 		Submitted: l.Submitted, Granted: l.Granted,
 	}
 	if digest, ok := st.Digest(l.ID); ok {
@@ -203,7 +215,8 @@ func seenOf(st *engine.State, l, other *engine.Lane) migrate.LaneSeen {
 		seen.LagKnown = true
 		seen.SeedLeft, seen.ChangesLeft = st.ExportLeft(l.ID, other.Cursor)
 		seen.LagRecords = seen.SeedLeft + seen.ChangesLeft
-		if _, _, _, err := st.Export(l.ID, other.Cursor, 1, 1); errors.Is(err, engine.ErrCursorLost) {
+		_, _, _, err := st.Export(l.ID, other.Cursor, 1, 1)
+		if errors.Is(err, engine.ErrCursorLost) {
 			seen.Broken = true
 		}
 	}

@@ -57,7 +57,8 @@ func (w *simulation) settle() {
 		}
 	}
 	m, _ := w.control.View().MigrationOf(tenant)
-	w.t.Fatalf("the migration is stuck: %v, held %q, lanes %+v\nnext: %+v\nseen: %+v", m.State, m.Held, m.Lanes,
+	w.t.Fatalf("the migration is stuck: %v, held %q, lanes %+v\nnext: %+v\nseen: %+v",
+		m.State, m.Held, m.Lanes,
 		migrate.Next(m.Record, w.drivers[0].observed, w.now, config()), w.drivers[0].observed)
 }
 
@@ -80,18 +81,21 @@ func (w *simulation) checkFinalState() {
 		}
 		for j := range st.Jobs {
 			if home := homes[j.Lane.ID.Class.Index()]; home.Cell != id {
-				w.t.Fatalf("cell %s still has job %v of %v, whose home is %s", id, j.ID, j.Lane.ID, home.Cell)
+				w.t.Fatalf("cell %s still has job %v of %v, whose home is %s",
+					id, j.ID, j.Lane.ID, home.Cell)
 			}
 		}
 		// While the classes are in two cells both refill, so the sum may exceed the maximum until
 		// the scheduler caps it. It must not double.
 		if t := st.Tenant(tenant); t != nil && t.Account.Credit > creditMax+creditMax/10 {
-			w.t.Fatalf("cell %s gives the tenant credit of %d, of at most %d", id, t.Account.Credit, creditMax)
+			w.t.Fatalf("cell %s gives the tenant credit of %d, of at most %d",
+				id, t.Account.Credit, creditMax)
 		}
 	}
 	for _, c := range cell.Classes() {
 		home := homes[c.Index()]
-		if l := w.cells[home.Cell].state.Lane(cell.Lane{Tenant: tenant, Class: c}); l == nil || l.Mode != cell.ModeOpen {
+		l := w.cells[home.Cell].state.Lane(cell.Lane{Tenant: tenant, Class: c})
+		if l == nil || l.Mode != cell.ModeOpen {
 			w.t.Fatalf("%v is not open in its home cell %s: %+v", c, home.Cell, l)
 		}
 	}

@@ -77,8 +77,10 @@ type lease struct {
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	t.Helper()
 	w := &simulation{
-		t: t, r: rand.New(rand.NewPCG(seed, 7)), now: cell.Instant(1_800_000_000 * time.Second.Nanoseconds()), control: state.New(),
-		cells: map[cell.ID]*node{}, names: []cell.ID{"a", "b"}, acked: map[ackKey]cell.JobID{}, body: map[ackKey]byte{}, won: map[cell.JobID]int{}, faults: true,
+		t: t, r: rand.New(rand.NewPCG(seed, 7)),
+		now: cell.Instant(1_800_000_000 * time.Second.Nanoseconds()), control: state.New(),
+		cells: map[cell.ID]*node{}, names: []cell.ID{"a", "b"}, acked: map[ackKey]cell.JobID{},
+		body: map[ackKey]byte{}, won: map[cell.JobID]int{}, faults: true,
 	}
 	for _, id := range w.names {
 		st, err := engine.New(engine.DefaultLimits())
@@ -88,7 +90,9 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 		w.cells[id] = &node{id: id, state: st}
 		w.must(command.CreateCell{Cell: id, Kind: placement.KindPooled, Replicas: 1, Time: w.now})
 		c, _ := w.control.View().Cell(id)
-		w.must(command.SetCellVoters{Cell: id, Voters: []command.Replica{{Name: "v"}}, Generation: c.Generation, Time: w.now})
+		w.must(command.SetCellVoters{
+			Cell: id, Voters: []command.Replica{{Name: "v"}}, Generation: c.Generation, Time: w.now,
+		})
 	}
 	w.must(command.CreateTenant{
 		Tenant: tenant, Time: w.now,
@@ -127,7 +131,8 @@ func (w *simulation) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
 	n.index++
 	results := n.state.Apply(n.index, &engine.Entry{Time: w.now, Facts: facts}).Results
 	for i, r := range results {
-		if f, ok := facts[i].(*engine.OutcomeFact); ok && r.Err == nil && !r.Duplicate && r.State.Ended() {
+		f, ok := facts[i].(*engine.OutcomeFact)
+		if ok && r.Err == nil && !r.Duplicate && r.State.Ended() {
 			w.won[f.ID]++
 			if w.won[f.ID] > 1 {
 				w.t.Fatalf("job %v ended twice, the second time in %s", f.ID, id)
@@ -230,7 +235,10 @@ func (w *simulation) submit() {
 	}
 	f := &engine.SubmitFact{
 		ID: id, Tenant: tenant, Class: c, BodyHash: [16]byte{body}, Epoch: home.Epoch,
-		Spec: engine.Spec{Operation: operation, Key: k.key, Retention: time.Hour, Retry: engine.Retry{AttemptsMax: 5}},
+		Spec: engine.Spec{
+			Operation: operation, Key: k.key, Retention: time.Hour,
+			Retry: engine.Retry{AttemptsMax: 5},
+		},
 	}
 	if w.one(5) {
 		f.Spec.NotBefore = w.now.Add(time.Duration(w.r.IntN(5000)) * time.Millisecond)
@@ -263,7 +271,8 @@ func (w *simulation) grant() {
 	}
 	var ready *engine.Job
 	for j := range n.state.Jobs {
-		if j.State == engine.Ready && j.Lane.Mode == cell.ModeOpen && (ready == nil || j.Seq < ready.Seq) {
+		if j.State == engine.Ready && j.Lane.Mode == cell.ModeOpen &&
+			(ready == nil || j.Seq < ready.Seq) {
 			ready = j
 		}
 	}
@@ -272,7 +281,8 @@ func (w *simulation) grant() {
 	}
 	job, c := ready.ID, ready.Lane.ID.Class
 	r := w.apply(id, &engine.GrantFact{ID: job, Lease: engine.Lease{
-		Token: engine.Token{Nonce: w.r.Uint64()}, Session: "s", Channel: engine.ChannelLease, Sequence: 1, Duration: time.Minute, Charged: 3,
+		Token: engine.Token{Nonce: w.r.Uint64()}, Session: "s", Channel: engine.ChannelLease,
+		Sequence: 1, Duration: time.Minute, Charged: 3,
 	}})[0]
 	if r.Err != nil {
 		w.t.Fatalf("grant of a ready job in an open lane: %v", r.Err)
@@ -292,16 +302,20 @@ func (w *simulation) report() {
 	if w.cells[home.Cell] == nil {
 		return
 	}
-	f := &engine.OutcomeFact{ID: l.job, Token: l.token, Kind: engine.OutcomeSuccess, Charged: 3, Epoch: home.Epoch}
+	f := &engine.OutcomeFact{
+		ID: l.job, Token: l.token, Kind: engine.OutcomeSuccess, Charged: 3, Epoch: home.Epoch,
+	}
 	if w.one(6) {
 		f.Kind = engine.OutcomeFailure
 	}
 	r, err := w.call(home.Cell, f)
-	if err != nil || errors.Is(r.Err, engine.ErrLaneMoving) || errors.Is(r.Err, engine.ErrLaneMoved) || errors.Is(r.Err, engine.ErrLaneBehind) {
+	if err != nil || errors.Is(r.Err, engine.ErrLaneMoving) ||
+		errors.Is(r.Err, engine.ErrLaneMoved) || errors.Is(r.Err, engine.ErrLaneBehind) {
 		w.refresh(g)
 		return // it is repeated
 	}
-	if errors.Is(r.Err, engine.ErrTenantUnknown) || errors.Is(r.Err, engine.ErrJobUnknown) && w.leases[i].tries < 200 {
+	if errors.Is(r.Err, engine.ErrTenantUnknown) ||
+		errors.Is(r.Err, engine.ErrJobUnknown) && w.leases[i].tries < 200 {
 		w.leases[i].tries++
 		w.refresh(g)
 		return
@@ -320,10 +334,14 @@ func (w *simulation) start() {
 		target = w.names[1]
 	}
 	w.moves++
-	options := migrate.Options{CanaryJobs: 1, CanaryTime: time.Second, PauseMax: 2 * time.Second, RollbackWindow: 20 * time.Second, BytesPerSecond: 1 << 20}
+	options := migrate.Options{
+		CanaryJobs: 1, CanaryTime: time.Second, PauseMax: 2 * time.Second,
+		RollbackWindow: 20 * time.Second, BytesPerSecond: 1 << 20,
+	}
 	w.must(command.StartMigration{
-		ID: cell.MigrationID(fmt.Sprintf("m%d", w.moves)), Tenant: tenant, Source: homes[0].Cell, Target: target, Reason: "operator", Actor: "test",
-		Options: options.WithDefaults(), Order: [2]cell.Class{cell.ClassBatch, cell.ClassInteractive},
+		ID: cell.MigrationID(fmt.Sprintf("m%d", w.moves)), Tenant: tenant, Source: homes[0].Cell,
+		Target: target, Reason: "operator", Actor: "test", Options: options.WithDefaults(),
+		Order:  [2]cell.Class{cell.ClassBatch, cell.ClassInteractive},
 		Expect: [2]cell.Epoch{homes[0].Epoch, homes[1].Epoch}, Time: w.now,
 	})
 }
@@ -335,7 +353,8 @@ func (w *simulation) operate() {
 		return
 	}
 	kinds := []migrate.Kind{
-		migrate.EventAbort, migrate.EventReverse, migrate.EventComplete, migrate.EventHold, migrate.EventResume, migrate.EventResume,
+		migrate.EventAbort, migrate.EventReverse, migrate.EventComplete, migrate.EventHold,
+		migrate.EventResume, migrate.EventResume,
 	}
 	k := kinds[w.r.IntN(len(kinds))]
 	r := w.propose(command.AdvanceMigration{ID: m.ID, Expect: m.Generation, Event: migrate.Event{

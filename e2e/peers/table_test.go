@@ -15,7 +15,9 @@ func TestCells(t *testing.T) {
 	}{
 		"at the bound": {[]key{a}, ratioAtLeast(2), "a 10|2.00 (0.50..3.00)|>= 2 x|met"},
 		"below it":     {[]key{a}, ratioAtLeast(3), "a 10|2.00 (0.50..3.00)|>= 3 x|MISSED"},
-		"best peer":    {[]key{a, absent, b}, ratioAtMost(4), "b 5|5.00 (5.00..5.00)|<= 4 x|MISSED"},
+		"best peer": {
+			[]key{a, absent, b}, ratioAtMost(4), "b 5|5.00 (5.00..5.00)|<= 4 x|MISSED",
+		},
 		"missing peer": {[]key{absent}, ratioAtMost(1), "-|-|<= 1 x|not measured"},
 		"absolute":     {[]key{a}, atMost(19), "a 10|2.00 (0.50..3.00)|<= 19|MISSED"},
 		"no aim":       {nil, aim{}, "-|-|-|-"},

@@ -39,7 +39,8 @@ func writeAPI(p *page) {
 		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
 		p.must(err)
 		if method, ok := found.(protoreflect.MethodDescriptor); ok {
-			services[shortName(method.Parent())] = append(services[shortName(method.Parent())], method)
+			services[shortName(method.Parent())] = append(services[shortName(method.Parent())],
+				method)
 		}
 	}
 	names := slices.Sorted(maps.Keys(services))
@@ -76,7 +77,8 @@ func shortName(d protoreflect.Descriptor) string {
 func (a api) use(d protoreflect.Descriptor) string {
 	for queue := []protoreflect.Descriptor{d}; len(queue) > 0; queue = queue[1:] {
 		next := queue[0]
-		if !strings.HasPrefix(string(next.FullName()), apiPackage) || a.types[shortName(next)] != nil {
+		if !strings.HasPrefix(string(next.FullName()), apiPackage) ||
+			a.types[shortName(next)] != nil {
 			continue
 		}
 		a.types[shortName(next)] = next
@@ -180,7 +182,8 @@ func (a api) readComments(schema string) {
 		scope := scopes[len(scopes)-1]
 		if found := declaration.FindStringSubmatch(line); found != nil {
 			name := scope + "." + found[2] + found[3]
-			a.comments[name], scope = strings.Join(comment, "\n"), strings.TrimPrefix(name, apiPackage)
+			a.comments[name] = strings.Join(comment, "\n")
+			scope = strings.TrimPrefix(name, apiPackage)
 		}
 		comment = nil
 		if strings.HasSuffix(line, "{") {

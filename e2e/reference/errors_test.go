@@ -61,15 +61,16 @@ func serverSource(p *page) string {
 	for _, dir := range []string{
 		"cell", "cmd", "control", "dataplane", "migrate", "proto/ordering", "proto/rejection",
 	} {
-		p.must(fs.WalkDir(os.DirFS(checkout), dir, func(file string, _ fs.DirEntry, err error) error {
-			if file == "cell/sim" {
-				return fs.SkipDir
-			}
-			if strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go") {
-				all.WriteString(p.read(file))
-			}
-			return err
-		}))
+		p.must(fs.WalkDir(os.DirFS(checkout), dir,
+			func(file string, _ fs.DirEntry, err error) error {
+				if file == "cell/sim" {
+					return fs.SkipDir
+				}
+				if strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go") {
+					all.WriteString(p.read(file))
+				}
+				return err
+			}))
 	}
 	return all.String()
 }

@@ -40,7 +40,8 @@ func writeConfiguration(p *page) {
 		name := defaults.Type().FieldByIndex(key.Index).Name
 		comment := comments[owner+"."+name]
 		if !strings.HasPrefix(comment, name+" ") {
-			p.Errorf("%s: %s.%s needs a doc comment that starts with its name", key.Path, owner, name)
+			p.Errorf("%s: %s.%s needs a doc comment that starts with its name",
+				key.Path, owner, name)
 		}
 		value := code(setting.Text(defaults.FieldByIndex(key.Index)))
 		if key.Path == "worker.slots" {

@@ -174,18 +174,24 @@ func outboxRowHasTheJob(r *rig, _ *featureWorker) {
 			Operation: "echo", JSON: "1", Sequence: "order-7", KeepLog: true,
 			Webhook: testWebhook("http://127.0.0.1/"),
 		},
-		{Operation: "echo", JSON: "1", UniqueKey: "order-7", UniquePolicy: "replace", Delay: 5, DelayMax: 60},
+		{
+			Operation: "echo", JSON: "1", UniqueKey: "order-7", UniquePolicy: "replace",
+			Delay: 5, DelayMax: 60,
+		},
 	} {
 		must(r, json.Unmarshal([]byte(r.do(request{Do: "outbox", Jobs: []job{j}})[0].Text), &row))
 		must(r, protojson.Unmarshal([]byte(row[4]), options))
 		hook := options.GetCallback()
 		got := job{
-			Operation: row[2], JSON: row[3], Sequence: options.GetSequence(), KeepLog: options.GetKeepLog(),
-			UniqueKey: options.GetUniqueKey(), Delay: options.GetDelay().AsDuration().Seconds(),
+			Operation: row[2], JSON: row[3], Sequence: options.GetSequence(),
+			KeepLog: options.GetKeepLog(), UniqueKey: options.GetUniqueKey(),
+			Delay:    options.GetDelay().AsDuration().Seconds(),
 			DelayMax: options.GetDelayMax().AsDuration().Seconds(),
 		}
 		if hook != nil {
-			got.Webhook = []string{hook.GetUrl(), hook.GetSecret(), hook.GetSecondSecret(), hook.GetAuthorization()}
+			got.Webhook = []string{
+				hook.GetUrl(), hook.GetSecret(), hook.GetSecondSecret(), hook.GetAuthorization(),
+			}
 		}
 		if options.GetUniquePolicy() == fairleadv1.UniquePolicy_UNIQUE_POLICY_REPLACE {
 			got.UniquePolicy = "replace"
@@ -197,7 +203,10 @@ func outboxRowHasTheJob(r *rig, _ *featureWorker) {
 // scheduleIsDeclared updates a paused schedule. Its end is a day on which the clocks change.
 func scheduleIsDeclared(r *rig, _ *featureWorker) {
 	_, err := r.witness.CreateSchedule(r.Context(),
-		client.Schedule{ID: "nightly", Cron: "0 2 * * *", Job: client.Job{Operation: "old", Class: defined.Class}})
+		client.Schedule{
+			ID: "nightly", Cron: "0 2 * * *",
+			Job: client.Job{Operation: "old", Class: defined.Class},
+		})
 	must(r, err)
 	_, err = r.witness.PauseSchedule(r.Context(), "nightly")
 	must(r, err)
@@ -213,7 +222,8 @@ func scheduleIsDeclared(r *rig, _ *featureWorker) {
 	fired := job{Operation: "context", Sequence: "größe", Labels: map[string]string{
 		"fairlead.fire-time": scheduleEnd.Format(time.RFC3339),
 	}}
-	equal(r, "what the handler saw", r.reaches(r.submitDirectly(fired), "succeeded").GetResult().GetJson(),
+	equal(r, "what the handler saw",
+		r.reaches(r.submitDirectly(fired), "succeeded").GetResult().GetJson(),
 		fmt.Sprintf(`["größe",%d]`, scheduleEnd.Unix()))
 }
 
@@ -262,7 +272,8 @@ func probesAnswer(r *rig, w *featureWorker) {
 func (w *featureWorker) awaitProbe(r *rig, path string, status int) {
 	r.Helper()
 	harness.Eventually(r, patience, fmt.Sprint(path, " answers ", status), func() bool {
-		req, err := http.NewRequestWithContext(r.Context(), http.MethodGet, "http://"+w.health+path, nil)
+		req, err := http.NewRequestWithContext(r.Context(), http.MethodGet,
+			"http://"+w.health+path, nil)
 		must(r, err)
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {

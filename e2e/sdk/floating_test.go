@@ -19,8 +19,9 @@ func TestFloatingWorkerServesTwoCells(t *testing.T) {
 			t.Parallel()
 			cluster := harness.StartCluster(t, harness.ClusterConfig{
 				Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1},
-				Tenants: []string{"a", "b"}, Placed: map[string]string{"a": "cell-a", "b": "cell-b"},
-				Env: []string{"FAIRLEAD_AGENT_FLEET_INTERVAL=1s"},
+				Tenants: []string{"a", "b"},
+				Placed:  map[string]string{"a": "cell-a", "b": "cell-b"},
+				Env:     []string{"FAIRLEAD_AGENT_FLEET_INTERVAL=1s"},
 			})
 			start := func(key string, req request) *driver {
 				req.Addr, req.Token = cluster.Addr(), string(cluster.ClientConfig(key).Token)
@@ -28,7 +29,8 @@ func TestFloatingWorkerServesTwoCells(t *testing.T) {
 				return startDriver(t, language, req)
 			}
 			submit := func(tenant string, jobs ...job) []string {
-				return accepted(t, len(jobs), start(tenant, request{Do: "submit", Jobs: jobs}).finish())
+				return accepted(t, len(jobs),
+					start(tenant, request{Do: "submit", Jobs: jobs}).finish())
 			}
 			succeed := func(tenant string, ids []string) {
 				for _, e := range start(tenant, request{Do: "wait_all", IDs: ids}).finish() {

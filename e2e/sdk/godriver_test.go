@@ -159,7 +159,9 @@ func emitAttempts(ctx context.Context, c *client.Client, id string) error {
 	attempts, err := c.Attempts(ctx, id)
 	for _, a := range attempts {
 		outcome := strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "ATTEMPT_OUTCOME_"))
-		emit(event{State: outcome, Message: a.GetError(), Text: a.GetLog(), Truncated: a.GetLogTruncated()})
+		emit(event{
+			State: outcome, Message: a.GetError(), Text: a.GetLog(), Truncated: a.GetLogTruncated(),
+		})
 	}
 	return err
 }
@@ -261,8 +263,8 @@ func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
 	w, err := worker.New(worker.Config{
 		HealthListen: settings.HealthListen, Middleware: []worker.Middleware{announce},
 		OnFailure: failureHook,
-		Client:    settings.Client, Cell: req.Cell, Slots: req.Slots, LeaseDuration: seconds(req.Lease),
-		DrainTimeout: seconds(req.Drain), StopGrace: patience,
+		Client:    settings.Client, Cell: req.Cell, Slots: req.Slots,
+		LeaseDuration: seconds(req.Lease), DrainTimeout: seconds(req.Drain), StopGrace: patience,
 		StopAtLeaseEnd: req.StopAtLeaseEnd, TimeoutGrace: seconds(req.TimeoutGrace),
 	}, r)
 	if err != nil {
@@ -362,7 +364,8 @@ func (req request) parent(ctx context.Context, j *worker.Job[any]) error {
 		return err
 	}
 	defer c.Close()
-	_, err = c.Submit(ctx, j.Child(client.Job{Operation: "attempt", IdempotencyKey: "child-of-" + j.ID}))
+	_, err = c.Submit(ctx,
+		j.Child(client.Job{Operation: "attempt", IdempotencyKey: "child-of-" + j.ID}))
 	if err == nil && !j.LastAttempt {
 		err = errors.New("once more")
 	}

@@ -72,7 +72,9 @@ func webhookIsVerified(r *rig, _ *featureWorker) {
 	}))
 	defer receiver.Close()
 	hook := testWebhook(receiver.URL)
-	id := r.submit(job{Operation: "attempt", Labels: map[string]string{"city": "東京"}, Webhook: hook})[0]
+	id := r.submit(job{
+		Operation: "attempt", Labels: map[string]string{"city": "東京"}, Webhook: hook,
+	})[0]
 	var p post
 	select {
 	case p = <-posts:
@@ -91,7 +93,8 @@ func webhookIsVerified(r *rig, _ *featureWorker) {
 	equal(r, "a changed body", verify(changed, hook[1], hook[2]), event{State: "invalid"})
 
 	old := http.Header{}
-	webhook.Sign(old, []byte(hook[1]), "job_1", time.Now().Add(-2*webhook.Tolerance), []byte(p.Body))
+	webhook.Sign(old, []byte(hook[1]), "job_1",
+		time.Now().Add(-2*webhook.Tolerance), []byte(p.Body))
 	for name := range old {
 		p.Headers[name] = old.Get(name)
 	}

@@ -25,12 +25,14 @@ func logsAreKept(r *rig, _ *featureWorker) {
 	for i, state := range []string{"failed", "failed", "succeeded", "succeeded", "succeeded"} {
 		r.reaches(ids[i], state)
 		a, flood, kept := r.lastAttempt(ids[i]), i == 1, i < 4
-		if a.State != state || a.Truncated != flood || strings.Contains(a.Text, "größe 7") != kept ||
+		if a.State != state || a.Truncated != flood ||
+			strings.Contains(a.Text, "größe 7") != kept ||
 			strings.Contains(a.Text, "from a library") ||
 			strings.Contains(a.Message, "out of paper") != (state == "failed") {
 			r.Errorf("job %d: %+v", i, a)
 		}
-		if n := len(a.Text); flood && (n < 7<<10 || n > 8<<10 || strings.ContainsRune(a.Text, utf8.RuneError)) {
+		n := len(a.Text)
+		if flood && (n < 7<<10 || n > 8<<10 || strings.ContainsRune(a.Text, utf8.RuneError)) {
 			r.Errorf("the end of the log has %d bytes: %.40q", n, a.Text)
 		}
 	}

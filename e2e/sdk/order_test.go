@@ -57,7 +57,8 @@ func sequencesKeepTheirOrder(r *rig) {
 		}
 	})
 	const many, few = 1700, 8
-	r.wantOrder(accepted(r, many, r.do(request{Do: "batch", Addr: addr, Jobs: inSequences(many, "a", "b")})))
+	r.wantOrder(accepted(r, many,
+		r.do(request{Do: "batch", Addr: addr, Jobs: inSequences(many, "a", "b")})))
 	ids := accepted(r, few, r.do(request{Do: "submit", Addr: addr, Jobs: inSequences(few, "c")}))
 	if r.language == "asyncio" || r.language == "typescript" { // threads make their calls in any order
 		r.wantOrder(ids)

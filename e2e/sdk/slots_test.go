@@ -69,7 +69,9 @@ func startFaultyWorker(r *rig, slots int) *faultyWorker {
 			"FAIRLEAD_DEV_DIR": r.server.Dir(), "FAIRLEAD_WORKER_HEALTH_LISTEN": health,
 		},
 	})
-	return &faultyWorker{featureWorker: &featureWorker{driver: d, health: health}, r: r, slots: slots}
+	return &faultyWorker{
+		featureWorker: &featureWorker{driver: d, health: health}, r: r, slots: slots,
+	}
 }
 
 func (w *faultyWorker) free() int { return w.slots - len(w.occupied) }

@@ -41,7 +41,9 @@ func (p *relay) start(r *rig) string {
 	upstream := httputil.NewSingleHostReverseProxy(target)
 	upstream.Transport, upstream.FlushInterval = transport, -1
 	upstream.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(
+		w http.ResponseWriter, req *http.Request,
+	) {
 		switch req.URL.Path {
 		case rpc.WorkerServiceReportProcedure:
 			p.plainReports.Add(1)
@@ -211,7 +213,8 @@ func TestWorkerStream(t *testing.T) {
 			}
 			done := r.countIn(name, fairleadv1.JobState_JOB_STATE_SUCCEEDED)
 			equal(t, "jobs that succeeded", done, len(w.runs))
-			equal(t, "jobs that wait", r.countIn(name, fairleadv1.JobState_JOB_STATE_READY), jobs+500-done)
+			equal(t, "jobs that wait",
+				r.countIn(name, fairleadv1.JobState_JOB_STATE_READY), jobs+500-done)
 			equal(t, "refused outcomes", w.Stats().Refused, 0)
 		})
 	}

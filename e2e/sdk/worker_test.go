@@ -76,7 +76,8 @@ func cancellationReachesTheHandler(r *rig) {
 	var heard atomic.Bool
 	addr := r.proxy(func(c call) *answer {
 		report := &fairleadv1.ReportRequest{}
-		if c.procedure == "Report" && c.decode(c.body, report) == nil && len(report.GetOutcomes()) > 0 {
+		if c.procedure == "Report" && c.decode(c.body, report) == nil &&
+			len(report.GetOutcomes()) > 0 {
 			heard.Store(true)
 		}
 		return c.forward()

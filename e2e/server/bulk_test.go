@@ -41,7 +41,9 @@ func fill(tb testing.TB, c *client.Client, n int) {
 	}
 }
 
-func command(tb testing.TB, s *harness.Server, stdout *strings.Builder, args ...string) *harness.Process {
+func command(
+	tb testing.TB, s *harness.Server, stdout *strings.Builder, args ...string,
+) *harness.Process {
 	tb.Helper()
 	args = append(args, "--dev-dir", s.Dir(), "--as", "acme")
 	cmd := exec.CommandContext(tb.Context(), harness.Binary(tb), args...)
@@ -58,7 +60,8 @@ func TestBulkSurvivesKills(t *testing.T) {
 	s.Start()
 	c := s.Client("acme")
 	fill(t, c, jobs)
-	cancel := command(t, s, &strings.Builder{}, "job", "cancel", "--all", "--state", "ready", "--yes")
+	cancel := command(t, s, &strings.Builder{}, "job", "cancel", "--all",
+		"--state", "ready", "--yes")
 	var b *pb.Bulk
 	progress := func(what string) {
 		t.Helper()
@@ -86,7 +89,9 @@ func TestBulkSurvivesKills(t *testing.T) {
 	if err != nil || code != 0 || !strings.Contains(said.String(), "600 of 600 cancelled") {
 		t.Fatalf("exit code %d, %v:\n%s", code, err, said.String())
 	}
-	n, err := c.Count(t.Context(), client.Filter{States: []pb.JobState{pb.JobState_JOB_STATE_CANCELLED}})
+	n, err := c.Count(t.Context(), client.Filter{
+		States: []pb.JobState{pb.JobState_JOB_STATE_CANCELLED},
+	})
 	if err != nil || n != jobs {
 		t.Errorf("%d jobs are cancelled, %v", n, err)
 	}
@@ -154,7 +159,8 @@ func BenchmarkBulkCancel(b *testing.B) {
 		half := time.Duration(jobs) * time.Second / 20_000
 		without := alone(half)
 		began := time.Now()
-		cancel := command(b, s, &strings.Builder{}, "job", "cancel", "--all", "--label", "run=7", "--yes")
+		cancel := command(b, s, &strings.Builder{}, "job", "cancel", "--all",
+			"--label", "run=7", "--yes")
 		with := submitUntil(b, globex, func() bool { return !cancel.Running() })
 		took := time.Since(began)
 		if code, err := cancel.Wait(patience); code != 0 || err != nil {

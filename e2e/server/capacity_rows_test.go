@@ -30,12 +30,23 @@ func TestRows(t *testing.T) {
 		works   bool
 		env     []string
 	}{
-		{"2,000,000 small jobs", 0, 2_000_000, false, []string{"FAIRLEAD_DEV_LIMITS_BACKLOG_JOBS_MAX=200000"}},
-		{"65,000 of 64 KiB", 64 << 10, 65_000, false, []string{"FAIRLEAD_DEV_LIMITS_BACKLOG_BYTES_MAX=384MiB"}},
-		{"keyed jobs that end", 0, 8_000_000, true, []string{"FAIRLEAD_DEV_LIMITS_KEY_RECORDS_MAX=200000"}},
+		{
+			"2,000,000 small jobs", 0, 2_000_000, false,
+			[]string{"FAIRLEAD_DEV_LIMITS_BACKLOG_JOBS_MAX=200000"},
+		},
+		{
+			"65,000 of 64 KiB", 64 << 10, 65_000, false,
+			[]string{"FAIRLEAD_DEV_LIMITS_BACKLOG_BYTES_MAX=384MiB"},
+		},
+		{
+			"keyed jobs that end", 0, 8_000_000, true,
+			[]string{"FAIRLEAD_DEV_LIMITS_KEY_RECORDS_MAX=200000"},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: c.env})
+			s := harness.NewServer(t, harness.Config{
+				Tenants: []string{"flood", "quiet"}, Env: c.env,
+			})
 			s.Start()
 			ctx, stop := context.WithTimeout(t.Context(), lasts)
 			defer stop()
@@ -50,9 +61,12 @@ func TestRows(t *testing.T) {
 				wg.Go(func() {
 					jobs := make([]client.Job, min(500, 1<<20/(c.payload+1)))
 					for i := range jobs {
-						jobs[i] = client.Job{Operation: "op", Class: cell.ClassBatch, Retention: time.Second}
+						jobs[i] = client.Job{
+							Operation: "op", Class: cell.ClassBatch, Retention: time.Second,
+						}
 						if c.payload > 0 {
-							jobs[i].Payload = client.Bytes("application/octet-stream", make([]byte, c.payload))
+							jobs[i].Payload = client.Bytes("application/octet-stream",
+								make([]byte, c.payload))
 						}
 					}
 					for ctx.Err() == nil && taken.Load() < c.jobs {
@@ -72,14 +86,16 @@ func TestRows(t *testing.T) {
 			for ctx.Err() == nil {
 				began := time.Now()
 				if _, err := quiet.Submit(t.Context(), client.Job{Operation: "op"}); err != nil {
-					t.Errorf("after %d jobs of the flood another tenant is refused: %v", taken.Load(), err)
+					t.Errorf("after %d jobs of the flood another tenant is refused: %v",
+						taken.Load(), err)
 					break
 				}
 				took = append(took, time.Since(began))
 				harness.Pause(t, 20*time.Millisecond)
 			}
 			slices.Sort(took)
-			t.Logf("%d jobs taken, %d refused; %d of another, median %v, p99 %v; up to %d MiB", taken.Load(), refused.Load(),
+			t.Logf("%d jobs taken, %d refused; %d of another, median %v, p99 %v; up to %d MiB",
+				taken.Load(), refused.Load(),
 				len(took), took[len(took)/2], took[len(took)*99/100], peak(t, s)/mib)
 		})
 	}
@@ -94,7 +110,8 @@ func work(ctx context.Context, t *testing.T, s *harness.Server, wg *sync.WaitGro
 	}); err != nil {
 		t.Fatal(err)
 	}
-	w, err := worker.New(worker.Config{Client: s.ClientConfig("worker"), Slots: 500, Prefetch: 500}, registry)
+	w, err := worker.New(worker.Config{Client: s.ClientConfig("worker"), Slots: 500, Prefetch: 500},
+		registry)
 	if err != nil {
 		t.Fatal(err)
 	}

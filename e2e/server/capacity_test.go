@@ -58,7 +58,8 @@ func TestFlood(t *testing.T) {
 				t.Errorf("%d jobs are ready, of %d", ready, taken+2*quietJobs)
 			}
 			if used := peak(t, s); used > budget*11/10 {
-				t.Errorf("after a restart the process used %d MiB of a budget of %d MiB", used/mib, budget/mib)
+				t.Errorf("after a restart the process used %d MiB of a budget of %d MiB",
+					used/mib, budget/mib)
 			}
 		})
 	}
@@ -68,15 +69,20 @@ func TestFlood(t *testing.T) {
 // workers have drained it.
 func TestLessMemory(t *testing.T) {
 	testenv.NeedFull(t, "it fills and empties a cell of 512 MiB")
-	s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(budget)}})
+	s := harness.NewServer(t, harness.Config{
+		Tenants: []string{"flood", "quiet"}, Env: []string{memoryEnv(budget)},
+	})
 	s.Start()
 	taken := fillCell(t, s, make([]byte, 1000), 500) // larger payloads would stay on disk
 	s.Kill()
 	s.SetEnv(memoryEnv(budget / 2))
 	s.Start()
-	job := client.Job{Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10))}
+	job := client.Job{
+		Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10)),
+	}
 	results, err := s.Client("quiet").SubmitBatch(t.Context(), []client.Job{job})
-	if e := (*client.Error)(nil); err != nil || !errors.As(results[0].Err, &e) || e.Scope != string(cell.ScopeCell) {
+	e := (*client.Error)(nil)
+	if err != nil || !errors.As(results[0].Err, &e) || e.Scope != string(cell.ScopeCell) {
 		t.Fatalf("a cell that holds too much answers %v, %v", results, err)
 	}
 
@@ -131,7 +137,9 @@ func serves(t *testing.T, s *harness.Server) {
 	t.Helper()
 	jobs := make([]client.Job, quietJobs)
 	for i := range jobs {
-		jobs[i] = client.Job{Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10))}
+		jobs[i] = client.Job{
+			Operation: "op", Payload: client.Bytes("application/octet-stream", make([]byte, 4<<10)),
+		}
 	}
 	results, err := s.Client("quiet").SubmitBatch(t.Context(), jobs)
 	if err != nil {

@@ -40,7 +40,8 @@ func gather(tb testing.TB, server *harness.Server, n int) *crowd {
 	keys := fairleadv1connect.NewKeyServiceClient(admin.HTTP, admin.URL, admin.Options...)
 	began := time.Now()
 	c.each(func(i int) error {
-		_, err := tenants.CreateTenant(tb.Context(), &fairleadv1.CreateTenantRequest{Id: crowdName(i)})
+		_, err := tenants.CreateTenant(tb.Context(),
+			&fairleadv1.CreateTenantRequest{Id: crowdName(i)})
 		return err
 	})
 	created := time.Now()
@@ -51,7 +52,8 @@ func gather(tb testing.TB, server *harness.Server, n int) *crowd {
 		c.secrets[i] = client.Token(answer.GetSecret())
 		return err
 	})
-	tb.Logf("%d tenants created in %v, a key for each in %v", n, created.Sub(began), time.Since(created))
+	tb.Logf("%d tenants created in %v, a key for each in %v",
+		n, created.Sub(began), time.Since(created))
 	return c
 }
 
@@ -84,7 +86,9 @@ func (c *crowd) submit(job func(i int) *fairleadv1.JobSpec) {
 	c.tb.Helper()
 	began := time.Now()
 	c.each(func(i int) error {
-		conn, err := client.Dial(client.Config{Addr: c.server.Addr(), Token: c.secrets[i], HTTPClient: c.http})
+		conn, err := client.Dial(client.Config{
+			Addr: c.server.Addr(), Token: c.secrets[i], HTTPClient: c.http,
+		})
 		if err != nil {
 			return err
 		}
@@ -117,5 +121,8 @@ func (c *crowd) ready() {
 }
 
 func (c *crowd) spec() *fairleadv1.JobSpec {
-	return &fairleadv1.JobSpec{Operation: operation, Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: "0"}}}
+	return &fairleadv1.JobSpec{
+		Operation: operation,
+		Payload:   &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: "0"}},
+	}
 }

@@ -267,7 +267,8 @@ func (t *tenant) drip(ctx context.Context) {
 	jobs := fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	t.together(ctx, singles, func(ctx context.Context) error {
 		_, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
-			Operation: unoffered, Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: smallPayload}},
+			Operation: unoffered,
+			Payload:   &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: smallPayload}},
 		}})
 		if err == nil {
 			t.taken.Add(1)

@@ -57,7 +57,9 @@ func (q *quietTenants) submit(ctx context.Context, warm, length time.Duration) {
 	began := time.Now()
 	for _, c := range q.clients {
 		wg.Go(func() {
-			gap := func() time.Duration { return time.Duration(rand.ExpFloat64() * float64(quietGap)) }
+			gap := func() time.Duration {
+				return time.Duration(rand.ExpFloat64() * float64(quietGap))
+			}
 			for at := gap(); at < warm+length; at += gap() {
 				if client.Pause(ctx, time.Until(began.Add(at))) != nil {
 					return

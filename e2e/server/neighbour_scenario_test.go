@@ -20,7 +20,9 @@ type scenario struct {
 	flood  int           // jobs that the noisy tenant submits at once
 	period time.Duration // between two jobs of a quiet tenant
 	length time.Duration // how long the quiet tenants go on
-	crowd  int           // further tenants, each with a job that cannot run: delayed, or of an operation that no worker offers
+	// further tenants, each with a job that cannot run: delayed, or of an operation that no worker
+	// offers
+	crowd int
 }
 
 const (
@@ -64,7 +66,10 @@ type stage struct {
 func newStage(tb testing.TB, policy string) *stage {
 	tb.Helper()
 	s := &stage{
-		tb: tb, server: harness.NewServer(tb, harness.Config{Tenants: names(), Policy: policyFile(tb, policy)}),
+		tb: tb,
+		server: harness.NewServer(tb, harness.Config{
+			Tenants: names(), Policy: policyFile(tb, policy),
+		}),
 		clients: map[string]*client.Client{}, arrived: make(chan struct{}),
 	}
 	s.server.Start()
@@ -79,7 +84,8 @@ func newStage(tb testing.TB, policy string) *stage {
 func policyFile(tb testing.TB, policy string) string {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), "policy.yaml")
-	text := "policy: " + policy + "\nclasses: {interactive: {lend_after: 0s}, batch: {lend_after: 0s}}\n"
+	text := "policy: " + policy +
+		"\nclasses: {interactive: {lend_after: 0s}, batch: {lend_after: 0s}}\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		tb.Fatal(err)
 	}
@@ -90,7 +96,10 @@ func policyFile(tb testing.TB, policy string) string {
 func (s *stage) startWorker() {
 	s.tb.Helper()
 	cfg := s.server.ClientConfig("worker")
-	args := workerArgs{Addr: cfg.Addr, Token: string(cfg.Token), Slots: slots, Prefetch: prefetch, Profile: os.Getenv("FAIRLEAD_PROFILE")}
+	args := workerArgs{
+		Addr: cfg.Addr, Token: string(cfg.Token), Slots: slots, Prefetch: prefetch,
+		Profile: os.Getenv("FAIRLEAD_PROFILE"),
+	}
 	s.worker = harness.Spawn(s.tb, workerRole, args, func(line []byte) {
 		var x execution
 		if err := json.Unmarshal(line, &x); err != nil {
@@ -118,7 +127,9 @@ func (s *stage) warmUp() {
 // submit submits one job.
 func (s *stage) submit(tenant string, n int) submission {
 	sub := submission{tenant: tenant, n: n, at: time.Now()}
-	got, err := s.clients[tenant].Submit(s.tb.Context(), client.Job{Operation: operation, Payload: client.JSON(n)})
+	got, err := s.clients[tenant].Submit(s.tb.Context(), client.Job{
+		Operation: operation, Payload: client.JSON(n),
+	})
 	if err != nil {
 		s.tb.Errorf("submitting for %s: %v", tenant, err)
 	}
@@ -217,9 +228,11 @@ func (s *stage) quietTenants(began time.Time, sc scenario) []submission {
 type figures struct {
 	p50, p95, p99, max time.Duration // quiet tenants' waits
 	later              time.Duration // p95 of those submitted after the whole flood had been accepted
-	busy               float64       // share of the slots' time that handlers ran, while there was a flood and quiet tenants submitted
-	rate               float64       // jobs per second, meanwhile
-	jobs               int           // of quiet tenants
+	// share of the slots' time that handlers ran, while there was a flood and quiet tenants
+	// submitted
+	busy float64
+	rate float64 // jobs per second, meanwhile
+	jobs int     // of quiet tenants
 }
 
 // figures computes the results. Slot usage counts from the flood's first job to the end of the
@@ -273,7 +286,10 @@ func (s *stage) figures(subs []submission, window time.Time) figures {
 		f.later = quantile(later, 95)
 	}
 	f.jobs = len(waits)
-	f.p50, f.p95, f.p99, f.max = quantile(waits, 50), quantile(waits, 95), quantile(waits, 99), waits[len(waits)-1]
+	f.p50 = quantile(waits, 50)
+	f.p95 = quantile(waits, 95)
+	f.p99 = quantile(waits, 99)
+	f.max = waits[len(waits)-1]
 	return f
 }
 

@@ -16,7 +16,10 @@ func anHour() *durationpb.Duration { return durationpb.New(time.Hour) }
 // full is the benchmark's scenario. The flood needs all slots for 12.5 s, and the quiet tenants
 // need 3 % of them for 8 s.
 func full(policy string, crowd int) scenario {
-	return scenario{policy: policy, flood: 20_000, period: 400 * time.Millisecond, length: 8 * time.Second, crowd: crowd}
+	return scenario{
+		policy: policy, flood: 20_000, period: 400 * time.Millisecond,
+		length: 8 * time.Second, crowd: crowd,
+	}
 }
 
 // crowdSize is the number of additional tenants in the scenarios with many tenants.
@@ -61,7 +64,10 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 		tries     = 3
 	)
 	small := func(policy string) scenario {
-		return scenario{policy: policy, flood: 2_000, period: 400 * time.Millisecond, length: 1200 * time.Millisecond}
+		return scenario{
+			policy: policy, flood: 2_000, period: 400 * time.Millisecond,
+			length: 1200 * time.Millisecond,
+		}
 	}
 	fifo := run(t, small("fifo"))
 	t.Logf("fifo:     %v", fifo)
@@ -76,10 +82,12 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 			continue
 		}
 		if better && ours.busy < busyMin {
-			t.Logf("the machine is too busy to judge %v: slots were busy %.0f %% of their time", ours.p95, 100*ours.busy)
+			t.Logf("the machine is too busy to judge %v: slots were busy %.0f %% of their time",
+				ours.p95, 100*ours.busy)
 			return
 		}
-		t.Fatalf("the quiet tenants' p95 wait is %v, and %v under FIFO: want at most %v, and %d times better", ours.p95, fifo.p95, waitMax, betterMin)
+		t.Fatalf("the quiet tenants' p95 wait is %v, and %v under FIFO: want at most %v, and %d times better",
+			ours.p95, fifo.p95, waitMax, betterMin)
 	}
 }
 

@@ -70,12 +70,17 @@ func runWorkerRole(ctx context.Context, text json.RawMessage) (err error) {
 		end := start.Add(time.Since(start))
 		mu.Lock()
 		defer mu.Unlock()
-		done = append(done, execution{Tenant: job.Tenant, N: job.Args, Start: start.UnixNano(), End: end.UnixNano()})
+		done = append(done, execution{
+			Tenant: job.Tenant, N: job.Args, Start: start.UnixNano(), End: end.UnixNano(),
+		})
 		return nil
 	})
 	w, err := worker.New(worker.Config{
-		Client: client.Config{Addr: args.Addr, Token: client.Token(args.Token)}, Slots: args.Slots, Prefetch: args.Prefetch,
-		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Client: client.Config{Addr: args.Addr, Token: client.Token(args.Token)}, Slots: args.Slots,
+		Prefetch: args.Prefetch,
+		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{
+			Level: slog.LevelWarn,
+		})),
 	}, reg)
 	if err != nil {
 		return err
@@ -84,7 +89,8 @@ func runWorkerRole(ctx context.Context, text json.RawMessage) (err error) {
 		return err
 	}
 	st := w.Stats()
-	fmt.Fprintf(os.Stderr, "%d leased in %d Lease and %d Report calls\n", st.Leased, st.LeaseCalls, st.ReportCalls)
+	fmt.Fprintf(os.Stderr, "%d leased in %d Lease and %d Report calls\n",
+		st.Leased, st.LeaseCalls, st.ReportCalls)
 	out := bufio.NewWriter(os.Stdout)
 	lines = json.NewEncoder(out)
 	for _, x := range done {

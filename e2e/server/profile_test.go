@@ -28,7 +28,9 @@ func runProfiledServer(ctx context.Context, text json.RawMessage) error {
 	}
 	cfg := agent.DefaultConfig(args.Dir, args.Listen)
 	cfg.SampleTenants = args.Tenants
-	cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{
+		Level: slog.LevelWarn,
+	}))
 	policy, faults := agentconfig.Dev{Policy: args.Policy}.ReadPolicy()
 	if len(faults) > 0 {
 		return errors.Join(&setting.FaultsError{Faults: faults}, stop())

@@ -46,7 +46,8 @@ func BenchmarkSearch(b *testing.B) {
 			began := time.Now()
 			resp, err := all.SearchJobs(b.Context(), &pb.SearchJobsRequest{Filter: filters[i]})
 			if err != nil || len(resp.GetGaps()) > 0 || (len(resp.GetJobs()) == 100) != (i == 0) {
-				b.Errorf("%v: %d jobs, %v, %v", filters[i], len(resp.GetJobs()), resp.GetGaps(), err)
+				b.Errorf("%v: %d jobs, %v, %v",
+					filters[i], len(resp.GetJobs()), resp.GetGaps(), err)
 			}
 			took[i] = append(took[i], time.Since(began))
 		}
@@ -96,7 +97,9 @@ func fillForSearch(b *testing.B, s *harness.Server, tenants []string, jobs int) 
 				for first := 0; first < jobs/len(tenants); first += 500 {
 					batch := make([]client.Job, min(500, jobs/len(tenants)-first))
 					for i := range batch {
-						batch[i] = client.Job{Operation: "waits", IdempotencyKey: fmt.Sprint("order-", first+i)}
+						batch[i] = client.Job{
+							Operation: "waits", IdempotencyKey: fmt.Sprint("order-", first+i),
+						}
 						if i%4 == 0 {
 							batch[i].Operation = "fails"
 						}
@@ -124,7 +127,8 @@ func fillForSearch(b *testing.B, s *harness.Server, tenants []string, jobs int) 
 		report := &pb.ReportRequest{Session: "s"}
 		for _, l := range resp.GetLeases() {
 			failed++
-			text := fmt.Sprintf("POST https://api.example.com/v1/charges/%d: connection refused", failed)
+			text := fmt.Sprintf("POST https://api.example.com/v1/charges/%d: connection refused",
+				failed)
 			report.Outcomes = append(report.Outcomes, &pb.Outcome{
 				JobId: l.GetJobId(), Token: l.GetToken(),
 				Result: &pb.Outcome_Failure{Failure: &pb.Failure{Error: text, Fatal: true}},

@@ -29,7 +29,8 @@ func (w *world) newCell(name string) *pb.CreateCellRequest {
 	if w.whales {
 		req.Capacity.Compute = 15
 	}
-	if w.whales && name != cellNames[0] || w.has(spares) && !w.has(cellLoss) && name == cellNames[2] {
+	if w.whales && name != cellNames[0] ||
+		w.has(spares) && !w.has(cellLoss) && name == cellNames[2] {
 		req.Kind = pb.CellKind_CELL_KIND_DEDICATED
 	}
 	return req
@@ -124,7 +125,9 @@ func (o operator) checkLoopRecords(whales int) {
 	counts := map[string]int{}
 	audit, _ := o.insist(&pb.ListAuditRequest{PageSize: 500}).(*pb.ListAuditResponse)
 	for _, r := range audit.GetRecords() {
-		for _, word := range []string{"reason=whale claims_spare", "reason=return", "the tenant is in"} {
+		for _, word := range []string{
+			"reason=whale claims_spare", "reason=return", "the tenant is in",
+		} {
 			if r.GetActor() == "control" && strings.Contains(r.GetDetail(), word) &&
 				strings.Contains(r.GetDetail(), "why=") {
 				counts[word]++
@@ -144,8 +147,8 @@ func (o operator) checkLoopRecords(whales int) {
 	}
 }
 
-// An organization has a backlog in three cells, each of which could exceed its limit alone. One cell
-// is cut off from the control plane, whose leader is then killed.
+// An organization has a backlog in three cells, each of which could exceed its limit alone. One
+// cell is cut off from the control plane, whose leader is then killed.
 func TestOrganizationLimitHoldsAcrossCells(t *testing.T) {
 	t.Parallel()
 	const (
@@ -184,7 +187,8 @@ func TestOrganizationLimitHoldsAcrossCells(t *testing.T) {
 		pause(o.alive, time.Until(began.Add(period)))
 		after := total()
 		used := float64(before.GetJobs()-after.GetJobs()) * jobTime.Seconds() / time.Since(began).Seconds()
-		if used > 1.05*limit || used < 0.9*limit || after.GetTenants() != 3 || after.GetLimit() > 1.001*limit {
+		if used > 1.05*limit || used < 0.9*limit || after.GetTenants() != 3 ||
+			after.GetLimit() > 1.001*limit {
 			o.fail(goal, "it used %.3f of %v slots: %v", used, limit, after)
 		}
 		o.insist(&pb.UpdateOrganizationRequest{Id: "giant", Limit: new(0.0)})
@@ -195,7 +199,9 @@ func TestTenantLargerThanAnyCell(t *testing.T) {
 	t.Parallel()
 	runScriptIn(t, scenario{seed: 1, plain: true}, func(o operator) {
 		id := tenantIDs[initialTenants]
-		_, err := o.call(&pb.CreateTenantRequest{Id: id, Placement: &pb.PlacementRules{ComputeMin: 500}})
+		_, err := o.call(&pb.CreateTenantRequest{
+			Id: id, Placement: &pb.PlacementRules{ComputeMin: 500},
+		})
 		if connect.CodeOf(err) != connect.CodeFailedPrecondition ||
 			!strings.Contains(err.Error(), "several tenants of one organization") {
 			o.fail("the error explains the way out", "%v", err)

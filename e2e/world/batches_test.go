@@ -49,7 +49,8 @@ func (m *model) checkJoin(in cell.ID, f *engine.SubmitFact, j *engine.Job) {
 	running := false
 	if k.Parent != nil {
 		parent := m.cells[in].Job(k.Parent.Job)
-		running = parent != nil && parent.State == engine.Leased && parent.Lease.Token == k.Parent.Token
+		running = parent != nil && parent.State == engine.Leased &&
+			parent.Lease.Token == k.Parent.Token
 	}
 	if b.Finished != 0 || b.CancelledAt != 0 || !running && (b.Closed != 0 || k.Parent != nil) {
 		m.fail("only its running jobs add to a closed batch", "%s added %v to %+v", in, j.ID, b)

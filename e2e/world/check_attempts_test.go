@@ -55,7 +55,8 @@ func (m *model) checkHistory(known *job, j *engine.Job) {
 func (w *world) checkLogs(req *pb.GetJobRequest, j *pb.Job) {
 	for _, a := range j.GetAttempts() {
 		expected := a.GetLogBytes() > 0 ||
-			a.GetOutcome() == pb.AttemptOutcome_ATTEMPT_OUTCOME_FAILED && a.GetWorker() != "" && !a.GetLogDropped()
+			a.GetOutcome() == pb.AttemptOutcome_ATTEMPT_OUTCOME_FAILED && a.GetWorker() != "" &&
+				!a.GetLogDropped()
 		own := strings.HasSuffix(a.GetLog(), fmt.Sprintf("%s/%d", j.GetId(), a.GetNumber()))
 		if own != (expected && req.GetIncludeLogs()) || !own && a.GetLog() != "" {
 			w.fail("a failed attempt has its own log", "%s has %v", j.GetId(), a)

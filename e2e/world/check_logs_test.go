@@ -72,7 +72,8 @@ func (m *model) track(j *engine.Job) *job {
 
 func (m *model) updateJob(in cell.ID, known *job, j *engine.Job) {
 	if known.state.Ended() && known.state != j.State && !known.gone && known.tenant.deleted == 0 {
-		m.fail("no job finishes twice", "%v was %v, and is %v in %s", j.ID, known.state, j.State, in)
+		m.fail("no job finishes twice", "%v was %v, and is %v in %s",
+			j.ID, known.state, j.State, in)
 	}
 	m.checkHistory(known, j)
 	known.state, known.gone = j.State, known.tenant.deleted != 0
@@ -84,7 +85,8 @@ func (m *model) checkAdmission(known *job, j *engine.Job) {
 	if t.deleted != 0 {
 		return
 	}
-	if l, key := &t.lanes[known.lane.Class.Index()], j.Spec.Key; key != "" && j.Spec.KeyWindow == 0 {
+	l, key := &t.lanes[known.lane.Class.Index()], j.Spec.Key
+	if key != "" && j.Spec.KeyWindow == 0 {
 		if first, ok := l.keys[key]; ok {
 			m.fail("an idempotency key makes one job",
 				"%q of %v made %v and %v", key, known.lane, first, j.ID)
@@ -177,7 +179,8 @@ func (m *model) checkDisks() {
 		}
 		for _, marker := range m.erasedMarkers() {
 			if m.nodes[name].disk.contains(marker) {
-				m.fail("a deleted tenant leaves nothing behind", "the log of %s contains %s", name, marker)
+				m.fail("a deleted tenant leaves nothing behind",
+					"the log of %s contains %s", name, marker)
 			}
 		}
 		m.checkReplay(cell.ID(name), &m.nodes[name].disk)

@@ -15,10 +15,12 @@ import (
 func (s *step) addOrdering(j *pb.JobSpec) {
 	// A retry can put a dependency behind its dependent, and an operation without a worker blocks
 	// its sequence. Both need an operator to cancel a job.
-	if s.sometimes(sequences, 40) && j.GetAfter() == nil && j.GetOperation() != misspelledOperation {
+	if s.sometimes(sequences, 40) && j.GetAfter() == nil &&
+		j.GetOperation() != misspelledOperation {
 		j.Sequence = pick(s, "ledger", "ledger", "audit")
 	}
-	if s.sometimes(sequences, 20) && j.GetAfter() == nil && j.GetBatchId() == "" && j.GetCallback() == nil {
+	if s.sometimes(sequences, 20) && j.GetAfter() == nil && j.GetBatchId() == "" &&
+		j.GetCallback() == nil {
 		j.UniqueKey, j.UniquePolicy = "reindex", pb.UniquePolicy(s.IntN(3))
 		if j.GetUniquePolicy() == pb.UniquePolicy_UNIQUE_POLICY_REPLACE && j.GetDelay() != nil {
 			j.DelayMax = durationpb.New(2 * j.GetDelay().AsDuration())
@@ -40,10 +42,12 @@ func (m *model) checkOrder(in cell.ID, s *engine.State, f engine.Fact, known *jo
 	case *engine.SubmitFact, *engine.RetryFact:
 		if o.Sequence != "" || o.Unique != "" {
 			known.sequence = o.Sequence
-			l.ordered = append(slices.DeleteFunc(l.ordered, func(x *job) bool { return !waits(x) }), known)
+			l.ordered = append(slices.DeleteFunc(l.ordered, func(x *job) bool { return !waits(x) }),
+				known)
 		}
 		for _, other := range l.ordered {
-			if now := s.Job(other.id); o.Unique != "" && j.Attempt == 0 && waits(other) && now.Attempt == 0 &&
+			now := s.Job(other.id)
+			if o.Unique != "" && j.Attempt == 0 && waits(other) && now.Attempt == 0 &&
 				now.Ordering().Unique == o.Unique && other.operation == known.operation {
 				m.fail("one job waits under a unique key", "%s has %v and %v", in, other.id, j.ID)
 			}
@@ -59,14 +63,18 @@ func (m *model) checkOrder(in cell.ID, s *engine.State, f engine.Fact, known *jo
 }
 
 // checkVersions checks that no job starts after a later one has replaced it under its unique key.
-func (m *model) checkVersions(in cell.ID, s *engine.State, f engine.Fact, known *job, j *engine.Job) {
+func (m *model) checkVersions(
+	in cell.ID, s *engine.State, f engine.Fact, known *job, j *engine.Job,
+) {
 	key := j.Ordering().Unique
 	if _, granted := f.(*engine.GrantFact); !granted || key == "" || !s.Limits().Supersede {
 		return
 	}
 	for later := j.Lane.After(j.Seq); later != nil; later = j.Lane.After(later.Seq) {
-		if o := later.Ordering(); o.Replace && o.Unique == key && later.Spec.Operation == j.Spec.Operation {
-			m.fail("only the latest version starts", "%s granted %v after %v", in, known.id, later.ID)
+		o := later.Ordering()
+		if o.Replace && o.Unique == key && later.Spec.Operation == j.Spec.Operation {
+			m.fail("only the latest version starts", "%s granted %v after %v",
+				in, known.id, later.ID)
 		}
 	}
 }

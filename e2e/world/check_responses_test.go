@@ -66,7 +66,8 @@ func (w *world) checkError(x exchanged) {
 	r := rejection.From(x.err)
 	if connect.IsWireError(x.err) && slices.Contains(serverFaults, connect.CodeOf(x.err)) ||
 		r.GetReason() == "DATA_KEY" {
-		w.fail("no call fails with a server fault", "%s for %q: %v", methodOf(x.Path), x.tenant, x.err)
+		w.fail("no call fails with a server fault", "%s for %q: %v",
+			methodOf(x.Path), x.tenant, x.err)
 	}
 }
 
@@ -117,7 +118,9 @@ func (m *model) confirmPause(req *pb.PauseTenantRequest, began time.Time) {
 	if !t.resumed.Before(began) || t.deleted != 0 {
 		return
 	}
-	p := tenancy.Pause{Class: cell.Class(req.GetClass()), Operation: cell.Operation(req.GetOperation())}
+	p := tenancy.Pause{
+		Class: cell.Class(req.GetClass()), Operation: cell.Operation(req.GetOperation()),
+	}
 	t.paused = t.paused || p == tenancy.Pause{}
 	for _, a := range m.control.Homes(t.id) {
 		if a.Cell != "" && a.Cell != m.lostCell && !m.restored {
@@ -140,13 +143,16 @@ func (m *model) checkPaused(in cell.ID, id cell.Lane, p tenancy.Pause) {
 func (o operator) auditTenant(t *pb.Tenant) {
 	c := o.quietly().forTenant(t.GetId())
 	for ids := range slices.Chunk(o.model.jobIDs(t.GetId()), 50) {
-		resp, err := call[*pb.WaitJobsResponse](c, &pb.WaitJobsRequest{JobIds: ids, Timeout: shortWait})
+		resp, err := call[*pb.WaitJobsResponse](c, &pb.WaitJobsRequest{
+			JobIds: ids, Timeout: shortWait,
+		})
 		if err != nil {
 			o.fail("every job can be read", "WaitJobs for %s: %v", t.GetId(), err)
 		}
 		for id, r := range resp.GetRejections() {
 			if j, _ := o.model.job(id); !j.gone {
-				o.fail("every job can be read", "%s of %v is %v: %s", id, j.lane, j.state, r.GetMessage())
+				o.fail("every job can be read", "%s of %v is %v: %s",
+					id, j.lane, j.state, r.GetMessage())
 			}
 		}
 	}
@@ -162,7 +168,8 @@ func (o operator) auditTenant(t *pb.Tenant) {
 	contract, err := call[*pb.GetContractResponse](c, &pb.GetContractRequest{Days: 1})
 	text := strings.Join(contract.GetNotEnforced(), " ")
 	if err != nil || strings.Contains(text, "are not encrypted") != (t.GetMasterKey() == "") {
-		o.fail("the contract states what is configured", "%s has the master key %q, and is told: %s %v",
+		o.fail("the contract states what is configured",
+			"%s has the master key %q, and is told: %s %v",
 			t.GetId(), t.GetMasterKey(), text, err)
 	}
 }

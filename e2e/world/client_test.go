@@ -124,11 +124,13 @@ func (c client) send(
 	ctx context.Context, p procedure, header http.Header, requests []proto.Message,
 ) (wire []byte, err error) {
 	// About half of the calls that an SDK would stream are streamed.
-	if size := proto.Size(requests[0]); gateway.CellStreamed(p.Path) && size%2 == 0 && size < streamedBytesMax {
+	size := proto.Size(requests[0])
+	if gateway.CellStreamed(p.Path) && size%2 == 0 && size < streamedBytesMax {
 		return c.sendStreamed(ctx, p, header, requests[0])
 	}
 	conn := connect.NewClient[emptypb.Empty, emptypb.Empty](
-		&http.Client{Transport: transport{net: c.net, alive: c.alive}}, "https://"+gatewayName+p.Path)
+		&http.Client{Transport: transport{net: c.net, alive: c.alive}},
+		"https://"+gatewayName+p.Path)
 	if !p.method.IsStreamingClient() && !p.method.IsStreamingServer() {
 		req := connect.NewRequest(opaque(requests[0]))
 		for name := range header {

@@ -50,7 +50,8 @@ func bootCell(p *process) (http.Handler, error) {
 	p.register(pb.AgentRole_AGENT_ROLE_CELL, s.Close)
 	rates, o := newRates(s.Terms), gateway.HandlerOptions()
 	rates.AskAboutKeys(s.RefusesKey)
-	calls := gateway.NewServices(s.Jobs(), s.Workers(), must(gateway.NewDecoder(gateway.DecoderConfig{})), nil)
+	calls := gateway.NewServices(s.Jobs(), s.Workers(),
+		must(gateway.NewDecoder(gateway.DecoderConfig{})), nil)
 	services := append(mounts.ClusterCell(s),
 		gateway.Mounted(rpc.NewPurgeServiceHandler(log, o...)),
 		gateway.Mounted(rpc.NewReplicaServiceHandler(&cellReplica{

@@ -80,9 +80,9 @@ func controlConfig(p *process) controlserver.Config {
 		loop.Placement.ReturnDays = 1
 	}
 	migrations := migrate.Config{
-		ReadyTime: 200 * time.Millisecond, ShadowMax: 2 * time.Second, UnreachableMax: 5 * time.Second,
-		FenceDelay: time.Second, WindowTime: 2 * time.Second, StallTime: 4 * time.Second,
-		BaselineMax: time.Second, WipeDelay: 2 * time.Second,
+		ReadyTime: 200 * time.Millisecond, ShadowMax: 2 * time.Second,
+		UnreachableMax: 5 * time.Second, FenceDelay: time.Second, WindowTime: 2 * time.Second,
+		StallTime: 4 * time.Second, BaselineMax: time.Second, WipeDelay: 2 * time.Second,
 	}
 	if w.defaults {
 		loop, migrations = reconcile.DefaultConfig(), migrate.DefaultConfig()
@@ -137,7 +137,8 @@ type cellDialer struct {
 }
 
 func dialOnce[Client any](
-	d *cellDialer, host string, dial func(connect.HTTPClient, string, ...connect.ClientOption) Client,
+	d *cellDialer, host string,
+	dial func(connect.HTTPClient, string, ...connect.ClientOption) Client,
 ) Client {
 	key := [2]any{host, reflect.TypeFor[Client]()}
 	cached, _ := d.clients.Load(key)

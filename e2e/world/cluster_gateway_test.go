@@ -18,7 +18,8 @@ import (
 
 // bootGateway wires a gateway as cmd/fairlead/agent does, without a file of routes.
 func bootGateway(p *process) (http.Handler, error) {
-	logger, registry := p.world.logger(gatewayName), rpc.NewRegistryServiceClient(p.dial(controlName))
+	logger := p.world.logger(gatewayName)
+	registry := rpc.NewRegistryServiceClient(p.dial(controlName))
 	watcher, err := forward.NewWatcher(forward.WatchConfig{
 		Source: forward.RegistrySource(func(route.Replica) rpc.RegistryServiceClient {
 			return registry

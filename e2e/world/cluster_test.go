@@ -52,7 +52,9 @@ type process struct {
 }
 
 func (w *world) addNode(role, name string, boot func(*process) (http.Handler, error)) {
-	n := &node{world: w, peer: gateway.Peer{ClusterID: clusterID, Role: role, Name: name}, boot: boot}
+	n := &node{
+		world: w, peer: gateway.Peer{ClusterID: clusterID, Role: role, Name: name}, boot: boot,
+	}
 	if role == wire.RoleCell {
 		n.peer.Cell = name
 	}
@@ -202,7 +204,9 @@ func (p *process) agentEndpoint(
 	}
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(func() gateway.LeaderStatus {
 		term := p.disk.term.Load()
-		return gateway.LeaderStatus{Name: p.peer.Name, Open: true, Leader: leads(), Term: term, Stream: stream}
+		return gateway.LeaderStatus{
+			Name: p.peer.Name, Open: true, Leader: leads(), Term: term, Stream: stream,
+		}
 	}))
 	return gateway.AgentEndpoint(gateway.AgentEndpointConfig{
 		Peer:  func(r *http.Request) (gateway.Peer, bool) { return peerOf(r.Context()) },

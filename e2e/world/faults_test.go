@@ -18,7 +18,9 @@ func faultGenerators() []*generator {
 		}),
 		action("partition", partitions, 6, func(s *step) {
 			n := s.node()
-			s.during("isolation of "+n.peer.Name, func() { n.isolate(true) }, func() { n.isolate(false) })
+			s.during("isolation of "+n.peer.Name, func() { n.isolate(true) }, func() {
+				n.isolate(false)
+			})
 		}),
 		// The cell keeps serving, with settings that become outdated.
 		action("partial partition", partitions, 14, func(s *step) {
@@ -100,7 +102,8 @@ func startWithEmptyDisk(s *step) {
 	agent := impostor.describe(pb.AgentRole_AGENT_ROLE_CELL)
 	agent.Name += pick(s, "", "-new")
 	impostor.peer.Name = agent.GetName()
-	s.history.addf(s.name, "%s starts with an empty disk at the address of %s", agent.GetName(), lost)
+	s.history.addf(s.name, "%s starts with an empty disk at the address of %s",
+		agent.GetName(), lost)
 	registry := rpc.NewRegistryServiceClient(impostor.dial(controlName))
 	resp, err := registry.Register(s.alive, &pb.RegisterRequest{Agent: agent})
 	if err == nil && resp.GetRaftBarred() == "" {

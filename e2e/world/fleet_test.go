@@ -35,7 +35,9 @@ func runFleetTest(t *testing.T, test func(*fleetTest)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := runInstalled(t.Context(), scenario{plain: true, empty: true}, func(o operator) {
 			for _, name := range cellNames {
-				o.insist(&pb.CreateTenantRequest{Id: tenantIn(name), Placement: &pb.PlacementRules{Cell: name}})
+				o.insist(&pb.CreateTenantRequest{
+					Id: tenantIn(name), Placement: &pb.PlacementRules{Cell: name},
+				})
 			}
 			pause(o.alive, time.Second)
 			test(&fleetTest{T: t, operator: operator{o.quietly()}})
@@ -56,14 +58,16 @@ func (f *fleetTest) connection(key string) sdk.Config {
 // start starts a floating worker. A job's label time is its run time.
 func (f *fleetTest) start() *sdkworker.Worker {
 	registry := sdkworker.NewRegistry()
-	if err := registry.Add(plainOperation, func(ctx context.Context, task *sdkworker.Task) (sdk.Payload, error) {
-		pause(ctx, must(time.ParseDuration(task.Labels["time"])))
-		if ctx.Err() != nil && f.alive.Err() == nil {
-			f.repeats.Add(1)
-		}
-		f.count(task.Labels["cell"]).Add(1)
-		return sdk.Payload{}, nil
-	}); err != nil {
+	err := registry.Add(plainOperation,
+		func(ctx context.Context, task *sdkworker.Task) (sdk.Payload, error) {
+			pause(ctx, must(time.ParseDuration(task.Labels["time"])))
+			if ctx.Err() != nil && f.alive.Err() == nil {
+				f.repeats.Add(1)
+			}
+			f.count(task.Labels["cell"]).Add(1)
+			return sdk.Payload{}, nil
+		})
+	if err != nil {
 		f.Fatal(err)
 	}
 	w := must(sdkworker.New(sdkworker.Config{
@@ -89,7 +93,8 @@ func (f *fleetTest) submit(name string, jobs int, runTime time.Duration) {
 	req := &pb.SubmitBatchRequest{}
 	for range jobs {
 		req.Jobs = append(req.Jobs, &pb.JobSpec{
-			Operation: plainOperation, Labels: map[string]string{"time": runTime.String(), "cell": name},
+			Operation: plainOperation,
+			Labels:    map[string]string{"time": runTime.String(), "cell": name},
 		})
 	}
 	operator{f.forTenant(tenantIn(name))}.insist(req)
@@ -145,7 +150,8 @@ func TestFleetFollowsDemand(t *testing.T) {
 	})
 }
 
-// A worker that rotates keeps its long job in the first cell, and lends its other slots to the next.
+// A worker that rotates keeps its long job in the first cell, and lends its other slots to the
+// next.
 func TestMovingWorkerKeepsItsLeases(t *testing.T) {
 	runFleetTest(t, func(f *fleetTest) {
 		f.submit(cellNames[0], 1, 70*time.Second)
@@ -157,7 +163,8 @@ func TestMovingWorkerKeepsItsLeases(t *testing.T) {
 			t.Errorf("the cells have finished %d and %d jobs, want 0 and 6", a, b)
 		}
 		slots := func(name string) (slots int64) {
-			status := must(call[*pb.GetStatusResponse](f.inCell(name).withKey(f.keys.admin), &pb.GetStatusRequest{}))
+			status := must(call[*pb.GetStatusResponse](f.inCell(name).withKey(f.keys.admin),
+				&pb.GetStatusRequest{}))
 			for _, w := range status.GetWorkers() {
 				slots += w.GetSlots()
 			}
@@ -167,8 +174,10 @@ func TestMovingWorkerKeepsItsLeases(t *testing.T) {
 			t.Errorf("the cells count %d and %d slots, want 1 and 3", a, b)
 		}
 		pause(f.alive, time.Minute)
-		if st, b := f.workers[0].Stats(), slots(cellNames[1]); st.Succeeded != 7 || b != fleetSlots {
-			t.Errorf("%d jobs succeeded and the new cell has %d slots, want 7 and 4", st.Succeeded, b)
+		st, b := f.workers[0].Stats(), slots(cellNames[1])
+		if st.Succeeded != 7 || b != fleetSlots {
+			t.Errorf("%d jobs succeeded and the new cell has %d slots, want 7 and 4",
+				st.Succeeded, b)
 		}
 		f.checkEveryLeaseWasKept()
 	})
@@ -207,7 +216,9 @@ func TestWorkerThatNamesNoCellServesTheOldest(t *testing.T) {
 	runFleetTest(t, func(f *fleetTest) {
 		f.insist(&pb.CreateCellRequest{Name: "a-newer-cell", Replicas: 1})
 		f.submit(cellNames[0], 1, 0)
-		w := worker{client: f.withKey(f.keys.worker), session: "curl", operations: platformOperations}
+		w := worker{
+			client: f.withKey(f.keys.worker), session: "curl", operations: platformOperations,
+		}
 		if leases, err := w.lease(time.Second); len(leases) != 1 {
 			t.Errorf("got %d leases and the error %v", len(leases), err)
 		}
@@ -217,14 +228,18 @@ func TestWorkerThatNamesNoCellServesTheOldest(t *testing.T) {
 func TestPlacementAvoidsCellsWithoutWorkers(t *testing.T) {
 	runFleetTest(t, func(f *fleetTest) {
 		staffed := cellNames[2]
-		f.tasks.Go(worker{f.inCell(staffed).withKey(f.keys.worker), "pinned", platformOperations, false}.work)
+		f.tasks.Go(worker{
+			f.inCell(staffed).withKey(f.keys.worker), "pinned", platformOperations, false,
+		}.work)
 		pause(f.alive, fleetInterval)
-		resp := must(call[*pb.CreateTenantResponse](f.client, &pb.CreateTenantRequest{Id: tenantIDs[3]}))
+		resp := must(call[*pb.CreateTenantResponse](f.client,
+			&pb.CreateTenantRequest{Id: tenantIDs[3]}))
 		if got := resp.GetTenant().GetCell(); got != staffed {
 			t.Errorf("a new tenant went to %s, which has no workers", got)
 		}
 		unstaffed := func() (n int) {
-			for _, x := range must(call[*pb.CheckPlacementResponse](f.client, &pb.CheckPlacementRequest{})).GetFindings() {
+			for _, x := range must(call[*pb.CheckPlacementResponse](f.client,
+				&pb.CheckPlacementRequest{})).GetFindings() {
 				if x.GetKind() == "workers" {
 					n++
 				}
@@ -236,9 +251,12 @@ func TestPlacementAvoidsCellsWithoutWorkers(t *testing.T) {
 		}
 		f.start()
 		pause(f.alive, fleetInterval)
-		workers := must(call[*pb.GetCellResponse](f.client, &pb.GetCellRequest{Name: staffed})).GetCell().GetWorkers()
-		if n := unstaffed(); n != 0 || workers.GetSlotsPinned() != 1 || workers.GetMeasuredCapacity() < 2 {
-			t.Errorf("with a floating worker there are %d findings, and %s has %v", n, staffed, workers)
+		workers := must(call[*pb.GetCellResponse](f.client,
+			&pb.GetCellRequest{Name: staffed})).GetCell().GetWorkers()
+		n := unstaffed()
+		if n != 0 || workers.GetSlotsPinned() != 1 || workers.GetMeasuredCapacity() < 2 {
+			t.Errorf("with a floating worker there are %d findings, and %s has %v",
+				n, staffed, workers)
 		}
 	})
 }

@@ -20,12 +20,18 @@ func migrationGenerators() []*generator {
 			return &pb.StartMigrationRequest{Tenant: s.tenant, Target: s.cell, Options: options}
 		}),
 		request(migrations, 14, func(s *step) *pb.ControlMigrationRequest {
-			req := &pb.ControlMigrationRequest{Tenant: s.tenant, DryRun: s.chance(5), Action: pick(s,
-				pb.MigrationAction_MIGRATION_ACTION_SWITCH, pb.MigrationAction_MIGRATION_ACTION_SWITCH,
-				pb.MigrationAction_MIGRATION_ACTION_PAUSE, pb.MigrationAction_MIGRATION_ACTION_RESUME,
-				pb.MigrationAction_MIGRATION_ACTION_ABORT, pb.MigrationAction_MIGRATION_ACTION_REVERSE,
-				pb.MigrationAction_MIGRATION_ACTION_COMPLETE, pb.MigrationAction_MIGRATION_ACTION_THROTTLE,
-			)}
+			req := &pb.ControlMigrationRequest{
+				Tenant: s.tenant, DryRun: s.chance(5), Action: pick(s,
+					pb.MigrationAction_MIGRATION_ACTION_SWITCH,
+					pb.MigrationAction_MIGRATION_ACTION_SWITCH,
+					pb.MigrationAction_MIGRATION_ACTION_PAUSE,
+					pb.MigrationAction_MIGRATION_ACTION_RESUME,
+					pb.MigrationAction_MIGRATION_ACTION_ABORT,
+					pb.MigrationAction_MIGRATION_ACTION_REVERSE,
+					pb.MigrationAction_MIGRATION_ACTION_COMPLETE,
+					pb.MigrationAction_MIGRATION_ACTION_THROTTLE,
+				),
+			}
 			if req.GetAction() == pb.MigrationAction_MIGRATION_ACTION_THROTTLE {
 				req.BytesPerSecond = 1 << 20
 			}
@@ -54,7 +60,9 @@ func cellGenerators() []*generator {
 		}),
 		fixed(always, &pb.DeleteCellRequest{Name: spareCell}),
 		request(always, 1, func(s *step) *pb.UpdateCellRequest {
-			return &pb.UpdateCellRequest{Name: s.cell, Capacity: &pb.Load{Compute: pick(s, 50.0, 200.0)}}
+			return &pb.UpdateCellRequest{
+				Name: s.cell, Capacity: &pb.Load{Compute: pick(s, 50.0, 200.0)},
+			}
 		}),
 		request(evacuations, 3, func(s *step) *pb.CordonCellRequest {
 			return &pb.CordonCellRequest{Name: s.cell, Undo: s.chance(70)}
@@ -138,7 +146,9 @@ func monitoringGenerators() []*generator {
 		fixed(always, &pb.ListProblemsRequest{}),
 		fixed(always, &pb.GetCellPlansRequest{}),
 		script[*pb.ReportOutboxRequest](always, 1, func(s *step) {
-			s.withKey(s.keys.application).try(&pb.ReportOutboxRequest{Name: "outbox", Stopping: true})
+			s.withKey(s.keys.application).try(&pb.ReportOutboxRequest{
+				Name: "outbox", Stopping: true,
+			})
 		}),
 		fixed(always, &pb.GetContractRequest{Days: 1}),
 		fixed(always, &pb.ListAuditRequest{}),

@@ -70,7 +70,8 @@ func submit(s *step) {
 	req := &pb.SubmitRequest{Job: s.job()}
 	for range 3 {
 		_, err := s.call(req)
-		if connect.CodeOf(err) != connect.CodeUnavailable || req.GetJob().GetIdempotencyKey() == "" {
+		if connect.CodeOf(err) != connect.CodeUnavailable ||
+			req.GetJob().GetIdempotencyKey() == "" {
 			return
 		}
 		pause(s.alive, 500*time.Millisecond)
@@ -155,7 +156,8 @@ const webhookAuthorization = "Bearer open-sesame"
 func (s *step) webhook() *pb.Callback {
 	return &pb.Callback{
 		Url: "http://receiver.test/" + pick(s, "up", "up", "down"), Secret: "0123456789abcdef",
-		SecondSecret: pick(s, "", "fedcba9876543210"), Authorization: pick(s, "", webhookAuthorization),
+		SecondSecret:  pick(s, "", "fedcba9876543210"),
+		Authorization: pick(s, "", webhookAuthorization),
 	}
 }
 
@@ -178,14 +180,17 @@ func bulkGenerators() []*generator {
 		}),
 		request(bulk, 8, func(s *step) *pb.StartBulkRequest {
 			spec := &pb.BulkSpec{
-				Action: pb.BulkAction(1 + s.IntN(4)), Filter: s.filter(), Rate: pick[int64](s, 0, 1),
+				Action: pb.BulkAction(1 + s.IntN(4)), Filter: s.filter(),
+				Rate: pick[int64](s, 0, 1),
 			}
 			if spec.GetAction() == pb.BulkAction_BULK_ACTION_PRIORITIZE {
 				spec.Priority = 9
 			}
 			return &pb.StartBulkRequest{Id: id(s), Spec: spec}
 		}),
-		request(bulk, 2, func(s *step) *pb.StopBulkRequest { return &pb.StopBulkRequest{Id: id(s)} }),
+		request(bulk, 2, func(s *step) *pb.StopBulkRequest {
+			return &pb.StopBulkRequest{Id: id(s)}
+		}),
 		request(bulk, 2, func(s *step) *pb.GetBulkRequest { return &pb.GetBulkRequest{Id: id(s)} }),
 		fixed(bulk, &pb.ListBulksRequest{}),
 		fixed(always, &pb.GroupFailuresRequest{}),
@@ -242,7 +247,8 @@ func scheduleGenerators() []*generator {
 	return []*generator{
 		request(schedules, 10, func(s *step) *pb.CreateScheduleRequest {
 			return &pb.CreateScheduleRequest{
-				Id: scheduleID, Spec: s.schedule(), DryRun: s.chance(10), UpdateExisting: s.chance(40),
+				Id: scheduleID, Spec: s.schedule(), DryRun: s.chance(10),
+				UpdateExisting: s.chance(40),
 			}
 		}),
 		request(schedules, 3, func(s *step) *pb.UpdateScheduleRequest {

@@ -37,7 +37,9 @@ func tenantGenerators() []*generator {
 			return pick(s,
 				&pb.UpdateTenantRequest{Id: s.tenant, Weight: new(pick(s, 0.5, 1, 4))},
 				&pb.UpdateTenantRequest{Id: s.tenant, RunningMax: new(pick[int64](s, 0, 1, 3))},
-				&pb.UpdateTenantRequest{Id: s.tenant, Organization: new(pick(s, "", organization(s)))},
+				&pb.UpdateTenantRequest{
+					Id: s.tenant, Organization: new(pick(s, "", organization(s))),
+				},
 				// The run is too short to reach any of these days, so a change grants nothing.
 				&pb.UpdateTenantRequest{Id: s.tenant, Terms: map[string]int64{
 					"billing_day": pick[int64](s, 0, 15, 31),
@@ -83,7 +85,9 @@ func tenantGenerators() []*generator {
 			return &pb.CreateOrganizationRequest{Id: organization(s)}
 		}),
 		request(plans, 2, func(s *step) *pb.UpdateOrganizationRequest {
-			return &pb.UpdateOrganizationRequest{Id: organization(s), Weight: new(pick(s, 1.0, 3.0))}
+			return &pb.UpdateOrganizationRequest{
+				Id: organization(s), Weight: new(pick(s, 1.0, 3.0)),
+			}
 		}),
 		request(organizationLimits, 8, func(s *step) *pb.UpdateOrganizationRequest {
 			return &pb.UpdateOrganizationRequest{
@@ -152,7 +156,8 @@ func budgetGenerators() []*generator {
 		// A backlog keeps the budget in demand.
 		request(budgets, 8, func(s *step) *pb.SubmitBatchRequest {
 			job := &pb.JobSpec{
-				Operation: id(s), Class: s.class(), Labels: map[string]string{behaviorLabel: runsLong},
+				Operation: id(s), Class: s.class(),
+				Labels: map[string]string{behaviorLabel: runsLong},
 			}
 			return &pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{job}, 4)}
 		}),
@@ -163,7 +168,8 @@ func budgetGenerators() []*generator {
 			budget := id(s)
 			limit := budgetLimit(budget, 1+s.IntN(6))
 			if budget == rateBudget {
-				period := pick(s, "/5s", "/5s", " tokens/5s", "/5s unpaced", " tokens/5s per tenant")
+				period := pick(s, "/5s", "/5s", " tokens/5s", "/5s unpaced",
+					" tokens/5s per tenant")
 				limit = strings.Replace(limit, "/5s", period, 1)
 			}
 			return &pb.UpdateBudgetRequest{Id: budget, Limit: &limit}

@@ -26,7 +26,8 @@ type generator struct {
 
 var generators = sync.OnceValue(func() []*generator {
 	return slices.Concat(
-		jobGenerators(), workerGenerators(), bulkGenerators(), batchGenerators(), scheduleGenerators(),
+		jobGenerators(), workerGenerators(), bulkGenerators(), batchGenerators(),
+		scheduleGenerators(),
 		planScheduleGenerators(),
 		tenantGenerators(), planGenerators(), budgetGenerators(), keyGenerators(),
 		migrationGenerators(), cellGenerators(), clusterGenerators(), backupGenerators(),

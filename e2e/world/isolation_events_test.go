@@ -59,7 +59,8 @@ func TestIsolationReleasesTheWorkersOfAPausedFlood(t *testing.T) {
 		r.insist(&pb.PauseTenantRequest{Id: paused[0]})
 		r.sleepUntil(70)
 		if got := r.held("flood", 65); got < 0.75*r.slots {
-			r.Errorf("20 s after the paused jobs ended, the other flood has %.0f of %.0f slots", got, r.slots)
+			r.Errorf("20 s after the paused jobs ended, the other flood has %.0f of %.0f slots",
+				got, r.slots)
 		}
 	})
 }
@@ -75,7 +76,8 @@ func TestIsolationFollowsANewWeight(t *testing.T) {
 		r.insist(&pb.UpdateTenantRequest{Id: heavy[0], Weight: new(2.0)})
 		r.sleepUntil(190)
 		if got := r.held("whale", 180); got < 14 {
-			r.Errorf("a minute after its weight doubled, a backlog has %.0f of 24 slots, want 15", got)
+			r.Errorf("a minute after its weight doubled, a backlog has %.0f of 24 slots, want 15",
+				got)
 		}
 	})
 }

@@ -60,7 +60,9 @@ type jobKind struct {
 
 var shortJobs = jobKind{"notify", pb.Class_CLASS_INTERACTIVE, 0.2, 2}
 
-func longJobs(low, high float64) jobKind { return jobKind{"export", pb.Class_CLASS_BATCH, low, high} }
+func longJobs(low, high float64) jobKind {
+	return jobKind{"export", pb.Class_CLASS_BATCH, low, high}
+}
 
 func (k jobKind) interactive() jobKind {
 	k.class = pb.Class_CLASS_INTERACTIVE
@@ -70,7 +72,9 @@ func (k jobKind) interactive() jobKind {
 func (k jobKind) mean() float64 { return (k.high - k.low) / math.Log(k.high/k.low) }
 
 // runIsolation runs a scene with its tenants in one or two pooled cells.
-func runIsolation(t *testing.T, s scenario, cells int, fleet []workerSpec, scene func(*isolationRig)) {
+func runIsolation(
+	t *testing.T, s scenario, cells int, fleet []workerSpec, scene func(*isolationRig),
+) {
 	t.Helper()
 	s.plain, s.empty, s.defaults = true, true, true
 	synctest.Test(t, func(t *testing.T) {
@@ -151,7 +155,9 @@ func (r *isolationRig) tenants(
 	name, in string, n int, options ...func(*pb.CreateTenantRequest),
 ) (ids []string) {
 	for i := range n {
-		req := &pb.CreateTenantRequest{Id: fmt.Sprint(name, i), Placement: &pb.PlacementRules{Cell: in}}
+		req := &pb.CreateTenantRequest{
+			Id: fmt.Sprint(name, i), Placement: &pb.PlacementRules{Cell: in},
+		}
 		for _, set := range options {
 			set(req)
 		}
@@ -238,7 +244,8 @@ func (r *isolationRig) logProgress() {
 		}
 		for _, group := range []string{"quiet", "whale", "flood"} {
 			since := r.now() - period
-			line += fmt.Sprintf("; %s %.1f, p95 %.1f s", group, r.held(group, since), r.p95(group, since))
+			line += fmt.Sprintf("; %s %.1f, p95 %.1f s",
+				group, r.held(group, since), r.p95(group, since))
 		}
 		r.Log(line)
 	}

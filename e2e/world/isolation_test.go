@@ -17,7 +17,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-var isolationSeeds = flag.String("isolation.seeds", "", "run every isolation scene with these `seeds`")
+var isolationSeeds = flag.String("isolation.seeds", "",
+	"run every isolation scene with these `seeds`")
 
 var isolationFleets = map[string][]workerSpec{
 	"3x4":     workersOf(3, 4),
@@ -58,9 +59,11 @@ var isolationScenes = []struct {
 
 const sampleScenes, fullScenes = 2, 8
 
-// eachIsolationRun runs a subtest for the first of the named fleets, or with -isolation.seeds for every
-// fleet and seed.
-func eachIsolationRun(t *testing.T, scene, fleets string, test func(*testing.T, scenario, []workerSpec)) {
+// eachIsolationRun runs a subtest for the first of the named fleets, or with -isolation.seeds for
+// every fleet and seed.
+func eachIsolationRun(
+	t *testing.T, scene, fleets string, test func(*testing.T, scenario, []workerSpec),
+) {
 	t.Helper()
 	names := strings.Fields(fleets)
 	if *isolationSeeds == "" {
@@ -84,17 +87,19 @@ func TestIsolationAcrossCells(t *testing.T) {
 		scenes = scenes[:testenv.Size(sampleScenes, fullScenes)]
 	}
 	for _, scene := range scenes {
-		eachIsolationRun(t, scene.name, scene.fleets, func(t *testing.T, s scenario, fleet []workerSpec) {
-			var one, two sceneResult
-			runIsolation(t, s, 1, fleet, func(r *isolationRig) { one = scene.run(r) })
-			runIsolation(t, s, 2, fleet, func(r *isolationRig) { two = scene.run(r) })
-			compareLayouts(t, fleet, one, two)
-			// The guarantees exclude bursts on few slots, workers that stop with the held slots, and
-			// operations that mix short and long jobs.
-			if one.wait > 1 && len(fleet) > 3 && scene.name != "deploy" && scene.name != "trace" {
-				t.Error("the quiet tenants wait longer than 1 s in one cell")
-			}
-		})
+		eachIsolationRun(t, scene.name, scene.fleets,
+			func(t *testing.T, s scenario, fleet []workerSpec) {
+				var one, two sceneResult
+				runIsolation(t, s, 1, fleet, func(r *isolationRig) { one = scene.run(r) })
+				runIsolation(t, s, 2, fleet, func(r *isolationRig) { two = scene.run(r) })
+				compareLayouts(t, fleet, one, two)
+				// The guarantees exclude bursts on few slots, workers that stop with the held
+				// slots, and operations that mix short and long jobs.
+				if one.wait > 1 && len(fleet) > 3 && scene.name != "deploy" &&
+					scene.name != "trace" {
+					t.Error("the quiet tenants wait longer than 1 s in one cell")
+				}
+			})
 	}
 }
 
@@ -131,7 +136,9 @@ func (r *isolationRig) resultSince(t float64) sceneResult {
 // reservationScene claims a reserved sixth of the fleet beside a flood of four-minute jobs.
 func reservationScene(r *isolationRig) sceneResult {
 	n, long := int(r.slots/6), longJobs(200, 280)
-	gold := r.tenants("gold", r.b, 1, func(t *pb.CreateTenantRequest) { t.ReservationBatch = float64(n) })
+	gold := r.tenants("gold", r.b, 1, func(t *pb.CreateTenantRequest) {
+		t.ReservationBatch = float64(n)
+	})
 	for _, id := range r.tenants("other", r.b, n) {
 		r.enqueue(r.rand, "other", id, long, 1)
 	}
@@ -146,10 +153,13 @@ func reservationScene(r *isolationRig) sceneResult {
 	return r.resultSince(80)
 }
 
-// shareScene adds a backlog in the second cell to two in the first, which may share an organization.
+// shareScene adds a backlog in the second cell to two in the first, which may share an
+// organization.
 func shareScene(third jobKind, organization string) func(*isolationRig) sceneResult {
 	return func(r *isolationRig) sceneResult {
-		first := r.tenants("flood", r.a, 2, func(t *pb.CreateTenantRequest) { t.Organization = organization })
+		first := r.tenants("flood", r.a, 2, func(t *pb.CreateTenantRequest) {
+			t.Organization = organization
+		})
 		r.flood("flood", first, longJobs(10, 30), 150)
 		r.sleepUntil(40)
 		r.flood("quiet", r.tenants("third", r.b, 1), third, 200)
@@ -234,8 +244,8 @@ func mixedScene(r *isolationRig) sceneResult {
 	return sceneResult{r.p95("quiet", 80), r.held("second", 240), r.held("flood", 240)}
 }
 
-// traceScene replays recorded LLM requests. The trace has no tenants or run times, so tenants follow
-// a Zipf distribution and a job takes 5 ms per generated token.
+// traceScene replays recorded LLM requests. The trace has no tenants or run times, so tenants
+// follow a Zipf distribution and a job takes 5 ms per generated token.
 func traceScene(r *isolationRig) sceneResult {
 	reader := csv.NewReader(strings.NewReader(string(must(os.ReadFile("testdata/llm-requests.csv")))))
 	reader.Comment = '#'
@@ -265,7 +275,8 @@ func TestIsolationDiagnosisNamesTheFloodedCell(t *testing.T) {
 		r.sleepUntil(110)
 		o := must(call[*pb.GetOverviewResponse](r.client, &pb.GetOverviewRequest{}))
 		const want = "A backlog in cell-a holds slots that are due to cell-b; victim0 misses"
-		named := slices.Contains(o.GetVerdict().GetNotes(), "flood0 has the largest backlog in cell-a.")
+		named := slices.Contains(o.GetVerdict().GetNotes(),
+			"flood0 has the largest backlog in cell-a.")
 		if !named || !strings.HasPrefix(o.GetVerdict().GetHeadline(), want) {
 			r.Errorf("the status is %v, want %q", o.GetVerdict(), want)
 		}

@@ -52,7 +52,9 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 		t.Skipf("set %s to run it", testenv.FullVariable)
 	}
 	long := longJobs(30, 90)
-	for name, backlog := range map[string]jobKind{"two-classes": long, "one-class": long.interactive()} {
+	for name, backlog := range map[string]jobKind{
+		"two-classes": long, "one-class": long.interactive(),
+	} {
 		eachIsolationRun(t, name, "12x4 100x1", func(t *testing.T, s scenario, fleet []workerSpec) {
 			runIsolation(t, s, 1, fleet, func(r *isolationRig) {
 				whale := r.startWhale()

@@ -100,7 +100,8 @@ func (l *memoryLog) commit(data []byte) (any, error) {
 			continue
 		}
 		if err := l.replicateLocked(follower); err != nil {
-			l.world.fail("replicas have the same state", "%s at entry %d: %v", l.peer.Name, index, err)
+			l.world.fail("replicas have the same state", "%s at entry %d: %v",
+				l.peer.Name, index, err)
 		}
 	}
 	return result, nil

@@ -23,7 +23,8 @@ import (
 var (
 	seedsFlag = flag.String("world.seeds", "", "run these `seeds`, such as 17 or 1-2000 or 3,20-29")
 	stepsFlag = flag.String("world.steps", "", "run only these `steps` of each seed; 0 for none")
-	without   = flag.String("world.without", "", "turn these `features` off, such as crashes,quotas")
+	without   = flag.String("world.without", "",
+		"turn these `features` off, such as crashes,quotas")
 	shrinking = flag.Bool("world.shrink", true, "shrink the first failure")
 	verbose   = flag.Bool("world.verbose", false, "print the history with all calls and logs")
 )
@@ -90,7 +91,8 @@ func runInBubble(t *testing.T, s scenario) (w *world) {
 	t.Helper()
 	watchdog := time.AfterFunc(freezeTimeout, func() {
 		debug.SetTraceback("all")
-		panic(fmt.Sprintf("seed %d froze: look for a busy loop, or a mutex held across a call", s.seed))
+		panic(fmt.Sprintf("seed %d froze: look for a busy loop, or a mutex held across a call",
+			s.seed))
 	})
 	defer watchdog.Stop()
 	synctest.Test(t, func(t *testing.T) {
@@ -166,7 +168,8 @@ func TestEveryProcedureHasAGenerator(t *testing.T) {
 	}
 	for path := range processProcedures {
 		if !missing[path] {
-			t.Errorf("%s is listed in processProcedures, but has a generator or does not exist", path)
+			t.Errorf("%s is listed in processProcedures, but has a generator or does not exist",
+				path)
 		}
 		delete(missing, path)
 	}

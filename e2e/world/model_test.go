@@ -263,7 +263,8 @@ func (m *model) activeMigrations() (active []migrate.Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for x := range m.control.LiveMigrations() {
-		if x.State != migrate.Declared && x.State != migrate.CutOver && x.State != migrate.Draining {
+		if x.State != migrate.Declared && x.State != migrate.CutOver &&
+			x.State != migrate.Draining {
 			active = append(active, x.Record)
 		}
 	}

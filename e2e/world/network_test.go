@@ -105,7 +105,8 @@ func (n *network) route(from gateway.Peer, r *http.Request) (source, target *hos
 	case roll < 22:
 		f.delay = late
 	case roll < 32 && r.Header.Get(wire.HeaderCaller) == "":
-		// Agents repeat their own calls, but nothing repeats a forwarded one behind the gateway's back.
+		// Agents repeat their own calls, but nothing repeats a forwarded one behind the gateway's
+		// back.
 		f.repeatAfter = late
 	}
 	return source, target, f
@@ -196,7 +197,8 @@ func (t transport) deliver(x *exchange, r *http.Request, body []byte, delay time
 			case http.ErrAbortHandler:
 				x.hangUp()
 			default:
-				t.net.world.fail("handlers do not panic", "%s: %v\n%s", in.URL.Path, v, debug.Stack())
+				t.net.world.fail("handlers do not panic", "%s: %v\n%s",
+					in.URL.Path, v, debug.Stack())
 			}
 		}()
 		x.target.handler.ServeHTTP(x, in)

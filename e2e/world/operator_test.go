@@ -70,7 +70,9 @@ func (o operator) recoverCluster() {
 	lost := o.model.lost()
 	if lost != "" {
 		o.await("a dead cell is reported", func() error { return o.findDeadCell(lost) })
-		o.achieve("a lost cell can be abandoned", &pb.AbandonCellRequest{Name: lost, KeepTenants: true})
+		o.achieve("a lost cell can be abandoned", &pb.AbandonCellRequest{
+			Name: lost, KeepTenants: true,
+		})
 	}
 	o.await("a restored control plane recovers", o.resolveHeldTenants)
 	for _, name := range o.liveCells() {
@@ -119,7 +121,8 @@ func (o operator) resolveHeldTenants() error {
 				o.quietly().try(&pb.CreateOrganizationRequest{Id: t.GetOrganization()})
 			}
 			_, err := o.call(&pb.AdoptTenantRequest{Id: t.GetId()})
-			if connect.CodeOf(err) == connect.CodeInvalidArgument && slices.Equal(t.GetCells(), lost) {
+			if connect.CodeOf(err) == connect.CodeInvalidArgument &&
+				slices.Equal(t.GetCells(), lost) {
 				o.try(&pb.DeleteHeldTenantRequest{Id: t.GetId()}) // as the error advises
 			}
 		}
@@ -156,7 +159,8 @@ func (o operator) replaceCell(lost string) {
 // advanceMigrations gives each live migration the action that it waits for. It returns nil when
 // there are none.
 func (o operator) advanceMigrations() error {
-	list, err := call[*pb.ListMigrationsResponse](o.quietly(), &pb.ListMigrationsRequest{Live: true})
+	list, err := call[*pb.ListMigrationsResponse](o.quietly(),
+		&pb.ListMigrationsRequest{Live: true})
 	for _, m := range list.GetMigrations() {
 		act := func(a pb.MigrationAction) {
 			o.quietly().try(&pb.ControlMigrationRequest{Id: m.GetId(), Action: a})
@@ -223,7 +227,8 @@ func (o operator) evacuateBusiestCell() {
 		if n == 0 {
 			return err
 		}
-		resp, err := call[*pb.EvacuateCellResponse](o.client, &pb.EvacuateCellRequest{Name: busiest})
+		resp, err := call[*pb.EvacuateCellResponse](o.client,
+			&pb.EvacuateCellRequest{Name: busiest})
 		for _, d := range resp.GetPlan().GetDecisions() {
 			// An evacuation skips tenants whose last migration was undone within ten minutes.
 			o.quietly().try(&pb.StartMigrationRequest{

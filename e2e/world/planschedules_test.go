@@ -84,7 +84,8 @@ func (o operator) verifyPlanSchedule(tenants []*pb.Tenant) {
 		o.await(goal, func() error {
 			resp, err := call[*pb.GetScheduleResponse](o.forTenant(t.GetId()),
 				&pb.GetScheduleRequest{Id: cell.PlanSchedulePrefix + "probe"})
-			if fired := resp.GetSchedule().GetStatus().GetSubmitted() > 0; fired != (t.GetPlan() == planID) {
+			fired := resp.GetSchedule().GetStatus().GetSubmitted() > 0
+			if fired != (t.GetPlan() == planID) {
 				return fmt.Errorf("%s has the plan %q: %v: %w", t.GetId(), t.GetPlan(), resp, err)
 			}
 			return nil

@@ -65,7 +65,8 @@ func (o operator) restoreOldBackup() {
 	}
 	o.await(goal, o.resolveHeldTenants)
 	o.await(goal, func() error {
-		resp, err := call[*pb.GetMigrationResponse](o.quietly(), &pb.GetMigrationRequest{Tenant: moved})
+		resp, err := call[*pb.GetMigrationResponse](o.quietly(),
+			&pb.GetMigrationRequest{Tenant: moved})
 		if m := resp.GetMigration(); m.GetReason() != migrate.ReasonRecovery ||
 			m.GetState() != pb.MigrationState_MIGRATION_STATE_ROLLED_BACK {
 			return cmp.Or(err, fmt.Errorf("the half-moved tenant has not returned: %v", m))
@@ -109,7 +110,9 @@ func TestFenceArrivesAfterTheNextRestore(t *testing.T) {
 		late := time.Now().Add(3 * time.Second)
 		for _, name := range cellNames {
 			p := o.nodes[name].running
-			o.net.attach(p.alive, name, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			o.net.attach(p.alive, name, http.HandlerFunc(func(
+				w http.ResponseWriter, r *http.Request,
+			) {
 				if r.URL.Path == rpc.LaneServiceSetLaneModeProcedure {
 					pause(p.alive, time.Until(late))
 					r = r.WithContext(context.WithoutCancel(r.Context()))

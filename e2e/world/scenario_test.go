@@ -56,12 +56,12 @@ const (
 
 // featureOdds is the percentage of seeds that have each feature.
 var featureOdds = map[feature]uint64{
-	batches: 50, budgets: 50, bulk: 40, deletions: 50, encryption: 50, evacuations: 60, firstUse: 30,
-	migrations: 85, ownWorkers: 50, pauses: 50, plans: 30, quotas: 40, schedules: 40, typos: 40,
-	floatingWorkers: 50,
-	planSchedules:   40,
-	sequences:       60,
-	webhooks:        30, tinyAllowances: 30,
+	batches: 50, budgets: 50, bulk: 40, deletions: 50, encryption: 50,
+	evacuations: 60, firstUse: 30, migrations: 85, ownWorkers: 50, pauses: 50, plans: 30,
+	quotas: 40, schedules: 40, typos: 40, floatingWorkers: 50,
+	planSchedules: 40,
+	sequences:     60,
+	webhooks:      30, tinyAllowances: 30,
 	tinyBacklog: 30, tinyCellResults: 30, tinyObjects: 30, tinyResults: 40,
 	cellLoss: 35, controlRestore: 35, crashes: 60, lossyNetwork: 40, partitions: 50, slowDisks: 30,
 	organizationLimits: 50, spares: 40, backupTarget: 40, floods: 30, followers: 60,
@@ -82,8 +82,8 @@ type scenario struct {
 	whales bool
 	// empty creates no tenants at first.
 	empty bool
-	// defaults keeps the settings of a real cluster and makes the last cell a spare. It turns off the
-	// model, which knows only a few tenants.
+	// defaults keeps the settings of a real cluster and makes the last cell a spare. It turns off
+	// the model, which knows only a few tenants.
 	defaults bool
 }
 

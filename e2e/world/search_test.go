@@ -22,7 +22,9 @@ func searchGenerators() []*generator {
 	id := func(s *step) string { return pick(s, "sweep", "redo") }
 	return []*generator{
 		script[*pb.SearchJobsRequest](always, 8, searchAll),
-		request(always, 1, func(s *step) *pb.CountMatchesRequest { return &pb.CountMatchesRequest{Filter: s.filter()} }),
+		request(always, 1, func(s *step) *pb.CountMatchesRequest {
+			return &pb.CountMatchesRequest{Filter: s.filter()}
+		}),
 		fixed(always, &pb.SearchFailuresRequest{}),
 		fixed(schedules, &pb.SearchSchedulesRequest{PageSize: 2}),
 		fixed(batches, &pb.SearchBatchesRequest{}),
@@ -36,13 +38,19 @@ func searchGenerators() []*generator {
 			}
 			return &pb.StartClusterBulkRequest{Id: id(s), Spec: spec}
 		}),
-		request(bulk, 2, func(s *step) *pb.GetClusterBulkRequest { return &pb.GetClusterBulkRequest{Id: id(s)} }),
-		request(bulk, 2, func(s *step) *pb.StopClusterBulkRequest { return &pb.StopClusterBulkRequest{Id: id(s)} }),
+		request(bulk, 2, func(s *step) *pb.GetClusterBulkRequest {
+			return &pb.GetClusterBulkRequest{Id: id(s)}
+		}),
+		request(bulk, 2, func(s *step) *pb.StopClusterBulkRequest {
+			return &pb.StopClusterBulkRequest{Id: id(s)}
+		}),
 		fixed(always, &pb.ScanCellRequest{Kind: pb.ScanKind_SCAN_KIND_JOBS, Limit: 3}),
 		request(bulk, 1, func(s *step) *pb.ChangeCellBulkRequest {
 			return &pb.ChangeCellBulkRequest{Id: id(s), Stop: true}
 		}),
-		request(always, 5, func(s *step) *pb.RunJobNowRequest { return &pb.RunJobNowRequest{JobId: s.jobID()} }),
+		request(always, 5, func(s *step) *pb.RunJobNowRequest {
+			return &pb.RunJobNowRequest{JobId: s.jobID()}
+		}),
 		request(pauses, 3, func(*step) *pb.PauseOperationRequest {
 			return &pb.PauseOperationRequest{Operation: plainOperation}
 		}),
@@ -62,7 +70,8 @@ type operationPause struct {
 func (m *model) confirmOperationPause(resp *pb.PauseOperationResponse, began time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(resp.GetPendingCells()) == 0 && m.pause.lifted.Before(began) && !m.restored && m.lostCell == "" {
+	if len(resp.GetPendingCells()) == 0 && m.pause.lifted.Before(began) && !m.restored &&
+		m.lostCell == "" {
 		m.pause.confirmed = true
 	}
 }
@@ -90,7 +99,8 @@ func searchAll(s *step) {
 		complete = complete && err == nil && len(resp.GetGaps()) == 0
 		for _, j := range resp.GetJobs() {
 			if seen[j.GetJob().GetId()] {
-				s.fail("a search shows each job once", "%s of %s", j.GetJob().GetId(), j.GetTenant())
+				s.fail("a search shows each job once", "%s of %s",
+					j.GetJob().GetId(), j.GetTenant())
 			}
 			seen[j.GetJob().GetId()] = true
 		}
@@ -113,7 +123,8 @@ func (o operator) submitToAll() map[string]string {
 	for i := range 4 * initialTenants {
 		tenant := tenantIDs[i%initialTenants]
 		resp, _ := operator{o.forTenant(tenant)}.insist(&pb.SubmitRequest{Job: &pb.JobSpec{
-			Operation: plainOperation, Class: pb.Class(1 + i%2), Delay: durationpb.New(24 * time.Hour),
+			Operation: plainOperation, Class: pb.Class(1 + i%2),
+			Delay: durationpb.New(24 * time.Hour),
 		}}).(*pb.SubmitResponse)
 		owners[resp.GetJobId()] = tenant
 	}
@@ -124,7 +135,8 @@ func (o operator) submitToAll() map[string]string {
 // target.
 func (o operator) splitTenant(tenant string) (target string) {
 	resp, _ := o.insist(&pb.StartMigrationRequest{
-		Tenant: tenant, Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(5 * time.Second)},
+		Tenant:  tenant,
+		Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(5 * time.Second)},
 	}).(*pb.StartMigrationResponse)
 	o.achieve("a class moves", &pb.ControlMigrationRequest{
 		Tenant: tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH,
@@ -139,7 +151,9 @@ func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 		want := o.submitToAll()
 		first, _ := o.insist(&pb.SearchJobsRequest{PageSize: 5}).(*pb.SearchJobsResponse)
 		target := o.splitTenant(tenantIDs[0])
-		rest, _ := o.insist(&pb.SearchJobsRequest{PageToken: first.GetNextPageToken()}).(*pb.SearchJobsResponse)
+		rest, _ := o.insist(&pb.SearchJobsRequest{
+			PageToken: first.GetNextPageToken(),
+		}).(*pb.SearchJobsResponse)
 		all, got := slices.Concat(first.GetJobs(), rest.GetJobs()), map[string]string{}
 		for _, j := range all {
 			got[j.GetJob().GetId()] = j.GetTenant()
@@ -163,14 +177,17 @@ func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 		o.nodes[target].isolate(true)
 		began := time.Now()
 		resp, _ := o.insist(&pb.SearchJobsRequest{}).(*pb.SearchJobsResponse)
-		if g := resp.GetGaps(); len(g) != 1 || g[0].GetCell() != target || len(resp.GetJobs()) == 0 ||
+		g := resp.GetGaps()
+		if len(g) != 1 || g[0].GetCell() != target || len(resp.GetJobs()) == 0 ||
 			time.Since(began) > searchCellTimeout+time.Second/2 {
 			o.fail(goal, "without %s, after %v: %v", target, time.Since(began), resp)
 		}
 		o.nodes[target].isolate(false)
 		o.await(goal, func() error { // the jobs would outlast the run
 			resp, err := call[*pb.StartClusterBulkResponse](o.client,
-				&pb.StartClusterBulkRequest{Id: "end", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL}})
+				&pb.StartClusterBulkRequest{
+					Id: "end", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL},
+				})
 			if len(resp.GetGaps()) > 0 {
 				return fmt.Errorf("gaps: %v", resp.GetGaps())
 			}
@@ -185,7 +202,9 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 		jobs := o.submitToAll()
 		down := cellNames[0]
 		o.nodes[down].crash()
-		paused, _ := o.insist(&pb.PauseOperationRequest{Operation: plainOperation}).(*pb.PauseOperationResponse)
+		paused, _ := o.insist(&pb.PauseOperationRequest{
+			Operation: plainOperation,
+		}).(*pb.PauseOperationResponse)
 		if fmt.Sprint(paused.GetPendingCells()) != "["+down+"]" {
 			o.fail(goal, "with %s down: %v", down, paused)
 		}
@@ -210,7 +229,8 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 			o.fail(goal, "the same id with another action: %v", err)
 		}
 		o.awaitFor(5*time.Minute, goal, func() error {
-			resp, err := call[*pb.GetClusterBulkResponse](o.quietly(), &pb.GetClusterBulkRequest{Id: "redo"})
+			resp, err := call[*pb.GetClusterBulkResponse](o.quietly(),
+				&pb.GetClusterBulkRequest{Id: "redo"})
 			if b := resp.GetBulk(); b.GetBulk().GetState() != pb.BulkState_BULK_STATE_DONE ||
 				b.GetBulk().GetChanged() != int64(len(jobs)) || b.GetTenants() != initialTenants {
 				return errors.Join(err, o.advanceMigrations(), fmt.Errorf("not done: %v", resp))

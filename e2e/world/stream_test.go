@@ -48,9 +48,12 @@ func (c client) sendStreamed(
 // dialStream connects to an agent for a cell stream. Each write then has the fate of a request: it
 // may be late, or the connection may break just before or after it arrives.
 func (t transport) dialStream(ctx context.Context, to gateway.Peer, _ string) (net.Conn, error) {
-	probe := &http.Request{URL: &url.URL{Host: to.Name}, Header: http.Header{wire.HeaderCaller: {"-"}}}
+	probe := &http.Request{
+		URL: &url.URL{Host: to.Name}, Header: http.Header{wire.HeaderCaller: {"-"}},
+	}
 	source, target, f := t.net.route(t.from, probe)
-	if f.dropRequest || source == nil || target == nil || target.online.Err() != nil || t.alive.Err() != nil {
+	if f.dropRequest || source == nil || target == nil || target.online.Err() != nil ||
+		t.alive.Err() != nil {
 		pause(ctx, latency)
 		return nil, errUnreachable
 	}
@@ -85,7 +88,8 @@ func (t transport) dialStream(ctx context.Context, to gateway.Peer, _ string) (n
 		in := bufio.NewReader(server)
 		if r, err := http.ReadRequest(in); err == nil {
 			w := hijackable{x, server, bufio.NewReadWriter(in, nil)}
-			target.handler.ServeHTTP(w, r.WithContext(context.WithValue(target.online, peerKey{}, t.from)))
+			target.handler.ServeHTTP(w,
+				r.WithContext(context.WithValue(target.online, peerKey{}, t.from)))
 		}
 	})
 	return client, nil

@@ -53,7 +53,8 @@ func (w *world) startWorkers() {
 	for _, name := range cellNames {
 		for i := range slotsPerCell {
 			x := worker{
-				c.inCell(name).withKey(w.keys.worker), fmt.Sprint(name, "-", i), platformOperations, false,
+				c.inCell(name).withKey(w.keys.worker), fmt.Sprint(name, "-", i),
+				platformOperations, false,
 			}
 			if w.has(floatingWorkers) {
 				x.cell, x.floating = "", true
@@ -70,7 +71,8 @@ func (w *world) startWorkers() {
 func runOwnWorker(c client) {
 	req := &pb.CreateKeyRequest{Tenant: ownWorkersTenant, Scopes: []pb.Scope{pb.Scope_SCOPE_WORK}}
 	for ; c.alive.Err() == nil; pause(c.alive, 3*time.Second) {
-		if key, err := call[*pb.CreateKeyResponse](c, req); err == nil && pause(c.alive, time.Second) {
+		key, err := call[*pb.CreateKeyResponse](c, req)
+		if err == nil && pause(c.alive, time.Second) {
 			worker{c.withKey(key.GetSecret()), "own", []string{privateOperation}, false}.work()
 		}
 	}
@@ -127,7 +129,8 @@ func (w worker) run(l *pb.JobLease) {
 		}
 		resp, _ := call[*pb.ReportResponse](w.client, &pb.ReportRequest{
 			Session: w.session, Extensions: []*pb.Extension{{
-				JobId: l.GetJobId(), Token: l.GetToken(), Checkpoint: w.checkpoint(l), CanYield: true,
+				JobId: l.GetJobId(), Token: l.GetToken(),
+				Checkpoint: w.checkpoint(l), CanYield: true,
 				Log: w.model.logOf(l.GetJobId(), l.GetAttempt()),
 			}},
 		})
@@ -161,7 +164,8 @@ func (w worker) report(o *pb.Outcome) {
 
 // outcome returns the result of an attempt. Results, errors and logs carry the tenant's marker.
 func (w worker) outcome(l *pb.JobLease) *pb.Outcome {
-	o, marker := &pb.Outcome{JobId: l.GetJobId(), Token: l.GetToken()}, w.model.markerOf(l.GetJobId())
+	o := &pb.Outcome{JobId: l.GetJobId(), Token: l.GetToken()}
+	marker := w.model.markerOf(l.GetJobId())
 	switch behavior := l.GetLabels()[behaviorLabel]; {
 	case behavior == failsHard, behavior == failsOnce && l.GetAttempt() == 1:
 		o.Result = &pb.Outcome_Failure{
@@ -182,13 +186,17 @@ func (w worker) outcome(l *pb.JobLease) *pb.Outcome {
 // workerGenerators adds unreliable workers to the steady ones.
 func workerGenerators() []*generator {
 	visitor := func(s *step) worker {
-		return worker{s.withKey(s.keys.worker), fmt.Sprint("visitor-", s.number), platformOperations, false}
+		return worker{
+			s.withKey(s.keys.worker), fmt.Sprint("visitor-", s.number), platformOperations, false,
+		}
 	}
 	return []*generator{
 		// This worker is lost before its first lease.
 		script[*pb.AssignRequest](always, 1, func(s *step) { _, _ = visitor(s).assign() }),
 		// This worker dies with its lease.
-		script[*pb.LeaseRequest](always, 3, func(s *step) { _, _ = visitor(s).lease(2 * time.Second) }),
+		script[*pb.LeaseRequest](always, 3, func(s *step) {
+			_, _ = visitor(s).lease(2 * time.Second)
+		}),
 		// This one reports twice, and possibly after its lease has expired.
 		script[*pb.ReportRequest](always, 4, func(s *step) {
 			w := visitor(s)
@@ -197,7 +205,9 @@ func workerGenerators() []*generator {
 				for range 2 {
 					pause(s.alive, pick(s, 0, time.Second, leaseDuration+time.Second))
 					w.addChild(l)
-					w.try(&pb.ReportRequest{Session: w.session, Outcomes: []*pb.Outcome{w.outcome(l)}})
+					w.try(&pb.ReportRequest{
+						Session: w.session, Outcomes: []*pb.Outcome{w.outcome(l)},
+					})
 				}
 			}
 		}),

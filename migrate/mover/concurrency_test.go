@@ -14,7 +14,8 @@ import (
 // one that fits is admitted.
 func TestConcurrencyIsLimited(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		most, byCell := rapid.IntRange(1, 4).Draw(t, "most"), rapid.IntRange(1, 2).Draw(t, "by cell")
+		most := rapid.IntRange(1, 4).Draw(t, "most")
+		byCell := rapid.IntRange(1, 2).Draw(t, "by cell")
 		turns := newConcurrencyLimit(most, byCell)
 		var live []migrate.Record
 		for i := range rapid.IntRange(1, 8).Draw(t, "migrations") {

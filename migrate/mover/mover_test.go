@@ -414,7 +414,9 @@ func TestAbortAndReverse(t *testing.T) {
 		to   migrate.State
 	}{
 		"abort while seeding": {
-			[]migrate.State{migrate.Seeding, migrate.CatchingUp}, migrate.EventAbort, migrate.Aborted,
+			[]migrate.State{migrate.Seeding, migrate.CatchingUp},
+			migrate.EventAbort,
+			migrate.Aborted,
 		},
 		"abort while ready": {
 			[]migrate.State{migrate.Ready}, migrate.EventAbort, migrate.Aborted,
@@ -453,7 +455,9 @@ func TestAbortAndReverse(t *testing.T) {
 				}
 				c.runUntilState(t, 10*time.Minute, turn.to)
 				c.check(t, 60)
-				for _, class := range []fairleadv1.Class{fairleadv1.Class_CLASS_INTERACTIVE, batch} {
+				for _, class := range []fairleadv1.Class{
+					fairleadv1.Class_CLASS_INTERACTIVE, batch,
+				} {
 					if mode, held := control.cells["west"].jobsOf("ash",
 						class); mode == fairleadv1.LaneMode_LANE_MODE_OPEN || len(held) != 0 {
 						t.Errorf("the target has %v %v", mode, held)
@@ -629,14 +633,17 @@ func TestUnreachableHeals(t *testing.T) {
 // Queued migrations run by priority, a few at a time and one per cell, and all finish.
 func TestQueuedMigrations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		east, west, north := newFakeLaneService("east"), newFakeLaneService("west"), newFakeLaneService("north")
+		east := newFakeLaneService("east")
+		west := newFakeLaneService("west")
+		north := newFakeLaneService("north")
 		control := newFakeControl(east, west, north)
 		const tenants = 6
 		for i := range tenants {
 			east.open(fmt.Sprint("t", i), 1, 3)
-			control.declare(t, fmt.Sprint("m", i), fmt.Sprint("t", i), "east", []string{"west", "north"}[i%2], func(o *migrate.Options) {
-				o.Priority, o.RollbackWindow = int32(i), time.Hour
-			})
+			control.declare(t, fmt.Sprint("m", i), fmt.Sprint("t", i), "east",
+				[]string{"west", "north"}[i%2], func(o *migrate.Options) {
+					o.Priority, o.RollbackWindow = int32(i), time.Hour
+				})
 		}
 		var order []cell.MigrationID
 		defer start(t, control.mover(t, nil))()
@@ -681,7 +688,8 @@ func TestStopsWithControl(t *testing.T) {
 		}
 		before := east.calls["GetLanes"] + east.calls["ExportLane"] + west.calls["ImportLane"]
 		time.Sleep(time.Minute)
-		if after := east.calls["GetLanes"] + east.calls["ExportLane"] + west.calls["ImportLane"]; after != before {
+		after := east.calls["GetLanes"] + east.calls["ExportLane"] + west.calls["ImportLane"]
+		if after != before {
 			t.Errorf("%d calls after it was stopped", after-before)
 		}
 		defer start(t, control.mover(t, nil))()

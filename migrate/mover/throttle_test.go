@@ -16,7 +16,8 @@ func TestThrottleStaysWithinItsLimit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Unix(1000, 0)
 		limit := rapid.Int64Range(migrate.BytesPerSecondMin, 64<<20).Draw(t, "limit")
-		th, mayPause := newThrottle(limit, 10*time.Millisecond, now), rapid.Bool().Draw(t, "may pause")
+		th := newThrottle(limit, 10*time.Millisecond, now)
+		mayPause := rapid.Bool().Draw(t, "may pause")
 		th.update(limit, mayPause, 20*time.Millisecond)
 		began, taken, answers := now, 0.0, uint64(0)
 		for range rapid.IntRange(1, 200).Draw(t, "chunks") {
@@ -25,7 +26,8 @@ func TestThrottleStaysWithinItsLimit(t *testing.T) {
 			}
 			answers += rapid.Uint64Range(0, 300).Draw(t, "answers")
 			th.observe(answers, rapid.Int64Range(0, 5).Draw(t, "slow"), now)
-			if th.rate < th.floor() || th.rate > float64(limit) || !mayPause && th.paused.After(now) {
+			if th.rate < th.floor() || th.rate > float64(limit) ||
+				!mayPause && th.paused.After(now) {
 				t.Fatalf("the rate is %v of %d, paused until %v", th.rate, limit, th.paused)
 			}
 			n := rapid.IntRange(1, chunkBytes).Draw(t, "bytes")
@@ -34,7 +36,8 @@ func TestThrottleStaysWithinItsLimit(t *testing.T) {
 				t.Fatal(wait)
 			}
 			taken += float64(n)
-			now = now.Add(wait + time.Duration(rapid.IntRange(0, 300).Draw(t, "idle"))*time.Millisecond)
+			now = now.Add(wait +
+				time.Duration(rapid.IntRange(0, 300).Draw(t, "idle"))*time.Millisecond)
 			allowed := float64(limit) * (now.Sub(began) + burstMax).Seconds()
 			if taken > allowed+chunkBytes {
 				t.Fatalf("%v bytes in %v, want at most %v", taken, now.Sub(began), allowed)

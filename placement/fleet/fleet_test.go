@@ -139,7 +139,9 @@ func TestPoolsFollowTheirOwnOperations(t *testing.T) {
 	video.Usage.Work[1].Operation = "video"
 	r := newRig(t, active("a", 0, 500), video)
 	r.add(6, fleet.Worker{})
-	r.add(3, fleet.Worker{Offer: fleet.Offer{Operations: []cell.Operation{"video"}, Classes: offer.Classes}})
+	r.add(3, fleet.Worker{
+		Offer: fleet.Offer{Operations: []cell.Operation{"video"}, Classes: offer.Classes},
+	})
 	r.run(time.Minute)
 	r.want(counts{"a": 5 + 1, "b": 1 + 2})
 }
@@ -201,7 +203,8 @@ func TestWantedSlots(t *testing.T) {
 	r.add(12, fleet.Worker{})
 	r.run(time.Minute)
 	if st := r.fleet.Status(); st.Wanted != 48 || st.WantedWithBacklog != 16+102+4 {
-		t.Errorf("wanted %v and with the backlog %v, want 48 and 122", st.Wanted, st.WantedWithBacklog)
+		t.Errorf("wanted %v and with the backlog %v, want 48 and 122",
+			st.Wanted, st.WantedWithBacklog)
 	}
 
 	// Without a backlog, an autoscaler must still leave the headroom and the unused reservation.
@@ -260,7 +263,8 @@ func TestWorkerWithTheFreeSlotsStays(t *testing.T) {
 	r.add(1, fleet.Worker{Cell: "b", Busy: workerSlots})
 	r.run(3 * time.Minute)
 	if r.workers[0].Cell != "a" || r.counts()["b"] < 5 {
-		t.Errorf("the worker with the headroom is in %s, and the cells have %v", r.workers[0].Cell, r.counts())
+		t.Errorf("the worker with the headroom is in %s, and the cells have %v",
+			r.workers[0].Cell, r.counts())
 	}
 }
 

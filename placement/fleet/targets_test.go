@@ -27,7 +27,8 @@ func TestSteadyDemandMovesFewWorkers(t *testing.T) {
 			s.quietP95()
 			busy := s.run(time.Hour)
 			p95 := s.quietP95()
-			t.Logf("%d of %d workers moved in an hour; %.0f %% busy, quiet p95 %v", s.moves, workers, 100*busy, p95)
+			t.Logf("%d of %d workers moved in an hour; %.0f %% busy, quiet p95 %v",
+				s.moves, workers, 100*busy, p95)
 			if s.moves >= workers/100 || p95 > slo {
 				t.Error("the fleet misses the target")
 			}
@@ -54,7 +55,8 @@ func TestDeadlyTenantCostsOtherCellsLittle(t *testing.T) {
 		for range 20 {
 			worst = min(worst, others(time.Minute))
 		}
-		t.Logf("restart after %v: the other cells keep %d %% in their worst minute", delay, 100*worst/before)
+		t.Logf("restart after %v: the other cells keep %d %% in their worst minute",
+			delay, 100*worst/before)
 		if worst < before*85/100 {
 			t.Error("they lose more than 15 %")
 		}

@@ -31,7 +31,9 @@ func TestASummaryOfManyTenantsIsShortAndWorstFirst(t *testing.T) {
 		var s Set
 		for i := range 2500 {
 			tenant := fmt.Sprint("t", c, "-", i)
-			failing := Of(FailingJobs, Warning, &pb.ProblemSubject{Tenant: tenant, Count: int64(1 + i%10)})
+			failing := Of(FailingJobs, Warning, &pb.ProblemSubject{
+				Tenant: tenant, Count: int64(1 + i%10),
+			})
 			failing.Name = fmt.Sprint("op", i%10)
 			s.Add(failing)
 			for range 2 {
@@ -40,7 +42,8 @@ func TestASummaryOfManyTenantsIsShortAndWorstFirst(t *testing.T) {
 		}
 		parts = append(parts, s.Part())
 	}
-	parts[3].Problems = append(parts[3].Problems, Of(Overload, Critical, &pb.ProblemSubject{Cell: "d"}))
+	parts[3].Problems = append(parts[3].Problems,
+		Of(Overload, Critical, &pb.ProblemSubject{Cell: "d"}))
 	h := Summarize(parts...)
 	var got []string
 	for _, p := range h.Problems {

@@ -29,7 +29,9 @@ type fakeJobs struct {
 	err error
 }
 
-func (f fakeJobs) Submit(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+func (f fakeJobs) Submit(
+	context.Context, *fairleadv1.SubmitRequest,
+) (*fairleadv1.SubmitResponse, error) {
 	return nil, f.err
 }
 
@@ -59,7 +61,9 @@ type refusal struct {
 func refusals() map[string]refusal {
 	return map[string]refusal{
 		"field": {
-			err:  fmt.Errorf("submit: %w", &cell.FieldError{Field: "job.cost", Problem: "is -1", Remedy: "give 0 or more"}),
+			err: fmt.Errorf("submit: %w", &cell.FieldError{
+				Field: "job.cost", Problem: "is -1", Remedy: "give 0 or more",
+			}),
 			code: connect.CodeInvalidArgument, status: http.StatusBadRequest,
 			want: &fairleadv1.Rejection{
 				Code: "invalid_argument", Reason: "BAD_FIELD", Field: "job.cost",
@@ -76,31 +80,40 @@ func refusals() map[string]refusal {
 		},
 		"lane's limit": {
 			err: &cell.LimitError{
-				Limit: "backlog_jobs_max", Scope: cell.ScopeLane, Value: 101, Bound: 100, RetryAfter: 1500 * time.Millisecond,
-				Remedy: "wait for jobs to finish",
+				Limit: "backlog_jobs_max", Scope: cell.ScopeLane, Value: 101, Bound: 100,
+				RetryAfter: 1500 * time.Millisecond, Remedy: "wait for jobs to finish",
 			},
-			code: connect.CodeResourceExhausted, status: http.StatusTooManyRequests, retryAfter: "2",
+			code: connect.CodeResourceExhausted, status: http.StatusTooManyRequests,
+			retryAfter: "2",
 			want: &fairleadv1.Rejection{
-				Code: "resource_exhausted", Reason: "BACKLOG_JOBS_MAX", Limit: "backlog_jobs_max", Scope: "lane", Value: 101, Bound: 100,
+				Code: "resource_exhausted", Reason: "BACKLOG_JOBS_MAX", Limit: "backlog_jobs_max",
+				Scope: "lane", Value: 101, Bound: 100,
 				Message:    "backlog_jobs_max of the lane would be 101, but the limit is 100: wait for jobs to finish",
 				RetryAfter: durationpb.New(1500 * time.Millisecond),
 			},
 		},
 		"cell's limit": {
 			err: &cell.LimitError{
-				Limit: "backlog_bytes_max", Scope: cell.ScopeCell, Value: 9, Bound: 8, RetryAfter: time.Nanosecond, Remedy: "wait",
+				Limit: "backlog_bytes_max", Scope: cell.ScopeCell, Value: 9, Bound: 8,
+				RetryAfter: time.Nanosecond, Remedy: "wait",
 			},
 			code: connect.CodeUnavailable, status: http.StatusServiceUnavailable, retryAfter: "1",
 			want: &fairleadv1.Rejection{
-				Code: "unavailable", Reason: "BACKLOG_BYTES_MAX", Limit: "backlog_bytes_max", Scope: "cell", Value: 9, Bound: 8,
-				Message: "backlog_bytes_max of the cell would be 9, but the limit is 8: wait", RetryAfter: durationpb.New(time.Nanosecond),
+				Code: "unavailable", Reason: "BACKLOG_BYTES_MAX", Limit: "backlog_bytes_max",
+				Scope: "cell", Value: 9, Bound: 8,
+				Message:    "backlog_bytes_max of the cell would be 9, but the limit is 8: wait",
+				RetryAfter: durationpb.New(time.Nanosecond),
 			},
 		},
 		"limit that no waiting helps": {
-			err:  &cell.LimitError{Limit: "keys_per_tenant_max", Scope: cell.ScopeTenant, Value: 0, Bound: 0, Remedy: "revoke one"},
+			err: &cell.LimitError{
+				Limit: "keys_per_tenant_max", Scope: cell.ScopeTenant, Value: 0, Bound: 0,
+				Remedy: "revoke one",
+			},
 			code: connect.CodeResourceExhausted, status: http.StatusTooManyRequests,
 			want: &fairleadv1.Rejection{
-				Code: "resource_exhausted", Reason: "KEYS_PER_TENANT_MAX", Limit: "keys_per_tenant_max", Scope: "tenant",
+				Code: "resource_exhausted", Reason: "KEYS_PER_TENANT_MAX",
+				Limit: "keys_per_tenant_max", Scope: "tenant",
 				Message: "keys_per_tenant_max of the tenant would be 0, but the limit is 0: revoke one",
 			},
 		},
@@ -177,7 +190,8 @@ func TestPlainJSON(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ce, _ := rejection.Error(c.err)
 			w := httptest.NewRecorder()
-			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, fairleadv1connect.JobServiceSubmitProcedure,
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+				fairleadv1connect.JobServiceSubmitProcedure,
 				strings.NewReader(`{}`))
 			r.Header.Set("Content-Type", "application/json")
 			handler(ce).ServeHTTP(w, r)
@@ -212,8 +226,8 @@ func TestFromFallsBack(t *testing.T) {
 		return d
 	}
 	full := rejection.New(connect.CodeResourceExhausted, &fairleadv1.Rejection{
-		Reason: "X_MAX", Message: "too many", Limit: "x_max", Scope: "lane", Value: 3, Bound: 2, Field: "f", ExistingJobId: "job_1",
-		RetryAfter: durationpb.New(time.Second),
+		Reason: "X_MAX", Message: "too many", Limit: "x_max", Scope: "lane", Value: 3, Bound: 2,
+		Field: "f", ExistingJobId: "job_1", RetryAfter: durationpb.New(time.Second),
 	})
 	standard := connect.NewError(full.Code(), errors.New(full.Message()))
 	for _, d := range full.Details() {
@@ -227,7 +241,8 @@ func TestFromFallsBack(t *testing.T) {
 
 	retry := connect.NewError(connect.CodeUnavailable, errors.New("busy"))
 	retry.AddDetail(detail(&errdetails.RetryInfo{RetryDelay: durationpb.New(time.Minute)}))
-	if got := rejection.From(retry); got.GetRetryAfter().AsDuration() != time.Minute || got.GetCode() != "unavailable" {
+	got := rejection.From(retry)
+	if got.GetRetryAfter().AsDuration() != time.Minute || got.GetCode() != "unavailable" {
 		t.Errorf("from RetryInfo: %v", got)
 	}
 

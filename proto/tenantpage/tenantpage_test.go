@@ -25,8 +25,8 @@ func pageOf(t *testing.T, q *pb.TenantQuery) *pb.TenantPage {
 		for i := c; i < 60; i += 3 {
 			s.Add(&pb.TenantLoad{
 				Tenant: fmt.Sprint("t", i), Cell: fmt.Sprint("c", c), Plan: fmt.Sprint("p", i%4),
-				Status: pb.TenantStatus(i % 6), Running: i % 5, Backlog: i % 7 * 300, Failures: i % 8,
-				Throughput: float64(i%9) / 4, QuotaUsed: new(float64(i%11) / 10),
+				Status: pb.TenantStatus(i % 6), Running: i % 5, Backlog: i % 7 * 300,
+				Failures: i % 8, Throughput: float64(i%9) / 4, QuotaUsed: new(float64(i%11) / 10),
 				WaitP95: durationpb.New(time.Duration(i%13) * time.Millisecond),
 			}, i%2)
 		}

@@ -35,7 +35,8 @@ func TestPeriodsFollowTheWallClock(t *testing.T) {
 					ends[per] = next
 				}
 				if got := admit.PeriodEnd(now, per, 0, zone); ends[per] != 0 && got != ends[per] {
-					t.Fatalf("the %v of %v ends at %v, want %v", per, a, got.Time(), ends[per].Time())
+					t.Fatalf("the %v of %v ends at %v, want %v",
+						per, a, got.Time(), ends[per].Time())
 				}
 			}
 		}
@@ -63,7 +64,8 @@ func TestPathsAreNoZones(t *testing.T) {
 
 func TestStoredSpellingsResolve(t *testing.T) {
 	for _, name := range []string{
-		"Europe//Berlin", "./Europe/Berlin", "posix/Europe/Berlin", "right/Europe/Berlin", "europe/berlin",
+		"Europe//Berlin", "./Europe/Berlin", "posix/Europe/Berlin", "right/Europe/Berlin",
+		"europe/berlin",
 	} {
 		if got := timezone.FindStored(name); got != timezone.Find("Europe/Berlin") {
 			t.Errorf("%s resolves to %v", name, got)

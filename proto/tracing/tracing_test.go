@@ -36,7 +36,9 @@ func TestHeaderIsOfTheFirstSampledJob(t *testing.T) {
 			req.Msg.Jobs = append(req.Msg.Jobs, &fairleadv1.JobSpec{Traceparent: traceparent})
 		}
 		other := WithParent(t.Context(), "00-ffffffffffffffffffffffffffffffff-ffffffffffffffff-01")
-		_, err := Interceptor()(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) {
+		_, err := Interceptor()(func(
+			context.Context, connect.AnyRequest,
+		) (connect.AnyResponse, error) {
 			return connect.NewResponse(&fairleadv1.SubmitBatchResponse{}), nil
 		})(other, req)
 		if got := req.Header().Get(Header); got != c.want || err != nil {

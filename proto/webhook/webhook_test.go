@@ -18,7 +18,8 @@ const secret = "0123456789abcdef"
 func TestVerify(t *testing.T) {
 	now, body, h := time.Unix(1_800_000_000, 0), []byte("{}"), http.Header{}
 	webhook.Sign(h, []byte(secret), "job_1", now, body)
-	if got := h.Get(webhook.HeaderSignature); got != "v1,oJATldo+TWHOZqwMpvtCMwNuy2LCw4SANY6JCvdvmNE=" {
+	got := h.Get(webhook.HeaderSignature)
+	if got != "v1,oJATldo+TWHOZqwMpvtCMwNuy2LCw4SANY6JCvdvmNE=" {
 		t.Errorf("the signature is %s", got)
 	}
 	with := func(name, value string) http.Header {
@@ -32,18 +33,24 @@ func TestVerify(t *testing.T) {
 		late         time.Duration
 		want         error
 	}{
-		"as signed":    {h, secret, "{}", webhook.Tolerance, nil},
-		"in base64":    {h, "whsec_MDEyMzQ1Njc4OWFiY2RlZg==", "{}", 0, nil},
-		"among others": {with(webhook.HeaderSignature, "v1,x "+h.Get(webhook.HeaderSignature)), secret, "{}", 0, nil},
+		"as signed": {h, secret, "{}", webhook.Tolerance, nil},
+		"in base64": {h, "whsec_MDEyMzQ1Njc4OWFiY2RlZg==", "{}", 0, nil},
+		"among others": {
+			with(webhook.HeaderSignature, "v1,x "+h.Get(webhook.HeaderSignature)),
+			secret, "{}", 0, nil,
+		},
 		"other body":   {h, secret, "{ }", 0, webhook.ErrSignature},
 		"other secret": {h, secret + "0", "{}", 0, webhook.ErrSignature},
 		"other id":     {with(webhook.HeaderID, "job_2"), secret, "{}", 0, webhook.ErrSignature},
-		"other time":   {with(webhook.HeaderTimestamp, "1800000001"), secret, "{}", 0, webhook.ErrSignature},
-		"no headers":   {http.Header{}, secret, "{}", 0, webhook.ErrSignature},
-		"too late":     {h, secret, "{}", webhook.Tolerance + time.Second, webhook.ErrTime},
-		"too early":    {h, secret, "{}", -webhook.Tolerance - time.Second, webhook.ErrTime},
+		"other time": {
+			with(webhook.HeaderTimestamp, "1800000001"), secret, "{}", 0, webhook.ErrSignature,
+		},
+		"no headers": {http.Header{}, secret, "{}", 0, webhook.ErrSignature},
+		"too late":   {h, secret, "{}", webhook.Tolerance + time.Second, webhook.ErrTime},
+		"too early":  {h, secret, "{}", -webhook.Tolerance - time.Second, webhook.ErrTime},
 	} {
-		if err := webhook.Verify(c.h, c.secret, now.Add(c.late), []byte(c.body)); !errors.Is(err, c.want) {
+		err := webhook.Verify(c.h, c.secret, now.Add(c.late), []byte(c.body))
+		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}

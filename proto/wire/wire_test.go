@@ -42,10 +42,11 @@ func TestEveryProcedureHasARow(t *testing.T) {
 func TestRowsAreConsistent(t *testing.T) {
 	for path, p := range Procedures() {
 		for problem, found := range map[string]bool{
-			"does not say who serves it":        p.ServedBy == 0,
-			"is internal but names no role":     p.Internal() && len(p.AgentRoles) == 0,
-			"is LeaderOnly but names no role":   p.LeaderOnly && len(p.AgentRoles) == 0,
-			"goes to a cell but needs no scope": (p.ServedBy == TenantCell || p.ServedBy == NamedCell) && p.Scope == 0,
+			"does not say who serves it":      p.ServedBy == 0,
+			"is internal but names no role":   p.Internal() && len(p.AgentRoles) == 0,
+			"is LeaderOnly but names no role": p.LeaderOnly && len(p.AgentRoles) == 0,
+			"goes to a cell but needs no scope": (p.ServedBy == TenantCell ||
+				p.ServedBy == NamedCell) && p.Scope == 0,
 			"goes to a tenant's cell but does not follow its lanes": p.ServedBy == TenantCell &&
 				(!p.ForTenant || p.Follows == FollowNone),
 		} {
@@ -68,7 +69,9 @@ func TestHeadersRoundTrip(t *testing.T) {
 	tenant, err := DecodeTenant(EncodeTenant("acme"))
 	equal(t, []any{tenant, err}, []any{cell.TenantID("acme"), nil})
 
-	caller := cell.Caller{Key: "k1", Tenant: "acme", Named: true, Permissions: []cell.Permission{read}}
+	caller := cell.Caller{
+		Key: "k1", Tenant: "acme", Named: true, Permissions: []cell.Permission{read},
+	}
 	text, err := EncodeCaller(caller)
 	equal(t, err, nil)
 	decoded, err := DecodeCaller(text)
@@ -93,7 +96,9 @@ func TestHeadersRoundTrip(t *testing.T) {
 	for value, r := range map[string]Redirect{
 		"moving;interactive;2": {Location: LaneMoving, Class: cell.ClassInteractive, Epoch: 2},
 		"behind;batch;0":       {Location: LaneBehind, Class: cell.ClassBatch},
-		"moved;any;9":          {Location: LaneMoved, Epoch: 9, Tenants: []cell.TenantID{"a,b", "c"}},
+		"moved;any;9": {
+			Location: LaneMoved, Epoch: 9, Tenants: []cell.TenantID{"a,b", "c"},
+		},
 	} {
 		h := http.Header{}
 		EncodeRedirect(h, r)

@@ -13,7 +13,8 @@ func TestProgramsFailuresAreGroupedByException(t *testing.T) {
 		"exit status 1: starting\n" + traceback + "IndexError: 7\n": "IndexError: <n>",
 		"exit status 3: no space":                                   "exit status 3: no space",
 	} {
-		if got := failurePattern(&engine.Job{Progress: &engine.Progress{Error: text}}); got != want {
+		got := failurePattern(&engine.Job{Progress: &engine.Progress{Error: text}})
+		if got != want {
 			t.Errorf("%q has the pattern %q, want %q", text, got, want)
 		}
 	}

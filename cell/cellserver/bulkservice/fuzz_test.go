@@ -33,7 +33,10 @@ func FuzzPageTokens(f *testing.F) {
 // Any record is either rejected or has a valid walk position.
 func FuzzBulkRecord(f *testing.F) {
 	whole := &storedBulk{BulkRecord: &pb.BulkRecord{
-		Class: pb.Class_CLASS_BATCH, Bulk: &pb.Bulk{StartTime: wire.Time(1), Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL}},
+		Class: pb.Class_CLASS_BATCH,
+		Bulk: &pb.Bulk{
+			StartTime: wire.Time(1), Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL},
+		},
 	}}
 	f.Add(whole.fact(0).Data)
 	f.Add([]byte{})
@@ -42,7 +45,8 @@ func FuzzBulkRecord(f *testing.F) {
 		if b.decode() != nil {
 			return
 		}
-		if _, filter, err := bulkPlan(b.GetBulk().GetSpec()); err == nil && len(filter.states) == 0 || !b.position().class.Valid() {
+		_, filter, err := bulkPlan(b.GetBulk().GetSpec())
+		if err == nil && len(filter.states) == 0 || !b.position().class.Valid() {
 			t.Errorf("the invalid record %v was accepted", b.BulkRecord)
 		}
 	})

@@ -26,7 +26,9 @@ type measuredEvent struct {
 }
 
 func firstAttempt(created cell.Instant) *engine.Job {
-	return &engine.Job{Spec: new(engine.Spec).Kept(), Progress: &engine.Progress{Attempt: 1}, Created: created}
+	return &engine.Job{
+		Spec: new(engine.Spec).Kept(), Progress: &engine.Progress{Attempt: 1}, Created: created,
+	}
 }
 
 // trackedLane returns an empty lane in a new state.
@@ -37,7 +39,8 @@ func trackedLane(tenant cell.TenantID) *engine.Lane {
 	}
 	id := cell.Lane{Tenant: tenant, Class: cell.ClassBatch}
 	s.Apply(1, &engine.Entry{Facts: []engine.Fact{
-		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: tenant}}, &engine.TrackFact{Lane: id},
+		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: tenant}},
+		&engine.TrackFact{Lane: id},
 	}})
 	return s.Lane(id)
 }
@@ -53,9 +56,16 @@ func TestHealthWindows(t *testing.T) {
 		all := []measuredEvent{{at: began}}
 		now := began
 		for range rapid.IntRange(0, 300).Draw(t, "entries") {
-			now = now.Add(time.Duration(rapid.SampledFrom([]int{0, 1, 100, 900, 3000, 15_000, 60_000}).Draw(t, "pause")) * time.Millisecond)
-			x := measuredEvent{at: now, kind: engine.OutcomeKind(rapid.IntRange(0, int(engine.OutcomePreempt)).Draw(t, "kind"))}
-			x.wait, x.ready = time.Duration(rapid.IntRange(0, 5000).Draw(t, "wait")), rapid.Int64Range(0, 9).Draw(t, "ready")
+			now = now.Add(time.Duration(rapid.SampledFrom([]int{
+				0, 1, 100, 900, 3000, 15_000, 60_000,
+			}).Draw(t, "pause")) * time.Millisecond)
+			x := measuredEvent{
+				at: now,
+				kind: engine.OutcomeKind(rapid.IntRange(0, int(engine.OutcomePreempt)).Draw(t,
+					"kind")),
+			}
+			x.wait = time.Duration(rapid.IntRange(0, 5000).Draw(t, "wait"))
+			x.ready = rapid.Int64Range(0, 9).Draw(t, "ready")
 			all = append(all, x)
 			if x.kind == 0 {
 				m.grant(now, firstAttempt(now.Add(-x.wait)))
@@ -99,7 +109,8 @@ func checkWindows(t *rapid.T, got *pb.LaneHealth, all []measuredEvent, began, no
 			case engine.OutcomeSuccess:
 				w.Ended++
 			case engine.OutcomeRelease, engine.OutcomePreempt:
-			case engine.OutcomeFailure, engine.OutcomeFatal, engine.OutcomeLoss, engine.OutcomeCrash:
+			case engine.OutcomeFailure, engine.OutcomeFatal, engine.OutcomeLoss,
+				engine.OutcomeCrash:
 				w.Ended++
 				w.EndedBadly++
 			}
@@ -111,7 +122,8 @@ func checkWindows(t *rapid.T, got *pb.LaneHealth, all []measuredEvent, began, no
 		}
 		want = append(want, w)
 	}
-	if w := (&pb.LaneHealth{Window: durationpb.New(HealthWindow), Windows: want}); len(all) < waitSamples && !proto.Equal(got, w) || len(got.GetWindows()) != len(want) {
+	w := (&pb.LaneHealth{Window: durationpb.New(HealthWindow), Windows: want})
+	if len(all) < waitSamples && !proto.Equal(got, w) || len(got.GetWindows()) != len(want) {
 		t.Fatalf("got %v, want %v", got, w)
 	}
 	for i, w := range got.GetWindows() { // beyond the limit, only the waits are sampled
@@ -149,10 +161,13 @@ func TestWaitsElsewhereAreNotMeasured(t *testing.T) {
 	}
 	id, now := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, cell.Instant(time.Hour)
 	state.Apply(1, &engine.Entry{Time: now, Facts: []engine.Fact{
-		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id.Tenant}}, &engine.TrackFact{Lane: id},
+		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id.Tenant}},
+		&engine.TrackFact{Lane: id},
 	}})
 	h := health{}
-	h.applied(state, &replica.Applied{Entry: &engine.Entry{}, Applied: engine.Applied{Lanes: []cell.Lane{id}}})
+	h.applied(state, &replica.Applied{
+		Entry: &engine.Entry{}, Applied: engine.Applied{Lanes: []cell.Lane{id}},
+	})
 	for range 2 {
 		h[id].grant(now, firstAttempt(now.Add(-time.Second)))
 	}

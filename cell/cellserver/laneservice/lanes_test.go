@@ -18,8 +18,10 @@ func TestLaneModesAreInOrder(t *testing.T) {
 			continue
 		}
 		want := map[fairleadv1.LaneMode]cell.Mode{
-			fairleadv1.LaneMode_LANE_MODE_OPEN: cell.ModeOpen, fairleadv1.LaneMode_LANE_MODE_FENCED: cell.ModeFenced,
-			fairleadv1.LaneMode_LANE_MODE_STAGED: cell.ModeStaged, fairleadv1.LaneMode_LANE_MODE_STANDBY: cell.ModeStandby,
+			fairleadv1.LaneMode_LANE_MODE_OPEN:      cell.ModeOpen,
+			fairleadv1.LaneMode_LANE_MODE_FENCED:    cell.ModeFenced,
+			fairleadv1.LaneMode_LANE_MODE_STAGED:    cell.ModeStaged,
+			fairleadv1.LaneMode_LANE_MODE_STANDBY:   cell.ModeStandby,
 			fairleadv1.LaneMode_LANE_MODE_TOMBSTONE: cell.ModeTombstone,
 		}[m]
 		if err != nil || mode != want || modeTo(mode) != m {

@@ -60,7 +60,8 @@ func cronSpec(cron string, overlap pb.Overlap) *pb.ScheduleSpec {
 func FuzzScheduleToken(f *testing.F) {
 	f.Add("batch.nightly")
 	f.Fuzz(func(t *testing.T, text string) {
-		if c, from, err := parseScheduleToken(text); text != "" && err == nil && c.String()+"."+from != text {
+		c, from, err := parseScheduleToken(text)
+		if text != "" && err == nil && c.String()+"."+from != text {
 			t.Errorf("%q is read as %v and %q", text, c, from)
 		}
 	})

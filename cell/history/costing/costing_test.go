@@ -45,7 +45,8 @@ func TestHundredSlotHours(t *testing.T) {
 		p.Add(&Hour{Capacity: 100 * SlotHour, Lanes: c.lanes})
 		var got [][rules]Money
 		for _, l := range p.Report(1).Lines {
-			got = append(got, [...]Money{l.Total(RuleUsage), l.Total(RuleReservation), l.Total(RuleEqual)})
+			got = append(got,
+				[...]Money{l.Total(RuleUsage), l.Total(RuleReservation), l.Total(RuleEqual)})
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
@@ -61,7 +62,8 @@ func TestPartsAddUp(t *testing.T) {
 		direct, reserved := map[Payer]SlotTime{}, map[Payer]SlotTime{}
 		for range rapid.IntRange(0, 4).Draw(t, "hours") {
 			h, used := Hour{Capacity: 4 * amount()}, SlotTime(0)
-			for _, id := range rapid.SliceOfN(rapid.RuneFrom([]rune("abcd")), 0, 6).Draw(t, "tenants") {
+			for _, id := range rapid.SliceOfN(rapid.RuneFrom([]rune("abcd")), 0, 6).Draw(t,
+				"tenants") {
 				u := lane(cell.TenantID(id), 0, 0, 0)
 				u.Direct, u.Retried, u.Reservation = amount(), amount(), amount()
 				h.Lanes = append(h.Lanes, u)
@@ -89,7 +91,8 @@ func TestPartsAddUp(t *testing.T) {
 				}
 			}
 			if sum != r.Total || sum != priced(total) {
-				t.Fatalf("rule %d: lines have %v, the report %v, want %v", rule, sum, r.Total, priced(total))
+				t.Fatalf("rule %d: lines have %v, the report %v, want %v",
+					rule, sum, r.Total, priced(total))
 			}
 		}
 	})
@@ -98,7 +101,8 @@ func TestPartsAddUp(t *testing.T) {
 func TestParsePrice(t *testing.T) {
 	for text, want := range map[string]Money{
 		"0.04": 40_000, ".5": 500_000, "100000": PriceMax, "0.000001": 1,
-		"": 0, ".": 0, "0": 0, "-1": 0, "0,04": 0, "1e3": 0, "NaN": 0, "0.0000001": 0, "100000.1": 0,
+		"": 0, ".": 0, "0": 0, "-1": 0, "0,04": 0, "1e3": 0, "NaN": 0,
+		"0.0000001": 0, "100000.1": 0,
 	} {
 		got, err := ParsePrice("price", "slot_hour="+text)
 		if (err != nil) != (want == 0) || err == nil && got != want {

@@ -86,7 +86,9 @@ func FuzzEvents(f *testing.F) {
 	f.Add(sample().Bytes[HeaderBytes:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		n := 0
-		_ = Block{Bytes: slices.Concat(make([]byte, HeaderBytes), body)}.Events(func(*Event) { n++ })
+		_ = Block{Bytes: slices.Concat(make([]byte, HeaderBytes), body)}.Events(func(*Event) {
+			n++
+		})
 		if n > len(body) {
 			t.Errorf("%d events in %d bytes", n, len(body))
 		}

@@ -46,7 +46,9 @@ func TestLostRecordsNeverMakeAnHourKept(t *testing.T) {
 					lacks = lacks || c == home || c == visited[0]
 					continue
 				}
-				r := hours.Record{Start: at(h), Recorded: time.Hour, Lanes: [2]*hours.Lane{lanes[c]}}
+				r := hours.Record{
+					Start: at(h), Recorded: time.Hour, Lanes: [2]*hours.Lane{lanes[c]},
+				}
 				ledgers[c].Records = append(ledgers[c].Records, r)
 			}
 			truth, lacking = append(truth, outcome), append(lacking, lacks)
@@ -54,8 +56,10 @@ func TestLostRecordsNeverMakeAnHourKept(t *testing.T) {
 		ledgers[home].Since[0] = since
 		for n, h := range hours.Judge(at(len(truth))-1, at(0), ledgers) {
 			got := h.Outcomes[0]
-			if lacking[n] && got < hours.Unknown || got != truth[n] && (!lossy || got != hours.Unknown) {
-				t.Fatalf("hour %d is %v; it was %v, and lacks records: %v", n, got, truth[n], lacking[n])
+			if lacking[n] && got < hours.Unknown ||
+				got != truth[n] && (!lossy || got != hours.Unknown) {
+				t.Fatalf("hour %d is %v; it was %v, and lacks records: %v",
+					n, got, truth[n], lacking[n])
 			}
 		}
 	})
@@ -77,8 +81,10 @@ func TestAtTheBounds(t *testing.T) {
 		lane := &hours.Lane{Waits: hours.Waits{OnTime: 95, Late: c.late, PPM: 950_000}}
 		from := at(0).Add(c.from)
 		got := hours.Judge(at(1)-1, from, []hours.Ledger{{
-			Records: []hours.Record{{Start: at(0), Recorded: c.recorded, Lanes: [2]*hours.Lane{lane}}},
-			Since:   [2]cell.Instant{from, from},
+			Records: []hours.Record{{
+				Start: at(0), Recorded: c.recorded, Lanes: [2]*hours.Lane{lane},
+			}},
+			Since: [2]cell.Instant{from, from},
 		}})
 		if len(got) != 1 || got[0].Outcome() != c.want {
 			t.Errorf("%s: %+v, want %v", name, got, c.want)

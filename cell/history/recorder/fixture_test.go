@@ -112,7 +112,8 @@ func (w *recordedCell) apply(after time.Duration, facts ...engine.Fact) {
 
 func policy(tenant cell.TenantID, slots cell.Rate) engine.Fact {
 	return &engine.PolicyFact{Policy: tenancy.TenantPolicy{
-		Tenant: tenant, Weight: cell.WeightDefault, Epoch: 1, Reservation: [2]cell.Rate{0, slots * 1e6},
+		Tenant: tenant, Weight: cell.WeightDefault, Epoch: 1,
+		Reservation: [2]cell.Rate{0, slots * 1e6},
 	}}
 }
 
@@ -132,7 +133,9 @@ func grant(j *engine.SubmitFact) *engine.GrantFact {
 	return &engine.GrantFact{ID: j.ID, Lease: engine.Lease{Channel: engine.ChannelLease}}
 }
 
-func outcome(j *engine.SubmitFact, attempt int32, k engine.OutcomeKind, d time.Duration) engine.Fact {
+func outcome(
+	j *engine.SubmitFact, attempt int32, k engine.OutcomeKind, d time.Duration,
+) engine.Fact {
 	return &engine.OutcomeFact{
 		ID: j.ID, Token: engine.Token{Epoch: 1, Attempt: attempt}, Kind: k, Ran: d,
 		Charged: cell.Cost(d.Microseconds()),
@@ -144,7 +147,8 @@ func (w *recordedCell) work(tenant cell.TenantID, n int, d time.Duration) {
 	var starts, ends []engine.Fact
 	for range n {
 		j := w.job(tenant)
-		starts, ends = append(starts, j, grant(j)), append(ends, outcome(j, 1, engine.OutcomeSuccess, d))
+		starts = append(starts, j, grant(j))
+		ends = append(ends, outcome(j, 1, engine.OutcomeSuccess, d))
 	}
 	w.apply(0, starts...)
 	w.apply(d, ends...)

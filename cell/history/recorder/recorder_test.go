@@ -130,7 +130,8 @@ func TestSnapshots(t *testing.T) {
 			w.work("acme", 1, second)
 		}
 		_, s := w.capture(replay.Window{})
-		equal(t, "gaps", s.Gaps, []replay.Gap{{From: midnight.Add(second), To: midnight.Add(6 * second)}})
+		equal(t, "gaps", s.Gaps,
+			[]replay.Gap{{From: midnight.Add(second), To: midnight.Add(6 * second)}})
 		equal(t, "cost", w.cost(0, day), "2s, acme 2/0/0 2 of 2, globex 0/0/2 0 of 0")
 	})
 }
@@ -150,7 +151,8 @@ func TestDamageIsAGap(t *testing.T) {
 		}
 		jobs, s := w.capture(replay.Window{})
 		equal(t, "jobs", jobs, "acme 0s+1s, acme 2s+1s")
-		equal(t, "gaps", s.Gaps, []replay.Gap{{From: midnight.Add(second), To: midnight.Add(2 * second)}})
+		equal(t, "gaps", s.Gaps,
+			[]replay.Gap{{From: midnight.Add(second), To: midnight.Add(2 * second)}})
 		equal(t, "cost", w.cost(0, day), "0s")
 		w.restart()
 		equal(t, "cost after a replay", w.cost(0, day), "3s, acme 3/0/0 3 of 3")
@@ -272,7 +274,9 @@ func benchmarkJobs(b *testing.B, tenants int, on bool) {
 			entries[i] = append(entries[i], f)
 			if len(entries[i]) == 100 {
 				w.now = w.now.Add(20 * time.Millisecond)
-				w.Apply(w.state, w.state.Index()+1, &engine.Entry{Time: w.now.Add(second), Facts: entries[i]})
+				w.Apply(w.state, w.state.Index()+1, &engine.Entry{
+					Time: w.now.Add(second), Facts: entries[i],
+				})
 				entries[i] = entries[i][:0]
 			}
 		}

@@ -45,11 +45,19 @@ func TestWaitsAreCountedOnceAfterAnyCrash(t *testing.T) {
 			for i, step := range []func(){
 				func() { w.apply(0, long, grant(long), late, cancelled) },
 				// The job's second wait begins when it is requeued, not when it was submitted.
-				func() { w.apply(10*time.Minute, outcome(long, 1, engine.OutcomeRelease, 10*time.Minute)) },
-				func() { w.apply(time.Second, grant(long)); w.report(cause.Fault, "", 2); w.Sync() },
+				func() {
+					w.apply(10*time.Minute, outcome(long, 1, engine.OutcomeRelease, 10*time.Minute))
+				},
+				func() {
+					w.apply(time.Second, grant(long))
+					w.report(cause.Fault, "", 2)
+					w.Sync()
+				},
 				func() { w.report(cause.Neighbour, "globex", 3); w.report(cause.Unknown, "", 9) },
 				func() { w.apply(time.Hour); w.report(cause.NoWorker, "", 1) },
-				func() { w.apply(0, grant(late), &engine.CancelFact{Tenant: "acme", ID: cancelled.ID}) },
+				func() {
+					w.apply(0, grant(late), &engine.CancelFact{Tenant: "acme", ID: cancelled.ID})
+				},
 			} {
 				step()
 				if i == crashAt {
@@ -73,7 +81,8 @@ func crowdedHour(tenants int64) *sums {
 		lane := cell.Lane{Tenant: cell.TenantID(fmt.Sprint("tenant-", n)), Class: cell.ClassBatch}
 		s.Waits = append(s.Waits, &laneWaits{Lane: lane, Waits: hours.Waits{OnTime: n}})
 		s.Hour.Lanes = append(s.Hour.Lanes, &costing.Usage{
-			Payer: costing.Payer{Tenant: lane.Tenant}, Class: lane.Class, Direct: 1e9, Jobs: n, OnTime: n,
+			Payer: costing.Payer{Tenant: lane.Tenant}, Class: lane.Class, Direct: 1e9,
+			Jobs: n, OnTime: n,
 		})
 	}
 	return s

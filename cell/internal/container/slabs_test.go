@@ -69,7 +69,8 @@ func TestTableIsAMap(t *testing.T) {
 			want = slices.Delete(want, i, i+1)
 		}
 		for _, first := range want {
-			if slab, at := table.At(*first + SlabRecordsMax - 1); slab != first || at != SlabRecordsMax-1 {
+			slab, at := table.At(*first + SlabRecordsMax - 1)
+			if slab != first || at != SlabRecordsMax-1 {
 				t.Fatalf("the last record of slab %d is found at %d of %v", *first, at, slab)
 			}
 		}

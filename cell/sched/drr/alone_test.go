@@ -168,7 +168,8 @@ func TestDebtToAnAbsentRival(t *testing.T) {
 			// A quantum of ten honest jobs favors a backlogged flow, regardless of its declared
 			// costs.
 			if got > 2.4 {
-				t.Errorf("jobs of %d us: the flow that under-declares has %.2f of 4 servers", short, got)
+				t.Errorf("jobs of %d us: the flow that under-declares has %.2f of 4 servers",
+					short, got)
 			}
 		})
 	}
@@ -198,13 +199,15 @@ func TestBurstsBesideAClosedLoop(t *testing.T) {
 					return float64(x.used) / (4 * second)
 				}
 				honest, liar := used(10_000), used(1_000)
-				t.Logf("jobs of %4d us, quantum %5d, overruns charged %5t: %.2f servers, declaring a tenth %.2f", short, quantum, overruns, honest, liar)
+				t.Logf("jobs of %4d us, quantum %5d, overruns charged %5t: %.2f servers, declaring a tenth %.2f",
+					short, quantum, overruns, honest, liar)
 				most := 2.5
 				if overruns {
 					most = 2.15
 				}
 				if honest > 2.01 || liar > most {
-					t.Errorf("jobs of %d us, quantum %d, overruns charged %t: %.2f of 4 servers, declaring a tenth %.2f", short, quantum, overruns, honest, liar)
+					t.Errorf("jobs of %d us, quantum %d, overruns charged %t: %.2f of 4 servers, declaring a tenth %.2f",
+						short, quantum, overruns, honest, liar)
 				}
 			}
 		}
@@ -291,8 +294,10 @@ func TestDebtStaysBounded(t *testing.T) {
 			f.runUntil(2*second + step*37_777)
 			for i, x := range all {
 				a := x.flow.Account(0)
-				if most := (drr.LoneDebtMax+int64(servers)+1)*max(a.Largest, x.actual) + quantum; a.Behind*quantum > most {
-					t.Fatalf("seed %d: flow %d of %d is %d us behind, at most %d", seed, i, len(all), a.Behind*quantum, most)
+				most := (drr.LoneDebtMax+int64(servers)+1)*max(a.Largest, x.actual) + quantum
+				if a.Behind*quantum > most {
+					t.Fatalf("seed %d: flow %d of %d is %d us behind, at most %d",
+						seed, i, len(all), a.Behind*quantum, most)
 				}
 			}
 		}

@@ -34,7 +34,8 @@ func TestBound(t *testing.T) {
 		cost := make([]*rapid.Generator[int64], n)
 		flows, tops := make([]*drr.Flow[int], n), make([]float64, n)
 		for i := range n {
-			w := drr.Weight(rapid.SampledFrom([]int64{200, 1000, 1000, 1500, 3000, 10_000}).Draw(t, "weight"))
+			w := drr.Weight(rapid.SampledFrom([]int64{200, 1000, 1000, 1500, 3000, 10_000}).Draw(t,
+				"weight"))
 			flows[i] = must(r.NewFlow(i, w))(t)
 			m := top.Draw(t, "largest cost")
 			cost[i] = rapid.OneOf(rapid.Int64Range(1, m), rapid.Just(m))
@@ -58,13 +59,15 @@ func TestBound(t *testing.T) {
 					if !s.on {
 						*s = spread{
 							on: true, least: d, great: d,
-							bound: 2*quantum + max(norm(i, tops[i]), debt(i)) + max(norm(j, tops[j]), debt(j)),
+							bound: 2*quantum + max(norm(i, tops[i]), debt(i)) +
+								max(norm(j, tops[j]), debt(j)),
 						}
 					}
 					s.see(d)
 					worst = max(worst, (s.great-s.least)/s.bound)
 					if s.great-s.least > s.bound {
-						t.Fatalf("flows %d and %d differ by %.0f, bound %.0f", i, j, s.great-s.least, s.bound)
+						t.Fatalf("flows %d and %d differ by %.0f, bound %.0f",
+							i, j, s.great-s.least, s.bound)
 					}
 				}
 			}
@@ -119,11 +122,13 @@ func TestSharesFollowWeights(t *testing.T) {
 			// A flow's distance from the ideal is a weighted mean of its distances from the others.
 			var slack float64
 			for j, g := range flows {
-				pair := 2*quantum + float64(tops[i])*1000/w + float64(tops[j])*1000/float64(g.Weight())
+				pair := 2*quantum + float64(tops[i])*1000/w +
+					float64(tops[j])*1000/float64(g.Weight())
 				slack = max(slack, pair)
 			}
 			if math.Abs(got-want) > slack*w/1000 {
-				t.Errorf("flow %d of weight %s: charged %.0f, want %.0f within %.0f", i, f.Weight(), got, want, slack*w/1000)
+				t.Errorf("flow %d of weight %s: charged %.0f, want %.0f within %.0f",
+					i, f.Weight(), got, want, slack*w/1000)
 			}
 		}
 	})
@@ -133,7 +138,9 @@ func TestSharesFollowWeights(t *testing.T) {
 func TestIdleForfeitsDeficit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := ring(t, 1000, 1)
-		a, b, c := must(r.NewFlow(0, 1000))(t), must(r.NewFlow(1, 1000))(t), must(r.NewFlow(2, 1000))(t)
+		a := must(r.NewFlow(0, 1000))(t)
+		b := must(r.NewFlow(1, 1000))(t)
+		c := must(r.NewFlow(2, 1000))(t)
 		r.Activate(a, 0)
 		r.Activate(b, 0)
 		f, _ := r.Next(0)
@@ -177,7 +184,8 @@ func TestDebtOutlivesIdling(t *testing.T) {
 		passed := r.Round(0) - start
 		r.Activate(a, 0)
 		after := a.Account(0)
-		if left := before.Behind - passed; left >= 0 && (after.Behind != left || after.Deficit != before.Deficit) {
+		left := before.Behind - passed
+		if left >= 0 && (after.Behind != left || after.Deficit != before.Deficit) {
 			t.Fatalf("debt %+v became %+v in %d rounds", before, after, passed)
 		}
 		for {
@@ -234,7 +242,8 @@ func TestChargesReturn(t *testing.T) {
 		r := ring(t, 1000, 1)
 		a, b := must(r.NewFlow(0, 1000))(t), must(r.NewFlow(1, 1000))(t)
 		var used int64
-		for _, job := range rapid.SliceOfN(rapid.SliceOfN(rapid.Int64Range(1, 100_000), 2, 2), 1, 30).Draw(t, "jobs") {
+		for _, job := range rapid.SliceOfN(rapid.SliceOfN(rapid.Int64Range(1, 100_000), 2, 2), 1,
+			30).Draw(t, "jobs") {
 			estimate, actual := job[0], job[1]
 			r.Charge(a, 0, estimate)
 			if rapid.Bool().Draw(t, "given back and taken again") {

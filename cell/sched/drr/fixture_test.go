@@ -2,8 +2,8 @@ package drr_test
 
 import "github.com/fairlead/fairlead/cell/sched/drr"
 
-// queue drives set 0 of a Ring with a FIFO of items per flow. A flow is created on first use, with a
-// weight of one.
+// queue drives set 0 of a Ring with a FIFO of items per flow. A flow is created on first use, with
+// a weight of one.
 type queue struct {
 	ring  *drr.Ring[*backlog]
 	flows map[string]*drr.Flow[*backlog]

@@ -68,7 +68,8 @@ func (w *twins) reopen(t *rapid.T) {
 	}
 }
 
-// TestSharedClockStops wants a clock at its end to stand still, and amounts that are none to be ignored.
+// TestSharedClockStops wants a clock at its end to stand still, and amounts that are none to be
+// ignored.
 func TestSharedClockStops(t *testing.T) {
 	clock := new(drr.IdleClock)
 	r := ringOf(t, drr.Config{Quantum: 1000, FlowsMax: 10, Idle: clock}, 1)

@@ -76,7 +76,8 @@ func TestTouchedIsBoundedOverSets(t *testing.T) {
 	})
 }
 
-// TestNothingIsAllocated wants no allocation in a dispatch, in a settlement, or in going idle and coming back.
+// TestNothingIsAllocated wants no allocation in a dispatch, in a settlement, or in going idle and
+// coming back.
 func TestNothingIsAllocated(t *testing.T) {
 	for name, c := range map[string]struct{ lo, hi float64 }{
 		"within the wheel": {1, 1e7},
@@ -166,7 +167,8 @@ func TestSmallRingIsSmall(t *testing.T) {
 // and totals saturate.
 func TestExtremesAreDefined(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		quantum := rapid.SampledFrom([]int64{drr.QuantumMin, 10_000, drr.QuantumMax}).Draw(t, "quantum")
+		quantum := rapid.SampledFrom([]int64{drr.QuantumMin, 10_000, drr.QuantumMax}).Draw(t,
+			"quantum")
 		r := ring(t, quantum, 2)
 		var flows []*drr.Flow[int]
 		for i, w := range []drr.Weight{0, 1, drr.WeightUnit, drr.WeightMax} {
@@ -176,7 +178,10 @@ func TestExtremesAreDefined(t *testing.T) {
 			flows = append(flows, f)
 		}
 		amount := rapid.OneOf(
-			rapid.SampledFrom([]int64{math.MinInt64, -1, 0, 1, math.MaxInt64, math.MaxInt64 - 1, 1 << 53}), rapid.Int64())
+			rapid.SampledFrom([]int64{
+				math.MinInt64, -1, 0, 1, math.MaxInt64, math.MaxInt64 - 1, 1 << 53,
+			}),
+			rapid.Int64())
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			set := drr.SetID(rapid.IntRange(0, 1).Draw(t, "set"))
 			f, ok := r.Next(set)
@@ -196,7 +201,9 @@ func TestExtremesAreDefined(t *testing.T) {
 			if after := g.Charged(); c > 0 && after < before || c < 0 && after > before {
 				t.Fatalf("a settlement of %d took the total from %d to %d", c, before, after)
 			}
-			if err := r.SetWeight(g, rapid.SampledFrom([]drr.Weight{0, 1, 1000, drr.WeightMax}).Draw(t, "weight")); err != nil {
+			err := r.SetWeight(g,
+				rapid.SampledFrom([]drr.Weight{0, 1, 1000, drr.WeightMax}).Draw(t, "weight"))
+			if err != nil {
 				t.Fatal(err)
 			}
 			time := amount.Draw(t, "time")
@@ -343,14 +350,17 @@ func TestRestore(t *testing.T) {
 			}
 			for set := range drr.SetID(sets) {
 				if f.Account(set) != g.Account(set) {
-					t.Fatalf("flow %d set %d: %+v became %+v", f.Value, set, f.Account(set), g.Account(set))
+					t.Fatalf("flow %d set %d: %+v became %+v",
+						f.Value, set, f.Account(set), g.Account(set))
 				}
 				if f.Active(set) {
 					to.Activate(g, set)
 				}
-				// A round that has passed means a new start when the flow is next active, on either side.
+				// A round that has passed means a new start when the flow is next active, on either
+				// side.
 				if f.Active(set) && f.Account(set) != g.Account(set) {
-					t.Fatalf("flow %d set %d: %+v activated as %+v", f.Value, set, f.Account(set), g.Account(set))
+					t.Fatalf("flow %d set %d: %+v activated as %+v",
+						f.Value, set, f.Account(set), g.Account(set))
 				}
 			}
 		}

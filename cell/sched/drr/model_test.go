@@ -310,18 +310,26 @@ func newTwins(t *rapid.T, clock *drr.IdleClock, sets int) *twins {
 	const quantum = 1000
 	rounds := rapid.SampledFrom([]int{0, 64, 128, 1024, drr.RoundsMax}).Draw(t, "rounds")
 	w := &twins{
-		ring:   ringOf(t, drr.Config{Quantum: quantum, FlowsMax: 10, Rounds: rounds, Idle: clock}, sets),
-		model:  newModel(quantum),
-		sets:   drr.SetID(sets),
-		weight: rapid.SampledFrom([]drr.Weight{0, 100, 500, 1000, 1000, 1000, 2000, 5000, 1_000_000}),
-		// From well inside a quantum to beyond the wheel: a cost of 10^7 is 10,000 rounds at a weight of one.
+		ring: ringOf(t,
+			drr.Config{Quantum: quantum, FlowsMax: 10, Rounds: rounds, Idle: clock}, sets),
+		model: newModel(quantum),
+		sets:  drr.SetID(sets),
+		weight: rapid.SampledFrom([]drr.Weight{
+			0, 100, 500, 1000, 1000, 1000, 2000, 5000, 1_000_000,
+		}),
+		// From well inside a quantum to beyond the wheel: a cost of 10^7 is 10,000 rounds at a
+		// weight of one.
 		cost: rapid.OneOf(rapid.Int64Range(1, 3000), rapid.Int64Range(1, 100_000),
-			rapid.SampledFrom([]int64{quantum, 2 * quantum, 64 * quantum, 65 * quantum, 128 * quantum, 10_000_000})),
+			rapid.SampledFrom([]int64{
+				quantum, 2 * quantum, 64 * quantum, 65 * quantum, 128 * quantum, 10_000_000,
+			})),
 	}
 	for i := range rapid.IntRange(1, 8).Draw(t, "flows") {
 		weight := w.weight.Draw(t, "weight")
 		w.flows = append(w.flows, must(w.ring.NewFlow(i, weight))(t))
-		w.model.flows = append(w.model.flows, &modelFlow{id: i, weight: weight, sets: map[drr.SetID]*modelEntry{}})
+		w.model.flows = append(w.model.flows, &modelFlow{
+			id: i, weight: weight, sets: map[drr.SetID]*modelEntry{},
+		})
 	}
 	return w
 }
@@ -420,7 +428,8 @@ func (w *twins) compare() error {
 				continue
 			}
 			behind := e.rho - m.now[m.ring(m.flows[i], set)]
-			if a.Behind != behind || a.Deficit != e.d || a.Unseen != m.flows[i].charged-e.seen || f.Active(set) != e.active {
+			if a.Behind != behind || a.Deficit != e.d || a.Unseen != m.flows[i].charged-e.seen ||
+				f.Active(set) != e.active {
 				return fmt.Errorf("flow %d set %d: account %+v active %t, want behind %d deficit %d unseen %d active %t",
 					i, set, a, f.Active(set), behind, e.d, m.flows[i].charged-e.seen, e.active)
 			}

@@ -41,7 +41,8 @@ func (o offers) ideal() []float64 {
 			}
 			// Pick the largest of equally scarce groups, so that every flow keeps a set that serves
 			// it.
-			if x := servers / w; x < least-1e-12 || x < least+1e-12 && bits.OnesCount(g) > bits.OnesCount(group) {
+			x := servers / w
+			if x < least-1e-12 || x < least+1e-12 && bits.OnesCount(g) > bits.OnesCount(group) {
 				least, group, reach = x, g, s
 			}
 		}
@@ -107,7 +108,8 @@ func TestOverlappingSets(t *testing.T) {
 			got := float64(used[i]) / total * servers
 			if math.Abs(got-want) > want*0.005 {
 				outside++
-				t.Errorf("seed %d, flow %d of %+v: %.4f servers, ideal %.4f (%+.2f %%)", seed, i, o, got, want, 100*(got/want-1))
+				t.Errorf("seed %d, flow %d of %+v: %.4f servers, ideal %.4f (%+.2f %%)",
+					seed, i, o, got, want, 100*(got/want-1))
 			}
 		}
 		if err := r.Check(); err != nil {

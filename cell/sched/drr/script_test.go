@@ -135,7 +135,8 @@ func (s *script) serve(cost int64) string {
 	}
 	var out []string
 	for _, flow := range sorted(items) {
-		out = append(out, fmt.Sprintf("%s: %d items, cost %s", flow, items[flow], units(used[flow])))
+		out = append(out,
+			fmt.Sprintf("%s: %d items, cost %s", flow, items[flow], units(used[flow])))
 	}
 	return strings.Join(out, "\n")
 }
@@ -178,7 +179,8 @@ func (s *script) account(flow string) string {
 	if a.Behind == drr.NoStanding {
 		return "no standing"
 	}
-	return fmt.Sprintf("round %d, behind %d, deficit %s, charged %s", s.queue.Round(), a.Behind, units(a.Deficit),
+	return fmt.Sprintf("round %d, behind %d, deficit %s, charged %s",
+		s.queue.Round(), a.Behind, units(a.Deficit),
 		units(a.Charged))
 }
 

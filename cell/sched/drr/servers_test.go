@@ -82,7 +82,9 @@ func runServers(r *drr.Ring[int], perSet []int, jobs int, job func(*drr.Flow[int
 		declared, actual := job(f)
 		r.Charge(f, set, declared)
 		seq++
-		heap.Push(&h, running{end: now + actual, seq: seq, set: set, flow: f, declared: declared, actual: actual})
+		heap.Push(&h, running{
+			end: now + actual, seq: seq, set: set, flow: f, declared: declared, actual: actual,
+		})
 	}
 	for set, servers := range perSet {
 		for range servers {

@@ -51,11 +51,13 @@ func TestTokensNotTickets(t *testing.T) {
 	for i, f := range flows {
 		got, want := float64(f.Charged())/float64(total), float64(f.Weight())/8_000
 		if math.Abs(got-want) > 0.005*want {
-			t.Errorf("tenant %d of weight %s has %.4f of the tokens, want %.4f", i, f.Weight(), got, want)
+			t.Errorf("tenant %d of weight %s has %.4f of the tokens, want %.4f",
+				i, f.Weight(), got, want)
 		}
 	}
 	if ratio := jobs[2] / jobs[3]; math.Abs(ratio-200) > 2 {
-		t.Errorf("four times the tokens at a fiftieth of the cost are %.1f times the tickets, want 200", ratio)
+		t.Errorf("four times the tokens at a fiftieth of the cost are %.1f times the tickets, want 200",
+			ratio)
 	}
 }
 

@@ -16,7 +16,8 @@ func (w *simulation) again() *simulation {
 	n := newWorldAt(w.tb, float64(w.capacity)/1e6, w.now)
 	seen := map[string]bool{}
 	for _, l := range w.lines {
-		if id := cell.OrganizationID(l.organization); l.organization != "" && !seen[l.organization] {
+		id := cell.OrganizationID(l.organization)
+		if l.organization != "" && !seen[l.organization] {
 			seen[l.organization] = true
 			p, ok := w.tree.Organization(id)
 			if !ok {
@@ -132,7 +133,9 @@ func TestDebtOutlivesTheTree(t *testing.T) {
 func TestRestoreWithoutAMeter(t *testing.T) {
 	w := newSimulation(t, 1000)
 	a := w.tenant(claim{id: "a", weight: 1}, nil)
-	w.tree.RestoreTenant(w.tree.Tenant("a"), cell.TenantAccount{LimitTag: w.now + 1e12, Credit: 5, CreditAt: 7})
+	w.tree.RestoreTenant(w.tree.Tenant("a"), cell.TenantAccount{
+		LimitTag: w.now + 1e12, Credit: 5, CreditAt: 7,
+	})
 	w.tree.RestoreLane(w.lane(a), cell.LaneAccount{Ahead: time.Hour})
 	w.tree.Activate(w.lane(a), 0)
 	if id, tier := w.one(1); id != "a" || tier != tree.TierShared {

@@ -51,7 +51,10 @@ func treeWithTenants(tb testing.TB, n int) *tree.Tree[int] {
 		tb.Fatal(err)
 	}
 	for i := range (n + 9) / 10 {
-		p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i)), Weight: 1000, Epoch: 1}
+		p := tenancy.OrganizationPolicy{
+			Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i)),
+			Weight:       1000, Epoch: 1,
+		}
 		if i%4 == 0 {
 			p.Limit = 1e9
 		}
@@ -60,7 +63,11 @@ func treeWithTenants(tb testing.TB, n int) *tree.Tree[int] {
 		}
 	}
 	for i := range n {
-		p := tenancy.TenantPolicy{Tenant: tenantID(i), Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i/10)), Weight: cell.Weight(1000 * (1 + i%4)), Epoch: 1}
+		p := tenancy.TenantPolicy{
+			Tenant:       tenantID(i),
+			Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i/10)),
+			Weight:       cell.Weight(1000 * (1 + i%4)), Epoch: 1,
+		}
 		if i%2 == 0 {
 			p.Reservation[1] = 5_000 // half of the capacity
 		}
@@ -115,7 +122,9 @@ func BenchmarkDispatch(b *testing.B) {
 				}
 				b.ReportMetric(float64(c.touched), "touched-max")
 				sum := float64(c.tiers[1] + c.tiers[2] + c.tiers[3] + c.tiers[4])
-				for _, tier := range []tree.Tier{tree.TierReserved, tree.TierCredit, tree.TierShared} {
+				for _, tier := range []tree.Tier{
+					tree.TierReserved, tree.TierCredit, tree.TierShared,
+				} {
 					b.ReportMetric(math.Round(100*float64(c.tiers[tier])/sum), tier.String()+"-%")
 				}
 			})
@@ -142,7 +151,9 @@ func BenchmarkIdle(b *testing.B) {
 		}
 		withIDs := testenv.LiveHeap()
 		for _, id := range ids {
-			if _, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}, func(cell.Class) *int { return nil }); err != nil {
+			_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1},
+				func(cell.Class) *int { return nil })
+			if err != nil {
 				b.Fatal(err)
 			}
 		}

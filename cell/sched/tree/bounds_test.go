@@ -31,10 +31,12 @@ func TestWorkDoesNotGrowWithTenants(t *testing.T) {
 		}); got != 0 {
 			t.Errorf("%d tenants: %v allocations in %d dispatches", n, got, dispatches)
 		}
-		// Each of four tiers' heaps, the timers for two levels, and five heads in each of two rotations.
+		// Each of four tiers' heaps, the timers for two levels, and five heads in each of two
+		// rotations.
 		depth := math.Ceil(math.Log(float64(n+1)) / math.Log(4))
 		if bound := 20 + 8*int(depth); c.touched > bound {
-			t.Errorf("%d tenants: a dispatch touches %d nodes, want at most %d", n, c.touched, bound)
+			t.Errorf("%d tenants: a dispatch touches %d nodes, want at most %d",
+				n, c.touched, bound)
 		}
 		if err := tr.Check(); err != nil {
 			t.Error(err)
@@ -46,7 +48,9 @@ func TestWorkDoesNotGrowWithTenants(t *testing.T) {
 func TestExtremesAreDefined(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := tree.DefaultConfig()
-		cfg.Quantum = rapid.SampledFrom([]int64{drr.QuantumMin, drr.DefaultQuantum, drr.QuantumMax}).Draw(t, "quantum")
+		cfg.Quantum = rapid.SampledFrom([]int64{
+			drr.QuantumMin, drr.DefaultQuantum, drr.QuantumMax,
+		}).Draw(t, "quantum")
 		cfg.Burst = [2]time.Duration{tree.BurstMin, tree.BurstMax}
 		tr, err := tree.New[string](cfg)
 		if err != nil {
@@ -54,8 +58,10 @@ func TestExtremesAreDefined(t *testing.T) {
 		}
 		s := &stress{t: tr, cfg: cfg}
 		t.Repeat(map[string]func(*rapid.T){
-			"organization": s.organization, "tenant": s.tenant, "tenant 2": s.tenant, "activate": s.activate, "activate 2": s.activate,
-			"deactivate": s.deactivate, "hold": s.hold, "next": s.next, "next 2": s.next, "settle": s.settle, "time": s.time, "wake": s.wake,
+			"organization": s.organization, "tenant": s.tenant, "tenant 2": s.tenant,
+			"activate": s.activate, "activate 2": s.activate,
+			"deactivate": s.deactivate, "hold": s.hold, "next": s.next, "next 2": s.next,
+			"settle": s.settle, "time": s.time, "wake": s.wake,
 			"set": s.set, "close": s.close, "idle": s.idle, "restore": s.restore, "": s.check,
 		})
 	})
@@ -71,7 +77,9 @@ type stress struct {
 	sets [3]bool
 }
 
-var ends = []int64{0, 1, 2, 999, 1000, 1e6, 1e9, 1e12, 1e15, math.MaxInt64 / 2, math.MaxInt64 - 1, math.MaxInt64}
+var ends = []int64{
+	0, 1, 2, 999, 1000, 1e6, 1e9, 1e12, 1e15, math.MaxInt64 / 2, math.MaxInt64 - 1, math.MaxInt64,
+}
 
 func end(t *rapid.T, name string) int64 { return rapid.SampledFrom(ends).Draw(t, name) }
 
@@ -81,7 +89,9 @@ func (s *stress) organization(t *rapid.T) {
 	r := func(name string) cell.Rate { return cell.Rate(bounded(t, name, int64(cell.RateMax))) }
 	// This test ignores rejections.
 	_ = s.t.SetOrganization(tenancy.OrganizationPolicy{
-		Organization: cell.OrganizationID(rapid.SampledFrom([]string{"m", "n"}).Draw(t, "organization")), Weight: cell.Weight(bounded(t, "weight", int64(cell.WeightMax))),
+		Organization: cell.OrganizationID(rapid.SampledFrom([]string{"m", "n"}).Draw(t,
+			"organization")),
+		Weight:      cell.Weight(bounded(t, "weight", int64(cell.WeightMax))),
 		Reservation: [2]cell.Rate{r("r"), r("r")}, Limit: r("limit"),
 	})
 }
@@ -89,14 +99,20 @@ func (s *stress) organization(t *rapid.T) {
 func (s *stress) tenant(t *rapid.T) {
 	r := func(name string) cell.Rate { return cell.Rate(bounded(t, name, int64(cell.RateMax))) }
 	p := tenancy.TenantPolicy{
-		Tenant: cell.TenantID(rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t, "tenant")), Weight: cell.Weight(bounded(t, "weight", int64(cell.WeightMax))),
+		Tenant: cell.TenantID(rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t,
+			"tenant")),
+		Weight:       cell.Weight(bounded(t, "weight", int64(cell.WeightMax))),
 		Organization: cell.OrganizationID(rapid.SampledFrom([]string{"", "m", "n"}).Draw(t, "of")),
 		Reservation:  [2]cell.Rate{r("r"), r("r")}, Limit: r("limit"),
 	}
 	if rapid.Bool().Draw(t, "credit") {
-		p.Credit = tenancy.Credit{Max: cell.Cost(bounded(t, "max", int64(tenancy.CreditMax))), Refill: r("refill"), Extra: r("extra")}
+		p.Credit = tenancy.Credit{
+			Max: cell.Cost(bounded(t, "max", int64(tenancy.CreditMax))), Refill: r("refill"),
+			Extra: r("extra"),
+		}
 	}
-	if n, err := s.t.SetTenant(p, func(c cell.Class) string { return string(p.Tenant) + c.String() }); err == nil {
+	n, err := s.t.SetTenant(p, func(c cell.Class) string { return string(p.Tenant) + c.String() })
+	if err == nil {
 		for _, id := range s.ids {
 			if id == n.ID() {
 				return
@@ -155,7 +171,8 @@ func (s *stress) settle(t *rapid.T) {
 	if rapid.Bool().Draw(t, "refund") {
 		delta = -delta
 	}
-	s.t.Settle(s.lane(t), s.anySet(t), tree.Tier(rapid.IntRange(0, 5).Draw(t, "tier")), cell.Cost(delta))
+	s.t.Settle(s.lane(t), s.anySet(t), tree.Tier(rapid.IntRange(0, 5).Draw(t, "tier")),
+		cell.Cost(delta))
 }
 
 func (s *stress) time(t *rapid.T) {
@@ -191,9 +208,13 @@ func (s *stress) idle(t *rapid.T) { s.t.Idle(classes.Draw(t, "class"), end(t, "t
 
 func (s *stress) restore(t *rapid.T) {
 	l := s.lane(t)
-	s.t.RestoreLane(l, cell.LaneAccount{Rounds: end(t, "rounds"), Deficit: -end(t, "deficit"), Ahead: time.Duration(end(t, "ahead"))})
+	s.t.RestoreLane(l, cell.LaneAccount{
+		Rounds: end(t, "rounds"), Deficit: -end(t, "deficit"),
+		Ahead: time.Duration(end(t, "ahead")),
+	})
 	s.t.RestoreTenant(l.Tenant(), cell.TenantAccount{
-		LimitTag: cell.Instant(end(t, "limit")), CreditTag: cell.Instant(end(t, "credit")), Credit: cell.Cost(end(t, "left")), CreditAt: cell.Instant(end(t, "at")),
+		LimitTag: cell.Instant(end(t, "limit")), CreditTag: cell.Instant(end(t, "credit")),
+		Credit: cell.Cost(end(t, "left")), CreditAt: cell.Instant(end(t, "at")),
 	})
 	if a := s.t.LaneAccount(l); a.Rounds < 0 {
 		t.Fatalf("%+v", a)

@@ -25,11 +25,25 @@ func TestCheckDetectsBrokenInvariants(t *testing.T) {
 			l := t.tenants["a"].Lane(cell.ClassBatch)
 			t.reservedHeap(l, 0).remove(&l.extra.entries.get(0).reserved)
 		}, "waits by its reservation"},
-		"a lane that waits by credit that it lacks": {func(t *Tree[int]) { t.tenants["b"].meter.hasCredit = false }, "has credit false"},
-		"a limit that let go too late":              {func(t *Tree[int]) { t.tenants["b"].meter.limit = tag{at: int64(t.now) + 5} }, "limited false"},
-		"a tenant limited by nothing":               {func(t *Tree[int]) { t.tenants["a"].limited = true }, "limited without a limit"},
-		"a timer for nobody":                        {func(t *Tree[int]) { t.setTimer(&t.tenants["b"].meter.timer, 1<<62) }, "timer is set"},
-		"a timer that nobody has":                   {func(t *Tree[int]) { t.timers.put(&heapEntry[int]{lane: t.tenants["a"].Lane(cell.ClassBatch), key: 1}) }, "timers set"},
+		"a lane that waits by credit that it lacks": {
+			func(t *Tree[int]) { t.tenants["b"].meter.hasCredit = false }, "has credit false",
+		},
+		"a limit that let go too late": {
+			func(t *Tree[int]) { t.tenants["b"].meter.limit = tag{at: int64(t.now) + 5} },
+			"limited false",
+		},
+		"a tenant limited by nothing": {
+			func(t *Tree[int]) { t.tenants["a"].limited = true }, "limited without a limit",
+		},
+		"a timer for nobody": {
+			func(t *Tree[int]) { t.setTimer(&t.tenants["b"].meter.timer, 1<<62) }, "timer is set",
+		},
+		"a timer that nobody has": {
+			func(t *Tree[int]) {
+				t.timers.put(&heapEntry[int]{lane: t.tenants["a"].Lane(cell.ClassBatch), key: 1})
+			},
+			"timers set",
+		},
 		"an organization that left the rotation": {func(t *Tree[int]) {
 			n := &t.organizations["m"].branches[1].node
 			t.ring(n).Deactivate(n.flow, 0)
@@ -38,26 +52,46 @@ func TestCheckDetectsBrokenInvariants(t *testing.T) {
 			g := t.organizations["m"].branches[1].inSet(0)
 			t.classes[1].offers[0].reserved.remove(&g.leastReserved)
 		}, "represented false"},
-		"an organization that is by another tag": {func(t *Tree[int]) { t.organizations["m"].branches[1].inSet(0).leastReserved.key++ }, "represented by"},
+		"an organization that is by another tag": {
+			func(t *Tree[int]) { t.organizations["m"].branches[1].inSet(0).leastReserved.key++ },
+			"represented by",
+		},
 		"an organization's own reservation": {func(t *Tree[int]) {
 			t.classes[1].offers[0].orgReserved.remove(&t.organizations["m"].branches[1].extra.entries.get(0).reserved)
 		}, "organization m: batch in set 0: waits by its reservation"},
-		"an organization's limit":        {func(t *Tree[int]) { t.organizations["m"].limited = true }, "waits true"},
-		"a sum of reservations":          {func(t *Tree[int]) { t.organizations["m"].reserved[1]-- }, "reserve"},
-		"a sum that is promised away":    {func(t *Tree[int]) { t.organizations["m"].policy.Reservation[1] = 1 }, "below"},
-		"a count of an organization's":   {func(t *Tree[int]) { t.organizations["m"].runnable++ }, "may run"},
-		"a count inside an organization": {func(t *Tree[int]) { t.organizations["m"].branches[1].inSet(0).runnable++ }, "counted"},
-		"a count of those that wait":     {func(t *Tree[int]) { t.classes[1].offers[0].waiting-- }, "wait, counted"},
-		"virtual time that runs away":    {func(t *Tree[int]) { t.classes[1].offers[0].v += 1e15 }, "more than two bursts"},
-		"a heap out of order":            {func(t *Tree[int]) { t.classes[1].offers[0].reserved.items[0].key = 1 << 60 }, "keyed"},
-		"a set that is closed":           {func(t *Tree[int]) { t.open = drr.Sets{} }, "closed"},
+		"an organization's limit": {
+			func(t *Tree[int]) { t.organizations["m"].limited = true }, "waits true",
+		},
+		"a sum of reservations": {
+			func(t *Tree[int]) { t.organizations["m"].reserved[1]-- }, "reserve",
+		},
+		"a sum that is promised away": {
+			func(t *Tree[int]) { t.organizations["m"].policy.Reservation[1] = 1 }, "below",
+		},
+		"a count of an organization's": {
+			func(t *Tree[int]) { t.organizations["m"].runnable++ }, "may run",
+		},
+		"a count inside an organization": {
+			func(t *Tree[int]) { t.organizations["m"].branches[1].inSet(0).runnable++ }, "counted",
+		},
+		"a count of those that wait": {
+			func(t *Tree[int]) { t.classes[1].offers[0].waiting-- }, "wait, counted",
+		},
+		"virtual time that runs away": {
+			func(t *Tree[int]) { t.classes[1].offers[0].v += 1e15 }, "more than two bursts",
+		},
+		"a heap out of order": {
+			func(t *Tree[int]) { t.classes[1].offers[0].reserved.items[0].key = 1 << 60 }, "keyed",
+		},
+		"a set that is closed": {func(t *Tree[int]) { t.open = drr.Sets{} }, "closed"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			tr := everything(t)
 			c.breaks(tr)
 			err := tr.Check()
-			if (err != nil) != (c.says != "") || err != nil && !strings.Contains(err.Error(), c.says) {
+			if (err != nil) != (c.says != "") ||
+				err != nil && !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%v, want %q", err, c.says)
 			}
 		})
@@ -75,13 +109,18 @@ func everything(tb testing.TB) *Tree[int] {
 	if err := tr.OpenSet(0); err != nil {
 		tb.Fatal(err)
 	}
-	err = tr.SetOrganization(tenancy.OrganizationPolicy{Organization: "m", Weight: 1000, Reservation: [2]cell.Rate{0, 2e6}, Limit: 9e6})
+	err = tr.SetOrganization(tenancy.OrganizationPolicy{
+		Organization: "m", Weight: 1000, Reservation: [2]cell.Rate{0, 2e6}, Limit: 9e6,
+	})
 	if err != nil {
 		tb.Fatal(err)
 	}
 	for _, p := range []tenancy.TenantPolicy{
 		{Tenant: "a", Organization: "m", Weight: 1000, Reservation: [2]cell.Rate{0, 1e6}},
-		{Tenant: "b", Weight: 1000, Limit: 3e6, Credit: tenancy.Credit{Max: 5e6, Refill: 1e6, Extra: 1e6}},
+		{
+			Tenant: "b", Weight: 1000, Limit: 3e6,
+			Credit: tenancy.Credit{Max: 5e6, Refill: 1e6, Extra: 1e6},
+		},
 		{Tenant: "c", Weight: 0, Reservation: [2]cell.Rate{0, 1e6}},
 	} {
 		n, err := tr.SetTenant(p, func(cell.Class) int { return 0 })

@@ -11,7 +11,10 @@ import (
 
 func credit(most, refill, extra float64) func(*tenancy.TenantPolicy) {
 	return func(p *tenancy.TenantPolicy) {
-		p.Credit = tenancy.Credit{Max: cell.Cost(units(most)), Refill: cell.Rate(units(refill)), Extra: cell.Rate(units(extra))}
+		p.Credit = tenancy.Credit{
+			Max: cell.Cost(units(most)), Refill: cell.Rate(units(refill)),
+			Extra: cell.Rate(units(extra)),
+		}
 	}
 }
 
@@ -49,7 +52,8 @@ func TestBucketLastsExactly(t *testing.T) {
 			}
 			s := w.tree.Standing(w.lane(a))
 			if spent != c.bucket || s.Credit != 0 || s.CreditTag != start.Add(c.want) {
-				t.Errorf("spent %v, %d left, spent by %v; want all of %v by %v", spent, s.Credit, s.CreditTag.Sub(start), c.bucket, c.want)
+				t.Errorf("spent %v, %d left, spent by %v; want all of %v by %v",
+					spent, s.Credit, s.CreditTag.Sub(start), c.bucket, c.want)
 			}
 			// Now it refills, at 100 a second.
 			w.now = start.Add(c.want)
@@ -58,10 +62,12 @@ func TestBucketLastsExactly(t *testing.T) {
 				t.Errorf("at the end: %+v", got)
 			}
 			if at := w.tree.Wake(); at != w.now+10 {
-				t.Errorf("wakes after %v, want 10ns, the time of the first micro-unit", at.Sub(w.now))
+				t.Errorf("wakes after %v, want 10ns, the time of the first micro-unit",
+					at.Sub(w.now))
 			}
 			w.advance(time.Second)
-			if got := w.tree.Standing(w.lane(a)); got.Credit != cell.Cost(units(100)) || !got.Spendable {
+			got := w.tree.Standing(w.lane(a))
+			if got.Credit != cell.Cost(units(100)) || !got.Spendable {
 				t.Errorf("a second later: %+v", got)
 			}
 			if err := w.tree.Check(); err != nil {
@@ -154,10 +160,16 @@ func TestCreditSettlementHitsTheBucket(t *testing.T) {
 		delta, left float64
 		tag         time.Duration
 		spendable   bool
-	}{{20, 70, 3 * time.Second, false}, {-30, 100, 0, true}, {150, -50, 15 * time.Second, false}, {-500, 100, -35 * time.Second, true}} {
+	}{
+		{20, 70, 3 * time.Second, false},
+		{-30, 100, 0, true},
+		{150, -50, 15 * time.Second, false},
+		{-500, 100, -35 * time.Second, true},
+	} {
 		w.tree.Settle(w.lane(a), 0, tree.TierCredit, cell.Cost(units(step.delta)))
 		s := w.tree.Standing(w.lane(a))
-		if s.Credit != cell.Cost(units(step.left)) || s.CreditTag.Sub(start) != step.tag || s.Spendable != step.spendable {
+		if s.Credit != cell.Cost(units(step.left)) || s.CreditTag.Sub(start) != step.tag ||
+			s.Spendable != step.spendable {
 			t.Errorf("after %v: %+v (%v), want %+v", step.delta, s, s.CreditTag.Sub(start), step)
 		}
 		if err := w.tree.Check(); err != nil {
@@ -191,7 +203,13 @@ func TestBucketRefillsWhileItIsNotSpent(t *testing.T) {
 	for _, step := range []struct {
 		after time.Duration
 		want  float64
-	}{{2 * time.Second, 900}, {time.Second, 910}, {8 * time.Second, 990}, {time.Second, 1000}, {time.Hour, 1000}} {
+	}{
+		{2 * time.Second, 900},
+		{time.Second, 910},
+		{8 * time.Second, 990},
+		{time.Second, 1000},
+		{time.Hour, 1000},
+	} {
 		w.advance(step.after)
 		if got := w.tree.Standing(w.lane(a)).Credit; got != cell.Cost(units(step.want)) {
 			t.Errorf("%v later %s, want %v", step.after, cell.FormatUnits(int64(got)), step.want)

@@ -36,7 +36,9 @@ func TestFigureD(t *testing.T) {
 		"directly": func(*simulation, *claim) {},
 		"one organization": func(w *simulation, c *claim) {
 			c.organization = "grove"
-			w.organization(tenancy.OrganizationPolicy{Organization: "grove", Weight: 1000, Epoch: 1})
+			w.organization(tenancy.OrganizationPolicy{
+				Organization: "grove", Weight: 1000, Epoch: 1,
+			})
 		},
 		"one organization that reserves the sum": func(w *simulation, c *claim) {
 			c.organization = "grove"
@@ -46,7 +48,10 @@ func TestFigureD(t *testing.T) {
 		},
 		"one organization each": func(w *simulation, c *claim) {
 			c.organization = "grove-" + c.id
-			w.organization(tenancy.OrganizationPolicy{Organization: cell.OrganizationID(c.organization), Weight: cell.Weight(c.weight * 1000), Epoch: 1})
+			w.organization(tenancy.OrganizationPolicy{
+				Organization: cell.OrganizationID(c.organization),
+				Weight:       cell.Weight(c.weight * 1000), Epoch: 1,
+			})
 		},
 	}
 	for name, row := range rows {

@@ -27,7 +27,8 @@ func TestLimitIsMetExactly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSimulation(t, 1000)
-			a := w.tenant(claim{id: "a", cost: c.cost, reservation: c.reservation, weight: 1}, limit(c.limit))
+			a := w.tenant(claim{id: "a", cost: c.cost, reservation: c.reservation, weight: 1},
+				limit(c.limit))
 			w.tree.Activate(w.lane(a), 0)
 			p, _ := w.tree.Next(w.now, testClass, 0)
 			w.tree.Charge(p, 0, cell.Cost(units(c.limit))) // a burst's worth
@@ -50,8 +51,10 @@ func TestLimitIsMetExactly(t *testing.T) {
 			}
 			// Exactly as many jobs as the limit allows.
 			allowed := c.limit * w.now.Sub(start).Seconds()
-			if off := (served - allowed) / c.cost; math.Abs(off) > 0.01 && c.cost/c.limit > 1e-7 || math.Abs(served/allowed-1) > 0.001 {
-				t.Errorf("served %v in %v, which is %.4f jobs off the allowed %v", served, w.now.Sub(start), off, allowed)
+			off := (served - allowed) / c.cost
+			if math.Abs(off) > 0.01 && c.cost/c.limit > 1e-7 || math.Abs(served/allowed-1) > 0.001 {
+				t.Errorf("served %v in %v, which is %.4f jobs off the allowed %v",
+					served, w.now.Sub(start), off, allowed)
 			}
 		})
 	}
@@ -75,7 +78,8 @@ func TestBothClassesShareTheLimit(t *testing.T) {
 	if !ok {
 		t.Fatal("no lane is waiting")
 	}
-	w.tree.Charge(p, 0, cell.Cost(units(1100))) // ten seconds of the limit and the class's burst of ten, and a second more
+	// ten seconds of the limit and the class's burst of ten, and a second more
+	w.tree.Charge(p, 0, cell.Cost(units(1100)))
 	for _, class := range cell.Classes() {
 		if n := w.tree.Waiting(class, 0); n != 0 {
 			t.Errorf("%d wait in %v", n, class)
@@ -103,7 +107,15 @@ func TestRefundRearmsTheLimit(t *testing.T) {
 	for _, step := range []struct {
 		delta float64
 		wakes time.Duration
-	}{{0, 5 * time.Second}, {-200, 3 * time.Second}, {400, 7 * time.Second}, {-699, 10 * time.Millisecond}, {-1, 0}, {100, time.Second}, {-100, 0}} {
+	}{
+		{0, 5 * time.Second},
+		{-200, 3 * time.Second},
+		{400, 7 * time.Second},
+		{-699, 10 * time.Millisecond},
+		{-1, 0},
+		{100, time.Second},
+		{-100, 0},
+	} {
 		w.tree.Settle(w.lane(a), 0, tree.TierShared, cell.Cost(units(step.delta)))
 		at := w.tree.Wake()
 		if step.wakes == 0 && at != 0 || step.wakes != 0 && at != w.now.Add(step.wakes) {
@@ -120,16 +132,21 @@ func TestRefundRearmsTheLimit(t *testing.T) {
 
 // Rule 12: every tier counts against the limit.
 func TestEveryTierIsLimited(t *testing.T) {
-	for _, tier := range []tree.Tier{tree.TierReserved, tree.TierOrganization, tree.TierCredit, tree.TierShared} {
+	for _, tier := range []tree.Tier{
+		tree.TierReserved, tree.TierOrganization, tree.TierCredit, tree.TierShared,
+	} {
 		w := newSimulation(t, 1000)
 		w.organization(organization("m", 1, 200, 400))
-		a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *tenancy.TenantPolicy) {
-			limit(200)(p)
-			credit(1000, 0, 100)(p)
-		})
+		a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"},
+			func(p *tenancy.TenantPolicy) {
+				limit(200)(p)
+				credit(1000, 0, 100)(p)
+			})
 		w.tree.Activate(w.lane(a), 0)
 		w.tree.Charge(tree.Pick[*line]{Lane: w.lane(a), Tier: tier}, 0, cell.Cost(units(800)))
-		if s := w.tree.Standing(w.lane(a)); s.LimitedUntil != w.now.Add(3*time.Second) || s.OrganizationLimitedUntil != w.now.Add(time.Second) {
+		s := w.tree.Standing(w.lane(a))
+		if s.LimitedUntil != w.now.Add(3*time.Second) ||
+			s.OrganizationLimitedUntil != w.now.Add(time.Second) {
 			t.Errorf("%v: %+v at %d", tier, s, w.now)
 		}
 	}
@@ -161,10 +178,12 @@ func TestOrganizationLimitBlocksAllItsTenants(t *testing.T) {
 		}
 		w.tree.Charge(p, 0, cell.Cost(units(600)))
 		touched[lanes] = w.tree.Touched()
-		if n, all := w.tree.Waiting(testClass, 0), w.tree.Waiting(cell.ClassBatch, 0); n != 1 || all != 0 {
+		n, all := w.tree.Waiting(testClass, 0), w.tree.Waiting(cell.ClassBatch, 0)
+		if n != 1 || all != 0 {
 			t.Errorf("%d and %d wait, want the other tenant", n, all)
 		}
-		if p, ok := w.tree.Next(w.now, testClass, 0); !ok || p.Lane != w.lane(b) || p.Tier != tree.TierShared {
+		if p, ok := w.tree.Next(w.now, testClass, 0); !ok || p.Lane != w.lane(b) ||
+			p.Tier != tree.TierShared {
 			t.Errorf("next: %v by %v, want the other tenant", p.Lane, p.Tier)
 		}
 		w.advance(5*time.Second - 1)
@@ -172,7 +191,8 @@ func TestOrganizationLimitBlocksAllItsTenants(t *testing.T) {
 			t.Errorf("%d wait a nanosecond too early", n)
 		}
 		w.advance(1)
-		if n, all := w.tree.Waiting(testClass, 0), w.tree.Waiting(cell.ClassBatch, 0); n != lanes+1 || all != lanes {
+		if n, all := w.tree.Waiting(testClass, 0), w.tree.Waiting(cell.ClassBatch, 0); n != lanes+
+			1 || all != lanes {
 			t.Errorf("%d and %d wait, want %d and %d", n, all, lanes+1, lanes)
 		}
 		if err := w.tree.Check(); err != nil {
@@ -180,7 +200,8 @@ func TestOrganizationLimitBlocksAllItsTenants(t *testing.T) {
 		}
 	}
 	if touched[10_000] > touched[10]+10 {
-		t.Errorf("blocking touches %d nodes with ten lanes, %d with ten thousand", touched[10], touched[10_000])
+		t.Errorf("blocking touches %d nodes with ten lanes, %d with ten thousand",
+			touched[10], touched[10_000])
 	}
 }
 

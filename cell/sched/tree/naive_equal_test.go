@@ -99,13 +99,16 @@ func rate(t *rapid.T, name string, most int) cell.Rate {
 }
 
 func weight(t *rapid.T) cell.Weight {
-	return rapid.SampledFrom([]cell.Weight{0, 100, 500, 1000, 1000, 1000, 2000, 5000}).Draw(t, "weight")
+	return rapid.SampledFrom([]cell.Weight{0, 100, 500, 1000, 1000, 1000, 2000, 5000}).Draw(t,
+		"weight")
 }
 
 func (w *pair) organization(t *rapid.T) {
 	p := tenancy.OrganizationPolicy{
-		Organization: rapid.SampledFrom([]cell.OrganizationID{"m", "n", "o"}).Draw(t, "organization"), Weight: weight(t),
-		Reservation: [2]cell.Rate{rate(t, "r", 6), rate(t, "r", 6)}, Limit: rate(t, "limit", 8), Epoch: 1,
+		Organization: rapid.SampledFrom([]cell.OrganizationID{"m", "n", "o"}).Draw(t,
+			"organization"),
+		Weight: weight(t), Reservation: [2]cell.Rate{rate(t, "r", 6), rate(t, "r", 6)},
+		Limit: rate(t, "limit", 8), Epoch: 1,
 	}
 	err := w.tree.SetOrganization(p)
 	if fault := w.model.setOrganization(p); (err != nil) != fault {
@@ -116,13 +119,14 @@ func (w *pair) organization(t *rapid.T) {
 
 func (w *pair) tenant(t *rapid.T) {
 	p := tenancy.TenantPolicy{
-		Tenant: rapid.SampledFrom([]cell.TenantID{"a", "b", "c", "d", "p", "q"}).Draw(t, "tenant"), Weight: weight(t),
-		Reservation: [2]cell.Rate{rate(t, "r", 6), rate(t, "r", 6)}, Limit: rate(t, "limit", 8), Epoch: 1,
+		Tenant: rapid.SampledFrom([]cell.TenantID{"a", "b", "c", "d", "p", "q"}).Draw(t, "tenant"),
+		Weight: weight(t), Reservation: [2]cell.Rate{rate(t, "r", 6), rate(t, "r", 6)},
+		Limit: rate(t, "limit", 8), Epoch: 1,
 	}
 	if rapid.Bool().Draw(t, "credit") {
 		p.Credit = tenancy.Credit{
-			Max: cell.Cost(rapid.SampledFrom([]int64{1, 100, 2000}).Draw(t, "max")) * 1000, Refill: rate(t, "refill", 4),
-			Extra: max(1e6, rate(t, "extra", 8)),
+			Max:    cell.Cost(rapid.SampledFrom([]int64{1, 100, 2000}).Draw(t, "max")) * 1000,
+			Refill: rate(t, "refill", 4), Extra: max(1e6, rate(t, "extra", 8)),
 		}
 	}
 	// Tenants keep their organization here. Another test covers changes.
@@ -132,7 +136,9 @@ func (w *pair) tenant(t *rapid.T) {
 		p.Organization = rapid.SampledFrom([]cell.OrganizationID{"", "m", "n"}).Draw(t, "of")
 	}
 	fault := w.model.setTenant(p, w.now)
-	n, err := w.tree.SetTenant(p, func(class cell.Class) *leaf { return w.model.person(p.Tenant).lanes[class.Index()] })
+	n, err := w.tree.SetTenant(p, func(class cell.Class) *leaf {
+		return w.model.person(p.Tenant).lanes[class.Index()]
+	})
 	if (err != nil) != fault {
 		t.Fatalf("%+v: refused with %v, want refused: %t", p, err, fault)
 	}
@@ -161,7 +167,9 @@ func (w *pair) lane(t *rapid.T) (*leaf, *tree.Lane[*leaf], drr.SetID) {
 
 var classes = rapid.SampledFrom([]cell.Class{cell.ClassInteractive, cell.ClassBatch})
 
-func (w *pair) anySet(t *rapid.T) drr.SetID { return rapid.SampledFrom(w.model.sets).Draw(t, "set") }
+func (w *pair) anySet(t *rapid.T) drr.SetID {
+	return rapid.SampledFrom(w.model.sets).Draw(t, "set")
+}
 
 func (w *pair) activate(t *rapid.T) {
 	l, lane, set := w.lane(t)
@@ -194,7 +202,8 @@ func (w *pair) release(t *rapid.T) {
 }
 
 func cost(t *rapid.T) cell.Cost {
-	return cell.Cost(rapid.SampledFrom([]int64{1, 1, 2, 5, 10, 40, 200, 3000}).Draw(t, "cost")) * 1000
+	return cell.Cost(rapid.SampledFrom([]int64{1, 1, 2, 5, 10, 40, 200, 3000}).Draw(t,
+		"cost")) * 1000
 }
 
 // next asks whose turn it is, and charges it unless its job turns out to be late.
@@ -203,7 +212,8 @@ func (w *pair) next(t *rapid.T) {
 	want, ok := w.model.next(class.Index(), set)
 	pick, got := w.tree.Next(w.now, class, set)
 	if got != ok || ok && (pick.Lane.Value != want.lane || pick.Tier != want.tier) {
-		t.Fatalf("%v in set %d: %s, want %s%s", class, set, shown(pick, got), want.shown(ok), w.describe(class, set))
+		t.Fatalf("%v in set %d: %s, want %s%s",
+			class, set, shown(pick, got), want.shown(ok), w.describe(class, set))
 	}
 	if !ok || rapid.IntRange(0, 9).Draw(t, "late") == 0 {
 		return
@@ -232,7 +242,8 @@ func (w *pair) describe(class cell.Class, set drr.SetID) string {
 	out := fmt.Sprintf(" at %d, virtual time %d", w.now, w.model.virtual[id].v)
 	for _, l := range w.model.leaves(id.class, set) {
 		standing := w.tree.Standing(w.tree.Tenant(l.policy.Tenant).Lane(class))
-		out += fmt.Sprintf("\n%s: reserves %d by %d, spends %d of %d; tree: %+v", l.policy.Tenant, l.policy.Reservation[id.class],
+		out += fmt.Sprintf("\n%s: reserves %d by %d, spends %d of %d; tree: %+v",
+			l.policy.Tenant, l.policy.Reservation[id.class],
 			l.tags[set], l.spend, w.model.creditNow(l.person), standing)
 	}
 	return out
@@ -259,7 +270,9 @@ func (w *pair) settle(t *rapid.T) {
 	}
 	i := rapid.IntRange(0, len(w.granted)-1).Draw(t, "grant")
 	g := &w.granted[i]
-	delta := rapid.SampledFrom([]cell.Cost{g.cost, 3 * g.cost, -g.cost / 2000 * 1000, -g.cost}).Draw(t, "delta")
+	delta := rapid.SampledFrom([]cell.Cost{
+		g.cost, 3 * g.cost, -g.cost / 2000 * 1000, -g.cost,
+	}).Draw(t, "delta")
 	w.tree.Settle(g.pick.Lane, g.set, g.pick.Tier, delta)
 	w.model.settle(choice{g.pick.Lane.Value, g.pick.Tier}, g.set, delta)
 	g.cost += delta
@@ -271,7 +284,9 @@ func (w *pair) settle(t *rapid.T) {
 // time moves the clock, stopping wherever the tree wants to be woken.
 func (w *pair) time(t *rapid.T) {
 	w.model.refresh()
-	until := w.now.Add(time.Duration(rapid.SampledFrom([]int{0, 1, 3, 10, 100, 1000, 20_000}).Draw(t, "ms")) * time.Millisecond)
+	until := w.now.Add(time.Duration(rapid.SampledFrom([]int{
+		0, 1, 3, 10, 100, 1000, 20_000,
+	}).Draw(t, "ms")) * time.Millisecond)
 	for steps := 0; w.now < until; steps++ {
 		next := until
 		if at := w.tree.Wake(); at != 0 && at < next {
@@ -301,17 +316,21 @@ func (w *pair) compare(t *rapid.T) {
 	}
 	for class := range 2 {
 		for _, set := range w.model.sets {
-			if got, want := w.tree.Waiting(cell.Classes()[class], set), len(w.model.leaves(class, set)); got != want {
+			got, want := w.tree.Waiting(cell.Classes()[class], set), len(w.model.leaves(class, set))
+			if got != want {
 				t.Fatalf("class %d set %d: %d wait, want %d", class, set, got, want)
 			}
 		}
 	}
 	for _, p := range w.model.people {
 		n := w.tree.Tenant(p.policy.Tenant)
-		if a := w.tree.TenantAccount(n); p.limit > 0 && a.LimitTag != p.limit || p.spend > 0 && a.CreditTag != p.spend {
+		a := w.tree.TenantAccount(n)
+		if p.limit > 0 && a.LimitTag != p.limit || p.spend > 0 && a.CreditTag != p.spend {
 			t.Fatalf("%s: %+v, want limit %d, credit %d", p.policy.Tenant, a, p.limit, p.spend)
-		} else if p.policy.Credit.Extra > 0 && p.filling != 0 && (a.Credit != p.credit || a.CreditAt != p.filling) {
-			t.Fatalf("%s: %+v, want %d in its bucket, filling from %d", p.policy.Tenant, a, p.credit, p.filling)
+		} else if p.policy.Credit.Extra > 0 && p.filling != 0 &&
+			(a.Credit != p.credit || a.CreditAt != p.filling) {
+			t.Fatalf("%s: %+v, want %d in its bucket, filling from %d",
+				p.policy.Tenant, a, p.credit, p.filling)
 		}
 		for i, l := range p.lanes {
 			lane := n.Lane(cell.Classes()[i])
@@ -329,7 +348,8 @@ func (w *pair) compare(t *rapid.T) {
 			}
 		}
 	}
-	if at, due := w.tree.Wake(), w.model.wake(); due != 0 && (at == 0 || at > due) || at != 0 && at <= w.now {
+	at, due := w.tree.Wake(), w.model.wake()
+	if due != 0 && (at == 0 || at > due) || at != 0 && at <= w.now {
 		t.Fatalf("at %d the tree wakes at %d, but the model at %d", w.now, at, due)
 	}
 }

@@ -17,12 +17,15 @@ func (m *naive) setOrganization(p tenancy.OrganizationPolicy) bool {
 		return true
 	}
 	if b == nil {
-		b = &branch{limit: never, joined: map[virtualID]bool{}, floors: map[virtualID]cell.Instant{}}
+		b = &branch{
+			limit: never, joined: map[virtualID]bool{}, floors: map[virtualID]cell.Instant{},
+		}
 		for class := range 2 {
 			b.inner[class] = newRounds(m.quantum)
 			b.flows[class] = m.roots[class].join(b, p.Weight)
 			b.reserves[class] = reserve{
-				tags: map[drr.SetID]cell.Instant{}, waits: func(set drr.SetID) bool { return b.joined[virtualID{class, set}] },
+				tags:  map[drr.SetID]cell.Instant{},
+				waits: func(set drr.SetID) bool { return b.joined[virtualID{class, set}] },
 				floor: func(drr.SetID) cell.Instant { return never },
 				rate:  func() cell.Rate { return b.policy.Reservation[class] },
 			}
@@ -73,13 +76,15 @@ func (m *naive) breaks(p tenancy.OrganizationPolicy, tenants []tenancy.TenantPol
 		return false
 	}
 	// No less than its own reservation, and more than those below it.
-	return p.Limit < p.Reservation[0]+p.Reservation[1] || sum[0]+sum[1] > 0 && p.Limit <= sum[0]+sum[1]
+	return p.Limit < p.Reservation[0]+p.Reservation[1] ||
+		sum[0]+sum[1] > 0 && p.Limit <= sum[0]+sum[1]
 }
 
 // setTenant implements rule 3 for a tenant. It reports whether the policy is rejected.
 func (m *naive) setTenant(p tenancy.TenantPolicy, now cell.Instant) bool {
 	b := m.branch(p.Organization)
-	if p.Organization != "" && b == nil || p.Limit > 0 && p.Limit < p.Reservation[0]+p.Reservation[1] {
+	if p.Organization != "" && b == nil ||
+		p.Limit > 0 && p.Limit < p.Reservation[0]+p.Reservation[1] {
 		return true
 	}
 	if b != nil && m.breaks(b.policy, m.promisedBelow(b, &p)) {
@@ -97,7 +102,8 @@ func (m *naive) setTenant(p tenancy.TenantPolicy, now cell.Instant) bool {
 				person: n, class: class, active: map[drr.SetID]bool{}, joined: map[drr.SetID]bool{},
 			}
 			l.reserve = reserve{
-				tags: map[drr.SetID]cell.Instant{}, waits: func(set drr.SetID) bool { return l.joined[set] },
+				tags:  map[drr.SetID]cell.Instant{},
+				waits: func(set drr.SetID) bool { return l.joined[set] },
 				floor: func(set drr.SetID) cell.Instant { return b.floor(virtualID{class, set}) },
 				rate:  func() cell.Rate { return n.policy.Reservation[class] },
 			}
@@ -220,13 +226,17 @@ func (m *naive) fire() {
 	}
 	var all []due
 	for _, p := range m.people {
-		all = append(all, due{p.limit, [2]string{p.top(), string(p.policy.Tenant)}, func() { m.refreshPerson(p) }})
+		all = append(all, due{p.limit, [2]string{p.top(), string(p.policy.Tenant)}, func() {
+			m.refreshPerson(p)
+		}})
 	}
 	for _, b := range m.branches {
-		all = append(all, due{b.limit, [2]string{string(b.policy.Organization)}, func() { m.refreshBranch(b) }})
+		all = append(all,
+			due{b.limit, [2]string{string(b.policy.Organization)}, func() { m.refreshBranch(b) }})
 	}
 	slices.SortFunc(all, func(a, b due) int {
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.ids[0], b.ids[0]), cmp.Compare(a.ids[1], b.ids[1]))
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.ids[0], b.ids[0]),
+			cmp.Compare(a.ids[1], b.ids[1]))
 	})
 	for _, d := range all {
 		d.turn()

@@ -45,7 +45,9 @@ type standing struct {
 	filed                int
 }
 
-func newRounds(quantum int64) *rounds { return &rounds{quantum: quantum, clocks: map[clockID]*clock{}} }
+func newRounds(quantum int64) *rounds {
+	return &rounds{quantum: quantum, clocks: map[clockID]*clock{}}
+}
 
 func (r *rounds) join(node any, weight cell.Weight) *flow {
 	f := &flow{node: node, weight: weight, sets: map[drr.SetID]*standing{}}
@@ -148,7 +150,8 @@ func (r *rounds) head(id clockID) *flow {
 		if s == nil || !s.active || (f.weight == 0) != id.zero {
 			continue
 		}
-		if best == nil || s.round < best.sets[id.set].round || s.round == best.sets[id.set].round && s.filed < best.sets[id.set].filed {
+		if best == nil || s.round < best.sets[id.set].round ||
+			s.round == best.sets[id.set].round && s.filed < best.sets[id.set].filed {
 			best = f
 		}
 	}

@@ -82,7 +82,8 @@ type leaf struct {
 
 func newNaive(cfg tree.Config) *naive {
 	return &naive{
-		quantum: cfg.Quantum, burst: cfg.Burst, roots: [2]*rounds{newRounds(cfg.Quantum), newRounds(cfg.Quantum)},
+		quantum: cfg.Quantum, burst: cfg.Burst,
+		roots:   [2]*rounds{newRounds(cfg.Quantum), newRounds(cfg.Quantum)},
 		virtual: map[virtualID]*virtual{},
 	}
 }
@@ -131,7 +132,8 @@ func (l *leaf) may(set drr.SetID, now cell.Instant) bool {
 func (m *naive) leaves(class int, set drr.SetID) []*leaf {
 	var out []*leaf
 	for _, p := range m.people {
-		if l := p.lanes[class]; l.joined[set] && (l.org == nil || l.org.joined[virtualID{class, set}]) {
+		l := p.lanes[class]
+		if l.joined[set] && (l.org == nil || l.org.joined[virtualID{class, set}]) {
 			out = append(out, l)
 		}
 	}
@@ -219,7 +221,9 @@ func (m *naive) refreshBranch(b *branch) {
 	for class := range 2 {
 		for _, set := range m.sets {
 			id := virtualID{class, set}
-			waits := slices.ContainsFunc(m.below(b), func(p *person) bool { return p.lanes[class].joined[set] })
+			waits := slices.ContainsFunc(m.below(b), func(p *person) bool {
+				return p.lanes[class].joined[set]
+			})
 			if may := waits && b.limit <= m.now; may != b.joined[id] {
 				m.turnBranch(b, id, may)
 			}
@@ -357,7 +361,8 @@ func (m *naive) next(class int, set drr.SetID) (choice, bool) {
 	}
 	if len(leaves) > 1 {
 		if l := first(leaves, func(l *leaf) (cell.Instant, bool) {
-			return l.spend, l.policy.Credit.Extra > 0 && m.creditNow(l.person) > 0 && l.spend <= m.now
+			return l.spend, l.policy.Credit.Extra > 0 && m.creditNow(l.person) > 0 &&
+				l.spend <= m.now
 		}, same); l != nil {
 			return choice{l, tree.TierCredit}, true
 		}
@@ -377,7 +382,9 @@ func same(*leaf) cell.Instant { return 0 }
 
 // first returns the leaf with the lowest tag. Ties go by the top-level id, then by the raw tag
 // within an organization, then by the leaf's id.
-func first(leaves []*leaf, tag func(*leaf) (cell.Instant, bool), raw func(*leaf) cell.Instant) *leaf {
+func first(
+	leaves []*leaf, tag func(*leaf) (cell.Instant, bool), raw func(*leaf) cell.Instant,
+) *leaf {
 	var best *leaf
 	for _, l := range leaves {
 		at, ok := tag(l)
@@ -386,7 +393,8 @@ func first(leaves []*leaf, tag func(*leaf) (cell.Instant, bool), raw func(*leaf)
 		}
 		if best != nil {
 			least, _ := tag(best)
-			if cmp.Or(cmp.Compare(at, least), cmp.Compare(l.top(), best.top()), cmp.Compare(raw(l), raw(best)),
+			if cmp.Or(cmp.Compare(at, least), cmp.Compare(l.top(), best.top()),
+				cmp.Compare(raw(l), raw(best)),
 				cmp.Compare(l.policy.Tenant, best.policy.Tenant)) >= 0 {
 				continue
 			}

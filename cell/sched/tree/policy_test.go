@@ -13,7 +13,9 @@ import (
 
 // TestInfeasiblePoliciesAreRejected (rule 3), with the numbers, and nothing is changed.
 func TestInfeasiblePoliciesAreRejected(t *testing.T) {
-	both := func(a, b float64) [2]cell.Rate { return [2]cell.Rate{cell.Rate(units(a)), cell.Rate(units(b))} }
+	both := func(a, b float64) [2]cell.Rate {
+		return [2]cell.Rate{cell.Rate(units(a)), cell.Rate(units(b))}
+	}
 	cases := map[string]struct {
 		set   func(w *simulation) error
 		field string
@@ -26,15 +28,33 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 			"organization",
 			[]string{"nobody"},
 		},
-		"an id that is none":    {func(w *simulation) error { return w.set(tenancy.TenantPolicy{Tenant: "", Weight: 1}) }, "tenant.id", nil},
-		"an organization's too": {func(w *simulation) error { return w.tree.SetOrganization(tenancy.OrganizationPolicy{Weight: 1}) }, "organization.id", nil},
-		"a weight below 0":      {func(w *simulation) error { return w.set(tenancy.TenantPolicy{Tenant: "a", Weight: -1}) }, "weight", []string{"-1"}},
+		"an id that is none": {
+			func(w *simulation) error { return w.set(tenancy.TenantPolicy{Tenant: "", Weight: 1}) },
+			"tenant.id", nil,
+		},
+		"an organization's too": {
+			func(w *simulation) error {
+				return w.tree.SetOrganization(tenancy.OrganizationPolicy{Weight: 1})
+			},
+			"organization.id", nil,
+		},
+		"a weight below 0": {
+			func(w *simulation) error {
+				return w.set(tenancy.TenantPolicy{Tenant: "a", Weight: -1})
+			},
+			"weight",
+			[]string{"-1"},
+		},
 		"a reservation too high": {func(w *simulation) error {
-			return w.set(tenancy.TenantPolicy{Tenant: "a", Reservation: [2]cell.Rate{0, cell.RateMax + 1}})
+			return w.set(tenancy.TenantPolicy{
+				Tenant: "a", Reservation: [2]cell.Rate{0, cell.RateMax + 1},
+			})
 		}, "reservation_batch", nil},
 		"a limit below the reservations of both classes": {
 			func(w *simulation) error {
-				return w.set(tenancy.TenantPolicy{Tenant: "a", Reservation: both(60, 50), Limit: cell.Rate(units(100))})
+				return w.set(tenancy.TenantPolicy{
+					Tenant: "a", Reservation: both(60, 50), Limit: cell.Rate(units(100)),
+				})
 			},
 			"limit",
 			[]string{"100", "60", "50", "110"},
@@ -46,27 +66,37 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 		},
 		"a new tenant beyond what its organization reserves": {
 			func(w *simulation) error {
-				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "m", Reservation: both(101, 0)})
+				return w.set(tenancy.TenantPolicy{
+					Tenant: "x", Organization: "m", Reservation: both(101, 0),
+				})
 			},
 			"reservation_interactive",
 			[]string{"101", "100", "200"},
 		},
 		"a tenant whose reservation is raised beyond it": {
 			func(w *simulation) error {
-				return w.set(tenancy.TenantPolicy{Tenant: "a", Organization: "m", Reservation: both(201, 0)})
+				return w.set(tenancy.TenantPolicy{
+					Tenant: "a", Organization: "m", Reservation: both(201, 0),
+				})
 			},
 			"reservation_interactive",
 			[]string{"201", "200"},
 		},
 		"a tenant that moves in with more than there is": {
 			func(w *simulation) error {
-				return w.set(tenancy.TenantPolicy{Tenant: "b", Organization: "m", Reservation: both(150, 0)})
+				return w.set(tenancy.TenantPolicy{
+					Tenant: "b", Organization: "m", Reservation: both(150, 0),
+				})
 			},
 			"reservation_interactive",
 			[]string{"150", "100", "200"},
 		},
 		"an organization that reserves less than its tenants": {
-			func(w *simulation) error { return w.tree.SetOrganization(organization("m", 1, 99, 0)) }, "reservation_interactive", []string{"99", "100"},
+			func(w *simulation) error {
+				return w.tree.SetOrganization(organization("m", 1, 99, 0))
+			},
+			"reservation_interactive",
+			[]string{"99", "100"},
 		},
 		"an organization's limit at its tenants' reservations": {
 			func(w *simulation) error {
@@ -76,7 +106,9 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 		},
 		"a tenant's reservation that reaches its organization's limit": {
 			func(w *simulation) error {
-				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "l", Reservation: both(30, 20)})
+				return w.set(tenancy.TenantPolicy{
+					Tenant: "x", Organization: "l", Reservation: both(30, 20),
+				})
 			},
 			"organization",
 			[]string{"50"},
@@ -101,7 +133,8 @@ func TestInfeasiblePoliciesAreRejected(t *testing.T) {
 				}
 			}
 			m, _ := w.tree.Organization("m")
-			if w.tree.Tenant("a").Policy() != before || w.tree.Tenant("x") != nil || m != organization("m", 1, 200, 0) {
+			if w.tree.Tenant("a").Policy() != before || w.tree.Tenant("x") != nil ||
+				m != organization("m", 1, 200, 0) {
 				t.Error("the tree changed")
 			}
 			if err := w.tree.Check(); err != nil {
@@ -125,10 +158,13 @@ func TestFullTreeRejects(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := func(id cell.TenantID) error {
-		_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1, Epoch: 1}, func(cell.Class) int { return 0 })
+		_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1, Epoch: 1},
+			func(cell.Class) int { return 0 })
 		return err
 	}
-	if err := errors.Join(set("a"), set("b"), set("a"), tr.SetOrganization(organization("m", 1, 0, 0)), tr.SetOrganization(organization("m", 2, 0, 0))); err != nil {
+	err = errors.Join(set("a"), set("b"), set("a"), tr.SetOrganization(organization("m", 1, 0, 0)),
+		tr.SetOrganization(organization("m", 2, 0, 0)))
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, err := range []error{set("c"), tr.SetOrganization(organization("n", 1, 0, 0))} {
@@ -141,11 +177,15 @@ func TestFullTreeRejects(t *testing.T) {
 
 // TestAllConfigErrorsAreReported in one error.
 func TestAllConfigErrorsAreReported(t *testing.T) {
-	_, err := tree.New[int](tree.Config{Quantum: 1001, LanesMax: 1, Burst: [2]time.Duration{0, 2 * time.Hour}})
+	_, err := tree.New[int](tree.Config{
+		Quantum: 1001, LanesMax: 1, Burst: [2]time.Duration{0, 2 * time.Hour},
+	})
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, field := range []string{"quantum", "lanes_max", "organizations_max", "interactive.burst", "batch.burst"} {
+	for _, field := range []string{
+		"quantum", "lanes_max", "organizations_max", "interactive.burst", "batch.burst",
+	} {
 		if !strings.Contains(err.Error(), field) {
 			t.Errorf("%q does not name %s", err, field)
 		}
@@ -170,7 +210,9 @@ func TestPolicyChangesReachActiveTenants(t *testing.T) {
 		}
 	}
 	reserve := func(rate float64) func(*tenancy.TenantPolicy) {
-		return func(p *tenancy.TenantPolicy) { p.Reservation[testClass.Index()] = cell.Rate(units(rate)) }
+		return func(p *tenancy.TenantPolicy) {
+			p.Reservation[testClass.Index()] = cell.Rate(units(rate))
+		}
 	}
 	weight := func(f float64) func(*tenancy.TenantPolicy) {
 		return func(p *tenancy.TenantPolicy) { p.Weight = cell.Weight(f * 1000) }
@@ -181,21 +223,40 @@ func TestPolicyChangesReachActiveTenants(t *testing.T) {
 		a, b, c float64
 	}{
 		{"at first", func() {}, 500. / 3, 500. / 3, 2000. / 3},
-		{"the weight of a tenant", func() { edit("b", weight(4)) }, 1000. / 15, 4000. / 15, 2000. / 3},
-		{"the weight of the organization", func() { w.organization(organization("m", 8, 0, 0)) }, 160, 640, 200},
+		{
+			"the weight of a tenant", func() { edit("b", weight(4)) }, 1000. / 15,
+			4000. / 15, 2000. / 3,
+		},
+		{
+			"the weight of the organization",
+			func() { w.organization(organization("m", 8, 0, 0)) }, 160, 640, 200,
+		},
 		{"a reservation", func() { edit("c", reserve(500)) }, 80, 320, 600},
 		{"more of it", func() { edit("c", reserve(750)) }, 40, 160, 800},
 		{"less of it", func() { edit("c", reserve(250)) }, 120, 480, 400},
 		{"none", func() { edit("c", reserve(0)) }, 160, 640, 200},
-		{"the organization's reservation", func() { w.organization(organization("m", 0.002, 500, 0)) }, 100, 400, 500},
-		{"the organization's limit", func() { w.organization(organization("m", 8, 0, 100)) }, 20, 80, 900},
+		{
+			"the organization's reservation",
+			func() { w.organization(organization("m", 0.002, 500, 0)) }, 100, 400, 500,
+		},
+		{
+			"the organization's limit",
+			func() { w.organization(organization("m", 8, 0, 100)) }, 20, 80, 900,
+		},
 		{"a higher one", func() { w.organization(organization("m", 8, 0, 200)) }, 40, 160, 800},
 		{"none", func() { w.organization(organization("m", 8, 0, 0)) }, 160, 640, 200},
 		{"a tenant's limit", func() { edit("b", limit(100)) }, 600 + 100, 100, 200},
 		{"a lower one", func() { edit("b", limit(10)) }, 790, 10, 200},
 		{"none", func() { edit("b", limit(0)) }, 160, 640, 200},
-		{"a move", func() { edit("c", func(p *tenancy.TenantPolicy) { p.Organization = "m" }) }, 1000. / 7, 4000. / 7, 2000. / 7},
-		{"a move out", func() { edit("b", func(p *tenancy.TenantPolicy) { p.Organization = "" }) }, 8. / 12 * 1000 / 3, 4. / 12 * 1000, 16. / 12 * 1000 / 3},
+		{
+			"a move", func() { edit("c", func(p *tenancy.TenantPolicy) { p.Organization = "m" }) },
+			1000. / 7, 4000. / 7, 2000. / 7,
+		},
+		{
+			"a move out",
+			func() { edit("b", func(p *tenancy.TenantPolicy) { p.Organization = "" }) },
+			8. / 12 * 1000 / 3, 4. / 12 * 1000, 16. / 12 * 1000 / 3,
+		},
 		{"weight 0", func() { edit("b", weight(0)) }, 1000. / 3, 0, 2000. / 3},
 		{"a weight again", func() { edit("b", weight(8)) }, 500. / 3, 500, 1000. / 3},
 		{"credit", func() {
@@ -226,7 +287,9 @@ func TestRaisedLimitUnblocksTenant(t *testing.T) {
 	a := w.tenant(claim{id: "a", weight: 1}, limit(10))
 	w.tree.Activate(w.lane(a), 0)
 	w.one(1010)
-	for _, c := range []struct{ rate, seconds float64 }{{10, 100}, {100, 10}, {1000, 1}, {10, 100}, {2000, 0.5}, {0, 0}} {
+	for _, c := range []struct{ rate, seconds float64 }{
+		{10, 100}, {100, 10}, {1000, 1}, {10, 100}, {2000, 0.5}, {0, 0},
+	} {
 		p := w.tree.Tenant("a").Policy()
 		limit(c.rate)(&p)
 		if err := w.set(p); err != nil {

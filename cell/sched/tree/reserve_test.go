@@ -57,7 +57,8 @@ func TestIdleCellOwesOneBurst(t *testing.T) {
 		reserved++
 	}
 	if reserved < 100 || reserved > 101 {
-		t.Errorf("at once %v units of a reservation of 100 a second, want a burst of one second", reserved)
+		t.Errorf("at once %v units of a reservation of 100 a second, want a burst of one second",
+			reserved)
 	}
 }
 
@@ -266,10 +267,12 @@ func TestOrganizationGrantSpendsNeitherTagNorTurn(t *testing.T) {
 	}
 	after := w.tree.Standing(w.lane(a))
 	if after.Own.Ahead != 4*time.Millisecond || after.Organization.Ahead != 149*time.Millisecond {
-		t.Errorf("own tag %v ahead, organization's %v; want 4ms and 149ms", after.Own.Ahead, after.Organization.Ahead)
+		t.Errorf("own tag %v ahead, organization's %v; want 4ms and 149ms",
+			after.Own.Ahead, after.Organization.Ahead)
 	}
 	if after.Own.Rounds < 29 || after.Organization.Rounds != 0 {
-		t.Errorf("%d rounds behind inside, %d below the cell; want 29 or more and 0", after.Own.Rounds, after.Organization.Rounds)
+		t.Errorf("%d rounds behind inside, %d below the cell; want 29 or more and 0",
+			after.Own.Rounds, after.Organization.Rounds)
 	}
 }
 
@@ -287,12 +290,14 @@ func TestBlockedOrganizationIsNotOwedTheTime(t *testing.T) {
 	blocked := w.rates(50 * time.Second)
 	w.wants(blocked, 0.005, map[string]float64{"a": 0, "b": 300, "c": 700})
 	w.tree.Settle(w.lane(a), 0, tree.TierShared, cell.Cost(units(-60*400)))
-	if s := w.tree.Standing(w.lane(a)); s.OrganizationLimitedUntil != 0 || s.Own.Ahead < -time.Second {
+	s := w.tree.Standing(w.lane(a))
+	if s.OrganizationLimitedUntil != 0 || s.Own.Ahead < -time.Second {
 		t.Fatalf("after the limit is lifted: %+v", s)
 	}
 	after := w.rates(time.Second)
 	if after["b"] < 297 {
-		t.Errorf("b gets %.1f a second after the organization's limit is lifted, want 300", after["b"])
+		t.Errorf("b gets %.1f a second after the organization's limit is lifted, want 300",
+			after["b"])
 	}
 	if after["a"] > 100+101 {
 		t.Errorf("a gets %.1f in the first second: its reservation and a burst are 200", after["a"])

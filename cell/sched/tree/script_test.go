@@ -55,7 +55,8 @@ func (w *simulation) command(line string) string {
 	args = append(args, "", "", "")
 	switch words[0] {
 	case "organization":
-		p := organization(args[0], option(options, "weight", 1), option(options, "reservation", 0), option(options, "limit", 0))
+		p := organization(args[0], option(options, "weight", 1), option(options, "reservation", 0),
+			option(options, "limit", 0))
 		if err := w.tree.SetOrganization(p); err != nil {
 			return err.Error()
 		}
@@ -78,7 +79,8 @@ func (w *simulation) command(line string) string {
 	case "settle":
 		for tier := tree.TierNone; tier <= tree.TierShared; tier++ {
 			if tier.String() == args[1] {
-				w.tree.Settle(w.tree.Tenant(cell.TenantID(args[0])).Lane(testClass), 0, tier, cell.Cost(units(number(args[2]))))
+				w.tree.Settle(w.tree.Tenant(cell.TenantID(args[0])).Lane(testClass), 0, tier,
+					cell.Cost(units(number(args[2]))))
 				return ""
 			}
 		}
@@ -100,14 +102,16 @@ func (w *simulation) command(line string) string {
 
 func (w *simulation) setTenant(id string, options map[string]string) string {
 	p := tenancy.TenantPolicy{
-		Tenant: cell.TenantID(id), Organization: cell.OrganizationID(options["of"]), Weight: cell.Weight(1000 * option(options, "weight", 1)),
-		Limit: cell.Rate(units(option(options, "limit", 0))), Epoch: 1,
+		Tenant: cell.TenantID(id), Organization: cell.OrganizationID(options["of"]),
+		Weight: cell.Weight(1000 * option(options, "weight", 1)),
+		Limit:  cell.Rate(units(option(options, "limit", 0))), Epoch: 1,
 	}
 	p.Reservation[testClass.Index()] = cell.Rate(units(option(options, "reservation", 0)))
 	if c := strings.Split(options["credit"], ","); len(c) == 3 {
 		credit(number(c[0]), number(c[1]), number(c[2]))(&p)
 	}
-	if _, err := w.tree.SetTenant(p, func(cell.Class) *line { return &line{claim: claim{id: id}} }); err != nil {
+	_, err := w.tree.SetTenant(p, func(cell.Class) *line { return &line{claim: claim{id: id}} })
+	if err != nil {
 		return err.Error()
 	}
 	return ""
@@ -159,7 +163,8 @@ func (w *simulation) serve(d time.Duration, cost float64) string {
 				parts = append(parts, fmt.Sprintf("%s %.0f", tier, n/d.Seconds()))
 			}
 		}
-		out = append(out, fmt.Sprintf("%s %.0f: %s", id, all/d.Seconds(), strings.Join(parts, ", ")))
+		out = append(out,
+			fmt.Sprintf("%s %.0f: %s", id, all/d.Seconds(), strings.Join(parts, ", ")))
 	}
 	return strings.Join(out, "\n")
 }
@@ -188,10 +193,12 @@ func (w *simulation) standing(id string) string {
 		out = append(out, "limited for "+s.LimitedUntil.Sub(w.now).String())
 	}
 	if s.OrganizationLimitedUntil != 0 {
-		out = append(out, "organization limited for "+s.OrganizationLimitedUntil.Sub(w.now).String())
+		out = append(out,
+			"organization limited for "+s.OrganizationLimitedUntil.Sub(w.now).String())
 	}
 	if s.Credit != 0 || s.CreditTag != 0 {
-		out = append(out, fmt.Sprintf("credit %s, spendable %t", cell.FormatUnits(int64(s.Credit)), s.Spendable))
+		out = append(out,
+			fmt.Sprintf("credit %s, spendable %t", cell.FormatUnits(int64(s.Credit)), s.Spendable))
 	}
 	return strings.Join(out, "\n")
 }

@@ -24,7 +24,9 @@ func TestWeightsLevelByLevel(t *testing.T) {
 	} {
 		w.tenant(c, nil)
 	}
-	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{"a": 100, "b": 200, "c": 100, "d": 400, "e": 400})
+	w.wants(w.rates(10*time.Second), 0.005, map[string]float64{
+		"a": 100, "b": 200, "c": 100, "d": 400, "e": 400,
+	})
 }
 
 // |Si/wi - Sj/wj| <= 2Q + Maxi/wi + Maxj/wj holds at all times among an organization's tenants and
@@ -113,18 +115,24 @@ func TestIdleForgivesAtEachLevel(t *testing.T) {
 // Rule 13: in every tier, a refund undoes an extra charge, and a settled cost equals one that was
 // known in advance.
 func TestSettlementHitsTheSameAccounts(t *testing.T) {
-	for _, tier := range []tree.Tier{tree.TierReserved, tree.TierOrganization, tree.TierCredit, tree.TierShared} {
+	for _, tier := range []tree.Tier{
+		tree.TierReserved, tree.TierOrganization, tree.TierCredit, tree.TierShared,
+	} {
 		t.Run(tier.String(), func(t *testing.T) {
-			make3 := func(costs ...float64) (tree.Standing, cell.LaneAccount, cell.TenantAccount, cell.OrganizationAccount, cell.Cost) {
+			make3 := func(
+				costs ...float64,
+			) (tree.Standing, cell.LaneAccount, cell.TenantAccount, cell.OrganizationAccount, cell.Cost) {
 				w := newSimulation(t, 1000)
 				w.organization(organization("m", 1, 200, 100_000))
-				a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *tenancy.TenantPolicy) {
-					limit(50_000)(p)
-					credit(1000, 0, 100)(p)
-				})
+				a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"},
+					func(p *tenancy.TenantPolicy) {
+						limit(50_000)(p)
+						credit(1000, 0, 100)(p)
+					})
 				w.tree.Activate(w.lane(w.tenant(claim{id: "b", weight: 1}, nil)), 0)
 				w.tree.Activate(w.lane(a), 0)
-				w.tree.Charge(tree.Pick[*line]{Lane: w.lane(a), Tier: tier}, 0, cell.Cost(units(costs[0])))
+				w.tree.Charge(tree.Pick[*line]{Lane: w.lane(a), Tier: tier}, 0,
+					cell.Cost(units(costs[0])))
 				for _, c := range costs[1:] {
 					w.tree.Settle(w.lane(a), 0, tier, cell.Cost(units(c)))
 					if err := w.tree.Check(); err != nil {
@@ -135,10 +143,13 @@ func TestSettlementHitsTheSameAccounts(t *testing.T) {
 				return w.tree.Standing(w.lane(a)), w.tree.LaneAccount(w.lane(a)), w.tree.TenantAccount(w.tree.Tenant("a")), o, w.tree.Charged(w.lane(a))
 			}
 			s, l, n, o, c := make3(30)
-			for _, costs := range [][]float64{{10, 20}, {30, 70, -70}, {10, 10, 20, -10}, {0.000_001, 29.999_999}, {100, -70}} {
+			for _, costs := range [][]float64{
+				{10, 20}, {30, 70, -70}, {10, 10, 20, -10}, {0.000_001, 29.999_999}, {100, -70},
+			} {
 				s2, l2, n2, o2, c2 := make3(costs...)
 				if s != s2 || l != l2 || n != n2 || o != o2 || c != c2 {
-					t.Errorf("%v: %+v %+v %+v %+v %d\nwant %+v %+v %+v %+v %d", costs, s2, l2, n2, o2, c2, s, l, n, o, c)
+					t.Errorf("%v: %+v %+v %+v %+v %d\nwant %+v %+v %+v %+v %d",
+						costs, s2, l2, n2, o2, c2, s, l, n, o, c)
 				}
 			}
 		})

@@ -79,7 +79,8 @@ func (w *simulation) tenant(c claim, change func(*tenancy.TenantPolicy)) *line {
 	w.tb.Helper()
 	l := &line{claim: c}
 	p := tenancy.TenantPolicy{
-		Tenant: cell.TenantID(c.id), Organization: cell.OrganizationID(c.organization), Weight: cell.Weight(c.weight * 1000), Epoch: 1,
+		Tenant: cell.TenantID(c.id), Organization: cell.OrganizationID(c.organization),
+		Weight: cell.Weight(c.weight * 1000), Epoch: 1,
 	}
 	p.Reservation[testClass.Index()] = cell.Rate(units(c.reservation))
 	if change != nil {
@@ -203,7 +204,8 @@ func (w *simulation) advance(d time.Duration) {
 
 func organization(id string, weight, reservation, limit float64) tenancy.OrganizationPolicy {
 	p := tenancy.OrganizationPolicy{
-		Organization: cell.OrganizationID(id), Weight: cell.Weight(weight * 1000), Limit: cell.Rate(units(limit)), Epoch: 1,
+		Organization: cell.OrganizationID(id), Weight: cell.Weight(weight * 1000),
+		Limit: cell.Rate(units(limit)), Epoch: 1,
 	}
 	p.Reservation[testClass.Index()] = cell.Rate(units(reservation))
 	return p

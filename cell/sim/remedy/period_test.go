@@ -10,7 +10,9 @@ import (
 func TestABriefLatenessIsLookedAtCloser(t *testing.T) {
 	const step = 10
 	lane := func(tenant cell.TenantID, late int64, first, last cell.Instant) *replay.Lane {
-		return &replay.Lane{ID: cell.Lane{Tenant: tenant}, Late: late, FirstLate: first, LastLate: last}
+		return &replay.Lane{
+			ID: cell.Lane{Tenant: tenant}, Late: late, FirstLate: first, LastLate: last,
+		}
 	}
 	for name, c := range map[string]struct {
 		lanes    []*replay.Lane

@@ -102,8 +102,10 @@ func night(seed uint64, slotsEach float64, flood int, run time.Duration) (jobs [
 	random := rand.New(rand.NewPCG(seed, 0))
 	add := func(tenant string, at, run time.Duration) {
 		jobs = append(jobs, sim.Job{
-			Traits: &trace.Traits{Tenant: tenant, Cohort: tenant, Class: cell.ClassBatch, Operation: "op"},
-			ID:     len(jobs), Arrival: at.Round(time.Millisecond),
+			Traits: &trace.Traits{
+				Tenant: tenant, Cohort: tenant, Class: cell.ClassBatch, Operation: "op",
+			},
+			ID: len(jobs), Arrival: at.Round(time.Millisecond),
 			Service: time.Duration(float64(run) * (0.9 + random.Float64()/5)).Round(time.Millisecond),
 		})
 	}
@@ -181,7 +183,8 @@ func TestEachMitigationMatchesItsPrediction(t *testing.T) {
 			// Chance decides which tenant is idle when a slot frees up, and the effect lasts an
 			// hour.
 			if r.Kind != Move && math.Abs(float64(r.Late-want)) > 0.2*float64(late) {
-				t.Errorf("seed %d, %v: %d late jobs predicted, and %d are", seed, r.Kind, r.Late, want)
+				t.Errorf("seed %d, %v: %d late jobs predicted, and %d are",
+					seed, r.Kind, r.Late, want)
 			}
 		}
 	}
@@ -225,7 +228,9 @@ func TestAReplayFollowsTheSlots(t *testing.T) {
 func flooded(tb testing.TB, jobs, tenants int) *Case {
 	const now = 10 * time.Minute
 	s := sceneAt(now, 40)
-	long := scene.Jobs{Lane: batch("hooli"), Operation: "op", Count: 1e7, Since: start, Estimate: 12e8}
+	long := scene.Jobs{
+		Lane: batch("hooli"), Operation: "op", Count: 1e7, Since: start, Estimate: 12e8,
+	}
 	s.Queues, s.Running = []scene.Jobs{long}, slices.Repeat([]scene.Jobs{long}, 40)
 	r, gap := newTape(tb, s), now/time.Duration(jobs)
 	for i := range 40 {

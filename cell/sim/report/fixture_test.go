@@ -32,7 +32,10 @@ func quietAndBulk(bulk time.Duration) []sim.Job {
 // play runs jobs in steps of a millisecond, independently of the simulator. It either rotates over
 // the tenants by name, skipping those at the cap, or runs jobs in arrival order.
 func play(policy string, jobs []sim.Job, slots int, inTurn bool, limit int) *sim.Run {
-	run := &sim.Run{Scenario: "quiet-and-bulk", Policy: policy, Seed: 1, Unit: "slot_us", Slots: slots, Records: make([]sim.Record, len(jobs))}
+	run := &sim.Run{
+		Scenario: "quiet-and-bulk", Policy: policy, Seed: 1, Unit: "slot_us", Slots: slots,
+		Records: make([]sim.Record, len(jobs)),
+	}
 	for i := range jobs {
 		run.Records[i] = sim.Record{Job: &jobs[i], Slot: -1}
 	}
@@ -76,7 +79,10 @@ func play(policy string, jobs []sim.Job, slots int, inTurn bool, limit int) *sim
 				waiting[queue] = waiting[queue][1:]
 				running[jobs[k].Tenant]++
 				r := &run.Records[k]
-				r.Start, r.End, r.Slot, r.State = now, now+jobs[k].Service, int32(s), sim.StateRunning
+				r.Start = now
+				r.End = now + jobs[k].Service
+				r.Slot = int32(s)
+				r.State = sim.StateRunning
 				busy[s] = k + 1
 				cursor = at + 1
 				break
@@ -89,13 +95,18 @@ func play(policy string, jobs []sim.Job, slots int, inTurn bool, limit int) *sim
 // threePolicies are the runs that the pictures and the tables are tried on.
 func threePolicies() []*sim.Run {
 	jobs := quietAndBulk(500 * time.Millisecond)
-	return []*sim.Run{play("fifo", jobs, 8, false, 0), play("rr", jobs, 8, true, 0), play("capped-rr", jobs, 8, true, 2)}
+	return []*sim.Run{
+		play("fifo", jobs, 8, false, 0), play("rr", jobs, 8, true, 0),
+		play("capped-rr", jobs, 8, true, 2),
+	}
 }
 
 // mixed is a run with every outcome, one revoked attempt, and untrusted names.
 func mixed() *sim.Run {
 	traits := func(tenant, cohort string, class cell.Class) *sim.Traits {
-		return &sim.Traits{Tenant: tenant, Cohort: cohort, Organization: "org", Class: class, Operation: "work"}
+		return &sim.Traits{
+			Tenant: tenant, Cohort: cohort, Organization: "org", Class: class, Operation: "work",
+		}
 	}
 	odd := traits("<b>\x1b[31m&\"'\u202e</b>", "]]>odd\x00", cell.ClassBatch)
 	usual := traits("usual", "", cell.ClassInteractive)
@@ -107,12 +118,23 @@ func mixed() *sim.Run {
 	late.Deadline = 2 * second
 	taken := job(1, odd, 0, 3*second)
 	return &sim.Run{
-		Scenario: "mixed & odd", Policy: "a/path/<policy>.yaml", Seed: 18446744073709551615, Unit: "slot_us", Slots: 2, End: 7 * second,
+		Scenario: "mixed & odd", Policy: "a/path/<policy>.yaml", Seed: 18446744073709551615,
+		Unit: "slot_us", Slots: 2, End: 7 * second,
 		Records: []sim.Record{
-			{Job: job(0, usual, 0, 2*second), Start: 0, End: 2 * second, Slot: 0, State: sim.StateCompleted, Charged: 2_000_000},
-			{Job: taken, Start: 4*second + time.Microsecond/2, End: 7*second + time.Microsecond/2, Slot: 1, State: sim.StateCompleted, Charged: 4_000_000, Preempted: 1},
+			{
+				Job: job(0, usual, 0, 2*second), Start: 0, End: 2 * second, Slot: 0,
+				State: sim.StateCompleted, Charged: 2_000_000,
+			},
+			{
+				Job: taken, Start: 4*second + time.Microsecond/2,
+				End: 7*second + time.Microsecond/2, Slot: 1, State: sim.StateCompleted,
+				Charged: 4_000_000, Preempted: 1,
+			},
 			{Job: job(2, odd, second, second), Slot: -1, State: sim.StateRejected},
-			{Job: job(3, usual, second, 20*second), Start: 6 * second, Slot: 0, State: sim.StateRunning},
+			{
+				Job: job(3, usual, second, 20*second), Start: 6 * second, Slot: 0,
+				State: sim.StateRunning,
+			},
 			{Job: late, Slot: -1, State: sim.StateExpired},
 			{Job: job(5, odd, 5*second, second), Slot: -1, State: sim.StateWaiting},
 		},

@@ -31,7 +31,8 @@ func same(t *testing.T, file string, got []byte) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Errorf("%s is out of date; if the change is intended, run with -rewrite\n%s", file, firstDifference(got, want))
+		t.Errorf("%s is out of date; if the change is intended, run with -rewrite\n%s",
+			file, firstDifference(got, want))
 	}
 }
 
@@ -46,7 +47,8 @@ func firstDifference(got, want []byte) string {
 			b = w[i]
 		}
 		if !bytes.Equal(a, b) {
-			return "got:  " + string(a[:min(len(a), 300)]) + "\nwant: " + string(b[:min(len(b), 300)])
+			return "got:  " + string(a[:min(len(a), 300)]) + "\nwant: " +
+				string(b[:min(len(b), 300)])
 		}
 	}
 	return ""
@@ -58,20 +60,25 @@ func TestForms(t *testing.T) {
 	for range 2 {
 		runs := threePolicies()
 		sums := summaries(runs)
-		r := report.New(sums, report.Options{Objective: 250 * time.Millisecond, About: "one bulk tenant beside nineteen quiet ones"})
+		r := report.New(sums, report.Options{
+			Objective: 250 * time.Millisecond, About: "one bulk tenant beside nineteen quiet ones",
+		})
 		golden(t, "three.txt", []byte(r.Table()))
 		wide := report.New(sums, report.Options{Wide: true, Tenants: true})
 		golden(t, "three-wide.txt", []byte(wide.Table()))
 		plain := report.New(sums, report.Options{})
 		golden(t, "three.json", must(plain.JSON()))
-		golden(t, "three-tenants.json", must(report.New(sums[2:], report.Options{Tenants: true, Objective: time.Second}).JSON()))
+		golden(t, "three-tenants.json", must(report.New(sums[2:], report.Options{
+			Tenants: true, Objective: time.Second,
+		}).JSON()))
 		golden(t, "three.csv", must(plain.CSV()))
 		golden(t, "three-tenants.csv", must(wide.CSV()))
 		golden(t, "one.txt", []byte(report.New(sums[1:2], report.Options{Tenants: true}).Table()))
 		golden(t, "timeline.svg", report.Timeline(runs, report.Window{}))
 		golden(t, "timeline-start.svg", report.Timeline(runs, report.Window{To: 3 * time.Second}))
 		golden(t, "waits.svg", report.Waits(runs))
-		golden(t, "shares.svg", report.Shares(runs[1:2], report.Window{From: time.Second, To: 3 * time.Second}))
+		golden(t, "shares.svg",
+			report.Shares(runs[1:2], report.Window{From: time.Second, To: 3 * time.Second}))
 		c := report.Compare(sums[0], sums[2])
 		golden(t, "compared.txt", []byte(c.Table(report.Options{})))
 		golden(t, "compared-wide.txt", []byte(c.Table(report.Options{Wide: true})))
@@ -82,8 +89,12 @@ func TestForms(t *testing.T) {
 			t.Fatal(err)
 		}
 		golden(t, "mixed-jobs.csv", b.Bytes())
-		golden(t, "mixed.txt", []byte(report.New(summaries([]*sim.Run{mixed()}), report.Options{Tenants: true, Objective: time.Second}).Table()))
-		golden(t, "mixed.json", must(report.New(summaries([]*sim.Run{mixed()}), report.Options{Objective: time.Second}).JSON()))
+		golden(t, "mixed.txt", []byte(report.New(summaries([]*sim.Run{mixed()}), report.Options{
+			Tenants: true, Objective: time.Second,
+		}).Table()))
+		golden(t, "mixed.json", must(report.New(summaries([]*sim.Run{mixed()}), report.Options{
+			Objective: time.Second,
+		}).JSON()))
 		golden(t, "mixed.svg", report.Timeline([]*sim.Run{mixed()}, report.Window{}))
 		if testenv.Rewrite() {
 			return

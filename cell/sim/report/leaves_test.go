@@ -89,7 +89,9 @@ func TestLog2(t *testing.T) {
 }
 
 func TestPixels(t *testing.T) {
-	for p, want := range map[px]string{0: "0", 100: "1", 150: "1.5", 105: "1.05", 110: "1.1", -25: "-0.25", 123456: "1234.56"} {
+	for p, want := range map[px]string{
+		0: "0", 100: "1", 150: "1.5", 105: "1.05", 110: "1.1", -25: "-0.25", 123456: "1234.56",
+	} {
 		if got := p.String(); got != want {
 			t.Errorf("%d is %s, want %s", int64(p), got, want)
 		}
@@ -101,13 +103,15 @@ func TestPixels(t *testing.T) {
 func TestTicks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		from := time.Duration(rapid.Int64Range(0, int64(100*24*time.Hour)).Draw(t, "from"))
-		length := time.Duration(rapid.Int64Range(int64(time.Millisecond), int64(3*365*24*time.Hour)).Draw(t, "length"))
+		length := time.Duration(rapid.Int64Range(int64(time.Millisecond),
+			int64(3*365*24*time.Hour)).Draw(t, "length"))
 		marks, unit := ticks(from, from+length, ticksMax)
 		if len(marks) > ticksMax+1 || unit == "" {
 			t.Fatalf("%d marks in %q", len(marks), unit)
 		}
 		for i, m := range marks {
-			if m.at < from || m.at > from+length || i > 0 && (m.at <= marks[i-1].at || m.label == marks[i-1].label) {
+			if m.at < from || m.at > from+length ||
+				i > 0 && (m.at <= marks[i-1].at || m.label == marks[i-1].label) {
 				t.Fatalf("the marks are %v", marks)
 			}
 		}
@@ -134,7 +138,9 @@ func TestRound(t *testing.T) {
 
 // TestLogAxis: places are in the order of the durations, from the axis's beginning to its end.
 func TestLogAxis(t *testing.T) {
-	a := &logAxis{lo: time.Millisecond, hi: 100 * time.Second, length: 500 * pixel, zero: 50 * pixel}
+	a := &logAxis{
+		lo: time.Millisecond, hi: 100 * time.Second, length: 500 * pixel, zero: 50 * pixel,
+	}
 	rapid.Check(t, func(t *rapid.T) {
 		x := time.Duration(rapid.Int64Range(0, int64(a.hi)).Draw(t, "x"))
 		y := time.Duration(rapid.Int64Range(int64(x), int64(a.hi)).Draw(t, "y"))
@@ -143,7 +149,8 @@ func TestLogAxis(t *testing.T) {
 		}
 	})
 	for d, want := range map[time.Duration]px{
-		0: 0, time.Microsecond: 50 * pixel, time.Millisecond: 50 * pixel, 10 * time.Millisecond: 140 * pixel, 100 * time.Second: 500 * pixel,
+		0: 0, time.Microsecond: 50 * pixel, time.Millisecond: 50 * pixel,
+		10 * time.Millisecond: 140 * pixel, 100 * time.Second: 500 * pixel,
 	} {
 		if got := a.place(d); got < want-1 || got > want+1 {
 			t.Errorf("%v is at %v, want %v", d, got, want)
@@ -156,16 +163,21 @@ func anyRun(t *rapid.T) *sim.Run {
 	run := &sim.Run{Scenario: "any", Policy: "any", Slots: 3}
 	for i := range rapid.IntRange(0, 40).Draw(t, "jobs") {
 		arrival := time.Duration(rapid.Int64Range(0, 50_000).Draw(t, "arrival"))
-		start := arrival + time.Duration(rapid.SampledFrom([]int64{0, 1, 100, 20_000}).Draw(t, "wait"))
+		start := arrival +
+			time.Duration(rapid.SampledFrom([]int64{0, 1, 100, 20_000}).Draw(t, "wait"))
 		end := start + time.Duration(rapid.Int64Range(1, 30_000).Draw(t, "service"))
 		cohort := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "cohort")
 		r := sim.Record{
 			Job: &sim.Job{
-				Traits: &sim.Traits{Tenant: cohort + rapid.SampledFrom([]string{"1", "2"}).Draw(t, "tenant"), Cohort: cohort, Class: cell.ClassBatch},
-				ID:     i, Arrival: arrival, Service: end - start, Deadline: start,
+				Traits: &sim.Traits{
+					Tenant: cohort + rapid.SampledFrom([]string{"1", "2"}).Draw(t, "tenant"),
+					Cohort: cohort, Class: cell.ClassBatch,
+				},
+				ID: i, Arrival: arrival, Service: end - start, Deadline: start,
 			},
-			Start: start, End: end, State: rapid.SampledFrom([]sim.State{0, 1, 2, 2, 2, 2, 3, 4}).Draw(t, "state"),
-			Slot: int32(i % 3), Charged: cell.Cost(rapid.Int64Range(0, 1e12).Draw(t, "charged")),
+			Start: start, End: end,
+			State: rapid.SampledFrom([]sim.State{0, 1, 2, 2, 2, 2, 3, 4}).Draw(t, "state"),
+			Slot:  int32(i % 3), Charged: cell.Cost(rapid.Int64Range(0, 1e12).Draw(t, "charged")),
 		}
 		if r.State == sim.StateRunning {
 			r.End = 0
@@ -173,7 +185,9 @@ func anyRun(t *rapid.T) *sim.Run {
 		run.Records = append(run.Records, r)
 		run.End = max(run.End, end)
 	}
-	slices.SortStableFunc(run.Records, func(a, b sim.Record) int { return int(a.Job.Arrival - b.Job.Arrival) })
+	slices.SortStableFunc(run.Records, func(a, b sim.Record) int {
+		return int(a.Job.Arrival - b.Job.Arrival)
+	})
 	return run
 }
 
@@ -199,7 +213,8 @@ func TestGroups(t *testing.T) {
 				sum.Wait.Max = max(sum.Wait.Max, g.Wait.Max)
 				share += g.Share
 			}
-			if sum.Jobs != s.All.Jobs || sum.Completed != s.All.Completed || sum.Charged != s.All.Charged || sum.Finished != s.All.Finished ||
+			if sum.Jobs != s.All.Jobs || sum.Completed != s.All.Completed ||
+				sum.Charged != s.All.Charged || sum.Finished != s.All.Finished ||
 				sum.Wait.Max != s.All.Wait.Max || s.All.Charged > 0 && math.Abs(share-1) > 1e-9 {
 				t.Fatalf("%+v and a share of %v, want %+v", sum, share, s.All)
 			}
@@ -226,7 +241,8 @@ func TestAreas(t *testing.T) {
 		got := int64(0)
 		for i := range sums {
 			for c := range s.steps {
-				if sums[i][c] < 0 || sums[i][c] > int64(len(run.Records))*int64(s.edge(c+1)-s.edge(c)) {
+				if sums[i][c] < 0 ||
+					sums[i][c] > int64(len(run.Records))*int64(s.edge(c+1)-s.edge(c)) {
 					t.Fatalf("step %d has %d", c, sums[i][c])
 				}
 				got += sums[i][c]
@@ -276,15 +292,21 @@ func checkQueue(t *rapid.T, tl *timeline, run *sim.Run, from, to time.Duration) 
 
 func TestWords(t *testing.T) {
 	for d, want := range map[time.Duration]string{
-		0: "0 s", 1500: "2 µs", 200 * time.Microsecond: "200 µs", 1234567: "1.23 ms", 30 * time.Millisecond: "30 ms", 999 * time.Millisecond: "999 ms",
-		9999 * time.Millisecond: "10.0 s", 1500 * time.Millisecond: "1.50 s", 100200 * time.Millisecond: "100.2 s", 999 * time.Second: "999.0 s", 5000 * time.Second: "83.3 min",
-		3 * time.Hour: "3.0 h", 300 * time.Hour: "12.5 days", -2 * time.Second: "-2.00 s",
+		0: "0 s", 1500: "2 µs", 200 * time.Microsecond: "200 µs", 1234567: "1.23 ms",
+		30 * time.Millisecond: "30 ms", 999 * time.Millisecond: "999 ms",
+		9999 * time.Millisecond: "10.0 s", 1500 * time.Millisecond: "1.50 s",
+		100200 * time.Millisecond: "100.2 s", 999 * time.Second: "999.0 s",
+		5000 * time.Second: "83.3 min",
+		3 * time.Hour:      "3.0 h", 300 * time.Hour: "12.5 days", -2 * time.Second: "-2.00 s",
 	} {
 		if got := spaced(span(d)); got != want {
 			t.Errorf("%d is %q, want %q", d, got, want)
 		}
 	}
-	for s, want := range map[string]string{"999": "999", "1000": "1,000", "-1000": "-1,000", "-999": "-999", "1234567.89": "1,234,567.89"} {
+	for s, want := range map[string]string{
+		"999": "999", "1000": "1,000", "-1000": "-1,000", "-999": "-999",
+		"1234567.89": "1,234,567.89",
+	} {
 		if got := thousands(s); got != want {
 			t.Errorf("%s is %s, want %s", s, got, want)
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/report"
 )
 
-// picturesFolder holds the pictures of the documentation, and the scenarios that were drawn for them alone.
+// picturesFolder holds the pictures of the documentation, and the scenarios that were drawn for
+// them alone.
 const picturesFolder = "../../../docs/pictures"
 
 // The documentation's pictures match the simulator's output. Run make pictures to redraw them.
@@ -29,10 +30,14 @@ func TestPictures(t *testing.T) {
 		"quiet-and-bulk-start": {
 			"quiet-and-bulk-500ms",
 			[]string{sim.PolicyFIFO, sim.PolicyCappedRR, sim.PolicyFairlead},
-			func(runs []*sim.Run) []byte { return report.Timeline(runs, report.Window{To: 3 * time.Second}) },
+			func(runs []*sim.Run) []byte {
+				return report.Timeline(runs, report.Window{To: 3 * time.Second})
+			},
 		},
 		"quiet-and-bulk-waits": {
-			"quiet-and-bulk-500ms", []string{sim.PolicyFIFO, sim.PolicyRR, sim.PolicyCappedRR, sim.PolicyFairlead}, report.Waits,
+			"quiet-and-bulk-500ms",
+			[]string{sim.PolicyFIFO, sim.PolicyRR, sim.PolicyCappedRR, sim.PolicyFairlead},
+			report.Waits,
 		},
 		"lend-and-return": {
 			"lend-and-return.yaml",
@@ -45,7 +50,9 @@ func TestPictures(t *testing.T) {
 			func(runs []*sim.Run) []byte { return report.Timeline(runs, report.Window{}) },
 		},
 		"two-million-export-waits": {
-			"two-million-export-1to100.yaml", []string{sim.PolicyFIFO, sim.PolicyFairlead}, report.Waits,
+			"two-million-export-1to100.yaml",
+			[]string{sim.PolicyFIFO, sim.PolicyFairlead},
+			report.Waits,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,7 +83,9 @@ func scenario(t *testing.T, name string) *sim.Scenario {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := sim.LoadScenario(name, text, func(string) (io.ReadCloser, error) { return nil, os.ErrNotExist })
+	s, err := sim.LoadScenario(name, text, func(string) (io.ReadCloser, error) {
+		return nil, os.ErrNotExist
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

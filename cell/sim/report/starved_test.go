@@ -12,7 +12,10 @@ func TestStarvedTenantDoesNotWaitLess(t *testing.T) {
 	}
 	r := &Report{runs: []*Summary{
 		{Policy: "fair", All: served("all"), Tenants: []Group{served("a"), served("b")}},
-		{Policy: "fifo", All: served("all"), Tenants: []Group{served("a"), {Name: "b", Waiting: 1}}},
+		{
+			Policy: "fifo", All: served("all"),
+			Tenants: []Group{served("a"), {Name: "b", Waiting: 1}},
+		},
 	}}
 	if got := strings.Join(r.plainReading(), " "); !strings.Contains(got, "and 1 longer") {
 		t.Errorf("the reading is %q", got)

@@ -25,7 +25,8 @@ import (
 func TestPicturesAreSound(t *testing.T) {
 	check := func(t rapidOrTesting, runs []*sim.Run, w report.Window) {
 		for name, drawing := range map[string][]byte{
-			"timeline": report.Timeline(runs, w), "waits": report.Waits(runs), "shares": report.Shares(runs, w),
+			"timeline": report.Timeline(runs, w), "waits": report.Waits(runs),
+			"shares": report.Shares(runs, w),
 		} {
 			if err := checkSVG(drawing); err != nil {
 				t.Fatalf("%s: %v\n%.3000s", name, err, drawing)
@@ -42,7 +43,8 @@ func TestPicturesAreSound(t *testing.T) {
 			runs = append(runs, anyNamedRun(t))
 		}
 		check(t, runs, report.Window{
-			From: time.Duration(rapid.Int64Range(0, 1e12).Draw(t, "from")), To: time.Duration(rapid.Int64Range(0, 1e12).Draw(t, "to")),
+			From: time.Duration(rapid.Int64Range(0, 1e12).Draw(t, "from")),
+			To:   time.Duration(rapid.Int64Range(0, 1e12).Draw(t, "to")),
 		})
 	})
 }
@@ -53,17 +55,27 @@ type rapidOrTesting interface {
 
 func anyNamedRun(t *rapid.T) *sim.Run {
 	name := rapid.OneOf(rapid.String(), rapid.StringMatching(`[<>&"'\]a-z\x00-\x1f]{0,40}`))
-	run := &sim.Run{Scenario: name.Draw(t, "scenario"), Policy: name.Draw(t, "policy"), Slots: rapid.IntRange(1, 50).Draw(t, "slots")}
+	run := &sim.Run{
+		Scenario: name.Draw(t, "scenario"), Policy: name.Draw(t, "policy"),
+		Slots: rapid.IntRange(1, 50).Draw(t, "slots"),
+	}
 	names := rapid.SliceOfN(name, 1, 12).Draw(t, "names")
 	at := int64(0)
 	for i := range rapid.IntRange(0, 30).Draw(t, "jobs") {
 		at += rapid.Int64Range(0, 1e11).Draw(t, "arrival")
 		start := at + rapid.Int64Range(0, 1e11).Draw(t, "wait")
 		end := start + rapid.Int64Range(1, 1e11).Draw(t, "service")
-		traits := &sim.Traits{Tenant: rapid.SampledFrom(names).Draw(t, "tenant"), Cohort: rapid.SampledFrom(names).Draw(t, "cohort"), Class: cell.ClassBatch}
-		job := &sim.Job{Traits: traits, ID: i, Arrival: time.Duration(at), Service: time.Duration(end - start), Deadline: time.Duration(start)}
+		traits := &sim.Traits{
+			Tenant: rapid.SampledFrom(names).Draw(t, "tenant"),
+			Cohort: rapid.SampledFrom(names).Draw(t, "cohort"), Class: cell.ClassBatch,
+		}
+		job := &sim.Job{
+			Traits: traits, ID: i, Arrival: time.Duration(at), Service: time.Duration(end - start),
+			Deadline: time.Duration(start),
+		}
 		run.Records = append(run.Records, sim.Record{
-			Job: job, Start: time.Duration(start), End: time.Duration(end), Slot: int32(i % run.Slots), Charged: 1,
+			Job: job, Start: time.Duration(start), End: time.Duration(end),
+			Slot: int32(i % run.Slots), Charged: 1,
 			State: rapid.SampledFrom([]sim.State{0, 1, 2, 2, 2, 3, 4}).Draw(t, "state"),
 		})
 		run.End = max(run.End, time.Duration(end))
@@ -94,12 +106,15 @@ func checkSVG(drawing []byte) error {
 		if !ok {
 			continue
 		}
-		if !slices.Contains([]string{"svg", "title", "desc", "style", "rect", "path", "text", "circle"}, e.Name.Local) {
+		if !slices.Contains([]string{
+			"svg", "title", "desc", "style", "rect", "path", "text", "circle",
+		}, e.Name.Local) {
 			return fmt.Errorf("it has an element %s", e.Name.Local)
 		}
 		a := map[string]string{}
 		for _, attr := range e.Attr {
-			if strings.HasPrefix(attr.Name.Local, "on") || attr.Name.Local == "href" || attr.Name.Local == "style" {
+			if strings.HasPrefix(attr.Name.Local, "on") || attr.Name.Local == "href" ||
+				attr.Name.Local == "style" {
 				return fmt.Errorf("it has an attribute %s", attr.Name.Local)
 			}
 			a[attr.Name.Local] = attr.Value
@@ -109,7 +124,8 @@ func checkSVG(drawing []byte) error {
 			width, height = float(a["width"]), float(a["height"])
 		case "rect":
 			err = inside(float(a["x"]), float(a["y"]), width, height)
-			err = errors.Join(err, inside(float(a["x"])+float(a["width"]), float(a["y"])+float(a["height"]), width, height))
+			err = errors.Join(err, inside(float(a["x"])+float(a["width"]),
+				float(a["y"])+float(a["height"]), width, height))
 		case "text":
 			open = a
 			err = inside(float(a["x"]), float(a["y"]), width, height)
@@ -179,7 +195,9 @@ func pathInside(d string, width, height float64) error {
 		for f := range strings.FieldsSeq(s[2]) {
 			n = append(n, float(f))
 		}
-		switch want := map[string]int{"M": 2, "L": 2, "l": 2, "H": 1, "V": 1, "h": 1, "v": 1, "z": 0}[s[1]]; {
+		switch want := map[string]int{
+			"M": 2, "L": 2, "l": 2, "H": 1, "V": 1, "h": 1, "v": 1, "z": 0,
+		}[s[1]]; {
 		case len(n) != want:
 			return fmt.Errorf("%q has %d numbers", s[0], len(n))
 		case s[1] == "M" || s[1] == "L":
@@ -211,8 +229,11 @@ func TestBarsOverlapNowhere(t *testing.T) {
 	for _, run := range threePolicies() {
 		type bar struct{ y, from, to float64 }
 		var bars []bar
-		for _, m := range box.FindAllStringSubmatch(string(report.Timeline([]*sim.Run{run}, report.Window{To: 3 * time.Second})), -1) {
-			bars = append(bars, bar{y: float(m[2]), from: float(m[1]), to: float(m[1]) + float(m[3])})
+		for _, m := range box.FindAllStringSubmatch(string(report.Timeline([]*sim.Run{run},
+			report.Window{To: 3 * time.Second})), -1) {
+			bars = append(bars, bar{
+				y: float(m[2]), from: float(m[1]), to: float(m[1]) + float(m[3]),
+			})
 		}
 		if len(bars) < 20 {
 			t.Fatalf("%d bars under %s", len(bars), run.Policy)

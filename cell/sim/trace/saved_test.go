@@ -40,29 +40,66 @@ func TestCommonExportFormats(t *testing.T) {
 		columns []string
 		note    string // among the notes
 	}{
-		"plain":               {text: "arrival_ms,tenant,service_ms\n0,acme,1500\n250,globex,120.5\n"},
-		"windows":             {text: "\ufeffarrival_ms,tenant,service_ms\r\n0,acme,1500\r\n250,globex,120.5\r\n\r\n"},
-		"old mac":             {text: "arrival_ms,tenant,service_ms\r0,acme,1500\r250,globex,120.5\r"},
-		"german spreadsheet":  {text: "arrival_ms;tenant;service_ms\n0;acme;1500\n250;globex;120,5\n"},
-		"thousands":           {text: "arrival_ms;tenant;service_ms\n0;acme;1.500\n250;globex;120,5\n"},
-		"american thousands":  {text: "arrival_ms,tenant,service_ms\n0,acme,\"1,500\"\n250,globex,120.5\n"},
-		"thin spaces":         {text: "arrival_ms\ttenant\tservice_ms\n0\tacme\t1\u202f500\n250\tglobex\t120,50\n"},
-		"exponents":           {text: "arrival_ms,tenant,service_ms\n0,acme,1.5E+03\n2.5E2,globex,120.5\n"},
-		"title and blanks":    {text: "Job report, November;;\n;;\n\nArrival (ms);TENANT;Service MS\n0;acme;1500\n;;\n250;globex;120,5\n;;\n"},
-		"comments":            {text: "# exported: \"today\"\narrival_ms,tenant,service_ms\n0,acme,1500\n# half\n250,globex,120.5\n"},
-		"separator line":      {text: "sep=|\narrival_ms|tenant|service_ms\n0|acme|1500\n250|globex|120.5\n"},
-		"quotes and blanks":   {text: "\"arrival_ms\", \"tenant\", \"service_ms\"\n\"0\", \"acme\", \"1500\"\n250 , globex ,120.5\n"},
-		"other columns":       {text: "id,arrival_ms,tenant,state,service_ms,\n7,0,acme,ok,1500,\n8,250,globex,ok,120.5,\n", note: "ignored columns: id, state"},
-		"units in cells":      {text: "arrival_ms,tenant,service_ms\n0 ms,acme,1.5 s\n0.25s,globex,120.5ms\n"},
-		"ISO times":           {text: "arrival_ms,tenant,service_ms\n2026-11-03T08:00:01Z,acme,1500\n2026-11-03T09:00:01.250+01:00,globex,120.5\n"},
-		"times of a database": {text: "arrival_ms,tenant,service_ms\n2026-11-03 08:00:01+00,acme,1500\n2026-11-03 08:00:01.25+00,globex,120.5\n"},
+		"plain": {
+			text: "arrival_ms,tenant,service_ms\n0,acme,1500\n250,globex,120.5\n",
+		},
+		"windows": {
+			text: "\ufeffarrival_ms,tenant,service_ms\r\n0,acme,1500\r\n250,globex,120.5\r\n\r\n",
+		},
+		"old mac": {
+			text: "arrival_ms,tenant,service_ms\r0,acme,1500\r250,globex,120.5\r",
+		},
+		"german spreadsheet": {
+			text: "arrival_ms;tenant;service_ms\n0;acme;1500\n250;globex;120,5\n",
+		},
+		"thousands": {
+			text: "arrival_ms;tenant;service_ms\n0;acme;1.500\n250;globex;120,5\n",
+		},
+		"american thousands": {
+			text: "arrival_ms,tenant,service_ms\n0,acme,\"1,500\"\n250,globex,120.5\n",
+		},
+		"thin spaces": {
+			text: "arrival_ms\ttenant\tservice_ms\n0\tacme\t1\u202f500\n250\tglobex\t120,50\n",
+		},
+		"exponents": {
+			text: "arrival_ms,tenant,service_ms\n0,acme,1.5E+03\n2.5E2,globex,120.5\n",
+		},
+		"title and blanks": {
+			text: "Job report, November;;\n;;\n\nArrival (ms);TENANT;Service MS\n0;acme;1500\n;;\n250;globex;120,5\n;;\n",
+		},
+		"comments": {
+			text: "# exported: \"today\"\narrival_ms,tenant,service_ms\n0,acme,1500\n# half\n250,globex,120.5\n",
+		},
+		"separator line": {
+			text: "sep=|\narrival_ms|tenant|service_ms\n0|acme|1500\n250|globex|120.5\n",
+		},
+		"quotes and blanks": {
+			text: "\"arrival_ms\", \"tenant\", \"service_ms\"\n\"0\", \"acme\", \"1500\"\n250 , globex ,120.5\n",
+		},
+		"other columns": {
+			text: "id,arrival_ms,tenant,state,service_ms,\n7,0,acme,ok,1500,\n8,250,globex,ok,120.5,\n",
+			note: "ignored columns: id, state",
+		},
+		"units in cells": {
+			text: "arrival_ms,tenant,service_ms\n0 ms,acme,1.5 s\n0.25s,globex,120.5ms\n",
+		},
+		"ISO times": {
+			text: "arrival_ms,tenant,service_ms\n2026-11-03T08:00:01Z,acme,1500\n2026-11-03T09:00:01.250+01:00,globex,120.5\n",
+		},
+		"times of a database": {
+			text: "arrival_ms,tenant,service_ms\n2026-11-03 08:00:01+00,acme,1500\n2026-11-03 08:00:01.25+00,globex,120.5\n",
+		},
 		"times without a zone": {
-			text: "arrival_ms;tenant;service_ms\n03.11.2026 08:00:01;acme;1500\n03.11.2026 08:00:01,250;globex;120,5\n", note: "without a zone",
+			text: "arrival_ms;tenant;service_ms\n03.11.2026 08:00:01;acme;1500\n03.11.2026 08:00:01,250;globex;120,5\n",
+			note: "without a zone",
 		},
 		"milliseconds since 1970": {
-			text: "arrival_ms,tenant,service_ms\n1793692801000,acme,1500\n1793692801250,globex,120.5\n", note: "milliseconds since 1970",
+			text: "arrival_ms,tenant,service_ms\n1793692801000,acme,1500\n1793692801250,globex,120.5\n",
+			note: "milliseconds since 1970",
 		},
-		"backwards": {text: "arrival_ms,tenant,service_ms\n1793692801250,globex,120.5\n1793692801000,acme,1500\n"},
+		"backwards": {
+			text: "arrival_ms,tenant,service_ms\n1793692801250,globex,120.5\n1793692801000,acme,1500\n",
+		},
 		"an export": {
 			text:    "id,customer,created_at,started_at,duration\n1,acme,1793692801,x,1.5\n2,globex,1793692801.25,y,0.1205\n",
 			columns: []string{"arrival=created_at", "run=duration:s", "tenant=customer"},
@@ -75,14 +112,16 @@ func TestCommonExportFormats(t *testing.T) {
 			note:    "unfinished jobs skipped: 1",
 		},
 		"JSON lines": {
-			text: "\ufeff" + `{"createdAt":"2026-11-03T08:00:01Z","elapsedMs":1500,"tenant":"acme","tags":["a"]}` + "\r\n\r\n" +
+			text: "\ufeff" +
+				`{"createdAt":"2026-11-03T08:00:01Z","elapsedMs":1500,"tenant":"acme","tags":["a"]}` + "\r\n\r\n" +
 				`{"createdAt":"2026-11-03T08:00:01.250Z","elapsedMs":"120.5","tenant":"globex"}`,
 			columns: []string{"arrival=createdAt", "run=elapsedMs"}, note: "ignored columns: tags",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr := read(t, c.text, trace.Options{Columns: columns(t, c.columns...)})
-			if got := formatJobs(tr); got != want || !strings.Contains(strings.Join(tr.Notes, "\n"), c.note) {
+			got := formatJobs(tr)
+			if got != want || !strings.Contains(strings.Join(tr.Notes, "\n"), c.note) {
 				t.Errorf("%s; %q\nwant %s; %s", got, tr.Notes, want, c.note)
 			}
 		})
@@ -99,19 +138,25 @@ func TestSacct(t *testing.T) {
 44|sim|kim|geo|2026-11-03T08:05:00|2026-11-03T08:05:00|Unknown|00:10:00|RUNNING|32|
 `
 	tr := read(t, text, trace.Options{})
-	if got, want := formatJobs(tr), "0s ada 26h3m4s, 10s kim 1s"; got != want || tr.Form != trace.FormSacct || tr.Unit != trace.UnitProcessorHours {
+	got, want := formatJobs(tr), "0s ada 26h3m4s, 10s kim 1s"
+	if got != want || tr.Form != trace.FormSacct || tr.Unit != trace.UnitProcessorHours {
 		t.Errorf("%s in %s: %s; want %s", tr.Form, tr.Unit, got, want)
 	}
-	if j := tr.Jobs[0]; j.Organization != "bio" || j.Class.String() != "batch" || j.Actual != 208_408_889 {
+	j := tr.Jobs[0]
+	if j.Organization != "bio" || j.Class.String() != "batch" || j.Actual != 208_408_889 {
 		t.Errorf("%+v of %+v", j, *j.Traits)
 	}
 	notes := strings.Join(tr.Notes, "\n")
-	for _, want := range []string{"job steps skipped: 1", "unfinished jobs skipped: 2", "ran for 0 seconds, counted as 1: 1"} {
+	for _, want := range []string{
+		"job steps skipped: 1", "unfinished jobs skipped: 2", "ran for 0 seconds, counted as 1: 1",
+	} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("%q does not contain %q", notes, want)
 		}
 	}
-	if got := formatJobs(read(t, text, trace.Options{Columns: columns(t, "tenant=Account")})); !strings.Contains(got, "0s bio") {
+	if got := formatJobs(read(t, text, trace.Options{
+		Columns: columns(t, "tenant=Account"),
+	})); !strings.Contains(got, "0s bio") {
 		t.Errorf("by account: %s", got)
 	}
 }
@@ -127,28 +172,52 @@ func TestTwoReadings(t *testing.T) {
 		want    string
 	}{
 		"decimals or thousands": {
-			text: head + "0;acme;1.234\n", says: []string{"line 2", `"1.234"`, "1234", "1 with the decimals 234", "--decimal"},
+			text:    head + "0;acme;1.234\n",
+			says:    []string{"line 2", `"1.234"`, "1234", "1 with the decimals 234", "--decimal"},
 			decided: trace.Options{Decimal: ','}, want: "0s acme 1.234s",
 		},
 		"milliseconds or since 1970": {
-			text: head + "1793692801;acme;5\n", says: []string{"line 2", "20.8 days after the start", "2026-11-03T08:00:01Z", "--column arrival=arrival_ms:ms, or :s"},
-			decided: trace.Options{Columns: columns(t, "arrival=arrival_ms:s")}, want: "0s acme 5ms",
+			text: head + "1793692801;acme;5\n",
+			says: []string{
+				"line 2", "20.8 days after the start", "2026-11-03T08:00:01Z",
+				"--column arrival=arrival_ms:ms, or :s",
+			},
+			decided: trace.Options{Columns: columns(t, "arrival=arrival_ms:s")},
+			want:    "0s acme 5ms",
 		},
 		"seconds or milliseconds": {
 			text: "arrival_ms,tenant,duration\n0,acme,1500\n", columns: []string{"run=duration"},
-			says:    []string{"line 2", "1.5 s in milliseconds", "25 min in seconds", "--column run=duration:ms, or :s"},
+			says: []string{
+				"line 2", "1.5 s in milliseconds", "25 min in seconds",
+				"--column run=duration:ms, or :s",
+			},
 			decided: trace.Options{Columns: columns(t, "run=duration:s")}, want: "0s acme 25m0s",
 		},
-		"day or month":     {text: head + "03/11/2026 08:00:01;acme;5\n", says: []string{"line 2", "3 November", "11 March", "2026-11-03"}},
-		"minutes or hours": {text: head + "0;acme;31:31\n", says: []string{"line 2", "minutes and seconds, or hours and minutes", "00:31:31"}},
-		"zone or none": {
-			text: head + "2026-11-03T08:00:01Z;acme;5\n2026-11-03T08:00:02;acme;5\n", says: []string{"line 3", "without a time zone", "hours off"},
+		"day or month": {
+			text: head + "03/11/2026 08:00:01;acme;5\n",
+			says: []string{"line 2", "3 November", "11 March", "2026-11-03"},
 		},
-		"since the start or 1970": {text: head + "0;acme;5\n1793692801000;acme;5\n", says: []string{"line 3", "after the start", "since 1970"}},
-		"lost digits":             {text: head + "1.79369E+12;acme;5\n", says: []string{"line 2", "lost its last digits in a spreadsheet"}},
+		"minutes or hours": {
+			text: head + "0;acme;31:31\n",
+			says: []string{"line 2", "minutes and seconds, or hours and minutes", "00:31:31"},
+		},
+		"zone or none": {
+			text: head + "2026-11-03T08:00:01Z;acme;5\n2026-11-03T08:00:02;acme;5\n",
+			says: []string{"line 3", "without a time zone", "hours off"},
+		},
+		"since the start or 1970": {
+			text: head + "0;acme;5\n1793692801000;acme;5\n",
+			says: []string{"line 3", "after the start", "since 1970"},
+		},
+		"lost digits": {
+			text: head + "1.79369E+12;acme;5\n",
+			says: []string{"line 2", "lost its last digits in a spreadsheet"},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := trace.Read(strings.NewReader(c.text), trace.Options{Columns: columns(t, c.columns...)})
+			_, err := trace.Read(strings.NewReader(c.text), trace.Options{
+				Columns: columns(t, c.columns...),
+			})
 			for _, want := range c.says {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("%v\ndoes not contain %q", err, want)
@@ -182,7 +251,10 @@ func TestSuggests(t *testing.T) {
 			continue
 		}
 		// Following the suggestion leaves at most an invalid value.
-		if _, err := trace.Read(strings.NewReader(text), trace.Options{Columns: columns(t, e.Columns...)}); err != nil && !strings.Contains(err.Error(), "--column") {
+		_, err = trace.Read(strings.NewReader(text), trace.Options{
+			Columns: columns(t, e.Columns...),
+		})
+		if err != nil && !strings.Contains(err.Error(), "--column") {
 			t.Errorf("%q with %s: %v", text, want, err)
 		}
 	}
@@ -191,7 +263,10 @@ func TestSuggests(t *testing.T) {
 			t.Errorf("ParseColumn accepted %q", s)
 		}
 	}
-	if _, err := trace.Read(strings.NewReader("arrival_ms,tenant,service_ms\n0,a,1\n"), trace.Options{Columns: columns(t, "run=took")}); err == nil ||
+	_, err := trace.Read(strings.NewReader("arrival_ms,tenant,service_ms\n0,a,1\n"), trace.Options{
+		Columns: columns(t, "run=took"),
+	})
+	if err == nil ||
 		!strings.Contains(err.Error(), `no column "took" for run`) {
 		t.Errorf("%v", err)
 	}
@@ -208,7 +283,8 @@ func TestOtherFiles(t *testing.T) {
 		"JobID|JobName|Account|State\n1|blast|bio|x\n":        "export it with sacct -P --format=",
 		"created_at,took\n1,2\n":                              "arrival=created_at, run=took, and which has tenant",
 	} {
-		if _, err := trace.Read(strings.NewReader(text), trace.Options{}); err == nil || !strings.Contains(err.Error(), want) {
+		_, err := trace.Read(strings.NewReader(text), trace.Options{})
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: %v\nwant %s", text, err, want)
 		}
 	}

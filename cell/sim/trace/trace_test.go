@@ -63,17 +63,22 @@ func toPlain(jobs []trace.Job) []plain {
 // TestForms reads a small trace in each format and checks the result.
 func TestForms(t *testing.T) {
 	work := func(tenant string) trace.Traits {
-		return trace.Traits{Tenant: tenant, Class: cell.ClassBatch, Operation: "work", Cohort: tenant}
+		return trace.Traits{
+			Tenant: tenant, Class: cell.ClassBatch, Operation: "work", Cohort: tenant,
+		}
 	}
 	request := func(tenant string) trace.Traits {
-		return trace.Traits{Tenant: tenant, Class: cell.ClassInteractive, Operation: "generate", Cohort: tenant}
+		return trace.Traits{
+			Tenant: tenant, Class: cell.ClassInteractive, Operation: "generate", Cohort: tenant,
+		}
 	}
 	user := work("user-7")
 	user.Organization = "group-2"
 	single := user
 	single.Class = cell.ClassInteractive
 	whole := trace.Traits{
-		Tenant: "acme", Organization: "group", Class: cell.ClassInteractive, Operation: "mail", Cohort: "loud",
+		Tenant: "acme", Organization: "group", Class: cell.ClassInteractive,
+		Operation: "mail", Cohort: "loud",
 		Scheduling: cell.Scheduling{
 			Priority:    -3,
 			Preemptible: true,
@@ -88,27 +93,40 @@ func TestForms(t *testing.T) {
 		want []plain
 	}{
 		"minimal, out of order": {
-			"arrival_ms,tenant,job,service_ms\n5,acme,1,4\n0,bulk,0,2.5\n", trace.FormCSV, "slot_seconds",
-			[]plain{{work("bulk"), 0, 0, 2500 * time.Microsecond, 0, 0, 0}, {work("acme"), 1, 5 * ms, 4 * ms, 0, 0, 0}},
+			"arrival_ms,tenant,job,service_ms\n5,acme,1,4\n0,bulk,0,2.5\n",
+			trace.FormCSV, "slot_seconds",
+			[]plain{
+				{work("bulk"), 0, 0, 2500 * time.Microsecond, 0, 0, 0},
+				{work("acme"), 1, 5 * ms, 4 * ms, 0, 0, 0},
+			},
 		},
 		"csv with everything": {
 			"tenant,service_ms,arrival_ms,organization,class,operation,cohort,cost,actual,priority,preemptible,deadline_ms,keys\n" +
 				"acme,0.000001,1.25,group,interactive,mail,loud,7,9,-3,true,2,db=1;smtp=10\nbulk,3,4,,,,,,,,,,\n",
 			trace.FormCSV, "slot_seconds",
-			[]plain{{whole, 0, 1250 * time.Microsecond, 1, 2 * ms, 7, 9}, {work("bulk"), 1, 4 * ms, 3 * ms, 0, 0, 0}},
+			[]plain{
+				{whole, 0, 1250 * time.Microsecond, 1, 2 * ms, 7, 9},
+				{work("bulk"), 1, 4 * ms, 3 * ms, 0, 0, 0},
+			},
 		},
 		"jsonl": {
 			`{"arrival_ms":1.25,"tenant":"acme","service_ms":0.000001,"organization":"group","class":"interactive","operation":"mail","cohort":"loud",` +
 				`"cost":7,"actual":9,"priority":-3,"preemptible":true,"deadline_ms":2,"keys":[{"key":"db","max":1},{"key":"smtp","max":10}]}` + "\n\n" +
 				`{"arrival_ms":4,"tenant":"bulk","service_ms":3,"job":12}`,
 			trace.FormJSONL, "slot_seconds",
-			[]plain{{whole, 0, 1250 * time.Microsecond, 1, 2 * ms, 7, 9}, {work("bulk"), 12, 4 * ms, 3 * ms, 0, 0, 0}},
+			[]plain{
+				{whole, 0, 1250 * time.Microsecond, 1, 2 * ms, 7, 9},
+				{work("bulk"), 12, 4 * ms, 3 * ms, 0, 0, 0},
+			},
 		},
 		"standard workload format": {
 			"; Computer: a machine\n 1 10.25 -1 3600.0 8 -1 -1 -1 -1 -1 -1 7 2 -1 -1 -1 -1 -1\n" +
 				"2 0 -1 0 -1 -1 -1 1 -1 -1 -1 7 2 -1 -1 -1 -1 -1 ; short\n3 0 -1 -1 4 -1 -1 4 -1 -1 -1 7 2 -1 -1 -1 -1 -1 0.5\n",
 			trace.FormSWF, "processor_hours",
-			[]plain{{single, 1, 0, time.Second, 0, 0, 278}, {user, 0, 10250 * ms, time.Hour, 0, 0, 8_000_000}},
+			[]plain{
+				{single, 1, 0, time.Second, 0, 0, 278},
+				{user, 0, 10250 * ms, time.Hour, 0, 0, 8_000_000},
+			},
 		},
 		"tokens": {
 			"TIMESTAMP,ContextTokens,GeneratedTokens\n2023-11-16 18:15:46.6805900,374,44\n2023-11-16 18:15:47.6805901,10,0\n",
@@ -121,7 +139,8 @@ func TestForms(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr := read(t, c.text, trace.Options{})
-			if got := toPlain(tr.Jobs); tr.Form != c.form || tr.Unit != c.unit || !reflect.DeepEqual(got, c.want) {
+			got := toPlain(tr.Jobs)
+			if tr.Form != c.form || tr.Unit != c.unit || !reflect.DeepEqual(got, c.want) {
 				t.Errorf("form %s, unit %s:\n%+v\nwant\n%+v", tr.Form, tr.Unit, got, c.want)
 			}
 			var packed bytes.Buffer
@@ -147,9 +166,12 @@ func TestRejected(t *testing.T) {
 		column int
 		says   string
 	}{
-		"empty":          {"", 1, 0, "the trace is empty"},
-		"no jobs":        {head, 1, 0, "the trace has no jobs"},
-		"unknown column": {"arrival_ms,tenant,took\n", 1, 0, "the column run is missing: map the columns: run=took"},
+		"empty":   {"", 1, 0, "the trace is empty"},
+		"no jobs": {head, 1, 0, "the trace has no jobs"},
+		"unknown column": {
+			"arrival_ms,tenant,took\n", 1, 0,
+			"the column run is missing: map the columns: run=took",
+		},
 		"missing column": {"arrival_ms,service_ms\n", 1, 0, "the column tenant is missing"},
 		"column twice":   {"arrival_ms,tenant,tenant,service_ms\n", 1, 19, "appears twice"},
 		"fields":         {head + "0,a,1\n", 2, 1, "has 3 fields instead of 8"},
@@ -166,20 +188,38 @@ func TestRejected(t *testing.T) {
 		"keys":           {head + "0,a,1,,,a=1;b=1;c=1;d=1;e=1,,\n", 2, 9, "5 concurrency keys"},
 		"deadline":       {head + "7,a,1,,,,7,\n", 2, 0, "has a deadline before its arrival"},
 		"job twice":      {head + "0,a,1,,,,,4\n1,a,1,,,,,4\n", 1, 0, "two jobs have the number 4"},
-		"json":           {`{"arrival_ms":0,"tenant":"a","service_ms":1}` + "\n{]", 2, 2, "invalid character"},
-		"json kind":      {`{"arrival_ms":0,"tenant":[7],"service_ms":1}`, 1, 17, "tenant: is a list"},
-		"json list":      {`[{"arrival_ms":0}]`, 1, 2, "jq -c '.[]'"},
-		"json value":     {`{"arrival_ms":0,"tenant":"","service_ms":1}`, 1, 17, "tenant: is empty"},
-		"json without":   {`{"arrival_ms":0,"tenant":"a"}`, 1, 0, "the column run is missing"},
-		"json two":       {`{"arrival_ms":0,"tenant":"a","service_ms":1} {}`, 1, 46, "more text after the object"},
-		"swf few":        {swf("1 2 3"), 2, 6, "has 3 fields instead of 18"},
-		"swf word":       {swf("1 2 x 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18"), 2, 5, `"x" is not a number`},
-		"swf submit":     {swf("1 -1 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18"), 2, 3, "field 2"},
-		"tokens header":  {"TIMESTAMP,Context,GeneratedTokens\n", 1, 0, "no column gives arrival"},
-		"tokens time":    {"TIMESTAMP,ContextTokens,GeneratedTokens\nnow,1,1\n", 2, 1, `"now" is not a time`},
-		"tokens count":   {"TIMESTAMP,ContextTokens,GeneratedTokens\n2023-11-16 18:15:46,1,-1\n", 2, 23, "GeneratedTokens"},
-		"open quote":     {head + "0,a,1,,,,,\n0,\"a,1,,,,,\n" + strings.Repeat("0,a,1,,,,,\n", 200_000), 3, 0, "a quote that is not closed"},
-		"long line":      {";" + strings.Repeat("x", 2<<20), 1, 0, "more than 1048576 bytes"},
+		"json": {
+			`{"arrival_ms":0,"tenant":"a","service_ms":1}` + "\n{]", 2, 2, "invalid character",
+		},
+		"json kind": {
+			`{"arrival_ms":0,"tenant":[7],"service_ms":1}`, 1, 17, "tenant: is a list",
+		},
+		"json list": {`[{"arrival_ms":0}]`, 1, 2, "jq -c '.[]'"},
+		"json value": {
+			`{"arrival_ms":0,"tenant":"","service_ms":1}`, 1, 17, "tenant: is empty",
+		},
+		"json without": {`{"arrival_ms":0,"tenant":"a"}`, 1, 0, "the column run is missing"},
+		"json two": {
+			`{"arrival_ms":0,"tenant":"a","service_ms":1} {}`, 1, 46, "more text after the object",
+		},
+		"swf few": {swf("1 2 3"), 2, 6, "has 3 fields instead of 18"},
+		"swf word": {
+			swf("1 2 x 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18"), 2, 5, `"x" is not a number`,
+		},
+		"swf submit":    {swf("1 -1 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18"), 2, 3, "field 2"},
+		"tokens header": {"TIMESTAMP,Context,GeneratedTokens\n", 1, 0, "no column gives arrival"},
+		"tokens time": {
+			"TIMESTAMP,ContextTokens,GeneratedTokens\nnow,1,1\n", 2, 1, `"now" is not a time`,
+		},
+		"tokens count": {
+			"TIMESTAMP,ContextTokens,GeneratedTokens\n2023-11-16 18:15:46,1,-1\n", 2, 23,
+			"GeneratedTokens",
+		},
+		"open quote": {
+			head + "0,a,1,,,,,\n0,\"a,1,,,,,\n" + strings.Repeat("0,a,1,,,,,\n", 200_000), 3, 0,
+			"a quote that is not closed",
+		},
+		"long line": {";" + strings.Repeat("x", 2<<20), 1, 0, "more than 1048576 bytes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := trace.Read(strings.NewReader(c.text), trace.Options{})
@@ -187,16 +227,19 @@ func TestRejected(t *testing.T) {
 			if !errors.As(err, &e) {
 				t.Fatalf("%v", err)
 			}
-			if e.Line != c.line || e.Column != c.column || !strings.Contains(err.Error(), c.says) || e.Remedy == "" {
+			if e.Line != c.line || e.Column != c.column || !strings.Contains(err.Error(), c.says) ||
+				e.Remedy == "" {
 				t.Errorf("%v; want line %d, column %d: %s", err, c.line, c.column, c.says)
 			}
 		})
 	}
 	var f *cell.FieldError
-	if _, err := trace.Read(strings.NewReader(head), trace.Options{Form: "xml"}); !errors.As(err, &f) || f.Field != "form" {
+	_, err := trace.Read(strings.NewReader(head), trace.Options{Form: "xml"})
+	if !errors.As(err, &f) || f.Field != "form" {
 		t.Errorf("an unknown form: %v", err)
 	}
-	if _, err := trace.Read(strings.NewReader(head), trace.Options{Tenants: -1}); !errors.As(err, &f) || f.Field != "tenants" {
+	_, err = trace.Read(strings.NewReader(head), trace.Options{Tenants: -1})
+	if !errors.As(err, &f) || f.Field != "tenants" {
 		t.Errorf("no tenants: %v", err)
 	}
 	if _, err := trace.Read(bytes.NewReader([]byte{0x1f, 0x8b, 0}), trace.Options{}); err == nil {
@@ -208,13 +251,16 @@ func TestRejected(t *testing.T) {
 // milliseconds would look like a Unix time in seconds.
 const startMax = 30 * 365 * 24 * time.Hour
 
-var fromStart = trace.Options{Columns: []trace.Column{{What: "arrival", Name: "arrival_ms", Unit: time.Millisecond}}}
+var fromStart = trace.Options{
+	Columns: []trace.Column{{What: "arrival", Name: "arrival_ms", Unit: time.Millisecond}},
+}
 
 // TestRoundTrip writes any jobs in both forms and reads them back.
 func TestRoundTrip(t *testing.T) {
 	name := rapid.StringMatching(`[a-z][a-z0-9.:_-]{0,6}`)
 	owner := rapid.Custom(func(t *rapid.T) string { // includes CSV quoting and spreadsheet formulas
-		id, err := cell.ParseTenantID("tenant", rapid.StringMatching(`[a-zö@|"'=+-][a-zö@|/",;' ]{0,6}[a-z"]`).Draw(t, "id"))
+		id, err := cell.ParseTenantID("tenant",
+			rapid.StringMatching(`[a-zö@|"'=+-][a-zö@|/",;' ]{0,6}[a-z"]`).Draw(t, "id"))
 		if err != nil {
 			return name.Draw(t, "plain id")
 		}
@@ -223,8 +269,12 @@ func TestRoundTrip(t *testing.T) {
 	job := rapid.Custom(func(t *rapid.T) plain {
 		p := plain{
 			Traits: trace.Traits{
-				Tenant: owner.Draw(t, "tenant"), Class: rapid.SampledFrom([]cell.Class{cell.ClassBatch, cell.ClassInteractive}).Draw(t, "class"),
-				Operation: cell.Operation(name.Draw(t, "operation")), Cohort: owner.Draw(t, "cohort"),
+				Tenant: owner.Draw(t, "tenant"),
+				Class: rapid.SampledFrom([]cell.Class{
+					cell.ClassBatch, cell.ClassInteractive,
+				}).Draw(t, "class"),
+				Operation: cell.Operation(name.Draw(t, "operation")),
+				Cohort:    owner.Draw(t, "cohort"),
 				Scheduling: cell.Scheduling{
 					Priority:    rapid.Int32().Draw(t, "priority"),
 					Preemptible: rapid.Bool().Draw(t, "preemptible"),
@@ -241,8 +291,11 @@ func TestRoundTrip(t *testing.T) {
 		if left := int64(startMax - p.Arrival); left > 0 && rapid.Bool().Draw(t, "due") {
 			p.Deadline = p.Arrival + time.Duration(rapid.Int64Range(1, left).Draw(t, "deadline"))
 		}
-		for _, k := range rapid.SliceOfNDistinct(name, 0, cell.ConcurrencyKeysMax, rapid.ID[string]).Draw(t, "keys") {
-			p.Keys = append(p.Keys, cell.ConcurrencyKey{Key: k, Max: rapid.Int64Range(1, cell.ConcurrencyMax).Draw(t, "max")})
+		for _, k := range rapid.SliceOfNDistinct(name, 0, cell.ConcurrencyKeysMax,
+			rapid.ID[string]).Draw(t, "keys") {
+			p.Keys = append(p.Keys, cell.ConcurrencyKey{
+				Key: k, Max: rapid.Int64Range(1, cell.ConcurrencyMax).Draw(t, "max"),
+			})
 		}
 		return p
 	})
@@ -253,7 +306,8 @@ func TestRoundTrip(t *testing.T) {
 			want[i].ID = i
 			w := want[i]
 			jobs = append(jobs, trace.Job{
-				Traits: &w.Traits, ID: w.ID, Arrival: w.Arrival, Service: w.Service, Cost: w.Cost, Actual: w.Actual, Deadline: w.Deadline,
+				Traits: &w.Traits, ID: w.ID, Arrival: w.Arrival, Service: w.Service, Cost: w.Cost,
+				Actual: w.Actual, Deadline: w.Deadline,
 			})
 		}
 		trace.Sort(jobs)
@@ -293,7 +347,9 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if !slices.IsSortedFunc(tr.Jobs, func(a, b trace.Job) int { return trace.Compare(&a, &b) }) || tr.Slots < 1 {
+		if !slices.IsSortedFunc(tr.Jobs, func(a, b trace.Job) int {
+			return trace.Compare(&a, &b)
+		}) || tr.Slots < 1 {
 			t.Fatalf("%d slots, %+v", tr.Slots, toPlain(tr.Jobs))
 		}
 		var b bytes.Buffer
@@ -310,7 +366,8 @@ func FuzzRead(f *testing.F) {
 // Tenant k gets requests with a probability proportional to 1/k, reproducibly for a seed.
 func TestZipf(t *testing.T) {
 	const n = 20_000
-	text := "TIMESTAMP,ContextTokens,GeneratedTokens\n" + strings.Repeat("2023-11-16 18:15:46,1,1\n", n)
+	text := "TIMESTAMP,ContextTokens,GeneratedTokens\n" +
+		strings.Repeat("2023-11-16 18:15:46,1,1\n", n)
 	count := func(seed uint64) map[string]int {
 		out := map[string]int{}
 		for _, j := range read(t, text, trace.Options{Tenants: 4, Seed: seed}).Jobs {
@@ -319,7 +376,9 @@ func TestZipf(t *testing.T) {
 		return out
 	}
 	one := count(1)
-	for tenant, want := range map[string]float64{"tenant-1": 12. / 25, "tenant-2": 6. / 25, "tenant-3": 4. / 25, "tenant-4": 3. / 25} {
+	for tenant, want := range map[string]float64{
+		"tenant-1": 12. / 25, "tenant-2": 6. / 25, "tenant-3": 4. / 25, "tenant-4": 3. / 25,
+	} {
 		if got := float64(one[tenant]) / n; got < want-0.015 || got > want+0.015 {
 			t.Errorf("%s has %.3f of the requests, not %.3f", tenant, got, want)
 		}
@@ -358,7 +417,8 @@ func TestNASA(t *testing.T) {
 		}
 	}
 	if len(tr.Jobs) != 18_239 || len(users) != 69 || len(groups) != 2 || tr.Form != trace.FormSWF {
-		t.Errorf("%s: %d jobs by %d users of %d groups", tr.Form, len(tr.Jobs), len(users), len(groups))
+		t.Errorf("%s: %d jobs by %d users of %d groups",
+			tr.Form, len(tr.Jobs), len(users), len(groups))
 	}
 	if at := tr.Jobs[len(tr.Jobs)-1].Arrival; at != 7_948_936*time.Second {
 		t.Errorf("the last job arrives at %v", at)

@@ -27,7 +27,11 @@ func TestBudgetsAreTried(t *testing.T) {
 			e.Lane.Tenant, e.Budgets = "barred", "llm=1"
 		}
 		recording.Add(&e)
-		e.Kind, e.Flags, e.Ran, e.Amount, e.Budgets = flight.End, flight.Final, time.Millisecond, 3000, ""
+		e.Kind = flight.End
+		e.Flags = flight.Final
+		e.Ran = time.Millisecond
+		e.Amount = 3000
+		e.Budgets = ""
 		recording.Add(&e)
 	}
 	if err := recording.Seal().Events(func(e *flight.Event) { x.Add("a", e) }); err != nil {
@@ -38,7 +42,8 @@ func TestBudgetsAreTried(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	// Ten jobs of 3,000 tokens start three seconds apart.
-	if len(r.Delayed) != 1 || r.Delayed[0].Delayed != 9 || int(r.Delayed[0].LongestSeconds+0.5) != 27 {
+	if len(r.Delayed) != 1 || r.Delayed[0].Delayed != 9 ||
+		int(r.Delayed[0].LongestSeconds+0.5) != 27 {
 		t.Errorf("%+v", r.Delayed)
 	}
 }

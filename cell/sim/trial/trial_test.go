@@ -21,9 +21,13 @@ func TestTrial(t *testing.T) {
 		story              string
 		refused, sidelined int64
 	}{
-		"earlier jobs use a quota up":  {policy{Quotas: "jobs=3,per=day"}, "++|+++", 2, 0},
-		"observed counts as enforced":  {policy{Quotas: "bytes=25,per=day,mode=observe"}, "|+++", 1, 0},
-		"sidelined":                    {policy{Quotas: "jobs=1,per=day,overflow=sideline"}, "|+++", 0, 2},
+		"earlier jobs use a quota up": {policy{Quotas: "jobs=3,per=day"}, "++|+++", 2, 0},
+		"observed counts as enforced": {
+			policy{Quotas: "bytes=25,per=day,mode=observe"}, "|+++", 1, 0,
+		},
+		"sidelined": {
+			policy{Quotas: "jobs=1,per=day,overflow=sideline"}, "|+++", 0, 2,
+		},
 		"a retry is no submission":     {policy{Quotas: "jobs=2,per=day"}, "|+1r+", 0, 0},
 		"real cost counts":             {policy{Quotas: "cost=5,per=day"}, "|++1+", 1, 0},
 		"ends make room":               {policy{BacklogJobsMax: 1}, "|+1++", 1, 0},
@@ -32,7 +36,8 @@ func TestTrial(t *testing.T) {
 	} {
 		at := func(i int) cell.Instant { return cell.Instant(time.Duration(i+1) * time.Second) }
 		x := trial.New(trial.Config{
-			From: at(strings.Index(c.story, "|")), Policies: map[cell.TenantID]policy{"acme": c.policy},
+			From:     at(strings.Index(c.story, "|")),
+			Policies: map[cell.TenantID]policy{"acme": c.policy},
 		})
 		var jobs uint64
 		for i, step := range c.story {

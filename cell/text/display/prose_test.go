@@ -31,7 +31,9 @@ func TestProse(t *testing.T) {
 }
 
 func TestShellWord(t *testing.T) {
-	for in, want := range map[string]string{"/tmp/a-b_c.1": "/tmp/a-b_c.1", "/a b": "'/a b'", "it's": `'it'\''s'`} {
+	for in, want := range map[string]string{
+		"/tmp/a-b_c.1": "/tmp/a-b_c.1", "/a b": "'/a b'", "it's": `'it'\''s'`,
+	} {
 		if got := display.ShellWord(in); got != want {
 			t.Errorf("%q is %s", in, got)
 		}

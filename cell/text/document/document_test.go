@@ -56,14 +56,25 @@ func TestFaults(t *testing.T) {
 				"f.yaml:2: sizes.width appears twice: remove one of them\n" +
 				"f.yaml:3: items is not a list: write its items as - key: value",
 		},
-		"list":            {"- a\n", "f.yaml:1: is not a mapping of keys to values: write it as key: value"},
-		"second document": {"name: a\n---\nname: b\n", "f.yaml:2: the file contains a second document: remove one of them"},
-		"tab":             {"sizes:\n\twidth: 3\n", "line 2 is indented with a tab: use spaces"},
-		"no-break space":  {"name:\u00a0a\nsizes: {}\n", "line 1 has a no-break space: use a normal space"},
-		"code fence":      {"```yaml\nname: a\n```\n", "remove the lines with ```"},
-		"cron":            {"sizes: {}\nname: */5 * * * *\n", "line 2 has a value that begins with *"},
-		"cron by name":    {"sizes: {}\nname: @daily\n", "put it in quotes"},
-		"too long":        {strings.Repeat("#", 1001), "f.yaml: has 1001 bytes, but the limit is 1000"},
+		"list": {
+			"- a\n", "f.yaml:1: is not a mapping of keys to values: write it as key: value",
+		},
+		"second document": {
+			"name: a\n---\nname: b\n",
+			"f.yaml:2: the file contains a second document: remove one of them",
+		},
+		"tab": {"sizes:\n\twidth: 3\n", "line 2 is indented with a tab: use spaces"},
+		"no-break space": {
+			"name:\u00a0a\nsizes: {}\n", "line 1 has a no-break space: use a normal space",
+		},
+		"code fence": {"```yaml\nname: a\n```\n", "remove the lines with ```"},
+		"cron": {
+			"sizes: {}\nname: */5 * * * *\n", "line 2 has a value that begins with *",
+		},
+		"cron by name": {"sizes: {}\nname: @daily\n", "put it in quotes"},
+		"too long": {
+			strings.Repeat("#", 1001), "f.yaml: has 1001 bytes, but the limit is 1000",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := read(c.text); err == nil || !strings.Contains(err.Error(), c.says) {
@@ -76,7 +87,8 @@ func TestFaults(t *testing.T) {
 func TestNearest(t *testing.T) {
 	words := []string{"submit", "get", "list", "wait", "cancel"}
 	for in, want := range map[string]string{
-		"sumbit": "submit", "gte": "get", "cancle": "cancel", "wiat": "wait", "xyzzy": "", "": "", strings.Repeat("a", 300): "",
+		"sumbit": "submit", "gte": "get", "cancle": "cancel", "wiat": "wait", "xyzzy": "", "": "",
+		strings.Repeat("a", 300): "",
 	} {
 		if got, ok := document.Nearest(in, words); got != want || ok != (want != "") {
 			t.Errorf("Nearest(%.20q) = %q, %v", in, got, ok)

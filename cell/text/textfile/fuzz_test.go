@@ -9,7 +9,9 @@ import (
 
 // The text does not depend on the pieces in which a file arrives.
 func FuzzPieces(f *testing.F) {
-	for _, seed := range []string{"a\r\nb\r", "\xef\xbb\xbfa", "\xff\xfea\x00\r\x00", "\x00a\x00b"} {
+	for _, seed := range []string{
+		"a\r\nb\r", "\xef\xbb\xbfa", "\xff\xfea\x00\r\x00", "\x00a\x00b",
+	} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, file []byte) {

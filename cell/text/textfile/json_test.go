@@ -20,15 +20,19 @@ func sameAsLibrary(t interface{ Errorf(string, ...any) }, text string) {
 func TestJSONIsTheLibrarys(t *testing.T) {
 	nested := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
 	for _, text := range []string{
-		"", " ", "null", "nul", "nulll", " true ", "-", "-0", "01", "1.", ".5", "1e", "1E+2", "1e-", "0.5e5", "+1", "0x1", "NaN",
-		`"`, `"a`, `"\`, `"\"`, `"\u12"`, `"\u12aF"`, `"\u12aG"`, `"\x"`, "\"\x00\"", "\"\x7f\xff\"", `"\\"`, `"a\nb"`, "\"a\nb\"", `"\u00e`,
-		"[]", "[ ]", "[,]", "[1,]", "[1 2]", "[1", "{}", "{ }", "{,}", `{"a"}`, `{"a":}`, `{"a":1,}`, `{"a":1,"a":[{}]}`, "{1:2}", `{"a" : 1 }x`, "\ufeff1", "\x001",
+		"", " ", "null", "nul", "nulll", " true ", "-", "-0", "01", "1.", ".5", "1e", "1E+2", "1e-",
+		"0.5e5", "+1", "0x1", "NaN",
+		`"`, `"a`, `"\`, `"\"`, `"\u12"`, `"\u12aF"`, `"\u12aG"`, `"\x"`, "\"\x00\"",
+		"\"\x7f\xff\"", `"\\"`, `"a\nb"`, "\"a\nb\"", `"\u00e`,
+		"[]", "[ ]", "[,]", "[1,]", "[1 2]", "[1", "{}", "{ }", "{,}", `{"a"}`, `{"a":}`,
+		`{"a":1,}`, `{"a":1,"a":[{}]}`, "{1:2}", `{"a" : 1 }x`, "\ufeff1", "\x001",
 		nested(10_000), nested(10_001),
 	} {
 		sameAsLibrary(t, text)
 	}
 	parts := rapid.SampledFrom([]string{
-		"{", "}", "[", "]", ",", ":", `"`, `"a"`, `"a":1`, `\`, `\u00e9`, "u", "0", "1", "-", ".", "e", "E", "+", "true", "null", "false", " ", "\t", "\x01", "é", "\xff",
+		"{", "}", "[", "]", ",", ":", `"`, `"a"`, `"a":1`, `\`, `\u00e9`, "u", "0", "1", "-", ".",
+		"e", "E", "+", "true", "null", "false", " ", "\t", "\x01", "é", "\xff",
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		sameAsLibrary(t, strings.Join(rapid.SliceOfN(parts, 0, 12).Draw(t, "parts"), ""))

@@ -23,7 +23,9 @@ func saved(text string) map[string][]byte {
 			little = binary.LittleEndian.AppendUint16(little, unit)
 			big = binary.BigEndian.AppendUint16(big, unit)
 		}
-		out["utf-8"+name], out["utf-16 little"+name], out["utf-16 big"+name] = []byte(mark+text), little, big
+		out["utf-8"+name] = []byte(mark + text)
+		out["utf-16 little"+name] = little
+		out["utf-16 big"+name] = big
 	}
 	return out
 }
@@ -67,7 +69,8 @@ func TestLines(t *testing.T) {
 			want.WriteString(l + "\n")
 		}
 		for _, r := range []io.Reader{
-			strings.NewReader(text.String()), iotest.OneByteReader(strings.NewReader(text.String())),
+			strings.NewReader(text.String()),
+			iotest.OneByteReader(strings.NewReader(text.String())),
 		} {
 			got, err := io.ReadAll(textfile.Lines(r))
 			if err != nil || string(got) != want.String() {

@@ -14,7 +14,8 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// TestRestartLosesNothing submits to one process, stops it, and runs the job from the next one on the same directory, with the same keys.
+// TestRestartLosesNothing submits to one process, stops it, and runs the job from the next one on
+// the same directory, with the same keys.
 func TestRestartLosesNothing(t *testing.T) {
 	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
@@ -31,7 +32,9 @@ func TestRestartLosesNothing(t *testing.T) {
 		return a, keys
 	}
 	a, keys := start()
-	got, err := newClient(t, a, keys["acme"]).Submit(t.Context(), client.Job{Operation: "echo", Payload: client.JSON(map[string]int{"n": 1})})
+	got, err := newClient(t, a, keys["acme"]).Submit(t.Context(), client.Job{
+		Operation: "echo", Payload: client.JSON(map[string]int{"n": 1}),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,10 +47,13 @@ func TestRestartLosesNothing(t *testing.T) {
 		t.Fatal("the keys changed over a restart")
 	}
 	reg := worker.NewRegistry()
-	worker.HandleResult(reg, "echo", func(_ context.Context, job *worker.Job[map[string]int]) (map[string]int, error) {
-		return job.Args, nil
-	})
-	w, err := worker.New(worker.Config{Client: client.Config{Addr: a.Addr(), Token: keys["worker"]}, Slots: 2}, reg)
+	worker.HandleResult(reg, "echo",
+		func(_ context.Context, job *worker.Job[map[string]int]) (map[string]int, error) {
+			return job.Args, nil
+		})
+	w, err := worker.New(worker.Config{
+		Client: client.Config{Addr: a.Addr(), Token: keys["worker"]}, Slots: 2,
+	}, reg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,12 +101,15 @@ default: {weight: 2, running_max: 3}
 			t.Fatal(err)
 		}
 		defer a.Close()
-		conn, err := client.Dial(client.Config{Addr: a.Addr(), Token: client.Token(a.Credentials().Keys[0].Secret)})
+		conn, err := client.Dial(client.Config{
+			Addr: a.Addr(), Token: client.Token(a.Credentials().Keys[0].Secret),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		tenants := fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...)
-		alder, err := tenants.ExplainTenant(t.Context(), &fairleadv1.ExplainTenantRequest{Id: "alder"})
+		alder, err := tenants.ExplainTenant(t.Context(),
+			&fairleadv1.ExplainTenantRequest{Id: "alder"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +117,9 @@ default: {weight: 2, running_max: 3}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if o := alder.GetOrganization(); o.GetId() != "group" || o.GetReservationBatch() != file.Organizations[0].Reservation[1].Float() {
+		o := alder.GetOrganization()
+		if o.GetId() != "group" ||
+			o.GetReservationBatch() != file.Organizations[0].Reservation[1].Float() {
 			t.Errorf("its organization is %v", o)
 		}
 		return alder.GetTenant(), fir.GetTenant(), alder.GetCostUnit()

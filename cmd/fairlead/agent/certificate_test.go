@@ -36,8 +36,10 @@ func TestCertificateWatch(t *testing.T) {
 		{"with a new one", 40*day + time.Hour, 41 * day, expires.Add(365 * day), 0, 0},
 		{"with a new one that is short", 41 * day, 41*day + time.Hour, expires.Add(10 * day), 1, 0},
 	} {
-		if warnings, errors := count(c.from, c.to, c.expires); warnings != c.warnings || errors != c.errors {
-			t.Errorf("%s: %d warnings and %d errors, want %d and %d", c.name, warnings, errors, c.warnings, c.errors)
+		warnings, errors := count(c.from, c.to, c.expires)
+		if warnings != c.warnings || errors != c.errors {
+			t.Errorf("%s: %d warnings and %d errors, want %d and %d",
+				c.name, warnings, errors, c.warnings, c.errors)
 		}
 	}
 }

@@ -23,7 +23,8 @@ func TestATenantHasItsOwnRate(t *testing.T) {
 	defer a.Close()
 	list := func(tenant string) (status int, text string) {
 		t.Helper()
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, a.Addr()+fairleadv1connect.JobServiceListJobsProcedure, strings.NewReader("{}"))
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+			a.Addr()+fairleadv1connect.JobServiceListJobsProcedure, strings.NewReader("{}"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,12 +52,16 @@ func TestATenantHasItsOwnRate(t *testing.T) {
 		t.Fatalf("before: %d %s", status, text)
 	}
 	own := map[string]int64{"request_rate": 1, "request_burst": 1}
-	if _, err := tenantsOf(t, a).UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "acme", Terms: own}); err != nil {
+	_, err = tenantsOf(t, a).UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{
+		Id: "acme", Terms: own,
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	// A list costs 50 units, so that the next but one is 50 s away.
 	_, _ = list("acme")
-	if status, text := list("acme"); status != http.StatusTooManyRequests || !strings.Contains(text, "request_rate") {
+	status, text := list("acme")
+	if status != http.StatusTooManyRequests || !strings.Contains(text, "request_rate") {
 		t.Errorf("beyond the tenant's own rate: %d %s", status, text)
 	}
 	if status, text := list("globex"); status != http.StatusOK {

@@ -24,11 +24,13 @@ func TestLevelOfADirectory(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		if c.text != "" {
-			if err := os.WriteFile(filepath.Join(dir, levelFile), []byte(c.text), 0o600); err != nil {
+			err := os.WriteFile(filepath.Join(dir, levelFile), []byte(c.text), 0o600)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got, err := readLevel(dir); (err != nil) != (c.want == 0) || err == nil && got != c.want {
+		got, err := readLevel(dir)
+		if (err != nil) != (c.want == 0) || err == nil && got != c.want {
 			t.Errorf("%s: %d, %v; want %d", name, got, err, c.want)
 		}
 	}

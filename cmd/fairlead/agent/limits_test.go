@@ -19,7 +19,9 @@ import (
 // tenantsOf returns an operator's client for the tenant service of a process.
 func tenantsOf(t *testing.T, a *agent.Agent) fairleadv1connect.TenantServiceClient {
 	t.Helper()
-	conn, err := client.Dial(client.Config{Addr: a.Addr(), Token: client.Token(a.Credentials().Keys[0].Secret)})
+	conn, err := client.Dial(client.Config{
+		Addr: a.Addr(), Token: client.Token(a.Credentials().Keys[0].Secret),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,11 +46,17 @@ func TestEveryTermIsCarried(t *testing.T) {
 	for _, info := range tenancy.AllTerms() {
 		want[info.Name] = info.Max
 	}
-	if _, err := tenants.CreateTenant(t.Context(), &fairleadv1.CreateTenantRequest{Id: "birch", Terms: want}); err != nil {
+	_, err := tenants.CreateTenant(t.Context(), &fairleadv1.CreateTenantRequest{
+		Id: "birch", Terms: want,
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, info := range tenancy.AllTerms() {
-		if _, err := tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "acme", Terms: map[string]int64{info.Name: 1}}); err != nil {
+		_, err := tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{
+			Id: "acme", Terms: map[string]int64{info.Name: 1},
+		})
+		if err != nil {
 			t.Errorf("%s: %v", info.Name, err)
 		}
 	}
@@ -59,13 +67,16 @@ func TestEveryTermIsCarried(t *testing.T) {
 	defer a.Close()
 	birch, err := tenants.GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "birch"})
 	if err != nil || !maps.Equal(birch.GetTenant().GetTerms(), want) {
-		t.Errorf("created with %v, and after a restart there is %v, %v", want, birch.GetTenant().GetTerms(), err)
+		t.Errorf("created with %v, and after a restart there is %v, %v",
+			want, birch.GetTenant().GetTerms(), err)
 	}
 	taken := map[string]int64{}
 	for name := range want {
 		taken[name] = 0
 	}
-	acme, err := tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "acme", Terms: taken})
+	acme, err := tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{
+		Id: "acme", Terms: taken,
+	})
 	if err != nil || len(acme.GetTenant().GetTerms()) != 0 {
 		t.Errorf("after removing all terms: %v, %v", acme.GetTenant().GetTerms(), err)
 	}
@@ -100,14 +111,19 @@ func TestMebibytePayloads(t *testing.T) {
 			c := newClient(t, a, keys["acme"])
 			var ids []string
 			for range 6 {
-				got, err := c.Submit(ctx, client.Job{Operation: "echo", Payload: client.Bytes("text/plain", []byte(large))})
+				got, err := c.Submit(ctx, client.Job{
+					Operation: "echo", Payload: client.Bytes("text/plain", []byte(large)),
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
 				ids = append(ids, got.ID)
 			}
-			above := client.Job{Operation: "echo", Payload: client.Bytes("text/plain", []byte(large+"x"))}
-			if _, err := c.Submit(ctx, above); err == nil || !strings.Contains(err.Error(), "1048577") {
+			above := client.Job{
+				Operation: "echo", Payload: client.Bytes("text/plain", []byte(large+"x")),
+			}
+			_, err = c.Submit(ctx, above)
+			if err == nil || !strings.Contains(err.Error(), "1048577") {
 				t.Errorf("one byte more gives %v", err)
 			}
 			stop := echo(ctx, t, a, keys["worker"])
@@ -116,9 +132,13 @@ func TestMebibytePayloads(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if job.GetState() != tc.want || tc.want == fairleadv1.JobState_JOB_STATE_SUCCEEDED && string(job.GetResult().GetData()) != large ||
-					tc.want == fairleadv1.JobState_JOB_STATE_FAILED && !strings.Contains(job.GetError(), "result_bytes_max") {
-					t.Errorf("%v with a result of %d bytes: %s", job.GetState(), len(job.GetResult().GetData()), job.GetError())
+				if job.GetState() != tc.want ||
+					tc.want == fairleadv1.JobState_JOB_STATE_SUCCEEDED &&
+						string(job.GetResult().GetData()) != large ||
+					tc.want == fairleadv1.JobState_JOB_STATE_FAILED &&
+						!strings.Contains(job.GetError(), "result_bytes_max") {
+					t.Errorf("%v with a result of %d bytes: %s",
+						job.GetState(), len(job.GetResult().GetData()), job.GetError())
 				}
 			}
 			stop()
@@ -130,10 +150,15 @@ func TestMebibytePayloads(t *testing.T) {
 func echo(ctx context.Context, t *testing.T, a *agent.Agent, token client.Token) (stop func()) {
 	t.Helper()
 	reg := worker.NewRegistry()
-	if err := reg.Add("echo", func(_ context.Context, task *worker.Task) (client.Payload, error) { return task.Payload, nil }); err != nil {
+	err := reg.Add("echo", func(_ context.Context, task *worker.Task) (client.Payload, error) {
+		return task.Payload, nil
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := worker.New(worker.Config{Client: client.Config{Addr: a.Addr(), Token: token}, Slots: 6}, reg)
+	w, err := worker.New(worker.Config{
+		Client: client.Config{Addr: a.Addr(), Token: token}, Slots: 6,
+	}, reg)
 	if err != nil {
 		t.Fatal(err)
 	}

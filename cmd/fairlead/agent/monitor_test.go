@@ -75,7 +75,9 @@ const (
 )
 
 func TestMetricsHaveTheirOwnPort(t *testing.T) {
-	a, keys := startDev(t, func(cfg *Config) { cfg.Monitoring = agentconfig.DefaultDev().Monitoring })
+	a, keys := startDev(t, func(cfg *Config) {
+		cfg.Monitoring = agentconfig.DefaultDev().Monitoring
+	})
 	fetch(t, a.Addr()+submitPath, submitBody, "Authorization", "Bearer "+keys["acme"])
 	fetch(t, a.Addr()+submitPath, submitBody)
 	a.logger.With("a", "b").Error("planted")
@@ -160,7 +162,9 @@ func crowdedCell(t *testing.T, tenants int) *metrics.Cell {
 		for _, p := range some {
 			calls.Go(func() {
 				ctx := context.WithValue(t.Context(), tenantKey{}, p.Tenant)
-				req := &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: string(p.Tenant)}}
+				req := &fairleadv1.SubmitRequest{
+					Job: &fairleadv1.JobSpec{Operation: string(p.Tenant)},
+				}
 				if _, err := server.Jobs().Submit(ctx, req); err != nil {
 					t.Error(err)
 				}
@@ -168,7 +172,9 @@ func crowdedCell(t *testing.T, tenants int) *metrics.Cell {
 		}
 		calls.Wait()
 	}
-	return &metrics.Cell{Name: "a", Server: server, Log: func() metrics.Log { return group.current() }}
+	return &metrics.Cell{Name: "a", Server: server, Log: func() metrics.Log {
+		return group.current()
+	}}
 }
 
 // The time is checked only at full size, with FAIRLEAD_FULL.

@@ -11,7 +11,8 @@ import (
 func TestAnyDNSErrorMeansAMissingPeer(t *testing.T) {
 	peers := []consensus.PeerStatus{{Peer: consensus.Peer{Address: "peer.invalid:7701"}}}
 	for _, err := range []error{
-		nil, &net.DNSError{IsNotFound: true}, &net.DNSError{IsTemporary: true}, context.DeadlineExceeded,
+		nil, &net.DNSError{IsNotFound: true}, &net.DNSError{IsTemporary: true},
+		context.DeadlineExceeded,
 	} {
 		lookup := func(context.Context, string) ([]string, error) { return nil, err }
 		if got := hasUnresolvedPeer(t.Context(), peers, lookup); got != (err != nil) {

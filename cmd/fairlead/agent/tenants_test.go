@@ -15,7 +15,8 @@ import (
 func TestTenantsByTheirIDs(t *testing.T) {
 	t.Parallel()
 	ids := []string{
-		"auth0|5f7c", "ops@acme.com", "Ops@Acme.com", "org/acme", "größe", "a,b", "..", "100% & more", "株式会社", "'; drop", "-x",
+		"auth0|5f7c", "ops@acme.com", "Ops@Acme.com", "org/acme", "größe", "a,b", "..",
+		"100% & more", "株式会社", "'; drop", "-x",
 		strings.Repeat("ö", 64),
 	}
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
@@ -39,7 +40,8 @@ func TestTenantsByTheirIDs(t *testing.T) {
 	for _, id := range ids {
 		for i := range 10 { // the first calls are concurrent
 			wg.Go(func() {
-				got, err := app.ForTenant(id).SubmitBatch(t.Context(), []client.Job{{Operation: "op", IdempotencyKey: "k"}})
+				got, err := app.ForTenant(id).SubmitBatch(t.Context(),
+					[]client.Job{{Operation: "op", IdempotencyKey: "k"}})
 				if err != nil || got[0].Err != nil {
 					t.Errorf("%s, call %d: %v, %v", id, i, err, got)
 					return
@@ -51,8 +53,10 @@ func TestTenantsByTheirIDs(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	_, err := app.ForTenant("one too many").SubmitBatch(t.Context(), []client.Job{{Operation: "op"}})
-	if e := client.AsError(err); !errors.Is(err, client.ErrLimited) || e.Limit != "first_use_tenants_max" {
+	_, err := app.ForTenant("one too many").SubmitBatch(t.Context(),
+		[]client.Job{{Operation: "op"}})
+	e := client.AsError(err)
+	if !errors.Is(err, client.ErrLimited) || e.Limit != "first_use_tenants_max" {
 		t.Errorf("one tenant more: %v", err)
 	}
 	check := func() {
@@ -72,7 +76,8 @@ func TestTenantsByTheirIDs(t *testing.T) {
 				t.Errorf("explained to an operator: %s: %v", id, err)
 			}
 			for _, other := range ids {
-				if _, err := app.ForTenant(other).Get(t.Context(), jobs[id]); (err == nil) != (other == id) {
+				_, err := app.ForTenant(other).Get(t.Context(), jobs[id])
+				if (err == nil) != (other == id) {
 					t.Errorf("%s asks for the job of %s: %v", other, id, err)
 				}
 			}
@@ -95,7 +100,8 @@ func TestTenantsByTheirIDs(t *testing.T) {
 	if _, ok, err := as.Cancel(t.Context(), jobs["org/acme"]); !ok || err != nil {
 		t.Errorf("cancelled by an operator: %v, %v", ok, err)
 	}
-	if _, err := as.Submit(t.Context(), client.Job{Operation: "op"}); !errors.Is(err, client.ErrDenied) {
+	_, err = as.Submit(t.Context(), client.Job{Operation: "op"})
+	if !errors.Is(err, client.ErrDenied) {
 		t.Errorf("submitted by an operator: %v", err)
 	}
 	if err := a.Close(); err != nil {

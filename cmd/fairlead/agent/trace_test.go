@@ -41,7 +41,9 @@ func startTracedDev(t *testing.T) *tracedDev {
 }
 
 func (d *tracedDev) as(key string) client.Config {
-	return client.Config{Addr: d.Addr(), Token: client.Token(d.keys[key]), TracerProvider: d.provider}
+	return client.Config{
+		Addr: d.Addr(), Token: client.Token(d.keys[key]), TracerProvider: d.provider,
+	}
 }
 
 // expect waits for exactly these spans, each written as name, attempt, outcome and ! for an error.
@@ -96,14 +98,18 @@ func TestRetriedJobIsOneTrace(t *testing.T) {
 	go func() { ended <- w.Run(ctx) }()
 
 	const request = "fairlead.v1.JobService/SubmitBatch"
-	spans := d.expect(t, "submit op", request, "wait 1", "lease 1 failure!", "process op 1 failure!",
+	spans := d.expect(t, "submit op", request, "wait 1", "lease 1 failure!",
+		"process op 1 failure!",
 		"wait 2", "lease 2 release", "process op 2 release",
 		"wait 3", "lease 3 success", "process op 3 success", "job 3 succeeded")
 	stop()
 	check(t, <-ended)
-	for name, kind := range map[string]string{"submit op": "send", "process op 1 failure!": "process"} {
+	for name, kind := range map[string]string{
+		"submit op": "send", "process op 1 failure!": "process",
+	} {
 		if a := spans[name].Attributes; a["messaging.operation.type"] != kind ||
-			a["messaging.destination.name"] != "op" || a["messaging.message.id"] != a["fairlead.job"] {
+			a["messaging.destination.name"] != "op" ||
+			a["messaging.message.id"] != a["fairlead.job"] {
 			t.Errorf("the span %q has the attributes %v", name, a)
 		}
 	}
@@ -122,7 +128,8 @@ func TestRetriedJobIsOneTrace(t *testing.T) {
 	} {
 		// Only the back-off after the failure is neither a wait nor a lease.
 		if gap := spans[name].Start.Sub(at); gap < 0 || gap > 0 && name != "wait 2" {
-			t.Errorf("%s starts at %v, but the previous span ends at %v", name, spans[name].Start, at)
+			t.Errorf("%s starts at %v, but the previous span ends at %v",
+				name, spans[name].Start, at)
 		}
 		at = spans[name].End
 	}

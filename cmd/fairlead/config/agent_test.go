@@ -27,64 +27,187 @@ func TestAgentFaults(t *testing.T) {
 		change func(*agentconfig.Agent)
 		want   []string // beginnings of the faults; none when there is nothing wrong
 	}{
-		"a cell's":                 {func(*agentconfig.Agent) {}, nil},
-		"a lone control agent's":   {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Control = "control", "", nil }, nil},
-		"a gateway's":              {func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftListen = "gateway", "", "" }, nil},
-		"a free port":              {func(a *agentconfig.Agent) { a.Listen, a.Advertise = "127.0.0.1:0", "127.0.0.1:9" }, nil},
-		"an IPv6 address":          {func(a *agentconfig.Agent) { a.Listen, a.Advertise = "[::1]:1", "[2001:db8::1]:1" }, nil},
-		"no name":                  {func(a *agentconfig.Agent) { a.Name = "" }, []string{"agent.name is empty"}},
-		"a name that is no host's": {func(a *agentconfig.Agent) { a.Name = "a:b" }, []string{"agent.advertise is empty", "agent.raft-advertise is empty", "agent.gossip-advertise is empty"}},
-		"no role":                  {func(a *agentconfig.Agent) { a.Role = "" }, []string{`agent.role is ""`}},
-		"another role":             {func(a *agentconfig.Agent) { a.Role = "cel" }, []string{`agent.role is "cel"`}},
-		"no cell":                  {func(a *agentconfig.Agent) { a.Cell = "" }, []string{"agent.cell is empty"}},
-		"a cell too many":          {func(a *agentconfig.Agent) { a.Role = "control" }, []string{`agent.cell is "cell-a" for the role control`}},
-		"a gateway's log":          {func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftAdvertise = "gateway", "", "a:1" }, []string{"agent.raft-advertise is"}},
-		"no directory":             {func(a *agentconfig.Agent) { a.Dir = "" }, []string{"agent.dir is empty"}},
-		"no port":                  {func(a *agentconfig.Agent) { a.Listen = "127.0.0.1" }, []string{`agent.listen "127.0.0.1" is not`}},
-		"a large port":             {func(a *agentconfig.Agent) { a.RaftListen = ":65536" }, []string{`agent.raft-listen ":65536" needs a port`}},
-		"a name to listen on": {func(a *agentconfig.Agent) { a.GossipListen = "example.com:1" }, []string{
-			`agent.gossip-listen "example.com:1" is not an address of this machine`,
-		}},
-		"two ports that are one": {func(a *agentconfig.Agent) { a.RaftListen = ":7700" }, []string{`agent.raft-listen is ":7700", and so is agent.listen`}},
-		"a free port unsaid":     {func(a *agentconfig.Agent) { a.Listen = ":0" }, []string{"agent.advertise is empty, and the port"}},
-		"every address":          {func(a *agentconfig.Agent) { a.Advertise = "0.0.0.0:7700" }, []string{`agent.advertise "0.0.0.0:7700" is a wildcard address`}},
-		"no host":                {func(a *agentconfig.Agent) { a.Advertise = ":7700" }, []string{`agent.advertise ":7700" has no host`}},
-		"port 0 to others":       {func(a *agentconfig.Agent) { a.RaftAdvertise = "a:0" }, []string{`agent.raft-advertise "a:0" needs a port from 1`}},
-		"no control":             {func(a *agentconfig.Agent) { a.Control = nil }, []string{"agent.control is empty"}},
-		"a token for nobody": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Control, a.JoinTokenFile = "control", "", nil, "f" }, []string{
-			"agent.control is empty, but agent.join-token-file is set",
-		}},
-		"a bad control":    {func(a *agentconfig.Agent) { a.Control = []string{"a b:1", "c"} }, []string{`agent.control "a b:1" has an invalid character`, `agent.control "c" is not`}},
-		"control twice":    {func(a *agentconfig.Agent) { a.Control = []string{"a:1", "a:1"} }, []string{`agent.control has "a:1" twice`}},
-		"many control":     {func(a *agentconfig.Agent) { a.Control = hosts(8, ":1") }, []string{"agent.control has 8, but the limit is 7"}},
-		"many seeds":       {func(a *agentconfig.Agent) { a.GossipSeeds = hosts(33, ":1") }, []string{"agent.gossip-seeds has 33, but the limit is 32"}},
-		"many hosts":       {func(a *agentconfig.Agent) { a.Hosts = hosts(17, "") }, []string{"agent.hosts has 17, but the limit is 16"}},
-		"a host's port":    {func(a *agentconfig.Agent) { a.Hosts = []string{"a:1"} }, []string{`agent.hosts "a:1" has an invalid character`}},
-		"a bad policy":     {func(a *agentconfig.Agent) { a.Policy = "fiof" }, []string{`agent.policy is "fiof"`}},
-		"a policy unasked": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Policy = "gateway", "", "fifo" }, []string{`agent.policy is "fifo" for the role gateway`}},
-		"whales elsewhere": {func(a *agentconfig.Agent) { a.Whales.Auto = true }, []string{"agent.whales.auto is true for the role cell"}},
-		"whales":           {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Whales.Auto = "control", "", true }, nil},
-		"short keys":       {func(a *agentconfig.Agent) { a.KeysStaleMax = time.Second }, []string{"agent.keys-stale-max is 1s, outside 5s to"}},
-		"hasty wiping":     {func(a *agentconfig.Agent) { a.WipeDelay = 0 }, []string{"agent.wipe-delay is 0s, outside 1s to 7d"}},
-		"hours elsewhere":  {func(a *agentconfig.Agent) { a.DemandHour = time.Minute }, []string{"agent.demand-hour is 1m0s for the role cell"}},
-		"short hours":      {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second }, nil},
-		"hours too short": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second-1 }, []string{
-			"agent.demand-hour is 999.999999ms, outside 1s to 1h",
-		}},
-		"hours too long": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1 }, []string{
-			"agent.demand-hour is " + cell.FormatDuration(time.Hour+1) + ", outside 1s to 1h",
-		}},
-		"long parking": {func(a *agentconfig.Agent) { a.ParkMax = time.Hour }, []string{"agent.park-max is 1h, outside 0s to 1m"}},
-		"a bad log": {func(a *agentconfig.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{
-			`agent.log-level is "loud"`, `agent.log-format is "xml"`,
-		}},
+		"a cell's": {func(*agentconfig.Agent) {}, nil},
+		"a lone control agent's": {
+			func(a *agentconfig.Agent) { a.Role, a.Cell, a.Control = "control", "", nil }, nil,
+		},
+		"a gateway's": {
+			func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftListen = "gateway", "", "" }, nil,
+		},
+		"a free port": {
+			func(a *agentconfig.Agent) { a.Listen, a.Advertise = "127.0.0.1:0", "127.0.0.1:9" },
+			nil,
+		},
+		"an IPv6 address": {
+			func(a *agentconfig.Agent) { a.Listen, a.Advertise = "[::1]:1", "[2001:db8::1]:1" },
+			nil,
+		},
+		"no name": {
+			func(a *agentconfig.Agent) { a.Name = "" }, []string{"agent.name is empty"},
+		},
+		"a name that is no host's": {
+			func(a *agentconfig.Agent) { a.Name = "a:b" },
+			[]string{
+				"agent.advertise is empty", "agent.raft-advertise is empty",
+				"agent.gossip-advertise is empty",
+			},
+		},
+		"no role": {
+			func(a *agentconfig.Agent) { a.Role = "" }, []string{`agent.role is ""`},
+		},
+		"another role": {
+			func(a *agentconfig.Agent) { a.Role = "cel" }, []string{`agent.role is "cel"`},
+		},
+		"no cell": {
+			func(a *agentconfig.Agent) { a.Cell = "" }, []string{"agent.cell is empty"},
+		},
+		"a cell too many": {
+			func(a *agentconfig.Agent) { a.Role = "control" },
+			[]string{`agent.cell is "cell-a" for the role control`},
+		},
+		"a gateway's log": {
+			func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftAdvertise = "gateway", "", "a:1" },
+			[]string{"agent.raft-advertise is"},
+		},
+		"no directory": {
+			func(a *agentconfig.Agent) { a.Dir = "" }, []string{"agent.dir is empty"},
+		},
+		"no port": {
+			func(a *agentconfig.Agent) { a.Listen = "127.0.0.1" },
+			[]string{`agent.listen "127.0.0.1" is not`},
+		},
+		"a large port": {
+			func(a *agentconfig.Agent) { a.RaftListen = ":65536" },
+			[]string{`agent.raft-listen ":65536" needs a port`},
+		},
+		"a name to listen on": {
+			func(a *agentconfig.Agent) { a.GossipListen = "example.com:1" }, []string{
+				`agent.gossip-listen "example.com:1" is not an address of this machine`,
+			},
+		},
+		"two ports that are one": {
+			func(a *agentconfig.Agent) { a.RaftListen = ":7700" },
+			[]string{`agent.raft-listen is ":7700", and so is agent.listen`},
+		},
+		"a free port unsaid": {
+			func(a *agentconfig.Agent) { a.Listen = ":0" },
+			[]string{"agent.advertise is empty, and the port"},
+		},
+		"every address": {
+			func(a *agentconfig.Agent) { a.Advertise = "0.0.0.0:7700" },
+			[]string{`agent.advertise "0.0.0.0:7700" is a wildcard address`},
+		},
+		"no host": {
+			func(a *agentconfig.Agent) { a.Advertise = ":7700" },
+			[]string{`agent.advertise ":7700" has no host`},
+		},
+		"port 0 to others": {
+			func(a *agentconfig.Agent) { a.RaftAdvertise = "a:0" },
+			[]string{`agent.raft-advertise "a:0" needs a port from 1`},
+		},
+		"no control": {
+			func(a *agentconfig.Agent) { a.Control = nil }, []string{"agent.control is empty"},
+		},
+		"a token for nobody": {
+			func(a *agentconfig.Agent) {
+				a.Role, a.Cell, a.Control, a.JoinTokenFile = "control", "", nil, "f"
+			},
+			[]string{
+				"agent.control is empty, but agent.join-token-file is set",
+			},
+		},
+		"a bad control": {
+			func(a *agentconfig.Agent) { a.Control = []string{"a b:1", "c"} },
+			[]string{`agent.control "a b:1" has an invalid character`, `agent.control "c" is not`},
+		},
+		"control twice": {
+			func(a *agentconfig.Agent) { a.Control = []string{"a:1", "a:1"} },
+			[]string{`agent.control has "a:1" twice`},
+		},
+		"many control": {
+			func(a *agentconfig.Agent) { a.Control = hosts(8, ":1") },
+			[]string{"agent.control has 8, but the limit is 7"},
+		},
+		"many seeds": {
+			func(a *agentconfig.Agent) { a.GossipSeeds = hosts(33, ":1") },
+			[]string{"agent.gossip-seeds has 33, but the limit is 32"},
+		},
+		"many hosts": {
+			func(a *agentconfig.Agent) { a.Hosts = hosts(17, "") },
+			[]string{"agent.hosts has 17, but the limit is 16"},
+		},
+		"a host's port": {
+			func(a *agentconfig.Agent) { a.Hosts = []string{"a:1"} },
+			[]string{`agent.hosts "a:1" has an invalid character`},
+		},
+		"a bad policy": {
+			func(a *agentconfig.Agent) { a.Policy = "fiof" }, []string{`agent.policy is "fiof"`},
+		},
+		"a policy unasked": {
+			func(a *agentconfig.Agent) { a.Role, a.Cell, a.Policy = "gateway", "", "fifo" },
+			[]string{`agent.policy is "fifo" for the role gateway`},
+		},
+		"whales elsewhere": {
+			func(a *agentconfig.Agent) { a.Whales.Auto = true },
+			[]string{"agent.whales.auto is true for the role cell"},
+		},
+		"whales": {
+			func(a *agentconfig.Agent) { a.Role, a.Cell, a.Whales.Auto = "control", "", true }, nil,
+		},
+		"short keys": {
+			func(a *agentconfig.Agent) { a.KeysStaleMax = time.Second },
+			[]string{"agent.keys-stale-max is 1s, outside 5s to"},
+		},
+		"hasty wiping": {
+			func(a *agentconfig.Agent) { a.WipeDelay = 0 },
+			[]string{"agent.wipe-delay is 0s, outside 1s to 7d"},
+		},
+		"hours elsewhere": {
+			func(a *agentconfig.Agent) { a.DemandHour = time.Minute },
+			[]string{"agent.demand-hour is 1m0s for the role cell"},
+		},
+		"short hours": {
+			func(a *agentconfig.Agent) {
+				a.Role, a.Cell, a.DemandHour = "control", "", time.Second
+			},
+			nil,
+		},
+		"hours too short": {
+			func(a *agentconfig.Agent) {
+				a.Role, a.Cell, a.DemandHour = "control", "", time.Second-1
+			},
+			[]string{
+				"agent.demand-hour is 999.999999ms, outside 1s to 1h",
+			},
+		},
+		"hours too long": {
+			func(a *agentconfig.Agent) {
+				a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1
+			},
+			[]string{
+				"agent.demand-hour is " + cell.FormatDuration(time.Hour+1) + ", outside 1s to 1h",
+			},
+		},
+		"long parking": {
+			func(a *agentconfig.Agent) { a.ParkMax = time.Hour },
+			[]string{"agent.park-max is 1h, outside 0s to 1m"},
+		},
+		"a bad log": {
+			func(a *agentconfig.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{
+				`agent.log-level is "loud"`, `agent.log-format is "xml"`,
+			},
+		},
 		"nothing": {func(a *agentconfig.Agent) {
 			*a = agentconfig.Agent{Common: agentconfig.Common{Limits: a.Limits, Console: a.Console}}
 		}, []string{
 			"agent.backup.interval is 0s", "agent.backup.rate is 0",
-			"agent.name is empty", `agent.role is ""`, `agent.listen "" is`, `agent.raft-listen "" is`, `agent.gossip-listen "" is`, "agent.control is empty",
-			"agent.cell-tenants-max is 0", "agent.whales.return-days is 0", "agent.replace-after is 0s",
-			"agent.keys-stale-max is 0s", "agent.gate-timeout is 0s", "agent.wipe-delay is 0s", "agent.demand-hour is 0s", "agent.dir is empty", `agent.policy is ""`, `agent.log-level is ""`, `agent.log-format is ""`,
+			"agent.name is empty", `agent.role is ""`, `agent.listen "" is`,
+			`agent.raft-listen "" is`, `agent.gossip-listen "" is`, "agent.control is empty",
+			"agent.cell-tenants-max is 0", "agent.whales.return-days is 0",
+			"agent.replace-after is 0s",
+			"agent.keys-stale-max is 0s", "agent.gate-timeout is 0s", "agent.wipe-delay is 0s",
+			"agent.demand-hour is 0s", "agent.dir is empty", `agent.policy is ""`,
+			`agent.log-level is ""`, `agent.log-format is ""`,
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -98,7 +221,9 @@ func TestAgentFaults(t *testing.T) {
 				}
 			}
 			for _, want := range c.want {
-				if !slices.ContainsFunc(got, func(s string) bool { return strings.HasPrefix(s, want) }) {
+				if !slices.ContainsFunc(got, func(s string) bool {
+					return strings.HasPrefix(s, want)
+				}) {
 					t.Errorf("no fault begins with %q:\n%s", want, strings.Join(got, "\n"))
 				}
 			}
@@ -120,13 +245,15 @@ func hosts(n int, port string) []string {
 // Unset values are derived from the values that are set.
 func TestAgentDerived(t *testing.T) {
 	a := goodAgent()
-	if a.APIAddress() != "cell-a-1:7700" || a.RaftAddress() != "cell-a-1:7701" || a.GossipAddress() != "cell-a-1:7702" {
+	if a.APIAddress() != "cell-a-1:7700" || a.RaftAddress() != "cell-a-1:7701" ||
+		a.GossipAddress() != "cell-a-1:7702" {
 		t.Errorf("it is reached by %s, %s, %s", a.APIAddress(), a.RaftAddress(), a.GossipAddress())
 	}
 	if got := a.Seeds(); !slices.Equal(got, []string{"control-1:7702"}) {
 		t.Errorf("gossip begins at %q", got)
 	}
-	if a.TLSPath() != "fairlead-agent/tls" || !a.HasLog() || !slices.Equal(a.CertificateHosts(), []string{"cell-a-1"}) {
+	if a.TLSPath() != "fairlead-agent/tls" || !a.HasLog() ||
+		!slices.Equal(a.CertificateHosts(), []string{"cell-a-1"}) {
 		t.Errorf("%s, %v, %q", a.TLSPath(), a.HasLog(), a.CertificateHosts())
 	}
 	a.GossipSeeds = []string{"cell-a-1:7702", "seed:1"}
@@ -134,7 +261,8 @@ func TestAgentDerived(t *testing.T) {
 	if got := a.Seeds(); !slices.Equal(got, []string{"seed:1"}) {
 		t.Errorf("gossip begins at itself: %q", got)
 	}
-	if got := a.CertificateHosts(); !slices.Equal(got, []string{"api.example.com", "10.0.0.7"}) || a.TLSPath() != "pki" {
+	got := a.CertificateHosts()
+	if !slices.Equal(got, []string{"api.example.com", "10.0.0.7"}) || a.TLSPath() != "pki" {
 		t.Errorf("a certificate for %q in %s", got, a.TLSPath())
 	}
 	a.Role, a.Control = "control", nil
@@ -175,7 +303,9 @@ func TestAgentReload(t *testing.T) {
 				}
 				return
 			}
-			if len(faults) != 1 || faults[0].Key != key || !strings.Contains(faults[0].Remedy, "agent.log-level") || !reflect.DeepEqual(got, base) {
+			if len(faults) != 1 || faults[0].Key != key ||
+				!strings.Contains(faults[0].Remedy, "agent.log-level") ||
+				!reflect.DeepEqual(got, base) {
 				t.Errorf("it changes, or nothing is said: %v", faults)
 			}
 		})

@@ -126,7 +126,8 @@ func TestEveryKeyFromEverySource(t *testing.T) {
 					if k.Type == reflect.TypeFor[setting.Secret]() {
 						want = "(set)"
 					}
-					if s.Key == k.Path && (s.Value != want || !strings.HasPrefix(s.Source, source)) {
+					if s.Key == k.Path &&
+						(s.Value != want || !strings.HasPrefix(s.Source, source)) {
 						t.Errorf("%s from %s, want %s from %s", s.Value, s.Source, want, source)
 					}
 					if s.Key != k.Path && s.Source != "" {
@@ -154,10 +155,14 @@ func TestFilesAreRead(t *testing.T) {
 		names = append(names, section, name, k.Path)
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		word := rapid.OneOf(rapid.SampledFrom(names), rapid.SampledFrom([]string{"", "&a", "*a", "<<", "[", "{", "- x", "!!int 3", "~", "0x1f", "1e9", "true", "|", "'"}), rapid.StringN(0, 6, -1))
+		word := rapid.OneOf(rapid.SampledFrom(names), rapid.SampledFrom([]string{
+			"", "&a", "*a", "<<", "[", "{", "- x", "!!int 3", "~", "0x1f", "1e9", "true", "|", "'",
+		}), rapid.StringN(0, 6, -1))
 		var b strings.Builder
 		for range rapid.IntRange(0, 6).Draw(t, "lines") {
-			fmt.Fprintf(&b, "%s%s: %s\n", strings.Repeat("  ", rapid.IntRange(0, 2).Draw(t, "indent")), word.Draw(t, "key"), word.Draw(t, "value"))
+			fmt.Fprintf(&b, "%s%s: %s\n",
+				strings.Repeat("  ", rapid.IntRange(0, 2).Draw(t, "indent")), word.Draw(t, "key"),
+				word.Draw(t, "value"))
 		}
 		if err := os.WriteFile("x.yaml", []byte(b.String()), 0o600); err != nil {
 			t.Fatal(err)
@@ -203,7 +208,8 @@ func TestFileFaults(t *testing.T) {
 			t.Errorf("%q gives %v, want %q", text, err, want)
 		}
 	}
-	if _, err := config.Load(nil, write(t, "large.yaml", strings.Repeat("#\n", 1<<20))); err == nil || !strings.Contains(err.Error(), "more than") {
+	_, err := config.Load(nil, write(t, "large.yaml", strings.Repeat("#\n", 1<<20)))
+	if err == nil || !strings.Contains(err.Error(), "more than") {
 		t.Errorf("a large file gives %v", err)
 	}
 }
@@ -227,12 +233,17 @@ func TestDurationsRoundTrip(t *testing.T) {
 			t.Fatalf("%v is written as %s and read as %v, %v", d, cell.FormatDuration(d), got, err)
 		}
 	})
-	for s, want := range map[string]time.Duration{"7d": 168 * time.Hour, "1d12h": 36 * time.Hour, "-1d1s": -(24*time.Hour + time.Second), "0": 0, "1.5h": 90 * time.Minute} {
+	for s, want := range map[string]time.Duration{
+		"7d": 168 * time.Hour, "1d12h": 36 * time.Hour, "-1d1s": -(24*time.Hour + time.Second),
+		"0": 0, "1.5h": 90 * time.Minute,
+	} {
 		if got, err := cell.ParseDuration(s); err != nil || got != want {
 			t.Errorf("%s is read as %v, %v", s, got, err)
 		}
 	}
-	for _, s := range []string{"", "d", "1", "1d-3h", "--1s", "-", "1x", "999999999d", "1dd", "106751d24h", "+1d", "1.5d"} {
+	for _, s := range []string{
+		"", "d", "1", "1d-3h", "--1s", "-", "1x", "999999999d", "1dd", "106751d24h", "+1d", "1.5d",
+	} {
 		if got, err := cell.ParseDuration(s); err == nil {
 			t.Errorf("%q is read as %v", s, got)
 		}
@@ -241,7 +252,8 @@ func TestDurationsRoundTrip(t *testing.T) {
 
 func TestLoopback(t *testing.T) {
 	for host, want := range map[string]bool{
-		"localhost": true, "127.0.0.1": true, "127.9.9.9": true, "::1": true, "::ffff:127.0.0.1": true, "a.localhost": true, "example.com": false, "10.0.0.1": false,
+		"localhost": true, "127.0.0.1": true, "127.9.9.9": true, "::1": true,
+		"::ffff:127.0.0.1": true, "a.localhost": true, "example.com": false, "10.0.0.1": false,
 		"localhost.example.com": false, "0.0.0.0": false, "": false,
 	} {
 		if got := setting.Loopback(host); got != want {
@@ -252,8 +264,10 @@ func TestLoopback(t *testing.T) {
 
 func TestParseURL(t *testing.T) {
 	for in, want := range map[string]string{
-		"127.0.0.1:7700": "http://127.0.0.1:7700", "localhost:1": "http://localhost:1", "example.com": "https://example.com", "[::1]:80": "http://[::1]:80",
-		"http://a/b": "http://a/b", "": "", "ftp://a": "", "http://": "", "http://u:p@a": "", "http://a?b": "", "http://a#b": "", "::": "",
+		"127.0.0.1:7700": "http://127.0.0.1:7700", "localhost:1": "http://localhost:1",
+		"example.com": "https://example.com", "[::1]:80": "http://[::1]:80",
+		"http://a/b": "http://a/b", "": "", "ftp://a": "", "http://": "", "http://u:p@a": "",
+		"http://a?b": "", "http://a#b": "", "::": "",
 	} {
 		u, problem := config.ParseURL(in)
 		if (problem == "") != (want != "") || want != "" && u.String() != want {
@@ -268,18 +282,25 @@ func TestFaultsAreAllReported(t *testing.T) {
 		faults []setting.Fault
 		want   []string
 	}{
-		"client": {config.Client{Addr: "x://", Token: "a\nb", Output: "xml"}.Validate(), []string{"addr", "token", "request-timeout", "output"}},
+		"client": {
+			config.Client{Addr: "x://", Token: "a\nb", Output: "xml"}.Validate(),
+			[]string{"addr", "token", "request-timeout", "output"},
+		},
 		"worker": {config.Worker{
-			Operations: []string{"a b"}, Exec: "x", HTTP: "http://x", Classes: []string{"x"}, Prefetch: -1, DrainTimeout: -1, Name: strings.Repeat("x", 200),
+			Operations: []string{"a b"}, Exec: "x", HTTP: "http://x", Classes: []string{"x"},
+			Prefetch: -1, DrainTimeout: -1, Name: strings.Repeat("x", 200),
 			PrefetchTime: -1,
 		}.Validate(), []string{
-			"worker.operation", "worker.class", "worker.exec", "worker.http", "worker.slots", "worker.prefetch",
+			"worker.operation", "worker.class", "worker.exec", "worker.http", "worker.slots",
+			"worker.prefetch",
 			"worker.prefetch-time", "worker.lease", "worker.drain-timeout",
 			"worker.name", "worker.log-level", "worker.log-format",
 		}},
 		"dev": {agentconfig.Dev{
 			Listen: "1.2.3.4:x", SampleTenants: []string{" *"},
-			Common: agentconfig.Common{Limits: agentconfig.DefaultLimits(), Console: agentconfig.DefaultDev().Console},
+			Common: agentconfig.Common{
+				Limits: agentconfig.DefaultLimits(), Console: agentconfig.DefaultDev().Console,
+			},
 		}.Validate(), []string{
 			"dev.dir", "dev.listen", "dev.listen", "dev.backup.interval", "dev.policy",
 			"dev.backup.rate", "dev.log-level", "dev.log-format", "dev.sample-tenant",

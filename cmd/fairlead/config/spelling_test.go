@@ -30,8 +30,9 @@ tracing: {sample-ratio: .2_5}
 	}
 	settings := l.Settings()
 	for key, want := range map[string]string{
-		"worker.cell": "01", "worker.operation": "1.10,0x1F", "worker.exec": "true", "worker.slots": "10",
-		"worker.name": "2030-01-31", "worker.group": "10", "dev.sample-tenant": "0042",
+		"worker.cell": "01", "worker.operation": "1.10,0x1F", "worker.exec": "true",
+		"worker.slots": "10",
+		"worker.name":  "2030-01-31", "worker.group": "10", "dev.sample-tenant": "0042",
 		"dev.limits.request-rate": "77", "tracing.sample-ratio": "0.25",
 	} {
 		i := slices.IndexFunc(settings, func(s config.Setting) bool { return s.Key == key })

@@ -157,16 +157,17 @@ func TestRunChild(t *testing.T) {
 				t.Fatal(err)
 			}
 			failure := errors.New("on purpose")
-			err = RunChild(t.Context(), strings.NewReader(string(first)+"\n"+tc.rest), func(ctx context.Context, args []string) error {
-				<-ctx.Done()
-				if errors.Is(context.Cause(ctx), errOrphaned) != tc.orphan {
-					t.Errorf("the cause is %v", context.Cause(ctx))
-				}
-				if !slices.Equal(args, []string{"agent"}) {
-					t.Errorf("arguments = %q, want agent", args)
-				}
-				return failure
-			})
+			err = RunChild(t.Context(), strings.NewReader(string(first)+"\n"+tc.rest),
+				func(ctx context.Context, args []string) error {
+					<-ctx.Done()
+					if errors.Is(context.Cause(ctx), errOrphaned) != tc.orphan {
+						t.Errorf("the cause is %v", context.Cause(ctx))
+					}
+					if !slices.Equal(args, []string{"agent"}) {
+						t.Errorf("arguments = %q, want agent", args)
+					}
+					return failure
+				})
 			if !errors.Is(err, failure) {
 				t.Errorf("got %v, want the injected failure", err)
 			}
@@ -176,7 +177,9 @@ func TestRunChild(t *testing.T) {
 		})
 	}
 	for _, in := range []string{"", "\n", "stop\n", "{"} {
-		err := RunChild(t.Context(), strings.NewReader(in), func(context.Context, []string) error { panic("it runs") })
+		err := RunChild(t.Context(), strings.NewReader(in), func(context.Context, []string) error {
+			panic("it runs")
+		})
 		if err == nil || !strings.Contains(err.Error(), "is started by fairlead demo") {
 			t.Errorf("%q are instructions: %v", in, err)
 		}

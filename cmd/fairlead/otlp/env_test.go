@@ -74,10 +74,12 @@ func TestSamplerVariablesAndBadSettings(t *testing.T) {
 			}
 			defer stop()
 			sampled := func(parent string) bool {
-				_, span := tracing.Tracer(provider).Start(tracing.WithParent(t.Context(), parent), "s")
+				_, span := tracing.Tracer(provider).Start(tracing.WithParent(t.Context(), parent),
+					"s")
 				return span.SpanContext().IsSampled()
 			}
-			root, child := sampled(""), sampled("00-"+strings.Repeat("a", 32)+"-0123456789abcdef-01")
+			root := sampled("")
+			child := sampled("00-" + strings.Repeat("a", 32) + "-0123456789abcdef-01")
 			if root != want.root || child != want.child || (out.Len() > 0) != want.warns {
 				t.Errorf("root %v, child %v, log %q", root, child, &out)
 			}

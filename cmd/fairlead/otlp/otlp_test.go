@@ -94,7 +94,8 @@ func TestFloodLeavesOtherTenantsTheirSpans(t *testing.T) {
 			return n
 		}
 		for range 2 {
-			if flood, quiet := sampled("flood", 100), sampled("quiet", 3); flood != 10 || quiet != 3 {
+			flood, quiet := sampled("flood", 100), sampled("quiet", 3)
+			if flood != 10 || quiet != 3 {
 				t.Fatalf("the flood has %d spans, the quiet tenant %d", flood, quiet)
 			}
 			time.Sleep(time.Second)

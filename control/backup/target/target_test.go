@@ -27,7 +27,8 @@ func TestInvalidTargets(t *testing.T) {
 		"s3://b" + endpoint:                 "is invalid",
 	} {
 		_, err := Open("target", text, noEnv)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+		if err == nil || !strings.Contains(err.Error(), want) ||
+			strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
@@ -42,7 +43,9 @@ func (c countingTransport) RoundTrip(*http.Request) (*http.Response, error) {
 
 func TestRequestsGoOnlyToTheEndpoint(t *testing.T) {
 	requests := 0
-	guard := oneEndpoint{&url.URL{Scheme: "https", Host: "s3.invalid:443"}, countingTransport{&requests}}
+	guard := oneEndpoint{
+		&url.URL{Scheme: "https", Host: "s3.invalid:443"}, countingTransport{&requests},
+	}
 	for to, want := range map[url.URL]int{
 		{Scheme: "https", Host: "s3.invalid"}:        1,
 		{Scheme: "http", Host: "s3.invalid:443"}:     0,

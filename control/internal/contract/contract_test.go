@@ -26,7 +26,9 @@ func month() *contract.Facts {
 		f.Now = cell.Instant(time.Duration(480_000+n) * time.Hour)
 		f.Hours = append(f.Hours, hours.Hour{
 			Start: f.Now, Outcomes: [2]hours.Outcome{1: hours.Kept},
-			Lanes: [2]hours.Lane{1: {Waits: hours.Waits{OnTime: 10}, Reserved: 6 * costing.SlotHour}},
+			Lanes: [2]hours.Lane{
+				1: {Waits: hours.Waits{OnTime: 10}, Reserved: 6 * costing.SlotHour},
+			},
 		})
 	}
 	return f

@@ -15,7 +15,8 @@ func TestContractStatesEncryption(t *testing.T) {
 		text := contract.Write(f).String()
 		encrypted := strings.Contains(text, "payloads and results are encrypted on disk")
 		unencrypted := strings.Contains(text, "are not encrypted on disk")
-		if encrypted != (key != "") || unencrypted == encrypted || strings.Contains(text, "wrapped") {
+		if encrypted != (key != "") || unencrypted == encrypted ||
+			strings.Contains(text, "wrapped") {
 			t.Errorf("with the data key %q, the contract is %s", key, text)
 		}
 	}

@@ -88,11 +88,13 @@ var cases = map[string]struct{ text, prune, want string }{
 	"rules cleared":       {"tenants: [{id: x, placement: {}}]", "", "{placement.cell a }"},
 	"replicas":            {"cells: [{id: a, replicas: 3}]", "", "m:1: cell a: replicas cannot"},
 	"unknown plan":        {"tenants: [{id: x, plan: q}]", "", `plan "q" does not exist`},
-	"two defaults":        {"plans: [{id: q, default: true}]\ndefault: {weight: 2}", "", "choose one"},
-	"plan left and gone":  {"tenants: [{id: x}, {id: y}]", "plan", "delete plan p"},
-	"plan in use":         {"tenants: [{id: x}]", "plan", "plan p is in use"},
-	"empty cell pruned":   {"cells: [{id: a}, {id: b}]", "cell", "[{delete cell c []}]"},
-	"cell in use":         {"cells: []", "cell", "cell a is in use"},
+	"two defaults": {
+		"plans: [{id: q, default: true}]\ndefault: {weight: 2}", "", "choose one",
+	},
+	"plan left and gone": {"tenants: [{id: x}, {id: y}]", "plan", "delete plan p"},
+	"plan in use":        {"tenants: [{id: x}]", "plan", "plan p is in use"},
+	"empty cell pruned":  {"cells: [{id: a}, {id: b}]", "cell", "[{delete cell c []}]"},
+	"cell in use":        {"cells: []", "cell", "cell a is in use"},
 }
 
 func TestDecide(t *testing.T) {

@@ -27,7 +27,9 @@ func cellIDs(n int) (ids []cell.ID) {
 // to more than the organization has.
 func TestSharesInForceStayWithinTheTotal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		policy := tenancy.OrganizationPolicy{Limit: 8e6, Reservation: [2]cell.Rate{2e6, 0}, Epoch: 1}
+		policy := tenancy.OrganizationPolicy{
+			Limit: 8e6, Reservation: [2]cell.Rate{2e6, 0}, Epoch: 1,
+		}
 		all, amount := cellIDs(4), rapid.Int64Range(0, 9e6)
 		members, x := all[:1], &Divider{}
 		d, known := First(policy, members), map[cell.ID]tenancy.OrganizationPolicy{}
@@ -47,7 +49,9 @@ func TestSharesInForceStayWithinTheTotal(t *testing.T) {
 				if known[id].Epoch == policy.Epoch && rapid.IntRange(0, 3).Draw(t, "report") > 0 {
 					wanted := cell.Rate(amount.Draw(t, "wanted"))
 					uses[id] = tenancy.OrganizationUse{
-						Wanted: tenancy.OrganizationShare{Limit: wanted, Reservation: [2]cell.Rate{wanted}},
+						Wanted: tenancy.OrganizationShare{
+							Limit: wanted, Reservation: [2]cell.Rate{wanted},
+						},
 					}
 				}
 			}
@@ -81,9 +85,11 @@ func TestOverrunIsWithheldFromOtherCells(t *testing.T) {
 	policy, cells := tenancy.OrganizationPolicy{Limit: 4e6}, cellIDs(2)
 	d, x, all := First(policy, cells), &Divider{}, tenancy.OrganizationShare{Limit: 4e6}
 	for range 3 {
-		d = x.Divide(d, Input{Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]tenancy.OrganizationUse{
-			cells[0]: {Overrun: 3e6, Wanted: all}, cells[1]: {Wanted: all},
-		}})
+		d = x.Divide(d, Input{
+			Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]tenancy.OrganizationUse{
+				cells[0]: {Overrun: 3e6, Wanted: all}, cells[1]: {Wanted: all},
+			},
+		})
 	}
 	if running, other := d.Parts[0].Share[0], d.Parts[1].Share[0]; running != 3e6 || other != 1e6 {
 		t.Errorf("the cell with long jobs has %d and the other %d", running, other)
@@ -93,12 +99,15 @@ func TestOverrunIsWithheldFromOtherCells(t *testing.T) {
 func TestPolicyChangesApplyAtOnce(t *testing.T) {
 	cells := cellIDs(2)
 	d := First(tenancy.OrganizationPolicy{Limit: 8e6}, cells)
-	got := d.PolicyIn(tenancy.OrganizationPolicy{Limit: 2e6, Reservation: [2]cell.Rate{0, 1e6}}, cells[0])
-	if want := (tenancy.OrganizationShare{Limit: 1e6, Reservation: [2]cell.Rate{0, 5e5}}); got.Share != want {
+	got := d.PolicyIn(tenancy.OrganizationPolicy{Limit: 2e6, Reservation: [2]cell.Rate{0, 1e6}},
+		cells[0])
+	want := (tenancy.OrganizationShare{Limit: 1e6, Reservation: [2]cell.Rate{0, 5e5}})
+	if got.Share != want {
 		t.Errorf("got %+v, want %+v", got.Share, want)
 	}
 	raised := tenancy.OrganizationPolicy{Limit: 16e6}
-	if got := First(tenancy.OrganizationPolicy{Limit: 8e6}, cells[:1]).PolicyIn(raised, cells[0]); got != raised {
+	if got := First(tenancy.OrganizationPolicy{Limit: 8e6}, cells[:1]).PolicyIn(raised,
+		cells[0]); got != raised {
 		t.Errorf("the only cell has %+v", got)
 	}
 }
@@ -107,10 +116,12 @@ func TestReservationFollowsDemandAboveTheTenantsOwn(t *testing.T) {
 	policy, cells := tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{10e6}}, cellIDs(2)
 	d, x := First(policy, cells), &Divider{}
 	for range 3 {
-		d = x.Divide(d, Input{Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]tenancy.OrganizationUse{
-			cells[0]: {Reserved: [2]cell.Rate{3e6}},
-			cells[1]: {Wanted: tenancy.OrganizationShare{Reservation: [2]cell.Rate{50e6}}},
-		}})
+		d = x.Divide(d, Input{
+			Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]tenancy.OrganizationUse{
+				cells[0]: {Reserved: [2]cell.Rate{3e6}},
+				cells[1]: {Wanted: tenancy.OrganizationShare{Reservation: [2]cell.Rate{50e6}}},
+			},
+		})
 	}
 	if idle, busy := d.Parts[0].Share[1], d.Parts[1].Share[1]; idle != 3e6 || busy != 7e6 {
 		t.Errorf("the idle cell has %d and the busy one %d", idle, busy)
@@ -186,7 +197,9 @@ func (c *simCell) run(now cell.Instant, r *rand.Rand) {
 // simulate runs an organization whose backlog jumps to a random half of its cells every minute. The
 // control plane gets a new leader every 97 s, and with partitions one cell is cut off for 20 s of
 // every 150. It returns the cumulative cost at each second.
-func simulate(t *testing.T, n int, policy tenancy.OrganizationPolicy, partitions bool) (sums []float64) {
+func simulate(
+	t *testing.T, n int, policy tenancy.OrganizationPolicy, partitions bool,
+) (sums []float64) {
 	t.Helper()
 	r, ids, now := rand.New(rand.NewPCG(uint64(n), 1)), cellIDs(n), cell.Instant(time.Hour)
 	d, x := First(policy, ids), &Divider{}
@@ -220,8 +233,10 @@ func simulate(t *testing.T, n int, policy tenancy.OrganizationPolicy, partitions
 		}
 		if at%(97*time.Second) < 3*time.Second { // an election
 			x = &Divider{}
-		} else if phase := at % (1200 * time.Millisecond); phase == 0 || phase == 200*time.Millisecond {
-			if next := x.Divide(d, Input{Policy: policy, Members: ids, Uses: uses, Gone: never}); next != d {
+		} else if phase := at % (1200 * time.Millisecond); phase == 0 ||
+			phase == 200*time.Millisecond {
+			next := x.Divide(d, Input{Policy: policy, Members: ids, Uses: uses, Gone: never})
+			if next != d {
 				d, policy.Epoch = next, policy.Epoch+1
 			}
 		}
@@ -229,8 +244,8 @@ func simulate(t *testing.T, n int, policy tenancy.OrganizationPolicy, partitions
 	return sums
 }
 
-// A limit allows a burst of 10 s in one cell, and the same in all cells together. Each cell may also
-// be one job ahead.
+// A limit allows a burst of 10 s in one cell, and the same in all cells together. Each cell may
+// also be one job ahead.
 func TestLimitHoldsAcrossCells(t *testing.T) {
 	const limit, burst, jobMax = 20, 10, 3
 	policy := tenancy.OrganizationPolicy{

@@ -51,7 +51,9 @@ func batch(slots cell.Rate) [2]cell.Rate { return [2]cell.Rate{0, slots * cell.U
 
 func TestTwoCellsByArithmetic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		draw := func(name string) cell.Rate { return cell.Rate(rapid.IntRange(1, 20).Draw(t, name)) }
+		draw := func(name string) cell.Rate {
+			return cell.Rate(rapid.IntRange(1, 20).Draw(t, name))
+		}
 		wanted, a, b := draw("wanted"), draw("a"), draw("b")
 		q, err := quote.Make(quoteFor(t, wanted, a, b))
 		beside, fits := map[cell.ID]cell.Rate{"c0": a, "c1": b}[q.Cell]

@@ -26,7 +26,9 @@ func TestTableIsAPersistentMap(t *testing.T) {
 		inPlace := round%3 == 0
 		rows.Fork(&inPlace)
 		for range changes {
-			row := testRow{fmt.Sprint(random.IntN(ids)), []string{"", "a", "ab", "b"}[random.IntN(4)]}
+			row := testRow{
+				fmt.Sprint(random.IntN(ids)), []string{"", "a", "ab", "b"}[random.IntN(4)],
+			}
 			if round < rounds/2 {
 				rows.Put(row)
 				model[row.id] = row
@@ -60,7 +62,9 @@ func TestTableIsAPersistentMap(t *testing.T) {
 			}
 		}
 		after := fmt.Sprint(random.IntN(ids))
-		want = slices.DeleteFunc(want, func(r testRow) bool { return r.group != "a" || r.id <= after })
+		want = slices.DeleteFunc(want, func(r testRow) bool {
+			return r.group != "a" || r.id <= after
+		})
 		if got := slices.Collect(rows.By("group").Under("a", after)); !slices.Equal(got, want) {
 			t.Fatalf("copy %d has %v after %s, want %v", i, got, after, want)
 		}

@@ -23,8 +23,9 @@ func TestOverview(t *testing.T) {
 		}}
 		if late > 0 {
 			c.Incidents = []*pb.Incident{{
-				Cell: name, StartTime: ago(15), EndTime: end, Cause: "neighbour", Neighbour: "hooli",
-				Slots: 40, TenantsHarmed: 3, LateJobs: late, Parties: []*pb.Party{
+				Cell: name, StartTime: ago(15), EndTime: end, Cause: "neighbour",
+				Neighbour: "hooli",
+				Slots:     40, TenantsHarmed: 3, LateJobs: late, Parties: []*pb.Party{
 					{Tenant: "hooli", Role: Cause, SlotsHeld: 31}, {Tenant: "acme", Role: Affected},
 				},
 			}}
@@ -33,7 +34,9 @@ func TestOverview(t *testing.T) {
 	}
 	failingIn := func(name string) *pb.GetSituationResponse {
 		c := cellWith(name, 0, nil)
-		p := problem.Of(problem.FailingJobs, problem.Critical, &pb.ProblemSubject{Tenant: name, Count: 50})
+		p := problem.Of(problem.FailingJobs, problem.Critical, &pb.ProblemSubject{
+			Tenant: name, Count: 50,
+		})
 		p.Name, p.Total, c.Health.Problems = "mail", 50, []*pb.Problem{p}
 		return c
 	}
@@ -48,7 +51,9 @@ func TestOverview(t *testing.T) {
 		"no cell":       {nil, Unknown, "no cell"},
 		"full and calm": {cells{cellWith("a", 0, nil)}, Kept, "met; 40 of 40 slots are in use"},
 		"silent":        {cells{cellWith("a", 0, nil), silent}, Unknown, "c does not respond"},
-		"also silent":   {cells{cellWith("a", 9, nil), silent}, Unknown, "2 problems|c does not respond"},
+		"also silent": {
+			cells{cellWith("a", 9, nil), silent}, Unknown, "2 problems|c does not respond",
+		},
 		"older release": {cells{older}, Unknown, "checks are unavailable in a"},
 		"failing": {
 			cells{failing, failingIn("b")},

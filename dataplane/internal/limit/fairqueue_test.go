@@ -28,7 +28,8 @@ func TestFairQueueLeavesCapacityForNewcomers(t *testing.T) {
 			if own := held[tenant]; len(own) > 0 && rapid.IntRange(0, 3).Draw(t, "give") == 0 {
 				q.Release(tenant, own[0])
 				held[tenant] = own[1:]
-			} else if n := rapid.Int64Range(1, total/4).Draw(t, "bytes"); q.Acquire(done, tenant, n, 0) == nil {
+			} else if n := rapid.Int64Range(1, total/4).Draw(t, "bytes"); q.Acquire(done,
+				tenant, n, 0) == nil {
 				held[tenant] = append(held[tenant], n)
 			}
 			sum := int64(0)
@@ -54,7 +55,8 @@ func TestFairQueueLeavesCapacityForNewcomers(t *testing.T) {
 				_ = q.Acquire(done, cell.TenantID(fmt.Sprint("flood", i)), 1<<20, 0)
 			}
 		}
-		if share := int64(1<<30)/int64(floods+1) - 1<<20; q.Acquire(done, "newcomer", share, 0) != nil {
+		share := int64(1<<30)/int64(floods+1) - 1<<20
+		if q.Acquire(done, "newcomer", share, 0) != nil {
 			t.Errorf("%d floods hold %d and leave a newcomer less than %d", floods, q.Used(), share)
 		}
 	}
@@ -88,10 +90,12 @@ func TestFairQueueOrder(t *testing.T) {
 			t.Errorf("%s was served second", second)
 		}
 		began := time.Now()
-		if why := q.Acquire(t.Context(), "late", 90, 0); why == nil || why.OverShare || time.Since(began) != time.Second {
+		why := q.Acquire(t.Context(), "late", 90, 0)
+		if why == nil || why.OverShare || time.Since(began) != time.Second {
 			t.Errorf("an unsatisfiable request returned after %v with %+v", time.Since(began), why)
 		}
-		if why := q.Acquire(t.Context(), "capped", 20, 10); why == nil || !why.OverShare || why.Bound != 10 {
+		if why := q.Acquire(t.Context(), "capped", 20, 10); why == nil || !why.OverShare ||
+			why.Bound != 10 {
 			t.Errorf("a request over the tenant's own limit: %+v", why)
 		}
 		time.Sleep(time.Second)
@@ -125,7 +129,8 @@ func TestFairQueueAlternates(t *testing.T) {
 		queue("modest", 3)
 		q.Release("flood", 1)
 		synctest.Wait()
-		if len(order) != 23 || !slices.Contains(order[:2], "modest") || !slices.Contains(order[2:4], "modest") || !slices.Contains(order[4:6], "modest") {
+		if len(order) != 23 || !slices.Contains(order[:2], "modest") ||
+			!slices.Contains(order[2:4], "modest") || !slices.Contains(order[4:6], "modest") {
 			t.Errorf("tenants were served in the order %v", order)
 		}
 	})

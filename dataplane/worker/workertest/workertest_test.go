@@ -19,18 +19,19 @@ type mail struct {
 
 func registry() *worker.Registry {
 	reg := worker.NewRegistry()
-	worker.HandleResult(reg, "email.send", func(ctx context.Context, job *worker.Job[mail]) (string, error) {
-		switch job.Args.To {
-		case "":
-			return "", worker.Fatal(errors.New("no recipient"))
-		case "panic":
-			panic(job.Args.To)
-		case "wait":
-			<-ctx.Done()
-			return "", context.Cause(ctx)
-		}
-		return fmt.Sprintf("%s %d %s", job.Args.To, job.Attempt, job.Tenant), nil
-	})
+	worker.HandleResult(reg, "email.send",
+		func(ctx context.Context, job *worker.Job[mail]) (string, error) {
+			switch job.Args.To {
+			case "":
+				return "", worker.Fatal(errors.New("no recipient"))
+			case "panic":
+				panic(job.Args.To)
+			case "wait":
+				<-ctx.Done()
+				return "", context.Cause(ctx)
+			}
+			return fmt.Sprintf("%s %d %s", job.Args.To, job.Attempt, job.Tenant), nil
+		})
 	return reg
 }
 
@@ -48,14 +49,18 @@ func TestRun(t *testing.T) {
 		cancel(worker.ErrCancelled)
 		return ctx
 	})
-	short := workertest.WithTask(func(task *worker.Task) { task.ExecutionTimeout = time.Millisecond })
+	short := workertest.WithTask(func(task *worker.Task) {
+		task.ExecutionTimeout = time.Millisecond
+	})
 	for name, tt := range map[string]struct {
 		to      string
 		options []workertest.Option
 		want    string
 	}{
-		"success":   {"a@example.com", nil, `success "a@example.com 1 test"`},
-		"options":   {"a@example.com", []workertest.Option{second}, `success "a@example.com 2 acme"`},
+		"success": {"a@example.com", nil, `success "a@example.com 1 test"`},
+		"options": {
+			"a@example.com", []workertest.Option{second}, `success "a@example.com 2 acme"`,
+		},
 		"fatal":     {"", nil, "failure no recipient true"},
 		"panic":     {"panic", nil, "failure panic: panic"},
 		"cancelled": {"wait", []workertest.Option{cancelled}, "release"},
@@ -63,7 +68,8 @@ func TestRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			seen = nil
-			out := workertest.Run(t, registry(), "email.send", client.JSON(mail{tt.to}), append(tt.options, workertest.WithMiddleware(log))...)
+			out := workertest.Run(t, registry(), "email.send", client.JSON(mail{tt.to}),
+				append(tt.options, workertest.WithMiddleware(log))...)
 			got := out.Verdict.String()
 			switch out.Verdict {
 			case worker.VerdictSuccess:
@@ -80,8 +86,11 @@ func TestRun(t *testing.T) {
 }
 
 func TestRunFunc(t *testing.T) {
-	h := func(_ context.Context, task *worker.Task) (client.Payload, error) { return task.Payload, nil }
-	if out := workertest.RunFunc(t, h, client.Bytes("text/csv", []byte("a"))); string(out.Result.Body()) != "a" {
+	h := func(_ context.Context, task *worker.Task) (client.Payload, error) {
+		return task.Payload, nil
+	}
+	out := workertest.RunFunc(t, h, client.Bytes("text/csv", []byte("a")))
+	if string(out.Result.Body()) != "a" {
 		t.Errorf("outcome %+v", out)
 	}
 }
@@ -89,14 +98,17 @@ func TestRunFunc(t *testing.T) {
 func TestYieldAndResume(t *testing.T) {
 	var seen []int
 	h := func(ctx context.Context, task *worker.Task) (client.Payload, error) {
-		return client.Payload{}, worker.Iterate(ctx, task, 1, func(_ context.Context, page int) (int, bool, error) {
-			seen = append(seen, page)
-			return page + 1, page == 3, nil
-		})
+		return client.Payload{}, worker.Iterate(ctx, task, 1,
+			func(_ context.Context, page int) (int, bool, error) {
+				seen = append(seen, page)
+				return page + 1, page == 3, nil
+			})
 	}
 	first := workertest.RunFunc(t, h, client.Payload{}, workertest.WithYieldRequest())
-	second := workertest.RunFunc(t, h, client.Payload{}, workertest.WithCheckpoint(first.Checkpoint))
-	if first.Verdict != worker.VerdictRelease || second.Verdict != worker.VerdictSuccess || len(seen) != 3 {
+	second := workertest.RunFunc(t, h, client.Payload{},
+		workertest.WithCheckpoint(first.Checkpoint))
+	if first.Verdict != worker.VerdictRelease || second.Verdict != worker.VerdictSuccess ||
+		len(seen) != 3 {
 		t.Errorf("%+v, then %+v, after the pages %v", first, second, seen)
 	}
 }

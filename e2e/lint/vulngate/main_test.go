@@ -20,17 +20,30 @@ func TestJudge(t *testing.T) {
 		pass  bool
 		want  []string
 	}{
-		"clean": {sbom, true, []string{"0 reached in dependencies, 0 in the standard library of this toolchain, 0 not called"}},
+		"clean": {
+			sbom, true,
+			[]string{
+				"0 reached in dependencies, 0 in the standard library of this toolchain, 0 not called",
+			},
+		},
 		"called": {
 			sbom + osv + inPackage + called, false,
-			[]string{"FAIL GO-1 example.com/lib v1.2.0 (fixed in v1.2.1) example.com/lib/p.Parse: panics", "1 reached in dep", "0 not called"},
+			[]string{
+				"FAIL GO-1 example.com/lib v1.2.0 (fixed in v1.2.1) example.com/lib/p.Parse: panics",
+				"1 reached in dep", "0 not called",
+			},
 		},
 		"in the standard library": {
 			sbom + osv + strings.Replace(called, "example.com/lib", "stdlib", 1), true,
 			[]string{"note GO-1 stdlib", "0 reached in dep", "1 in the standard"},
 		},
-		"not called": {sbom + osv + inPackage + inModule, true, []string{"0 reached in dep", "2 not called"}},
-		"no cure":    {sbom + strings.Replace(called, "v1.2.1", "", 1), false, []string{"(fixed in no release)"}},
+		"not called": {
+			sbom + osv + inPackage + inModule, true, []string{"0 reached in dep", "2 not called"},
+		},
+		"no cure": {
+			sbom + strings.Replace(called, "v1.2.1", "", 1), false,
+			[]string{"(fixed in no release)"},
+		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -88,7 +88,8 @@ func TestReference(t *testing.T) {
 			agent(false, false, true),
 		},
 		{
-			"Every cell replica", "Aggregate the disk and capacity metrics with `max`, not `sum`.\n" +
+			"Every cell replica",
+			"Aggregate the disk and capacity metrics with `max`, not `sum`.\n" +
 				"Only the leader counts limit hits.",
 			agent(false, true, false),
 		},
@@ -97,7 +98,8 @@ func TestReference(t *testing.T) {
 			agent(true, false, true),
 		},
 		{
-			"A cell's leader", "Counters restart with each leader, so apply `rate` before `sum`.\n" +
+			"A cell's leader",
+			"Counters restart with each leader, so apply `rate` before `sum`.\n" +
 				"Gauges can be a few seconds old. Most of these need `limits.measures`.",
 			agent(true, true, false),
 		},
@@ -130,7 +132,8 @@ func TestQueriesNameRealSeries(t *testing.T) {
 	OutboxHandler(fakeOutbox).ServeHTTP(relay,
 		httptest.NewRequestWithContext(t.Context(), http.MethodGet, Path, nil))
 	series := map[string][]string{}
-	for _, m := range matches(`(?m)^(fairlead_\w+)(.*)`, fakeAgent{leads: true}.scrape(t)+relay.Body.String()) {
+	for _, m := range matches(`(?m)^(fairlead_\w+)(.*)`,
+		fakeAgent{leads: true}.scrape(t)+relay.Body.String()) {
 		series[m[1]] = append(series[m[1]], m[2])
 	}
 	for _, file := range []string{

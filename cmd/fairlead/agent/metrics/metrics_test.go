@@ -123,7 +123,8 @@ func (f fakeAgent) sources() Sources {
 			Heard: time.Now, Forwarded: func() (int64, int64) { return 1, 1 },
 			CutOff: func() bool { return false },
 		},
-		Memory: func() replica.Memory { return replica.Memory{} }, PacerPause: func() float64 { return 0 },
+		Memory:     func() replica.Memory { return replica.Memory{} },
+		PacerPause: func() float64 { return 0 },
 		Refusals: func() map[string]int64 {
 			return map[string]int64{"CELL_OVERLOADED": 1, "NOT_APPLIED": 1}
 		},
@@ -132,7 +133,9 @@ func (f fakeAgent) sources() Sources {
 			Health: func() *fairleadv1.Health { return everyProblem() },
 			Survey: func() *reconcile.Survey { return &reconcile.Survey{} },
 			Log:    log, View: func() ControlView { return f },
-			Backups: func() *fairleadv1.GetBackupStatusResponse { return &fairleadv1.GetBackupStatusResponse{} },
+			Backups: func() *fairleadv1.GetBackupStatusResponse {
+				return &fairleadv1.GetBackupStatusResponse{}
+			},
 			Fleet: func() (*fleet.Status, int64) {
 				return &fleet.Status{Cells: map[cell.ID]fleet.Staffing{"cell-a": {}}}, 0
 			},
@@ -170,7 +173,8 @@ func TestValues(t *testing.T) {
 			t.Errorf("missing: %s", want)
 		}
 	}
-	if problems, err := promlint.New(strings.NewReader(text)).Lint(); len(problems) > 0 || err != nil {
+	problems, err := promlint.New(strings.NewReader(text)).Lint()
+	if len(problems) > 0 || err != nil {
 		t.Error(problems, err)
 	}
 }
@@ -188,7 +192,8 @@ func TestFamiliesAreBounded(t *testing.T) {
 func TestFollowerDescribesOnlyItself(t *testing.T) {
 	text := fakeAgent{}.scrape(t)
 	for name, want := range map[string]bool{
-		"raft_leader": true, "room_jobs": true, "slots": false, "control": false, "migrations": false,
+		"raft_leader": true, "room_jobs": true, "slots": false, "control": false,
+		"migrations":            false,
 		"raft_voters_reachable": false,
 	} {
 		if got := strings.Contains(text, "fairlead_"+name); got != want {

@@ -37,7 +37,8 @@ func TestLayout(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(again, l) {
 		t.Errorf("again: %+v, %v", again, err)
 	}
-	if _, err := layoutOf(dir, whaleBlueprint().agents()); err == nil || !strings.Contains(err.Error(), "belongs to another cluster") {
+	_, err = layoutOf(dir, whaleBlueprint().agents())
+	if err == nil || !strings.Contains(err.Error(), "belongs to another cluster") {
 		t.Errorf("another cluster's layout: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, layoutFile), []byte("{"), 0o600); err != nil {
@@ -56,9 +57,15 @@ func sample(began time.Time, tenant Tenant) *clusterApp {
 		{Submitted: at(0), Answered: at(10 * time.Millisecond), ID: "a"},
 		{Submitted: at(time.Second), Answered: at(4 * time.Second), ID: "b"},
 		{Submitted: at(2 * time.Second), Answered: at(4500 * time.Millisecond), ID: "c"},
-		{Submitted: at(3 * time.Second), Answered: at(3100 * time.Millisecond), Err: io.ErrUnexpectedEOF},
+		{
+			Submitted: at(3 * time.Second), Answered: at(3100 * time.Millisecond),
+			Err: io.ErrUnexpectedEOF,
+		},
 		{Submitted: at(5 * time.Second)},
-		{Tenant: 1, Submitted: at(3 * time.Second), Answered: at(time.Minute), ID: "another tenant's"},
+		{
+			Tenant: 1, Submitted: at(3 * time.Second), Answered: at(time.Minute),
+			ID: "another tenant's",
+		},
 	}...)
 	const done = fairleadv1.JobState_JOB_STATE_SUCCEEDED
 	l.listed([]*fairleadv1.Job{
@@ -98,10 +105,12 @@ func TestFailoverReport(t *testing.T) {
 	for _, tenant := range failovers().tenants {
 		r.add(sample(began, tenant).tally(began))
 	}
-	if n := r.Jobs; n.Completed != 4 || n.Errors != 2 || !strings.Contains(r.Problem().Error(), "2 of 6") {
+	n := r.Jobs
+	if n.Completed != 4 || n.Errors != 2 || !strings.Contains(r.Problem().Error(), "2 of 6") {
 		t.Errorf("%+v: %v", n, r.Problem())
 	}
-	if err := (&failoverReport{Tenants: r.Tenants}).Problem(); !errors.Is(err, io.ErrUnexpectedEOF) {
+	err := (&failoverReport{Tenants: r.Tenants}).Problem()
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("an error in the unaffected cell gives %v", err)
 	}
 	text, err := json.MarshalIndent(r, "", " ")
@@ -109,7 +118,8 @@ func TestFailoverReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`"accepted": 6`, `"lost": 2`, `"formed_ms": 1500`, `"new_leader_ms": 1250`, `"first_accepted_ms": 5`, `"longest_submission_ms": 7`, `"cell": "cell-b"`,
+		`"accepted": 6`, `"lost": 2`, `"formed_ms": 1500`, `"new_leader_ms": 1250`,
+		`"first_accepted_ms": 5`, `"longest_submission_ms": 7`, `"cell": "cell-b"`,
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the object lacks %s:\n%s", want, text)
@@ -117,7 +127,9 @@ func TestFailoverReport(t *testing.T) {
 	}
 	for _, width := range []int{0, 20, 100} {
 		text := r.Text(width)
-		for _, want := range []string{"Lost      2", "control-2,", "acme in cell-a saw 1 errors.", "--keep"} {
+		for _, want := range []string{
+			"Lost      2", "control-2,", "acme in cell-a saw 1 errors.", "--keep",
+		} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the text lacks %q:\n%s", want, text)
 			}
@@ -125,7 +137,8 @@ func TestFailoverReport(t *testing.T) {
 	}
 }
 
-// TestFrameFits: the view is never larger than the terminal, and as high whatever happened, where there is room.
+// TestFrameFits: the view is never larger than the terminal, and as high whatever happened, where
+// there is room.
 func TestClusterFrameFits(t *testing.T) {
 	s := newClusterDemo(Config{}, failovers(), nil)
 	s.leaders[cellA], s.killed = "cell-a-1", "control-1"
@@ -142,13 +155,15 @@ func TestClusterFrameFits(t *testing.T) {
 		}
 	}
 	for _, height := range []int{1, 3, 10, 24} {
-		if got := strings.Count(s.Frame("Ctrl-C stops.", 80, height), "\n") + 1; got > max(1, height-1) {
+		got := strings.Count(s.Frame("Ctrl-C stops.", 80, height), "\n") + 1
+		if got > max(1, height-1) {
 			t.Errorf("%d lines on a terminal of %d", got, height)
 		}
 	}
 }
 
-// TestEventsAreWhole: what does not fit into a row goes on in the next, and rows are no wider than the terminal.
+// TestEventsAreWhole: what does not fit into a row goes on in the next, and rows are no wider than
+// the terminal.
 func TestEventsAreWhole(t *testing.T) {
 	const said = "placement (watch): the tenant whale has had at least 20 % of the load of pool for 3 consecutive hours (the whale threshold is 6) (hours of 3s each)"
 	for _, width := range []int{40, 80, 200} {
@@ -161,7 +176,8 @@ func TestEventsAreWhole(t *testing.T) {
 				t.Errorf("%d columns: %q", width, row)
 			}
 		}
-		if got := strings.Join(strings.Fields(strings.Join(rows[1:], " ")), " "); got != "20.0 s "+said {
+		got := strings.Join(strings.Fields(strings.Join(rows[1:], " ")), " ")
+		if got != "20.0 s "+said {
 			t.Errorf("%d columns: %q", width, got)
 		}
 	}
@@ -171,7 +187,9 @@ func TestBoardPrintsEachLineOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		b := newBoard("Title", func() string {
-			return tenantText(tally{Tenant: "acme", Accepted: 3, Completed: 2, waiting: 2 * time.Second})
+			return tenantText(tally{
+				Tenant: "acme", Accepted: 3, Completed: 2, waiting: 2 * time.Second,
+			})
 		})
 		for _, event := range []string{"one", "two"} {
 			b.logf("%s", event)

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/traffic"
 )
 
-// sampleReport returns a report in which one bulk job starts per second, the quiet jobs wait for the
-// policy's time, and the first jobs are lost.
+// sampleReport returns a report in which one bulk job starts per second, the quiet jobs wait for
+// the policy's time, and the first jobs are lost.
 func sampleReport(waits map[string]time.Duration, lost int) *comparisonReport {
 	c := Config{BulkJobs: 10, QuietTenants: 2, Service: time.Second, Slots: 1, Seed: 1}
 	r := &comparisonReport{workload: plan(c), results: map[string]result{}}
@@ -35,7 +35,9 @@ func sampleReport(waits map[string]time.Duration, lost int) *comparisonReport {
 }
 
 func TestFiguresAndReading(t *testing.T) {
-	r := sampleReport(map[string]time.Duration{policyFIFO: 4900 * time.Millisecond, policyFairlead: 200 * time.Millisecond}, 0)
+	r := sampleReport(map[string]time.Duration{
+		policyFIFO: 4900 * time.Millisecond, policyFairlead: 200 * time.Millisecond,
+	}, 0)
 	if n := r.Jobs(); n != (traffic.Counts{Accepted: 36, Completed: 36}) {
 		t.Errorf("jobs %+v", n)
 	}
@@ -45,19 +47,27 @@ func TestFiguresAndReading(t *testing.T) {
 		time.Duration(f.BulkFinished) != 10*time.Second {
 		t.Errorf("figures %+v", f)
 	}
-	for _, want := range []string{"at most 200 ms with Fairlead", "4.90 s with FIFO", "24 times less", "the bulk tenant finished at the same time", "All 36 accepted"} {
+	for _, want := range []string{
+		"at most 200 ms with Fairlead", "4.90 s with FIFO", "24 times less",
+		"the bulk tenant finished at the same time", "All 36 accepted",
+	} {
 		if !strings.Contains(r.summary(), want) {
 			t.Errorf("%q lacks %q", r.summary(), want)
 		}
 	}
-	if lost := sampleReport(nil, 2); lost.Jobs().Lost != 4 || lost.figures(policyFIFO).lost != 2 || !strings.Contains(lost.summary(), "4 were lost") {
+	lost := sampleReport(nil, 2)
+	if lost.Jobs().Lost != 4 || lost.figures(policyFIFO).lost != 2 ||
+		!strings.Contains(lost.summary(), "4 were lost") {
 		t.Errorf("lost jobs: %+v, %q", lost.Jobs(), lost.summary())
 	}
 }
 
-// TestTextFitsAnyWidth: the sentences are wrapped to the terminal; the table itself fits 40 columns.
+// TestTextFitsAnyWidth: the sentences are wrapped to the terminal; the table itself fits 40
+// columns.
 func TestTextFitsAnyWidth(t *testing.T) {
-	r := sampleReport(map[string]time.Duration{policyFIFO: 4900 * time.Millisecond, policyFairlead: 200 * time.Millisecond}, 0)
+	r := sampleReport(map[string]time.Duration{
+		policyFIFO: 4900 * time.Millisecond, policyFairlead: 200 * time.Millisecond,
+	}, 0)
 	text, _, _ := strings.Cut(r.Text(40), "\nNext:")
 	for line := range strings.Lines(text) {
 		if len(strings.TrimRight(line, "\n")) > 40 {
@@ -100,12 +110,18 @@ func TestWaitsIncludeJobsThatNeverStarted(t *testing.T) {
 	began := time.Unix(1000, 0)
 	r := &comparisonReport{
 		workload: &workload{jobs: []job{{tenant: 1}, {tenant: 1}}},
-		results: map[string]result{policyFIFO: {end: began.Add(10 * time.Second), jobs: traffic.Jobs{
-			{Tenant: 1, ID: "a", Succeeded: true, Submitted: began, Start: began, End: began.Add(time.Second)},
-			{Tenant: 1, ID: "b", Submitted: began},
-		}}},
+		results: map[string]result{
+			policyFIFO: {end: began.Add(10 * time.Second), jobs: traffic.Jobs{
+				{
+					Tenant: 1, ID: "a", Succeeded: true, Submitted: began, Start: began,
+					End: began.Add(time.Second),
+				},
+				{Tenant: 1, ID: "b", Submitted: began},
+			}},
+		},
 	}
-	if f := r.figures(policyFIFO); time.Duration(f.Quiet.Max) != 10*time.Second || f.Throughput != 0.1 {
+	f := r.figures(policyFIFO)
+	if time.Duration(f.Quiet.Max) != 10*time.Second || f.Throughput != 0.1 {
 		t.Errorf("the figures are %+v", f)
 	}
 }

@@ -15,26 +15,38 @@ func anyState(t *rapid.T, policy string) state {
 	total := rapid.IntRange(0, 20_000)
 	long := rapid.Int64Range(0, int64(20*time.Minute))
 	s := state{
-		policy: policy, bulk: rapid.SampledFrom([]string{"bulk", "a very long tenant's name", "日本語のテナント", ""}).Draw(t, "bulk"), rest: "others",
-		phase:   phase(rapid.IntRange(0, int(phaseStopped)).Draw(t, "phase")),
-		elapsed: time.Duration(long.Draw(t, "elapsed")), slots: rapid.IntRange(1, SlotsMax).Draw(t, "slots"),
-		bulkTotal: total.Draw(t, "bulk total"), restTotal: 1 + total.Draw(t, "rest total"), used: rapid.Float64Range(0, 1.1).Draw(t, "used"),
-		waitNow: time.Duration(long.Draw(t, "now")), waitWorst: time.Duration(long.Draw(t, "worst")),
+		policy: policy,
+		bulk: rapid.SampledFrom([]string{
+			"bulk", "a very long tenant's name", "日本語のテナント", "",
+		}).Draw(t, "bulk"),
+		rest:      "others",
+		phase:     phase(rapid.IntRange(0, int(phaseStopped)).Draw(t, "phase")),
+		elapsed:   time.Duration(long.Draw(t, "elapsed")),
+		slots:     rapid.IntRange(1, SlotsMax).Draw(t, "slots"),
+		bulkTotal: total.Draw(t, "bulk total"), restTotal: 1 + total.Draw(t, "rest total"),
+		used:      rapid.Float64Range(0, 1.1).Draw(t, "used"),
+		waitNow:   time.Duration(long.Draw(t, "now")),
+		waitWorst: time.Duration(long.Draw(t, "worst")),
 	}
 	s.busy = rapid.IntRange(-1, s.slots+1).Draw(t, "busy")
-	s.bulkDone, s.restDone = rapid.IntRange(0, s.bulkTotal).Draw(t, "bulk done"), rapid.IntRange(0, s.restTotal).Draw(t, "rest done")
+	s.bulkDone, s.restDone = rapid.IntRange(0, s.bulkTotal).Draw(t, "bulk done"),
+		rapid.IntRange(0, s.restTotal).Draw(t, "rest done")
 	return s
 }
 
-// TestFrameFits: whatever there is to show, it fits the terminal, and the number of lines depends on the terminal alone, so that
-// nothing jumps.
+// TestFrameFits: whatever there is to show, it fits the terminal, and the number of lines depends
+// on the terminal alone, so that nothing jumps.
 func TestFrameFits(t *testing.T) {
 	const about = "400 jobs from one tenant and 4 from each of 19 others; 100 ms each, 8 slots"
 	rapid.Check(t, func(t *rapid.T) {
-		screen := size{width: rapid.IntRange(1, 200).Draw(t, "width"), height: rapid.IntRange(1, 50).Draw(t, "height")}
+		screen := size{
+			width:  rapid.IntRange(1, 200).Draw(t, "width"),
+			height: rapid.IntRange(1, 50).Draw(t, "height"),
+		}
 		draw := func() string {
 			states := []state{anyState(t, policyFIFO), anyState(t, policyFairlead)}
-			return frame(about, states, "Ctrl-C stops.", time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "expected")), screen)
+			return frame(about, states, "Ctrl-C stops.",
+				time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "expected")), screen)
 		}
 		a, b := draw(), draw()
 		if strings.Count(a, "\n") != strings.Count(b, "\n") {
@@ -80,8 +92,10 @@ func TestTrack(t *testing.T) {
 			}
 		}
 		s := b.state(zero.Add(time.Minute))
-		if s.busy != len(started)-len(ended) || s.bulkDone+s.restDone != len(ended) || s.waitWorst != worst || s.waitNow != 0 {
-			t.Fatalf("%+v after %d starts, %d ends and a worst wait of %v", s, len(started), len(ended), worst)
+		if s.busy != len(started)-len(ended) || s.bulkDone+s.restDone != len(ended) ||
+			s.waitWorst != worst || s.waitNow != 0 {
+			t.Fatalf("%+v after %d starts, %d ends and a worst wait of %v",
+				s, len(started), len(ended), worst)
 		}
 	})
 }

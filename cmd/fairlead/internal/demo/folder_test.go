@@ -37,8 +37,11 @@ func write(t *testing.T, dir string, names ...string) {
 func TestScan(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	write(t, outside, "secret")
-	write(t, dir, "globex/1", "globex/deep/er/2", "acme/1", "acme/2", "acme/3", "two words/1", "admin/1", ".git/x", "acme/.hidden", "acme/.cache/y", "loose", "empty/")
-	for link, to := range map[string]string{"acme/out": filepath.Join(outside, "secret"), "acme/dir": outside, "linked": outside} {
+	write(t, dir, "globex/1", "globex/deep/er/2", "acme/1", "acme/2", "acme/3", "two words/1",
+		"admin/1", ".git/x", "acme/.hidden", "acme/.cache/y", "loose", "empty/")
+	for link, to := range map[string]string{
+		"acme/out": filepath.Join(outside, "secret"), "acme/dir": outside, "linked": outside,
+	} {
 		if err := os.Symlink(to, filepath.Join(dir, link)); err != nil {
 			t.Skipf("no symbolic links here: %v", err)
 		}
@@ -57,10 +60,15 @@ func TestScan(t *testing.T) {
 	for _, u := range w.tenants {
 		tenants = append(tenants, u.name+"="+string(u.id))
 	}
-	if want := []string{"acme/1", "acme/2", "acme/3", "globex/1", "globex/deep/er/2", "admin/1", "two words/1"}; !slices.Equal(paths, want) {
+	want := []string{
+		"acme/1", "acme/2", "acme/3", "globex/1", "globex/deep/er/2", "admin/1", "two words/1",
+	}
+	if !slices.Equal(paths, want) {
 		t.Errorf("files %q, want %q", paths, want)
 	}
-	if want := []string{"acme=acme", "globex=globex", "admin=folder-1", "two words=two words"}; !slices.Equal(tenants, want) {
+	if want := []string{
+		"acme=acme", "globex=globex", "admin=folder-1", "two words=two words",
+	}; !slices.Equal(tenants, want) {
 		t.Errorf("tenants %q, want %q", tenants, want)
 	}
 	if want := (Skipped{Hidden: 3, Special: 3, Loose: 1}); skipped != want {
@@ -75,13 +83,20 @@ func TestScanRejects(t *testing.T) {
 		config Config
 		want   string
 	}{
-		"no folder":      {Config{Folder: filepath.Join(dir, "nowhere")}, "--dir cannot be read"},
-		"a file":         {Config{Folder: filepath.Join(dir, "file")}, "--dir cannot be read"},
-		"no subfolders":  {Config{Folder: filepath.Join(dir, "none")}, "--dir has no subfolders"},
-		"no file":        {Config{Folder: filepath.Join(dir, "hollow")}, "--dir has no file"},
-		"no program":     {Config{Folder: filepath.Join(dir, "good"), Program: "no-such-program-anywhere -x"}, "--exec names \"no-such-program-anywhere\""},
-		"blank program":  {Config{Folder: filepath.Join(dir, "good"), Program: "  "}, "--exec is blank"},
-		"program's path": {Config{Folder: filepath.Join(dir, "good"), Program: "/no/such/program"}, "--exec names"},
+		"no folder":     {Config{Folder: filepath.Join(dir, "nowhere")}, "--dir cannot be read"},
+		"a file":        {Config{Folder: filepath.Join(dir, "file")}, "--dir cannot be read"},
+		"no subfolders": {Config{Folder: filepath.Join(dir, "none")}, "--dir has no subfolders"},
+		"no file":       {Config{Folder: filepath.Join(dir, "hollow")}, "--dir has no file"},
+		"no program": {
+			Config{Folder: filepath.Join(dir, "good"), Program: "no-such-program-anywhere -x"},
+			"--exec names \"no-such-program-anywhere\"",
+		},
+		"blank program": {
+			Config{Folder: filepath.Join(dir, "good"), Program: "  "}, "--exec is blank",
+		},
+		"program's path": {
+			Config{Folder: filepath.Join(dir, "good"), Program: "/no/such/program"}, "--exec names",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := scan(tc.config)
@@ -96,14 +111,18 @@ func TestScanRejects(t *testing.T) {
 	}
 }
 
-// TestTenantIDs: every folder gets an id that is valid, its own, and not that of a key of the server's.
+// TestTenantIDs: every folder gets an id that is valid, its own, and not that of a key of the
+// server's.
 func TestTenantIDs(t *testing.T) {
-	names := rapid.SliceOfNDistinct(rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{"admin", "worker", "folder-1", "folder-2", "acme", "a b", " a", "a\nb"})), 1, 20, rapid.ID)
+	names := rapid.SliceOfNDistinct(rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{
+		"admin", "worker", "folder-1", "folder-2", "acme", "a b", " a", "a\nb",
+	})), 1, 20, rapid.ID)
 	rapid.Check(t, func(t *rapid.T) {
 		taken := make(map[cell.TenantID]bool)
 		for _, name := range names.Draw(t, "names") {
 			id := tenantID(name, taken)
-			if err := cell.CheckTenantID("id", string(id)); err != nil || taken[id] || id == "admin" || id == "worker" {
+			err := cell.CheckTenantID("id", string(id))
+			if err != nil || taken[id] || id == "admin" || id == "worker" {
 				t.Fatalf("folder %q is tenant %q: %v", name, id, err)
 			}
 			taken[id] = true
@@ -116,7 +135,8 @@ func TestOpenStaysInside(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	write(t, outside, "secret")
 	write(t, dir, "acme/1", "acme/sub/")
-	if err := os.Symlink(filepath.Join(outside, "secret"), filepath.Join(dir, "acme", "link")); err != nil {
+	err := os.Symlink(filepath.Join(outside, "secret"), filepath.Join(dir, "acme", "link"))
+	if err != nil {
 		t.Skipf("no symbolic links here: %v", err)
 	}
 	if err := os.Symlink(outside, filepath.Join(dir, "other")); err != nil {
@@ -128,7 +148,10 @@ func TestOpenStaysInside(t *testing.T) {
 	}
 	defer func() { _ = root.Close() }()
 	c := &handlers{root: root}
-	for _, path := range []string{"acme/link", "other/secret", "../" + filepath.Base(outside) + "/secret", "acme/sub", "acme/gone"} {
+	for _, path := range []string{
+		"acme/link", "other/secret", "../" + filepath.Base(outside) + "/secret",
+		"acme/sub", "acme/gone",
+	} {
 		if f, err := c.open(path); err == nil {
 			t.Errorf("%s was opened", path)
 			_ = f.Close()

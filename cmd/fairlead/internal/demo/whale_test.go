@@ -24,7 +24,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeOperator is control as the demonstration asks it: it begins to move the whale after some looks, and each look takes the migration a state on, up to last.
+// fakeOperator is control as the demonstration asks it: it begins to move the whale after some
+// looks, and each look takes the migration a state on, up to last.
 type fakeOperator struct {
 	fairleadv1connect.CellServiceClient
 	fairleadv1connect.MigrationServiceClient
@@ -40,33 +41,52 @@ type fakeOperator struct {
 	migration *fairleadv1.Migration
 }
 
-func (f *fakeOperator) PlanPlacement(context.Context, *fairleadv1.PlanPlacementRequest) (*fairleadv1.PlanPlacementResponse, error) {
+func (f *fakeOperator) PlanPlacement(
+	context.Context, *fairleadv1.PlanPlacementRequest,
+) (*fairleadv1.PlanPlacementResponse, error) {
 	f.asked++
-	plan := &fairleadv1.PlacementPlan{Whales: []*fairleadv1.Whale{{Tenant: "acme", Verdict: "watch", Text: "is large"}}}
+	plan := &fairleadv1.PlacementPlan{
+		Whales: []*fairleadv1.Whale{{Tenant: "acme", Verdict: "watch", Text: "is large"}},
+	}
 	if f.asked > 1 {
-		plan.Whales = append(plan.Whales, &fairleadv1.Whale{Tenant: whaleName, Verdict: "watch", Text: "has 80 % of pool"})
+		plan.Whales = append(plan.Whales, &fairleadv1.Whale{
+			Tenant: whaleName, Verdict: "watch", Text: "has 80 % of pool",
+		})
 	}
 	return &fairleadv1.PlanPlacementResponse{Plan: plan}, nil
 }
 
-func (f *fakeOperator) PlanMigration(context.Context, *fairleadv1.PlanMigrationRequest) (*fairleadv1.PlanMigrationResponse, error) {
-	return &fairleadv1.PlanMigrationResponse{Jobs: 7, Pause: durationpb.New(40 * time.Millisecond)}, nil
+func (f *fakeOperator) PlanMigration(
+	context.Context, *fairleadv1.PlanMigrationRequest,
+) (*fairleadv1.PlanMigrationResponse, error) {
+	return &fairleadv1.PlanMigrationResponse{
+		Jobs: 7, Pause: durationpb.New(40 * time.Millisecond),
+	}, nil
 }
 
 // begins is control's own doing.
 func (f *fakeOperator) begins() {
 	f.migration = &fairleadv1.Migration{
-		Id: "mig-1", Tenant: whaleName, Source: poolCell, Target: whaleCell, State: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, Attempt: 1,
-		Reason: "whale", Actor: "control", Events: []*fairleadv1.MigrationEvent{{Actor: "control", What: "declared", Why: "has 90 % of pool"}},
+		Id: "mig-1", Tenant: whaleName, Source: poolCell, Target: whaleCell,
+		State: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, Attempt: 1, Reason: "whale",
+		Actor: "control",
+		Events: []*fairleadv1.MigrationEvent{{
+			Actor: "control", What: "declared", Why: "has 90 % of pool",
+		}},
 	}
-	for i, c := range []fairleadv1.Class{fairleadv1.Class_CLASS_BATCH, fairleadv1.Class_CLASS_INTERACTIVE} {
+	for i, c := range []fairleadv1.Class{
+		fairleadv1.Class_CLASS_BATCH, fairleadv1.Class_CLASS_INTERACTIVE,
+	} {
 		f.migration.Lanes = append(f.migration.Lanes, &fairleadv1.MigrationLane{
-			Class: c, Phase: fairleadv1.LanePhase_LANE_PHASE_MOVED, Owner: whaleCell, Pause: durationpb.New(time.Duration(30+20*i) * time.Millisecond),
+			Class: c, Phase: fairleadv1.LanePhase_LANE_PHASE_MOVED, Owner: whaleCell,
+			Pause: durationpb.New(time.Duration(30+20*i) * time.Millisecond),
 		})
 	}
 }
 
-func (f *fakeOperator) GetMigration(_ context.Context, req *fairleadv1.GetMigrationRequest) (*fairleadv1.GetMigrationResponse, error) {
+func (f *fakeOperator) GetMigration(
+	_ context.Context, req *fairleadv1.GetMigrationRequest,
+) (*fairleadv1.GetMigrationResponse, error) {
 	if f.away > 0 {
 		f.away--
 		return nil, connect.NewError(connect.CodeUnavailable, errors.New("nobody leads"))
@@ -79,14 +99,17 @@ func (f *fakeOperator) GetMigration(_ context.Context, req *fairleadv1.GetMigrat
 	}
 	switch {
 	case f.migration == nil && f.earlier == nil:
-		return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{Reason: rejection.ReasonNotFound, Message: "it has no migration"})
+		return nil, rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{
+			Reason: rejection.ReasonNotFound, Message: "it has no migration",
+		})
 	case f.migration == nil:
 		return &fairleadv1.GetMigrationResponse{Migration: proto.CloneOf(f.earlier)}, nil
 	case req.GetId() == "":
 	case f.blocked > 0:
 		f.blocked--
 		f.migration.Gates = []*fairleadv1.Gate{{
-			Name: "workers", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_FAIL, Evidence: fmt.Sprintf("%d offer echo, of many", f.blocked),
+			Name: "workers", Verdict: fairleadv1.GateVerdict_GATE_VERDICT_FAIL,
+			Evidence: fmt.Sprintf("%d offer echo, of many", f.blocked),
 		}}
 	case f.migration.GetState() != f.last:
 		f.migration.Gates = nil
@@ -108,17 +131,23 @@ func moved(t *testing.T, f *fakeOperator) (r *whaleReport, said string, err erro
 	return r, said, err
 }
 
-// TestMove: control's word is waited for, shown as it changes, and each change of the migration is told once.
+// TestMove: control's word is waited for, shown as it changes, and each change of the migration is
+// told once.
 func TestMove(t *testing.T) {
-	f := &fakeOperator{looks: 40, blocked: 2, away: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER}
+	f := &fakeOperator{
+		looks: 40, blocked: 2, away: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
+	}
 	r, said, err := moved(t, f)
-	if err != nil || !r.Moved() || time.Duration(r.Migration.Pause.Predicted) != 40*time.Millisecond ||
+	if err != nil || !r.Moved() ||
+		time.Duration(r.Migration.Pause.Predicted) != 40*time.Millisecond ||
 		r.Migration.Took <= 0 || why(r.migration) != "has 90 % of pool" ||
 		time.Duration(r.DetectedAfter) < 2*time.Second {
 		t.Fatalf("%v: %+v", err, r)
 	}
 	for _, want := range []string{
-		"placement (watch): the tenant whale has 80 % of pool\n", "placement: the tenant whale has 90 % of pool\n", "control automatically starts migrating it to whale-home, ",
+		"placement (watch): the tenant whale has 80 % of pool\n",
+		"placement: the tenant whale has 90 % of pool\n",
+		"control automatically starts migrating it to whale-home, ",
 		"not yet: workers: 1 offer echo, of many\n", "migration: seeding", "migration: cut-over",
 	} {
 		if strings.Count(said, want) != 1 {
@@ -134,28 +163,41 @@ func TestMove(t *testing.T) {
 func TestMoveOfALaterFlood(t *testing.T) {
 	f := &fakeOperator{
 		looks: 9, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
-		earlier: &fairleadv1.Migration{Id: "mig-0", Tenant: whaleName, State: fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK},
+		earlier: &fairleadv1.Migration{
+			Id: "mig-0", Tenant: whaleName,
+			State: fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK,
+		},
 	}
 	if r, _, err := moved(t, f); err != nil || !r.Moved() || r.migration.GetId() != "mig-1" {
 		t.Errorf("%v: %+v", err, r)
 	}
 }
 
-// TestMoveThatFails: a whale that nobody finds is an error, and a migration that is slow or taken back is the report's to tell.
+// TestMoveThatFails: a whale that nobody finds is an error, and a migration that is slow or taken
+// back is the report's to tell.
 func TestMoveThatFails(t *testing.T) {
 	_, _, err := moved(t, &fakeOperator{looks: -1})
-	if !errors.Is(err, errUndetected) || !strings.Contains(err.Error(), "the tenant whale has 80 % of pool") || !strings.Contains(err.Error(), detectMax.String()) {
+	if !errors.Is(err, errUndetected) ||
+		!strings.Contains(err.Error(), "the tenant whale has 80 % of pool") ||
+		!strings.Contains(err.Error(), detectMax.String()) {
 		t.Errorf("nobody finds it: %v", err)
 	}
-	r, said, err := moved(t, &fakeOperator{looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_SEEDING})
-	if err != nil || r.Moved() || time.Duration(r.Migration.Took) < moveMax || !strings.Contains(said, errSlow.Error()) {
+	r, said, err := moved(t, &fakeOperator{
+		looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_SEEDING,
+	})
+	if err != nil || r.Moved() || time.Duration(r.Migration.Took) < moveMax ||
+		!strings.Contains(said, errSlow.Error()) {
 		t.Errorf("a slow migration: %v, %v\n%s", err, time.Duration(r.Migration.Took), said)
 	}
-	r, _, err = moved(t, &fakeOperator{looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, blocked: 1_000_000})
+	r, _, err = moved(t, &fakeOperator{
+		looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, blocked: 1_000_000,
+	})
 	if err != nil || r.Moved() || !strings.Contains(r.Status(), "not yet: workers: ") {
 		t.Errorf("closed gates: %v, %s", err, r.Status())
 	}
-	r, _, err = moved(t, &fakeOperator{looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CATCHING_UP, away: 1000})
+	r, _, err = moved(t, &fakeOperator{
+		looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CATCHING_UP, away: 1000,
+	})
 	if err == nil || r.Moved() {
 		t.Errorf("nobody answers: %v", err)
 	}
@@ -163,7 +205,9 @@ func TestMoveThatFails(t *testing.T) {
 
 func TestWhaleCounts(t *testing.T) {
 	done := func(id string, lost int32) *fairleadv1.Job {
-		return &fairleadv1.Job{Id: id, State: fairleadv1.JobState_JOB_STATE_SUCCEEDED, LostAttempts: lost}
+		return &fairleadv1.Job{
+			Id: id, State: fairleadv1.JobState_JOB_STATE_SUCCEEDED, LostAttempts: lost,
+		}
 	}
 	waiting := &fairleadv1.Job{Id: "a", State: fairleadv1.JobState_JOB_STATE_READY}
 	for name, tc := range map[string]struct {
@@ -171,15 +215,43 @@ func TestWhaleCounts(t *testing.T) {
 		listed []*fairleadv1.Job
 		want   whaleCounts
 	}{
-		"done once":                 {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0)}, whaleCounts{Accepted: 1, Completed: 1}},
-		"not listed":                {traffic.Job{ID: "a", Runs: []string{"a"}}, nil, whaleCounts{Accepted: 1, Lost: 1}},
-		"listed, and not done":      {traffic.Job{ID: "a"}, []*fairleadv1.Job{waiting}, whaleCounts{Accepted: 1, Lost: 1}},
-		"in both cells":             {traffic.Job{ID: "a", Runs: []string{"a"}}, []*fairleadv1.Job{done("a", 0), done("a", 0)}, whaleCounts{Accepted: 1, Completed: 1, Twice: 1}},
-		"two jobs of one":           {traffic.Job{ID: "a", Runs: []string{"a", "b"}}, []*fairleadv1.Job{done("a", 0), done("b", 0)}, whaleCounts{Accepted: 1, Completed: 1, Twice: 1}},
-		"run twice":                 {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 0)}, whaleCounts{Accepted: 1, Completed: 1, Twice: 1}},
-		"run again, and known to":   {traffic.Job{ID: "a", Runs: []string{"a", "a"}}, []*fairleadv1.Job{done("a", 1)}, whaleCounts{Accepted: 1, Completed: 1, Again: 1}},
-		"refused":                   {traffic.Job{Err: io.EOF}, nil, whaleCounts{Errors: 1}},
-		"refused, and yet accepted": {traffic.Job{Err: io.EOF, Runs: []string{"x"}}, []*fairleadv1.Job{done("x", 0)}, whaleCounts{Errors: 1}},
+		"done once": {
+			traffic.Job{ID: "a", Runs: []string{"a"}},
+			[]*fairleadv1.Job{done("a", 0)},
+			whaleCounts{Accepted: 1, Completed: 1},
+		},
+		"not listed": {
+			traffic.Job{ID: "a", Runs: []string{"a"}}, nil, whaleCounts{Accepted: 1, Lost: 1},
+		},
+		"listed, and not done": {
+			traffic.Job{ID: "a"}, []*fairleadv1.Job{waiting}, whaleCounts{Accepted: 1, Lost: 1},
+		},
+		"in both cells": {
+			traffic.Job{ID: "a", Runs: []string{"a"}},
+			[]*fairleadv1.Job{done("a", 0), done("a", 0)},
+			whaleCounts{Accepted: 1, Completed: 1, Twice: 1},
+		},
+		"two jobs of one": {
+			traffic.Job{ID: "a", Runs: []string{"a", "b"}},
+			[]*fairleadv1.Job{done("a", 0), done("b", 0)},
+			whaleCounts{Accepted: 1, Completed: 1, Twice: 1},
+		},
+		"run twice": {
+			traffic.Job{ID: "a", Runs: []string{"a", "a"}},
+			[]*fairleadv1.Job{done("a", 0)},
+			whaleCounts{Accepted: 1, Completed: 1, Twice: 1},
+		},
+		"run again, and known to": {
+			traffic.Job{ID: "a", Runs: []string{"a", "a"}},
+			[]*fairleadv1.Job{done("a", 1)},
+			whaleCounts{Accepted: 1, Completed: 1, Again: 1},
+		},
+		"refused": {traffic.Job{Err: io.EOF}, nil, whaleCounts{Errors: 1}},
+		"refused, and yet accepted": {
+			traffic.Job{Err: io.EOF, Runs: []string{"x"}},
+			[]*fairleadv1.Job{done("x", 0)},
+			whaleCounts{Errors: 1},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &ledger{}
@@ -275,10 +347,12 @@ func TestWhaleReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := got.Migration
-	if got.Detected != "placement: the tenant whale has 90 % of pool" || m.Reason != "whale" || m.Actor != "control" {
+	if got.Detected != "placement: the tenant whale has 90 % of pool" || m.Reason != "whale" ||
+		m.Actor != "control" {
 		t.Errorf("%s", text)
 	}
-	if m.State != "cut_over" || m.Lost == nil || *m.Lost != 0 || m.Twice == nil || m.Errors == nil || m.Pause.P50 != 30 || m.Pause.P99 != 50 {
+	if m.State != "cut_over" || m.Lost == nil || *m.Lost != 0 || m.Twice == nil ||
+		m.Errors == nil || m.Pause.P50 != 30 || m.Pause.P99 != 50 {
 		t.Errorf("%s", text)
 	}
 	if got.Waits.Before != 20 || got.Waits.During != 90 || got.Waits.After != 21 {
@@ -286,7 +360,9 @@ func TestWhaleReport(t *testing.T) {
 	}
 	for _, width := range []int{0, 30, 100} {
 		text := r.Text(width)
-		for _, want := range []string{"Lost           0", "Client errors  0", "50.0     0.0   20.0", "40%", "--keep"} {
+		for _, want := range []string{
+			"Lost           0", "Client errors  0", "50.0     0.0   20.0", "40%", "--keep",
+		} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the text lacks %q:\n%s", want, text)
 			}
@@ -294,7 +370,8 @@ func TestWhaleReport(t *testing.T) {
 	}
 }
 
-// TestWhaleBlueprint: the whale may be anywhere, so that it can be moved, every cell has an agent, and control moves whales by itself.
+// TestWhaleBlueprint: the whale may be anywhere, so that it can be moved, every cell has an agent,
+// and control moves whales by itself.
 func TestWhaleBlueprint(t *testing.T) {
 	b := whaleBlueprint()
 	if !slices.Contains(b.control, "FAIRLEAD_AGENT_DEMAND_HOUR="+demandHour.String()) {

@@ -10,14 +10,16 @@ import (
 
 func anyConfig(t *rapid.T) Config {
 	return Config{
-		BulkJobs: rapid.IntRange(1, 500).Draw(t, "bulk jobs"), QuietTenants: rapid.IntRange(1, 30).Draw(t, "quiet tenants"),
-		Service: time.Duration(rapid.Int64Range(int64(ServiceMin), int64(time.Second)).Draw(t, "service")),
-		Slots:   rapid.IntRange(1, SlotsMax).Draw(t, "slots"), Seed: rapid.Uint64().Draw(t, "seed"),
+		BulkJobs:     rapid.IntRange(1, 500).Draw(t, "bulk jobs"),
+		QuietTenants: rapid.IntRange(1, 30).Draw(t, "quiet tenants"),
+		Service: time.Duration(rapid.Int64Range(int64(ServiceMin), int64(time.Second)).Draw(t,
+			"service")),
+		Slots: rapid.IntRange(1, SlotsMax).Draw(t, "slots"), Seed: rapid.Uint64().Draw(t, "seed"),
 	}
 }
 
-// TestPlan: the same configuration gives the same jobs, as many as it asks for, each taking about as long as it asks for, and the quiet
-// tenants' come while the bulk's are running.
+// TestPlan: the same configuration gives the same jobs, as many as it asks for, each taking about
+// as long as it asks for, and the quiet tenants' come while the bulk's are running.
 func TestPlan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := anyConfig(t)
@@ -41,8 +43,10 @@ func TestPlan(t *testing.T) {
 				t.Fatalf("job %d has number %d, or the data of another", n, j.order.N)
 			}
 			data[j.order.Data] = true
-			if j.at < 0 || j.at > c.bulkTime() || (j.tenant == bulkTenant) != (j.at == 0) && c.bulkTime() > time.Millisecond {
-				t.Fatalf("job %d of tenant %d is due after %v, of %v", n, j.tenant, j.at, c.bulkTime())
+			if j.at < 0 || j.at > c.bulkTime() ||
+				(j.tenant == bulkTenant) != (j.at == 0) && c.bulkTime() > time.Millisecond {
+				t.Fatalf("job %d of tenant %d is due after %v, of %v",
+					n, j.tenant, j.at, c.bulkTime())
 			}
 		}
 		for i := range c.QuietTenants {
@@ -52,7 +56,8 @@ func TestPlan(t *testing.T) {
 			}
 			for k, j := range mine {
 				if j.tenant != i+1 || k > 0 && j.at < mine[k-1].at {
-					t.Fatalf("job %d of tenant %d is tenant %d's, or out of order", k, i+1, j.tenant)
+					t.Fatalf("job %d of tenant %d is tenant %d's, or out of order",
+						k, i+1, j.tenant)
 				}
 			}
 		}
@@ -72,15 +77,17 @@ func TestValidate(t *testing.T) {
 		t.Errorf("the defaults: %v", err)
 	}
 	for name, change := range map[string]func(*Config){
-		"no bulk":              func(c *Config) { c.BulkJobs = 0 },
-		"too many bulk jobs":   func(c *Config) { c.BulkJobs = BulkJobsMax + 1 },
-		"no quiet tenant":      func(c *Config) { c.QuietTenants = 0 },
-		"too many tenants":     func(c *Config) { c.QuietTenants = QuietTenantsMax + 1 },
-		"no slot":              func(c *Config) { c.Slots = 0 },
-		"too many slots":       func(c *Config) { c.Slots = SlotsMax + 1 },
-		"short service":        func(c *Config) { c.Service = ServiceMin - 1 },
-		"long service":         func(c *Config) { c.Service = ServiceMax + 1 },
-		"hours of work":        func(c *Config) { c.BulkJobs, c.Service = BulkJobsMax, time.Second },
+		"no bulk":            func(c *Config) { c.BulkJobs = 0 },
+		"too many bulk jobs": func(c *Config) { c.BulkJobs = BulkJobsMax + 1 },
+		"no quiet tenant":    func(c *Config) { c.QuietTenants = 0 },
+		"too many tenants":   func(c *Config) { c.QuietTenants = QuietTenantsMax + 1 },
+		"no slot":            func(c *Config) { c.Slots = 0 },
+		"too many slots":     func(c *Config) { c.Slots = SlotsMax + 1 },
+		"short service":      func(c *Config) { c.Service = ServiceMin - 1 },
+		"long service":       func(c *Config) { c.Service = ServiceMax + 1 },
+		"hours of work": func(c *Config) {
+			c.BulkJobs, c.Service = BulkJobsMax, time.Second
+		},
 		"program without file": func(c *Config) { c.Program = "cat" },
 	} {
 		t.Run(name, func(t *testing.T) {

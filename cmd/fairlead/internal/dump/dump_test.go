@@ -10,7 +10,10 @@ import (
 
 func TestADumpHasTheLatestLinesAndNoSecret(t *testing.T) {
 	p := New("1", "agent", []config.Setting{
-		{Key: "tracing.endpoint", Value: "https://me:hush@traces.example/v1?key=hush", Source: "env"},
+		{
+			Key:   "tracing.endpoint",
+			Value: "https://me:hush@traces.example/v1?key=hush", Source: "env",
+		},
 		{Key: "agent.worker-command", Value: "scale --token hush", Source: "env"},
 		{Key: "worker.exec", Value: "hush"},
 	})
@@ -20,7 +23,8 @@ func TestADumpHasTheLatestLinesAndNoSecret(t *testing.T) {
 	fmt.Fprintf(p, "key=flk_%[1]s join=flj_%[1]s end\n", strings.Repeat("hush-", 9))
 	resp, err := p.Dump(t.Context(), nil)
 	log, settings := string(resp.GetFiles()["log.txt"]), string(resp.GetFiles()["config.txt"])
-	if err != nil || strings.Contains(settings, "hush") || !strings.Contains(settings, "example/v1") {
+	if err != nil || strings.Contains(settings, "hush") ||
+		!strings.Contains(settings, "example/v1") {
 		t.Errorf("%s, %v", settings, err)
 	}
 	if len(log) > logBytesMax || !strings.HasPrefix(log, "line ") ||

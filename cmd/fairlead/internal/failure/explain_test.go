@@ -24,63 +24,203 @@ import (
 )
 
 // wire is an error as a server sent it.
-func wire(code connect.Code) error { return connect.NewWireError(code, errors.New("said the server")) }
+func wire(code connect.Code) error {
+	return connect.NewWireError(code, errors.New("said the server"))
+}
 
 func rejected(code connect.Code, r *fairleadv1.Rejection) error { return rejection.New(code, r) }
 
 func call(err error) error {
-	return &failure.Call{Doing: "submit the job", Addr: "http://127.0.0.1:7700", Identity: "acme", Err: err}
+	return &failure.Call{
+		Doing: "submit the job", Addr: "http://127.0.0.1:7700", Identity: "acme", Err: err,
+	}
 }
 
 func TestExplain(t *testing.T) {
 	limit := &fairleadv1.Rejection{
-		Reason: "BACKLOG_JOBS_MAX", Message: "the backlog is full", Limit: "backlog_jobs_max", Scope: "cell", Value: 2, Bound: 1,
-		RetryAfter: durationpb.New(1500 * time.Millisecond),
+		Reason: "BACKLOG_JOBS_MAX", Message: "the backlog is full", Limit: "backlog_jobs_max",
+		Scope: "cell", Value: 2, Bound: 1, RetryAfter: durationpb.New(1500 * time.Millisecond),
 	}
 	for name, tc := range map[string]struct {
 		err  error
 		code failure.Code
 		want []string
 	}{
-		"usage":                {failure.Usagef("do this", "--x is bad"), failure.Usage, []string{"--x is bad", "do this"}},
-		"wrapped problem":      {fmt.Errorf("at: %w", failure.Usagef("do this", "--x is bad")), failure.Usage, []string{"--x is bad"}},
-		"configuration":        {&setting.FaultsError{Faults: []setting.Fault{{Key: "addr", Problem: "is bad", Remedy: "fix it"}}}, failure.Usage, []string{"addr is bad", "fix it"}},
-		"configurations":       {&setting.FaultsError{Faults: make([]setting.Fault, 2)}, failure.Usage, []string{"configuration"}},
-		"field":                {&cell.FieldError{Field: "--cost", Problem: "is -1", Remedy: "give more"}, failure.Usage, []string{"--cost is -1", "give more"}},
-		"fields":               {errors.Join(&cell.FieldError{Field: "a", Problem: "x"}, nil, &cell.FieldError{Field: "b", Problem: "y"}), failure.Usage, []string{"2 errors", "a x", "b y"}},
-		"signal":               {failure.ErrInterrupted, failure.Interrupted, nil},
-		"cancelled":            {call(connect.NewError(connect.CodeCanceled, context.Canceled)), failure.Interrupted, nil},
-		"timed out":            {context.DeadlineExceeded, failure.TimedOut, nil},
-		"something else":       {errors.New("disk on fire"), failure.Failed, []string{"disk on fire"}},
-		"refused connection":   {call(connect.NewError(connect.CodeUnavailable, errors.New("connection refused"))), failure.Unreachable, []string{"cannot reach http://127.0.0.1:7700", "connection refused", "fairlead dev"}},
-		"a proxy's answer":     {call(connect.NewError(connect.CodeUnavailable, &client.ForeignError{Status: 404, Sender: "nginx"})), failure.Unreachable, []string{"cannot reach Fairlead at http://127.0.0.1:7700", "404 Not Found from nginx", "check the address"}},
-		"no answer":            {call(connect.NewError(connect.CodeDeadlineExceeded, context.DeadlineExceeded)), failure.Unreachable, []string{"timed out waiting for a response"}},
-		"no leader":            {call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied, Message: "no leader"})), failure.Unreachable, []string{"no leader", "nothing was changed"}},
-		"unknown outcome":      {call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonOutcomeUnknown, Message: "gone"})), failure.Unreachable, []string{"gone"}},
-		"unavailable":          {call(wire(connect.CodeUnavailable)), failure.Unreachable, []string{"said the server"}},
-		"shed":                 {call(rejected(connect.CodeUnavailable, limit)), failure.Refused, []string{"the backlog is full", "try again in 1.5s"}},
-		"limit":                {call(rejected(connect.CodeResourceExhausted, limit)), failure.Refused, []string{"could not submit the job", "the backlog is full", "try again in 1.5s"}},
-		"conflict":             {call(rejected(connect.CodeAlreadyExists, &fairleadv1.Rejection{Message: "other job", ExistingJobId: "job_1"})), failure.Refused, []string{"other job", "fairlead job get job_1"}},
-		"wrong state":          {call(wire(connect.CodeFailedPrecondition)), failure.Refused, []string{"said the server"}},
-		"aborted":              {call(wire(connect.CodeAborted)), failure.Refused, nil},
-		"bad reservation":      {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "reservation_batch"})), failure.Usage, []string{"change --reservation"}},
-		"bad credit":           {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "credit.max"})), failure.Usage, []string{"change --credit"}},
-		"bad key":              {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "job.concurrency_keys[1].key"})), failure.Usage, []string{"change --concurrency-key"}},
-		"bad resource":         {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "job.resources.tokens"})), failure.Usage, []string{"change --resource"}},
-		"bad field":            {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "job.retry.attempts_max"})), failure.Usage, []string{"change --max-attempts"}},
-		"no cell":              {call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{Message: "bad", Field: "Fairlead-Cell"})), failure.Usage, []string{"select a cell with --cell"}},
-		"saved, not told":      {call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{Message: "saved", Reason: "CELL_BEHIND"})), failure.Unreachable, []string{"could not confirm", "no need to repeat the command"}},
-		"bad argument":         {call(wire(connect.CodeInvalidArgument)), failure.Usage, nil},
-		"out of range":         {call(wire(connect.CodeOutOfRange)), failure.Usage, nil},
-		"not found":            {call(wire(connect.CodeNotFound)), failure.NotFound, []string{"could not submit the job"}},
-		"no key":               {&failure.Call{Doing: "x", Err: wire(connect.CodeUnauthenticated)}, failure.Denied, []string{"--token"}},
-		"dead key":             {call(wire(connect.CodeUnauthenticated)), failure.Denied, []string{"acme is not valid"}},
-		"no scope":             {call(wire(connect.CodePermissionDenied)), failure.Denied, []string{"the command used acme"}},
-		"no scope without key": {&failure.Call{Doing: "x", Err: wire(connect.CodePermissionDenied)}, failure.Denied, []string{"pass an API key"}},
-		"unknown call":         {call(wire(connect.CodeUnimplemented)), failure.Failed, []string{"does not support this call"}},
-		"internal":             {call(wire(connect.CodeInternal)), failure.Failed, []string{"server's log"}},
-		"data loss":            {call(wire(connect.CodeDataLoss)), failure.Failed, nil},
-		"unknown":              {call(wire(connect.CodeUnknown)), failure.Failed, nil},
+		"usage": {
+			failure.Usagef("do this", "--x is bad"), failure.Usage,
+			[]string{"--x is bad", "do this"},
+		},
+		"wrapped problem": {
+			fmt.Errorf("at: %w", failure.Usagef("do this", "--x is bad")), failure.Usage,
+			[]string{"--x is bad"},
+		},
+		"configuration": {
+			&setting.FaultsError{
+				Faults: []setting.Fault{{Key: "addr", Problem: "is bad", Remedy: "fix it"}},
+			},
+			failure.Usage,
+			[]string{"addr is bad", "fix it"},
+		},
+		"configurations": {
+			&setting.FaultsError{Faults: make([]setting.Fault, 2)}, failure.Usage,
+			[]string{"configuration"},
+		},
+		"field": {
+			&cell.FieldError{Field: "--cost", Problem: "is -1", Remedy: "give more"}, failure.Usage,
+			[]string{"--cost is -1", "give more"},
+		},
+		"fields": {
+			errors.Join(&cell.FieldError{Field: "a", Problem: "x"}, nil, &cell.FieldError{
+				Field: "b", Problem: "y",
+			}),
+			failure.Usage,
+			[]string{"2 errors", "a x", "b y"},
+		},
+		"signal": {failure.ErrInterrupted, failure.Interrupted, nil},
+		"cancelled": {
+			call(connect.NewError(connect.CodeCanceled, context.Canceled)),
+			failure.Interrupted, nil,
+		},
+		"timed out": {context.DeadlineExceeded, failure.TimedOut, nil},
+		"something else": {
+			errors.New("disk on fire"), failure.Failed, []string{"disk on fire"},
+		},
+		"refused connection": {
+			call(connect.NewError(connect.CodeUnavailable, errors.New("connection refused"))),
+			failure.Unreachable,
+			[]string{"cannot reach http://127.0.0.1:7700", "connection refused", "fairlead dev"},
+		},
+		"a proxy's answer": {
+			call(connect.NewError(connect.CodeUnavailable, &client.ForeignError{
+				Status: 404, Sender: "nginx",
+			})),
+			failure.Unreachable,
+			[]string{
+				"cannot reach Fairlead at http://127.0.0.1:7700", "404 Not Found from nginx",
+				"check the address",
+			},
+		},
+		"no answer": {
+			call(connect.NewError(connect.CodeDeadlineExceeded, context.DeadlineExceeded)),
+			failure.Unreachable,
+			[]string{"timed out waiting for a response"},
+		},
+		"no leader": {
+			call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{
+				Reason: rejection.ReasonNotApplied, Message: "no leader",
+			})),
+			failure.Unreachable,
+			[]string{"no leader", "nothing was changed"},
+		},
+		"unknown outcome": {
+			call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{
+				Reason: rejection.ReasonOutcomeUnknown, Message: "gone",
+			})),
+			failure.Unreachable,
+			[]string{"gone"},
+		},
+		"unavailable": {
+			call(wire(connect.CodeUnavailable)), failure.Unreachable, []string{"said the server"},
+		},
+		"shed": {
+			call(rejected(connect.CodeUnavailable, limit)), failure.Refused,
+			[]string{"the backlog is full", "try again in 1.5s"},
+		},
+		"limit": {
+			call(rejected(connect.CodeResourceExhausted, limit)), failure.Refused,
+			[]string{"could not submit the job", "the backlog is full", "try again in 1.5s"},
+		},
+		"conflict": {
+			call(rejected(connect.CodeAlreadyExists, &fairleadv1.Rejection{
+				Message: "other job", ExistingJobId: "job_1",
+			})),
+			failure.Refused,
+			[]string{"other job", "fairlead job get job_1"},
+		},
+		"wrong state": {
+			call(wire(connect.CodeFailedPrecondition)), failure.Refused,
+			[]string{"said the server"},
+		},
+		"aborted": {call(wire(connect.CodeAborted)), failure.Refused, nil},
+		"bad reservation": {
+			call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+				Message: "bad", Field: "reservation_batch",
+			})),
+			failure.Usage,
+			[]string{"change --reservation"},
+		},
+		"bad credit": {
+			call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+				Message: "bad", Field: "credit.max",
+			})),
+			failure.Usage,
+			[]string{"change --credit"},
+		},
+		"bad key": {
+			call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+				Message: "bad", Field: "job.concurrency_keys[1].key",
+			})),
+			failure.Usage,
+			[]string{"change --concurrency-key"},
+		},
+		"bad resource": {
+			call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+				Message: "bad", Field: "job.resources.tokens",
+			})),
+			failure.Usage,
+			[]string{"change --resource"},
+		},
+		"bad field": {
+			call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+				Message: "bad", Field: "job.retry.attempts_max",
+			})),
+			failure.Usage,
+			[]string{"change --max-attempts"},
+		},
+		"no cell": {
+			call(rejected(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+				Message: "bad", Field: "Fairlead-Cell",
+			})),
+			failure.Usage,
+			[]string{"select a cell with --cell"},
+		},
+		"saved, not told": {
+			call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{
+				Message: "saved", Reason: "CELL_BEHIND",
+			})),
+			failure.Unreachable,
+			[]string{"could not confirm", "no need to repeat the command"},
+		},
+		"bad argument": {call(wire(connect.CodeInvalidArgument)), failure.Usage, nil},
+		"out of range": {call(wire(connect.CodeOutOfRange)), failure.Usage, nil},
+		"not found": {
+			call(wire(connect.CodeNotFound)), failure.NotFound,
+			[]string{"could not submit the job"},
+		},
+		"no key": {
+			&failure.Call{Doing: "x", Err: wire(connect.CodeUnauthenticated)}, failure.Denied,
+			[]string{"--token"},
+		},
+		"dead key": {
+			call(wire(connect.CodeUnauthenticated)), failure.Denied, []string{"acme is not valid"},
+		},
+		"no scope": {
+			call(wire(connect.CodePermissionDenied)), failure.Denied,
+			[]string{"the command used acme"},
+		},
+		"no scope without key": {
+			&failure.Call{Doing: "x", Err: wire(connect.CodePermissionDenied)}, failure.Denied,
+			[]string{"pass an API key"},
+		},
+		"unknown call": {
+			call(wire(connect.CodeUnimplemented)), failure.Failed,
+			[]string{"does not support this call"},
+		},
+		"internal": {
+			call(wire(connect.CodeInternal)), failure.Failed, []string{"server's log"},
+		},
+		"data loss": {call(wire(connect.CodeDataLoss)), failure.Failed, nil},
+		"unknown":   {call(wire(connect.CodeUnknown)), failure.Failed, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := failure.Explain(tc.err)
@@ -97,7 +237,10 @@ func TestExplain(t *testing.T) {
 			}
 		})
 	}
-	level := &fairleadv1.Rejection{Field: "pauses", Message: "pauses needs feature level 3: run fairlead cluster upgrade --level 3"}
+	level := &fairleadv1.Rejection{
+		Field:   "pauses",
+		Message: "pauses needs feature level 3: run fairlead cluster upgrade --level 3",
+	}
 	if p := failure.Explain(call(rejected(connect.CodeInvalidArgument, level))); p.Remedy != "" {
 		t.Errorf("an error that needs an upgrade has the remedy %q", p.Remedy)
 	}
@@ -112,7 +255,9 @@ func TestEveryCodeHasAnExit(t *testing.T) {
 		if p := failure.Explain(call(wire(code))); p.Code == failure.OK || p.Why == "" {
 			t.Errorf("%v ends as %+v", code, p)
 		}
-		if got, want := failure.OfRejection(&fairleadv1.Rejection{Code: code.String(), Message: "m"}), failure.Explain(rejected(code, &fairleadv1.Rejection{Message: "m"})).Code; got != want {
+		got := failure.OfRejection(&fairleadv1.Rejection{Code: code.String(), Message: "m"})
+		want := failure.Explain(rejected(code, &fairleadv1.Rejection{Message: "m"})).Code
+		if got != want {
 			t.Errorf("an item rejected with %v ends as %d, its call as %d", code, got, want)
 		}
 	}

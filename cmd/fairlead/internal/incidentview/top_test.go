@@ -69,7 +69,9 @@ func TestTablesFitTheScreen(t *testing.T) {
 func TestWhatHelpsMayFollowDoingNothing(t *testing.T) {
 	got := Style{}.Incident(time.Time{}, &pb.GetIncidentResponse{
 		Incident: &pb.Incident{},
-		Remedies: []*pb.Remedy{{Kind: "nothing"}, {Title: "Workers", Helps: true}, {Title: "Weight"}},
+		Remedies: []*pb.Remedy{
+			{Kind: "nothing"}, {Title: "Workers", Helps: true}, {Title: "Weight"},
+		},
 	})
 	if !strings.Contains(got, "Ineffective mitigations\n  Weight") {
 		t.Error(got)
@@ -78,7 +80,9 @@ func TestWhatHelpsMayFollowDoingNothing(t *testing.T) {
 
 func TestCellsAndTenantsShowTheirProblems(t *testing.T) {
 	got := Style{}.Overview(&pb.GetOverviewResponse{
-		Cells:   []*pb.CellOverview{{Cell: "a", Problems: []pb.ProblemKind{problem.NoWorker}}, {Cell: "b"}},
+		Cells: []*pb.CellOverview{
+			{Cell: "a", Problems: []pb.ProblemKind{problem.NoWorker}}, {Cell: "b"},
+		},
 		Nearest: []*pb.Party{{Tenant: "acme", Problem: problem.FailingJobs}},
 	})
 	if !strings.Contains(got, "! no worker") || strings.Count(got, "✓ SLOs met") != 1 ||

@@ -12,15 +12,20 @@ import (
 
 func TestPrintedSchedulesKeepTheirPayloads(t *testing.T) {
 	for _, document := range []string{
-		`{"z":1,"a":{"<<":"no","null":"","1":[]}}`, `[1e999,-0,12345678901234567890123,0.10]`, `"123"`,
+		`{"z":1,"a":{"<<":"no","null":"","1":[]}}`,
+		`[1e999,-0,12345678901234567890123,0.10]`, `"123"`,
 		`"a\nb"`, `null`, `true`, `"2030-01-31"`, `{"payload":{"json":"x"}}`,
 	} {
 		spec := &fairleadv1.ScheduleSpec{Cron: "@daily", Job: &fairleadv1.JobSpec{
-			Operation: "op", Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: document}},
+			Operation: "op",
+			Payload:   &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: document}},
 		}}
 		var text strings.Builder
 		p := &output.Printer{Out: &text, Format: output.FormatYAML}
-		if err := p.Object("", &fairleadv1.Schedule{Kind: "Schedule", Tenant: "t", Id: "s", Spec: spec}); err != nil {
+		err := p.Object("", &fairleadv1.Schedule{
+			Kind: "Schedule", Tenant: "t", Id: "s", Spec: spec,
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 		m, err := policy.ParseManifest("printed", []byte(text.String()))

@@ -21,12 +21,16 @@ var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 func anyMigration(t *rapid.T) *fairleadv1.Migration {
 	text := rapid.StringN(0, 12, -1)
 	m := &fairleadv1.Migration{
-		Tenant: text.Draw(t, "tenant"), Source: text.Draw(t, "source"), Target: text.Draw(t, "target"), Held: text.Draw(t, "held"), NextStep: text.Draw(t, "next"),
-		State: fairleadv1.MigrationState(rapid.Int32Range(0, 16).Draw(t, "state")), Attempt: rapid.Uint32().Draw(t, "attempt"),
+		Tenant: text.Draw(t, "tenant"), Source: text.Draw(t, "source"),
+		Target: text.Draw(t, "target"), Held: text.Draw(t, "held"), NextStep: text.Draw(t, "next"),
+		State:   fairleadv1.MigrationState(rapid.Int32Range(0, 16).Draw(t, "state")),
+		Attempt: rapid.Uint32().Draw(t, "attempt"),
 	}
 	for range rapid.IntRange(0, 2).Draw(t, "lanes") {
 		l := &fairleadv1.MigrationLane{
-			Class: fairleadv1.Class(rapid.Int32Range(0, 3).Draw(t, "class")), Phase: fairleadv1.LanePhase(rapid.Int32Range(0, 9).Draw(t, "phase")), Owner: text.Draw(t, "owner"),
+			Class: fairleadv1.Class(rapid.Int32Range(0, 3).Draw(t, "class")),
+			Phase: fairleadv1.LanePhase(rapid.Int32Range(0, 9).Draw(t, "phase")),
+			Owner: text.Draw(t, "owner"),
 		}
 		if rapid.Bool().Draw(t, "pause") {
 			l.Pause = durationpb.New(time.Duration(rapid.Int64Range(0, 1e10).Draw(t, "d")))
@@ -36,8 +40,10 @@ func anyMigration(t *rapid.T) *fairleadv1.Migration {
 	if rapid.Bool().Draw(t, "progress") {
 		n := rapid.Int64Range(-10, 1e12)
 		m.Progress = &fairleadv1.MigrationProgress{
-			JobsTotal: n.Draw(t, "total"), JobsCopied: n.Draw(t, "copied"), BytesCopied: n.Draw(t, "bytes"), LagRecords: n.Draw(t, "lag"), BytesPerSecond: n.Draw(t, "rate"),
-			LagTime: durationpb.New(time.Second), TimeLeft: durationpb.New(time.Minute),
+			JobsTotal: n.Draw(t, "total"), JobsCopied: n.Draw(t, "copied"),
+			BytesCopied: n.Draw(t, "bytes"), LagRecords: n.Draw(t, "lag"),
+			BytesPerSecond: n.Draw(t, "rate"), LagTime: durationpb.New(time.Second),
+			TimeLeft: durationpb.New(time.Minute),
 		}
 	}
 	if rapid.Bool().Draw(t, "times") {
@@ -82,12 +88,14 @@ func TestProgressRises(t *testing.T) {
 	phases := func(there bool) []fairleadv1.LanePhase {
 		if there {
 			return []fairleadv1.LanePhase{
-				fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE, fairleadv1.LanePhase_LANE_PHASE_FENCING, fairleadv1.LanePhase_LANE_PHASE_COMMITTED,
+				fairleadv1.LanePhase_LANE_PHASE_AT_SOURCE, fairleadv1.LanePhase_LANE_PHASE_FENCING,
+				fairleadv1.LanePhase_LANE_PHASE_COMMITTED,
 				fairleadv1.LanePhase_LANE_PHASE_OBSERVING, fairleadv1.LanePhase_LANE_PHASE_MOVED,
 			}
 		}
 		return []fairleadv1.LanePhase{
-			fairleadv1.LanePhase_LANE_PHASE_MOVED, fairleadv1.LanePhase_LANE_PHASE_REVERSE_FENCING, fairleadv1.LanePhase_LANE_PHASE_REVERSE_COMMITTED,
+			fairleadv1.LanePhase_LANE_PHASE_MOVED, fairleadv1.LanePhase_LANE_PHASE_REVERSE_FENCING,
+			fairleadv1.LanePhase_LANE_PHASE_REVERSE_COMMITTED,
 			fairleadv1.LanePhase_LANE_PHASE_RETURNED,
 		}
 	}
@@ -97,21 +105,28 @@ func TestProgressRises(t *testing.T) {
 	}{
 		"there": {true, []fairleadv1.MigrationState{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}},
 		"back": {false, []fairleadv1.MigrationState{
-			fairleadv1.MigrationState_MIGRATION_STATE_REVERSING, fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK,
+			fairleadv1.MigrationState_MIGRATION_STATE_REVERSING,
+			fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK,
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := &fairleadv1.Migration{Source: "a", Target: "b", Progress: &fairleadv1.MigrationProgress{JobsTotal: 100, LagRecords: 10}}
+			m := &fairleadv1.Migration{
+				Source: "a", Target: "b",
+				Progress: &fairleadv1.MigrationProgress{JobsTotal: 100, LagRecords: 10},
+			}
 			p := phases(tc.there)
 			for range 2 {
-				m.Lanes = append(m.Lanes, &fairleadv1.MigrationLane{Class: fairleadv1.Class_CLASS_BATCH, Phase: p[0]})
+				m.Lanes = append(m.Lanes, &fairleadv1.MigrationLane{
+					Class: fairleadv1.Class_CLASS_BATCH, Phase: p[0],
+				})
 			}
 			last := -1.0
 			look := func() {
 				t.Helper()
 				done := moveview.Done(moveview.Steps(now, m))
 				if done < last {
-					t.Errorf("%v with %v: it was done to %v, and is to %v", m.GetState(), m.GetLanes(), last, done)
+					t.Errorf("%v with %v: it was done to %v, and is to %v",
+						m.GetState(), m.GetLanes(), last, done)
 				}
 				last = done
 			}
@@ -120,7 +135,8 @@ func TestProgressRises(t *testing.T) {
 					look()
 				}
 				look()
-				if m.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_RAMPING || m.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_REVERSING {
+				if m.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_RAMPING ||
+					m.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_REVERSING {
 					for _, l := range m.GetLanes() {
 						for _, l.Phase = range p {
 							look()
@@ -152,13 +168,19 @@ func TestBlocked(t *testing.T) {
 	gate := func(name string, v fairleadv1.GateVerdict, evidence string) *fairleadv1.Gate {
 		return &fairleadv1.Gate{Name: name, Verdict: v, Evidence: evidence}
 	}
-	pass, warn, fail := fairleadv1.GateVerdict_GATE_VERDICT_PASS, fairleadv1.GateVerdict_GATE_VERDICT_WARN, fairleadv1.GateVerdict_GATE_VERDICT_FAIL
-	m := &fairleadv1.Migration{Gates: []*fairleadv1.Gate{gate("open", pass, "it is"), gate("source", warn, "it is slow")}}
+	pass := fairleadv1.GateVerdict_GATE_VERDICT_PASS
+	warn := fairleadv1.GateVerdict_GATE_VERDICT_WARN
+	fail := fairleadv1.GateVerdict_GATE_VERDICT_FAIL
+	m := &fairleadv1.Migration{
+		Gates: []*fairleadv1.Gate{gate("open", pass, "it is"), gate("source", warn, "it is slow")},
+	}
 	if text, names := moveview.Blocked(m); text != "" || names != "" {
 		t.Errorf("%q, %q", text, names)
 	}
 	m.Gates = append(m.Gates, gate("capacity", fail, "87 %\x1b[2J"), gate("workers", fail, "none"))
-	if text, names := moveview.Blocked(m); !strings.HasPrefix(text, "capacity: 87 %") || !strings.HasSuffix(text, "; workers: none") || names != "capacity workers" ||
+	text, names := moveview.Blocked(m)
+	if !strings.HasPrefix(text, "capacity: 87 %") || !strings.HasSuffix(text, "; workers: none") ||
+		names != "capacity workers" ||
 		strings.ContainsRune(text, '\x1b') {
 		t.Errorf("%q, %q", text, names)
 	}

@@ -26,17 +26,24 @@ import (
 func anyJob(t *rapid.T) *fairleadv1.Job {
 	text := rapid.String()
 	j := &fairleadv1.Job{
-		Id: text.Draw(t, "id"), Class: fairleadv1.Class(rapid.Int32Range(0, 3).Draw(t, "class")), Priority: rapid.Int32().Draw(t, "priority"),
-		Cost: rapid.Int64().Draw(t, "cost"), Labels: rapid.MapOf(text, text).Draw(t, "labels"), ResultExpired: rapid.Bool().Draw(t, "expired"),
-		Error: text.Draw(t, "error"),
+		Id: text.Draw(t, "id"), Class: fairleadv1.Class(rapid.Int32Range(0, 3).Draw(t, "class")),
+		Priority: rapid.Int32().Draw(t, "priority"), Cost: rapid.Int64().Draw(t, "cost"),
+		Labels:        rapid.MapOf(text, text).Draw(t, "labels"),
+		ResultExpired: rapid.Bool().Draw(t, "expired"), Error: text.Draw(t, "error"),
 	}
 	if rapid.Bool().Draw(t, "has times") {
-		j.CreateTime = timestamppb.New(time.Unix(rapid.Int64Range(0, 4e9).Draw(t, "s"), rapid.Int64Range(0, 999_999_999).Draw(t, "ns")))
+		j.CreateTime = timestamppb.New(time.Unix(rapid.Int64Range(0, 4e9).Draw(t, "s"),
+			rapid.Int64Range(0, 999_999_999).Draw(t, "ns")))
 		j.Retention = durationpb.New(time.Duration(rapid.Int64Range(0, 1e15).Draw(t, "d")))
 		j.Retry = &fairleadv1.RetryPolicy{AttemptsMax: rapid.Int32().Draw(t, "attempts")}
 	}
 	if rapid.Bool().Draw(t, "has payload") {
-		j.Payload = &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: rapid.SliceOf(rapid.Byte()).Draw(t, "data")}, ContentType: text.Draw(t, "type")}
+		j.Payload = &fairleadv1.Payload{
+			Body: &fairleadv1.Payload_Data{
+				Data: rapid.SliceOf(rapid.Byte()).Draw(t, "data"),
+			},
+			ContentType: text.Draw(t, "type"),
+		}
 	}
 	return j
 }
@@ -74,16 +81,19 @@ func TestJSONMatchesProtojson(t *testing.T) {
 // A JSON payload is printed byte for byte, and invalid JSON is printed as a string.
 func TestPayloadsAreVerbatim(t *testing.T) {
 	for name, tc := range map[string]struct{ text, want string }{
-		"spaces":      {`{ "b" : 1,  "a":2 }`, `"json":{ "b" : 1,  "a":2 }`},
-		"big numbers": {`[9007199254740993, 1e400, -0.10]`, `"json":[9007199254740993, 1e400, -0.10]`},
-		"same keys":   {`{"a":1,"a":2}`, `"json":{"a":1,"a":2}`},
-		"scalar":      {`null`, `"json":null`},
-		"string":      {`"a\u0000<"`, `"json":"a\u0000<"`},
-		"not JSON":    {`{"a":`, `"json":"{\"a\":"`},
-		"empty":       {``, `"json":""`},
+		"spaces": {`{ "b" : 1,  "a":2 }`, `"json":{ "b" : 1,  "a":2 }`},
+		"big numbers": {
+			`[9007199254740993, 1e400, -0.10]`, `"json":[9007199254740993, 1e400, -0.10]`,
+		},
+		"same keys": {`{"a":1,"a":2}`, `"json":{"a":1,"a":2}`},
+		"scalar":    {`null`, `"json":null`},
+		"string":    {`"a\u0000<"`, `"json":"a\u0000<"`},
+		"not JSON":  {`{"a":`, `"json":"{\"a\":"`},
+		"empty":     {``, `"json":""`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := output.AppendMessage(nil, &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: tc.text}}, "", true)
+			got, err := output.AppendMessage(nil,
+				&fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: tc.text}}, "", true)
 			if err != nil || string(got) != "{"+tc.want+"}" {
 				t.Errorf("got %s, %v; want {%s}", got, err, tc.want)
 			}
@@ -126,18 +136,21 @@ func TestYAMLMatchesJSON(t *testing.T) {
 func anyJSON(depth int) *rapid.Generator[any] {
 	// YAML parsers disagree about some control characters, so plain text is enough here.
 	text := rapid.StringMatching(`[a-zA-Z0-9 :#\-'"{}\[\],&*!|>%@~\.\n]{0,12}`)
-	leaf := rapid.OneOf(rapid.Int32().AsAny(), rapid.Bool().AsAny(), text.AsAny(), rapid.Float64Range(-1e9, 1e9).AsAny(), rapid.Just[any](nil))
+	leaf := rapid.OneOf(rapid.Int32().AsAny(), rapid.Bool().AsAny(), text.AsAny(),
+		rapid.Float64Range(-1e9, 1e9).AsAny(), rapid.Just[any](nil))
 	if depth == 0 {
 		return leaf
 	}
 	below := anyJSON(depth - 1)
-	return rapid.OneOf(leaf, rapid.MapOfN(text, below, 0, 4).AsAny(), rapid.SliceOfN(below, 0, 4).AsAny())
+	return rapid.OneOf(leaf, rapid.MapOfN(text, below, 0, 4).AsAny(),
+		rapid.SliceOfN(below, 0, 4).AsAny())
 }
 
 func TestYAMLKeepsNumbersAndOrder(t *testing.T) {
 	var b bytes.Buffer
 	p := output.Printer{Out: &b, Format: output.FormatYAML}
-	if err := p.Document([]byte(`{"z":123456789012345678901234567890,"a":1.10,"n":"123","e":{},"l":[]}`)); err != nil {
+	err := p.Document([]byte(`{"z":123456789012345678901234567890,"a":1.10,"n":"123","e":{},"l":[]}`))
+	if err != nil {
 		t.Fatal(err)
 	}
 	want := "z: 123456789012345678901234567890\na: 1.10\n\"n\": \"123\"\ne: {}\nl: []\n"
@@ -152,7 +165,8 @@ func TestYAMLKeepsNumbersAndOrder(t *testing.T) {
 // Untrusted text cannot move the cursor or break a table's row.
 func TestSafe(t *testing.T) {
 	for in, want := range map[string]string{
-		"": "-", "plain äß 日本": "plain äß 日本", "a\x1b[31mb": `a\x1b[31mb`, "a\nb\tc": `a\x0ab\x09c`, "\u009b31m": `\u009b31m`,
+		"": "-", "plain äß 日本": "plain äß 日本", "a\x1b[31mb": `a\x1b[31mb`, "a\nb\tc": `a\x0ab\x09c`,
+		"\u009b31m":  `\u009b31m`,
 		"\u202eevil": `\u202eevil`, "\xff\xfe": `\xff\xfe`,
 	} {
 		if got := output.Safe(in); got != want {
@@ -174,8 +188,10 @@ func TestSafe(t *testing.T) {
 
 func TestDuration(t *testing.T) {
 	for d, want := range map[time.Duration]string{
-		0: "0ms", 15 * time.Millisecond: "15ms", 1500 * time.Millisecond: "1.5s", 59*time.Second + 999*time.Millisecond: "59s", time.Minute: "1m",
-		61 * time.Second: "1m1s", time.Hour: "1h", 26*time.Hour + time.Minute: "1d2h", -time.Second: "-1.0s", math.MinInt64: "-106751d23h", math.MaxInt64: "106751d23h",
+		0: "0ms", 15 * time.Millisecond: "15ms", 1500 * time.Millisecond: "1.5s",
+		59*time.Second + 999*time.Millisecond: "59s", time.Minute: "1m",
+		61 * time.Second: "1m1s", time.Hour: "1h", 26*time.Hour + time.Minute: "1d2h",
+		-time.Second: "-1.0s", math.MinInt64: "-106751d23h", math.MaxInt64: "106751d23h",
 	} {
 		if got := output.Duration(d); got != want {
 			t.Errorf("Duration(%d) = %s, want %s", d, got, want)
@@ -183,7 +199,9 @@ func TestDuration(t *testing.T) {
 	}
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for want, at := range map[string]*timestamppb.Timestamp{
-		"-": nil, "1h": timestamppb.New(now.Add(-time.Hour)), "in 2m": timestamppb.New(now.Add(2 * time.Minute)), "in 106751d23h": timestamppb.New(now.AddDate(1000, 0, 0)),
+		"-": nil, "1h": timestamppb.New(now.Add(-time.Hour)),
+		"in 2m":         timestamppb.New(now.Add(2 * time.Minute)),
+		"in 106751d23h": timestamppb.New(now.AddDate(1000, 0, 0)),
 	} {
 		if got := output.Age(now, at); got != want {
 			t.Errorf("Age(%v) = %s, want %s", at, got, want)
@@ -192,7 +210,10 @@ func TestDuration(t *testing.T) {
 }
 
 func TestBytes(t *testing.T) {
-	for n, want := range map[int64]string{0: "0B", 1023: "1023B", 1024: "1KiB", 1536: "1.5KiB", 64 << 20: "64MiB", math.MaxInt64: "8192PiB"} {
+	for n, want := range map[int64]string{
+		0: "0B", 1023: "1023B", 1024: "1KiB", 1536: "1.5KiB", 64 << 20: "64MiB",
+		math.MaxInt64: "8192PiB",
+	} {
 		if got := output.Bytes(n); got != want {
 			t.Errorf("Bytes(%d) = %s, want %s", n, got, want)
 		}
@@ -201,11 +222,12 @@ func TestBytes(t *testing.T) {
 
 // A list is one object however it is paged, and its table is aligned.
 func TestList(t *testing.T) {
-	view := output.NewView((*fairleadv1.Tenant).GetId, func(x *fairleadv1.Tenant, f *output.Fields) {
-		f.Column("TENANT", x.GetId())
-		f.Column("[NAME]", x.GetDisplayName())
-		f.Column("W", 1)
-	})
+	view := output.NewView((*fairleadv1.Tenant).GetId,
+		func(x *fairleadv1.Tenant, f *output.Fields) {
+			f.Column("TENANT", x.GetId())
+			f.Column("[NAME]", x.GetDisplayName())
+			f.Column("W", 1)
+		})
 	parts := [][]*fairleadv1.Tenant{{{Id: "a"}, {Id: "long-name"}}, {{Id: "c", DisplayName: "C"}}}
 	for format, want := range map[output.Format]string{
 		output.FormatTable: "TENANT     W\na          1\nlong-name  1\nc  1\n",
@@ -241,18 +263,25 @@ func TestList(t *testing.T) {
 // Untrusted text cannot control the terminal or misalign columns, in any format.
 func TestUntrustedTextIsEscaped(t *testing.T) {
 	const evil = "日本\x1b]0;x\a\u202e\u009b\n\tq"
-	view := output.NewView((*fairleadv1.Tenant).GetId, func(x *fairleadv1.Tenant, f *output.Fields) {
-		f.Column("NAME", x.GetDisplayName())
-		f.Column("W", 1)
-	})
-	for _, format := range []output.Format{output.FormatTable, output.FormatJSON, output.FormatYAML} {
+	view := output.NewView((*fairleadv1.Tenant).GetId,
+		func(x *fairleadv1.Tenant, f *output.Fields) {
+			f.Column("NAME", x.GetDisplayName())
+			f.Column("W", 1)
+		})
+	for _, format := range []output.Format{
+		output.FormatTable, output.FormatJSON, output.FormatYAML,
+	} {
 		var b bytes.Buffer
 		p := output.Printer{Out: &b, Format: format}
 		l := output.NewList(&p, view)
-		if err := errors.Join(l.Add(&fairleadv1.Tenant{DisplayName: evil}, &fairleadv1.Tenant{DisplayName: "größe"}), l.Close()); err != nil {
+		if err := errors.Join(l.Add(&fairleadv1.Tenant{DisplayName: evil}, &fairleadv1.Tenant{
+			DisplayName: "größe",
+		}), l.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if strings.ContainsFunc(b.String(), func(r rune) bool { return r != '\n' && !unicode.IsGraphic(r) }) {
+		if strings.ContainsFunc(b.String(), func(r rune) bool {
+			return r != '\n' && !unicode.IsGraphic(r)
+		}) {
 			t.Errorf("%s has hidden characters: %q", format, b.String())
 		}
 		if format == output.FormatTable {

@@ -16,14 +16,17 @@ import (
 
 func TestParseMicro(t *testing.T) {
 	for s, want := range map[string]plan.Micro{
-		"0": 0, "1": 1_000_000, "0.6": 600_000, ".5": 500_000, "12_000": 12_000_000_000, "1.000001": 1_000_001, "1000000": 1_000_000_000_000,
+		"0": 0, "1": 1_000_000, "0.6": 600_000, ".5": 500_000, "12_000": 12_000_000_000,
+		"1.000001": 1_000_001, "1000000": 1_000_000_000_000,
 		"0.1000000000": 100_000, "007": 7_000_000, "1e3": 1_000_000_000, "+1": 1_000_000,
 	} {
 		if got, err := plan.ParseMicro(s); err != nil || got != want {
 			t.Errorf("%q: got %d, %v, want %d", s, got, err, want)
 		}
 	}
-	for _, s := range []string{"", "-", ".", "-1", "NaN", "1000000.000001", "0.0000001", "1.2.3", strings.Repeat("9", 100)} {
+	for _, s := range []string{
+		"", "-", ".", "-1", "NaN", "1000000.000001", "0.0000001", "1.2.3", strings.Repeat("9", 100),
+	} {
 		if got, err := plan.ParseMicro(s); err == nil {
 			t.Errorf("%q: got %d", s, got)
 		}
@@ -41,20 +44,24 @@ func TestDemandIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		amount := rapid.OneOf(rapid.Int64Range(1, 10), rapid.Int64Range(1, 1_000_000_000))
 		offered, cost := amount.Draw(t, "offered"), amount.Draw(t, "cost")
-		text := "capacity: 1000000\ntenants: [{name: a, offered: " + cell.FormatUnits(offered) + ", cost: " + cell.FormatUnits(cost) + "}]"
+		text := "capacity: 1000000\ntenants: [{name: a, offered: " + cell.FormatUnits(offered) +
+			", cost: " + cell.FormatUnits(cost) + "}]"
 		in, err := plan.Parse("in", []byte(text), false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := int64(in.Tenants[0].Demand); got != nearest(offered, cost, cell.Unit) {
-			t.Fatalf("%d x %d is %d, want %d", offered, cost, got, nearest(offered, cost, cell.Unit))
+			t.Fatalf("%d x %d is %d, want %d",
+				offered, cost, got, nearest(offered, cost, cell.Unit))
 		}
 		a, err := in.Allocate()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := min(nearest(int64(a.Tenants[0].Final), cell.Unit, cost), int64(cell.RateMax)+1); int64(*a.Tenants[0].FinalOps) != want {
-			t.Fatalf("%d of cost %d are %d operations, want %d", a.Tenants[0].Final, cost, *a.Tenants[0].FinalOps, want)
+		want := min(nearest(int64(a.Tenants[0].Final), cell.Unit, cost), int64(cell.RateMax)+1)
+		if int64(*a.Tenants[0].FinalOps) != want {
+			t.Fatalf("%d of cost %d are %d operations, want %d",
+				a.Tenants[0].Final, cost, *a.Tenants[0].FinalOps, want)
 		}
 	})
 }
@@ -68,10 +75,14 @@ func nearest(a, b, c int64) int64 {
 
 // An input may not set guarantees if a policy supplies them.
 func TestPolicyOwnsGuarantees(t *testing.T) {
-	if _, err := plan.Parse("in", []byte("tenants: [{name: a, demand: 5, cost: 2}]"), true); err != nil {
+	_, err := plan.Parse("in", []byte("tenants: [{name: a, demand: 5, cost: 2}]"), true)
+	if err != nil {
 		t.Error(err)
 	}
-	for _, text := range []string{"organizations: []", "tenants: [{name: a, weight: 1}]", "tenants: [{name: a, reservation: 1}]"} {
+	for _, text := range []string{
+		"organizations: []", "tenants: [{name: a, weight: 1}]",
+		"tenants: [{name: a, reservation: 1}]",
+	} {
 		_, err := plan.Parse("in", []byte(text), true)
 		if _, ok := errors.AsType[*cell.FieldError](err); !ok {
 			t.Errorf("%s: got %v", text, err)
@@ -96,12 +107,14 @@ tenants:
 	if _, err := in.Allocate(); err != nil {
 		t.Fatal(err)
 	}
-	if in.Capacity != 30*cell.Unit || in.Tenants[0].Reservation != 5*cell.Unit || len(in.Organizations) != 2 ||
+	if in.Capacity != 30*cell.Unit || in.Tenants[0].Reservation != 5*cell.Unit ||
+		len(in.Organizations) != 2 ||
 		in.Organizations[0].Reservation != 7*cell.Unit || in.Organizations[1].Reservation != 0 {
 		t.Errorf("both classes: %+v", in)
 	}
 	in = plan.WithPolicy(f, all[:1], plan.Input{HasCapacity: true, Capacity: cell.Unit})
-	if in.Capacity != cell.Unit || in.Tenants[0].Reservation != 2*cell.Unit || in.Organizations[0].Reservation != 0 {
+	if in.Capacity != cell.Unit || in.Tenants[0].Reservation != 2*cell.Unit ||
+		in.Organizations[0].Reservation != 0 {
 		t.Errorf("interactive: %+v", in)
 	}
 }
@@ -129,8 +142,10 @@ func TestShortageIsShared(t *testing.T) {
 // FuzzParse checks that any text gives either descriptive errors or a plan that encodes as JSON.
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
-		"", "{}", "capacity: 1", "capacity: 5\ntenants: [{name: a, demand: 3, weight: 0}]", "tenants: &x [*x]", "a: b: c", "tenants: {}",
-		"capacity: 9\ntenants: [{name: a, offered: 1, cost: 0.5, organization: o}]\norganizations: [{name: o, limit: 3}]", "\xff", "- 1",
+		"", "{}", "capacity: 1", "capacity: 5\ntenants: [{name: a, demand: 3, weight: 0}]",
+		"tenants: &x [*x]", "a: b: c", "tenants: {}",
+		"capacity: 9\ntenants: [{name: a, offered: 1, cost: 0.5, organization: o}]\norganizations: [{name: o, limit: 3}]",
+		"\xff", "- 1",
 	} {
 		f.Add([]byte(text))
 	}

@@ -9,7 +9,8 @@ import (
 
 func TestManifestFilesSkipSymlinkLoops(t *testing.T) {
 	dir := t.TempDir()
-	err := errors.Join(os.WriteFile(filepath.Join(dir, "a.yaml"), nil, 0o600), os.Symlink(".", filepath.Join(dir, "loop")))
+	err := errors.Join(os.WriteFile(filepath.Join(dir, "a.yaml"), nil, 0o600),
+		os.Symlink(".", filepath.Join(dir, "loop")))
 	if err != nil {
 		t.Skip(err)
 	}

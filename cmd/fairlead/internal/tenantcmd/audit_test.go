@@ -14,9 +14,12 @@ import (
 func TestAuditVerifyChecksRetainedRecords(t *testing.T) {
 	fakeTime := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	previous := [32]byte{1}
-	hash := state.AuditRecord{Sequence: 7, Time: cell.InstantOf(fakeTime), Actor: "admin"}.Chain(previous)
+	hash := state.AuditRecord{
+		Sequence: 7, Time: cell.InstantOf(fakeTime), Actor: "admin",
+	}.Chain(previous)
 	r := &pb.AuditRecord{
-		Sequence: 7, Time: timestamppb.New(fakeTime), Actor: "admin", Hash: hash[:], PreviousHash: previous[:],
+		Sequence: 7, Time: timestamppb.New(fakeTime), Actor: "admin", Hash: hash[:],
+		PreviousHash: previous[:],
 	}
 	c := chain{oldest: &pb.AuditRecord{Sequence: 1000}}
 	if err := c.add(r); err != nil || c.retained != 1 {

@@ -13,7 +13,9 @@ import (
 // A quantile is the lowest value that at least that share of all values does not exceed.
 func TestQuantile(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		values := rapid.SliceOfN(rapid.Map(rapid.Int64Range(0, 50), func(v int64) time.Duration { return time.Duration(v) }), 1, 60).Draw(t, "values")
+		values := rapid.SliceOfN(rapid.Map(rapid.Int64Range(0, 50), func(v int64) time.Duration {
+			return time.Duration(v)
+		}), 1, 60).Draw(t, "values")
 		percent := rapid.IntRange(1, 100).Draw(t, "percent")
 		slices.Sort(values)
 		want := time.Duration(-1)

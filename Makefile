@@ -147,6 +147,11 @@ bench: ## Run benchmarks and summarise them (BENCH=. COUNT=5 PKG=./...)
 peers: build ## Measure beside Asynq, beanstalkd, River and NATS (ARGS=-help)
 	cd e2e/peers && go run . $(ARGS)
 
+.PHONY: isolation
+isolation: build ## Measure tenant isolation beside Temporal (BENCH=scene/system, ARGS='-seed 2')
+	FAIRLEAD_BINARY='$(CURDIR)/fairlead' go -C e2e/temporal test -timeout 0 -benchtime 1x \
+		-bench 'Isolation/$(BENCH)' . $(ARGS)
+
 .PHONY: profile
 profile: ## Show where the server's CPU time goes in each workload (BENCH=. PROFILETIME=5s)
 	go test -run '^$$' -bench Profile -benchtime 1x ./e2e/bench -speed.only '$(BENCH)' \

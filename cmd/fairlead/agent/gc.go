@@ -22,7 +22,7 @@ const (
 	// memory that a machine needs. A busy process may keep what it allocates in gcInterval, but at
 	// most gcScanFactor times the memory with pointers and at most gcGarbageBytes.
 	gcScanPart     = 3
-	gcInterval     = 2 * time.Second
+	gcInterval     = 400 * time.Millisecond
 	gcScanFactor   = 4
 	gcGarbageBytes = 192 << 20
 	// The percentage is clamped, because even memory without pointers has to be swept.

@@ -80,6 +80,14 @@ func (s *script) run(command string) string {
 	return strings.TrimRight(s.do(a), "\n")
 }
 
+// runLines runs one command per line and ignores the output.
+func (s *script) runLines(commands string) {
+	s.t.Helper()
+	for command := range strings.Lines(commands) {
+		s.run(command)
+	}
+}
+
 func (a args) word(i int) string {
 	if i < len(a.words) {
 		return a.words[i]

@@ -41,7 +41,7 @@ func TestLoggedWaits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := &script{t: t}
-			x.run("cell level=" + c.level + "\ntenant A\ntenant B\n" + c.script +
+			x.runLines("cell level=" + c.level + "\ntenant A\ntenant B\n" + c.script +
 				"\nrun 10s\nrestart")
 			j := x.w.state.Job(x.w.names["A1"].id)
 			if got := x.w.lead.Waited(j); !j.State.Ended() || got != (cell.Wait{Parts: c.want}) {
@@ -53,7 +53,7 @@ func TestLoggedWaits(t *testing.T) {
 
 func TestWaitSoFar(t *testing.T) {
 	x := &script{t: t}
-	x.run(`tenant A
+	x.runLines(`tenant A
 		tenant B
 		tenant C
 		worker w slots=4
@@ -81,7 +81,7 @@ func TestWaitSoFar(t *testing.T) {
 // TestDeadWorkersLoseSlotTime has half of the slots die: they are missed until they are replaced.
 func TestDeadWorkersLoseSlotTime(t *testing.T) {
 	x := &script{t: t}
-	x.run("tenant A\nworker v slots=2\nworker w slots=2\nsubmit A 100 run=20s")
+	x.runLines("tenant A\nworker v slots=2\nworker w slots=2\nsubmit A 100 run=20s")
 	for _, step := range []struct {
 		script string
 		lost   float64
@@ -89,7 +89,7 @@ func TestDeadWorkersLoseSlotTime(t *testing.T) {
 		{"run 41s", 0}, {"kill w\nrun 3m", 0.5}, {"worker u slots=2\nrun 1m", 0},
 	} {
 		before := x.w.lead.sched.SlotTime()
-		x.run(step.script)
+		x.runLines(step.script)
 		after := x.w.lead.sched.SlotTime()
 		lost := (after.Lost - before.Lost) / (after.Live - before.Live)
 		if math.Abs(lost-step.lost) > 0.02 {

@@ -27,7 +27,7 @@ func newPool(workers []Workers) pool {
 	return p
 }
 
-func (p *pool) idle() int { return len(p.slots) - len(p.busy.Heap) }
+func (p *pool) idle() int { return len(p.slots) - len(p.busy.timerHeap) }
 
 // take occupies the group's lowest free slot, which must exist, and returns its number.
 func (p *pool) take(group int, r *Record, until time.Duration) int32 {

@@ -215,7 +215,7 @@ func (w *world) askGroups() error {
 	for again := true; again; {
 		again = false
 		for g := range w.slots.free {
-			if dry[g] || len(w.slots.free[g].Heap) == 0 {
+			if dry[g] || len(w.slots.free[g].timerHeap) == 0 {
 				continue
 			}
 			r, ok := w.d.Next(w.now, g)

@@ -24,11 +24,13 @@ func (timerOrder) Before(a, b *timer) bool { return a.at < b.at || a.at == b.at 
 func (timerOrder) Index(t *timer) *int32   { return &t.index }
 
 // timers is a heap with the earliest timer first.
-type timers struct{ cell.Heap[*timer, timerOrder] }
+type timers struct{ timerHeap }
+
+type timerHeap = cell.Heap[*timer, timerOrder]
 
 // next returns the time of the first timer, or never.
 func (h *timers) next() time.Duration {
-	if len(h.Heap) == 0 {
+	if len(h.timerHeap) == 0 {
 		return never
 	}
 	return h.First().at

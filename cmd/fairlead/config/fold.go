@@ -18,7 +18,7 @@ func (c *Config) fold() {
 	}
 	for path, k := range schema() {
 		field := reflect.ValueOf(c).Elem().FieldByIndex(k.Index)
-		if value, ok := field.Addr().Interface().(*string); ok {
+		if value, ok := reflect.TypeAssert[*string](field.Addr()); ok {
 			foldWord(value, words[path[strings.IndexByte(path, '.')+1:]])
 		}
 	}

@@ -127,7 +127,7 @@ func (s *Service) loadSchedule(o scheduleObject) *storedSchedule {
 		}
 	})
 	if fromPlan(o.id) {
-		x.follow(s.timeOfDay(), source, &s.plans)
+		x.follow(s.timeOfDay(), source)
 	}
 	_, x.tenantPaused = pauses.Of(o.lane.Class, cell.Operation(x.spec.GetJob().GetOperation()))
 	limits := s.server.LimitsOf(o.lane.Tenant)

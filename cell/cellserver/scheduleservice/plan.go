@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -42,26 +41,6 @@ type planSource struct {
 
 func planSourceOf(t *engine.Tenant) planSource {
 	return planSource{t.Policy.PlanSchedules, t.Policy.TimeZone, t.Policy.PlanJoined}
-}
-
-// planCache holds the plan that was decoded last, because a plan's tenants are all processed at
-// about the same time. The zero value is ready to use, and is safe for concurrent use.
-type planCache struct {
-	mu      sync.Mutex
-	stored  tenancy.PlanSchedules
-	decoded *fairleadv1.StoredPlanSchedules
-	err     error
-}
-
-// decode returns a plan's definitions, which must not be modified.
-func (c *planCache) decode(stored tenancy.PlanSchedules) (*fairleadv1.StoredPlanSchedules, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if stored != c.stored {
-		c.stored = stored
-		c.decoded, c.err = schedulespec.DecodePlan(stored)
-	}
-	return c.decoded, c.err
 }
 
 func fromPlan(id string) bool { return strings.HasPrefix(id, cell.PlanSchedulePrefix) }
@@ -101,8 +80,8 @@ func (x *storedSchedule) checkOwn() error {
 }
 
 // follow changes a tenant's instance of a plan's schedule to match the tenant's policy.
-func (x *storedSchedule) follow(now cell.Instant, source planSource, plans *planCache) {
-	all, err := plans.decode(source.schedules)
+func (x *storedSchedule) follow(now cell.Instant, source planSource) {
+	all, err := schedulespec.DecodePlan(source.schedules)
 	if err != nil {
 		x.fault = err
 		return

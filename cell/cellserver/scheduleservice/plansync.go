@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
 const (
@@ -194,7 +195,7 @@ func (s *Service) planInstances(id cell.TenantID) (objects []scheduleObject, _ e
 			}
 		}
 	})
-	all, err := s.plans.decode(definitions)
+	all, err := schedulespec.DecodePlan(definitions)
 	for _, d := range all.GetSchedules() {
 		name, class := placeOf(d)
 		exists := func(o scheduleObject) bool { return o.id == name && o.lane.Class == class }

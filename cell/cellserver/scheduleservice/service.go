@@ -52,7 +52,6 @@ type Service struct {
 	wake    chan struct{} // capacity 1; signals that a schedule may be due earlier
 
 	planPacer planPacer
-	plans     planCache
 
 	// creating has the ids of the schedules being created, each with a channel that is closed
 	// afterwards. It is needed because a version guards only one lane, while ids and schedules_max

@@ -16,7 +16,7 @@ import (
 // A debt carries over to a new scheduler, and shrinks to zero with the rounds even while its tenant
 // is idle.
 func TestDebtOutlivesARestart(t *testing.T) {
-	old := newDesk(t, nil)
+	old := newRig(t, nil)
 	for range 3 {
 		old.add(Item{Lane: laneOf("a"), Cost: 500_000})
 		old.add(Item{Lane: laneOf("b"), Cost: 10_000})
@@ -26,7 +26,7 @@ func TestDebtOutlivesARestart(t *testing.T) {
 	if account.Rounds < 40 {
 		t.Fatalf("%+v after fifty rounds' worth at once", account)
 	}
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	if d.RestoreLane(laneOf("a"), account) {
 		t.Error("the account of a tenant that is not known was restored")
 	}
@@ -54,16 +54,16 @@ func TestAccountsOutliveARestart(t *testing.T) {
 		Organization: "o", Weight: 1000, Limit: 2 * cell.Unit,
 	}
 	tenant := tenancy.TenantPolicy{Tenant: "a", Organization: "o", Weight: 1000, Limit: cell.Unit}
-	set := func(d *desk) {
+	set := func(d *rig) {
 		if err := errors.Join(d.SetOrganization(organization), d.SetTenant(tenant)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	old := newDesk(t, nil)
+	old := newRig(t, nil)
 	set(old)
 	old.add(Item{Lane: laneOf("a"), Cost: 60 * cell.Cost(cell.Unit)})
 	old.rest(old.offer, 1)
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	if d.RestoreTenant("a", cell.TenantAccount{}) ||
 		d.RestoreOrganization("o", cell.OrganizationAccount{}) {
 		t.Error("accounts of an unknown tenant were restored")
@@ -94,7 +94,7 @@ func TestAccountsOutliveARestart(t *testing.T) {
 
 // Estimates follow observations, and the least recently observed one is evicted.
 func TestEstimates(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	if d.Observe("a", "op", 5) || d.SetEstimate("a", "op", cell.Estimate{}) ||
 		d.Estimate("a", "op") != (cell.Estimate{}) {
 		t.Error("an estimate was stored for an unknown tenant")
@@ -127,7 +127,7 @@ func TestEstimates(t *testing.T) {
 
 // TestKeyBounds covers a concurrency key's limit that is set by a job that is not waiting.
 func TestKeyBounds(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey {
 		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
 	}
@@ -154,7 +154,7 @@ func TestKeyBounds(t *testing.T) {
 
 // A revoked job keeps the concurrency limit that a later job had set, until it runs again.
 func TestKeyBoundOutlivesARevocation(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey {
 		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
 	}
@@ -180,7 +180,7 @@ func TestKeyBoundOutlivesARevocation(t *testing.T) {
 
 // TestFirstAndOldest checks a lane's first runnable job and its oldest waiting job.
 func TestFirstAndOldest(t *testing.T) {
-	d := newDesk(t, nil, "op", "other")
+	d := newRig(t, nil, "op", "other")
 	if _, ok := d.First(laneOf("a")); ok {
 		t.Error("a first of nothing")
 	}
@@ -216,7 +216,7 @@ func TestFirstAndOldest(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	var field *cell.FieldError
 	added, err := d.Add(Item{ID: id(1), Lane: laneOf("nobody")})
 	if added || !errors.As(err, &field) || field.Field != "tenant" {
@@ -246,7 +246,7 @@ func TestRefusals(t *testing.T) {
 
 // TestCapacityAfterwards fills a scheduler with more than it can do, and bounds it then.
 func TestCapacityAfterwards(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	p := tenancy.TenantPolicy{
 		Tenant: "a", Weight: 1000, Reservation: [2]cell.Rate{0, 10 * cell.Unit},
 	}
@@ -312,33 +312,33 @@ func TestConfig(t *testing.T) {
 
 // TestCheckFinds breaks each of Check's invariants in turn.
 func TestCheckFinds(t *testing.T) {
-	for name, damage := range map[string]func(*desk){
-		"is both queued and held": func(d *desk) {
+	for name, damage := range map[string]func(*rig){
+		"is both queued and held": func(d *rig) {
 			d.jobs.get(id(3)).lease = d.jobs.get(id(1)).lease
 		},
-		"neither waits nor is held":     func(d *desk) { d.jobs.get(id(3)).group = nil },
-		"jobs wait, and":                func(d *desk) { d.waiting++ },
-		"live, ending leases":           func(d *desk) { d.bulkheads.used[1]-- },
-		"1 leases, not 2":               func(d *desk) { d.tenantOf("a").held++ },
-		"is carried by 1 leases":        func(d *desk) { d.tenantOf("a").keys["k"].held++ },
-		"references, and":               func(d *desk) { d.tenantOf("a").keys["k"].refs++ },
-		"and capped is":                 func(d *desk) { d.tenantOf("b").caps.capped = false },
-		"and paced is":                  func(d *desk) { d.tenantOf("b").caps.paced = false },
-		"waits for key k (0 of 1 held)": func(d *desk) { d.tenantOf("a").keys["k"].held = 0 },
-		"offers a job that key k blocks": func(d *desk) {
+		"neither waits nor is held":     func(d *rig) { d.jobs.get(id(3)).group = nil },
+		"jobs wait, and":                func(d *rig) { d.waiting++ },
+		"live, ending leases":           func(d *rig) { d.bulkheads.used[1]-- },
+		"1 leases, not 2":               func(d *rig) { d.tenantOf("a").held++ },
+		"is carried by 1 leases":        func(d *rig) { d.tenantOf("a").keys["k"].held++ },
+		"references, and":               func(d *rig) { d.tenantOf("a").keys["k"].refs++ },
+		"and capped is":                 func(d *rig) { d.tenantOf("b").caps.capped = false },
+		"and paced is":                  func(d *rig) { d.tenantOf("b").caps.paced = false },
+		"waits for key k (0 of 1 held)": func(d *rig) { d.tenantOf("a").keys["k"].held = 0 },
+		"offers a job that key k blocks": func(d *rig) {
 			d.queueTop("c").keys[0] = d.tenantOf("a").keys["k"]
 		},
-		"queues for set 0": func(d *desk) {
+		"queues for set 0": func(d *rig) {
 			d.tenantOf("c").lanes[1].offered[0]++
 		},
-		"is not among the lanes":             func(d *desk) { d.tenantOf("c").lanes[1].at = 99 },
-		"fall due":                           func(d *desk) { d.leases.due = nil },
-		"leases due: the element at 1":       func(d *desk) { d.leases.due[1].dueAt = 0 },
-		"jobs ready, and":                    func(d *desk) { d.tenantOf("c").lanes[1].ready++ },
-		"is of tenant c, which is forgotten": func(d *desk) { d.tenantOf("c").jobs = 0 },
+		"is not among the lanes":             func(d *rig) { d.tenantOf("c").lanes[1].at = 99 },
+		"fall due":                           func(d *rig) { d.leases.due = nil },
+		"leases due: the element at 1":       func(d *rig) { d.leases.due[1].dueAt = 0 },
+		"jobs ready, and":                    func(d *rig) { d.tenantOf("c").lanes[1].ready++ },
+		"is of tenant c, which is forgotten": func(d *rig) { d.tenantOf("c").jobs = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDesk(t, nil)
+			d := newRig(t, nil)
 			d.policy(tenancy.TenantPolicy{
 				Tenant: "b", Weight: 1000, RunningMax: 1,
 				Starts: tenancy.StartRate{Jobs: 1, Per: time.Hour},
@@ -359,13 +359,13 @@ func TestCheckFinds(t *testing.T) {
 	}
 }
 
-func (d *desk) queueTop(tenant cell.TenantID) *keyGroup {
+func (d *rig) queueTop(tenant cell.TenantID) *keyGroup {
 	return d.tenantOf(tenant).lanes[1].queues[0].top
 }
 
 // TestLeaseRecords reads back granted and restored leases.
 func TestLeaseRecords(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Scheduling: cell.Scheduling{Preemptible: true}})
 	d.rest(d.offer, 1)
 	h, ok := d.Held(id(1))

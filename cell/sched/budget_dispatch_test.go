@@ -22,7 +22,7 @@ const ms = time.Millisecond
 // plant is a scheduler with workers on a virtual clock. Like a leader, it relies on Takeable and
 // Wake, so a missing wake-up shows as a stuck job.
 type plant struct {
-	*desk
+	*rig
 	tb      testing.TB
 	crews   []*shift
 	shares  []budget.Share
@@ -52,9 +52,9 @@ type run struct {
 }
 
 func newPlant(tb testing.TB, change func(*Config)) *plant {
-	d := newDesk(tb, change)
+	d := newRig(tb, change)
 	d.Leave(d.offer)
-	return &plant{desk: d, tb: tb, runs: map[cell.JobID]time.Duration{}}
+	return &plant{rig: d, tb: tb, runs: map[cell.JobID]time.Duration{}}
 }
 
 func (p *plant) hire(slots int, operations ...cell.Operation) *shift {

@@ -353,7 +353,7 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 	for _, st := range q.groups() {
 		jobs += st.len()
 		s.checkSlabStore(f, st)
-		f.err(st.jobs.Check("jobs of a strand"))
+		f.err(st.jobs.Check("jobs of a key group"))
 		for _, j := range st.jobs.All() {
 			if j.group != st || (s.fifoTenant == nil && j.owner != t) || st.queue != q {
 				f.add("%v is in the wrong key group", j.ID)
@@ -369,7 +369,7 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 			continue
 		}
 		k := st.asleep.key
-		f.err(st.asleep.groups.Check("strands asleep"))
+		f.err(st.asleep.groups.Check("sleeping key groups"))
 		if !st.keys.has(k) || st.asleep.queue != q || st.asleep.queueAt >= len(q.asleep) || q.asleep[st.asleep.queueAt] != st.asleep {
 			f.add("a key group of %s waits for key %s, which it does not have", t.node.ID(), k.name)
 		}

@@ -21,9 +21,9 @@ type piece struct {
 
 // figureDesk returns a scheduler in which the batch class may use every slot at once, so that only
 // deficit round robin decides. It observes no costs, so each job is charged its declared cost.
-func figureDesk(t *testing.T, quantum int64) *desk {
+func figureDesk(t *testing.T, quantum int64) *rig {
 	t.Helper()
-	return newDesk(t, func(c *Config) {
+	return newRig(t, func(c *Config) {
 		c.Quantum = quantum
 		c.Bulkheads[0].LendAfter, c.Bulkheads[1].LendAfter = 0, 0
 	})
@@ -31,7 +31,7 @@ func figureDesk(t *testing.T, quantum int64) *desk {
 
 // serveAll runs jobs, sorted by arrival, and returns when the last one finishes. Simultaneous
 // events are ordered as completions, arrivals, starts.
-func serveAll(t *testing.T, d *desk, jobs []*piece, servers int) int64 {
+func serveAll(t *testing.T, d *rig, jobs []*piece, servers int) int64 {
 	t.Helper()
 	d.Resize(int64(servers), int64(servers))
 	var now int64

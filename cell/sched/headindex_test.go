@@ -20,7 +20,7 @@ func numberedOperations(n int) (names []cell.Operation) {
 func TestHeadIndexAgreesWithAScan(t *testing.T) {
 	all := numberedOperations(4 * headsScanned)
 	offered := all[:3*headsScanned]
-	d, r := newDesk(t, nil, offered...), rand.New(rand.NewPCG(1, 2))
+	d, r := newRig(t, nil, offered...), rand.New(rand.NewPCG(1, 2))
 	var held []cell.JobID
 	add := func() {
 		it := Item{
@@ -87,7 +87,7 @@ func BenchmarkWideOffer(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("offered=%d/queued=%d", size[0], size[1]), func(b *testing.B) {
 			names := numberedOperations(size[0])
-			d := newDesk(b, nil, names...)
+			d := newRig(b, nil, names...)
 			for i := range 2 * size[1] {
 				d.add(Item{Lane: laneOf("p"), Operation: names[i%size[1]]})
 			}

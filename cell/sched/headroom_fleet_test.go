@@ -9,9 +9,9 @@ import (
 )
 
 // newFleetCell returns a scheduler with 12 slots in which the tenant "big" has 40 jobs waiting.
-func newFleetCell(t *testing.T) *desk {
+func newFleetCell(t *testing.T) *rig {
 	t.Helper()
-	d := newDesk(t, func(c *Config) { c.Bulkheads[1].NominalParts = 100 }, "op", "notify")
+	d := newRig(t, func(c *Config) { c.Bulkheads[1].NominalParts = 100 }, "op", "notify")
 	d.Resize(12, 12)
 	d.Staff(d.offer, [2]bool{true, true}, 12, 12)
 	for range 40 {
@@ -20,7 +20,7 @@ func newFleetCell(t *testing.T) *desk {
 	return d
 }
 
-func (d *desk) grantAll() int { return len(strings.Fields(d.rest(d.offer, 100))) }
+func (d *rig) grantAll() int { return len(strings.Fields(d.rest(d.offer, 100))) }
 
 func reserving(tenant cell.TenantID, slots cell.Rate) tenancy.TenantPolicy {
 	return tenancy.TenantPolicy{

@@ -165,7 +165,7 @@ func (s *Scheduler) forgetQueue(q *queue) {
 	q.awake = q.awake.Spare(spareCapMax)
 	keyed := q.keyed
 	if len(keyed) > 0 {
-		panic("sched: forgetting a queue with strands")
+		panic("sched: forgetting a queue with key groups")
 	}
 	*q = queue{unkeyed: keyGroup{jobs: q.unkeyed.jobs}, awake: q.awake, asleep: q.asleep[:0], keyed: keyed}
 	if cap(q.asleep) > spareCapMax {

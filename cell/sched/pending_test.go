@@ -12,7 +12,7 @@ import (
 // meanwhile, and no job is forgotten.
 func TestChainsDoNotHoldUpOthers(t *testing.T) {
 	const chain = 3000
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	keys := func(names ...string) []cell.ConcurrencyKey {
 		var out []cell.ConcurrencyKey
 		for _, name := range names {
@@ -73,7 +73,7 @@ func TestManyOperationsShareAKey(t *testing.T) {
 	for n := range headsScanned - 1 {
 		names = append(names, cell.Operation(fmt.Sprint("op", operations-1-n)))
 	}
-	d := newDesk(t, nil, names...)
+	d := newRig(t, nil, names...)
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
 	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: key}})
 	if got := d.rest(d.offer, 2); got != "p1" {

@@ -21,8 +21,8 @@ func id(n uint64) cell.JobID {
 	return id
 }
 
-// desk is a scheduler with one offer of everything, for tests of the order.
-type desk struct {
+// rig is a scheduler whose workers run every operation, for tests of the dispatch order.
+type rig struct {
 	*Scheduler
 
 	t     tester
@@ -31,14 +31,14 @@ type desk struct {
 	names map[cell.JobID]string
 }
 
-// tester is the part of testing.TB that a desk needs.
+// tester is the part of testing.TB that a rig needs.
 type tester interface {
 	Helper()
 	Fatal(args ...any)
 	Error(args ...any)
 }
 
-func newDesk(t tester, change func(*Config), operations ...cell.Operation) *desk {
+func newRig(t tester, change func(*Config), operations ...cell.Operation) *rig {
 	t.Helper()
 	cfg := DefaultConfig()
 	if change != nil {
@@ -48,7 +48,7 @@ func newDesk(t tester, change func(*Config), operations ...cell.Operation) *desk
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &desk{Scheduler: s, t: t, names: map[cell.JobID]string{}}
+	d := &rig{Scheduler: s, t: t, names: map[cell.JobID]string{}}
 	if len(operations) == 0 {
 		operations = []cell.Operation{"op"}
 	}
@@ -57,7 +57,7 @@ func newDesk(t tester, change func(*Config), operations ...cell.Operation) *desk
 	return d
 }
 
-func (d *desk) open(operations ...cell.Operation) OfferID {
+func (d *rig) open(operations ...cell.Operation) OfferID {
 	d.t.Helper()
 	offer, err := d.Open(SortOperations(operations), 0)
 	if err != nil {
@@ -74,7 +74,7 @@ func (s *Scheduler) awaitOpening() {
 }
 
 // add queues a job that is identified by its tenant and a number.
-func (d *desk) add(it Item) cell.JobID {
+func (d *rig) add(it Item) cell.JobID {
 	d.t.Helper()
 	d.seq++
 	it.ID, it.Seq = id(d.seq), d.seq
@@ -98,7 +98,7 @@ func (d *desk) add(it Item) cell.JobID {
 }
 
 // policy sets the policy of p's tenant.
-func (d *desk) policy(p tenancy.TenantPolicy) {
+func (d *rig) policy(p tenancy.TenantPolicy) {
 	d.t.Helper()
 	if err := d.SetTenant(p); err != nil {
 		d.t.Fatal(err)
@@ -106,17 +106,17 @@ func (d *desk) policy(p tenancy.TenantPolicy) {
 }
 
 // weight sets a tenant policy that has only a weight.
-func (d *desk) weight(tenant cell.TenantID, w cell.Weight) {
+func (d *rig) weight(tenant cell.TenantID, w cell.Weight) {
 	d.t.Helper()
 	d.policy(tenancy.TenantPolicy{Tenant: tenant, Weight: w})
 }
 
-func (d *desk) ask(offer OfferID) Ask {
+func (d *rig) ask(offer OfferID) Ask {
 	return Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}}
 }
 
 // rest grants jobs until none is left, and returns their names.
-func (d *desk) rest(offer OfferID, most int) string {
+func (d *rig) rest(offer OfferID, most int) string {
 	var names []string
 	for range most {
 		g, ok := d.Next(d.ask(offer))
@@ -160,7 +160,7 @@ func TestLaneOrder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, operations := range [][]cell.Operation{{"op"}, {"op", "b", "c"}} {
-				d := newDesk(t, nil, operations...)
+				d := newRig(t, nil, operations...)
 				for i, it := range c.items {
 					it.Operation = operations[i%len(operations)]
 					d.add(it)
@@ -184,7 +184,7 @@ func TestLaneOrder(t *testing.T) {
 
 // Jobs that no worker offers do not block the jobs behind them, and run once a worker arrives.
 func TestBlockedHeads(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	for n := range 1000 {
 		d.add(Item{
 			Lane: laneOf("a"), Operation: "gpu", Scheduling: cell.Scheduling{Priority: 1000},
@@ -209,7 +209,7 @@ func TestBlockedHeads(t *testing.T) {
 // Every policy discards jobs that are past their deadline during dispatch.
 func TestLateJobs(t *testing.T) {
 	for _, policy := range []Policy{PolicyFairlead, PolicyFIFO} {
-		d := newDesk(t, func(c *Config) { c.Policy = policy })
+		d := newRig(t, func(c *Config) { c.Policy = policy })
 		for range 100 {
 			d.add(Item{Lane: laneOf("a"), Deadline: 1000 * second})
 		}
@@ -221,7 +221,7 @@ func TestLateJobs(t *testing.T) {
 }
 
 func TestFIFO(t *testing.T) {
-	d := newDesk(t, func(c *Config) { c.Policy = PolicyFIFO })
+	d := newRig(t, func(c *Config) { c.Policy = PolicyFIFO })
 	for n := range 6 {
 		d.add(Item{
 			Lane: laneOf([]cell.TenantID{"a", "a", "b"}[n%3]), Cost: 1_000_000,
@@ -238,7 +238,7 @@ func TestFIFO(t *testing.T) {
 
 // TestOffers opens and closes offer sets.
 func TestOffers(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	d.add(Item{Lane: laneOf("a"), Operation: "x"})
 	d.add(Item{Lane: laneOf("b"), Operation: "y"})
 	xy, x := d.open("x", "y"), d.open("x")
@@ -270,7 +270,7 @@ func TestOffers(t *testing.T) {
 // At the limit of offer sets, the oldest one without workers is evicted. If all have workers, the
 // new one is rejected.
 func TestOffersEvicted(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	offers := []OfferID{d.offer}
 	for n := 1; n < OffersMax; n++ {
 		offers = append(offers, d.open(cell.Operation(fmt.Sprint("n", n))))
@@ -308,7 +308,7 @@ func TestOffersEvicted(t *testing.T) {
 // Each worker group needs its own offer set. With all groups present, another set fits only after a
 // group's last worker leaves.
 func TestOffersOfGroups(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	d.Leave(d.offer)
 	var offers []OfferID
 	for g := cell.WorkerGroup(1); g <= cell.WorkerGroupsMax; g++ {
@@ -350,7 +350,7 @@ func TestOffersOfGroups(t *testing.T) {
 	}
 }
 
-func (d *desk) check() {
+func (d *rig) check() {
 	d.t.Helper()
 	if err := d.Check(); err != nil {
 		d.t.Error(err)
@@ -359,7 +359,7 @@ func (d *desk) check() {
 
 // TestWeightsReachWaiting changes weights while everything waits already.
 func TestWeightsReachWaiting(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	for range 300 {
 		d.add(Item{Lane: laneOf("a"), Cost: 10_000})
 		d.add(Item{Lane: laneOf("b"), Cost: 10_000})
@@ -386,7 +386,7 @@ func TestWeightsReachWaiting(t *testing.T) {
 }
 
 func TestLanesBounded(t *testing.T) {
-	d := newDesk(t, func(c *Config) { c.LanesMax = 4 })
+	d := newRig(t, func(c *Config) { c.LanesMax = 4 })
 	for _, tenant := range []cell.TenantID{"a", "b", "a"} {
 		d.weight(tenant, 1000)
 	}
@@ -398,7 +398,7 @@ func TestLanesBounded(t *testing.T) {
 }
 
 func TestNextPrivate(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	d.add(Item{Lane: laneOf("a")})
 	d.add(Item{Lane: laneOf("b")})
 	d.add(Item{Lane: laneOf("a"), Operation: "own", Scheduling: cell.Scheduling{Priority: 5}})
@@ -424,7 +424,7 @@ func TestNextPrivate(t *testing.T) {
 }
 
 func TestPlace(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	d.Resize(1, 1)
 	d.add(Item{Lane: laneOf("a")})
 	last := d.add(Item{Lane: laneOf("a")})

@@ -11,7 +11,7 @@ import (
 
 // TestLentSlots lets batch borrow the three slots of interactive, which takes two of them back.
 func TestLentSlots(t *testing.T) {
-	d := newDesk(t, func(c *Config) { c.Bulkheads[0].LendAfter, c.KeptMaxPercent = 0, 0 })
+	d := newRig(t, func(c *Config) { c.Bulkheads[0].LendAfter, c.KeptMaxPercent = 0, 0 })
 	d.Resize(5, 5)
 	d.Staff(d.offer, [2]bool{true, true}, 5, 5)
 	for range 5 {
@@ -35,9 +35,10 @@ func TestLentSlots(t *testing.T) {
 	}
 }
 
-// TestWaitsBeyondTheBounds has more hands than pools, and more strands at a key than it watches.
+// TestWaitsBeyondTheBounds exceeds the tracked worker pools, and the tracked key groups of one
+// concurrency key.
 func TestWaitsBeyondTheBounds(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	d.Staff(d.offer, [2]bool{true, true}, 9, 9)
 	var keyed cell.JobID
 	for n := range 3 * watchedMax {
@@ -71,7 +72,7 @@ func BenchmarkWaits(b *testing.B) {
 	for _, tenants := range []int{10, 10_000} {
 		for _, off := range []bool{false, true} {
 			b.Run(fmt.Sprintf("tenants=%d/off=%t", tenants, off), func(b *testing.B) {
-				d := newDesk(b, func(c *Config) { c.WaitsOff = off })
+				d := newRig(b, func(c *Config) { c.WaitsOff = off })
 				d.Resize(8, 8)
 				d.Staff(d.offer, [2]bool{true, true}, 8, 8)
 				for n := range 4 * tenants {

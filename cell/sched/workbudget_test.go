@@ -14,9 +14,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// manyTenants is a desk at which thousands of tenants wait for the operation "many", a job each.
+// manyTenants is a rig at which thousands of tenants wait for the operation "many", a job each.
 type manyTenants struct {
-	*desk
+	*rig
 
 	ids []cell.JobID
 }
@@ -25,7 +25,7 @@ const throngSize = 5000
 
 func newManyTenants(t *testing.T) *manyTenants {
 	t.Helper()
-	x := &manyTenants{desk: newDesk(t, nil)}
+	x := &manyTenants{rig: newRig(t, nil)}
 	for n := range throngSize {
 		p := tenancy.TenantPolicy{
 			Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault,
@@ -195,7 +195,7 @@ func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
 func TestOpeningMissesNoQueue(t *testing.T) {
 	for seed := range uint64(10) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		x := &manyTenants{desk: newDesk(t, nil)}
+		x := &manyTenants{rig: newRig(t, nil)}
 		x.fillPlaces()
 		names := []cell.Operation{"a", "b", "c"}
 		offer, lane := x.open("a"), func() cell.Lane {
@@ -282,7 +282,7 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 // TestSharedMarksKeepWaitsExact adds jobs to a long queue, first without a worker and then with a
 // worker that does not poll.
 func TestSharedMarksKeepWaitsExact(t *testing.T) {
-	d := newDesk(t, nil)
+	d := newRig(t, nil)
 	const jobs, apart = 1000, 10 * time.Millisecond
 	for n := range jobs {
 		if n == jobs/2 {

@@ -173,8 +173,8 @@ func TestMoveOfALaterFlood(t *testing.T) {
 	}
 }
 
-// TestMoveThatFails: a whale that nobody finds is an error, and a migration that is slow or taken
-// back is the report's to tell.
+// TestMoveThatFails checks that an undetected whale is an error, and that the report describes a
+// slow or reversed migration.
 func TestMoveThatFails(t *testing.T) {
 	_, _, err := moved(t, &fakeOperator{looks: -1})
 	if !errors.Is(err, errUndetected) ||

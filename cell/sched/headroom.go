@@ -20,6 +20,7 @@ type headroom struct {
 	reservations activeReservations
 	classifying  fifoQueue[*operation] // operations with queues left to reclassify
 	filling      fifoQueue[filling]
+	cycling      []*operation // see headroom_turnover.go
 	present      int          // tenants with a waiting or leased job
 	paused       int          // waiting jobs that are paused
 	backlogs     int64        // backlogged lanes
@@ -56,6 +57,8 @@ type demand struct {
 	at     [tiers]cell.Instant // the last short arrival and the last quiet completion; 0 for never
 	load   float64             // of short jobs in slots, as of at[quick]
 	weight cell.Weight         // of the last short job's tenant
+	// onlyShort is the operation of all short jobs so far, or nil if there were several.
+	onlyShort *operation
 	// burst is like load, but covers a few seconds and only tenants with at most burstJobs jobs.
 	burst float64
 	// peaks holds the highest recent burst, and the most slots that quiet jobs have held at once.
@@ -181,6 +184,11 @@ func (s *Scheduler) noteDemand(j *job, op *operation, l length) *demand {
 		d.by, d.other = id, d.last()
 	}
 	if l == quick {
+		if d.at[quick] == 0 {
+			d.onlyShort = op
+		} else if d.onlyShort != op {
+			d.onlyShort = nil
+		}
 		d.load = s.loadOf(d)
 		d.burst *= math.Exp(-float64(s.now.Sub(d.at[quick])) / float64(burstMemory*s.startWithin()))
 	}

@@ -37,6 +37,8 @@ type operation struct {
 	queues []*queue // of all tenants
 	runs   runs     // of all tenants
 	tried  bool     // one of its jobs has been granted
+	// turnover covers all tenants too.
+	turnover turnover
 	// unclassified is the number of leading queues that have not seen the latest length yet.
 	unclassified int
 	known        bool // it is in offers.operations

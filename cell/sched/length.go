@@ -88,16 +88,21 @@ const fewRunsMin = 4
 // them is overdue.
 func (s *Scheduler) expectShort(t *tenant, op *operation, f *flow) bool {
 	ran, known := s.typical(t, op)
+	longest := s.ShortMax()
+	if op.turnover.borderline {
+		longest /= 2
+	}
 	switch {
 	case !known || f.overdue > 0:
 		return false
 	case f.jobs > quietJobs:
-		return s.isShortInBacklog(ran)
-	case s.isShort(ran):
+		return ran <= longest && s.isShortInBacklog(ran)
+	case ran <= longest:
 		return true
 	}
 	e := t.find(op.name)
-	return e != nil && e.runs.sum > 0 && e.cost().Samples >= fewRunsMin && s.isShort(e.runs.typical())
+	return e != nil && e.runs.sum > 0 && e.cost().Samples >= fewRunsMin &&
+		e.runs.typical() <= longest
 }
 
 // classifyLength returns the length of a queue's jobs. Short jobs are under slow start: quietJobs
@@ -115,7 +120,7 @@ func (s *Scheduler) classifyLength(q *queue) length {
 		return quick // a migrated lane's short jobs would otherwise wait for its whole backlog
 	case q.lane.belowReservation:
 		return quick // other quiet jobs may not take reserved slots
-	case !q.lane.quiet:
+	case !q.lane.quiet && !s.isBurst(q):
 		return long
 	case !q.operation.tried:
 		return quick // otherwise a short operation could never show that it is short
@@ -145,6 +150,7 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 	before := s.classifyRuns(op.runs)
 	wasShort := op.runs.sum > 0 && s.isShort(op.runs.typical())
 	op.runs.observe(ran)
+	s.noteTurnover(op, ran)
 	if s.classifyRuns(op.runs) != before {
 		s.reclassifyAll(op)
 	}
@@ -227,6 +233,7 @@ func (s *Scheduler) initLength(le *lease) {
 	t, class, op := le.job.owner, le.class(), s.offers.latest(le.job.operation)
 	own, short := t.lanes[class], s.expectShort(t, op, f)
 	f.held++
+	f.burstLeft = max(0, f.burstLeft-1)
 	le.fromQuiet = t.taken()[class] < quietJobs && (own == nil || !own.backlogged)
 	switch {
 	case short && f.proven > 0:

@@ -108,6 +108,8 @@ type flow struct {
 	overdue   int32 // leases that were expected to be short and are not
 	// proven counts consecutive short completions, up to the number of jobs left.
 	proven int32
+	// burstLeft is the number of jobs that it may still start as a burst; see headroom_turnover.go.
+	burstLeft int16
 	// leavesSlot is copied from the latest lease; see headroom_slow.go.
 	leavesSlot bool
 	// trusted holds the leases that count as short only because the flow is small.
@@ -140,6 +142,7 @@ func (s *Scheduler) flowOf(t *tenant, op *operation) *flow {
 // are no longer expected to finish soon.
 func (s *Scheduler) joinFlow(t *tenant, f *flow) {
 	f.jobs++
+	s.updateBurst(t, f)
 	if f.jobs != quietJobs+1 {
 		return
 	}

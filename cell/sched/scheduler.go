@@ -130,6 +130,7 @@ func (s *Scheduler) Advance(now cell.Instant) {
 		s.releasePaced()
 		s.openGates(now)
 		s.promoteLeases()
+		s.expireTurnovers()
 		s.work = newWorkBudget()
 		s.refileSome()
 	}

@@ -14,35 +14,47 @@ type index[T any] struct {
 	// Only a primary index has these.
 	others  []index[T]
 	inPlace *bool
+	version *version[T]
 }
 
 func newIndex[T any](o Order[T]) index[T] { return index[T]{Order: o, root: &node[T]{}} }
 
+func (x *index[T]) reader() Index[T] {
+	return Index[T]{x.Len, x.Has, x.Get, x.Ref, x.All, x.From, x.After, x.Under}
+}
+
+func (x *index[T]) newVersion() *version[T] {
+	x.version = &version[T]{x.reader(), x.By, x.replace, x.fork}
+	return x.version
+}
+
 func (x *index[T]) By(name string) Index[T] {
 	for i := range x.others {
 		if x.others[i].name == name {
-			return &x.others[i]
+			return x.others[i].reader()
 		}
 	}
 	panic("table: no index " + name)
 }
 
-func (x *index[T]) replace(like, row *T) version[T] {
+func (x *index[T]) replace(like, row *T) *version[T] {
 	if !*x.inPlace {
-		x = new(*x)
-		x.others = slices.Clone(x.others)
+		x = x.clone(x.inPlace)
 	}
 	old := x.root.get(x.key(like), x.key)
 	x.update(old, row, x.inPlace)
 	for i := range x.others {
 		x.others[i].update(old, row, x.inPlace)
 	}
-	return x
+	return x.version
 }
 
-func (x *index[T]) fork(inPlace *bool) version[T] {
+func (x *index[T]) fork(inPlace *bool) *version[T] { return x.clone(inPlace).version }
+
+func (x *index[T]) clone(inPlace *bool) *index[T] {
 	forked := *x
 	forked.others, forked.inPlace = slices.Clone(x.others), inPlace
+	forked.newVersion()
 	return &forked
 }
 

@@ -1,7 +1,7 @@
 // Package table holds rows in ordered copy-on-write tables.
 //
-// The implementation is behind interfaces for the sake of build time. Go compiles the methods of a
-// generic type again in every package that can reach the type, even through private fields.
+// The implementation is behind function values for the sake of build time. Go compiles the methods
+// of a generic type, even of an interface, again in every package that can reach the type.
 package table
 
 import (
@@ -11,31 +11,31 @@ import (
 // Table holds rows in the order of their IDs, and optionally in other orders. It is a value: a
 // change copies the nodes on its path and shares the rest, so an earlier copy stays as it was and
 // may be read concurrently.
-type Table[T any] struct{ version[T] }
+type Table[T any] struct{ *version[T] }
 
 // Index reads a table in one order.
-type Index[T any] interface {
-	Len() int
-	Has(id string) bool
-	Get(id string) (T, bool)
+type Index[T any] struct {
+	Len func() int
+	Has func(id string) bool
+	Get func(id string) (T, bool)
 	// Ref returns the row itself, which must not be changed, or nil.
-	Ref(id string) *T
-	All() iter.Seq[T]
+	Ref func(id string) *T
+	All func() iter.Seq[T]
 	// From returns the rows whose key is at least k.
-	From(k Key) iter.Seq[T]
+	From func(k Key) iter.Seq[T]
 	// After returns the rows whose ID is above id. The index must not have groups.
-	After(id string) iter.Seq[T]
+	After func(id string) iter.Seq[T]
 	// Under returns the rows of a group whose ID is above after.
-	Under(group, after string) iter.Seq[T]
+	Under func(group, after string) iter.Seq[T]
 }
 
-type version[T any] interface {
+type version[T any] struct {
 	Index[T]
 	// By returns a secondary index. It panics for one that the table does not have.
-	By(name string) Index[T]
+	By func(name string) Index[T]
 	// replace puts row, or nothing if it is nil, in the place of the row that has the ID of like.
-	replace(like, row *T) version[T]
-	fork(inPlace *bool) version[T]
+	replace func(like, row *T) *version[T]
+	fork    func(inPlace *bool) *version[T]
 }
 
 // Order defines a secondary index.
@@ -56,7 +56,7 @@ func New[T any](inPlace *bool, id func(*T) string, orders ...Order[T]) Table[T] 
 	for _, o := range orders {
 		t.others = append(t.others, newIndex(o))
 	}
-	return Table[T]{&t}
+	return Table[T]{t.newVersion()}
 }
 
 // Put adds the row, or replaces the one with its ID.

@@ -45,9 +45,8 @@ func TestTableIsAPersistentMap(t *testing.T) {
 		inPlace = false
 		tables, models = append(tables, rows), append(models, maps.Clone(model))
 	}
-	last, _ := rows.version.(*index[testRow])
-	if len(model) > 0 || last.root.size() > 0 {
-		t.Errorf("%d rows are left, under a root of %d", len(model), last.root.size())
+	if len(model) > 0 {
+		t.Errorf("%d rows are left", len(model))
 	}
 	for i, rows := range tables {
 		want := slices.SortedFunc(maps.Values(models[i]),
@@ -68,6 +67,21 @@ func TestTableIsAPersistentMap(t *testing.T) {
 		if got := slices.Collect(rows.By("group").Under("a", after)); !slices.Equal(got, want) {
 			t.Fatalf("copy %d has %v after %s, want %v", i, got, after, want)
 		}
+	}
+}
+
+func TestEmptiedIndexKeepsNoNodes(t *testing.T) {
+	x := newIndex(NewOrder("group", groupKey))
+	rows := make([]testRow, 4000)
+	for i := range rows {
+		rows[i] = testRow{fmt.Sprint(i), "a"}
+		x.update(nil, &rows[i], new(false))
+	}
+	for i := range rows {
+		x.update(&rows[i], nil, new(false))
+	}
+	if size := x.root.size(); size > 0 {
+		t.Errorf("the root still has %d children or rows", size)
 	}
 }
 

@@ -56,7 +56,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	sc := cellserver.DefaultConfig(o.name)
 	sc.Version, sc.Leader, sc.Tracer = p.settings.Version, p.settings.Leader, p.settings.Tracer
 	sc.Logger, sc.Leader.Level, sc.MasterKeys = p.logger.With("cell", o.name), o.level, o.keys
-	limitCell(&sc, p.settings.Limits)
+	p.settings.Limits.ApplyToCell(&sc)
 	sc.Leader.Capacity.MemoryBytes = p.memory.cell()
 	if o.localCallbacks {
 		guard := &sc.Links.Post.Guard

@@ -43,13 +43,13 @@ type gatewayOptions struct {
 }
 
 // newGateway constructs the process's gateway and starts writing its audit records.
-func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole, error) {
-	gc, err := gatewayConfig(p.settings.Limits.Gateway, p.admission, p.logger)
-	if err != nil {
-		return nil, err
+func newGateway(ctx context.Context, p *process, o gatewayOptions) (_ *gatewayRole, err error) {
+	gc := gateway.Config{
+		Rates: p.admission.rates, Refusals: p.admission.rejections, Log: p.logger,
+		Tenants: o.tenants, Accesses: gateway.NewAccesses(o.audit, p.logger),
+		Calls: o.calls, Tracer: p.settings.Tracer,
 	}
-	gc.Tenants, gc.Accesses = o.tenants, gateway.NewAccesses(o.audit, p.logger)
-	gc.Calls, gc.Tracer = o.calls, p.settings.Tracer
+	p.settings.Limits.ApplyToGateway(&gc)
 	r := &gatewayRole{router: o.router}
 	if r.server, err = gateway.New(gc, o.keys); err != nil {
 		return nil, err

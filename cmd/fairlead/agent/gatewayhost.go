@@ -51,7 +51,9 @@ func (n *node) newRouter() (r *router, err error) {
 	fc.Routes, fc.Changed, fc.Transport = r.watcher.Table, r.watcher.Changed, n.transports.to
 	fc.Dial, fc.Recheck = n.transports.dial, n.store.Recheck
 	fc.ParkMax, fc.Log = a.ParkMax, n.logger
-	limitForwarder(&fc, a.Limits.Gateway, n.admission)
+	fc.Decoder, fc.Rates = n.admission.decoder, n.admission.rates
+	fc.Refusals = n.admission.rejections
+	a.Limits.ApplyToForwarder(&fc)
 	r.forwarder, err = forward.New(fc)
 	return r, err
 }

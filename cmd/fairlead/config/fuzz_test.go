@@ -5,7 +5,8 @@ import (
 )
 
 func FuzzFile(f *testing.F) {
-	f.Add("agent:\n  join: [a, b]\n  limits: {memory: 1GiB}\n  console: &c {session-lifetime: 1h}\n")
+	f.Add("agent:\n  join: [a, b]\n  limits: {memory: 1GiB}\n  console: &c {session-lifetime: " +
+		"1h}\n")
 	f.Add("https://[::1]:7700/")
 	f.Fuzz(func(t *testing.T, text string) {
 		if walk, err := parseFile("fuzz.yaml", []byte(text)); (walk == nil) == (err == nil) {

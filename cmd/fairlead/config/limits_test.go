@@ -46,7 +46,8 @@ func TestSizeFormats(t *testing.T) {
 func TestNumberFormats(t *testing.T) {
 	isolate(t)
 	file := write(t, "x.yaml",
-		"dev:\n  limits:\n    backlog-jobs-max: 3_000_000\n    payload-bytes-max: 1MiB\n    backlog-bytes-max: 1073741824\n")
+		"dev:\n  limits:\n    backlog-jobs-max: 3_000_000\n    payload-bytes-max: 1MiB\n    "+
+			"backlog-bytes-max: 1073741824\n")
 	t.Setenv("FAIRLEAD_DEV_LIMITS_KEY_RECORDS_MAX", "4_000_000")
 	l, err := config.Load(nil, file)
 	if err != nil {
@@ -103,7 +104,8 @@ func TestRoleAcceptsOnlyItsLimits(t *testing.T) {
 	a.Role, a.Cell = "gateway", ""
 	faults := a.Validate()
 	if len(faults) != 1 ||
-		faults[0].String() != "agent.limits.payload-bytes-max is 1MiB, but the role gateway does not use it: leave it out, or use the role cell" {
+		faults[0].String() != "agent.limits.payload-bytes-max is 1MiB, but the role gateway does "+
+			"not use it: leave it out, or use the role cell" {
 		t.Errorf("a gateway says %v", faults)
 	}
 	for _, part := range reflect.ValueOf(agentconfig.DefaultLimits()).Fields() {

@@ -9,14 +9,12 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/go-viper/mapstructure/v2"
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
@@ -236,12 +234,12 @@ func (l *Loaded) readEnv(v *viper.Viper) []setting.Fault {
 // SectionVariables returns the environment variables that are set but name a section, and therefore
 // have no effect.
 func SectionVariables() []setting.Key {
-	keys, seen := schema(), map[string]bool{}
+	seen := map[string]bool{}
 	var sections []setting.Key
 	for _, k := range Keys() {
 		for i, r := range k.Path {
 			s := setting.Key{Path: k.Path[:i]}
-			if _, isKey := keys[s.Path]; r != '.' || isKey || seen[s.Path] {
+			if _, isKey := schema()[s.Path]; r != '.' || isKey || seen[s.Path] {
 				continue
 			}
 			seen[s.Path] = true
@@ -278,20 +276,7 @@ func textHook(from, to reflect.Type, data any) (any, error) {
 	if from.Kind() != reflect.String {
 		return data, nil
 	}
-	switch text := reflect.ValueOf(data).String(); {
-	case to == reflect.TypeFor[time.Duration]():
-		return cell.ParseDuration(text)
-	case to == reflect.TypeFor[setting.Size]():
-		return setting.ParseSize(text)
-	case to == reflect.TypeFor[setting.Secret]():
-		return strings.TrimSpace(text), nil // A secret that was read from a file ends with a newline.
-	case to.Kind() == reflect.Int, to.Kind() == reflect.Int64:
-		return cell.ParseCount(text)
-	case to.Kind() == reflect.Float64:
-		return cell.ParseDecimal(text)
-	default:
-		return data, nil
-	}
+	return setting.Parse(to, reflect.ValueOf(data).String())
 }
 
 // IsPolicy reports whether a file is a policy rather than a configuration, judging by its top-level

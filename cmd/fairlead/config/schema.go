@@ -14,9 +14,9 @@ import (
 )
 
 // Keys lists every key in the order of the structs.
-func Keys() []setting.Key {
-	return setting.KeysOf[Config]("")
-}
+func Keys() []setting.Key { return slices.Clone(keys()) }
+
+var keys = sync.OnceValue(func() []setting.Key { return setting.KeysOf[Config]("") })
 
 // schema returns the keys by path. It is built once, because every flag of every command looks up
 // its key at startup. Callers must not modify it.
@@ -33,19 +33,13 @@ var defaults = sync.OnceValue(func() reflect.Value { return reflect.ValueOf(Defa
 // DefaultOf returns the default value of a key, such as worker.slots. Callers must not modify it.
 func DefaultOf(key string) any { return defaults().FieldByIndex(schema()[key].Index).Interface() }
 
-// Setting is a key with its value.
-type Setting struct {
-	Key    string
-	Value  string // as written in a file, with secrets masked
-	Source string // empty for the default
-}
-
 // Settings lists every key with its value and its source.
-func (l *Loaded) Settings() []Setting {
-	var settings []Setting
+func (l *Loaded) Settings() []setting.Value {
+	var settings []setting.Value
+	values := reflect.ValueOf(l.Config)
 	for _, k := range Keys() {
-		settings = append(settings, Setting{
-			Key: k.Path, Value: setting.Text(reflect.ValueOf(l.Config).FieldByIndex(k.Index)),
+		settings = append(settings, setting.Value{
+			Key: k.Path, Value: setting.Text(values.FieldByIndex(k.Index)),
 			Source: l.sources[k.Path],
 		})
 	}

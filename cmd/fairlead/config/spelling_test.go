@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // The configuration follows the YAML rules of manifests: names are read as they are written, and
@@ -35,7 +36,7 @@ tracing: {sample-ratio: .2_5}
 		"worker.name":  "2030-01-31", "worker.group": "10", "dev.sample-tenant": "0042",
 		"dev.limits.request-rate": "77", "tracing.sample-ratio": "0.25",
 	} {
-		i := slices.IndexFunc(settings, func(s config.Setting) bool { return s.Key == key })
+		i := slices.IndexFunc(settings, func(s setting.Value) bool { return s.Key == key })
 		if got := settings[i].Value; got != want {
 			t.Errorf("%s is %q, want %q", key, got, want)
 		}

@@ -3,7 +3,6 @@ package agentconfig
 import (
 	"time"
 
-	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
@@ -11,29 +10,14 @@ import (
 type BulkLimits struct {
 	// BulkRate limits the jobs per second that all bulk operations in a cell change. Operations
 	// take turns. A lower rate disturbs other tenants less.
-	BulkRate int64 `mapstructure:"bulk-rate" role:"cell" range:"1..1000000"`
+	BulkRate int64 `mapstructure:"bulk-rate" role:"cell" range:"1..1000000" cell:"Bulk.Rate"`
 	// BulksRunningMax limits a tenant's running bulk operations. Further ones get 429.
-	BulksRunningMax int `mapstructure:"bulks-running-max" role:"cell" range:"1..100"`
+	BulksRunningMax int `mapstructure:"bulks-running-max" role:"cell" range:"1..100" cell:"Bulk.RunningMax"`
 	// BulksKeptMax limits the bulk operations listed for a tenant. The oldest finished one is
 	// dropped.
-	BulksKeptMax int `mapstructure:"bulks-kept-max" role:"cell"`
+	BulksKeptMax int `mapstructure:"bulks-kept-max" role:"cell" cell:"Bulk.KeptMax"`
 	// BulkRetention is how long a finished bulk operation stays listed.
-	BulkRetention time.Duration `mapstructure:"bulk-retention" role:"cell" range:"1m..30d"`
-}
-
-// DefaultBulkLimits returns the defaults.
-func DefaultBulkLimits() BulkLimits {
-	d := cellserver.DefaultBulkLimits()
-	return BulkLimits{
-		BulkRate: d.Rate, BulksRunningMax: d.RunningMax, BulksKeptMax: d.KeptMax, BulkRetention: d.Retention,
-	}
-}
-
-// Config converts validated limits to the cell's configuration.
-func (b BulkLimits) Config() cellserver.BulkLimits {
-	return cellserver.BulkLimits{
-		Rate: b.BulkRate, RunningMax: b.BulksRunningMax, KeptMax: b.BulksKeptMax, Retention: b.BulkRetention,
-	}
+	BulkRetention time.Duration `mapstructure:"bulk-retention" role:"cell" range:"1m..30d" cell:"Bulk.Retention"`
 }
 
 func (b BulkLimits) check(c *setting.Checker) {

@@ -6,8 +6,5 @@ import "github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 type DiskLimits struct {
 	// DiskFreeMin is the free disk space, beyond the log's own reserve, below which a cell rejects
 	// submissions with 503. It still accepts outcomes.
-	DiskFreeMin setting.Size `mapstructure:"disk-free-min" role:"cell" range:"0..1024TiB"`
+	DiskFreeMin setting.Size `mapstructure:"disk-free-min" role:"cell" range:"0..1024TiB" cell:"DiskFreeMin"`
 }
-
-// DefaultDiskLimits returns the defaults.
-func DefaultDiskLimits() DiskLimits { return DiskLimits{DiskFreeMin: 128 << 20} }

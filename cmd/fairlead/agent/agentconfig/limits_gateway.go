@@ -5,9 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
-	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	"github.com/fairlead/fairlead/dataplane/search"
 )
 
 // GatewayLimits limit the resources that requests can use. They apply to one process, because gateways
@@ -27,7 +25,7 @@ type GatewayLimits struct {
 	// RefusalRate limits the rejections per second that a gateway sends one tenant. Further ones
 	// are delayed by up to a second, which slows clients that retry immediately. 0 disables the
 	// delay.
-	RefusalRate int64 `mapstructure:"refusal-rate" role:"control,gateway"`
+	RefusalRate int64 `mapstructure:"refusal-rate" role:"control,gateway" gateway:"RefusalRate"`
 	// LightLatency is the average time that a cell may take for light tenants' submissions. While
 	// they take longer, the requests of tenants above light-rate are paused. Set it above the cell's
 	// usual commit latency.
@@ -39,54 +37,54 @@ type GatewayLimits struct {
 	LightRate setting.Size `mapstructure:"light-rate" role:"cell"`
 	// RequestsPerKeyMax limits the requests in flight for one tenant's API key, including long
 	// polls. Further ones get 429. Each takes about 20 KiB.
-	RequestsPerKeyMax int `mapstructure:"requests-per-key-max" role:"control,gateway" range:"1..1000000"`
+	RequestsPerKeyMax int `mapstructure:"requests-per-key-max" role:"control,gateway" range:"1..1000000" gateway:"RequestsPerKeyMax"`
 	// RequestsPerPlatformKeyMax limits the requests in flight for one platform key. Further ones
 	// get 429.
-	RequestsPerPlatformKeyMax int `mapstructure:"requests-per-platform-key-max" role:"control,gateway" range:"1..1000000"`
+	RequestsPerPlatformKeyMax int `mapstructure:"requests-per-platform-key-max" role:"control,gateway" range:"1..1000000" gateway:"RequestsPerPlatformKeyMax"`
 	// StreamCallsMax limits the open calls on one SDK stream, up to 10,000. The SDK sends further
 	// ones as plain requests. 0 disables streams.
-	StreamCallsMax int `mapstructure:"stream-calls-max" role:"control,gateway"`
+	StreamCallsMax int `mapstructure:"stream-calls-max" role:"control,gateway" gateway:"StreamCallsMax"`
 
 	// ConnectionsMax limits the open connections. Further ones get 503 and are closed.
-	ConnectionsMax int `mapstructure:"connections-max" role:"control,gateway" range:"1..1000000"`
+	ConnectionsMax int `mapstructure:"connections-max" role:"control,gateway" range:"1..1000000" gateway:"ConnectionsMax"`
 	// ConnectionsPerAddressMax limits the connections from one address, or its requests in flight
 	// behind a trusted proxy. Further ones get 429. The limit drops to a tenth while half of all
 	// connections are in use. Loopback is exempt.
-	ConnectionsPerAddressMax int `mapstructure:"connections-per-address-max" role:"control,gateway" range:"1..1000000"`
+	ConnectionsPerAddressMax int `mapstructure:"connections-per-address-max" role:"control,gateway" range:"1..1000000" gateway:"ConnectionsPerIPMax"`
 	// TrustedProxies lists the networks of load balancers, such as 10.0.0.0/8, whose
 	// X-Forwarded-For and Forwarded headers are trusted.
 	TrustedProxies []string `mapstructure:"trusted-proxies" role:"control,gateway"`
 	// BadKeysPerAddressRate limits the requests per second with an invalid API key from one
 	// address. Further responses are delayed by a second, and far above the limit they are 429.
 	// Valid keys are unaffected.
-	BadKeysPerAddressRate int `mapstructure:"bad-keys-per-address-rate" role:"control,gateway" range:"1..1000000"`
+	BadKeysPerAddressRate int `mapstructure:"bad-keys-per-address-rate" role:"control,gateway" range:"1..1000000" gateway:"BadKeysPerAddressRate"`
 
 	// InFlightPerCellMax limits the requests in flight to one cell. Further ones get 503.
-	InFlightPerCellMax int `mapstructure:"in-flight-per-cell-max" role:"control,gateway" range:"1..1000000"`
+	InFlightPerCellMax int `mapstructure:"in-flight-per-cell-max" role:"control,gateway" range:"1..1000000" forward:"InFlightPerCellMax"`
 	// InFlightPerTenantMax limits the requests in flight for one tenant. Further ones get 429.
-	InFlightPerTenantMax int `mapstructure:"in-flight-per-tenant-max" role:"control,gateway" range:"1..1000000"`
+	InFlightPerTenantMax int `mapstructure:"in-flight-per-tenant-max" role:"control,gateway" range:"1..1000000" forward:"InFlightPerTenantMax"`
 	// ParkedPerCellMax limits the requests that wait for a cell to elect a leader. Further ones get
 	// 503.
-	ParkedPerCellMax int `mapstructure:"parked-per-cell-max" role:"control,gateway" range:"1..1000000"`
+	ParkedPerCellMax int `mapstructure:"parked-per-cell-max" role:"control,gateway" range:"1..1000000" forward:"ParkedPerCellMax"`
 	// BufferedBytesPerCellMax limits the request bodies buffered for one cell. Further requests get
 	// 503, or 429 for a tenant that holds a quarter of the limit.
-	BufferedBytesPerCellMax setting.Size `mapstructure:"buffered-bytes-per-cell-max" role:"control,gateway"`
+	BufferedBytesPerCellMax setting.Size `mapstructure:"buffered-bytes-per-cell-max" role:"control,gateway" forward:"BytesPerCellMax"`
 	// CellStreamBytesMax limits the open calls on a gateway's stream to one cell, up to 256 MiB. A
 	// call counts as its size plus 1 KiB. Further calls are sent as separate HTTP requests, which
 	// cost more CPU. 0 disables these streams.
-	CellStreamBytesMax setting.Size `mapstructure:"cell-stream-bytes-max" role:"control,gateway"`
+	CellStreamBytesMax setting.Size `mapstructure:"cell-stream-bytes-max" role:"control,gateway" forward:"Stream.BytesMax"`
 	// CellStreamTenantBytesMax is the same limit for one tenant. Platform workers together may use
 	// a quarter of the stream. Neither may hold more of it than they leave free.
-	CellStreamTenantBytesMax setting.Size `mapstructure:"cell-stream-tenant-bytes-max" role:"control,gateway"`
+	CellStreamTenantBytesMax setting.Size `mapstructure:"cell-stream-tenant-bytes-max" role:"control,gateway" forward:"Stream.TenantBytesMax"`
 	// CellStreamBodyBytesMax limits the body of a call on such a stream. A larger one is sent as a
 	// separate HTTP request.
-	CellStreamBodyBytesMax setting.Size `mapstructure:"cell-stream-body-bytes-max" role:"control,gateway"`
+	CellStreamBodyBytesMax setting.Size `mapstructure:"cell-stream-body-bytes-max" role:"control,gateway" forward:"Stream.BodyBytesMax"`
 	// WaitingRequestsMax limits the requests held while their tenants switch cells. One tenant can
 	// use an eighth. Further ones get 503.
-	WaitingRequestsMax int `mapstructure:"waiting-requests-max" role:"control,gateway"`
+	WaitingRequestsMax int `mapstructure:"waiting-requests-max" role:"control,gateway" forward:"WaitingMax"`
 	// WaitingBytesMax limits the bodies of requests held while their tenants switch cells. One
 	// tenant can use a quarter. Further requests get 503.
-	WaitingBytesMax setting.Size `mapstructure:"waiting-bytes-max" role:"control,gateway"`
+	WaitingBytesMax setting.Size `mapstructure:"waiting-bytes-max" role:"control,gateway" forward:"WaitingBytesMax"`
 
 	// SearchCellTimeout limits one call to a cell during a cross-tenant search or bulk operation.
 	// The response names a cell that takes longer, and has the other cells' results.
@@ -106,28 +104,6 @@ const (
 	remedyCount   = "give a number in that range"
 	remedyNetwork = "give a network such as 10.0.0.0/8, or an address"
 )
-
-// DefaultGatewayLimits returns the gateway's defaults.
-func DefaultGatewayLimits() GatewayLimits {
-	g, f := gateway.DefaultConfig(), forward.DefaultConfig()
-	return GatewayLimits{
-		RequestRate: gateway.RequestRateDefault, RequestBurst: gateway.RequestBurstDefault,
-		RefusalRate:       g.RefusalRate,
-		LightLatency:      gateway.LightLatencyDefault,
-		StreamCallsMax:    g.StreamCallsMax,
-		RequestsPerKeyMax: g.RequestsPerKeyMax, RequestsPerPlatformKeyMax: g.RequestsPerPlatformKeyMax,
-		ConnectionsMax: g.ConnectionsMax, ConnectionsPerAddressMax: g.ConnectionsPerIPMax,
-		BadKeysPerAddressRate: g.BadKeysPerAddressRate,
-		InFlightPerCellMax:    f.InFlightPerCellMax, InFlightPerTenantMax: f.InFlightPerTenantMax,
-		ParkedPerCellMax:         f.ParkedPerCellMax,
-		BufferedBytesPerCellMax:  setting.Size(f.BytesPerCellMax),
-		CellStreamBytesMax:       setting.Size(f.Stream.BytesMax),
-		CellStreamTenantBytesMax: setting.Size(f.Stream.TenantBytesMax),
-		CellStreamBodyBytesMax:   setting.Size(f.Stream.BodyBytesMax),
-		WaitingRequestsMax:       f.WaitingMax, WaitingBytesMax: setting.Size(f.WaitingBytesMax),
-		SearchCellTimeout: search.CellTimeoutDefault, SearchTimeMax: search.TimeMaxDefault,
-	}
-}
 
 func (d GatewayLimits) check(c *setting.Checker) {
 	if d.DecodingBytesMax != 0 {

@@ -21,11 +21,3 @@ type RecorderLimits struct {
 	// the current one ends.
 	CostRetention time.Duration `mapstructure:"cost-retention" role:"cell" range:"1h..400d"`
 }
-
-// DefaultRecorderLimits returns the defaults.
-func DefaultRecorderLimits() RecorderLimits {
-	return RecorderLimits{
-		RecorderBytesMax: 256 << 20, RecorderRetention: 24 * time.Hour,
-		CostBytesMax: 1 << 30, CostRetention: 62 * 24 * time.Hour,
-	}
-}

@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -70,15 +69,13 @@ func (c *Checker) Ranges(section, defaults any) {
 		}
 		limits, allowsZero := strings.CutPrefix(k.Range, "0,")
 		lowest, highest, _ := strings.Cut(limits, "..")
-		noun, parse := k.numberKind()
-		low, badLow := parse(lowest)
-		high, badHigh := parse(highest)
-		if err := cmp.Or(badLow, badHigh); err != nil {
-			panic("setting: the range of " + k.Path + ": " + err.Error())
-		}
 		v := values.FieldByIndex(k.Index)
-		if n := v.Int(); low <= n && n <= high || n == 0 && allowsZero {
+		if n := v.Int(); k.bound(lowest) <= n && n <= k.bound(highest) || n == 0 && allowsZero {
 			continue
+		}
+		noun := "number"
+		if k.Type.PkgPath() != "" { // a Duration or a Size
+			noun = strings.ToLower(k.Type.Name())
 		}
 		remedy := "give a " + noun + " in that range"
 		if d := usual.FieldByIndex(k.Index); !d.IsZero() {
@@ -91,17 +88,11 @@ func (c *Checker) Ranges(section, defaults any) {
 	}
 }
 
-// numberKind returns the name and the parser of a numeric key's type.
-func (k Key) numberKind() (noun string, parse func(string) (int64, error)) {
-	switch k.Type {
-	case reflect.TypeFor[time.Duration]():
-		return "duration", func(text string) (int64, error) {
-			d, err := cell.ParseDuration(text)
-			return int64(d), err
-		}
-	case reflect.TypeFor[Size]():
-		return "size", cell.ParseBytes
-	default:
-		return "number", cell.ParseCount
+// bound parses one end of the key's range tag.
+func (k Key) bound(text string) int64 {
+	value, err := Parse(k.Type, text)
+	if err != nil {
+		panic("setting: the range of " + k.Path + ": " + err.Error())
 	}
+	return reflect.ValueOf(value).Int()
 }

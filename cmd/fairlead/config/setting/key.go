@@ -27,8 +27,10 @@ type Key struct {
 
 // Env returns the name of the key's environment variable.
 func (k Key) Env() string {
-	return EnvPrefix + "_" + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(k.Path))
+	return EnvPrefix + "_" + strings.ToUpper(underscores.Replace(k.Path))
 }
+
+var underscores = strings.NewReplacer(".", "_", "-", "_")
 
 // KeysOf lists the keys of a configuration struct in order, each with the prefix.
 func KeysOf[T any](prefix string) []Key {
@@ -72,29 +74,44 @@ func (k Key) CheckText(s string) string {
 	if !utf8.ValidString(s) {
 		return "is not UTF-8"
 	}
-	var err error
-	switch {
-	case k.Type == reflect.TypeFor[time.Duration]():
-		_, err = cell.ParseDuration(s)
-		if err != nil {
-			return "is " + err.Error()
-		}
-	case k.Type == reflect.TypeFor[Size]():
-		if _, err = ParseSize(s); err != nil {
-			return "is " + err.Error()
-		}
-	case k.Type.Kind() == reflect.Int, k.Type.Kind() == reflect.Int64:
-		if _, err = cell.ParseCount(s); err != nil {
-			return fmt.Sprintf("is %.40q, not a whole number such as 2000000 or 2_000_000", s)
-		}
-	case k.Type.Kind() == reflect.Float64:
-		if _, err = cell.ParseDecimal(s); err != nil {
-			return fmt.Sprintf("is %.40q, not a number such as 0.25", s)
-		}
-	case k.Type.Kind() == reflect.Bool:
-		if _, err = strconv.ParseBool(s); err != nil {
-			return fmt.Sprintf("is %.40q, not true or false", s)
-		}
+	if _, err := Parse(k.Type, s); err != nil {
+		return "is " + err.Error()
 	}
 	return ""
+}
+
+// Parse reads a value for a key of type t, from a file, a variable, a flag or a range tag. It
+// returns strings and lists unchanged.
+func Parse(t reflect.Type, s string) (value any, err error) {
+	var want string
+	switch reflect.Zero(t).Interface().(type) {
+	case time.Duration:
+		return cell.ParseDuration(s)
+	case Size:
+		return ParseSize(s)
+	case Secret:
+		return strings.TrimSpace(s), nil // a secret that was read from a file ends with a newline
+	case int, int64:
+		value, err = cell.ParseCount(s)
+		want = "a whole number such as 2000000 or 2_000_000"
+	case float64:
+		value, err = cell.ParseDecimal(s)
+		want = "a number such as 0.25"
+	case bool:
+		value, err = strconv.ParseBool(s)
+		want = "true or false"
+	default:
+		return s, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%.40q, not %s", s, want)
+	}
+	return value, nil
+}
+
+// Value is the effective value of a key.
+type Value struct {
+	Key    string
+	Value  string // as written in a file, with secrets masked
+	Source string // empty for the default
 }

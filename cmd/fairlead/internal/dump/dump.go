@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -41,7 +41,7 @@ type Process struct {
 }
 
 // New returns a Process that reports the given section of the settings.
-func New(version, section string, settings []config.Setting) *Process {
+func New(version, section string, settings []setting.Value) *Process {
 	text := fmt.Appendf(nil, "# fairlead %s, %s, %s/%s, %d processors, started at %s\n",
 		version, runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(),
 		time.Now().UTC().Format(time.RFC3339))

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 func TestADumpHasTheLatestLinesAndNoSecret(t *testing.T) {
-	p := New("1", "agent", []config.Setting{
+	p := New("1", "agent", []setting.Value{
 		{
 			Key:   "tracing.endpoint",
 			Value: "https://me:hush@traces.example/v1?key=hush", Source: "env",

@@ -279,7 +279,9 @@ func TestWaitsAreBounded(t *testing.T) {
 	f.cluster.cells[0].Load.Jobs = 1e9
 	a, _, talk := fakeApp("")
 	args := []string{"cell", "drain", "cell-a", "--wait", "--interval", "10ms"}
-	if code := a.execute(t.Context(), append(args, "--timeout", "50ms")); code != failure.TimedOut || !strings.Contains(talk.String(), "keep waiting with: fairlead cell drain") {
+	if code := a.execute(t.Context(),
+		append(args, "--timeout", "50ms")); code != failure.TimedOut ||
+		!strings.Contains(talk.String(), "keep waiting with: fairlead cell drain") {
 		t.Errorf("exit code %d: %s", code, talk)
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())

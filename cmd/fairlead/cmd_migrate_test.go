@@ -43,12 +43,14 @@ func TestMigrationIsDrawn(t *testing.T) {
 	}
 	for _, want := range []string{
 		"acme: cell-a -> cell-b, seeding\n",
-		"  copy               ████████████░░░░░░░░░░░░  50 %  10000 of 20000 jobs, 17MiB, 8MiB/s, 4.0s left\n",
+		"  copy               ████████████░░░░░░░░░░░░  50 %  10000 of 20000 jobs, 17MiB, " +
+			"8MiB/s, 4.0s left\n",
 		"\x1b[9A\r\x1b[J",
 		"  switch batch       ██████░░░░░░░░░░░░░░░░░░  25 %  fenced\n",
 		"  switch interactive ████████████████████████ 100 %  served by cell-b, paused for 38ms\n",
 		"  release            ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  can be reversed",
-		"Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse --tenant acme",
+		"Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse " +
+			"--tenant acme",
 	} {
 		if !strings.Contains(talk.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, talk)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 )
 
 func eachCommand(cmd *cobra.Command, visit func(*cobra.Command)) {
@@ -56,22 +58,12 @@ func TestWrappedExampleKeepsQuotes(t *testing.T) {
 	}
 }
 
-// A section names only commands and flags that exist, and no section of flags is long.
+// The common flags of every command exist, and no section of flags is long.
 func TestHelpGroups(t *testing.T) {
-	const sectionRowsMax = 16
-	root := newApp().rootCommand()
-	for _, g := range commandGroups() {
-		for name := range strings.FieldsSeq(g.names) {
-			if cmd, _, _ := root.Find([]string{name}); cmd == root {
-				t.Errorf("%s: there is no command %s", g.title, name)
-			}
-		}
-	}
 	exists := map[string]bool{}
-	eachCommand(root, func(cmd *cobra.Command) {
-		common := helpGroup{names: commonFlags(commandName(cmd))}
-		for _, g := range append(flagGroups(commandName(cmd)), common) {
-			for name := range strings.FieldsSeq(g.names) {
+	eachCommand(newApp().rootCommand(), func(cmd *cobra.Command) {
+		for _, section := range cli.Sections(cmd, cli.FlagSections) {
+			for _, name := range section.Names {
 				exists[name] = exists[name] || cmd.Flag(name) != nil
 			}
 		}

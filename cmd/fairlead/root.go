@@ -67,18 +67,39 @@ rejected, 5 wait timed out, 6 not found, 7 permission denied, 130 interrupted.`,
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	a.connectionFlags(root)
 	a.versionFlag(root)
-	jobcmd.AddCommands(a.App, root)
-	tenantcmd.AddCommands(a.App, root)
-	clustercmd.AddCommands(a.App, root)
-	// These two groups also add subcommands to tenant, plan and cell, so they come later.
-	statuscmd.AddCommands(a.App, root)
-	simcmd.AddCommands(a.App, root)
-	runcmd.AddCommands(a.App, root, a.AgentHooks, a.executeNested)
+	addCommands(a.App, root, a.AgentHooks)
+	root.AddCommand(runcmd.DemoProcesses(a.App, a.executeNested)...)
 	root.AddCommand(a.versionCommand())
 	addAliases(root)
 	root.SetHelpCommand(a.helpCommand())
 	completionCommand(root)
 	return root
+}
+
+// addCommands adds the top-level commands in the order of the help, with the most used first.
+func addCommands(a *cli.App, root *cobra.Command, hooks runcmd.AgentHooks) {
+	cli.AddCommands(root, "Everyday commands",
+		runcmd.DevCommand(a), jobcmd.JobCommand(a), runcmd.WorkerCommand(a),
+		tenantcmd.TenantCommand(a), tenantcmd.KeyCommand(a), statuscmd.StatusCommand(a))
+	cli.AddCommands(root, "Run jobs",
+		jobcmd.ScheduleCommand(a), jobcmd.BatchCommand(a), jobcmd.BulkCommand(a),
+		tenantcmd.OperationCommand(a), runcmd.OutboxCommand(a))
+	cli.AddCommands(root, "Manage tenants",
+		tenantcmd.PlanCommand(a), tenantcmd.OrganizationCommand(a), tenantcmd.BudgetCommand(a),
+		tenantcmd.QuotaCommand(a), jobcmd.UsageCommand(a), statuscmd.CostCommand(a),
+		tenantcmd.ApplyCommand(a))
+	cli.AddCommands(root, "Monitor and troubleshoot",
+		statuscmd.TopCommand(a), statuscmd.ProblemCommand(a), statuscmd.IncidentCommand(a),
+		tenantcmd.SLOCommand(a), statuscmd.ConsoleCommand(a), tenantcmd.AuditCommand(a),
+		statuscmd.HealthCommand(a), statuscmd.DebugCommand(a))
+	cli.AddCommands(root, "Operate a cluster",
+		runcmd.ServerCommand(a), runcmd.AgentCommand(a, hooks), clustercmd.ClusterCommand(a),
+		clustercmd.CellCommand(a), clustercmd.PlacementCommand(a), clustercmd.MigrateCommand(a),
+		clustercmd.BackupCommand(a), clustercmd.TLSCommand(a), runcmd.ConfigCommand(a))
+	cli.AddCommands(root, "Explore and simulate",
+		runcmd.DemoCommand(a), simcmd.SimCommand(a))
+	statuscmd.AddSubcommands(a, root)
+	simcmd.AddSubcommands(a, root)
 }
 
 // completionCommand adds cobra's completion command and makes it reject unknown shells.

@@ -61,7 +61,8 @@ func TestFileEncodings(t *testing.T) {
 			},
 		},
 		"scenario": {
-			"policy:\n  quantum: 3000\nworkers: [{slots: 1}]\ncohorts: [{name: a, arrivals: {at: 0s}, service: 1ms}]\n",
+			"policy:\n  quantum: 3000\nworkers: [{slots: 1}]\ncohorts: [{name: a, arrivals: {at: " +
+				"0s}, service: 1ms}]\n",
 			func(path string) (any, error) {
 				return simcmd.ScenarioFile(simcmd.SimRunCommand(newApp().App), path,
 					&simcmd.SimInput{})

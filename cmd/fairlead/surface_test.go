@@ -82,7 +82,8 @@ func TestSurfaceStays(t *testing.T) {
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		if !slices.Contains(now, line) && !slices.Contains(now, resolveAliases(root, line)) {
-			t.Errorf("%q is gone, and users of the last release may have it in their scripts: keep it, deprecated",
+			t.Errorf("%q is gone, and users of the last release may have it in their scripts: "+
+				"keep it, deprecated",
 				line)
 		}
 	}

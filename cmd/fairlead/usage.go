@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
@@ -24,6 +25,8 @@ const (
 	// starts on its own line.
 	descriptionWidthMin = 32
 	descriptionIndent   = 10
+	// sectionRowsMax is the longest list of flags that is shown without sections.
+	sectionRowsMax = 16
 )
 
 // helpWidth returns the column at which help wraps: COLUMNS, or else the terminal's width.
@@ -91,11 +94,13 @@ type helpSection struct {
 
 // sections distributes rows over groups, in the groups' order. The last section, titled rest, has
 // the rows that no group names.
-func sections(groups []helpGroup, rest string, names []string, rows []output.Pair) []helpSection {
+func sections(
+	groups []cli.HelpSection, rest string, names []string, rows []output.Pair,
+) []helpSection {
 	var all []helpSection
 	for _, g := range groups {
-		s := helpSection{title: g.title}
-		for name := range strings.FieldsSeq(g.names) {
+		s := helpSection{title: g.Title}
+		for _, name := range g.Names {
 			if i := slices.Index(names, name); i >= 0 {
 				s.names, s.rows = append(s.names, name), append(s.rows, rows[i])
 				names, rows = slices.Delete(names, i, i+1), slices.Delete(rows, i, i+1)
@@ -118,7 +123,7 @@ func commandSections(cmd *cobra.Command) []helpSection {
 	if cmd.HasParent() {
 		return sections(nil, "Commands", names, rows)
 	}
-	return sections(commandGroups(), "Other commands", names, rows)
+	return sections(cli.Sections(cmd, cli.CommandSections), "Other commands", names, rows)
 }
 
 func flagSections(cmd *cobra.Command) []helpSection {
@@ -135,24 +140,20 @@ func flagSections(cmd *cobra.Command) []helpSection {
 			names, rows = append(names, f.Name), append(rows, flagRow(f))
 		}
 	})
-	groups := flagGroups(commandName(cmd))
-	if common := commonFlags(commandName(cmd)); common != "" {
-		groups = slices.Insert(groups, 0, helpGroup{"Common flags", common})
-	}
 	switch {
 	case !cmd.HasParent():
 		return sections(nil, "Global flags", names, rows)
-	case groups == nil:
+	case len(names) <= sectionRowsMax:
 		return sections(nil, "Flags", names, rows)
 	default:
-		return sections(groups, "Other flags", names, rows)
+		return sections(cli.Sections(cmd, cli.FlagSections), "Other flags", names, rows)
 	}
 }
 
 // briefFlagSections is flagSections with one row for each section after the common flags.
 func briefFlagSections(cmd *cobra.Command) []helpSection {
 	all := flagSections(cmd)
-	if commonFlags(commandName(cmd)) == "" {
+	if all[0].title != cli.CommonFlags {
 		return all
 	}
 	more := helpSection{title: `More flags (see "` + display.Command("help "+commandName(cmd)) + `")`}

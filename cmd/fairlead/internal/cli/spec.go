@@ -30,6 +30,9 @@ type Spec struct {
 
 	// Flags adds the other flags. It is optional.
 	Flags func(*cobra.Command)
+	// Common names the flags that --help describes if there are too many to read. It then only
+	// names the others, and the help command describes all.
+	Common string
 
 	// Check validates the input before connecting, so that bad input is a usage error even if the
 	// server is down. It is optional.
@@ -87,12 +90,10 @@ func (a *App) Command(spec Spec) *cobra.Command {
 	if cmd.Args == nil {
 		cmd.Args = argumentsOf(spec.Use)
 	}
-	if spec.DryRun != "" {
-		cmd.Flags().BoolVar(&a.DryRun, "dry-run", false, spec.DryRun)
+	if spec.Common != "" {
+		addSection(cmd, FlagSections, CommonFlags, strings.Fields(spec.Common))
 	}
-	if spec.Yes {
-		cmd.Flags().BoolVar(&a.Yes, "yes", false, "do not ask for confirmation")
-	}
+	a.ConfirmationFlags(cmd, spec.DryRun, spec.Yes)
 	if spec.Cell != "" {
 		CellFlag(cmd, &a.Cell, spec.Cell)
 	}
@@ -103,6 +104,16 @@ func (a *App) Command(spec Spec) *cobra.Command {
 		cmd.Flags().IntVar(&a.Limit, "limit", 0, "list at most this `number` of items; 0 lists all")
 	}
 	return cmd
+}
+
+// ConfirmationFlags adds the flags of [Spec.DryRun] and [Spec.Yes].
+func (a *App) ConfirmationFlags(cmd *cobra.Command, dryRun string, yes bool) {
+	if dryRun != "" {
+		cmd.Flags().BoolVar(&a.DryRun, "dry-run", false, dryRun)
+	}
+	if yes {
+		cmd.Flags().BoolVar(&a.Yes, "yes", false, "do not ask for confirmation")
+	}
 }
 
 func argumentsOf(use string) cobra.PositionalArgs {

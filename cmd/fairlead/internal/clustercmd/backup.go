@@ -16,7 +16,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func backupCommand(a *cli.App) *cobra.Command {
+// BackupCommand returns fairlead backup.
+func BackupCommand(a *cli.App) *cobra.Command {
 	return cli.Group("backup", "Back up and restore a server or a cluster",
 		`A backup holds the control plane and every cell, with a manifest of their checksums. A
 server that is started with --backup-target takes one every 15 minutes.

@@ -20,7 +20,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func cellCommand(a *cli.App) *cobra.Command {
+// CellCommand returns fairlead cell.
+func CellCommand(a *cli.App) *cobra.Command {
 	return cli.Group("cell", "Create, drain and remove cells",
 		`A cell is a self-contained unit of limited size that stores and schedules the jobs of its
 tenants. It keeps running them if the rest of the cluster fails.

@@ -20,7 +20,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func clusterCommand(a *cli.App) *cobra.Command {
+// ClusterCommand returns fairlead cluster.
+func ClusterCommand(a *cli.App) *cobra.Command {
 	return cli.Group("cluster", "Set up, back up and upgrade a cluster",
 		`A cluster consists of agents: control agents form the control plane, cell agents store
 jobs, and gateways accept connections. "prepare" and "bootstrap" create a cluster. Commands for

@@ -18,7 +18,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func migrateCommand(a *cli.App) *cobra.Command {
+// MigrateCommand returns fairlead migrate.
+func MigrateCommand(a *cli.App) *cobra.Command {
 	return cli.Group("migrate", "Move a tenant to another cell without downtime",
 		`A migration moves a tenant to another cell, with its waiting, delayed and running jobs,
 its idempotency keys and its scheduling balances. Applications and workers keep their address and

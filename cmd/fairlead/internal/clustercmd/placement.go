@@ -17,7 +17,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func placementCommand(a *cli.App) *cobra.Command {
+// PlacementCommand returns fairlead placement.
+func PlacementCommand(a *cli.App) *cobra.Command {
 	return cli.Group("placement", "Inspect and rebalance the placement of tenants in cells",
 		`Placement assigns each tenant to a cell, based on its measured usage, its reservations
 and its placement rules. These commands show past decisions and plan new ones, and "apply" carries

@@ -20,7 +20,8 @@ import (
 	"github.com/fairlead/fairlead/control/identity"
 )
 
-func tlsCommand(a *cli.App) *cobra.Command {
+// TLSCommand returns fairlead tls.
+func TLSCommand(a *cli.App) *cobra.Command {
 	return cli.Group("tls", "Create TLS certificates for agents",
 		`Agents authenticate each other with TLS 1.3. Each agent's certificate names its cluster,
 role, name and cell. These commands need no server.

@@ -165,7 +165,8 @@ func TestClusterFrameFits(t *testing.T) {
 // TestEventsAreWhole: what does not fit into a row goes on in the next, and rows are no wider than
 // the terminal.
 func TestEventsAreWhole(t *testing.T) {
-	const said = "placement (watch): the tenant whale has had at least 20 % of the load of pool for 3 consecutive hours (the whale threshold is 6) (hours of 3s each)"
+	const said = "placement (watch): the tenant whale has had at least 20 % of the load of pool " +
+		"for 3 consecutive hours (the whale threshold is 6) (hours of 3s each)"
 	for _, width := range []int{40, 80, 200} {
 		rows := lastRows([]string{"  1.0 s  one", " 20.0 s  " + said}, width)
 		if len(rows) < 2 || rows[0] != "  1.0 s  one" {

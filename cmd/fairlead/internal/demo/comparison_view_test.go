@@ -75,7 +75,8 @@ func TestTrack(t *testing.T) {
 		var worst time.Duration
 		for range rapid.IntRange(0, 60).Draw(t, "steps") {
 			n := rapid.IntRange(-1, len(w.jobs)).Draw(t, "job")
-			at := zero.Add(time.Duration(rapid.Int64Range(0, 1000).Draw(t, "at")) * time.Millisecond)
+			at := zero.Add(time.Duration(rapid.Int64Range(0, 1000).Draw(t,
+				"at")) * time.Millisecond)
 			switch {
 			case n < 0 || n == len(w.jobs):
 				b.record(jobEvent{N: n, StartUS: 1}) // not one of ours

@@ -17,7 +17,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func batchCommand(a *cli.App) *cobra.Command {
+// BatchCommand returns fairlead batch.
+func BatchCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("batch", "Track a group of jobs and act when all have finished",
 		`A job batch tracks a group of jobs of one tenant and one class. Create the batch, submit
 jobs with --batch, and close it. The batch is done when it is closed and all of its jobs have

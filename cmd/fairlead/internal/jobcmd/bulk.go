@@ -28,7 +28,8 @@ const (
 	bulkOutageMax = 2 * time.Minute
 )
 
-func bulkCommand(a *cli.App) *cobra.Command {
+// BulkCommand returns fairlead bulk.
+func BulkCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("bulk", "Monitor and stop bulk operations",
 		`A bulk operation cancels, retries, deletes or reprioritizes many jobs. You start one by
 passing --all to the "fairlead job" command of that name. It is stored in the tenant's cell and

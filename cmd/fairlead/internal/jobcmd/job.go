@@ -13,7 +13,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func jobCommand(a *cli.App) *cobra.Command {
+// JobCommand returns fairlead job.
+func JobCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("job", "Submit, inspect and manage jobs",
 		`A job is a durable unit of work that belongs to one tenant. These commands act for the
 API key's own tenant, or for the tenant in --tenant.

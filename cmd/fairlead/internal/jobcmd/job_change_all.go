@@ -40,7 +40,6 @@ func storedFlags() []string { return append(searchFlags(), "rate", "detach") }
 // command returns a command that applies an action to all matching jobs or, without --all, calls
 // spec.Run. That is nil for a command that takes no job ids.
 func (f *bulkFlags) command(a *cli.App, action pb.BulkAction, spec cli.Spec) *cobra.Command {
-	spec.DryRun, spec.Yes = "with --all, count the jobs without changing them", true
 	spec.Args = func(cmd *cobra.Command, args []string) error {
 		return f.checkSelection(cmd, args, spec.Run != nil)
 	}
@@ -56,11 +55,14 @@ func (f *bulkFlags) command(a *cli.App, action pb.BulkAction, spec cli.Spec) *co
 	}
 	f.add(cmd, states)
 	flags := cmd.Flags()
-	flags.BoolVar(&f.all, "all", false, "select all jobs that match the filters")
-	flags.BoolVar(&f.detach, "detach", false,
-		"with --all, start the operation and do not wait for it")
-	flags.Int64Var(&f.rate, "rate", 0,
-		"with --all, change at most this many `jobs` per second; 0 uses the cell's limit")
+	cli.AddFlags(cmd, "Bulk operation flags", func() {
+		flags.BoolVar(&f.all, "all", false, "select all jobs that match the filters")
+		a.ConfirmationFlags(cmd, "with --all, count the jobs without changing them", true)
+		flags.BoolVar(&f.detach, "detach", false,
+			"with --all, start the operation and do not wait for it")
+		flags.Int64Var(&f.rate, "rate", 0,
+			"with --all, change at most this many `jobs` per second; 0 uses the cell's limit")
+	})
 	return cmd
 }
 

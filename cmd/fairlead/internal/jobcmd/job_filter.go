@@ -52,25 +52,31 @@ func (f *filterFlags) add(cmd *cobra.Command, states []string) {
 	f.older, f.newer = cli.NewDuration(0), cli.NewDuration(0)
 	f.labels.Example = "--label batch=7"
 	flags := cmd.Flags()
-	flags.Var(f.states, "state",
-		"only jobs in these states, repeatable or comma-separated: "+strings.Join(states, ", "))
-	flags.StringVar(&f.operation, "operation", "", "only jobs of this `operation`")
-	flags.Var(f.class, "class", "only jobs of this class: "+strings.Join(config.ClassNames(), ", "))
-	flags.Var(&f.labels, "label", "only jobs with this label; repeatable")
-	flags.Var(f.older, "older-than", "only jobs submitted longer ago than this, such as 2h")
-	flags.Var(f.newer, "newer-than", "only jobs submitted within this duration, such as 10m")
-	flags.StringVar(&f.errorText, "error", "",
-		"only jobs whose last error contains this `text`, ignoring case")
-	flags.StringVar(&f.errorGroup, "error-group", "",
-		"only jobs in this error `group`, as shown by fairlead job failures")
-	flags.StringVar(&f.idPart, "id", "", "only jobs whose id starts or ends with these `digits`")
-	flags.StringVar(&f.key, "idempotency-key", "", "only jobs with this idempotency `key`")
-	f.tenantScope.add(cmd, "select the jobs of every tenant (operators only)")
-	const when = " this `time`, date or duration ago"
-	flags.Var(&f.submittedAfter, "submitted-after", "only jobs submitted since"+when)
-	flags.Var(&f.submittedBefore, "submitted-before", "only jobs submitted before"+when)
-	flags.Var(&f.endedAfter, "ended-after", "only jobs that finished since"+when)
-	flags.Var(&f.endedBefore, "ended-before", "only jobs that finished before"+when)
+	cli.AddFlags(cmd, "Filter flags", func() {
+		flags.Var(f.states, "state",
+			"only jobs in these states, repeatable or comma-separated: "+strings.Join(states, ", "))
+		flags.StringVar(&f.operation, "operation", "", "only jobs of this `operation`")
+		flags.Var(f.class, "class",
+			"only jobs of this class: "+strings.Join(config.ClassNames(), ", "))
+		flags.Var(&f.labels, "label", "only jobs with this label; repeatable")
+		flags.StringVar(&f.errorText, "error", "",
+			"only jobs whose last error contains this `text`, ignoring case")
+		flags.StringVar(&f.errorGroup, "error-group", "",
+			"only jobs in this error `group`, as shown by fairlead job failures")
+		flags.StringVar(&f.idPart, "id", "",
+			"only jobs whose id starts or ends with these `digits`")
+		flags.StringVar(&f.key, "idempotency-key", "", "only jobs with this idempotency `key`")
+		f.tenantScope.add(cmd, "select the jobs of every tenant (operators only)")
+	})
+	cli.AddFlags(cmd, "Time filter flags", func() {
+		const when = " this `time`, date or duration ago"
+		flags.Var(&f.submittedAfter, "submitted-after", "only jobs submitted since"+when)
+		flags.Var(&f.submittedBefore, "submitted-before", "only jobs submitted before"+when)
+		flags.Var(&f.endedAfter, "ended-after", "only jobs that finished since"+when)
+		flags.Var(&f.endedBefore, "ended-before", "only jobs that finished before"+when)
+		flags.Var(f.newer, "newer-than", "only jobs submitted within this duration, such as 10m")
+		flags.Var(f.older, "older-than", "only jobs submitted longer ago than this, such as 2h")
+	})
 }
 
 func (f *filterFlags) check(cmd *cobra.Command, _ []string) error {

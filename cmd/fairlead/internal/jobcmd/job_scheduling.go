@@ -27,18 +27,18 @@ func (f *schedulingFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.Int32Var(&f.priority, "priority", 0,
 		"head start in `seconds` among the tenant's own jobs, from -86400 to 86400")
-	flags.BoolVar(&f.preemptible, "preemptible", false,
-		"allow the job to be stopped and rerun when the other class reclaims a lent slot")
+	f.rank = cli.NewEnum("", cli.RankNames())
+	flags.Var(f.rank, "rank",
+		"shedding priority: critical, interactive, batch or test; an overloaded cell sheds test "+
+			"first (default: the job's class)")
 	flags.Var(&f.keys, "concurrency-key",
 		"run at most max of the tenant's jobs with this key at once, as `key=max`; repeat for up to 4")
 	f.budgets.Least = 1
 	flags.Var(&f.budgets, "budget",
 		"budget that the job uses, as `name[/key][=units]` with 1 unit by default; "+
 			"repeat for up to 4")
-	f.rank = cli.NewEnum("", cli.RankNames())
-	flags.Var(f.rank, "rank",
-		"shedding priority: critical, interactive, batch or test; an overloaded cell sheds test "+
-			"first (default: the job's class)")
+	flags.BoolVar(&f.preemptible, "preemptible", false,
+		"allow the job to be stopped and rerun when the other class reclaims a lent slot")
 }
 
 func (f *schedulingFlags) fill(spec *pb.JobSpec) {

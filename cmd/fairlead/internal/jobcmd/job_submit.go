@@ -57,6 +57,7 @@ func jobSubmitCommand(a *cli.App) *cobra.Command {
 	f := newSubmitFlags()
 	cmd := a.Command(cli.Spec{
 		Use: "submit OPERATION [-]", Short: "Submit a job, or many jobs from a file",
+		Common: "tenant payload wait class delay max-attempts idempotency-key batch-file",
 		Long: `Submit a job and print its id once it is stored durably. The payload is a JSON
 document, which is preserved byte for byte, or arbitrary bytes with a content type. Pass - to read
 it from standard input.
@@ -93,44 +94,55 @@ repeat piped input.`,
 
 func (f *submitFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.payload, "payload", "", "payload as `JSON`, or @FILE to read it from a file")
-	flags.StringVar(&f.payloadFile, "payload-file", "",
-		"`file` with a JSON payload, in UTF-8 or UTF-16; - for standard input")
-	flags.StringVar(&f.dataFile, "data-file", "",
-		"`file` with a binary payload; - for standard input")
-	flags.StringVar(&f.contentType, "content-type", "",
-		"media `type` of --data-file (default application/octet-stream)")
-	flags.Var(f.class, "class", "job class: interactive (default) or batch")
-	flags.StringVar(&f.key, "idempotency-key", "",
-		"idempotency `key`: submitting the same job with the same key returns the first job; with "+
-			"--batch-file, the name of the run (default: generated)")
-	f.scheduling.add(cmd)
-	f.links.add(cmd)
-	f.ordering.add(cmd)
-	flags.Var(f.delay, "delay", "do not start the job until this much time has passed")
-	flags.Var(&f.notBefore, "not-before",
-		"do not start the job before this time: RFC 3339 or a duration from now")
-	flags.Var(&f.deadline, "deadline",
-		"expire the job if it is still waiting at this time: RFC 3339 or a duration from now")
-	flags.Var(f.timeout, "attempt-timeout",
-		"maximum run time of one attempt, from 1s to 24h (default 1h)")
-	flags.Int64Var(&f.cost, "cost", 0,
-		"expected cost in `micro-units`, normally slot-microseconds; 0 lets the cell estimate it")
-	flags.Int32Var(&f.maxAttempts, "max-attempts", 0,
-		"maximum number of failed `attempts`, from 1 to 100 (default 25)")
-	flags.Var(&f.labels, "label", "label to attach to the job; repeatable")
-	flags.Var(&f.resources, "resource",
-		"expected resource usage as `name=amount`, repeatable; names are "+strings.Join(resourceNames(),
-			", "))
-	flags.Var(f.retention, "retention",
-		"how long to keep the finished job, at most 30d (default 24h, or 14d if the job fails)")
-	flags.BoolVar(&f.keepLog, "keep-log", false, "keep the handler's log even if the job succeeds")
-	flags.BoolVar(&f.wait, "wait", false,
-		"wait until the job finishes; the exit code reflects its final state")
-	flags.Var(f.waitTimeout, "wait-timeout",
-		"with --wait, the maximum time to wait before exiting with code 5 (default: no limit)")
-	flags.StringVar(&f.batchFile, "batch-file", "",
-		"bulk `file` with one JSON job per line; - for standard input")
+	cli.AddFlags(cmd, jobSection, func() {
+		flags.StringVar(&f.payload, "payload", "",
+			"payload as `JSON`, or @FILE to read it from a file")
+		flags.StringVar(&f.payloadFile, "payload-file", "",
+			"`file` with a JSON payload, in UTF-8 or UTF-16; - for standard input")
+		flags.StringVar(&f.dataFile, "data-file", "",
+			"`file` with a binary payload; - for standard input")
+		flags.StringVar(&f.contentType, "content-type", "",
+			"media `type` of --data-file (default application/octet-stream)")
+		flags.StringVar(&f.batchFile, "batch-file", "",
+			"bulk `file` with one JSON job per line; - for standard input")
+		flags.StringVar(&f.key, "idempotency-key", "",
+			"idempotency `key`: submitting the same job with the same key returns the first job; "+
+				"with --batch-file, the name of the run (default: generated)")
+		flags.Var(&f.labels, "label", "label to attach to the job; repeatable")
+		flags.Var(f.retention, "retention",
+			"how long to keep the finished job, at most 30d (default 24h, or 14d if the job fails)")
+		flags.BoolVar(&f.keepLog, "keep-log", false,
+			"keep the handler's log even if the job succeeds")
+	})
+	cli.AddFlags(cmd, "Timing and retry flags", func() {
+		flags.Var(f.delay, "delay", "do not start the job until this much time has passed")
+		flags.Var(&f.notBefore, "not-before",
+			"do not start the job before this time: RFC 3339 or a duration from now")
+		flags.Var(&f.deadline, "deadline",
+			"expire the job if it is still waiting at this time: RFC 3339 or a duration from now")
+		flags.Var(f.timeout, "attempt-timeout",
+			"maximum run time of one attempt, from 1s to 24h (default 1h)")
+		flags.Int32Var(&f.maxAttempts, "max-attempts", 0,
+			"maximum number of failed `attempts`, from 1 to 100 (default 25)")
+	})
+	cli.AddFlags(cmd, "Scheduling flags", func() {
+		flags.Var(f.class, "class", "job class: interactive (default) or batch")
+		f.scheduling.add(cmd)
+		flags.Int64Var(&f.cost, "cost", 0,
+			"expected cost in `micro-units`, normally slot-microseconds; 0 lets the cell "+
+				"estimate it")
+		flags.Var(&f.resources, "resource",
+			"expected resource usage as `name=amount`, repeatable; names are "+
+				cli.CommaList(resourceNames()))
+	})
+	cli.AddFlags(cmd, "Ordering flags", func() { f.ordering.add(cmd) })
+	cli.AddFlags(cmd, "Dependency and webhook flags", func() { f.links.add(cmd) })
+	cli.AddFlags(cmd, "Waiting flags", func() {
+		flags.BoolVar(&f.wait, "wait", false,
+			"wait until the job finishes; the exit code reflects its final state")
+		flags.Var(f.waitTimeout, "wait-timeout",
+			"with --wait, the maximum time to wait before exiting with code 5 (default: no limit)")
+	})
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print the request without sending it")
 	cli.CompleteFlag(cmd, "resource", cli.CompleteWords(resourceNames()...))
 }

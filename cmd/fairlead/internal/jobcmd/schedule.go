@@ -20,7 +20,8 @@ import (
 // dryRunTimes is how many fire times a dry run shows, the same number as schedule get.
 const dryRunTimes = 5
 
-func scheduleCommand(a *cli.App) *cobra.Command {
+// ScheduleCommand returns fairlead schedule.
+func ScheduleCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("schedule", "Run jobs on a cron schedule or at set times",
 		`A schedule submits a job at each of its fire times, and never submits two for the same
 time. It runs in the tenant's cell, so it needs no separate process.
@@ -60,6 +61,7 @@ func scheduleCreateCommand(a *cli.App) *cobra.Command {
 	var paused, update bool
 	cmd := a.Command(cli.Spec{
 		Use: "create SCHEDULE OPERATION", Short: "Create a schedule",
+		Common: commonScheduleFlags,
 		Long: `Create a schedule that submits jobs for OPERATION. Specify one of --cron, --every
 and --at. The job flags are those of "fairlead job submit". Each job gets the labels
 fairlead.schedule and fairlead.fire-time. --every with --at counts calendar days or weeks and
@@ -97,9 +99,11 @@ repeats fires once. Use --dry-run, which needs no server, to test an expression.
 		},
 	})
 	f.add(cmd)
-	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
-	cmd.Flags().BoolVar(&update, "update", false,
-		"if the schedule exists with other settings, replace them; a pause is kept")
+	cli.AddFlags(cmd, scheduleSection, func() {
+		cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
+		cmd.Flags().BoolVar(&update, "update", false,
+			"if the schedule exists with other settings, replace them; a pause is kept")
+	})
 	return cmd
 }
 
@@ -159,6 +163,7 @@ func scheduleUpdateCommand(a *cli.App) *cobra.Command {
 	var operation string
 	cmd := a.Command(cli.Spec{
 		Use: "update SCHEDULE", Short: "Update a schedule",
+		Common: commonScheduleFlags,
 		Long: `Change the specified settings of a schedule. The value "none" removes --start,
 --end or --spread, and an interval's --on or --at. --label, --resource, --budget and
 --concurrency-key each replace all previous values. The class cannot be changed, and jobs that were
@@ -198,7 +203,9 @@ already submitted are not affected.`,
 		}),
 	})
 	f.add(cmd)
-	cmd.Flags().StringVar(&operation, "operation", "", "`name` of the job's operation")
+	cli.AddFlags(cmd, jobSection, func() {
+		cmd.Flags().StringVar(&operation, "operation", "", "`name` of the job's operation")
+	})
 	return cmd
 }
 

@@ -18,6 +18,14 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// Sections of the help that several commands extend.
+const (
+	scheduleSection = "Schedule flags"
+	jobSection      = "Job flags"
+)
+
+const commonScheduleFlags = "tenant plan cron every at timezone payload overlap"
+
 // scheduleFlags are the flags shared by schedule create and schedule update.
 type scheduleFlags struct {
 	job    *submitFlags
@@ -50,38 +58,49 @@ func templateFlags() map[string]protoreflect.Name {
 
 func (f *scheduleFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.String("cron", "",
-		"cron `expression` (minute, hour, day of month, month, day of week), or a shortcut such as "+
-			"@daily")
-	flags.String("every", "",
-		"fire at this `duration`, such as 10m, 3d or 2w, counted from --start or from the schedule's "+
-			"creation")
-	flags.String("at", "",
-		"fire once at this `time`, such as '2030-01-31 08:00' or 2h from now; with --every, the "+
-			"local time of day, such as 09:00")
-	flags.String("on", "", "with --every and --at, the `weekdays` to fire on, such as mon,thu")
-	flags.String("timezone", "",
-		"time `zone` for --cron and for times without an offset, such as Europe/Berlin (default UTC)")
-	flags.String("start", "", "do not fire before this `time`")
-	flags.String("end", "", "do not fire after this `time`; a date includes that day")
-	flags.Var(cli.NewEnum("", overlapNames()), "overlap",
-		"what to do if an earlier job is unfinished: skip (default), queue, allow, or cancel the "+
-			"earlier job")
-	flags.Var(cli.NewEnum("", catchUpNames()), "catch-up",
-		"which missed fire times get a job after an outage: none, one (the latest; default) or all")
-	flags.String("catch-up-window", "",
-		"maximum `duration` by which a catch-up job may be late (default 24h)")
-	flags.String("spread", "",
-		"delay each job by up to this `duration`, so that few fire together (default none; 5m with "+
-			"--plan)")
+	cli.AddFlags(cmd, scheduleSection, func() {
+		flags.String("cron", "",
+			"cron `expression` (minute, hour, day of month, month, day of week), or a shortcut "+
+				"such as @daily")
+		flags.String("every", "",
+			"fire at this `duration`, such as 10m, 3d or 2w, counted from --start or from the "+
+				"schedule's creation")
+		flags.String("at", "",
+			"fire once at this `time`, such as '2030-01-31 08:00' or 2h from now; with --every, "+
+				"the local time of day, such as 09:00")
+		flags.String("on", "", "with --every and --at, the `weekdays` to fire on, such as mon,thu")
+		flags.String("timezone", "",
+			"time `zone` for --cron and for times without an offset, such as Europe/Berlin "+
+				"(default UTC)")
+		flags.String("start", "", "do not fire before this `time`")
+		flags.String("end", "", "do not fire after this `time`; a date includes that day")
+		flags.String("spread", "",
+			"delay each job by up to this `duration`, so that few fire together (default none; "+
+				"5m with --plan)")
+		flags.Var(cli.NewEnum("", overlapNames()), "overlap",
+			"what to do if an earlier job is unfinished: skip (default), queue, allow, or cancel "+
+				"the earlier job")
+		flags.Var(cli.NewEnum("", catchUpNames()), "catch-up",
+			"which missed fire times get a job after an outage: none, one (the latest; default) "+
+				"or all")
+		flags.String("catch-up-window", "",
+			"maximum `duration` by which a catch-up job may be late (default 24h)")
+	})
 	flags.BoolVar(&f.dryRun, "dry-run", false,
 		"validate the schedule and show its fire times without changing anything")
 
 	submit := &cobra.Command{}
 	f.job = newSubmitFlags()
 	f.job.add(submit)
-	for name := range templateFlags() {
-		flags.AddFlag(submit.Flags().Lookup(name))
+	shared := templateFlags()
+	for _, section := range cli.Sections(submit, cli.FlagSections) {
+		cli.AddFlags(cmd, section.Title, func() {
+			for _, name := range section.Names {
+				if shared[name] != "" {
+					flags.AddFlag(submit.Flags().Lookup(name))
+				}
+			}
+		})
 	}
 	flags.Lookup("deadline").Usage = "expire a job that is still waiting this `duration` after its " +
 		"submission"

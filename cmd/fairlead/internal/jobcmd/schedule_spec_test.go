@@ -40,7 +40,8 @@ func TestPrintedSchedulesKeepTheirPayloads(t *testing.T) {
 }
 
 func FuzzManifestSchedule(f *testing.F) {
-	f.Add("at: 2030-01-31, job: {operation: op, payload: {json: {a: [1, ~]}}, retry: {delay_min: 1m}}")
+	f.Add("at: 2030-01-31, job: {operation: op, payload: {json: {a: [1, ~]}}, retry: {delay_min: " +
+		"1m}}")
 	f.Add("job: &a {<<: [*a, *a], labels: {*a : *a}}")
 	f.Fuzz(func(t *testing.T, text string) {
 		m, _ := policy.ParseManifest("fuzzed", []byte("schedules: [{tenant: t, id: s, "+text+"}]"))
@@ -66,9 +67,10 @@ func scheduleJob(t *testing.T, job string) (*fairleadv1.JobSpec, error) {
 
 func TestSchedulePayloadsFollowYAML(t *testing.T) {
 	for payload, want := range map[string]string{
-		"{json: {rows: 50_000, rate: .5, offset: +2, mask: 0xFF}}": `{"rows":50000,"rate":0.5,"offset":2,"mask":255}`,
-		`{json: {zip: 01234, quoted: "0xFF", tagged: !!str 7}}`:    `{"zip":"01234","quoted":"0xFF","tagged":"7"}`,
-		"\n      json: |\n\n        {\"a\": 1}":                    `{"a": 1}`,
+		"{json: {rows: 50_000, rate: .5, offset: +2, mask: " +
+			"0xFF}}": `{"rows":50000,"rate":0.5,"offset":2,"mask":255}`,
+		`{json: {zip: 01234, quoted: "0xFF", tagged: !!str 7}}`: `{"zip":"01234","quoted":"0xFF","tagged":"7"}`,
+		"\n      json: |\n\n        {\"a\": 1}":                 `{"a": 1}`,
 	} {
 		job, err := scheduleJob(t, "payload: "+payload)
 		if got := strings.TrimSpace(job.GetPayload().GetJson()); err != nil || got != want {

@@ -18,7 +18,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func usageCommand(a *cli.App) *cobra.Command {
+// UsageCommand returns fairlead usage.
+func UsageCommand(a *cli.App) *cobra.Command {
 	var operation, named, organization string
 	ofTenant := a.QueryTenant(func(ctx context.Context, s *cli.Session) error {
 		req := &pb.GetUsageRequest{Operation: operation}

@@ -233,8 +233,10 @@ func TestList(t *testing.T) {
 		output.FormatTable: "TENANT     W\na          1\nlong-name  1\nc  1\n",
 		output.FormatWide:  "TENANT     NAME  W\na          -     1\nlong-name  -     1\nc  C  1\n",
 		output.FormatName:  "a\nlong-name\nc\n",
-		output.FormatJSON:  "{\n  \"items\": [\n    {\n      \"id\": \"a\"\n    },\n    {\n      \"id\": \"long-name\"\n    },\n    {\n      \"id\": \"c\",\n      \"displayName\": \"C\"\n    }\n  ]\n}\n",
-		output.FormatYAML:  "items:\n  - id: a\n  - id: long-name\n  - id: c\n    displayName: C\n",
+		output.FormatJSON: "{\n  \"items\": [\n    {\n      \"id\": \"a\"\n    },\n    {\n      " +
+			"\"id\": \"long-name\"\n    },\n    {\n      \"id\": \"c\",\n      \"displayName\": " +
+			"\"C\"\n    }\n  ]\n}\n",
+		output.FormatYAML: "items:\n  - id: a\n  - id: long-name\n  - id: c\n    displayName: C\n",
 	} {
 		for _, n := range []int{len(parts), 0} {
 			var b bytes.Buffer

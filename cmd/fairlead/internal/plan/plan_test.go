@@ -144,7 +144,8 @@ func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"", "{}", "capacity: 1", "capacity: 5\ntenants: [{name: a, demand: 3, weight: 0}]",
 		"tenants: &x [*x]", "a: b: c", "tenants: {}",
-		"capacity: 9\ntenants: [{name: a, offered: 1, cost: 0.5, organization: o}]\norganizations: [{name: o, limit: 3}]",
+		"capacity: 9\ntenants: [{name: a, offered: 1, cost: 0.5, organization: " +
+			"o}]\norganizations: [{name: o, limit: 3}]",
 		"\xff", "- 1",
 	} {
 		f.Add([]byte(text))

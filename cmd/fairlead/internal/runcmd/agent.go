@@ -22,7 +22,8 @@ import (
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
-func agentCommand(a *cli.App, hooks AgentHooks) *cobra.Command {
+// AgentCommand returns fairlead agent.
+func AgentCommand(a *cli.App, hooks AgentHooks) *cobra.Command {
 	return a.Command(cli.Spec{
 		Use: "agent --name NAME --role ROLE", Short: "Run a cluster agent",
 		Long: `Run one agent of a cluster. Its role is control (places tenants in cells), cell
@@ -58,36 +59,41 @@ func loadAgent(a *cli.App, cmd *cobra.Command) (*config.Loaded, error) {
 func addAgentFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	add := cli.SettingFlags(f, "agent")
-	add("name", "agent `name`, unique in the cluster (required)")
-	f.Var(cli.NewEnum("", agentconfig.AgentRoles()), "role",
-		"agent role: "+strings.Join(agentconfig.AgentRoles(), ", ")+" (required)")
-	add("cell", "`cell` that the agent is a replica of (required for the cell role)")
+	cli.AddFlags(cmd, "Identity flags", func() {
+		add("name", "agent `name`, unique in the cluster (required)")
+		f.Var(cli.NewEnum("", agentconfig.AgentRoles()), "role",
+			"agent role: "+strings.Join(agentconfig.AgentRoles(), ", ")+" (required)")
+		add("cell", "`cell` that the agent is a replica of (required for the cell role)")
+		add("dir", "state `directory`")
+		add("tls-dir", "`directory` that contains the agent's certificate (default: tls in --dir)")
+		add("join-token-file",
+			"`file` that contains a join token, used to obtain a certificate if the agent has none")
+		add("hosts",
+			"host `name` or address to include in the certificate obtained by joining; "+
+				"repeatable or comma-separated")
+	})
+	cli.AddFlags(cmd, "Network flags", func() {
+		add("control", "`host:port` of a control agent's API; repeatable or comma-separated")
+		add("listen", "listen `address` and port of the API")
+		add("advertise",
+			"`host:port` at which other agents reach the API (default: the agent's name and the "+
+				"port of --listen)")
+		add("raft-listen", "listen `address` and port for Raft; not used by gateways")
+		add("raft-advertise",
+			"`host:port` at which other replicas reach Raft (default: the agent's name and the "+
+				"port of --raft-listen)")
+		add("gossip-listen", "listen `address` and port for gossip")
+		add("gossip-advertise",
+			"`host:port` at which other agents reach gossip (default: the agent's name and the "+
+				"port of --gossip-listen)")
+		add("gossip-seeds",
+			"`host:port` of a gossip seed; repeatable or comma-separated (default: the hosts of "+
+				"--control)")
+	})
 	add("labels",
 		"`name=value` that keeps a standby out of cells with another value; repeatable or comma-separated")
 	add("replace-after",
 		"how long a replica may be dead before a standby replaces it (control role only)")
-	add("dir", "state `directory`")
-	add("listen", "listen `address` and port of the API")
-	add("advertise",
-		"`host:port` at which other agents reach the API (default: the agent's name and the port of "+
-			"--listen)")
-	add("raft-listen", "listen `address` and port for Raft; not used by gateways")
-	add("raft-advertise",
-		"`host:port` at which other replicas reach Raft (default: the agent's name and the port of "+
-			"--raft-listen)")
-	add("gossip-listen", "listen `address` and port for gossip")
-	add("gossip-advertise",
-		"`host:port` at which other agents reach gossip (default: the agent's name and the port of "+
-			"--gossip-listen)")
-	add("control", "`host:port` of a control agent's API; repeatable or comma-separated")
-	add("gossip-seeds",
-		"`host:port` of a gossip seed; repeatable or comma-separated (default: the hosts of --control)")
-	add("tls-dir", "`directory` that contains the agent's certificate (default: tls in --dir)")
-	add("join-token-file",
-		"`file` that contains a join token, used to obtain a certificate if the agent has none")
-	add("hosts",
-		"host `name` or address to include in the certificate obtained by joining; repeatable or "+
-			"comma-separated")
 	add("policy",
 		"scheduling `policy` of a cell: "+strings.Join(agentconfig.Policies(),
 			", ")+", or a policy file; a control agent applies the file's plans, organizations and "+

@@ -17,7 +17,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
-func configCommand(a *cli.App) *cobra.Command {
+// ConfigCommand returns fairlead config.
+func ConfigCommand(a *cli.App) *cobra.Command {
 	return cli.Group("config", "Validate the configuration",
 		`The configuration says how to reach the server and how local processes behave. Tenants
 and API keys are stored on the server, not in the configuration.

@@ -52,7 +52,8 @@ With --cluster or --whale, --keep leaves the cluster running until Ctrl-C, and -
 directory that is kept and can be reused. Otherwise the state is in a temporary directory, which
 is removed at the end unless you pass --keep.`
 
-func demoCommand(a *cli.App) *cobra.Command {
+// DemoCommand returns fairlead demo.
+func DemoCommand(a *cli.App) *cobra.Command {
 	c := demo.DefaultConfig()
 	service := &serviceValue{d: c.Service}
 	cmd := &cobra.Command{
@@ -169,26 +170,22 @@ func printDemo(a *cli.App, p *output.Printer, r demo.Report, kept bool) error {
 	return nil
 }
 
-// demoServerCommand and demoWorkerCommand are the processes that demo starts.
-func demoServerCommand(a *cli.App) *cobra.Command {
-	return demoProcess(a, demo.ServerCommand, "Run the server for fairlead demo", demo.Serve)
-}
-
-func demoWorkerCommand(a *cli.App) *cobra.Command {
-	return demoProcess(a, demo.WorkerCommand, "Run a worker for fairlead demo", demo.Work)
-}
-
-// demoMemberCommand is the entry point of the demo cluster's processes.
-func demoMemberCommand(
+// DemoProcesses returns the hidden commands that the demo starts. The agents of its cluster call
+// execute to run another command line.
+func DemoProcesses(
 	a *cli.App, execute func(context.Context, []string) failure.Code,
-) *cobra.Command {
+) []*cobra.Command {
 	run := func(ctx context.Context, args []string, _, _ io.Writer) error {
 		if code := execute(ctx, args); code != failure.OK {
 			return &failure.Problem{Code: code} // the error has already been printed
 		}
 		return nil
 	}
-	return demoProcess(a, demo.MemberCommand, "Run an agent for fairlead demo --cluster", run)
+	return []*cobra.Command{
+		demoProcess(a, demo.ServerCommand, "Run the server for fairlead demo", demo.Serve),
+		demoProcess(a, demo.WorkerCommand, "Run a worker for fairlead demo", demo.Work),
+		demoProcess(a, demo.MemberCommand, "Run an agent for fairlead demo --cluster", run),
+	}
 }
 
 func demoProcess[T any](

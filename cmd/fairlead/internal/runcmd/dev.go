@@ -21,7 +21,8 @@ import (
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
-func devCommand(a *cli.App) *cobra.Command {
+// DevCommand returns fairlead dev.
+func DevCommand(a *cli.App) *cobra.Command {
 	cmd := a.Command(cli.Spec{
 		Use: "dev", Short: "Run a local development server",
 		Long: `Run the control plane, a cell and the gateway in one process. All state is stored

@@ -21,7 +21,8 @@ import (
 	"github.com/fairlead/fairlead/dataplane/outbox"
 )
 
-func outboxCommand(a *cli.App) *cobra.Command {
+// OutboxCommand returns fairlead outbox.
+func OutboxCommand(a *cli.App) *cobra.Command {
 	cmd := a.Command(cli.Spec{
 		Use: "outbox --database URL", Short: "Relay jobs from a PostgreSQL outbox table",
 		Long: `Submit a job for each row that an application inserts into the outbox table, and

@@ -49,19 +49,24 @@ func (s processSettings) config(
 func addServerFlags(cmd *cobra.Command, section string) {
 	cli.Must(cmd.MarkFlagDirname("dir"))
 	cli.CompleteFlag(cmd, "policy", cli.CompleteWordsAndFiles(agentconfig.Policies()...))
-	cli.AddLogFlags(cmd, section)
 	add := cli.SettingFlags(cmd.Flags(), section)
-	add("backup.target",
-		"`directory` or s3:// URL to which the control plane writes scheduled backups")
-	add("backup.interval", "time between backups")
-	add("backup.retention", "how long daily backups are kept")
-	add("metrics-listen", "listen `address` for Prometheus metrics, such as 127.0.0.1:7703, or off")
-	add("profile-listen",
-		"loopback listen `address` for /debug/pprof/, such as 127.0.0.1:6060, or off")
+	cli.AddFlags(cmd, "Backup flags", func() {
+		add("backup.target",
+			"`directory` or s3:// URL to which the control plane writes scheduled backups")
+		add("backup.interval", "time between backups")
+		add("backup.retention", "how long daily backups are kept")
+	})
+	cli.AddFlags(cmd, cli.ObservabilityFlags, func() {
+		cli.AddLogFlags(cmd, section)
+		add("metrics-listen",
+			"listen `address` for Prometheus metrics, such as 127.0.0.1:7703, or off")
+		add("profile-listen",
+			"loopback listen `address` for /debug/pprof/, such as 127.0.0.1:6060, or off")
+		cli.AddTracingFlag(cmd)
+	})
 	add("worker-command",
 		"your `command` for scaling cell {cell} to {workers} workers, suggested when more workers "+
 			"would help")
-	cli.AddTracingFlag(cmd)
 }
 
 // hangups subscribes to SIGHUP until stop is called.

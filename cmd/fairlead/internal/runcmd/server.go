@@ -19,7 +19,8 @@ import (
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
-func serverCommand(a *cli.App) *cobra.Command {
+// ServerCommand returns fairlead server.
+func ServerCommand(a *cli.App) *cobra.Command {
 	cmd := a.Command(cli.Spec{
 		Use: "server", Short: "Run a production server on one machine",
 		Long: `Run the control plane, one cell and a gateway in one process, with all state in
@@ -46,14 +47,18 @@ Every flag can also be set in the server section of the configuration file or in
 	f := cmd.Flags()
 	add := cli.SettingFlags(f, "server")
 	add("dir", "state `directory`")
-	add("listen", "listen `address` and port of the API and the console")
-	add("hosts",
-		"`name` or address to add to the server's own certificate; repeatable or comma-separated")
-	add("tls-cert-file", "PEM `file` with a certificate chain to serve; reread when it changes")
-	add("tls-key-file", "PEM `file` with the private key of --tls-cert-file")
-	add("plain-http", "serve HTTP without TLS, behind a proxy")
-	f.StringSlice("trusted-proxies", nil,
-		"`network` of proxies whose X-Forwarded-For header is trusted; repeatable or comma-separated")
+	cli.AddFlags(cmd, "Network flags", func() {
+		add("listen", "listen `address` and port of the API and the console")
+		add("hosts",
+			"`name` or address to add to the server's own certificate; repeatable or "+
+				"comma-separated")
+		add("tls-cert-file", "PEM `file` with a certificate chain to serve; reread when it changes")
+		add("tls-key-file", "PEM `file` with the private key of --tls-cert-file")
+		add("plain-http", "serve HTTP without TLS, behind a proxy")
+		f.StringSlice("trusted-proxies", nil,
+			"`network` of proxies whose X-Forwarded-For header is trusted; repeatable or "+
+				"comma-separated")
+	})
 	add("admin-key-file", "`file` with an admin API key to add; created if it is missing")
 	add("policy",
 		"scheduling `policy`: "+strings.Join(agentconfig.Policies(), ", ")+", or a policy file")

@@ -25,10 +25,12 @@ import (
 	"github.com/fairlead/fairlead/dataplane/worker"
 )
 
-func workerCommand(a *cli.App) *cobra.Command {
+// WorkerCommand returns fairlead worker.
+func WorkerCommand(a *cli.App) *cobra.Command {
 	cmd := a.Command(cli.Spec{
-		Use:   "worker --operation OPERATION [-- COMMAND [ARG]...]",
-		Short: "Run a worker, or list connected workers",
+		Use:    "worker --operation OPERATION [-- COMMAND [ARG]...]",
+		Short:  "Run a worker, or list connected workers",
+		Common: "operation exec http echo slots drain-timeout",
 		Long: `Lease jobs of the named operations and run a program for each one. The program
 reads the payload from standard input and writes the result to standard output. FAIRLEAD_JOB_ID,
 FAIRLEAD_TENANT, FAIRLEAD_OPERATION, FAIRLEAD_ATTEMPT and FAIRLEAD_DEADLINE describe the job. The
@@ -97,35 +99,45 @@ tenant's key leases only its own.`,
 func addWorkerFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	add := cli.SettingFlags(f, "worker")
-	f.StringArray("operation", nil, "`operation` to run; repeat for up to 2,000")
-	add("exec", "shell `command` to run for each job")
-	add("http", "`URL` to post each job to")
-	add("echo", "return each job's payload as its result, without running a program")
-	add("echo-delay", "how long each job takes with --echo")
-	add("slots", "number of `jobs` to run at once (default: one per CPU core, and at least 4)")
-	add("prefetch",
-		"number of extra `jobs` to lease in advance; fixed if set without --prefetch-time")
-	add("prefetch-time",
-		"let --prefetch grow to this much work, for very short jobs; 0 disables growth")
+	cli.AddFlags(cmd, "Handler flags", func() {
+		f.StringArray("operation", nil, "`operation` to run; repeat for up to 2,000")
+		add("exec", "shell `command` to run for each job")
+		add("http", "`URL` to post each job to")
+		add("allow-plain-http", "allow an --http URL without TLS")
+		add("allow-private-address", "allow --http to reach loopback and private addresses")
+		add("echo", "return each job's payload as its result, without running a program")
+		add("echo-delay", "how long each job takes with --echo")
+	})
+	cli.AddFlags(cmd, "Capacity flags", func() {
+		add("slots", "number of `jobs` to run at once (default: one per CPU core, and at least 4)")
+		add("prefetch",
+			"number of extra `jobs` to lease in advance; fixed if set without --prefetch-time")
+		add("prefetch-time",
+			"let --prefetch grow to this much work, for very short jobs; 0 disables growth")
+		f.Var(cli.NewEnumList(config.ClassNames()), "class",
+			"only jobs of these classes, repeatable or comma-separated: "+
+				cli.CommaList(config.ClassNames()))
+		add("cell", "pin the worker to this `cell` (default: the control plane assigns one)")
+		add("group",
+			"worker `group` from 1 to 64, in a cell that uses shuffle sharding; 0 for none")
+	})
+	cli.AddFlags(cmd, "Lease and shutdown flags", func() {
+		add("lease",
+			"how long the cell waits for a heartbeat before giving a job to another worker, from "+
+				"5s to 1h")
+		add("stop-at-lease-end",
+			"stop a job if its lease cannot be extended in time, instead of letting it continue")
+		add("drain-timeout", "how long running jobs may take to finish after SIGTERM")
+	})
+	cli.AddFlags(cmd, cli.ObservabilityFlags, func() {
+		cli.AddLogFlags(cmd, "worker")
+		cli.AddTracingFlag(cmd)
+	})
 	add("plain-calls", "send a separate request for each call instead of opening a stream")
-	f.Var(cli.NewEnumList(config.ClassNames()), "class",
-		"only jobs of these classes, repeatable or comma-separated: "+strings.Join(config.ClassNames(),
-			", "))
-	add("cell", "pin the worker to this `cell` (default: the control plane assigns one)")
 	f.StringArray("label", nil,
 		"`key=value` that lets a floating worker serve cells with that label; repeatable")
-	add("group", "worker `group` from 1 to 64, in a cell that uses shuffle sharding; 0 for none")
 	add("name", "worker `name` shown to operators (default: the host name)")
-	add("lease",
-		"how long the cell waits for a heartbeat before giving a job to another worker, from 5s to 1h")
-	add("stop-at-lease-end",
-		"stop a job if its lease cannot be extended in time, instead of letting it continue")
-	add("drain-timeout", "how long running jobs may take to finish after SIGTERM")
-	add("allow-plain-http", "allow an --http URL without TLS")
-	add("allow-private-address", "allow --http to reach loopback and private addresses")
-	cli.AddLogFlags(cmd, "worker")
 	cli.BindSection(f, "worker", "operation", "class", "label")
-	cli.AddTracingFlag(cmd)
 }
 
 // work runs a worker until the context is done. A graceful shutdown is a success, whichever signal

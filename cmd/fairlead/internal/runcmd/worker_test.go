@@ -26,7 +26,7 @@ func TestWorkerFlagsReachTheSDK(t *testing.T) {
 		"--plain-calls":                    {2, worker.PrefetchTimeDefault, true},
 	} {
 		a := &cli.App{Err: io.Discard}
-		cmd := workerCommand(a)
+		cmd := WorkerCommand(a)
 		if err := cmd.ParseFlags(strings.Fields(flags)); err != nil {
 			t.Fatal(err)
 		}

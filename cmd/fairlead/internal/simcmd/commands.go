@@ -1,5 +1,5 @@
 // Package simcmd implements the sim command, which runs the simulator, captures traces and
-// calculates capacity. Start with [AddCommands] and sim_run.go.
+// calculates capacity. Start with sim_run.go.
 package simcmd
 
 import (
@@ -8,9 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 )
 
-// AddCommands adds the commands of this package to root.
-func AddCommands(a *cli.App, root *cobra.Command) {
-	root.AddCommand(simCommand(a))
+// AddSubcommands adds this package's subcommands of plan, which root must have.
+func AddSubcommands(a *cli.App, root *cobra.Command) {
 	// The calculators were released as subcommands of plan.
 	cli.Subcommand(root, "plan").AddCommand(
 		cli.Hidden(planAllocateCommand(a)), cli.Hidden(planIsolationCommand(a)),

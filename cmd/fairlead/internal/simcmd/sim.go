@@ -11,7 +11,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
-func simCommand(a *cli.App) *cobra.Command {
+// SimCommand returns fairlead sim.
+func SimCommand(a *cli.App) *cobra.Command {
 	return cli.Group("sim", "Simulate scheduling policies and calculate shares",
 		`The simulator replays a workload on a virtual clock under several scheduling policies:
 FIFO, round robin, and the scheduler that cells run. The workload is a built-in scenario, your own

@@ -21,7 +21,8 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 )
 
-func healthCommand(a *cli.App) *cobra.Command {
+// HealthCommand returns fairlead health.
+func HealthCommand(a *cli.App) *cobra.Command {
 	cmd := a.Command(cli.Spec{
 		Use: "health", Short: "Check whether an agent is healthy",
 		Long: `Check whether an agent is serving requests. The exit code is 0 if it is, and 3 if

@@ -187,7 +187,8 @@ func (b *bundle) write(ctx context.Context, to io.Writer) error {
 	return cmp.Or(err, archive.Close(), packed.Close())
 }
 
-func debugCommand(a *cli.App) *cobra.Command {
+// DebugCommand returns fairlead debug.
+func DebugCommand(a *cli.App) *cobra.Command {
 	return cli.Group("debug", "Collect diagnostics",
 		"Collect the information needed to investigate a problem without access to the cluster.",
 		"  fairlead debug bundle", debugBundleCommand(a))

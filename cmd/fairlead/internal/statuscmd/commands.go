@@ -1,6 +1,6 @@
 // Package statuscmd implements the monitoring commands: status, top, problem, incident, cost,
 // console, health, debug, tenant health and the measures subcommands of tenant, plan and cell.
-// Start with [AddCommands] and status.go.
+// Start with status.go.
 package statuscmd
 
 import (
@@ -9,12 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 )
 
-// AddCommands adds the commands of this package to root.
-func AddCommands(a *cli.App, root *cobra.Command) {
-	root.AddCommand(
-		statusCommand(a), topCommand(a), problemCommand(a), incidentCommand(a), costCommand(a),
-		consoleCommand(a), healthCommand(a), debugCommand(a),
-	)
+// AddSubcommands adds this package's subcommands of tenant, plan and cell, which root must have.
+func AddSubcommands(a *cli.App, root *cobra.Command) {
 	cli.Subcommand(root, "tenant").AddCommand(tenantHealthCommand(a), tenantMeasuresCommand(a))
 	cli.Subcommand(root, "plan").AddCommand(planMeasuresCommand(a))
 	cli.Subcommand(root, "cell").AddCommand(cellMeasuresCommand(a))

@@ -16,7 +16,8 @@ import (
 	"github.com/fairlead/fairlead/dataplane/signin"
 )
 
-func consoleCommand(a *cli.App) *cobra.Command {
+// ConsoleCommand returns fairlead console.
+func ConsoleCommand(a *cli.App) *cobra.Command {
 	return a.AdminCommand(cli.Spec{
 		Use: "console", Short: "Print a sign-in link for the web console",
 		Long: `Print a link that opens the web console, signed in with this command's API key. The

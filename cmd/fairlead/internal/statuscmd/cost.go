@@ -33,7 +33,8 @@ type costFlags struct {
 	price    string
 }
 
-func costCommand(a *cli.App) *cobra.Command {
+// CostCommand returns fairlead cost.
+func CostCommand(a *cli.App) *cobra.Command {
 	return cli.Group("cost", "Report the cost of each tenant",
 		"Allocate the cost of worker slots to tenants, organizations or plans.",
 		"  fairlead cost report --price slot_hour=0.04", costReportCommand(a))

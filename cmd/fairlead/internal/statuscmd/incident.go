@@ -12,7 +12,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func incidentCommand(a *cli.App) *cobra.Command {
+// IncidentCommand returns fairlead incident.
+func IncidentCommand(a *cli.App) *cobra.Command {
 	var period cli.PeriodFlags
 	req := &pb.GetIncidentRequest{}
 	cmd := a.AdminCommand(cli.Spec{

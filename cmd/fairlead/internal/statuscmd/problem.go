@@ -16,7 +16,8 @@ import (
 	"github.com/fairlead/fairlead/proto/problem"
 )
 
-func problemCommand(a *cli.App) *cobra.Command {
+// ProblemCommand returns fairlead problem.
+func ProblemCommand(a *cli.App) *cobra.Command {
 	return cli.Group("problem", "List everything that the health summary counts",
 		`The health summary of fairlead status shows at most three problems of each kind, and
 names only the worst affected objects. The list of problems has all of them.`,

@@ -32,7 +32,8 @@ object per line.
 
 Requires an API key with the operate scope.`
 
-func statusCommand(a *cli.App) *cobra.Command {
+// StatusCommand returns fairlead status.
+func StatusCommand(a *cli.App) *cobra.Command {
 	var watch bool
 	lanes, interval := cli.LanesDefault, cli.NewDuration(cli.WatchInterval)
 	cmd := a.CellCommand(cli.Spec{

@@ -18,7 +18,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func topCommand(a *cli.App) *cobra.Command {
+// TopCommand returns fairlead top.
+func TopCommand(a *cli.App) *cobra.Command {
 	var once, watch bool
 	interval := cli.NewDuration(time.Second)
 	cmd := a.AdminCommand(cli.Spec{

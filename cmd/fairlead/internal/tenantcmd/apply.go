@@ -30,7 +30,8 @@ const (
 	changesListed = 50
 )
 
-func applyCommand(a *cli.App) *cobra.Command {
+// ApplyCommand returns fairlead apply.
+func ApplyCommand(a *cli.App) *cobra.Command {
 	var paths []string
 	var prune bool
 	cmd := a.AdminCommand(cli.Spec{

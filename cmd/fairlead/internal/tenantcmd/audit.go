@@ -19,7 +19,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func auditCommand(a *cli.App) *cobra.Command {
+// AuditCommand returns fairlead audit.
+func AuditCommand(a *cli.App) *cobra.Command {
 	return cli.Group("audit", "Read and verify the audit log",
 		`The audit log records every change that an operator makes, before the change is
 acknowledged. Each record's hash covers the previous record, so nobody can alter, remove or insert

@@ -18,7 +18,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func budgetCommand(a *cli.App) *cobra.Command {
+// BudgetCommand returns fairlead budget.
+func BudgetCommand(a *cli.App) *cobra.Command {
 	return cli.Group("budget", "Share a downstream rate or concurrency limit among tenants",
 		`A budget limits the use of a downstream resource that all tenants share, such as 100
 messages per second or 100 database connections. The limit applies across all cells, and waiting

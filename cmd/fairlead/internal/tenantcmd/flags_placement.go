@@ -26,13 +26,13 @@ type placementFlags struct {
 func (f *placementFlags) add(cmd *cobra.Command, updates bool) {
 	f.require.Example = "--require residency=eu"
 	flags := cmd.Flags()
+	flags.StringVar(&f.cell, "cell", "", "pin the tenant to this `cell`; empty for any cell")
 	flags.Var(&f.require, "require",
 		"label that the tenant's cell must have, as `name=value`; repeatable")
 	flags.StringVar(&f.apart, "apart", "",
 		"anti-affinity `group`: its tenants are placed in different cells")
 	flags.Float64Var(&f.computeMin, "compute-min", 0,
 		"minimum capacity that placement sets aside for the tenant, in cost `units` per second")
-	flags.StringVar(&f.cell, "cell", "", "pin the tenant to this `cell`; empty for any cell")
 	if updates {
 		flags.BoolVar(&f.anywhere, "anywhere", false, "remove all existing placement rules first")
 	}

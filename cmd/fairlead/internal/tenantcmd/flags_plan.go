@@ -16,6 +16,43 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
+const commonSettingFlags = "plan default weight reservation running-max submit-rate quota slo"
+
+// The sections of the help for the settings of tenants and plans.
+const (
+	generalSection = "General flags"
+	shareSection   = "Fair share flags"
+	rateSection    = "Rate limit and quota flags"
+	requestSection = "API request limit flags"
+	storageSection = "Storage limit flags"
+)
+
+// orderSections fixes the order of the sections, which the table of settings interleaves.
+func orderSections(cmd *cobra.Command) {
+	titles := []string{generalSection, shareSection, rateSection, requestSection, storageSection}
+	for _, title := range titles {
+		cli.AddFlags(cmd, title, func() {})
+	}
+}
+
+// settingSection derives a setting's section from its kind and name, so that a new term or text
+// setting needs no change here.
+func settingSection(s tenancy.Setting) string {
+	_, isTerm := s.Term()
+	switch first, _, _ := strings.Cut(s.String(), "_"); {
+	case first == "request", first == "calls", first == "decoding":
+		return requestSection
+	case first == "backlog", first == "retention", isTerm && strings.HasSuffix(s.String(), "_max"):
+		return storageSection
+	case isTerm, s == tenancy.SettingQuotas, s == tenancy.SettingBudgets:
+		return rateSection
+	case s < tenancy.SettingQuotas:
+		return shareSection
+	default:
+		return generalSection
+	}
+}
+
 // settingFlag returns the name of a setting's flag, and the class if one flag covers both classes.
 func settingFlag(s tenancy.Setting) (flag, class string) {
 	if s == tenancy.SettingQuotas {
@@ -50,7 +87,8 @@ func addSettingFlags(cmd *cobra.Command) settingFlags {
 	for s := range tenancy.AllSettings.Each() {
 		if name, _ := settingFlag(s); f[name] == nil {
 			f[name] = new(repeatedValue)
-			cmd.Flags().Var(f[name], name, s.Help())
+			declare := func() { cmd.Flags().Var(f[name], name, s.Help()) }
+			cli.AddFlags(cmd, settingSection(s), declare)
 		}
 	}
 	return f

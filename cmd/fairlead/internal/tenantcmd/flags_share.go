@@ -94,17 +94,21 @@ type shareFlags struct {
 }
 
 func (f *shareFlags) add(cmd *cobra.Command, limit string) {
-	f.addPlan(cmd)
 	f.reservation = cli.NewAmounts("interactive=2,batch=0", config.ClassNames()...)
 	flags := cmd.Flags()
-	flags.StringVar(&f.displayName, "display-name", "", "human-readable `name`")
-	flags.Float64Var(&f.weight, "weight", 1,
-		"share of contended capacity, from 0.001 to 1000000; with 0, jobs run only when no other "+
-			"tenant is waiting")
-	flags.Var(&f.reservation, "reservation",
-		"guaranteed slots (cost units per second), as `class=slots`, such as interactive=2,batch=1; "+
-			"a plain number is for the interactive class")
-	flags.Float64Var(&f.limit, "compute-limit", 0, limit)
+	cli.AddFlags(cmd, generalSection, func() {
+		flags.StringVar(&f.displayName, "display-name", "", "human-readable `name`")
+		f.addPlan(cmd)
+	})
+	cli.AddFlags(cmd, shareSection, func() {
+		flags.Float64Var(&f.weight, "weight", 1,
+			"share of contended capacity, from 0.001 to 1000000; with 0, jobs run only when no "+
+				"other tenant is waiting")
+		flags.Var(&f.reservation, "reservation",
+			"guaranteed slots (cost units per second), as `class=slots`, such as "+
+				"interactive=2,batch=1; a plain number is for the interactive class")
+		flags.Float64Var(&f.limit, "compute-limit", 0, limit)
+	})
 }
 
 // check returns all errors that can be found without a server.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
@@ -16,9 +17,7 @@ import (
 
 // termFlags has a flag for each tenant term, generated from the table of terms.
 type termFlags struct {
-	counts [len(tenancy.TermValues{})]int64
-	sizes  [len(tenancy.TermValues{})]cli.SizeValue
-	texts  [len(tenancy.TermValues{})]string
+	flags *pflag.FlagSet
 
 	objective objectiveFlag
 }
@@ -33,27 +32,30 @@ func flagTerms() []tenancy.TermInfo {
 func termFlag(info tenancy.TermInfo) string { return strings.ReplaceAll(info.Name, "_", "-") }
 
 func (f *termFlags) add(cmd *cobra.Command) {
-	f.objective.add(cmd)
-	for i, info := range flagTerms() {
-		name := termFlag(info)
-		if info.Term == tenancy.TermSubmitRate {
-			cmd.Flags().StringVar(&f.texts[i], name, "", info.Help+", and 0 removes the limit")
-			continue
-		}
-		switch info.Form {
-		case tenancy.FormCost, tenancy.FormOverflow, tenancy.FormDeadline, tenancy.FormLimits, tenancy.FormSeconds:
-			cmd.Flags().StringVar(&f.texts[i], name, "", info.Help)
-		case tenancy.FormBytes:
-			cmd.Flags().Var(&f.sizes[i], name, info.Help+", such as 512KiB; 0 uses the server's default")
-		case tenancy.FormCount:
-			cmd.Flags().Int64Var(&f.counts[i], name, 0, info.Help+"; 0 uses the server's default")
-		}
+	cli.AddFlags(cmd, shareSection, func() { f.objective.add(cmd) })
+	f.flags = cmd.Flags()
+	for _, info := range flagTerms() {
+		cli.AddFlags(cmd, settingSection(info.Term.Setting()), func() { f.addTerm(info) })
+	}
+}
+
+func (f *termFlags) addTerm(info tenancy.TermInfo) {
+	const zero = "; 0 uses the server's default"
+	switch name := termFlag(info); {
+	case info.Term == tenancy.TermSubmitRate:
+		f.flags.String(name, "", info.Help+", and 0 removes the limit")
+	case info.Form == tenancy.FormBytes:
+		f.flags.Var(&cli.SizeValue{}, name, info.Help+", such as 512KiB"+zero)
+	case info.Form == tenancy.FormCount:
+		f.flags.Int64(name, 0, info.Help+zero)
+	default:
+		f.flags.String(name, "", info.Help)
 	}
 }
 
 // value returns the terms that a flag sets.
-func (f *termFlags) value(i int, info tenancy.TermInfo) (tenancy.Terms, error) {
-	text := cmp.Or(f.texts[i], cli.Decimal(f.counts[i]+f.sizes[i].Bytes))
+func (f *termFlags) value(info tenancy.TermInfo) (tenancy.Terms, error) {
+	text := cmp.Or(f.flags.Lookup(termFlag(info)).Value.String(), "0")
 	var terms tenancy.Terms
 	if info.Term == tenancy.TermSubmitRate {
 		rate, err := tenancy.ParseSubmitRate("--"+termFlag(info), text)
@@ -69,8 +71,8 @@ func (f *termFlags) value(i int, info tenancy.TermInfo) (tenancy.Terms, error) {
 func (f *termFlags) check() error {
 	_, err := f.objective.terms()
 	errs := []error{err}
-	for i, info := range flagTerms() {
-		_, err := f.value(i, info)
+	for _, info := range flagTerms() {
+		_, err := f.value(info)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -79,27 +81,18 @@ func (f *termFlags) check() error {
 // given returns the terms whose flags were given, keyed by name, or nil if there are none.
 func (f *termFlags) given(cmd *cobra.Command) map[string]int64 {
 	terms, _ := f.objective.terms() // check has reported any error
-	for i, info := range flagTerms() {
+	for _, info := range flagTerms() {
 		if !cmd.Flags().Changed(termFlag(info)) {
 			continue
 		}
 		if terms == nil {
 			terms = make(map[string]int64)
 		}
-		set, _ := f.value(i, info)
+		set, _ := f.value(info)
 		terms[info.Name] = 0 // ByName omits a term that is being removed
 		maps.Copy(terms, set.ByName())
 	}
 	return terms
-}
-
-// termNames lists the flags of all terms.
-func termNames() string {
-	names := []string{"--slo"}
-	for _, info := range flagTerms() {
-		names = append(names, "--"+termFlag(info))
-	}
-	return strings.Join(names, ", ")
 }
 
 // addTerms describes the terms that a tenant has set, or all terms.

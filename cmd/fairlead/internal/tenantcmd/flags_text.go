@@ -3,12 +3,17 @@ package tenantcmd
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -21,14 +26,17 @@ type textFlag struct {
 	setting tenancy.TextSetting
 }
 
-func addTextFlags(flags *pflag.FlagSet) (all textFlags) {
+func addTextFlags(cmd *cobra.Command) (all textFlags) {
+	flags := cmd.Flags()
 	for _, t := range new(tenancy.TenantPolicy).TextSettings() {
 		name := strings.ReplaceAll(t.Name, "_", "-")
-		if t.List {
-			flags.Var(&repeatedValue{}, name, t.Help)
-		} else {
-			flags.String(name, "", t.Help)
-		}
+		cli.AddFlags(cmd, settingSection(t.Setting), func() {
+			if t.List {
+				flags.Var(&repeatedValue{}, name, t.Help)
+			} else {
+				flags.String(name, "", t.Help)
+			}
+		})
 		all = append(all, textFlag{flags.Lookup(name), t})
 	}
 	return all
@@ -52,5 +60,13 @@ func (all textFlags) fill(req proto.Message) {
 		if f.Changed {
 			wire.SetText(req, f.setting, f.Value.String())
 		}
+	}
+}
+
+// addTexts describes the text settings that a tenant has, with the newest setting first.
+func addTexts(desc *output.Fields, tenant *pb.Tenant) {
+	all := new(tenancy.TenantPolicy).TextSettings()
+	for _, t := range slices.Backward(all[:]) {
+		desc.Line(cli.Capitalize(strings.ReplaceAll(t.Name, "_", " ")), wire.Text(tenant, t))
 	}
 }

@@ -17,7 +17,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func keyCommand(a *cli.App) *cobra.Command {
+// KeyCommand returns fairlead key.
+func KeyCommand(a *cli.App) *cobra.Command {
 	return cli.Group("key", "Create and revoke API keys",
 		`An API key identifies a caller: its tenant, and the scopes that say what it may do.
 

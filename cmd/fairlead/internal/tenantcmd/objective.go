@@ -16,7 +16,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func objectiveCommand(a *cli.App) *cobra.Command {
+// SLOCommand returns fairlead slo.
+func SLOCommand(a *cli.App) *cobra.Command {
 	return cli.Group("slo", "Check which tenants meet their SLOs",
 		`A service level objective (SLO) says how soon a tenant's jobs in a class should start,
 such as 95% within 1 minute, evaluated each hour. An SLO is only measured. To meet it, provide

@@ -14,7 +14,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func operationCommand(a *cli.App) *cobra.Command {
+// OperationCommand returns fairlead operation.
+func OperationCommand(a *cli.App) *cobra.Command {
 	return cli.Group("operation", "Pause and resume an operation for all tenants",
 		`An operation is a kind of job, such as invoice.export. After a bad deploy, pause it for
 all tenants, fix the workers, resume it, and retry its failed jobs with "fairlead job retry

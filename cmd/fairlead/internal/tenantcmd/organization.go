@@ -15,7 +15,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func organizationCommand(a *cli.App) *cobra.Command {
+// OrganizationCommand returns fairlead organization.
+func OrganizationCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("organization", "Manage organizations: groups of tenants",
 		`An organization is a group of tenants that share one weight, one reservation and one
 compute limit.

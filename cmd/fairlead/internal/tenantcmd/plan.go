@@ -25,9 +25,12 @@ type planFlags struct {
 }
 
 func (f *planFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.displayName, "display-name", "", "human-readable `name`")
-	cmd.Flags().BoolVar(&f.isDefault, "default", false,
-		"make this the default plan for tenants that are created by their first job")
+	orderSections(cmd)
+	cli.AddFlags(cmd, generalSection, func() {
+		cmd.Flags().StringVar(&f.displayName, "display-name", "", "human-readable `name`")
+		cmd.Flags().BoolVar(&f.isDefault, "default", false,
+			"make this the default plan for tenants that are created by their first job")
+	})
 	f.settings = addSettingFlags(cmd)
 }
 
@@ -35,6 +38,7 @@ func planCreateCommand(a *cli.App) *cobra.Command {
 	var f planFlags
 	return a.AdminCommand(cli.Spec{
 		Use: "create PLAN", Short: "Create a plan",
+		Common: commonSettingFlags,
 		Long: `Create a plan that any number of tenants and organizations can use. The settings
 apply to each of them separately: they do not share a rate limit, quota or reservation.`,
 		Example: `  fairlead plan create free --default --submit-rate 10/s --quota 1000/day
@@ -63,6 +67,7 @@ func planUpdateCommand(a *cli.App) *cobra.Command {
 	var f planFlags
 	return a.AdminCommand(cli.Spec{
 		Use: "update PLAN", Short: "Update a plan for all of its tenants",
+		Common: commonSettingFlags,
 		Long: `Change the specified settings of a plan. The value "none" removes a setting, and
 tenants keep their overrides. The command returns when every cell has the change. It changes
 nothing if the new values conflict with a tenant, an organization or the capacity of the cells.
@@ -193,7 +198,8 @@ func defaultText(p *pb.Plan) string {
 	return ""
 }
 
-func planCommand(a *cli.App) *cobra.Command {
+// PlanCommand returns fairlead plan.
+func PlanCommand(a *cli.App) *cobra.Command {
 	return cli.Group("plan", "Manage plans: named sets of tenant settings",
 		`A plan is a named set of tenant settings, such as free or enterprise. A tenant or an
 organization has at most one plan, and can override each of its settings.

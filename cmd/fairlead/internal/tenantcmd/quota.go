@@ -12,7 +12,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func quotaCommand(a *cli.App) *cobra.Command {
+// QuotaCommand returns fairlead quota.
+func QuotaCommand(a *cli.App) *cobra.Command {
 	return cli.Group("quota", "Reset a tenant's quotas",
 		`A quota limits what a tenant submits in an hour, a day or a month. Set quotas with fairlead tenant
 update or in a plan, and see what is left with fairlead usage. A month starts on the tenant's

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
@@ -18,7 +19,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-func tenantCommand(a *cli.App) *cobra.Command {
+// TenantCommand returns fairlead tenant.
+func TenantCommand(a *cli.App) *cobra.Command {
 	return cli.Group("tenant", "Manage tenants and their limits",
 		`A tenant is the unit of isolation, usually one of your customers. Each tenant has its own
 queues, fair share, rate limits and quotas.
@@ -50,27 +52,34 @@ type tenantFlags struct {
 }
 
 func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
+	orderSections(cmd)
 	f.shareFlags.add(cmd,
 		"maximum usage in both classes combined, in `slots` (cost units per second); 0 for no limit")
 	f.credit = newCredit()
 	flags := cmd.Flags()
-	flags.StringVar(&f.organization, "organization", "",
-		"`id` of the tenant's organization; empty for none")
-	flags.Var(&f.credit, "credit",
-		"burst credit, as `"+creditExample+"`: its size in cost units, and its refill and spending "+
-			"rates in units per second; 0 for none")
-	flags.Int64Var(&f.runningMax, "running-max", 0,
-		"maximum number of `jobs` running at once; 0 for no limit")
-	flags.Var(&f.starts, "starts",
-		"maximum job starts in any period, as `jobs/period`, such as 2/120s; 0 for no limit")
-	flags.Int64Var(&f.jobsMax, "backlog-jobs-max", 0,
-		"maximum number of waiting jobs per class; 0 uses the cell's default")
-	flags.Var(&f.bytesMax, "backlog-bytes-max",
-		"maximum size of the backlog per class, such as 64MiB; 0 uses the cell's default")
+	cli.AddFlags(cmd, generalSection, func() {
+		flags.StringVar(&f.organization, "organization", "",
+			"`id` of the tenant's organization; empty for none")
+	})
+	cli.AddFlags(cmd, shareSection, func() {
+		flags.Var(&f.credit, "credit",
+			"burst credit, as `"+creditExample+"`: its size in cost units, and its refill and "+
+				"spending rates in units per second; 0 for none")
+		flags.Int64Var(&f.runningMax, "running-max", 0,
+			"maximum number of `jobs` running at once; 0 for no limit")
+		flags.Var(&f.starts, "starts",
+			"maximum job starts in any period, as `jobs/period`, such as 2/120s; 0 for no limit")
+	})
+	cli.AddFlags(cmd, rateSection, func() { f.quotas.add(cmd) })
+	cli.AddFlags(cmd, storageSection, func() {
+		flags.Int64Var(&f.jobsMax, "backlog-jobs-max", 0,
+			"maximum number of waiting jobs per class; 0 uses the cell's default")
+		flags.Var(&f.bytesMax, "backlog-bytes-max",
+			"maximum size of the backlog per class, such as 64MiB; 0 uses the cell's default")
+	})
+	cli.AddFlags(cmd, "Placement flags", func() { f.placement.add(cmd, updates) })
 	f.terms.add(cmd)
-	f.quotas.add(cmd)
-	f.texts = addTextFlags(flags)
-	f.placement.add(cmd, updates)
+	f.texts = addTextFlags(cmd)
 }
 
 // check returns all errors that can be found without a server.
@@ -137,6 +146,7 @@ func tenantCreateCommand(a *cli.App) *cobra.Command {
 	var f tenantFlags
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "create TENANT", Short: "Create a tenant",
+		Common: commonSettingFlags,
 		Long: `Create a tenant. Its id is your own name for the customer: up to 128 bytes of text,
 such as auth0|5f7c or ops@acme.com. The id cannot be changed. Ids are compared in Unicode NFC and
 are case-sensitive; the command warns if an id differs from another only in case.
@@ -185,6 +195,7 @@ func tenantUpdateCommand(a *cli.App) *cobra.Command {
 	var f tenantFlags
 	cmd := a.AdminCommand(cli.Spec{
 		Use: "update TENANT", Short: "Update a tenant's settings and limits",
+		Common: commonSettingFlags,
 		Long: `Change the specified settings of a tenant. The change also applies to waiting
 jobs. New placement rules affect future placement decisions and do not move the tenant.`,
 		Example: `  fairlead tenant update acme --submit-rate 10/s --quota 100/day
@@ -198,11 +209,7 @@ jobs. New placement rules affect future placement decisions and do not move the 
 			}
 			req := f.updateRequest(cmd, args[0])
 			if proto.Equal(req, &pb.UpdateTenantRequest{Id: args[0]}) && !f.placement.given(cmd) {
-				return failure.Usagef("specify one of --display-name, --organization, --weight, "+
-					"--reservation, --compute-limit, --credit, --running-max, --starts, "+
-					"--backlog-jobs-max, --backlog-bytes-max, "+termNames()+", --quota, --budgets, --require, "+
-					"--apart, --compute-min, --cell, --anywhere, --plan, --inherit, --time-zone",
-					"no changes specified")
+				return noChanges(cmd)
 			}
 			return nil
 		},
@@ -232,6 +239,17 @@ jobs. New placement rules affect future placement decisions and do not move the 
 	})
 	f.add(cmd, true)
 	return cmd
+}
+
+// noChanges returns the error for an update without any of the flags that change a setting.
+func noChanges(cmd *cobra.Command) error {
+	var names []string
+	for _, section := range cli.Sections(cmd, cli.FlagSections) {
+		if section.Title != cli.CommonFlags {
+			names = append(names, section.Names...)
+		}
+	}
+	return failure.Usagef("specify one of --"+strings.Join(names, ", --"), "no changes specified")
 }
 
 func tenantGetCommand(a *cli.App) *cobra.Command {
@@ -307,8 +325,7 @@ func tenantView(s *cli.Session) output.View[*pb.Tenant] {
 		for _, quota := range t.GetQuotas() {
 			f.Line("Quota", quota)
 		}
-		f.Line("Time zone", t.GetTimeZone())
-		f.Line("Budgets", t.GetBudgets())
+		addTexts(f, t)
 		f.Add("Cell", t.GetCell())
 		f.Add("[Placement]", rulesText(t.GetPlacement()))
 		f.Column("AGE", s.Age(t.GetCreateTime()))

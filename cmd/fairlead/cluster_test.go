@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
@@ -29,7 +28,7 @@ import (
 type fakeControl struct {
 	fairleadv1connect.UnimplementedRegistryServiceHandler
 
-	asked   atomic.Int32
+	calls   atomic.Int32
 	unready atomic.Int32
 	got     atomic.Pointer[fairleadv1.BootstrapRequest]
 }
@@ -38,21 +37,15 @@ func (f *fakeControl) Bootstrap(
 	_ context.Context, req *fairleadv1.BootstrapRequest,
 ) (*fairleadv1.BootstrapResponse, error) {
 	f.got.Store(req)
-	return &fairleadv1.BootstrapResponse{ClusterId: "fl-test", Created: f.asked.Add(1) == 1}, nil
+	return &fairleadv1.BootstrapResponse{ClusterId: "fl-test", Created: f.calls.Add(1) == 1}, nil
 }
 
 // startControl prepares a cluster in the working directory, serves its control agent and returns
 // the address.
 func startControl(t *testing.T) (*fakeControl, string) {
 	t.Helper()
-	a, _, talk := fakeApp("")
-	code := a.execute(t.Context(), []string{
-		"cluster", "prepare", "--dir", "pki", "--agent", "control-1=control",
-		"--agent", "gateway-1=gateway",
-	})
-	if code != failure.OK {
-		t.Fatalf("exit code %d: %s", code, talk)
-	}
+	runCommand(t, "cluster", "prepare", "--dir", "pki", "--agent", "control-1=control",
+		"--agent", "gateway-1=gateway").want(failure.OK)
 	store, err := identity.Load(filepath.Join("pki", "control-1"))
 	if err != nil {
 		t.Fatal(err)
@@ -85,26 +78,18 @@ func TestBootstrap(t *testing.T) {
 		"--tls-dir", filepath.Join("pki", "control-1"),
 		"--admin-key-file", filepath.Join("pki", "admin.key"),
 	}
-	a, out, talk := fakeApp("")
-	if code := a.execute(t.Context(), args); code != failure.OK ||
-		!strings.Contains(out.String(), "fl-test") || strings.Contains(talk.String(), "before") {
-		t.Fatalf("exit code %d: %s%s", code, out, talk)
-	}
+	runCommand(t, args...).want(failure.OK).wantStdout("fl-test").wantNo("already")
 	req := f.got.Load()
 	v := req.GetVoters()
 	if len(v) != 1 || v[0].GetName() != "control-1" || v[0].GetRaftAddress() != "control-1:7701" ||
 		len(req.GetAdminKeyHash()) != 32 {
-		t.Errorf("it asked for %v", req)
+		t.Errorf("unexpected request: %v", req)
 	}
 	f.unready.Store(2)
-	a, out, talk = fakeApp("")
-	code := a.execute(t.Context(), append(args, "--wait", "-o", "name"))
-	if code != failure.OK || out.String() != "fl-test\n" ||
-		!strings.Contains(talk.String(), "is already bootstrapped") {
-		t.Fatalf("exit code %d: %s%s", code, out, talk)
-	}
-	if !strings.Contains(talk.String(), "responded with 503 no leader") {
-		t.Errorf("it does not say what it waits for: %s", talk)
+	again := runCommand(t, append(args, "--wait", "-o", "name")...)
+	again.want(failure.OK, "is already bootstrapped", "responded with 503 no leader")
+	if again.stdout != "fl-test\n" {
+		t.Errorf("standard output = %q, want only the cluster's ID", again.stdout)
 	}
 }
 
@@ -120,20 +105,20 @@ func TestHealth(t *testing.T) {
 		env  map[string]string
 		want failure.Code
 	}{
-		"by the cluster's certificates": {
+		"agent certificate": {
 			args: []string{"--addr", "https://" + address, "--tls-dir", "pki/gateway-1"},
 		},
-		"by the authority": {
+		"CA file": {
 			args: []string{"--addr", "https://" + address, "--ca-file", "pki/ca.crt"},
 		},
-		"without the authority": {
+		"unknown CA": {
 			args: []string{"--addr", "https://" + address}, want: failure.Unreachable,
 		},
-		"as configured": {env: map[string]string{
+		"own configuration": {env: map[string]string{
 			"FAIRLEAD_AGENT_NAME": "control-1", "FAIRLEAD_AGENT_ROLE": "control",
 			"FAIRLEAD_AGENT_LISTEN": ":" + port, "FAIRLEAD_AGENT_TLS_DIR": "pki/control-1",
 		}},
-		"as another": {want: failure.Denied, env: map[string]string{
+		"another agent's configuration": {want: failure.Denied, env: map[string]string{
 			"FAIRLEAD_AGENT_NAME": "gateway-1", "FAIRLEAD_AGENT_ROLE": "gateway",
 			"FAIRLEAD_AGENT_LISTEN": ":" + port, "FAIRLEAD_AGENT_TLS_DIR": "pki/gateway-1",
 		}},
@@ -142,21 +127,12 @@ func TestHealth(t *testing.T) {
 			for key, value := range c.env {
 				t.Setenv(key, value)
 			}
-			a, out, talk := fakeApp("")
-			code := a.execute(t.Context(), append([]string{"health"}, c.args...))
-			if code != c.want {
-				t.Errorf("exit code %d, want %d: %s%s", code, c.want, out, talk)
-			}
+			runCommand(t, append([]string{"health"}, c.args...)...).want(c.want)
 		})
 	}
 	f.unready.Store(1)
-	a, _, talk := fakeApp("")
-	code := a.execute(t.Context(),
-		[]string{"health", "--addr", "https://" + address, "--ca-file", "pki/ca.crt"})
-	if code != failure.Unreachable ||
-		!strings.Contains(talk.String(), "responded with 503 no leader") {
-		t.Errorf("an agent that does not serve: exit code %d: %s", code, talk)
-	}
+	got := runCommand(t, "health", "--addr", "https://"+address, "--ca-file", "pki/ca.crt")
+	got.want(failure.Unreachable, "responded with 503 no leader")
 }
 
 // At a terminal, any answer but yes declines, including the end of the input.
@@ -165,14 +141,14 @@ func TestConfirm(t *testing.T) {
 		"y\n": failure.OK, "YES\n": failure.OK, " yes": failure.OK, "n\n": failure.Refused,
 		"\n": failure.Refused, "": failure.Refused, "yesterday\n": failure.Refused,
 	} {
-		a, _, talk := fakeApp(answer)
+		a, _, stderr := fakeApp(answer)
 		a.Interactive = true
 		got := failure.OK
 		if p := failure.Explain(a.Confirm(t.Context(), false, "Really?")); p != nil {
 			got = p.Code
 		}
-		if got != want || talk.String() != "Really? [y/N] " {
-			t.Errorf("%q ends with %d, want %d: %s", answer, got, want, talk)
+		if got != want || stderr.String() != "Really? [y/N] " {
+			t.Errorf("answer %q: exit code %d, want %d: %s", answer, got, want, stderr)
 		}
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -180,7 +156,7 @@ func TestConfirm(t *testing.T) {
 	a, _, _ := fakeApp("")
 	a.In, a.Interactive = blocked{}, true
 	if err := a.Confirm(ctx, false, "Really?"); !errors.Is(err, failure.ErrInterrupted) {
-		t.Errorf("an interrupt is answered by %v", err)
+		t.Errorf("error = %v, want ErrInterrupted", err)
 	}
 }
 
@@ -193,21 +169,16 @@ func (blocked) Read([]byte) (int, error) { select {} }
 // the file is invalid.
 func TestAgentReloads(t *testing.T) {
 	inEmptyDir(t)
-	write := func(text string) {
-		t.Helper()
-		if err := os.WriteFile("agent.yaml", []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	write := func(text string) { writeFile(t, "agent.yaml", text) }
 	const good = "agent:\n  name: gateway-1\n  role: gateway\n  control: [control-1:7700]\n"
 	write(good)
-	signals, logged := make(chan os.Signal, 1), &lines{found: make(chan struct{}, 16)}
-	a, _, talk := fakeApp("")
+	signals, logged := make(chan os.Signal, 1), &logWaiter{found: make(chan struct{}, 16)}
+	a, _, stderr := fakeApp("")
 	a.Err = logged
 	a.Hangups = func() (<-chan os.Signal, func()) { return signals, func() {} }
 	a.ServeAgent = func(ctx context.Context, run agent.ClusterConfig) error {
 		if run.Agent.Name != "gateway-1" || run.Logger.Enabled(ctx, slog.LevelDebug) {
-			t.Errorf("it runs as %+v", run.Agent)
+			t.Errorf("unexpected initial settings: %+v", run.Agent)
 		}
 		logged.want("configuration reload failed")
 		write("agent: [\n")
@@ -219,7 +190,7 @@ func TestAgentReloads(t *testing.T) {
 		next := <-run.Reload
 		if next.Control[0] != "control-2:7700" || next.LogLevel != "debug" ||
 			next.Listen != agentconfig.DefaultAgentListen {
-			t.Errorf("it changes to %+v", next)
+			t.Errorf("unexpected reloaded settings: %+v", next)
 		}
 		if !run.Logger.Enabled(ctx, slog.LevelDebug) {
 			t.Error("the level of the log has not changed")
@@ -228,15 +199,15 @@ func TestAgentReloads(t *testing.T) {
 	}
 	code := a.execute(t.Context(), []string{"agent", "--config", "agent.yaml"})
 	if code != failure.OK {
-		t.Errorf("exit code %d: %s", code, talk)
+		t.Errorf("exit code %d: %s", code, stderr)
 	}
 	if all := logged.String(); !strings.Contains(all, "key=agent.listen") {
-		t.Errorf("the log does not name what stays: %s", all)
+		t.Errorf("the log does not name the key that needs a restart: %s", all)
 	}
 }
 
 // An agent's fatal error is printed with a remedy.
-func TestAgentEnds(t *testing.T) {
+func TestAgentErrorsHaveAFix(t *testing.T) {
 	inEmptyDir(t)
 	for name, c := range map[string]struct {
 		err  error
@@ -247,22 +218,22 @@ func TestAgentEnds(t *testing.T) {
 			&identity.FileError{Path: "x/ca.crt", Problem: "cannot be read"}, failure.Usage,
 			"fairlead cluster prepare",
 		},
-		"a port": {
+		"port in use": {
 			errors.New("listen tcp :7700: bind: address already in use"), failure.Failed,
 			"--raft-listen",
 		},
-		"anything": {errors.New("boom"), failure.Failed, "boom"},
+		"other error": {errors.New("boom"), failure.Failed, "boom"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, _, talk := fakeApp("")
+			a, _, stderr := fakeApp("")
 			a.Hangups = func() (<-chan os.Signal, func()) { return nil, func() {} }
 			a.ServeAgent = func(context.Context, agent.ClusterConfig) error { return c.err }
 			code := a.execute(t.Context(), []string{
 				"agent", "--name", "gateway-1", "--role", "gateway", "--control", "control-1:7700",
 			})
-			if code != c.code || !strings.Contains(talk.String(), c.want) ||
-				!strings.Contains(talk.String(), "the agent gateway-1 stopped") {
-				t.Errorf("exit code %d: %s", code, talk)
+			if code != c.code || !strings.Contains(stderr.String(), c.want) ||
+				!strings.Contains(stderr.String(), "the agent gateway-1 stopped") {
+				t.Errorf("exit code %d: %s", code, stderr)
 			}
 		})
 	}
@@ -271,56 +242,38 @@ func TestAgentEnds(t *testing.T) {
 // A wait for a cell times out with the command that resumes it. An interrupt does not stop the
 // drain.
 func TestWaitsAreBounded(t *testing.T) {
-	inEmptyDir(t)
-	f := newFakeServer()
-	t.Cleanup(f.Close)
-	t.Setenv("FAIRLEAD_ADDR", f.URL)
-	t.Setenv("FAIRLEAD_TOKEN", "flk_admin")
+	f := useFakeServer(t)
 	f.cluster.cells[0].Load.Jobs = 1e9
-	a, _, talk := fakeApp("")
 	args := []string{"cell", "drain", "cell-a", "--wait", "--interval", "10ms"}
-	if code := a.execute(t.Context(),
-		append(args, "--timeout", "50ms")); code != failure.TimedOut ||
-		!strings.Contains(talk.String(), "keep waiting with: fairlead cell drain") {
-		t.Errorf("exit code %d: %s", code, talk)
-	}
+	timedOut := runCommand(t, append(args, "--timeout", "50ms")...)
+	timedOut.want(failure.TimedOut, "keep waiting with: fairlead cell drain")
 	ctx, cancel := context.WithCancelCause(t.Context())
-	bound, stop := context.WithTimeout(t.Context(), awaitMax)
+	limited, stop := context.WithTimeout(t.Context(), awaitMax)
 	defer stop()
-	a, _, talk = fakeApp("")
+	a, _, stderr := fakeApp("")
 	code := make(chan failure.Code, 1)
-	f.mu.Lock()
-	looks := f.count("GetCell")
-	f.mu.Unlock()
+	polls := f.count("GetCell")
 	go func() { code <- a.execute(ctx, args) }()
-	if err := f.awaitCalls(bound, "GetCell", looks+2); err != nil {
+	if err := f.awaitCalls(limited, "GetCell", polls+2); err != nil {
 		t.Fatal(err)
 	}
 	cancel(failure.ErrInterrupted)
 	got := <-code
 	if got != failure.Interrupted ||
-		!strings.Contains(talk.String(), "The operation continues. Keep waiting with") {
-		t.Errorf("exit code %d: %s", got, talk)
+		!strings.Contains(stderr.String(), "The operation continues. Keep waiting with") {
+		t.Errorf("exit code %d: %s", got, stderr)
 	}
 }
 
 // A long save reports the bytes received, in place on a terminal.
-func TestProgress(t *testing.T) {
-	inEmptyDir(t)
-	f := newFakeServer()
-	t.Cleanup(f.Close)
-	t.Setenv("FAIRLEAD_ADDR", f.URL)
-	t.Setenv("FAIRLEAD_TOKEN", "flk_admin")
-	a, _, talk := fakeApp("")
+func TestSnapshotSaveReportsProgress(t *testing.T) {
+	useFakeServer(t)
+	a, _, stderr := fakeApp("")
 	a.Interactive = true
-	now := time.Unix(0, 0)
-	a.Now = func() time.Time {
-		now = now.Add(cli.ProgressLogInterval)
-		return now
-	}
+	a.Now = fastClock()
 	code := a.execute(t.Context(), []string{"cluster", "snapshot", "save", "x.snap"})
 	if code != failure.OK ||
-		!strings.Contains(talk.String(), "\r\x1b[Ksave the state of control: 5B") {
-		t.Errorf("exit code %d: %q", code, talk)
+		!strings.Contains(stderr.String(), "\r\x1b[Ksave the state of control: 5B") {
+		t.Errorf("exit code %d: %q", code, stderr)
 	}
 }

@@ -14,17 +14,9 @@ import (
 // migrating starts a fake server and the migration of acme in it.
 func migrating(t *testing.T) *fakeServer {
 	t.Helper()
-	inEmptyDir(t)
-	f := newFakeServer()
-	t.Cleanup(f.Close)
-	t.Setenv("FAIRLEAD_ADDR", f.URL)
-	t.Setenv("FAIRLEAD_TOKEN", "flk_admin")
-	a, _, talk := fakeApp("")
-	code := a.execute(t.Context(),
-		[]string{"migrate", "start", "acme", "--to", "cell-b", "--rollback-window", "24h"})
-	if code != failure.OK {
-		t.Fatalf("exit code %d: %s", code, talk)
-	}
+	f := useFakeServer(t)
+	got := runCommand(t, "migrate", "start", "acme", "--to", "cell-b", "--rollback-window", "24h")
+	got.want(failure.OK)
 	return f
 }
 
@@ -34,48 +26,29 @@ func TestMigrationIsDrawn(t *testing.T) {
 	f.mu.Lock()
 	f.moves.all[0].State = fairleadv1.MigrationState_MIGRATION_STATE_SEEDING
 	f.mu.Unlock()
-	a, out, talk := fakeApp("")
-	a.Interactive = true
-	find := []string{"migrate", "status", "acme", "--watch", "--interval", "10ms"}
-	code := a.execute(t.Context(), find)
-	if code != failure.OK || !strings.Contains(out.String(), "cut-over") {
-		t.Fatalf("exit code %d: %s%s", code, out, talk)
-	}
-	for _, want := range []string{
+	got := runInTerminal(t, "", "migrate", "status", "acme", "--watch", "--interval", "10ms")
+	got.wantStdout("cut-over").want(failure.OK,
 		"acme: cell-a -> cell-b, seeding\n",
-		"  copy               ████████████░░░░░░░░░░░░  50 %  10000 of 20000 jobs, 17MiB, " +
+		"  copy               ████████████░░░░░░░░░░░░  50 %  10000 of 20000 jobs, 17MiB, "+
 			"8MiB/s, 4.0s left\n",
 		"\x1b[9A\r\x1b[J",
 		"  switch batch       ██████░░░░░░░░░░░░░░░░░░  25 %  fenced\n",
 		"  switch interactive ████████████████████████ 100 %  served by cell-b, paused for 38ms\n",
 		"  release            ░░░░░░░░░░░░░░░░░░░░░░░░   0 %  can be reversed",
-		"Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse " +
+		"Next: fairlead migrate complete --tenant acme --dry-run, or fairlead migrate reverse "+
 			"--tenant acme",
-	} {
-		if !strings.Contains(talk.String(), want) {
-			t.Errorf("the output lacks %q:\n%s", want, talk)
-		}
-	}
+	)
 }
 
 // On a terminal, each migrating tenant has a bar below the cell.
 func TestEvacuationIsDrawn(t *testing.T) {
 	migrating(t)
-	a, out, talk := fakeApp("")
-	a.Interactive = true
-	code := a.execute(t.Context(),
-		[]string{"cell", "evacuate", "cell-a", "--yes", "--watch", "--interval", "10ms"})
-	if code != failure.OK || !strings.Contains(out.String(), "by migration") {
-		t.Fatalf("exit code %d: %s%s", code, out, talk)
-	}
-	for _, want := range []string{
+	got := runInTerminal(t, "", "cell", "evacuate", "cell-a", "--yes", "--watch", "--interval",
+		"10ms")
+	got.wantStdout("by migration").want(failure.OK,
 		"\r\x1b[Jcell-a: cordoned, 3 tenants left; migrating: acme declared\n",
 		"  acme               ░░░░░░░░░░░░░░░░░░░░░░░░   3 %  to cell-b, declared\n", "\x1b[2A",
-	} {
-		if !strings.Contains(talk.String(), want) {
-			t.Errorf("the output lacks %q:\n%s", want, talk)
-		}
-	}
+	)
 }
 
 // Polling continues for a limited time while the control plane has no leader.
@@ -91,24 +64,24 @@ func TestWatchSurvivesAnElection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f.mu.Lock()
 			f.moves.all[0].State = fairleadv1.MigrationState_MIGRATION_STATE_CATCHING_UP
-			f.moves.ill = 0
+			f.moves.leaderlessCalls = 0
 			f.mu.Unlock()
-			a, _, talk := fakeApp("")
+			a, _, stderr := fakeApp("")
 			now, began := fakeTime, false
 			a.Now = func() time.Time {
 				now = now.Add(tc.step)
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				if !began { // the migration has been found
-					began, f.moves.ill = true, 2
+					began, f.moves.leaderlessCalls = true, 2
 				}
 				return now
 			}
 			code := a.execute(t.Context(),
 				[]string{"migrate", "status", "acme", "--watch", "--interval", "10ms"})
 			if code != tc.want ||
-				!strings.Contains(talk.String(), "the control plane has no leader") {
-				t.Errorf("exit code %d: %s", code, talk)
+				!strings.Contains(stderr.String(), "the control plane has no leader") {
+				t.Errorf("exit code %d: %s", code, stderr)
 			}
 		})
 	}
@@ -125,13 +98,13 @@ func TestReverseAsks(t *testing.T) {
 			l.Phase = fairleadv1.LanePhase_LANE_PHASE_MOVED
 		}
 		f.mu.Unlock()
-		a, _, talk := fakeApp(answer)
+		a, _, stderr := fakeApp(answer)
 		a.Interactive = true
 		code := a.execute(t.Context(), []string{"migrate", "reverse", "acme"})
 		if code != want ||
-			!strings.HasPrefix(talk.String(),
+			!strings.HasPrefix(stderr.String(),
 				"both classes go back; nothing is lost\nMove acme back? [y/N] ") {
-			t.Errorf("%q ends with %d: %s", answer, code, talk)
+			t.Errorf("%q ends with %d: %s", answer, code, stderr)
 		}
 		f.mu.Lock()
 		reversing := f.moves.all[0].GetState() == fairleadv1.MigrationState_MIGRATION_STATE_REVERSING
@@ -147,28 +120,28 @@ func TestAnInterruptLeavesTheMigration(t *testing.T) {
 	f := migrating(t)
 	f.mu.Lock()
 	f.moves.all[0].Held = "lag"
-	looks := f.count("GetMigration")
+	polls := f.count("GetMigration")
 	f.mu.Unlock()
 	ctx, cancel := context.WithCancelCause(t.Context())
-	a, _, talk := fakeApp("")
+	a, _, stderr := fakeApp("")
 	code := make(chan failure.Code, 1)
 	go func() {
 		code <- a.execute(ctx,
 			[]string{"migrate", "start", "acme", "--to", "cell-b", "--wait", "--interval", "10ms"})
 	}()
-	bound, stop := context.WithTimeout(t.Context(), awaitMax)
+	limited, stop := context.WithTimeout(t.Context(), awaitMax)
 	defer stop()
-	if err := f.awaitCalls(bound, "GetMigration", looks+2); err != nil {
+	if err := f.awaitCalls(limited, "GetMigration", polls+2); err != nil {
 		t.Fatal(err)
 	}
 	cancel(failure.ErrInterrupted)
 	got := <-code
 	if got != failure.Interrupted ||
-		!strings.Contains(talk.String(),
+		!strings.Contains(stderr.String(),
 			"Keep waiting with: fairlead migrate status --tenant acme --watch") {
-		t.Errorf("exit code %d: %s", got, talk)
+		t.Errorf("exit code %d: %s", got, stderr)
 	}
-	if !strings.Contains(talk.String(), "held: lag") {
-		t.Errorf("the output does not say why the migration is held: %s", talk)
+	if !strings.Contains(stderr.String(), "held: lag") {
+		t.Errorf("the output does not say why the migration is held: %s", stderr)
 	}
 }

@@ -14,7 +14,7 @@ func TestCheckoutReportsItsCommit(t *testing.T) {
 		t.Skip("no git, or no checkout:", err)
 	}
 	if file, err := os.Executable(); err != nil || !strings.Contains(file, "go-build") {
-		t.Skipf("%s was made to be kept", file)
+		t.Skipf("%s is not a temporary binary of the go command", file)
 	}
 	want := strings.TrimSpace(string(head))
 	if got, _ := strings.CutSuffix(checkedOut(t.Context()), "-dirty"); got != want {

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path"
 	"sync"
 	"sync/atomic"
@@ -153,14 +154,11 @@ func newDevServer(tb testing.TB) *devServer {
 	return d
 }
 
-// useDevServer starts a server and directs the test's commands to it, as the tenant acme.
-func useDevServer(t *testing.T) *devServer {
-	t.Helper()
-	inEmptyDir(t)
-	d := newDevServer(t)
-	t.Setenv("FAIRLEAD_ADDR", d.URL)
-	t.Setenv("FAIRLEAD_TOKEN", d.key("acme"))
-	return d
+// asAcme adds the flags that direct a command to the server as the tenant acme. Unlike environment
+// variables, flags let tests run in parallel. Flags in args take precedence.
+func (d *devServer) asAcme(args ...string) []string {
+	flags := []string{"--config", os.DevNull, "--addr", d.URL, "--token", d.key("acme")}
+	return append(flags, args...)
 }
 
 // key returns the secret of the API key admin, worker, acme or globex, and otherwise "".
@@ -181,10 +179,10 @@ func (d *devServer) direct(key string) client.Config {
 // run runs a command that must succeed, without the proxy, and returns its output.
 func (d *devServer) run(key string, args ...string) string {
 	d.tb.Helper()
-	a, out, talk := fakeApp("")
-	args = append(args, "--addr", d.agent.Addr(), "--token", d.key(key))
+	a, out, stderr := fakeApp("")
+	args = append(d.asAcme(args...), "--addr", d.agent.Addr(), "--token", d.key(key))
 	if code := a.execute(d.tb.Context(), args); code != 0 {
-		d.tb.Fatalf("%q: exit code %d: %s", args, code, talk)
+		d.tb.Fatalf("%q: exit code %d: %s", args, code, stderr)
 	}
 	return out.String()
 }
@@ -220,7 +218,7 @@ func echoPayload(_ context.Context, task *worker.Task) (client.Payload, error) {
 	return task.Payload, nil
 }
 
-func failForGood(context.Context, *worker.Task) (client.Payload, error) {
+func failPermanently(context.Context, *worker.Task) (client.Payload, error) {
 	return client.Payload{}, worker.Fatal(errors.New("boom\x1b[31m\nat line 2"))
 }
 

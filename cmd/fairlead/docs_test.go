@@ -143,6 +143,7 @@ func checkCommand(args []string, whole bool) error {
 
 // TestDocsNameCommands parses every command in the manual.
 func TestDocsNameCommands(t *testing.T) {
+	t.Parallel()
 	brackets := strings.NewReplacer("[", "", "]", "", "...", "")
 	for file, text := range handWrittenPages(t) {
 		blocks, rest := manual.Examples(file, text)
@@ -169,6 +170,7 @@ func TestDocsNameCommands(t *testing.T) {
 
 // TestDocsStayShort counts words as wc -w does.
 func TestDocsStayShort(t *testing.T) {
+	t.Parallel()
 	const readmeWordsMax, manualWordsMax = 1_000, 42_000
 	pages, total := handWrittenPages(t), 0
 	for _, text := range pages {
@@ -184,6 +186,7 @@ func TestDocsStayShort(t *testing.T) {
 
 // TestDocsDescribeThePresent keeps history and test commands out of the pages for users.
 func TestDocsDescribeThePresent(t *testing.T) {
+	t.Parallel()
 	history := regexp.MustCompile(`go\s+test|(?i:feature\s+level)\S*\s+\d|[Rr]elease\s+\d`)
 	for file, text := range checkoutFiles(t, `^docs/(start|develop|tenants|operate)/.*\.md$`) {
 		if found := history.FindString(text); found != "" && file != "docs/operate/upgrades.md" {
@@ -194,6 +197,7 @@ func TestDocsDescribeThePresent(t *testing.T) {
 
 // TestDocsAreIndexed keeps every page within two clicks of the README.
 func TestDocsAreIndexed(t *testing.T) {
+	t.Parallel()
 	pages := checkoutFiles(t, `^(README|docs/.*)\.md$`)
 	reachable := slices.Concat(linksOf(indexPage, pages[indexPage]),
 		[]string{"README.md", indexPage})
@@ -217,6 +221,7 @@ var stableRunbooks = strings.Fields(`slo-breached too-few-workers jobs-wait jobs
 // TestDocsLink follows every link in a Markdown file, and every path into docs/ that an alert, an
 // error message, a help text or a comment names.
 func TestDocsLink(t *testing.T) {
+	t.Parallel()
 	pages := checkoutFiles(t, `\.md$`)
 	anchors := map[string]bool{}
 	for file, text := range pages {
@@ -284,6 +289,7 @@ func anchorOf(heading string) string {
 // TestDocsQuoteRealMessages looks in the source for every log message and reason in the table of
 // symptoms, so that rewording one cannot leave its runbook unreachable.
 func TestDocsQuoteRealMessages(t *testing.T) {
+	t.Parallel()
 	var all strings.Builder
 	const product = `^(cell|cmd|control|dataplane|migrate|placement|proto)/.*\.go$`
 	for file, text := range checkoutFiles(t, product) {

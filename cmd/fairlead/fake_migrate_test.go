@@ -24,9 +24,9 @@ import (
 // tenant selects the outcome: unlucky is rolled back when ready, crowded is blocked, odd has
 // differences, and all others succeed.
 type fakeMigrations struct {
-	f   *fakeServer
-	all []*fairleadv1.Migration // the oldest first
-	ill int                     // polls that fail
+	f               *fakeServer
+	all             []*fairleadv1.Migration // the oldest first
+	leaderlessCalls int                     // polls that fail
 }
 
 func (c *fakeMigrations) mount(mux *http.ServeMux, opts connect.HandlerOption) {
@@ -138,8 +138,8 @@ func (c *fakeMigrations) GetMigration(
 ) (*fairleadv1.GetMigrationResponse, error) {
 	c.f.mu.Lock()
 	defer c.f.mu.Unlock()
-	if c.ill > 0 {
-		c.ill--
+	if c.leaderlessCalls > 0 {
+		c.leaderlessCalls--
 		return nil, connect.NewError(connect.CodeUnavailable,
 			fmt.Errorf("the control plane has no leader"))
 	}

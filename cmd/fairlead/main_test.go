@@ -15,7 +15,7 @@ import (
 
 // TestInterruptible sends this process a signal, which cancels the context with its cause.
 func TestInterruptible(t *testing.T) {
-	// so that a late signal never meets the default, which ends the process
+	// Without a subscriber, a late signal would kill the test.
 	guard := make(chan os.Signal, 2)
 	signal.Notify(guard, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(guard)
@@ -34,7 +34,7 @@ func TestInterruptible(t *testing.T) {
 			t.Errorf("the cause is %v", context.Cause(ctx))
 		}
 		if len(exited) > 0 {
-			t.Error("one signal exits at once")
+			t.Error("the first signal forced an exit")
 		}
 		stop()
 	}
@@ -43,7 +43,7 @@ func TestInterruptible(t *testing.T) {
 	})
 	stop()
 	if ctx.Err() == nil {
-		t.Error("the context outlives its stop")
+		t.Error("stop did not cancel the context")
 	}
 }
 

@@ -27,8 +27,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// These tests mostly wait, so more run at once than there are cores. -parallel overrides it.
-	if err := flag.Set("test.parallel", "6"); err != nil {
+	// These tests mostly wait, so more run at once than there are cores. A full run also compiles
+	// the manual's examples. -parallel overrides the number.
+	if err := flag.Set("test.parallel", testenv.Size("12", "6")); err != nil {
 		panic(err)
 	}
 	testscript.Main(m, map[string]func(){"fairlead": main})
@@ -50,8 +51,8 @@ type scriptKey struct{}
 // each command is a process, which starts slowly under the race detector.
 var concurrent = []string{"batch", "interrupt", "sim_capture", "worker"}
 
-// sample names the other scripts that run without FAIRLEAD_FULL.
-var sample = []string{"config", "help", "job", "status", "version"}
+// sample names the scripts that run without FAIRLEAD_FULL or -short.
+var sample = []string{"help", "interrupt", "status", "version", "worker"}
 
 // TestScripts runs testdata/script. The flag -rewrite updates the expected files.
 func TestScripts(t *testing.T) {
@@ -63,14 +64,14 @@ func TestScripts(t *testing.T) {
 		}
 		dir = ""
 	}
-	all := testenv.Full() || testenv.Rewrite() || testenv.Named()
+	all := testenv.Full() || testenv.Rewrite() || testenv.Named() || testing.Short()
 	testscript.Run(t, testscript.Params{
 		Dir:           dir,
 		Files:         files,
 		UpdateScripts: testenv.Rewrite(),
 		Setup: func(e *testscript.Env) error {
 			name := strings.TrimPrefix(filepath.Base(e.WorkDir), "script-")
-			if !all && !slices.Contains(concurrent, name) && !slices.Contains(sample, name) {
+			if !all && !slices.Contains(sample, name) {
 				e.T().Skip("it is not in the sample: name it with -run, or set FAIRLEAD_FULL=1")
 			}
 			e.Setenv("GOGC", "400") // most commands then exit before their first collection
@@ -131,7 +132,7 @@ func startFakeCluster(ts *testscript.TestScript, s *script, _ []string) error {
 // startWorker starts a worker for some operations. The first argument is echo, fail or hold.
 func startWorker(_ *testscript.TestScript, s *script, args []string) error {
 	handlers := map[string]worker.HandlerFunc{
-		"echo": echoPayload, "fail": failForGood,
+		"echo": echoPayload, "fail": failPermanently,
 		"hold": func(context.Context, *worker.Task) (client.Payload, error) {
 			<-s.tb.Context().Done()
 			return client.Payload{}, nil

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -17,13 +17,14 @@ import (
 // lineListener is a writer that is called with each line.
 type lineListener func(line string)
 
-func (heard lineListener) Write(p []byte) (int, error) {
-	heard(string(p))
+func (f lineListener) Write(p []byte) (int, error) {
+	f(string(p))
 	return len(p), nil
 }
 
 func TestWaitReportsProgress(t *testing.T) {
-	d := useDevServer(t)
+	t.Parallel()
+	d := newDevServer(t)
 	id := d.submit("slow")
 	ctx, cancel := context.WithTimeout(t.Context(), awaitMax)
 	defer cancel()
@@ -45,21 +46,22 @@ func TestWaitReportsProgress(t *testing.T) {
 			finish()
 		}
 	})
-	if code := a.execute(ctx, []string{"job", "wait", id}); code != failure.OK {
+	if code := a.execute(ctx, d.asAcme("job", "wait", id)); code != failure.OK {
 		t.Errorf("exit code %d: the job finishes once its progress is printed", code)
 	}
 }
 
 // Each failed attempt is printed when it happens, with its error and the time of the next one.
 func TestWaitReportsFailures(t *testing.T) {
-	d := useDevServer(t)
+	t.Parallel()
+	d := newDevServer(t)
 	id := d.submit("flaky", "--max-attempts", "3")
 	ctx, cancel := context.WithTimeout(t.Context(), awaitMax)
 	defer cancel()
 
-	a, _, talk := fakeApp("")
+	a, _, stderr := fakeApp("")
 	code := make(chan failure.Code, 1)
-	go func() { code <- a.execute(ctx, []string{"job", "wait", id}) }()
+	go func() { code <- a.execute(ctx, d.asAcme("job", "wait", id)) }()
 	for n, message := range []string{"no disk\x1b[2J", "still none", "none at all"} {
 		if err := d.awaitCalls(ctx, "WaitJob", 2+n); err != nil {
 			t.Fatal(err)
@@ -74,23 +76,24 @@ func TestWaitReportsFailures(t *testing.T) {
 		`attempt 2 of 3 failed: still none; the next attempt is `,
 		`attempt 3 of 3 failed: none at all; no attempts are left\n`,
 	} {
-		if !regexp.MustCompile(id + ": " + want).MatchString(talk.String()) {
-			t.Errorf("the output lacks %q: %s", want, talk)
+		if !regexp.MustCompile(id + ": " + want).MatchString(stderr.String()) {
+			t.Errorf("the output lacks %q: %s", want, stderr)
 		}
 	}
 }
 
 // A wait continues after the connection to the server was lost.
 func TestWaitOutlastsTheServer(t *testing.T) {
-	d := useDevServer(t)
+	t.Parallel()
+	d := newDevServer(t)
 	id := d.submit("slow")
 	ctx, cancel := context.WithTimeout(t.Context(), awaitMax)
 	defer cancel()
 
-	a, _, talk := fakeApp("")
+	a, _, stderr := fakeApp("")
 	a.Interactive = true
 	code := make(chan failure.Code, 1)
-	go func() { code <- a.execute(ctx, []string{"job", "wait", id}) }()
+	go func() { code <- a.execute(ctx, d.asAcme("job", "wait", id)) }()
 	for n := range 3 {
 		if err := d.awaitCalls(ctx, "WaitJob", 2+n); err != nil {
 			t.Fatal(err)
@@ -99,24 +102,25 @@ func TestWaitOutlastsTheServer(t *testing.T) {
 	}
 	d.work(echoPayload, "slow")
 	if got := <-code; got != failure.OK {
-		t.Errorf("exit code %d: %s", got, talk)
+		t.Errorf("exit code %d: %s", got, stderr)
 	}
-	if !strings.Contains(talk.String(), "still waiting") {
-		t.Errorf("the output does not report the unreachable server: %s", talk)
+	if !strings.Contains(stderr.String(), "still waiting") {
+		t.Errorf("the output does not report the unreachable server: %s", stderr)
 	}
 }
 
 // A wait for a job that does not run prints the reason once, and so does its timeout.
 func TestWaitSaysWhy(t *testing.T) {
-	d := useDevServer(t)
+	t.Parallel()
+	d := newDevServer(t)
 	ctx, cancel := context.WithTimeout(t.Context(), awaitMax)
 	defer cancel()
 
 	const why = "no live worker offers mail.sned"
-	a, _, talk := fakeApp("")
-	got := a.execute(ctx, []string{"job", "wait", d.submit("mail.sned"), "--timeout", "2s"})
-	if got != failure.TimedOut || strings.Count(talk.String(), why) != 1 {
-		t.Errorf("exit code %d: %s", got, talk)
+	a, _, stderr := fakeApp("")
+	got := a.execute(ctx, d.asAcme("job", "wait", d.submit("mail.sned"), "--timeout", "2s"))
+	if got != failure.TimedOut || strings.Count(stderr.String(), why) != 1 {
+		t.Errorf("exit code %d: %s", got, stderr)
 	}
 
 	id, explained := d.submit("mail.sned"), make(chan struct{}, 100)
@@ -128,7 +132,7 @@ func TestWaitSaysWhy(t *testing.T) {
 		}
 	})
 	code := make(chan failure.Code, 1)
-	go func() { code <- a.execute(ctx, []string{"job", "wait", id}) }()
+	go func() { code <- a.execute(ctx, d.asAcme("job", "wait", id)) }()
 	select {
 	case <-explained:
 	case <-ctx.Done():
@@ -141,41 +145,38 @@ func TestWaitSaysWhy(t *testing.T) {
 
 // A suggested command acts for the same tenant, with the same key, as the command that prints it.
 func TestShownCommandsKeepTheTarget(t *testing.T) {
-	d := useDevServer(t)
+	t.Parallel()
+	d := newDevServer(t)
 	const tenant = "Müller & Söhne"
 	d.run("admin", "tenant", "create", tenant)
 	created := d.run("admin", "key", "create", "--tenant", tenant, "--scope", "submit,read")
 	secret := regexp.MustCompile(`flk_\S+`).FindString(created)
-	if err := os.WriteFile("my key", []byte(secret+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("FAIRLEAD_TOKEN", "")
-	target := []string{"--tenant", tenant, "--token-file", "my key", "--addr", d.URL}
-	const flags = " --tenant 'Müller & Söhne' --token-file 'my key' --addr "
+	keyFile := filepath.Join(t.TempDir(), "my key")
+	writeFile(t, keyFile, secret+"\n")
+	target := d.asAcme("--tenant", tenant, "--token=", "--token-file", keyFile)
+	flags := " --tenant 'Müller & Söhne' --token-file '" + keyFile + "' --addr "
 	execute := func(args ...string) (stdout, stderr string) {
-		a, out, talk := fakeApp("")
-		a.Interactive = true
-		a.execute(t.Context(), append(args, target...))
-		return strings.TrimSpace(out.String()), talk.String()
+		got := runInTerminal(t, "", append(args, target...)...)
+		return strings.TrimSpace(got.stdout), got.stderr
 	}
-	d.work(failForGood, "broken")
+	d.work(failPermanently, "broken")
 	failed, _ := execute("job", "submit", "broken", "--key", "k", "-o", "name")
-	waits, _ := execute("job", "submit", "x", "-o", "name")
+	waiting, _ := execute("job", "submit", "x", "-o", "name")
 
 	for _, tt := range []struct{ args, want string }{
 		{"job submit x", "fairlead job wait "},
 		{"job wait " + failed, "fairlead job retry " + failed},
 		{"job wait " + failed + " " + failed, "fairlead job retry JOB..."},
-		{"job wait " + waits + " --timeout 1s", "fairlead job wait " + waits},
+		{"job wait " + waiting + " --timeout 1s", "fairlead job wait " + waiting},
 		{"job submit broken --key k --payload 1", "fairlead job get " + failed},
 		{"job get ffffffff", "fairlead job list"},
 		{"job retry " + failed, "fairlead job wait " + failed},
 	} {
-		_, talk := execute(strings.Fields(tt.args)...)
-		_, line, found := strings.Cut(talk, tt.want)
+		_, stderr := execute(strings.Fields(tt.args)...)
+		_, line, found := strings.Cut(stderr, tt.want)
 		line, _, _ = strings.Cut(line, "\n")
 		if !found || !strings.Contains(line, flags+d.URL) {
-			t.Errorf("%s: no %q with%s%s: %s", tt.args, tt.want, flags, d.URL, talk)
+			t.Errorf("%s: no %q with%s%s: %s", tt.args, tt.want, flags, d.URL, stderr)
 		}
 	}
 }

@@ -1,157 +1,78 @@
-package agent_test
+package agent
 
 import (
-	"context"
+	"maps"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/fairlead/fairlead/cell/policy"
-	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/dataplane/client"
-	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// TestRestartLosesNothing submits to one process, stops it, and runs the job from the next one on
-// the same directory, with the same keys.
+// Jobs and API keys survive a restart.
 func TestRestartLosesNothing(t *testing.T) {
 	t.Parallel()
-	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
-	cfg.SampleTenants = []string{"acme"}
-	start := func() (*agent.Agent, map[string]client.Token) {
-		a, err := agent.Start(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		keys := map[string]client.Token{}
-		for _, k := range a.Credentials().Keys {
-			keys[k.Name] = client.Token(k.Secret)
-		}
-		return a, keys
-	}
-	a, keys := start()
-	got, err := newClient(t, a, keys["acme"]).Submit(t.Context(), client.Job{
+	d := startDev(t, nil)
+	submitted, err := d.client("acme").Submit(t.Context(), client.Job{
 		Operation: "echo", Payload: client.JSON(map[string]int{"n": 1}),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
+	keys := d.keys
 
-	a, again := start()
-	if again["acme"] != keys["acme"] || again["admin"] != keys["admin"] {
-		t.Fatal("the keys changed over a restart")
+	d.restart()
+	if !maps.Equal(d.keys, keys) {
+		t.Fatal("the restart changed the API keys")
 	}
-	reg := worker.NewRegistry()
-	worker.HandleResult(reg, "echo",
-		func(_ context.Context, job *worker.Job[map[string]int]) (map[string]int, error) {
-			return job.Args, nil
-		})
-	w, err := worker.New(worker.Config{
-		Client: client.Config{Addr: a.Addr(), Token: keys["worker"]}, Slots: 2,
-	}, reg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- w.Run(ctx) }()
-	wait, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	job, err := newClient(t, a, keys["acme"]).Wait(wait, got.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if job.GetResult().GetJson() != `{"n":1}` {
-		t.Fatalf("result: %v", job)
-	}
-	stop()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
+	d.startEchoWorker()
+	if job := d.wait(submitted.ID); job.GetResult().GetJson() != `{"n":1}` {
+		t.Errorf("the result is not the payload: %v", job)
 	}
 }
 
 // The policy file applies at every start, and a sample tenant that it omits gets the default.
 func TestPolicyAppliesAtStart(t *testing.T) {
 	t.Parallel()
-	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
 	const text = `
 cost: {unit: tokens}
 organizations: [{id: group, reservation: {batch: 5}}]
 tenants: [{id: alder, organization: group, reservation: {batch: 4}}]
 default: {weight: 2, running_max: 3}
 `
-	file, err := policy.Parse("p", []byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	start := func() (*fairleadv1.Tenant, *fairleadv1.Tenant, string) {
-		t.Helper()
+	setPolicy := func(cfg *Config, text string) {
+		file, err := policy.Parse("policy.yaml", []byte(text))
+		check(t, err)
 		cfg.Leader.Sched, cfg.Leader.Costing = file.Sched, file.Costing
 		cfg.Objects, cfg.SampleTenants = file.Objects, []string{"alder", "fir"}
-		a, err := agent.Start(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer a.Close()
-		conn, err := client.Dial(client.Config{
-			Addr: a.Addr(), Token: client.Token(a.Credentials().Keys[0].Secret),
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		tenants := fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...)
-		alder, err := tenants.ExplainTenant(t.Context(),
+	}
+	d := startDev(t, func(cfg *Config) { setPolicy(cfg, text) })
+	expect := func(groupReservation, alderReservation, defaultWeight float64) {
+		t.Helper()
+		alder, err := d.tenants().ExplainTenant(t.Context(),
 			&fairleadv1.ExplainTenantRequest{Id: "alder"})
-		if err != nil {
-			t.Fatal(err)
+		check(t, err)
+		group, tenant := alder.GetOrganization(), alder.GetTenant()
+		if group.GetId() != "group" || group.GetReservationBatch() != groupReservation {
+			t.Errorf("organization = %v, want group with reservation %v", group, groupReservation)
 		}
-		fir, err := tenants.GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "fir"})
-		if err != nil {
-			t.Fatal(err)
+		if tenant.GetOrganization() != "group" || tenant.GetReservationBatch() != alderReservation {
+			t.Errorf("alder = %v, want it in group with reservation %v", tenant, alderReservation)
 		}
-		o := alder.GetOrganization()
-		if o.GetId() != "group" ||
-			o.GetReservationBatch() != file.Organizations[0].Reservation[1].Float() {
-			t.Errorf("its organization is %v", o)
+		if unit := alder.GetCostUnit(); unit != "tokens" {
+			t.Errorf("cost unit = %s, want tokens", unit)
 		}
-		return alder.GetTenant(), fir.GetTenant(), alder.GetCostUnit()
+		fir, err := d.tenants().GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "fir"})
+		check(t, err)
+		if got := fir.GetTenant(); got.GetWeight() != defaultWeight || got.GetRunningMax() != 3 {
+			t.Errorf("fir = %v, want weight %v and running_max 3", got, defaultWeight)
+		}
 	}
-	alder, fir, unit := start()
-	if alder.GetReservationBatch() != 4 || alder.GetOrganization() != "group" || unit != "tokens" {
-		t.Errorf("%v, in %s", alder, unit)
-	}
-	if fir.GetWeight() != 2 || fir.GetRunningMax() != 3 {
-		t.Errorf("%v", fir)
-	}
+	expect(5, 4, 2)
+
 	edit := strings.NewReplacer(
 		"batch: 5", "batch: 2", "batch: 4", "batch: 1", "weight: 2", "weight: 9",
 	)
-	if file, err = policy.Parse("p", []byte(edit.Replace(text))); err != nil {
-		t.Fatal(err)
-	}
-	alder, fir, _ = start()
-	if alder.GetReservationBatch() != 1 {
-		t.Errorf("%v", alder)
-	}
-	if fir.GetWeight() != 9 { // the default is its plan
-		t.Errorf("%v", fir)
-	}
-}
-
-func newClient(t *testing.T, a *agent.Agent, token client.Token) *client.Client {
-	t.Helper()
-	c, err := client.New(client.Config{Addr: a.Addr(), Token: token})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
+	setPolicy(&d.cfg, edit.Replace(text))
+	d.restart()
+	expect(2, 1, 9)
 }

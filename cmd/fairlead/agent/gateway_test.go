@@ -1,4 +1,4 @@
-package agent_test
+package agent
 
 import (
 	"io"
@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -14,37 +13,21 @@ import (
 // A tenant's request rate limit reaches the gateway immediately, and affects no other tenant.
 func TestATenantHasItsOwnRate(t *testing.T) {
 	t.Parallel()
-	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
-	cfg.SampleTenants = []string{"acme", "globex"}
-	a, err := agent.Start(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer a.Close()
+	d := startDev(t, func(cfg *Config) { cfg.SampleTenants = []string{"acme", "globex"} })
 	list := func(tenant string) (status int, text string) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
-			a.Addr()+fairleadv1connect.JobServiceListJobsProcedure, strings.NewReader("{}"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, k := range a.Credentials().Keys {
-			if k.Tenant == tenant {
-				r.Header.Set("Authorization", "Bearer "+k.Secret)
-			}
-		}
+			d.Addr()+fairleadv1connect.JobServiceListJobsProcedure, strings.NewReader("{}"))
+		check(t, err)
+		r.Header.Set("Authorization", "Bearer "+d.keys[tenant])
 		r.Header.Set("Content-Type", "application/json")
 		resp, err := http.DefaultClient.Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		defer resp.Body.Close()
 		data, err := io.ReadAll(resp.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		if resp.StatusCode == http.StatusTooManyRequests && resp.Header.Get("Retry-After") == "" {
-			t.Error("a refusal does not say when to come back")
+			t.Error("the rejection has no Retry-After header")
 		}
 		return resp.StatusCode, string(data)
 	}
@@ -52,13 +35,11 @@ func TestATenantHasItsOwnRate(t *testing.T) {
 		t.Fatalf("before: %d %s", status, text)
 	}
 	own := map[string]int64{"request_rate": 1, "request_burst": 1}
-	_, err = tenantsOf(t, a).UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{
+	_, err := d.tenants().UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{
 		Id: "acme", Terms: own,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	// A list costs 50 units, so that the next but one is 50 s away.
+	check(t, err)
+	// A list costs 50 units, so the first one exhausts the limit for 50 s.
 	_, _ = list("acme")
 	status, text := list("acme")
 	if status != http.StatusTooManyRequests || !strings.Contains(text, "request_rate") {

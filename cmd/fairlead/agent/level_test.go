@@ -12,22 +12,20 @@ import (
 // A cell agent resumes at its stored feature level, and does not start if it lacks that level.
 func TestLevelOfADirectory(t *testing.T) {
 	for name, c := range map[string]struct {
-		text string // none when empty
+		text string // empty for no file
 		want int    // 0 for an error
 	}{
-		"new":            {"", 1},
-		"kept":           {"2\n", 2},
-		"kept, CRLF":     {"2\r\n", 2},
-		"of a later one": {strconv.Itoa(command.FeatureLevelMax()+1) + "\n", 0},
-		"damaged":        {"x", 0},
-		"none":           {"0", 0},
+		"new":           {"", 1},
+		"stored":        {"2\n", 2},
+		"stored, CRLF":  {"2\r\n", 2},
+		"later release": {strconv.Itoa(command.FeatureLevelMax()+1) + "\n", 0},
+		"damaged":       {"x", 0},
+		"zero":          {"0", 0},
 	} {
 		dir := t.TempDir()
 		if c.text != "" {
 			err := os.WriteFile(filepath.Join(dir, levelFile), []byte(c.text), 0o600)
-			if err != nil {
-				t.Fatal(err)
-			}
+			check(t, err)
 		}
 		got, err := readLevel(dir)
 		if (err != nil) != (c.want == 0) || err == nil && got != c.want {

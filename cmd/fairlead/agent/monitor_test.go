@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -25,68 +24,24 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// startDev returns a running dev server with the tenant acme, and its keys by name.
-func startDev(t *testing.T, change func(*Config)) (*Agent, map[string]string) {
-	t.Helper()
-	cfg := DefaultConfig(t.TempDir(), "127.0.0.1:0")
-	cfg.SampleTenants, cfg.Logger = []string{"acme"}, slog.New(slog.NewTextHandler(t.Output(), nil))
-	change(&cfg)
-	a, err := Start(t.Context(), cfg)
-	check(t, err)
-	t.Cleanup(func() { check(t, a.Close()) })
-	keys := map[string]string{}
-	for _, k := range a.Credentials().Keys {
-		keys[k.Name] = k.Secret
-	}
-	return a, keys
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// fetch posts body as JSON, or gets the URL without one. headers are names and values in turn.
-func fetch(t *testing.T, url, body string, headers ...string) (int, string) {
-	t.Helper()
-	method := http.MethodGet
-	if body != "" {
-		method, headers = http.MethodPost, append(headers, "Content-Type", "application/json")
-	}
-	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	check(t, err)
-	req.Close = true
-	for pair := range slices.Chunk(headers, 2) {
-		req.Header.Set(pair[0], pair[1])
-	}
-	resp, err := http.DefaultClient.Do(req)
-	check(t, err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	check(t, err)
-	return resp.StatusCode, string(text)
-}
-
 const (
 	submitPath = "/fairlead.v1.JobService/Submit"
 	submitBody = `{"job": {"operation": "op"}}`
 )
 
 func TestMetricsHaveTheirOwnPort(t *testing.T) {
-	a, keys := startDev(t, func(cfg *Config) {
+	a := startDev(t, func(cfg *Config) {
 		cfg.Monitoring = agentconfig.DefaultDev().Monitoring
 	})
-	fetch(t, a.Addr()+submitPath, submitBody, "Authorization", "Bearer "+keys["acme"])
+	fetch(t, a.Addr()+submitPath, submitBody, "Authorization", "Bearer "+a.keys["acme"])
 	fetch(t, a.Addr()+submitPath, submitBody)
-	a.logger.With("a", "b").Error("planted")
+	a.logger.With("a", "b").Error("counted")
 	a.logger.With("component", "raft").Error("not counted")
 	base := strings.TrimSuffix(a.MetricsURL(), metrics.Path)
 	for _, url := range []string{
 		a.Addr() + metrics.Path, a.Addr() + "/debug/pprof/", base + "/debug/pprof/",
 	} {
-		if status, _ := fetch(t, url, "", "Authorization", "Bearer "+keys["acme"]); status < 400 {
+		if status, _ := fetch(t, url, "", "Authorization", "Bearer "+a.keys["acme"]); status < 400 {
 			t.Errorf("%s: status %d", url, status)
 		}
 	}

@@ -15,9 +15,7 @@ import (
 func runCertificate(t *testing.T, source certificateSource) *serverCertificate {
 	t.Helper()
 	c, err := newServerCertificate(source, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	go c.run(ctx)
@@ -27,9 +25,7 @@ func runCertificate(t *testing.T, source certificateSource) *serverCertificate {
 func newTestCA(t *testing.T) *identity.CA {
 	t.Helper()
 	ca, err := identity.CreateCA("test", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return ca
 }
 
@@ -63,9 +59,7 @@ func TestServerRereadsCertificateFiles(t *testing.T) {
 		issue := func(name string) identity.Issued {
 			id := identity.Identity{Role: identity.RoleGateway, Name: name}
 			issued, err := ca.Issue(identity.Request{Identity: id}, time.Now())
-			if err != nil {
-				t.Fatal(err)
-			}
+			check(t, err)
 			return issued
 		}
 		first, second := issue("first"), issue("second")

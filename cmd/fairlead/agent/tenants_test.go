@@ -1,4 +1,4 @@
-package agent_test
+package agent
 
 import (
 	"errors"
@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
 
@@ -19,21 +18,11 @@ func TestTenantsByTheirIDs(t *testing.T) {
 		"100% & more", "株式会社", "'; drop", "-x",
 		strings.Repeat("ö", 64),
 	}
-	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
-	cfg.SampleTenants, cfg.FirstUse.TenantsMax, cfg.FirstUse.Rate = []string{"größe"}, len(ids), 50
-	start := func() (*agent.Agent, map[string]*client.Client) {
-		a, err := agent.Start(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		clients := map[string]*client.Client{}
-		for _, k := range a.Credentials().Keys {
-			clients[k.Name] = newClient(t, a, client.Token(k.Secret))
-		}
-		return a, clients
-	}
-	a, clients := start()
-	app := clients["application"]
+	d := startDev(t, func(cfg *Config) {
+		cfg.SampleTenants = []string{"größe"}
+		cfg.FirstUse.TenantsMax, cfg.FirstUse.Rate = len(ids), 50
+	})
+	app := d.client("application")
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	jobs := map[string]string{} // by tenant
@@ -59,7 +48,7 @@ func TestTenantsByTheirIDs(t *testing.T) {
 	if !errors.Is(err, client.ErrLimited) || e.Limit != "first_use_tenants_max" {
 		t.Errorf("one tenant more: %v", err)
 	}
-	check := func() {
+	checkIsolation := func() {
 		t.Helper()
 		for _, id := range ids {
 			found := 0
@@ -72,7 +61,8 @@ func TestTenantsByTheirIDs(t *testing.T) {
 			if found != 1 {
 				t.Errorf("%s has %d jobs", id, found)
 			}
-			if _, err := clients["admin"].ForTenant(id).Explain(t.Context(), jobs[id]); err != nil {
+			if _, err := d.client("admin").ForTenant(id).Explain(t.Context(),
+				jobs[id]); err != nil {
 				t.Errorf("explained to an operator: %s: %v", id, err)
 			}
 			for _, other := range ids {
@@ -81,30 +71,24 @@ func TestTenantsByTheirIDs(t *testing.T) {
 					t.Errorf("%s asks for the job of %s: %v", other, id, err)
 				}
 			}
-			_, own := clients["größe"].Get(t.Context(), jobs[id])
-			_, named := clients["größe"].ForTenant(id).Get(t.Context(), jobs[id])
+			_, own := d.client("größe").Get(t.Context(), jobs[id])
+			_, named := d.client("größe").ForTenant(id).Get(t.Context(), jobs[id])
 			if (own == nil) != (id == "größe") || (named == nil) != (id == "größe") {
 				t.Errorf("the key of größe gets the job of %s: %v, %v", id, own, named)
 			}
 		}
 	}
-	check()
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
-	}
-	a, clients = start()
-	app = clients["application"]
-	check()
-	// An operator cancels, and does not submit.
-	as := clients["admin"].ForTenant("org/acme")
+	checkIsolation()
+	d.restart()
+	app = d.client("application")
+	checkIsolation()
+	// An operator may cancel a tenant's jobs, but not submit any.
+	as := d.client("admin").ForTenant("org/acme")
 	if _, ok, err := as.Cancel(t.Context(), jobs["org/acme"]); !ok || err != nil {
 		t.Errorf("cancelled by an operator: %v, %v", ok, err)
 	}
 	_, err = as.Submit(t.Context(), client.Job{Operation: "op"})
 	if !errors.Is(err, client.ErrDenied) {
 		t.Errorf("submitted by an operator: %v", err)
-	}
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -22,8 +22,7 @@ import (
 
 // tracedDev is a dev server that traces, with a collector.
 type tracedDev struct {
-	*Agent
-	keys      map[string]string
+	*testDev
 	provider  trace.TracerProvider
 	collector *otlptest.Collector
 }
@@ -32,11 +31,11 @@ func startTracedDev(t *testing.T) *tracedDev {
 	t.Helper()
 	d, cfg := &tracedDev{collector: otlptest.NewCollector(t)}, config.DefaultTracing()
 	cfg.Endpoint = d.collector.URL
-	provider, stop, err := otlp.Start(t.Context(), cfg, otlp.Service{}, slog.Default())
+	provider, stop, err := otlp.Start(t.Context(), otlp.Config(cfg), otlp.Service{}, slog.Default())
 	check(t, err)
 	t.Cleanup(stop)
 	d.provider = provider
-	d.Agent, d.keys = startDev(t, func(cfg *Config) { cfg.Tracer = tracing.Tracer(provider) })
+	d.testDev = startDev(t, func(cfg *Config) { cfg.Tracer = tracing.Tracer(provider) })
 	return d
 }
 

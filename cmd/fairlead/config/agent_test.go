@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
-// goodAgent is an agent of a cell with nothing wrong.
-func goodAgent() agentconfig.Agent {
+// validAgent returns the valid settings of a cell agent.
+func validAgent() agentconfig.Agent {
 	a := agentconfig.DefaultAgent()
 	a.Name, a.Role, a.Cell, a.Control = "cell-a-1", "cell", "cell-a", []string{"control-1:7700"}
 	return a
@@ -25,13 +25,13 @@ func TestAgentFaults(t *testing.T) {
 	isolate(t)
 	for name, c := range map[string]struct {
 		change func(*agentconfig.Agent)
-		want   []string // beginnings of the faults; none when there is nothing wrong
+		want   []string // prefixes of the expected faults
 	}{
-		"a cell's": {func(*agentconfig.Agent) {}, nil},
-		"a lone control agent's": {
+		"cell agent": {func(*agentconfig.Agent) {}, nil},
+		"only control agent": {
 			func(a *agentconfig.Agent) { a.Role, a.Cell, a.Control = "control", "", nil }, nil,
 		},
-		"a gateway's": {
+		"gateway agent": {
 			func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftListen = "gateway", "", "" }, nil,
 		},
 		"a free port": {
@@ -45,7 +45,7 @@ func TestAgentFaults(t *testing.T) {
 		"no name": {
 			func(a *agentconfig.Agent) { a.Name = "" }, []string{"agent.name is empty"},
 		},
-		"a name that is no host's": {
+		"name is not a host name": {
 			func(a *agentconfig.Agent) { a.Name = "a:b" },
 			[]string{
 				"agent.advertise is empty", "agent.raft-advertise is empty",
@@ -55,17 +55,17 @@ func TestAgentFaults(t *testing.T) {
 		"no role": {
 			func(a *agentconfig.Agent) { a.Role = "" }, []string{`agent.role is ""`},
 		},
-		"another role": {
+		"unknown role": {
 			func(a *agentconfig.Agent) { a.Role = "cel" }, []string{`agent.role is "cel"`},
 		},
 		"no cell": {
 			func(a *agentconfig.Agent) { a.Cell = "" }, []string{"agent.cell is empty"},
 		},
-		"a cell too many": {
+		"cell on a control agent": {
 			func(a *agentconfig.Agent) { a.Role = "control" },
 			[]string{`agent.cell is "cell-a" for the role control`},
 		},
-		"a gateway's log": {
+		"Raft address on a gateway": {
 			func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftAdvertise = "gateway", "", "a:1" },
 			[]string{"agent.raft-advertise is"},
 		},
@@ -76,24 +76,24 @@ func TestAgentFaults(t *testing.T) {
 			func(a *agentconfig.Agent) { a.Listen = "127.0.0.1" },
 			[]string{`agent.listen "127.0.0.1" is not`},
 		},
-		"a large port": {
+		"port out of range": {
 			func(a *agentconfig.Agent) { a.RaftListen = ":65536" },
 			[]string{`agent.raft-listen ":65536" needs a port`},
 		},
-		"a name to listen on": {
+		"remote listen address": {
 			func(a *agentconfig.Agent) { a.GossipListen = "example.com:1" }, []string{
 				`agent.gossip-listen "example.com:1" is not an address of this machine`,
 			},
 		},
-		"two ports that are one": {
+		"duplicate port": {
 			func(a *agentconfig.Agent) { a.RaftListen = ":7700" },
 			[]string{`agent.raft-listen is ":7700", and so is agent.listen`},
 		},
-		"a free port unsaid": {
+		"port 0 without advertise": {
 			func(a *agentconfig.Agent) { a.Listen = ":0" },
 			[]string{"agent.advertise is empty, and the port"},
 		},
-		"every address": {
+		"wildcard advertised": {
 			func(a *agentconfig.Agent) { a.Advertise = "0.0.0.0:7700" },
 			[]string{`agent.advertise "0.0.0.0:7700" is a wildcard address`},
 		},
@@ -101,14 +101,14 @@ func TestAgentFaults(t *testing.T) {
 			func(a *agentconfig.Agent) { a.Advertise = ":7700" },
 			[]string{`agent.advertise ":7700" has no host`},
 		},
-		"port 0 to others": {
+		"port 0 advertised": {
 			func(a *agentconfig.Agent) { a.RaftAdvertise = "a:0" },
 			[]string{`agent.raft-advertise "a:0" needs a port from 1`},
 		},
 		"no control": {
 			func(a *agentconfig.Agent) { a.Control = nil }, []string{"agent.control is empty"},
 		},
-		"a token for nobody": {
+		"join token without control agents": {
 			func(a *agentconfig.Agent) {
 				a.Role, a.Cell, a.Control, a.JoinTokenFile = "control", "", nil, "f"
 			},
@@ -116,7 +116,7 @@ func TestAgentFaults(t *testing.T) {
 				"agent.control is empty, but agent.join-token-file is set",
 			},
 		},
-		"a bad control": {
+		"invalid control addresses": {
 			func(a *agentconfig.Agent) { a.Control = []string{"a b:1", "c"} },
 			[]string{`agent.control "a b:1" has an invalid character`, `agent.control "c" is not`},
 		},
@@ -124,55 +124,55 @@ func TestAgentFaults(t *testing.T) {
 			func(a *agentconfig.Agent) { a.Control = []string{"a:1", "a:1"} },
 			[]string{`agent.control has "a:1" twice`},
 		},
-		"many control": {
+		"too many control agents": {
 			func(a *agentconfig.Agent) { a.Control = hosts(8, ":1") },
 			[]string{"agent.control has 8, but the limit is 7"},
 		},
-		"many seeds": {
+		"too many seeds": {
 			func(a *agentconfig.Agent) { a.GossipSeeds = hosts(33, ":1") },
 			[]string{"agent.gossip-seeds has 33, but the limit is 32"},
 		},
-		"many hosts": {
+		"too many hosts": {
 			func(a *agentconfig.Agent) { a.Hosts = hosts(17, "") },
 			[]string{"agent.hosts has 17, but the limit is 16"},
 		},
-		"a host's port": {
+		"host with a port": {
 			func(a *agentconfig.Agent) { a.Hosts = []string{"a:1"} },
 			[]string{`agent.hosts "a:1" has an invalid character`},
 		},
 		"a bad policy": {
 			func(a *agentconfig.Agent) { a.Policy = "fiof" }, []string{`agent.policy is "fiof"`},
 		},
-		"a policy unasked": {
+		"policy on a gateway": {
 			func(a *agentconfig.Agent) { a.Role, a.Cell, a.Policy = "gateway", "", "fifo" },
 			[]string{`agent.policy is "fifo" for the role gateway`},
 		},
-		"whales elsewhere": {
+		"whales.auto on a cell agent": {
 			func(a *agentconfig.Agent) { a.Whales.Auto = true },
 			[]string{"agent.whales.auto is true for the role cell"},
 		},
-		"whales": {
+		"whales.auto on a control agent": {
 			func(a *agentconfig.Agent) { a.Role, a.Cell, a.Whales.Auto = "control", "", true }, nil,
 		},
-		"short keys": {
+		"keys-stale-max too short": {
 			func(a *agentconfig.Agent) { a.KeysStaleMax = time.Second },
 			[]string{"agent.keys-stale-max is 1s, outside 5s to"},
 		},
-		"hasty wiping": {
+		"wipe-delay too short": {
 			func(a *agentconfig.Agent) { a.WipeDelay = 0 },
 			[]string{"agent.wipe-delay is 0s, outside 1s to 7d"},
 		},
-		"hours elsewhere": {
+		"demand-hour on a cell agent": {
 			func(a *agentconfig.Agent) { a.DemandHour = time.Minute },
 			[]string{"agent.demand-hour is 1m0s for the role cell"},
 		},
-		"short hours": {
+		"shortest demand-hour": {
 			func(a *agentconfig.Agent) {
 				a.Role, a.Cell, a.DemandHour = "control", "", time.Second
 			},
 			nil,
 		},
-		"hours too short": {
+		"demand-hour too short": {
 			func(a *agentconfig.Agent) {
 				a.Role, a.Cell, a.DemandHour = "control", "", time.Second-1
 			},
@@ -180,7 +180,7 @@ func TestAgentFaults(t *testing.T) {
 				"agent.demand-hour is 999.999999ms, outside 1s to 1h",
 			},
 		},
-		"hours too long": {
+		"demand-hour too long": {
 			func(a *agentconfig.Agent) {
 				a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1
 			},
@@ -188,16 +188,16 @@ func TestAgentFaults(t *testing.T) {
 				"agent.demand-hour is " + cell.FormatDuration(time.Hour+1) + ", outside 1s to 1h",
 			},
 		},
-		"long parking": {
+		"park-max too long": {
 			func(a *agentconfig.Agent) { a.ParkMax = time.Hour },
 			[]string{"agent.park-max is 1h, outside 0s to 1m"},
 		},
-		"a bad log": {
+		"invalid log settings": {
 			func(a *agentconfig.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{
 				`agent.log-level is "loud"`, `agent.log-format is "xml"`,
 			},
 		},
-		"nothing": {func(a *agentconfig.Agent) {
+		"zero value": {func(a *agentconfig.Agent) {
 			*a = agentconfig.Agent{Common: agentconfig.Common{Limits: a.Limits, Console: a.Console}}
 		}, []string{
 			"agent.backup.interval is 0s", "agent.backup.rate is 0",
@@ -211,13 +211,13 @@ func TestAgentFaults(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := goodAgent()
+			a := validAgent()
 			c.change(&a)
 			var got []string
 			for _, f := range a.Validate() {
 				got = append(got, f.String())
 				if f.Remedy == "" {
-					t.Errorf("%s says not what to do", f)
+					t.Errorf("%s suggests no fix", f)
 				}
 			}
 			for _, want := range c.want {
@@ -244,13 +244,13 @@ func hosts(n int, port string) []string {
 
 // Unset values are derived from the values that are set.
 func TestAgentDerived(t *testing.T) {
-	a := goodAgent()
+	a := validAgent()
 	if a.APIAddress() != "cell-a-1:7700" || a.RaftAddress() != "cell-a-1:7701" ||
 		a.GossipAddress() != "cell-a-1:7702" {
-		t.Errorf("it is reached by %s, %s, %s", a.APIAddress(), a.RaftAddress(), a.GossipAddress())
+		t.Errorf("addresses: %s, %s, %s", a.APIAddress(), a.RaftAddress(), a.GossipAddress())
 	}
 	if got := a.Seeds(); !slices.Equal(got, []string{"control-1:7702"}) {
-		t.Errorf("gossip begins at %q", got)
+		t.Errorf("seeds: %q, want the control agent", got)
 	}
 	if a.TLSPath() != "fairlead-agent/tls" || !a.HasLog() ||
 		!slices.Equal(a.CertificateHosts(), []string{"cell-a-1"}) {
@@ -259,7 +259,7 @@ func TestAgentDerived(t *testing.T) {
 	a.GossipSeeds = []string{"cell-a-1:7702", "seed:1"}
 	a.Hosts, a.Advertise, a.TLSDir = []string{"api.example.com"}, "10.0.0.7:7700", "pki"
 	if got := a.Seeds(); !slices.Equal(got, []string{"seed:1"}) {
-		t.Errorf("gossip begins at itself: %q", got)
+		t.Errorf("seeds: %q, want only the other agent", got)
 	}
 	got := a.CertificateHosts()
 	if !slices.Equal(got, []string{"api.example.com", "10.0.0.7"}) || a.TLSPath() != "pki" {
@@ -273,7 +273,7 @@ func TestAgentDerived(t *testing.T) {
 
 // Each key either changes on reload or is reported as requiring a restart.
 func TestAgentReload(t *testing.T) {
-	base := goodAgent()
+	base := validAgent()
 	for _, k := range config.Keys() {
 		name, ofAgent := strings.CutPrefix(k.Path, "agent.")
 		if !ofAgent {
@@ -281,7 +281,7 @@ func TestAgentReload(t *testing.T) {
 		}
 		key := k.Path
 		t.Run(key, func(t *testing.T) {
-			next := goodAgent()
+			next := validAgent()
 			switch f := field(reflect.ValueOf(&next).Elem(), name); f.Interface().(type) {
 			case string:
 				f.SetString("other")
@@ -299,21 +299,21 @@ func TestAgentReload(t *testing.T) {
 			got, faults := base.Reload(next)
 			if slices.Contains(agentconfig.ReloadKeys(), key) {
 				if len(faults) > 0 || !reflect.DeepEqual(got, next) {
-					t.Errorf("it does not change: %v", faults)
+					t.Errorf("the key was not reloaded: %v", faults)
 				}
 				return
 			}
 			if len(faults) != 1 || faults[0].Key != key ||
 				!strings.Contains(faults[0].Remedy, "agent.log-level") ||
 				!reflect.DeepEqual(got, base) {
-				t.Errorf("it changes, or nothing is said: %v", faults)
+				t.Errorf("want the old value and one fault, got %v", faults)
 			}
 		})
 	}
-	next := goodAgent()
+	next := validAgent()
 	next.GossipSeeds = []string{}
 	if got, faults := base.Reload(next); len(faults) > 0 || !reflect.DeepEqual(got, base) {
-		t.Errorf("nothing has changed, and it says %v", faults)
+		t.Errorf("reloading equal settings: %v", faults)
 	}
 }
 

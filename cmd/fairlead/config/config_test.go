@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,7 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
-// isolate makes an empty folder the working one, with no configuration in reach.
+// isolate changes to an empty directory from which no configuration is found.
 func isolate(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
@@ -58,31 +58,8 @@ func TestDefaultsAreValid(t *testing.T) {
 	}
 }
 
-// defaultLimits are the limits' texts by key.
-var defaultLimits = sync.OnceValue(func() map[string]string {
-	limits := make(map[string]string)
-	for _, s := range (&config.Loaded{Config: config.Default()}).Settings() {
-		if strings.Contains(s.Key, ".limits.") {
-			limits[s.Key] = s.Value
-		}
-	}
-	return limits
-})
-
-// samples are non-default values of each type, as written in a file and in an environment variable.
+// sample returns the nth non-default value of a key, as written in a file or a variable.
 func sample(k setting.Key, n int) string {
-	if value, isLimit := defaultLimits()[k.Path]; isLimit {
-		if _, err := cell.ParseDuration(value); err == nil && value != "0" {
-			return fmt.Sprintf("%dm", n+10)
-		}
-		if value == "true" {
-			return "false"
-		}
-		if strings.Contains(value, "B") {
-			return fmt.Sprintf("%dKiB", n+100)
-		}
-		return fmt.Sprint(n + 100)
-	}
 	switch reflect.Zero(k.Type).Interface().(type) {
 	case time.Duration:
 		return fmt.Sprintf("%dm", n+10)
@@ -91,7 +68,7 @@ func sample(k setting.Key, n int) string {
 	case int, int64, float64:
 		return fmt.Sprint(n + 100)
 	case bool:
-		return "true"
+		return strconv.FormatBool(config.DefaultOf(k.Path) == false)
 	default:
 		return fmt.Sprintf("text%d", n)
 	}
@@ -100,9 +77,9 @@ func sample(k setting.Key, n int) string {
 // Each key can be set by a file, a variable and a flag, in rising precedence, and reports its
 // source.
 func TestEveryKeyFromEverySource(t *testing.T) {
+	isolate(t)
 	for _, k := range config.Keys() {
 		t.Run(k.Path, func(t *testing.T) {
-			isolate(t)
 			var text strings.Builder
 			for depth, name := range strings.Split(k.Path, ".") {
 				if depth > 0 {
@@ -121,11 +98,11 @@ func TestEveryKeyFromEverySource(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				want := sample(k, n)
+				if k.Type == reflect.TypeFor[setting.Secret]() {
+					want = "(set)"
+				}
 				for _, s := range l.Settings() {
-					want := sample(k, n)
-					if k.Type == reflect.TypeFor[setting.Secret]() {
-						want = "(set)"
-					}
 					if s.Key == k.Path &&
 						(s.Value != want || !strings.HasPrefix(s.Source, source)) {
 						t.Errorf("%s from %s, want %s from %s", s.Value, s.Source, want, source)

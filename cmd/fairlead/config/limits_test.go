@@ -8,9 +8,12 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/dataplane/forward"
+	"github.com/fairlead/fairlead/dataplane/gateway"
 )
 
 // Sizes accept the usual units, and ambiguous sizes are rejected.
@@ -96,17 +99,17 @@ func TestEveryLimitHasABound(t *testing.T) {
 // A role rejects limits that do not apply to it, and every limit applies to some role.
 func TestRoleAcceptsOnlyItsLimits(t *testing.T) {
 	isolate(t)
-	a := goodAgent()
+	a := validAgent()
 	a.Limits.Jobs.PayloadBytesMax = 1 << 20
 	if faults := a.Validate(); len(faults) > 0 {
-		t.Errorf("a cell refuses it: %v", faults)
+		t.Errorf("a cell agent rejects its own limit: %v", faults)
 	}
 	a.Role, a.Cell = "gateway", ""
 	faults := a.Validate()
 	if len(faults) != 1 ||
 		faults[0].String() != "agent.limits.payload-bytes-max is 1MiB, but the role gateway does "+
 			"not use it: leave it out, or use the role cell" {
-		t.Errorf("a gateway says %v", faults)
+		t.Errorf("wrong faults for a gateway: %v", faults)
 	}
 	for _, part := range reflect.ValueOf(agentconfig.DefaultLimits()).Fields() {
 		for f := range part.Fields() {
@@ -117,5 +120,28 @@ func TestRoleAcceptsOnlyItsLimits(t *testing.T) {
 				t.Errorf("%s has no role that uses it: give it the tag role", f.Name)
 			}
 		}
+	}
+}
+
+// A limit reaches the field that its tag names, also if that field is nested or has another type.
+func TestLimitsAreApplied(t *testing.T) {
+	limits := agentconfig.DefaultLimits()
+	limits.Jobs.CrashesMax, limits.Gateway.WaitingBytesMax = 7, 400
+	limits.Gateway.ConnectionsPerAddressMax = 9
+
+	var c cellserver.Config
+	limits.ApplyToCell(&c)
+	if got := c.Leader.Limits.CrashesMax; got != 7 {
+		t.Errorf("CrashesMax = %d, want 7", got)
+	}
+	var g gateway.Config
+	limits.ApplyToGateway(&g)
+	if got := g.ConnectionsPerIPMax; got != 9 {
+		t.Errorf("ConnectionsPerIPMax = %d, want 9", got)
+	}
+	var f forward.Config
+	limits.ApplyToForwarder(&f)
+	if got := f.WaitingBytesPerTenantMax; got != 100 {
+		t.Errorf("WaitingBytesPerTenantMax = %d, want a quarter of 400", got)
 	}
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
-
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 )
 
 const tracesPath = "/v1/traces"
@@ -20,7 +18,7 @@ const tracesPath = "/v1/traces"
 func keyword(name string) string { return strings.ToLower(strings.TrimSpace(os.Getenv(name))) }
 
 // findEndpoint returns the URL that receives spans, or "" if tracing is off.
-func findEndpoint(cfg config.Tracing) (string, error) {
+func findEndpoint(cfg Config) (string, error) {
 	if keyword("OTEL_SDK_DISABLED") == "true" {
 		return "", nil
 	}
@@ -72,9 +70,9 @@ func parseEndpoint(name, text string) (*url.URL, error) {
 // samplerFromEnv returns the sampler that OTEL_TRACES_SAMPLER names. It returns nil if there is
 // none, or if cfg sets a sample ratio. The SDK reads the variable only for a provider without a
 // sampler, and Fairlead's has one for the tenants' rate limit.
-func samplerFromEnv(cfg config.Tracing) (sampler sdktrace.Sampler, _ error) {
+func samplerFromEnv(cfg Config) (sampler sdktrace.Sampler, _ error) {
 	name := keyword("OTEL_TRACES_SAMPLER")
-	if name == "" || cfg.SampleRatio != config.DefaultTracing().SampleRatio {
+	if name == "" || cfg.SampleRatio != 1 {
 		return nil, nil
 	}
 	root, followsParent := strings.CutPrefix(name, "parentbased_")

@@ -16,7 +16,6 @@ import (
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
@@ -45,7 +44,7 @@ func TestEndpointVariables(t *testing.T) {
 	} {
 		t.Run(c.variables, func(t *testing.T) {
 			setEnv(t, c.variables)
-			got, err := findEndpoint(config.Tracing{Endpoint: c.own})
+			got, err := findEndpoint(Config{Endpoint: c.own})
 			if got != c.want || (err != nil) != c.invalid {
 				t.Errorf("got %q, %v", got, err)
 			}
@@ -68,7 +67,7 @@ func TestSamplerVariablesAndBadSettings(t *testing.T) {
 			setEnv(t, variables+" EXPORTER_OTLP_ENDPOINT="+server.URL)
 			var out bytes.Buffer
 			log := slog.New(slog.NewTextHandler(&out, nil))
-			provider, stop, err := Start(t.Context(), config.DefaultTracing(), Service{}, log)
+			provider, stop, err := Start(t.Context(), defaults, Service{}, log)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -95,7 +94,7 @@ func TestOverloadedCollectorIsRetried(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	cfg := config.Tracing{Endpoint: server.URL, SampleRatio: 1, TenantSpanRate: 1}
+	cfg := Config{Endpoint: server.URL, SampleRatio: 1, TenantSpanRate: 1}
 	provider, stop, err := Start(t.Context(), cfg, Service{}, slog.Default())
 	if err != nil {
 		t.Fatal(err)

@@ -19,8 +19,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
-
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 )
 
 const (
@@ -38,6 +36,13 @@ const (
 	messageIgnored = "ignoring an invalid tracing setting"
 )
 
+// Config has the fields of the configuration's tracing section, which documents them.
+type Config struct {
+	Endpoint       string
+	SampleRatio    float64
+	TenantSpanRate int
+}
+
 // Service is the process whose spans are sent. OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES
 // override it.
 type Service struct {
@@ -49,7 +54,7 @@ type Service struct {
 // the remaining spans. The OTEL_* variables apply where cfg has its defaults, and an invalid one
 // causes only a warning.
 func Start(
-	ctx context.Context, cfg config.Tracing, service Service, log *slog.Logger,
+	ctx context.Context, cfg Config, service Service, log *slog.Logger,
 ) (provider trace.TracerProvider, stop func(), err error) {
 	endpoint, err := findEndpoint(cfg)
 	if err != nil {

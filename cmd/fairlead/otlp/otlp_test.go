@@ -15,12 +15,13 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
+var defaults = Config{SampleRatio: 1, TenantSpanRate: 1000}
+
 func TestOffByDefault(t *testing.T) {
-	provider, stop, err := Start(t.Context(), config.DefaultTracing(), Service{}, slog.Default())
+	provider, stop, err := Start(t.Context(), defaults, Service{}, slog.Default())
 	if provider != nil || err != nil {
 		t.Fatalf("provider %v, error %v", provider, err)
 	}
@@ -30,7 +31,7 @@ func TestOffByDefault(t *testing.T) {
 // sendTo records more spans than the queue holds, and shuts down.
 func sendTo(t *testing.T, url string, log slog.Handler) {
 	t.Helper()
-	cfg := config.Tracing{Endpoint: url, SampleRatio: 1, TenantSpanRate: 1e6}
+	cfg := Config{Endpoint: url, SampleRatio: 1, TenantSpanRate: 1e6}
 	provider, stop, err := Start(t.Context(), cfg, Service{}, slog.New(log))
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +82,7 @@ func TestFailuresAreLoggedOnceAMinute(t *testing.T) {
 
 func TestFloodLeavesOtherTenantsTheirSpans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newTenantSampler(config.Tracing{SampleRatio: 1, TenantSpanRate: 10})
+		s := newTenantSampler(Config{SampleRatio: 1, TenantSpanRate: 10})
 		sampled := func(tenant string, spans int) (n int) {
 			for range spans {
 				if s.ShouldSample(sdktrace.SamplingParameters{

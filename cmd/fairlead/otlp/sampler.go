@@ -6,7 +6,6 @@ import (
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
@@ -21,7 +20,7 @@ type tenantSampler struct {
 	spans map[string]int // by tenant, in the second that started at since
 }
 
-func newTenantSampler(cfg config.Tracing) *tenantSampler {
+func newTenantSampler(cfg Config) *tenantSampler {
 	return &tenantSampler{
 		Sampler: sdktrace.ParentBased(sdktrace.TraceIDRatioBased(cfg.SampleRatio)),
 		rate:    cfg.TenantSpanRate,

@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -119,4 +122,33 @@ func (s *Session) CellStatuses(ctx context.Context) ([]CellStatus, error) {
 		})
 	}
 	return statuses, cmp.Or(calls.Wait(), context.Cause(ctx))
+}
+
+// State summarizes a cell's most important condition in a few words.
+func (s CellStatus) State() string {
+	reachable := len(s.Cell.GetVoters()) - len(s.Cell.GetSilentVoters())
+	few := ""
+	if reachable < int(s.Cell.GetReplicas()) {
+		few = fmt.Sprintf("%d of %d replicas are up", reachable, s.Cell.GetReplicas())
+	}
+	switch why := rejection.From(s.Err).GetMessage(); {
+	case s.Cell.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING:
+		return "forming"
+	case s.Cell.GetAbandonTime() != nil:
+		return "abandoned"
+	case s.Status == nil && s.Cell.GetLeader() == "":
+		return strings.TrimSuffix("DOWN: no leader, "+few, ", ")
+	case s.Status == nil && why == "":
+		return "NO RESPONSE"
+	case s.Status == nil:
+		return "NO RESPONSE: " + output.Cut(output.Safe(why), 100)
+	case s.Status.GetDisk().GetFull():
+		return "DISK FULL"
+	case few != "":
+		return few
+	case len(s.Problems) > 0:
+		return PhaseText(s.Cell) + ": " + problem.Titles(s.Problems)
+	default:
+		return PhaseText(s.Cell)
+	}
 }

@@ -61,3 +61,16 @@ func FormatOf(file string, valid []string) string {
 	}
 	return ""
 }
+
+// BaseName strips a file's directory and format extensions. The result names the workload in tables
+// and chart files.
+func BaseName(file string) string {
+	name := filepath.Base(file)
+	// .gz is the outermost extension.
+	for _, ext := range []string{".gz", ".yaml", ".yml", ".csv", ".jsonl", ".swf"} {
+		if short := len(name) - len(ext); short > 0 && strings.EqualFold(name[short:], ext) {
+			name = name[:short]
+		}
+	}
+	return name
+}

@@ -27,7 +27,7 @@ func (a *App) StartTracing(
 	if err := l.Check(l.TracingFaults()); err != nil {
 		return nil, err
 	}
-	a.Traces, stop, err = otlp.Start(ctx, l.Config.Tracing, otlp.Service{
+	a.Traces, stop, err = otlp.Start(ctx, otlp.Config(l.Config.Tracing), otlp.Service{
 		Name: "fairlead-" + role, Version: a.Version, Instance: instance,
 	}, log)
 	return stop, err

@@ -5,7 +5,12 @@ import (
 	"errors"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // ErrWaitTimeout is returned when a wait times out. The operation that it waited for continues.
@@ -40,5 +45,30 @@ func (p Poll) Until(ctx context.Context, check func() (done bool, err error)) er
 		if err := client.Pause(ctx, pause); err != nil {
 			return err
 		}
+	}
+}
+
+// NotYetError describes a condition that is still being waited for.
+type NotYetError string
+
+func (e NotYetError) Error() string { return string(e) }
+
+// Transient reports whether a failed call may succeed shortly, because the agent is not up yet or
+// there is no leader.
+func Transient(err error) bool {
+	_, early := errors.AsType[NotYetError](err)
+	if _, answered := errors.AsType[*UnhealthyError](err); answered || early {
+		return true
+	}
+	switch connect.CodeOf(err) { //nolint:exhaustive // the other codes are rejections
+	case connect.CodeUnavailable:
+		_, mismatch := errors.AsType[*identity.MismatchError](err)
+		return !mismatch
+	case connect.CodeDeadlineExceeded:
+		return true
+	case connect.CodeCanceled: // also Connect's code for a connection that a proxy has reset
+		return !errors.Is(err, context.Canceled) && !errors.Is(err, failure.ErrInterrupted)
+	default:
+		return rejection.From(err).GetReason() == rejection.ReasonNotApplied
 	}
 }

@@ -3,9 +3,14 @@ package cli
 import (
 	"context"
 	"errors"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
 func TestPoll(t *testing.T) {
@@ -48,5 +53,15 @@ func TestPoll(t *testing.T) {
 				t.Errorf("%s: got %v after %v, want %v after %v", name, err, took, tc.want, tc.took)
 			}
 		})
+	}
+}
+
+func TestResetIsTransientButInterruptIsNot(t *testing.T) {
+	for cause, want := range map[error]bool{
+		syscall.ECONNRESET: true, context.Canceled: false, failure.ErrInterrupted: false,
+	} {
+		if got := Transient(connect.NewError(connect.CodeCanceled, cause)); got != want {
+			t.Errorf("Transient(%v) = %v, want %v", cause, got, want)
+		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
@@ -20,7 +19,6 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // votersMax limits the control plane's initial voters. More would slow every change without adding
@@ -211,7 +209,7 @@ func (b *bootstrapper) retry(ctx context.Context, do func(context.Context) error
 	err := poll.Until(ctx, func() (bool, error) {
 		first := last == nil
 		last = do(ctx)
-		again := last != nil && transient(last)
+		again := last != nil && cli.Transient(last)
 		if again && first {
 			b.app.Notef("Waiting for the control plane at %s: %v", b.flags.control, last)
 		}
@@ -223,26 +221,6 @@ func (b *bootstrapper) retry(ctx context.Context, do func(context.Context) error
 			Wrap(last).Fix("check the agent's log; the command is safe to repeat")
 	}
 	return cmp.Or(err, last)
-}
-
-// transient reports whether a failed call may succeed shortly, because the agent is not up yet or
-// there is no leader.
-func transient(err error) bool {
-	_, early := errors.AsType[*notYetError](err)
-	if _, answered := errors.AsType[*cli.UnhealthyError](err); answered || early {
-		return true
-	}
-	switch connect.CodeOf(err) { //nolint:exhaustive // the other codes are rejections
-	case connect.CodeUnavailable:
-		_, mismatch := errors.AsType[*identity.MismatchError](err)
-		return !mismatch
-	case connect.CodeDeadlineExceeded:
-		return true
-	case connect.CodeCanceled: // also Connect's code for a connection that a proxy has reset
-		return !errors.Is(err, context.Canceled) && !errors.Is(err, failure.ErrInterrupted)
-	default:
-		return rejection.From(err).GetReason() == rejection.ReasonNotApplied
-	}
 }
 
 // addVoter parses one --voter.

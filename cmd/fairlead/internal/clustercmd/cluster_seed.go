@@ -124,7 +124,7 @@ const keyPropagationTime = 5 * time.Second
 // excuseNewKey makes the rejection of an API key transient while the key may still be on its way.
 func excuseNewKey(err error, waited time.Duration) error {
 	if waited < keyPropagationTime && connect.CodeOf(err) == connect.CodeUnauthenticated {
-		return &notYetError{"the server does not know the API key yet"}
+		return cli.NotYetError("the server does not know the API key yet")
 	}
 	return err
 }
@@ -175,11 +175,6 @@ func (d *seeder) run(ctx context.Context) error {
 	return d.ensureKey(ctx, workerKeyName, "", pb.Scope_SCOPE_WORK)
 }
 
-// notYetError describes a condition that is still being waited for.
-type notYetError struct{ what string }
-
-func (e *notYetError) Error() string { return e.what }
-
 // retry repeats do while it fails with a transient error. Each attempt has the session's timeout.
 func (d *seeder) retry(ctx context.Context, doing string, do func(context.Context) error) error {
 	var last error
@@ -192,7 +187,8 @@ func (d *seeder) retry(ctx context.Context, doing string, do func(context.Contex
 		if why == nil || connect.CodeOf(last) != connect.CodeDeadlineExceeded {
 			why = last
 		}
-		return last == nil || !transient(last) && connect.CodeOf(last) != connect.CodeCanceled, nil
+		return last == nil || !cli.Transient(last) && connect.CodeOf(last) != connect.CodeCanceled,
+			nil
 	})
 	if errors.Is(err, cli.ErrWaitTimeout) {
 		return failure.Newf(failure.TimedOut, "could not %s within %v", doing, d.flags.wait).
@@ -238,10 +234,11 @@ func (d *seeder) awaitFormed(ctx context.Context, name string) error {
 		c := resp.GetCell()
 		switch {
 		case c.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING:
-			err = &notYetError{fmt.Sprintf("%s is forming: waiting for %d of its agents to register",
-				name, c.GetReplicas())}
+			err = cli.NotYetError(fmt.Sprintf("%s is forming: waiting for %d of its agents to "+
+				"register",
+				name, c.GetReplicas()))
 		case c.GetLeader() == "":
-			err = &notYetError{name + " has no leader yet"}
+			err = cli.NotYetError(name + " has no leader yet")
 		default:
 			return nil
 		}
@@ -279,8 +276,9 @@ func (d *seeder) ensureTenant(ctx context.Context, req *pb.CreateTenantRequest) 
 			}
 		}
 		if err == nil && resp.GetTenant().GetCell() == "" {
-			err = &notYetError{fmt.Sprintf("no cell can take the tenant %s; for details, run: %s",
-				req.GetId(), display.Command("placement explain", req.GetId()))}
+			err = cli.NotYetError(fmt.Sprintf("no cell can take the tenant %s; for details, run: "+
+				"%s",
+				req.GetId(), display.Command("placement explain", req.GetId())))
 		}
 		return err
 	})
@@ -347,8 +345,8 @@ func (d *seeder) awaitKey(ctx context.Context, path string, ofTenant bool) error
 		}
 		// Gateways learn of a new key after a short delay.
 		if connect.CodeOf(err) == connect.CodeUnauthenticated {
-			err = &notYetError{"the cluster does not know this API key: if it belongs to another " +
-				"cluster, remove the file and seed again"}
+			err = cli.NotYetError("the cluster does not know this API key: if it belongs to " +
+				"another cluster, remove the file and seed again")
 		}
 		return err
 	})

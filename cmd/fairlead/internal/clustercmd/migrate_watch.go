@@ -41,7 +41,7 @@ func followMigration(
 			m, good = resp.GetMigration(), s.Now()
 		case context.Cause(ctx) != nil:
 			return context.Cause(ctx)
-		case !transient(errors.Unwrap(err)) || s.Now().Sub(good) > FollowOutageMax:
+		case !cli.Transient(errors.Unwrap(err)) || s.Now().Sub(good) > FollowOutageMax:
 			return err
 		default:
 			b.note("unanswered",

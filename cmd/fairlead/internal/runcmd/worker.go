@@ -172,7 +172,7 @@ func work(a *cli.App, cmd *cobra.Command, argv []string) error {
 	if err := cli.CheckPlain(l, id); err != nil {
 		return err
 	}
-	cfg := workerConfig(a, l, id)
+	cfg := WorkerConfig(a, l, id)
 	stopTracing, err := a.StartTracing(cmd.Context(), l, "worker", c.Name, cfg.Logger)
 	if err != nil {
 		return err
@@ -229,8 +229,8 @@ func runWorker(ctx context.Context, a *cli.App, w *worker.Worker, id cli.Target)
 	return err
 }
 
-// workerConfig converts the settings to the SDK's configuration, in which 0 means the default.
-func workerConfig(a *cli.App, l *config.Loaded, id cli.Target) worker.Config {
+// WorkerConfig converts the settings to the SDK's configuration, in which 0 means the default.
+func WorkerConfig(a *cli.App, l *config.Loaded, id cli.Target) worker.Config {
 	c := l.Config.Worker
 	cfg := worker.Config{
 		Client: cli.ClientConfig(l, id), Name: c.Name, Cell: c.Cell, Group: c.Group, Slots: c.Slots,

@@ -143,7 +143,7 @@ func ScenarioFile(cmd *cobra.Command, file string, in *SimInput) (*sim.Scenario,
 		return nil, unusable("the scenario "+file, err)
 	}
 	if s.Name == file { // the scenario has no name of its own
-		s.Name = baseName(file)
+		s.Name = cli.BaseName(file)
 	}
 	return s, nil
 }
@@ -184,7 +184,7 @@ func traceFile(cmd *cobra.Command, file string, in *SimInput) (*sim.Scenario, er
 		return nil, unreadable(file, err)
 	}
 	defer f.Close() //nolint:errcheck // only read
-	return traceScenario(cmd, baseName(file), file, f, in)
+	return traceScenario(cmd, cli.BaseName(file), file, f, in)
 }
 
 func traceScenario(cmd *cobra.Command, name, file string, from io.Reader, in *SimInput) (*sim.Scenario, error) {
@@ -270,19 +270,6 @@ func commandLine(cmd *cobra.Command, more []string) string {
 		line[i] = display.ShellWord(line[i])
 	}
 	return strings.Join(line, " ")
-}
-
-// baseName strips a file's directory and format extensions. The result names the workload in tables
-// and chart files.
-func baseName(file string) string {
-	name := filepath.Base(file)
-	// .gz is the outermost extension.
-	for _, ext := range []string{".gz", ".yaml", ".yml", ".csv", ".jsonl", ".swf"} {
-		if short := len(name) - len(ext); short > 0 && strings.EqualFold(name[short:], ext) {
-			name = name[:short]
-		}
-	}
-	return name
 }
 
 func unreadable(file string, err error) error {

@@ -3,7 +3,6 @@ package statuscmd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -12,8 +11,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/problem"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // statusOfCells prints a row for each cell. Unless it is repeating, it returns an error if a cell
@@ -110,7 +107,7 @@ func unreachableCells(statuses []cli.CellStatus) error {
 func cellRow(l cli.CellStatus) []any {
 	name, ready := l.Cell.GetName(), l.Status.GetJobs().GetReady()
 	if l.Status == nil {
-		return []any{name, "", "", "", "", "", "", "", cellState(l)}
+		return []any{name, "", "", "", "", "", "", "", l.State()}
 	}
 	var running, slots, workers, failed, rejected int64
 	for _, w := range l.Status.GetWorkers() {
@@ -132,34 +129,5 @@ func cellRow(l cli.CellStatus) []any {
 	if lanes := l.Status.GetLanes(); len(lanes) > 0 && lanes[0].GetOldestWait() != nil {
 		oldest = output.ProtoDuration(lanes[0].GetOldestWait()) + " (" + output.Safe(lanes[0].GetTenant()) + ")"
 	}
-	return []any{name, ready, oldest, running, slots, workers, failed, rejected, cellState(l)}
-}
-
-// cellState summarizes a cell's most important condition in a few words.
-func cellState(l cli.CellStatus) string {
-	reachable := len(l.Cell.GetVoters()) - len(l.Cell.GetSilentVoters())
-	few := ""
-	if reachable < int(l.Cell.GetReplicas()) {
-		few = fmt.Sprintf("%d of %d replicas are up", reachable, l.Cell.GetReplicas())
-	}
-	switch why := rejection.From(l.Err).GetMessage(); {
-	case l.Cell.GetPhase() == pb.CellPhase_CELL_PHASE_FORMING:
-		return "forming"
-	case l.Cell.GetAbandonTime() != nil:
-		return "abandoned"
-	case l.Status == nil && l.Cell.GetLeader() == "":
-		return strings.TrimSuffix("DOWN: no leader, "+few, ", ")
-	case l.Status == nil && why == "":
-		return "NO RESPONSE"
-	case l.Status == nil:
-		return "NO RESPONSE: " + output.Cut(output.Safe(why), 100)
-	case l.Status.GetDisk().GetFull():
-		return "DISK FULL"
-	case few != "":
-		return few
-	case len(l.Problems) > 0:
-		return cli.PhaseText(l.Cell) + ": " + problem.Titles(l.Problems)
-	default:
-		return cli.PhaseText(l.Cell)
-	}
+	return []any{name, ready, oldest, running, slots, workers, failed, rejected, l.State()}
 }

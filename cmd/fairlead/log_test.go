@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// lines is a log in which a test can wait for a word.
-type lines struct {
+// logWaiter is a log in which a test can wait for a word.
+type logWaiter struct {
 	found chan struct{}
 
 	mu   sync.Mutex
@@ -16,7 +16,7 @@ type lines struct {
 	word string
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logWaiter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.all.Write(p)
@@ -28,23 +28,23 @@ func (l *lines) Write(p []byte) (int, error) {
 }
 
 // want sets the word that await waits for.
-func (l *lines) want(word string) {
+func (l *logWaiter) want(word string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.word = word
 }
 
-func (l *lines) await(t *testing.T) {
+func (l *logWaiter) await(t *testing.T) {
 	t.Helper()
 	select {
 	case <-l.found:
 	case <-time.After(awaitMax):
-		t.Error("the log does not say it: " + l.String())
+		t.Error("timed out waiting for a message in the log: " + l.String())
 	}
 }
 
 // String returns what was logged.
-func (l *lines) String() string {
+func (l *logWaiter) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.all.String()

@@ -72,7 +72,7 @@ func TestFileEncodings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), name+".yaml")
 			var want any
-			for i, text := range savedForms(file.text) {
+			for i, text := range encodings(file.text) {
 				if err := os.WriteFile(path, text, 0o600); err != nil {
 					t.Fatal(err)
 				}
@@ -90,8 +90,8 @@ func TestFileEncodings(t *testing.T) {
 	}
 }
 
-// savedForms returns a text unchanged, with CRLF and a byte order mark, and in UTF-16.
-func savedForms(text string) [][]byte {
+// encodings returns a text unchanged, with CRLF and a byte order mark, and in UTF-16.
+func encodings(text string) [][]byte {
 	windows := "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
 	var wide []byte
 	for _, unit := range utf16.Encode([]rune(windows)) {

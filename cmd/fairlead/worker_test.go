@@ -1,4 +1,4 @@
-package runcmd
+package main
 
 import (
 	"io"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/runcmd"
 	"github.com/fairlead/fairlead/dataplane/worker"
 )
 
@@ -26,7 +27,7 @@ func TestWorkerFlagsReachTheSDK(t *testing.T) {
 		"--plain-calls":                    {2, worker.PrefetchTimeDefault, true},
 	} {
 		a := &cli.App{Err: io.Discard}
-		cmd := WorkerCommand(a)
+		cmd := runcmd.WorkerCommand(a)
 		if err := cmd.ParseFlags(strings.Fields(flags)); err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +35,7 @@ func TestWorkerFlagsReachTheSDK(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := workerConfig(a, l, cli.Target{})
+		cfg := runcmd.WorkerConfig(a, l, cli.Target{})
 		if got := (settings{cfg.Prefetch, cfg.PrefetchTime, cfg.Client.PlainCalls}); got != want {
 			t.Errorf("with %q: got %+v, want %+v", flags, got, want)
 		}

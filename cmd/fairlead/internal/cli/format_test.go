@@ -1,4 +1,4 @@
-package simcmd
+package cli
 
 import "testing"
 
@@ -7,8 +7,8 @@ func TestBaseName(t *testing.T) {
 		"a/NASA-1993-3.1-cln.swf.gz": "NASA-1993-3.1-cln", "mine.yaml": "mine", "day": "day",
 		".csv": ".csv", "v1.2.jsonl": "v1.2", "x.txt": "x.txt",
 	} {
-		if got := baseName(file); got != want {
-			t.Errorf("%s is called %s, want %s", file, got, want)
+		if got := BaseName(file); got != want {
+			t.Errorf("BaseName(%q) = %s, want %s", file, got, want)
 		}
 	}
 }

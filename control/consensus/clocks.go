@@ -205,12 +205,7 @@ func (g *Group) watchClocks() {
 	tick := time.NewTicker(clockCheckInterval)
 	defer tick.Stop()
 	var compared, passed time.Time
-	for {
-		select {
-		case <-tick.C:
-		case <-g.stop:
-			return
-		}
+	for g.awaitTime(tick.C) {
 		before, _ := g.clocks.status()
 		if before == clock.Right && !g.clocks.doubts() && time.Since(compared) < clocksEvery {
 			continue
@@ -269,9 +264,7 @@ func (g *Group) checkClockBeforeServing() {
 		if v != clock.Wrong || g.transferForClock(off) {
 			return
 		}
-		select {
-		case <-time.After(g.cfg.ElectionTimeout / 2):
-		case <-g.stop:
+		if !g.awaitTime(time.After(g.cfg.ElectionTimeout / 2)) {
 			return
 		}
 		g.compareClocks()

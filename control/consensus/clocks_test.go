@@ -42,15 +42,15 @@ func TestWrongClockDoesNotLead(t *testing.T) {
 	if leader := c.leader(); leader.id == "a" {
 		t.Fatal("the replica whose clock is wrong serves")
 	}
-	odd := c.replicas["a"].group
-	s := odd.Clocks()
+	skewed := c.replicas["a"].group
+	s := skewed.Clocks()
 	if !s.Wrong || (s.Ahead-time.Hour).Abs() > time.Minute || len(s.Peers) != 2 ||
-		!odd.DoubtsClock() {
+		!skewed.DoubtsClock() {
 		t.Errorf("the replica's own status is %+v", s)
 	}
 	off["a"].Store(0)
 	c.await("the clock is correct again", func() bool {
-		return !odd.Clocks().Wrong && !odd.DoubtsClock()
+		return !skewed.Clocks().Wrong && !skewed.DoubtsClock()
 	})
 	c.await("a serves", func() bool {
 		leader := c.leader()
@@ -94,16 +94,9 @@ func TestTwoClocksThatDisagree(t *testing.T) {
 	t.Parallel()
 	off, change := setClocks("a", "b", "c")
 	off["a"].Store(int64(time.Hour))
-	c := &cluster{
-		t: t, net: newFakeNet(), dir: t.TempDir(), change: change, size: 100,
-		replicas: make(map[string]*replica),
-	}
-	for _, id := range []string{"a", "b", "c"} {
-		c.voters = append(c.voters, Peer{ID: id, Address: id, Voter: true})
-	}
+	c := newCluster(t, change)
 	for _, id := range []string{"a", "b"} {
-		r := c.open(id, c.voters)
-		t.Cleanup(func() { c.stop(r) })
+		c.open(id, votersNamed("a", "b", "c"))
 	}
 	c.propose(3)
 	for _, r := range c.running() {

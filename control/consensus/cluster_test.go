@@ -11,9 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // cluster runs all replicas of a Raft group in one process.
@@ -63,15 +66,30 @@ func (d *fakeDisk) set(err error, hang chan struct{}) {
 	d.err, d.hang = err, hang
 }
 
+// votersNamed returns voters whose addresses are their IDs.
+func votersNamed(ids ...string) (voters []Peer) {
+	for _, id := range ids {
+		voters = append(voters, Peer{ID: id, Address: id, Voter: true})
+	}
+	return voters
+}
+
+// onFakeClock runs a test of a cluster in a synctest bubble, where timeouts take no real time and a
+// busy machine causes no election.
+func onFakeClock(t *testing.T, test func(*testing.T)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // Raft's goroutines end with their timers
+		test(t)
+	})
+}
+
 func newCluster(t *testing.T, change func(*Config), ids ...string) *cluster {
 	t.Helper()
 	c := &cluster{
-		t: t, net: newFakeNet(), dir: t.TempDir(), change: change, size: 100,
+		t: t, net: newFakeNet(), dir: logDir(t), change: change, size: 100,
 		replicas: make(map[string]*replica),
 	}
-	for _, id := range ids {
-		c.voters = append(c.voters, Peer{ID: id, Address: id, Voter: true})
-	}
+	c.voters = votersNamed(ids...)
 	t.Cleanup(func() {
 		for _, r := range c.running() {
 			c.stop(r)
@@ -122,22 +140,26 @@ func (c *cluster) open(id string, voters []Peer) *replica {
 	return r
 }
 
-// stop closes a replica. Close does not clean up a failed replica, because a real process would
-// exit.
+// closeFully also releases the resources of a failed group, which Close leaves to the exit of the
+// process.
+func closeFully(g *Group) error {
+	err := g.Close()
+	if g.failure.Load() == nil {
+		return err
+	}
+	if !errors.Is(err, ErrStore) {
+		return errors.Join(errors.New("closing a failed group did not return ErrStore"), err)
+	}
+	g.running.Wait()
+	return errors.Join(g.shutdown(), g.files.close())
+}
+
 func (c *cluster) stop(r *replica) {
 	c.t.Helper()
 	c.mu.Lock()
 	delete(c.replicas, r.id)
 	c.mu.Unlock()
-	err := r.group.Close()
-	if r.group.failure.Load() != nil {
-		if !errors.Is(err, ErrStore) {
-			c.t.Errorf("%s: Close returned %v", r.id, err)
-		}
-		r.group.running.Wait()
-		err = errors.Join(r.group.shutdown(), r.group.files.close())
-	}
-	if err != nil {
+	if err := closeFully(r.group); err != nil {
 		c.t.Errorf("%s: %v", r.id, err)
 	}
 }
@@ -180,7 +202,7 @@ func (c *cluster) await(what string, holds func() bool) {
 				peers, _ := r.group.Peers(c.t.Context())
 				c.t.Logf("%s: %+v %+v", r.id, r.group.Stats(), peers)
 			}
-			c.t.Fatalf("never: %s", what)
+			c.t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }
@@ -229,14 +251,13 @@ func (c *cluster) propose(count int, except ...string) (acked []uint64) {
 }
 
 // proposeNumber retries a proposal until it is applied or its outcome is unknown.
-func (c *cluster) proposeNumber(number uint64, except ...string) error {
-	for {
+func (c *cluster) proposeNumber(number uint64, except ...string) (err error) {
+	c.await("a leader accepts the proposal", func() bool {
 		leader := c.leader(except...)
-		_, _, err := leader.group.Propose(ledgerEntry(number, c.size)).Wait(c.t.Context())
-		if !errors.Is(err, ErrNotApplied) {
-			return err
-		}
-	}
+		_, _, err = leader.group.Propose(ledgerEntry(number, c.size)).Wait(c.t.Context())
+		return !errors.Is(err, ErrNotApplied)
+	})
+	return err
 }
 
 // converge waits until all replicas have applied the same entries, including every acknowledged
@@ -323,7 +344,7 @@ func TestKilledLeadersLoseNothing(t *testing.T) {
 			}
 		})
 	}
-	for range 20 {
+	for range testenv.Size(3, 20) {
 		for range 10 {
 			<-progress
 		}
@@ -350,40 +371,42 @@ func TestKilledLeadersLoseNothing(t *testing.T) {
 func TestFailingLeaderIsReplaced(t *testing.T) {
 	for name, hang := range map[string]bool{"error": false, "hang": true} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, func(cfg *Config) {
-				cfg.WriteDeadline = 300 * time.Millisecond
-			}, "a", "b", "c")
-			acked := c.propose(20)
-			old, lost := c.lead()
-			var release chan struct{}
-			cause := errors.New("input/output error")
-			if hang {
-				release, cause = make(chan struct{}), ErrWriteDeadline
-				old.disk.set(nil, release)
-			} else {
-				old.disk.set(cause, nil)
-			}
-			inFlight := old.group.Propose(ledgerEntry(c.number.Add(1), c.size))
-			if err := <-old.fatal; !errors.Is(err, cause) || !errors.Is(err, ErrStore) {
-				t.Errorf("OnFatal got %v", err)
-			}
-			<-lost
-			if _, _, err := inFlight.Wait(t.Context()); err == nil {
-				t.Error("the proposal in flight was acknowledged")
-			}
-			if err := old.group.Verify(t.Context()); err == nil {
-				t.Error("a leader that failed verified its leadership")
-			}
-			acked = append(acked, c.propose(20, old.id)...)
-			if hang {
-				close(release)
-			}
-			c.stop(old)
-			if old.ledger.has(acked[20]) {
-				t.Error("the failed replica kept running")
-			}
-			c.restart(old.id)
-			c.converge(acked)
+			onFakeClock(t, func(t *testing.T) {
+				c := newCluster(t, func(cfg *Config) {
+					cfg.WriteDeadline = 300 * time.Millisecond
+				}, "a", "b", "c")
+				acked := c.propose(20)
+				old, lost := c.lead()
+				var release chan struct{}
+				cause := errors.New("input/output error")
+				if hang {
+					release, cause = make(chan struct{}), ErrWriteDeadline
+					old.disk.set(nil, release)
+				} else {
+					old.disk.set(cause, nil)
+				}
+				inFlight := old.group.Propose(ledgerEntry(c.number.Add(1), c.size))
+				if err := <-old.fatal; !errors.Is(err, cause) || !errors.Is(err, ErrStore) {
+					t.Errorf("OnFatal got %v", err)
+				}
+				<-lost
+				if _, _, err := inFlight.Wait(t.Context()); err == nil {
+					t.Error("the proposal in flight was acknowledged")
+				}
+				if err := old.group.Verify(t.Context()); err == nil {
+					t.Error("a leader that failed verified its leadership")
+				}
+				acked = append(acked, c.propose(20, old.id)...)
+				if hang {
+					close(release)
+				}
+				c.stop(old)
+				if old.ledger.has(acked[20]) {
+					t.Error("the failed replica kept running")
+				}
+				c.restart(old.id)
+				c.converge(acked)
+			})
 		})
 	}
 }
@@ -392,7 +415,7 @@ func TestFailingLeaderIsReplaced(t *testing.T) {
 // isolates the leader, calls Verify and then delivers them.
 func TestVerifyIgnoresEarlierResponses(t *testing.T) {
 	t.Parallel()
-	for rounds := 0; rounds < 5; {
+	for rounds := 0; rounds < testenv.Size(2, 5); {
 		c := newCluster(t, nil, "a", "b", "c")
 		c.propose(10)
 		old, lost := c.lead()
@@ -424,32 +447,34 @@ func TestVerifyIgnoresEarlierResponses(t *testing.T) {
 // An isolated leader steps down. The majority's entries replace its uncommitted ones, and still do
 // after a restart.
 func TestPartitionedLeaderStepsDown(t *testing.T) {
-	c := newCluster(t, nil, "a", "b", "c")
-	acked := c.propose(10)
-	old, lost := c.lead()
-	c.net.isolate(old.id)
-	var alone []*Proposal
-	for range 10 {
-		alone = append(alone, old.group.Propose(ledgerEntry(c.number.Add(1), c.size)))
-	}
-	if err := old.group.Verify(t.Context()); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("Verify returned %v", err)
-	}
-	<-lost
-	for _, p := range alone {
-		if _, _, err := p.Wait(t.Context()); err == nil {
-			t.Error("a leader without a majority acknowledged")
+	onFakeClock(t, func(t *testing.T) {
+		c := newCluster(t, nil, "a", "b", "c")
+		acked := c.propose(10)
+		old, lost := c.lead()
+		c.net.isolate(old.id)
+		var alone []*Proposal
+		for range 10 {
+			alone = append(alone, old.group.Propose(ledgerEntry(c.number.Add(1), c.size)))
 		}
-	}
-	acked = append(acked, c.propose(30, old.id)...)
-	c.net.heal(old.id)
-	c.converge(acked)
-	if old.group.Stats().InstallsWithoutProgress != 0 {
-		t.Error("a follower whose log was truncated was sent a snapshot")
-	}
-	c.stop(old)
-	c.restart(old.id)
-	c.converge(acked)
+		if err := old.group.Verify(t.Context()); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("Verify returned %v", err)
+		}
+		<-lost
+		for _, p := range alone {
+			if _, _, err := p.Wait(t.Context()); err == nil {
+				t.Error("a leader without a majority acknowledged")
+			}
+		}
+		acked = append(acked, c.propose(30, old.id)...)
+		c.net.heal(old.id)
+		c.converge(acked)
+		if old.group.Stats().InstallsWithoutProgress != 0 {
+			t.Error("a follower whose log was truncated was sent a snapshot")
+		}
+		c.stop(old)
+		c.restart(old.id)
+		c.converge(acked)
+	})
 }
 
 // A replica is stopped until the others have compacted the entries that it lacks. It catches up
@@ -547,17 +572,17 @@ func TestReplacedReplica(t *testing.T) {
 // try retries an operation that fails because leadership has moved.
 func (c *cluster) try(what string, do func() error) {
 	c.t.Helper()
-	for {
+	c.await(what, func() bool {
 		err := do()
-		if err == nil {
-			return
-		}
 		// On a busy machine leadership moves, and heartbeats are late.
-		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknown) &&
-			!errors.Is(err, ErrQuorum) {
+		if errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknown) || errors.Is(err, ErrQuorum) {
+			return false
+		}
+		if err != nil {
 			c.t.Fatalf("%s: %v", what, err)
 		}
-	}
+		return true
+	})
 }
 
 // queryLeader runs a query on the leader.
@@ -651,7 +676,7 @@ func TestMembershipIsChangedByTheLeader(t *testing.T) {
 		})
 		acked = append(acked, c.propose(2)...)
 	}
-	c.await("a transfer to anybody", func() bool {
+	c.await("a transfer to any voter", func() bool {
 		leader := c.leader()
 		return leader.group.Transfer(t.Context(), "") == nil && c.leader() != leader
 	})

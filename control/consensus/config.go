@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -99,10 +100,6 @@ type Config struct {
 	// Default 1 min.
 	SnapshotPause time.Duration
 
-	// SnapshotRetain is how many snapshots are kept. Default 1: the entries between two are gone,
-	// so that the group can never fall back to an older one.
-	SnapshotRetain int
-
 	// TrailingLogs is the maximum number of entries retained after a snapshot for slightly lagging
 	// replicas. Their total size is limited to SegmentBytes. Default 256 with a Transport,
 	// otherwise 1.
@@ -159,7 +156,6 @@ func DefaultConfig(dir, id string) Config {
 		SnapshotBytes:   64 << 20,
 		SnapshotRatio:   1,
 		SnapshotPause:   time.Minute,
-		SnapshotRetain:  1,
 		TrailingLogs:    1,
 		SegmentBytes:    64 << 20,
 		EntryBytesMax:   1 << 20,
@@ -177,16 +173,15 @@ func (c Config) withDefaults() Config {
 			proposalsMaxSent
 		d.TrailingLogs = sentTrailingLogs
 	}
-	orDefault(&c.SnapshotBytes, d.SnapshotBytes)
-	orDefault(&c.SnapshotRatio, d.SnapshotRatio)
-	orDefault(&c.SnapshotPause, d.SnapshotPause)
-	orDefault(&c.SnapshotRetain, d.SnapshotRetain)
-	orDefault(&c.TrailingLogs, d.TrailingLogs)
-	orDefault(&c.SegmentBytes, d.SegmentBytes)
-	orDefault(&c.EntryBytesMax, d.EntryBytesMax)
-	orDefault(&c.ProposalsMax, d.ProposalsMax)
-	orDefault(&c.WriteDeadline, d.WriteDeadline)
-	orDefault(&c.ElectionTimeout, d.ElectionTimeout)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, d.SnapshotBytes)
+	c.SnapshotRatio = cmp.Or(c.SnapshotRatio, d.SnapshotRatio)
+	c.SnapshotPause = cmp.Or(c.SnapshotPause, d.SnapshotPause)
+	c.TrailingLogs = cmp.Or(c.TrailingLogs, d.TrailingLogs)
+	c.SegmentBytes = cmp.Or(c.SegmentBytes, d.SegmentBytes)
+	c.EntryBytesMax = cmp.Or(c.EntryBytesMax, d.EntryBytesMax)
+	c.ProposalsMax = cmp.Or(c.ProposalsMax, d.ProposalsMax)
+	c.WriteDeadline = cmp.Or(c.WriteDeadline, d.WriteDeadline)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, d.ElectionTimeout)
 	if c.Locate == nil {
 		c.Locate = func(string) string { return "" }
 	}
@@ -199,9 +194,7 @@ func (c Config) withDefaults() Config {
 	if c.Wall == nil {
 		c.Wall = time.Now
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.OnFatal == nil {
 		logger := c.Logger
 		c.OnFatal = func(err error) {
@@ -210,13 +203,6 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	return c
-}
-
-func orDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 // Validate applies the defaults and reports all configuration errors at once.
@@ -234,7 +220,6 @@ func (c Config) Validate() error {
 	fault(c.SnapshotBytes < 4<<10, "snapshot bytes is %d, at least 4096", c.SnapshotBytes)
 	fault(c.SnapshotRatio < 1, "snapshot ratio is %d, at least 1", c.SnapshotRatio)
 	fault(c.SnapshotPause < time.Millisecond, "snapshot pause is %s, at least 1ms", c.SnapshotPause)
-	fault(c.SnapshotRetain < 1, "snapshot retain is %d, at least 1", c.SnapshotRetain)
 	fault(c.SegmentBytes < 64<<10 ||
 		c.SegmentBytes > 1<<30, "segment bytes is %d, between 65536 and 1073741824", c.SegmentBytes)
 	fault(c.EntryBytesMax < 1 ||

@@ -128,8 +128,8 @@ func sameFiles(t testing.TB, got, want string) (differ []string) {
 // open with all of its data, or be rejected as corrupt with the log's files unchanged.
 func TestDamageIsRejectedOrHarmless(t *testing.T) {
 	t.Parallel()
-	sample, work, damaged := t.TempDir(), filepath.Join(t.TempDir(),
-		"copy"), filepath.Join(t.TempDir(), "damaged")
+	sample, work, damaged := logDir(t), filepath.Join(logDir(t),
+		"copy"), filepath.Join(logDir(t), "damaged")
 	want := writeSample(t, sample)
 	names := listFiles(t, sample)
 	outcomes := make(map[string]int)
@@ -183,7 +183,7 @@ func TestDamageIsRejectedOrHarmless(t *testing.T) {
 // The log's last write is truncated. If the mark does not cover it, it was never acknowledged and
 // is discarded. If the mark covers it, the log is corrupt.
 func TestTornTailIsRepaired(t *testing.T) {
-	before, after := t.TempDir(), t.TempDir()
+	before, after := logDir(t), logDir(t)
 	want := writeSample(t, before)
 	copyDir(t, after, before)
 	cfg := crashConfig(after)
@@ -207,7 +207,7 @@ func TestTornTailIsRepaired(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cut := append([]byte{}, whole...)
 			clear(cut[end-torn:])
-			dir := filepath.Join(t.TempDir(), "copy")
+			dir := filepath.Join(logDir(t), "copy")
 			copyDir(t, dir, after)
 			writeFile(t, filepath.Join(dir, segmentsDirName, filepath.Base(tail)), cut)
 			if err := openOutcome(t, dir, want); !errors.Is(err, ErrCorrupt) {

@@ -4,8 +4,9 @@ package consensus
 
 import "syscall"
 
-// freeBytes returns the bytes available to this user on dir's file system.
-func freeBytes(dir string) (int64, error) {
+// FreeBytes returns the bytes available to this user on dir's file system. On other platforms it
+// returns errors.ErrUnsupported.
+func FreeBytes(dir string) (int64, error) {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err != nil {
 		return 0, err

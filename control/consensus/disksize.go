@@ -29,7 +29,7 @@ func (d *diskSizes) measure(dir string) int64 {
 		return d.own
 	}
 	d.measured = time.Now()
-	if free, err := freeBytes(dir); err == nil {
+	if free, err := FreeBytes(dir); err == nil {
 		d.own = max(d.own, free+directoryBytes(dir))
 	}
 	return d.own

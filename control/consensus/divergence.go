@@ -26,12 +26,7 @@ var errDisputed = errors.New("replicas disagree about the log's hash, so no snap
 func (g *Group) proposeCheckpoints() {
 	tick := time.NewTicker(checkpointEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-g.stop:
-			return
-		}
+	for g.awaitTime(tick.C) {
 		members, err := g.membership()
 		hash := g.machine.currentHash()
 		if err == nil && len(members.Servers) > 1 && !hash.checkpointed() && g.cfg.HashLog() {
@@ -57,9 +52,18 @@ func (g *Group) checkHash(hash logHash, reports map[raft.ServerID]report, voters
 				"majority; start the missing replicas")
 		}
 	case outvoted:
-		err := writeSynced(filepath.Join(g.cfg.Dir, divergedName), fmt.Appendln(nil, ErrDiverged))
-		g.fatal(errors.Join(fmt.Errorf("%w: %w", ErrStore, ErrDiverged), err, atomicfile.SyncDir(g.cfg.Dir)))
+		g.fatal(errors.Join(fmt.Errorf("%w: %w", ErrStore, ErrDiverged), markDiverged(g.cfg.Dir)))
 	}
+}
+
+// markDiverged writes the file in place, because it must exist even if a full disk leaves it empty.
+func markDiverged(dir string) error {
+	file, err := os.OpenFile(filepath.Join(dir, divergedName), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(file, ErrDiverged)
+	return errors.Join(err, file.Sync(), file.Close(), atomicfile.SyncDir(dir))
 }
 
 // checkNotDiverged returns ErrDiverged for the directory of a replica that checkHash has stopped.

@@ -70,8 +70,8 @@ func (f *files) open(cfg Config, onFatal func(error)) (err error) {
 	if err != nil {
 		return err
 	}
-	if f.snapshots, err = openSnapshotStore(cfg.Dir, cfg.SnapshotRetain, f.reserve,
-		newRaftLogger(cfg.Logger, "snapshot")); err != nil {
+	f.snapshots, err = openSnapshotStore(cfg.Dir, f.reserve, newRaftLogger(cfg.Logger, "snapshot"))
+	if err != nil {
 		return err
 	}
 	newest, err := f.snapshots.newest()

@@ -66,8 +66,7 @@ type Stats struct {
 	LastWrite     time.Duration
 	Snapshots     uint64
 	SnapshotFails uint64
-	SnapshotBytes int64         // size of the last snapshot
-	SnapshotTook  time.Duration // duration of the last snapshot written since Open
+	SnapshotBytes int64 // size of the last snapshot
 
 	// InstallsWithoutProgress counts the snapshots installed by a leader since this replica last
 	// stored an entry. One or two are normal when catching up with an idle group. From
@@ -200,6 +199,24 @@ func (g *Group) upkeep() {
 		applied := g.machine.applied.Load()
 		g.files.reserve.fill(g.snapshots.next(applied))
 		g.snapshots.tidy(applied)
+	}
+}
+
+// awaitTime waits for a timer or a ticker. It returns false if the group closes first.
+func (g *Group) awaitTime(due <-chan time.Time) bool {
+	select {
+	case <-due:
+		return true
+	case <-g.stop:
+		return false
+	}
+}
+
+// signal wakes the reader of a channel of capacity one. It never blocks.
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -505,9 +522,8 @@ func (g *Group) close() error {
 // store is unused once it returns.
 func (g *Group) shutdown() error {
 	stopped := g.raft.Shutdown()
-	if g.network == nil {
-		return stopped.Error()
+	if g.network != nil {
+		_ = g.network.Close()
 	}
-	_ = g.network.Close()
 	return stopped.Error()
 }

@@ -134,13 +134,13 @@ func everyCall(g *guard) map[string]func() error {
 // ignored.
 func TestHangingWriteIsFatal(t *testing.T) {
 	s := newFakeStore()
-	told := make(chan error, 1)
-	g := newTestGuard(t, s, 10*time.Millisecond, func(err error) { told <- err })
+	fatal := make(chan error, 1)
+	g := newTestGuard(t, s, 10*time.Millisecond, func(err error) { fatal <- err })
 	s.hang = make(chan struct{})
 	result := make(chan error, 1)
 	go func() { result <- g.StoreLog(testEntry(1)) }()
 	select {
-	case err := <-told:
+	case err := <-fatal:
 		if !errors.Is(err, ErrWriteDeadline) || !errors.Is(err, ErrStore) {
 			t.Fatalf("OnFatal got %v", err)
 		}
@@ -313,9 +313,9 @@ func TestFailingGroup(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := quietConfig(t.TempDir())
-			told, ended := make(chan error, 1), make(chan struct{})
+			fatal, ended := make(chan error, 1), make(chan struct{})
 			cfg.OnFatal = func(err error) {
-				told <- err
+				fatal <- err
 				<-ended // as os.Exit does not return
 			}
 			m := &fakeMachine{}
@@ -329,7 +329,7 @@ func TestFailingGroup(t *testing.T) {
 				ErrUnknown) || !errors.Is(err, ErrStore) {
 				t.Errorf("the proposal in flight ended with %v", err)
 			}
-			if err := <-told; !errors.Is(err, ErrStore) {
+			if err := <-fatal; !errors.Is(err, ErrStore) {
 				t.Errorf("OnFatal got %v", err)
 			}
 			if _, _, err := g.Propose([]byte("later")).Wait(testContext(t)); !errors.Is(err,
@@ -414,7 +414,7 @@ func TestProposalErrors(t *testing.T) {
 }
 
 // All the ways to finish a proposal race with each other.
-func TestRegisterFinishesEachProposalOnce(t *testing.T) {
+func TestProposalSetFinishesEachProposalOnce(t *testing.T) {
 	r := newProposalSet(16)
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -449,6 +449,6 @@ func TestRegisterFinishesEachProposalOnce(t *testing.T) {
 		}
 	}
 	if err := r.add(&Proposal{}); !errors.Is(err, ErrClosed) {
-		t.Fatalf("a drained register returned %v", err)
+		t.Fatalf("a drained set returned %v", err)
 	}
 }

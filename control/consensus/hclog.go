@@ -1,11 +1,8 @@
 package consensus
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"slices"
 	"sync"
@@ -19,9 +16,11 @@ import (
 // drown out Fairlead's own. Warnings that repeat while a peer is down are logged once per
 // repeatEvery, with the number suppressed.
 type raftLogger struct {
+	// Logger discards. It supplies the methods that Raft and its stores do not call.
+	hclog.Logger
+
 	to      *slog.Logger
 	name    string
-	bound   []any
 	repeats *repeats
 }
 
@@ -53,7 +52,8 @@ var _ hclog.Logger = raftLogger{}
 
 func newRaftLogger(to *slog.Logger, name string) raftLogger {
 	return raftLogger{
-		to: to, name: name, repeats: &repeats{last: make(map[string]time.Time), held: make(map[string]int)},
+		Logger: hclog.NewNullLogger(), to: to, name: name,
+		repeats: &repeats{last: make(map[string]time.Time), held: make(map[string]int)},
 	}
 }
 
@@ -70,25 +70,7 @@ const (
 	beingWritten    = "found temporary snapshot"
 )
 
-func slogLevel(level hclog.Level) slog.Level {
-	switch level {
-	case hclog.Error:
-		return slog.LevelError
-	case hclog.Warn:
-		return slog.LevelWarn
-	case hclog.NoLevel, hclog.Trace, hclog.Debug, hclog.Info, hclog.Off:
-		return slog.LevelDebug
-	default:
-		return slog.LevelDebug
-	}
-}
-
-// Log implements hclog.Logger.
-func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
-	if level == hclog.Off {
-		return
-	}
-	at := slogLevel(level)
+func (l raftLogger) log(at slog.Level, msg string, args ...any) {
 	if msg == electionAtStart || msg == waitsToBeAdded || msg == beingWritten {
 		at = slog.LevelDebug
 	}
@@ -115,83 +97,26 @@ func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	l.to.With("component", l.name).Log(noContext(), at, msg, args...)
 }
 
-// Trace implements hclog.Logger.
-func (l raftLogger) Trace(msg string, args ...any) { l.Log(hclog.Trace, msg, args...) }
-
 // Debug implements hclog.Logger.
-func (l raftLogger) Debug(msg string, args ...any) { l.Log(hclog.Debug, msg, args...) }
+func (l raftLogger) Debug(msg string, args ...any) { l.log(slog.LevelDebug, msg, args...) }
 
 // Info implements hclog.Logger.
-func (l raftLogger) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
+func (l raftLogger) Info(msg string, args ...any) { l.log(slog.LevelDebug, msg, args...) }
 
 // Warn implements hclog.Logger.
-func (l raftLogger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
+func (l raftLogger) Warn(msg string, args ...any) { l.log(slog.LevelWarn, msg, args...) }
 
 // Error implements hclog.Logger.
-func (l raftLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
-
-// IsTrace implements hclog.Logger.
-func (l raftLogger) IsTrace() bool { return l.IsDebug() }
-
-// IsDebug implements hclog.Logger.
-func (l raftLogger) IsDebug() bool { return l.to.Enabled(noContext(), slog.LevelDebug) }
-
-// IsInfo implements hclog.Logger.
-func (l raftLogger) IsInfo() bool { return l.IsDebug() }
-
-// IsWarn implements hclog.Logger.
-func (l raftLogger) IsWarn() bool { return l.to.Enabled(noContext(), slog.LevelWarn) }
-
-// IsError implements hclog.Logger.
-func (l raftLogger) IsError() bool { return l.to.Enabled(noContext(), slog.LevelError) }
-
-// ImpliedArgs implements hclog.Logger.
-func (l raftLogger) ImpliedArgs() []any { return l.bound }
+func (l raftLogger) Error(msg string, args ...any) { l.log(slog.LevelError, msg, args...) }
 
 // With implements hclog.Logger.
 func (l raftLogger) With(args ...any) hclog.Logger {
-	bound := append(append([]any{}, l.bound...), args...)
-	return raftLogger{to: l.to.With(args...), name: l.name, bound: bound, repeats: l.repeats}
+	l.to = l.to.With(args...)
+	return l
 }
-
-// Name implements hclog.Logger.
-func (l raftLogger) Name() string { return l.name }
 
 // Named implements hclog.Logger.
-func (l raftLogger) Named(name string) hclog.Logger { return l.ResetNamed(l.name + "." + name) }
-
-// ResetNamed implements hclog.Logger.
-func (l raftLogger) ResetNamed(name string) hclog.Logger {
-	return raftLogger{to: l.to, name: name, bound: l.bound, repeats: l.repeats}
-}
-
-// SetLevel implements hclog.Logger. It does nothing, because the slog handler controls the level.
-func (l raftLogger) SetLevel(hclog.Level) {}
-
-// GetLevel implements hclog.Logger.
-func (l raftLogger) GetLevel() hclog.Level {
-	switch {
-	case l.IsDebug():
-		return hclog.Debug
-	case l.IsWarn():
-		return hclog.Warn
-	default:
-		return hclog.Error
-	}
-}
-
-// StandardLogger implements hclog.Logger.
-func (l raftLogger) StandardLogger(opts *hclog.StandardLoggerOptions) *log.Logger {
-	return log.New(l.StandardWriter(opts), "", 0)
-}
-
-// StandardWriter implements hclog.Logger.
-func (l raftLogger) StandardWriter(*hclog.StandardLoggerOptions) io.Writer { return lineWriter{l} }
-
-// lineWriter logs each write as one line.
-type lineWriter struct{ to raftLogger }
-
-func (w lineWriter) Write(line []byte) (int, error) {
-	w.to.Info(string(bytes.TrimRight(line, "\n")))
-	return len(line), nil
+func (l raftLogger) Named(name string) hclog.Logger {
+	l.name += "." + name
+	return l
 }

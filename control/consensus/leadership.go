@@ -85,12 +85,7 @@ func (l *leadership) signalLocked() {
 }
 
 // again asks for a new barrier, after end.
-func (l *leadership) again() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
+func (l *leadership) again() { signal(l.wake) }
 
 // current returns the generation, and whether this replica leads.
 func (l *leadership) current() (generation uint64, leading bool) {

@@ -63,14 +63,7 @@ func encodeMark(at progress) []byte {
 
 // createMark writes the first mark atomically.
 func createMark(dir string) error {
-	path := filepath.Join(dir, markName)
-	if err := writeSynced(path+tmpSuffix, encodeMark(progress{})); err != nil {
-		return err
-	}
-	if err := os.Rename(path+tmpSuffix, path); err != nil {
-		return err
-	}
-	return atomicfile.SyncDir(dir)
+	return atomicfile.Write(filepath.Join(dir, markName), encodeMark(progress{}))
 }
 
 func openMark(dir string) (*mark, error) {
@@ -102,12 +95,3 @@ func (m *mark) set(at progress) error {
 func (m *mark) sync() error { return m.file.Sync() }
 
 func (m *mark) close() error { return errors.Join(m.file.Sync(), m.file.Close()) }
-
-func writeSynced(path string, data []byte) error {
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(data)
-	return errors.Join(err, file.Sync(), file.Close())
-}

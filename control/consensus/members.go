@@ -120,7 +120,7 @@ func (g *Group) AddPeer(ctx context.Context, p Peer) error {
 		}
 	}
 	id := serverID(p.ID, p.Incarnation)
-	return g.change(ctx, func(c raft.Configuration) (func() raft.Future, error) {
+	return g.change(ctx, func(c raft.Configuration) (func() error, error) {
 		for _, s := range c.Servers {
 			same, there := s.ID == id, s.Address == raft.ServerAddress(p.Address)
 			if !same && (there || nameOf(s.ID) == p.ID) {
@@ -138,7 +138,7 @@ func (g *Group) AddPeer(ctx context.Context, p Peer) error {
 		if p.Voter {
 			add = g.raft.AddVoter
 		}
-		return func() raft.Future { return add(id, raft.ServerAddress(p.Address), 0, 0) }, nil
+		return func() error { return add(id, raft.ServerAddress(p.Address), 0, 0).Error() }, nil
 	})
 }
 
@@ -165,7 +165,7 @@ func (g *Group) CaughtUp(ctx context.Context, id string) (bool, error) {
 // voters would remain or too few of them have responded recently to form a majority, ErrNotLeader
 // on a follower, and ErrUnknown if the change may still happen.
 func (g *Group) RemovePeer(ctx context.Context, id string, votersMin int) error {
-	return g.change(ctx, func(c raft.Configuration) (func() raft.Future, error) {
+	return g.change(ctx, func(c raft.Configuration) (func() error, error) {
 		member, ok := memberNamed(c, id)
 		if !ok {
 			return nil, nil
@@ -175,14 +175,16 @@ func (g *Group) RemovePeer(ctx context.Context, id string, votersMin int) error 
 				return nil, err
 			}
 		}
-		return func() raft.Future { return g.raft.RemoveServer(member.ID, 0, 0) }, nil
+		return func() error { return g.raft.RemoveServer(member.ID, 0, 0).Error() }, nil
 	})
 }
 
 // change decides and applies one membership change at a time. Raft does not expose the index of the
 // membership that it returns, so it would accept a change based on a stale one. decide returns nil
 // if no change is needed.
-func (g *Group) change(ctx context.Context, decide func(raft.Configuration) (func() raft.Future, error)) error {
+func (g *Group) change(
+	ctx context.Context, decide func(raft.Configuration) (func() error, error),
+) error {
 	release, err := g.lockChanges(ctx)
 	if err != nil {
 		return err
@@ -250,11 +252,11 @@ func (g *Group) membership() (raft.Configuration, error) {
 
 // await runs a Raft operation, waits for it and then calls release. The operation continues if ctx
 // is done first.
-func (g *Group) await(ctx context.Context, do func() raft.Future, release func()) error {
+func (g *Group) await(ctx context.Context, do func() error, release func()) error {
 	done := make(chan error, 1)
 	go func() { // exits when Raft stops; not awaited, because a store failure cannot wait
 		defer release()
-		done <- do().Error()
+		done <- do()
 	}()
 	select {
 	case err := <-done:
@@ -265,9 +267,3 @@ func (g *Group) await(ctx context.Context, do func() raft.Future, release func()
 		return fmt.Errorf("%w: %w", ErrUnknown, context.Cause(ctx))
 	}
 }
-
-// completedFuture is a future that is already complete.
-type completedFuture struct{ err error }
-
-// Error implements raft.Future.
-func (s completedFuture) Error() error { return s.err }

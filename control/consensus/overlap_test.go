@@ -21,38 +21,40 @@ func holdWrites(r *replica) (release func()) {
 
 // A majority that lacks the leader has the entry, and still it is not committed.
 func TestEntryIsSentDuringLeadersWriteAndCommittedAfterIt(t *testing.T) {
-	for _, ids := range [][]string{{"a", "b"}, {"a", "b", "c"}} {
-		c := newCluster(t, nil, ids...)
-		acked := c.propose(3)
-		c.converge(acked)
-		leader := c.leader()
-		before := leader.group.Stats()
-		release := holdWrites(leader)
-		number := c.number.Add(1)
-		p := leader.group.Propose(ledgerEntry(number, c.size))
-		c.await("all followers have responded with the entry", func() bool {
-			for _, r := range c.running() {
-				got, _ := leader.group.network.contact(r.group.files.owner)
-				if r != leader && got.lastIndex <= before.LastIndex {
-					now := leader.group.Stats() // a starved machine may cause an election
-					return !now.Leader || now.Term != before.Term
+	onFakeClock(t, func(t *testing.T) {
+		for _, ids := range [][]string{{"a", "b"}, {"a", "b", "c"}} {
+			c := newCluster(t, nil, ids...)
+			acked := c.propose(3)
+			c.converge(acked)
+			leader := c.leader()
+			before := leader.group.Stats()
+			release := holdWrites(leader)
+			number := c.number.Add(1)
+			p := leader.group.Propose(ledgerEntry(number, c.size))
+			c.await("all followers have responded with the entry", func() bool {
+				for _, r := range c.running() {
+					got, _ := leader.group.network.contact(r.group.files.owner)
+					if r != leader && got.lastIndex <= before.LastIndex {
+						now := leader.group.Stats() // a starved machine may cause an election
+						return !now.Leader || now.Term != before.Term
+					}
+				}
+				return true
+			})
+			// A round of heartbeats gives Raft the time to commit.
+			if leader.group.Verify(t.Context()) == nil {
+				if got := leader.group.Stats().CommitIndex; got > before.LastIndex {
+					t.Errorf("%d voters: entry %d was committed before the leader had it",
+						len(ids), got)
 				}
 			}
-			return true
-		})
-		// A round of heartbeats gives Raft the time to commit.
-		if leader.group.Verify(t.Context()) == nil {
-			if got := leader.group.Stats().CommitIndex; got > before.LastIndex {
-				t.Errorf("%d voters: entry %d was committed before the leader had it",
-					len(ids), got)
+			release()
+			if _, _, err := p.Wait(t.Context()); err == nil {
+				acked = append(acked, number)
 			}
+			c.converge(acked)
 		}
-		release()
-		if _, _, err := p.Wait(t.Context()); err == nil {
-			acked = append(acked, number)
-		}
-		c.converge(acked)
-	}
+	})
 }
 
 // blockedGuard returns a guard of a group with that many voters, whose store blocks writes.

@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-func TestSnapshotLeavesTheDiskToTheLog(t *testing.T) {
+func TestSnapshotWritesArePaced(t *testing.T) {
 	const steps, syncTakes = 40, time.Millisecond
 	for name, c := range map[string]struct {
 		logs  int64 // bytes for each step
 		syncs int
 		took  time.Duration
 	}{
-		"beside a log in use":     {100, steps, steps * syncTakes * (1 + pacedPauseFactor)},
-		"beside an idle log":      {0, steps, steps * syncTakes},
-		"beside a log that races": {2 * pacedStepBytes, 0, 0},
+		"busy log":                  {100, steps, steps * syncTakes * (1 + pacedPauseFactor)},
+		"idle log":                  {0, steps, steps * syncTakes},
+		"log outgrows the snapshot": {2 * pacedStepBytes, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var logged int64

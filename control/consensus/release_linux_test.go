@@ -15,11 +15,11 @@ import (
 // needs it.
 func TestReplacedSnapshotIsReleased(t *testing.T) {
 	state := bytes.Repeat([]byte("snapshot"), 3*releaseStep/2/8)
-	for _, user := range []string{"nobody", "a reader", "a link"} {
+	for _, user := range []string{"none", "a reader", "a link"} {
 		t.Run(user, func(t *testing.T) {
 			dir, logger := t.TempDir(), slog.New(slog.DiscardHandler)
-			room := openReserve(dir, 1<<16, logger)
-			store, err := openSnapshotStore(dir, 1, room, newRaftLogger(logger, "snapshot"))
+			space := openReserve(dir, 1<<16, logger)
+			store, err := openSnapshotStore(dir, space, newRaftLogger(logger, "snapshot"))
 			check := func(err error) {
 				t.Helper()
 				if err != nil {
@@ -52,10 +52,10 @@ func TestReplacedSnapshotIsReleased(t *testing.T) {
 				check(os.Link(path, filepath.Join(dir, "backup")))
 			}
 			newest := write(2, state)
-			check(room.close())
+			check(space.close())
 			info, err := witness.Stat()
 			check(err)
-			if whole := info.Size() > int64(len(state)); whole == (user == "nobody") {
+			if whole := info.Size() > int64(len(state)); whole == (user == "none") {
 				t.Errorf("the old file has %d bytes", info.Size())
 			}
 			if user != "a reader" {

@@ -95,7 +95,7 @@ func (c *claim) more(bytes int64) {
 	if r.file == nil || r.size == 0 {
 		return
 	}
-	free, err := freeBytes(r.dir)
+	free, err := FreeBytes(r.dir)
 	if missing := r.claimed + r.entry - free; err == nil && missing > 0 {
 		missing = min(missing, r.size)
 		r.cutLocked(r.size - missing)
@@ -154,7 +154,7 @@ func (r *reserve) fill(snapshot int64) {
 }
 
 func (r *reserve) growLocked(size int64) {
-	free, err := freeBytes(r.dir)
+	free, err := FreeBytes(r.dir)
 	if err != nil {
 		return
 	}
@@ -178,18 +178,14 @@ func (r *reserve) growLocked(size int64) {
 
 // consider triggers a refill if the next snapshot may exceed the reserve.
 func (r *reserve) consider(snapshot int64) {
-	if snapshot <= r.covers.Load() || r.short.Load() {
-		return
-	}
-	select {
-	case r.wake <- struct{}{}:
-	default:
+	if snapshot > r.covers.Load() && !r.short.Load() {
+		signal(r.wake)
 	}
 }
 
 // space returns the free and the reserved space.
 func (r *reserve) space() (DiskSpace, error) {
-	free, err := freeBytes(r.dir)
+	free, err := FreeBytes(r.dir)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	free = max(0, free-r.claimed) // claimed space is not really free

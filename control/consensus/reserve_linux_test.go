@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // smallDisk mounts a file system of the given size.
@@ -79,17 +81,17 @@ func (s *store) count() int {
 
 func missing(t *testing.T, g *Group) int64 {
 	t.Helper()
-	room, err := g.Disk()
+	space, err := g.Disk()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return room.Missing
+	return space.Missing
 }
 
 // takeFreeSpace writes a file that takes all free space.
 func takeFreeSpace(t *testing.T, dir string) string {
 	t.Helper()
-	path := filepath.Join(dir, "somebody else's")
+	path := filepath.Join(dir, "other-process")
 	file, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +138,7 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 	cfg.SegmentBytes, cfg.SnapshotBytes, cfg.SnapshotPause = 1<<20, 4<<20, 50*time.Millisecond
 	failed := make(chan error, 1)
 	cfg.OnFatal = func(err error) { failed <- err }
-	for round := range 3 {
+	for round := range testenv.Size(1, 3) {
 		s := &store{}
 		g := openGroup(t, cfg, s)
 		accepted := fillDisk(t, g)
@@ -179,27 +181,16 @@ func TestDiskSpaceIsReclaimed(t *testing.T) {
 	cfg.SegmentBytes, cfg.SnapshotBytes, cfg.SnapshotPause = 1<<20, 16<<20, 20*time.Millisecond
 	g := openGroup(t, cfg, &store{})
 	defer closeGroup(t, g)
-	for range 50 {
+	jobs := testenv.Size(20, 50) // both exceed SnapshotBytes
+	for range jobs {
 		propose(t, g, make([]byte, 1<<20))
 	}
-	for range 50 {
+	for range jobs {
 		propose(t, g, []byte{1})
 	}
-	deadline := time.NewTimer(30 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		size := diskUsage(t, cfg.Dir)
-		if size <= 5<<20 {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("an empty state takes %d bytes on the disk; %+v", size, g.Stats())
-		}
-	}
+	awaitStats(t, g, "the directory shrinks to 5 MiB", func(Stats) bool {
+		return diskUsage(t, cfg.Dir) <= 5<<20
+	})
 }
 
 // diskUsage returns the disk usage of the files in dir.

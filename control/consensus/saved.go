@@ -193,7 +193,7 @@ func (g *Group) Restore(ctx context.Context, r io.Reader) (SavedInfo, error) {
 		_ = os.Remove(spool.Name())
 		release()
 	}
-	return info, g.await(ctx, func() raft.Future { return completedFuture{g.replace(spool, info)} }, clean)
+	return info, g.await(ctx, func() error { return g.replace(spool, info) }, clean)
 }
 
 // spool copies the state to a file, verifies it, and returns the rewound file.

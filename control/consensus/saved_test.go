@@ -27,48 +27,50 @@ func (l checkedLedger) CheckSnapshot(r io.Reader) error {
 
 // An earlier state is restored while proposals continue.
 func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
-	c := newCluster(t, nil, "a", "b", "c")
-	before := c.propose(20)
-	var saved bytes.Buffer
-	if err := c.leader().group.Save(t.Context(), &saved); err != nil {
-		t.Fatal(err)
-	}
-	after := c.propose(20)
-	follower := c.followers()[0]
-	if _, err := follower.group.Restore(t.Context(), bytes.NewReader(saved.Bytes())); err != nil &&
-		!errors.Is(err, ErrNotLeader) {
-		t.Errorf("a follower restored: %v", err)
-	}
-	leader, lost := c.lead()
-	inFlight := make([]*Proposal, 30)
-	for i := range inFlight {
-		inFlight[i] = leader.group.Propose(ledgerEntry(c.number.Add(1), c.size))
-	}
-	var info SavedInfo
-	c.try("restore", func() (err error) {
-		info, err = c.leader().group.Restore(t.Context(), bytes.NewReader(saved.Bytes()))
-		return err
-	})
-	if info.Size == 0 || info.Index == 0 || info.Saved.IsZero() {
-		t.Errorf("restored %+v", info)
-	}
-	<-lost
-	for _, p := range inFlight {
-		<-p.Done()
-	}
-	c.converge(before)
-	for _, r := range c.running() {
-		if slices.ContainsFunc(after, r.ledger.has) {
-			t.Errorf("%s still has entries from after the save", r.id)
+	onFakeClock(t, func(t *testing.T) {
+		c := newCluster(t, nil, "a", "b", "c")
+		before := c.propose(20)
+		var saved bytes.Buffer
+		if err := c.leader().group.Save(t.Context(), &saved); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for _, r := range c.running() {
-		c.stop(r)
-	}
-	for _, p := range c.voters {
-		c.restart(p.ID)
-	}
-	c.converge(before)
+		after := c.propose(20)
+		follower := c.followers()[0]
+		_, err := follower.group.Restore(t.Context(), bytes.NewReader(saved.Bytes()))
+		if err != nil && !errors.Is(err, ErrNotLeader) {
+			t.Errorf("a follower restored: %v", err)
+		}
+		leader, lost := c.lead()
+		inFlight := make([]*Proposal, 30)
+		for i := range inFlight {
+			inFlight[i] = leader.group.Propose(ledgerEntry(c.number.Add(1), c.size))
+		}
+		var info SavedInfo
+		c.try("restore", func() (err error) {
+			info, err = c.leader().group.Restore(t.Context(), bytes.NewReader(saved.Bytes()))
+			return err
+		})
+		if info.Size == 0 || info.Index == 0 || info.Saved.IsZero() {
+			t.Errorf("restored %+v", info)
+		}
+		<-lost
+		for _, p := range inFlight {
+			<-p.Done()
+		}
+		c.converge(before)
+		for _, r := range c.running() {
+			if slices.ContainsFunc(after, r.ledger.has) {
+				t.Errorf("%s still has entries from after the save", r.id)
+			}
+		}
+		for _, r := range c.running() {
+			c.stop(r)
+		}
+		for _, p := range c.voters {
+			c.restart(p.ID)
+		}
+		c.converge(before)
+	})
 }
 
 // A modified, truncated or extended file is rejected and leaves the group unchanged.

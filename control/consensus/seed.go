@@ -11,32 +11,26 @@ import (
 // Seed creates the directory of a group whose only voter is cfg.ID, with a snapshot that write
 // supplies. The log continues after the entry that info names. If Seed fails, the caller must
 // remove the directory.
-func Seed(cfg Config, info SavedInfo, write func(io.Writer) error) (err error) {
-	cfg = cfg.withDefaults()
-	var f files
-	if err := f.open(cfg, func(error) {}); err != nil { // the failed write returns the error too
-		return err
-	}
-	defer func() { err = errors.Join(err, f.close()) }()
-	if !f.fresh {
-		return fmt.Errorf("%s already holds a log", cfg.Dir)
-	}
-	if err := f.identify(cfg.ID); err != nil {
-		return err
-	}
-	if err := f.guard.SetUint64([]byte(keyCurrentTerm), info.Term); err != nil {
-		return err
-	}
-	address, transport := raft.NewInmemTransport(raft.ServerAddress(cfg.ID))
-	voters := raft.Configuration{Servers: []raft.Server{
-		{Suffrage: raft.Voter, ID: raft.ServerID(cfg.ID), Address: address},
-	}}
-	sink, err := f.snapshots.Create(raft.SnapshotVersionMax, info.Index, info.Term, voters, 1, transport)
-	if err != nil {
-		return err
-	}
-	if err := write(sink); err != nil {
-		return errors.Join(err, sink.Cancel())
-	}
-	return sink.Close()
+func Seed(cfg Config, info SavedInfo, write func(io.Writer) error) error {
+	return withFiles(cfg, func(f *files) error {
+		if !f.fresh {
+			return fmt.Errorf("%s already holds a log", cfg.Dir)
+		}
+		if err := f.guard.SetUint64([]byte(keyCurrentTerm), info.Term); err != nil {
+			return err
+		}
+		address, transport := raft.NewInmemTransport(raft.ServerAddress(cfg.ID))
+		voters := raft.Configuration{Servers: []raft.Server{
+			{Suffrage: raft.Voter, ID: raft.ServerID(cfg.ID), Address: address},
+		}}
+		sink, err := f.snapshots.Create(
+			raft.SnapshotVersionMax, info.Index, info.Term, voters, 1, transport)
+		if err != nil {
+			return err
+		}
+		if err := write(sink); err != nil {
+			return errors.Join(err, sink.Cancel())
+		}
+		return sink.Close()
+	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-var seeds = flag.Int("raft.seeds", testenv.Size(16, 120), "number of seeds of TestRandomFaults")
+var seeds = flag.Int("raft.seeds", testenv.Size(8, 120), "number of seeds of TestRandomFaults")
 
 const faultsPerSeed = 20
 

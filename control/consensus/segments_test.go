@@ -62,7 +62,7 @@ func mustOpenSegments(t testing.TB, dir string) (*segmentLog, func()) {
 func TestLogAgainstModel(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		dir := t.TempDir()                       // different at each call
+		dir := logDir(t)                         // different at each call
 		defer func() { _ = os.RemoveAll(dir) }() // or they would pile up until the test ends
 		log, closeBoth := mustOpenSegments(t, dir)
 		defer func() { closeBoth() }()
@@ -158,7 +158,7 @@ func (v interruptedVotes) Set(key, value []byte) error {
 
 // The log restarts after a crash between filling a segment and recording the next one.
 func TestInterruptedRotation(t *testing.T) {
-	dir, crashed := t.TempDir(), filepath.Join(t.TempDir(), "crashed")
+	dir, crashed := logDir(t), filepath.Join(logDir(t), "crashed")
 	log, closeBoth := mustOpenSegments(t, dir)
 	defer closeBoth()
 	copies := 0
@@ -192,7 +192,7 @@ func TestInterruptedRotation(t *testing.T) {
 
 // The library alone would only log the failure, and fail the next write with a different error.
 func TestFailedRotationFailsTheWrite(t *testing.T) {
-	log, closeBoth := mustOpenSegments(t, t.TempDir())
+	log, closeBoth := mustOpenSegments(t, logDir(t))
 	defer closeBoth()
 	cause := errors.New("no space left on device")
 	store := newFakeStore()
@@ -211,7 +211,7 @@ func TestFailedRotationFailsTheWrite(t *testing.T) {
 
 // The library alone would delete an unknown segment file and recreate a missing one.
 func TestSegmentFilesAreAccountedFor(t *testing.T) {
-	dir := t.TempDir()
+	dir := logDir(t)
 	log, closeBoth := mustOpenSegments(t, dir)
 	for index := uint64(1); index <= 40; index++ {
 		if err := log.StoreLog(sizedEntry(index, 5000)); err != nil {
@@ -263,7 +263,7 @@ func TestSegmentFilesAreAccountedFor(t *testing.T) {
 func TestTornFillOfASegment(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]int{"many entries": 5000, "one entry": 70_000} {
-		dir, crashed := t.TempDir(), filepath.Join(t.TempDir(), "crashed")
+		dir, crashed := logDir(t), filepath.Join(logDir(t), "crashed")
 		log, closeBoth := mustOpenSegments(t, dir)
 		copies := 0
 		log.meta.votes = interruptedVotes{StableStore: log.meta.votes, onSegments: func() {
@@ -282,7 +282,7 @@ func TestTornFillOfASegment(t *testing.T) {
 		for _, torn := range []int{1, 8, 12, 17, 40, 70, 4000} {
 			for _, cut := range []bool{true, false} {
 				t.Run(fmt.Sprintf("%s, %d bytes, cut %v", name, torn, cut), func(t *testing.T) {
-					work := filepath.Join(t.TempDir(), "copy")
+					work := filepath.Join(logDir(t), "copy")
 					copyDir(t, work, crashed)
 					tearTail(t, work, torn, cut)
 					log, closeBoth := mustOpenSegments(t, work)

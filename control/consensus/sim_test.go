@@ -58,12 +58,7 @@ type simReplica struct {
 // simulate runs test with the voters a, b and c.
 func simulate(t *testing.T, configure func(*Config), test func(*sim)) {
 	t.Helper()
-	// A memory file system makes syncs free. The simulation supplies their latency.
-	root, err := os.MkdirTemp("/dev/shm", "fairlead-raft") //nolint:usetesting // see above
-	if err != nil {
-		root = t.TempDir()
-	}
-	defer os.RemoveAll(root)
+	root := memoryDir(t) // the simulation supplies the latency of syncs
 	synctest.Test(t, func(t *testing.T) {
 		s := &sim{
 			t: t, net: newSimNet(time.Sleep), sleep: time.Sleep, root: root, configure: configure,
@@ -72,10 +67,7 @@ func simulate(t *testing.T, configure func(*Config), test func(*sim)) {
 			copies:   map[uint64]map[string]bool{}, history: map[uint64]simStep{},
 		}
 		defer s.close()
-		var voters []Peer
-		for _, id := range []string{"a", "b", "c"} {
-			voters = append(voters, Peer{ID: id, Address: id, Voter: true})
-		}
+		voters := votersNamed("a", "b", "c")
 		for _, p := range voters {
 			s.start(p.ID, voters...)
 		}
@@ -134,12 +126,7 @@ func (s *sim) stop(r *simReplica) {
 	s.mu.Lock()
 	delete(s.replicas, r.id)
 	s.mu.Unlock()
-	err := r.group.Close()
-	if r.group.failure.Load() != nil { // Close leaves the rest to the exit of the process
-		r.group.running.Wait()
-		err = errors.Join(r.group.shutdown(), r.group.files.close())
-	}
-	s.must(err)
+	s.must(closeFully(r.group))
 }
 
 // cutPower stops replicas at the same instant. They lose every write that has not completed.

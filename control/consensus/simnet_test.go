@@ -15,7 +15,7 @@ type link struct {
 	// stalled withholds all bytes. They arrive when the link heals, even if the sender has given
 	// up.
 	stalled bool
-	// rejected breaks the connections that were dialed in this direction, and rejects new ones.
+	// refused breaks the connections that were dialed in this direction, and rejects new ones.
 	refused bool
 }
 

@@ -50,7 +50,7 @@ func TestApplyContinuesDuringSnapshot(t *testing.T) {
 func awaitStats(t *testing.T, g *Group, what string, holds func(Stats) bool) Stats {
 	t.Helper()
 	ctx := testContext(t)
-	tick := time.NewTicker(time.Millisecond)
+	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		stats := g.Stats()
@@ -60,7 +60,7 @@ func awaitStats(t *testing.T, g *Group, what string, holds func(Stats) bool) Sta
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("never: %s; %+v", what, stats)
+			t.Fatalf("timed out waiting for: %s; %+v", what, stats)
 		}
 	}
 }

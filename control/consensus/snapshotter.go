@@ -87,7 +87,7 @@ func (s *snapshotStore) setSlack(borrowed int64) {
 		bytesMax  = 512 << 20
 		freeParts = 32
 	)
-	free, _ := freeBytes(s.dir) // 0 if it is unknown
+	free, _ := FreeBytes(s.dir) // 0 if it is unknown
 	s.slack.Store(min(factor*borrowed, bytesMax, free/freeParts))
 }
 
@@ -109,12 +109,7 @@ func (s *snapshotter) due(applied int64) bool {
 	return applied-s.base.Load() >= s.threshold() && !s.paused.Load()
 }
 
-func (s *snapshotter) hurry() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *snapshotter) hurry() { signal(s.wake) }
 
 // tidy wakes the snapshotter if an idle log has files to free.
 func (s *snapshotter) tidy(applied int64) {
@@ -191,12 +186,7 @@ func (s *snapshotter) run(node *raft.Raft, m *machine, log *guard, logger *slog.
 }
 
 // refuse reports that a follower rejected the log from its first entry on.
-func (s *snapshotter) refuse() {
-	select {
-	case s.refused <- struct{}{}:
-	default:
-	}
-}
+func (s *snapshotter) refuse() { signal(s.refused) }
 
 // forceSnapshotInstall makes Raft send a snapshot instead of old entries. A replica whose Restore
 // no majority accepted has a unique snapshot and no log before it, so it can only recover from
@@ -267,5 +257,4 @@ func (s *snapshotter) stats(to *Stats, applied int64) {
 	to.Snapshots = s.taken.Load()
 	to.SnapshotFails = s.fails.Load()
 	to.SnapshotBytes = s.store.lastSize.Load()
-	to.SnapshotTook = time.Duration(s.took.Load())
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -77,10 +78,12 @@ type openedSnapshot struct {
 
 var _ raft.SnapshotStore = (*snapshotStore)(nil)
 
-func openSnapshotStore(dir string, retain int, r *reserve, logger raftLogger) (*snapshotStore, error) {
+func openSnapshotStore(dir string, r *reserve, logger raftLogger) (*snapshotStore, error) {
 	if err := removeUnfinished(filepath.Join(dir, snapshotDirName)); err != nil {
 		return nil, err
 	}
+	// The entries between two snapshots are gone, so an older snapshot would be of no use.
+	const retain = 1
 	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, retain, logger)
 	if err != nil {
 		return nil, err
@@ -150,21 +153,18 @@ func (s *snapshotStore) newestName() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	type order struct{ term, index, at uint64 }
 	var newest string
-	var best order
+	var best [3]uint64
 	for _, entry := range entries {
 		if !entry.IsDir() {
 			continue
 		}
-		var o order
-		if n, err := fmt.Sscanf(entry.Name(), "%d-%d-%d", &o.term, &o.index, &o.at); n != 3 || err != nil {
+		var key [3]uint64 // term, index and creation time
+		if _, err := fmt.Sscanf(entry.Name(), "%d-%d-%d", &key[0], &key[1], &key[2]); err != nil {
 			return "", fmt.Errorf("%w: %s/%s is not a snapshot's name", ErrCorrupt, snapshotDirName, entry.Name())
 		}
-		later := o.term > best.term ||
-			(o.term == best.term && (o.index > best.index || (o.index == best.index && o.at > best.at)))
-		if newest == "" || later {
-			newest, best = entry.Name(), o
+		if newest == "" || slices.Compare(key[:], best[:]) > 0 {
+			newest, best = entry.Name(), key
 		}
 	}
 	return newest, nil

@@ -49,7 +49,7 @@ func (g *Group) transferTo(ctx context.Context, next raft.Server) error {
 	if err != nil {
 		return err
 	}
-	return g.await(ctx, func() raft.Future { return completedFuture{g.transfer(next)} }, release)
+	return g.await(ctx, func() error { return g.transfer(next) }, release)
 }
 
 // transfer avoids hashicorp/raft#696. To make the successor catch up, Raft queues a request in a

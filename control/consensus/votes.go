@@ -77,18 +77,14 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 // createVotes creates an empty store atomically, because the library cannot distinguish a
 // half-initialized file from a corrupt one.
 func createVotes(dir string) error {
-	path := filepath.Join(dir, votesName)
-	if err := os.Remove(path + tmpSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	store, err := openBolt(path + tmpSuffix)
+	err := atomicfile.Replace(filepath.Join(dir, votesName), func(empty *os.File) error {
+		store, err := openBolt(empty.Name())
+		if err != nil {
+			return err
+		}
+		return store.Close()
+	})
 	if err != nil {
-		return err
-	}
-	if err := store.Close(); err != nil {
-		return err
-	}
-	if err := os.Rename(path+tmpSuffix, path); err != nil {
 		return err
 	}
 	return atomicfile.SyncDir(dir)

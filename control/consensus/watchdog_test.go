@@ -12,12 +12,12 @@ func TestWatchdogCountsRunningTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const deadline = 3 * time.Second
 		began := time.Now()
-		barked := make(chan time.Duration, 1)
-		w := watch(deadline, func() { barked <- time.Since(began) })
+		fired := make(chan time.Duration, 1)
+		w := watch(deadline, func() { fired <- time.Since(began) })
 		w.mu.Lock()
 		w.due = w.due.Add(-30 * time.Second) // as after a pause: the first step ends long after its time
 		w.mu.Unlock()
-		if after := <-barked; after != deadline+deadline/watchdogSteps {
+		if after := <-fired; after != deadline+deadline/watchdogSteps {
 			t.Errorf("the watchdog fired after %v, want a step more than %v", after, deadline)
 		}
 

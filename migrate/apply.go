@@ -118,7 +118,7 @@ func (u *rule) apply(r *Record, l *Lane, e *Event) {
 }
 
 func noteOf(r *Record, l *Lane, e *Event, before State) Note {
-	n := Note{At: e.Time, Actor: e.Actor, Why: clip(e.Why), What: e.Kind.String()}
+	n := Note{At: e.Time, Actor: e.Actor, Why: Clip(e.Why), What: e.Kind.String()}
 	switch {
 	case l != nil && e.Position != 0:
 		n.What, n.Epoch = fmt.Sprintf("%s %s at %d", e.Kind, e.Class, e.Position), l.Epoch
@@ -143,13 +143,13 @@ func (r *Record) note(n Note) {
 func clipped(gates []Gate) []Gate {
 	out := slices.Clone(gates)
 	for i := range out {
-		out[i].Evidence = clip(out[i].Evidence)
+		out[i].Evidence = Clip(out[i].Evidence)
 	}
 	return out
 }
 
-// clip truncates s to EvidenceMax bytes at a rune boundary.
-func clip(s string) string {
+// Clip truncates s to EvidenceMax bytes at a rune boundary.
+func Clip(s string) string {
 	if len(s) <= EvidenceMax {
 		return s
 	}

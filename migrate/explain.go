@@ -2,8 +2,8 @@ package migrate
 
 import (
 	"fmt"
-
-	"github.com/fairlead/fairlead/cell"
+	"slices"
+	"strings"
 )
 
 // Explain describes the next step and what an abort or reverse would do now.
@@ -76,8 +76,7 @@ func (r *Record) nextSwitch() string {
 }
 
 func (r *Record) nextBack() string {
-	for i := len(r.Order) - 1; i >= 0; i-- {
-		c := r.Order[i]
+	for _, c := range slices.Backward(r.Order[:]) {
 		switch r.Lanes[c.Index()].Phase {
 		case Committed:
 			return fmt.Sprintf("open %s at %s, then move it back", c, r.Target)
@@ -113,17 +112,13 @@ func (r *Record) undo() string {
 
 // there lists the classes that the target owns.
 func (r *Record) there() string {
-	text := ""
+	var names []string
 	for _, c := range r.Order {
-		switch {
-		case r.Lanes[c.Index()].Owner != r.Target:
-		case text == "":
-			text = c.String()
-		default:
-			text += " and " + c.String()
+		if r.Owner(c) == r.Target {
+			names = append(names, c.String())
 		}
 	}
-	return text
+	return strings.Join(names, " and ")
 }
 
 // describe returns an event as a step of a plan.
@@ -175,12 +170,4 @@ func (r *Record) describePass() string {
 	default:
 		return ""
 	}
-}
-
-// classOf returns an event's class, or 0 if its kind has none.
-func classOf(e *Event) cell.Class {
-	if e.Kind.HasClass() {
-		return e.Class
-	}
-	return 0
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // explorer searches all reachable states within limits. The search is breadth first, so
@@ -350,7 +351,7 @@ func TestExplore(t *testing.T) {
 	for name, c := range map[string]struct {
 		begin  State
 		limits limits
-		slow   bool // not with -short
+		slow   bool // only in a full run
 	}{
 		"from the beginning, a fault": {Declared, limits{faults: 1, late: 1}, false},
 		"from the beginning, with a job": {
@@ -376,8 +377,8 @@ func TestExplore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if c.slow && testing.Short() {
-				t.Skip("takes seconds")
+			if c.slow {
+				testenv.NeedFull(t, "it has many states")
 			}
 			if *deep {
 				c.limits.faults++

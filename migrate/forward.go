@@ -24,14 +24,12 @@ func (d *planner) forward() {
 		d.replicate()
 	}
 	switch d.r.State { //nolint:exhaustive // rest has the others
-	case Declared:
+	case Declared, Seeding:
 		d.pass(d.gates(), Event{Kind: EventPass})
 	case Admitted:
 		d.admitted()
 	case Provisioned:
 		d.provisioned()
-	case Seeding:
-		d.pass(d.gates(), Event{Kind: EventPass})
 	case CatchingUp:
 		d.catchingUp()
 	case Shadowing:
@@ -46,11 +44,7 @@ func (d *planner) forward() {
 // lost gives up the attempt if part of the copy is gone, and reports whether it did. It checks only
 // classes that are still at the source.
 func (d *planner) lost() bool {
-	for _, c := range d.r.Order {
-		l := d.lane(c)
-		if l.Phase != AtSource {
-			continue
-		}
+	for _, c := range d.unmoved() {
 		src, dst := d.seen(d.r.Source, c), d.seen(d.r.Target, c)
 		switch {
 		case src.Broken:
@@ -256,15 +250,8 @@ func (d *planner) anyAllowed() bool {
 
 // keepDigests requests incomplete digests, because there is no time to compute them at the fence.
 func (d *planner) keepDigests() {
-	for _, c := range d.r.Order {
-		if d.lane(c).Phase != AtSource {
-			continue
-		}
-		for _, id := range []cell.ID{d.r.Source, d.r.Target} {
-			if d.seen(id, c).DigestDone < Whole {
-				d.do(Digest{Cell: id, Class: c})
-			}
-		}
+	for _, c := range d.unmoved() {
+		d.requestDigests(c)
 	}
 }
 

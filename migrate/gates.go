@@ -92,7 +92,7 @@ func (d *inputs) gates() []Gate {
 // fenceGates returns the gates that are evaluated again before every fence.
 func (d *inputs) fenceGates(both []Gate) []Gate {
 	return bounded(d.o.Gates, both, []Gate{
-		d.logsGate(), d.workersGate(), d.policyGate(), d.lagGate(), d.computedGate(),
+		d.logsGate(), d.workersGate(), d.policyGate(), d.lagGate(), d.computedGate(d.unmoved()...),
 	})
 }
 
@@ -246,10 +246,7 @@ func (d *inputs) seedGate() Gate {
 // lagGate checks the classes that are still at the source.
 func (d *inputs) lagGate() Gate {
 	var records, bytes int64
-	for _, c := range d.r.Order {
-		if d.lane(c).Phase != AtSource {
-			continue
-		}
+	for _, c := range d.unmoved() {
 		src, dst := d.seen(d.r.Source, c), d.seen(d.r.Target, c)
 		switch {
 		case dst.Cursor.Seeded != SeededAll:
@@ -311,10 +308,7 @@ func (d *inputs) comparison(c cell.Class) Comparison {
 // source follows the target, so a later difference means that one cell lost or duplicated a change.
 func (d *inputs) lossGate() Gate {
 	g := gate(GateLoss, true, "no class is at %s", d.r.Target)
-	for _, c := range d.r.Order {
-		if d.lane(c).Owner != d.r.Target {
-			continue
-		}
+	for _, c := range d.atTarget() {
 		switch x := d.comparison(c); {
 		case x.differs():
 			return gate(GateLoss, false, "%s", x.text(c, d.r.Target, d.r.Source))
@@ -328,20 +322,33 @@ func (d *inputs) lossGate() Gate {
 	return g
 }
 
-// computedGate demands that no digest is left to be computed at the fence.
-func (d *inputs) computedGate() Gate {
-	for _, c := range d.r.Order {
-		if d.lane(c).Phase != AtSource {
-			continue
-		}
+// computedGate requires complete digests of the classes, so that none is computed at the fence.
+func (d *inputs) computedGate(classes ...cell.Class) Gate {
+	for _, c := range classes {
 		for _, id := range []cell.ID{d.r.Source, d.r.Target} {
 			if done := d.seen(id, c).DigestDone; done < Whole {
-				return gate(GateDigest, false, "the digest of %s is %d of 1,000 computed at %s",
-					c, done, id)
+				return gate(GateDigest, false,
+					"the digest of %s is %d of 1,000 computed at %s", c, done, id)
 			}
 		}
 	}
 	return gate(GateDigest, true, "both cells have their digests ready")
+}
+
+// unmoved returns the classes whose switch has not begun, in the order of switching.
+func (d *inputs) unmoved() []cell.Class {
+	order := d.r.Order
+	return slices.DeleteFunc(order[:], func(c cell.Class) bool {
+		return d.lane(c).Phase != AtSource
+	})
+}
+
+// atTarget returns the classes that the target owns, in the order of switching.
+func (d *inputs) atTarget() []cell.Class {
+	order := d.r.Order
+	return slices.DeleteFunc(order[:], func(c cell.Class) bool {
+		return d.lane(c).Owner != d.r.Target
+	})
 }
 
 // A class is worse off at the target if its predicted wait grew by these factors and by more than
@@ -380,11 +387,8 @@ func (d *inputs) orderGate(c cell.Class) Gate {
 	if n == FrontMax || src.Front[n] == dst.Front[n] {
 		return gate(GateOrder, true, "%s would grant the same %d jobs of %s first", d.r.Target, n, c)
 	}
-	g := gate(GateOrder, true,
-		"for %s, %s would grant %q after the first %d, but %s would grant %q",
+	return warn(GateOrder, "for %s, %s would grant %q after the first %d, but %s would grant %q",
 		c, d.r.Target, dst.Front[n], n, d.r.Source, src.Front[n])
-	g.Verdict = Warn
-	return g
 }
 
 // shadowGate compares the waits that the two schedulers predict for a fully copied class. It only
@@ -401,10 +405,7 @@ func (d *inputs) shadowGate(c cell.Class) Gate {
 
 // reverseGate checks that the source follows the classes that the target owns.
 func (d *inputs) reverseGate() Gate {
-	for _, c := range d.r.Order {
-		if d.lane(c).Owner != d.r.Target {
-			continue
-		}
+	for _, c := range d.atTarget() {
 		src, dst := d.seen(d.r.Source, c), d.seen(d.r.Target, c)
 		switch {
 		case !d.looked(d.r.Source) || !d.looked(d.r.Target):
@@ -432,20 +433,14 @@ const reverseLag = 10
 // reverseDigestGate demands that little is left to be copied at the fence, and nothing to be
 // computed.
 func (d *inputs) reverseDigestGate() Gate {
-	for _, c := range d.r.Order {
-		if d.lane(c).Owner != d.r.Target {
-			continue
-		}
+	for _, c := range d.atTarget() {
 		if lag := d.seen(d.r.Target, c).LagRecords; lag > reverseLag*lagRecordsMax {
 			return gate(GateLag, false, "the source is %d changes behind for %s, above %d",
 				lag, c, reverseLag*lagRecordsMax)
 		}
-		for _, id := range []cell.ID{d.r.Source, d.r.Target} {
-			if done := d.seen(id, c).DigestDone; done < Whole {
-				return gate(GateDigest, false, "the digest of %s is %d of 1,000 computed at %s",
-					c, done, id)
-			}
+		if g := d.computedGate(c); g.Verdict == Fail {
+			return g
 		}
 	}
-	return gate(GateDigest, true, "both cells have their digests ready")
+	return d.computedGate()
 }

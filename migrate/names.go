@@ -1,6 +1,9 @@
 package migrate
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 func (s State) String() string {
 	return nameOf(s, "state", []string{
@@ -78,14 +81,8 @@ func nameOf[E ~uint8](value E, enum string, names []string) string {
 
 // HasClass reports whether events of the kind name a class.
 func (k Kind) HasClass() bool {
-	switch k {
-	case EventFence, EventUnfence, EventCommit, EventActivate, EventObserved, EventAllow,
-		EventReverseFence, EventReverseCommit, EventReverseActivate:
-		return true
-	case EventPass, EventHold, EventResume, EventProgress, EventGates, EventThrottle, EventRestart,
-		EventAbort, EventReverse, EventComplete, EventEnd:
-		return false
-	default:
-		return false
-	}
+	return slices.Contains([]Kind{
+		EventFence, EventUnfence, EventCommit, EventActivate, EventObserved, EventAllow,
+		EventReverseFence, EventReverseCommit, EventReverseActivate,
+	}, k)
 }

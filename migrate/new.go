@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -38,11 +39,9 @@ func New(d Declaration) (Record, error) {
 	r := Record{
 		ID: d.ID, Tenant: d.Tenant, Source: d.Source, Target: d.Target, Reason: d.Reason,
 		Actor: d.Actor, Options: d.Options,
-		State: Declared, Attempt: 1, Generation: 1, Order: d.Order, Created: d.Now, Entered: d.Now,
+		State: Declared, Attempt: 1, Generation: 1, Created: d.Now, Entered: d.Now,
 	}
-	if r.Order == ([2]cell.Class{}) {
-		r.Order = DefaultOrder()
-	}
+	r.Order = cmp.Or(d.Order, DefaultOrder())
 	for i := range r.Lanes {
 		r.Lanes[i] = Lane{Phase: AtSource, Owner: d.Source, Epoch: d.Epochs[i]}
 	}
@@ -54,14 +53,13 @@ func New(d Declaration) (Record, error) {
 }
 
 func (d *Declaration) validate() error {
-	for _, f := range []struct{ field, value string }{
-		{"id", string(d.ID)}, {"source", string(d.Source)}, {"target", string(d.Target)},
-	} {
-		if err := cell.CheckID(f.field, f.value); err != nil {
-			return err
-		}
-	}
-	if err := cell.CheckTenantID("tenant", string(d.Tenant)); err != nil {
+	err := cmp.Or(
+		cell.CheckID("id", string(d.ID)),
+		cell.CheckID("source", string(d.Source)),
+		cell.CheckID("target", string(d.Target)),
+		cell.CheckTenantID("tenant", string(d.Tenant)),
+	)
+	if err != nil {
 		return err
 	}
 	if d.Source == d.Target {
@@ -75,14 +73,8 @@ func (d *Declaration) validate() error {
 	return d.Options.Validate()
 }
 
-// Defaults and bounds of options.
+// The limits of options.
 const (
-	defaultPauseMax       = 2 * time.Second
-	defaultCanaryJobs     = 100
-	defaultCanaryTime     = 30 * time.Second
-	defaultRollbackWindow = 24 * time.Hour
-	defaultBytesPerSecond = 16 << 20
-
 	// Clients would notice a pause longer than the 5 s for which a gateway holds a call.
 	PauseMaxMin       = 10 * time.Millisecond
 	PauseMaxMax       = 5 * time.Second
@@ -95,59 +87,34 @@ const (
 )
 
 // DefaultOptions returns the default options.
-func DefaultOptions() Options {
-	return Options{
-		PauseMax: defaultPauseMax, CanaryJobs: defaultCanaryJobs, CanaryTime: defaultCanaryTime,
-		RollbackWindow: defaultRollbackWindow, BytesPerSecond: defaultBytesPerSecond,
-	}
-}
+func DefaultOptions() Options { return Options{}.WithDefaults() }
 
 // WithDefaults replaces zero fields with their defaults. To disable the canary or the rollback
 // window, set it to zero afterwards.
 func (o Options) WithDefaults() Options {
-	d := DefaultOptions()
-	if o.PauseMax == 0 {
-		o.PauseMax = d.PauseMax
-	}
-	if o.CanaryJobs == 0 {
-		o.CanaryJobs = d.CanaryJobs
-	}
-	if o.CanaryTime == 0 {
-		o.CanaryTime = d.CanaryTime
-	}
-	if o.RollbackWindow == 0 {
-		o.RollbackWindow = d.RollbackWindow
-	}
-	if o.BytesPerSecond == 0 {
-		o.BytesPerSecond = d.BytesPerSecond
-	}
+	o.PauseMax = cmp.Or(o.PauseMax, 2*time.Second)
+	o.CanaryJobs = cmp.Or(o.CanaryJobs, 100)
+	o.CanaryTime = cmp.Or(o.CanaryTime, 30*time.Second)
+	o.RollbackWindow = cmp.Or(o.RollbackWindow, 24*time.Hour)
+	o.BytesPerSecond = cmp.Or(o.BytesPerSecond, 16<<20)
 	return o
 }
 
 // Validate returns a *cell.FieldError for the first option that is out of bounds.
 func (o Options) Validate() error {
-	for _, f := range []struct {
-		field             string
-		value, least, max int64
-		show              func(int64) string
-	}{
-		{"options.pause_max", int64(o.PauseMax), int64(PauseMaxMin), int64(PauseMaxMax), duration},
-		{"options.canary_jobs", o.CanaryJobs, 0, CanaryJobsMax, number},
-		{"options.canary_time", int64(o.CanaryTime), 0, int64(CanaryTimeMax), duration},
-		{"options.rollback_window", int64(o.RollbackWindow), 0, int64(RollbackWindowMax), duration},
-		{"options.bytes_per_second", o.BytesPerSecond, BytesPerSecondMin, BytesPerSecondMax, number},
-		{"options.priority", int64(o.Priority), -PriorityMax, PriorityMax, number},
-	} {
-		if f.value < f.least || f.value > f.max {
-			return &cell.FieldError{
-				Field: f.field, Problem: "is " + f.show(f.value),
-				Remedy: fmt.Sprintf("use %s to %s", f.show(f.least), f.show(f.max)),
-			}
-		}
-	}
-	return nil
+	return cmp.Or(
+		checkOption("pause_max", o.PauseMax, PauseMaxMin, PauseMaxMax),
+		checkOption("canary_jobs", o.CanaryJobs, 0, CanaryJobsMax),
+		checkOption("canary_time", o.CanaryTime, 0, CanaryTimeMax),
+		checkOption("rollback_window", o.RollbackWindow, 0, RollbackWindowMax),
+		checkOption("bytes_per_second", o.BytesPerSecond, BytesPerSecondMin, BytesPerSecondMax),
+		checkOption("priority", int64(o.Priority), -PriorityMax, PriorityMax),
+	)
 }
 
-func duration(n int64) string { return time.Duration(n).String() }
-
-func number(n int64) string { return fmt.Sprintf("%d", n) }
+func checkOption[T ~int64](name string, value, least, most T) error {
+	if value >= least && value <= most {
+		return nil
+	}
+	return cell.Invalidf("options."+name, fmt.Sprintf("use %v to %v", least, most), "is %v", value)
+}

@@ -114,7 +114,7 @@ func (d *planner) propose(e Event) {
 		return
 	}
 	e.Attempt, e.Time, e.Actor = d.r.Attempt, d.now, ActorControl
-	e.Why, e.Gates = clip(e.Why), clipped(e.Gates)
+	e.Why, e.Gates = Clip(e.Why), clipped(e.Gates)
 	d.proposal = &e
 }
 

@@ -180,7 +180,8 @@ func (w *simulator) event(e Event, p *Plan) {
 		return
 	}
 	p.Steps = append(p.Steps, Step{
-		State: was.State, Class: classOf(&e), Text: was.describe(&e), Undo: r.undo(), Time: w.now.Sub(w.since),
+		State: was.State, Class: e.Class, Text: was.describe(&e), Undo: r.undo(),
+		Time: w.now.Sub(w.since),
 	})
 	w.since = w.now
 }

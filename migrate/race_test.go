@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // racer is an independent driver. Its view of the record and the cells may be stale, because
@@ -141,10 +142,7 @@ func (g *race) operate() {
 // For any interleaving of two drivers, an operator and the network, either abort or commit wins, no
 // job is lost or duplicated, and the migration finishes.
 func TestRace(t *testing.T) {
-	seeds := uint64(1500)
-	if testing.Short() {
-		seeds = 300
-	}
+	seeds := testenv.Size[uint64](300, 1500)
 	ends := map[State]int{}
 	for seed := range seeds {
 		g := &race{protocolState: newProtocolState(limits{}), rng: rand.New(rand.NewPCG(seed, 4))}
@@ -182,7 +180,7 @@ func TestRace(t *testing.T) {
 	}
 	t.Log(ends)
 	for _, s := range []State{Aborted, Released, RolledBack} {
-		if ends[s] == 0 && !testing.Short() {
+		if ends[s] == 0 && testenv.Full() {
 			t.Errorf("no run ended %s: the test does not try it", s)
 		}
 	}

@@ -160,7 +160,7 @@ const (
 	GatesMax     = 24
 	EvidenceMax  = 512 // bytes of a gate's evidence, a note's why, and Held
 	AttemptsMax  = 20  // after which it is held until an operator resumes it
-	ActiveMax    = 4   // default limit on migrations copying at once in a fleet
+	ActiveMax    = 4   // limit on migrations copying at once in a fleet
 	ActiveByCell = 1   // the same for one cell
 )
 

@@ -18,8 +18,7 @@ func (d *planner) aborting() {
 // reversing moves the target's classes back in reverse order, then cleans up.
 func (d *planner) reversing() {
 	d.replicate()
-	for i := len(d.r.Order) - 1; i >= 0; i-- {
-		c := d.r.Order[i]
+	for _, c := range slices.Backward(d.r.Order[:]) {
 		if d.lane(c).Owner != d.r.Target {
 			continue
 		}
@@ -32,7 +31,7 @@ func (d *planner) reversing() {
 			d.hold(HeldBroken, "the target no longer has changes that the source lacks: rollback "+
 				"is impossible")
 		default:
-			d.keepReverseDigests(c)
+			d.requestDigests(c)
 			d.fenceNext(c)
 		}
 		return
@@ -55,8 +54,8 @@ func (d *planner) allReleased() bool {
 	})
 }
 
-// keepReverseDigests requests the digests that a rollback needs.
-func (d *planner) keepReverseDigests(c cell.Class) {
+// requestDigests requests the incomplete digests of a class in both cells.
+func (d *planner) requestDigests(c cell.Class) {
 	for _, id := range []cell.ID{d.r.Source, d.r.Target} {
 		if d.seen(id, c).DigestDone < Whole {
 			d.do(Digest{Cell: id, Class: c})

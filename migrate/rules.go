@@ -32,7 +32,8 @@ func ruleOf(k Kind) (rule, bool) {
 		}, true
 	case EventHold:
 		return rule{
-			from: holdable(), refuse: refuseHold, do: func(r *Record, _ *Lane, e *Event) { r.Held = clip(e.Why) },
+			from: holdable(), refuse: refuseHold,
+			do: func(r *Record, _ *Lane, e *Event) { r.Held = Clip(e.Why) },
 		}, true
 	case EventResume:
 		return rule{from: holdable(), refuse: refuseResume, do: doResume}, true
@@ -193,7 +194,7 @@ func refuseHold(r *Record, _ *Lane, e *Event) string {
 	switch {
 	case e.Why == "":
 		return "a hold needs a reason"
-	case r.Held == clip(e.Why):
+	case r.Held == Clip(e.Why):
 		return "it is already held for this reason"
 	}
 	return ""
@@ -265,20 +266,17 @@ func refuseReverse(r *Record, _ *Lane, _ *Event) string {
 
 // refuseComplete requires the target to serve both classes. A stuck rollback can therefore be given
 // up until it has moved something.
-func refuseComplete(r *Record, _ *Lane, _ *Event) string {
-	for i := range r.Lanes {
-		if l := &r.Lanes[i]; l.Owner != r.Target || !l.resting() {
-			return fmt.Sprintf("a class is %s at %s", l.Phase, l.Owner)
-		}
-	}
-	return ""
-}
+func refuseComplete(r *Record, _ *Lane, _ *Event) string { return refuseUnlessServed(r, r.Target) }
 
 func refuseEnd(r *Record, _ *Lane, _ *Event) string {
-	want := r.Source
 	if r.State == Draining {
-		want = r.Target
+		return refuseUnlessServed(r, r.Target)
 	}
+	return refuseUnlessServed(r, r.Source)
+}
+
+// refuseUnlessServed requires one cell to serve both classes.
+func refuseUnlessServed(r *Record, want cell.ID) string {
 	for i := range r.Lanes {
 		if l := &r.Lanes[i]; l.Owner != want || !l.resting() {
 			return fmt.Sprintf("a class is %s at %s", l.Phase, l.Owner)

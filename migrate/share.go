@@ -63,14 +63,8 @@ func divideBound[T ~int64](whole T, thousandths int) (source, target T) {
 // are split between the cells or may be at any moment. The policy is divided only then; otherwise
 // the serving cell has all of it.
 func Shares(r *Record) (target int, apart bool) {
-	there, between := 0, false
-	for i := range r.Lanes {
-		l := &r.Lanes[i]
-		between = between || !l.resting()
-		if l.Owner == r.Target {
-			there++
-		}
-	}
+	there := r.ownedBy(r.Target)
+	between := !r.Lanes[0].resting() || !r.Lanes[1].resting()
 	switch {
 	case between || there == 1:
 		return Whole / 2, true

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -82,6 +83,7 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 
 // The time limit is generous. It only detects work per tenant that grows with the cluster.
 func TestTenThousandTenantsInTwoHundredCells(t *testing.T) {
+	testenv.NeedFull(t, "it takes seconds")
 	t.Parallel()
 	cells, tenants := largeCluster(false)
 	var plan placement.Plan
@@ -166,7 +168,7 @@ func TestMonthOfRebalancing(t *testing.T) {
 	m.tenants = zipf(random, 200, 0.6, 150*cell.Unit)
 	for i := range m.tenants {
 		m.use, m.peak = append(m.use,
-			float64(m.tenants[i].Profile.Demand(placement.Load{}, 0).Compute)), append(m.peak,
+			float64(m.tenants[i].Profile.Day(placement.Load{})[0].Compute)), append(m.peak,
 			random.IntN(24))
 		m.tenants[i].Bytes = random.Int64N(2 << 30)
 		m.tenants[i].Profile = placement.Profile{}
@@ -260,8 +262,8 @@ func (m *monthSimulation) rebalance() {
 		was := max(share(d.Source), share(d.Target))
 		s.Assume(d)
 		gain := was - max(share(d.Source), share(d.Target))
-		weight := float64(max(d.Bytes, m.cfg.BytesMin))
-		if gain < m.cfg.GainMin-1e-9 || gain/weight*(1<<30) < m.cfg.GainPerGiBMin-1e-9 {
+		weight := float64(max(d.Bytes, placement.BytesMin))
+		if gain < placement.GainMin-1e-9 || gain/weight*(1<<30) < placement.GainPerGiBMin-1e-9 {
 			m.t.Fatalf("%v gains %v", d, gain)
 		}
 		if diff := gain/weight - d.GainPerByte; diff > 1e-15 || diff < -1e-15 {

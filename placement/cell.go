@@ -2,7 +2,6 @@ package placement
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -75,19 +74,6 @@ func (p Phase) String() string {
 	default:
 		return fmt.Sprintf("phase(%d)", uint8(p))
 	}
-}
-
-// ParsePhase returns the phase named s. It returns a *[cell.FieldError] for any other word.
-func ParsePhase(field, s string) (Phase, error) {
-	var names []string
-	for _, p := range Phases() {
-		if s == p.String() {
-			return p, nil
-		}
-		names = append(names, p.String())
-	}
-	return 0, cell.Invalidf(field, "use one of "+strings.Join(names, ", "),
-		"%.40q is not a cell phase", s)
 }
 
 // Label is an attribute of a cell that tenants can require, such as residency: eu.
@@ -166,6 +152,11 @@ type Rules struct {
 	Apart      string    // tenants that name the same group are kept in different cells
 	ComputeMin cell.Rate // a floor on its demand; its reservations count in any case
 	Cell       cell.ID   // only this cell; empty for any
+}
+
+// IsZero reports whether the rules are empty.
+func (r Rules) IsZero() bool {
+	return len(r.Require) == 0 && r.Apart == "" && r.ComputeMin == 0 && r.Cell == ""
 }
 
 // Check returns a *[cell.FieldError] unless the labels pass [CheckLabels], the group and cell are

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -81,9 +82,10 @@ func (s *Snapshot) checkCell(i int, found []Finding) []Finding {
 		found = append(found, Finding{Kind: FindingCapacity, Cell: c.ID, Text: "it has no declared compute " +
 			"capacity, so nothing limits its load"})
 	}
-	if tested := bounding(c.Capacity.bounded(), 1); !c.within(&c.settled, tested) {
-		found = append(found, Finding{Kind: FindingCapacity, Cell: c.ID, Text: strings.Replace(
-			c.overfull(&Day{}, settling(c), tested), "would be", "is", 1)})
+	if !within(c.settled.Peak(), c.capacity) {
+		text := c.overfull(c.settled, c.capacity)
+		text = strings.Replace(text, "would be", "is", 1)
+		found = append(found, Finding{Kind: FindingCapacity, Cell: c.ID, Text: text})
 	}
 	if tenants > s.cfg.TenantsMax {
 		found = append(found, Finding{
@@ -100,21 +102,6 @@ func (s *Snapshot) checkCell(i int, found []Finding) []Finding {
 	}
 	slices.SortFunc(over, func(a, b Finding) int { return strings.Compare(a.Text, b.Text) })
 	return append(found, over...)
-}
-
-// settling returns the difference between the settled load and the current load.
-func settling(c *cellState) *Day {
-	d := c.settled.Sub(c.load)
-	return &d
-}
-
-func (c *cellState) within(d *Day, bound Load) bool {
-	for h := range d {
-		if !within(d[h], bound) {
-			return false
-		}
-	}
-	return true
 }
 
 func (s *Snapshot) checkTenant(i int32, found []Finding) []Finding {
@@ -173,7 +160,7 @@ func (s *Snapshot) lose(x int, found []Finding) []Finding {
 			fewest = left
 		}
 	}
-	l.clear()
+	clear(l.extra)
 	if l.search(0) {
 		return found
 	}
@@ -192,14 +179,7 @@ func (s *Snapshot) bySizeIn(x int, wanted func(*tenantState) bool) []int32 {
 		return !wanted(&s.tenants[i])
 	})
 	slices.SortStableFunc(list, func(a, b int32) int {
-		switch {
-		case s.tenants[a].size > s.tenants[b].size:
-			return -1
-		case s.tenants[a].size < s.tenants[b].size:
-			return 1
-		default:
-			return 0
-		}
+		return cmp.Compare(s.tenants[b].size, s.tenants[a].size)
 	})
 	return list
 }
@@ -227,11 +207,9 @@ func (b *taken) drop(t *tenantState) {
 	}
 }
 
-func (l *loss) clear() { clear(l.extra) }
-
 // greedy places one tenant after the other and returns those that find no place.
 func (l *loss) greedy(choose func(*tenantState) int) (left []int32) {
-	l.clear()
+	clear(l.extra)
 	for _, i := range l.tenants {
 		t := &l.s.tenants[i]
 		if b := choose(t); b != none {
@@ -358,7 +336,7 @@ func (l *loss) finding(t *tenantState) Finding {
 	case capacity:
 		c := &s.cells[where]
 		f.Text = fmt.Sprintf("no other cell has capacity for it: in %s %s",
-			c.ID, c.overfull(t.day, &l.extra[where].load, c.capacity))
+			c.ID, c.overfull(c.load.Add(*t.day).Add(l.extra[where].load), c.capacity))
 	}
 	return f
 }

@@ -42,7 +42,7 @@ func (spec *clusterSpec) survives(lost placement.Cell) bool {
 				load = load.Add(spec.demand(o))
 			}
 			if slices.ContainsFunc(load[:],
-				func(l placement.Load) bool { return !l.Fits(c.Capacity) }) {
+				func(l placement.Load) bool { return !fits(l, c.Capacity) }) {
 				continue
 			}
 			homes[c.ID] = append(homes[c.ID], t)

@@ -44,15 +44,15 @@ func TestDemandIsTheLargest(t *testing.T) {
 		},
 	} {
 		p := placement.Profile{}.Record(hour, c.sample)
-		if got := p.Demand(c.floor, h); got != c.want {
+		if got := p.Day(c.floor)[h]; got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 		// Hours without samples use the largest known value.
-		if got := p.Demand(c.floor, (h+7)%24); got != c.want {
+		if got := p.Day(c.floor)[(h+7)%24]; got != c.want {
 			t.Errorf("%s, at another hour: got %v, want %v", name, got, c.want)
 		}
 	}
-	if got := (placement.Profile{}).Demand(compute(3), 5); got != compute(3) {
+	if got := (placement.Profile{}).Day(compute(3))[5]; got != compute(3) {
 		t.Errorf("without any measurement: %v", got)
 	}
 }
@@ -82,7 +82,7 @@ func TestProfileForgets(t *testing.T) {
 	if s := p.Hours[h]; s != (placement.HourSample{}) {
 		t.Errorf("after three more days without anything at this hour %+v", s)
 	}
-	if got := p.Demand(placement.Load{}, h); got != compute(0.5) {
+	if got := p.Day(placement.Load{})[h]; got != compute(0.5) {
 		t.Errorf("the demand is %v", got)
 	}
 	// After a long gap, an hour's history is reset.
@@ -283,9 +283,6 @@ func TestLoadArithmetic(t *testing.T) {
 			a.Scale(1) != a || a.Scale(0) != (placement.Load{}) {
 			t.Fatalf("%v and %v do not add up", a, b)
 		}
-		if !a.Fits(a.Add(b)) {
-			t.Fatalf("%v does not fit in more", a)
-		}
 		if d := a.Dominant(a.Max(b)); d < 0 || d > 1 {
 			t.Fatalf("%v is %v of more", a, d)
 		}
@@ -293,7 +290,7 @@ func TestLoadArithmetic(t *testing.T) {
 		for h := range day {
 			day[h] = a
 		}
-		if day.Add(day).Sub(day) != day || day.Peak() != a || day.Dominant(b) != a.Dominant(b) {
+		if day.Add(day).Sub(day) != day || day.Peak() != a {
 			t.Fatal("a day is not 24 hours")
 		}
 	}

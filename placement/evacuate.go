@@ -36,7 +36,7 @@ func (s *Snapshot) Evacuate(id cell.ID) (Plan, error) {
 			plan.hold("%s is already being migrated to %s", t.ID, s.cells[t.going].ID)
 			continue
 		}
-		a := constraints{except: source, reserve: true, keep: s.keep(), stay: none}
+		a := s.leaving(source, 0)
 		a.spare = s.cells[source].ClaimedBy == s.tenants[i].ID
 		d, undo := s.move(i, ReasonEvacuate, a)
 		if d.Target == "" && s.cfg.FailureReserve {

@@ -173,7 +173,7 @@ func (s *Snapshot) membersMax(t *tenantState, c *cellState) int {
 	if c.Kind == KindDedicated || n < s.cfg.OrganizationTenantsMin || len(s.classes[t.class].open) < 2 {
 		return math.MaxInt
 	}
-	return int(math.Ceil(s.cfg.OrganizationShareMax * float64(n)))
+	return int(math.Ceil(OrganizationShareMax * float64(n)))
 }
 
 // holds reports whether the cell can take a load within FillMax.
@@ -189,16 +189,7 @@ func (c *cellState) holds(d *Day) bool {
 }
 
 // spares reports whether the cell's capacity covers a load plus its failure reserve.
-func (c *cellState) spares(d *Day) bool {
-	for h := range d {
-		l, w := &c.load[h], &c.worst[h]
-		if l.Compute+d[h].Compute+w.Compute > c.capacity.Compute ||
-			l.Jobs+d[h].Jobs+w.Jobs > c.capacity.Jobs || l.Bytes+d[h].Bytes+w.Bytes > c.capacity.Bytes {
-			return false
-		}
-	}
-	return true
-}
+func (c *cellState) spares(d *Day) bool { return c.takes(d, &c.worst) }
 
 // rejected says why a cell cannot have a tenant, given the filter that says so.
 func (s *Snapshot) rejected(t *tenantState, i int, f filter) string {
@@ -239,7 +230,7 @@ func (s *Snapshot) because(t *tenantState, i int, f filter) string {
 	case workers:
 		return "cannot get any: " + WorkersRemedy(c.Labels)
 	case capacity:
-		return c.overfull(t.day, &Day{}, c.bound)
+		return c.overfull(c.load.Add(*t.day), c.bound)
 	case failureReserve:
 		return s.unreserved(t, c)
 	case feasible, filters:
@@ -256,19 +247,17 @@ func (s *Snapshot) memberOf(c *cellState, group int32) cell.TenantID {
 	return ""
 }
 
-// overfull describes the hour and resource in which the cell's load, plus d and backed, most
-// exceeds bound.
-func (c *cellState) overfull(d, backed *Day, bound Load) string {
+// overfull describes the hour and resource in which a load most exceeds bound.
+func (c *cellState) overfull(load Day, bound Load) string {
 	hour, of, worst := 0, compute, -math.MaxFloat64
-	for h := range d {
-		l := c.load[h].Add(d[h]).Add(backed[h])
+	for h, l := range load {
 		for r := range resources {
 			if over := float64(l.amount(r)-bound.amount(r)) * c.inverse[r]; over > worst {
 				hour, of, worst = h, r, over
 			}
 		}
 	}
-	l := c.load[hour].Add(d[hour]).Add(backed[hour])
+	l := load[hour]
 	return fmt.Sprintf("%s would be %s at %02d:00, above the limit of %s",
 		of, of.format(l.amount(of)), hour, of.format(bound.amount(of)))
 }
@@ -279,7 +268,8 @@ func (s *Snapshot) unreserved(t *tenantState, c *cellState) string {
 		return fmt.Sprintf("would have %d tenants after the loss of another cell, but the limit "+
 			"is %d", len(c.tenants)+c.worstTenants+1, s.cfg.TenantsMax)
 	case !c.spares(t.day):
-		return c.overfull(t.day, &c.worst, c.capacity) + " after the loss of another cell"
+		load := c.load.Add(*t.day).Add(c.worst)
+		return c.overfull(load, c.capacity) + " after the loss of another cell"
 	case t.apart != 0 && c.backsGroup(t.apart) != none:
 		return fmt.Sprintf("another tenant of the group %s would move here if %s were lost",
 			t.Rules.Apart, s.cells[c.backsGroup(t.apart)].ID)

@@ -51,12 +51,6 @@ func (l Load) Scale(f float64) Load {
 	return Load{Compute: cell.Rate(times(int64(l.Compute), f)), Jobs: times(l.Jobs, f), Bytes: times(l.Bytes, f)}
 }
 
-// Fits reports whether l is within capacity. A capacity of 0 means untested and unlimited.
-func (l Load) Fits(capacity Load) bool {
-	return (capacity.Compute == 0 || l.Compute <= capacity.Compute) &&
-		(capacity.Jobs == 0 || l.Jobs <= capacity.Jobs) && (capacity.Bytes == 0 || l.Bytes <= capacity.Bytes)
-}
-
 // Dominant returns the largest share that l is of capacity, over the resources: 1 is all of one. A
 // resource without a capacity counts for nothing.
 func (l Load) Dominant(capacity Load) float64 {
@@ -168,13 +162,4 @@ func (d Day) Peak() Load {
 		top = top.Max(d[h])
 	}
 	return top
-}
-
-// Dominant returns the largest share that any hour is of capacity, as [Load.Dominant] counts it.
-func (d Day) Dominant(capacity Load) float64 {
-	share := 0.0
-	for h := range d {
-		share = max(share, d[h].Dominant(capacity))
-	}
-	return share
 }

@@ -118,7 +118,7 @@ func (spec *clusterSpec) demand(t placement.Tenant) placement.Day {
 	})
 	var d placement.Day
 	for h := range d {
-		d[h] = t.Profile.Demand(floor, h)
+		d[h] = t.Profile.Day(floor)[h]
 	}
 	return d
 }
@@ -167,9 +167,9 @@ func TestLoadsAreSums(t *testing.T) {
 				}
 				capacity := spec.cells[i].Capacity
 				if capacity == (placement.Load{}) {
-					capacity = spec.cfg.Assumed
+					capacity = placement.AssumedCapacity()
 				}
-				if want := settled.Dominant(capacity); math.Abs(l.Share-want) > 1e-9 {
+				if want := settled.Peak().Dominant(capacity); math.Abs(l.Share-want) > 1e-9 {
 					t.Fatalf("seed %d: %s has a share of %v, want %v", seed, l.Cell, l.Share, want)
 				}
 			}
@@ -220,9 +220,9 @@ func (spec *clusterSpec) filter(t placement.Tenant, c placement.Cell) modelResul
 		return modelResult{filter: "blast radius"}
 	}
 	with := hours.Add(spec.demand(t))
-	bound := c.Capacity.Scale(spec.cfg.FillMax)
+	bound := c.Capacity.Scale(placement.FillMax)
 	for h := range with {
-		if !with[h].Fits(bound) {
+		if !fits(with[h], bound) {
 			return modelResult{filter: "capacity"}
 		}
 	}
@@ -261,7 +261,7 @@ func (spec *clusterSpec) tooManyOf(
 		}
 	}
 	return all >= spec.cfg.OrganizationTenantsMin &&
-		float64(here+1) > math.Ceil(spec.cfg.OrganizationShareMax*float64(all))
+		float64(here+1) > math.Ceil(placement.OrganizationShareMax*float64(all))
 }
 
 // allowed finds the open pooled cells with the labels that a tenant requires.
@@ -280,7 +280,7 @@ func (spec *clusterSpec) allowed(t placement.Tenant) (cells []placement.Cell) {
 
 func (spec *clusterSpec) capacity(c placement.Cell) placement.Load {
 	if c.Capacity == (placement.Load{}) {
-		return spec.cfg.Assumed
+		return placement.AssumedCapacity()
 	}
 	return c.Capacity
 }
@@ -290,25 +290,25 @@ func (spec *clusterSpec) score(
 	t placement.Tenant, c placement.Cell, settled placement.Day,
 ) float64 {
 	capacity, mine := spec.capacity(c), spec.demand(t)
-	size, share := mine.Peak().Dominant(capacity), settled.Dominant(capacity)
-	after := settled.Add(mine).Dominant(capacity)
+	size, share := mine.Peak().Dominant(capacity), settled.Peak().Dominant(capacity)
+	after := settled.Add(mine).Peak().Dominant(capacity)
 	unit := func(f float64) float64 { return max(0, min(1, f)) }
-	large := unit((size - spec.cfg.Small) / (spec.cfg.Large - spec.cfg.Small))
-	score := spec.cfg.Weights.Fit * ((1-large)*unit(share) + large*(1-unit(share)))
-	score += spec.cfg.Weights.Hours * unit(1-(after-share)/size)
+	large := unit((size - placement.SmallShare) / (placement.LargeShare - placement.SmallShare))
+	score := placement.WeightFit * ((1-large)*unit(share) + large*(1-unit(share)))
+	score += placement.WeightHours * unit(1-(after-share)/size)
 	if t.Home == c.ID {
-		score += spec.cfg.Weights.Stability
+		score += placement.WeightStability
 	}
 	if c.Kind == placement.KindDedicated {
-		return score + spec.cfg.Weights.Dedicated
+		return score + placement.WeightDedicated
 	}
 	total, n := size, 0.0
 	for _, o := range spec.allowed(t) {
 		_, there, _ := spec.naiveLoad(o.ID, t.ID)
-		total += there.Dominant(spec.capacity(o))
+		total += there.Peak().Dominant(spec.capacity(o))
 		n++
 	}
-	return score - spec.cfg.Weights.Balance*max(0, after-total/n*(1+spec.cfg.Tolerance))
+	return score - placement.WeightBalance*max(0, after-total/n*(1+placement.Tolerance))
 }
 
 // Place matches a model that recomputes every sum and score. Only the failure reserve may reject
@@ -529,3 +529,6 @@ func TestPlansKeepTheRules(t *testing.T) {
 		t.Errorf("%d placed and %d moved, too few for a meaningful test", placed, moved)
 	}
 }
+
+// fits reports whether l is within capacity. A capacity of 0 means unlimited.
+func fits(l, capacity placement.Load) bool { return l.Dominant(capacity) <= 1 }

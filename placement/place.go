@@ -29,6 +29,11 @@ type constraints struct {
 	unstaffed bool
 }
 
+// leaving returns the constraints of a move out of a cell, to a cell of one kind or, for 0, of any.
+func (s *Snapshot) leaving(source int, only Kind) constraints {
+	return constraints{except: source, only: only, reserve: true, keep: s.keep(), stay: none}
+}
+
 // ranking holds the results of filtering and scoring the cells.
 type ranking struct {
 	of     *pool
@@ -151,7 +156,7 @@ func (s *Snapshot) PlaceAll() Plan {
 	for _, i := range list {
 		d := s.decide(&s.tenants[i], ReasonPlace, constraints{except: none, reserve: true, keep: keep, stay: none})
 		if d.Target != "" {
-			s.take(i, s.scratch[0])
+			s.relocate(i, s.scratch[0].cell, none, s.scratch[0].backup)
 		}
 		plan.Decisions = append(plan.Decisions, d)
 	}
@@ -191,15 +196,6 @@ func (s *Snapshot) save(moved []int32) (restore func()) {
 			t.home, t.going, t.backup = seats[n].home, seats[n].going, seats[n].backup
 		}
 	}
-}
-
-// take assigns an unplaced tenant to the chosen cell.
-func (s *Snapshot) take(i int32, ch choice) {
-	t := &s.tenants[i]
-	t.home = ch.cell
-	s.addToCells(i)
-	s.measureOf(i)
-	s.setBackup(i, ch.backup)
 }
 
 // decide returns the decision for a tenant that is not counted in any cell. It leaves the chosen
@@ -247,15 +243,12 @@ func (s *Snapshot) tooLarge(t *tenantState) (tooLarge bool) {
 
 // table writes the score table into a decision.
 func (s *Snapshot) table(t *tenantState, ans *ranking, a constraints, d *Decision) {
-	rejections := 0
-	for f := phase; f < filters; f++ {
-		rejections += ans.counts[f]
+	rejections, rows := 0, len(ans.best)
+	for _, n := range ans.counts[phase:] {
+		rejections += n
+		rows += min(n, 1)
 	}
 	all := ans.counts[feasible] == 0 && len(ans.best)+rejections <= CandidatesMax
-	rows := len(ans.best)
-	for f := phase; f < filters; f++ {
-		rows += min(ans.counts[f], 1)
-	}
 	if all {
 		rows = len(ans.best) + rejections
 	}
@@ -263,13 +256,12 @@ func (s *Snapshot) table(t *tenantState, ans *ranking, a constraints, d *Decisio
 	parts := make([]Part, 0, len(ans.best)*partsOfScore)
 	for _, ch := range ans.best {
 		from := len(parts)
-		weighed := s.cfg.Weights.parts(s.weigh(t, ch.cell, ch.after, ans.of))
+		weighed := s.scoreParts(t, ch.cell, ch.after, ans.of)
 		parts = append(parts, weighed[:]...)
 		d.Candidates = append(d.Candidates, Candidate{
 			Cell: s.cells[ch.cell].ID, Score: ch.score, Parts: parts[from:len(parts):len(parts)],
 		})
 	}
-	d.Others = nil
 	if n := ans.counts[feasible]; n > 0 {
 		d.Others = append(d.Others, Count{Name: "scored lower", Cells: n})
 	}

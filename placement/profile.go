@@ -46,7 +46,7 @@ type Profile struct {
 func (p Profile) Record(hour int64, s Sample) Profile {
 	s.Average, s.P95, s.Limited = s.Average.bounded(), s.P95.bounded(), max(0, s.Limited)
 	slot := &p.Hours[max(hour, 0)%HoursPerDay]
-	if hour <= 0 || hour < slot.Hour || hour < p.newest()-ProfileHoursMax {
+	if hour <= 0 || hour < slot.Hour || hour < p.Latest().Hour-ProfileHoursMax {
 		return p
 	}
 	fresh := s.Limited
@@ -66,7 +66,7 @@ func (p Profile) Record(hour int64, s Sample) Profile {
 		*slot = HourSample{Hour: hour, Sample: Sample{Average: average, P95: faded.Max(s.P95), Limited: s.Limited}}
 	}
 	p.recordDay(hour/HoursPerDay, s.P95, fresh)
-	oldest := p.newest() - ProfileHoursMax
+	oldest := p.Latest().Hour - ProfileHoursMax
 	for i := range p.Hours {
 		if p.Hours[i].Hour < oldest {
 			p.Hours[i] = HourSample{}
@@ -87,26 +87,19 @@ func (p *Profile) recordDay(day int64, peak Load, limited int64) {
 	d.Limited = arith.Add(d.Limited, limited)
 }
 
-// newest returns the newest hour that is known; 0 for none.
-func (p *Profile) newest() int64 {
-	newest := int64(0)
+// Latest returns the newest hour's sample, which is zero for an empty profile.
+func (p *Profile) Latest() (latest HourSample) {
 	for i := range p.Hours {
-		newest = max(newest, p.Hours[i].Hour)
+		if p.Hours[i].Hour > latest.Hour {
+			latest = p.Hours[i]
+		}
 	}
-	return newest
+	return latest
 }
 
-// Demand returns the tenant's demand in an hour of the day (0 to 23, UTC): the maximum of the
+// Day returns the tenant's demand in each hour of the day (UTC): the maximum of the
 // recent average, the p95 and floor, for each resource. An unmeasured hour is assumed to be as busy
 // as the busiest known hour.
-func (p Profile) Demand(floor Load, hourOfDay int) Load {
-	if s := &p.Hours[hourOfDay]; s.Hour > 0 {
-		return floor.Max(s.Average).Max(s.P95)
-	}
-	return floor.Max(p.peak())
-}
-
-// Day is Demand for each hour of the day.
 func (p Profile) Day(floor Load) Day {
 	var d Day
 	unknown := floor.Max(p.peak())

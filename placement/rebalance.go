@@ -86,9 +86,7 @@ func (s *Snapshot) fixViolations(plan *Plan, left *budget, done undoLog) undoLog
 			plan.hold("%s: %s; %s", t.ID, why, s.overspent(left, t))
 			continue
 		}
-		d, undo := s.move(int32(i), ReasonRebalance, constraints{
-			except: t.home, reserve: true, keep: s.keep(), stay: none,
-		})
+		d, undo := s.move(int32(i), ReasonRebalance, s.leaving(t.home, 0))
 		if d.Target == "" {
 			plan.hold("%s: %s; no other cell can take it", t.ID, why)
 			continue
@@ -164,9 +162,7 @@ func (s *Snapshot) moveWhales(plan *Plan, left *budget, done undoLog) undoLog {
 	for _, w := range due {
 		i := s.tenant(w.Tenant)
 		t := &s.tenants[i]
-		why, a := ReasonReturn, constraints{
-			except: t.home, only: KindPooled, reserve: true, keep: s.keep(), stay: none,
-		}
+		why, a := ReasonReturn, s.leaving(t.home, KindPooled)
 		if w.Verdict == VerdictPropose {
 			why, a.only, a.spare = ReasonWhale, KindDedicated, !w.Small
 			w.Held, w.NoCell = s.lacksCell(t, w)
@@ -248,9 +244,7 @@ func (s *Snapshot) level(plan *Plan, left *budget, done undoLog) undoLog {
 			continue
 		}
 		left.spend(d.Bytes)
-		again, undo := s.move(i, ReasonRebalance, constraints{
-			except: x, only: KindPooled, reserve: true, keep: s.keep(), stay: none,
-		})
+		again, undo := s.move(i, ReasonRebalance, s.leaving(x, KindPooled))
 		again.GainPerByte, again.Text = d.GainPerByte, d.Text
 		plan.Decisions, done = append(plan.Decisions, again), append(done, undo)
 	}
@@ -262,7 +256,7 @@ func (s *Snapshot) hottest(stuck []bool) int {
 	x := none
 	for i := range s.cells {
 		c := &s.cells[i]
-		if c.Kind != KindPooled || stuck[i] || c.share <= mean*s.cfg.RebalanceOver || c.share < s.cfg.GainMin {
+		if c.Kind != KindPooled || stuck[i] || c.share <= mean*rebalanceOver || c.share < GainMin {
 			continue
 		}
 		if x == none || c.share > s.cells[x].share {
@@ -293,7 +287,7 @@ func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held h
 			held.moving++
 			continue
 		}
-		if s.cells[x].dominant(t.top) < s.cfg.GainMin {
+		if s.cells[x].dominant(t.top) < GainMin {
 			held.gain++
 			continue
 		}
@@ -301,14 +295,14 @@ func (s *Snapshot) relieve(x int, left *budget) (best Decision, of int32, held h
 			continue
 		}
 		target, gain := s.tryMove(i, x)
-		perByte := gain / float64(max(t.Bytes, s.cfg.BytesMin))
+		perByte := gain / float64(max(t.Bytes, BytesMin))
 		switch {
 		case target == "":
 			held.nowhere++
-		case gain < s.cfg.GainMin:
+		case gain < GainMin:
 			held.gain++
 			held.best = max(held.best, gain)
-		case perByte*gib < s.cfg.GainPerGiBMin:
+		case perByte*gib < GainPerGiBMin:
 			held.weight++
 		case best.Target == "" || cmp.Or(cmp.Compare(perByte, best.GainPerByte), cmp.Compare(gain, bestGain)) > 0:
 			bestGain, of = gain, i
@@ -347,9 +341,7 @@ func (s *Snapshot) tryMove(i int32, x int) (target cell.ID, gain float64) {
 	was := s.tenants[i]
 	s.relocate(i, none, none, none)
 	defer func() { s.relocate(i, was.home, was.going, was.backup) }()
-	ans := s.pick(&s.tenants[i], constraints{
-		except: x, only: KindPooled, reserve: true, keep: s.keep(), stay: none,
-	})
+	ans := s.pick(&s.tenants[i], s.leaving(x, KindPooled))
 	if len(ans.best) == 0 {
 		return "", 0
 	}
@@ -371,8 +363,8 @@ func (s *Snapshot) explainHeld(plan *Plan, x int, h holdReasons) {
 		formatDuration(s.cfg.CoolDown), clock(h.until))
 	say(h.budget, "over the budget: %s", h.spent)
 	say(h.nowhere, "that no other cell can take")
-	say(h.weight, "that gain less than %v per GiB", s.cfg.GainPerGiBMin)
-	say(h.gain, "that gain less than %v, %.4f at most", s.cfg.GainMin, h.best)
+	say(h.weight, "that gain less than %v per GiB", GainPerGiBMin)
+	say(h.gain, "that gain less than %v, %.4f at most", GainMin, h.best)
 	c := &s.cells[x]
 	plan.hold("%s is at %.4f of its capacity, %.2f times the average; tenants that stay: %s",
 		c.ID, c.share, c.share/max(s.mean(), 1e-9), strings.Join(why, "; "))

@@ -32,14 +32,9 @@ func (c *cellState) backsGroup(group int32) int {
 	})
 }
 
-// backupOf returns a cell that can take the tenant if cell lost fails. It returns none if there is
+// backupFor returns a cell that can take the tenant if cell lost fails. It returns none if there is
 // none or the tenant is exempt. The search starts at the tenant's hash, which spreads a lost cell's
 // tenants over many cells.
-func (s *Snapshot) backupOf(i int32, lost int) int {
-	t := &s.tenants[i]
-	return s.backupFor(t, lost)
-}
-
 func (s *Snapshot) backupFor(t *tenantState, lost int) int {
 	open := s.classes[t.class].open
 	if len(open) == 0 || s.exempt(t, lost) {
@@ -100,12 +95,10 @@ func (s *Snapshot) backs(t *tenantState, b, lost int) bool {
 // takes reports whether the cell's capacity covers its own load plus d and backed.
 func (c *cellState) takes(d, backed *Day) bool {
 	for h := range d {
-		l := c.load[h]
-		l.Compute += backed[h].Compute
-		l.Jobs += backed[h].Jobs
-		l.Bytes += backed[h].Bytes
-		if l.Compute+d[h].Compute > c.capacity.Compute || l.Jobs+d[h].Jobs > c.capacity.Jobs ||
-			l.Bytes+d[h].Bytes > c.capacity.Bytes {
+		l, b := &c.load[h], &backed[h]
+		if l.Compute+d[h].Compute+b.Compute > c.capacity.Compute ||
+			l.Jobs+d[h].Jobs+b.Jobs > c.capacity.Jobs ||
+			l.Bytes+d[h].Bytes+b.Bytes > c.capacity.Bytes {
 			return false
 		}
 	}
@@ -145,8 +138,7 @@ func (c *cellState) reserve(t *tenantState, lost int, days days) {
 	}
 	c.worstTenants = max(c.worstTenants, with.tenants)
 	for h := range c.worst {
-		l, w := &with.load[h], &c.worst[h]
-		w.Compute, w.Jobs, w.Bytes = max(w.Compute, l.Compute), max(w.Jobs, l.Jobs), max(w.Bytes, l.Bytes)
+		c.worst[h] = c.worst[h].Max(with.load[h])
 	}
 	c.measure()
 }

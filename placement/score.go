@@ -3,8 +3,6 @@ package placement
 import (
 	"cmp"
 	"math"
-
-	"github.com/fairlead/fairlead/cell"
 )
 
 // choice is a feasible cell and its score.
@@ -63,46 +61,54 @@ func (c *cellState) atLeast(t *tenantState) float64 {
 func (s *Snapshot) score(t *tenantState, i int, after float64, of *pool) float64 {
 	c := &s.cells[i]
 	size := c.dominant(t.top)
-	by := &s.cfg.Weights
-	score := by.Fit*of.fit(c, size) + by.Hours*of.hours(c.share, after, size)
+	score := WeightFit*of.fit(c, size) + WeightHours*of.hours(c.share, after, size)
 	if i == of.stay {
-		score += by.Stability
+		score += WeightStability
 	}
 	if c.kind == KindDedicated {
-		return score + by.Dedicated
+		return score + WeightDedicated
 	}
-	return score + by.Balance*of.balance(after, size)
+	return score + WeightBalance*of.balance(after, size)
 }
 
-// weigh returns the unweighted parts of a score. Each is from 0 to 1, except balance, which is 0 or
-// less.
-func (s *Snapshot) weigh(t *tenantState, i int, after float64, of *pool) Weights {
+// partsOfScore is the number of terms in a score.
+const partsOfScore = 5
+
+// scoreParts returns the weighted terms of a score in display order.
+func (s *Snapshot) scoreParts(t *tenantState, i int, after float64, of *pool) [partsOfScore]Part {
 	c := &s.cells[i]
 	size := c.dominant(t.top)
-	w := Weights{Fit: of.fit(c, size), Hours: of.hours(c.share, after, size)}
+	var balance, stability, dedicated float64
 	if i == of.stay {
-		w.Stability = 1
+		stability = WeightStability
 	}
 	if c.kind == KindDedicated {
-		w.Dedicated = 1
+		dedicated = WeightDedicated
 	} else {
-		w.Balance = of.balance(after, size)
+		balance = WeightBalance * of.balance(after, size)
 	}
-	return w
+	return [...]Part{
+		{"fit", WeightFit * of.fit(c, size)},
+		{"balance", balance},
+		{"hours", WeightHours * of.hours(c.share, after, size)},
+		{"stability", stability},
+		{"dedicated", dedicated},
+	}
 }
 
 func (p *pool) fit(c *cellState, size float64) float64 {
 	if p.unmeasured {
-		return clamp(1 - p.density(c)/(2*cmp.Or(p.meanDensity, 1)))
+		return clamp(1 - c.density()/(2*cmp.Or(p.meanDensity, 1)))
 	}
-	large, full := clamp((size-p.small)*p.steep), clamp(c.share)
+	const slope = 1 / (LargeShare - SmallShare)
+	large, full := clamp((size-SmallShare)*slope), clamp(c.share)
 	return full + large*(1-2*full) // (1-large) full + large (1-full)
 }
 
 // density returns a cell's tenants per unit of compute. It ignores the measured capacity, because
 // floating workers follow the tenants.
-func (p *pool) density(c *cellState) float64 {
-	return float64(len(c.tenants)) / float64(cmp.Or(c.Capacity.Compute, p.assumed))
+func (c *cellState) density() float64 {
+	return float64(len(c.tenants)) / float64(cmp.Or(c.Capacity.Compute, AssumedCapacity().Compute))
 }
 
 // unmeasuredShareMax is the share up to which a cell's load does not repel tenants without known
@@ -114,10 +120,7 @@ func (p *pool) balance(after, size float64) float64 {
 	if p.unmeasured {
 		limit = max(limit, unmeasuredShareMax)
 	}
-	if over := after - limit; over > 0 {
-		return -over
-	}
-	return 0
+	return min(limit-after, 0)
 }
 
 func (p *pool) hours(share, after, size float64) float64 {
@@ -130,43 +133,31 @@ func (p *pool) hours(share, after, size float64) float64 {
 	return 1
 }
 
-func clamp(f float64) float64 {
-	if f < 0 {
-		return 0
-	}
-	if f > 1 {
-		return 1
-	}
-	return f
-}
+func clamp(f float64) float64 { return min(max(f, 0), 1) }
 
 // pool holds the values shared by all of a tenant's scores.
 type pool struct {
 	total float64 // the summed shares of the open cells that its rules allow
 	line  float64 // the fraction of total that one cell may have, with the tolerance
-	small float64 // the largest size that counts as small
-	steep float64 // the slope of the blend from small to large
 	stay  int     // the tenant's current cell, or none
 
-	unmeasured  bool      // the tenant has no known demand
-	meanDensity float64   // of those cells, if unmeasured
-	assumed     cell.Rate // the capacity of an untested cell
+	unmeasured  bool    // the tenant has no known demand
+	meanDensity float64 // of those cells, if unmeasured
 }
 
 func (s *Snapshot) poolOf(t *tenantState, stay int) *pool {
-	p := &pool{stay: stay, small: s.cfg.Small, steep: 1 / (s.cfg.Large - s.cfg.Small)}
-	p.unmeasured, p.assumed = t.top == s.cfg.DemandMin, s.cfg.Assumed.Compute
+	p := &pool{stay: stay, unmeasured: t.top == s.cfg.DemandMin}
 	cells := 0
 	for _, i := range s.classes[t.class].open {
 		if int(i) != s.closed {
 			p.total += s.shares[i]
 			cells++
 			if p.unmeasured {
-				p.meanDensity += p.density(&s.cells[i])
+				p.meanDensity += s.cells[i].density()
 			}
 		}
 	}
 	p.meanDensity /= float64(max(1, cells))
-	p.line = (1 + s.cfg.Tolerance) / float64(max(1, cells))
+	p.line = (1 + Tolerance) / float64(max(1, cells))
 	return p
 }

@@ -2,6 +2,7 @@ package placement_test
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -166,10 +167,11 @@ func (s *script) cell(f []string) {
 		}
 	}
 	for _, word := range f[2:] {
+		isPhase := func(p placement.Phase) bool { return p.String() == word }
 		if k, err := placement.ParseKind("kind", word); err == nil {
 			c.Kind = k
-		} else if p, err := placement.ParsePhase("phase", word); err == nil {
-			c.Phase = p
+		} else if i := slices.IndexFunc(placement.Phases(), isPhase); i >= 0 {
+			c.Phase = placement.Phases()[i]
 		} else if n, ok := strings.CutPrefix(word, "groups="); ok {
 			c.Groups = int(s.number(n))
 		} else if n, ok := strings.CutPrefix(word, "hand="); ok {

@@ -137,17 +137,15 @@ func NewSnapshotOf(
 		budget:        budgetOf(cfg, now, pending),
 	}
 	for i, c := range sortedBy(cells, func(c *Cell) cell.ID { return c.ID }) {
-		s.cells[i] = newCellState(cfg, c, len(cells))
+		s.cells[i] = newCellState(c, len(cells))
 		s.cells[i].shareAt, s.cellOf[c.ID] = &s.shares[i], i
 	}
 	for i := range s.cells {
 		if c := &s.cells[i]; c.Kind == KindPooled && c.Phase == PhaseOpen {
-			s.reference = s.reference.Max(scored(cfg, c.Cell))
+			s.reference = s.reference.Max(scored(c.Cell))
 		}
 	}
-	if s.reference == (Load{}) {
-		s.reference = cfg.Assumed
-	}
+	s.reference = cmp.Or(s.reference, AssumedCapacity())
 	for t := range tenants.All {
 		s.enroll(t)
 	}
@@ -165,7 +163,7 @@ func NewSnapshotOf(
 	}
 	if cfg.FailureReserve {
 		for _, t := range s.bySize(func(t *tenantState) bool { return t.seat() != none }) {
-			s.setBackup(t, s.backupOf(t, s.tenants[t].seat()))
+			s.setBackup(t, s.backupFor(&s.tenants[t], s.tenants[t].seat()))
 		}
 	}
 	return s
@@ -181,27 +179,25 @@ func sortedBy[T any, K cmp.Ordered](items []T, key func(*T) K) []*T {
 	return sorted
 }
 
-func newCellState(cfg Config, c *Cell, cells int) cellState {
+func newCellState(c *Cell, cells int) cellState {
 	capacity := c.Capacity.bounded()
 	return cellState{
-		kind: c.Kind, Cell: c, hash: hashOf(string(c.ID)), bound: bounding(capacity, cfg.FillMax),
+		kind: c.Kind, Cell: c, hash: hashOf(string(c.ID)), bound: bounding(capacity, FillMax),
 		capacity: bounding(capacity, 1),
-		inverse:  inverse(scored(cfg, c)),
+		inverse:  inverse(scored(c)),
 		sums:     &sums{}, apart: map[int32]int32{}, members: map[*organization]int32{},
 		backing: make([]*backed, cells),
 	}
 }
 
 // scored returns the capacity used for scoring: the tested one, or else the measured one, or else
-// cfg.Assumed.
-func scored(cfg Config, c *Cell) Load {
+// the assumed one.
+func scored(c *Cell) Load {
 	capacity := c.Capacity.bounded()
 	if capacity.Compute > 0 {
 		return capacity
 	}
-	if capacity == (Load{}) {
-		capacity = cfg.Assumed
-	}
+	capacity = cmp.Or(capacity, AssumedCapacity())
 	capacity.Compute = cmp.Or(min(c.Measured, AmountMax), capacity.Compute)
 	return capacity
 }

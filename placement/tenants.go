@@ -46,7 +46,7 @@ type tenantFacts struct {
 
 func (s *Snapshot) factsOf(t *Tenant) tenantFacts {
 	f := tenantFacts{t.ID, t.Organization, &s.noRules, t.Reserved, t.Home, t.Since, t.Bytes}
-	if r := &t.Rules; len(r.Require) > 0 || r.Apart != "" || r.ComputeMin != 0 || r.Cell != "" {
+	if r := &t.Rules; !r.IsZero() {
 		f.Rules = new(*r)
 	}
 	return f

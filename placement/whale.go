@@ -103,19 +103,19 @@ func (s *Snapshot) outgrows(t *tenantState, reservedByCell []int64, w *Whale) bo
 	share, hours, since := s.sharing(t)
 	days, first := s.limited(t)
 	w.Share = share
-	bySharing := hours >= (s.cfg.WhaleHours+1)/2
-	byLimits := days >= (s.cfg.WhaleLimitedDays+1)/2
+	bySharing := hours >= (WhaleHours+1)/2
+	byLimits := days >= (whaleLimitedDays+1)/2
 	switch {
-	case hours >= s.cfg.WhaleHours, bySharing && days < s.cfg.WhaleLimitedDays:
-		w.Signal, w.Since, w.Verdict = SignalShare, since, whaleVerdict(hours, s.cfg.WhaleHours)
+	case hours >= WhaleHours, bySharing && days < whaleLimitedDays:
+		w.Signal, w.Since, w.Verdict = SignalShare, since, whaleVerdict(hours, WhaleHours)
 		w.Text = fmt.Sprintf("has had at least %.0f %% of the load of %s for %d consecutive "+
 			"hours (the whale threshold is %d)%s",
-			s.cfg.WhaleShare*100, w.Cell, hours, s.cfg.WhaleHours, s.cfg.Hour.note())
+			whaleShare*100, w.Cell, hours, WhaleHours, s.cfg.Hour.note())
 	case byLimits:
-		w.Signal, w.Since, w.Verdict = SignalLimits, first, whaleVerdict(days, s.cfg.WhaleLimitedDays)
-		w.Small = share < s.cfg.WhaleShare
+		w.Signal, w.Since, w.Verdict = SignalLimits, first, whaleVerdict(days, whaleLimitedDays)
+		w.Small = share < whaleShare
 		w.Text = fmt.Sprintf("reached its limits on %d consecutive days (the whale threshold is "+
-			"%d)%s", days, s.cfg.WhaleLimitedDays, s.cfg.Hour.note())
+			"%d)%s", days, whaleLimitedDays, s.cfg.Hour.note())
 	default:
 		return false
 	}
@@ -147,7 +147,7 @@ func (s *Snapshot) fitsReservation(t *tenantState, reservedByCell []int64) bool 
 }
 
 // sharing returns the tenant's peak share of its cell's load in the last 24 hours, and the length
-// and start of its longest run above WhaleShare.
+// and start of its longest run above whaleShare.
 func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell.Instant) {
 	if t.home == none {
 		return 0, 0, 0
@@ -167,10 +167,10 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 			if day := &profile.Days[hour/HoursPerDay%DaysKept]; day.Day == hour/HoursPerDay {
 				used = used.Min(day.Peak)
 			}
-			of = c.shareOf(used, int(hour%HoursPerDay), s.cfg.WhaleFloor)
+			of = c.shareOf(used, int(hour%HoursPerDay))
 		}
 		share = max(share, of)
-		if of < s.cfg.WhaleShare {
+		if of < whaleShare {
 			run = 0
 			continue
 		}
@@ -183,12 +183,12 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 }
 
 // shareOf returns the largest share that l is of the cell's load in an hour, over the resources of
-// which it is at least floor of the capacity.
-func (c *cellState) shareOf(l Load, hour int, floor float64) float64 {
+// which it is at least whaleFloor of the capacity.
+func (c *cellState) shareOf(l Load, hour int) float64 {
 	share := 0.0
 	for r := range resources {
 		n, all := float64(l.amount(r)), float64(c.settled[hour].amount(r))
-		if n > 0 && all > 0 && n*c.inverse[r] >= floor {
+		if n > 0 && all > 0 && n*c.inverse[r] >= whaleFloor {
 			share = max(share, min(1, n/all))
 		}
 	}
@@ -237,7 +237,7 @@ func (s *Snapshot) returns(t *tenantState, reservedByCell []int64, w *Whale) boo
 	if today.Day == since+int64(s.cfg.ReturnDays) {
 		w.Share = max(w.Share, today.Peak.Dominant(pool))
 	}
-	if w.Share >= s.cfg.ReturnShare || float64(t.Reserved) >= s.cfg.ReturnShare*float64(pool.Compute) {
+	if w.Share >= returnShare || float64(t.Reserved) >= returnShare*float64(pool.Compute) {
 		return false
 	}
 	w.Signal, w.Verdict, w.Since = SignalShare, VerdictReturn, s.cfg.Hour.instantOf(since*HoursPerDay)
@@ -264,7 +264,7 @@ func (s *Snapshot) smallest(t *tenantState) Load {
 			continue
 		}
 		found = true
-		least = least.Min(scored(s.cfg, c))
+		least = least.Min(scored(c))
 	}
 	if !found {
 		return Load{}

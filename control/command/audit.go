@@ -143,27 +143,21 @@ func load(l placement.Load) string {
 	return units(l.Compute) + "," + digits(l.Jobs) + "," + digits(l.Bytes)
 }
 
-// word, quoted, count, amount, duration and instant omit zero values. ifSet omits only nil.
-func word(name, value string) string {
-	if value == "" {
+// unlessZero returns name=text, or "" if value is zero. The functions below omit zero values in
+// this way, except that ifSet omits only nil.
+func unlessZero[T comparable](name string, value T, text string) string {
+	var zero T
+	if value == zero {
 		return ""
 	}
-	return name + "=" + value
+	return name + "=" + text
 }
 
-func yes(name string, set bool) string {
-	if !set {
-		return ""
-	}
-	return name + "=true"
-}
+func word(name, value string) string { return unlessZero(name, value, value) }
 
-func quoted(name, value string) string {
-	if value == "" {
-		return ""
-	}
-	return name + "=" + quote(value)
-}
+func yes(name string, set bool) string { return unlessZero(name, set, "true") }
+
+func quoted(name, value string) string { return unlessZero(name, value, quote(value)) }
 
 // quote avoids strconv.Quote, whose output depends on the Go release's Unicode tables, because the
 // audit hashes cover the result. Commands contain no control characters.
@@ -172,31 +166,15 @@ func quote(s string) string {
 }
 
 func count[N ~int | ~int64 | ~uint64](name string, n N) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s=%d", name, n)
+	return unlessZero(name, n, fmt.Sprintf("%d", n))
 }
 
-func amount[N ~int64](name string, n N) string {
-	if n == 0 {
-		return ""
-	}
-	return name + "=" + units(n)
-}
+func amount[N ~int64](name string, n N) string { return unlessZero(name, n, units(n)) }
 
-func duration(name string, d time.Duration) string {
-	if d == 0 {
-		return ""
-	}
-	return name + "=" + d.String()
-}
+func duration(name string, d time.Duration) string { return unlessZero(name, d, d.String()) }
 
 func instant(name string, i cell.Instant) string {
-	if i == 0 {
-		return ""
-	}
-	return name + "=" + i.Time().Format(time.RFC3339)
+	return unlessZero(name, i, i.Time().Format(time.RFC3339))
 }
 
 // weight formats any non-nil weight, since 0 is a valid weight.

@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
@@ -263,19 +264,10 @@ func checkProgress(p migrate.Progress) error {
 // byOperator reports whether an operator can request this kind of event. Such events are audited
 // regardless of the actor.
 func byOperator(k migrate.Kind) bool {
-	switch k {
-	case migrate.EventHold, migrate.EventResume, migrate.EventAllow, migrate.EventThrottle,
-		migrate.EventAbort, migrate.EventReverse, migrate.EventComplete:
-		return true
-	case migrate.EventPass, migrate.EventProgress, migrate.EventGates, migrate.EventFence,
-		migrate.EventUnfence, migrate.EventCommit,
-		migrate.EventActivate, migrate.EventObserved, migrate.EventRestart, migrate.EventReverseFence,
-		migrate.EventReverseCommit,
-		migrate.EventReverseActivate, migrate.EventEnd:
-		return false
-	default:
-		return false
-	}
+	return slices.Contains([]migrate.Kind{
+		migrate.EventHold, migrate.EventResume, migrate.EventAllow, migrate.EventThrottle,
+		migrate.EventAbort, migrate.EventReverse, migrate.EventComplete,
+	}, k)
 }
 
 // Audits reports whether a successful command gets an audit record. All do except the control

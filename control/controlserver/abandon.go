@@ -1,7 +1,6 @@
 package controlserver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -23,11 +22,7 @@ const lostTenantsShown = 500
 func (s *Server) abandon(
 	ctx context.Context, req *pb.AbandonCellRequest,
 ) (*pb.AbandonCellResponse, error) {
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
-	lost, err := s.cellNamed(req.GetName())
+	r, lost, err := s.leadingCell(req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -120,8 +115,8 @@ func (s *Server) migrationOutcomes(
 		asking.Go(func() {
 			var seen migrate.CellSeen
 			if m.State >= migrate.Seeding && m.Lost == "" && s.cfg.Seen != nil {
-				lanes, err := s.cfg.Dialer.Lanes(survivor, r.agentsOf(survivor)).
-					GetLanes(ctx, &pb.GetLanesRequest{Tenant: string(m.Tenant)})
+				req := &pb.GetLanesRequest{Tenant: string(m.Tenant)}
+				lanes, err := r.lanes(survivor).GetLanes(ctx, req)
 				if err == nil {
 					seen = s.cfg.Seen(lanes)
 				}
@@ -152,10 +147,8 @@ func describeLoss(v state.View, lost cell.ID, resp *pb.AbandonCellResponse) {
 		if len(resp.GetTenants()) < lostTenantsShown {
 			resp.Tenants = append(resp.Tenants, string(tenant))
 		}
-		hours := v.Profile(tenant).Hours
-		resp.JobsLost += slices.MaxFunc(hours[:], func(a, b placement.HourSample) int {
-			return cmp.Compare(a.Hour, b.Hour)
-		}).Average.Jobs
+		profile := v.Profile(tenant)
+		resp.JobsLost += profile.Latest().Average.Jobs
 	}
 	for d := range v.LiveDeletions() {
 		waits := func(e command.Erasure) bool { return e.Cell == lost && !e.Stage.Ended() }

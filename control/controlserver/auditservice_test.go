@@ -6,10 +6,12 @@ import (
 
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func TestListAuditIncludesRetainedRecords(t *testing.T) {
+	testenv.NeedFull(t, "it fills the audit log")
 	const changes = 5
 	r := start(t)
 	for i := range changes {

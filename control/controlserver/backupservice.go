@@ -133,11 +133,11 @@ func (h backupService) ReadBackup(
 	if err != nil {
 		return h.fail(ctx, err)
 	}
-	w := &chunkWriter{send: func(data []byte) error {
+	w := newChunkWriter(func(data []byte) error {
 		return stream.Send(&pb.ReadBackupResponse{Data: data})
-	}}
+	})
 	_, err = io.Copy(w, r)
-	return h.fail(ctx, errors.Join(err, w.flush(), r.Close()))
+	return h.fail(ctx, errors.Join(err, w.Flush(), r.Close()))
 }
 
 // GetBackupStatus implements BackupService.

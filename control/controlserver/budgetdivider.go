@@ -115,9 +115,6 @@ func (x *budgetDivider) sendShares(
 		if (budget.Version{Restores: a.GetRestores(), Changes: a.GetVersion()}) != version {
 			continue
 		}
-		if x.versions == nil {
-			x.versions = map[cell.ID]budget.Version{}
-		}
 		x.versions[cells[i]] = version
 		for _, u := range a.GetUses() {
 			if of := uses[cell.BudgetID(u.GetId())]; of != nil {
@@ -143,7 +140,7 @@ func (x *budgetDivider) endStops(
 	defer cancel()
 	cells := servingCells(x.server.machine.View())
 	answers, _ := askAll(cells, func(id cell.ID) (*pb.ShareBudgetsResponse, error) {
-		return x.leadership.link(id).client.tenancy().ShareBudgets(ctx, req)
+		return x.leadership.tenancy(id).ShareBudgets(ctx, req)
 	})
 	for i, a := range answers {
 		resumed = resumed || a.GetResumed()
@@ -168,9 +165,6 @@ func servingCells(view state.View) (ids []cell.ID) {
 // dropped here.
 func (x *budgetDivider) divideLocked(view state.View, uses budgetUses) command.DivideBudgets {
 	c := command.DivideBudgets{Version: view.BudgetsVersion()}
-	if x.dividers == nil {
-		x.dividers = map[cell.BudgetID]*budget.Divider{}
-	}
 	maps.DeleteFunc(x.dividers, func(id cell.BudgetID, _ *budget.Divider) bool { return uses[id] == nil })
 	cells := servingCells(view)
 	for b := range view.Budgets("") {

@@ -12,7 +12,6 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -40,22 +39,20 @@ const measurePage = 1000
 
 // cellClient makes TenancyService calls to a cell's leader.
 type cellClient struct {
-	id     cell.ID
-	server *Server
-	agents func() []state.Agent // the presumed leader comes first
-	// term and Server.configures number the Configure calls, so that the cell can reject a delayed
-	// one.
-	term uint64
+	id         cell.ID
+	server     *Server
+	leadership *leadership
 }
 
+// send numbers the call, so that the cell can reject a delayed one.
 func (c cellClient) send(ctx context.Context, r *pb.ConfigureRequest) error {
-	r.Term, r.Sequence = c.term, c.server.configures.Add(1)
+	r.Term, r.Sequence = c.leadership.term, c.server.configures.Add(1)
 	_, err := c.tenancy().Configure(ctx, r)
 	return err
 }
 
 func (c cellClient) tenancy() fairleadv1connect.TenancyServiceClient {
-	return c.server.cfg.Dialer.Tenancy(c.id, c.agents())
+	return c.leadership.tenancy(c.id)
 }
 
 // configure sends policies to the cell, organizations first, and opens the lanes of new tenants. It
@@ -84,10 +81,8 @@ func (c cellClient) explainTenant(
 	}
 	x := &pb.ExplainTenantResponse{}
 	if err := proto.Unmarshal(a.GetExplanation(), x); err != nil {
-		return nil, rejection.New(connect.CodeUnavailable, &pb.Rejection{
-			Reason:  reasonCellBehind,
-			Message: "the control plane cannot read the cell's response: run the same release on both",
-		})
+		return nil, reject(connect.CodeUnavailable, reasonCellBehind, "", errors.New(
+			"the control plane cannot read the cell's response: run the same release on both"))
 	}
 	return x, nil
 }
@@ -115,6 +110,16 @@ func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *pb.Ten
 			return nil
 		}
 	}
+}
+
+// organizationPolicyIn returns an organization's policy for a cell, or nil if it does not exist.
+func organizationPolicyIn(
+	v state.View, id cell.OrganizationID, home cell.ID,
+) *pb.OrganizationPromise {
+	if o, ok := v.Organization(id); ok {
+		return organizationPolicyMessage(o.PolicyIn(home))
+	}
+	return nil
 }
 
 func organizationPolicyMessage(p tenancy.OrganizationPolicy) *pb.OrganizationPromise {

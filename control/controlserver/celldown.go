@@ -26,7 +26,7 @@ func (s *Server) answers(ctx context.Context, r *leadership, id cell.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	for {
-		client := s.cfg.Dialer.Tenancy(id, r.agentsOf(id))
+		client := r.tenancy(id)
 		if _, err := client.MeasureDemand(ctx, &pb.MeasureDemandRequest{PageSize: 1}); err == nil {
 			return true
 		}

@@ -30,7 +30,7 @@ func (s cellService) CreateCell(
 ) (_ *pb.CreateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
 	var standbys command.AssignStandbys
-	m, err := s.changeCell(ctx, func(ctx context.Context) (command.Command, error) {
+	m, err := s.changeCell(ctx, func() (command.Command, error) {
 		if err := s.topology.requireCluster(errOneCell); err != nil {
 			return nil, err
 		}
@@ -58,7 +58,7 @@ func (s cellService) UpdateCell(
 	ctx context.Context, req *pb.UpdateCellRequest,
 ) (_ *pb.UpdateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
-	m, err := s.changeCell(ctx, func(context.Context) (command.Command, error) {
+	m, err := s.changeCell(ctx, func() (command.Command, error) {
 		update := command.UpdateCell{Cell: cell.ID(req.GetName()), Time: s.instant()}
 		if req.GetSetLabels() {
 			update.Labels = new(labelsOf(req.GetLabels()))
@@ -86,11 +86,7 @@ func (s cellService) GetCell(
 	ctx context.Context, req *pb.GetCellRequest,
 ) (_ *pb.GetCellResponse, err error) {
 	defer s.convertError(ctx, &err)
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
-	home, err := s.cellNamed(req.GetName())
+	r, home, err := s.leadingCell(req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +178,7 @@ func (s cellService) setPhase(
 			return nil, err
 		}
 	}
-	m, err := s.changeCell(ctx, func(context.Context) (command.Command, error) {
+	m, err := s.changeCell(ctx, func() (command.Command, error) {
 		return command.SetCellPhase{Cell: home.ID, Phase: phase, Time: s.instant()}, nil
 	})
 	if err != nil || phase != placement.PhaseDraining && home.Phase != placement.PhaseDraining {
@@ -201,11 +197,7 @@ func (s cellService) EvacuateCell(
 	ctx context.Context, req *pb.EvacuateCellRequest,
 ) (_ *pb.EvacuateCellResponse, err error) {
 	defer s.convertError(ctx, &err)
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
-	home, err := s.cellNamed(req.GetName())
+	r, home, err := s.leadingCell(req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -267,13 +259,13 @@ func (s cellService) DeleteCell(
 // changeCell commits the command that of returns, wakes the leader's loop, and returns the updated
 // cell.
 func (s cellService) changeCell(
-	ctx context.Context, of func(context.Context) (command.Command, error),
+	ctx context.Context, of func() (command.Command, error),
 ) (*pb.Cell, error) {
 	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
-	c, err := of(ctx)
+	c, err := of()
 	if err != nil {
 		return nil, err
 	}
@@ -289,6 +281,13 @@ func (s cellService) changeCell(
 		return nil, err
 	}
 	return s.cellMessage(r, res.Cell, loads), nil
+}
+
+// leadingCell returns the current leadership and the cell that a request names.
+func (s *Server) leadingCell(name string) (*leadership, state.Cell, error) {
+	r, errLead := s.leading()
+	c, err := s.cellNamed(name)
+	return r, c, cmp.Or(errLead, err)
 }
 
 // cellNamed returns the cell that a request names.
@@ -384,19 +383,11 @@ func loadMessage(l placement.Load) *pb.Load {
 
 // loadOf converts a load from the API. Nil means zero.
 func loadOf(field string, m *pb.Load) (placement.Load, error) {
-	if m == nil {
-		return placement.Load{}, nil
-	}
-	compute, err := cell.ParseRate(field+".compute", m.GetCompute())
-	if err != nil {
-		return placement.Load{}, err
-	}
-	l := placement.Load{Compute: compute}
-	if l.Jobs, err = wholeOf(field+".jobs", m.GetJobs()); err != nil {
-		return l, err
-	}
-	l.Bytes, err = wholeOf(field+".bytes", m.GetBytes())
-	return l, err
+	compute, errCompute := cell.ParseRate(field+".compute", m.GetCompute())
+	jobs, errJobs := wholeOf(field+".jobs", m.GetJobs())
+	bytes, errBytes := wholeOf(field+".bytes", m.GetBytes())
+	load := placement.Load{Compute: compute, Jobs: jobs, Bytes: bytes}
+	return load, cmp.Or(errCompute, errJobs, errBytes)
 }
 
 func wholeOf(field string, f float64) (int64, error) {
@@ -411,13 +402,7 @@ func wholeOf(field string, f float64) (int64, error) {
 func (s cellService) standbysFor(c command.CreateCell) (command.AssignStandbys, error) {
 	assign := command.AssignStandbys{Cell: c.Cell, Time: c.Time}
 	r, err := s.leading()
-	if err != nil {
-		return assign, err
-	}
-	if err := s.needLevel(command.Level(assign)); err != nil {
-		return assign, err
-	}
-	if err := command.Check(c); err != nil {
+	if err := cmp.Or(err, s.needLevel(command.Level(assign)), command.Check(c)); err != nil {
 		return assign, err
 	}
 	if s.cfg.Certifier == nil {

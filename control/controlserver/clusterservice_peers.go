@@ -268,9 +268,7 @@ func (s clusterService) transferCell(ctx context.Context, id cell.ID, name strin
 		return "", err
 	}
 	home, _ := s.machine.View().Cell(id)
-	if name != "" && !slices.ContainsFunc(home.Voters, func(v command.Replica) bool {
-		return string(v.Name) == name
-	}) {
+	if name != "" && !hasVoter(home.Voters, command.AgentName(name)) {
 		return "", cell.Invalidf("name", "see fairlead cluster peers",
 			"is %.140q, which is not a voter of cell %s", name, id)
 	}

@@ -1,11 +1,13 @@
 package controlserver
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,10 +36,10 @@ func (s clusterService) SaveSnapshot(
 	ctx context.Context, req *pb.SaveSnapshotRequest,
 	stream *connect.ServerStream[pb.SaveSnapshotResponse],
 ) error {
-	w := &chunkWriter{send: func(data []byte) error {
+	w := newChunkWriter(func(data []byte) error {
 		return stream.Send(&pb.SaveSnapshotResponse{Data: data})
-	}}
-	if err := cmp.Or(s.saveLog(ctx, cell.ID(req.GetCell()), w), w.flush()); err != nil {
+	})
+	if err := cmp.Or(s.saveLog(ctx, cell.ID(req.GetCell()), w), w.Flush()); err != nil {
 		return s.fail(ctx, err)
 	}
 	return nil
@@ -78,37 +80,21 @@ func (s *Server) saveCell(ctx context.Context, id cell.ID, w io.Writer) error {
 	return errors.Join(saved.Err(), saved.Close())
 }
 
-// chunkWriter sends the written data in messages of chunkBytes.
-type chunkWriter struct {
-	send   func([]byte) error
-	buffer []byte
-}
+// newChunkWriter returns a writer that sends its data in messages of at most chunkBytes.
+func newChunkWriter(send chunkSender) *bufio.Writer { return bufio.NewWriterSize(send, chunkBytes) }
+
+// chunkSender sends one message, and may retain its data.
+type chunkSender func([]byte) error
 
 // Write implements [io.Writer].
-func (w *chunkWriter) Write(b []byte) (int, error) {
-	n := len(b)
-	for len(b) > 0 {
-		if w.buffer == nil {
-			w.buffer = make([]byte, 0, chunkBytes)
+func (send chunkSender) Write(data []byte) (sent int, err error) {
+	for chunk := range slices.Chunk(data, chunkBytes) {
+		if err := send(slices.Clone(chunk)); err != nil {
+			return sent, err
 		}
-		fits := min(len(b), chunkBytes-len(w.buffer))
-		w.buffer, b = append(w.buffer, b[:fits]...), b[fits:]
-		if len(w.buffer) == chunkBytes {
-			if err := w.flush(); err != nil {
-				return n - len(b), err
-			}
-		}
+		sent += len(chunk)
 	}
-	return n, nil
-}
-
-func (w *chunkWriter) flush() error {
-	if len(w.buffer) == 0 {
-		return nil
-	}
-	held := w.buffer
-	w.buffer = nil // the sent message may still be in use
-	return w.send(held)
+	return sent, nil
 }
 
 // RestoreSnapshot implements ClusterService. The whole file is verified before anything changes.

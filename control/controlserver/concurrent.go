@@ -1,6 +1,8 @@
 package controlserver
 
 import (
+	"context"
+	"iter"
 	"sync"
 
 	"github.com/fairlead/fairlead/cell"
@@ -27,4 +29,30 @@ func cellsWhere(ids []cell.ID, test func(cell.ID) bool) (passed []cell.ID) {
 		}
 	}
 	return passed
+}
+
+// cellWorkers runs one goroutine for each cell of a changing set.
+type cellWorkers struct {
+	sync.WaitGroup
+	cancels map[cell.ID]context.CancelFunc
+}
+
+// update starts run for the cells in ids that have no goroutine, and cancels those of other cells.
+func (w *cellWorkers) update(
+	ctx context.Context, ids iter.Seq[cell.ID], run func(context.Context, cell.ID),
+) {
+	stale := w.cancels
+	w.cancels = map[cell.ID]context.CancelFunc{}
+	for id := range ids {
+		w.cancels[id] = stale[id]
+		delete(stale, id)
+		if w.cancels[id] == nil {
+			cellCtx, cancel := context.WithCancel(ctx)
+			w.cancels[id] = cancel
+			w.Go(func() { run(cellCtx, id) })
+		}
+	}
+	for _, cancel := range stale {
+		cancel()
+	}
 }

@@ -35,7 +35,7 @@ type demandMeter struct{ server *Server }
 // tenants assigned to the cell count, because the remains of a tenant that moved away do not
 // reflect its demand.
 func (x demandMeter) measure(ctx context.Context, l *cellLink) {
-	if !serves(x.server.machine.View(), l.cell) {
+	if !x.server.topology.hasAgents() || !serves(x.server.machine.View(), l.cell) {
 		return
 	}
 	completed := make(map[int64][]command.TenantSample)

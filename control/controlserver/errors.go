@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -89,11 +90,7 @@ func (e *behindError) Error() string {
 func (e *behindError) Unwrap() []error { return []error{errCellBehind, e.cause} }
 
 func (e *behindError) names() string {
-	names := make([]string, len(e.cells))
-	for i, id := range e.cells {
-		names[i] = "cell " + string(id)
-	}
-	return strings.Join(names, " and ")
+	return "cell " + strings.Join(wire.Strings(e.cells), " and cell ")
 }
 
 // fail converts err to an API error. Internal details are logged instead of returned.
@@ -244,7 +241,5 @@ func (s *Server) behindRejection(ctx context.Context, err error) error {
 		message = fmt.Sprintf("the change is saved but rejected by %s, which cannot keep it (%v): "+
 			"the control plane keeps retrying; change the settings or the cell", cells, rejected)
 	}
-	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
-		Reason: reasonCellBehind, Message: message,
-	})
+	return reject(connect.CodeUnavailable, reasonCellBehind, "", errors.New(message))
 }

@@ -81,20 +81,13 @@ func (x *fleetManager) measure(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, max(timeoutMin, x.server.cfg.Fleet.Tick()))
 	defer cancel()
 	ids := servingCells(x.server.machine.View())
-	responses := make([]*pb.MeasureDemandResponse, len(ids))
-	var calls sync.WaitGroup
 	leaving := reconcile.Leaving(x.server.machine.View())
-	for i, id := range ids {
-		req := &pb.MeasureDemandRequest{
+	// The fleet decides what to do about a cell that does not respond.
+	responses, _ := askAll(ids, func(id cell.ID) (*pb.MeasureDemandResponse, error) {
+		return x.leadership.tenancy(id).MeasureDemand(ctx, &pb.MeasureDemandRequest{
 			Workers: true, Fleet: x.shareOf(id, len(ids)), LeavingTenants: leaving[id],
-		}
-		calls.Go(func() {
-			// The fleet decides what to do about a cell that does not respond.
-			responses[i], _ = x.server.cfg.Dialer.Tenancy(id, x.leadership.agentsOf(id)).
-				MeasureDemand(ctx, req)
 		})
-	}
-	calls.Wait()
+	})
 	demands, slotCosts := map[cell.ID]*pb.WorkerDemand{}, map[cell.ID]float64{}
 	for i, id := range ids {
 		demands[id] = responses[i].GetWorkers()

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/placement/fleet"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func classOfDemand(batch bool) cell.Class {
@@ -71,9 +72,7 @@ func usageOf(m *pb.WorkerDemand, reserved float64) *fleet.Usage {
 	}
 	for _, p := range m.GetPinned() {
 		offer := fleet.Offer{Classes: [2]bool{p.GetInteractive(), p.GetBatch()}}
-		for _, op := range p.GetOperations() {
-			offer.Operations = append(offer.Operations, cell.Operation(op))
-		}
+		offer.Operations = wire.Names[cell.Operation](p.GetOperations())
 		slices.Sort(offer.Operations)
 		u.Pinned = append(u.Pinned, fleet.Pinned{Offer: offer, Slots: int(p.GetSlots())})
 	}

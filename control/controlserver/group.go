@@ -17,7 +17,11 @@ import (
 // Group is the Raft group of the control plane's log. *[consensus.Group] implements it, and tests
 // substitute a fake.
 type Group interface {
-	Membership
+	Peers(ctx context.Context) ([]consensus.PeerStatus, error)
+	AddPeer(ctx context.Context, p consensus.Peer) error
+	CaughtUp(ctx context.Context, id string) (bool, error)
+	RemovePeer(ctx context.Context, id string, votersMin int) error
+	Transfer(ctx context.Context, id string) error
 	// Lead waits until this replica leads and has applied all earlier entries. lost is closed when
 	// the leadership ends.
 	Lead(ctx context.Context) (term uint64, lost <-chan struct{}, err error)
@@ -28,15 +32,6 @@ type Group interface {
 	Stats() consensus.Stats
 	Save(ctx context.Context, w io.Writer) error
 	Restore(ctx context.Context, r io.Reader) (consensus.SavedInfo, error)
-}
-
-// Membership manages the replicas of the control plane's log.
-type Membership interface {
-	Peers(ctx context.Context) ([]consensus.PeerStatus, error)
-	AddPeer(ctx context.Context, p consensus.Peer) error
-	CaughtUp(ctx context.Context, id string) (bool, error)
-	RemovePeer(ctx context.Context, id string, votersMin int) error
-	Transfer(ctx context.Context, id string) error
 }
 
 var _ Group = (*consensus.Group)(nil)

@@ -87,24 +87,10 @@ func (h *healer) groups(v state.View) (ids []cell.ID) {
 }
 
 func (h *healer) run(ctx context.Context) {
-	var watchers sync.WaitGroup
+	var watchers cellWorkers
 	defer watchers.Wait()
-	running := map[cell.ID]context.CancelFunc{}
 	for {
-		next := map[cell.ID]context.CancelFunc{}
-		for _, id := range h.groups(h.server.machine.View()) {
-			next[id] = running[id]
-			if next[id] == nil {
-				of, cancel := context.WithCancel(ctx)
-				next[id] = cancel
-				watchers.Go(func() { h.watch(of, id) })
-			}
-			delete(running, id)
-		}
-		for _, cancel := range running {
-			cancel()
-		}
-		running = next
+		watchers.update(ctx, slices.Values(h.groups(h.server.machine.View())), h.watch)
 		if sleep.For(ctx, reconcileInterval) != nil {
 			return
 		}

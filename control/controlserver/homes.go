@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/state"
@@ -62,12 +61,9 @@ func mayServe(v state.View, tenant cell.TenantID, id cell.ID) bool {
 // that names each cell that may serve the tenant and has not confirmed.
 func (s *Server) configureTenant(ctx context.Context, r *leadership, tenant cell.TenantID) error {
 	cells := cellsOf(s.machine.View(), tenant)
-	errs := make([]error, len(cells))
-	var calls sync.WaitGroup
-	for i, id := range cells {
-		calls.Go(func() { errs[i] = r.link(id).configure(ctx, policyRef{tenant: tenant}) })
-	}
-	calls.Wait()
+	_, errs := askAll(cells, func(id cell.ID) (any, error) {
+		return nil, r.link(id).configure(ctx, policyRef{tenant: tenant})
+	})
 	all := &behindError{}
 	for i, id := range cells {
 		if errs[i] != nil && mayServe(s.machine.View(), tenant, id) {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
@@ -20,6 +21,7 @@ import (
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // leadership holds the leader's state for one term: its observations of agents, which are not
@@ -29,7 +31,7 @@ type leadership struct {
 	term    uint64
 	began   cell.Instant
 	machine *Machine
-	newLink func(id cell.ID) *cellLink
+	server  *Server
 	wake    chan struct{} // holds a token when there may be work
 
 	erasing    sync.Map // from erasureKey to a description of what the deletion waits for
@@ -53,30 +55,22 @@ type leadership struct {
 
 func (s *Server) newLeadership(term uint64) *leadership {
 	r := &leadership{
-		term: term, began: s.instant(), machine: s.machine, wake: make(chan struct{}, 1),
+		server: s,
+		term:   term, began: s.instant(), machine: s.machine, wake: make(chan struct{}, 1),
 		seen: make(map[command.AgentName]reconcile.Seen), links: make(map[cell.ID]*cellLink),
 	}
 	r.placer = &placer{server: s, leadership: r, held: semaphore.NewWeighted(1)}
 	r.reconciler = &reconciler{server: s, leadership: r, tried: map[cell.TenantID]reconcile.Tried{}}
 	r.healer = &healer{server: s, leadership: r}
 	r.moves = &Moves{server: s, leadership: r}
-	r.budgets = &budgetDivider{server: s, leadership: r, dividing: semaphore.NewWeighted(1)}
+	r.budgets = &budgetDivider{
+		server: s, leadership: r, dividing: semaphore.NewWeighted(1),
+		dividers: map[cell.BudgetID]*budget.Divider{}, versions: map[cell.ID]budget.Version{},
+	}
 	r.autopilot = &autopilot{server: s, leadership: r, held: semaphore.NewWeighted(1)}
 	r.fleet = newFleetManager(s, r)
 	r.dataKeys = &dataKeyIssuer{server: s, leadership: r}
 	r.backups = s.newBackupScheduler()
-	r.newLink = func(id cell.ID) *cellLink {
-		agents := func() []state.Agent { return r.agentsOf(id) }
-		l := newLink(id, cellClient{id: id, server: s, agents: agents, term: term}, s.machine, s.cfg.Log)
-		l.prepare = func(ctx context.Context, ids []policyRef) error {
-			if err := divideFirst(ctx, s, ids); err != nil {
-				return err
-			}
-			return r.dataKeys.issue(ctx, id, ids)
-		}
-		l.recovery = &r.recovery
-		return l
-	}
 	return r
 }
 
@@ -122,7 +116,7 @@ func (r *leadership) link(id cell.ID) *cellLink {
 func (r *leadership) linkLocked(id cell.ID) *cellLink {
 	l, ok := r.links[id]
 	if !ok {
-		l = r.newLink(id)
+		l = newLink(r.server, r, id)
 		l.reset()
 		r.links[id] = l
 	}
@@ -217,6 +211,16 @@ func (r *leadership) agentsOf(id cell.ID) []state.Agent {
 		agents = slices.Insert(slices.Delete(agents, at, at+1), 0, a)
 	}
 	return agents
+}
+
+// lanes returns the LaneService client of a cell's leader.
+func (r *leadership) lanes(id cell.ID) fairleadv1connect.LaneServiceClient {
+	return r.server.cfg.Dialer.Lanes(id, r.agentsOf(id))
+}
+
+// tenancy returns the TenancyService client of a cell's leader.
+func (r *leadership) tenancy(id cell.ID) fairleadv1connect.TenancyServiceClient {
+	return r.server.cfg.Dialer.Tenancy(id, r.agentsOf(id))
 }
 
 // cellSeen returns when any agent of a cell last registered.

@@ -54,8 +54,6 @@ type cellLink struct {
 	lock    *semaphore.Weighted // serializes the calls
 	wake    chan struct{}       // holds a token when something may be pending
 	actions chan []reconcile.Action
-	// prepare commits anything that must exist before the cell is sent these policies.
-	prepare func(context.Context, []policyRef) error
 	// recovery withholds policies after a restore, and has them sent once that is safe.
 	recovery *recoveryStatus
 
@@ -76,15 +74,23 @@ type cellLink struct {
 	refreshing policyRefresh
 }
 
-func newLink(id cell.ID, client cellClient, machine *Machine, log *slog.Logger) *cellLink {
-	l := &cellLink{
-		cell: id, client: client, machine: machine, log: log.With("cell", string(id)),
-		lock: semaphore.NewWeighted(1),
-		wake: make(chan struct{}, 1), actions: make(chan []reconcile.Action, 1),
-		meters: make(map[cell.TenantID]*placement.Meter), recovery: &recoveryStatus{},
+func newLink(s *Server, r *leadership, id cell.ID) *cellLink {
+	return &cellLink{
+		cell: id, client: cellClient{id: id, server: s, leadership: r}, machine: s.machine,
+		log: s.cfg.Log.With("cell", string(id)), recovery: &r.recovery,
+		lock: semaphore.NewWeighted(1), wake: make(chan struct{}, 1),
+		actions:    make(chan []reconcile.Action, 1),
 		sentEpochs: make(map[cell.OrganizationID]cell.Epoch), pending: make(map[policyRef]bool),
 	}
-	return l
+}
+
+// prepare commits anything that must exist before the cell is sent these policies.
+func (l *cellLink) prepare(ctx context.Context, ids []policyRef) error {
+	ids = l.sendable(l.machine.View(), ids)
+	if err := divideFirst(ctx, l.client.server, ids); err != nil {
+		return err
+	}
+	return l.client.leadership.dataKeys.issue(ctx, l.cell, ids)
 }
 
 // configure returns once the cell has the currently committed policies, or newer ones. Otherwise it
@@ -139,12 +145,6 @@ func (l *cellLink) configureTogether(ctx context.Context, ids []policyRef) error
 	return &behindError{[]cell.ID{l.cell}, err}
 }
 
-// configureAll is like configure for all of the cell's policies.
-func (l *cellLink) configureAll(ctx context.Context) error {
-	l.reset()
-	return l.configure(ctx, policyRef{})
-}
-
 // reset marks every policy as pending, regardless of what the cell was sent before.
 func (l *cellLink) reset() {
 	l.mu.Lock()
@@ -164,7 +164,7 @@ func (l *cellLink) flush(ctx context.Context) error {
 	if c.Phase == placement.PhaseAbandoned {
 		// Nothing is sent, but tenants that wait for a restore still need their data keys
 		// rewrapped.
-		err := l.prepare(ctx, l.sendable(l.machine.View(), ids))
+		err := l.prepare(ctx, ids)
 		if err != nil {
 			l.add(ids...)
 		}
@@ -201,7 +201,7 @@ func (l *cellLink) flush(ctx context.Context) error {
 // has the tenants, and tenants that swap reservations do not fit one at a time. In that case send
 // briefly removes the organizations' reservations and limits, so that any tenant fits.
 func (l *cellLink) send(ctx context.Context, ids []policyRef) error {
-	if err := l.prepare(ctx, l.sendable(l.machine.View(), ids)); err != nil {
+	if err := l.prepare(ctx, ids); err != nil {
 		return err
 	}
 	organizations, tenants := l.policies(ids)
@@ -346,17 +346,10 @@ func (l *cellLink) sendDraining(ctx context.Context) error {
 	return nil
 }
 
-// linkTasks holds the work that a cell's goroutine does besides sending policies.
-type linkTasks struct {
-	every   time.Duration // the interval between measurements
-	measure func(context.Context, *cellLink)
-	act     func(context.Context, *cellLink, []reconcile.Action)
-}
-
 // run retries pending policies, measures the cell and carries out the reconciler's actions for it,
 // until ctx ends. Each cell has one such goroutine, so a hung cell blocks only its own.
-func (l *cellLink) run(ctx context.Context, d linkTasks) {
-	measure := time.NewTicker(d.every)
+func (l *cellLink) run(ctx context.Context, s *Server) {
+	measure := time.NewTicker(measureInterval(s.cfg.Reconcile.Placement.Hour))
 	defer measure.Stop()
 	retry := time.NewTimer(0)
 	defer retry.Stop()
@@ -374,9 +367,9 @@ func (l *cellLink) run(ctx context.Context, d linkTasks) {
 				l.retry()
 			}
 		case actions := <-l.actions:
-			d.act(ctx, l, actions)
+			replicaManager{s}.act(ctx, l, actions)
 		case <-measure.C:
-			d.measure(ctx, l)
+			demandMeter{s}.measure(ctx, l)
 		case <-ctx.Done():
 			return
 		}

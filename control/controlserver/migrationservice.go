@@ -49,20 +49,11 @@ func (s migrationService) StartMigration(
 	ctx context.Context, req *pb.StartMigrationRequest,
 ) (_ *pb.StartMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
-	t, err := s.tenant("tenant", req.GetTenant())
-	if err != nil {
-		return nil, err
-	}
-	reason, err := reasonOf(req.GetReason())
-	if err != nil {
-		return nil, err
-	}
-	options, err := optionsOf(req.GetOptions())
-	if err != nil {
+	r, errLead := s.leading()
+	t, errTenant := s.tenant("tenant", req.GetTenant())
+	reason, errReason := reasonOf(req.GetReason())
+	options, errOptions := optionsOf(req.GetOptions())
+	if err := cmp.Or(errLead, errTenant, errReason, errOptions); err != nil {
 		return nil, err
 	}
 	for attempt := 1; ; attempt++ {
@@ -125,19 +116,13 @@ func (s migrationService) startCommand(
 	if err != nil {
 		return command.StartMigration{}, err
 	}
-	homes := v.Homes(tenant)
-	c := command.StartMigration{
-		ID: cell.MigrationID(migrationIDPrefix + id.String()), Tenant: tenant, Source: homes[0].Cell,
-		Target: target, Reason: reason, Actor: actor,
-		Options: o, Order: migrate.DefaultOrder(),
-		Expect: [2]cell.Epoch{homes[0].Epoch, homes[1].Epoch}, Time: s.instant(),
-	}
-	if home, ok := v.Cell(target); ok {
-		c.TargetGeneration, c.Claim = home.Generation, v.IsSpare(home)
-		if home.Groups > 0 {
-			c.Groups = reconcile.Hand(tenant, home)
-		}
-	}
+	to, _ := v.Cell(target)
+	c := reconcile.StartMigration(v, placement.Decision{
+		Tenant: tenant, Source: v.Homes(tenant)[0].Cell, Target: target,
+		Reason: placement.Reason(reason), Generation: to.Generation,
+		Groups: reconcile.Hand(tenant, to),
+	}, s.instant())
+	c.ID, c.Actor, c.Options = cell.MigrationID(migrationIDPrefix+id.String()), actor, o
 	return c, nil
 }
 

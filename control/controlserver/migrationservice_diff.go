@@ -63,8 +63,7 @@ func (s migrationService) DiffMigration(
 	if of.State < migrate.Seeding || of.State > migrate.CutOver && of.State != migrate.Reversing {
 		return nil, errNoCopy
 	}
-	c.source, c.target = s.cfg.Dialer.Lanes(of.Source, r.agentsOf(of.Source)),
-		s.cfg.Dialer.Lanes(of.Target, r.agentsOf(of.Target))
+	c.source, c.target = r.lanes(of.Source), r.lanes(of.Target)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return c.diff(ctx, int(req.GetAfterBucket()))

@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -26,16 +27,10 @@ func (s migrationService) PlanMigration(
 	ctx context.Context, req *pb.PlanMigrationRequest,
 ) (_ *pb.PlanMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
-	t, err := s.tenant("tenant", req.GetTenant())
-	if err != nil {
-		return nil, err
-	}
-	options, err := optionsOf(req.GetOptions())
-	if err != nil {
+	r, errLead := s.leading()
+	t, errTenant := s.tenant("tenant", req.GetTenant())
+	options, errOptions := optionsOf(req.GetOptions())
+	if err := cmp.Or(errLead, errTenant, errOptions); err != nil {
 		return nil, err
 	}
 	view := s.machine.View()

@@ -379,8 +379,7 @@ func TestSwitchIsPushedAtOnce(t *testing.T) {
 		to := newTable()
 		var at time.Time
 		w := watch{
-			routes: c.routes, current: func(context.Context) error { return nil },
-			leads: func() bool { return true },
+			routes: c.routes, fresh: &freshness{},
 			send: func(msg *fairleadv1.WatchRoutesResponse) error {
 				at = time.Now()
 				return to.take(msg)

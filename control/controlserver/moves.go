@@ -66,7 +66,7 @@ func (m *Moves) Changed() <-chan struct{} { return m.server.machine.changed() }
 
 // Lanes returns the client of a cell's leader.
 func (m *Moves) Lanes(id cell.ID) fairleadv1connect.LaneServiceClient {
-	return m.server.cfg.Dialer.Lanes(id, m.leadership.agentsOf(id))
+	return m.leadership.lanes(id)
 }
 
 // Propose applies an event to a migration at the given generation, and returns the updated record.
@@ -129,11 +129,8 @@ func (m *Moves) Policies(of migrate.Record) (*pb.TenantPromise, *pb.Organization
 		return nil, nil, &state.NotFoundError{Kind: state.KindTenant, ID: string(of.Tenant)}
 	}
 	_, policy, _, _ = of.Policies(policy)
-	tenant := wire.PolicyMessage(policy)
-	if o, ok := view.Organization(policy.Organization); ok {
-		return tenant, organizationPolicyMessage(o.PolicyIn(of.Target)), nil
-	}
-	return tenant, nil, nil
+	organization := organizationPolicyIn(view, policy.Organization, of.Target)
+	return wire.PolicyMessage(policy), organization, nil
 }
 
 // Gates evaluates the control plane's gates for a migration.
@@ -174,11 +171,11 @@ func (m *Moves) agentsUpGate(v state.View, cells ...cell.ID) migrate.Gate {
 			return gatef(gateAgentsUp, migrate.Fail, "no agent of %s has been seen recently", id)
 		}
 	}
-	standings := reconcile.Standings(v, m.leadership.observed(), now, *m.server.cfg.Reconcile)
-	for _, st := range standings {
-		if slices.Contains(cells, st.Cell) && len(st.VotersLost)+len(st.VotersBare)+st.Missing > 0 {
-			return gatef(gateAgentsUp,
-				migrate.Warn, "%s has fewer voters than it should have", st.Cell)
+	observed := m.leadership.observed()
+	for _, id := range slices.Sorted(slices.Values(cells)) {
+		c, ok := v.Cell(id)
+		if ok && reconcile.CheckVoters(v, observed, now, *m.server.cfg.Reconcile, c).Degraded() {
+			return gatef(gateAgentsUp, migrate.Warn, "%s has fewer voters than it should have", id)
 		}
 	}
 	return gatef(gateAgentsUp, migrate.Pass, "the agents of both cells are up")
@@ -235,7 +232,7 @@ func (m *Moves) observe(ctx context.Context, record *migrate.Record) migrate.Obs
 	for _, id := range []cell.ID{record.Source, record.Target} {
 		at := o.Cell(record, id)
 		all.Go(func() {
-			answer, err := m.server.cfg.Dialer.Lanes(id, m.leadership.agentsOf(id)).GetLanes(ctx,
+			answer, err := m.leadership.lanes(id).GetLanes(ctx,
 				&pb.GetLanesRequest{Tenant: string(record.Tenant)})
 			if now := m.server.instant(); err != nil || m.server.cfg.Seen == nil {
 				at.Since = now

@@ -620,25 +620,25 @@ func (f *fakeStream) Msg() *fairleadv1.RestoreSnapshotRequest { return f.now }
 func (f *fakeStream) Err() error                              { return nil }
 
 func saveInto(c *cluster, file *[]byte) error {
-	w := &chunkWriter{send: func(data []byte) error { *file = append(*file, data...); return nil }}
-	return errors.Join(c.saveLog(c.ctx, "", w), w.flush())
+	w := newChunkWriter(func(data []byte) error { *file = append(*file, data...); return nil })
+	return errors.Join(c.saveLog(c.ctx, "", w), w.Flush())
 }
 
 // Chunks have a fixed size, regardless of the size of the writes.
 func TestChunkSizes(t *testing.T) {
 	var got []int
-	w := chunkWriter{send: func(data []byte) error { got = append(got, len(data)); return nil }}
+	w := newChunkWriter(func(data []byte) error { got = append(got, len(data)); return nil })
 	for range 3 {
 		if n, err := w.Write(make([]byte, chunkBytes-1)); n != chunkBytes-1 || err != nil {
 			t.Fatal(n, err)
 		}
 	}
-	if err := w.flush(); err != nil ||
+	if err := w.Flush(); err != nil ||
 		!slices.Equal(got, []int{chunkBytes, chunkBytes, chunkBytes - 3}) {
 		t.Errorf("%v, %v", got, err)
 	}
 	stop := errors.New("gone")
-	w = chunkWriter{send: func([]byte) error { return stop }}
+	w = newChunkWriter(func([]byte) error { return stop })
 	if _, err := w.Write(make([]byte, 2*chunkBytes)); !errors.Is(err, stop) {
 		t.Error(err)
 	}

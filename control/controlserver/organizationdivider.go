@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -69,10 +70,7 @@ func (x *organizationDivider) divide(ctx context.Context) bool {
 	dividers := make(map[cell.OrganizationID]*orgshare.Divider, len(due))
 	for _, o := range due {
 		id := o.ID()
-		dividers[id] = x.dividers[id]
-		if dividers[id] == nil {
-			dividers[id] = &orgshare.Divider{}
-		}
+		dividers[id] = cmp.Or(x.dividers[id], &orgshare.Divider{})
 		next := dividers[id].Divide(o.Division,
 			orgshare.Input{Policy: o.Policy, Members: x.members[id], Uses: uses[id], Gone: gone})
 		if next != o.Division {
@@ -183,7 +181,7 @@ func measureOrganizations(
 		}
 		calls.Go(func() {
 			for chunk := range slices.Chunk(ids, policiesPerCall) {
-				resp, err := r.link(home).client.tenancy().MeasureOrganizations(ctx,
+				resp, err := r.tenancy(home).MeasureOrganizations(ctx,
 					&pb.MeasureOrganizationsRequest{Organizations: chunk})
 				if err != nil || len(resp.GetUses()) != len(chunk) {
 					return // fairlead organization get shows the cell as silent

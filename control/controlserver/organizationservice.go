@@ -3,8 +3,6 @@ package controlserver
 import (
 	"context"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -98,23 +96,13 @@ func (s organizationService) changeOrganization(
 	id := res.Organization.ID()
 	s.cfg.Log.InfoContext(ctx, "organization changed", "command", command.Name(c),
 		"organization", string(id))
-	return res.Organization, s.configureOrganization(ctx, r, id)
-}
-
-// configureOrganization sends an organization's policy to every cell that has its tenants. The
-// calls are concurrent, so a hung cell delays no other. Other cells receive the policy with their
-// first tenant of the organization.
-func (s organizationService) configureOrganization(
-	ctx context.Context, r *leadership, id cell.OrganizationID,
-) error {
 	if err := s.topology.ensureRecords(ctx); err != nil {
-		return err
+		return res.Organization, err
 	}
-	var all errgroup.Group
-	for home := range s.homesOf(s.machine.View(), id) {
-		all.Go(func() error { return r.link(home).configure(ctx, policyRef{organization: id}) })
-	}
-	return all.Wait()
+	// Other cells receive the policy with their first tenant of the organization.
+	updates := make(map[cell.ID][]policyRef)
+	s.collectChanges(updates, &state.Declared{Organizations: []cell.OrganizationID{id}})
+	return res.Organization, r.configureCells(ctx, updates)
 }
 
 // homesOf returns the cells that need an organization's policy.

@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -20,11 +21,7 @@ import (
 // continues after an error and keeps the first one.
 type parser struct{ err error }
 
-func (p *parser) keep(err error) {
-	if p.err == nil {
-		p.err = err
-	}
-}
+func (p *parser) keep(err error) { p.err = cmp.Or(p.err, err) }
 
 // tenant parses a tenant id, which must not be empty.
 func (p *parser) tenant(field string, to *cell.TenantID, s string) {

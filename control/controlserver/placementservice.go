@@ -144,14 +144,8 @@ func demandOf(v state.View, id cell.TenantID) placement.Load {
 	if !ok {
 		return placement.Load{}
 	}
-	var peak placement.Load
-	profile, floor := v.Profile(id), placement.Load{
-		Compute: max(t.Rules.ComputeMin, t.Policy.Reservation[0]+t.Policy.Reservation[1]),
-	}
-	for hour := range placement.HoursPerDay {
-		peak = peak.Max(profile.Demand(floor, hour))
-	}
-	return peak
+	floor := max(t.Rules.ComputeMin, t.Policy.Reservation[0]+t.Policy.Reservation[1])
+	return v.Profile(id).Day(placement.Load{Compute: floor}).Peak()
 }
 
 // handMessage returns the worker groups in a shuffle shard, numbered from 1.

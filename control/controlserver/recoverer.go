@@ -295,7 +295,7 @@ func (s *Server) listLanes(
 ) (*pb.ListLanesResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	resp, err := s.cfg.Dialer.Tenancy(id, r.agentsOf(id)).ListLanes(ctx, req)
+	resp, err := r.tenancy(id).ListLanes(ctx, req)
 	return resp, cellError(id, err)
 }
 
@@ -443,7 +443,7 @@ func (x *recoverer) repair(
 ) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	lanes := x.server.cfg.Dialer.Lanes(r.Cell, x.leadership.agentsOf(r.Cell))
+	lanes := x.leadership.lanes(r.Cell)
 	move, tenant, class := moveMessage(r.Move), string(id), pb.Class(r.Class)
 	setMode := func(mode cell.Mode) error {
 		_, err := lanes.SetLaneMode(ctx, &pb.SetLaneModeRequest{
@@ -492,9 +492,7 @@ func (x *recoverer) repair(
 	policy, _ := v.PolicyIn(id, r.Cell)
 	stage := &pb.StageLaneRequest{
 		Move: move, Class: class, Epoch: uint64(r.Epoch - 1), Tenant: wire.PolicyMessage(policy),
-	}
-	if o, ok := v.Organization(policy.Organization); ok {
-		stage.Organization = organizationPolicyMessage(o.PolicyIn(r.Cell))
+		Organization: organizationPolicyIn(v, policy.Organization, r.Cell),
 	}
 	if _, err := lanes.StageLane(ctx, stage); err != nil {
 		return err

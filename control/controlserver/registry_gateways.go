@@ -33,7 +33,7 @@ func (s registry) WatchRoutes(
 	}
 	defer s.routes.leave()
 	w := watch{
-		routes: s.routes, current: s.fresh.current, leads: s.fresh.leads, index: req.GetIndex(), send: stream.Send,
+		routes: s.routes, fresh: s.fresh, index: req.GetIndex(), send: stream.Send,
 	}
 	// After a recovery, the watcher's index may belong to an entry that was lost.
 	w.needsAll = s.cfg.Group != nil && consensus.Recoveries(s.cfg.Group.Stats().Term) > 0

@@ -60,7 +60,7 @@ func (s *Server) newRestoreCall(spec *pb.RestoreSpec, id cell.MigrationID) (*res
 	}
 	v := s.machine.View()
 	x := &restoreCall{
-		server: s, leadership: r, id: tenant, client: s.cfg.Dialer.Lanes(target, r.agentsOf(target)),
+		server: s, leadership: r, id: tenant, client: r.lanes(target),
 	}
 	x.Restore = migrate.Restore{
 		ID: id, Target: target, Lost: cell.ID(spec.GetLostCell()), SilenceMin: s.cfg.Reconcile.SeenMax,
@@ -168,9 +168,8 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 			Move: moveMessage(move), Class: pb.Class(class), Epoch: uint64(policy.Epoch),
 			Tenant: wire.PolicyMessage(policy),
 		}
-		if o, ok := x.server.machine.View().Organization(policy.Organization); ok {
-			req.Organization = organizationPolicyMessage(o.PolicyIn(x.Target))
-		}
+		view := x.server.machine.View()
+		req.Organization = organizationPolicyIn(view, policy.Organization, x.Target)
 		if _, err := x.client.StageLane(ctx, req); err != nil {
 			return move, cellError(x.Target, err)
 		}

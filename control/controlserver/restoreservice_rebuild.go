@@ -16,11 +16,7 @@ func (s restoreService) RebuildCell(
 	ctx context.Context, req *pb.RebuildCellRequest,
 ) (_ *pb.RebuildCellResponse, err error) {
 	defer s.convertError(ctx, &err)
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
-	c, err := s.cellNamed(req.GetName())
+	r, c, err := s.leadingCell(req.GetName())
 	if err != nil {
 		return nil, err
 	}

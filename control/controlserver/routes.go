@@ -307,10 +307,8 @@ func controlAgents(v state.View) []*pb.Agent {
 
 // watch is one WatchRoutes stream.
 type watch struct {
-	routes *routeLog
-	// current returns an error if this agent may be stale. leads reports whether it is the leader.
-	current  func(context.Context) error
-	leads    func() bool
+	routes   *routeLog
+	fresh    *freshness
 	index    uint64 // the watcher has all changes up to this index
 	needsAll bool   // the watcher needs a full listing
 	send     func(*pb.WatchRoutesResponse) error
@@ -334,7 +332,7 @@ func (w *watch) run(ctx context.Context) error {
 				return err
 			}
 		case <-heartbeat.C:
-			if err := w.current(ctx); err != nil {
+			if err := w.fresh.current(ctx); err != nil {
 				return err
 			}
 			if err := w.send(&pb.WatchRoutesResponse{Index: w.index}); err != nil {
@@ -373,13 +371,13 @@ func (w *watch) awaitIndex(ctx context.Context) error {
 	defer late.Stop()
 	for {
 		changed := w.routes.machine.changed()
-		if err := w.current(ctx); err != nil {
+		if err := w.fresh.current(ctx); err != nil {
 			return err
 		}
 		if w.routes.machine.View().Index() >= w.index {
 			return nil
 		}
-		if w.leads() {
+		if w.fresh.leads() {
 			w.needsAll = true
 			return nil
 		}

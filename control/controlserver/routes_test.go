@@ -387,7 +387,7 @@ func TestWatchAtFollower(t *testing.T) {
 		var mu sync.Mutex
 		got, beats := newTable(), 0
 		w := &watch{
-			routes: follower.routes, current: follower.fresh.current, leads: follower.fresh.leads,
+			routes: follower.routes, fresh: follower.fresh,
 			send: func(m *fairleadv1.WatchRoutesResponse) error {
 				mu.Lock()
 				defer mu.Unlock()
@@ -462,7 +462,7 @@ func TestWatchAhead(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			w := &watch{
-				routes: s.routes, current: s.fresh.current, leads: s.fresh.leads, index: index,
+				routes: s.routes, fresh: s.fresh, index: index,
 				send: got.take,
 			}
 			return got, w.run(ctx)

@@ -3,6 +3,7 @@ package controlserver
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
@@ -59,7 +60,7 @@ func (s *Server) Run(ctx context.Context) error {
 // lead runs the leader's loop until the leadership or ctx ends.
 func (s *Server) lead(ctx context.Context, r *leadership, lost <-chan struct{}) {
 	ctx, stop := context.WithCancel(ctx)
-	var workers sync.WaitGroup
+	var workers cellWorkers
 	defer workers.Wait()
 	defer stop()
 	workers.Go(func() { // cancels all work when the leadership ends
@@ -70,8 +71,7 @@ func (s *Server) lead(ctx context.Context, r *leadership, lost <-chan struct{}) 
 		case <-ctx.Done():
 		}
 	})
-	s.startDuties(ctx, r, &workers)
-	running := make(map[cell.ID]context.CancelFunc)
+	s.startDuties(ctx, r, &workers.WaitGroup)
 	tick := time.NewTicker(reconcileInterval)
 	defer tick.Stop()
 	settled := time.NewTimer(resendAfter)
@@ -84,19 +84,9 @@ func (s *Server) lead(ctx context.Context, r *leadership, lost <-chan struct{}) 
 		}
 		changed := s.machine.changed()
 		links := r.syncLinks()
-		for id, l := range links {
-			if running[id] == nil {
-				of, cancel := context.WithCancel(ctx)
-				running[id] = cancel
-				workers.Go(func() { l.run(of, s.linkTasks()) })
-			}
-		}
-		for id, cancel := range running {
-			if links[id] == nil {
-				cancel()
-				delete(running, id)
-			}
-		}
+		workers.update(ctx, maps.Keys(links), func(ctx context.Context, id cell.ID) {
+			links[id].run(ctx, s)
+		})
 		if s.topology.hasAgents() {
 			r.reconciler.step(ctx)
 		}
@@ -130,16 +120,4 @@ func (s *Server) startDuties(ctx context.Context, r *leadership, workers *sync.W
 	for _, run := range duties {
 		workers.Go(func() { run(ctx) })
 	}
-}
-
-// linkTasks returns the work that each cell's goroutine does besides sending policies.
-func (s *Server) linkTasks() linkTasks {
-	tasks := linkTasks{
-		every: measureInterval(s.cfg.Reconcile.Placement.Hour), act: replicaManager{s}.act,
-		measure: func(context.Context, *cellLink) {},
-	}
-	if s.topology.hasAgents() {
-		tasks.measure = demandMeter{s}.measure
-	}
-	return tasks
 }

@@ -198,7 +198,8 @@ func (p *platform) create(ctx context.Context) error {
 // configure sends every cell all of its policies, as a new leader does.
 func (p *platform) configure(ctx context.Context) error {
 	for _, l := range p.lead.syncLinks() {
-		if err := l.configureAll(ctx); err != nil {
+		l.reset()
+		if err := l.configure(ctx, policyRef{}); err != nil {
 			return err
 		}
 	}
@@ -329,7 +330,7 @@ func (p *platform) Watch(
 	ctx context.Context, _ route.Replica, index uint64,
 ) iter.Seq2[*pb.WatchRoutesResponse, error] {
 	return func(yield func(*pb.WatchRoutesResponse, error) bool) {
-		w := watch{routes: p.routes, current: p.fresh.current, leads: p.fresh.leads, index: index}
+		w := watch{routes: p.routes, fresh: p.fresh, index: index}
 		w.send = func(m *pb.WatchRoutesResponse) error {
 			received := &pb.WatchRoutesResponse{}
 			data, err := proto.Marshal(m)

@@ -177,10 +177,7 @@ func (t topology) assignOnlyCell(ctx context.Context, id cell.TenantID) error {
 	}
 	s := t.server
 	c, _ := s.machine.View().Cell(t.onlyCell)
-	groups := uint64(0)
-	if c.Groups > 0 {
-		groups = placement.Deal(string(id), c.Groups, c.Hand)
-	}
+	groups := placement.Deal(string(id), c.Groups, c.Hand)
 	_, err := s.proposeAs(ctx, actorControl, command.Assign{
 		Tenant: id, Cell: t.onlyCell, Groups: groups, Decision: onlyCellDecision, Time: s.instant(),
 	})
@@ -226,5 +223,7 @@ func (s *Server) ConfigureCells(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.link(s.cfg.OnlyCell).configureAll(ctx)
+	link := r.link(s.cfg.OnlyCell)
+	link.reset()
+	return link.configure(ctx, policyRef{})
 }

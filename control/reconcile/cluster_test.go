@@ -239,10 +239,8 @@ func (c *cluster) command(t *testing.T, line string) string {
 	case "delete":
 		c.apply(command.DeleteCell{Cell: cell.ID(names[0]), Time: c.now})
 	case "phase":
-		p, err := placement.ParsePhase("phase", names[1])
-		if err != nil {
-			t.Fatal(line, err)
-		}
+		named := func(p placement.Phase) bool { return p.String() == names[1] }
+		p := placement.Phases()[slices.IndexFunc(placement.Phases(), named)]
 		c.apply(command.SetCellPhase{Cell: cell.ID(names[0]), Phase: p, Time: c.now})
 	case "evacuate":
 		c.apply(command.SetCellPhase{
@@ -459,16 +457,16 @@ func (c *cluster) print(do bool) string {
 }
 
 func (c *cluster) standing(id cell.ID) string {
-	for _, s := range Standings(c.view(), c.seen, c.now, c.cfg) {
-		if s.Cell == id {
-			home, _ := c.view().Cell(id)
-			return fmt.Sprintf("%s %v tenants=%d last seen %v ago silent=%v lost=%v leader=%q lost voters=%v bare voters=%v missing=%d",
-				s.Cell, home.Phase,
-				home.Tenants, c.now.Sub(s.LastSeen), s.Silent, s.Lost, s.Leader, s.VotersLost,
-				s.VotersBare, s.Missing)
-		}
+	home, ok := c.view().Cell(id)
+	if !ok {
+		return "no such cell"
 	}
-	return "no such cell"
+	silent := c.seen.silent(c.view(), id, c.now, c.cfg)
+	leader, _ := c.seen.Leader(c.view(), id, c.now, c.cfg)
+	h := CheckVoters(c.view(), c.seen, c.now, c.cfg, home)
+	return fmt.Sprintf(
+		"%s %v tenants=%d silent=%v leader=%q lost voters=%v bare voters=%v missing=%d",
+		id, home.Phase, home.Tenants, silent, leader.Name, h.VotersLost, h.VotersBare, h.Missing)
 }
 
 // agentOf returns an action's agent. A proposal has none.

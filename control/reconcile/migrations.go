@@ -5,7 +5,6 @@ import (
 	"hash/fnv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -45,7 +44,7 @@ type Whales struct {
 func (c Config) WithHour(hour placement.HourLength) Config {
 	c.Placement.Hour = hour
 	if hour.Length() < placement.HourMax.Length() {
-		c.Placement.CoolDown = min(c.Placement.CoolDown, time.Duration(c.Placement.WhaleHours)*hour.Length())
+		c.Placement.CoolDown = min(c.Placement.CoolDown, placement.WhaleHours*hour.Length())
 		c.Whales.Options.CanaryJobs, c.Whales.Options.CanaryTime = c.Evacuation.CanaryJobs, c.Evacuation.CanaryTime
 		c.Whales.Options.RollbackWindow = placement.HoursPerDay * hour.Length()
 	}
@@ -118,17 +117,7 @@ func Hand(tenant cell.TenantID, c state.Cell) uint64 {
 }
 
 // line collapses text to one line that fits in a migration record.
-func line(text string) string {
-	text = strings.Join(strings.Fields(text), " ")
-	if len(text) <= migrate.EvidenceMax {
-		return text
-	}
-	cut := migrate.EvidenceMax
-	for !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut]
-}
+func line(text string) string { return migrate.Clip(strings.Join(strings.Fields(text), " ")) }
 
 // scanDue reports whether a periodic scan is due.
 func scanDue(now cell.Instant, every time.Duration) bool {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
-	"unicode/utf8"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
@@ -62,18 +62,8 @@ func dueTenants(v state.View, o Observed, now cell.Instant, cfg Config, mark uin
 	return due
 }
 
-// SnapshotOf returns a placement snapshot of all cells, tenants and migrations, ignoring agent
-// liveness.
-func SnapshotOf(v state.View, cfg placement.Config, now cell.Instant) *placement.Snapshot {
-	var cells []placement.Cell
-	for c := range v.Cells("") {
-		cells = append(cells, CellOf(c))
-	}
-	return placement.NewSnapshotOf(cfg, now, cells, tenantsOf(v, nil), Pending(v, now, Config{Placement: cfg}))
-}
-
-// Snapshot is like [SnapshotOf] but uses the leader's observations: silent cells take no tenants,
-// and migrations in progress are counted.
+// Snapshot returns a placement snapshot of all cells, tenants and migrations. Cells whose agents
+// are silent take no tenants.
 func Snapshot(v state.View, o Observed, now cell.Instant, cfg Config) *placement.Snapshot {
 	cells, _ := cellsOf(v, o, now, cfg)
 	s := placement.NewSnapshotOf(cfg.Placement, now, cells, tenantsOf(v, nil), Pending(v, now, cfg))
@@ -163,12 +153,7 @@ func describe(p *placement.Tenant, v *state.View, t *state.Tenant) {
 
 // bytesOf returns a tenant's most recently measured size.
 func bytesOf(p placement.Profile) int64 {
-	latest := placement.HourSample{}
-	for _, h := range p.Hours {
-		if h.Hour > latest.Hour {
-			latest = h
-		}
-	}
+	latest := p.Latest()
 	return max(latest.Average.Bytes, latest.P95.Bytes)
 }
 
@@ -189,9 +174,5 @@ func DecisionText(d placement.Decision) string {
 		return text
 	}
 	const more = "\n..."
-	cut := command.DecisionBytesMax - len(more)
-	for !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut] + more
+	return strings.ToValidUTF8(text[:command.DecisionBytesMax-len(more)], "") + more
 }

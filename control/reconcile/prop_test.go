@@ -372,7 +372,7 @@ func TestDecisionText(t *testing.T) {
 }
 
 // The placement snapshot reflects the state exactly.
-func TestSnapshotOf(t *testing.T) {
+func TestSnapshot(t *testing.T) {
 	c := newCluster(t)
 	c.apply(command.CreateCell{
 		Cell: "x", Kind: placement.KindPooled, Replicas: 1,
@@ -407,15 +407,11 @@ func TestSnapshotOf(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	for name, s := range map[string]*placement.Snapshot{
-		"all":   SnapshotOf(c.view(), c.cfg.Placement, c.now),
-		"heard": Snapshot(c.view(), c.seen, c.now, c.cfg),
-	} {
-		if loads := s.Loads(); len(loads) != 1 || loads[0].Tenants != 1 || loads[0].Share < 0.4 {
-			t.Errorf("%s: %+v", name, loads)
-		}
+	s := Snapshot(c.view(), c.seen, c.now, c.cfg)
+	if loads := s.Loads(); len(loads) != 1 || loads[0].Tenants != 1 || loads[0].Share < 0.4 {
+		t.Errorf("loads = %+v, want one cell with the tenant", loads)
 	}
-	d := SnapshotOf(c.view(), c.cfg.Placement, c.now).Place(got)
+	d := s.Place(got)
 	if a := Assign(c.view(), d, c.now); a.Expect != 2 || a.Cell != "x" || a.CellGeneration != 2 ||
 		a.Decision == "" {
 		t.Errorf("%+v", a)
@@ -466,14 +462,9 @@ func TestMovingCountsAtBothEnds(t *testing.T) {
 		if state == "released" {
 			want[home] = 0
 		}
-		for name, s := range map[string]*placement.Snapshot{
-			"all":   SnapshotOf(c.view(), c.cfg.Placement, c.now),
-			"heard": Snapshot(c.view(), c.seen, c.now, c.cfg),
-		} {
-			for _, l := range s.Loads() {
-				if got := l.Hours.Peak().Compute; got != want[l.Cell] {
-					t.Errorf("%s, %s: %s has %v, want %v", state, name, l.Cell, got, want[l.Cell])
-				}
+		for _, l := range Snapshot(c.view(), c.seen, c.now, c.cfg).Loads() {
+			if got := l.Hours.Peak().Compute; got != want[l.Cell] {
+				t.Errorf("%s: %s has %v, want %v", state, l.Cell, got, want[l.Cell])
 			}
 		}
 	}

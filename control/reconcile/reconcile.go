@@ -29,7 +29,7 @@ type Config struct {
 	// SeenMax is how long after its last contact an agent may be given actions and its cell new
 	// tenants. The default, 10 s, is five registration intervals.
 	SeenMax time.Duration
-	// LostAfter is how long a cell or a voter must be silent to be reported as lost. The default,
+	// LostAfter is how long a voter must be silent to be reported as lost. The default,
 	// 60 s, outlasts restarts and brief network outages. It must be at least SeenMax.
 	LostAfter time.Duration
 	// ReplaceAfter is how long a replica must fail to respond to its leader before it is replaced.

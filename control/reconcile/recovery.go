@@ -273,19 +273,13 @@ func (r *recovery) foreign(c *Copy, i int) bool {
 // newest returns the tenant's best copy of a class among those with one of the modes, or nil.
 func (r *recovery) newest(i int, modes ...cell.Mode) (best *Copy) {
 	home := r.view.Homes(r.id)[i].Cell
-	flag := func(b bool) int {
-		if b {
-			return 1
-		}
-		return 0
-	}
 	compare := func(a, b *Copy) int {
 		sa, sb := a.Lanes[i].served(), b.Lanes[i].served()
 		return cmp.Or(
 			// Of two cells that both served the tenant, an empty one has nothing to lose.
-			flag(sa && sb)*(flag(a.hasRecords())-flag(b.hasRecords())),
-			cmp.Compare(a.servedAt(i), b.servedAt(i)), flag(sa)-flag(sb),
-			flag(a.Cell == home)-flag(b.Cell == home))
+			oneIf(sa && sb)*(oneIf(a.hasRecords())-oneIf(b.hasRecords())),
+			cmp.Compare(a.servedAt(i), b.servedAt(i)), oneIf(sa)-oneIf(sb),
+			oneIf(a.Cell == home)-oneIf(b.Cell == home))
 	}
 	for n := range r.copies {
 		c := &r.copies[n]
@@ -503,4 +497,12 @@ func open(l *LaneCopy, at Repair, move cell.Move, goesBack bool) (steps []Repair
 		steps = append(steps, Repair{Kind: RepairUntrack, Cell: at.Cell, Class: at.Class, Move: l.Tracking})
 	}
 	return steps
+}
+
+// oneIf converts a condition to a sort key.
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
 }

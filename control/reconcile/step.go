@@ -79,14 +79,7 @@ func (w cellContext) form() []Action {
 		return nil
 	}
 	slices.SortStableFunc(able, func(a, b state.Agent) int {
-		switch {
-		case a.LogOpen == b.LogOpen:
-			return 0 // by name
-		case a.LogOpen:
-			return -1
-		default:
-			return 1
-		}
+		return oneIf(b.LogOpen) - oneIf(a.LogOpen) // otherwise by name
 	})
 	var voters []command.Replica
 	for _, a := range able[:w.cell.Replicas] {

@@ -9,7 +9,7 @@ import (
 // Apply applies the entry at index and returns its result. It panics if index does not increase,
 // which would mean that the log is being applied twice.
 func (s *State) Apply(index uint64, c command.Command) Result {
-	s.advance(index)
+	s.Pass(index)
 	if err := command.Check(c); err != nil {
 		return Result{Refused: err}
 	}

@@ -218,10 +218,8 @@ func (s *State) deleteCell(c command.DeleteCell) Result {
 	if row.Tenants > 0 {
 		return inUse(KindCell, c.Cell, fmt.Sprintf("%d tenants", row.Tenants), tenantsRemedy)
 	}
-	for m := range s.View().LiveMigrations() {
-		if m.Names(row.ID) {
-			return inUse(KindCell, c.Cell, "migration "+string(m.ID), migrationRemedy)
-		}
+	if err := s.View().checkNoMigration(row.ID, migrationRemedy); err != nil {
+		return Result{Refused: err}
 	}
 	// Drop the agents' records too, because their logs are unrelated to a later cell of the same
 	// name. Live agents register again.

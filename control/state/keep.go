@@ -40,7 +40,7 @@ func (s *State) Keep(running View) Kept {
 		s.head.cluster.Restores = max(s.head.cluster.Restores, running.head.cluster.Restores)
 	}
 	touched := map[cell.TenantID]struct{}{}
-	var homeless []Key // revoked keys of tenants absent from the saved state
+	var orphaned []Key // revoked keys of tenants absent from the saved state
 	for k := range saved.Keys("") {
 		if !k.LiveAt(s.head.clock) {
 			continue
@@ -68,12 +68,12 @@ func (s *State) Keep(running View) Kept {
 			_, there = saved.sameKey(k)
 		}
 		_, tenant := saved.Tenant(k.Tenant)
-		admin := k.LiveAt(s.head.clock) && slices.Contains(k.Permissions, cell.PermissionAdmin)
+		admin := k.AdminAt(s.head.clock)
 		if there || k.Revoked == 0 && !admin {
 			continue
 		}
 		if k.Tenant != "" && !tenant {
-			homeless = append(homeless, k)
+			orphaned = append(orphaned, k)
 			continue
 		}
 		if admin {
@@ -87,7 +87,7 @@ func (s *State) Keep(running View) Kept {
 	for tenant := range touched {
 		s.forgetEnded(tenant)
 	}
-	s.keepOrphanedKeys(homeless)
+	s.keepOrphanedKeys(orphaned)
 	s.keepDataKeys(running)
 	s.keepAbandonments(running)
 	s.keepRecovery(running, s.head.cluster.Restores-saved.head.cluster.Restores)
@@ -97,14 +97,10 @@ func (s *State) Keep(running View) Kept {
 // keepOrphanedKeys stores revoked keys of unknown tenants as platform keys, up to the limit,
 // because the next restored state may contain those tenants again.
 func (s *State) keepOrphanedKeys(keys []Key) {
-	room := KeysEndedMax
-	for k := range s.View().KeysOf("", "") {
-		if !k.LiveAt(s.head.clock) {
-			room--
-		}
-	}
+	_, ended := s.partitionKeys("")
+	free := KeysEndedMax - len(ended)
 	slices.SortStableFunc(keys, func(a, b Key) int { return cmp.Compare(b.Revoked, a.Revoked) })
-	for _, k := range keys[:min(max(room, 0), len(keys))] {
+	for _, k := range keys[:min(max(free, 0), len(keys))] {
 		k.Tenant = ""
 		s.keys.Put(k)
 	}

@@ -48,6 +48,11 @@ func (k Key) LiveAt(now cell.Instant) bool {
 	return k.Revoked == 0 && (k.Expires == 0 || now < k.Expires)
 }
 
+// AdminAt reports whether the key may manage keys at now.
+func (k Key) AdminAt(now cell.Instant) bool {
+	return k.LiveAt(now) && slices.Contains(k.Permissions, cell.PermissionAdmin)
+}
+
 // Caller returns the identity of requests made with the key.
 func (k Key) Caller() cell.Caller {
 	return cell.Caller{
@@ -145,14 +150,11 @@ func (s *State) revokeKey(c command.RevokeKey) Result {
 
 // lastAdmin reports whether k is the only live key that may manage keys.
 func (s *State) lastAdmin(k Key) bool {
-	admin := func(k Key) bool {
-		return k.LiveAt(s.head.clock) && slices.Contains(k.Permissions, cell.PermissionAdmin)
-	}
-	if !admin(k) {
+	if !k.AdminAt(s.head.clock) {
 		return false
 	}
 	for other := range s.View().KeysOf("", "") { // only platform keys can be admin keys
-		if other.ID != k.ID && admin(other) {
+		if other.ID != k.ID && other.AdminAt(s.head.clock) {
 			return false
 		}
 	}
@@ -165,12 +167,7 @@ func (s *State) checkKeyLimit(tenant cell.TenantID) error {
 	if tenant == "" {
 		limit, bound = limitKeysPlatform, KeysPlatformMax
 	}
-	live := 0
-	for k := range s.View().KeysOf(tenant, "") {
-		if k.LiveAt(s.head.clock) {
-			live++
-		}
-	}
+	live, _ := s.partitionKeys(tenant)
 	if live < bound {
 		return nil
 	}
@@ -182,12 +179,7 @@ func (s *State) checkKeyLimit(tenant cell.TenantID) error {
 
 // forgetEnded drops the tenant's revoked and expired keys beyond KeysEndedMax, oldest first.
 func (s *State) forgetEnded(tenant cell.TenantID) {
-	var ended []Key
-	for k := range s.View().KeysOf(tenant, "") {
-		if !k.LiveAt(s.head.clock) {
-			ended = append(ended, k)
-		}
-	}
+	_, ended := s.partitionKeys(tenant)
 	if len(ended) <= KeysEndedMax {
 		return
 	}
@@ -196,4 +188,16 @@ func (s *State) forgetEnded(tenant cell.TenantID) {
 	for _, k := range ended[:len(ended)-KeysEndedMax] {
 		s.keys.Drop(k)
 	}
+}
+
+// partitionKeys counts a tenant's live keys and returns the others, ordered by id.
+func (s *State) partitionKeys(tenant cell.TenantID) (live int, ended []Key) {
+	for k := range s.View().KeysOf(tenant, "") {
+		if k.LiveAt(s.head.clock) {
+			live++
+		} else {
+			ended = append(ended, k)
+		}
+	}
+	return live, ended
 }

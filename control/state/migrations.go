@@ -148,15 +148,18 @@ func (v View) LiveMigrations() iter.Seq[Migration] {
 // LiveMigrationsCount returns the number of unfinished migrations.
 func (v View) LiveMigrationsCount() int { return v.migrations.By(byLive).Len() }
 
-// moves reports whether a live migration is from or to the cell.
-func (v View) moves(id cell.ID) bool {
+// checkNoMigration returns an *[InUseError] if a live migration is from or to the cell.
+func (v View) checkNoMigration(id cell.ID, remedy string) error {
 	for m := range v.LiveMigrations() {
 		if m.Names(id) {
-			return true
+			return &InUseError{KindCell, string(id), "migration " + string(m.ID), remedy}
 		}
 	}
-	return false
+	return nil
 }
+
+// moves reports whether a live migration is from or to the cell.
+func (v View) moves(id cell.ID) bool { return v.checkNoMigration(id, "") != nil }
 
 // MigrationExistsError is returned when an operation is not allowed while the tenant is migrating.
 type MigrationExistsError struct {
@@ -254,9 +257,8 @@ func (v View) checkCanMigrate(t Tenant, homes [2]Assignment, c command.StartMigr
 	switch {
 	case target.Phase != placement.PhaseOpen:
 		return &PhaseError{c.Target, target.Phase, "migrate the tenant to an open cell"}
-	case c.TargetGeneration != 0 && c.TargetGeneration != target.Generation:
-		return &StaleError{KindCell, string(c.Target), c.TargetGeneration, target.Generation}
-	case c.Claim && !v.IsSpare(target):
+	case c.TargetGeneration != 0 && c.TargetGeneration != target.Generation,
+		c.Claim && !v.IsSpare(target):
 		return &StaleError{KindCell, string(c.Target), c.TargetGeneration, target.Generation}
 	}
 	return checkConstraints(target, t, c.Groups)

@@ -13,14 +13,7 @@ func (v View) CheckRebuild(id cell.ID) error {
 	if v.Recovery().Active { // another cell may turn out to have the tenants
 		return ErrRecovering
 	}
-	for m := range v.LiveMigrations() {
-		if m.Names(id) {
-			return &InUseError{
-				KindCell, string(id), "migration " + string(m.ID), "wait until it has ended",
-			}
-		}
-	}
-	return nil
+	return v.checkNoMigration(id, "wait until it has ended")
 }
 
 func (s *State) rebuildCell(c command.RebuildCell) Result {

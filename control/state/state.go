@@ -251,10 +251,8 @@ func (e *LastAdminError) Error() string {
 		"API key %s is the last valid key with the admin scope: create another first", e.Key)
 }
 
-// Pass skips the entry at index, which holds an ignorable command from a later release.
-func (s *State) Pass(index uint64) { s.advance(index) }
-
-func (s *State) advance(index uint64) {
+// Pass moves on to the entry at index. Alone, it skips an ignorable command from a later release.
+func (s *State) Pass(index uint64) {
 	if index <= s.head.index {
 		panic(fmt.Sprintf("state: entry %d after entry %d", index, s.head.index))
 	}

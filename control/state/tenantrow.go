@@ -54,7 +54,7 @@ func (s *State) storeTenant(t Tenant) {
 	}
 	p.Tenant, p.Organization, p.DataKey, p.Epoch, p.Groups, p.PlanJoined = "", "", "", 0, 0, 0
 	row.values = s.values.of(tenantValues{*p, t.Membership})
-	if r := &t.Rules; len(r.Require) > 0 || r.Apart != "" || r.ComputeMin != 0 || r.Cell != "" {
+	if r := &t.Rules; !r.IsZero() {
 		row.rules = new(*r)
 	}
 	s.tenants.Put(row)

@@ -119,11 +119,11 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		}
 		return Result{Refused: &ExistsError{KindTenant, string(c.Tenant)}}
 	}
-	if err := s.checkTenantLimit(c.Tenant); err != nil {
-		return Result{Refused: err}
-	}
-	err := cmp.Or(s.checkBudgetList("", c.Values.Budgets),
-		s.fits(tenancy.TenantPolicy{}, t.Policy, c.Capacity))
+	err := cmp.Or(
+		s.checkTenantLimit(c.Tenant),
+		s.checkBudgetList("", c.Values.Budgets),
+		s.fits(tenancy.TenantPolicy{}, t.Policy, c.Capacity),
+	)
 	if err != nil {
 		return Result{Refused: err}
 	}

@@ -28,20 +28,7 @@ func newConcurrencyLimit(most, byCell int) *concurrencyLimit {
 // active reports whether a migration counts against the limit because it is copying or rolling
 // back. After the cutover it does not, since its reverse stream is small and may last a day.
 func active(r *migrate.Record) bool {
-	if r.Queued() {
-		return false
-	}
-	switch r.State {
-	case migrate.Admitted, migrate.Provisioned, migrate.Seeding, migrate.CatchingUp,
-		migrate.Shadowing, migrate.Ready, migrate.Ramping, migrate.Aborting,
-		migrate.Reversing:
-		return true
-	case migrate.Declared, migrate.CutOver, migrate.Draining, migrate.Released, migrate.Aborted,
-		migrate.RolledBack:
-		return false
-	default:
-		return false
-	}
+	return !r.Queued() && !r.Done() && r.State != migrate.CutOver && r.State != migrate.Draining
 }
 
 // gate reports whether the queued migration r may start. ready means that its other gates pass;

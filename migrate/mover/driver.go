@@ -123,26 +123,21 @@ func (d *driver) step(ctx context.Context, r migrate.Record) (time.Time, error) 
 	until := now.Add(d.cfg.Migrate.LookEvery)
 	var calls []migrate.Effect
 	for _, e := range effects {
-		switch e := e.(type) {
-		case migrate.Wait:
-			if at := e.Until.Time(); e.Until != 0 && at.Before(until) {
-				until = at
+		if wait, ok := e.(migrate.Wait); ok {
+			if wait.Until != 0 {
+				until = earlier(until, wait.Until.Time())
 			}
 			continue
-		case migrate.Propose:
-			if due := d.failures[keyOf(e)].due; due.After(now) {
-				until = earlier(until, due)
-				continue
-			}
-			if err := d.propose(ctx, r, e); err == nil || errors.Is(err, errKilled) {
-				return time.Time{}, err // the record changed, so the other effects are stale
-			}
-		default:
-			if due := d.failures[keyOf(e)].due; due.After(now) {
-				until = earlier(until, due)
-				continue
-			}
+		}
+		if due := d.failures[keyOf(e)].due; due.After(now) {
+			until = earlier(until, due)
+			continue
+		}
+		proposal, ok := e.(migrate.Propose)
+		if !ok {
 			calls = append(calls, e)
+		} else if err := d.propose(ctx, r, proposal); err == nil || errors.Is(err, errKilled) {
+			return time.Time{}, err // the record changed, so the other effects are stale
 		}
 	}
 	if len(calls) > 0 {

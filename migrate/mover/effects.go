@@ -146,31 +146,32 @@ func (d *driver) setMode(ctx context.Context, r *migrate.Record, e migrate.SetMo
 
 // digest advances the computation of a lane's digest.
 func (d *driver) digest(ctx context.Context, r *migrate.Record, e migrate.Digest) (time.Duration, error) {
-	call, cancel := d.call(ctx, r)
-	defer cancel()
-	m, err := d.client(e.Cell).DigestLane(call, &fairleadv1.DigestLaneRequest{
-		Move: moveMessage(r.Move()), Tenant: string(r.Tenant), Class: classMessage(e.Class),
-	})
-	if err != nil {
+	if err := d.fetchDigest(ctx, r, e.Cell, e.Class); err != nil || urgent(r) {
 		return 0, err
-	}
-	d.takeDigest(r, e.Cell, e.Class, m)
-	if urgent(r) {
-		return 0, nil
 	}
 	return digestDelay, d.look(ctx, r, e.Cell) // observe the rest of the lane at the same change
 }
 
-// takeDigest records a lane's digest. A follower's digest refers to its cursor, since only this
-// driver writes to it.
-func (d *driver) takeDigest(r *migrate.Record, id cell.ID, class cell.Class, m *fairleadv1.DigestLaneResponse) {
+// fetchDigest asks a cell for a lane's digest and records it. A follower's digest refers to its
+// cursor, since only this driver writes to it.
+func (d *driver) fetchDigest(
+	ctx context.Context, r *migrate.Record, id cell.ID, class cell.Class,
+) error {
+	call, cancel := d.call(ctx, r)
+	defer cancel()
+	m, err := d.client(id).DigestLane(call, &fairleadv1.DigestLaneRequest{
+		Move: moveMessage(r.Move()), Tenant: string(r.Tenant), Class: classMessage(class),
+	})
+	if err != nil {
+		return err
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l := &d.seen.Cell(r, id).Lanes[class.Index()]
 	l.DigestDone = m.GetDone()
 	if len(m.GetDigest()) != len(l.Digest) {
 		l.DigestDone = min(l.DigestDone, migrate.Whole-1)
-		return
+		return nil
 	}
 	l.Digest, l.DigestDone, l.DigestChange = [len(l.Digest)]byte(m.GetDigest()), migrate.Whole, m.GetChange()
 	if filled(l) {
@@ -179,6 +180,7 @@ func (d *driver) takeDigest(r *migrate.Record, id cell.ID, class cell.Class, m *
 			l.DigestDone = 0
 		}
 	}
+	return nil
 }
 
 func (d *driver) wipe(ctx context.Context, r *migrate.Record, e migrate.Wipe) (time.Duration, error) {
@@ -220,16 +222,7 @@ func (d *driver) copyLane(ctx context.Context, r *migrate.Record, e migrate.Copy
 	}
 	switch {
 	case e.Urgent:
-		call, cancel := d.call(ctx, r)
-		defer cancel()
-		m, err := one.to.DigestLane(call, &fairleadv1.DigestLaneRequest{
-			Move: one.move, Tenant: one.tenant, Class: one.class,
-		})
-		if err != nil {
-			return 0, err
-		}
-		d.takeDigest(r, e.To, e.Class, m)
-		return 0, nil
+		return 0, d.fetchDigest(ctx, r, e.To, e.Class)
 	case moved > 0:
 		return 0, nil
 	case r.State >= migrate.CutOver:

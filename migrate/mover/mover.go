@@ -1,6 +1,7 @@
 package mover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -46,10 +47,6 @@ type Config struct {
 	Log *slog.Logger
 	// Migrate says how migrations are driven. Zero fields have their defaults.
 	Migrate migrate.Config
-	// ActiveMax limits concurrent migrations before their cutover, and ActiveByCell limits those
-	// from or to one cell. The others wait in the declared state, in priority order. The defaults
-	// are [migrate.ActiveMax] and [migrate.ActiveByCell].
-	ActiveMax, ActiveByCell int
 	// CallMax is the timeout of a call to a cell. The default is 5 s. While a lane is paused, calls
 	// end in time to reopen it.
 	CallMax time.Duration
@@ -71,18 +68,8 @@ func New(cfg Config) (*Mover, error) {
 	if cfg.Control == nil || cfg.Cells == nil {
 		return nil, errors.New("mover: control and cells are both required")
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.Default()
-	}
-	if cfg.ActiveMax <= 0 {
-		cfg.ActiveMax = migrate.ActiveMax
-	}
-	if cfg.ActiveByCell <= 0 {
-		cfg.ActiveByCell = migrate.ActiveByCell
-	}
-	if cfg.CallMax <= 0 {
-		cfg.CallMax = callMaxDefault
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
+	cfg.CallMax = cmp.Or(cfg.CallMax, callMaxDefault)
 	cfg.Migrate = cfg.Migrate.WithDefaults()
 	return &Mover{cfg: cfg}, nil
 }
@@ -96,7 +83,7 @@ const gatherDelay = 20 * time.Millisecond
 func (m *Mover) Run(ctx context.Context) error {
 	var (
 		drivers sync.WaitGroup
-		turns   = newConcurrencyLimit(m.cfg.ActiveMax, m.cfg.ActiveByCell)
+		turns   = newConcurrencyLimit(migrate.ActiveMax, migrate.ActiveByCell)
 		running = make(map[cell.MigrationID]*driver)
 	)
 	defer drivers.Wait()

@@ -62,7 +62,8 @@ func accounts(v state.View, cfg placement.Config) (pool account, cells map[cell.
 	pool.reserved = v.Reserved()
 	largest, untested := cell.Rate(0), false
 	for c := range v.Cells("") {
-		a := account{reserved[c.ID], c.Capacity.Compute, c.Capacity.Scale(cfg.FillMax).Compute}
+		usable := c.Capacity.Scale(placement.FillMax)
+		a := account{reserved[c.ID], c.Capacity.Compute, usable.Compute}
 		cells[c.ID] = a
 		if c.Kind == placement.KindDedicated {
 			pool.reserved -= a.reserved

@@ -7,17 +7,8 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// Standing summarizes the health of a cell's agents.
-type Standing struct {
-	Cell cell.ID
-	// LastSeen is the last contact with any of its agents, or when this leader began to listen. It
-	// is 0 for a cell without agents.
-	LastSeen cell.Instant
-	// Silent is true if no agent has reported recently, in which case the cell gets no new tenants.
-	// Lost is true after a long silence. A cell without agents, as in a single-process server, is
-	// neither.
-	Silent, Lost bool
-	Leader       command.AgentName // empty if no agent reports that it leads
+// VoterHealth describes the voters that a cell lacks.
+type VoterHealth struct {
 	// VotersLost lists voters that have long been silent, and VotersBare those that had a log and
 	// now report none. Both keep their votes until an operator removes them, after which another
 	// agent of the cell becomes a voter.
@@ -27,20 +18,14 @@ type Standing struct {
 	Missing int
 }
 
-// Standings returns the health of each cell, ordered by name.
-func Standings(v state.View, o Observed, now cell.Instant, cfg Config) []Standing {
-	var all []Standing
-	for c := range v.Cells("") {
-		all = append(all, standing(v, o, now, cfg, c))
-	}
-	return all
-}
+// Degraded reports whether the cell has fewer working voters than it should.
+func (h VoterHealth) Degraded() bool { return len(h.VotersLost)+len(h.VotersBare)+h.Missing > 0 }
 
-func standing(v state.View, o Observed, now cell.Instant, cfg Config, c state.Cell) Standing {
+// CheckVoters returns the health of a cell's voters.
+func CheckVoters(v state.View, o Observed, now cell.Instant, cfg Config, c state.Cell) VoterHealth {
 	w := cellContext{v, o, now, cfg, c, agentsOf(v, c.ID)}
-	s := Standing{Cell: c.ID, Silent: o.silent(v, c.ID, now, cfg), Missing: c.Replicas - len(c.Voters)}
+	s := VoterHealth{Missing: c.Replicas - len(c.Voters)}
 	for _, a := range w.agents {
-		s.LastSeen = max(s.LastSeen, o.LastSeen(a.Name))
 		if w.votes(a.Name) < 0 {
 			continue
 		}
@@ -55,10 +40,6 @@ func standing(v state.View, o Observed, now cell.Instant, cfg Config, c state.Ce
 		s.Missing = c.Replicas - len(w.agents)
 	}
 	s.Missing = max(0, s.Missing)
-	s.Lost = len(w.agents) > 0 && now.Sub(s.LastSeen) > cfg.LostAfter
-	if leader, ok := o.Leader(v, c.ID, now, cfg); ok {
-		s.Leader = leader.Name
-	}
 	return s
 }
 

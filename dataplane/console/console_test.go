@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -33,7 +34,7 @@ func paths() (all []string) {
 // changes nothing.
 func FuzzPages(f *testing.F) {
 	evil := url.QueryEscape(markup)
-	for seed := range uint64(8) {
+	for seed := range testenv.Size[uint64](3, 8) {
 		f.Add(seed, "")
 		f.Add(seed, "check=loss&cell="+evil+"&id="+evil)
 		f.Add(seed, "tenant="+evil+"&state=ready&set=weight&to=2&operation="+evil)

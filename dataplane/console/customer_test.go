@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -72,7 +73,7 @@ func TestTenantPagesAreForCustomers(t *testing.T) {
 	leak := regexp.MustCompile(`fairlead [a-z]|[ >]--[a-z]|Traceback|secret|` +
 		`href="/console/(tenants|cells|placement|workers|incident|audit|plan|budget)`)
 	c := New(Config{})
-	for seed := range uint64(20) {
+	for seed := range testenv.Size[uint64](3, 20) {
 		api := &fakeAPI{random: rand.New(rand.NewPCG(seed, 0)), texts: map[string]string{
 			"message": advice, "refusal": advice, "command": advice, "detail": advice,
 			"error": traceback, "log": traceback, "pattern": "exit status 1: " + traceback,

@@ -11,21 +11,30 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // If no leader is reachable because a certificate has expired, the error names that certificate.
 func TestExpiredCertificateIsNamed(t *testing.T) {
 	t.Parallel()
-	submit := func(w *tlsCluster) string {
-		_, err := w.jobs(t).Submit(t.Context(), &fairleadv1.SubmitRequest{
-			Job: &fairleadv1.JobSpec{Operation: "op"},
-		})
-		if err == nil {
-			t.Fatal("a request succeeded with an expired certificate")
+	// The message names the certificate only after the first probe has failed.
+	awaitRejection := func(t *testing.T, w *tlsCluster, want string) {
+		t.Helper()
+		jobs, deadline := w.jobs(t), time.Now().Add(waitMax)
+		for {
+			_, err := jobs.Submit(t.Context(), &fairleadv1.SubmitRequest{
+				Job: &fairleadv1.JobSpec{Operation: "op"},
+			})
+			if rejection.From(err).GetReason() != rejection.ReasonNotApplied ||
+				time.Now().After(deadline) {
+				t.Fatalf("Submit: %v, want a rejection with %q", err, want)
+			}
+			if strings.Contains(err.Error(), want) {
+				return
+			}
 		}
-		return err.Error()
 	}
-	brief := func(c *Config) { c.ParkMax, c.ProbeSilence = 2*time.Second, 4*time.Second }
+	brief := func(c *Config) { c.ParkMax = 200 * time.Millisecond }
 	t.Run("gateway", func(t *testing.T) {
 		t.Parallel()
 		w := newTLSCluster(t, brief)
@@ -43,10 +52,7 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 			}
 			return rt
 		}
-		text := submit(w)
-		if !strings.Contains(text, "the certificate of this gateway has expired") {
-			t.Error(text)
-		}
+		awaitRejection(t, w, "the certificate of this gateway has expired")
 	})
 	t.Run("cell", func(t *testing.T) {
 		t.Parallel()
@@ -58,8 +64,6 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 				w.ca.issueUntil("cell/"+name, time.Now().Add(-time.Minute)),
 			}
 		}
-		if text := submit(w); !strings.Contains(text, "the certificate of a-") {
-			t.Error(text)
-		}
+		awaitRejection(t, w, "the certificate of a-")
 	})
 }

@@ -223,6 +223,7 @@ func newTLSCluster(t *testing.T, change ...func(*Config)) *tlsCluster {
 	cfg.Log = quiet()
 	// A busy machine must not look like one that hangs.
 	cfg.ParkMax, cfg.ProbeSilence = waitMax, waitMax
+	cfg.ProbeEvery = 50 * time.Millisecond
 	cfg.Routes = func() *route.Table { return table }
 	cert := w.ca.issue("gateway/g-1")
 	cfg.Transport = func(gateway.Peer) http.RoundTripper { return w.transport(t, &cert) }

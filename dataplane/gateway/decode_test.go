@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -235,7 +237,8 @@ func TestBodyLimitAppliesAfterDecompression(t *testing.T) {
 		}
 		return []byte(before + strings.Repeat("a", size-len(before)-len(after)) + after)
 	}
-	for _, f := range wireForms() {
+	all := wireForms()
+	for _, f := range testenv.Size([]wireForm{all[0], all[4]}, all) {
 		for _, packed := range []bool{false, true} {
 			name := fmt.Sprintf("%s, packed %v", f.name, packed)
 			most := RequestBytesMax
@@ -296,7 +299,8 @@ func TestURLsAreMeasured(t *testing.T) {
 func TestFloodsCostLittleMemory(t *testing.T) {
 	s := serveBatches(t)
 	const jobsInFlood = 2_000_000
-	for _, f := range []wireForm{wireForms()[0], wireForms()[1], wireForms()[3]} {
+	forms := wireForms()
+	for _, f := range testenv.Size(forms[:1], []wireForm{forms[0], forms[1], forms[3]}) {
 		flood := bytes.Repeat([]byte{0x0a, 0}, jobsInFlood)
 		if f.json {
 			flood = []byte(`{"jobs":[` + strings.Repeat(`{},`, 1_300_000) + `{}]}`)
@@ -324,6 +328,10 @@ func TestFloodsCostLittleMemory(t *testing.T) {
 
 // A tenant that has used its share of the decoding memory is rejected, while another is served.
 func TestDecodingIsSharedByTenants(t *testing.T) {
+	synctest.Test(t, checkDecodingIsShared) // the last Acquire of the loop waits for a second
+}
+
+func checkDecodingIsShared(t *testing.T) {
 	d := newDecoder(t)
 	for d.memory.Acquire(t.Context(), "greedy", 8<<20, 0) == nil {
 	}

@@ -234,6 +234,7 @@ func (u unreadableBody) Read([]byte) (int, error) {
 
 // Every procedure is called by every kind of caller. A rejected request's body must not be read.
 func TestMatrix(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, checkMatrix) // after many invalid keys, each response is delayed by a second
 }
 

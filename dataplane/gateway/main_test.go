@@ -4,21 +4,15 @@ import (
 	"flag"
 	"os"
 	"testing"
-)
 
-// seed makes property tests reproducible. Use -rapid.seed to try other cases.
-const seed = "20261130"
+	"github.com/fairlead/fairlead/e2e/testenv"
+)
 
 func TestMain(m *testing.M) {
 	// These tests mostly wait, so more run at once than there are cores. -parallel overrides it.
 	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
-	flag.Parse()
-	if f := flag.Lookup("rapid.seed"); f.Value.String() == f.DefValue {
-		if err := f.Value.Set(seed); err != nil {
-			panic(err)
-		}
-	}
-	os.Exit(m.Run())
+	testenv.FixSeed()
+	os.Exit(testenv.Run(m))
 }

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/e2e/testenv"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -16,7 +17,8 @@ import (
 func TestMeasureCoversJSON(t *testing.T) {
 	batch := requests(t)["fairlead.v1.JobService.SubmitBatch"]
 	report := requests(t)["fairlead.v1.WorkerService.Report"]
-	many := func(s string) string { return strings.Repeat(s+",", 20_000) + s }
+	repeats := testenv.Size(2000, 20_000)
+	many := func(s string) string { return strings.Repeat(s+",", repeats) + s }
 	for name, tt := range map[string]struct {
 		shape *shape
 		body  string

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // allocated returns how many bytes run allocates. Tests that use it do not run in parallel.
@@ -74,30 +76,33 @@ func flood(r *rand.Rand, s *shape, n, depth int) []byte {
 
 // Decoding any request allocates no more than the meter predicted.
 func TestMeasureCoversDecoding(t *testing.T) {
+	repeats := testenv.Size(1000, 20_000)
+	// wrap encodes content as the value of a field.
+	wrap := func(p *fieldShape, content []byte) []byte {
+		tag := protowire.AppendTag(nil, p.field.Number(), protowire.BytesType)
+		return protowire.AppendBytes(tag, content)
+	}
 	for name, s := range requests(t) {
 		r := rand.New(rand.NewPCG(1, uint64(len(name))))
-		bodies := map[string][]byte{"random": flood(r, s, 20_000, 0)}
+		bodies := map[string][]byte{
+			"random":  flood(r, s, repeats, 0),
+			"unknown": bytes.Repeat([]byte{0xfa, 0x3f, 0}, repeats*5/2),
+		}
 		for _, p := range s.fields { // each field alone, at its smallest
 			if p == nil {
 				continue
 			}
-			one := protowire.AppendBytes(protowire.AppendTag(nil, p.field.Number(),
-				protowire.BytesType), nil)
-			bodies[string(p.field.Name())] = bytes.Repeat(one, 20_000)
-			if p.message != nil {
-				for _, q := range p.message.fields { // and each field of its messages
-					if q != nil {
-						inner := protowire.AppendBytes(protowire.AppendTag(nil, q.field.Number(),
-							protowire.BytesType), nil)
-						one := protowire.AppendBytes(protowire.AppendTag(nil, p.field.Number(),
-							protowire.BytesType), inner)
-						bodies[string(p.field.Name()+"."+q.field.Name())] = bytes.Repeat(one,
-							20_000)
-					}
+			bodies[string(p.field.Name())] = bytes.Repeat(wrap(p, nil), repeats)
+			if p.message == nil {
+				continue
+			}
+			for _, q := range p.message.fields { // and each field of its messages
+				if q != nil {
+					path := string(p.field.Name() + "." + q.field.Name())
+					bodies[path] = bytes.Repeat(wrap(p, wrap(q, nil)), repeats)
 				}
 			}
 		}
-		bodies["unknown"] = bytes.Repeat([]byte{0xfa, 0x3f, 0}, 50_000)
 		for field, body := range bodies {
 			cost, _ := measureAll(body, s, false)
 			m := dynamicNew(t, s)

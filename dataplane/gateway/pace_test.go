@@ -191,6 +191,7 @@ func TestFloodsPauseAsAWhole(t *testing.T) {
 
 // Without a light rate, a busy tenant is paused only while light submissions exceed their budget.
 func TestPausesFollowLightTenantsLatency(t *testing.T) {
+	t.Parallel()
 	const takes, callers = 5 * time.Millisecond, 64
 	for budget, paused := range map[time.Duration]bool{2 * takes: false, takes / 2: true} {
 		synctest.Test(t, func(t *testing.T) {

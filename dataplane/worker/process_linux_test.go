@@ -168,6 +168,7 @@ func reaper(ctx context.Context) error {
 
 // Process 1 reaps orphans, but never takes the exit status of its own programs.
 func TestReapOrphans(t *testing.T) {
+	t.Parallel()
 	if out, err := role(t, "reaper").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -305,6 +306,7 @@ func TestExecNotFoundCodes(t *testing.T) {
 
 // A service manager also signals the programs, possibly before the worker.
 func TestExecExitsWithItsWorker(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		line    string
 		drains  bool

@@ -277,7 +277,10 @@ func (c *coalescer) close() {
 	c.mu.Lock()
 	c.closed = true
 	for _, q := range c.queues {
-		c.failLocked(q.pending)
+		for _, s := range q.pending {
+			s.err = &Error{Code: connect.CodeCanceled, Message: ErrClosed.Error(), cause: ErrClosed}
+			close(s.done)
+		}
 		q.pending = nil
 	}
 	c.ready = nil
@@ -286,13 +289,6 @@ func (c *coalescer) close() {
 	}
 	c.mu.Unlock()
 	c.flights.Wait()
-}
-
-func (c *coalescer) failLocked(submissions []*submission) {
-	for _, s := range submissions {
-		s.err = &Error{Code: connect.CodeCanceled, Message: ErrClosed.Error(), cause: ErrClosed}
-		close(s.done)
-	}
 }
 
 // checkResults returns an error unless there is one result per job. The outcome of the whole batch

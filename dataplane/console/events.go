@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 const (
@@ -100,49 +101,36 @@ func send(w http.ResponseWriter, u update) bool {
 
 // streams limits open streams, so that a tenant cannot crowd out operators or other tenants.
 type streams struct {
-	most   int
+	most   int64
 	closed <-chan struct{}
 	close  func()
 
 	mu        sync.Mutex
-	operators int
-	others    int
-	byTenant  map[cell.TenantID]int
+	operators limit.Counts[cell.TenantID] // all under the empty ID
+	byTenant  limit.Counts[cell.TenantID]
 }
 
 func newStreams(most int) *streams {
 	closed := make(chan struct{})
-	return &streams{
-		most: most, closed: closed, close: sync.OnceFunc(func() { close(closed) }),
-		byTenant: map[cell.TenantID]int{},
-	}
+	stop := sync.OnceFunc(func() { close(closed) })
+	return &streams{most: int64(most), closed: closed, close: stop}
 }
 
 func (s *streams) enter(c Caller) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.addLocked(c, 1)
-	if max(s.operators, s.others) > s.most || s.byTenant[c.Tenant] > max(1, s.most/8) {
-		s.addLocked(c, -1)
-		return false
+	if !c.Operator() {
+		return s.byTenant.Total() < s.most && s.byTenant.TryAdd(c.Tenant, max(1, s.most/8))
 	}
-	return true
+	return s.operators.TryAdd("", s.most)
 }
 
 func (s *streams) leave(c Caller) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.addLocked(c, -1)
-}
-
-func (s *streams) addLocked(c Caller, n int) {
 	if c.Operator() {
-		s.operators += n
-		return
-	}
-	s.others += n
-	s.byTenant[c.Tenant] += n
-	if s.byTenant[c.Tenant] == 0 {
-		delete(s.byTenant, c.Tenant)
+		s.operators.Add("", -1)
+	} else {
+		s.byTenant.Add(c.Tenant, -1)
 	}
 }

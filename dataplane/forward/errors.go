@@ -32,17 +32,15 @@ func rejectUnknown(u *upstream, agent string) error {
 }
 
 func rejectDeadline(u *upstream, sent bool) error {
-	r := &pb.Rejection{
-		Reason: rejection.ReasonNotApplied, Message: fmt.Sprintf(
-			"the deadline passed while %s had no leader that accepts requests: nothing was done",
-			u.name()),
-	}
+	const code = connect.CodeDeadlineExceeded
 	if sent {
-		r.Reason = rejection.ReasonOutcomeUnknown
-		r.Message = fmt.Sprintf("the deadline passed before %s responded: the outcome is "+
-			"unknown, repeat the request with the same idempotency key", u.name())
+		return gateway.Rejectf(code, &pb.Rejection{Reason: rejection.ReasonOutcomeUnknown},
+			"the deadline passed before %s responded: the outcome is unknown, "+
+				"repeat the request with the same idempotency key", u.name())
 	}
-	return rejection.New(connect.CodeDeadlineExceeded, r)
+	return gateway.Rejectf(code, &pb.Rejection{Reason: rejection.ReasonNotApplied},
+		"the deadline passed while %s had no leader that accepts requests: nothing was done",
+		u.name())
 }
 
 // rejectOverload blames the cell and not the tenant, because the caller can only retry later.

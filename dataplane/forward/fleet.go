@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -41,20 +40,12 @@ func assignWorker(
 	ctx, cancel := context.WithTimeout(ctx, assignTimeout)
 	defer cancel()
 	resp, err := callUnary[pb.AssignRequest, pb.AssignResponse](
-		ctx, controlTransport{e}, e.c.procedure, req)
+		ctx, &cellTransport{mergeRequest: e, to: control}, e.c.procedure, req)
 	if err == nil ||
 		connect.CodeOf(err) == connect.CodeInvalidArgument && rejection.From(err) != nil {
 		return resp, gateway.RelayError(err)
 	}
 	return e.f.assignFromRoutes(req)
-}
-
-// controlTransport sends one call to the control plane.
-type controlTransport struct{ *mergeRequest }
-
-// Do implements [connect.HTTPClient].
-func (t controlTransport) Do(req *http.Request) (*http.Response, error) {
-	return (&cellTransport{mergeRequest: t.mergeRequest, to: control}).send(req)
 }
 
 // assignFromRoutes keeps a worker in its cell. Other workers are dealt out to the cells with

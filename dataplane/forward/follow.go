@@ -1,7 +1,6 @@
 package forward
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -185,16 +184,6 @@ func bufferResponse(resp *http.Response) (*bufferedResponse, error) {
 	return &bufferedResponse{
 		status: resp.StatusCode, header: resp.Header, trailer: resp.Trailer, body: body,
 	}, nil
-}
-
-// response replays the buffered response for req.
-func (a *bufferedResponse) response(req *http.Request) *http.Response {
-	return &http.Response{
-		Status: http.StatusText(a.status), StatusCode: a.status, Proto: "HTTP/2.0", ProtoMajor: 2,
-		Header: a.header, Trailer: a.trailer,
-		Body: io.NopCloser(bytes.NewReader(a.body)), ContentLength: int64(len(a.body)),
-		Request: req,
-	}
 }
 
 // writeTo sends the response to the caller, without the agents' headers.

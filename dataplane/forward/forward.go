@@ -6,9 +6,9 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -103,16 +103,11 @@ func forwardedMethods() map[string]method {
 
 // Mounts returns the forwarded services, for [gateway.Mux].
 func (f *Forwarder) Mounts() []gateway.Mount {
-	seen := map[string]bool{}
 	var out []gateway.Mount
-	for _, m := range f.methods {
-		if !seen[m.service] {
-			seen[m.service] = true
-			out = append(out, gateway.Mount{Path: "/" + m.service + "/", Handler: f})
-		}
+	for _, path := range slices.Sorted(maps.Keys(f.methods)) {
+		out = append(out, gateway.Mount{Path: "/" + f.methods[path].service + "/", Handler: f})
 	}
-	slices.SortFunc(out, func(a, b gateway.Mount) int { return strings.Compare(a.Path, b.Path) })
-	return out
+	return slices.Compact(out)
 }
 
 // spawn starts an upstream's probes, unless the forwarder is closed. The probes outlive the request

@@ -98,7 +98,11 @@ func (a *bufferedResponse) Do(req *http.Request) (*http.Response, error) {
 		_, _ = io.Copy(io.Discard, req.Body) // the body is in memory and unused
 		_ = req.Body.Close()
 	}
-	return a.response(req), nil
+	return &http.Response{
+		Status: http.StatusText(a.status), StatusCode: a.status, Proto: "HTTP/2.0", ProtoMajor: 2,
+		Header: a.header, Trailer: a.trailer, Request: req,
+		Body: io.NopCloser(bytes.NewReader(a.body)), ContentLength: int64(len(a.body)),
+	}, nil
 }
 
 func callUnary[Q, A any](
@@ -126,6 +130,9 @@ type upstreamResult struct {
 func callCell[Q, A any](
 	ctx context.Context, e *mergeRequest, to cell.ID, req *Q, header http.Header,
 ) (*A, upstreamResult, error) {
+	if to == control { // the home of a tenant that was removed from the routes meanwhile
+		return nil, upstreamResult{}, rejectUnplaced(e.c.caller.Tenant)
+	}
 	began := time.Now()
 	transport := &cellTransport{mergeRequest: e, to: to, header: header}
 	result, err := callUnary[Q, A](ctx, transport, e.c.procedure, req)
@@ -142,7 +149,7 @@ func callCell[Q, A any](
 	return result, s, gateway.RelayError(err)
 }
 
-// cellTransport sends one call to one cell.
+// cellTransport sends one call to one cell, or to the control plane.
 type cellTransport struct {
 	*mergeRequest
 	to       cell.ID
@@ -152,13 +159,6 @@ type cellTransport struct {
 
 // Do implements [connect.HTTPClient].
 func (ct *cellTransport) Do(req *http.Request) (*http.Response, error) {
-	if ct.to == control { // the home of a tenant that was removed from the routes meanwhile
-		return nil, rejectUnplaced(ct.c.caller.Tenant)
-	}
-	return ct.send(req)
-}
-
-func (ct *cellTransport) send(req *http.Request) (*http.Response, error) {
 	var body []byte
 	if req.Body != nil {
 		var err error
@@ -197,7 +197,7 @@ func (ct *cellTransport) send(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	ct.response = sub.response
-	return sub.response.response(req), nil
+	return sub.response.Do(req)
 }
 
 // isProtocolHeader reports whether a header is specific to the caller's protocol, which may differ

@@ -21,6 +21,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/route"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // Source streams route updates.
@@ -32,17 +33,13 @@ type Source interface {
 	) iter.Seq2[*pb.WatchRoutesResponse, error]
 }
 
-// RegistrySource returns a source that calls RegistryService through the clients that dial returns.
-// A client must reject any peer that is not a control agent. The agent's name is empty if only its
+// RegistrySource is a source that calls RegistryService through the clients that it returns. A
+// client must reject any peer that is not a control agent. The agent's name is empty if only its
 // address is known.
-func RegistrySource(dial func(agent route.Replica) rpc.RegistryServiceClient) Source {
-	return registrySource(dial)
-}
-
-type registrySource func(route.Replica) rpc.RegistryServiceClient
+type RegistrySource func(agent route.Replica) rpc.RegistryServiceClient
 
 // Watch implements [Source].
-func (dial registrySource) Watch(
+func (dial RegistrySource) Watch(
 	ctx context.Context, agent route.Replica, index uint64,
 ) iter.Seq2[*pb.WatchRoutesResponse, error] {
 	return func(yield func(*pb.WatchRoutesResponse, error) bool) {
@@ -323,7 +320,7 @@ func updateOf(m *pb.WatchRoutesResponse) route.Update {
 	u := route.Update{
 		Index: m.GetIndex(), Reset: m.GetReset_(), Complete: m.GetComplete(),
 		KeysRemoved: m.GetKeysRemoved(),
-		Control:     replicasOf(m.GetControl()), FeatureLevel: int(m.GetFeatureLevel()),
+		Control:     wire.Each(m.GetControl(), replicaOf), FeatureLevel: int(m.GetFeatureLevel()),
 	}
 	for _, k := range m.GetKeys() {
 		if len(k.GetHash()) != len(route.Hash{}) {
@@ -344,9 +341,7 @@ func updateOf(m *pb.WatchRoutesResponse) route.Update {
 				key.Caller.Permissions = append(key.Caller.Permissions, cell.Permission(p))
 			}
 		}
-		for _, op := range k.GetOperations() {
-			key.Caller.Operations = append(key.Caller.Operations, cell.Operation(op))
-		}
+		key.Caller.Operations = wire.Names[cell.Operation](k.GetOperations())
 		u.Keys = append(u.Keys, key)
 	}
 	var terms termsCache
@@ -359,9 +354,7 @@ func updateOf(m *pb.WatchRoutesResponse) route.Update {
 			Organization: cell.OrganizationID(l.GetOrganization()),
 		})
 	}
-	for _, t := range m.GetTenantsRemoved() {
-		u.TenantsRemoved = append(u.TenantsRemoved, cell.TenantID(t))
-	}
+	u.TenantsRemoved = wire.Names[cell.TenantID](m.GetTenantsRemoved())
 	for _, c := range m.GetCells() {
 		var created cell.Instant
 		if t := c.GetCreateTime(); t != nil {
@@ -372,12 +365,10 @@ func updateOf(m *pb.WatchRoutesResponse) route.Update {
 			Groups: int(c.GetWorkerGroups()),
 			// The enum values match
 			Name: cell.ID(c.GetName()), Phase: route.Phase(c.GetPhase()),
-			Replicas: replicasOf(c.GetReplicas()),
+			Replicas: wire.Each(c.GetReplicas(), replicaOf),
 		})
 	}
-	for _, c := range m.GetCellsRemoved() {
-		u.CellsRemoved = append(u.CellsRemoved, cell.ID(c))
-	}
+	u.CellsRemoved = wire.Names[cell.ID](m.GetCellsRemoved())
 	return u
 }
 
@@ -411,10 +402,6 @@ func termsOf(named map[string]int64) *tenancy.Terms {
 	return new(known.Onto(tenancy.Terms{}))
 }
 
-func replicasOf(agents []*pb.Agent) []route.Replica {
-	var out []route.Replica
-	for _, a := range agents {
-		out = append(out, route.Replica{Name: a.GetName(), Address: a.GetApiAddress()})
-	}
-	return out
+func replicaOf(a *pb.Agent) route.Replica {
+	return route.Replica{Name: a.GetName(), Address: a.GetApiAddress()}
 }

@@ -89,7 +89,9 @@ func (g *Gateway) serveAuthorized(
 		err = g.cfg.Accesses.add(ctx, r.caller, r.path, r.proc.Scope == cell.PermissionSubmit)
 	}
 	if r.proc.AllTenants != 0 && g.cfg.Accesses != nil {
-		err = g.cfg.Accesses.addForAll(ctx, r.caller, r.path, r.proc.AllTenants)
+		c := r.caller
+		c.Tenant = wire.AuditAllTenants
+		err = g.cfg.Accesses.add(ctx, c, r.path, r.proc.AllTenants == wire.AuditChange)
 	}
 	if err != nil {
 		g.reject(w, r.http(ctx), err)

@@ -12,7 +12,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/proto/rejection"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -107,14 +106,6 @@ func (a *Accesses) add(ctx context.Context, c cell.Caller, procedure string, cha
 	}
 	close(w.first)
 	return w.err
-}
-
-// addForAll is add for a procedure that reaches the jobs of all tenants.
-func (a *Accesses) addForAll(
-	ctx context.Context, c cell.Caller, procedure string, how wire.Audit,
-) error {
-	c.Tenant = wire.AuditAllTenants
-	return a.add(ctx, c, procedure, how == wire.AuditChange)
 }
 
 // AsOperator returns a context in which an operator's in-process calls act for a tenant. The calls

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,22 +33,6 @@ func (c jsonCodec) MarshalAppend(dst []byte, message any) ([]byte, error) {
 	return protojson.MarshalOptions{}.MarshalAppend(dst, m)
 }
 
-// MarshalStable lets Connect put a message in a URL. It removes protojson's random whitespace.
-func (c jsonCodec) MarshalStable(message any) ([]byte, error) {
-	data, err := c.Marshal(message)
-	if err != nil {
-		return nil, err
-	}
-	var b bytes.Buffer
-	if err := json.Compact(&b, data); err != nil {
-		return nil, err
-	}
-	return b.Bytes(), nil
-}
-
-// IsBinary tells Connect that the encoded form is text.
-func (c jsonCodec) IsBinary() bool { return false }
-
 // Unmarshal implements connect.Codec.
 func (c jsonCodec) Unmarshal(data []byte, message any) error {
 	m, err := asProto(message)
@@ -67,7 +50,8 @@ func (c jsonCodec) Unmarshal(data []byte, message any) error {
 		if !json.Valid(data) {
 			return fmt.Errorf("the body is not JSON: %s", withoutPrefix(err))
 		}
-		if fault := faultOf(data, m.ProtoReflect().Descriptor()); fault != nil && utf8.Valid(data) {
+		fault := messageFault(data, m.ProtoReflect().Descriptor(), "")
+		if fault != nil && utf8.Valid(data) {
 			return fault
 		}
 		return fmt.Errorf("%s: %s", m.ProtoReflect().Descriptor().FullName(), withoutPrefix(err))

@@ -175,14 +175,26 @@ func rejectDecoding(tenant cell.TenantID, denial *limit.Denial) error {
 
 // rejectDecodeWork rejects a large request that got no CPU slot for decoding.
 func rejectDecodeWork(tenant cell.TenantID, denial *limit.Denial) error {
-	code, scope, owner := connect.CodeUnavailable, cell.ScopeCell, "all callers"
-	if denial.OverShare || denial.MostWaiters {
-		code, scope = connect.CodeResourceExhausted, cell.ScopeTenant
-		owner = "tenant " + string(tenant)
-	}
+	code, scope, owner := blame(tenant, denial, "all callers")
 	return Rejectf(code, Exceeded(LimitDecodingTurns, scope, denial.Value, denial.Bound),
 		"too many large requests of %s are being decoded (%s): nothing was done, "+
 			"send fewer at once or smaller ones", owner, LimitDecodingTurns)
+}
+
+// rejectPace rejects a request that got no slot in the [Pacer].
+func rejectPace(tenant cell.TenantID, denial *limit.Denial) error {
+	code, scope, owner := blame(tenant, denial, "all tenants")
+	return Rejectf(code, Exceeded(LimitLightRate, scope, denial.Value, denial.Bound),
+		"too many requests of %s are queued while other tenants are active (%s): "+
+			"nothing was done, send fewer at once", owner, LimitLightRate)
+}
+
+// blame attributes a full queue to the tenant, or else to the group named by all.
+func blame(tenant cell.TenantID, d *limit.Denial, all string) (connect.Code, cell.Scope, string) {
+	if d.OverShare || d.MostWaiters {
+		return connect.CodeResourceExhausted, cell.ScopeTenant, "tenant " + string(tenant)
+	}
+	return connect.CodeUnavailable, cell.ScopeCell, all
 }
 
 func rejectRequests(c cell.Caller, bound int) error {
@@ -205,11 +217,7 @@ func scopes(ps []cell.Permission) string {
 	if len(ps) == 0 {
 		return "none"
 	}
-	names := make([]string, 0, len(ps))
-	for _, p := range ps {
-		names = append(names, p.String())
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(wire.Each(ps, cell.Permission.String), ", ")
 }
 
 // RejectBody converts an error from reading a body: it returns the rejection in err, or else

@@ -123,7 +123,7 @@ func (g *Gateway) handle(ctx context.Context, w http.ResponseWriter, r *request,
 }
 
 func (g *Gateway) authenticate(r *http.Request, from netip.Addr) (cell.Caller, error) {
-	if identify, ok := sessionOf(r.Context()); ok {
+	if identify, ok := r.Context().Value(sessionKey{}).(func() (cell.Caller, error)); ok {
 		return identify()
 	}
 	s, err := secretOf(first(r.Header, "Authorization"))

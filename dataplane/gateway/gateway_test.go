@@ -787,8 +787,8 @@ func TestCodecOut(t *testing.T) {
 	}}}
 	for _, name := range []string{"json", "json; charset=utf-8"} {
 		c := jsonCodec{name: name}
-		data, err := c.MarshalStable(want)
-		if err != nil || c.Name() != name || c.IsBinary() {
+		data, err := c.Marshal(want)
+		if err != nil || c.Name() != name {
 			t.Fatal(err)
 		}
 		got := &fairleadv1.GetJobResponse{}

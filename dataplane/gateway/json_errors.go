@@ -19,13 +19,9 @@ import (
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
-// faultOf explains why protojson rejects data as a message of type d: the field, its value and the
-// expected value. protojson's own errors give a line number and type names, which do not help with
-// a handwritten call. It returns nil if no single field is at fault, as with a duplicate.
-func faultOf(data []byte, d protoreflect.MessageDescriptor) error {
-	return messageFault(data, d, "")
-}
-
+// messageFault explains why protojson rejects data as a message of type d: the field, its value and
+// the expected value. protojson's own errors give a line number and type names, which do not help
+// with a handwritten call. It returns nil if no single field is at fault, as with a duplicate.
 func messageFault(data []byte, d protoreflect.MessageDescriptor, path string) error {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(data, &fields) != nil {

@@ -108,12 +108,12 @@ func TestInvalidValueNamesItsField(t *testing.T) {
 			}
 			const bad = `[[{}]]` // invalid for every field except a payload's json
 			if f.Name() != "json" {
-				err := faultOf([]byte(within(bad)), root)
+				err := messageFault([]byte(within(bad)), root, "")
 				if err == nil || !strings.HasPrefix(err.Error(), at) {
 					t.Errorf("%s: %v", at, err)
 				}
 			}
-			if err := faultOf([]byte(within("null")), root); err != nil {
+			if err := messageFault([]byte(within("null")), root, ""); err != nil {
 				t.Errorf("%s, which is null: %v", at, err)
 			}
 			if m := f.Message(); m != nil && !f.IsMap() && !wellKnown(m) && depth < 3 {

@@ -6,18 +6,12 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 const (
@@ -382,19 +376,4 @@ func (p *Pacer) charge(
 		p.buckets.Set(now, tenant, max(level, min(level, float64(2*p.burst))+float64(cost)), p.rate)
 	}
 	return now.Sub(p.othersAt) < paceActiveWindow, heavy, level < float64(p.burst)/2
-}
-
-// rejectPace rejects a request that got no slot.
-func rejectPace(tenant cell.TenantID, denial *limit.Denial) error {
-	code, scope, owner := connect.CodeUnavailable, cell.ScopeCell, "all tenants"
-	if denial.OverShare || denial.MostWaiters {
-		code, scope, owner = connect.CodeResourceExhausted, cell.ScopeTenant, "tenant "+string(tenant)
-	}
-	return rejection.New(code, &fairleadv1.Rejection{
-		Reason: strings.ToUpper(LimitLightRate), Limit: LimitLightRate, Scope: string(scope),
-		Value: denial.Value, Bound: denial.Bound,
-		RetryAfter: durationpb.New(RetryAfter),
-		Message: "too many requests of " + owner + " are queued while other tenants are active (" + LimitLightRate +
-			"): nothing was done, send fewer at once",
-	})
 }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -55,13 +57,16 @@ func Server(handler http.Handler) *http.Server {
 	p.SetHTTP1(true)
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)
+	stopping := make(chan struct{}) // ends the streams, which a shutdown would otherwise wait for
 	s := &http.Server{
 		Handler:           handler,
 		Protocols:         &p,
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    headerBytesMax,
-		ConnContext:       connContext,
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(connContext(ctx, c), stoppingKey{}, stopping)
+		},
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: streamsPerConnectionMax, SendPingTimeout: pingAfter,
 			PingTimeout: pingTimeout, WriteByteTimeout: stuckTimeout,
@@ -69,7 +74,7 @@ func Server(handler http.Handler) *http.Server {
 			MaxReceiveBufferPerConnection: connectionWindowBytes,
 		},
 	}
-	closeStreamsOnShutdown(s)
+	s.RegisterOnShutdown(sync.OnceFunc(func() { close(stopping) }))
 	return s
 }
 

@@ -17,11 +17,6 @@ func WithSession(ctx context.Context, identify func() (cell.Caller, error)) cont
 	return context.WithValue(ctx, sessionKey{}, identify)
 }
 
-func sessionOf(ctx context.Context) (identify func() (cell.Caller, error), ok bool) {
-	identify, ok = ctx.Value(sessionKey{}).(func() (cell.Caller, error))
-	return identify, ok
-}
-
 // Bound wraps next with the connection and address limits. It is for handlers that share the API's
 // port.
 func (g *Gateway) Bound(next http.Handler) http.Handler {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -234,16 +233,8 @@ func (s *stream) watch(over <-chan struct{}) error {
 	}
 }
 
+// stoppingKey is the context key of a channel that is closed when the server shuts down.
 type stoppingKey struct{}
-
-// closeStreamsOnShutdown closes the streams of s on shutdown, which would otherwise wait for them.
-func closeStreamsOnShutdown(s *http.Server) {
-	stopping, inner := make(chan struct{}), s.ConnContext
-	s.RegisterOnShutdown(sync.OnceFunc(func() { close(stopping) }))
-	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		return context.WithValue(inner(ctx, c), stoppingKey{}, stopping)
-	}
-}
 
 func rejectStream(callsMax int) error {
 	cause := "a stream needs HTTP/2 all the way to the gateway"

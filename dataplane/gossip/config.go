@@ -18,7 +18,6 @@ const MetaBytesMax = 200
 // The defaults of [Config].
 const (
 	RejoinIntervalDefault = 15 * time.Second
-	LeaveTimeoutDefault   = 3 * time.Second
 
 	// reclaimTime is how long an agent must have been dead before another address may have its
 	// name.

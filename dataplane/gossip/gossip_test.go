@@ -137,7 +137,7 @@ func TestDeadAndLeft(t *testing.T) {
 		defer settle()
 		gs := startAll(t, newNetwork(), 5)
 		stop(t, gs[4])
-		if err := gs[3].Leave(LeaveTimeoutDefault); err != nil {
+		if err := gs[3].Leave(3 * time.Second); err != nil {
 			t.Log(err) // the leave message is lost if memberlist refutes a suspicion at that moment
 		}
 		stop(t, gs[3])

@@ -62,7 +62,7 @@ func checksum(b []byte) uint64 {
 	return h.Sum64()
 }
 
-// file describes what stands between the magic and the checksum, for reading and writing alike.
+// file reads or writes everything between the magic and the checksum.
 func (w *wire) file(s *Saved, u *Update) {
 	text(w, &s.Cluster)
 	number(w, &s.Heard)

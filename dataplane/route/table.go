@@ -2,7 +2,6 @@ package route
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -89,21 +88,6 @@ const (
 	PhaseCordoned Phase = 3 // no new tenants
 	PhaseDraining Phase = 4 // no new tenants and no new jobs
 )
-
-func (p Phase) String() string {
-	switch p {
-	case PhaseForming:
-		return "forming"
-	case PhaseOpen:
-		return "open"
-	case PhaseCordoned:
-		return "cordoned"
-	case PhaseDraining:
-		return "draining"
-	default:
-		return fmt.Sprintf("phase(%d)", uint8(p))
-	}
-}
 
 // Replica is an agent that serves the log of the control plane or of a cell.
 type Replica struct {
@@ -287,25 +271,32 @@ func (t *Table) Abandon() *Table {
 // Apply returns the table after u. It returns t itself if u is older than t, contains nothing new,
 // or is an increment to a table that has no snapshot yet.
 func (t *Table) Apply(u Update) *Table {
+	if u.Reset || t.staged != nil {
+		parts := []Update{u}
+		if !u.Reset {
+			parts = slices.Concat(t.staged, parts)
+		}
+		if u.Complete {
+			return t.fromSnapshot(parts)
+		}
+		next := *t
+		next.staged = parts
+		return &next
+	}
 	switch {
-	case u.Reset && !u.Complete:
-		next := *t
-		next.staged = []Update{u}
-		return &next
-	case u.Reset:
-		return t.fromSnapshot([]Update{u})
-	case t.staged != nil && !u.Complete:
-		next := *t
-		next.staged = append(slices.Clone(t.staged), u)
-		return &next
-	case t.staged != nil:
-		return t.fromSnapshot(append(slices.Clone(t.staged), u))
 	case !t.known, u.Index < t.index: // an increment is useless without a snapshot
 		return t
 	case u.Heartbeat() && u.Index == t.index:
 		return t
 	}
-	return t.with(u)
+	next := t.withCluster(u)
+	next.changeKeys(u)
+	if len(u.Lanes)+len(u.TenantsRemoved) > 0 {
+		lanes := editLanes(&t.lanes)
+		lanes.apply(u)
+		next.lanes = lanes.shards
+	}
+	return next
 }
 
 // fromSnapshot builds a table from the parts of a snapshot. It keeps t's routes where they have a
@@ -329,17 +320,6 @@ func (t *Table) fromSnapshot(parts []Update) *Table {
 		}
 	}
 	next.lanes, next.known, next.content = lanes.shards, true, t.content+1
-	return next
-}
-
-func (t *Table) with(u Update) *Table {
-	next := t.withCluster(u)
-	next.changeKeys(u)
-	if len(u.Lanes)+len(u.TenantsRemoved) > 0 {
-		lanes := editLanes(&t.lanes)
-		lanes.apply(u)
-		next.lanes = lanes.shards
-	}
 	return next
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/console"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 const (
@@ -146,12 +147,7 @@ func (s *Server) signOut(w http.ResponseWriter, r *http.Request, v visitor) {
 
 // awaitEnd returns when ctx or the session ends.
 func (s *Server) awaitEnd(ctx context.Context, x session) {
-	for tick := time.Tick(checkInterval); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-		}
+	for limit.Sleep(ctx, checkInterval) {
 		if _, err := s.identify(x); err != nil {
 			return
 		}

@@ -19,6 +19,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -183,16 +184,13 @@ func (s *Server) servePage(w http.ResponseWriter, r *http.Request, v visitor) {
 	}
 	defer leave()
 	ctx, cancel := context.WithCancel(console.WithCaller(r.Context(), s.consoleCaller(r, v)))
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() {
 		defer cancel()
 		s.awaitEnd(ctx, v.session)
-	}()
-	defer func() {
-		cancel()
-		<-watched
-	}()
+	})
 	s.cfg.Pages.ServeHTTP(w, r.WithContext(ctx))
 }
 

@@ -325,11 +325,12 @@ var importTable = []Layer{
 	{Path: "dataplane/internal/compression", Kind: Edge},
 	{Path: "dataplane/internal/limit", Kind: Edge},
 	{Path: "dataplane/signin", Kind: Edge, May: []string{
-		"cell", "cell/atomicfile", "dataplane/console", "dataplane/gateway", pb, rpc,
+		"cell", "cell/atomicfile", "dataplane/console", "dataplane/gateway",
+		"dataplane/internal/limit", pb, rpc,
 	}},
 	{Path: "dataplane/console", Kind: Edge, May: []string{
-		"cell", "cell/cause", "cell/text/display", "dataplane/client", "proto/problem",
-		"proto/tenantpage", pb, rpc,
+		"cell", "cell/cause", "cell/text/display", "dataplane/client", "dataplane/internal/limit",
+		"proto/problem", "proto/tenantpage", pb, rpc,
 	}},
 	{Path: "dataplane/incident", Kind: Edge, May: []string{
 		"cell", "cell/admit", "cell/cause", "cell/health", "cell/history/flight",

@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -63,8 +64,8 @@ func TestCluster(t *testing.T) {
 	m.run("https://" + c.Agents("control")[0].API())
 }
 
-// matrix tries every procedure with every identity. Each request names the bystander's job where it
-// has a field for one.
+// matrix tries every procedure with every identity, or with a sample unless the run is full. Each
+// request names the bystander's job if it has a field for one.
 type matrix struct {
 	t          *testing.T
 	config     client.Config
@@ -158,7 +159,8 @@ func (m *matrix) run(addr string) {
 			_, err := m.call(newest, rpc.JobServiceListJobsProcedure)
 			return err == nil
 		})
-	for _, who := range slices.Sorted(maps.Keys(m.identities)) {
+	sample := []string{"revoked", "platform operate", "tenant submit,read"}
+	for _, who := range testenv.Size(sample, slices.Sorted(maps.Keys(m.identities))) {
 		m.tryStream(dial(who, ""), who)
 		for _, named := range []cell.TenantID{"", "acme", "globex"} {
 			conn := dial(who, named)
@@ -175,7 +177,6 @@ func (m *matrix) run(addr string) {
 	if job.GetState() != pb.JobState_JOB_STATE_READY {
 		m.t.Errorf("the bystander's job has changed: %v", job)
 	}
-	m.t.Logf("tried %d procedures with %d identities", len(m.rules), len(m.identities))
 }
 
 // try makes one call, and describes any unexpected response.

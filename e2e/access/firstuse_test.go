@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -116,10 +117,11 @@ func (p platform) testAcceptedWork() {
 		{Operation: "op", Budgets: map[string]int32{"none": 1}},
 		{Operation: "op", Payload: &pb.Payload{Body: &pb.Payload_Data{Data: make([]byte, 2<<20)}}},
 	}
-	for i, option := range []connect.ClientOption{
+	protocols := []connect.ClientOption{
 		connect.WithClientOptions(), connect.WithProtoJSON(), connect.WithGRPC(),
 		connect.WithSendGzip(),
-	} {
+	}
+	for i, option := range testenv.Size(protocols[:1], protocols) {
 		id := fmt.Sprint("new-", i)
 		conn := as(id)
 		for _, job := range invalid {
@@ -190,6 +192,7 @@ func (p platform) testPrefixes() {
 }
 
 func (p platform) testKeyLimit() {
+	testenv.NeedFull(p.t, "it creates tenants up to the limit")
 	flood, job := p.newKey(""), &pb.JobSpec{Operation: "op"}
 	var err error
 	for i := 0; err == nil; i++ {

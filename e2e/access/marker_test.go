@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -30,9 +31,10 @@ type transport func(procedure string, request proto.Message) string
 func (m *matrix) searchForMarker(dial func(who string, named cell.TenantID) *client.Conn) {
 	owner, found := dial("tenant submit,read", ""), map[string]bool{}
 	tenants := map[cell.TenantID]cell.OrganizationID{"acme": "group"}
-	for _, who := range []string{
-		"platform submit", "organization submit", "tenant submit", "tenant submit,read",
-	} {
+	callers := []string{
+		"tenant submit", "tenant submit,read", "platform submit", "organization submit",
+	}
+	for _, who := range testenv.Size(callers[:2], callers) {
 		caller := m.identities[who].caller
 		transports, closeStream := m.transports(dial(who, "acme"), dial(who, ""))
 		for _, procedure := range slices.Sorted(maps.Keys(m.rules)) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // scale sets the size of the measurements.
@@ -38,9 +39,14 @@ func BenchmarkSpeed(b *testing.B) {
 
 // TestSpeed checks that every measurement runs. It does not check speed.
 func TestSpeed(t *testing.T) {
+	// Each measurement starts a server. CI's race run passes -short and needs them all.
+	only := "^sdk-h2c$"
+	if testenv.Full() || testing.Short() {
+		only = ""
+	}
 	table := measureAll(t, scale{
 		rounds: 1, time: 20 * time.Millisecond, batchers: 2, backlog: 1000, starts: 20, syncs: 5,
-	}, regexp.MustCompile(""))
+	}, regexp.MustCompile(only))
 	for _, r := range table.rows {
 		if r.ratio() <= 0 {
 			t.Errorf("%s: measured %v, its limit %v", r.name, r.of(), r.to())

@@ -21,6 +21,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/testenv"
@@ -35,7 +36,7 @@ const awaitMax = 60 * time.Second
 const scriptMax = 4 * time.Minute
 
 // sample names the scripts that run without FAIRLEAD_FULL: every command is a process of its own.
-var sample = []string{"life", "restart"}
+var sample = []string{"restart"}
 
 // TestScripts runs testdata/script against the real binary. Each script has its own working
 // directory, and its processes are interrupted when it ends.
@@ -87,21 +88,8 @@ func command(
 
 // until polls done until it returns nil.
 func until(done func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), awaitMax) //nolint:forbidigo // a script's command is given no context
-	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := done(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("after %v: %w", awaitMax, err)
-		}
-	}
+	ctx := context.Background() //nolint:forbidigo // script commands have no context
+	return launch.Until(ctx, awaitMax, 10*time.Millisecond, done)
 }
 
 // ready waits until the fairlead dev of a state directory answers, and keeps its address as ADDR.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // recording holds a released binary's responses about a fixture.
@@ -49,7 +50,12 @@ func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
 	last := false
 	for _, d := range dirs {
 		last = last || d.Name() == harness.ReleasedCommit
-		t.Run(d.Name(), func(t *testing.T) { test(t, d.Name()) })
+		t.Run(d.Name(), func(t *testing.T) {
+			if d.Name() != harness.ReleasedCommit {
+				testenv.NeedFull(t, "it is an older release")
+			}
+			test(t, d.Name())
+		})
 	}
 	if !last {
 		t.Errorf("there are no fixtures of the last release, %s: README.md says how to make them",

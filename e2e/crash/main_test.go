@@ -39,10 +39,7 @@ func killLoops(t *testing.T) int {
 		}
 		return n
 	}
-	if !testenv.Full() {
-		return 2
-	}
-	return 4
+	return testenv.Size(1, 4)
 }
 
 // newSeed returns the seed of this run, which it logs.

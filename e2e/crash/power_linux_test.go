@@ -15,6 +15,7 @@ import (
 // TestPowerCutLosesNothing cuts the power repeatedly under load. Unsynced data is lost, but every
 // acknowledged call survives.
 func TestPowerCutLosesNothing(t *testing.T) {
+	testenv.NeedFull(t, "it restarts a server under load")
 	t.Parallel() // some leases have to run out, which takes their time and no work
 	seed := newSeed(t)
 	rng := source(seed, 3)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,6 +54,9 @@ const variations, variationsMax = 2, 10
 //	use                             the slots in use by class
 func TestScripts(t *testing.T) {
 	testenv.RunScripts(t, func(t *testing.T) testenv.Interpreter {
+		if path.Base(t.Name()) == "restart" {
+			testenv.NeedFull(t, "it restores a cell many times")
+		}
 		return func(b testenv.Block) string { return runBlock(t, b.Title, b.Commands) }
 	})
 }

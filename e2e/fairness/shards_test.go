@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // TestSpreadingGainsNothing has A use as many concurrency keys, operations, priorities and offer
@@ -28,6 +29,9 @@ func TestSpreadingGainsNothing(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("keys=%d/operations=%d/sets=%d", c.keys, c.operations, c.sets),
 			func(t *testing.T) {
+				if c.sets > 2 || c.keys+c.operations > 1000 {
+					testenv.NeedFull(t, "the scenario is large")
+				}
 				cases(t, 1, func(t *rapid.T) { spread(t, c.keys, c.operations, c.sets) })
 			})
 	}

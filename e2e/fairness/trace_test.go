@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 )
 
 // TestOneTraceTwoDrivers runs random traces and policies in the simulator, and in a cell on a
@@ -132,8 +131,7 @@ func drawTrace(t *rapid.T, p policy.File) *sim.Scenario {
 
 // driveCell runs the trace in a cell.
 func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
-	// As cmd/fairlead's dev does it.
-	cfg := agent.DefaultConfig("", "").Leader
+	cfg := leader.DefaultConfig() // as in fairlead dev
 	cfg.Sched, cfg.Costing = p.Sched, p.Costing
 	r := newRig(t, cfg, 1)
 	policyCall := &leader.Policy{Organizations: p.Organizations, Policies: slices.Clone(p.Tenants)}

@@ -58,6 +58,11 @@ func build(tb testing.TB, name, tags string, source func(module string) string) 
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
+	must(tb, os.MkdirAll(filepath.Dir(path), 0o700))
+	shared := sharedPath(name)
+	if shared != "" && os.Link(shared, path) == nil {
+		return path
+	}
 	goMod, err := launch.Output(exec.CommandContext(tb.Context(), "go", "env", "GOMOD"))
 	must(tb, err)
 	// VCS stamping is off because git fails in another user's checkout. Debug information would
@@ -66,9 +71,8 @@ func build(tb testing.TB, name, tags string, source func(module string) string) 
 		"-tags="+tags, "-o", path, "./cmd/fairlead")
 	cmd.Dir = source(filepath.Dir(strings.TrimSpace(goMod)))
 	// go build skips the linker if its output is up to date, and replaces the file otherwise. So
-	// test packages hand the binary on by a hard link in bin. Where that fails, each links its own.
+	// a hard link in bin keeps the binary for the next run. Where links fail, it is linked again.
 	last := filepath.Join(cmd.Dir, "bin", "e2e-"+name)
-	must(tb, os.MkdirAll(filepath.Dir(path), 0o700))
 	_ = os.Link(last, path)
 	if _, err := launch.Output(cmd); err != nil {
 		tb.Fatalf("building fairlead: %v", err)
@@ -76,7 +80,21 @@ func build(tb testing.TB, name, tags string, source func(module string) string) 
 	_ = os.Mkdir(filepath.Dir(last), 0o755)
 	_ = os.Remove(last)
 	_ = os.Link(path, last)
+	if shared != "" {
+		_ = os.Link(path, shared)
+	}
 	return path
+}
+
+// sharedPath returns where the packages of one go test command share a binary, so that only the
+// first runs go build. The path is in the command's work directory, which go test removes, so the
+// binary is never stale. It is empty for a test binary that runs from elsewhere.
+func sharedPath(name string) string {
+	work := filepath.Dir(filepath.Dir(os.Args[0]))
+	if ok, _ := filepath.Match("go-build[0-9]*", filepath.Base(work)); !ok {
+		return ""
+	}
+	return filepath.Join(work, "fairlead-"+name)
 }
 
 func removeBuilt() {

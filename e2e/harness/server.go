@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,9 +52,7 @@ func NewServer(tb testing.TB, cfg Config) *Server {
 	if cfg.Dir == "" {
 		cfg.Dir = tb.TempDir()
 	}
-	if cfg.Policy == "" {
-		cfg.Policy = "fairlead"
-	}
+	cfg.Policy = cmp.Or(cfg.Policy, "fairlead")
 	port, err := launch.FreePort()
 	must(tb, err)
 	s := &Server{cfg: cfg, listen: "127.0.0.1:" + strconv.Itoa(port)}

@@ -14,6 +14,7 @@ import (
 // TestEverydayChanges checks docs/internals/common-changes.md against the tree, so that we notice
 // when a common change starts to touch more files.
 func TestEverydayChanges(t *testing.T) {
+	t.Parallel()
 	root, err := Root(".")
 	if err != nil {
 		t.Fatal(err)
@@ -51,10 +52,7 @@ func TestEverydayChanges(t *testing.T) {
 // handWritten returns the product's Go files and schemas in lower case, without comment lines.
 func handWritten(t *testing.T, root string) map[string]string {
 	t.Helper()
-	tree, err := Load(root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	tree := loadModule(t)
 	names, err := fs.Glob(os.DirFS(root), "proto/fairlead/v1/*.proto")
 	if err != nil {
 		t.Fatal(err)

@@ -6,18 +6,26 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
-func loadModule(t *testing.T) *Tree {
-	t.Helper()
+// parseModule parses the module once for all tests.
+var parseModule = sync.OnceValues(func() (*Tree, error) {
+	debug.SetGCPercent(400) // the syntax trees stay live, so collections would free little
 	root, err := Root(".")
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
-	tree, err := Load(root)
+	return Load(root)
+})
+
+func loadModule(t *testing.T) *Tree {
+	t.Helper()
+	tree, err := parseModule()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,6 +34,7 @@ func loadModule(t *testing.T) *Tree {
 
 // TestTree applies every rule to the module.
 func TestTree(t *testing.T) {
+	t.Parallel()
 	tree := loadModule(t)
 	root, layers := tree.Root, Layers()
 
@@ -323,6 +332,7 @@ func TestCheckImports(t *testing.T) {
 }
 
 func TestCheckPurity(t *testing.T) {
+	t.Parallel()
 	exports, err := LoadExports(t.Context(), ".", "errors", "fmt", "maps", "io", "math/rand/v2",
 		"slices", "sort", "time")
 	if err != nil {

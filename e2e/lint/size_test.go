@@ -20,6 +20,7 @@ const (
 // TestSizes makes growth visible in review. It compares the hand-written Go source of each
 // top-level folder, without tests, with its recorded size in tokens.
 func TestSizes(t *testing.T) {
+	t.Parallel()
 	tree := loadModule(t)
 	sizes := map[string]int{}
 	for _, p := range tree.Packages {

@@ -13,7 +13,7 @@ func TestConformance(t *testing.T) {
 		sample bool
 	}{
 		"values":         {run: valuesSurvive, sample: true},
-		"one bad job":    {run: badJobFailsAlone, sample: true},
+		"one bad job":    {run: badJobFailsAlone},
 		"keys":           {run: keyStandsForOneJob},
 		"tenants":        {run: tenantsAreApart},
 		"many":           {run: manyJobsKeepTheirOrder},

@@ -52,6 +52,7 @@ func command(
 }
 
 func TestBulkSurvivesKills(t *testing.T) {
+	t.Parallel()
 	const jobs = 600
 	// So slow that it cannot be done before the kill, however slow the test is.
 	s := harness.NewServer(t, harness.Config{
@@ -98,6 +99,7 @@ func TestBulkSurvivesKills(t *testing.T) {
 }
 
 func TestInterruptedCommandStopsItsBulk(t *testing.T) {
+	t.Parallel()
 	harness.NeedSignals(t)
 	s := harness.NewServer(t, harness.Config{Tenants: []string{"acme"}})
 	s.Start()

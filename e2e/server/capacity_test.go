@@ -23,6 +23,7 @@ func memoryEnv(bytes int) string { return fmt.Sprintf("FAIRLEAD_DEV_LIMITS_MEMOR
 
 // TestFlood fills a cell with large payloads and with tiny jobs, in turn.
 func TestFlood(t *testing.T) {
+	testenv.NeedFull(t, "it fills a cell")
 	for name, c := range map[string]struct {
 		payload []byte
 		batch   int
@@ -31,9 +32,6 @@ func TestFlood(t *testing.T) {
 		"tiny":     {nil, 500},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if c.payload == nil {
-				testenv.NeedFull(t, "it takes very many jobs to fill the cell")
-			}
 			env := []string{memoryEnv(budget)}
 			if c.payload != nil { // the default would take gigabytes of disk
 				env = append(env, "FAIRLEAD_DEV_LIMITS_BACKLOG_BYTES_MAX=192MiB")

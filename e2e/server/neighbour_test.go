@@ -57,6 +57,7 @@ func BenchmarkNeighbour(b *testing.B) {
 // only increases waits, so the best of three runs counts. Absolute waits are checked only if the
 // machine kept the worker's slots busy.
 func TestQuietTenantsHardlyWait(t *testing.T) {
+	testenv.NeedFull(t, "it floods two servers")
 	const (
 		waitMax   = 50 * time.Millisecond
 		busyMin   = 0.6
@@ -95,11 +96,7 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 // and checks every wait.
 func TestWaitsStayWithinARound(t *testing.T) {
 	testenv.NeedFull(t, "it floods a server")
-	crowd := 100
-	if testenv.Full() {
-		crowd = 400
-	}
-	runRound(t, crowd)
+	runRound(t, testenv.Size(100, 400))
 }
 
 // round holds the results of runRound.

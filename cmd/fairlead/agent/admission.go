@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/dataplane/gateway"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // admission holds the limiters of a process's admission control, which its roles share.
@@ -58,11 +59,14 @@ func (s *termSource) get(tenant cell.TenantID) tenancy.Terms {
 	return tenancy.Terms{}
 }
 
-// newAdmission builds the limiters from the operator's validated limits. role is reported as the
-// source of their rejections.
+// newAdmission builds the limiters from the operator's validated limits. Their rejections name the
+// cell as their source if that is the process's role, and otherwise the gateway.
 func newAdmission(
 	role string, d agentconfig.GatewayLimits, m memoryBudget, logger *slog.Logger,
 ) (admission, error) {
+	if role != wire.RoleCell {
+		role = wire.RoleGateway
+	}
 	terms, rejections := &termSource{}, gateway.NewRefusals(role)
 	rates, err := gateway.NewRates(d.RequestRate, d.RequestBurst, terms.get)
 	if err != nil {

@@ -58,6 +58,6 @@ func (a *Agent) ConsoleLink() string {
 	if a.gateway.site.off {
 		return ""
 	}
-	admin, _ := findKey(a.creds, "admin")
+	admin, _ := a.creds.Key("admin")
 	return a.gateway.site.sessions.Link(gateway.Secret(admin.Secret).Hash(), devLinkLifetime)
 }

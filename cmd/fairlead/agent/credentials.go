@@ -15,19 +15,6 @@ import (
 	"github.com/fairlead/fairlead/control/identity"
 )
 
-// readCredentials returns the API keys that an earlier start stored in dir, if any.
-func readCredentials(dir string) (config.Credentials, error) {
-	c, err := config.ReadCredentials(dir)
-	switch {
-	case errors.Is(err, config.ErrNoCredentials):
-		return config.Credentials{}, nil
-	case err != nil:
-		return config.Credentials{}, err
-	default:
-		return *c, nil
-	}
-}
-
 // writeCredentials replaces the file atomically, and makes it readable only by its owner.
 func writeCredentials(dir string, c config.Credentials) error {
 	b, err := json.MarshalIndent(c, "", "  ")
@@ -61,38 +48,31 @@ func wantedKeys(tenants []string) []config.CredentialKey {
 // bootstrap applies the configured objects, creates the missing sample tenants and API keys, and
 // returns all keys with their secrets. The secrets are written to the credentials file first,
 // because a key whose secret is lost would be worse than a secret without a key.
-func (a *Agent) bootstrap(ctx context.Context, cfg Config, addr string) (config.Credentials, error) {
-	creds, err := readCredentials(cfg.Dir)
-	if err != nil {
+func (a *Agent) bootstrap(ctx context.Context, addr string) (config.Credentials, error) {
+	creds := config.Credentials{Addr: addr}
+	stored, err := config.ReadCredentials(a.settings.Dir)
+	if err == nil {
+		creds.Keys = stored.Keys
+	} else if !errors.Is(err, config.ErrNoCredentials) {
 		return creds, err
 	}
-	creds.Addr = addr
-	for _, want := range wantedKeys(cfg.SampleTenants) {
-		if _, ok := findKey(creds, want.Name); !ok {
+	for _, want := range wantedKeys(a.settings.SampleTenants) {
+		if _, ok := creds.Key(want.Name); !ok {
 			want.Secret = controlserver.NewSecret().Reveal()
 			creds.Keys = append(creds.Keys, want)
 		}
 	}
-	if err := writeCredentials(cfg.Dir, creds); err != nil {
+	if err := writeCredentials(a.settings.Dir, creds); err != nil {
 		return creds, err
 	}
 	start, err := startOf(creds)
 	if err != nil {
 		return creds, fmt.Errorf("%s: %w", config.CredentialsFile, err)
 	}
-	if err := a.control.server.ApplyPolicy(ctx, cfg.Objects); err != nil {
+	if err := a.control.server.ApplyPolicy(ctx, a.settings.Objects); err != nil {
 		return creds, err
 	}
 	return creds, a.control.server.Bootstrap(ctx, start)
-}
-
-func findKey(c config.Credentials, name string) (config.CredentialKey, bool) {
-	for _, k := range c.Keys {
-		if k.Name == name {
-			return k, true
-		}
-	}
-	return config.CredentialKey{}, false
 }
 
 // startOf converts the credentials file to the control plane's initial API keys and their tenants.

@@ -75,13 +75,5 @@ func (n *node) withDump(role http.Handler) http.Handler {
 	process := cmp.Or(n.cfg.Dump, &dump.Process{})
 	_, handler := rpc.NewDumpServiceHandler(process, gateway.HandlerOptions()...)
 	endpoint := n.endpoint(gateway.AgentEndpointConfig{}, handler)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == rpc.DumpServiceDumpProcedure {
-			if _, agent := n.peer(r); agent {
-				endpoint.ServeHTTP(w, r)
-				return
-			}
-		}
-		role.ServeHTTP(w, r)
-	})
+	return withPath(rpc.DumpServiceDumpProcedure, n.withAgents(endpoint, role), role)
 }

@@ -40,7 +40,7 @@ func Start(ctx context.Context, cfg Config) (*Agent, error) {
 		return nil, err
 	}
 	err = a.start(ctx, func(ctx context.Context) (http.Handler, *tls.Config, error) {
-		if err := a.startRoles(ctx, cfg); err != nil {
+		if err := a.startRoles(ctx); err != nil {
 			return nil, nil, err
 		}
 		return health(a.serving).handler(a.gateway.site), nil, nil
@@ -56,19 +56,19 @@ func newAgent(cfg Config, role string) (*Agent, error) {
 	return &Agent{process: p}, err
 }
 
-func (a *Agent) startRoles(ctx context.Context, cfg Config) (err error) {
-	if err := a.openRoles(ctx, cfg); err != nil {
+func (a *Agent) startRoles(ctx context.Context) (err error) {
+	if err := a.openRoles(ctx); err != nil {
 		return err
 	}
 	// The port opens only now, because it could not answer during the replay.
-	if err := a.listen(ctx, cfg.Listen); err != nil {
+	if err := a.listen(ctx, a.settings.Listen); err != nil {
 		return err
 	}
-	if a.creds, err = a.bootstrap(ctx, cfg, "http://"+a.listener.Addr().String()); err != nil {
+	if a.creds, err = a.bootstrap(ctx, "http://"+a.listener.Addr().String()); err != nil {
 		return err
 	}
-	admin, _ := findKey(a.creds, "admin")
-	return a.startGateway(ctx, cfg.Dump, signin.Config{
+	admin, _ := a.creds.Key("admin")
+	return a.startGateway(ctx, signin.Config{
 		Cluster: a.creds.Addr, URL: a.creds.Addr,
 		// Sessions are sealed with the admin key so that they survive a restart.
 		Secrets: func() [][]byte { return [][]byte{[]byte(admin.Secret)} },
@@ -76,8 +76,8 @@ func (a *Agent) startRoles(ctx context.Context, cfg Config) (err error) {
 }
 
 // openRoles replays the logs of the cell and the control plane, and makes both lead.
-func (a *Agent) openRoles(ctx context.Context, cfg Config) error {
-	keys, err := readMasterKeys(ctx, cfg.Encryption, a.logger)
+func (a *Agent) openRoles(ctx context.Context) error {
+	keys, err := readMasterKeys(ctx, a.settings.Encryption, a.logger)
 	if err != nil {
 		return err
 	}
@@ -146,8 +146,8 @@ func (a *Agent) openControl(ctx context.Context, keys *crypt.Ring) (err error) {
 	return nil
 }
 
-func (a *Agent) startGateway(ctx context.Context, own *dump.Process, signIn signin.Config) (err error) {
-	control := a.control.server
+func (a *Agent) startGateway(ctx context.Context, signIn signin.Config) (err error) {
+	control, own := a.control.server, a.settings.Dump
 	a.gateway, err = newGateway(ctx, a.process, gatewayOptions{
 		keys: control, tenants: control, audit: control, health: a.serving,
 		services: append(mounts.Cell(a.cell.server),

@@ -113,10 +113,14 @@ func (h health) Check(context.Context, *grpchealth.CheckRequest) (*grpchealth.Ch
 
 // handler serves the HTTP health check, which needs no credentials, and passes other requests on.
 func (h health) handler(next http.Handler) http.Handler {
-	check := gateway.HealthHandler(h)
+	return withPath(gateway.PathHealth, gateway.HealthHandler(h), next)
+}
+
+// withPath serves one path with handler. Unlike a ServeMux, it passes all others on unchanged.
+func withPath(path string, handler, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == gateway.PathHealth {
-			check.ServeHTTP(w, r)
+		if r.URL.Path == path {
+			handler.ServeHTTP(w, r)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -72,7 +72,7 @@ func (n *node) startGateway(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tenants := newRemoteTenants(r.watcher, n.toControl)
+	tenants := remoteTenants{r.watcher, n.registrar.client}
 	n.gateway, err = newGateway(ctx, n.process, gatewayOptions{
 		keys: r.watcher, tenants: tenants, audit: tenants, services: r.forwarder.Mounts(), router: r,
 		calls: r.forwarder, cells: r.cellNames, dumpers: n.dumpers,
@@ -115,13 +115,18 @@ func (n *node) registryOf(agent route.Replica) fairleadv1connect.RegistryService
 
 // withGateway sends the requests of other agents to agents, and all other requests to the gateway.
 func (n *node) withGateway(agents http.Handler) http.Handler {
-	return health(n.healthy).handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return health(n.healthy).handler(n.withAgents(agents, n.gateway.site))
+}
+
+// withAgents serves the requests of other agents with agents, and all other requests with next.
+func (n *node) withAgents(agents, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, isAgent := n.peer(r); isAgent {
 			agents.ServeHTTP(w, r)
 			return
 		}
-		n.gateway.site.ServeHTTP(w, r)
-	}))
+		next.ServeHTTP(w, r)
+	})
 }
 
 // gatewayHost is the roleHost of a gateway agent.

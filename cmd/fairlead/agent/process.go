@@ -18,7 +18,6 @@ import (
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/proto/timezone"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // drainTimeout limits how long open requests may take to finish when the process stops.
@@ -93,17 +92,8 @@ func (p *process) tune(ctx context.Context) (err error) {
 	p.logger.Info("memory budget", "bytes", p.memory.bytes, "from", p.memory.source)
 	p.logger.Info("time zone rules", "version", timezone.Current().String())
 	p.tuning.start(ctx, p.memory.tune)
-	p.admission, err = newAdmission(rejectingRole(p.role), p.settings.Limits.Gateway, p.memory,
-		p.logger)
+	p.admission, err = newAdmission(p.role, p.settings.Limits.Gateway, p.memory, p.logger)
 	return err
-}
-
-// rejectingRole returns the role that admission control reports as the source of its rejections.
-func rejectingRole(role string) string {
-	if role == wire.RoleCell {
-		return role
-	}
-	return wire.RoleGateway
 }
 
 func (p *process) listen(ctx context.Context, address string) (err error) {
@@ -204,8 +194,7 @@ func (p *process) metricSources() metrics.Sources {
 		s.Cell = &metrics.Cell{
 			Name: c.name, Server: c.server, DiskFreeMin: int64(p.settings.Limits.Disk.DiskFreeMin),
 			Report: func() *statusservice.Report {
-				return c.server.StatusService.Report(
-					context.Background())
+				return c.server.StatusService.Report(context.Background())
 			},
 			Log: func() metrics.Log { return c.log.current() },
 		}

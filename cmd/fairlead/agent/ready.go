@@ -17,14 +17,11 @@ const pathReady = "/-/ready"
 // toward its group's majority, as a disruption budget requires. Without it, the probe suits an
 // orchestrator that starts replicas in order, so a replica is also ready before its peers exist.
 func (n *node) withReady(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != pathReady {
-			next.ServeHTTP(w, r)
-			return
-		}
+	probe := func(w http.ResponseWriter, r *http.Request) {
 		ready := n.isReady(r.Context(), r.URL.Query().Has("voter"))
 		gateway.HealthHandler(func() bool { return ready }).ServeHTTP(w, r)
-	})
+	}
+	return withPath(pathReady, http.HandlerFunc(probe), next)
 }
 
 func (n *node) isReady(ctx context.Context, asVoter bool) bool {

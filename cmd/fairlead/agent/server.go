@@ -58,9 +58,7 @@ func StartServer(ctx context.Context, cfg Config, options agentconfig.Server) (*
 	}
 	a.requestGrace = clusterRequestGrace
 	s := &Server{Agent: a, options: options}
-	err = a.start(ctx, func(ctx context.Context) (http.Handler, *tls.Config, error) {
-		return s.startRoles(ctx, cfg)
-	})
+	err = a.start(ctx, s.startRoles)
 	if err == nil {
 		err = s.ensureAdminKey(ctx) // last, so that a failed start does not lose the secret
 	}
@@ -70,11 +68,11 @@ func StartServer(ctx context.Context, cfg Config, options agentconfig.Server) (*
 	return s, nil
 }
 
-func (s *Server) startRoles(ctx context.Context, cfg Config) (http.Handler, *tls.Config, error) {
-	if err := s.openRoles(ctx, cfg); err != nil {
+func (s *Server) startRoles(ctx context.Context) (http.Handler, *tls.Config, error) {
+	if err := s.openRoles(ctx); err != nil {
 		return nil, nil, err
 	}
-	if err := s.control.server.ApplyPolicy(ctx, cfg.Objects); err != nil {
+	if err := s.control.server.ApplyPolicy(ctx, s.settings.Objects); err != nil {
 		return nil, nil, err
 	}
 	// The CA follows the log, which may come from a backup or from fairlead dev.
@@ -83,7 +81,7 @@ func (s *Server) startRoles(ctx context.Context, cfg Config) (http.Handler, *tls
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.listen(ctx, cfg.Listen); err != nil {
+	if err := s.listen(ctx, s.settings.Listen); err != nil {
 		return nil, nil, err
 	}
 	hosts := serverHosts(s.options.Hosts, s.listener.Addr())
@@ -94,7 +92,7 @@ func (s *Server) startRoles(ctx context.Context, cfg Config) (http.Handler, *tls
 	if err := s.publishURL(hosts[0]); err != nil {
 		return nil, nil, err
 	}
-	err = s.startGateway(ctx, cfg.Dump,
+	err = s.startGateway(ctx,
 		signin.Config{Cluster: cluster.ID, Secrets: func() [][]byte { return keys }})
 	if err != nil {
 		return nil, nil, err

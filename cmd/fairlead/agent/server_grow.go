@@ -53,10 +53,9 @@ func PlanGrowth(dir, to string) (Grown, error) {
 				"holds no server (%v)", err)
 		}
 		if _, err := os.Stat(target); err == nil {
-			return g, &cell.FieldError{
-				Field: "--to", Problem: "already has the log " + target,
-				Remedy: "stop that agent and remove its directory, or choose another directory",
-			}
+			return g, cell.Invalidf("--to",
+				"stop that agent and remove its directory, or choose another directory",
+				"already has the log %s", target)
 		}
 	}
 	return g, nil
@@ -108,7 +107,7 @@ func (g Grown) prepare(ctx context.Context, cfg Config, replicas int) (err error
 	if err := a.tune(ctx); err != nil {
 		return err
 	}
-	if err := a.openRoles(ctx, cfg); err != nil {
+	if err := a.openRoles(ctx); err != nil {
 		return err
 	}
 	for _, dir := range []string{g.ControlDir, g.CellDir} {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
 )
 
 // slowStartInterval is how often a slow start is logged.
@@ -16,16 +18,9 @@ func logSlowStart(ctx context.Context, logger *slog.Logger, dir string) (started
 	var logging background
 	began := time.Now()
 	logging.start(ctx, func(ctx context.Context) {
-		tick := time.NewTicker(slowStartInterval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				logger.Info("still starting: reading snapshots and logs",
-					"dir", dir, "for", time.Since(began).Round(time.Second))
-			case <-ctx.Done():
-				return
-			}
+		for client.Pause(ctx, slowStartInterval) == nil {
+			logger.Info("still starting: reading snapshots and logs",
+				"dir", dir, "for", time.Since(began).Round(time.Second))
 		}
 	})
 	return logging.end

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/forward"
@@ -15,13 +14,6 @@ import (
 type remoteTenants struct {
 	watcher *forward.Watcher
 	control fairleadv1connect.RegistryServiceClient
-}
-
-func newRemoteTenants(w *forward.Watcher, transport http.RoundTripper) remoteTenants {
-	client := &http.Client{Transport: transport}
-	return remoteTenants{
-		w, fairleadv1connect.NewRegistryServiceClient(client, "https://control", clientOptions()...),
-	}
 }
 
 // Tenant implements gateway.Tenants. Below the feature level that lets requests name tenants, every

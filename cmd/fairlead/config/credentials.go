@@ -23,6 +23,16 @@ type Credentials struct {
 	Keys []CredentialKey `json:"keys"`
 }
 
+// Key returns the API key with the given name, and whether there is one.
+func (c Credentials) Key(name string) (CredentialKey, bool) {
+	for _, k := range c.Keys {
+		if k.Name == name {
+			return k, true
+		}
+	}
+	return CredentialKey{}, false
+}
+
 // CredentialKey is one API key with its secret.
 type CredentialKey struct {
 	Name   string   `json:"name"`

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -51,10 +52,6 @@ const FileName = "fairlead.yaml"
 // fileBytesMax limits a file's size. It is far more than all keys with their comments need.
 const fileBytesMax = 1 << 20
 
-// delimiter separates the parts of a key inside viper. Using a dot would forbid keys that contain
-// one.
-const delimiter = "::"
-
 const flagAnnotation = "fairlead_config_key"
 
 // BindFlag makes flag set key, such as worker.slots. It panics if there is no such key.
@@ -98,7 +95,7 @@ func Load(flags *pflag.FlagSet, file string) (*Loaded, error) {
 // Read is like [Load], but defers syntax and type errors so that they are reported together with
 // invalid values. The caller must call [Loaded.Check].
 func Read(flags *pflag.FlagSet, file string) (*Loaded, error) {
-	v := viper.NewWithOptions(viper.KeyDelimiter(delimiter))
+	v := viper.New() // each source overwrites the values of the previous one
 	l := &Loaded{Config: Default(), sources: make(map[string]string)}
 	var err error
 	if l.malformed, err = l.readFile(v, file); err != nil {
@@ -178,15 +175,16 @@ func (l *Loaded) readFile(v *viper.Viper, file string) ([]setting.Fault, error) 
 	for key, line := range w.lines {
 		l.sources[key] = fmt.Sprintf("%s:%d", path, line)
 	}
-	return w.faults, v.MergeConfigMap(w.good)
+	for key, value := range w.good {
+		v.Set(key, value)
+	}
+	return w.faults, nil
 }
 
 // findFile returns the path of the file to read, or "", and whether it was found implicitly in the
 // working directory.
 func findFile(file string) (path string, found bool, err error) {
-	if file == "" {
-		file = os.Getenv(EnvFile)
-	}
+	file = cmp.Or(file, os.Getenv(EnvFile))
 	if file != "" {
 		return file, false, nil
 	}
@@ -222,11 +220,7 @@ func (l *Loaded) readEnv(v *viper.Viper) []setting.Fault {
 			faults = append(faults, setting.Fault{Key: k.Path, Source: l.sources[k.Path], Problem: problem})
 			continue
 		}
-		// Bind each variable by name. Otherwise a variable that names a section, such as
-		// FAIRLEAD_WORKER, would hide the whole section.
-		if err := v.BindEnv(strings.ReplaceAll(k.Path, ".", delimiter), k.Env()); err != nil {
-			panic("config: " + err.Error()) // BindEnv fails only without a key
-		}
+		v.Set(k.Path, value)
 	}
 	return faults
 }
@@ -264,10 +258,10 @@ func (l *Loaded) readFlags(v *viper.Viper, flags *pflag.FlagSet) {
 		key := bound[0]
 		l.sources[key] = sourceFlag + f.Name
 		var value any = f.Value.String()
-		if s, ok := f.Value.(pflag.SliceValue); ok {
+		if s, ok := f.Value.(interface{ GetSlice() []string }); ok {
 			value = s.GetSlice()
 		}
-		v.Set(strings.ReplaceAll(key, ".", delimiter), value)
+		v.Set(key, value)
 	})
 }
 

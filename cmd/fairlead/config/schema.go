@@ -69,7 +69,7 @@ type fileWalk struct {
 	reader *document.Reader
 	lines  map[string]int
 	faults []setting.Fault
-	good   map[string]any // the valid values, nested as in the file
+	good   map[string]any // the valid values, by key
 }
 
 // keep stores a valid value as the text that was written. Decoding it as YAML would turn the name
@@ -84,17 +84,7 @@ func (w *fileWalk) keep(key string, n *yaml.Node) {
 		}
 		value = items
 	}
-	at := w.good
-	parts := strings.Split(key, ".")
-	for _, name := range parts[:len(parts)-1] {
-		below, ok := at[name].(map[string]any)
-		if !ok {
-			below = make(map[string]any)
-			at[name] = below
-		}
-		at = below
-	}
-	at[parts[len(parts)-1]] = value
+	w.good[key] = value
 }
 
 func (w *fileWalk) fault(n *yaml.Node, key, problem, remedy string) {

@@ -3,9 +3,12 @@ package cli
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/url"
 	"syscall"
 	"time"
+
+	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -181,4 +184,14 @@ func RejectionOf(err error) *pb.Rejection {
 		return rejection.From(c.Err)
 	}
 	return nil
+}
+
+// Unsupported reports whether the API key may not make a call, or the server is too old for it. An
+// older release's gateways deny unknown procedures, and its cells respond with a bare 404.
+func Unsupported(err error) bool {
+	if foreign, ok := errors.AsType[*client.ForeignError](err); ok {
+		return foreign.Status == http.StatusNotFound
+	}
+	code := connect.CodeOf(err)
+	return code == connect.CodeUnimplemented || code == connect.CodePermissionDenied
 }

@@ -71,16 +71,8 @@ func (e *EnumList) String() string { return strings.Join(e.Values, ",") }
 func (e *EnumList) Type() string    { return "words" }
 func (e *EnumList) words() []string { return e.valid }
 
-// GetSlice implements [pflag.SliceValue].
+// GetSlice implements [cobra.SliceValue].
 func (e *EnumList) GetSlice() []string { return e.Values }
-
-// Append implements [pflag.SliceValue].
-func (e *EnumList) Append(s string) error { return e.Set(s) }
-
-// Replace implements [pflag.SliceValue].
-func (e *EnumList) Replace([]string) error {
-	return &ValueError{Problem: "the value cannot be replaced"}
-}
 
 // Set implements [pflag.Value].
 func (e *EnumList) Set(s string) error {

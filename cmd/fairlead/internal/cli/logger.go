@@ -10,12 +10,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
-// NewLogger returns a logger. The level and the format must already be validated. Callers pass
-// standard error, because standard output is reserved for data.
-func NewLogger(to io.Writer, level, format string) *slog.Logger {
-	return NewLevelLogger(to, LevelOf(level), format)
-}
-
 // LevelOf parses a log level that has already been validated.
 func LevelOf(level string) slog.Level {
 	var l slog.Level
@@ -25,8 +19,9 @@ func LevelOf(level string) slog.Level {
 	return l
 }
 
-// NewLevelLogger is like [NewLogger], but the level can change later.
-func NewLevelLogger(to io.Writer, level slog.Leveler, format string) *slog.Logger {
+// NewLogger returns a logger in a validated format. Callers pass standard error, because standard
+// output is reserved for data.
+func NewLogger(to io.Writer, level slog.Leveler, format string) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level}
 	if format == setting.DefaultLogFormat {
 		return slog.New(slog.NewTextHandler(to, opts))

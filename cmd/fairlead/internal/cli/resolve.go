@@ -3,17 +3,13 @@ package cli
 import (
 	"context"
 	"errors"
-	"net/http"
 	"strings"
-
-	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -54,7 +50,7 @@ func (s *Session) ResolveJobID(ctx context.Context, arg string) (string, error) 
 		if searchErr == nil {
 			return found, s.ActForJob(found)
 		}
-		if !unsupported(searchErr) &&
+		if !Unsupported(searchErr) &&
 			(!s.choseKey() || failure.Explain(searchErr).Code != failure.NotFound) {
 			return "", searchErr
 		}
@@ -63,19 +59,6 @@ func (s *Session) ResolveJobID(ctx context.Context, arg string) (string, error) 
 		return id, nil
 	}
 	return "", err
-}
-
-// unsupported reports whether the API key is not an operator's, or the server is too old to search.
-func unsupported(err error) bool {
-	c, ok := errors.AsType[*failure.Call](err)
-	if !ok {
-		return false
-	}
-	if e, ok := errors.AsType[*client.ForeignError](c.Err); ok {
-		return e.Status == http.StatusNotFound
-	}
-	code := connect.CodeOf(c.Err)
-	return code == connect.CodePermissionDenied || code == connect.CodeUnimplemented
 }
 
 // maySearch reports whether the lookup of a job that failed with err should go on in all tenants.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -41,6 +42,8 @@ type Spec struct {
 	Run Action
 	// RunE replaces Run in a command that needs no server or chooses how to connect.
 	RunE Handler
+	// Local replaces RunE in a command that starts by loading the configuration.
+	Local func(cmd *cobra.Command, args []string, l *config.Loaded) error
 }
 
 // Handler is a step of a command that has no session.
@@ -80,12 +83,21 @@ func (a *App) QueryCommand(spec Spec) *cobra.Command {
 	return a.Command(spec)
 }
 
-// Command returns a command that calls spec.RunE.
+// Command returns a command that calls spec.RunE or spec.Local.
 func (a *App) Command(spec Spec) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: spec.Use, Short: spec.Short, Long: spec.Long, Example: spec.Example,
 		Aliases: spec.Aliases, Args: spec.Args, ValidArgsFunction: spec.Complete,
 		PreRunE: spec.Check, RunE: spec.RunE,
+	}
+	if spec.Local != nil {
+		cmd.RunE = func(cmd *cobra.Command, args []string) error {
+			l, err := a.Load(cmd)
+			if err != nil {
+				return err
+			}
+			return spec.Local(cmd, args, l)
+		}
 	}
 	if cmd.Args == nil {
 		cmd.Args = argumentsOf(spec.Use)

@@ -45,10 +45,9 @@ certificate authority is shown and left unchanged.`,
 			if dir == "" {
 				return cli.MissingFlag("dir", "specify the directory for the certificate authority")
 			}
-			if cluster != "" {
-				if err := identity.CheckClusterID("--cluster-id", cluster); err != nil {
-					return err
-				}
+			if err := cli.CheckOptional("--cluster-id", cluster,
+				identity.CheckClusterID); err != nil {
+				return err
 			}
 			p, err := offlinePrinter(a, cmd)
 			if err != nil {

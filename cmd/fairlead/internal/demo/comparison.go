@@ -148,10 +148,8 @@ func (d *comparison) startServer(ctx context.Context, g *launch.Group, policy st
 
 // key returns the secret of the named API key.
 func (s *server) key(name string) string {
-	for _, k := range s.creds.Keys {
-		if k.Name == name {
-			return k.Secret
-		}
+	if k, ok := s.creds.Key(name); ok {
+		return k.Secret
 	}
 	panic("demo: the server has no key " + name)
 }

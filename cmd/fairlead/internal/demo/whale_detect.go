@@ -32,7 +32,8 @@ func (w *whaleDemo) detect(ctx context.Context, r *whaleReport) error {
 		if err == nil && time.Since(polled) >= detectPoll {
 			polled = time.Now()
 			var text string
-			if text, err = w.pollPlacement(bound, r); text != "" && text != shown {
+			text, err = w.pollPlacement(bound, r)
+			if text != "" && text != shown {
 				shown = text
 				w.logf("%s", shown)
 			}

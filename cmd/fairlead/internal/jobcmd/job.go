@@ -35,6 +35,17 @@ long as only one job matches.`,
 	return a.AddTenantFlag(cmd)
 }
 
+// withJob returns an action that passes run the full id of the job that the argument names.
+func withJob(run func(ctx context.Context, s *cli.Session, id string) error) cli.Action {
+	return func(ctx context.Context, s *cli.Session) error {
+		id, err := s.ResolveJobID(ctx, s.Arg)
+		if err != nil {
+			return err
+		}
+		return run(ctx, s, id)
+	}
+}
+
 func jobGetCommand(a *cli.App) *cobra.Command {
 	return a.TenantCommand(cli.Spec{
 		Use: "get JOB", Short: "Show a job with its payload, result and attempts",
@@ -43,11 +54,7 @@ document, not as a string.`,
 		Example: `  fairlead job list
   fairlead job get $(fairlead job list --limit 1 -o name)
   fairlead job get $(fairlead job list --limit 1 -o name) -o json`,
-		Run: func(ctx context.Context, s *cli.Session) error {
-			id, err := s.ResolveJobID(ctx, s.Arg)
-			if err != nil {
-				return err
-			}
+		Run: withJob(func(ctx context.Context, s *cli.Session, id string) error {
 			resp, err := cli.Call(ctx, s, "get the job "+id, s.Jobs.GetJob,
 				&pb.GetJobRequest{JobId: id})
 			if err != nil {
@@ -57,7 +64,7 @@ document, not as a string.`,
 				defer s.Hintf("%s", s.Suggest("job logs", id))
 			}
 			return printJob(s, resp.GetJob())
-		},
+		}),
 	})
 }
 

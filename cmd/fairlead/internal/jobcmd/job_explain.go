@@ -24,18 +24,14 @@ including for a job that has started.
 An operator sees which tenants hold the slots. A tenant sees only its own jobs and the total
 number of slots that others hold.`,
 		Example: "  fairlead job explain $(fairlead job list --state ready --limit 1 -o name)",
-		Run: func(ctx context.Context, s *cli.Session) error {
-			id, err := s.ResolveJobID(ctx, s.Arg)
-			if err != nil {
-				return err
-			}
+		Run: withJob(func(ctx context.Context, s *cli.Session, id string) error {
 			resp, err := cli.Call(ctx, s, "explain the job "+id, s.Jobs.ExplainJob,
 				&pb.ExplainJobRequest{JobId: id})
 			if err != nil {
 				return err
 			}
 			return printExplanation(s, resp)
-		},
+		}),
 	})
 }
 

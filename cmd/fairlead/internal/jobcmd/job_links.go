@@ -146,11 +146,14 @@ func (f credentialFile) read() error {
 	remedy := "create one with: " + webhook.SecretCommand
 	if f.kind == "authorization" {
 		remedy = "write only the header's value on one line, such as Bearer TOKEN"
-		if err = webhook.CheckAuthorization(value); value == "" {
+		err = webhook.CheckAuthorization(value)
+		if value == "" {
 			err = errors.New("is empty")
 		}
-	} else if _, err = webhook.Key(value); !utf8.ValidString(value) {
+	} else if !utf8.ValidString(value) {
 		err = errors.New("is not text")
+	} else {
+		_, err = webhook.Key(value)
 	}
 	if err != nil {
 		return failure.Usagef(remedy, "the %s in %s %v", f.kind, f.path, err)

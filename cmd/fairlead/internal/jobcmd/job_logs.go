@@ -41,11 +41,7 @@ escaped; -o json has the exact text.`,
 			}
 			return cli.Exclusive(cmd, "attempt", "all")
 		},
-		Run: func(ctx context.Context, s *cli.Session) error {
-			id, err := s.ResolveJobID(ctx, s.Arg)
-			if err != nil {
-				return err
-			}
+		Run: withJob(func(ctx context.Context, s *cli.Session, id string) error {
 			resp, err := cli.Call(ctx, s, "get the job "+id, s.Jobs.GetJob,
 				&pb.GetJobRequest{JobId: id, IncludeLogs: true})
 			if err != nil {
@@ -63,7 +59,7 @@ escaped; -o json has the exact text.`,
 			}
 			s.Notef("%s", attemptHeading(a, x))
 			return printLog(s, x)
-		},
+		}),
 	})
 	cmd.Flags().Int32Var(&number, "attempt", 0, "show the attempt with this `number`")
 	cmd.Flags().BoolVar(&all, "all", false, "show every attempt that the job keeps, oldest first")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -156,7 +157,8 @@ func submit(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) error
 	if err != nil {
 		return err
 	}
-	stopTracing, err := a.StartTracing(cmd.Context(), l, "cli", "", cli.NewLogger(a.Err, "warn", "text"))
+	stopTracing, err := a.StartTracing(cmd.Context(), l, "cli", "",
+		cli.NewLogger(a.Err, slog.LevelWarn, "text"))
 	if err != nil {
 		a.Notef("Warning: tracing is off: %v", err)
 	} else {

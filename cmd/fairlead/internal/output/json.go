@@ -2,6 +2,7 @@ package output
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -62,10 +63,9 @@ func (e *encoder) message(m protoreflect.Message, indent string) error {
 
 func setFields(m protoreflect.Message) []protoreflect.FieldDescriptor {
 	var fields []protoreflect.FieldDescriptor
-	m.Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
+	for f := range m.Range {
 		fields = append(fields, f)
-		return true
-	})
+	}
 	slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int {
 		return int(a.Number()) - int(b.Number())
 	})
@@ -88,12 +88,11 @@ func (e *encoder) field(f protoreflect.FieldDescriptor, v protoreflect.Value, in
 
 func (e *encoder) mapField(f protoreflect.FieldDescriptor, m protoreflect.Map, indent string) error {
 	keys := make([]protoreflect.MapKey, 0, m.Len())
-	m.Range(func(k protoreflect.MapKey, _ protoreflect.Value) bool {
+	for k := range m.Range {
 		keys = append(keys, k)
-		return true
-	})
+	}
 	slices.SortFunc(keys, func(a, b protoreflect.MapKey) int {
-		return bytes.Compare([]byte(a.String()), []byte(b.String()))
+		return cmp.Compare(a.String(), b.String())
 	})
 	return e.block('{', '}', len(keys), indent, func(i int, inner string) error {
 		e.key(keys[i].String())

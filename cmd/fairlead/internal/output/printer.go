@@ -100,9 +100,6 @@ func (p *Printer) Text(line string) error {
 	return p.write([]byte(line + "\n"))
 }
 
-// Table prints a table.
-func (p *Printer) Table(t *Table) error { return p.Print(t) }
-
 // Print prints blocks in human-readable form.
 func (p *Printer) Print(blocks ...Block) error {
 	return p.write([]byte(Fields{blocks: blocks}.render(p.Wide())))

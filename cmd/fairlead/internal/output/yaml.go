@@ -58,20 +58,12 @@ func yamlCollection(d *json.Decoder, open json.Delim) (*yaml.Node, error) {
 	if open == '{' {
 		node = &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 	}
-	for d.More() {
+	for d.More() { // in a mapping, keys and values alternate
 		child, err := yamlNode(d)
 		if err != nil {
 			return nil, err
 		}
 		node.Content = append(node.Content, child)
-		if open == '[' {
-			continue
-		}
-		value, err := yamlNode(d)
-		if err != nil {
-			return nil, err
-		}
-		node.Content = append(node.Content, value)
 	}
 	if len(node.Content) == 0 {
 		node.Style = yaml.FlowStyle

@@ -51,15 +51,12 @@ type Row struct {
 // Allocate calculates the shares. Its error joins a [*cell.FieldError] for each invalid input.
 func (in Input) Allocate() (Allocation, error) {
 	if !in.HasCapacity {
-		return Allocation{},
-			&cell.FieldError{Field: "capacity", Problem: "is missing", Remedy: "give the capacity to share, " +
-				"in cost units per second"}
+		return Allocation{}, cell.Invalidf("capacity",
+			"give the capacity to share, in cost units per second", "is missing")
 	}
 	if len(in.Tenants) == 0 {
 		return Allocation{}, cell.Invalidf("tenants",
-			"list the tenants that share "+
-				"the capacity",
-			"are missing")
+			"list the tenants that share the capacity", "are missing")
 	}
 	p, err := allocate.Allocate(in.Capacity, in.claims(), in.Organizations)
 	if err != nil {
@@ -124,8 +121,7 @@ func bounded(r cell.Rate) *Micro {
 	if r < 0 {
 		return nil
 	}
-	m := Micro(r)
-	return &m
+	return new(Micro(r))
 }
 
 // Print prints the allocation in human-readable form.

@@ -30,7 +30,7 @@ type Tenant struct {
 	Offered Micro
 }
 
-// Parse reads an input. name, such as the file's path, prefixes each error. If promised is set, a
+// Parse reads an input. name, such as the file's path, prefixes each error. With fromPolicy, a
 // policy supplies the reservations, weights, limits and organizations, and the input must not.
 // Parse returns a [*document.FaultsError] with all syntax errors; [Input.Allocate] detects
 // inconsistent values.

@@ -124,6 +124,8 @@ type settingView struct {
 
 func printSettings(a *cli.App, p *output.Printer, l *config.Loaded) error {
 	var views []settingView
+	var keys []string
+	table := output.NewTable("KEY", "VALUE", "[SOURCE]")
 	derived := map[string]agent.DerivedLimit{}
 	for section, limits := range map[string]agentconfig.Limits{
 		"agent.limits.": l.Config.Agent.Limits, "dev.limits.": l.Config.Dev.Limits,
@@ -143,10 +145,6 @@ func printSettings(a *cli.App, p *output.Printer, l *config.Loaded) error {
 			v.Source += ", " + d.From
 		}
 		views = append(views, v)
-	}
-	var keys []string
-	table := output.NewTable("KEY", "VALUE", "[SOURCE]")
-	for _, v := range views {
 		keys = append(keys, v.Key)
 		table.Add(v.Key, cmp.Or(v.Effective, v.Value), v.Source)
 	}

@@ -3,7 +3,6 @@ package runcmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
@@ -124,10 +123,10 @@ func runDemo(a *cli.App, cmd *cobra.Command, c demo.Config) error {
 
 func setAgentDefaults(cmd *cobra.Command, c *demo.Config) {
 	usual := demo.AgentsConfig()
-	c.BulkJobs = *cmp.Or(cli.IfSet(cmd, "bulk-jobs", c.BulkJobs), &usual.BulkJobs)
-	c.QuietTenants = *cmp.Or(cli.IfSet(cmd, "quiet-tenants", c.QuietTenants), &usual.QuietTenants)
-	c.Service = *cmp.Or(cli.IfSet(cmd, "service", c.Service), &usual.Service)
-	c.Slots = *cmp.Or(cli.IfSet(cmd, "slots", c.Slots), &usual.Slots)
+	c.BulkJobs = cli.SetOr(cmd, "bulk-jobs", c.BulkJobs, usual.BulkJobs)
+	c.QuietTenants = cli.SetOr(cmd, "quiet-tenants", c.QuietTenants, usual.QuietTenants)
+	c.Service = cli.SetOr(cmd, "service", c.Service, usual.Service)
+	c.Slots = cli.SetOr(cmd, "slots", c.Slots, usual.Slots)
 }
 
 // checkDemoFlags rejects invalid values, and flags that the selected demo would ignore.
@@ -156,10 +155,7 @@ func printDemo(a *cli.App, p *output.Printer, r demo.Report, kept bool) error {
 	if p.Human() {
 		_, err = io.WriteString(a.Out, "\n"+r.Text(cmp.Or(a.Width(), demoWidth)))
 	} else {
-		var text []byte
-		if text, err = json.MarshalIndent(r, "", "  "); err == nil {
-			err = p.Document(text)
-		}
+		err = p.Value("", r)
 		if kept {
 			a.Notef("%s", r.Usage())
 		}
@@ -216,10 +212,10 @@ func (v *serviceValue) Set(s string) error {
 		v.d = time.Duration(ms) * time.Millisecond
 		return nil
 	}
-	d := cli.NewDuration(0)
-	if err := d.Set(s); err != nil {
+	d, err := cell.ParseDuration(s)
+	if err != nil {
 		return &cli.ValueError{Problem: "expected a duration", Remedy: "use the form 100ms or 2s"}
 	}
-	v.d = d.Value
+	v.d = d
 	return nil
 }

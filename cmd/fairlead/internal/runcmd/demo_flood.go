@@ -30,9 +30,8 @@ const (
 var floodQuiet = []string{"acme", "initech"}
 
 func demoFloodCommand(a *cli.App) *cobra.Command {
-	var cellName string
 	lasts, job := cli.NewDuration(10*time.Minute), cli.NewDuration(20*time.Second)
-	cmd := &cobra.Command{
+	cmd := a.CellCommand(cli.Spec{
 		Use: "flood", Short: "Cause a practice incident in a test cluster",
 		Long: `Cause an incident on a running server. The tenant hooli fills a cell with long
 jobs, while acme and initech keep submitting short jobs that soon start late. Find the incident
@@ -44,32 +43,32 @@ API key with the admin scope and a running worker:
 
   fairlead worker --operation echo --echo --slots 8`,
 		Example: "  fairlead demo flood\n  fairlead demo flood --cell cell-a --for 2m",
-		Args:    cli.Arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Cell:    "`cell` to flood, if there are several",
+		Check: func(*cobra.Command, []string) error {
 			if lasts.Value < time.Second || job.Value < time.Second || job.Value > time.Minute {
 				return failure.Usagef("use at least 1s for --for, and 1s to 1m for --job",
 					"--for is %v and --job is %v", lasts.Value, job.Value)
 			}
-			s, err := a.ConnectCell(cmd, cli.RoleAdmin, cellName)
-			if err != nil {
-				return err
-			}
-			f := &flood{app: a, admin: s, job: job.Value, duration: lasts.Value, senders: map[string]*cli.Session{}}
-			if err := f.prepare(cmd.Context()); err != nil {
-				return err
-			}
-			return f.run(cmd.Context())
+			return nil
 		},
-	}
+		Run: func(ctx context.Context, s *cli.Session) error {
+			f := &flood{
+				admin: s, job: job.Value, duration: lasts.Value,
+				senders: map[string]*cli.Session{},
+			}
+			if err := f.prepare(ctx); err != nil {
+				return err
+			}
+			return f.run(ctx)
+		},
+	})
 	cmd.Flags().Var(lasts, "for", "duration of the flood")
 	cmd.Flags().Var(job, "job", "duration of each of hooli's jobs")
-	cli.CellFlag(cmd, &cellName, "`cell` to flood, if there are several")
 	return cmd
 }
 
 // flood holds the state of one run of fairlead demo flood.
 type flood struct {
-	app           *cli.App
 	admin         *cli.Session
 	senders       map[string]*cli.Session // by tenant
 	job, duration time.Duration
@@ -91,10 +90,9 @@ func (f *flood) prepare(ctx context.Context) error {
 		}
 	}
 	if f.slots == 0 {
-		return &failure.Problem{
-			Code: failure.Failed, What: "no worker of " + st.GetCell() + " runs the operation echo",
-			Remedy: "start one: fairlead worker --operation echo --echo --slots 8",
-		}
+		return failure.Newf(failure.Failed, "no worker of %s runs the operation echo",
+			st.GetCell()).
+			Fix("start one: fairlead worker --operation echo --echo --slots 8")
 	}
 	for _, id := range append([]string{floodTenant}, floodQuiet...) {
 		if err := f.ensureTenant(ctx, id, st.GetCell()); err != nil {
@@ -118,7 +116,7 @@ func (f *flood) ensureTenant(ctx context.Context, id, cellName string) error {
 		Lifetime: durationpb.New(f.duration + time.Minute),
 	})
 	if err == nil {
-		f.senders[id], err = f.app.DialTarget(s.Config,
+		f.senders[id], err = f.admin.DialTarget(s.Config,
 			cli.Target{Addr: s.Target.Addr, Token: key.GetSecret(), KeyName: "the flood's API key"})
 	}
 	return err
@@ -139,10 +137,10 @@ func (f *flood) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	f.app.Notef("hooli submitted %d jobs of %v each; acme and initech keep submitting for %v. Press "+
-		"Ctrl-C to stop.",
+	f.admin.Notef("hooli submitted %d jobs of %v each; acme and initech keep submitting for %v. "+
+		"Press Ctrl-C to stop.",
 		floodJobs, f.job, f.duration)
-	f.app.Hintf("in another terminal, run: %s", f.app.Suggest("top"))
+	f.admin.Hintf("in another terminal, run: %s", f.admin.Suggest("top"))
 	due := min(floodJobs, max(1, int64(floodQuietShare*floodLengthRatio/floodWaves*float64(f.slots))))
 	for began, at := time.Now(), short; at < f.duration; at += f.job / floodWaves {
 		if err := client.Pause(ctx, time.Until(began.Add(at))); err != nil {

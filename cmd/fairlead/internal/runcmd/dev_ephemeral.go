@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
 
@@ -58,11 +59,6 @@ func makeEphemeral(cmd *cobra.Command, d *agentconfig.Dev) (remove func(), err e
 // parent-death signal when only the parent's thread exits.
 func stopWithParent(ctx context.Context, parent int, stop func()) {
 	defer stop()
-	for os.Getppid() == parent {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(parentPollInterval):
-		}
-	}
+	poll := cli.Poll{Interval: parentPollInterval}
+	_ = poll.Until(ctx, func() (bool, error) { return os.Getppid() != parent, nil }) // or ctx ends
 }

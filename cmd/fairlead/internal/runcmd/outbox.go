@@ -172,7 +172,7 @@ func relayOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 			CountBacklog: true,
 		},
 		Table: table, Jobs: s.Jobs, Parse: cli.ParseSpec,
-		Logger: cli.NewLogger(a.Err, c.LogLevel, c.LogFormat),
+		Logger: cli.NewLogger(a.Err, cli.LevelOf(c.LogLevel), c.LogFormat),
 	}
 	if ignored := table.Ignored(); len(ignored) > 0 {
 		relay.Logger.Warn("ignoring connection parameters", "names", strings.Join(ignored, ","))

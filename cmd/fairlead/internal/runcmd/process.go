@@ -41,7 +41,7 @@ func (s processSettings) config(
 	cfg.Common, cfg.Version = s.common, a.Version
 	cfg.Dump = dump.New(a.Version, s.section, l.Settings())
 	level.Set(cli.LevelOf(cfg.LogLevel))
-	cfg.Logger = cli.NewLevelLogger(io.MultiWriter(cfg.Dump, a.Err), level, cfg.LogFormat)
+	cfg.Logger = cli.NewLogger(io.MultiWriter(cfg.Dump, a.Err), level, cfg.LogFormat)
 	return cfg, l.Check(faults)
 }
 

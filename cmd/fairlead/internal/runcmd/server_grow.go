@@ -40,11 +40,10 @@ keys.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return growServer(a, cmd, &f) },
 	})
 	flags := cmd.Flags()
-	flags.String("dir", agentconfig.DefaultServerDir, "state `directory` of the server")
+	cli.SettingFlags(flags, "server")("dir", "state `directory` of the server")
 	flags.StringVar(&f.to, "to", "",
 		"`directory` for the agents' state directories, on the same file system (default: --dir)")
 	flags.IntVar(&f.replicas, "replicas", 3, "`number` of replicas that the cell will have: 1 or 3")
-	cli.BindSection(flags, "server", "dir")
 	cli.Must(cmd.MarkFlagDirname("dir"))
 	cli.Must(cmd.MarkFlagDirname("to"))
 	return cmd

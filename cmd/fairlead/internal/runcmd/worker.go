@@ -236,7 +236,7 @@ func WorkerConfig(a *cli.App, l *config.Loaded, id cli.Target) worker.Config {
 		Client: cli.ClientConfig(l, id), Name: c.Name, Cell: c.Cell, Group: c.Group, Slots: c.Slots,
 		Prefetch: orNone(c.Prefetch), PrefetchTime: c.PrefetchTime, LeaseDuration: c.Lease,
 		StopAtLeaseEnd: c.StopAtLeaseEnd, DrainTimeout: orNone(c.DrainTimeout),
-		Labels: c.Labels, Logger: cli.NewLogger(a.Err, c.LogLevel, c.LogFormat),
+		Labels: c.Labels, Logger: cli.NewLogger(a.Err, cli.LevelOf(c.LogLevel), c.LogFormat),
 	}
 	cfg.Client.PlainCalls = c.PlainCalls
 	cfg.HealthListen = os.Getenv("FAIRLEAD_WORKER_HEALTH_LISTEN") // as in every SDK

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,7 +20,8 @@ import (
 
 // planAllocateFlags are the flags of sim allocate.
 type planAllocateFlags struct {
-	file, policy, class  string
+	file, policy         string
+	class                *cli.EnumValue
 	capacity, operations string
 	compare              bool
 }
@@ -57,13 +59,16 @@ demand is unlimited.`,
   fairlead sim allocate -f tenants.yaml --capacity 6000 -o json
   fairlead sim allocate -f tenants.yaml --compare --equal-requests 4000
   fairlead sim allocate --policy policy.yaml --class batch --capacity 12000`,
+		Local: func(cmd *cobra.Command, _ []string, l *config.Loaded) error {
+			return planAllocate(cmd.Context(), a, a.Printer(l), f)
+		},
 	})
 	c.Flags().StringVarP(&f.file, "file", "f", "",
 		"`file` with the tenants and the capacity, or - for standard input")
 	c.Flags().StringVar(&f.policy, "policy", "",
 		"policy `file` with the settings of tenants and organizations")
-	class := cli.NewEnum("", config.ClassNames())
-	c.Flags().Var(class, "class",
+	f.class = cli.NewEnum("", config.ClassNames())
+	c.Flags().Var(f.class, "class",
 		"with --policy, the class whose reservations and capacity to use (default: both combined)")
 	c.Flags().StringVar(&f.capacity, "capacity", "",
 		"capacity to share, in cost `units` per second; overrides the file")
@@ -74,19 +79,11 @@ demand is unlimited.`,
 			"capacity)")
 	cli.Must(c.MarkFlagFilename("file", "yaml", "yml", "json"))
 	cli.Must(c.MarkFlagFilename("policy", "yaml", "yml"))
-	c.RunE = func(cmd *cobra.Command, _ []string) error {
-		f.class = class.Value
-		return planAllocate(a, cmd, f)
-	}
 	return c
 }
 
-func planAllocate(a *cli.App, cmd *cobra.Command, f planAllocateFlags) error {
-	l, err := a.Load(cmd)
-	if err != nil {
-		return err
-	}
-	in, err := planInput(cmd.Context(), a, f)
+func planAllocate(ctx context.Context, a *cli.App, p *output.Printer, f planAllocateFlags) error {
+	in, err := planInput(ctx, a, f)
 	if err != nil {
 		return err
 	}
@@ -105,7 +102,7 @@ func planAllocate(a *cli.App, cmd *cobra.Command, f planAllocateFlags) error {
 	} else if f.operations != "" {
 		return failure.Usagef("add --compare", "--equal-requests requires --compare")
 	}
-	return printPlan(a.Printer(l), allocation)
+	return printPlan(p, allocation)
 }
 
 // planInput reads the files that the flags name.
@@ -114,7 +111,7 @@ func planInput(ctx context.Context, a *cli.App, f planAllocateFlags) (plan.Input
 	case f.file == "" && f.policy == "":
 		return plan.Input{}, failure.Usagef("specify a file with -f (- for standard input), or a "+
 			"policy with --policy", "no input specified")
-	case f.class != "" && f.policy == "":
+	case f.class.Value != "" && f.policy == "":
 		return plan.Input{}, failure.Usagef("specify --policy, or omit --class",
 			"--class requires --policy")
 	}
@@ -154,14 +151,9 @@ func planFromPolicy(
 		return plan.Input{}, planErrors(err)
 	}
 	all := cell.Classes()
-	classes := all[:]
-	if f.class != "" {
-		c, err := cell.ParseClass("--class", f.class)
-		if err != nil {
-			return plan.Input{}, err
-		}
-		classes = []cell.Class{c}
-	}
+	classes := slices.DeleteFunc(all[:], func(c cell.Class) bool {
+		return f.class.Value != "" && f.class.Value != c.String()
+	})
 	return plan.WithPolicy(file, classes, demands), nil
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/plan"
@@ -22,11 +23,7 @@ With --heavy, the command also calculates the probability that a tenant is block
 of its workers is in the shard of at least one heavy tenant. No server is needed.`,
 		Example: `  fairlead sim isolation --workers 100 --hand 5 --tenants 1000
   fairlead sim isolation --workers 64 --hand 8 --heavy 4 -o json`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := a.Load(cmd)
-			if err != nil {
-				return err
-			}
+		Local: func(_ *cobra.Command, _ []string, l *config.Loaded) error {
 			if s.Tenants < 0 {
 				return failure.Usagef("specify the total number of tenants, or 0 to skip that calculation",
 					"--tenants is %d, below 0", s.Tenants)
@@ -62,11 +59,7 @@ times seconds per job. When a downstream service slows down, this number grows i
 concurrency cap (a tenant's --running-max or a concurrency key) limits it for any job duration,
 and a rate limit does not. No server is needed.`,
 		Example: "  fairlead sim in-flight --arrival-rate 100 --time 50ms --time 5s --cap 10",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := a.Load(cmd)
-			if err != nil {
-				return err
-			}
+		Local: func(_ *cobra.Command, _ []string, l *config.Loaded) error {
 			rate, err := parseAmountFlag("--arrival-rate", f.rate)
 			if err != nil {
 				return err

@@ -2,11 +2,11 @@ package simcmd
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell/sim"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
@@ -32,11 +32,7 @@ func simListCommand(a *cli.App) *cobra.Command {
 		Use: "list", Short: "List the built-in scenarios",
 		Long:    "List the built-in scenarios, which are published workloads with known results.",
 		Example: "  fairlead sim list\n  fairlead sim list -o name",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := a.Load(cmd)
-			if err != nil {
-				return err
-			}
+		Local: func(_ *cobra.Command, _ []string, l *config.Loaded) error {
 			if err := printScenarios(a.Printer(l)); err != nil {
 				return err
 			}
@@ -54,17 +50,12 @@ type scenarioView struct {
 
 func printScenarios(p *output.Printer) error {
 	var views []scenarioView
+	table := output.NewTable("SCENARIO", "DESCRIPTION")
 	for _, name := range sim.Builtins() {
 		views = append(views, scenarioView{Name: name, Summary: sim.BuiltinSummary(name)})
+		table.Add(name, sim.BuiltinSummary(name))
 	}
-	if !p.Human() {
-		return p.Value(strings.Join(sim.Builtins(), "\n"), map[string]any{"items": views})
-	}
-	table := output.NewTable("SCENARIO", "DESCRIPTION")
-	for _, v := range views {
-		table.Add(v.Name, v.Summary)
-	}
-	return p.Table(table)
+	return p.Items(sim.Builtins(), views, table)
 }
 
 func simShowCommand(a *cli.App) *cobra.Command {

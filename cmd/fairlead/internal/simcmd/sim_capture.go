@@ -3,6 +3,7 @@ package simcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -177,9 +178,10 @@ func (c *captured) add(r *pb.TraceRecord) error {
 		c.omitted++
 		return nil
 	}
-	class, err := traceClass(r.GetClass())
+	class, err := cell.ParseClass("", cli.ClassText(r.GetClass()))
 	if err != nil {
-		return err
+		return fmt.Errorf("the cell has jobs of a class that this version does not know: %v",
+			r.GetClass())
 	}
 	arrival := r.GetArrival().AsTime()
 	if c.first.IsZero() {
@@ -199,17 +201,6 @@ func (c *captured) add(r *pb.TraceRecord) error {
 	}
 	c.jobs = append(c.jobs, j)
 	return nil
-}
-
-func traceClass(c pb.Class) (cell.Class, error) {
-	switch c {
-	case pb.Class_CLASS_INTERACTIVE:
-		return cell.ClassInteractive, nil
-	case pb.Class_CLASS_BATCH:
-		return cell.ClassBatch, nil
-	case pb.Class_CLASS_UNSPECIFIED:
-	}
-	return 0, errors.New("the cell has jobs of a class that this version does not know: " + c.String())
 }
 
 // capturedScheduling returns a captured job's scheduling fields.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/report"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
@@ -25,11 +26,7 @@ completed jobs, p95 wait, p50 wait, completion time.`,
 		Example: `  fairlead sim compare fifo fairlead --scenario quiet-and-bulk-500ms
   fairlead sim compare today.yaml proposed.yaml --scenario yesterday.csv -o csv`,
 		Complete: cli.FirstArguments(2, cli.CompleteWordsAndFiles(sim.Policies()...)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := a.Load(cmd)
-			if err != nil {
-				return err
-			}
+		Local: func(cmd *cobra.Command, args []string, l *config.Loaded) error {
 			form, err := format.Resolve(cmd, out, l.Config.Client.Output)
 			if err != nil {
 				return err

@@ -64,12 +64,12 @@ func loadScenario(a *cli.App, cmd *cobra.Command, name string, in *SimInput) (*s
 	var err error
 	switch {
 	case slices.Contains(sim.Builtins(), name):
-		s, err = sim.BuiltinSeeded(name, in.givenSeed(cmd))
+		s, err = sim.BuiltinSeeded(name, cli.IfSet(cmd, "seed", in.seed))
 	case name == stdinName:
 		s, err = traceScenario(cmd, "stdin", name, a.In, in)
 	case !looksLikeFile(name):
 		return nil, unknownScenario(name)
-	case isYAML(name):
+	case cli.FormatOf(name, []string{"yaml"}) != "":
 		s, err = ScenarioFile(cmd, name, in)
 	default:
 		s, err = traceFile(cmd, name, in)
@@ -100,11 +100,6 @@ func looksLikeFile(word string) bool {
 	return err == nil
 }
 
-func isYAML(file string) bool {
-	ext := strings.ToLower(filepath.Ext(file))
-	return ext == ".yaml" || ext == ".yml"
-}
-
 func unknownScenario(name string) error {
 	return unknownName("scenario", name, sim.Builtins(),
 		"a file: a scenario's .yaml, or a trace's .csv, .jsonl or .swf")
@@ -116,14 +111,6 @@ func unknownName(kind, name string, known []string, alternative string) error {
 		remedy = "did you mean " + near + "? U" + remedy[1:]
 	}
 	return failure.Usagef(remedy, "there is no %s %.60q", kind, name)
-}
-
-// givenSeed returns nil without --seed.
-func (in *SimInput) givenSeed(cmd *cobra.Command) *uint64 {
-	if cmd.Flags().Changed("seed") {
-		return &in.seed
-	}
-	return nil
 }
 
 // ScenarioFile loads a scenario from a YAML file.
@@ -138,7 +125,7 @@ func ScenarioFile(cmd *cobra.Command, file string, in *SimInput) (*sim.Scenario,
 		}
 		return os.Open(name)
 	}
-	s, err := sim.LoadSeeded(file, text, open, in.givenSeed(cmd))
+	s, err := sim.LoadSeeded(file, text, open, cli.IfSet(cmd, "seed", in.seed))
 	if err != nil {
 		return nil, unusable("the scenario "+file, err)
 	}
@@ -277,10 +264,7 @@ func unreadable(file string, err error) error {
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		why = pe.Err
 	}
-	return &failure.Problem{
-		Code: failure.Usage, What: "cannot read " + file, Why: why.Error(),
-		Remedy: "check the path", Err: err,
-	}
+	return failure.Usagef("check the path", "cannot read %s", file).Wrap(err).Because(why.Error())
 }
 
 // unusable returns a usage error that lists all errors in a file's content, one per line.

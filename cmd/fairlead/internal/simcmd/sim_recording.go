@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell/history/flight"
@@ -17,7 +15,6 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -46,7 +43,7 @@ func readRecording(
 			err = cli.CheckResponseCell(s, page.GetCell())
 		}
 		switch {
-		case req.PageToken == "" && (unknownProcedure(err) || page.GetOff()):
+		case req.PageToken == "" && (cli.Unsupported(err) || page.GetOff()):
 			return replay.Summary{}, errNoRecorder
 		case cli.NeedsCell(err):
 			return replay.Summary{}, failure.Usagef("select one with --cell; see fairlead cell list",
@@ -72,16 +69,6 @@ func readRecording(
 		}
 	}
 	return joiner.Finish(end), nil
-}
-
-// unknownProcedure reports whether err may come from an older release, whose gateways deny unknown
-// procedures and whose cells respond with a bare 404.
-func unknownProcedure(err error) bool {
-	if foreign, ok := errors.AsType[*client.ForeignError](err); ok {
-		return foreign.Status == http.StatusNotFound
-	}
-	code := connect.CodeOf(err)
-	return code == connect.CodeUnimplemented || code == connect.CodePermissionDenied
 }
 
 // noteRecording summarizes a captured trace, with its assumptions and gaps.

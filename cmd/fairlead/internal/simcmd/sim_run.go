@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/report"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -19,6 +20,7 @@ import (
 
 // simRun holds the flags of sim run.
 type simRun struct {
+	app       *cli.App
 	input     SimInput
 	format    *cli.FormatFlag
 	policies  []string
@@ -34,8 +36,8 @@ type simRun struct {
 func SimRunCommand(a *cli.App) *cobra.Command {
 	r := &simRun{
 		format: cli.NewFormatFlag(cli.FormatCSV, cli.FormatSVG), objective: cli.NewDuration(0),
-		picture: cli.NewEnum(pictureTimeline, pictures()),
-		from:    cli.NewDuration(0), to: cli.NewDuration(0),
+		app: a, picture: cli.NewEnum(pictureTimeline, pictures()),
+		from: cli.NewDuration(0), to: cli.NewDuration(0),
 	}
 	cmd := a.Command(cli.Spec{
 		Use: "run SCENARIO|FILE", Short: "Replay a workload under one or more policies",
@@ -70,9 +72,7 @@ tenant, and by tenant.`,
 			"  fairlead sim run two-million-export --policy fairlead -o json",
 		Args:     cli.Arguments(false, "SCENARIO"),
 		Complete: cli.FirstArguments(1, cli.CompleteWordsAndFiles(sim.Builtins()...)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return runSimulation(a, cmd, args[0], r)
-		},
+		Local:    r.run,
 	})
 	f := cmd.Flags()
 	f.StringSliceVar(&r.policies, "policy", []string{sim.PolicyFIFO, sim.PolicyFairlead},
@@ -90,11 +90,8 @@ tenant, and by tenant.`,
 	return cmd
 }
 
-func runSimulation(a *cli.App, cmd *cobra.Command, name string, r *simRun) error {
-	l, err := a.Load(cmd)
-	if err != nil {
-		return err
-	}
+func (r *simRun) run(cmd *cobra.Command, args []string, l *config.Loaded) error {
+	a := r.app
 	format, err := r.format.Resolve(cmd, r.out, l.Config.Client.Output)
 	if err != nil {
 		return err
@@ -102,7 +99,7 @@ func runSimulation(a *cli.App, cmd *cobra.Command, name string, r *simRun) error
 	if err := r.check(cmd, format); err != nil {
 		return err
 	}
-	s, err := loadScenario(a, cmd, name, &r.input)
+	s, err := loadScenario(a, cmd, args[0], &r.input)
 	if err != nil {
 		return err
 	}

@@ -39,11 +39,7 @@ and signed by --ca-file or by a system certificate authority.`,
   fairlead health --dev-dir /var/tmp/fairlead
   fairlead health --addr https://control-1:7700 --tls-dir /data/tls
   fairlead health --addr https://api.example.com --ca-file ca.crt`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := a.Load(cmd)
-			if err != nil {
-				return err
-			}
+		Local: func(cmd *cobra.Command, _ []string, l *config.Loaded) error {
 			url, hc, done, err := healthClient(l)
 			if err != nil {
 				return err

@@ -142,7 +142,7 @@ func (b *bundle) list(to io.Writer) error {
 		}
 		table.Add(p.Path, holds)
 	}
-	return (&output.Printer{Out: to}).Table(table)
+	return (&output.Printer{Out: to}).Print(table)
 }
 
 func (b *bundle) collect(ctx context.Context) error {

@@ -110,8 +110,6 @@ func manifestProblem(err error) error {
 	if more := len(lines) - manifestErrorsShown; more > 0 {
 		lines = append(lines[:manifestErrorsShown], fmt.Sprintf("and %d more", more))
 	}
-	return &failure.Problem{
-		Code: failure.Usage, What: "invalid manifest", Why: strings.Join(lines, "\n"),
-		Err: err,
-	}
+	return failure.New(failure.Usage, "invalid manifest").Wrap(err).
+		Because(strings.Join(lines, "\n"))
 }

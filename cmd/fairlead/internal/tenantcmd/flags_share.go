@@ -17,30 +17,23 @@ import (
 )
 
 // creditValue is a flag that takes a burst credit, or 0 for none.
-type creditValue struct{ amounts cli.AmountsValue }
+type creditValue struct{ cli.AmountsValue }
 
 const creditExample = "max=180000,refill=100,extra=600"
 
-func newCredit() creditValue {
-	return creditValue{cli.NewAmounts(creditExample, "max", "refill", "extra")}
-}
-
-func (v *creditValue) Type() string   { return "credit" }
-func (v *creditValue) String() string { return v.amounts.String() }
+func (v *creditValue) Type() string { return "credit" }
 
 func (v *creditValue) Set(s string) error {
 	if s == "0" {
-		v.amounts.Amounts = nil
+		v.Amounts = nil
 		return nil
 	}
-	return v.amounts.Set(s)
+	return v.AmountsValue.Set(s)
 }
 
 // credit returns the flag's value. All zeros remove the credit.
 func (v *creditValue) credit() *pb.Credit {
-	return &pb.Credit{
-		Max: v.amounts.Amounts["max"], Refill: v.amounts.Amounts["refill"], Extra: v.amounts.Amounts["extra"],
-	}
+	return &pb.Credit{Max: v.Amounts["max"], Refill: v.Amounts["refill"], Extra: v.Amounts["extra"]}
 }
 
 // startsValue is a flag that takes a number of jobs and a period, or 0 for no limit.

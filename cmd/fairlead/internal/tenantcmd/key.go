@@ -153,11 +153,8 @@ func ownerText(k *pb.Key) string {
 }
 
 func scopesText(k *pb.Key) string {
-	names := make([]string, len(k.GetScopes()))
-	for i, s := range k.GetScopes() {
-		names[i] = output.Enum(s, "SCOPE_")
-	}
-	return strings.Join(names, ",")
+	name := func(s pb.Scope) string { return output.Enum(s, "SCOPE_") }
+	return strings.Join(cli.TextsOf(k.GetScopes(), name), ",")
 }
 
 func keyListCommand(a *cli.App) *cobra.Command {

@@ -26,10 +26,7 @@ func reservationWarnings(t *pb.Tenant, st *pb.GetStatusResponse) (all []string) 
 		return nil
 	}
 	for _, c := range st.GetClasses() {
-		own := t.GetReservationBatch()
-		if c.GetClass() == pb.Class_CLASS_INTERACTIVE {
-			own = t.GetReservationInteractive()
-		}
+		own := reservationOf(t, c.GetClass())
 		// The cell may not have received the new policy yet.
 		if total := max(own, c.GetReserved()); own > 0 && total > float64(c.GetNominal()) {
 			all = append(all, fmt.Sprintf("the cell cannot keep this reservation: its tenants reserve "+

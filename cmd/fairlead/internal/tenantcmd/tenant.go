@@ -55,7 +55,7 @@ func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 	orderSections(cmd)
 	f.shareFlags.add(cmd,
 		"maximum usage in both classes combined, in `slots` (cost units per second); 0 for no limit")
-	f.credit = newCredit()
+	f.credit = creditValue{cli.NewAmounts(creditExample, "max", "refill", "extra")}
 	flags := cmd.Flags()
 	cli.AddFlags(cmd, generalSection, func() {
 		flags.StringVar(&f.organization, "organization", "",
@@ -105,12 +105,8 @@ func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *pb.CreateTen
 		Plan:   f.plan, Overrides: f.overrides(cmd),
 	}
 	f.texts.fill(req)
-	if cmd.Flags().Changed("credit") {
-		req.Credit = f.credit.credit()
-	}
-	if cmd.Flags().Changed("starts") {
-		req.Starts = f.starts.starts()
-	}
+	req.Credit = cli.SetOr(cmd, "credit", f.credit.credit(), nil)
+	req.Starts = cli.SetOr(cmd, "starts", f.starts.starts(), nil)
 	if f.placement.given(cmd) {
 		req.Placement = f.placement.apply(cmd, nil)
 	}
@@ -133,12 +129,8 @@ func (f *tenantFlags) updateRequest(cmd *cobra.Command, id string) *pb.UpdateTen
 		Plan: cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
 	}
 	f.texts.fill(req)
-	if cmd.Flags().Changed("credit") {
-		req.Credit = f.credit.credit()
-	}
-	if cmd.Flags().Changed("starts") {
-		req.Starts = f.starts.starts()
-	}
+	req.Credit = cli.SetOr(cmd, "credit", f.credit.credit(), nil)
+	req.Starts = cli.SetOr(cmd, "starts", f.starts.starts(), nil)
 	return req
 }
 

@@ -163,12 +163,8 @@ func (d *devServer) asAcme(args ...string) []string {
 
 // key returns the secret of the API key admin, worker, acme or globex, and otherwise "".
 func (d *devServer) key(name string) string {
-	for _, k := range d.agent.Credentials().Keys {
-		if k.Name == name {
-			return k.Secret
-		}
-	}
-	return ""
+	k, _ := d.agent.Credentials().Key(name)
+	return k.Secret
 }
 
 // direct returns a client configuration whose calls are not counted.

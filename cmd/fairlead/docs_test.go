@@ -122,8 +122,8 @@ func commands(text string) [][]string {
 }
 
 // checkCommand validates a command. Arguments may be missing if the text only mentions the command.
-func checkCommand(args []string, whole bool) error {
-	cmd, rest, err := newApp().rootCommand().Find(args)
+func checkCommand(find finder, args []string, whole bool) error {
+	cmd, rest, err := find(args)
 	if err != nil {
 		return err
 	}
@@ -144,6 +144,7 @@ func checkCommand(args []string, whole bool) error {
 // TestDocsNameCommands parses every command in the manual.
 func TestDocsNameCommands(t *testing.T) {
 	t.Parallel()
+	find := newFinder()
 	brackets := strings.NewReplacer("[", "", "]", "", "...", "")
 	for file, text := range handWrittenPages(t) {
 		blocks, rest := manual.Examples(file, text)
@@ -152,7 +153,7 @@ func TestDocsNameCommands(t *testing.T) {
 				continue
 			}
 			for _, args := range commands(e.Text) {
-				if err := checkCommand(args, true); err != nil {
+				if err := checkCommand(find, args, true); err != nil {
 					t.Errorf("%s: fairlead %s: %v", e.At, strings.Join(args, " "), err)
 				}
 			}
@@ -160,7 +161,7 @@ func TestDocsNameCommands(t *testing.T) {
 		for _, span := range codeSpan.FindAllStringSubmatch(strings.ReplaceAll(rest, "\n", " "),
 			-1) {
 			for _, args := range commands(brackets.Replace(span[1])) {
-				if err := checkCommand(args, false); err != nil {
+				if err := checkCommand(find, args, false); err != nil {
 					t.Errorf("%s: `%s`: %v", file, span[1], err)
 				}
 			}
@@ -250,6 +251,9 @@ func TestDocsLink(t *testing.T) {
 		`\.(go|proto|py|ts|md|html|tmpl|ya?ml|json)$|^Makefile$`) {
 		if strings.HasSuffix(file, "_test.go") {
 			continue // tests make up paths
+		}
+		if !strings.Contains(text, "docs/") {
+			continue // the pattern is slow
 		}
 		for _, found := range docsPath.FindAllStringSubmatch(text, -1) {
 			check(file, found[1])

@@ -159,7 +159,7 @@ func (c *fakeMigrations) stepLocked(m *fairleadv1.Migration) {
 	}
 	g := m.GetProgress()
 	before := m.GetState()
-	switch m.GetState() { //nolint:exhaustive // every other state is a step on
+	switch m.GetState() { //nolint:exhaustive // every other state advances to the next
 	case fairleadv1.MigrationState_MIGRATION_STATE_SEEDING:
 		g.JobsTotal, g.JobsCopied, g.BytesCopied, g.BytesPerSecond = 20_000,
 			g.GetJobsCopied()+10_000, g.GetBytesCopied()+17<<20, 8<<20
@@ -206,7 +206,7 @@ func (c *fakeMigrations) stepLocked(m *fairleadv1.Migration) {
 // rampLocked switches the next class, unless it waits for the operator.
 func (c *fakeMigrations) rampLocked(m *fairleadv1.Migration) {
 	for i, l := range m.GetLanes() {
-		switch l.GetPhase() { //nolint:exhaustive // every other phase is a step on
+		switch l.GetPhase() { //nolint:exhaustive // every other phase advances to the next
 		case fairleadv1.LanePhase_LANE_PHASE_MOVED:
 			if i == len(m.GetLanes())-1 {
 				m.State++
@@ -269,7 +269,7 @@ func (c *fakeMigrations) ControlMigration(
 
 // controlFake applies an action to m and describes it.
 func controlFake(m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest) (string, error) {
-	switch req.GetAction() { //nolint:exhaustive // no other is one
+	switch req.GetAction() { //nolint:exhaustive // the other actions are invalid
 	case fairleadv1.MigrationAction_MIGRATION_ACTION_PAUSE:
 		m.Held = "operator"
 		return "held", nil

@@ -115,3 +115,21 @@ func TestCommandAliasesAreUnambiguous(t *testing.T) {
 		}
 	})
 }
+
+// finder is like [cobra.Command.Find], but never returns the same instance twice, because parsing
+// changes a command.
+type finder func(args []string) (*cobra.Command, []string, error)
+
+// newFinder returns a finder that builds as few command trees as possible.
+func newFinder() finder {
+	roots, uses := []*cobra.Command{newApp().rootCommand()}, map[*cobra.Command]int{}
+	return func(args []string) (*cobra.Command, []string, error) {
+		first, _, _ := roots[0].Find(args) // the second call returns any error
+		n := uses[first]
+		uses[first]++
+		if n == len(roots) {
+			roots = append(roots, newApp().rootCommand())
+		}
+		return roots[n].Find(args)
+	}
+}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -37,7 +39,7 @@ func TestReference(t *testing.T) {
 	cores := runtime.GOMAXPROCS(1) // some defaults follow the number of cores
 	defer runtime.GOMAXPROCS(cores)
 	page := bytes.NewBufferString(referenceIntro)
-	writeReference(t, page, nil)
+	writeReference(t, page, newApp().rootCommand(), nil)
 	if testenv.Rewrite() {
 		if err := os.WriteFile(path, page.Bytes(), 0o600); err != nil {
 			t.Fatal(err)
@@ -53,15 +55,15 @@ func TestReference(t *testing.T) {
 }
 
 // writeReference writes the help of a command and of all its subcommands.
-func writeReference(t *testing.T, page io.Writer, words []string) {
+func writeReference(t *testing.T, page io.Writer, root *cobra.Command, words []string) {
 	var text strings.Builder
-	a := newApp()
-	a.Out = &text
-	code := a.execute(t.Context(), append([]string{"help"}, words...))
+	root.SetOut(&text)
+	root.SetArgs(append([]string{"help"}, words...))
+	err := root.Execute()
 	children := listedCommands(text.String())
 	name := strings.Join(append([]string{"fairlead"}, words...), " ")
-	if code != 0 || len(words) == 0 && len(children) == 0 {
-		t.Fatalf("the help of %s has exit code %d and %d commands", name, code, len(children))
+	if err != nil || len(words) == 0 && len(children) == 0 {
+		t.Fatalf("the help of %s lists %d commands: %v", name, len(children), err)
 	}
 	fmt.Fprintf(page, "\n%s %s\n", strings.Repeat("#", max(len(words), 1)+1), name)
 	var links []string
@@ -74,7 +76,7 @@ func writeReference(t *testing.T, page io.Writer, words []string) {
 	}
 	fmt.Fprintf(page, "\n```text\n%s\n```\n", strings.TrimSpace(text.String()))
 	for _, child := range children {
-		writeReference(t, page, append(slices.Clone(words), child))
+		writeReference(t, page, root, append(slices.Clone(words), child))
 	}
 }
 

@@ -143,11 +143,11 @@ func TestEveryCommandIsExplained(t *testing.T) {
 // must work when pasted.
 func TestExamplesParse(t *testing.T) {
 	t.Parallel()
-	a, _, _ := fakeApp("")
-	eachCommand(a.rootCommand(), func(c *cobra.Command) {
+	find := newFinder()
+	eachCommand(newApp().rootCommand(), func(c *cobra.Command) {
 		for line := range strings.Lines(c.Example) {
 			for _, args := range invocations(line) {
-				at, rest, err := a.rootCommand().Find(args)
+				at, rest, err := find(args)
 				if err != nil {
 					t.Errorf("%s: %v", line, err)
 					continue

@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // isolate changes to an empty directory from which no configuration is found.
@@ -79,6 +80,10 @@ func sample(k setting.Key, n int) string {
 func TestEveryKeyFromEverySource(t *testing.T) {
 	isolate(t)
 	for _, k := range config.Keys() {
+		if !testenv.Full() && strings.Contains(k.Path, ".limits.") &&
+			!strings.HasPrefix(k.Path, "agent.") {
+			continue // dev and server have the same limits as agent
+		}
 		t.Run(k.Path, func(t *testing.T) {
 			var text strings.Builder
 			for depth, name := range strings.Split(k.Path, ".") {

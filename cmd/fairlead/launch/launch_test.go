@@ -101,7 +101,8 @@ func TestStopOrder(t *testing.T) {
 func TestTailKeepsTheEnd(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "log")
 	for text, want := range map[string]string{
-		"": "", "end": "end", "four": "four", "at the end": "...\n end", "größe": "...\n\uFFFDße",
+		"": "", "end": "end", "four": "four", "at the end": "...\n end",
+		"größe": "...\n\uFFFDße",
 	} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -130,7 +131,7 @@ func TestUntil(t *testing.T) {
 			t.Errorf("after cancellation: %v", err)
 		}
 		if err := Until(t.Context(), time.Hour, time.Second, try); err != nil {
-			t.Errorf("with time enough: %v", err)
+			t.Errorf("within the timeout: %v", err)
 		}
 	})
 }
@@ -142,10 +143,10 @@ func TestRunChild(t *testing.T) {
 		rest   string
 		orphan bool
 	}{
-		"goodbye":        {"stop\n", false},
-		"end":            {"", true},
-		"half a goodbye": {"sto", true},
-		"other word":     {"go\n", true},
+		"stop line":         {"stop\n", false},
+		"end of input":      {"", true},
+		"partial stop line": {"sto", true},
+		"other word":        {"go\n", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scratch := filepath.Join(t.TempDir(), "scratch")
@@ -181,7 +182,7 @@ func TestRunChild(t *testing.T) {
 			panic("it runs")
 		})
 		if err == nil || !strings.Contains(err.Error(), "is started by fairlead demo") {
-			t.Errorf("%q are instructions: %v", in, err)
+			t.Errorf("%q was accepted as instructions: %v", in, err)
 		}
 	}
 }

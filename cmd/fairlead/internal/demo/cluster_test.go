@@ -17,7 +17,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// TestLayout: no two ports are the same, and a folder's second layout is its first.
+// All ports are distinct, and a directory keeps its layout.
 func TestLayout(t *testing.T) {
 	dir := t.TempDir()
 	l, err := layoutOf(dir, failovers().agents())
@@ -45,11 +45,11 @@ func TestLayout(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := layoutOf(dir, failovers().agents()); err == nil {
-		t.Error("a damaged layout is one")
+		t.Error("a damaged layout was accepted")
 	}
 }
 
-// sample is an application that has seen a few things, at times after began.
+// sample returns an application with a few submissions, at times after began.
 func sample(began time.Time, tenant Tenant) *clusterApp {
 	at := func(d time.Duration) time.Time { return began.Add(d) }
 	l := &ledger{}
@@ -137,8 +137,7 @@ func TestFailoverReport(t *testing.T) {
 	}
 }
 
-// TestFrameFits: the view is never larger than the terminal, and as high whatever happened, where
-// there is room.
+// The view fits the terminal. If there is enough space, events do not change its height.
 func TestClusterFrameFits(t *testing.T) {
 	s := newClusterDemo(Config{}, failovers(), nil)
 	s.leaders[cellA], s.killed = "cell-a-1", "control-1"
@@ -162,9 +161,8 @@ func TestClusterFrameFits(t *testing.T) {
 	}
 }
 
-// TestEventsAreWhole: what does not fit into a row goes on in the next, and rows are no wider than
-// the terminal.
-func TestEventsAreWhole(t *testing.T) {
+// Long events wrap to the terminal's width instead of being truncated.
+func TestLongEventsWrap(t *testing.T) {
 	const said = "placement (watch): the tenant whale has had at least 20 % of the load of pool " +
 		"for 3 consecutive hours (the whale threshold is 6) (hours of 3s each)"
 	for _, width := range []int{40, 80, 200} {

@@ -34,7 +34,7 @@ func sampleReport(waits map[string]time.Duration, lost int) *comparisonReport {
 	return r
 }
 
-func TestFiguresAndReading(t *testing.T) {
+func TestFiguresAndSummary(t *testing.T) {
 	r := sampleReport(map[string]time.Duration{
 		policyFIFO: 4900 * time.Millisecond, policyFairlead: 200 * time.Millisecond,
 	}, 0)
@@ -62,8 +62,7 @@ func TestFiguresAndReading(t *testing.T) {
 	}
 }
 
-// TestTextFitsAnyWidth: the sentences are wrapped to the terminal; the table itself fits 40
-// columns.
+// Sentences wrap to the terminal's width, and the table fits in 40 columns.
 func TestTextFitsAnyWidth(t *testing.T) {
 	r := sampleReport(map[string]time.Duration{
 		policyFIFO: 4900 * time.Millisecond, policyFairlead: 200 * time.Millisecond,

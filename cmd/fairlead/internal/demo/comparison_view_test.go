@@ -34,8 +34,7 @@ func anyState(t *rapid.T, policy string) state {
 	return s
 }
 
-// TestFrameFits: whatever there is to show, it fits the terminal, and the number of lines depends
-// on the terminal alone, so that nothing jumps.
+// Every frame fits the terminal, and its height depends only on the terminal's size.
 func TestFrameFits(t *testing.T) {
 	const about = "400 jobs from one tenant and 4 from each of 19 others; 100 ms each, 8 slots"
 	rapid.Check(t, func(t *rapid.T) {
@@ -57,7 +56,7 @@ func TestFrameFits(t *testing.T) {
 		}
 		for line := range strings.Lines(a) {
 			if got := lipgloss.Width(strings.TrimRight(line, "\n")); got > screen.width {
-				t.Fatalf("%q has %d columns, of %d", line, got, screen.width)
+				t.Fatalf("%q has %d columns, want at most %d", line, got, screen.width)
 			}
 		}
 	})
@@ -79,7 +78,7 @@ func TestTrack(t *testing.T) {
 				"at")) * time.Millisecond)
 			switch {
 			case n < 0 || n == len(w.jobs):
-				b.record(jobEvent{N: n, StartUS: 1}) // not one of ours
+				b.record(jobEvent{N: n, StartUS: 1}) // an unknown job
 			case !started[n]:
 				b.ledger.Update(n, func(j *traffic.Job) { j.Submitted = zero })
 				b.record(jobEvent{N: n, StartUS: at.UnixMicro()})

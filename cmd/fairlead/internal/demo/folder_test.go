@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// write makes the files of names below dir; a name that ends in a slash is a folder.
+// write creates the named files below dir. A name that ends in a slash is a directory.
 func write(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	for _, name := range names {
@@ -111,8 +111,7 @@ func TestScanRejects(t *testing.T) {
 	}
 }
 
-// TestTenantIDs: every folder gets an id that is valid, its own, and not that of a key of the
-// server's.
+// Every directory gets a valid, unique tenant ID that is not the name of a server's API key.
 func TestTenantIDs(t *testing.T) {
 	names := rapid.SliceOfNDistinct(rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{
 		"admin", "worker", "folder-1", "folder-2", "acme", "a b", " a", "a\nb",
@@ -130,7 +129,7 @@ func TestTenantIDs(t *testing.T) {
 	})
 }
 
-// TestOpenStaysInside: a file that became a link since the folder was read is not followed.
+// A file that was replaced by a symbolic link after the scan is not opened.
 func TestOpenStaysInside(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	write(t, outside, "secret")

@@ -24,31 +24,31 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// fakeOperator is control as the demonstration asks it: it begins to move the whale after some
-// looks, and each look takes the migration a state on, up to last.
+// fakeOperator is a control plane that starts the whale's migration after some polls. Each further
+// poll advances the migration by one state, up to last.
 type fakeOperator struct {
 	fairleadv1connect.CellServiceClient
 	fairleadv1connect.MigrationServiceClient
 	fairleadv1connect.PlacementServiceClient
 
-	looks   int // until control has found the whale; -1 for never
-	blocked int // looks at which a gate fails
-	away    int // looks that nobody answers
-	last    fairleadv1.MigrationState
-	earlier *fairleadv1.Migration // from before the flood
+	polls       int // until the whale is detected; -1 for never
+	blocked     int // polls that report a failing gate
+	unavailable int // polls that get no response
+	last        fairleadv1.MigrationState
+	earlier     *fairleadv1.Migration // from before the flood
 
-	asked     int // how often placement was
+	plans     int // calls to the placement service
 	migration *fairleadv1.Migration
 }
 
 func (f *fakeOperator) PlanPlacement(
 	context.Context, *fairleadv1.PlanPlacementRequest,
 ) (*fairleadv1.PlanPlacementResponse, error) {
-	f.asked++
+	f.plans++
 	plan := &fairleadv1.PlacementPlan{
 		Whales: []*fairleadv1.Whale{{Tenant: "acme", Verdict: "watch", Text: "is large"}},
 	}
-	if f.asked > 1 {
+	if f.plans > 1 {
 		plan.Whales = append(plan.Whales, &fairleadv1.Whale{
 			Tenant: whaleName, Verdict: "watch", Text: "has 80 % of pool",
 		})
@@ -64,8 +64,8 @@ func (f *fakeOperator) PlanMigration(
 	}, nil
 }
 
-// begins is control's own doing.
-func (f *fakeOperator) begins() {
+// declare starts the migration, as the autopilot would.
+func (f *fakeOperator) declare() {
 	f.migration = &fairleadv1.Migration{
 		Id: "mig-1", Tenant: whaleName, Source: poolCell, Target: whaleCell,
 		State: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, Attempt: 1, Reason: "whale",
@@ -87,15 +87,15 @@ func (f *fakeOperator) begins() {
 func (f *fakeOperator) GetMigration(
 	_ context.Context, req *fairleadv1.GetMigrationRequest,
 ) (*fairleadv1.GetMigrationResponse, error) {
-	if f.away > 0 {
-		f.away--
-		return nil, connect.NewError(connect.CodeUnavailable, errors.New("nobody leads"))
+	if f.unavailable > 0 {
+		f.unavailable--
+		return nil, connect.NewError(connect.CodeUnavailable, errors.New("no leader"))
 	}
 	if req.GetTenant() == whaleName && f.migration == nil {
-		if f.looks == 0 {
-			f.begins()
+		if f.polls == 0 {
+			f.declare()
 		}
-		f.looks--
+		f.polls--
 	}
 	switch {
 	case f.migration == nil && f.earlier == nil:
@@ -118,26 +118,26 @@ func (f *fakeOperator) GetMigration(
 	return &fairleadv1.GetMigrationResponse{Migration: proto.CloneOf(f.migration)}, nil
 }
 
-// moved runs the move of the demonstration against f.
-func moved(t *testing.T, f *fakeOperator) (r *whaleReport, said string, err error) {
+// runMove runs the demo's migration against f.
+func runMove(t *testing.T, f *fakeOperator) (r *whaleReport, logged string, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := newClusterDemo(Config{}, whaleBlueprint(), nil)
 		w := &whaleDemo{clusterDemo: s, placement: f, migrations: f}
 		r = &whaleReport{clusterReport: s.report("--whale")}
 		err = w.move(t.Context(), r)
-		said = strings.Join(w.logged(), "\n") + "\n"
+		logged = strings.Join(w.logged(), "\n") + "\n"
 	})
-	return r, said, err
+	return r, logged, err
 }
 
-// TestMove: control's word is waited for, shown as it changes, and each change of the migration is
-// told once.
+// The demo waits until the whale is detected, and logs each change of status once.
 func TestMove(t *testing.T) {
 	f := &fakeOperator{
-		looks: 40, blocked: 2, away: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
+		polls: 40, blocked: 2, unavailable: 1,
+		last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
 	}
-	r, said, err := moved(t, f)
+	r, logged, err := runMove(t, f)
 	if err != nil || !r.Moved() ||
 		time.Duration(r.Migration.Pause.Predicted) != 40*time.Millisecond ||
 		r.Migration.Took <= 0 || why(r.migration) != "has 90 % of pool" ||
@@ -150,25 +150,25 @@ func TestMove(t *testing.T) {
 		"control automatically starts migrating it to whale-home, ",
 		"not yet: workers: 1 offer echo, of many\n", "migration: seeding", "migration: cut-over",
 	} {
-		if strings.Count(said, want) != 1 {
-			t.Errorf("it does not say %q once:\n%s", want, said)
+		if strings.Count(logged, want) != 1 {
+			t.Errorf("the log does not have %q exactly once:\n%s", want, logged)
 		}
 	}
-	if n := strings.Count(said, "not yet"); n != 1 || strings.Contains(said, "acme") {
-		t.Errorf("a blocker is told %d times, or another whale is:\n%s", n, said)
+	if n := strings.Count(logged, "not yet"); n != 1 || strings.Contains(logged, "acme") {
+		t.Errorf("a blocker is logged %d times, or another whale is logged:\n%s", n, logged)
 	}
 }
 
-// TestMoveOfALaterFlood: a migration from before the flood is not control's answer to it.
+// A migration that began before the flood is ignored.
 func TestMoveOfALaterFlood(t *testing.T) {
 	f := &fakeOperator{
-		looks: 9, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
+		polls: 9, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
 		earlier: &fairleadv1.Migration{
 			Id: "mig-0", Tenant: whaleName,
 			State: fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK,
 		},
 	}
-	if r, _, err := moved(t, f); err != nil || !r.Moved() || r.migration.GetId() != "mig-1" {
+	if r, _, err := runMove(t, f); err != nil || !r.Moved() || r.migration.GetId() != "mig-1" {
 		t.Errorf("%v: %+v", err, r)
 	}
 }
@@ -176,30 +176,30 @@ func TestMoveOfALaterFlood(t *testing.T) {
 // TestMoveThatFails checks that an undetected whale is an error, and that the report describes a
 // slow or reversed migration.
 func TestMoveThatFails(t *testing.T) {
-	_, _, err := moved(t, &fakeOperator{looks: -1})
+	_, _, err := runMove(t, &fakeOperator{polls: -1})
 	if !errors.Is(err, errUndetected) ||
 		!strings.Contains(err.Error(), "the tenant whale has 80 % of pool") ||
 		!strings.Contains(err.Error(), detectMax.String()) {
-		t.Errorf("nobody finds it: %v", err)
+		t.Errorf("undetected whale: %v", err)
 	}
-	r, said, err := moved(t, &fakeOperator{
-		looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_SEEDING,
+	r, logged, err := runMove(t, &fakeOperator{
+		polls: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_SEEDING,
 	})
 	if err != nil || r.Moved() || time.Duration(r.Migration.Took) < moveMax ||
-		!strings.Contains(said, errSlow.Error()) {
-		t.Errorf("a slow migration: %v, %v\n%s", err, time.Duration(r.Migration.Took), said)
+		!strings.Contains(logged, errSlow.Error()) {
+		t.Errorf("a slow migration: %v, %v\n%s", err, time.Duration(r.Migration.Took), logged)
 	}
-	r, _, err = moved(t, &fakeOperator{
-		looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, blocked: 1_000_000,
+	r, _, err = runMove(t, &fakeOperator{
+		polls: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_DECLARED, blocked: 1_000_000,
 	})
 	if err != nil || r.Moved() || !strings.Contains(r.Status(), "not yet: workers: ") {
 		t.Errorf("closed gates: %v, %s", err, r.Status())
 	}
-	r, _, err = moved(t, &fakeOperator{
-		looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CATCHING_UP, away: 1000,
+	r, _, err = runMove(t, &fakeOperator{
+		polls: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CATCHING_UP, unavailable: 1000,
 	})
 	if err == nil || r.Moved() {
-		t.Errorf("nobody answers: %v", err)
+		t.Errorf("no response: %v", err)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestWhaleCounts(t *testing.T) {
 			[]*fairleadv1.Job{done("a", 0), done("a", 0)},
 			whaleCounts{Accepted: 1, Completed: 1, Twice: 1},
 		},
-		"two jobs of one": {
+		"duplicate job": {
 			traffic.Job{ID: "a", Runs: []string{"a", "b"}},
 			[]*fairleadv1.Job{done("a", 0), done("b", 0)},
 			whaleCounts{Accepted: 1, Completed: 1, Twice: 1},
@@ -241,13 +241,13 @@ func TestWhaleCounts(t *testing.T) {
 			[]*fairleadv1.Job{done("a", 0)},
 			whaleCounts{Accepted: 1, Completed: 1, Twice: 1},
 		},
-		"run again, and known to": {
+		"recorded rerun": {
 			traffic.Job{ID: "a", Runs: []string{"a", "a"}},
 			[]*fairleadv1.Job{done("a", 1)},
 			whaleCounts{Accepted: 1, Completed: 1, Again: 1},
 		},
-		"refused": {traffic.Job{Err: io.EOF}, nil, whaleCounts{Errors: 1}},
-		"refused, and yet accepted": {
+		"rejected": {traffic.Job{Err: io.EOF}, nil, whaleCounts{Errors: 1}},
+		"rejected but stored": {
 			traffic.Job{Err: io.EOF, Runs: []string{"x"}},
 			[]*fairleadv1.Job{done("x", 0)},
 			whaleCounts{Errors: 1},
@@ -310,8 +310,8 @@ func TestFiguresIncludeAnOldBacklog(t *testing.T) {
 }
 
 func TestWhaleReport(t *testing.T) {
-	f := &fakeOperator{looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER}
-	r, _, err := moved(t, f)
+	f := &fakeOperator{polls: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER}
+	r, _, err := runMove(t, f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -370,8 +370,8 @@ func TestWhaleReport(t *testing.T) {
 	}
 }
 
-// TestWhaleBlueprint: the whale may be anywhere, so that it can be moved, every cell has an agent,
-// and control moves whales by itself.
+// The whale is not pinned, every cell has an agent, and the control plane moves whales
+// automatically.
 func TestWhaleBlueprint(t *testing.T) {
 	b := whaleBlueprint()
 	if !slices.Contains(b.control, "FAIRLEAD_AGENT_DEMAND_HOUR="+demandHour.String()) {

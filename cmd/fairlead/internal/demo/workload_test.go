@@ -18,8 +18,8 @@ func anyConfig(t *rapid.T) Config {
 	}
 }
 
-// TestPlan: the same configuration gives the same jobs, as many as it asks for, each taking about
-// as long as it asks for, and the quiet tenants' come while the bulk's are running.
+// A workload is deterministic and has the configured job counts and durations. The quiet tenants'
+// jobs arrive while the bulk tenant's are running.
 func TestPlan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := anyConfig(t)
@@ -37,7 +37,7 @@ func TestPlan(t *testing.T) {
 		for n, j := range w.jobs {
 			service := time.Duration(j.order.ServiceUS) * time.Microsecond
 			if off := (service - c.Service).Abs(); off > c.Service/serviceParts+time.Microsecond {
-				t.Fatalf("job %d takes %v, of %v", n, service, c.Service)
+				t.Fatalf("job %d takes %v, want about %v", n, service, c.Service)
 			}
 			if j.order.N != n || data[j.order.Data] {
 				t.Fatalf("job %d has number %d, or the data of another", n, j.order.N)
@@ -110,7 +110,7 @@ func TestWorkerSlots(t *testing.T) {
 			sum += n
 		}
 		if sum != slots {
-			t.Errorf("the workers have %d slots, of %d", sum, slots)
+			t.Errorf("the workers have %d slots, want %d", sum, slots)
 		}
 	}
 }

@@ -184,7 +184,7 @@ func TestExplain(t *testing.T) {
 			failure.Usage,
 			[]string{"select a cell with --cell"},
 		},
-		"saved, not told": {
+		"saved but not propagated": {
 			call(rejected(connect.CodeUnavailable, &fairleadv1.Rejection{
 				Message: "saved", Reason: "CELL_BEHIND",
 			})),
@@ -201,7 +201,7 @@ func TestExplain(t *testing.T) {
 			&failure.Call{Doing: "x", Err: wire(connect.CodeUnauthenticated)}, failure.Denied,
 			[]string{"--token"},
 		},
-		"dead key": {
+		"invalid API key": {
 			call(wire(connect.CodeUnauthenticated)), failure.Denied, []string{"acme is not valid"},
 		},
 		"no scope": {
@@ -245,7 +245,7 @@ func TestExplain(t *testing.T) {
 		t.Errorf("an error that needs an upgrade has the remedy %q", p.Remedy)
 	}
 	if p := failure.Explain(nil); p != nil {
-		t.Errorf("no error is explained as %v", p)
+		t.Errorf("Explain(nil) = %v, want nil", p)
 	}
 }
 

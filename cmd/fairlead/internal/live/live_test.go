@@ -44,7 +44,7 @@ func TestCtrlCInterrupts(t *testing.T) {
 	m, _ = m.Update(tea.WindowSizeMsg{Width: 80, Height: 24})
 	m, _ = m.Update(tea.KeyPressMsg{Code: 'x', Text: "x"})
 	if ctx.Err() != nil {
-		t.Fatal("any key interrupts")
+		t.Fatal("a key other than Ctrl-C interrupted the view")
 	}
 	m, _ = m.Update(tea.KeyPressMsg{Code: 'c', Mod: tea.ModCtrl})
 	if !errors.Is(context.Cause(ctx), failure.ErrInterrupted) {

@@ -63,7 +63,7 @@ func TestLinesAreSafe(t *testing.T) {
 		}
 		for _, s := range steps {
 			if s.Share < 0 || s.Share > 1 {
-				t.Errorf("%s is done to %v", s.Name, s.Share)
+				t.Errorf("%s has progress %v", s.Name, s.Share)
 			}
 		}
 		if done := moveview.Done(steps); done < 0 || done > 1 {
@@ -103,8 +103,8 @@ func TestProgressRises(t *testing.T) {
 		there bool
 		way   []fairleadv1.MigrationState
 	}{
-		"there": {true, []fairleadv1.MigrationState{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}},
-		"back": {false, []fairleadv1.MigrationState{
+		"migration": {true, []fairleadv1.MigrationState{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}},
+		"rollback": {false, []fairleadv1.MigrationState{
 			fairleadv1.MigrationState_MIGRATION_STATE_REVERSING,
 			fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK,
 		}},
@@ -125,7 +125,7 @@ func TestProgressRises(t *testing.T) {
 				t.Helper()
 				done := moveview.Done(moveview.Steps(now, m))
 				if done < last {
-					t.Errorf("%v with %v: it was done to %v, and is to %v",
+					t.Errorf("%v with %v: progress fell from %v to %v",
 						m.GetState(), m.GetLanes(), last, done)
 				}
 				last = done

@@ -158,7 +158,7 @@ func TestYAMLKeepsNumbersAndOrder(t *testing.T) {
 		t.Errorf("got:\n%swant:\n%s", b.String(), want)
 	}
 	if err := p.Document([]byte(`{"a":`)); err == nil {
-		t.Error("half a document is written")
+		t.Error("a truncated document was accepted")
 	}
 }
 

@@ -66,7 +66,7 @@ func TestDemandIsExact(t *testing.T) {
 	})
 }
 
-// nearest is a x b / c to the nearest whole.
+// nearest returns a x b / c, rounded to the nearest integer.
 func nearest(a, b, c int64) int64 {
 	p := new(big.Int).Mul(big.NewInt(a), big.NewInt(b))
 	p.Mul(p, big.NewInt(2)).Add(p, big.NewInt(c))

@@ -410,6 +410,7 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooding boo
 	h.Short = min(short, most)
 	h.Reserved = min(k.reservations.slots(), half-h.Short)
 	h.Quiet = min(others, most-h.Short, half-h.Total())
+	h.Quiet = max(h.Quiet-s.freedSoon(d.who), min(h.Quiet, quietJobs, 1+whole/separateSlotsMin))
 	// A newcomer has no recent load, so beside a flood a slot is held for it without any.
 	only := (flooding || k.flooded) && h.Total() == 0 && half > 0
 	separate := flooding && slots >= separateSlotsMin && h.Total() < slots-1

@@ -150,7 +150,7 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 	before := s.classifyRuns(op.runs)
 	wasShort := op.runs.sum > 0 && s.isShort(op.runs.typical())
 	op.runs.observe(ran)
-	s.noteTurnover(op, ran)
+	s.noteTurnover(op, f, ran)
 	if s.classifyRuns(op.runs) != before {
 		s.reclassifyAll(op)
 	}

@@ -4,13 +4,13 @@ package leader
 // is a byte of a small fact, which the leader checks and schedules and every replica applies. The
 // bulk of a payload is only copied and written, so it counts for less.
 const (
-	// smallDataBytes is the part of a payload, result or checkpoint that counts in full.
+	// smallDataBytes is the size up to which a payload, result or checkpoint counts in full.
 	smallDataBytes = 256
-	// bulkDiscount is how many further bytes count as one.
-	bulkDiscount = 8
+	// bulkDiscount is how many bytes of a large one count as one.
+	bulkDiscount = 7
 )
 
 // dataCost returns what n opaque bytes count toward the limits of an entry.
 func dataCost(n int) int {
-	return min(n, smallDataBytes) + max(0, n-smallDataBytes)/bulkDiscount
+	return max(min(n, smallDataBytes), n/bulkDiscount)
 }

@@ -263,13 +263,14 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 	if r, handled := l.submitUnique(s, b, f, to); handled {
 		return r
 	}
-	if r, done := l.checkSubmission(s, b, f, d.extra(b)); done {
+	more := l.complete(s, f)
+	if r, done := l.checkSubmission(s, b, f, more, d.extra(b)); done {
 		if _, opening := d.tenants[f.Tenant]; opening && errors.Is(r.Err, engine.ErrTenantUnknown) {
 			return deferred
 		}
 		*result = l.refusal(s, b, r)
 		d.bytes += refusalBytes
-	} else if !l.accept(s, b, f, to) {
+	} else if !l.accept(s, b, f, more, to) {
 		*result = l.refusal(s, b, engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken})
 	}
 	s.noteRejection(f, result.Err)
@@ -277,7 +278,8 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 }
 
 // complete fills in the parts of a submission's fact that depend on the call and the feature level.
-func (l *Leader) complete(s *Submit, f *engine.SubmitFact) {
+// It returns the job's growth, which is costly to compute.
+func (l *Leader) complete(s *Submit, f *engine.SubmitFact) growth {
 	f.Epoch, f.Packed = s.Epochs.of(f.Class), l.Level() >= cell.Level4
 	if l.Level() < cell.Level2 {
 		f.Spec.KeyWindow = 0 // The first release would ignore it and keep the key longer.
@@ -288,15 +290,14 @@ func (l *Leader) complete(s *Submit, f *engine.SubmitFact) {
 	if l.Level() < cell.Level7 && f.Spec.Links != nil {
 		f.Spec.Links.Burst = nil // older replicas would skip it, and apply DelayMax
 	}
+	return growthOf(&f.Spec)
 }
 
-// checkSubmission completes a submission's fact and checks it. It returns true, with the result, if
-// the submission is rejected or is a duplicate.
+// checkSubmission checks a completed fact. It returns true, with the result, if the submission is
+// rejected or is a duplicate.
 func (l *Leader) checkSubmission(
-	s *Submit, b *laneState, f *engine.SubmitFact, extra engine.Extra,
+	s *Submit, b *laneState, f *engine.SubmitFact, more growth, extra engine.Extra,
 ) (engine.Result, bool) {
-	l.complete(s, f)
-	more := growthOf(&f.Spec)
 	r, done := l.state.Precheck(f, extra)
 	if r.Duplicate {
 		if err := l.checkBatchDuplicate(b.lane, f.Spec.Links, r.JobID); err != nil {
@@ -377,7 +378,7 @@ func (l *Leader) refusal(s *Submit, b *laneState, r engine.Result) engine.Result
 
 // accept seals a submission and adds it to the scheduler ahead of the commit. It returns false if
 // the job's id is already in use.
-func (l *Leader) accept(s *Submit, b *laneState, f *engine.SubmitFact, to ref) bool {
+func (l *Leader) accept(s *Submit, b *laneState, f *engine.SubmitFact, more growth, to ref) bool {
 	d := &l.draft
 	accepted, _ := l.state.Totals()
 	seq := accepted + d.accepted + 1
@@ -395,7 +396,7 @@ func (l *Leader) accept(s *Submit, b *laneState, f *engine.SubmitFact, to ref) b
 	d.add(f, submitBytes(f), to)
 	l.acceptLinks(b, f.Spec.Links)
 	l.acceptUnique(b, &f.Spec)
-	l.take(b, f)
+	l.take(b, f, more)
 	l.spendAllowance(s, b, f)
 	return true
 }
@@ -405,13 +406,13 @@ func submitBytes(f *engine.SubmitFact) int {
 }
 
 // take reserves a submission's sequence number, capacity and idempotency key in the draft.
-func (l *Leader) take(b *laneState, f *engine.SubmitFact) {
+func (l *Leader) take(b *laneState, f *engine.SubmitFact, more growth) {
 	d := &l.draft
 	d.accepted++
 	if f.Spec.Sidelined {
 		b.sidelined++
 	}
-	d.grow(b, l.organizationOf(f.Tenant), growthOf(&f.Spec))
+	d.grow(b, l.organizationOf(f.Tenant), more)
 	d.takeKey(b, f.Spec.Key)
 	l.takeOperation(b, f.Spec.Operation)
 }

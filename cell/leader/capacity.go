@@ -36,6 +36,8 @@ const (
 	ordinaryParts = 32
 	// A lane may always hold 1/floorParts of the free capacity.
 	floorParts = 500
+	// No lane exceeds its share while at most 1/nearlyEmptyParts of a resource is used.
+	nearlyEmptyParts = 8
 )
 
 // floor is the amount that a lane may hold regardless of other lanes. ordinary, enough for a new
@@ -201,6 +203,10 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 		return nil // the state rejects it
 	}
 	policy := &lane.Tenant.Policy
+	most := policy.Terms.Of(tenancy.TermKeysMax)
+	if most == 0 && l.nearlyEmpty(more) {
+		return nil
+	}
 	parent := cell.Weight(0)
 	var organization *engine.Organization
 	if policy.Organization != "" {
@@ -210,7 +216,6 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 		}
 	}
 	held := l.held(lane, b, organization)
-	most := policy.Terms.Of(tenancy.TermKeysMax)
 	enforced := most != 0 && !policy.Terms.Observes(tenancy.LimitKeys)
 	keys := l.competingKeys(held.lane, more) + more.keys
 	if enforced && more.keys != 0 && keys > most {
@@ -236,6 +241,14 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 		return shareError(c.limit, c.noun, c.holding.lane+c.more, bound)
 	}
 	return nil
+}
+
+// nearlyEmpty reports whether all lanes together would hold less than the smallest share of each
+// resource. That is the usual case, and much cheaper to check than a lane's share.
+func (l *Leader) nearlyEmpty(more growth) bool {
+	used := l.draftUsage()
+	return l.fill(used)+l.fill(more) <= 1.0/nearlyEmptyParts &&
+		used.keys+more.keys <= l.state.Limits().LastingKeysMax()/nearlyEmptyParts
 }
 
 // competingKeys returns how many of the held idempotency keys count against a new one. Lasting keys

@@ -35,7 +35,8 @@ func (l *Leader) sealClose(c *Call, x *Link, closed bool) sealResult {
 	}
 	for i := range s.Items {
 		if !s.Results[i].Duplicate {
-			l.accept(s, b, &s.Items[i], ref{call: c, item: i}) // checkFollowers saw that its id is free
+			f := &s.Items[i] // checkFollowers saw that its id is free
+			l.accept(s, b, f, growthOf(&f.Spec), ref{call: c, item: i})
 		}
 	}
 	x.Result.Duplicate = c.pending == 0
@@ -49,12 +50,13 @@ func (l *Leader) checkFollowers(s *Submit, b *laneState, batch string) error {
 	for i := range s.Items {
 		f, extra := &s.Items[i], l.draft.extra(b)
 		extra.Closes = batch
-		r, done := l.checkSubmission(s, b, f, extra)
+		more := l.complete(s, f)
+		r, done := l.checkSubmission(s, b, f, more, extra)
 		if !done && l.draft.busy(f.ID) {
 			r, done = engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken}, true
 		}
 		if !done {
-			l.take(b, f)
+			l.take(b, f, more)
 			s.firstFollower = cmp.Or(s.firstFollower, f)
 			l.spendAllowance(s, b, f)
 			s.Hits = nil // accept collects the real ones

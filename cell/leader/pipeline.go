@@ -152,7 +152,7 @@ func (l *Leader) carry(e *engine.Entry) {
 		switch f := fact.(type) {
 		case *engine.SubmitFact:
 			d.claim(f.ID)
-			l.take(l.laneState(cell.Lane{Tenant: f.Tenant, Class: f.Class}), f)
+			l.take(l.laneState(cell.Lane{Tenant: f.Tenant, Class: f.Class}), f, growthOf(&f.Spec))
 			d.parts[f.Tenant] += submitBytes(f)
 		case *engine.OutcomeFact:
 			d.claim(f.ID)

@@ -115,7 +115,7 @@ func (v View) Migration(id cell.MigrationID) (Migration, bool) {
 // MigrationOf returns the tenant's latest migration, which is its live one if it has any; see
 // [migrate.Record.Done].
 func (v View) MigrationOf(tenant cell.TenantID) (Migration, bool) {
-	return firstOf(v.migrations.By(byTenant).Under(string(tenant), ""))
+	return v.migrations.First(byTenant, string(tenant))
 }
 
 // liveOf returns the tenant's live migration.

@@ -56,7 +56,7 @@ func (v View) Plan(id tenancy.PlanID) (Plan, bool) { return v.plans.Get(string(i
 func (v View) Plans(after tenancy.PlanID) iter.Seq[Plan] { return v.plans.After(string(after)) }
 
 // DefaultPlan returns the plan of tenants that first use creates, if there is one.
-func (v View) DefaultPlan() (Plan, bool) { return firstOf(v.plans.By(byDefault).All()) }
+func (v View) DefaultPlan() (Plan, bool) { return v.plans.First(byDefault, "") }
 
 // Members counts the members of a plan.
 type Members struct{ Tenants, Organizations int }

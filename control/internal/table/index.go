@@ -24,14 +24,27 @@ func (x *index[T]) reader() Index[T] {
 }
 
 func (x *index[T]) newVersion() *version[T] {
-	x.version = &version[T]{x.reader(), x.By, x.replace, x.fork}
+	x.version = &version[T]{x.reader(), x.By, x.First, x.replace, x.fork}
 	return x.version
 }
 
-func (x *index[T]) By(name string) Index[T] {
+func (x *index[T]) By(name string) Index[T] { return x.secondary(name).reader() }
+
+func (x *index[T]) First(name, group string) (first T, ok bool) {
+	by := x.secondary(name)
+	by.root.ascend(Key{Group: group}, by.key, func(row *T) bool {
+		if by.key(row).Group == group {
+			first, ok = *row, true
+		}
+		return false
+	})
+	return first, ok
+}
+
+func (x *index[T]) secondary(name string) *index[T] {
 	for i := range x.others {
 		if x.others[i].name == name {
-			return x.others[i].reader()
+			return &x.others[i]
 		}
 	}
 	panic("table: no index " + name)

@@ -33,6 +33,8 @@ type version[T any] struct {
 	Index[T]
 	// By returns a secondary index. It panics for one that the table does not have.
 	By func(name string) Index[T]
+	// First returns the first row of a group in a secondary index. Unlike By, it does not allocate.
+	First func(name, group string) (T, bool)
 	// replace puts row, or nothing if it is nil, in the place of the row that has the ID of like.
 	replace func(like, row *T) *version[T]
 	fork    func(inPlace *bool) *version[T]

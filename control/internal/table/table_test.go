@@ -60,6 +60,12 @@ func TestTableIsAPersistentMap(t *testing.T) {
 				t.Fatalf("copy %d has %v for %s, want %v", i, got, id, models[i][id])
 			}
 		}
+		for _, group := range []string{"a", "aa", "b"} {
+			first, _ := firstOf(rows.By("group").Under(group, ""))
+			if got, _ := rows.First("group", group); got != first {
+				t.Fatalf("copy %d begins group %s with %v, want %v", i, group, got, first)
+			}
+		}
 		after := fmt.Sprint(random.IntN(ids))
 		want = slices.DeleteFunc(want, func(r testRow) bool {
 			return r.group != "a" || r.id <= after

@@ -18,6 +18,13 @@ const (
 	batchBytesMax = 1 << 20
 )
 
+// Once coalescedJobsMin submissions share a round trip, their request ends at coalescedBytesMax,
+// which is about two log entries. Other tenants' calls wait while a request is copied and decoded.
+const (
+	coalescedJobsMin  = 16
+	coalescedBytesMax = 320 << 10
+)
+
 // wakeWaitMax limits how long the next batch waits for the previous batch's callers to be
 // scheduled.
 const wakeWaitMax = time.Millisecond
@@ -233,7 +240,8 @@ func (q *queue) take() []*submission {
 	bytes, taken := 0, 0
 	for _, s := range q.pending {
 		if !s.abandoned {
-			full := len(batch) == batchJobsMax || bytes+s.bytes > batchBytesMax
+			full := len(batch) == batchJobsMax || bytes+s.bytes > batchBytesMax ||
+				len(batch) >= coalescedJobsMin && bytes+s.bytes > coalescedBytesMax
 			if full && len(batch) > 0 {
 				break
 			}

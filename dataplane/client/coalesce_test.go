@@ -65,3 +65,15 @@ func TestTheNextBatchDoesNotWaitForCallersThatHaveGone(t *testing.T) {
 		}
 	})
 }
+
+func TestLargerPayloadsMakeSmallerBatches(t *testing.T) {
+	for bytes, want := range map[int]int{200: 500, 4 << 10: 80, 32 << 10: 16, 128 << 10: 8} {
+		q := &queue{}
+		for range 600 {
+			q.pending = append(q.pending, &submission{bytes: bytes})
+		}
+		if got := len(q.take()); got != want {
+			t.Errorf("a batch has %d jobs of %d bytes, want %d", got, bytes, want)
+		}
+	}
+}

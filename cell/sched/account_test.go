@@ -21,10 +21,10 @@ func TestDebtOutlivesARestart(t *testing.T) {
 		old.add(Item{Lane: laneOf("a"), Cost: 500_000})
 		old.add(Item{Lane: laneOf("b"), Cost: 10_000})
 	}
-	old.rest(old.offer, 2)
+	old.grantUpTo(old.offer, 2)
 	account := old.LaneAccount(laneOf("a"))
 	if account.Rounds < 40 {
-		t.Fatalf("%+v after fifty rounds' worth at once", account)
+		t.Fatalf("account = %+v, want a debt of at least 40 rounds", account)
 	}
 	d := newRig(t, nil)
 	if d.RestoreLane(laneOf("a"), account) {
@@ -32,17 +32,17 @@ func TestDebtOutlivesARestart(t *testing.T) {
 	}
 	d.weight("a", cell.WeightDefault)
 	if !d.RestoreLane(laneOf("a"), account) || d.LaneAccount(laneOf("a")) != account {
-		t.Errorf("%+v, not %+v", d.LaneAccount(laneOf("a")), account)
+		t.Errorf("got %+v, want %+v", d.LaneAccount(laneOf("a")), account)
 	}
 	d.add(Item{Lane: laneOf("a"), Cost: 10_000})
 	for range 100 {
 		d.add(Item{Lane: laneOf("b"), Cost: 10_000})
 		d.add(Item{Lane: laneOf("c"), Cost: 10_000})
 	}
-	if got := d.rest(d.offer, 70); strings.Contains(got, "a") {
+	if got := d.grantUpTo(d.offer, 70); strings.Contains(got, "a") {
 		t.Error("a runs before its debt is over")
 	}
-	if got := d.rest(d.offer, 40); !strings.Contains(got, "a") {
+	if got := d.grantUpTo(d.offer, 40); !strings.Contains(got, "a") {
 		t.Error("a still waits after its debt is over")
 	}
 	d.check()
@@ -62,7 +62,7 @@ func TestAccountsOutliveARestart(t *testing.T) {
 	old := newRig(t, nil)
 	set(old)
 	old.add(Item{Lane: laneOf("a"), Cost: 60 * cell.Cost(cell.Unit)})
-	old.rest(old.offer, 1)
+	old.grantUpTo(old.offer, 1)
 	d := newRig(t, nil)
 	if d.RestoreTenant("a", cell.TenantAccount{}) ||
 		d.RestoreOrganization("o", cell.OrganizationAccount{}) {
@@ -75,19 +75,19 @@ func TestAccountsOutliveARestart(t *testing.T) {
 	}
 	waits := d.add(Item{Lane: laneOf("a")})
 	if w, _ := d.Explain(d.now, waits); w.Reason != ReasonLimit || w.Next != 1050*second {
-		t.Errorf("%+v", w)
+		t.Errorf("unexpected explanation: %+v", w)
 	}
 	tenant.Limit = 0
 	set(d)
 	w, _ := d.Explain(d.now, waits)
 	if w.Reason != ReasonOrganizationLimit || w.Next != 1020*second {
-		t.Errorf("%+v", w)
+		t.Errorf("unexpected explanation: %+v", w)
 	}
 	if got, _ := d.OrganizationAccount("o"); got.LimitTag != o.LimitTag {
-		t.Errorf("%+v, not %+v", got, o)
+		t.Errorf("got %+v, want %+v", got, o)
 	}
-	if d.TenantAccount("nobody") != (cell.TenantAccount{}) ||
-		d.LaneAccount(laneOf("nobody")) != (cell.LaneAccount{}) {
+	if d.TenantAccount("unknown") != (cell.TenantAccount{}) ||
+		d.LaneAccount(laneOf("unknown")) != (cell.LaneAccount{}) {
 		t.Error("an unknown tenant has an account")
 	}
 }
@@ -107,11 +107,11 @@ func TestEstimates(t *testing.T) {
 	}
 	d.Observe("a", "op0", 100)
 	if got := d.Estimate("a", "op0"); got != (cell.Estimate{Mean: 50, Samples: 2}) {
-		t.Errorf("%+v", got)
+		t.Errorf("Estimate = %+v, want a mean of 50 from 2 samples", got)
 	}
 	d.Observe("a", "another", 7)
 	if d.Estimate("a", "op1") != (cell.Estimate{}) || d.Estimate("a", "op2") == (cell.Estimate{}) {
-		t.Error("not the one that was observed the longest ago is forgotten")
+		t.Error("want only the least recently observed estimate to be evicted")
 	}
 	if d.Estimate("a", "another") != (cell.Estimate{Mean: 7, Samples: 1}) ||
 		d.Estimate("a", "op0").Samples != 2 {
@@ -120,13 +120,13 @@ func TestEstimates(t *testing.T) {
 	d.add(Item{Lane: laneOf("a"), Cost: 1})
 	d.Observe("a", "op", 12_345)
 	if g, ok := d.Next(d.ask(d.offer)); !ok || g.Cost != 12_345 {
-		t.Errorf("%+v is charged", g)
+		t.Errorf("granted %+v, want the observed cost", g)
 	}
 	d.check()
 }
 
-// TestKeyBounds covers a concurrency key's limit that is set by a job that is not waiting.
-func TestKeyBounds(t *testing.T) {
+// A job that is not queued can update a concurrency key's limit.
+func TestConcurrencyLimitUpdates(t *testing.T) {
 	d := newRig(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey {
 		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
@@ -134,33 +134,33 @@ func TestKeyBounds(t *testing.T) {
 	for range 4 {
 		d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(1)}})
 	}
-	got := d.rest(d.offer, 5)
+	got := d.grantUpTo(d.offer, 5)
 	if got != "a1" || d.KeyHeld("a", "k") != 1 || d.KeyHeld("a", "l") != 0 ||
 		d.KeyHeld("b", "k") != 0 {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected grants: %q", got)
 	}
 	d.Bound("a", key(3)[0], 9)
 	d.Bound("a", key(1)[0], 8) // an earlier one
-	d.Bound("nobody", key(1)[0], 10)
-	if got := d.rest(d.offer, 5); got != "a2 a3" || d.KeyHeld("a", "k") != 3 {
-		t.Errorf("%q", got)
+	d.Bound("unknown", key(1)[0], 10)
+	if got := d.grantUpTo(d.offer, 5); got != "a2 a3" || d.KeyHeld("a", "k") != 3 {
+		t.Errorf("unexpected grants: %q", got)
 	}
 	d.Bound("a", key(-5)[0], 11)
 	if w, _ := d.Explain(d.now, id(4)); w.Bound != 1 || w.Value != 3 {
-		t.Errorf("%+v", w)
+		t.Errorf("unexpected explanation: %+v", w)
 	}
 	d.check()
 }
 
 // A revoked job keeps the concurrency limit that a later job had set, until it runs again.
-func TestKeyBoundOutlivesARevocation(t *testing.T) {
+func TestConcurrencyLimitSurvivesRevocation(t *testing.T) {
 	d := newRig(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey {
 		return []cell.ConcurrencyKey{{Key: "k", Max: most}}
 	}
 	first := Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(2)}}
 	d.add(first)
-	d.rest(d.offer, 1)
+	d.grantUpTo(d.offer, 1)
 	d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(3)}})
 	held, _ := d.Held(id(1))
 	first.ID, first.Seq, first.Operation = id(1), held.Seq, held.Operation
@@ -171,7 +171,7 @@ func TestKeyBoundOutlivesARevocation(t *testing.T) {
 	d.Drop(id(1))
 	d.Bounds("a", func(name string, most int64) bool {
 		if name != "k" || most != 3 {
-			t.Errorf("%s is bound by %d, not 3", name, most)
+			t.Errorf("%s has the limit %d, want 3", name, most)
 		}
 		return true
 	})
@@ -182,21 +182,21 @@ func TestKeyBoundOutlivesARevocation(t *testing.T) {
 func TestFirstAndOldest(t *testing.T) {
 	d := newRig(t, nil, "op", "other")
 	if _, ok := d.First(laneOf("a")); ok {
-		t.Error("a first of nothing")
+		t.Error("First found a job in an empty lane")
 	}
 	if _, ok := d.Oldest(laneOf("a")); ok {
-		t.Error("an oldest of nothing")
+		t.Error("Oldest found a job in an empty lane")
 	}
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
 	d.add(Item{Lane: laneOf("a"), Created: 900 * second, Scheduling: cell.Scheduling{Keys: key}})
 	d.add(Item{Lane: laneOf("a"), Created: 910 * second, Scheduling: cell.Scheduling{Keys: key}})
 	d.add(Item{Lane: laneOf("a"), Created: 920 * second, Operation: "other"})
-	d.rest(d.offer, 1)
+	d.grantUpTo(d.offer, 1)
 	if first, ok := d.First(laneOf("a")); !ok || first != id(3) {
-		t.Errorf("%v is first", first)
+		t.Errorf("First = %v, want job 3", first)
 	}
 	if oldest, ok := d.Oldest(laneOf("a")); !ok || oldest != 910*second {
-		t.Errorf("%d is the oldest", oldest)
+		t.Errorf("Oldest = %d, want 910 s", oldest)
 	}
 	d.add(Item{Lane: laneOf("delayed"), Created: 100 * second, Delayed: 800})
 	d.add(Item{Lane: laneOf("delayed"), Created: 200 * second})
@@ -207,30 +207,30 @@ func TestFirstAndOldest(t *testing.T) {
 	d.Remove(id(5))
 	d.add(Item{Lane: laneOf("delayed"), Created: 100 * second, Delayed: 800})
 	if oldest, ok := d.Oldest(laneOf("delayed")); !ok || oldest != 900*second {
-		t.Errorf("%d is the oldest of one that was delayed", oldest)
+		t.Errorf("with only a delayed job, Oldest = %d, want 900 s", oldest)
 	}
 	d.Remove(id(3))
 	if first, ok := d.First(laneOf("a")); !ok || first != id(2) {
-		t.Errorf("%v is first although it is blocked", first)
+		t.Errorf("First = %v, want the blocked job 2", first)
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidJobsAndLeasesAreRejected(t *testing.T) {
 	d := newRig(t, nil)
 	var field *cell.FieldError
-	added, err := d.Add(Item{ID: id(1), Lane: laneOf("nobody")})
+	added, err := d.Add(Item{ID: id(1), Lane: laneOf("unknown")})
 	if added || !errors.As(err, &field) || field.Field != "tenant" {
 		t.Errorf("a job of an unknown tenant: %v %v", added, err)
 	}
 	d.add(Item{Lane: laneOf("a")})
-	d.rest(d.offer, 1)
+	d.grantUpTo(d.offer, 1)
 	moved := Item{ID: id(1), Lane: cell.Lane{Tenant: "a", Class: cell.ClassInteractive}}
 	if added, err := d.Add(moved); added || !errors.As(err, &field) || field.Field != "job" {
 		t.Errorf("a job that is held in another lane: %v %v", added, err)
 	}
 	for name, h := range map[string]Held{
-		"held twice": {Job: id(1), Lane: laneOf("a")},
-		"nobody's":   {Job: id(2), Lane: laneOf("nobody")},
+		"held twice":     {Job: id(1), Lane: laneOf("a")},
+		"unknown tenant": {Job: id(2), Lane: laneOf("unknown")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
@@ -244,8 +244,9 @@ func TestRefusals(t *testing.T) {
 	d.check()
 }
 
-// TestCapacityAfterwards fills a scheduler with more than it can do, and bounds it then.
-func TestCapacityAfterwards(t *testing.T) {
+// After the capacity is lowered below a reservation, the reservation may stay or shrink, but not
+// grow.
+func TestCapacityBelowExistingReservations(t *testing.T) {
 	d := newRig(t, nil)
 	p := tenancy.TenantPolicy{
 		Tenant: "a", Weight: 1000, Reservation: [2]cell.Rate{0, 10 * cell.Unit},
@@ -257,7 +258,7 @@ func TestCapacityAfterwards(t *testing.T) {
 	var field *cell.FieldError
 	p.Reservation[1] = 11 * cell.Unit
 	if err := d.SetTenant(p); !errors.As(err, &field) || field.Field != "reservation_batch" {
-		t.Errorf("a further job beyond the limit: %v", err)
+		t.Errorf("raising a reservation beyond the capacity: %v", err)
 	}
 	p.Reservation[1] = 4 * cell.Unit
 	d.policy(p)
@@ -310,8 +311,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestCheckFinds breaks each of Check's invariants in turn.
-func TestCheckFinds(t *testing.T) {
+// TestCheckDetectsCorruption breaks each of Check's invariants in turn.
+func TestCheckDetectsCorruption(t *testing.T) {
 	for name, damage := range map[string]func(*rig){
 		"is both queued and held": func(d *rig) {
 			d.jobs.get(id(3)).lease = d.jobs.get(id(1)).lease
@@ -346,7 +347,7 @@ func TestCheckFinds(t *testing.T) {
 			key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
 			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
 			d.add(Item{Lane: laneOf("b")})
-			d.rest(d.offer, 2)
+			d.grantUpTo(d.offer, 2)
 			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
 			d.add(Item{Lane: laneOf("b")})
 			d.add(Item{Lane: laneOf("c")})
@@ -367,25 +368,25 @@ func (d *rig) queueTop(tenant cell.TenantID) *keyGroup {
 func TestLeaseRecords(t *testing.T) {
 	d := newRig(t, nil)
 	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Scheduling: cell.Scheduling{Preemptible: true}})
-	d.rest(d.offer, 1)
+	d.grantUpTo(d.offer, 1)
 	h, ok := d.Held(id(1))
 	if want := (Held{
 		Job: id(1), Lane: laneOf("a"), Operation: "op", Seq: 1, Tier: tree.TierShared,
 		Offer: d.offer, Offered: true, Charged: 70_000, Granted: 1000 * second,
 		Scheduling: cell.Scheduling{Preemptible: true},
 	}); !ok || fmt.Sprint(h) != fmt.Sprint(want) {
-		t.Errorf("%+v, not %+v", h, want)
+		t.Errorf("got %+v, want %+v", h, want)
 	}
 	d.Hold(Held{Job: id(9), Lane: laneOf("a"), Charged: -7})
 	if h, _ := d.Held(id(9)); h.Offered || h.Tier != tree.TierShared || h.Charged != 0 {
-		t.Errorf("%+v", h)
+		t.Errorf("unexpected lease: %+v", h)
 	}
 	d.Adopt(id(9), d.offer, [2]bool{true, true})
 	d.Adopt(id(8), d.offer, [2]bool{true, true})
 	if h, _ := d.Held(id(9)); !h.Offered || h.Offer != d.offer {
-		t.Errorf("%+v", h)
+		t.Errorf("unexpected lease: %+v", h)
 	}
-	if _, ok := d.Held(id(8)); ok || d.HeldBy("a") != 2 || d.HeldBy("nobody") != 0 {
+	if _, ok := d.Held(id(8)); ok || d.HeldBy("a") != 2 || d.HeldBy("unknown") != 0 {
 		t.Error("an unknown tenant holds a lease")
 	}
 	d.check()

@@ -87,7 +87,7 @@ func (m *benchScheduler) turn() {
 	m.ask.Now += cell.Instant(time.Millisecond)
 	g, ok := m.Next(m.ask)
 	if !ok {
-		m.t.Fatal("nothing runs")
+		m.t.Fatal("no job was granted")
 	}
 	m.Settle(g.Item.ID, g.Cost+1000)
 	m.Ran(g.Item.ID, time.Millisecond)
@@ -187,7 +187,7 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 				})
 				g, ok := m.Next(m.ask)
 				if !ok {
-					t.Fatal("nothing runs")
+					t.Fatal("no job was granted")
 				}
 				m.Settle(g.Item.ID, 20_000)
 				m.Observe(p.Tenant, "a", 20_000)
@@ -197,7 +197,7 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 			runtime.KeepAlive(m)
 			t.Logf("%.0f bytes for each tenant", bytes)
 			if bytes > most[name] {
-				t.Errorf("%.0f bytes for each tenant, of at most %.0f", bytes, most[name])
+				t.Errorf("%.0f bytes for each tenant, want at most %.0f", bytes, most[name])
 			}
 		})
 	}
@@ -248,7 +248,7 @@ func BenchmarkBlocked(b *testing.B) {
 	}
 }
 
-// BenchmarkSuspend suspends and resumes a lane by how much waits in it, which must not matter.
+// BenchmarkSuspend suspends and resumes a lane. The cost must not depend on the backlog's size.
 func BenchmarkSuspend(b *testing.B) {
 	for _, n := range []int{1000, 100_000} {
 		b.Run(fmt.Sprint("jobs=", n), func(b *testing.B) {
@@ -268,9 +268,9 @@ func BenchmarkSuspend(b *testing.B) {
 	}
 }
 
-// BenchmarkKept is BenchmarkNext while long jobs have every slot that they may have: turns go by
-// the rotation of the short ones.
-func BenchmarkKept(b *testing.B) {
+// BenchmarkNextWithHeadroom is BenchmarkNext while long jobs are at their slot limit, so that only
+// short jobs are dispatched.
+func BenchmarkNextWithHeadroom(b *testing.B) {
 	for _, tenants := range []int{10, 10_000} {
 		b.Run(fmt.Sprintf("tenants=%d", tenants), func(b *testing.B) {
 			m := newBenchScheduler(b, tenants, min(tenants/10, 1000), nil)
@@ -286,7 +286,7 @@ func BenchmarkKept(b *testing.B) {
 			}
 			m.turn()
 			if m.offers.sets[m.ask.Offer].pools[2].admits() == long {
-				b.Fatal("nothing is kept")
+				b.Fatal("the pool has no headroom")
 			}
 			b.ReportAllocs()
 			for b.Loop() {

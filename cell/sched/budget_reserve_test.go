@@ -6,30 +6,22 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-func (p *plant) startsOf(tenant cell.TenantID) (n int) {
-	for _, r := range p.started {
-		if r.Lane.Tenant == tenant {
-			n++
-		}
-	}
-	return n
-}
-
-// reservedPlant has a budget of 10 units, of which tenant b has reserved 3.
-func reservedPlant(t *testing.T, limit string) *plant {
-	p := newPlant(t, nil)
-	p.checks = true
+// newReservationSimulation has a budget of 10 units, of which tenant b has reserved 3.
+func newReservationSimulation(t *testing.T, limit string) *simulation {
+	sim := newSimulation(t, nil)
+	sim.checkEachStep = testenv.Full()
 	for _, id := range []cell.TenantID{"a", "b"} {
-		err := p.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1})
+		err := sim.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	p.hire(64, "op")
-	p.fund("db", limit, nil, map[string]int32{"b": 3})
-	return p
+	sim.addWorker(64, "op")
+	sim.setBudget("db", limit, nil, map[string]int32{"b": 3})
+	return sim
 }
 
 func TestReservedUnitsStayWithTheirTenant(t *testing.T) {
@@ -45,14 +37,14 @@ func TestReservedUnitsStayWithTheirTenant(t *testing.T) {
 		"one job uses up the day's pace": {"10/d", 1, "db=7", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := reservedPlant(t, c.limit)
-			p.submit(c.jobs, work("a", "op", c.units), 24*time.Hour)
-			p.pass(time.Minute)
-			p.submit(5, work("b", "op", "db=1"), 24*time.Hour)
-			p.pass(time.Second)
-			if p.startsOf("a") != c.started || p.startsOf("b") < 3 {
+			sim := newReservationSimulation(t, c.limit)
+			sim.submit(c.jobs, batchJob("a", "op", c.units), 24*time.Hour)
+			sim.runFor(time.Minute)
+			sim.submit(5, batchJob("b", "op", "db=1"), 24*time.Hour)
+			sim.runFor(time.Second)
+			if sim.startCount("a") != c.started || sim.startCount("b") < 3 {
 				t.Errorf("a started %d jobs and b %d, want %d and 3",
-					p.startsOf("a"), p.startsOf("b"), c.started)
+					sim.startCount("a"), sim.startCount("b"), c.started)
 			}
 		})
 	}
@@ -61,36 +53,37 @@ func TestReservedUnitsStayWithTheirTenant(t *testing.T) {
 // Units that a tenant frees go back to its reservation, although others have waited longer.
 func TestReservedUnitsReturnToTheirTenant(t *testing.T) {
 	for limit, d := range map[string]time.Duration{"10": time.Minute, "10/h": time.Hour} {
-		p := reservedPlant(t, limit)
-		p.submit(100, work("a", "op", "db=1"), 24*time.Hour)
-		p.pass(2 * d)
-		p.submit(100, work("b", "op", "db=1"), d)
-		p.pass(3*d + time.Second)
-		if p.startsOf("b") < 12 {
-			t.Errorf("%s: b started %d jobs, want 3 in each of 4 rounds", limit, p.startsOf("b"))
+		sim := newReservationSimulation(t, limit)
+		sim.submit(100, batchJob("a", "op", "db=1"), 24*time.Hour)
+		sim.runFor(2 * d)
+		sim.submit(100, batchJob("b", "op", "db=1"), d)
+		sim.runFor(3*d + time.Second)
+		if sim.startCount("b") < 12 {
+			t.Errorf("%s: b started %d jobs, want 3 in each of 4 rounds",
+				limit, sim.startCount("b"))
 		}
 	}
 }
 
-func TestATenantsOwnReservationIsNotInItsWay(t *testing.T) {
-	p := reservedPlant(t, "10")
-	p.submit(1, work("a", "op", "db=2"), time.Minute)
-	p.pass(time.Second)
-	p.submit(1, work("b", "op", "db=10"), time.Minute)
-	p.pass(time.Minute)
-	if p.startsOf("b") != 1 {
+func TestJobCanUseReservedAndSharedUnits(t *testing.T) {
+	sim := newReservationSimulation(t, "10")
+	sim.submit(1, batchJob("a", "op", "db=2"), time.Minute)
+	sim.runFor(time.Second)
+	sim.submit(1, batchJob("b", "op", "db=10"), time.Minute)
+	sim.runFor(time.Minute)
+	if sim.startCount("b") != 1 {
 		t.Error("a job that takes its tenant's reservation and all other units did not start")
 	}
 }
 
 func TestReservationFollowsItsTenant(t *testing.T) {
-	p := reservedPlant(t, "10")
+	sim := newReservationSimulation(t, "10")
 	for _, class := range cell.Classes() {
-		p.Suspend(cell.Lane{Tenant: "b", Class: class})
+		sim.Suspend(cell.Lane{Tenant: "b", Class: class})
 	}
-	p.submit(20, work("a", "op", "db=1"), time.Hour)
-	p.pass(time.Second)
-	if p.startsOf("a") != 10 {
-		t.Errorf("%d jobs run on a share of 10, and b is in another cell", p.startsOf("a"))
+	sim.submit(20, batchJob("a", "op", "db=1"), time.Hour)
+	sim.runFor(time.Second)
+	if sim.startCount("a") != 10 {
+		t.Errorf("%d jobs run on a share of 10, and b is in another cell", sim.startCount("a"))
 	}
 }

@@ -26,9 +26,9 @@ func TestNominal(t *testing.T) {
 		want  [2]int64
 	}{
 		"none":                   {[2]int64{3, 2}, 0, [2]int64{0, 0}},
-		"one is both's":          {[2]int64{3, 2}, 1, [2]int64{1, 1}},
+		"one shared slot":        {[2]int64{3, 2}, 1, [2]int64{1, 1}},
 		"one each":               {[2]int64{1, 1000}, 2, [2]int64{1, 1}},
-		"one each, turned round": {[2]int64{1000, 1}, 2, [2]int64{1, 1}},
+		"one each, reversed":     {[2]int64{1000, 1}, 2, [2]int64{1, 1}},
 		"larger remainder":       {[2]int64{3, 2}, 4, [2]int64{2, 2}},
 		"larger remainder first": {[2]int64{3, 2}, 3, [2]int64{2, 1}},
 		"exact":                  {[2]int64{3, 2}, 10, [2]int64{6, 4}},
@@ -39,7 +39,7 @@ func TestNominal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := bulkheadsOf(c.parts, [2]int64{100, 100}, [2]int64{}, c.slots, c.slots).nominal
 			if got != c.want {
-				t.Errorf("%v, not %v", got, c.want)
+				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
 	}
@@ -58,38 +58,38 @@ func TestMayTake(t *testing.T) {
 		"batch borrows all that is lent": {
 			[2]int64{100, 100}, [2]int64{0, 9}, 10, [2]bool{true, true},
 		},
-		"no room is nobody's": {
+		"no free capacity": {
 			[2]int64{100, 100}, [2]int64{0, 10}, 10, [2]bool{false, false},
 		},
-		"what is not lent stays free": {
+		"unlent slots stay free": {
 			[2]int64{0, 100}, [2]int64{0, 7}, 10, [2]bool{true, false},
 		},
-		"and what is used of it is not lent": {
+		"partly used slots are not lent": {
 			[2]int64{0, 100}, [2]int64{2, 7}, 10, [2]bool{true, false},
 		},
 		"a third is lent": {
 			[2]int64{34, 100}, [2]int64{0, 7}, 10, [2]bool{true, true},
 		},
-		"but no more": {
+		"no more than a third is lent": {
 			[2]int64{34, 100}, [2]int64{0, 8}, 10, [2]bool{true, false},
 		},
-		"its own is its own": {
+		"both below their nominal share": {
 			[2]int64{0, 0}, [2]int64{2, 6}, 10, [2]bool{true, true},
 		},
-		"both at their own": {
+		"both at their nominal share": {
 			[2]int64{0, 0}, [2]int64{3, 7}, 10, [2]bool{false, false},
 		},
-		"jobs beyond slots count": {
+		"prefetched jobs count": {
 			[2]int64{0, 100}, [2]int64{0, 7}, 30, [2]bool{true, false},
 		},
-		"jobs beyond slots": {
+		"prefetched jobs": {
 			[2]int64{100, 100}, [2]int64{0, 29}, 30, [2]bool{true, true},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := bulkheadsOf([2]int64{3, 7}, c.lend, c.used, 10, c.room)
 			if got := [2]bool{b.mayTake(0, true), b.mayTake(1, true)}; got != c.want {
-				t.Errorf("%v, not %v", got, c.want)
+				t.Errorf("got %v, want %v", got, c.want)
 			}
 		})
 	}
@@ -102,9 +102,9 @@ func TestOrder(t *testing.T) {
 	}{
 		"tie":                 {[2]int64{0, 0}, cell.ClassInteractive},
 		"tie in use":          {[2]int64{3, 7}, cell.ClassInteractive},
-		"batch below its own": {[2]int64{3, 6}, cell.ClassBatch},
+		"batch below nominal": {[2]int64{3, 6}, cell.ClassBatch},
 		// both are below: 2 of 3 against none
-		"interactive below its own":  {[2]int64{2, 0}, cell.ClassBatch},
+		"interactive below nominal":  {[2]int64{2, 0}, cell.ClassBatch},
 		"least used of both":         {[2]int64{1, 6}, cell.ClassInteractive},
 		"borrowers by use":           {[2]int64{6, 8}, cell.ClassBatch},
 		"the owner before borrowers": {[2]int64{2, 8}, cell.ClassInteractive},
@@ -112,7 +112,7 @@ func TestOrder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := bulkheadsOf([2]int64{3, 7}, [2]int64{100, 100}, c.used, 10, 10)
 			if got := b.order(); got[0] != c.first || got[0] == got[1] {
-				t.Errorf("%v", got)
+				t.Errorf("order = %v, want %v first", got, c.first)
 			}
 		})
 	}
@@ -171,19 +171,18 @@ func ExampleScheduler_Use() {
 // Holding a worker's slots back is of no use to a class that the worker does not accept.
 func TestWorkersOfOneClassUseAllTheirSlots(t *testing.T) {
 	for _, interactive := range []int{0, 4} {
-		p := newPlant(t, func(c *Config) {
-			*c = DefaultConfig()
+		sim := newSimulation(t, func(c *Config) {
 			c.Isolation = IsolationOff
 		})
 		for class, slots := range []int{interactive, 16} {
-			w := p.hire(0, "export")
+			w := sim.addWorker(0, "export")
 			w.classes[1-class] = false
-			p.staff(w, slots)
+			sim.setSlots(w, slots)
 		}
-		p.submit(100, work("a", "export"), time.Minute)
-		p.submit(100, urgent(work("b", "export")), time.Minute)
-		p.pass(time.Second)
-		if a, b := p.count("a"), p.count("b"); a != 16 || b != interactive {
+		sim.submit(100, batchJob("a", "export"), time.Minute)
+		sim.submit(100, asInteractive(batchJob("b", "export")), time.Minute)
+		sim.runFor(time.Second)
+		if a, b := sim.startCount("a"), sim.startCount("b"); a != 16 || b != interactive {
 			t.Errorf("%d batch and %d interactive jobs run, want 16 and %d", a, b, interactive)
 		}
 	}

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// piece is one job of a published workload, in milliseconds.
-type piece struct {
+// workloadJob is one job of a published workload, in milliseconds.
+type workloadJob struct {
 	tenant       string
 	at, duration int64
 	cost         int64 // the declared cost
@@ -19,9 +20,9 @@ type piece struct {
 	id           cell.JobID
 }
 
-// figureDesk returns a scheduler in which the batch class may use every slot at once, so that only
-// deficit round robin decides. It observes no costs, so each job is charged its declared cost.
-func figureDesk(t *testing.T, quantum int64) *rig {
+// newDRRRig returns a scheduler in which the batch class may use every slot, so that only deficit
+// round robin decides. Each job is charged its declared cost.
+func newDRRRig(t *testing.T, quantum int64) *rig {
 	t.Helper()
 	return newRig(t, func(c *Config) {
 		c.Quantum = quantum
@@ -31,17 +32,17 @@ func figureDesk(t *testing.T, quantum int64) *rig {
 
 // serveAll runs jobs, sorted by arrival, and returns when the last one finishes. Simultaneous
 // events are ordered as completions, arrivals, starts.
-func serveAll(t *testing.T, d *rig, jobs []*piece, servers int) int64 {
+func serveAll(t *testing.T, d *rig, jobs []*workloadJob, servers int) int64 {
 	t.Helper()
 	d.Resize(int64(servers), int64(servers))
 	var now int64
-	var running []*piece
-	byID := map[cell.JobID]*piece{}
+	var running []*workloadJob
+	byID := map[cell.JobID]*workloadJob{}
 	for i := 0; ; {
 		ask := d.ask(d.offer)
 		ask.Now = ask.Now.Add(time.Duration(now) * time.Millisecond)
 		d.Advance(ask.Now)
-		running = slices.DeleteFunc(running, func(p *piece) bool {
+		running = slices.DeleteFunc(running, func(p *workloadJob) bool {
 			return p.end <= now && d.Drop(p.id)
 		})
 		for ; i < len(jobs) && jobs[i].at <= now; i++ {
@@ -77,7 +78,9 @@ func serveAll(t *testing.T, d *rig, jobs []*piece, servers int) int64 {
 }
 
 // latencies returns the sorted times from arrival to the selected event, for a tenant's jobs.
-func latencies(jobs []*piece, of func(*piece) int64, tenants func(string) bool) []int64 {
+func latencies(
+	jobs []*workloadJob, of func(*workloadJob) int64, tenants func(string) bool,
+) []int64 {
 	var l []int64
 	for _, p := range jobs {
 		if tenants(p.tenant) {
@@ -106,13 +109,15 @@ func TestNoisyNeighbour(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var jobs []*piece
+			var jobs []*workloadJob
 			add := func(tenant string, at, duration int64) {
 				cost := int64(unit)
 				if c.byTime {
 					cost = unit * duration / 100
 				}
-				jobs = append(jobs, &piece{tenant: tenant, at: at, duration: duration, cost: cost})
+				jobs = append(jobs, &workloadJob{
+					tenant: tenant, at: at, duration: duration, cost: cost,
+				})
 			}
 			for range 400 {
 				add("bulk", 0, c.bulk)
@@ -122,11 +127,11 @@ func TestNoisyNeighbour(t *testing.T) {
 					add(string(rune('a'+tenant)), at, 100)
 				}
 			}
-			d := figureDesk(t, unit)
+			d := newDRRRig(t, unit)
 			last := serveAll(t, d, jobs, 8)
-			quiet := latencies(jobs, func(p *piece) int64 { return p.started },
+			quiet := latencies(jobs, func(p *workloadJob) int64 { return p.started },
 				func(t string) bool { return t != "bulk" })
-			bulk := latencies(jobs, func(p *piece) int64 { return p.end }, only("bulk"))
+			bulk := latencies(jobs, func(p *workloadJob) int64 { return p.end }, only("bulk"))
 			p95, most, done := quiet[72], quiet[75], bulk[399]
 			if p95 != c.p95 || most != c.most || done != c.done || last != c.length {
 				t.Errorf("quiet p95 %d and max %d, bulk finished %d, end %d; want %d, %d, %d, %d",
@@ -139,21 +144,21 @@ func TestNoisyNeighbour(t *testing.T) {
 // Three tenants of equal weight submit 265, 21 and 14 jobs to four workers. The result equals round
 // robin.
 func TestThreeHundredJobs(t *testing.T) {
-	d := figureDesk(t, 1_000_000)
-	var jobs []*piece
+	d := newDRRRig(t, 1_000_000)
+	var jobs []*workloadJob
 	for _, tenant := range []struct {
 		name string
 		jobs int
 	}{{"bulk", 265}, {"acme", 21}, {"globex", 14}} {
 		for range tenant.jobs {
-			jobs = append(jobs, &piece{tenant: tenant.name, duration: 4, cost: 1_000_000})
+			jobs = append(jobs, &workloadJob{tenant: tenant.name, duration: 4, cost: 1_000_000})
 		}
 	}
 	serveAll(t, d, jobs, 4)
 	for tenant, want := range map[string][2]int64{
 		"acme": {32, 56}, "globex": {24, 44}, "bulk": {168, 300},
 	} {
-		l := latencies(jobs, func(p *piece) int64 { return p.end }, only(tenant))
+		l := latencies(jobs, func(p *workloadJob) int64 { return p.end }, only(tenant))
 		if got := [2]int64{l[len(l)/2], l[len(l)-1]}; got != want {
 			t.Errorf("%s: median and max %v ms, want %v", tenant, got, want)
 		}
@@ -163,25 +168,25 @@ func TestThreeHundredJobs(t *testing.T) {
 // TestWeightsFourToOne schedules 200 jobs of free tenants with weight 1, and 61 jobs of an
 // enterprise tenant with weight 4.
 func TestWeightsFourToOne(t *testing.T) {
-	d := figureDesk(t, 1_000_000)
+	d := newDRRRig(t, 1_000_000)
 	d.weight("enterprise", 4*cell.WeightDefault)
-	var jobs []*piece
+	var jobs []*workloadJob
 	for range 200 {
-		jobs = append(jobs, &piece{tenant: "free", duration: 3, cost: 1_000_000})
+		jobs = append(jobs, &workloadJob{tenant: "free", duration: 3, cost: 1_000_000})
 	}
 	for range 61 {
-		jobs = append(jobs, &piece{tenant: "enterprise", duration: 3, cost: 1_000_000})
+		jobs = append(jobs, &workloadJob{tenant: "enterprise", duration: 3, cost: 1_000_000})
 	}
 	serveAll(t, d, jobs, 4)
 	for tenant, want := range map[string]int64{"free": 123, "enterprise": 30} {
-		l := latencies(jobs, func(p *piece) int64 { return p.end }, only(tenant))
+		l := latencies(jobs, func(p *workloadJob) int64 { return p.end }, only(tenant))
 		if got := l[len(l)/2]; got != want {
 			t.Errorf("%s: median %d ms, want %d", tenant, got, want)
 		}
 	}
 }
 
-// tokens measures costs in language model tokens, with a quantum of 1,000.
+// Ticket costs are in language model tokens, with a quantum of 1,000.
 const (
 	token          = 1_000_000 // micro-units
 	quantumTickets = 1_000 * token
@@ -190,11 +195,13 @@ const (
 // tickets is one tenant's 900 jobs in twenty minutes, one job each of two others at their times,
 // and eight tenants without any. Times are milliseconds; a job takes eight seconds, so that four
 // servers fall behind. Costs are in tokens.
-func tickets(cost func() int64, b, c int64) []*piece {
-	var jobs []*piece
+func tickets(cost func() int64, b, c int64) []*workloadJob {
+	var jobs []*workloadJob
 	const all, each = 1_200_000, 8_000
 	add := func(tenant string, at int64) {
-		jobs = append(jobs, &piece{tenant: tenant, at: at, duration: each, cost: cost() * token})
+		jobs = append(jobs, &workloadJob{
+			tenant: tenant, at: at, duration: each, cost: cost() * token,
+		})
 	}
 	for i := range int64(900) {
 		at := i * all / 900
@@ -225,8 +232,8 @@ func TestNineHundredTickets(t *testing.T) {
 		"from 100 to 5,000":      {tokenCosts(1, 100, 5_000), 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for at := int64(60_000); at < 1_200_000; at += 97_000 {
-				d := figureDesk(t, quantumTickets)
+			for at := int64(60_000); at < 1_200_000; at += testenv.Size[int64](970_000, 97_000) {
+				d := newDRRRig(t, quantumTickets)
 				for _, tenant := range []string{
 					"A", "B", "C", "D", "E", "F", "G", "H", "I", "J", "K",
 				} {
@@ -234,7 +241,7 @@ func TestNineHundredTickets(t *testing.T) {
 				}
 				jobs := tickets(c.cost, at, at+1)
 				last := serveAll(t, d, jobs, 4)
-				first := map[string]*piece{}
+				first := map[string]*workloadJob{}
 				for _, p := range jobs {
 					if p.tenant != "A" {
 						first[p.tenant] = p

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// burst is a job of the bursts' workload: in integer milliseconds.
+// burst is a job in the burst workload. Times are in milliseconds.
 type burst struct {
 	tenant          int
 	arrival, run    int

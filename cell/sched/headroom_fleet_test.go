@@ -20,7 +20,7 @@ func newFleetCell(t *testing.T) *rig {
 	return d
 }
 
-func (d *rig) grantAll() int { return len(strings.Fields(d.rest(d.offer, 100))) }
+func (d *rig) grantAll() int { return len(strings.Fields(d.grantUpTo(d.offer, 100))) }
 
 func reserving(tenant cell.TenantID, slots cell.Rate) tenancy.TenantPolicy {
 	return tenancy.TenantPolicy{
@@ -60,7 +60,7 @@ func TestSlotsAreHeldForArrivingShortJobs(t *testing.T) {
 		t.Errorf("the backlog got %d slots, want 6 beside a load of 4 and its margin", got)
 	}
 	d.add(Item{Lane: laneOf("big"), Operation: "notify"})
-	if got := d.rest(d.offer, 2); got != "big41" {
+	if got := d.grantUpTo(d.offer, 2); got != "big41" {
 		t.Errorf("granted %q, want only the job of the operation that has not run here yet", got)
 	}
 	d.check()

@@ -8,32 +8,33 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // submitOneByOne submits a hundred jobs, and dispatches after each.
-func (p *plant) submitOneByOne(run time.Duration) {
+func (sim *simulation) submitOneByOne(run time.Duration) {
 	for range 100 {
-		p.submit(1, work("loud", "export"), run)
-		p.pass(5 * ms)
+		sim.submit(1, batchJob("loud", "export"), run)
+		sim.runFor(5 * ms)
 	}
 }
 
 func TestFloodOfSingleJobsLeavesASlot(t *testing.T) {
-	p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
-	p.checks = true
-	p.hire(16, "export", "mail")
-	p.Remove(p.submit(1, work("quiet", "mail"), ms)) // creates the tenant
-	p.submitOneByOne(30 * time.Second)
-	if len(p.running) != 15 {
-		t.Errorf("the flood holds %d of 16 slots, want 15", len(p.running))
+	sim := newSimulation(t, nil)
+	sim.checkEachStep = testenv.Full()
+	sim.addWorker(16, "export", "mail")
+	sim.Remove(sim.submit(1, batchJob("quiet", "mail"), ms)) // creates the tenant
+	sim.submitOneByOne(30 * time.Second)
+	if len(sim.running) != 15 {
+		t.Errorf("the flood holds %d of 16 slots, want 15", len(sim.running))
 	}
 	for i := range 100 {
-		p.submit(1, urgent(work("quiet", "mail")), 100*ms)
-		p.pass(ms)
-		if p.count("quiet") != i+1 {
+		sim.submit(1, asInteractive(batchJob("quiet", "mail")), 100*ms)
+		sim.runFor(ms)
+		if sim.startCount("quiet") != i+1 {
 			t.Fatalf("quiet job %d did not start at once", i)
 		}
-		p.pass(time.Second)
+		sim.runFor(time.Second)
 	}
 }
 
@@ -46,23 +47,22 @@ func TestFloodOfSingleJobsUsesEverySlotIfHarmless(t *testing.T) {
 		"known short jobs": {isolation: IsolationBalanced, short: true},
 		"isolation off":    {isolation: IsolationOff},
 	} {
-		p := newPlant(t, func(cfg *Config) {
-			*cfg = DefaultConfig()
+		sim := newSimulation(t, func(cfg *Config) {
 			cfg.Isolation = c.isolation
 		})
-		p.hire(16, "export")
+		sim.addWorker(16, "export")
 		if !c.alone {
-			p.Remove(p.submit(1, work("quiet", "export"), ms))
+			sim.Remove(sim.submit(1, batchJob("quiet", "export"), ms)) // creates the tenant
 		}
 		run := 30 * time.Second
 		if c.short {
 			run = time.Second
-			p.submit(1, work("loud", "export"), run)
-			p.pass(2 * run)
+			sim.submit(1, batchJob("loud", "export"), run)
+			sim.runFor(2 * run)
 		}
-		p.submitOneByOne(run)
-		if len(p.running) != 16 {
-			t.Errorf("%s: %d of 16 slots are busy", name, len(p.running))
+		sim.submitOneByOne(run)
+		if len(sim.running) != 16 {
+			t.Errorf("%s: %d of 16 slots are busy", name, len(sim.running))
 		}
 	}
 }
@@ -70,20 +70,20 @@ func TestFloodOfSingleJobsUsesEverySlotIfHarmless(t *testing.T) {
 // Another tenant's short job must not take away the slot for a newcomer's long job.
 func TestNewcomerStartsAfterAShortJob(t *testing.T) {
 	for _, floodFirst := range []bool{true, false} {
-		p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
-		p.checks = true
-		p.hire(16, "export", "mail")
-		p.Remove(p.submit(1, work("quiet", "mail"), ms)) // creates the tenant
+		sim := newSimulation(t, nil)
+		sim.checkEachStep = testenv.Full()
+		sim.addWorker(16, "export", "mail")
+		sim.Remove(sim.submit(1, batchJob("quiet", "mail"), ms)) // creates the tenant
 		if floodFirst {
-			p.submitOneByOne(30 * time.Second)
+			sim.submitOneByOne(30 * time.Second)
 		}
-		p.submit(1, urgent(work("quiet", "mail")), 100*ms)
-		p.pass(time.Second)
-		p.submit(100, work("loud", "export"), 30*time.Second)
-		p.pass(time.Second)
-		p.submit(1, work("newcomer", "export"), 30*time.Second)
-		p.pass(ms)
-		if p.count("newcomer") != 1 {
+		sim.submit(1, asInteractive(batchJob("quiet", "mail")), 100*ms)
+		sim.runFor(time.Second)
+		sim.submit(100, batchJob("loud", "export"), 30*time.Second)
+		sim.runFor(time.Second)
+		sim.submit(1, batchJob("newcomer", "export"), 30*time.Second)
+		sim.runFor(ms)
+		if sim.startCount("newcomer") != 1 {
 			t.Errorf("flood first %t: the newcomer's job waits", floodFirst)
 		}
 	}
@@ -91,18 +91,19 @@ func TestNewcomerStartsAfterAShortJob(t *testing.T) {
 
 func TestQuietJobsLeaveReservedSlotsFree(t *testing.T) {
 	for _, c := range []struct{ slots, reserved, quiet int }{{16, 4, 1}, {16, 8, 1}, {8, 2, 0}} {
-		p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
-		p.checks = true
-		p.hire(c.slots, "export")
-		p.policy(reserving("gold", cell.Rate(c.reserved)))
-		p.submitOneByOne(30 * time.Second)
+		sim := newSimulation(t, nil)
+		sim.checkEachStep = testenv.Full()
+		sim.addWorker(c.slots, "export")
+		sim.policy(reserving("gold", cell.Rate(c.reserved)))
+		sim.submitOneByOne(30 * time.Second)
 		for _, tenant := range []cell.TenantID{"a", "b", "c", "d"} {
-			p.submit(1, work(tenant, "export"), 30*time.Second)
-			p.pass(ms)
+			sim.submit(1, batchJob(tenant, "export"), 30*time.Second)
+			sim.runFor(ms)
 		}
-		p.submit(8, work("gold", "export"), 30*time.Second)
-		p.pass(time.Second)
-		if gold, quiet := p.count("gold"), p.count("a"); gold != c.reserved || quiet < c.quiet {
+		sim.submit(8, batchJob("gold", "export"), 30*time.Second)
+		sim.runFor(time.Second)
+		gold, quiet := sim.startCount("gold"), sim.startCount("a")
+		if gold != c.reserved || quiet < c.quiet {
 			t.Errorf("%+v: %d reserved and %d quiet jobs started", c, gold, quiet)
 		}
 	}
@@ -110,32 +111,35 @@ func TestQuietJobsLeaveReservedSlotsFree(t *testing.T) {
 
 // A new leader knows the running jobs before it knows their workers' operations.
 func TestFirstWorkerOfANewLeaderKeepsItsSlot(t *testing.T) {
-	p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
-	p.Remove(p.submit(1, work("quiet", "export"), ms)) // creates the tenant
-	p.submit(100, work("loud", "export"), 30*time.Second)
+	sim := newSimulation(t, nil)
+	sim.Remove(sim.submit(1, batchJob("quiet", "export"), ms)) // creates the tenant
+	sim.submit(100, batchJob("loud", "export"), 30*time.Second)
 	for n := range uint64(15) {
-		p.Hold(Held{Job: id(1000 + n), Lane: laneOf("loud"), Operation: "export", Granted: p.now})
+		sim.Hold(Held{
+			Job: id(1000 + n), Lane: laneOf("loud"), Operation: "export", Granted: sim.now,
+		})
 	}
-	p.hire(1, "export")
-	p.Resize(16, 16)
-	p.pass(time.Second)
-	p.submit(1, work("quiet", "export"), ms)
-	p.pass(ms)
-	if loud, quiet := p.count("loud"), p.count("quiet"); loud != 0 || quiet != 1 {
+	sim.addWorker(1, "export")
+	sim.Resize(16, 16)
+	sim.runFor(time.Second)
+	sim.submit(1, batchJob("quiet", "export"), ms)
+	sim.runFor(ms)
+	if loud, quiet := sim.startCount("loud"), sim.startCount("quiet"); loud != 0 || quiet != 1 {
 		t.Errorf("the last slot ran %d jobs of the flood and %d of the quiet tenant", loud, quiet)
 	}
 }
 
 // quietWaits submits jobs of 100 ms for ten quiet tenants, and returns their p95 wait.
-func (p *plant) quietWaits(jobs int, gap time.Duration) time.Duration {
+func (sim *simulation) quietWaits(jobs int, gap time.Duration) time.Duration {
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range jobs {
-		p.submit(1, urgent(work(cell.TenantID(fmt.Sprint("quiet", i%10)), "mail")), 100*ms)
-		p.pass(time.Duration(random.ExpFloat64() * float64(gap)))
+		tenant := cell.TenantID(fmt.Sprint("quiet", i%10))
+		sim.submit(1, asInteractive(batchJob(tenant, "mail")), 100*ms)
+		sim.runFor(time.Duration(random.ExpFloat64() * float64(gap)))
 	}
-	p.pass(time.Second)
+	sim.runFor(time.Second)
 	var waits []time.Duration
-	for _, r := range p.started {
+	for _, r := range sim.started {
 		if r.Operation == "mail" {
 			waits = append(waits, r.at.Sub(r.Created))
 		}
@@ -146,24 +150,25 @@ func (p *plant) quietWaits(jobs int, gap time.Duration) time.Duration {
 
 // Equal jobs finish together, so a full pool frees no slot for a whole run time.
 func TestSlowBacklogsLeaveASlotWhileOthersArrive(t *testing.T) {
+	testenv.NeedFull(t, "it simulates several large backlogs")
 	for _, floods := range []int{1, 3} {
 		for _, gap := range []time.Duration{100 * ms, 250 * ms, time.Second} {
-			p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
-			p.hire(16, "export", "mail")
+			sim := newSimulation(t, nil)
+			sim.addWorker(16, "export", "mail")
 			for i := range floods {
-				p.submit(3000/floods,
-					work(cell.TenantID(fmt.Sprint("loud", i)), "export"), time.Second)
+				sim.submit(3000/floods,
+					batchJob(cell.TenantID(fmt.Sprint("loud", i)), "export"), time.Second)
 			}
-			p.pass(5500 * ms)
-			wait := p.quietWaits(int(time.Minute/gap), gap)
-			p.check()
-			if wait > 200*ms || len(p.running) != 15 {
-				t.Errorf("%d floods, a job every %v: p95 wait %v with %d busy slots, want 200ms and 15",
-					floods, gap, wait, len(p.running))
+			sim.runFor(5500 * ms)
+			wait := sim.quietWaits(int(time.Minute/gap), gap)
+			sim.check()
+			if wait > 200*ms || len(sim.running) != 15 {
+				t.Errorf("%d floods, a job every %v: p95 wait %v and %d busy, want 200ms and 15",
+					floods, gap, wait, len(sim.running))
 			}
-			p.pass(time.Minute)
-			if len(p.running) != 16 {
-				t.Errorf("%d slots are busy a minute after the last quiet job", len(p.running))
+			sim.runFor(time.Minute)
+			if len(sim.running) != 16 {
+				t.Errorf("%d slots are busy a minute after the last quiet job", len(sim.running))
 			}
 		}
 	}
@@ -171,14 +176,14 @@ func TestSlowBacklogsLeaveASlotWhileOthersArrive(t *testing.T) {
 
 // A backlog of fast jobs keeps the pool full, so every slot that is freed is the last.
 func TestSlowBacklogKeepsItsShareBesideAFastOne(t *testing.T) {
-	p := newPlant(t, func(c *Config) { *c = DefaultConfig() })
-	p.hire(16, "export", "mail", "resize")
-	p.submit(1000, work("slow", "export"), time.Second)
+	sim := newSimulation(t, nil)
+	sim.addWorker(16, "export", "mail", "resize")
+	sim.submit(1000, batchJob("slow", "export"), time.Second)
 	for i := range 5000 {
-		p.submit(1, work("fast", "resize"), 100*ms+time.Duration(i)*time.Microsecond)
+		sim.submit(1, batchJob("fast", "resize"), 100*ms+time.Duration(i)*time.Microsecond)
 	}
-	p.quietWaits(30, time.Second)
-	if slow, fast := p.count("slow"), p.count("fast"); 11*slow < fast {
+	sim.quietWaits(30, time.Second)
+	if slow, fast := sim.startCount("slow"), sim.startCount("fast"); 11*slow < fast {
 		t.Errorf("%d jobs of 1 s and %d of 0.1 s started, want equal slot time", slow, fast)
 	}
 }

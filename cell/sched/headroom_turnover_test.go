@@ -13,26 +13,26 @@ import (
 // Ten uneven tenants need half of the slots, so the larger ones often have more than two jobs.
 func TestSteadyTenantsWaitLessThanWithFairTurnsAlone(t *testing.T) {
 	p95 := func(isolation Isolation, mean time.Duration) time.Duration {
-		p := newPlant(t, func(c *Config) {
-			*c = DefaultConfig()
+		sim := newSimulation(t, func(c *Config) {
 			c.Isolation = isolation
 		})
-		p.hire(16, "generate")
+		sim.addWorker(16, "generate")
 		random := rand.New(rand.NewPCG(1, 1))
 		zipf := rand.NewZipf(random, 1.1, 2, 9)
 		submit := func(tenant cell.TenantID) {
-			p.submit(1, work(tenant, "generate"), time.Duration(2*random.Float64()*float64(mean)))
+			sim.submit(1, batchJob(tenant, "generate"),
+				time.Duration(2*random.Float64()*float64(mean)))
 		}
 		for range 1200 {
 			submit("flood")
 		}
 		for range 1000 {
 			submit(cell.TenantID(fmt.Sprint("steady", zipf.Uint64())))
-			p.pass(time.Duration(random.ExpFloat64() * float64(mean) / 8))
+			sim.runFor(time.Duration(random.ExpFloat64() * float64(mean) / 8))
 		}
-		p.check()
+		sim.check()
 		var waits []time.Duration
-		for _, r := range p.started {
+		for _, r := range sim.started {
 			if r.Lane.Tenant != "flood" {
 				waits = append(waits, r.at.Sub(r.Created))
 			}
@@ -61,37 +61,36 @@ func TestOnlyABurstTakesTheSlotsOfQuietTenants(t *testing.T) {
 		"no job has ended recently": {jobs: 1, stalled: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPlant(t, func(cfg *Config) {
-				*cfg = DefaultConfig()
+			sim := newSimulation(t, func(cfg *Config) {
 				if c.strict {
 					cfg.Isolation = IsolationStrict
 				}
 			})
-			p.checks = true
-			p.hire(16, "generate", "mail")
-			p.submit(1, work("quiet", "mail"), ms)
+			sim.checkEachStep = true
+			sim.addWorker(16, "generate", "mail")
+			sim.submit(1, batchJob("quiet", "mail"), ms)
 			if !c.newcomer {
-				p.submit(1, work("steady", "generate"), 3*time.Second)
+				sim.submit(1, batchJob("steady", "generate"), 3*time.Second)
 			}
-			p.pass(4 * time.Second)
-			p.submit(quietJobs, work("steady", "generate"), time.Hour)
+			sim.runFor(4 * time.Second)
+			sim.submit(quietJobs, batchJob("steady", "generate"), time.Hour)
 			for i := range time.Duration(100) {
-				p.submit(1, work("flood", "generate"), 3*time.Second+i%7*300*ms)
+				sim.submit(1, batchJob("flood", "generate"), 3*time.Second+i%7*300*ms)
 			}
-			p.submit(100, work("flood", "generate"), time.Hour)
-			p.pass(20*time.Second + 50*ms)
+			sim.submit(100, batchJob("flood", "generate"), time.Hour)
+			sim.runFor(20*time.Second + 50*ms)
 			if c.stalled {
-				p.pass(time.Minute)
+				sim.runFor(time.Minute)
 			}
-			before := p.count("steady")
-			p.submit(c.jobs, work("steady", "generate"), time.Hour)
-			p.pass(ms)
-			if started := p.count("steady") > before; started != c.wantStart {
+			before := sim.startCount("steady")
+			sim.submit(c.jobs, batchJob("steady", "generate"), time.Hour)
+			sim.runFor(ms)
+			if started := sim.startCount("steady") > before; started != c.wantStart {
 				t.Errorf("a job started at once: %t, want %t", started, c.wantStart)
 			}
-			p.submit(1, work("quiet", "mail"), ms)
-			p.pass(ms)
-			if p.count("mail") != 2 {
+			sim.submit(1, batchJob("quiet", "mail"), ms)
+			sim.runFor(ms)
+			if sim.startCount("mail") != 2 {
 				t.Error("no slot was left for a short job")
 			}
 		})

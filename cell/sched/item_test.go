@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// TestGrantsReturnEveryField sets each field of an Item by itself: a job keeps them apart.
+// TestGrantsReturnEveryField sets each field of an Item in turn, and expects it back in the grant.
 func TestGrantsReturnEveryField(t *testing.T) {
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[Item]()) {
 		it := Item{ID: id(1), Lane: laneOf("a"), Operation: "op"}

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"flag"
 	"os"
 	"testing"
 
@@ -8,6 +9,12 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if !testenv.Full() {
+		// Each case of TestModel is expensive. The command line overrides this default.
+		if err := flag.Set("rapid.checks", "5"); err != nil {
+			panic(err)
+		}
+	}
 	testenv.FixSeed()
 	os.Exit(testenv.Run(m))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-func (p *pair) add(t *rapid.T) {
+func (p *modelRun) add(t *rapid.T) {
 	p.seq++
 	it := Item{
 		ID: id(p.seq), Lane: cell.Lane{
@@ -44,19 +44,19 @@ func (p *pair) add(t *rapid.T) {
 		t.Fatal("the same job waits twice")
 	}
 	p.waiting = append(p.waiting, it)
-	p.bind(it)
+	p.trackKeys(it)
 }
 
-// forget drops late jobs that the scheduler has thrown out.
-func (p *pair) forget() {
+// pruneExpired removes the expired jobs that the scheduler has discarded.
+func (p *modelRun) pruneExpired() {
 	p.waiting = slices.DeleteFunc(p.waiting, func(it Item) bool {
 		return p.late(it) && !p.s.Waits(it.ID)
 	})
-	p.unbind()
+	p.pruneKeys()
 }
 
-func (p *pair) next(t *rapid.T, offer OfferID, classes [2]bool) {
-	p.look()
+func (p *modelRun) next(t *rapid.T, offer OfferID, classes [2]bool) {
+	p.recordReadiness()
 	want := -1
 	for _, i := range p.classes() {
 		runs := slices.ContainsFunc(p.waiting, func(it Item) bool {
@@ -67,10 +67,10 @@ func (p *pair) next(t *rapid.T, offer OfferID, classes [2]bool) {
 		}
 	}
 	g, ok := p.s.Next(Ask{Now: p.now, Offer: offer, Classes: classes})
-	for !ok && !p.s.pending.empty() { // jobs that were late stood before it
+	for !ok && !p.s.pending.empty() { // expired jobs are still being discarded
 		g, ok = p.s.Next(Ask{Now: p.now, Offer: offer, Classes: classes})
 	}
-	p.forget()
+	p.pruneExpired()
 	if ok != (want >= 0) {
 		t.Fatalf("granted %v, %+v; class %d could run; waiting %+v", ok, g, want, p.waiting)
 	}
@@ -78,41 +78,41 @@ func (p *pair) next(t *rapid.T, offer OfferID, classes [2]bool) {
 		return
 	}
 	if g.Item.Lane.Class.Index() != want {
-		t.Fatalf("class %v, not %v: %v used of %v",
+		t.Fatalf("class %v, want %v: %v used of %v",
 			g.Item.Lane.Class, cell.Classes()[want], p.used(), p.nominals())
 	}
 	if !p.serves(offer, g.Item) {
-		t.Fatalf("a worker of group %d is granted %+v, whose tenant holds %b",
+		t.Fatalf("a worker of group %d is granted %+v, whose tenant's shard is %b",
 			p.groups[offer], g.Item, p.policyOf(g.Item.Lane.Tenant).Groups)
 	}
 	if best, found := p.best(g.Item.Lane, p.offers[offer]); !found || best.ID != g.Item.ID {
 		t.Fatalf("granted %+v ahead of %+v", g.Item, best)
 	}
 	p.start(t, g, Held{Offer: offer, Offered: true, Tier: g.Tier, Charged: g.Cost})
-	p.look()
+	p.recordReadiness()
 }
 
-func (p *pair) private(t *rapid.T) {
-	p.look()
-	tenant, ops := p.anyTenant(t), []cell.Operation{"nobody's", "x"}
+func (p *modelRun) private(t *rapid.T) {
+	p.recordReadiness()
+	tenant, ops := p.anyTenant(t), []cell.Operation{"unoffered", "x"}
 	g, ok := p.s.NextPrivate(p.now, tenant, ops, [2]bool{true, true})
-	p.forget()
+	p.pruneExpired()
 	best, found := p.best(cell.Lane{Tenant: tenant, Class: cell.ClassInteractive}, ops)
 	if !found {
 		best, found = p.best(cell.Lane{Tenant: tenant, Class: cell.ClassBatch}, ops)
 	}
 	found = found && p.cfg.Policy != PolicyFIFO
 	if ok != found || ok && g.Item.ID != best.ID {
-		t.Fatalf("private: %v %+v, not %v %+v", ok, g.Item, found, best)
+		t.Fatalf("private: %v %+v, want %v %+v", ok, g.Item, found, best)
 	}
 	if ok {
 		p.start(t, g, Held{Private: true})
 	}
-	p.look()
+	p.recordReadiness()
 }
 
 // start moves a job from waiting to running.
-func (p *pair) start(t *rapid.T, g Grant, h Held) {
+func (p *modelRun) start(t *rapid.T, g Grant, h Held) {
 	i := slices.IndexFunc(p.waiting, func(it Item) bool { return it.ID == g.Item.ID })
 	if i < 0 {
 		t.Fatalf("%v does not wait", g.Item.ID)
@@ -133,7 +133,7 @@ func (p *pair) start(t *rapid.T, g Grant, h Held) {
 	}
 }
 
-func (p *pair) drop(t *rapid.T) {
+func (p *modelRun) drop(t *rapid.T) {
 	if len(p.held) == 0 {
 		return
 	}
@@ -147,14 +147,14 @@ func (p *pair) drop(t *rapid.T) {
 	p.ending = slices.DeleteFunc(p.ending, func(id cell.JobID) bool { return id == h.Job })
 	for _, it := range p.waiting {
 		if it.ID == h.Job {
-			p.bind(it)
+			p.trackKeys(it)
 		}
 	}
-	p.unbind()
+	p.pruneKeys()
 }
 
-// again adds a job that is held, as after a revocation.
-func (p *pair) again(t *rapid.T, h Held) {
+// requeue adds a job that is held, as after a revocation.
+func (p *modelRun) requeue(t *rapid.T, h Held) {
 	if slices.ContainsFunc(p.waiting, func(it Item) bool { return it.ID == h.Job }) {
 		return
 	}
@@ -168,7 +168,7 @@ func (p *pair) again(t *rapid.T, h Held) {
 	p.waiting = append(p.waiting, it)
 }
 
-func (p *pair) remove(t *rapid.T) {
+func (p *modelRun) remove(t *rapid.T) {
 	if len(p.waiting) == 0 {
 		return
 	}
@@ -177,18 +177,18 @@ func (p *pair) remove(t *rapid.T) {
 		t.Fatal("Remove must succeed exactly once")
 	}
 	p.waiting = slices.Delete(p.waiting, i, i+1)
-	p.unbind()
+	p.pruneKeys()
 }
 
 // anyHeld draws a lease, or returns nil if there is none.
-func (p *pair) anyHeld(t *rapid.T) *Held {
+func (p *modelRun) anyHeld(t *rapid.T) *Held {
 	if len(p.held) == 0 {
 		return nil
 	}
 	return &p.held[rapid.IntRange(0, len(p.held)-1).Draw(t, "held")]
 }
 
-func (p *pair) settleOne(t *rapid.T) {
+func (p *modelRun) settleOne(t *rapid.T) {
 	h := p.anyHeld(t)
 	if h == nil {
 		return
@@ -202,7 +202,7 @@ func (p *pair) settleOne(t *rapid.T) {
 	}
 }
 
-func (p *pair) stop(t *rapid.T) {
+func (p *modelRun) stop(t *rapid.T) {
 	h := p.anyHeld(t)
 	if h == nil {
 		return
@@ -214,8 +214,8 @@ func (p *pair) stop(t *rapid.T) {
 	}
 }
 
-func (p *pair) preempt(t *rapid.T) {
-	p.look()
+func (p *modelRun) preempt(t *rapid.T) {
+	p.recordReadiness()
 	most := rapid.IntRange(0, 3).Draw(t, "most")
 	var need int64
 	var may []cell.JobID
@@ -226,21 +226,21 @@ func (p *pair) preempt(t *rapid.T) {
 	}
 	got := p.s.Preempt(p.now, most)
 	if int64(len(got)) > min(need, int64(most)) {
-		t.Fatalf("%d are named, of %d that are needed and %d asked for", len(got), need, most)
+		t.Fatalf("preempted %d jobs, with %d needed and a limit of %d", len(got), need, most)
 	}
 	if len(got) == 0 && min(need, int64(most), int64(len(may))) > 0 {
-		t.Fatalf("none is named of %v", may)
+		t.Fatalf("preempted none of %v", may)
 	}
 	if !slices.Equal(got, may[:len(got)]) {
-		t.Fatalf("%v are named, not %v", got, may)
+		t.Fatalf("preempted %v, want %v", got, may)
 	}
 	p.ending = append(p.ending, got...)
 	for _, id := range got {
-		p.again(t, p.held[slices.IndexFunc(p.held, func(h Held) bool { return h.Job == id })])
+		p.requeue(t, p.held[slices.IndexFunc(p.held, func(h Held) bool { return h.Job == id })])
 	}
 }
 
-func (p *pair) overruns(t *rapid.T) {
+func (p *modelRun) overruns(t *rapid.T) {
 	for _, o := range p.s.Overruns(p.now, 2) {
 		i := slices.IndexFunc(p.held, func(h Held) bool { return h.Job == o.Job })
 		h := &p.held[i]
@@ -254,15 +254,15 @@ func (p *pair) overruns(t *rapid.T) {
 			want += want
 		}
 		if o.Total != want {
-			t.Fatalf("%+v is charged %d, not %d", h, o.Total, want)
+			t.Fatalf("%+v is charged %d, want %d", h, o.Total, want)
 		}
 		h.Charged = o.Total
 	}
 }
 
 // suspend suspends a lane, or resumes it.
-func (p *pair) suspend(t *rapid.T) {
-	p.look()
+func (p *modelRun) suspend(t *rapid.T) {
+	p.recordReadiness()
 	lane := cell.Lane{Tenant: p.anyTenant(t), Class: rapid.SampledFrom(p.kinds).Draw(t, "class")}
 	if rapid.IntRange(0, 2).Draw(t, "resume") == 0 || p.suspended[lane] {
 		delete(p.suspended, lane)
@@ -274,32 +274,32 @@ func (p *pair) suspend(t *rapid.T) {
 	if p.s.Suspended(lane) != p.suspended[lane] {
 		t.Fatalf("%v is suspended: %v", lane, !p.suspended[lane])
 	}
-	p.look()
+	p.recordReadiness()
 }
 
-// rebound changes a concurrency key's limit.
-func (p *pair) rebound(t *rapid.T) {
-	p.unbind()
+// setKeyLimit changes a concurrency key's limit.
+func (p *modelRun) setKeyLimit(t *rapid.T) {
+	p.pruneKeys()
 	tenant, key := p.anyTenant(t), rapid.SampledFrom([]string{"k", "l", "m", "n"}).Draw(t, "key")
 	most := rapid.SampledFrom(p.maxima).Draw(t, "max")
-	p.look()
+	p.recordReadiness()
 	p.s.Rebound(tenant, key, most)
-	if b, known := p.bounds[keyName(tenant, key)]; known {
-		p.bounds[keyName(tenant, key)] = bound{most, b.seq}
+	if b, known := p.keyLimits[keyName(tenant, key)]; known {
+		p.keyLimits[keyName(tenant, key)] = keyLimit{most, b.seq}
 	}
 	if p.cfg.Policy == PolicyFairlead {
 		for name, got := range func(yield func(string, int64) bool) { p.s.Bounds(tenant, yield) } {
-			if want, known := p.bounds[keyName(tenant, name)]; !known || got != want.max {
-				t.Fatalf("key %s of %s is bound by %d, not %+v", name, tenant, got, want)
+			if want, known := p.keyLimits[keyName(tenant, name)]; !known || got != want.max {
+				t.Fatalf("key %s of %s has the limit %d, want %+v", name, tenant, got, want)
 			}
 		}
 	}
-	p.look()
+	p.recordReadiness()
 }
 
 // time advances the clock. No job may become runnable before the time that Wake returned.
-func (p *pair) time(t *rapid.T) {
-	p.look()
+func (p *modelRun) time(t *rapid.T) {
+	p.recordReadiness()
 	was, wake := p.grantable(p.now), p.s.Wake(p.now)
 	if due := p.nextDue(); wake == 0 && due != 1<<63-1 || wake > due {
 		t.Fatalf("Wake = %d, but a lease is due at %d", wake, due)
@@ -318,11 +318,11 @@ func (p *pair) time(t *rapid.T) {
 	if !was && !p.grantable(p.now) && p.s.Takeable() != 0 {
 		t.Fatal("Takeable reports a job, but none is runnable")
 	}
-	p.look()
+	p.recordReadiness()
 	p.s.Idle(int64(rapid.IntRange(0, 100_000).Draw(t, "idle")))
 }
 
-func (p *pair) check(t *rapid.T) {
+func (p *modelRun) check(t *rapid.T) {
 	if err := p.s.Check(); err != nil {
 		t.Fatal(err)
 	}
@@ -331,14 +331,14 @@ func (p *pair) check(t *rapid.T) {
 		t.Fatal(err)
 	}
 	if p.s.Len() != len(p.waiting) || len(p.s.leases.all) != len(p.held) {
-		t.Fatalf("%d wait and %d are held, not %d and %d",
+		t.Fatalf("%d wait and %d are held, want %d and %d",
 			p.s.Len(), len(p.s.leases.all), len(p.waiting), len(p.held))
 	}
 	for _, it := range p.waiting {
 		w, ok := p.s.Explain(p.now, it.ID)
 		want := p.reason(it, p.now)
 		if !ok || want != 0 && w.Reason != want || want == 0 && w.Reason < ReasonOwnQueue {
-			t.Fatalf("%+v waits for %v, not %v", it, w.Reason, want)
+			t.Fatalf("%+v waits for %v, want %v", it, w.Reason, want)
 		}
 		fifo := p.cfg.Policy == PolicyFIFO
 		if w.Reason == ReasonNoOffer && (w.Elsewhere != p.elsewhere(it.Operation) ||
@@ -348,14 +348,14 @@ func (p *pair) check(t *rapid.T) {
 		if w.Reason == ReasonConcurrencyKey &&
 			(w.Value != p.keyHeld(it.Lane.Tenant, w.Key) || w.Value < w.Bound ||
 				int64(len(w.Holders)) != w.Value) {
-			t.Fatalf("%+v", w)
+			t.Fatalf("unexpected explanation: %+v", w)
 		}
 	}
 	for _, tenant := range tenantNames() {
 		for _, c := range cell.Classes() {
 			lane := cell.Lane{Tenant: tenant, Class: c}
 			if got, want := p.s.Front(lane, FrontMax), p.front(lane); !slices.Equal(got, want) {
-				t.Fatalf("the front of %v is %v, not %v, of %+v", lane, got, want, p.waiting)
+				t.Fatalf("the front of %v is %v, want %v, of %+v", lane, got, want, p.waiting)
 			}
 		}
 	}
@@ -363,17 +363,17 @@ func (p *pair) check(t *rapid.T) {
 		got, ok := p.s.Held(h.Job)
 		if !ok || got.Charged != h.Charged || got.Private != h.Private ||
 			got.Granted != h.Granted || got.Lane != h.Lane {
-			t.Fatalf("%+v, not %+v", got, h)
+			t.Fatalf("got %+v, want %+v", got, h)
 		}
 	}
 	for _, tenant := range tenantNames() {
 		if p.s.HeldBy(tenant) != p.heldBy(tenant) {
-			t.Fatalf("%s holds %d, not %d", tenant, p.s.HeldBy(tenant), p.heldBy(tenant))
+			t.Fatalf("%s holds %d, want %d", tenant, p.s.HeldBy(tenant), p.heldBy(tenant))
 		}
 	}
 	for _, c := range cell.Classes() {
 		if u := p.s.Use(c); u.Used != p.used()[c.Index()] || u.Nominal != p.nominals()[c.Index()] {
-			t.Fatalf("%v: %+v, not %d of %d", c, u, p.used()[c.Index()], p.nominals()[c.Index()])
+			t.Fatalf("%v: %+v, want %d of %d", c, u, p.used()[c.Index()], p.nominals()[c.Index()])
 		}
 	}
 	starved := false
@@ -383,7 +383,7 @@ func (p *pair) check(t *rapid.T) {
 		}
 	}
 	if got := p.s.Starved(); got != starved {
-		t.Fatalf("starved: %v, not %v", got, starved)
+		t.Fatalf("starved: %v, want %v", got, starved)
 	}
 	for offer := range p.offers {
 		takeable := false
@@ -399,10 +399,10 @@ func (p *pair) check(t *rapid.T) {
 	if n := len(p.s.offers.operations); n > 4 {
 		t.Fatalf("%d operations are kept", n)
 	}
-	p.look()
+	p.recordReadiness()
 }
 
-func (p *pair) open(t *rapid.T) {
+func (p *modelRun) open(t *rapid.T) {
 	var ops []cell.Operation
 	for _, op := range []cell.Operation{"x", "y", "z"} {
 		if rapid.Bool().Draw(t, string(op)) {
@@ -413,8 +413,8 @@ func (p *pair) open(t *rapid.T) {
 		return
 	}
 	group := cell.WorkerGroup(0)
-	if len(p.crews) > 0 {
-		group = rapid.SampledFrom(p.crews).Draw(t, "group")
+	if len(p.workerGroups) > 0 {
+		group = rapid.SampledFrom(p.workerGroups).Draw(t, "group")
 	}
 	offer, err := p.s.Open(ops, group)
 	if err != nil {
@@ -429,16 +429,16 @@ func (p *pair) open(t *rapid.T) {
 	p.workers[offer]++
 }
 
-// hand draws a tenant's shuffle shard.
-func (p *pair) hand(t *rapid.T) uint64 {
-	if len(p.hands) == 0 {
+// anyShard draws a tenant's shuffle shard.
+func (p *modelRun) anyShard(t *rapid.T) uint64 {
+	if len(p.shards) == 0 {
 		return 0
 	}
-	return rapid.SampledFrom(p.hands).Draw(t, "hand")
+	return rapid.SampledFrom(p.shards).Draw(t, "hand")
 }
 
 // anyOffer draws one of the offers.
-func (p *pair) anyOffer(t *rapid.T) (OfferID, bool) {
+func (p *modelRun) anyOffer(t *rapid.T) (OfferID, bool) {
 	var ids []OfferID
 	for offer := range p.offers {
 		ids = append(ids, offer)
@@ -450,12 +450,13 @@ func (p *pair) anyOffer(t *rapid.T) (OfferID, bool) {
 	return rapid.SampledFrom(ids).Draw(t, "offer"), true
 }
 
-func (p *pair) policy(t *rapid.T) {
+func (p *modelRun) policy(t *rapid.T) {
 	tenant := tenancy.TenantPolicy{
 		Tenant: p.anyTenant(t),
 		Weight: rapid.SampledFrom([]cell.Weight{0, 1, 1000, 5000, cell.WeightMax}).Draw(t,
 			"weight"),
-		RunningMax: rapid.SampledFrom([]int64{0, 0, 1, 2, 4}).Draw(t, "running"), Groups: p.hand(t),
+		RunningMax: rapid.SampledFrom([]int64{0, 0, 1, 2, 4}).Draw(t, "running"),
+		Groups:     p.anyShard(t),
 	}
 	for range rapid.SampledFrom([]int{0, 0, 0, 1, 2}).Draw(t, "pauses") {
 		var err error
@@ -476,7 +477,7 @@ func (p *pair) policy(t *rapid.T) {
 	p.set(t, tenant)
 }
 
-func (p *pair) set(t *rapid.T, tenant tenancy.TenantPolicy) {
+func (p *modelRun) set(t *rapid.T, tenant tenancy.TenantPolicy) {
 	if err := p.s.SetTenant(tenant); err != nil {
 		t.Fatal(err)
 	}
@@ -487,7 +488,7 @@ func (p *pair) set(t *rapid.T, tenant tenancy.TenantPolicy) {
 }
 
 // restart builds a new scheduler from the model's state.
-func (p *pair) restart(t *rapid.T) {
+func (p *modelRun) restart(t *rapid.T) {
 	s, err := New(p.cfg, p.now)
 	if err != nil {
 		t.Fatal(err)
@@ -498,7 +499,7 @@ func (p *pair) restart(t *rapid.T) {
 	p.s, p.began, p.ending, p.stopped = s, p.now, nil, map[cell.JobID]bool{}
 	p.offers = map[OfferID][]cell.Operation{}
 	p.workers = map[OfferID]int{}
-	p.bounds = map[string]bound{}
+	p.keyLimits = map[string]keyLimit{}
 	p.ready, p.short = map[readiness]cell.Instant{}, [2]cell.Instant{}
 	for _, tenant := range tenantNames() {
 		if err := s.SetTenant(p.tenants[tenant]); err != nil {
@@ -513,12 +514,12 @@ func (p *pair) restart(t *rapid.T) {
 		if _, err := s.Add(it); err != nil {
 			t.Fatal(err)
 		}
-		p.bind(it)
+		p.trackKeys(it)
 	}
 	for i := range p.held {
 		h := &p.held[i]
 		s.Hold(*h)
-		p.bind(Item{Lane: h.Lane, Seq: h.Seq, Scheduling: cell.Scheduling{Keys: h.Keys}})
+		p.trackKeys(Item{Lane: h.Lane, Seq: h.Seq, Scheduling: cell.Scheduling{Keys: h.Keys}})
 	}
 	for old := range OfferID(OffersMax) {
 		for range workers[old] {
@@ -530,5 +531,5 @@ func (p *pair) restart(t *rapid.T) {
 			p.workers[offer]++
 		}
 	}
-	s.Resize(p.slots, p.room)
+	s.Resize(p.slots, p.capacity)
 }

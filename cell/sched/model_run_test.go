@@ -11,26 +11,26 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// pair is a scheduler and its model, which receive the same commands.
-type pair struct {
+// modelRun is a scheduler and its model, which receive the same commands.
+type modelRun struct {
 	*model
 
 	s   *Scheduler
 	seq uint64
 	// The value pools are small, so that jobs collide.
-	names      []cell.TenantID
-	operations []cell.Operation
-	kinds      []cell.Class
-	maxima     []int64
-	keys       []int // how many a job has
-	without    []string
-	crews      []cell.WorkerGroup // the workers' groups, or nil
-	hands      []uint64           // the tenants' shuffle shards, or nil
-	moves      int                // key groups moved per call; 0 means the default
+	names        []cell.TenantID
+	operations   []cell.Operation
+	kinds        []cell.Class
+	maxima       []int64
+	keys         []int // concurrency keys per job
+	without      []string
+	workerGroups []cell.WorkerGroup // the workers' groups, or nil
+	shards       []uint64           // the tenants' shuffle shards, or nil
+	moves        int                // key groups moved per call; 0 means the default
 }
 
 // settle calls the scheduler until it has no deferred work.
-func (p *pair) settle() {
+func (p *modelRun) settle() {
 	for !p.s.pending.empty() {
 		p.s.Advance(p.now)
 	}
@@ -38,14 +38,14 @@ func (p *pair) settle() {
 
 func tenantNames() []cell.TenantID { return []cell.TenantID{"a", "b", "c"} }
 
-func (p *pair) anyTenant(t *rapid.T) cell.TenantID {
+func (p *modelRun) anyTenant(t *rapid.T) cell.TenantID {
 	return rapid.SampledFrom(p.names).Draw(t, "tenant")
 }
 
 // TestModel runs random commands against the model.
 func TestModel(t *testing.T) {
-	all := pair{
-		names: tenantNames(), operations: []cell.Operation{"x", "y", "z", "nobody's"},
+	all := modelRun{
+		names: tenantNames(), operations: []cell.Operation{"x", "y", "z", "unoffered"},
 		kinds: []cell.Class{cell.ClassInteractive, cell.ClassBatch}, maxima: []int64{1, 1, 2, 3},
 		keys: []int{0, 1, 1, 2, 3, 4},
 	}
@@ -55,19 +55,19 @@ func TestModel(t *testing.T) {
 	t.Run("fifo", func(t *testing.T) {
 		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFIFO, all) })
 	})
-	// Tenants with hands, and workers in groups.
-	t.Run("hands", func(t *testing.T) {
-		dealt := all
-		dealt.crews = []cell.WorkerGroup{0, 1, 2, 3, 64}
-		dealt.hands = []uint64{0, 1, 2, 3, 5, 1 << 63, 1<<63 | 2, math.MaxUint64}
-		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, dealt) })
-		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFIFO, dealt) })
-		dealt.operations, dealt.keys = []cell.Operation{"x"}, []int{0}
-		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, dealt) })
+	// Tenants with shuffle shards, and workers in groups.
+	t.Run("shuffle shards", func(t *testing.T) {
+		sharded := all
+		sharded.workerGroups = []cell.WorkerGroup{0, 1, 2, 3, 64}
+		sharded.shards = []uint64{0, 1, 2, 3, 5, 1 << 63, 1<<63 | 2, math.MaxUint64}
+		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, sharded) })
+		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFIFO, sharded) })
+		sharded.operations, sharded.keys = []cell.Operation{"x"}, []int{0}
+		rapid.Check(t, func(t *rapid.T) { runModel(t, PolicyFairlead, sharded) })
 	})
-	// One tenant's jobs of one operation, which share keys with more than one place.
+	// One tenant's jobs of one operation, which share concurrency keys with limits above 1.
 	t.Run("keys", func(t *testing.T) {
-		one := pair{
+		one := modelRun{
 			names: []cell.TenantID{"a"}, operations: []cell.Operation{"x"},
 			kinds: []cell.Class{cell.ClassBatch}, maxima: []int64{2, 2, 3}, keys: []int{1, 2, 3},
 			without: []string{
@@ -81,7 +81,7 @@ func TestModel(t *testing.T) {
 	})
 	// Jobs without keys, that take slots of each other's class.
 	t.Run("bulkheads", func(t *testing.T) {
-		two := pair{
+		two := modelRun{
 			names: []cell.TenantID{"a", "b"}, operations: []cell.Operation{"x", "x", "x", "y"},
 			kinds: all.kinds, maxima: []int64{1}, keys: []int{0, 0, 0, 1},
 			without: []string{"private", "leave", "settle", "restart", "remove", "again"},
@@ -90,7 +90,7 @@ func TestModel(t *testing.T) {
 	})
 }
 
-func runModel(t *rapid.T, policy Policy, draws pair) {
+func runModel(t *rapid.T, policy Policy, draws modelRun) {
 	cfg := DefaultConfig()
 	cfg.Policy = policy
 	for i := range cfg.Bulkheads {
@@ -110,7 +110,7 @@ func runModel(t *rapid.T, policy Policy, draws pair) {
 	p.model = &model{
 		cfg: cfg, offers: map[OfferID][]cell.Operation{}, groups: map[OfferID]cell.WorkerGroup{},
 		workers: map[OfferID]int{}, starts: map[cell.TenantID][]cell.Instant{},
-		bounds: map[string]bound{}, tenants: map[cell.TenantID]tenancy.TenantPolicy{},
+		keyLimits: map[string]keyLimit{}, tenants: map[cell.TenantID]tenancy.TenantPolicy{},
 		ready: map[readiness]cell.Instant{}, stopped: map[cell.JobID]bool{},
 		suspended: map[cell.Lane]bool{}, now: 1000 * second, began: 1000 * second,
 	}
@@ -122,16 +122,16 @@ func runModel(t *rapid.T, policy Policy, draws pair) {
 	if p.moves > 0 {
 		s.pending.most = p.moves
 	}
-	s.slabIndex.heapJobs = 1 // so that these short queues have shelves
+	s.slabIndex.heapJobs = 1 // so that these short queues have slabs
 	for _, tenant := range tenantNames() {
 		p.set(t, tenancy.TenantPolicy{
-			Tenant: tenant, Weight: cell.WeightDefault, Groups: p.hand(t),
+			Tenant: tenant, Weight: cell.WeightDefault, Groups: p.anyShard(t),
 		})
 	}
 	p.commands(t)
 }
 
-func (p *pair) commands(t *rapid.T) {
+func (p *modelRun) commands(t *rapid.T) {
 	commands := map[string]func(*rapid.T){
 		"add":  p.add,
 		"add2": p.add,
@@ -154,29 +154,29 @@ func (p *pair) commands(t *rapid.T) {
 		"drop2":   p.drop,
 		"again": func(t *rapid.T) {
 			if h := p.anyHeld(t); h != nil {
-				p.again(t, *h)
+				p.requeue(t, *h)
 			}
 		},
 		"remove": p.remove,
 		"open":   p.open,
 		"leave": func(t *rapid.T) {
 			if offer, ok := p.anyOffer(t); ok && p.workers[offer] > 0 {
-				p.look()
+				p.recordReadiness()
 				p.s.Leave(offer)
 				p.workers[offer]--
 			}
 		},
 		"resize": func(t *rapid.T) {
 			p.slots = int64(rapid.IntRange(0, 12).Draw(t, "slots"))
-			p.room = p.slots + p.slots*int64(rapid.IntRange(0, 2).Draw(t, "prefetch"))
-			p.s.Resize(p.slots, p.room)
+			p.capacity = p.slots + p.slots*int64(rapid.IntRange(0, 2).Draw(t, "prefetch"))
+			p.s.Resize(p.slots, p.capacity)
 		},
 		"settle":   p.settleOne,
 		"stop":     p.stop,
 		"overruns": p.overruns,
 		"preempt":  p.preempt,
 		"suspend":  p.suspend,
-		"rebound":  p.rebound,
+		"rebound":  p.setKeyLimit,
 		"policy":   p.policy,
 		"time":     p.time,
 		"restart":  p.restart,
@@ -190,8 +190,8 @@ func (p *pair) commands(t *rapid.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.offers[offer], p.workers[offer], p.slots, p.room = []cell.Operation{"x"}, 1, 6, 6
-		p.s.Resize(p.slots, p.room)
+		p.offers[offer], p.workers[offer], p.slots, p.capacity = []cell.Operation{"x"}, 1, 6, 6
+		p.s.Resize(p.slots, p.capacity)
 	}
 	t.Repeat(commands)
 }

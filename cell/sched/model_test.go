@@ -13,28 +13,28 @@ import (
 // model is a scheduler made of linear scans. It decides which jobs may run, the class to serve, and
 // a tenant's next job. The order among tenants is left to the tree's model.
 type model struct {
-	cfg     Config
-	now     cell.Instant
-	began   cell.Instant
-	waiting []Item
-	held    []Held
-	ending  []cell.JobID // named by Preempt or stopped, and held still
-	stopped map[cell.JobID]bool
-	slots   int64
-	room    int64
-	offers  map[OfferID][]cell.Operation
-	groups  map[OfferID]cell.WorkerGroup
-	workers map[OfferID]int
-	starts  map[cell.TenantID][]cell.Instant
-	bounds  map[string]bound // concurrency limits by tenant and key
-	tenants map[cell.TenantID]tenancy.TenantPolicy
-	ready   map[readiness]cell.Instant // when a class last had a runnable job for an offer
-	short   [2]cell.Instant
+	cfg       Config
+	now       cell.Instant
+	began     cell.Instant
+	waiting   []Item
+	held      []Held
+	ending    []cell.JobID // preempted or stopped, but still leased
+	stopped   map[cell.JobID]bool
+	slots     int64
+	capacity  int64
+	offers    map[OfferID][]cell.Operation
+	groups    map[OfferID]cell.WorkerGroup
+	workers   map[OfferID]int
+	starts    map[cell.TenantID][]cell.Instant
+	keyLimits map[string]keyLimit // concurrency limits by tenant and key
+	tenants   map[cell.TenantID]tenancy.TenantPolicy
+	ready     map[readiness]cell.Instant // when a class last had a runnable job for an offer
+	short     [2]cell.Instant
 	// Lanes that are suspended.
 	suspended map[cell.Lane]bool
 }
 
-type bound struct {
+type keyLimit struct {
 	max int64
 	seq uint64
 }
@@ -48,22 +48,22 @@ func (m *model) policyOf(id cell.TenantID) tenancy.TenantPolicy { return m.tenan
 
 func keyName(tenant cell.TenantID, key string) string { return string(tenant) + "/" + key }
 
-// bind makes the bounds of a job's keys those of the job accepted last, while any job carries them.
-func (m *model) bind(it Item) {
+// trackKeys records a job's concurrency limits. The most recently accepted job sets a key's limit.
+func (m *model) trackKeys(it Item) {
 	for _, k := range it.Keys {
 		name := keyName(it.Lane.Tenant, k.Key)
-		if b, known := m.bounds[name]; !known || it.Seq >= b.seq {
-			m.bounds[name] = bound{k.Max, it.Seq}
+		if b, known := m.keyLimits[name]; !known || it.Seq >= b.seq {
+			m.keyLimits[name] = keyLimit{k.Max, it.Seq}
 		}
 	}
 }
 
-// unbind forgets the limits of concurrency keys that no job uses.
-func (m *model) unbind() {
+// pruneKeys forgets the limits of concurrency keys that no job uses.
+func (m *model) pruneKeys() {
 	carried := map[string]bool{}
 	for _, it := range m.waiting {
 		if m.holds(it.ID) {
-			continue // it stands in no queue: its lease carries them
+			continue // the job is not queued, and its lease holds the keys
 		}
 		for _, k := range it.Keys {
 			carried[keyName(it.Lane.Tenant, k.Key)] = true
@@ -74,9 +74,9 @@ func (m *model) unbind() {
 			carried[keyName(h.Lane.Tenant, k.Key)] = true
 		}
 	}
-	for name := range m.bounds {
+	for name := range m.keyLimits {
 		if !carried[name] {
-			delete(m.bounds, name)
+			delete(m.keyLimits, name)
 		}
 	}
 }
@@ -134,14 +134,14 @@ func (m *model) serves(offer OfferID, it Item) bool {
 	if !slices.Contains(m.offers[offer], it.Operation) {
 		return false
 	}
-	hand := m.policyOf(it.Lane.Tenant).Groups
+	shard := m.policyOf(it.Lane.Tenant).Groups
 	switch group := m.groups[offer]; {
 	case m.cfg.Policy == PolicyFIFO:
 		return true
 	case group == 0:
-		return hand == 0
+		return shard == 0
 	default:
-		return slices.Contains(cell.WorkerGroups(hand), group)
+		return slices.Contains(cell.WorkerGroups(shard), group)
 	}
 }
 
@@ -163,7 +163,7 @@ func (m *model) blocked(it Item, at cell.Instant) Reason {
 	case m.paused(it):
 		return ReasonPaused
 	case !fifo && slices.ContainsFunc(it.Keys, func(k cell.ConcurrencyKey) bool {
-		return m.keyHeld(it.Lane.Tenant, k.Key) >= m.bounds[keyName(it.Lane.Tenant, k.Key)].max
+		return m.keyHeld(it.Lane.Tenant, k.Key) >= m.keyLimits[keyName(it.Lane.Tenant, k.Key)].max
 	}):
 		return ReasonConcurrencyKey
 	case !fifo && p.RunningMax > 0 && m.heldBy(it.Lane.Tenant) >= p.RunningMax:
@@ -197,7 +197,7 @@ func (m *model) used() [2]int64 {
 	return used
 }
 
-// nominals gives slot after slot to the class that is furthest from its part.
+// nominals returns the split of slots between the classes that is closest to the configured ratio.
 func (m *model) nominals() [2]int64 {
 	parts := float64(m.cfg.Bulkheads[0].NominalParts + m.cfg.Bulkheads[1].NominalParts)
 	best, at := 1e18, [2]int64{}
@@ -231,7 +231,7 @@ func (m *model) lends(class int, offer OfferID, at cell.Instant) bool {
 
 func (m *model) mayTake(i int, offer OfferID, at cell.Instant) bool {
 	n, used, other := m.nominals(), m.used(), m.cfg.Bulkheads[1-i]
-	if used[0]+used[1] >= m.room {
+	if used[0]+used[1] >= m.capacity {
 		return false
 	}
 	kept := n[1-i]
@@ -252,8 +252,8 @@ func (m *model) anyReady(class int, offer OfferID, at cell.Instant) bool {
 	})
 }
 
-// look records which jobs are ready.
-func (m *model) look() {
+// recordReadiness records which jobs are ready.
+func (m *model) recordReadiness() {
 	n, used := m.nominals(), m.used()
 	for class := range 2 {
 		any := false
@@ -318,7 +318,7 @@ func (m *model) front(lane cell.Lane) []cell.JobID {
 		full := m.cfg.Policy != PolicyFIFO && slices.ContainsFunc(it.Keys,
 			func(k cell.ConcurrencyKey) bool {
 				name := keyName(lane.Tenant, k.Key)
-				return m.keyHeld(lane.Tenant, k.Key)+taken[name] >= m.bounds[name].max
+				return m.keyHeld(lane.Tenant, k.Key)+taken[name] >= m.keyLimits[name].max
 			})
 		if full {
 			continue

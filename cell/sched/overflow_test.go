@@ -3,7 +3,6 @@ package sched
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"pgregory.net/rapid"
 
@@ -143,7 +142,7 @@ func TestSidelinedJobsAreWoken(t *testing.T) {
 		x.add("limited", "op", cell.Scheduling{Sidelined: true})
 	}
 	started := 0
-	for ; x.ask.Now != 0 && x.ask.Now < cell.Instant(20*time.Second); x.ask.Now = x.Wake(x.ask.Now) {
+	for ; x.ask.Now != 0 && x.ask.Now < 20*second; x.ask.Now = x.Wake(x.ask.Now) {
 		for g, ok := x.Next(x.ask); ok; g, ok = x.Next(x.ask) {
 			x.Drop(g.Item.ID)
 			started++

@@ -49,7 +49,7 @@ func TestHeapAndIndexFollowTheirModels(t *testing.T) {
 			}
 			if p.Len() > 0 {
 				if at := rng.IntN(p.Len()); p.At(at) != x.get(model[at].ID) {
-					t.Fatalf("%v is at %d, not %v", p.At(at).ID, at, model[at].ID)
+					t.Fatalf("%v is at %d, want %v", p.At(at).ID, at, model[at].ID)
 				}
 			}
 		}

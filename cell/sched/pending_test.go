@@ -22,7 +22,7 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 	}
 	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: keys("a")}})
 	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: keys("b")}})
-	if got := d.rest(d.offer, 5); got != "p1 p2" {
+	if got := d.grantUpTo(d.offer, 5); got != "p1 p2" {
 		t.Fatal(got)
 	}
 	for n := range chain {
@@ -33,7 +33,7 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 	}
 	asleep := func(key string) int64 { return d.tenantOf("p").keys[key].sleepers() }
 	if n := asleep("a"); n != chain {
-		t.Fatalf("%d sleep", n)
+		t.Fatalf("%d jobs wait for key a", n)
 	}
 	d.Drop(id(1))
 	if n := asleep("b"); n == 0 || n > movesMax {
@@ -43,7 +43,7 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 		t.Errorf("Wake = %d, although deferred work remains", at)
 	}
 	d.add(Item{Lane: laneOf("q")})
-	if got := d.rest(d.offer, 2); got != fmt.Sprint("q", chain+3) {
+	if got := d.grantUpTo(d.offer, 2); got != fmt.Sprint("q", chain+3) {
 		t.Errorf("%q is granted meanwhile", got)
 	}
 	d.check()
@@ -53,13 +53,13 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 		calls++
 	}
 	if n := asleep("b"); n != chain || calls > chain/movesMax {
-		t.Errorf("%d sleep at the other key after %d calls", n, calls)
+		t.Errorf("%d jobs wait for the other key after %d calls", n, calls)
 	}
 	if at := d.Wake(d.now); at != 1001*second {
 		t.Errorf("wakes at %d, but only an overrun is pending", at)
 	}
 	d.Drop(id(2))
-	if got := d.rest(d.offer, 2); got != "p3" {
+	if got := d.grantUpTo(d.offer, 2); got != "p3" {
 		t.Errorf("%q is granted in the end", got)
 	}
 	d.check()
@@ -76,7 +76,7 @@ func TestManyOperationsShareAKey(t *testing.T) {
 	d := newRig(t, nil, names...)
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
 	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: key}})
-	if got := d.rest(d.offer, 2); got != "p1" {
+	if got := d.grantUpTo(d.offer, 2); got != "p1" {
 		t.Fatal(got)
 	}
 	for n := range operations {

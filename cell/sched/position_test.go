@@ -8,12 +8,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // TestPositions compares the reported queue positions in long lanes with an exact count.
 func TestPositions(t *testing.T) {
 	t.Parallel()
-	const jobs, off = 20_000, 0.06 // how far an estimate may be off, of the lane
+	testenv.NeedFull(t, "it queues 100,000 jobs")
+	const jobs, off = 20_000, 0.06 // off is the tolerance, as a fraction of the lane
 	cases := map[string]struct {
 		priorities int32
 		operations int

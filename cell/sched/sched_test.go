@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,126 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-const second cell.Instant = 1e9
-
-func id(n uint64) cell.JobID {
-	var id cell.JobID
-	binary.BigEndian.PutUint64(id[8:], n)
-	return id
-}
-
-// rig is a scheduler whose workers run every operation, for tests of the dispatch order.
-type rig struct {
-	*Scheduler
-
-	t     tester
-	offer OfferID
-	seq   uint64
-	names map[cell.JobID]string
-}
-
-// tester is the part of testing.TB that a rig needs.
-type tester interface {
-	Helper()
-	Fatal(args ...any)
-	Error(args ...any)
-}
-
-func newRig(t tester, change func(*Config), operations ...cell.Operation) *rig {
-	t.Helper()
-	cfg := DefaultConfig()
-	if change != nil {
-		change(&cfg)
-	}
-	s, err := New(cfg, 1000*second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &rig{Scheduler: s, t: t, names: map[cell.JobID]string{}}
-	if len(operations) == 0 {
-		operations = []cell.Operation{"op"}
-	}
-	d.offer = d.open(operations...)
-	s.Resize(1e6, 1e6)
-	return d
-}
-
-func (d *rig) open(operations ...cell.Operation) OfferID {
-	d.t.Helper()
-	offer, err := d.Open(SortOperations(operations), 0)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	return offer
-}
-
-// awaitOpening lets time pass until every queue has entered the offer sets that were opened.
-func (s *Scheduler) awaitOpening() {
-	for s.offers.opening != 0 {
-		s.Advance(s.Wake(s.now))
-	}
-}
-
-// add queues a job that is identified by its tenant and a number.
-func (d *rig) add(it Item) cell.JobID {
-	d.t.Helper()
-	d.seq++
-	it.ID, it.Seq = id(d.seq), d.seq
-	if it.Lane.Class == 0 {
-		it.Lane.Class = cell.ClassBatch
-	}
-	if it.Operation == "" {
-		it.Operation = "op"
-	}
-	if it.Created == 0 {
-		it.Created = 1000 * second
-	}
-	if d.tree.Tenant(it.Lane.Tenant) == nil {
-		d.policy(tenancy.TenantPolicy{Tenant: it.Lane.Tenant, Weight: cell.WeightDefault})
-	}
-	if added, err := d.Add(it); !added || err != nil {
-		d.t.Fatal(added, err)
-	}
-	d.names[it.ID] = fmt.Sprintf("%s%d", it.Lane.Tenant, d.seq)
-	return it.ID
-}
-
-// policy sets the policy of p's tenant.
-func (d *rig) policy(p tenancy.TenantPolicy) {
-	d.t.Helper()
-	if err := d.SetTenant(p); err != nil {
-		d.t.Fatal(err)
-	}
-}
-
-// weight sets a tenant policy that has only a weight.
-func (d *rig) weight(tenant cell.TenantID, w cell.Weight) {
-	d.t.Helper()
-	d.policy(tenancy.TenantPolicy{Tenant: tenant, Weight: w})
-}
-
-func (d *rig) ask(offer OfferID) Ask {
-	return Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}}
-}
-
-// rest grants jobs until none is left, and returns their names.
-func (d *rig) rest(offer OfferID, most int) string {
-	var names []string
-	for range most {
-		g, ok := d.Next(d.ask(offer))
-		if !ok {
-			break
-		}
-		names = append(names, d.names[g.Item.ID])
-	}
-	return strings.Join(names, " ")
-}
-
-func laneOf(tenant cell.TenantID) cell.Lane {
-	return cell.Lane{Tenant: tenant, Class: cell.ClassBatch}
-}
-
-// TestLaneOrder has the order inside a lane: priority as seconds of head start, then the deadline,
+// TestLaneOrder checks the order within a lane: age plus priority in seconds, then the deadline,
 // then the order of acceptance.
 func TestLaneOrder(t *testing.T) {
 	at := func(s int64, priority int32, deadline cell.Instant) Item {
@@ -174,8 +54,8 @@ func TestLaneOrder(t *testing.T) {
 							n+1, it, p.Position, want)
 					}
 				}
-				if got := d.rest(d.offer, 10); got != c.want {
-					t.Errorf("%s, not %s", got, c.want)
+				if got := d.grantUpTo(d.offer, 10); got != c.want {
+					t.Errorf("got %s, want %s", got, c.want)
 				}
 			}
 		})
@@ -193,7 +73,7 @@ func TestBlockedHeads(t *testing.T) {
 	}
 	d.add(Item{Lane: laneOf("a")})
 	d.add(Item{Lane: laneOf("b")})
-	if got := d.rest(d.offer, 10); got != "a2001 b2002" {
+	if got := d.grantUpTo(d.offer, 10); got != "a2001 b2002" {
 		t.Fatal(got)
 	}
 	if d.turns.Waiting(cell.ClassBatch, drr.SetID(d.offer)) != 0 {
@@ -201,7 +81,7 @@ func TestBlockedHeads(t *testing.T) {
 	}
 	gpu := d.open("gpu")
 	d.awaitOpening()
-	if got := len(strings.Fields(d.rest(gpu, 5000))); got != 2000 {
+	if got := len(strings.Fields(d.grantUpTo(gpu, 5000))); got != 2000 {
 		t.Errorf("%d of 2000 run", got)
 	}
 }
@@ -214,7 +94,7 @@ func TestLateJobs(t *testing.T) {
 			d.add(Item{Lane: laneOf("a"), Deadline: 1000 * second})
 		}
 		d.add(Item{Lane: laneOf("a"), Deadline: 1001 * second})
-		if got := d.rest(d.offer, 10); got != "a101" || d.Len() != 0 {
+		if got := d.grantUpTo(d.offer, 10); got != "a101" || d.Len() != 0 {
 			t.Errorf("%v: %q, and %d wait", policy, got, d.Len())
 		}
 	}
@@ -228,7 +108,7 @@ func TestFIFO(t *testing.T) {
 			Scheduling: cell.Scheduling{Priority: int32(n)},
 		})
 	}
-	if got := d.rest(d.offer, 10); got != "a1 a2 b3 a4 a5 b6" {
+	if got := d.grantUpTo(d.offer, 10); got != "a1 a2 b3 a4 a5 b6" {
 		t.Error(got)
 	}
 	if _, ok := d.NextPrivate(0, "a", []cell.Operation{"op"}, [2]bool{true, true}); ok {
@@ -246,9 +126,9 @@ func TestOffers(t *testing.T) {
 		t.Error("the same operations in another order are another offer")
 	}
 	if xy == x {
-		t.Error("two offers in one place")
+		t.Error("different operations got the same offer ID")
 	}
-	if got := d.rest(x, 5); got != "a1" {
+	if got := d.grantUpTo(x, 5); got != "a1" {
 		t.Error(got)
 	}
 	if !d.Starved() || d.Takeable() == 0 {
@@ -260,9 +140,9 @@ func TestOffers(t *testing.T) {
 		t.Error("y is no longer offered")
 	}
 	if again := d.open("x", "y"); again != xy {
-		t.Error("an offer without workers was forgotten though nothing wanted its place")
+		t.Error("an offer without workers was evicted below the limit")
 	}
-	if got := d.rest(xy, 5); got != "b2" {
+	if got := d.grantUpTo(xy, 5); got != "b2" {
 		t.Error(got)
 	}
 }
@@ -293,11 +173,11 @@ func TestOffersEvicted(t *testing.T) {
 		t.Errorf("the wrong offer was evicted: %d", got)
 	}
 	d.check() // a lane was active in the evicted set
-	if got := d.rest(offers[7], 5); got != "" {
+	if got := d.grantUpTo(offers[7], 5); got != "" {
 		t.Errorf("an offer of other operations was given %s", got)
 	}
-	if got := d.rest(offers[5], 5); got != "a1" {
-		t.Errorf("%q", got)
+	if got := d.grantUpTo(offers[5], 5); got != "a1" {
+		t.Errorf("unexpected grants: %q", got)
 	}
 	if _, err := d.Change(offers[3], []cell.Operation{"n4"}, 0); err != nil {
 		t.Errorf("joining another offer: %v", err)
@@ -336,36 +216,29 @@ func TestOffersOfGroups(t *testing.T) {
 	d.add(Item{Lane: laneOf("a"), Operation: "op"})
 	d.Leave(offers[0])
 	d.Leave(offers[1])
-	d.check() // a keeps its standing in the set of the group that has gone
+	d.check() // a stays active in the offer set of the group that left
 	other, err := d.Open([]cell.Operation{"op"}, 0)
 	if err != nil || other != offers[0] {
 		t.Fatalf("a worker without a group after 63 offers: %v, %v", other, err)
 	}
 	d.check() // the lane was active in the evicted set
-	if got := d.rest(other, 5); got != "" {
+	if got := d.grantUpTo(other, 5); got != "" {
 		t.Errorf("a worker without a group was given %s", got)
 	}
-	if got := d.rest(offers[127], 5); got != "a1 a2" {
+	if got := d.grantUpTo(offers[127], 5); got != "a1 a2" {
 		t.Errorf("a worker of the 64th group was given %q", got)
 	}
 }
 
-func (d *rig) check() {
-	d.t.Helper()
-	if err := d.Check(); err != nil {
-		d.t.Error(err)
-	}
-}
-
-// TestWeightsReachWaiting changes weights while everything waits already.
-func TestWeightsReachWaiting(t *testing.T) {
+// TestWeightChangesApplyToQueuedJobs changes weights after all jobs are queued.
+func TestWeightChangesApplyToQueuedJobs(t *testing.T) {
 	d := newRig(t, nil)
 	for range 300 {
 		d.add(Item{Lane: laneOf("a"), Cost: 10_000})
 		d.add(Item{Lane: laneOf("b"), Cost: 10_000})
 	}
 	count := func(n int) (a, b int) {
-		got := d.rest(d.offer, n)
+		got := d.grantUpTo(d.offer, n)
 		return strings.Count(got, "a"), strings.Count(got, "b")
 	}
 	if a, b := count(40); a != 20 || b != 20 {
@@ -430,11 +303,11 @@ func TestPlace(t *testing.T) {
 	last := d.add(Item{Lane: laneOf("a")})
 	d.add(Item{Lane: laneOf("b")})
 	if p, ok := d.Place(last); !ok || p != (Place{Position: 2, Tenants: 2, MayTake: true}) {
-		t.Errorf("%+v %v", p, ok)
+		t.Errorf("Place = %+v, %v", p, ok)
 	}
-	d.rest(d.offer, 1)
+	d.grantUpTo(d.offer, 1)
 	if p, ok := d.Place(last); !ok || p != (Place{Position: 1, Tenants: 2}) {
-		t.Errorf("%+v %v", p, ok)
+		t.Errorf("Place = %+v, %v", p, ok)
 	}
 	d.Remove(last)
 	if _, ok := d.Place(last); ok || d.Remove(last) || d.Waits(last) {

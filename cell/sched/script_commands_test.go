@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
-func (s *script) grants(w words) string {
+func (s *script) grants(w scriptArgs) string {
 	var got []string
 	for range number(w.at(0)) {
 		g, ok := s.grant(w.text("by", ""), w.has("beyond"))
@@ -39,7 +39,7 @@ func (s *script) grant(by string, beyond bool) (Grant, bool) {
 	return g, ok
 }
 
-func (s *script) private(w words) string {
+func (s *script) private(w scriptArgs) string {
 	var got []string
 	for range max(1, number("0"+w.at(1))) {
 		g, ok := s.NextPrivate(s.now, cell.TenantID(w.at(0)), []cell.Operation{"op"},
@@ -54,7 +54,7 @@ func (s *script) private(w words) string {
 	return strings.Join(got, " ")
 }
 
-func (s *script) end(w words) string {
+func (s *script) end(w scriptArgs) string {
 	for _, name := range w.list {
 		ran := s.now.Sub(s.started[name])
 		if d, ok := w.named["ran"]; ok {
@@ -69,11 +69,12 @@ func (s *script) end(w words) string {
 		if !s.Drop(s.ids[name]) {
 			return name + " is not held"
 		}
+		delete(s.started, name)
 	}
 	return ""
 }
 
-func (s *script) drop(w words) string {
+func (s *script) drop(w scriptArgs) string {
 	var out []string
 	for _, name := range w.list {
 		if !s.Drop(s.ids[name]) {
@@ -83,21 +84,21 @@ func (s *script) drop(w words) string {
 	return strings.Join(out, "\n")
 }
 
-func (s *script) stop(w words) string {
+func (s *script) stop(w scriptArgs) string {
 	for _, name := range w.list {
 		s.Stop(s.ids[name])
 	}
 	return ""
 }
 
-func (s *script) spare(w words) string {
+func (s *script) spare(w scriptArgs) string {
 	for _, name := range w.list {
 		s.Spare(s.ids[name])
 	}
 	return ""
 }
 
-func (s *script) remove(w words) string {
+func (s *script) remove(w scriptArgs) string {
 	for _, name := range w.list {
 		if !s.Remove(s.ids[name]) {
 			return name + " does not wait"
@@ -106,7 +107,7 @@ func (s *script) remove(w words) string {
 	return ""
 }
 
-func (s *script) again(w words) string {
+func (s *script) requeue(w scriptArgs) string {
 	for _, name := range w.list {
 		if added, err := s.Add(s.items[name]); !added || err != nil {
 			return fmt.Sprint(name, " is not added: ", err)
@@ -115,7 +116,7 @@ func (s *script) again(w words) string {
 	return ""
 }
 
-func (s *script) hold(w words) string {
+func (s *script) hold(w scriptArgs) string {
 	it := s.item(w, w.at(1))
 	at := s.now.Add(-duration(w.text("ago", "0s")))
 	s.Hold(Held{
@@ -128,39 +129,39 @@ func (s *script) hold(w words) string {
 	return ""
 }
 
-func (s *script) suspendLane(w words) string {
+func (s *script) suspendLane(w scriptArgs) string {
 	if !s.Suspend(laneNamed(w.at(0))) {
 		return "its tenant is not known"
 	}
 	return ""
 }
 
-func (s *script) resumeLane(w words) string {
+func (s *script) resumeLane(w scriptArgs) string {
 	if !s.Resume(laneNamed(w.at(0))) {
 		return "its tenant is not known"
 	}
 	return ""
 }
 
-func (s *script) frontOf(w words) string {
+func (s *script) frontOf(w scriptArgs) string {
 	return s.namesOf(s.Front(laneNamed(w.at(0)), int(number(w.at(1)))))
 }
 
-func (s *script) forecast(w words) string {
+func (s *script) forecast(w scriptArgs) string {
 	wait, known := s.Forecast(laneNamed(w.at(0)))
 	if !known {
-		return "nobody knows"
+		return "unknown"
 	}
 	return wait.String()
 }
 
-func (s *script) after(w words) string {
+func (s *script) after(w scriptArgs) string {
 	s.now = s.now.Add(duration(w.at(0)))
 	s.Advance(s.now)
 	return ""
 }
 
-func (s *script) wakeAt(words) string {
+func (s *script) wakeAt(scriptArgs) string {
 	at := s.Wake(s.now)
 	if at == 0 {
 		return "never"
@@ -168,7 +169,7 @@ func (s *script) wakeAt(words) string {
 	return "in " + at.Sub(s.now).String()
 }
 
-func (s *script) revoke(words) string {
+func (s *script) revoke(scriptArgs) string {
 	ids := s.Preempt(s.now, 100)
 	if len(ids) == 0 {
 		return "none"
@@ -184,7 +185,7 @@ func (s *script) namesOf(ids []cell.JobID) string {
 	return strings.Join(names, " ")
 }
 
-func (s *script) overrun(words) string {
+func (s *script) overrun(scriptArgs) string {
 	var out []string
 	for _, o := range s.Overruns(s.now, 100) {
 		out = append(out, fmt.Sprintf("%s is charged %v",
@@ -193,7 +194,7 @@ func (s *script) overrun(words) string {
 	return strings.Join(out, "\n")
 }
 
-func (s *script) why(w words) string {
+func (s *script) why(w scriptArgs) string {
 	y, ok := s.Explain(s.now, s.ids[w.at(0)])
 	if !ok {
 		return "it does not wait"
@@ -224,7 +225,7 @@ func (s *script) why(w words) string {
 	return out
 }
 
-func (s *script) use(words) string {
+func (s *script) use(scriptArgs) string {
 	var out []string
 	for _, c := range cell.Classes() {
 		u := s.Use(c)
@@ -243,7 +244,7 @@ func (s *script) use(words) string {
 	return strings.Join(out, "\n")
 }
 
-func (s *script) standing(words) string {
+func (s *script) describeTenants(scriptArgs) string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(s.counts)) {
 		x, _ := s.ExplainTenant(s.now, cell.TenantID(name))
@@ -265,7 +266,7 @@ func (s *script) standing(words) string {
 }
 
 // work advances the time, finishing jobs and refilling their slots.
-func (s *script) work(w words) string {
+func (s *script) work(w scriptArgs) string {
 	end := s.now.Add(duration(w.at(0)))
 	times := map[string]time.Duration{}
 	for v := range strings.SplitSeq(w.text("for", "1s"), ",") {
@@ -275,17 +276,17 @@ func (s *script) work(w words) string {
 			times[""] = duration(v)
 		}
 	}
-	lasts := func(name string) time.Duration {
+	runTime := func(name string) time.Duration {
 		if d, ok := times[string(s.items[name].Lane.Tenant)]; ok {
 			return d
 		}
 		return times[""]
 	}
-	starts, had := map[string]int{}, map[string]time.Duration{}
+	starts, slotTime := map[string]int{}, map[string]time.Duration{}
 	for {
 		for _, name := range slices.Sorted(maps.Keys(s.started)) {
-			if _, held := s.Held(s.ids[name]); held && s.now.Sub(s.started[name]) >= lasts(name) {
-				s.end(words{list: []string{name}})
+			if _, held := s.Held(s.ids[name]); held && s.now.Sub(s.started[name]) >= runTime(name) {
+				s.end(scriptArgs{list: []string{name}})
 			}
 		}
 		for g, ok := s.grant("", false); ok; g, ok = s.grant("", false) {
@@ -294,7 +295,7 @@ func (s *script) work(w words) string {
 		next := end
 		for name, at := range s.started {
 			if _, held := s.Held(s.ids[name]); held {
-				next = min(next, at.Add(lasts(name)))
+				next = min(next, at.Add(runTime(name)))
 			}
 		}
 		if at := s.Wake(s.now); at > s.now {
@@ -302,7 +303,7 @@ func (s *script) work(w words) string {
 		}
 		for name := range s.started {
 			if h, held := s.Held(s.ids[name]); held {
-				had[string(h.Lane.Tenant)] += next.Sub(s.now)
+				slotTime[string(h.Lane.Tenant)] += next.Sub(s.now)
 			}
 		}
 		s.now = next
@@ -312,8 +313,9 @@ func (s *script) work(w words) string {
 		}
 	}
 	var out []string
-	for _, tenant := range slices.Sorted(maps.Keys(had)) {
-		out = append(out, fmt.Sprintf("%s: %d started, %v", tenant, starts[tenant], had[tenant]))
+	for _, tenant := range slices.Sorted(maps.Keys(slotTime)) {
+		out = append(out, fmt.Sprintf("%s: %d started, %v",
+			tenant, starts[tenant], slotTime[tenant]))
 	}
 	return strings.Join(out, "\n")
 }

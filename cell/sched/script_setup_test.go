@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-func (s *script) cell(w words) string {
+func (s *script) cell(w scriptArgs) string {
 	cfg := DefaultConfig()
 	if w.has("fifo") {
 		cfg.Policy = PolicyFIFO
@@ -40,24 +40,24 @@ func (s *script) cell(w words) string {
 		ids: map[string]cell.JobID{}, names: map[cell.JobID]string{}, items: map[string]Item{},
 		offers: map[string]OfferID{}, started: map[string]cell.Instant{},
 	}
-	s.worker(words{list: []string{"", "op"}})
+	s.worker(scriptArgs{list: []string{"", "op"}})
 	return s.slots(w)
 }
 
-func (s *script) slots(w words) string {
+func (s *script) slots(w scriptArgs) string {
 	n := number(w.at(0))
 	s.Resize(n, number(w.text("room", strconv.FormatInt(n, 10))))
 	return ""
 }
 
-func (s *script) staff(w words) string {
+func (s *script) staff(w scriptArgs) string {
 	n := number(w.at(0))
 	room := number(w.text("room", strconv.FormatInt(n, 10)))
 	s.Staff(s.offers[w.text("by", "")], [2]bool{true, true}, n, room)
 	return ""
 }
 
-func (s *script) worker(w words) string {
+func (s *script) worker(w scriptArgs) string {
 	var ops []cell.Operation
 	for op := range strings.SplitSeq(w.at(1), ",") {
 		ops = append(ops, cell.Operation(op))
@@ -70,30 +70,30 @@ func (s *script) worker(w words) string {
 	return ""
 }
 
-func (s *script) gone(w words) string {
+func (s *script) removeWorker(w scriptArgs) string {
 	s.Leave(s.offers[w.at(0)])
 	return ""
 }
 
-// handOf reads groups with commas between them.
-func handOf(text string) uint64 {
-	hand := uint64(0)
+// parseShard parses a comma-separated list of worker groups.
+func parseShard(text string) uint64 {
+	shard := uint64(0)
 	for group := range strings.SplitSeq(text, ",") {
-		hand |= cell.WorkerGroup(number(group)).Bit()
+		shard |= cell.WorkerGroup(number(group)).Bit()
 	}
-	return hand
+	return shard
 }
 
-func (s *script) tenantPolicy(w words) string {
+func (s *script) tenantPolicy(w scriptArgs) string {
 	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(w.at(0)), Organization: cell.OrganizationID(w.text("of", "")),
 		Weight:      cell.Weight(1000 * number(w.text("weight", "1"))),
 		Reservation: pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")),
-		RunningMax: number(w.text("running", "0")), Groups: handOf(w.text("hand", "0")),
+		RunningMax: number(w.text("running", "0")), Groups: parseShard(w.text("shard", "0")),
 	}
 	if parts, ok := w.named["pause"]; ok {
 		for part := range strings.SplitSeq(parts, ",") {
-			p.Pauses = pausedToo(s.t, p.Pauses, part, s.now)
+			p.Pauses = addPause(s.t, p.Pauses, part, s.now)
 		}
 	}
 	if jobs, per, ok := strings.Cut(w.text("starts", ""), "/"); ok {
@@ -102,11 +102,11 @@ func (s *script) tenantPolicy(w words) string {
 	if v := strings.Split(w.text("credit", ""), "/"); len(v) == 3 {
 		p.Credit = tenancy.Credit{Max: cell.Cost(rate(v[0])), Refill: rate(v[1]), Extra: rate(v[2])}
 	}
-	return problem(s.SetTenant(p))
+	return errorText(s.SetTenant(p))
 }
 
-// pausedToo adds a pause that is written as all, batch, all:op or batch:op.
-func pausedToo(t *testing.T, ps tenancy.Pauses, part string, now cell.Instant) tenancy.Pauses {
+// addPause adds a pause that is written as all, batch, all:op or batch:op.
+func addPause(t *testing.T, ps tenancy.Pauses, part string, now cell.Instant) tenancy.Pauses {
 	t.Helper()
 	class, op, _ := strings.Cut(part, ":")
 	p := tenancy.Pause{Operation: cell.Operation(op), Since: now}
@@ -123,22 +123,22 @@ func pausedToo(t *testing.T, ps tenancy.Pauses, part string, now cell.Instant) t
 	return ps
 }
 
-func (s *script) organization(w words) string {
-	return problem(s.SetOrganization(tenancy.OrganizationPolicy{
+func (s *script) organization(w scriptArgs) string {
+	return errorText(s.SetOrganization(tenancy.OrganizationPolicy{
 		Organization: cell.OrganizationID(w.at(0)),
 		Weight:       cell.Weight(1000 * number(w.text("weight", "1"))),
 		Reservation:  pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")),
 	}))
 }
 
-func problem(err error) string {
+func errorText(err error) string {
 	if err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
-// laneNamed reads a tenant, or a tenant's interactive lane.
+// laneNamed parses "tenant" as a batch lane and "tenant/i" as an interactive lane.
 func laneNamed(text string) cell.Lane {
 	if tenant, ok := strings.CutSuffix(text, "/i"); ok {
 		return cell.Lane{Tenant: cell.TenantID(tenant), Class: cell.ClassInteractive}
@@ -147,7 +147,7 @@ func laneNamed(text string) cell.Lane {
 }
 
 // item makes an item of a new job, whose tenant has the usual policy unless it has another.
-func (s *script) item(w words, name string) Item {
+func (s *script) item(w scriptArgs, name string) Item {
 	it := Item{
 		Lane: laneNamed(w.at(0)), Operation: cell.Operation(w.text("op", "op")), Created: s.now,
 		Cost: cell.Cost(duration(w.text("cost", "0s")).Microseconds()),
@@ -181,7 +181,7 @@ func (s *script) item(w words, name string) Item {
 	return it
 }
 
-func (s *script) addJobs(w words) string {
+func (s *script) addJobs(w scriptArgs) string {
 	n := int64(1)
 	if x, ok := strings.CutPrefix(w.at(1), "x"); ok {
 		n = number(x)

@@ -17,8 +17,8 @@ import (
 //	                                a new cell of S slots whose workers offer the operation op;
 //	                                costs are slot time, 10ms by default
 //	tenant T [of=O] [weight=W] [reserve=I:B] [limit=R] [running=N] [starts=N/D]
-//	    [credit=MAX/REFILL/EXTRA] [hand=G,...] [pause=all|batch|all:OP|batch:OP,...]
-//	                                rates in slotswhat an operator has paused
+//	    [credit=MAX/REFILL/EXTRA] [shard=G,...] [pause=all|batch|all:OP|batch:OP,...]
+//	                                set a tenant's policy; rates are in slots
 //	organization O [weight=W] [reserve=I:B] [limit=R]
 //	worker NAME OP,... [group=G]    a worker that offers some operations
 //	gone NAME                       a worker leaves
@@ -78,36 +78,36 @@ type script struct {
 	started map[string]cell.Instant
 }
 
-// words are a command's: those without = are in order, the others by their names.
-type words struct {
+// scriptArgs holds a command's positional and name=value arguments.
+type scriptArgs struct {
 	list  []string
 	named map[string]string
 }
 
-func (w words) text(name, otherwise string) string {
+func (w scriptArgs) text(name, fallback string) string {
 	if v, ok := w.named[name]; ok {
 		return v
 	}
-	return otherwise
+	return fallback
 }
 
-func (w words) has(flag string) bool { return slices.Contains(w.list, flag) }
+func (w scriptArgs) has(flag string) bool { return slices.Contains(w.list, flag) }
 
-func (w words) at(i int) string {
+func (w scriptArgs) at(i int) string {
 	if i < len(w.list) {
 		return w.list[i]
 	}
 	return ""
 }
 
-// pair reads a value for each class.
-func pairOf[T any](w words, name, otherwise string, read func(string) T) [2]T {
-	i, b, _ := strings.Cut(w.text(name, otherwise), ":")
+// pairOf parses an argument of the form interactive:batch.
+func pairOf[T any](w scriptArgs, name, fallback string, read func(string) T) [2]T {
+	i, b, _ := strings.Cut(w.text(name, fallback), ":")
 	return [2]T{read(i), read(b)}
 }
 
 func (s *script) run(line string) string {
-	w := words{named: map[string]string{}}
+	w := scriptArgs{named: map[string]string{}}
 	for word := range strings.FieldsSeq(line) {
 		if k, v, ok := strings.Cut(word, "="); ok {
 			w.named[k] = v
@@ -117,17 +117,17 @@ func (s *script) run(line string) string {
 	}
 	name := w.list[0]
 	w.list = w.list[1:]
-	commands := map[string]func(words) string{
+	commands := map[string]func(scriptArgs) string{
 		"cell": s.cell, "tenant": s.tenantPolicy, "organization": s.organization,
-		"worker": s.worker, "gone": s.gone, "slots": s.slots,
+		"worker": s.worker, "gone": s.removeWorker, "slots": s.slots,
 		"staff": s.staff, "add": s.addJobs,
 		"next": s.grants, "private": s.private, "run": s.work, "end": s.end, "drop": s.drop,
-		"remove": s.remove, "again": s.again, "hold": s.hold,
+		"remove": s.remove, "again": s.requeue, "hold": s.hold,
 		"suspend": s.suspendLane, "resume": s.resumeLane, "front": s.frontOf,
 		"forecast": s.forecast,
 		"stop":     s.stop, "spare": s.spare, "after": s.after, "wake": s.wakeAt,
 		"preempt":  s.revoke,
-		"overruns": s.overrun, "why": s.why, "use": s.use, "tenants": s.standing,
+		"overruns": s.overrun, "why": s.why, "use": s.use, "tenants": s.describeTenants,
 	}
 	if commands[name] == nil {
 		s.t.Fatalf("unknown command %q", line)

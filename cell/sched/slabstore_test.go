@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 func backlogScheduler(t *testing.T) *Scheduler {
@@ -40,7 +41,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	with, without := backlogScheduler(t), backlogScheduler(t)
 	without.slabIndex.heapJobs = 1 << 30
 	added, most := 0, 0
-	for step := range 60_000 {
+	for step := range testenv.Size(20_000, 60_000) {
 		roll, next, other := d.IntN(100), backlogItem(added+1), backlogItem(1+d.IntN(added+1))
 		if step/10_000%2 == 1 && roll < 45 {
 			roll = 99
@@ -69,7 +70,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 			return []any{g, ok}
 		}
 		if got, want := do(with), do(without); !reflect.DeepEqual(got, want) {
-			t.Fatalf("step %d, roll %d: %+v, and without shelves %+v", step, roll, got, want)
+			t.Fatalf("step %d, roll %d: %+v, and without slabs %+v", step, roll, got, want)
 		}
 		if roll < 60 {
 			added++
@@ -82,11 +83,11 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 		}
 	}
 	if most < 2000 {
-		t.Errorf("at most %d jobs were shelved", most)
+		t.Errorf("at most %d jobs were stored in slabs", most)
 	}
 }
 
-// scannedBytes returns how much of the heap the garbage collector looks through.
+// scannedBytes returns the heap bytes that the garbage collector scans.
 func scannedBytes() int64 {
 	runtime.GC()
 	sample := []metrics.Sample{{Name: "/gc/scan/heap:bytes"}}
@@ -94,7 +95,8 @@ func scannedBytes() int64 {
 	return int64(sample[0].Value.Uint64()) //nolint:gosec // below 2^63
 }
 
-func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
+func TestGCDoesNotScanBacklog(t *testing.T) {
+	testenv.NeedFull(t, "it queues 200,000 jobs")
 	const jobs, spared = 200_000, 100
 	s, before := backlogScheduler(t), scannedBytes()
 	for n := range jobs {
@@ -103,7 +105,7 @@ func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
 		}
 	}
 	if each := (scannedBytes() - before) / jobs; each > 4 {
-		t.Errorf("the collector looks through %d bytes for each job", each)
+		t.Errorf("the collector scans %d bytes for each job", each)
 	}
 	for n := range jobs {
 		if n%spared != 0 {

@@ -17,7 +17,7 @@ func TestLentSlots(t *testing.T) {
 	for range 5 {
 		d.add(Item{Lane: laneOf("a")})
 	}
-	d.rest(d.offer, 5)
+	d.grantUpTo(d.offer, 5)
 	d.Advance(d.now + 10*second)
 	for range 2 {
 		d.add(Item{Lane: cell.Lane{Tenant: "b", Class: cell.ClassInteractive}})
@@ -35,9 +35,9 @@ func TestLentSlots(t *testing.T) {
 	}
 }
 
-// TestWaitsBeyondTheBounds exceeds the tracked worker pools, and the tracked key groups of one
+// TestWaitsBeyondTrackingLimits exceeds the tracked worker pools, and the tracked key groups of one
 // concurrency key.
-func TestWaitsBeyondTheBounds(t *testing.T) {
+func TestWaitsBeyondTrackingLimits(t *testing.T) {
 	d := newRig(t, nil)
 	d.Staff(d.offer, [2]bool{true, true}, 9, 9)
 	var keyed cell.JobID
@@ -45,7 +45,7 @@ func TestWaitsBeyondTheBounds(t *testing.T) {
 		keys := []cell.ConcurrencyKey{{Key: "all", Max: 1}, {Key: fmt.Sprint(n), Max: 1}}
 		keyed = d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: keys}})
 	}
-	d.rest(d.offer, 1)
+	d.grantUpTo(d.offer, 1)
 	for n := range 2*poolsMax - 1 {
 		if _, err := d.Open([]cell.Operation{"op"}, cell.WorkerGroup(n+1)); err != nil {
 			t.Fatal(err)
@@ -66,8 +66,8 @@ func TestWaitsBeyondTheBounds(t *testing.T) {
 	}
 }
 
-// BenchmarkWaits is a job's whole turn with and without its wait measured, at its worst: the clock
-// moves for every job.
+// BenchmarkWaits measures a job's cycle with and without wait tracking. The clock advances for
+// every job, which is the worst case.
 func BenchmarkWaits(b *testing.B) {
 	for _, tenants := range []int{10, 10_000} {
 		for _, off := range []bool{false, true} {

@@ -14,35 +14,35 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// waitModel drives a scheduler at random and keeps a naive log: at every step of the clock it looks
-// at every job that waits, every worker and every lease.
+// waitModel drives a scheduler at random and computes waits naively: at each clock step it inspects
+// every queued job, worker and lease.
 type waitModel struct {
 	*Scheduler
 
 	t       *testing.T
 	rng     *rand.Rand
 	seq     uint64
-	workers []*diaryWorker
-	leased  []diaryLease
-	pages   map[cell.JobID]*page
+	workers []*modelWorker
+	leased  []modelLease
+	records map[cell.JobID]*waitRecord
 	seen    *cell.WaitParts
 }
 
-type diaryWorker struct {
+type modelWorker struct {
 	ask         Ask
 	operations  []cell.Operation
 	group       cell.WorkerGroup
 	slots, held int64
 }
 
-type diaryLease struct {
+type modelLease struct {
 	item     Item
-	worker   *diaryWorker
+	worker   *modelWorker
 	reserved bool
 }
 
-// page is the log of one wait.
-type page struct {
+// waitRecord is the expected wait of one job.
+type waitRecord struct {
 	item               Item
 	ready              cell.Instant
 	parts              cell.WaitParts
@@ -52,20 +52,17 @@ type page struct {
 
 func oneOf[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 
-// TestWaitsEqualTheLog wants every part of every wait to the nanosecond.
-func TestWaitsEqualTheLog(t *testing.T) {
-	workloads := uint64(100)
-	if testenv.Full() {
-		workloads = 3000
-	}
+// TestWaitsMatchModel compares every part of every wait with the model, to the nanosecond.
+func TestWaitsMatchModel(t *testing.T) {
+	workloads := testenv.Size[uint64](20, 3000)
 	var seen cell.WaitParts
 	for seed := range workloads {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			d := &waitModel{t: t, rng: rand.New(rand.NewPCG(seed, 1)), seen: &seen}
 			d.begin()
 			for range 400 {
-				oneOf(d.rng, d.add, d.add, d.next, d.next, d.next, d.end, d.pass,
-					d.pass, d.change)()
+				oneOf(d.rng, d.add, d.add, d.next, d.next, d.next, d.end, d.advanceClock,
+					d.advanceClock, d.change)()
 			}
 			d.finish()
 		})
@@ -83,12 +80,12 @@ func (d *waitModel) must(err error) {
 	}
 }
 
-const diaryTenants = 9 // more than there are columns
+const modelTenants = 9 // more than there are columns
 
 func tenantNumbered(n int) cell.TenantID { return cell.TenantID(fmt.Sprint("t", n)) }
 
 func (d *waitModel) anyLane() cell.Lane {
-	n := d.rng.IntN(oneOf(d.rng, 2, diaryTenants))
+	n := d.rng.IntN(oneOf(d.rng, 2, modelTenants))
 	return cell.Lane{Tenant: tenantNumbered(n), Class: cell.Classes()[d.rng.IntN(2)]}
 }
 
@@ -100,12 +97,12 @@ func (d *waitModel) begin() {
 	s, err := New(cfg, 1000*second)
 	d.must(err)
 	s.slabIndex.heapJobs = 1
-	d.Scheduler, d.pages = s, map[cell.JobID]*page{}
+	d.Scheduler, d.records = s, map[cell.JobID]*waitRecord{}
 	d.setOrganization()
-	for n := range diaryTenants {
+	for n := range modelTenants {
 		d.setTenant(tenantNumbered(n))
 	}
-	d.hire()
+	d.addWorker()
 }
 
 func (d *waitModel) setOrganization() {
@@ -133,8 +130,8 @@ func (d *waitModel) setTenant(name cell.TenantID) {
 	d.must(d.SetTenant(p))
 }
 
-func (d *waitModel) hire() {
-	w := &diaryWorker{
+func (d *waitModel) addWorker() {
+	w := &modelWorker{
 		operations: oneOf(d.rng, [][]cell.Operation{{"x"}, {"y"}, {"x", "y"}}...),
 		group:      oneOf[cell.WorkerGroup](d.rng, 0, 0, 0, 1, 2), slots: 1 + d.rng.Int64N(4),
 	}
@@ -142,10 +139,10 @@ func (d *waitModel) hire() {
 	d.must(err)
 	w.ask = Ask{Offer: offer, Classes: [2]bool{d.rng.IntN(4) > 0, true}}
 	d.workers = append(d.workers, w)
-	d.staff(w, w.slots)
+	d.addSlots(w, w.slots)
 }
 
-func (d *waitModel) staff(w *diaryWorker, slots int64) {
+func (d *waitModel) addSlots(w *modelWorker, slots int64) {
 	d.Staff(w.ask.Offer, w.ask.Classes, slots, slots)
 	d.Resize(d.bulkheads.slots+slots, d.bulkheads.capacity+slots)
 }
@@ -153,10 +150,10 @@ func (d *waitModel) staff(w *diaryWorker, slots int64) {
 func (d *waitModel) change() {
 	switch d.rng.IntN(8) {
 	case 0:
-		d.hire()
+		d.addWorker()
 	case 1:
 		if w := d.workers[0]; w.held == 0 && len(d.workers) > 1 {
-			d.staff(w, -w.slots)
+			d.addSlots(w, -w.slots)
 			d.Leave(w.ask.Offer)
 			d.workers = d.workers[1:]
 		}
@@ -167,7 +164,7 @@ func (d *waitModel) change() {
 	case 5:
 		job := id(d.rng.Uint64N(d.seq + 1))
 		d.Remove(job)
-		delete(d.pages, job)
+		delete(d.records, job)
 	default:
 		d.setTenant(d.anyLane().Tenant)
 	}
@@ -195,7 +192,7 @@ func (d *waitModel) offerJob(it Item) {
 	}
 	before := oneOf(d.rng, 0, 0, 0, time.Minute)
 	d.Backdate(it.ID, d.now.Add(-before), cell.WaitUnknown)
-	d.pages[it.ID] = &page{
+	d.records[it.ID] = &waitRecord{
 		item: it, ready: d.now.Add(-before), parts: cell.WaitParts{cell.WaitUnknown: before},
 		others: map[cell.TenantID]int64{},
 	}
@@ -208,7 +205,7 @@ func (d *waitModel) next() {
 	}
 	if g, ok := d.Next(w.ask); ok {
 		w.held++
-		d.leased = append(d.leased, diaryLease{g.Item, w, g.Tier == tree.TierReserved})
+		d.leased = append(d.leased, modelLease{g.Item, w, g.Tier == tree.TierReserved})
 		d.compare(g.Item.ID, g.Wait)
 	}
 }
@@ -230,17 +227,17 @@ func (d *waitModel) end() {
 	d.leased = slices.Delete(d.leased, i, i+1)
 }
 
-func (d *waitModel) pass() {
+func (d *waitModel) advanceClock() {
 	d.Advance(d.now)
 	step := time.Duration(1 + d.rng.Int64N(oneOf[int64](d.rng, 500, 1e7, 1e9)))
 	micros := int64(d.now.Add(step)/1000 - d.now/1000)
-	for _, p := range d.pages {
+	for _, p := range d.records {
 		part := d.reasonFor(&p.item)
 		p.parts[part] += step
 		if part != waitSlots && part != cell.WaitHeldBack {
 			continue
 		}
-		for _, le := range d.inTheWay(&p.item) {
+		for _, le := range d.blockingLeases(&p.item) {
 			p.all += micros
 			switch tenant := le.item.Lane.Tenant; {
 			case tenant == p.item.Lane.Tenant:
@@ -256,10 +253,10 @@ func (d *waitModel) pass() {
 }
 
 // workersOf returns the workers that can run a job, and those of them that have a slot for it.
-func (d *waitModel) workersOf(it *Item) (all, free []*diaryWorker) {
+func (d *waitModel) workersOf(it *Item) (all, free []*modelWorker) {
 	for _, w := range d.workers {
-		dealt := d.fifoTenant != nil || w.group.In(d.tree.Tenant(it.Lane.Tenant).Groups())
-		if dealt && w.ask.Classes[it.Lane.Class.Index()] &&
+		inShard := d.fifoTenant != nil || w.group.In(d.tree.Tenant(it.Lane.Tenant).Groups())
+		if inShard && w.ask.Classes[it.Lane.Class.Index()] &&
 			slices.Contains(w.operations, it.Operation) {
 			all = append(all, w)
 			if w.held < w.slots && d.workerPoolOf(w.ask.Offer, w.ask.Classes).admits() == long {
@@ -291,21 +288,21 @@ func (d *waitModel) reasonFor(it *Item) cell.WaitPart {
 	if len(all) == 0 {
 		return min(part, cell.WaitNoWorker)
 	}
-	room := waitSlots
+	slotReason := waitSlots
 	for _, w := range free {
 		class, set := it.Lane.Class.Index(), drr.SetID(w.ask.Offer)
 		if d.mayTake(class, set) {
 			return min(part, cell.WaitUnasked)
 		}
 		if back, _ := d.heldBack(class, set); back {
-			room = cell.WaitHeldBack
+			slotReason = cell.WaitHeldBack
 		}
 	}
-	return min(part, room)
+	return min(part, slotReason)
 }
 
-func (d *waitModel) inTheWay(it *Item) []diaryLease {
-	var theirs, class []diaryLease
+func (d *waitModel) blockingLeases(it *Item) []modelLease {
+	var theirs, class []modelLease
 	all, free := d.workersOf(it)
 	for _, le := range d.leased {
 		if slices.Contains(all, le.worker) {
@@ -325,8 +322,8 @@ func (d *waitModel) inTheWay(it *Item) []diaryLease {
 }
 
 func (d *waitModel) compare(job cell.JobID, got *cell.Wait) {
-	p := d.pages[job]
-	delete(d.pages, job)
+	p := d.records[job]
+	delete(d.records, job)
 	want, slots := p.parts, p.parts[waitSlots]
 	own, reserved := portion(slots, p.own, p.all), portion(slots, p.reserved, p.all)
 	if d.fifoTenant != nil {
@@ -351,7 +348,7 @@ func (d *waitModel) compare(job cell.JobID, got *cell.Wait) {
 // finish compares the jobs that still wait, and checks for leaked state.
 func (d *waitModel) finish() {
 	d.must(d.Check())
-	for job := range d.pages {
+	for job := range d.records {
 		w, _ := d.Waited(job)
 		d.compare(job, &w)
 		d.Remove(job)

@@ -21,16 +21,17 @@ type manyTenants struct {
 	ids []cell.JobID
 }
 
-const throngSize = 5000
+// tenantCount exceeds the number of tenants that the scheduler may update in one instant.
+var tenantCount = testenv.Size(1500, 5000)
 
 func newManyTenants(t *testing.T) *manyTenants {
 	t.Helper()
 	x := &manyTenants{rig: newRig(t, nil)}
-	for n := range throngSize {
+	for n := range tenantCount {
 		p := tenancy.TenantPolicy{
 			Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault,
 		}
-		if n == throngSize-1 {
+		if n == tenantCount-1 {
 			p.Reservation[1] = 1e6
 		}
 		x.policy(p)
@@ -46,8 +47,8 @@ func (x *manyTenants) openAll(operations ...cell.Operation) OfferID {
 	return offer
 }
 
-// fillPlaces leaves no place for another offer set but that of one without workers.
-func (x *manyTenants) fillPlaces() {
+// fillOfferSets opens offer sets up to the limit, so that another one needs an eviction.
+func (x *manyTenants) fillOfferSets() {
 	for n := range OffersMax - 2 {
 		x.open(cell.Operation(fmt.Sprint("other", n)))
 	}
@@ -85,21 +86,21 @@ func (x *manyTenants) states() []any {
 	return all
 }
 
-// TestWorkOfAnInstantIsBounded causes everything that concerns all tenants, and makes as many calls
-// at each instant as a leader does for an entry. It counts the tenants that an instant has changed.
+// TestWorkOfAnInstantIsBounded triggers each event that affects all tenants. However often the
+// leader calls the scheduler, one instant may update only a limited number of tenants.
 func TestWorkOfAnInstantIsBounded(t *testing.T) {
 	const most = 1024
 	for name, c := range map[string]struct{ prepare, cause func(*manyTenants) }{
 		"the first worker": {cause: func(x *manyTenants) { x.open("many") }},
-		"a place is taken over": {
+		"an offer set is evicted": {
 			prepare: func(x *manyTenants) {
 				old := x.openAll("many")
-				x.fillPlaces()
+				x.fillOfferSets()
 				x.Leave(old)
 			},
 			cause: func(x *manyTenants) { x.open("new") },
 		},
-		"slots are kept": {
+		"headroom is enabled": {
 			prepare: func(x *manyTenants) {
 				x.openAll("many")
 				for _, q := range x.operation("many").queues {
@@ -155,7 +156,7 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 					}
 				}
 				if changed > most {
-					t.Fatalf("one instant has changed %d of %d tenants", changed, throngSize)
+					t.Fatalf("one instant has changed %d of %d tenants", changed, tenantCount)
 				}
 				at := x.Wake(x.now)
 				if changed > 0 && at > x.now && at.Sub(x.now) <= time.Millisecond {
@@ -163,17 +164,17 @@ func TestWorkOfAnInstantIsBounded(t *testing.T) {
 				}
 				before = after
 			}
-			if total < throngSize {
-				t.Errorf("only %d of %d tenants were reached by following Wake", total, throngSize)
+			if total < tenantCount {
+				t.Errorf("only %d of %d tenants were reached by following Wake", total, tenantCount)
 			}
 			x.check()
 		})
 	}
 }
 
-// TestOpeningInPiecesDecidesTheSame compares with an offer set that all enter at once. The tenant
-// that enters last has a reservation, and so the first turn.
-func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
+// Opening an offer set incrementally gives the same order as opening it at once. The tenant that is
+// added last has a reservation, so it must be served first.
+func TestIncrementalOpenKeepsDispatchOrder(t *testing.T) {
 	whole, pieces := newManyTenants(t), newManyTenants(t)
 	whole.work.refiled = math.MaxInt
 	offer := whole.open("many")
@@ -185,18 +186,19 @@ func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
 		}
 		pieces.Advance(pieces.Wake(pieces.now))
 	}
-	if got, want := pieces.rest(offer, throngSize), whole.rest(offer, throngSize); got != want {
-		t.Errorf("granted %.80s, not %.80s", got, want)
+	got, want := pieces.grantUpTo(offer, tenantCount), whole.grantUpTo(offer, tenantCount)
+	if got != want {
+		t.Errorf("granted %.80s, want %.80s", got, want)
 	}
 }
 
 // Jobs, shuffle shards and queue positions change while offer sets open a few queues at a time. No
 // queue may be missed.
 func TestOpeningMissesNoQueue(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range testenv.Size[uint64](1, 10) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		x := &manyTenants{rig: newRig(t, nil)}
-		x.fillPlaces()
+		x.fillOfferSets()
 		names := []cell.Operation{"a", "b", "c"}
 		offer, lane := x.open("a"), func() cell.Lane {
 			return laneOf(cell.TenantID(fmt.Sprint("t", rng.IntN(20))))
@@ -279,9 +281,9 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 	}
 }
 
-// TestSharedMarksKeepWaitsExact adds jobs to a long queue, first without a worker and then with a
-// worker that does not poll.
-func TestSharedMarksKeepWaitsExact(t *testing.T) {
+// TestSharedCheckpointsKeepWaitsExact adds jobs to a long queue, first without a worker and then
+// with a worker that does not poll.
+func TestSharedCheckpointsKeepWaitsExact(t *testing.T) {
 	d := newRig(t, nil)
 	const jobs, apart = 1000, 10 * time.Millisecond
 	for n := range jobs {

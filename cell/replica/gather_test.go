@@ -24,7 +24,7 @@ func submissionsOf(tenants, n int) []*leader.Call {
 
 func TestGather(t *testing.T) {
 	const arrival = 100 * time.Microsecond
-	crowd := submissionsOf(40, 40)
+	manyTenants := submissionsOf(40, 40)
 	report := []*leader.Call{{Report: &leader.Report{}}}
 	for name, tc := range map[string]struct {
 		answered, waiting, arriving []*leader.Call
@@ -34,23 +34,23 @@ func TestGather(t *testing.T) {
 			answered: submissionsOf(3, 500), commit: time.Second,
 		},
 		"a waiting worker prevents the wait": {
-			answered: crowd, waiting: report, commit: time.Second,
+			answered: manyTenants, waiting: report, commit: time.Second,
 		},
 		"a full inbox prevents the wait": {
-			answered: crowd, waiting: submissionsOf(1, gatherCallsMax), commit: time.Second,
+			answered: manyTenants, waiting: submissionsOf(1, gatherCallsMax), commit: time.Second,
 		},
 		"the returning callers end the wait": {
-			answered: crowd, arriving: crowd[:36], commit: time.Second, want: arrival,
+			answered: manyTenants, arriving: manyTenants[:36], commit: time.Second, want: arrival,
 		},
 		"an arriving worker ends the wait": {
-			answered: crowd, arriving: report, commit: time.Second, want: arrival,
+			answered: manyTenants, arriving: report, commit: time.Second, want: arrival,
 		},
 		"a fast disk shortens the wait": {
-			answered: crowd, arriving: crowd[:35], commit: time.Millisecond,
+			answered: manyTenants, arriving: manyTenants[:35], commit: time.Millisecond,
 			want: 2 * time.Millisecond,
 		},
 		"a stalled disk does not extend it": {
-			answered: crowd, commit: time.Second, want: gatherTimeMax,
+			answered: manyTenants, commit: time.Second, want: gatherTimeMax,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

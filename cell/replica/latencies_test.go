@@ -49,7 +49,7 @@ func TestLatencies(t *testing.T) {
 		}{{p50, 50}, {p99, 99}} {
 			atMost, less := below(q.of)
 			if 100*atMost < q.percent*len(want) || 100*less >= q.percent*len(want) {
-				t.Fatalf("%v is no p%d: %d of %d are at most that, %d less",
+				t.Fatalf("%v is not the p%d: %d of %d are at most that, %d less",
 					q.of, q.percent, atMost, len(want), less)
 			}
 		}
@@ -61,9 +61,10 @@ func TestLatencies(t *testing.T) {
 				slow++
 			}
 		}
-		if noted, got := c.slow(uint64(seen), after); noted != uint64(len(all)) || got != slow { //nolint:gosec // small
-			t.Fatalf("%d of %d slower than %v after %d, not %d of %d",
-				got, noted, after, seen, slow, len(all))
+		total, got := c.slow(uint64(seen), after) //nolint:gosec // small
+		if total != uint64(len(all)) || got != slow {
+			t.Fatalf("%d of %d slower than %v after %d, want %d of %d",
+				got, total, after, seen, slow, len(all))
 		}
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A search that a tenant asks for leaves its processor to others for half of the time.
-func TestASearchRests(t *testing.T) {
+// A tenant's search uses at most about half of a CPU core.
+func TestSearchYieldsCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const steps, stepTime = 400, searchSlice / 4
 		var lock cellLock

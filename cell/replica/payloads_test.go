@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"runtime"
 	"testing"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // diskRig is a replica whose files are in memory and are deleted as early as a log may.
@@ -225,18 +225,11 @@ func TestDamagedPayloadStopsTheReplica(t *testing.T) {
 	}
 }
 
-func liveHeap() int {
-	var stats runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&stats)
-	return int(stats.HeapAlloc)
-}
-
 func TestWaitingJobsTakeLittleMemory(t *testing.T) {
 	const bytesMax = 800
 	for _, c := range []struct{ jobs, size int }{{500, 32 << 10}, {500, 2 << 10}, {5000, 2 << 10}} {
 		d := newDiskRig(t)
-		before := liveHeap()
+		before := testenv.LiveHeap()
 		for i := range c.jobs {
 			f := d.submission(c.size, true)
 			f.Spec.Key = fmt.Sprintf("%026d", i)
@@ -246,7 +239,7 @@ func TestWaitingJobsTakeLittleMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.entries, d.want, d.files[0].data = nil, nil, nil
-		each := (liveHeap() - before) / c.jobs
+		each := int(testenv.LiveHeap()-before) / c.jobs
 		t.Logf("%d jobs of %d bytes take %d bytes each", c.jobs, c.size, each)
 		if each > bytesMax || d.state.JobCount() != c.jobs {
 			t.Errorf("the state has %d jobs, and each may take %d bytes",

@@ -13,9 +13,9 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-// The keys that a flood leaves behind are not walked at once, though its jobs are gone.
+// Idempotency keys outlive their jobs, and can make a state too large for a full check.
 func TestKeysMakeAStateLarge(t *testing.T) {
-	c := newCrowd(t)
+	c := newStateBuilder(t)
 	c.tenant("acme")
 	c.flush()
 	if !small(c.s.state) {
@@ -36,9 +36,9 @@ func TestKeysMakeAStateLarge(t *testing.T) {
 	}
 }
 
-// A leader is not installed when the state changed between two pieces of its making.
-func TestOvertakenWhileBeginningToLead(t *testing.T) {
-	c := newCrowd(t)
+// A leader is not installed if the state changed while the leader was being built.
+func TestStateChangeAbortsLeaderSetup(t *testing.T) {
+	c := newStateBuilder(t)
 	c.tenant("acme")
 	c.flush()
 	err := c.s.makeLeader(t.Context(),
@@ -49,8 +49,8 @@ func TestOvertakenWhileBeginningToLead(t *testing.T) {
 	}
 }
 
-// crowd fills a cell with jobs by applying log entries before it has a leader.
-type crowd struct {
+// stateBuilder fills a cell with jobs by applying log entries before it has a leader.
+type stateBuilder struct {
 	t     testing.TB
 	s     *Replica
 	now   cell.Instant
@@ -59,39 +59,39 @@ type crowd struct {
 	facts []engine.Fact
 }
 
-func newCrowd(t testing.TB) *crowd {
+func newStateBuilder(t testing.TB) *stateBuilder {
 	t.Helper()
 	cfg := DefaultConfig()
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crowd{t: t, s: s, now: s.Now()}
+	c := &stateBuilder{t: t, s: s, now: s.Now()}
 	c.add(&engine.LimitsFact{Limits: cfg.Leader.Limits})
 	return c
 }
 
-func (c *crowd) add(f engine.Fact) {
+func (c *stateBuilder) add(f engine.Fact) {
 	c.facts = append(c.facts, f)
 	if len(c.facts) == 1000 {
 		c.flush()
 	}
 }
 
-func (c *crowd) flush() {
+func (c *stateBuilder) flush() {
 	c.index++
 	c.s.Apply(c.index, engine.AppendEntry(nil, &engine.Entry{Time: c.now, Facts: c.facts}))
 	c.facts = c.facts[:0]
 }
 
-func (c *crowd) tenant(id cell.TenantID) {
+func (c *stateBuilder) tenant(id cell.TenantID) {
 	c.add(&engine.PolicyFact{
 		Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1},
 	})
 }
 
 // job submits a job that must be accepted.
-func (c *crowd) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
+func (c *stateBuilder) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
 	c.ids++
 	f := &engine.SubmitFact{
 		Tenant: id, Class: cell.ClassBatch,

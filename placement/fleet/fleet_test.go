@@ -50,11 +50,11 @@ func (r *rig) add(n int, w fleet.Worker) {
 		r.started++
 		w.Session = fmt.Sprint("worker-", r.started)
 		r.workers = append(r.workers, new(w))
-		r.call(r.workers[len(r.workers)-1])
+		r.assign(r.workers[len(r.workers)-1])
 	}
 }
 
-func (r *rig) call(w *fleet.Worker) {
+func (r *rig) assign(w *fleet.Worker) {
 	a, err := r.fleet.Assign(r.now, *w)
 	if err != nil {
 		r.Fatal(err)
@@ -67,7 +67,7 @@ func (r *rig) run(d time.Duration) {
 		r.now = r.now.Add(2 * time.Second)
 		r.fleet.Update(r.now, r.cells)
 		for _, w := range r.workers {
-			r.call(w)
+			r.assign(w)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (r *rig) want(want counts) {
 	}
 }
 
-func TestNewLeaderWaitsAndThenStaffsEveryActiveCell(t *testing.T) {
+func TestNewLeaderWaitsBeforeMovingWorkers(t *testing.T) {
 	r := newRig(t, active("a", 0, 500), active("b", 0, 0), fleet.Cell{ID: "spare"})
 	r.add(5, fleet.Worker{Cell: "a", Busy: workerSlots})
 	r.run(18 * time.Second)
@@ -182,7 +182,7 @@ func TestEveryShuffleShardGetsAWorker(t *testing.T) {
 	}
 }
 
-func TestSilentCellKeepsOnlyItsBusyWorkers(t *testing.T) {
+func TestUnresponsiveCellKeepsOnlyBusyWorkers(t *testing.T) {
 	r := newRig(t, active("a", 0, 500), fleet.Cell{ID: "b", Active: true})
 	r.add(1, fleet.Worker{Cell: "a"})
 	r.add(2, fleet.Worker{Cell: "b", Busy: workerSlots})

@@ -35,10 +35,10 @@ type simulation struct {
 }
 
 type simCell struct {
-	id           cell.ID
-	quiet, large lane
-	deadly       bool // the large tenant's jobs kill their workers
-	finished     int
+	id             cell.ID
+	quiet, large   lane
+	crashesWorkers bool // the large tenant's jobs kill their workers
+	finished       int
 }
 
 type lane struct {
@@ -49,10 +49,10 @@ type lane struct {
 }
 
 type simWorker struct {
-	session string
-	cell    *simCell
-	calls   cell.Instant // when it next calls Assign
-	jobs    []simJob
+	session    string
+	cell       *simCell
+	nextAssign cell.Instant // when it next calls Assign
+	jobs       []simJob
 }
 
 type simJob struct {
@@ -81,7 +81,7 @@ func (s *simulation) restart(w *simWorker, after time.Duration) {
 		j.lane.running--
 	}
 	s.sessions++
-	*w = simWorker{session: fmt.Sprint("worker-", s.sessions), calls: s.now.Add(after)}
+	*w = simWorker{session: fmt.Sprint("worker-", s.sessions), nextAssign: s.now.Add(after)}
 }
 
 // run advances the time and returns the fraction of slots that were busy.
@@ -97,7 +97,7 @@ func (s *simulation) run(d time.Duration) (busy float64) {
 		for _, w := range s.workers {
 			s.finish(w)
 		}
-		for range workerSlots { // a cell deals jobs out to its workers in turn
+		for range workerSlots { // a cell dispatches jobs to its workers in turn
 			for _, w := range s.workers {
 				s.lease(w)
 			}
@@ -136,7 +136,7 @@ func (s *simulation) lease(w *simWorker) {
 	l := &c.quiet
 	if len(l.ready) == 0 {
 		l = &c.large
-		if c.deadly {
+		if c.crashesWorkers {
 			s.restart(w, s.restartDelay)
 			return
 		}
@@ -150,7 +150,7 @@ func (s *simulation) lease(w *simWorker) {
 }
 
 func (s *simulation) assign(w *simWorker) {
-	if s.now < w.calls {
+	if s.now < w.nextAssign {
 		return
 	}
 	req := fleet.Worker{Offer: offer, Session: w.session, Slots: workerSlots, Busy: len(w.jobs)}
@@ -161,7 +161,7 @@ func (s *simulation) assign(w *simWorker) {
 	if err != nil {
 		panic(err)
 	}
-	w.calls = s.now.Add(fleet.DefaultConfig().Interval)
+	w.nextAssign = s.now.Add(fleet.DefaultConfig().Interval)
 	if a.Cell == req.Cell {
 		return
 	}
@@ -173,10 +173,10 @@ func (s *simulation) assign(w *simWorker) {
 
 // measure reports each lane's running and ready jobs as its demand.
 func (s *simulation) measure() {
-	asked := func(l *lane) float64 { return float64(l.running + len(l.ready)) }
+	demand := func(l *lane) float64 { return float64(l.running + len(l.ready)) }
 	var cells []fleet.Cell
 	for _, c := range s.cells {
-		u := usage(asked(&c.quiet), asked(&c.large))
+		u := usage(demand(&c.quiet), demand(&c.large))
 		cells = append(cells, fleet.Cell{ID: c.id, Active: true, Open: true, Usage: u})
 	}
 	s.fleet.Update(s.now, cells)

@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 func TestSteadyDemandMovesFewWorkers(t *testing.T) {
+	testenv.NeedFull(t, "it simulates 1,000 workers for over an hour")
 	for name, c := range map[string]struct {
 		load   float64
 		floods int
@@ -15,9 +17,10 @@ func TestSteadyDemandMovesFewWorkers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const cells, workers = 50, 1000
+			meanDemand := c.load * workers * workerSlots / cells
 			s := newSimulation(1, cells, workers, 2*time.Second, 4*time.Second)
 			for i, x := range s.cells { // the largest cell has ten times the demand of the smallest
-				x.quiet.demand = c.load * workers * workerSlots / cells * (1 + float64(i%10)) / 5.5
+				x.quiet.demand = meanDemand * (1 + float64(i%10)) / 5.5
 				if i < c.floods {
 					x.large.demand = 400
 				}
@@ -30,13 +33,13 @@ func TestSteadyDemandMovesFewWorkers(t *testing.T) {
 			t.Logf("%d of %d workers moved in an hour; %.0f %% busy, quiet p95 %v",
 				s.moves, workers, 100*busy, p95)
 			if s.moves >= workers/100 || p95 > slo {
-				t.Error("the fleet misses the target")
+				t.Errorf("want fewer than %d moves and a p95 of at most %v", workers/100, slo)
 			}
 		})
 	}
 }
 
-func TestDeadlyTenantCostsOtherCellsLittle(t *testing.T) {
+func TestWorkerCrashesBarelyAffectOtherCells(t *testing.T) {
 	for _, delay := range []time.Duration{2 * time.Second, 30 * time.Second, 5 * time.Minute} {
 		s := newSimulation(1, 3, 120, 500*time.Millisecond, time.Second)
 		s.restartDelay = delay
@@ -50,7 +53,7 @@ func TestDeadlyTenantCostsOtherCellsLittle(t *testing.T) {
 		}
 		s.run(3 * time.Minute)
 		before := others(time.Minute)
-		s.cells[0].deadly = true
+		s.cells[0].crashesWorkers = true
 		worst := before
 		for range 20 {
 			worst = min(worst, others(time.Minute))
@@ -58,10 +61,10 @@ func TestDeadlyTenantCostsOtherCellsLittle(t *testing.T) {
 		t.Logf("restart after %v: the other cells keep %d %% in their worst minute",
 			delay, 100*worst/before)
 		if worst < before*85/100 {
-			t.Error("they lose more than 15 %")
+			t.Error("the other cells lost more than 15 % of their throughput")
 		}
 
-		s.cells[0].deadly = false
+		s.cells[0].crashesWorkers = false
 		s.run(15 * time.Minute)
 		if got := s.fleet.Status().Cells[cell.ID("cell-00")].Floating; got < 120 {
 			t.Errorf("the cell has only %d slots after its tenant was fixed", got)

@@ -62,8 +62,8 @@ func (o operator) keepSubmitting(ctx context.Context, tenant string, jobs int) {
 	}
 }
 
-// awaitAutopilot waits until the whales' states, in the order of their tenants, and the number of
-// spares are described by want.
+// awaitAutopilot waits until want accepts the whales' states, ordered by tenant, and the number of
+// spare cells.
 func (o operator) awaitAutopilot(want func(states string, spares int) bool) {
 	o.await("the autopilot completes the whale loop", func() error {
 		resp, err := call[*pb.GetAutopilotResponse](o.quietly(), &pb.GetAutopilotRequest{})
@@ -87,8 +87,9 @@ func (o operator) killControl() {
 }
 
 // Two tenants grow, get a spare each, shrink and return, while the control plane's leader is killed
-// during both directions. Nobody touches the cluster, and the model checks that no job is lost.
+// during both directions. No operator intervenes, and the model checks that no job is lost.
 func TestTwoWhalesLeaveAndReturn(t *testing.T) {
+	skipInSample(t)
 	t.Parallel()
 	runScriptIn(t, scenario{seed: 1, plain: true, whales: true}, func(o operator) {
 		whales := tenantIDs[:2]
@@ -102,7 +103,7 @@ func TestTwoWhalesLeaveAndReturn(t *testing.T) {
 			return stop
 		}
 		for _, id := range whales {
-			o.insist(&pb.UpdateTenantRequest{Id: id, RunningMax: new(int64(0))})
+			o.mustCall(&pb.UpdateTenantRequest{Id: id, RunningMax: new(int64(0))})
 		}
 		stop := submit(10)
 		o.awaitAutopilot(func(s string, _ int) bool { return strings.Contains(s, "moving") })
@@ -123,7 +124,7 @@ func TestTwoWhalesLeaveAndReturn(t *testing.T) {
 func (o operator) checkLoopRecords(whales int) {
 	const goal = "every action of the autopilot has a reason"
 	counts := map[string]int{}
-	audit, _ := o.insist(&pb.ListAuditRequest{PageSize: 500}).(*pb.ListAuditResponse)
+	audit, _ := o.mustCall(&pb.ListAuditRequest{PageSize: 500}).(*pb.ListAuditResponse)
 	for _, r := range audit.GetRecords() {
 		for _, word := range []string{
 			"reason=whale claims_spare", "reason=return", "the tenant is in",
@@ -138,9 +139,9 @@ func (o operator) checkLoopRecords(whales int) {
 		counts["reason=return"] != whales || counts["the tenant is in"] != whales {
 		o.fail(goal, "the audit log has %v", counts)
 	}
-	list, _ := o.insist(&pb.ListMigrationsRequest{}).(*pb.ListMigrationsResponse)
+	list, _ := o.mustCall(&pb.ListMigrationsRequest{}).(*pb.ListMigrationsResponse)
 	for _, m := range list.GetMigrations() {
-		got, _ := o.insist(&pb.GetMigrationRequest{Id: m.GetId()}).(*pb.GetMigrationResponse)
+		got, _ := o.mustCall(&pb.GetMigrationRequest{Id: m.GetId()}).(*pb.GetMigrationResponse)
 		if events := got.GetMigration().GetEvents(); len(events) == 0 || events[0].GetWhy() == "" {
 			o.fail(goal, "%v", got)
 		}
@@ -150,6 +151,7 @@ func (o operator) checkLoopRecords(whales int) {
 // An organization has a backlog in three cells, each of which could exceed its limit alone. One
 // cell is cut off from the control plane, whose leader is then killed.
 func TestOrganizationLimitHoldsAcrossCells(t *testing.T) {
+	skipInSample(t)
 	t.Parallel()
 	const (
 		goal    = "an organization's limit holds across cells"
@@ -158,23 +160,24 @@ func TestOrganizationLimitHoldsAcrossCells(t *testing.T) {
 		period  = 20 * time.Second
 	)
 	runScriptIn(t, scenario{seed: 1, plain: true}, func(o operator) {
-		o.insist(&pb.CreateOrganizationRequest{Id: "giant", Limit: limit})
+		o.mustCall(&pb.CreateOrganizationRequest{Id: "giant", Limit: limit})
 		job := &pb.JobSpec{Operation: plainOperation, Class: pb.Class_CLASS_INTERACTIVE}
 		const jobsPerCell = 150
 		for i, name := range cellNames {
 			id := tenantIDs[i]
-			o.insist(&pb.DeleteTenantRequest{Id: id})
-			o.achieve(goal, &pb.CreateTenantRequest{
+			o.mustCall(&pb.DeleteTenantRequest{Id: id})
+			o.retryCall(goal, &pb.CreateTenantRequest{
 				Id: id, Organization: "giant", Placement: &pb.PlacementRules{Cell: name},
 			})
 		}
 		pause(o.alive, 2*time.Second)
 		for _, id := range tenantIDs[:len(cellNames)] {
-			operator{o.forTenant(id)}.insist(
+			operator{o.forTenant(id)}.mustCall(
 				&pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{job}, jobsPerCell)})
 		}
 		total := func() *pb.OrganizationCell {
-			got, _ := o.insist(&pb.GetOrganizationRequest{Id: "giant"}).(*pb.GetOrganizationResponse)
+			req := &pb.GetOrganizationRequest{Id: "giant"}
+			got, _ := o.mustCall(req).(*pb.GetOrganizationResponse)
 			return got.GetTotal()
 		}
 		pause(o.alive, 4*time.Second)
@@ -186,12 +189,13 @@ func TestOrganizationLimitHoldsAcrossCells(t *testing.T) {
 		o.net.addCut(cellNames[0], -1)
 		pause(o.alive, time.Until(began.Add(period)))
 		after := total()
-		used := float64(before.GetJobs()-after.GetJobs()) * jobTime.Seconds() / time.Since(began).Seconds()
+		finished := float64(before.GetJobs() - after.GetJobs())
+		used := finished * jobTime.Seconds() / time.Since(began).Seconds()
 		if used > 1.05*limit || used < 0.9*limit || after.GetTenants() != 3 ||
 			after.GetLimit() > 1.001*limit {
 			o.fail(goal, "it used %.3f of %v slots: %v", used, limit, after)
 		}
-		o.insist(&pb.UpdateOrganizationRequest{Id: "giant", Limit: new(0.0)})
+		o.mustCall(&pb.UpdateOrganizationRequest{Id: "giant", Limit: new(0.0)})
 	})
 }
 
@@ -204,9 +208,9 @@ func TestTenantLargerThanAnyCell(t *testing.T) {
 		})
 		if connect.CodeOf(err) != connect.CodeFailedPrecondition ||
 			!strings.Contains(err.Error(), "several tenants of one organization") {
-			o.fail("the error explains the way out", "%v", err)
+			o.fail("the error suggests a solution", "%v", err)
 		}
-		o.insist(&pb.DeleteTenantRequest{Id: id})
+		o.mustCall(&pb.DeleteTenantRequest{Id: id})
 		o.await("every deletion finishes", o.checkDeletions)
 	})
 }

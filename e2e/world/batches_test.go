@@ -8,7 +8,8 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// runBatch takes a batch through its life. It is closed while its jobs run and add their children.
+// runBatch creates, closes, cancels and deletes a job batch. The batch is closed while its jobs are
+// still running and adding children.
 func runBatch(s *step) {
 	class := s.class()
 	id := s.batchID(class)

@@ -10,7 +10,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// logOf returns what an attempt logs. It names the attempt, and carries the tenant's marker.
+// logOf returns an attempt's log text, which includes the attempt number and the tenant's marker.
 func (m *model) logOf(id string, attempt int32) string {
 	return fmt.Sprintf("%s logged by %s/%d", m.markerOf(id), id, attempt)
 }

@@ -109,7 +109,7 @@ func (m *model) checkJobs(in cell.ID, s *engine.State, l *engine.Lane) {
 	t := m.tenants[l.ID.Tenant]
 	ours := &t.lanes[l.ID.Class.Index()]
 	if m.restored && ours.holder != in && l.Left() == 0 {
-		return // opened by a control plane that does not know better yet, and still unused
+		return // opened by a control plane with outdated state, and still unused
 	}
 	l.List(0, func(j *engine.Job) bool {
 		known := m.track(j)
@@ -232,10 +232,10 @@ type budgetLedger struct {
 	starts []cell.Instant // of the rate budget's jobs
 	// unsettled is when a cell's share last became outdated; zero once the shares have caught up.
 	// Until then the manual allows a cell to go by its old share.
-	unsettled time.Time
+	staleSince time.Time
 }
 
-func (b *budgetLedger) unsettle() { b.unsettled = time.Now() }
+func (b *budgetLedger) markStale() { b.staleSince = time.Now() }
 
 func (b *budgetLedger) follow(view state.View) {
 	if b.limits == nil {
@@ -244,7 +244,7 @@ func (b *budgetLedger) follow(view state.View) {
 	for _, id := range []cell.BudgetID{heldBudget, rateBudget} {
 		if now, _ := view.Budget(id); now.Limit != b.limits[cell.Operation(id)] {
 			b.limits[cell.Operation(id)] = now.Limit
-			b.unsettle()
+			b.markStale()
 		}
 	}
 }
@@ -252,7 +252,7 @@ func (b *budgetLedger) follow(view state.View) {
 // laneMoved notes that running jobs may have taken their units to another cell.
 func (b *budgetLedger) laneMoved(l *engine.Lane) {
 	if l.Count(engine.Leased) > 0 && l.HasOperation(heldBudget) {
-		b.unsettle()
+		b.markStale()
 	}
 }
 
@@ -260,12 +260,12 @@ func (b *budgetLedger) laneMoved(l *engine.Lane) {
 func (m *model) checkBudget(in cell.ID, at cell.Instant, granted *job) {
 	b := &m.budgets
 	lost, known := m.control.Cell(m.lostCell)
-	if !b.unsettled.IsZero() {
-		if min(time.Since(b.unsettled), m.faults.calmFor()) < budgetSettleTime || known &&
-			lost.Phase != placement.PhaseAbandoned {
+	if !b.staleSince.IsZero() {
+		stableFor := min(time.Since(b.staleSince), m.faults.timeSinceLastFault())
+		if stableFor < budgetSettleTime || known && lost.Phase != placement.PhaseAbandoned {
 			return
 		}
-		b.unsettled, b.starts = time.Time{}, nil
+		b.staleSince, b.starts = time.Time{}, nil
 	}
 	limit, used := b.limits[granted.operation], int64(0)
 	switch {

@@ -16,8 +16,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// checkResponse checks the outcome of every call, whoever made it.
-func (w *world) checkResponse(x exchanged, wire []byte) {
+// checkResponse checks the invariants that apply to every response.
+func (w *world) checkResponse(x completedCall, wire []byte) {
 	if x.err != nil {
 		w.checkError(x)
 		return
@@ -62,7 +62,7 @@ var serverFaults = []connect.Code{
 	connect.CodeInternal, connect.CodeUnknown, connect.CodeDataLoss, connect.CodeUnimplemented,
 }
 
-func (w *world) checkError(x exchanged) {
+func (w *world) checkError(x completedCall) {
 	r := rejection.From(x.err)
 	if connect.IsWireError(x.err) && slices.Contains(serverFaults, connect.CodeOf(x.err)) ||
 		r.GetReason() == "DATA_KEY" {
@@ -72,7 +72,7 @@ func (w *world) checkError(x exchanged) {
 }
 
 // checkAccepted checks that an acknowledged job is in a log, and is the caller's.
-func (w *world) checkAccepted(x exchanged, id string) {
+func (w *world) checkAccepted(x completedCall, id string) {
 	if j, ok := w.model.job(id); !ok || string(j.lane.Tenant) != x.tenant {
 		w.fail("no accepted job is lost",
 			"%s was acknowledged to %s, but is in no log of that tenant", id, x.tenant)
@@ -82,7 +82,7 @@ func (w *world) checkAccepted(x exchanged, id string) {
 var markerPattern = regexp.MustCompile(`secret_[a-z]+_[a-z]!`)
 
 // checkMarkers searches a response for results and error texts that its caller must not see.
-func (m *model) checkMarkers(x exchanged, wire []byte) {
+func (m *model) checkMarkers(x completedCall, wire []byte) {
 	if !bytes.Contains(wire, []byte("secret_")) {
 		return
 	}
@@ -102,7 +102,7 @@ func (m *model) checkMarkers(x exchanged, wire []byte) {
 
 // showsStateAfter reports whether the response has the state of a time after t. A stored backup has
 // the state of its own time, so it keeps a deleted tenant's data until it expires.
-func (x exchanged) showsStateAfter(t time.Time) bool {
+func (x completedCall) showsStateAfter(t time.Time) bool {
 	if req, ok := x.request.(*pb.ReadBackupRequest); ok {
 		return req.GetId() > backup.NewID(clusterID, t) // ids sort by time
 	}
@@ -162,7 +162,8 @@ func (o operator) auditTenant(t *pb.Tenant) {
 	}
 	for _, j := range list.GetJobs() {
 		if j.GetError() != "" {
-			c.try(&pb.GetJobRequest{JobId: j.GetId(), IncludeLogs: true}) // checkLogs sees the response
+			// checkLogs sees the response
+			c.try(&pb.GetJobRequest{JobId: j.GetId(), IncludeLogs: true})
 		}
 	}
 	contract, err := call[*pb.GetContractResponse](c, &pb.GetContractRequest{Days: 1})

@@ -67,8 +67,8 @@ func (c client) inCell(name string) client  { c.cell = name; return c }
 func (c client) withKey(key string) client  { c.key = key; return c }
 func (c client) quietly() client            { c.quiet = true; return c }
 
-// exchanged is a completed call.
-type exchanged struct {
+// completedCall is a completed call.
+type completedCall struct {
 	procedure
 	tenant            string // empty unless the call acted for one
 	began             time.Time
@@ -86,7 +86,7 @@ func call[Response proto.Message](c client, requests ...proto.Message) (Response
 // call sends a request, or a stream of them, to the procedure that takes this type. It merges a
 // stream of responses into one.
 func (c client) call(requests ...proto.Message) (proto.Message, error) {
-	x := exchanged{
+	x := completedCall{
 		procedure: procedureOf(requests[0]), began: time.Now(), request: requests[len(requests)-1],
 	}
 	header, key := http.Header{}, c.keys.admin

@@ -41,7 +41,7 @@ func faultGenerators() []*generator {
 type faults struct {
 	mu     sync.Mutex
 	active int
-	ended  time.Time // when the last one did
+	ended  time.Time // when the last fault ended
 }
 
 func (f *faults) add(delta int) {
@@ -51,8 +51,8 @@ func (f *faults) add(delta int) {
 	f.ended = time.Now()
 }
 
-// calmFor returns for how long there has been no temporary fault.
-func (f *faults) calmFor() time.Duration {
+// timeSinceLastFault returns the time since the last temporary fault ended, or 0 during a fault.
+func (f *faults) timeSinceLastFault() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.active > 0 {
@@ -98,13 +98,13 @@ func startWithEmptyDisk(s *step) {
 	if lost == "" {
 		return
 	}
-	impostor := &process{node: &node{world: s.world, peer: s.nodes[lost].peer}, alive: s.alive}
-	agent := impostor.describe(pb.AgentRole_AGENT_ROLE_CELL)
+	emptyAgent := &process{node: &node{world: s.world, peer: s.nodes[lost].peer}, alive: s.alive}
+	agent := emptyAgent.describe(pb.AgentRole_AGENT_ROLE_CELL)
 	agent.Name += pick(s, "", "-new")
-	impostor.peer.Name = agent.GetName()
+	emptyAgent.peer.Name = agent.GetName()
 	s.history.addf(s.name, "%s starts with an empty disk at the address of %s",
 		agent.GetName(), lost)
-	registry := rpc.NewRegistryServiceClient(impostor.dial(controlName))
+	registry := rpc.NewRegistryServiceClient(emptyAgent.dial(controlName))
 	resp, err := registry.Register(s.alive, &pb.RegisterRequest{Agent: agent})
 	if err == nil && resp.GetRaftBarred() == "" {
 		s.fail("an agent without its log never votes", "%s may join Raft", agent.GetName())

@@ -35,7 +35,7 @@ func runFleetTest(t *testing.T, test func(*fleetTest)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := runInstalled(t.Context(), scenario{plain: true, empty: true}, func(o operator) {
 			for _, name := range cellNames {
-				o.insist(&pb.CreateTenantRequest{
+				o.mustCall(&pb.CreateTenantRequest{
 					Id: tenantIn(name), Placement: &pb.PlacementRules{Cell: name},
 				})
 			}
@@ -97,7 +97,7 @@ func (f *fleetTest) submit(name string, jobs int, runTime time.Duration) {
 			Labels:    map[string]string{"time": runTime.String(), "cell": name},
 		})
 	}
-	operator{f.forTenant(tenantIn(name))}.insist(req)
+	operator{f.forTenant(tenantIn(name))}.mustCall(req)
 }
 
 // busy waits for d and returns the fraction of slots that were busy meanwhile.
@@ -122,6 +122,7 @@ func (f *fleetTest) checkEveryLeaseWasKept() {
 }
 
 func TestFleetFollowsDemand(t *testing.T) {
+	skipInSample(t)
 	runFleetTest(t, func(f *fleetTest) {
 		for range 24 {
 			f.start()
@@ -184,6 +185,7 @@ func TestMovingWorkerKeepsItsLeases(t *testing.T) {
 }
 
 func TestFleetOutlastsTheControlPlane(t *testing.T) {
+	skipInSample(t)
 	runFleetTest(t, func(f *fleetTest) {
 		for range cellNames {
 			f.start()
@@ -214,7 +216,7 @@ func TestFleetOutlastsTheControlPlane(t *testing.T) {
 
 func TestWorkerThatNamesNoCellServesTheOldest(t *testing.T) {
 	runFleetTest(t, func(f *fleetTest) {
-		f.insist(&pb.CreateCellRequest{Name: "a-newer-cell", Replicas: 1})
+		f.mustCall(&pb.CreateCellRequest{Name: "a-newer-cell", Replicas: 1})
 		f.submit(cellNames[0], 1, 0)
 		w := worker{
 			client: f.withKey(f.keys.worker), session: "curl", operations: platformOperations,
@@ -227,17 +229,17 @@ func TestWorkerThatNamesNoCellServesTheOldest(t *testing.T) {
 
 func TestPlacementAvoidsCellsWithoutWorkers(t *testing.T) {
 	runFleetTest(t, func(f *fleetTest) {
-		staffed := cellNames[2]
+		pinnedCell := cellNames[2]
 		f.tasks.Go(worker{
-			f.inCell(staffed).withKey(f.keys.worker), "pinned", platformOperations, false,
+			f.inCell(pinnedCell).withKey(f.keys.worker), "pinned", platformOperations, false,
 		}.work)
 		pause(f.alive, fleetInterval)
 		resp := must(call[*pb.CreateTenantResponse](f.client,
 			&pb.CreateTenantRequest{Id: tenantIDs[3]}))
-		if got := resp.GetTenant().GetCell(); got != staffed {
+		if got := resp.GetTenant().GetCell(); got != pinnedCell {
 			t.Errorf("a new tenant went to %s, which has no workers", got)
 		}
-		unstaffed := func() (n int) {
+		cellsWithoutWorkers := func() (n int) {
 			for _, x := range must(call[*pb.CheckPlacementResponse](f.client,
 				&pb.CheckPlacementRequest{})).GetFindings() {
 				if x.GetKind() == "workers" {
@@ -246,17 +248,17 @@ func TestPlacementAvoidsCellsWithoutWorkers(t *testing.T) {
 			}
 			return n
 		}
-		if n := unstaffed(); n != 2 {
+		if n := cellsWithoutWorkers(); n != 2 {
 			t.Errorf("the check reports %d cells without workers, want 2", n)
 		}
 		f.start()
 		pause(f.alive, fleetInterval)
 		workers := must(call[*pb.GetCellResponse](f.client,
-			&pb.GetCellRequest{Name: staffed})).GetCell().GetWorkers()
-		n := unstaffed()
+			&pb.GetCellRequest{Name: pinnedCell})).GetCell().GetWorkers()
+		n := cellsWithoutWorkers()
 		if n != 0 || workers.GetSlotsPinned() != 1 || workers.GetMeasuredCapacity() < 2 {
 			t.Errorf("with a floating worker there are %d findings, and %s has %v",
-				n, staffed, workers)
+				n, pinnedCell, workers)
 		}
 	})
 }

@@ -92,7 +92,8 @@ func newStep(w *world, number int) *step {
 	s := &step{Rand: rand.New(rand.NewPCG(w.seed, uint64(number)<<8|2)), number: number}
 	s.client = client{
 		world: w, name: fmt.Sprint("step ", number), cell: pick(s, cellNames...),
-		tenant: pick(s, append([]string{tenantIDs[0]}, tenantIDs...)...), // the first is twice as busy
+		// the first is twice as busy
+		tenant: pick(s, append([]string{tenantIDs[0]}, tenantIDs...)...),
 	}
 	// Half of the steps aim at a migration in progress, because that is where features meet.
 	n, aim, toSource := s.IntN(1<<16), s.chance(50), s.chance(40)

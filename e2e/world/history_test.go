@@ -39,7 +39,7 @@ func (h *history) addf(who, format string, args ...any) {
 	h.add(time.Now(), who, func() string { return fmt.Sprintf(format, args...) })
 }
 
-func (h *history) addCall(c client, x exchanged) {
+func (h *history) addCall(c client, x completedCall) {
 	if x.err == nil {
 		h.mu.Lock()
 		h.succeeded[x.Path]++

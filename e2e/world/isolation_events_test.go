@@ -50,13 +50,14 @@ func TestIsolationSurvivesARestart(t *testing.T) {
 }
 
 func TestIsolationReleasesTheWorkersOfAPausedFlood(t *testing.T) {
+	skipInSample(t)
 	t.Parallel()
 	runIsolation(t, scenario{seed: 1}, 2, isolationFleets["12x4"], func(r *isolationRig) {
 		paused := r.tenants("whale", r.b, 1)
 		r.flood("flood", r.tenants("flood", r.a, 1), longJobs(3, 5), 80)
 		r.flood("whale", paused, longJobs(3, 5), 50)
 		r.sleepUntil(40)
-		r.insist(&pb.PauseTenantRequest{Id: paused[0]})
+		r.mustCall(&pb.PauseTenantRequest{Id: paused[0]})
 		r.sleepUntil(70)
 		if got := r.held("flood", 65); got < 0.75*r.slots {
 			r.Errorf("20 s after the paused jobs ended, the other flood has %.0f of %.0f slots",
@@ -67,13 +68,14 @@ func TestIsolationReleasesTheWorkersOfAPausedFlood(t *testing.T) {
 
 // A change of shares is smaller than the random variation of as many slots of steady load.
 func TestIsolationFollowsANewWeight(t *testing.T) {
+	skipInSample(t)
 	t.Parallel()
 	runIsolation(t, scenario{seed: 1}, 2, workersOf(6, 4), func(r *isolationRig) {
 		r.flood("flood", r.tenants("flood", r.a, 1), longJobs(5, 7), 150)
 		heavy := r.tenants("whale", r.b, 1)
 		r.flood("whale", heavy, longJobs(5, 7), 150)
 		r.sleepUntil(120)
-		r.insist(&pb.UpdateTenantRequest{Id: heavy[0], Weight: new(2.0)})
+		r.mustCall(&pb.UpdateTenantRequest{Id: heavy[0], Weight: new(2.0)})
 		r.sleepUntil(190)
 		if got := r.held("whale", 180); got < 14 {
 			r.Errorf("a minute after its weight doubled, a backlog has %.0f of 24 slots, want 15",

@@ -86,7 +86,7 @@ func runIsolation(
 			r.tenants("idle-a", r.a, 1)
 			r.tenants("idle-b", r.b, 1)
 			if cells == 1 {
-				r.insist(&pb.CordonCellRequest{Name: cellNames[1]})
+				r.mustCall(&pb.CordonCellRequest{Name: cellNames[1]})
 			}
 			pause(r.alive, 3*time.Second)
 			for _, spec := range fleet {
@@ -161,7 +161,7 @@ func (r *isolationRig) tenants(
 		for _, set := range options {
 			set(req)
 		}
-		r.insist(req)
+		r.mustCall(req)
 		ids = append(ids, req.GetId())
 	}
 	return ids
@@ -180,7 +180,7 @@ func (r *isolationRig) enqueue(random *rand.Rand, group, tenant string, k jobKin
 		r.jobs = append(r.jobs, &timedJob{group, run, r.now(), math.Inf(1)})
 	}
 	r.mu.Unlock()
-	operator{r.forTenant(tenant)}.insist(req)
+	operator{r.forTenant(tenant)}.mustCall(req)
 }
 
 // flood gives each tenant a backlog that would keep the whole fleet busy for the given time.
@@ -237,7 +237,8 @@ func (r *isolationRig) held(group string, since float64) (slots float64) {
 func (r *isolationRig) logProgress() {
 	const period = 5
 	for pause(r.alive, period*time.Second) {
-		list, _ := call[*pb.ListCellsResponse](r.client, &pb.ListCellsRequest{}) // empty in an election
+		// empty in an election
+		list, _ := call[*pb.ListCellsResponse](r.client, &pb.ListCellsRequest{})
 		line := fmt.Sprintf("%4.0f s: slots", r.now())
 		for _, c := range list.GetCells() {
 			line += fmt.Sprint(" ", c.GetWorkers().GetSlotsFloating())

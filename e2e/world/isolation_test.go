@@ -1,6 +1,7 @@
 package world
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/csv"
 	"flag"
@@ -81,6 +82,7 @@ func eachIsolationRun(
 
 // Two cells must isolate tenants as well as one cell with the same workers.
 func TestIsolationAcrossCells(t *testing.T) {
+	skipInSample(t)
 	t.Parallel()
 	scenes := isolationScenes
 	if *isolationSeeds == "" {
@@ -110,7 +112,8 @@ func compareLayouts(t *testing.T, fleet []workerSpec, one, two sceneResult) {
 		slots += float64(w.slots)
 	}
 	worker := max(4, slots/float64(len(fleet)))
-	t.Logf("one cell and two: p95 %.1f and %.1f s, share %.1f and %.1f slots, flood %.0f and %.0f%%",
+	t.Logf("one cell and two: p95 %.1f and %.1f s, "+
+		"share %.1f and %.1f slots, flood %.0f and %.0f%%",
 		one.wait, two.wait, one.share, two.share, 100*one.flood/slots, 100*two.flood/slots)
 	if two.wait > max(1, one.wait) {
 		t.Error("the quiet tenants wait longer than 1 s, and longer than in one cell")
@@ -247,7 +250,8 @@ func mixedScene(r *isolationRig) sceneResult {
 // traceScene replays recorded LLM requests. The trace has no tenants or run times, so tenants
 // follow a Zipf distribution and a job takes 5 ms per generated token.
 func traceScene(r *isolationRig) sceneResult {
-	reader := csv.NewReader(strings.NewReader(string(must(os.ReadFile("testdata/llm-requests.csv")))))
+	trace := must(os.ReadFile("testdata/llm-requests.csv"))
+	reader := csv.NewReader(bytes.NewReader(trace))
 	reader.Comment = '#'
 	quiet, zipf := r.tenants("quiet", r.b, 40), rand.NewZipf(r.rand, 1.1, 2, 39)
 	flooded := false
@@ -267,6 +271,7 @@ func traceScene(r *isolationRig) sceneResult {
 
 // Load that is new to a cell waits for another cell's long jobs, and must not be blamed for that.
 func TestIsolationDiagnosisNamesTheFloodedCell(t *testing.T) {
+	skipInSample(t)
 	t.Parallel()
 	runIsolation(t, scenario{seed: 1}, 2, isolationFleets["12x4"], func(r *isolationRig) {
 		r.flood("flood", r.tenants("flood", r.a, 1), longJobs(200, 280), 300)

@@ -14,7 +14,7 @@ const whaleSceneMax = 600
 func (r *isolationRig) startWhale() []string {
 	r.steady("quiet", r.tenants("quiet", r.a, 20), shortJobs, 0.06, whaleSceneMax)
 	whale := r.tenants("whale", r.a, 1)
-	r.insist(&pb.UpdateTenantRequest{Id: whale[0], Placement: &pb.PlacementRules{}})
+	r.mustCall(&pb.UpdateTenantRequest{Id: whale[0], Placement: &pb.PlacementRules{}})
 	return whale
 }
 
@@ -28,7 +28,7 @@ func (r *isolationRig) awaitCutover(tenant string) float64 {
 			return r.now()
 		}
 	}
-	r.Fatalf("the migration did not cut over: %v\n%v", resp, r.insist(&pb.PlanPlacementRequest{}))
+	r.Fatalf("the migration did not cut over: %v\n%v", resp, r.mustCall(&pb.PlanPlacementRequest{}))
 	return 0
 }
 
@@ -36,7 +36,8 @@ func (r *isolationRig) awaitCutover(tenant string) float64 {
 // of its own and its neighbors' short jobs since the move began.
 func (r *isolationRig) checkMove(began, before, after, costMax float64) {
 	own, others := r.p95("whale", began), r.p95("quiet", began)
-	r.Logf("backlog %.1f slots before, %.1f throughout and %.1f after; p95 %.1f s, neighbors %.1f s; %.0f s",
+	r.Logf("backlog %.1f slots before, %.1f throughout and %.1f after; "+
+		"p95 %.1f s, neighbors %.1f s; %.0f s",
 		before, r.held("flood", began), after, own, others, r.now()-began)
 	if own > 1 || others > 1 {
 		r.Error("short jobs wait longer than 1 s")
@@ -63,7 +64,7 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 				r.flood("flood", whale, backlog, whaleSceneMax)
 				r.sleepUntil(150)
 				before := r.held("flood", 130)
-				r.insist(&pb.StartMigrationRequest{Tenant: whale[0], Target: cellNames[2]})
+				r.mustCall(&pb.StartMigrationRequest{Tenant: whale[0], Target: cellNames[2]})
 				cutover := r.awaitCutover(whale[0])
 				r.sleepUntil(cutover + 40)
 				// The neighbors now have headroom of their own, in whole workers.
@@ -75,6 +76,7 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 
 // The autopilot finds a whale with a backlog of short jobs and moves it under the default canary.
 func TestIsolationUnderTheAutopilot(t *testing.T) {
+	skipInSample(t)
 	t.Parallel()
 	runIsolation(t, scenario{seed: 1, whales: true}, 1, workersOf(4, 4), func(r *isolationRig) {
 		const canaries = 60 // seconds, for both classes

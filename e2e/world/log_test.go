@@ -149,7 +149,7 @@ func (l *memoryLog) Save(_ context.Context, w io.Writer) error {
 	return err
 }
 
-// parseBackup splits what Save wrote.
+// parseBackup parses a file written by Save.
 func parseBackup(file []byte) (saved time.Time, state []byte) {
 	var body bytes.Buffer
 	return must(consensus.ReadSaved(&body, bytes.NewReader(file))).Saved, body.Bytes()

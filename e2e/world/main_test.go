@@ -30,7 +30,8 @@ var (
 )
 
 const (
-	sampleSeeds = "1-12"
+	sampleSeeds = "1-3"
+	raceSeeds   = "1-12"
 	fixedSeeds  = "1-300"
 	// coverageSeedsMin is the number of seeds from which every generator must have succeeded.
 	coverageSeedsMin = 300
@@ -39,7 +40,18 @@ const (
 	freezeTimeout = 3 * time.Minute
 )
 
-func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(300) // the tests allocate heavily on a small live heap
+	os.Exit(testenv.Run(m))
+}
+
+// skipInSample skips a long test, except in a full run, with -run, or under the race detector.
+func skipInSample(t *testing.T) {
+	t.Helper()
+	if !raceEnabled {
+		testenv.NeedFull(t, "it simulates a cluster under load")
+	}
+}
 
 func TestWorld(t *testing.T) {
 	seeds := sampleSeeds
@@ -48,10 +60,10 @@ func TestWorld(t *testing.T) {
 		seeds = *seedsFlag
 	case testenv.Full():
 		seeds = fixedSeeds
+	case raceEnabled:
+		seeds = raceSeeds
 	}
 	t.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1")
-	gcPercent := debug.SetGCPercent(300) // the heap is tiny, and garbage is plentiful
-	t.Cleanup(func() { debug.SetGCPercent(gcPercent) })
 	var (
 		mu        sync.Mutex
 		runs      int

@@ -121,7 +121,7 @@ func (m *model) applyCellEntry(name string, index uint64, data []byte) {
 	}
 }
 
-// applyControlEntry takes in an entry of the control plane's log, and the state after it.
+// applyControlEntry updates the model with a control plane log entry and the resulting state.
 func (m *model) applyControlEntry(view state.View, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -164,8 +164,8 @@ func (m *model) followTenant(id cell.TenantID, before state.View, c command.Comm
 		t.deleted, t.erased, t.quotaLeft = 0, time.Time{}, quotaJobs
 	case d.Begun != old.Begun && d.Begun != 0 && !exists && t.deleted == 0:
 		t.deleted = d.Begun
-		t.lanes[0].forgive()
-		t.lanes[1].forgive()
+		t.lanes[0].allowLoss()
+		t.lanes[1].allowLoss()
 	case d.Begun == t.deleted && d.Finished != 0 && t.erased.IsZero():
 		t.erased = time.Now()
 		m.history.addf(controlName, "the deletion of %s has its receipt", id)
@@ -173,7 +173,7 @@ func (m *model) followTenant(id cell.TenantID, before state.View, c command.Comm
 	}
 }
 
-// createsTenants tells the commands that make a new tenant from those that recover an existing one.
+// createsTenants reports whether c creates tenants, as opposed to recovering existing ones.
 func createsTenants(c command.Command) bool {
 	switch c.(type) {
 	case command.CreateTenant, command.Declare:
@@ -194,13 +194,13 @@ func (m *model) recordMigrations(before state.View) {
 	}
 }
 
-// restoreControl takes in that the control plane's state was replaced with a backup.
+// restoreControl records that the control plane's state was replaced with a backup.
 func (m *model) restoreControl(view state.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.control, m.restored = view, true
 	m.pause = operationPause{lifted: time.Now()}
-	m.budgets.unsettle()
+	m.budgets.markStale()
 	for _, t := range m.tenants {
 		t.paused, t.resumed = false, time.Now()
 	}
@@ -222,11 +222,11 @@ func (m *model) loseCell(id cell.ID) bool {
 		return false
 	}
 	m.lostCell = id
-	m.budgets.unsettle()
+	m.budgets.markStale()
 	for _, t := range m.tenants {
 		for i := range t.lanes {
 			if t.lanes[i].holder == id {
-				t.lanes[i].forgive()
+				t.lanes[i].allowLoss()
 				t.quotaLeft += quotaJobs
 			}
 		}
@@ -234,8 +234,8 @@ func (m *model) loseCell(id cell.ID) bool {
 	return true
 }
 
-// forgive allows the lane's jobs to disappear, or to come back in an older state.
-func (l *lane) forgive() {
+// allowLoss allows the lane's jobs to disappear, or to come back in an older state.
+func (l *lane) allowLoss() {
 	for _, j := range l.jobs {
 		j.gone = true
 	}

@@ -51,8 +51,8 @@ type host struct {
 	disconnect context.CancelFunc
 }
 
-// fate holds the faults that the network injects into one call.
-type fate struct {
+// callFaults holds the faults that the network injects into one call.
+type callFaults struct {
 	dropRequest, dropResponse bool
 	delay                     time.Duration // of the request
 	repeatAfter               time.Duration // when a copy of the request arrives; 0 for never
@@ -82,9 +82,9 @@ func (n *network) addCut(name string, delta int) {
 	n.cuts[name] += delta
 }
 
-// route looks up both ends of a call and draws its fate. The test's own clients have no host, and
+// route looks up both ends of a call and picks its faults. The test's own clients have no host, and
 // their calls to the gateway are never disturbed.
-func (n *network) route(from gateway.Peer, r *http.Request) (source, target *host, f fate) {
+func (n *network) route(from gateway.Peer, r *http.Request) (source, target *host, f callFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	source, target = n.hosts[from.Name], n.hosts[r.URL.Hostname()]
@@ -105,8 +105,8 @@ func (n *network) route(from gateway.Peer, r *http.Request) (source, target *hos
 	case roll < 22:
 		f.delay = late
 	case roll < 32 && r.Header.Get(wire.HeaderCaller) == "":
-		// Agents repeat their own calls, but nothing repeats a forwarded one behind the gateway's
-		// back.
+		// Agents repeat their own calls, but nothing repeats a forwarded one after it has left
+		// the gateway.
 		f.repeatAfter = late
 	}
 	return source, target, f
@@ -142,9 +142,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	x := newExchange(r.Context(), source, target)
 	t.deliver(x, r, body, latency+f.delay)
 	if f.repeatAfter > 0 {
-		unheard := newExchange(r.Context(), nil, target)
-		unheard.hangUp()
-		t.deliver(unheard, r, body, f.repeatAfter)
+		duplicate := newExchange(r.Context(), nil, target)
+		duplicate.hangUp()
+		t.deliver(duplicate, r, body, f.repeatAfter)
 	}
 	select {
 	case <-x.responded:

@@ -15,9 +15,9 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// patience is how long the operator waits for any one goal. It is far above what a goal needs, so
-// that unlucky scheduling cannot fail a seed.
-const patience = 2 * time.Minute
+// goalTimeout limits the wait for one goal. It is generous, so that unlucky scheduling cannot fail
+// a seed.
+const goalTimeout = 2 * time.Minute
 
 var shortWait = durationpb.New(time.Millisecond)
 
@@ -26,26 +26,28 @@ var shortWait = durationpb.New(time.Millisecond)
 type operator struct{ client }
 
 // await repeats attempt until it returns nil. The goal is the invariant that fails otherwise.
-func (o operator) await(goal string, attempt func() error) { o.awaitFor(patience, goal, attempt) }
+func (o operator) await(goal string, attempt func() error) {
+	o.awaitFor(goalTimeout, goal, attempt)
+}
 
-// migrationPatience allows for the migrations of a placement plan, which have the default options:
+// migrationTimeout allows for the migrations of a placement plan, which have the default options:
 // each class of a tenant with few jobs is observed for five minutes, one migration after another.
-const migrationPatience = patience + 30*time.Minute
+const migrationTimeout = goalTimeout + 30*time.Minute
 
-func (o operator) awaitFor(patience time.Duration, goal string, attempt func() error) {
+func (o operator) awaitFor(timeout time.Duration, goal string, attempt func() error) {
 	for began := time.Now(); o.alive.Err() == nil; pause(o.alive, time.Second) {
 		err := attempt()
 		if err == nil {
 			return
 		}
-		if time.Since(began) > patience {
-			o.fail(goal, "after %v: %v", patience, err)
+		if time.Since(began) > timeout {
+			o.fail(goal, "after %v: %v", timeout, err)
 		}
 	}
 }
 
-// achieve repeats a request until it succeeds, or its object does not exist.
-func (o operator) achieve(goal string, request proto.Message) {
+// retryCall repeats a request until it succeeds, or its object does not exist.
+func (o operator) retryCall(goal string, request proto.Message) {
 	c := o.client
 	o.await(goal, func() error {
 		_, err := c.call(request)
@@ -70,7 +72,7 @@ func (o operator) recoverCluster() {
 	lost := o.model.lost()
 	if lost != "" {
 		o.await("a dead cell is reported", func() error { return o.findDeadCell(lost) })
-		o.achieve("a lost cell can be abandoned", &pb.AbandonCellRequest{
+		o.retryCall("a lost cell can be abandoned", &pb.AbandonCellRequest{
 			Name: lost, KeepTenants: true,
 		})
 	}
@@ -81,15 +83,15 @@ func (o operator) recoverCluster() {
 	if lost != "" {
 		o.replaceCell(lost)
 	}
-	o.awaitFor(migrationPatience, "every migration finishes", o.advanceMigrations)
+	o.awaitFor(migrationTimeout, "every migration finishes", o.advanceMigrations)
 	o.await("every deletion finishes", o.checkDeletions)
 	o.model.controlRecovered()
 }
 
 func (o operator) reopen(name string) {
 	quiet := operator{o.quietly()}
-	quiet.achieve("a cell can be reopened", &pb.DrainCellRequest{Name: name, Undo: true})
-	quiet.achieve("a cell can be reopened", &pb.CordonCellRequest{Name: name, Undo: true})
+	quiet.retryCall("a cell can be reopened", &pb.DrainCellRequest{Name: name, Undo: true})
+	quiet.retryCall("a cell can be reopened", &pb.CordonCellRequest{Name: name, Undo: true})
 }
 
 // findDeadCell returns nil once the placement check names the cell, or it is abandoned already.
@@ -145,7 +147,7 @@ func (o operator) replaceCell(lost string) {
 			o.quietly().try(&pb.AbortRestoreRequest{Tenant: id, Cell: target})
 		}
 	}
-	o.achieve("a lost cell can be abandoned", &pb.AbandonCellRequest{Name: lost})
+	o.retryCall("a lost cell can be abandoned", &pb.AbandonCellRequest{Name: lost})
 	if o.seed%2 == 1 {
 		pause(o.alive, time.Second)
 		o.history.addf(o.name, "%s comes back", lost)
@@ -153,7 +155,7 @@ func (o operator) replaceCell(lost string) {
 		o.nodes[lost].start()
 		return
 	}
-	o.achieve("an abandoned cell can be deleted", &pb.DeleteCellRequest{Name: lost})
+	o.retryCall("an abandoned cell can be deleted", &pb.DeleteCellRequest{Name: lost})
 }
 
 // advanceMigrations gives each live migration the action that it waits for. It returns nil when
@@ -251,13 +253,13 @@ func (o operator) verifyService() {
 		tenants = list.GetTenants()
 		return err
 	})
-	o.achieve(goal, &pb.ResumeOperationRequest{Operation: plainOperation})
-	o.achieve(goal, &pb.DeleteBudgetRequest{Id: heldBudget})
-	o.achieve(goal, &pb.DeleteBudgetRequest{Id: rateBudget})
+	o.retryCall(goal, &pb.ResumeOperationRequest{Operation: plainOperation})
+	o.retryCall(goal, &pb.DeleteBudgetRequest{Id: heldBudget})
+	o.retryCall(goal, &pb.DeleteBudgetRequest{Id: rateBudget})
 	for _, t := range tenants {
 		o := operator{o.forTenant(t.GetId())}
-		o.achieve(goal, &pb.ResumeTenantRequest{Id: t.GetId(), All: true})
-		o.achieve(goal, &pb.UpdateTenantRequest{Id: t.GetId(), Quotas: &pb.QuotaList{}})
+		o.retryCall(goal, &pb.ResumeTenantRequest{Id: t.GetId(), All: true})
+		o.retryCall(goal, &pb.UpdateTenantRequest{Id: t.GetId(), Quotas: &pb.QuotaList{}})
 		o.await(goal, o.probeTenant)
 	}
 	o.verifyPlanSchedule(tenants)
@@ -275,7 +277,7 @@ func (o operator) verifyService() {
 		o.auditTenant(t)
 	}
 	for _, name := range o.liveCells() {
-		operator{o.inCell(name)}.achieve(goal, &pb.GetStatusRequest{})
+		operator{o.inCell(name)}.retryCall(goal, &pb.GetStatusRequest{})
 	}
 	o.model.checkDisks()
 }
@@ -302,4 +304,17 @@ func (o operator) probeTenant() error {
 		}
 	}
 	return nil
+}
+
+// cancelAllJobs cancels the jobs of all tenants, for tests whose jobs would outlast the run.
+func (o operator) cancelAllJobs(goal string) {
+	o.await(goal, func() error {
+		resp, err := call[*pb.StartClusterBulkResponse](o.client, &pb.StartClusterBulkRequest{
+			Id: "end", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL},
+		})
+		if len(resp.GetGaps()) > 0 {
+			return fmt.Errorf("gaps: %v", resp.GetGaps())
+		}
+		return err
+	})
 }

@@ -76,10 +76,11 @@ func (o operator) verifyPlanSchedule(tenants []*pb.Tenant) {
 	if !o.has(planSchedules) {
 		return
 	}
-	o.achieve(goal, &pb.DeletePlanScheduleRequest{Plan: planID, Id: planScheduleID})
-	o.achieve(goal, &pb.CreatePlanScheduleRequest{Plan: planID, Id: "probe", Spec: &pb.ScheduleSpec{
+	o.retryCall(goal, &pb.DeletePlanScheduleRequest{Plan: planID, Id: planScheduleID})
+	spec := &pb.ScheduleSpec{
 		Cron: "@every 5s", Job: &pb.JobSpec{Operation: plainOperation},
-	}})
+	}
+	o.retryCall(goal, &pb.CreatePlanScheduleRequest{Plan: planID, Id: "probe", Spec: spec})
 	for _, t := range tenants {
 		o.await(goal, func() error {
 			resp, err := call[*pb.GetScheduleResponse](o.forTenant(t.GetId()),
@@ -91,5 +92,5 @@ func (o operator) verifyPlanSchedule(tenants []*pb.Tenant) {
 			return nil
 		})
 	}
-	o.achieve(goal, &pb.DeletePlanScheduleRequest{Plan: planID, Id: "probe"})
+	o.retryCall(goal, &pb.DeletePlanScheduleRequest{Plan: planID, Id: "probe"})
 }

@@ -21,7 +21,7 @@ func TestProblemsArePagedAcrossCells(t *testing.T) {
 			for _, tenant := range slices.Sorted(slices.Values(tenantIDs[:initialTenants])) {
 				for _, class := range []pb.Class{pb.Class_CLASS_INTERACTIVE, pb.Class_CLASS_BATCH} {
 					job := &pb.JobSpec{Operation: fmt.Sprint("unoffered", i), Class: class}
-					operator{o.forTenant(tenant)}.insist(&pb.SubmitRequest{Job: job})
+					operator{o.forTenant(tenant)}.mustCall(&pb.SubmitRequest{Job: job})
 					want = append(want, job.GetOperation()+" "+tenant)
 				}
 			}
@@ -30,7 +30,7 @@ func TestProblemsArePagedAcrossCells(t *testing.T) {
 		var got []string
 		cells := map[string]int{}
 		for req := (&pb.ListProblemsRequest{Kind: problem.NoWorker, PageSize: 4}); ; {
-			page, _ := o.insist(req).(*pb.ListProblemsResponse)
+			page, _ := o.mustCall(req).(*pb.ListProblemsResponse)
 			for _, p := range page.GetProblems() {
 				got = append(got, p.GetName()+" "+problem.Subject(p).GetTenant())
 				cells[problem.Subject(p).GetCell()]++
@@ -43,7 +43,7 @@ func TestProblemsArePagedAcrossCells(t *testing.T) {
 		if !slices.Equal(got, want) || len(cells) < 2 {
 			o.fail(goal, "%q in %v, want %q", got, cells, want)
 		}
-		own, _ := operator{o.forTenant(tenantIDs[1])}.insist(
+		own, _ := operator{o.forTenant(tenantIDs[1])}.mustCall(
 			&pb.GetTenantHealthRequest{}).(*pb.GetTenantHealthResponse)
 		if h := own.GetHealth(); len(h.GetProblems()) < operations || h.GetOmitted() > 0 {
 			o.fail(goal, "a tenant sees %v", h)
@@ -51,7 +51,8 @@ func TestProblemsArePagedAcrossCells(t *testing.T) {
 
 		down := cellNames[0]
 		o.nodes[down].isolate(true)
-		page, _ := o.insist(&pb.ListProblemsRequest{Kind: problem.NoWorker}).(*pb.ListProblemsResponse)
+		req := &pb.ListProblemsRequest{Kind: problem.NoWorker}
+		page, _ := o.mustCall(req).(*pb.ListProblemsResponse)
 		if !slices.Equal(page.GetMissingCells(), []string{down}) ||
 			len(page.GetProblems()) != len(want)-cells[down] {
 			o.fail(goal, "without %s: %v", down, page)
@@ -63,14 +64,6 @@ func TestProblemsArePagedAcrossCells(t *testing.T) {
 			o.fail(goal, "without the control plane: %v", err)
 		}
 		o.nodes[controlName].isolate(false)
-		o.await(goal, func() error { // the jobs would outlast the run
-			resp, err := call[*pb.StartClusterBulkResponse](o.client, &pb.StartClusterBulkRequest{
-				Id: "end", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL},
-			})
-			if len(resp.GetGaps()) > 0 {
-				return fmt.Errorf("gaps: %v", resp.GetGaps())
-			}
-			return err
-		})
+		o.cancelAllJobs(goal)
 	})
 }

@@ -32,8 +32,8 @@ func (o operator) restoreOldBackup() {
 	const goal = "a restored control plane recovers"
 	moved, deleted, late := tenantIDs[0], tenantIDs[1], tenantIDs[initialTenants]
 	backups := o.backups.of("")
-	o.insist(&pb.CreateTenantRequest{Id: late})
-	o.insist(&pb.DeleteTenantRequest{Id: deleted})
+	o.mustCall(&pb.CreateTenantRequest{Id: late})
+	o.mustCall(&pb.DeleteTenantRequest{Id: deleted})
 	for _, id := range []string{moved, late} {
 		o.await(goal, operator{o.forTenant(id)}.probeTenant)
 	}
@@ -77,11 +77,11 @@ func (o operator) restoreOldBackup() {
 
 // moveOneClass leaves a tenant half moved, and returns the migration's target.
 func (o operator) moveOneClass(tenant string) (target string) {
-	resp, _ := o.insist(&pb.StartMigrationRequest{Tenant: tenant, Options: &pb.MigrationOptions{
+	resp, _ := o.mustCall(&pb.StartMigrationRequest{Tenant: tenant, Options: &pb.MigrationOptions{
 		Manual: true, CanaryTime: durationpb.New(time.Hour),
 	}}).(*pb.StartMigrationResponse)
 	target = resp.GetMigration().GetTarget()
-	o.achieve("a class moves", &pb.ControlMigrationRequest{
+	o.retryCall("a class moves", &pb.ControlMigrationRequest{
 		Tenant: tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH,
 	})
 	pause(o.alive, 15*time.Second)
@@ -127,19 +127,20 @@ func TestFenceArrivesAfterTheNextRestore(t *testing.T) {
 	})
 }
 
-// Changing a tenant without a cell places it. That must not end a hold behind the operator's back.
+// Changing a tenant without a cell places it. That must not end a hold without the operator's
+// action.
 func TestUpdateDoesNotPlaceAStrandedTenant(t *testing.T) {
 	const goal = "a stranded tenant stays held"
 	runScript(t, func(o operator) {
 		id, backups := tenantIDs[0], o.backups.of("")
-		resp, _ := o.insist(&pb.StartMigrationRequest{
+		resp, _ := o.mustCall(&pb.StartMigrationRequest{
 			Tenant: id, Options: &pb.MigrationOptions{Manual: true},
 		}).(*pb.StartMigrationResponse)
 		pause(o.alive, 3*time.Second)
 		source := resp.GetMigration().GetSource()
 		loseCell(&step{client: o.inCell(source)})
 		o.quietly().try(&pb.RestoreSnapshotRequest{Data: backups[len(backups)-1]})
-		o.achieve(goal, &pb.AbandonCellRequest{Name: source})
+		o.retryCall(goal, &pb.AbandonCellRequest{Name: source})
 		pause(o.alive, 10*time.Second)
 		o.try(&pb.UpdateTenantRequest{Id: id, Weight: new(2.0)})
 		held, err := call[*pb.GetRecoveryResponse](o.client, &pb.GetRecoveryRequest{})

@@ -121,10 +121,10 @@ func (s scenario) features() (on []feature) {
 // newScenario draws the steps of a seed.
 func newScenario(seed uint64) scenario {
 	s := scenario{seed: seed}
-	var urn []*generator
+	var weighted []*generator
 	for _, g := range generators() {
 		if s.has(g.feature) {
-			urn = append(urn, slices.Repeat([]*generator{g}, g.weight)...)
+			weighted = append(weighted, slices.Repeat([]*generator{g}, g.weight)...)
 		}
 	}
 	r, at := rand.New(rand.NewPCG(seed, 0)), time.Duration(0)
@@ -132,7 +132,7 @@ func newScenario(seed uint64) scenario {
 		if r.IntN(4) > 0 { // the other steps race with their predecessor
 			at += time.Duration(r.Int64N(int64(stepGapMax)))
 		}
-		s.steps = append(s.steps, plannedStep{number, at, urn[r.IntN(len(urn))]})
+		s.steps = append(s.steps, plannedStep{number, at, weighted[r.IntN(len(weighted))]})
 	}
 	return s
 }

@@ -64,7 +64,7 @@ func searchGenerators() []*generator {
 // operationPause is the model of the pause of plainOperation for all tenants.
 type operationPause struct {
 	confirmed bool      // by every cell
-	lifted    time.Time // the last time that it may have been
+	lifted    time.Time // the last time that the pause may have been lifted
 }
 
 func (m *model) confirmOperationPause(resp *pb.PauseOperationResponse, began time.Time) {
@@ -122,7 +122,7 @@ func (o operator) submitToAll() map[string]string {
 	owners := map[string]string{}
 	for i := range 4 * initialTenants {
 		tenant := tenantIDs[i%initialTenants]
-		resp, _ := operator{o.forTenant(tenant)}.insist(&pb.SubmitRequest{Job: &pb.JobSpec{
+		resp, _ := operator{o.forTenant(tenant)}.mustCall(&pb.SubmitRequest{Job: &pb.JobSpec{
 			Operation: plainOperation, Class: pb.Class(1 + i%2),
 			Delay: durationpb.New(24 * time.Hour),
 		}}).(*pb.SubmitResponse)
@@ -134,11 +134,11 @@ func (o operator) submitToAll() map[string]string {
 // splitTenant leaves a tenant's classes in two cells until advanceMigrations, and returns the
 // target.
 func (o operator) splitTenant(tenant string) (target string) {
-	resp, _ := o.insist(&pb.StartMigrationRequest{
+	resp, _ := o.mustCall(&pb.StartMigrationRequest{
 		Tenant:  tenant,
 		Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(5 * time.Second)},
 	}).(*pb.StartMigrationResponse)
-	o.achieve("a class moves", &pb.ControlMigrationRequest{
+	o.retryCall("a class moves", &pb.ControlMigrationRequest{
 		Tenant: tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH,
 	})
 	pause(o.alive, 15*time.Second)
@@ -149,9 +149,9 @@ func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 	runScript(t, func(o operator) {
 		const goal = "a search covers the cluster"
 		want := o.submitToAll()
-		first, _ := o.insist(&pb.SearchJobsRequest{PageSize: 5}).(*pb.SearchJobsResponse)
+		first, _ := o.mustCall(&pb.SearchJobsRequest{PageSize: 5}).(*pb.SearchJobsResponse)
 		target := o.splitTenant(tenantIDs[0])
-		rest, _ := o.insist(&pb.SearchJobsRequest{
+		rest, _ := o.mustCall(&pb.SearchJobsRequest{
 			PageToken: first.GetNextPageToken(),
 		}).(*pb.SearchJobsResponse)
 		all, got := slices.Concat(first.GetJobs(), rest.GetJobs()), map[string]string{}
@@ -162,13 +162,13 @@ func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 			o.fail(goal, "across a migration: %v, want %v; gaps %v", got, want, rest.GetGaps())
 		}
 		count := func() string {
-			resp, _ := o.insist(&pb.CountMatchesRequest{}).(*pb.CountMatchesResponse)
+			resp, _ := o.mustCall(&pb.CountMatchesRequest{}).(*pb.CountMatchesResponse)
 			return fmt.Sprint(resp.GetJobs(), resp.GetTenants(), resp.GetGaps())
 		}
 		if got := count(); got != "12 3 []" {
 			o.fail(goal, "with a tenant in two cells, the count is %s", got)
 		}
-		o.insist(&pb.DeleteTenantRequest{Id: tenantIDs[1]})
+		o.mustCall(&pb.DeleteTenantRequest{Id: tenantIDs[1]})
 		pause(o.alive, 2*time.Second)
 		if got := count(); got != "8 2 []" {
 			o.fail(goal, "after a deletion, the count is %s", got)
@@ -176,23 +176,14 @@ func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 
 		o.nodes[target].isolate(true)
 		began := time.Now()
-		resp, _ := o.insist(&pb.SearchJobsRequest{}).(*pb.SearchJobsResponse)
+		resp, _ := o.mustCall(&pb.SearchJobsRequest{}).(*pb.SearchJobsResponse)
 		g := resp.GetGaps()
 		if len(g) != 1 || g[0].GetCell() != target || len(resp.GetJobs()) == 0 ||
 			time.Since(began) > searchCellTimeout+time.Second/2 {
 			o.fail(goal, "without %s, after %v: %v", target, time.Since(began), resp)
 		}
 		o.nodes[target].isolate(false)
-		o.await(goal, func() error { // the jobs would outlast the run
-			resp, err := call[*pb.StartClusterBulkResponse](o.client,
-				&pb.StartClusterBulkRequest{
-					Id: "end", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL},
-				})
-			if len(resp.GetGaps()) > 0 {
-				return fmt.Errorf("gaps: %v", resp.GetGaps())
-			}
-			return err
-		})
+		o.cancelAllJobs(goal)
 	})
 }
 
@@ -202,7 +193,7 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 		jobs := o.submitToAll()
 		down := cellNames[0]
 		o.nodes[down].crash()
-		paused, _ := o.insist(&pb.PauseOperationRequest{
+		paused, _ := o.mustCall(&pb.PauseOperationRequest{
 			Operation: plainOperation,
 		}).(*pb.PauseOperationResponse)
 		if fmt.Sprint(paused.GetPendingCells()) != "["+down+"]" {
@@ -212,16 +203,16 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 		o.nodes[down].start()
 		pause(o.alive, 15*time.Second)
 		late := operator{o.forTenant(tenantIDs[initialTenants])}
-		o.insist(&pb.CreateTenantRequest{Id: late.tenant})
+		o.mustCall(&pb.CreateTenantRequest{Id: late.tenant})
 		o.await(goal, late.probeTenant)
-		o.insist(&pb.PauseTenantRequest{Id: late.tenant, Operation: plainOperation})
+		o.mustCall(&pb.PauseTenantRequest{Id: late.tenant, Operation: plainOperation})
 		o.splitTenant(tenantIDs[0])
 
 		start := &pb.StartClusterBulkRequest{
 			Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RUN_NOW},
 		}
-		o.insist(start)
-		o.insist(start)
+		o.mustCall(start)
+		o.mustCall(start)
 		other := &pb.StartClusterBulkRequest{
 			Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL},
 		}
@@ -239,7 +230,7 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 		})
 		pause(o.alive, 10*time.Second)
 		o.wantStates(goal, map[engine.JobState]int{engine.Ready: len(jobs) + 2})
-		o.insist(&pb.ResumeOperationRequest{Operation: plainOperation})
+		o.mustCall(&pb.ResumeOperationRequest{Operation: plainOperation})
 		pause(o.alive, 30*time.Second)
 		o.wantStates(goal, map[engine.JobState]int{engine.Ready: 2, engine.Succeeded: len(jobs)})
 	})

@@ -45,7 +45,7 @@ func (c client) sendStreamed(
 	return resp.GetBody(), nil
 }
 
-// dialStream connects to an agent for a cell stream. Each write then has the fate of a request: it
+// dialStream connects to an agent for a cell stream. Each write then can fail like a request: it
 // may be late, or the connection may break just before or after it arrives.
 func (t transport) dialStream(ctx context.Context, to gateway.Peer, _ string) (net.Conn, error) {
 	probe := &http.Request{

@@ -185,21 +185,21 @@ func (w worker) outcome(l *pb.JobLease) *pb.Outcome {
 
 // workerGenerators adds unreliable workers to the steady ones.
 func workerGenerators() []*generator {
-	visitor := func(s *step) worker {
+	transientWorker := func(s *step) worker {
 		return worker{
 			s.withKey(s.keys.worker), fmt.Sprint("visitor-", s.number), platformOperations, false,
 		}
 	}
 	return []*generator{
 		// This worker is lost before its first lease.
-		script[*pb.AssignRequest](always, 1, func(s *step) { _, _ = visitor(s).assign() }),
+		script[*pb.AssignRequest](always, 1, func(s *step) { _, _ = transientWorker(s).assign() }),
 		// This worker dies with its lease.
 		script[*pb.LeaseRequest](always, 3, func(s *step) {
-			_, _ = visitor(s).lease(2 * time.Second)
+			_, _ = transientWorker(s).lease(2 * time.Second)
 		}),
 		// This one reports twice, and possibly after its lease has expired.
 		script[*pb.ReportRequest](always, 4, func(s *step) {
-			w := visitor(s)
+			w := transientWorker(s)
 			leases, _ := w.lease(2 * time.Second)
 			for _, l := range leases {
 				for range 2 {

@@ -128,21 +128,21 @@ func (o operator) install() {
 	pause(o.alive, 200*time.Millisecond)
 
 	o = operator{o.quietly()}
-	o.insist(&pb.SetFeatureLevelRequest{Level: int32(command.FeatureLevelMax())})
+	o.mustCall(&pb.SetFeatureLevelRequest{Level: int32(command.FeatureLevelMax())})
 	for _, name := range cellNames {
-		o.insist(o.newCell(name))
+		o.mustCall(o.newCell(name))
 		o.nodes[name].start()
 	}
 	createKey := func(scopes ...pb.Scope) string {
-		resp, _ := o.insist(&pb.CreateKeyRequest{Scopes: scopes}).(*pb.CreateKeyResponse)
+		resp, _ := o.mustCall(&pb.CreateKeyRequest{Scopes: scopes}).(*pb.CreateKeyResponse)
 		return resp.GetSecret()
 	}
 	o.keys.application = createKey(pb.Scope_SCOPE_SUBMIT, pb.Scope_SCOPE_READ)
 	o.keys.worker = createKey(pb.Scope_SCOPE_WORK)
-	o.insist(&pb.CreateOrganizationRequest{Id: organizationIDs[0]})
+	o.mustCall(&pb.CreateOrganizationRequest{Id: organizationIDs[0]})
 	if o.has(budgets) {
-		o.insist(newBudget(heldBudget, 4))
-		o.insist(newBudget(rateBudget, 4))
+		o.mustCall(newBudget(heldBudget, 4))
+		o.mustCall(newBudget(rateBudget, 4))
 	}
 	pause(o.alive, time.Second)
 	o.saveBackup("")
@@ -150,16 +150,16 @@ func (o operator) install() {
 		if o.empty {
 			break
 		}
-		o.insist(newStep(o.world, -i).newTenant(id))
+		o.mustCall(newStep(o.world, -i).newTenant(id))
 	}
 	o.saveBackup("")
 }
 
-// insist makes a call that must succeed.
-func (o operator) insist(request proto.Message) proto.Message {
+// mustCall makes a call that must succeed.
+func (o operator) mustCall(request proto.Message) proto.Message {
 	resp, err := o.call(request)
 	if err != nil {
-		o.fail("the cluster can be installed", "%T: %v", request, err)
+		o.fail("a required call succeeds", "%T: %v", request, err)
 	}
 	return resp
 }

@@ -16,12 +16,12 @@ import (
 
 const lostJobs = 20
 
-// newLoss returns a cluster whose pool is about to be lost, with a backup of the pool. Tenant acme
-// is being copied out of the pool, and globex stays in it. Each has lostJobs jobs.
-func newLoss(t *testing.T) *restoreFixture {
+// newAbandonFixture returns a cluster whose pool is about to be lost, with a backup of the pool.
+// Tenant acme is being copied out of the pool, and globex stays in it. Each has lostJobs jobs.
+func newAbandonFixture(t *testing.T) *restoreFixture {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Control: 1, Cells: map[string]int{pool: 1, rescueCell: 1},
+		Control: 1, Cells: map[string]int{pool: 1, restoreCell: 1},
 		Tenants: []string{"acme", "globex"},
 		Placed:  map[string]string{"acme": pool, "globex": pool},
 	})
@@ -36,50 +36,50 @@ func newLoss(t *testing.T) *restoreFixture {
 			t.Fatal(err)
 		}
 	}
-	c.CLI(nil, "migrate", "start", "--tenant", "acme", "--to", rescueCell, "--manual")
-	newMoves(t, c, "acme").until(fairleadv1.MigrationState_MIGRATION_STATE_READY)
+	c.CLI(nil, "migrate", "start", "--tenant", "acme", "--to", restoreCell, "--manual")
+	newMoves(t, c, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
 	c.CLI(nil, "cluster", "snapshot", "save", r.file, "--cell", pool)
 	return r
 }
 
 func (r *restoreFixture) try(args ...string) string { return fmt.Sprint(r.TryCLI(nil, args...)) }
 
-// abandon abandons a cell as soon as the control plane has missed it for long enough.
+// abandon abandons a cell as soon as the control plane considers it down.
 func (r *restoreFixture) abandon(name string) {
 	r.t.Helper()
-	var said string
+	var output string
 	harness.Eventually(r.t, moveTimeout, "the cell can be abandoned", func() bool {
 		harness.Pause(r.t, 250*time.Millisecond)
-		said = r.try("cell", "abandon", name, "--yes")
-		return !strings.Contains(said, "may be alive")
+		output = r.try("cell", "abandon", name, "--yes")
+		return !strings.Contains(output, "may be alive")
 	})
-	r.want(said, "is abandoned.\n<nil>")
+	r.want(output, "is abandoned.\n<nil>")
 }
 
 func TestAbandonTheTargetInTheRollbackWindow(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
-	r := newLoss(t)
+	r := newAbandonFixture(t)
 	m := newMoves(t, r.Cluster, "acme")
 	m.undo()
-	m.start(rescueCell)
+	m.start(restoreCell)
 	m.cutOver()
-	r.Replicas(rescueCell)[0].Process.Kill()
+	r.Replicas(restoreCell)[0].Process.Kill()
 	r.want(r.try("migrate", "reverse", "--tenant", "acme", "--yes"),
 		"exit status 4", "cell abandon")
-	r.abandon(rescueCell)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
-	if _, err := r.Client("acme").Submit(t.Context(), rescuedJob(0)); err != nil {
+	r.abandon(restoreCell)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
+	if _, err := r.Client("acme").Submit(t.Context(), backupJob(0)); err != nil {
 		t.Fatal(err)
 	}
 	r.wantJobs("acme", lostJobs+1)
-	r.CLI(nil, "cell", "delete", rescueCell, "--yes")
+	r.CLI(nil, "cell", "delete", restoreCell, "--yes")
 }
 
 func TestAbandonWithoutABackup(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
-	r := newLoss(t)
+	r := newAbandonFixture(t)
 	r.want(r.try("cell", "abandon", pool, "--yes"), "exit status 4", "may be alive")
 	lost := r.Replicas(pool)[0]
 	lost.Process.Kill()
@@ -106,14 +106,14 @@ func TestAbandonWithoutABackup(t *testing.T) {
 func TestRestoreAbandonsTheSourceOfAMigration(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
-	r := newLoss(t)
+	r := newAbandonFixture(t)
 	r.CLI(nil, "tenant", "update", "globex", "--cell", "")
 	r.Replicas(pool)[0].Process.Kill()
-	r.want(r.onceMissed("--lost", pool), "restored\n<nil>")
+	r.want(r.restoreOnceCellIsDown("--lost", pool), "restored\n<nil>")
 	r.wantJobs("acme", lostJobs)
 	r.wantJobs("globex", lostJobs)
-	newMoves(t, r.Cluster, "acme").until(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED)
-	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != rescueCell+"\n" {
+	newMoves(t, r.Cluster, "acme").awaitState(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED)
+	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != restoreCell+"\n" {
 		t.Errorf("the cells are %q", cells)
 	}
 }

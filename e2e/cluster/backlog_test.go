@@ -54,7 +54,7 @@ func isolateSource(tb testing.TB) func(*harness.Agent) {
 	}
 }
 
-// probe submits one job of a tenant after the other and notes how long each took.
+// probe submits jobs one at a time and records their latencies.
 type probe struct {
 	mu    sync.Mutex
 	times []time.Duration
@@ -75,21 +75,21 @@ func (p *probe) run(ctx context.Context, jobs fairleadv1connect.JobServiceClient
 			p.times = append(p.times, time.Since(begin))
 			p.mu.Unlock()
 		}
-		rest(ctx, idle)
+		sleep(ctx, idle)
 	}
 }
 
 // take returns the 99th percentile and the number of the samples since the last call.
-func (p *probe) take() (p99 time.Duration, of int) {
+func (p *probe) take() (p99 time.Duration, count int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	slices.Sort(p.times)
-	of = len(p.times)
-	if of > 0 {
-		p99 = p.times[(of*99)/100]
+	count = len(p.times)
+	if count > 0 {
+		p99 = p.times[(count*99)/100]
 	}
 	p.times = nil
-	return p99, of
+	return p99, count
 }
 
 // backlogMove holds the measurements of a migration with a large backlog.
@@ -99,12 +99,12 @@ type backlogMove struct {
 	pauses []time.Duration
 	// The p99 latency of the neighbour's submissions before, during and after the copy. The last
 	// two include the cost of using twice the memory.
-	before, while, after time.Duration
+	before, during, after time.Duration
 }
 
-// times returns the neighbour's latency during the copy, relative to that before or after it.
-func (b *backlogMove) times() float64 {
-	return float64(b.while) / float64(max(b.before, b.after, 1))
+// slowdown returns the neighbour's latency during the copy, relative to that before or after it.
+func (b *backlogMove) slowdown() float64 {
+	return float64(b.during) / float64(max(b.before, b.after, 1))
 }
 
 // moveBacklog moves a tenant with many waiting jobs, and checks that all of them arrive.
@@ -112,10 +112,10 @@ func moveBacklog(tb testing.TB) backlogMove {
 	tb.Helper()
 	c := harness.StartCluster(tb, harness.ClusterConfig{
 		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale", "quiet"}, Env: hasty(), Each: isolateSource(tb),
+		Tenants: []string{"whale", "quiet"}, Env: fastWipeEnv(), Each: isolateSource(tb),
 	})
-	const jobsUsual, batch, writers = 20_000, 500, 4
-	out := backlogMove{jobs: numberOf(tb, jobsEnv, jobsUsual)}
+	const defaultJobs, batch, writers = 20_000, 500, 4
+	out := backlogMove{jobs: numberOf(tb, jobsEnv, defaultJobs)}
 	whale := dialJobs(tb, c.ClientConfig("whale"))
 	fill(tb, whale, out.jobs, batch, writers)
 
@@ -125,7 +125,7 @@ func moveBacklog(tb testing.TB) backlogMove {
 	var running sync.WaitGroup
 	running.Go(func() { p.run(ctx, dialJobs(tb, c.ClientConfig("quiet")), "quiet") })
 	settled, quietTime := time.Second, 8*time.Second
-	if out.jobs > jobsUsual { // keep the backlog's snapshots out of the baseline
+	if out.jobs > defaultJobs { // keep the backlog's snapshots out of the baseline
 		settled, quietTime = 15*time.Second, 20*time.Second
 	} else if _, isTest := tb.(*testing.T); isTest { // it only logs the times
 		quietTime = time.Second
@@ -138,22 +138,22 @@ func moveBacklog(tb testing.TB) backlogMove {
 	tb.Logf("neighbour's submissions before: p99 %v of %d", out.before, n)
 
 	// A worker at the target offers the operation, but leases none of these jobs.
-	running.Go(func() { attend(ctx, tb, c, dedicated) })
+	running.Go(func() { pollInteractive(ctx, tb, c, dedicated) })
 
 	m := newMoves(tb, c, "whale")
-	m.within += time.Duration(out.jobs) * time.Millisecond / 2 // a copy that is slowed down takes its time
+	m.within += time.Duration(out.jobs) * time.Millisecond / 2 // the copy is throttled
 	begin := time.Now()
 	options := quick()
 	options.CanaryJobs = new(int64) // the jobs must keep waiting, which would fail a canary
 	m.startWith(dedicated, options)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_SHADOWING,
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_SHADOWING,
 		fairleadv1.MigrationState_MIGRATION_STATE_READY,
 		fairleadv1.MigrationState_MIGRATION_STATE_RAMPING,
 		fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
 	out.copied = time.Since(begin)
-	out.while, n = p.take()
+	out.during, n = p.take()
 	tb.Logf("%d jobs copied in %v; neighbour's submissions meanwhile: p99 %v of %d",
-		out.jobs, out.copied.Round(time.Millisecond), out.while, n)
+		out.jobs, out.copied.Round(time.Millisecond), out.during, n)
 	m.cutOver()
 	out.pauses = m.pauses
 	tb.Logf("cut over after %v; pauses %v", time.Since(begin).Round(time.Millisecond), m.pauses)
@@ -161,7 +161,7 @@ func moveBacklog(tb testing.TB) backlogMove {
 	harness.Pause(tb, quietTime)
 	out.after, n = p.take()
 	tb.Logf("neighbour's submissions after it: p99 %v of %d; %.2f times while it was copied",
-		out.after, n, out.times())
+		out.after, n, out.slowdown())
 	stop()
 	running.Wait()
 
@@ -169,8 +169,8 @@ func moveBacklog(tb testing.TB) backlogMove {
 	if err != nil || len(list.GetJobs()) != 1 {
 		tb.Errorf("listing at the target: %v, %v", list, err)
 	}
-	if got := waiting(tb, c, "whale", dedicated); got != int64(out.jobs) {
-		tb.Errorf("%d jobs wait at the target, not %d", got, out.jobs)
+	if got := unfinishedJobs(tb, c, "whale", dedicated); got != int64(out.jobs) {
+		tb.Errorf("%d jobs wait at the target, want %d", got, out.jobs)
 	}
 	return out
 }
@@ -182,8 +182,8 @@ func TestMigrationOfABacklog(t *testing.T) {
 	moveBacklog(t)
 }
 
-// attend is a worker of a cell that is there for interactive jobs only.
-func attend(ctx context.Context, tb testing.TB, c *harness.Cluster, cellName string) {
+// pollInteractive polls a cell for interactive jobs until ctx ends.
+func pollInteractive(ctx context.Context, tb testing.TB, c *harness.Cluster, cellName string) {
 	tb.Helper()
 	cfg := c.ClientConfig("worker")
 	cfg.Cell = cellName
@@ -203,7 +203,7 @@ func attend(ctx context.Context, tb testing.TB, c *harness.Cluster, cellName str
 	}
 }
 
-// fill submits so many jobs in batches.
+// fill submits count jobs in concurrent batches.
 func fill(tb testing.TB, jobs fairleadv1connect.JobServiceClient, count, batch, writers int) {
 	tb.Helper()
 	payload := fmt.Sprintf(`"%198s"`, "") // 200 bytes, as in the other benchmarks
@@ -242,16 +242,10 @@ func fill(tb testing.TB, jobs fairleadv1connect.JobServiceClient, count, batch, 
 	tb.Logf("%d jobs accepted in %v", count, time.Since(begin).Round(time.Millisecond))
 }
 
-// waiting returns how many jobs of a tenant wait in a cell.
-func waiting(tb testing.TB, c *harness.Cluster, tenant, cellName string) int64 {
+// unfinishedJobs returns the number of a tenant's unfinished jobs in a cell.
+func unfinishedJobs(tb testing.TB, c *harness.Cluster, tenant, cellName string) int64 {
 	tb.Helper()
-	cfg := c.ClientConfig("admin")
-	cfg.Cell = cellName
-	conn, err := client.Dial(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	defer conn.Close()
+	conn := dialCell(tb, c, "admin", cellName)
 	ctx, cancel := context.WithTimeout(tb.Context(), moveTimeout)
 	defer cancel()
 	resp, err := fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL,

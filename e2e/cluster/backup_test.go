@@ -56,22 +56,22 @@ func adminCommand(tb testing.TB, cfg client.Config, args ...string) *exec.Cmd {
 func runAdmin(t *testing.T, cfg client.Config, line string, parts ...string) string {
 	t.Helper()
 	out, err := adminCommand(t, cfg, strings.Fields(line)...).CombinedOutput()
-	said := fmt.Sprint(string(out), err)
+	output := fmt.Sprint(string(out), err)
 	for _, part := range parts {
-		if !strings.Contains(said, part) {
-			t.Fatalf("fairlead %s did not say %q:\n%s", line, part, said)
+		if !strings.Contains(output, part) {
+			t.Fatalf("fairlead %s did not say %q:\n%s", line, part, output)
 		}
 	}
-	return said
+	return output
 }
 
 const succeeded = "<nil>"
 
-func submitRescued(t *testing.T, c *client.Client, from, to int) {
+func submitBackupJobs(t *testing.T, c *client.Client, from, to int) {
 	t.Helper()
 	var jobs []client.Job
 	for i := from; i < to; i++ {
-		jobs = append(jobs, rescuedJob(i))
+		jobs = append(jobs, backupJob(i))
 	}
 	if _, err := c.SubmitBatch(t.Context(), jobs); err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func wantServed(t *testing.T, c *client.Client, jobs int64) {
 		n, err = c.Count(t.Context(), client.Filter{})
 		return err == nil
 	})
-	got, err := c.Submit(t.Context(), rescuedJob(0))
+	got, err := c.Submit(t.Context(), backupJob(0))
 	if n != jobs || err != nil || got.Duplicate != (jobs > 0) {
 		t.Fatalf("the tenant has %d jobs, want %d; submitting the first again: %+v, %v",
 			n, jobs, got, err)
@@ -96,7 +96,7 @@ func wantServed(t *testing.T, c *client.Client, jobs int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkPayload(t, job.GetPayload(), rescuedJob(0).IdempotencyKey, storedBytes)
+	checkPayload(t, job.GetPayload(), backupJob(0).IdempotencyKey, storedBytes)
 }
 
 // wantHeld waits until a call for the tenant is rejected with a reason.
@@ -128,22 +128,22 @@ func loseDisks(tb testing.TB, c *harness.Cluster, agents []*harness.Agent) {
 func startBackedUp(t *testing.T, replicas int) (*harness.Cluster, client.Config) {
 	t.Helper()
 	harness.NeedCluster(t)
-	t.Parallel() // it mostly waits for the control plane to miss a cell
+	t.Parallel() // it mostly waits for a cell to be detected as down
 	target, _ := startBucket(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Control: 1, Cells: map[string]int{pool: replicas, rescueCell: 1},
+		Control: 1, Cells: map[string]int{pool: replicas, restoreCell: 1},
 		Tenants: []string{"acme", "globex"},
-		Placed:  map[string]string{"acme": pool, "globex": rescueCell},
+		Placed:  map[string]string{"acme": pool, "globex": restoreCell},
 		Each: func(a *harness.Agent) {
 			if a.Role == launch.RoleControl {
 				a.Env = append(slices.Clone(bucketEnv), "FAIRLEAD_AGENT_BACKUP_TARGET="+target)
 			}
 		},
 	})
-	submitRescued(t, c.Client("acme"), 0, rescuedJobs)
-	submitRescued(t, c.Client("globex"), 0, rescuedJobs)
+	submitBackupJobs(t, c.Client("acme"), 0, backedUpJobs)
+	submitBackupJobs(t, c.Client("globex"), 0, backedUpJobs)
 	admin := c.ClientConfig("admin")
-	runAdmin(t, admin, "backup create", "cells/"+pool, "cells/"+rescueCell, succeeded)
+	runAdmin(t, admin, "backup create", "cells/"+pool, "cells/"+restoreCell, succeeded)
 	return c, admin
 }
 
@@ -151,7 +151,7 @@ func TestRunbookLostCell(t *testing.T) {
 	c, admin := startBackedUp(t, 3)
 	runAdmin(t, admin, "backup restore --yes --cell "+pool, "is serving", "exit status 4")
 	c.CLI(nil, "tenant", "create", "late", "--cell", pool)
-	submitRescued(t, c.Client("globex"), rescuedJobs, rescuedJobs+1)
+	submitBackupJobs(t, c.Client("globex"), backedUpJobs, backedUpJobs+1)
 	loseDisks(t, c, c.Replicas(pool))
 	runAdmin(t, admin, "backup create", "is partial", "exit status 1")
 	harness.Eventually(t, moveTimeout, "the cell is abandoned", func() bool {
@@ -161,8 +161,8 @@ func TestRunbookLostCell(t *testing.T) {
 	wantHeld(t, c.Conn("acme"))
 	runAdmin(t, admin, "backup restore --yes --cell "+pool, "restored\n",
 		"started empty\n", succeeded)
-	wantServed(t, c.Client("acme"), rescuedJobs)
-	wantServed(t, c.Client("globex"), rescuedJobs+1)
+	wantServed(t, c.Client("acme"), backedUpJobs)
+	wantServed(t, c.Client("globex"), backedUpJobs+1)
 	runAdmin(t, admin, "backup restore --yes --cell "+pool, "restored before\n", succeeded)
 	runAdmin(t, admin, "backup create", succeeded)
 }
@@ -170,20 +170,20 @@ func TestRunbookLostCell(t *testing.T) {
 func TestRunbookLostCellIntoAnother(t *testing.T) {
 	c, admin := startBackedUp(t, 1)
 	c.Replicas(pool)[0].Process.Kill()
-	runAdmin(t, admin, "backup restore --yes --into "+rescueCell+" --cell "+pool,
+	runAdmin(t, admin, "backup restore --yes --into "+restoreCell+" --cell "+pool,
 		"Deleted "+pool, succeeded)
-	wantServed(t, c.Client("acme"), rescuedJobs)
+	wantServed(t, c.Client("acme"), backedUpJobs)
 }
 
 func TestRunbookLostControlPlane(t *testing.T) {
 	c, admin := startBackedUp(t, 1)
 	c.CLI(nil, "tenant", "create", "late")
-	submitRescued(t, c.Client("acme"), rescuedJobs, rescuedJobs+1)
+	submitBackupJobs(t, c.Client("acme"), backedUpJobs, backedUpJobs+1)
 	loseDisks(t, c, c.Agents(launch.RoleControl))
 	c.Bootstrap()
 	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane",
 		"held", succeeded)
-	wantServed(t, c.Client("acme"), rescuedJobs+1)
+	wantServed(t, c.Client("acme"), backedUpJobs+1)
 	asLate := admin
 	asLate.Tenant = "late"
 	conn, err := client.Dial(asLate)
@@ -204,7 +204,7 @@ func TestRunbookLostEverything(t *testing.T) {
 	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane",
 		"restored\n", succeeded)
 	for _, tenant := range []string{"acme", "globex"} {
-		wantServed(t, c.Client(tenant), rescuedJobs)
+		wantServed(t, c.Client(tenant), backedUpJobs)
 	}
 	runAdmin(t, admin, "backup restore --all --yes", "restored before\n", succeeded)
 	if b := createBackup(t, admin); b.GetRestoreTime() == nil {
@@ -212,14 +212,7 @@ func TestRunbookLostEverything(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), moveTimeout)
 	defer cancel()
-	worker := c.ClientConfig("worker")
-	worker.Cell = pool
-	conn, err := client.Dial(worker)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	leased, err := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...).
+	leased, err := dialWorkers(t, c, pool).
 		Lease(ctx, &fairleadv1.LeaseRequest{Session: "w", Operations: []string{"op"}, Slots: 1})
 	if len(leased.GetLeases()) == 0 {
 		t.Errorf("restored jobs do not run: %v", err)
@@ -237,7 +230,7 @@ func TestRunbookLostServer(t *testing.T) {
 	})
 	s.Start()
 	admin, acme, conn := s.ClientConfig("admin"), s.Client("acme"), s.Conn("admin")
-	submitRescued(t, acme, 0, rescuedJobs)
+	submitBackupJobs(t, acme, 0, backedUpJobs)
 	submitted := time.Now()
 	backups := fairleadv1connect.NewBackupServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	var status *fairleadv1.GetBackupStatusResponse
@@ -250,11 +243,11 @@ func TestRunbookLostServer(t *testing.T) {
 	await("a scheduled backup has the jobs", func() bool {
 		return status.GetNewestTime().AsTime().After(submitted)
 	})
-	submitRescued(t, acme, rescuedJobs, rescuedJobs+1)
+	submitBackupJobs(t, acme, backedUpJobs, backedUpJobs+1)
 	restoreAcme := "backup restore --yes --tenant acme " + status.GetNewestId()
 	runAdmin(t, admin, restoreAcme, "--overwrite", "exit status 4")
 	interruptAndResume(t, admin, restoreAcme+" --overwrite")
-	wantServed(t, acme, rescuedJobs)
+	wantServed(t, acme, backedUpJobs)
 	runAdmin(t, admin, "tenant delete globex --yes", "Last backup expires", succeeded)
 
 	runAdmin(t, admin, "cluster recover --cell cell-1 --yes", "with fairlead backup",
@@ -267,7 +260,7 @@ func TestRunbookLostServer(t *testing.T) {
 		return status.GetLastError() != "" && status.GetStale()
 	})
 	runAdmin(t, admin, "status", "There is no recent complete backup.", "backup list")
-	wantServed(t, acme, rescuedJobs)
+	wantServed(t, acme, backedUpJobs)
 	s.Kill()
 	restore := "backup restore --target " + local + " --dir " + s.Dir()
 	runAdmin(t, admin, restore, "already holds", "exit status 2")
@@ -278,7 +271,7 @@ func TestRunbookLostServer(t *testing.T) {
 	runAdmin(t, admin, restore, "--hosts", succeeded)
 	s.SetEnv()
 	s.Start()
-	wantServed(t, acme, rescuedJobs) // with the API key of the lost server
+	wantServed(t, acme, backedUpJobs) // with the API key of the lost server
 
 	other := harness.NewServer(t, harness.Config{Tenants: []string{"acme"}})
 	other.Start()

@@ -37,14 +37,14 @@ func TestBatchesMove(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	tell := client.Callback{
+	webhook := client.Callback{
 		URL: strings.Replace(receiver.URL, "127.0.0.1", "localhost", 1), Secret: "0123456789abcdef",
 	}
 	waits := make(chan error, 2)
 	for _, class := range cell.Classes() {
 		m.retry("create a batch", func(ctx context.Context) error { // once the cell knows the level
 			_, err := app.CreateBatch(ctx, client.Batch{
-				ID: class.String(), Class: class, Callback: tell,
+				ID: class.String(), Class: class, Callback: webhook,
 			})
 			return err
 		})
@@ -100,12 +100,8 @@ func (m *moves) switchOne(target string, class pb.Class) {
 	m.tb.Helper()
 	options := quick()
 	options.Manual = true
-	m.retry("start a migration", func(ctx context.Context) error {
-		_, err := m.client.StartMigration(ctx,
-			&pb.StartMigrationRequest{Tenant: m.tenant, Target: target, Options: options})
-		return err
-	})
-	m.until(pb.MigrationState_MIGRATION_STATE_READY)
+	m.startWith(target, options)
+	m.awaitState(pb.MigrationState_MIGRATION_STATE_READY)
 	m.retry("switch a class", func(ctx context.Context) error {
 		_, err := m.client.ControlMigration(ctx, &pb.ControlMigrationRequest{
 			Tenant: m.tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH,
@@ -114,7 +110,7 @@ func (m *moves) switchOne(target string, class pb.Class) {
 		return err
 	})
 	harness.Eventually(m.tb, m.within, "the class has moved", func() bool {
-		return slices.ContainsFunc(m.now().GetLanes(), func(l *pb.MigrationLane) bool {
+		return slices.ContainsFunc(m.current().GetLanes(), func(l *pb.MigrationLane) bool {
 			return l.GetClass() == class && l.GetPause() != nil
 		})
 	})

@@ -15,7 +15,7 @@ func BenchmarkMigration(b *testing.B) {
 	harness.NeedCluster(b)
 	c := whaleCluster(b, nil, 1)
 	whale := startLoad(b, c, "whale", pool, 9, 2, 2)
-	whale.workAt(b, c, dedicated, 2)
+	whale.addWorkers(b, c, dedicated, 2)
 	m := newMoves(b, c, "whale")
 	var reverses []time.Duration
 	for b.Loop() {
@@ -37,7 +37,7 @@ func BenchmarkMigrationOfABacklog(b *testing.B) {
 		m := moveBacklog(b)
 		report(b, "pause-max-ms", m.pauses, 100)
 		b.ReportMetric(float64(m.jobs)/m.copied.Seconds(), "jobs/s")
-		b.ReportMetric(m.times(), "neighbour-p99-times")
+		b.ReportMetric(m.slowdown(), "neighbour-p99-times")
 	}
 }
 

@@ -14,61 +14,61 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// provider is two cells that share a budget of 100 messages a second. Flood and near are in the
-// first, which has three replicas, and far is in the second.
-type provider struct {
+// budgetCluster is two cells that share a budget of 100 messages a second. Flood and near are in
+// the first, which has three replicas, and far is in the second.
+type budgetCluster struct {
 	*harness.Cluster
 	tb testing.TB
 
 	mu    sync.Mutex
-	calls []call
+	calls []handlerCall
 }
 
-// call is a handler's beginning.
-type call struct {
+// handlerCall records the start of a handler.
+type handlerCall struct {
 	tenant, job string
 	at          time.Time
 }
 
-func startProvider(tb testing.TB) *provider {
+func startBudgetCluster(tb testing.TB) *budgetCluster {
 	c := harness.StartCluster(tb, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
 		Tenants: []string{"flood", "near", "far"},
 		Placed:  map[string]string{"flood": "cell-a", "near": "cell-a", "far": "cell-b"},
 	})
 	c.CLI(nil, "budget", "create", "sms", "--limit", "100/s", "--operation", "sms")
-	return &provider{Cluster: c, tb: tb}
+	return &budgetCluster{Cluster: c, tb: tb}
 }
 
-func (p *provider) greet(tenant string, n int) {
+func (p *budgetCluster) submitBacklog(tenant string, n int) {
 	sender := p.Client(tenant)
 	jobs := slices.Repeat([]client.Job{{Operation: "sms", Class: cell.ClassBatch}}, n)
 	for some := range slices.Chunk(jobs, 500) {
 		results, err := sender.SubmitBatch(p.tb.Context(), some)
 		if err != nil ||
 			slices.ContainsFunc(results, func(r client.BatchResult) bool { return r.Err != nil }) {
-			p.tb.Fatalf("not all greetings were accepted: %v", err)
+			p.tb.Fatalf("not all backlog jobs were accepted: %v", err)
 		}
 	}
 }
 
 // work starts a worker for each cell, and returns a function that stops them.
-func (p *provider) work() (stop func()) {
+func (p *budgetCluster) work() (stop func()) {
 	ctx, cancel := context.WithCancel(p.tb.Context())
 	var workers sync.WaitGroup
 	reg := worker.NewRegistry()
 	err := reg.Add("sms", func(_ context.Context, task *worker.Task) (client.Payload, error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.calls = append(p.calls, call{task.Tenant, task.ID, time.Now()})
+		p.calls = append(p.calls, handlerCall{task.Tenant, task.ID, time.Now()})
 		return client.Payload{}, nil
 	})
 	for _, name := range []string{"cell-a", "cell-b"} {
-		w, made := worker.New(worker.Config{
+		w, newErr := worker.New(worker.Config{
 			Client: p.ClientConfig("worker"), Cell: name, Slots: 16,
 		}, reg)
-		if err != nil || made != nil {
-			p.tb.Fatal(err, made)
+		if err != nil || newErr != nil {
+			p.tb.Fatal(err, newErr)
 		}
 		workers.Go(func() { _ = w.Run(ctx) })
 	}
@@ -80,8 +80,8 @@ func (p *provider) work() (stop func()) {
 	return stop
 }
 
-// await waits until so many more of a tenant's handlers have begun.
-func (p *provider) await(tenant string, more int) {
+// await waits until the given number of further jobs of a tenant have started.
+func (p *budgetCluster) await(tenant string, more int) {
 	count := func() (n int) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -99,7 +99,7 @@ func (p *provider) await(tenant string, more int) {
 }
 
 // granted returns when the jobs that have run were leased, by the cells' logs.
-func (p *provider) granted() (times []time.Time) {
+func (p *budgetCluster) granted() (times []time.Time) {
 	for _, tenant := range []string{"flood", "near", "far"} {
 		ran := client.Filter{States: []pb.JobState{pb.JobState_JOB_STATE_SUCCEEDED}}
 		for j, err := range p.Client(tenant).List(p.tb.Context(), ran) {
@@ -112,7 +112,7 @@ func (p *provider) granted() (times []time.Time) {
 	return times
 }
 
-// busiestSecond returns the most of the times that any second has.
+// busiestSecond returns the largest number of times within any one-second window.
 func busiestSecond(times []time.Time) (most int) {
 	slices.SortFunc(times, time.Time.Compare)
 	for first, last := 0, 0; last < len(times); last++ {
@@ -125,15 +125,15 @@ func busiestSecond(times []time.Time) (most int) {
 }
 
 // Demand spreads from one cell to both, a cell loses its leader, and the control plane restarts.
-// The budget holds in every second, and the "code" jobs do not wait behind the greetings.
+// The budget holds in every second, and an interactive job does not wait behind the backlog.
 func TestBudgetHoldsOverCellsAndLeaders(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
-	p := startProvider(t)
-	p.greet("flood", 10_000)
+	p := startBudgetCluster(t)
+	p.submitBacklog("flood", 10_000)
 	stop := p.work()
 	p.await("flood", 150)
-	p.greet("far", 10_000)
+	p.submitBacklog("far", 10_000)
 	p.await("far", 50)
 	p.MustLead("cell-a").Process.Kill()
 	control := p.Agents("control")[0]
@@ -141,24 +141,26 @@ func TestBudgetHoldsOverCellsAndLeaders(t *testing.T) {
 	p.await("far", 50) // cells go on with their shares
 	control.Launch()
 	p.await("flood", 100)
-	code, err := p.Client("near").Submit(t.Context(), client.Job{Operation: "sms"})
+	job, err := p.Client("near").Submit(t.Context(), client.Job{Operation: "sms"})
 	if err == nil {
-		_, err = p.Client("near").Wait(t.Context(), code.ID)
+		_, err = p.Client("near").Wait(t.Context(), job.ID)
 	}
 	stop()
 	times := p.granted()
 	most := busiestSecond(times)
 	if err != nil || most > 100 || len(times) < 350 || len(times) > 10_000 {
-		t.Errorf("%d messages, %d of them in one second; the code: %v", len(times), most, err)
+		t.Errorf("%d messages, %d of them in one second; the interactive job: %v",
+			len(times), most, err)
 	}
 }
 
-// BenchmarkBudget has FAIRLEAD_BUDGET_JOBS greetings of one tenant wait for 100 messages a second,
-// while a tenant in the same cell and one in another send FAIRLEAD_BUDGET_CODES codes each, 4 a
-// second. A wait is from before the submission to the handler. Then the cell's leader is killed.
+// BenchmarkBudget queues FAIRLEAD_BUDGET_JOBS jobs of one tenant behind a budget of 100 per second.
+// A tenant in the same cell and one in another each submit FAIRLEAD_BUDGET_CODES interactive jobs,
+// 4 per second. Waits are measured from submission to handler. Finally, the cell's leader is
+// killed.
 func BenchmarkBudget(b *testing.B) {
-	p := startProvider(b)
-	p.greet("flood", numberOf(b, "FAIRLEAD_BUDGET_JOBS", 500_000))
+	p := startBudgetCluster(b)
+	p.submitBacklog("flood", numberOf(b, "FAIRLEAD_BUDGET_JOBS", 500_000))
 	stop := p.work()
 	p.await("flood", 300)
 	sent := map[string]time.Time{}
@@ -166,11 +168,11 @@ func BenchmarkBudget(b *testing.B) {
 	began := time.Now()
 	for i := range 2 * numberOf(b, "FAIRLEAD_BUDGET_CODES", 200) {
 		at := time.Now()
-		code, err := senders[i%2].Submit(b.Context(), client.Job{Operation: "sms"})
+		job, err := senders[i%2].Submit(b.Context(), client.Job{Operation: "sms"})
 		if err != nil {
 			b.Fatal(err)
 		}
-		sent[code.ID] = at
+		sent[job.ID] = at
 		harness.Pause(b, 125*time.Millisecond-time.Since(at))
 	}
 	ended := time.Now()

@@ -23,11 +23,12 @@ const (
 	seedEnv   = "FAIRLEAD_FAULT_SEED"
 )
 
-func numberOf(tb testing.TB, env string, usual int) int {
+// numberOf returns the integer in an environment variable, or fallback if it is unset.
+func numberOf(tb testing.TB, env string, fallback int) int {
 	tb.Helper()
 	text := os.Getenv(env)
 	if text == "" {
-		return usual
+		return fallback
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil {
@@ -36,24 +37,25 @@ func numberOf(tb testing.TB, env string, usual int) int {
 	return n
 }
 
-// recovery waits until a tenant's submissions are accepted again, and returns the time that took.
-func recovery(t *testing.T, l *load, what string) time.Duration {
+// awaitRecovery waits until a tenant's submissions are accepted again, and returns the time that
+// took.
+func awaitRecovery(t *testing.T, l *load, what string) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	const recoveryTimeout = 60 * time.Second
 	n := 0
-	harness.Eventually(t, recoveryTimeout, "a submission is taken after "+what, func() bool {
+	harness.Eventually(t, recoveryTimeout, "a submission is accepted after "+what, func() bool {
 		n++
 		_, err := l.trySubmit(t.Context(), 1, fmt.Sprintf(probePrefix+"%d-%d", begin.UnixNano(), n))
 		return err == nil
 	})
 	took := time.Since(begin)
-	t.Logf("%s: %v until a submission was taken", what, took.Round(time.Millisecond))
+	t.Logf("%s: %v until a submission was accepted", what, took.Round(time.Millisecond))
 	return took
 }
 
-// create creates a tenant and returns how long that took, including any election.
-func create(t *testing.T, c *harness.Cluster, name string) time.Duration {
+// createTenant creates a tenant and returns how long that took, including any election.
+func createTenant(t *testing.T, c *harness.Cluster, name string) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	const createTimeout = 60 * time.Second
@@ -83,17 +85,18 @@ func TestControlIsNotNeeded(t *testing.T) {
 	}
 	calls, before := l.calls.Load(), l.errs.Load()
 	harness.Pause(t, time.Duration(numberOf(t, "FAIRLEAD_CONTROL_DOWN_SECONDS", 6))*time.Second)
-	checkFewFailures(t, "calls while control was down", l.errs.Load()-before, l.calls.Load()-calls)
+	checkFewFailures(t, "calls while the control plane was down",
+		l.errs.Load()-before, l.calls.Load()-calls)
 	g := c.Agent("gateway-1")
 	if code := g.Process.Terminate(30 * time.Second); code != 0 {
 		t.Errorf("the gateway ended with exit code %d", code)
 	}
 	g.Launch()
-	recovery(t, l, "a gateway was started without control")
+	awaitRecovery(t, l, "a gateway was started without the control plane")
 	for _, a := range c.Agents("control") {
 		a.Launch()
 	}
-	create(t, c, "initech")
+	createTenant(t, c, "initech")
 	l.finish(t)
 }
 
@@ -172,7 +175,7 @@ func TestFaults(t *testing.T) {
 	})
 	seed := uint64(numberOf(t, seedEnv, 1))
 	random := rand.New(rand.NewPCG(seed, 0))
-	t.Logf("%s=%d repeats it", seedEnv, seed)
+	t.Logf("reproduce with %s=%d", seedEnv, seed)
 	a := startLoad(t, c, "acme", "cell-a", seed, 2, 2)
 	b := startLoad(t, c, "globex", "cell-b", seed, 1, 1)
 	a.awaitStreams(t)
@@ -183,9 +186,9 @@ func TestFaults(t *testing.T) {
 			f = all[random.IntN(len(all))]
 		}
 		repair := f.do(t, random, c)
-		recovery(t, a, f.name)
+		awaitRecovery(t, a, f.name)
 		repair()
-		recovery(t, b, f.name+", repaired")
+		awaitRecovery(t, b, f.name+", repaired")
 	}
 	a.finish(t)
 	b.finish(t)

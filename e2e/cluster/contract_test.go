@@ -32,7 +32,7 @@ func TestContractsAndSessions(t *testing.T) {
 		Tenants: []string{"acme", "globex"},
 		Placed:  map[string]string{"acme": "cell-a", "globex": "cell-a"},
 	})
-	sessionsSpanGateways(t, c)
+	checkSessionsSpanGateways(t, c)
 	for _, name := range []string{"cell-a", "cell-b"} {
 		c.CLI(nil, "cell", "update", name, "--capacity-compute", "50")
 	}
@@ -41,10 +41,10 @@ func TestContractsAndSessions(t *testing.T) {
 	if !strings.Contains(quote, "even if any one cell is lost") {
 		t.Errorf("the quote: %s", quote)
 	}
-	hoursOutliveLeadersAndMoves(t, c)
+	checkSLOHistorySurvivesMigration(t, c)
 }
 
-func hoursOutliveLeadersAndMoves(t *testing.T, c *harness.Cluster) {
+func checkSLOHistorySurvivesMigration(t *testing.T, c *harness.Cluster) {
 	var contract pb.GetContractResponse
 	missed := func() bool {
 		out, err := c.TryCLI(nil, "tenant", "contract", "acme", "-o", "json")
@@ -92,7 +92,7 @@ func submitAs(t *testing.T, c *harness.Cluster, tenant string) string {
 	return job.ID
 }
 
-func sessionsSpanGateways(t *testing.T, c *harness.Cluster) {
+func checkSessionsSpanGateways(t *testing.T, c *harness.Cluster) {
 	gateways := c.Agents("gateway")
 	one, two := "https://"+gateways[0].API()+"/console/", "https://"+gateways[1].API()+"/console/"
 	key, job := string(c.ClientConfig("globex").Token), submitAs(t, c, "globex")
@@ -141,7 +141,10 @@ func newBrowser(t *testing.T, c *harness.Cluster) browser {
 
 // visit gets a page, or posts a form to it.
 func (b browser) visit(address string, form url.Values) string {
-	method := map[bool]string{true: http.MethodGet, false: http.MethodPost}[form == nil]
+	method := http.MethodGet
+	if form != nil {
+		method = http.MethodPost
+	}
 	r, _ := http.NewRequestWithContext(b.t.Context(), method, address,
 		strings.NewReader(form.Encode()))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")

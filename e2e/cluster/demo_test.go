@@ -14,17 +14,17 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// demoTimeout bounds one demo of these on a busy machine.
+// demoTimeout limits a single-server demo on a busy machine.
 const demoTimeout = 2 * time.Minute
 
-// demo is a running demo whose temporary directory is its own.
+// demo is a running demo with a private temporary directory.
 type demo struct {
 	*harness.Process
 	out bytes.Buffer // its standard output; read once it has ended
 	tmp string
 }
 
-func start(t *testing.T, args ...string) *demo {
+func startDemo(t *testing.T, args ...string) *demo {
 	t.Helper()
 	d := &demo{tmp: t.TempDir()}
 	cmd := exec.CommandContext(t.Context(), harness.Binary(t), append([]string{"demo"}, args...)...)
@@ -34,8 +34,8 @@ func start(t *testing.T, args ...string) *demo {
 	return d
 }
 
-// end waits until the demo has ended, with a code, and left nothing behind.
-func (d *demo) end(t *testing.T, code int) {
+// awaitExit waits for the demo to exit with the given code, and checks that it left no files.
+func (d *demo) awaitExit(t *testing.T, code int) {
 	t.Helper()
 	got, err := d.Wait(demoTimeout)
 	if err != nil {
@@ -44,12 +44,12 @@ func (d *demo) end(t *testing.T, code int) {
 	if got != code {
 		t.Errorf("the exit code is %d, want %d", got, code)
 	}
-	if left := d.left(t); len(left) > 0 {
-		t.Errorf("it left %q behind", left)
+	if left := d.leftoverFiles(t); len(left) > 0 {
+		t.Errorf("the demo left %q behind", left)
 	}
 }
 
-func (d *demo) left(t *testing.T) []string {
+func (d *demo) leftoverFiles(t *testing.T) []string {
 	t.Helper()
 	left, err := filepath.Glob(filepath.Join(d.tmp, "*"))
 	if err != nil {
@@ -78,7 +78,7 @@ type (
 	}
 )
 
-// decode reads exactly one object into v, and nothing that v does not know.
+// decode reads exactly one JSON object into v, and rejects unknown fields.
 func decode(t *testing.T, text []byte, v any) {
 	t.Helper()
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -92,10 +92,11 @@ func decode(t *testing.T, text []byte, v any) {
 }
 
 func TestDemo(t *testing.T) {
+	testenv.NeedFull(t, "it builds the binary and starts a demo")
 	t.Parallel()
-	d := start(t, "-o", "json", "--bulk-jobs", "120", "--service", "50ms", "--slots", "4",
+	d := startDemo(t, "-o", "json", "--bulk-jobs", "120", "--service", "50ms", "--slots", "4",
 		"--quiet-tenants", "6")
-	d.end(t, 0)
+	d.awaitExit(t, 0)
 	var r demoReport
 	decode(t, d.out.Bytes(), &r)
 	if r.Jobs == nil || r.Jobs.Accepted == nil || r.Jobs.Completed == nil || r.Jobs.Lost == nil ||
@@ -135,15 +136,16 @@ func TestDemo(t *testing.T) {
 func TestDemoTextOutput(t *testing.T) {
 	testenv.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
-	d := start(t, "--bulk-jobs", "20", "--service", "10", "--slots", "2", "--quiet-tenants", "2")
-	d.end(t, 0)
+	d := startDemo(t, "--bulk-jobs", "20", "--service", "10", "--slots", "2",
+		"--quiet-tenants", "2")
+	d.awaitExit(t, 0)
 	words := strings.Join(strings.Fields(d.out.String()), " ") // lines break by the figures' width
 	for _, want := range []string{
 		"FIFO Fairlead Quiet jobs' wait p50", "Lost jobs", "All 56 accepted jobs completed",
 		"fairlead dev",
 	} {
 		if !strings.Contains(words, want) {
-			t.Errorf("the answer lacks %q:\n%s", want, &d.out)
+			t.Errorf("the output lacks %q:\n%s", want, &d.out)
 		}
 	}
 	if strings.ContainsRune(d.out.String(), '\x1b') {
@@ -154,8 +156,9 @@ func TestDemoTextOutput(t *testing.T) {
 	}
 }
 
-// folder creates two tenants' files, including nested files and files that must be skipped.
-func folder(t *testing.T) string {
+// writeTenantFiles creates two tenants' files, including nested files and files that must be
+// skipped.
+func writeTenantFiles(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, content := range map[string]string{
@@ -176,14 +179,14 @@ func folder(t *testing.T) string {
 func TestDemoOfAFolder(t *testing.T) {
 	testenv.NeedFull(t, "it runs a whole demo")
 	t.Parallel()
-	d := start(t, "--dir", folder(t))
-	d.end(t, 0)
+	d := startDemo(t, "--dir", writeTenantFiles(t))
+	d.awaitExit(t, 0)
 	for _, want := range []string{
 		"acme  ", "two words  ", "For example, acme/1 returned: 2 lines, 8 bytes", "1 hidden",
 		"1 files outside any tenant's folder",
 	} {
 		if !strings.Contains(d.out.String(), want) {
-			t.Errorf("the answer lacks %q:\n%s", want, &d.out)
+			t.Errorf("the output lacks %q:\n%s", want, &d.out)
 		}
 	}
 }
@@ -196,9 +199,9 @@ func TestDemoWithAProgram(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "log")
 	program := `x=$(wc -l) && echo "$FAIRLEAD_FILE" $x >> '` + log +
 		`'; case $FAIRLEAD_FILE in */3) echo "cannot do this one" >&2; exit 7;; esac`
-	dir := folder(t)
-	d := start(t, "--dir", dir, "-o", "json", "--exec", program)
-	d.end(t, 1)
+	dir := writeTenantFiles(t)
+	d := startDemo(t, "--dir", dir, "-o", "json", "--exec", program)
+	d.awaitExit(t, 1)
 	type perTenant struct {
 		Tenant     string
 		Files      int
@@ -237,24 +240,24 @@ func TestDemoWithAProgram(t *testing.T) {
 			t.Errorf("%s: the failures are %+v", name, p.Failures)
 		}
 	}
-	said, err := os.ReadFile(log)
+	output, err := os.ReadFile(log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
 		"acme/1 2\n", "acme/deep/er/2 1\n", "acme/3 0\n", "two words/1 1\n",
 	} {
-		if got := strings.Count(string(said), filepath.Join(dir, want)); got != 2 {
-			t.Errorf("the program was run %d times for %q:\n%s", got, want, said)
+		if got := strings.Count(string(output), filepath.Join(dir, want)); got != 2 {
+			t.Errorf("the program was run %d times for %q:\n%s", got, want, output)
 		}
 	}
 }
 
-// under starts a demo that runs for long, and waits until its jobs do.
-func under(t *testing.T) *demo {
+// startLongDemo starts a long demo and waits until its jobs are running.
+func startLongDemo(t *testing.T) *demo {
 	t.Helper()
 	harness.NeedSignals(t)
-	d := start(t, "--bulk-jobs", "400", "--service", "1s")
+	d := startDemo(t, "--bulk-jobs", "400", "--service", "1s")
 	harness.Eventually(t, demoTimeout, "the demo runs jobs", func() bool {
 		return strings.Contains(d.Output(), "slots busy")
 	})
@@ -263,29 +266,31 @@ func under(t *testing.T) *demo {
 
 // An interrupted demo shuts down cleanly, reports that, and leaves nothing behind.
 func TestInterruptedDemo(t *testing.T) {
+	testenv.NeedFull(t, "it builds the binary and starts a demo")
 	t.Parallel()
-	d := under(t)
+	d := startLongDemo(t)
 	if code := d.Terminate(demoTimeout); code != 130 {
 		t.Errorf("the exit code is %d", code)
 	}
-	d.end(t, 130)
-	gone(t, d)
+	d.awaitExit(t, 130)
+	awaitNoProcesses(t, d)
 }
 
 // The processes of a killed demo exit and remove the state directory.
 func TestKilledDemo(t *testing.T) {
+	testenv.NeedFull(t, "it builds the binary and starts a demo")
 	t.Parallel()
-	d := under(t)
+	d := startLongDemo(t)
 	d.Kill()
 	harness.Eventually(t, demoTimeout, "the state directory is removed", func() bool {
-		return len(d.left(t)) == 0
+		return len(d.leftoverFiles(t)) == 0
 	})
-	gone(t, d)
+	awaitNoProcesses(t, d)
 }
 
-// gone waits until no process has the demo's temporary directory in its environment, on systems
-// that expose it.
-func gone(t *testing.T, d *demo) {
+// awaitNoProcesses waits until no process has the demo's temporary directory in its environment, on
+// systems that expose it.
+func awaitNoProcesses(t *testing.T, d *demo) {
 	t.Helper()
 	harness.Eventually(t, demoTimeout, "the demo's processes are gone", func() bool {
 		environments, err := filepath.Glob("/proc/[0-9]*/environ")
@@ -322,13 +327,13 @@ type clusterReport struct {
 	}
 }
 
-// clusterTimeout bounds a demo of a cluster, whose own bounds on each of its steps end it before.
+// clusterTimeout limits a cluster demo. The demo's own timeouts expire first.
 const clusterTimeout = 8 * time.Minute
 
 // The demo kills leaders, and loses no accepted job.
 func TestDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
-	d := start(t, "--cluster", "-o", "json")
+	d := startDemo(t, "--cluster", "-o", "json")
 	code, err := d.Wait(clusterTimeout)
 	if err != nil {
 		t.Fatal(err)
@@ -336,8 +341,8 @@ func TestDemoOfACluster(t *testing.T) {
 	if code != 0 {
 		t.Errorf("the exit code is %d", code)
 	}
-	if left := d.left(t); len(left) > 0 {
-		t.Errorf("it left %q behind", left)
+	if left := d.leftoverFiles(t); len(left) > 0 {
+		t.Errorf("the demo left %q behind", left)
 	}
 	var r clusterReport
 	decode(t, d.out.Bytes(), &r)
@@ -361,7 +366,7 @@ func TestDemoOfACluster(t *testing.T) {
 		*r.Tenants[1].Errors != 0 {
 		t.Errorf("the tenants are:\n%s", &d.out)
 	}
-	gone(t, d)
+	awaitNoProcesses(t, d)
 }
 
 // The processes of a killed cluster demo exit and remove its directory.
@@ -369,15 +374,15 @@ func TestKilledDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	harness.NeedSignals(t)
-	d := start(t, "--cluster")
+	d := startDemo(t, "--cluster")
 	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool {
 		return strings.Contains(d.Output(), "forming the cluster")
 	})
 	d.Kill()
 	harness.Eventually(t, demoTimeout, "the folder is removed", func() bool {
-		return len(d.left(t)) == 0
+		return len(d.leftoverFiles(t)) == 0
 	})
-	gone(t, d)
+	awaitNoProcesses(t, d)
 }
 
 // An interrupted cluster demo shuts down cleanly, reports that, and leaves nothing behind.
@@ -385,15 +390,15 @@ func TestInterruptedDemoOfACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	harness.NeedSignals(t)
-	d := start(t, "--cluster")
+	d := startDemo(t, "--cluster")
 	harness.Eventually(t, demoTimeout, "the demo starts agents", func() bool {
 		return strings.Contains(d.Output(), "forming the cluster")
 	})
 	if code := d.Terminate(demoTimeout); code != 130 {
 		t.Errorf("the exit code is %d", code)
 	}
-	d.end(t, 130)
-	gone(t, d)
+	d.awaitExit(t, 130)
+	awaitNoProcesses(t, d)
 }
 
 // whaleReport is the object of demo --whale -o json.
@@ -433,7 +438,7 @@ type whaleReport struct {
 func TestDemoOfAWhale(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel() // it mostly waits for a quiet day
-	d := start(t, "--whale", "-o", "json")
+	d := startDemo(t, "--whale", "-o", "json")
 	code, err := d.Wait(clusterTimeout)
 	if err != nil {
 		t.Fatal(err)
@@ -441,8 +446,8 @@ func TestDemoOfAWhale(t *testing.T) {
 	if code != 0 {
 		t.Errorf("the exit code is %d", code)
 	}
-	if left := d.left(t); len(left) > 0 {
-		t.Errorf("it left %q behind", left)
+	if left := d.leftoverFiles(t); len(left) > 0 {
+		t.Errorf("the demo left %q behind", left)
 	}
 	var r whaleReport
 	decode(t, d.out.Bytes(), &r)
@@ -455,7 +460,7 @@ func TestDemoOfAWhale(t *testing.T) {
 	}
 	if m.State != "cut_over" || !r.Returned || r.SpareFree <= 0 || *m.Lost != 0 || *m.Twice != 0 ||
 		*m.ClientErrors != 0 || *r.Jobs.Accepted == 0 || *r.Jobs.Accepted != *r.Jobs.Completed {
-		t.Errorf("it ended as:\n%s", &d.out)
+		t.Errorf("unexpected report:\n%s", &d.out)
 	}
 	if m.Reason != "whale" || m.Actor != "control" || r.After <= 0 ||
 		!strings.Contains(r.Detected, " consecutive hours (the whale threshold is 6) (hours of ") {
@@ -469,5 +474,5 @@ func TestDemoOfAWhale(t *testing.T) {
 	if *m.Pause.P50 <= 0 || *m.Pause.P99 < *m.Pause.P50 {
 		t.Errorf("the pauses are:\n%s", &d.out)
 	}
-	gone(t, d)
+	awaitNoProcesses(t, d)
 }

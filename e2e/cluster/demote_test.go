@@ -19,42 +19,42 @@ func TestDemotion(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale"}, Env: hasty(),
+		Tenants: []string{"whale"}, Env: fastWipeEnv(),
 	})
 	whale := startLoad(t, c, "whale", pool, 11, 2, 2)
-	whale.workAt(t, c, dedicated, 2)
+	whale.addWorkers(t, c, dedicated, 2)
 	conn := c.Conn("admin")
 	placements := fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	m := newMoves(t, c, "whale")
 	m.migrateAndComplete(dedicated)
-	before := m.now()
+	before := m.current()
 
 	const need, little, enough = 1, 1, 4 // a pool may be filled to less than three quarters
-	m.retry("say what whale needs", func(ctx context.Context) error {
+	m.retry("set the whale's minimum compute", func(ctx context.Context) error {
 		_, err := fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...).
 			UpdateTenant(ctx, &fairleadv1.UpdateTenantRequest{
 				Id: "whale", Placement: &fairleadv1.PlacementRules{ComputeMin: need},
 			})
 		return err
 	})
-	m.tested(pool, little)
+	m.setCapacity(pool, little)
 	plan, code := m.plan(pool)
 	if code != exitBlocked || !strings.Contains(plan, "capacity") ||
 		!strings.Contains(plan, "FAIL") {
 		t.Errorf("plan for a pool that is too small: exit code %d\n%s", code, plan)
 	}
-	now := m.now()
+	now := m.current()
 	if now.GetId() != before.GetId() || now.GetGeneration() != before.GetGeneration() ||
-		homeOf(t, placements, "whale") != dedicated {
+		cellOf(t, placements, "whale") != dedicated {
 		t.Errorf("a blocked plan changed the migration from %v to %v", before, now)
 	}
-	m.tested(pool, enough)
+	m.setCapacity(pool, enough)
 	if plan, code := m.plan(pool); code != 0 || strings.Contains(plan, "FAIL") ||
 		!strings.Contains(plan, "would be filled to") {
 		t.Errorf("plan for a pool that is large enough: exit code %d\n%s", code, plan)
 	}
 	m.migrateAndComplete(pool)
-	if home := homeOf(t, placements, "whale"); home != pool {
+	if home := cellOf(t, placements, "whale"); home != pool {
 		t.Errorf("whale is in %s, want the pool", home)
 	}
 	if failed := whale.errs.Load(); failed != 0 {
@@ -69,23 +69,18 @@ func (m *moves) migrateAndComplete(target string) {
 	m.tb.Helper()
 	options := quick()
 	options.CanaryJobs = new(int64)
-	m.retry("start a migration to "+target, func(ctx context.Context) error {
-		_, err := m.client.StartMigration(ctx, &fairleadv1.StartMigrationRequest{
-			Tenant: m.tenant, Target: target, Options: options,
-		})
-		return err
-	})
+	m.startWith(target, options)
 	m.cutOver()
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 }
 
-// tested sets a cell's tested capacity.
-func (m *moves) tested(cellName string, compute float64) {
+// setCapacity sets a cell's tested capacity.
+func (m *moves) setCapacity(cellName string, compute float64) {
 	m.tb.Helper()
 	conn := m.c.Conn("admin")
 	cells := fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	m.retry("say what "+cellName+" was tested for", func(ctx context.Context) error {
+	m.retry("set the capacity of "+cellName, func(ctx context.Context) error {
 		_, err := cells.UpdateCell(ctx, &fairleadv1.UpdateCellRequest{
 			Name: cellName, Capacity: &fairleadv1.Load{Compute: compute},
 		})

@@ -40,9 +40,9 @@ func TestDiskOfALeader(t *testing.T) {
 			t.Fatalf("%s: the leader is still running: %v", inject, err)
 		}
 		if code != exitStorage {
-			t.Errorf("%s: the leader ended with exit code %d, not %d", inject, code, exitStorage)
+			t.Errorf("%s: the leader ended with exit code %d, want %d", inject, code, exitStorage)
 		}
-		recovery(t, l, "a leader's disk failed: "+inject)
+		awaitRecovery(t, l, "a leader's disk failed: "+inject)
 		tracer.Kill()
 		leader.Launch()
 		harness.Eventually(t, failTimeout, "the agent whose disk failed is back", func() bool {

@@ -26,8 +26,8 @@ func masterKeyFile(tb testing.TB) string {
 	return path
 }
 
-// An encrypted tenant moves with equal digests. Its new cell then restarts while control is away,
-// and still accepts and reads jobs. No file ever has a payload.
+// An encrypted tenant migrates with matching digests. Its new cell then restarts while the control
+// plane is down, and still accepts and reads jobs. No file contains a plaintext payload.
 func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
@@ -71,7 +71,7 @@ func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
 	home := c.Replicas(dedicated)[0]
 	home.Process.Kill()
 	home.Launch()
-	m.retry("submit and read without control", submitAndRead)
+	m.retry("submit and read without the control plane", submitAndRead)
 	if found := markedFiles(t, c, payloadMarker); len(found) > 0 {
 		t.Errorf("a payload is in the clear in %v", found)
 	}

@@ -15,17 +15,17 @@ func TestEvacuation(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, "cell-b": 1}, Tenants: []string{"acme"}, Env: hasty(),
+		Cells: map[string]int{pool: 1, "cell-b": 1}, Tenants: []string{"acme"}, Env: fastWipeEnv(),
 	})
 	conn := c.Conn("admin")
 	placements := fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	home := homeOf(t, placements, "acme")
+	home := cellOf(t, placements, "acme")
 	other := pool
 	if home == pool {
 		other = "cell-b"
 	}
 	l := startLoad(t, c, "acme", home, 9, 2, 2)
-	l.workAt(t, c, other, 2)
+	l.addWorkers(t, c, other, 2)
 	const before = 20
 	harness.Eventually(t, moveTimeout, "jobs are submitted", func() bool {
 		return l.calls.Load() > before
@@ -37,9 +37,9 @@ func TestEvacuation(t *testing.T) {
 		_, err := cells.EvacuateCell(ctx, &fairleadv1.EvacuateCellRequest{Name: home})
 		return err
 	})
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER,
 		fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
-	if now := homeOf(t, placements, "acme"); now != other {
+	if now := cellOf(t, placements, "acme"); now != other {
 		t.Errorf("acme is in %s, want %s", now, other)
 	}
 	if failed := l.errs.Load(); failed != 0 {
@@ -48,8 +48,8 @@ func TestEvacuation(t *testing.T) {
 	l.finish(t)
 }
 
-// homeOf returns the cell of a tenant's interactive lane.
-func homeOf(
+// cellOf returns the cell of a tenant's interactive lane.
+func cellOf(
 	t *testing.T, placements fairleadv1connect.PlacementServiceClient, tenant string,
 ) string {
 	t.Helper()
@@ -57,7 +57,7 @@ func homeOf(
 	defer cancel()
 	resp, err := placements.ShowPlacement(ctx, &fairleadv1.ShowPlacementRequest{Tenant: tenant})
 	if err != nil || len(resp.GetAssignments()) == 0 {
-		t.Fatalf("where %s is: %v, %v", tenant, resp, err)
+		t.Fatalf("looking up the cell of %s: %v, %v", tenant, resp, err)
 	}
 	return resp.GetAssignments()[0].GetCell()
 }

@@ -33,13 +33,13 @@ func TestFailoverTimes(t *testing.T) {
 	for i := range max(2, numberOf(t, roundsEnv, 0)) {
 		leader := c.MustLead("cell-a")
 		leader.Process.Kill()
-		cells = append(cells, recovery(t, a, "a cell's leader was killed"))
+		cells = append(cells, awaitRecovery(t, a, "a cell's leader was killed"))
 		streams.await(t)
 		leader.Launch()
 		leader.Healthy()
 		leader = c.MustLead("")
 		leader.Process.Kill()
-		control = append(control, create(t, c, fmt.Sprintf("tenant-%d", i)))
+		control = append(control, createTenant(t, c, fmt.Sprintf("tenant-%d", i)))
 		leader.Launch()
 		leader.Healthy()
 	}
@@ -67,12 +67,12 @@ func killTwoReplicasInTurn(t *testing.T, c *harness.Cluster, l *load) {
 	t.Helper()
 	leader := c.MustLead("cell-a")
 	leader.Process.Kill()
-	recovery(t, l, "a cell's leader was killed")
+	awaitRecovery(t, l, "a cell's leader was killed")
 	leader.Launch()
 
 	isLeader := func(a *harness.Agent) bool { return a == leader }
 	other := slices.DeleteFunc(c.Replicas("cell-a"), isLeader)[0]
 	other.Process.Kill()
-	recovery(t, l, "another replica was killed")
+	awaitRecovery(t, l, "another replica was killed")
 	other.Launch()
 }

@@ -48,8 +48,8 @@ func (w *healingCluster) destroy(a *harness.Agent) {
 	}
 }
 
-// whole waits until a group has exactly three responding voters that all satisfy ok.
-func (w *healingCluster) whole(
+// awaitVoters waits until a group has exactly three responding voters that all satisfy ok.
+func (w *healingCluster) awaitVoters(
 	cellName string, ok func(*fairleadv1.Peer) bool,
 ) (peers []*fairleadv1.Peer) {
 	w.t.Helper()
@@ -72,18 +72,19 @@ func (w *healingCluster) whole(
 func anyPeer(*fairleadv1.Peer) bool        { return true }
 func rejoinedPeer(p *fairleadv1.Peer) bool { return p.GetIncarnation() != "" }
 
-// settle waits until every replica has reported its log, and has everything that was accepted.
-func (w *healingCluster) settle(cellName string) {
+// awaitReplication waits until every replica has reported its log, and has everything that was
+// accepted.
+func (w *healingCluster) awaitReplication(cellName string) {
 	w.t.Helper()
 	var last uint64
-	for _, p := range w.whole(cellName, anyPeer) {
+	for _, p := range w.awaitVoters(cellName, anyPeer) {
 		last = max(last, p.GetLastIndex())
 		harness.Eventually(w.t, healTimeout, p.GetName()+" has reported its log", func() bool {
 			audit, _ := w.TryCLI(nil, "audit", "list", "-o", "json")
 			return cellName == "" || strings.Count(audit, `"subject": "`+p.GetName()+`"`) >= 2
 		})
 	}
-	w.whole(cellName, func(p *fairleadv1.Peer) bool { return p.GetLastIndex() >= last })
+	w.awaitVoters(cellName, func(p *fairleadv1.Peer) bool { return p.GetLastIndex() >= last })
 }
 
 // replace destroys a replica for good, and waits for a standby to take its place.
@@ -91,7 +92,7 @@ func (w *healingCluster) replace(cellName, name string) {
 	w.t.Helper()
 	began := time.Now()
 	w.destroy(w.Agent(name))
-	w.whole(cellName, func(p *fairleadv1.Peer) bool { return p.GetName() != name })
+	w.awaitVoters(cellName, func(p *fairleadv1.Peer) bool { return p.GetName() != name })
 	w.t.Logf("%s was replaced after %v", name, time.Since(began).Round(time.Second/10))
 }
 
@@ -101,14 +102,14 @@ func TestOneLostDiskHeals(t *testing.T) {
 		Control: 1, Cells: map[string]int{pool: 3}, Standbys: 1,
 	})
 	l := startLoad(t, w.Cluster, "acme", pool, 1, 1, 1)
-	w.settle(pool)
+	w.awaitReplication(pool)
 	w.replace(pool, w.Replicas(pool)[0].Name)
 
 	// The former standby forgets even its role.
-	wiped, before := w.Agent("standby-1"), w.whole(pool, anyPeer)
+	wiped, before := w.Agent("standby-1"), w.awaitVoters(pool, anyPeer)
 	w.destroy(wiped)
 	wiped.Launch()
-	w.whole(pool, func(p *fairleadv1.Peer) bool {
+	w.awaitVoters(pool, func(p *fairleadv1.Peer) bool {
 		return p.GetName() != wiped.Name || p.GetIncarnation() != before[2].GetIncarnation()
 	})
 	l.finish(t)
@@ -126,7 +127,7 @@ func TestCellFromStandbys(t *testing.T) {
 		!strings.Contains(err.Error(), "only 0 are running") {
 		t.Errorf("a cell without standbys: %v", err)
 	}
-	w.whole("cell-new", anyPeer)
+	w.awaitVoters("cell-new", anyPeer)
 }
 
 // loseQuorum is the runbook for two lost disks of three. One lost replica then returns with its old
@@ -134,11 +135,11 @@ func TestCellFromStandbys(t *testing.T) {
 func (w *healingCluster) loseQuorum(cellName string, agents []*harness.Agent, flags ...string) {
 	t := w.t
 	t.Helper()
-	job, err := w.Client("acme").Submit(t.Context(), rescuedJob(0))
+	job, err := w.Client("acme").Submit(t.Context(), backupJob(0))
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.settle(cellName)
+	w.awaitReplication(cellName)
 	args := append([]string{"cluster", "recover"}, flags...)
 	if _, err := w.TryCLI(nil, append(args, "--yes")...); err == nil ||
 		!strings.Contains(err.Error(), "exit status 4") {
@@ -157,13 +158,13 @@ func (w *healingCluster) loseQuorum(cellName string, agents []*harness.Agent, fl
 	w.CLI(nil, append(args, "--yes")...)
 	agents[1].Launch()
 	agents[2].Launch()
-	w.whole(cellName, rejoinedPeer)
+	w.awaitVoters(cellName, rejoinedPeer)
 	kept, _ := filepath.Glob(filepath.Join(w.Dir(agents[1].Name), "*.superseded-*"))
 	if len(kept) != 1 {
 		t.Errorf("the fenced replica kept %v", kept)
 	}
 	harness.Eventually(t, healTimeout, "tenants are served and can be created", func() bool {
-		again, err := w.Client("acme").Submit(t.Context(), rescuedJob(0))
+		again, err := w.Client("acme").Submit(t.Context(), backupJob(0))
 		if err == nil && again.ID != job.ID {
 			t.Fatalf("job %s was lost", job.ID)
 		}
@@ -191,17 +192,17 @@ func TestEveryAgentIsDestroyedInTurn(t *testing.T) {
 	}
 	w := newHealingCluster(t, harness.ClusterConfig{Cells: map[string]int{pool: 3}, Standbys: 6})
 	l := startLoad(t, w.Cluster, "acme", pool, 2, 1, 1)
-	w.settle(pool)
+	w.awaitReplication(pool)
 	for _, a := range slices.Concat(w.Agents(launch.RoleControl), w.Replicas(pool)) {
 		w.replace(a.Cell, a.Name)
 	}
 	// None of the control agents in the configuration is left.
-	for _, name := range []string{"gateway-1", w.whole(pool, rejoinedPeer)[0].GetName()} {
+	for _, name := range []string{"gateway-1", w.awaitVoters(pool, rejoinedPeer)[0].GetName()} {
 		w.Agent(name).Process.Kill()
 		w.Agent(name).Launch()
 		w.Agent(name).Healthy()
 	}
-	w.whole("", rejoinedPeer)
+	w.awaitVoters("", rejoinedPeer)
 	w.CLI(nil, "cluster", "token", "--role", "standby")
 	l.finish(t)
 }

@@ -18,7 +18,7 @@ func TestStatusNamesDeadAgentsAndSilentLeaders(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 3, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
 	})
-	sees := func(patterns ...string) {
+	awaitOutput := func(patterns ...string) {
 		t.Helper()
 		var out string
 		defer func() { t.Log(out) }()
@@ -34,20 +34,21 @@ func TestStatusNamesDeadAgentsAndSilentLeaders(t *testing.T) {
 				return true
 			})
 	}
-	sees(`\A✓ `)
+	awaitOutput(`\A✓ `)
 	control, replica := c.MustLead(""), c.MustLead("cell-a")
 	control.Process.Kill()
 	replica.Process.Kill()
-	sees(`\A▲ 1 problem`, `Agents .*`+control.Name+`.* down`, `Agents .*`+replica.Name+`.* down`)
+	awaitOutput(`\A▲ 1 problem`,
+		`Agents .*`+control.Name+`.* down`, `Agents .*`+replica.Name+`.* down`)
 	control.Launch()
 	replica.Launch()
-	sees(`\A✓ `)
+	awaitOutput(`\A✓ `)
 
 	c.MustLead("cell-b").Process.Kill()
 	for _, a := range c.Agents("control")[:2] {
 		a.Process.Kill()
 	}
-	sees(`\A\? 2 problems`, "cell-b does not respond", "control plane does not respond")
+	awaitOutput(`\A\? 2 problems`, "cell-b does not respond", "control plane does not respond")
 }
 
 // The gateway and the cell both enforce the rate limit. Each rejection counts once.

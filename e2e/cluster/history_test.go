@@ -36,11 +36,11 @@ type callInput struct {
 
 // callOutput is an operation's output.
 type callOutput struct {
-	unknown bool   // the call may have taken effect, then or later
-	refused bool   // rejected because of a stale token or a terminal state
-	absent  bool   // there was no such job
-	job     string // the job's id
-	state   string // live, succeeded or cancelled; of get
+	unknown  bool   // the call may have taken effect, then or later
+	rejected bool   // rejected because of a stale token or a terminal state
+	absent   bool   // there was no such job
+	job      string // the job's id
+	state    string // live, succeeded or cancelled; of get
 }
 
 // job is the model's state.
@@ -99,7 +99,7 @@ func outcomes(was, after job, ok bool, in callInput, out callOutput) []job {
 		return []job{was, after}
 	case out.unknown:
 		return []job{was}
-	case out.refused:
+	case out.rejected:
 		// A rejection is valid if the operation could not apply, or if it is a retry of one that
 		// did. Rejecting a success is always valid: the lease may have expired, and the response
 		// with the next grant may be lost.
@@ -193,9 +193,9 @@ func newHistory() *history { return &history{begin: time.Now()} }
 // now is the time of the history's clock, which never jumps.
 func (h *history) now() int64 { return int64(time.Since(h.begin)) }
 
-// note records an operation that began at call and ends now. One with an unknown outcome may take
+// record records an operation that began at call and ends now. One with an unknown outcome may take
 // effect at any later time.
-func (h *history) note(client int, call int64, in callInput, out callOutput) {
+func (h *history) record(client int, call int64, in callInput, out callOutput) {
 	end := h.now()
 	if out.unknown {
 		end = 1 << 62
@@ -207,8 +207,7 @@ func (h *history) note(client int, call int64, in callInput, out callOutput) {
 	})
 }
 
-// checkTimeout bounds the search. A history that it leaves undecided fails the test: nothing was
-// shown.
+// checkTimeout limits the linearizability check. An undecided history fails the test.
 const checkTimeout = 2 * time.Minute
 
 // check fails the test unless the model explains the history.
@@ -216,7 +215,7 @@ func (h *history) check(tb testing.TB) {
 	tb.Helper()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	result, info := porcupine.CheckOperationsVerbose(model(), h.ops, checkTimeout)
+	result := porcupine.CheckOperationsTimeout(model(), h.ops, checkTimeout)
 	if result == porcupine.Ok {
 		tb.Logf("%d operations are linearizable", len(h.ops))
 		return
@@ -230,7 +229,6 @@ func (h *history) check(tb testing.TB) {
 				op.Call, op.Return, op.ClientId, op.Input, op.Output)
 		}
 	}
-	_ = info
 	tb.Fatalf("the history is %s", result)
 }
 
@@ -260,7 +258,7 @@ func TestHistoryModel(t *testing.T) {
 		ops  []op
 		want bool
 	}{
-		"a life": {
+		"normal lifecycle": {
 			[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), get(40, "succeeded")},
 			true,
 		},
@@ -278,13 +276,14 @@ func TestHistoryModel(t *testing.T) {
 		"a stale token accepted": {
 			[]op{submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{})}, false,
 		},
-		"a stale token refused": {
+		"a stale token rejected": {
 			[]op{
-				submit, grant(20, "1"), grant(30, "2"), succeed(40, "1", callOutput{refused: true}),
+				submit, grant(20, "1"), grant(30, "2"),
+				succeed(40, "1", callOutput{rejected: true}),
 			},
 			true,
 		},
-		"two ends": {
+		"finished twice": {
 			[]op{
 				submit, grant(20, "1"), succeed(30, "1", callOutput{}),
 				{40, 45, callInput{verb: verbCancel, key: key}, callOutput{}},
@@ -294,14 +293,14 @@ func TestHistoryModel(t *testing.T) {
 		"run after the end": {
 			[]op{submit, grant(20, "1"), succeed(30, "1", callOutput{}), grant(40, "2")}, false,
 		},
-		"unknown, and it did": {
+		"unknown outcome, applied": {
 			[]op{
 				submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}),
 				get(40, "succeeded"),
 			},
 			true,
 		},
-		"unknown, and it did not": {
+		"unknown outcome, not applied": {
 			[]op{
 				submit, grant(20, "1"), succeed(30, "1", callOutput{unknown: true}),
 				get(40, "live"),
@@ -327,7 +326,7 @@ func TestHistoryModel(t *testing.T) {
 			})
 		}
 		if got := porcupine.CheckOperations(model(), h.ops); got != c.want {
-			t.Errorf("%s: the model says %v", name, got)
+			t.Errorf("%s: linearizable = %v, want %v", name, got, c.want)
 		}
 	}
 }

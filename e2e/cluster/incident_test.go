@@ -32,7 +32,7 @@ func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 			}
 		})
 	}
-	sees := func(line, pattern string) (out string) {
+	awaitOutput := func(line, pattern string) (out string) {
 		t.Helper()
 		defer func() { t.Logf("fairlead %s\n%s", line, out) }()
 		harness.Eventually(t, time.Minute, line+" says "+pattern, func() bool {
@@ -45,11 +45,12 @@ func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 	key := string(c.ClientConfig("worker").Token)
 	background([]string{"FAIRLEAD_TOKEN_FILE=", "FAIRLEAD_TOKEN=" + key},
 		"worker --cell cell-a --operation echo --echo --slots 8")
-	sees("top", "All SLOs are met; 0 of 8 slots")
+	awaitOutput("top", "All SLOs are met; 0 of 8 slots")
 	background(nil, "demo flood --cell cell-a --job 4s")
 
-	sees("status", `\A▲ .*\nhooli .* cell-a; (acme and initech|initech and acme) miss their SLO`)
-	report := sees("incident", `(?s)\A[^\n]*\nCap hooli at \d jobs? running at a time: .*`+
+	awaitOutput("status",
+		`\A▲ .*\nhooli .* cell-a; (acme and initech|initech and acme) miss their SLO`)
+	report := awaitOutput("incident", `(?s)\A[^\n]*\nCap hooli at \d jobs? running at a time: .*`+
 		`hooli +cause.*acme +affected.*Ineffective mitigations`)
 	for _, want := range []string{"scale cell-a to ", "Migrate hooli", "weight of hooli to 0.1"} {
 		if !strings.Contains(report, want) {
@@ -59,7 +60,7 @@ func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 	command := regexp.MustCompile(`(?m)^ +fairlead (.*)$`).FindStringSubmatch(report)[1]
 	c.CLI(nil, strings.Fields(command)...)
 	// The flood continues, and without the mitigation would have affected others again by now.
-	sees("top", `No SLO breach for ([6-9]|\d\d) s(?s:.*)Last incident: hooli`)
+	awaitOutput("top", `No SLO breach for ([6-9]|\d\d) s(?s:.*)Last incident: hooli`)
 
 	// The incident's history needs neither the control plane nor the former leader.
 	over := time.Now().UTC().Format(time.TimeOnly)
@@ -71,8 +72,8 @@ func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 		out, err := c.TryCLI(nil, "debug", "bundle", "--cpu", "0s", "-o", "json")
 		bundled <- fmt.Sprint(out, err)
 	})
-	sees("incident --cell cell-a --from 10m --to "+over, `hooli +cause(?s:.*)acme +affected`)
-	sees("top", `cell-b (does|do) not respond`)
+	awaitOutput("incident --cell cell-a --from 10m --to "+over, `hooli +cause(?s:.*)acme +affected`)
+	awaitOutput("top", `cell-b (does|do) not respond`)
 
 	// A bundle has the data of the surviving agents, including followers' dumps.
 	bundle := <-bundled

@@ -255,9 +255,9 @@ func (s *fleetScene) moveWhale() float64 {
 	s.cli("tenant", "update", "whale", "--cell", dedicated)
 	s.cli("migrate", "start", "--tenant", "whale", "--to-cell", dedicated)
 	const timeout = 300
-	for s.whale.now().GetState() != pb.MigrationState_MIGRATION_STATE_CUT_OVER {
+	for s.whale.current().GetState() != pb.MigrationState_MIGRATION_STATE_CUT_OVER {
 		if s.now() > timeout || !s.sleepUntil(s.now()+0.5) {
-			s.b.Errorf("the migration did not cut over: %v", s.whale.now())
+			s.b.Errorf("the migration did not cut over: %v", s.whale.current())
 			break
 		}
 	}

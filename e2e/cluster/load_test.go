@@ -27,7 +27,7 @@ import (
 const (
 	operation = "count"
 	keyLabel  = "key"
-	// callTimeout bounds one call: more than a gateway parks it for.
+	// callTimeout limits one call. It exceeds the time for which a gateway may hold the call.
 	callTimeout = 8 * time.Second
 	// leaseDuration is the delay of a job whose grant or outcome was lost. It far exceeds an
 	// election.
@@ -45,7 +45,7 @@ type load struct {
 	cell   string
 	jobs   fairleadv1connect.JobServiceClient
 	conns  []*client.Conn // of the tenant, and of the workers of its first cell
-	// streamed is jobs.Submit over a stream. Callers of even numbers use streams, the others not.
+	// streamed is jobs.Submit over a stream. Only even-numbered callers use it.
 	streamed func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error)
 
 	history *history
@@ -62,7 +62,7 @@ type load struct {
 	stop  context.CancelFunc
 }
 
-// startLoad begins with so many submitters and workers.
+// startLoad starts the given numbers of submitters and workers.
 func startLoad(
 	tb testing.TB, c *harness.Cluster, tenant, cellName string, seed uint64,
 	submitters, workers int,
@@ -78,17 +78,7 @@ func startLoadIn(
 	submitters, workers int,
 ) *load {
 	tb.Helper()
-	dial := func(key string) *client.Conn {
-		cfg := c.ClientConfig(key)
-		cfg.Cell = cellName
-		conn, err := client.Dial(cfg)
-		if err != nil {
-			tb.Fatal(err)
-		}
-		tb.Cleanup(conn.Close)
-		return conn
-	}
-	app, pool := dial(tenant), dial("worker")
+	app, pool := dialCell(tb, c, tenant, cellName), dialCell(tb, c, "worker", cellName)
 	l := &load{
 		tb: tb, tenant: tenant, cell: cellName, history: h, seed: seed, acked: map[string]string{},
 		jobs:  fairleadv1connect.NewJobServiceClient(app.HTTP, app.URL, app.Options...),
@@ -109,9 +99,9 @@ func startLoadIn(
 func (l *load) startWorkers(conn *client.Conn, first, n int) {
 	plain := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	l.pools = append(l.pools, plain)
-	ways := []worker.Service{worker.Connect(conn), plain}
+	transports := []worker.Service{worker.Connect(conn), plain}
 	for i := first; i < first+n; i++ {
-		l.done.Go(func() { l.work(l.running, ways[i%2], i) })
+		l.done.Go(func() { l.work(l.running, transports[i%2], i) })
 	}
 }
 
@@ -123,17 +113,10 @@ func (l *load) awaitStreams(tb testing.TB) {
 	}
 }
 
-// workAt adds workers of another cell, which the tenant is about to move to.
-func (l *load) workAt(tb testing.TB, c *harness.Cluster, cellName string, workers int) {
+// addWorkers adds workers of another cell, which the tenant is about to move to.
+func (l *load) addWorkers(tb testing.TB, c *harness.Cluster, cellName string, workers int) {
 	tb.Helper()
-	cfg := c.ClientConfig("worker")
-	cfg.Cell = cellName
-	conn, err := client.Dial(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(conn.Close)
-	l.startWorkers(conn, 2000, workers)
+	l.startWorkers(dialCell(tb, c, "worker", cellName), 2000, workers)
 }
 
 // end stops the callers and waits for their calls in flight.
@@ -142,17 +125,17 @@ func (l *load) end() {
 	l.done.Wait()
 }
 
-// callOutput derives a call's outcome from its error.
+// outcomeOf derives a call's outcome from its error, and reports whether to retry the call.
 func outcomeOf(err error) (out callOutput, again bool) {
 	switch r := rejection.From(err); {
 	case err == nil:
 		return callOutput{}, false
 	case r.GetReason() == rejection.ReasonNotApplied:
-		return callOutput{refused: true}, true
+		return callOutput{rejected: true}, true
 	case connect.CodeOf(err) == connect.CodeNotFound:
 		return callOutput{absent: true}, false
 	case r.GetReason() == "WRONG_STATE", r.GetReason() == "LEASE_STALE":
-		return callOutput{refused: true}, false
+		return callOutput{rejected: true}, false
 	default:
 		return callOutput{unknown: true}, true
 	}
@@ -186,7 +169,7 @@ func (l *load) submit(ctx context.Context, caller int) {
 		if random.IntN(8) == 0 {
 			l.cancel(ctx, caller, key, id)
 		}
-		rest(ctx, idle)
+		sleep(ctx, idle)
 	}
 }
 
@@ -199,8 +182,8 @@ func (l *load) submitUntilKnown(ctx context.Context, caller int, key string) str
 		l.count(err)
 		out, again := outcomeOf(err)
 		out.job = id
-		if !out.refused {
-			l.history.note(caller, call, callInput{verb: verbSubmit, key: key}, out)
+		if !out.rejected {
+			l.history.record(caller, call, callInput{verb: verbSubmit, key: key}, out)
 		}
 		if err == nil {
 			l.mu.Lock()
@@ -211,7 +194,7 @@ func (l *load) submitUntilKnown(ctx context.Context, caller int, key string) str
 		if !again {
 			return ""
 		}
-		rest(ctx, idle)
+		sleep(ctx, idle)
 	}
 	return ""
 }
@@ -238,10 +221,10 @@ func (l *load) get(ctx context.Context, caller int, key, id string) {
 	l.count(err)
 	out, again := outcomeOf(err)
 	if again || out.unknown {
-		return // a look that saw nothing says nothing
+		return // a failed read does not constrain the history
 	}
 	out.job, out.state = id, stateOf(resp.GetJob().GetState())
-	l.history.note(caller, call, callInput{verb: verbGet, key: key}, out)
+	l.history.record(caller, call, callInput{verb: verbGet, key: key}, out)
 }
 
 func stateOf(s fairleadv1.JobState) string {
@@ -251,7 +234,7 @@ func stateOf(s fairleadv1.JobState) string {
 		fairleadv1.JobState_JOB_STATE_SUCCEEDED: "succeeded",
 		fairleadv1.JobState_JOB_STATE_CANCELLED: "cancelled",
 	}
-	return cmp.Or(names[s], s.String()) // no other belongs into a history
+	return cmp.Or(names[s], s.String()) // the model rejects any other state
 }
 
 func (l *load) cancel(ctx context.Context, caller int, key, id string) {
@@ -264,17 +247,17 @@ func (l *load) cancel(ctx context.Context, caller int, key, id string) {
 		return
 	}
 	if err == nil && !resp.GetCancelled() {
-		out.refused = true
+		out.rejected = true
 	}
 	out.job = id
-	l.history.note(caller, call, callInput{verb: verbCancel, key: key}, out)
+	l.history.record(caller, call, callInput{verb: verbCancel, key: key}, out)
 }
 
 // work is a worker: it leases, and reports success.
 func (l *load) work(ctx context.Context, at worker.Service, caller int) {
 	for ctx.Err() == nil {
 		if l.workOnce(ctx, at, caller) == 0 {
-			rest(ctx, idle)
+			sleep(ctx, idle)
 		}
 	}
 }
@@ -296,7 +279,7 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 		if key := j.GetLabels()[keyLabel]; key != "" && !strings.HasPrefix(key, probePrefix) {
 			checkPayload(l.tb, j.GetPayload(), key, storedBytes)
 		}
-		l.noteRun(caller, call,
+		l.recordRun(caller, call,
 			callInput{verb: verbGrant, key: j.GetLabels()[keyLabel], token: j.GetToken()},
 			callOutput{job: j.GetJobId()})
 		report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
@@ -312,30 +295,30 @@ func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int 
 	for i, j := range resp.GetLeases() {
 		out, _ := outcomeOf(err)
 		if err == nil && results.GetResults()[i].GetRejection() != nil {
-			out.refused = true
+			out.rejected = true
 		}
 		if rejection.From(err).GetReason() == rejection.ReasonNotApplied {
 			continue // any lost lease expires
 		}
 		out.job = j.GetJobId()
-		l.noteRun(caller, call,
+		l.recordRun(caller, call,
 			callInput{verb: verbSucceed, key: j.GetLabels()[keyLabel], token: j.GetToken()}, out)
 	}
 	return len(report.Outcomes)
 }
 
-// noteRun records an operation on a job, unless the job is a probe.
-func (l *load) noteRun(caller int, call int64, in callInput, out callOutput) {
+// recordRun records an operation on a job, unless the job is a probe.
+func (l *load) recordRun(caller int, call int64, in callInput, out callOutput) {
 	if !strings.HasPrefix(in.key, probePrefix) {
-		l.history.note(caller, call, in, out)
+		l.history.record(caller, call, in, out)
 	}
 }
 
 // probePrefix starts the idempotency keys of submissions that only test availability.
 const probePrefix = "probe-"
 
-// rest waits a moment, which is part of the load.
-func rest(ctx context.Context, d time.Duration) {
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -344,10 +327,10 @@ func rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-// wantUnaffected checks that the calls of a tenant whose cell nothing happened to did not fail.
+// wantUnaffected checks that almost no calls failed for a tenant in a healthy cell.
 func (l *load) wantUnaffected(tb testing.TB) {
 	tb.Helper()
-	checkFewFailures(tb, "calls to a cell that nothing happened to", l.errs.Load(), l.calls.Load())
+	checkFewFailures(tb, "calls to the healthy cell", l.errs.Load(), l.calls.Load())
 }
 
 // checkFewFailures allows one failed call in a thousand, and at least one, because the machine may
@@ -401,7 +384,7 @@ func (l *load) recordGet(ctx context.Context, key string) (string, error) {
 	call := l.history.now()
 	resp, err := l.jobs.GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id})
 	if connect.CodeOf(err) == connect.CodeNotFound {
-		l.history.note(0, call, callInput{verb: verbGet, key: key}, callOutput{absent: true})
+		l.history.record(0, call, callInput{verb: verbGet, key: key}, callOutput{absent: true})
 		return "absent", nil
 	}
 	if err != nil {
@@ -411,17 +394,6 @@ func (l *load) recordGet(ctx context.Context, key string) (string, error) {
 		checkPayload(l.tb, resp.GetJob().GetPayload(), key, storedBytes)
 	}
 	state := stateOf(resp.GetJob().GetState())
-	l.history.note(0, call, callInput{verb: verbGet, key: key}, callOutput{job: id, state: state})
+	l.history.record(0, call, callInput{verb: verbGet, key: key}, callOutput{job: id, state: state})
 	return state, nil
-}
-
-// dialJobs returns a client of jobs for a configuration.
-func dialJobs(tb testing.TB, cfg client.Config) fairleadv1connect.JobServiceClient {
-	tb.Helper()
-	conn, err := client.Dial(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(conn.Close)
-	return fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
 }

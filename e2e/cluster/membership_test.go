@@ -19,15 +19,15 @@ func TestMembershipHeals(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-b": 1}, Network: harness.NewNetwork(t),
 	})
-	away := c.Agent("cell-b-1")
-	others := slices.DeleteFunc(c.Agents(""), func(a *harness.Agent) bool { return a == away })
+	offline := c.Agent("cell-b-1")
+	others := slices.DeleteFunc(c.Agents(""), func(a *harness.Agent) bool { return a == offline })
 	state := func() string {
 		out, err := c.TryCLI(nil, "cluster", "members", "-o", "table")
 		if err != nil {
 			return err.Error()
 		}
 		for line := range strings.Lines(out) {
-			if strings.HasPrefix(line, away.Name+" ") {
+			if strings.HasPrefix(line, offline.Name+" ") {
 				return line
 			}
 		}
@@ -36,19 +36,19 @@ func TestMembershipHeals(t *testing.T) {
 	alive := func() bool { return strings.Contains(state(), "alive") }
 	harness.Eventually(t, time.Minute, "every agent is a member", alive)
 	for _, o := range others {
-		away.Host.Cut(o.Host)
+		offline.Host.Cut(o.Host)
 	}
 	const cut, healed = time.Minute, 30 * time.Second
 	harness.Pause(t, cut)
 	if alive() {
-		t.Fatalf("an agent that was cut off for %v passes for alive: %s", cut, state())
+		t.Fatalf("an agent that was cut off for %v is reported as alive: %s", cut, state())
 	}
-	away.Host.Network().Heal()
+	offline.Host.Network().Heal()
 	begin := time.Now()
 	harness.Eventually(t, 4*healed, "the agent is a member again", alive)
 	took := time.Since(begin)
 	t.Logf("a member again %v after a cut of %v", took.Round(time.Millisecond), cut)
 	if took > healed {
-		t.Errorf("the membership healed after %v, of at most %v", took, healed)
+		t.Errorf("the membership healed after %v, want at most %v", took, healed)
 	}
 }

@@ -25,11 +25,11 @@ const (
 // movesEnv sets the number of migrations. Raise it for benchmark figures.
 const movesEnv = "FAIRLEAD_MIGRATION_ROUNDS"
 
-// standstillEnv sets for how many seconds a source is suspended at its fence. cutEnv sets for how
+// suspendEnv sets for how many seconds a source is suspended at its fence. cutEnv sets for how
 // many a gateway stays partitioned after the source has released the tenant.
 const (
-	standstillEnv = "FAIRLEAD_STANDSTILL_SECONDS"
-	cutEnv        = "FAIRLEAD_CUT_SECONDS"
+	suspendEnv = "FAIRLEAD_STANDSTILL_SECONDS"
+	cutEnv     = "FAIRLEAD_CUT_SECONDS"
 )
 
 // moves drives migrations of one tenant.
@@ -56,12 +56,12 @@ func whaleCluster(tb testing.TB, network *harness.Network, replicas int) *harnes
 	tb.Helper()
 	return harness.StartCluster(tb, harness.ClusterConfig{
 		Cells: map[string]int{pool: replicas, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale", "quiet"}, Network: network, Env: hasty(),
+		Tenants: []string{"whale", "quiet"}, Network: network, Env: fastWipeEnv(),
 	})
 }
 
-// hasty is the environment of agents that wipe a source soon after it was let go.
-func hasty() []string { return []string{"FAIRLEAD_AGENT_WIPE_DELAY=1s"} }
+// fastWipeEnv configures agents to wipe a migration's source soon after its release.
+func fastWipeEnv() []string { return []string{"FAIRLEAD_AGENT_WIPE_DELAY=1s"} }
 
 // quick makes the canary short and leaves the end of the rollback window to the test.
 func quick() *fairleadv1.MigrationOptions {
@@ -112,8 +112,8 @@ func (m *moves) retry(what string, do func(context.Context) error) {
 	})
 }
 
-// now returns the tenant's latest migration, or nil when control cannot be asked.
-func (m *moves) now() *fairleadv1.Migration {
+// current returns the tenant's latest migration, or nil if the control plane is unavailable.
+func (m *moves) current() *fairleadv1.Migration {
 	ctx, cancel := context.WithTimeout(m.tb.Context(), callTimeout)
 	defer cancel()
 	resp, err := m.client.GetMigration(ctx, &fairleadv1.GetMigrationRequest{Tenant: m.tenant})
@@ -123,13 +123,13 @@ func (m *moves) now() *fairleadv1.Migration {
 	return resp.GetMigration()
 }
 
-// until waits for one of the states, and returns the migration as it is then.
-func (m *moves) until(states ...fairleadv1.MigrationState) *fairleadv1.Migration {
+// awaitState waits for one of the states, and returns the migration as it is then.
+func (m *moves) awaitState(states ...fairleadv1.MigrationState) *fairleadv1.Migration {
 	m.tb.Helper()
 	var last *fairleadv1.Migration
 	deadline := time.Now().Add(m.within)
 	harness.Eventually(m.tb, 2*m.within, fmt.Sprintf("the migration is %v", states), func() bool {
-		if got := m.now(); got != nil {
+		if got := m.current(); got != nil {
 			last = got
 		}
 		if time.Now().After(deadline) {
@@ -143,7 +143,7 @@ func (m *moves) until(states ...fairleadv1.MigrationState) *fairleadv1.Migration
 // cutOver waits until every class has moved, and notes the pauses.
 func (m *moves) cutOver() {
 	m.tb.Helper()
-	for _, l := range m.until(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER).GetLanes() {
+	for _, l := range m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER).GetLanes() {
 		m.pauses = append(m.pauses, l.GetPause().AsDuration())
 	}
 }
@@ -156,7 +156,7 @@ func (m *moves) migrateAndReverse(target string) time.Duration {
 	m.cutOver()
 	begin := time.Now()
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
 	return time.Since(begin)
 }
 
@@ -167,7 +167,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 	c := whaleCluster(t, nil, 3)
 	whale := startLoad(t, c, "whale", pool, 5, 2, 2)
 	whale.awaitStreams(t)
-	whale.workAt(t, c, dedicated, 2)
+	whale.addWorkers(t, c, dedicated, 2)
 	quiet := startLoadIn(t, c, whale.history, "quiet", pool, 6, 1, 1)
 	m := newMoves(t, c, "whale")
 
@@ -180,7 +180,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 	m.start(dedicated)
 	m.cutOver()
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 
 	if failed := whale.errs.Load(); failed != 0 {
 		t.Errorf("%d of %d of the moving tenant's calls failed", failed, whale.calls.Load())
@@ -195,7 +195,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 		m.pauses[len(m.pauses)/2], m.pauses[len(m.pauses)*99/100], len(m.pauses))
 	for _, p := range m.pauses {
 		if p <= 0 || p > 2*time.Second {
-			t.Errorf("a class took nothing for %v", p)
+			t.Errorf("a class was paused for %v, want more than 0 and at most 2 s", p)
 		}
 	}
 }
@@ -208,14 +208,14 @@ func TestMigrationSurvivesKills(t *testing.T) {
 	c := whaleCluster(t, nil, 1)
 	seed := uint64(numberOf(t, seedEnv, 1))
 	random := rand.New(rand.NewPCG(seed, 1))
-	t.Logf("%s=%d repeats it", seedEnv, seed)
+	t.Logf("reproduce with %s=%d", seedEnv, seed)
 	whale := startLoad(t, c, "whale", pool, seed, 2, 2)
 	whale.awaitStreams(t)
-	whale.workAt(t, c, dedicated, 2)
+	whale.addWorkers(t, c, dedicated, 2)
 	m := newMoves(t, c, "whale")
 	home, other := pool, dedicated
-	const roundsUsual = 4
-	for round := range numberOf(t, movesEnv, roundsUsual) {
+	const defaultRounds = 4
+	for round := range numberOf(t, movesEnv, defaultRounds) {
 		m.start(other)
 		victim := m.victim(random)
 		delay := time.Duration(random.IntN(2500)) * time.Millisecond
@@ -229,9 +229,9 @@ func TestMigrationSurvivesKills(t *testing.T) {
 		} else {
 			m.cutOver()
 			m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
-			m.until(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
+			m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 		}
-		if m.now().GetState() == fairleadv1.MigrationState_MIGRATION_STATE_RELEASED {
+		if m.current().GetState() == fairleadv1.MigrationState_MIGRATION_STATE_RELEASED {
 			home, other = other, home
 		}
 	}
@@ -270,7 +270,7 @@ func (m *moves) undo() {
 		})
 		return err
 	})
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED,
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_ABORTED,
 		fairleadv1.MigrationState_MIGRATION_STATE_ROLLED_BACK)
 }
 
@@ -281,15 +281,15 @@ func TestMigrationWithSuspendedSource(t *testing.T) {
 	t.Parallel()
 	c := whaleCluster(t, nil, 1)
 	whale := startLoad(t, c, "whale", pool, 7, 2, 2)
-	whale.workAt(t, c, dedicated, 2)
+	whale.addWorkers(t, c, dedicated, 2)
 	m := newMoves(t, c, "whale")
 	m.start(dedicated)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_READY,
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY,
 		fairleadv1.MigrationState_MIGRATION_STATE_RAMPING,
 		fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
 	source := c.MustLead(pool)
 	source.Process.Pause()
-	harness.Pause(t, time.Duration(numberOf(t, standstillEnv, 6))*time.Second)
+	harness.Pause(t, time.Duration(numberOf(t, suspendEnv, 6))*time.Second)
 	source.Process.Resume()
 	m.cutOver()
 	whale.finish(t)
@@ -303,10 +303,10 @@ func TestGatewayThatMissedTheMove(t *testing.T) {
 	network := harness.NewNetwork(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale"}, Network: network, Gateways: 2, Env: hasty(),
+		Tenants: []string{"whale"}, Network: network, Gateways: 2, Env: fastWipeEnv(),
 	})
 	whale := startLoad(t, c, "whale", pool, 8, 1, 1)
-	whale.workAt(t, c, dedicated, 1)
+	whale.addWorkers(t, c, dedicated, 1)
 	late := c.Agent("gateway-2")
 	for _, a := range c.Agents("control") {
 		late.Host.Cut(a.Host)
@@ -315,7 +315,7 @@ func TestGatewayThatMissedTheMove(t *testing.T) {
 	m.start(dedicated)
 	m.cutOver()
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 
 	harness.Pause(t, time.Duration(numberOf(t, cutEnv, 1))*time.Second)
 

@@ -22,7 +22,7 @@ type scene struct {
 	t *testing.T
 }
 
-// TestEachCause plants one incident of each cause with real agents and workers.
+// TestEachCause provokes one incident of each cause with real agents and workers.
 func TestEachCause(t *testing.T) {
 	harness.NeedCluster(t)
 	cfg := harness.ClusterConfig{
@@ -116,13 +116,13 @@ func (s scene) as(tenant string, args ...string) string {
 	return s.CLI([]string{"FAIRLEAD_TOKEN=" + string(s.ClientConfig(tenant).Token)}, args...)
 }
 
-// await waits until the tenant's objective is broken by the cause that it is named after.
+// await waits for an SLO breach with the cause that the tenant is named after.
 func (s scene) await(tenant string) *pb.Attainment {
 	var now *pb.Attainment
 	defer func() { s.t.Logf("%s: %v", tenant, now) }()
 	want := strings.ReplaceAll(tenant, "-", "_")
 	harness.Eventually(s.t, 30*time.Second, "the cause "+want, func() bool {
-		harness.Pause(s.t, 100*time.Millisecond) // each look starts a process
+		harness.Pause(s.t, 100*time.Millisecond) // each poll starts a process
 		var resp pb.GetTenantMeasuresResponse
 		text := s.CLI(nil, "tenant", "measures", tenant, "-o=json")
 		if err := protojson.Unmarshal([]byte(text), &resp); err != nil {

@@ -91,8 +91,7 @@ func maskCedar(t *testing.T, c *harness.Cluster) {
 	awaitJobs(t, ran, 11)
 }
 
-// The cell's p99 hides a tenant whose own is 1.8 s. Its objective shows it, through a gateway, in
-// a cluster of two cells.
+// The cell's p99 wait hides a tenant whose own p99 is 1.8 s. The tenant's SLO status reveals it.
 func TestMaskedTenantInTheAPI(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
@@ -116,7 +115,7 @@ func TestMaskedTenantInTheAPI(t *testing.T) {
 	submitCopies(t, c.Conn("far"), "page", 1)
 	maskCedar(t, c)
 	ended := time.Now()
-	await("a broken objective", func(l *pb.LaneMeasures) bool {
+	await("an SLO breach", func(l *pb.LaneMeasures) bool {
 		sampled := own.GetCoverage().GetSampleTime().AsTime()
 		return l.GetObjective().GetNow().GetBroken() && sampled.After(ended)
 	})
@@ -132,7 +131,7 @@ func TestMaskedTenantInTheAPI(t *testing.T) {
 	t.Logf("p99 of the cell %v, of cedar %v; %v\n%s", all, its, class.GetNow(), list)
 	if v := class.GetNow(); all > 250*time.Millisecond || its < 1780*time.Millisecond ||
 		v.GetJobsOnTime() < 9900 || v.GetTenantsBroken() != 1 {
-		t.Error("cedar is not masked in the view by jobs, or not shown in that by tenants")
+		t.Error("want the breach hidden in the per-job view and visible in the per-tenant view")
 	}
 	if !strings.HasPrefix(strings.Split(list, "\n")[1], "cedar") ||
 		!strings.Contains(list, "cell-b") {
@@ -141,7 +140,7 @@ func TestMaskedTenantInTheAPI(t *testing.T) {
 	_, err := cedar.ListObjectives(t.Context(), &pb.ListObjectivesRequest{})
 	if connect.CodeOf(err) != connect.CodePermissionDenied ||
 		strings.Contains(own.String(), "bulk") {
-		t.Errorf("cedar's key learns of others: %v, %v", err, own)
+		t.Errorf("cedar's API key can see other tenants: %v, %v", err, own)
 	}
 
 	c.MustLead("cell-a").Process.Kill()

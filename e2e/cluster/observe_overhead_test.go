@@ -12,9 +12,9 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// BenchmarkOverhead compares two servers: one with measures, the parts of waits, the recorder and
-// costs, and one with none of them. They take turns at the same jobs, which do nothing, from
-// submission to outcome. Each iteration is a pair of turns, and the result the median of the pairs.
+// BenchmarkOverhead compares a server with statistics, wait attribution, the recorder and cost
+// tracking to one without them. Each iteration runs the same no-op jobs on both, and the result is
+// the median difference.
 func BenchmarkOverhead(b *testing.B) {
 	const limits = "FAIRLEAD_DEV_LIMITS_"
 	sides := [2]func() time.Duration{

@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// A sidelined job stays so, under its key, through a move and a crash. And three gateways together
-// let in exactly a tenant's calls in flight.
+// A sidelined job keeps its status and idempotency key through a migration and a crash. Three
+// gateways together enforce a tenant's limit on calls in flight exactly.
 func TestSidelineAndCallsInFlight(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
@@ -41,38 +41,33 @@ func TestSidelineAndCallsInFlight(t *testing.T) {
 		t.Fatalf("%+v is repeated as %+v, %v", excess, again, err)
 	}
 
-	var doors []fairleadv1connect.JobServiceClient
+	var gateways []fairleadv1connect.JobServiceClient
 	for _, g := range c.Agents("gateway") {
 		cfg := c.ClientConfig("acme")
 		cfg.Addr = "https://" + g.API()
-		conn, err := client.Dial(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(conn.Close)
-		door := fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+		jobs := dialJobs(t, cfg)
 		harness.Eventually(t, moveTimeout, "the job through "+g.Name, func() bool {
-			_, err := door.GetJob(t.Context(), &pb.GetJobRequest{JobId: excess.ID})
+			_, err := jobs.GetJob(t.Context(), &pb.GetJobRequest{JobId: excess.ID})
 			return err == nil
 		})
-		doors = append(doors, door)
+		gateways = append(gateways, jobs)
 	}
-	const calls, bound = 64, 5
+	const calls, limit = 64, 5
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ended := make(chan error, calls)
 	for i := range calls {
 		go func() {
-			_, err := doors[i%len(doors)].WaitJob(ctx, &pb.WaitJobRequest{JobId: excess.ID})
+			_, err := gateways[i%len(gateways)].WaitJob(ctx, &pb.WaitJobRequest{JobId: excess.ID})
 			ended <- err
 		}()
 	}
 	for i := range calls {
-		if i == calls-bound {
+		if i == calls-limit {
 			cancel()
 		}
 		err := <-ended
-		if (rejection.From(err).GetLimit() == "calls_in_flight_max") != (i < calls-bound) {
+		if (rejection.From(err).GetLimit() == "calls_in_flight_max") != (i < calls-limit) {
 			t.Fatalf("call %d ended with %v", i+1, err)
 		}
 	}

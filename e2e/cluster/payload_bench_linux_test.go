@@ -34,14 +34,16 @@ func BenchmarkStoredBacklog(b *testing.B) {
 	harness.NeedCluster(b)
 	b.Run("drain", func(b *testing.B) {
 		c, jobs := startStoredBacklog(b)
-		measureNeighbor(b, c, func() { drainBacklog(b, c, pool, jobs, time.Second/drainJobsPerSecond) })
+		measureNeighbor(b, c, func() {
+			drainBacklog(b, c, pool, jobs, time.Second/drainJobsPerSecond)
+		})
 		reportPeakMemory(b, c, pool, "peak-MiB")
 	})
 	b.Run("migrate", func(b *testing.B) {
 		c, jobs := startStoredBacklog(b)
-		var attending sync.WaitGroup
-		b.Cleanup(attending.Wait)
-		attending.Go(func() { attend(b.Context(), b, c, dedicated) })
+		var polling sync.WaitGroup
+		b.Cleanup(polling.Wait)
+		polling.Go(func() { pollInteractive(b.Context(), b, c, dedicated) })
 		m, options := newMoves(b, c, "whale"), quick()
 		m.within += time.Hour
 		options.CanaryJobs = new(int64) // the jobs must keep waiting, which would fail a canary
@@ -153,13 +155,16 @@ func measureNeighbor(b *testing.B, c *harness.Cluster, work func()) {
 }
 
 // drainBacklog runs the backlog at one job per interval, and verifies every payload.
-func drainBacklog(b *testing.B, c *harness.Cluster, cellName string, jobs int, interval time.Duration) {
+func drainBacklog(
+	b *testing.B, c *harness.Cluster, cellName string, jobs int, interval time.Duration,
+) {
 	b.Helper()
 	workers, began := dialWorkers(b, c, cellName), time.Now()
 	for done := 0; done < jobs; {
-		rest(b.Context(), time.Until(began.Add(time.Duration(done)*interval)))
+		sleep(b.Context(), time.Until(began.Add(time.Duration(done)*interval)))
 		leased, err := workers.Lease(b.Context(), &fairleadv1.LeaseRequest{
-			Session: "drain", Operations: []string{operation}, Slots: 16, Wait: durationpb.New(callTimeout),
+			Session: "drain", Operations: []string{operation}, Slots: 16,
+			Wait:    durationpb.New(callTimeout),
 			Classes: []fairleadv1.Class{fairleadv1.Class_CLASS_BATCH},
 		})
 		if len(leased.GetLeases()) == 0 {

@@ -12,10 +12,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // storedBytes is a payload size that cells keep on disk.
@@ -33,20 +31,6 @@ func checkPayload(tb testing.TB, got *fairleadv1.Payload, key string, size int) 
 		tb.Errorf("job %q has a wrong payload of %d bytes: %.60q",
 			key, len(got.GetJson()), got.GetJson())
 	}
-}
-
-func dialWorkers(
-	tb testing.TB, c *harness.Cluster, cellName string,
-) fairleadv1connect.WorkerServiceClient {
-	tb.Helper()
-	cfg := c.ClientConfig("worker")
-	cfg.Cell = cellName
-	conn, err := client.Dial(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(conn.Close)
-	return fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
 }
 
 // damageLog overwrites one byte of a text in the log of a running agent.
@@ -83,11 +67,11 @@ func TestDamagedPayloadHeals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.settle(pool)
+	w.awaitReplication(pool)
 	first := w.MustLead(pool) // it still has the payload in memory
 	first.Process.Terminate(callTimeout)
 	first.Launch()
-	w.whole(pool, anyPeer)
+	w.awaitVoters(pool, anyPeer)
 	damaged := w.MustLead(pool)
 	damageLog(t, w, damaged, key)
 
@@ -113,5 +97,5 @@ func TestDamagedPayloadHeals(t *testing.T) {
 	if code != exitStorage || !strings.Contains(output, "checksum") {
 		t.Errorf("the damaged replica ended with %d, %v:\n%s", code, err, output)
 	}
-	w.whole(pool, func(p *fairleadv1.Peer) bool { return p.GetName() != damaged.Name })
+	w.awaitVoters(pool, func(p *fairleadv1.Peer) bool { return p.GetName() != damaged.Name })
 }

@@ -23,14 +23,14 @@ func manifestFile(tb testing.TB, text string) string {
 	return path
 }
 
-// wantPayloadBound checks the payload limit that the tenant's cell enforces.
-func wantPayloadBound(tb testing.TB, c *harness.Cluster, tenant string, bound int) {
+// wantPayloadLimit checks the payload limit that the tenant's cell enforces.
+func wantPayloadLimit(tb testing.TB, c *harness.Cluster, tenant string, limit int) {
 	tb.Helper()
 	large := client.Job{Operation: "op", Payload: client.Bytes("text/plain", make([]byte, 1000))}
 	_, err := c.Client(tenant).Submit(tb.Context(), large)
 	if !strings.Contains(fmt.Sprint(err),
-		fmt.Sprintf("the limit is %d (payload_bytes_max)", bound)) {
-		tb.Errorf("%s: %v; want the bound %d", tenant, err, bound)
+		fmt.Sprintf("the limit is %d (payload_bytes_max)", limit)) {
+		tb.Errorf("%s: %v; want the limit %d", tenant, err, limit)
 	}
 }
 
@@ -42,11 +42,11 @@ func TestPlansWorkInANewCluster(t *testing.T) {
 	})
 	c.CLI(nil, "plan", "create", "small", "--payload-bytes-max", "100")
 	c.CLI(nil, "tenant", "update", "acme", "--plan", "small")
-	wantPayloadBound(t, c, "acme", 100)
+	wantPayloadLimit(t, c, "acme", 100)
 }
 
-// Control applies its policy file once, an edit reaches every cell before it is answered, and the
-// next leader does not undo it.
+// The control plane applies its policy file once. An edit reaches every cell before the call
+// returns, and the next leader does not undo it.
 func TestPlansInACluster(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
@@ -76,8 +76,8 @@ tenants: [{id: acme, plan: small}, {id: globex, plan: small}, {id: initech, plan
 	}
 	await("tenant", "explain", "initech")
 	c.CLI(nil, "plan", "update", "small", "--payload-bytes-max", "200")
-	wantPayloadBound(t, c, "acme", 200)
-	wantPayloadBound(t, c, "globex", 200)
+	wantPayloadLimit(t, c, "acme", 200)
+	wantPayloadLimit(t, c, "globex", 200)
 
 	c.MustLead("").Process.Kill()
 	override := manifestFile(t, "tenants: [{id: acme, plan: small, payload_bytes_max: 300}]")
@@ -88,8 +88,8 @@ tenants: [{id: acme, plan: small}, {id: globex, plan: small}, {id: initech, plan
 	if !strings.Contains(out, "- cell cell-c\n0 to create, 0 to update, 1 to delete") {
 		t.Error(out)
 	}
-	wantPayloadBound(t, c, "acme", 300)
-	wantPayloadBound(t, c, "globex", 200)
+	wantPayloadLimit(t, c, "acme", 300)
+	wantPayloadLimit(t, c, "globex", 200)
 }
 
 // BenchmarkPlans applies FAIRLEAD_TENANTS tenants on five plans to two cells, then edits one plan
@@ -101,11 +101,11 @@ func BenchmarkPlans(b *testing.B) {
 		Tenants: []string{"neighbour", "zulu"},
 		Env:     []string{fmt.Sprint("FAIRLEAD_AGENT_CELL_TENANTS_MAX=", 2*n)},
 	})
-	plans := func(bound int) string {
+	plans := func(limit int) string {
 		text := []byte("plans:\n")
 		for i := range 5 {
 			text = fmt.Appendf(text, "- {id: p%d, weight: %d, payload_bytes_max: %[2]d, "+
-				"submit_rate: 10, quotas: [{jobs: 100, per: day}]}\n", i, bound)
+				"submit_rate: 10, quotas: [{jobs: 100, per: day}]}\n", i, limit)
 		}
 		return manifestFile(b, string(text))
 	}
@@ -114,10 +114,10 @@ func BenchmarkPlans(b *testing.B) {
 		text = fmt.Appendf(text, "- {id: tenant-%d, plan: p%d}\n", i, i%5)
 	}
 	tenants := manifestFile(b, string(text))
-	timed := func(name string, bound int, args ...string) {
+	timed := func(name string, limit int, args ...string) {
 		began := time.Now()
 		c.CLI(nil, args...)
-		wantPayloadBound(b, c, "zulu", bound)
+		wantPayloadLimit(b, c, "zulu", limit)
 		b.ReportMetric(time.Since(began).Seconds(), name+"-s")
 	}
 	timed("apply", 100, "apply", "-f", plans(100), "-f", tenants)

@@ -26,7 +26,7 @@ import (
 // 10 bytes, and returns how many were accepted. Each is repeated until it has a definite answer.
 func floodGateways(t *testing.T, c *harness.Cluster, tenant, name string) int64 {
 	t.Helper()
-	var doors []rpc.JobServiceClient
+	var gateways []rpc.JobServiceClient
 	for _, gateway := range c.Agents("gateway") {
 		cfg := c.ClientConfig(tenant)
 		cfg.Addr = "https://" + gateway.API()
@@ -35,17 +35,17 @@ func floodGateways(t *testing.T, c *harness.Cluster, tenant, name string) int64 
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		door := rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
-		_, _ = door.ListJobs(t.Context(), &pb.ListJobsRequest{PageSize: 1}) // one handshake for all
-		doors = append(doors, door)
+		jobs := rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+		_, _ = jobs.ListJobs(t.Context(), &pb.ListJobsRequest{PageSize: 1}) // one handshake for all
+		gateways = append(gateways, jobs)
 	}
 	var accepted atomic.Int64
 	var callers sync.WaitGroup
-	patience := time.Now().Add(time.Minute)
+	deadline := time.Now().Add(time.Minute)
 	for caller := range 64 {
 		callers.Go(func() {
 			for sent := 0; sent < 2; {
-				_, err := doors[caller%len(doors)].Submit(t.Context(), &pb.SubmitRequest{
+				_, err := gateways[caller%len(gateways)].Submit(t.Context(), &pb.SubmitRequest{
 					Job: &pb.JobSpec{
 						Operation: "op", Cost: cell.Unit,
 						IdempotencyKey: fmt.Sprint(name, caller, sent),
@@ -58,7 +58,7 @@ func floodGateways(t *testing.T, c *harness.Cluster, tenant, name string) int64 
 					sent++
 				case connect.CodeOf(err) == connect.CodeResourceExhausted:
 					sent++
-				case time.Now().After(patience):
+				case time.Now().After(deadline):
 					t.Error(err)
 					return
 				default:
@@ -142,7 +142,7 @@ func TestLimitsAreExactThroughThreeGateways(t *testing.T) {
 	}
 }
 
-// idleWorker offers the floods' operation in a cell until stop is called: a move asks for that.
+// idleWorker offers the operation "op" in a cell until stop is called, as a migration requires.
 func idleWorker(t *testing.T, c *harness.Cluster, cellName string) (stop func()) {
 	conn := c.Conn("worker")
 	workers := rpc.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)

@@ -24,7 +24,7 @@ func TestHistorySurvivesItsLeader(t *testing.T) {
 		Control: 1, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
 		Tenants: []string{"acme", "globex"}, Placed: placed,
 	})
-	harness.Pause(t, 5*time.Second) // until the cells have heard of it
+	harness.Pause(t, 5*time.Second) // awaitState the cells have heard of it
 	for tenant, cellName := range placed {
 		runOnSevenSlots(t, c, tenant, cellName)
 	}

@@ -45,13 +45,13 @@ func TestRehearsalIsNotMistakenForProduction(t *testing.T) {
 	}
 	advanceLog := func(entries int) {
 		for i := range entries {
-			submitRescued(t, acme, 100+i, 101+i)
+			submitBackupJobs(t, acme, 100+i, 101+i)
 		}
 	}
 	restore := "backup restore --target " + target + " --dir "
 	createBackup(t, admin)
 	runAdmin(t, admin, restore+spare, succeeded)
-	submitRescued(t, acme, 0, 20)
+	submitBackupJobs(t, acme, 0, 20)
 	production := createBackup(t, admin)
 	kept := production.GetExpireTime().AsTime().Sub(production.GetStartTime().AsTime())
 	if kept != 7*24*time.Hour {

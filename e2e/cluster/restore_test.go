@@ -25,12 +25,12 @@ type restoreFixture struct {
 	file string
 }
 
-const rescueCell, rescuedJobs = "cell-b", 400
+const restoreCell, backedUpJobs = "cell-b", 400
 
 // restore runs the command and returns its output.
 func (r *restoreFixture) restore(flags ...string) string {
 	args := append([]string{
-		"cluster", "snapshot", "restore", r.file, "--cell", rescueCell, "--yes",
+		"cluster", "snapshot", "restore", r.file, "--cell", restoreCell, "--yes",
 	}, flags...)
 	return fmt.Sprint(r.TryCLI(nil, args...))
 }
@@ -51,9 +51,9 @@ func (r *restoreFixture) wantJobs(tenant string, want int64) {
 	}
 }
 
-// rescuedJob returns a job for a backup. Every fourth has a payload that stays on disk, and those
+// backupJob returns a job for a backup. Every fourth has a payload that stays on disk, and those
 // make a restore take several chunks.
-func rescuedJob(i int) client.Job {
+func backupJob(i int) client.Job {
 	job := client.Job{
 		Operation: "op", Class: cell.Classes()[i%2], IdempotencyKey: fmt.Sprint("key-", i),
 	}
@@ -69,13 +69,13 @@ func rescuedJob(i int) client.Job {
 func newRestoreFixture(t *testing.T) *restoreFixture {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Cells: map[string]int{pool: 1, rescueCell: 1}, Tenants: []string{"acme", "globex"},
+		Cells: map[string]int{pool: 1, restoreCell: 1}, Tenants: []string{"acme", "globex"},
 		Placed: map[string]string{"acme": pool, "globex": pool},
 	})
 	r := &restoreFixture{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
-	jobs := make([]client.Job, rescuedJobs)
+	jobs := make([]client.Job, backedUpJobs)
 	for i := range jobs {
-		jobs[i] = rescuedJob(i)
+		jobs[i] = backupJob(i)
 	}
 	for _, tenant := range []string{"acme", "globex"} {
 		if _, err := c.Client(tenant).SubmitBatch(t.Context(), jobs); err != nil {
@@ -83,7 +83,7 @@ func newRestoreFixture(t *testing.T) *restoreFixture {
 		}
 	}
 	c.CLI(nil, "cluster", "snapshot", "save", r.file, "--cell", pool)
-	if _, err := c.Client("acme").Submit(t.Context(), rescuedJob(rescuedJobs)); err != nil {
+	if _, err := c.Client("acme").Submit(t.Context(), backupJob(backedUpJobs)); err != nil {
 		t.Fatal(err)
 	}
 	c.CLI(nil, "tenant", "create", "late", "--cell", pool)
@@ -92,7 +92,7 @@ func newRestoreFixture(t *testing.T) *restoreFixture {
 
 func TestRestoreOfALostCell(t *testing.T) {
 	harness.NeedCluster(t)
-	t.Parallel() // it mostly waits for control to miss the cell
+	t.Parallel() // it mostly waits for the cell to be detected as down
 	r := newRestoreFixture(t)
 	r.want(fmt.Sprint(r.TryCLI(nil, "cluster", "snapshot", "restore", r.file, "--dry-run")),
 		"exit status 2", "is a snapshot of a cell")
@@ -100,12 +100,12 @@ func TestRestoreOfALostCell(t *testing.T) {
 	r.want(r.restore("--lost", pool), "exit status 4", "may be alive")
 	r.want(r.restore("--cell", pool), "exit status 4", "neither merges nor overwrites")
 	r.Replicas(pool)[0].Process.Kill()
-	r.badFiles()
+	r.checkBadFiles()
 
-	r.want(r.onceMissed("--lost", pool, "--tenant", "acme"), "restored\n<nil>")
-	r.wantJobs("acme", rescuedJobs)
-	for i, duplicate := range map[int]bool{0: true, 1: true, rescuedJobs: false} {
-		got, err := r.Client("acme").Submit(t.Context(), rescuedJob(i))
+	r.want(r.restoreOnceCellIsDown("--lost", pool, "--tenant", "acme"), "restored\n<nil>")
+	r.wantJobs("acme", backedUpJobs)
+	for i, duplicate := range map[int]bool{0: true, 1: true, backedUpJobs: false} {
+		got, err := r.Client("acme").Submit(t.Context(), backupJob(i))
 		if err != nil || got.Duplicate != duplicate {
 			t.Errorf("key %d again: %+v, %v", i, got, err)
 		}
@@ -114,19 +114,13 @@ func TestRestoreOfALostCell(t *testing.T) {
 	r.interruptInPlace()
 	r.want(r.restore("--lost", pool, "--rest-empty"), "restored before\n", "restored\n",
 		"started empty\n<nil>")
-	r.wantJobs("acme", rescuedJobs+1)
-	r.wantJobs("globex", rescuedJobs)
-	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != rescueCell+"\n" {
+	r.wantJobs("acme", backedUpJobs+1)
+	r.wantJobs("globex", backedUpJobs)
+	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != restoreCell+"\n" {
 		t.Errorf("the cells are %q", cells)
 	}
-	worker := r.ClientConfig("worker")
-	worker.Cell = rescueCell // the gateway may not have heard yet that the pool is gone
-	conn, err := client.Dial(worker)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	leased, err := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...).
+	// Name the cell, because the gateway may not know yet that the pool is gone.
+	leased, err := dialWorkers(t, r.Cluster, restoreCell).
 		Lease(t.Context(), &fairleadv1.LeaseRequest{
 			Session: "w", Operations: []string{"op"}, Slots: 1,
 		})
@@ -135,25 +129,25 @@ func TestRestoreOfALostCell(t *testing.T) {
 	}
 }
 
-// A move that was completed drains until both of its cells answer, and the lost one never will.
+// A completed migration drains until both cells respond. Restoring the lost cell must end it.
 func TestRestoreEndsAMoveIntoTheLostCell(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
-		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1, rescueCell: 1},
+		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1, restoreCell: 1},
 		Dedicated: []string{dedicated}, Tenants: []string{"acme"},
 		Placed: map[string]string{"acme": pool},
 	})
 	c.CLI(nil, "tenant", "update", "acme", "--cell", "")
 	load := startLoad(t, c, "acme", pool, 5, 1, 1)
-	load.workAt(t, c, dedicated, 1)
+	load.addWorkers(t, c, dedicated, 1)
 	m := newMoves(t, c, "acme")
 	m.start(dedicated)
 	m.cutOver()
 	load.end()
 	load.finish(t)
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_DRAINING)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_DRAINING)
 
 	r := &restoreFixture{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "dedicated.snap")}
 	jobs, err := c.Client("acme").Count(t.Context(), client.Filter{})
@@ -162,23 +156,23 @@ func TestRestoreEndsAMoveIntoTheLostCell(t *testing.T) {
 	}
 	c.CLI(nil, "cluster", "snapshot", "save", r.file, "--cell", dedicated)
 	c.Replicas(dedicated)[0].Process.Kill()
-	r.want(r.onceMissed("--lost", dedicated), "restored\n")
+	r.want(r.restoreOnceCellIsDown("--lost", dedicated), "restored\n")
 	r.wantJobs("acme", jobs)
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
 }
 
-// onceMissed repeats the command until control has missed the lost cell for long enough.
-func (r *restoreFixture) onceMissed(flags ...string) (said string) {
-	harness.Eventually(r.t, moveTimeout, "control misses the cell", func() bool {
+// restoreOnceCellIsDown retries the restore until the control plane considers the lost cell down.
+func (r *restoreFixture) restoreOnceCellIsDown(flags ...string) (output string) {
+	harness.Eventually(r.t, moveTimeout, "the cell is detected as down", func() bool {
 		harness.Pause(r.t, 250*time.Millisecond)
-		said = r.restore(flags...)
-		return !strings.Contains(said, "may be alive")
+		output = r.restore(flags...)
+		return !strings.Contains(output, "may be alive")
 	})
-	return said
+	return output
 }
 
-// badFiles passes the command a control plane snapshot and a corrupt file.
-func (r *restoreFixture) badFiles() {
+// checkBadFiles passes the command a control plane snapshot and a corrupt file.
+func (r *restoreFixture) checkBadFiles() {
 	r.t.Helper()
 	other := *r
 	other.file = filepath.Join(r.t.TempDir(), "other.snap")
@@ -203,7 +197,7 @@ func (r *restoreFixture) interruptInPlace() {
 	conn, ctx := r.Conn("admin"), r.t.Context()
 	restores := fairleadv1connect.NewRestoreServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	spec := &fairleadv1.RestoreSpec{
-		Tenant: "globex", Cell: rescueCell, LostCell: pool, SavedTime: timestamppb.Now(),
+		Tenant: "globex", Cell: restoreCell, LostCell: pool, SavedTime: timestamppb.Now(),
 	}
 	begin := func(empty bool) *fairleadv1.Move {
 		r.t.Helper()
@@ -222,10 +216,10 @@ func (r *restoreFixture) interruptInPlace() {
 	r.want(r.restore("--abort"), "aborted\n<nil>")
 	r.wantJobs("globex", 0)
 	finish := &fairleadv1.FinishRestoreRequest{Spec: spec, Move: begin(false)}
-	harness.Eventually(r.t, moveTimeout, "lanes that are not the file's are refused", func() bool {
+	harness.Eventually(r.t, moveTimeout, "mismatched lanes are rejected", func() bool {
 		resp, err := restores.FinishRestore(ctx, finish)
 		if resp.GetDone() {
-			r.t.Fatal("they were opened")
+			r.t.Fatal("lanes that differ from the backup were opened")
 		}
 		return err != nil && strings.Contains(err.Error(), "differs from the file")
 	})
@@ -244,7 +238,7 @@ func TestBulkFollowsItsTenant(t *testing.T) {
 			}
 		},
 	})
-	whale, jobs := c.Client("whale"), make([]client.Job, rescuedJobs)
+	whale, jobs := c.Client("whale"), make([]client.Job, backedUpJobs)
 	for i := range jobs {
 		jobs[i] = client.Job{Operation: operation, Class: cell.Classes()[i%2], Delay: time.Hour}
 	}
@@ -257,12 +251,12 @@ func TestBulkFollowsItsTenant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	startLoad(t, c, "whale", pool, 9, 1, 1).workAt(t, c, dedicated, 1)
+	startLoad(t, c, "whale", pool, 9, 1, 1).addWorkers(t, c, dedicated, 1)
 	m := newMoves(t, c, "whale")
 	m.start(dedicated)
 	m.cutOver()
 	b, err = whale.WaitBulk(t.Context(), b.GetId(), nil)
-	if err != nil || b.GetChanged() != rescuedJobs {
+	if err != nil || b.GetChanged() != backedUpJobs {
 		t.Errorf("%v, %v", b, err)
 	}
 }

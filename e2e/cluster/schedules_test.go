@@ -64,15 +64,11 @@ func TestSchedulesInACluster(t *testing.T) {
 	runTicks(t, c, dedicated)
 	options := quick()
 	options.Manual, options.CanaryJobs = true, new(int64(0))
-	m.retry("start a migration", func(ctx context.Context) error {
-		_, err := m.client.StartMigration(ctx,
-			&fairleadv1.StartMigrationRequest{Tenant: "whale", Target: dedicated, Options: options})
-		return err
-	})
-	m.until(fairleadv1.MigrationState_MIGRATION_STATE_READY)
+	m.startWith(dedicated, options)
+	m.awaitState(fairleadv1.MigrationState_MIGRATION_STATE_READY)
 	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH)
 	harness.Eventually(t, time.Minute, "one class has moved", func() bool {
-		return slices.ContainsFunc(m.now().GetLanes(), func(l *fairleadv1.MigrationLane) bool {
+		return slices.ContainsFunc(m.current().GetLanes(), func(l *fairleadv1.MigrationLane) bool {
 			return l.GetOwner() == dedicated
 		})
 	})

@@ -27,7 +27,7 @@ const (
 const (
 	jobsPerSequence    = 100
 	sequenceSubmitters = 4
-	failEvery          = 101 // one job in so many fails its first attempt
+	failEvery          = 101 // every nth job fails its first attempt
 	sequenceRunMax     = 20 * time.Minute
 )
 
@@ -129,7 +129,7 @@ func (r *sequenceRun) await(percent int, began time.Time) {
 func (r *sequenceRun) awaitCopy(m *moves, began time.Time) {
 	logged := time.Now()
 	harness.Eventually(r.tb, sequenceRunMax, "the tenant has moved", func() bool {
-		state := m.now().GetState()
+		state := m.current().GetState()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if time.Since(logged) > 10*time.Second {
@@ -158,7 +158,7 @@ func (r *sequenceRun) submit(ctx context.Context, part int, moved <-chan struct{
 			}
 			pending = failed
 			if len(failed) > 0 {
-				rest(ctx, 50*time.Millisecond)
+				sleep(ctx, 50*time.Millisecond)
 			}
 		}
 	}
@@ -219,7 +219,7 @@ func (r *sequenceRun) startWorker(cellName string) (kill func()) {
 	if err != nil {
 		r.tb.Fatal(err)
 	}
-	registry, service := worker.NewRegistry(), &mortal{Service: worker.Connect(conn)}
+	registry, service := worker.NewRegistry(), &killableService{Service: worker.Connect(conn)}
 	worker.Handle(registry, operation, r.handle)
 	w, err := worker.New(worker.Config{
 		Service: service, Slots: 256, LeaseDuration: worker.LeaseDurationMin,
@@ -244,8 +244,9 @@ func (r *sequenceRun) startWorker(cellName string) (kill func()) {
 	return kill
 }
 
-// mortal is a worker's connection that can fall silent, which is how a cell sees a killed worker.
-type mortal struct {
+// killableService is a worker's connection that can fall silent, which is how a cell sees a killed
+// worker.
+type killableService struct {
 	worker.Service
 
 	dead atomic.Bool
@@ -253,7 +254,7 @@ type mortal struct {
 
 var errKilled = errors.New("the worker was killed")
 
-func (m *mortal) Lease(
+func (m *killableService) Lease(
 	ctx context.Context, req *fairleadv1.LeaseRequest,
 ) (*fairleadv1.LeaseResponse, error) {
 	if m.dead.Load() {
@@ -262,7 +263,7 @@ func (m *mortal) Lease(
 	return m.Service.Lease(ctx, req)
 }
 
-func (m *mortal) Report(
+func (m *killableService) Report(
 	ctx context.Context, req *fairleadv1.ReportRequest,
 ) (*fairleadv1.ReportResponse, error) {
 	if m.dead.Load() {

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-const serverPatience = 2 * time.Minute
+const serverTimeout = 2 * time.Minute
 
 // singleServer is a running fairlead server, with the details that it printed.
 type singleServer struct {
@@ -23,8 +23,8 @@ type singleServer struct {
 	process *harness.Process
 }
 
-func fairlead(t *testing.T, env []string, words string) *exec.Cmd {
-	cmd := exec.CommandContext(t.Context(), harness.Binary(t), strings.Fields(words)...)
+func fairlead(t *testing.T, env []string, args string) *exec.Cmd {
+	cmd := exec.CommandContext(t.Context(), harness.Binary(t), strings.Fields(args)...)
 	cmd.Dir, cmd.Env = t.TempDir(), launch.Environ(env...)
 	return cmd
 }
@@ -49,11 +49,11 @@ func startServer(t *testing.T, dir, flags string) *singleServer {
 }
 
 // command returns a client command that is configured only from the server's output.
-func (s *singleServer) command(words string) *exec.Cmd {
+func (s *singleServer) command(args string) *exec.Cmd {
 	return fairlead(s.t, []string{
 		"FAIRLEAD_ADDR=" + s.Addr, "FAIRLEAD_CA_FINGERPRINT=" + s.CAFingerprint,
 		"FAIRLEAD_TOKEN=" + s.AdminKey,
-	}, words)
+	}, args)
 }
 
 func mustOutput(t *testing.T, cmd *exec.Cmd) string {
@@ -125,7 +125,7 @@ func TestServerGrowsIntoACluster(t *testing.T) {
 	s := startServer(t, dir, "")
 	job := mustOutput(t, s.command("job submit echo --tenant acme --payload 4242 -o name"))
 	mustOutput(t, s.command("tenant update acme --reservation interactive=2"))
-	s.process.Terminate(serverPatience)
+	s.process.Terminate(serverTimeout)
 	for range 2 { // repeating it is harmless
 		mustOutput(t, fairlead(t, nil, "server grow --yes --dir "+dir+" --to "+c.Dir))
 	}
@@ -149,10 +149,10 @@ func TestServerGrowsIntoACluster(t *testing.T) {
 		agents[a.Name] = harness.Start(t, a.Name, cmd)
 	}
 	s.Addr = c.Addr() // the clients keep their API key and their CA
-	await := func(words, want string, count int) {
+	await := func(args, want string, count int) {
 		t.Helper()
-		harness.Eventually(t, serverPatience, words, func() bool {
-			out, err := launch.Output(s.command(words))
+		harness.Eventually(t, serverTimeout, args, func() bool {
+			out, err := launch.Output(s.command(args))
 			return err == nil && strings.Count(out, want) >= count
 		})
 	}
@@ -172,7 +172,7 @@ func TestServerGrowsIntoACluster(t *testing.T) {
 	agents["cell-1-1"].Kill()
 	harness.Start(t, "worker", s.command("worker --operation echo --echo"))
 	await("job wait --tenant acme "+job, "succeeded", 1)
-	harness.Eventually(t, serverPatience, "a new tenant is served", func() bool {
+	harness.Eventually(t, serverTimeout, "a new tenant is served", func() bool {
 		// During the election, a creation that reports an error may still take effect.
 		_, _ = launch.Output(s.command("tenant create globex"))
 		_, err := launch.Output(s.command("job submit echo --tenant globex --wait"))

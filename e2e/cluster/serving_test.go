@@ -25,11 +25,7 @@ type apiProxy struct {
 }
 
 func proxyAPI(t *testing.T, a *harness.Agent) *apiProxy {
-	port, err := launch.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	behind := fmt.Sprint("127.0.0.1:", port)
+	behind := freeAddress(t)
 	a.Env = append(a.Env, "FAIRLEAD_AGENT_LISTEN="+behind)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", a.API())
 	if err != nil {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -19,11 +18,7 @@ type cellStreams struct{ metrics string }
 
 func newCellStreams(t *testing.T) cellStreams {
 	t.Helper()
-	port, err := launch.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return cellStreams{fmt.Sprint("127.0.0.1:", port)}
+	return cellStreams{freeAddress(t)}
 }
 
 // configure is a [harness.ClusterConfig.Each].
@@ -33,7 +28,8 @@ func (s cellStreams) configure(a *harness.Agent) {
 	}
 }
 
-var forwardedCalls = regexp.MustCompile(`fairlead_forwarded_calls_total\{.*transport="(\w+)".*\} (\S+)`)
+var forwardedCalls = regexp.MustCompile(
+	`fairlead_forwarded_calls_total\{.*transport="(\w+)".*\} (\S+)`)
 
 // await waits until the gateway has sent several calls in a row on streams.
 func (s cellStreams) await(t *testing.T) {

@@ -89,10 +89,10 @@ func TestOneKeyForAllTenants(t *testing.T) {
 		"acme": app, "auth0|5f7c": app, "Größe, 1%": group,
 	} {
 		if _, err := cl.ForTenant(id).Submit(t.Context(), client.Job{Operation: "op"}); err != nil {
-			t.Errorf("%s without control: %v", id, err)
+			t.Errorf("%s without the control plane: %v", id, err)
 		}
 	}
 	if _, err := operator.ForTenant("auth0|5f7c").Get(t.Context(), jobs["auth0|5f7c"]); err != nil {
-		t.Errorf("an operator reads without control: %v", err)
+		t.Errorf("an operator reads without the control plane: %v", err)
 	}
 }

@@ -24,19 +24,19 @@ func TestTermsNeedTheFeatureLevel(t *testing.T) {
 	}
 	c.CLI(nil, "cluster", "upgrade", "--level", "2", "--yes")
 	c.CLI(nil, limit...)
-	bounded := func(when string) {
+	wantRejected := func(when string) {
 		t.Helper()
 		large := client.Job{Operation: "op", Payload: client.Bytes("text/plain", make([]byte, 101))}
 		_, err := c.Client("acme").Submit(t.Context(), large)
 		if err == nil || !strings.Contains(err.Error(), "the limit is 100 (payload_bytes_max)") {
-			t.Errorf("%s: a payload above the tenant's bound gives %v", when, err)
+			t.Errorf("%s: a payload above the tenant's limit gives %v", when, err)
 		}
 	}
-	bounded("as it is set")
+	wantRejected("as it is set")
 	c.MustLead("").Process.Kill()
 	a := c.Agent("cell-a-1")
 	a.Process.Terminate(drainTimeout)
 	a.Launch()
 	a.Healthy()
-	bounded("without control")
+	wantRejected("without the control plane")
 }

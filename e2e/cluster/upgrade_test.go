@@ -25,7 +25,7 @@ const drainTimeout = 60 * time.Second
 // releasedLevel is the highest feature level of harness.ReleasedCommit.
 const releasedLevel = cell.Level6
 
-// upgrade is a cluster whose agents run the released binary or today's.
+// upgrade is a cluster whose agents run the released binary or the current build.
 type upgrade struct {
 	t *testing.T
 	c *harness.Cluster
@@ -94,8 +94,8 @@ func (u *upgrade) records(cellName string) [][]byte {
 	return all
 }
 
-// firstOf returns the first records of which only one of the states has each.
-func firstOf(a, b [][]byte) string {
+// diffRecords describes the first few records that are in only one of two states.
+func diffRecords(a, b [][]byte) string {
 	var text strings.Builder
 	const most = 6
 	for i, pair := range [][2][][]byte{{a, b}, {b, a}} {
@@ -104,7 +104,7 @@ func firstOf(a, b [][]byte) string {
 			_, both := slices.BinarySearchFunc(pair[1], record, bytes.Compare)
 			if !both && n < most {
 				n++
-				fmt.Fprintf(&text, "%s %q\n", []string{"released", "today's "}[i], record)
+				fmt.Fprintf(&text, "%s %q\n", []string{"released", "current "}[i], record)
 			}
 		}
 	}
@@ -137,10 +137,10 @@ func TestUpgradeAndBack(t *testing.T) {
 
 	some := []string{"cell-a-1", "control-1", "gateway-1"}
 	u.run("", some...)
-	// Today's lead, and then the released ones.
+	// Agents of the current build lead first, and then the released ones.
 	for _, name := range []string{"cell-a-1", "control-1", "cell-a-2", "control-2"} {
 		u.lead(name)
-		recovery(t, acme, name+" led")
+		awaitRecovery(t, acme, name+" led")
 		if c.Agent(name).Cell != "" {
 			addVariedState(t, c, "acme", "cell-a")
 		}
@@ -154,18 +154,18 @@ func TestUpgradeAndBack(t *testing.T) {
 	u.lead("cell-a-1")
 	if now := u.records("cell-a"); len(old) == 0 || !slices.EqualFunc(old, now, bytes.Equal) {
 		t.Errorf("the releases' states differ (%d and %d records), first at:\n%s",
-			len(old), len(now), firstOf(old, now))
+			len(old), len(now), diffRecords(old, now))
 	}
 
 	globex := startLoad(t, c, "globex", "cell-a", 8, 2, 2)
 	u.run(released, some...) // rolls back the upgrade
 	u.run("", all...)
 	c.CLI(nil, "cluster", "upgrade", "--level", level, "--yes")
-	recovery(t, globex, "the level was raised")
+	awaitRecovery(t, globex, "the level was raised")
 	globex.finish(t)
 	for _, l := range []*load{acme, globex} {
 		if n := l.fatal.Load(); n > 0 {
-			t.Errorf("%d of %d calls failed with an error that is not to be repeated", n,
+			t.Errorf("%d of %d calls failed with a non-retryable error", n,
 				l.calls.Load())
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -21,17 +20,7 @@ func addVariedState(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 	c.CLI(nil, "tenant", "update", tenant, "--reservation", "interactive=1,batch=0.5", "--limit",
 		"900", "--running-max", "400",
 		"--credit", "max=600,refill=0.1,extra=2", "--starts", "900/1s", "--weight", "2.5")
-	dial := func(key string) *client.Conn {
-		cfg := c.ClientConfig(key)
-		cfg.Cell = cellName
-		conn, err := client.Dial(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(conn.Close)
-		return conn
-	}
-	app, pool := dial(tenant), dial("worker")
+	app, pool := dialCell(t, c, tenant, cellName), dialCell(t, c, "worker", cellName)
 	jobs := fairleadv1connect.NewJobServiceClient(app.HTTP, app.URL, app.Options...)
 	workers := fairleadv1connect.NewWorkerServiceClient(pool.HTTP, pool.URL, pool.Options...)
 

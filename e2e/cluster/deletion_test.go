@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,30 +13,30 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// leavingMarker is in every payload, label and idempotency key of the tenant that leaves.
-const leavingMarker = "the-marker-of-who-leaves"
+// deletionMarker is in every payload, label and idempotency key of the deleted tenant.
+const deletionMarker = "deleted-tenant-marker"
 
 // payloadMarker appears only in payloads and results.
-const payloadMarker = leavingMarker + "-payload"
+const payloadMarker = deletionMarker + "-payload"
 
 // markedFiles returns the files of the cluster's agents that have the marker.
 func markedFiles(t *testing.T, c *harness.Cluster, marker string) (found []string) {
 	t.Helper()
 	err := filepath.WalkDir(c.Dir(""), func(path string, d fs.DirEntry, err error) error {
 		var data []byte
-		if err == nil && d.Type().IsRegular() && d.Name() != "reserve" { // the reserve is never written
+		// the reserve is never written
+		if err == nil && d.Type().IsRegular() && d.Name() != "reserve" {
 			data, err = os.ReadFile(path)
 		}
 		if bytes.Contains(data, []byte(marker)) {
 			found = append(found, path)
 		}
-		if errors.Is(err, fs.ErrNotExist) { // the agents run
+		if errors.Is(err, fs.ErrNotExist) { // a running agent removed the file
 			return nil
 		}
 		return err
@@ -52,21 +51,21 @@ func markedFiles(t *testing.T, c *harness.Cluster, marker string) (found []strin
 func submitMarked(t *testing.T, c *harness.Cluster, tenant string) *atomic.Int64 {
 	t.Helper()
 	jobs, accepted := dialJobs(t, c.ClientConfig(tenant)), new(atomic.Int64)
-	ctx, stop := context.WithCancel(t.Context())
+	ctx := t.Context()
 	var running sync.WaitGroup
-	t.Cleanup(func() { stop(); running.Wait() })
+	t.Cleanup(running.Wait)
 	running.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
 			_, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
 				Operation: "leave", Class: fairleadv1.Class(1 + n%2),
-				IdempotencyKey: fmt.Sprint(leavingMarker, n),
-				Labels:         map[string]string{"of": leavingMarker},
+				IdempotencyKey: fmt.Sprint(deletionMarker, n),
+				Labels:         map[string]string{"of": deletionMarker},
 				Payload:        payloadOf(payloadMarker, storedBytes),
 			}})
 			if err == nil {
 				accepted.Add(1)
 			}
-			rest(ctx, 5*time.Millisecond)
+			sleep(ctx, 5*time.Millisecond)
 		}
 	})
 	return accepted
@@ -75,18 +74,12 @@ func submitMarked(t *testing.T, c *harness.Cluster, tenant string) *atomic.Int64
 // echoMarked runs the marked jobs of a cell until the test ends, with their payloads as results.
 func echoMarked(t *testing.T, c *harness.Cluster, cellName string) {
 	t.Helper()
-	cfg := c.ClientConfig("worker")
-	cfg.Cell = cellName
-	conn, err := client.Dial(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	workers := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	ctx, stop := context.WithCancel(t.Context())
+	workers := dialWorkers(t, c, cellName)
+	ctx := t.Context()
 	var running sync.WaitGroup
-	t.Cleanup(func() { stop(); running.Wait(); conn.Close() })
+	t.Cleanup(running.Wait)
 	running.Go(func() {
-		for ; ctx.Err() == nil; rest(ctx, 20*time.Millisecond) {
+		for ; ctx.Err() == nil; sleep(ctx, 20*time.Millisecond) {
 			// Calls fail while agents are killed.
 			leased, _ := workers.Lease(ctx, &fairleadv1.LeaseRequest{
 				Session: "echo", Operations: []string{"leave"}, Slots: 32, MaxJobs: 32,
@@ -133,15 +126,15 @@ func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 	m := newMoves(t, c, "whale")
 	m.start(dedicated)
 	harness.Eventually(t, moveTimeout, "all 4 replicas have the marker", func() bool {
-		copied := m.now().GetProgress().GetBytesCopied() > 0 // cheaper to ask than the files
-		return copied && len(markedFiles(t, c, leavingMarker)) >= 4
+		copied := m.current().GetProgress().GetBytesCopied() > 0 // cheaper to ask than the files
+		return copied && len(markedFiles(t, c, deletionMarker)) >= 4
 	})
 	before := accepted.Load()
 	if n := strings.Count(c.CLI(env, "tenant", "export", "whale"), `{"job":`); int64(n) < before {
 		t.Errorf("the export has %d jobs of %d", n, before)
 	}
-	away := c.Replicas(pool)[0]
-	away.Process.Kill()
+	offline := c.Replicas(pool)[0]
+	offline.Process.Kill()
 	c.CLI(env, "tenant", "delete", "whale", "--yes", "--no-wait")
 	leader := c.MustLead("")
 	leader.Process.Kill()
@@ -158,12 +151,12 @@ func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 			return err == nil && holds()
 		})
 	}
-	receipt("it waits for the replica that is away", func() bool {
-		return strings.Contains(d.GetPlaces()[1].GetWaiting(), "["+away.Name+"]")
+	receipt("the deletion waits for the offline replica", func() bool {
+		return strings.Contains(d.GetPlaces()[1].GetWaiting(), "["+offline.Name+"]")
 	})
-	away.Launch()
-	receipt("it is finished", func() bool { return d.GetFinishTime() != nil })
-	if found := markedFiles(t, c, leavingMarker); len(found) > 0 {
+	offline.Launch()
+	receipt("the deletion is finished", func() bool { return d.GetFinishTime() != nil })
+	if found := markedFiles(t, c, deletionMarker); len(found) > 0 {
 		t.Errorf("the marker is still in %v", found)
 	}
 	source, target := d.GetPlaces()[1], d.GetPlaces()[2]

@@ -242,7 +242,7 @@ func TestHeavyTenantsLeaveCapacityForLightOnes(t *testing.T) {
 
 // Whatever the other tenants have queued, a tenant's small message follows at most two pieces of
 // each, and every message arrives intact.
-func TestOutboxTakesTurns(t *testing.T) {
+func TestOutboxIsRoundRobin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var o outbox
 		sent, tenantOf := map[uint64][]byte{}, map[uint64]int{}
@@ -301,7 +301,7 @@ func TestABrokenStreamTellsSentCallsFromUnsentOnes(t *testing.T) {
 	})
 }
 
-func TestGivingUpReachesTheHandler(t *testing.T) {
+func TestCancellationReachesTheHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHolder()
 		r := newRig(t, Limits{BytesMost, BytesMost, BytesMost}, h.serve, nil)
@@ -367,7 +367,7 @@ func TestOnlyASilentPeerEndsALongPoll(t *testing.T) {
 	})
 }
 
-func TestShutdownLeavesNoCallInDoubt(t *testing.T) {
+func TestShutdownLeavesNoUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHolder()
 		r := newRig(t, DefaultLimits(), h.serve, nil)
@@ -425,7 +425,7 @@ func TestCertificatesAreCheckedWhileOpen(t *testing.T) {
 	}
 }
 
-func TestAHandlerThatBreaksOffIsUnknown(t *testing.T) {
+func TestAbortedHandlerHasUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, DefaultLimits(),
 			func(context.Context, *Request) Response { return Response{} }, nil)

@@ -59,7 +59,7 @@ func TestSubmitsShareBatches(t *testing.T) {
 				wg.Wait()
 				got := slices.Sorted(slices.Values(s.sizes()))
 				if !slices.Equal(got, tt.want) || s.most != tt.inFlight || len(s.order) != 700 {
-					t.Errorf("batches %v, %d at once, %d jobs", got, s.most, len(s.order))
+					t.Errorf("batches %v, %d concurrent, %d jobs", got, s.most, len(s.order))
 				}
 			})
 		})
@@ -557,7 +557,7 @@ func TestFollowing(t *testing.T) {
 		if err != nil || !ok || job.GetId() != "job-1" {
 			t.Errorf("Cancel = %v, %v, %v", job, ok, err)
 		}
-		// A retry whose answer is lost is not repeated.
+		// A Retry call whose response is lost is not repeated.
 		_, err = c.Retry(t.Context(), "job-1")
 		if !errors.Is(err, ErrUnavailable) || !AsError(err).Unknown || s.polls != 1 {
 			t.Errorf("Retry = %v after %d calls", err, s.polls)
@@ -756,7 +756,7 @@ func TestSpec(t *testing.T) {
 
 // A generated idempotency key is marked as a retry key, unless the client retries for longer than
 // the server keeps such keys. A user's key is never marked.
-func TestOwnKeysAreMarked(t *testing.T) {
+func TestGeneratedIdempotencyKeysAreMarked(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg    Config
 		key    string

@@ -10,7 +10,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Callers that submit in a loop share one round trip. They do not fall into groups that take turns.
+// Callers that submit in a loop share one round trip. They do not split into alternating groups.
 func TestReturningCallersShareTheNextBatch(t *testing.T) {
 	const callers, rounds = 64, 100
 	synctest.Test(t, func(t *testing.T) {

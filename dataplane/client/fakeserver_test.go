@@ -36,7 +36,7 @@ type fakeServer struct {
 	jobs    map[string]string // by key: the id
 	order   []string          // ids
 	batches []int             // their sizes
-	most    int               // batches at once
+	most    int               // concurrent batches
 	now     int
 	polls   int
 	doneAt  int // the poll that finds the job done

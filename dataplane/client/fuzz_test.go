@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// An address that a user typed, and the page of a proxy that answered in the server's place.
+// The inputs are an address that a user typed, and a proxy's error page.
 func FuzzForeignText(f *testing.F) {
 	f.Add("https://[::1]:7700/")
 	f.Add("<html><title>502</title><body>\x1b[2JBad &amp; gone</body>")

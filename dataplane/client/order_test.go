@@ -30,7 +30,7 @@ func limitedOnce(keys ...string) func(*fairleadv1.JobSpec) *fairleadv1.Rejection
 }
 
 // No call overtakes one that is in flight, backs off or is still queued, and other sequences pass.
-func TestCallsOfASequenceTakeTurns(t *testing.T) {
+func TestCallsOfASequenceAreSerialized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeServer()
 		s.judge = limitedOnce("1")

@@ -16,7 +16,7 @@ func TestRatesAreWaitedForAndQuotasAreNot(t *testing.T) {
 			Code: connect.CodeResourceExhausted, Limit: limit, RetryAfter: time.Second,
 		}
 		if got := client.Transient(e); got != want {
-			t.Errorf("a refusal for %s is repeated: %v", limit, got)
+			t.Errorf("a rejection for %s is retried: %v", limit, got)
 		}
 	}
 }

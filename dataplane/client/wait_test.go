@@ -211,7 +211,7 @@ func TestWatch(t *testing.T) {
 					if err != nil {
 						t.Error(err)
 					}
-					break // and nothing is left running
+					break // no goroutine may be left running
 				}
 			})
 		})

@@ -67,7 +67,7 @@ func TestWithoutCommands(t *testing.T) {
 	}
 }
 
-// Whatever the API answers, a tenant sees no command, no stack trace and no operators' page.
+// For any API response, a tenant sees no command, stack trace or link to an operator page.
 func TestTenantPagesAreForCustomers(t *testing.T) {
 	const advice = "it is paused; to resume it, run: fairlead tenant resume acme --class batch"
 	leak := regexp.MustCompile(`fairlead [a-z]|[ >]--[a-z]|Traceback|secret|` +

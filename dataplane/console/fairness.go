@@ -137,7 +137,8 @@ func (s slotSeries) slotChart() *chart {
 			fmt.Fprintf(&outline, "V%gH%g", c.y(heights[i]), c.x(s.start(i).Add(s.step)))
 			c.Rows[i] = append(c.Rows[i], amount(l.slots(p)))
 		}
-		// Each area reaches the baseline and is painted behind the lower ones, which leaves no seams.
+		// Each area reaches the baseline and is painted behind the lower ones, which leaves no
+		// seams.
 		c.Areas = slices.Insert(c.Areas, 0, shape{l.fill, l.name, "M0 100" + outline.String() + "V100Z"})
 		now := l.slots(s.points[last])
 		c.Head = append(c.Head, l.name)

@@ -13,7 +13,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func TestFloodOfPagesWaitsBehindItself(t *testing.T) {
+func TestPageFloodDelaysOnlyItsTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const cost, asked = 40 * time.Millisecond, 500
 		c, api := New(Config{}), &fakeAPI{}

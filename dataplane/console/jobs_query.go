@@ -15,8 +15,8 @@ import (
 const (
 	// searchTime is how long a page looks through one tenant's jobs for its first matches.
 	searchTime = time.Second
-	// scanCallsMax limits the calls that count or group one tenant's jobs. Each class takes at least
-	// one.
+	// scanCallsMax limits the calls that count or group one tenant's jobs. Each class takes at
+	// least one.
 	scanCallsMax = 4
 	// scanRefresh is the least time between two scans of all tenants for one open page.
 	scanRefresh = 10 * time.Second

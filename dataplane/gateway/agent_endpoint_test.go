@@ -188,7 +188,7 @@ func TestNotLeader(t *testing.T) {
 		h.ServeHTTP(httptest.NewRecorder(),
 			agentRequest(t, wire.RoleControl, procedure, nil, strings.NewReader("{}")))
 		if !reached {
-			t.Errorf("%s: a follower does not answer", procedure)
+			t.Errorf("%s: a follower does not respond", procedure)
 		}
 	}
 	leads, reached = true, false

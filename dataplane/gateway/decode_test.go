@@ -38,7 +38,7 @@ func newDecoder(t testing.TB) *Decoder {
 	return d
 }
 
-// batches answers a batch with a result for each job.
+// batches responds to a batch with one result for each job.
 type batches struct {
 	fairleadv1connect.UnimplementedJobServiceHandler
 }

@@ -22,7 +22,7 @@ func (w *brokenWriter) Write([]byte) (int, error) {
 	return 0, io.ErrClosedPipe
 }
 
-func TestRejectingACallerThatHasGone(t *testing.T) {
+func TestRejectingADisconnectedCaller(t *testing.T) {
 	for _, contentType := range []string{"application/proto", "application/connect+proto"} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
 		r.Header.Set("Content-Type", contentType)

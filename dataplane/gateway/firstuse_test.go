@@ -17,7 +17,7 @@ func TestOneKeyLeavesLookupsToOthers(t *testing.T) {
 		held++
 	}
 	if !g.enterLookup("other") {
-		t.Errorf("one key holds %d places and leaves none", held)
+		t.Errorf("one API key holds %d lookup slots and leaves none free", held)
 	}
 	for range held {
 		g.leaveLookup("flood")

@@ -82,7 +82,7 @@ func platformKey(ps ...cell.Permission) cell.Caller {
 	return cell.Caller{Key: "key_p", Permissions: ps}
 }
 
-// serveJobs starts a server like the real one, with submissions answered by submit.
+// serveJobs starts a server like the real one, whose submissions are handled by submit.
 func serveJobs(
 	t *testing.T, g *Gateway,
 	submit func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error),
@@ -207,8 +207,8 @@ func (f fakeTenants) FindTenant(
 	return &fairleadv1.FindTenantResponse{Organization: string(o)}, nil
 }
 
-// answered returns the code that e2e/access/permissions.md expects, or 0 if the call is allowed.
-func answered(rule access.Rule, procedure string, c *cell.Caller, named string) connect.Code {
+// expectedCode returns the code in e2e/access/permissions.md, or 0 if the call is allowed.
+func expectedCode(rule access.Rule, procedure string, c *cell.Caller, named string) connect.Code {
 	switch {
 	case strings.HasPrefix(procedure, "/grpc.reflection.") && c == nil:
 		return connect.CodeUnauthenticated
@@ -253,7 +253,7 @@ func checkMatrix(t *testing.T) {
 	for _, procedure := range slices.Sorted(maps.Keys(permissions)) {
 		for call := range product(ids, []string{"", "acme", "globex", "new", "absent"}) {
 			name, id, named := call.name, ids[call.name], call.named
-			want := answered(rules[procedure], procedure, id.caller, named)
+			want := expectedCode(rules[procedure], procedure, id.caller, named)
 			reached = nil
 			var body io.Reader = strings.NewReader("{}")
 			if want != 0 {
@@ -406,7 +406,7 @@ func TestRejectionsHaveARemedy(t *testing.T) {
 			}
 			for _, word := range c.words {
 				if !strings.Contains(r.GetMessage(), word) {
-					t.Errorf("%s by %s: %q does not say %q", name, protocol, r.GetMessage(), word)
+					t.Errorf("%s by %s: %q does not contain %q", name, protocol, r.GetMessage(), word)
 				}
 			}
 		}

@@ -27,8 +27,8 @@ type pacedServer struct {
 	now   map[cell.TenantID]int
 }
 
-// newPacedServer returns a pacer with a light rate, which always pauses heavy tenants beside
-// others.
+// newPacedServer returns a pacer with a fixed light rate, which pauses heavy tenants whenever
+// others are active.
 func newPacedServer(takes time.Duration) *pacedServer {
 	return newPacedWith(PacerConfig{LightRate: 4 << 20}, takes)
 }
@@ -218,7 +218,7 @@ func TestPausesFollowLightTenantsLatency(t *testing.T) {
 			}
 			share(true)
 			if got := share(true); got < 0.25 != paused || !paused && got < 0.98 {
-				t.Errorf("budget %v: beside a light tenant, the flood was served %.2f of the time",
+				t.Errorf("budget %v: with a light tenant, the flood was served %.2f of the time",
 					budget, got)
 			}
 			time.Sleep(feedbackExpiry + pacePauseMax)

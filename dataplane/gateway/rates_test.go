@@ -22,7 +22,7 @@ func TestSweepKeepsEachBucketsRate(t *testing.T) {
 	passed := 0
 	for i := range seconds {
 		now := time.Unix(int64(i+1), 0)
-		_ = r.take(now, "fast", wire.Procedure{}, 0) // comes first, so it is the one that sweeps
+		_ = r.take(now, "fast", wire.Procedure{}, 0) // the first call triggers the sweep
 		for r.take(now, "slow", wire.Procedure{}, 0) == nil {
 			passed++
 		}

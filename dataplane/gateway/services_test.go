@@ -25,13 +25,13 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// scripted does what the first job's operation says.
-type scripted struct {
+// scriptedJobs chooses its response by the first job's operation.
+type scriptedJobs struct {
 	rpc.UnimplementedJobServiceHandler
 	rpc.UnimplementedWorkerServiceHandler
 }
 
-func (scripted) SubmitBatch(
+func (scriptedJobs) SubmitBatch(
 	ctx context.Context, req *pb.SubmitBatchRequest,
 ) (*pb.SubmitBatchResponse, error) {
 	info, _ := wire.CallInfoFrom(ctx)
@@ -66,11 +66,11 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, jobs := rpc.NewJobServiceHandler(scripted{}, HandlerOptions()...)
+	_, jobs := rpc.NewJobServiceHandler(scriptedJobs{}, HandlerOptions()...)
 	leads := true
 	h, err := AgentEndpoint(AgentEndpointConfig{
 		Peer: fakePeer, Leads: func() (bool, string) { return leads, "other" },
-		Calls: NewServices(scripted{}, scripted{}, decoder, nil),
+		Calls: NewServices(scriptedJobs{}, scriptedJobs{}, decoder, nil),
 	}, decoder.Handler(jobs))
 	if err != nil {
 		t.Fatal(err)

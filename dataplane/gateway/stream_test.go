@@ -479,7 +479,7 @@ func TestShutdownEndsStreamsAfterTheirCalls(t *testing.T) {
 	})
 }
 
-func TestGivingUpCancelsAStreamedCall(t *testing.T) {
+func TestCallerCancelsAStreamedCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStreamRig(t, func(c *Config) { c.StreamCallsMax = 1 })
 		c := r.client("platform", nil)

@@ -47,15 +47,15 @@ func streamOf(ctx context.Context, key string, body []byte) *http.Request {
 	return r
 }
 
-// answersIn returns the responses to calls in a stream's response, by id.
-func answersIn(t *testing.T, data []byte) map[uint64]*fairleadv1.CallResponse {
+// responsesIn returns the responses to calls in a stream's response, by id.
+func responsesIn(t *testing.T, data []byte) map[uint64]*fairleadv1.CallResponse {
 	t.Helper()
 	answers := map[uint64]*fairleadv1.CallResponse{}
 	for len(data) > 0 && data[0] == 0 {
 		end, m := envelopeSize+binary.BigEndian.Uint32(data[1:]), &fairleadv1.CallResponse{}
 		err := proto.Unmarshal(data[envelopeSize:end], m)
 		if err != nil || answers[m.GetId()] != nil {
-			t.Fatalf("%v: %v, or it is answered twice", m, err)
+			t.Fatalf("%v: %v, or the call has two responses", m, err)
 		}
 		data = data[end:]
 		if m.GetId() != 0 {
@@ -156,7 +156,7 @@ func TestAbortedStreamedCallHasUnknownOutcome(t *testing.T) {
 		w, call := httptest.NewRecorder(), &fairleadv1.CallRequest{Id: 1, Procedure: submitBatch}
 		gw := open(t, streamKeys, nil).Handler(next)
 		gw.ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, call)))
-		got := answersIn(t, w.Body.Bytes())[1]
+		got := responsesIn(t, w.Body.Bytes())[1]
 		if got.GetRejection().GetReason() != rejection.ReasonOutcomeUnknown {
 			t.Errorf("%s: %v", name, got)
 		}
@@ -198,7 +198,7 @@ func TestUnreadResponsesKeepTheirSlots(t *testing.T) {
 			}
 		}()
 		gw.ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, sent...)))
-		if got := answersIn(t, w.Body.Bytes()); len(got) != calls {
+		if got := responsesIn(t, w.Body.Bytes()); len(got) != calls {
 			t.Errorf("%d answers", len(got))
 		}
 	})
@@ -236,7 +236,7 @@ func FuzzStream(f *testing.F) {
 			passed.Add(1)
 			answerWith(1)(w, r)
 		})).ServeHTTP(w, streamOf(t.Context(), "acme", data))
-		for _, m := range answersIn(t, w.Body.Bytes()) {
+		for _, m := range responsesIn(t, w.Body.Bytes()) {
 			if m.GetRejection() == nil {
 				passed.Add(-1)
 			}

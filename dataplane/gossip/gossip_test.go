@@ -131,7 +131,7 @@ func TestMembers(t *testing.T) {
 	})
 }
 
-// An agent that dies is found dead, and one that leaves has left.
+// A crashed agent is reported as dead, and one that shuts down as left.
 func TestDeadAndLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer settle()
@@ -304,7 +304,7 @@ func rotate(t *testing.T, rounds [][][]byte, fresh []byte) {
 		}
 	}
 	if !slices.EqualFunc(gs[0].ring.GetKeys(), [][]byte{fresh}, bytes.Equal) {
-		t.Error("a refused rotation has changed the keys")
+		t.Error("a rejected rotation changed the keys")
 	}
 	stop(t, append(gs, late)...)
 }

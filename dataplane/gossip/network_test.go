@@ -21,7 +21,7 @@ func newNetwork() *fakeNetwork {
 	return &fakeNetwork{nodes: map[string]*fakeTransport{}, side: map[string]int{}}
 }
 
-// cut puts each address on a side; none heals everything.
+// cut assigns each address to a side of a partition. Without addresses, it heals the network.
 func (n *fakeNetwork) cut(sides map[string]int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -39,7 +39,7 @@ func (n *fakeNetwork) open(address string) *fakeTransport {
 	return t
 }
 
-// reach returns the transport at an address as seen from another; nil when there is none.
+// reach returns the transport at an address, or nil if it is unreachable from the sender.
 func (n *fakeNetwork) reach(from, to string) *fakeTransport {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -137,7 +137,7 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-// However many tenants fail, and though their calls never end, a new tenant gets a turn at once.
+// A new tenant gets a turn immediately, however many failing tenants have hung calls.
 func TestFailingTenantsLeaveCapacity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		turns := newScheduler(rapid.IntRange(2, 16).Draw(t, "slots"))

@@ -74,7 +74,7 @@ func TestTable(t *testing.T) {
 		t.Errorf("%v %v", c, ok)
 	}
 	if _, ok := tab.Lookup(hashOf(9), 0); ok {
-		t.Error("a key that is not there was found")
+		t.Error("Lookup found an unknown API key")
 	}
 	if l, ok := tab.Lane("t2"); !ok || l.Cell != "a" {
 		t.Errorf("%v %v", l, ok)
@@ -128,12 +128,12 @@ func TestImmutable(t *testing.T) {
 		t.Errorf("%v %d %v", l, next.Tenants(), next.Cells())
 	}
 	if _, ok := next.Lane("t2"); ok {
-		t.Error("a tenant that is gone has a home")
+		t.Error("a removed tenant still has a route")
 	}
 }
 
 // An older index changes nothing, and an older epoch never replaces a newer one, even in a reset.
-func TestNeverBack(t *testing.T) {
+func TestRoutesNeverGoBackward(t *testing.T) {
 	tab := whole()
 	if got := tab.Apply(route.Update{Index: 9, KeysRemoved: []string{"key_1"}}); got != tab {
 		t.Error("an older index had an effect")

@@ -179,7 +179,7 @@ func TestClaimsByNameAndByPath(t *testing.T) {
 	claims := object{"realm": object{"roles": "a"}, "https://example.com/groups": "b"}
 	if claim(claims, "realm.roles") != "a" || claim(claims, "https://example.com/groups") != "b" ||
 		claim(claims, "realm.roles.x") != nil {
-		t.Error("a claim was not found, or one that is not there")
+		t.Error("an existing claim was not found, or a missing one was")
 	}
 }
 

@@ -106,7 +106,7 @@ func (ts *testSite) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// visit gets a path, or posts a form to it, and returns the last answer's status and text.
+// visit gets a path or posts a form to it, and returns the final response's status and body.
 func (ts *testSite) visit(path string, form url.Values, header ...string) string {
 	method := map[bool]string{true: http.MethodGet, false: http.MethodPost}[form == nil]
 	r := must(http.NewRequestWithContext(ts.t.Context(), method,

@@ -146,7 +146,7 @@ func TestARotatedKey(t *testing.T) {
 }
 
 // A job continues through an outage longer than its lease, and its outcome counts.
-func TestALongJobOutlivesTheServersAbsence(t *testing.T) {
+func TestLongJobSurvivesAServerOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(3, nil)

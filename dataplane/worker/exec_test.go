@@ -211,7 +211,7 @@ func family(
 	return pids, ended
 }
 
-// alive reports whether pid runs. One that was killed and waits for its reaper is not.
+// alive reports whether the process is running. A zombie is not.
 func alive(pid int) bool {
 	if syscall.Kill(pid, 0) != nil {
 		return false

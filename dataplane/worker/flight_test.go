@@ -13,7 +13,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// A Lease that acknowledged an answer too early would make the cell take its jobs back.
+// If a Lease acknowledged a response too early, the cell would take that response's jobs back.
 func TestOnlyReportsWithoutAGapCountAsAnswered(t *testing.T) {
 	var f flight
 	for range ReportsInFlightMax {
@@ -29,7 +29,7 @@ func TestOnlyReportsWithoutAGapCountAsAnswered(t *testing.T) {
 	}
 }
 
-// With one Report in flight, a slot that frees waits for that answer before it can ask for a job.
+// With one Report in flight, a freed slot must wait for its response before requesting a job.
 func TestReportsInFlightKeepSlotsBusy(t *testing.T) {
 	busy := func(reports int) (share float64) {
 		synctest.Test(t, func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestReportsInFlightKeepSlotsBusy(t *testing.T) {
 	}
 }
 
-// frugalCell grants at most two jobs in an answer, as a cell does whose entries are full.
+// frugalCell grants at most two jobs per response, like a cell whose log entries are full.
 type frugalCell struct{ slowCell }
 
 func (c frugalCell) Report(
@@ -64,8 +64,9 @@ func (c frugalCell) Report(
 	return c.slowCell.Report(ctx, req)
 }
 
-// A Lease names all that the worker holds, so it must not follow each short answer.
-func TestShortAnswersOpenNoLease(t *testing.T) {
+// A Lease lists every job that the worker holds, so it is too costly to send after each partial
+// grant.
+func TestPartialGrantsOpenNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.add(1000, nil)
@@ -101,7 +102,7 @@ func (c lateCell) Report(
 	return answer, err
 }
 
-func TestALateAnswerHoldsUpNewerReports(t *testing.T) {
+func TestLateResponseBlocksNewerReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := lateCell{newFakeCell(), make(chan struct{})}
 		c.inFlight = 3

@@ -89,7 +89,7 @@ func TestUnable(t *testing.T) {
 		if got := c.tally(); got.done != 10 || len(got.violations) > 0 {
 			t.Errorf("tally %+v", got)
 		}
-		c.mu.Lock() // the worker goes on reporting
+		c.mu.Lock() // the worker keeps reporting
 		for _, j := range c.jobs {
 			for _, o := range j.outcomes {
 				if o.GetFailure() != nil {

@@ -31,7 +31,7 @@ func roles() map[string]func(context.Context) error {
 }
 
 func playRole(name string) int {
-	ctx := context.Background() //nolint:forbidigo // it is a process of its own
+	ctx := context.Background() //nolint:forbidigo // this is a separate process
 	if err := roles()[name](ctx); err != nil {
 		fmt.Fprintln(os.Stdout, err)
 		return 1

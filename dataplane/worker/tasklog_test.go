@@ -81,7 +81,7 @@ func TestWhichOutcomesHaveALog(t *testing.T) {
 	}
 }
 
-// logCell adds logs to a fakeCell, and records what it is sent, whether or not it accepts it.
+// logCell adds logs to a fakeCell. It records every log, including those that it rejects.
 type logCell struct {
 	*fakeCell
 
@@ -145,7 +145,8 @@ func TestHungHandlerDeliversItsLog(t *testing.T) {
 				}
 				return
 			}
-			// It is sent once because it changed, and once more in case the leader has.
+			// The log is sent once because it changed, and once more in case the leader has
+			// changed.
 			if fmt.Sprint(c.extended) != "[locking locking]" || !timedOut ||
 				!strings.HasPrefix(log, "locking\nThe handler is stuck at") ||
 				!strings.Contains(log, "tasklog_test.go") {

@@ -115,7 +115,7 @@ func TestUseRejects(t *testing.T) {
 }
 
 // Valid parts of a usage report are kept, and the first invalid part is reported.
-func TestTell(t *testing.T) {
+func TestUsageText(t *testing.T) {
 	for name, c := range map[string]struct {
 		text, separators string
 		want             cell.Resources
@@ -158,7 +158,7 @@ func TestTell(t *testing.T) {
 	addUsageText(t.Context(), "tokens=1", ",") // outside an attempt, nothing is charged
 }
 
-// A use of the handler's context after its end changes nothing that is reported.
+// Usage that is added after the handler returns is not reported.
 func TestUseIsTooLate(t *testing.T) {
 	var use func() error
 	out := attemptOf(t, func(ctx context.Context, _ *Task) (client.Payload, error) {

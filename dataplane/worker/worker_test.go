@@ -276,7 +276,7 @@ func TestNoDelayWhenIdle(t *testing.T) {
 	})
 }
 
-func TestAnEmptyAnswerAtOnceIsNotABusyLoop(t *testing.T) {
+func TestEmptyResponsesCauseNoBusyLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCell()
 		c.emptyNow = true
@@ -338,7 +338,7 @@ func TestFullWorkerAnnouncesItsOperations(t *testing.T) {
 		time.Sleep(fullLeaseEvery + time.Second)
 		c.mu.Lock()
 		if c.session.capacity != 1 {
-			t.Error("the cell does not know yet what the worker offers")
+			t.Error("the cell does not know the worker's operations yet")
 		}
 		c.mu.Unlock()
 		if n := r.worker.Stats().LeaseCalls; n < 7 || n > 9 {
@@ -603,7 +603,7 @@ func TestPermanentRejectionEndsTheWorker(t *testing.T) {
 						t.Error("ended before its time")
 					}
 				}
-				time.Sleep(15 * time.Second) // the present poll ends, the next is refused
+				time.Sleep(15 * time.Second) // the current poll ends, and the next is rejected
 				select {
 				case <-r.done:
 					if e := client.AsError(r.err); !tt.ends || e.Code != tt.code ||

@@ -73,7 +73,7 @@ type matrix struct {
 	identities map[string]identity
 	jobs       rpc.JobServiceClient // the bystander's
 	job        string
-	planted    int // the number of objects with the marker, for their ids
+	marked     int // the number of objects with the marker, for their ids
 }
 
 type identity struct {
@@ -165,9 +165,9 @@ func (m *matrix) run(addr string) {
 		for _, named := range []cell.TenantID{"", "acme", "globex"} {
 			conn := dial(who, named)
 			for _, procedure := range slices.Sorted(maps.Keys(m.rules)) {
-				surprise := m.try(conn, procedure, m.identities[who].caller, named)
-				if surprise != "" {
-					m.t.Errorf("%s by %s for %q: %s", procedure, who, named, surprise)
+				problem := m.try(conn, procedure, m.identities[who].caller, named)
+				if problem != "" {
+					m.t.Errorf("%s by %s for %q: %s", procedure, who, named, problem)
 				}
 			}
 		}
@@ -185,22 +185,22 @@ func (m *matrix) try(
 ) string {
 	tenants := map[cell.TenantID]cell.OrganizationID{"acme": "group", "globex": ""}
 	want := m.rules[procedure].Answer(c, named, tenants)
-	answer, err := m.call(conn, procedure)
+	response, err := m.call(conn, procedure)
 	if err != nil {
-		answer += err.Error()
+		response += err.Error()
 	}
 	operator := c != nil && (c.May(cell.PermissionOperate) || c.May(cell.PermissionAdmin))
 	switch got := rejectionCode(err); {
 	case got != want && want == 0:
-		return "it was refused: " + err.Error()
+		return "unexpected rejection: " + err.Error()
 	case got != want:
-		return "want " + want.String() + ", got " + cmp.Or(answer, "success")
-	case strings.Contains(answer, payload), !operator && strings.Contains(answer, bystander):
-		return "it tells of the bystander: " + answer
+		return "want " + want.String() + ", got " + cmp.Or(response, "success")
+	case strings.Contains(response, payload), !operator && strings.Contains(response, bystander):
+		return "the response reveals the bystander: " + response
 	}
 	for who, id := range m.identities {
-		if id.secret != "" && strings.Contains(answer, id.secret) {
-			return "it tells the secret of " + who
+		if id.secret != "" && strings.Contains(response, id.secret) {
+			return "the response reveals the secret of " + who
 		}
 	}
 	return ""
@@ -217,8 +217,8 @@ func rejectionCode(err error) connect.Code {
 	return 0
 }
 
-// call returns the bytes of the answer. Any message travels as the unknown fields of an empty one.
-func (m *matrix) call(conn *client.Conn, procedure string) (answer string, err error) {
+// call returns the encoded response. Messages are sent as the unknown fields of an empty message.
+func (m *matrix) call(conn *client.Conn, procedure string) (response string, err error) {
 	method := m.rules[procedure].Method
 	typed, request := dynamicpb.NewMessage(method.Input()), connect.NewRequest(&emptypb.Empty{})
 	fields := `{"jobId": "` + m.job + `", "jobIds": ["` + m.job + `"], "agent": "dev"}`

@@ -184,7 +184,7 @@ func (p platform) testPrefixes() {
 	if err := p.submit(group("group-1"), job); err != nil {
 		t.Errorf("first use under the prefix: %v", err)
 	}
-	// The organization cannot tell another's tenant from one that does not exist.
+	// The organization cannot distinguish a foreign tenant from a missing one.
 	other, none := p.submit(group("old"), nil), p.submit(group("odd"), nil)
 	if strings.ReplaceAll(other.Error(), "old", "odd") != none.Error() {
 		t.Errorf("another's tenant: %v; no tenant: %v", other, none)

@@ -20,8 +20,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// marker is planted in the data of the tenant acme. Only API keys that may read must see it.
-const marker = "planted-marker"
+// marker is stored in the data of the tenant acme. Only API keys with the read scope may see it.
+const marker = "private-marker"
 
 // transport makes a call and returns all of its response and error as text.
 type transport func(procedure string, request proto.Message) string
@@ -45,7 +45,7 @@ func (m *matrix) searchForMarker(dial func(who string, named cell.TenantID) *cli
 			}
 			for name, call := range transports {
 				for _, cancelled := range []bool{false, true} {
-					response := call(procedure, m.plant(owner, rule.Method.Input(), cancelled))
+					response := call(procedure, m.storeMarker(owner, rule.Method.Input(), cancelled))
 					if !strings.Contains(response, marker) {
 						continue
 					}
@@ -71,13 +71,13 @@ func (m *matrix) searchForMarker(dial func(who string, named cell.TenantID) *cli
 	}
 }
 
-// plant stores the marker in new objects and returns a request that names them. A submission reuses
-// the job's idempotency key, and a new schedule the schedule's id.
-func (m *matrix) plant(
+// storeMarker stores the marker in new objects and returns a request that names them. A submission
+// reuses the job's idempotency key, and a new schedule reuses the schedule's ID.
+func (m *matrix) storeMarker(
 	owner *client.Conn, input protoreflect.MessageDescriptor, cancelled bool,
 ) proto.Message {
-	m.planted++
-	ctx, id := m.t.Context(), fmt.Sprintf("id-%d", m.planted)
+	m.marked++
+	ctx, id := m.t.Context(), fmt.Sprintf("id-%d", m.marked)
 	job := &pb.JobSpec{
 		Operation: "op", Payload: &pb.Payload{Body: &pb.Payload_Json{Json: `"` + marker + `"`}},
 		Labels:          map[string]string{"label": marker},

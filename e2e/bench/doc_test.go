@@ -16,25 +16,27 @@
 //
 // # The limits
 //
-//   - echo: 64 callers, a call each, of JobService.Submit on a handler that answers at once. It is served by the same process with the same
-//     settings, by the same HTTP server and handler options, and called through the same client construction with the same messages; what it
-//     lacks is the gateway, the cell and the log.
-//   - group commit: 64 writers append a record of a job's size to one file, a call each. While one fdatasync runs the next write gathers what came
-//     in; a writer goes on when its record is durable. The file's blocks exist already. It is the least that a durable log of single submissions
-//     can do.
-//   - fdatasync: 4 KiB written into a file whose blocks exist, and made durable, over and over by one writer. The median is taken, before and after
-//     what is compared with it.
+//   - echo: 64 callers call JobService.Submit on a handler that responds immediately. The process,
+//     HTTP server, client and messages are the real ones, without the gateway, cell and log.
+//   - group commit: 64 writers append job-sized records to one preallocated file, and each waits
+//     until its record is durable. Records that arrive during an fdatasync share the next one. This
+//     is the minimum work for a durable log of single submissions.
+//   - fdatasync: the median time for one writer to write and sync 4 KiB in a preallocated file,
+//     measured before and after the workload.
 //
 // The log alone is group commit through Raft: one goroutine packs the records of the same 64
 // writers into entries of control/consensus. It separates the cell's cost from its log's.
 //
-// # What is measured
+// # Workloads
 //
-//   - submit: 64 callers, a JobService.Submit each, with an idempotency key, through the gateway with an API key.
-//   - SDK: the same callers through client.Submit, which coalesces.
-//   - batches: the same callers, a SubmitBatch of 500 jobs each, with keys, over h2c.
-//   - backlog: 50,000 waiting no-op jobs, leased, run and reported by one worker with 64 slots and 64 prefetch, from its start to its orderly end.
-//   - start: 200 submissions a second, evenly, and an idle worker with 64 slots: from the call of client.Submit to the first line of the handler.
+//   - submit: 64 callers call JobService.Submit through the gateway, with an API key and
+//     idempotency keys.
+//   - SDK: the same callers use client.Submit, which coalesces calls.
+//   - batches: the same callers send batches of 500 jobs with idempotency keys, over h2c.
+//   - backlog: one worker with 64 slots and a prefetch of 64 runs 50,000 queued no-op jobs. It is
+//     timed from its start until it has drained.
+//   - start: the time from client.Submit to the start of the handler, for 200 evenly spaced
+//     submissions per second and an idle worker with 64 slots.
 //
 // The column cpu is the CPU time of both processes per operation. On a busy machine it is more
 // reliable than the rates.

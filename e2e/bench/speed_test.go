@@ -160,7 +160,8 @@ func measureLog(tb testing.TB, sc scale) reading {
 	return readingOf(compare(tb, logAlone(tb, callers), groupCommit(tb, callers), sc.time))
 }
 
-// measureBacklog has the echo before and after, since a backlog cannot be worked off in turns.
+// measureBacklog measures the echo before and after the backlog, which cannot be interleaved with
+// it.
 func measureBacklog(tb testing.TB, sc scale) reading {
 	tb.Helper()
 	s := startServer(tb)

@@ -29,7 +29,7 @@ type row struct {
 	name, limit string
 	unit        unit
 	metric      string  // as which the benchmark reports the ratio
-	target      float64 // the least ratio; the negative of the most, where less is better; 0 for none
+	target      float64 // the minimum ratio, or the negated maximum; 0 for none
 	readings    []reading
 }
 

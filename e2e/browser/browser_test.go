@@ -59,7 +59,7 @@ func newTab(tb testing.TB) *tab {
 	ctx, stop := chromedp.NewExecAllocator(tb.Context(), append(
 		chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.WSURLReadTimeout(waitTimeout), chromedp.DisableGPU,
-		// It sees only the test's own servers, whose certificates are of their own authority.
+		// The browser visits only the test's servers, whose certificates come from a private CA.
 		chromedp.NoSandbox, chromedp.IgnoreCertErrors, chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))...)
 	ctx, closeTab := chromedp.NewContext(ctx)

@@ -18,7 +18,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// oddName is a tenant's id that is markup, and too long for a phone.
+// oddName is a tenant ID that contains markup and is too long for a phone's screen.
 var oddName = `<img src=x onerror="alert('1')">&` + strings.Repeat("W", 60)
 
 // A scenario is a cluster in which hooli floods cell-a, with a browser that is signed in to it.

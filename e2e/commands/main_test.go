@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// shared is the one server inside this process: it is started by the first test that asks.
+// shared is the in-process server. The first test that needs it starts it.
 var shared inProcess
 
 type inProcess struct {
@@ -53,7 +53,7 @@ func (s *inProcess) start(tb testing.TB) *agent.Agent {
 		cfg := agent.DefaultConfig(filepath.Join(s.dir, "state"), "127.0.0.1:0")
 		cfg.SampleTenants = []string{"acme", "globex"}
 		cfg.Logger = slog.New(slog.DiscardHandler)
-		// it outlives the test that starts it
+		// The server outlives the test that starts it.
 		s.agent, s.err = agent.Start(context.WithoutCancel(tb.Context()), cfg)
 	})
 	if s.err != nil {

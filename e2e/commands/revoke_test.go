@@ -32,7 +32,7 @@ func TestRevokedWorkerGetsNoJob(t *testing.T) {
 		_, err := worker.Lease(t.Context(), poll)
 		ended <- err
 	}()
-	// the poll is open by then; if it is not, it is refused at once, as it should be
+	// lets the poll start; a later one is rejected too
 	time.AfterFunc(300*time.Millisecond, func() {
 		_, err := admin.RevokeKey(t.Context(), &fairleadv1.RevokeKeyRequest{
 			Id: key.GetKey().GetId(),

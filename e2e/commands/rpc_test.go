@@ -402,7 +402,7 @@ func TestBadInputByRPC(t *testing.T) {
 				}
 				for _, w := range f.words {
 					if !strings.Contains(r.GetMessage(), w) {
-						t.Errorf("%s by %s: %q does not say %q", name, protocol, r.GetMessage(), w)
+						t.Errorf("%s by %s: %q does not contain %q", name, protocol, r.GetMessage(), w)
 					}
 				}
 			}
@@ -565,7 +565,7 @@ func TestKeysByRPC(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		revoked := list(c) // at once: the answer to the revocation was the last moment
+		revoked := list(c) // the revocation applies as soon as it returns
 		denied(t, protocol, revoked, connect.CodeUnauthenticated, "UNAUTHENTICATED", "revoked")
 		stranger := list(dial(t, "flk_nobody", opts...))
 		denied(t, protocol, stranger, connect.CodeUnauthenticated, "UNAUTHENTICATED", "unknown")

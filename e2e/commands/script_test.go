@@ -35,7 +35,8 @@ const awaitMax = 60 * time.Second
 // scriptMax limits all scripts together, so that a hung command cannot block the test run.
 const scriptMax = 4 * time.Minute
 
-// sample names the scripts that run without FAIRLEAD_FULL: every command is a process of its own.
+// sample names the scripts that run without FAIRLEAD_FULL. Scripts are slow, because each command
+// starts a process.
 var sample = []string{"restart"}
 
 // TestScripts runs testdata/script against the real binary. Each script has its own working
@@ -92,7 +93,7 @@ func until(done func(context.Context) error) error {
 	return launch.Until(ctx, awaitMax, 10*time.Millisecond, done)
 }
 
-// ready waits until the fairlead dev of a state directory answers, and keeps its address as ADDR.
+// ready waits until the server of a state directory responds, and stores its address in ADDR.
 func ready(ts *testscript.TestScript, args []string) error {
 	return until(func(ctx context.Context) error {
 		creds, err := config.ReadCredentials(ts.MkAbs(args[0]))
@@ -241,7 +242,7 @@ func target(ts *testscript.TestScript, args []string) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /echo", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
-		_, _ = io.Copy(w, r.Body) // a caller that is gone is not missed
+		_, _ = io.Copy(w, r.Body) // the caller may have disconnected
 	})
 	mux.HandleFunc("POST /refuse", func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "never", http.StatusUnprocessableEntity)

@@ -152,7 +152,7 @@ func open(t *testing.T, keys map[string]string, control *stored, cells map[strin
 	options := gateway.HandlerOptions()
 	o := &opened{t: t, keys: keys, cells: map[string]http.Handler{}}
 	serve := func(mounts ...gateway.Mount) http.Handler {
-		door, err := gateway.New(gateway.DefaultConfig(), server)
+		gw, err := gateway.New(gateway.DefaultConfig(), server)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -160,7 +160,7 @@ func open(t *testing.T, keys map[string]string, control *stored, cells map[strin
 		if err != nil {
 			t.Fatal(err)
 		}
-		return door.Handler(mux)
+		return gw.Handler(mux)
 	}
 	o.control = serve(
 		gateway.Mounted(fairleadv1connect.NewOrganizationServiceHandler(server.Organizations(),
@@ -208,7 +208,7 @@ func (o *opened) call(key, cellName, call string, body []byte) (int, []byte) {
 	return w.Code, w.Body.Bytes()
 }
 
-// compare asks everything again.
+// compare repeats the recorded calls and compares the responses.
 func (o *opened) compare(asked []recordedCall) {
 	o.t.Helper()
 	for _, q := range asked {
@@ -305,7 +305,7 @@ func devStarts(t *testing.T, release string) {
 	u.finish("waiting", object{"success": object{}})
 	if status, answer := u.call("revoked", "TenantService/ListTenants",
 		object{}); status != http.StatusUnauthorized {
-		t.Errorf("a revoked key is answered %d %s", status, answer)
+		t.Errorf("a revoked API key got %d %s", status, answer)
 	}
 	if err := a.Close(); err != nil {
 		t.Error(err)

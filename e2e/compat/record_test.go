@@ -124,7 +124,7 @@ func (u *user) submit(key, operation string, more object) string {
 	return id
 }
 
-// poll asks for a job as a process does that has just begun on the worker's machine.
+// poll requests a job like a newly started worker process.
 func (u *user) poll(operation, duration, wait string) []any {
 	u.t.Helper()
 	leases, _ := u.do("worker", "WorkerService/Lease", object{
@@ -268,7 +268,7 @@ func (u *user) recordKeys(cellName, key string) {
 	}})
 	last := u.rec.Asked[len(u.rec.Asked)-1]
 	if !strings.Contains(string(last.Answer), "duplicate") {
-		u.t.Fatalf("the key of a retry has ended before it was asked for: %s", last.Answer)
+		u.t.Fatalf("the retry key expired before it was used: %s", last.Answer)
 	}
 }
 
@@ -348,8 +348,8 @@ func recordDev(t *testing.T) {
 	s.Start()
 	u := newUser(t, s.Addr(), "", s.ClientConfig, "admin", "worker", "acme", "globex")
 	u.createPolicies()
-	// A snapshot follows 64 MiB of log, and 256 entries stay behind it. Most of that is to be gone
-	// before.
+	// A snapshot is taken after 64 MiB of log and keeps 256 entries. Most of the filler must be
+	// gone by then.
 	bulk := func(jobs, payloadBytes int) {
 		batch := make([]object, jobs)
 		for i := range batch {

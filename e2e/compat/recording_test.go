@@ -29,7 +29,7 @@ type recording struct {
 // recordedCall is a read-only call and its response.
 type recordedCall struct {
 	Key    string          `json:"key"`
-	Cell   string          `json:"cell,omitempty"` // whose data answers it; empty for control's
+	Cell   string          `json:"cell,omitempty"` // the serving cell; empty for the control plane
 	Call   string          `json:"call"`           // such as JobService/GetJob
 	Body   json.RawMessage `json:"body"`
 	Status int             `json:"status"`

@@ -18,7 +18,7 @@ func durationOf(d time.Duration) *durationpb.Duration { return durationpb.New(d)
 // of sample finished jobs, or of all if sample is negative.
 func (l *load) audit(rng *rand.Rand, sample int) {
 	l.t.Helper()
-	acked, before := l.books.snapshot() // first, because the list may miss later changes
+	acked, before := l.ledger.snapshot() // first, because the list may miss later changes
 	listed := make(map[string]*fairleadv1.Job, len(acked))
 	for _, tenant := range tenants() {
 		keys := map[string]string{}
@@ -30,7 +30,7 @@ func (l *load) audit(rng *rand.Rand, sample int) {
 				l.t.Errorf("tenant %s has jobs %s and %s under one key", tenant, other, job.GetId())
 			}
 			keys[job.GetIdempotencyKey()] = job.GetId()
-			if l.books.find(tenant, job) == nil {
+			if l.ledger.find(tenant, job) == nil {
 				l.t.Errorf("tenant %s has job %s, which was never submitted", tenant, job.GetId())
 			}
 			listed[job.GetId()] = job
@@ -45,7 +45,7 @@ func (l *load) audit(rng *rand.Rand, sample int) {
 			continue
 		}
 		if before[e] || client.Ended(job.GetState()) {
-			l.books.recordFinished(e, job, false)
+			l.ledger.recordFinished(e, job, false)
 			ended = append(ended, e)
 		}
 	}
@@ -69,7 +69,7 @@ func (l *load) auditResults(entries []*entry) {
 					l.t.Errorf("reading job %s: %v", e.id, err)
 					continue
 				}
-				l.books.recordFinished(e, job, true)
+				l.ledger.recordFinished(e, job, true)
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func (l *load) auditAll(rng *rand.Rand) {
 		l.server.Kill()
 		l.server.Start()
 	}
-	acked, _ := l.books.snapshot()
+	acked, _ := l.ledger.snapshot()
 	status, err := l.server.Status(l.t.Context())
 	if err != nil {
 		l.t.Fatal(err)

@@ -36,7 +36,7 @@ func TestDamagedLogStopsTheServer(t *testing.T) {
 		filepath.Join(server.Dir(), "cell-1"), "corrupt", "nothing was deleted",
 	} {
 		if !strings.Contains(output, want) {
-			t.Errorf("the output does not say %q:\n%s", want, output)
+			t.Errorf("the output does not contain %q:\n%s", want, output)
 		}
 	}
 	if code, err := server.Process().Wait(0); err != nil || code <= 0 {

@@ -26,7 +26,7 @@ const exitStorage = 74 // the exit code after a disk failure
 // fillingPayload is the 16 KiB payload of the jobs that fill a disk.
 var fillingPayload = bytes.Repeat([]byte("payload "), 2<<10)
 
-// smallDisk mounts a file system of so many MiB.
+// smallDisk mounts a file system of the given size in MiB.
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -67,7 +67,7 @@ func submitUntilFull(t *testing.T, jobs fairleadv1connect.JobServiceClient) (acc
 		if r.GetCode() != connect.CodeUnavailable.String() ||
 			r.GetLimit() != "disk_free_bytes_min" ||
 			!strings.Contains(r.GetMessage(), "too little disk space") {
-			t.Fatalf("the full disk is answered %v, %v", err, r)
+			t.Fatalf("with a full disk, got %v, %v", err, r)
 		}
 		return accepted
 	}

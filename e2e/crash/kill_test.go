@@ -33,7 +33,7 @@ func TestKilledServerLosesNothing(t *testing.T) {
 		if workerToo {
 			l.killWorker()
 		}
-		if rng.IntN(5) == 0 { // and once more while it recovers
+		if rng.IntN(5) == 0 { // kill it again during recovery
 			server.Launch()
 			harness.Pause(t, time.Duration(rng.IntN(120))*time.Millisecond)
 			server.Kill()
@@ -46,10 +46,10 @@ func TestKilledServerLosesNothing(t *testing.T) {
 	}
 	l.finish()
 	l.auditAll(rng)
-	acked, taken := l.books.counts()
+	acked, taken := l.ledger.counts()
 	slices.Sort(ready)
 	t.Logf("%d kills: %d jobs acknowledged, %d repeated submissions acknowledged, %d calls of unknown outcome, %d outcomes acknowledged to workers; "+
-		"ready again after %v (median), %v (longest)", loops, acked, l.books.repeats,
+		"ready again after %v (median), %v (longest)", loops, acked, l.ledger.repeats,
 		l.unknown.Load(), taken, ready[loops/2], ready[loops-1])
 }
 
@@ -85,10 +85,10 @@ func TestTerminatedServerLosesNothing(t *testing.T) {
 // for a random time.
 func (l *load) awaitTraffic(rng *rand.Rand) {
 	l.t.Helper()
-	acked, taken := l.books.counts()
+	acked, taken := l.ledger.counts()
 	harness.Eventually(l.t, 30*time.Second,
 		"submissions, also on a stream, and outcomes are in flight", func() bool {
-			a, t := l.books.counts()
+			a, t := l.ledger.counts()
 			return a > acked+5 && t > taken+5 && l.streaming()
 		})
 	harness.Pause(l.t, time.Duration(rng.IntN(400_000))*time.Microsecond)

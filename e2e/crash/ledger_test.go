@@ -144,7 +144,7 @@ func (l *ledger) checkLocked(e *entry) error {
 			return fmt.Errorf("job %s: %w", e.id, err)
 		}
 		if taken && a.Result != e.end.result {
-			return fmt.Errorf("job %s has the result %s; the one that was acknowledged is %s",
+			return fmt.Errorf("job %s has the result %s, but %s was acknowledged",
 				e.id, e.end.result, a.Result)
 		}
 		return nil
@@ -201,7 +201,7 @@ func (l *ledger) find(tenant string, job *fairleadv1.Job) *entry {
 	return l.byKey[nameOf(tenant, job.GetIdempotencyKey())]
 }
 
-// pick returns an acknowledged entry of the tenant's, an old or a new one; nil when there is none.
+// pick returns one of the tenant's acknowledged entries, or nil if there is none.
 func (l *ledger) pick(tenant string, n func(int) int) *entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -38,7 +38,7 @@ const attemptTimeout = 5 * time.Second
 type load struct {
 	t      *testing.T
 	server *harness.Server
-	books  *ledger
+	ledger *ledger
 	seed   uint64
 
 	clients map[string]*client.Client
@@ -51,7 +51,7 @@ type load struct {
 	workerConn *client.Conn // of the worker in this process, which uses a stream
 	stopWorker context.CancelFunc
 	worked     chan error
-	process    *harness.Process // a worker of its own
+	process    *harness.Process // a worker in a separate process
 }
 
 func tenants() []string { return []string{"acme", "globex", "initech", "umbrella"} }
@@ -60,12 +60,12 @@ func tenants() []string { return []string{"acme", "globex", "initech", "umbrella
 func startLoad(t *testing.T, server *harness.Server, seed uint64) *load {
 	t.Helper()
 	l := &load{
-		t: t, server: server, books: newLedger(t), seed: seed, clients: map[string]*client.Client{},
+		t: t, server: server, ledger: newLedger(t), seed: seed, clients: map[string]*client.Client{},
 		raw: map[string]fairleadv1connect.JobServiceClient{}, stop: make(chan struct{}),
 		worked: make(chan error, 1),
 	}
 	l.workerConn = server.Conn("worker")
-	w, err := newWorker(l.workerConn, worker.ReportsInFlightDefault, l.books.took)
+	w, err := newWorker(l.workerConn, worker.ReportsInFlightDefault, l.ledger.took)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func (l *load) spawnWorker() {
 				l.t.Errorf("a worker printed %q: %v", line, err)
 				return
 			}
-			l.books.took(a)
+			l.ledger.took(a)
 		})
 }
 
@@ -251,7 +251,7 @@ func (e *entry) job() client.Job {
 	}
 }
 
-// policy is the retry policy of job in its wire form: all ways to submit have to mean the same job.
+// policy is the wire form of job's retry policy. Every submission method must produce an equal job.
 func (e *entry) policy() *fairleadv1.RetryPolicy {
 	return &fairleadv1.RetryPolicy{
 		DelayMin: durationOf(retryDelay), DelayMax: durationOf(retryDelay),
@@ -278,14 +278,14 @@ func (s *submitter) run() {
 		default:
 		}
 		switch d := s.rng.IntN(100); {
-		case d < 80 && s.books.outstanding() < outstandingMax:
+		case d < 80 && s.ledger.outstanding() < outstandingMax:
 			s.submitNew(ctx)
 		case d < 95:
-			if e := s.books.pick(s.tenant, s.rng.IntN); e != nil {
+			if e := s.ledger.pick(s.tenant, s.rng.IntN); e != nil {
 				s.acknowledge(ctx, []*entry{e}) // a repetition, long after
 			}
 		default:
-			if e := s.books.pick(s.tenant, s.rng.IntN); e != nil {
+			if e := s.ledger.pick(s.tenant, s.rng.IntN); e != nil {
 				s.cancel(ctx, e)
 			}
 		}
@@ -303,7 +303,7 @@ func (s *submitter) submitNew(ctx context.Context) {
 		if s.made%2 == 0 { // a payload that stays on disk
 			e.payload.Text = strings.Repeat(e.key, 1+1024/len(e.key))
 		}
-		s.books.submitting(e)
+		s.ledger.submitting(e)
 		entries[i] = e
 	}
 	s.acknowledge(ctx, entries)
@@ -316,7 +316,7 @@ func (s *submitter) acknowledge(ctx context.Context, entries []*entry) {
 		ids, err := s.submit(ctx, entries)
 		if err == nil {
 			for i, e := range entries {
-				s.books.acknowledged(e, ids[i])
+				s.ledger.acknowledged(e, ids[i])
 			}
 			return
 		}
@@ -327,7 +327,7 @@ func (s *submitter) acknowledge(ctx context.Context, entries []*entry) {
 }
 
 func (s *submitter) cancel(ctx context.Context, e *entry) {
-	s.books.cancelling(e)
+	s.ledger.cancelling(e)
 	job, _, err := s.clients[e.tenant].Cancel(ctx, e.id)
 	if err != nil {
 		s.shouldRetry(ctx, "cancel", err)
@@ -336,7 +336,7 @@ func (s *submitter) cancel(ctx context.Context, e *entry) {
 	if !client.Ended(job.GetState()) {
 		s.t.Errorf("job %s was cancelled and is %v", e.id, job.GetState())
 	}
-	s.books.recordFinished(e, job, false)
+	s.ledger.recordFinished(e, job, false)
 }
 
 // shouldRetry records an error, pauses, and reports whether to retry. A restart must never cause a

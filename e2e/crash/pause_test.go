@@ -64,7 +64,7 @@ func TestPausedServerGivesGrace(t *testing.T) {
 	}
 	for i, r := range answer.GetResults() {
 		if r.GetRejection() != nil || r.GetState() != fairleadv1.JobState_JOB_STATE_SUCCEEDED {
-			t.Errorf("an outcome %v after the pause was answered with %v",
+			t.Errorf("an outcome %v after the pause got %v",
 				late, answer.GetResults()[i])
 		}
 	}

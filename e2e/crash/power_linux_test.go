@@ -36,7 +36,7 @@ func TestPowerCutLosesNothing(t *testing.T) {
 	}
 	l.finish()
 	l.auditAll(rng)
-	acked, taken := l.books.counts()
+	acked, taken := l.ledger.counts()
 	t.Logf("%d power cuts: %d jobs acknowledged, %d outcomes acknowledged to workers",
 		loops, acked, taken)
 	server.Kill()
@@ -64,8 +64,8 @@ func TestPowerCutShowsMissingSyncs(t *testing.T) {
 	server.Kill()
 }
 
-// TestDiskForgets checks which changes survive a power cut.
-func TestDiskForgets(t *testing.T) {
+// TestDiskLosesUnsyncedData checks which changes survive a power cut.
+func TestDiskLosesUnsyncedData(t *testing.T) {
 	disk := newDisk(t, false)
 	write := func(name, text string, sync bool) {
 		t.Helper()

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// preload submits n jobs, several batches at once, and returns their ids.
+// preload submits n jobs in concurrent batches and returns their IDs.
 func preload(t *testing.T, server *harness.Server, tenant string, n int) []string {
 	t.Helper()
 	const perCall, callers = 1000, 8
@@ -57,10 +57,10 @@ func preload(t *testing.T, server *harness.Server, tenant string, n int) []strin
 	return ids
 }
 
-// TestReadyAgainWithManyJobs kills a server that has 100,000 jobs, and bounds the time from the
+// TestRestartTimeWithManyJobs kills a server that has 100,000 jobs, and bounds the time from the
 // restart to the first answered request. The fastest of up to twelve starts counts. On a busy
 // machine the bound grows with the time that accepting the jobs took.
-func TestReadyAgainWithManyJobs(t *testing.T) {
+func TestRestartTimeWithManyJobs(t *testing.T) {
 	testenv.NeedFull(t, "it builds a large backlog")
 	jobs := 100_000
 	if !testenv.Full() {

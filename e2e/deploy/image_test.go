@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// The image has no files besides the binary, so it shows what the host's files would hide.
+// The image contains only the binary, so this test reveals any dependency on the host's files.
 func TestImageRunsAServer(t *testing.T) {
 	harness.NeedCluster(t)
 	if runtime.GOOS != "linux" {

@@ -92,7 +92,7 @@ func (k *fakeKubelet) send(files []file, args ...string) {
 	must(k.t, err)
 }
 
-// start runs a container of a pod with empty disks, in place of the one that the pod had.
+// start replaces a pod's container with a new one that has empty disks.
 func (k *fakeKubelet) start(name string, pod core.PodTemplateSpec, c core.Container) string {
 	if old := k.containers[name]; old != "" {
 		run(k.t, "docker", "rm", "--force", "--volumes", old)
@@ -190,7 +190,7 @@ func (k *fakeKubelet) await(pod string, probe *core.Probe) {
 	if ip == "" {
 		k.t.Fatalf("%s has ended", pod)
 	}
-	// Like the kubelet's, this client checks no certificate and shows none.
+	// Like the kubelet, this client neither verifies nor presents a certificate.
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	defer transport.CloseIdleConnections()
 	harness.Eventually(k.t, patience, pod+" passes its probe", func() bool {

@@ -1,5 +1,6 @@
-// Package deploy checks what fairlead cluster prepare writes for Kubernetes and systemd, and starts
-// real clusters from it. It is a module of its own to keep Kubernetes' types out of the product's.
+// Package deploy checks the Kubernetes and systemd files that fairlead cluster prepare writes, and
+// starts real clusters from them. It is a separate module, so that the product does not depend on
+// Kubernetes.
 package deploy
 
 import (

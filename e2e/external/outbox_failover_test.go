@@ -16,7 +16,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// Two databases behind one address stand for the old and the new primary. The old one becomes
+// Two databases behind one address simulate the old and the new primary. The old one becomes
 // read-only and keeps its connections.
 func TestFailover(t *testing.T) {
 	testenv.NeedFull(t, "it starts another PostgreSQL")

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-// A flood finds statistics which say that no row is pending. The relay still must not scan the
-// table for each batch, nor read the large rows that do not fit into one.
+// At the start of a flood, the table's statistics show no pending rows. The relay must still not
+// scan the table for each batch, or read large rows that do not fit in the batch.
 func TestFloodIsReadOnce(t *testing.T) {
 	testenv.NeedFull(t, "it fills a database of its own")
 	t.Parallel()

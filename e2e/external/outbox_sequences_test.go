@@ -25,7 +25,7 @@ func sequencesKeepTheirOrder(t *testing.T, w *outboxFixture) {
 	w.exec(`INSERT INTO fairlead_outbox (tenant, operation, options)
 		VALUES ('acme', 'post', '{"sequence": "s0", "priority": 999999}')`)
 	w.exec(insertSequenced, 301, 600)
-	// A dead relay's claim: the first rows are hidden, and come back after the later ones.
+	// Simulate a dead relay's claim, which hides the first rows until after the later ones are due.
 	w.exec(`UPDATE fairlead_outbox SET tries = 1, created_at = next_try_at,
 		next_try_at = now() + interval '1 s' WHERE options->'labels'->>'n' IN ('1', '6', '2')`)
 	for _, size := range []string{"7", "64", "500"} {

@@ -116,7 +116,7 @@ func noisyTenants(t *testing.T, w *outboxFixture) {
 		t.Errorf("%d rows of other tenants were relayed before the quiet tenant's", before)
 	}
 	if n := w.count("tenant = 'globex' AND state = 'pending' AND sent_at IS NULL"); n != 30 {
-		t.Errorf("%d of 30 refused rows wait and are not in doubt", n)
+		t.Errorf("%d of 30 rejected rows are pending with a known outcome", n)
 	}
 	w.exec("DELETE FROM fairlead_outbox WHERE tenant = 'a-flood'")
 	w.exec("UPDATE fairlead_outbox SET next_try_at = now()")
@@ -133,7 +133,7 @@ func spentQuota(t *testing.T, w *outboxFixture) {
 	w.relay("--batch-size=10")
 	w.untilNone("state = 'pending' AND operation <> 'export'")
 	if w.count("tries = 0") == 0 {
-		t.Error("rows of another operation waited behind all that the quota refuses")
+		t.Error("rows of another operation waited behind those over the quota")
 	}
 }
 

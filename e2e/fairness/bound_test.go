@@ -69,7 +69,7 @@ func (l *workload) levels() []*level {
 	return levels
 }
 
-func (l *level) add(name string, weight cell.Weight, c *claimant) {
+func (l *level) add(name string, weight cell.Weight, c *tenantLoad) {
 	if l.flows[name] == nil {
 		l.flows[name] = &side{weight: float64(weight) / 1000}
 	}

@@ -18,7 +18,7 @@ func TestAnythingMayChange(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) { anythingChanges(t, mixed(t, quickConfig()), 0) })
 }
 
-// anythingChanges changes a world with so many groups of workers.
+// anythingChanges applies random changes to a cell with the given number of worker groups.
 func anythingChanges(t *rapid.T, w *simulation, groups int) {
 	c := &churn{simulation: w, t: t, groups: groups}
 	w.at(w.now, rankArrive, c.change)

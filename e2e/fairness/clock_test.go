@@ -73,7 +73,7 @@ func (c *clock) due() (cell.Instant, bool) {
 	return c.events[0].at, true
 }
 
-// step does every event that is due at the present time.
+// step runs every event that is due now.
 func (c *clock) step() {
 	for len(c.events) > 0 && c.events[0].at <= c.now {
 		e := heap.Pop(&c.events).(event) //nolint:errcheck // only events are pushed

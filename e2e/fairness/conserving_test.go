@@ -53,7 +53,7 @@ func mixed(t *rapid.T, cfg sched.Config) *simulation {
 }
 
 // flood has a tenant submit now and then.
-func (w *simulation) flood(t *rapid.T, c *claimant) {
+func (w *simulation) flood(t *rapid.T, c *tenantLoad) {
 	keyed := rapid.SampledFrom([]int{0, 0, 1, 3}).Draw(t, "keys")
 	says := rapid.SampledFrom([]int64{100, 100, 10, 1000, 0}).Draw(t, "percent")
 	both := rapid.Bool().Draw(t, "both classes")

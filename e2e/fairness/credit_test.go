@@ -25,7 +25,7 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 		}
 		load := &workload{slots: slots, class: cell.ClassBatch}
 		for _, id := range []cell.TenantID{"a", "b", "spender"} {
-			x := &claimant{
+			x := &tenantLoad{
 				policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: time.Millisecond,
 				most: 3 * time.Millisecond, declares: honest,
 			}
@@ -68,7 +68,7 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 func TestCreditOfALoneTenantStays(t *testing.T) {
 	w := newSimulation(t, quickConfig(), 1)
 	w.pool(4, "op")
-	load := &workload{slots: 4, class: cell.ClassBatch, tenants: []*claimant{{
+	load := &workload{slots: 4, class: cell.ClassBatch, tenants: []*tenantLoad{{
 		policy: tenancy.TenantPolicy{
 			Tenant: "a", Weight: 1000, Credit: tenancy.Credit{Max: 10_000_000, Extra: slot},
 		},

@@ -24,14 +24,14 @@ func TestUnderstatedCostGainsNothing(t *testing.T) {
 		}
 		w.pool(slots, ops...)
 		percent := rapid.SampledFrom([]int64{1, 10, 50, 300, 1000}).Draw(t, "percent")
-		a := &claimant{
+		a := &tenantLoad{
 			policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000},
 			declares: func(run time.Duration) cell.Cost {
 				return max(1, honest(run)*cell.Cost(percent)/100)
 			},
 		}
-		b := &claimant{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
-		for _, c := range []*claimant{a, b} {
+		b := &tenantLoad{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
+		for _, c := range []*tenantLoad{a, b} {
 			c.least = time.Duration(rapid.Int64Range(500, 8000).Draw(t, "least")) * time.Microsecond
 			c.most = c.least * time.Duration(rapid.Int64Range(1, 3).Draw(t, "spread"))
 			w.tenant(c.policy)
@@ -63,12 +63,12 @@ func TestUnderstatedBurstsGainLittle(t *testing.T) {
 			w := newSimulation(t, quickConfig(), 5)
 			w.learnCosts = c.learnCosts
 			w.pool(4, "op")
-			a := &claimant{
+			a := &tenantLoad{
 				policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000},
 				least:  4 * time.Millisecond, most: 4 * time.Millisecond,
 				declares: func(run time.Duration) cell.Cost { return honest(run) / 10 },
 			}
-			b := &claimant{
+			b := &tenantLoad{
 				policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000},
 				least:  4 * time.Millisecond, most: 4 * time.Millisecond, declares: honest,
 			}
@@ -109,7 +109,7 @@ func TestNewcomerStarvesNoTenant(t *testing.T) {
 		length := time.Duration(rapid.IntRange(1, 8).Draw(t, "length")) * time.Millisecond
 		tenth := func(d time.Duration) cell.Cost { return max(1, honest(d)/10) }
 		for _, id := range []cell.TenantID{"a", "b"} {
-			c := &claimant{
+			c := &tenantLoad{
 				policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: length, most: length,
 				declares: tenth,
 			}
@@ -126,7 +126,7 @@ func TestNewcomerStarvesNoTenant(t *testing.T) {
 			}
 		}
 		w.runFor(time.Second)
-		newcomer := &claimant{
+		newcomer := &tenantLoad{
 			policy: tenancy.TenantPolicy{Tenant: "c", Weight: 1000}, least: length, most: length,
 			declares: honest,
 		}

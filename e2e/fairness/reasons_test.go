@@ -43,7 +43,7 @@ func TestReasonsAreTrue(t *testing.T) {
 	})
 }
 
-// checkReason checks one answer.
+// checkReason checks one wait reason.
 func (w *simulation) checkReason(j *job, why sched.Why) error {
 	a, wake := w.books[j.Lane.Tenant], w.s.Wake(w.now)
 	fails := func(wrong bool, format string, args ...any) error {
@@ -107,7 +107,7 @@ func (w *simulation) checkReason(j *job, why sched.Why) error {
 		sched.ReasonPaused,
 		sched.ReasonThrottled,
 		sched.ReasonBudget:
-		return fmt.Errorf("it cannot be in its way here")
+		return fmt.Errorf("this reason cannot apply here")
 	default:
 		return fmt.Errorf("there is no such reason")
 	}

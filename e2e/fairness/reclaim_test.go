@@ -35,7 +35,7 @@ func TestClassReclaimsItsSlots(t *testing.T) {
 		slots := rapid.IntRange(2, 10).Draw(t, "slots")
 		w.pool(slots, "op")
 		longest := time.Duration(rapid.IntRange(5, 200).Draw(t, "longest")) * time.Millisecond
-		b := &backAndForth{w: w, t: t, longest: longest, stop: stop}
+		b := &alternatingLoad{w: w, t: t, longest: longest, stop: stop}
 		for _, class := range cell.Classes() {
 			id := cell.TenantID("of-" + class.String())
 			w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
@@ -47,8 +47,8 @@ func TestClassReclaimsItsSlots(t *testing.T) {
 	})
 }
 
-// backAndForth is two classes that have work for a while and then have none.
-type backAndForth struct {
+// alternatingLoad simulates two classes that alternate between busy and idle.
+type alternatingLoad struct {
 	w             *simulation
 	t             *rapid.T
 	longest, stop time.Duration
@@ -56,7 +56,7 @@ type backAndForth struct {
 	below [2]cell.Instant
 }
 
-func (b *backAndForth) submitBursts(lane cell.Lane, preemptible bool) {
+func (b *alternatingLoad) submitBursts(lane cell.Lane, preemptible bool) {
 	w := b.w
 	for range 1 + w.rng.IntN(30) {
 		j := &job{run: time.Duration(1+w.rng.Int64N(int64(b.longest)/1e6)) * time.Millisecond}
@@ -68,7 +68,7 @@ func (b *backAndForth) submitBursts(lane cell.Lane, preemptible bool) {
 	})
 }
 
-func (b *backAndForth) waiting(i int) int64 {
+func (b *alternatingLoad) waiting(i int) int64 {
 	n := int64(0)
 	for _, j := range b.w.waits { // order-free: a count
 		if j.Lane.Class.Index() == i {
@@ -79,14 +79,14 @@ func (b *backAndForth) waiting(i int) int64 {
 }
 
 // bound is how long a class with waiting jobs may have less than its nominal share.
-func (b *backAndForth) bound(i int) time.Duration {
+func (b *alternatingLoad) bound(i int) time.Duration {
 	if p := b.w.cfg.Bulkheads[i].PreemptAfter; p > 0 {
 		return min(b.longest, p+b.stop)
 	}
 	return b.longest
 }
 
-func (b *backAndForth) checkInvariants() {
+func (b *alternatingLoad) checkInvariants() {
 	w := b.w
 	if err := w.held(); err != nil {
 		b.t.Fatalf("at %v: %v", w.now.Sub(epoch), err)
@@ -109,7 +109,7 @@ func (b *backAndForth) checkInvariants() {
 }
 
 // revoking checks the jobs that the scheduler preempts, given those that are already stopping.
-func (b *backAndForth) revoking(named []*run, stopping int64) {
+func (b *alternatingLoad) revoking(named []*run, stopping int64) {
 	w := b.w
 	if len(named) == 0 {
 		return
@@ -119,7 +119,7 @@ func (b *backAndForth) revoking(named []*run, stopping int64) {
 	n := int64(len(named)) + stopping
 	for _, r := range named {
 		if r.job.Lane.Class.Index() != i {
-			b.t.Fatalf("both classes are to give back at once")
+			b.t.Fatalf("both classes must return slots at the same time")
 		}
 	}
 	switch {
@@ -155,7 +155,7 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 		})
 		length := 30 * time.Millisecond
 		for _, id := range []cell.TenantID{"victim", "other"} {
-			c := &claimant{
+			c := &tenantLoad{
 				policy: tenancy.TenantPolicy{Tenant: id}, least: length, most: length,
 				declares: honest,
 			}
@@ -201,7 +201,7 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 }
 
 // follow submits an identical job whenever a job finishes.
-func (c *claimant) follow(w *simulation, j *job) {
+func (c *tenantLoad) follow(w *simulation, j *job) {
 	j.done = func(*run) {
 		next := c.job(w, j.Lane.Class)
 		next.Preemptible = j.Preemptible

@@ -107,8 +107,8 @@ func (l *workload) lateness(w *simulation, borrowed time.Duration) float64 {
 	return m + (2*float64(w.cfg.Bulkheads[i].Burst.Microseconds())*reserved+jobs*m)/slots + m
 }
 
-// blocked is how long the limit of a tenant's organization may block it at once, in microseconds.
-func (l *workload) blocked(c *claimant) float64 {
+// blocked is the longest time that an organization's limit may block a tenant, in microseconds.
+func (l *workload) blocked(c *tenantLoad) float64 {
 	for _, o := range l.orgs {
 		if o.Organization == c.policy.Organization && o.Limit > 0 {
 			return float64(l.slots+1) * float64(l.longest().Microseconds()) * float64(slot) / float64(o.Limit)
@@ -119,7 +119,7 @@ func (l *workload) blocked(c *claimant) float64 {
 
 // borrow floods the other class, which then borrows all that it can.
 func (l *workload) borrow(w *simulation, run time.Duration) {
-	b := &claimant{
+	b := &tenantLoad{
 		policy: tenancy.TenantPolicy{Tenant: "borrower", Weight: 1000}, least: run, most: run,
 		declares: honest,
 	}

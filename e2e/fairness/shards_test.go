@@ -39,9 +39,9 @@ func TestSpreadingGainsNothing(t *testing.T) {
 
 func spread(t *rapid.T, keys, operations, sets int) {
 	w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
-	a := &claimant{policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, declares: honest}
-	b := &claimant{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
-	for _, c := range []*claimant{a, b} {
+	a := &tenantLoad{policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, declares: honest}
+	b := &tenantLoad{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
+	for _, c := range []*tenantLoad{a, b} {
 		c.least = time.Duration(rapid.Int64Range(500, 3000).Draw(t, "least")) * time.Microsecond
 		c.most = 2 * c.least
 		w.tenant(c.policy)
@@ -78,7 +78,7 @@ func spread(t *rapid.T, keys, operations, sets int) {
 	for n := range 8*slots + 2*operations {
 		more(n)
 	}
-	// About so many jobs, whatever the slots.
+	// The number of jobs is about the same for any number of slots.
 	period := 10_000 / time.Duration(slots) * (a.least + b.least)
 	w.runFor(period / 10)
 	first := w.now

@@ -59,7 +59,7 @@ func due(r cell.Rate, d time.Duration) time.Duration {
 // slack is the error that taking turns allows in a share. Sibling flows may differ by 2Q + Maxi/wi
 // + Maxj/wj in units of weight, at the tenant's level and proportionally at its organization's. At
 // each end of the period, a reservation adds one job, and running jobs add one per slot.
-func (l *workload) slack(w *simulation, c *claimant) time.Duration {
+func (l *workload) slack(w *simulation, c *tenantLoad) time.Duration {
 	own := float64(c.policy.Weight) / 1000
 	apart := func(max, weight float64) float64 {
 		worst := 0.0
@@ -93,8 +93,8 @@ func (l *workload) longest() time.Duration {
 // the fourth second on, each tenant is within half a percent of the plan: with the given demands,
 // with unlimited demands, and in an overcommitted cell.
 func TestFigureD(t *testing.T) {
-	tenants := func(endless bool) []*claimant {
-		var out []*claimant
+	tenants := func(endless bool) []*tenantLoad {
+		var out []*tenantLoad
 		for _, x := range []struct {
 			id                  cell.TenantID
 			reservation, demand int64 // cpu_ms per second
@@ -105,7 +105,7 @@ func TestFigureD(t *testing.T) {
 			{"birch", 3000, 4050, 2000, 1500 * time.Microsecond},
 			{"cedar", 1800, 2700, 1000, 600 * time.Microsecond},
 		} {
-			c := &claimant{
+			c := &tenantLoad{
 				policy: tenancy.TenantPolicy{Tenant: x.id, Weight: x.weight}, least: x.run,
 				most: x.run, declares: honest,
 			}

@@ -77,7 +77,7 @@ func (w *simulation) poison(shuffleShard uint64) {
 func (w *simulation) others(t *rapid.T, hands []uint64, crowded bool) map[uint64]*quiet {
 	others := map[uint64]*quiet{}
 	for i, shuffleShard := range hands {
-		q := &quiet{claimant: &claimant{
+		q := &quiet{tenantLoad: &tenantLoad{
 			policy: tenancy.TenantPolicy{
 				Tenant: cell.TenantID(fmt.Sprintf("tenant-%02d", i)), Weight: cell.WeightDefault,
 				Groups: shuffleShard,
@@ -90,7 +90,7 @@ func (w *simulation) others(t *rapid.T, hands []uint64, crowded bool) map[uint64
 		q.ask(w, cell.ClassBatch, 0)
 		others[shuffleShard] = q
 		if crowded {
-			flood := *q.claimant
+			flood := *q.tenantLoad
 			flood.policy.Tenant = "flood-" + q.policy.Tenant
 			w.tenant(flood.policy)
 			for range 2 * w.slots() {

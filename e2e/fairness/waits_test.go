@@ -24,7 +24,7 @@ import (
 
 // quiet is a tenant with one job at a time.
 type quiet struct {
-	*claimant
+	*tenantLoad
 	waited time.Duration // the longest
 	served int
 }
@@ -55,7 +55,7 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 				}
 			}
 		}
-		q := &quiet{claimant: load.tenants[0]}
+		q := &quiet{tenantLoad: load.tenants[0]}
 		q.policy.Limit, q.policy.Credit = 0, tenancy.Credit{}
 		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		load.tenants = load.tenants[1:]
@@ -74,7 +74,7 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 		think := time.Duration(0)
 		bound := load.waitBound(w, q)
 		if r := q.policy.Reservation[load.class.Index()]; r > 0 {
-			// It asks for less than it reserves, and so never for more than its tag allows.
+			// The tenant's demand is below its reservation, so its tag never blocks it.
 			think = time.Duration(float64(q.most) * float64(slot) / float64(r))
 		}
 		q.ask(w, load.class, think)
@@ -140,7 +140,7 @@ func (l *workload) sharedBound(q *quiet, quantum, m float64) float64 {
 			before += weight(c.policy.Weight)*(2*quantum+m/own) + m
 		}
 	}
-	if org != nil { // its siblings' service is its organization's, beside which the others have theirs
+	if org != nil { // its siblings' service counts for the organization
 		own = weight(org.Weight)
 	}
 	all := before

@@ -98,7 +98,7 @@ func (s *script) measure(what, of string) float64 {
 	}
 }
 
-// matcher tells the jobs of a tenant, or of TENANT/key, or in TENANT:class.
+// matcher returns a filter for the jobs of TENANT, TENANT/key or TENANT:class.
 func (s *script) matcher(of string) func(*plan) bool {
 	tenant, key, _ := strings.Cut(of, "/")
 	id := cell.TenantID(s.name(tenant))
@@ -131,7 +131,7 @@ func (r *rig) ran(x start, from, to cell.Instant) time.Duration {
 	return max(0, min(end, to).Sub(max(x.at, from)))
 }
 
-// most returns how many of the matching attempts ran at once at most, since the last run began.
+// most returns the peak number of concurrent matching attempts since the last run began.
 func (s *script) most(match func(*plan) bool) int {
 	type change struct {
 		at cell.Instant

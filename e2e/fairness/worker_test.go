@@ -25,7 +25,7 @@ type worker struct {
 	draining bool
 	deaf     bool // keeps running without extending leases
 
-	polls, reports, seen int64 // sequences: its polls', its reports', and its last answered report's
+	polls, reports, seen int64 // sequence numbers of the last poll, report and answered report
 	poll, report         *leader.Call
 	held                 []*attempt
 }

@@ -19,11 +19,11 @@ type workload struct {
 	slots   int
 	class   cell.Class
 	orgs    []tenancy.OrganizationPolicy
-	tenants []*claimant
+	tenants []*tenantLoad
 }
 
-// claimant is a tenant and its jobs.
-type claimant struct {
+// tenantLoad is a tenant and its jobs.
+type tenantLoad struct {
 	policy tenancy.TenantPolicy
 	least  time.Duration // the range of run times
 	most   time.Duration
@@ -59,7 +59,7 @@ func drawWorkload(t *rapid.T) *workload {
 	}
 	below := make([]cell.Rate, len(w.orgs))
 	for i := range rapid.IntRange(2, 7).Draw(t, "tenants") {
-		c := &claimant{
+		c := &tenantLoad{
 			policy: tenancy.TenantPolicy{
 				Tenant: cell.TenantID(fmt.Sprintf("tenant-%d", i)), Weight: weight(),
 			},
@@ -151,7 +151,7 @@ func (l *workload) start(x *simulation) {
 	}
 }
 
-func (c *claimant) job(x *simulation, class cell.Class) *job {
+func (c *tenantLoad) job(x *simulation, class cell.Class) *job {
 	run := c.least + time.Duration(x.rng.Int64N(int64(c.most-c.least)/1000+1))*time.Microsecond
 	j := &job{run: run}
 	j.Lane, j.Cost = cell.Lane{Tenant: c.policy.Tenant, Class: class}, c.declares(run)
@@ -160,14 +160,14 @@ func (c *claimant) job(x *simulation, class cell.Class) *job {
 
 // replace adds a job that is replaced when it finishes. Two of them per slot keep a tenant
 // backlogged.
-func (c *claimant) replace(x *simulation, class cell.Class) {
+func (c *tenantLoad) replace(x *simulation, class cell.Class) {
 	j := c.job(x, class)
 	j.done = func(*run) { c.replace(x, class) }
 	x.add(j)
 }
 
 // arrive adds a job, and schedules the next according to the tenant's demand.
-func (c *claimant) arrive(x *simulation, class cell.Class) {
+func (c *tenantLoad) arrive(x *simulation, class cell.Class) {
 	j := c.job(x, class)
 	x.add(j)
 	x.at(x.now.Add(time.Duration(float64(j.run)*float64(slot)/float64(c.demand))), rankArrive,

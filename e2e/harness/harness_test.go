@@ -70,7 +70,7 @@ func TestServer(t *testing.T) {
 }
 
 // Waiting for a server that cannot start fails immediately, with the reason.
-func TestServerThatEnds(t *testing.T) {
+func TestServerFailsToStart(t *testing.T) {
 	s := NewServer(t, Config{Tenants: []string{"acme"}, Policy: "no-such-policy"})
 	s.Launch()
 	_, err := s.Ready()

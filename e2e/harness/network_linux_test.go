@@ -9,7 +9,7 @@ import (
 func TestNetworkCutsAndHeals(t *testing.T) {
 	n := NewNetwork(t)
 	a, b := n.Host(), n.Host()
-	// A connection that is refused has reached the host; one that is cut off hangs.
+	// A refused connection has reached the host. A partitioned one hangs.
 	reaches := func(from, to *Host) bool {
 		cmd := from.Command(exec.CommandContext(t.Context(), "ip", "-V"))
 		cmd.Args = append(cmd.Args[:4], "bash", "-c",

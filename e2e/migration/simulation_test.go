@@ -55,7 +55,7 @@ type ackKey struct {
 	key   string
 }
 
-// node is a cell: its log's state. down is until when it does not answer.
+// node is a simulated cell. It does not respond until the time in down.
 type node struct {
 	id    cell.ID
 	state *engine.State

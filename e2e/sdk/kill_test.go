@@ -62,7 +62,7 @@ func (k *kills) run(loops int) {
 		application.Kill()
 		k.note(from, application.printed())
 	}
-	// These may have been accepted without an answer.
+	// These jobs may have been accepted although their responses were lost.
 	k.note(len(k.ids), k.do(request{Do: "submit", Jobs: keyed(len(k.ids), streamWidth)}))
 }
 

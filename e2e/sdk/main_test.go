@@ -1,8 +1,8 @@
 // Package sdk holds the Go, Python and TypeScript SDKs to one behaviour, against real servers.
 //
-// Each language has a driver: a small program that carries out one request with the SDK's public
-// API, and prints events as lines of JSON. The cases are written once, here, and check what the
-// server says as well as what the driver does. A language that is not installed is skipped.
+// Each language has a driver: a small program that executes one request with the SDK's public API
+// and prints events as lines of JSON. The cases are written once, here, and check both the server's
+// state and the driver's events. A language that is not installed is skipped.
 //
 // Without FAIRLEAD_CLUSTER only a sample runs. FAIRLEAD_KILL_LOOPS is how often server, worker and
 // application are each killed, and FAIRLEAD_PYTHON names another interpreter than python3.
@@ -95,7 +95,7 @@ type post struct {
 	Secrets []string          `json:"secrets"`
 }
 
-// event is a line that a driver prints: a job, an error, or what a handler does.
+// event is a line that a driver prints about a job, an error or a handler.
 type event struct {
 	ID        string
 	Duplicate bool
@@ -111,7 +111,7 @@ type event struct {
 	Unknown                                bool
 }
 
-// inEachLanguage runs a test with every driver. Python has one that blocks and one for asyncio.
+// inEachLanguage runs a test with every driver. Python has a blocking and an asyncio driver.
 func inEachLanguage(t *testing.T, test func(t *testing.T, language string)) {
 	harness.NeedSignals(t)
 	for _, language := range []string{"go", "python", "asyncio", "typescript"} {

@@ -38,7 +38,7 @@ func (r *rig) wantOrder(ids []string) {
 	}
 }
 
-// sequencesKeepTheirOrder fails every third request, before or after the server has taken it.
+// sequencesKeepTheirOrder fails every third request, before or after the server applies it.
 func sequencesKeepTheirOrder(r *rig) {
 	var calls, inFlight atomic.Int64
 	addr := r.proxy(func(c call) *answer {

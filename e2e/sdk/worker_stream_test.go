@@ -25,9 +25,10 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// relay is a proxy that passes streams on as they flow, unless its hook says otherwise.
+// relay is a proxy that forwards streams without buffering. Its hook can intercept them.
 type relay struct {
-	// hook, if set, is given each stream. It returns where the answers go; nil if it has answered.
+	// hook, if set, is called for each stream. It returns the writer for the responses, or nil if
+	// it has responded itself.
 	hook func(http.ResponseWriter, *http.Request) http.ResponseWriter
 
 	streams, plainReports atomic.Int64
@@ -66,7 +67,7 @@ func (p *relay) start(r *rig) string {
 	return s.URL
 }
 
-// cutter breaks a stream in place of an answer, which the server has committed by then.
+// cutter breaks a stream instead of delivering a response that the server has already committed.
 type cutter struct {
 	http.ResponseWriter
 

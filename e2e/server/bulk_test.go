@@ -15,7 +15,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 func must(tb testing.TB, err error) {
 	tb.Helper()
@@ -54,7 +54,7 @@ func command(
 func TestBulkSurvivesKills(t *testing.T) {
 	t.Parallel()
 	const jobs = 600
-	// So slow that it cannot be done before the kill, however slow the test is.
+	// At this rate the operation cannot finish before the kill, even on a slow machine.
 	s := harness.NewServer(t, harness.Config{
 		Tenants: []string{"acme"}, Env: []string{"FAIRLEAD_DEV_LIMITS_BULK_RATE=5"},
 	})
@@ -67,7 +67,7 @@ func TestBulkSurvivesKills(t *testing.T) {
 	progress := func(what string) {
 		t.Helper()
 		before := b.GetChanged()
-		harness.Eventually(t, patience, what, func() bool {
+		harness.Eventually(t, waitTimeout, what, func() bool {
 			if all, err := c.ListBulks(t.Context()); err == nil && len(all) == 1 {
 				b = all[0]
 			}
@@ -85,10 +85,10 @@ func TestBulkSurvivesKills(t *testing.T) {
 	}
 	s.SetEnv()
 	s.Start()
-	var said strings.Builder
-	code, err := command(t, s, &said, "bulk", "wait", b.GetId()).Wait(patience)
-	if err != nil || code != 0 || !strings.Contains(said.String(), "600 of 600 cancelled") {
-		t.Fatalf("exit code %d, %v:\n%s", code, err, said.String())
+	var output strings.Builder
+	code, err := command(t, s, &output, "bulk", "wait", b.GetId()).Wait(waitTimeout)
+	if err != nil || code != 0 || !strings.Contains(output.String(), "600 of 600 cancelled") {
+		t.Fatalf("exit code %d, %v:\n%s", code, err, output.String())
 	}
 	n, err := c.Count(t.Context(), client.Filter{
 		States: []pb.JobState{pb.JobState_JOB_STATE_CANCELLED},
@@ -106,10 +106,10 @@ func TestInterruptedCommandStopsItsBulk(t *testing.T) {
 	c := s.Client("acme")
 	fill(t, c, 600)
 	cancel := command(t, s, &strings.Builder{}, "job", "cancel", "--all", "--rate", "1", "--yes")
-	harness.Eventually(t, patience, "it begins", func() bool {
+	harness.Eventually(t, waitTimeout, "it begins", func() bool {
 		return strings.Contains(cancel.Output(), "Started")
 	})
-	code := cancel.Terminate(patience)
+	code := cancel.Terminate(waitTimeout)
 	all, err := c.ListBulks(t.Context())
 	must(t, err)
 	if code != 130 || all[0].GetState() != pb.BulkState_BULK_STATE_STOPPED {
@@ -165,11 +165,11 @@ func BenchmarkBulkCancel(b *testing.B) {
 			"--label", "run=7", "--yes")
 		with := submitUntil(b, globex, func() bool { return !cancel.Running() })
 		took := time.Since(began)
-		if code, err := cancel.Wait(patience); code != 0 || err != nil {
+		if code, err := cancel.Wait(waitTimeout); code != 0 || err != nil {
 			b.Fatal(cancel.Failure())
 		}
 		without = append(without, alone(half)...)
-		b.Logf("the command said:\n%s", cancel.Output())
+		b.Logf("the command output:\n%s", cancel.Output())
 		b.ReportMetric(float64(jobs)/took.Seconds(), "jobs/s")
 		b.ReportMetric(milliseconds(without, 99), "p99-ms-without")
 		b.ReportMetric(milliseconds(with, 99), "p99-ms-with")

@@ -86,7 +86,7 @@ func TestRows(t *testing.T) {
 			for ctx.Err() == nil {
 				began := time.Now()
 				if _, err := quiet.Submit(t.Context(), client.Job{Operation: "op"}); err != nil {
-					t.Errorf("after %d jobs of the flood another tenant is refused: %v",
+					t.Errorf("after %d jobs of the flood, another tenant was rejected: %v",
 						taken.Load(), err)
 					break
 				}
@@ -94,7 +94,7 @@ func TestRows(t *testing.T) {
 				harness.Pause(t, 20*time.Millisecond)
 			}
 			slices.Sort(took)
-			t.Logf("%d jobs taken, %d refused; %d of another, median %v, p99 %v; up to %d MiB",
+			t.Logf("%d jobs accepted, %d rejected; %d quiet jobs, median %v, p99 %v; peak %d MiB",
 				taken.Load(), refused.Load(),
 				len(took), took[len(took)/2], took[len(took)*99/100], peak(t, s)/mib)
 		})

@@ -39,14 +39,14 @@ func TestFlood(t *testing.T) {
 			s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: env})
 			s.Start()
 			taken := fillCell(t, s, c.payload, c.batch)
-			t.Logf("%d jobs were taken, and the process used up to %d MiB", taken, peak(t, s)/mib)
+			t.Logf("accepted %d jobs with a peak memory of %d MiB", taken, peak(t, s)/mib)
 			serves(t, s)
 			if used := peak(t, s); used > budget*11/10 {
 				t.Errorf("the process used %d MiB of a budget of %d MiB", used/mib, budget/mib)
 			}
 
 			s.Kill()
-			t.Logf("it was back after %v, and used up to %d MiB", s.Start(), peak(t, s)/mib)
+			t.Logf("restarted in %v with a peak memory of %d MiB", s.Start(), peak(t, s)/mib)
 			serves(t, s)
 			status, err := s.Status(t.Context())
 			if err != nil {
@@ -81,7 +81,7 @@ func TestLessMemory(t *testing.T) {
 	results, err := s.Client("quiet").SubmitBatch(t.Context(), []client.Job{job})
 	e := (*client.Error)(nil)
 	if err != nil || !errors.As(results[0].Err, &e) || e.Scope != string(cell.ScopeCell) {
-		t.Fatalf("a cell that holds too much answers %v, %v", results, err)
+		t.Fatalf("an overfull cell returned %v, %v", results, err)
 	}
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -145,7 +145,7 @@ func serves(t *testing.T, s *harness.Server) {
 	}
 	for _, r := range results {
 		if r.Err != nil {
-			t.Fatalf("another tenant is refused: %v", r.Err)
+			t.Fatalf("another tenant was rejected: %v", r.Err)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func gather(tb testing.TB, server *harness.Server, n int) *crowd {
 	return c
 }
 
-// each calls do for each tenant, several at once.
+// each calls do for all tenants concurrently.
 func (c *crowd) each(do func(i int) error) {
 	c.tb.Helper()
 	next := make(chan int)

@@ -250,7 +250,7 @@ func (t *tenant) flood(ctx context.Context, payload string) {
 	})
 }
 
-// churn submits jobs that workers end at once, each with a key.
+// churn submits jobs with idempotency keys, which workers finish immediately.
 func (t *tenant) churn(ctx context.Context) {
 	t.together(ctx, flooders, func(ctx context.Context) error {
 		_, err := t.submitBatch(ctx, batch, noop, smallPayload)

@@ -19,7 +19,7 @@ type scenario struct {
 	policy string
 	flood  int           // jobs that the noisy tenant submits at once
 	period time.Duration // between two jobs of a quiet tenant
-	length time.Duration // how long the quiet tenants go on
+	length time.Duration // how long the quiet tenants submit
 	// further tenants, each with a job that cannot run: delayed, or of an operation that no worker
 	// offers
 	crowd int
@@ -293,7 +293,7 @@ func (s *stage) figures(subs []submission, window time.Time) figures {
 	return f
 }
 
-// quantile returns the smallest value that at least so many percent do not exceed.
+// quantile returns a percentile by nearest rank.
 func quantile(sorted []time.Duration, percent int) time.Duration {
 	return sorted[max(0, (len(sorted)*percent+99)/100-1)]
 }
@@ -307,7 +307,7 @@ func (f figures) String() string {
 func (f figures) report(b *testing.B) {
 	b.Helper()
 	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-	b.ReportMetric(0, "ns/op") // how long the scenario takes says nothing
+	b.ReportMetric(0, "ns/op") // the scenario's duration is meaningless
 	b.ReportMetric(ms(f.p50), "p50-wait-ms")
 	b.ReportMetric(ms(f.p95), "p95-wait-ms")
 	b.ReportMetric(ms(f.p99), "p99-wait-ms")

@@ -147,17 +147,17 @@ func compareServers(b *testing.B, t trial, names ...string) {
 	b.ReportMetric(float64(peak>>20), "peak-MiB")
 }
 
-// site is a server with its worker and its tenants. Its processes run only during its turns.
-type site struct {
+// testServer is a server with its worker and its tenants. Its processes run only during its turns.
+type testServer struct {
 	tb     testing.TB
 	memory int64
 	server *harness.Server
 	hands  *harness.Process
-	noises []*noisemaker
+	noises []*noiseProcess
 	quiet  *quietTenants
 }
 
-func startSite(tb testing.TB, t trial, names []string) *site {
+func startSite(tb testing.TB, t trial, names []string) *testServer {
 	tb.Helper()
 	harness.NeedSignals(tb)
 	var tenants []string
@@ -167,7 +167,7 @@ func startSite(tb testing.TB, t trial, names []string) *site {
 	for i := range names {
 		tenants = append(tenants, noisyName(i))
 	}
-	s := &site{tb: tb, memory: t.memory, server: harness.NewServer(tb, harness.Config{
+	s := &testServer{tb: tb, memory: t.memory, server: harness.NewServer(tb, harness.Config{
 		Tenants: tenants, Env: []string{fmt.Sprintf("FAIRLEAD_DEV_LIMITS_MEMORY=%d", t.memory)},
 	})}
 	s.server.Start()
@@ -195,7 +195,7 @@ func startSite(tb testing.TB, t trial, names []string) *site {
 	return s
 }
 
-func (s *site) each(do func(*harness.Process)) {
+func (s *testServer) each(do func(*harness.Process)) {
 	do(s.server.Process())
 	do(s.hands)
 	for _, n := range s.noises {
@@ -203,17 +203,17 @@ func (s *site) each(do func(*harness.Process)) {
 	}
 }
 
-// turn runs the site and measures it for the given time.
-func (s *site) turn(length time.Duration) {
+// turn runs the testServer and measures it for the given time.
+func (s *testServer) turn(length time.Duration) {
 	const settle = 50 * time.Millisecond // the timers that came due meanwhile all fire at once
 	s.each((*harness.Process).Resume)
 	s.quiet.submit(s.tb.Context(), settle, length)
 	s.each((*harness.Process).Pause)
 }
 
-// end stops the site, checks that it served the quiet tenants within its memory, and returns the
-// most that it used.
-func (s *site) end() (peak int64) {
+// end stops the testServer, checks that it served the quiet tenants within its memory, and returns
+// the most that it used.
+func (s *testServer) end() (peak int64) {
 	s.tb.Helper()
 	s.each((*harness.Process).Resume)
 	for _, n := range s.noises {
@@ -224,7 +224,7 @@ func (s *site) end() (peak int64) {
 	s.hands.Kill()
 	s.server.Process().Terminate(20 * time.Second) // so that a profile is written
 	if refused := s.quiet.refusals; len(refused) > 0 {
-		s.tb.Errorf("%d submissions of quiet tenants were refused: %v", len(refused), refused[0])
+		s.tb.Errorf("%d submissions of quiet tenants were rejected: %v", len(refused), refused[0])
 	}
 	if len(s.quiet.submits) == 0 {
 		s.tb.Fatal("no submission was accepted")
@@ -235,17 +235,17 @@ func (s *site) end() (peak int64) {
 	return peak
 }
 
-// noisemaker is the process of one noise.
-type noisemaker struct {
+// noiseProcess is the process of one noise.
+type noiseProcess struct {
 	name     string
 	process  *harness.Process
 	prepared chan struct{}
 	made     made // to be read once the process has ended
 }
 
-func startNoise(tb testing.TB, args noiseArgs) *noisemaker {
+func startNoise(tb testing.TB, args noiseArgs) *noiseProcess {
 	tb.Helper()
-	n := &noisemaker{name: args.Noise, prepared: make(chan struct{})}
+	n := &noiseProcess{name: args.Noise, prepared: make(chan struct{})}
 	first := sync.OnceFunc(func() { close(n.prepared) })
 	n.process = harness.Spawn(tb, noiseRole, args, func(line []byte) {
 		if err := json.Unmarshal(line, &n.made); err != nil {
@@ -256,7 +256,7 @@ func startNoise(tb testing.TB, args noiseArgs) *noisemaker {
 	return n
 }
 
-func (n *noisemaker) awaitPrepared(tb testing.TB) {
+func (n *noiseProcess) awaitPrepared(tb testing.TB) {
 	tb.Helper()
 	select {
 	case <-n.prepared:

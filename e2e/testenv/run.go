@@ -10,9 +10,9 @@ const (
 	// sampleChecks is the number of cases per property in a sample. A full run has rapid's 100.
 	sampleChecks = "30"
 	fixedSeed    = "20261130"
-	// ballastBytes delays garbage collections. Model tests allocate heavily on a tiny live heap, and
-	// would otherwise collect hundreds of times a second. Unlike a higher GOGC, the ballast does not
-	// multiply the memory of tests with large heaps.
+	// ballastBytes delays garbage collections. Model tests allocate heavily on a tiny live heap,
+	// and would otherwise collect hundreds of times a second. Unlike a higher GOGC, the ballast
+	// does not multiply the memory of tests with large heaps.
 	ballastBytes = 16 << 20
 )
 

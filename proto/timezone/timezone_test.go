@@ -51,7 +51,7 @@ func TestUnknownZonesAreRejected(t *testing.T) {
 	}
 }
 
-func TestPathsAreNoZones(t *testing.T) {
+func TestPathsAreRejected(t *testing.T) {
 	for _, name := range []string{
 		"Europe//Berlin", "./Europe/Berlin", "Europe/./Berlin", "posix/Europe/Berlin",
 		"right/Europe/Berlin", "europe/berlin", "posixrules", "localtime", "./localtime",

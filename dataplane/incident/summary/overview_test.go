@@ -89,7 +89,7 @@ func TestOneMissingOperationDoesNotStandForAll(t *testing.T) {
 	}
 }
 
-func TestANameStaysOneWordOfACommand(t *testing.T) {
+func TestNamesAreQuotedInCommands(t *testing.T) {
 	m := &pb.Remedy{}
 	update(m, "auth0|o'hara", "weight", 2)
 	update(m, "-x", "weight", 2)

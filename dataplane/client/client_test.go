@@ -27,7 +27,8 @@ import (
 func TestSubmitsShareBatches(t *testing.T) {
 	for name, tt := range map[string]struct {
 		inFlight int
-		want     []int // sorted: batches that leave in the same instant reach the server in either order
+		// Sorted: batches that leave in the same instant reach the server in either order.
+		want []int
 	}{
 		"one in flight": {1, []int{1, 199, 500}},
 		"two in flight": {2, []int{1, 1, 198, 500}},

@@ -9,7 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // The limits of one SubmitBatch request. A job larger than batchBytesMax is sent alone.
@@ -29,11 +29,14 @@ const (
 // scheduled.
 const wakeWaitMax = time.Millisecond
 
+// sendFunc submits one batch for a tenant.
+type sendFunc func(context.Context, *actingTenant, []*pb.JobSpec) ([]*pb.SubmitResult, error)
+
 // coalescer merges a tenant's concurrent submissions into batches. A submission waits only while an
 // in-flight limit is reached. At the overall limit, tenants are served round-robin, one batch each.
 // The queues are bounded because each caller has one submission, and idle tenants use no memory.
 type coalescer struct {
-	send         func(context.Context, *actingTenant, []*fairleadv1.JobSpec) ([]*fairleadv1.SubmitResult, error)
+	send         sendFunc
 	perTenantMax int
 	inFlightMax  int // of all tenants
 	flights      sync.WaitGroup
@@ -56,12 +59,12 @@ type queue struct {
 
 // submission is one caller's pending job.
 type submission struct {
-	spec  *fairleadv1.JobSpec
+	spec  *pb.JobSpec
 	bytes int
 	lock  *orderLock    // kept until the request ends, even if the caller gives up
 	done  chan struct{} // closed once result and err are set
 
-	result *fairleadv1.SubmitResult
+	result *pb.SubmitResult
 	err    error
 
 	// Guarded by coalescer.mu.
@@ -103,10 +106,7 @@ func (f *flight) gather() {
 	}
 }
 
-func newCoalescer(
-	perTenantMax, inFlightMax int,
-	send func(context.Context, *actingTenant, []*fairleadv1.JobSpec) ([]*fairleadv1.SubmitResult, error),
-) *coalescer {
+func newCoalescer(perTenantMax, inFlightMax int, send sendFunc) *coalescer {
 	return &coalescer{
 		send: send, perTenantMax: perTenantMax, inFlightMax: max(perTenantMax, inFlightMax),
 		queues: make(map[string]*queue), running: make(map[*flight]struct{}),
@@ -116,8 +116,8 @@ func newCoalescer(
 // submit returns the server's result for spec. If ctx ends first, it returns an *[Error] that says
 // whether the job may have been accepted.
 func (c *coalescer) submit(
-	ctx context.Context, as *actingTenant, spec *fairleadv1.JobSpec, lock *orderLock,
-) (*fairleadv1.SubmitResult, error) {
+	ctx context.Context, as *actingTenant, spec *pb.JobSpec, lock *orderLock,
+) (*pb.SubmitResult, error) {
 	if ctx.Err() != nil {
 		return nil, contextError(ctx, nil, false)
 	}
@@ -258,7 +258,7 @@ func (q *queue) take() []*submission {
 }
 
 func (c *coalescer) sendFlight(ctx context.Context, f *flight) {
-	specs := make([]*fairleadv1.JobSpec, len(f.submissions))
+	specs := make([]*pb.JobSpec, len(f.submissions))
 	for i, s := range f.submissions {
 		specs[i] = s.spec
 	}
@@ -301,7 +301,7 @@ func (c *coalescer) close() {
 
 // checkResults returns an error unless there is one result per job. The outcome of the whole batch
 // is then unknown.
-func checkResults(jobs int, results []*fairleadv1.SubmitResult) error {
+func checkResults(jobs int, results []*pb.SubmitResult) error {
 	if len(results) == jobs {
 		return nil
 	}

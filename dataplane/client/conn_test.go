@@ -24,7 +24,8 @@ func TestAuthorityAndCell(t *testing.T) {
 		headers <- r.Header.Clone()
 		w.Header().Set("Content-Type", "application/proto")
 	}))
-	s.Config.ErrorLog = log.New(io.Discard, "", 0) // hides the handshake errors of distrusting clients
+	// Hides the handshake errors of distrusting clients.
+	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
 	defer s.Close()
 	pool := x509.NewCertPool()

@@ -209,7 +209,8 @@ func (s slotSeries) waitChart() *chart {
 			if w := l.wait(p).GetWait(); w != nil {
 				text = duration(w)
 				// The stroke of no length makes a lone point visible.
-				fmt.Fprintf(&path, "%s%g %gh0", pen, c.x(s.start(i).Add(s.step/2)), c.y(height(w.AsDuration())))
+				fmt.Fprintf(&path, "%s%g %gh0", pen, c.x(s.start(i).Add(s.step/2)),
+					c.y(height(w.AsDuration())))
 			}
 			c.Rows[i] = append(c.Rows[i], text)
 		}

@@ -23,7 +23,8 @@ import (
 // A tenant's calls go to its cell, a cell's calls to the named cell, and all others to the control
 // plane.
 func TestTarget(t *testing.T) {
-	const lease, status = fairleadv1connect.WorkerServiceLeaseProcedure, fairleadv1connect.StatusServiceGetStatusProcedure
+	const lease = fairleadv1connect.WorkerServiceLeaseProcedure
+	const status = fairleadv1connect.StatusServiceGetStatusProcedure
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, map[cell.ID]int{"a": 1, "b": 1}, nil)
 		defer tc.close()

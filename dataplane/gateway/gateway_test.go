@@ -157,8 +157,9 @@ func identities() (map[string]identity, fakeDirectory) {
 		"empty bearer": {header: "Bearer "},
 		"basic":        {header: "Basic Zm9vOmJhcg=="},
 		"no scheme":    {header: "known-acme-submit"},
-		"revoked":      {header: "Bearer revoked"}, // a directory does not know revoked and expired keys
-		"huge":         {header: "Bearer " + strings.Repeat("x", 10_000)},
+		// A directory does not know revoked and expired keys.
+		"revoked": {header: "Bearer revoked"},
+		"huge":    {header: "Bearer " + strings.Repeat("x", 10_000)},
 	}
 	add := func(name string, c cell.Caller) {
 		s := Secret("known-" + strings.ReplaceAll(name, " ", "-"))
@@ -272,7 +273,8 @@ func checkMatrix(t *testing.T) {
 			g.Handler(next).ServeHTTP(w, r)
 			tried++
 			if want == 0 && procedure == fairleadv1connect.StreamServiceCallProcedure {
-				want = connect.CodeUnimplemented // the gateway serves it itself, and not over HTTP/1.1
+				// The gateway serves it itself, and not over HTTP/1.1.
+				want = connect.CodeUnimplemented
 			}
 			if want == 0 {
 				if reached == nil {
@@ -406,7 +408,8 @@ func TestRejectionsHaveARemedy(t *testing.T) {
 			}
 			for _, word := range c.words {
 				if !strings.Contains(r.GetMessage(), word) {
-					t.Errorf("%s by %s: %q does not contain %q", name, protocol, r.GetMessage(), word)
+					t.Errorf("%s by %s: %q does not contain %q", name, protocol, r.GetMessage(),
+						word)
 				}
 			}
 		}
@@ -516,9 +519,11 @@ func TestJoinIsBounded(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w
 	}
-	if w := join(strings.Repeat(" ",
-		int(permissions[fairleadv1connect.RegistryServiceJoinProcedure].BytesMax)+1)); w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), "65536") {
-		t.Errorf("too large: %d %s", w.Code, w.Body)
+	bytesMax := permissions[fairleadv1connect.RegistryServiceJoinProcedure].BytesMax
+	oversized := join(strings.Repeat(" ", int(bytesMax)+1))
+	if oversized.Code != http.StatusRequestEntityTooLarge ||
+		!strings.Contains(oversized.Body.String(), "65536") {
+		t.Errorf("too large: %d %s", oversized.Code, oversized.Body)
 	}
 	var wg sync.WaitGroup
 	for range permissions[fairleadv1connect.RegistryServiceJoinProcedure].InFlightMax {

@@ -52,7 +52,8 @@ func requests(t *testing.T) map[string]*shape {
 func flood(r *rand.Rand, s *shape, n, depth int) []byte {
 	var data []byte
 	for range n {
-		number := protowire.Number(1 + r.IntN(len(s.fields)+1)) // the last number is an unknown field
+		// The last number is an unknown field.
+		number := protowire.Number(1 + r.IntN(len(s.fields)+1))
 		p := s.field(number)
 		var value []byte
 		switch {

@@ -314,7 +314,8 @@ func TestPacerExemptionsAndTimeout(t *testing.T) {
 			}
 			ask("quiet", fairleadv1connect.JobServiceSubmitProcedure, 1)
 			ask("", fairleadv1connect.JobServiceSubmitProcedure, 1)
-			ask("flood", fairleadv1connect.JobServiceSubmitBatchProcedure, 2<<20) // takes the only slot
+			// Takes the only slot.
+			ask("flood", fairleadv1connect.JobServiceSubmitBatchProcedure, 2<<20)
 			took, w := p.send(t.Context(), "flood", procedure, 2<<20)
 			switch refused := w.Code == http.StatusTooManyRequests &&
 				strings.Contains(w.Body.String(), LimitLightRate); {

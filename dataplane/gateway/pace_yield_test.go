@@ -13,7 +13,8 @@ import (
 )
 
 func TestLongCallsYieldBetweenPieces(t *testing.T) {
-	const list, piece, pieces = fairleadv1connect.JobServiceListJobsProcedure, 400 * time.Microsecond, 125
+	const list = fairleadv1connect.JobServiceListJobsProcedure
+	const piece, pieces = 400 * time.Microsecond, 125
 	for name, c := range map[string]struct {
 		callers int
 		rest    time.Duration

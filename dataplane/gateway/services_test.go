@@ -200,7 +200,8 @@ func TestCallerCacheIsNeverStale(t *testing.T) {
 		if _, err := cache.Encode(c); err != nil {
 			t.Fatal(err)
 		}
-		switch field := reflect.ValueOf(&c).Elem().Field(i); field.Kind() { //nolint:exhaustive // Caller has no others
+		field := reflect.ValueOf(&c).Elem().Field(i)
+		switch field.Kind() { //nolint:exhaustive // Caller has no others
 		case reflect.String:
 			field.SetString("changed")
 		case reflect.Bool:

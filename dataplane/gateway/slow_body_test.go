@@ -44,7 +44,8 @@ func trickle(t *testing.T, d *Decoder) string {
 	go func() {
 		defer close(wrote)
 		_, err := fmt.Fprintf(near,
-			"POST %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer a\r\nContent-Type: application/json\r\nContent-Length: 1000\r\n\r\n",
+			"POST %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer a\r\n"+
+				"Content-Type: application/json\r\nContent-Length: 1000\r\n\r\n",
 			fairleadv1connect.JobServiceSubmitBatchProcedure)
 		for err == nil {
 			time.Sleep(time.Second)

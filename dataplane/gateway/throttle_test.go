@@ -175,7 +175,8 @@ func TestCellEndpointRejectsNewKeysEarly(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 		want("another", 429, 0, "1;300000000")
 		want("old", 200, 1, "")
-		want(`\u006fld`, 429, 1, "1;500000000") // the fake cell cannot decode JSON, but the call reached it
+		// The fake cell cannot decode JSON, but the call reached it.
+		want(`\u006fld`, 429, 1, "1;500000000")
 		time.Sleep(300 * time.Millisecond)
 		want("later", 429, 1, "1;500000000")
 	})

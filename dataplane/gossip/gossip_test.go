@@ -89,7 +89,7 @@ func member(g *Gossip, n int) Member {
 	return Member{}
 }
 
-// startAll starts agents 1 to n and waits until all see all.
+// startAll starts agents 1 to n and waits until they all see each other.
 func startAll(t *testing.T, net *fakeNetwork, n int) []*Gossip {
 	t.Helper()
 	var gs []*Gossip
@@ -354,7 +354,7 @@ func TestKeysOfEarlierReleases(t *testing.T) {
 	}
 }
 
-// An agent of another cluster with the same keys and seeds stays outside.
+// An agent of another cluster cannot join, even with the same keys and seeds.
 func TestOtherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer settle()
@@ -367,7 +367,7 @@ func TestOtherCluster(t *testing.T) {
 		if !alive(gs[0], 1, 2, 3) || !alive(stranger, 9) {
 			t.Errorf("%v and %v", gs[0].Members(), stranger.Members())
 		}
-		// Nor would it with the same label.
+		// It would be rejected with the same label too.
 		m := meta{cluster: clusterOf("c-2"), role: roleOf("cell")}
 		b, err := m.encode()
 		if err != nil {
@@ -422,7 +422,7 @@ func TestMeta(t *testing.T) {
 	}
 	m.api = strings.Repeat("x", MetaBytesMax-metaFixed-2-len(m.cell))
 	if b, err := m.encode(); err != nil || len(b) != MetaBytesMax {
-		t.Errorf("as long as it may be: %d, %v", len(b), err)
+		t.Errorf("metadata of the maximum size: %d, %v", len(b), err)
 	}
 	cfg := config(newNetwork(), 1)
 	cfg.APIAddress = strings.Repeat("x", MetaBytesMax)
@@ -517,7 +517,7 @@ func TestSockets(t *testing.T) {
 		}
 	}
 	stop(t, a, b)
-	stop(t, a) // once more does nothing
+	stop(t, a) // a second call is a no-op
 	for _, advertise := range []string{":7946", "127.0.0.1", "127.0.0.1:x"} {
 		cfg.AdvertiseAddress = advertise
 		if g, err := Open(cfg); err == nil {

@@ -148,7 +148,7 @@ func TestFailingTenantsLeaveCapacity(t *testing.T) {
 			turns.begin(now, tenant)
 			turns.end(now, tenant, callFailed)
 			if _, ok := turns.begin(now, tenant); ok {
-				t.Fatal("a tenant that failed did not rest")
+				t.Fatal("a failing tenant did not back off")
 			}
 		}
 		now = now.Add(backoffMin + backoffMax)

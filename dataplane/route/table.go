@@ -418,14 +418,17 @@ func (t *Table) changeCells(u Update) {
 		c.Replicas = slices.SortedFunc(slices.Values(c.Replicas), byName)
 		cells[c.Name] = c
 	}
-	t.cells = slices.SortedFunc(maps.Values(cells), func(a, b Cell) int { return cmp.Compare(a.Name, b.Name) })
+	t.cells = slices.SortedFunc(maps.Values(cells),
+		func(a, b Cell) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // everything returns t as a full snapshot. Keys and lanes are sorted by ID, so that equal tables
 // encode identically.
 func (t *Table) everything() Update {
 	u := Update{
-		Index: t.index, Reset: true, Complete: true, Cells: t.cells, Control: t.control, FeatureLevel: t.level,
+		Index: t.index, Reset: true, Complete: true,
+		Cells: t.cells, Control: t.control, FeatureLevel: t.level,
+
 		Keys: make([]Key, 0, t.keys.count), Lanes: make([]Lane, 0, t.lanes.count),
 	}
 	for _, piece := range t.keys.pieces {

@@ -37,14 +37,14 @@ func lane(n int, home string, epoch uint64) route.Lane {
 	}
 }
 
-// split is a tenant whose batch lane is elsewhere, or of another epoch.
+// split returns the route of a tenant whose batch lane has its own cell or epoch.
 func split(n int, home string, epoch uint64, batch string, batchEpoch uint64) route.Lane {
 	l := lane(n, home, epoch)
 	l.BatchCell, l.BatchEpoch = cell.ID(batch), cell.Epoch(batchEpoch)
 	return l
 }
 
-// whole is a table with everything in it.
+// whole returns a table with every kind of entry.
 func whole() *route.Table {
 	return route.NewTable().Apply(route.Update{
 		Index: 10, Reset: true, Complete: true,
@@ -139,7 +139,7 @@ func TestRoutesNeverGoBackward(t *testing.T) {
 		t.Error("an older index had an effect")
 	}
 	if got := tab.Apply(route.Update{Index: 10}); got != tab {
-		t.Error("a heartbeat of the same index made a generation")
+		t.Error("a heartbeat with the same index created a new generation")
 	}
 	got := tab.Apply(route.Update{Index: 12})
 	if got.Index() != 12 || got.Content() != tab.Content() {
@@ -162,13 +162,13 @@ func TestRoutesNeverGoBackward(t *testing.T) {
 }
 
 // A reset is atomic.
-func TestBeginning(t *testing.T) {
+func TestPartialSnapshot(t *testing.T) {
 	tab := whole()
 	half := tab.Apply(route.Update{
 		Index: 20, Reset: true, Keys: []route.Key{key(7)},
 	}).Apply(route.Update{Index: 20, Keys: []route.Key{key(8)}})
 	if _, ok := half.Lookup(hashOf(7), 0); ok || half.Index() != 10 || !half.Beginning() {
-		t.Error("half a beginning has an effect")
+		t.Error("a partial snapshot took effect")
 	}
 	if _, ok := half.Lookup(hashOf(1), 0); !ok {
 		t.Error("a partial initial table removed an API key")
@@ -201,7 +201,7 @@ func TestKeyReplaced(t *testing.T) {
 	k.Hash = hashOf(77)
 	tab = tab.Apply(route.Update{Index: 11, Keys: []route.Key{k}})
 	if _, ok := tab.Lookup(hashOf(1), 0); ok || tab.Keys() != 3 {
-		t.Errorf("the old secret lives: %d keys", tab.Keys())
+		t.Errorf("the old secret is still valid: %d keys", tab.Keys())
 	}
 	other := key(50)
 	other.Hash = hashOf(77)
@@ -238,7 +238,7 @@ func TestCodec(t *testing.T) {
 			t.Fatalf("%s: %v %v", name, s, err)
 		}
 		if again := route.Encode(s); !slices.Equal(again, data) {
-			t.Errorf("%s: the bytes are others", name)
+			t.Errorf("%s: the encoding differs", name)
 		}
 	}
 	s, err := route.Decode(route.Encode(route.Saved{Table: whole()}))
@@ -252,7 +252,7 @@ func TestCodec(t *testing.T) {
 		t.Errorf("%v", c)
 	}
 	if _, ok := s.Table.Lookup(hashOf(3), 600); ok {
-		t.Error("the file forgot when a key expires")
+		t.Error("the file lost an API key's expiry time")
 	}
 	if s, err = route.Decode(route.Encode(route.Saved{Table: owned})); err != nil {
 		t.Fatal(err)
@@ -260,7 +260,7 @@ func TestCodec(t *testing.T) {
 	l, _ := s.Table.Lane("org/acme")
 	if c, _ := s.Table.Lookup(hashOf(9), 0); c.Organization != "größe|1" ||
 		l.Organization != "größe|1" {
-		t.Errorf("the file forgot organizations: %v, %v", c, l)
+		t.Errorf("the file lost the organizations: %v, %v", c, l)
 	}
 	// It resumes at the stored index.
 	next := s.Table.Apply(route.Update{Index: 13, KeysRemoved: []string{"key_2"}})
@@ -302,7 +302,7 @@ func damage(t *testing.T, data []byte) {
 	}
 }
 
-// oldFile is the table whole in the first version of the format.
+// oldFile is the result of whole in the first version of the format.
 const oldFile = "ZmFpcmxlYWQtcm91dGVzLTEKAmMxuWAKAQMHBAIKBQMNBwMQCAQTCgUWCwYZDQYcDgcfEAgiEQkAAQVrZXlfMQJ0MQIBAgIBYQNiLmMADggEFAsGGg4HIBEJ" +
 	"JhQKLBcMMhoNOB0PPiAQRCMSAAIFa2V5XzICdDICAQICAWEDYi5jABUMBh4QCScVCzAZDTkeD0IiEksnFFQrFl0wGGY0GwADBWtleV8zAAAA9AMCAnQxAWID" +
 	"AnQyAWEEAgFhBAEDYS0xBGgzOjEBYgICA2ItMQRoMToxA2ItMgRoMjoxAgNjLTEEaDQ6MQNjLTIEaDU6MdmNCngt4LKV"

@@ -110,7 +110,8 @@ func (p *fakeProvider) start(t *testing.T) *testSite {
 		Issuer: server.URL, ClientID: "fairlead", ClientSecret: "s",
 		GroupsClaim: cmp.Or(p.groupsClaim, "groups"), Scopes: strings.Fields(p.scopes),
 	}
-	const grants = "a=read@acme g=read+submit@globex sre=operate cn=l=admin oncall@example.com=operate"
+	const grants = "a=read@acme g=read+submit@globex sre=operate cn=l=admin " +
+		"oncall@example.com=operate"
 	for text := range strings.FieldsSeq(grants) {
 		o.Grants = append(o.Grants, must(ParseGrant("groups", text)))
 	}

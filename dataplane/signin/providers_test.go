@@ -126,5 +126,6 @@ func TestProviders(t *testing.T) {
 func TestInvalidScopeIsRetriedOnce(t *testing.T) {
 	ts := (&fakeProvider{accepted: "openid"}).start(t)
 	ts.want(ts.visit(pathOIDC+"?next=/console/cells", nil),
-		"401 form for /console/cells: the identity provider rejected the sign-in: invalid_scope: ask")
+		"401 form for /console/cells: the identity provider rejected the sign-in: invalid_scope: "+
+			"ask")
 }

@@ -134,7 +134,8 @@ func TestLinks(t *testing.T) {
 		ts := newTestSite(t, nil)
 		link := ts.servers[0].Link(hashOf("acme"), LinkLifetime)
 		ts.signIn("operator")
-		ts.want(ts.visit(PathLink+"?t="+ts.cookies[0].Value, nil), "401") // or it would never expire
+		// A session cookie must not work as a link, or it could be renewed forever.
+		ts.want(ts.visit(PathLink+"?t="+ts.cookies[0].Value, nil), "401")
 		ts.want(ts.visit(PathLink, ts.token()), "401")
 		ts.want(ts.visit(link, nil, "Sec-Fetch-Site", "cross-site"), asOperator)
 		ts.want(ts.visit(link[:len(link)-3], nil), "401")
@@ -175,7 +176,7 @@ func FuzzWhatABrowserSends(f *testing.F) {
 	s := newTestSite(f, nil).servers[0]
 	f.Fuzz(func(t *testing.T, text string) {
 		if _, _, ok := s.open(forKey, text); ok {
-			t.Errorf("%q passes for a session", text)
+			t.Errorf("%q was accepted as a session", text)
 		}
 		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), "", site, nil)
 		s.begin(w, r, session{key: hashOf("acme")}, text)

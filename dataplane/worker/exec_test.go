@@ -89,7 +89,8 @@ func TestExecOutcomes(t *testing.T) {
 			line: "head -c 1048577 /dev/zero",
 			want: Outcome{
 				Verdict: VerdictFailure, Fatal: true,
-				Error: "standard output has 1048577 bytes, but the limit is 1048576: store the result elsewhere and print a reference",
+				Error: "standard output has 1048577 bytes, but the limit is 1048576: " +
+					"store the result elsewhere and print a reference",
 			},
 		},
 	}
@@ -324,7 +325,8 @@ func TestExecUsage(t *testing.T) {
 			"more than 65536 bytes",
 		},
 		"is a stranger": {
-			`stat -c %a "$FAIRLEAD_USAGE_FILE" 2>/dev/null | grep -v 600 | sed 's/.*/calls=1/' >"$FAIRLEAD_USAGE_FILE"`,
+			`stat -c %a "$FAIRLEAD_USAGE_FILE" 2>/dev/null | grep -v 600 | sed 's/.*/calls=1/' ` +
+				`>"$FAIRLEAD_USAGE_FILE"`,
 			VerdictSuccess,
 			cell.Resources{},
 			"",
@@ -351,7 +353,8 @@ func TestExecUsage(t *testing.T) {
 }
 
 func TestExecCheckpointsAndYields(t *testing.T) {
-	const count = `n=$(cat "$FAIRLEAD_CHECKPOINT_FILE" 2>/dev/null); echo $((n+1)) >"$FAIRLEAD_CHECKPOINT_FILE"; `
+	const count = `n=$(cat "$FAIRLEAD_CHECKPOINT_FILE" 2>/dev/null); ` +
+		`echo $((n+1)) >"$FAIRLEAD_CHECKPOINT_FILE"; `
 	for name, tt := range map[string]struct {
 		line, last, stored string
 		verdict            Verdict

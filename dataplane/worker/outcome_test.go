@@ -55,7 +55,8 @@ func TestVerdicts(t *testing.T) {
 			result: client.Bytes("", make([]byte, ResultBytesHard+1)),
 			want: Outcome{
 				Verdict: VerdictFailure, Fatal: true,
-				Error: "result: has 1048577 bytes, but the limit is 1048576: store it elsewhere and return a reference",
+				Error: "result: has 1048577 bytes, but the limit is 1048576: " +
+					"store it elsewhere and return a reference",
 			},
 		},
 		"result without JSON form": {

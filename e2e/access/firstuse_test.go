@@ -187,7 +187,7 @@ func (p platform) testPrefixes() {
 	// The organization cannot distinguish a foreign tenant from a missing one.
 	other, none := p.submit(group("old"), nil), p.submit(group("odd"), nil)
 	if strings.ReplaceAll(other.Error(), "old", "odd") != none.Error() {
-		t.Errorf("another's tenant: %v; no tenant: %v", other, none)
+		t.Errorf("foreign tenant: %v; missing tenant: %v", other, none)
 	}
 }
 

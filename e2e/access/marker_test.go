@@ -45,7 +45,8 @@ func (m *matrix) searchForMarker(dial func(who string, named cell.TenantID) *cli
 			}
 			for name, call := range transports {
 				for _, cancelled := range []bool{false, true} {
-					response := call(procedure, m.storeMarker(owner, rule.Method.Input(), cancelled))
+					response := call(procedure, m.storeMarker(owner, rule.Method.Input(),
+						cancelled))
 					if !strings.Contains(response, marker) {
 						continue
 					}

@@ -79,7 +79,7 @@ func (s *server) coalesced(tb testing.TB, p client.Protocol) load {
 	}}
 }
 
-// batches is the load of callers that submit many jobs by each call.
+// batches returns a load of callers that submit job batches.
 func (s *server) batches(tb testing.TB, callers int) load {
 	tb.Helper()
 	c := s.service(tb, s.API, client.ProtocolHTTP2)

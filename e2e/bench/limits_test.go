@@ -133,7 +133,7 @@ func groupCommit(tb testing.TB, callers int) load {
 	})
 }
 
-// logAlone is the same over the log of a cell, without the cell.
+// logAlone is like groupCommit, but appends to a Raft log without a cell.
 func logAlone(tb testing.TB, callers int) load {
 	tb.Helper()
 	cfg := consensus.DefaultConfig(filepath.Join(tb.TempDir(), "log"), "log-1")
@@ -151,7 +151,8 @@ func logAlone(tb testing.TB, callers int) load {
 		tb.Fatal(err)
 	}
 	return newWriters(callers).load(tb, func(records int) error {
-		_, _, err := g.Propose(make([]byte, records*recordBytes)).Wait(context.WithoutCancel(tb.Context()))
+		proposal := g.Propose(make([]byte, records*recordBytes))
+		_, _, err := proposal.Wait(context.WithoutCancel(tb.Context()))
 		return err
 	})
 }

@@ -37,7 +37,7 @@ func BenchmarkSpeed(b *testing.B) {
 	}
 }
 
-// TestSpeed checks that every measurement runs. It does not check speed.
+// TestSpeed checks that the measurements run. It does not check speed.
 func TestSpeed(t *testing.T) {
 	// Each measurement starts a server. CI's race run passes -short and needs them all.
 	only := "^sdk-h2c$"

@@ -24,7 +24,7 @@ const (
 	stormTenant    = "storm"
 )
 
-// startStorm returns a server, and the same as a tenant that may submit one job a second.
+// startStorm returns a server, and a view of it for a tenant limited to one job per second.
 func startStorm(b *testing.B, refusalRate int64) (s, limited *server) {
 	b.Helper()
 	b.Setenv(refusalRateEnv, strconv.FormatInt(refusalRate, 10))
@@ -83,7 +83,7 @@ func BenchmarkStorm(b *testing.B) {
 	var took [2][]time.Duration
 	for b.Loop() {
 		for round := range 4 * *flagRounds {
-			side := (round + 1) / 2 % 2 // calm, storm, storm, calm: drift counts for both alike
+			side := (round + 1) / 2 % 2 // calm, storm, storm, calm: this order cancels drift
 			stop := keepSubmitting(b.Context(), c, side == 1)
 			for end := time.Now().Add(*flagTime / 2); time.Now().Before(end); {
 				began := time.Now()

@@ -28,7 +28,7 @@ func (u unit) format(v float64) string {
 type row struct {
 	name, limit string
 	unit        unit
-	metric      string  // as which the benchmark reports the ratio
+	metric      string  // the name of the benchmark metric
 	target      float64 // the minimum ratio, or the negated maximum; 0 for none
 	readings    []reading
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// spread is the load of callers that share one client, and submit for a tenant each.
+// spread returns a load of callers that share one client, each for a different tenant.
 func (s *server) spread(tb testing.TB, plain bool) load {
 	tb.Helper()
 	key := client.Token(s.Keys["application"])

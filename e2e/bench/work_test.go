@@ -80,7 +80,7 @@ func (s *server) drain(tb testing.TB, jobs int) loadResult {
 	return loadResult{operations: float64(jobs), took: took, cpu: cpu() - before}
 }
 
-// startsPerSecond is the pace of the measurement of latency.
+// startsPerSecond is the submission rate while latency is measured.
 const startsPerSecond = 200
 
 // starts returns how long each of n submissions took from the call to the start of its handler,

@@ -28,14 +28,15 @@ var (
 	crowd   = flag.Int("crowd", 3, "the number of tenants in TestContainedFlood, at least 2")
 )
 
-// waitTimeout limits every wait. It is no claim about speed.
+// waitTimeout limits every wait. It only catches hangs.
 const waitTimeout = 2 * time.Minute
 
 //go:embed faults.js
 var findFaults string
 
 func TestMain(m *testing.M) {
-	if err := os.Chdir("../.."); err != nil { // the harness builds the module of the working directory
+	// The harness builds the module of the working directory.
+	if err := os.Chdir("../.."); err != nil {
 		panic(err)
 	}
 	os.Exit(harness.Main(m, nil))
@@ -153,7 +154,7 @@ func (t *tab) await(selector, text string) {
 	t.Helper()
 	for end := time.Now().Add(waitTimeout); !strings.Contains(t.text(selector), text); {
 		if time.Now().After(end) {
-			t.Fatalf("%s does not say %q: %s", selector, text, t.text("body"))
+			t.Fatalf("%s does not contain %q: %s", selector, text, t.text("body"))
 		}
 		harness.Pause(t, 100*time.Millisecond)
 	}
@@ -164,7 +165,7 @@ func (t *tab) reloadUntil(selector, text string) {
 	t.Helper()
 	for end := time.Now().Add(waitTimeout); !strings.Contains(t.text(selector), text); {
 		if time.Now().After(end) {
-			t.Fatalf("%s does not say %q: %s", selector, text, t.text("body"))
+			t.Fatalf("%s does not contain %q: %s", selector, text, t.text("body"))
 		}
 		harness.Pause(t, 300*time.Millisecond)
 		t.load(chromedp.Reload())
@@ -206,7 +207,7 @@ func (t *tab) emulate(width int64, scheme string) {
 	t.must(err)
 }
 
-// inspect looks at the open page on a phone and on a desktop, in dark and in light.
+// inspect checks the open page at phone and desktop sizes, in dark and light mode.
 func (t *tab) inspect(name string) {
 	t.Helper()
 	t.checkCommands()

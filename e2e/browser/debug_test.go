@@ -27,7 +27,7 @@ echo 'Traceback (most recent call last):
 IndexError: invoice '$$' has no lines' >&2
 exit 1`
 
-// longName is a name that a phone has to break.
+// longName must wrap on a phone's screen.
 var longName = "long." + strings.Repeat("W", 70)
 
 // A badDeploy is a cluster in which invoice.export fails for every tenant.

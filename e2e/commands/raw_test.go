@@ -210,11 +210,11 @@ func TestBadBytes(t *testing.T) {
 		}
 		for _, w := range c.words {
 			if !strings.Contains(a.message, w) {
-				t.Errorf("%s: %q does not say %q", name, a.message, w)
+				t.Errorf("%s: %q does not contain %q", name, a.message, w)
 			}
 		}
 		if len(a.message) > 1000 {
-			t.Errorf("%s: an answer of %d bytes", name, len(a.message))
+			t.Errorf("%s: the response has %d bytes", name, len(a.message))
 		}
 	}
 	// Protobuf's JSON allows NaN, so the weight's own range check must reject it.
@@ -383,14 +383,14 @@ func FuzzProcedures(f *testing.F) {
 			`{"jobId":"job_01890000-0000-7000-8000-000000000000"}`,
 			`{"operations":["a"],"outcomes":[{}]}`,
 		} {
-			f.Add(uint8(i), uint8(0), []byte(body)) //nolint:gosec // a handful
+			f.Add(uint8(i), uint8(0), []byte(body))
 		}
-		f.Add(uint8(i), uint8(1), []byte("\x0a\x04\x0a\x02op"))                     //nolint:gosec // as above
-		f.Add(uint8(i), uint8(2), []byte("\x00\x00\x00\x00\x06\x0a\x04\x0a\x02op")) //nolint:gosec // as above
-		f.Add(uint8(i), uint8(2), []byte("\x00\xff\xff\xff\xffx"))                  //nolint:gosec // as above
-		f.Add(uint8(i), uint8(3), []byte("0"))                                      //nolint:gosec // as above
-		f.Add(uint8(i), uint8(4), []byte("\x80\x00\x00\x00\x00"))                   //nolint:gosec // as above
-		f.Add(uint8(i), uint8(5), []byte("\x00\x00\x00\x00\x02{}"))                 //nolint:gosec // as above
+		f.Add(uint8(i), uint8(1), []byte("\x0a\x04\x0a\x02op"))
+		f.Add(uint8(i), uint8(2), []byte("\x00\x00\x00\x00\x06\x0a\x04\x0a\x02op"))
+		f.Add(uint8(i), uint8(2), []byte("\x00\xff\xff\xff\xffx"))
+		f.Add(uint8(i), uint8(3), []byte("0"))
+		f.Add(uint8(i), uint8(4), []byte("\x80\x00\x00\x00\x00"))
+		f.Add(uint8(i), uint8(5), []byte("\x00\x00\x00\x00\x02{}"))
 	}
 	all := procedures()
 	f.Fuzz(func(t *testing.T, procedure, form uint8, body []byte) {

@@ -402,7 +402,8 @@ func TestBadInputByRPC(t *testing.T) {
 				}
 				for _, w := range f.words {
 					if !strings.Contains(r.GetMessage(), w) {
-						t.Errorf("%s by %s: %q does not contain %q", name, protocol, r.GetMessage(), w)
+						t.Errorf("%s by %s: %q does not contain %q", name, protocol,
+							r.GetMessage(), w)
 					}
 				}
 			}
@@ -521,7 +522,7 @@ func TestOtherTenantsJobByRPC(t *testing.T) {
 			slices.ContainsFunc(list.GetJobs(), func(j *fairleadv1.Job) bool {
 				return j.GetId() == theirs.GetJobId()
 			}) {
-			t.Errorf("%s lists another's job, or %v", protocol, err)
+			t.Errorf("%s lists a foreign job, or %v", protocol, err)
 		}
 	}
 }
@@ -588,12 +589,12 @@ func denied(
 	}
 	for _, w := range words {
 		if !strings.Contains(r.GetMessage(), w) {
-			t.Errorf("%s: %q does not say %q", protocol, r.GetMessage(), w)
+			t.Errorf("%s: %q does not contain %q", protocol, r.GetMessage(), w)
 		}
 	}
 }
 
-// A worker's faults by outcome, and a caller whose time is over.
+// Invalid outcomes are rejected individually, and a poll ends at its caller's deadline.
 func TestReportAndDeadlineByRPC(t *testing.T) {
 	for protocol, opts := range protocols() {
 		c := as(t, "worker", opts...)

@@ -75,7 +75,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// command makes a command of a script from a function that wants at least n arguments.
+// command returns a script command that requires at least n arguments.
 func command(
 	n int, run func(ts *testscript.TestScript, args []string) error,
 ) func(*testscript.TestScript, bool, []string) {
@@ -118,7 +118,7 @@ func ready(ts *testscript.TestScript, args []string) error {
 	})
 }
 
-// exits runs a program and wants its exit code to be the first argument.
+// exits runs a program and checks that its exit code is the first argument.
 func exits(ts *testscript.TestScript, args []string) error {
 	want, err := strconv.Atoi(args[0])
 	if err != nil {
@@ -138,7 +138,7 @@ func exits(ts *testscript.TestScript, args []string) error {
 	return nil
 }
 
-// await runs a program again and again until its standard output matches the first argument.
+// await runs a program repeatedly until its standard output matches the first argument.
 func await(ts *testscript.TestScript, args []string) error {
 	re, err := regexp.Compile("(?m)" + args[0])
 	if err != nil {
@@ -169,7 +169,7 @@ func keep(ts *testscript.TestScript, args []string) error {
 	return nil
 }
 
-// fill writes a file of that many bytes: a JSON string of x.
+// fill writes a file of the given size that contains a JSON string.
 func fill(ts *testscript.TestScript, args []string) error {
 	n, err := strconv.Atoi(args[0])
 	if err != nil || n < 2 {

@@ -129,7 +129,7 @@ func (noLog) Propose(context.Context, []byte) (any, error) { return nil, consens
 // noCells is the control plane's dialer when no cells are running.
 type noCells struct{ controlserver.Dialer }
 
-// opened is a fixture that today's code serves.
+// opened is a fixture served by the current code.
 type opened struct {
 	t       *testing.T
 	keys    map[string]string

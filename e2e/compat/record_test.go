@@ -390,7 +390,7 @@ func recordDev(t *testing.T) {
 	pack(t, "dev", s.Dir(), "control", "cell-1", "credentials.json")
 }
 
-// work runs a worker until the test ends: a tenant is moved only to where its jobs can run.
+// work runs a worker until the test ends, because a migration needs workers in its target.
 func work(t *testing.T, c *harness.Cluster, cellName string, operations ...string) {
 	t.Helper()
 	key := filepath.Join(t.TempDir(), "worker.key")

@@ -22,7 +22,7 @@ import (
 type recording struct {
 	Release string            `json:"release"`
 	Taken   time.Time         `json:"taken"`
-	Keys    map[string]string `json:"keys"` // secrets by name: they open nothing but the fixture
+	Keys    map[string]string `json:"keys"` // secrets by name, valid only for the fixture
 	Asked   []recordedCall    `json:"asked"`
 }
 

@@ -25,7 +25,7 @@ type disk struct {
 	t     *testing.T
 	at    string // where it is mounted
 	back  string // the backing directory
-	trash string // removed files that a power cut brings back
+	trash string // removed files that a power cut restores
 	lies  bool   // acknowledges syncs without syncing
 
 	server *fuse.Server
@@ -36,7 +36,7 @@ type disk struct {
 	saved int                 // names in trash
 }
 
-// undo takes one change back unless inode, a file or a directory, is synced before.
+// undo reverts one change, unless its inode is synced first.
 type undo struct {
 	inode uint64
 	what  string
@@ -141,7 +141,7 @@ func (d *disk) synced(inode uint64) {
 	}
 }
 
-// keep moves or links a name to where undo finds it again.
+// keep moves or links a name to a place from which undo can restore it.
 func (d *disk) keep() string {
 	d.saved++
 	return filepath.Join(d.trash, fmt.Sprint(d.saved))
@@ -173,7 +173,7 @@ func (n *node) note(what string, do func() error) {
 	n.disk.undos = append(n.disk.undos, undo{inode: n.inode(), what: what, do: do})
 }
 
-// handle returns the file or directory below, whatever its name will be.
+// handle returns the underlying file or directory, which stays valid after a rename.
 func (n *node) handle() (*os.File, error) {
 	if f := n.disk.open[n.inode()]; f != nil {
 		return f, nil
@@ -189,7 +189,7 @@ func (n *node) handle() (*os.File, error) {
 	return f, err
 }
 
-// noteBytes remembers length bytes from off on, and the size.
+// noteBytes records the file's size and length bytes at off.
 func (n *node) noteBytes(off, length int64) error {
 	f, err := n.handle()
 	if err != nil {
@@ -308,7 +308,7 @@ func (n *node) Open(
 	return seen(f), fuseFlags, errno
 }
 
-// openFile is an open file whose writes the disk sees: the kernel would pass them by otherwise.
+// openFile is an open file whose writes go through the disk instead of the kernel's passthrough.
 type openFile struct{ *fs.LoopbackFile }
 
 func (openFile) PassthroughFd() (int, bool) { return 0, false }
@@ -331,7 +331,7 @@ func (n *node) Mkdir(
 	return n.LoopbackNode.Mkdir(ctx, name, mode, out)
 }
 
-// Unlink moves the file to where a power cut finds it.
+// Unlink moves the file aside, so that a power cut can restore it.
 func (n *node) Unlink(_ context.Context, name string) syscall.Errno { return n.remove(name) }
 
 // Rmdir is Unlink for a directory.
@@ -414,7 +414,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// openDir is an open directory, whose sync is the disk's.
+// openDir is an open directory whose syncs the disk records.
 type openDir struct {
 	fs.FileReaddirenter
 	fs.FileReleasedirer

@@ -103,7 +103,7 @@ func finishAll(t *testing.T, workers fairleadv1connect.WorkerServiceClient) (fin
 		}
 		for _, r := range answer.GetResults() {
 			if r.GetRejection() != nil {
-				t.Fatalf("an outcome was refused: %v", r)
+				t.Fatalf("an outcome was rejected: %v", r)
 			}
 			finished++
 		}
@@ -127,10 +127,10 @@ func TestFullDisk(t *testing.T) {
 	accepted := submitUntilFull(t,
 		fairleadv1connect.NewJobServiceClient(acme.HTTP, acme.URL, acme.Options...))
 	if accepted < 1000 {
-		t.Errorf("a disk of 192 MiB took %d jobs of 16 KiB", accepted)
+		t.Errorf("a 192 MiB disk accepted only %d jobs of 16 KiB", accepted)
 	}
 	if s, err := server.Status(t.Context()); err != nil || !s.GetDisk().GetFull() {
-		t.Errorf("the status says %v, %v", s.GetDisk(), err)
+		t.Errorf("unexpected status: %v, %v", s.GetDisk(), err)
 	}
 	server.Kill()
 	other := takeFreeSpace(t, disk)

@@ -48,7 +48,8 @@ func TestKilledServerLosesNothing(t *testing.T) {
 	l.auditAll(rng)
 	acked, taken := l.ledger.counts()
 	slices.Sort(ready)
-	t.Logf("%d kills: %d jobs acknowledged, %d repeated submissions acknowledged, %d calls of unknown outcome, %d outcomes acknowledged to workers; "+
+	t.Logf("%d kills: %d jobs acknowledged, %d repeated submissions acknowledged, "+
+		"%d calls of unknown outcome, %d outcomes acknowledged to workers; "+
 		"ready again after %v (median), %v (longest)", loops, acked, l.ledger.repeats,
 		l.unknown.Load(), taken, ready[loops/2], ready[loops-1])
 }

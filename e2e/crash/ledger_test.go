@@ -16,11 +16,11 @@ type entry struct {
 	payload     payload
 	id          string // empty until a submission was acknowledged
 	cancelled   bool   // a cancellation was requested
-	end         *ending
+	end         *finalState
 }
 
-// ending is a job's first observed final state. It must never change.
-type ending struct {
+// finalState is a job's first observed final state. It must never change.
+type finalState struct {
 	state  fairleadv1.JobState
 	finish int64 // unix nanoseconds
 	result string
@@ -63,7 +63,7 @@ func (l *ledger) submitting(e *entry) {
 	l.byKey[nameOf(e.tenant, e.key)] = e
 }
 
-// acknowledged notes that a submission of e was acknowledged with an id: always the same one.
+// acknowledged records the ID returned for a submission of e, which must never change.
 func (l *ledger) acknowledged(e *entry, id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,10 +110,10 @@ func (l *ledger) recordFinished(e *entry, job *fairleadv1.Job, full bool) {
 	defer l.mu.Unlock()
 	state := job.GetState()
 	if !client.Ended(state) {
-		l.t.Errorf("job %s had ended and is %v now", e.id, state)
+		l.t.Errorf("job %s had finished, but is now %v", e.id, state)
 		return
 	}
-	seen := ending{
+	seen := finalState{
 		state: state, finish: job.GetFinishTime().AsTime().UnixNano(),
 		result: job.GetResult().GetJson(), full: full,
 	}
@@ -210,7 +210,7 @@ func (l *ledger) pick(tenant string, n func(int) int) *entry {
 			return nil
 		}
 		i := n(len(l.acked))
-		if n(2) == 0 { // a recent one: it may be under way
+		if n(2) == 0 { // a recent entry, which may still be running
 			i = len(l.acked) - 1 - n(min(len(l.acked), 32))
 		}
 		if e := l.acked[i]; e.tenant == tenant {

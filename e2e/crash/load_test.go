@@ -56,12 +56,13 @@ type load struct {
 
 func tenants() []string { return []string{"acme", "globex", "initech", "umbrella"} }
 
-// startLoad begins to submit to a server and to work for it.
+// startLoad starts the submitters and workers for a server.
 func startLoad(t *testing.T, server *harness.Server, seed uint64) *load {
 	t.Helper()
 	l := &load{
-		t: t, server: server, ledger: newLedger(t), seed: seed, clients: map[string]*client.Client{},
-		raw: map[string]fairleadv1connect.JobServiceClient{}, stop: make(chan struct{}),
+		t: t, server: server, ledger: newLedger(t), seed: seed,
+		clients: map[string]*client.Client{},
+		raw:     map[string]fairleadv1connect.JobServiceClient{}, stop: make(chan struct{}),
 		worked: make(chan error, 1),
 	}
 	l.workerConn = server.Conn("worker")
@@ -84,7 +85,7 @@ func startLoad(t *testing.T, server *harness.Server, seed uint64) *load {
 		l.clients[tenant] = c
 		l.raw[tenant] = fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	}
-	// Only now: the submitters read the clients of all tenants.
+	// The submitters start last, because they read all tenants' clients.
 	part := uint64(100)
 	for _, tenant := range tenants() {
 		for _, submit := range []submit{l.submitBySDK, l.submitByCall, l.submitByBatch} {
@@ -156,7 +157,7 @@ func (l *load) drain() {
 		if time.Now().After(deadline) {
 			l.t.Logf("status: %v", status)
 			l.explain()
-			l.t.Fatalf("after %v there still are jobs that have not ended", drainTimeout)
+			l.t.Fatalf("some jobs are still unfinished after %v", drainTimeout)
 		}
 		return false
 	})
@@ -282,7 +283,7 @@ func (s *submitter) run() {
 			s.submitNew(ctx)
 		case d < 95:
 			if e := s.ledger.pick(s.tenant, s.rng.IntN); e != nil {
-				s.acknowledge(ctx, []*entry{e}) // a repetition, long after
+				s.acknowledge(ctx, []*entry{e}) // repeat an old submission
 			}
 		default:
 			if e := s.ledger.pick(s.tenant, s.rng.IntN); e != nil {

@@ -22,7 +22,7 @@ func TestPausedServerGivesGrace(t *testing.T) {
 	t.Parallel()
 	harness.NeedSignals(t)
 	const (
-		lease = 5 * time.Second // the shortest there is
+		lease = 5 * time.Second // the minimum
 		pause = 8 * time.Second // longer than a lease and the pause threshold
 		late  = 3 * time.Second // less than a lease, after the pause
 		jobs  = 6
@@ -87,7 +87,7 @@ func TestPausedServerGivesGrace(t *testing.T) {
 		return job.GetState() == fairleadv1.JobState_JOB_STATE_READY && job.GetLostAttempts() == 1
 	})
 	if after := time.Since(resumed); after < lease {
-		t.Errorf("the silent lease was over %v after the pause, before its grace of %v",
+		t.Errorf("the unreported lease expired %v after the pause, within its grace of %v",
 			after, lease)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // acknowledged call survives.
 func TestPowerCutLosesNothing(t *testing.T) {
 	testenv.NeedFull(t, "it restarts a server under load")
-	t.Parallel() // some leases have to run out, which takes their time and no work
+	t.Parallel() // it mostly waits for leases to expire
 	seed := newSeed(t)
 	rng := source(seed, 3)
 	disk := newDisk(t, false)
@@ -59,7 +59,7 @@ func TestPowerCutShowsMissingSyncs(t *testing.T) {
 	server.Start()
 	_, err = server.Client("acme").Get(t.Context(), job.ID)
 	if !errors.Is(err, client.ErrNotFound) {
-		t.Errorf("reading a job that no disk has: %v", err)
+		t.Errorf("reading a job that was never synced: %v", err)
 	}
 	server.Kill()
 }

@@ -93,7 +93,7 @@ func TestRestartTimeWithManyJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := status.GetJobs().GetReady(); got != int64(jobs) {
-		t.Errorf("%d of %d jobs are there", got, jobs)
+		t.Errorf("found %d of %d jobs", got, jobs)
 	}
 	c := server.Client("acme")
 	for i := 0; i < jobs; i += jobs / 10 {

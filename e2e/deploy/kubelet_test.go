@@ -75,7 +75,7 @@ func (k *fakeKubelet) clean() {
 	docker("rmi", k.name)
 }
 
-// send pipes files to a command of docker's.
+// send pipes files to a docker command.
 func (k *fakeKubelet) send(files []file, args ...string) {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -136,7 +136,8 @@ func (k *fakeKubelet) variables(pod string, c core.Container) (args []string) {
 		switch from := v.ValueFrom; {
 		case from == nil:
 		case from.SecretKeyRef != nil:
-			value = string(all[*core.Secret](k.objects)[from.SecretKeyRef.Name].Data[from.SecretKeyRef.Key])
+			ref := from.SecretKeyRef
+			value = string(all[*core.Secret](k.objects)[ref.Name].Data[ref.Key])
 		case from.FieldRef.FieldPath == "metadata.name":
 			value = pod
 		}

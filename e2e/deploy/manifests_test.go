@@ -62,7 +62,7 @@ func selects(selector *meta.LabelSelector, pod map[string]string) bool {
 	return err == nil && s.Matches(labels.Set(pod))
 }
 
-// The names here are ones that YAML would take for numbers or booleans.
+// YAML would parse these names as numbers or booleans.
 func TestObjectsFitTogether(t *testing.T) {
 	objects := manifests(t, t.TempDir(), agents+`1e3=cell/007 No=gateway --namespace=123
 		--monitoring-namespace=on --storage-class=true --worker-image=example.com:5000/app:1`)

@@ -50,7 +50,7 @@ func TestPodsFormACluster(t *testing.T) {
 	})
 	application := secretOf(t, operate(k, "key create --scope submit,read -o json"))
 	submit := "job submit echo --tenant acme --payload 4242 --token " + application
-	operate(k, submit) // keys reach a gateway in order: now it has the workers', too
+	operate(k, submit) // keys arrive in order, so the workers' key is known too
 	for name, d := range all[*apps.Deployment](k.objects) {
 		k.start(name, d.Spec.Template, d.Spec.Template.Spec.Containers[0])
 		k.await(name, d.Spec.Template.Spec.Containers[0].LivenessProbe)
@@ -67,7 +67,7 @@ func TestPodsFormACluster(t *testing.T) {
 		k.t = t
 		renamed := strings.NewReplacer("cell-a-2", "cell-a-4", "control-1", "control-4")
 		run(t, "docker", "kill", k.containers["cell-a-2"], k.containers["control-1"])
-		harness.Pause(t, 15*time.Second) // control would add an agent again that it heard of lately
+		harness.Pause(t, 15*time.Second) // a recently seen agent would be added again
 		operate(&k, "cluster leave cell-a-2 --cell cell-a --force --yes")
 		operate(&k, "cluster leave control-1 --force --yes")
 		k.objects = manifests(t, dir, renamed.Replace(agents))

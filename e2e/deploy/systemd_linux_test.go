@@ -84,7 +84,7 @@ func TestUnitsFormACluster(t *testing.T) {
 	})
 }
 
-// startNginx runs the example of the documents. Its second gateway is down.
+// startNginx runs the manual's example. Its second gateway is down.
 func startNginx(t *testing.T, dir, host string) {
 	need(t, "nginx")
 	document, err := os.ReadFile("docs/operate/load-balancers.md")

@@ -34,7 +34,7 @@ const (
 // cluster is the running compose project.
 type cluster struct {
 	t       *testing.T
-	ctx     context.Context //nolint:containedctx // of the whole test: it ends early enough to clean up
+	ctx     context.Context //nolint:containedctx // ends early enough to clean up
 	compose []string        // the command
 	root    string          // the repository's root
 	project string
@@ -45,7 +45,7 @@ type cluster struct {
 	demandHour string // empty for the default
 }
 
-// newCluster skips the test unless there is all that it needs, and builds the image.
+// newCluster builds the image. It skips the test if a prerequisite is missing.
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	harness.NeedCluster(t)
@@ -195,7 +195,7 @@ func (c *cluster) cli(args ...string) string {
 	return c.do(append([]string{"run", "--rm", "-T", "cli"}, args...)...)
 }
 
-// submit submits a job of a tenant, waits for it, and returns how it is shown.
+// submit submits a tenant's job, waits for it, and returns the CLI's output.
 func (c *cluster) submit(tenant, payload string) string {
 	c.t.Helper()
 	return c.cli("--token-file", "/pki/keys/"+tenant+".key", "job", "submit", "echo",
@@ -208,7 +208,7 @@ func (c *cluster) up() {
 	c.do("up", "-d")
 }
 
-// down takes everything away, state included, whatever has become of the test.
+// down removes the containers and their state, even after a failure.
 func (c *cluster) down() {
 	ctx := context.WithoutCancel(c.ctx)
 	if c.t.Failed() {
@@ -320,7 +320,7 @@ func (l *load) accepted() int {
 	return len(l.ids)
 }
 
-// more waits until as many more jobs were accepted.
+// more waits until the given number of further jobs have been accepted.
 func (c *cluster) more(l *load, n int) {
 	c.t.Helper()
 	want := l.accepted() + n

@@ -79,7 +79,7 @@ func serializableDefault(t *testing.T, w *outboxFixture) {
 	}
 }
 
-// Order is judged by counting rows, so the machine's speed does not matter.
+// The test counts rows to check the order, so the machine's speed does not matter.
 func missingBatch(t *testing.T, w *outboxFixture) {
 	w.exec(`INSERT INTO fairlead_outbox (tenant, operation, options, tries)
 		SELECT 'acme', 'a', '{"batchId": "missing"}', 9 FROM generate_series(1, 5000)`)

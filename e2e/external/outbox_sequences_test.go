@@ -73,7 +73,8 @@ func blockedSequence(t *testing.T, w *outboxFixture) {
 	w.exec(`INSERT INTO fairlead_outbox (tenant, operation, options) VALUES ('acme', 'orphan',
 		'{"batchId": "later", "batchParent": "malformed"}')`)
 	w.relay("--batch-size=4")
-	w.untilNone("operation = 'free' AND state <> 'submitted' OR operation = 'orphan' AND state <> 'failed'")
+	w.untilNone("operation = 'free' AND state <> 'submitted' OR " +
+		"operation = 'orphan' AND state <> 'failed'")
 	if n := w.count("operation = 'behind' AND state <> 'pending'"); n != 0 {
 		t.Errorf("%d rows overtook the first", n)
 	}

@@ -94,11 +94,11 @@ func badRows(t *testing.T, w *outboxFixture) {
 		}
 	}
 	if placed := w.column("error", "error LIKE '%jobs[%'"); len(placed) > 0 {
-		t.Errorf("errors name a place in a request: %q", placed)
+		t.Errorf("errors contain a batch index: %q", placed)
 	}
 }
 
-// Order is judged by counting rows, so the machine's speed does not matter.
+// The test counts rows to check the order, so the machine's speed does not matter.
 func noisyTenants(t *testing.T, w *outboxFixture) {
 	w.cli("tenant", "pause", "globex", "--refuse")
 	w.cli("tenant", "create", "a-flood")
@@ -111,7 +111,8 @@ func noisyTenants(t *testing.T, w *outboxFixture) {
 		return strings.Contains(w.cli("outbox", "status"), "paused")
 	})
 	relay.Terminate(patience)
-	before := w.count("marked_at < (SELECT max(sent_at) FROM fairlead_outbox WHERE tenant = 'acme')")
+	before := w.count("marked_at < " +
+		"(SELECT max(sent_at) FROM fairlead_outbox WHERE tenant = 'acme')")
 	if before > 10_000 {
 		t.Errorf("%d rows of other tenants were relayed before the quiet tenant's", before)
 	}
@@ -240,7 +241,7 @@ func TestKillsMakeOneJobForEachRow(t *testing.T) {
 			func() { w.server.Kill(); w.server.Start() },
 			func() { w.pg.crash(); w.pg.start(); w.db.Reset() },
 		} {
-			// Each kill hits while rows flow.
+			// Each kill happens while rows are being relayed.
 			lately := "state = 'submitted' AND marked_at > '" +
 				time.Now().Format(time.RFC3339Nano) + "'"
 			harness.Eventually(t, patience, "rows flow", func() bool { return w.count(lately) > 0 })

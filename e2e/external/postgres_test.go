@@ -23,7 +23,7 @@ const (
 	nobody   = 65534 // PostgreSQL refuses to run as root
 )
 
-// postgres is a server of the test's own.
+// postgres is a PostgreSQL server that the test starts.
 type postgres struct {
 	t        *testing.T
 	bin, dir string
@@ -42,7 +42,7 @@ func startPostgres(t *testing.T) *postgres {
 	}
 	p := &postgres{t: t, bin: filepath.Dir(found[0])}
 	var err error
-	p.dir, err = os.MkdirTemp("", "fairlead-pg-") //nolint:usetesting // another user has to reach it
+	p.dir, err = os.MkdirTemp("", "fairlead-pg-") //nolint:usetesting // another user needs access
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(p.dir) })
 	must(t, os.WriteFile(filepath.Join(p.dir, "password"), []byte(password), 0o644))

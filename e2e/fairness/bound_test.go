@@ -42,7 +42,7 @@ func TestPairsStayClose(t *testing.T) {
 	})
 }
 
-// level is the flows of one parent, and whose runs they are charged.
+// level holds the flows of one parent, and the runs that are charged to them.
 type level struct {
 	flows map[string]*side
 	of    map[cell.TenantID]string

@@ -28,7 +28,7 @@ func newBounds() bounds {
 	}
 }
 
-// submitted notes the bounds of a job's keys: the latest holds for all.
+// submitted records the limits of a job's concurrency keys. The latest limit applies to all jobs.
 func (b *bounds) submitted(p *plan) {
 	for _, k := range p.spec.Keys {
 		b.keys[heldKey{p.tenant, k.Key}] = k.Max

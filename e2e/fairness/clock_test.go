@@ -17,7 +17,7 @@ const (
 	rankDue
 )
 
-// clock is virtual time: events in the order of their time, their rank and their making.
+// clock is a virtual clock. It orders events by time, then rank, then creation.
 type clock struct {
 	now    cell.Instant
 	events eventHeap
@@ -48,7 +48,7 @@ func (h eventHeap) Less(i, j int) bool {
 func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
 // Push implements heap.Interface.
-func (h *eventHeap) Push(x any) { *h = append(*h, x.(event)) } //nolint:errcheck // only events are pushed
+func (h *eventHeap) Push(x any) { *h = append(*h, x.(event)) } //nolint:errcheck // always an event
 
 // Pop implements heap.Interface.
 func (h *eventHeap) Pop() any {

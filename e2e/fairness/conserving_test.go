@@ -52,7 +52,7 @@ func mixed(t *rapid.T, cfg sched.Config) *simulation {
 	return w
 }
 
-// flood has a tenant submit now and then.
+// flood makes a tenant submit at intervals.
 func (w *simulation) flood(t *rapid.T, c *tenantLoad) {
 	keyed := rapid.SampledFrom([]int{0, 0, 1, 3}).Draw(t, "keys")
 	says := rapid.SampledFrom([]int64{100, 100, 10, 1000, 0}).Draw(t, "percent")

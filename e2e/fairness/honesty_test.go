@@ -144,7 +144,7 @@ func TestNewcomerStarvesNoTenant(t *testing.T) {
 		w.runFor(time.Second)
 		for id := range w.books { // order-free: each for itself
 			if w.served(w.now.Add(-time.Second), w.now, of(id)) == 0 {
-				t.Fatalf("%s had nothing for a second", id)
+				t.Fatalf("%s was not served for a second", id)
 			}
 		}
 	})

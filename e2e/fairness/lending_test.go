@@ -87,7 +87,7 @@ func (x *lendingSimulation) lendsFrom(i int) (cell.Instant, bool) {
 	}
 }
 
-// most returns how many slots a class may have while the other lends or not.
+// most returns a class's maximum slots, depending on whether the other class lends.
 func (x *lendingSimulation) most(i int, lent bool) int64 {
 	own, other := x.nominal(i), x.nominal(1-i)
 	kept := other

@@ -31,7 +31,7 @@ func TestReasonsAreTrue(t *testing.T) {
 				}
 				why, ok := w.s.Explain(w.now, id)
 				if !ok {
-					t.Fatalf("at %v: %+v waits and is not known", w.now.Sub(epoch), j.Item)
+					t.Fatalf("at %v: the scheduler does not know the waiting job %+v", w.now.Sub(epoch), j.Item)
 				}
 				if err := w.checkReason(j, why); err != nil {
 					t.Fatalf("at %v: %+v waits because of %v: %v: %+v",

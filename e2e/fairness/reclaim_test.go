@@ -52,7 +52,7 @@ type alternatingLoad struct {
 	w             *simulation
 	t             *rapid.T
 	longest, stop time.Duration
-	// since when the class has had work and less than its own; 0 while it has not
+	// when the busy class fell below its share, or 0
 	below [2]cell.Instant
 }
 

@@ -39,7 +39,7 @@ func TestReservationsAreDelivered(t *testing.T) {
 		cfg := quickConfig()
 		borrowed := time.Duration(0)
 		if rapid.Bool().Draw(t, "another class") {
-			// Nominals by parts: nine tenths are batch's, more than all reservations.
+			// The batch class gets nine tenths of the slots, which exceeds all reservations.
 			cfg.Bulkheads[load.class.Index()].NominalParts = 9
 			borrowed = time.Duration(rapid.IntRange(1, 20).Draw(t, "borrowed")) * time.Millisecond
 		}
@@ -78,7 +78,8 @@ func TestReservationsAreDelivered(t *testing.T) {
 		w.check = func() {
 			for id, p := range watched { // order-free: each for itself
 				if short, ok := p.check(w.now); !ok {
-					t.Fatalf("at %v: %s is %.0f us short of its reservation, more than %.0f late and a job",
+					t.Fatalf("at %v: %s is %.0f us short of its reservation, "+
+						"more than %.0f late and a job",
 						w.now.Sub(epoch), id, short, p.late)
 				}
 			}
@@ -111,7 +112,8 @@ func (l *workload) lateness(w *simulation, borrowed time.Duration) float64 {
 func (l *workload) blocked(c *tenantLoad) float64 {
 	for _, o := range l.orgs {
 		if o.Organization == c.policy.Organization && o.Limit > 0 {
-			return float64(l.slots+1) * float64(l.longest().Microseconds()) * float64(slot) / float64(o.Limit)
+			return float64(l.slots+1) * float64(l.longest().Microseconds()) * float64(slot) /
+				float64(o.Limit)
 		}
 	}
 	return 0

@@ -68,7 +68,7 @@ type plan struct {
 	ended  int
 }
 
-// start is an attempt's beginning, and its end once it has one.
+// start records the start of an attempt, and later its end.
 type start struct {
 	at, end cell.Instant
 	plan    *plan
@@ -230,7 +230,7 @@ func (r *rig) restart() {
 		r.tb.Fatalf("%v", err)
 	}
 	if r.state.Hash() != before {
-		r.tb.Fatalf("the state that a snapshot restores is another")
+		r.tb.Fatalf("the restored state differs from the original")
 	}
 	old := r.lead
 	r.elect()
@@ -283,7 +283,7 @@ func (r *rig) send(items []engine.SubmitFact, plans []*plan) {
 	})
 }
 
-// running returns how many attempts of jobs that match run in workers.
+// running returns the number of matching attempts that are running in workers.
 func (r *rig) running(match func(*plan) bool) int {
 	n := 0
 	for _, k := range r.workers {

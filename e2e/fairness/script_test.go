@@ -113,7 +113,8 @@ func (s *script) play(commands []string) string {
 			s.vary(strings.Fields(rest))
 			continue
 		}
-		for name, v := range s.values { // order-free: no variable's name begins with another's, see vary
+		// The order does not matter, because no variable's name is a prefix of another's.
+		for name, v := range s.values {
 			line = strings.ReplaceAll(line, "$"+name, v)
 		}
 		if answer := s.do(parse(s.t, line)); answer != "" {
@@ -130,7 +131,7 @@ func (s *script) vary(ranges []string) {
 		name, values, _ := strings.Cut(text, "=")
 		least, most, ok := strings.Cut(values, "..")
 		if !ok || len(name) != 1 {
-			s.t.Fatalf("%q is no variable of one letter with a range", text)
+			s.t.Fatalf("%q is not a one-letter variable with a range", text)
 		}
 		if s.seed == 0 {
 			s.values[name] = least

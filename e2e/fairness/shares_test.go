@@ -109,7 +109,8 @@ func TestFigureD(t *testing.T) {
 				policy: tenancy.TenantPolicy{Tenant: x.id, Weight: x.weight}, least: x.run,
 				most: x.run, declares: honest,
 			}
-			c.policy.Reservation[1] = cell.Rate(x.reservation * 1000) // a cpu_ms is a slot's millisecond
+			// A cpu_ms is a slot's millisecond.
+			c.policy.Reservation[1] = cell.Rate(x.reservation * 1000)
 			if !endless {
 				c.demand = cell.Rate(x.demand * 1000)
 			}
@@ -138,7 +139,8 @@ func TestFigureD(t *testing.T) {
 			w.past = nil
 			w.runFor(4 * time.Second)
 			for i, x := range load.tenants {
-				got := float64(w.served(from, w.now, of(x.policy.Tenant)).Microseconds()) / 1000 / w.now.Sub(from).Seconds()
+				served := w.served(from, w.now, of(x.policy.Tenant))
+				got := float64(served.Microseconds()) / 1000 / w.now.Sub(from).Seconds()
 				if off := got/c.want[i] - 1; off < -tolerance || off > tolerance {
 					t.Errorf("%s has %.0f cpu_ms a second, not %.0f",
 						x.policy.Tenant, got, c.want[i])

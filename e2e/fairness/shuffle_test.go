@@ -21,7 +21,7 @@ func (w *simulation) shuffleShard(groups int) uint64 {
 	return shuffleShard
 }
 
-// assignShards adds grouped workers to a mixed world, and gives its tenants shuffle shards.
+// assignShards adds worker groups to a simulation, and gives its tenants shuffle shards.
 func (w *simulation) assignShards(t *rapid.T, groups int) {
 	for g := range groups {
 		ops := []cell.Operation{"op"}
@@ -38,7 +38,7 @@ func (w *simulation) assignShards(t *rapid.T, groups int) {
 }
 
 // TestShardsMayChange is TestAnythingMayChange with worker groups and changing shuffle shards. Jobs
-// run only in their shard (world.begin), none of its slots idles, and the wait reasons name it.
+// run only in their shard and leave none of its slots idle. The wait reasons name the shard.
 func TestShardsMayChange(t *testing.T) {
 	cases(t, 20, func(t *rapid.T) {
 		w := mixed(t, quickConfig())
@@ -58,10 +58,10 @@ func shardBound(w *simulation, holders, slots int, longest time.Duration) time.D
 	return longest + time.Duration(holders-1)*each/time.Duration(slots)
 }
 
-// endless is how long a job of a poison tenant runs: longer than any of these worlds.
+// endless is the run time of a poison tenant's job, which outlasts every simulation.
 const endless = 1000 * time.Hour
 
-// poison floods the cell with jobs that never end, as many as could take every slot twice.
+// poison floods the cell with two endless jobs for each slot.
 func (w *simulation) poison(shuffleShard uint64) {
 	w.tenant(tenancy.TenantPolicy{
 		Tenant: "poison", Weight: cell.WeightDefault, Groups: shuffleShard,
@@ -142,7 +142,7 @@ func TestShardsOfTwoOfEight(t *testing.T) {
 		for _, q := range others { // order-free: the longest
 			longest = max(longest, q.most)
 		}
-		// each group is in seven hands, of two tenants each
+		// each group is in seven shards of two tenants each
 		bound := shardBound(w, 2*(groups-1), slots, longest)
 		for shuffleShard, q := range others { // order-free: each for itself
 			if bits.OnesCount64(shuffleShard&^poison) == 0 || q.served == 0 || q.waited > bound {
@@ -158,7 +158,8 @@ func TestShardsOfTwoOfEight(t *testing.T) {
 		lost := w.others(t, []uint64{0}, false)
 		w.runFor(time.Second)
 		if w.books["poison"].held != w.slots() || lost[0].served != 0 {
-			t.Fatalf("without groups the poison tenant holds %d of %d slots, and %d jobs of another have run",
+			t.Fatalf("without groups the poison tenant holds %d of %d slots, "+
+				"and %d jobs of another have run",
 				w.books["poison"].held, w.slots(), lost[0].served)
 		}
 	})

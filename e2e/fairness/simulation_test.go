@@ -81,7 +81,7 @@ func (l *limit) charge(now cell.Instant, burst time.Duration, cost cell.Cost) {
 	l.tag += float64(cost) * 1e9 / float64(l.rate)
 }
 
-// blocks reports whether the limit is in the way; within a microsecond it may be or not.
+// blocks reports whether the limit blocks jobs, with a tolerance of a microsecond.
 func (l *limit) blocks(now cell.Instant) (surely, perhaps bool) {
 	if l == nil || l.rate == 0 {
 		return false, false
@@ -103,7 +103,7 @@ type run struct {
 	pool    *pool
 	charged cell.Cost
 	at, end cell.Instant
-	ready   cell.Instant // since when it had waited
+	ready   cell.Instant // when its wait began
 	// stopping is set once the job is preempted.
 	stopping, over bool
 }
@@ -398,7 +398,7 @@ func (w *simulation) finish(r *run) {
 	w.count(r, -1)
 }
 
-// revoke takes leases back: their jobs stop, and wait again in their places.
+// revoke preempts jobs. They stop and return to their places in the queue.
 func (w *simulation) revoke(ids []cell.JobID) {
 	stopping := int64(0)
 	for _, r := range w.runs { // order-free: a count
@@ -459,7 +459,7 @@ func (w *simulation) held() error {
 func (w *simulation) nominal(i int) int64 {
 	n, b := w.slots(), w.cfg.Bulkheads
 	if n < 2 {
-		return n // one slot is both's
+		return n // a single slot belongs to both
 	}
 	parts := b[0].NominalParts + b[1].NominalParts
 	first := (2*n*b[0].NominalParts + parts) / (2 * parts) // rounded, halves up
@@ -470,7 +470,7 @@ func (w *simulation) nominal(i int) int64 {
 	return n - first
 }
 
-// served returns the slot time that jobs that match had between two times.
+// served returns the slot time of the matching jobs between two times.
 func (w *simulation) served(from, to cell.Instant, match func(*run) bool) time.Duration {
 	var sum time.Duration
 	add := func(r *run) {

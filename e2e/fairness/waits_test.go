@@ -14,9 +14,11 @@ import (
 // longest run, b the burst, r the sum of the other tenants' reservations and x the sum of their
 // credit spending rates, in slots. During a wait t, the others are charged at most
 //
-//	r (t + 2b) + M for each that reserves        a tag is at most 2b behind (rule 5), and passes the time by one job at most
-//	x (t + b) + M for each that spends credit    as the tag K begins at most b behind
-//	B from what is shared                        by the bound between two flows: sum over the others of w (2Q + M/wi) + M, level by level
+//   - r (t + 2b), plus M for each tenant with a reservation. A tag is at most 2b behind (rule 5),
+//     and at most one job ahead of the clock.
+//   - x (t + b), plus M for each tenant that spends credit. The tag K starts at most b behind.
+//   - B from the shared slots. By the bound between two flows, B is the sum of w (2Q + M/wi) + M
+//     over the other flows at each level.
 //
 // The slots run that work and the jobs that had already started, so W t <= W M + that sum, which
 // gives the bound below. A tenant within its reservation waits only for reservations with earlier
@@ -29,7 +31,7 @@ type quiet struct {
 	served int
 }
 
-// ask adds a job, and another some time after its end: think, or up to 20 ms more.
+// ask adds a job, and the next one between think and think + 20 ms after it finishes.
 func (q *quiet) ask(x *simulation, class cell.Class, think time.Duration) {
 	j := q.job(x, class)
 	j.done = func(r *run) {
@@ -59,7 +61,7 @@ func TestQuietTenantWaitIsBounded(t *testing.T) {
 		q.policy.Limit, q.policy.Credit = 0, tenancy.Credit{}
 		w := newSimulation(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		load.tenants = load.tenants[1:]
-		for i := range load.orgs { // a limit of its organization's could block it
+		for i := range load.orgs { // an organization's limit could block it
 			if load.orgs[i].Organization == q.policy.Organization {
 				load.orgs[i].Limit = 0
 			}
@@ -119,7 +121,8 @@ func (l *workload) waitBound(w *simulation, q *quiet) time.Duration {
 		return micros(m + (2*b*reserved+jobs*m)/slots)
 	}
 	shared := l.sharedBound(q, quantum, m)
-	return micros((slots*m + reserved*2*b + spends*b + jobs*m + shared) / (slots - reserved - spends))
+	return micros((slots*m + reserved*2*b + spends*b + jobs*m + shared) /
+		(slots - reserved - spends))
 }
 
 func micros(f float64) time.Duration { return time.Duration(f) * time.Microsecond }

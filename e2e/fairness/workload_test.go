@@ -132,7 +132,7 @@ func (l *workload) plan(t tester) map[cell.TenantID]cell.Rate {
 	return out
 }
 
-// start makes the workload's tenants known to a world and has them submit.
+// start adds the workload's tenants to a simulation and starts their submissions.
 func (l *workload) start(x *simulation) {
 	for _, o := range l.orgs {
 		x.organization(o)

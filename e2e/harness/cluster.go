@@ -256,7 +256,8 @@ func (c *Cluster) Populate() {
 			resp, err := cells.GetCell(ctx, &fairleadv1.GetCellRequest{Name: name})
 			if err == nil && (resp.GetCell().GetPhase() != fairleadv1.CellPhase_CELL_PHASE_OPEN ||
 				resp.GetCell().GetLeader() == "") {
-				err = fmt.Errorf("it is %v, led by %q", resp.GetCell().GetPhase(), resp.GetCell().GetLeader())
+				err = fmt.Errorf("it is %v, led by %q", resp.GetCell().GetPhase(),
+					resp.GetCell().GetLeader())
 			}
 			return err
 		})

@@ -36,7 +36,7 @@ func TestSpawn(t *testing.T) {
 		t.Fatalf("exit code %d after SIGTERM", code)
 	}
 	if len(lines) > 0 {
-		t.Fatalf("a line without its end arrived: %q", <-lines)
+		t.Fatalf("received an incomplete line: %q", <-lines)
 	}
 	p.Kill() // killing an exited process is a no-op
 }

@@ -49,7 +49,8 @@ func NewNetwork(tb testing.TB) *Network {
 	n.prefix = fmt.Sprintf("fl%x", os.Getpid()&0xffff)
 	// The bridge has its own namespace, so the machine's firewall cannot drop its forwarded
 	// packets.
-	if out, err := exec.CommandContext(tb.Context(), "ip", "netns", "add", n.hub()).CombinedOutput(); err != nil {
+	out, err := exec.CommandContext(tb.Context(), "ip", "netns", "add", n.hub()).CombinedOutput()
+	if err != nil {
 		tb.Skipf("network namespaces cannot be made here: %v: %s", err, out)
 	}
 	tb.Cleanup(n.remove)
@@ -73,7 +74,8 @@ func (n *Network) Host() *Host {
 	n.tb.Helper()
 	i := len(n.hosts) + 1
 	h := &Host{
-		net: n, name: fmt.Sprintf("%sn%dh%d", n.prefix, n.subnet, i), IP: fmt.Sprintf("10.231.%d.%d", n.subnet, i),
+		net: n, name: fmt.Sprintf("%sn%dh%d", n.prefix, n.subnet, i),
+		IP: fmt.Sprintf("10.231.%d.%d", n.subnet, i),
 	}
 	n.hosts = append(n.hosts, h)
 	outer := fmt.Sprintf("h%d", i)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Hosts reach each other, a cut in one direction is one, and a healed network is whole.
+// Hosts reach each other, except across a partition. Heal removes the partition.
 func TestNetworkCutsAndHeals(t *testing.T) {
 	n := NewNetwork(t)
 	a, b := n.Host(), n.Host()
@@ -27,6 +27,6 @@ func TestNetworkCutsAndHeals(t *testing.T) {
 	}
 	n.Heal()
 	if !reaches(a, b) || !reaches(b, a) {
-		t.Fatal("a healed network is not whole")
+		t.Fatal("the network is still partitioned after Heal")
 	}
 }

@@ -338,8 +338,10 @@ func TestCheckPurity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const header = "package drr\nimport (\"errors\"; \"fmt\"; \"maps\"; \"io\"; \"math/rand/v2\"; \"slices\"; \"sort\"; \"time\")\n" +
-		"const _ = time.Second\ntype _ = rand.Rand\ntype _ = sort.IntSlice\ntype _ = io.Reader\nfunc use(m map[string]int) []string { _ = errors.New; _ = fmt.Errorf\n" +
+	const header = "package drr\nimport (\"errors\"; \"fmt\"; \"maps\"; \"io\"; " +
+		"\"math/rand/v2\"; \"slices\"; \"sort\"; \"time\")\n" +
+		"const _ = time.Second\ntype _ = rand.Rand\ntype _ = sort.IntSlice\ntype _ = io.Reader\n" +
+		"func use(m map[string]int) []string { _ = errors.New; _ = fmt.Errorf\n" +
 		"return slices.Sorted(maps.Keys(m)) }\n"
 	cases := map[string]struct {
 		src  string
@@ -397,42 +399,53 @@ func TestCheckPurity(t *testing.T) {
 		"range, slice": {"func f(m []int) (s int) { for k := range m { s = k }; return }", nil},
 		"range, count": {"func f(m map[int]int) (s int) { for range m { s++ }; return }", nil},
 		"range, marked": {
-			"func f(m map[int]int) (s int) {\n// order-free: a sum is commutative.\nfor _, v := range m { s += v }\nreturn }", nil,
+			"func f(m map[int]int) (s int) {\n// order-free: a sum is commutative.\n" +
+				"for _, v := range m { s += v }\nreturn }", nil,
 		},
 		"range, marked at the end": {
-			"func f(m map[int]int) (s int) {\nfor _, v := range m { // order-free: a sum.\n s += v }\nreturn }", nil,
+			"func f(m map[int]int) (s int) {\nfor _, v := range m { // order-free: a sum.\n" +
+				" s += v }\nreturn }", nil,
 		},
-		"range, marked function": {"// f sums.\n// order-free: a sum.\nfunc f(m map[int]int) (s int) { for _, v := range m { s += v }; return }", nil},
+		"range, marked function": {"// f sums.\n// order-free: a sum.\n" +
+			"func f(m map[int]int) (s int) { for _, v := range m { s += v }; return }", nil},
 		"range, marked for no reason": {
-			"func f(m map[int]int) (s int) {\n// order-free:\nfor _, v := range m { s += v }\nreturn }",
+			"func f(m map[int]int) (s int) {\n// order-free:\nfor _, v := range m { s += v }\n" +
+				"return }",
 			[]string{"needs the reason", "range over a map"},
 		},
 		"range, marked elsewhere": {
-			"func f(m map[int]int) (s int) {\n// order-free: a sum.\n\nfor _, v := range m { s += v }\nreturn }",
+			"func f(m map[int]int) (s int) {\n// order-free: a sum.\n\n" +
+				"for _, v := range m { s += v }\nreturn }",
 			[]string{"range over a map"},
 		},
 		"range, sorted": {
-			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; slices.Sort(s); return }",
+			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; " +
+				"slices.Sort(s); return }",
 			nil,
 		},
 		"range, sorted by sort": {
-			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; sort.Ints(s); return }",
+			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; " +
+				"sort.Ints(s); return }",
 			nil,
 		},
 		"range, searched": {
-			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; sort.SearchInts(s, 1); return }",
+			"func f(m map[int]int) (s []int) { for k := range m { s = append(s, k) }; " +
+				"sort.SearchInts(s, 1); return }",
 			[]string{"range over a map"},
 		},
 		"range, sorted before": {
-			"func f(m map[int]int) (s []int) { slices.Sort(s); for k := range m { s = append(s, k) }; return }",
+			"func f(m map[int]int) (s []int) { slices.Sort(s); " +
+				"for k := range m { s = append(s, k) }; return }",
 			[]string{"range over a map"},
 		},
 		"range, other sorted": {
-			"func f(m map[int]int) (s, r []int) { for k := range m { s = append(s, k) }; slices.Sort(r); return }",
+			"func f(m map[int]int) (s, r []int) { for k := range m { s = append(s, k) }; " +
+				"slices.Sort(r); return }",
 			[]string{"range over a map"},
 		},
 		"range in a closure": {
-			"func f(m map[int]int) func() int { return func() (s int) { for k := range m { s = k }; return } }",
+			"func f(m map[int]int) func() int { " +
+				"return func() (s int) { for k := range m { s = k }; return } }",
 			[]string{"range over a map"},
 		},
 		"keys": {
@@ -552,7 +565,8 @@ func TestCheckCommands(t *testing.T) {
 	tree := treeOf(t, map[string]string{
 		"cell/a.go": `package cell; var a = fmt.Sprintf("see fairlead tenant get %s", id)`,
 		"cell/b.go": `package cell; var b = x + "run fairlead usage --tenant " + id`,
-		"cell/c.go": `package cell; var c = "run fairlead cluster " + "get: " + display.Command("top")`,
+		"cell/c.go": `package cell; var c = "run fairlead cluster " + "get: " + ` +
+			`display.Command("top")`,
 	})
 	expect(t, tree.CheckCommands(), "cell/a.go:1: build", "cell/b.go:1: build")
 }
@@ -586,7 +600,8 @@ func TestCheckSleepsInBubbles(t *testing.T) {
 			[]string{"a_test.go:3: a test sleeps"},
 		},
 		"named": {
-			"func TestA(t *testing.T) { synctest.Test(t, inner) }\nfunc inner(t *testing.T) { time.Sleep(1) }",
+			"func TestA(t *testing.T) { synctest.Test(t, inner) }\n" +
+				"func inner(t *testing.T) { time.Sleep(1) }",
 			nil,
 		},
 		"not synctest": {
@@ -594,16 +609,19 @@ func TestCheckSleepsInBubbles(t *testing.T) {
 			[]string{"a test sleeps"},
 		},
 		"helper": {
-			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { one() }) }\nfunc one() { two() }\nfunc two() { time.Sleep(1) }",
+			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { one() }) }\n" +
+				"func one() { two() }\nfunc two() { time.Sleep(1) }",
 			nil,
 		},
 		"method": {
-			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { T(1).nap() }) }\ntype T int\nfunc (T) nap() { time.Sleep(1) }",
+			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { T(1).nap() }) }\n" +
+				"type T int\nfunc (T) nap() { time.Sleep(1) }",
 			nil,
 		},
 		"helper unused": {"func one() { time.Sleep(1) }", []string{"a test sleeps"}},
 		"helper of both": {
-			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { one() }) }\nfunc one() { two() }\nfunc two() { time.Sleep(1) }\n" +
+			"func TestA(t *testing.T) { synctest.Test(t, func(t *testing.T) { one() }) }\n" +
+				"func one() { two() }\nfunc two() { time.Sleep(1) }\n" +
 				"func TestB(t *testing.T) { one() }", []string{"a_test.go:5: a test sleeps"},
 		},
 	}

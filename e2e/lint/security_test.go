@@ -61,7 +61,7 @@ func TestSecurityNamesRealTests(t *testing.T) {
 				t.Errorf("this row names no test: %s", line)
 			}
 		}
-		dir := "" // a test without a package is in that of the one before it
+		dir := "" // the package defaults to the previous test's
 		for _, test := range tests {
 			if test[1] != "" {
 				dir = test[1]

@@ -38,7 +38,7 @@ type simulation struct {
 	names   []cell.ID
 	gates   [2]gateway
 	drivers [2]driver
-	late    []func() // messages that are under way
+	late    []func() // messages in flight
 
 	acked  map[ackKey]cell.JobID // acknowledged submissions
 	body   map[ackKey]byte
@@ -46,7 +46,7 @@ type simulation struct {
 	won    map[cell.JobID]int // accepted outcomes that ended a job
 	faults bool
 	moves  int
-	// compared counts how often both cells' digests of a lane were compared while both went on.
+	// compared counts the comparisons of a lane's digests while both cells were active.
 	compared int
 }
 
@@ -142,7 +142,7 @@ func (w *simulation) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
 	return results
 }
 
-// one in n.
+// one returns true with a probability of 1/n.
 func (w *simulation) one(n int) bool { return w.r.IntN(n) == 0 }
 
 // call is a request to a cell. The request or its response may be lost, and a duplicate may arrive
@@ -192,7 +192,7 @@ func (w *simulation) restart(id cell.ID) {
 		w.t.Fatalf("restore %s: %v", id, err)
 	}
 	if st.Hash() != n.state.Hash() {
-		w.t.Fatalf("cell %s is another after a restart", id)
+		w.t.Fatalf("the state of cell %s differs after a restart", id)
 	}
 	n.state = st
 }
@@ -323,11 +323,11 @@ func (w *simulation) report() {
 	w.leases = append(w.leases[:i], w.leases[i+1:]...)
 }
 
-// start declares a migration to the cell where the tenant is not.
+// start starts a migration of the tenant to the other cell.
 func (w *simulation) start() {
 	homes := w.control.View().Homes(tenant)
 	if homes[0].Cell != homes[1].Cell {
-		w.t.Fatalf("the classes are apart and nothing moves: %v", homes)
+		w.t.Fatalf("the lanes are in different cells without a migration: %v", homes)
 	}
 	target := w.names[0]
 	if homes[0].Cell == target {

@@ -22,7 +22,8 @@ func writeErrors(p *page) {
 	p.intro("errors")
 	p.block("## Exit codes")
 	p.table("Code", "Meaning")
-	for _, found := range exitCode.FindAllStringSubmatch(p.read("cmd/fairlead/internal/failure/code.go"), -1) {
+	source := p.read("cmd/fairlead/internal/failure/code.go")
+	for _, found := range exitCode.FindAllStringSubmatch(source, -1) {
 		p.row(found[1], sentence(found[2]))
 	}
 	p.block("An agent exits with 74 when its " +

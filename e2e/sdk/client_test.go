@@ -50,7 +50,7 @@ func badJobFailsAlone(r *rig) {
 	equal(r, "jobs", r.count(), 2*18)
 }
 
-func keyStandsForOneJob(r *rig) {
+func idempotencyKeyDeduplicates(r *rig) {
 	first, unkeyed := job{Operation: "echo", JSON: "1", Key: "größe-42"}, job{Operation: "echo"}
 	id := r.submit(first, unkeyed, unkeyed)[0]
 	other := first
@@ -61,7 +61,7 @@ func keyStandsForOneJob(r *rig) {
 	equal(r, "jobs", r.count(), 4)
 }
 
-func tenantsAreApart(r *rig) {
+func tenantsAreIsolated(r *rig) {
 	const tenant = "auth0|größe%41"
 	req := request{Do: "submit", Token: r.key("application"), Tenant: tenant}
 	req.Jobs = []job{{Operation: "whose", Labels: map[string]string{"city": "東京 🗼"}}}
@@ -114,7 +114,7 @@ func retriesMakeOneJob(r *rig) {
 	}
 }
 
-func givingUpSaysWhatIsKnown(r *rig) {
+func finalErrorStatesOutcome(r *rig) {
 	for _, applied := range []bool{false, true} {
 		addr := r.proxy(func(c call) *answer {
 			if applied && c.number == 1 {
@@ -133,19 +133,19 @@ func ratesAreWaitedOutAndQuotasAreNot(r *rig) {
 	accepted(r, 12, r.do(request{Do: "submit", Jobs: numbered(12)}))
 
 	r.operate("tenant", "update", "globex", "--quota", "jobs=1,per=month")
-	// If the driver retried for that long, it would outlast the test's patience.
+	// If the driver retried for that long, the test would time out.
 	req := request{Do: "submit", Token: r.key("globex"), Jobs: numbered(3), RetryFor: 150}
 	events := r.do(req)
 	refused := func(e event) bool { return e.Reason == "QUOTA" && e.RetryAfter > 0 && !e.Unknown }
 	if !slices.ContainsFunc(events, refused) {
-		r.Errorf("no job met the quota: %+v", events)
+		r.Errorf("no job exceeded the quota: %+v", events)
 	}
 }
 
 func wrongKeyIsFinal(r *rig) {
 	addr := r.proxy(func(c call) *answer {
 		if c.number > 1 {
-			r.Error("a refused call was repeated")
+			r.Error("a rejected call was retried")
 		}
 		return c.forward()
 	})

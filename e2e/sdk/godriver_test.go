@@ -380,7 +380,7 @@ func crashOnce(ctx context.Context, j *worker.Job[any]) (client.Payload, error) 
 	return j.LastCheckpoint, nil
 }
 
-// count iterates until the file exists that the payload names.
+// count iterates until the file named in the payload exists.
 func count(ctx context.Context, j *worker.Job[string]) error {
 	first := true
 	return worker.Iterate(ctx, j.Task, 0, func(ctx context.Context, n int) (int, bool, error) {
@@ -405,7 +405,7 @@ func failOnce(_ context.Context, j *worker.Job[string]) error {
 	}[j.Args]
 }
 
-// hold runs until the file exists that the payload names, or until it is stopped.
+// hold runs until the file named in the payload exists, or until it is stopped.
 func hold(ctx context.Context, j *worker.Job[string]) error {
 	j.Logger().Info("holding")
 	emit(event{ID: j.ID, State: "started"})

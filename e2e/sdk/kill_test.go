@@ -39,7 +39,7 @@ type kills struct {
 }
 
 func (k *kills) run(loops int) {
-	working := request{Addr: k.proxy(k.overhear), Lease: shortLease}
+	working := request{Addr: k.proxy(k.recordSuccesses), Lease: shortLease}
 	// The pause bounds the number of jobs on any machine. It also makes a kill likely to fall
 	// between a job's acceptance and the application's knowing it.
 	paced := k.proxy(func(c call) *answer {
@@ -52,13 +52,13 @@ func (k *kills) run(loops int) {
 	for range loops {
 		from := max(0, len(k.ids)-streamWidth)
 		application := k.start(request{Do: "stream", Addr: paced, From: from})
-		k.flowing(application)
+		k.awaitProgress(application)
 		k.server.Kill()
 		k.server.Start()
-		k.flowing(application)
+		k.awaitProgress(application)
 		w.Kill()
 		w = k.work(working)
-		k.flowing(application)
+		k.awaitProgress(application)
 		application.Kill()
 		k.note(from, application.printed())
 	}
@@ -66,8 +66,8 @@ func (k *kills) run(loops int) {
 	k.note(len(k.ids), k.do(request{Do: "submit", Jobs: keyed(len(k.ids), streamWidth)}))
 }
 
-// flowing returns at a random moment after both application and worker have made progress.
-func (k *kills) flowing(application *driver) {
+// awaitProgress returns at a random moment after both application and worker have made progress.
+func (k *kills) awaitProgress(application *driver) {
 	submitted, finished := len(application.printed()), k.successes.Load()
 	harness.Eventually(k, patience, "jobs flow", func() bool {
 		return len(application.printed()) > submitted && k.successes.Load() > finished
@@ -84,8 +84,8 @@ func (k *kills) note(from int, events []event) {
 	}
 }
 
-// overhear records the successes that the server accepts from the worker.
-func (k *kills) overhear(c call) *answer {
+// recordSuccesses records the successes that the server accepts from the worker.
+func (k *kills) recordSuccesses(c call) *answer {
 	a := c.forward()
 	if c.procedure != "Report" || a.Code != http.StatusOK {
 		return a

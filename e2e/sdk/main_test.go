@@ -1,4 +1,4 @@
-// Package sdk holds the Go, Python and TypeScript SDKs to one behaviour, against real servers.
+// Package sdk checks against real servers that the Go, Python and TypeScript SDKs behave alike.
 //
 // Each language has a driver: a small program that executes one request with the SDK's public API
 // and prints events as lines of JSON. The cases are written once, here, and check both the server's
@@ -24,7 +24,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// patience bounds every wait. Only a failing test uses it up.
+// patience limits every wait. Only a failing test reaches it.
 const patience = 90 * time.Second
 
 func TestMain(m *testing.M) {

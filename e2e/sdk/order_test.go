@@ -60,7 +60,8 @@ func sequencesKeepTheirOrder(r *rig) {
 	r.wantOrder(accepted(r, many,
 		r.do(request{Do: "batch", Addr: addr, Jobs: inSequences(many, "a", "b")})))
 	ids := accepted(r, few, r.do(request{Do: "submit", Addr: addr, Jobs: inSequences(few, "c")}))
-	if r.language == "asyncio" || r.language == "typescript" { // threads make their calls in any order
+	// Threads make their calls in any order.
+	if r.language == "asyncio" || r.language == "typescript" {
 		r.wantOrder(ids)
 	}
 	equal(r, "jobs", r.count(), many+few)
@@ -104,7 +105,7 @@ func rejectedJobStopsItsSequence(r *rig) {
 	}
 	equal(r, "jobs", r.count(), kept)
 
-	// Separate calls do not share a fate.
+	// Separate calls fail independently.
 	events := r.do(request{Do: "submit", Jobs: []job{jobs[4], jobs[8]}})
 	equal(r, "the next call", events[1].Code, "")
 }

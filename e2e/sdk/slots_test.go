@@ -45,7 +45,7 @@ func workerWorksOrIsReplaced(r *rig) {
 	for _, fault := range faults {
 		r.Logf("-sdk.seed %d: %s with %d of %d slots free", *faultSeed, fault, w.free(), w.slots)
 		if fault == "hang" {
-			w.cancelInVain()
+			w.cancelIgnored()
 		} else {
 			w.breakHooks(fault)
 		}
@@ -76,8 +76,8 @@ func startFaultyWorker(r *rig, slots int) *faultyWorker {
 
 func (w *faultyWorker) free() int { return w.slots - len(w.occupied) }
 
-// cancelInVain occupies a slot with a handler that ignores its cancellation.
-func (w *faultyWorker) cancelInVain() {
+// cancelIgnored occupies a slot with a handler that ignores its cancellation.
+func (w *faultyWorker) cancelIgnored() {
 	hanging, open := w.r.gated("hang")
 	id := w.r.submitDirectly(hanging)
 	w.await(id, "started")

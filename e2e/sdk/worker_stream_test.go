@@ -166,7 +166,7 @@ func (r *rig) workKey() (string, client.Token) {
 	return made.Key.ID, client.Token(made.Secret)
 }
 
-// Whatever becomes of its stream, a Go worker runs each job once, and its drain leaves no lease.
+// A Go worker runs each job once and drains all its leases, even if its stream fails.
 func TestWorkerStream(t *testing.T) {
 	testenv.NeedFull(t, "it runs thousands of jobs")
 	t.Parallel()
@@ -175,7 +175,7 @@ func TestWorkerStream(t *testing.T) {
 	for name, tt := range map[string]struct {
 		hook     func(http.ResponseWriter, *http.Request) http.ResponseWriter
 		cfg      client.Config
-		streams  int64 // to be opened, at least
+		streams  int64 // the minimum to be opened
 		streamed bool
 	}{
 		"stream":       {streams: 1, streamed: true},
@@ -253,7 +253,7 @@ func TestWorkerStreamEndsWithItsKey(t *testing.T) {
 	revoked := time.Now()
 	equal(t, "the code of the open Lease", connect.CodeOf(<-ended), connect.CodeUnauthenticated)
 	if took := time.Since(revoked); took > 5*time.Second {
-		t.Errorf("a revoked key lived for %v", took)
+		t.Errorf("a revoked API key still worked for %v", took)
 	}
 	_, err = service.Report(t.Context(), &fairleadv1.ReportRequest{Outcomes: []*fairleadv1.Outcome{{
 		JobId: held[0].GetJobId(), Token: held[0].GetToken(), Result: &fairleadv1.Outcome_Success{},

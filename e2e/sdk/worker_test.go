@@ -91,7 +91,7 @@ func cancellationReachesTheHandler(r *rig) {
 	r.reaches(r.submit(numbered(1)...)[0], "succeeded") // the slot is free again
 }
 
-func drainFinishesAndHandsBack(r *rig) {
+func drainFinishesAndReleases(r *rig) {
 	held, open := r.gated("hold")
 	ids := r.submit(held, held)
 	// Only a tenant's own worker is sure to get a job that has to wait behind a long one.
@@ -125,7 +125,7 @@ func (r *rig) handedBack(id string) {
 	equal(r, "attempts spent", j.GetFailedAttempts()+j.GetLostAttempts(), 0)
 }
 
-func lostAnswersCostNoAttempt(r *rig) {
+func lostResponsesCostNoAttempt(r *rig) {
 	addr := r.proxy(func(c call) *answer {
 		if c.number == 2 {
 			return page(http.StatusUnauthorized)
@@ -147,7 +147,7 @@ func lostAnswersCostNoAttempt(r *rig) {
 	equal(r, "handlers started", len(w.printed()), len(jobs))
 }
 
-func everythingOutlastsTheServer(r *rig) {
+func clientsSurviveAnOutage(r *rig) {
 	held, open := r.gated("hold")
 	ids := r.submit(held)
 	waiting, w := r.start(request{Do: "wait", IDs: ids}), r.work(request{Lease: shortLease})

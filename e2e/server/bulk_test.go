@@ -24,7 +24,7 @@ func must(tb testing.TB, err error) {
 	}
 }
 
-// fill submits jobs that no worker takes.
+// fill submits jobs that no worker runs.
 func fill(tb testing.TB, c *client.Client, n int) {
 	tb.Helper()
 	for left := n; left > 0; {
@@ -157,7 +157,7 @@ func BenchmarkBulkCancel(b *testing.B) {
 			end := time.Now().Add(d)
 			return submitUntil(b, globex, func() bool { return time.Now().After(end) })
 		}
-		alone(5 * time.Second) // the flood's snapshot and garbage pass
+		alone(5 * time.Second) // wait out the flood's snapshot and garbage collection
 		half := time.Duration(jobs) * time.Second / 20_000
 		without := alone(half)
 		began := time.Now()

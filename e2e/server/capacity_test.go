@@ -150,7 +150,7 @@ func serves(t *testing.T, s *harness.Server) {
 	}
 }
 
-// peak returns the most memory that the process had.
+// peak returns the process's peak memory.
 func peak(t *testing.T, s *harness.Server) int {
 	t.Helper()
 	bytes, known := s.Process().PeakMemory()

@@ -17,7 +17,7 @@ import (
 type crowd struct {
 	tb      testing.TB
 	server  *harness.Server
-	http    *http.Client // shared: a connection each would be another test
+	http    *http.Client // shared, so that connections are not the bottleneck
 	secrets []client.Token
 }
 
@@ -26,8 +26,8 @@ const callers = 64
 
 func crowdName(i int) string { return fmt.Sprintf("crowd-%05d", i) }
 
-// gather creates n tenants and their keys through the operator's API.
-func gather(tb testing.TB, server *harness.Server, n int) *crowd {
+// newCrowd creates n tenants and their keys through the operator's API.
+func newCrowd(tb testing.TB, server *harness.Server, n int) *crowd {
 	tb.Helper()
 	hc, err := client.NewHTTPClient(server.Addr(), client.ProtocolAuto, nil)
 	if err != nil {

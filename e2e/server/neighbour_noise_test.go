@@ -21,7 +21,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// noiseRole is the process of a tenant that does its worst.
+// noiseRole is the process of a tenant that generates worst-case load.
 const noiseRole = "noise"
 
 // noiseArgs select a tenant and its load. The token is a string, because a client.Token would be

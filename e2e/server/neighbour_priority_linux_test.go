@@ -17,7 +17,7 @@ func lowerPriority() {
 		for _, t := range threads {
 			if id, err := strconv.Atoi(t.Name()); err == nil && !lowered[t.Name()] {
 				lowered[t.Name()] = true
-				_ = unix.SchedSetAttr(id, idle, 0) // without it the figures are only worse
+				_ = unix.SchedSetAttr(id, idle, 0) // a failure only makes the results worse
 			}
 		}
 		if err != nil || len(lowered) == before {

@@ -21,7 +21,7 @@ const (
 	stallMin = 50 * time.Millisecond
 )
 
-// quietTenants submit jobs, and note how long the submissions take and the jobs until they end.
+// quietTenants submits jobs, and records their submission and completion latencies.
 type quietTenants struct {
 	server  *harness.Server
 	clients []*client.Client
@@ -101,7 +101,8 @@ func (q *quietTenants) String() string {
 	at := func(sorted []time.Duration, percent int) time.Duration {
 		return quantile(sorted, percent).Round(10 * time.Microsecond)
 	}
-	return fmt.Sprintf("%d jobs, %d refused; submission p50 %v, p90 %v, p99 %v; end p50 %v, p99 %v; stalls %q",
+	return fmt.Sprintf("%d jobs, %d refused; submission p50 %v, p90 %v, p99 %v; end p50 %v, "+
+		"p99 %v; stalls %q",
 		len(q.submits), len(q.refusals), at(q.submits, 50), at(q.submits, 90), at(q.submits, 99),
 		at(q.ends, 50), at(q.ends, 99), q.stalls)
 }

@@ -52,8 +52,8 @@ type submission struct {
 	id     string
 }
 
-// stage is a server with its worker process, and a client for each tenant.
-type stage struct {
+// deployment is a server with its worker process, and a client for each tenant.
+type deployment struct {
 	tb      testing.TB
 	server  *harness.Server
 	worker  *harness.Process
@@ -63,9 +63,9 @@ type stage struct {
 	ran     []execution   // once the worker has ended
 }
 
-func newStage(tb testing.TB, policy string) *stage {
+func newDeployment(tb testing.TB, policy string) *deployment {
 	tb.Helper()
-	s := &stage{
+	s := &deployment{
 		tb: tb,
 		server: harness.NewServer(tb, harness.Config{
 			Tenants: names(), Policy: policyFile(tb, policy),
@@ -93,7 +93,7 @@ func policyFile(tb testing.TB, policy string) string {
 }
 
 // startWorker starts the worker.
-func (s *stage) startWorker() {
+func (s *deployment) startWorker() {
 	s.tb.Helper()
 	cfg := s.server.ClientConfig("worker")
 	args := workerArgs{
@@ -115,7 +115,7 @@ func (s *stage) startWorker() {
 }
 
 // warmUp has the worker run a job of each quiet tenant.
-func (s *stage) warmUp() {
+func (s *deployment) warmUp() {
 	s.tb.Helper()
 	first := make([]submission, quiet)
 	for i := range first {
@@ -125,7 +125,7 @@ func (s *stage) warmUp() {
 }
 
 // submit submits one job.
-func (s *stage) submit(tenant string, n int) submission {
+func (s *deployment) submit(tenant string, n int) submission {
 	sub := submission{tenant: tenant, n: n, at: time.Now()}
 	got, err := s.clients[tenant].Submit(s.tb.Context(), client.Job{
 		Operation: operation, Payload: client.JSON(n),
@@ -138,7 +138,7 @@ func (s *stage) submit(tenant string, n int) submission {
 }
 
 // await waits until all the jobs have finished.
-func (s *stage) await(subs []submission) {
+func (s *deployment) await(subs []submission) {
 	s.tb.Helper()
 	var wg sync.WaitGroup
 	for _, sub := range subs {
@@ -155,7 +155,7 @@ func (s *stage) await(subs []submission) {
 }
 
 // flood submits the noisy tenant's jobs, as fast as it can.
-func (s *stage) flood(n int) {
+func (s *deployment) flood(n int) {
 	jobs := make([]client.Job, n)
 	for i := range jobs {
 		jobs[i] = client.Job{Operation: operation, Payload: client.JSON(i)}
@@ -173,7 +173,7 @@ func (s *stage) flood(n int) {
 }
 
 // end stops the processes and collects the worker's executions.
-func (s *stage) end() {
+func (s *deployment) end() {
 	s.tb.Helper()
 	if code := s.worker.Terminate(20 * time.Second); code != 0 {
 		s.tb.Fatalf("the worker ended with code %d: %s", code, s.worker.Output())
@@ -183,13 +183,13 @@ func (s *stage) end() {
 	}
 }
 
-// run plays a scenario.
+// run runs a scenario.
 func run(tb testing.TB, sc scenario) figures {
 	tb.Helper()
 	harness.NeedSignals(tb)
-	s := newStage(tb, sc.policy)
+	s := newDeployment(tb, sc.policy)
 	if sc.crowd > 0 {
-		gather(tb, s.server, sc.crowd).wait()
+		newCrowd(tb, s.server, sc.crowd).wait()
 	}
 	s.startWorker()
 	s.warmUp()
@@ -209,7 +209,7 @@ func run(tb testing.TB, sc scenario) figures {
 
 // quietTenants submits one job per quiet tenant and period, evenly spaced. A slow submission delays
 // no other.
-func (s *stage) quietTenants(began time.Time, sc scenario) []submission {
+func (s *deployment) quietTenants(began time.Time, sc scenario) []submission {
 	rounds := int(sc.length / sc.period)
 	subs := make([]submission, rounds*quiet)
 	var wg sync.WaitGroup
@@ -227,7 +227,8 @@ func (s *stage) quietTenants(began time.Time, sc scenario) []submission {
 // figures are the results of a scenario.
 type figures struct {
 	p50, p95, p99, max time.Duration // quiet tenants' waits
-	later              time.Duration // p95 of those submitted after the whole flood had been accepted
+	// later is the p95 wait of the jobs submitted after the whole flood was accepted.
+	later time.Duration
 	// share of the slots' time that handlers ran, while there was a flood and quiet tenants
 	// submitted
 	busy float64
@@ -237,7 +238,7 @@ type figures struct {
 
 // figures computes the results. Slot usage counts from the flood's first job to the end of the
 // window, which the flood must outlast.
-func (s *stage) figures(subs []submission, window time.Time) figures {
+func (s *deployment) figures(subs []submission, window time.Time) figures {
 	s.tb.Helper()
 	type name struct {
 		tenant string
@@ -300,7 +301,9 @@ func quantile(sorted []time.Duration, percent int) time.Duration {
 
 func (f figures) String() string {
 	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-	return fmt.Sprintf("%d quiet jobs wait p50 %.1f ms, p95 %.1f ms (%.1f ms once the flood was accepted), p99 %.1f ms, max %.1f ms; slots busy %.1f %%, %.0f jobs/s",
+	return fmt.Sprintf("%d quiet jobs wait p50 %.1f ms, "+
+		"p95 %.1f ms (%.1f ms once the flood was accepted), p99 %.1f ms, max %.1f ms; "+
+		"slots busy %.1f %%, %.0f jobs/s",
 		f.jobs, ms(f.p50), ms(f.p95), ms(f.later), ms(f.p99), ms(f.max), 100*f.busy, f.rate)
 }
 

@@ -87,7 +87,8 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 				ours.p95, 100*ours.busy)
 			return
 		}
-		t.Fatalf("the quiet tenants' p95 wait is %v, and %v under FIFO: want at most %v, and %d times better",
+		t.Fatalf("the quiet tenants' p95 wait is %v, and %v under FIFO: want at most %v, "+
+			"and %d times better",
 			ours.p95, fifo.p95, waitMax, betterMin)
 	}
 }
@@ -117,8 +118,8 @@ func runRound(tb testing.TB, n int) round {
 		busyMin = 0.7
 		slack   = 1500 * time.Millisecond
 	)
-	s := newStage(tb, "fairlead")
-	c := gather(tb, s.server, n)
+	s := newDeployment(tb, "fairlead")
+	c := newCrowd(tb, s.server, n)
 	c.ready()
 	s.flood(flood)
 	s.startWorker()
@@ -149,7 +150,8 @@ func runRound(tb testing.TB, n int) round {
 	s.finish(flood + n)
 	s.end()
 	s.longest(&f, began, subs)
-	tb.Logf("%d tenants ready at once: a round is %v; the longest wait in the crowd is %v, of a quiet tenant %v; slots busy %.1f %%",
+	tb.Logf("%d tenants ready at once: a round is %v; the longest wait in the crowd is %v, "+
+		"of a quiet tenant %v; slots busy %.1f %%",
 		n, f.round, f.crowd, f.quiet, 100*f.busy)
 	if f.crowd > bound || f.quiet > bound {
 		tb.Errorf("a job waited longer than %v: a round over %v, and %v", bound, busyMin, slack)
@@ -159,7 +161,7 @@ func runRound(tb testing.TB, n int) round {
 
 // finish waits until the given number of jobs have succeeded. It polls rarely, because reading all
 // lanes loads the server under test.
-func (s *stage) finish(jobs int) {
+func (s *deployment) finish(jobs int) {
 	s.tb.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; {
 		status, err := s.server.Status(s.tb.Context())
@@ -175,8 +177,8 @@ func (s *stage) finish(jobs int) {
 	}
 }
 
-// longest works out the longest waits.
-func (s *stage) longest(f *round, began time.Time, subs [][]submission) {
+// longest computes the longest waits.
+func (s *deployment) longest(f *round, began time.Time, subs [][]submission) {
 	at := map[string]map[int]time.Time{}
 	for _, of := range subs {
 		for _, sub := range of {

@@ -114,7 +114,7 @@ func TestHostileTenantsCauseNoRejections(t *testing.T) {
 
 func noiseNames() []string { return slices.Sorted(maps.Keys(noises())) }
 
-// noisyName is the tenant of a noise.
+// noisyName returns the tenant that generates a load.
 func noisyName(i int) string { return fmt.Sprintf("noisy-%d", i) }
 
 // compareServers compares a server under hostile load with one without. They alternate, so that
@@ -203,7 +203,7 @@ func (s *testServer) each(do func(*harness.Process)) {
 	}
 }
 
-// turn runs the testServer and measures it for the given time.
+// turn resumes the server and measures it for the given time.
 func (s *testServer) turn(length time.Duration) {
 	const settle = 50 * time.Millisecond // the timers that came due meanwhile all fire at once
 	s.each((*harness.Process).Resume)
@@ -235,7 +235,7 @@ func (s *testServer) end() (peak int64) {
 	return peak
 }
 
-// noiseProcess is the process of one noise.
+// noiseProcess is the process that generates one load.
 type noiseProcess struct {
 	name     string
 	process  *harness.Process

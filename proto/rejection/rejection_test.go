@@ -88,7 +88,8 @@ func refusals() map[string]refusal {
 			want: &fairleadv1.Rejection{
 				Code: "resource_exhausted", Reason: "BACKLOG_JOBS_MAX", Limit: "backlog_jobs_max",
 				Scope: "lane", Value: 101, Bound: 100,
-				Message:    "backlog_jobs_max of the lane would be 101, but the limit is 100: wait for jobs to finish",
+				Message: "backlog_jobs_max of the lane would be 101, but the limit is 100: " +
+					"wait for jobs to finish",
 				RetryAfter: durationpb.New(1500 * time.Millisecond),
 			},
 		},
@@ -114,7 +115,8 @@ func refusals() map[string]refusal {
 			want: &fairleadv1.Rejection{
 				Code: "resource_exhausted", Reason: "KEYS_PER_TENANT_MAX",
 				Limit: "keys_per_tenant_max", Scope: "tenant",
-				Message: "keys_per_tenant_max of the tenant would be 0, but the limit is 0: revoke one",
+				Message: "keys_per_tenant_max of the tenant would be 0, but the limit is 0: " +
+					"revoke one",
 			},
 		},
 	}
@@ -216,7 +218,7 @@ func TestPlainJSON(t *testing.T) {
 	}
 }
 
-// A proxy that knows only the standard details, or only HTTP, must not cost a client the facts.
+// A client gets the details even through a proxy that keeps only the standard ones, or only HTTP.
 func TestFromFallsBack(t *testing.T) {
 	detail := func(m proto.Message) *connect.ErrorDetail {
 		d, err := connect.NewErrorDetail(m)
@@ -277,10 +279,10 @@ func TestNewKeepsTheArgument(t *testing.T) {
 func TestOfLeavesOthers(t *testing.T) {
 	for _, err := range []error{nil, io.EOF, connect.NewError(connect.CodeAborted, io.EOF)} {
 		if _, _, ok := rejection.Of(err); ok {
-			t.Errorf("%v is said to be typed", err)
+			t.Errorf("%v was treated as typed", err)
 		}
 		if _, ok := rejection.Error(err); ok {
-			t.Errorf("%v is said to be typed", err)
+			t.Errorf("%v was treated as typed", err)
 		}
 	}
 }

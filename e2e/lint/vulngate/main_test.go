@@ -11,9 +11,11 @@ func TestJudge(t *testing.T) {
 		sbom   = `{"SBOM":{"modules":[{"path":"example.com/ours"}]}}`
 		osv    = `{"osv":{"id":"GO-1","summary":"panics"}}`
 		called = `{"finding":{"osv":"GO-1","fixed_version":"v1.2.1","trace":[` +
-			`{"module":"example.com/lib","version":"v1.2.0","package":"example.com/lib/p","function":"Parse"},{"module":"example.com/ours"}]}}`
-		inPackage = `{"finding":{"osv":"GO-1","trace":[{"module":"example.com/lib","package":"example.com/lib/p"}]}}`
-		inModule  = `{"finding":{"osv":"GO-2","trace":[{"module":"example.com/lib"}]}}`
+			`{"module":"example.com/lib","version":"v1.2.0","package":"example.com/lib/p",` +
+			`"function":"Parse"},{"module":"example.com/ours"}]}}`
+		inPackage = `{"finding":{"osv":"GO-1","trace":[{"module":"example.com/lib",` +
+			`"package":"example.com/lib/p"}]}}`
+		inModule = `{"finding":{"osv":"GO-2","trace":[{"module":"example.com/lib"}]}}`
 	)
 	cases := map[string]struct {
 		input string
@@ -23,13 +25,15 @@ func TestJudge(t *testing.T) {
 		"clean": {
 			sbom, true,
 			[]string{
-				"0 reached in dependencies, 0 in the standard library of this toolchain, 0 not called",
+				"0 reached in dependencies, 0 in the standard library of this toolchain, " +
+					"0 not called",
 			},
 		},
 		"called": {
 			sbom + osv + inPackage + called, false,
 			[]string{
-				"FAIL GO-1 example.com/lib v1.2.0 (fixed in v1.2.1) example.com/lib/p.Parse: panics",
+				"FAIL GO-1 example.com/lib v1.2.0 (fixed in v1.2.1) example.com/lib/p.Parse: " +
+					"panics",
 				"1 reached in dep", "0 not called",
 			},
 		},

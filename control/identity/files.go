@@ -67,19 +67,19 @@ func Exists(dir string) (bool, error) {
 	}
 }
 
-func readFile(path string) ([]byte, error) { return read(path, false) }
+func readFile(path string) ([]byte, error) { return read(path, publicMode) }
 
 // ReadSecret reads a file that only its owner may read. It returns a *[FileError] if others can
 // read it.
-func ReadSecret(path string) ([]byte, error) { return read(path, true) }
+func ReadSecret(path string) ([]byte, error) { return read(path, secretMode) }
 
-func read(path string, secret bool) ([]byte, error) {
+func read(path string, mode fs.FileMode) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, cannotBe("read", path, err)
 	}
 	defer f.Close() //nolint:errcheck // only read
-	if secret {
+	if mode == secretMode {
 		if err := checkMode(path, f); err != nil {
 			return nil, err
 		}
@@ -89,10 +89,7 @@ func read(path string, secret bool) ([]byte, error) {
 		return nil, cannotBe("read", path, err)
 	}
 	if len(text) > fileBytesMax {
-		return nil, &FileError{
-			Path:    path,
-			Problem: fmt.Sprintf("has more than %d bytes", fileBytesMax),
-		}
+		return nil, badFile(path, "", "has more than %d bytes", fileBytesMax)
 	}
 	return textfile.Decode(text), nil
 }
@@ -106,9 +103,11 @@ func cannotBe(verb, path string, err error) error {
 	return &FileError{Path: path, Problem: "cannot be " + verb + ": " + reason.Error(), Err: err}
 }
 
-// badFile returns a *[FileError] whose problem is formatted as by [fmt.Sprintf].
+// badFile returns a *[FileError] whose problem and cause are formatted as by [fmt.Errorf].
 func badFile(path, remedy, format string, args ...any) error {
-	return &FileError{Path: path, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+	problem := fmt.Errorf(format, args...)
+	cause := errors.Unwrap(problem)
+	return &FileError{Path: path, Problem: problem.Error(), Remedy: remedy, Err: cause}
 }
 
 // checkMode inspects the open file, so the file that is checked is the one that is read.

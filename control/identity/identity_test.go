@@ -152,7 +152,7 @@ func TestServerRejects(t *testing.T) {
 	ca, other := newCA(t, "fl-one"), newCA(t, "fl-two")
 	same := newCA(t, "fl-one") // another CA that claims the same cluster
 	server := agent(t, ca, RoleCell, "cell-a-1", "cell-a")
-	port := server.ServerTLS(Expect{Role: RoleGateway}, Expect{
+	port := server.agentsOnlyTLS(Expect{Role: RoleGateway}, Expect{
 		Role: RoleControl, Name: "control-1",
 	})
 	gateway := agent(t, ca, RoleGateway, "gateway-1", "")
@@ -272,7 +272,7 @@ func TestClientRejects(t *testing.T) {
 		server *tls.Config
 		want   string
 	}{
-		"the one meant": {server.ServerTLS(), ""},
+		"the one meant": {server.agentsOnlyTLS(), ""},
 		"another name": {
 			anybody(agent(t, ca, RoleCell, "cell-a-2", "cell-a")),
 			"the name cell-a-2, not cell-a-1",
@@ -356,7 +356,7 @@ func TestExpiredClient(t *testing.T) {
 	})
 	s := storeAt(t, dir, start)
 	s.now = func() time.Time { return start.Add(72 * time.Hour) }
-	_, err := connectTLS(t, agent(t, ca, RoleCell, "cell-a-1", "cell-a").ServerTLS(),
+	_, err := connectTLS(t, agent(t, ca, RoleCell, "cell-a-1", "cell-a").agentsOnlyTLS(),
 		s.ClientTLS(Expect{Role: RoleCell}))
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	if _, shown := errors.AsType[*tls.CertificateVerificationError](err); !ok || shown ||
@@ -371,7 +371,7 @@ func TestReload(t *testing.T) {
 	id := Identity{Role: RoleCell, Name: "cell-a-1", Cell: "cell-a"}
 	dir := agentDir(t, ca, Request{Identity: id})
 	s := storeAt(t, dir, start)
-	port, gateway := s.ServerTLS(), agent(t, ca, RoleGateway, "gateway-1", "")
+	port, gateway := s.agentsOnlyTLS(), agent(t, ca, RoleGateway, "gateway-1", "")
 	serials := func() string {
 		var got string
 		c := gateway.ClientTLS(Expect{Role: RoleCell})
@@ -432,7 +432,7 @@ func TestReloadAuthority(t *testing.T) {
 		Identity: Identity{Role: RoleGateway, Name: "gateway-1"},
 	})
 	newer := storeAt(t, newerDir, start)
-	if server, _ := connectTLS(t, s.ServerTLS(), newer.ClientTLS(Expect{})); server == nil {
+	if server, _ := connectTLS(t, s.agentsOnlyTLS(), newer.ClientTLS(Expect{})); server == nil {
 		t.Fatal("another authority's agent is let in")
 	}
 	for at, store := range map[string]*Store{dir: s, newerDir: newer} {
@@ -444,7 +444,7 @@ func TestReloadAuthority(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if server, client := connectTLS(t, s.ServerTLS(),
+	if server, client := connectTLS(t, s.agentsOnlyTLS(),
 		newer.ClientTLS(Expect{Role: RoleControl})); server != nil || client != nil {
 		t.Errorf("an agent of the new authority is rejected: %v, %v", server, client)
 	}
@@ -455,4 +455,9 @@ func TestReloadAuthority(t *testing.T) {
 	if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "CAs of two clusters") {
 		t.Errorf("a bundle of two clusters: %v", err)
 	}
+}
+
+// agentsOnlyTLS returns a server configuration that requires a client certificate.
+func (s *Store) agentsOnlyTLS(allowed ...Expect) *tls.Config {
+	return s.server(tls.RequireAndVerifyClientCert, []string{"h2", "http/1.1"}, allowed)
 }

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -50,7 +51,6 @@ const (
 	joinCallTimeout  = 15 * time.Second
 	joinDelayMin     = 200 * time.Millisecond
 	joinDelayMax     = 5 * time.Second
-	joinAnswerKeys   = gossipKeysMax
 	joinAnswerPEMMax = 1 << 18
 )
 
@@ -63,9 +63,7 @@ var ErrJoinAnswer = errors.New("the control plane's join response is not for thi
 // ctx is done while no control plane agent is reachable or leads. A rejection is returned as a
 // Connect error and is final, because a used or expired token cannot succeed later.
 func Join(ctx context.Context, cfg JoinConfig) (*Store, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	key, csr, err := joinKey(cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -109,10 +107,7 @@ func joinKey(dir string) (*ecdsa.PrivateKey, []byte, error) {
 		}
 	case err == nil:
 		if key, err = parseKey(text); err != nil {
-			err = &FileError{
-				Path: path, Remedy: "delete it and join again", Err: err,
-				Problem: "cannot be used: " + err.Error(),
-			}
+			err = badFile(path, "delete it and join again", "cannot be used: %w", err)
 		}
 	}
 	if err != nil {
@@ -226,31 +221,22 @@ func checkJoined(cfg JoinConfig, key *ecdsa.PrivateKey, resp *pb.JoinResponse) e
 	if !isPinned {
 		return bad("its CA is not the one that the token pins")
 	}
-	certs, err := parseCertificates(resp.GetCertificate())
+	leaf, id, _, err := verifyAgent(roots, resp.GetCertificate(), time.Now())
 	if err != nil {
 		return bad("its certificate: %w", err)
 	}
-	if _, err := certs[0].Verify(x509.VerifyOptions{
-		Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}); err != nil {
-		return bad("its certificate: %w", err)
-	}
-	id, err := Of(certs[0])
-	if err != nil {
-		return bad("its certificate: %w", err)
-	}
-	if err := (Expect{Role: cfg.Role, Name: cfg.Name}).check(id); err != nil || id.Cell != cfg.Cell ||
-		id.ClusterID != resp.GetClusterId() {
+	want := Expect{Role: cfg.Role, Name: cfg.Name}
+	if want.check(id) != nil || id.Cell != cfg.Cell || id.ClusterID != resp.GetClusterId() {
 		return bad("its certificate belongs to %s", id)
 	}
-	if !key.PublicKey.Equal(certs[0].PublicKey) {
+	if !key.PublicKey.Equal(leaf.PublicKey) {
 		return bad("its certificate is for another key")
 	}
-	if len(resp.GetGossipKeys()) > joinAnswerKeys {
-		return bad("it has %d gossip keys, but the limit is %d",
-			len(resp.GetGossipKeys()), joinAnswerKeys)
+	keys := resp.GetGossipKeys()
+	if len(keys) > gossipKeysMax {
+		return bad("it has %d gossip keys, but the limit is %d", len(keys), gossipKeysMax)
 	}
-	if keys := resp.GetGossipKeys(); len(keys) > 0 {
+	if len(keys) > 0 {
 		if _, err := ParseGossipKeys(FormatGossipKeys(keys)); err != nil {
 			return bad("its gossip keys: %w", err)
 		}

@@ -1,12 +1,14 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
@@ -29,10 +31,8 @@ func Roles() []Role { return []Role{RoleControl, RoleCell, RoleGateway, RoleStan
 // ParseRole returns the role that s names. It returns a *[cell.FieldError] naming field when there
 // is none.
 func ParseRole(field, s string) (Role, error) {
-	for _, r := range Roles() {
-		if s == string(r) {
-			return r, nil
-		}
+	if slices.Contains(Roles(), Role(s)) {
+		return Role(s), nil
 	}
 	return "", cell.Invalidf(field, "use control, cell, gateway or standby", "is %.40q", s)
 }
@@ -78,13 +78,9 @@ func CheckClusterID(field, s string) error {
 
 // Check returns a *[cell.FieldError] naming the invalid part of the identity.
 func (id Identity) Check() error {
-	if err := CheckClusterID("cluster", id.ClusterID); err != nil {
-		return err
-	}
-	if _, err := ParseRole("role", string(id.Role)); err != nil {
-		return err
-	}
-	if err := cell.CheckID("name", id.Name); err != nil {
+	_, roleErr := ParseRole("role", string(id.Role))
+	err := cmp.Or(CheckClusterID("cluster", id.ClusterID), roleErr, cell.CheckID("name", id.Name))
+	if err != nil {
 		return err
 	}
 	if id.Role == RoleCell {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -61,7 +60,7 @@ func Prepare(cfg PrepareConfig, now time.Time) ([]Made, error) {
 	if _, err := p.shared(); err != nil {
 		return p.made, err
 	}
-	_, err := p.once(filepath.Join(cfg.Dir, AdminKeyFile), ReadSecret, WriteSecret,
+	_, err := p.readOrCreate(filepath.Join(cfg.Dir, AdminKeyFile), secretMode,
 		func() ([]byte, error) { return []byte(cfg.AdminSecret() + "\n"), nil })
 	if err != nil {
 		return p.made, err
@@ -88,7 +87,7 @@ func (p *preparation) shared() (keys [][]byte, err error) {
 		return nil, err
 	}
 	path := filepath.Join(p.cfg.Dir, GossipFile)
-	p.gossip, err = p.once(path, ReadSecret, WriteSecret, func() ([]byte, error) {
+	p.gossip, err = p.readOrCreate(path, secretMode, func() ([]byte, error) {
 		return FormatGossipKeys([][]byte{NewGossipKey()}), nil
 	})
 	if err != nil {
@@ -132,12 +131,11 @@ type preparation struct {
 	made   []Made
 }
 
-// once returns a file's contents, creating the file if it is missing.
-func (p *preparation) once(
-	path string, read func(string) ([]byte, error), write func(string, []byte) error,
-	make func() ([]byte, error),
+// readOrCreate returns a file's contents, creating the file if it is missing.
+func (p *preparation) readOrCreate(
+	path string, mode fs.FileMode, generate func() ([]byte, error),
 ) ([]byte, error) {
-	content, err := read(path)
+	content, err := read(path, mode)
 	if err == nil {
 		p.made = append(p.made, Made{Path: path})
 		return content, nil
@@ -145,18 +143,18 @@ func (p *preparation) once(
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if content, err = make(); err != nil {
+	if content, err = generate(); err != nil {
 		return nil, err
 	}
-	return content, p.put(path, content, write)
+	return content, p.put(path, content, mode)
 }
 
-func (p *preparation) put(path string, content []byte, write func(string, []byte) error) error {
+func (p *preparation) put(path string, content []byte, mode fs.FileMode) error {
 	p.made = append(p.made, Made{Path: path, New: true})
 	if p.cfg.DryRun {
 		return nil
 	}
-	return write(path, content)
+	return write(path, content, mode)
 }
 
 // clusterRecord is cluster.yaml.
@@ -187,7 +185,7 @@ func (p *preparation) authority() error {
 	}
 	p.ca = ca
 	path := filepath.Join(dir, ClusterFile)
-	content, err := p.once(path, readFile, WritePublic, func() ([]byte, error) {
+	content, err := p.readOrCreate(path, publicMode, func() ([]byte, error) {
 		return yaml.Marshal(clusterRecord{Cluster: ca.ClusterID()})
 	})
 	if err != nil {
@@ -195,11 +193,9 @@ func (p *preparation) authority() error {
 	}
 	var r clusterRecord
 	if err := yaml.Unmarshal(content, &r); err != nil || r.Cluster != ca.ClusterID() {
-		return &FileError{
-			Path: path, Remedy: "restore it, or delete it", Err: err,
-			Problem: fmt.Sprintf("belongs to cluster %.70q, but the CA beside it belongs to %s",
-				r.Cluster, ca.ClusterID()),
-		}
+		return badFile(path, "restore it, or delete it",
+			"belongs to cluster %.70q, but the CA beside it belongs to %s",
+			r.Cluster, ca.ClusterID())
 	}
 	return nil
 }
@@ -226,10 +222,10 @@ func (p *preparation) newAuthority() (*CA, error) {
 		return nil, err
 	}
 	// Write the key first, because a CA certificate without its key is useless.
-	if err := p.put(filepath.Join(p.cfg.Dir, CAKeyFile), key, WriteSecret); err != nil {
+	if err := p.put(filepath.Join(p.cfg.Dir, CAKeyFile), key, secretMode); err != nil {
 		return nil, err
 	}
-	if err := p.put(filepath.Join(p.cfg.Dir, CAFile), ca.Certificate(), WritePublic); err != nil {
+	if err := p.put(filepath.Join(p.cfg.Dir, CAFile), ca.Certificate(), publicMode); err != nil {
 		return nil, err
 	}
 	p.made[len(p.made)-1].Expires = ca.Expires()
@@ -244,18 +240,18 @@ func (p *preparation) agent(r Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err := p.once(at(CAFile), readFile, WritePublic, func() ([]byte, error) {
+	if _, err := p.readOrCreate(at(CAFile), publicMode, func() ([]byte, error) {
 		return readFileOr(filepath.Join(p.cfg.Dir, CAFile), p.ca.Certificate())
 	}); err != nil {
 		return err
 	}
-	if _, err := p.once(at(GossipFile), ReadSecret, WriteSecret, func() ([]byte, error) {
+	if _, err := p.readOrCreate(at(GossipFile), secretMode, func() ([]byte, error) {
 		return p.gossip, nil
 	}); err != nil {
 		return err
 	}
 	if r.Identity.Role == RoleControl { // it signs for joining agents
-		if _, err := p.once(at(CAKeyFile), ReadSecret, WriteSecret, p.ca.Key); err != nil {
+		if _, err := p.readOrCreate(at(CAKeyFile), secretMode, p.ca.Key); err != nil {
 			return err
 		}
 	}
@@ -267,14 +263,14 @@ func (p *preparation) agent(r Request) error {
 		return err
 	}
 	// Write the certificate last, because its presence marks the directory as complete.
-	if err := p.put(at(KeyFile), issued.Key, WriteSecret); err != nil {
+	if err := p.put(at(KeyFile), issued.Key, secretMode); err != nil {
 		return err
 	}
 	return p.putCertificate(at(CertFile), issued.Certificate)
 }
 
 func (p *preparation) putCertificate(path string, text []byte) error {
-	if err := p.put(path, text, WritePublic); err != nil {
+	if err := p.put(path, text, publicMode); err != nil {
 		return err
 	}
 	certs, err := parseCertificates(text)
@@ -306,17 +302,12 @@ func (p *preparation) kept(dir string, id Identity) (bool, error) {
 	}
 	certs, err := parseCertificates(text)
 	if err != nil {
-		return false, &FileError{
-			Path: path, Remedy: "delete it, and prepare again", Err: err,
-			Problem: "cannot be used: " + err.Error(),
-		}
+		return false, badFile(path, "delete it, and prepare again", "cannot be used: %w", err)
 	}
 	got, err := Of(certs[0])
 	if err != nil || got != id {
-		return false, &FileError{
-			Path: path, Remedy: "give the agent another name, or delete its folder", Err: err,
-			Problem: fmt.Sprintf("belongs to %s, not %s", got, id),
-		}
+		return false, badFile(path, "give the agent another name, or delete its folder",
+			"belongs to %s, not %s", got, id)
 	}
 	if p.cfg.Renew {
 		return false, nil
@@ -328,7 +319,7 @@ func (p *preparation) kept(dir string, id Identity) (bool, error) {
 // renewIfDue reissues an old certificate with the same key. Agents renew their own copies, but one
 // that has lost its disk starts again from this one.
 func (p *preparation) renewIfDue(path string, leaf *x509.Certificate, id Identity) error {
-	due := p.now.After(leaf.NotAfter.Add(-lifetimeOf(leaf) / 3))
+	due := p.now.After(renewAt(leaf))
 	ours := leaf.CheckSignatureFrom(p.ca.cert) == nil
 	if !due || !ours {
 		p.made = append(p.made, Made{Path: path, Expires: leaf.NotAfter})

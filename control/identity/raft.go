@@ -27,11 +27,12 @@ const (
 // RaftTransport carries Raft traffic over TLS between replicas with the same role and cell. It is a
 // net.Listener with a Dial method, for use by package consensus. It is safe for concurrent use.
 type RaftTransport struct {
-	listener net.Listener
-	server   *tls.Config
-	client   func(name string) *tls.Config
-	log      *slog.Logger
-	pending  atomic.Int64
+	net.Listener
+
+	server  *tls.Config
+	client  func(name string) *tls.Config
+	log     *slog.Logger
+	pending atomic.Int64
 }
 
 // RaftTransport returns the transport of the agent's log on listener, which it closes.
@@ -39,7 +40,7 @@ func (s *Store) RaftTransport(listener net.Listener, log *slog.Logger) *RaftTran
 	own := s.Identity()
 	same, protocols := Expect{Role: own.Role, Cell: own.Cell}, []string{raftProtocol}
 	return &RaftTransport{
-		listener: listener, log: log,
+		Listener: listener, log: log,
 		server: s.server(tls.RequireAndVerifyClientCert, protocols, []Expect{same}),
 		client: func(name string) *tls.Config {
 			return s.client(Expect{Role: own.Role, Cell: own.Cell, Name: name}, protocols)
@@ -51,7 +52,7 @@ func (s *Store) RaftTransport(listener net.Listener, log *slog.Logger) *RaftTran
 // does not block others.
 func (t *RaftTransport) Accept() (net.Conn, error) {
 	for {
-		conn, err := t.listener.Accept()
+		conn, err := t.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
@@ -65,12 +66,6 @@ func (t *RaftTransport) Accept() (net.Conn, error) {
 		return &raftConn{Conn: tls.Server(conn, t.server), t: t}, nil
 	}
 }
-
-// Close stops accepting.
-func (t *RaftTransport) Close() error { return t.listener.Close() }
-
-// Addr returns the listener's address.
-func (t *RaftTransport) Addr() net.Addr { return t.listener.Addr() }
 
 // Dial connects to the named replica of the same log. It returns a wrapped *[MismatchError] when
 // another agent answers at the address.

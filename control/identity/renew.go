@@ -18,7 +18,10 @@ var ErrNoAuthority = errors.New("this agent does not hold the CA's key")
 func Open(dir, renewedDir string) (*Store, error) { return open(dir, renewedDir, time.Now) }
 
 func open(dir, renewedDir string, now func() time.Time) (*Store, error) {
-	s := &Store{dir: dir, renewedDir: renewedDir, renews: true, now: now}
+	return initStore(&Store{dir: dir, renewedDir: renewedDir, renews: true, now: now})
+}
+
+func initStore(s *Store) (*Store, error) {
 	m, err := s.read()
 	if err != nil {
 		return nil, err
@@ -53,8 +56,7 @@ func (s *Store) read() (*credentials, error) {
 		return m, nil
 	}
 	if m.ca == nil {
-		return nil, badFile(filepath.Join(s.dir, CertFile),
-			"create a new one with fairlead tls cert",
+		return nil, badFile(filepath.Join(s.dir, CertFile), reissueRemedy,
 			"expired at %s", m.leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
 	if text, err = m.ca.reissue(m.leaf, m.id, now); err != nil {
@@ -89,7 +91,7 @@ func (m *credentials) adoptRenewed(dir string, now time.Time) error {
 // with returns the credentials with another certificate for the same key and agent. Only a standby
 // may change its role.
 func (m *credentials) with(text []byte, now time.Time) (*credentials, error) {
-	leaf, id, authority, err := m.verify(text, now)
+	leaf, id, authority, err := verifyAgent(m.roots, text, now)
 	switch {
 	case err != nil:
 		return nil, err
@@ -104,16 +106,16 @@ func (m *credentials) with(text []byte, now time.Time) (*credentials, error) {
 	return &next, nil
 }
 
-// verify checks that a certificate is a valid one of this cluster.
-func (m *credentials) verify(
-	text []byte, now time.Time,
+// verifyAgent checks that text is a valid agent certificate signed by one of roots.
+func verifyAgent(
+	roots *x509.CertPool, text []byte, now time.Time,
 ) (leaf *x509.Certificate, id Identity, authority *x509.Certificate, err error) {
 	certs, err := parseCertificates(text)
 	if err != nil {
 		return nil, id, nil, err
 	}
 	chains, err := certs[0].Verify(x509.VerifyOptions{
-		Roots: m.roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots: roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	if err != nil {
 		return nil, id, nil, err
@@ -144,10 +146,9 @@ func (s *Store) Certificate() []byte { return pemOf("CERTIFICATE", s.current.Loa
 func (s *Store) Provisioned() Identity { return s.current.Load().provisioned }
 
 // RenewAt returns when two thirds of the certificate's lifetime have passed.
-func (s *Store) RenewAt() time.Time {
-	leaf := s.current.Load().leaf
-	return leaf.NotAfter.Add(-lifetimeOf(leaf) / 3)
-}
+func (s *Store) RenewAt() time.Time { return renewAt(s.current.Load().leaf) }
+
+func renewAt(leaf *x509.Certificate) time.Time { return leaf.NotAfter.Add(-lifetimeOf(leaf) / 3) }
 
 // Reissue renews holder's valid certificate, for the identity as. Everything else is copied from
 // the old certificate, so an agent cannot gain host names or a longer lifetime.
@@ -156,7 +157,7 @@ func (s *Store) Reissue(certificate []byte, holder, as Identity) ([]byte, error)
 	if m.ca == nil {
 		return nil, ErrNoAuthority
 	}
-	leaf, id, _, err := m.verify(certificate, now)
+	leaf, id, _, err := verifyAgent(m.roots, certificate, now)
 	if err != nil {
 		return nil, err
 	}

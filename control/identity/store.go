@@ -41,13 +41,7 @@ type credentials struct {
 func Load(dir string) (*Store, error) { return load(dir, time.Now) }
 
 func load(dir string, now func() time.Time) (*Store, error) {
-	m, err := readCredentials(dir, now())
-	if err != nil {
-		return nil, err
-	}
-	s := &Store{dir: dir, now: now}
-	s.current.Store(m)
-	return s, nil
+	return initStore(&Store{dir: dir, now: now})
 }
 
 // Reload rereads the directory. Later handshakes use the new files, and open connections are
@@ -128,26 +122,22 @@ func parseAuthorities(text []byte) ([]*x509.Certificate, error) {
 	return certs, nil
 }
 
+const reissueRemedy = "create a new one with fairlead tls cert"
+
 func (m *credentials) readAgent(
 	certPath, keyPath string, authorities []*x509.Certificate, now time.Time,
 ) error {
-	bad := func(path, problem string, err error) error {
-		return &FileError{
-			Path: path, Remedy: "create a new one with fairlead tls cert", Err: err,
-			Problem: problem,
-		}
-	}
 	text, err := readFile(certPath)
 	if err != nil {
 		return err
 	}
 	certs, err := parseCertificates(text)
 	if err != nil {
-		return bad(certPath, "cannot be used: "+err.Error(), err)
+		return badFile(certPath, reissueRemedy, "cannot be used: %w", err)
 	}
 	m.leaf = certs[0]
 	if m.id, err = Of(m.leaf); err != nil {
-		return bad(certPath, "is not an agent certificate: "+err.Error(), err)
+		return badFile(certPath, reissueRemedy, "is not an agent certificate: %w", err)
 	}
 	keyText, err := ReadSecret(keyPath)
 	if err != nil {
@@ -155,20 +145,21 @@ func (m *credentials) readAgent(
 	}
 	key, err := parseKey(keyText)
 	if err != nil {
-		return bad(keyPath, "cannot be used: "+err.Error(), err)
+		return badFile(keyPath, reissueRemedy, "cannot be used: %w", err)
 	}
 	if !key.PublicKey.Equal(m.leaf.PublicKey) {
-		return bad(keyPath, "is not the key of "+certPath, nil)
+		return badFile(keyPath, reissueRemedy, "is not the key of %s", certPath)
 	}
 	chains, err := m.leaf.Verify(x509.VerifyOptions{
 		Roots: m.roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	if err != nil {
-		return bad(certPath, describeCertError(err, m.leaf, now), err)
+		problem := describeCertError(err, m.leaf, now)
+		return &FileError{Path: certPath, Problem: problem, Remedy: reissueRemedy, Err: err}
 	}
 	if cluster, _ := clusterOf(authorities[0]); cluster != m.id.ClusterID {
-		return bad(certPath, fmt.Sprintf("belongs to cluster %s, but the CA belongs to %s",
-			m.id.ClusterID, cluster), nil)
+		return badFile(certPath, reissueRemedy, "belongs to cluster %s, but the CA belongs to %s",
+			m.id.ClusterID, cluster)
 	}
 	chain := chains[0]
 	m.cert = tls.Certificate{
@@ -197,10 +188,7 @@ func (m *credentials) readGossip(path string) error {
 		return err
 	}
 	if m.gossip, err = ParseGossipKeys(text); err != nil {
-		return &FileError{
-			Path: path, Remedy: "write one key per line", Err: err,
-			Problem: err.Error(),
-		}
+		return badFile(path, "write one key per line", "%w", err)
 	}
 	return nil
 }

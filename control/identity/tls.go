@@ -14,21 +14,12 @@ import (
 // client can do so.
 var errNoCertificate = errors.New("the peer presented no certificate")
 
-// ServerTLS returns the configuration for an HTTP port that only agents may use. Clients need a
-// certificate of this cluster that matches one of allowed, or any such certificate if allowed is
-// empty.
-func (s *Store) ServerTLS(allowed ...Expect) *tls.Config {
-	return s.server(tls.RequireAndVerifyClientCert, httpProtocols(), allowed)
-}
-
 // GatewayTLS returns the configuration for an HTTP port open to both agents and users. A client
 // certificate is optional, but if given must belong to this cluster and match one of allowed.
 // [PeerOf] reports whether there was one.
 func (s *Store) GatewayTLS(allowed ...Expect) *tls.Config {
-	return s.server(tls.VerifyClientCertIfGiven, httpProtocols(), allowed)
+	return s.server(tls.VerifyClientCertIfGiven, []string{"h2", "http/1.1"}, allowed)
 }
-
-func httpProtocols() []string { return []string{"h2", "http/1.1"} }
 
 // server reads the store at each handshake, so reloads take effect immediately. Session resumption
 // is disabled, because a ticket would keep an invalid certificate usable.
@@ -149,8 +140,7 @@ func (m *credentials) checkPeer(cs tls.ConnectionState, allowed []Expect) error 
 }
 
 // PeerOf returns the agent that sent the request, and false when it came without an agent's
-// certificate. It holds for requests of a server with [Store.ServerTLS] or [Store.GatewayTLS], which
-// have checked it.
+// certificate. It holds for requests of a server with [Store.GatewayTLS], which has checked it.
 func PeerOf(r *http.Request) (Identity, bool) {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || len(r.TLS.PeerCertificates) == 0 {
 		return Identity{}, false

@@ -8,7 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// loss is the explorer's event "cell lost for good", followed by the operator's abandonment.
+// loss is the permanent loss of a cell, which the operator then abandons.
 type loss struct {
 	cell        cell.ID
 	discardCopy bool
@@ -131,7 +131,7 @@ func checkLosses(w protocolState) string {
 	return ""
 }
 
-// In every reachable world, either cell or both can be lost for good. Abandoning them ends the
+// In every reachable state, either cell or both can be lost permanently. Abandoning them ends the
 // migration, and the survivor keeps everything it had or nothing that blocks a restore.
 func TestExploreCellLostForGood(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -144,7 +144,7 @@ func TestExploreCellLostForGood(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e, f := explore(c.begin, c.limits, correct, worldsMax)
+			e, f := explore(c.begin, c.limits, correct, statesMax)
 			if f != nil {
 				t.Fatal(f)
 			}

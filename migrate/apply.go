@@ -35,28 +35,28 @@ func (r Record) Apply(e Event) (Record, error) {
 	if e.Attempt != r.Attempt {
 		return r, fmt.Errorf("%w: %d, of %d", ErrAttempt, e.Attempt, r.Attempt)
 	}
-	refused := &TransitionError{State: r.State, Kind: e.Kind}
+	rejected := &TransitionError{State: r.State, Kind: e.Kind}
 	to := r
 	var l *Lane
 	if e.Kind.HasClass() && e.Class.Valid() {
 		l = &to.Lanes[e.Class.Index()]
-		refused.Phase = l.Phase
+		rejected.Phase = l.Phase
 	}
 	rule, known := ruleOf(e.Kind)
 	switch {
 	case !known:
-		refused.Why = "unknown event"
+		rejected.Why = "unknown event"
 	case r.Done():
-		refused.Why = "it has finished"
+		rejected.Why = "it has finished"
 	case r.Lost != "" && e.Kind != EventEnd:
-		refused.Why = fmt.Sprintf("%s was abandoned, so the migration ends by itself", r.Lost)
+		rejected.Why = fmt.Sprintf("%s was abandoned, so the migration ends by itself", r.Lost)
 	case e.Kind.HasClass() != (e.Class != 0) || (e.Class != 0 && l == nil):
-		refused.Why = fmt.Sprintf("%s is not a valid class here", e.Class)
+		rejected.Why = fmt.Sprintf("%s is not a valid class here", e.Class)
 	default:
-		refused.Why = rule.why(&to, l, &e)
+		rejected.Why = rule.why(&to, l, &e)
 	}
-	if refused.Why != "" {
-		return r, refused
+	if rejected.Why != "" {
+		return r, rejected
 	}
 	rule.apply(&to, l, &e)
 	to.Generation++
@@ -73,17 +73,17 @@ func (u *rule) why(r *Record, l *Lane, e *Event) string {
 	case u.forward && r.Held != "":
 		return "it is held: " + r.Held
 	}
-	if why := refuseShape(e); why != "" {
+	if why := rejectShape(e); why != "" {
 		return why
 	}
-	if u.refuse == nil {
+	if u.reject == nil {
 		return ""
 	}
-	return u.refuse(r, l, e)
+	return u.reject(r, l, e)
 }
 
-// refuseShape rejects an event that a record could not store.
-func refuseShape(e *Event) string {
+// rejectShape rejects an event that a record could not store.
+func rejectShape(e *Event) string {
 	if len(e.Gates) > GatesMax {
 		return fmt.Sprintf("it has %d gates, but the limit is %d", len(e.Gates), GatesMax)
 	}

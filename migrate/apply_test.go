@@ -53,7 +53,7 @@ func eventOf(r *Record, k Kind, c cell.Class) Event {
 	if k.HasClass() {
 		e.Class = c
 	}
-	switch k { //nolint:exhaustive // the others want nothing
+	switch k { //nolint:exhaustive // the others need no fields
 	case EventCommit, EventReverseCommit:
 		e.Position, e.Change, e.Digest = 40, 7, [32]byte{1}
 	case EventFence, EventReverseFence, EventGates, EventPass:
@@ -100,7 +100,7 @@ func TestTable(t *testing.T) {
 				fmt.Fprintf(&b, "%s, batch %s, interactive %s\n", s, p, q)
 				for k := EventPass; k <= EventEnd; k++ {
 					next, err := r.Apply(eventOf(&r, k, cell.ClassBatch))
-					var refused *TransitionError
+					var rejected *TransitionError
 					switch {
 					case err == nil:
 						l := next.Lanes[cell.ClassBatch.Index()]
@@ -109,11 +109,11 @@ func TestTable(t *testing.T) {
 						if err := next.Check(); err != nil && !skips(&r, k) {
 							t.Error(err)
 						}
-					case !errors.As(err, &refused):
+					case !errors.As(err, &rejected):
 						t.Errorf("%s in %s: %v", k, s, err)
-					case !strings.Contains(refused.Why, "is not allowed") &&
-						!strings.Contains(refused.Why, "has finished"):
-						fmt.Fprintf(&b, "    %s is refused: %s\n", k, refused.Why)
+					case !strings.Contains(rejected.Why, "is not allowed") &&
+						!strings.Contains(rejected.Why, "has finished"):
+						fmt.Fprintf(&b, "    %s is refused: %s\n", k, rejected.Why)
 					}
 				}
 			}
@@ -142,7 +142,8 @@ func TestApplyProperties(t *testing.T) {
 		}
 		for range rapid.IntRange(1, 150).Draw(t, "events") {
 			k := Kind(rapid.IntRange(0, int(EventEnd)+1).Draw(t, "kind"))
-			if rapid.IntRange(0, 3).Draw(t, "forward") > 0 { // otherwise few events would be accepted
+			// Otherwise few events would be accepted.
+			if rapid.IntRange(0, 3).Draw(t, "forward") > 0 {
 				k = rapid.SampledFrom([]Kind{
 					EventPass, EventFence, EventCommit, EventActivate, EventObserved,
 					EventReverseFence, EventReverseCommit, EventReverseActivate, EventResume,
@@ -184,7 +185,7 @@ func step(t *rapid.T, r *Record, e Event) {
 		case b.Owner != a.Owner && a.Phase != Fencing && a.Phase != ReverseFencing:
 			t.Fatalf("%s: a class in the phase %s has another owner", e.Kind, a.Phase)
 		case a.Phase == Fencing && b.Phase == AtSource && b.Epoch == a.Epoch:
-			t.Fatalf("%s: a switch was given up at the epoch of its fence", e.Kind)
+			t.Fatalf("%s: an abandoned switch kept the epoch of its fence", e.Kind)
 		}
 	}
 	*r = next

@@ -105,13 +105,13 @@ func (r *Record) undo() string {
 	case !r.committed():
 		return fmt.Sprintf("abort ends it: %s serves as before, and the copy at %s is removed", r.Source, r.Target)
 	default:
-		return "reverse takes back " + r.there() +
+		return "reverse takes back " + r.classesAtTarget() +
 			fmt.Sprintf(" with everything that happened at %s; nothing is lost", r.Target)
 	}
 }
 
-// there lists the classes that the target owns.
-func (r *Record) there() string {
+// classesAtTarget lists the classes that the target owns.
+func (r *Record) classesAtTarget() string {
 	var names []string
 	for _, c := range r.Order {
 		if r.Owner(c) == r.Target {

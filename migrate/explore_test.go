@@ -50,7 +50,7 @@ func explore(begin State, l limits, x mutation, most int) (*explorer, *finding) 
 	return e, nil
 }
 
-// expand adds every world that is one step from another.
+// expand adds every successor of a state.
 func (e *explorer) expand(at int32) (found *finding) {
 	w := *e.queue[at]
 	add := func(next protocolState, step string) {
@@ -318,7 +318,8 @@ func settles(w protocolState, x mutation, good map[[16]byte]bool) string {
 			now = soon
 		case now == soon:
 			now = late
-		case w.r.State == Ramping && w.r.committed(): // held for good: an operator reverses it
+		// Held permanently, so an operator reverses it.
+		case w.r.State == Ramping && w.r.committed():
 			w.propose(w.r.Generation, Event{Kind: EventReverse, Attempt: w.r.Attempt}, x)
 		default:
 			return fmt.Sprintf("nothing happens any more in %s: %v",
@@ -383,12 +384,12 @@ func TestExplore(t *testing.T) {
 			if *deep {
 				c.limits.faults++
 			}
-			e, f := explore(c.begin, c.limits, correct, worldsMax)
+			e, f := explore(c.begin, c.limits, correct, statesMax)
 			if f != nil {
 				t.Fatal(f)
 			}
-			if len(e.queue) >= worldsMax {
-				t.Fatal("the search was cut off")
+			if len(e.queue) >= statesMax {
+				t.Fatal("the search reached its limit")
 			}
 			t.Logf("%d worlds", len(e.queue))
 			good := map[[16]byte]bool{}
@@ -401,8 +402,8 @@ func TestExplore(t *testing.T) {
 	}
 }
 
-// worldsMax limits a search. Reaching it means that the limits are too wide.
-const worldsMax = 1_000_000
+// statesMax limits a search. Reaching it means that the limits are too wide.
+const statesMax = 1_000_000
 
 func TestExploreFindsEveryMutation(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -414,17 +415,17 @@ func TestExploreFindsEveryMutation(t *testing.T) {
 			fenceInMemory, limits{classes: 1, jobs: 1, faults: 1},
 		},
 		"the position is taken before the fence": {positionFirst, limits{classes: 1, jobs: 1}},
-		"an attempt leaves the epoch": {
+		"a new attempt keeps the epoch": {
 			noEpochBump, limits{classes: 1, jobs: 1, faults: 2, late: 1},
 		},
 		"the target opens before the commit": {activateFirst, limits{}},
-		"control looks at no generation":     {noGeneration, limits{faults: 3, late: 1}},
+		"control ignores the generation":     {noGeneration, limits{faults: 3, late: 1}},
 		"the commit does not compare":        {noDigest, limits{classes: 1, jobs: 1, faults: 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e, f := explore(Ramping, c.limits, c.mutation, worldsMax)
+			e, f := explore(Ramping, c.limits, c.mutation, statesMax)
 			if f == nil {
-				t.Fatalf("%d worlds, and nothing was found", len(e.queue))
+				t.Fatalf("no violation found in %d states", len(e.queue))
 			}
 			t.Logf("%d worlds: %s", len(e.queue), f.what)
 		})

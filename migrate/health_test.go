@@ -10,11 +10,12 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// usual returns a healthy lane's statistics for both windows: 1,000 attempts without a failure, and
-// 1,000 jobs that start within a second.
-func usual() Health {
+// healthyLane returns a healthy lane's statistics for both windows: 1,000 attempts without a
+// failure, and 1,000 jobs that start within a second.
+func healthyLane() Health {
 	w := HealthWindow{Ended: 1000, Started: 1000, Waits: 1000, WaitP99: time.Second}
-	return Health{Window: 10 * time.Second, Known: HealthWindows, Windows: [HealthWindows]HealthWindow{w, w}}
+	windows := [HealthWindows]HealthWindow{w, w}
+	return Health{Window: 10 * time.Second, Known: HealthWindows, Windows: windows}
 }
 
 // each changes both windows.
@@ -35,7 +36,9 @@ func starting(n int64) func(*HealthWindow) {
 	return func(w *HealthWindow) { w.Started, w.Waits = n, n }
 }
 
-func waiting(p99 time.Duration) func(*HealthWindow) { return func(w *HealthWindow) { w.WaitP99 = p99 } }
+func waiting(p99 time.Duration) func(*HealthWindow) {
+	return func(w *HealthWindow) { w.WaitP99 = p99 }
+}
 
 func readyLeast(n int64) func(*HealthWindow) { return func(w *HealthWindow) { w.ReadyLeast = n } }
 
@@ -50,35 +53,41 @@ func TestHealthGates(t *testing.T) {
 		apart bool // it is the first class, and the other is at the source
 		edit  func(before, now *Health)
 		want  GateResult
-		says  string
+		text  string
 	}{
-		"as many errors as may be": {GateErrors, false, func(_, now *Health) { now.each(withFailures(5)) }, Pass, "0.5 and 0.5 % of the attempts"},
-		"one more":                 {GateErrors, false, func(_, now *Health) { now.each(withFailures(6)) }, Fail, "0.6 and 0.6 % of the attempts"},
-		"one more while apart":     {GateErrors, true, func(_, now *Health) { now.each(withFailures(6)) }, Fail, "against 0.0 % before"},
-		"one more in one window": {GateErrors, false, func(_, now *Health) {
+		"errors at the limit": {GateErrors, false, func(_, now *Health) {
+			now.each(withFailures(5))
+		}, Pass, "0.5 and 0.5 % of the attempts"},
+		"errors above the limit": {GateErrors, false, func(_, now *Health) {
+			now.each(withFailures(6))
+		}, Fail, "0.6 and 0.6 % of the attempts"},
+		"errors above the limit, split": {GateErrors, true, func(_, now *Health) {
+			now.each(withFailures(6))
+		}, Fail, "against 0.0 % before"},
+		"errors in one window only": {GateErrors, false, func(_, now *Health) {
 			now.latest(withFailures(600))
 		}, Pass, "0.0 and 60.0 %"},
-		"as many errors more as may be": {GateErrors, false, func(before, now *Health) {
+		"error increase at the limit": {GateErrors, false, func(before, now *Health) {
 			before.each(withFailures(1))
 			now.each(withFailures(6))
 		}, Pass, "against 0.1 % before"},
-		"one more than that": {GateErrors, false, func(before, now *Health) {
+		"error increase above the limit": {GateErrors, false, func(before, now *Health) {
 			before.each(withFailures(1))
 			now.each(withFailures(7))
 		}, Fail, ""},
-		"errors that chance brings": {GateErrors, false, func(before, now *Health) {
+		"insignificant error increase": {GateErrors, false, func(before, now *Health) {
 			before.each(withFailures(200))
 			now.each(withFailures(240))
 		}, Pass, ""},
-		"errors that it does not": {GateErrors, false, func(before, now *Health) {
+		"significant error increase": {GateErrors, false, func(before, now *Health) {
 			before.each(withFailures(200))
 			now.each(withFailures(260))
 		}, Fail, ""},
-		"four of few": {GateErrors, false, func(_, now *Health) {
+		"four errors in a small sample": {GateErrors, false, func(_, now *Health) {
 			now.each(ended(20))
 			now.each(withFailures(4))
 		}, Pass, ""},
-		"five of few": {GateErrors, false, func(_, now *Health) {
+		"five errors in a small sample": {GateErrors, false, func(_, now *Health) {
 			now.each(ended(20))
 			now.each(withFailures(5))
 		}, Fail, ""},
@@ -86,27 +95,49 @@ func TestHealthGates(t *testing.T) {
 			now.latest(ended(19))
 			now.each(withFailures(19))
 		}, Warn, "too few attempts of interactive to judge (19 of 20 in 10s at whale)"},
-		"too few before":           {GateErrors, false, func(before, now *Health) { before.latest(ended(19)); now.each(withFailures(900)) }, Warn, "19 of 20 in 10s at pool"},
-		"a new leader at home":     {GateErrors, false, func(before, now *Health) { *before = Health{}; now.each(withFailures(900)) }, Warn, "too few windows of interactive to judge (0 of 2 at pool)"},
-		"a new leader":             {GateErrors, false, func(_, now *Health) { *now = Health{} }, Warn, "too few windows of interactive to judge (0 of 2 at whale)"},
-		"one window":               {GateErrors, false, func(_, now *Health) { now.each(withFailures(900)); now.Known = 1 }, Warn, "1 of 2 at whale"},
-		"windows of two lengths":   {GateErrors, false, func(_, now *Health) { now.each(withFailures(900)); now.Window = time.Second }, Warn, "cannot be compared"},
-		"a wait as long as may be": {GateStart, false, func(_, now *Health) { now.each(waiting(1500 * time.Millisecond)) }, Pass, "waited 1.5s and 1.5s (p99)"},
-		"a longer one":             {GateStart, false, func(_, now *Health) { now.each(waiting(1501 * time.Millisecond)) }, Fail, "against 1s before"},
-		"a longer one once":        {GateStart, false, func(_, now *Health) { now.latest(waiting(time.Hour)) }, Pass, ""},
-		"while apart as long as may be": {GateStart, true, func(_, now *Health) {
+		"too few attempts at the source": {GateErrors, false, func(before, now *Health) {
+			before.latest(ended(19))
+			now.each(withFailures(900))
+		}, Warn, "19 of 20 in 10s at pool"},
+		"new leader at the source": {GateErrors, false, func(before, now *Health) {
+			*before = Health{}
+			now.each(withFailures(900))
+		}, Warn, "too few windows of interactive to judge (0 of 2 at pool)"},
+		"new leader at the target": {GateErrors, false, func(_, now *Health) {
+			*now = Health{}
+		}, Warn, "too few windows of interactive to judge (0 of 2 at whale)"},
+		"one window": {GateErrors, false, func(_, now *Health) {
+			now.each(withFailures(900))
+			now.Known = 1
+		}, Warn, "1 of 2 at whale"},
+		"windows of two lengths": {GateErrors, false, func(_, now *Health) {
+			now.each(withFailures(900))
+			now.Window = time.Second
+		}, Warn, "cannot be compared"},
+		"wait at the limit": {GateStart, false, func(_, now *Health) {
+			now.each(waiting(1500 * time.Millisecond))
+		}, Pass, "waited 1.5s and 1.5s (p99)"},
+		"wait above the limit": {GateStart, false, func(_, now *Health) {
+			now.each(waiting(1501 * time.Millisecond))
+		}, Fail, "against 1s before"},
+		"long wait in one window only": {GateStart, false, func(_, now *Health) {
+			now.latest(waiting(time.Hour))
+		}, Pass, ""},
+		"wait at the limit, split": {GateStart, true, func(_, now *Health) {
 			now.each(waiting(3 * time.Second))
 		}, Pass, ""},
-		"while apart a longer one": {GateStart, true, func(_, now *Health) { now.each(waiting(3001 * time.Millisecond)) }, Fail, ""},
-		"milliseconds": {GateStart, false, func(before, now *Health) {
+		"wait above the limit, split": {GateStart, true, func(_, now *Health) {
+			now.each(waiting(3001 * time.Millisecond))
+		}, Fail, ""},
+		"short wait at the limit": {GateStart, false, func(before, now *Health) {
 			before.each(waiting(time.Millisecond))
 			now.each(waiting(251 * time.Millisecond))
 		}, Pass, ""},
-		"one millisecond more": {GateStart, false, func(before, now *Health) {
+		"short wait above the limit": {GateStart, false, func(before, now *Health) {
 			before.each(waiting(time.Millisecond))
 			now.each(waiting(252 * time.Millisecond))
 		}, Fail, ""},
-		"a wait by the worse window before": {GateStart, false, func(before, now *Health) {
+		"baseline is the worse window": {GateStart, false, func(before, now *Health) {
 			before.latest(waiting(4 * time.Second))
 			now.each(waiting(6 * time.Second))
 		}, Pass, "against 4s before"},
@@ -114,7 +145,7 @@ func TestHealthGates(t *testing.T) {
 			now.each(waiting(time.Minute))
 			now.each(starting(1251))
 		}, Warn, "with 2502 starts instead of 2000"},
-		"a wait of one about as busy": {GateStart, false, func(_, now *Health) {
+		"a wait at a similar load": {GateStart, false, func(_, now *Health) {
 			now.each(waiting(time.Minute))
 			now.each(starting(1250))
 		}, Fail, ""},
@@ -131,22 +162,39 @@ func TestHealthGates(t *testing.T) {
 			before.latest(readyLeast(9))
 			now.each(waiting(time.Hour))
 		}, Fail, ""},
-		"unknown waits":       {GateStart, false, func(before, _ *Health) { *before = Health{} }, Warn, "0 of 2 at pool"},
-		"as seldom as may be": {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(800)) }, Pass, "granted 80.0 and 80.0 times per second"},
-		"more seldom":         {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(799)) }, Fail, "against 100.0 before"},
-		"more seldom once":    {GateRate, false, func(before, now *Health) { backlog(before, now); now.latest(starting(0)) }, Pass, ""},
-		"never":               {GateRate, false, func(before, now *Health) { backlog(before, now); now.each(starting(0)) }, Fail, ""},
-		"while apart as seldom as may be": {GateRate, true, func(before, now *Health) {
+		"unknown waits": {GateStart, false, func(before, _ *Health) {
+			*before = Health{}
+		}, Warn, "0 of 2 at pool"},
+		"rate at the limit": {GateRate, false, func(before, now *Health) {
+			backlog(before, now)
+			now.each(starting(800))
+		}, Pass, "granted 80.0 and 80.0 times per second"},
+		"rate below the limit": {GateRate, false, func(before, now *Health) {
+			backlog(before, now)
+			now.each(starting(799))
+		}, Fail, "against 100.0 before"},
+		"low rate in one window only": {GateRate, false, func(before, now *Health) {
+			backlog(before, now)
+			now.latest(starting(0))
+		}, Pass, ""},
+		"no starts": {GateRate, false, func(before, now *Health) {
+			backlog(before, now)
+			now.each(starting(0))
+		}, Fail, ""},
+		"rate at the limit, split": {GateRate, true, func(before, now *Health) {
 			backlog(before, now)
 			now.each(starting(400))
 		}, Pass, ""},
-		"while apart more seldom": {GateRate, true, func(before, now *Health) { backlog(before, now); now.each(starting(399)) }, Fail, ""},
-		"seldom for want of jobs": {GateRate, false, func(before, now *Health) {
+		"rate below the limit, split": {GateRate, true, func(before, now *Health) {
+			backlog(before, now)
+			now.each(starting(399))
+		}, Fail, ""},
+		"no backlog at the target": {GateRate, false, func(before, now *Health) {
 			backlog(before, now)
 			now.latest(readyLeast(9))
 			now.each(starting(1))
 		}, Pass, "interactive was not backlogged"},
-		"often for want of none before": {GateRate, false, func(before, now *Health) {
+		"no backlog at the source": {GateRate, false, func(before, now *Health) {
 			backlog(before, now)
 			before.latest(readyLeast(9))
 			now.each(starting(1))
@@ -156,7 +204,10 @@ func TestHealthGates(t *testing.T) {
 			before.each(starting(99))
 			now.each(starting(0))
 		}, Warn, "too few starts of interactive to judge (198 of 200 at pool)"},
-		"unknown rate": {GateRate, false, func(before, now *Health) { backlog(before, now); *now = Health{} }, Warn, "0 of 2 at whale"},
+		"unknown rate": {GateRate, false, func(before, now *Health) {
+			backlog(before, now)
+			*now = Health{}
+		}, Warn, "0 of 2 at whale"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			class := cell.ClassInteractive
@@ -165,8 +216,8 @@ func TestHealthGates(t *testing.T) {
 			}
 			w := observed(t, class, c.edit)
 			for _, g := range Gates(w.r, w.o, w.cfg) {
-				if g.Name == c.gate && (g.Verdict != c.want || !strings.Contains(g.Evidence, c.says)) {
-					t.Errorf("%+v, not %d with %q", g, c.want, c.says)
+				if g.Name == c.gate && (g.Verdict != c.want || !strings.Contains(g.Evidence, c.text)) {
+					t.Errorf("%+v, not %d with %q", g, c.want, c.text)
 				}
 				if g.Name != c.gate && g.Verdict == Fail {
 					t.Errorf("another fails: %+v", g)
@@ -182,7 +233,7 @@ func observed(t *testing.T, class cell.Class, edit func(before, now *Health)) *s
 	t.Helper()
 	w := reach(t, DefaultOptions(), inPhase(class, Observing))
 	i := class.Index()
-	before, now := usual(), usual()
+	before, now := healthyLane(), healthyLane()
 	edit(&before, &now)
 	w.do(SetMode{Cell: w.r.Source, Class: class, Mode: cell.ModeStandby, Epoch: w.r.Lanes[i].Epoch})
 	w.o.Source.Lanes[i].Health, w.o.Target.Lanes[i].Health = before, now
@@ -214,7 +265,7 @@ func wantOutcome(t *testing.T, w *simulator, name string, v GateResult) {
 	w.now = w.now.Add(time.Millisecond)
 	kind, why = proposed(w.next())
 	if kind != EventReverse || !strings.Contains(why, name) {
-		t.Errorf("when it has lasted: %s (%s)", kind, why)
+		t.Errorf("after a lasting breach: %s (%s)", kind, why)
 	}
 }
 
@@ -222,7 +273,7 @@ func wantOutcome(t *testing.T, w *simulator, name string, v GateResult) {
 // out.
 func TestBaselineIsWaitedFor(t *testing.T) {
 	known := func(n int) Health {
-		return Health{Window: 5 * time.Second, Known: n, Windows: usual().Windows}
+		return Health{Window: 5 * time.Second, Known: n, Windows: healthyLane().Windows}
 	}
 	for name, c := range map[string]struct {
 		of     [2]Health
@@ -230,12 +281,12 @@ func TestBaselineIsWaitedFor(t *testing.T) {
 		age    time.Duration
 		waits  bool
 	}{
-		"not known":                {[2]Health{known(0), known(0)}, 30 * time.Second, 2 * time.Second, true},
-		"known of one class":       {[2]Health{known(1), known(2)}, 10 * time.Second, 2 * time.Second, true},
-		"known":                    {[2]Health{known(2), known(2)}, 30 * time.Second, 2 * time.Second, false},
-		"of a short canary":        {[2]Health{known(0), known(0)}, 10*time.Second - 1, 2 * time.Second, false},
-		"of a cell that tells not": {[2]Health{}, 30 * time.Second, 2 * time.Second, false},
-		"for long":                 {[2]Health{known(0), known(0)}, 30 * time.Second, 15 * time.Second, false},
+		"not known":    {[2]Health{known(0), known(0)}, 30 * time.Second, 2 * time.Second, true},
+		"one class":    {[2]Health{known(1), known(2)}, 10 * time.Second, 2 * time.Second, true},
+		"known":        {[2]Health{known(2), known(2)}, 30 * time.Second, 2 * time.Second, false},
+		"short canary": {[2]Health{known(0), known(0)}, 10*time.Second - 1, 2 * time.Second, false},
+		"not reported": {[2]Health{}, 30 * time.Second, 2 * time.Second, false},
+		"timed out":    {[2]Health{known(0), known(0)}, 30 * time.Second, 15 * time.Second, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := reach(t, DefaultOptions(), inState(Ready))
@@ -248,7 +299,8 @@ func TestBaselineIsWaitedFor(t *testing.T) {
 			if c.waits {
 				want = 0
 			}
-			if kind, why := proposed(w.next()); kind != want || c.waits && !strings.Contains(waits(w.next()), "baseline statistics") {
+			kind, why := proposed(w.next())
+			if kind != want || c.waits && !strings.Contains(waits(w.next()), "baseline statistics") {
 				t.Errorf("%s (%s), %v", kind, why, w.next())
 			}
 		})

@@ -95,7 +95,7 @@ func TestNextProposes(t *testing.T) {
 		"no fence with an old policy": {
 			ready, func(w *simulator) { w.o.Source.PolicyEpoch = 9 }, EventGates, "",
 		},
-		"no fence before a digest is there": {
+		"no fence without a digest": {
 			ready, func(w *simulator) { w.o.Target.Lanes[i].DigestDone = 999 }, EventGates, "",
 		},
 		"a hold after too many fences": {
@@ -105,17 +105,17 @@ func TestNextProposes(t *testing.T) {
 			ready, func(w *simulator) { w.o.Source.Lanes[i].Broken = true },
 			EventRestart, HeldBroken,
 		},
-		"a hold when that was too often": {ready, func(w *simulator) {
+		"a hold after too many restarts": {ready, func(w *simulator) {
 			w.o.Source.Lanes[i].Broken, w.r.Retries = true, AttemptsMax
 		}, EventHold, HeldAttempts},
-		"a hold when a cell is away": {inState(Seeding), func(w *simulator) {
+		"a hold when a cell is down": {inState(Seeding), func(w *simulator) {
 			w.o.Target.Reachable, w.o.Target.Since = false, w.now.Add(-time.Minute)
 		}, EventHold, HeldUnreachable},
 		"an end of that hold": {
 			inState(Seeding), func(w *simulator) { w.r.Held = HeldUnreachable + "b" },
 			EventResume, "",
 		},
-		"no end of an operator's": {
+		"an operator's hold stays": {
 			inState(Seeding), func(w *simulator) { w.r.Held = "operator" }, 0, "operator",
 		},
 		"a hold when it never catches up": {inState(CatchingUp), func(w *simulator) {
@@ -163,7 +163,7 @@ func TestNextProposes(t *testing.T) {
 		"a note of a breach": {
 			inPhase(batch, Observing), idle(false), EventGates, "",
 		},
-		"a reverse when it lasts": {
+		"a reverse after a lasting breach": {
 			inPhase(batch, Observing), idle(true), EventReverse, GateGrants,
 		},
 		"the next when the window is over": {

@@ -34,7 +34,7 @@ func (g *race) logf(format string, args ...any) {
 	g.log = append(g.log, fmt.Sprintf(format, args...))
 }
 
-// as runs f with a driver's knowledge in place of the world's.
+// as runs f with a driver's observations instead of the shared ones.
 func (g *race) as(i int, f func()) {
 	d := &g.drivers[i]
 	g.view, g.seen, g.prove = d.view, d.seen, d.prove
@@ -181,7 +181,7 @@ func TestRace(t *testing.T) {
 	t.Log(ends)
 	for _, s := range []State{Aborted, Released, RolledBack} {
 		if ends[s] == 0 && testenv.Full() {
-			t.Errorf("no run ended %s: the test does not try it", s)
+			t.Errorf("no run ended %s, so that outcome is not covered", s)
 		}
 	}
 }

@@ -25,7 +25,7 @@ type RestoreError struct{ Problem, Remedy string }
 
 func (e *RestoreError) Error() string { return e.Problem + ": " + e.Remedy }
 
-func refuseRestore(remedy, format string, args ...any) error {
+func rejectRestore(remedy, format string, args ...any) error {
 	return &RestoreError{Problem: fmt.Sprintf(format, args...), Remedy: remedy}
 }
 
@@ -72,28 +72,28 @@ func (l RestoreLane) ClosedByRestore() bool {
 func (r *Restore) Check() error {
 	switch {
 	case !r.Known:
-		return refuseRestore("a deleted tenant stays deleted; if the control plane lost its "+
+		return rejectRestore("a deleted tenant stays deleted; if the control plane lost its "+
 			"state, restore that first",
 			"the control plane does not know the tenant")
 	case r.ID != RestoreEmpty && r.Created > r.Saved:
-		return refuseRestore("restore the control plane first, if its state was lost",
+		return rejectRestore("restore the control plane first, if its state was lost",
 			"the tenant was created after the snapshot, so the saved jobs belong to an earlier "+
 				"tenant with that id")
 	case r.Moving:
-		return refuseRestore(
+		return rejectRestore(
 			"abort or complete its migration first; if one of its cells is permanently lost, restore "+
 				"that cell with fairlead backup restore --cell, or fairlead cluster snapshot restore "+
 				"--lost (both need feature level 6)", "the tenant is being migrated")
 	case r.Home == r.Target || r.Home == "":
 		return nil
 	case r.Home != r.Lost:
-		return refuseRestore(
+		return rejectRestore(
 			fmt.Sprintf("if that cell is permanently lost, give --cell %[1]s --into %[2]s to a backup "+
 				"restore, or --lost %[1]s to a snapshot restore",
 				r.Home, r.Target),
 			"the tenant is in %s, where its jobs would also run", r.Home)
 	case r.Silence < r.SilenceMin:
-		return refuseRestore(fmt.Sprintf("stop its agents permanently, and wait %v", r.SilenceMin),
+		return rejectRestore(fmt.Sprintf("stop its agents permanently, and wait %v", r.SilenceMin),
 			"%s may be alive: it has been unreachable for only %v",
 			r.Lost, r.Silence.Round(time.Second))
 	default:
@@ -115,11 +115,11 @@ func (r *Restore) Fill(lanes [2]RestoreLane) ([]cell.Class, error) {
 			fill = append(fill, class)
 		case l.Mode == cell.ModeOpen:
 			return nil,
-				refuseRestore("a restore neither merges nor overwrites; to replace its jobs, "+
+				rejectRestore("a restore neither merges nor overwrites; to replace its jobs, "+
 					"use fairlead backup restore with --overwrite",
 					"the tenant has, or has run, %v jobs in %s", class, r.Target)
 		default:
-			return nil, refuseRestore("choose another cell",
+			return nil, rejectRestore("choose another cell",
 				"%s holds a copy of the tenant's %v lane from migration %s", r.Target, class, l.Move.Migration)
 		}
 	}

@@ -26,7 +26,7 @@ func TestRestoreCheck(t *testing.T) {
 		},
 		"moving":             {func(r *restore) { r.Moving = true }, "being migrated"},
 		"moving, cell lost":  {func(r *restore) { r.Moving = true }, "backup restore --cell"},
-		"nobody said lost":   {func(r *restore) { r.Lost = "" }, "--lost a"},
+		"no --lost flag":     {func(r *restore) { r.Lost = "" }, "--lost a"},
 		"has moved on since": {func(r *restore) { r.Home = "c" }, "the tenant is in c"},
 		"heard of":           {func(r *restore) { r.Silence = time.Second }, "may be alive"},
 	} {

@@ -13,9 +13,9 @@ type rule struct {
 	phases []Phase // of the event's class; none for kinds without one
 	// forward events are rejected while the migration is held.
 	forward bool
-	// refuse returns any further reason to reject the event, or "". l is the lane of the event's
+	// reject returns any further reason to reject the event, or "". l is the lane of the event's
 	// class, or nil.
-	refuse func(r *Record, l *Lane, e *Event) string
+	reject func(r *Record, l *Lane, e *Event) string
 	// do modifies r, which is a copy. It must not modify r's slices, which are shared.
 	do func(r *Record, l *Lane, e *Event)
 	// to and toPhase return the next state and phase. Nil means no change.
@@ -28,29 +28,31 @@ func ruleOf(k Kind) (rule, bool) {
 	switch k {
 	case EventPass:
 		return rule{
-			from: span(Declared, Ramping), forward: true, refuse: refusePass, do: doPass, to: stateAfter,
+			from: span(Declared, Ramping), forward: true, reject: rejectPass,
+			do: doPass, to: stateAfter,
 		}, true
 	case EventHold:
 		return rule{
-			from: holdable(), refuse: refuseHold,
+			from: holdable(), reject: rejectHold,
 			do: func(r *Record, _ *Lane, e *Event) { r.Held = Clip(e.Why) },
 		}, true
 	case EventResume:
-		return rule{from: holdable(), refuse: refuseResume, do: doResume}, true
+		return rule{from: holdable(), reject: rejectResume, do: doResume}, true
 	case EventProgress:
 		return rule{
-			from: live(), refuse: refuseProgress, do: func(r *Record, _ *Lane, e *Event) { r.Progress = *e.Progress },
+			from: live(), reject: rejectProgress,
+			do: func(r *Record, _ *Lane, e *Event) { r.Progress = *e.Progress },
 		}, true
 	case EventGates:
-		return rule{from: live(), refuse: refuseGates}, true
+		return rule{from: live(), reject: rejectGates}, true
 	case EventAllow:
 		return rule{
-			from: span(Declared, Ramping), phases: []Phase{AtSource}, refuse: refuseAllow,
+			from: span(Declared, Ramping), phases: []Phase{AtSource}, reject: rejectAllow,
 			do: func(_ *Record, l *Lane, _ *Event) { l.Allowed = true },
 		}, true
 	case EventThrottle:
 		return rule{
-			from: live(), refuse: refuseThrottle, do: func(r *Record, _ *Lane, e *Event) {
+			from: live(), reject: rejectThrottle, do: func(r *Record, _ *Lane, e *Event) {
 				r.Options.BytesPerSecond = e.BytesPerSecond
 			},
 		}, true
@@ -69,17 +71,19 @@ func ruleOfTurn(k Kind) rule {
 	switch k { //nolint:exhaustive // ruleOf has the others
 	case EventRestart:
 		return rule{
-			from: span(Admitted, Ramping), forward: true, refuse: refuseRestart, do: doRestart, to: always(Admitted),
+			from: span(Admitted, Ramping), forward: true, reject: rejectRestart,
+			do: doRestart, to: always(Admitted),
 		}
 	case EventAbort:
-		return rule{from: span(Declared, CutOver), refuse: refuseAbort, do: doTurn, to: always(Aborting)}
+		return rule{from: span(Declared, CutOver), reject: rejectAbort, do: doTurn, to: always(Aborting)}
 	case EventReverse:
-		return rule{from: []State{Ramping, CutOver}, refuse: refuseReverse, do: doTurn, to: always(Reversing)}
+		return rule{from: []State{Ramping, CutOver}, reject: rejectReverse, do: doTurn, to: always(Reversing)}
 	case EventComplete:
-		return rule{from: []State{CutOver, Reversing}, refuse: refuseComplete, do: doComplete, to: always(Draining)}
+		return rule{from: []State{CutOver, Reversing}, reject: rejectComplete, do: doComplete, to: always(Draining)}
 	default: // EventEnd
 		return rule{
-			from: []State{Draining, Aborting, Reversing}, forward: true, refuse: refuseEnd, do: doEnd, to: endOf,
+			from: []State{Draining, Aborting, Reversing}, forward: true, reject: rejectEnd,
+			do: doEnd, to: endOf,
 		}
 	}
 }
@@ -89,7 +93,7 @@ func ruleOfSwitch(k Kind) rule {
 	switch k { //nolint:exhaustive // ruleOf has the others
 	case EventFence:
 		return rule{
-			from: []State{Ramping}, phases: []Phase{AtSource}, forward: true, refuse: refuseFence,
+			from: []State{Ramping}, phases: []Phase{AtSource}, forward: true, reject: rejectFence,
 			do: doFence, toPhase: became(Fencing),
 		}
 	case EventUnfence:
@@ -99,34 +103,34 @@ func ruleOfSwitch(k Kind) rule {
 		}
 	case EventCommit:
 		return rule{
-			from: []State{Ramping}, phases: []Phase{Fencing}, forward: true, refuse: refuseCommit,
+			from: []State{Ramping}, phases: []Phase{Fencing}, forward: true, reject: rejectCommit,
 			do: doCommit, toPhase: became(Committed),
 		}
 	case EventActivate:
 		return rule{
-			from: []State{Ramping, Reversing}, phases: []Phase{Committed}, refuse: refuseActivate,
+			from: []State{Ramping, Reversing}, phases: []Phase{Committed}, reject: rejectActivate,
 			do: doActivate, toPhase: became(Observing),
 		}
 	case EventObserved:
 		return rule{
-			from: []State{Ramping}, phases: []Phase{Observing}, forward: true, refuse: refuseFailed,
+			from: []State{Ramping}, phases: []Phase{Observing}, forward: true, reject: rejectFailed,
 			toPhase: became(Moved),
 		}
 	case EventReverseFence:
 		return rule{
 			from: []State{Reversing}, phases: []Phase{Observing, Moved}, forward: true,
-			refuse: refuseReverseFence, do: doFence,
+			reject: rejectReverseFence, do: doFence,
 			toPhase: became(ReverseFencing),
 		}
 	case EventReverseCommit:
 		return rule{
 			from: []State{Reversing}, phases: []Phase{ReverseFencing}, forward: true,
-			refuse: refuseCommit, do: doCommit,
+			reject: rejectCommit, do: doCommit,
 			toPhase: became(ReverseCommitted),
 		}
 	default: // EventReverseActivate
 		return rule{
-			from: []State{Reversing}, phases: []Phase{ReverseCommitted}, refuse: refuseActivate,
+			from: []State{Reversing}, phases: []Phase{ReverseCommitted}, reject: rejectActivate,
 			do: doActivate, toPhase: became(Returned),
 		}
 	}
@@ -173,15 +177,15 @@ func unfenced(p Phase) Phase {
 	return Moved
 }
 
-func refusePass(r *Record, l *Lane, e *Event) string {
+func rejectPass(r *Record, l *Lane, e *Event) string {
 	if r.State == Ramping && !r.all(Moved) {
 		return "not every class has moved"
 	}
-	return refuseFailed(r, l, e)
+	return rejectFailed(r, l, e)
 }
 
-// refuseFailed rejects an event that carries a failed gate.
-func refuseFailed(_ *Record, _ *Lane, e *Event) string {
+// rejectFailed rejects an event that carries a failed gate.
+func rejectFailed(_ *Record, _ *Lane, e *Event) string {
 	for _, g := range e.Gates {
 		if g.Verdict == Fail {
 			return fmt.Sprintf("the gate %s has not passed: %s", g.Name, g.Evidence)
@@ -190,7 +194,7 @@ func refuseFailed(_ *Record, _ *Lane, e *Event) string {
 	return ""
 }
 
-func refuseHold(r *Record, _ *Lane, e *Event) string {
+func rejectHold(r *Record, _ *Lane, e *Event) string {
 	switch {
 	case e.Why == "":
 		return "a hold needs a reason"
@@ -200,14 +204,14 @@ func refuseHold(r *Record, _ *Lane, e *Event) string {
 	return ""
 }
 
-func refuseResume(r *Record, _ *Lane, _ *Event) string {
+func rejectResume(r *Record, _ *Lane, _ *Event) string {
 	if r.Held == "" {
 		return "it is not held"
 	}
 	return ""
 }
 
-func refuseProgress(r *Record, _ *Lane, e *Event) string {
+func rejectProgress(r *Record, _ *Lane, e *Event) string {
 	switch {
 	case e.Progress == nil:
 		return "it reports no progress"
@@ -217,21 +221,21 @@ func refuseProgress(r *Record, _ *Lane, e *Event) string {
 	return ""
 }
 
-func refuseGates(_ *Record, _ *Lane, e *Event) string {
+func rejectGates(_ *Record, _ *Lane, e *Event) string {
 	if len(e.Gates) == 0 {
 		return "it reports no gates"
 	}
 	return ""
 }
 
-func refuseAllow(_ *Record, l *Lane, _ *Event) string {
+func rejectAllow(_ *Record, l *Lane, _ *Event) string {
 	if l.Allowed {
 		return "it is already allowed"
 	}
 	return ""
 }
 
-func refuseThrottle(_ *Record, _ *Lane, e *Event) string {
+func rejectThrottle(_ *Record, _ *Lane, e *Event) string {
 	if e.BytesPerSecond < BytesPerSecondMin || e.BytesPerSecond > BytesPerSecondMax {
 		return fmt.Sprintf("bytes_per_second is %d: use %d to %d",
 			e.BytesPerSecond, BytesPerSecondMin, BytesPerSecondMax)
@@ -239,7 +243,7 @@ func refuseThrottle(_ *Record, _ *Lane, e *Event) string {
 	return ""
 }
 
-func refuseRestart(r *Record, _ *Lane, _ *Event) string {
+func rejectRestart(r *Record, _ *Lane, _ *Event) string {
 	switch {
 	case r.committed():
 		return "a class was committed: the migration can only continue or be reversed"
@@ -250,33 +254,33 @@ func refuseRestart(r *Record, _ *Lane, _ *Event) string {
 	return ""
 }
 
-func refuseAbort(r *Record, _ *Lane, _ *Event) string {
+func rejectAbort(r *Record, _ *Lane, _ *Event) string {
 	if r.committed() {
 		return "a class was committed, which is past the point of no return: use reverse"
 	}
 	return ""
 }
 
-func refuseReverse(r *Record, _ *Lane, _ *Event) string {
+func rejectReverse(r *Record, _ *Lane, _ *Event) string {
 	if !r.committed() {
 		return "no class has been committed yet: use abort"
 	}
 	return ""
 }
 
-// refuseComplete requires the target to serve both classes. A stuck rollback can therefore be given
+// rejectComplete requires the target to serve both classes. A stuck rollback can therefore be given
 // up until it has moved something.
-func refuseComplete(r *Record, _ *Lane, _ *Event) string { return refuseUnlessServed(r, r.Target) }
+func rejectComplete(r *Record, _ *Lane, _ *Event) string { return rejectUnlessServed(r, r.Target) }
 
-func refuseEnd(r *Record, _ *Lane, _ *Event) string {
+func rejectEnd(r *Record, _ *Lane, _ *Event) string {
 	if r.State == Draining {
-		return refuseUnlessServed(r, r.Target)
+		return rejectUnlessServed(r, r.Target)
 	}
-	return refuseUnlessServed(r, r.Source)
+	return rejectUnlessServed(r, r.Source)
 }
 
-// refuseUnlessServed requires one cell to serve both classes.
-func refuseUnlessServed(r *Record, want cell.ID) string {
+// rejectUnlessServed requires one cell to serve both classes.
+func rejectUnlessServed(r *Record, want cell.ID) string {
 	for i := range r.Lanes {
 		if l := &r.Lanes[i]; l.Owner != want || !l.resting() {
 			return fmt.Sprintf("a class is %s at %s", l.Phase, l.Owner)
@@ -285,7 +289,7 @@ func refuseUnlessServed(r *Record, want cell.ID) string {
 	return ""
 }
 
-func refuseFence(r *Record, l *Lane, e *Event) string {
+func rejectFence(r *Record, l *Lane, e *Event) string {
 	switch {
 	case r.Options.Manual && !l.Allowed:
 		return "it waits for an operator to switch it"
@@ -294,37 +298,37 @@ func refuseFence(r *Record, l *Lane, e *Event) string {
 	case e.Class != r.Order[0] && r.Lanes[r.Order[0].Index()].Phase != Moved:
 		return fmt.Sprintf("%s comes first", r.Order[0])
 	}
-	return refuseUnproved(r, l, e)
+	return rejectUnproved(r, l, e)
 }
 
-func refuseReverseFence(r *Record, l *Lane, e *Event) string {
+func rejectReverseFence(r *Record, l *Lane, e *Event) string {
 	for i := range r.Lanes {
 		if o := &r.Lanes[i]; o != l && !o.resting() {
 			return fmt.Sprintf("another class is %s", o.Phase)
 		}
 	}
-	return refuseUnproved(r, l, e)
+	return rejectUnproved(r, l, e)
 }
 
-// refuseUnproved rejects a fence that does not carry freshly passed gates.
-func refuseUnproved(r *Record, l *Lane, e *Event) string {
+// rejectUnproved rejects a fence that does not carry freshly passed gates.
+func rejectUnproved(r *Record, l *Lane, e *Event) string {
 	if len(e.Gates) == 0 {
 		return "the gates have not passed for it"
 	}
-	return refuseFailed(r, l, e)
+	return rejectFailed(r, l, e)
 }
 
-func refuseCommit(r *Record, l *Lane, e *Event) string {
+func rejectCommit(r *Record, l *Lane, e *Event) string {
 	switch {
 	case e.Position == 0:
 		return "it reports no fence position"
 	case e.Digest == [32]byte{}:
 		return "it reports no digest"
 	}
-	return refuseFailed(r, l, e)
+	return rejectFailed(r, l, e)
 }
 
-func refuseActivate(_ *Record, _ *Lane, e *Event) string {
+func rejectActivate(_ *Record, _ *Lane, e *Event) string {
 	if e.Pause < 0 {
 		return "the pause is negative"
 	}

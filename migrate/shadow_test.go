@@ -32,10 +32,10 @@ func TestShadow(t *testing.T) {
 		"a longer wait": {
 			func(w *simulator) { w.o.Target.Lanes[i].PredictedWait = time.Minute }, Pass, Warn,
 		},
-		"one that is not much longer": {
+		"a slightly longer wait": {
 			func(w *simulator) { w.o.Target.Lanes[i].PredictedWait = time.Second }, Pass, Pass,
 		},
-		"one that was long at home too": {func(w *simulator) {
+		"a long wait in both cells": {func(w *simulator) {
 			w.o.Source.Lanes[i].PredictedWait = time.Hour
 			w.o.Target.Lanes[i].PredictedWait = time.Hour
 		}, Pass, Pass},

@@ -63,12 +63,12 @@ func divideBound[T ~int64](whole T, thousandths int) (source, target T) {
 // are split between the cells or may be at any moment. The policy is divided only then; otherwise
 // the serving cell has all of it.
 func Shares(r *Record) (target int, apart bool) {
-	there := r.ownedBy(r.Target)
+	atTarget := r.ownedBy(r.Target)
 	between := !r.Lanes[0].resting() || !r.Lanes[1].resting()
 	switch {
-	case between || there == 1:
+	case between || atTarget == 1:
 		return Whole / 2, true
-	case there == 0:
+	case atTarget == 0:
 		return 0, false
 	default:
 		return Whole, false

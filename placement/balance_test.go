@@ -167,27 +167,24 @@ func TestMonthOfRebalancing(t *testing.T) {
 	m.cfg.MovesMax, m.cfg.MoveBytesMax, m.cfg.MovePeriod = 6, 8<<30, 2*time.Hour
 	m.tenants = zipf(random, 200, 0.6, 150*cell.Unit)
 	for i := range m.tenants {
-		m.use, m.peak = append(m.use,
-			float64(m.tenants[i].Profile.Day(placement.Load{})[0].Compute)), append(m.peak,
-			random.IntN(24))
+		m.use = append(m.use, float64(m.tenants[i].Profile.Day(placement.Load{})[0].Compute))
+		m.peak = append(m.peak, random.IntN(24))
 		m.tenants[i].Bytes = random.Int64N(2 << 30)
 		m.tenants[i].Profile = placement.Profile{}
 	}
-	for hour := range 30 * 24 {
+	for hour := range testenv.Size(10, 30) * 24 {
 		m.drift()
 		m.finish()
-		if hour < 24 {
-			m.place()
-			continue
-		}
 		m.place()
-		m.rebalance()
+		if hour >= 24 {
+			m.rebalance()
+		}
 	}
 	s := placement.NewSnapshot(m.cfg, m.at, m.cells, m.tenants, m.moves)
 	if got := s.Imbalance(); got > 1.35 {
-		t.Errorf("after a month the imbalance is %.2f", got)
+		t.Errorf("the final imbalance is %.2f", got)
 	}
-	if m.moved < 20 {
+	if m.moved < testenv.Size(7, 20) {
 		t.Errorf("only %d moves, too few for a meaningful test", m.moved)
 	}
 	t.Logf("%d moves, imbalance %.2f", m.moved, s.Imbalance())
@@ -274,7 +271,7 @@ func (m *monthSimulation) rebalance() {
 		}
 		if slices.ContainsFunc(m.moves,
 			func(v placement.Move) bool { return v.Tenant == t.ID && v.Ended == 0 }) {
-			m.t.Fatalf("%v is on its way already", d)
+			m.t.Fatalf("%v is already migrating", d)
 		}
 		v := placement.Move{
 			Tenant: t.ID, Source: t.Home, Target: d.Target, Bytes: d.Bytes, Since: m.at,

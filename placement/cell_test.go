@@ -33,7 +33,7 @@ func TestStoredNumbersAreStable(t *testing.T) {
 		fieldError(t, s, errKind, "kind")
 	}
 	if placement.Kind(9).String() != "kind(9)" || placement.Phase(9).String() != "phase(9)" {
-		t.Error("unknown numbers are not written")
+		t.Error("unknown values are formatted incorrectly")
 	}
 }
 
@@ -76,7 +76,7 @@ func TestRules(t *testing.T) {
 			rules: placement.Rules{Require: []placement.Label{{Value: "v"}}},
 			field: "rules.require",
 		},
-		"a key of many bytes": {
+		"long key": {
 			rules: placement.Rules{
 				Require: []placement.Label{{Key: strings.Repeat("k", 65), Value: "v"}},
 			}, field: "rules.require",
@@ -85,7 +85,7 @@ func TestRules(t *testing.T) {
 			rules: placement.Rules{Require: []placement.Label{{Key: "k"}}},
 			field: "rules.require.k",
 		},
-		"a value of many bytes": {
+		"long value": {
 			rules: placement.Rules{
 				Require: []placement.Label{{Key: "k", Value: strings.Repeat("v", 257)}},
 			}, field: "rules.require.k",
@@ -94,16 +94,16 @@ func TestRules(t *testing.T) {
 			rules: placement.Rules{Require: []placement.Label{{Key: "k", Value: "a\nb"}}},
 			field: "rules.require.k",
 		},
-		"a value that is no text": {
+		"non-text value": {
 			rules: placement.Rules{Require: []placement.Label{{Key: "k", Value: "\xff"}}},
 			field: "rules.require.k",
 		},
 		"a group of two words": {rules: placement.Rules{Apart: "a b"}, field: "rules.apart"},
 		"a cell of two words":  {rules: placement.Rules{Cell: "a b"}, field: "rules.cell"},
-		"less than nothing": {
+		"negative": {
 			rules: placement.Rules{ComputeMin: -1}, field: "rules.compute_min",
 		},
-		"more than there is": {
+		"too large": {
 			rules: placement.Rules{ComputeMin: cell.RateMax + 1}, field: "rules.compute_min",
 		},
 	} {

@@ -151,7 +151,7 @@ func validPlacement(t *testing.T, seed uint64) (*clusterSpec, *rand.Rand) {
 
 // Check finds nothing in a valid placement, and finds each kind of injected violation.
 func TestCheckFindsInjectedViolations(t *testing.T) {
-	plants := map[placement.FindingKind][]func(*clusterSpec, *rand.Rand) placement.Finding{
+	injections := map[placement.FindingKind][]func(*clusterSpec, *rand.Rand) placement.Finding{
 		placement.FindingUnplaced: {func(spec *clusterSpec, random *rand.Rand) placement.Finding {
 			i := random.IntN(len(spec.tenants))
 			spec.tenants[i].Home = ""
@@ -296,26 +296,26 @@ func TestCheckFindsInjectedViolations(t *testing.T) {
 			return placement.Finding{Lost: home, Cell: home}
 		}},
 	}
-	for seed := range uint64(25) {
+	for seed := range seeds(25) {
 		base, random := validPlacement(t, seed)
 		if found := base.snapshot().Check(); len(found) > 0 {
-			t.Fatalf("seed %d: in sound placement\n%s", seed, findings(found))
+			t.Fatalf("seed %d: findings in a valid placement\n%s", seed, findings(found))
 		}
 		// in a fixed order, because they share a random source
-		for _, kind := range slices.Sorted(maps.Keys(plants)) {
-			for n, plant := range plants[kind] {
+		for _, kind := range slices.Sorted(maps.Keys(injections)) {
+			for n, inject := range injections[kind] {
 				spec := &clusterSpec{
 					cfg: base.cfg, cells: slices.Clone(base.cells),
 					tenants: slices.Clone(base.tenants),
 				}
-				want := plant(spec, random)
+				want := inject(spec, random)
 				want.Kind = kind
 				found := spec.snapshot().Check()
 				if !slices.ContainsFunc(found, func(f placement.Finding) bool {
 					return f.Kind == kind && f.Lost == want.Lost && f.Cell == want.Cell &&
 						(want.Tenant == "" || f.Tenant == want.Tenant) && f.Text != ""
 				}) {
-					t.Errorf("seed %d: %s planted in way %d is not found: want %+v in\n%s",
+					t.Errorf("seed %d: injected %s (variant %d) was not found: want %+v in\n%s",
 						seed, kind, n, want, findings(found))
 				}
 			}

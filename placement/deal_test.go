@@ -38,15 +38,15 @@ func TestDealEdgeCases(t *testing.T) {
 		groups, hand int
 		want         uint64
 	}{
-		"no groups":           {0, 2, 0},
-		"fewer than none":     {-1, 2, 0},
-		"no hand":             {8, 0, 0},
-		"a negative hand":     {8, -1, 0},
-		"all":                 {8, 8, 0xff},
-		"more than all":       {8, 9, 0xff},
-		"all of 64":           {64, 64, math.MaxUint64},
-		"more than there are": {65, 65, math.MaxUint64},
-		"one of one":          {1, 1, 1},
+		"no groups":       {0, 2, 0},
+		"negative groups": {-1, 2, 0},
+		"no hand":         {8, 0, 0},
+		"negative shard":  {8, -1, 0},
+		"all":             {8, 8, 0xff},
+		"shard too large": {8, 9, 0xff},
+		"all of 64":       {64, 64, math.MaxUint64},
+		"too many groups": {65, 65, math.MaxUint64},
+		"one of one":      {1, 1, 1},
 	} {
 		if got := placement.Deal("seed", c.groups, c.hand); got != c.want {
 			t.Errorf("%s: %#x, want %#x", name, got, c.want)
@@ -79,7 +79,7 @@ func TestDealIsUniform(t *testing.T) {
 			sum += (float64(n) - want) * (float64(n) - want) / want
 		}
 		if len(seen) != c.hands || sum > chiSquaredMax(c.hands-1) {
-			t.Errorf("%d of %d: %d hands of %d, chi squared %.1f, of at most %.1f",
+			t.Errorf("%d of %d: %d shards of %d, chi squared %.1f, want at most %.1f",
 				c.hand, c.groups, len(seen), c.hands, sum, chiSquaredMax(c.hands-1))
 		}
 	}

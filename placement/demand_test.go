@@ -298,7 +298,7 @@ func TestLoadArithmetic(t *testing.T) {
 	least := placement.Load{Compute: -1 << 63, Jobs: -1 << 63, Bytes: -1 << 63}
 	if most.Add(most) != most || least.Add(least) != least || least.Sub(most) != least ||
 		most.Sub(least) != most || most.Scale(2) != most || least.Scale(2) != least {
-		t.Error("sums are not held at the ends")
+		t.Error("sums do not saturate")
 	}
 	nothing := 0.0
 	if got := compute(1).Scale(nothing / nothing); got != (placement.Load{}) {

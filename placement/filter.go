@@ -139,7 +139,7 @@ func (s *Snapshot) filter(t *tenantState, i int, a constraints) filter {
 	if t.apart != 0 && !a.crowd && c.backsGroup(t.apart) != none {
 		return failureReserve
 	}
-	if len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax || !within(t.top, c.room) && !c.spares(t.day) {
+	if len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax || !within(t.top, c.usable) && !c.spares(t.day) {
 		return failureReserve
 	}
 	return feasible

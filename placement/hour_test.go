@@ -58,7 +58,7 @@ func readings(
 		r.Limited += rapid.Int64Range(0, 3).Draw(t, "limited")
 		r.Jobs, r.Bytes = rapid.Int64Range(0, 1e6).Draw(t, "jobs"), rapid.Int64Range(0, 1e9).Draw(t,
 			"bytes")
-		if rapid.IntRange(0, 30).Draw(t, "anew") == 0 {
+		if rapid.IntRange(0, 30).Draw(t, "reset") == 0 {
 			r.Charged, r.Limited = 0, 0
 		}
 	}

@@ -106,7 +106,7 @@ func TestOverlapIsHypergeometric(t *testing.T) {
 			sum += p[j]
 		}
 		if math.Abs(sum-1) > 1e-12 {
-			t.Fatalf("chances add up to %g", sum)
+			t.Fatalf("probabilities add up to %g", sum)
 		}
 	})
 }
@@ -154,10 +154,11 @@ func TestStuckIsInclusionAndExclusion(t *testing.T) {
 		heavy := rapid.IntRange(0, 20).Draw(t, "heavy")
 		p, err := placement.Stuck(n, k, heavy)
 		if want := coverProbability(n, k, heavy); err != nil || !near(p, want) && want > 1e-290 {
-			t.Fatalf("%d heavy, hands of %d in %d: %g, %v, want %g", heavy, k, n, p, err, want)
+			t.Fatalf("%d heavy flows, shards of %d in %d: %g, %v, want %g",
+				heavy, k, n, p, err, want)
 		}
 		if more, err := placement.Stuck(n, k, heavy+1); err != nil || more < p*(1-1e-12) {
-			t.Fatalf("one more heavy makes %g of %g, %v", more, p, err)
+			t.Fatalf("one more heavy flow gives %g after %g, %v", more, p, err)
 		}
 	})
 }
@@ -192,7 +193,7 @@ func TestInFlight(t *testing.T) {
 		{math.MaxInt64, math.MaxInt64, math.MaxInt64},
 	} {
 		if got := placement.InFlight(c.rate, c.each); got != c.want {
-			t.Errorf("%d a second for %v: %d under way, want %d", c.rate, c.each, got, c.want)
+			t.Errorf("%d per second for %v: %d in flight, want %d", c.rate, c.each, got, c.want)
 		}
 	}
 	for _, c := range []struct {
@@ -208,7 +209,7 @@ func TestInFlight(t *testing.T) {
 		{math.MaxInt64, 1, math.MaxInt64},
 	} {
 		if got := placement.Ceiling(c.running, c.each); got != c.want {
-			t.Errorf("%d under way of %v: %d a second, want %d", c.running, c.each, got, c.want)
+			t.Errorf("%d in flight for %v: %d per second, want %d", c.running, c.each, got, c.want)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {

@@ -142,8 +142,8 @@ func (m *Meter) turn(hour int64, completed []HourSample) []HourSample {
 
 // sample returns the hour's sample; false when too little of it is known.
 func (m *Meter) sample() (Sample, bool) {
-	var room [3][MeterWindows]int64
-	rates, jobs, bytes := room[0][:0], room[1][:0], room[2][:0]
+	var scratch [3][MeterWindows]int64
+	rates, jobs, bytes := scratch[0][:0], scratch[1][:0], scratch[2][:0]
 	var total, covered int64
 	for i := range m.windows {
 		w := &m.windows[i]

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -155,7 +156,7 @@ func (spec *clusterSpec) naiveLoad(
 
 // Loads equal sums from scratch, both in a new snapshot and after assumed decisions.
 func TestLoadsAreSums(t *testing.T) {
-	for seed := range uint64(150) {
+	for seed := range seeds(150) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		spec := anyClusterSpec(random)
 		s := spec.snapshot()
@@ -316,7 +317,7 @@ func (spec *clusterSpec) score(
 func TestPlaceMatchesBruteForce(t *testing.T) {
 	t.Parallel()
 	reserved := 0
-	for seed := range uint64(150) {
+	for seed := range seeds(150) {
 		spec := anyClusterSpec(rand.New(rand.NewPCG(seed, 2)))
 		s := spec.snapshot()
 		for _, tenant := range spec.tenants {
@@ -383,7 +384,7 @@ func TestPruningKeepsTheBestCell(t *testing.T) {
 		}
 	}
 	s := spec.snapshot()
-	for _, tenant := range spec.tenants[:12] {
+	for _, tenant := range spec.tenants[:testenv.Size(3, 12)] {
 		d := s.Place(tenant)
 		best := math.Inf(-1)
 		for _, c := range spec.cells {
@@ -439,7 +440,7 @@ func allQueries(s *placement.Snapshot, spec *clusterSpec) string {
 
 // Results depend neither on the order of the inputs nor on earlier queries.
 func TestOrderDoesNotMatter(t *testing.T) {
-	for seed := range uint64(150) {
+	for seed := range seeds(150) {
 		random := rand.New(rand.NewPCG(seed, 4))
 		spec := anyClusterSpec(random)
 		s := spec.snapshot()
@@ -470,7 +471,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 func TestPlansKeepTheRules(t *testing.T) {
 	t.Parallel()
 	placed, moved := 0, 0
-	for seed := range uint64(400) {
+	for seed := range seeds(400) {
 		spec := anyClusterSpec(rand.New(rand.NewPCG(seed, 5)))
 		spec.cfg.MovesMax, spec.cfg.MoveBytesMax = 3, 1<<30
 		s := spec.snapshot()

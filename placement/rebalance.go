@@ -352,19 +352,19 @@ func (s *Snapshot) tryMove(i int32, x int) (target cell.ID, gain float64) {
 // explainHeld records why no more tenants leave an overloaded cell.
 func (s *Snapshot) explainHeld(plan *Plan, x int, h holdReasons) {
 	var why []string
-	say := func(n int, format string, args ...any) {
+	addNote := func(n int, format string, args ...any) {
 		if n > 0 {
 			why = append(why, fmt.Sprintf("%d ", n)+fmt.Sprintf(format, args...))
 		}
 	}
-	say(h.moving, "being migrated")
-	say(h.fixed, "pinned to it by their rules")
-	say(h.cooling, "that arrived less than %s ago (the first may move at %s)",
+	addNote(h.moving, "being migrated")
+	addNote(h.fixed, "pinned to it by their rules")
+	addNote(h.cooling, "that arrived less than %s ago (the first may move at %s)",
 		formatDuration(s.cfg.CoolDown), clock(h.until))
-	say(h.budget, "over the budget: %s", h.spent)
-	say(h.nowhere, "that no other cell can take")
-	say(h.weight, "that gain less than %v per GiB", GainPerGiBMin)
-	say(h.gain, "that gain less than %v, %.4f at most", GainMin, h.best)
+	addNote(h.budget, "over the budget: %s", h.spent)
+	addNote(h.nowhere, "that no other cell can take")
+	addNote(h.weight, "that gain less than %v per GiB", GainPerGiBMin)
+	addNote(h.gain, "that gain less than %v, %.4f at most", GainMin, h.best)
 	c := &s.cells[x]
 	plan.hold("%s is at %.4f of its capacity, %.2f times the average; tenants that stay: %s",
 		c.ID, c.share, c.share/max(s.mean(), 1e-9), strings.Join(why, "; "))

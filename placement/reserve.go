@@ -51,7 +51,7 @@ func (s *Snapshot) backupFor(t *tenantState, lost int) int {
 			continue
 		}
 		// The first pass tries cells where it fits after any loss, which takes three comparisons.
-		if n < len(open) && !within(t.top, s.cells[b].room) {
+		if n < len(open) && !within(t.top, s.cells[b].usable) {
 			continue
 		}
 		if s.backs(t, b, lost) {
@@ -83,7 +83,7 @@ func (s *Snapshot) backs(t *tenantState, b, lost int) bool {
 	if t.apart != 0 && (c.apart[t.apart] > 0 || with != nil && slices.Contains(with.apart, t.apart)) {
 		return false
 	}
-	if within(t.top, c.room) {
+	if within(t.top, c.usable) {
 		return true
 	}
 	if with == nil {

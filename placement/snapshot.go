@@ -51,7 +51,7 @@ type cellState struct {
 	share   float64    // the dominant share of settled in its largest hour
 	inverse [3]float64 // one over the capacity that it is scored by
 	space   Load       // free capacity in the busiest hour
-	room    Load       // the same, after the failure reserve
+	usable  Load       // the same, after the failure reserve
 	tenants []int32    // assigned or migrating here
 
 	*Cell
@@ -408,15 +408,15 @@ func (c *cellState) measure() {
 	c.share = c.dominant(peak)
 	*c.shareAt = c.share
 	c.space = Load{Compute: unbounded, Jobs: unbounded, Bytes: unbounded}
-	c.room = c.space
+	c.usable = c.space
 	for h := range c.load {
 		l, w := &c.load[h], &c.worst[h]
 		c.space.Compute = min(c.space.Compute, c.bound.Compute-l.Compute)
 		c.space.Jobs = min(c.space.Jobs, c.bound.Jobs-l.Jobs)
 		c.space.Bytes = min(c.space.Bytes, c.bound.Bytes-l.Bytes)
-		c.room.Compute = min(c.room.Compute, c.capacity.Compute-l.Compute-w.Compute)
-		c.room.Jobs = min(c.room.Jobs, c.capacity.Jobs-l.Jobs-w.Jobs)
-		c.room.Bytes = min(c.room.Bytes, c.capacity.Bytes-l.Bytes-w.Bytes)
+		c.usable.Compute = min(c.usable.Compute, c.capacity.Compute-l.Compute-w.Compute)
+		c.usable.Jobs = min(c.usable.Jobs, c.capacity.Jobs-l.Jobs-w.Jobs)
+		c.usable.Bytes = min(c.usable.Bytes, c.capacity.Bytes-l.Bytes-w.Bytes)
 	}
 }
 

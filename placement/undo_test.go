@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // mutableState returns a snapshot's mutable state in a canonical order.
@@ -16,7 +17,7 @@ func mutableState(s *Snapshot) string {
 	for i := range s.cells {
 		c := &s.cells[i]
 		fmt.Fprintln(&b, c.ID, c.tenants, c.load, c.settled, c.worst, c.worstTenants, c.share,
-			c.space, c.room)
+			c.space, c.usable)
 		for x, with := range c.backing {
 			if with != nil {
 				groups := map[int32]int{}
@@ -83,7 +84,7 @@ func small(random *rand.Rand) *Snapshot {
 
 // Undoing steps restores the snapshot exactly, and computing plans in between does not change it.
 func TestUndoLeavesNoTrace(t *testing.T) {
-	for seed := range uint64(50) {
+	for seed := range testenv.Size[uint64](15, 50) {
 		random := rand.New(rand.NewPCG(seed, 6))
 		s := small(random)
 		var before []string
@@ -127,7 +128,7 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 
 // After any steps, each cell reserves capacity for the worst loss of one other cell.
 func TestReserveIsKept(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testenv.Size[uint64](60, 200) {
 		random := rand.New(rand.NewPCG(seed, 7))
 		s := small(random)
 		for range random.IntN(8) {
@@ -163,7 +164,7 @@ func TestReserveIsKept(t *testing.T) {
 
 // A score never exceeds the upper bound that is used for pruning.
 func TestScoreStaysBelowItsBound(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testenv.Size[uint64](60, 200) {
 		s := small(rand.New(rand.NewPCG(seed, 8)))
 		for i := range s.tenants {
 			tenant := &s.tenants[i]
@@ -194,6 +195,6 @@ func TestMoveIsUndone(t *testing.T) {
 	if formatDuration(90*time.Minute) != "1h30m" || formatDuration(24*time.Hour) != "24h" ||
 		formatDuration(time.Minute) != "1m" ||
 		formatDuration(10*time.Second) != "10s" {
-		t.Error("durations are not written as people write them")
+		t.Error("durations are formatted incorrectly")
 	}
 }

@@ -129,7 +129,8 @@ func whaleVerdict(lasted, enough int) Verdict {
 	return VerdictWatch
 }
 
-// fitsReservation reports whether a pooled cell can hold the tenant's reservation alongside its others.
+// fitsReservation reports whether a pooled cell can hold the tenant's reservation alongside its
+// others.
 func (s *Snapshot) fitsReservation(t *tenantState, reservedByCell []int64) bool {
 	if t.Reserved <= 0 {
 		return true

@@ -175,16 +175,16 @@ func TestPruneDeletesOnlyItsOwnExpiredBackups(t *testing.T) {
 // Cell b is down from the third day on, for longer than the retention.
 func TestRetentionKeepsACopyOfEveryCell(t *testing.T) {
 	var all []*pb.Backup
-	promised := map[string]time.Time{}
+	announced := map[string]time.Time{}
 	for now := midnight; now.Before(midnight.Add(2 * week)); now = now.Add(time.Hour) {
 		down := now.Sub(midnight) > 60*time.Hour
 		all = keep.SetExpiry(slices.Insert(all, 0, manifest(cluster, now, down)), original, now)
 		all = slices.DeleteFunc(all, func(b *pb.Backup) bool {
 			expires := b.GetExpireTime().AsTime()
-			if was, ok := promised[b.GetId()]; ok && !down && !was.Equal(expires) {
+			if was, ok := announced[b.GetId()]; ok && !down && !was.Equal(expires) {
 				t.Fatalf("the expiry of %s moved from %v to %v", b.GetId(), was, expires)
 			}
-			promised[b.GetId()] = expires
+			announced[b.GetId()] = expires
 			return expires.Before(now)
 		})
 		if !slices.ContainsFunc(all, backup.Complete) || len(all) > 7+7+1 {

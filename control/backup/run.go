@@ -64,7 +64,8 @@ func (x *Scheduler) Download(ctx context.Context, progress Progress) (*pb.Backup
 }
 
 // take waits for any running backup, writes the files and fills in the manifest. The control plane
-// is saved last, so that it knows every tenant, setting and data key that the cells' snapshots have.
+// is saved last, so that it knows every tenant, setting and data key that the cells' snapshots
+// have.
 func (x *run) take(ctx context.Context) error {
 	s, m := x.scheduler, x.manifest
 	if s.busy.Acquire(ctx, 1) != nil {

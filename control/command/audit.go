@@ -182,11 +182,11 @@ func weight(w *cell.Weight) string { return ifSet("weight", w, weightText) }
 
 func weightText(w cell.Weight) string { return strconv.FormatFloat(w.Float(), 'f', -1, 64) }
 
-func ifSet[T any](name string, v *T, say func(T) string) string {
+func ifSet[T any](name string, v *T, render func(T) string) string {
 	if v == nil {
 		return ""
 	}
-	return name + "=" + say(*v)
+	return name + "=" + render(*v)
 }
 
 func units[N ~int64](n N) string { return cell.FormatUnits(int64(n)) }

@@ -245,7 +245,7 @@ func TestClusterRoundTrip(t *testing.T) {
 			data[i] = 0xff
 		}
 		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.At() != c.At() {
-			t.Fatal("the command changed with the bytes")
+			t.Fatal("the decoded command aliases its input")
 		}
 		if err := Check(c); err != nil {
 			return // it may fail, but must not panic
@@ -418,12 +418,12 @@ func TestCheckCluster(t *testing.T) {
 		"cell, too many groups": {
 			withCell(func(c *CreateCell) { c.Groups = cell.WorkerGroupsMax + 1 }), "worker_groups",
 		},
-		"cell, hand above":          {withCell(func(c *CreateCell) { c.Hand = 9 }), "hand"},
-		"cell, hand 0":              {withCell(func(c *CreateCell) { c.Hand = 0 }), "hand"},
-		"cell, hand without groups": {withCell(func(c *CreateCell) { c.Groups = 0 }), "hand"},
-		"update cell, nothing":      {UpdateCell{Cell: "c", Time: 1}, "request"},
-		"update cell, no name":      {UpdateCell{Time: 1}, "name"},
-		"update cell, hand":         {UpdateCell{Cell: "c", Hand: new(65), Time: 1}, "hand"},
+		"cell, shard too large":  {withCell(func(c *CreateCell) { c.Hand = 9 }), "hand"},
+		"cell, hand 0":           {withCell(func(c *CreateCell) { c.Hand = 0 }), "hand"},
+		"cell, shard, no groups": {withCell(func(c *CreateCell) { c.Groups = 0 }), "hand"},
+		"update cell, nothing":   {UpdateCell{Cell: "c", Time: 1}, "request"},
+		"update cell, no name":   {UpdateCell{Time: 1}, "name"},
+		"update cell, hand":      {UpdateCell{Cell: "c", Hand: new(65), Time: 1}, "hand"},
 		"update cell, groups": {
 			UpdateCell{Cell: "c", Groups: new(-1), Time: 1}, "worker_groups",
 		},
@@ -527,9 +527,9 @@ func TestCheckCluster(t *testing.T) {
 			withDemand(func(c *RecordDemand) { c.Samples[0].Sample.Limited = -1 }),
 			"samples[0].limited",
 		},
-		"demand, no cell":    {withDemand(func(c *RecordDemand) { c.Cell = "" }), "cell"},
-		"audited":            {Audited{Actor: "k", Command: DeleteCell{Cell: "c", Time: 1}}, ""},
-		"audited, by nobody": {Audited{Command: DeleteCell{Cell: "c", Time: 1}}, "actor"},
+		"demand, no cell":   {withDemand(func(c *RecordDemand) { c.Cell = "" }), "cell"},
+		"audited":           {Audited{Actor: "k", Command: DeleteCell{Cell: "c", Time: 1}}, ""},
+		"audited, no actor": {Audited{Command: DeleteCell{Cell: "c", Time: 1}}, "actor"},
 		"audited, escapes": {
 			Audited{Actor: "\x1b", Command: DeleteCell{Cell: "c", Time: 1}}, "actor",
 		},

@@ -239,7 +239,7 @@ func TestGolden(t *testing.T) {
 	}
 	for name := range golden {
 		if corpus()[name] == nil {
-			t.Errorf("%s has bytes and no command", name)
+			t.Errorf("%s has golden bytes but is not in the corpus", name)
 		}
 	}
 	if !added {
@@ -349,7 +349,7 @@ func TestRoundTrip(t *testing.T) {
 			data[i] = 0xff
 		}
 		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.At() != c.At() {
-			t.Fatal("the command changed with the bytes")
+			t.Fatal("the decoded command aliases its input")
 		}
 		_ = Check(c) // it may fail, but must not panic
 	})
@@ -438,7 +438,8 @@ func FuzzDecode(f *testing.F) {
 }
 
 func TestCheck(t *testing.T) {
-	tenant, key := corpus()["create-tenant"].(CreateTenant), corpus()["create-key"].(CreateKey) //nolint:errcheck // the corpus says so
+	//nolint:errcheck // the corpus says so
+	tenant, key := corpus()["create-tenant"].(CreateTenant), corpus()["create-key"].(CreateKey)
 	long := strings.Repeat("x", TextBytesMax+1)
 	withTenant := func(change func(*CreateTenant)) Command {
 		c := tenant
@@ -526,7 +527,7 @@ func TestCheck(t *testing.T) {
 		"tenant, starts": {
 			withTenant(func(c *CreateTenant) { c.Values.Starts.Jobs = 1 }), "starts.per",
 		},
-		"tenant, all promises": {corpus()["create-tenant-promises"], ""},
+		"tenant, all settings": {corpus()["create-tenant-promises"], ""},
 		"update, organization": {
 			UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(" a"))},
 			"organization",
@@ -553,7 +554,7 @@ func TestCheck(t *testing.T) {
 		"update of capacity": {
 			UpdateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{1, 1}}, "request",
 		},
-		"update, promises to 0":   {corpus()["update-tenant-promises-to-zero"], ""},
+		"update, settings to 0":   {corpus()["update-tenant-promises-to-zero"], ""},
 		"organization":            {corpus()["create-organization"], ""},
 		"organization without id": {CreateOrganization{Time: 1}, "id"},
 		"organization, name": {
@@ -608,7 +609,7 @@ func TestCheck(t *testing.T) {
 			CreateKey{Key: "k", Organization: "o", Permissions: []cell.Permission{3}, Time: 1},
 			"scopes",
 		},
-		"key of two": {
+		"key, two owners": {
 			CreateKey{
 				Key: "k", Organization: "o", Tenant: "t",
 				Permissions: []cell.Permission{1}, Time: 1,
@@ -644,11 +645,11 @@ func TestCheck(t *testing.T) {
 		"key, description": {
 			withKey(func(c *CreateKey) { c.Description = long }), "description",
 		},
-		"key, expired at birth": {withKey(func(c *CreateKey) { c.Expires = c.Time }), "lifetime"},
-		"key, for ever":         {withKey(func(c *CreateKey) { c.Expires = 0 }), ""},
-		"revoke":                {corpus()["revoke-key"], ""},
-		"revoke nothing":        {RevokeKey{Time: 1}, "id"},
-		"nil":                   {nil, "command"},
+		"key, already expired": {withKey(func(c *CreateKey) { c.Expires = c.Time }), "lifetime"},
+		"key, no expiry":       {withKey(func(c *CreateKey) { c.Expires = 0 }), ""},
+		"revoke":               {corpus()["revoke-key"], ""},
+		"revoke nothing":       {RevokeKey{Time: 1}, "id"},
+		"nil":                  {nil, "command"},
 	}
 	for name, c := range cases {
 		err := Check(c.command)

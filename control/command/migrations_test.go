@@ -361,7 +361,7 @@ func TestEveryFieldIsWritten(t *testing.T) {
 
 // fill gives every field of v a nonzero value that differs from its neighbors'.
 func fill(v reflect.Value, n int) int {
-	switch v.Kind() { //nolint:exhaustive // those that there are
+	switch v.Kind() { //nolint:exhaustive // only these kinds occur
 	case reflect.Struct:
 		for _, f := range v.Fields() {
 			n = fill(f, n)

@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft assumes that whoever answers for a voter has that voter's log and votes. This file enforces
+// Raft assumes that a replica with a voter's ID has that voter's log and votes. This file enforces
 // the assumption from both ends: a replica dials its peers by name, and a replica with an empty
-// directory answers nobody until it is known not to have lost a voter's log.
+// directory answers no peer until it is known not to have lost a voter's log.
 
 // errNotAdmitted is the answer of a replica that waits for [Group.Admit].
 var errNotAdmitted = errors.New("the replica has no log and was not admitted to the group")
@@ -26,7 +26,7 @@ func (a *admission) allows(request any) bool {
 	if a.admitted.Load() {
 		return true
 	}
-	// Nobody can admit the voters of a group's first election. A candidate whose log holds only the
+	// No leader admits the voters of a group's first election. A candidate whose log holds only the
 	// initial membership is standing in that election, before anything was committed.
 	switch request := request.(type) {
 	case *raft.RequestPreVoteRequest:

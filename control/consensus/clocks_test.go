@@ -36,7 +36,8 @@ func TestWrongClockDoesNotLead(t *testing.T) {
 			if leader.id == "a" {
 				t.Fatal("the replica whose clock is wrong serves")
 			}
-			return leader.group.Transfer(testContext(t), "a") == nil // once it has answered its new leader
+			// Once it has answered its new leader.
+			return leader.group.Transfer(testContext(t), "a") == nil
 		})
 	}
 	if leader := c.leader(); leader.id == "a" {
@@ -74,7 +75,7 @@ func TestClockSetWhileLeading(t *testing.T) {
 		t.Error("a clock that jumped is still trusted")
 	}
 	if next := c.leader(old.id); next.group.DoubtsClock() {
-		t.Error("the new leader's clock is doubted")
+		t.Error("the new leader's clock is not trusted")
 	}
 	for _, id := range []string{"a", "b", "c"} {
 		off[id].Store(int64(time.Hour))

@@ -430,7 +430,8 @@ func TestVerifyIgnoresEarlierResponses(t *testing.T) {
 		for old.group.network.rounds.Load() == heard && len(asked) == 0 {
 			runtime.Gosched()
 		}
-		if old.group.network.rounds.Load() != heard { // otherwise it stepped down before Verify began
+		// Otherwise it stepped down before Verify began.
+		if old.group.network.rounds.Load() != heard {
 			rounds++
 		}
 		release()
@@ -482,7 +483,8 @@ func TestPartitionedLeaderStepsDown(t *testing.T) {
 func TestSnapshotOverAGap(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
-	c.size = 4 << 10 // few entries per segment, because compacted entries in the last one stay readable
+	// Few entries per segment, because compacted entries in the last one stay readable.
+	c.size = 4 << 10
 	acked := c.propose(20)
 	behind := c.followers()[0]
 	c.kill(behind)
@@ -499,7 +501,7 @@ func TestSnapshotOverAGap(t *testing.T) {
 	c.converge(acked)
 	c.converge(acked) // the first number may have come inside a snapshot; this one is an entry
 	if at := again.group.Stats().SnapshotIndex; at < last-8 {
-		t.Errorf("the newest snapshot of the replica that was behind is of %d, want one from the leader",
+		t.Errorf("the lagging replica's newest snapshot is at %d, want one from the leader",
 			at)
 	}
 	first, err := again.group.files.guard.FirstIndex()

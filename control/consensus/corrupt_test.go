@@ -172,7 +172,7 @@ func TestDamageIsRejectedOrHarmless(t *testing.T) {
 				return changed == votesName && name != votesName
 			})
 			if len(differ) > 0 {
-				rt.Fatalf("%s of %s at %d: refused (%v), but changed %v",
+				rt.Fatalf("%s of %s at %d: rejected (%v), but changed %v",
 					kind, name, at, err, differ)
 			}
 		}

@@ -194,7 +194,7 @@ func checkLedger(
 	}
 	for number := range acked {
 		if _, ok := l.numbers[number]; !ok {
-			t.Fatalf("number %d was acknowledged and is lost; %d others are there",
+			t.Fatalf("acknowledged number %d is lost; %d others survived",
 				number, len(l.numbers))
 		}
 	}

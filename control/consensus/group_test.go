@@ -486,7 +486,7 @@ func TestConfigValidate(t *testing.T) {
 		t.Errorf("the defaults with a transport are %+v", c)
 	}
 	if err := (Config{}).Validate(); err == nil || strings.Count(err.Error(), "\n") != 1 {
-		t.Fatalf("not all faults at once: %v", err)
+		t.Fatalf("the error does not list every problem: %v", err)
 	}
 }
 

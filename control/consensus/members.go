@@ -122,12 +122,12 @@ func (g *Group) AddPeer(ctx context.Context, p Peer) error {
 	id := serverID(p.ID, p.Incarnation)
 	return g.change(ctx, func(c raft.Configuration) (func() error, error) {
 		for _, s := range c.Servers {
-			same, there := s.ID == id, s.Address == raft.ServerAddress(p.Address)
-			if !same && (there || nameOf(s.ID) == p.ID) {
+			same, sameAddress := s.ID == id, s.Address == raft.ServerAddress(p.Address)
+			if !same && (sameAddress || nameOf(s.ID) == p.ID) {
 				return nil, fmt.Errorf("%w: %w: %q belongs to %q; remove that member first",
 					ErrNotApplied, ErrAddressTaken, s.Address, s.ID)
 			}
-			if there && (s.Suffrage == raft.Voter || !p.Voter) {
+			if sameAddress && (s.Suffrage == raft.Voter || !p.Voter) {
 				return nil, nil
 			}
 		}

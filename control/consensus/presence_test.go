@@ -41,7 +41,7 @@ func TestDirectoryGone(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, _, err := g.Propose([]byte("after")).Wait(testContext(t)); err == nil {
-				t.Errorf("a proposal ended with %v, and has to fail", err)
+				t.Errorf("a proposal returned %v, want an error", err)
 			}
 			if err := <-fatal; !errors.Is(err, ErrStore) || !errors.Is(err, ErrGone) {
 				t.Errorf("OnFatal got %v, want %v", err, ErrGone)

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Whatever is stored, overruled or compacted, a guard reads the same with its cache as without.
+// After any writes, truncations and compactions, reads are the same with and without the cache.
 func TestRecentEntriesChangeNoRead(t *testing.T) {
 	plain := newTestGuard(t, newFakeStore(), time.Minute, func(err error) { t.Error(err) })
 	cached := newTestGuard(t, newFakeStore(), time.Minute, func(err error) { t.Error(err) })

@@ -174,13 +174,13 @@ func (s *snapshotStore) newestName() (string, error) {
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, transport raft.Transport,
 ) (raft.SnapshotSink, error) {
-	room := s.reserve.claim(snapshotStep)
+	space := s.reserve.claim(snapshotStep)
 	inner, err := s.inner.Create(version, index, term, configuration, configurationIndex, transport)
 	if err != nil {
-		room.done()
+		space.done()
 		return nil, err
 	}
-	sink := &snapshotSink{SnapshotSink: inner, store: s, room: room, end: position{term, index}}
+	sink := &snapshotSink{SnapshotSink: inner, store: s, space: space, end: position{term, index}}
 	header, err := encodeHeader(snapshotHeader{index, term, configuration, configurationIndex})
 	if err == nil {
 		_, err = sink.Write(header)
@@ -310,7 +310,7 @@ func (h snapshotHeader) matches(meta *raft.SnapshotMeta) error {
 type snapshotSink struct {
 	raft.SnapshotSink
 	store *snapshotStore
-	room  *claim
+	space *claim
 	size  int64
 	end   position
 
@@ -325,12 +325,12 @@ func (s *snapshotSink) Write(data []byte) (int, error) {
 	if s.store.closing.Load() {
 		return 0, errClosing
 	}
-	if missing := int64(len(data)) - s.room.left; missing > 0 {
-		s.room.more(missing + snapshotStep)
+	if missing := int64(len(data)) - s.space.left; missing > 0 {
+		s.space.more(missing + snapshotStep)
 	}
 	n, err := s.SnapshotSink.Write(data)
 	s.size += int64(n)
-	s.room.use(int64(n))
+	s.space.use(int64(n))
 	return n, err
 }
 
@@ -343,7 +343,7 @@ func (s *snapshotSink) Close() error {
 	if s.end.before(s.store.lastEntry()) || s.borrower != nil && s.replaced() {
 		return errors.Join(errSuperseded, s.Cancel())
 	}
-	defer s.room.done()
+	defer s.space.done()
 	defer s.store.holdNewest()()
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
@@ -374,6 +374,6 @@ func (s *snapshotStore) holdNewest() (release func()) {
 
 // Cancel implements raft.SnapshotSink.
 func (s *snapshotSink) Cancel() error {
-	defer s.room.done()
+	defer s.space.done()
 	return s.SnapshotSink.Cancel()
 }

@@ -15,7 +15,8 @@ func TestWatchdogCountsRunningTime(t *testing.T) {
 		fired := make(chan time.Duration, 1)
 		w := watch(deadline, func() { fired <- time.Since(began) })
 		w.mu.Lock()
-		w.due = w.due.Add(-30 * time.Second) // as after a pause: the first step ends long after its time
+		// As after a pause: the first step ends long after its time.
+		w.due = w.due.Add(-30 * time.Second)
 		w.mu.Unlock()
 		if after := <-fired; after != deadline+deadline/watchdogSteps {
 			t.Errorf("the watchdog fired after %v, want a step more than %v", after, deadline)

@@ -41,7 +41,7 @@ func TestLoad(t *testing.T) {
 		now    time.Time
 		want   string
 	}{
-		"as it was made": {func(string) error { return nil }, start, ""},
+		"unchanged": {func(string) error { return nil }, start, ""},
 		"no authority": {
 			func(dir string) error { return os.Remove(filepath.Join(dir, CAFile)) }, start,
 			CAFile + " cannot be read: no such file",
@@ -54,11 +54,11 @@ func TestLoad(t *testing.T) {
 			func(dir string) error { return os.Remove(filepath.Join(dir, KeyFile)) }, start,
 			KeyFile + " cannot be read: no such file",
 		},
-		"a key for the group": {
+		"group-readable key": {
 			func(dir string) error { return os.Chmod(filepath.Join(dir, KeyFile), 0o640) }, start,
 			"(mode 0640): run chmod 600",
 		},
-		"a key for everybody": {
+		"world-readable key": {
 			func(dir string) error { return os.Chmod(filepath.Join(dir, KeyFile), 0o604) }, start,
 			"(mode 0604): run chmod 600",
 		},
@@ -73,7 +73,7 @@ func TestLoad(t *testing.T) {
 		"an authority's": {
 			put(CertFile, ca.Certificate()), start, "is not an agent certificate",
 		},
-		"an agent's as authority": {
+		"agent certificate as CA": {
 			put(CAFile, other.Certificate), start, "not a cluster's certificate authority",
 		},
 		"expired": {
@@ -145,8 +145,8 @@ func TestWrite(t *testing.T) {
 		info.Mode().Perm() != dirMode && runtime.GOOS != "windows" {
 		t.Errorf("the directory's mode is %v, %v", info.Mode(), err)
 	}
-	if there, err := Exists(dir); there || err != nil {
-		t.Errorf("a key alone is an agent: %v", err)
+	if exists, err := Exists(dir); exists || err != nil {
+		t.Errorf("Exists is true for a directory with only a key: %v", err)
 	}
 	if _, err := LoadCA(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing CA: %v", err)
@@ -162,7 +162,7 @@ func TestGossipKeys(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if _, err := ParseGossipKeys(FormatGossipKeys(make([][]byte, gossipKeysMax+1))); err == nil {
-		t.Error("keys of no bytes pass")
+		t.Error("empty keys were accepted")
 	}
 }
 
@@ -189,7 +189,7 @@ func TestRequest(t *testing.T) {
 			Request{Identity: Identity{ClusterID: "fl-two", Role: RoleControl, Name: "a"}},
 			"cluster",
 		},
-		"an odd cluster": {
+		"invalid cluster": {
 			Request{Identity: Identity{ClusterID: "FL", Role: RoleControl, Name: "a"}}, "cluster",
 		},
 		"too short":     {Request{Identity: ok, Lifetime: time.Second}, "lifetime"},
@@ -240,7 +240,7 @@ func TestParseCA(t *testing.T) {
 		t.Errorf("no key: %v", err)
 	}
 	if _, err := CreateCA("UPPER", start); err == nil {
-		t.Error("an odd id passes")
+		t.Error("an invalid ID was accepted")
 	}
 	if a, b := NewClusterID(), NewClusterID(); a == b || CheckClusterID("", a) != nil {
 		t.Errorf("fresh ids %s and %s", a, b)

@@ -158,7 +158,8 @@ func TestServerRejects(t *testing.T) {
 	gateway := agent(t, ca, RoleGateway, "gateway-1", "")
 	good := gateway.ClientTLS(Expect{})
 	insecure := func(change func(*tls.Config)) *tls.Config {
-		c := &tls.Config{InsecureSkipVerify: true, Time: server.now} //nolint:gosec // the test's own
+		//nolint:gosec // the test's own
+		c := &tls.Config{InsecureSkipVerify: true, Time: server.now}
 		change(c)
 		return c
 	}
@@ -196,11 +197,11 @@ func TestServerRejects(t *testing.T) {
 		"another scheme": {
 			show(forge(t, gateway, ca, uri("spiffe://fl-one/gateway/gateway-1"))), "the identity",
 		},
-		"a part too many": {
+		"extra URI segment": {
 			show(forge(t, gateway, ca, uri("fairlead://fl-one/gateway/gateway-1/cell-a"))),
 			"the identity",
 		},
-		"a role of nobody": {
+		"unknown role": {
 			show(forge(t, gateway, ca, uri("fairlead://fl-one/admin/gateway-1"))), "the identity",
 		},
 		"a query": {
@@ -217,7 +218,7 @@ func TestServerRejects(t *testing.T) {
 				c.NotBefore = start.Add(time.Hour)
 			})), "not yet valid",
 		},
-		"a server's only": {
+		"server-only usage": {
 			show(forge(t, gateway, ca, func(c *x509.Certificate) {
 				c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 			})), "key usage",
@@ -227,7 +228,7 @@ func TestServerRejects(t *testing.T) {
 				c.URIs = append(c.URIs, c.URIs[0])
 			})), "2 URIs",
 		},
-		"the authority itself": {insecure(func(c *tls.Config) {
+		"the CA itself": {insecure(func(c *tls.Config) {
 			c.Certificates = []tls.Certificate{{
 				Certificate: [][]byte{ca.cert.Raw}, PrivateKey: ca.key,
 			}}
@@ -235,7 +236,7 @@ func TestServerRejects(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			serverErr, clientErr := connectTLS(t, port, c.client)
-			if name == "the authority itself" { // rejected although its key could sign any certificate
+			if name == "the CA itself" { // rejected although its key could sign any certificate
 				if serverErr == nil {
 					t.Error("the client was accepted")
 				}
@@ -251,7 +252,7 @@ func TestServerRejects(t *testing.T) {
 				t.Errorf("the server's error is %v, want %s", serverErr, c.want)
 			}
 			if clientErr == nil {
-				t.Error("the client was let in")
+				t.Error("the client was accepted")
 			}
 		})
 	}
@@ -263,7 +264,8 @@ func TestClientRejects(t *testing.T) {
 	gateway := agent(t, ca, RoleGateway, "gateway-1", "")
 	wanted := Expect{Role: RoleCell, Cell: "cell-a", Name: "cell-a-1"}
 	server := agent(t, ca, RoleCell, "cell-a-1", "cell-a")
-	anybody := func(s *Store) *tls.Config { // accepts every client, so that only the client can reject
+	// Accepts every client, so that only the client can reject.
+	acceptAll := func(s *Store) *tls.Config {
 		c := &tls.Config{MinVersion: tls.VersionTLS12, ClientAuth: tls.RequestClientCert}
 		c.Certificates = []tls.Certificate{s.current.Load().cert}
 		return c
@@ -272,35 +274,35 @@ func TestClientRejects(t *testing.T) {
 		server *tls.Config
 		want   string
 	}{
-		"the one meant": {server.agentsOnlyTLS(), ""},
+		"expected agent": {server.agentsOnlyTLS(), ""},
 		"another name": {
-			anybody(agent(t, ca, RoleCell, "cell-a-2", "cell-a")),
+			acceptAll(agent(t, ca, RoleCell, "cell-a-2", "cell-a")),
 			"the name cell-a-2, not cell-a-1",
 		},
 		"another cell": {
-			anybody(agent(t, ca, RoleCell, "cell-a-1", "cell-b")), "the cell cell-b, not cell-a",
+			acceptAll(agent(t, ca, RoleCell, "cell-a-1", "cell-b")), "the cell cell-b, not cell-a",
 		},
 		"another role": {
-			anybody(agent(t, ca, RoleControl, "cell-a-1", "")), "the role control, not cell",
+			acceptAll(agent(t, ca, RoleControl, "cell-a-1", "")), "the role control, not cell",
 		},
-		"another authority": {anybody(agent(t, same, RoleCell, "cell-a-1", "cell-a")), "authority"},
+		"another authority": {acceptAll(agent(t, same, RoleCell, "cell-a-1", "cell-a")), "authority"},
 		"another cluster": {
-			anybody(agent(t, other, RoleCell, "cell-a-1", "cell-a")), "authority",
+			acceptAll(agent(t, other, RoleCell, "cell-a-1", "cell-a")), "authority",
 		},
 		"a forged cluster": {
-			anybody(forge(t, server, ca, uri("fairlead://fl-two/cell/cell-a-1/cell-a"))),
+			acceptAll(forge(t, server, ca, uri("fairlead://fl-two/cell/cell-a-1/cell-a"))),
 			"the cluster fl-two",
 		},
 		"expired": {
-			anybody(forge(t, server, ca, func(c *x509.Certificate) {
+			acceptAll(forge(t, server, ca, func(c *x509.Certificate) {
 				c.NotAfter = start.Add(-time.Second)
 			})), "expired",
 		},
-		"a client's only": {anybody(forge(t, server, ca, func(c *x509.Certificate) {
+		"client-only usage": {acceptAll(forge(t, server, ca, func(c *x509.Certificate) {
 			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 		})), "key usage"},
 		"TLS 1.2": {func() *tls.Config {
-			c := anybody(server)
+			c := acceptAll(server)
 			c.MaxVersion = tls.VersionTLS12
 			return c
 		}(), "protocol version"},
@@ -318,31 +320,33 @@ func TestClientRejects(t *testing.T) {
 // The public port accepts clients without a certificate, but no certificate of another cluster.
 func TestPublicPort(t *testing.T) {
 	ca, other := newCA(t, "fl-one"), newCA(t, "fl-two")
-	door := agent(t, ca, RoleGateway, "gateway-1", "").GatewayTLS()
+	public := agent(t, ca, RoleGateway, "gateway-1", "").GatewayTLS()
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.cert)
-	user := &tls.Config{RootCAs: roots, ServerName: "127.0.0.1", Time: func() time.Time { return start }} //nolint:gosec // any version
-	if s, c := connectTLS(t, door, user); s != nil || c != nil {
+	//nolint:gosec // any version
+	user := &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
+	user.Time = func() time.Time { return start }
+	if s, c := connectTLS(t, public, user); s != nil || c != nil {
 		t.Errorf("a user without a certificate is rejected: %v, %v", s, c)
 	}
-	if s, c := connectTLS(t, door,
+	if s, c := connectTLS(t, public,
 		agent(t, ca, RoleCell, "cell-a-1",
 			"cell-a").ClientTLS(Expect{Role: RoleGateway})); s != nil || c != nil {
 		t.Errorf("an agent is rejected: %v, %v", s, c)
 	}
-	stranger := user.Clone()
-	stranger.Certificates = []tls.Certificate{
+	outsider := user.Clone()
+	outsider.Certificates = []tls.Certificate{
 		agent(t, other, RoleCell, "cell-a-1", "cell-a").current.Load().cert,
 	}
 	// crypto/tls would not show a certificate that none of the server's authorities signed.
-	stranger.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		return &stranger.Certificates[0], nil
+	outsider.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return &outsider.Certificates[0], nil
 	}
-	if s, _ := connectTLS(t, door, stranger); s == nil {
+	if s, _ := connectTLS(t, public, outsider); s == nil {
 		t.Error("a stranger's certificate passes")
 	}
 	user.ServerName = "elsewhere.example.com"
-	if _, c := connectTLS(t, door, user); c == nil {
+	if _, c := connectTLS(t, public, user); c == nil {
 		t.Error("the certificate is valid for an unlisted host")
 	}
 }
@@ -398,7 +402,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	if serials() == first || !s.Expires().Equal(start.Add(48*time.Hour)) {
-		t.Error("the old certificate is used on")
+		t.Error("the old certificate is still in use")
 	}
 	for name, r := range map[string]Request{
 		"another name": {Identity: Identity{Role: RoleCell, Name: "cell-a-2", Cell: "cell-a"}},
@@ -433,7 +437,7 @@ func TestReloadAuthority(t *testing.T) {
 	})
 	newer := storeAt(t, newerDir, start)
 	if server, _ := connectTLS(t, s.agentsOnlyTLS(), newer.ClientTLS(Expect{})); server == nil {
-		t.Fatal("another authority's agent is let in")
+		t.Fatal("an agent of another CA was accepted")
 	}
 	for at, store := range map[string]*Store{dir: s, newerDir: newer} {
 		if err := WritePublic(filepath.Join(at, CAFile),

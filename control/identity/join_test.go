@@ -128,7 +128,7 @@ func TestJoin(t *testing.T) {
 	if err := again.current.Load().leaf.VerifyHostname("cell-a-1.example.com"); err != nil {
 		t.Error(err)
 	}
-	if there, err := Exists(cfg.Dir); !there || err != nil {
+	if exists, err := Exists(cfg.Dir); !exists || err != nil {
 		t.Errorf("the directory has no agent: %v", err)
 	}
 }
@@ -213,7 +213,7 @@ func TestJoinRejected(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v, want %s", err, c.want)
 			}
-			if there, err := Exists(cfg.Dir); there || err != nil {
+			if exists, err := Exists(cfg.Dir); exists || err != nil {
 				t.Errorf("an identity was stored: %v", err)
 			}
 		})
@@ -311,7 +311,9 @@ func TestPeerOf(t *testing.T) {
 	}); code != http.StatusOK || (<-got).Name != "cell-a-1" {
 		t.Errorf("an agent got status %d", code)
 	}
-	if code := get(&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}); code != http.StatusTeapot { //nolint:gosec // the test's own
+	//nolint:gosec // the test's own
+	anonymous := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	if code := get(anonymous); code != http.StatusTeapot {
 		t.Error("an anonymous caller was identified as an agent")
 	}
 }

@@ -76,7 +76,7 @@ func TestPrepare(t *testing.T) {
 		s := storeAt(t, filepath.Join(dir, r.Identity.Name), start)
 		if s.Identity().Role != r.Identity.Role || len(s.GossipKeys()) != 1 ||
 			(s.CA() != nil) != (r.Identity.Role == RoleControl) {
-			t.Errorf("%s is %s, with %d keys of gossip",
+			t.Errorf("%s is %s, with %d gossip keys",
 				r.Identity.Name, s.Identity(), len(s.GossipKeys()))
 		}
 		cluster = s.Identity().ClusterID
@@ -118,7 +118,7 @@ func TestPrepare(t *testing.T) {
 	renewed := contents(t, dir)
 	if key := filepath.Join("cell-a-1", KeyFile); renewed[key] == after[key] ||
 		renewed[CAFile] != after[CAFile] {
-		t.Error("renewing leaves an agent's key, or changes the authority")
+		t.Error("renewal kept an agent's key, or changed the CA")
 	}
 }
 

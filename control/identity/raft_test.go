@@ -126,7 +126,8 @@ func TestRaftTransportRejects(t *testing.T) {
 		"no protocol":      {good, nil, "the protocol"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: c.protocols} //nolint:gosec // the test's own
+			//nolint:gosec // the test's own
+			cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: c.protocols}
 			if c.show != nil {
 				cfg.GetClientCertificate = c.show.ClientTLS(Expect{}).GetClientCertificate
 			}
@@ -172,12 +173,12 @@ func TestRaftTransportLimitsHandshakes(t *testing.T) {
 		conn, err := replica.Accept() // ends with the listener
 		if err == nil {
 			_ = conn.Close()
-			t.Error("one too many is accepted")
+			t.Error("a connection above the limit was accepted")
 		}
 	}()
 	_ = refused.SetReadDeadline(time.Now().Add(patience))
 	if _, err := refused.Read(make([]byte, 1)); err == nil || errors.Is(err, io.ErrNoProgress) {
-		t.Errorf("one too many is not closed: %v", err)
+		t.Errorf("the connection above the limit was not closed: %v", err)
 	}
 	_ = replica.Close()
 	<-done
@@ -186,6 +187,6 @@ func TestRaftTransportLimitsHandshakes(t *testing.T) {
 		_ = c.Close() // Close is idempotent
 	}
 	if n := replica.pending.Load(); n != 0 {
-		t.Errorf("%d places are not given back", n)
+		t.Errorf("%d handshake slots were not released", n)
 	}
 }

@@ -87,10 +87,10 @@ func (c *cluster) names() []command.AgentName {
 
 // register registers an agent, and logs any change to its record.
 func (c *cluster) register(name command.AgentName) {
-	says := c.up[name]
-	says.At = c.now
-	c.seen.Agents[name] = says
-	if row, ok := c.view().Agent(name); ok && says.LogOpen && !row.LogOpen {
+	reports := c.up[name]
+	reports.At = c.now
+	c.seen.Agents[name] = reports
+	if row, ok := c.view().Agent(name); ok && reports.LogOpen && !row.LogOpen {
 		row.LogOpen = true
 		c.apply(command.RegisterAgent{Agent: row.Agent, Time: c.now})
 	}
@@ -147,16 +147,16 @@ func (c *cluster) do(a Action) {
 	case Propose:
 		c.apply(a.Command)
 	case OpenLog:
-		if says, ok := c.up[a.Agent.Name]; ok {
-			says.LogOpen = true
-			says.Leader, says.Term = a.Agent.Name == a.Voters[0].Name, 1
-			c.up[a.Agent.Name] = says
+		if reports, ok := c.up[a.Agent.Name]; ok {
+			reports.LogOpen = true
+			reports.Leader, reports.Term = a.Agent.Name == a.Voters[0].Name, 1
+			c.up[a.Agent.Name] = reports
 			c.register(a.Agent.Name)
 		}
 	case AddPeer:
-		if says, ok := c.up[a.Agent.Name]; ok {
-			says.LogOpen = true
-			c.up[a.Agent.Name] = says
+		if reports, ok := c.up[a.Agent.Name]; ok {
+			reports.LogOpen = true
+			c.up[a.Agent.Name] = reports
 			c.apply(a.Record)
 			c.register(a.Agent.Name)
 		}

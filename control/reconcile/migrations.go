@@ -153,16 +153,16 @@ func evacuateCells(v state.View, o Observed, now cell.Instant, cfg Config) []Act
 // migration was recently aborted.
 func Evacuations(v state.View, o Observed, now cell.Instant, cfg Config, id cell.ID) []command.StartMigration {
 	home, _ := v.Cell(id)
-	room := EvacuationsMax
+	remaining := EvacuationsMax
 	for m := range v.LiveMigrations() {
 		// A migration that is held before its copy must not keep the other tenants in the cell.
 		stuck := m.Held != "" && m.State < migrate.Seeding
 		if m.Source == id && !cutOver(m) && !stuck {
-			room--
+			remaining--
 		}
 	}
-	room = min(room, state.MigrationsLiveMax-v.LiveMigrationsCount())
-	if room <= 0 || home.Tenants == 0 {
+	remaining = min(remaining, state.MigrationsLiveMax-v.LiveMigrationsCount())
+	if remaining <= 0 || home.Tenants == 0 {
 		return nil
 	}
 	plan, err := Snapshot(v, o, now, cfg).Evacuate(id)
@@ -171,7 +171,7 @@ func Evacuations(v state.View, o Observed, now cell.Instant, cfg Config, id cell
 	}
 	var starts []command.StartMigration
 	for _, d := range plan.Decisions {
-		if len(starts) == room {
+		if len(starts) == remaining {
 			break
 		}
 		if d.Target == "" || !mayMoveAgain(v, d.Tenant, now, retryAfter) {

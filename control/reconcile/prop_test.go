@@ -105,7 +105,7 @@ func TestProperties(t *testing.T) {
 		for range rapid.IntRange(10, 40).Draw(t, "events") {
 			event(t, c)
 			actions := c.step()
-			sameAgain(t, c, actions)
+			checkDeterministic(t, c, actions)
 			for _, a := range actions {
 				allowed(t, c, a)
 			}
@@ -117,7 +117,7 @@ func TestProperties(t *testing.T) {
 	})
 }
 
-func sameAgain(t *rapid.T, c *cluster, actions []Action) {
+func checkDeterministic(t *rapid.T, c *cluster, actions []Action) {
 	var b bytes.Buffer
 	if _, err := c.view().WriteTo(&b); err != nil {
 		t.Fatal(err)
@@ -158,14 +158,14 @@ func allowed(t *rapid.T, c *cluster, a Action) {
 		}
 	case OpenLog:
 		row, _ := c.view().Cell(a.Cell)
-		if says := c.up[a.Agent.Name]; a.Agent.LogOpen || says.LogOpen || row.Reformed ||
+		if reports := c.up[a.Agent.Name]; a.Agent.LogOpen || reports.LogOpen || row.Reformed ||
 			len(a.Voters) != row.Replicas {
 			t.Fatalf("%+v gets initial voters although it reports %+v, in cell %+v",
-				a.Agent, says, row)
+				a.Agent, reports, row)
 		}
-		there(t, c, a.Agent)
+		checkLive(t, c, a.Agent)
 	case AddPeer:
-		there(t, c, a.Agent)
+		checkLive(t, c, a.Agent)
 		if row, _ := c.view().Cell(a.Cell); len(a.Record.Voters) > max(row.Replicas,
 			len(row.Voters)) || len(a.Record.Voters) < len(row.Voters) {
 			t.Fatalf("%+v of cell %+v", a, row)
@@ -173,7 +173,7 @@ func allowed(t *rapid.T, c *cluster, a Action) {
 	}
 }
 
-func there(t *rapid.T, c *cluster, a state.Agent) {
+func checkLive(t *rapid.T, c *cluster, a state.Agent) {
 	if seen, ok := c.seen.Agents[a.Name]; !ok || c.now.Sub(seen.At) > c.cfg.SeenMax {
 		t.Fatalf("%s gets an action, but was last seen at %d and it is now %d",
 			a.Name, seen.At, c.now)
@@ -193,7 +193,7 @@ func settles(t *rapid.T, c *cluster) {
 			}
 			_, up := c.up[agentOf(a)]
 			if before[what] && (agentOf(a) == "" || up) {
-				t.Fatalf("%s is to be done again", what)
+				t.Fatalf("%s was repeated", what)
 			}
 			before[what] = true
 			if agentOf(a) != "" && !up {
@@ -205,7 +205,7 @@ func settles(t *rapid.T, c *cluster) {
 			return
 		}
 	}
-	t.Fatalf("after six rounds there is still %+v to be done", c.step())
+	t.Fatalf("actions remain after six rounds: %+v", c.step())
 }
 
 // The actions for one cell do not depend on another cell's agents, so an unreachable cell blocks no

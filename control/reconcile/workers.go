@@ -8,8 +8,8 @@ import (
 
 // Handover describes how migrations affect a cell's need for workers.
 type Handover struct {
-	// Incoming is set if a migration may still hand the cell a lane. It then needs a worker before it
-	// can measure any demand.
+	// Incoming is set if a migration may still hand the cell a lane. It then needs a worker before
+	// it can measure any demand.
 	Incoming     bool
 	Soon         bool // a lane may soon switch from or to the cell
 	Gained, Lost bool // one has switched since the previous call
@@ -77,8 +77,8 @@ func (h *Handovers) switches(v state.View) map[cell.ID]Handover {
 	return cells
 }
 
-// upcoming returns the migrations that will switch next: those that have begun to copy, and one more
-// for each cell without any. Slots for a long queue of migrations would only sit idle.
+// upcoming returns the migrations that will switch next: those that have begun to copy, and one
+// more for each cell without any. Slots for a long queue of migrations would only sit idle.
 func upcoming(v state.View) (next []state.Migration) {
 	taken := map[cell.ID]bool{}
 	for _, copying := range []bool{true, false} {

@@ -37,8 +37,8 @@ type Lane struct {
 	snapshot *Snapshot // nil if no snapshot has the lane
 }
 
-// Tenant is a tenant's saved lanes, by Class.Index. They are in two snapshots if the tenant was half
-// migrated.
+// Tenant is a tenant's saved lanes, by Class.Index. They are in two snapshots if the tenant was
+// half migrated.
 type Tenant [2]Lane
 
 // Whole reports whether both lanes were found. Only a whole tenant can be restored.

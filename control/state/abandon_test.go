@@ -19,7 +19,7 @@ func commit(t *testing.T, s *State, c command.Command) Result {
 	}
 	restored, err := Restore(bytes.NewReader(snapshotOf(t, s.View())))
 	if err != nil || restored.View().Hash() != s.View().Hash() {
-		t.Fatalf("after %T, the snapshot is another state: %v", c, err)
+		t.Fatalf("after %T, the restored state differs: %v", c, err)
 	}
 	return r
 }

@@ -12,7 +12,7 @@ import (
 // check verifies the state's invariants. It runs after every step of every test.
 func (s *State) check() []string {
 	var wrong []string
-	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
+	fail := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
 	v := s.View()
 	wrong = append(wrong, s.checkOrganizations()...)
 	wrong = append(wrong, s.checkHomes()...)
@@ -25,29 +25,29 @@ func (s *State) check() []string {
 		tenants++
 		owners = append(owners, t.ID())
 		if t.ID() <= last {
-			say("tenant %s after %s", t.ID(), last)
+			fail("tenant %s after %s", t.ID(), last)
 		}
 		last = t.ID()
 		if t.Policy.Epoch < 1 || t.Created <= 0 || t.Updated < t.Created || t.Updated > v.Clock() {
-			say("tenant %+v at clock %d", t, v.Clock())
+			fail("tenant %+v at clock %d", t, v.Clock())
 		}
 	}
 	hashes := map[[32]byte]bool{}
 	for k := range v.Keys("") {
 		keys++
 		if hashes[k.Hash] {
-			say("hash of key %s twice", k.ID)
+			fail("hash of key %s twice", k.ID)
 		}
 		hashes[k.Hash] = true
 		if got, ok := v.KeyByHash(k.Hash); !ok || got.ID != k.ID {
-			say("hash of key %s leads to %s", k.ID, got.ID)
+			fail("hash of key %s leads to %s", k.ID, got.ID)
 		}
 		if _, ok := v.Tenant(k.Tenant); !ok && k.Tenant != "" {
-			say("key %s of missing tenant %s", k.ID, k.Tenant)
+			fail("key %s of missing tenant %s", k.ID, k.Tenant)
 		}
 		if k.Created > v.Clock() || k.Revoked > v.Clock() || !slices.IsSorted(k.Permissions) ||
 			len(k.Permissions) == 0 {
-			say("key %+v at clock %d", k, v.Clock())
+			fail("key %+v at clock %d", k, v.Clock())
 		}
 	}
 	byOwner := 0
@@ -67,11 +67,11 @@ func (s *State) check() []string {
 		}
 		// Expired keys are removed only at the next change of a key.
 		if live > bound || ended > KeysEndedMax+bound {
-			say("tenant %q has %d live and %d ended keys", owner, live, ended)
+			fail("tenant %q has %d live and %d ended keys", owner, live, ended)
 		}
 	}
 	if tenants != s.tenants.Len() || keys != s.keys.Len() || byOwner != keys {
-		say("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner,
+		fail("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner,
 			s.tenants.Len(), s.keys.Len())
 	}
 	return wrong
@@ -80,17 +80,17 @@ func (s *State) check() []string {
 // checkOrganizations recomputes each organization's reservations.
 func (s *State) checkOrganizations() []string {
 	var wrong []string
-	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
+	fail := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
 	v := s.View()
 	sums := map[cell.OrganizationID][2]cell.Rate{}
 	members := map[cell.OrganizationID][]cell.TenantID{}
 	for t := range v.Tenants("") {
 		id := t.Policy.Organization
 		if err := t.Policy.Check(); err != nil {
-			say("tenant %s: %v", t.ID(), err)
+			fail("tenant %s: %v", t.ID(), err)
 		}
 		if _, ok := v.Organization(id); !ok && id != "" {
-			say("organization %s of tenant %s is missing", id, t.ID())
+			fail("organization %s of tenant %s is missing", id, t.ID())
 		}
 		sum := sums[id]
 		for i, r := range t.Policy.Reservation {
@@ -104,25 +104,25 @@ func (s *State) checkOrganizations() []string {
 	for o := range v.Organizations("") {
 		organizations++
 		if o.ID() <= last {
-			say("organization %s after %s", o.ID(), last)
+			fail("organization %s after %s", o.ID(), last)
 		}
 		last = o.ID()
 		if o.Reserved != sums[o.ID()] {
-			say("organization %s has %v reserved, and its tenants reserve %v", o.ID(), o.Reserved,
+			fail("organization %s has %v reserved, and its tenants reserve %v", o.ID(), o.Reserved,
 				sums[o.ID()])
 		}
 		if err := errors.Join(o.Policy.Check(), o.Policy.CheckReserved(sums[o.ID()])); err != nil {
-			say("organization %s: %v", o.ID(), err)
+			fail("organization %s: %v", o.ID(), err)
 		}
 		if o.Policy.Epoch < 1 || o.Created <= 0 || o.Updated < o.Created || o.Updated > v.Clock() {
-			say("organization %+v at clock %d", o, v.Clock())
+			fail("organization %+v at clock %d", o, v.Clock())
 		}
 		var ids []cell.TenantID
 		for t := range v.TenantsOf(o.ID(), "") {
 			ids = append(ids, t.ID())
 		}
 		if !slices.Equal(ids, members[o.ID()]) {
-			say("organization %s lists %v, of %v", o.ID(), ids, members[o.ID()])
+			fail("organization %s lists %v, of %v", o.ID(), ids, members[o.ID()])
 		}
 	}
 	all := sums[""]
@@ -135,10 +135,10 @@ func (s *State) checkOrganizations() []string {
 		}
 	}
 	if all != s.head.reserved {
-		say("%v is reserved, summed as %v", all, s.head.reserved)
+		fail("%v is reserved, summed as %v", all, s.head.reserved)
 	}
 	if organizations != s.organizations.Len() {
-		say("%d organizations, counted as %d", organizations, s.organizations.Len())
+		fail("%d organizations, counted as %d", organizations, s.organizations.Len())
 	}
 	return wrong
 }
@@ -146,7 +146,7 @@ func (s *State) checkOrganizations() []string {
 // checkHomes compares the assignments by tenant and by cell, and the unplaced tenants.
 func (s *State) checkHomes() []string {
 	var wrong []string
-	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
+	fail := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
 	v := s.View()
 	lanes, tenants := map[cell.ID]int{}, map[cell.ID]int{}
 	var nowhere []cell.TenantID
@@ -162,22 +162,22 @@ func (s *State) checkHomes() []string {
 			assignments++
 			lanes[a.Cell]++
 			if home, ok := v.Cell(a.Cell); !ok || home.Phase == placement.PhaseForming {
-				say("lane %v is at home in %q, which is missing or forming", a.Lane, a.Cell)
+				fail("lane %v is at home in %q, which is missing or forming", a.Lane, a.Cell)
 			}
 			if a.Since <= 0 || a.Since > v.Clock() {
-				say("%+v of %+v at clock %d", a, t.Policy, v.Clock())
+				fail("%+v of %+v at clock %d", a, t.Policy, v.Clock())
 			}
 		}
 		if of != v.Homes(t.ID()) ||
 			of[0].Cell != "" &&
 				(t.Policy.Epoch != max(of[0].Epoch, of[1].Epoch) ||
 					t.Policy.Groups != of[0].Groups) {
-			say("%+v of %+v", of, t.Policy)
+			fail("%+v of %+v", of, t.Policy)
 		}
 		_, moving := v.liveOf(t.ID())
 		apart := of[0].Cell != of[1].Cell
 		if apart && !moving || !apart && of[0].Groups != of[1].Groups {
-			say("%s is not moving, and its lanes are %+v", t.ID(), of)
+			fail("%s is not moving, and its lanes are %+v", t.ID(), of)
 		}
 		if of[0].Cell == "" {
 			nowhere = append(nowhere, t.ID())
@@ -194,7 +194,7 @@ func (s *State) checkHomes() []string {
 			decisions++
 			bytes += len(text)
 			if !apart && at != max(of[0].Since, of[1].Since) {
-				say("the decision of %s is from %d, and its home from %d", t.ID(), at, of[0].Since)
+				fail("the decision of %s is from %d, and its home from %d", t.ID(), at, of[0].Since)
 			}
 		}
 	}
@@ -203,11 +203,11 @@ func (s *State) checkHomes() []string {
 		listed = append(listed, t.ID())
 	}
 	if !slices.Equal(listed, nowhere) {
-		say("%v are listed as unplaced, of %v", listed, nowhere)
+		fail("%v are listed as unplaced, of %v", listed, nowhere)
 	}
 	if assignments != s.head.assignments || profiles > s.profiles.Len() ||
 		decisions != s.decisions.Len() || bytes != s.head.decisionBytes {
-		say("%d assignments, %d profiles, %d decisions of %d bytes, counted as %d, %d, %d, %d",
+		fail("%d assignments, %d profiles, %d decisions of %d bytes, counted as %d, %d, %d, %d",
 			assignments, profiles, decisions, bytes,
 			s.head.assignments, s.profiles.Len(), s.decisions.Len(), s.head.decisionBytes)
 	}
@@ -218,12 +218,12 @@ func (s *State) checkHomes() []string {
 			n++
 			if a.Cell != c.ID || a.Lane.Tenant < last.Tenant ||
 				a.Lane.Tenant == last.Tenant && a.Lane.Class <= last.Class {
-				say("cell %s lists %+v after %v", c.ID, a, last)
+				fail("cell %s lists %+v after %v", c.ID, a, last)
 			}
 			last = a.Lane
 		}
 		if n != lanes[c.ID] || c.Tenants != tenants[c.ID] {
-			say("cell %s lists %d lanes and counts %d tenants, of %d and %d", c.ID, n, c.Tenants,
+			fail("cell %s lists %d lanes and counts %d tenants, of %d and %d", c.ID, n, c.Tenants,
 				lanes[c.ID], tenants[c.ID])
 		}
 	}
@@ -233,7 +233,7 @@ func (s *State) checkHomes() []string {
 // checkCluster checks cells, agents, tokens and the audit log's hash chain.
 func (s *State) checkCluster() []string {
 	var wrong []string
-	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
+	fail := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
 	v := s.View()
 	cells, agents, tokens := 0, 0, 0
 	for c := range v.Cells("") {
@@ -241,7 +241,7 @@ func (s *State) checkCluster() []string {
 		forming := c.Phase == placement.PhaseForming
 		if forming != (len(c.Voters) == 0) || forming && c.Tenants > 0 || c.Generation < 1 ||
 			c.Created <= 0 || c.Updated < c.Created || c.Updated > v.Clock() {
-			say("cell %+v at clock %d", c, v.Clock())
+			fail("cell %+v at clock %d", c, v.Clock())
 		}
 		for range v.AgentsOf(c.ID) {
 			agents--
@@ -253,17 +253,17 @@ func (s *State) checkCluster() []string {
 			agents++
 		}
 		if a.Created <= 0 || a.Updated < a.Created || a.Updated > v.Clock() {
-			say("agent %+v at clock %d", a, v.Clock())
+			fail("agent %+v at clock %d", a, v.Clock())
 		}
 	}
 	for t := range v.JoinTokens() {
 		tokens++
 		if (t.UsedBy == "") != (t.Used == 0) || t.Used > v.Clock() {
-			say("token %+v at clock %d", t, v.Clock())
+			fail("token %+v at clock %d", t, v.Clock())
 		}
 	}
 	if cells != s.cells.Len() || agents != s.agents.Len() || tokens != s.tokens.Len() {
-		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens,
+		fail("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens,
 			s.cells.Len(), s.agents.Len(), s.tokens.Len())
 	}
 	b := v.mustAuditBounds()
@@ -272,13 +272,13 @@ func (s *State) checkCluster() []string {
 	for _, r := range slices.Backward(records) {
 		if r.Sequence != next || r.Hash != r.Chain(hash) || r.Time > v.Clock() ||
 			r.Index > v.Index() {
-			say("record %+v of the audit, where %d is expected", r, next)
+			fail("record %+v of the audit, where %d is expected", r, next)
 		}
 		hash, next = r.Hash, next+1
 	}
 	if len(records) > AuditMax || len(records) > 0 && next != b.Last+1 ||
 		len(records) == 0 && b.Last != 0 {
-		say("%d records of the audit within %+v", len(records), b)
+		fail("%d records of the audit within %+v", len(records), b)
 	}
 	return wrong
 }
@@ -286,7 +286,7 @@ func (s *State) checkCluster() []string {
 // checkMigrations checks every index of migrations.
 func (s *State) checkMigrations() []string {
 	var wrong []string
-	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
+	fail := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
 	v := s.View()
 	all, live, ended := 0, 0, 0
 	latest := map[cell.TenantID]Migration{}
@@ -295,18 +295,18 @@ func (s *State) checkMigrations() []string {
 		all++
 		if row, ok := v.Migration(m.ID); !ok || row.Number != m.Number || m.Number == 0 ||
 			m.Number > v.Index() || before != 0 && m.Number >= before {
-			say("migration %s has number %d after %d", m.ID, m.Number, before)
+			fail("migration %s has number %d after %d", m.ID, m.Number, before)
 		}
 		before = m.Number
 		if _, later := latest[m.Tenant]; !later {
 			latest[m.Tenant] = m
 		}
 		if err := m.Check(); err != nil {
-			say("%v", err)
+			fail("%v", err)
 		}
 		if m.Created <= 0 || m.Created > v.Clock() || m.Ended > v.Clock() ||
 			m.Done() != (m.EndNumber != 0) || m.EndNumber > v.Index() {
-			say("migration %+v at clock %d", m, v.Clock())
+			fail("migration %+v at clock %d", m, v.Clock())
 		}
 		if m.Done() {
 			ended++
@@ -314,26 +314,26 @@ func (s *State) checkMigrations() []string {
 		}
 		live++
 		if latest[m.Tenant].ID != m.ID {
-			say("migration %s of %s is not its latest", m.ID, m.Tenant)
+			fail("migration %s of %s is not its latest", m.ID, m.Tenant)
 		}
 		for i, a := range v.Homes(m.Tenant) {
 			if l := m.Lanes[i]; a.Cell != l.Owner || a.Epoch != l.Epoch || !m.Names(a.Cell) ||
 				a.Groups != m.Groups[m.side(a.Cell)] {
-				say("migration %s has the lane %+v, which is %+v", m.ID, l, a)
+				fail("migration %s has the lane %+v, which is %+v", m.ID, l, a)
 			}
 		}
 		for _, id := range []cell.ID{m.Source, m.Target} {
 			if _, ok := v.Cell(id); !ok {
-				say("migration %s names cell %s, which is missing", m.ID, id)
+				fail("migration %s names cell %s, which is missing", m.ID, id)
 			}
 			if !slices.Contains(v.TenantsIn(id), m.Tenant) {
-				say("cell %s is not to know %s, which moves from it or to it", id, m.Tenant)
+				fail("cell %s is not to know %s, which moves from it or to it", id, m.Tenant)
 			}
 		}
 	}
 	for tenant, m := range latest { // order-free: the checks are independent
 		if row, ok := v.MigrationOf(tenant); !ok || row.ID != m.ID {
-			say("the latest migration of %s is %s, want %s", tenant, row.ID, m.ID)
+			fail("the latest migration of %s is %s, want %s", tenant, row.ID, m.ID)
 		}
 	}
 	number := uint64(0)
@@ -341,13 +341,13 @@ func (s *State) checkMigrations() []string {
 	for m := range v.LiveMigrations() {
 		listed++
 		if m.Done() || m.Number <= number {
-			say("migration %s is listed as live after %d", m.ID, number)
+			fail("migration %s is listed as live after %d", m.ID, number)
 		}
 		number = m.Number
 	}
 	if all != s.migrations.Len() || live != s.migrations.By(byLive).Len() || listed != live ||
 		ended > s.endedMax || v.LiveMigrationsCount() != live {
-		say("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live,
+		fail("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live,
 			listed, ended, s.migrations.Len(), s.migrations.By(byLive).Len())
 	}
 	return wrong

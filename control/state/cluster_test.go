@@ -142,9 +142,9 @@ func TestClusterByCommand(t *testing.T) {
 	other := again
 	other.Replicas = 3
 	for name, c := range map[string]struct {
-		command command.Command
-		want    string // as returned by outcomeName
-		says    string // part of the error
+		command  command.Command
+		want     string // as returned by outcomeName
+		wantText string // part of the error
 	}{
 		"cluster again":   {command.CreateCluster{ID: "cl-1", Time: 9}, "same", ""},
 		"another cluster": {command.CreateCluster{ID: "cl-2", Time: 9}, "exists", "cl-1"},
@@ -216,7 +216,7 @@ func TestClusterByCommand(t *testing.T) {
 		"assign, again": {
 			assign("acme", "eu", func(c *command.Assign) { c.Time = 1800 }), "same", "",
 		},
-		"assign, no hand": {
+		"assign, no shard": {
 			assign("b", "eu", func(c *command.Assign) { c.Groups = 0 }), "bad", "groups",
 		},
 		"assign, beyond groups": {
@@ -245,18 +245,18 @@ func TestClusterByCommand(t *testing.T) {
 		"token, for another": {
 			token("any", func(c *command.CreateJoinToken) { c.Name = "x" }), "exists", "token-",
 		},
-		"use, no token":             {use("none", "gw", 9), "missing", "token-"},
-		"use":                       {use("any", "x", 9), "ok", ""},
-		"use, bound":                {use("bound", "gw", 9), "ok", ""},
-		"use, bound to another":     {use("bound", "x", 9), "token", "belongs to another agent"},
-		"use, expired":              {use("any", "x", 5000), "token", "expired"},
-		"use, used":                 {use("used", "x", 9), "token", "has been used"},
-		"use, again":                {use("used", "gw", 9), "same", ""},
-		"demand, no cell":           {demand("ap", "a"), "missing", "ap"},
-		"demand":                    {demand("eu", "a"), "ok", ""},
-		"demand, at home elsewhere": {demand("us", "a"), "same", ""},
-		"demand, at home nowhere":   {demand("eu", "b"), "same", ""},
-		"demand, no tenant":         {demand("eu", "zz"), "same", ""},
+		"use, no token":         {use("none", "gw", 9), "missing", "token-"},
+		"use":                   {use("any", "x", 9), "ok", ""},
+		"use, bound":            {use("bound", "gw", 9), "ok", ""},
+		"use, bound to another": {use("bound", "x", 9), "token", "belongs to another agent"},
+		"use, expired":          {use("any", "x", 5000), "token", "expired"},
+		"use, used":             {use("used", "x", 9), "token", "has been used"},
+		"use, again":            {use("used", "gw", 9), "same", ""},
+		"demand, no cell":       {demand("ap", "a"), "missing", "ap"},
+		"demand":                {demand("eu", "a"), "ok", ""},
+		"demand, other cell":    {demand("us", "a"), "same", ""},
+		"demand, unplaced":      {demand("eu", "b"), "same", ""},
+		"demand, no tenant":     {demand("eu", "zz"), "same", ""},
 	} {
 		for _, actor := range []string{"", "key_9"} {
 			t.Run(name+actor, func(t *testing.T) {
@@ -268,7 +268,7 @@ func TestClusterByCommand(t *testing.T) {
 				}
 				r := apply(t, s, 500, asked)
 				if got := outcomeName(r); got != c.want ||
-					r.Refused != nil && !strings.Contains(r.Refused.Error(), c.says) {
+					r.Refused != nil && !strings.Contains(r.Refused.Error(), c.wantText) {
 					t.Fatalf("%s: %v, want %s", got, r.Refused, c.want)
 				}
 				after := s.View()
@@ -475,11 +475,11 @@ func TestVoterChanges(t *testing.T) {
 
 func TestClusterOrder(t *testing.T) {
 	v := clusterState(t).View()
-	lanes := func(id cell.ID, after cell.TenantID) (said []string) {
+	lanes := func(id cell.ID, after cell.TenantID) (errText []string) {
 		for a := range v.AssignmentsIn(id, after) {
-			said = append(said, a.Lane.String())
+			errText = append(errText, a.Lane.String())
 		}
-		return said
+		return errText
 	}
 	for name, c := range map[string]struct{ got, want []string }{
 		"in eu": {
@@ -546,7 +546,7 @@ func TestGoldenSnapshotWithCluster(t *testing.T) {
 		command.Assign{
 			Tenant: "a", Cell: "eu", Expect: 2, Groups: 1, Time: 5000,
 		}); r.Refused != nil {
-		t.Errorf("the restored state has lost where tenants are: %v", r.Refused)
+		t.Errorf("the restored state has lost assignments: %v", r.Refused)
 	}
 }
 
@@ -598,7 +598,7 @@ func TestRestoreRejectsWithCluster(t *testing.T) {
 		flipped[i] ^= 1 << bit
 		s, err := Restore(bytes.NewReader(flipped))
 		if err == nil && s.View().Hash() == hash {
-			t.Errorf("bit %d of byte %d is not seen", bit, i)
+			t.Errorf("flipping bit %d of byte %d was not detected", bit, i)
 		}
 		if err != nil && !errors.Is(err, ErrSnapshot) {
 			t.Errorf("bit %d of byte %d: %v", bit, i, err)
@@ -630,17 +630,17 @@ func TestRestoreRejectsWithCluster(t *testing.T) {
 			record(recordAssignment, text(number(text(nil, 1, "a"), 2, 257), 3, "c"))),
 		"agent twice": slices.Concat(head, record(recordAgent, text(nil, 1, "a")),
 			record(recordAgent, text(nil, 1, "a"))),
-		"token, no hash":    slices.Concat(head, record(recordToken, number(nil, 2, 1))),
-		"token, short hash": slices.Concat(head, record(recordToken, text(nil, 1, "x"))),
-		"profile, nobody's": slices.Concat(head, record(recordProfile, text(nil, 1, "a"))),
+		"token, no hash":     slices.Concat(head, record(recordToken, number(nil, 2, 1))),
+		"token, short hash":  slices.Concat(head, record(recordToken, text(nil, 1, "x"))),
+		"profile, no tenant": slices.Concat(head, record(recordProfile, text(nil, 1, "a"))),
 		"profile twice": slices.Concat(head, tenant, record(recordProfile, text(nil, 1, "a")),
 			record(recordProfile, text(nil, 1, "a"))),
 		"profile, an hour": slices.Concat(head, tenant,
 			record(recordProfile, part(text(nil, 1, "a"), 2, number(nil, 1, 24)))),
 		"profile, a day": slices.Concat(head, tenant,
 			record(recordProfile, part(text(nil, 1, "a"), 3, number(number(nil, 1, 14), 2, 1)))),
-		"decision, nobody's": slices.Concat(head, why),
-		"decision twice":     slices.Concat(head, tenant, why, why),
+		"decision, no tenant": slices.Concat(head, why),
+		"decision twice":      slices.Concat(head, tenant, why, why),
 		"audit with a gap": slices.Concat(head, record(recordAudit, number(nil, 1, 1)),
 			record(recordAudit, number(nil, 1, 3))),
 		"audit, no number": slices.Concat(head, record(recordAudit, text(nil, 3, "x"))),
@@ -659,10 +659,10 @@ func TestRestoreRejectsWithCluster(t *testing.T) {
 // Each table accepts rows up to its limit, and reuses freed capacity.
 func TestClusterIsBounded(t *testing.T) {
 	for name, c := range map[string]struct {
-		bound int
-		limit string
-		make  func(i int, at cell.Instant) command.Command
-		room  func() command.Command
+		bound   int
+		limit   string
+		make    func(i int, at cell.Instant) command.Command
+		freeRow func() command.Command
 	}{
 		"cells": {CellsMax, "cells_max", func(i int, at cell.Instant) command.Command {
 			return command.CreateCell{
@@ -705,7 +705,7 @@ func TestClusterIsBounded(t *testing.T) {
 			if r := next(c.make(0, 1)); !r.Repeated {
 				t.Errorf("repeating the command for an existing row failed: %+v", r)
 			}
-			if r := next(c.room()); r.Refused != nil {
+			if r := next(c.freeRow()); r.Refused != nil {
 				t.Fatal(r.Refused)
 			}
 			fresh := c.make(c.bound, 1)
@@ -763,7 +763,7 @@ func TestAuditChain(t *testing.T) {
 	records := v.mustAudit(0)
 	r := records[0]
 	if r.Chain(records[1].Hash) != r.Hash || records[1].Chain([32]byte{}) != records[1].Hash {
-		t.Fatal("the chain does not hold")
+		t.Fatal("the hash chain is broken")
 	}
 	for name, change := range map[string]func(*AuditRecord){
 		"sequence":   func(r *AuditRecord) { r.Sequence++ },
@@ -778,11 +778,11 @@ func TestAuditChain(t *testing.T) {
 		other := r
 		change(&other)
 		if other.Chain(records[1].Hash) == r.Hash {
-			t.Errorf("a change of %s is not seen", name)
+			t.Errorf("a change of %s was not detected", name)
 		}
 	}
 	if r.Chain([32]byte{1}) == r.Hash {
-		t.Error("another record before is not seen")
+		t.Error("a different predecessor was not detected")
 	}
 }
 
@@ -815,7 +815,7 @@ func TestDecisionsAreBounded(t *testing.T) {
 		}
 	}
 	if _, ok := v.AssignmentOf(interactive("t00000")); !ok {
-		t.Error("a tenant lost its home with the text")
+		t.Error("dropping a decision's text removed the tenant's assignment")
 	}
 	if wrong := s.check(); len(wrong) > 0 {
 		t.Error(wrong)

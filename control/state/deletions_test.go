@@ -43,7 +43,7 @@ func TestDeleteTenant(t *testing.T) {
 		}
 		restored, err := Restore(bytes.NewReader(snapshotOf(t, s.View())))
 		if err != nil || restored.View().Hash() != s.View().Hash() {
-			t.Fatalf("the snapshot is another state: %v", err)
+			t.Fatalf("the restored state differs: %v", err)
 		}
 		e.Stage = command.StagePurged
 		do(command.AdvanceDeletion{Tenant: "a", Epoch: d.Epoch, Erasure: e, Time: 9100})

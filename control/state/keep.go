@@ -62,14 +62,14 @@ func (s *State) Keep(running View) Kept {
 		s.keys.Put(k)
 	}
 	for k := range running.Keys("") {
-		old, there := saved.sameKey(k)
-		if there && old.Hash != k.Hash { // a rebuilt control plane's first key has the old one's id
+		old, exists := saved.sameKey(k)
+		if exists && old.Hash != k.Hash { // a rebuilt control plane reuses the first key's id
 			k.ID += command.KeyID("_" + hex.EncodeToString(k.Hash[:4]))
-			_, there = saved.sameKey(k)
+			_, exists = saved.sameKey(k)
 		}
 		_, tenant := saved.Tenant(k.Tenant)
 		admin := k.AdminAt(s.head.clock)
-		if there || k.Revoked == 0 && !admin {
+		if exists || k.Revoked == 0 && !admin {
 			continue
 		}
 		if k.Tenant != "" && !tenant {

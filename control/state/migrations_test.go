@@ -123,16 +123,16 @@ func TestMigrationByCommand(t *testing.T) {
 		return c
 	}
 	for name, c := range map[string]struct {
-		command command.Command
-		want    string // as returned by outcomeName
-		says    string // part of the error
+		command  command.Command
+		want     string // as returned by outcomeName
+		wantText string // part of the error
 	}{
 		"start": {
 			start("acme", func(c *command.StartMigration) { c.Target = "eu2" }), "missing",
 			"cell \"eu2\"",
 		},
 		"start, residency": {start("acme", plain), "bad", "is pinned to eu"},
-		"start, nobody":    {start("zz", plain), "missing", "tenant \"zz\""},
+		"start, no tenant": {start("zz", plain), "missing", "tenant \"zz\""},
 		"start, no source": {
 			start("acme", func(c *command.StartMigration) { c.Source = "ap" }), "missing",
 			"cell \"ap\"",
@@ -141,7 +141,7 @@ func TestMigrationByCommand(t *testing.T) {
 			start("acme", func(c *command.StartMigration) { c.Source, c.Target = "us", "eu" }),
 			"bad", "the tenant is in \"eu\"",
 		},
-		"start, at home nowhere": {
+		"start, unplaced": {
 			start("b", func(c *command.StartMigration) { c.Expect = [2]cell.Epoch{} }), "bad",
 			"the tenant is in \"\"",
 		},
@@ -154,7 +154,7 @@ func TestMigrationByCommand(t *testing.T) {
 			start("old", func(c *command.StartMigration) { back(c); c.TargetGeneration = 1 }),
 			"stale", "cell of eu",
 		},
-		"start, no hand": {
+		"start, no shard": {
 			start("old", func(c *command.StartMigration) { back(c); c.Groups = 0 }),
 			"bad", "groups",
 		},
@@ -186,7 +186,7 @@ func TestMigrationByCommand(t *testing.T) {
 		"event, attempt": {
 			event(func(c *command.AdvanceMigration) { c.Event.Attempt = 2 }), "attempt", "",
 		},
-		"event, not now": {
+		"event, wrong state": {
 			event(func(c *command.AdvanceMigration) { c.Event.Kind = migrate.EventComplete }),
 			"transition", "",
 		},
@@ -237,10 +237,10 @@ func TestMigrationByCommand(t *testing.T) {
 			command.SetCellPhase{Cell: "us", Phase: placement.PhaseOpen, Evacuate: true, Time: 1},
 			"bad", "phase",
 		},
-		"demand at the source":        {demandOf("eu", "a", 1), "ok", ""},
-		"demand at the target":        {demandOf("us", "a", 1), "ok", ""},
-		"demand where it moved from":  {demandOf("eu", "old", 1), "same", ""},
-		"demand of one that is apart": {demandOf("us", "acme", 1), "same", ""},
+		"demand at the source":       {demandOf("eu", "a", 1), "ok", ""},
+		"demand at the target":       {demandOf("us", "a", 1), "ok", ""},
+		"demand where it moved from": {demandOf("eu", "old", 1), "same", ""},
+		"demand of a split tenant":   {demandOf("us", "acme", 1), "same", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := migratingState(t)
@@ -248,7 +248,7 @@ func TestMigrationByCommand(t *testing.T) {
 			index := s.Index() + 1
 			r := apply(t, s, index, c.command)
 			if got := outcomeName(r); got != c.want ||
-				r.Refused != nil && !strings.Contains(r.Refused.Error(), c.says) {
+				r.Refused != nil && !strings.Contains(r.Refused.Error(), c.wantText) {
 				t.Fatalf("%s: %v, want %s", got, r.Refused, c.want)
 			}
 			if c.want == "ok" {
@@ -274,35 +274,35 @@ func demandOf(id cell.ID, of cell.TenantID, compute cell.Rate) command.Command {
 // both cells have the tenant.
 func TestLanesInTwoCells(t *testing.T) {
 	s := migratingState(t)
-	says := func(want string) {
+	wantText := func(want string) {
 		t.Helper()
 		v := s.View()
-		var said []string
+		var errText []string
 		for _, a := range v.Homes("a") {
-			said = append(said, fmt.Sprintf("%s@%d/%b", a.Cell, a.Epoch, a.Groups))
+			errText = append(errText, fmt.Sprintf("%s@%d/%b", a.Cell, a.Epoch, a.Groups))
 		}
 		row, _ := v.Tenant("a")
 		eu, _ := v.Cell("eu")
 		us, _ := v.Cell("us")
-		said = append(said, fmt.Sprintf("policy %d/%b, eu %d, us %d",
+		errText = append(errText, fmt.Sprintf("policy %d/%b, eu %d, us %d",
 			row.Policy.Epoch, row.Policy.Groups, eu.Tenants, us.Tenants))
-		if got := strings.Join(said, " "); got != want {
+		if got := strings.Join(errText, " "); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
 	const interactive, batch = cell.ClassInteractive, cell.ClassBatch
-	says("eu@2/101 eu@2/101 policy 2/101, eu 2, us 1")
+	wantText("eu@2/101 eu@2/101 policy 2/101, eu 2, us 1")
 	run(t, s, "m1", migrate.Ramping)
 	if r := step(t, s, "m1", migrate.EventFence, batch); r.Tenant.Policy.Epoch != 3 ||
 		r.Migration.Lanes[1].Phase != migrate.Fencing {
 		t.Errorf("%+v", r)
 	}
-	says("eu@2/101 eu@3/101 policy 3/101, eu 2, us 1")
+	wantText("eu@2/101 eu@3/101 policy 3/101, eu 2, us 1")
 	step(t, s, "m1", migrate.EventUnfence, batch)
-	says("eu@2/101 eu@4/101 policy 4/101, eu 2, us 1")
+	wantText("eu@2/101 eu@4/101 policy 4/101, eu 2, us 1")
 	step(t, s, "m1", migrate.EventFence, batch)
 	step(t, s, "m1", migrate.EventCommit, batch)
-	says("eu@2/101 us@6/0 policy 6/101, eu 2, us 2")
+	wantText("eu@2/101 us@6/0 policy 6/101, eu 2, us 2")
 	apart := s.View()
 	if r := step(t, s, "m1", migrate.EventActivate, batch); r.Tenant.Policy.Epoch != 0 {
 		t.Errorf("an event that changes no lane returns %+v", r.Tenant)
@@ -310,7 +310,7 @@ func TestLanesInTwoCells(t *testing.T) {
 	step(t, s, "m1", migrate.EventObserved, batch)
 	step(t, s, "m1", migrate.EventFence, interactive)
 	step(t, s, "m1", migrate.EventCommit, interactive)
-	says("us@5/0 us@6/0 policy 6/0, eu 1, us 2")
+	wantText("us@5/0 us@6/0 policy 6/0, eu 1, us 2")
 	if text, at := s.View().mustDecision("a"); !strings.Contains(text,
 		"migration m1, from eu to us, made us its home") || at != s.View().Clock() {
 		t.Errorf("%q at %d", text, at)
@@ -324,18 +324,18 @@ func TestLanesInTwoCells(t *testing.T) {
 	step(t, s, "m1", migrate.EventReverse, 0)
 	step(t, s, "m1", migrate.EventReverseFence, interactive)
 	step(t, s, "m1", migrate.EventReverseCommit, interactive)
-	says("eu@7/101 us@6/0 policy 7/101, eu 2, us 2")
+	wantText("eu@7/101 us@6/0 policy 7/101, eu 2, us 2")
 	run(t, s, "m1", migrate.RolledBack)
-	says("eu@7/101 eu@8/101 policy 8/101, eu 2, us 1")
+	wantText("eu@7/101 eu@8/101 policy 8/101, eu 2, us 1")
 
 	if of := apart.Homes("a"); of[0].Since != 1800 || of[1].Since <= 3000 {
 		t.Errorf("the assignment's time is not that of the switch: %+v", of)
 	}
-	lanes := func(id cell.ID) (said []string) {
+	lanes := func(id cell.ID) (errText []string) {
 		for a := range apart.AssignmentsIn(id, "") {
-			said = append(said, a.Lane.String())
+			errText = append(errText, a.Lane.String())
 		}
-		return said
+		return errText
 	}
 	if got := lanes("us"); !slices.Equal(got, []string{"a/batch", "old/interactive", "old/batch"}) {
 		t.Error(got)
@@ -598,7 +598,7 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 
 // fill gives every field of v a nonzero value that differs from its neighbors'.
 func fill(v reflect.Value, n int) int {
-	switch v.Kind() { //nolint:exhaustive // those that there are
+	switch v.Kind() { //nolint:exhaustive // only these kinds occur
 	case reflect.Struct:
 		for _, f := range v.Fields() {
 			n = fill(f, n)
@@ -635,7 +635,7 @@ func TestRestoreRejectsWithMigrations(t *testing.T) {
 		flipped[i] ^= 1 << (i / 8 % 8)
 		got, err := Restore(bytes.NewReader(flipped))
 		if err == nil && got.View().Hash() == hash {
-			t.Errorf("bit %d of byte %d is not seen", i/8%8, i)
+			t.Errorf("flipping bit %d of byte %d was not detected", i/8%8, i)
 		}
 		if err != nil && !errors.Is(err, ErrSnapshot) {
 			t.Errorf("bit %d of byte %d: %v", i/8%8, i, err)
@@ -671,23 +671,23 @@ func TestRestoreRejectsWithMigrations(t *testing.T) {
 		"another lane":      with(live, func(m *Migration) { fresh(m); m.Lanes[1].Owner = "eu" }),
 		"another epoch":     with(live, func(m *Migration) { fresh(m); m.Lanes[0].Epoch++ }),
 		"lanes elsewhere":   with(live, func(m *Migration) { fresh(m); m.Source = "new" }),
-		"nobody at home":    with(live, func(m *Migration) { fresh(m); m.Tenant = "b" }),
+		"unplaced tenant":   with(live, func(m *Migration) { fresh(m); m.Tenant = "b" }),
 		"later state":       with(ended, func(m *Migration) { fresh(m); m.State = 16 }),
 		"later phase":       with(ended, func(m *Migration) { fresh(m); m.Lanes[0].Phase = 9 }),
 		"later verdict": with(ended, func(m *Migration) {
 			fresh(m)
 			m.Gates = []migrate.Gate{{Name: "g", Verdict: 4}}
 		}),
-		"later class":        with(ended, func(m *Migration) { fresh(m); m.Order[0] = 3 }),
-		"later field":        number(with(ended, fresh), 99, 1),
-		"later in options":   of(7, number(nil, 8, 1)),
-		"priority":           of(7, number(nil, 7, 1<<40)),
-		"later in lane":      of(14, number(nil, 16, 1)),
-		"short digest":       of(15, text(nil, 6, "x")),
-		"later in gate":      of(16, number(nil, 4, 1)),
-		"later in progress":  of(17, number(nil, 10, 1)),
-		"later in note":      of(21, number(nil, 7, 1)),
-		"later in what used": of(26, number(nil, 9, 1)),
+		"later class":       with(ended, func(m *Migration) { fresh(m); m.Order[0] = 3 }),
+		"later field":       number(with(ended, fresh), 99, 1),
+		"later in options":  of(7, number(nil, 8, 1)),
+		"priority":          of(7, number(nil, 7, 1<<40)),
+		"later in lane":     of(14, number(nil, 16, 1)),
+		"short digest":      of(15, text(nil, 6, "x")),
+		"later in gate":     of(16, number(nil, 4, 1)),
+		"later in progress": of(17, number(nil, 10, 1)),
+		"later in note":     of(21, number(nil, 7, 1)),
+		"later in usage":    of(26, number(nil, 9, 1)),
 	} {
 		again, err := Restore(bytes.NewReader(data))
 		if err != nil {

@@ -359,7 +359,7 @@ func draw(t *rapid.T, m *model) command.Command {
 			Tenant: tenant, Time: at,
 			Values: tenancy.TenantPolicy{Weight: weight.Draw(t, "weight")},
 		}
-		if rapid.Bool().Draw(t, "promised") {
+		if rapid.Bool().Draw(t, "with guarantees") {
 			c.Values.Reservation = rates()
 			c.Values.Limit = rapid.SampledFrom([]cell.Rate{0, 12}).Draw(t, "limit")
 			c.Organization = rapid.SampledFrom([]cell.OrganizationID{"", organization}).Draw(t,
@@ -377,7 +377,7 @@ func draw(t *rapid.T, m *model) command.Command {
 		if rapid.Bool().Draw(t, "set") {
 			c.DisplayName = new(rapid.SampledFrom([]string{"", "x", "\xff"}).Draw(t, "name"))
 		}
-		if rapid.Bool().Draw(t, "promised") {
+		if rapid.Bool().Draw(t, "with guarantees") {
 			c.Set = tenancy.Settings(rapid.Uint8().Draw(t, "given")) & tenancy.OrganizationSettings
 			c.Organization = rapid.Ptr(rapid.SampledFrom([]cell.OrganizationID{"", organization}),
 				true).Draw(t, "parent")
@@ -483,7 +483,7 @@ func checkAgainstModel(
 			replica.endedMax = s.endedMax
 		}
 		if s.View().Hash() != replica.View().Hash() {
-			t.Fatalf("after %+v the replica has another state", c)
+			t.Fatalf("after %+v the replica's state differs", c)
 		}
 		compare(t, s.View(), m)
 		compareCluster(t, s.View(), m)

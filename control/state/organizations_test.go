@@ -101,27 +101,27 @@ func TestNesting(t *testing.T) {
 			Tenant: "b", Time: 1, Set: 1 << tenancy.SettingLimit,
 			Values: tenancy.TenantPolicy{Limit: 199},
 		}, "limit"},
-		"tenant into it": {command.UpdateTenant{
+		"tenant joins": {command.UpdateTenant{
 			Tenant: "acme", Organization: org("group"), Time: 1,
 			Set:    1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 100}},
 		}, ""},
-		"tenant into it, too large": {command.UpdateTenant{
+		"tenant joins, too large": {command.UpdateTenant{
 			Tenant: "acme", Organization: org("group"), Time: 1,
 			Set:    1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 101}},
 		}, "reservation_batch"},
-		"tenant out of it": {command.UpdateTenant{Tenant: "a", Organization: org(""), Time: 1}, ""},
+		"tenant leaves": {command.UpdateTenant{Tenant: "a", Organization: org(""), Time: 1}, ""},
 		"tenant to another": {command.UpdateTenant{
 			Tenant: "a", Organization: org("alone"), Time: 1,
 			Set:    1 << tenancy.SettingReservationBatch,
 			Values: tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 1000}},
 		}, ""},
-		"tenant to no such": {
+		"tenant joins a missing one": {
 			command.UpdateTenant{Tenant: "a", Organization: org("none"), Time: 1},
 			"organization none",
 		},
-		"new tenant in no such": {
+		"new tenant in a missing one": {
 			command.CreateTenant{Tenant: "c", Organization: "none", Time: 1}, "organization none",
 		},
 		"new tenant, too large": {command.CreateTenant{

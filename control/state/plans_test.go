@@ -74,7 +74,7 @@ func TestPlansAgainstModel(t *testing.T) {
 			tried, _ := before.Try(c)
 			r := s.Apply(s.Index()+1, c)
 			if before.Hash() != hash || tried.Hash() != s.View().Hash() || s.check() != nil {
-				t.Fatalf("an old view changed, the try differs, or %v", s.check())
+				t.Fatalf("an old view changed or the dry run differs (error: %v)", s.check())
 			}
 			if r.Refused == nil {
 				model = next

@@ -58,7 +58,7 @@ func TestRestoreRejects(t *testing.T) {
 			flipped[i] ^= 1 << bit
 			s, err := Restore(bytes.NewReader(flipped))
 			if err == nil && s.View().Hash() == v.Hash() {
-				t.Errorf("bit %d of byte %d is not seen", bit, i)
+				t.Errorf("flipping bit %d of byte %d was not detected", bit, i)
 			}
 			if err != nil && !errors.Is(err, ErrSnapshot) {
 				t.Errorf("bit %d of byte %d: %v", bit, i, err)
@@ -165,10 +165,10 @@ func TestViewIsImmutable(t *testing.T) {
 	s.Apply(1000, command.RevokeKey{Key: "k-live", Time: 2000})
 	wg.Wait()
 	if k, _ := v.Key("k-live"); k.Revoked != 0 {
-		t.Error("an old generation sees a later revocation")
+		t.Error("an old view sees a later revocation")
 	}
 	if k, _ := s.View().Key("k-live"); k.Revoked != 2000 {
-		t.Error("the new generation does not")
+		t.Error("the new view does not see the revocation")
 	}
 }
 

@@ -139,7 +139,7 @@ func TestStateByCommand(t *testing.T) {
 			}, exists(KindSecret),
 		},
 		"create key, no tenant": {
-			key("new", "nobody", cell.PermissionSubmit)(1, 0), missing(KindTenant),
+			key("new", "absent", cell.PermissionSubmit)(1, 0), missing(KindTenant),
 		},
 		"create key, prefix of tenant": {
 			key("new", "acm", cell.PermissionSubmit)(1, 0), missing(KindTenant),
@@ -194,7 +194,7 @@ func TestStateByCommand(t *testing.T) {
 					t.Error("the revoked key is still live")
 				}
 			default: // TestClusterByCommand has the others
-				t.Errorf("a %s command is not looked at", command.TypeOf(c.command))
+				t.Errorf("no case covers the %s command", command.TypeOf(c.command))
 			}
 		})
 	}
@@ -206,7 +206,7 @@ func TestLastAdmin(t *testing.T) {
 	apply(t, s, 20, key("k-admin-2", "", cell.PermissionAdmin)(1000, 2000))
 	apply(t, s, 21, command.CreateTenant{Tenant: "x", Time: 3000})
 	if r := apply(t, s, 22, command.RevokeKey{Key: "k-admin", Time: 3000}); r.Refused == nil {
-		t.Error("an expired key counts as another")
+		t.Error("an expired key counted as a second admin key")
 	}
 	apply(t, s, 23, key("k-admin-3", "", cell.PermissionAdmin)(3000, 0))
 	if r := apply(t, s, 24, command.RevokeKey{Key: "k-admin", Time: 3000}); r.Refused != nil {

@@ -40,7 +40,7 @@ func TestConcurrencyIsLimited(t *testing.T) {
 			}
 			for id, n := range in {
 				if all > most || n > byCell {
-					t.Fatalf("%d are under way, %d of them from or to %s", all, n, id)
+					t.Fatalf("%d migrations are active, %d of them from or to %s", all, n, id)
 				}
 			}
 		}

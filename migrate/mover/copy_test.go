@@ -132,6 +132,7 @@ func TestCopyFromHungCell(t *testing.T) {
 
 // The throttle's debt carries over between rounds, so many short rounds cannot exceed the rate.
 func TestThrottleHoldsOverRounds(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		source, _, r := sourceAndTarget(t.Context(), t, 60_000)
 		source.chunkRecords = 8000 // some seconds' worth
@@ -153,7 +154,7 @@ func TestThrottleHoldsOverRounds(t *testing.T) {
 		}
 		allowed := most * (time.Since(began) + burstMax).Seconds()
 		if taken == 0 || float64(taken) > allowed+float64(largest) {
-			t.Errorf("%d bytes in %v, of at most %v", taken, time.Since(began), allowed)
+			t.Errorf("%d bytes in %v, want at most %v", taken, time.Since(began), allowed)
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/migrate"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -288,7 +289,7 @@ func (c *client) runUntilState(t *testing.T, limit time.Duration, states ...migr
 // runUntil runs the client until the migration satisfies a condition.
 func (c *client) runUntil(t *testing.T, limit time.Duration, is func(migrate.Record) bool) {
 	t.Helper()
-	for began := time.Now(); time.Since(began) < limit; time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < limit; time.Sleep(clientInterval()) {
 		if r, _ := c.control.Record(c.id); is(r) {
 			return
 		}
@@ -408,6 +409,7 @@ func TestMoveSurvivesDriverRestarts(t *testing.T) {
 // An abort leaves the tenant at the source and empties the target. A reversal brings back the
 // changes made at the target.
 func TestAbortAndReverse(t *testing.T) {
+	t.Parallel()
 	for name, turn := range map[string]struct {
 		from []migrate.State
 		kind migrate.Kind
@@ -483,16 +485,17 @@ func laneHealth(badly int64, windows int) *fairleadv1.LaneHealth {
 // A tenant whose attempts fail only at the target is rolled back with its changes. There is no
 // rollback if they fail in both cells, or there are too few samples.
 func TestRollbackFromUnhealthyTarget(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		source, target *fairleadv1.LaneHealth
 		to             migrate.State
 	}{
-		"they fail there":      {laneHealth(1, 2), laneHealth(100, 2), migrate.RolledBack},
-		"they do not":          {laneHealth(1, 2), laneHealth(2, 2), migrate.CutOver},
-		"they fail everywhere": {laneHealth(100, 2), laneHealth(100, 2), migrate.CutOver},
-		"a short time":         {laneHealth(1, 2), laneHealth(100, 1), migrate.CutOver},
-		"another leader":       {laneHealth(1, 0), laneHealth(100, 2), migrate.CutOver},
-		"an older version":     {nil, nil, migrate.CutOver},
+		"failures at target": {laneHealth(1, 2), laneHealth(100, 2), migrate.RolledBack},
+		"healthy target":     {laneHealth(1, 2), laneHealth(2, 2), migrate.CutOver},
+		"failures in both":   {laneHealth(100, 2), laneHealth(100, 2), migrate.CutOver},
+		"one window only":    {laneHealth(1, 2), laneHealth(100, 1), migrate.CutOver},
+		"no baseline":        {laneHealth(1, 0), laneHealth(100, 2), migrate.CutOver},
+		"an older version":   {nil, nil, migrate.CutOver},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -659,7 +662,7 @@ func TestQueuedMigrations(t *testing.T) {
 				}
 			}
 			if under > 1 {
-				t.Fatalf("%d are under way from one cell", under)
+				t.Fatalf("%d migrations are active from one cell", under)
 			}
 		}
 		// The first to be ready starts first. The others follow by priority.
@@ -696,4 +699,9 @@ func TestStopsWithControl(t *testing.T) {
 		c.runUntilState(t, time.Minute, migrate.CutOver)
 		c.check(t, 500)
 	})
+}
+
+// clientInterval is the time between a client's rounds of calls.
+func clientInterval() time.Duration {
+	return testenv.Size(50*time.Millisecond, 20*time.Millisecond)
 }

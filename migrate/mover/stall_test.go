@@ -42,6 +42,7 @@ func stuckBeforeCopy(t *testing.T, second func(*migrate.Options)) (*fakeControl,
 }
 
 func TestFailingGateHoldsAndFreesTheTurn(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, target := stuckBeforeCopy(t, nil)
 		time.Sleep(4 * time.Minute)
@@ -60,6 +61,7 @@ func TestFailingGateHoldsAndFreesTheTurn(t *testing.T) {
 
 // A migration that gave up its turn waits for it again, and that wait is no failure.
 func TestResumedMigrationWaitsForItsTurn(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, target := stuckBeforeCopy(t, func(o *migrate.Options) { o.Manual = true })
 		time.Sleep(6 * time.Minute)
@@ -76,6 +78,7 @@ func TestResumedMigrationWaitsForItsTurn(t *testing.T) {
 
 // The seed gate fails for as long as the copy takes. Only a copy that stands still is held.
 func TestOnlyAStalledCopyIsHeld(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newFakeLaneService("a"), newFakeLaneService("b")
 		a.open("acme", 1, 1000)

@@ -20,8 +20,8 @@ const (
 	rise, fall = 1.125, 0.75
 	// burstMax is the size of the token bucket, as time at the configured limit.
 	burstMax = 25 * time.Millisecond
-	// A window lasts at least windowMin, and then until it has windowAnswers responses or has lasted
-	// windowMax.
+	// A window lasts at least windowMin, and then until it has windowAnswers responses or has
+	// lasted windowMax.
 	windowMin, windowMax = 500 * time.Millisecond, 2 * time.Second
 	windowAnswers        = 200
 	// A response is slow if it takes over slowFactor times the baseline. A window misses the target

@@ -90,6 +90,7 @@ func p99Of(took []time.Duration) time.Duration {
 }
 
 func TestThrottleIgnoresSlownessThatTheCopyDidNotCause(t *testing.T) {
+	t.Parallel()
 	for name, latency := range map[string]func(usual, since time.Duration) time.Duration{
 		"none":    func(usual, _ time.Duration) time.Duration { return usual },
 		"lasting": func(usual, _ time.Duration) time.Duration { return 5 * usual },

@@ -55,7 +55,8 @@ func TestRequestsGoOnlyToTheEndpoint(t *testing.T) {
 		{Scheme: "https", Host: "s3.us-east-1.amazonaws.com"}: 0,
 	} {
 		requests = 0
-		if _, err := guard.RoundTrip(&http.Request{URL: &to}); requests != want { //nolint:bodyclose // none
+		//nolint:bodyclose // none
+		if _, err := guard.RoundTrip(&http.Request{URL: &to}); requests != want {
 			t.Errorf("%v: %d requests, %v", to, requests, err)
 		}
 	}

@@ -207,8 +207,8 @@ func (w *Wire) Part(num int, fields func()) {
 	fields()
 	w.keepZero = keepZero
 	if size := len(w.out) - start; size > 0 || keepZero {
-		var room [2 * binary.MaxVarintLen64]byte
-		tag := protowire.AppendTag(room[:0], protowire.Number(num), protowire.BytesType)
+		var scratch [2 * binary.MaxVarintLen64]byte
+		tag := protowire.AppendTag(scratch[:0], protowire.Number(num), protowire.BytesType)
 		w.out = slices.Insert(w.out, start, protowire.AppendVarint(tag, uint64(size))...)
 	}
 }

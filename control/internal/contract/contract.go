@@ -145,7 +145,7 @@ func (f *Facts) settled(n, class int) (late, all int64) {
 }
 
 func (f *Facts) lead(sum *pb.ContractHours) string {
-	var said []string
+	var lines []string
 	for i, class := range cell.Classes() {
 		var onTime, total int64
 		for n := range f.Hours {
@@ -153,22 +153,22 @@ func (f *Facts) lead(sum *pb.ContractHours) string {
 			onTime, total = onTime+all-late, total+all
 		}
 		if total > 0 { // rounded down, so that 100 % means all
-			said = append(said, fmt.Sprintf("%s of %s started on time (%s %%).",
+			lines = append(lines, fmt.Sprintf("%s of %s started on time (%s %%).",
 				display.Number(onTime), jobs(total, class), number(float64(onTime*1000/total)/10)))
 		}
 	}
-	if said == nil {
+	if lines == nil {
 		return "No jobs are recorded for you in this period."
 	}
 	if sum.Idle > 0 {
-		said = append(said, fmt.Sprintf("You had no jobs in %d of the hours that count as met.",
+		lines = append(lines, fmt.Sprintf("You had no jobs in %d of the hours that count as met.",
 			sum.Idle))
 	}
-	return strings.Join(append(said, f.blame()...), " ")
+	return strings.Join(append(lines, f.blame()...), " ")
 }
 
 // blame attributes the missed hours. An hour is the platform's fault if it is for either class.
-func (f *Facts) blame() (said []string) {
+func (f *Facts) blame() (lines []string) {
 	count := map[string]int{}
 	for _, h := range f.Hours {
 		who := ""
@@ -182,10 +182,10 @@ func (f *Facts) blame() (said []string) {
 	words := [][2]string{{ours, "caused by us"}, {yours, "yours"}, {unknown, "of unknown cause"}}
 	for _, w := range words {
 		if n := count[w[0]]; n > 0 {
-			said = append(said, display.Count(n, "missed hour was ", "missed hours were ")+w[1]+".")
+			lines = append(lines, display.Count(n, "missed hour was ", "missed hours were ")+w[1]+".")
 		}
 	}
-	return said
+	return lines
 }
 
 func (f *Facts) missed() (list []*pb.MissedHour) {

@@ -132,16 +132,16 @@ func (f *Facts) amount(r cell.Rate, kind string) string {
 
 // notEnforced lists the guarantees that are not enforced, starting with those specific to this
 // tenant.
-func (f *Facts) notEnforced() (said []string) {
+func (f *Facts) notEnforced() (lines []string) {
 	p := &f.Tenant.Policy
 	if f.Setup.GetFifo() {
-		said = append(said, "Your cell runs jobs in arrival order, so reservations, weights and "+
+		lines = append(lines, "Your cell runs jobs in arrival order, so reservations, weights and "+
 			"caps have no effect.")
 	}
 	for i, own := range p.Reservation {
 		c, all := f.class(i), own+f.Neighbours.reserved[i]
 		if c != nil && own > 0 && f.Setup.CostUnit == "" && all > cell.Rate(c.Slots)*cell.Unit {
-			said = append(said, fmt.Sprintf(
+			lines = append(lines, fmt.Sprintf(
 				"Your cell currently has fewer %v slots than are reserved in it. When all "+
 					"customers need their reservations, you get less than yours.",
 				cell.Classes()[i]))
@@ -159,20 +159,20 @@ func (f *Facts) notEnforced() (said []string) {
 		}
 	}
 	if observed != nil {
-		said = append(said, "These limits are only observed and reject nothing: "+
+		lines = append(lines, "These limits are only observed and reject nothing: "+
 			strings.Join(observed, ", ")+".")
 	}
-	said = append(said,
+	lines = append(lines,
 		"SLOs are measured, not enforced. They do not change which job runs next, and they do "+
 			"not start workers.",
 		"A job may run more than once, and jobs may finish in any order.")
 	if f.Neighbours.count > 0 {
-		said = append(said,
+		lines = append(lines,
 			"Jobs that run on the same worker share its memory, files and network.")
 	}
 	if p.DataKey == "" {
-		return append(said, "Your payloads and results are not encrypted on disk.")
+		return append(lines, "Your payloads and results are not encrypted on disk.")
 	}
-	return append(said, "Encryption does not cover ids, operations, labels, idempotency and "+
+	return append(lines, "Encryption does not cover ids, operations, labels, idempotency and "+
 		"concurrency keys, error texts, webhooks, or anything stored before it was turned on.")
 }

@@ -96,23 +96,23 @@ func (f *Facts) organization() []string {
 	if o.Organization == "" {
 		return nil
 	}
-	said := []string{fmt.Sprintf("the customers of %s together have weight %s",
+	lines := []string{fmt.Sprintf("the customers of %s together have weight %s",
 		o.Organization, number(o.Weight.Float()))}
 	for i, r := range o.Reservation {
 		if r > 0 {
-			said = append(said, f.amount(r, cell.Classes()[i].String()+" ")+" reserved")
+			lines = append(lines, f.amount(r, cell.Classes()[i].String()+" ")+" reserved")
 		}
 	}
 	if o.Limit > 0 {
-		said = append(said, "at most "+f.amount(o.Limit, ""))
+		lines = append(lines, "at most "+f.amount(o.Limit, ""))
 	}
-	return said
+	return lines
 }
 
-func (f *Facts) limits() (said []string) {
+func (f *Facts) limits() (lines []string) {
 	atMost := func(bound int64, text string) {
 		if bound > 0 {
-			said = append(said, "at most "+text)
+			lines = append(lines, "at most "+text)
 		}
 	}
 	p := &f.Tenant.Policy
@@ -125,19 +125,19 @@ func (f *Facts) limits() (said []string) {
 	for _, info := range tenancy.AllTerms() {
 		n := p.Terms.Of(info.Term)
 		if n != 0 && !info.Term.Partial() && info.Term != tenancy.TermObserve {
-			said = append(said, info.Name+" "+info.Term.Setting().Format(p))
+			lines = append(lines, info.Name+" "+info.Term.Setting().Format(p))
 		}
 	}
 	for _, quota := range p.Quotas.Texts() {
-		said = append(said, "quota "+quota)
+		lines = append(lines, "quota "+quota)
 	}
-	if said == nil {
+	if lines == nil {
 		return []string{"only the cell's defaults"}
 	}
-	return said
+	return lines
 }
 
-func (f *Facts) pauses() (said []string) {
+func (f *Facts) pauses() (lines []string) {
 	for p := range f.Tenant.Policy.Pauses.All() {
 		text := "all jobs"
 		if p.Class != 0 {
@@ -146,19 +146,19 @@ func (f *Facts) pauses() (said []string) {
 		if p.Operation != "" {
 			text += " of " + string(p.Operation)
 		}
-		said = append(said, text+" since "+p.Since.Time().Format("2 Jan, 15:04 UTC"))
+		lines = append(lines, text+" since "+p.Since.Time().Format("2 Jan, 15:04 UTC"))
 	}
-	return said
+	return lines
 }
 
 // where describes the placement rules, and notes any that changed after placement and do not yet
 // hold.
-func (f *Facts) where() (said []string) {
+func (f *Facts) where() (lines []string) {
 	rule := func(text string, holds bool) {
 		if !holds && f.Cell.ID != "" {
 			text += ", which takes effect once you are migrated"
 		}
-		said = append(said, text)
+		lines = append(lines, text)
 	}
 	r := &f.Tenant.Rules
 	for _, l := range r.Require {
@@ -168,13 +168,13 @@ func (f *Facts) where() (said []string) {
 		rule("only in "+string(r.Cell), r.Cell == f.Cell.ID)
 	}
 	if r.Apart != "" { // the group's name may be another customer's
-		said = append(said, "placed apart from certain other customers")
+		lines = append(lines, "placed apart from certain other customers")
 	}
-	if said == nil {
-		said = []string{"any cell with free capacity"}
+	if lines == nil {
+		lines = []string{"any cell with free capacity"}
 	}
 	if f.MovesTo != "" {
-		said = append(said, "you are being migrated to "+string(f.MovesTo))
+		lines = append(lines, "you are being migrated to "+string(f.MovesTo))
 	}
-	return said
+	return lines
 }

@@ -31,7 +31,7 @@ func budgetsOf(n int, fields string) string {
 
 func TestDecideBudgets(t *testing.T) {
 	for name, c := range map[string]struct{ text, prune, want string }{
-		"the same in other words": {
+		"equivalent spelling": {
 			"budgets: [{id: sms, limit: 100/1s, operations: {b: 1, a: 1}}]", "", "[] <nil>",
 		},
 		"as get prints it": {
@@ -46,12 +46,12 @@ func TestDecideBudgets(t *testing.T) {
 		"no number": {
 			"budgets: [{id: db, limit: 2, operations: {a: x}}]", "", "not a whole number",
 		},
-		"unknown field":       {"budgets: [{id: db, limit: 2, weight: 1}]", "", "weight"},
-		"four on one":         {budgetsOf(3, "limit: 1, operations: [a]"), "", "<nil>"},
-		"five on one":         {budgetsOf(4, "limit: 1, operations: [a]"), "", "in 5 budgets"},
-		"as many as may be":   {budgetsOf(99, "limit: 1"), "", "<nil>"},
-		"one more":            {budgetsOf(100, "limit: 1"), "", "budgets_max"},
-		"in the place of one": {budgetsOf(100, "limit: 1"), "budget", "<nil>"},
+		"unknown field": {"budgets: [{id: db, limit: 2, weight: 1}]", "", "weight"},
+		"four on one":   {budgetsOf(3, "limit: 1, operations: [a]"), "", "<nil>"},
+		"five on one":   {budgetsOf(4, "limit: 1, operations: [a]"), "", "in 5 budgets"},
+		"at the limit":  {budgetsOf(99, "limit: 1"), "", "<nil>"},
+		"one more":      {budgetsOf(100, "limit: 1"), "", "budgets_max"},
+		"replacing one": {budgetsOf(100, "limit: 1"), "budget", "<nil>"},
 	} {
 		o, err := apply(t, withBudget(t), c.text, c.prune)
 		if got := fmt.Sprintln(o.Changes, err); !strings.Contains(got, c.want) {

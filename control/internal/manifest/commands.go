@@ -67,7 +67,7 @@ func (d *decision) place() {
 		return
 	}
 	homes := d.homes()
-	var homeless []string
+	var unplaced []string
 	for i := range d.Commands {
 		c := &d.Commands[i]
 		for _, t := range c.Tenants {
@@ -77,14 +77,14 @@ func (d *decision) place() {
 			if home, ok := homes[cell.TenantID(t.ID)]; ok {
 				c.Homes = append(c.Homes, home)
 			} else {
-				homeless = append(homeless, t.ID)
+				unplaced = append(unplaced, t.ID)
 			}
 		}
 	}
-	slices.Sort(homeless)
-	if len(homeless) > 0 {
+	slices.Sort(unplaced)
+	if len(unplaced) > 0 {
 		d.warnf("no cell can take %s yet, and jobs are rejected until one can: fairlead "+
-			"placement explain shows why", some(homeless))
+			"placement explain shows why", some(unplaced))
 	}
 }
 
@@ -100,15 +100,15 @@ func (d *decision) homes() map[cell.TenantID]command.Assign {
 		}
 		return homes
 	}
-	room := decisionsBytes
+	bytesLeft := decisionsBytes
 	for _, p := range reconcile.Snapshot(d.After, d.Observed, d.Now, d.Config).PlaceAll().Decisions {
 		if p.Target == "" {
 			continue
 		}
 		home := command.Assign{Tenant: p.Tenant, Cell: p.Target, Groups: p.Groups, Time: d.Now}
-		if room > 0 {
+		if bytesLeft > 0 {
 			home.Decision = reconcile.DecisionText(p)
-			room -= len(home.Decision)
+			bytesLeft -= len(home.Decision)
 		}
 		homes[p.Tenant] = home
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 func never(cell.ID) bool { return false }
@@ -251,7 +252,7 @@ func TestLimitHoldsAcrossCells(t *testing.T) {
 	policy := tenancy.OrganizationPolicy{
 		Organization: "o", Weight: cell.WeightDefault, Limit: limit * cell.Unit, Epoch: 1,
 	}
-	for _, n := range []int{2, 4, 8} {
+	for _, n := range testenv.Size([]int{4}, []int{2, 4, 8}) {
 		for _, partitions := range []bool{false, true} {
 			sums := simulate(t, n, policy, partitions)
 			excess, lowest := 0.0, 0.0 // the most that any period used above the limit

@@ -13,7 +13,7 @@ import (
 // demand.
 func (q *quoter) losses(target *candidateCell) (problems []string) {
 	switch {
-	case len(q.sites) == 1:
+	case len(q.candidates) == 1:
 		return []string{fmt.Sprintf("%s is the only cell", target.ID)}
 	case q.tenant.Rules.Cell != "" || target.Kind == placement.KindDedicated:
 		problems = append(problems, fmt.Sprintf(
@@ -22,17 +22,17 @@ func (q *quoter) losses(target *candidateCell) (problems []string) {
 	tenants := append(slices.Clone(q.others), q.tenant)
 	tenants[len(q.others)].Home = target.ID
 
-	said := map[cell.ID]bool{"": true} // one problem for each lost cell is enough
+	reported := map[cell.ID]bool{"": true} // one problem for each lost cell is enough
 	try := func(cfg placement.Config, ts []placement.Tenant, what string, of func(*candidateCell) cell.Rate) {
 		var cells []placement.Cell
-		for _, s := range q.sites {
+		for _, s := range q.candidates {
 			c := s.Cell
 			c.Capacity.Compute = max(1, of(s)) // 0 would mean no limit
 			cells = append(cells, c)
 		}
 		for _, f := range placement.NewSnapshot(cfg, q.Now, cells, ts, q.Pending).Check() {
-			if !said[f.Lost] {
-				said[f.Lost] = true
+			if !reported[f.Lost] {
+				reported[f.Lost] = true
 				problems = append(problems,
 					fmt.Sprintf("without %s, no cell could take the %s of %s",
 						f.Lost, what, f.Tenant))
@@ -43,13 +43,13 @@ func (q *quoter) losses(target *candidateCell) (problems []string) {
 	exact.DemandMin = placement.Load{}
 	for i, class := range cell.Classes() {
 		try(exact, q.reserving(tenants, i), class.String()+" reservation",
-			func(s *candidateCell) cell.Rate { return s.room[i] })
+			func(s *candidateCell) cell.Rate { return s.usable[i] })
 	}
 	try(q.Placement, tenants, "work", func(s *candidateCell) cell.Rate {
 		if tested := s.Cell.Capacity.Compute; tested > 0 {
 			return tested
 		}
-		return s.room[0] + s.room[1]
+		return s.usable[0] + s.usable[1]
 	})
 	return problems
 }

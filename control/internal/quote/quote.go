@@ -68,10 +68,10 @@ const triesMax = 3
 // quoter holds a model of the cluster without the tenant.
 type quoter struct {
 	Question
-	tenant placement.Tenant
-	others []placement.Tenant
-	sites  []*candidateCell
-	byID   map[cell.ID]*candidateCell
+	tenant     placement.Tenant
+	others     []placement.Tenant
+	candidates []*candidateCell
+	byID       map[cell.ID]*candidateCell
 }
 
 // candidateCell is a cell with its existing reservations.
@@ -79,7 +79,7 @@ type candidateCell struct {
 	placement.Cell
 	Setup
 	result  Result
-	room    [2]cell.Rate
+	usable  [2]cell.Rate
 	members []tenancy.TenantPolicy
 }
 
@@ -89,7 +89,7 @@ func Make(question Question) (Quote, error) {
 		return Quote{}, err
 	}
 	q := newQuoter(question)
-	for _, s := range q.sites {
+	for _, s := range q.candidates {
 		if err := q.checkFit(s); err != nil {
 			return Quote{}, err
 		}
@@ -104,7 +104,7 @@ func Make(question Question) (Quote, error) {
 			break
 		}
 	}
-	for _, s := range q.sites {
+	for _, s := range q.candidates {
 		answer.Cells = append(answer.Cells, s.result)
 	}
 	var err error
@@ -138,8 +138,8 @@ func newQuoter(question Question) *quoter {
 	})
 	for c := range q.View.Cells("") {
 		s := &candidateCell{Cell: reconcile.CellOf(c), Setup: q.Setups[c.ID], result: Result{Cell: c.ID}}
-		s.room = s.Reservable(c.Capacity.Compute)
-		q.sites, q.byID[c.ID] = append(q.sites, s), s
+		s.usable = s.Reservable(c.Capacity.Compute)
+		q.candidates, q.byID[c.ID] = append(q.candidates, s), s
 	}
 	for t := range q.View.Tenants("") {
 		p := reconcile.TenantOf(q.View, t)
@@ -155,17 +155,17 @@ func newQuoter(question Question) *quoter {
 	return q
 }
 
-// Reservable returns the reservable capacity of each class. It falls back on tested if live slots do not
-// determine the capacity.
-func (s Setup) Reservable(tested cell.Rate) (room [2]cell.Rate) {
-	for i := range room {
-		room[i] = cell.Rate(s.Own[i]) * cell.Unit
+// Reservable returns the reservable capacity of each class. It falls back on tested if live slots
+// do not determine the capacity.
+func (s Setup) Reservable(tested cell.Rate) (usable [2]cell.Rate) {
+	for i := range usable {
+		usable[i] = cell.Rate(s.Own[i]) * cell.Unit
 		if s.Slots == 0 || s.Unit != "" {
-			room[i] = cmp.Or(s.Capacity[i], cell.Rate(math.Round(float64(tested)*s.part(i))))
+			usable[i] = cmp.Or(s.Capacity[i], cell.Rate(math.Round(float64(tested)*s.part(i))))
 		}
-		room[i] = min(room[i], cmp.Or(s.Capacity[i], cell.RateMax))
+		usable[i] = min(usable[i], cmp.Or(s.Capacity[i], cell.RateMax))
 	}
-	return room
+	return usable
 }
 
 func (s Setup) part(class int) float64 {
@@ -176,7 +176,7 @@ func (s *candidateCell) slots() int64 {
 	if s.Slots > 0 || s.Unit != "" {
 		return s.Slots
 	}
-	return int64((s.room[0] + s.room[1]) / cell.Unit)
+	return int64((s.usable[0] + s.usable[1]) / cell.Unit)
 }
 
 // checkFit records whether the cell's classes can hold the reservation alongside the others.
@@ -202,14 +202,14 @@ func (q *quoter) checkFit(s *candidateCell) error {
 			return err
 		}
 		v.Text += fmt.Sprintf("%s%v would have %v of its %v %s reserved",
-			separator, class, all.Reserved, s.room[i], unit)
+			separator, class, all.Reserved, s.usable[i], unit)
 		separator = "; "
-		if all.Reserved > s.room[i] {
+		if all.Reserved > s.usable[i] {
 			v.Fits, v.Text = false, v.Text+", "+s.remedy(i, all.Reserved)
 		}
 	}
 	switch {
-	case s.Slots == 0 && s.room == [2]cell.Rate{}:
+	case s.Slots == 0 && s.usable == [2]cell.Rate{}:
 		v.Fits, v.Text = false, "has no workers: "+v.Text
 	case s.Slots == 0:
 		v.Text += " (based on its declared capacity, since no worker is connected)"
@@ -240,7 +240,7 @@ func classesOf(p tenancy.TenantPolicy) (classes []cell.Class) {
 // current cell takes precedence because it needs no migration.
 func (q *quoter) rank() (fitting []*candidateCell) {
 	var cells []placement.Cell
-	for _, s := range q.sites {
+	for _, s := range q.candidates {
 		c := s.Cell
 		if c.ID == q.tenant.Home && c.Phase == placement.PhaseCordoned {
 			c.Phase = placement.PhaseOpen // its own tenants may stay
@@ -263,7 +263,7 @@ func (q *quoter) rank() (fitting []*candidateCell) {
 			fitting = append(fitting, s)
 		}
 	}
-	for _, s := range q.sites {
+	for _, s := range q.candidates {
 		if s.result.Fits && !slices.Contains(fitting, s) {
 			s.result.Fits, s.result.Text = false, "is not among placement's best choices"
 		}
@@ -277,9 +277,9 @@ func (q *quoter) touched(s *candidateCell) (touches []Touch, _ error) {
 		present = append(slices.Clip(present), old.Policy)
 	}
 	for _, class := range classesOf(q.Tenant.Policy) {
-		room := s.room[class.Index()]
-		before, errBefore := divide(q.View, room, class, present)
-		after, err := divide(q.View, room, class, append(s.members, q.Tenant.Policy))
+		usable := s.usable[class.Index()]
+		before, errBefore := divide(q.View, usable, class, present)
+		after, err := divide(q.View, usable, class, append(s.members, q.Tenant.Policy))
 		if err = cmp.Or(errBefore, err); err != nil {
 			return nil, err
 		}
@@ -298,7 +298,7 @@ func (q *quoter) touched(s *candidateCell) (touches []Touch, _ error) {
 
 // divide allocates a class's capacity among tenants at maximum demand.
 func divide(
-	v state.View, room cell.Rate, class cell.Class, tenants []tenancy.TenantPolicy,
+	v state.View, usable cell.Rate, class cell.Class, tenants []tenancy.TenantPolicy,
 ) (allocate.Plan, error) {
 	var claims []allocate.Claim
 	var parents []allocate.Organization
@@ -317,5 +317,5 @@ func divide(
 			})
 		}
 	}
-	return allocate.Allocate(room, claims, parents)
+	return allocate.Allocate(usable, claims, parents)
 }

@@ -34,7 +34,8 @@ func TestTableIsAPersistentMap(t *testing.T) {
 				model[row.id] = row
 				continue
 			}
-			if next, ok := firstOf(rows.After(row.id[:1])); ok { // deleting adjacent rows empties nodes
+			// Deleting adjacent rows empties nodes.
+			if next, ok := firstOf(rows.After(row.id[:1])); ok {
 				row = next
 			} else if next, ok := firstOf(rows.All()); ok {
 				row = next

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/migrate"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -25,7 +26,7 @@ func (c *cluster) registerCell(
 ) *fairleadv1.RegisterResponse {
 	c.t.Helper()
 	req.Agent = &fairleadv1.Agent{
-		Name: string(name), Role: roleMessage(command.RoleCell), Cell: string(id),
+		Name: string(name), Role: pb.AgentRole(command.RoleCell), Cell: string(id),
 		ApiAddress: address + ":443", RaftAddress: address + ":444", Version: "v1",
 		FeatureLevelMax: int32(command.FeatureLevelMax()),
 	}

@@ -104,10 +104,7 @@ func (h backupService) ListBackups(
 		return nil, h.fail(ctx, err)
 	}
 	all, err := x.List(ctx)
-	if err != nil {
-		return nil, h.fail(ctx, err)
-	}
-	return &pb.ListBackupsResponse{Backups: all}, nil
+	return &pb.ListBackupsResponse{Backups: all}, h.fail(ctx, err)
 }
 
 // ReadBackup implements BackupService.

@@ -61,8 +61,7 @@ func (s *Server) bootstrapKey(ctx context.Context, k StartKey) error {
 	if _, deleted := s.machine.View().Deletion(k.Tenant); deleted {
 		return nil // the secret must not give access to a later tenant with the same id
 	}
-	permissions := slices.Clone(k.Permissions)
-	slices.Sort(permissions)
+	permissions := slices.Sorted(slices.Values(k.Permissions))
 	_, err := s.changeKey(ctx, command.CreateKey{
 		Key: k.ID, Tenant: k.Tenant, Permissions: permissions, Description: k.Description, Operations: k.Operations,
 		Hash: k.Secret.Hash(), Time: s.instant(),

@@ -28,15 +28,15 @@ const (
 	endStopsTimeout = 2 * time.Second
 )
 
-// budgetUses holds the usage that cells have reported, by budget and cell.
-type budgetUses map[cell.BudgetID]map[cell.ID]budget.Use
+// budgetReports holds the usage that cells have reported, by budget and cell.
+type budgetReports map[cell.BudgetID]map[cell.ID]*pb.BudgetUse
 
 // budgetDivider divides each budget among the cells during one term of leadership.
 type budgetDivider struct {
 	server     *Server
 	leadership *leadership
 
-	uses atomic.Pointer[budgetUses] // from the last division
+	uses atomic.Pointer[budgetReports] // from the last division
 
 	// dividing is a lock, held for a whole division. It is a semaphore because the
 	// holder waits for cells, and waiting for a mutex would stop the clock of a synctest bubble.
@@ -45,7 +45,7 @@ type budgetDivider struct {
 	versions map[cell.ID]budget.Version // the version that each cell has confirmed
 }
 
-func (x *budgetDivider) latest() budgetUses {
+func (x *budgetDivider) latest() budgetReports {
 	if uses := x.uses.Load(); uses != nil {
 		return *uses
 	}
@@ -94,8 +94,8 @@ func (x *budgetDivider) hasBudgets(view state.View) bool {
 // sendShares sends every cell its shares, or only the cells in answered if that is not nil. It
 // returns the usage of the cells that confirmed these shares. The caller holds x.dividing.
 func (x *budgetDivider) sendShares(
-	ctx context.Context, view state.View, answered map[cell.ID]budget.Use,
-) budgetUses {
+	ctx context.Context, view state.View, answered map[cell.ID]*pb.BudgetUse,
+) budgetReports {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	version := view.BudgetsVersion()
@@ -107,9 +107,9 @@ func (x *budgetDivider) sendShares(
 	answers, _ := askAll(cells, func(id cell.ID) (*pb.ShareBudgetsResponse, error) {
 		return x.leadership.link(id).sendShares(ctx, view)
 	})
-	uses := budgetUses{}
+	uses := budgetReports{}
 	for b := range view.Budgets("") {
-		uses[b.ID] = map[cell.ID]budget.Use{}
+		uses[b.ID] = map[cell.ID]*pb.BudgetUse{}
 	}
 	for i, a := range answers {
 		if (budget.Version{Restores: a.GetRestores(), Changes: a.GetVersion()}) != version {
@@ -118,13 +118,7 @@ func (x *budgetDivider) sendShares(
 		x.versions[cells[i]] = version
 		for _, u := range a.GetUses() {
 			if of := uses[cell.BudgetID(u.GetId())]; of != nil {
-				of[cells[i]] = budget.Use{
-					Used: u.GetUsed(), PacePercent: int(u.GetPacePercent()), Jobs: u.GetJobsWaiting(),
-					Tenants: u.GetTenantsWaiting(), NextUnits: u.GetNextUnits(),
-					Weight: cell.Weight(u.GetWeight()), Reserved: u.GetReserved(),
-					Kept: u.GetKept(), Holders: holdersOf(u.GetHolders()),
-					Stops: stopsOf(u.GetStops()),
-				}
+				of[cells[i]] = u
 			}
 		}
 	}
@@ -132,7 +126,8 @@ func (x *budgetDivider) sendShares(
 }
 
 // endStops asks every cell to end the pauses and debts that req names. It reports whether there
-// were any, and returns the cells that did not respond. req has no version, so it changes no shares.
+// were any, and returns the cells that did not respond. req has no version, so it changes no
+// shares.
 func (x *budgetDivider) endStops(
 	ctx context.Context, req *pb.ShareBudgetsRequest,
 ) (resumed bool, silent []string) {
@@ -163,7 +158,7 @@ func servingCells(view state.View) (ids []cell.ID) {
 
 // divideLocked returns the divisions that differ from the state's. The shares of deleted cells are
 // dropped here.
-func (x *budgetDivider) divideLocked(view state.View, uses budgetUses) command.DivideBudgets {
+func (x *budgetDivider) divideLocked(view state.View, uses budgetReports) command.DivideBudgets {
 	c := command.DivideBudgets{Version: view.BudgetsVersion()}
 	maps.DeleteFunc(x.dividers, func(id cell.BudgetID, _ *budget.Divider) bool { return uses[id] == nil })
 	cells := servingCells(view)
@@ -176,7 +171,7 @@ func (x *budgetDivider) divideLocked(view state.View, uses budgetUses) command.D
 			parts[i] = b.Part(id)
 		}
 		if b.Limit.Scope == cell.BudgetShared { // otherwise each cell applies the whole limit
-			parts = x.dividers[b.ID].Divide(b.Limit.Units, parts, uses[b.ID])
+			parts = x.dividers[b.ID].Divide(b.Limit.Units, parts, budgetUses(uses[b.ID]))
 		}
 		if !slices.Equal(parts, b.Parts) {
 			c.Divisions = append(c.Divisions, command.Division{Budget: b.ID, Parts: parts})
@@ -187,3 +182,16 @@ func (x *budgetDivider) divideLocked(view state.View, uses budgetUses) command.D
 
 // changesBudgets reports whether a command changes or deletes a budget.
 func changesBudgets(c command.Declare) bool { return len(c.Budgets)+len(c.DeleteBudgets) > 0 }
+
+// budgetUses converts the parts of the cells' reports that a division depends on.
+func budgetUses(reports map[cell.ID]*pb.BudgetUse) map[cell.ID]budget.Use {
+	uses := make(map[cell.ID]budget.Use, len(reports))
+	for id, u := range reports {
+		uses[id] = budget.Use{
+			Used: u.GetUsed(), PacePercent: int(u.GetPacePercent()), Jobs: u.GetJobsWaiting(),
+			Tenants: u.GetTenantsWaiting(), NextUnits: u.GetNextUnits(),
+			Weight: cell.Weight(u.GetWeight()), Reserved: u.GetReserved(), Kept: u.GetKept(),
+		}
+	}
+	return uses
+}

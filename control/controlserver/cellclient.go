@@ -67,10 +67,6 @@ func (c cellClient) configure(
 	return c.server.topology.policyError(c.send(ctx, r))
 }
 
-func (c cellClient) drain(ctx context.Context, draining bool) error {
-	return c.send(ctx, &pb.ConfigureRequest{Draining: &draining})
-}
-
 // explainTenant returns the tenant's status in the cell, without its policy or its organization's.
 func (c cellClient) explainTenant(
 	ctx context.Context, tenant cell.TenantID,

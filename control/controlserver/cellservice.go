@@ -90,11 +90,8 @@ func (s cellService) GetCell(
 	if err != nil {
 		return nil, err
 	}
-	loads, err := r.placer.loads(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &pb.GetCellResponse{Cell: s.cellMessage(r, home, loads)}, s.verify(ctx)
+	m, err := s.cellWithLoad(ctx, r, home)
+	return &pb.GetCellResponse{Cell: m}, cmp.Or(err, s.verify(ctx))
 }
 
 // ListCells implements CellService.
@@ -230,15 +227,11 @@ func (s cellService) EvacuateCell(
 			r.moves.startOrLog(ctx, actor, c)
 		}
 	}
-	loads, err := r.placer.loads(ctx)
-	if err != nil {
-		return nil, err
-	}
 	if home, err = s.cellNamed(req.GetName()); err != nil {
 		return nil, err
 	}
-	m.Cell = s.cellMessage(r, home, loads)
-	return m, s.verify(ctx)
+	m.Cell, err = s.cellWithLoad(ctx, r, home)
+	return m, cmp.Or(err, s.verify(ctx))
 }
 
 // DeleteCell implements CellService.
@@ -276,11 +269,12 @@ func (s cellService) changeCell(
 	s.cfg.Log.InfoContext(ctx, "cell changed", "command", command.Name(c),
 		"cell", string(res.Cell.ID), "phase", res.Cell.Phase.String())
 	r.wakeUp()
+	return s.cellWithLoad(ctx, r, res.Cell)
+}
+
+func (s *Server) cellWithLoad(ctx context.Context, r *leadership, c state.Cell) (*pb.Cell, error) {
 	loads, err := r.placer.loads(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s.cellMessage(r, res.Cell, loads), nil
+	return s.cellMessage(r, c, loads), err
 }
 
 // leadingCell returns the current leadership and the cell that a request names.
@@ -307,7 +301,7 @@ func (s *Server) cellMessage(
 	r *leadership, c state.Cell, loads map[cell.ID]placement.CellLoad,
 ) *pb.Cell {
 	m := &pb.Cell{
-		Name: string(c.ID), Kind: kindMessage(c.Kind), Phase: phaseMessage(c.Phase),
+		Name: string(c.ID), Kind: pb.CellKind(c.Kind), Phase: pb.CellPhase(c.Phase),
 		Replicas: int32(c.Replicas), Labels: labelsMessage(c.Labels),
 		Capacity: loadMessage(c.Capacity), Tenants: int64(c.Tenants),
 		Load: loadMessage(loads[c.ID].Hours.Peak()), CreateTime: wire.Time(c.Created),
@@ -340,12 +334,6 @@ func (s *Server) cellMessage(
 	return m
 }
 
-// phaseMessage converts p to the API's enum, which uses the same numbers.
-func phaseMessage(p placement.Phase) pb.CellPhase { return pb.CellPhase(p) }
-
-// kindMessage converts k to the API's enum, which uses the same numbers.
-func kindMessage(k placement.Kind) pb.CellKind { return pb.CellKind(k) }
-
 // kindOf converts the API's enum. The default is pooled, and an unknown value becomes a kind that
 // command.Check rejects.
 func kindOf(m pb.CellKind) placement.Kind {
@@ -353,7 +341,7 @@ func kindOf(m pb.CellKind) placement.Kind {
 		return placement.KindPooled
 	}
 	for _, k := range placement.Kinds() {
-		if kindMessage(k) == m {
+		if pb.CellKind(k) == m {
 			return k
 		}
 	}
@@ -425,10 +413,7 @@ func (s cellService) explainInUse(ctx context.Context, id cell.ID, inUse error) 
 	if c, _ := s.machine.View().Cell(id); c.KeepsTenants && c.Tenants > 0 {
 		return &state.PhaseError{Cell: id, Phase: c.Phase, Remedy: abandonedRemedy(id)}
 	}
-	if err := s.needCells(ctx, "moving its tenants out", id); err != nil {
-		return err
-	}
-	return inUse
+	return cmp.Or(s.needCells(ctx, "moving its tenants out", id), inUse)
 }
 
 // AbandonCell implements CellService.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -24,6 +25,7 @@ import (
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -452,7 +454,7 @@ func (f *fakeCertifier) Sign(
 	if len(csr) == 0 {
 		return nil, nil, &cell.FieldError{Field: "csr", Problem: "is empty", Remedy: "give one"}
 	}
-	return []byte("certificate of " + role.String() + " " + string(name) + " " + string(id)), []byte("authority"), nil
+	return fmt.Appendf(nil, "certificate of %s %s %s", role, name, id), []byte("authority"), nil
 }
 
 func (f *fakeCertifier) Fingerprint() [32]byte { return [32]byte{1, 2, 3} }
@@ -553,7 +555,7 @@ func (c *cluster) registerAll() {
 func (c *cluster) register(role command.Role, name command.AgentName, id cell.ID) {
 	c.t.Helper()
 	req := &fairleadv1.RegisterRequest{Agent: &fairleadv1.Agent{
-		Name: string(name), Role: roleMessage(role), Cell: string(id),
+		Name: string(name), Role: pb.AgentRole(role), Cell: string(id),
 		ApiAddress: string(name) + ":443", RaftAddress: string(name) + ":444",
 		Version: "v1", FeatureLevelMax: int32(command.FeatureLevelMax()),
 	}}
@@ -788,7 +790,7 @@ func TestNewLeaderResendsPolicies(t *testing.T) {
 		c.group.follow()
 		synctest.Wait()
 		if c.Leads() {
-			t.Error("leads after the term")
+			t.Error("the server still leads after its term ended")
 		}
 		_, err = c.Tenants().GetTenant(c.ctx,
 			&fairleadv1.GetTenantRequest{Id: "ash"})

@@ -23,7 +23,7 @@ func TestPlanRecovery(t *testing.T) {
 		logs        logs
 		named, want string
 	}{
-		"nobody":                {nil, "", reasonNoSurvivor},
+		"no survivor":           {nil, "", reasonNoSurvivor},
 		"a later term wins":     {logs{log("a", 1, 9), log("b", 2, 5)}, "", "b"},
 		"a longer log wins":     {logs{log("a", 2, 9), log("b", 2, 5)}, "", "a"},
 		"an equal log by name":  {logs{log("a", 2, 5), log("b", 2, 5)}, "b", "b"},

@@ -3,6 +3,7 @@ package controlserver
 import (
 	"context"
 	"iter"
+	"slices"
 	"sync"
 
 	"github.com/fairlead/fairlead/cell"
@@ -21,14 +22,9 @@ func askAll[T, R any](targets []T, ask func(T) (R, error)) ([]R, []error) {
 }
 
 // cellsWhere tests all cells at once, and returns those that pass, in their order.
-func cellsWhere(ids []cell.ID, test func(cell.ID) bool) (passed []cell.ID) {
-	results, _ := askAll(ids, func(id cell.ID) (bool, error) { return test(id), nil })
-	for i, id := range ids {
-		if results[i] {
-			passed = append(passed, id)
-		}
-	}
-	return passed
+func cellsWhere(ids []cell.ID, test func(cell.ID) bool) []cell.ID {
+	passed := askCells(ids, func(id cell.ID) (bool, error) { return test(id), nil })
+	return slices.DeleteFunc(slices.Clone(ids), func(id cell.ID) bool { return !passed[id] })
 }
 
 // cellWorkers runs one goroutine for each cell of a changing set.
@@ -55,4 +51,22 @@ func (w *cellWorkers) update(
 	for _, cancel := range stale {
 		cancel()
 	}
+}
+
+// trySend sends v unless the channel is full.
+func trySend[T any](c chan<- T, v T) {
+	select {
+	case c <- v:
+	default:
+	}
+}
+
+// askCells is like askAll, but returns the results by cell and ignores the errors.
+func askCells[R any](ids []cell.ID, ask func(cell.ID) (R, error)) map[cell.ID]R {
+	results, _ := askAll(ids, ask)
+	byCell := make(map[cell.ID]R, len(ids))
+	for i, id := range ids {
+		byCell[id] = results[i]
+	}
+	return byCell
 }

@@ -210,14 +210,9 @@ func (c *contractService) getLedgers(
 ) map[cell.ID]*pb.GetLedgerResponse {
 	ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
 	defer cancel()
-	ledgers, _ := askAll(cells, func(id cell.ID) (*pb.GetLedgerResponse, error) {
+	return askCells(cells, func(id cell.ID) (*pb.GetLedgerResponse, error) {
 		return c.cfg.Dialer.Ledger(id, lead.agentsOf(id)).GetLedger(ctx, req)
 	})
-	answers := map[cell.ID]*pb.GetLedgerResponse{}
-	for i, id := range cells {
-		answers[id] = ledgers[i]
-	}
-	return answers
 }
 
 func ledgerOf(m *pb.GetLedgerResponse) (l hours.Ledger, problem string) {

@@ -3,9 +3,9 @@
 // cluster toward its recorded state.
 //
 // Start reading at server.go and run.go. Each API service is a small type over [Server], and so is
-// each of the leader's background duties, such as placer, reconciler and recoverer. A type's methods
-// are in files named after it. Services and duties share code through Server, and never call a
-// handler. topology.go holds the differences between a cluster and fairlead dev.
+// each of the leader's background duties, such as placer, reconciler and recoverer. A type's
+// methods are in files named after it. Services and duties share code through Server, and never
+// call a handler. topology.go holds the differences between a cluster and fairlead dev.
 //
 // The package translates between the API and the log's commands, generates ids, secrets and join
 // tokens, and delivers committed changes to the cells. Each cell has its own goroutine and every

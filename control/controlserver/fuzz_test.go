@@ -19,7 +19,7 @@ func FuzzTokens(f *testing.F) {
 		}
 		_, tenants := pageAfter("tenants", text)
 		if _, keys := pageAfter("keys", text); text != "" && tenants == nil && keys == nil {
-			t.Errorf("%q is a token of two lists", text)
+			t.Errorf("two lists accept the page token %q", text)
 		}
 	})
 }

@@ -111,19 +111,16 @@ func (s *Server) verify(ctx context.Context) error {
 
 func agentMessage(a state.Agent) *pb.Agent {
 	return &pb.Agent{
-		Name: string(a.Name), Role: roleMessage(a.Role), Cell: string(a.Cell), ApiAddress: a.APIAddress,
-		RaftAddress: a.RaftAddress,
-		Version:     a.Version, FeatureLevelMax: int32(a.FeatureLevelMax),
+		Name: string(a.Name), Role: pb.AgentRole(a.Role), Cell: string(a.Cell),
+		ApiAddress: a.APIAddress, RaftAddress: a.RaftAddress,
+		Version: a.Version, FeatureLevelMax: int32(a.FeatureLevelMax),
 	}
 }
-
-// roleMessage converts r to the API's enum, which uses the same numbers.
-func roleMessage(r command.Role) pb.AgentRole { return pb.AgentRole(r) }
 
 // roleOf converts the API's enum. It returns an invalid role for an unknown value.
 func roleOf(m pb.AgentRole) command.Role {
 	for _, r := range command.Roles() {
-		if roleMessage(r) == m {
+		if pb.AgentRole(r) == m {
 			return r
 		}
 	}

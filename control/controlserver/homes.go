@@ -8,18 +8,13 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
-	"github.com/fairlead/fairlead/placement"
 )
-
-// drains reports whether a cell is rejecting new jobs.
-func drains(v state.View, id cell.ID) bool {
-	c, ok := v.Cell(id)
-	return ok && c.Phase == placement.PhaseDraining
-}
 
 // laneOf returns a tenant's interactive lane. It represents both lanes, which share a cell unless
 // the tenant is moving.
-func laneOf(id cell.TenantID) cell.Lane { return cell.Lane{Tenant: id, Class: cell.ClassInteractive} }
+func laneOf(id cell.TenantID) cell.Lane {
+	return cell.Lane{Tenant: id, Class: cell.ClassInteractive}
+}
 
 // homeOf returns a tenant's cell. While its lanes are in different cells, it returns the
 // interactive lane's.

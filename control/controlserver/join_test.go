@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -68,7 +69,7 @@ func TestBootstrapAddsVoters(t *testing.T) {
 func (c *cluster) token(role command.Role, id, name string) string {
 	c.t.Helper()
 	a, err := c.Cluster().CreateJoinToken(c.ctx, &fairleadv1.CreateJoinTokenRequest{
-		Role: roleMessage(role), Cell: id, Name: name,
+		Role: pb.AgentRole(role), Cell: id, Name: name,
 	})
 	if err != nil {
 		c.t.Fatal(err)

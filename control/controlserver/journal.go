@@ -2,6 +2,7 @@ package controlserver
 
 import (
 	"slices"
+	"sort"
 )
 
 // touchKind is the kind of route that a command may have changed.
@@ -55,11 +56,6 @@ func (j journal) since(index uint64) ([]journalEntry, bool) {
 	if index < j.floor {
 		return nil, false
 	}
-	at, _ := slices.BinarySearchFunc(j.entries, index, func(t journalEntry, index uint64) int {
-		if t.index <= index {
-			return -1
-		}
-		return 1
-	})
+	at := sort.Search(len(j.entries), func(i int) bool { return j.entries[i].index > index })
 	return j.entries[at:], true
 }

@@ -161,14 +161,14 @@ func keyMessage(k state.Key) *pb.Key {
 		CreateTime: wire.Time(k.Created), ExpireTime: wire.Time(k.Expires), RevokeTime: wire.Time(k.Revoked),
 		Organization: string(k.Organization),
 	}
-	m.Scopes = wire.Each(k.Permissions, scope)
+	m.Scopes = wire.Each(k.Permissions, func(p cell.Permission) pb.Scope { return pb.Scope(p) })
 	m.Operations = wire.Strings(k.Operations)
 	return m
 }
 
 func permission(field string, s pb.Scope) (cell.Permission, error) {
 	for _, p := range cell.Permissions() {
-		if scope(p) == s {
+		if pb.Scope(p) == s {
 			return p, nil
 		}
 	}
@@ -176,6 +176,3 @@ func permission(field string, s pb.Scope) (cell.Permission, error) {
 		"use one or more of SCOPE_SUBMIT, SCOPE_READ, SCOPE_WORK, SCOPE_OPERATE and SCOPE_ADMIN",
 		"is %s, which is not a scope", s)
 }
-
-// scope converts p to the API's enum, which uses the same numbers.
-func scope(p cell.Permission) pb.Scope { return pb.Scope(p) }

@@ -135,12 +135,7 @@ func (r *leadership) eachLink(do func(*cellLink)) {
 }
 
 // wakeUp makes the leader's loop run now.
-func (r *leadership) wakeUp() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *leadership) wakeUp() { trySend(r.wake, struct{}{}) }
 
 // recordSeen records an agent's registration, and wakes the loop if anything changed.
 func (r *leadership) recordSeen(

@@ -3,7 +3,6 @@ package controlserver
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -136,7 +135,7 @@ func (l *cellLink) configureTogether(ctx context.Context, ids []policyRef) error
 	}
 	l.retry()
 	// The cell may have rejected another tenant's policy, which must not fail these changes.
-	_, rejected := errors.AsType[*cell.FieldError](err)
+	rejected := is[*cell.FieldError](err)
 	if rejected && !slices.ContainsFunc(ids, func(id policyRef) bool { return id.tenant == "" }) {
 		if err = l.send(ctx, ids); err == nil {
 			return nil
@@ -323,7 +322,8 @@ func (l *cellLink) sendChunks(
 	return rejected
 }
 
-// tenantsPerCall returns how many of the first policies fit in one call with their plans' schedules.
+// tenantsPerCall returns how many of the first policies fit in one call with their plans'
+// schedules.
 func tenantsPerCall(tenants []tenancy.TenantPolicy) (n int) {
 	for bytes := 0; n < min(len(tenants), policiesPerCall) && bytes < scheduleBytesPerCall; n++ {
 		bytes += len(tenants[n].PlanSchedules)
@@ -333,13 +333,14 @@ func tenantsPerCall(tenants []tenancy.TenantPolicy) (n int) {
 
 // sendDraining tells the cell whether it is draining, if that has changed.
 func (l *cellLink) sendDraining(ctx context.Context) error {
-	draining := drains(l.machine.View(), l.cell)
+	c, _ := l.machine.View().Cell(l.cell)
+	draining := c.Phase == placement.PhaseDraining
 	if l.draining != nil && *l.draining == draining {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if err := l.client.drain(ctx, draining); err != nil {
+	if err := l.client.send(ctx, &pb.ConfigureRequest{Draining: &draining}); err != nil {
 		return err
 	}
 	l.draining = &draining
@@ -391,12 +392,7 @@ func (l *cellLink) delay() time.Duration {
 
 // enqueue hands the reconciler's actions to the cell's goroutine. If that is still busy, the
 // actions are dropped and will be decided again.
-func (l *cellLink) enqueue(actions []reconcile.Action) {
-	select {
-	case l.actions <- actions:
-	default:
-	}
-}
+func (l *cellLink) enqueue(actions []reconcile.Action) { trySend(l.actions, actions) }
 
 // setLeader records the cell's leader, and reports whether it changed.
 func (l *cellLink) setLeader(leader cellLeader) bool {
@@ -418,12 +414,7 @@ func (l *cellLink) lockAndFlush(ctx context.Context) error {
 }
 
 // retry wakes run to send the pending policies.
-func (l *cellLink) retry() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
+func (l *cellLink) retry() { trySend(l.wake, struct{}{}) }
 
 // sendSoon has the cell's goroutine send the policies. It does not wait.
 func (l *cellLink) sendSoon(ids ...policyRef) {

@@ -38,6 +38,7 @@ func request(id string, weight float64) *fairleadv1.CreateTenantRequest {
 
 // Changes that arrive during a call are sent together, so any number of callers cost two calls.
 func TestChangesShareCalls(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s, received := newDirectServer(t)
 		release := make(chan struct{})
@@ -198,6 +199,7 @@ func TestConfigureCells(t *testing.T) {
 }
 
 func TestNewTenantDoesNotWaitForManyChanges(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s, received := newDirectServer(t)
 		var ids []policyRef

@@ -74,7 +74,7 @@ func TestSnapshotIsStableAndRestores(t *testing.T) {
 	other := NewMachine()
 	apply(other, 1, "gone")
 	if err := other.Restore(bytes.NewReader(b.Bytes())); err != nil || other.View().Hash() != want {
-		t.Errorf("restored another state, or %v", err)
+		t.Errorf("the restored state differs (error: %v)", err)
 	}
 	if err := other.Restore(bytes.NewReader(b.Bytes()[:b.Len()-1])); !errors.Is(err,
 		state.ErrSnapshot) || other.View().Hash() != want {

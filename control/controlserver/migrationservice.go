@@ -164,10 +164,7 @@ func (s migrationService) targetOf(
 func noTargetError(d placement.Decision) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "no other cell can take tenant %s", d.Tenant)
-	for i, c := range d.Candidates {
-		if i == rejectionsShown {
-			break
-		}
+	for _, c := range d.Candidates[:min(len(d.Candidates), rejectionsShown)] {
 		if c.Rejected != "" {
 			fmt.Fprintf(&b, "; %s %s", c.Cell, c.Rejected)
 		}
@@ -339,10 +336,8 @@ func alreadyDone(r *migrate.Record, a pb.MigrationAction) bool {
 	case pb.MigrationAction_MIGRATION_ACTION_UNSPECIFIED,
 		pb.MigrationAction_MIGRATION_ACTION_THROTTLE,
 		pb.MigrationAction_MIGRATION_ACTION_SWITCH:
-		return false
-	default:
-		return false
 	}
+	return false
 }
 
 // eventOf returns the event that a request asks for.
@@ -364,10 +359,7 @@ func eventOf(r *migrate.Record, req *pb.ControlMigrationRequest) (migrate.Event,
 				"is %d, outside %d to %d", n, migrate.BytesPerSecondMin, migrate.BytesPerSecondMax)
 		}
 	case pb.MigrationAction_MIGRATION_ACTION_SWITCH:
-		e.Kind, e.Class = migrate.EventAllow, cell.Class(req.GetClass())
-		if e.Class == 0 {
-			e.Class = nextClass(r)
-		}
+		e.Kind, e.Class = migrate.EventAllow, cmp.Or(cell.Class(req.GetClass()), nextClass(r))
 		if !e.Class.Valid() {
 			return e, cell.Invalidf("class", "use interactive or batch", "is %d", req.GetClass())
 		}
@@ -378,7 +370,6 @@ func eventOf(r *migrate.Record, req *pb.ControlMigrationRequest) (migrate.Event,
 	case pb.MigrationAction_MIGRATION_ACTION_COMPLETE:
 		e.Kind = migrate.EventComplete
 	case pb.MigrationAction_MIGRATION_ACTION_UNSPECIFIED:
-	default:
 	}
 	if e.Kind == 0 {
 		return e, cell.Invalidf("action", "name an action", "is %d", req.GetAction())

@@ -45,18 +45,12 @@ func (s migrationService) DiffMigration(
 	ctx context.Context, req *pb.DiffMigrationRequest,
 ) (_ *pb.DiffMigrationResponse, err error) {
 	defer s.convertError(ctx, &err)
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
+	r, errLead := s.leading()
 	of, err := s.migration(req.GetId(), req.GetTenant())
-	if err != nil {
+	if err := cmp.Or(errLead, err); err != nil {
 		return nil, err
 	}
-	c := laneComparison{record: of.Record, class: cell.Class(req.GetClass())}
-	if c.class == 0 {
-		c.class = of.Order[0]
-	}
+	c := laneComparison{record: of.Record, class: cmp.Or(cell.Class(req.GetClass()), of.Order[0])}
 	if !c.class.Valid() {
 		return nil, cell.Invalidf("class", "use interactive or batch", "is %d", req.GetClass())
 	}
@@ -190,9 +184,9 @@ func (c *laneComparison) bucket(ctx context.Context, bucket int) ([]*pb.Differen
 // differences compares two lists of records. The result is sorted by kind and id.
 func differences(source, target []*pb.LaneRecord) []*pb.Difference {
 	type name struct{ kind, id string }
-	there := make(map[name][]byte, len(target))
+	atTarget := make(map[name][]byte, len(target))
 	for _, r := range target {
-		there[name{r.GetKind(), r.GetId()}] = r.GetDigest()
+		atTarget[name{r.GetKind(), r.GetId()}] = r.GetDigest()
 	}
 	var out []*pb.Difference
 	add := func(n name, problem string) {
@@ -200,8 +194,8 @@ func differences(source, target []*pb.LaneRecord) []*pb.Difference {
 	}
 	for _, r := range source {
 		n := name{r.GetKind(), r.GetId()}
-		digest, ok := there[n]
-		delete(there, n)
+		digest, ok := atTarget[n]
+		delete(atTarget, n)
 		switch {
 		case !ok:
 			add(n, missingAtTarget)
@@ -209,7 +203,7 @@ func differences(source, target []*pb.LaneRecord) []*pb.Difference {
 			add(n, differs)
 		}
 	}
-	for n := range there { // order-free: sorted below
+	for n := range atTarget { // order-free: sorted below
 		add(n, missingAtSource)
 	}
 	slices.SortFunc(out, func(a, b *pb.Difference) int {

@@ -425,7 +425,7 @@ func TestDriveEndsWithLeadership(t *testing.T) {
 		_, err = old.Propose(c.ctx, r.ID, r.Generation,
 			migrate.Event{Kind: migrate.EventPass, Attempt: 1, Gates: passed()})
 		if err == nil {
-			t.Error("proposed in another leadership")
+			t.Error("a proposal from an earlier term was accepted")
 		}
 		_, err = (&Moves{c.Server, c.leadership.Load()}).Propose(c.ctx, r.ID,
 			r.Generation, migrate.Event{

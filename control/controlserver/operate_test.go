@@ -387,7 +387,7 @@ func TestPeersOfControl(t *testing.T) {
 		if r := rejection.From(add("gate", false)); r.GetField() != "name" {
 			t.Error(r)
 		}
-		if r := rejection.From(add("nobody", false)); r.GetReason() != "NOT_FOUND" {
+		if r := rejection.From(add("absent", false)); r.GetReason() != "NOT_FOUND" {
 			t.Error(r)
 		}
 		l, err := c.Cluster().ListPeers(c.ctx, &fairleadv1.ListPeersRequest{})
@@ -794,7 +794,7 @@ func TestSharedCell(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, ok := r.told.policy("old2"); !ok {
+	if _, ok := r.sent.policy("old2"); !ok {
 		t.Error("the change did not reach the cell")
 	}
 	g, err := r.Tenants().GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "old1"})

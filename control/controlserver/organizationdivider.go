@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -170,30 +169,19 @@ func measureOrganizations(
 ) map[cell.ID][]*pb.OrganizationUse {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var (
-		mu      sync.Mutex
-		calls   sync.WaitGroup
-		answers = map[cell.ID][]*pb.OrganizationUse{}
-	)
-	for home, ids := range asked {
-		if !serves(r.machine.View(), home) {
-			continue
-		}
-		calls.Go(func() {
-			for chunk := range slices.Chunk(ids, policiesPerCall) {
-				resp, err := r.tenancy(home).MeasureOrganizations(ctx,
-					&pb.MeasureOrganizationsRequest{Organizations: chunk})
-				if err != nil || len(resp.GetUses()) != len(chunk) {
-					return // fairlead organization get shows the cell as silent
-				}
-				mu.Lock()
-				answers[home] = append(answers[home], resp.GetUses()...)
-				mu.Unlock()
+	homes := slices.DeleteFunc(slices.Collect(maps.Keys(asked)),
+		func(id cell.ID) bool { return !serves(r.machine.View(), id) })
+	return askCells(homes, func(home cell.ID) (uses []*pb.OrganizationUse, _ error) {
+		for chunk := range slices.Chunk(asked[home], policiesPerCall) {
+			resp, err := r.tenancy(home).MeasureOrganizations(ctx,
+				&pb.MeasureOrganizationsRequest{Organizations: chunk})
+			if err != nil || len(resp.GetUses()) != len(chunk) {
+				return uses, err // fairlead organization get shows the cell as silent
 			}
-		})
-	}
-	calls.Wait()
-	return answers
+			uses = append(uses, resp.GetUses()...)
+		}
+		return uses, nil
+	})
 }
 
 // divideFirst records which cells hold an organization's limit before the first of them is sent it.

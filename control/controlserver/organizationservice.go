@@ -45,10 +45,7 @@ func (s organizationService) CreateOrganization(
 		return nil, in.err
 	}
 	o, err := s.changeOrganization(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return &pb.CreateOrganizationResponse{Organization: organizationMessage(o)}, nil
+	return &pb.CreateOrganizationResponse{Organization: o}, err
 }
 
 // UpdateOrganization implements OrganizationService.
@@ -65,44 +62,38 @@ func (s organizationService) UpdateOrganization(
 	c.Reservation[0] = optional(r.ReservationInteractive, in.rateOf("reservation_interactive"))
 	c.Reservation[1] = optional(r.ReservationBatch, in.rateOf("reservation_batch"))
 	c.Limit = optional(r.Limit, in.rateOf("limit"))
-	if r.TenantPrefix != nil {
-		c.TenantPrefix = new("")
-		in.tenantPrefix(c.TenantPrefix, r.GetTenantPrefix())
-	}
+	c.TenantPrefix = optional(r.TenantPrefix, in.tenantPrefix)
 	c.Plan = in.member(tenancy.OrganizationSettings, r.Plan, r.GetInherit(), c.Given())
 	if in.err != nil {
 		return nil, in.err
 	}
 	o, err := s.changeOrganization(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return &pb.UpdateOrganizationResponse{Organization: organizationMessage(o)}, nil
+	return &pb.UpdateOrganizationResponse{Organization: o}, err
 }
 
 // changeOrganization commits c and sends the result to the cells that have the organization's
 // tenants.
 func (s organizationService) changeOrganization(
 	ctx context.Context, c command.Command,
-) (state.Organization, error) {
+) (*pb.Organization, error) {
 	r, err := s.leading()
 	if err != nil {
-		return state.Organization{}, err
+		return nil, err
 	}
 	res, err := s.propose(ctx, c)
 	if err != nil {
-		return state.Organization{}, err
+		return nil, err
 	}
 	id := res.Organization.ID()
 	s.cfg.Log.InfoContext(ctx, "organization changed", "command", command.Name(c),
 		"organization", string(id))
 	if err := s.topology.ensureRecords(ctx); err != nil {
-		return res.Organization, err
+		return nil, err
 	}
 	// Other cells receive the policy with their first tenant of the organization.
 	updates := make(map[cell.ID][]policyRef)
 	s.collectChanges(updates, &state.Declared{Organizations: []cell.OrganizationID{id}})
-	return res.Organization, r.configureCells(ctx, updates)
+	return organizationMessage(res.Organization), r.configureCells(ctx, updates)
 }
 
 // homesOf returns the cells that need an organization's policy.

@@ -41,7 +41,7 @@ func TestOrganizationLifecycle(t *testing.T) {
 		Organization: "group", Weight: 1000, Reservation: [2]cell.Rate{0, 3_600_500_000},
 		Limit: 9_000_000_000, Epoch: 1,
 	}
-	if got := r.told.organizations["group"]; got != policy {
+	if got := r.sent.organizations["group"]; got != policy {
 		t.Errorf("the cell received %+v", got)
 	}
 	r.clock.move(time.Minute)
@@ -55,7 +55,7 @@ func TestOrganizationLifecycle(t *testing.T) {
 	if err != nil || !proto.Equal(u.GetOrganization(), want) {
 		t.Errorf("updated %v, %v", u, err)
 	}
-	if got := r.told.organizations["group"]; got.Epoch != 2 || got.Weight != 2500 {
+	if got := r.sent.organizations["group"]; got.Epoch != 2 || got.Weight != 2500 {
 		t.Errorf("the cell received %+v", got)
 	}
 	g, err := r.groups.GetOrganization(t.Context(), &fairleadv1.GetOrganizationRequest{Id: "group"})
@@ -127,7 +127,7 @@ func TestTenantSettings(t *testing.T) {
 		Credit:     tenancy.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000},
 		RunningMax: 8, Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute}, Epoch: 2,
 	}
-	if got, _ := r.told.policy("alder"); got != policy {
+	if got, _ := r.sent.policy("alder"); got != policy {
 		t.Errorf("the cell received %+v", got)
 	}
 	r.create(t, "loner")
@@ -259,7 +259,7 @@ func TestInvalidSettingsAreRejected(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, c.err, got)
 		}
 	}
-	if _, ok := r.told.policy("x"); ok {
+	if _, ok := r.sent.policy("x"); ok {
 		t.Error("the change reached a cell")
 	}
 }
@@ -286,7 +286,7 @@ func TestExplainTenant(t *testing.T) {
 	if connect.CodeOf(err) != connect.CodeNotFound {
 		t.Error(err)
 	}
-	r.told.set(errors.New("no leader"))
+	r.sent.set(errors.New("no leader"))
 	_, err = r.tenants.ExplainTenant(t.Context(), &fairleadv1.ExplainTenantRequest{Id: "acme"})
 	if got := rejection.From(err); connect.CodeOf(err) != connect.CodeUnavailable ||
 		got.GetReason() != "NO_LEADER" {
@@ -437,17 +437,17 @@ func TestPolicyFile(t *testing.T) {
 		for _, p := range tenants {
 			p.Epoch = 2 // its placement was the second change
 			if row, _ := r.machine.View().Tenant(p.Tenant); row.Policy != p ||
-				r.told.policies[p.Tenant] != p {
+				r.sent.policies[p.Tenant] != p {
 				t.Errorf("%+v becomes %+v, and %+v in the cell",
-					p, row.Policy, r.told.policies[p.Tenant])
+					p, row.Policy, r.sent.policies[p.Tenant])
 			}
 		}
 		for _, p := range groups {
 			row, _ := r.machine.View().Organization(p.Organization)
 			p.Epoch = row.Policy.Epoch
-			if row.Policy != p || r.told.organizations[p.Organization] != p {
+			if row.Policy != p || r.sent.organizations[p.Organization] != p {
 				t.Errorf("%+v becomes %+v, and %+v in the cell",
-					p, row.Policy, r.told.organizations[p.Organization])
+					p, row.Policy, r.sent.organizations[p.Organization])
 			}
 		}
 		return r.machine.View().Index() - before
@@ -476,7 +476,7 @@ func TestPolicyFile(t *testing.T) {
 		!strings.Contains(err.Error(), "reservation_batch brings") {
 		t.Error(err)
 	}
-	r.told.set(errors.New("no leader"))
+	r.sent.set(errors.New("no leader"))
 	tenants[2].Reservation[1], tenants[0].Weight = 20, 2
 	err = r.ApplyPolicy(t.Context(), objectsOf(groups, tenants))
 	if !errors.Is(err, errCellBehind) {

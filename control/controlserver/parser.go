@@ -188,8 +188,6 @@ func (p *parser) member(
 // tenantPrefix normalizes a prefix in the same way as the ids that it is compared with.
 func (p *parser) tenantPrefix(to *string, text string) {
 	if text != "" {
-		id, err := cell.ParseTenantID(command.FieldTenantPrefix, text)
-		*to = string(id)
-		p.keep(err)
+		p.tenant(command.FieldTenantPrefix, (*cell.TenantID)(to), text)
 	}
 }

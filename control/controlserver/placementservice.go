@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -52,7 +53,8 @@ func (s placementService) ShowPlacement(
 		if err != nil {
 			return nil, err
 		}
-		rows = assignmentsOf(view, t.ID())
+		homes := view.Homes(t.ID())
+		rows = slices.Values(homes[:])
 	case req.GetCell() != "":
 		home, err := s.cellNamed(req.GetCell())
 		if err != nil {
@@ -108,15 +110,6 @@ func assignmentsWithPrefix(view state.View, prefix, after string) iter.Seq[state
 			if !strings.HasPrefix(string(a.Lane.Tenant), prefix) || !yield(a) {
 				return
 			}
-		}
-	}
-}
-
-// assignmentsOf returns the assignment of one tenant.
-func assignmentsOf(v state.View, id cell.TenantID) iter.Seq[state.Assignment] {
-	return func(yield func(state.Assignment) bool) {
-		if a, ok := v.AssignmentOf(laneOf(id)); ok {
-			yield(a)
 		}
 	}
 }
@@ -245,12 +238,9 @@ func (s placementService) ExplainPlacement(
 	ctx context.Context, req *pb.ExplainPlacementRequest,
 ) (_ *pb.ExplainPlacementResponse, err error) {
 	defer s.convertError(ctx, &err)
-	r, err := s.leading()
-	if err != nil {
-		return nil, err
-	}
+	r, errLead := s.leading()
 	t, err := s.tenant("tenant", req.GetTenant())
-	if err != nil {
+	if err := cmp.Or(errLead, err); err != nil {
 		return nil, err
 	}
 	view := s.machine.View()

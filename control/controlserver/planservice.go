@@ -34,10 +34,7 @@ func (s planService) CreatePlan(
 	m, err := s.changePlan(ctx, true, &pb.UpdatePlanRequest{
 		Id: r.GetId(), DisplayName: &r.DisplayName, Default: &r.Default, Settings: r.GetSettings(),
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &pb.CreatePlanResponse{Plan: m.GetPlan()}, nil
+	return &pb.CreatePlanResponse{Plan: m.GetPlan()}, err
 }
 
 // UpdatePlan implements PlanService.
@@ -94,10 +91,8 @@ func (s planService) DeletePlan(
 ) (_ *pb.DeletePlanResponse, err error) {
 	defer s.convertError(ctx, &err)
 	c := command.Declare{DeletePlans: []tenancy.PlanID{tenancy.PlanID(r.GetId())}, Time: s.instant()}
-	if _, err := s.propose(ctx, c); err != nil {
-		return nil, err
-	}
-	return &pb.DeletePlanResponse{}, nil
+	_, err = s.propose(ctx, c)
+	return &pb.DeletePlanResponse{}, err
 }
 
 // GetPlan implements PlanService.

@@ -219,16 +219,12 @@ func (s registry) addVoters(ctx context.Context, voters []*pb.Peer) error {
 	if s.cfg.Group == nil || len(voters) == 0 {
 		return nil
 	}
-	peers, err := s.cfg.Group.Peers(ctx)
+	current, err := s.votersOf(ctx, command.Agent{Role: command.RoleControl}, state.Cell{})
 	if err != nil {
 		return err
 	}
-	has := make(map[string]bool)
-	for _, p := range peers {
-		has[p.ID] = p.Voter
-	}
 	for _, v := range voters {
-		if has[v.GetName()] {
+		if hasVoter(current, command.AgentName(v.GetName())) {
 			continue
 		}
 		if err := s.cfg.Group.AddPeer(ctx, consensus.Peer{

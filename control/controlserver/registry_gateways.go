@@ -23,7 +23,9 @@ func (s registry) WatchRoutes(
 	if _, err := s.peer(ctx); err != nil {
 		return s.fail(ctx, err)
 	}
-	if !s.routes.enter() {
+	watchers := s.watchers.Add(1)
+	defer s.watchers.Add(-1)
+	if watchers > WatchersMax {
 		return rejection.New(connect.CodeUnavailable, &pb.Rejection{
 			Reason: reasonWatchersMax, Limit: "watchers_max", Scope: "agent", Value: WatchersMax + 1,
 			Bound:      WatchersMax,
@@ -31,7 +33,6 @@ func (s registry) WatchRoutes(
 			Message:    "this control agent has reached its limit of watchers: ask another",
 		})
 	}
-	defer s.routes.leave()
 	w := watch{
 		routes: s.routes, fresh: s.fresh, index: req.GetIndex(), send: stream.Send,
 	}

@@ -64,10 +64,9 @@ type routeLog struct {
 	bounds  routeBounds
 	now     func() time.Time
 
-	mu       sync.Mutex
-	steps    []step // each begins where the previous one ends
-	rows     int
-	watchers int
+	mu    sync.Mutex
+	steps []step // each begins where the previous one ends
+	rows  int
 }
 
 // next returns the step that follows index, or nil if index is current. It returns false if the
@@ -122,22 +121,6 @@ func (r *routeLog) extendLocked(index uint64, now *published) {
 	if first > 0 {
 		r.steps = slices.Clone(r.steps[first:])
 	}
-}
-
-func (r *routeLog) enter() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.watchers >= WatchersMax {
-		return false
-	}
-	r.watchers++
-	return true
-}
-
-func (r *routeLog) leave() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.watchers--
 }
 
 func rowsOf(m *pb.WatchRoutesResponse) int {
@@ -284,7 +267,7 @@ func laneRoute(v state.View, a state.Assignment, terms termNames) *pb.LaneRoute 
 
 func cellRoute(v state.View, c state.Cell) *pb.CellRoute {
 	m := &pb.CellRoute{
-		Name: string(c.ID), Phase: phaseMessage(c.Phase), CreateTime: wire.Time(c.Created),
+		Name: string(c.ID), Phase: pb.CellPhase(c.Phase), CreateTime: wire.Time(c.Created),
 		Dedicated: c.Kind == placement.KindDedicated, WorkerLabels: placement.WorkerLabels(c.Labels),
 		WorkerGroups: int32(c.Groups),
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -226,7 +227,7 @@ func TestRouteUpdatesAddUpToTheTable(t *testing.T) {
 			t.Error("no lanes were ever apart")
 		}
 	}()
-	for seed := range uint64(30) {
+	for seed := range testenv.Size[uint64](10, 30) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		m := NewMachine()
 		hub := &routeLog{
@@ -276,7 +277,7 @@ func TestRouteUpdatesAddUpToTheTable(t *testing.T) {
 			}
 		}
 		if len(hub.steps) == 0 || tables[0].resets > 20 {
-			t.Fatalf("seed %d: %d steps, %d times everything",
+			t.Fatalf("seed %d: %d deltas, %d full tables",
 				seed, len(hub.steps), tables[0].resets)
 		}
 	}
@@ -313,7 +314,7 @@ func TestSlowWatcherIsReset(t *testing.T) {
 		look(first)
 	}
 	if len(hub.steps) != hub.bounds.steps || fast.resets != 1 {
-		t.Errorf("%d steps are kept; the fast one was sent everything %d times",
+		t.Errorf("%d deltas are retained; the fast watcher got %d full tables",
 			len(hub.steps), fast.resets)
 	}
 	one, ok := hub.next(index - 1)
@@ -323,7 +324,7 @@ func TestSlowWatcherIsReset(t *testing.T) {
 	}
 	look(last)
 	if slow.resets != 1 || !slow.same(fast) { // the journal still has the changes
-		t.Errorf("the slow one was sent everything %d times: %+v", slow.resets, slow)
+		t.Errorf("the slow watcher got %d full tables: %+v", slow.resets, slow)
 	}
 	apply(command.UpdateCell{Cell: "c", Groups: new(1), Hand: new(1), Time: 1})
 	m.publish(&published{journal: journal{floor: index}}) // simulate many changes
@@ -421,7 +422,7 @@ func TestWatchAtFollower(t *testing.T) {
 			return got.keys[k.GetKey().GetId()] != ""
 		}
 		if !knows() {
-			t.Error("a new key is not there")
+			t.Error("the new key is missing")
 		}
 		_, err = c.Keys().RevokeKey(c.ctx,
 			&fairleadv1.RevokeKeyRequest{Id: k.GetKey().GetId()})
@@ -429,7 +430,7 @@ func TestWatchAtFollower(t *testing.T) {
 			t.Fatal(err)
 		}
 		if knows() {
-			t.Error("a revoked key lives on")
+			t.Error("the revoked key is still in the table")
 		}
 		group.setLeaderContact("control-1", contactMax+1)
 		if err := <-ended; rejection.From(err).GetReason() != "NO_LEADER_CONTACT" {
@@ -524,9 +525,7 @@ func TestWatchRoutesOverHTTP(t *testing.T) {
 	if err != nil || !m.GetReset_() || !m.GetComplete() {
 		t.Errorf("%v, %v", m, err)
 	}
-	c.routes.mu.Lock()
-	c.routes.watchers += WatchersMax
-	c.routes.mu.Unlock()
+	c.watchers.Add(WatchersMax)
 	if _, err := watch(); connect.CodeOf(err) != connect.CodeUnavailable ||
 		rejection.From(err).GetReason() != "WATCHERS_MAX" {
 		t.Error(err)

@@ -105,7 +105,7 @@ func runPlatform(tb testing.TB, tenants, cells int, done func(step string, took 
 	for i := range cells {
 		p.cells = append(p.cells, &countingCell{
 			platform: p, number: i, name: cell.ID(fmt.Sprintf("cell-%04d", i)),
-			told: map[int64]int{},
+			sent: map[int64]int{},
 		})
 	}
 	var err, errWatcher error
@@ -208,13 +208,13 @@ func (p *platform) configure(ctx context.Context) error {
 
 // checkPolicies checks that the cells received every tenant once, with the given limit.
 func (p *platform) checkPolicies(payloadBytesMax int64) error {
-	told := 0
+	sent := 0
 	for _, c := range p.cells {
-		told += c.told[payloadBytesMax]
+		sent += c.sent[payloadBytesMax]
 	}
-	if told != p.tenants {
+	if sent != p.tenants {
 		return fmt.Errorf("the cells have the limit %d for %d of %d tenants",
-			payloadBytesMax, told, p.tenants)
+			payloadBytesMax, sent, p.tenants)
 	}
 	return nil
 }
@@ -358,14 +358,14 @@ type countingCell struct {
 	platform *platform
 	number   int
 	name     cell.ID
-	told     map[int64]int // tenants, by their payload_bytes_max
+	sent     map[int64]int // tenants, by their payload_bytes_max
 }
 
 func (c *countingCell) Configure(
 	_ context.Context, r *pb.ConfigureRequest,
 ) (*pb.ConfigureResponse, error) {
 	for _, t := range r.GetTenants() {
-		c.told[t.GetTerms()["payload_bytes_max"]]++
+		c.sent[t.GetTerms()["payload_bytes_max"]]++
 	}
 	return &pb.ConfigureResponse{}, nil
 }

@@ -96,6 +96,7 @@ type Server struct {
 	machine  *Machine
 	topology topology
 	routes   *routeLog
+	watchers atomic.Int64 // WatchRoutes calls in progress
 	fresh    *freshness
 	pending  pendingTenants
 	// configures counts the Configure calls to cells.
@@ -138,15 +139,11 @@ func (c Config) withDefaults() Config {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if c.Log == nil {
-		c.Log = slog.Default()
-	}
 	if c.Caller == nil {
 		c.Caller = func(context.Context) (cell.Caller, bool) { return cell.Caller{}, false }
 	}
-	if c.Reconcile == nil {
-		c.Reconcile = new(reconcile.DefaultConfig())
-	}
+	c.Log = cmp.Or(c.Log, slog.Default())
+	c.Reconcile = cmp.Or(c.Reconcile, new(reconcile.DefaultConfig()))
 	c.Fleet = cmp.Or(c.Fleet, fleet.DefaultConfig())
 	c.Replicas = max(1, c.Replicas)
 	c.FirstUse.Rate = cmp.Or(c.FirstUse.Rate, FirstUseRateDefault)

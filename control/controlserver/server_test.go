@@ -172,7 +172,7 @@ type testServer struct {
 	keys    fairleadv1connect.KeyServiceClient
 	groups  fairleadv1connect.OrganizationServiceClient
 	log     *fakeLog
-	told    *fakePolicyStore
+	sent    *fakePolicyStore
 	clock   *fakeClock
 	lines   *bytes.Buffer // the log output; read it only while the server is idle
 }
@@ -181,13 +181,13 @@ func start(t *testing.T) *testServer {
 	t.Helper()
 	m := NewMachine()
 	r := &testServer{
-		log: &fakeLog{machine: m}, told: newFakePolicyStore(),
+		log: &fakeLog{machine: m}, sent: newFakePolicyStore(),
 		clock: &fakeClock{at: time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)}, lines: &bytes.Buffer{},
 	}
 	s, err := newSingle(Config{
 		Now: r.clock.now, Log: slog.New(slog.NewTextHandler(r.lines,
 			&slog.HandlerOptions{Level: slog.LevelDebug})),
-	}, r.log, r.told, m)
+	}, r.log, r.sent, m)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func TestTenantLifecycle(t *testing.T) {
 		!got.GetCreateTime().AsTime().Equal(r.clock.now()) {
 		t.Errorf("created %v", got)
 	}
-	if p, _ := r.told.policy("acme"); p != (tenancy.TenantPolicy{
+	if p, _ := r.sent.policy("acme"); p != (tenancy.TenantPolicy{
 		Tenant: "acme", Weight: 2500, BacklogJobsMax: 10, BacklogBytesMax: 20, Epoch: 2,
 	}) {
 		t.Errorf("the cell received %+v", p)
@@ -253,7 +253,7 @@ func TestTenantLifecycle(t *testing.T) {
 	if err != nil || u.GetTenant().GetWeight() != 0 || u.GetTenant().GetDisplayName() != "Acme" {
 		t.Errorf("updated %v, %v", u, err)
 	}
-	if p, _ := r.told.policy("acme"); p.Weight != 0 || p.BacklogJobsMax != 10 {
+	if p, _ := r.sent.policy("acme"); p.Weight != 0 || p.BacklogJobsMax != 10 {
 		t.Errorf("the cell received %+v", p)
 	}
 	g, err := r.tenants.GetTenant(t.Context(), &fairleadv1.GetTenantRequest{Id: "acme"})
@@ -309,7 +309,7 @@ func TestKeyLifecycle(t *testing.T) {
 		t.Errorf("looked up %+v, %v", c, ok)
 	}
 	if _, ok := r.Lookup([32]byte{}); ok {
-		t.Error("an unknown key is known")
+		t.Error("an unknown key was found")
 	}
 	r.clock.move(time.Hour - time.Nanosecond)
 	if _, ok := r.Lookup(secret.Hash()); !ok {
@@ -317,7 +317,7 @@ func TestKeyLifecycle(t *testing.T) {
 	}
 	r.clock.move(time.Nanosecond)
 	if _, ok := r.Lookup(secret.Hash()); ok {
-		t.Error("not expired in time")
+		t.Error("the key did not expire on time")
 	}
 
 	k2, secret2 := r.key(t, &fairleadv1.CreateKeyRequest{
@@ -449,7 +449,7 @@ func TestRejections(t *testing.T) {
 			"BAD_FIELD", "display_name",
 		},
 		"update unknown": {
-			updateTenant(&fairleadv1.UpdateTenantRequest{Id: "nobody", Weight: new(1.0)}), notFound,
+			updateTenant(&fairleadv1.UpdateTenantRequest{Id: "absent", Weight: new(1.0)}), notFound,
 			"NOT_FOUND", "tenant",
 		},
 		"update NaN": {
@@ -459,7 +459,7 @@ func TestRejections(t *testing.T) {
 		"update nothing": {
 			updateTenant(&fairleadv1.UpdateTenantRequest{Id: "acme"}), bad, "BAD_FIELD", "request",
 		},
-		"get unknown": {getTenant("nobody"), notFound, "NOT_FOUND", "tenant"},
+		"get unknown": {getTenant("absent"), notFound, "NOT_FOUND", "tenant"},
 		"get nothing": {getTenant(""), bad, "BAD_FIELD", "id"},
 		"huge page": {
 			listTenants(&fairleadv1.ListTenantsRequest{PageSize: 501}), bad,
@@ -511,8 +511,8 @@ func TestRejections(t *testing.T) {
 			createKey(&fairleadv1.CreateKeyRequest{Scopes: submit, Organization: "o"}),
 			connect.CodeNotFound, "NOT_FOUND", "organization",
 		},
-		"key of an unknown": {
-			createKey(&fairleadv1.CreateKeyRequest{Tenant: "nobody", Scopes: submit}), notFound,
+		"key, unknown owner": {
+			createKey(&fairleadv1.CreateKeyRequest{Tenant: "absent", Scopes: submit}), notFound,
 			"NOT_FOUND", "tenant",
 		},
 		"key of star": {
@@ -546,8 +546,8 @@ func TestRejections(t *testing.T) {
 		"revoke the last admin": {
 			revokeKey(admin.GetId()), connect.CodeFailedPrecondition, "LAST_ADMIN", "id",
 		},
-		"keys of an unknown": {
-			listKeys(&fairleadv1.ListKeysRequest{Tenant: "nobody"}), notFound,
+		"keys, unknown owner": {
+			listKeys(&fairleadv1.ListKeysRequest{Tenant: "absent"}), notFound,
 			"NOT_FOUND", "tenant",
 		},
 		"keys, huge page": {
@@ -562,7 +562,7 @@ func TestRejections(t *testing.T) {
 			listKeys(&fairleadv1.ListKeysRequest{PageToken: pageToken("keys of acme", "k")}), bad,
 			"BAD_FIELD", "page_token",
 		},
-		"keys, token of no bytes": {
+		"keys, malformed token": {
 			listKeys(&fairleadv1.ListKeysRequest{PageToken: "!"}), bad, "BAD_FIELD", "page_token",
 		},
 	}
@@ -580,8 +580,9 @@ func TestRejections(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("tenants %v after rejections, %v before", got, want)
 	}
-	if got, want := len(slices.Collect(after.Keys(""))), len(slices.Collect(before.Keys(""))); got != want {
-		t.Errorf("%d keys after rejections, %d before", got, want)
+	wantKeys := len(slices.Collect(before.Keys("")))
+	if got := len(slices.Collect(after.Keys(""))); got != wantKeys {
+		t.Errorf("%d keys after rejections, %d before", got, wantKeys)
 	}
 }
 
@@ -688,7 +689,7 @@ func TestLogErrors(t *testing.T) {
 			!strings.Contains(r.lines.String(), "inner words") {
 			t.Errorf("%s: %v, %v", name, err, rej)
 		}
-		if _, ok := r.told.policy("acme"); ok {
+		if _, ok := r.sent.policy("acme"); ok {
 			t.Errorf("%s: the change reached the cell", name)
 		}
 	}
@@ -698,7 +699,7 @@ func TestLogErrors(t *testing.T) {
 func TestSecretIsMasked(t *testing.T) {
 	s := NewSecret()
 	if s == NewSecret() {
-		t.Error("twice the same secret")
+		t.Error("two generated secrets are equal")
 	}
 	var b bytes.Buffer
 	l := slog.New(slog.NewJSONHandler(&b, nil))
@@ -770,7 +771,7 @@ func TestBootstrap(t *testing.T) {
 	if c, ok := r.Lookup(acme.Hash()); !ok || c.Tenant != "acme" {
 		t.Errorf("%+v, %v", c, ok)
 	}
-	if p, _ := r.told.policy("globex"); p.Weight != cell.WeightDefault {
+	if p, _ := r.sent.policy("globex"); p.Weight != cell.WeightDefault {
 		t.Errorf("%+v", p)
 	}
 	_, err := r.tenants.UpdateTenant(t.Context(),
@@ -786,7 +787,7 @@ func TestBootstrap(t *testing.T) {
 	if err := r.Bootstrap(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
-	if p, _ := r.told.policy("globex"); p.Weight != 7000 {
+	if p, _ := r.sent.policy("globex"); p.Weight != 7000 {
 		t.Errorf("a changed tenant was changed back: %+v", p)
 	}
 	if _, ok := r.Lookup(acme.Hash()); ok {

@@ -40,7 +40,7 @@ func TestPauseTenant(t *testing.T) {
 	since := r.clock.now()
 	pause(&fairleadv1.PauseTenantRequest{Class: batch}, false)
 	pause(&fairleadv1.PauseTenantRequest{Operation: "export"}, true)
-	p, _ := r.told.policy("acme")
+	p, _ := r.sent.policy("acme")
 	want := []tenancy.Pause{
 		{Operation: "export", Since: cell.InstantOf(r.clock.now())},
 		{Class: cell.ClassBatch, Refuse: true, Since: cell.InstantOf(since)},
@@ -61,7 +61,7 @@ func TestPauseTenant(t *testing.T) {
 	}
 	resume(&fairleadv1.ResumeTenantRequest{}, false, 2) // the whole tenant was never paused
 	resume(&fairleadv1.ResumeTenantRequest{Class: batch, AcceptOnly: true}, true, 2)
-	p, _ = r.told.policy("acme")
+	p, _ = r.sent.policy("acme")
 	if p.Pauses.Len() != 2 {
 		t.Errorf("the cell received %q", p.Pauses)
 	}
@@ -70,7 +70,7 @@ func TestPauseTenant(t *testing.T) {
 	}
 	resume(&fairleadv1.ResumeTenantRequest{Class: batch}, true, 1)
 	resume(&fairleadv1.ResumeTenantRequest{All: true}, true, 0)
-	p, _ = r.told.policy("acme")
+	p, _ = r.sent.policy("acme")
 	if p.Pauses != "" {
 		t.Errorf("the cell received %q", p.Pauses)
 	}
@@ -86,7 +86,7 @@ func TestPauseTenant(t *testing.T) {
 		}
 	}
 	_, err = r.tenants.PauseTenant(t.Context(),
-		&fairleadv1.PauseTenantRequest{Id: "nobody"})
+		&fairleadv1.PauseTenantRequest{Id: "absent"})
 	if connect.CodeOf(err) != connect.CodeNotFound {
 		t.Errorf("an unknown tenant: %v", err)
 	}

@@ -19,8 +19,7 @@ type AbandonCell struct {
 	Time          cell.Instant
 }
 
-// At implements [Command].
-func (c AbandonCell) At() cell.Instant { return c.Time }
+func (c AbandonCell) at() cell.Instant { return c.Time }
 
 func (c *AbandonCell) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)
@@ -30,12 +29,8 @@ func (c *AbandonCell) fields(w *codec.Wire) {
 }
 
 func (c AbandonCell) check() error {
-	for _, id := range c.DiscardCopies {
-		if err := cell.CheckID("discard_copies", string(id)); err != nil {
-			return err
-		}
-	}
-	return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
+	copies := checkIDs("discard_copies", c.DiscardCopies)
+	return cmp.Or(copies, cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
 
 func (AbandonCell) level() (int, string) { return cell.Level6, "cell abandon" }

@@ -18,8 +18,7 @@ type RecordAccess struct {
 	Time   cell.Instant
 }
 
-// At implements [Command].
-func (c RecordAccess) At() cell.Instant { return c.Time }
+func (c RecordAccess) at() cell.Instant { return c.Time }
 
 func (c *RecordAccess) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Tenant)

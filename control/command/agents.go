@@ -36,18 +36,10 @@ const (
 func Roles() []Role { return []Role{RoleControl, RoleCell, RoleGateway, RoleStandby} }
 
 func (r Role) String() string {
-	switch r {
-	case RoleControl:
-		return "control"
-	case RoleCell:
-		return "cell"
-	case RoleGateway:
-		return "gateway"
-	case RoleStandby:
-		return "standby"
-	default:
+	if r < RoleControl || r > RoleStandby {
 		return fmt.Sprintf("role(%d)", uint8(r))
 	}
+	return [...]string{"control", "cell", "gateway", "standby"}[r-RoleControl]
 }
 
 // ParseRole returns the role named s. It returns a *[cell.FieldError] for any other word.
@@ -99,8 +91,7 @@ type RegisterAgent struct {
 	Time  cell.Instant
 }
 
-// At implements [Command].
-func (c RegisterAgent) At() cell.Instant { return c.Time }
+func (c RegisterAgent) at() cell.Instant { return c.Time }
 
 func (c *RegisterAgent) fields(w *codec.Wire) {
 	AgentFields(w, &c.Agent)
@@ -139,8 +130,7 @@ type ForgetAgent struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c ForgetAgent) At() cell.Instant { return c.Time }
+func (c ForgetAgent) at() cell.Instant { return c.Time }
 
 func (c *ForgetAgent) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Name)
@@ -164,8 +154,7 @@ type CreateJoinToken struct {
 	Time    cell.Instant
 }
 
-// At implements [Command].
-func (c CreateJoinToken) At() cell.Instant { return c.Time }
+func (c CreateJoinToken) at() cell.Instant { return c.Time }
 
 func (c *CreateJoinToken) fields(w *codec.Wire) {
 	codec.Hash(w, 1, &c.Hash)
@@ -204,8 +193,7 @@ type UseJoinToken struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c UseJoinToken) At() cell.Instant { return c.Time }
+func (c UseJoinToken) at() cell.Instant { return c.Time }
 
 func (c *UseJoinToken) fields(w *codec.Wire) {
 	codec.Hash(w, 1, &c.Hash)

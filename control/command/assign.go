@@ -34,8 +34,7 @@ type Assign struct {
 	Time     cell.Instant
 }
 
-// At implements [Command].
-func (c Assign) At() cell.Instant { return c.Time }
+func (c Assign) at() cell.Instant { return c.Time }
 
 func (c *Assign) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Tenant)
@@ -85,8 +84,7 @@ type RecordDemand struct {
 	Time    cell.Instant
 }
 
-// At implements [Command].
-func (c RecordDemand) At() cell.Instant { return c.Time }
+func (c RecordDemand) at() cell.Instant { return c.Time }
 
 func (c *RecordDemand) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)

@@ -53,7 +53,7 @@ func (c Audited) audit() (string, []string) {
 	if terms, ok := c.Command.(termsAuditor); ok && c.Worded {
 		return terms.auditWith(termWord)
 	}
-	return auditOf(c.Command)
+	return c.Command.audit()
 }
 
 // termsAuditor is a command that sets terms. auditWith is like audit but takes a formatter for
@@ -72,17 +72,10 @@ func HasWords(c Command) bool {
 	return terms && Detail(Audited{Worded: true, Command: c}) != Detail(c)
 }
 
-func auditOf(c Command) (subject string, detail []string) {
-	if c, ok := c.(description); ok {
-		return c.audit()
-	}
-	return "", nil
-}
-
 // Subject returns the id of the tenant, API key, cell or agent that c affects. Like [Detail], it is
 // covered by the audit hash chain and must not change between releases. Golden files pin both.
 func Subject(c Command) string {
-	subject, _ := auditOf(c)
+	subject, _ := c.audit()
 	return subject
 }
 
@@ -92,7 +85,7 @@ func TokenName(hash [32]byte) string { return "token-" + hex.EncodeToString(hash
 // Detail describes the fields that c sets, using the API's names, in at most [DetailBytesMax]
 // bytes. It contains no secrets, because commands carry none.
 func Detail(c Command) string {
-	_, detail := auditOf(c)
+	_, detail := c.audit()
 	return truncateDetail(joinWords(detail...))
 }
 

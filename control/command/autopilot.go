@@ -32,8 +32,7 @@ type SetAutopilot struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c SetAutopilot) At() cell.Instant { return c.Time }
+func (c SetAutopilot) at() cell.Instant { return c.Time }
 
 func (c *SetAutopilot) fields(w *codec.Wire) {
 	codec.Number(w, 1, &c.Mode)
@@ -61,8 +60,7 @@ type ReleaseSpare struct {
 	Time   cell.Instant
 }
 
-// At implements [Command].
-func (c ReleaseSpare) At() cell.Instant { return c.Time }
+func (c ReleaseSpare) at() cell.Instant { return c.Time }
 
 func (c *ReleaseSpare) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)

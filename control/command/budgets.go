@@ -24,8 +24,7 @@ type Division struct {
 	Parts  []budget.Part
 }
 
-// At implements [Command].
-func (c DivideBudgets) At() cell.Instant { return c.Time }
+func (c DivideBudgets) at() cell.Instant { return c.Time }
 
 func (c *DivideBudgets) fields(w *codec.Wire) {
 	codec.Number(w, 1, &c.Version.Restores)

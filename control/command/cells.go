@@ -40,8 +40,7 @@ type CreateCell struct {
 	Time     cell.Instant
 }
 
-// At implements [Command].
-func (c CreateCell) At() cell.Instant { return c.Time }
+func (c CreateCell) at() cell.Instant { return c.Time }
 
 func (c *CreateCell) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)
@@ -96,8 +95,7 @@ type UpdateCell struct {
 	Replicas *int // needs Level6
 }
 
-// At implements [Command].
-func (c UpdateCell) At() cell.Instant { return c.Time }
+func (c UpdateCell) at() cell.Instant { return c.Time }
 
 func (c *UpdateCell) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)
@@ -151,8 +149,7 @@ type SetCellPhase struct {
 	Evacuate bool
 }
 
-// At implements [Command].
-func (c SetCellPhase) At() cell.Instant { return c.Time }
+func (c SetCellPhase) at() cell.Instant { return c.Time }
 
 func (c *SetCellPhase) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)
@@ -162,20 +159,15 @@ func (c *SetCellPhase) fields(w *codec.Wire) {
 }
 
 func (c SetCellPhase) check() error {
-	switch c.Phase {
-	case placement.PhaseOpen:
-		if c.Evacuate {
-			return cell.Invalidf("phase", "cordon it", "is open, but the cell is to be evacuated")
-		}
-		fallthrough
-	case placement.PhaseCordoned, placement.PhaseDraining:
-		return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
-	case placement.PhaseForming, placement.PhaseAbandoned:
-		fallthrough // other commands set them
-	default:
+	open := c.Phase == placement.PhaseOpen
+	switch {
+	case open && c.Evacuate:
+		return cell.Invalidf("phase", "cordon it", "is open, but the cell is to be evacuated")
+	case !open && c.Phase != placement.PhaseCordoned && c.Phase != placement.PhaseDraining:
 		return cell.Invalidf("phase", "use open, cordoned or draining",
 			"is %v, which cannot be set directly", c.Phase)
 	}
+	return cmp.Or(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
 
 func (c SetCellPhase) audit() (string, []string) {
@@ -192,8 +184,7 @@ type SetCellVoters struct {
 	Time       cell.Instant
 }
 
-// At implements [Command].
-func (c SetCellVoters) At() cell.Instant { return c.Time }
+func (c SetCellVoters) at() cell.Instant { return c.Time }
 
 func (c *SetCellVoters) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)
@@ -235,8 +226,7 @@ type DeleteCell struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c DeleteCell) At() cell.Instant { return c.Time }
+func (c DeleteCell) at() cell.Instant { return c.Time }
 
 func (c *DeleteCell) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)

@@ -17,10 +17,10 @@ const (
 // Check returns a *[cell.FieldError] if c is invalid regardless of the state. Errors use the API's
 // field names.
 func Check(c Command) error {
-	if c, ok := c.(description); ok {
-		return c.check()
+	if c == nil {
+		return cell.Invalidf("command", "use one of package command", "is a %T", c)
 	}
-	return cell.Invalidf("command", "use one of package command", "is a %T", c)
+	return c.check()
 }
 
 func errNoChange(fields string) error {
@@ -73,4 +73,8 @@ func given[T any](v *T, check func(T) error) error {
 		return nil
 	}
 	return check(*v)
+}
+
+func checkIDs[ID ~string](field string, ids []ID) error {
+	return each(ids, func(id ID) error { return cell.CheckID(field, string(id)) })
 }

@@ -28,8 +28,7 @@ type CreateCluster struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c CreateCluster) At() cell.Instant { return c.Time }
+func (c CreateCluster) at() cell.Instant { return c.Time }
 
 func (c *CreateCluster) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.ID)
@@ -52,8 +51,7 @@ type SetFeatureLevel struct {
 	Autopilot bool
 }
 
-// At implements [Command].
-func (c SetFeatureLevel) At() cell.Instant { return c.Time }
+func (c SetFeatureLevel) at() cell.Instant { return c.Time }
 
 func (c *SetFeatureLevel) fields(w *codec.Wire) {
 	codec.Enum(w, 1, &c.Level, 0, featureLevelMax)
@@ -80,8 +78,7 @@ type Restored struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c Restored) At() cell.Instant { return c.Time }
+func (c Restored) at() cell.Instant { return c.Time }
 
 func (c *Restored) fields(w *codec.Wire) {
 	codec.Number(w, 1, &c.Time)

@@ -244,7 +244,7 @@ func TestClusterRoundTrip(t *testing.T) {
 		for i := range data { // the command must not alias the input
 			data[i] = 0xff
 		}
-		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.At() != c.At() {
+		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.at() != c.at() {
 			t.Fatal("the decoded command aliases its input")
 		}
 		if err := Check(c); err != nil {

@@ -125,7 +125,7 @@ type kind struct {
 }
 
 // kindOf returns C's row. It compiles only when C has all methods of a command.
-func kindOf[C description, P stored[C]](name string) kind { return kind{name, bodyOf[C, P]{}} }
+func kindOf[C Command, P stored[C]](name string) kind { return kind{name, bodyOf[C, P]{}} }
 
 // stored is a pointer to a command. Commands are passed as values, but reading needs an address.
 type stored[C any] interface {
@@ -133,7 +133,7 @@ type stored[C any] interface {
 	fields(w *codec.Wire)
 }
 
-type bodyOf[C description, P stored[C]] struct{}
+type bodyOf[C Command, P stored[C]] struct{}
 
 func (bodyOf[C, P]) holds(c Command) bool {
 	_, ok := c.(C)

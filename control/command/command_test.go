@@ -348,7 +348,7 @@ func TestRoundTrip(t *testing.T) {
 		for i := range data { // the command must not alias the input
 			data[i] = 0xff
 		}
-		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.At() != c.At() {
+		if !reflect.DeepEqual(got, c) || TypeOf(got) != TypeOf(c) || got.at() != c.at() {
 			t.Fatal("the decoded command aliases its input")
 		}
 		_ = Check(c) // it may fail, but must not panic

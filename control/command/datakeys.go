@@ -26,8 +26,7 @@ type DataKeyChange struct {
 	Old, New tenancy.DataKey
 }
 
-// At implements [Command].
-func (c SetDataKeys) At() cell.Instant { return c.Time }
+func (c SetDataKeys) at() cell.Instant { return c.Time }
 
 func (c *SetDataKeys) fields(w *codec.Wire) {
 	parts(w, 1, &c.Keys, func(k *DataKeyChange, w *codec.Wire) {

@@ -15,8 +15,7 @@ type DeleteTenant struct {
 	Time    cell.Instant
 }
 
-// At implements [Command].
-func (c DeleteTenant) At() cell.Instant { return c.Time }
+func (c DeleteTenant) at() cell.Instant { return c.Time }
 
 func (c *DeleteTenant) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Tenant)
@@ -91,8 +90,7 @@ type AdvanceDeletion struct {
 	Time    cell.Instant
 }
 
-// At implements [Command].
-func (c AdvanceDeletion) At() cell.Instant { return c.Time }
+func (c AdvanceDeletion) at() cell.Instant { return c.Time }
 
 func (c *AdvanceDeletion) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Tenant)

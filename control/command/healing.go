@@ -14,8 +14,7 @@ type AssignStandbys struct {
 	Time  cell.Instant
 }
 
-// At implements [Command].
-func (c AssignStandbys) At() cell.Instant { return c.Time }
+func (c AssignStandbys) at() cell.Instant { return c.Time }
 
 // Role returns the role that the standbys take.
 func (c AssignStandbys) Role() Role {
@@ -36,12 +35,7 @@ func (c AssignStandbys) check() error {
 		return cell.Invalidf("names", "name one standby for each replica",
 			"has %d entries, outside 1 to %d", len(c.Names), VotersMax)
 	}
-	for _, name := range c.Names {
-		if err := cell.CheckID("names", string(name)); err != nil {
-			return err
-		}
-	}
-	return cmp.Or(checkRole(c.Role(), c.Cell), checkTime(c.Time))
+	return cmp.Or(checkIDs("names", c.Names), checkRole(c.Role(), c.Cell), checkTime(c.Time))
 }
 
 func (AssignStandbys) level() (int, string) { return cell.Level6, "from_standby" }
@@ -62,8 +56,7 @@ type RecoverCell struct {
 	Time       cell.Instant
 }
 
-// At implements [Command].
-func (c RecoverCell) At() cell.Instant { return c.Time }
+func (c RecoverCell) at() cell.Instant { return c.Time }
 
 func (c *RecoverCell) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)

@@ -28,8 +28,7 @@ type CreateKey struct {
 	Organization cell.OrganizationID
 }
 
-// At implements [Command].
-func (c CreateKey) At() cell.Instant { return c.Time }
+func (c CreateKey) at() cell.Instant { return c.Time }
 
 func (c *CreateKey) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Key)
@@ -91,8 +90,7 @@ type RevokeKey struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c RevokeKey) At() cell.Instant { return c.Time }
+func (c RevokeKey) at() cell.Instant { return c.Time }
 
 func (c *RevokeKey) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Key)

@@ -37,8 +37,7 @@ type StartMigration struct {
 	Claim bool
 }
 
-// At implements [Command].
-func (c StartMigration) At() cell.Instant { return c.Time }
+func (c StartMigration) at() cell.Instant { return c.Time }
 
 func (c *StartMigration) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.ID)
@@ -98,8 +97,7 @@ type AdvanceMigration struct {
 	Event  migrate.Event // its time is the command's
 }
 
-// At implements [Command].
-func (c AdvanceMigration) At() cell.Instant { return c.Event.Time }
+func (c AdvanceMigration) at() cell.Instant { return c.Event.Time }
 
 func (c *AdvanceMigration) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.ID)
@@ -184,8 +182,7 @@ type ForgetMigration struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c ForgetMigration) At() cell.Instant { return c.Time }
+func (c ForgetMigration) at() cell.Instant { return c.Time }
 
 func (c *ForgetMigration) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.ID)

@@ -13,8 +13,7 @@ type DeleteOrganization struct {
 	Time         cell.Instant
 }
 
-// At implements [Command].
-func (c DeleteOrganization) At() cell.Instant { return c.Time }
+func (c DeleteOrganization) at() cell.Instant { return c.Time }
 
 func (c *DeleteOrganization) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Organization)

@@ -23,8 +23,7 @@ type OrganizationDivision struct {
 	Division *orgshare.Division // nil if there is nothing to divide
 }
 
-// At implements [Command].
-func (c DivideOrganizations) At() cell.Instant { return c.Time }
+func (c DivideOrganizations) at() cell.Instant { return c.Time }
 
 func (c *DivideOrganizations) fields(w *codec.Wire) {
 	parts(w, 1, &c.Divisions, func(d *OrganizationDivision, w *codec.Wire) {

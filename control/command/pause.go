@@ -17,8 +17,7 @@ type PauseTenant struct {
 	Time      cell.Instant
 }
 
-// At implements [Command].
-func (c PauseTenant) At() cell.Instant { return c.Time }
+func (c PauseTenant) at() cell.Instant { return c.Time }
 
 // Onto returns ps with c's pause added. It returns a *[cell.FieldError] if there would be too many.
 func (c PauseTenant) Onto(ps tenancy.Pauses, since cell.Instant) (tenancy.Pauses, error) {
@@ -54,8 +53,7 @@ type ResumeTenant struct {
 	Time       cell.Instant
 }
 
-// At implements [Command].
-func (c ResumeTenant) At() cell.Instant { return c.Time }
+func (c ResumeTenant) at() cell.Instant { return c.Time }
 
 // Onto returns the pauses that remain after c.
 func (c ResumeTenant) Onto(ps tenancy.Pauses) tenancy.Pauses {
@@ -104,8 +102,7 @@ type PauseOperation struct {
 	Time      cell.Instant
 }
 
-// At implements [Command].
-func (c PauseOperation) At() cell.Instant { return c.Time }
+func (c PauseOperation) at() cell.Instant { return c.Time }
 
 func (c *PauseOperation) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Operation)
@@ -123,8 +120,7 @@ func (c PauseOperation) audit() (string, []string) { return "*", pauseDetail(0, 
 // ResumeOperation ends the pause of a [PauseOperation].
 type ResumeOperation PauseOperation
 
-// At implements [Command].
-func (c ResumeOperation) At() cell.Instant { return c.Time }
+func (c ResumeOperation) at() cell.Instant { return c.Time }
 
 func (c *ResumeOperation) fields(w *codec.Wire)     { (*PauseOperation)(c).fields(w) }
 func (c ResumeOperation) check() error              { return PauseOperation(c).check() }

@@ -15,8 +15,7 @@ type ResetQuota struct {
 	Time   cell.Instant
 }
 
-// At implements [Command].
-func (c ResetQuota) At() cell.Instant { return c.Time }
+func (c ResetQuota) at() cell.Instant { return c.Time }
 
 func (c *ResetQuota) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Tenant)

@@ -14,8 +14,7 @@ type RebuildCell struct {
 	Time cell.Instant
 }
 
-// At implements [Command].
-func (c RebuildCell) At() cell.Instant { return c.Time }
+func (c RebuildCell) at() cell.Instant { return c.Time }
 
 func (c *RebuildCell) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Cell)

@@ -104,8 +104,7 @@ func correctionField(w *codec.Wire, num int, c *Correction) {
 	})
 }
 
-// At implements [Command].
-func (c Recover) At() cell.Instant { return c.Time }
+func (c Recover) at() cell.Instant { return c.Time }
 
 func (c *Recover) fields(w *codec.Wire) {
 	codec.Number(w, 1, &c.Generation)
@@ -173,8 +172,7 @@ type ResolveHold struct {
 	Delete bool // erase the held data instead of adopting it
 }
 
-// At implements [Command].
-func (c ResolveHold) At() cell.Instant { return c.Tenant.Time }
+func (c ResolveHold) at() cell.Instant { return c.Tenant.Time }
 
 func (c *ResolveHold) fields(w *codec.Wire) {
 	w.Part(1, func() { c.Tenant.fields(w) })

@@ -14,7 +14,7 @@ func (s *State) Apply(index uint64, c command.Command) Result {
 		return Result{Refused: err}
 	}
 	// Log time never decreases, even if the proposers' clocks do.
-	s.head.clock = max(s.head.clock, c.At())
+	s.head.clock = max(s.head.clock, command.Time(c))
 	audited, byActor := c.(command.Audited)
 	if byActor {
 		c = audited.Command

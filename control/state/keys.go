@@ -63,14 +63,10 @@ func (k Key) Caller() cell.Caller {
 
 // ended returns when a key that is no longer live expired or was revoked.
 func (k Key) ended() cell.Instant {
-	switch {
-	case k.Revoked == 0:
-		return k.Expires
-	case k.Expires == 0:
-		return k.Revoked
-	default:
-		return min(k.Revoked, k.Expires)
+	if k.Revoked == 0 || k.Expires == 0 {
+		return cmp.Or(k.Revoked, k.Expires)
 	}
+	return min(k.Revoked, k.Expires)
 }
 
 // created reports whether c is the command that made the key.

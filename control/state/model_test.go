@@ -129,7 +129,7 @@ func (m *model) apply(index uint64, c command.Command) string {
 	if command.Check(c) != nil {
 		return "bad"
 	}
-	m.clock = max(m.clock, c.At())
+	m.clock = max(m.clock, command.Time(c))
 	switch c := c.(type) {
 	case command.CreateTenant:
 		t := Tenant{

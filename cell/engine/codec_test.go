@@ -636,6 +636,9 @@ func snapshotOf(t testing.TB, s *engine.State) []byte {
 	}
 	var b []byte
 	for !errors.Is(err, io.EOF) {
+		if cap(b)-len(b) < len(b)/8 {
+			b = slices.Grow(b, len(b)) // append would copy a large snapshot many times
+		}
 		b, err = n.Next(b)
 	}
 	return b
@@ -979,6 +982,9 @@ func TestRecordShorter(t *testing.T) {
 	for name, f := range facts {
 		whole := engine.AppendEntry(nil, &engine.Entry{Facts: []engine.Fact{f}})
 		kind, body := whole[3], whole[8:]
+		if _, ok := f.(*engine.PolicyFact); ok {
+			body = append(body, 0) // empty text settings are omitted only at the end of a record
+		}
 		got, err := engine.DecodeEntry(withRecord(kind,
 			append(slices.Clone(body), "a later version's field"...)))
 		if name != goldenWholeOf(facts, name) {

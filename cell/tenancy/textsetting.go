@@ -22,7 +22,7 @@ const (
 const _ = uint(termSettings + 1 - textSettingsEnd)
 
 // TextSetting is a setting of one policy whose value is a text. Plans, manifests, flags, the API,
-// and the control plane's log, snapshots and audit records all handle these settings generically.
+// logs, snapshots and audit records all handle these settings generically.
 type TextSetting struct {
 	Setting Setting
 	Value   *string // in the policy; empty for the default

@@ -18,12 +18,13 @@ import (
 
 // The generated tests in this file check that no job runs against the user's last instruction.
 
-// eachSeed yields a generator for each seed of a test, and names the seed that fails.
-func eachSeed(t *testing.T, sample uint64) iter.Seq[*rand.Rand] {
+// eachSeed yields a generator for each seed of a test, and names the seed that fails. Only a full
+// run uses all seeds.
+func eachSeed(t *testing.T, seeds uint64) iter.Seq[*rand.Rand] {
 	return func(yield func(*rand.Rand) bool) {
 		var seed uint64
 		defer func() { t.Log("stopped at seed", seed) }()
-		for ; seed < testenv.Size(sample, 8*sample); seed++ {
+		for ; seed < testenv.Size(max(2, seeds/24), seeds); seed++ {
 			if !yield(rand.New(rand.NewPCG(seed, 0))) {
 				return
 			}
@@ -80,7 +81,7 @@ func (w *testCell) submitBlockedGraph(r *rand.Rand, jobs int) {
 }
 
 func TestRuleBulkCancelStartsNoJob(t *testing.T) {
-	for r := range eachSeed(t, 12) {
+	for r := range eachSeed(t, 96) {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, func(c *cellserver.Config) {
 				atLevel7(c)
@@ -156,7 +157,7 @@ func TestRuleBulkCancelKeepsWebhooksUnlessNamed(t *testing.T) {
 
 // Whatever state the earlier versions are in, only the latest version of a job may start.
 func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
-	for r := range eachSeed(t, 20) {
+	for r := range eachSeed(t, 160) {
 		synctest.Test(t, func(t *testing.T) {
 			p := openPair(t, atLevel7)
 			w := p.owner(interactive)
@@ -207,7 +208,7 @@ func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
 }
 
 func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
-	for r := range eachSeed(t, 20) {
+	for r := range eachSeed(t, 160) {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, atLevel7)
 			var last, burst, due time.Time
@@ -241,7 +242,7 @@ func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
 
 func TestRuleSequenceWaitsForATimedOutHandler(t *testing.T) {
 	const waitMax = 5 * time.Minute
-	for r := range eachSeed(t, 16) {
+	for r := range eachSeed(t, 128) {
 		synctest.Test(t, func(t *testing.T) {
 			p, migrates := openPair(t, atLevel7), r.IntN(2) == 0
 			w := p.owner(interactive)

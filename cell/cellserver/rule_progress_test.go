@@ -39,7 +39,7 @@ func (w *testCell) leaseNow(id string) *pb.JobLease {
 
 func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 	const attemptsMax = 3
-	for r := range eachSeed(t, 16) {
+	for r := range eachSeed(t, 128) {
 		synctest.Test(t, func(t *testing.T) {
 			ring := ringOf(t, 1)
 			w := startCell(t, func(c *cellserver.Config) {
@@ -85,7 +85,7 @@ func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 }
 
 func TestRuleLeasesIgnoreTheWallClock(t *testing.T) {
-	for r := range eachSeed(t, 12) {
+	for r := range eachSeed(t, 96) {
 		synctest.Test(t, func(t *testing.T) {
 			w, offset := openWithWallClock(t)
 			id := w.submit(w.acme, &pb.JobSpec{
@@ -117,7 +117,7 @@ func TestRuleLeasesIgnoreTheWallClock(t *testing.T) {
 }
 
 func TestRuleHistoryKeepsFailuresFirst(t *testing.T) {
-	for r := range eachSeed(t, 8) {
+	for r := range eachSeed(t, 64) {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, atLevel7)
 			id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})

@@ -40,7 +40,7 @@ func smallLimits(n int64) map[string]tenancy.TenantPolicy {
 func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 	for name := range smallLimits(1) {
 		t.Run(name, func(t *testing.T) {
-			for r := range eachSeed(t, 12) {
+			for r := range eachSeed(t, 96) {
 				synctest.Test(t, func(t *testing.T) {
 					w, offset := openWithWallClock(t)
 					job := func() *pb.JobSpec {
@@ -91,7 +91,7 @@ func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 
 func TestRuleQuotaRenewsAfterAWrongClock(t *testing.T) {
 	const day = 24 * time.Hour
-	for r := range eachSeed(t, 8) {
+	for r := range eachSeed(t, 64) {
 		synctest.Test(t, func(t *testing.T) {
 			w, offset := openWithWallClock(t)
 			w.storePolicy(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=2,per=day"})
@@ -126,7 +126,7 @@ func TestRuleQuotaRenewsAfterAWrongClock(t *testing.T) {
 }
 
 func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
-	for r := range eachSeed(t, 16) {
+	for r := range eachSeed(t, 128) {
 		synctest.Test(t, func(t *testing.T) {
 			w := startCell(t, atLevel7)
 			spec := cronSpec("@every 10s",

@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/schedule"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/timezone"
@@ -275,7 +276,7 @@ func fireTimeOf(content *engine.Content) time.Time {
 // schedules are being created and while they fire. BenchmarkPlanSchedule in e2e/cluster has the
 // full size.
 func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
-	const tenants = 400
+	tenants := testenv.Size(60, 400)
 	zones := []tenancy.TimeZone{"", "Asia/Kathmandu", "Europe/Berlin", "America/New_York"}
 	synctest.Test(t, func(t *testing.T) {
 		w, leapTo := openLeaping(t)
@@ -286,7 +287,7 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 			policies[i].Tenant = cell.TenantID(fmt.Sprint("t", i))
 			policies[i].TimeZone = zones[i%len(zones)]
 		}
-		for chunk := range slices.Chunk(policies, 200) {
+		for chunk := range slices.Chunk(policies, tenants/2) {
 			if err := w.Configure(t.Context(), nil, chunk); err != nil {
 				t.Fatal(err)
 			}
@@ -322,7 +323,8 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 				}
 			}
 		})
-		if slices.Max(byMinute[:]) > 3*slices.Min(byMinute[:]) {
+		// A sample has too few tenants for an even spread.
+		if testenv.Full() && slices.Max(byMinute[:]) > 3*slices.Min(byMinute[:]) {
 			t.Errorf("jobs in each minute of the spread: %v", byMinute)
 		}
 	})

@@ -21,6 +21,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/e2e/testenv"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
 )
@@ -206,7 +207,7 @@ func (y *year) step() {
 }
 
 func TestAYearOfSchedules(t *testing.T) {
-	schedules := 42
+	schedules := testenv.Size(14, 42)
 	if text := os.Getenv(yearEnv); text != "" {
 		var err error
 		if schedules, err = strconv.Atoi(text); err != nil {

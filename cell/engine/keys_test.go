@@ -2,7 +2,6 @@ package engine_test
 
 import (
 	"encoding/binary"
-	"runtime"
 	"strconv"
 	"testing"
 	"time"
@@ -35,7 +34,7 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 	s.Apply(index, &engine.Entry{Time: now, Facts: []engine.Fact{
 		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Epoch: 1}},
 	}})
-	before := heapBytes()
+	before := testenv.LiveHeap()
 	n := uint64(0)
 	second := func() {
 		for range time.Second / step {
@@ -68,7 +67,7 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 				t.Fatalf("%d idempotency keys are kept, but a window has only %d", keys, standing)
 			}
 		}
-		each := (heapBytes() - before) / s.Keys()
+		each := (testenv.LiveHeap() - before) / s.Keys()
 		t.Logf("after window %d: %d keys stand, at %d bytes each", i+1, s.Keys(), each)
 		if each > engine.KeyBytes*5/4 {
 			t.Errorf("an idempotency key uses %d bytes, but is accounted as %d",
@@ -78,11 +77,4 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 	if err := s.Check(); err != nil {
 		t.Error(err)
 	}
-}
-
-func heapBytes() int64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc) //nolint:gosec // below 2^63
 }

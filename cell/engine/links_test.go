@@ -15,12 +15,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
-func linkSeeds() uint64 {
-	if testenv.Full() {
-		return 24
-	}
-	return 8
-}
+func linkSeeds() uint64 { return testenv.Size[uint64](4, 24) }
 
 // linked returns the submission of the n-th job.
 func linked(n int, k *engine.Links) *engine.SubmitFact {

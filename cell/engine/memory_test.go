@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // submitPlain submits jobs as the SDK does, with 200 bytes of payload, from the entry's bytes.
@@ -41,11 +42,12 @@ func (c *crowd) submitPlain(from, to uint64) {
 // TestMemoryIsReleased ends a backlog but for one job in a thousand, which must keep no more than
 // their own memory.
 func TestMemoryIsReleased(t *testing.T) {
+	testenv.NeedFull(t, "it measures the heap of 50,000 jobs")
 	const jobs, spared = 50_000, 1000
 	c := newCrowd(t, 0)
-	before := heapBytes()
+	before := testenv.LiveHeap()
 	c.submitPlain(0, jobs)
-	each := (heapBytes() - before) / jobs
+	each := (testenv.LiveHeap() - before) / jobs
 	t.Logf("a waiting job takes %d bytes", each)
 	if each > 480 {
 		t.Error("want at most 480 bytes each")
@@ -59,7 +61,7 @@ func TestMemoryIsReleased(t *testing.T) {
 	for c.s.NextTimer() != 0 {
 		c.apply()
 	}
-	each = (heapBytes() - before) / (jobs / spared)
+	each = (testenv.LiveHeap() - before) / (jobs / spared)
 	t.Logf("a job that is left keeps %d bytes", each)
 	if each > 1500 {
 		t.Error("want at most 1,500 bytes each")
@@ -151,7 +153,7 @@ func BenchmarkBacklog(b *testing.B) {
 		c := newCrowd(b, 0)
 		c.submitPlain(0, uint64(b.N))
 		snapshot := snapshotOf(b, c.s)
-		heapBytes()
+		testenv.LiveHeap()
 		b.ResetTimer()
 		_, err := restoreParallel(bytes.NewReader(snapshot), atOnce)
 		if err != nil {

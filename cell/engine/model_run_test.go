@@ -33,7 +33,7 @@ const modelCases = 100
 func TestModel(t *testing.T) {
 	commands := modelCommandsDefault
 	if testing.Short() || sampled() {
-		commands /= 4 // and when short rapid runs a fifth of the cases
+		commands /= 8
 	}
 	if v := os.Getenv("FAIRLEAD_MODEL_COMMANDS"); v != "" {
 		n, err := strconv.Atoi(v)

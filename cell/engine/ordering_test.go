@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // ordered returns the submission of the n-th job, as a cell server prepares it.
@@ -274,7 +275,7 @@ func sequencedBytes(tb testing.TB, jobs, sequences uint64) uint64 {
 	content := engine.Parts{
 		Payload: engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)},
 	}.Pack()
-	before := heapBytes()
+	before := testenv.LiveHeap()
 	for n := uint64(0); n < jobs; {
 		e := engine.Entry{Time: c.now}
 		for ; n < jobs && len(e.Facts) < 500; n++ {
@@ -284,7 +285,7 @@ func sequencedBytes(tb testing.TB, jobs, sequences uint64) uint64 {
 		}
 		c.decoded(engine.AppendEntry(nil, &e), len(e.Facts))
 	}
-	each := (uint64(heapBytes()) - uint64(before)) / jobs
+	each := (uint64(testenv.LiveHeap()) - uint64(before)) / jobs
 	if _, counted := c.s.Live(); uint64(counted) < each*jobs {
 		tb.Errorf("a job takes %d bytes, but counts as %d", each, uint64(counted)/jobs)
 	}

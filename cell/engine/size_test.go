@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // The bounds are size classes of Go's allocator: a word beyond one would cost every job 16 or 32
@@ -22,14 +23,14 @@ func TestRecordsKeepTheirSizeClass(t *testing.T) {
 func TestIdleTenantsAreSmall(t *testing.T) {
 	const tenants = 10_000
 	c := newCrowd(t, 0)
-	before := heapBytes()
+	before := testenv.LiveHeap()
 	for i := range tenants {
 		id := cell.TenantID(fmt.Sprint("tenant-", i))
 		c.apply(&engine.PolicyFact{
 			Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1},
 		})
 	}
-	each := (heapBytes() - before) / tenants
+	each := (testenv.LiveHeap() - before) / tenants
 	t.Logf("an idle tenant takes %d bytes", each)
 	if each > 1100 || c.s.TenantCount() < tenants {
 		t.Error("want every tenant stored, in at most 1,100 bytes each")

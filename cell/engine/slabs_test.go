@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // backlog holds one state with slabs and one without. Both get the same entries.
@@ -134,7 +135,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 	}
 	b.without.ShelveNone()
 	restoredShelved := 0
-	for round := range 9 {
+	for round := range testenv.Size(3, 9) {
 		want, inspection := b.with.Hash(), b.with.Inspect()
 		snapshot, err := b.with.BeginSnapshot()
 		var saved []byte
@@ -166,7 +167,7 @@ func TestSlabsDoNotChangeBehavior(t *testing.T) {
 		b.compare()
 		restoredShelved = max(restoredShelved, min(marked.Shelved(), b.with.Shelved()))
 	}
-	if restoredShelved < 2000 {
+	if restoredShelved < testenv.Size(500, 2000) {
 		t.Errorf("at most %d jobs were restored into slabs", restoredShelved)
 	}
 }
@@ -180,6 +181,7 @@ func scannedBytes() int64 {
 }
 
 func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
+	testenv.NeedFull(t, "it restores 100,000 jobs twice")
 	const jobs = 100_000
 	c := newCrowd(t, 0)
 	before := scannedBytes()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 type fatalf interface {
@@ -65,7 +66,7 @@ func crowdSnapshot(t testing.TB, jobs uint64) []byte {
 func TestIndexRejectsDamage(t *testing.T) {
 	snapshot := crowdSnapshot(t, 2000)
 	checkSnapshotExport(t, snapshot)
-	for at := 0; at < len(snapshot); at += len(snapshot) / 40 {
+	for at := 0; at < len(snapshot); at += len(snapshot) / testenv.Size(10, 40) {
 		flipped := slices.Clone(snapshot)
 		flipped[at] ^= 4
 		for _, damaged := range [][]byte{snapshot[:at], flipped} {

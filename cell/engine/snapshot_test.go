@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // crowd is a state with many jobs, for tests at scale.
@@ -341,6 +342,7 @@ func BenchmarkRestore100k(b *testing.B) {
 // TestTrimIsBounded lowers the limit of a lane with many finished jobs. No single entry may discard
 // them all.
 func TestTrimIsBounded(t *testing.T) {
+	testenv.NeedFull(t, "it creates 100,000 jobs")
 	c := newCrowd(t, 100_000) // two lanes have 5,000 finished jobs each
 	l := engine.DefaultLimits()
 	l.FinishedJobsMax = 10

@@ -176,7 +176,7 @@ func TestNewcomers(t *testing.T) {
 				lanes = append(lanes, cell.Lane{Tenant: id, Class: class})
 			}
 		}
-		for range rapid.IntRange(1, testenv.Size(6, 30)).Draw(rt, "waves") {
+		for range rapid.IntRange(1, testenv.Size(3, 30)).Draw(rt, "waves") {
 			lane := rapid.SampledFrom(lanes).Draw(rt, "lane")
 			payload := rapid.SampledFrom(payloads).Draw(rt, "payload")
 			n := rapid.SampledFrom([]int{100, 1000, 4000}).Draw(rt, "jobs")

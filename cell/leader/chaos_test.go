@@ -15,7 +15,7 @@ import (
 )
 
 // simulations is the number of random simulations per test. Each uses its index as its seed.
-var simulations = flag.Uint64("simulations", testenv.Size[uint64](4, 12),
+var simulations = flag.Uint64("simulations", testenv.Size[uint64](1, 12),
 	"how many random simulations to run")
 
 // TestNothingLost injects lost responses and entries, abandoned polls, dying and draining workers,

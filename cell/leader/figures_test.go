@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // result holds the figures of one bulk tenant beside nineteen quiet ones, in milliseconds.
@@ -384,7 +385,7 @@ func TestFullBacklogGivesARetryDelay(t *testing.T) {
 		w.worker("w", 4, 0).start()
 		j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}}
 		var refused *cell.LimitError
-		for range 20 {
+		for range testenv.Size(10, 20) {
 			for _, p := range w.submit(slices.Repeat([]job{j}, 900)...) {
 				w.run(w.now)
 				errors.As(p.result.Err, &refused)
@@ -407,7 +408,7 @@ func TestFloodOfInstantJobs(t *testing.T) {
 				w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 			}
 			w.run(w.now)
-			jobs := make([]job, 5000)
+			jobs := make([]job, testenv.Size(1000, 5000))
 			for i := range jobs {
 				jobs[i].plan = plan{
 					tenant: "noisy", class: cell.ClassBatch, run: time.Microsecond,

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // crash kills the worker, and starts another in its place if it has a supervisor.
@@ -143,7 +144,7 @@ func TestNewcomersStartBesideIteratingJobs(t *testing.T) {
 				w.submitMany(3*c.slots/c.floods, iterating(id, c.class), engine.Spec{})
 			}
 			busy, samples, longest := 0, 0, time.Duration(0)
-			for i := range 25 {
+			for i := range testenv.Size(10, 25) {
 				for range 300 {
 					w.runFor(100 * time.Millisecond)
 					busy, samples = busy+w.runningOf(""), samples+c.slots

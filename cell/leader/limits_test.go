@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 const largeDisk = 100 << 30
@@ -22,7 +23,7 @@ func TestOneTenantCannotFillTheCell(t *testing.T) {
 		explicit := rapid.SampledFrom([]int64{0, 0, 512 << 10}).Draw(t, "backlog-bytes-max")
 		c := newSizedCell(t, 1<<20, largeDisk, func(c *Config) { c.Capacity.LiveBytesMax = explicit })
 		size := rapid.SampledFrom([]int{0, 120, 1000, 8 << 10})
-		for step := range 8 {
+		for step := range testenv.Size(3, 8) {
 			switch action := rapid.IntRange(0, 5).Draw(t, "action"); {
 			case step == 0 || action == 5:
 				c.flood(sizedJob{
@@ -48,16 +49,17 @@ func TestOneTenantCannotFillTheCell(t *testing.T) {
 }
 
 func TestFootprintMatchesHeap(t *testing.T) {
+	testenv.NeedFull(t, "it measures the heap of 12,000 jobs")
 	for _, job := range []sizedJob{{payload: 200}, {payload: 2 << 10, ownKey: true}, {webhook: true}} {
 		t.Run(fmt.Sprintf("%+v", job), func(t *testing.T) {
 			const jobs = 4000
 			c := newSizedCell(t, 64<<20, largeDisk)
 			c.mustSubmit(500, job) // the leader allocates its buffers
 			c.work(smallResult)
-			base := collectedHeap() - c.state.Footprint().Resident()
+			base := testenv.LiveHeap() - c.state.Footprint().Resident()
 			compare := func(stage string) {
 				c.wait(2 * time.Minute)
-				heap, counted := collectedHeap()-base, c.state.Footprint().Resident()
+				heap, counted := testenv.LiveHeap()-base, c.state.Footprint().Resident()
 				t.Logf("%s: %d bytes per job are counted, and %d used", stage, counted/jobs, heap/jobs)
 				if counted < heap*3/4 || counted > heap*5/4 {
 					t.Errorf("%s: the count is off by more than 25%%", stage)
@@ -299,9 +301,9 @@ func TestSimulatedDay(t *testing.T) {
 func BenchmarkCapacity(b *testing.B) {
 	run := func(name string, fill func(*testing.B) *sizedCell) {
 		b.Run(name, func(b *testing.B) {
-			base := collectedHeap()
+			base := testenv.LiveHeap()
 			c := fill(b)
-			b.ReportMetric(float64(collectedHeap()-base)/(1<<20), "heap-MiB")
+			b.ReportMetric(float64(testenv.LiveHeap()-base)/(1<<20), "heap-MiB")
 			b.ReportMetric(float64(c.state.Footprint().Resident())/(1<<20), "counted-MiB")
 			b.ReportMetric(float64(c.state.JobCount()), "jobs")
 			c.mustSubmit(1, sizedJob{tenant: 1})

@@ -16,12 +16,13 @@ import (
 // backlogs reach their limits, and deadlines and backoffs expire between two entries in flight.
 func TestPipeline(t *testing.T) {
 	var ahead uint64
-	for seed := range *simulations {
+	seeds := max(4, *simulations) // the first seed alone rarely fills an entry
+	for seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			ahead += busySimulation(t, seed).ahead
 		})
 	}
-	if ahead < 20**simulations && !t.Failed() {
+	if ahead < 20*seeds && !t.Failed() {
 		t.Errorf("only %d entries were sealed ahead", ahead)
 	}
 }

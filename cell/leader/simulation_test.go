@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tenancy"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 var errLost = errors.New("the entry was lost")
@@ -404,13 +405,22 @@ func (w *simulation) checkOrder(e *engine.Entry) {
 	}
 }
 
+// checkInterval is the number of steps between two checks of a small simulation.
+var checkInterval = testenv.Size(4, 1)
+
+// check verifies the invariants of the leader and the state. That visits every job, so a large
+// simulation is checked less often.
 func (w *simulation) check() {
 	w.steps++
-	if w.unchecked || w.lead.InFlight() || len(w.order) > 300 && w.steps%(len(w.order)/10) != 0 {
-		return // a large simulation is looked at now and then: a look walks all of it
+	interval := checkInterval
+	if jobs := len(w.order); jobs > 300 {
+		interval *= jobs / 10
+	}
+	if w.unchecked || w.lead.InFlight() || w.steps%interval != 0 {
+		return
 	}
 	check := w.lead.check
-	if w.steps%16 == 0 {
+	if w.steps%(16*checkInterval) == 0 {
 		check = w.lead.Check
 	}
 	if err := errors.Join(check(), w.state.Check()); err != nil {

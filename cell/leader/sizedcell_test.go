@@ -3,7 +3,6 @@ package leader
 import (
 	"encoding/binary"
 	"fmt"
-	"runtime"
 	"strings"
 	"time"
 
@@ -199,11 +198,4 @@ func (c *sizedCell) failWebhooks() {
 		}
 	}
 	c.wait(time.Microsecond)
-}
-
-func collectedHeap() int64 {
-	runtime.GC()
-	var stats runtime.MemStats
-	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // twins is how many pairs of simulations each test runs; a seed is the number of its pair.
-var twins = flag.Uint64("twins", testenv.Size[uint64](2, 6),
+var twins = flag.Uint64("twins", testenv.Size[uint64](1, 6),
 	"how many pairs of simulations with moving lanes to run")
 
 // twin is two simulated cells on one clock. Lanes migrate between them under load, with rollbacks

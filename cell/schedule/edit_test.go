@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func (c *fakeCell) retime(calendar Calendar) {
+func (c *scheduleRunner) retime(calendar Calendar) {
 	previous := c.Rule
 	c.Calendar = calendar
 	c.Retime(c.now, previous)
@@ -17,24 +17,24 @@ func (c *fakeCell) retime(calendar Calendar) {
 // The fire time at minute 10 waits for its spread until minute 15, and is edited at minute 12.
 func TestARunThatWaitsForItsSpreadSurvives(t *testing.T) {
 	for name, c := range map[string]struct {
-		edit    func(*fakeCell)
+		edit    func(*scheduleRunner)
 		skipped int64
 		fired   []int
 	}{
 		"a brief pause": {
-			func(s *fakeCell) { s.Pause(); s.runUntil(13); s.Resume(s.now) }, 0, []int{10, 20, 30},
+			func(s *scheduleRunner) { s.Pause(); s.runUntil(13); s.Resume(s.now) }, 0, []int{10, 20, 30},
 		},
 		"a long pause": {
-			func(s *fakeCell) { s.Pause(); s.runUntil(26); s.Resume(s.now) }, 2, []int{30},
+			func(s *scheduleRunner) { s.Pause(); s.runUntil(26); s.Resume(s.now) }, 2, []int{30},
 		},
 		"another zone": {
-			func(s *fakeCell) { s.retime(calendar(t, "*/10 * * * *", "Europe/Berlin")) }, 0,
+			func(s *scheduleRunner) { s.retime(calendar(t, "*/10 * * * *", "Europe/Berlin")) }, 0,
 			[]int{10, 20, 30},
 		},
 		"other times": {
-			func(s *fakeCell) { s.retime(calendar(t, "11,31 * * * *", "UTC")) }, 0, []int{10, 31},
+			func(s *scheduleRunner) { s.retime(calendar(t, "11,31 * * * *", "UTC")) }, 0, []int{10, 31},
 		},
-		"other times while paused": {func(s *fakeCell) {
+		"other times while paused": {func(s *scheduleRunner) {
 			s.Pause()
 			s.retime(calendar(t, "11,31 * * * *", "UTC"))
 			s.Resume(s.now)

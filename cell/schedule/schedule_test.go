@@ -16,8 +16,8 @@ import (
 // origin is the first instant of 2027.
 const origin = 1_798_761_600 * second
 
-// fakeCell takes a schedule's steps when they are due. Its jobs run for a fixed time.
-type fakeCell struct {
+// scheduleRunner takes a schedule's steps when they are due. Its jobs run for a fixed time.
+type scheduleRunner struct {
 	Schedule
 	now     cell.Instant
 	due     cell.Instant
@@ -29,9 +29,9 @@ type fakeCell struct {
 }
 
 // everyTenMinutes returns a cell with a schedule that was created at origin.
-func everyTenMinutes(tb testing.TB, overlap Overlap, catchUp CatchUp) *fakeCell {
+func everyTenMinutes(tb testing.TB, overlap Overlap, catchUp CatchUp) *scheduleRunner {
 	tb.Helper()
-	c := &fakeCell{now: origin, ends: map[cell.JobID]cell.Instant{}}
+	c := &scheduleRunner{now: origin, ends: map[cell.JobID]cell.Instant{}}
 	c.Rule = Rule{
 		Calendar: calendar(tb, "*/10 * * * *", "UTC"), Overlap: overlap, CatchUp: catchUp,
 		Window: time.Hour,
@@ -43,7 +43,7 @@ func everyTenMinutes(tb testing.TB, overlap Overlap, catchUp CatchUp) *fakeCell 
 func minute(n int) cell.Instant { return origin.Add(time.Duration(n) * time.Minute) }
 
 // runUntil takes every step up to a minute.
-func (c *fakeCell) runUntil(n int) {
+func (c *scheduleRunner) runUntil(n int) {
 	for c.due = c.Due(c.now); c.due != 0 && c.due <= minute(n); c.due = c.Due(c.now) {
 		c.now = max(c.now, c.due)
 		c.Observe(func(id cell.JobID) engine.JobState {
@@ -70,7 +70,7 @@ func (c *fakeCell) runUntil(n int) {
 	c.now = minute(n)
 }
 
-func (c *fakeCell) want(t *testing.T, skipped, missed int64, fired ...int) {
+func (c *scheduleRunner) want(t *testing.T, skipped, missed int64, fired ...int) {
 	t.Helper()
 	if !slices.Equal(c.fired, fired) || c.Skipped != skipped || c.Missed != missed {
 		t.Errorf("fired %v, skipped %d, missed %d; want %v, %d, %d",

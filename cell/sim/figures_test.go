@@ -272,6 +272,7 @@ func TestExport(t *testing.T) {
 // The production scheduler protects the export as deficit round robin does, at a twentieth of the
 // scale.
 func TestExportProtected(t *testing.T) {
+	testenv.NeedFull(t, "it simulates 160,000 jobs")
 	s := load(t, `
 workers: [{slots: 10}]
 cohorts:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // rates returns each cohort's cost per second between two times, prorating attempts that cross
@@ -33,6 +34,7 @@ func rates(run *sim.Run, from, to time.Duration) map[string]float64 {
 // The scheduler gives three tenants the planner's shares under slight overload, under full demand,
 // and with less capacity than reservations.
 func TestReservationAndBorrow(t *testing.T) {
+	testenv.NeedFull(t, "it simulates over 300,000 jobs")
 	scenario := func(slots int, offered [3]int) *sim.Scenario {
 		text := fmt.Sprintf(`
 scenario: three

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // tenant is a flow with an intermittent backlog.
@@ -158,7 +159,7 @@ func eachFloor(t *testing.T, test func(t *testing.T, f *floor)) {
 // microseconds, and must keep its half. If the round advanced in those gaps, the first would get
 // 2.4 to 3.6 of four servers.
 func TestDebtToAnAbsentRival(t *testing.T) {
-	for _, short := range []int64{500, 1_000, 3_000} {
+	for _, short := range testenv.Size([]int64{1_000}, []int64{500, 1_000, 3_000}) {
 		eachFloor(t, func(t *testing.T, f *floor) {
 			liar := f.add(&tenant{declared: 1_000, actual: 10_000, waiting: 1_000})
 			f.add(&tenant{declared: short, actual: short, waiting: 6, think: 20})
@@ -278,7 +279,7 @@ func TestAloneIsNoDebt(t *testing.T) {
 // largest charges plus its running jobs.
 func TestDebtStaysBounded(t *testing.T) {
 	pick := func(rng *rand.Rand, of ...int64) int64 { return of[rng.IntN(len(of))] }
-	for seed := range uint64(100) {
+	for seed := range testenv.Size[uint64](20, 100) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		quantum, servers := pick(rng, 1_000, 2_000, 5_000, 10_000), 1+rng.IntN(8)
 		f := newFloor(t, quantum, servers, rng.IntN(2) == 0)

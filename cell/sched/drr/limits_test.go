@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // touchedMax is the bound on flows inspected or moved per dispatch: five heads, each of which may
@@ -32,7 +33,7 @@ func TestTouchedIsBounded(t *testing.T) {
 		"a billion and a little": {1, 1e9 + 1, 2 + 2*12},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, n := range []int{1, 10, 1_000, 100_000} {
+			for _, n := range []int{1, 10, 1_000, testenv.Size(10_000, 100_000)} {
 				cost := costs(c.lo, c.hi)
 				r := fill(t, n, cost)
 				most := 0
@@ -106,18 +107,14 @@ func TestIdleFlowIsSmall(t *testing.T) {
 	const n, most = 100_000, 192
 	r := ring(t, 1000, 1)
 	flows := make([]*drr.Flow[int], n)
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
+	before := testenv.LiveHeap()
 	for i := range flows {
 		flows[i] = must(r.NewFlow(i, drr.WeightUnit))(t)
 		r.Activate(flows[i], 0)
 		r.Deactivate(flows[i], 0)
 	}
-	runtime.GC()
-	runtime.ReadMemStats(&after)
 	// The set's own wheel is in it too.
-	each := (float64(after.HeapAlloc) - float64(before.HeapAlloc)) / n
+	each := float64(testenv.LiveHeap()-before) / n
 	t.Logf("%.0f bytes each", each)
 	if each > most {
 		t.Errorf("an idle flow takes %.0f bytes, at most %d", each, most)
@@ -133,15 +130,11 @@ func TestSmallRingIsSmall(t *testing.T) {
 	cfg := drr.Config{Quantum: 1000, FlowsMax: 10, Rounds: drr.RoundsMin, Idle: idle}
 	rings, flows := make([]*drr.Ring[int], n), make([]*drr.Flow[int], 2*n)
 	step := func(what string, most float64, do func(i int)) {
-		var before, after runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&before)
+		before := testenv.LiveHeap()
 		for i := range n {
 			do(i)
 		}
-		runtime.GC()
-		runtime.ReadMemStats(&after)
-		each := (float64(after.HeapAlloc) - float64(before.HeapAlloc)) / n
+		each := float64(testenv.LiveHeap()-before) / n
 		t.Logf("%s: %.0f bytes", what, each)
 		if each > most {
 			t.Errorf("%s: %.0f bytes, at most %.0f", what, each, most)

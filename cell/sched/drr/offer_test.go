@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // offers is a random arrangement: sets of servers, and flows that can use some of the sets.
@@ -75,7 +76,7 @@ func randomOffers(rng *rand.Rand) offers {
 
 // In random arrangements of sets, every flow gets its weighted max-min share to within 0.5%.
 func TestOverlappingSets(t *testing.T) {
-	const runs = 40
+	runs := testenv.Size(8, 40)
 	flows, outside := 0, 0
 	for seed := range runs {
 		rng := rand.New(rand.NewPCG(uint64(seed), 7))
@@ -121,7 +122,7 @@ func TestOverlappingSets(t *testing.T) {
 
 // A flow gets only its weighted share, whether its work is in one set or in many.
 func TestSpreadingOverSetsGainsNothing(t *testing.T) {
-	for _, sets := range []int{1, 2, 8, drr.MaxSets} {
+	for _, sets := range []int{1, 2, 8, testenv.Size(16, drr.MaxSets)} {
 		for _, other := range []string{"in all", "in one"} {
 			t.Run(fmt.Sprintf("%d sets, the other %s", sets, other), func(t *testing.T) {
 				r := ring(t, 10_000, sets)

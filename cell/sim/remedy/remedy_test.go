@@ -282,6 +282,7 @@ func TestAForecastOfMillionsIsBounded(t *testing.T) {
 }
 
 func TestNothingMoreIsRecommendedOnceACapIsEnough(t *testing.T) {
+	testenv.NeedFull(t, "it compares all mitigations twice")
 	c := flooded(t, 600, 3)
 	p := c.Scene.Policy("hooli")
 	p.RunningMax = 4

@@ -57,7 +57,7 @@ func firstDifference(got, want []byte) string {
 // TestForms compares every format with its golden file, which has the published figures. The output
 // is deterministic.
 func TestForms(t *testing.T) {
-	for range 2 {
+	for range testenv.Size(1, 2) {
 		runs := threePolicies()
 		sums := summaries(runs)
 		r := report.New(sums, report.Options{

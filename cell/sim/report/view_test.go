@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/report"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // of describes a number of a tenant's jobs with one latency.
@@ -41,9 +42,7 @@ const ms = time.Millisecond
 // In the published example, the p99 of a million operations is 196 ms, which hides one tenant's
 // worse p99.
 func TestMaskedTenant(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a million records: not with -short")
-	}
+	testenv.NeedFull(t, "it summarizes a million records")
 	run := done(
 		of{"cedar", 5000, 41 * ms}, of{"cedar", 4500, 128 * ms}, of{"cedar", 399, 196 * ms},
 		of{"cedar", 101, 1840 * ms},

@@ -23,11 +23,8 @@ func Builtins() []string {
 	}
 }
 
-// Builtin returns the scenario of a name of [Builtins]. It returns a *cell.FieldError for any
-// other.
-func Builtin(name string) (*Scenario, error) { return BuiltinSeeded(name, nil) }
-
-// BuiltinSeeded is like [Builtin], with a seed as in [LoadSeeded].
+// BuiltinSeeded returns one of [Builtins], with a seed as in [LoadSeeded]. It returns a
+// *cell.FieldError for any other name.
 func BuiltinSeeded(name string, seed *uint64) (*Scenario, error) {
 	text, err := BuiltinText(name)
 	if err != nil {

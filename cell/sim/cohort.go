@@ -12,7 +12,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim/trace"
-	"github.com/fairlead/fairlead/cell/text/document"
 )
 
 // cohort is a set of tenants with the same workload.
@@ -32,58 +31,44 @@ type cohort struct {
 // TenantsMax limits the tenants of a cohort.
 const TenantsMax = 1_000_000
 
-func (l *loader) cohort(n *yaml.Node, path string) {
+func (l *loader) cohort(n node) {
 	c := cohort{traits: Traits{Class: cell.ClassBatch, Operation: "work"}}
 	faults := len(l.Faults)
-	l.object(n, path, append(
-		l.options(&c.traits.Scheduling),
-		key{"name", func(n *yaml.Node, path string) { c.traits.Cohort = l.id(n, path) }},
-		key{"tenants", func(n *yaml.Node, path string) { l.tenants(n, path, &c) }},
-		key{"organization", func(n *yaml.Node, path string) { c.traits.Organization = l.owner(n, path) }},
-		key{"class", func(n *yaml.Node, path string) {
-			class, err := cell.ParseClass(path, l.text(n, path))
-			l.check(n, path, err)
-			c.traits.Class = class
+	n.object(append(
+		options(&c.traits.Scheduling),
+		key{"name", func(n node) { c.traits.Cohort = n.id() }},
+		key{"tenants", c.readTenants},
+		key{"organization", func(n node) { c.traits.Organization = n.owner() }},
+		key{"class", func(n node) { c.traits.Class = parse(n, cell.ParseClass) }},
+		key{"operation", func(n node) { c.traits.Operation = n.operation() }},
+		key{"keys", func(n node) { c.traits.Keys = listOf(n, node.concurrencyKey) }},
+		key{"deadline", func(n node) { c.deadline = n.duration() }},
+		key{"arrivals", func(n node) { c.arrivals = listOf(n, node.pattern) }},
+		key{"service", func(n node) {
+			c.service = n.value(durations(), key{"per_unit", func(n node) { c.perUnit = n.duration() }})
 		}},
-		key{"operation", func(n *yaml.Node, path string) { c.traits.Operation = cell.Operation(l.id(n, path)) }},
-		key{"keys", func(n *yaml.Node, path string) {
-			l.list(n, path, func(n *yaml.Node, path string) {
-				c.traits.Keys = append(c.traits.Keys, l.concurrencyKey(n, path))
-			})
-		}},
-		key{"deadline", func(n *yaml.Node, path string) { c.deadline = l.duration(n, path) }},
-		key{"arrivals", func(n *yaml.Node, path string) {
-			l.list(n, path, func(n *yaml.Node, path string) { c.arrivals = append(c.arrivals, l.pattern(n, path)) })
-		}},
-		key{"service", func(n *yaml.Node, path string) {
-			c.service = l.value(n, path, l.durations(), key{
-				"per_unit", func(n *yaml.Node, path string) { c.perUnit = l.duration(n, path) },
-			})
-		}},
-		key{"actual", func(n *yaml.Node, path string) { c.actual = l.value(n, path, l.costs()) }},
-		key{"used", func(n *yaml.Node, path string) { c.used = l.value(n, path, l.costs()) }},
-		key{"budgets", func(n *yaml.Node, path string) { c.traits.Budgets = l.budgets(n, path) }},
-		key{"cost", func(n *yaml.Node, path string) {
-			c.cost = l.value(n, path, l.costs(), key{
-				"part", func(n *yaml.Node, path string) { c.part = l.decimal(n, path, 1e-6, 1e6) },
-			})
+		key{"actual", func(n node) { c.actual = n.value(costs()) }},
+		key{"used", func(n node) { c.used = n.value(costs()) }},
+		key{"budgets", func(n node) { c.traits.Budgets = n.budgets() }},
+		key{"cost", func(n node) {
+			c.cost = n.value(costs(), key{"part", func(n node) { c.part = n.decimal(1e-6, 1e6) }})
 		}},
 	)...)
 	if len(l.Faults) == faults { // a missing key may only be misspelled
-		l.complete(n, path, &c)
+		c.complete(n)
 	}
 	l.cohorts = append(l.cohorts, c)
 }
 
 // options returns a cohort's keys for the options of its jobs.
-func (l *loader) options(s *cell.Scheduling) []key {
+func options(s *cell.Scheduling) []key {
 	var keys []key
 	for _, o := range s.Options() {
-		keys = append(keys, key{o.Name, func(n *yaml.Node, path string) {
+		keys = append(keys, key{o.Name, func(n node) {
 			if o.Flag != nil {
-				*o.Flag = l.boolean(n, path)
+				*o.Flag = n.boolean()
 			} else {
-				*o.Number = int32(l.integer(n, path, math.MinInt32, math.MaxInt32))
+				*o.Number = int32(n.integer(math.MinInt32, math.MaxInt32))
 			}
 		}})
 	}
@@ -91,43 +76,42 @@ func (l *loader) options(s *cell.Scheduling) []key {
 }
 
 // complete applies a cohort's defaults and reports missing required keys.
-func (l *loader) complete(n *yaml.Node, path string, c *cohort) {
+func (c *cohort) complete(n node) {
 	if c.traits.Cohort == "" {
-		l.fault(n, document.Under(path, "name"), "name the cohort", "is missing")
+		n.under("name").fault("name the cohort", "is missing")
 	}
 	if len(c.tenants) == 0 {
 		c.tenants = []string{c.traits.Cohort}
 	}
 	if len(c.arrivals) == 0 {
-		l.fault(n, document.Under(path, "arrivals"),
+		n.under("arrivals").fault(
 			"say when jobs arrive, such as {at: 0s, jobs: 100}", "are missing")
 	}
 	if c.service == nil && c.perUnit == 0 {
-		l.fault(n, document.Under(path, "service"), "say how long a job runs, such as 100ms", "is missing")
+		n.under("service").fault("say how long a job runs, such as 100ms", "is missing")
 	}
 	if c.perUnit > 0 && c.actual == nil {
-		l.fault(n, document.Under(path, "actual"), "give the cost of a job",
+		n.under("actual").fault("give the cost of a job",
 			"is missing, but the run time is derived from it")
 	}
 	if len(c.traits.Keys) > cell.ConcurrencyKeysMax {
-		l.fault(n, document.Under(path, "keys"), "use fewer", "are %d, but the limit is %d",
+		n.under("keys").fault("use fewer", "are %d, but the limit is %d",
 			len(c.traits.Keys), cell.ConcurrencyKeysMax)
 	}
 }
 
-func (l *loader) tenants(n *yaml.Node, path string, c *cohort) {
+func (c *cohort) readTenants(n node) {
 	if n.Kind != yaml.MappingNode {
-		l.list(n, path, func(n *yaml.Node, path string) { c.tenants = append(c.tenants, l.owner(n, path)) })
+		c.tenants = listOf(n, node.owner)
 		return
 	}
 	prefix, count := "", int64(0)
-	l.object(
-		n, path,
-		key{"prefix", func(n *yaml.Node, path string) { prefix = l.id(n, path) }},
-		key{"count", func(n *yaml.Node, path string) { count = l.integer(n, path, 1, TenantsMax) }},
+	n.object(
+		key{"prefix", func(n node) { prefix = n.id() }},
+		key{"count", func(n node) { count = n.integer(1, TenantsMax) }},
 	)
 	if prefix == "" || count == 0 {
-		l.fault(n, path, "give both prefix and count, or a list of names", "have no prefix or no count")
+		n.fault("give both prefix and count, or a list of names", "have no prefix or no count")
 		return
 	}
 	width := len(fmt.Sprint(count))
@@ -137,27 +121,26 @@ func (l *loader) tenants(n *yaml.Node, path string, c *cohort) {
 }
 
 // budgets reads a list of budgets as "fairlead job submit --budget" takes them.
-func (l *loader) budgets(n *yaml.Node, path string) cell.Units {
+func (n node) budgets() cell.Units {
 	numbers := map[string]int32{}
-	l.list(n, path, func(n *yaml.Node, path string) {
-		name, units, err := cell.ParseUnit(path, l.text(n, path))
+	n.list(func(n node) {
+		name, units, err := cell.ParseUnit(n.path, n.text())
 		numbers[name] = units
-		l.check(n, path, err)
+		n.check(err)
 	})
-	units, err := cell.NewUnits(path, numbers)
-	l.check(n, path, cmp.Or(err, units.CheckBudgets(path)))
+	units, err := cell.NewUnits(n.path, numbers)
+	n.check(cmp.Or(err, units.CheckBudgets(n.path)))
 	return units
 }
 
-func (l *loader) concurrencyKey(n *yaml.Node, path string) cell.ConcurrencyKey {
+func (n node) concurrencyKey() cell.ConcurrencyKey {
 	var k cell.ConcurrencyKey
-	l.object(
-		n, path,
-		key{"key", func(n *yaml.Node, path string) { k.Key = l.owner(n, path) }},
-		key{"max", func(n *yaml.Node, path string) { k.Max = l.integer(n, path, 1, cell.ConcurrencyMax) }},
+	n.object(
+		key{"key", func(n node) { k.Key = n.owner() }},
+		key{"max", func(n node) { k.Max = n.integer(1, cell.ConcurrencyMax) }},
 	)
 	if k.Key == "" || k.Max == 0 {
-		l.fault(n, path, "write {key: db, max: 1}", "has no key or no max")
+		n.fault("write {key: db, max: 1}", "has no key or no max")
 	}
 	return k
 }
@@ -194,22 +177,22 @@ func (c *cohort) generate(seed uint64, index, first int) ([]Job, error) {
 	for _, x := range pendingJobs {
 		j := Job{Traits: traits[x.tenant], ID: first + len(jobs), Arrival: x.at}
 		if c.actual != nil {
-			j.Actual = clampCost(c.actual.draw(rng))
+			j.Actual = clampCost(c.actual(rng))
 		}
 		if c.perUnit > 0 {
 			j.Service = time.Duration(float64(j.Actual) / 1e6 * float64(c.perUnit)).Round(time.Microsecond)
 		} else {
-			j.Service = time.Duration(c.service.draw(rng))
+			j.Service = time.Duration(c.service(rng))
 		}
 		j.Service = max(time.Microsecond, min(j.Service, trace.TimeMax))
 		switch {
 		case c.part > 0:
 			j.Cost = clampCost(float64(j.Charge()) * c.part)
 		case c.cost != nil:
-			j.Cost = clampCost(c.cost.draw(rng))
+			j.Cost = clampCost(c.cost(rng))
 		}
 		if c.used != nil {
-			j.Used = min(int64(clampCost(c.used.draw(rng))), cell.BudgetUnitsMax)
+			j.Used = min(int64(clampCost(c.used(rng))), cell.BudgetUnitsMax)
 		}
 		if c.deadline > 0 {
 			j.Deadline = x.at + c.deadline

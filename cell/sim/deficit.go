@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -54,7 +55,7 @@ func newDeficit(s *Scenario) (*deficit, error) {
 }
 
 // declared returns the cost that deficit charges for a job.
-func declared(j *Job) cell.Cost { return max(1, j.Declared(j.Charge())) }
+func declared(j *Job) cell.Cost { return max(1, cmp.Or(j.Cost, j.Charge())) }
 
 // meanCost returns the mean of a cost of the scenario's jobs.
 func (s *Scenario) meanCost(of func(*Job) cell.Cost) cell.Cost {

@@ -13,79 +13,97 @@ import (
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
-// values parses the values in a scenario file.
-type values struct{ *document.Reader }
+// node is a value in a scenario file. Its methods parse it, and record errors in the reader.
+type node struct {
+	*yaml.Node
+	path   string
+	reader *document.Reader
+}
 
-type key = document.Key
+// key is an allowed key of an object, with the function that reads its value.
+type key struct {
+	name string
+	read func(node)
+}
 
-func (d *values) fault(n *yaml.Node, path, remedy, format string, args ...any) {
-	d.Fault(n.Line, path, fmt.Sprintf(format, args...), remedy)
+// under returns n with the path of one of its keys, for an error about that key.
+func (n node) under(name string) node {
+	return node{n.Node, document.Under(n.path, name), n.reader}
+}
+
+// child adapts a function to the reader's callbacks, and resolves YAML aliases.
+func (n node) child(read func(node)) func(*yaml.Node, string) {
+	return func(v *yaml.Node, path string) { read(node{document.Resolved(v), path, n.reader}) }
+}
+
+func (n node) fault(remedy, format string, args ...any) {
+	n.reader.Fault(n.Line, n.path, fmt.Sprintf(format, args...), remedy)
 }
 
 // check records a parser's error as a fault, unless it is nil.
-func (d *values) check(n *yaml.Node, path string, err error) {
+func (n node) check(err error) {
 	if f, ok := errors.AsType[*cell.FieldError](err); ok {
-		d.fault(n, path, f.Remedy, "%s", f.Problem)
+		n.fault(f.Remedy, "%s", f.Problem)
 	} else if err != nil {
-		d.fault(n, path, "correct it", "%v", err)
+		n.fault("correct it", "%v", err)
 	}
 }
 
-// object reads the members of an object, resolving YAML aliases.
-func (d *values) object(n *yaml.Node, path string, keys ...key) {
-	for i := range keys {
-		read := keys[i].Read
-		keys[i].Read = func(n *yaml.Node, at string) { read(document.Resolved(n), at) }
+// object reads the members of an object.
+func (n node) object(keys ...key) {
+	var all []document.Key
+	for _, k := range keys {
+		all = append(all, document.Key{Name: k.name, Read: n.child(k.read)})
 	}
-	d.Mapping(n, path, keys...)
+	n.reader.Mapping(n.Node, n.path, all...)
 }
 
 // list reads the elements of a list. Any other node is read as a one-element list.
-func (d *values) list(n *yaml.Node, path string, read func(n *yaml.Node, path string)) {
+func (n node) list(read func(n node)) {
 	if n.Kind != yaml.SequenceNode {
-		read(n, path)
+		read(n)
 		return
 	}
-	d.Each(n, path, func(n *yaml.Node, at string) { read(document.Resolved(n), at) })
+	n.reader.Each(n.Node, n.path, n.child(read))
 }
 
 // text reads a scalar.
-func (d *values) text(n *yaml.Node, path string) string {
-	s, _ := d.Scalar(n, path)
+func (n node) text() string {
+	s, _ := n.reader.Scalar(n.Node, n.path)
 	return s
 }
 
-func (d *values) integer(n *yaml.Node, path string, least, most int64) int64 {
-	v, err := cell.ParseCount(d.text(n, path))
+func (n node) integer(least, most int64) int64 {
+	v, err := cell.ParseCount(n.text())
 	if err != nil || v < least || v > most {
-		d.fault(n, path, "give a whole number in that range", "is %.40q, outside %d to %d", n.Value, least, most)
+		n.fault("give a whole number in that range", "is %.40q, outside %d to %d", n.Value, least, most)
 		return least
 	}
 	return v
 }
 
-func (d *values) decimal(n *yaml.Node, path string, least, most float64) float64 {
-	v, err := cell.ParseDecimal(d.text(n, path))
+func (n node) decimal(least, most float64) float64 {
+	v, err := cell.ParseDecimal(n.text())
 	if err != nil || !(v >= least && v <= most) {
-		d.fault(n, path, "give a number in that range", "is %.40q, outside %v to %v", n.Value, least, most)
+		n.fault("give a number in that range", "is %.40q, outside %v to %v", n.Value, least, most)
 		return least
 	}
 	return v
 }
 
-func (d *values) boolean(n *yaml.Node, path string) bool {
-	s := strings.ToLower(d.text(n, path)) // YAML has TRUE as well
+func (n node) boolean() bool {
+	s := strings.ToLower(n.text()) // YAML has TRUE as well
 	if s != "true" && s != "false" {
-		d.fault(n, path, "write true or false", "is %.40q", s)
+		n.fault("write true or false", "is %.40q", s)
 	}
 	return s == "true"
 }
 
 // duration reads a time such as 200ms; a bare 0 needs no unit.
-func (d *values) duration(n *yaml.Node, path string) time.Duration {
-	v, err := time.ParseDuration(d.text(n, path))
+func (n node) duration() time.Duration {
+	v, err := time.ParseDuration(n.text())
 	if err != nil || v < 0 || v > trace.TimeMax {
-		d.fault(n, path, "write it like 200ms, 1.5s or 2h",
+		n.fault("write it like 200ms, 1.5s or 2h",
 			"is %.40q, which is not a duration from 0 to 100 years", n.Value)
 		return 0
 	}
@@ -93,15 +111,34 @@ func (d *values) duration(n *yaml.Node, path string) time.Duration {
 }
 
 // owner reads the id of a tenant or an organization, or a concurrency key, which has the same form.
-func (d *values) owner(n *yaml.Node, path string) string {
-	id, err := cell.ParseTenantID(path, d.text(n, path))
-	d.check(n, path, err)
-	return string(id)
-}
+func (n node) owner() string { return string(parse(n, cell.ParseTenantID)) }
 
 // id reads an identifier.
-func (d *values) id(n *yaml.Node, path string) string {
-	s := d.text(n, path)
-	d.check(n, path, cell.CheckID(path, s))
+func (n node) id() string {
+	s := n.text()
+	n.check(cell.CheckID(n.path, s))
 	return s
+}
+
+// parse reads a scalar with a parser that takes the field's name and its text.
+func parse[T any](n node, parser func(field, text string) (T, error)) T {
+	v, err := parser(n.path, n.text())
+	n.check(err)
+	return v
+}
+
+// listOf reads each element of a list.
+func listOf[T any](n node, read func(node) T) (all []T) {
+	n.list(func(n node) { all = append(all, read(n)) })
+	return all
+}
+
+func (n node) operation() cell.Operation { return cell.Operation(n.id()) }
+
+func (n node) positiveDuration() time.Duration {
+	d := n.duration()
+	if d == 0 {
+		n.fault("give a time above 0", "is 0")
+	}
+	return d
 }

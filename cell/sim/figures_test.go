@@ -29,7 +29,7 @@ func simulate(t testing.TB, s *sim.Scenario, policy string) *sim.Run {
 
 func builtin(t testing.TB, name string) *sim.Scenario {
 	t.Helper()
-	s, err := sim.Builtin(name)
+	s, err := sim.BuiltinSeeded(name, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func builtin(t testing.TB, name string) *sim.Scenario {
 
 func load(t testing.TB, text string) *sim.Scenario {
 	t.Helper()
-	s, err := sim.LoadScenario("scenario.yaml", []byte(text), nil)
+	s, err := sim.LoadSeeded("scenario.yaml", []byte(text), nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

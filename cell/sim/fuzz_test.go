@@ -20,7 +20,7 @@ cohorts:
 		if large.MatchString(text) {
 			t.Skip("it may describe millions of jobs, which is valid and slow")
 		}
-		if s, err := LoadScenario("fuzz", []byte(text), nil); (s == nil) == (err == nil) {
+		if s, err := LoadSeeded("fuzz", []byte(text), nil, nil); (s == nil) == (err == nil) {
 			t.Errorf("got %v and %v", s, err)
 		}
 	})

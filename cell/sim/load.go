@@ -18,7 +18,7 @@ import (
 // Opener opens a file that a scenario names.
 type Opener func(file string) (io.ReadCloser, error)
 
-// LoadScenario reads a scenario from YAML. name identifies the file in errors and is the default
+// LoadSeeded reads a scenario from YAML. name identifies the file in errors and is the default
 // scenario name. open may be nil if the scenario refers to no files. Invalid input yields a
 // *document.FaultsError that lists every problem.
 //
@@ -68,22 +68,19 @@ type Opener func(file string) (io.ReadCloser, error)
 //	{mix: [{of: 9, value: 41ms}, {of: 1, value: 2s}]}    # exactly 9 of any 10 in a row, reshuffled each time
 //
 // Ids are given cohort by cohort, in a cohort by arrival and then tenant: at the same time jobs come in that order.
-func LoadScenario(name string, text []byte, open Opener) (*Scenario, error) {
-	return LoadSeeded(name, text, open, nil)
-}
-
-// LoadSeeded is like [LoadScenario], but replaces the scenario's seed unless seed is nil. It returns
-// a *cell.FieldError for a seed above 2^63-1, which no scenario file can have.
+//
+// A seed that is not nil replaces the scenario's. One above 2^63-1, which no scenario file can
+// have, yields a *cell.FieldError.
 func LoadSeeded(name string, text []byte, open Opener, seed *uint64) (*Scenario, error) {
 	if seed != nil && *seed > math.MaxInt64 {
 		return nil, cell.Invalidf("seed", "give a smaller number",
 			"is %d, above %d", *seed, int64(math.MaxInt64))
 	}
 	l := &loader{
-		values: values{document.New(name)}, open: open, s: &Scenario{Name: name, Unit: trace.UnitSlotTime},
+		Reader: document.New(name), open: open, s: &Scenario{Name: name, Unit: trace.UnitSlotTime},
 	}
-	l.top = l.Root(text, policy.BytesMax)
-	if l.top != nil {
+	l.top = node{Node: l.Root(text, policy.BytesMax), reader: l.Reader}
+	if l.top.Node != nil {
 		l.read(l.top)
 	}
 	if seed != nil {
@@ -103,10 +100,9 @@ func LoadSeeded(name string, text []byte, open Opener, seed *uint64) (*Scenario,
 
 // loader holds the state for reading a scenario.
 type loader struct {
-	values
-
+	*document.Reader
 	open    Opener
-	top     *yaml.Node
+	top     node
 	s       *Scenario
 	cohorts []cohort
 	trace   traceRef
@@ -114,75 +110,65 @@ type loader struct {
 
 // traceRef is a scenario's reference to a trace.
 type traceRef struct {
-	node    *yaml.Node
+	node    node
 	file    string
 	options trace.Options
 	seeded  bool // it has a seed of its own
 }
 
-func (l *loader) read(root *yaml.Node) {
-	l.object(
-		root, "",
-		key{"scenario", func(n *yaml.Node, path string) { l.s.Name = l.id(n, path) }},
-		key{"summary", func(n *yaml.Node, path string) { l.s.Summary = l.text(n, path) }},
-		key{"seed", func(n *yaml.Node, path string) { l.s.Seed = uint64(l.integer(n, path, 0, math.MaxInt64)) }},
-		key{"workers", func(n *yaml.Node, path string) { l.list(n, path, l.workers) }},
-		key{
-			"backlog_max", func(n *yaml.Node, path string) { l.s.BacklogMax = l.integer(n, path, 0, math.MaxInt32) },
-		},
-		key{"until", func(n *yaml.Node, path string) { l.s.Until = l.duration(n, path) }},
-		key{"unit", func(n *yaml.Node, path string) { l.s.Unit = l.id(n, path) }},
+func (l *loader) read(root node) {
+	root.object(
+		key{"scenario", func(n node) { l.s.Name = n.id() }},
+		key{"summary", func(n node) { l.s.Summary = n.text() }},
+		key{"seed", func(n node) { l.s.Seed = uint64(n.integer(0, math.MaxInt64)) }},
+		key{"workers", func(n node) { n.list(l.workers) }},
+		key{"backlog_max", func(n node) { l.s.BacklogMax = n.integer(0, math.MaxInt32) }},
+		key{"until", func(n node) { l.s.Until = n.duration() }},
+		key{"unit", func(n node) { l.s.Unit = n.id() }},
 		key{"policy", l.policy},
-		key{"cohorts", func(n *yaml.Node, path string) { l.list(n, path, l.cohort) }},
+		key{"cohorts", func(n node) { n.list(l.cohort) }},
 		key{"trace", l.traceRef},
 	)
 	switch {
 	case len(l.Faults) > 0:
 	case len(l.cohorts) == 0 && l.trace.file == "":
-		l.fault(root, "cohorts", "describe at least one cohort, or name a trace", "are missing")
+		root.under("cohorts").fault("describe at least one cohort, or name a trace", "are missing")
 	case len(l.cohorts) > 0 && l.trace.file != "":
-		l.fault(root, "trace", "use one of the two", "cannot be combined with cohorts")
+		root.under("trace").fault("use one of the two", "cannot be combined with cohorts")
 	case len(l.s.Workers) == 0 && l.trace.file == "":
-		l.fault(root, "workers", "describe at least one group, such as {slots: 8}", "are missing")
+		root.under("workers").fault("describe at least one group, such as {slots: 8}", "are missing")
 	}
 }
 
-func (l *loader) workers(n *yaml.Node, path string) {
+func (l *loader) workers(n node) {
 	var w Workers
-	l.object(
-		n, path,
-		key{"slots", func(n *yaml.Node, path string) { w.Slots = int(l.integer(n, path, 1, SlotsMax)) }},
-		key{"operations", func(n *yaml.Node, path string) {
-			l.list(n, path, func(n *yaml.Node, path string) {
-				w.Operations = append(w.Operations, cell.Operation(l.id(n, path)))
-			})
-		}},
-		key{"group", func(n *yaml.Node, path string) {
-			w.Group = cell.WorkerGroup(l.integer(n, path, 1, cell.WorkerGroupsMax))
-		}},
+	n.object(
+		key{"slots", func(n node) { w.Slots = int(n.integer(1, SlotsMax)) }},
+		key{"operations", func(n node) { w.Operations = listOf(n, node.operation) }},
+		key{"group", func(n node) { w.Group = cell.WorkerGroup(n.integer(1, cell.WorkerGroupsMax)) }},
 	)
 	slices.Sort(w.Operations)
 	w.Operations = slices.Compact(w.Operations)
 	if w.Slots == 0 {
-		l.fault(n, document.Under(path, "slots"), "give the number of jobs that they run at a time",
+		n.under("slots").fault("give the number of jobs that they run at a time",
 			"is missing")
 	}
 	l.s.Workers = append(l.s.Workers, w)
 }
 
 // policy reads an inline policy, or the policy file that the scenario names.
-func (l *loader) policy(n *yaml.Node, path string) {
+func (l *loader) policy(n node) {
 	var file policy.File
 	var err error
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!str" {
 		var text []byte
 		if text, err = l.content(n.Value); err != nil {
-			l.fault(n, path, "give a path relative to the scenario file", "cannot be read: %v", err)
+			n.fault("give a path relative to the scenario file", "cannot be read: %v", err)
 			return
 		}
 		file, err = policy.Parse(n.Value, text)
 	} else {
-		file, err = policy.Read(l.File, n)
+		file, err = policy.Read(l.File, n.Node)
 	}
 	if faults, ok := errors.AsType[*policy.FaultsError](err); ok {
 		l.Faults = append(l.Faults, faults.Faults...)
@@ -205,34 +191,22 @@ func (l *loader) content(file string) ([]byte, error) {
 	return text, errors.Join(err, in.Close())
 }
 
-func (l *loader) traceRef(n *yaml.Node, path string) {
-	l.trace.node = n
-	l.object(
-		n, path,
-		key{"file", func(n *yaml.Node, path string) { l.trace.file = l.text(n, path) }},
-		key{"form", func(n *yaml.Node, path string) {
-			form, err := trace.ParseForm(path, l.text(n, path))
-			l.check(n, path, err)
-			l.trace.options.Form = form
+func (l *loader) traceRef(n node) {
+	l.trace.node = n.under("file")
+	n.object(
+		key{"file", func(n node) { l.trace.file = n.text() }},
+		key{"form", func(n node) { l.trace.options.Form = parse(n, trace.ParseForm) }},
+		key{"seed", func(n node) {
+			l.trace.options.Seed, l.trace.seeded = uint64(n.integer(0, math.MaxInt64)), true
 		}},
-		key{"seed", func(n *yaml.Node, path string) {
-			l.trace.options.Seed, l.trace.seeded = uint64(l.integer(n, path, 0, math.MaxInt64)), true
-		}},
-		key{
-			"tenants", func(n *yaml.Node, path string) {
-				l.trace.options.Tenants = int(l.integer(n, path, 1, 1_000_000))
-			},
-		},
-		key{"columns", func(n *yaml.Node, path string) {
-			l.list(n, path, func(n *yaml.Node, path string) {
-				c, err := trace.ParseColumn(path, l.text(n, path))
-				l.check(n, path, err)
-				l.trace.options.Columns = append(l.trace.options.Columns, c)
-			})
+		key{"tenants", func(n node) { l.trace.options.Tenants = int(n.integer(1, 1_000_000)) }},
+		key{"columns", func(n node) {
+			column := func(n node) trace.Column { return parse(n, trace.ParseColumn) }
+			l.trace.options.Columns = listOf(n, column)
 		}},
 	)
 	if l.trace.file == "" {
-		l.fault(n, document.Under(path, "file"), "name the trace's file", "is missing")
+		n.under("file").fault("name the trace's file", "is missing")
 	}
 }
 
@@ -244,7 +218,7 @@ func (l *loader) build() {
 		for i := range l.cohorts {
 			jobs, err := l.cohorts[i].generate(l.s.Seed, i, n)
 			if err != nil {
-				l.check(l.top, fmt.Sprintf("cohorts[%d]", i), err)
+				l.top.under(fmt.Sprintf("cohorts[%d]", i)).check(err)
 				return
 			}
 			parts[i] = jobs
@@ -254,12 +228,12 @@ func (l *loader) build() {
 		return
 	}
 	if l.open == nil {
-		l.fault(l.trace.node, "trace.file", "use cohorts", "cannot be opened: %v", errNoFiles)
+		l.trace.node.fault("use cohorts", "cannot be opened: %v", errNoFiles)
 		return
 	}
 	in, err := l.open(l.trace.file)
 	if err != nil {
-		l.fault(l.trace.node, "trace.file", "give a path relative to the scenario file",
+		l.trace.node.fault("give a path relative to the scenario file",
 			"cannot be opened: %v", err)
 		return
 	}
@@ -275,7 +249,7 @@ func (l *loader) build() {
 			})
 			return
 		}
-		l.fault(l.trace.node, "trace.file", "name another", "cannot be used: %v", err)
+		l.trace.node.fault("name another", "cannot be used: %v", err)
 		return
 	}
 	l.s.use(t)

@@ -319,21 +319,21 @@ func TestLoadRejects(t *testing.T) {
 		"all at once": {"seed: x\nuntil: y\n", "s.yaml:2: until"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := sim.LoadScenario("s.yaml", []byte(c.text), files(map[string]string{
+			_, err := sim.LoadSeeded("s.yaml", []byte(c.text), files(map[string]string{
 				"bad.yaml": "quantums: 3\n", "day.csv": "arrival_ms,tenant,service_ms\n0,a,1\n",
 				"bad.csv": "arrival_ms,tenant,service_ms\nx,a,1\n",
-			}))
+			}), nil)
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%v\nwant: %s", err, c.says)
 			}
 		})
 	}
-	_, err := sim.LoadScenario("s.yaml", []byte("seed: x\nuntil: y\n"), nil)
+	_, err := sim.LoadSeeded("s.yaml", []byte("seed: x\nuntil: y\n"), nil, nil)
 	e, ok := errors.AsType[*document.FaultsError](err)
 	if !ok || len(e.Faults) != 2 || e.Faults[0].Line != 1 || e.Faults[0].Field != "seed" {
 		t.Errorf("%v", err)
 	}
-	if _, err := sim.LoadScenario("s.yaml", []byte("trace: {file: day.csv}\n"), nil); err == nil {
+	if _, err := sim.LoadSeeded("s.yaml", []byte("trace: {file: day.csv}\n"), nil, nil); err == nil {
 		t.Error("a file was opened without an opener")
 	}
 }
@@ -345,8 +345,8 @@ func TestReferences(t *testing.T) {
 		"day.csv": "arrival_ms,tenant,service_ms\n0,a,40\n50,a,39\n100,b,1\n",
 		"p.yaml":  "tenants: [{id: a, weight: 2}]\n",
 	})
-	s, err := sim.LoadScenario("day",
-		[]byte(`{"trace": {"file": "day.csv"}, "policy": "p.yaml", "until": "1s"}`), open)
+	s, err := sim.LoadSeeded("day",
+		[]byte(`{"trace": {"file": "day.csv"}, "policy": "p.yaml", "until": "1s"}`), open, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -354,7 +354,7 @@ func TestReferences(t *testing.T) {
 		s.Policy.Tenants[0].Weight != 2000 {
 		t.Errorf("%+v", s)
 	}
-	s, err = sim.LoadScenario("day", []byte(`{"workers": [{"slots": 7}], "trace": {"file": "day.csv"}, "policy": {"quantum": 3000}, "seed": 1}`), open)
+	s, err = sim.LoadSeeded("day", []byte(`{"workers": [{"slots": 7}], "trace": {"file": "day.csv"}, "policy": {"quantum": 3000}, "seed": 1}`), open, nil)
 	if err != nil || s.Slots() != 7 || s.Policy.Sched.Quantum != 3000 {
 		t.Errorf("%v: %+v", err, s)
 	}
@@ -368,7 +368,7 @@ func TestTraceSeed(t *testing.T) {
 			strings.Repeat("2023-11-16 18:15:46,1,1\n", 100),
 	})
 	tenants := func(text string) (out []string) {
-		s, err := sim.LoadScenario("t", []byte(text), open)
+		s, err := sim.LoadSeeded("t", []byte(text), open, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -401,7 +401,7 @@ func TestBuiltins(t *testing.T) {
 		}
 	}
 	var f *cell.FieldError
-	_, err := sim.Builtin("../load")
+	_, err := sim.BuiltinSeeded("../load", nil)
 	if !errors.As(err, &f) || sim.BuiltinSummary("../load") != "" {
 		t.Errorf("%v", err)
 	}

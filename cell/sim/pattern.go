@@ -28,45 +28,35 @@ type pattern struct {
 // rateMax limits the jobs per second of a pattern.
 const rateMax = 1e6
 
-func (l *loader) pattern(n *yaml.Node, path string) pattern {
+func (n node) pattern() pattern {
 	p := pattern{jobs: 1}
 	kinds := 0
-	count := func(read func(n *yaml.Node, path string)) func(n *yaml.Node, path string) {
-		return func(n *yaml.Node, path string) {
+	count := func(read func(n node)) func(n node) {
+		return func(n node) {
 			kinds++
-			read(n, path)
+			read(n)
 		}
 	}
-	l.object(
-		n, path,
-		key{"at", count(func(n *yaml.Node, path string) {
-			l.list(n, path, func(n *yaml.Node, path string) { p.at = append(p.at, l.duration(n, path)) })
-		})},
-		key{"every", count(func(n *yaml.Node, path string) {
-			p.every = l.duration(n, path)
-			if p.every == 0 {
-				l.fault(n, path, "give a time above 0", "is 0")
-			}
-		})},
-		key{"rate", count(func(n *yaml.Node, path string) { p.rate = l.decimal(n, path, 1e-6, rateMax) })},
-		key{"poisson", count(func(n *yaml.Node, path string) { p.poisson = l.decimal(n, path, 1e-6, rateMax) })},
-		key{"ramp", count(func(n *yaml.Node, path string) {
-			l.list(n, path, func(n *yaml.Node, path string) {
-				p.ramp = append(p.ramp, l.decimal(n, path, 0, rateMax))
-			})
+	n.object(
+		key{"at", count(func(n node) { p.at = listOf(n, node.duration) })},
+		key{"every", count(func(n node) { p.every = n.positiveDuration() })},
+		key{"rate", count(func(n node) { p.rate = n.decimal(1e-6, rateMax) })},
+		key{"poisson", count(func(n node) { p.poisson = n.decimal(1e-6, rateMax) })},
+		key{"ramp", count(func(n node) {
+			p.ramp = listOf(n, func(n node) float64 { return n.decimal(0, rateMax) })
 			if len(p.ramp) != 2 || p.ramp[0]+p.ramp[1] <= 0 {
-				l.fault(n, path, "write [10, 100], with one above 0", "is not two rates")
+				n.fault("write [10, 100], with one above 0", "is not two rates")
 			}
 		})},
-		key{"from", func(n *yaml.Node, path string) { p.from = l.duration(n, path) }},
-		key{"until", func(n *yaml.Node, path string) { p.until = l.duration(n, path) }},
-		key{"jobs", func(n *yaml.Node, path string) { p.jobs = l.integer(n, path, 1, trace.JobsMax) }},
+		key{"from", func(n node) { p.from = n.duration() }},
+		key{"until", func(n node) { p.until = n.duration() }},
+		key{"jobs", func(n node) { p.jobs = n.integer(1, trace.JobsMax) }},
 	)
 	if kinds != 1 {
-		l.fault(n, path, "use one of at, every, rate, poisson and ramp", "has %d patterns", kinds)
+		n.fault("use one of at, every, rate, poisson and ramp", "has %d patterns", kinds)
 	}
 	if len(p.at) == 0 && p.until <= p.from {
-		l.fault(n, path, "give until, and a from that is earlier", "ends before it begins")
+		n.fault("give until, and a from that is earlier", "ends before it begins")
 	}
 	return p
 }
@@ -149,23 +139,7 @@ func rampAt(a, b, span, n float64) float64 {
 }
 
 // value is a number that is fixed, or drawn job by job.
-type value interface{ draw(rng *rand.Rand) float64 }
-
-type fixed float64
-
-func (f fixed) draw(*rand.Rand) float64 { return float64(f) }
-
-type uniform struct{ from, to, step float64 }
-
-func (u uniform) draw(rng *rand.Rand) float64 {
-	return math.Round((u.from+(u.to-u.from)*rng.Float64())/u.step) * u.step
-}
-
-type lognormal struct{ median, sigma, step float64 }
-
-func (l lognormal) draw(rng *rand.Rand) float64 {
-	return max(l.step, math.Round(l.median*math.Exp(l.sigma*rng.NormFloat64())/l.step)*l.step)
-}
+type value func(*rand.Rand) float64
 
 // mix draws from a deck that holds each value in its proportion, and reshuffles it when empty.
 type mix struct {
@@ -188,89 +162,86 @@ func (m *mix) draw(rng *rand.Rand) float64 {
 
 // scale defines how a value's numbers are parsed, and how drawn numbers are rounded.
 type scale struct {
-	read func(n *yaml.Node, path string) float64
+	read func(n node) float64
 	step float64
 }
 
+func (s scale) round(v float64) float64 { return math.Round(v/s.step) * s.step }
+
 // durations returns the scale for durations. They are rounded to microseconds, so that slot time is
 // a whole number of micro-units.
-func (l *loader) durations() scale {
-	return scale{step: float64(time.Microsecond), read: func(n *yaml.Node, path string) float64 {
-		d := l.duration(n, path)
-		if d == 0 {
-			l.fault(n, path, "give a time above 0", "is 0")
-		}
-		return float64(d)
+func durations() scale {
+	return scale{step: float64(time.Microsecond), read: func(n node) float64 {
+		return float64(n.positiveDuration())
 	}}
 }
 
-func (l *loader) costs() scale {
-	return scale{
-		step: 1, read: func(n *yaml.Node, path string) float64 {
-			return float64(l.integer(n, path, 1, int64(cell.CostMax)))
-		},
-	}
+func costs() scale {
+	return scale{step: 1, read: func(n node) float64 {
+		return float64(n.integer(1, int64(cell.CostMax)))
+	}}
 }
 
 // value reads a value. It returns nil if the object has one of the other keys instead.
-func (l *loader) value(n *yaml.Node, path string, s scale, other ...key) value {
+func (n node) value(s scale, other ...key) value {
 	if n.Kind == yaml.ScalarNode {
-		return fixed(s.read(n, path))
+		fixed := s.read(n)
+		return func(*rand.Rand) float64 { return fixed }
 	}
 	var v value
-	l.object(
-		n, path,
+	n.object(
 		append([]key{
-			{"uniform", func(n *yaml.Node, path string) {
-				var ends []float64
-				l.list(n, path, func(n *yaml.Node, path string) { ends = append(ends, s.read(n, path)) })
+			{"uniform", func(n node) {
+				ends := listOf(n, s.read)
 				if len(ends) != 2 || ends[0] > ends[1] {
-					l.fault(n, path, "write the minimum and maximum in brackets",
+					n.fault("write the minimum and maximum in brackets",
 						"is not two numbers in order")
 					return
 				}
-				v = uniform{ends[0], ends[1], s.step}
-			}},
-			{"lognormal", func(n *yaml.Node, path string) {
-				log := lognormal{step: s.step}
-				l.object(
-					n, path,
-					key{"median", func(n *yaml.Node, path string) { log.median = s.read(n, path) }},
-					key{"sigma", func(n *yaml.Node, path string) { log.sigma = l.decimal(n, path, 0, 5) }},
-				)
-				if log.median == 0 {
-					l.fault(n, path, "give the median, and sigma of its logarithm", "has no median")
+				v = func(rng *rand.Rand) float64 {
+					return s.round(ends[0] + (ends[1]-ends[0])*rng.Float64())
 				}
-				v = log
 			}},
-			{"mix", func(n *yaml.Node, path string) { v = l.mix(n, path, s) }},
+			{"lognormal", func(n node) {
+				var median, sigma float64
+				n.object(
+					key{"median", func(n node) { median = s.read(n) }},
+					key{"sigma", func(n node) { sigma = n.decimal(0, 5) }},
+				)
+				if median == 0 {
+					n.fault("give the median, and sigma of its logarithm", "has no median")
+				}
+				v = func(rng *rand.Rand) float64 {
+					return max(s.step, s.round(median*math.Exp(sigma*rng.NormFloat64())))
+				}
+			}},
+			{"mix", func(n node) { v = n.mix(s) }},
 		}, other...)...,
 	)
 	if len(n.Content) != 2 {
-		l.fault(n, path, "give one value or one distribution", "is not one value")
+		n.fault("give one value or one distribution", "is not one value")
 	}
 	return v
 }
 
-func (l *loader) mix(n *yaml.Node, path string, s scale) value {
+func (n node) mix(s scale) value {
 	m := &mix{}
 	cards := int64(0)
-	l.list(n, path, func(n *yaml.Node, path string) {
+	n.list(func(n node) {
 		of, v := int64(0), 0.0
-		l.object(
-			n, path,
-			key{"of", func(n *yaml.Node, path string) { of = l.integer(n, path, 1, 10_000_000) }},
-			key{"value", func(n *yaml.Node, path string) { v = s.read(n, path) }},
+		n.object(
+			key{"of", func(n node) { of = n.integer(1, 10_000_000) }},
+			key{"value", func(n node) { v = s.read(n) }},
 		)
 		if of == 0 || v == 0 {
-			l.fault(n, path, "write {of: 9, value: 41ms}", "has no of or no value")
+			n.fault("write {of: 9, value: 41ms}", "has no of or no value")
 		}
 		cards += of
 		m.of, m.values = append(m.of, int(of)), append(m.values, v)
 	})
 	if cards < 1 || cards > trace.JobsMax {
-		l.fault(n, path, fmt.Sprintf("make them add up to between 1 and %d",
+		n.fault(fmt.Sprintf("make them add up to between 1 and %d",
 			trace.JobsMax), "adds up to %d", cards)
 	}
-	return m
+	return m.draw
 }

@@ -35,7 +35,7 @@ func (s *script) run(command string) string {
 	head, rest, _ := strings.Cut(command, "\n")
 	name, policy, _ := strings.Cut(head, " ")
 	if name == "scenario" {
-		scenario, err := sim.LoadScenario("script", []byte(rest), nil)
+		scenario, err := sim.LoadSeeded("script", []byte(rest), nil, nil)
 		if err != nil {
 			return err.Error()
 		}

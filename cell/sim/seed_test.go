@@ -19,7 +19,7 @@ func TestReseed(t *testing.T) {
 		}
 		return s
 	}
-	own, err := sim.LoadScenario("drawn", []byte(text), nil)
+	own, err := sim.LoadSeeded("drawn", []byte(text), nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestReseed(t *testing.T) {
 		t.Error("with another seed it is the same")
 	}
 	for _, name := range []string{"quiet-and-bulk-500ms", "three-hundred"} {
-		plain, err := sim.Builtin(name)
+		plain, err := sim.BuiltinSeeded(name, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,15 +19,8 @@ const (
 func (t *timeline) held(run *sim.Run) {
 	t.rect(marginLeft, t.y, plotWidth, slotsHeight, "panel")
 	gather := newSpread(t, heldStep, t.palette.places())
-	for i := range run.Records {
-		r := &run.Records[i]
-		switch r.State {
-		case sim.StateCompleted:
-			gather.add(t.palette.of(r.Job), r.Start, r.End)
-		case sim.StateRunning:
-			gather.add(t.palette.of(r.Job), r.Start, t.to)
-		case sim.StateWaiting, sim.StateRejected, sim.StateExpired:
-		}
+	for a := range t.attempts(run) {
+		gather.add(t.palette.of(a.Job), a.Start, a.End)
 	}
 	for _, a := range run.Revoked {
 		gather.add(t.palette.of(a.Job), a.Start, a.End)

@@ -127,11 +127,8 @@ const roundsInDecade = 3
 // roundDurations returns 1, 2 and 5 times every power of ten of nanoseconds, in order.
 func roundDurations() []time.Duration {
 	var out []time.Duration
-	for decade := int64(1); decade <= 1e18; decade *= 10 {
+	for decade := uint64(1); decade <= 1e18; decade *= 10 {
 		out = append(out, time.Duration(decade), time.Duration(2*decade), time.Duration(5*decade))
-		if decade == 1e18 {
-			break // the next is beyond what a duration holds
-		}
 	}
 	return out
 }

@@ -180,12 +180,12 @@ type (
 		Tenants  []jsonChange `json:"tenants"`
 	}
 	jsonSide struct {
-		Policy      string        `json:"policy"`
-		Jobs        int           `json:"jobs"`
-		Completed   int           `json:"completed"`
-		Wait        jsonQuantiles `json:"wait_ms"`
-		Finished    millis        `json:"finished_ms"`
-		Utilisation hundredths    `json:"utilisation_percent"`
+		Policy      string     `json:"policy"`
+		Jobs        int        `json:"jobs"`
+		Completed   int        `json:"completed"`
+		Wait        Quantiles  `json:"wait_ms"`
+		Finished    millis     `json:"finished_ms"`
+		Utilisation hundredths `json:"utilisation_percent"`
 	}
 	jsonChange struct {
 		Name      string    `json:"name"`
@@ -211,7 +211,7 @@ type (
 func (c *Comparison) JSON() ([]byte, error) {
 	side := func(s *Summary) jsonSide {
 		return jsonSide{
-			Policy: s.Policy, Jobs: s.All.Jobs, Completed: s.All.Completed, Wait: jsonOf(s.All.Wait),
+			Policy: s.Policy, Jobs: s.All.Jobs, Completed: s.All.Completed, Wait: s.All.Wait,
 			Finished:    millis(s.All.Finished),
 			Utilisation: hundredths(s.Utilisation),
 		}

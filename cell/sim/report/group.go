@@ -13,8 +13,6 @@ import (
 type Summary struct {
 	Scenario, Policy string
 	Seed             uint64
-	Unit             string // what costs are counted in
-	Slots            int
 	All              Group   // every job of the run
 	Cohorts          []Group // as the scenario labels them, in the order of their first job
 	Tenants          []Group // in the order of their first job
@@ -28,9 +26,8 @@ type Group struct {
 	Name    string
 	Tenants int // how many tenants have jobs in it
 	// Jobs counts all arrivals: Jobs = Completed + Rejected + Expired + Running + Waiting.
-	Jobs, Completed, Rejected, Expired, Running, Waiting int
-	// Preempted counts preempted attempts.
-	Preempted     int
+	Jobs, Completed int
+	Incomplete
 	Wait, Latency Quantiles     // of completed jobs
 	Finished      time.Duration // time from the run's first arrival to the group's last completion
 	Asked         cell.Cost     // total cost of its jobs if all complete
@@ -41,13 +38,22 @@ type Group struct {
 	latencies []time.Duration // sorted
 }
 
+// Incomplete counts the jobs and attempts that did not complete.
+type Incomplete struct {
+	Rejected  int `json:"rejected,omitempty"`
+	Expired   int `json:"expired,omitempty"`
+	Running   int `json:"running,omitempty"`
+	Waiting   int `json:"waiting,omitempty"`
+	Preempted int `json:"preempted,omitempty"` // attempts
+}
+
 // Quantiles are nearest-rank percentiles of some durations, all 0 when there are none.
 type Quantiles struct{ P50, P95, P99, Max time.Duration }
 
 // Summarise computes the figures of a run.
 func Summarise(run *sim.Run) *Summary {
 	s := &Summary{
-		Scenario: run.Scenario, Policy: run.Policy, Seed: run.Seed, Unit: run.Unit, Slots: run.Slots,
+		Scenario: run.Scenario, Policy: run.Policy, Seed: run.Seed,
 		Notes:   run.Notes,
 		Cohorts: groups(run.Records, Cohort), Tenants: groups(run.Records, Tenant),
 	}

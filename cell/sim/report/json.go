@@ -45,16 +45,12 @@ type (
 		Runs []jsonRun `json:"runs"`
 	}
 	jsonRun struct {
-		Scenario    string         `json:"scenario"`
-		Policy      string         `json:"policy"`
-		Seed        uint64         `json:"seed"`
-		Jobs        int            `json:"jobs"`
-		Completed   int            `json:"completed"`
-		Rejected    int            `json:"rejected,omitempty"`
-		Expired     int            `json:"expired,omitempty"`
-		Running     int            `json:"running,omitempty"`
-		Waiting     int            `json:"waiting,omitempty"`
-		Preempted   int            `json:"preempted,omitempty"`
+		Scenario  string `json:"scenario"`
+		Policy    string `json:"policy"`
+		Seed      uint64 `json:"seed"`
+		Jobs      int    `json:"jobs"`
+		Completed int    `json:"completed"`
+		Incomplete
 		Cohorts     []jsonGroup    `json:"cohorts"`
 		Utilisation hundredths     `json:"utilisation_percent"`
 		Tenants     []jsonGroup    `json:"tenants,omitempty"`
@@ -62,24 +58,14 @@ type (
 		Notes       []string       `json:"notes,omitempty"`
 	}
 	jsonGroup struct {
-		Name      string        `json:"name"`
-		Jobs      int           `json:"jobs"`
-		Completed *int          `json:"completed,omitempty"` // where it is not all of them
-		Rejected  int           `json:"rejected,omitempty"`
-		Expired   int           `json:"expired,omitempty"`
-		Running   int           `json:"running,omitempty"`
-		Waiting   int           `json:"waiting,omitempty"`
-		Preempted int           `json:"preempted,omitempty"`
-		Wait      jsonQuantiles `json:"wait_ms"`
-		Latency   jsonQuantiles `json:"latency_ms"`
-		Finished  millis        `json:"finished_ms"`
-		Share     millionths    `json:"share"`
-	}
-	jsonQuantiles struct {
-		P50 millis `json:"p50"`
-		P95 millis `json:"p95"`
-		P99 millis `json:"p99"`
-		Max millis `json:"max"`
+		Name      string `json:"name"`
+		Jobs      int    `json:"jobs"`
+		Completed *int   `json:"completed,omitempty"` // where it is not all of them
+		Incomplete
+		Wait     Quantiles  `json:"wait_ms"`
+		Latency  Quantiles  `json:"latency_ms"`
+		Finished millis     `json:"finished_ms"`
+		Share    millionths `json:"share"`
 	}
 )
 
@@ -90,8 +76,7 @@ func (r *Report) JSON() ([]byte, error) {
 	for _, s := range r.runs {
 		j := jsonRun{
 			Scenario: s.Scenario, Policy: s.Policy, Seed: s.Seed, Jobs: s.All.Jobs,
-			Completed: s.All.Completed, Rejected: s.All.Rejected,
-			Expired: s.All.Expired, Running: s.All.Running, Waiting: s.All.Waiting, Preempted: s.All.Preempted,
+			Completed: s.All.Completed, Incomplete: s.All.Incomplete,
 			Cohorts: jsonGroups(s.Cohorts), Utilisation: hundredths(s.Utilisation), Notes: s.Notes,
 		}
 		if r.o.Tenants {
@@ -109,9 +94,8 @@ func jsonGroups(groups []Group) []jsonGroup {
 	out := []jsonGroup{}
 	for _, g := range groups {
 		j := jsonGroup{
-			Name: g.Name, Jobs: g.Jobs, Rejected: g.Rejected, Expired: g.Expired, Running: g.Running,
-			Waiting: g.Waiting, Preempted: g.Preempted,
-			Wait: jsonOf(g.Wait), Latency: jsonOf(g.Latency), Finished: millis(g.Finished),
+			Name: g.Name, Jobs: g.Jobs, Incomplete: g.Incomplete,
+			Wait: g.Wait, Latency: g.Latency, Finished: millis(g.Finished),
 			Share: millionths(g.Share),
 		}
 		if g.Completed != g.Jobs {
@@ -122,8 +106,10 @@ func jsonGroups(groups []Group) []jsonGroup {
 	return out
 }
 
-func jsonOf(q Quantiles) jsonQuantiles {
-	return jsonQuantiles{P50: millis(q.P50), P95: millis(q.P95), P99: millis(q.P99), Max: millis(q.Max)}
+// MarshalJSON writes the quantiles in milliseconds.
+func (q Quantiles) MarshalJSON() ([]byte, error) {
+	const format = `{"p50":%s,"p95":%s,"p99":%s,"max":%s}`
+	return fmt.Appendf(nil, format, ms(q.P50), ms(q.P95), ms(q.P99), ms(q.Max)), nil
 }
 
 // encode returns v as indented JSON without a line break at its end, with the characters of HTML as

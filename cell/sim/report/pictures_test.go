@@ -73,7 +73,7 @@ func TestPictures(t *testing.T) {
 func scenario(t *testing.T, name string) *sim.Scenario {
 	t.Helper()
 	if filepath.Ext(name) == "" {
-		s, err := sim.Builtin(name)
+		s, err := sim.BuiltinSeeded(name, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,9 +83,9 @@ func scenario(t *testing.T, name string) *sim.Scenario {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := sim.LoadScenario(name, text, func(string) (io.ReadCloser, error) {
+	s, err := sim.LoadSeeded(name, text, func(string) (io.ReadCloser, error) {
 		return nil, os.ErrNotExist
-	})
+	}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -211,8 +212,8 @@ func (t *timeline) panel(run *sim.Run, s *Summary) {
 func (t *timeline) apart() bool {
 	for _, run := range t.runs {
 		n, width := 0, px(0)
-		for i := range run.Records {
-			if _, w, ok := t.place(&run.Records[i]); ok {
+		for a := range t.attempts(run) {
+			if _, w, ok := t.stretch(a.Start, a.End); ok {
 				n++
 				width += w
 			}
@@ -224,16 +225,19 @@ func (t *timeline) apart() bool {
 	return true
 }
 
-// place returns the position and width of a job's bar.
-func (t *timeline) place(r *sim.Record) (x, width px, ok bool) {
-	if r.State != sim.StateCompleted && r.State != sim.StateRunning {
-		return 0, 0, false
+// attempts yields a run's completed attempts, and its running ones up to the window's end.
+func (t *timeline) attempts(run *sim.Run) iter.Seq[sim.Attempt] {
+	return func(yield func(sim.Attempt) bool) {
+		for _, r := range run.Records {
+			a := sim.Attempt{Job: r.Job, Start: r.Start, End: r.End, Slot: r.Slot}
+			if r.State == sim.StateRunning {
+				a.End = t.to
+			}
+			if (r.State == sim.StateCompleted || r.State == sim.StateRunning) && !yield(a) {
+				return
+			}
+		}
 	}
-	end := r.End
-	if r.State == sim.StateRunning {
-		end = t.to
-	}
-	return t.stretch(r.Start, end)
 }
 
 // stretch returns the position and width of a time interval.
@@ -258,21 +262,17 @@ func (t *timeline) slots(run *sim.Run) {
 	t.rect(marginLeft, t.y, plotWidth, height, "panel")
 	paths := make([]strings.Builder, t.palette.places())
 	taken := make([]strings.Builder, t.palette.places())
-	draw := func(b []strings.Builder, j *sim.Job, slot int32, x, w px) {
-		// A gap of half a pixel tells neighbours apart, where there is room for it.
-		w = max(barWidthMin, w-pixel/2)
-		b[t.palette.of(j)].WriteString(box(marginLeft+x, t.y+px(slot)*row+pixel/2, w, row-pixel))
-	}
-	for i := range run.Records {
-		if x, w, ok := t.place(&run.Records[i]); ok {
-			draw(paths, run.Records[i].Job, run.Records[i].Slot, x, w)
+	draw := func(b []strings.Builder, attempts iter.Seq[sim.Attempt]) {
+		for a := range attempts {
+			if x, w, ok := t.stretch(a.Start, a.End); ok {
+				w = max(barWidthMin, w-pixel/2) // the gap separates neighboring bars
+				y := t.y + px(a.Slot)*row + pixel/2
+				b[t.palette.of(a.Job)].WriteString(box(marginLeft+x, y, w, row-pixel))
+			}
 		}
 	}
-	for _, a := range run.Revoked {
-		if x, w, ok := t.stretch(a.Start, a.End); ok {
-			draw(taken, a.Job, a.Slot, x, w)
-		}
-	}
+	draw(paths, t.attempts(run))
+	draw(taken, slices.Values(run.Revoked))
 	for i := range paths {
 		t.path(t.palette.class("f", i), paths[i].String(), t.palette.label(i))
 		t.path(t.palette.class("f", i)+" faint", taken[i].String(), t.palette.label(i)+", preempted")

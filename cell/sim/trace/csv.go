@@ -11,10 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 )
 
-// recordBytesMax limits a record of CSV: it is one job.
-const recordBytesMax = 1 << 20
-
-// errRecordLong is returned for a record longer than recordBytesMax.
+// errRecordLong is returned for a record longer than lineBytesMax.
 var errRecordLong = errors.New("record too long")
 
 // records is a reader that limits the size of a record, because an unclosed quote would otherwise
@@ -25,7 +22,7 @@ type records struct {
 }
 
 func (r *records) Read(p []byte) (int, error) {
-	if r.given-r.done > recordBytesMax {
+	if r.given-r.done > lineBytesMax {
 		return 0, errRecordLong
 	}
 	n, err := r.from.Read(p)
@@ -35,7 +32,6 @@ func (r *records) Read(p []byte) (int, error) {
 
 // table is CSV from its header on.
 type table struct {
-	form   Form
 	header header
 	from   *records
 	csv    *csv.Reader
@@ -43,8 +39,8 @@ type table struct {
 }
 
 // openTable starts reading records. in must be positioned after the header.
-func openTable(in io.Reader, form Form, h header) *table {
-	t := &table{form: form, header: h, from: &records{from: in}, line: h.line}
+func openTable(in io.Reader, h header) *table {
+	t := &table{header: h, from: &records{from: in}, line: h.line}
 	t.csv = newCSV(t.from, h.comma)
 	if h.comments {
 		t.csv.Comment = '#'
@@ -85,7 +81,7 @@ func (t *table) next() ([]string, error) {
 		case filled == 0:
 			continue
 		case filled > n || len(fields) < n:
-			return nil, at(t.form, t.line, 1, "",
+			return nil, at(t.line, 1, "",
 				wrong("give each line the fields of the header, which is line "+fmt.Sprint(t.header.line),
 					"has %d fields instead of %d", max(len(fields), filled), n))
 		}
@@ -96,21 +92,17 @@ func (t *table) next() ([]string, error) {
 // at adds a field's position to an error.
 func (t *table) at(i int, err error) error {
 	line, column := t.csv.FieldPos(i)
-	return at(t.form, t.header.line+line, column, t.header.names[i], err)
+	return at(t.header.line+line, column, t.header.names[i], err)
 }
 
 // fault converts an error of the CSV reader to a positioned one.
 func (t *table) fault(err error) error {
 	if errors.Is(err, errRecordLong) {
-		return &SyntaxError{
-			Form: t.form, Line: t.line + 1, Problem: fmt.Sprintf("the line has more than %d bytes",
-				recordBytesMax),
-			Remedy: "a line is one job; look for a quote that is not closed",
-		}
+		return lineTooLong(t.line+1, "a line is one job; look for a quote that is not closed")
 	}
 	if p, ok := errors.AsType[*csv.ParseError](err); ok {
 		return &SyntaxError{
-			Form: t.form, Line: t.header.line + p.Line, Column: p.Column, Problem: p.Err.Error(),
+			Line: t.header.line + p.Line, Column: p.Column, Problem: p.Err.Error(),
 			Remedy: `write a quote in a quoted field twice: ""`,
 		}
 	}
@@ -125,7 +117,7 @@ func readCSV(in *bufio.Reader, t *Trace, o Options) error {
 		return err
 	}
 	if h.kind == FormTokens {
-		return readTokens(openTable(in, FormTokens, h), t, o)
+		return readTokens(openTable(in, h), t, o)
 	}
 	columns, steps := make([]*source, len(h.names)), -1
 	for i, name := range h.names {
@@ -136,7 +128,7 @@ func readCSV(in *bufio.Reader, t *Trace, o Options) error {
 	}
 	h.comments = columns[0].set != nil && !columns[0].text
 	x.learn(in, &h)
-	rows := openTable(in, t.Form, h)
+	rows := openTable(in, h)
 	for n := 0; ; n++ {
 		fields, err := rows.next()
 		if errors.Is(err, io.EOF) {
@@ -168,7 +160,7 @@ func (x *reading) record(rows *table, columns []*source, fields []string, id int
 		}
 	}
 	if err := x.add(&r); err != nil {
-		return at(rows.form, rows.line, 0, "", err)
+		return at(rows.line, 0, "", err)
 	}
 	return nil
 }

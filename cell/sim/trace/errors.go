@@ -9,7 +9,6 @@ import (
 
 // SyntaxError is returned for a malformed trace. No part of the trace is used.
 type SyntaxError struct {
-	Form    Form
 	Line    int    // from 1
 	Column  int    // the error's position in bytes, from 1; 0 for the whole line
 	Field   string // the column's name, where there is one
@@ -36,10 +35,10 @@ func wrong(remedy, format string, args ...any) error {
 }
 
 // at adds a position to a field error.
-func at(form Form, line, column int, field string, err error) error {
+func at(line, column int, field string, err error) error {
 	p := placed(err)
 	return &SyntaxError{
-		Form: form, Line: line, Column: column, Field: field, Problem: p.Problem, Remedy: p.Remedy,
+		Line: line, Column: column, Field: field, Problem: p.Problem, Remedy: p.Remedy,
 	}
 }
 

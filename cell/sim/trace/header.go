@@ -63,7 +63,7 @@ func findHeader(in *bufio.Reader, x *reading) (header, error) {
 	}
 	if len(bytes.TrimSpace(sample)) == 0 {
 		return best, &SyntaxError{
-			Form: FormCSV, Line: 1, Problem: "the trace is empty", Remedy: "begin with a line that names the columns",
+			Line: 1, Problem: "the trace is empty", Remedy: "begin with a line that names the columns",
 		}
 	}
 	return best, x.noHeader(best)
@@ -125,26 +125,21 @@ func (x *reading) settle(h header) error {
 			continue
 		}
 		if seen[s.what] {
-			return at(FormCSV, h.line, h.places[i], name,
+			return at(h.line, h.places[i], name,
 				wrong("name each column once", "appears twice"))
 		}
 		seen[s.what] = true
 		x.processors = x.processors || s.what == "processors"
 	}
-	if err := x.absentColumn(h); err != nil {
-		return err
-	}
-	return nil
+	return x.absentColumn(h)
 }
 
 // absentColumn returns an error for the first mapped column that the header lacks, or nil.
-func (x *reading) absentColumn(h header) *SyntaxError {
+func (x *reading) absentColumn(h header) error {
 	for _, c := range x.columns {
 		if c.Name != "" && indexOf(h.names, c.Name) < 0 {
-			return &SyntaxError{
-				Form: FormCSV, Line: max(1, h.line), Remedy: "it has " + strings.Join(h.names, ", "),
-				Problem: fmt.Sprintf("there is no column %.60q for %s", c.Name, c.What),
-			}
+			return at(max(1, h.line), 0, "", wrong("it has "+strings.Join(h.names, ", "),
+				"there is no column %.60q for %s", c.Name, c.What))
 		}
 	}
 	return nil
@@ -157,14 +152,14 @@ func indexOf(names []string, name string) int {
 
 // noHeader returns an error that lists the fields missing from the best candidate line and suggests
 // columns for them.
-func (x *reading) noHeader(h header) *SyntaxError {
+func (x *reading) noHeader(h header) error {
 	for _, name := range h.names {
 		x.source(name)
 	}
 	if err := x.absentColumn(h); err != nil {
 		return err
 	}
-	e := &SyntaxError{Form: FormCSV, Line: max(1, h.line)}
+	e := &SyntaxError{Line: max(1, h.line)}
 	lacking := x.lacking()
 	e.Problem = "no column gives " + strings.Join(lacking, ", nor ")
 	if len(lacking) == 1 {
@@ -214,7 +209,7 @@ func (x *reading) learn(in *bufio.Reader, h *header) {
 		sample = sample[:bytes.LastIndexByte(sample, '\n')+1]
 	}
 	seen := map[byte]bool{}
-	rows := openTable(bytes.NewReader(sample), FormCSV, *h)
+	rows := openTable(bytes.NewReader(sample), *h)
 	for {
 		fields, err := rows.next()
 		if err != nil { // io.EOF, or an error that the real read will report

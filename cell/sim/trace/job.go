@@ -46,14 +46,6 @@ func (j *Job) Charge() cell.Cost {
 	return cell.Cost(j.Service.Microseconds())
 }
 
-// Declared returns the job's declared cost, or fallback if it declares none.
-func (j *Job) Declared(fallback cell.Cost) cell.Cost {
-	if j.Cost != 0 {
-		return j.Cost
-	}
-	return fallback
-}
-
 // Compare orders jobs by arrival, then by id.
 func Compare(a, b *Job) int {
 	return cmp.Or(cmp.Compare(a.Arrival, b.Arrival), cmp.Compare(a.ID, b.ID))

@@ -15,7 +15,7 @@ func readJSONL(in io.Reader, t *Trace, o Options) error {
 	x := newReading(t, o)
 	x.marks.points = true
 	n := 0
-	err := lines(in, FormJSONL, func(line int, text string) error {
+	err := lines(in, func(line int, text string) error {
 		if strings.TrimSpace(text) == "" {
 			return nil
 		}
@@ -26,7 +26,7 @@ func readJSONL(in io.Reader, t *Trace, o Options) error {
 				return nil
 			}
 			if err := r.member(s, value); err != nil {
-				return at(FormJSONL, line, column, name, err)
+				return at(line, column, name, err)
 			}
 			return nil
 		})
@@ -38,7 +38,7 @@ func readJSONL(in io.Reader, t *Trace, o Options) error {
 		}
 		n++
 		if err := x.add(&r); err != nil {
-			return at(FormJSONL, line, 0, "", err)
+			return at(line, 0, "", err)
 		}
 		return nil
 	})
@@ -56,9 +56,7 @@ func (x *reading) noMembers(line int) error {
 		h.names = append(h.names, s.time.name)
 	}
 	h.names = append(h.names, x.unread...)
-	err := x.noHeader(h)
-	err.Form = FormJSONL
-	return err
+	return x.noHeader(h)
 }
 
 // members calls do for each member of the object that is a line, in their order, and with where its
@@ -67,7 +65,7 @@ func members(line int, text string, do func(name string, value json.RawMessage, 
 	d := json.NewDecoder(strings.NewReader(text))
 	fault := func(err error) error {
 		return &SyntaxError{
-			Form: FormJSONL, Line: line, Column: int(d.InputOffset()) + 1, Problem: "is not JSON: " +
+			Line: line, Column: int(d.InputOffset()) + 1, Problem: "is not JSON: " +
 				err.Error(), Remedy: "write one object per line",
 		}
 	}

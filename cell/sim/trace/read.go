@@ -105,9 +105,8 @@ func Read(r io.Reader, o Options) (*Trace, error) {
 		in = bufio.NewReader(unpacked)
 	}
 	if magic, _ := in.Peek(4); string(magic) == "PK\x03\x04" {
-		return nil, &SyntaxError{
-			Line: 1, Problem: "it is a workbook or an archive", Remedy: "save the sheet as CSV, or unpack the file",
-		}
+		return nil, at(1, 0, "",
+			wrong("save the sheet as CSV, or unpack the file", "it is a workbook or an archive"))
 	}
 	in = bufio.NewReaderSize(textfile.Lines(textfile.NewReader(in)), sampleBytes)
 	form := o.Form
@@ -133,14 +132,11 @@ func Read(r io.Reader, o Options) (*Trace, error) {
 		return nil, err
 	}
 	if len(t.Jobs) == 0 {
-		return nil, &SyntaxError{
-			Form: form, Line: 1, Problem: "the trace has no jobs",
-			Remedy: "check that it is the right file",
-		}
+		return nil, at(1, 0, "", wrong("check that it is the right file", "the trace has no jobs"))
 	}
 	Sort(t.Jobs)
 	t.Slots = SlotsFor(t.Jobs)
-	return t, checkIDs(form, t.Jobs)
+	return t, checkIDs(t.Jobs)
 }
 
 // tell detects the format from the first bytes. CSV variants are distinguished later, by their
@@ -191,7 +187,7 @@ func (t *Trace) note(format string, args ...any) {
 }
 
 // checkIDs refuses jobs of the same number.
-func checkIDs(form Form, jobs []Job) error {
+func checkIDs(jobs []Job) error {
 	ids := make([]int, len(jobs))
 	for i := range jobs {
 		ids[i] = jobs[i].ID
@@ -199,18 +195,15 @@ func checkIDs(form Form, jobs []Job) error {
 	slices.Sort(ids)
 	for i := 1; i < len(ids); i++ {
 		if ids[i] == ids[i-1] {
-			return &SyntaxError{
-				Form: form, Line: 1, Field: "job", Problem: fmt.Sprintf("two jobs have the number %d", ids[i]),
-				Remedy: "give each job a unique " +
-					"number",
-			}
+			return at(1, 0, "job",
+				wrong("give each job a unique number", "two jobs have the number %d", ids[i]))
 		}
 	}
 	return nil
 }
 
 // lines calls do with each line of a trace, without its end, and its number.
-func lines(in io.Reader, form Form, do func(line int, text string) error) error {
+func lines(in io.Reader, do func(line int, text string) error) error {
 	scanner := bufio.NewScanner(in)
 	scanner.Buffer(make([]byte, 0, 1<<16), lineBytesMax)
 	n := 0
@@ -222,13 +215,14 @@ func lines(in io.Reader, form Form, do func(line int, text string) error) error 
 	}
 	err := scanner.Err()
 	if errors.Is(err, bufio.ErrTooLong) {
-		return &SyntaxError{
-			Form: form, Line: n + 1, Problem: fmt.Sprintf("the line has more than %d bytes", lineBytesMax),
-			Remedy: "a line is one job",
-		}
+		return lineTooLong(n+1, "a line is one job")
 	}
 	if err != nil {
 		return fmt.Errorf("reading the trace after line %d: %w", n, err)
 	}
 	return nil
+}
+
+func lineTooLong(line int, remedy string) error {
+	return at(line, 0, "", wrong(remedy, "the line has more than %d bytes", lineBytesMax))
 }

@@ -29,7 +29,7 @@ func readSWF(in io.Reader, t *Trace) error {
 	x := newReading(t, Options{})
 	x.must, x.processors, x.least = mustArrival|mustTenant|mustRun, true, time.Second
 	longest := 0
-	err := lines(in, FormSWF, func(line int, text string) error {
+	err := lines(in, func(line int, text string) error {
 		text, _, _ = strings.Cut(text, ";")
 		if strings.TrimSpace(text) == "" {
 			return nil
@@ -57,7 +57,7 @@ func (r *row) parseSWF(line int, text string) (n int, err error) {
 	const remedy = "give -1 for an unknown value"
 	fields := strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == '\t' || c == '\r' })
 	if len(fields) < swfColumns {
-		return 0, at(FormSWF, line, len(text)+1, "",
+		return 0, at(line, len(text)+1, "",
 			wrong(remedy, "has %d fields instead of %d", len(fields), swfColumns))
 	}
 	fail := func(i int, cause error) {
@@ -65,7 +65,7 @@ func (r *row) parseSWF(line int, text string) (n int, err error) {
 		for _, f := range fields[:i+1] {
 			end += strings.Index(text[end:], f) + len(f)
 		}
-		err = cmp.Or(err, at(FormSWF, line, end-len(fields[i])+1, "field "+strconv.Itoa(i+1), cause))
+		err = cmp.Or(err, at(line, end-len(fields[i])+1, "field "+strconv.Itoa(i+1), cause))
 	}
 	for i, f := range fields[:swfColumns] {
 		if _, notNumber := strconv.ParseFloat(f, 64); notNumber != nil {

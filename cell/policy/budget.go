@@ -46,12 +46,7 @@ func (r *reader) budgetKeys() []key {
 
 // budgetList reads a list of budget ids. An empty list allows none.
 func (r *reader) budgetList(n *yaml.Node, at string, to *tenancy.BudgetList) {
-	var ids []string
-	r.Each(n, at, func(n *yaml.Node, at string) {
-		if id, ok := r.Scalar(n, at); ok {
-			ids = append(ids, id)
-		}
-	})
+	ids := r.scalars(n, at)
 	var err error
 	*to, err = tenancy.ParseBudgetList(at, cmp.Or(strings.Join(ids, ","), tenancy.None))
 	r.faultsOf(n.Line, "", err)
@@ -74,14 +69,7 @@ func (r *reader) units(name string) key {
 				}
 			})
 		} else {
-			var keys []key
-			for k := range pairs(n) {
-				keys = append(keys, key{k.Value, func(n *yaml.Node, at string) {
-					units, _ := r.Scalar(n, at)
-					add(n.Line, at, k.Value, units)
-				}})
-			}
-			r.Mapping(n, at, keys...)
+			r.anyKeys(n, at, add)
 		}
 		r.entry.Fields[name] = strings.Join(lines, "\n")
 	}}

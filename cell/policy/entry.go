@@ -184,17 +184,12 @@ func (r *reader) replaced(name string, keys ...key) key {
 func (r *reader) labels(in, name string) key {
 	return key{name, func(n *yaml.Node, at string) {
 		var lines []string
-		var keys []key
-		for k := range pairs(n) {
-			keys = append(keys, key{k.Value, func(n *yaml.Node, at string) {
-				value, _ := r.Scalar(n, at)
-				if !cell.PlainID(k.Value) || strings.Contains(value, "\n") {
-					r.Fault(n.Line, at, "is not a label", "write it as residency: eu")
-				}
-				lines = append(lines, k.Value+"="+value)
-			}})
-		}
-		r.Mapping(n, at, keys...)
+		r.anyKeys(n, at, func(line int, at, label, value string) {
+			if !cell.PlainID(label) || strings.Contains(value, "\n") {
+				r.Fault(line, at, "is not a label", "write it as residency: eu")
+			}
+			lines = append(lines, label+"="+value)
+		})
 		r.entry.Fields[document.Under(in, name)] = strings.Join(lines, "\n")
 	}}
 }

@@ -35,21 +35,11 @@ func (r *reader) scheduling(f *File) []key {
 		}},
 		r.number("quantum", &f.Sched.Quantum),
 		{"cost", func(n *yaml.Node, at string) { r.cost(n, at, f) }},
-		{"classes", func(n *yaml.Node, at string) {
-			var keys []key
-			for i, c := range cell.Classes() {
-				keys = append(keys, key{
-					c.String(), func(n *yaml.Node, at string) { r.class(n, at, &f.Sched.Bulkheads[i]) },
-				})
-			}
-			r.Mapping(n, at, keys...)
-		}},
-		{"short_jobs", func(n *yaml.Node, at string) {
-			r.Mapping(n, at,
-				r.number("kept_max_percent", &f.Sched.KeptMaxPercent),
-				r.duration("keep_for", &f.Sched.KeepFor),
-			)
-		}},
+		r.group("classes",
+			r.class(cell.ClassInteractive, &f.Sched), r.class(cell.ClassBatch, &f.Sched)),
+		r.group("short_jobs",
+			r.number("kept_max_percent", &f.Sched.KeptMaxPercent),
+			r.duration("keep_for", &f.Sched.KeepFor)),
 	}
 }
 
@@ -75,7 +65,7 @@ func (r *reader) cost(n *yaml.Node, at string, f *File) {
 		}},
 		r.number("default", (*int64)(&f.Sched.CostDefault)), // micro-units, as a job's declared cost is
 		r.rate("whole", &c.Whole),
-		key{"capacity", func(n *yaml.Node, at string) { r.Mapping(n, at, capacity...) }},
+		r.group("capacity", capacity...),
 		r.duration(keyOverrunMin, &f.Sched.OverrunMin),
 	)
 	if _, given := r.Line(document.Under(at, keyOverrunMin)); c.ByUnit && !given {
@@ -94,8 +84,9 @@ func units() string {
 	return strings.Join(names, ", ")
 }
 
-func (r *reader) class(n *yaml.Node, at string, b *sched.Bulkhead) {
-	r.Mapping(n, at,
+func (r *reader) class(c cell.Class, cfg *sched.Config) key {
+	b := &cfg.Bulkheads[c.Index()]
+	return r.group(c.String(),
 		r.number("nominal", &b.NominalParts),
 		r.number("lendable_percent", &b.LendablePercent),
 		r.number("borrow_max_percent", &b.BorrowMaxPercent),

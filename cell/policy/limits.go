@@ -12,18 +12,12 @@ import (
 func (r *reader) term(info tenancy.TermInfo, to *tenancy.Terms) key {
 	return key{info.Name, func(n *yaml.Node, at string) {
 		var words []string
-		word := func(n *yaml.Node, at string) {
-			if s, ok := r.Scalar(n, at); ok {
-				words = append(words, s)
-			}
-		}
 		if info.Form == tenancy.FormLimits && document.Resolved(n).Kind == yaml.SequenceNode {
-			r.Each(n, at, word)
+			words = r.scalars(n, at)
+		} else if word, ok := r.Scalar(n, at); ok {
+			words = []string{word}
 		} else {
-			word(n, at)
-			if words == nil {
-				return
-			}
+			return
 		}
 		value, err := info.Parse(at, strings.Join(words, ","))
 		to.Set(info.Term, value)

@@ -72,6 +72,28 @@ func (r *reader) faultsOf(line int, prefix string, err error) {
 	r.Fault(line, field, fe.Problem, fe.Remedy)
 }
 
+// scalars reads a list of single values.
+func (r *reader) scalars(n *yaml.Node, at string) (texts []string) {
+	r.Each(n, at, func(n *yaml.Node, at string) {
+		if text, ok := r.Scalar(n, at); ok {
+			texts = append(texts, text)
+		}
+	})
+	return texts
+}
+
+// anyKeys reads a mapping of arbitrary keys to single values.
+func (r *reader) anyKeys(n *yaml.Node, at string, read func(line int, at, name, value string)) {
+	var keys []key
+	for k := range pairs(n) {
+		keys = append(keys, key{k.Value, func(n *yaml.Node, at string) {
+			value, _ := r.Scalar(n, at)
+			read(n.Line, at, k.Value, value)
+		}})
+	}
+	r.Mapping(n, at, keys...)
+}
+
 // number reads a whole number into to.
 func (r *reader) number(name string, to *int64) key {
 	return key{name, func(n *yaml.Node, at string) {

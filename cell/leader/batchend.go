@@ -29,14 +29,12 @@ func (l *Leader) sealBatchEnd(c *Call, x *Link) sealResult {
 		return l.finishIdle(c)
 	}
 	if record != nil {
-		d.objects[laneObject{record.Lane, record.Kind, record.ID}] = struct{}{}
 		more := dataGrowth(engine.ObjectBytes(record.ID, record.Data))
-		d.grow(l.laneState(record.Lane), l.organizationOf(x.Tenant), more)
-		d.add(record, factBytes+len(record.Data), ref{call: c, item: linkItem})
+		l.addObject(record, more, ref{call: c, item: linkItem})
 	}
 	if !done {
 		l.claimBatch(f.Lane, f.ID)
-		d.grow(l.laneState(f.Lane), l.organizationOf(x.Tenant), dataGrowth(cancelledBatchBytes))
+		l.grow(l.laneState(f.Lane), dataGrowth(cancelledBatchBytes))
 		d.add(f, factBytes, ref{call: c, item: linkItem})
 	}
 	return l.finishIdle(c)

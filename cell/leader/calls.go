@@ -196,9 +196,9 @@ func (l *Leader) sealCall(c *Call, part int) sealResult {
 		l.openPoll(c, c.Poll)
 		return sealed
 	case c.Cancel != nil:
-		return l.sealCancel(c, c.Cancel)
+		return l.finishSealed(c, l.cancel(c.Cancel, ref{call: c}))
 	case c.Retry != nil:
-		return l.sealRetry(c, c.Retry)
+		return l.finishSealed(c, l.retry(c.Retry, ref{call: c}))
 	case c.Bulk != nil:
 		return l.sealBulk(c, c.Bulk, part)
 	case c.Change != nil:
@@ -412,7 +412,7 @@ func (l *Leader) take(b *laneState, f *engine.SubmitFact, more growth) {
 	if f.Spec.Sidelined {
 		b.sidelined++
 	}
-	d.grow(b, l.organizationOf(f.Tenant), more)
+	l.grow(b, more)
 	d.takeKey(b, f.Spec.Key)
 	l.takeOperation(b, f.Spec.Operation)
 }
@@ -431,8 +431,9 @@ func (d *draft) takeKey(b *laneState, key string) {
 	}
 }
 
-func (l *Leader) sealCancel(c *Call, x *Cancel) sealResult {
-	if l.cancel(x, ref{call: c}) == deferred {
+// finishSealed is finishIdle for a call of one item, unless that item was deferred.
+func (l *Leader) finishSealed(c *Call, item sealResult) sealResult {
+	if item == deferred {
 		return deferred
 	}
 	return l.finishIdle(c)

@@ -165,10 +165,6 @@ func (l *Leader) overdraftMax() int64 {
 	return int64(max(0, shared) * float64(smallest) / parts)
 }
 
-func (l *Leader) organizationOf(tenant cell.TenantID) cell.OrganizationID {
-	return l.state.Tenant(tenant).Policy.Organization
-}
-
 // share checks the lane's share of capacity after the state's precheck. It reports whether r is the
 // job's final result. A tenant above its share gets that error even if the cell is also full.
 func (l *Leader) share(b *laneState, more growth, r *engine.Result, done bool) bool {

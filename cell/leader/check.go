@@ -163,12 +163,13 @@ func (l *Leader) checkLanes(f *faults) {
 		}
 	}
 	for _, t := range l.state.Tenants() {
-		for key, most := range l.boundsOf(t.Policy.Tenant) { // order-free: faults of each
+		l.sched.Bounds(t.Policy.Tenant, func(key string, most int64) bool {
 			if bound, _, ok := t.Concurrency(key); ok && bound != most {
 				f.add("key %q of tenant %s is bound by %d, and by %d in the scheduler",
 					key, t.Policy.Tenant, bound, most)
 			}
-		}
+			return true
+		})
 	}
 }
 

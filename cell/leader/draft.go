@@ -126,14 +126,15 @@ func (d *draft) list(b *laneState) {
 }
 
 // grow records growth of the lane and of its tenant's organization, if any.
-func (d *draft) grow(b *laneState, o cell.OrganizationID, more growth) {
+func (l *Leader) grow(b *laneState, more growth) {
+	d := &l.draft
 	d.list(b)
 	b.add(more)
 	d.cell.CellJobs += more.jobs
 	d.cell.CellBytes += more.bytes
 	d.cell.Keys += more.keys
 	d.footprint.Add(more.footprint, 1)
-	if o != "" {
+	if o := l.state.Tenant(b.lane.Tenant).Policy.Organization; o != "" {
 		sum := d.grown[o]
 		sum.add(more)
 		d.grown[o] = sum

@@ -1,7 +1,9 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -549,7 +551,6 @@ type SessionInfo struct {
 	ID         SessionID
 	Worker     string
 	Operations []cell.Operation
-	Group      cell.WorkerGroup // 0 for none
 	Slots      int64
 	Prefetch   int64
 	Held       int64
@@ -564,7 +565,7 @@ func (l *Leader) Sessions() []SessionInfo {
 	infos := make([]SessionInfo, 0, len(l.sessions))
 	for id, s := range l.sessions { // order-free: documented as unordered
 		infos = append(infos, SessionInfo{
-			ID: id, Worker: s.worker, Operations: s.operations, Group: s.group, Slots: s.slots,
+			ID: id, Worker: s.worker, Operations: s.operations, Slots: s.slots,
 			Prefetch: s.prefetch, Held: int64(len(s.held)),
 			Running: s.running(), Seen: s.seen, Gone: s.gone(l.last),
 		})
@@ -574,15 +575,8 @@ func (l *Leader) Sessions() []SessionInfo {
 
 // SortSessions orders sessions by worker and name.
 func SortSessions(infos []SessionInfo) {
-	sort.Slice(infos, func(i, j int) bool {
-		a, b := infos[i], infos[j]
-		if a.Worker != b.Worker {
-			return a.Worker < b.Worker
-		}
-		if a.ID.Tenant != b.ID.Tenant {
-			return a.ID.Tenant < b.ID.Tenant
-		}
-		return a.ID.Name < b.ID.Name
+	slices.SortFunc(infos, func(a, b SessionInfo) int {
+		return cmp.Or(cmp.Compare(a.Worker, b.Worker), a.ID.compare(b.ID))
 	})
 }
 

@@ -11,9 +11,8 @@ import (
 
 // TenantExplanation describes a tenant's guarantees, its usage, and why its next jobs are waiting.
 type TenantExplanation struct {
-	Tenant       *engine.Tenant
-	Organization *engine.Organization // nil when it has none
-	Standing     sched.TenantStanding
+	Tenant   *engine.Tenant
+	Standing sched.TenantStanding
 	// Slots is the number of slots of the cell's live workers. SlotsHeld is the number that each
 	// lane's jobs occupy, and SlotTime is each lane's total under this leader, both by
 	// cell.Class.Index.
@@ -32,10 +31,7 @@ func (l *Leader) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantExplan
 	if t == nil || !ok {
 		return TenantExplanation{}, false
 	}
-	x := TenantExplanation{
-		Tenant: t, Organization: l.state.Organization(t.Policy.Organization), Standing: standing,
-	}
-	x.Slots = l.liveSlots(now)
+	x := TenantExplanation{Tenant: t, Standing: standing, Slots: l.CountSlots(now)}
 	for i, c := range cell.Classes() {
 		if b := l.laneStates[cell.Lane{Tenant: id, Class: c}]; b != nil {
 			x.SlotTime[i] = b.slotTime

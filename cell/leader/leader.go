@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -56,8 +57,7 @@ type Leader struct {
 	emptying []*session   // sessions with withheld leases, oldest first
 	// Time of the last mass lease loss. It covers all sessions that have been silent since.
 	massLoss cell.Instant
-	// These count this leader's rejected submissions and preempted leases.
-	rejected, preempted uint64
+	rejected uint64 // submissions that this leader has rejected
 
 	diskBytes int64 // see SetDiskSize
 }
@@ -223,15 +223,11 @@ func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
 		}
 	}
 	l.measureApplied(f, &a)
-	if err := l.follow(now, &a); err != nil && refused == nil {
-		refused = err
-	}
+	refused = cmp.Or(refused, l.follow(now, &a))
 	for _, j := range a.Woken {
 		l.more = true
 		l.noteWoken(j)
-		if err := l.addWoken(j); err != nil && refused == nil {
-			refused = err
-		}
+		refused = cmp.Or(refused, l.addWoken(j))
 	}
 	for _, j := range a.Expired {
 		l.withdraw(j.ID)
@@ -249,11 +245,9 @@ func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
 // including open polls, fails with err. The leader must be discarded and a new one built from the
 // state.
 func (l *Leader) Failed(err error) []*Call {
-	seen := map[*Call]bool{}
 	var done []*Call
 	fail := func(c *Call) {
-		if c != nil && !c.done && !seen[c] {
-			seen[c] = true
+		if c != nil && !c.done {
 			c.Err, c.done = err, true
 			done = append(done, c)
 		}
@@ -308,9 +302,6 @@ const tick = 1e9
 
 // Rejected returns the number of submissions that this leader has rejected.
 func (l *Leader) Rejected() uint64 { return l.rejected }
-
-// Preempted returns the number of leases that this leader has preempted for another class.
-func (l *Leader) Preempted() uint64 { return l.preempted }
 
 // Policy returns the policy by which the leader schedules.
 func (l *Leader) Policy() sched.Policy { return l.cfg.Sched.Policy }

@@ -332,7 +332,6 @@ func (l *Leader) sealPreemption(le *lease) {
 		l.more = true
 	}
 	l.measureEnd(j, le, outcomeOf(engine.OutcomePreempt), ran)
-	l.preempted++
 }
 
 // expireLeases ends the leases that have expired.

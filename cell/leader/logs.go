@@ -130,5 +130,5 @@ func (l *Leader) reserveDetails(lane *engine.Lane, more int64) bool {
 }
 
 func (l *Leader) growHistory(lane *engine.Lane, bytes int64) {
-	l.draft.grow(l.laneState(lane.ID), lane.Tenant.Policy.Organization, dataGrowth(bytes))
+	l.grow(l.laneState(lane.ID), dataGrowth(bytes))
 }

@@ -244,7 +244,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	// Waits use the scheduler's clock, which does not advance while nothing is sealed.
 	l.sched.Advance(now)
 	x := measure.CellSample{
-		Slots: l.liveSlots(now), SlotTime: l.sched.SlotTime(), ByUnit: l.cfg.Costing.ByUnit,
+		Slots: l.CountSlots(now), SlotTime: l.sched.SlotTime(), ByUnit: l.cfg.Costing.ByUnit,
 		Silent: l.silentSlots(now), ShortMax: l.sched.ShortMax(),
 		Offers: l.sampleOffers(now),
 		Policy: func(id cell.TenantID) tenancy.TenantPolicy { return l.state.Tenant(id).Policy },
@@ -262,4 +262,16 @@ func (l *Leader) Credit(now cell.Instant, id cell.TenantID) (cell.Cost, bool) {
 	}
 	standing, ok := l.sched.ExplainTenant(now, id)
 	return standing.Lanes[0].Tree.Credit, ok
+}
+
+// SlotTime returns how long a tenant's jobs have held the cell's slots under this leader, including
+// the jobs that are still running. It returns false if the cell's cost is not plain slot time.
+func (l *Leader) SlotTime(now cell.Instant, id cell.TenantID) (held time.Duration, ok bool) {
+	for _, class := range cell.Classes() {
+		if b := l.laneStates[cell.Lane{Tenant: id, Class: class}]; b != nil {
+			running := time.Duration(cell.Instant(b.use.running)*now - b.use.began)
+			held += b.slotTime + running - b.use.adopted
+		}
+	}
+	return held, !l.cfg.Costing.ByUnit && l.cfg.Costing.Whole == 0
 }

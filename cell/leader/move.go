@@ -198,11 +198,6 @@ func (l *Leader) learnTenant(t *engine.Tenant) {
 	l.sched.RestoreSpending(id, t.Spending)
 }
 
-// boundsOf yields the tenant's concurrency keys in the scheduler with their limits, unordered.
-func (l *Leader) boundsOf(id cell.TenantID) func(func(string, int64) bool) {
-	return func(yield func(string, int64) bool) { l.sched.Bounds(id, yield) }
-}
-
 // syncLaneMode updates the leader's view of a lane to match its mode.
 func (l *Leader) syncLaneMode(lane *engine.Lane, now cell.Instant) {
 	l.more = true // the change may unblock work

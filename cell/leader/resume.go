@@ -25,11 +25,6 @@ func (l *Leader) resume(worker cell.TenantID, x LeaseRef, ended bool) bool {
 	}
 	l.sched.Remove(j.ID)
 	l.adopt(j, d.now)
-	le := l.leases.get(j.ID)
-	if s := le.session; s.offered {
-		l.sched.Adopt(j.ID, s.offer, s.classes)
-		l.spare(le)
-	}
 	d.add(&engine.GrantFact{ID: j.ID, Lease: engine.Lease{Token: x.Token}, Resume: true}, factBytes, ref{})
 	return true
 }

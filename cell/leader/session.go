@@ -214,10 +214,12 @@ func (l *Leader) sweepSessions() {
 			gone = append(gone, s)
 		}
 	}
-	slices.SortFunc(gone, func(a, b *session) int {
-		return cmp.Or(cmp.Compare(a.id.Tenant, b.id.Tenant), cmp.Compare(a.id.Name, b.id.Name))
-	})
+	slices.SortFunc(gone, func(a, b *session) int { return a.id.compare(b.id) })
 	for _, s := range gone {
 		l.leave(s)
 	}
+}
+
+func (a SessionID) compare(b SessionID) int {
+	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name))
 }

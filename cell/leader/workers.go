@@ -66,8 +66,8 @@ func (x *workerSummary) text(op cell.Operation) string {
 	}
 }
 
-// liveSlots returns how many slots the cell's live workers have.
-func (l *Leader) liveSlots(now cell.Instant) int64 {
+// CountSlots returns how many slots the cell's live workers have. It visits every session.
+func (l *Leader) CountSlots(now cell.Instant) int64 {
 	n := l.slots
 	for _, s := range l.sessions { // order-free: a sum
 		if !s.private() && s.gone(now) {
@@ -147,3 +147,9 @@ func (l *Leader) serves(s *session, p *tenancy.TenantPolicy) bool {
 	// FIFO ignores shuffle shards
 	return l.cfg.Sched.Policy == sched.PolicyFIFO || s.group.In(p.Groups)
 }
+
+// KnownSlots returns the slots of the cell's workers, including those that seem to have ended.
+func (l *Leader) KnownSlots() int64 { return l.slots }
+
+// AnnounceSlots makes the next Seal log the slot count. It needs cell.Level4.
+func (l *Leader) AnnounceSlots(count int64) { l.announced = &engine.SlotCount{Count: count} }

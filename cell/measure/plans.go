@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -36,10 +37,7 @@ type plan struct {
 
 // plan returns the statistics that a plan's tenants count toward.
 func (c *Cell) plan(id tenancy.PlanID) *plan {
-	name := string(id)
-	if id == "" {
-		name = string(tenancy.NoPlan)
-	}
+	name := string(cmp.Or(id, tenancy.NoPlan))
 	named := func(p *plan) bool { return p.Name == name }
 	if len(c.plans) >= PlansMax && !slices.ContainsFunc(c.plans, named) {
 		name = Other

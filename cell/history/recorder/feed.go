@@ -72,11 +72,8 @@ func (r *Recorder) Restore(s *engine.State) {
 		return
 	}
 	all := reservations{}
-	for i := range s.TenantCount() {
-		for _, c := range cell.Classes() {
-			event := laneEvent(s.TenantAt(i).Lane(c))
-			all.update(&event)
-		}
+	for i := range s.LaneCount() {
+		all.update(new(laneEvent(s.LaneAt(i))))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

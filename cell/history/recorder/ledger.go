@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/flight"
+	"github.com/fairlead/fairlead/cell/history/hours"
 )
 
 const (
@@ -59,7 +60,7 @@ func (l *ledger) add(b flight.Block) error {
 		case flight.Arrival:
 		case flight.Start:
 			if e.Is(flight.First) {
-				l.sheet(hourOf(e.At)).add(e)
+				l.sheet(hours.Start(e.At)).add(e)
 			}
 		case flight.End:
 			l.spread(e)
@@ -78,8 +79,8 @@ func (l *ledger) add(b flight.Block) error {
 // spread adds an attempt to each hour in which it ran.
 func (l *ledger) spread(e *flight.Event) {
 	e.Ran = min(e.Ran, attemptMax)
-	for hour := hourOf(e.At.Add(-e.Ran)); hour < e.At && e.Ran > 0; hour = hour.Add(time.Hour) {
-		if hour == hourOf(e.At) || l.open[hour] != nil {
+	for hour := hours.Start(e.At.Add(-e.Ran)); hour < e.At && e.Ran > 0; hour = hour.Add(time.Hour) {
+		if hour == hours.Start(e.At) || l.open[hour] != nil {
 			l.sheet(hour).add(e)
 		} else {
 			l.late[hour] = append(l.late[hour], *e)
@@ -90,7 +91,7 @@ func (l *ledger) spread(e *flight.Event) {
 // accrue adds the slots and the reservations up to now.
 func (l *ledger) accrue(now cell.Instant) {
 	if l.counted != 0 && now.Sub(l.counted) <= slotsValid {
-		for hour := hourOf(l.accrued); hour < now; hour = hour.Add(time.Hour) {
+		for hour := hours.Start(l.accrued); hour < now; hour = hour.Add(time.Hour) {
 			l.sheet(hour).accrue(l.accrued, now, l.slots, l.reservations)
 		}
 	}
@@ -108,10 +109,10 @@ func (l *ledger) sheet(hour cell.Instant) *sheet {
 
 // save writes the changed hours if the disk has space, and closes those that have ended.
 func (l *ledger) save(room bool) (failed error) {
-	hours := slices.AppendSeq(slices.Collect(maps.Keys(l.open)), maps.Keys(l.late))
-	slices.Sort(hours)
+	starts := slices.AppendSeq(slices.Collect(maps.Keys(l.open)), maps.Keys(l.late))
+	slices.Sort(starts)
 	changed := false
-	for _, hour := range slices.Compact(hours) {
+	for _, hour := range slices.Compact(starts) {
 		s := l.sheet(hour)
 		for i := range l.late[hour] {
 			s.add(&l.late[hour][i])
@@ -120,7 +121,7 @@ func (l *ledger) save(room bool) (failed error) {
 		changed = changed || s.changed
 		err := s.save(l.dir, l.position, room)
 		failed = cmp.Or(failed, err)
-		over := err == nil && hour != hourOf(l.position.At)
+		over := err == nil && hour != hours.Start(l.position.At)
 		if over || s.unreadable != nil || len(l.open) > unsavedHoursMax {
 			delete(l.open, hour)
 		}
@@ -142,5 +143,3 @@ func (l *ledger) trim() error {
 	}
 	return err
 }
-
-func hourOf(at cell.Instant) cell.Instant { return at - at%cell.Instant(time.Hour) }

@@ -106,7 +106,7 @@ func (l *ledger) countLateness(report []engine.Lateness) {
 // waitsAt returns the row to count in. For an event that a replay repeats, it returns a throwaway
 // row.
 func (l *ledger) waitsAt(p flight.Position, lane cell.Lane) (_ *laneWaits, first bool) {
-	s := l.sheet(hourOf(p.At))
+	s := l.sheet(hours.Start(p.At))
 	if s.Through.Includes(p) {
 		return &laneWaits{}, false
 	}
